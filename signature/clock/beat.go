@@ -28,5 +28,9 @@ func OnBeat(d time.Duration) time.Duration {
 	if d < 2*Beat {
 		return d
 	}
-	return d - (time.Since(FirstBeat())+d)%Beat
+	over := (time.Since(FirstBeat()) + d) % Beat
+	if over < 0 { // virtual time may lie before the first beat
+		over += Beat
+	}
+	return d - over
 }

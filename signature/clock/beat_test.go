@@ -27,3 +27,13 @@ func TestOnBeat(t *testing.T) {
 		}
 	})
 }
+
+// The clock of a bubble begins in the year 2000, long before the first beat of the process.
+func TestOnBeatBeforeTheFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const d = 17 * time.Second
+		if got := OnBeat(d); got > d || got <= d-Beat {
+			t.Errorf("a wait of %v became one of %v", d, got)
+		}
+	})
+}
