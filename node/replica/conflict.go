@@ -63,6 +63,9 @@ func (c *Core) settleConflicts(now time.Time, fx *Effects, wake *wakeup) {
 			}
 		}
 		due := k.since.Add(verdictWait + time.Duration(c.before(r))*patience)
+		if !k.merges && mayBeOldCopy(r.Listed) {
+			due = due.Add(patience)
+		}
 		ours := c.mayAuthor() && !c.untold(p) && (c.pending.all[p] == nil || k.rests) && !c.applying[p] && !k.storing
 		if ours && due.After(now) {
 			wake.by(due)

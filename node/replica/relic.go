@@ -23,6 +23,12 @@ func (c *Core) brought(r signature.Record, l signature.Look) bool {
 	return ok && r.Held.Form == signature.Nothing && l.Sig.Exists() && l.Mark.CTime < began && !withoutRelics
 }
 
+// mayBeOldCopy tells whether what a newcomer has brought would win over a change made in the
+// cluster. A verdict would make that final, so it waits for a node that may recognise the copy.
+func mayBeOldCopy(listed []signature.Version) bool {
+	return listed[0].Case == signature.Brought && slices.ContainsFunc(listed, func(v signature.Version) bool { return v.Case != signature.Brought })
+}
+
 // stood remembers that a content was listed, unless it still is. Of too many it forgets the
 // one that had stood for the shortest time: a copy is likelier of one that stood for long.
 func (f *Former) stood(s signature.Signature, r signature.Record, now int64) {

@@ -38,15 +38,19 @@ const (
 	clones     // a machine is copied, and runs twice as one node
 	removal    // an operator takes a node out, and others still let it in
 	lateWrites // users write to what an apply has displaced
+	mirrors    // users deploy by mirroring a release onto the tree
+	unserved   // a node tells of its changes, and for a while no content can be fetched from it
+	newcomers  // a node joins with an old copy of the tree
 	allFaults  = 1<<iota - 1
 
 	// clean are those that make test draws from; make sim draws from all. The others bring
 	// about histories that are rare: a node whose index is gone, or older than its disk.
-	clean = allFaults &^ (power | coarseDisks | sparse | lostMemory | oldMemory | seconds | oldTree | unsynced | oldMachine | clones | removal | lateWrites)
+	clean = allFaults &^ (power | coarseDisks | sparse | lostMemory | oldMemory | seconds | oldTree | unsynced | oldMachine | clones | removal | lateWrites | mirrors | unserved | newcomers)
 )
 
 var faultNames = [...]string{"crashes", "power", "partitions", "stalls", "repeats", "clocks", "coarse-disks", "writers", "full-disks",
-	"blocked", "deafness", "overflows", "torn-reads", "sparse", "lost-memory", "old-memory", "seconds", "old-tree", "unsynced", "old-machine", "clones", "removal", "late-writes"}
+	"blocked", "deafness", "overflows", "torn-reads", "sparse", "lost-memory", "old-memory", "seconds", "old-tree", "unsynced", "old-machine", "clones", "removal", "late-writes",
+	"mirrors", "unserved", "newcomers"}
 
 func (f fault) String() string {
 	var names []string
@@ -81,6 +85,7 @@ var faultMoves = map[fault][]moveKind{
 	deafness: {deafMove, scanMove}, overflows: {overflowMove}, lostMemory: {crashMove, startMove}, oldMemory: {crashMove, startMove}, oldTree: {crashMove, startMove},
 	unsynced: {crashMove, crashMove, startMove}, oldMachine: {crashMove, startMove},
 	clones: {crashMove, startMove, groupMove, healMove}, removal: {removeMove, cutMove, healMove},
+	mirrors: {mirrorMove}, unserved: {unservedMove}, newcomers: {copyMove},
 }
 
 // drawWide draws a history with any of some faults.
@@ -164,6 +169,13 @@ func (s *sim) fault(kind moveKind, n *simNode, rng *rand.Rand) {
 	case fullMove:
 		n.full = !n.full
 		s.say("n%d full %v", n.id, n.full)
+	case mirrorMove:
+		s.mirror(n, rng)
+	case unservedMove:
+		n.unserved = !n.unserved
+		s.say("n%d serves nothing: %v", n.id, n.unserved)
+	case copyMove:
+		s.takeCopy(n)
 	case removeMove:
 		s.removeAny(n, rng)
 	case overflowMove:
@@ -212,7 +224,7 @@ func (s *sim) append(n *simNode, rng *rand.Rand) {
 func (s *sim) mend(rng *rand.Rand) {
 	s.ownKeys()
 	for _, n := range s.nodes {
-		n.deaf, n.dying, n.full, n.open = false, false, false, nil
+		n.deaf, n.dying, n.full, n.unserved, n.open = false, false, false, false, nil
 		for len(n.saving) > 0 {
 			s.save(n)
 		}

@@ -42,9 +42,12 @@ const (
 	yieldMove
 	handMove
 	removeMove
+	mirrorMove
+	unservedMove
+	copyMove
 )
 
-var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove"}
+var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy"}
 
 type history struct {
 	seed   uint64
@@ -122,6 +125,7 @@ func play(h history, trace *strings.Builder) (s *sim) {
 	}
 	s.rng = rng
 	s.settle(rng)
+	s.bringCopy(rng)
 	return s
 }
 

@@ -39,6 +39,8 @@ type simNode struct {
 	deaf  bool // hints are lost
 	serve []serveJob
 
+	unserved bool // every content that it is asked for fails
+
 	decides []replica.DecideTask // splits to be decided here
 	parted  int                  // sessions that have ended
 
@@ -123,6 +125,9 @@ func (s *sim) newNode(id int) *simNode {
 
 func (n *simNode) time() time.Time { return moment(n.clock.wall(n.s.now), n.s.now.Sub(epoch)) }
 
+// pastLives is after how many starts a node has lost what it remembers of replaced versions.
+const pastLives = 4
+
 // start begins a life from what is durable.
 func (n *simNode) start() {
 	n.down, n.life = false, n.life+1
@@ -143,7 +148,7 @@ func (n *simNode) start() {
 	for _, id := range n.out() {
 		delete(meta.Peers, id)
 	}
-	if n.life%4 == 0 {
+	if n.life%pastLives == 0 {
 		n.past = replica.Formers{}
 	}
 	n.core = replica.New(replica.Config{Self: n.actor, Delay: n.s.delay, Unit: n.s.unitOf(), Leased: n.s.leases.is}, n.ix, replica.Start{Seq: meta.Reserved, Knowledge: meta.Knowledge, Floor: meta.Floor,
@@ -268,9 +273,11 @@ func (n *simNode) spentOne(p signature.Path, v signature.Version, was, r signatu
 		n.forgoes = ""
 		return
 	}
-	if v.Case != (signature.Case{}) {
+	if v.Case != (signature.Case{}) && v.Case != signature.Brought {
 		n.s.verdicts++
-		n.judgeVerdict(p, v, was)
+		if !refusesCopy(v, was) {
+			n.judgeVerdict(p, v, was)
+		}
 		for _, w := range was.Listed {
 			if w.Sig.SameContent(v.Sig) {
 				n.s.origin[v.Dot] = n.s.of(w.Dot)

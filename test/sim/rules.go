@@ -53,7 +53,7 @@ func (s *sim) saved(n *simNode) {
 			if w, ok := s.told[v.Dot]; ok && w != v {
 				s.fail("one dot, two signatures: %s is %s, and was %s", p, showVersion(v), showVersion(w))
 			}
-			s.told[v.Dot] = v
+			s.told[v.Dot], s.listed[listedContent{p, v.Sig.Hash}] = v, true
 		}
 	}
 	clear(n.ix.unsaved)

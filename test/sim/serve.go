@@ -34,7 +34,7 @@ func (n *simNode) serveStep(rng *rand.Rand) {
 	got := make([]string, len(j.task.Items))
 	for i, it := range j.task.Items {
 		at := n.disk.names[it.Path]
-		if !n.s.calm && rng.IntN(20) == 0 {
+		if n.unserved || !n.s.calm && rng.IntN(20) == 0 {
 			got[i] = "failed"
 			continue
 		}

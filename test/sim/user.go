@@ -106,6 +106,28 @@ func (s *sim) use(n *simNode, rng *rand.Rand) {
 	}
 }
 
+// mirror deploys a release as rsync -a --delete does: what the release lacks goes, and each
+// file that differs is replaced by a new one with the time of the build.
+func (s *sim) mirror(n *simNode, rng *rand.Rand) {
+	d := n.disk
+	built := d.keeps(d.stamp() - rng.Int64N(1e10))
+	for _, p := range s.names {
+		k := rng.IntN(4)
+		if k == 0 || !d.hasParent(p) || k > 1 && d.folder(p) {
+			continue
+		}
+		if s.vacate(n, p); k == 1 {
+			continue
+		}
+		at := d.make(signature.File, 0o644, s.fresh())
+		if slices.ContainsFunc(s.names, func(q signature.Path) bool { return q.In(p) }) {
+			at = d.make(signature.Folder, 0o755, "")
+		}
+		at.mtime = built
+		s.place(n, p, at)
+	}
+}
+
 func (s *sim) chmod(n *simNode, p signature.Path) {
 	at := n.disk.names[p]
 	at.mode ^= 0o011

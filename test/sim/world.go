@@ -30,7 +30,8 @@ type sim struct {
 	asTold  bool // users do what they are told to, no more
 	cloned  bool // a machine was copied
 
-	removed [2]int // who has taken out whom, unless both are zero
+	oldCopy *fakeDisk // that a newcomer is to bring
+	removed [2]int    // who has taken out whom, unless both are zero
 	trace   *strings.Builder
 	steps   int
 	unit    unitOracle
@@ -52,6 +53,7 @@ type sim struct {
 	judges    map[signature.Case]int // who decided
 	healthy   bool                   // no session has ended, and nobody was down
 	told      map[signature.Dot]signature.Version
+	listed    map[listedContent]bool
 	alone     map[signature.Path]map[signature.Dot]bool // changes that nobody has replaced
 	failure   string
 }
@@ -89,7 +91,7 @@ func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 		leases: h.leases,
 		faults: h.faults, names: simNames, habits: habits[0],
 		links: map[[2]int]*link{}, now: epoch, trace: trace, written: map[pair]bool{}, replaced: map[pair]bool{}, puts: map[pair]int{}, past: map[pair]signature.Dot{},
-		judges: map[signature.Case]int{}, healthy: true,
+		judges: map[signature.Case]int{}, healthy: true, listed: map[listedContent]bool{},
 		told: map[signature.Dot]signature.Version{}, alone: map[signature.Path]map[signature.Dot]bool{},
 		origin: map[signature.Dot]signature.Dot{}, dead: map[signature.Dot]signature.Dot{}, overruled: map[signature.Dot]bool{}, outdone: map[signature.Dot]signature.Dot{}, rng: rng,
 	}

@@ -1,0 +1,70 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// A newcomer is filled from a copy that was taken of some node's tree in the middle of a
+// history, and joins when the others have come to rest.
+
+func (s *sim) takeCopy(n *simNode) {
+	s.say("the tree of n%d is copied", n.id)
+	s.oldCopy = imageOf(n).disk
+}
+
+// bringCopy has a newcomer join with the copy, if one was taken. A file that users have
+// replaced or deleted since must not come back, and the newcomer must keep it.
+func (s *sim) bringCopy(rng *rand.Rand) {
+	if s.oldCopy == nil {
+		return
+	}
+	s.now = s.now.Add(time.Minute)
+	n := s.newNode(len(s.nodes))
+	s.say("n%d joins with the copy", n.id)
+	outdated := s.outdated()
+	for _, p := range s.oldCopy.all() {
+		was := s.oldCopy.names[p]
+		s.place(n, p, n.disk.make(was.kind, was.mode, was.content)) // as cp -r does
+	}
+	s.now = s.now.Add(time.Second)
+	n.actor.Incarnation = signature.NewIncarnation(n.time(), 0)
+	s.nodes = append(s.nodes, n)
+	n.start()
+	s.settle(rng)
+	for _, c := range outdated {
+		if at := n.disk.names[c.path]; at != nil && at.content == c.content {
+			s.fail("old copy: %q is back at %s\n%s", c.content, c.path, s.records())
+		}
+	}
+}
+
+// outdated lists the files of the copy that the cluster must recognise: it had them, and
+// users have replaced them. A node whose memory was lost or put back need not, nor one whose
+// clock is so wrong that the newcomer seems to have joined long ago.
+func (s *sim) outdated() (all []pair) {
+	if s.has(clocks|lostMemory|oldMemory|oldTree|oldMachine) || slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.life >= pastLives }) {
+		return nil
+	}
+	for _, p := range s.oldCopy.all() {
+		was, is := s.oldCopy.names[p], s.nodes[0].disk.names[p]
+		if was.kind == signature.File && s.listed[listedContent{p, hashOf(was.content)}] && (is == nil || is.content != was.content) {
+			all = append(all, pair{p, was.content})
+		}
+	}
+	return all
+}
+
+// A listedContent is one that a version has named at a path.
+type listedContent struct {
+	path signature.Path
+	hash signature.Hash
+}
+
+// refusesCopy tells whether v replaces what a newcomer has brought.
+func refusesCopy(v signature.Version, was signature.Record) bool {
+	return v.Case == signature.Forgone && slices.ContainsFunc(was.Listed, func(w signature.Version) bool { return w.Case == signature.Brought })
+}
