@@ -57,7 +57,9 @@ func (t *tree) keep(ctx context.Context, task replica.StoreTask) {
 		return
 	}
 	var c disk.Content
-	if task.Version.Sig.Type == signature.File {
+	if task.Live {
+		c.CopyFrom = task.Path
+	} else if task.Version.Sig.Type == signature.File {
 		c.Batch, c.Staged = batchName(task.Staged.Batch), string(task.Staged.Path)
 	}
 	var err error

@@ -126,7 +126,9 @@ func (c *Core) settle(now time.Time, p signature.Path, r signature.Record, k *co
 		if withoutLosers {
 			break
 		}
-		if v.Dot == t.Version.Dot && t.Form == signature.Plain || v.Sig.SameContent(r.Shown) || k.have[v.Sig.Hash] {
+		// What is shown first loses, too, where only another side has changed the content.
+		shown := v.Dot == t.Version.Dot && t.Form == signature.Plain || v.Sig.SameContent(r.Shown)
+		if shown && (t.Form != signature.Plain || u.sig.SameContent(t.Sig)) || k.have[v.Sig.Hash] {
 			continue
 		}
 		switch v.Sig.Type {
@@ -149,6 +151,11 @@ func (c *Core) settle(now time.Time, p signature.Path, r signature.Record, k *co
 		if _, asked := k.have[v.Sig.Hash]; !asked {
 			k.storing = true
 			fx.Store = append(fx.Store, StoreTask{Path: p, Version: v})
+			return
+		}
+		if shown {
+			k.storing = true
+			fx.Store = append(fx.Store, StoreTask{Path: p, Version: v, Live: true})
 			return
 		}
 		k.fetch = FetchItem{Path: p, Dot: v.Dot, Hash: v.Sig.Hash, Size: v.Sig.Size}
@@ -242,7 +249,7 @@ func (c *Core) stored(now time.Time, ev Stored) {
 		return
 	}
 	k := c.conflicts[ev.Task.Path]
-	if !ev.Task.Asks() {
+	if !ev.Task.Asks() && !ev.Task.Live {
 		c.dropStaged(ev.Task.Path)
 	}
 	if k == nil {

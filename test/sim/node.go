@@ -565,6 +565,9 @@ func (n *simNode) storeTask(t replica.StoreTask, rng *rand.Rand) {
 	if t.Version.Sig.Type == signature.File {
 		c, ok = n.staged[t.Staged]
 	}
+	if at := n.disk.names[t.Path]; t.Live && at != nil {
+		c, ok = at.content, hashOf(at.content) == t.Version.Sig.Hash
+	}
 	if n.full || !n.s.calm && rng.IntN(10) == 0 {
 		ok = false
 	}

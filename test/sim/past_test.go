@@ -151,3 +151,11 @@ func TestChangedUnderANameThatWentWithThePower(t *testing.T) {
 		t.Errorf("power cuts that took the name back took the facts always or never: %v", seen)
 	}
 }
+
+// A copied machine makes a merge take the content that is shown first for one that the other
+// side had replaced. It must be kept all the same.
+func TestMergeKeepsWhatWasShownFirst_I2(t *testing.T) {
+	if s := play(draw(9834, oldMachine|clones|unserved), nil); s.failure != "" {
+		t.Error(s.failure)
+	}
+}
