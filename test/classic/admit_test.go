@@ -19,7 +19,8 @@ func TestAdmitSome(t *testing.T) {
 		w.write("from/"+f, "1")
 	}
 	w.write("rules", "+f^passwd$\n+f^hosts$\n+f\\.conf$\n-*.*") // without a newline
-	w.script("our/filter", `shift 2; exec rsync -aH --delete --exclude-from="$2" --include-from="$1" --exclude='*' /from/ /shell/`)
+	// By itself rsync takes a second edit of the same size within one second for none.
+	w.script("our/filter", `shift 2; exec rsync -aH --modify-window=-1 --delete --exclude-from="$2" --include-from="$1" --exclude='*' /from/ /shell/`)
 	w.script("our/each", `test -f "$4" && exec cp "$4" /simple/`)
 	const common = "exec clsync -w0 -t0 -W /from -R /rules --ignore-exitcode=1 "
 	modes := map[string]string{
@@ -50,6 +51,7 @@ func TestAdmitSome(t *testing.T) {
 	w.eventually("the changes", 20*time.Second, func() bool {
 		for mode := range modes {
 			if w.read(mode+"/a.conf") != "2" {
+				differs = mode + " has the old a.conf"
 				return false
 			}
 		}
