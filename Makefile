@@ -48,7 +48,7 @@ test: install-deps build lint unit simulation fuzz e2e classic crash lxc
 lint: build-all
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
 	go vet ./...
-	go vet -tags soak,clocktest ./test/soak ./signature/clock
+	go vet -tags soak,clocktest ./test/soak ./test/lxc ./signature/clock
 	go tool -modfile=tools/lint/go.mod staticcheck ./...
 
 # The packages by themselves.
@@ -111,16 +111,18 @@ crash-all:
 	CLSYNC_CRASH_LONG=1 CGO_ENABLED=0 go test -count=1 -v -parallel $(or $(E2E_PARALLEL),4) -timeout 120m ./test/crash
 
 # Real daemons for a long time, under everything that may happen to them; then the two
-# regression scenarios again and again. SOAK is how long, SOAK_RUNS how often, SOAK_FLAGS
+# regression scenarios again and again, and PostgreSQL in a container whose server dies.
+# SOAK is how long, SOAK_RUNS how often, SOAK_FLAGS
 # as in: -soak.seed=N -soak.monitor=fsnotify
 .PHONY: soak
 soak:
-	tools/install-deps test
+	tools/install-deps soak
 	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 go test -count=1 -tags soak -v -run TestSoak -timeout 4h ./test/soak -args -soak.time=$(or $(SOAK),10m) $(SOAK_FLAGS)
 	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 go test -count=$(or $(SOAK_RUNS),20) -parallel 4 -timeout 4h -run 'TestAppendedLines|TestLinesByOpenDescriptor' ./test/e2e
 	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=$(or $(SOAK_RUNS),20) -timeout 4h -run TestIndexIsDamaged ./test/e2e
 	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=1 -parallel 4 -timeout 4h ./test/e2e
 	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=1 -timeout 4h ./test/lxc
+	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 go test -count=1 -tags soak -v -run TestPostgres -timeout 4h ./test/lxc
 
 # Real containers, handed over.
 .PHONY: lxc

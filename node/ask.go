@@ -112,6 +112,18 @@ func (t *tree) askPeer(ctx context.Context, to signature.NodeID, q message.Ask) 
 	}
 }
 
+// request is askPeer where a no is an error.
+func (t *tree) request(ctx context.Context, to signature.NodeID, q message.Ask) (message.Reply, error) {
+	if q.Verb > message.Knows && !t.node.knowsPoints(to) {
+		return message.Reply{}, fmt.Errorf("%s is not connected, or of a release that cannot do this for another node", t.node.knownName(to))
+	}
+	r, err := t.askPeer(ctx, to, q)
+	if err == nil && !r.Yes {
+		err = errors.New(r.Text)
+	}
+	return r, err
+}
+
 // asked answers a peer's question in the background. It is run by the tree's goroutine.
 func (t *tree) asked(ctx context.Context, from signature.NodeID, q message.Ask, s *peerSession) error {
 	reply := func(ctx context.Context, r message.Reply) {
@@ -159,6 +171,12 @@ func (t *tree) answer(ctx context.Context, from signature.NodeID, q message.Ask)
 		return nil, err
 	}
 	switch q.Verb {
+	case message.Landed:
+		if len(q.Body) > 0 {
+			return t.answerPoint(ctx, u, q)
+		}
+	case message.Moves:
+		return message.EncodeMoves(t.moves(u)), nil
 	case message.Side:
 		a, err := message.DecodeSideAsk(q.Body)
 		if err != nil {
@@ -171,7 +189,10 @@ func (t *tree) answer(ctx context.Context, from signature.NodeID, q message.Ask)
 		return r.Encode(), err
 	case message.Start:
 		t.log.Info("taking over", "unit", u.Quote(), "peer", t.node.peerName(from))
-		err := t.startUnit(ctx, u)
+		err := t.startUnit(ctx, u, from)
+		if err == nil {
+			t.noteMove(u, "taken over from %s, by a handover", t.node.knownName(from))
+		}
 		if err == nil || t.node.leases.authority(lease.Unit{Tree: t.name, Name: string(u)}).Held {
 			return nil, err // or it is held for somebody who has claimed it here meanwhile
 		}
@@ -220,6 +241,12 @@ func (t *tree) answerUnit(ctx context.Context, from signature.NodeID, u unit.Nam
 		return t.node.leases.mayInherit(ctx, t, u, from)
 	case message.Landed:
 		return t.landedAll(ctx, u, q.Known)
+	case message.Cede:
+		return t.cede(ctx, u, from)
+	case message.Revive:
+		return t.revive(ctx, u, len(q.Body) > 0)
+	case message.HandBack:
+		return t.handBack(ctx, u, from)
 	case message.Runs:
 		runs, err := t.runs(ctx, u)
 		if err == nil && !runs {

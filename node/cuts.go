@@ -91,7 +91,7 @@ func (t *tree) decode(ctx context.Context, in inbound, s *peerSession) (replica.
 				t.send(in.from, message.TypeHead, t.head().Encode())
 			}
 			s.open, s.known, s.braked = true, h.Known, h.Braked
-			return replica.PeerUp{ID: in.from, Known: h.Known, Landed: h.Landed, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly}, nil
+			return replica.PeerUp{ID: in.from, Known: h.Known, Landed: h.Landed, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly, NoPoints: !t.node.knowsPoints(in.from)}, nil
 		}
 		s.known, s.braked = h.Known, h.Braked
 		return replica.HeadIn{ID: in.from, Known: h.Known, Landed: h.Landed, Digest: h.Digest}, nil
@@ -197,7 +197,10 @@ func (t *tree) takePage(in inbound, s *peerSession) (replica.Event, error) {
 	for _, u := range p.Units {
 		c.weight += 512 + len(u.Name) + 64*(len(u.Marks)+len(u.Split.Parties)+len(u.Split.Found))
 	}
-	c.units = append(c.units, p.Units...)
+	for _, r := range p.Runs {
+		c.weight += 256 + len(r.Unit) + 64*len(r.Point)
+	}
+	c.units, c.runs = append(c.units, p.Units...), append(c.runs, p.Runs...)
 	if len(c.dots) > signature.MaxActors {
 		return nil, fmt.Errorf("%w: a cut of more than %d actors", ErrProtocol, signature.MaxActors)
 	}
@@ -313,7 +316,7 @@ func (t *tree) sendCut(ctx context.Context, c replica.CutOut) {
 	}
 	s.nextCut++
 	id := s.nextCut
-	cut := message.Cut{Tree: t.name, ID: id, Listings: c.Cut.Listings, Knowledge: c.Cut.Knowledge, Whole: c.Cut.Whole, Floor: c.Cut.Floor, Since: c.Cut.Since, Units: c.Cut.Units}
+	cut := message.Cut{Tree: t.name, ID: id, Listings: c.Cut.Listings, Knowledge: c.Cut.Knowledge, Whole: c.Cut.Whole, Floor: c.Cut.Floor, Since: c.Cut.Since, Units: c.Cut.Units, Runs: c.Cut.Runs}
 	s.sending = id
 	// A small one goes at once, if there is room. One that must wait, or be cut into
 	// pages first, is not the tree's goroutine's to send.

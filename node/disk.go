@@ -112,6 +112,9 @@ func (t *tree) watched(m *monitor.Monitor, seen monitor.Stats) monitor.Stats {
 func (t *tree) hint(ctx context.Context, batch []monitor.Hint) {
 	flat := replica.Hinted{Now: true}
 	for _, h := range batch {
+		if v := t.viewOf(h.Path); v != nil && v.Postpone(h.Path, h.Deep) {
+			continue
+		}
 		if h.Deep {
 			t.post(ctx, replica.Hinted{Paths: []signature.Path{h.Path}, Deep: true})
 		} else if h.Path != "" {
@@ -162,6 +165,7 @@ func (t *tree) lookAll(ctx context.Context) error {
 			}
 		}
 		if len(seen) > 0 {
+			t.noticeStarts(ctx, seen)
 			t.post(ctx, replica.Looked{Looks: seen})
 		}
 	})
@@ -184,12 +188,13 @@ func (t *tree) lookOne(ctx context.Context, task replica.LookTask) {
 		seen[0], _ = t.look(ctx, r, task, true)
 		t.harden(r, seen)
 	}) {
+		t.noticeStarts(ctx, seen)
 		t.post(ctx, replica.Looked{Looks: seen})
 	}
 }
 
-// look looks at one path. A file that its writer has truncated, and has open, is put off.
-func (t *tree) look(ctx context.Context, r *signature.Root, task replica.LookTask, large bool) (s replica.Seen, left int64) {
+// lookLive looks at one path on the disk. A file that its writer has truncated, and has open, is put off.
+func (t *tree) lookLive(ctx context.Context, r *signature.Root, task replica.LookTask, large bool) (s replica.Seen, left int64) {
 	later := replica.Seen{Task: task, Look: signature.Look{Path: task.Path}, Later: task.RewriteRest(), Truncated: true}
 	if task.Rewritten(signature.Signature{}) && t.isWritten(r, task.Path, signature.StatMark{}) {
 		return later, 0

@@ -1,10 +1,13 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
+	"github.com/google/renameio/v2"
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/node/replica"
@@ -116,4 +119,24 @@ func syncRoot(r *signature.Root) error {
 		return &os.PathError{Op: "sync file system of", Path: signature.Quote(r.Dir()), Err: err}
 	}
 	return nil
+}
+
+// syncDisk syncs the file system of the tree.
+func (t *tree) syncDisk(ctx context.Context) (err error) {
+	if !t.root.with(ctx, func(r *signature.Root) { err = syncRoot(r) }) {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// writeDurably replaces a file of the state folder, so that a power cut leaves the new one.
+func writeDurably(path string, b []byte) error {
+	if err := renameio.WriteFile(path, b, 0o600, renameio.WithTempDir(filepath.Dir(path))); err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/restore"
+	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/index"
@@ -48,7 +49,7 @@ func (n *Node) jailed() string {
 func (n *Node) Status(ctx context.Context) (control.Status, error) {
 	s := control.Status{Node: control.Self{
 		ID: n.id.String(), Name: n.name, Version: n.release, UptimeSeconds: int64(time.Since(n.started).Seconds()),
-		Listen: n.hub.Addr().String(), Rsync: n.version.String(), Jail: n.jailed(), Cluster: n.config().Cluster,
+		Listen: n.hub.Addr().String(), Rsync: n.version.String(), Jail: n.jailed(), Drained: n.drained(), Cluster: n.config().Cluster,
 	}}
 	about := n.about()
 	s.Node.About = shown(&about)
@@ -196,6 +197,7 @@ func (t *tree) status() control.Tree {
 	}
 	s.Frozen, s.Unleased = t.frozen(), t.unleased()
 	now := clock.Now()
+	s.Behind = t.allBehind(now)
 	if n, since := t.core.Busy(); n > 0 {
 		s.Busy, s.BusySeconds = int64(n), now.Sub(since).Seconds()
 	}
@@ -209,11 +211,7 @@ func (t *tree) status() control.Tree {
 			}
 			continue
 		}
-		why := p.Why
-		if p.Err != nil {
-			why += ": " + p.Err.Error()
-		}
-		note := control.PathNote{Path: string(p.Path), Reason: why, Since: p.Since}
+		note := control.PathNote{Path: string(p.Path), Reason: stuckText(p), Since: p.Since}
 		if p.Look {
 			s.Unreadable = append(s.Unreadable, note)
 			continue
@@ -413,6 +411,9 @@ func (n *Node) RestoreConflict(ctx context.Context, tree, id, to string) error {
 		}
 		if to == "" {
 			to = string(k.Path)
+		}
+		if u := unit.Name(k.Path); to == string(k.Path) && holdsUnit(k) && t.cfg.Load().Units.Names(u) && (u == unit.Whole || t.stands(ctx, u)) {
+			return t.restoreUnit(ctx, u, k)
 		}
 		p, err := signature.ParsePath(to)
 		if err != nil {

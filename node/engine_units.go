@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -79,7 +80,7 @@ func (t *tree) unitStatus(ctx context.Context, u unit.Name) (control.Unit, error
 	}
 	s.LastRun = t.lastRun(u)
 	err := t.call(ctx, func() {
-		s.Held = t.heldUnit(string(u))
+		s.Held, s.Behind = t.heldUnit(string(u)), t.behind(clock.Now(), u)
 		if t.core.Undecided(string(u)) {
 			for _, side := range t.core.SplitSides(string(u)) {
 				s.Sides = append(s.Sides, t.unitSide(side))
@@ -96,11 +97,7 @@ func (t *tree) unitStatus(ctx context.Context, u unit.Name) (control.Unit, error
 		s.Pending, s.PendingBytes, s.Undecided = int64(part.Pending), part.PendingBytes, int64(part.Conflicts)
 		s.Waiting, s.Local = int64(part.Waiting), int64(part.Local)
 		for _, b := range part.Stuck {
-			why := b.Why
-			if b.Err != nil {
-				why += ": " + b.Err.Error()
-			}
-			s.Blocked = append(s.Blocked, control.PathNote{Path: string(b.Path), Reason: why, Since: b.Since})
+			s.Blocked = append(s.Blocked, control.PathNote{Path: string(b.Path), Reason: stuckText(b), Since: b.Since})
 		}
 	})
 	return s, err
@@ -146,6 +143,11 @@ func (n *Node) treeOfUnit(ctx context.Context, name string, u unit.Name) (*tree,
 	case 1:
 		return have[0], nil
 	case 0:
+		for _, c := range n.config().Trees {
+			if t := n.tree(c.Name); (name == "" || name == c.Name) && c.Units.Names(u) && (t == nil || !t.opened.Load()) {
+				return nil, fmt.Errorf("%w: tree %s does not run yet; see: clsync status", control.ErrRefused, c.Name)
+			}
+		}
 		return nil, fmt.Errorf("%w: unit %s; see: clsync units list", control.ErrNotFound, u.Quote())
 	}
 	return nil, fmt.Errorf("%w: %d trees have a unit %s; say which with --tree", control.ErrRefused, len(have), u.Quote())
@@ -164,9 +166,29 @@ func (t *tree) stands(ctx context.Context, u unit.Name) (found bool) {
 	return found
 }
 
-// begin hands a handover or checkpoint to the tree and returns.
-func (t *tree) begin(c *course, f func(context.Context) error) {
-	t.courses <- func(ctx context.Context) { c.end(f(ctx)) } // room for the one that beginCourse let in
+// begin hands a course to the tree and returns where its end is told.
+func (t *tree) begin(c *course, f func(context.Context) error) <-chan error {
+	done := make(chan error, 1)
+	t.courses <- func(ctx context.Context) { // room for the one that beginCourse let in
+		resume := t.pointMaker(c.unit).pause(ctx)
+		err := f(ctx)
+		resume()
+		c.end(err)
+		done <- err
+	}
+	return done
+}
+
+// await begins a course and waits for its end. It goes on if ctx ends.
+func (t *tree) await(ctx context.Context, c *course, f func(context.Context) error) error {
+	select {
+	case err := <-t.begin(c, f):
+		return err
+	case <-t.loopDone:
+		return errTreeEnded
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 // HandOver begins to move what runs in a unit to another node.
@@ -195,6 +217,12 @@ func (n *Node) HandOver(ctx context.Context, tree, name, to string, dry bool) er
 	n.mu.Unlock()
 	if peer.IsZero() {
 		return fmt.Errorf("%w: no node %q is connected; see: clsync nodes list", control.ErrRefused, to)
+	}
+	if err := t.greeted(ctx); err != nil {
+		return err
+	}
+	if open, err := t.openPeers(ctx); err != nil || !slices.Contains(open, peer) {
+		return errors.Join(err, fmt.Errorf("%w: %s does not have tree %s", control.ErrRefused, to, t.name))
 	}
 	if dry {
 		return refusedAs((&course{t: t, unit: unit.Name(name), peer: peer}).mayHand(ctx))

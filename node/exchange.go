@@ -126,7 +126,7 @@ func (t *tree) fetch(ctx context.Context, task replica.FetchTask) {
 		fit, rest, done := t.fit(ctx, task.Items)
 		defer done()
 		if task.Items = fit; len(fit) > 0 {
-			rest = append(rest, t.receive(ctx, task, r)...)
+			rest = append(rest, t.stage(ctx, task, r)...)
 		}
 		t.post(ctx, replica.Fetched{Batch: task.Batch, Items: rest})
 		return nil
@@ -386,6 +386,9 @@ func (t *tree) serve(ctx context.Context, from signature.NodeID, w message.Want,
 	marks := make([]signature.StatMark, len(w.Items))
 	for i, it := range w.Items {
 		answers[i] = message.NotHere
+		if _, copied := t.viewed(it); copied {
+			continue // the live file has gone on, or may at any moment
+		}
 		if m, ok := t.core.Serves(it.Path, it.Hash); ok {
 			answers[i], marks[i] = message.Sealed, m
 		}
@@ -504,12 +507,14 @@ func (t *tree) pushFrom(ctx context.Context, to signature.NodeID, w message.Want
 	return err
 }
 
-// pushKept serves contents that only the conflict store or a snapshot has, from a
+// pushKept serves contents that only the conflict store, a snapshot or a view has, from a
 // folder in which they have the names they were asked for by.
 func (t *tree) pushKept(ctx context.Context, to signature.NodeID, w message.Want, root *signature.Root, which []int, answers []message.Answer) {
 	want := map[signature.Path]disk.Source{}
 	for _, i := range which {
-		if id, ok := t.kept.find(w.Items[i].Hash); ok {
+		if from, ok := t.viewed(w.Items[i]); ok {
+			want[w.Items[i].Path] = from
+		} else if id, ok := t.kept.find(w.Items[i].Hash); ok {
 			want[w.Items[i].Path] = disk.Source{Kept: id}
 		} else if id, ok := t.snapshots.find(w.Items[i].Hash); ok {
 			want[w.Items[i].Path] = disk.Source{Snapshot: id}

@@ -119,7 +119,7 @@ func (t *tree) beginCourse(verb string, u unit.Name, peer string) (*course, erro
 	t.handing.mu.Lock()
 	defer t.handing.mu.Unlock()
 	if t.handing.busy {
-		return nil, fmt.Errorf("%w: a handover or checkpoint of tree %s is under way; see: clsync units list", control.ErrRefused, t.name)
+		return nil, fmt.Errorf("%w: a handover, checkpoint, snapshot or rollback of tree %s is under way; see: clsync units list", control.ErrRefused, t.name)
 	}
 	if t.handing.runs == nil {
 		t.handing.runs = map[unit.Name]*control.UnitRun{}
@@ -245,10 +245,7 @@ func (c *course) mayHand(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r, err := t.askPeer(ctx, c.peer, message.Ask{Verb: message.Ready, Unit: string(c.unit), Patience: time.Minute})
-	if err == nil && !r.Yes {
-		err = errors.New(r.Text)
-	}
+	_, err = t.request(ctx, c.peer, message.Ask{Verb: message.Ready, Unit: string(c.unit), Patience: time.Minute})
 	return err
 }
 
@@ -258,33 +255,42 @@ func (c *course) hotPass(ctx context.Context, peers ...signature.NodeID) (err er
 	if err = c.pass(ctx, peers, hotPatience, false); err != nil {
 		return err
 	}
-	if !c.t.root.with(ctx, func(r *signature.Root) { err = syncRoot(r) }) {
-		return context.Cause(ctx)
-	}
-	return err
+	return c.t.syncDisk(ctx)
 }
 
-// pass waits until all that has changed in the unit stands on the disks of these peers.
+// pass waits until all that has changed in the unit stands on the disks of these peers. While
+// the unit runs, staging is enough where it lands by points.
 func (c *course) pass(ctx context.Context, peers []signature.NodeID, bound time.Duration, quiet bool) error {
 	t := c.t
 	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("not done within %s", bound))
 	defer cancel()
-	k, err := t.settle(ctx, c.unit, quiet)
+	m, at := t.pointMaker(c.unit), clock.Now()
+	var k signature.Knowledge
+	var err error
+	if quiet {
+		k, err = m.listFrozen(ctx, at)
+	} else {
+		k, err = t.settle(ctx, c.unit, false)
+	}
 	if err != nil {
 		return err
 	}
 	answers := make(chan error, len(peers))
 	for _, id := range peers {
 		go func() {
-			r, err := t.askPeer(ctx, id, message.Ask{Verb: message.Landed, Unit: string(c.unit), Patience: bound, Known: k})
-			if err == nil && !r.Yes {
-				err = errors.New(r.Text)
+			if !quiet && m.active.Load() && t.node.knowsPoints(id) {
+				answers <- t.awaitStep(ctx, id, c.unit, message.PointStaged, k)
+				return
 			}
+			_, err := t.request(ctx, id, message.Ask{Verb: message.Landed, Unit: string(c.unit), Patience: bound, Known: k})
 			answers <- err
 		}()
 	}
 	for range peers {
 		err = errors.Join(err, <-answers)
+	}
+	if err == nil && quiet {
+		m.locked(func() { m.safe = at })
 	}
 	return err
 }
@@ -397,7 +403,8 @@ func (c *course) stop(ctx context.Context) error {
 		return fmt.Errorf("%w; %s runs on %s and STANDS FROZEN on %s, where it must not go on. Mend what the hook says; then, there: systemctl restart clsync, which ends it", err, c.unit.Quote(), c.t.node.knownName(c.peer), c.t.node.name)
 	}
 	c.t.dropNote()
-	return nil
+	c.t.noteMove(c.unit, "handed over to %s", c.t.node.knownName(c.peer))
+	return ended(ctx, c.t.pointMaker(c.unit).stopped(ctx))
 }
 
 // resolve asks the peer whether it runs the unit until it says so, or until its lease has
@@ -476,6 +483,7 @@ func (t *tree) resumeHandover(ctx context.Context) {
 		return
 	}
 	c.peer = peer
+	defer t.pointMaker(c.unit).pause(ctx)()
 	if n.Stage == stageHanded {
 		var notStarted error
 		if notStarted, err = c.resolve(ctx); err == nil && notStarted == nil {

@@ -27,7 +27,7 @@ type heldCut struct {
 }
 
 func (h *heldCut) event(from signature.NodeID) replica.Event {
-	return replica.CutIn{From: from, Cut: replica.Cut{Listings: h.listings, Knowledge: h.known, Whole: h.whole, Floor: h.floor, Since: h.made, Units: h.units}}
+	return replica.CutIn{From: from, Cut: replica.Cut{Listings: h.listings, Knowledge: h.known, Whole: h.whole, Floor: h.floor, Since: h.made, Units: h.units, Runs: h.runs}}
 }
 
 // hearsay names a connected node of which k knows more than it has said itself, and

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
@@ -120,13 +121,13 @@ func (t *tree) stillKept(r *signature.Root, id string) error {
 }
 
 // release removes a batch of which nothing is needed any more.
-func (t *tree) release(ctx context.Context, batch uint64) {
+func (t *tree) release(ctx context.Context, batch string) {
 	t.root.with(ctx, func(r *signature.Root) {
 		d, err := t.openDisk(r)
 		if err == nil {
 			defer d.Close()
 			fail.Point(fail.Release)
-			err = d.RemoveBatch(batchName(batch))
+			err = d.RemoveBatch(batch)
 		}
 		if err != nil {
 			t.log.Warn("staging cannot be cleared; done at the next start", "err", err)
@@ -145,7 +146,14 @@ func (t *tree) tidy(ctx context.Context) {
 		}
 		defer d.Close()
 		fail.Point(fail.Sweep)
-		if err := d.Sweep(func(string) bool { return false }); err != nil {
+		if err := d.Restage(ctx, t.points.staged); err != nil {
+			t.log.Error("a point that was landing may lack contents; they are asked for again", "err", err)
+		}
+		needed := map[string]bool{}
+		for _, f := range t.points.staged {
+			needed[f.Batch] = true
+		}
+		if err := d.Sweep(func(batch string) bool { return needed[batch] }); err != nil {
 			t.log.Warn("staging cannot be cleared", "err", err)
 		}
 	})
@@ -208,6 +216,25 @@ type keptStates struct {
 	files  map[signature.Hash]string
 	gone   int64     // were deleted with the private folder,
 	goneAt time.Time // lately
+
+	largest atomic.Pointer[keptSize] // as of the last time that the store was read
+}
+
+// keptSize is what the conflict store takes, and its largest entry.
+type keptSize struct {
+	states int
+	bytes  int64
+	id     string
+}
+
+func (k *keptStates) measure(all []disk.Conflict) {
+	s, most := &keptSize{states: len(all)}, int64(0)
+	for _, c := range all {
+		if s.bytes += c.Size; c.Size > most {
+			s.id, most = c.ID, c.Size
+		}
+	}
+	k.largest.Store(s)
 }
 
 // goneFor is for how long status says that kept states were deleted.
@@ -290,6 +317,7 @@ func (t *tree) findKept(ctx context.Context) {
 			t.log.Warn("conflict store cannot be read", "err", err)
 			return
 		}
+		t.kept.measure(kept)
 		for _, c := range kept {
 			t.kept.add(c.ID, c.Sig.Hash)
 		}
@@ -306,7 +334,9 @@ func (t *tree) conflicts(ctx context.Context) ([]disk.Conflict, error) {
 			return
 		}
 		defer d.Close()
-		kept, err = d.Conflicts()
+		if kept, err = d.Conflicts(); err == nil {
+			t.kept.measure(kept)
+		}
 	})
 	slices.SortFunc(kept, func(a, b disk.Conflict) int { return int(min(1, max(-1, b.Note.When-a.Note.When))) })
 	return kept, err

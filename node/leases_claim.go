@@ -27,6 +27,13 @@ type asked struct {
 	// undone, of frozen: what the node that it was handed to made of it before it said that it
 	// did not take it over. That has lost.
 	undone signature.Knowledge
+	from   signature.NodeID // that hands it over to this one
+}
+
+// claimed is what a claim came to.
+type claimed struct {
+	lease.Result
+	start *control.StartingPoint // nil: it goes on from all that was written
 }
 
 // errGoneOn says that what stands still has gone on elsewhere.
@@ -35,17 +42,17 @@ var errGoneOn = errors.New("the unit has gone on elsewhere while it stood frozen
 // claim claims a unit for this node. nil: it is held here, all that others know of it and
 // can give is on this disk, and nothing is being applied into it any more. alone is the
 // operator's word that no majority is needed.
-func (l *leases) claim(ctx context.Context, t *tree, u unit.Name, how asked) (lease.Result, error) {
+func (l *leases) claim(ctx context.Context, t *tree, u unit.Name, how asked) (claimed, error) {
 	if !t.cfg.Load().Lease {
-		return lease.Result{}, l.unleased(t)
+		return claimed{}, l.unleased(t)
 	}
 	key := lease.Unit{Tree: t.name, Name: string(u)}
 	if err := l.settleBefore(ctx, t, key, how.stopped || how.frozen); err != nil {
-		return lease.Result{}, err
+		return claimed{}, err
 	}
 	var e *entry // nil: it was held before
 	first := false
-	r, err := l.ask(ctx, key, func(h *lease.Holder) (lease.Effects, bool) {
+	granted, err := l.ask(ctx, key, func(h *lease.Holder) (lease.Effects, bool) {
 		if _, begun := l.notes[key]; !begun {
 			if e = l.entering[key]; e == nil {
 				e, first = &entry{asked: how, shut: how.frozen, done: make(chan struct{})}, true
@@ -58,20 +65,22 @@ func (l *leases) claim(ctx context.Context, t *tree, u unit.Name, how asked) (le
 		}
 		return fx, true
 	})
+	r := claimed{Result: granted}
 	if err == nil && !r.OK {
-		err = l.refused(t, u, r)
+		err = l.refused(t, u, granted)
 	}
 	switch {
 	case e == nil && err == nil:
 		return r, t.drained(ctx)
 	case first:
-		return r, l.enter(ctx, t, key, e, err)
+		err = l.enter(ctx, t, key, e, err)
+		return claimed{granted, e.start}, err
 	case err != nil:
 		return r, err
 	}
 	select {
 	case <-e.done:
-		return r, e.err
+		return claimed{granted, e.start}, e.err
 	case <-ctx.Done():
 		return r, context.Cause(ctx)
 	}
@@ -83,13 +92,13 @@ func (l *leases) unleased(t *tree) error {
 
 // inherit claims a unit that another node hands over to this one. It is kept for it, and not
 // every voter need have heard that yet.
-func (l *leases) inherit(ctx context.Context, t *tree, u unit.Name) error {
+func (l *leases) inherit(ctx context.Context, t *tree, u unit.Name, from signature.NodeID) error {
 	turn, err := l.turn(ctx, lease.Unit{Tree: t.name, Name: string(u)})
 	if err != nil {
 		return err
 	}
 	for end := clock.SinceBoot() + askRound; ; {
-		_, err := l.claim(ctx, t, u, asked{})
+		_, err := l.claim(ctx, t, u, asked{from: from})
 		if err == nil {
 			return nil
 		}
@@ -196,7 +205,11 @@ func (l *leases) refused(t *tree, u unit.Name, r lease.Result) error {
 	if others || len(r.Silent) == 0 || len(l.members)-len(r.Silent) >= need {
 		return err
 	}
-	err = fmt.Errorf("%w. Only if %s is off for certain, or what it runs is wanted twice: clsync units claim %s --alone", err, strings.Join(r.Silent, " and "), u.Quote())
+	off := "is off for certain, or what it runs"
+	if len(r.Silent) > 1 {
+		off = "are off for certain, or what they run"
+	}
+	err = fmt.Errorf("%w. Only if %s %s is wanted twice: clsync units claim %s --alone", err, strings.Join(r.Silent, " and "), off, u.Quote())
 	if len(l.members) == 2 {
 		err = fmt.Errorf("%w; alone = \"claim\" does so by itself; a third voter, also one without trees (observer = true), makes both unnecessary", err)
 	}
@@ -361,16 +374,21 @@ func (n *Node) ClaimUnit(ctx context.Context, tree, name string, a control.Claim
 	if err != nil {
 		return control.Claimed{}, err
 	}
-	var r lease.Result
-	if a.DryRun {
-		r, err = n.leases.wouldHold(ctx, t, u, a.Alone)
-	} else {
+	if err := t.beingReplaced(u); err != nil {
+		return control.Claimed{DryRun: a.DryRun}, err
+	}
+	var r claimed
+	if n.drained() && !n.leases.authority(lease.Unit{Tree: t.name, Name: name}).Held {
+		err = refusedAs(n.errDrained())
+	} else if a.DryRun {
+		r.Result, err = n.leases.wouldHold(ctx, t, u, a.Alone)
+	} else if err = t.letNewestFirst(ctx, u, a.Alone); err == nil {
 		r, err = n.leases.claim(ctx, t, u, asked{alone: a.Alone, stopped: a.Stopped})
 	}
 	if err != nil {
 		return control.Claimed{DryRun: a.DryRun}, err
 	}
-	c := control.Claimed{Tree: t.name, Unit: name, DryRun: a.DryRun, Epoch: r.Epoch, Alone: r.Alone, Absent: []control.Absence{}}
+	c := control.Claimed{Tree: t.name, Unit: name, DryRun: a.DryRun, Epoch: r.Epoch, Alone: r.Alone, Point: r.start, Absent: []control.Absence{}}
 	err = t.call(ctx, func() {
 		part := t.core.Beneath(u.Folder(), nil)
 		c.Pending, c.PendingBytes = int64(part.Pending), part.PendingBytes
@@ -462,6 +480,9 @@ func (n *Node) YieldUnit(ctx context.Context, tree, name string, a control.Yield
 		return y, err
 	}
 	y.Tree = t.name
+	if err := t.beingReplaced(u); err != nil {
+		return y, err
+	}
 	key := lease.Unit{Tree: t.name, Name: name}
 	turn, err := n.leases.turn(ctx, key)
 	if err != nil {
@@ -480,7 +501,7 @@ func (n *Node) YieldUnit(ctx context.Context, tree, name string, a control.Yield
 		return y, nil
 	}
 	if y.Held {
-		k, err := t.settle(ctx, u, true)
+		k, err := t.pointMaker(u).last(ctx)
 		rival := false // it takes nothing from here while it holds the unit too
 		if err == nil {
 			rival, err = n.leases.contested(ctx, key)
@@ -493,6 +514,7 @@ func (n *Node) YieldUnit(ctx context.Context, tree, name string, a control.Yield
 		}
 	}
 	if y.Held, err = n.leases.release(ctx, t.name, u, signature.NodeID{}, turn); err == nil && y.Held {
+		t.noteMove(u, "stopped and let go")
 		t.log.Info("lease is let go", "unit", signature.Quote(name), "landed", y.Landed)
 	} else if err == nil && n.leases.authority(key).Held {
 		err = fmt.Errorf("%w: %s was claimed here again meanwhile, and stays held", control.ErrRefused, u.Quote())

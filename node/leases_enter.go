@@ -19,7 +19,8 @@ import (
 // others know of it still lands.
 type entry struct {
 	asked asked
-	shut  bool // nothing lands any more
+	shut  bool                   // nothing lands any more
+	start *control.StartingPoint // once done is closed
 	done  chan struct{}
 	err   error // once done is closed
 }
@@ -41,10 +42,17 @@ func (l *leases) enter(ctx context.Context, t *tree, u lease.Unit, e *entry, err
 			err = t.asItWas(ctx, name, e.asked)
 		}
 		if err == nil {
+			defer t.deliver(replica.Stay{Unit: u.Name})
+			err = t.stay(ctx, name)
+		}
+		if err == nil {
 			err = l.call(ctx, func(run context.Context) { e.shut = true; l.publish(run) })
 		}
 		if err == nil {
 			err = t.drained(ctx)
+		}
+		if err == nil && !e.asked.frozen && e.asked.from.IsZero() {
+			e.start, err = t.startingPoint(ctx, name)
 		}
 	}
 	begun := false
@@ -68,6 +76,8 @@ func (l *leases) enter(ctx context.Context, t *tree, u lease.Unit, e *entry, err
 		l.publish(run)
 	}))
 	if begun {
+		t.pointMaker(name).claimed()
+		t.noteClaim(name, term, e)
 		t.deliver(replica.TermBegun{Unit: u.Name, Epoch: term.epoch, Alone: term.alone, Own: e.asked.frozen})
 		err = t.until(context.WithoutCancel(ctx), t.inTerm(name, true))
 	}
@@ -117,7 +127,7 @@ func (t *tree) asItWas(ctx context.Context, u unit.Name, a asked) error {
 // letGo lets a unit go in which nothing runs any more, once all that was changed in its term
 // is known for such. turn is as release has it.
 func (l *leases) letGo(ctx context.Context, t *tree, u unit.Name, turn uint64) error {
-	if _, err := t.settle(ctx, u, true); err != nil {
+	if _, err := t.pointMaker(u).last(ctx); err != nil {
 		return err
 	}
 	_, err := l.release(ctx, t.name, u, signature.NodeID{}, turn)
@@ -173,14 +183,15 @@ type landing struct {
 	line      signature.Dot
 	split     string // what a split brain of it waits for
 	undecided bool
+	guarded   bool // this disk shows a point
 }
 
 func (l landing) over() bool { return l.known && l.left == 0 && l.split == "" }
 
 // short says whether a unit may begin that gets no further. One that is to be replaced by
-// another variant may not.
+// another variant may not, unless it waits for a point of that which will not come.
 func (l landing) short(t *tree, u unit.Name) error {
-	if l.split != "" && !l.undecided {
+	if l.split != "" && !l.undecided && !l.guarded {
 		return fmt.Errorf("%w: %s cannot begin on %s: %s", control.ErrRefused, u.Quote(), t.node.name, l.split)
 	}
 	t.log.Warn("a unit begins without the latest that others changed in it", "unit", u.Quote(), "paths", l.left)
@@ -190,8 +201,8 @@ func (l landing) short(t *tree, u unit.Name) error {
 func (t *tree) landing(ctx context.Context, u unit.Name, k signature.Knowledge) (l landing, err error) {
 	err = t.call(ctx, func() {
 		part := t.core.Beneath(u.Folder(), k)
-		l = landing{known: t.core.Knowledge().CoversAll(k), left: part.Behind - part.Nowhere, bytes: part.PendingBytes, fetching: part.Fetching, cuts: t.core.Counters().CutsTaken}
-		l.line = t.core.Line(string(u))
+		l = landing{known: t.core.Knowledge().CoversAll(k), left: t.core.ToLand(string(u), k), bytes: part.PendingBytes, fetching: part.Fetching, cuts: t.core.Counters().CutsTaken}
+		l.line, l.guarded = t.core.Line(string(u)), t.core.Following(string(u)).Guarded()
 		l.split, l.undecided = t.core.SplitWaits(string(u))
 	})
 	return l, err

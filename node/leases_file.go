@@ -8,12 +8,9 @@ import (
 	"log/slog"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/google/renameio/v2"
 
 	"github.com/clsync/clsync/node/lease"
 	"github.com/clsync/clsync/signature"
@@ -117,15 +114,8 @@ func (l *leases) write() (err error) {
 	if err != nil {
 		return err
 	}
-	if err := renameio.WriteFile(l.path, append(b, '\n'), 0o600); err != nil {
+	if err := writeDurably(l.path, append(b, '\n')); err != nil {
 		return fmt.Errorf("write leases: %w", err)
-	}
-	dir, err := os.Open(filepath.Dir(l.path))
-	if err != nil {
-		return fmt.Errorf("write leases: %w", err)
-	}
-	if err := errors.Join(dir.Sync(), dir.Close()); err != nil {
-		return fmt.Errorf("write leases: sync folder: %w", err)
 	}
 	return nil
 }

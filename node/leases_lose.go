@@ -80,6 +80,10 @@ func (l *leases) stop(ctx context.Context, u lease.Unit, epoch uint64, left time
 	f.Epoch, f.Seconds = epoch, left.Seconds()
 	var errs error
 	end := clock.SinceBoot() + left
+	defer t.noteMove(name, "stopped: its lease could not be renewed")
+	thawing, cancel := context.WithTimeout(ctx, left/10) // what is frozen cannot shut down in order
+	defer t.pointMaker(name).pause(thawing)()
+	cancel()
 	if t.hooked(hookLeaseLost) {
 		half := left / 2
 		if half <= 0 {

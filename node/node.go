@@ -39,6 +39,7 @@ type Node struct {
 	rsync    string
 	version  rsync.Version
 	jail     rsync.JailMode
+	drain    draining
 
 	mu      sync.Mutex
 	cfg     *config.Config
@@ -128,6 +129,7 @@ func New(c *config.Config, log *slog.Logger, release string) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	n.readDrain()
 	if n.leases, err = newLeases(n, c); err != nil {
 		return nil, errors.Join(err, n.hub.Close())
 	}

@@ -25,7 +25,9 @@ func (t *tree) perform(ctx context.Context, fx replica.Effects) error {
 		t.findAuthority(ctx, u)
 	}
 	for _, n := range fx.Notices {
-		t.notice(n)
+		if t.notice(n); n.Kind == replica.NoticeUnit {
+			t.endLoser(ctx, unitAt(n.Path))
+		}
 	}
 	for _, a := range fx.Accepted {
 		a.Asker.(chan int) <- a.Made // which has room for it
@@ -60,11 +62,20 @@ func (t *tree) perform(ctx context.Context, fx replica.Effects) error {
 	for _, s := range fx.Store {
 		t.jobs.push(func(ctx context.Context) { t.keep(ctx, s) })
 	}
+	for _, u := range fx.Sync {
+		t.jobs.push(func(ctx context.Context) { t.syncStaged(ctx, u) })
+	}
+	for _, s := range fx.Salvage {
+		t.jobs.push(func(ctx context.Context) { t.salvage(ctx, s) })
+	}
+	if len(fx.Discard) > 0 {
+		t.jobs.push(func(ctx context.Context) { t.discard(ctx, fx.Discard) })
+	}
 	for _, f := range fx.Fetch {
 		t.fetch(ctx, f)
 	}
 	for _, b := range fx.Release {
-		t.jobs.push(func(ctx context.Context) { t.release(ctx, b) })
+		t.jobs.push(func(ctx context.Context) { t.release(ctx, batchName(b)) })
 	}
 	if len(fx.Looks) > 0 {
 		t.looks.push(fx.Looks)
@@ -206,6 +217,8 @@ func (t *tree) notice(n replica.Notice) {
 	case n.Kind == replica.NoticeUnit:
 		t.log.Info("unit goes on", "unit", unitAt(n.Path).Quote())
 		t.tellUnit(unitAt(n.Path), false, n.Text)
+	case n.Kind == replica.NoticePoint:
+		t.log.Warn("the copy is not consistent; changes land file by file until a point is complete", "unit", unitAt(n.Path).Quote(), "why", n.Text)
 	case n.Kind == replica.NoticeBrake:
 		t.log.Warn("brake", "what", n.Text)
 	case n.Kind == replica.NoticeMarks:

@@ -22,7 +22,9 @@ const maxPinned = 4096
 
 // splitCaseName names the folder of the conflict store in which the variant stands that
 // lost a split.
-func splitCaseName(id signature.Case) string { return "unit-" + hex.EncodeToString(id[:6]) }
+func splitCaseName(id signature.Case) string { return variantCase + hex.EncodeToString(id[:6]) }
+
+const variantCase = "unit-"
 
 func (t *tree) pinnedDir() string { return t.node.stateDir("trees", t.name, "pinned") }
 

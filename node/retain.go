@@ -31,7 +31,7 @@ func (t *tree) retain(ctx context.Context) time.Duration {
 		t.log.Warn("conflict store cannot be read", "err", err)
 		return retainLatest
 	}
-	if kept, err = t.unpinned(kept); err != nil {
+	if kept, err = t.unpinned(slices.DeleteFunc(kept, isSnapshot)); err != nil {
 		t.log.Warn("nothing is dropped from the conflict store", "err", err)
 		return retainLatest
 	}
@@ -195,8 +195,7 @@ func (n *Node) DropConflict(ctx context.Context, tree, id string) error {
 			continue
 		}
 		// The store is changed by one goroutine.
-		done := make(chan error, 1)
-		t.jobs.push(func(ctx context.Context) {
+		return t.job(ctx, func(ctx context.Context) error {
 			err := t.dropKept(ctx, k)
 			if err == nil {
 				t.findKept(ctx)
@@ -205,14 +204,8 @@ func (n *Node) DropConflict(ctx context.Context, tree, id string) error {
 					err = t.unpin(k.Case, left)
 				}
 			}
-			done <- err
-		})
-		select {
-		case err := <-done:
 			return err
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+		})
 	}
 	return fmt.Errorf("%w: conflict %s of tree %s", control.ErrNotFound, id, tree)
 }

@@ -328,3 +328,17 @@ func (t *tree) openDisk(r *signature.Root) (*disk.Tree, error) {
 	}
 	return d, err
 }
+
+// withDisk runs f on the root and its private side, as rootGuard.with does.
+func (t *tree) withDisk(ctx context.Context, f func(*signature.Root, *disk.Tree) error) (err error) {
+	if !t.root.with(ctx, func(r *signature.Root) {
+		var d *disk.Tree
+		if d, err = t.openDisk(r); err == nil {
+			defer d.Close()
+			err = f(r, d)
+		}
+	}) {
+		return context.Cause(ctx)
+	}
+	return err
+}

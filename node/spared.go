@@ -47,7 +47,7 @@ func (t *tree) dropSpared(ctx context.Context) {
 			return nil // at the end it is left to the next life
 		}
 		for _, s := range all {
-			room, _, err := t.room(r)
+			room, _, err := t.room(r, false)
 			if err != nil {
 				return err
 			}

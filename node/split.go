@@ -53,7 +53,16 @@ func (t *tree) heldUnit(name string) string {
 func (t *tree) swap(ctx context.Context, task replica.SwapTask) {
 	u := unit.Name(task.Unit)
 	ev := replica.Swapped{Task: task}
-	err := t.standStill(ctx, u)
+	var copied int64
+	for _, a := range task.Tasks {
+		if a.Source == replica.FromCopy {
+			copied += a.Target.Size
+		}
+	}
+	err := t.withDisk(ctx, func(r *signature.Root, _ *disk.Tree) error { return t.roomForCopy(r, copied) })
+	if err == nil {
+		err = t.standStill(ctx, u)
+	}
 	if err == nil {
 		err = t.beforeApply(ctx, u)
 	}
@@ -106,6 +115,7 @@ func (t *tree) swap(ctx context.Context, task replica.SwapTask) {
 			t.log.Error("unit cannot be replaced; tried again", "unit", u.Quote(), "err", ev.Err)
 		}
 		t.deliver(ev)
+		t.findKept(ctx)                       // to know what it takes
 		if ev.Err != nil && u == unit.Whole { // some of it may have been
 			t.post(ctx, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
 		}
@@ -126,6 +136,40 @@ func (t *tree) standStill(ctx context.Context, u unit.Name) error {
 		return errors.New(why)
 	}
 	return nil
+}
+
+// endLoser ends a unit that is held here, or has points, once another variant has won: its lease
+// and its run would keep that out for ever. It is called by the tree's goroutine.
+func (t *tree) endLoser(ctx context.Context, u unit.Name) {
+	lost := func() bool {
+		_, held := t.core.Term(string(u))
+		return t.core.HasLost(string(u)) && (held || t.pointMaker(u).active.Load())
+	}
+	if !lost() {
+		return
+	}
+	if _, busy := t.ending.LoadOrStore(u, true); busy {
+		return
+	}
+	t.background.Go(func() error {
+		defer t.ending.Delete(u)
+		for again := true; again; {
+			t.log.Warn("ending what runs in a unit of which another variant has won", "unit", u.Quote())
+			_, err := t.endUnit(ctx, u)
+			if err == nil {
+				err = t.letGoFor(ctx, u, signature.NodeID{})
+			}
+			if err == nil {
+				t.noteMove(u, "stopped: another variant has won")
+				return nil
+			}
+			t.log.Error("another variant has won, and this one may STILL RUN HERE: end it by hand, then: clsync units yield", "unit", u.Quote(), "err", err)
+			if !wait(ctx, settlePatience) || t.call(ctx, func() { again = lost() }) != nil {
+				return nil
+			}
+		}
+		return nil
+	})
 }
 
 // HoldUnit holds a unit on this node by an operator's word, or lets it go on.
@@ -160,7 +204,7 @@ func (n *Node) ResolveUnit(ctx context.Context, tree, name, winner string, dry b
 		return err
 	}
 	if !open {
-		return fmt.Errorf("%w: %s is not split, or decided already", control.ErrRefused, unit.Name(name).Quote())
+		return refusedAs(t.reviveOn(ctx, id, unit.Name(name), dry))
 	}
 	party := map[string]bool{}
 	for _, s := range sides {

@@ -19,6 +19,7 @@ import (
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/past"
 	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/index"
@@ -63,6 +64,9 @@ type tree struct {
 	authors    authorities
 	hearing    hearing
 	handing    handing
+	history    sync.Mutex // held while that of a unit is written
+	ending     sync.Map   // units that have lost and are being ended
+	points     pointMakers
 	verifying  sync.Mutex                       // held while this node verifies the tree
 	pace       func(context.Context, int) error // of all who have the disk read again
 	tellings   tellings
@@ -135,6 +139,7 @@ type cutIn struct {
 	dots     signature.Knowledge // the greatest listed, per actor
 	weight   int                 // in memory, about
 	units    []signature.UnitState
+	runs     []signature.Run
 }
 
 // lazyWrite is how long marks that need not be durable may wait to be written.
@@ -154,6 +159,7 @@ func newTree(n *Node, c *config.Tree) *tree {
 		huge:      newQueue[replica.LookTask](),
 		jobs:      newQueue[func(context.Context)](),
 		gates:     gates{news: make(chan struct{}, 1)},
+		points:    pointMakers{of: map[unit.Name]*pointMaker{}},
 		jobsDone:  make(chan struct{}),
 		loopDone:  make(chan struct{}),
 		sessions:  map[signature.NodeID]*peerSession{},
@@ -242,7 +248,8 @@ func (t *tree) openIndex(ctx context.Context) error {
 		Self: t.actor, ReceiveOnly: t.cfg.Load().ReceiveOnly, Delay: time.Duration(t.cfg.Load().Delay),
 		Ignored: t.ignored, Unit: t.unitOf, Brake: brakeRule(t.cfg.Load()), Leased: t.cfg.Load().Lease,
 	}, t.store, replica.Start{Seq: meta.Reserved, Knowledge: meta.Knowledge, Floor: meta.Floor, Members: t.members(meta.Peers), Others: t.others(), Left: t.left(), Ledger: ledger, Units: unitRecords(meta.Units),
-		Unseen: found.State != index.Continued || meta.Unseen || len(meta.Join) > 0, Adrift: drift, Join: t.joins(found, meta, at.unmarked, older), Batch: t.fetches.latest(), Disowned: disowned, Brake: t.brakeState(meta.Brake), Past: t.past})
+		Unseen: found.State != index.Continued || meta.Unseen || len(meta.Join) > 0, Adrift: drift, Join: t.joins(found, meta, at.unmarked, older), Batch: t.fetches.latest(), Disowned: disowned, Brake: t.brakeState(meta.Brake), Past: t.past,
+		Points: t.readPoints(found.State == index.Continued && !drift.Is && drift.Old == 0)})
 	t.log.Info("index", "state", found.State.String(), "continued", continuous, "actor", t.actor.String(), "paths", t.store.Len())
 	return t.store.Err()
 }
@@ -267,6 +274,7 @@ func (t *tree) run(ctx context.Context) (err error) {
 		t.endSwaps(ctx) // before anything is looked at
 	}
 	g, ctx := errgroup.WithContext(ctx)
+	t.resumePoints(ctx)
 	g.Go(func() error { return t.root.run(ctx) })
 	g.Go(func() error { return t.watch(ctx) })
 	g.Go(func() error { return t.lookAll(ctx) })
@@ -483,6 +491,10 @@ func (t *tree) decide(now time.Time, ev replica.Event) replica.Effects {
 		t.lastScan = now
 		ev = replica.Hinted{Paths: []signature.Path{""}, Deep: true}
 	}
+	if s, ok := ev.(submitted); ok {
+		ev = s.Event
+		defer func() { s.known <- t.core.Knowledge().Clone() }()
+	}
 	fx := t.core.Step(now, ev)
 	t.backlog.Store(int64(t.core.Backlog()))
 	if len(fx.Ledger) > 0 {
@@ -503,6 +515,9 @@ const ranStep = 10 * time.Second
 
 // commit makes durable what the core wrote.
 func (t *tree) commit() error {
+	if err := t.savePoints(); err != nil {
+		return err
+	}
 	meta := t.store.Meta()
 	meta.Actor, meta.Reserved, meta.Knowledge = t.actor, t.core.Seq(), t.core.Knowledge()
 	meta.Floor, meta.Peers, meta.Join = t.core.Floor(), t.core.Members(), t.core.Joining()
@@ -553,42 +568,6 @@ func (t *tree) left() (ids []signature.NodeID) {
 		}
 	}
 	return ids
-}
-
-var errTreeEnded = errors.New("the tree has ended")
-
-// call runs f in the tree's goroutine and waits for it.
-func (t *tree) call(ctx context.Context, f func()) error {
-	done := make(chan struct{})
-	select {
-	case t.calls <- func() { defer close(done); f() }:
-	case <-t.loopDone:
-		return errTreeEnded
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// deliver hands over what an apply has done, also at the end.
-func (t *tree) deliver(ev replica.Event) {
-	select {
-	case t.events <- ev:
-	case <-t.loopDone:
-	}
-}
-
-// post hands an event to the tree's goroutine.
-func (t *tree) post(ctx context.Context, ev replica.Event) {
-	select {
-	case t.events <- ev:
-	case <-ctx.Done():
-	}
 }
 
 // fetches are the batches that this node has asked for and that are under way.

@@ -95,9 +95,15 @@ func (t *tree) runs(ctx context.Context, u unit.Name) (bool, error) {
 	if !t.hooked(hookRunning) {
 		return false, nil
 	}
-	runs, err := hook.Yes(t.runHook(ctx, hookRunning, u, ""))
-	if err != nil {
-		return false, fmt.Errorf("hook %s of %s on %s: %w", hookRunning, u.Quote(), t.node.name, err)
+	runs, _, err := t.askRunning(ctx, u)
+	return runs, err
+}
+
+// askRunning runs that program, and also returns what it has printed.
+func (t *tree) askRunning(ctx context.Context, u unit.Name) (runs bool, says []byte, err error) {
+	a, err := t.runHook(ctx, hookRunning, u, "")
+	if runs, err = hook.Yes(a, err); err != nil {
+		return false, nil, fmt.Errorf("hook %s of %s on %s: %w", hookRunning, u.Quote(), t.node.name, err)
 	}
 	if runs {
 		t.gates.mu.Lock()
@@ -107,7 +113,7 @@ func (t *tree) runs(ctx context.Context, u unit.Name) (bool, error) {
 		t.gates.ran[u] = clock.Now()
 		t.gates.mu.Unlock()
 	}
-	return runs, nil
+	return runs, a.Output, nil
 }
 
 // closed says why nothing may be applied into a unit now; empty: it may. What is not
@@ -307,13 +313,14 @@ func (t *tree) unitNames() []unit.Name {
 func (t *tree) until(ctx context.Context, waits func() string) error {
 	var last string
 	for rest := 2 * time.Millisecond; ; rest = min(rest*9/8, 50*time.Millisecond) {
-		if err := t.call(ctx, func() { last = waits() }); err != nil {
+		var now string // a call that was given up may still write to it
+		if err := t.call(ctx, func() { now = waits() }); err != nil {
 			if last != "" {
 				err = fmt.Errorf("%w; still waiting: %s", err, last)
 			}
 			return err
 		}
-		if last == "" {
+		if last = now; last == "" {
 			return nil
 		}
 		select {
@@ -352,7 +359,7 @@ const hotLooks = 100
 // settle waits until everything that happened in a unit before the call is in the index,
 // if quiet says that nothing happens there any more, and otherwise until little is left.
 // It returns what this node then knows.
-func (t *tree) settle(ctx context.Context, u unit.Name, quiet bool) (k signature.Knowledge, err error) {
+func (t *tree) settle(ctx context.Context, u unit.Name, quiet bool) (signature.Knowledge, error) {
 	if t.cfg.Load().Lease {
 		// After a restart the core asks for its term only once it has found a change, which then
 		// waits and is no look any more: it would become a version when the term has ended.
@@ -360,11 +367,12 @@ func (t *tree) settle(ctx context.Context, u unit.Name, quiet bool) (k signature
 	}
 	if quiet {
 		t.post(ctx, replica.Quiesce{Folder: u.Folder(), On: true})
-		defer t.post(context.WithoutCancel(ctx), replica.Quiesce{Folder: u.Folder()})
+		defer t.deliver(replica.Quiesce{Folder: u.Folder()})
 	}
 	// A walk also finds what no event tells of: stores to shared maps.
 	t.post(ctx, replica.Hinted{Paths: []signature.Path{u.Folder()}, Deep: true})
-	err = t.until(ctx, func() string {
+	var k signature.Knowledge
+	err := t.until(ctx, func() string {
 		part := t.core.Beneath(u.Folder(), nil)
 		if len(t.events) > 0 || part.Scans > 0 || part.Looks > hotLooks || quiet && part.Looks > 0 {
 			return fmt.Sprintf("%d looks and %d scans on %s", part.Looks, part.Scans, t.node.name)
@@ -372,21 +380,33 @@ func (t *tree) settle(ctx context.Context, u unit.Name, quiet bool) (k signature
 		k = t.core.Knowledge().Clone()
 		return ""
 	})
-	return k, err
+	if err != nil {
+		return nil, err
+	}
+	return k, nil
 }
 
 // runsElsewhere refuses what can only be done where a unit runs, and says where that is.
 func (t *tree) runsElsewhere(ctx context.Context, u unit.Name, verb string) error {
-	peers, err := t.openPeers(ctx)
+	id, err := t.runner(ctx, u)
 	if err != nil {
 		return err
 	}
-	for _, id := range peers {
-		if r, err := t.askPeer(ctx, id, message.Ask{Verb: message.Runs, Unit: string(u), Patience: askRound}); err == nil && r.Yes {
-			return fmt.Errorf("%s does not run on %s, but on %s. There: clsync units %s", u.Quote(), t.node.name, t.node.peerName(id), verb)
-		}
+	if !id.IsZero() {
+		return fmt.Errorf("%s does not run on %s, but on %s. There: clsync units %s", u.Quote(), t.node.name, t.node.peerName(id), verb)
 	}
 	return fmt.Errorf("%s runs neither on %s nor on a node that is connected. Start it where it is to run", u.Quote(), t.node.name)
+}
+
+// runner returns a peer that says that it runs a unit; zero: none does.
+func (t *tree) runner(ctx context.Context, u unit.Name) (signature.NodeID, error) {
+	peers, err := t.openPeers(ctx)
+	for _, id := range peers {
+		if _, err := t.request(ctx, id, message.Ask{Verb: message.Runs, Unit: string(u), Patience: askRound}); err == nil {
+			return id, nil
+		}
+	}
+	return signature.NodeID{}, err
 }
 
 // settlePatience is how long a handover waits for the end of a split.
@@ -413,6 +433,9 @@ var errRunsHere = errors.New("runs already")
 
 // mayTake tells whether this node could take a unit over: errRunsHere if it has it.
 func (t *tree) mayTake(ctx context.Context, u unit.Name) error {
+	if t.node.drained() {
+		return t.node.errDrained()
+	}
 	for _, h := range []string{hookStart, hookRunning} {
 		if !t.hooked(h) {
 			return fmt.Errorf("%s has no hook %q for tree %s: put one into the folder that hooks = in its configuration names", t.node.name, h, t.name)
@@ -441,7 +464,7 @@ func (t *tree) mayTake(ctx context.Context, u unit.Name) error {
 }
 
 // startUnit starts what is in a unit and makes sure that it runs.
-func (t *tree) startUnit(ctx context.Context, u unit.Name) error {
+func (t *tree) startUnit(ctx context.Context, u unit.Name, from signature.NodeID) error {
 	leased, key := t.cfg.Load().Lease, lease.Unit{Tree: t.name, Name: string(u)}
 	turn, err := t.node.leases.turn(ctx, key)
 	if err != nil {
@@ -465,7 +488,7 @@ func (t *tree) startUnit(ctx context.Context, u unit.Name) error {
 		return err
 	}
 	if leased {
-		if err := t.node.leases.inherit(ctx, t, u); err != nil {
+		if err := t.node.leases.inherit(ctx, t, u, from); err != nil {
 			return err
 		}
 		if turn, err = t.node.leases.turn(ctx, key); err != nil {

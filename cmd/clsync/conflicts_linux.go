@@ -131,7 +131,8 @@ func conflictsRestore(a *app) *cobra.Command {
 		Long: "Put a kept state back with all its metadata. It counts as a change made here and\n" +
 			"now: all nodes get it, and what it replaces is kept in its turn. With --as it goes\n" +
 			"to another path of the tree; with --to out of the tree, into a folder of this\n" +
-			"machine, where nothing is overwritten.",
+			"machine, where nothing is overwritten. A whole unit changes places with what stands\n" +
+			"there, if it runs nowhere.",
 		Args: usageArgs(cobra.ExactArgs(1)),
 	}
 	c.Flags().StringVar(&dir, "to", "", "copy it into this folder instead")

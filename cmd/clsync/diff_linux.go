@@ -139,6 +139,10 @@ func compare(ctx context.Context, out io.Writer, name string, kept, live *os.Fil
 		}
 		text.WriteString(lines)
 	}
+	if text.Len() == 0 && a.st.Mode&unix.S_IFMT == unix.S_IFDIR {
+		_, err := fmt.Fprintf(out, "%s: owner, mode and times agree\n", name)
+		return err
+	}
 	if text.Len() == 0 {
 		_, err := fmt.Fprintf(out, "%s: the same\n", name)
 		return err

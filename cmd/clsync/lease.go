@@ -70,6 +70,9 @@ func claimedText(c control.Claimed) string {
 	if c.Alone {
 		b.WriteString("There is no majority: another node may hold it too.\n")
 	}
+	if c.Point != nil {
+		fmt.Fprintf(&b, "%s.\n", c.Point)
+	}
 	if c.Pending > 0 {
 		fmt.Fprintf(&b, "%d paths (%s) that others changed have not landed here; see: clsync units show %s\n", c.Pending, bytesText(c.PendingBytes), c.Unit)
 	}

@@ -31,6 +31,9 @@ func statusText(s control.Status) string {
 			fmt.Fprintf(&b, "%s%s\n", mark, line)
 		}
 	}
+	if s.Node.Drained {
+		b.WriteString("\nIt is drained and takes no unit, until: clsync drain --undo\n")
+	}
 	if n := kept(s); n > 0 {
 		fmt.Fprintf(&b, "\nKept from conflicts: %d. To see them: clsync conflicts list\n", n)
 	}
@@ -55,6 +58,7 @@ func statusText(s control.Status) string {
 	peerTable(&b, s)
 	treeTable(&b, s)
 	lagTable(&b, s)
+	behindTable(&b, s)
 	notes(&b, s)
 	return b.String()
 }

@@ -23,7 +23,8 @@ func unitsCommand(a *app) *cobra.Command {
 		Args: usageArgs(cobra.NoArgs),
 		RunE: needSub,
 	}
-	c.AddCommand(unitsList(a), unitsShow(a), unitsHandover(a), unitsCheckpoint(a), unitsClaim(a), unitsYield(a), unitsHold(a), unitsUnhold(a), unitsResolve(a))
+	c.AddCommand(unitsList(a), unitsShow(a), unitsHandover(a), unitsCheckpoint(a), unitsClaim(a), unitsYield(a), unitsHold(a), unitsUnhold(a), unitsResolve(a),
+		unitsHistory(a), unitsSnapshot(a), unitsSnapshots(a), unitsRollback(a))
 	return c
 }
 
@@ -48,19 +49,22 @@ func unitsList(a *app) *cobra.Command {
 
 func unitsText(all []control.Unit) string {
 	if len(all) == 0 {
-		return "There are no units: a tree has some if unit = in its configuration says so.\n"
+		return "There are no units: no tree has a folder that unit = in its configuration names.\n"
 	}
-	var rows []string
+	var rows, notes []string
 	for _, u := range all {
+		if u.Behind.Points == control.PointsOff {
+			notes = append(notes, fmt.Sprintf("Units of %s have no consistent points: %s.\n", u.Tree, u.Behind.Reason))
+		}
 		last := "-"
 		if r := u.LastRun; r != nil {
 			last = runText(*r)
 		}
-		rows = append(rows, strings.Join([]string{u.Tree, u.Unit, u.Here, fmt.Sprint(u.Pending), bytesText(u.PendingBytes), lagText(u.Seconds), fmt.Sprint(u.Undecided), leaseText(u.Lease), last}, "\t"))
+		rows = append(rows, strings.Join([]string{u.Tree, u.Unit, u.Here, fmt.Sprint(u.Pending), bytesText(u.PendingBytes), lagText(u.Seconds), fmt.Sprint(u.Undecided), leaseText(u.Lease), lagText(u.Behind.Seconds), pointsText(u.Behind), last}, "\t"))
 	}
 	var b strings.Builder
-	table(&b, "TREE\tUNIT\tHERE\tPENDING\tBYTES\tFOR\tUNDECIDED\tHOLDER\tLAST RUN", rows)
-	return strings.TrimPrefix(b.String(), "\n")
+	table(&b, "TREE\tUNIT\tHERE\tPENDING\tBYTES\tFOR\tUNDECIDED\tHOLDER\tBEHIND\tPOINTS\tLAST RUN", rows)
+	return strings.TrimPrefix(b.String(), "\n") + strings.Join(slices.Compact(notes), "")
 }
 
 func runText(r control.UnitRun) string {
@@ -113,23 +117,7 @@ func findUnit(c *cobra.Command, client *control.Client, tree, name string) (cont
 }
 
 func unitsShow(a *app) *cobra.Command {
-	var tree string
-	c := answering(a, &cobra.Command{
-		Use:   "show UNIT",
-		Short: "Show what is known of one unit, and how its last handover went",
-		Args:  usageArgs(cobra.ExactArgs(1)),
-	}, answer[control.Unit]{
-		ask: func(c *cobra.Command, client *control.Client, args []string) (control.Unit, error) {
-			name, err := inTree(c.Context(), client, tree, args[0])
-			if err != nil {
-				return control.Unit{}, err
-			}
-			return findUnit(c, client, tree, name)
-		},
-		json: itself[control.Unit], text: unitText,
-	})
-	c.Flags().StringVar(&tree, "tree", "", "the tree, where several have such a unit")
-	return c
+	return aboutUnit(a, "show UNIT", "Show what is known of one unit, and how its last handover went", findUnit, unitText)
 }
 
 func unitText(u control.Unit) string {
@@ -137,6 +125,7 @@ func unitText(u control.Unit) string {
 	for _, row := range [][2]string{
 		{"Tree", u.Tree}, {"Unit", u.Unit}, {"Here", u.Here}, {"Closed", u.Closed}, {"Held", u.Held}, {"Lease", leaseLine(u.Lease)},
 		{"Pending", fmt.Sprintf("%d paths, %s, for %s", u.Pending, bytesText(u.PendingBytes), lagText(u.Seconds))}, {"Undecided", fmt.Sprintf("%d paths", u.Undecided)},
+		{"Points", pointsLine(u.Behind)}, {"Behind", lagText(u.Behind.Seconds)},
 	} {
 		fmt.Fprintf(&b, "%-10s %s\n", row[0], or(row[1], "-"))
 	}

@@ -43,7 +43,9 @@ func unitsResolve(a *app) *cobra.Command {
 	return unitsChange(a, "resolve UNIT", "Decide whose variant of a split unit stays",
 		"Decide whose variant of a unit stays that was changed on two sides while they were\n"+
 			"apart. It becomes the unit on every node; each other variant is kept whole in the\n"+
-			"conflict store of the node that had it. clsync units show UNIT names the sides.", true,
+			"conflict store of the node that had it. clsync units show UNIT names the sides.\n\n"+
+			"After a decision this goes back to the variant that NODE has lost by it, as long as that is\n"+
+			"kept: the unit is ended wherever it runs, and started on NODE.", true,
 		func(c *cobra.Command, client *control.Client, d unitDone, name string) error {
 			return client.ResolveUnit(c.Context(), d.Tree, name, d.Winner, d.DryRun)
 		})
@@ -93,6 +95,8 @@ func (d unitDone) text() string {
 		"unhold":     {"is no longer held by hand", "would no longer be held by hand"},
 		"handover":   {"", "could be handed over"},
 		"checkpoint": {"", "could have a checkpoint made"},
+		"snapshot":   {"", "could have a snapshot taken"},
+		"rollback":   {"", "could be put back to that snapshot"},
 		"resolve":    {"becomes what it is on " + terminal(d.Winner), "would become what it is on " + terminal(d.Winner)},
 	}[d.Verb]
 	what := did[0]

@@ -96,12 +96,13 @@ type Tree struct {
 	SplitPolicy  verdict.Policy // compiled from OnSplitBrain
 	SplitUser    string         // whom its program is run as; empty: as the daemon
 
-	Lease       bool     // one node at a time holds a unit
-	Alone       string   // what a claim does where one of two voters is silent
-	Minority    string   // what becomes of units on a side without a majority
-	Hooks       string   // folder of the programs about units; empty: none
-	HookTimeout Duration // of each of these
-	FreezeMax   Duration // how long a unit may stand still for a handover or checkpoint
+	Lease         bool     // one node at a time holds a unit
+	Alone         string   // what a claim does where one of two voters is silent
+	Minority      string   // what becomes of units on a side without a majority
+	Hooks         string   // folder of the programs about units; empty: none
+	HookTimeout   Duration // of each of these
+	FreezeMax     Duration // how long a unit may stand still for a point, handover or checkpoint
+	PointInterval Duration // 0: units have no points
 }
 
 // A Reserve is what is kept free of a file system.

@@ -162,8 +162,10 @@ var treeOptions = []option[Tree]{
 			_, err := hook.LookupUser(t.SplitUser)
 			return err
 		}},
-	{key: "freeze_max", def: `"20s"`, live: true, doc: "How long a unit may stand frozen for a handover or checkpoint before it is let go again.",
+	{key: "freeze_max", def: `"20s"`, live: true, doc: "How long a unit may stand frozen for a point, handover or checkpoint before it is let go again.",
 		at: func(t *Tree) any { return &t.FreezeMax }, check: func(t *Tree) error { return between(t.FreezeMax, 100*time.Millisecond, time.Hour) }},
+	{key: "point_interval", def: `"30s"`, live: true, doc: "How often a consistent point is made of a unit that runs here; it takes the hooks freeze and thaw. Stretched so that the unit stands still for 2 % of the time at most. 0: no points, changes land file by file. See docs/points.md.",
+		at: func(t *Tree) any { return &t.PointInterval }, check: func(t *Tree) error { return between(t.PointInterval, 0, 24*time.Hour) }},
 }
 
 func inRange(n, lo, hi int) error {

@@ -58,6 +58,16 @@ type Engine interface {
 	// ResolveUnit decides a unit that two sides have changed apart: the variant of the
 	// node winner becomes the unit everywhere. With dry it only says whether that could be.
 	ResolveUnit(ctx context.Context, tree, unit, winner string, dry bool) error
+	// UnitHistory returns when and why a unit has moved.
+	UnitHistory(ctx context.Context, tree, unit string) (History, error)
+	// SnapshotUnit begins to keep one moment of a unit under a name, and RollBackUnit to make
+	// that the unit again. LastRun tells how it goes.
+	SnapshotUnit(ctx context.Context, tree, unit, name string, dry bool) error
+	RollBackUnit(ctx context.Context, tree, unit, name string, dry bool) error
+	// Drain has this node take no more units, or take them again. It moves nothing.
+	Drain(ctx context.Context, on bool) (Drain, error)
+	// RecallUnit has a unit handed over to this node, and names the node where it ran.
+	RecallUnit(ctx context.Context, tree, unit string) (from string, err error)
 	// JoinAlone lets a tree that has lost its index go on though not all were heard.
 	JoinAlone(ctx context.Context, tree string) error
 	// AcceptFolder lets a tree go on that is stopped since the folder at its path has no

@@ -53,6 +53,7 @@ func (s *Status) Escape() {
 		each(&t.Held, (*PathNote).escape)
 		each(&t.Frozen, (*PathNote).escape)
 		each(&t.Unleased, (*PathNote).escape)
+		each(&t.Behind, (*Behind).escape)
 		each(&t.Flagged, (*PathNote).escape)
 		each(&t.Disputed, (*PathNote).escape)
 		each(&t.Rotten, (*PathNote).escape)

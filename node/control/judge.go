@@ -71,8 +71,17 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 	}
 	for _, u := range t.Held {
 		unit := Escape(u.Path)
+		if strings.Contains(u.Reason, "the winner's variant") { // there is nothing left to decide
+			say("does not apply anything into unit %s: %s. It goes on by itself as soon as it can. Look: clsync units show %s", unit, u.Reason, in(unit))
+			continue
+		}
 		say("does not apply anything into unit %s: %s. Look: clsync units show %s. To decide it: clsync units resolve %s --winner NODE. What an operator holds goes on by: clsync units unhold %s",
 			unit, u.Reason, in(unit), in(unit), in(unit))
+	}
+	for _, b := range t.Behind {
+		for _, p := range b.problems() {
+			say("%s", p)
+		}
 	}
 	for _, u := range t.Frozen {
 		unit := Escape(u.Path)

@@ -35,6 +35,7 @@ var (
 	descConnected = desc("peer_connected", "1 if there is a session with the peer.", "peer")
 	descLagRec    = desc("peer_lag_records", "Records that the peer has not landed.", "tree", "peer")
 	descLagBytes  = desc("peer_lag_bytes", "Content bytes that the peer has not landed.", "tree", "peer")
+	descBehind    = desc("unit_behind_seconds", "Age of the last complete point of a unit that runs, or of its oldest write that has not landed.", "tree", "unit")
 	descLagSec    = desc("peer_lag_seconds", "Age of the oldest change that the peer has not landed.", "tree", "peer")
 )
 
@@ -92,7 +93,7 @@ func flag(on bool) float64 {
 }
 
 func (c collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descUp, descInfo, descUptime, descProblems, descRefused, descMajority, descConnected, descLagRec, descLagBytes, descLagSec} {
+	for _, d := range []*prometheus.Desc{descUp, descInfo, descUptime, descProblems, descRefused, descMajority, descConnected, descLagRec, descLagBytes, descLagSec, descBehind} {
 		ch <- d
 	}
 	for _, g := range treeGauges {
@@ -133,6 +134,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		}
 		for _, g := range treeCounters {
 			ch <- prometheus.MustNewConstMetric(g.desc, prometheus.CounterValue, float64(g.of(t.Counters)), t.Name)
+		}
+		for _, b := range t.Behind {
+			gauge(descBehind, b.Seconds, t.Name, b.Unit)
 		}
 		for _, l := range t.Peers {
 			gauge(descLagRec, float64(l.Records), t.Name, l.Name)

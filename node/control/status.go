@@ -32,8 +32,9 @@ type Self struct {
 	Version       string `json:"version"`
 	UptimeSeconds int64  `json:"uptime_seconds"`
 	Listen        string `json:"listen"`
-	Rsync         string `json:"rsync"` // its version
-	Jail          string `json:"jail"`  // on, or why it is not
+	Rsync         string `json:"rsync"`             // its version
+	Jail          string `json:"jail"`              // on, or why it is not
+	Drained       bool   `json:"drained,omitempty"` // it takes no unit
 	About         *About `json:"about,omitempty"`
 }
 
@@ -140,6 +141,7 @@ type Tree struct {
 	Held          []PathNote `json:"held,omitempty"`         // units into which nothing is applied, and why
 	Frozen        []PathNote `json:"frozen,omitempty"`       // units that stand still here since a handover, and why
 	Unleased      []PathNote `json:"unleased,omitempty"`     // units that run here without their lease, and others change
+	Behind        []Behind   `json:"behind,omitempty"`       // units that run
 	Braked        int64      `json:"braked"`                 // deletions of others that are held back
 	BrakedSince   *time.Time `json:"braked_since,omitempty"`
 	Scrub         *Scrub     `json:"scrub,omitempty"`

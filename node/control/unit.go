@@ -25,7 +25,8 @@ type Unit struct {
 	LastRun      *UnitRun   `json:"last_run,omitempty"` // handover or checkpoint, under way or over
 	Lease        *Lease     `json:"lease,omitempty"`    // where the tree has leases
 	Seconds      float64    `json:"seconds"`            // age of the oldest change that is known here and has not landed
-	Decisions    []Decision `json:"decisions"`          // the latest split brains of it, the latest first; the same on all nodes
+	Behind       Behind     `json:"behind"`
+	Decisions    []Decision `json:"decisions"` // the latest split brains of it, the latest first; the same on all nodes
 }
 
 // A Lease says who holds a unit, as far as this node knows.
@@ -55,15 +56,16 @@ type YieldAsk struct {
 
 // Claimed is a claim that succeeded.
 type Claimed struct {
-	Schema       string    `json:"schema"`
-	Tree         string    `json:"tree"`
-	Unit         string    `json:"unit"`
-	DryRun       bool      `json:"dry_run"` // it would have
-	Epoch        uint64    `json:"epoch"`
-	Alone        bool      `json:"alone"`         // without a majority: another node may hold it too
-	Pending      int64     `json:"pending"`       // paths changed elsewhere that have not landed here
-	PendingBytes int64     `json:"pending_bytes"` // of these
-	Absent       []Absence `json:"absent"`        // nodes that could not be asked
+	Schema       string         `json:"schema"`
+	Tree         string         `json:"tree"`
+	Unit         string         `json:"unit"`
+	DryRun       bool           `json:"dry_run"` // it would have
+	Epoch        uint64         `json:"epoch"`
+	Alone        bool           `json:"alone"`         // without a majority: another node may hold it too
+	Pending      int64          `json:"pending"`       // paths changed elsewhere that have not landed here
+	PendingBytes int64          `json:"pending_bytes"` // of these
+	Point        *StartingPoint `json:"point,omitempty"`
+	Absent       []Absence      `json:"absent"` // nodes that could not be asked
 }
 
 // An Absence is a node that cannot be asked: what it changed last may be missing here.
@@ -122,6 +124,7 @@ type Phase struct {
 func (u *Unit) escape() {
 	u.UnitB64, u.Unit = b64(u.Unit), Escape(u.Unit)
 	u.Closed, u.Held = printable(u.Closed), printable(u.Held)
+	u.Behind.escape()
 	each(&u.Sides, func(s *UnitSide) { s.Node = Escape(s.Node) })
 	each(&u.Blocked, (*PathNote).escape)
 	each(&u.Decisions, func(d *Decision) { d.By, d.Winner, d.Why = Escape(d.By), Escape(d.Winner), printable(d.Why) })
@@ -146,9 +149,10 @@ type (
 		Run *UnitRun `json:"run"`
 	}
 	unitVerb struct {
-		Tree string `json:"tree"` // empty: the one that has the unit
-		Unit string `json:"unit"` // escaped
-		Node string `json:"node,omitempty"`
+		Tree     string `json:"tree"` // empty: the one that has the unit
+		Unit     string `json:"unit"` // escaped
+		Node     string `json:"node,omitempty"`
+		Snapshot string `json:"snapshot,omitempty"`
 
 		On     bool      `json:"on,omitempty"`
 		DryRun bool      `json:"dry_run,omitempty"` // of handover, checkpoint and resolve
@@ -300,5 +304,5 @@ func (c *Client) HoldUnit(ctx context.Context, tree, unit string, on bool) error
 
 // ResolveUnit decides whose variant a split unit becomes.
 func (c *Client) ResolveUnit(ctx context.Context, tree, unit, winner string, dry bool) error {
-	return c.ask(ctx, http.MethodPost, "/v1/units/resolve", unitVerb{Tree: tree, Unit: Escape(unit), Node: winner, DryRun: dry}, nil)
+	return c.askBy(ctx, &c.patient, http.MethodPost, "/v1/units/resolve", unitVerb{Tree: tree, Unit: Escape(unit), Node: winner, DryRun: dry}, nil)
 }

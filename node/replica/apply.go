@@ -126,7 +126,7 @@ func (c *Core) adopts(now time.Time, p signature.Path, fx *Effects, wake *wakeup
 	r.Held = signature.Held{Version: t.Version, Form: t.Form}
 	c.put(r)
 	c.headsDue, fx.Save = true, true
-	if c.conflicts[p] != nil {
+	if c.conflicts[p] != nil || c.pointUnitOf(p) != nil {
 		wake.by(now) // it waited for this
 	}
 	return true

@@ -103,6 +103,7 @@ func (c *Core) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 		if ev.Epoch > 0 && (!held || was.epoch == 0) && !c.begun(ev.Unit, ev.Epoch) { // also where a crash has cut a claim short
 			c.beginTerm(ev.Unit, c.terms[ev.Unit], fx)
 			c.partUnlanded(now, ev.Unit, fx)
+			c.takeRun(now, ev.Unit, fx)
 		}
 	}
 	delete(c.doubts, ev.Unit)

@@ -57,8 +57,9 @@ type Start struct {
 	Batch     uint64              // the latest that an earlier Core has asked for
 	Disowned  signature.Knowledge // earlier actors of this node whose dots beyond may have been used twice
 	Brake     BrakeState
-	Units     []UnitRecord // as Core.Units were
-	Past      Past         // nil: none
+	Units     []UnitRecord  // as Core.Units were
+	Points    []PointRecord // as Core.Points were
+	Past      Past          // nil: none
 }
 
 // Counters count since the Core was made.
@@ -154,6 +155,8 @@ type Core struct {
 	authorities map[string]Authority // of units, where the tree has leases
 	doubts      map[string]bool      // units of which it was asked
 	terms       map[string]term      // of the units that are held here
+
+	points points
 
 	units   map[string]*splitUnit
 	crowded bool                                     // units are more than are remembered, and it was said
@@ -262,6 +265,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 
 		authorities: map[string]Authority{}, doubts: map[string]bool{}, terms: map[string]term{},
 		unseen: unseen{is: s.Unseen || s.Adrift != (Adrift{})}, drift: newDrift(s.Adrift),
+		points: points{units: map[string]*pointUnit{}, deferred: map[signature.NodeID]Cut{}, rereads: map[signature.Path]bool{}},
 		units:  map[string]*splitUnit{},
 		lost:   map[signature.NodeID]bool{},
 		parted: map[signature.NodeID]signature.Knowledge{},
@@ -317,6 +321,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 			c.review(p)
 		}
 	}
+	c.loadPoints(s.Points)
 	return c
 }
 
@@ -351,7 +356,8 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 		if p := c.peers[ev.ID]; withoutNewSession && p != nil {
 			break
 		}
-		p := &peer{known: ev.Known.Clone(), told: ev.Known.Clone(), brings: ev.Known.Clone(), landed: ev.Landed.Clone(), receiveOnly: ev.ReceiveOnly}
+		p := &peer{known: ev.Known.Clone(), told: ev.Known.Clone(), brings: ev.Known.Clone(), landed: ev.Landed.Clone(), receiveOnly: ev.ReceiveOnly, noPoints: ev.NoPoints}
+		delete(c.points.deferred, ev.ID)
 		p.cmp.head = ev.Digest
 		c.claims(p, ev.Known, ev.Landed)
 		c.hadLanded(ev.ID, ev.Known, ev.Landed)
@@ -366,6 +372,7 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 		delete(c.left, ev.ID)
 		c.met(ev.ID)
 	case PeerDown:
+		delete(c.points.deferred, ev.ID)
 		if p := c.peers[ev.ID]; p != nil {
 			c.parted[ev.ID] = p.known
 		} else {
@@ -381,7 +388,11 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 	case HeadIn:
 		c.headIn(ev)
 	case CutIn:
-		c.cutIn(now, ev, &fx)
+		if c.landsPoint() {
+			c.points.deferred[ev.From] = ev.Cut
+		} else {
+			c.cutIn(now, ev, &fx)
+		}
 	case Acked:
 		if p := c.peers[ev.ID]; p != nil {
 			p.acked(ev.OK)
@@ -432,6 +443,20 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 		c.holdUnit(ev, &fx)
 	case Swapped:
 		c.swapped(now, ev, &fx)
+	case Started:
+		c.started(now, ev, &fx)
+	case PointMade:
+		c.pointMade(now, ev, &fx)
+	case Stopped:
+		c.stopped(now, ev, &fx)
+	case Reread:
+		c.reread(ev)
+	case Stay:
+		if u := c.points.units[ev.Unit]; u != nil {
+			u.stays = ev.On
+		}
+	case Synced:
+		c.synced(now, ev, &fx)
 	case Tick:
 	}
 	c.advance(now, &fx)
@@ -445,11 +470,13 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 func (c *Core) advance(now time.Time, fx *Effects) {
 	wake := wakeup{}
 	c.driftEnds(now, fx, &wake)
+	c.endLandings(now, fx, &wake)
 	c.planBrake(now, fx, &wake)
 	c.refuseRelics(now, fx)
 	c.settleConflicts(now, fx, &wake)
 	c.planSplits(now, fx, &wake)
 	c.planUses(now, &wake)
+	c.planFollowing(now, fx, &wake)
 	c.planApply(now, fx, &wake)
 	c.planFetch(now, fx, &wake)
 	c.planLooks(now, fx, &wake)
@@ -466,7 +493,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	if c.headsDue {
 		fx.Heads, fx.Save, c.headsDue = true, true, false
 	}
-	fx.Release = append(fx.Release, c.releasable()...)
+	fx.Release = append(fx.Release, c.releasable(fx)...)
 	fx.Wake = wake.at
 }
 

@@ -58,6 +58,7 @@ type (
 		Known, Landed signature.Knowledge
 		Digest        signature.Sum // of what it lists
 		ReceiveOnly   bool          // it authors nothing, so it decides nothing
+		NoPoints      bool          // it is of a release that knows no points
 	}
 	// PeerDown: the session ended, or one began in which the peer has not told of the tree
 	// yet, or it does not have it.
@@ -158,6 +159,7 @@ type Cut struct {
 	// beyond it is listed.
 	Since signature.Knowledge
 	Units []signature.UnitState // by name, what the receiver may lack
+	Runs  []signature.Run       // all, if the receiver may lack any
 }
 
 // A LookTask asks for a look, given what was seen last.
@@ -283,6 +285,10 @@ type FetchItem struct {
 	Hash  signature.Hash
 	Size  int64
 	Basis bool // the live file may serve as the basis of a delta
+	// Staged: it is to wait for a point. Other items may have the same content then, and Local
+	// may show it on this disk: it is copied from there.
+	Staged bool
+	Local  signature.Path
 }
 
 // FetchOutcome is what became of a wanted content.
@@ -343,6 +349,7 @@ const (
 	NoticeUnit                       // a unit is held, or no longer
 	NoticeMarks                      // more units are marked than are remembered
 	NoticeFacts                      // owner, mode or attributes of Lost are no more
+	NoticePoint                      // the copy of a unit shows no one moment any more
 )
 
 // A Notice is something people should hear of.
@@ -377,8 +384,11 @@ type Effects struct {
 	Apply    []ApplyTask // one batch, in this order
 	Decide   []DecideTask
 	Swap     []SwapTask
+	Sync     []string // units whose staged contents are to be made durable
+	Salvage  []SalvageTask
 	Fetch    []FetchTask
 	Doubts   []string // units of which Authorities is to be told
+	Discard  []Staged // superseded while their batches wait for a point
 	Release  []uint64 // staging batches that nobody needs any more
 	Wake     time.Time
 }

@@ -105,3 +105,9 @@ func (c *Core) SplitSides(name string) []SplitSide {
 	}
 	return slices.Clip(sides)
 }
+
+// HasLost tells whether the variant on this disk is to be replaced by one that has won.
+func (c *Core) HasLost(name string) bool {
+	u := c.units[name]
+	return u != nil && u.swap && !u.hold && !u.undecided() && u.line == u.verdict.Line && c.pendingIn(name)
+}

@@ -158,7 +158,7 @@ func (b *booking) take(it FetchItem) (more bool) {
 	if b.until != "" && it.Path > b.until {
 		return false
 	}
-	if _, twice := b.c.fetchHash[it.Hash]; twice {
+	if _, twice := b.c.fetchHash[it.Hash]; twice && !it.Staged {
 		return true // once it is here, the others copy it
 	}
 	from, ok := b.c.whom(b.now, b.peers, it, b.wake)
@@ -224,10 +224,22 @@ func (c *Core) wants(now time.Time, p signature.Path, d *pend, wake *wakeup) (it
 		wake.by(s.at)
 		return it, false, false
 	}
-	if c.standsOther(p, d) || c.isStaged(p, d) || c.here(p, d) {
+	if c.standsOther(p, d) || c.hasContent(p, d) {
 		return it, false, true
 	}
-	return FetchItem{Path: p, Dot: d.dot, Hash: d.hash, Size: d.size, Basis: d.basis}, true, false
+	it = FetchItem{Path: p, Dot: d.dot, Hash: d.hash, Size: d.size, Basis: d.basis, Staged: c.stages(p)}
+	if it.Staged {
+		it.Local = c.copyOf(d.hash)
+	}
+	return it, true, false
+}
+
+// hasContent tells whether nothing need be fetched for a pending path.
+func (c *Core) hasContent(p signature.Path, d *pend) bool {
+	if c.stages(p) {
+		return c.provided(p, d)
+	}
+	return c.isStaged(p, d) || c.here(p, d)
 }
 
 // whom chooses the peer to ask: the author, else one that has landed the version,
@@ -346,7 +358,7 @@ func (c *Core) dropStaged(p signature.Path) {
 
 // releasable names the staging batches of which nothing is needed any more: also
 // contents that were superseded while they travelled.
-func (c *Core) releasable() []uint64 {
+func (c *Core) releasable(fx *Effects) []uint64 {
 	if len(c.applying) > 0 {
 		return nil // a batch under way may be using them
 	}
@@ -355,9 +367,12 @@ func (c *Core) releasable() []uint64 {
 			continue
 		}
 		if d := c.pending.all[p]; (d == nil || d.hash != s.hash) && !c.serves(p, s.of) {
-			c.dropStaged(p)
+			if c.dropStaged(p); c.stages(p) {
+				fx.Discard = append(fx.Discard, s.Staged)
+			}
 		}
 	}
+	slices.SortFunc(fx.Discard, func(a, b Staged) int { return cmp.Compare(a.Path, b.Path) })
 	var done []uint64
 	for b, n := range c.batchUse {
 		if n == 0 {

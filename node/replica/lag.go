@@ -92,3 +92,36 @@ func (c *Core) lacks(k signature.Knowledge) (records uint64, bytes int64) {
 	})
 	return records, bytes
 }
+
+// Unshared says since when a write in a unit has been on one node alone: one that has not landed
+// here, one that has landed on no other node, or a file that is too busy to be read.
+func (c *Core) Unshared(name string) time.Time {
+	var oldest wakeup
+	c.eachPending(name, func(_ signature.Path, d *pend) bool {
+		oldest.by(d.since)
+		return true
+	})
+	for p, m := range c.moving {
+		if c.inUnit(p, name) {
+			oldest.by(m.since)
+		}
+	}
+	var nearest time.Time
+	for id := range c.members {
+		lacks, n := false, 0
+		c.ix.Since(c.landedBy(id), func(r signature.Record) bool {
+			lacks, n = c.inUnit(r.Path, name), n+1
+			return !lacks && n < maxLag
+		})
+		if !lacks || len(c.late[id]) == 0 {
+			return oldest.at
+		}
+		if at := c.late[id][0].at; at.After(nearest) {
+			nearest = at
+		}
+	}
+	if !nearest.IsZero() {
+		oldest.by(nearest)
+	}
+	return oldest.at
+}

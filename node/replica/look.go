@@ -283,6 +283,7 @@ func (c *Core) looked(now time.Time, ev Looked, fx *Effects) {
 
 // answeredLook takes a look out of those that are under way.
 func (c *Core) answeredLook(p signature.Path) {
+	delete(c.points.rereads, p)
 	if c.looking[p]--; c.looking[p] <= 0 || withoutCountedLooks {
 		delete(c.looking, p)
 	}
@@ -422,7 +423,11 @@ func (c *Core) lookAgain(now time.Time, p signature.Path, m signature.StatMark) 
 // that is implied has had them from what replaced it.
 func (c *Core) orphaned(r signature.Record) bool {
 	told := r.Held.Form == signature.Plain || r.Held.Form == signature.Implied && r.Held.Version.Sig.Kept.Set && !withoutImpliedAnew
-	return !tellsFacts(r.Listed) && c.live[r.Path] > 0 && heldFolder(r) && told && !c.cfg.ReceiveOnly
+	if tellsFacts(r.Listed) || c.live[r.Path] == 0 || !heldFolder(r) || !told || c.cfg.ReceiveOnly {
+		return false
+	}
+	u := c.unitOf(r.Path) // a listing that a verdict has closed may have holes; the new line has none
+	return u == nil || u.line == u.verdict.Line
 }
 
 func (c *Core) sameAsShown(r signature.Record, l signature.Look) bool {

@@ -24,6 +24,7 @@ func (c *Core) cutIn(now time.Time, ev CutIn, fx *Effects) {
 		fx.Notices = append(fx.Notices, *alarm)
 		return
 	}
+	c.takeRuns(now, ev.Cut.Runs, fx)
 	floor := c.floor.Clone()
 	c.sink(ev.Cut.Floor)
 	units := c.takeUnits(now, ev.Cut, fx)
@@ -47,6 +48,7 @@ func (c *Core) cutIn(now time.Time, ev CutIn, fx *Effects) {
 	if p := c.peers[ev.From]; p != nil {
 		p.known.Join(ev.Cut.Knowledge)
 	}
+	c.reviewPoints()
 	fx.Acks = append(fx.Acks, ev.From)
 	if news {
 		c.headsDue, fx.Save = true, true

@@ -47,6 +47,9 @@ func (c *Core) missing(now time.Time, p signature.Path) (h signature.Hash, since
 			h, since = c.notHere[p][id].hash, k.since
 		}
 	}
+	if u := c.pointUnitOf(p); u.guarded() && u.Run.Running {
+		return h, since, false // the next point brings it, or a claim goes on without
+	}
 	if h == (signature.Hash{}) || now.Sub(since) < missingAfter || d != nil && (c.isStaged(p, d) || c.here(p, d)) {
 		return h, since, false
 	}

@@ -12,6 +12,8 @@ type peer struct {
 	told          signature.Knowledge // what its last head says that it knows
 	brings        signature.Knowledge // what it knew when its session began
 	receiveOnly   bool
+	noPoints      bool
+	runs          uint64 // points.told, as of the last cut to it
 	cmp           comparison
 	claimed       [2]*claim           // the oldest that does not count yet, and the latest
 	sending       bool                // a cut is under way
@@ -23,6 +25,9 @@ type peer struct {
 func (p *peer) acked(ok bool) {
 	if ok && p.sending {
 		p.known.Join(p.sent)
+	}
+	if !ok {
+		p.runs = 0
 	}
 	if !ok && p.cmp.whole == nil {
 		p.cmp.whole = p.cmp.going
@@ -75,7 +80,9 @@ func (c *Core) planCuts(now time.Time, fx *Effects, wake *wakeup) {
 		if !c.covered(p) {
 			continue // to be compared first
 		}
-		if p.sending || p.cmp.whole == nil && p.known.CoversAll(c.knowledge) {
+		// Its knowledge may have come through a node that passes no runs on.
+		runs := !p.noPoints && p.runs != c.points.told
+		if p.sending || !runs && p.cmp.whole == nil && p.known.CoversAll(c.knowledge) {
 			p.behind = time.Time{}
 			continue
 		}
@@ -100,6 +107,9 @@ func (c *Core) planCuts(now time.Time, fx *Effects, wake *wakeup) {
 			p.cmp.whole, p.cmp.going = nil, p.cmp.whole
 		}
 		c.tellUnits(&cut, cut.Since)
+		if runs {
+			cut.Runs, p.runs = c.runs(now), c.points.told
+		}
 		p.sending, p.sent, p.behind = true, cut.Knowledge, time.Time{}
 		fx.Cuts = append(fx.Cuts, CutOut{To: id, Cut: cut})
 		c.count.CutsSent++

@@ -216,8 +216,8 @@ func (c *Core) swaps(p signature.Path) bool {
 	return u != nil && u.swap
 }
 
-// comes tells whether contents may come for p though its unit is held.
-func (c *Core) comes(p signature.Path) bool { return c.swaps(p) && !c.unitOf(p).hold }
+// comes tells whether contents may come for p though nothing may be applied there.
+func (c *Core) comes(p signature.Path) bool { return c.swaps(p) && !c.unitOf(p).hold || c.stages(p) }
 
 // mark leaves the marks of a change made here with that seq.
 func (c *Core) mark(p signature.Path, seq uint64) {

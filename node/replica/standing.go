@@ -54,6 +54,8 @@ func (c *Core) StandingOf(now time.Time, p signature.Path) (Standing, string) {
 	}
 	d := c.pending.all[p]
 	switch {
+	case d != nil && c.stages(p):
+		return InFlight, "its unit " + waitsForPoint
 	case d != nil && c.barred[p]:
 		why, _ := c.shut(p)
 		return HeldBack, "its unit " + why

@@ -31,6 +31,7 @@ type SwapTask struct {
 	Line    signature.Dot
 	Verdict signature.Verdict
 	gone    []ApplyTask // what it shows now and shall not
+	point   Moment      // that Tasks are, if they are one
 }
 
 // Swapped answers an Effects.Swap.
@@ -78,6 +79,10 @@ func (c *Core) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) 
 		c.endSwap(u, fx)
 		return
 	}
+	follows := c.points.units[u.name]
+	if follows.swapsByPoint() && (follows.stays || !c.listsPoint(follows)) {
+		return // the variant that stands here is of one moment, and so shall the next one be
+	}
 	task := SwapTask{Unit: u.name, Line: u.line, Verdict: u.verdict}
 	groups := map[signature.Dot]int{}
 	for _, r := range c.recordsOf(u.name) {
@@ -107,6 +112,9 @@ func (c *Core) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) 
 	}
 	if parent, ok := unitFolder(u.name).Parent(); ok {
 		c.applying[parent] = true // its mtime moves by our hand
+	}
+	if follows.guarded() {
+		task.point = follows.moment()
 	}
 	u.swapping, fx.Save = true, true
 	fx.Swap = append(fx.Swap, task)
@@ -138,7 +146,7 @@ func (c *Core) instantOf(it FetchItem) (m instant, ok bool) {
 
 // serves tells whether an instant may stand at p for want of a later one.
 func (c *Core) serves(p signature.Path, m instant) bool {
-	return !m.Version.Dot.IsZero() && c.swaps(p) && c.unitOf(p).line == m.line
+	return !m.Version.Dot.IsZero() && c.swaps(p) && c.unitOf(p).line == m.line && !c.pointUnitOf(p).swapsByPoint()
 }
 
 // swapContent finds where a path's content comes from, and says false while it must
@@ -230,6 +238,9 @@ func (c *Core) swapped(now time.Time, ev Swapped, fx *Effects) {
 		c.applied(now, Result{Task: t, Look: signature.Look{Path: t.Path, Sig: signature.Signature{Type: signature.Absent}}})
 	}
 	c.count.Swaps++
+	if follows := c.points.units[u.name]; follows != nil && follows.Follows {
+		c.reached(follows, ev.Task.point, fx)
+	}
 	if ev.Task.Line == u.line { // else another has won meanwhile
 		c.endSwap(u, fx)
 	}

@@ -61,6 +61,7 @@ func (c *Core) termBegun(now time.Time, ev TermBegun, fx *Effects) {
 		if !ev.Own {
 			c.partUnlanded(now, ev.Unit, fx)
 		}
+		c.takeRun(now, ev.Unit, fx)
 	}
 	u := c.units[ev.Unit]
 	c.beginApart(now, u, ev, fx)
@@ -91,7 +92,7 @@ func (c *Core) beginApart(now time.Time, u *splitUnit, ev TermBegun, fx *Effects
 // pendingIn tells whether anything is listed in a unit that has not landed.
 func (c *Core) pendingIn(name string) bool {
 	for p := range c.pending.all {
-		if of, ok := c.cfg.Unit(p); ok && of == name {
+		if c.inUnit(p, name) {
 			return true
 		}
 	}
@@ -241,9 +242,9 @@ func (c *Core) overstayed(now time.Time, p signature.Path, fx *Effects) {
 	if len(c.terms) == 0 || withoutOverstaying {
 		return
 	}
-	name, _ := c.cfg.Unit(p)
+	name, in := c.cfg.Unit(p)
 	t, held := c.terms[name]
-	if u := c.units[name]; held && u != nil {
+	if u := c.units[name]; in && held && u != nil {
 		c.apart(now, u, func(_ markKey, m markSeq) bool { return m.epoch > t.since }, fx)
 	}
 }

@@ -8,18 +8,28 @@ import (
 
 // shut tells whether nothing may be applied at p now, and why.
 func (c *Core) shut(p signature.Path) (why string, shut bool) {
-	if len(c.gates)+len(c.units) == 0 {
+	if len(c.gates)+len(c.units)+len(c.points.units) == 0 {
 		return "", false
 	}
 	name, ok := c.cfg.Unit(p)
 	if !ok {
 		return "", false
 	}
-	if why, shut = c.gates[name]; !shut && c.units[name] != nil && !withoutHold {
-		why = c.units[name].held()
-		shut = why != ""
+	u := c.points.units[name]
+	if why, shut = c.gates[name]; shut {
+		return why, shut
 	}
-	return why, shut
+	if u != nil && u.Landing { // an operator's hold begins after it
+		why, _ = c.SplitWaits(name)
+		return why, why != ""
+	}
+	if c.units[name] != nil && !withoutHold {
+		why = c.units[name].held()
+	}
+	if why == "" && u.guarded() {
+		why = waitsForPoint
+	}
+	return why, why != ""
 }
 
 // setGates takes in which units are shut now; what waited for one goes on.
@@ -140,7 +150,7 @@ const nowhereTries = 4
 // nobodyHas tells whether the content that a pending path waits for is neither on this disk
 // nor to be had from anybody who is connected.
 func (c *Core) nobodyHas(p signature.Path, d *pend) bool {
-	if _, busy := c.fetching[p]; busy || !d.content || c.isStaged(p, d) || c.here(p, d) {
+	if _, busy := c.fetching[p]; busy || !d.content || c.hasContent(p, d) {
 		return false
 	}
 	for id, q := range c.peers {

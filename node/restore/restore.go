@@ -43,6 +43,9 @@ func Object(from string, t Target) (err error) {
 		return fmt.Errorf("restore into %q: %w", dir, err)
 	}
 	defer func() { err = errors.Join(err, parent.Close()) }()
+	if err := inTheWay(parent, base, t.Keep != nil); err != nil { // before the copy, which may take long
+		return fmt.Errorf("restore to %q: %w", t.Path, err)
+	}
 	aside := parent
 	if t.Staging != "" {
 		if aside, err = open(unix.AT_FDCWD, t.Staging, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW); err != nil {
@@ -67,6 +70,24 @@ func Object(from string, t Target) (err error) {
 		return fmt.Errorf("restore to %q: %w", t.Path, err)
 	}
 	return parent.Sync()
+}
+
+var errFullFolder = fmt.Errorf("%w: a folder that is not empty", ErrInTheWay)
+
+// inTheWay refuses what place would refuse, as things stand.
+func inTheWay(parent *os.File, base string, keeps bool) error {
+	if unix.Fstatat(int(parent.Fd()), base, &unix.Stat_t{}, unix.AT_SYMLINK_NOFOLLOW) == nil && !keeps {
+		return ErrInTheWay
+	}
+	dir, err := open(int(parent.Fd()), base, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW)
+	if err != nil {
+		return nil
+	}
+	defer dir.Close()
+	if _, err := dir.Readdirnames(1); err == nil {
+		return errFullFolder
+	}
+	return nil
 }
 
 // place gives the copy its name. What stood there gets the copy's old one, and is kept.
@@ -94,7 +115,7 @@ func place(aside *os.File, tmp string, parent *os.File, base string, keep func(*
 		return errors.Join(err, back)
 	}
 	if errors.Is(err, unix.ENOTEMPTY) {
-		return fmt.Errorf("%w: a folder that is not empty", ErrInTheWay)
+		return errFullFolder
 	}
 	return err
 }

@@ -59,6 +59,9 @@ func newLeasedOf(t *testing.T, o cluster.Options, voters []string, tree string) 
 		o.Config += fmt.Sprintf("lease_ttl = %q\n", leaseTTL)
 	}
 	o.Config += fmt.Sprintf("voters = %s\n", names)
+	if !strings.Contains(tree, "point_interval") && !o.Stopped { // which may be started as the first release
+		tree += "\npoint_interval = \"500ms\""
+	}
 	o.TreeConfig = fmt.Sprintf("\nunit = \"*\"\nhooks = %q\n%s\n", hooks, tree)
 	o.Shipped = true // terms of seconds
 	l.Cluster = cluster.New(t, o)

@@ -1,6 +1,7 @@
 package lxc
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -51,7 +52,10 @@ func servers(t testing.TB, nodes int, other map[string]string, more string) *clu
 func serversWith(t testing.TB, o cluster.Options, other map[string]string, more string) *cluster.Cluster {
 	t.Helper()
 	cluster.Need(t, "lxc-start", "busybox", "sqlite3")
-	o.Shipped, o.FS, o.At = true, cluster.Ext4, at
+	o.Shipped, o.FS, o.At = true, cmp.Or(o.FS, cluster.Ext4), at
+	if !strings.Contains(more, "point_interval") {
+		more += "\npoint_interval = \"2s\""
+	}
 	o.TreeConfig = fmt.Sprintf(`unit = "*"
 hooks = %q
 ignore = ["/*/*.log", "/*/partial"]

@@ -111,7 +111,11 @@ func TestServerDies(t *testing.T) {
 		said = out
 		return err == nil
 	})
+	if _, err := os.Stat(filepath.Join(data(b, "c1"), "large")); err == nil || !strings.Contains(said, "It starts from the point that a made") {
+		t.Errorf("b does not start from its last point: %s", said)
+	}
 	start(t, b, "c1")
+	whole(t, b, "c1", landed)
 	t.Logf("b runs c1 %v after a died, without %d of the %d bytes of its lines", time.Since(off).Round(time.Millisecond), len(wrote)-len(landed), len(wrote))
 	now := lines(t, b, "c1")
 	if !strings.HasPrefix(now, landed) {
@@ -225,4 +229,40 @@ func keeps(t testing.TB, n *cluster.Node, path, want string) bool {
 		}
 	}
 	return false
+}
+
+// A container is put back to a snapshot while it runs. A copy of it does not boot its disk, and a
+// point does not thaw what a person has frozen.
+func TestSnapshotOfAContainer(t *testing.T) {
+	t.Parallel()
+	c := leased(t, 2, 0, "")
+	a, b := c.Nodes[0], c.Nodes[1]
+	create(t, a, "c1", claiming(t, c))
+	c.WaitIdentical(wait)
+	start(t, a, "c1")
+	grows(t, b, "c1")
+	clsync := func(args ...string) string {
+		t.Helper()
+		out, err := a.Clsync(args...)
+		must(t, err)
+		return out
+	}
+	before := lines(t, a, "c1")
+	clsync("units", "snapshot", "c1", "good")
+	must(t, os.Remove(a.Path("c1", "rootfs", "writer")))
+	clsync("units", "rollback", "c1", "good")
+	grows(t, a, "c1")
+	whole(t, a, "c1", before)
+
+	clsync("conflicts", "restore", regexp.MustCompile(`snapshot-good/\w+`).FindString(clsync("units", "snapshots", "c1")), "--as", "c1-old")
+	if try(a, "c1-old") == nil {
+		t.Error("c1-old runs from the disk of c1")
+	}
+	run(t, a, "sed", "-i", "s,/lxc/c1/,/lxc/c1-old/,", at+"/c1-old/config")
+	start(t, a, "c1-old")
+
+	within(t, "a leaves c1 frozen", func() bool {
+		run(t, a, "lxc-freeze", "-P", at, "-n", "c1") // again, if a point was under way
+		return strings.Contains(clsync("units", "show", "c1"), "somebody else has frozen it")
+	})
 }

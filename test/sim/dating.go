@@ -15,7 +15,7 @@ type dated struct {
 // look is taken in.
 type sighting struct {
 	at    int64 // as dated.at, of the path or a folder above
-	saved bool  // somebody was saving the file
+	saved bool  // somebody was saving the file, and its unit did not stand still
 }
 
 // date notes that a user changes what stands at p, or a name in it.

@@ -45,9 +45,10 @@ const (
 	mirrorMove
 	unservedMove
 	copyMove
+	pointMove
 )
 
-var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy"}
+var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point"}
 
 type history struct {
 	seed   uint64
@@ -195,6 +196,8 @@ func (s *sim) move(kind moveKind, rng *rand.Rand) {
 				n.inbox = append(n.inbox, replica.Compare{})
 			}
 		}
+	case pointMove:
+		s.point(n, rng)
 	case claimMove, yieldMove, handMove:
 		s.lease(kind, n, o)
 	default:

@@ -36,6 +36,7 @@ type leaseRule struct {
 	observer bool // one more vote, of a node that all reach and that has no tree
 	hooked   bool // nodes can ask whether something runs
 	failing  bool // what is handed over does not always start
+	points   bool // what runs makes points
 	dying    bool // and who takes it over may die of it
 }
 

@@ -74,6 +74,9 @@ type simNode struct {
 	lostNodes []signature.NodeID
 	marking   []markedChange // not yet saved
 
+	points []replica.PointRecord     // durable
+	synced map[replica.Staged]string // what a crash leaves in staging
+
 	lease   tenancy
 	courses []*course
 }
@@ -133,6 +136,7 @@ func (n *simNode) start() {
 	n.down, n.life = false, n.life+1
 	n.inbox, n.looks, n.jobs, n.scan, n.hints, n.serve, n.decides = nil, nil, nil, nil, nil, nil, nil
 	n.fetches, n.staged, n.unsaved = map[uint64]replica.FetchTask{}, map[replica.Staged]string{}, nil
+	n.recoverStaged()
 	n.moment, n.sighted, n.hands = map[signature.Path]string{}, map[signature.Path]sighting{}, replica.Hands{}
 	n.ix.Discard()
 	meta := n.ix.Meta()
@@ -152,7 +156,7 @@ func (n *simNode) start() {
 		n.past = replica.Formers{}
 	}
 	n.core = replica.New(replica.Config{Self: n.actor, Delay: n.s.delay, Unit: n.s.unitOf(), Leased: n.s.leases.is}, n.ix, replica.Start{Seq: meta.Reserved, Knowledge: meta.Knowledge, Floor: meta.Floor,
-		Members: meta.Peers, Others: n.others(), Left: n.out(), Ledger: ledger, Unseen: meta.Unseen || len(meta.Join) > 0, Adrift: replica.Adrift(meta.Adrift), Join: meta.Join, Units: unitsOf(meta), Past: n.past})
+		Members: meta.Peers, Others: n.others(), Left: n.out(), Ledger: ledger, Unseen: meta.Unseen || len(meta.Join) > 0, Adrift: replica.Adrift(meta.Adrift), Join: meta.Join, Units: unitsOf(meta), Points: n.points, Past: n.past})
 	n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
 	n.lostNodes, n.heard = nil, map[int]time.Time{}
 	for o := range n.s.nodes {
@@ -220,6 +224,7 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 		n.ix.PutLedger([]index.LedgerEntry{{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, Spare: e.Spare}})
 	}
 	n.ix.ClearLedger(fx.Cleared)
+	n.points = n.core.Points() // they are written before the index
 	if n.dying && rng.IntN(3) == 0 {
 		n.crash()
 		return
@@ -229,6 +234,7 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 	}
 	n.wake = fx.Wake
 	n.followTerm()
+	n.judgePoint(fx)
 	n.perform(fx, rng)
 }
 
@@ -374,6 +380,7 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 	for _, t := range fx.Swap {
 		n.jobs = append(n.jobs, func(rng *rand.Rand) { n.swap(t, rng) })
 	}
+	n.performPoints(fx)
 	for _, t := range fx.Store {
 		n.jobs = append(n.jobs, func(rng *rand.Rand) { n.storeTask(t, rng) })
 	}
@@ -444,7 +451,7 @@ func (n *simNode) lookStep(rng *rand.Rand) {
 	for _, t := range tasks {
 		seen := replica.Seen{Task: t, Look: n.disk.look(t.Path, t.Shown, t.Mark)}
 		seen.Changed = n.dates(seen.Look)
-		n.sighted[t.Path] = sighting{n.latest(t.Path), n.writes(n.disk.names[t.Path])}
+		n.sighted[t.Path] = sighting{n.latest(t.Path), n.writes(n.disk.names[t.Path]) && !t.Quiet}
 		switch {
 		case t.Rewritten(seen.Look.Sig) && n.writes(n.disk.names[t.Path]):
 			seen.Look, seen.Later, seen.Truncated = signature.Look{Path: t.Path}, t.RewriteRest(), true

@@ -58,6 +58,7 @@ func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.Knowledge) 
 		in = !h.goneOn
 	}
 	if in {
+		n.stay(wait, true)
 		h.shut = true
 		drained := false
 		n.jobs = append(n.jobs, func(*rand.Rand) { drained = true })
@@ -65,6 +66,7 @@ func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.Knowledge) 
 	}
 	h.entering, h.shut = false, false
 	if !in || !h.holds {
+		n.stay(wait, false)
 		n.yield(nil)
 		return false
 	}
@@ -73,6 +75,7 @@ func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.Knowledge) 
 	n.publish()
 	a := n.authority()
 	n.inbox = append(n.inbox, replica.TermBegun{Unit: a.Unit, Epoch: a.Epoch, Alone: a.Alone, Own: frozen})
+	n.stay(wait, false)
 	return n.hasBegun(wait)
 }
 
@@ -125,7 +128,7 @@ func (n *simNode) takeIn(wait waiter, frozen bool) bool {
 		}
 		part := n.core.Beneath(n.unitFolder(), k)
 		split, undecided := n.core.SplitWaits(n.s.unit.name)
-		now := landing{n.core.Knowledge().CoversAll(k), part.Behind - part.Nowhere, part.Fetching, n.core.Counters().CutsTaken, split}
+		now := landing{n.core.Knowledge().CoversAll(k), n.core.ToLand(n.s.unit.name, k), part.Fetching, n.core.Counters().CutsTaken, split}
 		switch {
 		case now.known && (frozen || now.left == 0 && split == ""):
 			return true
@@ -134,7 +137,7 @@ func (n *simNode) takeIn(wait waiter, frozen bool) bool {
 		case n.s.now.Sub(moved) > stillMost:
 			n.s.say("n%d begins without %d paths; split: %s", n.id, now.left, split)
 			n.s.terms.short = true
-			return split == "" || undecided
+			return split == "" || undecided || n.core.Following(n.s.unit.name).Guarded()
 		}
 	}
 }
@@ -160,6 +163,7 @@ func (n *simNode) settle(wait waiter, quiet bool) signature.Knowledge {
 // letGo ends the term of a unit in which nothing runs any more. turn is from when that was seen.
 func (n *simNode) letGo(wait waiter, turn int) {
 	n.settle(wait, true)
+	n.lastPoint(wait)
 	n.release(wait, nil, turn)
 }
 
@@ -219,6 +223,7 @@ func (n *simNode) run() {
 	n.s.say("n%d starts what is in the unit", n.id)
 	n.lease.runs, n.lease.frozen = true, false
 	n.s.runs(n)
+	n.started(true)
 	if n.s.unit.name == folderUnit && n.disk.names[folderUnit] == nil {
 		n.s.place(n, folderUnit, n.disk.make(signature.Folder, 0o755, ""))
 	}
@@ -272,12 +277,12 @@ func (n *simNode) handOver(wait waiter, o *simNode) {
 	if !n.s.leases.hooked || !h.runs || !h.holds || h.losing || o.lease.runs {
 		return
 	}
-	if !n.landed(wait, o, n.settle(wait, false), 4*leaseTTL) || !h.runs {
+	if !n.s.leases.points && !n.landed(wait, o, n.settle(wait, false), 4*leaseTTL) || !h.runs {
 		return
 	}
 	n.s.say("n%d freezes what runs, for n%d", n.id, o.id)
 	h.handing, h.frozen = handingNote{to: o}, true
-	if !n.landed(wait, o, n.settle(wait, true), leaseTTL) || !h.runs {
+	if !n.landed(wait, o, n.listPoint(wait), leaseTTL) || !h.runs {
 		n.thaw()
 		return
 	}
@@ -327,7 +332,9 @@ func (n *simNode) loseTarget(wait waiter, o *simNode) {
 
 func (n *simNode) handedOver() {
 	n.s.say("n%d has handed the unit over", n.id)
+	n.closeUnit()
 	n.lease.runs, n.lease.frozen, n.lease.handing = false, false, handingNote{}
+	n.stopped()
 }
 
 // inherit takes over what another node hands to this one.
@@ -412,6 +419,7 @@ func (n *simNode) resumeLease() {
 	h := &n.lease
 	h.tenancyOfLife = tenancyOfLife{}
 	h.told = n.authority()
+	n.resumePoints()
 	if h.note.epoch > 0 {
 		n.begin(n.again)
 	}

@@ -105,6 +105,7 @@ func drawLeases(seed uint64) history {
 	h.leases = leaseRule{is: true, alone: rng.IntN(4) == 0, observer: rng.IntN(2) == 0, hooked: rng.IntN(4) > 0, failing: rng.IntN(4) == 0}
 	h.leases.word = rand.New(rand.NewPCG(seed, 32)).IntN(2) == 0
 	h.leases.dying = rand.New(rand.NewPCG(seed, 33)).IntN(4) == 0
+	h.leases.points = h.leases.hooked && rand.New(rand.NewPCG(seed, 34)).IntN(2) == 0
 	rough := rng.IntN(4) // how rough it is
 	for range 20 + rng.IntN(60) {
 		m := move{seed: rng.Uint64()}
@@ -137,6 +138,9 @@ func drawLeases(seed uint64) history {
 			m.kind = runMove
 		}
 		h.moves = append(h.moves, m)
+		if h.leases.points && m.kind == useMove && m.seed%2 == 0 {
+			h.moves = append(h.moves, move{pointMove, m.seed + 1}, move{runMove, m.seed + 2})
+		}
 		if m.kind == groupMove && rng.IntN(2) == 0 { // long enough for another to take over
 			for _, k := range []moveKind{useMove, waitMove, claimMove, useMove} {
 				h.moves = append(h.moves, move{k, rng.Uint64()})

@@ -39,6 +39,7 @@ type sim struct {
 	leases  leaseRule
 	watcher vote // of the observer
 	terms   termOracle
+	moments []map[signature.Path]string // of the unit: what a copy may show
 
 	contents  int
 	written   map[pair]bool
@@ -180,7 +181,7 @@ func (s *sim) one(rng *rand.Rand) bool {
 	s.listen(rng)
 	var can []func()
 	for _, n := range s.nodes {
-		if len(n.saving) > 0 && !s.still {
+		if len(n.saving) > 0 && !s.still && !n.lease.frozen {
 			can = append(can, func() { s.save(n) })
 		}
 		if n.down {

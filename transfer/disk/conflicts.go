@@ -20,7 +20,8 @@ const (
 	unseen  = "unseen"  // local changes that nobody had seen
 	ignored = "ignored" // folders that were removed with the ignored names in them
 
-	replaced = "replaced" // by a kept state that was restored
+	// Replaced is the case of what a kept state has replaced when it was restored.
+	Replaced = "replaced"
 )
 
 const content = "content" // the kept object in an entry's folder
@@ -114,7 +115,7 @@ func (t *Tree) KeepLive(ctx context.Context, p signature.Path, kase string, note
 // KeepReplaced moves what stood at a path before a kept state was restored there out of a
 // private folder into the conflict store.
 func (t *Tree) KeepReplaced(ctx context.Context, dir *os.File, name string, p signature.Path, note Note) (Conflict, error) {
-	id, err := t.keep(ctx, dir, name, signature.Signature{}, replaced, p, note, false)
+	id, err := t.keep(ctx, dir, name, signature.Signature{}, Replaced, p, note, false)
 	if err != nil {
 		return Conflict{}, fmt.Errorf("keep %s: %w", p.Quote(), err)
 	}

@@ -158,9 +158,13 @@ func copyData(ctx context.Context, dst, src *os.File, size int64) error {
 			return fmt.Errorf("seek hole: %w", err)
 		}
 		end = min(end, size, start+64<<20) // look at ctx now and then
-		// Limited, for a buffer that is no larger than a small file.
-		part := io.LimitReader(io.NewSectionReader(src, start, end-start), end-start)
-		if _, err := io.Copy(io.NewOffsetWriter(dst, start), part); err != nil {
+		for _, f := range []*os.File{src, dst} {
+			if _, err := f.Seek(start, io.SeekStart); err != nil {
+				return err
+			}
+		}
+		// From file to file the kernel copies by itself.
+		if _, err := io.Copy(dst, io.LimitReader(src, end-start)); err != nil {
 			return err
 		}
 		if end <= start {

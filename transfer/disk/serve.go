@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +66,10 @@ func (t *Tree) stagedFolder(batch string, p signature.Path) (*os.File, error) {
 
 // A Source is what holds a content that the live tree has not: an entry of the
 // conflict store or a snapshot.
-type Source struct{ Kept, Snapshot string }
+type Source struct {
+	Kept, Snapshot string
+	Name           string // within a snapshot of several files
+}
 
 // A Serving is a folder in which contents stand under the paths they are asked for
 // by. Close removes it.
@@ -113,8 +117,9 @@ func (t *Tree) linkFrom(id string, p signature.Path, from Source) error {
 		return err
 	}
 	defer dir.Close()
-	if err := unix.Linkat(int(entry.Fd()), content, int(dir.Fd()), p.Base(), 0); err != nil {
-		return &os.LinkError{Op: "link", Old: filepath.Join(entry.Name(), content), New: p.Quote(), Err: err}
+	name := cmp.Or(from.Name, content)
+	if err := unix.Linkat(int(entry.Fd()), name, int(dir.Fd()), p.Base(), 0); err != nil {
+		return &os.LinkError{Op: "link", Old: filepath.Join(entry.Name(), name), New: p.Quote(), Err: err}
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ type Swap struct {
 	Items []SwapItem     // the folder first, each behind its own folder; none: it shall be gone
 	Keep  string         // case of the conflict store
 	Note  Note
+
+	from *signature.Root // where CopyFrom is found; nil: in the tree
 }
 
 // A SwapItem is one path that the folder shall have.
@@ -253,6 +256,8 @@ func (t *Tree) liveSignature(ctx context.Context, p signature.Path) (signature.S
 func (t *Tree) buildAll(ctx context.Context, dir *os.File, s Swap, out *Swapped) error {
 	staged := t.Staging()
 	defer staged.Close()
+	source := *t
+	source.root = cmp.Or(s.from, t.root)
 	var folders []SwapItem
 	for _, it := range s.Items {
 		in, name, err := openBuilt(dir, s.Path, it.Path)
@@ -276,7 +281,7 @@ func (t *Tree) buildAll(ctx context.Context, dir *os.File, s Swap, out *Swapped)
 				out.Spent = append(out.Spent, it.Path)
 			}
 			// Not where it belongs: there a name of its own has no room for more.
-			pin, d, err = t.build(ctx, dir, making, it.Target, it.Content, staged)
+			pin, d, err = source.build(ctx, dir, making, it.Target, it.Content, staged)
 			if err == nil {
 				err = errors.Join(pin.Close(), rename(dir, making, in, name, unix.RENAME_NOREPLACE))
 			}

@@ -56,6 +56,7 @@ type CutPage struct {
 	Cut       uint64
 	Page      uint64
 	Last      bool
+	Runs      []signature.Run
 	Listings  []signature.Listing
 	Knowledge signature.Knowledge
 	Whole     *signature.LeafSet  // the leaves listed whole; nil: none
@@ -188,6 +189,7 @@ type Cut struct {
 	Floor     signature.Knowledge
 	Since     signature.Knowledge
 	Units     []signature.UnitState
+	Runs      []signature.Run // not for a node of the first release
 }
 
 // lastBytes bounds a last page: the three knowledges of one, of the greatest size each,
@@ -197,7 +199,7 @@ const lastBytes = 1 << 20
 // Pages cuts a cut into pages that fit into frames and hands them out one by one. Where
 // the end does not fit behind a great listing, it has a page of its own.
 func (c Cut) Pages(send func([]byte) error) error {
-	listings, units := c.Listings, c.Units
+	listings, units, runs := c.Listings, c.Units, c.Runs
 	end, none := wire.NewWriter(), wire.NewWriter()
 	writeEnd(end, c)
 	writeEnd(none, Cut{})
@@ -216,12 +218,19 @@ func (c Cut) Pages(send func([]byte) error) error {
 			m++
 		}
 		units = units[m:]
+		more := wire.NewWriter()
+		k := 0
+		for k < len(runs) && k < MaxUnits && body.Len()+some.Len()+more.Len() < PageBytes {
+			signature.WriteRun(more, runs[k])
+			k++
+		}
+		runs = runs[k:]
 		last, tail := false, none
-		if len(listings)+len(units) == 0 && (n+m == 0 || pageHead+body.Len()+some.Len()+end.Len() <= lastBytes) {
+		if len(listings)+len(units)+len(runs) == 0 && (n+m+k == 0 || pageHead+body.Len()+some.Len()+more.Len()+end.Len() <= lastBytes) {
 			last, tail = true, end
 		}
 		w := wire.NewWriter()
-		w.Array(10)
+		w.Array(pageFields + min(k, 1))
 		writeTree(w, c.Tree)
 		w.Uint(c.ID)
 		w.Uint(page)
@@ -231,6 +240,10 @@ func (c Cut) Pages(send func([]byte) error) error {
 		w.Raw(tail.Frame())
 		w.Array(m)
 		w.Raw(some.Frame())
+		if k > 0 {
+			w.Array(k)
+			w.Raw(more.Frame())
+		}
 		if err := send(w.Frame()); err != nil {
 			return fmt.Errorf("send page %d: %w", page, err)
 		}
@@ -239,6 +252,9 @@ func (c Cut) Pages(send func([]byte) error) error {
 		}
 	}
 }
+
+// pageFields is how many fields a page has. Runs, if there are any, are one more.
+const pageFields = 10
 
 // pageHead is what a page has before its listings, at most.
 const pageHead = 128
@@ -256,7 +272,10 @@ func writeEnd(w *wire.Writer, c Cut) {
 func DecodeCutPage(b []byte) (CutPage, error) {
 	r := wire.NewReader(b)
 	var p CutPage
-	r.Tuple(10)
+	fields := r.Array(pageFields + 1)
+	if r.Err() == nil && fields < pageFields {
+		r.Fail("a page of %d fields", fields)
+	}
 	p.Tree = readTree(r)
 	p.Cut = r.Uint(math.MaxUint64)
 	p.Page = r.Uint(math.MaxUint32)
@@ -285,7 +304,14 @@ func DecodeCutPage(b []byte) (CutPage, error) {
 		}
 		p.Units = append(p.Units, u)
 	}
-	if r.Err() == nil && !p.Last && (len(p.Knowledge)+len(p.Floor)+len(p.Since) > 0 || p.Whole != nil || n+len(p.Units) == 0) {
+	if fields > pageFields {
+		for range r.Array(MaxUnits) {
+			if p.Runs = append(p.Runs, signature.ReadRun(r)); r.Err() != nil {
+				return CutPage{}, r.Err()
+			}
+		}
+	}
+	if r.Err() == nil && !p.Last && (len(p.Knowledge)+len(p.Floor)+len(p.Since) > 0 || p.Whole != nil || n+len(p.Units)+len(p.Runs) == 0) {
 		r.Fail("%d listings and knowledge of %d actors before the last page", n, len(p.Knowledge))
 	}
 	if r.Err() == nil && !p.Knowledge.CoversAll(p.Floor) {

@@ -30,6 +30,11 @@ const (
 	Side                    // what do you say of yourself as a party of its split brain? See SideAsk
 	Pin                     // keep for good what you displace by the verdict of the case in the body, 16 bytes
 	Knows                   // what do you know, once no term of yours is left in the unit? See DecodeKnown
+	// The first release refuses the following ones.
+	Cede     // end what runs in the unit, and let its lease go for me
+	Revive   // make the variant the unit that you have lost last; with a body, only say whether you could
+	HandBack // hand the unit over to me
+	Moves    // when and why has it come and gone at your place? See DecodeMoves
 	lastVerb
 )
 

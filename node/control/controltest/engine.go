@@ -361,3 +361,28 @@ func Sample(now time.Time) control.Status {
 		},
 	}
 }
+
+// UnitHistory knows of no move.
+func (e *Engine) UnitHistory(context.Context, string, string) (control.History, error) {
+	return control.History{}, nil
+}
+
+// SnapshotUnit notes what it was asked for.
+func (e *Engine) SnapshotUnit(_ context.Context, tree, unit, name string, _ bool) error {
+	return e.run("snapshot", tree, unit, name)
+}
+
+// RollBackUnit notes what it was asked for.
+func (e *Engine) RollBackUnit(_ context.Context, tree, unit, name string, _ bool) error {
+	return e.run("rollback", tree, unit, name)
+}
+
+// Drain has moved nothing.
+func (e *Engine) Drain(_ context.Context, on bool) (control.Drain, error) {
+	return control.Drain{On: on}, nil
+}
+
+// RecallUnit notes what it was asked for.
+func (e *Engine) RecallUnit(_ context.Context, tree, unit string) (string, error) {
+	return "", e.run("recall", tree, unit, "")
+}

@@ -1,0 +1,103 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// A drained node claims no unit and takes none over, also after a reboot. It goes on replicating
+// and voting. The command moves the units away one by one, and back.
+type draining struct {
+	mu sync.Mutex // held while the file is changed
+	on atomic.Bool
+}
+
+func (n *Node) drained() bool { return n.drain.on.Load() }
+
+func (n *Node) errDrained() error {
+	return fmt.Errorf("%s is drained and takes no unit; there: clsync drain --undo", n.name)
+}
+
+func (n *Node) drainPath() string { return n.stateDir("drain.json") }
+
+// readDrain reads what is stored of a drain. Names are escaped there.
+func (n *Node) readDrain() (d control.Drain) {
+	if err := readJSON(n.drainPath(), &d); err != nil {
+		n.log.Warn("not known whether this node was drained; it takes units", "path", n.drainPath(), "err", err)
+	}
+	n.drain.on.Store(d.On)
+	return d
+}
+
+func (n *Node) changeDrain(change func(*control.Drain)) (control.Drain, error) {
+	n.drain.mu.Lock()
+	defer n.drain.mu.Unlock()
+	d := n.readDrain()
+	change(&d)
+	if err := writeJSON(n.drainPath(), d); err != nil {
+		return d, fmt.Errorf("note the drain: %w", err)
+	}
+	n.drain.on.Store(d.On)
+	return d, nil
+}
+
+// Drain has this node take no more units, or take them again.
+func (n *Node) Drain(ctx context.Context, on bool) (control.Drain, error) {
+	d, err := n.changeDrain(func(d *control.Drain) { d.On = on })
+	if err != nil || !on {
+		return d, err
+	}
+	units, err := n.Units(ctx, "")
+	if err != nil {
+		return d, err
+	}
+	return n.changeDrain(func(d *control.Drain) {
+		for _, u := range units {
+			if is := (control.UnitName{Tree: u.Tree, Unit: control.Escape(u.Unit)}); u.Here == "runs" && !slices.Contains(d.Units, is) {
+				d.Units = append(d.Units, is)
+			}
+		}
+	})
+}
+
+// RecallUnit has a unit handed over to this node from wherever it runs. It returns the name of
+// that node; empty: it runs on no other.
+func (n *Node) RecallUnit(ctx context.Context, tree, name string) (from string, err error) {
+	var id signature.NodeID
+	t, err := n.treeOfUnit(ctx, tree, unit.Name(name))
+	if err == nil {
+		id, err = t.runner(ctx, unit.Name(name))
+	}
+	if err != nil && !errors.Is(err, control.ErrNotFound) {
+		return "", err
+	}
+	if !id.IsZero() {
+		from = n.knownName(id)
+		if _, err := t.request(ctx, id, message.Ask{Verb: message.HandBack, Unit: name, Patience: message.MaxPatience}); err != nil {
+			return "", refusedAs(fmt.Errorf("%w. On %s: %s", err, from, signature.ShellQuote("clsync", "units", "handover", name, n.name)))
+		}
+	}
+	_, err = n.changeDrain(func(d *control.Drain) {
+		d.Units = slices.DeleteFunc(d.Units, func(u control.UnitName) bool { return u == control.UnitName{Tree: tree, Unit: control.Escape(name)} })
+	})
+	return from, err
+}
+
+// handBack hands a unit over to the peer that asks for it, and waits for the end of that.
+func (t *tree) handBack(ctx context.Context, u unit.Name, to signature.NodeID) error {
+	c, err := t.beginCourse("handover", u, t.node.knownName(to))
+	if err != nil {
+		return err
+	}
+	c.peer = to
+	return t.await(ctx, c, c.handOver)
+}

@@ -1,0 +1,78 @@
+package point
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"math"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/wire"
+)
+
+// format is the first value of the file. The file may be lost: a copy then lands file by file
+// until it hears of the next point.
+const format = 1
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Encode writes the records of a tree: one value, and its CRC-32C.
+func Encode(all []replica.PointRecord) []byte {
+	w := wire.NewWriter()
+	w.Array(2)
+	w.Uint(format)
+	w.Array(len(all))
+	for _, p := range all {
+		w.Array(8)
+		signature.WriteRun(w, p.Run)
+		w.Int(p.At.UnixMilli())
+		w.Bool(p.Follows)
+		w.Uint(p.Shown.Epoch)
+		w.Uint(p.Shown.Round)
+		w.Int(p.Shown.At.UnixMilli())
+		w.Bool(p.Landing)
+		w.Array(len(p.Staged))
+		for _, c := range p.Staged {
+			w.Array(3)
+			w.Uint(c.Batch)
+			w.String(string(c.Path))
+			w.Bytes(c.Hash.Sum[:])
+		}
+	}
+	return binary.BigEndian.AppendUint32(w.Frame(), crc32.Checksum(w.Frame(), castagnoli))
+}
+
+// Decode reads what Encode has written.
+func Decode(b []byte) ([]replica.PointRecord, error) {
+	end := len(b) - crc32.Size
+	if end < 0 || crc32.Checksum(b[:end], castagnoli) != binary.BigEndian.Uint32(b[end:]) {
+		return nil, errors.New("wrong checksum")
+	}
+	return decode(b[:end])
+}
+
+func decode(b []byte) (all []replica.PointRecord, err error) {
+	r := wire.NewReader(b)
+	r.Tuple(2)
+	r.Uint(format)
+	for n := r.Array(len(b)); n > 0 && r.Err() == nil; n-- {
+		r.Tuple(8)
+		p := replica.PointRecord{Run: signature.ReadRun(r), At: time.UnixMilli(r.Int()), Follows: r.Bool()}
+		p.Shown.Epoch, p.Shown.Round, p.Shown.At = r.Uint(math.MaxUint64), r.Uint(signature.MaxSeq), time.UnixMilli(r.Int())
+		p.Landing = r.Bool()
+		for m := r.Array(len(b)); m > 0 && r.Err() == nil; m-- {
+			r.Tuple(3)
+			c := replica.PointContent{Hash: signature.Hash{Algorithm: signature.SHA256}}
+			c.Batch, c.Path = r.Uint(math.MaxUint64), signature.ReadPath(r)
+			r.Fixed(c.Hash.Sum[:])
+			p.Staged = append(p.Staged, c)
+		}
+		all = append(all, p)
+	}
+	if r.Err() != nil {
+		return nil, r.Err()
+	}
+	return all, nil
+}

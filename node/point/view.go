@@ -1,0 +1,280 @@
+package point
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/transfer/disk"
+)
+
+// A Sync is one sync of a unit's file system, in nanoseconds since 1970.
+//
+// A store through a shared map moves a file's times only if its page was clean. So a hash holds
+// only if the file was unchanged between a sync, which cleans all pages, and the look.
+type Sync struct {
+	Clean      int64 // the hashes of files that were last changed before this are known to hold
+	Began, End int64
+}
+
+// Trusts tells whether a file whose stat mark is still m has the content that was hashed with m.
+func (s Sync) Trusts(m signature.StatMark) bool {
+	return m.Settled() && (m.CTime < s.Clean || m.CTime+int64(m.Tick()) < s.Began && m.Looked > s.End)
+}
+
+// Cleaned is Clean of the next sync, once a view has been listed after this one. It leaves room
+// for the coarsest tick of a ctime.
+func (s Sync) Cleaned() int64 { return s.Began - int64(signature.StatMark{}.Tick()) }
+
+// A View is a unit as it stood frozen. Looks are answered from it while the unit runs again, so
+// that the unit stands still only while what has changed is cloned or copied. Hashing and
+// sending come afterwards.
+//
+// Know, Walk and Copy make it, in this order and in one goroutine. From then on it is safe for
+// concurrent use.
+type View struct {
+	Folder signature.Path
+	Batch  string // of staging, for the copies
+	Bytes  int64  // that Copy has to copy
+
+	entries map[signature.Path]*entry
+	changed []signature.Entry
+	mounts  []signature.Path
+	names   int
+
+	mu     sync.Mutex
+	copies map[signature.Hash]string
+	hints  map[signature.Path]bool
+}
+
+type entry struct {
+	sig    signature.Signature // guarded by mu
+	mark   signature.StatMark
+	copy   string
+	walked bool
+}
+
+// NewView begins the view of a unit's folder.
+func NewView(folder signature.Path, batch string) *View {
+	return &View{Folder: folder, Batch: batch, entries: map[signature.Path]*entry{}, copies: map[signature.Hash]string{}, hints: map[signature.Path]bool{}}
+}
+
+// Know notes a record whose content the peers have fetched before the freeze.
+func (v *View) Know(r signature.Record, s Sync) {
+	if r.Shown.Exists() && r.Mark.Settled() && (r.Shown.Type != signature.File || s.Trusts(r.Mark)) {
+		v.entries[r.Path] = &entry{sig: r.Shown, mark: r.Mark}
+	}
+}
+
+// Walk finds what differs in the frozen unit from what is known.
+func (v *View) Walk(ctx context.Context, root *signature.Root, ignored func(signature.Path, bool) bool) error {
+	v.changed, v.mounts, v.Bytes = nil, nil, 0
+	err := root.Walk(ctx, v.Folder, func(e signature.Entry) error {
+		folder := e.Type == signature.Folder
+		switch known := v.entries[e.Path]; {
+		case signature.IsMount(e.Err):
+			v.mounts = append(v.mounts, e.Path)
+		case ignored(e.Path, folder):
+			if folder {
+				return fs.SkipDir
+			}
+		case e.Err != nil:
+			return fmt.Errorf("%s: %w", e.Path.Quote(), e.Err)
+		case known != nil && known.mark.Same(e.Mark):
+			known.walked = true
+		default:
+			if v.changed = append(v.changed, e); e.Type == signature.File {
+				v.Bytes += e.Mark.Size
+			}
+		}
+		return nil
+	})
+	maps.DeleteFunc(v.entries, func(_ signature.Path, e *entry) bool { return !e.walked })
+	return err
+}
+
+// Copy reads what Walk has found, and clones or copies the files among it.
+func (v *View) Copy(ctx context.Context, root *signature.Root, d *disk.Tree) error {
+	linked := map[[2]uint64]*entry{}
+	for _, e := range v.changed {
+		inode := [2]uint64{e.Mark.Dev, e.Mark.Ino}
+		if v.entries[e.Path] = linked[inode]; linked[inode] != nil {
+			continue
+		}
+		if err := outlastTick(ctx, e.Mark); err != nil {
+			return err
+		}
+		var l signature.Look
+		name := ""
+		if e.Type == signature.File {
+			name = v.nextName()
+			var err error
+			l, err = d.CopyFrozen(ctx, e.Path, v.Batch, name)
+			l.Err = err
+		} else {
+			l = root.Look(ctx, e.Path, signature.Signature{}, signature.StatMark{})
+		}
+		if errors.Is(l.Err, signature.ErrMoving) || l.Err == nil && !l.Mark.Same(e.Mark) {
+			return fmt.Errorf("%s is changed while the unit stands frozen: have the hook freeze stop what writes it, or leave it out by ignore", e.Path.Quote())
+		}
+		if l.Err != nil {
+			return fmt.Errorf("copy %s: %w", e.Path.Quote(), l.Err)
+		}
+		v.entries[e.Path] = &entry{sig: l.Sig, mark: l.Mark, copy: name}
+		linked[inode] = v.entries[e.Path]
+	}
+	return nil
+}
+
+// CopyAhead copies what Walk has found in a unit that still runs, as far as it lies still. It
+// stands in for Know where the view is to have copies of all files.
+func (v *View) CopyAhead(ctx context.Context, d *disk.Tree, s Sync) error {
+	linked := map[[2]uint64]*entry{}
+	for _, e := range v.changed {
+		inode := [2]uint64{e.Mark.Dev, e.Mark.Ino}
+		if e.Type == signature.File && linked[inode] == nil && s.Trusts(e.Mark) {
+			name := v.nextName()
+			if l, err := d.CopyFrozen(ctx, e.Path, v.Batch, name); err == nil && l.Mark.Same(e.Mark) {
+				linked[inode] = &entry{sig: l.Sig, mark: l.Mark, copy: name}
+			}
+		}
+		if first := linked[inode]; first != nil {
+			v.entries[e.Path] = new(*first)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (v *View) nextName() string {
+	v.names++
+	return strconv.Itoa(v.names)
+}
+
+// Items lists a view that has copies of all files, each path behind its folder.
+func (v *View) Items() (items []disk.SwapItem) {
+	first := map[[2]uint64]signature.Path{}
+	for _, p := range slices.Sorted(maps.Keys(v.entries)) {
+		e := v.entries[p]
+		inode := [2]uint64{e.mark.Dev, e.mark.Ino}
+		items = append(items, disk.SwapItem{Path: p, Target: e.sig, LinkTo: first[inode], Content: disk.Content{Batch: v.Batch, Staged: e.copy}})
+		first[inode] = p
+	}
+	return items
+}
+
+// outlastTick waits until any further change would show in a ctime.
+func outlastTick(ctx context.Context, m signature.StatMark) error {
+	left := time.Until(time.Unix(0, m.CTime)) + m.Tick() + time.Millisecond
+	if left <= 0 || left > m.Tick()+3*time.Second { // or the clock was put back
+		return nil
+	}
+	select {
+	case <-time.After(left):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Unread is how many bytes a look at p has to read.
+func (v *View) Unread(p signature.Path) int64 {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if e := v.entries[p]; e != nil && e.unhashed() {
+		return e.sig.Size
+	}
+	return 0
+}
+
+func (e *entry) unhashed() bool { return e.copy != "" && e.sig.Hash == signature.Hash{} }
+
+// Look says what stood at p. hash reads one of the copies.
+func (v *View) Look(p signature.Path, hash func(name string) (signature.Hash, error)) signature.Look {
+	e := v.entries[p]
+	if e == nil {
+		return signature.Look{Path: p, Sig: signature.Signature{Type: signature.Absent}, Unchanged: v.mounted(p)}
+	}
+	v.mu.Lock()
+	l, unhashed := signature.Look{Path: p, Sig: e.sig, Mark: e.mark}, e.unhashed()
+	v.mu.Unlock()
+	if unhashed {
+		if l.Sig.Hash, l.Err = hash(e.copy); l.Err != nil {
+			return signature.Look{Path: p, Err: l.Err}
+		}
+		v.mu.Lock()
+		e.sig, v.copies[l.Sig.Hash] = l.Sig, e.copy
+		v.mu.Unlock()
+	}
+	return l
+}
+
+func (v *View) mounted(p signature.Path) bool {
+	return slices.ContainsFunc(v.mounts, func(m signature.Path) bool { return p == m || p.In(m) })
+}
+
+// Differs lists the paths at which the records of the unit are not as the view has them.
+func (v *View) Differs(records func(yield func(signature.Record) bool)) (paths []signature.Path) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	same := make(map[signature.Path]bool, len(v.entries))
+	for r := range records {
+		if e := v.entries[r.Path]; e != nil {
+			same[r.Path] = r.Shown == e.sig && r.Mark.Same(e.mark)
+		} else if r.Shown.Exists() && !v.mounted(r.Path) {
+			paths = append(paths, r.Path)
+		}
+	}
+	for p := range v.entries {
+		if !same[p] {
+			paths = append(paths, p)
+		}
+	}
+	return paths
+}
+
+// Source says where the copy of a content lies, if there is one.
+func (v *View) Source(h signature.Hash) (disk.Source, bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	name, ok := v.copies[h]
+	return disk.Source{Snapshot: v.Batch, Name: name}, ok
+}
+
+// maxHints bounds the hints that wait. More of them make a scan of the unit.
+const maxHints = 1 << 16
+
+// Postpone keeps a hint until the view is closed. It returns false if that has happened.
+func (v *View) Postpone(p signature.Path, deep bool) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.hints == nil {
+		return false
+	}
+	if len(v.hints) >= maxHints {
+		p, deep = v.Folder, true
+	}
+	v.hints[p] = v.hints[p] || deep
+	return true
+}
+
+// Close returns the hints that have waited: paths, and those with all beneath.
+func (v *View) Close() (flat, deep []signature.Path) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for p, all := range v.hints {
+		if all {
+			deep = append(deep, p)
+		} else {
+			flat = append(flat, p)
+		}
+	}
+	v.hints = nil
+	return flat, deep
+}

@@ -1,0 +1,282 @@
+package replica
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// Points. A database survives a power cut because its disk shows one moment of its life. A copy
+// whose files land one by one does not. So the node where a unit runs now and then makes its
+// listing of the unit that of one moment, a point, and the others go from point to point:
+//
+//  1. Before it lists the first change, that node announces that the unit runs there.
+//     Announcements (signature.Run) travel inside cuts, so no change can overtake one.
+//  2. The others fetch changes at once and keep them in staging (follow.go).
+//  3. The node announces a point by its knowledge, and lists nothing newer for a while.
+//  4. A node that has all contents of the point lands it (landing.go).
+//
+// This file is the side of the node where the unit runs.
+
+type (
+	// Started: a unit with points runs here. Fresh: it has listed no change since it was started,
+	// so that what is listed is its first point.
+	Started struct {
+		Unit     string
+		Fresh    bool
+		Interval time.Duration
+	}
+	// PointMade: what is listed of a unit that runs here is how it was Age ago.
+	PointMade struct {
+		Unit          string
+		Age, Interval time.Duration
+	}
+	// Stopped: the unit has no points here any more. What is listed of it is its last one.
+	Stopped struct{ Unit string }
+	// Reread: the files of a unit whose ctime is not before Since are to be read again, whatever
+	// their stat marks say. A store through a shared map need not have moved those.
+	Reread struct {
+		Unit  string
+		Since int64
+	}
+)
+
+func (Started) event()   {}
+func (PointMade) event() {}
+func (Stopped) event()   {}
+func (Reread) event()    {}
+
+// A Moment names a point. The zero one is none.
+type Moment struct {
+	signature.RunOrder
+	At time.Time // by the clock of this node
+}
+
+// A PointRecord is what must be durable of a unit with points.
+type PointRecord struct {
+	Run     signature.Run
+	At      time.Time // of Run.Point
+	Follows bool      // the unit runs elsewhere, or its last point has not landed
+	Shown   Moment    // of Follows: what this disk shows; zero: no one moment
+	Landing bool      // Run.Point is complete here, and may have landed in part
+	Staged  []PointContent
+}
+
+// A PointContent is a staged content of a point that is landing.
+type PointContent struct {
+	Staged
+	Hash signature.Hash
+}
+
+// points is the state of all units with points.
+type points struct {
+	units    map[string]*pointUnit
+	told     uint64 // counts the changes that peers must hear of
+	saved    uint64 // and those that must be durable
+	deferred map[signature.NodeID]Cut
+	rereads  map[signature.Path]bool
+}
+
+type pointUnit struct {
+	PointRecord
+	runsHere bool
+	stays    bool      // no landing begins: the unit is being claimed
+	passed   bool      // something newer than the point is listed, so it cannot land any more
+	waiting  time.Time // since when a point could have come, and none did
+	progress *progress // of the landing, also while its contents are being synced
+}
+
+func (u *pointUnit) moment() Moment { return Moment{u.Run.RunOrder, u.At} }
+
+// loadPoints goes on from the records of an earlier life. They are written before the index is,
+// and may be one commit ahead of it.
+func (c *Core) loadPoints(all []PointRecord) {
+	for _, r := range all {
+		u := c.pointUnit(r.Run.Unit)
+		if u == nil {
+			continue
+		}
+		u.PointRecord = r
+		if r.Run.Node == c.cfg.Self.Node {
+			if !c.knowledge.CoversAll(r.Run.Point) { // its seqs will name other changes
+				u.Run.Point, u.Run.Running = nil, true
+			}
+			u.runsHere = u.Run.Running
+		}
+		u.passed = c.beyondPoint(u)
+		if r.Landing {
+			c.resumeLanding(u)
+		}
+		c.points.told++
+	}
+}
+
+// pointUnit finds or makes the state of a unit. It is nil for a name that is no unit here, and
+// where too many are remembered.
+func (c *Core) pointUnit(name string) *pointUnit {
+	u := c.points.units[name]
+	if is, ok := c.cfg.Unit(unitFolder(name)); u == nil && ok && is == name && len(c.points.units) < maxUnits {
+		u = &pointUnit{PointRecord: PointRecord{Run: signature.Run{Unit: name}}}
+		c.points.units[name] = u
+	}
+	return u
+}
+
+// pointUnitOf returns the state of the unit that p lies in, if there is one.
+func (c *Core) pointUnitOf(p signature.Path) *pointUnit {
+	if len(c.points.units) == 0 {
+		return nil
+	}
+	if name, ok := c.cfg.Unit(p); ok {
+		return c.points.units[name]
+	}
+	return nil
+}
+
+// pointUnits returns all by name.
+func (c *Core) pointUnits() (all []*pointUnit) {
+	if len(c.points.units) == 0 {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.points.units)) {
+		all = append(all, c.points.units[name])
+	}
+	return all
+}
+
+// Points is what must be durable of points before the index is.
+func (c *Core) Points() (all []PointRecord) {
+	for _, u := range c.pointUnits() {
+		all = append(all, u.PointRecord)
+	}
+	return all
+}
+
+// PointsChanged grows whenever Points has changed.
+func (c *Core) PointsChanged() uint64 { return c.points.saved }
+
+func (c *Core) savePoints(fx *Effects) {
+	c.points.saved++
+	fx.Save = true
+}
+
+func (c *Core) started(now time.Time, ev Started, fx *Effects) {
+	u := c.pointUnit(ev.Unit)
+	if u == nil || u.runsHere {
+		return
+	}
+	if !c.cfg.Leased { // else the beginning of the term has done that
+		c.startFromPoint(now, u, fx)
+	}
+	u.runsHere = true
+	if !ev.Fresh {
+		now = time.Time{}
+	}
+	c.announce(u, now, ev.Interval, fx)
+}
+
+func (c *Core) pointMade(now time.Time, ev PointMade, fx *Effects) {
+	if u := c.pointUnit(ev.Unit); u != nil {
+		u.runsHere = true
+		c.announce(u, now.Add(-ev.Age), ev.Interval, fx)
+	}
+}
+
+func (c *Core) stopped(now time.Time, ev Stopped, fx *Effects) {
+	u := c.points.units[ev.Unit]
+	if u == nil || !u.runsHere {
+		return
+	}
+	if u.runsHere = false; u.Run.Node == c.cfg.Self.Node {
+		c.announce(u, now, u.Run.Interval, fx)
+	}
+}
+
+// takeRun ends another node's run of a unit whose term begins here: a point counts only in the
+// term in which it was made.
+func (c *Core) takeRun(now time.Time, name string, fx *Effects) {
+	u := c.points.units[name]
+	if u == nil || u.Run.Node == c.cfg.Self.Node || !u.stays { // a term that goes on after a restart may be over
+		return
+	}
+	c.startFromPoint(now, u, fx)
+	if u.runsHere {
+		now = time.Time{}
+	}
+	c.announce(u, now, u.Run.Interval, fx)
+}
+
+// announce tells the others whether a unit runs here. Unless at is zero, what is listed of it
+// now is a point of that time.
+func (c *Core) announce(u *pointUnit, at time.Time, interval time.Duration, fx *Effects) {
+	name := u.Run.Unit
+	if u.Run.Node != c.cfg.Self.Node && !c.mayTakeRun(u) {
+		return
+	}
+	// A node that knows this seq has heard the announcement.
+	c.spend(fx)
+	order := signature.RunOrder{Epoch: max(u.Run.Epoch, c.terms[name].since), Round: min(u.Run.Round+1, signature.MaxSeq)}
+	run := signature.Run{Unit: name, Node: c.cfg.Self.Node, RunOrder: order, Running: u.runsHere, Interval: interval}
+	if split, _ := c.SplitWaits(name); !at.IsZero() && split == "" {
+		run.Point = c.knowledge.Clone()
+	}
+	u.PointRecord, u.progress = PointRecord{Run: run, At: at}, nil
+	c.unbar()
+	c.points.told++
+	c.savePoints(fx)
+}
+
+// mayTakeRun tells whether this node may replace the run of another one. In a tree with leases
+// that takes a term which is not known to be over.
+func (c *Core) mayTakeRun(u *pointUnit) bool {
+	t, held := c.terms[u.Run.Unit]
+	s := c.units[u.Run.Unit]
+	won := s != nil && s.verdict.Winner == c.cfg.Self.Node && s.verdict.Epoch >= u.Run.Epoch
+	return !c.cfg.Leased || held && (t.alone || t.since >= u.Run.Epoch || won)
+}
+
+// runs is what a cut says of points.
+func (c *Core) runs(now time.Time) (all []signature.Run) {
+	for _, u := range c.pointUnits() {
+		if r := u.Run; r.Round > 0 {
+			if r.Age = 0; len(r.Point) > 0 {
+				r.Age = now.Sub(u.At)
+			}
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+func (c *Core) reread(ev Reread) {
+	var files []signature.Record
+	c.ix.Ascend(unitFolder(ev.Unit), func(r signature.Record) bool {
+		if r.Shown.Type == signature.File && r.Mark.CTime >= ev.Since && !c.leftOut(r) {
+			files = append(files, r)
+		}
+		return true
+	})
+	for _, r := range files {
+		r.Mark.Looked = 0
+		c.ix.Put(r)
+		c.dirty.by(r.Path, time.Time{})
+		c.points.rereads[r.Path] = true
+	}
+}
+
+// Rereading tells whether a file of a unit has not been looked at since a Reread named it.
+func (c *Core) Rereading(name string) bool {
+	for p := range c.points.rereads {
+		if c.inUnit(p, name) && (c.dirty.has(p) || c.looking[p] > 0) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *Core) inUnit(p signature.Path, name string) bool {
+	of, ok := c.cfg.Unit(p)
+	return ok && of == name
+}

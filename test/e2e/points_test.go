@@ -1,0 +1,260 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/test/cluster"
+)
+
+const withLease = "lease = true\n"
+
+// A server dies between two points. The other starts from the last one and keeps what had come
+// after it. Once the first is back, its variant can still be made the unit.
+func TestFailoverStartsFromAPoint_I9(t *testing.T) {
+	t.Parallel()
+	l := newDatabase(t, cluster.Options{Nodes: 3, Observers: 1}, withLease+`point_interval = "1h"`)
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	point := l.passes(b, 0)
+	write(t, a.Path("c1", "late"), "after the point\n")
+	l.passes(a, point+10)
+	l.Until("b has staged it", wait, func() string { return lacksStaged(t, b, "c1/late") })
+	if u := l.unit(b); u.Behind.Points != control.PointsFollowed || u.Behind.Seconds < 0.4 || u.Behind.IntervalSeconds != 3600 {
+		t.Errorf("b says: %+v", u.Behind)
+	}
+	a.Kill9()
+	all := l.halt(a)
+
+	l.says(b, "It starts from the point that a made", "units", "claim", "c1", "--wait", "60s")
+	if _, err := os.Stat(b.Path("c1", "late")); err == nil || l.committed(b) != point {
+		t.Errorf("b starts with %d transactions, and its point had %d; the later file: %v", l.committed(b), point, err)
+	}
+	l.kept(b, "after the point\n")
+	l.fails(b, "holds only some files", "conflicts", "restore", regexp.MustCompile(`incomplete/\w+`).FindString(l.says(b, "incomplete/", "conflicts", "list")))
+	l.claim(b)
+	write(t, b.Path("c1", "of b"), "b has run it\n")
+	a.Start()
+	l.appears(a, "of b", "b has run it\n")
+	l.kept(a, "after the point\n")
+	l.says(a, "a had not let it go", "units", "history", "c1")
+
+	l.says(b, "becomes what it is on a", "units", "resolve", "c1", "--winner", "a")
+	if !l.noted(b, "runs").IsZero() || !l.lease(a).Here || l.committed(a) < all {
+		t.Errorf("a goes on with %d of its %d transactions; %+v", l.committed(a), all, l.lease(a))
+	}
+	l.appears(b, "late", "after the point\n")
+	l.kept(a, "b has run it\n")
+	l.fails(b, "keeps no variant", "units", "resolve", "c1", "--winner", "a")
+}
+
+// The idle server loses its power while a point lands, and the other one is gone when it comes
+// back. It finishes the point from its own disk, though it dies once more over that.
+func TestPowerCutWhileAPointLands_I10(t *testing.T) {
+	t.Parallel()
+	points := []string{"exchanged:2:logflush"}
+	if os.Getenv("CLSYNC_SOAK") != "" {
+		points = append(points, "exchanged:2:nologflush", "ledger-written:1:nologflush", "run-ready:1:logflush", "run-synced:1:nologflush", "created:1:logflush", "settle:1:logflush", "run-done:1:nologflush")
+	}
+	for _, point := range points {
+		t.Run(point, func(t *testing.T) {
+			t.Parallel()
+			l := newDatabase(t, cluster.Options{Nodes: 3, Observers: 1, FailPoints: true, StateOnDisk: true}, withLease)
+			a, b := l.Nodes[0], l.Nodes[1]
+			diesAt := func(point string) {
+				b.Env = []string{"CLSYNC_FAIL=" + point, "CLSYNC_FAIL_DISK=" + b.Tree()}
+				b.Launch()
+				b.Env = nil
+			}
+			b.Stop()
+			diesAt(point)
+			l.WaitConnected(wait)
+			l.claim(a, "--wait", "60s")
+			if !b.Ended(wait) {
+				t.Fatal("b has not died")
+			}
+			a.Kill9()
+			l.halt(a)
+			b.Repower()
+			diesAt("run-synced:1:nologflush")
+			l.Until("b dies again, or had landed all", wait, func() string {
+				if _, err := b.Clsync("units", "claim", "c1"); err != nil && !b.Ended(time.Second) {
+					return err.Error()
+				}
+				return ""
+			})
+			if !b.Running() {
+				b.Repower()
+				b.Start()
+			}
+			if out := l.says(b, "is held here", "units", "claim", "c1", "--wait", "60s"); l.committed(b) == 0 || strings.Contains(out, "NOT CONSISTENT") {
+				t.Errorf("b starts with %d transactions: %s", l.committed(b), out)
+			}
+		})
+	}
+}
+
+// Of three servers one is held back. It is named, and holds up no point. After a death it lets
+// the other go first, and then says how much older its own point is.
+func TestServerIsLeftOut(t *testing.T) {
+	t.Parallel()
+	l := newDatabase(t, cluster.Options{Nodes: 3, FS: cluster.XFS}, withLease)
+	a, b, c := l.Nodes[0], l.Nodes[1], l.Nodes[2]
+	l.says(c, "held here", "units", "hold", "c1")
+	l.claim(a, "--wait", "60s")
+	l.passes(b, 0)
+	l.complains(a, "has left node c out of the last point of unit c1: held by an operator")
+	l.hook("freeze", "exit 1")
+	l.Until("no more points", wait, func() string {
+		if u := l.unit(a); !strings.Contains(u.Behind.Reason, "hook freeze") || l.unit(b).Pending == 0 {
+			return fmt.Sprintf("%+v", u.Behind)
+		}
+		return ""
+	})
+	a.Kill9()
+	l.halt(a)
+	l.says(c, "no longer held", "units", "unhold", "c1")
+	l.complains(b, "behind: a is not connected")
+	l.says(c, "older than that on b", "units", "claim", "c1", "--wait", "60s")
+	if n := l.committed(c); n != 0 {
+		t.Errorf("c starts with %d transactions", n)
+	}
+}
+
+// A daemon is killed while a point has the unit frozen: the next one thaws it. A point that does
+// not fit into freeze_max is given up, and said so. A unit that stops makes a last one, also
+// without a lease and without a word.
+func TestPointsThatFail(t *testing.T) {
+	t.Parallel()
+	l := newDatabase(t, cluster.Options{Nodes: 2}, `freeze_max = "1s"`)
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.hook("freeze", fmt.Sprintf("touch %s; if mkdir %s; then kill -9 $PPID; else exec sleep 60; fi", l.note(a, "frozen"), l.note(a, "once")))
+	write(t, l.note(a, "runs"), "")
+	if !a.Ended(wait) {
+		t.Fatal("a has not died")
+	}
+	frozen := l.committed(a)
+	a.Start()
+	l.passes(a, frozen)
+	l.complains(a, "does not fit into freeze_max")
+	if n := l.committed(b); n != 0 {
+		t.Errorf("b has %d transactions without a point", n)
+	}
+	l.passes(b, l.halt(a)-1)
+	write(t, a.Path("c1", "file"), "stopped\n")
+	l.appears(b, "file", "stopped\n")
+	l.WaitIdentical(wait)
+}
+
+// Without room for a point the last one stays, and status names what to drop. Without room for
+// copies where the unit runs, it stays frozen until the point has landed.
+func TestPointWithoutRoom_I12(t *testing.T) {
+	t.Parallel()
+	l := newDatabase(t, cluster.Options{Nodes: 2, DiskSize: 64 << 20}, "reserve = \"16MiB\"\n")
+	a, b := l.Nodes[0], l.Nodes[1]
+	write(t, a.Path("c1", "large"), strings.Repeat("1", 14<<20))
+	l.WaitIdentical(wait)
+	l.says(b, "total", "units", "snapshot", "c1", "old")
+	write(t, a.Path("..", "filler"), strings.Repeat("f", 26<<20))
+	write(t, l.note(a, "runs"), "")
+	l.passes(a, 0)
+	write(t, a.Path("c1", "large"), strings.Repeat("2", 14<<20))
+	l.complains(b, "clsync conflicts drop snapshot-old/")
+	l.complains(a, "not enough space")
+	last := l.committed(b)
+	l.says(b, "", "conflicts", "drop", regexp.MustCompile(`snapshot-old/\w+`).FindString(l.says(b, "old", "units", "snapshots", "c1")))
+	l.passes(b, last)
+}
+
+func TestSnapshotRollbackAndDrain(t *testing.T) {
+	t.Parallel()
+	l := newDatabase(t, cluster.Options{Nodes: 3, Observers: 1}, withLease)
+	a, b := l.Nodes[0], l.Nodes[1]
+	runsOn := func(n, not *cluster.Node) {
+		t.Helper()
+		if l.passes(n, l.committed(n)); !l.noted(not, "runs").IsZero() || !l.lease(n).Here {
+			t.Fatalf("c1 does not run on %s alone: %+v", n.Name, l.lease(n))
+		}
+	}
+	l.claim(a, "--wait", "60s")
+	l.passes(b, 0)
+	l.says(a, "freeze", "units", "snapshot", "c1", "before")
+	l.says(b, "total", "units", "snapshot", "c1", "idle")
+	l.fails(a, "has a snapshot before", "units", "snapshot", "c1", "before")
+	l.fails(a, "cannot name a snapshot", "units", "snapshot", "c1", "../x")
+	l.fails(a, "on the node where it was taken", "units", "rollback", "c1", "idle")
+
+	write(t, a.Path("c1", "file"), "broken\n")
+	l.says(a, "start", "units", "rollback", "c1", "before")
+	l.appears(a, "file", "1\n")
+	l.kept(a, "broken\n")
+	runsOn(a, b)
+	write(t, a.Path("c1", "file"), "broken again\n")
+	l.says(b, "start", "units", "rollback", "c1", "idle")
+	l.appears(a, "file", "1\n")
+	l.kept(b, "broken again\n")
+	runsOn(b, a)
+
+	had := l.committed(b)
+	l.says(b, "c1 runs on a", "drain")
+	if runsOn(a, b); l.committed(a) <= had {
+		t.Errorf("a has %d transactions, and b had %d", l.committed(a), had)
+	}
+	b.Stop()
+	b.Start()
+	l.WaitConnected(wait)
+	l.says(b, "Nothing runs here", "drain")
+	l.fails(a, "b is drained", "units", "handover", "c1", "b")
+	l.refuses(b, "clsync drain --undo")
+	l.says(b, "c1 is back from a", "drain", "--undo")
+	runsOn(b, a)
+	l.says(a, "handed over to a", "units", "history", "c1")
+
+	id := regexp.MustCompile(`replaced/\w+`).FindString(l.says(a, "replaced/", "conflicts", "list"))
+	l.fails(a, "Stop it on all servers first", "conflicts", "restore", id)
+	l.halt(b)
+	l.says(b, "all of it is on a", "units", "yield", "c1")
+	l.says(a, "", "conflicts", "restore", id)
+	l.appears(b, "file", "broken\n")
+	l.WaitIdentical(wait)
+	l.committed(b)
+}
+
+// Both have claimed the unit alone. A decision ends the loser, and its copy follows the winner.
+func TestLoserIsStopped_I8(t *testing.T) {
+	t.Parallel()
+	l := newDatabase(t, cluster.Options{Nodes: 2}, withLease+`alone = "claim"`)
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.Partition([]int{0}, []int{1})
+	l.WaitLost(wait, a, b)
+	for _, n := range l.Nodes {
+		l.claim(n, "--wait", "60s")
+		write(t, n.Path("c1", "file"), "of "+n.Name)
+		l.passes(n, 5)
+	}
+	l.Heal()
+	l.complains(a, "split brain, not decided")
+	l.says(a, "becomes what it is on a", "units", "resolve", "c1", "--winner", "a")
+	l.appears(b, "file", "of a")
+	l.kept(b, "of b")
+	if l.passes(b, 5); !l.noted(b, "runs").IsZero() || l.noted(a, "runs").IsZero() || l.lease(b).Here {
+		t.Errorf("c1 does not run on a alone: %+v", l.lease(b))
+	}
+}
+
+// lacksStaged says so until a path waits in staging, and the node has taken that in.
+func lacksStaged(t *testing.T, n *cluster.Node, path string) string {
+	t.Helper()
+	found, err := filepath.Glob(n.Path(".clsync", "staging", "*", path))
+	must(t, err)
+	if len(found) == 0 || n.TreeStatus().Queue > 0 {
+		return path + " is on its way"
+	}
+	return ""
+}

@@ -1,0 +1,146 @@
+package sim
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+)
+
+// What a node's shell does about points, as node/points.go does, and the rule that they are
+// for: a copy that is called consistent shows the whole unit as it once stood where it ran.
+// Every rule that a program has between its log, pages and control file holds in such a copy.
+
+// point has a point made where the unit runs. Now and then another node dies over it.
+func (s *sim) point(victim *simNode, rng *rand.Rand) {
+	for _, n := range s.nodes {
+		if h := &n.lease; !n.down && h.runs && h.holds && !h.frozen && !h.busy {
+			n.operate(n.makePoint)
+			victim.dying = victim.dying || s.leases.dying && victim != n && !victim.down && rng.IntN(4) == 0
+		}
+	}
+}
+
+func (n *simNode) makePoint(wait waiter) {
+	n.s.say("n%d freezes what runs, for a point", n.id)
+	n.lease.frozen = n.lease.runs
+	k := n.listPoint(wait)
+	for _, o := range n.s.nodes {
+		if o != n {
+			n.landed(wait, o, k, leaseTTL/8)
+		}
+	}
+	n.lease.frozen = false
+}
+
+// listPoint lists a unit that stands frozen, and announces that as a point if it has points.
+func (n *simNode) listPoint(wait waiter) signature.Knowledge {
+	k := n.settle(wait, true)
+	if !n.s.leases.points || !n.lease.frozen {
+		return k
+	}
+	n.noteMoment()
+	n.inbox = append(n.inbox, replica.PointMade{Unit: n.s.unit.name, Interval: time.Second})
+	wait(forever, func() bool { return len(n.inbox) == 0 })
+	return n.core.Knowledge().Clone()
+}
+
+func (n *simNode) started(fresh bool) {
+	if n.s.leases.points {
+		n.noteMoment()
+		n.inbox = append(n.inbox, replica.Started{Unit: n.s.unit.name, Fresh: fresh, Interval: time.Second})
+	}
+}
+
+func (n *simNode) stopped() {
+	if n.s.leases.points && !n.lease.runs {
+		n.noteMoment()
+		n.inbox = append(n.inbox, replica.Stopped{Unit: n.s.unit.name})
+	}
+}
+
+func (n *simNode) lastPoint(wait waiter) {
+	if n.stopped(); n.s.leases.points {
+		wait(forever, func() bool { return len(n.inbox) == 0 })
+	}
+}
+
+// stay has no further point land, and waits for the one that is landing.
+func (n *simNode) stay(wait waiter, on bool) {
+	if !n.s.leases.points {
+		return
+	}
+	if n.inbox = append(n.inbox, replica.Stay{Unit: n.s.unit.name, On: on}); on {
+		wait(forever, func() bool { return len(n.inbox) == 0 && !n.core.Following(n.s.unit.name).Landing })
+	}
+}
+
+// resumePoints thaws what a point had frozen when the last life ended.
+func (n *simNode) resumePoints() {
+	switch h := &n.lease; {
+	case !n.s.leases.points:
+	case h.runs:
+		h.frozen = h.handing.to != nil
+		n.tell()
+		n.started(false)
+	case h.note.epoch == 0:
+		n.inbox = append(n.inbox, replica.Stopped{Unit: n.s.unit.name})
+	}
+}
+
+// recoverStaged keeps the contents of a point that was landing, as far as they were synced.
+func (n *simNode) recoverStaged() {
+	for _, r := range n.points {
+		for _, c := range r.Staged {
+			if content, ok := n.synced[c.Staged]; ok {
+				n.staged[c.Staged] = content
+			}
+		}
+	}
+}
+
+func (n *simNode) performPoints(fx replica.Effects) {
+	for _, name := range fx.Sync {
+		n.jobs = append(n.jobs, func(*rand.Rand) {
+			n.synced = maps.Clone(n.staged)
+			n.inbox = append(n.inbox, replica.Synced{Unit: name, OK: true})
+		})
+	}
+	for _, t := range fx.Salvage {
+		for _, f := range t.Files {
+			n.store[n.staged[f.Staged]] = true
+			delete(n.staged, f.Staged)
+		}
+	}
+	for _, s := range fx.Discard {
+		delete(n.staged, s)
+	}
+}
+
+func (n *simNode) noteMoment() { n.s.moments = append(n.s.moments, n.unitContents()) }
+
+// judgePoint is called after each step.
+func (n *simNode) judgePoint(fx replica.Effects) {
+	if !n.s.leases.points || n.s.terms.alone { // two that run it at once make no moments
+		return
+	}
+	f := n.core.Following(n.s.unit.name)
+	if n.lease.runs || n.lease.note.epoch > 0 {
+		if !n.lease.runs || f.Follows {
+			n.noteMoment() // what it has written itself is of one moment
+		}
+		return
+	}
+	for _, x := range fx.Notices {
+		if x.Kind == replica.NoticePoint && n.s.now.Sub(epoch) < replica.PointsOverdue {
+			n.s.fail("torn: node %d: %s\n%s", n.id, x.Text, n.s.records())
+		}
+	}
+	shown := n.unitContents()
+	if f.Guarded() && !f.Landing && !slices.ContainsFunc(n.s.moments, func(m map[signature.Path]string) bool { return maps.Equal(m, shown) }) {
+		n.s.fail("no moment: node %d shows %v, which the unit never was\n%s", n.id, shown, n.s.records())
+	}
+}

@@ -1,0 +1,161 @@
+package disk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// What the points of a unit need of staging, where it runs and where they land.
+
+// CopyFrozen clones or copies a file that nobody writes to staging/<batch>/<name>. The look that
+// it returns has no hash: that is read from the copy, when the unit runs again.
+func (t *Tree) CopyFrozen(ctx context.Context, p signature.Path, batch, name string) (signature.Look, error) {
+	src, err := t.root.OpenBeneath(p, unix.O_RDONLY)
+	if err != nil {
+		return signature.Look{}, err
+	}
+	defer src.Close()
+	l, err := t.facts(src)
+	if err != nil {
+		return l, err
+	}
+	if l.Sig.Type != signature.File {
+		return l, signature.ErrMoving
+	}
+	l.Path, l.Sig.Size = p, l.Mark.Size
+	if err := t.copyInto(ctx, src, l.Mark.Size, batch, signature.Path(name)); err != nil {
+		return l, err
+	}
+	after, err := signature.Mark(src)
+	if err == nil && !after.Same(l.Mark) {
+		err = signature.ErrMoving
+	}
+	return l, err
+}
+
+// copyInto leaves nothing behind if it fails.
+func (t *Tree) copyInto(ctx context.Context, src *os.File, size int64, batch string, p signature.Path) error {
+	dir, err := t.stagedFolder(batch, p)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	dst, err := create(dir, p.Base())
+	if err != nil {
+		return err
+	}
+	defer dst.Close()
+	if err = clone(dst, src); errors.Is(err, ErrNoReflink) {
+		err = copyData(ctx, dst, src, size)
+	}
+	if err != nil {
+		return errors.Join(err, unlink(dir, p.Base()))
+	}
+	return nil
+}
+
+// A StagedFile is a verified content in staging.
+type StagedFile struct {
+	Batch string
+	Path  signature.Path
+	Hash  signature.Hash
+}
+
+func (f StagedFile) content() Content { return Content{Batch: f.Batch, Staged: string(f.Path)} }
+
+// Copy stages a content that this disk has already, in staging or in the live tree.
+func (s *Staging) Copy(ctx context.Context, from Content, to StagedFile, size int64) error {
+	src, err := s.open(from)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	if err := s.t.copyInto(ctx, src, size, to.Batch, to.Path); err != nil {
+		return err
+	}
+	if h, _, err := s.Hash(ctx, to.Batch, to.Path); err != nil || h != to.Hash {
+		return errors.Join(ErrSource, err, s.Remove(to))
+	}
+	return nil
+}
+
+func (s *Staging) open(c Content) (*os.File, error) {
+	if c.CopyFrom != "" {
+		return s.t.root.OpenBeneath(c.CopyFrom, unix.O_RDONLY)
+	}
+	dir, base, err := s.parent(c)
+	if err != nil {
+		return nil, err
+	}
+	pin, err := pinAt(dir, base)
+	if err != nil {
+		return nil, err
+	}
+	defer pin.Close()
+	return signature.Reopen(pin, unix.O_RDONLY)
+}
+
+// Remove removes one file of a batch.
+func (s *Staging) Remove(f StagedFile) error {
+	dir, base, err := s.parent(f.content())
+	if err != nil {
+		return ignoreAbsent(err)
+	}
+	return unlink(dir, base)
+}
+
+// Restage moves files back into staging that an apply had taken out of it, and not put in place,
+// when a crash came. They are found by content: a power cut may have taken the run's manifest.
+func (t *Tree) Restage(ctx context.Context, files []StagedFile) error {
+	staged := t.Staging()
+	defer staged.Close()
+	lacking := map[signature.Hash][]StagedFile{}
+	for _, f := range files {
+		if dir, base, err := staged.parent(f.content()); err == nil {
+			if _, err := signature.MarkAt(dir, base); signature.IsAbsent(err) {
+				lacking[f.Hash] = append(lacking[f.Hash], f)
+			}
+		}
+	}
+	if len(lacking) == 0 {
+		return nil
+	}
+	runs, err := list(t.dirs[grace])
+	for _, id := range runs {
+		err = errors.Join(err, staged.takeBack(ctx, id, lacking))
+	}
+	if err = errors.Join(err, syncWhole(t.private)); err != nil {
+		return fmt.Errorf("find the staged contents of a point: %w", err)
+	}
+	return nil
+}
+
+func (s *Staging) takeBack(ctx context.Context, run string, lacking map[signature.Hash][]StagedFile) error {
+	dir, err := openFolder(s.t.dirs[grace], run)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	names, err := list(dir)
+	for _, name := range names {
+		h, size, unread := signature.HashAt(ctx, dir, name)
+		m, unseen := signature.MarkAt(dir, name)
+		// One with further names was displaced, and still stands in the tree.
+		if unread != nil || unseen != nil || m.Links > 1 || len(lacking[h]) == 0 {
+			continue
+		}
+		first := lacking[h][0].content()
+		err = errors.Join(err, s.giveBack(dir, name, first))
+		for _, f := range lacking[h][1:] { // which of them has landed is not known
+			err = errors.Join(err, s.Copy(ctx, first, f, size))
+		}
+		delete(lacking, h)
+	}
+	return err
+}

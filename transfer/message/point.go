@@ -1,0 +1,66 @@
+package message
+
+import (
+	"math"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/wire"
+)
+
+// A PointStep is the body of a Landed that asks about a point. Such a question is answered at
+// once, and never put to a node of the first release.
+type PointStep uint8
+
+const (
+	PointStaged PointStep = iota + 1 // have you fetched what you can of all that I know?
+	PointLanded                      // has it landed?
+	PointShown                       // which point does your disk show?
+)
+
+// Encode writes the body.
+func (s PointStep) Encode() []byte {
+	w := wire.NewWriter()
+	w.Uint(uint64(s))
+	return w.Frame()
+}
+
+// DecodePointStep reads it.
+func DecodePointStep(b []byte) (PointStep, error) {
+	r := wire.NewReader(b)
+	s := PointStep(r.Uint(uint64(PointShown)))
+	if r.Err() == nil && s == 0 {
+		r.Fail("step 0")
+	}
+	return s, r.Err()
+}
+
+// A PointReply is the body of a yes to such a question. A no means that it is of no use to wait.
+type PointReply struct {
+	Waits      string // for people; empty: the step is done
+	Consistent bool   // the disk shows a point:
+	Shown      signature.RunOrder
+	Age        time.Duration
+}
+
+// Encode writes the body. A text that is too long is cut.
+func (p PointReply) Encode() []byte {
+	w := wire.NewWriter()
+	w.Array(5)
+	w.String(p.Waits[:min(len(p.Waits), MaxReply)])
+	w.Bool(p.Consistent)
+	w.Uint(p.Shown.Epoch)
+	w.Uint(p.Shown.Round)
+	w.Duration(p.Age)
+	return w.Frame()
+}
+
+// DecodePointReply reads it.
+func DecodePointReply(b []byte) (p PointReply, err error) {
+	r := wire.NewReader(b)
+	r.Tuple(5)
+	p.Waits, p.Consistent = r.String(MaxReply), r.Bool()
+	p.Shown.Epoch, p.Shown.Round = r.Uint(math.MaxUint64), r.Uint(signature.MaxSeq)
+	p.Age = r.Duration()
+	return p, r.Err()
+}
