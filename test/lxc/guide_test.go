@@ -219,6 +219,8 @@ func TestGuide(t *testing.T) {
 		})
 	}
 
+	follow(t, all, parts["Maintenance"], nil)
+
 	// Without its daemon it has no lease for long, and another server starts it.
 	two.must("systemctl stop clsync")
 	two.shows("lxc-info -n c1 -sH", "STOPPED")

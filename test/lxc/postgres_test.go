@@ -50,7 +50,7 @@ func TestPostgres(t *testing.T) {
 			db := postgres{t, filepath.Dir(found[0]), nobodysFolder(t)}
 			holder, idle := c.Nodes[0], c.Nodes[1]
 			db.create(holder, claiming(t, c))
-			c.WaitIdentical(3 * wait)
+			c.WaitQuiet(3 * wait)
 			start(t, holder, "c1")
 			db.ready()
 			for i := range *deaths {

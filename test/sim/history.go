@@ -197,7 +197,7 @@ func (s *sim) move(kind moveKind, rng *rand.Rand) {
 			}
 		}
 	case pointMove:
-		s.point(n, rng)
+		s.point()
 	case claimMove, yieldMove, handMove:
 		s.lease(kind, n, o)
 	default:

@@ -29,6 +29,8 @@ var shellMutations = []replica.Mutation{
 	{Name: "what is to be kept is copied before others write to it", Off: &without.copies},
 	{Name: "our hand sets a folder's time back", Off: &without.folderTimes},
 	{Name: "what stands frozen goes on only as it was", Off: &without.goneOn},
+	{Name: "a point is announced only once all of it is listed", Off: &without.listing},
+	{Name: "the contents of a point that lands outlive a crash", Off: &without.restaging},
 }
 
 // A row of the table in README.md: the rule breaks within so many histories that have

@@ -14,12 +14,11 @@ import (
 // for: a copy that is called consistent shows the whole unit as it once stood where it ran.
 // Every rule that a program has between its log, pages and control file holds in such a copy.
 
-// point has a point made where the unit runs. Now and then another node dies over it.
-func (s *sim) point(victim *simNode, rng *rand.Rand) {
+// point has a point made where the unit runs.
+func (s *sim) point() {
 	for _, n := range s.nodes {
 		if h := &n.lease; !n.down && h.runs && h.holds && !h.frozen && !h.busy {
 			n.operate(n.makePoint)
-			victim.dying = victim.dying || s.leases.dying && victim != n && !victim.down && rng.IntN(4) == 0
 		}
 	}
 }
@@ -38,7 +37,7 @@ func (n *simNode) makePoint(wait waiter) {
 
 // listPoint lists a unit that stands frozen, and announces that as a point if it has points.
 func (n *simNode) listPoint(wait waiter) signature.Knowledge {
-	k := n.settle(wait, true)
+	k := n.settle(wait, !without.listing)
 	if !n.s.leases.points || !n.lease.frozen {
 		return k
 	}
@@ -95,7 +94,7 @@ func (n *simNode) resumePoints() {
 func (n *simNode) recoverStaged() {
 	for _, r := range n.points {
 		for _, c := range r.Staged {
-			if content, ok := n.synced[c.Staged]; ok {
+			if content, ok := n.synced[c.Staged]; ok && !without.restaging {
 				n.staged[c.Staged] = content
 			}
 		}
@@ -104,8 +103,9 @@ func (n *simNode) recoverStaged() {
 
 func (n *simNode) performPoints(fx replica.Effects) {
 	for _, name := range fx.Sync {
-		n.jobs = append(n.jobs, func(*rand.Rand) {
+		n.jobs = append(n.jobs, func(rng *rand.Rand) {
 			n.synced = maps.Clone(n.staged)
+			n.dying = n.dying || n.s.leases.dying && !n.s.calm && rng.IntN(2) == 0 // while the point lands
 			n.inbox = append(n.inbox, replica.Synced{Unit: name, OK: true})
 		})
 	}
@@ -137,6 +137,11 @@ func (n *simNode) judgePoint(fx replica.Effects) {
 	for _, x := range fx.Notices {
 		if x.Kind == replica.NoticePoint && n.s.now.Sub(epoch) < replica.PointsOverdue {
 			n.s.fail("torn: node %d: %s\n%s", n.id, x.Text, n.s.records())
+		}
+	}
+	for _, t := range fx.Fetch {
+		if f.Landing && slices.ContainsFunc(t.Items, func(it replica.FetchItem) bool { return n.s.unit.has(it.Path) }) {
+			n.s.fail("incomplete: node %d needs a peer to finish a point: %v", n.id, t.Items)
 		}
 	}
 	shown := n.unitContents()

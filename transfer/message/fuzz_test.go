@@ -36,7 +36,7 @@ func FuzzHead(f *testing.F) {
 
 func FuzzCutPage(f *testing.F) {
 	l, k := documented()
-	if err := (message.Cut{Tree: "www", ID: 1, Listings: []signature.Listing{l, l}, Knowledge: k}).Pages(func(b []byte) error { f.Add(b); return nil }); err != nil {
+	if err := (message.Cut{Tree: "www", ID: 1, Listings: []signature.Listing{l, l}, Knowledge: k, Runs: []signature.Run{{Unit: "c1", Point: k}}}).Pages(func(b []byte) error { f.Add(b); return nil }); err != nil {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -137,4 +137,15 @@ func FuzzSideReply(f *testing.F) {
 	f.Add(message.SideReply{Since: time.Unix(5, 6), Ran: message.RanYes, Checkpoint: time.Unix(7, 8), Lease: true, Epoch: 3, Runs: 2, Majority: message.MajorityYes}.Encode())
 	f.Add(message.SideReply{}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) { again(t, b, message.DecodeSideReply, message.SideReply.Encode) })
+}
+
+func FuzzPointBodies(f *testing.F) {
+	f.Add(message.PointLanded.Encode())
+	f.Add(message.PointReply{Waits: "2 paths", Consistent: true, Age: time.Second}.Encode())
+	f.Add(message.EncodeMoves([]message.Move{{When: 1, What: "claimed"}}))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		again(t, b, message.DecodePointStep, message.PointStep.Encode)
+		again(t, b, message.DecodePointReply, message.PointReply.Encode)
+		again(t, b, message.DecodeMoves, message.EncodeMoves)
+	})
 }

@@ -1,0 +1,123 @@
+package replica
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/index"
+)
+
+// An idleCopy has a tree that is one unit, which runs on its peer. Its disk and its peer do at once
+// what they are asked for, but for the paths in blocked.
+type idleCopy struct {
+	*Core
+	now     time.Time
+	seq     int
+	ino     uint64
+	blocked []signature.Path
+}
+
+func newIdleCopy() *idleCopy {
+	f := &idleCopy{now: epoch, Core: New(Config{Self: benchSelf, Unit: func(signature.Path) (string, bool) { return wholeTree, true }}, index.NewMemory(), Start{})}
+	f.do(PeerUp{ID: benchPeer.Node})
+	f.change("old")
+	f.point()
+	return f
+}
+
+func (f *idleCopy) do(ev Event) {
+	for events := []Event{ev}; len(events) > 0; {
+		if done, ok := events[0].(Applied); ok {
+			for i, r := range done.Results {
+				if slices.Contains(f.blocked, r.Task.Path) {
+					done.Results[i].Outcome = Blocked
+				}
+			}
+		}
+		fx := f.Step(f.now, events[0])
+		events = append(events[1:], perfect(fx, f.now, &f.ino)...)
+		for _, u := range fx.Sync {
+			events = append(events, Synced{Unit: u, OK: true})
+		}
+	}
+}
+
+func (f *idleCopy) wait(d time.Duration) {
+	f.now = f.now.Add(d)
+	f.do(Tick{})
+}
+
+func (f *idleCopy) cut() Cut {
+	f.seq++
+	return Cut{Knowledge: signature.Knowledge{benchPeer: uint64(f.seq)}}
+}
+
+func (f *idleCopy) change(p signature.Path) {
+	cut := f.cut()
+	cut.Listings = []signature.Listing{{Path: p, Versions: []signature.Version{benchVersion(f.seq, signature.File)}}}
+	f.do(CutIn{From: benchPeer.Node, Cut: cut})
+}
+
+func (f *idleCopy) point() {
+	cut := f.cut()
+	cut.Runs = []signature.Run{{Unit: wholeTree, Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: uint64(f.seq)}, Running: true, Point: cut.Knowledge}}
+	f.do(CutIn{From: benchPeer.Node, Cut: cut})
+}
+
+func (f *idleCopy) is(t *testing.T, when string, consistent bool, pending int) {
+	t.Helper()
+	if is := f.Following(wholeTree); is.Guarded() != consistent || f.State().Pending != pending {
+		t.Fatalf("%s: %d pending, %+v", when, f.State().Pending, is)
+	}
+}
+
+func TestPointsAreOverdue(t *testing.T) {
+	f := newIdleCopy()
+	f.change("a")
+	f.do(PeerDown{ID: benchPeer.Node})
+	f.wait(2 * PointsOverdue)
+	f.do(PeerUp{ID: benchPeer.Node})
+	f.wait(PointsOverdue - time.Second)
+	f.is(t, "the time without a session does not count", true, 1)
+	f.wait(time.Second)
+	f.is(t, "overdue", false, 0)
+	f.point()
+	f.change("b")
+	f.is(t, "after the next point", true, 1)
+}
+
+func TestStuckLandingHoldsUpNoCuts_I12(t *testing.T) {
+	f := newIdleCopy()
+	f.blocked = []signature.Path{"a"}
+	f.change("a")
+	f.point()
+	f.wait(landingStuck)
+	f.is(t, "nothing of the point has landed", true, 1)
+	f.change("b")
+	f.point()
+	if f.change("c"); len(f.get("c").Listed) > 0 {
+		t.Error("a cut was taken in while a point lands")
+	}
+	f.wait(landingStuck)
+	if f.is(t, "the point has landed in part", false, 1); !f.get("c").Shown.Exists() {
+		t.Error("the cut that has waited did not land")
+	}
+}
+
+func TestNodeGoesBackToAReleaseWithoutPoints(t *testing.T) {
+	f := newIdleCopy()
+	f.change("a")
+	f.do(PeerUp{ID: benchPeer.Node, NoPoints: true})
+	f.is(t, "afterwards", false, 0)
+}
+
+func TestStartedBesideWhatHasNotLanded_I9(t *testing.T) {
+	f := newIdleCopy()
+	f.change("a")
+	fx := f.Step(f.now, Started{Unit: wholeTree, Fresh: true})
+	if len(fx.Salvage) != 1 || fx.Salvage[0].Files[0].Path != "a" || len(fx.Apply) > 0 || !f.Undecided(wholeTree) {
+		t.Errorf("split: %v, %+v", f.Undecided(wholeTree), fx)
+	}
+}
