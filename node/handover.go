@@ -170,7 +170,7 @@ func (c *course) end(err error) {
 // any failure lets it go on here.
 func (c *course) handOver(ctx context.Context) (err error) {
 	t := c.t
-	if err := c.phase("check", func() error { return c.mayHand(ctx) }); err != nil {
+	if err := c.phase("check", func() error { return c.check(ctx) }); err != nil {
 		return err
 	}
 	if err := c.phase("hot pass", func() error { return c.hotPass(ctx, c.peer) }); err != nil {
@@ -222,6 +222,27 @@ func (c *course) handOver(ctx context.Context) (err error) {
 		}
 	}
 	return c.phase("stop", func() error { return c.stop(ctx) })
+}
+
+// check is mayHand. A peer that has just come back is ready only after a point, which no other
+// goroutine makes now.
+func (c *course) check(ctx context.Context) error {
+	checked, m := make(chan error, 1), c.t.pointMaker(c.unit)
+	go func() { checked <- c.mayHand(ctx) }()
+	for rest := askRest; ; {
+		select {
+		case err := <-checked:
+			return err
+		case <-time.After(rest):
+		}
+		if !m.active.Load() || !c.t.node.knowsPoints(c.peer) {
+			continue
+		}
+		if r, err := c.t.askPoint(ctx, c.peer, c.unit, message.PointShown, nil); err == nil && r.Waits != "" {
+			m.failed(m.make(ctx))
+			rest = askAgain
+		}
+	}
 }
 
 // mayHand makes sure that all is there that a handover needs, on both nodes.

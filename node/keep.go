@@ -222,13 +222,12 @@ type keptStates struct {
 
 // keptSize is what the conflict store takes, and its largest entry.
 type keptSize struct {
-	states int
-	bytes  int64
-	id     string
+	bytes int64
+	id    string
 }
 
 func (k *keptStates) measure(all []disk.Conflict) {
-	s, most := &keptSize{states: len(all)}, int64(0)
+	s, most := &keptSize{}, int64(0)
 	for _, c := range all {
 		if s.bytes += c.Size; c.Size > most {
 			s.id, most = c.ID, c.Size

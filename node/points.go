@@ -147,12 +147,13 @@ func (m *pointMaker) noticeStart(ctx context.Context) {
 		m.t.tellAuthority(ctx, string(m.unit))
 	}
 	m.t.post(ctx, replica.Started{Unit: string(m.unit), Fresh: m.t.ready.Load(), Interval: m.wanted()})
+	m.locked(func() { m.safe = clock.Now() })
 	m.activate(ctx)
 }
 
 // activate is called with changing held.
 func (m *pointMaker) activate(ctx context.Context) {
-	m.locked(func() { m.safe, m.failure, m.leftOut, m.asked = clock.Now(), "", map[signature.NodeID]string{}, nil })
+	m.locked(func() { m.failure, m.leftOut, m.asked = "", map[signature.NodeID]string{}, nil })
 	m.active.Store(true)
 	if !m.watched {
 		m.watched = true
@@ -213,16 +214,17 @@ func (m *pointMaker) tend(ctx context.Context) time.Duration {
 }
 
 // untilDue says in how long the next point is to be begun. One that has failed, and a peer that
-// has none of the present line, wait no longer than the pace demands.
+// has come or has none of the present line, wait no longer than the pace demands.
 func (m *pointMaker) untilDue(ctx context.Context) (time.Duration, error) {
 	peers, line, err := m.t.pointPeers(ctx, m.unit)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.asked = slices.DeleteFunc(m.asked, func(id signature.NodeID) bool { return !slices.Contains(peers, id) })
 	if err != nil || len(peers) == 0 || !m.t.ready.Load() {
 		return runsEvery, err
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	due := max(m.pace.Due(m.wanted())-m.lead, m.pace.Earliest())
-	if m.failure != "" || line != m.line || slices.ContainsFunc(peers, func(id signature.NodeID) bool { return !slices.Contains(m.asked, id) }) {
+	if m.failure != "" || line != m.line || len(m.asked) < len(peers) {
 		due = m.pace.Earliest()
 	}
 	return due - clock.SinceBoot(), nil

@@ -9,11 +9,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"time"
 
 	"github.com/clsync/clsync/node/point"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -67,8 +69,9 @@ func (t *tree) resumePoints(ctx context.Context) {
 
 // A pointNote is what the next life of the daemon must know of a unit that runs here.
 type pointNote struct {
-	Frozen bool  `json:"frozen"`
-	Clean  int64 `json:"clean"`
+	Frozen bool      `json:"frozen"`
+	Clean  int64     `json:"clean"`
+	Safe   time.Time `json:"safe"`
 }
 
 // unitFile names a file of the state folder that is about one unit. Names of units may be long.
@@ -79,7 +82,7 @@ func (t *tree) unitFile(kind string, u unit.Name) string {
 
 func (m *pointMaker) noteFrozen(frozen bool) error {
 	n := pointNote{Frozen: frozen}
-	m.locked(func() { n.Clean = m.clean })
+	m.locked(func() { n.Clean, n.Safe = m.clean, m.safe })
 	err := writeJSON(m.t.unitFile("point", m.unit), n)
 	m.locked(func() { m.frozen = frozen && err == nil })
 	if err != nil {
@@ -89,12 +92,12 @@ func (m *pointMaker) noteFrozen(frozen bool) error {
 }
 
 func (m *pointMaker) readNote() {
-	var n pointNote
+	n := pointNote{Safe: clock.Now()}
 	err := readJSON(m.t.unitFile("point", m.unit), &n)
 	if err != nil {
 		m.t.log.Warn("not known whether a point has left the unit frozen; it is thawed", "unit", m.unit.Quote(), "err", err)
 	}
-	m.locked(func() { m.frozen, m.clean = n.Frozen || err != nil, max(m.clean, n.Clean) })
+	m.locked(func() { m.frozen, m.clean, m.safe = n.Frozen || err != nil, max(m.clean, n.Clean), n.Safe })
 }
 
 func (m *pointMaker) dropNote() {

@@ -63,7 +63,7 @@ func (m *pointMaker) make(ctx context.Context) error {
 		m.clean, m.safe, m.failure = synced.Cleaned(), at, ""
 		t.log.Debug("point made", "unit", m.unit.Quote(), "bytes", view.Bytes, "frozen", m.still, "took", clock.SinceBoot()-began)
 	})
-	return nil
+	return m.noteFrozen(false) // and with it the new times
 }
 
 // prepare brings the index near to the running unit, and tells the view what is in it. It returns

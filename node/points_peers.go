@@ -131,6 +131,8 @@ func (t *tree) answerPoint(ctx context.Context, u unit.Name, q message.Ask) ([]b
 		r = message.PointReply{Consistent: f.Guarded() && !t.node.drained() && !t.cfg.Load().ReceiveOnly, Shown: f.Shown.RunOrder, Age: clock.Now().Sub(f.Shown.At)}
 		if step != message.PointShown {
 			r.Waits, refused = t.pointWaits(u, step, q.Known)
+		} else if f.Guarded() && t.core.HasLost(string(u)) {
+			r.Waits = "a point of the variant that has won"
 		}
 	}); err != nil {
 		return nil, err
@@ -155,7 +157,7 @@ func (t *tree) pointWaits(u unit.Name, step message.PointStep, k signature.Knowl
 	}
 	for _, s := range part.Stuck {
 		// A landing ends by itself if it is stuck. One that has not begun may work this time.
-		if !s.Look && (coming > 0 && s.Err != nil || !f.Guarded() && clock.Now().Sub(s.Since) > slowPeer) {
+		if coming > 0 && s.Why == replica.NotReceived || !s.Look && !f.Guarded() && clock.Now().Sub(s.Since) > slowPeer {
 			return "", fmt.Errorf("%s %s", s.Path.Quote(), stuckText(s))
 		}
 	}

@@ -159,7 +159,7 @@ type Cut struct {
 	// beyond it is listed.
 	Since signature.Knowledge
 	Units []signature.UnitState // by name, what the receiver may lack
-	Runs  []signature.Run       // all, if the receiver may lack any
+	Runs  []signature.Run       // that the receiver may lack
 }
 
 // A LookTask asks for a look, given what was seen last.

@@ -24,6 +24,9 @@ const (
 	notHereMax = 5 * time.Second
 )
 
+// NotReceived is why a path is stuck whose content this disk does not take.
+const NotReceived = "cannot be received"
+
 // planFetch asks peers for contents that this disk has nowhere.
 func (c *Core) planFetch(now time.Time, fx *Effects, wake *wakeup) {
 	if c.looksThrough(now, wake) {
@@ -302,7 +305,7 @@ func (c *Core) fetched(now time.Time, ev Fetched) {
 			c.staged[it.Path] = stagedContent{Staged{ev.Batch, it.Path}, it.Hash, f.of[it.Path]}
 			c.batchUse[ev.Batch]++
 			delete(c.notHere, it.Path)
-			if s := c.retry[it.Path]; s.kind == NoSource {
+			if s := c.retry[it.Path]; s.kind == NoSource || s.why == NotReceived && it.Staged {
 				delete(c.retry, it.Path)
 			}
 		default:
@@ -330,7 +333,7 @@ func (c *Core) fetched(now time.Time, ev Fetched) {
 			}
 			if it.Outcome == Failed {
 				if it.Err != nil && c.pending.all[it.Path] != nil {
-					c.setRetry(now, it.Path, Blocked, "cannot be received", it.Err, 0)
+					c.setRetry(now, it.Path, Blocked, NotReceived, it.Err, 0)
 				}
 			}
 		}

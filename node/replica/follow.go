@@ -42,13 +42,16 @@ func (u *pointUnit) swapsByPoint() bool { return u.guarded() && u.Run.Running }
 // takeRuns takes in what a cut says of points, before its listings.
 func (c *Core) takeRuns(now time.Time, runs []signature.Run, fx *Effects) {
 	for _, r := range runs {
-		u := c.pointUnit(r.Unit)
+		u := c.pointUnit(r.Unit, r.Running)
+		if u != nil && r.Round == 1 && u.Run.Replaces(r) {
+			c.tellRun(u) // its node has forgotten the earlier rounds
+		}
 		if u == nil || !r.Replaces(u.Run) {
 			continue
 		}
 		own := u.Run.Node == c.cfg.Self.Node
 		u.Run, u.At, u.passed = r, now.Add(-r.Age), false
-		c.points.told++
+		c.tellRun(u)
 		c.savePoints(fx)
 		switch {
 		case r.Node == c.cfg.Self.Node, u.runsHere && !r.Running: // it is out of date
@@ -89,8 +92,8 @@ func (c *Core) shownAtFirst(u *pointUnit, own bool) Moment {
 // reviewPoints notes which points a cut has made impossible, and has the contents of the others
 // asked for.
 func (c *Core) reviewPoints() {
-	for _, u := range c.pointUnits() {
-		if !u.Follows || u.passed {
+	for _, u := range c.followed() {
+		if u.passed {
 			continue
 		}
 		if u.passed = c.beyondPoint(u); !u.passed {
@@ -129,9 +132,9 @@ func (c *Core) eachPending(name string, yield func(signature.Path, *pend) bool) 
 
 // planFollowing lets each copy go on to the next point, or stop waiting for one.
 func (c *Core) planFollowing(now time.Time, fx *Effects, wake *wakeup) {
-	for _, u := range c.pointUnits() {
+	for _, u := range c.followed() {
 		name := u.Run.Unit
-		if !u.Follows || u.progress != nil {
+		if u.progress != nil {
 			continue
 		}
 		_, held := c.terms[name]

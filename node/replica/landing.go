@@ -90,7 +90,7 @@ func (c *Core) landsPoint() bool {
 
 // endLandings ends those that are done or stuck, and takes in the cuts that waited for them.
 func (c *Core) endLandings(now time.Time, fx *Effects, wake *wakeup) {
-	for _, u := range c.pointUnits() {
+	for _, u := range c.followed() {
 		if u.Landing && len(c.applying) == 0 {
 			c.endLanding(now, u, fx, wake)
 		}

@@ -108,7 +108,7 @@ func (c *Core) planCuts(now time.Time, fx *Effects, wake *wakeup) {
 		}
 		c.tellUnits(&cut, cut.Since)
 		if runs {
-			cut.Runs, p.runs = c.runs(now), c.points.told
+			cut.Runs, p.runs = c.runs(now, p.runs), c.points.told
 		}
 		p.sending, p.sent, p.behind = true, cut.Knowledge, time.Time{}
 		fx.Cuts = append(fx.Cuts, CutOut{To: id, Cut: cut})

@@ -3,6 +3,7 @@ package replica
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/clsync/clsync/signature"
@@ -81,6 +82,7 @@ type points struct {
 
 type pointUnit struct {
 	PointRecord
+	told     uint64 // points.told, as of the last change of Run
 	runsHere bool
 	stays    bool      // no landing begins: the unit is being claimed
 	passed   bool      // something newer than the point is listed, so it cannot land any more
@@ -94,7 +96,7 @@ func (u *pointUnit) moment() Moment { return Moment{u.Run.RunOrder, u.At} }
 // and may be one commit ahead of it.
 func (c *Core) loadPoints(all []PointRecord) {
 	for _, r := range all {
-		u := c.pointUnit(r.Run.Unit)
+		u := c.pointUnit(r.Run.Unit, r.Run.Running)
 		if u == nil {
 			continue
 		}
@@ -109,18 +111,27 @@ func (c *Core) loadPoints(all []PointRecord) {
 		if r.Landing {
 			c.resumeLanding(u)
 		}
-		c.points.told++
+		c.tellRun(u)
 	}
 }
 
 // pointUnit finds or makes the state of a unit. It is nil for a name that is no unit here, and
-// where too many are remembered.
-func (c *Core) pointUnit(name string) *pointUnit {
+// where too many are remembered. One that has stopped gives way to one that is running.
+func (c *Core) pointUnit(name string, running bool) *pointUnit {
 	u := c.points.units[name]
-	if is, ok := c.cfg.Unit(unitFolder(name)); u == nil && ok && is == name && len(c.points.units) < maxUnits {
-		u = &pointUnit{PointRecord: PointRecord{Run: signature.Run{Unit: name}}}
-		c.points.units[name] = u
+	if u != nil || !c.inUnit(unitFolder(name), name) {
+		return u
 	}
+	if len(c.points.units) >= maxUnits {
+		all := c.pointUnits()
+		i := slices.IndexFunc(all, func(o *pointUnit) bool { return !o.Run.Running && !o.Follows && !o.runsHere })
+		if i < 0 || !running {
+			return nil
+		}
+		delete(c.points.units, all[i].Run.Unit)
+	}
+	u = &pointUnit{PointRecord: PointRecord{Run: signature.Run{Unit: name}}}
+	c.points.units[name] = u
 	return u
 }
 
@@ -137,12 +148,20 @@ func (c *Core) pointUnitOf(p signature.Path) *pointUnit {
 
 // pointUnits returns all by name.
 func (c *Core) pointUnits() (all []*pointUnit) {
-	if len(c.points.units) == 0 {
-		return nil
-	}
 	for _, name := range slices.Sorted(maps.Keys(c.points.units)) {
 		all = append(all, c.points.units[name])
 	}
+	return all
+}
+
+// followed returns those that follow, by name. It is asked at every step, and most do not.
+func (c *Core) followed() (all []*pointUnit) {
+	for _, u := range c.points.units {
+		if u.Follows {
+			all = append(all, u)
+		}
+	}
+	slices.SortFunc(all, func(a, b *pointUnit) int { return strings.Compare(a.Run.Unit, b.Run.Unit) })
 	return all
 }
 
@@ -163,7 +182,7 @@ func (c *Core) savePoints(fx *Effects) {
 }
 
 func (c *Core) started(now time.Time, ev Started, fx *Effects) {
-	u := c.pointUnit(ev.Unit)
+	u := c.pointUnit(ev.Unit, true)
 	if u == nil || u.runsHere {
 		return
 	}
@@ -178,7 +197,7 @@ func (c *Core) started(now time.Time, ev Started, fx *Effects) {
 }
 
 func (c *Core) pointMade(now time.Time, ev PointMade, fx *Effects) {
-	if u := c.pointUnit(ev.Unit); u != nil {
+	if u := c.pointUnit(ev.Unit, true); u != nil {
 		u.runsHere = true
 		c.announce(u, now.Add(-ev.Age), ev.Interval, fx)
 	}
@@ -224,7 +243,7 @@ func (c *Core) announce(u *pointUnit, at time.Time, interval time.Duration, fx *
 	}
 	u.PointRecord, u.progress = PointRecord{Run: run, At: at}, nil
 	c.unbar()
-	c.points.told++
+	c.tellRun(u)
 	c.savePoints(fx)
 }
 
@@ -237,10 +256,16 @@ func (c *Core) mayTakeRun(u *pointUnit) bool {
 	return !c.cfg.Leased || held && (t.alone || t.since >= u.Run.Epoch || won)
 }
 
-// runs is what a cut says of points.
-func (c *Core) runs(now time.Time) (all []signature.Run) {
+// tellRun has the next cut to each peer carry the run of a unit.
+func (c *Core) tellRun(u *pointUnit) {
+	c.points.told++
+	u.told = c.points.told
+}
+
+// runs is what a cut says of points to a peer that was told of so many changes.
+func (c *Core) runs(now time.Time, told uint64) (all []signature.Run) {
 	for _, u := range c.pointUnits() {
-		if r := u.Run; r.Round > 0 {
+		if r := u.Run; r.Round > 0 && u.told > told {
 			if r.Age = 0; len(r.Point) > 0 {
 				r.Age = now.Sub(u.At)
 			}

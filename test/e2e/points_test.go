@@ -25,6 +25,7 @@ func TestFailoverStartsFromAPoint_I9(t *testing.T) {
 	point := l.passes(b, 0)
 	write(t, a.Path("c1", "late"), "after the point\n")
 	l.passes(a, point+10)
+	write(t, l.note(a, "frozen"), "") // so that b can catch up
 	l.Until("b has staged it", wait, func() string { return lacksStaged(t, b, "c1/late") })
 	if u := l.unit(b); u.Behind.Points != control.PointsFollowed || u.Behind.Seconds < 0.4 || u.Behind.IntervalSeconds != 3600 {
 		t.Errorf("b says: %+v", u.Behind)
