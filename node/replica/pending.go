@@ -95,6 +95,9 @@ func (c *Core) pend(p signature.Path, r signature.Record, t target) {
 	if old != nil && old.dot != d.dot {
 		delete(c.notHere, p) // whoever made it has it
 	}
+	if !d.content && c.retry[p].why == NotReceived && c.stages(p) {
+		delete(c.retry, p) // else it would look stuck until the next point, and so prevent that
+	}
 	if old == nil || old.dot != d.dot {
 		c.pending.await(p, d.dot)
 	}

@@ -182,7 +182,7 @@ func (l *leased) passes(n *cluster.Node, least int) (count int) {
 	l.Until(fmt.Sprintf("more than %d transactions on %s", least, n.Name), wait, func() string {
 		var err error
 		if count, err = transactions(n.Path("c1", "db")); err != nil || count <= least {
-			return fmt.Sprint(count, err)
+			return fmt.Sprint(count, err, l.problems())
 		}
 		return ""
 	})
@@ -230,4 +230,14 @@ func (l *leased) complains(n *cluster.Node, words string) {
 		}
 		return ""
 	})
+}
+
+// problems are those of all nodes that run.
+func (l *leased) problems() (all []string) {
+	for _, n := range l.Nodes {
+		if n.Running() {
+			all = append(all, n.Status().Problems...)
+		}
+	}
+	return all
 }
