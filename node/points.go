@@ -57,7 +57,7 @@ type pointMaker struct {
 	pace     point.Pace
 	interval time.Duration // as the last point has announced it
 	still    time.Duration // the last freeze
-	lead     time.Duration // how long it took to get ready for that
+	lead     time.Duration // how long it took until it had landed: the next is begun that much before it is due
 	safe     time.Time     // the latest moment that another node has
 	failure  string        // of the last try
 	leftOut  map[signature.NodeID]string

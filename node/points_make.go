@@ -40,7 +40,6 @@ func (m *pointMaker) make(ctx context.Context) error {
 	if peers, err = m.await(ctx, peers, message.PointStaged, k); err != nil {
 		return err
 	}
-	m.locked(func() { m.lead = min(clock.SinceBoot()-began, m.wanted()/2) })
 	var at time.Time
 	err = m.whileFrozen(ctx, view, func(ctx context.Context) (err error) {
 		at = clock.Now()
@@ -61,6 +60,7 @@ func (m *pointMaker) make(ctx context.Context) error {
 	}
 	m.locked(func() {
 		m.clean, m.safe, m.failure = synced.Cleaned(), at, ""
+		m.lead = min(clock.SinceBoot()-began, m.wanted()/2)
 		t.log.Debug("point made", "unit", m.unit.Quote(), "bytes", view.Bytes, "frozen", m.still, "took", clock.SinceBoot()-began)
 	})
 	return m.noteFrozen(false) // and with it the new times
@@ -169,12 +169,7 @@ func (m *pointMaker) runThaw(ctx context.Context) error {
 
 // capture completes the view of the frozen unit. From then on looks are answered from it.
 func (m *pointMaker) capture(ctx context.Context, view *point.View) error {
-	again := false
-	err := m.t.withDisk(ctx, func(r *signature.Root, d *disk.Tree) error {
-		if again {
-			return signature.ErrRootChanged
-		}
-		again = true
+	err := m.t.withDiskOnce(ctx, func(r *signature.Root, d *disk.Tree) error {
 		if err := view.Walk(ctx, r, m.t.ignored); err != nil {
 			return err
 		}

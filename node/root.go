@@ -342,3 +342,15 @@ func (t *tree) withDisk(ctx context.Context, f func(*signature.Root, *disk.Tree)
 	}
 	return err
 }
+
+// withDiskOnce is withDisk for work that cannot be done again on another root.
+func (t *tree) withDiskOnce(ctx context.Context, f func(*signature.Root, *disk.Tree) error) error {
+	again := false
+	return t.withDisk(ctx, func(r *signature.Root, d *disk.Tree) error {
+		if again {
+			return signature.ErrRootChanged
+		}
+		again = true
+		return f(r, d)
+	})
+}

@@ -51,6 +51,8 @@ func (c *Core) takeRuns(now time.Time, runs []signature.Run, fx *Effects) {
 		}
 		own := u.Run.Node == c.cfg.Self.Node
 		u.Run, u.At, u.passed = r, now.Add(-r.Age), false
+		// What had changed again before it could be fetched may be among the copies of the point.
+		maps.DeleteFunc(c.notHere, func(p signature.Path, _ map[signature.NodeID]refusedContent) bool { return c.inUnit(p, r.Unit) })
 		c.tellRun(u)
 		c.savePoints(fx)
 		switch {
@@ -315,7 +317,8 @@ func (c *Core) Unstaged(name string, k signature.Knowledge) (coming, missed int)
 		if !k.Covers(d.dot) || !d.content || c.hasContent(p, d) || c.provided(p, d) {
 			return true
 		}
-		if no := c.notHere[p][d.dot.Actor.Node]; no.hash == d.hash && !no.since.IsZero() {
+		// One refusal may answer a question from before the point.
+		if no := c.notHere[p][d.dot.Actor.Node]; no.hash == d.hash && no.last.After(no.since) {
 			missed++
 		} else {
 			coming++

@@ -17,6 +17,7 @@ type idleCopy struct {
 	seq     int
 	ino     uint64
 	blocked []signature.Path
+	refuses bool // the peer has no content
 }
 
 func newIdleCopy() *idleCopy {
@@ -34,6 +35,11 @@ func (f *idleCopy) do(ev Event) {
 				if slices.Contains(f.blocked, r.Task.Path) {
 					done.Results[i].Outcome = Blocked
 				}
+			}
+		}
+		if done, ok := events[0].(Fetched); ok && f.refuses {
+			for i := range done.Items {
+				done.Items[i].Outcome = NotHere
 			}
 		}
 		fx := f.Step(f.now, events[0])
@@ -120,4 +126,22 @@ func TestStartedBesideWhatHasNotLanded_I9(t *testing.T) {
 	if len(fx.Salvage) != 1 || fx.Salvage[0].Files[0].Path != "a" || len(fx.Apply) > 0 || !f.Undecided(wholeTree) {
 		t.Errorf("split: %v, %+v", f.Undecided(wholeTree), fx)
 	}
+}
+
+// A file may change again before it is fetched, and yet be in the next point as it was listed.
+func TestRefusalFromBeforeAPointDoesNotCount(t *testing.T) {
+	f := newIdleCopy()
+	f.refuses = true
+	f.change("a")
+	f.wait(time.Second)
+	if _, missed := f.Unstaged(wholeTree, f.Knowledge()); missed != 1 {
+		t.Fatalf("%d missed before the point", missed)
+	}
+	f.point()
+	if _, missed := f.Unstaged(wholeTree, f.Knowledge()); missed != 0 {
+		t.Fatalf("%d missed after one refusal", missed)
+	}
+	f.refuses = false
+	f.wait(time.Second)
+	f.is(t, "afterwards", true, 0)
 }

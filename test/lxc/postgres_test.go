@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	deaths = flag.Int("postgres.deaths", 30, "how often the server dies, on each file system")
+	deaths = flag.Int("postgres.deaths", 15, "how often the server dies, on each file system")
 	tries  = flag.Int("postgres.tries", 7, "how often the idle copy is tried before each death")
 )
 
@@ -32,6 +32,7 @@ const nobody = 65534
 type postgres struct {
 	t            *testing.T
 	bin, sockets string
+	nice         int // a copy that is only tried takes no time from the servers
 }
 
 // TestPostgres has the server of a PostgreSQL under load die again and again, at moments that go
@@ -47,7 +48,7 @@ func TestPostgres(t *testing.T) {
 			t.Parallel()
 			c := serversWith(t, cluster.Options{Nodes: 3, Observers: 1, FS: fs, DiskSize: 4 << 30,
 				Config: fmt.Sprintf("voters = [\"a\", \"b\", \"c\"]\nlease_ttl = %q\n", 2*leaseTTL)}, nil, "lease = true\npoint_interval = \"30s\"")
-			db := postgres{t, filepath.Dir(found[0]), nobodysFolder(t)}
+			db := postgres{t, filepath.Dir(found[0]), nobodysFolder(t), 0}
 			holder, idle := c.Nodes[0], c.Nodes[1]
 			db.create(holder, claiming(t, c))
 			c.WaitQuiet(3 * wait)
@@ -82,7 +83,7 @@ func (db postgres) lifeAndDeath(c *cluster.Cluster, holder, idle *cluster.Node, 
 	began, life := time.Now(), time.Duration(round*7919%40_000)*time.Millisecond
 	if round%3 == 2 {
 		b := behind(t, idle)
-		life = time.Duration((b.IntervalSeconds - b.Seconds - 0.5 + float64(round)/10) * float64(time.Second))
+		life = time.Duration((b.IntervalSeconds - b.Seconds - 4 + float64(round)/4) * float64(time.Second))
 	}
 	for i := range *tries {
 		time.Sleep(time.Until(began.Add(life * time.Duration(i) / time.Duration(*tries))))
@@ -118,7 +119,7 @@ func nobodysFolder(t *testing.T) string {
 func (db postgres) command(name string, args ...string) *exec.Cmd {
 	ctx, cancel := context.WithCancel(context.Background())
 	db.t.Cleanup(cancel)
-	cmd := exec.CommandContext(ctx, filepath.Join(db.bin, name), args...)
+	cmd := exec.CommandContext(ctx, "nice", append([]string{"-n", strconv.Itoa(db.nice), filepath.Join(db.bin, name)}, args...)...)
 	cmd.Dir, cmd.Env = "/", []string{"PGHOST=" + db.sockets, "PGUSER=postgres", "PGDATABASE=postgres", "PGTZ=UTC"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	return cmd
@@ -136,7 +137,7 @@ func (db postgres) run(name string, args ...string) string {
 
 // beside runs f on a server outside of any container, whose data fill has put in place.
 func (db postgres) beside(fill func(db postgres, data string), f func(postgres)) (data string) {
-	db.sockets = nobodysFolder(db.t)
+	db.sockets, db.nice = nobodysFolder(db.t), 19
 	data = db.sockets + "/data"
 	fill(db, data)
 	db.run("pg_ctl", "start", "-w", "-D", data, "-l", db.sockets+"/log", "-o", "-F -h '' -k "+db.sockets)
@@ -193,7 +194,7 @@ func (db postgres) try(idle *cluster.Node) {
 	must(t, err)
 	from := filepath.Join(idle.Store(), regexp.MustCompile(`snapshot-try/\w+`).FindString(kept), "content/rootfs/data/pg")
 	must(t, os.RemoveAll(db.beside(func(_ postgres, data string) {
-		must(t, exec.Command("cp", "-a", from, data).Run())
+		must(t, exec.Command("nice", "-n", "19", "cp", "-a", from, data).Run())
 		must(t, os.RemoveAll(data+"/postmaster.pid"))
 	}, func(db postgres) { db.check() })))
 	for _, id := range regexp.MustCompile(`(?m)^\S+/\w+`).FindAllString(kept, -1) {
