@@ -16,7 +16,7 @@ import (
 var errInUse = errors.New("in use here")
 
 // checkUse returns errInUse for a socket that is bound, a fifo that is open and a file that
-// is locked. It disturbs nobody.
+// is locked.
 func checkUse(pin *os.File) error {
 	m, err := signature.Mark(pin)
 	if err != nil {
@@ -29,7 +29,7 @@ func checkUse(pin *os.File) error {
 	case signature.Fifo:
 		used = isOpen(m)
 	case signature.File:
-		used = isLocked(pin, m)
+		used = mayBeLocked(pin) && isLocked(pin, m)
 	}
 	if used {
 		return errInUse
@@ -95,6 +95,22 @@ func isPath(info string) bool {
 	var flags int
 	_, err = fmt.Sscanf(string(b), "pos:\t%d\nflags:\t%o", &pos, &flags)
 	return err == nil && flags&unix.O_PATH != 0
+}
+
+// mayBeLocked spares most files the kernel's list of locks. Reading that takes some 10 ms, and
+// holds up all who lock anything on the machine.
+//
+// WINDOW: a flock can only be tested by taking it. Who asks for one between the two calls, and
+// does not wait, is refused it. The file is about to be replaced, so it would have locked nothing.
+func mayBeLocked(pin *os.File) bool {
+	f, err := signature.Reopen(pin, unix.O_RDONLY)
+	if err != nil {
+		return true
+	}
+	defer f.Close()
+	fd, lock := f.Fd(), unix.Flock_t{Type: unix.F_WRLCK}
+	return unix.FcntlFlock(fd, unix.F_OFD_GETLK, &lock) != nil || lock.Type != unix.F_UNLCK ||
+		unix.Flock(int(fd), unix.LOCK_EX|unix.LOCK_NB) != nil || unix.Flock(int(fd), unix.LOCK_UN) != nil
 }
 
 // isLocked tells whether the kernel lists a lock on a file; leases are none.
