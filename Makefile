@@ -112,15 +112,16 @@ crash-all:
 
 # Real daemons for a long time, under everything that may happen to them; then the two
 # regression scenarios again and again, and PostgreSQL in a container whose server dies.
+# CLSYNC_TEST_INLINE sets inline_max, so that rsync carries small files too.
 # SOAK is how long, SOAK_RUNS how often, SOAK_FLAGS
 # as in: -soak.seed=N -soak.monitor=fsnotify
 .PHONY: soak
 soak:
 	tools/install-deps soak
-	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 go test -count=1 -tags soak -v -run TestSoak -timeout 4h ./test/soak -args -soak.time=$(or $(SOAK),10m) $(SOAK_FLAGS)
+	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 CLSYNC_TEST_INLINE=1KiB go test -count=1 -tags soak -v -run TestSoak -timeout 4h ./test/soak -args -soak.time=$(or $(SOAK),10m) $(SOAK_FLAGS)
 	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 go test -count=$(or $(SOAK_RUNS),20) -parallel 4 -timeout 4h -run 'TestAppendedLines|TestLinesByOpenDescriptor' ./test/e2e
 	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=$(or $(SOAK_RUNS),20) -timeout 4h -run TestIndexIsDamaged ./test/e2e
-	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=1 -parallel 4 -timeout 4h ./test/e2e
+	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 CLSYNC_TEST_INLINE=0 go test -count=1 -parallel 4 -timeout 4h ./test/e2e
 	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=1 -timeout 4h ./test/lxc
 	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 go test -count=1 -tags soak -v -run TestPostgres -timeout 4h ./test/lxc
 

@@ -114,7 +114,7 @@ func (t *tree) askPeer(ctx context.Context, to signature.NodeID, q message.Ask) 
 
 // request is askPeer where a no is an error.
 func (t *tree) request(ctx context.Context, to signature.NodeID, q message.Ask) (message.Reply, error) {
-	if q.Verb > message.Knows && !t.node.knowsPoints(to) {
+	if q.Verb > message.Knows && t.node.isFirstRelease(to) {
 		return message.Reply{}, fmt.Errorf("%s is not connected, or of a release that cannot do this for another node", t.node.knownName(to))
 	}
 	r, err := t.askPeer(ctx, to, q)

@@ -91,7 +91,7 @@ func (t *tree) decode(ctx context.Context, in inbound, s *peerSession) (replica.
 				t.send(in.from, message.TypeHead, t.head().Encode())
 			}
 			s.open, s.known, s.braked = true, h.Known, h.Braked
-			return replica.PeerUp{ID: in.from, Known: h.Known, Landed: h.Landed, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly, NoPoints: !t.node.knowsPoints(in.from)}, nil
+			return replica.PeerUp{ID: in.from, Known: h.Known, Landed: h.Landed, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly, NoPoints: t.node.isFirstRelease(in.from)}, nil
 		}
 		s.known, s.braked = h.Known, h.Braked
 		return replica.HeadIn{ID: in.from, Known: h.Known, Landed: h.Landed, Digest: h.Digest}, nil

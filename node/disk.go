@@ -239,6 +239,12 @@ func (t *tree) lookAt(ctx context.Context, r *signature.Root, task replica.LookT
 		return (fresh.Size >= bigLook || slips) && !(same && task.Mark.Settled())
 	})
 	s.Look.Path = task.Path
+	if !done && !slips && !large && !task.Quiet && st.Ino != task.Mark.Ino {
+		if l, ok := t.lookRenamed(ctx, r, task.Path, st); ok {
+			s.Look = l
+			return s, 0
+		}
+	}
 	if !done && slips {
 		if rest := restOf(st, slipRest); rest > 0 && !task.Quiet {
 			s.Later, task.Moving = rest, max(task.Moving, slipped)

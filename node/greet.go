@@ -42,6 +42,14 @@ func greeted(p session.Peer) (*peerState, error) {
 	return s, nil
 }
 
+// isFirstRelease tells whether a peer may be of the release that has neither points nor inline contents.
+func (n *Node) isFirstRelease(id signature.NodeID) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	p := n.peers[id]
+	return p == nil || p.protocol == trust.FirstALPN
+}
+
 // about is what this node says of itself.
 func (n *Node) about() message.About {
 	a := message.About{Release: n.release, Keys: n.identity.Keys()}

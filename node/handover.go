@@ -235,7 +235,7 @@ func (c *course) check(ctx context.Context) error {
 			return err
 		case <-time.After(rest):
 		}
-		if !m.active.Load() || !c.t.node.knowsPoints(c.peer) {
+		if !m.active.Load() || c.t.node.isFirstRelease(c.peer) {
 			continue
 		}
 		if r, err := c.t.askPoint(ctx, c.peer, c.unit, message.PointShown, nil); err == nil && r.Waits != "" {
@@ -299,7 +299,7 @@ func (c *course) pass(ctx context.Context, peers []signature.NodeID, bound time.
 	answers := make(chan error, len(peers))
 	for _, id := range peers {
 		go func() {
-			if !quiet && m.active.Load() && t.node.knowsPoints(id) {
+			if !quiet && m.active.Load() && !t.node.isFirstRelease(id) {
 				answers <- t.awaitStep(ctx, id, c.unit, message.PointStaged, k)
 				return
 			}

@@ -12,7 +12,6 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/message"
-	"github.com/clsync/clsync/transfer/trust"
 )
 
 // What nodes ask each other about points, and their answers.
@@ -24,14 +23,6 @@ const (
 	newestFirst = 10 * time.Second
 )
 
-// knowsPoints tells whether a peer is of a release that has points.
-func (n *Node) knowsPoints(id signature.NodeID) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	p := n.peers[id]
-	return p != nil && p.protocol != trust.FirstALPN
-}
-
 // pointPeers returns the connected peers that have points, and the line of a unit.
 func (t *tree) pointPeers(ctx context.Context, u unit.Name) ([]signature.NodeID, signature.Dot, error) {
 	var peers []signature.NodeID
@@ -39,7 +30,7 @@ func (t *tree) pointPeers(ctx context.Context, u unit.Name) ([]signature.NodeID,
 	if err := t.call(ctx, func() {
 		line = t.core.Line(string(u))
 		for id, s := range t.sessions {
-			if s.open && t.node.knowsPoints(id) {
+			if s.open && !t.node.isFirstRelease(id) {
 				peers = append(peers, id)
 			}
 		}

@@ -37,7 +37,7 @@ func (t *tree) behind(now time.Time, u unit.Name) control.Behind {
 // nobodyKnowsPoints says so if no other node could take a point.
 func (t *tree) nobodyKnowsPoints() string {
 	for id := range t.core.Members() {
-		if t.sessions[id] == nil || t.node.knowsPoints(id) {
+		if t.sessions[id] == nil || !t.node.isFirstRelease(id) {
 			return ""
 		}
 	}

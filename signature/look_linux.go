@@ -49,6 +49,18 @@ func (r *Root) Mark(p Path) (StatMark, error) {
 	return m, err
 }
 
+// BornBy tells whether the inode at p is known to have been made no later than a time.
+func (r *Root) BornBy(p Path, nanos int64) bool {
+	fd, err := r.pin(p)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	var st unix.Statx_t
+	err = unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &st)
+	return err == nil && st.Mask&unix.STATX_BTIME != 0 && nanoseconds(st.Btime.Sec, int64(st.Btime.Nsec)) <= nanos
+}
+
 // MarkAt returns the stat mark of what stands under a name in a folder, be it a symlink.
 func MarkAt(dir *os.File, name string) (StatMark, error) {
 	looked := time.Now().UnixNano()
@@ -276,14 +288,41 @@ func HashAt(ctx context.Context, dir *os.File, name string) (Hash, int64, error)
 	return h, mark.Size, err
 }
 
-func hashSmall(fd, size int) (Hash, error) {
-	buf := chunks.Get().(*[]byte)
-	defer chunks.Put(buf)
+// ReadAt fills content from the regular file of that very size which stands under a name in a
+// folder. The mark is of after the reading. Anything but a file is ErrKind, and is not opened.
+func ReadAt(dir *os.File, name string, content []byte) (StatMark, error) {
+	pin, err := Openat2(dir, name, unix.O_PATH)
+	if err != nil {
+		return StatMark{}, fmt.Errorf("open: %w", err)
+	}
+	defer unix.Close(pin)
+	if m, _, err := statFd(pin); err != nil {
+		return m, fmt.Errorf("stat: %w", err)
+	} else if t := TypeOf(m.Mode); t != File {
+		return m, fmt.Errorf("%w but a %s", ErrKind, t)
+	}
+	fd, err := openContent(pin, 0)
+	if err != nil {
+		return StatMark{}, fmt.Errorf("open: %w", err)
+	}
+	defer unix.Close(fd)
+	if err := readExactly(fd, content, len(content)); err != nil {
+		return StatMark{}, err
+	}
+	m, _, err := statFd(fd)
+	if err == nil && m.Size != int64(len(content)) {
+		err = ErrMoving
+	}
+	return m, err
+}
+
+// readExactly reads size bytes. If buf is longer, it also notices a file that has grown.
+func readExactly(fd int, buf []byte, size int) error {
 	n := 0
 	for n < size {
-		got, err := retry(func() (int, error) { return unix.Read(fd, (*buf)[n:size+1]) })
+		got, err := retry(func() (int, error) { return unix.Read(fd, buf[n:]) })
 		if err != nil {
-			return Hash{}, fmt.Errorf("read: %w", err)
+			return fmt.Errorf("read: %w", err)
 		}
 		if got == 0 {
 			break
@@ -291,9 +330,18 @@ func hashSmall(fd, size int) (Hash, error) {
 		n += got
 	}
 	if n != size {
-		return Hash{}, ErrMoving
+		return ErrMoving
 	}
-	return Hash{Algorithm: SHA256, Sum: sha256.Sum256((*buf)[:n])}, nil
+	return nil
+}
+
+func hashSmall(fd, size int) (Hash, error) {
+	buf := chunks.Get().(*[]byte)
+	defer chunks.Put(buf)
+	if err := readExactly(fd, (*buf)[:size+1], size); err != nil {
+		return Hash{}, err
+	}
+	return Hash{Algorithm: SHA256, Sum: sha256.Sum256((*buf)[:size])}, nil
 }
 
 func readlink(fd int) (string, error) {

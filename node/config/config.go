@@ -78,6 +78,8 @@ type Tree struct {
 	Delay        Duration // how long changes are gathered; 0: the first goes at once
 	BigSize      Size     // from this size on BigDelay counts
 	BigDelay     Duration
+	InlineMax    Size     // up to which a content travels without rsync; 0: none does
+	InlineFiles  int      // a batch of more files goes through rsync
 	ScanInterval Duration // of the scan that finds what no event told
 	ReceiveOnly  bool     // local changes are kept and reported, never sent
 	SELinux      bool     // replicate security.selinux too

@@ -9,6 +9,7 @@ import (
 	"github.com/clsync/clsync/node/lease"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/node/verdict"
+	"github.com/clsync/clsync/transfer/message"
 )
 
 // An option is one key of the file: where its value goes, what it may be, and
@@ -107,6 +108,15 @@ var treeOptions = []option[Tree]{
 		at: func(t *Tree) any { return &t.BigSize }},
 	{key: "big_delay", def: `"10s"`, live: true, doc: "How long a big file must be left alone before it goes.",
 		at: func(t *Tree) any { return &t.BigDelay }, check: func(t *Tree) error { return between(t.BigDelay, 0, 24*time.Hour) }},
+	{key: "inline_max", def: `"1MiB"`, live: true, doc: "Files up to this size travel without rsync, whose start costs more than they do. The smaller value of two nodes counts. At most 4MiB. 0: all go through rsync.",
+		at: func(t *Tree) any { return &t.InlineMax }, check: func(t *Tree) error {
+			if t.InlineMax > message.MaxInline {
+				return errors.New("at most 4MiB: rsync sends only what has changed in larger files")
+			}
+			return nil
+		}},
+	{key: "inline_files", def: `4096`, live: true, doc: "A batch of more files than this is fetched through rsync, however small they are.",
+		at: func(t *Tree) any { return &t.InlineFiles }, check: func(t *Tree) error { return inRange(t.InlineFiles, 0, message.MaxItems) }},
 	{key: "receive_only", def: `false`, doc: "Take changes and send none: a backup node. Local changes are reported and kept.",
 		at: func(t *Tree) any { return &t.ReceiveOnly }},
 	{key: "scan_interval", def: `"10m"`, live: true, doc: "How often the whole tree is looked over for what no event told.",

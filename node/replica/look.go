@@ -503,7 +503,7 @@ func (c *Core) vanished(now time.Time, s Seen, fx *Effects) {
 		}
 		return
 	}
-	if !s.Task.Final {
+	if !s.Task.Final && !c.movedAway(r) {
 		// Perhaps renamed: its new name first, so that its content is known
 		// to be there before its old name goes.
 		if _, ok := c.gone[p]; !ok {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 )
@@ -131,6 +132,9 @@ func (c *Cluster) config(n *Node) string {
 	line("\n[[tree]]\nname = %q\npath = %q", treeName, path)
 	if m := n.Monitor(); m != "" {
 		line("monitor = %q", m)
+	}
+	if size := os.Getenv("CLSYNC_TEST_INLINE"); size != "" && !c.options.Stopped && !strings.Contains(c.options.TreeConfig, "inline_") {
+		line("inline_max = %q", size) // not for a stopped node, which may be started as the first release
 	}
 	b.WriteString(c.options.TreeConfig)
 	return b.String()

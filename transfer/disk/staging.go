@@ -1,7 +1,9 @@
 package disk
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 
@@ -44,6 +46,47 @@ func (s *Staging) Hash(ctx context.Context, batch string, p signature.Path) (sig
 		return signature.Hash{}, 0, fmt.Errorf("read staged %s: %w", p.Quote(), err)
 	}
 	return h, size, nil
+}
+
+// Write stages a content. Nothing of it stays if that fails.
+func (s *Staging) Write(batch string, p signature.Path, content []byte) error {
+	dir, base, err := s.parent(Content{Batch: batch, Staged: string(p)})
+	if signature.IsAbsent(err) {
+		if dir, err = s.t.stagedFolder(batch, p); err == nil {
+			defer dir.Close()
+			base = p.Base()
+		}
+	}
+	var f *os.File
+	if err == nil {
+		f, err = create(dir, base)
+	}
+	if err != nil {
+		return fmt.Errorf("stage %s: %w", p.Quote(), err)
+	}
+	if err := errors.Join(writeSparse(f, content), f.Close()); err != nil {
+		return fmt.Errorf("stage %s: %w", p.Quote(), errors.Join(err, unlink(dir, base)))
+	}
+	return nil
+}
+
+// writeSparse fills an empty file, and leaves holes for blocks of zeros as rsync --sparse does.
+func writeSparse(f *os.File, content []byte) error {
+	var zeros [4096]byte
+	from := 0 // what comes before is written
+	for at := 0; at+len(zeros) <= len(content); at += len(zeros) {
+		if bytes.HasPrefix(content[at:], zeros[:]) {
+			if _, err := f.WriteAt(content[from:at], int64(from)); err != nil {
+				return err
+			}
+			from = at + len(zeros)
+		}
+	}
+	if rest := content[from:]; !bytes.HasPrefix(zeros[:], rest) {
+		_, err := f.WriteAt(rest, int64(from))
+		return err
+	}
+	return f.Truncate(int64(len(content)))
 }
 
 // parent opens the folder of a staged path. The path may be as long as any, so it is

@@ -33,7 +33,8 @@ const (
 	MaxUnits    = 1 << 12   // of one page
 	PageBytes   = 192 << 10 // after which a page is closed
 	MaxLane     = 3
-	MaxArgs     = 64 // words of an argument vector
+	MaxInline   = 4 << 20 // bytes of a content that travels without rsync
+	MaxArgs     = 64      // words of an argument vector
 	maxBraked   = 1 << 40
 )
 
@@ -77,7 +78,16 @@ type Want struct {
 	Batch uint64
 	Lane  uint8 // how rsync is to be run, see Push
 	Items []Item
+	// Inline is the size up to which a content may come without rsync; 0: none may. Not for a
+	// node of the first release.
+	Inline int64
 }
+
+// InlineLane is the lane of a push without rsync.
+const InlineLane = MaxLane + 1
+
+// Inlines tells whether item i may come without rsync.
+func (m Want) Inlines(i int) bool { return m.Inline > 0 && m.Items[i].Size <= m.Inline }
 
 // Item is one wanted content.
 type Item struct {
@@ -345,7 +355,11 @@ func DecodeAck(b []byte) (Ack, error) {
 // Encode writes a want.
 func (m Want) Encode() []byte {
 	w := wire.NewWriter()
-	w.Array(4)
+	if m.Inline > 0 {
+		w.Array(5)
+	} else {
+		w.Array(4)
+	}
 	writeTree(w, m.Tree)
 	w.Uint(m.Batch)
 	w.Uint(uint64(m.Lane))
@@ -357,6 +371,9 @@ func (m Want) Encode() []byte {
 		w.Bytes(it.Hash.Sum[:])
 		w.Int(it.Size)
 	}
+	if m.Inline > 0 {
+		w.Uint(uint64(m.Inline))
+	}
 	return w.Frame()
 }
 
@@ -364,7 +381,10 @@ func (m Want) Encode() []byte {
 func DecodeWant(b []byte) (Want, error) {
 	r := wire.NewReader(b)
 	var m Want
-	r.Tuple(4)
+	fields := r.Array(5)
+	if r.Err() == nil && fields < 4 {
+		r.Fail("a want of %d fields", fields)
+	}
 	m.Tree = readTree(r)
 	m.Batch = r.Uint(math.MaxUint64)
 	m.Lane = uint8(r.Uint(MaxLane))
@@ -386,6 +406,11 @@ func DecodeWant(b []byte) (Want, error) {
 	}
 	if n == 0 {
 		r.Fail("want of nothing")
+	}
+	if fields == 5 {
+		if m.Inline = int64(r.Uint(MaxInline)); m.Inline == 0 {
+			r.Fail("want with an inline size of 0")
+		}
 	}
 	return m, r.Err()
 }
@@ -445,7 +470,7 @@ func DecodePush(b []byte) (Push, error) {
 	r.Tuple(4)
 	m.Tree = readTree(r)
 	m.Batch = r.Uint(math.MaxUint64)
-	m.Lane = uint8(r.Uint(MaxLane))
+	m.Lane = uint8(r.Uint(InlineLane))
 	for range r.Array(MaxArgs) {
 		m.Argv = append(m.Argv, r.String(4096))
 	}

@@ -144,15 +144,15 @@ func (s *Stream) Stderr() []byte {
 
 // send writes one chunk that fits into the buffer. s.wmu is held.
 func (s *Stream) send(kind byte, body []byte) error {
-	b := append(s.buffer()[:chunkHead], body...)
-	return s.sendBuffer(b, kind)
+	s.buf = append(append(s.buf[:0], make([]byte, chunkHead)...), body...) // no larger than the stream needs
+	return s.sendBuffer(s.buf, kind)
 }
 
 func (s *Stream) buffer() []byte {
-	if s.buf == nil {
+	if cap(s.buf) < maxChunk {
 		s.buf = make([]byte, maxChunk)
 	}
-	return s.buf
+	return s.buf[:maxChunk]
 }
 
 // sendBuffer writes a chunk whose body stands in b behind room for the head.

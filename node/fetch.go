@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -13,17 +12,13 @@ import (
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/fail"
 	"github.com/clsync/clsync/transfer/disk"
+	"github.com/clsync/clsync/transfer/inline"
 	"github.com/clsync/clsync/transfer/message"
 	"github.com/clsync/clsync/transfer/rsync"
 	"github.com/clsync/clsync/transfer/session"
 )
-
-// maxServing bounds the wants of one peer that are served side by side; more are
-// answered as failed, and asked for again.
-const maxServing = 8
 
 // patience is how long a peer may take to begin a push or to answer a want, beside
 // the time in which it pushes. Others may have what it keeps us waiting for.
@@ -35,14 +30,31 @@ type receiving struct {
 
 	mu      sync.Mutex
 	ctx     context.Context // nil until it was asked for
-	lane    rsync.Lane
+	want    message.Want
 	streams sync.WaitGroup
-	open    int // streams
-	runs    int
+	open    int           // streams
+	runs    map[uint8]int // by lane
 	ended   bool
+	broken  bool              // an inline stream broke off, which its sender does not learn
 	err     error             // why our rsync could not receive; read when all streams have ended
 	done    chan message.Done // the peer's answer; capacity 1
 	gone    chan struct{}     // closed when the session ends
+
+	turn   sync.Mutex // held by the stream that writes into staging; it guards inline
+	inline *inline.Reader
+}
+
+// slowestRate, in bytes a second, is the least that a transfer has to make over its whole time.
+// A peer that sends a byte now and then would else keep it open for ever.
+const slowestRate = 4 << 10
+
+// transferTime is how long a stream may take to carry the contents of a want.
+func transferTime(w message.Want) time.Duration {
+	seconds := 5 * patience.Seconds()
+	for _, it := range w.Items {
+		seconds += float64(it.Size) / slowestRate
+	}
+	return time.Duration(min(seconds, 1e9)) * time.Second
 }
 
 func (f *fetches) add(batch uint64, r *receiving) {
@@ -119,7 +131,7 @@ func (f *fetches) abandon(from signature.NodeID) {
 
 // fetch asks a peer for contents and waits for them in staging.
 func (t *tree) fetch(ctx context.Context, task replica.FetchTask) {
-	r := &receiving{from: task.From, done: make(chan message.Done, 1), gone: make(chan struct{})}
+	r := &receiving{from: task.From, runs: map[uint8]int{}, done: make(chan message.Done, 1), gone: make(chan struct{})}
 	t.fetches.add(task.Batch, r)
 	t.background.Go(func() error {
 		defer t.fetches.remove(task.Batch)
@@ -152,13 +164,13 @@ func (t *tree) receive(ctx context.Context, task replica.FetchTask, r *receiving
 		return failed(items, err)
 	}
 	fail.Point(fail.Staging)
-	r.mu.Lock()
-	r.ctx, r.lane = ctx, lane
-	r.mu.Unlock()
-	w := message.Want{Tree: t.name, Batch: task.Batch, Lane: uint8(lane)}
+	w := message.Want{Tree: t.name, Batch: task.Batch, Lane: uint8(lane), Inline: t.inlineLimit(task)}
 	for _, it := range task.Items {
 		w.Items = append(w.Items, message.Item{Path: it.Path, Dot: it.Dot, Hash: it.Hash, Size: it.Size})
 	}
+	r.mu.Lock()
+	r.ctx, r.want, r.inline = ctx, w, inline.NewReader(w)
+	r.mu.Unlock()
 	frame := w.Encode()
 	if err := t.sendPatiently(ctx, func() error { return t.node.hub.Send(task.From, message.TypeWant, frame) }); err != nil {
 		return items
@@ -176,6 +188,11 @@ func (t *tree) receive(ctx context.Context, task replica.FetchTask, r *receiving
 	if len(d.Answers) != len(items) {
 		t.node.rogue(task.From, fmt.Errorf("tree %s: %w: %d answers to %d wants", t.name, ErrProtocol, len(d.Answers), len(items)))
 		return items
+	}
+	for i, a := range d.Answers {
+		if a == message.Sealed && r.broken && w.Inlines(i) {
+			d.Answers[i] = message.Failed
+		}
 	}
 	// What is here is verified, whatever happens to the session.
 	fail.Point(fail.Received)
@@ -198,7 +215,7 @@ func (r *receiving) wait(ctx context.Context, cancel func()) (d message.Done, an
 		case <-ctx.Done():
 		case <-late.C:
 			r.mu.Lock()
-			if quiet++; r.open > 0 { // rsync has a watchdog of its own
+			if quiet++; r.open > 0 { // a stream has a time limit of its own
 				quiet = 0
 			}
 			r.mu.Unlock()
@@ -217,7 +234,7 @@ func (r *receiving) wait(ctx context.Context, cancel func()) (d message.Done, an
 func (r *receiving) begun() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.runs > 0
+	return len(r.runs) > 0
 }
 
 // failed notes on all items why they are not here.
@@ -310,10 +327,11 @@ func (t *tree) incoming(from signature.NodeID, p message.Push, s *session.Stream
 		return
 	}
 	r.mu.Lock()
-	ctx, lane, ended, runs := r.ctx, r.lane, r.ended, r.runs
-	begin := ctx != nil && !ended && runs < 2 && rsync.Lane(p.Lane) == lane
+	ctx, ended := r.ctx, r.ended
+	inlined := p.Lane == message.InlineLane && r.want.Inline > 0
+	begin := ctx != nil && !ended && r.runs[p.Lane] < 2 && (inlined || p.Lane == r.want.Lane)
 	if begin {
-		r.runs++
+		r.runs[p.Lane]++
 		r.open++
 		r.streams.Add(1)
 	}
@@ -329,8 +347,19 @@ func (t *tree) incoming(from signature.NodeID, p message.Push, s *session.Stream
 	}
 	t.background.Go(func() error {
 		defer r.streams.Done()
-		err := t.runReceiver(ctx, from, p, lane, s)
+		r.turn.Lock()
+		defer r.turn.Unlock()
+		ctx, cancel := context.WithTimeout(ctx, transferTime(r.want))
+		defer cancel()
+		var err error
+		whole := true
+		if inlined {
+			whole, err = t.receiveInline(ctx, r, s)
+		} else {
+			err = t.runReceiver(ctx, from, p, r.want, s)
+		}
 		r.mu.Lock()
+		r.broken = r.broken || !whole
 		r.open--
 		r.err = errors.Join(r.err, err)
 		r.mu.Unlock()
@@ -351,8 +380,8 @@ func compareDest(lane rsync.Lane) string {
 // runReceiver runs our rsync on a stream. The error is for the status: why contents
 // cannot be received here. That a transfer broke off is none: others may have them, and what
 // this disk does not take is no part of a split (replica.TermBegun).
-func (t *tree) runReceiver(ctx context.Context, from signature.NodeID, p message.Push, lane rsync.Lane, s *session.Stream) error {
-	batch := batchName(p.Batch)
+func (t *tree) runReceiver(ctx context.Context, from signature.NodeID, p message.Push, w message.Want, s *session.Stream) error {
+	batch, lane := batchName(p.Batch), rsync.Lane(w.Lane)
 	if err := rsync.CheckPeerArgs(lane, batch, compareDest(lane), p.Argv); err != nil {
 		// An rsync that puts it in other words than ours is no breach: it may be another build.
 		t.node.reject(s, err.Error())
@@ -377,180 +406,4 @@ func (t *tree) runReceiver(ctx context.Context, from signature.NodeID, p message
 		return nil
 	}
 	return err
-}
-
-// serve answers a want: it pushes what this disk holds and says of each item what
-// became of it. It is called by the tree's goroutine.
-func (t *tree) serve(ctx context.Context, from signature.NodeID, w message.Want, s *peerSession) {
-	answers := make([]message.Answer, len(w.Items))
-	marks := make([]signature.StatMark, len(w.Items))
-	for i, it := range w.Items {
-		answers[i] = message.NotHere
-		if _, copied := t.viewed(it); copied {
-			continue // the live file has gone on, or may at any moment
-		}
-		if m, ok := t.core.Serves(it.Path, it.Hash); ok {
-			answers[i], marks[i] = message.Sealed, m
-		}
-	}
-	if *s.serving >= maxServing || !rsync.Lane(w.Lane).Valid() {
-		for i := range answers {
-			answers[i] = message.Failed
-		}
-		t.sendSoon(from, s, message.TypeDone, message.Done{Tree: t.name, Batch: w.Batch, Answers: answers}.Encode())
-		return
-	}
-	*s.serving++
-	t.background.Go(func() error {
-		fail.Point(fail.Pushing)
-		t.push(ctx, from, w, answers, marks)
-		fail.Point(fail.Pushed)
-		done := message.Done{Tree: t.name, Batch: w.Batch, Answers: answers}.Encode()
-		err := t.sendPatiently(ctx, func() error { return t.node.hub.Send(from, message.TypeDone, done) })
-		if err != nil && !errors.Is(err, session.ErrGone) && ctx.Err() == nil {
-			t.node.hub.Drop(from, fmt.Errorf("answer a want: %w", err))
-		}
-		fail.Point(fail.Sealed)
-		return t.ended(ctx, s)
-	})
-}
-
-func (t *tree) ended(ctx context.Context, s *peerSession) error {
-	// The session may be over; its count then belongs to nobody.
-	if err := t.call(ctx, func() { *s.serving-- }); err != nil && ctx.Err() == nil {
-		return err
-	}
-	return nil
-}
-
-// push sends the contents and looks at each source again: what moved meanwhile is
-// left out and comes as its own change.
-func (t *tree) push(ctx context.Context, to signature.NodeID, w message.Want, answers []message.Answer, marks []signature.StatMark) {
-	var moved []signature.Path // since they were looked at: perhaps no event tells
-	defer func() {
-		if len(moved) > 0 {
-			t.post(ctx, replica.Hinted{Paths: moved})
-		}
-	}()
-	t.root.with(ctx, func(root *signature.Root) {
-		var live, kept []int
-		moved = moved[:0]
-		small := rsync.Lane(w.Lane) == rsync.Small
-		unmoved := func(i int) bool {
-			m, err := root.Mark(w.Items[i].Path)
-			return err == nil && m.Same(marks[i])
-		}
-		gone := func(i int) {
-			answers[i] = message.NotHere
-			kept = append(kept, i)
-			moved = append(moved, w.Items[i].Path)
-		}
-		for i := range answers {
-			switch answers[i] {
-			case message.Sealed:
-				// What has moved already costs a transfer for nothing, and no more.
-				if small || unmoved(i) {
-					live = append(live, i)
-				} else {
-					gone(i)
-				}
-			case message.NotHere:
-				kept = append(kept, i)
-			}
-		}
-		if len(live) > 0 {
-			began := clock.Now()
-			err := t.pushFrom(ctx, to, w, root.Handle(), live)
-			for _, i := range live {
-				if !unmoved(i) {
-					gone(i)
-				} else if err != nil {
-					answers[i] = message.Failed
-				} else {
-					t.slips.pushed(w.Items[i].Path, time.Since(began))
-					t.counts.contentsSent.Add(1)
-					t.counts.bytesSent.Add(w.Items[i].Size)
-				}
-			}
-		}
-		if len(kept) > 0 {
-			t.pushKept(ctx, to, w, root, kept, answers)
-		}
-		for _, i := range kept {
-			if answers[i] == message.NotHere && slices.Contains(moved, w.Items[i].Path) {
-				t.slips.missed(w.Items[i].Path)
-			}
-		}
-	})
-}
-
-func (t *tree) pushFrom(ctx context.Context, to signature.NodeID, w message.Want, dir *os.File, which []int) error {
-	names := make([]signature.Path, 0, len(which))
-	for _, i := range which {
-		names = append(names, w.Items[i].Path)
-	}
-	lane := rsync.Lane(w.Lane)
-	t.counts.rsyncRuns.Add(1)
-	began := clock.Now()
-	_, err := rsync.Send(ctx, rsync.SendSpec{
-		Binary: t.node.rsync, Helper: t.node.helper("rsh"), Dir: dir, Lane: lane, Batch: batchName(w.Batch),
-		Names: names, CompareDest: compareDest(lane), Logger: t.log,
-	}, &pushConn{ctx: ctx, hub: t.node.hub, to: to, push: message.Push{Tree: t.name, Batch: w.Batch, Lane: w.Lane}})
-	if errors.Is(err, session.ErrShut) {
-		return err // which is logged whenever it was tried
-	}
-	if err != nil && ctx.Err() == nil {
-		t.log.Warn("push failed; the peer asks again", "peer", t.node.peerName(to), "paths", len(names), "err", err)
-		return err
-	}
-	t.log.Debug("pushed", "peer", t.node.peerName(to), "paths", len(names), "took", time.Since(began))
-	return err
-}
-
-// pushKept serves contents that only the conflict store, a snapshot or a view has, from a
-// folder in which they have the names they were asked for by.
-func (t *tree) pushKept(ctx context.Context, to signature.NodeID, w message.Want, root *signature.Root, which []int, answers []message.Answer) {
-	want := map[signature.Path]disk.Source{}
-	for _, i := range which {
-		if from, ok := t.viewed(w.Items[i]); ok {
-			want[w.Items[i].Path] = from
-		} else if id, ok := t.kept.find(w.Items[i].Hash); ok {
-			want[w.Items[i].Path] = disk.Source{Kept: id}
-		} else if id, ok := t.snapshots.find(w.Items[i].Hash); ok {
-			want[w.Items[i].Path] = disk.Source{Snapshot: id}
-			defer t.snapshots.use(id)()
-		}
-	}
-	if len(want) == 0 {
-		return
-	}
-	d, err := t.openDisk(root)
-	if err != nil {
-		t.log.Warn("private folder cannot be opened", "err", err)
-		return
-	}
-	defer d.Close()
-	dir, found, err := d.Serve("serve-"+to.String()+"-"+batchName(w.Batch), want)
-	if err != nil {
-		t.log.Warn("kept contents cannot be served", "err", err)
-		return
-	}
-	if dir == nil {
-		return
-	}
-	defer dir.Close()
-	var have []int
-	for _, i := range which {
-		if found[w.Items[i].Path] {
-			have = append(have, i)
-		}
-	}
-	if err := t.pushFrom(ctx, to, w, dir.File, have); err != nil {
-		return
-	}
-	for _, i := range have {
-		answers[i] = message.Sealed
-		t.counts.contentsSent.Add(1)
-		t.counts.bytesSent.Add(w.Items[i].Size)
-	}
 }

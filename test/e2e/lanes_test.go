@@ -1,0 +1,79 @@
+package e2e
+
+import (
+	"crypto/rand"
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// TestLanes has one batch of files of many sizes travel inline, through rsync, and by both.
+func TestLanes(t *testing.T) {
+	t.Parallel()
+	for config, rsync := range map[string]bool{`inline_max = "1MiB"`: false, "inline_max = 0": true, `inline_max = "4KiB"`: true, "inline_files = 0": true} {
+		t.Run(config, func(t *testing.T) {
+			c := connected(t, cluster.Options{Nodes: 2, TreeConfig: config + "\n"})
+			a, b := c.Nodes[0], c.Nodes[1]
+			made := a.Beside() + "/made"
+			must(t, os.MkdirAll(made+"/deep/er", 0o755))
+			hole := strings.Repeat("\x00", 256<<10)
+			must(t, os.WriteFile(made+"/holes", []byte(hole+"x"+hole), 0o644))
+			for _, size := range []int{1, 4095, 4096, 4097, 65532, 65533, 1 << 20} {
+				must(t, os.WriteFile(fmt.Sprintf("%s/deep/er/#\n%d", made, size), noiseOf(size), 0o640))
+				must(t, os.WriteFile(fmt.Sprintf("%s/zeros-%d", made, size), make([]byte, size), 0o640))
+			}
+			must(t, os.Rename(made, a.Path("made")))
+			c.WaitIdentical(wait)
+			if runs := cluster.Sum(c.Counters(), "rsync_runs"); (runs > 0) != rsync {
+				t.Errorf("%d runs of rsync", runs)
+			}
+			if blocks := statOf(t, b.Path("made", "holes")).Blocks; blocks > 16 {
+				t.Errorf("a file of one byte between holes takes %d blocks", blocks)
+			}
+			c.AssertNoStaging()
+		})
+	}
+}
+
+func noiseOf(size int) []byte {
+	b := make([]byte, size)
+	_, _ = rand.Read(b) // never fails
+	return b
+}
+
+func statOf(t *testing.T, path string) (st syscall.Stat_t) {
+	t.Helper()
+	must(t, syscall.Lstat(path, &st))
+	return st
+}
+
+// A large file that is renamed does not travel again, and a change that hides behind the rename
+// arrives all the same.
+func TestLargeFileIsRenamed_I1(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{Nodes: 2, FS: cluster.Ext4, TreeConfig: "big_size = \"8MiB\"\nbig_delay = \"1s\"\n"})
+	a := c.Nodes[0]
+	must(t, os.WriteFile(a.Path("first"), noiseOf(16<<20), 0o644))
+	c.WaitIdentical(wait)
+	before := c.Counters()
+	a.Pause()
+	must(t, os.Rename(a.Path("first"), a.Path("second")))
+	a.Cont()
+	c.WaitIdentical(wait)
+	if sent := cluster.Sum(cluster.Since(before, c.Counters()), "contents_sent"); sent > 0 {
+		t.Errorf("%d contents were sent", sent)
+	}
+
+	was, err := os.Stat(a.Path("second"))
+	must(t, err)
+	a.Pause()
+	must(t, os.WriteFile(a.Path("second"), noiseOf(16<<20), 0o644))
+	must(t, os.Chtimes(a.Path("second"), was.ModTime(), was.ModTime()))
+	must(t, os.Rename(a.Path("second"), a.Path("third")))
+	a.Cont()
+	c.WaitIdentical(wait)
+}
