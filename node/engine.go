@@ -37,7 +37,7 @@ const maxHolders = 3
 // maxStuck bounds the paths that status lists by name.
 const maxStuck = 100
 
-// jailed says for people whether the receiving rsync is jailed.
+// jailed says for people whether rsync is jailed.
 func (n *Node) jailed() string {
 	if n.jail == rsync.Require {
 		return "on"

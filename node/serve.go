@@ -181,7 +181,7 @@ func (t *tree) runSender(ctx context.Context, to signature.NodeID, w message.Wan
 	t.counts.rsyncRuns.Add(1)
 	_, err := rsync.Send(ctx, rsync.SendSpec{
 		Binary: t.node.rsync, Helper: t.node.helper("rsh"), Dir: dir, Lane: lane, Batch: batchName(w.Batch),
-		Names: names, CompareDest: compareDest(lane), Logger: t.log,
+		Names: names, CompareDest: compareDest(lane), Jail: t.node.jail, Logger: t.log,
 	}, &pushConn{ctx: ctx, hub: t.node.hub, to: to, push: message.Push{Tree: t.name, Batch: w.Batch, Lane: w.Lane}})
 	return err
 }

@@ -32,7 +32,7 @@ type Config struct {
 	Listen    string     // sessions
 	Advertise string     // where peers reach us; empty: found out
 	Rsync     string     // program
-	Jail      Jail       // of the receiving rsync
+	Jail      Jail       // of rsync
 	Metrics   string     // loopback address; empty: on the socket only
 	LogFormat string     // text or json
 	LogLevel  slog.Level // the least that is logged

@@ -41,7 +41,7 @@ var nodeOptions = []option[Config]{
 		at: func(c *Config) any { return &c.Advertise }, check: func(c *Config) error { return checkAdvertise(c.Advertise) }},
 	{key: "rsync", def: `"rsync"`, doc: "The rsync program, version 3.5.0 or later.",
 		at: func(c *Config) any { return &c.Rsync }, check: func(c *Config) error { return checkProgram(c.Rsync) }},
-	{key: "jail", def: `"auto"`, doc: `Jail the receiving rsync: "auto" (where the privileges are there), "require", "off".`,
+	{key: "jail", def: `"auto"`, doc: `Jail rsync: "auto" (where the privileges are there), "require", "off".`,
 		at: func(c *Config) any { return &c.Jail }, check: func(c *Config) error {
 			return oneOf(&c.Jail, JailAuto, JailOff, JailRequire)
 		}},

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
 )
 
 // TestLanes has one batch of files of many sizes travel inline, through rsync, and by both.
@@ -27,7 +28,7 @@ func TestLanes(t *testing.T) {
 				must(t, os.WriteFile(fmt.Sprintf("%s/zeros-%d", made, size), make([]byte, size), 0o640))
 			}
 			must(t, os.Rename(made, a.Path("made")))
-			c.WaitIdentical(wait)
+			c.WaitIdenticalBut(wait, compare.Holes) // zeros arrive as holes
 			if runs := cluster.Sum(c.Counters(), "rsync_runs"); (runs > 0) != rsync {
 				t.Errorf("%d runs of rsync", runs)
 			}

@@ -10,13 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// kept are the capabilities that giving files their owners, modes and attributes
-// takes; mknod and setfcap for what is only named so.
-var kept = []int{
-	unix.CAP_CHOWN, unix.CAP_FOWNER, unix.CAP_FSETID,
-	unix.CAP_DAC_OVERRIDE, unix.CAP_MKNOD, unix.CAP_SETFCAP,
-}
-
 // jailed is what a process started from a thread in jail needs besides: as the first
 // process of its namespace it takes all others in it along when it dies.
 func jailed() *syscall.SysProcAttr {
@@ -24,7 +17,7 @@ func jailed() *syscall.SysProcAttr {
 }
 
 // enter puts the calling thread, and no other, in jail: what it starts has the jail's root
-// and keeps no capability but those of kept. The thread can be of no other use
+// and keeps no capability but those of j.kept. The thread can be of no other use
 // afterwards, whatever this returns; it must be locked to its goroutine and end with it.
 func (j *jail) enter() error {
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil { // the working directory as well
@@ -62,14 +55,14 @@ func (j *jail) enter() error {
 		return fmt.Errorf("make root read-only: %w", err)
 	}
 	if err := unix.Chdir(j.work); err != nil {
-		return fmt.Errorf("enter staging: %w", err)
+		return fmt.Errorf("enter working folder: %w", err)
 	}
 	// What this process inherited would be a way around the root. All that Go opens is closed
 	// in a child anyway.
 	if err := unix.CloseRange(3, ^uint(0), unix.CLOSE_RANGE_CLOEXEC); err != nil {
 		return fmt.Errorf("keep descriptors: %w", err)
 	}
-	return boundCapabilities()
+	return boundCapabilities(j.kept)
 }
 
 func emptyRoot() (int, error) {
@@ -150,7 +143,7 @@ func mountPoint(target string, file bool) (int, error) {
 // boundCapabilities leaves the thread its own, which starting a process in namespaces
 // takes, and to what it starts only kept: a program that root runs gets the bounding set
 // and what is inheritable (capabilities(7)).
-func boundCapabilities() error {
+func boundCapabilities(kept []int) error {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("set no_new_privs: %w", err)
 	}

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// JailMode says whether the receiving rsync is locked up: it alone parses what a
-// peer sends.
+// JailMode says whether rsync is locked up. Both the receiving and the sending one parse
+// what a peer sends.
 type JailMode uint8
 
 const (
@@ -26,11 +26,12 @@ const (
 	Require
 )
 
-// In the jail there is the rsync program and the system's libraries, to be read;
+// In the receiver's jail there is the rsync program and the system's libraries, to be read;
 // the live tree, to be read, if the lane needs a basis; the staging folder; and
 // nothing else, no /proc, no network, no other process. What it lacks on purpose:
 // CAP_SYS_ADMIN, and so trusted.* attributes. rsync reports them with exit code 23,
-// and whoever applies the batch sets them from the record.
+// and whoever applies the batch sets them from the record. In the sender's there
+// is the folder that it sends from, to be read, and the helper in place of staging.
 
 // wanted tells whether to try. Only root is locked up: an rsync of another user
 // has no capability to lose, and that user's rights bound it.
@@ -43,6 +44,22 @@ func (m JailMode) wanted() (bool, error) {
 		return false, fmt.Errorf("%w: %w", ErrJail, err)
 	}
 	return err == nil, nil
+}
+
+// prepare makes a jail if the mode wants one. It returns nil for none.
+func (m JailMode) prepare(log *slog.Logger, build func() (*jail, error)) (*jail, error) {
+	if wanted, err := m.wanted(); !wanted {
+		return nil, err
+	}
+	j, err := build()
+	if err == nil {
+		return j, nil
+	}
+	if j.close(); m == Require {
+		return nil, fmt.Errorf("%w: %w", ErrJail, err)
+	}
+	logger(log).Warn("no jail for rsync", "err", err)
+	return nil, nil
 }
 
 func privileged() error {
@@ -89,7 +106,7 @@ func tryJail(ctx context.Context, binary, folder string) error {
 		return err
 	}
 	defer f.Close()
-	j, err := newJail(ReceiveSpec{Binary: binary, Lane: Small, StagingDir: folder, TreeRoot: folder}, f, f)
+	j, err := receiverJail(ReceiveSpec{Binary: binary, Lane: Small, StagingDir: folder, TreeRoot: folder}, f, f)
 	defer j.close()
 	if err != nil {
 		return err
@@ -126,6 +143,7 @@ type jail struct {
 	links  [][2]string // name, target
 	dirs   []string    // that must be there, empty
 	work   string      // working directory
+	kept   []int       // capabilities
 }
 
 type jailMount struct {
@@ -137,11 +155,18 @@ type jailMount struct {
 // libraries are where systems keep what a program needs in order to start.
 var libraries = []string{"/lib", "/lib32", "/lib64", "/usr/lib", "/usr/lib32", "/usr/lib64", "/usr/libexec", "/etc/ld.so.cache"}
 
-// newJail prepares all that can be without leaving this root. What it returns is to be
-// closed after the start, also on an error.
-func newJail(spec ReceiveSpec, tree, staging *os.File) (*jail, error) {
-	j := &jail{work: spec.StagingDir}
-	const ro = unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV
+const ro = unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV
+
+// Where the sender finds its folder and its helper.
+const (
+	jailedDir    = "/.tree"
+	jailedHelper = "/.helper"
+)
+
+// bareJail has rsync and what that needs to start. Each jail is to be closed after the start,
+// also on an error.
+func bareJail(binary, work string, kept ...int) (*jail, error) {
+	j := &jail{work: work, kept: kept}
 	for _, lib := range libraries {
 		switch fi, err := os.Lstat(lib); {
 		case errors.Is(err, os.ErrNotExist):
@@ -159,7 +184,25 @@ func newJail(spec ReceiveSpec, tree, staging *os.File) (*jail, error) {
 			}
 		}
 	}
-	if err := j.mount(unix.AT_FDCWD, spec.Binary, spec.Binary, true, ro); err != nil {
+	return j, j.mount(unix.AT_FDCWD, binary, binary, true, ro)
+}
+
+// senderJail keeps CAP_DAC_OVERRIDE, which on read-only mounts only reads. CAP_DAC_READ_SEARCH
+// would open any file of the tree's file system by its handle, also outside the jail.
+func senderJail(spec SendSpec) (*jail, error) {
+	j, err := bareJail(spec.Binary, jailedDir, unix.CAP_DAC_OVERRIDE)
+	if err != nil {
+		return j, err
+	}
+	return j, errors.Join(j.mount(unix.AT_FDCWD, spec.Helper[0], jailedHelper, true, ro),
+		j.mount(int(spec.Dir.Fd()), "", jailedDir, false, ro|unix.MOUNT_ATTR_NOEXEC))
+}
+
+// receiverJail keeps the capabilities that giving files their owners, modes and attributes takes.
+func receiverJail(spec ReceiveSpec, tree, staging *os.File) (*jail, error) {
+	j, err := bareJail(spec.Binary, spec.StagingDir,
+		unix.CAP_CHOWN, unix.CAP_FOWNER, unix.CAP_FSETID, unix.CAP_DAC_OVERRIDE, unix.CAP_MKNOD, unix.CAP_SETFCAP)
+	if err != nil {
 		return j, err
 	}
 	if spec.Lane == LargeCompare {
@@ -183,6 +226,9 @@ func (j *jail) mount(at int, path, target string, file bool, attrs uint64) error
 }
 
 func (j *jail) close() {
+	if j == nil {
+		return
+	}
 	for _, m := range j.mounts {
 		m.from.Close()
 	}
@@ -196,13 +242,16 @@ func detach(at int, path string, attrs uint64) (*os.File, error) {
 		flags |= unix.AT_EMPTY_PATH
 	}
 	fd, err := unix.OpenTree(at, path, flags)
+	if err == unix.EINVAL { // a user namespace may not uncover what its maker has mounted over
+		fd, err = unix.OpenTree(at, path, flags|unix.AT_RECURSIVE)
+	}
 	if err != nil {
 		return nil, err
 	}
 	f := os.NewFile(uintptr(fd), filepath.Base(path))
 	// Private, or a mount made beneath in the host would show up in the jail.
 	attr := unix.MountAttr{Attr_set: attrs, Propagation: unix.MS_PRIVATE}
-	if err := unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH, &attr); err != nil {
+	if err := unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE, &attr); err != nil {
 		f.Close()
 		return nil, err
 	}

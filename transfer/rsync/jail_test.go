@@ -129,7 +129,7 @@ func spyOn(t *testing.T, lane Lane) map[string]string {
 	}
 	defer tree.Close()
 	defer staging.Close()
-	j, err := newJail(r.recv, tree, staging)
+	j, err := receiverJail(r.recv, tree, staging)
 	defer j.close()
 	if err != nil {
 		t.Fatal(err)
@@ -226,6 +226,39 @@ func TestJailHasNothingElse(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSenderIsJailed(t *testing.T) {
+	needRoot(t)
+	r := newRun(t, Small)
+	r.write("live", "l")
+	if err := errors.Join(os.Chown(r.src+"/live", 1, 1), os.Chmod(r.src+"/live", 0), os.Symlink("/etc/passwd", r.src+"/to-passwd")); err != nil {
+		t.Fatal(err)
+	}
+	r.send.Binary, r.recv.Jail = fakeRsync(t, "sending-spy"), Require
+	said := r.do(t.Context()).sent.Stderr
+	for _, want := range []string{
+		"pid: 1", "tree: live to-passwd", "read /live: done", "read /etc/passwd: ENOENT", "read to-passwd: ENOENT", "read /proc/self/status: ENOENT",
+		"write /live: EROFS", "write staged: EROFS", "chmod /live: EROFS", "remount: EPERM", "chroot: EPERM", "run shell: ENOENT",
+		"interface: lo false", "open: ", "caps: 2 2 0", "bounding: 2 nnp: 1 <nil>",
+	} {
+		if !slices.Contains(strings.Split(said, "\n"), want) {
+			t.Fatalf("no %q in\n%s", want, said)
+		}
+	}
+}
+
+// The limit on descriptors keeps neither rsync from a deep path.
+func TestDeepPath(t *testing.T) {
+	modes(t, func(t *testing.T, mode JailMode) {
+		r := newRun(t, Small)
+		r.recv.Jail = mode
+		r.write(strings.Repeat("d/", 200)+"f", "deep")
+		if e := r.must(); e.sent.Code+e.got.Code != 0 {
+			t.Errorf("sender: %s\nreceiver: %s", e.sent.Stderr, e.got.Stderr)
+		}
+		diff(t, snapshot(t, r.src), snapshot(t, r.staging))
+	})
 }
 
 // A link that somebody planted in staging leads rsync nowhere.

@@ -105,7 +105,7 @@ func TestEverythingAFileHas(t *testing.T) {
 func TestTrustedAttributesAreLeftToTheDaemon(t *testing.T) {
 	needRoot(t)
 	r := newRun(t, Small)
-	r.recv.Jail = Require
+	r.send.Jail, r.recv.Jail = Off, Require // a jailed sender does not see them
 	r.write("overlay", "upper")
 	r.write("plain", "p")
 	if err := unix.Lsetxattr(filepath.Join(r.src, "overlay"), "trusted.overlay.opaque", []byte("y"), 0); err != nil {
@@ -292,7 +292,7 @@ func TestHelperWithASpaceInItsPath(t *testing.T) {
 	if err := os.Symlink(self(t), filepath.Join(dir, "clsync")); err != nil {
 		t.Fatal(err)
 	}
-	r.send.Helper = helper(filepath.Join(dir, "clsync"), "rsh")
+	r.send.Helper = []string{filepath.Join(dir, "clsync"), "rsh"}
 	r.write("a", "x")
 	r.must()
 }

@@ -28,12 +28,17 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "rsh" {
 		os.Exit(rsh.Main(os.Args[2:]))
 	}
+	os.Setenv("GORACE", "atexit_sleep_ms=0") // else the helper sleeps for a second at its end
 	goleak.VerifyTestMain(m)
 }
 
 func fake(name string) int {
 	if name == "spy" {
 		return spy(os.Args[1], os.Args[2])
+	}
+	if name == "sending-spy" {
+		os.Stdout = os.Stderr
+		return spy(jailedDir, "/outside")
 	}
 	if text, ok := strings.CutPrefix(name, "version-"); ok {
 		if os.Args[1] == "--version" {
@@ -73,15 +78,6 @@ func self(t testing.TB) string {
 		t.Fatal(err)
 	}
 	return p
-}
-
-// helper calls the test binary. Under the race detector a program sleeps for a
-// second at its end, unless told not to.
-func helper(argv ...string) []string {
-	if race {
-		return append([]string{"/usr/bin/env", "GORACE=atexit_sleep_ms=0"}, argv...)
-	}
-	return argv
 }
 
 var real = func() Version {
@@ -142,7 +138,7 @@ func newRun(t testing.TB, lane Lane) *run {
 	if lane == LargeCompare {
 		compare = "../../.."
 	}
-	r.send = SendSpec{Binary: bin, Helper: helper(self(t), "rsh"), Dir: dir, Lane: lane, Batch: "b17", CompareDest: compare}
+	r.send = SendSpec{Binary: bin, Helper: []string{self(t), "rsh"}, Dir: dir, Lane: lane, Batch: "b17", CompareDest: compare}
 	r.recv = ReceiveSpec{
 		Binary: bin, Lane: lane, StagingDir: r.staging, TreeRoot: r.tree,
 		CompareDest: compare, Jail: Off,
@@ -159,6 +155,9 @@ func (r *run) do(ctx context.Context) (e ends) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 60*time.Second)
 	defer cancel()
+	if r.send.Jail == Auto {
+		r.send.Jail = r.recv.Jail
+	}
 	a, b := connect(r.t, r.transport)
 	done := make(chan struct{})
 	go func() {

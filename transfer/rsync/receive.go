@@ -34,17 +34,18 @@ type ReceiveSpec struct {
 	Logger      *slog.Logger
 }
 
-// Limits bound the receiving rsync. Zero is the default.
+// Limits bound an rsync. Zero is the default.
 type Limits struct {
 	FileSize    uint64 // bytes of one staged file; default none
 	Memory      uint64 // bytes of address space; default DefaultMemory
 	Descriptors uint64 // default DefaultDescriptors
 }
 
-// Defaults of Limits. --max-alloc is 512 MiB, and two processes share nothing.
+// Defaults of Limits. --max-alloc is 512 MiB, and two processes share nothing. rsync holds a
+// descriptor for each folder of a path, which has up to 2047.
 const (
 	DefaultMemory      = 2 << 30
-	DefaultDescriptors = 64
+	DefaultDescriptors = 4096
 )
 
 func (l Limits) rlimits() map[int]unix.Rlimit {
@@ -65,7 +66,12 @@ func (l Limits) rlimits() map[int]unix.Rlimit {
 // set sets the limits of process pid.
 func (l Limits) set(pid int) error {
 	for which, lim := range l.rlimits() {
-		if err := unix.Prlimit(pid, which, &lim, nil); err != nil {
+		var was unix.Rlimit
+		err := unix.Prlimit(pid, which, nil, &was)
+		if most := min(lim.Max, was.Max); err == nil { // one that is lower already cannot be raised
+			err = unix.Prlimit(pid, which, &unix.Rlimit{Cur: most, Max: most}, nil)
+		}
+		if err != nil {
 			return fmt.Errorf("set limit %d: %w", which, err)
 		}
 	}
@@ -138,21 +144,11 @@ func startReceiver(spec ReceiveSpec) (r *receiver, err error) {
 	defer tree.Close()
 	defer staging.Close()
 
-	var j *jail
-	jailed, err := spec.Jail.wanted()
+	j, err := spec.Jail.prepare(spec.Logger, func() (*jail, error) { return receiverJail(spec, tree, staging) })
 	if err != nil {
 		return nil, err
 	}
-	if jailed {
-		j, err = newJail(spec, tree, staging)
-		defer j.close()
-		if err != nil && spec.Jail == Auto {
-			logger(spec.Logger).Warn("no jail for rsync", "err", err)
-			j = nil
-		} else if err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrJail, err)
-		}
-	}
+	defer j.close()
 	if j == nil {
 		// rsync compares the root with the path that the kernel gives a basis, which leads
 		// through no symbolic link. In a jail there is none on the way.

@@ -26,7 +26,7 @@ type SendSpec struct {
 	Binary string   // rsync, as Probe accepted it
 	Helper []string // how to call rsh.Main: {"/usr/bin/clsync", "rsh"}
 	// Dir is the folder that Names are relative to, and that no link among them
-	// leads out of. If it is renamed meanwhile, the rest counts as vanished.
+	// leads out of. If it is renamed meanwhile, the rest may count as vanished.
 	Dir   *os.File
 	Lane  Lane
 	Batch string // the receiver's name for it: letters, digits, - and _
@@ -35,6 +35,7 @@ type SendSpec struct {
 	// folder to the folder that Names are relative to: ../.. and so on. Both ends
 	// compose it by the same rule, and the receiver compares.
 	CompareDest string
+	Jail        JailMode
 	Timeout     time.Duration // without a byte; DefaultTimeout if 0
 	Logger      *slog.Logger
 }
@@ -107,6 +108,10 @@ func (s *sender) run() error {
 		return s.noHelper(err)
 	}
 	defer h.Close()
+	// Not before: the helper needs more address space. rsync has seen no byte of the peer yet.
+	if err := (Limits{}).set(s.p.pid); err != nil && !errors.Is(err, unix.ESRCH) {
+		return err
+	}
 	if err := s.conn.Start(h.argv); err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
@@ -202,24 +207,37 @@ func startSender(spec SendSpec) (ours *net.UnixConn, p *process, err error) {
 		return nil, nil, err
 	}
 	defer list.Close()
+	j, err := spec.Jail.prepare(spec.Logger, func() (*jail, error) { return senderJail(spec) })
+	if err != nil {
+		return nil, nil, err
+	}
+	defer j.close()
+	dir, root := "", jailedDir
+	if j != nil {
+		spec.Helper = append([]string{jailedHelper}, spec.Helper[1:]...)
+	} else {
+		dir = opened(spec.Dir)
+		if root, err = os.Readlink(dir); err != nil {
+			return nil, nil, fmt.Errorf("find folder: %w", err)
+		}
+	}
+	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0) // a jail has none
+	if err != nil {
+		return nil, nil, err
+	}
+	defer null.Close()
 	ours, theirs, err := rshPair()
 	if err != nil {
 		return nil, nil, err
 	}
 	defer theirs.Close()
 
-	dir := opened(spec.Dir)
-	root, err := os.Readlink(dir)
-	if err != nil {
-		ours.Close()
-		return nil, nil, fmt.Errorf("find folder: %w", err)
-	}
 	cmd := exec.Command(spec.Binary, sendArgs(spec, root)...)
 	cmd.Dir = dir
 	cmd.Env = environment(rsh.Env + "=3")
-	cmd.Stdin = list
+	cmd.Stdin, cmd.Stdout = list, null
 	cmd.ExtraFiles = []*os.File{theirs}
-	p, err = launch(cmd, nil)
+	p, err = launch(cmd, j)
 	runtime.KeepAlive(spec.Dir)
 	if err != nil {
 		ours.Close()

@@ -1,5 +1,0 @@
-//go:build race
-
-package rsync
-
-const race = true
