@@ -210,7 +210,7 @@ func (c *Cluster) listConfig(t memberlist.Transport) *memberlist.Config {
 	m.Label = c.cfg.label()
 	m.Keyring = c.ring
 	m.GossipVerifyIncoming, m.GossipVerifyOutgoing = true, true
-	m.EnableCompression = false // little to gain, and decompression is a weapon
+	m.EnableCompression = false // little to gain; what members send compressed is unpacked all the same
 	m.RequireNodeNames = true
 	m.CIDRsAllowed = c.cidrs
 	m.Delegate, m.Events, m.Alive, m.Conflict = d, d, d, d

@@ -75,12 +75,20 @@ func (c *pushConn) Close() error {
 }
 
 // A serverConn carries the receiving rsync's stream.
-type serverConn struct{ s *session.Stream }
+type serverConn struct {
+	*session.Stream
+	left int64 // of its quota
+}
 
-func (c serverConn) Read(p []byte) (int, error)  { return c.s.Read(p) }
-func (c serverConn) Write(p []byte) (int, error) { return c.s.Write(p) }
-func (c serverConn) Close() error                { return c.s.Close() }
+func (c *serverConn) Read(p []byte) (int, error) {
+	n, err := c.Stream.Read(p)
+	if c.left -= int64(n); c.left < 0 {
+		c.Abort(errQuota)
+		return 0, errQuota
+	}
+	return n, err
+}
 
-func (c serverConn) Exit(code int, stderr string) error {
-	return errors.Join(c.s.CloseWrite(), c.s.Fail(code, stderr))
+func (c *serverConn) Exit(code int, stderr string) error {
+	return errors.Join(c.CloseWrite(), c.Fail(code, stderr))
 }

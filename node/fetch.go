@@ -393,12 +393,21 @@ func (t *tree) runReceiver(ctx context.Context, from signature.NodeID, p message
 	}
 	t.counts.rsyncRuns.Add(1)
 	dir := t.cfg.Load().Path
+	room := t.roomNow(ctx)
+	q := quotaOf(w, room-t.arriving.Load())
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watch sync.WaitGroup
+	defer watch.Wait()
+	defer cancel(nil)
+	watch.Go(func() { cancel(t.watchQuota(ctx, q, room)) })
 	res, err := rsync.Receive(ctx, rsync.ReceiveSpec{
-		Binary: t.node.rsync, Lane: lane,
+		Binary: t.node.rsync, Lane: lane, Limits: rsync.Limits{FileSize: uint64(q.file)},
 		StagingDir: dir + "/" + signature.Private + "/staging/" + batch, TreeRoot: dir,
 		CompareDest: compareDest(lane), Build: rsync.Build(p.Argv), Jail: t.node.jail, Logger: t.log,
-	}, serverConn{s})
-	if err == nil || ctx.Err() != nil {
+	}, &serverConn{s, q.stream})
+	if why := context.Cause(ctx); errors.Is(why, ErrReserve) {
+		return why
+	} else if err == nil || why != nil {
 		return nil
 	}
 	t.log.Warn("receiving rsync", "peer", t.node.peerName(from), "err", err)

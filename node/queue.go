@@ -70,6 +70,9 @@ const (
 	frameWait = 2 * time.Second
 )
 
+// weight is about what a frame takes in memory, however small its payload.
+func (in inbound) weight() int { return max(len(in.payload), 256) }
+
 // A frameQueue holds what sessions bring for a tree. When it is full, the router
 // waits while the tree goes on taking frames, and so does the peer. It does not wait
 // for a tree whose disk hangs, since that would hold up the others: what the peer
@@ -92,7 +95,7 @@ func (q *frameQueue) push(in inbound) {
 	if in.up || in.down {
 		delete(q.lost, in.from)
 	}
-	for !in.up && !in.down && q.bytes+len(in.payload) > maxFrames {
+	for !in.up && !in.down && q.bytes+in.weight() > maxFrames {
 		if q.lost[in.from] {
 			q.mu.Unlock()
 			return
@@ -109,7 +112,7 @@ func (q *frameQueue) push(in inbound) {
 		q.mu.Unlock()
 		return
 	}
-	q.bytes += len(in.payload)
+	q.bytes += in.weight()
 	q.mu.Unlock()
 	q.queue.push(in)
 }
@@ -129,7 +132,9 @@ func (q *frameQueue) wait() bool {
 func (q *frameQueue) pop() (inbound, bool) {
 	in, ok := q.queue.pop()
 	q.mu.Lock()
-	q.bytes -= len(in.payload)
+	if ok {
+		q.bytes -= in.weight()
+	}
 	if in.up {
 		delete(q.lost, in.from)
 	}

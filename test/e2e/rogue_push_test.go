@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -161,7 +162,7 @@ func (r *rogue) push(w message.Want, dir string, argv func([]string) []string, n
 	version, err := rsync.Probe(ctx, "rsync")
 	must(r.t, err)
 	_, err = rsync.Send(ctx, rsync.SendSpec{
-		Binary: version.Path, Helper: []string{cluster.Binary(r.t, false), "rsh"}, Dir: d,
+		Binary: version.Path, Helper: []string{cluster.Binary(r.t, false), "rsh"}, Dir: d, Jail: rsync.Off,
 		Lane: rsync.Lane(w.Lane), Batch: fmt.Sprintf("b%d", w.Batch), Names: names,
 	}, &lane{r: r, push: message.Push{Tree: w.Tree, Batch: w.Batch, Lane: w.Lane}, argv: argv})
 	return err
@@ -351,5 +352,31 @@ func TestRogueFlood_I12(t *testing.T) {
 	watch()
 	if most > 3<<20 {
 		t.Errorf("resident memory rose to %d MiB", most>>10)
+	}
+}
+
+// A member is asked for a few bytes and sends more than the disk holds.
+func TestRogueSendsTooMuch_I12(t *testing.T) {
+	t.Parallel()
+	c, a, _ := rogueCluster(t)
+	var fs syscall.Statfs_t
+	free := func() int64 {
+		must(t, syscall.Statfs(a.Tree(), &fs))
+		return int64(fs.Bavail) * fs.Bsize
+	}
+	const room = 16 << 20
+	reserve := free() - room
+	reload(t, c, a, "clsync.toml", func(s string) string { return s + fmt.Sprintf("reserve = \"%dB\"\n", reserve) })
+	r := newRogue(t, c, a, "greedy")
+	r.connect()
+	w := r.tempt("asked", "a few bytes")
+	src := t.TempDir()
+	var names []signature.Path
+	for i := range 3 * room >> 20 {
+		names = append(names, signature.Path(name(i)))
+		must(t, os.WriteFile(filepath.Join(src, name(i)), noiseOf(1<<20), 0o644))
+	}
+	if err := r.push(w, src, nil, names...); err == nil || free() < reserve {
+		t.Errorf("%d bytes are free beside the reserve after the push, which ended with %v", free()-reserve, err)
 	}
 }

@@ -164,6 +164,28 @@ func pinAt(dir *os.File, name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), signature.Quote(name)), nil
 }
 
+// errNotOurs is returned for what cannot be a file that this package has written.
+var errNotOurs = errors.New("not a file, or too large")
+
+// readFile reads one of our own files. Root of a container that has the tree's top may have put
+// anything in its place.
+func readFile(dir *os.File, name string, limit int64) ([]byte, error) {
+	m, err := signature.MarkAt(dir, name)
+	if err != nil {
+		return nil, err
+	}
+	if signature.TypeOf(m.Mode) != signature.File || m.Size > limit {
+		return nil, &os.PathError{Op: "read", Path: name, Err: errNotOurs}
+	}
+	b := make([]byte, m.Size)
+	if _, err := signature.ReadAt(dir, name, b); errors.Is(err, signature.ErrMoving) {
+		return nil, nil // it is being written: as good as cut off
+	} else if err != nil {
+		return nil, &os.PathError{Op: "read", Path: name, Err: err}
+	}
+	return b, nil
+}
+
 // list returns the names in a folder. The descriptor's position is its own.
 func list(dir *os.File) ([]string, error) {
 	f, err := openFolder(dir, ".")

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"time"
@@ -130,16 +129,10 @@ func (e *entry) writeMeta(p signature.Path, sig signature.Signature, note Note) 
 // readMeta fills in what the description says. One that is missing or cut off
 // leaves c without a path: the object is worth more than its description.
 func readMeta(dir *os.File, c *Conflict) error {
-	fd, err := signature.Openat2(dir, metaName, unix.O_RDONLY)
-	if signature.IsAbsent(err) {
+	b, err := readFile(dir, metaName, maxMeta)
+	if signature.IsAbsent(err) || errors.Is(err, errNotOurs) {
 		return nil
 	}
-	if err != nil {
-		return &os.PathError{Op: "open", Path: metaName, Err: err}
-	}
-	f := os.NewFile(uintptr(fd), metaName)
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxMeta))
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"slices"
@@ -205,13 +204,7 @@ func (t *Tree) placeAll(entry *os.File) error {
 }
 
 func readNewOnes(entry *os.File) (map[uint64]bool, error) {
-	fd, err := signature.Openat2(entry, newOnes, unix.O_RDONLY)
-	if err != nil {
-		return nil, &os.PathError{Op: "open", Path: newOnes, Err: err}
-	}
-	f := os.NewFile(uintptr(fd), newOnes)
-	defer f.Close()
-	b, err := io.ReadAll(f)
+	b, err := readFile(entry, newOnes, maxManifest)
 	if err != nil {
 		return nil, err
 	}

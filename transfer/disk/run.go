@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"time"
@@ -21,7 +20,7 @@ import (
 // no manifest explains is kept rather than dropped.
 const (
 	manifest    = "manifest"
-	maxManifest = 1 << 30
+	maxManifest = 64 << 20
 )
 
 // randomName names what nobody asks for by name.
@@ -76,13 +75,7 @@ func (r *run) writeManifest() error {
 
 // readManifest returns nothing if the manifest was lost or cut off.
 func readManifest(dir *os.File) []Apply {
-	fd, err := signature.Openat2(dir, manifest, unix.O_RDONLY)
-	if err != nil {
-		return nil
-	}
-	f := os.NewFile(uintptr(fd), manifest)
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxManifest))
+	b, err := readFile(dir, manifest, maxManifest)
 	if err != nil || wire.Check(b) != nil {
 		return nil
 	}

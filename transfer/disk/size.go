@@ -2,7 +2,6 @@ package disk
 
 import (
 	"errors"
-	"io"
 	"os"
 	"strconv"
 
@@ -17,19 +16,13 @@ const sizeName = "size"
 
 // sizeOf returns what a kept folder takes on the disk. It is measured once.
 func sizeOf(entry *os.File) (int64, error) {
-	fd, err := signature.Openat2(entry, sizeName, unix.O_RDONLY)
+	b, err := readFile(entry, sizeName, 32)
 	if err == nil {
-		f := os.NewFile(uintptr(fd), sizeName)
-		defer f.Close()
-		b, err := io.ReadAll(io.LimitReader(f, 32))
-		if err != nil {
-			return 0, err
-		}
 		if n, err := strconv.ParseInt(string(b), 10, 64); err == nil && n >= 0 {
 			return n, nil
 		} // a crash has cut it off
-	} else if !signature.IsAbsent(err) {
-		return 0, &os.PathError{Op: "open", Path: sizeName, Err: err}
+	} else if !signature.IsAbsent(err) && !errors.Is(err, errNotOurs) {
+		return 0, err
 	}
 	n, err := spaceOf(entry, content, map[[2]uint64]bool{})
 	if err != nil {

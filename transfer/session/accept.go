@@ -5,7 +5,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/clsync/clsync/signature/clock"
@@ -42,7 +44,7 @@ func (h *Hub) acceptLoop() error {
 		h.counts.accepted.Add(1)
 		ip := remoteIP(raw)
 		h.mu.Lock()
-		member := h.addrs[ip] > 0
+		member := slices.Contains(slices.Collect(maps.Values(h.addrs)), ip)
 		h.mu.Unlock()
 		leave, ok := h.gate.enter(clock.Now(), ip, member)
 		if !ok {

@@ -12,8 +12,8 @@ import (
 const maxVisitors = 1024
 
 // A gate bounds what connections may cost before it is known who is there.
-// Addresses that members connect from have a share of their own, so that strangers
-// cannot keep a member's streams out.
+// Addresses that members have connected from have a share of their own, so that strangers
+// can keep out neither a member's streams nor its next session.
 type gate struct {
 	maxPending, perAddress, perSecond int
 

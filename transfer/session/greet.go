@@ -251,7 +251,7 @@ func (h *Hub) start(k candidate, t term, first []byte) error {
 	delete(h.twins, id)
 	s.prev = h.last[id]
 	h.live[id], h.last[id] = s, s
-	h.addrs[s.ip]++
+	h.addrs[id] = s.ip
 	h.wg.Go(s.run)
 	h.places.meet(clock.Now(), id, s.peer.Addr)
 	close(h.changed)
@@ -267,9 +267,6 @@ func (h *Hub) drop(s *session) {
 	s.dropped = true
 	if h.live[s.peer.ID] == s {
 		delete(h.live, s.peer.ID)
-	}
-	if h.addrs[s.ip]--; h.addrs[s.ip] <= 0 {
-		delete(h.addrs, s.ip)
 	}
 	if old, ok := h.ended[s.peer.ID]; !ok || old.decider != s.term.decider || old.number < s.term.number {
 		h.ended[s.peer.ID] = s.term

@@ -45,10 +45,10 @@ type Hub struct {
 	live     map[signature.NodeID]*session
 	last     map[signature.NodeID]*session // the latest of each peer, until its Down is told
 	ended    map[signature.NodeID]term
-	number   uint64                    // of the last session that we decided on
-	twins    map[signature.NodeID]twin // of peers with a live session
-	addrs    map[netip.Addr]int
-	changed  chan struct{} // closed and replaced when live changes
+	number   uint64                          // of the last session that we decided on
+	twins    map[signature.NodeID]twin       // of peers with a live session
+	addrs    map[signature.NodeID]netip.Addr // of the last session, also one that has ended
+	changed  chan struct{}                   // closed and replaced when live changes
 	places   places
 	strikes  map[signature.NodeID]strikes
 	dialling int
@@ -68,7 +68,7 @@ func New(cfg Config) (*Hub, error) {
 		last:    map[signature.NodeID]*session{},
 		ended:   map[signature.NodeID]term{},
 		twins:   map[signature.NodeID]twin{},
-		addrs:   map[netip.Addr]int{},
+		addrs:   map[signature.NodeID]netip.Addr{},
 		changed: make(chan struct{}),
 		places:  places{min: cfg.BackoffMin, max: cfg.BackoffMax, byAddr: map[string]*place{}},
 		strikes: map[signature.NodeID]strikes{},
