@@ -354,6 +354,7 @@ const scanRetry = 5 * time.Second
 func (t *tree) scan(ctx context.Context, r *signature.Root, from signature.Path) error {
 	s := scanner{t: t, ctx: ctx}
 	if from == "" {
+		t.noteTop(r)
 		s.open("")
 	} else {
 		t.post(ctx, replica.Hinted{Paths: []signature.Path{from}})

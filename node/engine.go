@@ -58,7 +58,10 @@ func (n *Node) Status(ctx context.Context) (control.Status, error) {
 	n.mu.Lock()
 	for id, p := range n.peers {
 		peer := control.Peer{ID: id.String(), Name: p.name, Addr: p.addr, Connected: p.connected, Since: p.since,
-			Version: cmp.Or(p.release, releases[id]), About: shown(p.about)}
+			Version: cmp.Or(p.release, releases[id]), About: shown(p.about), ObserverKey: p.observer}
+		if known, ok := n.nodes.Get(id); ok && !known.Removed {
+			peer.FirstSeen = &known.FirstSeen
+		}
 		if p.apart != nil {
 			peer.Apart = p.apart.Error()
 		}
@@ -75,7 +78,7 @@ func (n *Node) Status(ctx context.Context) (control.Status, error) {
 	}
 	for _, known := range n.nodes.List() {
 		if n.peers[known.ID] == nil && !known.Removed && known.ID != n.id {
-			s.Peers = append(s.Peers, control.Peer{ID: known.ID.String(), Name: known.Name, Since: known.LastSeen, Version: releases[known.ID]})
+			s.Peers = append(s.Peers, control.Peer{ID: known.ID.String(), Name: known.Name, Since: known.LastSeen, FirstSeen: &known.FirstSeen, Version: releases[known.ID]})
 		}
 	}
 	s.Refused = n.refused.list(clock.Now())
@@ -89,6 +92,7 @@ func (n *Node) Status(ctx context.Context) (control.Status, error) {
 		s.Seeds = append(s.Seeds, control.Seed{Addr: seed.Addr, Cause: string(seed.Cause), Reason: seed.Text, Hosts: seed.Hosts})
 	}
 	n.unreached(&s)
+	n.exposure(&s)
 	for _, sl := range slots {
 		s.Trees = append(s.Trees, n.treeStatus(ctx, sl))
 	}
@@ -452,7 +456,7 @@ func (t *tree) restore(ctx context.Context, r *signature.Root, file string, p si
 
 // Reload takes over what a configuration may change while the node runs.
 func (n *Node) Reload(ctx context.Context, c *config.Config) error {
-	keys, err := trust.ReadClusterKeys(c.KeyFile)
+	keys, err := c.Keys()
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/clsync/clsync/node/control"
@@ -34,7 +35,7 @@ func greeted(p session.Peer) (*peerState, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &peerState{name: p.Name, addr: p.Addr, protocol: p.Protocol, release: h.Release}
+	s := &peerState{name: p.Name, addr: p.Addr, protocol: p.Protocol, observer: p.Observer, release: h.Release}
 	s.votes = message.Common(message.LeaseVersions, h.Leases) != 0
 	if message.Common(message.Versions, h.Versions) == 0 {
 		s.apart = h.Apart()
@@ -57,6 +58,11 @@ func (n *Node) about() message.About {
 	for tree, why := range n.stoppedTrees() {
 		if of := a.Trees[tree]; of != nil {
 			of[control.TreeStops] = why
+		}
+	}
+	for _, t := range n.running() {
+		if of, mode := a.Trees[t.name], t.topMode.Load(); of != nil && mode != 0 {
+			of[control.TreeTop] = fmt.Sprintf("%03o", mode&0o777)
 		}
 	}
 	return a

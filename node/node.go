@@ -74,6 +74,7 @@ type peerState struct {
 	protocol string         // trust.ALPN, or what older releases speak
 	release  string         // as it says; empty: gossip may tell
 	apart    error          // why no tree is replicated with it, though it is connected
+	observer bool           // it has an observer key only
 	votes    bool           // it speaks of leases as we do
 	about    *message.About // the last one; nil: it has said nothing
 	silent   time.Time      // since when it fails to begin the pushes that it is asked for; zero: it does not
@@ -102,7 +103,7 @@ func New(c *config.Config, log *slog.Logger, release string) (*Node, error) {
 	if err := os.MkdirAll(c.StateDir, 0o700); err != nil {
 		return nil, fmt.Errorf("make state folder: %w", err)
 	}
-	keys, err := trust.ReadClusterKeys(c.KeyFile)
+	keys, err := c.Keys()
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +125,7 @@ func New(c *config.Config, log *slog.Logger, release string) (*Node, error) {
 		return nil, err
 	}
 	n.hub, err = session.New(session.Config{
-		Identity: n.identity, Nodes: n.nodes, Listen: c.Listen, Hello: n.hello, Logger: log,
+		Identity: n.identity, Nodes: n.nodes, Listen: c.Listen, Hello: n.hello, Admits: n.admits, Met: n.met, Logger: log,
 	})
 	if err != nil {
 		return nil, err
@@ -137,19 +138,6 @@ func New(c *config.Config, log *slog.Logger, release string) (*Node, error) {
 		return nil, errors.Join(err, n.hub.Close())
 	}
 	return n, nil
-}
-
-// admitSelf pins our own name to our own key, so that a second node under it is
-// refused like any other. A node may be renamed; it may not take another's name.
-func (n *Node) admitSelf() error {
-	err := n.nodes.Admit(clock.Now(), n.name, n.id)
-	if errors.Is(err, trust.ErrOtherName) {
-		err = n.nodes.Rename(clock.Now(), n.name, n.id)
-	}
-	if errors.Is(err, trust.ErrOtherKey) {
-		return fmt.Errorf("%w: %s is another node of this cluster; give this one a name of its own, or clsync nodes remove %s if that node is gone", err, n.name, n.name)
-	}
-	return err
 }
 
 // probe finds rsync and tries the jail, before anything depends on them.
@@ -392,6 +380,18 @@ func (n *Node) down(ev session.Down) {
 }
 
 func (n *Node) frame(ev session.Frame) {
+	n.mu.Lock()
+	p := n.peers[ev.From]
+	greeted := p != nil && p.connected
+	apart, observer := greeted && p.apart != nil, greeted && p.observer
+	n.mu.Unlock()
+	if !greeted { // its hello was refused, and its session is being ended
+		return
+	}
+	if observer && !observerSends(ev.Type) {
+		n.rogue(ev.From, fmt.Errorf("%w: it has an observer key, which opens no tree; to hold trees it needs the cluster key", ErrProtocol))
+		return
+	}
 	if ev.Type == message.TypeLeaseAsk || ev.Type == message.TypeLeaseAnswer {
 		if err := n.leases.frame(ev.From, ev.Type, ev.Payload); err != nil {
 			n.rogue(ev.From, err)
@@ -404,10 +404,6 @@ func (n *Node) frame(ev session.Frame) {
 		}
 		return
 	}
-	n.mu.Lock()
-	p := n.peers[ev.From]
-	apart := p != nil && p.apart != nil
-	n.mu.Unlock()
 	if apart {
 		return
 	}
@@ -565,10 +561,8 @@ func (n *Node) noteRefused(id signature.NodeID, name, addr string, why error) {
 
 // knownName returns what people call a node, also one that was not seen yet.
 func (n *Node) knownName(id signature.NodeID) string {
-	for _, k := range n.nodes.List() {
-		if k.ID == id {
-			return k.Name
-		}
+	if k, ok := n.nodes.Get(id); ok {
+		return k.Name
 	}
 	return n.peerName(id)
 }

@@ -117,6 +117,8 @@ func refusalKind(why error) string {
 		return control.RefusedRemoved
 	case errors.Is(why, trust.ErrStranger):
 		return control.RefusedStranger
+	case errors.Is(why, errNotListed):
+		return control.RefusedNotListed
 	case errors.Is(why, session.ErrClone):
 		return control.RefusedClone
 	}

@@ -321,7 +321,7 @@ func (g *rootGuard) once(f func(*signature.Root)) bool {
 
 // openDisk opens the private side of a root for one piece of work.
 func (t *tree) openDisk(r *signature.Root) (*disk.Tree, error) {
-	cfg := disk.Config{Ignored: t.ignored, Node: t.node.name, Spare: t.spares()}
+	cfg := disk.Config{Ignored: t.ignored, Node: t.node.name, Spare: t.spares(), RefuseSpecial: t.cfg.Load().Special == config.SpecialRefuse}
 	d, err := disk.Open(r, cfg)
 	if errors.Is(err, signature.ErrPrivate) && t.root.check() == nil { // which has set it right
 		return disk.Open(r, cfg)

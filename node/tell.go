@@ -28,6 +28,7 @@ const (
 	tellConflict = "on-conflict"  // a path was changed on several nodes at once
 	tellHeld     = "on-held"      // a unit is held: split brain, or an operator's word
 	tellResolved = "on-resolved"  // a conflict was decided here; a unit is no longer held
+	tellNewNode  = "on-new-node"  // a node was let in for the first time
 	tellPeerLost = "on-peer-lost" // a peer has not been connected for lostAfter
 	tellIsolated = "on-isolated"  // and it was the last
 	tellBefore   = "before-apply" // what others changed is about to come into a unit

@@ -93,6 +93,7 @@ type tree struct {
 	lastScan   time.Time
 	began      time.Time     // when the index was opened
 	ranBefore  time.Duration // the tree, in its earlier lives
+	topMode    atomic.Uint32 // of the top folder, as of the last scan
 	opened     atomic.Bool   // the index is open, core and store are there
 	ready      atomic.Bool   // the first scan is done
 }

@@ -105,3 +105,15 @@ func groupRights(acl string) uint32 {
 	}
 	return 0
 }
+
+// Capability is the attribute that holds a file's capabilities.
+const Capability = "security.capability"
+
+// CarriesRights tells whether who runs or opens s gains rights by it. A setgid folder gives none,
+// nor does the whiteout of an overlay.
+func (s Signature) CarriesRights() bool {
+	if s.Type == File {
+		return s.Mode&0o6000 != 0 || s.Xattrs.value(Capability) != ""
+	}
+	return s.Type == BlockDevice || s.Type == CharDevice && s.Rdev != 0
+}

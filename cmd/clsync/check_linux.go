@@ -16,7 +16,6 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/rsync"
-	"github.com/clsync/clsync/transfer/trust"
 )
 
 func checkCommand(a *app) *cobra.Command {
@@ -72,7 +71,7 @@ func obstacles(ctx context.Context, c *config.Config) error {
 	found := func(format string, args ...any) {
 		wrong = append(wrong, config.Error{File: c.File, Msg: fmt.Sprintf(format, args...)})
 	}
-	if _, err := trust.ReadClusterKeys(c.KeyFile); err != nil {
+	if _, err := c.Keys(); err != nil {
 		found("key_file: %v", err)
 	}
 	if _, err := rsync.Probe(ctx, c.Rsync); err != nil {
@@ -109,6 +108,10 @@ func warnings(c *config.Config) (ws []string) {
 		if why := config.Sandboxed(t.Path); why != "" {
 			warn("tree %s: %s", t.Name, why)
 		}
+	}
+	ws = append(ws, c.Replaceable...)
+	if on, _ := os.ReadFile("/proc/sys/fs/protected_hardlinks"); string(on) == "0\n" && len(c.Trees) > 0 {
+		warn("users can link files that they may not read into a tree; set fs.protected_hardlinks = 1 in /etc/sysctl.d")
 	}
 	if len(c.Trees) == 0 && !c.Observer {
 		warn("there is no [[tree]]: nothing is replicated")

@@ -1,18 +1,19 @@
 package main
 
 import (
-	"errors"
 	"fmt"
+	"io"
 	"os"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 
+	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/transfer/trust"
 )
 
-func keygenCommand() *cobra.Command {
+func keygenCommand(a *app) *cobra.Command {
 	var out string
+	var observer bool
 	c := &cobra.Command{
 		Use:   "keygen",
 		Short: "Make a cluster key",
@@ -21,45 +22,63 @@ func keygenCommand() *cobra.Command {
 			"new key is then its last one, accepted and not yet used, which is how a key is changed.",
 		Args: usageArgs(cobra.NoArgs),
 		RunE: func(c *cobra.Command, _ []string) error {
-			if out != "" {
-				return newClusterKey(out)
+			newKeys := freshKeys
+			if observer {
+				newKeys = a.observerKeys
 			}
-			text, err := clusterKeyText()
+			keys, err := newKeys()
 			if err != nil {
 				return err
 			}
-			_, err = c.OutOrStdout().Write(text)
+			if out != "" {
+				return trust.WriteKeyFile(out, keys)
+			}
+			if err := keepPrivate(c.OutOrStdout()); err != nil {
+				return fmt.Errorf("others could read the key there (%w); use: clsync keygen -o FILE", err)
+			}
+			_, err = c.OutOrStdout().Write(keys.Text())
 			return err
 		},
 	}
 	c.Flags().StringVarP(&out, "output", "o", "", "write to this file, which must not exist, with mode 600")
+	c.Flags().BoolVar(&observer, "observer", false, "make the key for an observer of this node's cluster: it opens leases, and no tree")
 	return c
 }
 
-func newClusterKey(file string) error {
+func freshKeys() (trust.Keys, error) {
 	key, err := trust.GenerateClusterKey()
 	if err != nil {
-		return err
+		return trust.Keys{}, err
 	}
-	keys, err := trust.NewKeys(key)
+	return trust.NewKeys(key)
+}
+
+func (a *app) observerKeys() (trust.Keys, error) {
+	cfg, err := config.Load(a.file())
+	if err != nil {
+		return trust.Keys{}, exitError{exitConfig, err.Error()}
+	}
+	keys, err := cfg.Keys()
+	return keys.ForObserver(cfg.Cluster), err
+}
+
+func newClusterKey(file string) error {
+	keys, err := freshKeys()
 	if err != nil {
 		return err
 	}
 	return trust.WriteKeyFile(file, keys)
 }
 
-// clusterKeyText is the text of a new key file. It is written to a folder that
-// only we can enter, since package trust alone knows its form and hands it to
-// files only.
-func clusterKeyText() (text []byte, err error) {
-	dir, err := os.MkdirTemp("", "clsync-keygen-")
-	if err != nil {
-		return nil, fmt.Errorf("make a key: %w", err)
+// keepPrivate closes a file to others that a shell has made for our output with the usual umask.
+func keepPrivate(out io.Writer) error {
+	f, ok := out.(*os.File)
+	if !ok {
+		return nil
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	file := filepath.Join(dir, "key")
-	if err := newClusterKey(file); err != nil {
-		return nil, err
+	st, err := f.Stat()
+	if err != nil || !st.Mode().IsRegular() || st.Mode()&0o077 == 0 {
+		return err
 	}
-	return os.ReadFile(file)
+	return f.Chmod(0o600)
 }

@@ -31,6 +31,9 @@ func statusText(s control.Status) string {
 			fmt.Fprintf(&b, "%s%s\n", mark, line)
 		}
 	}
+	for _, n := range s.Notices {
+		fmt.Fprintf(&b, "\n%s\n", strings.Join(wrap(terminal(n), width), "\n"))
+	}
 	if s.Node.Drained {
 		b.WriteString("\nIt is drained and takes no unit, until: clsync drain --undo\n")
 	}

@@ -263,6 +263,7 @@ func (r *reader) together(c *Config) {
 			}
 		}
 	}
+	c.Replaceable = c.findReplaceable()
 }
 
 // idle finds patterns that begin with the tree's own path, as in ignore = ["/srv/www/cache/"]:

@@ -38,6 +38,9 @@ type Config struct {
 	LogLevel  slog.Level // the least that is logged
 	Operators string     // group that may ask for status; empty: root only
 
+	Admit      string   // which of the nodes that have the key are let in
+	KnownNodes []string // IDs that AdmitKnown lets in beside those that were met
+
 	Voters   []string // sorted; nobody: no leases, and no majority
 	Observer bool     // votes and holds no trees
 	LeaseTTL Duration
@@ -49,6 +52,8 @@ type Config struct {
 	// Idle are patterns that match nothing as they are written. check-config refuses them.
 	// A daemon logs them and goes on: releases before this one took them in silence.
 	Idle Errors
+	// Replaceable names what the daemon runs or obeys, and members can replace since it lies in a tree.
+	Replaceable []string
 }
 
 // Gossip is who is there.
@@ -82,6 +87,7 @@ type Tree struct {
 	InlineFiles  int      // a batch of more files goes through rsync
 	ScanInterval Duration // of the scan that finds what no event told
 	ReceiveOnly  bool     // local changes are kept and reported, never sent
+	Special      string   // whether files that carry rights land
 	SELinux      bool     // replicate security.selinux too
 	KeepFor      Duration // how long the conflict store keeps what lost; 0: for good
 	KeepSize     Size     // and how much of it; 0: all

@@ -54,7 +54,7 @@ func (s *Status) keysDiffer(own []string, p Peer) {
 func (s *Status) settingsDiffer(of string, own map[string]string, p Peer, theirs map[string]string) {
 	for _, key := range slices.Sorted(maps.Keys(own)) {
 		other, has := theirs[key] // a release may not know it
-		if !has || other == own[key] || key == TreeStops {
+		if !has || other == own[key] || key == TreeStops || key == TreeTop {
 			continue
 		}
 		if of == "" {

@@ -28,6 +28,7 @@ func b64(s string) string {
 // by the server; slices are replaced, for the engine may still hold them.
 func (s *Status) Escape() {
 	each(&s.Problems, func(p *string) { *p = printable(*p) })
+	each(&s.Notices, func(p *string) { *p = printable(*p) })
 	if s.Quorum != nil {
 		q := *s.Quorum
 		each(&q.Twice, func(u *string) { *u = Escape(*u) })

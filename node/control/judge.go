@@ -25,6 +25,7 @@ func (s *Status) Judge(now time.Time) {
 	}
 	s.nodeProblems(now)
 	s.disagreements()
+	s.securityNotices(now)
 	if q := s.Quorum; q != nil {
 		if !q.Majority && q.Since != nil && now.Sub(*q.Since) >= patience {
 			alone := "" // an observer has no units

@@ -23,6 +23,7 @@ const (
 	RefusesStranger   = "stranger-to-us"  // it does not accept this node's cluster key
 	RefusesUs         = "refuses-us"      // for another reason
 	RefusedClone      = "clone"           // its key is in use twice
+	RefusedNotListed  = "not-listed"      // it is new, and only known nodes are admitted
 	removedRunsForMin = 10 * time.Minute  // a removed node may go on for so long before it is a problem
 )
 
@@ -212,7 +213,7 @@ func (s *Status) refusal(r Refused) string {
 			return "" // it may have been dropped, or be starting
 		}
 		return fmt.Sprintf("%s refuses this node: %s", host, r.Reason)
-	case RefusedClone:
+	case RefusedClone, RefusedNotListed:
 		return fmt.Sprintf("%s was refused: %s", host, r.Reason)
 	}
 	return fmt.Sprintf("Node %s at %s was refused%s: %s. If you know it, set that right there; if you do not, find out who it is",

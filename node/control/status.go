@@ -11,7 +11,8 @@ type Status struct {
 	Schema   string    `json:"schema"`
 	Time     time.Time `json:"time"`
 	Healthy  bool      `json:"healthy"`
-	Problems []string  `json:"problems"` // sentences that say what to do
+	Problems []string  `json:"problems"`          // sentences that say what to do
+	Notices  []string  `json:"notices,omitempty"` // worth knowing, and no problem
 	Node     Self      `json:"node"`
 	Quorum   *Quorum   `json:"quorum,omitempty"` // where the configuration names voters
 	Peers    []Peer    `json:"peers"`
@@ -70,6 +71,9 @@ type Peer struct {
 	Heard     bool      `json:"heard,omitempty"`   // it gossips
 	Apart     string    `json:"apart,omitempty"`   // why no tree is replicated with it, though it is connected
 	About     *About    `json:"about,omitempty"`   // of a release that tells it, when it was last connected
+
+	FirstSeen   *time.Time `json:"first_seen,omitempty"`   // when it was let in here
+	ObserverKey bool       `json:"observer_key,omitempty"` // it has no cluster key
 
 	Shut     string     `json:"shut,omitempty"`      // why no content can be sent to it, though it is connected
 	ShutAddr string     `json:"shut_addr,omitempty"` // where that was tried

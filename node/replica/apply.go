@@ -238,7 +238,7 @@ func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 	c := b.c
 	if r.Shown.SameContent(t.Sig) {
-		if !withoutStrangers && (c.strangers(r, t) || b.perhapsLinked(r)) {
+		if !withoutStrangers && (c.strangers(r, t) || b.perhapsLinked(r) || c.reachesOutside(r, t)) {
 			task.Source, task.Name, task.From, task.FromSig = FromCopy, r.Path, r.Mark, r.Shown
 		}
 		return true

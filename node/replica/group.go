@@ -245,3 +245,20 @@ func holdsFirst(c *Core, r signature.Record) bool {
 	t, ok := c.targetOf(r)
 	return ok && holds(r, t)
 }
+
+// reachesOutside tells whether a change in place would give other rights to a file that has names
+// which the index does not know. A user may have linked somebody else's file into the tree.
+func (c *Core) reachesOutside(r signature.Record, t target) bool {
+	rights := t.Sig.Facts
+	if rights.MTime = r.Shown.MTime; r.Mark.Links <= 1 || rights == r.Shown.Facts {
+		return false
+	}
+	known := uint32(1)
+	c.sameInode(r.Path, r.Mark, func(q signature.Record) bool {
+		if q.Mark.CTime == r.Mark.CTime { // else the two were not seen at one time, and may be one name
+			known++
+		}
+		return true
+	})
+	return known < r.Mark.Links
+}

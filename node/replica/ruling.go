@@ -135,15 +135,13 @@ func accessOf(s signature.Signature) access {
 
 // sameRights tells whether who runs s gets the same rights by it as with o.
 func sameRights(s, o signature.Signature) bool {
-	x, _ := xattr(s, capability)
-	y, _ := xattr(o, capability)
+	x, _ := xattr(s, signature.Capability)
+	y, _ := xattr(o, signature.Capability)
 	return s.Mode&0o6000 == o.Mode&0o6000 && x == y &&
 		(s.Mode&0o4000 == 0 || s.UID == o.UID) && (s.Mode&0o2000 == 0 || s.GID == o.GID)
 }
 
-const capability = "security.capability"
-
-func isCapability(x signature.Xattr) bool { return x.Name == capability }
+func isCapability(x signature.Xattr) bool { return x.Name == signature.Capability }
 
 func sigsOf(listed []signature.Version) (all []signature.Signature) {
 	for _, v := range listed {

@@ -16,6 +16,7 @@ import (
 type Status struct {
 	Healthy  bool     `json:"healthy"`
 	Problems []string `json:"problems"`
+	Notices  []string `json:"notices"`
 	Node     struct {
 		ID   string `json:"id"`
 		Name string `json:"name"`

@@ -119,8 +119,8 @@ func tuple(parts ...any) []byte {
 // raw is a value that is encoded already.
 type raw []byte
 
-// connect opens a session and begins the tree.
-func (r *rogue) connect() {
+// greet opens a session.
+func (r *rogue) greet() {
 	t := r.t
 	t.Helper()
 	r.conn = r.dial()
@@ -161,6 +161,13 @@ func (r *rogue) connect() {
 			}
 		}
 	}()
+}
+
+// connect opens a session and begins the tree.
+func (r *rogue) connect() {
+	t := r.t
+	t.Helper()
+	r.greet()
 	r.send(message.TypeHead, message.Head{Tree: "data", Begin: true}.Encode())
 	h, err := message.DecodeHead(r.await(message.TypeHead))
 	must(t, err)

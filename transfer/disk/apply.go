@@ -109,6 +109,9 @@ func (t *Tree) Apply(ctx context.Context, batch []Apply, mode SyncMode) ([]Appli
 	fail.Point(fail.RunOpened)
 	for _, it := range r.items {
 		if it.out.Err == nil {
+			it.out.Err = t.checkSpecial(it.Target)
+		}
+		if it.out.Err == nil {
 			it.out.Err = r.prepare(ctx, it)
 		}
 	}

@@ -43,6 +43,16 @@ type Config struct {
 	Node    string // for the notes of what is kept
 	// Spare: what is deleted is kept until DropSpared, so that Undelete can put it back.
 	Spare bool
+	// RefuseSpecial: nothing lands that carries rights.
+	RefuseSpecial bool
+}
+
+// checkSpecial refuses what the tree's rule keeps out.
+func (t *Tree) checkSpecial(s signature.Signature) error {
+	if t.cfg.RefuseSpecial && s.CarriesRights() {
+		return errors.New(`it is setuid or setgid, has capabilities or is a device, and special = "refuse": change it where it was made, or set special = "keep"`)
+	}
+	return nil
 }
 
 // A Tree is the private side of a root. Like the Root it is opened for a batch of

@@ -64,6 +64,11 @@ func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 			err = fmt.Errorf("exchange %s: %w", s.Path.Quote(), err)
 		}
 	}()
+	for _, it := range s.Items {
+		if err := t.checkSpecial(it.Target); err != nil {
+			return out, fmt.Errorf("%s: %w", it.Path.Quote(), err)
+		}
+	}
 	if s.Path == "" {
 		return t.swapRoot(ctx, s)
 	}

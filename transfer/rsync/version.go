@@ -22,6 +22,12 @@ import (
 // are about links that a local user plants and peers that lie.
 const MinVersion = "3.5.0"
 
+// SoundVersion is the oldest rsync in which no hole is known that a peer could use.
+const SoundVersion = "3.5.2"
+
+// HasHoles goes by the number alone: distributions mend holes without changing it.
+func (v Version) HasHoles() bool { return !atLeast(v.Version, SoundVersion) }
+
 // ErrVersion is returned for an rsync that cannot be used.
 var ErrVersion = errors.New("rsync is not usable")
 

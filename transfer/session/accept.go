@@ -131,7 +131,7 @@ func (h *Hub) shake(ctx context.Context, c *tls.Conn) (Peer, error) {
 	}
 	cs := c.ConnectionState()
 	id, name, err := trust.PeerOf(cs)
-	return Peer{ID: id, Name: name, Protocol: cs.NegotiatedProtocol}, err
+	return Peer{ID: id, Name: name, Protocol: cs.NegotiatedProtocol, Observer: trust.IsObserver(cs)}, err
 }
 
 // admit tells whether a member is let in, and pins its name.
@@ -139,8 +139,19 @@ func (h *Hub) admit(p Peer) error {
 	if p.ID == h.self {
 		return errSelf
 	}
+	h.admitting.Lock()
+	defer h.admitting.Unlock()
+	_, met := h.cfg.Nodes.Get(p.ID)
+	if h.cfg.Admits != nil {
+		if err := h.cfg.Admits(p, met); err != nil {
+			return err
+		}
+	}
 	now := clock.Now()
 	err := h.cfg.Nodes.Admit(now, p.Name, p.ID)
+	if err == nil && !met && h.cfg.Met != nil {
+		h.cfg.Met(p)
+	}
 	if errors.Is(err, trust.ErrOtherName) && h.session(p.ID) == nil { // else it runs twice
 		if err = h.cfg.Nodes.Rename(now, p.Name, p.ID); err == nil {
 			h.log.Info("node has another name now", "peer", p.Name, "node", p.ID.String())

@@ -41,7 +41,11 @@ type Config struct {
 	// Hello returns the payload that the peer gets in its Up, at most MaxPayload, given
 	// the name of what is spoken with it, one of those in package trust. It is called
 	// from many goroutines, once per handshake.
-	Hello  func(protocol string) []byte
+	Hello func(protocol string) []byte
+	// Admits may refuse a node that has a valid key; met: Nodes has it. Met is told of each node
+	// that is added to Nodes. Both may be nil, and must not wait.
+	Admits func(p Peer, met bool) error
+	Met    func(Peer)
 	Logger *slog.Logger
 
 	DeadAfter        time.Duration // 5 s
@@ -119,6 +123,7 @@ type Peer struct {
 	Name     string
 	Addr     string // where it listens
 	Protocol string // trust.ALPN, or what older releases speak
+	Observer bool   // it has an observer key only
 	Hello    []byte // what its Config.Hello returned
 }
 

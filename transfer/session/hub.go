@@ -52,6 +52,8 @@ type Hub struct {
 	places   places
 	strikes  map[signature.NodeID]strikes
 	dialling int
+
+	admitting sync.Mutex // so that a node that dials and is dialled at once is new only once
 }
 
 // New makes a Hub and listens, so that Addr is known. Run or Close must follow.

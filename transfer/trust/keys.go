@@ -56,10 +56,13 @@ func NewKeys(keys ...[]byte) (Keys, error) {
 	}
 	var out Keys
 	for i, key := range keys {
-		if len(key) != KeySize {
+		if len(key) != KeySize && len(key) != observerKeySize {
 			return Keys{}, fmt.Errorf("%w: key %d has %d bytes, want %d", ErrKeyFile, i+1, len(key), KeySize)
 		}
-		if bytes.Count(key, key[:1]) == KeySize {
+		if len(key) != len(keys[0]) {
+			return Keys{}, fmt.Errorf("%w: it has cluster keys and observer keys; keep one kind", ErrKeyFile)
+		}
+		if bytes.Count(key, key[:1]) == len(key) {
 			return Keys{}, fmt.Errorf("%w: key %d is one byte repeated", ErrKeyFile, i+1)
 		}
 		if slices.ContainsFunc(out.keys, func(k []byte) bool { return bytes.Equal(k, key) }) {
@@ -119,13 +122,30 @@ func parseKeys(text string) (Keys, error) {
 		if line == "" || line[0] == '#' {
 			continue
 		}
+		size := KeySize
+		if rest, ok := strings.CutPrefix(line, observerPrefix); ok {
+			line, size = rest, observerKeySize
+		}
 		key, err := base64.StdEncoding.Strict().DecodeString(line)
-		if err != nil || len(key) != KeySize { // the line is a secret: it is not quoted
-			return Keys{}, fmt.Errorf("%w: line %d is not %d bytes in base64", ErrKeyFile, n, KeySize)
+		if err != nil || len(key) != size { // the line is a secret: it is not quoted
+			return Keys{}, fmt.Errorf("%w: line %d is not %d bytes in base64", ErrKeyFile, n, size)
 		}
 		keys = append(keys, key)
 	}
 	return NewKeys(keys...)
+}
+
+// Text returns the key file that has these keys.
+func (k Keys) Text() []byte {
+	remark, prefix := keyRemark, ""
+	if k.Observer() {
+		remark, prefix = "# For an observer: it opens leases, and no tree. Keep it secret, mode 600.\n", observerPrefix
+	}
+	text := keyHeader + "\n" + remark
+	for _, key := range k.keys {
+		text += prefix + base64.StdEncoding.EncodeToString(key) + "\n"
+	}
+	return []byte(text)
 }
 
 // WriteKeyFile writes a key file with mode 600, whole or not at all. It never
@@ -134,30 +154,35 @@ func WriteKeyFile(path string, keys Keys) error {
 	if keys.Len() == 0 {
 		return fmt.Errorf("write cluster key: %w: no key", ErrKeyFile)
 	}
-	var b bytes.Buffer
-	b.WriteString(keyHeader + "\n" + keyRemark)
-	for _, key := range keys.keys {
-		b.WriteString(base64.StdEncoding.EncodeToString(key) + "\n")
-	}
-	if err := writeNew(path, b.Bytes()); err != nil {
+	if err := writeNew(path, keys.Text()); err != nil {
 		return fmt.Errorf("write cluster key: %w", err)
 	}
 	return nil
 }
 
 // Gossip returns the gossip keys, the sealing one first.
-func (k Keys) Gossip(cluster string) [][]byte { return k.derive("gossip", cluster) }
+func (k Keys) Gossip(cluster string) [][]byte { return k.derive(useGossip, cluster) }
 
 // Beacon returns the keys that authenticate multicast beacons, the sealing one first.
-func (k Keys) Beacon(cluster string) [][]byte { return k.derive("beacon", cluster) }
+func (k Keys) Beacon(cluster string) [][]byte { return k.derive(useBeacon, cluster) }
 
-// authorities returns the private keys of the certificate authorities.
-func (k Keys) authorities(cluster string) []ed25519.PrivateKey {
-	var out []ed25519.PrivateKey
-	for _, seed := range k.derive("authority", cluster) {
-		out = append(out, ed25519.NewKeyFromSeed(seed))
+// authorityKeys are the keys of the two certificate authorities of one cluster key.
+type authorityKeys struct {
+	public             ed25519.PublicKey  // of members
+	members, observers ed25519.PrivateKey // members is nil for an observer
+}
+
+func (k Keys) authorities(cluster string) (all []authorityKeys) {
+	observers := k.derive(useObserver, cluster)
+	for i, part := range k.derive(useAuthority, cluster) {
+		a := authorityKeys{public: part, observers: ed25519.NewKeyFromSeed(observers[i])}
+		if !k.Observer() {
+			a.members = ed25519.NewKeyFromSeed(part)
+			a.public = a.members.Public().(ed25519.PublicKey)
+		}
+		all = append(all, a)
 	}
-	return out
+	return all
 }
 
 // derive gives every use its own key: a stolen gossip key opens no session, and a
@@ -165,6 +190,10 @@ func (k Keys) authorities(cluster string) []ed25519.PrivateKey {
 func (k Keys) derive(use, cluster string) [][]byte {
 	out := make([][]byte, 0, len(k.keys))
 	for _, key := range k.keys {
+		if k.Observer() {
+			out = append(out, observerPart(key, use))
+			continue
+		}
 		d, err := hkdf.Key(sha256.New, key, []byte(cluster), "clsync/1 "+use, KeySize)
 		if err != nil {
 			panic("derive 32 bytes: " + err.Error()) // only a length beyond 255 hashes fails

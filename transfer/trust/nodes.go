@@ -110,6 +110,16 @@ func (n *Nodes) put(node *Node) {
 	}
 }
 
+// Get returns the entry of a node that was ever let in.
+func (n *Nodes) Get(id signature.NodeID) (Node, bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if known := n.byID[id]; known != nil {
+		return *known, true
+	}
+	return Node{}, false
+}
+
 // Check tells whether a node may be talked to under that name. It notes nothing.
 func (n *Nodes) Check(name string, id signature.NodeID) error {
 	n.mu.Lock()

@@ -163,7 +163,7 @@ func TestServerRefusesStrangers(t *testing.T) {
 		"TLS 1.2":         {Certificates: []tls.Certificate{good}, MaxVersion: tls.VersionTLS12},
 		"the authority itself": {Certificates: []tls.Certificate{{
 			Certificate: [][]byte{a.state.Load().authorities[0].cert.Raw},
-			PrivateKey:  a.state.Load().authorities[0].key,
+			PrivateKey:  k.authorities("prod")[0].members,
 		}}},
 		"a chain": {Certificates: []tls.Certificate{{
 			Certificate: [][]byte{good.Certificate[0], cert.Certificate[0]}, PrivateKey: good.PrivateKey,
