@@ -135,7 +135,7 @@ func (t *tree) answerPoint(ctx context.Context, u unit.Name, q message.Ask) ([]b
 // tree's goroutine.
 func (t *tree) pointWaits(u unit.Name, step message.PointStep, k signature.Knowledge) (string, error) {
 	name := string(u)
-	if why := t.core.UnitHeld(name); why != "" && !t.core.Settles(name) {
+	if why := t.core.UnitHeld(name); why != "" && !t.core.Settles(name) && !t.core.SwapsAgain(clock.Now(), name) {
 		return "", errors.New(why)
 	}
 	if !t.core.Knowledge().CoversAll(k) {

@@ -120,6 +120,12 @@ func (c *Core) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) 
 	fx.Swap = append(fx.Swap, task)
 }
 
+// SwapsAgain tells whether a swap that has failed is about to be tried again. It needs a point for that.
+func (c *Core) SwapsAgain(now time.Time, name string) bool {
+	u := c.units[name]
+	return u != nil && u.swap && !u.hold && u.retry.Sub(now) <= swapAgain
+}
+
 // bare tells whether nothing of a unit stands on this disk: then no variant can be mixed
 // with another, and what is listed lands path by path.
 func (c *Core) bare(name string) bool {

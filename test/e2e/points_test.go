@@ -241,6 +241,8 @@ func TestLoserIsStopped_I8(t *testing.T) {
 	}
 	l.Heal()
 	l.complains(a, "split brain, not decided")
+	// The first two swaps fail, and the third needs a new point.
+	l.hook("before-apply", "! mkdir "+l.state+"/first && ! mkdir "+l.state+"/second")
 	l.says(a, "becomes what it is on a", "units", "resolve", "c1", "--winner", "a")
 	l.appears(b, "file", "of a")
 	l.kept(b, "of b")
