@@ -262,3 +262,21 @@ func (c *Core) reachesOutside(r signature.Record, t target) bool {
 	})
 	return known < r.Mark.Links
 }
+
+// linksLanding tells whether a look may have found a user's link to a file that an apply has just
+// made. Until that has answered, the link would get the times as this disk rounds them, and the two
+// names would be linked nowhere else (seed 90119).
+func (c *Core) linksLanding(s Seen) bool {
+	if s.Look.Mark.Links <= 1 || len(c.applying) == 0 || s.Look.Mark.Ino == s.Task.Mark.Ino {
+		return false
+	}
+	for p := range c.pending.wanted[s.Look.Sig.Hash] {
+		if !c.applying[p] {
+			continue
+		}
+		if t, ok := c.targetOf(c.get(p)); ok && t.Sig != s.Look.Sig && coarser(s.Look.Sig, t.Sig) {
+			return true
+		}
+	}
+	return false
+}

@@ -225,7 +225,7 @@ func (c *Core) looked(now time.Time, ev Looked, fx *Effects) {
 		s.bare = s.Look.Sig.Type == signature.Folder && c.live[s.Task.Path] == 0 && !c.listsBeneath(s.Task.Path)
 		ev.Looks[i] = s
 		c.answeredLook(s.Task.Path)
-		if c.amending[inode{s.Look.Mark.Dev, s.Look.Mark.Ino}] && !withoutAmendedNames {
+		if c.amending[inode{s.Look.Mark.Dev, s.Look.Mark.Ino}] && !withoutAmendedNames || c.linksLanding(s) {
 			// A user has linked it there since the apply was planned, which sets its facts as
 			// well: were it taken in before, they would pass for the user's after it.
 			c.applying[s.Task.Path] = true

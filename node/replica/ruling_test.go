@@ -81,7 +81,9 @@ func TestWhatOneSideChangedSurvives(t *testing.T) {
 func TestContentMeetsNoRightsOfAnother(t *testing.T) {
 	base := file("one", 0o755)
 	edited := file("two", 0o755)
-	rights := but(base, func(s *signature.Signature) { s.Mode, s.Xattrs = 0o6755, attributes(signature.Capability, "all", "user.a", "1") })
+	rights := but(base, func(s *signature.Signature) {
+		s.Mode, s.Xattrs = 0o6755, attributes(signature.Capability, "all", "user.a", "1")
+	})
 	want := but(edited, func(s *signature.Signature) { s.Xattrs = attributes("user.a", "1") })
 	for _, later := range []bool{false, true} {
 		if got, _ := ruled(t, base, rights, edited, later); got != want {

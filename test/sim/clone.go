@@ -19,7 +19,7 @@ func (s *sim) clone(n *simNode) {
 	im := imageOf(n)
 	m.node, m.actor = n.node, signature.Actor{Node: n.node, Incarnation: n.actor.Incarnation + 1<<16}
 	m.clock, m.store, m.vague = n.clock, maps.Clone(n.store), n.vague
-	m.disk.names, m.disk.last, m.disk.coarse = im.disk.names, im.disk.last, im.disk.coarse
+	m.disk.names, m.disk.last, m.disk.coarse, m.disk.top = im.disk.names, im.disk.last, im.disk.coarse, im.disk.top
 	m.ix.Memory, m.edits, m.ousted = im.ix, im.unseen, im.ousted
 	if n.disk.lazy {
 		m.disk.sync()
