@@ -53,9 +53,17 @@ func TestBrake_I6(t *testing.T) {
 		must(t, err)
 		return len(all)
 	}
+	arrived := func() {
+		c.Until("all deletions have arrived", longWait, func() string { // later ones would pull the brake anew
+			if held(b) < left(b) || held(last) < left(last) {
+				return "some are not held back yet"
+			}
+			return ""
+		})
+	}
 	clear()
+	arrived()
 	for _, n := range []*cluster.Node{b, last} {
-		held(n)
 		if n := left(n); n < files/2 {
 			t.Errorf("%d of %d files are left", n, files)
 		}
@@ -135,8 +143,7 @@ func TestBrake_I6(t *testing.T) {
 
 	// Once more, and now it is meant.
 	clear()
-	held(b)
-	held(last)
+	arrived()
 	release(b, "release", "data")
 	release(last, "release", "data")
 	c.WaitIdentical(longWait)

@@ -269,12 +269,13 @@ func TestRestoredImage_I5_I11(t *testing.T) {
 			noticed(t, c, a, func() { write(t, a.Path("anew"), "made anew\n") })
 			noticed(t, c, a, func() { write(t, a.Path("edited"), "edited\n") })
 			// All of this may happen within one second and leave the sizes as they were: rsync's
-			// quick check would then take the new index for the old one and leave it in place.
+			// quick check would then take the new index for the old one and leave it in place. Nor would
+			// it give a folder its old time.
 			if what != "tree" {
 				command(t, "rsync", "-a", "--ignore-times", "--delete", filepath.Join(b.Dir, "old-state")+"/", b.State()+"/")
 			}
 			if what != "index" {
-				command(t, "rsync", "-aHAX", "--ignore-times", "--delete", filepath.Join(b.Dir, "old-tree")+"/", b.Tree()+"/")
+				command(t, "rsync", "-aHAX", "--ignore-times", "--modify-window=-1", "--delete", filepath.Join(b.Dir, "old-tree")+"/", b.Tree()+"/")
 			}
 			b.Start()
 			c.WaitConnected(wait)
