@@ -71,7 +71,17 @@ func keepFirst(run, aside string, ours *copies) error {
 	if _, err := os.Lstat(run); errors.Is(err, fs.ErrNotExist) {
 		return nil // rsync makes it again when it needs it
 	}
-	return merging{run, aside, ours}.folder("")
+	// Who owns the destination can put a link in the place of our folder in it.
+	top := filepath.Dir(filepath.Dir(aside))
+	root, err := os.OpenRoot(top)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if aside, err = filepath.Rel(top, aside); err != nil {
+		return err
+	}
+	return merging{root, filepath.Join(aside, filepath.Base(run)), aside, ours}.folder("")
 }
 
 // keepLeft does so for the runs that a killed instance left, the oldest first, and tells whether
@@ -99,13 +109,14 @@ func keepLeft(aside string, ours *copies) (left bool, err error) {
 
 // merging moves what is in the folder of a run into the one of all.
 type merging struct {
-	run, aside string
+	root       *os.Root
+	run, aside string // beneath it
 	ours       *copies
 }
 
 func (m merging) folder(path string) error {
 	from := filepath.Join(m.run, path)
-	entries, err := os.ReadDir(from)
+	entries, err := readDir(m.root, from)
 	errs := []error{err}
 	for _, e := range entries {
 		errs = append(errs, m.entry(filepath.Join(path, e.Name()), e.IsDir()))
@@ -113,26 +124,26 @@ func (m merging) folder(path string) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	return os.Remove(from)
+	return m.root.Remove(from)
 }
 
 func (m merging) entry(path string, folder bool) error {
 	from, to := filepath.Join(m.run, path), filepath.Join(m.aside, path)
-	switch there, err := os.Lstat(to); {
+	switch there, err := m.root.Lstat(to); {
 	case errors.Is(err, fs.ErrNotExist):
-		return os.Rename(from, to)
+		return m.root.Rename(from, to)
 	case err != nil:
 		return err
 	case folder && there.IsDir():
 		return m.folder(path)
 	}
 	if !folder { // some of what is in one may be the destination's own
-		displaced, err := os.Lstat(from)
+		displaced, err := m.root.Lstat(from)
 		if err != nil {
 			return err
 		}
 		if m.ours.has(path, displaced) {
-			return os.Remove(from)
+			return m.root.Remove(from)
 		}
 	}
 	return m.beside(from, to)
@@ -144,8 +155,8 @@ func (m merging) beside(from, to string) error {
 	to += filepath.Base(m.run)
 	name := to
 	for n := 2; ; n++ {
-		if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
-			return os.Rename(from, name)
+		if _, err := m.root.Lstat(name); errors.Is(err, fs.ErrNotExist) {
+			return m.root.Rename(from, name)
 		} else if err != nil {
 			return err
 		}
@@ -177,12 +188,8 @@ func bringBack(folder string) error {
 }
 
 func bringBackIn(root *os.Root, dir string) error {
-	f, err := root.Open(filepath.Join(awayDir, dir))
+	entries, err := readDir(root, filepath.Join(awayDir, dir))
 	if err != nil {
-		return err
-	}
-	entries, err := f.ReadDir(-1)
-	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
 	for _, e := range entries {
@@ -203,4 +210,13 @@ func bringBackIn(root *os.Root, dir string) error {
 		}
 	}
 	return nil
+}
+
+func readDir(root *os.Root, dir string) ([]os.DirEntry, error) {
+	f, err := root.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return f.ReadDir(-1)
 }

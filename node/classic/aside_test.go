@@ -201,3 +201,15 @@ func files(t *testing.T, dir string) map[string]string {
 	}
 	return out
 }
+
+func TestAsideFollowsNoLink(t *testing.T) {
+	top, outside := t.TempDir(), t.TempDir()
+	victim := filepath.Join(outside, "aside", asideRun+"1", "victim")
+	if err := errors.Join(os.MkdirAll(victim, 0o700), os.Symlink(outside, filepath.Join(top, ".clsync"))); err != nil {
+		t.Fatal(err)
+	}
+	_, refused := keepLeft(filepath.Join(top, asideDir), new(copies))
+	if _, err := os.Stat(victim); err != nil || refused == nil {
+		t.Errorf("outside: %v; keepLeft: %v", err, refused)
+	}
+}

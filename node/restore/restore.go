@@ -60,16 +60,41 @@ func Object(from string, t Target) (err error) {
 	defer func() { err = errors.Join(err, srcDir.Close()) }()
 
 	tmp := ".clsync-restore-" + rand.Text()
+	own, err := privateFolder(aside, tmp)
+	if err != nil {
+		return fmt.Errorf("restore: %w", err)
+	}
+	defer func() { err = errors.Join(err, own.Close(), unix.Unlinkat(int(aside.Fd()), tmp, unix.AT_REMOVEDIR)) }()
 	// Whatever happens, nothing of ours stays under a name of ours.
-	defer func() { err = errors.Join(err, removeAll(aside, tmp)) }()
-	c := copying{aside, map[inode]string{}}
-	if err := c.clone(srcDir, path.Base(from), aside, tmp, tmp, maxDepth); err != nil {
+	defer func() { err = errors.Join(err, removeAll(own, tmp)) }()
+	c := copying{own, map[inode]string{}}
+	if err := c.clone(srcDir, path.Base(from), own, tmp, tmp, maxDepth); err != nil {
 		return fmt.Errorf("restore %q: %w", from, err)
 	}
-	if err := place(aside, tmp, parent, base, t.Keep); err != nil {
+	if err := place(own, tmp, parent, base, t.Keep); err != nil {
 		return fmt.Errorf("restore to %q: %w", t.Path, err)
 	}
 	return parent.Sync()
+}
+
+// privateFolder makes a folder in which nobody else can swap a name between its making and the
+// setting of its owner. Who owns dir can swap the folder itself, hence the look at it.
+func privateFolder(dir *os.File, name string) (*os.File, error) {
+	if err := unix.Mkdirat(int(dir.Fd()), name, 0o700); err != nil {
+		return nil, &os.PathError{Op: "mkdir", Path: name, Err: err}
+	}
+	f, err := open(int(dir.Fd()), name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW)
+	if err != nil {
+		return nil, err
+	}
+	var st unix.Stat_t
+	if err = unix.Fstat(int(f.Fd()), &st); err == nil && (int(st.Uid) != os.Geteuid() || st.Mode&0o022 != 0) {
+		err = errors.New("others can write to the folder that was just made there; choose another place")
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close(), unix.Unlinkat(int(dir.Fd()), name, unix.AT_REMOVEDIR))
+	}
+	return f, nil
 }
 
 var errFullFolder = fmt.Errorf("%w: a folder that is not empty", ErrInTheWay)

@@ -107,7 +107,7 @@ func TestReplace(t *testing.T) {
 	}
 	var replaced []string
 	keep := func(dir *os.File, name string) error {
-		if name = filepath.Join(staging, name); len(replaced) > 0 {
+		if name = filepath.Join(self(dir), name); len(replaced) > 0 {
 			replaced = append(replaced, "link")
 		} else {
 			replaced = append(replaced, text(t, name))
