@@ -2,7 +2,7 @@
 # make test    everything that is tested, linters first
 #
 # Both install what they need (Debian, Ubuntu). The others: build, build-all, unit, simulation, sim, fuzz, e2e,
-# crash, crash-all, lint, bench, install-deps, clean.
+# crash, crash-all, lint, vuln, bench, install-deps, clean.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -50,6 +50,13 @@ lint: build-all
 	go vet ./...
 	go vet -tags soak,clocktest ./test/soak ./test/lxc ./signature/clock
 	go tool -modfile=tools/lint/go.mod staticcheck ./...
+
+# Known holes in Go and the modules, as far as the program calls them. The list comes through the
+# module proxy. It changes without any commit, so this is no part of test.
+.PHONY: vuln
+vuln:
+	db=$$(cd / && go mod download -json golang.org/x/vulndb@latest | sed -n 's/.*"Dir": "\(.*\)".*/\1/p'); \
+	CGO_ENABLED=0 go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -db "file://$$db/data/osv" ./cmd/clsync
 
 # The packages by themselves.
 .PHONY: unit

@@ -3,6 +3,7 @@
 package monitor
 
 import (
+	"bytes"
 	"maps"
 	"os"
 	"os/exec"
@@ -334,4 +335,13 @@ func TestSurveyTellsMountsApart(t *testing.T) {
 			t.Fatalf("changed: %q, %v", changed, err)
 		}
 	}
+}
+
+func FuzzMounts(f *testing.F) {
+	f.Add([]byte("36 35 98:0 /x /srv/a\\040b rw master:1 - ext4 /dev/root rw\n"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if found := parseMounts(b, "/srv"); len(found) > bytes.Count(b, []byte("\n"))+1 {
+			t.Errorf("more mounts than lines: %v", found)
+		}
+	})
 }

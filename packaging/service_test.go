@@ -43,14 +43,19 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// TestExposure keeps the unit as tight as it is; 9.6 is a service without any of it.
+// TestExposure keeps the units as tight as they are; 9.6 is a service without any of it.
 func TestExposure(t *testing.T) {
-	const worst = 4.8
-	out, err := exec.Command("systemd-analyze", "security", "--no-pager", "--offline=yes", installed(t, "clsync.service")).Output()
+	for name, worst := range map[string]float64{"clsync.service": 4.8, "clsync-guard.service": 7.4, "clsync@.service": 7.7} {
+		t.Run(name, func(t *testing.T) { exposure(t, name, worst) })
+	}
+}
+
+func exposure(t *testing.T, name string, worst float64) {
+	out, err := exec.Command("systemd-analyze", "security", "--no-pager", "--offline=yes", installed(t, name)).Output()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	m := regexp.MustCompile(`Overall exposure level for clsync.service: ([0-9.]+)`).FindSubmatch(out)
+	m := regexp.MustCompile(`Overall exposure level for \S+: ([0-9.]+)`).FindSubmatch(out)
 	if m == nil {
 		t.Fatalf("no level in\n%s", out)
 	}
