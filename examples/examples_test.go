@@ -232,6 +232,39 @@ func TestAuthorizedKeys(t *testing.T) {
 	}
 }
 
+// A user's link in place of his .ssh leads nobody's keys into another home.
+func TestAuthorizedKeysFollowsNoLink(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root to change owners")
+	}
+	d := t.TempDir()
+	for _, p := range []string{"from/eve", "from/zoe", "to/ann", "root", "from/ivy"} {
+		write(t, d+"/"+p+"/.ssh/authorized_keys", p)
+	}
+	for home, to := range map[string]string{d + "/to/eve": d + "/root/.ssh", d + "/to/ivy": "../ann/.ssh"} {
+		if err := errors.Join(os.Mkdir(home, 0o755), os.Symlink(to, home+"/.ssh"), os.Lchown(home+"/.ssh", 12, 34)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := start(t, d, "authorized_keys.sh", d+"/from", d+"/to")
+	s.await("the first copy", has(d+"/to/zoe/.ssh/authorized_keys", "from/zoe"))
+	for home, to := range map[string]string{d + "/to/eve": d + "/root/.ssh", d + "/to/ivy": "../ann/.ssh"} {
+		if err := errors.Join(os.RemoveAll(home+"/.ssh"), os.Symlink(to, home+"/.ssh"), os.Lchown(home+"/.ssh", 12, 34)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, user := range []string{"eve", "ivy", "zoe"} {
+		write(t, d+"/from/"+user+"/.ssh/authorized_keys", "changed")
+	}
+	s.await("a change", has(d+"/to/zoe/.ssh/authorized_keys", "changed"))
+	s.stop()
+	for _, p := range []string{"to/ann", "root"} {
+		if !has(d+"/"+p+"/.ssh/authorized_keys", p)() {
+			t.Errorf("the keys of %s were replaced", p)
+		}
+	}
+}
+
 func TestOwner(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to change owners")
@@ -253,7 +286,16 @@ func TestOwner(t *testing.T) {
 	s.await("what was there", owned("a/f", 56))
 	write(t, web+"/a/--reference=other", "1")
 	s.await("what is new, whatever its name", owned("a/--reference=other", 56))
+	write(t, d+"/etc/victim", "1")
+	write(t, web+"/a/victim", "1")
+	if err := errors.Join(os.Rename(web+"/a", web+"/b"), os.Symlink(d+"/etc", web+"/a"), os.Symlink(d+"/etc/victim", web+"/link")); err != nil {
+		t.Fatal(err)
+	}
+	s.await("a link itself", owned("link", 56))
 	s.stop()
+	if !owned("../etc/victim", 0)() {
+		t.Error("a link has given a file outside away")
+	}
 	if !owned("other", 12)() {
 		t.Error("another owner lost a file")
 	}

@@ -65,7 +65,8 @@ func TestBigLooks(t *testing.T) {
 	young, old := mark, mark
 	young.Looked, old.Looked = mark.CTime, mark.CTime+int64(time.Second)
 	look := func(m signature.StatMark, delay time.Duration) (replica.Seen, bool) {
-		tr := &tree{}
+		tr := &tree{loopDone: make(chan struct{})}
+		close(tr.loopDone) // no index knows the file under another name
 		tr.cfg.Store(&config.Tree{BigSize: bigLook, BigDelay: config.Duration(delay)})
 		shown := signature.Signature{Type: signature.File, Size: bigLook}
 		s, left := tr.look(context.Background(), r, replica.LookTask{Path: "big", Shown: shown, Mark: m}, false)

@@ -83,7 +83,7 @@ func (n *Node) RecallUnit(ctx context.Context, tree, name string) (from string, 
 	if !id.IsZero() {
 		from = n.knownName(id)
 		if _, err := t.request(ctx, id, message.Ask{Verb: message.HandBack, Unit: name, Patience: message.MaxPatience}); err != nil {
-			return "", refusedAs(fmt.Errorf("%w. On %s: %s", err, from, signature.ShellQuote("clsync", "units", "handover", name, n.name)))
+			return "", refusedAs(fmt.Errorf("%w. On %s: clsync units handover %s %s", err, from, signature.ShellWord(name), n.name))
 		}
 	}
 	_, err = n.changeDrain(func(d *control.Drain) {

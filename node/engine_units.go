@@ -203,7 +203,7 @@ func (n *Node) HandOver(ctx context.Context, tree, name, to string, dry bool) er
 		if err == nil && runs {
 			err = fmt.Errorf("%s runs on %s already", u.Quote(), to)
 		} else if err == nil {
-			err = t.runsElsewhere(ctx, u, "handover "+u.Quote()+" "+to)
+			err = t.runsElsewhere(ctx, u, "handover "+u.ShellWord()+" "+to)
 		}
 		return refusedAs(err)
 	}

@@ -77,7 +77,7 @@ func (t *tree) frozen() (all []control.PathNote) {
 func (t *tree) letGoOn(u unit.Name) string {
 	by := "do what the hook thaw does (of LXC: lxc-unfreeze -n " + u.Quote() + ")"
 	if t.cfg.Load().Lease { // once that is held, it is thawed
-		by = fmt.Sprintf("clsync units claim %s --tree %s --alone --wait 1m", u.Quote(), t.name)
+		by = fmt.Sprintf("clsync units claim %s --tree %s --alone --wait 1m", u.ShellWord(), t.name)
 	}
 	return "If it runs nowhere else for certain: " + by
 }
@@ -257,11 +257,11 @@ func (c *course) mayHand(ctx context.Context) error {
 	if err == nil && runs && t.cfg.Load().Lease {
 		var holds bool
 		if holds, err = t.node.leases.holds(ctx, t.name, c.unit); err == nil && !holds {
-			err = fmt.Errorf("the lease of %s is not held on %s: clsync units claim %s", c.unit.Quote(), t.node.name, c.unit.Quote())
+			err = fmt.Errorf("the lease of %s is not held on %s: clsync units claim %s", c.unit.Quote(), t.node.name, c.unit.ShellWord())
 		}
 	}
 	if err == nil && !runs {
-		err = t.runsElsewhere(ctx, c.unit, "handover "+c.unit.Quote()+" NODE")
+		err = t.runsElsewhere(ctx, c.unit, "handover "+c.unit.ShellWord()+" NODE")
 	}
 	if err != nil {
 		return err
@@ -531,7 +531,7 @@ func (t *tree) mayCheckpoint(ctx context.Context, u unit.Name) ([]signature.Node
 	}
 	if t.hooked(hookRunning) {
 		if runs, err := t.runs(ctx, u); err != nil || !runs {
-			return nil, errors.Join(err, t.runsElsewhere(ctx, u, "checkpoint "+u.Quote()))
+			return nil, errors.Join(err, t.runsElsewhere(ctx, u, "checkpoint "+u.ShellWord()))
 		}
 	}
 	peers, err := t.openPeers(ctx)

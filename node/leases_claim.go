@@ -209,7 +209,7 @@ func (l *leases) refused(t *tree, u unit.Name, r lease.Result) error {
 	if len(r.Silent) > 1 {
 		off = "are off for certain, or what they run"
 	}
-	err = fmt.Errorf("%w. Only if %s %s is wanted twice: clsync units claim %s --alone", err, strings.Join(r.Silent, " and "), off, u.Quote())
+	err = fmt.Errorf("%w. Only if %s %s is wanted twice: clsync units claim %s --alone", err, strings.Join(r.Silent, " and "), off, u.ShellWord())
 	if len(l.members) == 2 {
 		err = fmt.Errorf("%w; alone = \"claim\" does so by itself; a third voter, also one without trees (observer = true), makes both unnecessary", err)
 	}
@@ -491,7 +491,7 @@ func (n *Node) YieldUnit(ctx context.Context, tree, name string, a control.Yield
 	if !a.Stopped {
 		runs, err := t.runs(ctx, u)
 		if err != nil {
-			return y, fmt.Errorf("%w: %w; if it has ended for certain: clsync units yield %s --stopped", control.ErrRefused, err, u.Quote())
+			return y, fmt.Errorf("%w: %w; if it has ended for certain: clsync units yield %s --stopped", control.ErrRefused, err, u.ShellWord())
 		}
 		if runs {
 			return y, fmt.Errorf("%w: %s runs here: end it first, or hand it over", control.ErrRefused, u.Quote())

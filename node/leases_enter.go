@@ -348,7 +348,7 @@ func (t *tree) known(ctx context.Context, u unit.Name) (k signature.Knowledge, e
 	for t.node.leases.authority(lease.Unit{Tree: t.name, Name: string(u)}).Held {
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%s may still run on %s, which held it before: end it there, and then: clsync units yield %s", u.Quote(), t.node.name, u.Quote())
+			return nil, fmt.Errorf("%s may still run on %s, which held it before: end it there, and then: clsync units yield %s", u.Quote(), t.node.name, u.ShellWord())
 		case <-time.After(enterLook):
 		}
 	}

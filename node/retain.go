@@ -158,7 +158,7 @@ func (t *tree) dropKept(ctx context.Context, k disk.Conflict) error {
 		return err
 	}
 	if split {
-		return fmt.Errorf("%w: the split brain of unit %s is not decided yet, and until then all that is kept of it stays. Look: clsync units show %[2]s", control.ErrRefused, signature.Quote(u))
+		return fmt.Errorf("%w: the split brain of unit %s is not decided yet, and until then all that is kept of it stays. Look: clsync units show %s", control.ErrRefused, signature.Quote(u), signature.ShellWord(u))
 	}
 	if needed {
 		return fmt.Errorf("%w: the conflict about %s is not decided yet, and this is one of its states", control.ErrRefused, k.Path.Quote())

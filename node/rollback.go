@@ -162,7 +162,7 @@ func (n *Node) RollBackUnit(ctx context.Context, tree, name, snapshot string, dr
 	}
 	k, err := t.keptOf(ctx, u, control.SnapshotCase+snapshot)
 	if err != nil {
-		return fmt.Errorf("%w: snapshot %q of %s. Each lies on the node where it was taken; see: %s", err, snapshot, u.Quote(), signature.ShellQuote("clsync", "units", "snapshots", name))
+		return fmt.Errorf("%w: snapshot %q of %s. Each lies on the node where it was taken; see: clsync units snapshots %s", err, snapshot, u.Quote(), u.ShellWord())
 	}
 	if dry {
 		_, _, err := (&course{t: t, unit: u}).mayReplace(ctx, k)

@@ -43,7 +43,7 @@ func (t *tree) heldUnit(name string) string {
 	why := t.core.UnitHeld(name)
 	split, undecided := t.core.SplitWaits(name)
 	if by := t.core.Decider(name); undecided && why == split && !by.IsZero() && by != t.node.id {
-		why += fmt.Sprintf("; %[1]s decides. What it waits for is said there: clsync units show %[2]s", t.node.knownName(by), signature.Quote(name))
+		why += fmt.Sprintf("; %[1]s decides. What it waits for is said there: clsync units show %[2]s", t.node.knownName(by), signature.ShellWord(name))
 	}
 	return why
 }

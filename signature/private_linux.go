@@ -101,7 +101,7 @@ const halfOwned = 0o500
 // ours alone, each counted from the private folder.
 func (r *Root) MendPrivate(distrust func(dir *os.File, own func(*os.File) error) error) (mended bool, err error) {
 	fail := func(err error) (bool, error) {
-		return false, fmt.Errorf("%w: %s was changed, and cannot be set right (%w). As root: chown %d:%d %s && chmod 00700 %[6]s",
+		return false, fmt.Errorf("%w: %s was changed, and cannot be set right (%w). As root: chown -h %d:%d %s",
 			ErrPrivate, Quote(r.dir+"/"+Private), err, os.Geteuid(), os.Getegid(), ShellQuote(r.dir+"/"+Private))
 	}
 	pin, err := r.openat2(Private, unix.O_PATH|unix.O_DIRECTORY)

@@ -1,6 +1,11 @@
 package signature
 
-import "strings"
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
 
 // plain are the bytes that no shell takes for anything else.
 const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_=/.,:%@+"
@@ -20,4 +25,22 @@ func ShellQuote(words ...string) string {
 		}
 	}
 	return b.String()
+}
+
+// ShellWord writes a name for a command in a message. Unlike ShellQuote it gives printable text
+// that survives the wrapping of lines, as $'...' where it must: bash, zsh and newer sh read that.
+func ShellWord(name string) string {
+	unprintable := !utf8.ValidString(name) || strings.ContainsFunc(name, func(c rune) bool { return !strconv.IsPrint(c) })
+	if !unprintable && !strings.Contains(name, " ") {
+		return ShellQuote(name)
+	}
+	var b strings.Builder
+	for _, c := range []byte(name) {
+		if strings.IndexByte(plain, c) >= 0 {
+			b.WriteByte(c)
+		} else {
+			fmt.Fprintf(&b, `\%03o`, c)
+		}
+	}
+	return "$'" + b.String() + "'"
 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/signature"
 )
 
 // maxText is the size up to which contents are compared line by line.
@@ -94,7 +95,7 @@ func inside(out io.Writer, kept, live string) error {
 	if len(in) == 0 {
 		return nil
 	}
-	_, err = fmt.Fprintf(out, "That is the folder itself. What is in it: diff -r --no-dereference %s %s\n", control.Escape(kept), control.Escape(live))
+	_, err = fmt.Fprintf(out, "That is the folder itself. What is in it: diff -r --no-dereference %s %s\n", signature.ShellWord(kept), signature.ShellWord(live))
 	return errors.Join(err, errNo)
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/signature"
 )
 
 func joinCommand(a *app) *cobra.Command {
@@ -21,7 +22,7 @@ func joinCommand(a *app) *cobra.Command {
 		Args: usageArgs(cobra.ExactArgs(1)),
 		RunE: a.asking(func(c *cobra.Command, client *control.Client, args []string) error {
 			if !alone {
-				return usage("a tree joins by itself; to let it go on without the others: clsync join --alone %s", args[0])
+				return usage("a tree joins by itself; to let it go on without the others: clsync join --alone %s", signature.ShellWord(args[0]))
 			}
 			if err := client.JoinAlone(c.Context(), args[0]); err != nil {
 				return err

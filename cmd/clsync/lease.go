@@ -74,7 +74,7 @@ func claimedText(c control.Claimed) string {
 		fmt.Fprintf(&b, "%s.\n", c.Point)
 	}
 	if c.Pending > 0 {
-		fmt.Fprintf(&b, "%d paths (%s) that others changed have not landed here; see: clsync units show %s\n", c.Pending, bytesText(c.PendingBytes), c.Unit)
+		fmt.Fprintf(&b, "%d paths (%s) that others changed have not landed here; see: clsync units show %s\n", c.Pending, bytesText(c.PendingBytes), shellWord(c.Unit))
 	}
 	for _, n := range c.Absent {
 		since := "since before the daemon began"

@@ -27,7 +27,7 @@ func repairCommand(a *app) *cobra.Command {
 			if err := client.Repair(c.Context(), args[0], path); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is fetched again; to see that it has come: clsync verify --deep %s\n", terminal(path), terminal(signature.ShellQuote(args[0], path)))
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is fetched again; to see that it has come: clsync verify --deep %s %s\n", terminal(path), signature.ShellWord(args[0]), signature.ShellWord(path))
 			return err
 		}),
 	}

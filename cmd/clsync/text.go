@@ -3,35 +3,26 @@ package main
 import (
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/signature"
 )
 
 // terminal makes a line safe to print: what is not printable is escaped, and
 // quotes and backslashes stay, for the text has been through an escape before.
-func terminal(s string) string {
-	var b strings.Builder
-	for i := 0; i < len(s); {
-		r, n := rune(s[i]), 1
-		if r >= 0x80 {
-			r, n = utf8.DecodeRuneInString(s[i:])
-		}
-		switch {
-		case n == 1 && s[i] >= 0x80:
-			fmt.Fprintf(&b, `\x%02x`, s[i])
-		case strconv.IsPrint(r):
-			b.WriteString(s[i : i+n])
-		default:
-			q := strconv.QuoteRune(r)
-			b.WriteString(q[1 : len(q)-1])
-		}
-		i += n
+func terminal(s string) string { return control.Printable(s) }
+
+// shellWord writes a name that the daemon has escaped for a command that people are told to type.
+func shellWord(escaped string) string {
+	if name, err := control.Unescape(escaped); err == nil {
+		return signature.ShellWord(name)
 	}
-	return b.String()
+	return signature.ShellWord(escaped)
 }
 
 // onTerminal tells whether people read f.

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/signature"
 )
 
 func unitsCommand(a *app) *cobra.Command {
@@ -139,7 +140,7 @@ func unitText(u control.Unit) string {
 		fmt.Fprintf(&b, "%-10s %s has changed %d paths, the last at %s by its clock\n", "Side", s.Node, s.Changes, s.Latest.Local().Format(time.DateTime))
 	}
 	if len(u.Sides) > 0 {
-		fmt.Fprintf(&b, "%-10s clsync units resolve %s --tree %s --winner NODE\n", "To decide", u.Unit, u.Tree)
+		fmt.Fprintf(&b, "%-10s clsync units resolve %s --tree %s --winner NODE\n", "To decide", shellWord(u.Unit), u.Tree)
 	}
 	for _, d := range u.Decisions {
 		fmt.Fprintf(&b, "%-10s %s by %s: the variant of %s stays; %s (case %s)\n", "Decided", d.When.Local().Format(time.DateTime), d.By, d.Winner, d.Why, d.Case)
@@ -253,7 +254,7 @@ func unitsRun(a *app, use, short, long string, args int, begin func(*cobra.Comma
 func leftFrozen(name string) string {
 	return fmt.Sprintf("%[1]s may stand frozen here. As soon as clsync runs again it lets %[1]s go on, or ends it if the other\n"+
 		"node has started it: systemctl start clsync. If that cannot be, and %[1]s runs nowhere else for certain,\n"+
-		"do what the hook thaw does, of LXC: lxc-unfreeze -n %[1]s", terminal(name))
+		"do what the hook thaw does, of LXC: lxc-unfreeze -n %[1]s", signature.ShellWord(name))
 }
 
 const (
@@ -280,7 +281,7 @@ func follow(c *cobra.Command, client *control.Client, tree, name string, out io.
 			return control.UnitRun{}, err
 		}
 		if last == nil {
-			return control.UnitRun{}, fmt.Errorf("the daemon has been started anew meanwhile; see: clsync units show %s", terminal(name))
+			return control.UnitRun{}, fmt.Errorf("the daemon has been started anew meanwhile; see: clsync units show %s", signature.ShellWord(name))
 		}
 		run := *last
 		for ; printed < len(run.Phases) && run.Phases[printed].Done; printed++ {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/signature"
 )
 
 // A unitDone is what hold, unhold and resolve print with --json.
@@ -61,7 +62,7 @@ func unitsChange(a *app, use, short, long string, winner bool, do func(*cobra.Co
 		Use: use, Short: short, Long: long, Args: usageArgs(cobra.ExactArgs(1)),
 		RunE: a.ofUnit(&tree, func(c *cobra.Command, client *control.Client, args []string) error {
 			if winner && d.Winner == "" {
-				return usage("say whose variant stays: --winner NODE; clsync units show %s names the sides", terminal(args[0]))
+				return usage("say whose variant stays: --winner NODE; clsync units show %s names the sides", signature.ShellWord(args[0]))
 			}
 			u, err := findUnit(c, client, tree, args[0])
 			if err != nil {

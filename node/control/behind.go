@@ -63,8 +63,8 @@ func (s StartingPoint) String() string {
 func shortSeconds(s float64) string { return short(time.Duration(s * float64(time.Second))) }
 
 func (b *Behind) escape() {
-	b.Unit, b.Node, b.Reason = Escape(b.Unit), Escape(b.Node), printable(b.Reason)
-	each(&b.LeftOut, func(l *LeftOut) { l.Node, l.Reason = Escape(l.Node), printable(l.Reason) })
+	b.Unit, b.Node, b.Reason = Escape(b.Unit), Escape(b.Node), Printable(b.Reason)
+	each(&b.LeftOut, func(l *LeftOut) { l.Node, l.Reason = Escape(l.Node), Printable(l.Reason) })
 }
 
 // withoutPoints stands for the interval of a unit that has none.

@@ -2,7 +2,9 @@ package control
 
 import (
 	"encoding/base64"
+	"fmt"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -27,22 +29,22 @@ func b64(s string) string {
 // Escape escapes every name in s and keeps the bytes where needed. It is run once,
 // by the server; slices are replaced, for the engine may still hold them.
 func (s *Status) Escape() {
-	each(&s.Problems, func(p *string) { *p = printable(*p) })
-	each(&s.Notices, func(p *string) { *p = printable(*p) })
+	each(&s.Problems, func(p *string) { *p = Printable(*p) })
+	each(&s.Notices, func(p *string) { *p = Printable(*p) })
 	if s.Quorum != nil {
 		q := *s.Quorum
 		each(&q.Twice, func(u *string) { *u = Escape(*u) })
 		s.Quorum = &q
 	}
 	each(&s.Peers, func(p *Peer) {
-		p.Name, p.Addr, p.LastError = Escape(p.Name), Escape(p.Addr), printable(p.LastError)
+		p.Name, p.Addr, p.LastError = Escape(p.Name), Escape(p.Addr), Printable(p.LastError)
 	})
-	each(&s.Seeds, func(d *Seed) { d.Addr, d.Reason = Escape(d.Addr), printable(d.Reason) })
+	each(&s.Seeds, func(d *Seed) { d.Addr, d.Reason = Escape(d.Addr), Printable(d.Reason) })
 	each(&s.Refused, func(r *Refused) {
-		r.Name, r.Addr, r.Reason = Escape(r.Name), Escape(r.Addr), printable(r.Reason)
+		r.Name, r.Addr, r.Reason = Escape(r.Name), Escape(r.Addr), Printable(r.Reason)
 	})
 	each(&s.Trees, func(t *Tree) {
-		t.Path, t.Reason, t.BackendReason = Escape(t.Path), printable(t.Reason), printable(t.BackendReason)
+		t.Path, t.Reason, t.BackendReason = Escape(t.Path), Printable(t.Reason), Printable(t.BackendReason)
 		each(&t.Joining, func(n *string) { *n = Escape(*n) })
 		each(&t.Blocked, (*PathNote).escape)
 		each(&t.Missing, (*PathNote).escape)
@@ -63,7 +65,7 @@ func (s *Status) Escape() {
 }
 
 func (n *PathNote) escape() {
-	n.PathB64, n.Path, n.Reason = b64(n.Path), Escape(n.Path), printable(n.Reason)
+	n.PathB64, n.Path, n.Reason = b64(n.Path), Escape(n.Path), Printable(n.Reason)
 }
 
 func (b *Brake) escape() {
@@ -75,7 +77,7 @@ func (b *Brake) escape() {
 func (c *Conflict) escape() {
 	c.PathB64, c.Path = b64(c.Path), Escape(c.Path)
 	c.ObjB64, c.Object = b64(c.Object), Escape(c.Object)
-	c.Why, c.Node = printable(c.Why), Escape(c.Node)
+	c.Why, c.Node = Printable(c.Why), Escape(c.Node)
 }
 
 // ObjectPath returns where the kept object lies, bytes and all.
@@ -92,15 +94,27 @@ func raw(escaped, b string) (string, error) {
 	return string(out), err
 }
 
-// printable escapes what is not printable and leaves quotes and backslashes, of
+// Printable escapes what is not printable and leaves quotes and backslashes, of
 // which error texts with quoted names are full, as they are.
-func printable(s string) string {
-	for i, c := range s {
-		if !strconv.IsPrint(c) || c == utf8.RuneError && !utf8.ValidString(s[i:min(len(s), i+3)]) {
-			return Escape(s)
+func Printable(s string) string {
+	var b strings.Builder
+	for i := 0; i < len(s); {
+		r, n := rune(s[i]), 1
+		if r >= 0x80 {
+			r, n = utf8.DecodeRuneInString(s[i:])
 		}
+		switch {
+		case n == 1 && s[i] >= 0x80:
+			fmt.Fprintf(&b, `\x%02x`, s[i])
+		case strconv.IsPrint(r):
+			b.WriteString(s[i : i+n])
+		default:
+			q := strconv.QuoteRune(r)
+			b.WriteString(q[1 : len(q)-1])
+		}
+		i += n
 	}
-	return s
+	return b.String()
 }
 
 // each changes copies of the elements, and makes an absent list an empty one: in

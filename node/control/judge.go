@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // patience is how long a node that has just started, or a peer that has just
@@ -36,7 +38,7 @@ func (s *Status) Judge(now time.Time) {
 				lasting(now, *q.Since), len(q.Present), len(q.Voters), strings.Join(q.Present, ", "), q.Need, alone)
 		}
 		for _, u := range q.Twice {
-			s.problem("Unit %s is held here and by another node too, as may be where one of them claimed it alone. End what runs on one of the two, and there: clsync units yield %s", Escape(u), Escape(u))
+			s.problem("Unit %s is held here and by another node too, as may be where one of them claimed it alone. End what runs on one of the two, and there: clsync units yield %s", Escape(u), signature.ShellWord(u))
 		}
 		if q.Problem != "" && time.Duration(s.Node.UptimeSeconds)*time.Second >= 2*patience {
 			s.problem("This node %s", q.Problem)
@@ -53,7 +55,7 @@ func (s *Status) problem(format string, args ...any) {
 // of several may have the same name.
 func (t Tree) problems(now time.Time, only bool) (ps []string) {
 	in := func(unit string) string {
-		if only {
+		if unit = signature.ShellWord(unit); only {
 			return unit
 		}
 		return unit + " --tree " + t.Name
@@ -73,11 +75,11 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 	for _, u := range t.Held {
 		unit := Escape(u.Path)
 		if strings.Contains(u.Reason, "the winner's variant") { // there is nothing left to decide
-			say("does not apply anything into unit %s: %s. It goes on by itself as soon as it can. Look: clsync units show %s", unit, u.Reason, in(unit))
+			say("does not apply anything into unit %s: %s. It goes on by itself as soon as it can. Look: clsync units show %s", unit, u.Reason, in(u.Path))
 			continue
 		}
 		say("does not apply anything into unit %s: %s. Look: clsync units show %s. To decide it: clsync units resolve %s --winner NODE. What an operator holds goes on by: clsync units unhold %s",
-			unit, u.Reason, in(unit), in(unit), in(unit))
+			unit, u.Reason, in(u.Path), in(u.Path), in(u.Path))
 	}
 	for _, b := range t.Behind {
 		for _, p := range b.problems() {
@@ -86,12 +88,12 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 	}
 	for _, u := range t.Frozen {
 		unit := Escape(u.Path)
-		say("keeps unit %s frozen since a handover, until others answer. Look: clsync units show %s. What is waited for: %s", unit, in(unit), u.Reason)
+		say("keeps unit %s frozen since a handover, until others answer. Look: clsync units show %s. What is waited for: %s", unit, in(u.Path), u.Reason)
 	}
 	for _, u := range t.Unleased {
 		if now.Sub(u.Since) >= patience {
 			unit := Escape(u.Path)
-			say("has had unit %s running here%s, and %s: another node may run it as well. Where it is to run: clsync units claim %s. End it everywhere else. What starts it must claim it first", unit, lasting(now, u.Since), u.Reason, in(unit))
+			say("has had unit %s running here%s, and %s: another node may run it as well. Where it is to run: clsync units claim %s. End it everywhere else. What starts it must claim it first", unit, lasting(now, u.Since), u.Reason, in(u.Path))
 		}
 	}
 	if t.IndexDamage != "" {

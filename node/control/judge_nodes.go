@@ -69,7 +69,7 @@ func (s *Status) nodeProblems(now time.Time) {
 				Escape(p.Name), or(p.Addr, "address"), lasting(now, p.Since), because(p.LastError))
 		default:
 			s.problem("Node %s has not been connected%s%s. Look whether clsync runs there and whether %s can be reached from here. If it is gone for good: clsync nodes remove %s",
-				Escape(p.Name), lasting(now, p.Since), because(p.LastError), or(p.Addr, "it"), Escape(signature.ShellQuote(p.Name)))
+				Escape(p.Name), lasting(now, p.Since), because(p.LastError), or(p.Addr, "it"), signature.ShellWord(p.Name))
 		}
 	}
 }
@@ -167,7 +167,7 @@ func (s *Status) refusedBy(nodes map[string][]string) {
 	}
 	if names := nodes[RefusesOtherKey]; len(names) > 0 {
 		s.problem("The name of this node, %s, is that of another server for %s. If this one was installed anew, there: clsync nodes remove %s. If there are two, give one of them a name of its own (name = in clsync.toml), and there: systemctl restart clsync",
-			Escape(s.Node.Name), which(names), Escape(signature.ShellQuote(s.Node.Name)))
+			Escape(s.Node.Name), which(names), signature.ShellWord(s.Node.Name))
 	}
 }
 
@@ -196,7 +196,7 @@ func (s *Status) refusal(r Refused) string {
 			return fmt.Sprintf("Two servers have the name %s: the one at %s is let in, the one at %s was refused. For the second, %s", name, known.Addr, at, rename)
 		}
 		return fmt.Sprintf("%s was refused: it has another key than the %s that is known here. If it was installed anew, here: clsync nodes remove %s. If it is another server, %s",
-			host, name, Escape(signature.ShellQuote(r.Name)), rename)
+			host, name, signature.ShellWord(r.Name), rename)
 	case RefusedRemoved:
 		if r.Since.Sub(r.First) < removedRunsForMin {
 			return "" // one takes a node out first, and switches it off then

@@ -46,7 +46,7 @@ func (s *Server) history(r *http.Request) (any, error) {
 	}
 	h, err := s.engine.UnitHistory(r.Context(), q.Get("tree"), name)
 	h.Schema = "clsync/unit-history/1"
-	each(&h.Moves, func(m *Move) { m.Node, m.What = Escape(m.Node), printable(m.What) })
+	each(&h.Moves, func(m *Move) { m.Node, m.What = Escape(m.Node), Printable(m.What) })
 	each(&h.Unasked, func(n *string) { *n = Escape(*n) })
 	return h, err
 }

@@ -195,7 +195,7 @@ type failure struct {
 }
 
 func fail(w http.ResponseWriter, err error) {
-	reply(w, codeOf(err), failure{printable(err.Error())})
+	reply(w, codeOf(err), failure{Printable(err.Error())})
 }
 
 func codeOf(err error) int {

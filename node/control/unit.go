@@ -123,11 +123,11 @@ type Phase struct {
 
 func (u *Unit) escape() {
 	u.UnitB64, u.Unit = b64(u.Unit), Escape(u.Unit)
-	u.Closed, u.Held = printable(u.Closed), printable(u.Held)
+	u.Closed, u.Held = Printable(u.Closed), Printable(u.Held)
 	u.Behind.escape()
 	each(&u.Sides, func(s *UnitSide) { s.Node = Escape(s.Node) })
 	each(&u.Blocked, (*PathNote).escape)
-	each(&u.Decisions, func(d *Decision) { d.By, d.Winner, d.Why = Escape(d.By), Escape(d.Winner), printable(d.Why) })
+	each(&u.Decisions, func(d *Decision) { d.By, d.Winner, d.Why = Escape(d.By), Escape(d.Winner), Printable(d.Why) })
 	if u.LastRun != nil {
 		u.LastRun.escape()
 	}
@@ -137,8 +137,8 @@ func (u *Unit) escape() {
 }
 
 func (r *UnitRun) escape() {
-	r.Unit, r.Peer, r.Error = Escape(r.Unit), Escape(r.Peer), printable(r.Error)
-	each(&r.Phases, func(p *Phase) { p.Error = printable(p.Error) })
+	r.Unit, r.Peer, r.Error = Escape(r.Unit), Escape(r.Peer), Printable(r.Error)
+	each(&r.Phases, func(p *Phase) { p.Error = Printable(p.Error) })
 }
 
 type (

@@ -92,10 +92,10 @@ type VerifyProgress struct {
 
 func (v *Verification) escape() {
 	v.PathB64, v.Path = b64(v.Path), Escape(v.Path)
-	each(&v.Nodes, func(n *VerifiedNode) { n.Name, n.Unreachable = Escape(n.Name), printable(n.Unreachable) })
+	each(&v.Nodes, func(n *VerifiedNode) { n.Name, n.Unreachable = Escape(n.Name), Printable(n.Unreachable) })
 	each(&v.Differences, func(d *Difference) {
 		d.PathB64, d.Path = b64(d.Path), Escape(d.Path)
-		d.Node, d.With, d.Reason = Escape(d.Node), Escape(d.With), printable(d.Reason)
+		d.Node, d.With, d.Reason = Escape(d.Node), Escape(d.With), Printable(d.Reason)
 	})
 }
 
@@ -172,7 +172,7 @@ func (s *Server) verify(w http.ResponseWriter, r *http.Request) {
 		}
 	})
 	if err != nil {
-		say(verifyLine{Error: printable(err.Error()), Code: codeOf(err)})
+		say(verifyLine{Error: Printable(err.Error()), Code: codeOf(err)})
 		return
 	}
 	v.escape()

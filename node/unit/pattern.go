@@ -112,5 +112,8 @@ func (n Name) Holds(at signature.Path) bool {
 	return n == Whole || string(at) == string(n) || at.In(signature.Path(n))
 }
 
+// ShellWord returns n for a command that people are told to type.
+func (n Name) ShellWord() string { return signature.ShellWord(string(n)) }
+
 // Quote returns n for people.
 func (n Name) Quote() string { return signature.Quote(string(n)) }

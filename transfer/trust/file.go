@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // maxSecret bounds what is read of a key file.
@@ -34,10 +36,10 @@ func readSecret(path string) (text []byte, err error) {
 	case st.Mode&unix.S_IFMT != unix.S_IFREG:
 		return nil, fmt.Errorf("%w: %s is not a regular file", ErrKeyFile, path)
 	case st.Uid != uid && st.Uid != 0:
-		return nil, fmt.Errorf("%w: %s belongs to user %d; run: chown %d %s", ErrKeyFile, path, st.Uid, uid, path)
+		return nil, fmt.Errorf("%w: %s belongs to user %d; run: chown %d %s", ErrKeyFile, path, st.Uid, uid, signature.ShellWord(path))
 	case st.Mode&0o077 != 0:
 		return nil, fmt.Errorf("%w: %s has mode %03o, others could read or write it; run: chmod 600 %s, and change the key if they did",
-			ErrKeyFile, path, st.Mode&0o777, path)
+			ErrKeyFile, path, st.Mode&0o777, signature.ShellWord(path))
 	case st.Size > maxSecret:
 		return nil, fmt.Errorf("%w: %s has %d bytes", ErrKeyFile, path, st.Size)
 	}

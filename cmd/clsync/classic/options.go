@@ -83,7 +83,7 @@ var Options = []Option{
 	{Long: "dump-dir", Arg: req, Value: "DIR", Group: Daemon, Help: "Folder that signal 29 makes and writes the state to, as JSON", Default: "/tmp/clsync-dump-%label%", set: text(func(d *draft) *string { return &d.DumpDir })},
 	{Long: "socket", Short: 's', Arg: req, Value: "PATH", Group: Daemon, Help: "Control socket, speaking JSON", set: text(func(d *draft) *string { return &d.Socket })},
 	{Long: "socket-own", Arg: req, Value: "USER[:GROUP]", Group: Daemon, Help: "Owner of the control socket", set: text(func(d *draft) *string { return &d.SocketOwn })},
-	{Long: "socket-mod", Arg: req, Value: "OCTAL", Group: Daemon, Help: "Mode of the control socket", Default: "600", set: setSocketMode},
+	{Long: "socket-mod", Arg: req, Value: "OCTAL", Group: Daemon, Help: "Mode of the control socket; who may write to it can have folders made anywhere", Default: "600", set: setSocketMode},
 	{Long: "help", Short: 'h', Arg: no, Group: Daemon, Help: "Print this", set: func(d *draft, _ string) error { d.help = true; return nil }},
 	{Long: "version", Short: 'V', Arg: no, Group: Daemon, Help: "Print the version", set: func(d *draft, _ string) error { d.version = true; return nil }},
 

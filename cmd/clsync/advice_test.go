@@ -1,0 +1,34 @@
+package main
+
+import (
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/node/control"
+)
+
+// TestAdviceIsSafeToPaste has a shell read the commands that status advises for units whose
+// names a user has chosen.
+func TestAdviceIsSafeToPaste(t *testing.T) {
+	for _, name := range []string{"$(echo)", "`echo`", "a;echo", "it's", `a"b`, `back\`, "two  words", "new\necho", "\xff'$HOME", "*", "!!", "ü", strings.Repeat("long $(echo) ", 15)} {
+		units := []control.PathNote{{Path: name, Reason: "odd\x01"}}
+		s := control.Status{
+			Quorum: &control.Quorum{Majority: true, Twice: []string{name}},
+			Trees:  []control.Tree{{Name: "t", Held: units, Frozen: units, Unleased: units}},
+		}
+		s.Judge(time.Now())
+		s.Escape()
+		advised := regexp.MustCompile(`clsync\s+units\s+\w+\s+(\S+?)\.?\s`).FindAllStringSubmatch(statusText(s), -1)
+		if len(advised) != 6 {
+			t.Fatalf("%d commands in\n%s", len(advised), statusText(s))
+		}
+		for _, m := range advised {
+			if got, err := exec.Command("bash", "-c", "printf '<%s>' "+m[1]).Output(); err != nil || string(got) != "<"+name+">" {
+				t.Errorf("%s gives %q, want %q: %v", m[0], got, name, err)
+			}
+		}
+	}
+}
