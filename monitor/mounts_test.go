@@ -3,7 +3,6 @@
 package monitor
 
 import (
-	"bytes"
 	"maps"
 	"os"
 	"os/exec"
@@ -340,8 +339,10 @@ func TestSurveyTellsMountsApart(t *testing.T) {
 func FuzzMounts(f *testing.F) {
 	f.Add([]byte("36 35 98:0 /x /srv/a\\040b rw master:1 - ext4 /dev/root rw\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if found := parseMounts(b, "/srv"); len(found) > bytes.Count(b, []byte("\n"))+1 {
-			t.Errorf("more mounts than lines: %v", found)
+		for m, rel := range parseMounts(b, "/srv") {
+			if rel != "" && m.point != "/srv/"+rel {
+				t.Errorf("%q is taken for %q beneath the root", m.point, rel)
+			}
 		}
 	})
 }

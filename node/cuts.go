@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
@@ -162,8 +163,14 @@ func (t *tree) decode(ctx context.Context, in inbound, s *peerSession) (replica.
 const maxBegins = 1000
 
 // maxCuts bounds what the cuts that are not complete yet take in memory, those of
-// all peers together. About two million paths are as much.
-const maxCuts = 1 << 30
+// all peers together. About two million paths are 1 GiB. A small machine gives half of what it has.
+func maxCuts() int {
+	var m syscall.Sysinfo_t
+	if syscall.Sysinfo(&m) != nil {
+		return 1 << 30
+	}
+	return int(min(1<<30, (uint64(m.Totalram)+uint64(m.Totalswap))*uint64(m.Unit)/2))
+}
 
 // takePage keeps a page aside. The last one makes the cut whole.
 func (t *tree) takePage(in inbound, s *peerSession) (replica.Event, error) {
@@ -238,7 +245,7 @@ func (t *tree) makeRoom(from signature.NodeID, s *peerSession) error {
 			from, most = id, o
 		}
 	}
-	if sum <= maxCuts {
+	if sum <= maxCuts() {
 		return nil
 	}
 	err := fmt.Errorf("%w: a cut of %d listings and no end, too big for this node", ErrProtocol, len(most.taking.listings))

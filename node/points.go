@@ -70,7 +70,7 @@ func (t *tree) pointMaker(u unit.Name) *pointMaker {
 	defer t.points.mu.Unlock()
 	m := t.points.of[u]
 	if m == nil {
-		m = &pointMaker{t: t, unit: u, clean: time.Now().Add(-clock.SinceBoot()).UnixNano()}
+		m = &pointMaker{t: t, unit: u, clean: point.Now() - int64(clock.SinceBoot())}
 		t.points.of[u] = m
 	}
 	return m
@@ -305,7 +305,7 @@ func (m *pointMaker) reread(ctx context.Context) {
 // claimed notes that nothing has any file of the unit mapped.
 func (m *pointMaker) claimed() {
 	if !m.active.Load() {
-		m.locked(func() { m.clean = point.Sync{Began: time.Now().UnixNano()}.Cleaned() })
+		m.locked(func() { m.clean = point.Sync{Began: point.Now()}.Cleaned() })
 	}
 }
 

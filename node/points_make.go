@@ -72,11 +72,11 @@ func (m *pointMaker) prepare(ctx context.Context, view *point.View) (point.Sync,
 	var s point.Sync
 	t, name := m.t, string(m.unit)
 	m.locked(func() { s.Clean = m.clean })
-	s.Began = time.Now().UnixNano()
+	s.Began = point.Now()
 	if err := t.syncDisk(ctx); err != nil {
 		return s, nil, err
 	}
-	s.End = time.Now().UnixNano()
+	s.End = point.Now()
 	if t.cfg.Load().Lease {
 		t.tellAuthority(ctx, name)
 	}

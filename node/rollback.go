@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/lease"
@@ -91,11 +90,11 @@ func (c *course) snapshot(ctx context.Context, name string) error {
 		})
 	}
 	if err := c.phase("hot pass", func() error {
-		s := point.Sync{Began: time.Now().UnixNano()}
+		s := point.Sync{Began: point.Now()}
 		if err := t.syncDisk(ctx); err != nil {
 			return err
 		}
-		s.End = time.Now().UnixNano()
+		s.End = point.Now()
 		if err := copyChanged(ctx, func(_ *signature.Root, d *disk.Tree) error { return view.CopyAhead(ctx, d, s) }); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"net"
@@ -133,7 +134,7 @@ func (p *Program) serve(ctx context.Context, l net.Listener, serving *sync.WaitG
 	}
 }
 
-func (p *Program) answer(ctx context.Context, conn net.Conn) {
+func (p *Program) answer(ctx context.Context, conn io.ReadWriter) {
 	in := bufio.NewScanner(conn)
 	in.Buffer(nil, maxRequest)
 	out := json.NewEncoder(conn)

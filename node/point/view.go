@@ -24,6 +24,9 @@ type Sync struct {
 	Began, End int64
 }
 
+// Now is the time by the clock that gives files their ctimes.
+func Now() int64 { return time.Now().UnixNano() }
+
 // Trusts tells whether a file whose stat mark is still m has the content that was hashed with m.
 func (s Sync) Trusts(m signature.StatMark) bool {
 	return m.Settled() && (m.CTime < s.Clean || m.CTime+int64(m.Tick()) < s.Began && m.Looked > s.End)

@@ -21,6 +21,7 @@ var readsItself = map[string]string{
 	"signature/walk_linux.go":       "compares with the kernel's ctime",
 	"signature/walk_other.go":       "compares with the kernel's ctime",
 	"signature/index/open.go":       "waits for a lock",
+	"node/point/view.go":            "compares with the kernel's ctime",
 	"node/disk.go":                  "compares with the kernel's ctime",
 	"node/watermark.go":             "is compared with the times of files",
 }

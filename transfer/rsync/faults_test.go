@@ -295,6 +295,7 @@ func TestFakeRsyncCodes(t *testing.T) {
 func TestHungRsyncAndItsChildAreKilled(t *testing.T) {
 	r := newRun(t, Small)
 	r.write("a", "x")
+	r.send.Jail = Off // its child is no program of a jail
 	r.send.Binary, r.recv.Binary = fakeRsync(t, "hang"), fakeRsync(t, "hang")
 	for name, f := range map[string]func(context.Context) error{
 		"send": func(ctx context.Context) error { a, _ := connect(t, "tcp"); _, err := Send(ctx, r.send, a); return err },

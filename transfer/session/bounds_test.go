@@ -320,3 +320,19 @@ func TestReach(t *testing.T) {
 		}
 	}
 }
+
+// A member whose session has ended gets in while strangers hold all their places.
+func TestStrangersKeepNoMemberOut(t *testing.T) {
+	keys := clusterKey(t)
+	a, id := newHost(t, nodeIdentity(t, "alpha", keys)), nodeIdentity(t, "beta", keys)
+	c := dialMute(t, a, id)
+	until(t, "a session", func() bool { return count[Up](a) == 1 })
+	_ = c.Close()
+	until(t, "its end", func() bool { return count[Down](a) == 1 })
+	for i := range 2 * a.cfg.MaxPending {
+		a.Hub.gate.enter(time.Now(), netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), false)
+	}
+	if err := dialTLS(t, a, id).Handshake(); err != nil {
+		t.Error(err)
+	}
+}
