@@ -291,7 +291,12 @@ func (c *course) pass(ctx context.Context, peers []signature.NodeID, bound time.
 	if quiet {
 		k, err = m.listFrozen(ctx, at)
 	} else {
-		k, err = t.settle(ctx, c.unit, false)
+		if m.active.Load() {
+			_, err = m.readAhead(ctx)
+		}
+		if err == nil {
+			k, err = t.settle(ctx, c.unit, false)
+		}
 	}
 	if err != nil {
 		return err

@@ -53,6 +53,7 @@ type pointMaker struct {
 	cancel   context.CancelCauseFunc // of the goroutine's work under way
 	idle     chan struct{}           // closed when that has ended
 	clean    int64                   // as point.Sync has it
+	synced   point.Sync              // the last one
 	frozen   bool                    // by a point, and not thawed yet
 	pace     point.Pace
 	interval time.Duration // as the last point has announced it
@@ -297,7 +298,7 @@ func (m *pointMaker) last(ctx context.Context) (k signature.Knowledge, err error
 func (m *pointMaker) reread(ctx context.Context) {
 	if m.active.Load() {
 		ev := replica.Reread{Unit: string(m.unit)}
-		m.locked(func() { ev.Since = m.clean })
+		m.locked(func() { ev.Since, ev.Trusted = m.clean, m.synced.Trusts })
 		m.t.post(ctx, ev)
 	}
 }

@@ -66,34 +66,49 @@ func (m *pointMaker) make(ctx context.Context) error {
 	return m.noteFrozen(false) // and with it the new times
 }
 
-// prepare brings the index near to the running unit, and tells the view what is in it. It returns
-// what this node knew then.
-func (m *pointMaker) prepare(ctx context.Context, view *point.View) (point.Sync, signature.Knowledge, error) {
-	var s point.Sync
+// readAhead syncs the running unit and reads again what may have been written through a shared map.
+// What lies still from then on need not be read while the unit is frozen.
+func (m *pointMaker) readAhead(ctx context.Context) (point.Sync, error) {
 	t, name := m.t, string(m.unit)
-	m.locked(func() { s.Clean = m.clean })
-	s.Began = point.Now()
+	s := point.Sync{Began: point.Now()}
 	if err := t.syncDisk(ctx); err != nil {
-		return s, nil, err
+		return s, err
 	}
 	s.End = point.Now()
+	m.locked(func() {
+		s.Clean = m.clean
+		m.synced = s
+	})
 	if t.cfg.Load().Lease {
 		t.tellAuthority(ctx, name)
 	}
 	if _, err := t.submit(ctx, replica.Reread{Unit: name, Since: s.Clean}); err != nil {
+		return s, err
+	}
+	return s, t.until(ctx, func() string {
+		if split, _ := t.core.SplitWaits(name); split == "" && t.core.Rereading(name) {
+			return "files are read again"
+		}
+		return ""
+	})
+}
+
+// prepare brings the index near to the running unit, and tells the view what is in it. It returns
+// what this node knew then.
+func (m *pointMaker) prepare(ctx context.Context, view *point.View) (point.Sync, signature.Knowledge, error) {
+	t := m.t
+	s, err := m.readAhead(ctx)
+	if err != nil {
 		return s, nil, err
 	}
 	var split string
 	var k signature.Knowledge
-	err := t.until(ctx, func() string {
-		if split, _ = t.core.SplitWaits(name); split == "" && t.core.Rereading(name) {
-			return "files are read again"
-		}
+	err = t.call(ctx, func() {
+		split, _ = t.core.SplitWaits(string(m.unit))
 		for r := range t.records(view.Folder) {
 			view.Know(r, s)
 		}
 		k = t.core.Knowledge().Clone()
-		return ""
 	})
 	if err != nil {
 		return s, nil, err

@@ -39,8 +39,9 @@ type (
 	// Reread: the files of a unit whose ctime is not before Since are to be read again, whatever
 	// their stat marks say. A store through a shared map need not have moved those.
 	Reread struct {
-		Unit  string
-		Since int64
+		Unit    string
+		Since   int64
+		Trusted func(signature.StatMark) bool // but not these; nil: none
 	}
 )
 
@@ -278,7 +279,7 @@ func (c *Core) runs(now time.Time, told uint64) (all []signature.Run) {
 func (c *Core) reread(ev Reread) {
 	var files []signature.Record
 	c.ix.Ascend(unitFolder(ev.Unit), func(r signature.Record) bool {
-		if r.Shown.Type == signature.File && r.Mark.CTime >= ev.Since && !c.leftOut(r) {
+		if r.Shown.Type == signature.File && r.Mark.CTime >= ev.Since && !c.leftOut(r) && (ev.Trusted == nil || !ev.Trusted(r.Mark)) {
 			files = append(files, r)
 		}
 		return true
