@@ -226,6 +226,7 @@ func (t *tree) isWritten(r *signature.Root, p signature.Path, mark signature.Sta
 // gives a snapshot, if it can.
 func (t *tree) lookAt(ctx context.Context, r *signature.Root, task replica.LookTask, large bool) (s replica.Seen, left int64) {
 	s.Task = task
+	t.snapshots.shows(task.Path, task.Shown.Hash)
 	var st signature.StatMark
 	var slipped time.Duration
 	slips := false

@@ -112,7 +112,8 @@ type snapshot struct {
 	hash signature.Hash
 	took time.Duration
 
-	fetched bool // by a peer at least
+	fetched  bool // by a peer at least
+	unlisted bool // no version was made of it
 }
 
 // draw names a snapshot.
@@ -136,10 +137,21 @@ func (s *snapshots) due(p signature.Path, moving time.Duration) bool {
 		return false
 	case s.users[last.id] > 0 && moving < maxPause:
 		return false
-	case last.id != "" && !last.fetched && moving < unfetched:
+	case last.id != "" && !last.fetched && !last.unlisted && moving < unfetched:
 		return false
 	}
 	return moving < at || moving >= at+min(at, maxPause)
+}
+
+// shows notes which content the index has of a path. The look that took a snapshot is dropped if
+// an apply was tried meanwhile, and then no peer will ask for that one.
+func (s *snapshots) shows(p signature.Path, h signature.Hash) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if last, ok := s.taken[p]; ok {
+		last.unlisted = last.hash != h
+		s.taken[p] = last
+	}
 }
 
 // use notes that a snapshot is pushed; what it returns, that it no longer is.

@@ -87,3 +87,13 @@ func TestSnapshotsAreFew(t *testing.T) {
 		t.Errorf("%d left", n)
 	}
 }
+
+func TestUnlistedSnapshotIsNotWaitedFor(t *testing.T) {
+	var s snapshots
+	s.add("log", snapshot{id: s.draw(), hash: signature.EmptyHash})
+	for shown, due := range map[signature.Hash]bool{signature.EmptyHash: false, {}: true} {
+		if s.shows("log", shown); s.due("log", replica.Restless) != due {
+			t.Errorf("the index has %v: want due = %v", shown, due)
+		}
+	}
+}
