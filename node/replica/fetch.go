@@ -350,6 +350,16 @@ func (c *Core) failedLast(it FetchItem) bool {
 	return false
 }
 
+// wasDenied tells whether a peer has answered that it does not have this content of a path.
+func (c *Core) wasDenied(p signature.Path, h signature.Hash) bool {
+	for _, no := range c.notHere[p] {
+		if no.hash == h && !no.since.IsZero() {
+			return true
+		}
+	}
+	return false
+}
+
 // dropStaged forgets a staged content.
 func (c *Core) dropStaged(p signature.Path) {
 	if s, ok := c.staged[p]; ok {

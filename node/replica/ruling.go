@@ -64,6 +64,11 @@ func (u *ruling) merge(base signature.Signature, listed []signature.Version) {
 	}
 	u.base = base
 	u.of = changed(base.SameContent)
+	if isVerdict(u.of) {
+		// A greater verdict that kept the base's content may have overruled the change that
+		// replaced this content. Taking the changed one would bring it back.
+		u.of = listed[slices.IndexFunc(listed, isVerdict)]
+	}
 	u.sig = u.of.Sig
 	at := changed(func(s signature.Signature) bool { return accessOf(s) == accessOf(base) }).Sig
 	u.sig.Mode, u.sig.UID, u.sig.GID = at.Mode, at.UID, at.GID
@@ -96,6 +101,10 @@ func (u *ruling) merge(base signature.Signature, listed []signature.Version) {
 	if u.sig.Xattrs = signature.EncodeXattrs(xs); len(u.sig.Xattrs) > signature.MaxXattrs {
 		u.sig.Xattrs = at.Xattrs // each fits by itself, and all of them may not
 	}
+}
+
+func isVerdict(v signature.Version) bool {
+	return v.Case != signature.Case{} && v.Case != signature.Brought
 }
 
 // loses tells whether s says anything of access or attributes that the ruling does not, and
@@ -177,7 +186,7 @@ func contested(listed []signature.Version) bool {
 	}
 	for _, v := range listed[min(1, len(listed)):] {
 		w := listed[0]
-		twice := v.Case != signature.Case{} && v.Case != signature.Brought && v.Case == w.Case
+		twice := isVerdict(v) && v.Case == w.Case
 		if !twice && w.Sig.SameContent(v.Sig) && !sameFacts(v.Sig, w.Sig) && !withoutBases {
 			return true
 		}

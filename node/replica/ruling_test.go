@@ -228,3 +228,14 @@ func TestWhatIsNotShownFirstIsNoBase(t *testing.T) {
 		t.Errorf("%+v is taken for what both were made from", base)
 	}
 }
+
+// One verdict merges a touch with an edit. Another lets the touch beat what has replaced that edit.
+func TestCrossingVerdictsBringNoContentBack(t *testing.T) {
+	base := file("one", 0o644)
+	touched := signature.Version{Sig: but(base, func(s *signature.Signature) { s.MTime++ }), Case: signature.Case{1}}
+	merged := signature.Version{Sig: file("two", 0o644), Case: signature.Case{2}}
+	var u ruling
+	if u.merge(base, []signature.Version{touched, merged}); u.sig != touched.Sig {
+		t.Errorf("ruled %+v", u.sig)
+	}
+}

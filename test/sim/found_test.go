@@ -1,0 +1,15 @@
+package sim
+
+import "testing"
+
+// These histories once failed, in an order of events that no transcript can force.
+func TestHistoriesThatFailed(t *testing.T) {
+	for name, h := range map[string]history{
+		"crossing verdicts":              drawUnits(18290629335660781036),
+		"an empty loser that nobody has": draw(4286955413218936348, allFaults),
+	} {
+		if s := play(h, nil); s.failure != "" {
+			t.Errorf("%s: %s", name, s.failure)
+		}
+	}
+}
