@@ -111,8 +111,8 @@ func (l *leases) stop(ctx context.Context, u lease.Unit, epoch uint64, left time
 	if err := t.within(ctx, hookStop, f, max(end-clock.SinceBoot(), stopLeast)); err != nil {
 		return errors.Join(errs, err)
 	}
-	if runs, err := t.runs(ctx, name); err != nil || runs {
-		return errors.Join(errs, err, fmt.Errorf("hook %s of %s returned, and it still runs", hookStop, name.Quote()))
+	if err := t.awaitExit(ctx, name); err != nil {
+		return errors.Join(errs, err)
 	}
 	return nil
 }

@@ -321,12 +321,7 @@ func (t *tree) endUnit(ctx context.Context, u unit.Name) (signature.Knowledge, e
 		if !t.hooked(hookStop) {
 			return nil, noHook(hookStop, t.name)
 		}
-		if err = t.mustHook(ctx, hookStop, u, ""); err == nil {
-			runs, err = t.runs(ctx, u)
-		}
-	}
-	if err == nil && runs {
-		err = fmt.Errorf("hook %s of %s returned, and it still runs", hookStop, u.Quote())
+		err = t.stopUnit(ctx, u)
 	}
 	if err != nil {
 		return nil, err

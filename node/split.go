@@ -127,7 +127,7 @@ func (t *tree) standStill(ctx context.Context, u unit.Name) error {
 	why := t.shutNow(ctx, u)
 	if why == runsHere && t.hooked(hookStop) {
 		t.log.Warn("ending what runs in a unit of which another variant has won", "unit", u.Quote())
-		if err := t.mustHook(ctx, hookStop, u, ""); err != nil {
+		if err := t.stopUnit(ctx, u); err != nil {
 			return err
 		}
 		why = t.closed(ctx, u, 0)

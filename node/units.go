@@ -99,6 +99,21 @@ func (t *tree) runs(ctx context.Context, u unit.Name) (bool, error) {
 	return runs, err
 }
 
+// stopUnit runs the hook stop, and returns once the unit no longer runs.
+func (t *tree) stopUnit(ctx context.Context, u unit.Name) error {
+	if err := t.mustHook(ctx, hookStop, u, ""); err != nil {
+		return err
+	}
+	return t.awaitExit(ctx, u)
+}
+
+func (t *tree) awaitExit(ctx context.Context, u unit.Name) error {
+	if err := hook.AwaitExit(ctx, func() (bool, error) { return t.runs(ctx, u) }); err != nil {
+		return fmt.Errorf("hook %s of %s returned, and %w", hookStop, u.Quote(), err)
+	}
+	return nil
+}
+
 // askRunning runs that program, and also returns what it has printed.
 func (t *tree) askRunning(ctx context.Context, u unit.Name) (runs bool, says []byte, err error) {
 	a, err := t.runHook(ctx, hookRunning, u, "")
@@ -508,7 +523,7 @@ func (t *tree) startUnit(ctx context.Context, u unit.Name, from signature.NodeID
 		return nil
 	}
 	if t.hooked(hookStop) {
-		err = errors.Join(err, t.mustHook(ctx, hookStop, u, ""))
+		err = errors.Join(err, t.stopUnit(ctx, u))
 	}
 	if leased {
 		if runs, rerr := t.runs(ctx, u); rerr == nil && !runs { // else it is held until it does not

@@ -2,7 +2,6 @@ package guard
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -121,11 +120,7 @@ func (g *Guard) end(ctx context.Context, e End) error {
 	if !asked {
 		return nil
 	}
-	yes, err := runs()
-	if err == nil && yes {
-		err = errors.New("it still runs")
-	}
-	if err != nil {
+	if err := hook.AwaitExit(ctx, runs); err != nil {
 		return fmt.Errorf("after the hook %s: %w", hook.Stop, err)
 	}
 	return nil

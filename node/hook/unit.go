@@ -86,3 +86,23 @@ func Yes(a Answer, err error) (bool, error) {
 	err = Done(a, err)
 	return err == nil, err
 }
+
+// exitPatience is how long a unit may still count as running after the hook Stop has returned.
+// LXC's monitor, for one, outlives its container by as long as the post-stop hooks take.
+const exitPatience = 5 * time.Second
+
+// AwaitExit asks runs until it says no, after the hook Stop has returned.
+func AwaitExit(ctx context.Context, runs func() (bool, error)) error {
+	patience, cancel := context.WithTimeoutCause(ctx, exitPatience, errors.New("it still runs"))
+	defer cancel()
+	for pause := 20 * time.Millisecond; ; pause = min(2*pause, exitPatience/10) {
+		if yes, err := runs(); err != nil || !yes {
+			return err
+		}
+		select {
+		case <-patience.Done():
+			return context.Cause(patience)
+		case <-time.After(pause):
+		}
+	}
+}

@@ -237,7 +237,8 @@ func TestSnapshotOfAContainer(t *testing.T) {
 	t.Parallel()
 	c := leased(t, 2, 0, "")
 	a, b := c.Nodes[0], c.Nodes[1]
-	create(t, a, "c1", claiming(t, c))
+	// LXC's monitor outlives the container by as long as this hook takes.
+	create(t, a, "c1", claiming(t, c)+"lxc.hook.post-stop = /bin/sh -c 'sleep 1'\n")
 	c.WaitIdentical(wait)
 	start(t, a, "c1")
 	grows(t, b, "c1")
