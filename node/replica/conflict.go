@@ -158,9 +158,6 @@ func (c *Core) settle(now time.Time, p signature.Path, r signature.Record, k *co
 			fx.Store = append(fx.Store, StoreTask{Path: p, Version: v, Live: true})
 			return
 		}
-		if v.Sig.Size == 0 && c.wasDenied(p, v.Sig.Hash) {
-			continue // no content is lost with an empty file, so it is not worth waiting for
-		}
 		k.fetch = FetchItem{Path: p, Dot: v.Dot, Hash: v.Sig.Hash, Size: v.Sig.Size}
 		if k.retry.After(now) {
 			wake.by(k.retry)

@@ -327,6 +327,9 @@ func (c *Core) fetched(now time.Time, ev Fetched) {
 			m[f.from] = no
 			if k := c.conflicts[it.Path]; k != nil && c.pending.all[it.Path] == nil {
 				delete(k.have, it.Hash) // it may have come into the own store meanwhile
+				if it.Size == 0 && it.Outcome == NotHere {
+					k.note(it.Hash, true) // no content is lost with an empty file, so it is not waited for
+				}
 			}
 			if s := c.retry[it.Path]; it.Outcome == NotHere && s.kind == Blocked && !s.look && !c.failedLast(it.FetchItem) {
 				delete(c.retry, it.Path) // why it could not be received before is no news
@@ -344,16 +347,6 @@ func (c *Core) fetched(now time.Time, ev Fetched) {
 func (c *Core) failedLast(it FetchItem) bool {
 	for id := range c.peers {
 		if no, is := c.notHere[it.Path][id]; is && no.hash == it.Hash && no.since.IsZero() {
-			return true
-		}
-	}
-	return false
-}
-
-// wasDenied tells whether a peer has answered that it does not have this content of a path.
-func (c *Core) wasDenied(p signature.Path, h signature.Hash) bool {
-	for _, no := range c.notHere[p] {
-		if no.hash == h && !no.since.IsZero() {
 			return true
 		}
 	}

@@ -18,9 +18,11 @@ type sighting struct {
 	saved bool  // somebody was saving the file, and its unit did not stand still
 }
 
-// date notes that a user changes what stands at p, or a name in it.
+// date notes that a user changes what stands at p, or a name in it. Where the clock was put
+// back the later time counts: a removal in the same tick as an apply shows in no ctime, and is
+// dated by the change before it.
 func (s *sim) date(n *simNode, p signature.Path) {
-	n.changed[p] = dated{at: n.time().UnixNano()}
+	n.changed[p] = dated{at: max(n.changed[p].at, n.time().UnixNano())}
 }
 
 // heardOf notes of which paths an event has told.

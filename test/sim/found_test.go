@@ -7,6 +7,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 	for name, h := range map[string]history{
 		"crossing verdicts":              drawUnits(18290629335660781036),
 		"an empty loser that nobody has": draw(4286955413218936348, allFaults),
+		"an empty loser before another":  draw(3869370140701233447, allFaults),
 	} {
 		if s := play(h, nil); s.failure != "" {
 			t.Errorf("%s: %s", name, s.failure)
