@@ -1,7 +1,7 @@
 # make demo    a cluster of three nodes on this machine, to look at
 # make test    everything that is tested, linters first
 #
-# Both install what they need (Debian, Ubuntu). The others: build, build-all, unit, simulation, sim, fuzz, e2e,
+# Both install what they need (Debian, Ubuntu). The others: build, package, build-all, unit, simulation, sim, fuzz, e2e,
 # crash, crash-all, lint, vuln, bench, install-deps, clean.
 
 SHELL := /bin/bash
@@ -9,7 +9,6 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := build
 
 BIN := bin
-VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 # cgo is for the race detector of tests only. Programs with it would rest for a second as they end.
 RACE := $(if $(shell command -v gcc),-race,)
 export GORACE := atexit_sleep_ms=0
@@ -23,12 +22,16 @@ lint unit simulation sim fuzz: export GOGC := 1000
 
 .PHONY: build
 build:
-	CGO_ENABLED=0 go build -trimpath -ldflags '-s -w -X main.release=$(VERSION)' -o $(BIN)/clsync ./cmd/clsync
+	CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o $(BIN)/clsync ./cmd/clsync
 
 # The systems on which the classic mode runs.
 .PHONY: build-all
 build-all:
 	for os in linux freebsd darwin; do CGO_ENABLED=0 GOOS=$$os go build -trimpath -o /dev/null ./cmd/clsync; done
+
+.PHONY: package
+package:
+	tools/package/build
 
 .PHONY: install-deps
 install-deps:
@@ -38,11 +41,10 @@ install-deps:
 demo:
 	tools/install-deps demo
 	$(MAKE) --no-print-directory build
-	CGO_ENABLED=0 go build -trimpath -o $(BIN)/demo ./tools/demo
-	exec $(BIN)/demo -clsync $(BIN)/clsync
+	exec $(BIN)/clsync demo --seconds $(or $(DEMO_SECONDS),0)
 
 .PHONY: test
-test: install-deps build lint unit simulation fuzz e2e classic crash lxc
+test: install-deps build lint unit simulation fuzz e2e classic crash lxc installed
 
 .PHONY: lint
 lint: build-all
@@ -62,7 +64,7 @@ vuln:
 .PHONY: unit
 unit:
 	CGO_ENABLED=0 go test -timeout 15m $(PURE)
-	CGO_ENABLED=$(if $(RACE),1,0) go test $(RACE) -timeout 15m $$(go list ./... | grep -v -e /test/e2e -e /test/cluster -e /test/classic -e /test/crash -e /test/lxc -e /test/sim $(PURE:.%=-e %$$))
+	CGO_ENABLED=$(if $(RACE),1,0) go test $(RACE) -timeout 15m $$(go list ./... | grep -v -e /test/e2e -e /test/cluster -e /test/classic -e /test/crash -e /test/lxc -e /test/install -e /test/sim $(PURE:.%=-e %$$))
 	CGO_ENABLED=0 go test -tags clocktest ./signature/clock
 
 # Histories of a cluster that is made up, on all cores: the fixed ones and some that
@@ -136,6 +138,11 @@ soak:
 .PHONY: lxc
 lxc:
 	CGO_ENABLED=0 go test -count=1 -parallel $(or $(E2E_PARALLEL),4) -timeout 10m ./test/lxc
+
+# The packages and the manual's commands, on clean Debian systems with systemd.
+.PHONY: installed
+installed:
+	CGO_ENABLED=0 go test -count=1 -parallel 8 -timeout 15m ./test/install
 
 .PHONY: bench
 bench:

@@ -39,7 +39,7 @@ const maxStuck = 100
 
 // jailed says for people whether rsync is jailed.
 func (n *Node) jailed() string {
-	if n.jail == rsync.Require {
+	if n.rsync().Jail == rsync.Require {
 		return "on"
 	}
 	return "off"
@@ -49,7 +49,7 @@ func (n *Node) jailed() string {
 func (n *Node) Status(ctx context.Context) (control.Status, error) {
 	s := control.Status{Node: control.Self{
 		ID: n.id.String(), Name: n.name, Version: n.release, UptimeSeconds: int64(time.Since(n.started).Seconds()),
-		Listen: n.hub.Addr().String(), Rsync: n.version.String(), Jail: n.jailed(), Drained: n.drained(), Cluster: n.config().Cluster,
+		Listen: n.hub.Addr().String(), Rsync: n.rsync().String(), Jail: n.jailed(), Drained: n.drained(), Cluster: n.config().Cluster,
 	}}
 	about := n.about()
 	s.Node.About = shown(&about)
@@ -202,6 +202,10 @@ func (t *tree) status() control.Tree {
 	s.Frozen, s.Unleased = t.frozen(), t.unleased()
 	now := clock.Now()
 	s.Behind = t.allBehind(now)
+	if m := control.FirstMerge(t.core.FirstMerge()); now.Sub(m.Met) < 24*time.Hour {
+		m.Met = m.Met.UTC()
+		s.FirstMerge = &m
+	}
 	if n, since := t.core.Busy(); n > 0 {
 		s.Busy, s.BusySeconds = int64(n), now.Sub(since).Seconds()
 	}
@@ -221,7 +225,7 @@ func (t *tree) status() control.Tree {
 			continue
 		}
 		if who, is := t.flagged.by(p.Path); is {
-			note.Reason += ". Let it land: chattr -i -a " + signature.Quote(filepath.Join(t.cfg.Load().Path, string(who)))
+			note.Reason += ". Let it land: chattr -i -a " + signature.ShellWord(filepath.Join(t.cfg.Load().Path, string(who)))
 		}
 		s.Blocked = append(s.Blocked, note)
 	}
@@ -458,6 +462,9 @@ func (t *tree) restore(ctx context.Context, r *signature.Root, file string, p si
 func (n *Node) Reload(ctx context.Context, c *config.Config) error {
 	keys, err := c.Keys()
 	if err != nil {
+		return err
+	}
+	if err := n.findRsync(ctx, c); err != nil {
 		return err
 	}
 	before := n.identity.Keys()

@@ -14,14 +14,14 @@ import (
 func (n *Node) exposure(s *control.Status) {
 	c := n.config()
 	s.Notices = append(s.Notices, c.Replaceable...)
-	if n.jail == rsync.Require || len(c.Trees) == 0 {
+	if n.rsync().Jail == rsync.Require || len(c.Trees) == 0 {
 		return
 	}
 	if c.Jail == config.JailAuto && os.Geteuid() == 0 {
 		s.Problems = append(s.Problems, `rsync runs as root without its jail; the log says why, at the start. Give clsync CAP_SYS_ADMIN and namespaces, or accept it by jail = "off" in clsync.toml, then: systemctl restart clsync`)
 	}
-	if n.version.HasHoles() {
-		s.Notices = append(s.Notices, fmt.Sprintf("rsync %s runs without a jail and has known holes, unless your distribution has mended them. Install %s or later", n.version, rsync.SoundVersion))
+	if n.rsync().HasHoles() {
+		s.Notices = append(s.Notices, fmt.Sprintf("rsync %s runs without a jail and has known holes, unless your distribution has mended them. Install %s or later", n.rsync(), rsync.SoundVersion))
 	}
 }
 

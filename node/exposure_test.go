@@ -29,7 +29,9 @@ func TestExposure(t *testing.T) {
 			t.Fatal(err)
 		}
 		var s control.Status
-		(&Node{cfg: cfg, jail: c.jail, version: rsync.Version{Version: c.version}}).exposure(&s)
+		n := &Node{cfg: cfg}
+		n.foundRsync.Store(&Rsync{rsync.Version{Version: c.version}, c.jail})
+		n.exposure(&s)
 		if (s.Problems != nil) != c.problem || (s.Notices != nil) != (c.notice != "") || !strings.Contains(fmt.Sprint(s.Notices), c.notice) {
 			t.Errorf("%+v: problems %q, notices %q", c, s.Problems, s.Notices)
 		}

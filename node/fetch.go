@@ -401,9 +401,10 @@ func (t *tree) runReceiver(ctx context.Context, from signature.NodeID, p message
 	defer cancel(nil)
 	watch.Go(func() { cancel(t.watchQuota(ctx, q, room)) })
 	res, err := rsync.Receive(ctx, rsync.ReceiveSpec{
-		Binary: t.node.rsync, Lane: lane, Limits: rsync.Limits{FileSize: uint64(q.file)},
+		Binary: t.node.rsync().Path, Unconfined: !t.node.rsync().Confines(),
+		Lane: lane, Limits: rsync.Limits{FileSize: uint64(q.file)},
 		StagingDir: dir + "/" + signature.Private + "/staging/" + batch, TreeRoot: dir,
-		CompareDest: compareDest(lane), Build: rsync.Build(p.Argv), Jail: t.node.jail, Logger: t.log,
+		CompareDest: compareDest(lane), Build: rsync.Build(p.Argv), Jail: t.node.rsync().Jail, Logger: t.log,
 	}, &serverConn{s, q.stream})
 	if why := context.Cause(ctx); errors.Is(why, ErrReserve) {
 		return why

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,28 +19,25 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/message"
-	"github.com/clsync/clsync/transfer/rsync"
 	"github.com/clsync/clsync/transfer/session"
 	"github.com/clsync/clsync/transfer/trust"
 )
 
 // A Node is one running daemon.
 type Node struct {
-	log      *slog.Logger
-	name     string
-	id       signature.NodeID
-	program  string // our own binary, for rsync's remote shell and the jail
-	release  string
-	started  time.Time
-	identity *trust.Identity
-	nodes    *trust.Nodes
-	hub      *session.Hub
-	cluster  *gossip.Cluster
-	leases   *leases
-	rsync    string
-	version  rsync.Version
-	jail     rsync.JailMode
-	drain    draining
+	log        *slog.Logger
+	name       string
+	id         signature.NodeID
+	program    string // our own binary, for rsync's remote shell and the jail
+	release    string
+	started    time.Time
+	identity   *trust.Identity
+	nodes      *trust.Nodes
+	hub        *session.Hub
+	cluster    *gossip.Cluster
+	leases     *leases
+	foundRsync atomic.Pointer[Rsync]
+	drain      draining
 
 	mu      sync.Mutex
 	cfg     *config.Config
@@ -121,7 +119,7 @@ func New(c *config.Config, log *slog.Logger, release string) (*Node, error) {
 	if err := n.admitSelf(); err != nil {
 		return nil, err
 	}
-	if err := n.probe(c); err != nil {
+	if err := n.findRsync(context.Background(), c); err != nil {
 		return nil, err
 	}
 	n.hub, err = session.New(session.Config{
@@ -138,20 +136,6 @@ func New(c *config.Config, log *slog.Logger, release string) (*Node, error) {
 		return nil, errors.Join(err, n.hub.Close())
 	}
 	return n, nil
-}
-
-// probe finds rsync and tries the jail, before anything depends on them.
-func (n *Node) probe(c *config.Config) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	var err error
-	if n.version, err = rsync.Probe(ctx, c.Rsync); err != nil {
-		return err
-	}
-	n.rsync = n.version.Path
-	mode := map[config.Jail]rsync.JailMode{config.JailAuto: rsync.Auto, config.JailOff: rsync.Off, config.JailRequire: rsync.Require}[c.Jail]
-	n.jail, err = rsync.ResolveJail(ctx, mode, n.rsync, c.StateDir, n.log)
-	return err
 }
 
 func (n *Node) helper(verb string) []string { return []string{n.program, verb} }

@@ -180,8 +180,9 @@ func (t *tree) runSender(ctx context.Context, to signature.NodeID, w message.Wan
 	lane := rsync.Lane(w.Lane)
 	t.counts.rsyncRuns.Add(1)
 	_, err := rsync.Send(ctx, rsync.SendSpec{
-		Binary: t.node.rsync, Helper: t.node.helper("rsh"), Dir: dir, Lane: lane, Batch: batchName(w.Batch),
-		Names: names, CompareDest: compareDest(lane), Jail: t.node.jail, Logger: t.log,
+		Binary: t.node.rsync().Path, Unconfined: !t.node.rsync().Confines(),
+		Helper: t.node.helper("rsh"), Dir: dir, Lane: lane, Batch: batchName(w.Batch),
+		Names: names, CompareDest: compareDest(lane), Jail: t.node.rsync().Jail, Logger: t.log,
 	}, &pushConn{ctx: ctx, hub: t.node.hub, to: to, push: message.Push{Tree: t.name, Batch: w.Batch, Lane: w.Lane}})
 	return err
 }

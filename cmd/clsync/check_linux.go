@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/clsync/clsync/node"
 	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/transfer/disk"
@@ -74,13 +76,19 @@ func obstacles(ctx context.Context, c *config.Config) error {
 	if _, err := c.Keys(); err != nil {
 		found("key_file: %v", err)
 	}
-	if _, err := rsync.Probe(ctx, c.Rsync); err != nil {
+	if _, err := node.FindRsync(ctx, c, slog.New(slog.DiscardHandler)); errors.Is(err, rsync.ErrVersion) && len(c.Trees) > 0 {
 		found("rsync: %v; clsync does not start without it", err)
 	}
 	if len(wrong) > 0 {
 		return wrong
 	}
 	return nil
+}
+
+// canJail tells whether rsync runs in a jail on this machine.
+func canJail(ctx context.Context, c *config.Config) bool {
+	found, err := node.FindRsync(ctx, c, slog.New(slog.DiscardHandler))
+	return err == nil && found.Jail == rsync.Require
 }
 
 // limits are what the file system of a tree cannot do.

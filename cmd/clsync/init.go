@@ -1,14 +1,19 @@
 package main
 
 import (
+	"bytes"
+	"context"
 	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -22,6 +27,10 @@ type initial struct {
 	name, cluster, keyFile, stateDir, runDir string
 	seeds, trees                             []string
 	newCluster                               bool
+	from                                     string
+
+	invitation config.Invitation
+	keys       trust.Keys // to be written: the invitation's, or new ones
 }
 
 func initCommand(a *app) *cobra.Command {
@@ -30,12 +39,22 @@ func initCommand(a *app) *cobra.Command {
 		Use:   "init",
 		Short: "Write a first configuration and make this node's key",
 		Long: "Write a commented configuration file and make this node's own key. With\n" +
-			"--new-cluster a cluster key is made as well, which is then copied to the other\n" +
-			"nodes. Nothing that exists is overwritten.",
-		Example: "  clsync init --new-cluster --tree www=/srv/www      # on the first node\n" +
-			"  clsync init --tree www=/srv/www --seed 192.0.2.1   # on the others",
+			"--new-cluster a cluster key is made as well. With --from the key and the cluster's\n" +
+			"settings come from an invitation. Nothing that exists is overwritten.",
+		Example: "  clsync init --new-cluster --tree www=/srv/www    # on the first node; on the others:\n" +
+			"  ssh root@server1 clsync invite | clsync init --from - --tree www=/srv/www",
 		Args: usageArgs(cobra.NoArgs),
-		RunE: func(c *cobra.Command, _ []string) error { return in.run(c.OutOrStdout(), a.file()) },
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			if in.from != "" {
+				err = in.readInvitation(c.InOrStdin())
+			} else if in.newCluster {
+				in.keys, err = freshKeys()
+			}
+			if err != nil {
+				return err
+			}
+			return in.run(c.Context(), c.OutOrStdout(), a.file())
+		},
 	}
 	f := c.Flags()
 	f.StringVar(&in.name, "name", "", "this node's name (default: the host name)")
@@ -46,53 +65,80 @@ func initCommand(a *app) *cobra.Command {
 	f.StringSliceVar(&in.seeds, "seed", nil, "address of another node; may be repeated")
 	f.StringSliceVar(&in.trees, "tree", nil, "a tree, as NAME=PATH; may be repeated")
 	f.BoolVar(&in.newCluster, "new-cluster", false, "make a cluster key too")
+	f.StringVar(&in.from, "from", "", "join by the invitation in `FILE`; - is standard input")
 	return c
 }
 
-// text is the configuration file, checked as any other.
-func (in initial) text(file string) (string, *config.Config, error) {
-	set := map[string]string{}
+// settings are those of the invitation and of the flags.
+func (in *initial) settings() (set config.Settings, trees []config.Settings, err error) {
+	set = config.Settings{}
+	maps.Copy(set, in.invitation.Settings)
 	for key, v := range map[string]string{
 		"name": in.name, "cluster": in.cluster, "key_file": in.keyFile, "state_dir": in.stateDir, "run_dir": in.runDir,
 	} {
 		if v != "" {
-			set[key] = fmt.Sprintf("%q", v)
+			set[key] = v
 		}
 	}
-	if len(in.seeds) > 0 {
-		quoted := make([]string, len(in.seeds))
-		for i, s := range in.seeds {
-			quoted[i] = fmt.Sprintf("%q", s)
+	var seeds []string
+	for _, seed := range slices.Concat(in.seeds, in.invitation.Seeds) {
+		if !slices.Contains(seeds, seed) {
+			seeds = append(seeds, seed)
+			set["gossip.seeds"] = seeds
 		}
-		set["gossip.seeds"] = "[" + strings.Join(quoted, ", ") + "]"
 	}
-	var trees []config.Tree
+	if in.keys.Observer() {
+		set["observer"] = true
+	}
 	for _, s := range in.trees {
 		name, path, ok := strings.Cut(s, "=")
-		if !ok {
-			return "", nil, usage("--tree %s: want NAME=PATH", s)
+		if !ok || !utf8.ValidString(path) {
+			return nil, nil, usage("--tree %s: want NAME=PATH, in UTF-8", s)
 		}
-		trees = append(trees, config.Tree{Name: name, Path: path})
+		rules, offered := in.invitation.Trees[name]
+		if in.from != "" && !offered {
+			return nil, nil, usage("the invitation has no tree %s. %s", name, in.offer())
+		}
+		tree := config.Settings{}
+		maps.Copy(tree, rules)
+		tree["tree.name"], tree["tree.path"] = name, path
+		trees = append(trees, tree)
 	}
-	text := config.Template(set, trees...)
-	c, err := config.Parse(file, text)
-	if err != nil {
-		return "", nil, fmt.Errorf("the file would be wrong:\n%w", err)
-	}
-	if in.name == "" { // said once, so that a new host name does not change it
-		in.name = c.Name
-		return in.text(file)
-	}
-	return text, c, nil
+	return set, trees, nil
 }
 
-func (in initial) run(out io.Writer, file string) error {
-	text, c, err := in.text(file)
+// text is the configuration file, checked as any other.
+func (in *initial) text(ctx context.Context, file string) (string, *config.Config, error) {
+	set, trees, err := in.settings()
+	if err != nil {
+		return "", nil, err
+	}
+	c, err := config.Parse(file, config.Template(set, trees...))
+	if err != nil {
+		if in.from != "" {
+			err = fmt.Errorf("%w\nvoters and the trees' rules are those of %s: to change them, edit its clsync.toml and invite again", err, in.invitation.From)
+		}
+		return "", nil, fmt.Errorf("the file would be wrong:\n%w", err)
+	}
+	if c.Name == in.invitation.From {
+		return "", nil, usage("the node that invites is called %s too: give this one another name by --name", c.Name)
+	}
+	set["name"] = c.Name // written down, so that a new host name does not change it
+	if canJail(ctx, c) {
+		set["jail"] = string(config.JailRequire) // so that it is not lost unnoticed
+	}
+	return config.Template(set, trees...), c, nil
+}
+
+func (in *initial) run(ctx context.Context, out io.Writer, file string) error {
+	text, c, err := in.text(ctx, file)
 	if err != nil {
 		return err
 	}
+	had, _ := c.Keys() // a file that cannot be read is in the way, too
+	writeKey := in.keys.Len() > 0 && !bytes.Equal(had.Text(), in.keys.Text())
 	fresh := []string{file}
-	if in.newCluster {
+	if writeKey {
 		fresh = append(fresh, c.KeyFile)
 	}
 	for _, name := range fresh { // before anything is made
@@ -115,8 +161,8 @@ func (in initial) run(out io.Writer, file string) error {
 	if err != nil {
 		return err
 	}
-	if in.newCluster {
-		if err := newClusterKey(c.KeyFile); err != nil {
+	if writeKey {
+		if err := trust.WriteKeyFile(c.KeyFile, in.keys); err != nil {
 			return err
 		}
 	}
@@ -140,39 +186,84 @@ func writeNew(name, text string) error {
 	return errors.Join(err, f.Close())
 }
 
+const mergeRules = `
+Files that are already there are merged when the nodes meet:
+  only here, only there  copied to the other side
+  different              the newer one is shown, the other is kept as a conflict
+  equal                  get the owner and mode of the node that was started first
+A file that the cluster has lately deleted or replaced is kept as a conflict too.
+Once the nodes have met, clsync status has the numbers.`
+
+// classicAlias is where the package leaves the name clsync to the service of 0.4.5, if that was in use.
+const classicAlias = "/etc/systemd/system/clsync.service"
+
 // next says what was made and what to do now.
-func (in initial) next(file string, c *config.Config, id string) string {
+func (in *initial) next(file string, c *config.Config, id string) string {
 	var b strings.Builder
 	say := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	say("Wrote %s", file)
 	say("This node is %s, key %s (in %s)", c.Name, id, c.NodeKey())
 	if in.newCluster {
-		say("Made the cluster key %s", c.KeyFile)
+		say("Made the cluster key %s; whoever has it is a member", c.KeyFile)
+	} else if in.from != "" {
+		say("It joins the cluster %s through %s", c.Cluster, terminal(strings.Join(c.Gossip.Seeds, ", ")))
+	}
+	if len(c.Trees) > 0 && !in.newCluster {
+		say(mergeRules)
 	}
 	say("\nNext:")
-	step := 0
-	todo := func(format string, args ...any) {
-		step++
-		say("  %d. %s", step, fmt.Sprintf(format, args...))
+	for i, step := range in.steps(file, c, id) {
+		say("  %d. %s", i+1, terminal(step))
 	}
-	if in.newCluster {
-		todo("Copy %s to the other nodes, as root, mode 600.\n     Whoever has it is a member of the cluster.", c.KeyFile)
-	} else if _, err := os.Lstat(c.KeyFile); err != nil {
+	return b.String()
+}
+
+func (in *initial) steps(file string, c *config.Config, id string) (steps []string) {
+	todo := func(format string, args ...any) { steps = append(steps, fmt.Sprintf(format, args...)) }
+	absent := func(path string) bool {
+		_, err := os.Stat(path)
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	if absent(c.KeyFile) {
 		todo("Copy the cluster key from another node to %s, as root, mode 600.", c.KeyFile)
 	}
-	if len(c.Trees) == 0 {
+	if len(c.Trees) == 0 && !c.Observer {
 		todo("Name the folders to replicate, as [[tree]] in %s.", file)
 	}
-	if len(c.Gossip.Seeds) == 0 {
+	if len(c.Gossip.Seeds) == 0 && !in.newCluster {
 		todo("If multicast does not reach the other nodes, name one as a seed in %s.", file)
 	}
+	if in.invitation.Admit == config.AdmitKnown {
+		todo("On the other nodes add %q to known_nodes, then: systemctl reload clsync", id)
+	}
+	services, trees := "clsync", ""
 	for _, t := range c.Trees {
-		if _, err := os.Stat(t.Path); errors.Is(err, fs.ErrNotExist) {
+		if absent(t.Path) {
 			todo("mkdir -p %s", signature.ShellQuote(t.Path))
 		}
+		for _, program := range []string{t.Hooks, t.OnSplitBrain} {
+			if filepath.IsAbs(program) && absent(program) {
+				todo("Copy %s from %s: an invitation brings no programs.", program, in.invitation.From)
+			}
+		}
+		if t.Lease {
+			services = "clsync clsync-guard"
+		}
+		trees += " --tree " + signature.ShellQuote(t.Name+"="+t.Path)
+	}
+	if to, _ := os.Readlink(classicAlias); filepath.Base(to) == "clsync-classic.service" {
+		todo("rm %s; systemctl daemon-reload  # your old service goes on as clsync-classic", classicAlias)
 	}
 	todo("clsync check-config %s", signature.ShellQuote(file))
-	todo("systemctl enable --now clsync")
+	todo("systemctl enable --now %s", services)
+	if in.newCluster {
+		host, _ := os.Hostname()
+		invite := "clsync invite"
+		if abs, _ := filepath.Abs(file); abs != config.DefaultPath {
+			invite = signature.ShellQuote(invite + " --config " + signature.ShellQuote(abs)) // two shells read it
+		}
+		todo("On each other server: ssh %s %s | clsync init --from -%s", signature.ShellQuote("root@"+or(host, c.Name)), invite, trees)
+	}
 	todo("clsync status")
-	return b.String()
+	return steps
 }

@@ -62,14 +62,6 @@ func (a *app) observerKeys() (trust.Keys, error) {
 	return keys.ForObserver(cfg.Cluster), err
 }
 
-func newClusterKey(file string) error {
-	keys, err := freshKeys()
-	if err != nil {
-		return err
-	}
-	return trust.WriteKeyFile(file, keys)
-}
-
 // keepPrivate closes a file to others that a shell has made for our output with the usual umask.
 func keepPrivate(out io.Writer) error {
 	f, ok := out.(*os.File)

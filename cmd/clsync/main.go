@@ -135,7 +135,7 @@ func rootCommand(start starter) *cobra.Command {
 	})
 	root.PersistentFlags().StringVarP(&a.config, "config", "c", "", "configuration file (default "+config.DefaultPath+")")
 	root.PersistentFlags().StringVar(&a.socket, "socket", "", "control socket of the daemon (default: as configured)")
-	root.AddCommand(nodeCommand(a), guardCommand(a), checkCommand(a), initCommand(a), keygenCommand(a), statusCommand(a),
+	root.AddCommand(nodeCommand(a), guardCommand(a), checkCommand(a), initCommand(a), inviteCommand(a), demoCommand(), keygenCommand(a), statusCommand(a),
 		nodesCommand(a), liveCommand(), conflictsCommand(a), brakeCommand(a), unitsCommand(a), drainCommand(a), hookCommand(),
 		joinCommand(a), acceptCommand(a), resyncCommand(a), verifyCommand(a), repairCommand(a), missingCommand(a), versionCommand())
 	a.completeNames(root)

@@ -33,7 +33,8 @@ type engine interface {
 type starter func(c *config.Config, log *slog.Logger) (engine, error)
 
 func nodeCommand(a *app) *cobra.Command {
-	return &cobra.Command{
+	var demo bool
+	cmd := &cobra.Command{
 		Use:   "node",
 		Short: "Run the daemon",
 		Long: "Run the daemon in the foreground, as systemd wants it.\n\n" +
@@ -48,9 +49,13 @@ func nodeCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			c.Demo = demo
 			return newDaemon(c).run(a.start)
 		},
 	}
+	cmd.Flags().BoolVar(&demo, "demo", false, "be a node of clsync demo")
+	cmd.Flags().Lookup("demo").Hidden = true
+	return cmd
 }
 
 // A daemon is the process around an engine: signals, systemd, the log.

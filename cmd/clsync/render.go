@@ -37,12 +37,17 @@ func statusText(s control.Status) string {
 	if s.Node.Drained {
 		b.WriteString("\nIt is drained and takes no unit, until: clsync drain --undo\n")
 	}
+	for _, t := range s.Trees {
+		if m := t.FirstMerge; m != nil && m.OnlyHere+m.OnlyThere+m.Different+m.Equal > 0 {
+			fmt.Fprintf(&b, "\nFirst merge of %s: %d only here, %d only there, %d different, %d equal.\n", t.Name, m.OnlyHere, m.OnlyThere, m.Different, m.Equal)
+		}
+	}
 	if n := kept(s); n > 0 {
 		fmt.Fprintf(&b, "\nKept from conflicts: %d. To see them: clsync conflicts list\n", n)
 	}
 	about := fmt.Sprintf("%s of cluster %s, clsync %s, up %s, listens on %s, rsync %s, jail %s",
 		s.Node.Name, s.Node.Cluster, s.Node.Version, ago(time.Duration(s.Node.UptimeSeconds)*time.Second),
-		s.Node.Listen, or(s.Node.Rsync, "unknown"), or(s.Node.Jail, "unknown"))
+		s.Node.Listen, or(s.Node.Rsync, "none"), or(s.Node.Jail, "unknown"))
 	fmt.Fprintf(&b, "\n%s\n", strings.Join(wrap(about, width), "\n"))
 	if a := s.Node.About; a != nil && len(a.Keys) > 0 {
 		fmt.Fprintf(&b, "Cluster key: uses %s", a.Keys[0])

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"runtime"
@@ -28,6 +29,12 @@ var helpers map[string]func(args []string) int
 
 // What asks a node, or prepares one, is of no use here.
 func checkCommand(*app) *cobra.Command { return forNodes("check-config", "Check a configuration file") }
+
+func canJail(context.Context, *config.Config) bool { return false }
+
+func demoCommand() *cobra.Command {
+	return forNodes("demo", "Show three nodes at work on this machine")
+}
 
 func conflictsCommand(*app) *cobra.Command {
 	return forNodes("conflicts", "List what the conflict store holds, and give it back")

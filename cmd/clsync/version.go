@@ -1,10 +1,12 @@
 package main
 
 import (
+	_ "embed"
 	"encoding/json"
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,18 +14,24 @@ import (
 	"github.com/clsync/clsync/transfer/trust"
 )
 
-// release is set by the build: -ldflags "-X main.release=1.2.3".
+//go:embed VERSION
+var versionFile string
+
+// release may be set by a build, in place of the file's: -ldflags "-X main.release=1.2.3".
 var release string
 
-// version is the release, or what the build says of itself.
-func version() string {
-	if release != "" {
-		return release
+func version() string { return or(release, strings.TrimSpace(versionFile)) }
+
+// commit is what the program was built from, if the build has noted that.
+func commit() string {
+	if b, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range b.Settings {
+			if s.Key == "vcs.revision" {
+				return s.Value
+			}
+		}
 	}
-	if b, ok := debug.ReadBuildInfo(); ok && b.Main.Version != "" && b.Main.Version != "(devel)" {
-		return b.Main.Version
-	}
-	return "devel"
+	return ""
 }
 
 func versionCommand() *cobra.Command {
@@ -40,7 +48,8 @@ func versionCommand() *cobra.Command {
 				Messages []uint64 `json:"messages"` // versions; two nodes need one in common
 				Go       string   `json:"go"`
 				System   string   `json:"system"`
-			}{"clsync/version/1", version(), trust.ALPN, message.Versions, runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
+				Commit   string   `json:"commit,omitempty"`
+			}{"clsync/version/1", version(), trust.ALPN, message.Versions, runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH, commit()}
 			if asJSON {
 				return json.NewEncoder(c.OutOrStdout()).Encode(v)
 			}

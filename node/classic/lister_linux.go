@@ -9,6 +9,6 @@ import (
 // takesLists tells whether program is an rsync that follows no foreign link on its
 // way to a path that it is told of.
 func takesLists(ctx context.Context, program string) bool {
-	_, err := rsync.Probe(ctx, program)
-	return err == nil
+	v, err := rsync.Probe(ctx, program)
+	return err == nil && v.Confines()
 }

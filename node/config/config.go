@@ -49,6 +49,9 @@ type Config struct {
 	Multicast Multicast
 	Trees     []Tree
 
+	// Demo is set for the nodes of "clsync demo". Nobody else has their key or can write to their
+	// trees, so an old rsync needs no jail.
+	Demo bool
 	// Idle are patterns that match nothing as they are written. check-config refuses them.
 	// A daemon logs them and goes on: releases before this one took them in silence.
 	Idle Errors

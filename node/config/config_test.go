@@ -372,7 +372,7 @@ func TestDiff(t *testing.T) {
 }
 
 func TestTemplateIsAConfiguration(t *testing.T) {
-	text := Template(map[string]string{"name": `"a"`}, Tree{Name: "www", Path: "/srv/www"})
+	text := Template(Settings{"name": "a"}, Settings{"tree.name": "www", "tree.path": "/srv/www"})
 	c, err := Parse("f", text)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)
@@ -382,7 +382,7 @@ func TestTemplateIsAConfiguration(t *testing.T) {
 	}
 	// What is commented out must be right as well.
 	var all strings.Builder
-	for line := range strings.Lines(Template(map[string]string{"name": `"a"`})) {
+	for line := range strings.Lines(Template(Settings{"name": "a"})) {
 		if s, ok := strings.CutPrefix(line, "# "); ok && (strings.Contains(s, " = ") || strings.HasPrefix(s, "[[")) {
 			line = s
 		}

@@ -39,7 +39,7 @@ var nodeOptions = []option[Config]{
 		at: func(c *Config) any { return &c.Listen }, check: func(c *Config) error { return checkListen(c.Listen) }},
 	{key: "advertise", show: `"192.0.2.1:7370"`, doc: "What peers are told to dial: an address with its port. Default: found out.",
 		at: func(c *Config) any { return &c.Advertise }, check: func(c *Config) error { return checkAdvertise(c.Advertise) }},
-	{key: "rsync", def: `"rsync"`, doc: "The rsync program, version 3.5.0 or later.",
+	{key: "rsync", def: `"rsync"`, doc: "The rsync program, version 3.2 or later; without a jail 3.5.0 or later. A node without trees needs none.",
 		at: func(c *Config) any { return &c.Rsync }, check: func(c *Config) error { return checkProgram(c.Rsync) }},
 	{key: "jail", def: `"auto"`, doc: `Jail rsync: "auto" (where the privileges are there), "require", "off".`,
 		at: func(c *Config) any { return &c.Jail }, check: func(c *Config) error {

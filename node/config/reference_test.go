@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "rewrite the option table in the README")
+var update = flag.Bool("update", false, "rewrite the option table in docs/configuration.md")
 
-// TestReadme keeps the README's option table, and clsync.toml(5), equal to the options.
-func TestReadme(t *testing.T) {
-	generated(t, "../../README.md", "<!-- options -->\n", "<!-- /options -->", reference())
+// TestReference keeps the manual's option table, and clsync.toml(5), equal to the options.
+func TestReference(t *testing.T) {
+	generated(t, "../../docs/configuration.md", "<!-- options -->\n", "<!-- /options -->", reference())
 	generated(t, "../../packaging/man/clsync.toml.5", ".\\\" BEGIN options\n", ".\\\" END options\n", manual())
 }
 
@@ -80,7 +80,7 @@ func roff(s string) string {
 	return s
 }
 
-// reference returns the table of all options for the README, in Markdown.
+// reference returns the table of all options for docs/configuration.md, in Markdown.
 func reference() string {
 	var b strings.Builder
 	b.WriteString("| key | default | reload | meaning |\n|---|---|---|---|\n")

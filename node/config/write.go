@@ -1,14 +1,18 @@
 package config
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 )
 
-// Template returns the commented file that "clsync init" writes: every option
-// with its default, commented out, and the trees given. set holds values, as they
-// would stand in the file, by the option's full name ("name", "gossip.seeds").
-func Template(set map[string]string, trees ...Tree) string {
+// Settings are values of options by their full names ("name", "gossip.seeds", "tree.path").
+// A value is a string, a bool, a number, or a list of these.
+type Settings map[string]any
+
+// Template returns the commented file that "clsync init" writes: the settings and trees
+// given, and every other option with its default, commented out.
+func Template(set Settings, trees ...Settings) string {
 	var b strings.Builder
 	b.WriteString("# clsync: configuration of one node. Unknown keys are errors.\n" +
 		"# Check it with: clsync check-config FILE\n" +
@@ -20,9 +24,7 @@ func Template(set map[string]string, trees ...Tree) string {
 	section(&b, "multicast.", multicastOptions, set)
 	for _, t := range trees {
 		b.WriteString("\n[[tree]]\n")
-		section(&b, "tree.", treeOptions, map[string]string{
-			"tree.name": fmt.Sprintf("%q", t.Name), "tree.path": fmt.Sprintf("%q", t.Path),
-		})
+		section(&b, "tree.", treeOptions, t)
 	}
 	if len(trees) == 0 {
 		var example strings.Builder
@@ -32,14 +34,14 @@ func Template(set map[string]string, trees ...Tree) string {
 	return b.String()
 }
 
-func section[T any](b *strings.Builder, prefix string, options []option[T], set map[string]string) {
+func section[T any](b *strings.Builder, prefix string, options []option[T], set Settings) {
 	for _, o := range options {
 		mark, value := "# ", o.show
 		if value == "" {
 			value = o.def
 		}
 		if v, ok := set[prefix+o.key]; ok {
-			mark, value = "", v
+			mark, value = "", tomlValue(v)
 		}
 		doc := o.doc
 		if o.live {
@@ -47,4 +49,21 @@ func section[T any](b *strings.Builder, prefix string, options []option[T], set 
 		}
 		fmt.Fprintf(b, "\n# %s\n%s%s = %s\n", doc, mark, o.key, value)
 	}
+}
+
+// tomlValue writes one value on one line, whatever is in it.
+func tomlValue(v any) string {
+	switch v := v.(type) {
+	case bool, int64, json.Number:
+		return fmt.Sprint(v)
+	case []string:
+		return tomlList(v)
+	case []any:
+		all := make([]string, len(v))
+		for i, item := range v {
+			all[i] = fmt.Sprint(item)
+		}
+		return tomlList(all)
+	}
+	return tomlString(fmt.Sprint(v))
 }

@@ -113,45 +113,46 @@ const (
 
 // A Tree is one replicated folder on this node.
 type Tree struct {
-	Name          string     `json:"name"`
-	Path          string     `json:"path"`
-	State         TreeState  `json:"state"`
-	Reason        string     `json:"reason,omitempty"`
-	Backend       string     `json:"backend"` // of the monitor
-	BackendReason string     `json:"backend_reason,omitempty"`
-	Files         int64      `json:"files"`               // paths of every type
-	Pending       int64      `json:"pending"`             // wanted here and not landed
-	PendingBytes  int64      `json:"pending_bytes"`       // of these
-	Blocked       []PathNote `json:"blocked"`             // cannot land
-	Missing       []PathNote `json:"missing,omitempty"`   // wait for a content that no connected node has
-	Busy          int64      `json:"busy"`                // being written, waited for
-	BusySeconds   float64    `json:"busy_seconds"`        // of the oldest of these
-	Writing       []PathNote `json:"writing,omitempty"`   // of these: changed here without a rest
-	Open          []PathNote `json:"open,omitempty"`      // and changed elsewhere, while a program has them open here
-	Conflicts     int64      `json:"conflicts"`           // states kept in the conflict store
-	Unreadable    []PathNote `json:"unreadable"`          // cannot be looked at
-	Queue         int64      `json:"queue"`               // hints not yet looked at
-	KeptLost      int64      `json:"kept_lost,omitempty"` // states that were kept, and deleted with .clsync within a day
-	Undecided     int64      `json:"undecided"`           // paths with several versions, no verdict yet
-	Local         int64      `json:"local"`               // changed here on a receive-only tree
-	LocalPaths    []PathNote `json:"local_paths,omitempty"`
-	Lacking       []PathNote `json:"lacking,omitempty"`      // landed without attributes that this disk cannot keep
-	IndexDamage   string     `json:"index_damage,omitempty"` // why the index was begun anew, until IndexAside is removed
-	IndexAside    string     `json:"index_aside,omitempty"`  // the damaged file
-	Flagged       []PathNote `json:"flagged,omitempty"`      // immutable or append-only here, which no other node gets
-	Joining       []string   `json:"joining,omitempty"`      // nodes to be heard before anything is sent; the index was lost
-	Disputed      []PathNote `json:"disputed,omitempty"`     // listed otherwise by a node that knows the same
-	Resting       int64      `json:"resting"`                // replaced files that a program still holds open
-	Held          []PathNote `json:"held,omitempty"`         // units into which nothing is applied, and why
-	Frozen        []PathNote `json:"frozen,omitempty"`       // units that stand still here since a handover, and why
-	Unleased      []PathNote `json:"unleased,omitempty"`     // units that run here without their lease, and others change
-	Behind        []Behind   `json:"behind,omitempty"`       // units that run
-	Braked        int64      `json:"braked"`                 // deletions of others that are held back
-	BrakedSince   *time.Time `json:"braked_since,omitempty"`
-	Scrub         *Scrub     `json:"scrub,omitempty"`
-	Rotten        []PathNote `json:"rotten,omitempty"` // content that its disk has changed by itself
-	Counters      Counters   `json:"counters"`
-	Peers         []Lag      `json:"peers"`
+	Name          string      `json:"name"`
+	Path          string      `json:"path"`
+	State         TreeState   `json:"state"`
+	Reason        string      `json:"reason,omitempty"`
+	Backend       string      `json:"backend"` // of the monitor
+	BackendReason string      `json:"backend_reason,omitempty"`
+	Files         int64       `json:"files"`             // paths of every type
+	Pending       int64       `json:"pending"`           // wanted here and not landed
+	PendingBytes  int64       `json:"pending_bytes"`     // of these
+	Blocked       []PathNote  `json:"blocked"`           // cannot land
+	Missing       []PathNote  `json:"missing,omitempty"` // wait for a content that no connected node has
+	Busy          int64       `json:"busy"`              // being written, waited for
+	BusySeconds   float64     `json:"busy_seconds"`      // of the oldest of these
+	Writing       []PathNote  `json:"writing,omitempty"` // of these: changed here without a rest
+	Open          []PathNote  `json:"open,omitempty"`    // and changed elsewhere, while a program has them open here
+	Conflicts     int64       `json:"conflicts"`         // states kept in the conflict store
+	Unreadable    []PathNote  `json:"unreadable"`        // cannot be looked at
+	Queue         int64       `json:"queue"`             // hints not yet looked at
+	FirstMerge    *FirstMerge `json:"first_merge,omitempty"`
+	KeptLost      int64       `json:"kept_lost,omitempty"` // states that were kept, and deleted with .clsync within a day
+	Undecided     int64       `json:"undecided"`           // paths with several versions, no verdict yet
+	Local         int64       `json:"local"`               // changed here on a receive-only tree
+	LocalPaths    []PathNote  `json:"local_paths,omitempty"`
+	Lacking       []PathNote  `json:"lacking,omitempty"`      // landed without attributes that this disk cannot keep
+	IndexDamage   string      `json:"index_damage,omitempty"` // why the index was begun anew, until IndexAside is removed
+	IndexAside    string      `json:"index_aside,omitempty"`  // the damaged file
+	Flagged       []PathNote  `json:"flagged,omitempty"`      // immutable or append-only here, which no other node gets
+	Joining       []string    `json:"joining,omitempty"`      // nodes to be heard before anything is sent; the index was lost
+	Disputed      []PathNote  `json:"disputed,omitempty"`     // listed otherwise by a node that knows the same
+	Resting       int64       `json:"resting"`                // replaced files that a program still holds open
+	Held          []PathNote  `json:"held,omitempty"`         // units into which nothing is applied, and why
+	Frozen        []PathNote  `json:"frozen,omitempty"`       // units that stand still here since a handover, and why
+	Unleased      []PathNote  `json:"unleased,omitempty"`     // units that run here without their lease, and others change
+	Behind        []Behind    `json:"behind,omitempty"`       // units that run
+	Braked        int64       `json:"braked"`                 // deletions of others that are held back
+	BrakedSince   *time.Time  `json:"braked_since,omitempty"`
+	Scrub         *Scrub      `json:"scrub,omitempty"`
+	Rotten        []PathNote  `json:"rotten,omitempty"` // content that its disk has changed by itself
+	Counters      Counters    `json:"counters"`
+	Peers         []Lag       `json:"peers"`
 }
 
 // A Scrub is how far the reading of all contents has got, which finds what disks change
@@ -265,4 +266,13 @@ type Conflict struct {
 	MTime   time.Time `json:"mtime"`
 	Object  string    `json:"object"`               // path of the kept object on this machine
 	ObjB64  string    `json:"object_b64,omitempty"` // filled in by Escape
+}
+
+// FirstMerge counts the files that a tree had when it first met a peer.
+type FirstMerge struct {
+	Met       time.Time `json:"met"`
+	OnlyHere  int64     `json:"only_here"`
+	OnlyThere int64     `json:"only_there"`
+	Different int64     `json:"different"`
+	Equal     int64     `json:"equal"`
 }

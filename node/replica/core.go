@@ -157,6 +157,7 @@ type Core struct {
 	terms       map[string]term      // of the units that are held here
 
 	points points
+	first  firstMerge
 
 	units   map[string]*splitUnit
 	crowded bool                                     // units are more than are remembered, and it was said
@@ -302,8 +303,10 @@ func New(cfg Config, ix Index, s Start) *Core {
 			c.shaken[parent] = true
 		}
 	}
+	c.first.counting = len(s.Members) == 0
 	var paths []signature.Path
 	c.ix.Ascend("", func(r signature.Record) bool {
+		c.countFirstMerge(signature.Record{}, r)
 		if listedAlive(r) {
 			c.liveUp(r.Path)
 		}
@@ -521,6 +524,7 @@ func (c *Core) put(r signature.Record) {
 		r.Held, r.Shown, r.Mark = signature.Held{}, signature.Signature{}, signature.StatMark{} // all of it is over
 	}
 	c.ix.Put(r)
+	c.countFirstMerge(old, r)
 	c.outlive(old, r)
 	c.regroup(old, r)
 	c.relisted(old, r)

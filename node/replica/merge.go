@@ -24,6 +24,7 @@ func (c *Core) cutIn(now time.Time, ev CutIn, fx *Effects) {
 		fx.Notices = append(fx.Notices, *alarm)
 		return
 	}
+	c.first.met(now)
 	c.takeRuns(now, ev.Cut.Runs, fx)
 	floor := c.floor.Clone()
 	c.sink(ev.Cut.Floor)

@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"bufio"
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,41 +15,11 @@ import (
 	"github.com/clsync/clsync/test/fixture"
 )
 
-// minbase returns a root file system made by debootstrap, kept between runs.
-func minbase(t *testing.T) string {
-	t.Helper()
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		cluster.Unable(t, "needs a cache folder for the root file system: ", err)
-	}
-	suite := "stable"
-	if f, err := os.Open("/etc/os-release"); err == nil {
-		for s := bufio.NewScanner(f); s.Scan(); {
-			if v, ok := strings.CutPrefix(s.Text(), "VERSION_CODENAME="); ok {
-				suite = v
-			}
-		}
-		f.Close()
-	}
-	dir := filepath.Join(cache, "clsync-test", "minbase-"+suite)
-	if _, err := os.Stat(filepath.Join(dir, "etc", "os-release")); err == nil {
-		return dir
-	}
-	part := dir + ".part"
-	must(t, errors.Join(os.RemoveAll(part), os.MkdirAll(part, 0o755)))
-	if out, err := exec.Command("debootstrap", "--variant=minbase", suite, part).CombinedOutput(); err != nil {
-		lines := strings.Split(strings.TrimSpace(string(out)), "\n")
-		cluster.Unable(t, "needs a Debian mirror: debootstrap: ", err, ": ", lines[len(lines)-1])
-	}
-	must(t, os.Rename(part, dir))
-	return dir
-}
-
 // TestRootFileSystem_I1 puts a whole Debian on a and wants it everywhere.
 func TestRootFileSystem_I1(t *testing.T) {
 	t.Parallel()
 	cluster.Need(t, "debootstrap")
-	root := minbase(t)
+	root := cluster.Debian(t)
 	c := connected(t, cluster.Options{Nodes: 3, FS: cluster.Ext4, DiskSize: 2 << 30})
 	a := c.Nodes[0]
 	command(t, "cp", "-a", root+"/.", a.Tree())

@@ -57,7 +57,7 @@ func TestSinceWhenANodeIsAway(t *testing.T) {
 }
 
 // TestKeyIsChangedWhileAllRuns takes the cluster key through the three rounds of the
-// README, with changes under way. Who has the old key alone is a stranger afterwards.
+// manual, with changes under way. Who has the old key alone is a stranger afterwards.
 func TestKeyIsChangedWhileAllRuns(t *testing.T) {
 	t.Parallel()
 	c := connected(t, cluster.Options{Nodes: 3})

@@ -8,105 +8,19 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/clsync/clsync/test/guide"
 )
-
-// A step is one command of docs/lxc.md, the servers it is meant for, and what it prints.
-type step struct {
-	servers []string
-	command string
-	prints  string
-}
-
-var (
-	prompt  = regexp.MustCompile(`^(server\d)# (.*)`)
-	aServer = regexp.MustCompile(`server\d`)
-)
-
-// guide reads the commands of docs/lxc.md, by heading. Those without a prompt are for the
-// servers that the paragraph before them names.
-func guide(t testing.TB) map[string][]step {
-	t.Helper()
-	text, err := os.ReadFile("../../docs/lxc.md")
-	must(t, err)
-	steps := map[string][]step{}
-	heading, paragraph := "", ""
-	for block := range strings.SplitSeq(string(text), "\n\n") {
-		if !strings.HasPrefix(block, "    ") {
-			if strings.HasPrefix(block, "#") {
-				heading = strings.TrimLeft(block, "# ")
-			}
-			paragraph = block
-			continue
-		}
-		indent := block[:len(block)-len(strings.TrimLeft(block, " "))]
-		lines := strings.Split(strings.TrimRight(strings.ReplaceAll("\n"+block, "\n"+indent, "\n")[1:], "\n"), "\n")
-		if prompt.MatchString(lines[0]) {
-			steps[heading] = append(steps[heading], prompted(lines)...)
-			continue
-		}
-		servers := aServer.FindAllString(strings.ReplaceAll(paragraph, "both servers", "server1 server2"), -1)
-		slices.Sort(servers)
-		servers = slices.Compact(servers)
-		for _, l := range lines {
-			steps[heading] = append(steps[heading], step{servers: servers, command: l})
-		}
-	}
-	return steps
-}
-
-// prompted reads commands with what they read and print.
-func prompted(lines []string) (all []step) {
-	here := false
-	for _, l := range lines {
-		m := prompt.FindStringSubmatch(l)
-		switch {
-		case here:
-			all[len(all)-1].command += "\n" + l
-			here = l != "E"
-		case m != nil:
-			all, here = append(all, step{servers: m[1:2], command: m[2]}), strings.HasSuffix(m[2], "<<'E'")
-		default:
-			all[len(all)-1].prints += l + "\n"
-		}
-	}
-	return all
-}
-
-var anUnit = regexp.MustCompile(`[KMG]iB`)
-
-// printed is the pattern of what a command prints: numbers, times and digests differ, lines
-// may be broken elsewhere, and "..." stands for more.
-func printed(text string) *regexp.Regexp {
-	var words []string
-	for _, w := range strings.Fields(text) {
-		switch {
-		case w == "...":
-			w = `.*`
-		case w == "-": // a time that has not begun
-			w = `(-|\S+ s)`
-		case strings.Contains(w, "iB"):
-			w = anUnit.ReplaceAllString(regexp.QuoteMeta(w), `[KMG]?i?B`)
-		case strings.ContainsAny(aServer.ReplaceAllString(strings.ReplaceAll(w, "c1", ""), ""), "0123456789"):
-			w = `\S+`
-		default:
-			w = regexp.QuoteMeta(w)
-		}
-		words = append(words, w)
-	}
-	return regexp.MustCompile("(?s)" + strings.Join(words, `\s+`))
-}
 
 // Commands that cannot run on these machines, or need not.
 var (
-	elsewhere = regexp.MustCompile(`^(make build|apt-get install .*)$`)
+	elsewhere = regexp.MustCompile(`^apt install `) // test/install does that
 	copies    = regexp.MustCompile(`^scp -p (\S+) root@(server\d):(\S+)$`)
-	// What only looks, or is refused, may have to be done again: the guide says "soon".
-	looking = regexp.MustCompile(`^(clsync (status|verify|units (list|show)|conflicts list)|lxc-info|tail|diff)\b`)
 )
 
 // follow runs the commands of one part of the guide, in order. What is for several servers
 // is done on one after the other; between is called in between.
-func follow(t testing.TB, all []*machine, steps []step, between func()) {
+func follow(t testing.TB, all []*machine, steps []guide.Step, between func()) {
 	t.Helper()
 	if len(steps) == 0 {
 		t.Fatal("docs/lxc.md has no such part any more")
@@ -116,10 +30,10 @@ func follow(t testing.TB, all []*machine, steps []step, between func()) {
 	}
 	for i := 0; i < len(steps); {
 		end := i + 1
-		for end < len(steps) && len(steps[i].servers) > 1 && slices.Equal(steps[end].servers, steps[i].servers) {
+		for end < len(steps) && len(steps[i].Servers) > 1 && slices.Equal(steps[end].Servers, steps[i].Servers) {
 			end++
 		}
-		for j, name := range steps[i].servers {
+		for j, name := range steps[i].Servers {
 			if j > 0 && between != nil {
 				between()
 			}
@@ -132,39 +46,39 @@ func follow(t testing.TB, all []*machine, steps []step, between func()) {
 }
 
 // follow runs one command.
-func (m *machine) follow(s step, find func(string) *machine) {
+func (m *machine) follow(s guide.Step, find func(string) *machine) {
 	m.t.Helper()
 	began := time.Now()
 	defer func() {
-		m.t.Logf("%s# %s (%v)", m.name, strings.SplitN(s.command, "\n", 2)[0], time.Since(began).Round(time.Millisecond))
+		m.t.Logf("%s# %s (%v)", m.name, strings.SplitN(s.Command, "\n", 2)[0], time.Since(began).Round(time.Millisecond))
 	}()
-	if elsewhere.MatchString(s.command) {
+	if elsewhere.MatchString(s.Command) {
 		return
 	}
-	if c := copies.FindStringSubmatch(s.command); c != nil { // there is no sshd
+	if c := copies.FindStringSubmatch(s.Command); c != nil { // there is no sshd
 		other, file := find(c[2]), "/root/"+filepath.Base(c[1])
 		m.must("cp -p " + c[1] + " /root")
 		must(m.t, os.Rename(m.dir+file, other.dir+file))
 		other.must("mv " + file + " " + c[3])
 		return
 	}
-	if strings.HasPrefix(s.command, "ID=") { // the guide's is an example
+	if strings.HasPrefix(s.Command, "ID=") { // the guide's is an example
 		out := m.must("clsync conflicts list")
 		m.said = "ID=" + strings.Fields(strings.Split(out, "\n")[1])[0] + "\n"
 		return
 	}
-	want := printed(s.prints)
-	if !looking.MatchString(s.command) && !strings.HasPrefix(s.prints, "clsync: ") {
-		run := s.command
+	want := guide.Printed(s.Prints)
+	if !s.Repeatable() {
+		run := s.Command
 		if strings.HasPrefix(run, "clsync conflicts diff") { // 1 says that they differ
 			run += " || [ $? = 1 ]"
 		}
 		if out := m.must(m.said + run); !want.MatchString(out) {
-			m.t.Errorf("%s# %s prints\n%s\nand not as in the guide\n%s", m.name, s.command, out, s.prints)
+			m.t.Errorf("%s# %s prints\n%s\nand not as in the guide\n%s", m.name, s.Command, out, s.Prints)
 		}
 		return
 	}
-	m.shows(m.said+s.command, want.String())
+	m.shows(m.said+s.Command, want.String())
 }
 
 // shows waits until a command prints what matches a pattern.
@@ -191,7 +105,7 @@ func (m *machine) writes() {
 }
 
 // firstContainer follows the guide until c1 has been handed over to server2.
-func firstContainer(t testing.TB, all []*machine, parts map[string][]step) {
+func firstContainer(t testing.TB, all []*machine, parts map[string][]guide.Step) {
 	t.Helper()
 	for _, part := range []string{"1. Install", "2. Keys", "3. Configure"} {
 		follow(t, all, parts[part], nil)
@@ -204,11 +118,11 @@ func firstContainer(t testing.TB, all []*machine, parts map[string][]step) {
 	}
 }
 
-// The guide, command by command: from two bare servers to a container that fails over by the
+// The guide, command by Command: from two bare servers to a container that fails over by the
 // vote of an observer, and to what is to be done when the dead server returns.
 func TestGuide(t *testing.T) {
 	t.Parallel()
-	all, parts := machines(t, 3), guide(t)
+	all, parts := machines(t, 3), guide.Read(t, "docs/lxc.md")
 	one, two := all[0], all[1]
 	firstContainer(t, all, parts)
 	follow(t, all, parts["6. The observer"], func() { one.shows("clsync status", `server2 +connected`) })
@@ -241,8 +155,8 @@ func TestGuide(t *testing.T) {
 	must(t, two.net.Heal())
 	two.on()
 	two.shows("clsync conflicts list", "unit-.*unit-") // of the first time as well
-	follow(t, all, slices.DeleteFunc(parts["When it returns"], func(s step) bool {
-		return strings.Contains(s.command, "/content/rootfs") // only after a split brain
+	follow(t, all, slices.DeleteFunc(parts["When it returns"], func(s guide.Step) bool {
+		return strings.Contains(s.Command, "/content/rootfs") // only after a split brain
 	}), nil)
 	two.shows("lxc-info -n c1 -sH", "STOPPED")
 }
@@ -251,7 +165,7 @@ func TestGuide(t *testing.T) {
 // the container.
 func TestGuideAlone(t *testing.T) {
 	t.Parallel()
-	all, parts := machines(t, 2), guide(t)
+	all, parts := machines(t, 2), guide.Read(t, "docs/lxc.md")
 	one, two := all[0], all[1]
 	firstContainer(t, all, parts)
 
@@ -275,8 +189,8 @@ func TestGuideAlone(t *testing.T) {
 	follow(t, all, parts["Split brain"], nil)
 	two.shows("clsync conflicts list", "unit-")
 	for _, s := range parts["When it returns"] {
-		if strings.HasPrefix(s.command, "ID=") || strings.Contains(s.command, "/content/rootfs") {
-			s.prints = "" // of another container
+		if strings.HasPrefix(s.Command, "ID=") || strings.Contains(s.Command, "/content/rootfs") {
+			s.Prints = "" // of another container
 			two.follow(s, nil)
 		}
 	}

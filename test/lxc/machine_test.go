@@ -15,7 +15,7 @@ import (
 )
 
 // A machine is a server as one finds it: with a host name, with /etc, /usr/bin, /var/lib
-// and /var/log of its own, which outlive its power, and the project's folder in /root. What the test machine has
+// and /var/log of its own, which outlive its power, and the package's files. What the test machine has
 // installed shows through.
 type machine struct {
 	t    testing.TB
@@ -52,16 +52,16 @@ func machines(t testing.TB, count int) []*machine {
 				t.Error(err)
 			}
 		})
-		for _, dir := range []string{"etc", "usr/bin", "var/lib", "var/log", "root/src/bin", "root/src/packaging", "root/src/examples"} {
+		for _, dir := range []string{"etc", "usr/bin", "var/lib", "var/log", "root", "etc/systemd/system", "usr/share/clsync/examples"} {
 			must(t, os.MkdirAll(filepath.Join(m.dir, dir), 0o755))
 		}
 		must(t, os.WriteFile(filepath.Join(m.dir, "etc", "hosts"), []byte(hosts), 0o644))
 		for to, from := range map[string]string{
 			"usr/bin/systemctl":                       cluster.Program(t, "./test/lxc/systemctl"),
-			"root/src/bin/clsync":                     cluster.Binary(t, false),
-			"root/src/packaging/clsync.service":       "../../packaging/clsync.service",
-			"root/src/packaging/clsync-guard.service": "../../packaging/clsync-guard.service",
-			"root/src/examples/":                      "../../examples/lxc",
+			"usr/bin/clsync":                          cluster.Binary(t, false),
+			"etc/systemd/system/clsync.service":       "../../packaging/clsync.service",
+			"etc/systemd/system/clsync-guard.service": "../../packaging/clsync-guard.service",
+			"usr/share/clsync/examples/":              "../../examples/lxc",
 		} {
 			must(t, exec.Command("cp", "-r", from, filepath.Join(m.dir, to)).Run())
 		}
@@ -79,7 +79,7 @@ func (m *machine) on() {
 mount --make-rprivate /
 mount -t proc proc /proc
 hostname "$1"
-for d in etc usr/bin var/lib var/log; do
+for d in etc usr/bin usr/share var/lib var/log; do
 	mkdir -p "$2/.work/$d"
 	mount -t overlay overlay -o "lowerdir=/$d,upperdir=$2/$d,workdir=$2/.work/$d" "/$d"
 done
@@ -112,10 +112,10 @@ func (m *machine) off() {
 	_ = m.cmd.Wait()         // killed, which is no news
 }
 
-// sh runs lines of shell in the project's folder, as root does who is logged in.
+// sh runs lines of shell, as root does who is logged in.
 func (m *machine) sh(lines string) (string, error) {
 	cmd := exec.Command("nsenter", "--target", strconv.Itoa(m.cmd.Process.Pid), "--net="+m.net.Namespace(m.at), "--mount", "--pid", "--uts", "--",
-		"sh", "-c", "cd /root/src && "+lines)
+		"sh", "-c", "cd /root && "+lines)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

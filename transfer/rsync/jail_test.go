@@ -264,6 +264,9 @@ func TestDeepPath(t *testing.T) {
 // A link that somebody planted in staging leads rsync nowhere.
 func TestPlantedLinkInStaging(t *testing.T) {
 	modes(t, func(t *testing.T, mode JailMode) {
+		if err := real.CheckUnjailed(); err != nil && mode == Off {
+			t.Skip(err)
+		}
 		for _, lane := range []Lane{Small, LargeReflink, LargeCompare} {
 			r := newRun(t, lane)
 			r.recv.Jail = mode

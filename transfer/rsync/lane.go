@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -54,12 +55,15 @@ var shared = []string{
 // second edit of the same size within a second; --ignore-missing-args, since
 // seal reports what vanished. root is the folder's own path: a name whose parent
 // became a link out of it is refused, where rsync by itself would follow the link
-// if root owns it. rsync does not pass that option on.
+// if root owns it. rsync does not pass that option on. --no-s has two long names, by version.
 func sendArgs(spec SendSpec, root string) []string {
 	argv := append([]string{
-		"-lptgoHAX", "--numeric-ids", "-I", "-0", "--files-from=-", "--no-secluded-args",
-		"--no-implied-dirs", "--ignore-missing-args", "--confine-root=" + root,
+		"-lptgoHAX", "--numeric-ids", "-I", "-0", "--files-from=-", "--no-s",
+		"--no-implied-dirs", "--ignore-missing-args",
 	}, shared...)
+	if !spec.Unconfined {
+		argv = append(argv, "--confine-root="+root)
+	}
 	switch spec.Lane {
 	case LargeReflink:
 		argv = append(argv, "--no-whole-file", "--inplace")
@@ -119,7 +123,15 @@ func serverOptions(lane Lane, compareDest, build string) []string {
 // staging folder, so no path of the receiver is in it but the tree's root, which
 // rsync must not leave for a basis.
 func ServerArgs(spec ReceiveSpec) []string {
-	return append(serverOptions(spec.Lane, spec.CompareDest, cmp.Or(spec.Build, usualBuild)), "--confine-root="+spec.TreeRoot, ".", "./")
+	if spec.Unconfined {
+		// Distributions have patched old versions so that they read no basis through "..".
+		spec.CompareDest = filepath.Join(spec.StagingDir, spec.CompareDest)
+	}
+	argv := serverOptions(spec.Lane, spec.CompareDest, cmp.Or(spec.Build, usualBuild))
+	if !spec.Unconfined {
+		argv = append(argv, "--confine-root="+spec.TreeRoot)
+	}
+	return append(argv, ".", "./")
 }
 
 // CheckPeerArgs compares the argument vector that the peer's rsync composed for

@@ -149,6 +149,9 @@ func TestLinkOutOfTheTreeIsNotFollowed(t *testing.T) {
 	for name, owner := range map[string]int{"root's": 0, "a user's": 100000} {
 		t.Run(name, func(t *testing.T) {
 			r := newRun(t, Small)
+			if !real.Confines() {
+				r.send.Jail = Require // there the link leads nowhere
+			}
 			r.write("ok", "ok")
 			for i, to := range []string{outside, "../" + filepath.Base(outside)} {
 				link := fmt.Sprint("link", i)
@@ -161,7 +164,7 @@ func TestLinkOutOfTheTreeIsNotFollowed(t *testing.T) {
 				r.send.Names = append(r.send.Names, signature.Path(link+"/secret"))
 			}
 			e := r.must()
-			if e.sent.Code != 23 {
+			if e.sent.Code != 23 && real.Confines() {
 				t.Errorf("code %d: %s", e.sent.Code, e.sent.Stderr)
 			}
 			diff(t, map[string]string{"ok": snapshot(t, r.src)["ok"]}, snapshot(t, r.staging))

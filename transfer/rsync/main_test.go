@@ -143,6 +143,7 @@ func newRun(t testing.TB, lane Lane) *run {
 		Binary: bin, Lane: lane, StagingDir: r.staging, TreeRoot: r.tree,
 		CompareDest: compare, Jail: Off,
 	}
+	r.send.Unconfined, r.recv.Unconfined = !real.Confines(), !real.Confines()
 	return r
 }
 

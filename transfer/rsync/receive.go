@@ -29,6 +29,7 @@ type ReceiveSpec struct {
 	CompareDest string // as in SendSpec
 	Build       string // of the peer's rsync, as Build says; empty: the usual one
 	Jail        JailMode
+	Unconfined  bool // Binary is older than ConfinedVersion
 	Limits      Limits
 	Timeout     time.Duration // without a byte; DefaultTimeout if 0
 	Logger      *slog.Logger

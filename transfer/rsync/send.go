@@ -36,6 +36,7 @@ type SendSpec struct {
 	// compose it by the same rule, and the receiver compares.
 	CompareDest string
 	Jail        JailMode
+	Unconfined  bool          // Binary is older than ConfinedVersion
 	Timeout     time.Duration // without a byte; DefaultTimeout if 0
 	Logger      *slog.Logger
 }

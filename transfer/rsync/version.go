@@ -3,7 +3,6 @@ package rsync
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,9 +17,24 @@ import (
 	"time"
 )
 
-// MinVersion is the oldest rsync that is used: the two security batches before it
-// are about links that a local user plants and peers that lie.
-const MinVersion = "3.5.0"
+// MinVersion is the oldest rsync that is used in a jail.
+const MinVersion = "3.2"
+
+// ConfinedVersion is the oldest rsync that is used without one. It has --confine-root; earlier
+// ones can be led out of a tree by links that a local user plants, and by peers that lie.
+const ConfinedVersion = "3.5.0"
+
+// Confines tells whether rsync can keep to a folder by itself.
+func (v Version) Confines() bool { return atLeast(v.Version, ConfinedVersion) }
+
+// CheckUnjailed refuses an rsync that must not run without a jail.
+func (v Version) CheckUnjailed() error {
+	if v.Confines() {
+		return nil
+	}
+	return fmt.Errorf(`%w: %s is version %s, which is used only in a jail. Run clsync as root with CAP_SYS_ADMIN and without jail = "off", `+
+		"or install rsync %s or later (Debian has it in its security archive)", ErrVersion, v.Path, v.Version, ConfinedVersion)
+}
 
 // SoundVersion is the oldest rsync in which no hole is known that a peer could use.
 const SoundVersion = "3.5.2"
@@ -31,25 +45,15 @@ func (v Version) HasHoles() bool { return !atLeast(v.Version, SoundVersion) }
 // ErrVersion is returned for an rsync that cannot be used.
 var ErrVersion = errors.New("rsync is not usable")
 
-const howToGet = "Debian has it in its security archive (bookworm-security, trixie-security), " +
-	"others in their updates; the source is at https://download.samba.org/pub/rsync/"
+const howToGet = "install your distribution's package rsync"
 
 // A Version is what Probe found.
 type Version struct {
-	Path     string // absolute
-	Version  string
-	Protocol string
+	Path    string // absolute
+	Version string
 }
 
 func (v Version) String() string { return v.Version }
-
-// probed is the part of what rsync -VV prints that matters.
-type probed struct {
-	Version      string         `json:"version"`
-	Protocol     string         `json:"protocol"`
-	Capabilities map[string]any `json:"capabilities"`
-	Checksums    []string       `json:"checksum_list"`
-}
 
 // Probe finds rsync and tells whether it can be used, and if not, what would do.
 // binary is a path, or a name to look up in PATH.
@@ -64,41 +68,33 @@ func Probe(ctx context.Context, binary string) (Version, error) {
 	if path, err = filepath.Abs(path); err != nil {
 		return Version{}, fmt.Errorf("%w: %w", ErrVersion, err)
 	}
-	out, err := ask(ctx, path, "-VV")
-	var p probed
-	if err != nil || json.Unmarshal(out, &p) != nil || p.Version == "" {
-		if ctx.Err() != nil {
-			return Version{}, fmt.Errorf("probe rsync: %w", context.Cause(ctx))
-		}
-		// Before 3.2.7, -VV is text or an error.
-		out, err := ask(ctx, path, "--version")
-		if err != nil {
-			return Version{}, fmt.Errorf("%w: run %s --version: %w", ErrVersion, path, err)
-		}
-		m := versionLine().FindSubmatch(out)
-		if m == nil {
-			return Version{}, fmt.Errorf("%w: %s does not say which version it is", ErrVersion, path)
-		}
-		p.Version = string(m[1])
+	out, err := askVersion(ctx, path)
+	if ctx.Err() != nil {
+		return Version{}, fmt.Errorf("probe rsync: %w", context.Cause(ctx))
+	} else if err != nil {
+		return Version{}, fmt.Errorf("%w: run %s --version: %w", ErrVersion, path, err)
 	}
-	if !atLeast(p.Version, MinVersion) {
-		return Version{}, fmt.Errorf("%w: %s is version %s, version %s or later is needed: %s", ErrVersion, path, p.Version, MinVersion, howToGet)
+	m := versionLine().FindStringSubmatch(out)
+	if m == nil {
+		return Version{}, fmt.Errorf("%w: %s does not say which version it is", ErrVersion, path)
 	}
-	if missing := p.missing(); len(missing) > 0 {
-		return Version{}, fmt.Errorf("%w: %s, version %s, was built without %s", ErrVersion, path, p.Version, strings.Join(missing, ", "))
+	if !atLeast(m[1], MinVersion) {
+		return Version{}, fmt.Errorf("%w: %s is version %s; install version %s or later", ErrVersion, path, m[1], MinVersion)
 	}
-	return Version{Path: path, Version: p.Version, Protocol: p.Protocol}, nil
+	if missing := missingFeatures(out); len(missing) > 0 {
+		return Version{}, fmt.Errorf("%w: %s, version %s, was built without %s; install a build that has all of these", ErrVersion, path, m[1], strings.Join(missing, ", "))
+	}
+	return Version{Path: path, Version: m[1]}, nil
 }
 
-func (p probed) missing() (missing []string) {
-	for _, c := range []string{"hardlinks", "hardlink_symlinks", "symlinks", "symtimes", "xattrs", "ACLs", "inplace"} {
-		// Some capabilities are words ("optional") where others are true.
-		if has, ok := p.Capabilities[c]; !ok || has == false {
-			missing = append(missing, c)
+// missingFeatures reads what rsync --version prints. A feature that was left out is not
+// named there, or comes after the word "no".
+func missingFeatures(out string) (missing []string) {
+	words := strings.Fields(strings.ReplaceAll(out, ",", " "))
+	for _, feature := range []string{"hardlinks", "symlinks", "symtimes", "xattrs", "ACLs", "inplace", "xxh128"} {
+		if i := slices.Index(words, feature); i < 1 || words[i-1] == "no" {
+			missing = append(missing, feature)
 		}
-	}
-	if !slices.Contains(p.Checksums, "xxh128") {
-		missing = append(missing, "xxh128")
 	}
 	return missing
 }
@@ -116,16 +112,16 @@ func compiled(expr string) func() *regexp.Regexp {
 // maxAnswer bounds what a program that may not be rsync at all can say.
 const maxAnswer = 256 << 10
 
-func ask(ctx context.Context, path, option string) ([]byte, error) {
+func askVersion(ctx context.Context, path string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	var out bytes.Buffer
-	cmd := exec.CommandContext(ctx, path, option)
+	cmd := exec.CommandContext(ctx, path, "--version")
 	cmd.Env = environment()
 	cmd.Stdout = &limited{w: &out, left: maxAnswer}
 	cmd.WaitDelay = time.Second
 	err := cmd.Run()
-	return out.Bytes(), err
+	return out.String(), err
 }
 
 // A limited writer fails when more comes than it takes.

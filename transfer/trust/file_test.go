@@ -103,7 +103,7 @@ func TestParseKeys(t *testing.T) {
 		keyHeader + "\n\n# note\n  " + one + "  \n" + two + "\n": 2,
 	}
 	for text, n := range good {
-		if k, err := parseKeys(text); err != nil || k.Len() != n {
+		if k, err := ParseKeys(text); err != nil || k.Len() != n {
 			t.Errorf("%q: %d keys, %v", text, k.Len(), err)
 		}
 	}
@@ -114,7 +114,7 @@ func TestParseKeys(t *testing.T) {
 		keyHeader + "\nAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=",
 	}
 	for _, text := range bad {
-		_, err := parseKeys(text)
+		_, err := ParseKeys(text)
 		if !errors.Is(err, ErrKeyFile) {
 			t.Errorf("%q: %v", text, err)
 		}

@@ -12,11 +12,11 @@ func FuzzKeys(f *testing.F) {
 	f.Add(string(k.Text()))
 	f.Add(string(k.ForObserver("c").Text()))
 	f.Fuzz(func(t *testing.T, text string) {
-		k, err := parseKeys(text)
+		k, err := ParseKeys(text)
 		if err != nil {
 			return
 		}
-		if again, err := parseKeys(string(k.Text())); err != nil || !bytes.Equal(again.Gossip("c")[0], k.Gossip("c")[0]) {
+		if again, err := ParseKeys(string(k.Text())); err != nil || !bytes.Equal(again.Gossip("c")[0], k.Gossip("c")[0]) {
 			t.Errorf("written and read again: %v", err)
 		}
 	})

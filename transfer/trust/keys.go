@@ -92,7 +92,7 @@ func ReadClusterKeys(path string) (Keys, error) {
 	if err != nil {
 		return Keys{}, fmt.Errorf("read cluster key: %w", err)
 	}
-	keys, err := parseKeys(string(text))
+	keys, err := ParseKeys(string(text))
 	if err != nil {
 		return Keys{}, fmt.Errorf("read cluster key %s: %w", path, err)
 	}
@@ -108,9 +108,9 @@ func (path noKey) Error() string {
 
 func (noKey) Is(err error) bool { return err == ErrKeyFile || err == fs.ErrNotExist }
 
-// parseKeys needs no header: the keys' form is check enough. Editors may have put a
+// ParseKeys reads the text of a key file. It needs no header: the keys' form is check enough. Editors may have put a
 // byte-order mark before the first line.
-func parseKeys(text string) (Keys, error) {
+func ParseKeys(text string) (Keys, error) {
 	var keys [][]byte
 	n := 0
 	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {

@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"context"
@@ -106,7 +106,7 @@ path = %q
 		return err
 	}
 	defer log.Close()
-	n.cmd = exec.Command(d.binary, "node", "--config", n.config)
+	n.cmd = exec.Command(d.binary, "node", "--demo", "--config", n.config)
 	n.cmd.Stdout, n.cmd.Stderr = log, log
 	// An interrupt from the terminal is for the demo, which stops its nodes itself.
 	n.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}

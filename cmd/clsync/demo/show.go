@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"bytes"
@@ -8,7 +8,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // A step is one change on one node, and how the others are seen to have it.
@@ -150,13 +153,16 @@ func (d *demo) step(s step) error {
 func (d *demo) conflict() error {
 	a, c := d.nodes[0], d.nodes[2]
 	begin := time.Now()
-	for _, n := range []*node{a, c} {
-		if err := os.WriteFile(filepath.Join(n.tree, "contested.txt"), []byte("as written on "+n.name+"\n"), 0o644); err != nil {
-			return err
-		}
+	// Node c is paused, or it might have the first content before the second is written.
+	err := c.cmd.Process.Signal(syscall.SIGSTOP)
+	for _, n := range []*node{c, a} {
+		err = errors.Join(err, os.WriteFile(filepath.Join(n.tree, "contested.txt"), []byte("as written on "+n.name+"\n"), 0o644))
+	}
+	if err = errors.Join(err, c.cmd.Process.Signal(syscall.SIGCONT)); err != nil {
+		return err
 	}
 	var shown string
-	err := d.until("the conflict to be decided", func() error {
+	err = d.until("the conflict to be decided", func() error {
 		first, err := os.ReadFile(filepath.Join(a.tree, "contested.txt"))
 		if err != nil {
 			return err
@@ -198,6 +204,7 @@ func (d *demo) conflict() error {
 // epilogue says what can be tried now.
 func (d *demo) epilogue() {
 	a := d.nodes[0]
+	program, config := signature.ShellQuote(d.binary), signature.ShellQuote(a.config)
 	fmt.Printf(`
 The cluster is up. Work on any of these folders and look at the others:
 
@@ -210,7 +217,7 @@ The cluster is up. Work on any of these folders and look at the others:
   tail -f %s
 
 ^C ends it and removes everything.
-`, a.tree, d.nodes[1].tree, d.nodes[2].tree, d.binary, a.config, d.binary, a.config, filepath.Join(a.dir, "log"))
+`, a.tree, d.nodes[1].tree, d.nodes[2].tree, program, config, program, config, signature.ShellQuote(filepath.Join(a.dir, "log")))
 }
 
 func content(name, want string) func(string) error {

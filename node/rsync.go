@@ -1,0 +1,57 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"os"
+
+	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/transfer/rsync"
+)
+
+// Rsync is the rsync that a node runs, and how.
+type Rsync struct {
+	rsync.Version
+	Jail rsync.JailMode // Require or Off
+}
+
+// FindRsync finds the rsync of a configuration and tries its jail. It refuses one that is too
+// old to run as it would have to.
+func FindRsync(ctx context.Context, c *config.Config, log *slog.Logger) (Rsync, error) {
+	v, err := rsync.Probe(ctx, c.Rsync)
+	if err != nil {
+		return Rsync{}, err
+	}
+	folder := c.StateDir
+	if _, err := os.Stat(folder); err != nil { // the daemon has never run
+		folder = os.TempDir()
+	}
+	mode := map[config.Jail]rsync.JailMode{config.JailAuto: rsync.Auto, config.JailOff: rsync.Off, config.JailRequire: rsync.Require}[c.Jail]
+	jail, err := rsync.ResolveJail(ctx, mode, v.Path, folder, log)
+	if err == nil && jail == rsync.Off && !c.Demo {
+		err = v.CheckUnjailed()
+	}
+	return Rsync{v, jail}, err
+}
+
+// findRsync makes sure of rsync before a tree depends on it. A node without trees needs none,
+// until a reload adds one.
+func (n *Node) findRsync(ctx context.Context, c *config.Config) error {
+	if n.rsync().Path != "" {
+		return nil
+	}
+	found, err := FindRsync(ctx, c, n.log)
+	if err == nil {
+		n.foundRsync.Store(&found)
+	} else if len(c.Trees) > 0 {
+		return err
+	}
+	return nil
+}
+
+func (n *Node) rsync() Rsync {
+	if found := n.foundRsync.Load(); found != nil {
+		return *found
+	}
+	return Rsync{}
+}
