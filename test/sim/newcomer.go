@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -34,9 +35,11 @@ func (s *sim) bringCopy(rng *rand.Rand) {
 	n.actor.Incarnation = signature.NewIncarnation(n.time(), 0)
 	s.nodes = append(s.nodes, n)
 	n.start()
+	puts := maps.Clone(s.puts)
 	s.settle(rng)
 	for _, c := range outdated {
-		if at := n.disk.names[c.path]; at != nil && at.content == c.content {
+		// A user who touches the copy after the join makes an ordinary edit of it.
+		if at := n.disk.names[c.path]; at != nil && at.content == c.content && s.puts[c] == puts[c] {
 			s.fail("old copy: %q is back at %s\n%s", c.content, c.path, s.records())
 		}
 	}
