@@ -265,7 +265,31 @@ func TestAuthorizedKeysFollowsNoLink(t *testing.T) {
 	}
 }
 
+// The example, and the same as the two manual pages have it.
 func TestOwner(t *testing.T) {
+	example := func(page, from string) string {
+		text, err := os.ReadFile("../packaging/man/" + page)
+		_, rest, ok := strings.Cut(strings.NewReplacer(`\-`, "-", `\e`, `\`).Replace(string(text)), from)
+		if err != nil || !ok {
+			t.Fatalf("%s has no %q: %v", page, from, err)
+		}
+		rest, _, _ = strings.Cut(rest, ".EE")
+		return from + strings.NewReplacer("/var/www/site", "$1", "www-data:www-data", "$2").Replace(rest)
+	}
+	owner(t, "owner.sh")
+	for _, text := range []string{
+		"exec " + example("clsync.1", "clsync -w3 -t3"),
+		"cat >$0.conf <<E\n" + example("clsync.conf.5", "[owner]") + "E\nexec clsync -H $0.conf -K owner -w1 -t1 -x1",
+	} {
+		script := filepath.Join(t.TempDir(), "manual.sh")
+		if err := os.WriteFile(script, []byte("#!/bin/sh\n"+text), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		owner(t, script)
+	}
+}
+
+func owner(t *testing.T, script string) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to change owners")
 	}
@@ -282,7 +306,7 @@ func TestOwner(t *testing.T) {
 			return err == nil && fi.Sys().(*syscall.Stat_t).Uid == uid
 		}
 	}
-	s := start(t, d, "owner.sh", web, "56:78")
+	s := start(t, d, script, web, "56:78")
 	s.await("what was there", owned("a/f", 56))
 	write(t, web+"/a/--reference=other", "1")
 	s.await("what is new, whatever its name", owned("a/--reference=other", 56))

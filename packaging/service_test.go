@@ -34,7 +34,7 @@ func installed(t *testing.T, name string) string {
 
 // TestVerify: systemd understands every line.
 func TestVerify(t *testing.T) {
-	for _, name := range []string{"clsync.service", "clsync@.service", "clsync-guard.service"} {
+	for _, name := range []string{"clsync.service", "clsync@.service", "clsync-guard.service", "clsync-classic.service"} {
 		unit := installed(t, name)
 		out, err := exec.Command("systemd-analyze", "verify", "--man=no", unit).CombinedOutput()
 		if err != nil || strings.Contains(string(out), filepath.Base(unit)+":") {

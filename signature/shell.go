@@ -30,6 +30,9 @@ func ShellQuote(words ...string) string {
 // ShellWord writes a name for a command in a message. Unlike ShellQuote it gives printable text
 // that survives the wrapping of lines, as $'...' where it must: bash, zsh and newer sh read that.
 func ShellWord(name string) string {
+	if strings.HasPrefix(name, "-") {
+		name = "./" + name // or it would be read as an option
+	}
 	unprintable := !utf8.ValidString(name) || strings.ContainsFunc(name, func(c rune) bool { return !strconv.IsPrint(c) })
 	if !unprintable && !strings.Contains(name, " ") {
 		return ShellQuote(name)

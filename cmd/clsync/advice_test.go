@@ -3,9 +3,12 @@ package main
 import (
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/clsync/clsync/node/control"
 )
@@ -30,5 +33,19 @@ func TestAdviceIsSafeToPaste(t *testing.T) {
 				t.Errorf("%s gives %q, want %q: %v", m[0], got, name, err)
 			}
 		}
+	}
+}
+
+func TestAdvisedUnitIsNoOption(t *testing.T) {
+	root := rootCommand(nil)
+	claim, _, err := root.Find([]string{"units", "claim"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	claim.RunE = func(_ *cobra.Command, args []string) error { got = args; return nil }
+	root.SetArgs([]string{"units", "claim", shellWord("--alone")})
+	if err := root.Execute(); err != nil || !slices.Equal(got, []string{"--alone"}) {
+		t.Errorf("claims %q: %v", got, err)
 	}
 }

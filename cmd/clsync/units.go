@@ -24,6 +24,11 @@ func unitsCommand(a *app) *cobra.Command {
 		Args: usageArgs(cobra.NoArgs),
 		RunE: needSub,
 	}
+	c.PersistentPreRun = func(_ *cobra.Command, args []string) {
+		if len(args) > 0 && strings.HasPrefix(args[0], "./-") { // as signature.ShellWord writes such a unit
+			args[0] = args[0][2:]
+		}
+	}
 	c.AddCommand(unitsList(a), unitsShow(a), unitsHandover(a), unitsCheckpoint(a), unitsClaim(a), unitsYield(a), unitsHold(a), unitsUnhold(a), unitsResolve(a),
 		unitsHistory(a), unitsSnapshot(a), unitsSnapshots(a), unitsRollback(a))
 	return c

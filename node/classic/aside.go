@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -41,6 +42,20 @@ func (p *Program) clear() bool {
 		"path", filepath.Join(p.cfg.Load().Destination, awayDir))
 	p.full = true
 	return true
+}
+
+// newRunFolder makes the folder for what one run overwrites, through no link out of the destination.
+//
+// WINDOW: rsync gets it by its path. Before 3.5.0 it follows a link that is planted during its
+// run, here as anywhere else in the destination.
+func newRunFolder(destination string) (string, error) {
+	root, err := os.OpenRoot(destination)
+	if err != nil {
+		return "", err
+	}
+	defer root.Close()
+	dir := filepath.Join(asideDir, fmt.Sprint(asideRun, rand.Uint32()))
+	return filepath.Join(destination, dir), root.Mkdir(dir, 0o700)
 }
 
 // keeping has what each rsync puts into dir join the rest at once: another one of the same job

@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,18 +65,21 @@ func (p *Program) run(ctx context.Context, j *job) result {
 	run := p.outage.hushed(p.runner(c, j))
 	if p.aside != "" {
 		var dir string
-		if spec.Aside == p.aside {
-			res.code, res.err = p.try(ctx, c, func() (code int, err error) {
-				if dir, err = os.MkdirTemp(p.aside, asideRun); err != nil { // the disk is full, say
-					return errnoOf(err), fmt.Errorf("make a place for what is overwritten: %w", err)
-				}
-				return 0, nil
-			})
-			if res.err != nil {
-				return res
+		var failed error
+		res.code, res.err = p.try(ctx, c, func() (code int, err error) {
+			// Who owns the destination may have replaced our folder since the last run.
+			if _, failed = openAside(c.Destination); failed == nil && spec.Aside == p.aside {
+				dir, failed = newRunFolder(c.Destination)
 			}
+			if failed != nil { // the disk is full, say
+				return errnoOf(failed), fmt.Errorf("make a place for what is overwritten: %w", failed)
+			}
+			return 0, nil
+		})
+		if res.err = cmp.Or(res.err, failed); res.err != nil { // also if its code is to be ignored
+			return res
 		}
-		if dir != "" { // else that is a failure to be ignored, and rsync says the same
+		if dir != "" {
 			spec.Aside = dir
 			defer os.Remove(dir) // if rsync was not run
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/node"
 	"github.com/clsync/clsync/node/config"
@@ -201,8 +202,8 @@ func openAside(destination string) (string, error) {
 	}
 	defer private.Close()
 	dir := filepath.Join(destination, signature.Private, "aside")
-	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
-		return "", err
+	if err := unix.Mkdirat(int(private.Fd()), "aside", 0o700); err != nil && !errors.Is(err, os.ErrExist) {
+		return "", &os.PathError{Op: "mkdir", Path: dir, Err: err}
 	}
 	return dir, nil
 }

@@ -5,6 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -151,5 +154,35 @@ func TestNothingOutside(t *testing.T) {
 		if names, err := os.ReadDir(dir + d); err != nil || len(names) != 0 {
 			t.Errorf("%s: %v, %v", d, names, err)
 		}
+	}
+}
+
+// The owner of the target folder swaps each temporary name for a hard link of another file.
+func TestSwappedNameGetsNoRights(t *testing.T) {
+	dir := t.TempDir()
+	root, kept, victim := dir+"/to", dir+"/kept", dir+"/victim"
+	write(t, kept, strings.Repeat("kept", 1<<16))
+	write(t, victim, "secret")
+	must(t, os.Mkdir(root, 0o755), os.Chmod(kept, 0o777), os.Chmod(victim, 0o600))
+	const enough = 50
+	var swaps atomic.Int64
+	var swapper sync.WaitGroup
+	swapper.Go(func() {
+		for swaps.Load() < enough {
+			names, _ := filepath.Glob(root + "/.clsync-restore-*")
+			for _, name := range names {
+				if to := filepath.Join(dir, filepath.Base(name)); os.Link(victim, to) == nil && unix.Renameat2(unix.AT_FDCWD, name, unix.AT_FDCWD, to, unix.RENAME_EXCHANGE) == nil {
+					swaps.Add(1)
+				}
+			}
+		}
+	})
+	for swaps.Load() < enough {
+		_ = Object(kept, Target{Root: root, Path: "f"}) // it may well fail
+		_ = os.Remove(root + "/f")
+	}
+	swapper.Wait()
+	if st, err := os.Stat(victim); err != nil || st.Mode() != 0o600 {
+		t.Errorf("the other file: %v, %v", st, err)
 	}
 }

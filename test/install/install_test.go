@@ -52,6 +52,7 @@ func readme(t *testing.T, im image) {
 		all[2].must("apt purge -y clsync; rm -r /srv/www")
 	}
 	all.follow("docs/nodes.md", "Changing the cluster key")
+	all[1].must(`[ "$(stat -c %a /etc/clsync/*.key)" = 600 ]`)
 	pair.replicate()
 
 	before := all[1].must(listTree)
@@ -175,7 +176,7 @@ func migrating(t *testing.T, im image) {
 		s.install(fromPackage, ".")
 	}
 	all.follow("docs/mirror.md", "On the command line", "As a service")
-	all[0].must("mkdir /srv/www; cp -r /etc/apt /srv/www; rsync -a /srv/www server2:/srv")
+	all[0].must("mkdir /srv/www; cp -r /etc/apt /srv/www; cd /srv/www; touch -- --delete '$(false)' $'a\\nb' '*'; ln -s /etc/hosts link; rsync -a /srv/www server2:/srv")
 	all.follow("docs/migrating.md", "Running both for a week")
 	all.replicate()
 }

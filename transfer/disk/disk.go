@@ -216,23 +216,12 @@ func removeAll(dir *os.File, name string) error {
 	if err != unix.EISDIR && err != unix.EPERM {
 		return &os.PathError{Op: "unlink", Path: signature.Quote(name), Err: err}
 	}
-	f, ferr := openFolder(dir, name)
-	if ferr != nil {
-		return errors.Join(&os.PathError{Op: "unlink", Path: signature.Quote(name), Err: err}, ferr)
-	}
-	names, ferr := f.Readdirnames(-1)
-	errs := []error{ferr}
-	for _, n := range names {
-		errs = append(errs, removeAll(f, n))
-	}
-	f.Close()
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	if err := unix.Unlinkat(int(dir.Fd()), name, unix.AT_REMOVEDIR); err != nil && err != unix.ENOENT {
-		return &os.PathError{Op: "rmdir", Path: signature.Quote(name), Err: err}
-	}
-	return nil
+	return walk(dir, name, func(dir *os.File, name string, st *unix.Stat_t) error {
+		if st.Mode&unix.S_IFMT == unix.S_IFDIR {
+			return ignoreAbsent(rmdir(dir, name))
+		}
+		return unlink(dir, name)
+	})
 }
 
 func unlink(dir *os.File, name string) error {

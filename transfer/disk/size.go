@@ -56,30 +56,16 @@ func ignoreAbsent(err error) error {
 }
 
 // spaceOf is what a name and all beneath it take; a file with several names counts once.
-func spaceOf(dir *os.File, name string, seen map[[2]uint64]bool) (int64, error) {
-	var st unix.Stat_t
-	if err := unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-		return 0, ignoreAbsent(&os.PathError{Op: "stat", Path: name, Err: err})
-	}
-	sum := st.Blocks * 512
-	if st.Mode&unix.S_IFMT != unix.S_IFDIR {
-		if id := [2]uint64{st.Dev, st.Ino}; st.Nlink > 1 {
+func spaceOf(dir *os.File, name string, seen map[[2]uint64]bool) (sum int64, err error) {
+	err = walk(dir, name, func(_ *os.File, _ string, st *unix.Stat_t) error {
+		if id := [2]uint64{st.Dev, st.Ino}; st.Mode&unix.S_IFMT != unix.S_IFDIR && st.Nlink > 1 {
 			if seen[id] {
-				return 0, nil
+				return nil
 			}
 			seen[id] = true
 		}
-		return sum, nil
-	}
-	in, err := openFolder(dir, name)
-	if err != nil {
-		return 0, ignoreAbsent(err)
-	}
-	defer in.Close()
-	names, err := list(in)
-	for _, n := range names {
-		size, serr := spaceOf(in, n, seen)
-		sum, err = sum+size, errors.Join(err, serr)
-	}
+		sum += st.Blocks * 512
+		return nil
+	})
 	return sum, err
 }
