@@ -171,7 +171,7 @@ func (t *tree) answer(ctx context.Context, from signature.NodeID, q message.Ask)
 		return nil, err
 	}
 	switch q.Verb {
-	case message.Landed:
+	case message.Applied:
 		if len(q.Body) > 0 {
 			return t.answerPoint(ctx, u, q)
 		}
@@ -212,9 +212,9 @@ func (t *tree) answer(ctx context.Context, from signature.NodeID, q message.Ask)
 }
 
 // madeHere returns how far this node has changed the tree.
-func (t *tree) madeHere(ctx context.Context) (signature.Knowledge, error) {
-	var k signature.Knowledge
-	if err := t.call(context.WithoutCancel(ctx), func() { k = t.core.Knowledge().Clone() }); err != nil {
+func (t *tree) madeHere(ctx context.Context) (signature.VersionVector, error) {
+	var k signature.VersionVector
+	if err := t.call(context.WithoutCancel(ctx), func() { k = t.core.Known().Clone() }); err != nil {
 		return nil, fmt.Errorf("what was made of it here is not known: %w", err)
 	}
 	maps.DeleteFunc(k, func(a signature.Actor, _ uint64) bool { return a.Node != t.node.id })
@@ -239,7 +239,7 @@ func (t *tree) answerUnit(ctx context.Context, from signature.NodeID, u unit.Nam
 			return err
 		}
 		return t.node.leases.mayInherit(ctx, t, u, from)
-	case message.Landed:
+	case message.Applied:
 		return t.landedAll(ctx, u, q.Known)
 	case message.Cede:
 		return t.cede(ctx, u, from)

@@ -159,7 +159,7 @@ func (n *Node) ReleaseBrake(ctx context.Context, tree string, undo bool) (contro
 	}
 	var held []control.Brake
 	var lost map[signature.Path]bool
-	if err := t.ask(ctx, func() { held, lost = t.brakes(), t.core.Lost() }); err != nil {
+	if err := t.ask(ctx, func() { held, lost = t.brakes(), t.core.RecentlyDeleted() }); err != nil {
 		return control.Brake{}, err
 	}
 	i := slices.IndexFunc(held, func(b control.Brake) bool { return b.Self })

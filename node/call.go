@@ -49,12 +49,12 @@ func (t *tree) post(ctx context.Context, ev replica.Event) {
 // A submitted event is one that somebody waits for.
 type submitted struct {
 	replica.Event
-	known chan signature.Knowledge // capacity 1
+	known chan signature.VersionVector // capacity 1
 }
 
 // submit has the core take in an event, even if ctx has ended. It returns what is known then.
-func (t *tree) submit(ctx context.Context, ev replica.Event) (signature.Knowledge, error) {
-	s := submitted{ev, make(chan signature.Knowledge, 1)}
+func (t *tree) submit(ctx context.Context, ev replica.Event) (signature.VersionVector, error) {
+	s := submitted{ev, make(chan signature.VersionVector, 1)}
 	t.deliver(s)
 	select {
 	case k := <-s.known:

@@ -92,11 +92,11 @@ func (t *tree) decode(ctx context.Context, in inbound, s *peerSession) (replica.
 				t.send(in.from, message.TypeHead, t.head().Encode())
 			}
 			s.open, s.known, s.braked = true, h.Known, h.Braked
-			return replica.PeerUp{ID: in.from, Known: h.Known, Landed: h.Landed, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly, NoPoints: t.node.isFirstRelease(in.from)}, nil
+			return replica.PeerUp{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly, NoPoints: t.node.isFirstRelease(in.from)}, nil
 		}
 		s.known, s.braked = h.Known, h.Braked
-		return replica.HeadIn{ID: in.from, Known: h.Known, Landed: h.Landed, Digest: h.Digest}, nil
-	case message.TypeCut:
+		return replica.HeadIn{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest}, nil
+	case message.TypeChangeset:
 		return t.takePage(in, s)
 	case message.TypeClose:
 		if _, err := message.DecodeClose(in.payload); err != nil {
@@ -107,10 +107,10 @@ func (t *tree) decode(ctx context.Context, in inbound, s *peerSession) (replica.
 		return replica.PeerDown{ID: in.from, Left: true}, nil
 	case message.TypeAck:
 		a, err := message.DecodeAck(in.payload)
-		if err == nil && a.Cut > s.nextCut {
-			err = fmt.Errorf("%w: ack of cut %d, of %d sent", ErrProtocol, a.Cut, s.nextCut)
+		if err == nil && a.Changeset > s.nextCut {
+			err = fmt.Errorf("%w: ack of cut %d, of %d sent", ErrProtocol, a.Changeset, s.nextCut)
 		}
-		if err != nil || a.Cut != s.sending || s.sending == 0 {
+		if err != nil || a.Changeset != s.sending || s.sending == 0 {
 			return nil, err // a late ack of a cut that was given up says nothing
 		}
 		s.sending = 0
@@ -174,22 +174,22 @@ func maxCuts() int {
 
 // takePage keeps a page aside. The last one makes the cut whole.
 func (t *tree) takePage(in inbound, s *peerSession) (replica.Event, error) {
-	p, err := message.DecodeCutPage(in.payload)
+	p, err := message.DecodeChangesetPage(in.payload)
 	if err != nil {
 		return nil, err
 	}
 	if p.Page == 0 {
 		if s.taking != nil || s.held != nil {
-			return nil, fmt.Errorf("%w: cut %d begins before the last one has ended", ErrProtocol, p.Cut)
+			return nil, fmt.Errorf("%w: cut %d begins before the last one has ended", ErrProtocol, p.ID)
 		}
-		s.taking = &cutIn{id: p.Cut, dots: signature.Knowledge{}}
+		s.taking = &cutIn{id: p.ID, dots: signature.VersionVector{}}
 	}
 	c := s.taking
-	if c == nil || c.id != p.Cut || c.next != p.Page {
-		return nil, fmt.Errorf("%w: page %d of cut %d out of order", ErrProtocol, p.Page, p.Cut)
+	if c == nil || c.id != p.ID || c.next != p.Page {
+		return nil, fmt.Errorf("%w: page %d of cut %d out of order", ErrProtocol, p.Page, p.ID)
 	}
 	debug := t.log.Enabled(context.Background(), slog.LevelDebug)
-	for _, l := range p.Listings {
+	for _, l := range p.Paths {
 		for _, v := range l.Versions {
 			if debug {
 				t.log.Debug("told of", "path", l.Path.Quote(), "version", v.Dot.String(), "content", v.Sig.Hash.String(), "peer", t.node.peerName(in.from))
@@ -202,7 +202,7 @@ func (t *tree) takePage(in inbound, s *peerSession) (replica.Event, error) {
 		c.weight += 64 + len(l.Path) + replica.Weight(l.Versions)
 	}
 	for _, u := range p.Units {
-		c.weight += 512 + len(u.Name) + 64*(len(u.Marks)+len(u.Split.Parties)+len(u.Split.Found))
+		c.weight += 512 + len(u.Name) + 64*(len(u.Divergences)+len(u.Split.Parties)+len(u.Split.Found))
 	}
 	for _, r := range p.Runs {
 		c.weight += 256 + len(r.Unit) + 64*len(r.Point)
@@ -211,24 +211,24 @@ func (t *tree) takePage(in inbound, s *peerSession) (replica.Event, error) {
 	if len(c.dots) > signature.MaxActors {
 		return nil, fmt.Errorf("%w: a cut of more than %d actors", ErrProtocol, signature.MaxActors)
 	}
-	c.listings = append(c.listings, p.Listings...)
+	c.listings = append(c.listings, p.Paths...)
 	c.next++
 	if !p.Last {
 		return nil, t.makeRoom(in.from, s)
 	}
 	s.taking = nil
-	if !p.Knowledge.CoversAll(c.dots) {
-		return nil, fmt.Errorf("%w: cut %d lists what its knowledge does not cover", ErrProtocol, p.Cut)
+	if !p.Known.CoversAll(c.dots) {
+		return nil, fmt.Errorf("%w: cut %d lists what its knowledge does not cover", ErrProtocol, p.ID)
 	}
-	if err := t.neverMade(p.Knowledge); err != nil {
+	if err := t.neverMade(p.Known); err != nil {
 		return nil, err
 	}
-	h := &heldCut{cutIn: c, known: p.Knowledge, whole: p.Whole, floor: p.Floor, made: p.Since, since: clock.Now()}
-	if _, rests := t.hearsay(in.from, p.Knowledge); rests {
+	h := &heldCut{cutIn: c, known: p.Known, whole: p.Whole, floor: p.Pruned, made: p.Since, since: clock.Now()}
+	if _, rests := t.hearsay(in.from, p.Known); rests {
 		s.held = h
 		return nil, nil
 	}
-	s.acks = p.Cut
+	s.acks = p.ID
 	return h.event(in.from), nil
 }
 
@@ -260,7 +260,7 @@ func (t *tree) makeRoom(from signature.NodeID, s *peerSession) error {
 // neverMade tells whether a peer claims to know changes that this node has never made.
 // It lies, or this node's index was put back to an older state, or the node was cloned:
 // nothing of the peer may be taken in before a person has looked.
-func (t *tree) neverMade(k signature.Knowledge) error {
+func (t *tree) neverMade(k signature.VersionVector) error {
 	if seq := k[t.actor]; seq > t.core.Seq() {
 		return fmt.Errorf("%w: peer knows change %d of this node, which has made %d: this node's index was restored or copied, or the peer lies",
 			ErrProtocol, seq, t.core.Seq())
@@ -270,7 +270,7 @@ func (t *tree) neverMade(k signature.Knowledge) error {
 
 func (t *tree) ack(id signature.NodeID) {
 	if s := t.sessions[id]; s != nil {
-		t.sendSoon(id, s, message.TypeAck, message.Ack{Tree: t.name, Cut: s.acks}.Encode())
+		t.sendSoon(id, s, message.TypeAck, message.Ack{Tree: t.name, Changeset: s.acks}.Encode())
 	}
 }
 
@@ -316,24 +316,24 @@ func (t *tree) send(id signature.NodeID, typ byte, payload []byte) {
 }
 
 // sendCut streams a cut, waiting where the peer's queue is full.
-func (t *tree) sendCut(ctx context.Context, c replica.CutOut) {
+func (t *tree) sendCut(ctx context.Context, c replica.ChangesetOut) {
 	s := t.sessions[c.To]
 	if s == nil {
 		return // its end is on the way to the core
 	}
 	s.nextCut++
 	id := s.nextCut
-	cut := message.Cut{Tree: t.name, ID: id, Listings: c.Cut.Listings, Knowledge: c.Cut.Knowledge, Whole: c.Cut.Whole, Floor: c.Cut.Floor, Since: c.Cut.Since, Units: c.Cut.Units, Runs: c.Cut.Runs}
+	cut := message.Changeset{Tree: t.name, ID: id, Paths: c.Changeset.Paths, Known: c.Changeset.Known, Whole: c.Changeset.Whole, Pruned: c.Changeset.Pruned, Since: c.Changeset.Since, Units: c.Changeset.Units, Runs: c.Changeset.Runs}
 	s.sending = id
 	// A small one goes at once, if there is room. One that must wait, or be cut into
 	// pages first, is not the tree's goroutine's to send.
 	var late []byte
-	if len(c.Cut.Listings) < smallCut {
+	if len(c.Changeset.Paths) < smallCut {
 		err := cut.Pages(func(b []byte) error {
 			if late != nil {
 				return session.ErrFull // a second page, after one that must wait
 			}
-			err := t.node.hub.Send(c.To, message.TypeCut, b)
+			err := t.node.hub.Send(c.To, message.TypeChangeset, b)
 			if errors.Is(err, session.ErrFull) {
 				late = b
 				return nil
@@ -354,7 +354,7 @@ func (t *tree) sendCut(ctx context.Context, c replica.CutOut) {
 			}
 			skip = nil
 			return t.sendPatiently(ctx, func() error {
-				return st.send(func() error { return t.node.hub.Send(c.To, message.TypeCut, b) })
+				return st.send(func() error { return t.node.hub.Send(c.To, message.TypeChangeset, b) })
 			})
 		})
 		// A broken-off cut counts for nothing; the next session begins with another

@@ -53,38 +53,38 @@ func TestBigLooks(t *testing.T) {
 	if err := errors.Join(os.Truncate(name, bigLook), os.Chtimes(name, time.Time{}, time.Now().Add(time.Hour))); err != nil {
 		t.Fatal(err)
 	}
-	r, err := signature.OpenRoot(dir, signature.LookConfig{})
+	r, err := signature.OpenRoot(dir, signature.RootConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	mark, err := r.Mark("big")
+	mark, err := r.Stat("big")
 	if err != nil {
 		t.Fatal(err)
 	}
 	young, old := mark, mark
-	young.Looked, old.Looked = mark.CTime, mark.CTime+int64(time.Second)
-	look := func(m signature.StatMark, delay time.Duration) (replica.Seen, bool) {
+	young.Inspected, old.Inspected = mark.CTime, mark.CTime+int64(time.Second)
+	look := func(m signature.Stat, delay time.Duration) (replica.InspectResult, bool) {
 		tr := &tree{loopDone: make(chan struct{})}
 		close(tr.loopDone) // no index knows the file under another name
 		tr.cfg.Store(&config.Tree{BigSize: bigLook, BigDelay: config.Duration(delay)})
 		shown := signature.Signature{Type: signature.File, Size: bigLook}
-		s, left := tr.look(context.Background(), r, replica.LookTask{Path: "big", Shown: shown, Mark: m}, false)
+		s, left := tr.look(context.Background(), r, replica.InspectTask{Path: "big", OnDisk: shown, Stat: m}, false)
 		return s, left == bigLook
 	}
-	if s, big := look(old, 0); big || !s.Look.Unchanged {
+	if s, big := look(old, 0); big || !s.Found.Unchanged {
 		t.Errorf("an old mark: %+v", s)
 	}
-	for _, m := range []signature.StatMark{young, {}} {
+	for _, m := range []signature.Stat{young, {}} {
 		if s, big := look(m, 0); !big {
 			t.Errorf("mark %+v: %+v", m, s)
 		}
 	}
-	if s, _ := look(signature.StatMark{}, time.Minute); s.Later <= 0 || s.Later > time.Minute {
+	if s, _ := look(signature.Stat{}, time.Minute); s.Later <= 0 || s.Later > time.Minute {
 		t.Errorf("written just now, looked at in %s", s.Later)
 	}
 	for deadline := time.Now().Add(10 * time.Second); ; {
-		if _, big := look(signature.StatMark{}, 50*time.Millisecond); big {
+		if _, big := look(signature.Stat{}, 50*time.Millisecond); big {
 			break
 		}
 		if time.Now().After(deadline) {

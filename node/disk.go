@@ -132,7 +132,7 @@ const lookGather = 4096
 // lookAll looks at what the core asks for. What has gathered while the last looks were
 // taken makes one batch: one sync, and one commit of the index, serves all of it.
 func (t *tree) lookAll(ctx context.Context) error {
-	return t.looks.each(ctx, func(tasks []replica.LookTask) {
+	return t.looks.each(ctx, func(tasks []replica.InspectTask) {
 		for len(tasks) < lookGather {
 			more, ok := t.looks.pop()
 			if !ok {
@@ -140,10 +140,10 @@ func (t *tree) lookAll(ctx context.Context) error {
 			}
 			tasks = append(tasks, more...)
 		}
-		var seen []replica.Seen
+		var seen []replica.InspectResult
 		var large []largeLook
 		ok := t.root.with(ctx, func(r *signature.Root) {
-			seen, large = make([]replica.Seen, 0, len(tasks)), large[:0]
+			seen, large = make([]replica.InspectResult, 0, len(tasks)), large[:0]
 			for _, task := range tasks {
 				s, size := t.look(ctx, r, task, false)
 				if size > 0 {
@@ -159,52 +159,52 @@ func (t *tree) lookAll(ctx context.Context) error {
 		}
 		for _, task := range large {
 			if task.size >= hugeLook {
-				t.huge.push(task.LookTask)
+				t.huge.push(task.InspectTask)
 			} else {
-				t.big.push(task.LookTask)
+				t.big.push(task.InspectTask)
 			}
 		}
 		if len(seen) > 0 {
 			t.noticeStarts(ctx, seen)
-			t.post(ctx, replica.Looked{Looks: seen})
+			t.post(ctx, replica.Inspected{Results: seen})
 		}
 	})
 }
 
 // A largeLook is a look that another goroutine has to take.
 type largeLook struct {
-	replica.LookTask
+	replica.InspectTask
 	size int64
 }
 
 // lookLarge takes the looks of one of the queues for large files.
-func (t *tree) lookLarge(ctx context.Context, q *queue[replica.LookTask]) error {
-	return q.each(ctx, func(task replica.LookTask) { t.lookOne(ctx, task) })
+func (t *tree) lookLarge(ctx context.Context, q *queue[replica.InspectTask]) error {
+	return q.each(ctx, func(task replica.InspectTask) { t.lookOne(ctx, task) })
 }
 
-func (t *tree) lookOne(ctx context.Context, task replica.LookTask) {
-	seen := make([]replica.Seen, 1)
+func (t *tree) lookOne(ctx context.Context, task replica.InspectTask) {
+	seen := make([]replica.InspectResult, 1)
 	if t.root.with(ctx, func(r *signature.Root) {
 		seen[0], _ = t.look(ctx, r, task, true)
 		t.harden(r, seen)
 	}) {
 		t.noticeStarts(ctx, seen)
-		t.post(ctx, replica.Looked{Looks: seen})
+		t.post(ctx, replica.Inspected{Results: seen})
 	}
 }
 
 // lookLive looks at one path on the disk. A file that its writer has truncated, and has open, is put off.
-func (t *tree) lookLive(ctx context.Context, r *signature.Root, task replica.LookTask, large bool) (s replica.Seen, left int64) {
-	later := replica.Seen{Task: task, Look: signature.Look{Path: task.Path}, Later: task.RewriteRest(), Truncated: true}
-	if task.Rewritten(signature.Signature{}) && t.isWritten(r, task.Path, signature.StatMark{}) {
+func (t *tree) lookLive(ctx context.Context, r *signature.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
+	later := replica.InspectResult{Task: task, Found: signature.Inspection{Path: task.Path}, Later: task.RewriteRest(), Truncated: true}
+	if task.Rewritten(signature.Signature{}) && t.isWritten(r, task.Path, signature.Stat{}) {
 		return later, 0
 	}
 	s, left = t.lookAt(ctx, r, task, large)
-	if left == 0 && s.Later == 0 && s.Look.Err == nil && task.Rewritten(s.Look.Sig) && t.isWritten(r, task.Path, s.Look.Mark) {
+	if left == 0 && s.Later == 0 && s.Found.Err == nil && task.Rewritten(s.Found.Sig) && t.isWritten(r, task.Path, s.Found.Stat) {
 		return later, 0
 	}
-	if left == 0 && s.Later == 0 && s.Look.Err == nil {
-		s.Changed = t.hands.changed(r, s.Look)
+	if left == 0 && s.Later == 0 && s.Found.Err == nil {
+		s.Changed = t.hands.changed(r, s.Found)
 	}
 	return s, left
 }
@@ -212,62 +212,62 @@ func (t *tree) lookLive(ctx context.Context, r *signature.Root, task replica.Loo
 // isWritten tells whether somebody has a file open for writing, or has changed it since a look
 // that gave mark, if that is one. Where no lease can tell, who has written nothing for a second
 // is done.
-func (t *tree) isWritten(r *signature.Root, p signature.Path, mark signature.StatMark) bool {
+func (t *tree) isWritten(r *signature.Root, p signature.Path, mark signature.Stat) bool {
 	now, written, err := disk.Written(r, p)
 	if err == nil {
-		return written || mark != signature.StatMark{} && !now.Same(mark)
+		return written || mark != signature.Stat{} && !now.Same(mark)
 	}
-	now, err = r.Mark(p)
+	now, err = r.Stat(p)
 	return err == nil && restOf(now, time.Second) > 0
 }
 
 // lookAt looks at one path. A big file that still changes is put off, and any big
 // file is left to lookLarge, with its size, unless large. What has moved for longer than its bound
 // gives a snapshot, if it can.
-func (t *tree) lookAt(ctx context.Context, r *signature.Root, task replica.LookTask, large bool) (s replica.Seen, left int64) {
+func (t *tree) lookAt(ctx context.Context, r *signature.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
 	s.Task = task
-	t.snapshots.shows(task.Path, task.Shown.Hash)
-	var st signature.StatMark
+	t.snapshots.shows(task.Path, task.OnDisk.Hash)
+	var st signature.Stat
 	var slipped time.Duration
 	slips := false
 	// A mark that is young proves nothing: all of it is read then as well.
-	l, done := r.LookUnless(ctx, task.Path, task.Shown, task.Mark, func(fresh signature.StatMark) bool {
+	l, done := r.InspectUnless(ctx, task.Path, task.OnDisk, task.Stat, func(fresh signature.Stat) bool {
 		st = fresh
-		same := fresh.Same(task.Mark)
+		same := fresh.Same(task.Stat)
 		if !same {
 			slipped, slips = t.slips.moving(task.Path)
 		}
-		return (fresh.Size >= bigLook || slips) && !(same && task.Mark.Settled())
+		return (fresh.Size >= bigLook || slips) && !(same && task.Stat.Settled())
 	})
-	s.Look.Path = task.Path
-	if !done && !slips && !large && !task.Quiet && st.Ino != task.Mark.Ino {
+	s.Found.Path = task.Path
+	if !done && !slips && !large && !task.Quiet && st.Ino != task.Stat.Ino {
 		if l, ok := t.lookRenamed(ctx, r, task.Path, st); ok {
-			s.Look = l
+			s.Found = l
 			return s, 0
 		}
 	}
 	if !done && slips {
 		if rest := restOf(st, slipRest); rest > 0 && !task.Quiet {
-			s.Later, task.Moving = rest, max(task.Moving, slipped)
+			s.Later, task.Changing = rest, max(task.Changing, slipped)
 			if l, ok := t.moment(ctx, r, task); ok {
 				t.slips.shown(task.Path)
-				s.Look, s.Later = l, 0
+				s.Found, s.Later = l, 0
 			}
 			return s, 0
 		}
 		t.slips.forget(task.Path)
 	}
 	if !done {
-		same := st.Same(task.Mark)
+		same := st.Same(task.Stat)
 		if rest := t.rest(st); rest > 0 && !same && !task.Quiet {
 			s.Later = rest
 			switch {
-			case task.Moving < time.Duration(t.cfg.Load().BigDelay) || !t.snapshots.due(task.Path, task.Moving):
+			case task.Changing < time.Duration(t.cfg.Load().BigDelay) || !t.snapshots.due(task.Path, task.Changing):
 			case !large:
 				return s, st.Size
 			default: // a look would only tell that it moves
 				if l, ok := t.moment(ctx, r, task); ok {
-					s.Look, s.Later = l, 0
+					s.Found, s.Later = l, 0
 				}
 			}
 			return s, 0
@@ -277,22 +277,22 @@ func (t *tree) lookAt(ctx context.Context, r *signature.Root, task replica.LookT
 		}
 	}
 	if !done {
-		l = r.Look(ctx, task.Path, task.Shown, task.Mark)
+		l = r.Inspect(ctx, task.Path, task.OnDisk, task.Stat)
 	}
-	if s.Look = l; !l.Unchanged && l.Err == nil {
+	if s.Found = l; !l.Unchanged && l.Err == nil {
 		t.flagged.note(task.Path, l.Flags)
 	}
-	if !errors.Is(s.Look.Err, signature.ErrMoving) {
-		if s.Look.Err == nil {
+	if !errors.Is(s.Found.Err, signature.ErrChanging) {
+		if s.Found.Err == nil {
 			t.rested(r, task.Path)
 		}
 		return s, 0
 	}
 	if l, ok := t.moment(ctx, r, task); ok {
-		s.Look = l
+		s.Found = l
 		return s, 0
 	}
-	s.Look.Err, s.Later = nil, 30*time.Millisecond
+	s.Found.Err, s.Later = nil, 30*time.Millisecond
 	if large {
 		s.Later = 500 * time.Millisecond
 	}
@@ -300,7 +300,7 @@ func (t *tree) lookAt(ctx context.Context, r *signature.Root, task replica.LookT
 }
 
 // rest says for how long a big file must still lie still before it is looked at.
-func (t *tree) rest(st signature.StatMark) time.Duration {
+func (t *tree) rest(st signature.Stat) time.Duration {
 	c := t.cfg.Load()
 	if st.Size < int64(c.BigSize) {
 		return 0
@@ -310,7 +310,7 @@ func (t *tree) rest(st signature.StatMark) time.Duration {
 
 // restOf says what is left of a delay since a file was changed. Its mtime may be
 // anything; a ctime that lies ahead is of a clock that was put back.
-func restOf(st signature.StatMark, delay time.Duration) time.Duration {
+func restOf(st signature.Stat, delay time.Duration) time.Duration {
 	rest := delay - time.Duration(time.Now().UnixNano()-st.CTime)
 	if rest <= 0 || rest > delay {
 		return 0
@@ -422,7 +422,7 @@ func (s *scanner) visit(e signature.Entry) error {
 	s.t.flagged.note(e.Path, e.Flags)
 	if len(s.folders) > 0 {
 		f := &s.folders[len(s.folders)-1]
-		f.entries = append(f.entries, replica.Entry{Path: e.Path, Mark: e.Mark})
+		f.entries = append(f.entries, replica.Entry{Path: e.Path, Stat: e.Stat})
 	}
 	if e.Type == signature.Folder {
 		s.open(e.Path)
@@ -439,7 +439,7 @@ func (t *tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 	}
 	batch := make([]disk.Apply, 0, len(tasks))
 	for _, a := range tasks {
-		d := disk.Apply{Path: a.Path, Target: a.Target, Expect: a.Expect, Mark: a.Mark}
+		d := disk.Apply{Path: a.Path, Target: a.Target, Expect: a.Expect, Mark: a.Stat}
 		switch a.Source {
 		case replica.FromStaging:
 			d.Content.Batch, d.Content.Staged = batchName(a.Staged.Batch), string(a.Staged.Path)
@@ -461,12 +461,12 @@ func (t *tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 		}
 		batch = append(batch, d)
 	}
-	results := make([]replica.Result, len(tasks))
+	results := make([]replica.ApplyResult, len(tasks))
 	ok := t.root.with(ctx, func(r *signature.Root) {
 		d, err := t.openDisk(r)
 		if err != nil {
 			for i, a := range tasks {
-				results[i] = replica.Result{Task: a, Outcome: replica.Blocked, Err: err}
+				results[i] = replica.ApplyResult{Task: a, Outcome: replica.Blocked, Err: err}
 			}
 			return
 		}
@@ -479,8 +479,8 @@ func (t *tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 		}
 		for j, res := range applied {
 			i := at[j]
-			results[i] = replica.Result{Task: tasks[i], Outcome: outcome(res), Look: res.Look, Kept: res.Kept != "", Unkept: res.Unkept != nil, Err: res.Err}
-			results[i].Look.Path = tasks[i].Path
+			results[i] = replica.ApplyResult{Task: tasks[i], Outcome: outcome(res), Found: res.Look, Kept: res.Kept != "", XattrsDropped: res.Unkept != nil, Err: res.Err}
+			results[i].Found.Path = tasks[i].Path
 			if res.Kept != "" {
 				t.kept.add(res.Kept, tasks[i].Expect.Hash)
 			}

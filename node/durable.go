@@ -23,7 +23,7 @@ const wholeFrom = 65
 // replace the one that peers have meanwhile, and a block that was lost without a
 // trace in the stat mark would stay another one for ever. What cannot be made durable
 // is not looked at, so to speak: it is tried again.
-func (t *tree) harden(r *signature.Root, seen []replica.Seen) {
+func (t *tree) harden(r *signature.Root, seen []replica.InspectResult) {
 	h := hardening{root: r, files: map[signature.Path][]int{}, folders: map[signature.Path][]int{}}
 	for i, s := range seen {
 		h.add(i, s)
@@ -56,17 +56,17 @@ type hardening struct {
 }
 
 // changed tells whether a look found what the index does not have.
-func changed(s replica.Seen) bool {
-	l := s.Look
-	return l.Err == nil && s.Later == 0 && !l.Unchanged && !(l.Sig == s.Task.Shown && l.Mark.Same(s.Task.Mark))
+func changed(s replica.InspectResult) bool {
+	l := s.Found
+	return l.Err == nil && s.Later == 0 && !l.Unchanged && !(l.Sig == s.Task.OnDisk && l.Stat.Same(s.Task.Stat))
 }
 
-func (h *hardening) add(i int, s replica.Seen) {
+func (h *hardening) add(i int, s replica.InspectResult) {
 	if !changed(s) {
 		return
 	}
-	p, was, is := s.Task.Path, s.Task.Shown, s.Look.Sig
-	renamed := was.Type != is.Type || s.Task.Mark.Ino != s.Look.Mark.Ino || s.Task.Mark.Dev != s.Look.Mark.Dev
+	p, was, is := s.Task.Path, s.Task.OnDisk, s.Found.Sig
+	renamed := was.Type != is.Type || s.Task.Stat.Ino != s.Found.Stat.Ino || s.Task.Stat.Dev != s.Found.Stat.Dev
 	switch is.Type {
 	case signature.File:
 		h.files[p] = append(h.files[p], i)
@@ -83,7 +83,7 @@ func (h *hardening) add(i int, s replica.Seen) {
 	}
 }
 
-func (h *hardening) sync(seen []replica.Seen, p signature.Path, of []int) {
+func (h *hardening) sync(seen []replica.InspectResult, p signature.Path, of []int) {
 	err := syncPath(h.root, p)
 	if err == nil || signature.IsAbsent(err) || errors.Is(err, signature.ErrKind) {
 		return // or it has changed since, and the next look will show it
@@ -93,8 +93,8 @@ func (h *hardening) sync(seen []replica.Seen, p signature.Path, of []int) {
 	}
 }
 
-func (h *hardening) fail(seen []replica.Seen, i int, err error) {
-	seen[i].Look.Err = fmt.Errorf("make it durable: %w", err)
+func (h *hardening) fail(seen []replica.InspectResult, i int, err error) {
+	seen[i].Found.Err = fmt.Errorf("make it durable: %w", err)
 }
 
 func syncPath(r *signature.Root, p signature.Path) error {

@@ -167,14 +167,14 @@ func (t *tree) status() control.Tree {
 	st, c := t.core.State(), t.core.Counters()
 	s := control.Tree{
 		State: control.Running, Files: int64(t.store.Len()), Pending: int64(st.Pending), PendingBytes: st.PendingBytes,
-		Conflicts: t.kept.count(), KeptLost: t.kept.deleted(clock.Now()), Queue: int64(st.Dirty + st.Looking + st.Gone + st.Fetching + st.Applying),
+		Conflicts: t.kept.count(), KeptLost: t.kept.deleted(clock.Now()), Queue: int64(st.Dirty + st.Inspecting + st.Vanished + st.Fetching + st.Applying),
 		Undecided: int64(st.Conflicts), Local: int64(st.Local), Resting: t.resting.Load(),
 		Counters: control.Counters{
 			VersionsMade: int64(c.VersionsMade), FolderVersionsMade: int64(c.FolderVersionsMade),
 			RecordsApplied: int64(c.RecordsApplied), RecordsSent: int64(c.RecordsSent), RecordsReceived: int64(c.RecordsReceived),
 			ContentsSent: t.counts.contentsSent.Load(), ContentsReceived: int64(c.ContentsReceived),
 			BytesSent: t.counts.bytesSent.Load(), BytesReceived: int64(c.BytesReceived), RsyncRuns: t.counts.rsyncRuns.Load(),
-			Echoes: int64(c.Echoes), EchoesSuppressed: int64(c.EchoesSuppressed), Looks: int64(c.Looks), Applies: int64(c.Applies),
+			Echoes: int64(c.Echoes), EchoesSuppressed: int64(c.EchoesSuppressed), Looks: int64(c.Inspections), Applies: int64(c.Applies),
 			ConflictsMade: int64(c.Conflicts), Overflows: t.counts.overflows.Load(), Scans: t.counts.scans.Load(),
 			Comparisons: int64(c.Comparisons), TombstonesDropped: int64(c.TombstonesDropped),
 		},
@@ -212,7 +212,7 @@ func (t *tree) status() control.Tree {
 	for _, p := range t.core.Stuck(maxStuck) {
 		if p.Busy {
 			note := control.PathNote{Path: string(p.Path), Reason: p.Why, Since: p.Since}
-			if p.Look {
+			if p.Unreadable {
 				s.Writing = append(s.Writing, note)
 			} else {
 				s.Open = append(s.Open, note)
@@ -220,7 +220,7 @@ func (t *tree) status() control.Tree {
 			continue
 		}
 		note := control.PathNote{Path: string(p.Path), Reason: stuckText(p), Since: p.Since}
-		if p.Look {
+		if p.Unreadable {
 			s.Unreadable = append(s.Unreadable, note)
 			continue
 		}
@@ -241,7 +241,7 @@ func (t *tree) status() control.Tree {
 	for _, p := range t.core.Local(maxStuck) {
 		s.LocalPaths = append(s.LocalPaths, control.PathNote{Path: string(p), Reason: why})
 	}
-	for _, p := range t.core.Lacking(maxStuck) {
+	for _, p := range t.core.XattrsDropped(maxStuck) {
 		s.Lacking = append(s.Lacking, control.PathNote{Path: string(p), Reason: "the file system here does not keep all of its attributes"})
 	}
 	for _, id := range t.core.Joining() {
@@ -344,7 +344,7 @@ func (n *Node) RemoveNode(ctx context.Context, name string) error {
 	trees := n.runningLocked()
 	n.mu.Unlock()
 	for _, t := range trees {
-		t.post(ctx, replica.Gone{ID: id})
+		t.post(ctx, replica.NodeRemoved{ID: id})
 	}
 	n.log.Warn("node removed", "peer", name, "id", id.String())
 	return nil
@@ -381,8 +381,8 @@ func (n *Node) Conflicts(ctx context.Context, tree string) ([]control.Conflict, 
 		shown := map[signature.Path]string{}
 		if err := t.call(ctx, func() {
 			for _, k := range kept {
-				if r, _ := t.store.Get(k.Path); len(r.Listed) > 0 {
-					shown[k.Path] = r.Listed[0].Dot.String()
+				if r, _ := t.store.Get(k.Path); len(r.Versions) > 0 {
+					shown[k.Path] = r.Versions[0].Dot.String()
 				}
 			}
 		}); err != nil {

@@ -90,7 +90,7 @@ func (t *tree) unitStatus(ctx context.Context, u unit.Name) (control.Unit, error
 			s.Decisions = append(s.Decisions, control.Decision{When: time.Unix(0, d.When).UTC(), Case: hex.EncodeToString(d.Case[:]),
 				By: t.node.knownName(d.Dot.Actor.Node), Winner: t.node.knownName(d.Winner), Why: d.Why})
 		}
-		part := t.core.Beneath(u.Folder(), nil)
+		part := t.core.Progress(u.Folder(), nil)
 		if !part.Since.IsZero() {
 			s.Seconds = max(0, clock.Now().Sub(part.Since).Seconds())
 		}
@@ -160,7 +160,7 @@ func (t *tree) stands(ctx context.Context, u unit.Name) (found bool) {
 		return false
 	}
 	t.root.with(ctx, func(r *signature.Root) {
-		m, err := r.Mark(u.Folder())
+		m, err := r.Stat(u.Folder())
 		found = err == nil && m.Mode&unix.S_IFMT == unix.S_IFDIR
 	})
 	return found

@@ -27,7 +27,7 @@ func (n *Node) exposure(s *control.Status) {
 
 // noteTop tells the peers the mode of the tree's top folder, if that is news.
 func (t *tree) noteTop(r *signature.Root) {
-	if m, err := signature.Mark(r.Handle()); err == nil && t.topMode.Swap(m.Mode) != m.Mode {
+	if m, err := signature.Fstat(r.Handle()); err == nil && t.topMode.Swap(m.Mode) != m.Mode {
 		t.node.introduce(t.node.hub.Peers()...)
 	}
 }

@@ -189,7 +189,7 @@ func (c *course) handOver(ctx context.Context) (err error) {
 	}
 	// From here on it may run there. Only an answer tells.
 	var started error
-	var undone signature.Knowledge
+	var undone signature.VersionVector
 	if err := c.phase("start", func() error {
 		if t.cfg.Load().Lease { // it claims the lease before it starts what runs
 			var turn uint64
@@ -238,7 +238,7 @@ func (c *course) check(ctx context.Context) error {
 		if !m.active.Load() || c.t.node.isFirstRelease(c.peer) {
 			continue
 		}
-		if r, err := c.t.askPoint(ctx, c.peer, c.unit, message.PointShown, nil); err == nil && r.Waits != "" {
+		if r, err := c.t.askPoint(ctx, c.peer, c.unit, message.PointOnDisk, nil); err == nil && r.Waits != "" {
 			m.failed(m.make(ctx))
 			rest = askAgain
 		}
@@ -286,7 +286,7 @@ func (c *course) pass(ctx context.Context, peers []signature.NodeID, bound time.
 	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("not done within %s", bound))
 	defer cancel()
 	m, at := t.pointMaker(c.unit), clock.Now()
-	var k signature.Knowledge
+	var k signature.VersionVector
 	var err error
 	if quiet {
 		k, err = m.listFrozen(ctx, at)
@@ -308,7 +308,7 @@ func (c *course) pass(ctx context.Context, peers []signature.NodeID, bound time.
 				answers <- t.awaitStep(ctx, id, c.unit, message.PointStaged, k)
 				return
 			}
-			_, err := t.request(ctx, id, message.Ask{Verb: message.Landed, Unit: string(c.unit), Patience: bound, Known: k})
+			_, err := t.request(ctx, id, message.Ask{Verb: message.Applied, Unit: string(c.unit), Patience: bound, Known: k})
 			answers <- err
 		}()
 	}
@@ -360,7 +360,7 @@ func (c *course) wentOn(failed, back error) error {
 // back lets the unit go on where it was, once its lease is held here again. Where it has gone
 // on elsewhere meanwhile, what stands frozen here is ended. undone is what the peer made of it
 // before it said that it did not take it over.
-func (c *course) back(ctx context.Context, undone signature.Knowledge) error {
+func (c *course) back(ctx context.Context, undone signature.VersionVector) error {
 	if c.t.cfg.Load().Lease {
 		taken := false
 		if err := c.phase(phaseBack, func() (err error) {
@@ -378,7 +378,7 @@ func (c *course) back(ctx context.Context, undone signature.Knowledge) error {
 // claimBack claims the unit again until that is done, or it runs elsewhere, or did.
 // Without a majority it waits for one: it may neither go on here nor is it known to run
 // anywhere.
-func (c *course) claimBack(ctx context.Context, undone signature.Knowledge) (taken bool, err error) {
+func (c *course) claimBack(ctx context.Context, undone signature.VersionVector) (taken bool, err error) {
 	l := c.t.node.leases
 	for {
 		r, err := l.claim(ctx, c.t, c.unit, asked{frozen: true, heir: c.peer, undone: undone})

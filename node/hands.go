@@ -11,7 +11,7 @@ import (
 // hands say when what looks find was changed, whatever applies do in the same folders.
 type hands struct {
 	mu sync.Mutex
-	of replica.Hands
+	of replica.OwnCTimes
 }
 
 // begin is called before a batch is applied; the function that it returns, after.
@@ -27,22 +27,22 @@ func (h *hands) begin(r *signature.Root, batch []replica.ApplyTask) func() {
 }
 
 // changed says when what a look has found was changed.
-func (h *hands) changed(r *signature.Root, l signature.Look) replica.Span {
+func (h *hands) changed(r *signature.Root, l signature.Inspection) replica.Span {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch l.Sig.Type {
 	case signature.Absent:
 		return h.of.Removed(l.Path, ctimes(r))
 	case signature.Folder:
-		return h.of.Changed(l.Path, l.Mark.CTime)
+		return h.of.Changed(l.Path, l.Stat.CTime)
 	}
-	return replica.Span{From: l.Mark.CTime, Until: l.Mark.CTime}
+	return replica.Span{From: l.Stat.CTime, Until: l.Stat.CTime}
 }
 
 // ctimes tells the ctime of a folder, 0 where none stands.
 func ctimes(r *signature.Root) func(signature.Path) int64 {
 	return func(p signature.Path) int64 {
-		m, err := r.Mark(cmp.Or(p, "."))
+		m, err := r.Stat(cmp.Or(p, "."))
 		if err != nil || signature.TypeOf(m.Mode) != signature.Folder {
 			return 0
 		}

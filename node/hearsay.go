@@ -18,22 +18,22 @@ const hearsayWait = 30 * time.Second
 // will make would have us take them for superseded when they come.
 type heldCut struct {
 	*cutIn
-	known    signature.Knowledge
+	known    signature.VersionVector
 	whole    *signature.LeafSet
-	floor    signature.Knowledge
-	made     signature.Knowledge // since when
+	floor    signature.VersionVector
+	made     signature.VersionVector // since when
 	since    time.Time
 	reported bool
 }
 
 func (h *heldCut) event(from signature.NodeID) replica.Event {
-	return replica.CutIn{From: from, Cut: replica.Cut{Listings: h.listings, Knowledge: h.known, Whole: h.whole, Floor: h.floor, Since: h.made, Units: h.units, Runs: h.runs}}
+	return replica.ChangesetIn{From: from, Changeset: replica.Changeset{Paths: h.listings, Known: h.known, Whole: h.whole, Pruned: h.floor, Since: h.made, Units: h.units, Runs: h.runs}}
 }
 
 // hearsay names a connected node of which k knows more than it has said itself, and
 // more than we know. What it says of itself, from tells first hand.
-func (t *tree) hearsay(from signature.NodeID, k signature.Knowledge) (signature.NodeID, bool) {
-	ours := t.core.Knowledge()
+func (t *tree) hearsay(from signature.NodeID, k signature.VersionVector) (signature.NodeID, bool) {
+	ours := t.core.Known()
 	for a, seq := range k {
 		if a.Node == from || a.Node == t.node.id || seq <= ours[a] {
 			continue

@@ -29,7 +29,7 @@ func (t *tree) inlineLimit(task replica.FetchTask) int64 {
 
 // pushInline sends items of a want from beneath dir, and returns which it sent. It leaves out
 // what cannot be read, and what is not as its mark says; nil marks are for contents that do not change.
-func (t *tree) pushInline(ctx context.Context, to signature.NodeID, w message.Want, dir *os.File, which []int, marks []signature.StatMark) (sent []int, err error) {
+func (t *tree) pushInline(ctx context.Context, to signature.NodeID, w message.Want, dir *os.File, which []int, marks []signature.Stat) (sent []int, err error) {
 	s, err := t.node.hub.OpenStream(ctx, to, message.Push{Tree: t.name, Batch: w.Batch, Lane: message.InlineLane}.Encode())
 	if err != nil {
 		return nil, err

@@ -72,7 +72,7 @@ func (t *tree) disowns() {
 
 // disowned tells whether an actor must not go on, and up to where others are known to have
 // had its changes.
-func (t *tree) disowned(a signature.Actor) signature.Knowledge {
+func (t *tree) disowned(a signature.Actor) signature.VersionVector {
 	n := t.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -81,7 +81,7 @@ func (t *tree) disowned(a signature.Actor) signature.Knowledge {
 		return nil
 	}
 	s.anew = false
-	return signature.Knowledge{a: s.sure}
+	return signature.VersionVector{a: s.sure}
 }
 
 // JoinAlone lets a tree that joins author, though some members were not heard.
@@ -98,7 +98,7 @@ func (n *Node) JoinAlone(ctx context.Context, tree string) error {
 		return fmt.Errorf("%w: tree %s waits for nobody", control.ErrRefused, tree)
 	}
 	t.log.Warn("goes on alone, by an operator's word: what only nodes know that were not heard may come back, or be in conflict")
-	t.post(ctx, replica.Alone{})
+	t.post(ctx, replica.JoinAlone{})
 	return nil
 }
 

@@ -109,7 +109,7 @@ func (t *tree) openCase(ctx context.Context, task replica.DecideTask) (c splitCa
 	err = t.call(ctx, func() {
 		for _, r := range t.core.Units() {
 			if r.Name == task.Unit && r.Split.Round > r.Verdict.Round && t.core.SplitCase(task.Unit) == task.Case {
-				c.sides, ours = sidesOf(t.core.SplitSides(task.Unit), r.Marks), t.core.Decides(task.Unit)
+				c.sides, ours = sidesOf(t.core.SplitSides(task.Unit), r.Divergences), t.core.Decides(task.Unit)
 			}
 		}
 	})

@@ -38,7 +38,7 @@ func (t *tree) note(p signature.Path, kept, winner signature.Version) disk.Note 
 	n := disk.Note{Stamp: kept.Stamp, Why: "changed at the same time elsewhere; the newest is shown", Node: t.node.name, Ran: t.ran()}
 	if kept.Dot.IsZero() {
 		switch {
-		case kept.Case == signature.Forgone:
+		case kept.Case == signature.Overriding:
 			n.Why = "stood here, and the others had gone on without it: it was missing (clsync missing), or an old copy that this node brought when it joined"
 		case t.cfg.Load().ReceiveOnly:
 			n.Why = "changed here on a receive-only node"

@@ -100,7 +100,7 @@ func (l *leases) poll(ctx context.Context, u lease.Unit) error {
 	if err != nil {
 		return err
 	}
-	r, is := p.result(l.members), replica.Doubtful
+	r, is := p.result(l.members), replica.AuthorityUnknown
 	for _, a := range r.Refused {
 		if a.Why == lease.Held {
 			is = replica.Foreign
@@ -164,7 +164,7 @@ func (t *tree) findAuthority(ctx context.Context, unit string) {
 	}
 	t.background.Go(func() error {
 		l, u := t.node.leases, lease.Unit{Tree: t.name, Name: unit}
-		was := replica.Doubtful
+		was := replica.AuthorityUnknown
 		for {
 			if l.authority(u).Is != replica.Author {
 				if err := l.poll(ctx, u); err != nil {

@@ -26,7 +26,7 @@ type asked struct {
 	heir   signature.NodeID // of frozen: the node that it was handed to
 	// undone, of frozen: what the node that it was handed to made of it before it said that it
 	// did not take it over. That has lost.
-	undone signature.Knowledge
+	undone signature.VersionVector
 	from   signature.NodeID // that hands it over to this one
 }
 
@@ -390,7 +390,7 @@ func (n *Node) ClaimUnit(ctx context.Context, tree, name string, a control.Claim
 	}
 	c := control.Claimed{Tree: t.name, Unit: name, DryRun: a.DryRun, Epoch: r.Epoch, Alone: r.Alone, Point: r.start, Absent: []control.Absence{}}
 	err = t.call(ctx, func() {
-		part := t.core.Beneath(u.Folder(), nil)
+		part := t.core.Progress(u.Folder(), nil)
 		c.Pending, c.PendingBytes = int64(part.Pending), part.PendingBytes
 		c.Absent = t.absent()
 	})

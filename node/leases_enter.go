@@ -42,7 +42,7 @@ func (l *leases) enter(ctx context.Context, t *tree, u lease.Unit, e *entry, err
 			err = t.asItWas(ctx, name, e.asked)
 		}
 		if err == nil {
-			defer t.deliver(replica.Stay{Unit: u.Name})
+			defer t.deliver(replica.PausePoints{Unit: u.Name})
 			err = t.stay(ctx, name)
 		}
 		if err == nil {
@@ -115,7 +115,7 @@ func (t *tree) asItWas(ctx context.Context, u unit.Name, a asked) error {
 	gone := false
 	err := t.call(ctx, func() {
 		split, undecided := t.core.SplitWaits(string(u))
-		part := t.core.Beneath(u.Folder(), a.undone)
+		part := t.core.Progress(u.Folder(), a.undone)
 		gone = split != "" && !undecided || t.core.Overtaken(string(u), a.heir) || part.Pending > part.Behind
 	})
 	if err == nil && gone {
@@ -150,7 +150,7 @@ func (t *tree) takeIn(ctx context.Context, u unit.Name, frozen bool) error {
 		now, err := t.landing(ctx, u, k)
 		if err == nil && now.line != last.line { // all that is listed has come with it
 			last = now
-			if err = t.call(ctx, func() { k.Join(t.core.Knowledge()) }); err == nil {
+			if err = t.call(ctx, func() { k.Join(t.core.Known()) }); err == nil {
 				continue
 			}
 		}
@@ -198,11 +198,11 @@ func (l landing) short(t *tree, u unit.Name) error {
 	return nil
 }
 
-func (t *tree) landing(ctx context.Context, u unit.Name, k signature.Knowledge) (l landing, err error) {
+func (t *tree) landing(ctx context.Context, u unit.Name, k signature.VersionVector) (l landing, err error) {
 	err = t.call(ctx, func() {
-		part := t.core.Beneath(u.Folder(), k)
-		l = landing{known: t.core.Knowledge().CoversAll(k), left: t.core.ToLand(string(u), k), bytes: part.PendingBytes, fetching: part.Fetching, cuts: t.core.Counters().CutsTaken}
-		l.line, l.guarded = t.core.Line(string(u)), t.core.Following(string(u)).Guarded()
+		part := t.core.Progress(u.Folder(), k)
+		l = landing{known: t.core.Known().CoversAll(k), left: t.core.ToApply(string(u), k), bytes: part.PendingBytes, fetching: part.Fetching, cuts: t.core.Counters().ChangesetsMerged}
+		l.line, l.guarded = t.core.Branch(string(u)), t.core.Following(string(u)).Guarded()
 		l.split, l.undecided = t.core.SplitWaits(string(u))
 	})
 	return l, err
@@ -235,7 +235,7 @@ func (t *tree) greeted(ctx context.Context) error {
 
 // gather asks all nodes that are connected what they know, and returns all of it, with what is
 // known here.
-func (t *tree) gather(ctx context.Context, u unit.Name) (signature.Knowledge, error) {
+func (t *tree) gather(ctx context.Context, u unit.Name) (signature.VersionVector, error) {
 	if err := t.greeted(ctx); err != nil {
 		return nil, err
 	}
@@ -244,7 +244,7 @@ func (t *tree) gather(ctx context.Context, u unit.Name) (signature.Knowledge, er
 		return nil, err
 	}
 	type answer struct {
-		k   signature.Knowledge
+		k   signature.VersionVector
 		err error
 	}
 	answers := make(chan answer, len(peers))
@@ -263,13 +263,13 @@ func (t *tree) gather(ctx context.Context, u unit.Name) (signature.Knowledge, er
 			}
 		}()
 	}
-	k := signature.Knowledge{}
+	k := signature.VersionVector{}
 	for range peers {
 		a := <-answers
 		k.Join(a.k)
 		err = errors.Join(err, a.err)
 	}
-	return k, errors.Join(err, t.call(ctx, func() { k.Join(t.core.Knowledge()) }))
+	return k, errors.Join(err, t.call(ctx, func() { k.Join(t.core.Known()) }))
 }
 
 // openPeers returns the peers that have the tree and are connected.
@@ -315,7 +315,7 @@ const yieldPatience = 30 * time.Second
 
 // landedElsewhere waits until the disk of another node shows all that k covers of a unit, and
 // names that node: this one may be about to be switched off. Empty: there is none.
-func (t *tree) landedElsewhere(ctx context.Context, u unit.Name, k signature.Knowledge) (string, error) {
+func (t *tree) landedElsewhere(ctx context.Context, u unit.Name, k signature.VersionVector) (string, error) {
 	peers, err := t.openPeers(ctx)
 	if err != nil {
 		return "", err
@@ -325,7 +325,7 @@ func (t *tree) landedElsewhere(ctx context.Context, u unit.Name, k signature.Kno
 	answers := make(chan string, len(peers))
 	for _, id := range peers {
 		go func() {
-			r, err := t.askUntil(ctx, id, message.Ask{Verb: message.Landed, Unit: string(u), Known: k}, yieldPatience)
+			r, err := t.askUntil(ctx, id, message.Ask{Verb: message.Applied, Unit: string(u), Known: k}, yieldPatience)
 			if err != nil || !r.Yes {
 				t.log.Debug("a unit that is let go has not landed", "unit", u.Quote(), "peer", t.node.peerName(id), "err", err, "why", r.Text)
 				answers <- ""
@@ -344,7 +344,7 @@ func (t *tree) landedElsewhere(ctx context.Context, u unit.Name, k signature.Kno
 
 // known answers a node that is about to hold a unit, once no term of this node is left
 // there.
-func (t *tree) known(ctx context.Context, u unit.Name) (k signature.Knowledge, err error) {
+func (t *tree) known(ctx context.Context, u unit.Name) (k signature.VersionVector, err error) {
 	for t.node.leases.authority(lease.Unit{Tree: t.name, Name: string(u)}).Held {
 		select {
 		case <-ctx.Done():
@@ -352,6 +352,6 @@ func (t *tree) known(ctx context.Context, u unit.Name) (k signature.Knowledge, e
 		case <-time.After(enterLook):
 		}
 	}
-	err = t.call(ctx, func() { k = t.core.Knowledge().Clone() })
+	err = t.call(ctx, func() { k = t.core.Known().Clone() })
 	return k, err
 }

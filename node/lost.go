@@ -33,7 +33,7 @@ func (t *tree) listen(now time.Time) []replica.Event {
 		h.lost = []signature.NodeID{{}} // whatever comes is news
 	}
 	known := map[signature.NodeID]uint64{}
-	for a, seq := range t.core.Knowledge() {
+	for a, seq := range t.core.Known() {
 		known[a.Node] += seq
 	}
 	var alive map[signature.NodeID]bool
@@ -70,7 +70,7 @@ func (t *tree) listen(now time.Time) []replica.Event {
 		t.log.Info("all nodes are heard again")
 	}
 	h.lost = lost
-	return []replica.Event{replica.Lost{IDs: lost}}
+	return []replica.Event{replica.Unreachable{IDs: lost}}
 }
 
 // hear takes in whether anything is heard of a node now, if need be by an open session,

@@ -20,11 +20,11 @@ func (t *tree) missingNote(m replica.Missing) control.PathNote {
 	}
 	instead := "no other state is known here"
 	switch {
-	case m.Barred:
+	case m.Blocked:
 		instead = "this node may not change it now: it learns from the others, sends nothing, or the unit is another's"
-	case m.Listed && m.Instead.Exists():
+	case m.Sibling && m.Instead.Exists():
 		instead = fmt.Sprintf("another version is listed: a %s of %s", m.Instead.Type, at(m.Instead))
-	case m.Listed:
+	case m.Sibling:
 		instead = "another change has deleted it"
 	case m.Instead.Exists():
 		instead = fmt.Sprintf("here it is still a %s of %s", m.Instead.Type, at(m.Instead))
@@ -105,7 +105,7 @@ func (t *tree) accept(ctx context.Context, alone bool, which func(replica.Missin
 	ev := replica.Accept{Asker: made, Alone: alone}
 	if err := t.ask(ctx, func() {
 		for _, one := range t.core.Missing(clock.Now(), math.MaxInt) {
-			if !one.Barred && which(one) {
+			if !one.Blocked && which(one) {
 				ev.Paths = append(ev.Paths, one.Path)
 			}
 		}

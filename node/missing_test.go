@@ -15,9 +15,9 @@ func TestWhatTakesAMissingContentsPlace(t *testing.T) {
 	for want, m := range map[string]replica.Missing{
 		"here it is still a file of 1970-01-01 00:00:00 UTC":           {Instead: older},
 		"no other state is known here":                                 {Instead: none},
-		"another version is listed: a file of 1970-01-01 00:00:00 UTC": {Instead: older, Listed: true},
-		"another change has deleted it":                                {Instead: none, Listed: true},
-		"this node may not change it now":                              {Instead: older, Barred: true},
+		"another version is listed: a file of 1970-01-01 00:00:00 UTC": {Instead: older, Sibling: true},
+		"another change has deleted it":                                {Instead: none, Sibling: true},
+		"this node may not change it now":                              {Instead: older, Blocked: true},
 	} {
 		if got := tr.missingNote(m).Reason; !strings.Contains(got, "; "+want) {
 			t.Errorf("says %q, not %q", got, want)

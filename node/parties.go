@@ -187,7 +187,7 @@ func (t *tree) splitFacts(ctx context.Context, c splitCase, asked map[signature.
 		}
 		here := func(p signature.Path) (signature.Signature, signature.Dot) {
 			r, _ := t.store.Get(p)
-			return r.Shown, r.Held.Version.Dot
+			return r.OnDisk, r.Applied.Version.Dot
 		}
 		if err := t.call(ctx, func() { s.Take(changesOf(c.unit, c.sides, i, here, s.Since, ahead)) }); err != nil {
 			return f, err

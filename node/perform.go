@@ -17,11 +17,11 @@ import (
 func (t *tree) perform(ctx context.Context, fx replica.Effects) error {
 	switch {
 	case len(fx.Apply)+len(fx.Swap) > 0:
-		fail.Point(fail.LedgerWritten)
+		fail.Point(fail.JournalWritten)
 	case len(fx.Acks) > 0:
-		fail.Point(fail.CutTaken)
+		fail.Point(fail.ChangesetMerged)
 	}
-	for _, u := range fx.Doubts {
+	for _, u := range fx.FindAuthority {
 		t.findAuthority(ctx, u)
 	}
 	for _, n := range fx.Notices {
@@ -34,10 +34,10 @@ func (t *tree) perform(ctx context.Context, fx replica.Effects) error {
 	}
 	for _, id := range fx.Acks {
 		t.ack(id)
-		fail.Point(fail.CutAcked)
+		fail.Point(fail.ChangesetAcked)
 	}
-	for _, c := range fx.Cuts {
-		fail.Point(fail.CutSend)
+	for _, c := range fx.Changesets {
+		fail.Point(fail.ChangesetSend)
 		t.sendCut(ctx, c)
 	}
 	if fx.Heads {
@@ -77,8 +77,8 @@ func (t *tree) perform(ctx context.Context, fx replica.Effects) error {
 	for _, b := range fx.Release {
 		t.jobs.push(func(ctx context.Context) { t.release(ctx, batchName(b)) })
 	}
-	if len(fx.Looks) > 0 {
-		t.looks.push(fx.Looks)
+	if len(fx.Inspect) > 0 {
+		t.looks.push(fx.Inspect)
 	}
 	for _, p := range fx.Scans {
 		select {
@@ -209,7 +209,7 @@ func (t *tree) notice(n replica.Notice) {
 		if n.Peer.IsZero() { // of a unit: it is told of once the unit goes on
 			t.tellPath(tellResolved, n)
 		}
-	case n.Kind == replica.NoticeFacts:
+	case n.Kind == replica.NoticeMetadata:
 		t.jobs.push(func(ctx context.Context) { t.losesFacts(ctx, n) })
 	case n.Kind == replica.NoticeUnit && n.Text != "goes on":
 		t.log.Warn("unit held", "unit", unitAt(n.Path).Quote(), "why", n.Text)
@@ -221,7 +221,7 @@ func (t *tree) notice(n replica.Notice) {
 		t.log.Warn("the copy is not consistent; changes land file by file until a point is complete", "unit", unitAt(n.Path).Quote(), "why", n.Text)
 	case n.Kind == replica.NoticeBrake:
 		t.log.Warn("brake", "what", n.Text)
-	case n.Kind == replica.NoticeMarks:
+	case n.Kind == replica.NoticeTooManyUnits:
 		t.log.Warn("units", "what", n.Text)
 	case n.Peer.IsZero():
 		t.log.Error("alarm", args...)

@@ -106,15 +106,15 @@ func (m *pointMaker) runs(ctx context.Context) (runs, frozen bool, err error) {
 }
 
 // noticeStarts tells the core that a unit runs before it takes in the first change of it.
-func (t *tree) noticeStarts(ctx context.Context, seen []replica.Seen) {
+func (t *tree) noticeStarts(ctx context.Context, seen []replica.InspectResult) {
 	units := t.cfg.Load().Units
 	if units.None() {
 		return
 	}
 	changed := map[unit.Name]bool{}
 	for _, s := range seen {
-		l := s.Look
-		differs := l.Err == nil && !l.Unchanged && l.Sig != s.Task.Shown && (l.Sig.Exists() || s.Task.Shown.Exists())
+		l := s.Found
+		differs := l.Err == nil && !l.Unchanged && l.Sig != s.Task.OnDisk && (l.Sig.Exists() || s.Task.OnDisk.Exists())
 		if u, ok := units.Of(s.Task.Path); ok && (differs || s.Later > 0) {
 			changed[u] = true
 		}
@@ -285,7 +285,7 @@ func (m *pointMaker) stopped(ctx context.Context) error {
 
 // last lists all of a unit that has stopped, as its last point if it had any. It returns what
 // this node then knows.
-func (m *pointMaker) last(ctx context.Context) (k signature.Knowledge, err error) {
+func (m *pointMaker) last(ctx context.Context) (k signature.VersionVector, err error) {
 	defer m.pause(ctx)()
 	m.reread(ctx)
 	if k, err = m.t.settle(ctx, m.unit, true); err != nil {

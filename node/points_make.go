@@ -45,14 +45,14 @@ func (m *pointMaker) make(ctx context.Context) error {
 		at = clock.Now()
 		if err = m.capture(ctx, view); errors.Is(err, ErrReserve) {
 			if k, err = m.listFrozen(ctx, at); err == nil {
-				_, err = m.await(ctx, peers, message.PointLanded, k)
+				_, err = m.await(ctx, peers, message.PointApplied, k)
 			}
 		}
 		return err
 	})
 	if err == nil && m.view.Load() != nil {
 		if k, err = m.listView(ctx, view, at); err == nil {
-			_, err = m.await(ctx, peers, message.PointLanded, k)
+			_, err = m.await(ctx, peers, message.PointApplied, k)
 		}
 	}
 	if err != nil {
@@ -95,20 +95,20 @@ func (m *pointMaker) readAhead(ctx context.Context) (point.Sync, error) {
 
 // prepare brings the index near to the running unit, and tells the view what is in it. It returns
 // what this node knew then.
-func (m *pointMaker) prepare(ctx context.Context, view *point.View) (point.Sync, signature.Knowledge, error) {
+func (m *pointMaker) prepare(ctx context.Context, view *point.View) (point.Sync, signature.VersionVector, error) {
 	t := m.t
 	s, err := m.readAhead(ctx)
 	if err != nil {
 		return s, nil, err
 	}
 	var split string
-	var k signature.Knowledge
+	var k signature.VersionVector
 	err = t.call(ctx, func() {
 		split, _ = t.core.SplitWaits(string(m.unit))
 		for r := range t.records(view.Folder) {
 			view.Know(r, s)
 		}
-		k = t.core.Knowledge().Clone()
+		k = t.core.Known().Clone()
 	})
 	if err != nil {
 		return s, nil, err
@@ -204,7 +204,7 @@ func (m *pointMaker) capture(ctx context.Context, view *point.View) error {
 const listRounds = 4
 
 // listView makes the listing of the unit that of the view, and announces it as a point.
-func (m *pointMaker) listView(ctx context.Context, view *point.View, at time.Time) (signature.Knowledge, error) {
+func (m *pointMaker) listView(ctx context.Context, view *point.View, at time.Time) (signature.VersionVector, error) {
 	t := m.t
 	t.post(ctx, replica.Quiesce{Folder: view.Folder, On: true})
 	defer t.deliver(replica.Quiesce{Folder: view.Folder})
@@ -212,15 +212,15 @@ func (m *pointMaker) listView(ctx context.Context, view *point.View, at time.Tim
 		var differ []signature.Path
 		var unread error
 		if err := t.until(ctx, func() string {
-			part := t.core.Beneath(view.Folder, nil)
-			if i := slices.IndexFunc(part.Stuck, func(s replica.Stuck) bool { return s.Look && s.Err != nil && s.Since.After(at) }); i >= 0 {
+			part := t.core.Progress(view.Folder, nil)
+			if i := slices.IndexFunc(part.Stuck, func(s replica.Stuck) bool { return s.Unreadable && s.Err != nil && s.Since.After(at) }); i >= 0 {
 				unread = part.Stuck[i].Err
-			} else if part.Looks > 0 && round > 0 {
-				return fmt.Sprintf("%d looks", part.Looks)
+			} else if part.Uninspected > 0 && round > 0 {
+				return fmt.Sprintf("%d looks", part.Uninspected)
 			}
 			differ = slices.DeleteFunc(view.Differs(t.records(view.Folder)), func(p signature.Path) bool {
-				is, _ := t.core.StandingOf(at, p)
-				return is == replica.LeftOut
+				is, _ := t.core.StatusOf(at, p)
+				return is == replica.Ignored
 			})
 			return ""
 		}); err != nil {
@@ -242,7 +242,7 @@ func (m *pointMaker) listView(ctx context.Context, view *point.View, at time.Tim
 
 // listFrozen lists all of a unit that stands frozen since at, and announces that as a point if the
 // unit has any. It returns what this node then knows.
-func (m *pointMaker) listFrozen(ctx context.Context, at time.Time) (signature.Knowledge, error) {
+func (m *pointMaker) listFrozen(ctx context.Context, at time.Time) (signature.VersionVector, error) {
 	m.reread(ctx)
 	if k, err := m.t.settle(ctx, m.unit, true); err != nil || !m.active.Load() {
 		return k, err
@@ -250,7 +250,7 @@ func (m *pointMaker) listFrozen(ctx context.Context, at time.Time) (signature.Kn
 	return m.announce(ctx, at)
 }
 
-func (m *pointMaker) announce(ctx context.Context, at time.Time) (signature.Knowledge, error) {
+func (m *pointMaker) announce(ctx context.Context, at time.Time) (signature.VersionVector, error) {
 	ev := replica.PointMade{Unit: string(m.unit), Age: clock.Now().Sub(at)}
 	m.locked(func() {
 		m.interval = m.pace.Interval(m.wanted())
@@ -292,7 +292,7 @@ func (t *tree) viewed(it message.Item) (disk.Source, bool) {
 
 // look looks at one path: in the view of its unit while there is one, else on the disk. A big
 // file is left to lookLarge, with its size, unless large.
-func (t *tree) look(ctx context.Context, r *signature.Root, task replica.LookTask, large bool) (s replica.Seen, left int64) {
+func (t *tree) look(ctx context.Context, r *signature.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
 	for {
 		v := t.viewOf(task.Path)
 		if v == nil {
@@ -307,7 +307,7 @@ func (t *tree) look(ctx context.Context, r *signature.Root, task replica.LookTas
 		}
 		l := v.Look(task.Path, func(name string) (signature.Hash, error) { return t.hashStaged(ctx, r, v.Batch, name) })
 		if v.Postpone(task.Path, false) { // what has asked for this look may be newer than the view
-			return replica.Seen{Task: task, Look: l, Changed: t.hands.changed(r, l)}, 0
+			return replica.InspectResult{Task: task, Found: l, Changed: t.hands.changed(r, l)}, 0
 		}
 	}
 }

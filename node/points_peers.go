@@ -28,7 +28,7 @@ func (t *tree) pointPeers(ctx context.Context, u unit.Name) ([]signature.NodeID,
 	var peers []signature.NodeID
 	var line signature.Dot
 	if err := t.call(ctx, func() {
-		line = t.core.Line(string(u))
+		line = t.core.Branch(string(u))
 		for id, s := range t.sessions {
 			if s.open && !t.node.isFirstRelease(id) {
 				peers = append(peers, id)
@@ -42,7 +42,7 @@ func (t *tree) pointPeers(ctx context.Context, u unit.Name) ([]signature.NodeID,
 
 // await returns the peers that have done a step. The others are left out of this point. It is
 // an error if all are.
-func (m *pointMaker) await(ctx context.Context, peers []signature.NodeID, step message.PointStep, k signature.Knowledge) (done []signature.NodeID, err error) {
+func (m *pointMaker) await(ctx context.Context, peers []signature.NodeID, step message.PointStep, k signature.VersionVector) (done []signature.NodeID, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	type answer struct {
@@ -59,7 +59,7 @@ func (m *pointMaker) await(ctx context.Context, peers []signature.NodeID, step m
 		m.locked(func() {
 			if a.err != nil && !errors.Is(a.err, errPreempted) {
 				m.leftOut[a.id] = a.err.Error()
-			} else if a.err == nil && step == message.PointLanded {
+			} else if a.err == nil && step == message.PointApplied {
 				delete(m.leftOut, a.id)
 			}
 		})
@@ -77,7 +77,7 @@ func (m *pointMaker) await(ctx context.Context, peers []signature.NodeID, step m
 
 // awaitStep asks a peer until it has done a step. A question that waited there would take one of
 // the few places that all units share.
-func (t *tree) awaitStep(ctx context.Context, id signature.NodeID, u unit.Name, step message.PointStep, k signature.Knowledge) error {
+func (t *tree) awaitStep(ctx context.Context, id signature.NodeID, u unit.Name, step message.PointStep, k signature.VersionVector) error {
 	for rest := enterLook; ; rest = min(rest*5/4, askRest) {
 		r, err := t.askPoint(ctx, id, u, step, k)
 		if err != nil || r.Waits == "" {
@@ -89,10 +89,10 @@ func (t *tree) awaitStep(ctx context.Context, id signature.NodeID, u unit.Name, 
 	}
 }
 
-func (t *tree) askPoint(ctx context.Context, id signature.NodeID, u unit.Name, step message.PointStep, k signature.Knowledge) (message.PointReply, error) {
+func (t *tree) askPoint(ctx context.Context, id signature.NodeID, u unit.Name, step message.PointStep, k signature.VersionVector) (message.PointReply, error) {
 	var r message.Reply
 	err := hold(ctx, t.enquiries, func() (err error) {
-		r, err = t.request(ctx, id, message.Ask{Verb: message.Landed, Unit: string(u), Patience: time.Minute, Known: k, Body: step.Encode()})
+		r, err = t.request(ctx, id, message.Ask{Verb: message.Applied, Unit: string(u), Patience: time.Minute, Known: k, Body: step.Encode()})
 		return err
 	})
 	if err != nil {
@@ -110,7 +110,7 @@ func (t *tree) answerPoint(ctx context.Context, u unit.Name, q message.Ask) ([]b
 	if _, _, why := t.root.state(); why != nil {
 		return nil, fmt.Errorf("its tree is stopped: %w", why)
 	}
-	if step != message.PointShown && t.shutGates()[u] != "" {
+	if step != message.PointOnDisk && t.shutGates()[u] != "" {
 		if why := t.closed(ctx, u, 0); why != "" {
 			return nil, fmt.Errorf("%s is closed on %s: %s", u.Quote(), t.node.name, why)
 		}
@@ -119,8 +119,8 @@ func (t *tree) answerPoint(ctx context.Context, u unit.Name, q message.Ask) ([]b
 	var refused error
 	if err := t.call(ctx, func() {
 		f := t.core.Following(string(u))
-		r = message.PointReply{Consistent: f.Guarded() && !t.node.drained() && !t.cfg.Load().ReceiveOnly, Shown: f.Shown.RunOrder, Age: clock.Now().Sub(f.Shown.At)}
-		if step != message.PointShown {
+		r = message.PointReply{Consistent: f.Guarded() && !t.node.drained() && !t.cfg.Load().ReceiveOnly, OnDisk: f.OnDisk.RunOrder, Age: clock.Now().Sub(f.OnDisk.At)}
+		if step != message.PointOnDisk {
 			r.Waits, refused = t.pointWaits(u, step, q.Known)
 		} else if f.Guarded() && t.core.HasLost(string(u)) {
 			r.Waits = "a point of the variant that has won"
@@ -133,31 +133,31 @@ func (t *tree) answerPoint(ctx context.Context, u unit.Name, q message.Ask) ([]b
 
 // pointWaits says what a step still waits for here, or why it will not be done. It is run by the
 // tree's goroutine.
-func (t *tree) pointWaits(u unit.Name, step message.PointStep, k signature.Knowledge) (string, error) {
+func (t *tree) pointWaits(u unit.Name, step message.PointStep, k signature.VersionVector) (string, error) {
 	name := string(u)
-	if why := t.core.UnitHeld(name); why != "" && !t.core.Settles(name) && !t.core.SwapsAgain(clock.Now(), name) {
+	if why := t.core.SplitBlocks(name); why != "" && !t.core.Settles(name) && !t.core.SwapsAgain(clock.Now(), name) {
 		return "", errors.New(why)
 	}
-	if !t.core.Knowledge().CoversAll(k) {
+	if !t.core.Known().CoversAll(k) {
 		return "records on their way", nil
 	}
-	part, f := t.core.Beneath(u.Folder(), k), t.core.Following(name)
+	part, f := t.core.Progress(u.Folder(), k), t.core.Following(name)
 	coming, missed := t.core.Unstaged(name, k)
 	if step == message.PointStaged && coming == 0 {
 		return "", nil
 	}
 	for _, s := range part.Stuck {
 		// A landing ends by itself if it is stuck. One that has not begun may work this time.
-		if coming > 0 && s.Why == replica.NotReceived || !s.Look && !f.Guarded() && clock.Now().Sub(s.Since) > slowPeer {
+		if coming > 0 && s.Why == replica.NotReceived || !s.Unreadable && !f.Guarded() && clock.Now().Sub(s.Since) > slowPeer {
 			return "", fmt.Errorf("%s %s", s.Path.Quote(), stuckText(s))
 		}
 	}
 	switch {
 	case step == message.PointStaged:
 		return fmt.Sprintf("%d contents to fetch", coming), nil
-	case f.Follows && f.Shown.RunOrder == f.Run.RunOrder, !f.Follows && part.Behind == 0:
+	case f.Follows && f.OnDisk.RunOrder == f.Run.RunOrder, !f.Follows && part.Behind == 0:
 		return "", nil
-	case t.core.Braked().Paths > 0 && coming == 0 && !f.Landing:
+	case t.core.Braked().Paths > 0 && coming == 0 && !f.Applying:
 		return "", fmt.Errorf("it holds back deletions; there: clsync brake list %s", t.name)
 	case f.Passed && len(part.Stuck) > 0:
 		return "", fmt.Errorf("%s %s", part.Stuck[0].Path.Quote(), stuckText(part.Stuck[0]))
@@ -196,18 +196,18 @@ func (t *tree) startingPoint(ctx context.Context, u unit.Name) (*control.Startin
 	}
 	s := &control.StartingPoint{Node: t.node.knownName(own.Run.Node), Consistent: own.Guarded()}
 	if s.Consistent {
-		s.Seconds = max(0, clock.Now().Sub(own.Shown.At).Seconds())
+		s.Seconds = max(0, clock.Now().Sub(own.OnDisk.At).Seconds())
 	}
-	newest := own.Shown.RunOrder
+	newest := own.OnDisk.RunOrder
 	for _, id := range peers {
 		if id == own.Run.Node {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, askRound)
-		r, err := t.askPoint(limited, id, u, message.PointShown, nil)
+		r, err := t.askPoint(limited, id, u, message.PointOnDisk, nil)
 		cancel()
-		if err == nil && r.Consistent && (r.Shown.Compare(newest) > 0 || !s.Consistent && s.Newest == "") {
-			newest, s.Newest, s.OlderSeconds = r.Shown, t.node.knownName(id), max(0, s.Seconds-r.Age.Seconds())
+		if err == nil && r.Consistent && (r.OnDisk.Compare(newest) > 0 || !s.Consistent && s.Newest == "") {
+			newest, s.Newest, s.OlderSeconds = r.OnDisk, t.node.knownName(id), max(0, s.Seconds-r.Age.Seconds())
 		}
 	}
 	return s, nil
@@ -231,11 +231,11 @@ func (t *tree) letNewestFirst(ctx context.Context, u unit.Name, alone bool) erro
 
 // stay has no further point of a unit begin to land, and waits for one that has.
 func (t *tree) stay(ctx context.Context, u unit.Name) error {
-	if _, err := t.submit(ctx, replica.Stay{Unit: string(u), On: true}); err != nil {
+	if _, err := t.submit(ctx, replica.PausePoints{Unit: string(u), On: true}); err != nil {
 		return err
 	}
 	return t.until(ctx, func() string {
-		if t.core.Following(string(u)).Landing {
+		if t.core.Following(string(u)).Applying {
 			return "a point lands"
 		}
 		return ""

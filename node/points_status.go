@@ -21,7 +21,7 @@ func (t *tree) behind(now time.Time, u unit.Name) control.Behind {
 	case f.Follows:
 		b.Points, b.Node, b.IntervalSeconds = control.PointsFollowed, t.node.knownName(f.Run.Node), f.Run.Interval.Seconds()
 		if b.Reason = t.whyNoPoint(u); f.Guarded() {
-			b.Seconds = max(0, now.Sub(f.Shown.At).Seconds())
+			b.Seconds = max(0, now.Sub(f.OnDisk.At).Seconds())
 			return b
 		}
 		b.Points = control.PointsInconsistent
@@ -50,10 +50,10 @@ func (t *tree) whyNoPoint(u unit.Name) string {
 	if t.sessions[from] == nil {
 		return t.node.knownName(from) + " is not connected"
 	}
-	for _, s := range t.core.Beneath(u.Folder(), nil).Stuck {
+	for _, s := range t.core.Progress(u.Folder(), nil).Stuck {
 		return s.Path.Quote() + " " + stuckText(s)
 	}
-	return cmp.Or(t.core.UnitHeld(string(u)), t.shutGates()[u])
+	return cmp.Or(t.core.SplitBlocks(string(u)), t.shutGates()[u])
 }
 
 func (m *pointMaker) status(now time.Time, b *control.Behind) {
@@ -83,7 +83,7 @@ func (t *tree) allBehind(now time.Time) (all []control.Behind) {
 		}
 	}
 	for _, s := range t.core.Stuck(maxStuck) {
-		if u, ok := t.cfg.Load().Units.Of(s.Path); ok && s.Busy && s.Look {
+		if u, ok := t.cfg.Load().Units.Of(s.Path); ok && s.Busy && s.Unreadable {
 			names = append(names, u)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 func marked(t *testing.T) (*rootGuard, string) {
 	t.Helper()
 	dir := t.TempDir()
-	g := newRootGuard(dir, signature.LookConfig{})
+	g := newRootGuard(dir, signature.RootConfig{})
 	do(t, os.WriteFile(filepath.Join(dir, "index.html"), []byte("site\n"), 0o644), g.check())
 	if !g.once(func(r *signature.Root) { do(t, writeWatermark(r, 7)) }) {
 		t.Fatal("the root has gone")
@@ -65,7 +65,7 @@ func TestReclaim_I6(t *testing.T) {
 		t.Helper()
 		want, _ := g.marker()
 		do(t, g.check())
-		r, err := signature.OpenRoot(dir, signature.LookConfig{})
+		r, err := signature.OpenRoot(dir, signature.RootConfig{})
 		do(t, err)
 		defer r.Close()
 		id, err := r.Identity()

@@ -12,16 +12,16 @@ import (
 //
 // Size and mtime do not prove that the content is unchanged. So the mark of the look is not
 // settled, and the file is read afterwards.
-func (t *tree) lookRenamed(ctx context.Context, r *signature.Root, p signature.Path, m signature.StatMark) (signature.Look, bool) {
+func (t *tree) lookRenamed(ctx context.Context, r *signature.Root, p signature.Path, m signature.Stat) (signature.Inspection, bool) {
 	found := make(chan signature.Record, 1)
 	if t.call(ctx, func() { found <- t.core.RenamedFrom(p, m) }) != nil {
-		return signature.Look{}, false
+		return signature.Inspection{}, false
 	}
 	was := <-found
-	if was.Path == "" || !r.BornBy(p, was.Mark.CTime) { // else the inode's number was used again
-		return signature.Look{}, false
+	if was.Path == "" || !r.BornBy(p, was.Stat.CTime) { // else the inode's number was used again
+		return signature.Inspection{}, false
 	}
-	l := r.LookKnowing(ctx, p, func(signature.StatMark) signature.Known { return signature.Known{Hash: was.Shown.Hash} })
-	l.Mark.Looked = l.Mark.CTime
-	return l, l.Err == nil && l.Mark.Same(m)
+	l := r.InspectKnowing(ctx, p, func(signature.Stat) signature.Known { return signature.Known{Hash: was.OnDisk.Hash} })
+	l.Stat.Inspected = l.Stat.CTime
+	return l, l.Err == nil && l.Stat.Same(m)
 }

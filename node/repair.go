@@ -37,7 +37,7 @@ func (n *Node) Repair(ctx context.Context, tree, path string) error {
 	if _, _, reason := t.root.state(); reason != nil {
 		return fmt.Errorf("%w: %w", control.ErrRefused, reason)
 	}
-	var l signature.Look
+	var l signature.Inspection
 	var finding uint8
 	var why string
 	if !t.root.with(ctx, func(root *signature.Root) {
@@ -53,7 +53,7 @@ func (n *Node) Repair(ctx context.Context, tree, path string) error {
 	default:
 		return fmt.Errorf("%w: %s: %s", control.ErrRefused, p.Quote(), why)
 	}
-	l.Mark.Links = r.Mark.Links
-	t.post(ctx, replica.Spoilt{Look: l, Hash: r.Shown.Hash})
+	l.Stat.Links = r.Stat.Links
+	t.post(ctx, replica.Repair{Found: l, Hash: r.OnDisk.Hash})
 	return ctx.Err()
 }

@@ -78,7 +78,7 @@ func (t *tree) digests(ctx context.Context, unit string, in func(signature.Path)
 	d := message.DigestsReply{Rules: t.rulesDigest(), Sums: &signature.Sums{}}
 	var why error
 	err := t.call(ctx, func() {
-		d.Known = t.core.Knowledge().Clone()
+		d.Known = t.core.Known().Clone()
 		if unit == "." {
 			*d.Sums, d.Paths = t.core.Sums(), uint64(t.store.Len())
 		}
@@ -97,7 +97,7 @@ func (t *tree) digests(ctx context.Context, unit string, in func(signature.Path)
 			return nil, err
 		}
 		for _, r := range recs {
-			if s := signature.SumOf(signature.Listing{Path: r.Path, Versions: r.Listed}); s != (signature.Sum{}) {
+			if s := signature.SumOf(signature.PathVersions{Path: r.Path, Versions: r.Versions}); s != (signature.Sum{}) {
 				d.Sums[l] = d.Sums[l].Add(s)
 				d.Paths++
 			}
@@ -125,11 +125,11 @@ func (t *tree) leaf(ctx context.Context, l signature.Leaf, in func(signature.Pat
 
 // state is run by the tree's goroutine.
 func (t *tree) state(r signature.Record) message.PathState {
-	s := message.PathState{Path: r.Path, Sum: signature.SumOf(signature.Listing{Path: r.Path, Versions: r.Listed})}
-	standing, why := t.core.StandingOf(clock.Now(), r.Path)
-	s.Standing, s.Why = uint8(standing), why
-	if len(r.Listed) > 0 {
-		v := r.Listed[0]
+	s := message.PathState{Path: r.Path, Sum: signature.SumOf(signature.PathVersions{Path: r.Path, Versions: r.Versions})}
+	standing, why := t.core.StatusOf(clock.Now(), r.Path)
+	s.Status, s.Why = uint8(standing), why
+	if len(r.Versions) > 0 {
+		v := r.Versions[0]
 		s.Dot, s.Type, s.Size, s.MTime = v.Dot, v.Sig.Type, v.Sig.Size, v.Sig.MTime
 	}
 	return s
@@ -138,13 +138,13 @@ func (t *tree) state(r signature.Record) message.PathState {
 func (t *tree) odd(ctx context.Context, in func(signature.Path) bool) ([]byte, error) {
 	out := message.StatesReply{Next: message.Cursor{Leaf: signature.Leaves}}
 	err := t.call(ctx, func() {
-		paths, more := t.core.Odd(message.MaxStates, in)
+		paths, more := t.core.OutOfSync(message.MaxStates, in)
 		out.More = more
 		for _, p := range paths {
 			r, _ := t.store.Get(p)
 			r.Path = p
 			s := t.state(r)
-			if s.Standing == uint8(replica.InOrder) || s.Standing == uint8(replica.LeftOut) {
+			if s.Status == uint8(replica.InSync) || s.Status == uint8(replica.Ignored) {
 				continue
 			}
 			if out.Full() {
@@ -221,7 +221,7 @@ func (t *tree) reread(ctx context.Context, from message.Cursor, in func(signatur
 				}
 				out.Next.Path = r.Path
 				out.Paths++
-				out.Bytes += uint64(max(0, r.Shown.Size))
+				out.Bytes += uint64(max(0, r.OnDisk.Size))
 			}
 		}
 		out.States, why = t.rereadAgain(ctx, root, odd)
@@ -256,7 +256,7 @@ func (t *tree) rereadAgain(ctx context.Context, root *signature.Root, odd []sign
 		}); err != nil {
 			return nil, err
 		}
-		if s.Standing == uint8(replica.LeftOut) {
+		if s.Status == uint8(replica.Ignored) {
 			continue
 		}
 		finding, why := t.judge(ctx, root, r, t.pace)
@@ -266,10 +266,10 @@ func (t *tree) rereadAgain(ctx context.Context, root *signature.Root, odd []sign
 		if finding == verify.Content {
 			t.rots(r, why)
 		}
-		if s.Standing == uint8(replica.InFlight) {
-			finding, why = s.Standing, s.Why
+		if s.Status == uint8(replica.InFlight) {
+			finding, why = s.Status, s.Why
 		}
-		s.Standing, s.Why = finding, why
+		s.Status, s.Why = finding, why
 		all = append(all, s)
 	}
 	return all, nil
@@ -281,7 +281,7 @@ func (t *tree) judge(ctx context.Context, root *signature.Root, r signature.Reco
 		return 0, ""
 	}
 	l := root.Reread(ctx, r.Path, pace)
-	if errors.Is(l.Err, signature.ErrMoving) {
+	if errors.Is(l.Err, signature.ErrChanging) {
 		return verify.Unnoticed, "being written"
 	}
 	return verify.Judge(r, l, func() bool { return root.Written(r.Path) })

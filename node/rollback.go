@@ -139,7 +139,7 @@ func (t *tree) betweenPoints(ctx context.Context, u unit.Name, f func(context.Co
 			switch is, err := t.following(ctx, u); {
 			case err != nil:
 				return err
-			case is.Landing:
+			case is.Applying:
 				return errLands
 			case is.Follows && !is.Guarded():
 				return fmt.Errorf("the copy of %s here is not consistent: do it on %s", u.Quote(), t.node.knownName(is.Run.Node))
@@ -313,7 +313,7 @@ func (t *tree) exchange(ctx context.Context, u unit.Name, k disk.Conflict) error
 }
 
 // endUnit ends what runs in a unit here, and lists all that it has written.
-func (t *tree) endUnit(ctx context.Context, u unit.Name) (signature.Knowledge, error) {
+func (t *tree) endUnit(ctx context.Context, u unit.Name) (signature.VersionVector, error) {
 	m := t.pointMaker(u)
 	defer m.pause(ctx)()
 	runs, err := t.runs(ctx, u)
@@ -354,7 +354,7 @@ func (t *tree) cede(ctx context.Context, u unit.Name, to signature.NodeID) error
 				return err
 			}
 			t.noteMove(u, "stopped: %s puts an earlier state back", t.node.knownName(to))
-			_, err = t.request(ctx, to, message.Ask{Verb: message.Landed, Unit: string(u), Known: k, Patience: startPatience})
+			_, err = t.request(ctx, to, message.Ask{Verb: message.Applied, Unit: string(u), Known: k, Patience: startPatience})
 			return errors.Join(err, t.letGoFor(ctx, u, to))
 		})
 	})

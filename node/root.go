@@ -35,7 +35,7 @@ const (
 // emptied or swapped one deletes nothing anywhere (I6).
 type rootGuard struct {
 	dir    string
-	config signature.LookConfig
+	config signature.RootConfig
 
 	checking sync.Mutex // held while the root is looked at
 	own      reclaimer  // guarded by checking
@@ -51,7 +51,7 @@ type rootGuard struct {
 	changed chan struct{}          // closed when reason or epoch changes
 }
 
-func newRootGuard(dir string, cfg signature.LookConfig) *rootGuard {
+func newRootGuard(dir string, cfg signature.RootConfig) *rootGuard {
 	return &rootGuard{dir: dir, config: cfg, reason: errors.New("not looked at yet"), changed: make(chan struct{}),
 		own: reclaimer{log: slog.New(slog.DiscardHandler), ignored: func(signature.Path, bool) bool { return false }, done: func() {}}}
 }

@@ -51,11 +51,11 @@ type scrubState struct {
 // A rotten file is one whose content its disk has changed, as long as its record and its
 // stat mark stay as they were.
 type rotten struct {
-	Path  []byte             `json:"path"`
-	Why   string             `json:"why"`
-	Since time.Time          `json:"since"`
-	Mark  signature.StatMark `json:"mark"`
-	Hash  []byte             `json:"hash"` // that the record says
+	Path  []byte         `json:"path"`
+	Why   string         `json:"why"`
+	Since time.Time      `json:"since"`
+	Mark  signature.Stat `json:"mark"`
+	Hash  []byte         `json:"hash"` // that the record says
 }
 
 const (
@@ -134,7 +134,7 @@ func (t *tree) scrubRound(ctx context.Context) error {
 			return err
 		}
 		for _, r := range recs {
-			if r.Path <= at.Path || t.ignored(r.Path, r.Shown.Type == signature.Folder) {
+			if r.Path <= at.Path || t.ignored(r.Path, r.OnDisk.Type == signature.Folder) {
 				continue
 			}
 			if t.cfg.Load().ScrubRate == 0 {
@@ -143,7 +143,7 @@ func (t *tree) scrubRound(ctx context.Context) error {
 			if err := t.scrubOne(ctx, r); err != nil {
 				return err
 			}
-			s.read(message.Cursor{Leaf: at.Leaf, Path: r.Path}, max(0, r.Shown.Size))
+			s.read(message.Cursor{Leaf: at.Leaf, Path: r.Path}, max(0, r.OnDisk.Size))
 			if time.Since(saved) > saveScrub {
 				saved = clock.Now()
 				s.save(t)
@@ -206,7 +206,7 @@ func (t *tree) scrubOne(ctx context.Context, r signature.Record) error {
 // rots remembers a file whose content differs from its record, and says so once.
 func (t *tree) rots(r signature.Record, why string) {
 	s := &t.scrub
-	found := rotten{Path: []byte(r.Path), Why: why, Since: clock.Now(), Mark: r.Mark, Hash: r.Shown.Hash.Sum[:]}
+	found := rotten{Path: []byte(r.Path), Why: why, Since: clock.Now(), Mark: r.Stat, Hash: r.OnDisk.Hash.Sum[:]}
 	s.mu.Lock()
 	i := slices.IndexFunc(s.state.Rotten, func(f rotten) bool { return string(f.Path) == string(r.Path) })
 	known := i >= 0 && s.state.Rotten[i].still(r)
@@ -228,7 +228,7 @@ func (t *tree) rots(r signature.Record, why string) {
 
 // still tells whether what was found may still be so.
 func (f rotten) still(r signature.Record) bool {
-	return r.Mark.Same(f.Mark) && string(r.Shown.Hash.Sum[:]) == string(f.Hash)
+	return r.Stat.Same(f.Mark) && string(r.OnDisk.Hash.Sum[:]) == string(f.Hash)
 }
 
 // rotten returns what is known to be rotten, and forgets what has changed since. It is

@@ -26,7 +26,7 @@ const maxServing = 8
 // became of it. It is called by the tree's goroutine.
 func (t *tree) serve(ctx context.Context, from signature.NodeID, w message.Want, s *peerSession) {
 	answers := make([]message.Answer, len(w.Items))
-	marks := make([]signature.StatMark, len(w.Items))
+	marks := make([]signature.Stat, len(w.Items))
 	for i, it := range w.Items {
 		answers[i] = message.NotHere
 		if _, copied := t.viewed(it); copied {
@@ -69,7 +69,7 @@ func (t *tree) ended(ctx context.Context, s *peerSession) error {
 
 // push sends the contents and looks at each source again: what moved meanwhile is
 // left out and comes as its own change.
-func (t *tree) push(ctx context.Context, to signature.NodeID, w message.Want, answers []message.Answer, marks []signature.StatMark) {
+func (t *tree) push(ctx context.Context, to signature.NodeID, w message.Want, answers []message.Answer, marks []signature.Stat) {
 	var moved []signature.Path // since they were looked at: perhaps no event tells
 	defer func() {
 		if len(moved) > 0 {
@@ -91,7 +91,7 @@ func (t *tree) push(ctx context.Context, to signature.NodeID, w message.Want, an
 		var live, kept []int
 		small := rsync.Lane(w.Lane) == rsync.Small
 		unmoved := func(i int) bool {
-			m, err := root.Mark(w.Items[i].Path)
+			m, err := root.Stat(w.Items[i].Path)
 			return err == nil && m.Same(marks[i])
 		}
 		gone := func(i int) {
@@ -134,7 +134,7 @@ func (t *tree) push(ctx context.Context, to signature.NodeID, w message.Want, an
 }
 
 // pushFrom sends items of a want from beneath dir, each in its lane, and sets their answers.
-func (t *tree) pushFrom(ctx context.Context, to signature.NodeID, w message.Want, dir *os.File, which []int, marks []signature.StatMark, answers []message.Answer) {
+func (t *tree) pushFrom(ctx context.Context, to signature.NodeID, w message.Want, dir *os.File, which []int, marks []signature.Stat, answers []message.Answer) {
 	var small, large []int
 	for _, i := range which {
 		if answers[i] = message.NotHere; w.Inlines(i) {

@@ -13,11 +13,11 @@ import (
 
 // sidesOf groups the parties of a split: two are on different sides if one has lost the
 // other. The order is that of the parties, which is the same on all nodes.
-func sidesOf(parties []replica.SplitSide, marks []signature.UnitMark) (sides []replica.SplitSide) {
+func sidesOf(parties []replica.SplitSide, marks []signature.Divergence) (sides []replica.SplitSide) {
 	lost := map[[2]signature.NodeID]bool{}
 	for _, m := range marks {
-		lost[[2]signature.NodeID{m.Actor.Node, m.Lost}] = true
-		lost[[2]signature.NodeID{m.Lost, m.Actor.Node}] = true
+		lost[[2]signature.NodeID{m.Actor.Node, m.Unreachable}] = true
+		lost[[2]signature.NodeID{m.Unreachable, m.Actor.Node}] = true
 	}
 	for _, p := range parties {
 		i := slices.IndexFunc(sides, func(s replica.SplitSide) bool {
@@ -51,7 +51,7 @@ func changesOf(u unit.Name, sides []replica.SplitSide, i int, here whereabouts, 
 	return func(yield func(verdict.Change) bool) {
 		for _, ch := range sides[i].Changes {
 			v := ch.Version
-			c := verdict.Change{Path: verdict.Name(beneath(u, ch.Path)), Size: v.Sig.Size, Folder: v.Sig.Type == signature.Folder || v.Sig.Kept.Set}
+			c := verdict.Change{Path: verdict.Name(beneath(u, ch.Path)), Size: v.Sig.Size, Folder: v.Sig.Type == signature.Folder || v.Sig.FormerFolder.Set}
 			if before, known := others[ch.Path]; known {
 				c.Kind = kindOf(before, v.Sig)
 			} else if shown, held := here(ch.Path); held != v.Dot && shown.Type != signature.Unknown {

@@ -27,20 +27,20 @@ func TestSidesOf(t *testing.T) {
 	party := func(b byte) replica.SplitSide {
 		return replica.SplitSide{Node: id(b), Nodes: []signature.NodeID{id(b)}, Changes: []replica.SplitChange{{Path: signature.Path(string(rune('a' + b)))}}}
 	}
-	lost := func(a, b byte) signature.UnitMark {
-		return signature.UnitMark{Actor: signature.Actor{Node: id(a), Incarnation: 1}, Lost: id(b)}
+	lost := func(a, b byte) signature.Divergence {
+		return signature.Divergence{Actor: signature.Actor{Node: id(a), Incarnation: 1}, Unreachable: id(b)}
 	}
 	for _, tt := range []struct {
 		name    string
 		parties []byte
-		marks   []signature.UnitMark
+		marks   []signature.Divergence
 		want    [][]byte
 	}{
-		{"two", []byte{1, 2}, []signature.UnitMark{lost(1, 2), lost(2, 1)}, [][]byte{{1}, {2}}},
-		{"one against two", []byte{1, 2, 3}, []signature.UnitMark{lost(1, 2), lost(1, 3), lost(2, 1), lost(3, 1)}, [][]byte{{1}, {2, 3}}},
-		{"two against one", []byte{1, 2, 3}, []signature.UnitMark{lost(3, 2), lost(1, 3)}, [][]byte{{1, 2}, {3}}},
-		{"each alone", []byte{1, 2, 3}, []signature.UnitMark{lost(1, 2), lost(2, 3), lost(3, 1)}, [][]byte{{1}, {2}, {3}}},
-		{"who sees both goes with the first", []byte{1, 2, 3}, []signature.UnitMark{lost(1, 3), lost(3, 1)}, [][]byte{{1, 2}, {3}}},
+		{"two", []byte{1, 2}, []signature.Divergence{lost(1, 2), lost(2, 1)}, [][]byte{{1}, {2}}},
+		{"one against two", []byte{1, 2, 3}, []signature.Divergence{lost(1, 2), lost(1, 3), lost(2, 1), lost(3, 1)}, [][]byte{{1}, {2, 3}}},
+		{"two against one", []byte{1, 2, 3}, []signature.Divergence{lost(3, 2), lost(1, 3)}, [][]byte{{1, 2}, {3}}},
+		{"each alone", []byte{1, 2, 3}, []signature.Divergence{lost(1, 2), lost(2, 3), lost(3, 1)}, [][]byte{{1}, {2}, {3}}},
+		{"who sees both goes with the first", []byte{1, 2, 3}, []signature.Divergence{lost(1, 3), lost(3, 1)}, [][]byte{{1, 2}, {3}}},
 	} {
 		var parties []replica.SplitSide
 		for _, b := range tt.parties {
@@ -71,9 +71,9 @@ func TestChangesOf(t *testing.T) {
 	since := time.Unix(1000, 0).UTC()
 	a, b := signature.NodeID{1}, signature.NodeID{2}
 	file := func(content byte, mtime int64) signature.Signature {
-		return signature.Signature{Type: signature.File, Facts: signature.Facts{MTime: mtime * 1e9}, Size: 5, Hash: signature.Hash{Algorithm: signature.SHA256, Sum: [32]byte{content}}}
+		return signature.Signature{Type: signature.File, Metadata: signature.Metadata{MTime: mtime * 1e9}, Size: 5, Hash: signature.Hash{Algorithm: signature.SHA256, Sum: [32]byte{content}}}
 	}
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{MTime: 1005e9}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{MTime: 1005e9}}
 	gone := signature.Signature{Type: signature.Absent}
 	change := func(p string, by signature.NodeID, seq uint64, sig signature.Signature, stamp int64) replica.SplitChange {
 		return replica.SplitChange{Path: signature.Path(p), Version: signature.Version{Dot: signature.Dot{Actor: signature.Actor{Node: by, Incarnation: 1}, Seq: seq}, Sig: sig, Stamp: stamp * 1e9}}
@@ -205,10 +205,10 @@ func TestSideOfNoSplit(t *testing.T) {
 	self, other := signature.Actor{Node: signature.NodeID{2}, Incarnation: 1}, signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}
 	split := func(name string) replica.UnitRecord {
 		return replica.UnitRecord{UnitState: signature.UnitState{Name: name, Split: signature.Split{
-			Round: 1, Found: signature.Knowledge{other: 1}, Parties: []signature.Party{{Actor: other}, {Actor: self}}}}}
+			Round: 1, Found: signature.VersionVector{other: 1}, Parties: []signature.Party{{Actor: other}, {Actor: self}}}}}
 	}
 	tr.core = replica.New(replica.Config{Self: self, Unit: tr.unitOf}, index.NewMemory(),
-		replica.Start{Knowledge: signature.Knowledge{other: 1}, Units: []replica.UnitRecord{split("c")}})
+		replica.Start{Known: signature.VersionVector{other: 1}, Units: []replica.UnitRecord{split("c")}})
 	go func() {
 		for {
 			select {

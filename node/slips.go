@@ -83,7 +83,7 @@ func (s *slips) moving(p signature.Path) (time.Duration, bool) {
 		return 0, false
 	}
 	d := now.Sub(f.since)
-	f.restless, f.pushed = f.restless || d >= replica.Restless, time.Time{}
+	f.restless, f.pushed = f.restless || d >= replica.MaxChanging, time.Time{}
 	s.of[p] = f
 	return d, f.restless
 }

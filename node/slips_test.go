@@ -28,7 +28,7 @@ func TestSlips(t *testing.T) {
 				var s slips
 				s.missed("p")
 				got := false
-				for i := 1; time.Duration(i)*tt.every < 2*replica.Restless; i++ {
+				for i := 1; time.Duration(i)*tt.every < 2*replica.MaxChanging; i++ {
 					if tt.hit > 0 && i%tt.hit == 0 {
 						time.Sleep(fetch)
 						s.pushed("p", fetch)

@@ -31,25 +31,25 @@ const unfetched = time.Minute
 
 // moment takes a snapshot of a file that has moved for too long. It is the version
 // then, and served from staging, although the live file has gone on.
-func (t *tree) moment(ctx context.Context, r *signature.Root, task replica.LookTask) (signature.Look, bool) {
+func (t *tree) moment(ctx context.Context, r *signature.Root, task replica.InspectTask) (signature.Inspection, bool) {
 	// What a receive-only node shows of its own is not sent.
-	if t.cfg.Load().ReceiveOnly || !t.snapshots.due(task.Path, task.Moving) {
-		return signature.Look{}, false
+	if t.cfg.Load().ReceiveOnly || !t.snapshots.due(task.Path, task.Changing) {
+		return signature.Inspection{}, false
 	}
 	d, err := t.openDisk(r)
 	if err != nil {
 		t.log.Warn("private folder cannot be opened", "err", err)
-		return signature.Look{}, false
+		return signature.Inspection{}, false
 	}
 	defer d.Close()
 	began, id := clock.Now(), t.snapshots.draw()
 	l, err := d.Snapshot(ctx, id, task.Path)
 	if err != nil {
-		t.snapshots.failed(task.Path, task.Moving)
-		if !errors.Is(err, signature.ErrMoving) && !signature.IsAbsent(err) && ctx.Err() == nil {
+		t.snapshots.failed(task.Path, task.Changing)
+		if !errors.Is(err, signature.ErrChanging) && !signature.IsAbsent(err) && ctx.Err() == nil {
 			t.log.Warn("a file that is written without pause cannot be shown; tried again", "path", task.Path.Quote(), "err", err)
 		}
-		return signature.Look{}, false
+		return signature.Inspection{}, false
 	}
 	took := time.Since(began)
 	t.log.Debug("snapshot", "path", task.Path.Quote(), "bytes", l.Sig.Size, "took", took)
@@ -90,7 +90,7 @@ func (t *tree) sweepSnapshots(ctx context.Context) {
 	}
 	t.root.with(ctx, func(r *signature.Root) {
 		for _, p := range paths {
-			if _, err := r.Mark(p); err != nil || t.ignored(p, false) {
+			if _, err := r.Stat(p); err != nil || t.ignored(p, false) {
 				t.rested(r, p)
 			}
 		}
@@ -133,7 +133,7 @@ func (s *snapshots) due(p signature.Path, moving time.Duration) bool {
 	defer s.mu.Unlock()
 	at, last := s.tried[p], s.taken[p]
 	switch {
-	case moving < max(replica.Restless, min(pauseFor*last.took, maxPause)):
+	case moving < max(replica.MaxChanging, min(pauseFor*last.took, maxPause)):
 		return false
 	case s.users[last.id] > 0 && moving < maxPause:
 		return false

@@ -17,17 +17,17 @@ func TestSnapshotDue(t *testing.T) {
 			t.Errorf("after %v: due is %v", moving, got)
 		}
 	}
-	due(false, replica.Restless-1)
-	due(true, replica.Restless)
+	due(false, replica.MaxChanging-1)
+	due(true, replica.MaxChanging)
 
 	// It gave none: less and less often, but never less than every maxPause.
-	s.failed("p", replica.Restless)
-	due(false, 2*replica.Restless-1)
-	due(true, 2*replica.Restless)
+	s.failed("p", replica.MaxChanging)
+	due(false, 2*replica.MaxChanging-1)
+	due(true, 2*replica.MaxChanging)
 	s.failed("p", 10*maxPause)
 	due(false, 11*maxPause-1)
 	due(true, 11*maxPause)
-	due(true, replica.Restless) // it rested in between
+	due(true, replica.MaxChanging) // it rested in between
 
 	// The dearer the last one, the later the next.
 	s.add("p", snapshot{id: "s1", took: time.Minute})
@@ -39,7 +39,7 @@ func TestSnapshotDue(t *testing.T) {
 	due(false, unfetched-1)
 	due(true, unfetched)
 	s.use("s0")()
-	due(true, replica.Restless)
+	due(true, replica.MaxChanging)
 
 	// None while the last one is on its way.
 	s.add("p", snapshot{id: "s2"})
@@ -47,9 +47,9 @@ func TestSnapshotDue(t *testing.T) {
 	due(false, maxPause-1)
 	due(true, maxPause)
 	first()
-	due(false, replica.Restless)
+	due(false, replica.MaxChanging)
 	second()
-	due(true, replica.Restless)
+	due(true, replica.MaxChanging)
 	if len(s.users) != 0 {
 		t.Errorf("users %v", s.users)
 	}
@@ -92,7 +92,7 @@ func TestUnlistedSnapshotIsNotWaitedFor(t *testing.T) {
 	var s snapshots
 	s.add("log", snapshot{id: s.draw(), hash: signature.EmptyHash})
 	for shown, due := range map[signature.Hash]bool{signature.EmptyHash: false, {}: true} {
-		if s.shows("log", shown); s.due("log", replica.Restless) != due {
+		if s.shows("log", shown); s.due("log", replica.MaxChanging) != due {
 			t.Errorf("the index has %v: want due = %v", shown, due)
 		}
 	}

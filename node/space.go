@@ -78,7 +78,7 @@ func (t *tree) fit(ctx context.Context, items []replica.FetchItem) (fit []replic
 
 // copyable leaves out what is to be copied and has no room, and says of the rest which
 // task each is.
-func (t *tree) copyable(r *signature.Root, tasks []replica.ApplyTask, batch []disk.Apply, results []replica.Result) (left []disk.Apply, at []int) {
+func (t *tree) copyable(r *signature.Root, tasks []replica.ApplyTask, batch []disk.Apply, results []replica.ApplyResult) (left []disk.Apply, at []int) {
 	room, reflinks, err := t.room(r, false)
 	left, at = make([]disk.Apply, 0, len(batch)), make([]int, 0, len(batch))
 	for i := range tasks {
@@ -88,7 +88,7 @@ func (t *tree) copyable(r *signature.Root, tasks []replica.ApplyTask, batch []di
 			if why == nil {
 				why = t.noRoom(a.Target.Size, room)
 			}
-			results[i] = replica.Result{Task: *a, Outcome: replica.Blocked, Err: why}
+			results[i] = replica.ApplyResult{Task: *a, Outcome: replica.Blocked, Err: why}
 			continue
 		}
 		if a.Source == replica.FromCopy && !reflinks {

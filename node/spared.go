@@ -86,7 +86,7 @@ func (t *tree) sparedNow(ctx context.Context) (n int64) {
 		return nil
 	})
 	var lost map[signature.Path]bool
-	if err := t.call(ctx, func() { lost = t.core.Lost() }); err == nil && lost != nil {
+	if err := t.call(ctx, func() { lost = t.core.RecentlyDeleted() }); err == nil && lost != nil {
 		n = min(n, int64(len(lost)))
 	}
 	return n

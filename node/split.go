@@ -40,7 +40,7 @@ func (t *tree) unitSide(s replica.SplitSide) control.UnitSide {
 // heldUnit says why nothing is applied into a unit because of a split or an operator's word. What
 // a decision waits for is known where it is made. It is run by the tree's goroutine.
 func (t *tree) heldUnit(name string) string {
-	why := t.core.UnitHeld(name)
+	why := t.core.SplitBlocks(name)
 	split, undecided := t.core.SplitWaits(name)
 	if by := t.core.Decider(name); undecided && why == split && !by.IsZero() && by != t.node.id {
 		why += fmt.Sprintf("; %[1]s decides. What it waits for is said there: clsync units show %[2]s", t.node.knownName(by), signature.ShellWord(name))
@@ -72,7 +72,7 @@ func (t *tree) swap(ctx context.Context, task replica.SwapTask) {
 		return
 	}
 	s := disk.Swap{Path: u.Folder(), Keep: splitCaseName(task.Verdict.Case), Note: disk.Note{
-		Node: t.node.name, Ran: t.ran(), Version: task.Line.String(),
+		Node: t.node.name, Ran: t.ran(), Version: task.Branch.String(),
 		Why: "changed on two sides while they were apart; the variant of " + t.node.knownName(task.Verdict.Winner) + " has won",
 	}}
 	for _, a := range task.Tasks {
@@ -104,9 +104,9 @@ func (t *tree) swap(ctx context.Context, task replica.SwapTask) {
 			t.log.Warn("unit replaced by the variant that has won; what stood here is in the conflict store", "unit", u.Quote(), "id", out.Kept, "winner", t.node.knownName(task.Verdict.Winner))
 		}
 		for _, a := range task.Tasks {
-			l := r.Look(ctx, a.Path, signature.Signature{}, signature.StatMark{})
+			l := r.Inspect(ctx, a.Path, signature.Signature{}, signature.Stat{})
 			l.Path = a.Path
-			ev.Looks = append(ev.Looks, l)
+			ev.Found = append(ev.Found, l)
 		}
 	})
 	fail.Point(fail.Applied)

@@ -47,9 +47,9 @@ type tree struct {
 	frames *frameQueue        // from the sessions
 	calls  chan func()
 	scans  chan signature.Path
-	looks  *queue[[]replica.LookTask]
-	big    *queue[replica.LookTask]
-	huge   *queue[replica.LookTask]
+	looks  *queue[[]replica.InspectTask]
+	big    *queue[replica.InspectTask]
+	huge   *queue[replica.InspectTask]
 	jobs   *queue[func(context.Context)] // applies and stores, one after the other
 
 	jobsDone, loopDone chan struct{} // closed when no job, and no event, is taken any more
@@ -118,10 +118,10 @@ type inbound struct {
 type peerSession struct {
 	open      bool // the peer has sent its head: it has the tree
 	nextCut   uint64
-	sending   uint64              // the cut under way, 0 if none
-	stream    *cutStream          // the cut that is sent in the background, if any was
-	known     signature.Knowledge // as the peer's last head says
-	braked    uint64              // likewise
+	sending   uint64                  // the cut under way, 0 if none
+	stream    *cutStream              // the cut that is sent in the background, if any was
+	known     signature.VersionVector // as the peer's last head says
+	braked    uint64                  // likewise
 	taking    *cutIn
 	held      *heldCut
 	acks      uint64 // the cut of the peer to be acked
@@ -136,9 +136,9 @@ type peerSession struct {
 type cutIn struct {
 	id       uint64
 	next     uint64
-	listings []signature.Listing
-	dots     signature.Knowledge // the greatest listed, per actor
-	weight   int                 // in memory, about
+	listings []signature.PathVersions
+	dots     signature.VersionVector // the greatest listed, per actor
+	weight   int                     // in memory, about
 	units    []signature.UnitState
 	runs     []signature.Run
 }
@@ -155,9 +155,9 @@ func newTree(n *Node, c *config.Tree) *tree {
 		enquiries: make(chan struct{}, 3),
 		courses:   make(chan func(context.Context), 1),
 		scans:     make(chan signature.Path, 1),
-		looks:     newQueue[[]replica.LookTask](),
-		big:       newQueue[replica.LookTask](),
-		huge:      newQueue[replica.LookTask](),
+		looks:     newQueue[[]replica.InspectTask](),
+		big:       newQueue[replica.InspectTask](),
+		huge:      newQueue[replica.InspectTask](),
 		jobs:      newQueue[func(context.Context)](),
 		gates:     gates{news: make(chan struct{}, 1)},
 		points:    pointMakers{of: map[unit.Name]*pointMaker{}},
@@ -171,7 +171,7 @@ func newTree(n *Node, c *config.Tree) *tree {
 	t.bursts.news = make(chan struct{}, 1)
 	t.splits.judges, t.splits.parties = make(chan struct{}, maxJudges), make(chan struct{}, maxParties)
 	t.cfg.Store(c)
-	t.root = newRootGuard(c.Path, signature.LookConfig{SELinux: c.SELinux})
+	t.root = newRootGuard(c.Path, signature.RootConfig{SELinux: c.SELinux})
 	return t
 }
 
@@ -230,16 +230,16 @@ func (t *tree) openIndex(ctx context.Context) error {
 		// A seq that names nothing: the others hear of this actor before it changes anything, and
 		// can tell what its first change was made from.
 		meta.Reserved = 1
-		meta.Knowledge = meta.Knowledge.Clone()
-		meta.Knowledge[t.actor] = 1
+		meta.Known = meta.Known.Clone()
+		meta.Known[t.actor] = 1
 	}
 	t.sure = 0
 	for _, k := range meta.Peers {
 		t.sure = max(t.sure, k[t.actor])
 	}
-	var ledger []replica.LedgerEntry
-	t.store.Ledger(func(e index.LedgerEntry) bool {
-		ledger = append(ledger, replica.LedgerEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, Spare: e.Spare})
+	var ledger []replica.JournalEntry
+	t.store.Journal(func(e index.JournalEntry) bool {
+		ledger = append(ledger, replica.JournalEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing})
 		return true
 	})
 	if t.past, err = past.Open(dir); err != nil {
@@ -248,8 +248,8 @@ func (t *tree) openIndex(ctx context.Context) error {
 	t.core = replica.New(replica.Config{
 		Self: t.actor, ReceiveOnly: t.cfg.Load().ReceiveOnly, Delay: time.Duration(t.cfg.Load().Delay),
 		Ignored: t.ignored, Unit: t.unitOf, Brake: brakeRule(t.cfg.Load()), Leased: t.cfg.Load().Lease,
-	}, t.store, replica.Start{Seq: meta.Reserved, Knowledge: meta.Knowledge, Floor: meta.Floor, Members: t.members(meta.Peers), Others: t.others(), Left: t.left(), Ledger: ledger, Units: unitRecords(meta.Units),
-		Unseen: found.State != index.Continued || meta.Unseen || len(meta.Join) > 0, Adrift: drift, Join: t.joins(found, meta, at.unmarked, older), Batch: t.fetches.latest(), Disowned: disowned, Brake: t.brakeState(meta.Brake), Past: t.past,
+	}, t.store, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned, Members: t.members(meta.Peers), Others: t.others(), Removed: t.left(), Journal: ledger, Units: unitRecords(meta.Units),
+		Unscanned: found.State != index.Continued || meta.Unscanned || len(meta.Join) > 0, Mismatch: drift, Join: t.joins(found, meta, at.unmarked, older), Batch: t.fetches.latest(), Disowned: disowned, Brake: t.brakeState(meta.Brake), History: t.past,
 		Points: t.readPoints(found.State == index.Continued && !drift.Is && drift.Old == 0)})
 	t.log.Info("index", "state", found.State.String(), "continued", continuous, "actor", t.actor.String(), "paths", t.store.Len())
 	return t.store.Err()
@@ -437,7 +437,7 @@ func (t *tree) wasApplied(ev replica.Event) {
 	_, applied := ev.(replica.Applied)
 	_, swapped := ev.(replica.Swapped)
 	if applied || swapped {
-		t.store.ClearLedger(t.core.Step(clock.Now(), ev).Cleared)
+		t.store.ClearJournal(t.core.Step(clock.Now(), ev).Cleared)
 	}
 }
 
@@ -494,19 +494,19 @@ func (t *tree) decide(now time.Time, ev replica.Event) replica.Effects {
 	}
 	if s, ok := ev.(submitted); ok {
 		ev = s.Event
-		defer func() { s.known <- t.core.Knowledge().Clone() }()
+		defer func() { s.known <- t.core.Known().Clone() }()
 	}
 	fx := t.core.Step(now, ev)
 	t.backlog.Store(int64(t.core.Backlog()))
-	if len(fx.Ledger) > 0 {
-		entries := make([]index.LedgerEntry, 0, len(fx.Ledger))
-		for _, e := range fx.Ledger {
-			entries = append(entries, index.LedgerEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, Spare: e.Spare})
+	if len(fx.Journal) > 0 {
+		entries := make([]index.JournalEntry, 0, len(fx.Journal))
+		for _, e := range fx.Journal {
+			entries = append(entries, index.JournalEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing})
 		}
-		t.store.PutLedger(entries)
+		t.store.PutJournal(entries)
 	}
 	if len(fx.Cleared) > 0 {
-		t.store.ClearLedger(fx.Cleared)
+		t.store.ClearJournal(fx.Cleared)
 	}
 	return fx
 }
@@ -520,8 +520,8 @@ func (t *tree) commit() error {
 		return err
 	}
 	meta := t.store.Meta()
-	meta.Actor, meta.Reserved, meta.Knowledge = t.actor, t.core.Seq(), t.core.Knowledge()
-	meta.Floor, meta.Peers, meta.Join = t.core.Floor(), t.core.Members(), t.core.Joining()
+	meta.Actor, meta.Reserved, meta.Known = t.actor, t.core.Seq(), t.core.Known()
+	meta.Pruned, meta.Peers, meta.Join = t.core.Pruned(), t.core.Members(), t.core.Joining()
 	meta.TreeID, _ = t.root.marker()
 	meta.Brake = t.brakeMeta(t.core.Brake(), meta.Brake)
 	meta.Units = nil
@@ -529,7 +529,7 @@ func (t *tree) commit() error {
 		meta.Units = append(meta.Units, index.Unit(u))
 	}
 	meta.Ran = t.ran().Truncate(ranStep)
-	meta.Watermark, meta.Adrift, meta.Unseen = t.mark.told, index.Adrift(t.core.Adrift()), t.core.Unseen()
+	meta.Watermark, meta.Mismatch, meta.Unscanned = t.mark.told, index.Mismatch(t.core.Mismatch()), t.core.Unscanned()
 	before := t.store.Generation()
 	if err := t.store.Commit(meta); err != nil || t.proof == nil || t.store.Generation() == before {
 		return err
@@ -542,12 +542,12 @@ func (t *tree) commit() error {
 
 // members leaves out whom an operator has removed while this tree did not run, and this
 // node itself: what it has landed it knows first hand.
-func (t *tree) members(all map[signature.NodeID]signature.Knowledge) map[signature.NodeID]signature.Knowledge {
+func (t *tree) members(all map[signature.NodeID]signature.VersionVector) map[signature.NodeID]signature.VersionVector {
 	here := map[signature.NodeID]bool{}
 	for _, n := range t.node.nodes.List() {
 		here[n.ID] = !n.Removed && n.ID != t.node.id
 	}
-	maps.DeleteFunc(all, func(id signature.NodeID, _ signature.Knowledge) bool { return !here[id] })
+	maps.DeleteFunc(all, func(id signature.NodeID, _ signature.VersionVector) bool { return !here[id] })
 	return all
 }
 
@@ -579,6 +579,6 @@ type fetches struct {
 }
 
 func (t *tree) head() message.Head {
-	return message.Head{Tree: t.name, Known: t.core.Knowledge(), Landed: t.core.Landed(), Digest: t.core.Digest(), ReceiveOnly: t.cfg.Load().ReceiveOnly,
+	return message.Head{Tree: t.name, Known: t.core.Known(), Applied: t.core.Applied(), Digest: t.core.Digest(), ReceiveOnly: t.cfg.Load().ReceiveOnly,
 		Braked: uint64(t.core.Braked().Paths)}
 }

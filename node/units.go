@@ -185,7 +185,7 @@ func (t *tree) setGate(ctx context.Context, u unit.Name, g gate) {
 		case t.gates.news <- struct{}{}:
 		default:
 		}
-		t.post(ctx, replica.Gates{Shut: shut})
+		t.post(ctx, replica.BlockUnits{Reasons: shut})
 	}
 }
 
@@ -199,7 +199,7 @@ func (t *tree) shutNow(ctx context.Context, u unit.Name) string {
 
 // admit returns the tasks of a batch that lie in no closed unit. The others are answered
 // at once, and the core hears which units are closed.
-func (t *tree) admit(ctx context.Context, tasks []replica.ApplyTask) (open []replica.ApplyTask, refused []replica.Result) {
+func (t *tree) admit(ctx context.Context, tasks []replica.ApplyTask) (open []replica.ApplyTask, refused []replica.ApplyResult) {
 	c := t.cfg.Load()
 	if c.Units.None() {
 		return tasks, nil
@@ -232,7 +232,7 @@ func (t *tree) admit(ctx context.Context, tasks []replica.ApplyTask) (open []rep
 			why = closed(a.Name) // it would be taken from there
 		}
 		if why != "" {
-			refused = append(refused, replica.Result{Task: a, Outcome: replica.Shut, Err: errors.New(why)})
+			refused = append(refused, replica.ApplyResult{Task: a, Outcome: replica.UnitBlocked, Err: errors.New(why)})
 		} else {
 			open = append(open, a)
 		}
@@ -306,7 +306,7 @@ func (t *tree) unitNames() []unit.Name {
 	var down func(dir signature.Path, depth int)
 	down = func(dir signature.Path, depth int) {
 		t.store.Children(dir, func(r signature.Record) bool {
-			if !r.Shown.Exists() && (len(r.Listed) == 0 || !r.Listed[0].Sig.Exists()) {
+			if !r.OnDisk.Exists() && (len(r.Versions) == 0 || !r.Versions[0].Sig.Exists()) {
 				return true
 			}
 			if u, ok := p.Of(r.Path); ok {
@@ -347,15 +347,15 @@ func (t *tree) until(ctx context.Context, waits func() string) error {
 }
 
 // landedAll waits until this disk shows all that k covers of a unit.
-func (t *tree) landedAll(ctx context.Context, u unit.Name, k signature.Knowledge) error {
+func (t *tree) landedAll(ctx context.Context, u unit.Name, k signature.VersionVector) error {
 	if why := t.shutNow(ctx, u); why != "" {
 		return fmt.Errorf("%s is closed on %s: %s", u.Quote(), t.node.name, why)
 	}
 	return t.until(ctx, func() string {
-		if !t.core.Knowledge().CoversAll(k) {
+		if !t.core.Known().CoversAll(k) {
 			return "records on their way to " + t.node.name
 		}
-		part := t.core.Beneath(u.Folder(), k)
+		part := t.core.Progress(u.Folder(), k)
 		if part.Behind == 0 {
 			return ""
 		}
@@ -374,7 +374,7 @@ const hotLooks = 100
 // settle waits until everything that happened in a unit before the call is in the index,
 // if quiet says that nothing happens there any more, and otherwise until little is left.
 // It returns what this node then knows.
-func (t *tree) settle(ctx context.Context, u unit.Name, quiet bool) (signature.Knowledge, error) {
+func (t *tree) settle(ctx context.Context, u unit.Name, quiet bool) (signature.VersionVector, error) {
 	if t.cfg.Load().Lease {
 		// After a restart the core asks for its term only once it has found a change, which then
 		// waits and is no look any more: it would become a version when the term has ended.
@@ -386,13 +386,13 @@ func (t *tree) settle(ctx context.Context, u unit.Name, quiet bool) (signature.K
 	}
 	// A walk also finds what no event tells of: stores to shared maps.
 	t.post(ctx, replica.Hinted{Paths: []signature.Path{u.Folder()}, Deep: true})
-	var k signature.Knowledge
+	var k signature.VersionVector
 	err := t.until(ctx, func() string {
-		part := t.core.Beneath(u.Folder(), nil)
-		if len(t.events) > 0 || part.Scans > 0 || part.Looks > hotLooks || quiet && part.Looks > 0 {
-			return fmt.Sprintf("%d looks and %d scans on %s", part.Looks, part.Scans, t.node.name)
+		part := t.core.Progress(u.Folder(), nil)
+		if len(t.events) > 0 || part.Scans > 0 || part.Uninspected > hotLooks || quiet && part.Uninspected > 0 {
+			return fmt.Sprintf("%d looks and %d scans on %s", part.Uninspected, part.Scans, t.node.name)
 		}
-		k = t.core.Knowledge().Clone()
+		k = t.core.Known().Clone()
 		return ""
 	})
 	if err != nil {
@@ -434,7 +434,7 @@ func (t *tree) settled(ctx context.Context, u unit.Name) error {
 	defer cancel()
 	err := t.until(wait, func() string {
 		if t.core.Settles(string(u)) {
-			return t.core.UnitHeld(string(u))
+			return t.core.SplitBlocks(string(u))
 		}
 		return ""
 	})
@@ -466,7 +466,7 @@ func (t *tree) mayTake(ctx context.Context, u unit.Name) error {
 		return fmt.Errorf("%s %w on %s", u.Quote(), errRunsHere, t.node.name)
 	}
 	var held string
-	if err := t.call(ctx, func() { held = t.core.UnitHeld(string(u)) }); err != nil {
+	if err := t.call(ctx, func() { held = t.core.SplitBlocks(string(u)) }); err != nil {
 		return err
 	}
 	if held != "" {

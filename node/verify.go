@@ -93,12 +93,12 @@ func (v *verifier) exists(ctx context.Context) error {
 	t, p, listed := v.t, signature.Path(v.unit), false
 	if err := t.call(ctx, func() {
 		r, _ := t.store.Get(p)
-		listed = slices.ContainsFunc(r.Listed, func(v signature.Version) bool { return v.Sig.Exists() })
+		listed = slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Sig.Exists() })
 	}); err != nil || listed {
 		return err
 	}
 	stands := false
-	t.root.with(ctx, func(r *signature.Root) { _, err := r.Mark(p); stands = err == nil })
+	t.root.with(ctx, func(r *signature.Root) { _, err := r.Stat(p); stands = err == nil })
 	if stands {
 		return fmt.Errorf("%w: %s stands here and is not replicated: the rules of tree %s leave it out, or it was made just now", control.ErrNotFound, p.Quote(), t.name)
 	}

@@ -103,8 +103,8 @@ func (m *watermarking) tells(w index.Watermark) {
 
 // drifted finds out whether the index or the tree was put back without the other, and
 // has the index go on from there.
-func (t *tree) drifted(found index.Found, meta index.Meta, at rootFound) (drift replica.Adrift, older bool) {
-	drift = replica.Adrift(meta.Adrift)
+func (t *tree) drifted(found index.Found, meta index.Meta, at rootFound) (drift replica.Mismatch, older bool) {
+	drift = replica.Mismatch(meta.Mismatch)
 	told, got := meta.Watermark, t.store.Generation()
 	if at.spared {
 		at.watermark = told
@@ -113,18 +113,18 @@ func (t *tree) drifted(found index.Found, meta index.Meta, at rootFound) (drift 
 	case !at.marked || found.State != index.Continued:
 	case at.watermark.Generation > got:
 		t.log.Warn("the index was put back to an earlier state, the tree was not: what stands there is kept, nothing is deleted, and the other nodes are heard first", "index", got, "tree", at.watermark.Generation)
-		drift, older = replica.Adrift{Is: true}, true
+		drift, older = replica.Mismatch{Is: true}, true
 	case at.watermark.Generation < told.Generation:
 		t.log.Warn("the tree was put back to an earlier state, the index was not: newer states of other nodes replace what stands there, which goes into the conflict store", "index", told.Generation, "tree", at.watermark.Generation, "since", time.Unix(0, told.When))
 		drift = replica.PutBack(t.store, at.watermark.When, max(told.When, drift.Old), time.Now().UnixNano())
 	}
-	if drift.Is && drift != replica.Adrift(meta.Adrift) {
+	if drift.Is && drift != replica.Mismatch(meta.Mismatch) {
 		var begun []signature.Path // applies, on another disk so to speak
-		t.store.Ledger(func(e index.LedgerEntry) bool {
+		t.store.Journal(func(e index.JournalEntry) bool {
 			begun = append(begun, e.Path)
 			return true
 		})
-		t.store.ClearLedger(begun)
+		t.store.ClearJournal(begun)
 	}
 	if at.marked {
 		t.store.Reach(at.watermark.Generation)

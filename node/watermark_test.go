@@ -15,11 +15,11 @@ import (
 // knows of is not worked on: one of the two was put back.
 func TestWatermark_I5_I11(t *testing.T) {
 	dir := t.TempDir()
-	g := newRootGuard(dir, signature.LookConfig{})
+	g := newRootGuard(dir, signature.RootConfig{})
 	if err := g.check(); err != nil {
 		t.Fatal(err)
 	}
-	r, err := signature.OpenRoot(dir, signature.LookConfig{})
+	r, err := signature.OpenRoot(dir, signature.RootConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestWatermarkOfAClockPutBack_I5(t *testing.T) {
 
 // Who looks while the watermark is raised finds it in order.
 func TestWatermarkIsRaisedMeanwhile_I12(t *testing.T) {
-	g := newRootGuard(t.TempDir(), signature.LookConfig{})
+	g := newRootGuard(t.TempDir(), signature.RootConfig{})
 	if err := g.check(); err != nil {
 		t.Fatal(err)
 	}

@@ -59,7 +59,7 @@ func ReadDot(r *wire.Reader) (d Dot) {
 	return d
 }
 
-func writeFacts(w *wire.Writer, f Facts) {
+func writeFacts(w *wire.Writer, f Metadata) {
 	w.Uint(uint64(f.Mode))
 	w.Uint(uint64(f.UID))
 	w.Uint(uint64(f.GID))
@@ -67,7 +67,7 @@ func writeFacts(w *wire.Writer, f Facts) {
 	w.String(string(f.Xattrs))
 }
 
-func readFacts(r *wire.Reader) (f Facts) {
+func readFacts(r *wire.Reader) (f Metadata) {
 	f.Mode = uint32(r.Uint(0o7777))
 	f.UID = uint32(r.Uint(math.MaxUint32))
 	f.GID = uint32(r.Uint(math.MaxUint32))
@@ -80,7 +80,7 @@ func readFacts(r *wire.Reader) (f Facts) {
 func WriteSignature(w *wire.Writer, s Signature) {
 	w.Array(14)
 	w.Uint(uint64(s.Type))
-	writeFacts(w, s.Facts)
+	writeFacts(w, s.Metadata)
 	w.Int(s.Size)
 	w.Uint(uint64(s.Hash.Algorithm))
 	if s.Hash.Algorithm == NoHash {
@@ -91,9 +91,9 @@ func WriteSignature(w *wire.Writer, s Signature) {
 	w.String(s.Target)
 	w.Uint(s.Rdev)
 	WriteDot(w, s.Group)
-	if s.Kept.Set {
+	if s.FormerFolder.Set {
 		w.Array(5)
-		writeFacts(w, s.Kept.Facts)
+		writeFacts(w, s.FormerFolder.Metadata)
 	} else {
 		w.Array(0)
 	}
@@ -104,7 +104,7 @@ func WriteSignature(w *wire.Writer, s Signature) {
 func ReadSignature(r *wire.Reader) (s Signature) {
 	r.Tuple(14)
 	s.Type = Type(r.Uint(uint64(BlockDevice)))
-	s.Facts = readFacts(r)
+	s.Metadata = readFacts(r)
 	if s.Size = r.Int(); s.Size < 0 {
 		r.Fail("size %d", s.Size)
 	}
@@ -122,7 +122,7 @@ func ReadSignature(r *wire.Reader) (s Signature) {
 	switch n := r.Array(5); n {
 	case 0:
 	case 5:
-		s.Kept = Kept{Set: true, Facts: readFacts(r)}
+		s.FormerFolder = FormerFolder{Set: true, Metadata: readFacts(r)}
 	default:
 		r.Fail("kept facts of %d", n)
 	}
@@ -145,19 +145,19 @@ func (s Signature) check(r *wire.Reader) {
 		return // the zero signature; a version refuses it
 	case Absent:
 	case File:
-		want.Facts, want.Size, want.Hash = s.Facts, s.Size, s.Hash
+		want.Metadata, want.Size, want.Hash = s.Metadata, s.Size, s.Hash
 		if s.Hash.Algorithm == NoHash {
 			r.Fail("file without a hash")
 		}
 	case Symlink:
-		want.Facts, want.Target = s.Facts, s.Target
+		want.Metadata, want.Target = s.Metadata, s.Target
 		if s.Target == "" || s.Mode != 0 {
 			r.Fail("symlink with target %q and mode %o", s.Target, s.Mode)
 		}
 	case CharDevice, BlockDevice:
-		want.Facts, want.Rdev = s.Facts, s.Rdev
+		want.Metadata, want.Rdev = s.Metadata, s.Rdev
 	default:
-		want.Facts = s.Facts
+		want.Metadata = s.Metadata
 	}
 	if bare != want {
 		r.Fail("facts that no %s has", s.Type)
@@ -167,7 +167,7 @@ func (s Signature) check(r *wire.Reader) {
 			r.Fail("NUL in a link target")
 		}
 	}
-	for _, x := range []Xattrs{s.Xattrs, s.Kept.Xattrs} {
+	for _, x := range []Xattrs{s.Xattrs, s.FormerFolder.Xattrs} {
 		if _, err := DecodeXattrs(x); err != nil {
 			r.Fail("%v", err)
 		}
@@ -238,15 +238,15 @@ func readVersions(r *wire.Reader) []Version {
 	return vs
 }
 
-// WriteListing writes l.
-func WriteListing(w *wire.Writer, l Listing) {
+// WritePathVersions writes l.
+func WritePathVersions(w *wire.Writer, l PathVersions) {
 	w.Array(2)
 	w.String(string(l.Path))
 	writeVersions(w, l.Versions)
 }
 
-// ReadListing reads a listing.
-func ReadListing(r *wire.Reader) (l Listing) {
+// ReadPathVersions reads a listing.
+func ReadPathVersions(r *wire.Reader) (l PathVersions) {
 	r.Tuple(2)
 	l.Path = readPath(r)
 	l.Versions = readVersions(r)
@@ -268,8 +268,8 @@ func readPath(r *wire.Reader) Path {
 // ReadPath reads a path.
 func ReadPath(r *wire.Reader) Path { return readPath(r) }
 
-// WriteKnowledge writes k, actors in order.
-func WriteKnowledge(w *wire.Writer, k Knowledge) {
+// WriteVersionVector writes k, actors in order.
+func WriteVersionVector(w *wire.Writer, k VersionVector) {
 	w.Array(2 * len(k))
 	for _, a := range k.Actors() {
 		writeActor(w, a)
@@ -277,13 +277,13 @@ func WriteKnowledge(w *wire.Writer, k Knowledge) {
 	}
 }
 
-// ReadKnowledge reads a knowledge: actors in order, none twice.
-func ReadKnowledge(r *wire.Reader) Knowledge {
+// ReadVersionVector reads a knowledge: actors in order, none twice.
+func ReadVersionVector(r *wire.Reader) VersionVector {
 	n := r.Array(2 * MaxActors)
 	if n%2 != 0 {
 		r.Fail("knowledge of %d", n)
 	}
-	k := make(Knowledge, min(n/2, 64))
+	k := make(VersionVector, min(n/2, 64))
 	var last Actor
 	for i := range n / 2 {
 		a := readActor(r)
@@ -310,28 +310,28 @@ const (
 func EncodeRecord(rec Record) []byte {
 	w := wire.NewWriter()
 	w.Array(6)
-	writeVersions(w, rec.Listed)
-	w.Uint(uint64(rec.Held.Form))
+	writeVersions(w, rec.Versions)
+	w.Uint(uint64(rec.Applied.Form))
 	held := uint64(heldFull)
-	if rec.Held.Version == (Version{}) {
+	if rec.Applied.Version == (Version{}) {
 		held = heldNone
-	} else if i := slices.Index(rec.Listed, rec.Held.Version); i >= 0 {
+	} else if i := slices.Index(rec.Versions, rec.Applied.Version); i >= 0 {
 		held = uint64(i) + 1
 	}
 	w.Uint(held)
 	if held == heldFull {
 		w.Array(1)
-		WriteVersion(w, rec.Held.Version)
+		WriteVersion(w, rec.Applied.Version)
 	} else {
 		w.Array(0)
 	}
-	if rec.Shown == rec.Held.Version.Sig.Bare() {
+	if rec.OnDisk == rec.Applied.Version.Sig.Bare() {
 		w.Array(0)
 	} else {
 		w.Array(1)
-		WriteSignature(w, rec.Shown)
+		WriteSignature(w, rec.OnDisk)
 	}
-	m := rec.Mark
+	m := rec.Stat
 	w.Array(8)
 	w.Int(m.CTime)
 	w.Int(m.MTime)
@@ -340,7 +340,7 @@ func EncodeRecord(rec Record) []byte {
 	w.Int(m.Size)
 	w.Uint(uint64(m.Mode))
 	w.Uint(uint64(m.Links))
-	w.Int(m.Looked)
+	w.Int(m.Inspected)
 	return w.Frame()
 }
 
@@ -349,22 +349,22 @@ func DecodeRecord(p Path, b []byte) (Record, error) {
 	r := wire.NewReader(b)
 	rec := Record{Path: p}
 	r.Tuple(6)
-	rec.Listed = readVersions(r)
-	rec.Held.Form = Form(r.Uint(uint64(Local)))
-	rec.Held.Version = readHeld(r, rec.Listed)
+	rec.Versions = readVersions(r)
+	rec.Applied.Form = Form(r.Uint(uint64(Local)))
+	rec.Applied.Version = readHeld(r, rec.Versions)
 	if r.Array(1) == 0 {
-		rec.Shown = rec.Held.Version.Sig.Bare()
+		rec.OnDisk = rec.Applied.Version.Sig.Bare()
 	} else {
-		rec.Shown = ReadSignature(r)
+		rec.OnDisk = ReadSignature(r)
 	}
-	m := &rec.Mark
+	m := &rec.Stat
 	r.Tuple(8)
 	m.CTime, m.MTime = r.Int(), r.Int()
 	m.Ino, m.Dev = r.Uint(math.MaxUint64), r.Uint(math.MaxUint64)
 	m.Size = r.Int()
 	m.Mode = uint32(r.Uint(math.MaxUint32))
 	m.Links = uint32(r.Uint(math.MaxUint32))
-	m.Looked = r.Int()
+	m.Inspected = r.Int()
 	if r.Err() != nil {
 		return Record{}, r.Err()
 	}

@@ -48,12 +48,12 @@ func TestRoundTrips(t *testing.T) {
 		roundTrip(t, rapid.Custom(drawVersion), WriteVersion, ReadVersion)
 	})
 	t.Run("listing", func(t *testing.T) {
-		roundTrip(t, rapid.Custom(func(t *rapid.T) Listing {
-			return Listing{genPath.Draw(t, "path"), genListed.Draw(t, "listed")}
-		}), WriteListing, ReadListing)
+		roundTrip(t, rapid.Custom(func(t *rapid.T) PathVersions {
+			return PathVersions{genPath.Draw(t, "path"), genListed.Draw(t, "listed")}
+		}), WritePathVersions, ReadPathVersions)
 	})
 	t.Run("knowledge", func(t *testing.T) {
-		roundTrip(t, genKnowledge, WriteKnowledge, ReadKnowledge)
+		roundTrip(t, genKnowledge, WriteVersionVector, ReadVersionVector)
 	})
 	t.Run("record", func(t *testing.T) {
 		rapid.Check(t, func(t *rapid.T) {
@@ -69,7 +69,7 @@ func TestRoundTrips(t *testing.T) {
 func file() Version {
 	return Version{
 		Dot:   Dot{Actor{nodeA, 1}, 1},
-		Sig:   Signature{Type: File, Facts: Facts{Mode: 0o644}, Hash: Hash{Algorithm: SHA256}},
+		Sig:   Signature{Type: File, Metadata: Metadata{Mode: 0o644}, Hash: Hash{Algorithm: SHA256}},
 		Stamp: 5,
 	}
 }
@@ -91,10 +91,10 @@ func TestReadVersionRefuses(t *testing.T) {
 		"a negative size":         func(v *Version) { v.Sig.Size = -1 },
 		"a file with a target":    func(v *Version) { v.Sig.Target = "x" },
 		"a file with a device":    func(v *Version) { v.Sig.Rdev = 1 },
-		"a tombstone with a mode": func(v *Version) { v.Sig = Signature{Type: Absent, Facts: Facts{Mode: 1}} },
+		"a tombstone with a mode": func(v *Version) { v.Sig = Signature{Type: Absent, Metadata: Metadata{Mode: 1}} },
 		"a folder with a hash":    func(v *Version) { v.Sig.Type = Folder },
 		"a link without a target": func(v *Version) { v.Sig = Signature{Type: Symlink} },
-		"a link with a mode":      func(v *Version) { v.Sig = Signature{Type: Symlink, Target: "x", Facts: Facts{Mode: 0o777}} },
+		"a link with a mode":      func(v *Version) { v.Sig = Signature{Type: Symlink, Target: "x", Metadata: Metadata{Mode: 0o777}} },
 		"a link to NUL":           func(v *Version) { v.Sig = Signature{Type: Symlink, Target: "a\x00"} },
 		"a target too long":       func(v *Version) { v.Sig = Signature{Type: Symlink, Target: strings.Repeat("x", MaxPath+1)} },
 		"attributes out of order": func(v *Version) { v.Sig.Xattrs = xattrsOf("b", "a") },
@@ -102,8 +102,8 @@ func TestReadVersionRefuses(t *testing.T) {
 		"attributes cut off":      func(v *Version) { v.Sig.Xattrs = xattrsOf("a")[:3] },
 		"too many attributes":     func(v *Version) { v.Sig.Xattrs = Xattrs(strings.Repeat("x", MaxXattrs+1)) },
 		"a group of seq 0":        func(v *Version) { v.Sig.Group = Dot{Actor: Actor{nodeA, 1}} },
-		"kept type bits":          func(v *Version) { v.Sig.Kept = Kept{true, Facts{Mode: 1 << 12}} },
-		"kept odd attributes":     func(v *Version) { v.Sig.Kept = Kept{true, Facts{Xattrs: "x"}} },
+		"kept type bits":          func(v *Version) { v.Sig.FormerFolder = FormerFolder{true, Metadata{Mode: 1 << 12}} },
+		"kept odd attributes":     func(v *Version) { v.Sig.FormerFolder = FormerFolder{true, Metadata{Xattrs: "x"}} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := file()
@@ -133,17 +133,17 @@ func TestReadListingRefuses(t *testing.T) {
 		many[i] = file()
 		many[i].Dot.Seq = uint64(len(many) - i)
 	}
-	good := encoded(WriteListing, Listing{"a", []Version{w, v}})
-	if r := wire.NewReader(good); len(ReadListing(r).Versions) != 2 || r.Err() != nil {
+	good := encoded(WritePathVersions, PathVersions{"a", []Version{w, v}})
+	if r := wire.NewReader(good); len(ReadPathVersions(r).Versions) != 2 || r.Err() != nil {
 		t.Fatal(r.Err())
 	}
 	for name, b := range map[string][]byte{
-		"out of the root":     encoded(WriteListing, Listing{"../a", nil}),
-		"our own folder":      encoded(WriteListing, Listing{".clsync/x", nil}),
-		"no path":             encoded(WriteListing, Listing{"", nil}),
-		"least first":         encoded(WriteListing, Listing{"a", []Version{v, w}}),
-		"a dot twice":         encoded(WriteListing, Listing{"a", []Version{v, v}}),
-		"more than may be":    encoded(WriteListing, Listing{"a", many}),
+		"out of the root":     encoded(WritePathVersions, PathVersions{"../a", nil}),
+		"our own folder":      encoded(WritePathVersions, PathVersions{".clsync/x", nil}),
+		"no path":             encoded(WritePathVersions, PathVersions{"", nil}),
+		"least first":         encoded(WritePathVersions, PathVersions{"a", []Version{v, w}}),
+		"a dot twice":         encoded(WritePathVersions, PathVersions{"a", []Version{v, v}}),
+		"more than may be":    encoded(WritePathVersions, PathVersions{"a", many}),
 		"two billion":         {0x92, 0xc4, 1, 'a', 0xdd, 0x7f, 0xff, 0xff, 0xff},
 		"text for a path":     {0x92, 0xa1, 'a', 0x90},
 		"one field more":      append([]byte{0x93}, append(bytes.Clone(good[1:]), 0)...),
@@ -156,7 +156,7 @@ func TestReadListingRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := wire.NewReader(b)
-			if got := ReadListing(r); !errors.Is(r.Err(), wire.ErrFrame) {
+			if got := ReadPathVersions(r); !errors.Is(r.Err(), wire.ErrFrame) {
 				t.Errorf("read %+v", got)
 			}
 		})
@@ -178,11 +178,11 @@ func TestReadKnowledgeRefuses(t *testing.T) {
 		return w.Frame()
 	}
 	a, b := Actor{nodeA, 1}, Actor{nodeB, 1}
-	many := Knowledge{}
+	many := VersionVector{}
 	for i := range MaxActors + 1 {
 		many[Actor{nodeA, uint64(i)}] = 1
 	}
-	if r := wire.NewReader(write(a, 1, b, 2)); !ReadKnowledge(r).Equal(Knowledge{a: 1, b: 2}) || r.Err() != nil {
+	if r := wire.NewReader(write(a, 1, b, 2)); !ReadVersionVector(r).Equal(VersionVector{a: 1, b: 2}) || r.Err() != nil {
 		t.Fatal(r.Err())
 	}
 	for name, frame := range map[string][]byte{
@@ -190,11 +190,11 @@ func TestReadKnowledgeRefuses(t *testing.T) {
 		"an actor twice":  write(a, 2, a, 1),
 		"out of order":    write(b, 1, a, 1),
 		"an absurd seq":   write(a, MaxSeq+1),
-		"too many actors": encoded(WriteKnowledge, many),
+		"too many actors": encoded(WriteVersionVector, many),
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := wire.NewReader(frame)
-			if got := ReadKnowledge(r); !errors.Is(r.Err(), wire.ErrFrame) {
+			if got := ReadVersionVector(r); !errors.Is(r.Err(), wire.ErrFrame) {
 				t.Errorf("read %v", got)
 			}
 		})
@@ -245,22 +245,22 @@ func FuzzDecodeXattrs(f *testing.F) {
 // FuzzReadListing: whatever is accepted is a listing that can be written, read back
 // the same, and does not lead out of the root.
 func FuzzReadListing(f *testing.F) {
-	f.Add(encoded(WriteListing, Listing{"a/b", []Version{file()}}))
-	f.Add(encoded(WriteListing, Listing{"\xff", nil}))
-	f.Add(encoded(WriteListing, Listing{"l", []Version{{Dot: file().Dot, Sig: Signature{Type: Symlink, Target: "/x"}, Case: Case{1}}}}))
-	f.Add(encoded(WriteListing, Listing{"d", []Version{{Dot: file().Dot, Sig: Signature{Type: Absent, Kept: Kept{true, Facts{Mode: 0o755}}}}}}))
+	f.Add(encoded(WritePathVersions, PathVersions{"a/b", []Version{file()}}))
+	f.Add(encoded(WritePathVersions, PathVersions{"\xff", nil}))
+	f.Add(encoded(WritePathVersions, PathVersions{"l", []Version{{Dot: file().Dot, Sig: Signature{Type: Symlink, Target: "/x"}, Case: Case{1}}}}))
+	f.Add(encoded(WritePathVersions, PathVersions{"d", []Version{{Dot: file().Dot, Sig: Signature{Type: Absent, FormerFolder: FormerFolder{true, Metadata{Mode: 0o755}}}}}}))
 	f.Add([]byte{0x92, 0xc4, 1, 'a', 0xdd, 0x7f, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := wire.NewReader(b)
-		l := ReadListing(r)
+		l := ReadPathVersions(r)
 		if r.Err() != nil {
 			return
 		}
 		if _, err := ParsePath(string(l.Path)); err != nil {
 			t.Fatal(err)
 		}
-		again := wire.NewReader(encoded(WriteListing, l))
-		if d := cmp.Diff(l, ReadListing(again)); d != "" || again.Err() != nil {
+		again := wire.NewReader(encoded(WritePathVersions, l))
+		if d := cmp.Diff(l, ReadPathVersions(again)); d != "" || again.Err() != nil {
 			t.Fatalf("%v\n%s", again.Err(), d)
 		}
 	})
@@ -269,8 +269,8 @@ func FuzzReadListing(f *testing.F) {
 func FuzzDecodeRecord(f *testing.F) {
 	f.Add(EncodeRecord(Record{}))
 	v := file()
-	f.Add(EncodeRecord(Record{Listed: []Version{v}, Held: Held{v, Plain}, Shown: v.Sig, Mark: StatMark{Ino: math.MaxUint64, CTime: -1}}))
-	f.Add(EncodeRecord(Record{Held: Held{v, Implied}, Shown: Signature{Type: Folder}}))
+	f.Add(EncodeRecord(Record{Versions: []Version{v}, Applied: Applied{v, Plain}, OnDisk: v.Sig, Stat: Stat{Ino: math.MaxUint64, CTime: -1}}))
+	f.Add(EncodeRecord(Record{Applied: Applied{v, Implied}, OnDisk: Signature{Type: Folder}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		rec, err := DecodeRecord("p", b)
 		if err != nil {
@@ -288,7 +288,7 @@ func FuzzDecodeRecord(f *testing.F) {
 
 func BenchmarkEncodeRecord(b *testing.B) {
 	v := file()
-	r := Record{Path: "p", Listed: []Version{v}, Held: Held{v, Plain}, Shown: v.Sig}
+	r := Record{Path: "p", Versions: []Version{v}, Applied: Applied{v, Plain}, OnDisk: v.Sig}
 	b.ReportAllocs()
 	for b.Loop() {
 		EncodeRecord(r)
@@ -297,7 +297,7 @@ func BenchmarkEncodeRecord(b *testing.B) {
 
 func BenchmarkDecodeRecord(b *testing.B) {
 	v := file()
-	e := EncodeRecord(Record{Path: "p", Listed: []Version{v}, Held: Held{v, Plain}, Shown: v.Sig})
+	e := EncodeRecord(Record{Path: "p", Versions: []Version{v}, Applied: Applied{v, Plain}, OnDisk: v.Sig})
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := DecodeRecord("p", e); err != nil {

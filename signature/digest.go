@@ -34,9 +34,9 @@ func (s Sum) Add(o Sum) Sum { return Sum{s[0] + o[0], s[1] + o[1]} }
 func (s Sum) Sub(o Sum) Sum { return Sum{s[0] - o[0], s[1] - o[1]} }
 
 // SumOf returns the digest of one listing: the first 16 bytes of the SHA-256 of what
-// WriteListing writes. A path that lists nothing which exists counts for nothing:
+// WritePathVersions writes. A path that lists nothing which exists counts for nothing:
 // when its tombstone goes is each node's own affair.
-func SumOf(l Listing) Sum {
+func SumOf(l PathVersions) Sum {
 	alive := false
 	for _, v := range l.Versions {
 		alive = alive || v.Sig.Exists()
@@ -45,7 +45,7 @@ func SumOf(l Listing) Sum {
 		return Sum{}
 	}
 	w := wire.NewWriter()
-	WriteListing(w, l)
+	WritePathVersions(w, l)
 	sum := sha256.Sum256(w.Frame())
 	return Sum{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}
 }

@@ -4,8 +4,8 @@ import (
 	"testing"
 )
 
-func digestSample(p Path, types ...Type) Listing {
-	l := Listing{Path: p}
+func digestSample(p Path, types ...Type) PathVersions {
+	l := PathVersions{Path: p}
 	for i, typ := range types {
 		l.Versions = append(l.Versions, Version{Dot: Dot{Actor{NodeID{1}, 1}, uint64(i + 1)}, Sig: Signature{Type: typ}})
 	}
@@ -26,7 +26,7 @@ func TestSum(t *testing.T) {
 	if SumOf(other) == a {
 		t.Error("an mtime does not show")
 	}
-	if SumOf(digestSample("a", Absent)) != (Sum{}) || SumOf(Listing{Path: "a"}) != (Sum{}) {
+	if SumOf(digestSample("a", Absent)) != (Sum{}) || SumOf(PathVersions{Path: "a"}) != (Sum{}) {
 		t.Error("what does not exist counts")
 	}
 	if got := ParseSum([SumLen]byte(a.Append(nil))); got != a {

@@ -79,15 +79,15 @@ func (d Dot) Compare(e Dot) int {
 
 func (d Dot) String() string { return fmt.Sprintf("%s:%d", d.Actor, d.Seq) }
 
-// Knowledge says which dots were taken in: every dot of an actor up to its seq is
+// VersionVector says which dots were taken in: every dot of an actor up to its seq is
 // listed here or superseded. It is about records, not about the disk.
-type Knowledge map[Actor]uint64
+type VersionVector map[Actor]uint64
 
 // Covers tells whether d was taken in.
-func (k Knowledge) Covers(d Dot) bool { return d.Seq <= k[d.Actor] }
+func (k VersionVector) Covers(d Dot) bool { return d.Seq <= k[d.Actor] }
 
 // CoversAll tells whether k knows all that o knows.
-func (k Knowledge) CoversAll(o Knowledge) bool {
+func (k VersionVector) CoversAll(o VersionVector) bool {
 	for a, seq := range o {
 		if k[a] < seq {
 			return false
@@ -97,7 +97,7 @@ func (k Knowledge) CoversAll(o Knowledge) bool {
 }
 
 // Join raises k to what o knows and tells whether that was anything new.
-func (k Knowledge) Join(o Knowledge) bool {
+func (k VersionVector) Join(o VersionVector) bool {
 	news := false
 	for a, seq := range o {
 		if k[a] < seq {
@@ -108,17 +108,17 @@ func (k Knowledge) Join(o Knowledge) bool {
 }
 
 // Clone returns a copy that shares nothing with k.
-func (k Knowledge) Clone() Knowledge {
+func (k VersionVector) Clone() VersionVector {
 	if k == nil {
-		return Knowledge{}
+		return VersionVector{}
 	}
 	return maps.Clone(k)
 }
 
 // Equal tells whether both know the same.
-func (k Knowledge) Equal(o Knowledge) bool { return k.CoversAll(o) && o.CoversAll(k) }
+func (k VersionVector) Equal(o VersionVector) bool { return k.CoversAll(o) && o.CoversAll(k) }
 
 // Actors returns the actors of k in order.
-func (k Knowledge) Actors() []Actor {
+func (k VersionVector) Actors() []Actor {
 	return slices.SortedFunc(maps.Keys(k), Actor.Compare)
 }

@@ -44,9 +44,9 @@ var genXattr = rapid.Custom(func(t *rapid.T) Xattr {
 	}
 })
 
-func drawFacts(t *rapid.T) Facts {
+func drawFacts(t *rapid.T) Metadata {
 	xs := rapid.SliceOfNDistinct(genXattr, 0, 3, func(x Xattr) string { return x.Name }).Draw(t, "xattrs")
-	return Facts{
+	return Metadata{
 		Mode:   rapid.Uint32Range(0, 0o7777).Draw(t, "mode"),
 		UID:    rapid.Uint32().Draw(t, "uid"),
 		GID:    rapid.Uint32().Draw(t, "gid"),
@@ -58,7 +58,7 @@ func drawFacts(t *rapid.T) Facts {
 func drawSignature(t *rapid.T) Signature {
 	s := Signature{Type: Type(rapid.IntRange(int(Absent), int(BlockDevice)).Draw(t, "type"))}
 	if s.Type != Absent {
-		s.Facts = drawFacts(t)
+		s.Metadata = drawFacts(t)
 	}
 	switch s.Type {
 	case File:
@@ -74,7 +74,7 @@ func drawSignature(t *rapid.T) Signature {
 		s.Group = drawDot(t)
 	}
 	if rapid.Bool().Draw(t, "keeps") {
-		s.Kept = Kept{true, drawFacts(t)}
+		s.FormerFolder = FormerFolder{true, drawFacts(t)}
 	}
 	return s
 }
@@ -94,34 +94,34 @@ var genListed = rapid.Custom(func(t *rapid.T) []Version {
 })
 
 var genRecord = rapid.Custom(func(t *rapid.T) Record {
-	r := Record{Path: genPath.Draw(t, "path"), Listed: genListed.Draw(t, "listed")}
-	r.Held.Form = Form(rapid.IntRange(0, int(Local)).Draw(t, "form"))
+	r := Record{Path: genPath.Draw(t, "path"), Versions: genListed.Draw(t, "listed")}
+	r.Applied.Form = Form(rapid.IntRange(0, int(Local)).Draw(t, "form"))
 	switch rapid.IntRange(0, 2).Draw(t, "held") {
 	case 1:
-		r.Held.Version = drawVersion(t)
+		r.Applied.Version = drawVersion(t)
 	case 2:
-		if len(r.Listed) > 0 {
-			r.Held.Version = rapid.SampledFrom(r.Listed).Draw(t, "one of them")
+		if len(r.Versions) > 0 {
+			r.Applied.Version = rapid.SampledFrom(r.Versions).Draw(t, "one of them")
 		}
 	}
-	r.Shown = r.Held.Version.Sig.Bare()
+	r.OnDisk = r.Applied.Version.Sig.Bare()
 	if rapid.Bool().Draw(t, "shows another") {
-		r.Shown = drawSignature(t)
+		r.OnDisk = drawSignature(t)
 	}
 	if rapid.Bool().Draw(t, "marked") {
-		r.Mark = StatMark{
+		r.Stat = Stat{
 			CTime: rapid.Int64().Draw(t, "ctime"), MTime: rapid.Int64().Draw(t, "mtime"),
 			Ino: rapid.Uint64().Draw(t, "ino"), Dev: rapid.Uint64().Draw(t, "dev"),
 			Size: rapid.Int64().Draw(t, "size"), Mode: rapid.Uint32().Draw(t, "mode"),
-			Links: rapid.Uint32().Draw(t, "links"), Looked: rapid.Int64().Draw(t, "looked"),
+			Links: rapid.Uint32().Draw(t, "links"), Inspected: rapid.Int64().Draw(t, "looked"),
 		}
 	}
 	return r
 })
 
 // genKnowledge draws from few actors, so that two of them have something in common.
-var genKnowledge = rapid.Custom(func(t *rapid.T) Knowledge {
-	k := Knowledge{}
+var genKnowledge = rapid.Custom(func(t *rapid.T) VersionVector {
+	k := VersionVector{}
 	for range rapid.IntRange(0, 4).Draw(t, "actors") {
 		a := Actor{Node: NodeID{rapid.ByteRange(0, 2).Draw(t, "node")}, Incarnation: rapid.Uint64Range(0, 1).Draw(t, "incarnation")}
 		k[a] = rapid.OneOf(rapid.Uint64Range(0, 5), rapid.Just(uint64(MaxSeq))).Draw(t, "seq")

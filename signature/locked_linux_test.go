@@ -69,13 +69,13 @@ func TestLocked(t *testing.T) {
 	if err := errors.Join(os.MkdirAll(filepath.Join(home, "a/b"), 0o755), os.WriteFile(filepath.Join(home, "a/b/f"), []byte("x"), 0o644)); err != nil {
 		t.Fatal(err)
 	}
-	r, err := OpenRoot(at, LookConfig{})
+	r, err := OpenRoot(at, RootConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
 	ctx := context.Background()
-	look := func(p Path) Look { return r.Look(ctx, p, Signature{}, StatMark{}) }
+	look := func(p Path) Inspection { return r.Inspect(ctx, p, Signature{}, Stat{}) }
 	if l := look("home/a/b/f"); l.Sig.Type != File {
 		t.Errorf("with its key: %+v", l)
 	}

@@ -11,15 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Mark returns the stat mark of what an open descriptor holds. The moment of the
+// Fstat returns the stat mark of what an open descriptor holds. The moment of the
 // look is before the facts are read, so that Settled never promises too much.
-func Mark(f *os.File) (StatMark, error) {
-	m, _, err := Stat(f)
+func Fstat(f *os.File) (Stat, error) {
+	m, _, err := FstatRaw(f)
 	return m, err
 }
 
-// Stat returns the stat mark of what an open descriptor holds, and what it was made of.
-func Stat(f *os.File) (StatMark, unix.Stat_t, error) {
+// FstatRaw returns the stat mark of what an open descriptor holds, and what it was made of.
+func FstatRaw(f *os.File) (Stat, unix.Stat_t, error) {
 	m, st, err := statFd(int(f.Fd()))
 	if err != nil {
 		err = &os.PathError{Op: "stat", Path: f.Name(), Err: err}
@@ -29,20 +29,20 @@ func Stat(f *os.File) (StatMark, unix.Stat_t, error) {
 
 // statFd and the others that take a bare descriptor are called for each path: an
 // os.File would cost as much again as what they do.
-func statFd(fd int) (StatMark, unix.Stat_t, error) {
+func statFd(fd int) (Stat, unix.Stat_t, error) {
 	looked := time.Now().UnixNano()
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
-		return StatMark{}, st, err
+		return Stat{}, st, err
 	}
 	return markOf(st, looked), st, nil
 }
 
-// Mark returns the stat mark of what stands at p, without looking at its content.
-func (r *Root) Mark(p Path) (StatMark, error) {
+// Stat returns the stat mark of what stands at p, without looking at its content.
+func (r *Root) Stat(p Path) (Stat, error) {
 	fd, err := r.pin(p)
 	if err != nil {
-		return StatMark{}, &os.PathError{Op: "open", Path: p.Quote(), Err: err}
+		return Stat{}, &os.PathError{Op: "open", Path: p.Quote(), Err: err}
 	}
 	defer unix.Close(fd)
 	m, _, err := statFd(fd)
@@ -61,37 +61,37 @@ func (r *Root) BornBy(p Path, nanos int64) bool {
 	return err == nil && st.Mask&unix.STATX_BTIME != 0 && nanoseconds(st.Btime.Sec, int64(st.Btime.Nsec)) <= nanos
 }
 
-// MarkAt returns the stat mark of what stands under a name in a folder, be it a symlink.
-func MarkAt(dir *os.File, name string) (StatMark, error) {
+// StatAt returns the stat mark of what stands under a name in a folder, be it a symlink.
+func StatAt(dir *os.File, name string) (Stat, error) {
 	looked := time.Now().UnixNano()
 	var st unix.Stat_t
 	if err := unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-		return StatMark{}, &os.PathError{Op: "stat", Path: Quote(name), Err: err}
+		return Stat{}, &os.PathError{Op: "stat", Path: Quote(name), Err: err}
 	}
 	return markOf(st, looked), nil
 }
 
-func markOf(st unix.Stat_t, looked int64) StatMark {
-	return StatMark{
+func markOf(st unix.Stat_t, looked int64) Stat {
+	return Stat{
 		CTime: nanoseconds(int64(st.Ctim.Sec), int64(st.Ctim.Nsec)), MTime: nanoseconds(int64(st.Mtim.Sec), int64(st.Mtim.Nsec)),
-		Ino: st.Ino, Dev: st.Dev, Size: st.Size, Mode: st.Mode, Links: uint32(st.Nlink), Looked: looked,
+		Ino: st.Ino, Dev: st.Dev, Size: st.Size, Mode: st.Mode, Links: uint32(st.Nlink), Inspected: looked,
 	}
 }
 
-// Look reads what stands at p. If mark was settled and still holds for what was
+// Inspect reads what stands at p. If mark was settled and still holds for what was
 // shown, nothing more is read. Nothing at p, or no folder on the way to it, is an
 // Absent signature; whatever could not be read is Unknown, with the error.
-func (r *Root) Look(ctx context.Context, p Path, shown Signature, mark StatMark) Look {
-	return r.look(ctx, p, hashFile, func(fresh StatMark) (Known, bool) {
+func (r *Root) Inspect(ctx context.Context, p Path, shown Signature, mark Stat) Inspection {
+	return r.look(ctx, p, hashFile, func(fresh Stat) (Known, bool) {
 		return Known{}, shown.Type > Absent && mark.Settled() && fresh.Same(mark)
 	})
 }
 
-// LookUnless looks as Look does, unless put says of the fresh stat mark that it is not
+// InspectUnless looks as Look does, unless put says of the fresh stat mark that it is not
 // to be: then nothing more is read and the result is false.
-func (r *Root) LookUnless(ctx context.Context, p Path, shown Signature, mark StatMark, put func(StatMark) bool) (l Look, done bool) {
+func (r *Root) InspectUnless(ctx context.Context, p Path, shown Signature, mark Stat, put func(Stat) bool) (l Inspection, done bool) {
 	done = true
-	l = r.look(ctx, p, hashFile, func(fresh StatMark) (Known, bool) {
+	l = r.look(ctx, p, hashFile, func(fresh Stat) (Known, bool) {
 		done = !put(fresh)
 		return Known{}, !done || shown.Type > Absent && mark.Settled() && fresh.Same(mark)
 	})
@@ -105,21 +105,21 @@ type Known struct {
 	Attributes bool // Xattrs are known; else they are to be read
 }
 
-// LookKnowing looks at a path of which the caller may know something: it is asked with
+// InspectKnowing looks at a path of which the caller may know something: it is asked with
 // the fresh stat mark.
-func (r *Root) LookKnowing(ctx context.Context, p Path, know func(StatMark) Known) Look {
-	return r.look(ctx, p, hashFile, func(fresh StatMark) (Known, bool) { return know(fresh), false })
+func (r *Root) InspectKnowing(ctx context.Context, p Path, know func(Stat) Known) Inspection {
+	return r.look(ctx, p, hashFile, func(fresh Stat) (Known, bool) { return know(fresh), false })
 }
 
 // A hasher hashes the regular file that an O_PATH descriptor holds, which was of that
-// size. One that has another by now is ErrMoving.
+// size. One that has another by now is ErrChanging.
 type hasher func(ctx context.Context, pin int, size int64) (Hash, error)
 
 // look calls know with the fresh stat mark; it answers with what still holds, and
 // whether all of the path is unchanged.
-func (r *Root) look(ctx context.Context, p Path, hash hasher, know func(StatMark) (Known, bool)) Look {
-	fail := func(err error) Look {
-		return Look{Path: p, Err: fmt.Errorf("look at %s: %w", p.Quote(), err)}
+func (r *Root) look(ctx context.Context, p Path, hash hasher, know func(Stat) (Known, bool)) Inspection {
+	fail := func(err error) Inspection {
+		return Inspection{Path: p, Err: fmt.Errorf("look at %s: %w", p.Quote(), err)}
 	}
 	if err := ctx.Err(); err != nil {
 		return fail(err)
@@ -129,7 +129,7 @@ func (r *Root) look(ctx context.Context, p Path, hash hasher, know func(StatMark
 		if err := r.lockedAbove(p); err != nil {
 			return fail(err)
 		}
-		return Look{Path: p, Sig: Signature{Type: Absent}}
+		return Inspection{Path: p, Sig: Signature{Type: Absent}}
 	}
 	if err != nil {
 		return fail(err)
@@ -146,13 +146,13 @@ func (r *Root) look(ctx context.Context, p Path, hash hasher, know func(StatMark
 	}
 	known, unchanged := know(fresh)
 	if unchanged {
-		return Look{Path: p, Mark: fresh, Unchanged: true}
+		return Inspection{Path: p, Stat: fresh, Unchanged: true}
 	}
 	sig, err := r.facts(ctx, fd, fresh, st, hash, known)
 	if err != nil {
 		return fail(err)
 	}
-	l := Look{Path: p, Sig: sig, Mark: fresh}
+	l := Inspection{Path: p, Sig: sig, Stat: fresh}
 	if sig.Type == File && known.Attributes && known.Hash.Algorithm != NoHash {
 		return l // one stat has told all else
 	}
@@ -160,30 +160,30 @@ func (r *Root) look(ctx context.Context, p Path, hash hasher, know func(StatMark
 		l.Flags = flagsFd(fd)
 	}
 	if !r.stands(p, fresh) {
-		return fail(ErrMoving)
+		return fail(ErrChanging)
 	}
 	return l
 }
 
-func (r *Root) statBeneath(p Path) (StatMark, Flags, error) {
+func (r *Root) statBeneath(p Path) (Stat, Flags, error) {
 	dir, name, err := r.OpenParent(p)
 	if err != nil {
-		return StatMark{}, 0, err
+		return Stat{}, 0, err
 	}
 	defer dir.Close()
 	return r.statAt(dir, name)
 }
 
 // stands tells whether p still names the inode of m, and it is as it was.
-func (r *Root) stands(p Path, m StatMark) bool {
-	now, err := r.Mark(p)
+func (r *Root) stands(p Path, m Stat) bool {
+	now, err := r.Stat(p)
 	return err == nil && now.Same(m)
 }
 
 // Read reads the facts of what an O_PATH descriptor holds, wherever it is, and
-// the stat mark that they belong to. It returns ErrMoving if both do not agree.
-func (r *Root) Read(ctx context.Context, pin *os.File) (Signature, StatMark, error) {
-	before, st, err := Stat(pin)
+// the stat mark that they belong to. It returns ErrChanging if both do not agree.
+func (r *Root) Read(ctx context.Context, pin *os.File) (Signature, Stat, error) {
+	before, st, err := FstatRaw(pin)
 	if err != nil {
 		return Signature{}, before, err
 	}
@@ -191,19 +191,19 @@ func (r *Root) Read(ctx context.Context, pin *os.File) (Signature, StatMark, err
 	if err != nil {
 		return Signature{}, before, &os.PathError{Op: "read", Path: pin.Name(), Err: err}
 	}
-	after, _, err := Stat(pin)
+	after, _, err := FstatRaw(pin)
 	if err != nil {
 		return Signature{}, before, err
 	}
 	if !after.Same(before) {
-		return Signature{}, before, ErrMoving
+		return Signature{}, before, ErrChanging
 	}
 	return s, before, nil
 }
 
 // facts reads what the stat has not. Whether all of it belongs together, a later stat
 // must show.
-func (r *Root) facts(ctx context.Context, fd int, mark StatMark, st unix.Stat_t, hash hasher, known Known) (s Signature, err error) {
+func (r *Root) facts(ctx context.Context, fd int, mark Stat, st unix.Stat_t, hash hasher, known Known) (s Signature, err error) {
 	s = Signature{Type: TypeOf(st.Mode)}
 	s.UID, s.GID, s.MTime = st.Uid, st.Gid, mark.MTime
 	if s.Type != Symlink {
@@ -250,7 +250,7 @@ func hashFile(ctx context.Context, pin int, size int64) (Hash, error) {
 	defer f.Close()
 	h, n, err := HashContent(ctx, f)
 	if err == nil && n != size {
-		err = ErrMoving
+		err = ErrChanging
 	}
 	return h, err
 }
@@ -290,10 +290,10 @@ func HashAt(ctx context.Context, dir *os.File, name string) (Hash, int64, error)
 
 // ReadAt fills content from the regular file of that very size which stands under a name in a
 // folder. The mark is of after the reading. Anything but a file is ErrKind, and is not opened.
-func ReadAt(dir *os.File, name string, content []byte) (StatMark, error) {
+func ReadAt(dir *os.File, name string, content []byte) (Stat, error) {
 	pin, err := Openat2(dir, name, unix.O_PATH)
 	if err != nil {
-		return StatMark{}, fmt.Errorf("open: %w", err)
+		return Stat{}, fmt.Errorf("open: %w", err)
 	}
 	defer unix.Close(pin)
 	if m, _, err := statFd(pin); err != nil {
@@ -303,15 +303,15 @@ func ReadAt(dir *os.File, name string, content []byte) (StatMark, error) {
 	}
 	fd, err := openContent(pin, 0)
 	if err != nil {
-		return StatMark{}, fmt.Errorf("open: %w", err)
+		return Stat{}, fmt.Errorf("open: %w", err)
 	}
 	defer unix.Close(fd)
 	if err := readExactly(fd, content, len(content)); err != nil {
-		return StatMark{}, err
+		return Stat{}, err
 	}
 	m, _, err := statFd(fd)
 	if err == nil && m.Size != int64(len(content)) {
-		err = ErrMoving
+		err = ErrChanging
 	}
 	return m, err
 }
@@ -330,7 +330,7 @@ func readExactly(fd int, buf []byte, size int) error {
 		n += got
 	}
 	if n != size {
-		return ErrMoving
+		return ErrChanging
 	}
 	return nil
 }

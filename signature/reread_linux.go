@@ -27,7 +27,7 @@ var directs = sync.Pool{New: func() any {
 // is read again, from the disk and not from the page cache where the file system lets
 // one. pace is called before each chunk with the bytes that it may have, and may wait;
 // its error ends the look.
-func (r *Root) Reread(ctx context.Context, p Path, pace func(context.Context, int) error) Look {
+func (r *Root) Reread(ctx context.Context, p Path, pace func(context.Context, int) error) Inspection {
 	hash := func(ctx context.Context, pin int, size int64) (Hash, error) {
 		if size == 0 {
 			return EmptyHash, nil
@@ -43,7 +43,7 @@ func (r *Root) Reread(ctx context.Context, p Path, pace func(context.Context, in
 		defer f.Close()
 		return rehash(ctx, fd, size, pace)
 	}
-	return r.look(ctx, p, hash, func(StatMark) (Known, bool) { return Known{}, false })
+	return r.look(ctx, p, hash, func(Stat) (Known, bool) { return Known{}, false })
 }
 
 // rehash reads size bytes from the beginning on. It asks for the size each time, since
@@ -69,7 +69,7 @@ func rehash(ctx context.Context, fd int, size int64, pace func(context.Context, 
 			return Hash{}, fmt.Errorf("read: %w", err)
 		}
 		if n == 0 {
-			return Hash{}, ErrMoving // it has shrunk
+			return Hash{}, ErrChanging // it has shrunk
 		}
 		n = int(min(int64(n), size-at)) // it may have grown: the stat after it tells
 		sum.Write((*buf)[:n])

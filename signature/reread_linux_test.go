@@ -26,8 +26,8 @@ func TestReread(t *testing.T) {
 			asked += n
 			return nil
 		})
-		want := r.Look(ctx, "f", Signature{}, StatMark{})
-		if got.Err != nil || got.Sig != want.Sig || !got.Mark.Same(want.Mark) {
+		want := r.Inspect(ctx, "f", Signature{}, Stat{})
+		if got.Err != nil || got.Sig != want.Sig || !got.Stat.Same(want.Stat) {
 			t.Errorf("%d bytes: %+v, want %+v", size, got, want)
 		}
 		if asked != size {
@@ -46,7 +46,7 @@ func TestReread(t *testing.T) {
 		t.Errorf("%+v", l)
 	}
 	cut := r.Reread(ctx, "f", func(context.Context, int) error { return os.Truncate(filepath.Join(dir, "f"), 5) })
-	if !errors.Is(cut.Err, ErrMoving) {
+	if !errors.Is(cut.Err, ErrChanging) {
 		t.Errorf("cut while it is read: %+v", cut)
 	}
 }

@@ -16,8 +16,8 @@ var (
 	ErrMount = errors.New("a mount stands here")
 	// ErrSnapshot is the ErrMount of a read-only snapshot.
 	ErrSnapshot error = asMount("a read-only snapshot stands here")
-	// ErrMoving is returned by a look at a path that changed meanwhile.
-	ErrMoving = errors.New("changes while it is looked at")
+	// ErrChanging is returned by a look at a path that changed meanwhile.
+	ErrChanging = errors.New("changes while it is looked at")
 	// ErrKind is returned for an open of anything but a regular file or a folder.
 	ErrKind = errors.New("neither a file nor a folder")
 )
@@ -28,8 +28,8 @@ type asMount string
 func (e asMount) Error() string { return string(e) }
 func (asMount) Unwrap() error   { return ErrMount }
 
-// LookConfig says what a look takes for replicated facts.
-type LookConfig struct {
+// RootConfig says what a look takes for replicated facts.
+type RootConfig struct {
 	SELinux bool // security.selinux is replicated
 }
 
@@ -44,13 +44,13 @@ type LookConfig struct {
 type Root struct {
 	dir string
 	f   *os.File
-	cfg LookConfig
+	cfg RootConfig
 	own system
 }
 
 // OpenRoot opens dir, an absolute path as the operator wrote it: symlinks on the
 // way to the root are the operator's and are followed.
-func OpenRoot(dir string, cfg LookConfig) (*Root, error) {
+func OpenRoot(dir string, cfg RootConfig) (*Root, error) {
 	if !filepath.IsAbs(dir) {
 		return nil, fmt.Errorf("open tree: %s is not an absolute path", Quote(dir))
 	}
@@ -74,7 +74,7 @@ func (r *Root) Close() error { return r.f.Close() }
 func (r *Root) Dir() string { return r.dir }
 
 // Config returns what the root was opened with.
-func (r *Root) Config() LookConfig { return r.cfg }
+func (r *Root) Config() RootConfig { return r.cfg }
 
 // Handle returns the root's folder. It is the Root's to close.
 func (r *Root) Handle() *os.File { return r.f }

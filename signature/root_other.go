@@ -19,7 +19,7 @@ func systemOf(f *os.File) (system, error) { return stepsOf(f) }
 // openFolder opens the folder at p, which may be ".".
 func (r *Root) openFolder(p string, _ bool) (int, error) { return r.own.openFolder(r.f, p) }
 
-func (r *Root) statAt(dir *os.File, name string) (StatMark, Flags, error) {
+func (r *Root) statAt(dir *os.File, name string) (Stat, Flags, error) {
 	m, err := r.own.statAt(dir, name)
 	return m, 0, err
 }

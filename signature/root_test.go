@@ -18,7 +18,7 @@ import (
 func openTestRoot(t *testing.T) (*Root, string) {
 	t.Helper()
 	dir := t.TempDir()
-	r, err := OpenRoot(dir, LookConfig{})
+	r, err := OpenRoot(dir, RootConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,14 +58,14 @@ func TestLookTypes(t *testing.T) {
 	must(t, unix.Mknod(at("block"), unix.S_IFBLK|0o600, int(unix.Mkdev(7, 300))))
 
 	want := map[string]Signature{
-		"file":      {Type: File, Facts: Facts{Mode: 0o4751, Xattrs: EncodeXattrs([]Xattr{{"trusted.a", "1"}})}, Size: 5, Hash: Hash{SHA256, sha256.Sum256([]byte("hello"))}},
-		"folder":    {Type: Folder, Facts: Facts{Mode: 0o750}},
-		"link":      {Type: Symlink, Facts: Facts{Xattrs: EncodeXattrs([]Xattr{{"trusted.l", "2"}})}, Target: "../../outside"},
-		"fifo":      {Type: Fifo, Facts: Facts{Mode: 0o644}},
-		"sock":      {Type: Socket, Facts: Facts{Mode: 0o644}},
-		"char":      {Type: CharDevice, Facts: Facts{Mode: 0o600}, Rdev: unix.Mkdev(1, 3)},
+		"file":      {Type: File, Metadata: Metadata{Mode: 0o4751, Xattrs: EncodeXattrs([]Xattr{{"trusted.a", "1"}})}, Size: 5, Hash: Hash{SHA256, sha256.Sum256([]byte("hello"))}},
+		"folder":    {Type: Folder, Metadata: Metadata{Mode: 0o750}},
+		"link":      {Type: Symlink, Metadata: Metadata{Xattrs: EncodeXattrs([]Xattr{{"trusted.l", "2"}})}, Target: "../../outside"},
+		"fifo":      {Type: Fifo, Metadata: Metadata{Mode: 0o644}},
+		"sock":      {Type: Socket, Metadata: Metadata{Mode: 0o644}},
+		"char":      {Type: CharDevice, Metadata: Metadata{Mode: 0o600}, Rdev: unix.Mkdev(1, 3)},
 		"whiteout":  {Type: CharDevice},
-		"block":     {Type: BlockDevice, Facts: Facts{Mode: 0o600}, Rdev: unix.Mkdev(7, 300)},
+		"block":     {Type: BlockDevice, Metadata: Metadata{Mode: 0o600}, Rdev: unix.Mkdev(7, 300)},
 		"nothing":   {Type: Absent},
 		"file/x":    {Type: Absent},
 		"link/x":    {Type: Absent},
@@ -85,19 +85,19 @@ func TestLookTypes(t *testing.T) {
 		}
 	}
 	for n, w := range want {
-		l := r.Look(ctx, Path(n), Signature{}, StatMark{})
+		l := r.Inspect(ctx, Path(n), Signature{}, Stat{})
 		if l.Err != nil || l.Sig != w {
 			t.Errorf("look at %s: %+v, %v; want %+v", n, l.Sig, l.Err, w)
 		}
-		if (l.Mark == StatMark{}) == w.Exists() {
-			t.Errorf("look at %s: mark %+v", n, l.Mark)
+		if (l.Stat == Stat{}) == w.Exists() {
+			t.Errorf("look at %s: mark %+v", n, l.Stat)
 		}
 	}
 }
 
 // knowing says that a file has a certain content as long as it has that mark.
-func knowing(m StatMark) func(StatMark) Known {
-	return func(fresh StatMark) Known {
+func knowing(m Stat) func(Stat) Known {
+	return func(fresh Stat) Known {
 		if fresh.Same(m) {
 			return Known{Hash: Hash{SHA256, [32]byte{1}}}
 		}
@@ -110,38 +110,38 @@ func TestLookUnchanged(t *testing.T) {
 	ctx := context.Background()
 	name := filepath.Join(dir, "f")
 	must(t, os.WriteFile(name, []byte("one"), 0o600))
-	first := r.Look(ctx, "f", Signature{}, StatMark{})
+	first := r.Inspect(ctx, "f", Signature{}, Stat{})
 	must(t, first.Err)
-	young := first.Mark
-	young.Looked = young.CTime
-	if l := r.Look(ctx, "f", first.Sig, young); l.Unchanged || l.Sig != first.Sig {
+	young := first.Stat
+	young.Inspected = young.CTime
+	if l := r.Inspect(ctx, "f", first.Sig, young); l.Unchanged || l.Sig != first.Sig {
 		t.Errorf("a young mark was believed: %+v", l)
 	}
-	old := first.Mark
-	old.Looked = old.CTime + int64(time.Second)
-	if l := r.Look(ctx, "f", first.Sig, old); !l.Unchanged || l.Sig != (Signature{}) || !l.Mark.Same(old) {
+	old := first.Stat
+	old.Inspected = old.CTime + int64(time.Second)
+	if l := r.Inspect(ctx, "f", first.Sig, old); !l.Unchanged || l.Sig != (Signature{}) || !l.Stat.Same(old) {
 		t.Errorf("a settled mark was not believed: %+v", l)
 	}
-	if l := r.Look(ctx, "f", Signature{}, old); l.Unchanged {
+	if l := r.Inspect(ctx, "f", Signature{}, old); l.Unchanged {
 		t.Error("unchanged since nothing was shown")
 	}
 	// Same size, and the old mtime put back: only ctime and the content tell.
 	mtime := time.Unix(0, first.Sig.MTime)
 	must(t, os.WriteFile(name, []byte("two"), 0o600))
 	must(t, os.Chtimes(name, mtime, mtime))
-	if l := r.Look(ctx, "f", first.Sig, old); l.Unchanged || l.Sig.Hash == first.Sig.Hash {
+	if l := r.Inspect(ctx, "f", first.Sig, old); l.Unchanged || l.Sig.Hash == first.Sig.Hash {
 		t.Errorf("a change with mtime put back was missed: %+v", l)
 	}
-	if l := r.LookKnowing(ctx, "f", knowing(old)); l.Sig.Hash.Sum != sha256.Sum256([]byte("two")) {
+	if l := r.InspectKnowing(ctx, "f", knowing(old)); l.Sig.Hash.Sum != sha256.Sum256([]byte("two")) {
 		t.Errorf("a known hash was taken for another content: %+v", l)
 	}
-	now := r.Look(ctx, "f", Signature{}, StatMark{})
-	if l := r.LookKnowing(ctx, "f", knowing(now.Mark)); l.Sig.Hash.Sum != [32]byte{1} {
+	now := r.Inspect(ctx, "f", Signature{}, Stat{})
+	if l := r.InspectKnowing(ctx, "f", knowing(now.Stat)); l.Sig.Hash.Sum != [32]byte{1} {
 		t.Errorf("a known hash was not taken: %+v", l)
 	}
 	done, cancel := context.WithCancel(ctx)
 	cancel()
-	if l := r.Look(done, "f", Signature{}, StatMark{}); !errors.Is(l.Err, context.Canceled) || l.Sig.Type != Unknown {
+	if l := r.Inspect(done, "f", Signature{}, Stat{}); !errors.Is(l.Err, context.Canceled) || l.Sig.Type != Unknown {
 		t.Errorf("look after cancel: %+v", l)
 	}
 }
@@ -151,20 +151,20 @@ func TestLookMoving(t *testing.T) {
 	name := filepath.Join(dir, "f")
 	must(t, os.WriteFile(name, []byte("one"), 0o600))
 	calls := 0
-	l := r.look(context.Background(), "f", hashFile, func(StatMark) (Known, bool) {
+	l := r.look(context.Background(), "f", hashFile, func(Stat) (Known, bool) {
 		calls++
 		must(t, os.WriteFile(name, []byte("longer"), 0o600))
 		return Known{}, false
 	})
-	if calls != 1 || !errors.Is(l.Err, ErrMoving) || l.Sig.Type != Unknown {
+	if calls != 1 || !errors.Is(l.Err, ErrChanging) || l.Sig.Type != Unknown {
 		t.Errorf("written to during the look: %+v", l)
 	}
-	l = r.look(context.Background(), "f", hashFile, func(StatMark) (Known, bool) {
+	l = r.look(context.Background(), "f", hashFile, func(Stat) (Known, bool) {
 		must(t, os.WriteFile(name+".new", []byte("other"), 0o600))
 		must(t, os.Rename(name+".new", name))
 		return Known{}, false
 	})
-	if !errors.Is(l.Err, ErrMoving) {
+	if !errors.Is(l.Err, ErrChanging) {
 		t.Errorf("replaced during the look: %+v", l)
 	}
 }
@@ -193,7 +193,7 @@ func TestLookExtremes(t *testing.T) {
 	unix.Close(fd)
 	long, err := ParsePath(p + last)
 	must(t, err)
-	if l := r.Look(ctx, long, Signature{}, StatMark{}); l.Err != nil || l.Sig.Type != File || l.Sig.Hash != EmptyHash {
+	if l := r.Inspect(ctx, long, Signature{}, Stat{}); l.Err != nil || l.Sig.Type != File || l.Sig.Hash != EmptyHash {
 		t.Errorf("path of %d bytes: %+v", len(long), l)
 	}
 	seen := 0
@@ -210,7 +210,7 @@ func TestLookExtremes(t *testing.T) {
 	for _, ns := range []int64{-1, -1_500_000_000, 1<<32*1e9 + 1} {
 		ts := unix.NsecToTimespec(ns)
 		must(t, unix.UtimesNanoAt(unix.AT_FDCWD, filepath.Join(dir, "old"), []unix.Timespec{ts, ts}, 0))
-		if l := r.Look(ctx, "old", Signature{}, StatMark{}); l.Sig.MTime != ns {
+		if l := r.Inspect(ctx, "old", Signature{}, Stat{}); l.Sig.MTime != ns {
 			t.Errorf("mtime %d is read as %d", ns, l.Sig.MTime)
 		}
 	}
@@ -248,7 +248,7 @@ func TestMountBeneath(t *testing.T) {
 	}
 	defer unix.Unmount(filepath.Join(dir, "a/mnt"), unix.MNT_DETACH)
 	for _, p := range []Path{"a/mnt", "a/mnt/sub", "a/mnt/none"} {
-		if l := r.Look(ctx, p, Signature{}, StatMark{}); !errors.Is(l.Err, ErrMount) || l.Sig.Type != Unknown {
+		if l := r.Inspect(ctx, p, Signature{}, Stat{}); !errors.Is(l.Err, ErrMount) || l.Sig.Type != Unknown {
 			t.Errorf("look at %s: %+v", p, l)
 		}
 	}

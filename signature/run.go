@@ -16,7 +16,7 @@ type Run struct {
 	RunOrder
 	Running bool
 	// Point is what Node knew when its listing of the unit was one moment. Empty: there is none.
-	Point    Knowledge
+	Point    VersionVector
 	Age      time.Duration // of the point, so that clocks need not agree
 	Interval time.Duration // until the next one
 }
@@ -43,7 +43,7 @@ func WriteRun(w *wire.Writer, r Run) {
 	w.Uint(r.Epoch)
 	w.Uint(r.Round)
 	w.Bool(r.Running)
-	WriteKnowledge(w, r.Point)
+	WriteVersionVector(w, r.Point)
 	w.Duration(r.Age)
 	w.Duration(r.Interval)
 }
@@ -54,7 +54,7 @@ func ReadRun(r *wire.Reader) (u Run) {
 	u.Unit = r.String(MaxPath)
 	r.Fixed(u.Node[:])
 	u.Epoch, u.Round = r.Uint(math.MaxUint64), r.Uint(MaxSeq)
-	u.Running, u.Point = r.Bool(), ReadKnowledge(r)
+	u.Running, u.Point = r.Bool(), ReadVersionVector(r)
 	u.Age, u.Interval = r.Duration(), r.Duration()
 	if _, err := ParsePath(u.Unit); err != nil && u.Unit != "." && r.Err() == nil {
 		r.Fail("unit: %v", err)

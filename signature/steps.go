@@ -67,17 +67,17 @@ func (s steps) step(at int, name string) (int, error) {
 }
 
 // statAt reads the stat mark of a name. Where a mount stands it is ErrMount.
-func (s steps) statAt(dir *os.File, name string) (StatMark, error) {
+func (s steps) statAt(dir *os.File, name string) (Stat, error) {
 	looked := time.Now().UnixNano()
 	var st unix.Stat_t
 	if err := unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-		return StatMark{}, &os.PathError{Op: "stat", Path: Quote(name), Err: err}
+		return Stat{}, &os.PathError{Op: "stat", Path: Quote(name), Err: err}
 	}
 	if uint64(st.Dev) != s.dev {
-		return StatMark{}, ErrMount
+		return Stat{}, ErrMount
 	}
-	return StatMark{
+	return Stat{
 		CTime: nanoseconds(int64(st.Ctim.Sec), int64(st.Ctim.Nsec)), MTime: nanoseconds(int64(st.Mtim.Sec), int64(st.Mtim.Nsec)),
-		Ino: uint64(st.Ino), Dev: uint64(st.Dev), Size: st.Size, Mode: uint32(st.Mode), Links: uint32(st.Nlink), Looked: looked,
+		Ino: uint64(st.Ino), Dev: uint64(st.Dev), Size: st.Size, Mode: uint32(st.Mode), Links: uint32(st.Nlink), Inspected: looked,
 	}, nil
 }

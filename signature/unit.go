@@ -11,12 +11,12 @@ import (
 // A UnitState is what is replicated of a unit beside its listing: whether it was changed
 // on two sides of a partition, and what was decided then.
 type UnitState struct {
-	Name    string     // its folder's path, or "." for the tree as one
-	Line    Dot        // of the verdict under which the sender lists the unit; zero: of none
-	Whole   bool       // the cut that brings this lists all of the unit
-	Marks   []UnitMark // by actor and the node lost
-	Split   Split
-	Verdict Verdict
+	Name        string       // its folder's path, or "." for the tree as one
+	Branch      Dot          // of the verdict under which the sender lists the unit; zero: of none
+	Whole       bool         // the cut that brings this lists all of the unit
+	Divergences []Divergence // by actor and the node lost
+	Split       Split
+	Verdict     Verdict
 	// Decisions are the latest verdicts, the one that counts among them, in their order.
 	Decisions []Decision
 }
@@ -36,22 +36,22 @@ func (d Decision) Compare(e Decision) int {
 	return Verdict{Round: d.Round, Dot: d.Dot}.Compare(Verdict{Round: e.Round, Dot: e.Dot})
 }
 
-// A UnitMark says that an actor changed a unit apart from a node: while it had lost that,
+// A Divergence says that an actor changed a unit apart from a node: while it had lost that,
 // or in a term of its own. It is of the latest such change.
-type UnitMark struct {
-	Actor Actor
-	Lost  NodeID
-	Seq   uint64 // of the change
-	Told  uint64 // who knows the actor so far knows the mark
-	Epoch uint64 // of the unit's latest term that the actor knew then; 0: of none
-	Alone bool   // the actor has changed the unit in a term that no majority granted
+type Divergence struct {
+	Actor       Actor
+	Unreachable NodeID
+	Seq         uint64 // of the change
+	Announced   uint64 // who knows the actor so far knows the mark
+	Epoch       uint64 // of the unit's latest term that the actor knew then; 0: of none
+	Alone       bool   // the actor has changed the unit in a term that no majority granted
 }
 
 // A Split says that two sides changed a unit apart from each other. The zero Split is none.
 type Split struct {
-	Round   uint64    // one above that of the verdict it came after
-	Found   Knowledge // by dots of those that found it: who knows these knows the split
-	Parties []Party   // by actor
+	Round   uint64        // one above that of the verdict it came after
+	Found   VersionVector // by dots of those that found it: who knows these knows the split
+	Parties []Party       // by actor
 }
 
 // A Party is an actor whose changes were on one side of a split: those above Base.
@@ -68,7 +68,7 @@ type Verdict struct {
 	Dot    Dot
 	Winner NodeID
 	Case   Case
-	Line   Dot    // zero: the winner has not heard of it yet
+	Branch Dot    // zero: the winner has not heard of it yet
 	Epoch  uint64 // of the unit's latest term that the deciding actor knew then; 0: of none
 }
 
@@ -79,8 +79,8 @@ func (v Verdict) Compare(w Verdict) int {
 
 // Bounds of what is said of one unit.
 const (
-	MaxMarks   = 4096
-	MaxParties = 4096
+	MaxDivergences = 4096
+	MaxParties     = 4096
 
 	MaxDecisions = 10
 	MaxWhy       = 256 // bytes of Decision.Why
@@ -94,10 +94,10 @@ func WriteUnitState(w *wire.Writer, u UnitState) {
 		w.Array(6)
 	}
 	w.String(u.Name)
-	WriteDot(w, u.Line)
+	WriteDot(w, u.Branch)
 	w.Bool(u.Whole)
-	w.Array(len(u.Marks))
-	for _, m := range u.Marks {
+	w.Array(len(u.Divergences))
+	for _, m := range u.Divergences {
 		n := 4
 		if m.Epoch > 0 {
 			n = 5
@@ -107,9 +107,9 @@ func WriteUnitState(w *wire.Writer, u UnitState) {
 		}
 		w.Array(n)
 		writeActor(w, m.Actor)
-		w.Bytes(m.Lost[:])
+		w.Bytes(m.Unreachable[:])
 		w.Uint(m.Seq)
-		w.Uint(m.Told)
+		w.Uint(m.Announced)
 		if n > 4 {
 			w.Uint(m.Epoch)
 		}
@@ -119,7 +119,7 @@ func WriteUnitState(w *wire.Writer, u UnitState) {
 	}
 	w.Array(3)
 	w.Uint(u.Split.Round)
-	WriteKnowledge(w, u.Split.Found)
+	WriteVersionVector(w, u.Split.Found)
 	w.Array(len(u.Split.Parties))
 	for _, p := range u.Split.Parties {
 		w.Array(2)
@@ -135,7 +135,7 @@ func WriteUnitState(w *wire.Writer, u UnitState) {
 	WriteDot(w, u.Verdict.Dot)
 	w.Bytes(u.Verdict.Winner[:])
 	w.Bytes(u.Verdict.Case[:])
-	WriteDot(w, u.Verdict.Line)
+	WriteDot(w, u.Verdict.Branch)
 	if u.Verdict.Epoch > 0 {
 		w.Uint(u.Verdict.Epoch)
 	}
@@ -165,30 +165,30 @@ func ReadUnitState(r *wire.Reader) (u UnitState) {
 			r.Fail("unit: %v", err)
 		}
 	}
-	u.Line = ReadDot(r)
+	u.Branch = ReadDot(r)
 	u.Whole = r.Bool()
-	for range r.Array(MaxMarks) {
+	for range r.Array(MaxDivergences) {
 		n := r.Array(6)
-		m := UnitMark{Actor: readActor(r)}
-		r.Fixed(m.Lost[:])
-		m.Seq, m.Told = r.Uint(MaxSeq), r.Uint(MaxSeq)
+		m := Divergence{Actor: readActor(r)}
+		r.Fixed(m.Unreachable[:])
+		m.Seq, m.Announced = r.Uint(MaxSeq), r.Uint(MaxSeq)
 		if n > 4 {
 			m.Epoch = r.Uint(math.MaxUint64)
 		}
 		if n > 5 {
 			m.Alone = r.Bool()
 		}
-		if r.Err() == nil && (n < 4 || n == 5 && m.Epoch == 0 || n == 6 && !m.Alone || m.Seq == 0 || m.Told < m.Seq || len(u.Marks) > 0 && CompareMarks(u.Marks[len(u.Marks)-1], m) >= 0) {
-			r.Fail("mark %d of %d marks", m.Seq, len(u.Marks))
+		if r.Err() == nil && (n < 4 || n == 5 && m.Epoch == 0 || n == 6 && !m.Alone || m.Seq == 0 || m.Announced < m.Seq || len(u.Divergences) > 0 && CompareDivergences(u.Divergences[len(u.Divergences)-1], m) >= 0) {
+			r.Fail("mark %d of %d marks", m.Seq, len(u.Divergences))
 		}
 		if r.Err() != nil {
 			return u
 		}
-		u.Marks = append(u.Marks, m)
+		u.Divergences = append(u.Divergences, m)
 	}
 	r.Tuple(3)
 	u.Split.Round = r.Uint(math.MaxUint64)
-	u.Split.Found = ReadKnowledge(r)
+	u.Split.Found = ReadVersionVector(r)
 	for range r.Array(MaxParties) {
 		r.Tuple(2)
 		p := Party{Actor: readActor(r)}
@@ -206,7 +206,7 @@ func ReadUnitState(r *wire.Reader) (u UnitState) {
 	u.Verdict.Dot = ReadDot(r)
 	r.Fixed(u.Verdict.Winner[:])
 	r.Fixed(u.Verdict.Case[:])
-	u.Verdict.Line = ReadDot(r)
+	u.Verdict.Branch = ReadDot(r)
 	if n > 5 {
 		u.Verdict.Epoch = r.Uint(math.MaxUint64)
 	}
@@ -250,29 +250,29 @@ func (u UnitState) check(r *wire.Reader) {
 		r.Fail("split of round %d, found by %d, with %d parties", s.Round, len(s.Found), len(s.Parties))
 	case (v.Round == 0) != v.Dot.IsZero() || v.Round == 0 && v != (Verdict{}):
 		r.Fail("verdict of round %d without its facts", v.Round)
-	case v.Round == 0 && !u.Line.IsZero():
+	case v.Round == 0 && !u.Branch.IsZero():
 		r.Fail("a line without a verdict")
 	case v.Round == 0 && len(u.Decisions) > 0:
 		r.Fail("decisions without a verdict")
 	}
 }
 
-// CompareMarks orders marks by actor and the node lost.
-func CompareMarks(a, b UnitMark) int {
-	return cmp.Or(a.Actor.Compare(b.Actor), a.Lost.Compare(b.Lost))
+// CompareDivergences orders marks by actor and the node lost.
+func CompareDivergences(a, b Divergence) int {
+	return cmp.Or(a.Actor.Compare(b.Actor), a.Unreachable.Compare(b.Unreachable))
 }
 
 // Clone returns a copy that shares nothing with u.
 func (u UnitState) Clone() UnitState {
-	u.Marks, u.Split.Parties = slices.Clone(u.Marks), slices.Clone(u.Split.Parties)
+	u.Divergences, u.Split.Parties = slices.Clone(u.Divergences), slices.Clone(u.Split.Parties)
 	u.Split.Found, u.Decisions = u.Split.Found.Clone(), slices.Clone(u.Decisions)
 	return u
 }
 
 // Dots is what a node must know that knows all that u says.
-func (u UnitState) Dots() Knowledge {
+func (u UnitState) Dots() VersionVector {
 	k := u.Split.Found.Clone()
-	for _, d := range []Dot{u.Line, u.Verdict.Dot, u.Verdict.Line} {
+	for _, d := range []Dot{u.Branch, u.Verdict.Dot, u.Verdict.Branch} {
 		if !d.IsZero() {
 			k[d.Actor] = max(k[d.Actor], d.Seq)
 		}
@@ -280,8 +280,8 @@ func (u UnitState) Dots() Knowledge {
 	for _, d := range u.Decisions {
 		k[d.Dot.Actor] = max(k[d.Dot.Actor], d.Dot.Seq)
 	}
-	for _, m := range u.Marks {
-		k[m.Actor] = max(k[m.Actor], m.Told)
+	for _, m := range u.Divergences {
+		k[m.Actor] = max(k[m.Actor], m.Announced)
 	}
 	return k
 }

@@ -41,7 +41,7 @@ func TestDecisionsOnTheWire(t *testing.T) {
 
 // What a mark says of a term is read back, and is left out where it says nothing.
 func TestMarksOnTheWire(t *testing.T) {
-	mark := UnitMark{Actor: Actor{Node: NodeID{1}, Incarnation: 2}, Lost: NodeID{3}, Seq: 4, Told: 5}
+	mark := Divergence{Actor: Actor{Node: NodeID{1}, Incarnation: 2}, Unreachable: NodeID{3}, Seq: 4, Announced: 5}
 	size := 0
 	for _, term := range []struct {
 		epoch uint64
@@ -49,11 +49,11 @@ func TestMarksOnTheWire(t *testing.T) {
 	}{{0, false}, {6, false}, {0, true}, {6, true}} {
 		mark.Epoch, mark.Alone = term.epoch, term.alone
 		w := wire.NewWriter()
-		WriteUnitState(w, UnitState{Name: "c", Marks: []UnitMark{mark}})
+		WriteUnitState(w, UnitState{Name: "c", Divergences: []Divergence{mark}})
 		frame := w.Frame()
 		r := wire.NewReader(frame)
-		if u := ReadUnitState(r); r.Err() != nil || !reflect.DeepEqual(u.Marks, []UnitMark{mark}) {
-			t.Errorf("%+v is read as %+v, %v", mark, u.Marks, r.Err())
+		if u := ReadUnitState(r); r.Err() != nil || !reflect.DeepEqual(u.Divergences, []Divergence{mark}) {
+			t.Errorf("%+v is read as %+v, %v", mark, u.Divergences, r.Err())
 		}
 		if len(frame) < size {
 			t.Errorf("%+v takes %d bytes, and what says less %d", mark, len(frame), size)

@@ -48,8 +48,8 @@ type Hash struct {
 // canonical encoding (see EncodeXattrs), so that equality is equality of strings.
 type Xattrs string
 
-// Facts are what any existing path has.
-type Facts struct {
+// Metadata are what any existing path has.
+type Metadata struct {
 	Mode   uint32 // permission, setuid, setgid and sticky bits; 0 for symlinks
 	UID    uint32
 	GID    uint32
@@ -57,24 +57,24 @@ type Facts struct {
 	Xattrs Xattrs
 }
 
-// Kept are the facts of the folder that a version replaced, for as long as
+// FormerFolder are the facts of the folder that a version replaced, for as long as
 // something beneath it implies the folder.
-type Kept struct {
+type FormerFolder struct {
 	Set bool
-	Facts
+	Metadata
 }
 
 // A Signature is the replicated facts of a path. Two are equal if == says so. An
 // Absent one (a tombstone) has nothing but Kept.
 type Signature struct {
 	Type Type
-	Facts
-	Size   int64  // files only
-	Hash   Hash   // files only
-	Target string // symlinks only
-	Rdev   uint64 // devices only
-	Group  Dot    // hard links: the dot of the change that formed the group
-	Kept   Kept
+	Metadata
+	Size         int64  // files only
+	Hash         Hash   // files only
+	Target       string // symlinks only
+	Rdev         uint64 // devices only
+	Group        Dot    // hard links: the dot of the change that formed the group
+	FormerFolder FormerFolder
 }
 
 // Exists tells whether s is neither absent nor unknown.
@@ -92,20 +92,20 @@ func (s Signature) SameContent(o Signature) bool {
 
 // Bare returns s without what no disk shows: the group and the kept facts.
 func (s Signature) Bare() Signature {
-	s.Group, s.Kept = Dot{}, Kept{}
+	s.Group, s.FormerFolder = Dot{}, FormerFolder{}
 	return s
 }
 
 // A Case is the digest of the versions that a verdict chose among.
 type Case [16]byte
 
-// Forgone is the case of a version that a person has put in the place of one whose content is
+// Overriding is the case of a version that a person has put in the place of one whose content is
 // gone for good, and of a verdict about such a one. Whoever shows another content there keeps it.
-var Forgone = Case{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+var Overriding = Case{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
-// Brought is the case of a version of what had stood there before its actor began: nobody has
+// Preexisting is the case of a version of what had stood there before its actor began: nobody has
 // changed anything, and it may be an old copy.
-var Brought = Case{0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe}
+var Preexisting = Case{0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe}
 
 // A Version is one change of one path. A tombstone is a version.
 type Version struct {
@@ -121,15 +121,15 @@ func (v Version) Compare(w Version) int {
 	return cmp.Or(cmp.Compare(v.Stamp, w.Stamp), v.Dot.Compare(w.Dot))
 }
 
-// A StatMark is local facts that prove "unchanged since I looked". It is never sent.
-type StatMark struct {
+// A Stat is local facts that prove "unchanged since I looked". It is never sent.
+type Stat struct {
 	CTime, MTime int64 // nanoseconds
 	Ino          uint64
 	Dev          uint64
 	Size         int64
 	Mode         uint32 // with the type bits
 	Links        uint32
-	Looked       int64 // nanoseconds: when the look began, by the local clock
+	Inspected    int64 `json:"Looked"` // nanoseconds: when the look began, by the local clock; the scrub stores it under that name
 }
 
 // Tick is how long after a change a file system may still give the same ctime, and
@@ -142,18 +142,18 @@ const (
 
 // Same tells whether both marks were taken of the same state. The moments at
 // which they were taken do not matter.
-func (m StatMark) Same(o StatMark) bool {
-	m.Looked, o.Looked, m.Links, o.Links = 0, 0, 0, 0
+func (m Stat) Same(o Stat) bool {
+	m.Inspected, o.Inspected, m.Links, o.Links = 0, 0, 0, 0
 	return m == o
 }
 
 // Settled tells whether m was taken so long after the last change that a later
 // one must show in ctime.
-func (m StatMark) Settled() bool { return m.CTime != 0 && m.Looked-m.CTime > int64(m.Tick()) }
+func (m Stat) Settled() bool { return m.CTime != 0 && m.Inspected-m.CTime > int64(m.Tick()) }
 
 // Tick is how long after its ctime another change may leave it as it is: Tick, or, as
 // a ctime in whole seconds tells of a disk that keeps no parts of them, coarseTick.
-func (m StatMark) Tick() time.Duration {
+func (m Stat) Tick() time.Duration {
 	if m.CTime%int64(time.Second) == 0 {
 		return coarseTick
 	}
@@ -170,27 +170,27 @@ const (
 	Local               // on a receive-only node: changed here, away from the version, and kept
 )
 
-// Held is the version that this disk shows, and in which form.
-type Held struct {
+// Applied is the version that this disk shows, and in which form.
+type Applied struct {
 	Version Version
 	Form    Form
 }
 
 // A Record is what the index keeps of a path.
 type Record struct {
-	Path   Path
-	Listed []Version // greatest first; superseded by nothing known; never shared
-	Held   Held
-	Shown  Signature // what the disk gave back right after the apply, or at the look
-	Mark   StatMark  // of Shown
+	Path     Path
+	Versions []Version // greatest first; superseded by nothing known; never shared
+	Applied  Applied
+	OnDisk   Signature // what the disk gave back right after the apply, or at the look
+	Stat     Stat      // of Shown
 }
 
 // Empty tells whether the record says nothing and need not be kept.
-func (r Record) Empty() bool { return len(r.Listed) == 0 && r.Held.Form == Nothing }
+func (r Record) Empty() bool { return len(r.Versions) == 0 && r.Applied.Form == Nothing }
 
-// List returns the listed version with that dot.
-func (r Record) List(d Dot) (Version, bool) {
-	for _, v := range r.Listed {
+// Find returns the listed version with that dot.
+func (r Record) Find(d Dot) (Version, bool) {
+	for _, v := range r.Versions {
 		if v.Dot == d {
 			return v, true
 		}
@@ -203,17 +203,17 @@ func SortVersions(vs []Version) {
 	slices.SortFunc(vs, func(v, w Version) int { return w.Compare(v) })
 }
 
-// A Listing is all that a node lists for a path: what travels in a cut.
-type Listing struct {
+// A PathVersions is all that a node lists for a path: what travels in a cut.
+type PathVersions struct {
 	Path     Path
 	Versions []Version
 }
 
-// A Look is what one look at one path found.
-type Look struct {
+// A Inspection is what one look at one path found.
+type Inspection struct {
 	Path Path
 	Sig  Signature // Group and Kept are not on the disk; Type is Unknown if Err is set
-	Mark StatMark  // zero where nothing stands
+	Stat Stat      // zero where nothing stands
 	// Flags are read with the attributes, and none where these are known.
 	Flags Flags
 	// Unchanged: the mark given was settled and still holds; Sig is not filled in.

@@ -96,8 +96,8 @@ func TestNodeIDText(t *testing.T) {
 
 // Joining is the least upper bound: in any order, any number of times, the same.
 func TestKnowledgeLaws(t *testing.T) {
-	join := func(ks ...Knowledge) Knowledge {
-		var all Knowledge
+	join := func(ks ...VersionVector) VersionVector {
+		var all VersionVector
 		all = all.Clone()
 		for _, k := range ks {
 			all.Join(k)
@@ -142,16 +142,16 @@ func TestKnowledgeLaws(t *testing.T) {
 }
 
 func TestStatMark(t *testing.T) {
-	m := StatMark{CTime: 1e9, Ino: 1, Size: 3, Mode: 0o100644, Links: 1, Looked: 2e9}
+	m := Stat{CTime: 1e9, Ino: 1, Size: 3, Mode: 0o100644, Links: 1, Inspected: 2e9}
 	later := m
-	later.Looked, later.Links = 3e9, 2
+	later.Inspected, later.Links = 3e9, 2
 	if !m.Same(later) || !later.Same(m) {
 		t.Error("the moment of the look and the number of names do not matter")
 	}
-	for name, change := range map[string]func(*StatMark){
-		"ctime": func(m *StatMark) { m.CTime++ }, "mtime": func(m *StatMark) { m.MTime++ },
-		"inode": func(m *StatMark) { m.Ino++ }, "device": func(m *StatMark) { m.Dev++ },
-		"size": func(m *StatMark) { m.Size++ }, "mode": func(m *StatMark) { m.Mode++ },
+	for name, change := range map[string]func(*Stat){
+		"ctime": func(m *Stat) { m.CTime++ }, "mtime": func(m *Stat) { m.MTime++ },
+		"inode": func(m *Stat) { m.Ino++ }, "device": func(m *Stat) { m.Dev++ },
+		"size": func(m *Stat) { m.Size++ }, "mode": func(m *Stat) { m.Mode++ },
 	} {
 		o := m
 		change(&o)
@@ -171,7 +171,7 @@ func TestStatMark(t *testing.T) {
 		{1e9, 5e8, false}, // a clock that was set back
 		{0, 9e9, false},   // no mark
 	} {
-		if got := (StatMark{CTime: tt.ctime, Looked: tt.looked}).Settled(); got != tt.want {
+		if got := (Stat{CTime: tt.ctime, Inspected: tt.looked}).Settled(); got != tt.want {
 			t.Errorf("changed at %d, looked at %d: settled is %v", tt.ctime, tt.looked, got)
 		}
 	}

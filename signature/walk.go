@@ -12,8 +12,8 @@ import (
 // An Entry is one path that a walk came by, or a folder that it could not read.
 type Entry struct {
 	Path Path
-	Type Type     // Unknown if Err is set
-	Mark StatMark // zero if Err is set
+	Type Type // Unknown if Err is set
+	Stat Stat // zero if Err is set
 	// Flags are told to people only: they are not replicated.
 	Flags Flags
 	// Err: the path could not be read (ErrMount where a mount stands there), or it
@@ -132,7 +132,7 @@ func (w *walk) visit(dir *os.File, p Path, name string) error {
 		return w.fn(Entry{Path: p, Err: err})
 	}
 	t := TypeOf(mark.Mode)
-	err = w.fn(Entry{Path: p, Type: t, Mark: mark, Flags: flags})
+	err = w.fn(Entry{Path: p, Type: t, Stat: mark, Flags: flags})
 	if t == Folder && err == nil {
 		return w.enter(p)
 	}

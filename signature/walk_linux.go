@@ -11,28 +11,28 @@ import (
 
 // statAt reads the stat mark and the flags of a name. Where a mount or a read-only snapshot
 // stands it is ErrMount.
-func (*Root) statAt(dir *os.File, name string) (StatMark, Flags, error) {
+func (*Root) statAt(dir *os.File, name string) (Stat, Flags, error) {
 	looked := time.Now().UnixNano()
 	var st unix.Statx_t
 	err := unix.Statx(int(dir.Fd()), name, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT, unix.STATX_BASIC_STATS, &st)
 	if err != nil {
-		return StatMark{}, 0, &os.PathError{Op: "stat", Path: Quote(name), Err: err}
+		return Stat{}, 0, &os.PathError{Op: "stat", Path: Quote(name), Err: err}
 	}
 	if st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
-		return StatMark{}, 0, ErrMount
+		return Stat{}, 0, ErrMount
 	}
 	if st.Ino == subvolume && st.Mode&unix.S_IFMT == unix.S_IFDIR {
 		if fd, err := Openat2(dir, name, unix.O_RDONLY|unix.O_DIRECTORY); err == nil {
 			is := isSnapshot(fd)
 			if err = unix.Close(fd); is || err != nil {
-				return StatMark{}, 0, errors.Join(ErrSnapshot, err)
+				return Stat{}, 0, errors.Join(ErrSnapshot, err)
 			}
 		}
 	}
-	return StatMark{
+	return Stat{
 		CTime: nanoseconds(st.Ctime.Sec, int64(st.Ctime.Nsec)), MTime: nanoseconds(st.Mtime.Sec, int64(st.Mtime.Nsec)),
 		Ino: st.Ino, Dev: unix.Mkdev(st.Dev_major, st.Dev_minor), Size: int64(st.Size),
-		Mode: uint32(st.Mode), Links: st.Nlink, Looked: looked,
+		Mode: uint32(st.Mode), Links: st.Nlink, Inspected: looked,
 	}, flagsOf(st), nil
 }
 

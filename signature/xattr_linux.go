@@ -14,7 +14,7 @@ const maxXattrValue = 64 << 10 // XATTR_SIZE_MAX
 
 // replicates tells whether the attribute belongs to a path's facts. The integrity
 // subsystem's are bound to one machine's inodes and keys.
-func (c LookConfig) replicates(name string) bool {
+func (c RootConfig) replicates(name string) bool {
 	switch name {
 	case "security.evm", "security.ima":
 		return false
@@ -115,7 +115,7 @@ func (r *Root) SetXattrs(pin *os.File, want Xattrs) error {
 		}
 	}
 	if len(unkept) > 0 {
-		return fmt.Errorf("%w: %s", ErrUnkept, strings.Join(unkept, ", "))
+		return fmt.Errorf("%w: %s", ErrXattrsDropped, strings.Join(unkept, ", "))
 	}
 	return nil
 }

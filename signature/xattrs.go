@@ -11,9 +11,9 @@ import (
 // ErrXattrs is returned for an encoding of attributes that EncodeXattrs would not make.
 var ErrXattrs = errors.New("malformed extended attributes")
 
-// ErrUnkept is returned when all was set but attributes that the file system does
+// ErrXattrsDropped is returned when all was set but attributes that the file system does
 // not support or has no room for, or that our privileges do not reach.
-var ErrUnkept = errors.New("the file system does not keep these attributes")
+var ErrXattrsDropped = errors.New("the file system does not keep these attributes")
 
 // An Xattr is one extended attribute.
 type Xattr struct{ Name, Value string }
@@ -72,7 +72,7 @@ const accessACL = "system.posix_acl_access"
 // access ACL is not among them, the mode's group bits are no longer its mask, which
 // may grant more than the owning group ever had: they become the rights of the group's
 // own entry.
-func (f Facts) Keeping(xs Xattrs) Facts {
+func (f Metadata) Keeping(xs Xattrs) Metadata {
 	if lost := f.Xattrs.value(accessACL); xs.value(accessACL) == "" && lost != "" {
 		f.Mode = f.Mode&^0o070 | f.Mode&(groupRights(lost)<<3)
 	}

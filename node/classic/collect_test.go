@@ -170,18 +170,18 @@ func TestOverlap(t *testing.T) {
 }
 
 func file(ino uint64, size, mtime int64) thing {
-	return thing{mark: signature.StatMark{Mode: 0o100644, Ino: ino, Size: size, MTime: mtime, CTime: mtime, Looked: mtime + int64(time.Second)}}
+	return thing{mark: signature.Stat{Mode: 0o100644, Ino: ino, Size: size, MTime: mtime, CTime: mtime, Inspected: mtime + int64(time.Second)}}
 }
 
 func folder(mode uint32, mtime int64) thing {
-	return thing{mark: signature.StatMark{Mode: 0o040000 | mode, Ino: 9, MTime: mtime, CTime: mtime, Looked: mtime + int64(time.Second)}}
+	return thing{mark: signature.Stat{Mode: 0o040000 | mode, Ino: 9, MTime: mtime, CTime: mtime, Inspected: mtime + int64(time.Second)}}
 }
 
 // TestTable: what stood there and what stands there make the mask.
 func TestTable(t *testing.T) {
 	const all = handler.Create | handler.Modify | handler.CloseWrite
 	young := file(1, 5, 2)
-	young.mark.Looked = 3
+	young.mark.Inspected = 3
 	chowned := file(1, 5, 2)
 	chowned.mark.CTime++
 	for _, tt := range []struct {

@@ -87,7 +87,7 @@ func written(there sent.Stat, source string, began time.Time) bool {
 	}
 	born, tick := there.BTime, signature.Tick
 	if born == 0 { // some NFS, ext3: rsync gives a file its time, and then its name
-		mark := signature.StatMark{CTime: there.CTime}
+		mark := signature.Stat{CTime: there.CTime}
 		born, tick = there.CTime, mark.Tick()
 		if there.MTime == born && tick == signature.Tick {
 			return false // written where it lies
@@ -98,7 +98,7 @@ func written(there sent.Stat, source string, began time.Time) bool {
 
 // lookAt looks at a path in whatever file system it lies.
 func lookAt(path string) (sent.Stat, error) {
-	root, err := signature.OpenRoot(filepath.Dir(path), signature.LookConfig{})
+	root, err := signature.OpenRoot(filepath.Dir(path), signature.RootConfig{})
 	if err != nil {
 		return sent.Stat{}, err
 	}

@@ -24,7 +24,7 @@ func placeOf(r *signature.Root) (place, error) {
 }
 
 func placeAt(dir string) (place, error) {
-	r, err := signature.OpenRoot(dir, signature.LookConfig{})
+	r, err := signature.OpenRoot(dir, signature.RootConfig{})
 	if err != nil {
 		return place{}, err
 	}
@@ -104,7 +104,7 @@ func newGuard(c *Config, log *slog.Logger) (*guard, error) {
 func (g *guard) open(whole, deleting bool) (io.Closer, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	r, err := signature.OpenRoot(g.source, signature.LookConfig{})
+	r, err := signature.OpenRoot(g.source, signature.RootConfig{})
 	if err != nil {
 		return nil, unopened(err)
 	}
@@ -242,7 +242,7 @@ func (g *guard) made() {
 func (g *guard) returned() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	r, err := signature.OpenRoot(g.source, signature.LookConfig{})
+	r, err := signature.OpenRoot(g.source, signature.RootConfig{})
 	if err != nil {
 		return false
 	}

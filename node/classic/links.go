@@ -24,12 +24,12 @@ type group struct {
 }
 
 // linked notes a name of a file that has several.
-func (l *looker) linked(p string, m signature.StatMark) {
+func (l *looker) linked(p string, m signature.Stat) {
 	if !l.rsync || m.Links < 2 || signature.TypeOf(m.Mode) == signature.Folder {
 		return
 	}
 	if l.multi == nil {
-		l.multi = map[inode]signature.StatMark{}
+		l.multi = map[inode]signature.Stat{}
 	}
 	key := inode{m.Dev, m.Ino}
 	l.multi[key] = m

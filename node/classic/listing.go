@@ -49,7 +49,7 @@ func (l *looker) all(ctx context.Context) looked {
 	if l.table == nil {
 		return out
 	}
-	root, err := signature.OpenRoot(l.watch, signature.LookConfig{})
+	root, err := signature.OpenRoot(l.watch, signature.RootConfig{})
 	if err != nil {
 		out.err = unopened(err)
 		return out
@@ -128,7 +128,7 @@ func (l *looker) list(root *signature.Root, p string, t thing, err error, out *l
 // protect excludes what stands only at the destination and is left out by the rules, too: rsync
 // would delete it.
 func (l *looker) protect(ctx context.Context, x *exclusion) error {
-	to, err := signature.OpenRoot(l.copy, signature.LookConfig{})
+	to, err := signature.OpenRoot(l.copy, signature.RootConfig{})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // it is to be made
 	}
@@ -137,7 +137,7 @@ func (l *looker) protect(ctx context.Context, x *exclusion) error {
 	}
 	defer to.Close()
 	err = to.Walk(ctx, "", func(e signature.Entry) error {
-		p, t := string(e.Path), thing{mark: e.Mark}
+		p, t := string(e.Path), thing{mark: e.Stat}
 		if e.Err != nil { // rsync finds out
 			return nil
 		}

@@ -35,8 +35,8 @@ type looker struct {
 	told     bool        // that it is full
 	sent     *sent.Table // nil: everything that happens is a change
 	groups   map[inode]*group
-	multi    map[inode]signature.StatMark // found just now, with several names
-	lately   map[string]int64             // mtimes of files looked at since the last scan, where there is no table
+	multi    map[inode]signature.Stat // found just now, with several names
+	lately   map[string]int64         // mtimes of files looked at since the last scan, where there is no table
 	guard    *guard
 	own      own
 	log      *slog.Logger
@@ -74,7 +74,7 @@ func newLooker(c *Config, r *rules.Rules, g *guard, log *slog.Logger) (*looker, 
 
 // hinted looks at what hints name. whole tells that a full pass is due instead.
 func (l *looker) hinted(ctx context.Context, hints []monitor.Hint) (fs []found, whole bool, err error) {
-	root, err := signature.OpenRoot(l.watch, signature.LookConfig{})
+	root, err := signature.OpenRoot(l.watch, signature.RootConfig{})
 	if err != nil {
 		return nil, false, unopened(err)
 	}
@@ -216,7 +216,7 @@ func (l *looker) changed(root *signature.Root, p string, t thing, err error, eve
 	return nil
 }
 
-func (l *looker) isBig(m signature.StatMark) bool {
+func (l *looker) isBig(m signature.Stat) bool {
 	big := l.big.Load()
 	return big > 0 && kindOf(m) == rules.File && m.Size > big
 }
@@ -307,7 +307,7 @@ func (l *looker) walkIn(ctx context.Context, root *signature.Root, at, p string,
 		q := under(at, string(e.Path))
 		switch {
 		case l.own.has(q):
-			if e.Err == nil && (thing{mark: e.Mark}).folder() {
+			if e.Err == nil && (thing{mark: e.Stat}).folder() {
 				return fs.SkipDir
 			}
 			return nil
@@ -316,7 +316,7 @@ func (l *looker) walkIn(ctx context.Context, root *signature.Root, at, p string,
 		case e.Err != nil:
 			return skip(fn(q, thing{}, e.Err))
 		}
-		t := thing{mark: e.Mark}
+		t := thing{mark: e.Stat}
 		if !t.folder() {
 			return skip(fn(q, t, nil))
 		}
@@ -355,7 +355,7 @@ func (l *looker) mounted(ctx context.Context, p string, fn visit) error {
 	if err := fn(p, t, nil); err != nil || l.oneFS || !t.folder() {
 		return skip(err)
 	}
-	root, err := signature.OpenRoot(abs, signature.LookConfig{})
+	root, err := signature.OpenRoot(abs, signature.RootConfig{})
 	if err != nil {
 		return skip(fn(p, thing{}, err))
 	}

@@ -191,7 +191,7 @@ func tomlString(s string) string {
 // openAside makes the place for what an instance that may have a mirror image would
 // overwrite at the destination before the two have met.
 func openAside(destination string) (string, error) {
-	r, err := signature.OpenRoot(destination, signature.LookConfig{})
+	r, err := signature.OpenRoot(destination, signature.RootConfig{})
 	if err != nil {
 		return "", err
 	}

@@ -51,13 +51,13 @@ func (w *watcher) scan(ctx context.Context, every time.Duration, rs *rules.Rules
 // youngFiles are those whose content may have changed lately. What is older than before will not
 // be asked for again.
 type youngFiles struct {
-	marks  map[string]signature.StatMark
+	marks  map[string]signature.Stat
 	before int64
 }
 
 // young lists the files whose content has changed since then, at a slow pace.
-func (l *looker) young(ctx context.Context, since time.Time) (map[string]signature.StatMark, error) {
-	root, err := signature.OpenRoot(l.watch, signature.LookConfig{})
+func (l *looker) young(ctx context.Context, since time.Time) (map[string]signature.Stat, error) {
+	root, err := signature.OpenRoot(l.watch, signature.RootConfig{})
 	if err != nil {
 		return nil, unopened(err)
 	}
@@ -66,7 +66,7 @@ func (l *looker) young(ctx context.Context, since time.Time) (map[string]signatu
 		return nil, errSource
 	}
 	l.mounts = nil
-	marks, after, piece := map[string]signature.StatMark{}, since.UnixNano(), time.Now()
+	marks, after, piece := map[string]signature.Stat{}, since.UnixNano(), time.Now()
 	err = l.walk(ctx, root, "", func(p string, t thing, err error) error {
 		if took := time.Since(piece); took > scanPiece {
 			select {
@@ -93,7 +93,7 @@ func (l *looker) young(ctx context.Context, since time.Time) (map[string]signatu
 const maxLately = 64 << 10
 
 // saw notes what a file is like that is looked at, unless the table does.
-func (l *looker) saw(p string, m signature.StatMark) {
+func (l *looker) saw(p string, m signature.Stat) {
 	if l.table != nil || kindOf(m) != rules.File {
 		return
 	}

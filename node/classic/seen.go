@@ -12,13 +12,13 @@ import (
 
 // A thing is what stood at a path when it was looked at.
 type thing struct {
-	mark     signature.StatMark
+	mark     signature.Stat
 	uid, gid uint32
 }
 
 func (t thing) kind() rules.Kind { return kindOf(t.mark) }
 
-func kindOf(m signature.StatMark) rules.Kind {
+func kindOf(m signature.Stat) rules.Kind {
 	switch signature.TypeOf(m.Mode) {
 	case signature.File:
 		return rules.File

@@ -31,7 +31,7 @@ type Behind struct {
 	LeftOut         []LeftOut `json:"left_out,omitempty"`
 }
 
-// LeftOut is a connected node that did not get the last point.
+// Ignored is a connected node that did not get the last point.
 type LeftOut struct {
 	Node   string `json:"node"`
 	Reason string `json:"reason"`

@@ -45,15 +45,15 @@ type Store struct {
 
 	mu            sync.Mutex
 	db            *bbolt.DB // nil: the file cannot be used, and only what waits is known
-	waiting, last map[signature.Path]replica.Former
+	waiting, last map[signature.Path]replica.PathHistory
 }
 
-var _ replica.Past = (*Store)(nil)
+var _ replica.History = (*Store)(nil)
 
 // Open opens the file in dir, or begins one. The error says why there was none that could be
 // used, or can be: the store works in any case.
 func Open(dir string) (*Store, error) {
-	s := &Store{path: filepath.Join(dir, FileName), waiting: map[signature.Path]replica.Former{}}
+	s := &Store{path: filepath.Join(dir, FileName), waiting: map[signature.Path]replica.PathHistory{}}
 	err := s.open()
 	if err == nil || errors.Is(err, os.ErrPermission) {
 		return s, err
@@ -85,7 +85,7 @@ func guard(f func() error) (err error) {
 }
 
 // Get returns what is remembered of a path.
-func (s *Store) Get(p signature.Path) (f replica.Former) {
+func (s *Store) Get(p signature.Path) (f replica.PathHistory) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f, ok := s.waiting[p]; ok {
@@ -109,7 +109,7 @@ func (s *Store) Get(p signature.Path) (f replica.Former) {
 }
 
 // Put remembers f.
-func (s *Store) Put(p signature.Path, f replica.Former) {
+func (s *Store) Put(p signature.Path, f replica.PathHistory) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, ok := s.waiting[p]; ok || len(s.waiting) < maxWaiting {
@@ -173,7 +173,7 @@ func (s *Store) write() error {
 		s.mu.Unlock()
 		return nil
 	}
-	s.last, s.waiting = s.waiting, map[signature.Path]replica.Former{}
+	s.last, s.waiting = s.waiting, map[signature.Path]replica.PathHistory{}
 	last := s.last
 	s.mu.Unlock()
 	now := clock.Now().UnixNano()
@@ -234,7 +234,7 @@ func (s *Store) sweep(at *[]byte, before int64) (kept int, end bool, err error) 
 }
 
 // encode writes when, and then one value.
-func encode(f replica.Former, when int64) []byte {
+func encode(f replica.PathHistory, when int64) []byte {
 	w := wire.NewWriter()
 	w.Array(2)
 	w.Array(len(f.Bases))
@@ -242,10 +242,10 @@ func encode(f replica.Former, when int64) []byte {
 		w.Array(3)
 		signature.WriteVersion(w, b.Version)
 		signature.WriteDot(w, b.By)
-		signature.WriteKnowledge(w, b.Had)
+		signature.WriteVersionVector(w, b.Had)
 	}
-	w.Array(len(f.Stood))
-	for _, s := range f.Stood {
+	w.Array(len(f.Contents))
+	for _, s := range f.Contents {
 		w.Array(3)
 		w.Uint(uint64(s.Hash.Algorithm))
 		w.Bytes(s.Hash.Sum[:])
@@ -255,7 +255,7 @@ func encode(f replica.Former, when int64) []byte {
 }
 
 // decode reads it back; what it cannot read is forgotten.
-func decode(b []byte) (f replica.Former) {
+func decode(b []byte) (f replica.PathHistory) {
 	if len(b) < 8 {
 		return f
 	}
@@ -263,18 +263,18 @@ func decode(b []byte) (f replica.Former) {
 	r.Tuple(2)
 	for range r.Array(math.MaxUint16) {
 		r.Tuple(3)
-		f.Bases = append(f.Bases, replica.Base{Version: signature.ReadVersion(r), By: signature.ReadDot(r), Had: signature.ReadKnowledge(r)})
+		f.Bases = append(f.Bases, replica.Base{Version: signature.ReadVersion(r), By: signature.ReadDot(r), Had: signature.ReadVersionVector(r)})
 	}
 	for range r.Array(math.MaxUint16) {
-		var s replica.Stood
+		var s replica.OldContent
 		r.Tuple(3)
 		s.Hash.Algorithm = signature.Algorithm(r.Uint(uint64(signature.SHA256)))
 		r.Fixed(s.Hash.Sum[:])
 		s.Till = r.Int()
-		f.Stood = append(f.Stood, s)
+		f.Contents = append(f.Contents, s)
 	}
 	if r.Err() != nil {
-		return replica.Former{}
+		return replica.PathHistory{}
 	}
 	return f
 }

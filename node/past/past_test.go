@@ -13,15 +13,15 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-func former() replica.Former {
+func former() replica.PathHistory {
 	a := signature.Actor{Node: signature.NodeID{1}, Incarnation: 2}
 	hash := signature.Hash{Algorithm: signature.SHA256, Sum: [32]byte{3}}
-	return replica.Former{
+	return replica.PathHistory{
 		Bases: []replica.Base{{
 			Version: signature.Version{Dot: signature.Dot{Actor: a, Seq: 4}, Sig: signature.Signature{Type: signature.File, Hash: hash, Size: 1}, Stamp: 5},
-			By:      signature.Dot{Actor: a, Seq: 6}, Had: signature.Knowledge{a: 5, {Node: a.Node}: 0},
+			By:      signature.Dot{Actor: a, Seq: 6}, Had: signature.VersionVector{a: 5, {Node: a.Node}: 0},
 		}},
-		Stood: []replica.Stood{{Hash: hash, Till: 7}, {Till: 8}},
+		Contents: []replica.OldContent{{Hash: hash, Till: 7}, {Till: 8}},
 	}
 }
 
@@ -88,7 +88,7 @@ func TestOldIsForgotten(t *testing.T) {
 			t.Errorf("kept %d, at the end %v, %v", kept, end, err)
 		}
 	}
-	if f := s.Get("a"); len(f.Stood) > 0 {
+	if f := s.Get("a"); len(f.Contents) > 0 {
 		t.Errorf("%+v", f)
 	}
 	run(t, s)

@@ -59,14 +59,14 @@ func TestTrusts(t *testing.T) {
 		{"made dirty within a tick of the sync", 19.999, 22, false},
 		{"made dirty after the sync", 22, 23, false},
 	} {
-		if got := s.Trusts(signature.StatMark{CTime: at(tt.changed), Looked: at(tt.looked)}); got != tt.want {
+		if got := s.Trusts(signature.Stat{CTime: at(tt.changed), Inspected: at(tt.looked)}); got != tt.want {
 			t.Errorf("%s: trusted %v", tt.why, got)
 		}
 	}
 }
 
 var records = []replica.PointRecord{{
-	Run: signature.Run{Unit: "c\xff", Running: true, Point: signature.Knowledge{{Incarnation: 1}: 2}, Interval: time.Minute},
+	Run: signature.Run{Unit: "c\xff", Running: true, Point: signature.VersionVector{{Incarnation: 1}: 2}, Interval: time.Minute},
 	At:  time.UnixMilli(5), Follows: true, Landing: true,
 	Staged: []replica.PointContent{{Staged: replica.Staged{Batch: 3, Path: "c\xff/f"}, Hash: signature.EmptyHash}},
 }}

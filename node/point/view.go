@@ -28,13 +28,13 @@ type Sync struct {
 func Now() int64 { return time.Now().UnixNano() }
 
 // Trusts tells whether a file whose stat mark is still m has the content that was hashed with m.
-func (s Sync) Trusts(m signature.StatMark) bool {
-	return m.Settled() && (m.CTime < s.Clean || m.CTime+int64(m.Tick()) < s.Began && m.Looked > s.End)
+func (s Sync) Trusts(m signature.Stat) bool {
+	return m.Settled() && (m.CTime < s.Clean || m.CTime+int64(m.Tick()) < s.Began && m.Inspected > s.End)
 }
 
 // Cleaned is Clean of the next sync, once a view has been listed after this one. It leaves room
 // for the coarsest tick of a ctime.
-func (s Sync) Cleaned() int64 { return s.Began - int64(signature.StatMark{}.Tick()) }
+func (s Sync) Cleaned() int64 { return s.Began - int64(signature.Stat{}.Tick()) }
 
 // A View is a unit as it stood frozen. Looks are answered from it while the unit runs again, so
 // that the unit stands still only while what has changed is cloned or copied. Hashing and
@@ -59,7 +59,7 @@ type View struct {
 
 type entry struct {
 	sig    signature.Signature // guarded by mu
-	mark   signature.StatMark
+	mark   signature.Stat
 	copy   string
 	walked bool
 }
@@ -71,8 +71,8 @@ func NewView(folder signature.Path, batch string) *View {
 
 // Know notes a record whose content the peers have fetched before the freeze.
 func (v *View) Know(r signature.Record, s Sync) {
-	if r.Shown.Exists() && r.Mark.Settled() && (r.Shown.Type != signature.File || s.Trusts(r.Mark)) {
-		v.entries[r.Path] = &entry{sig: r.Shown, mark: r.Mark}
+	if r.OnDisk.Exists() && r.Stat.Settled() && (r.OnDisk.Type != signature.File || s.Trusts(r.Stat)) {
+		v.entries[r.Path] = &entry{sig: r.OnDisk, mark: r.Stat}
 	}
 }
 
@@ -90,11 +90,11 @@ func (v *View) Walk(ctx context.Context, root *signature.Root, ignored func(sign
 			}
 		case e.Err != nil:
 			return fmt.Errorf("%s: %w", e.Path.Quote(), e.Err)
-		case known != nil && known.mark.Same(e.Mark):
+		case known != nil && known.mark.Same(e.Stat):
 			known.walked = true
 		default:
 			if v.changed = append(v.changed, e); e.Type == signature.File {
-				v.Bytes += e.Mark.Size
+				v.Bytes += e.Stat.Size
 			}
 		}
 		return nil
@@ -107,14 +107,14 @@ func (v *View) Walk(ctx context.Context, root *signature.Root, ignored func(sign
 func (v *View) Copy(ctx context.Context, root *signature.Root, d *disk.Tree) error {
 	linked := map[[2]uint64]*entry{}
 	for _, e := range v.changed {
-		inode := [2]uint64{e.Mark.Dev, e.Mark.Ino}
+		inode := [2]uint64{e.Stat.Dev, e.Stat.Ino}
 		if v.entries[e.Path] = linked[inode]; linked[inode] != nil {
 			continue
 		}
-		if err := outlastTick(ctx, e.Mark); err != nil {
+		if err := outlastTick(ctx, e.Stat); err != nil {
 			return err
 		}
-		var l signature.Look
+		var l signature.Inspection
 		name := ""
 		if e.Type == signature.File {
 			name = v.nextName()
@@ -122,15 +122,15 @@ func (v *View) Copy(ctx context.Context, root *signature.Root, d *disk.Tree) err
 			l, err = d.CopyFrozen(ctx, e.Path, v.Batch, name)
 			l.Err = err
 		} else {
-			l = root.Look(ctx, e.Path, signature.Signature{}, signature.StatMark{})
+			l = root.Inspect(ctx, e.Path, signature.Signature{}, signature.Stat{})
 		}
-		if errors.Is(l.Err, signature.ErrMoving) || l.Err == nil && !l.Mark.Same(e.Mark) {
+		if errors.Is(l.Err, signature.ErrChanging) || l.Err == nil && !l.Stat.Same(e.Stat) {
 			return fmt.Errorf("%s is changed while the unit stands frozen: have the hook freeze stop what writes it, or leave it out by ignore", e.Path.Quote())
 		}
 		if l.Err != nil {
 			return fmt.Errorf("copy %s: %w", e.Path.Quote(), l.Err)
 		}
-		v.entries[e.Path] = &entry{sig: l.Sig, mark: l.Mark, copy: name}
+		v.entries[e.Path] = &entry{sig: l.Sig, mark: l.Stat, copy: name}
 		linked[inode] = v.entries[e.Path]
 	}
 	return nil
@@ -141,11 +141,11 @@ func (v *View) Copy(ctx context.Context, root *signature.Root, d *disk.Tree) err
 func (v *View) CopyAhead(ctx context.Context, d *disk.Tree, s Sync) error {
 	linked := map[[2]uint64]*entry{}
 	for _, e := range v.changed {
-		inode := [2]uint64{e.Mark.Dev, e.Mark.Ino}
-		if e.Type == signature.File && linked[inode] == nil && s.Trusts(e.Mark) {
+		inode := [2]uint64{e.Stat.Dev, e.Stat.Ino}
+		if e.Type == signature.File && linked[inode] == nil && s.Trusts(e.Stat) {
 			name := v.nextName()
-			if l, err := d.CopyFrozen(ctx, e.Path, v.Batch, name); err == nil && l.Mark.Same(e.Mark) {
-				linked[inode] = &entry{sig: l.Sig, mark: l.Mark, copy: name}
+			if l, err := d.CopyFrozen(ctx, e.Path, v.Batch, name); err == nil && l.Stat.Same(e.Stat) {
+				linked[inode] = &entry{sig: l.Sig, mark: l.Stat, copy: name}
 			}
 		}
 		if first := linked[inode]; first != nil {
@@ -173,7 +173,7 @@ func (v *View) Items() (items []disk.SwapItem) {
 }
 
 // outlastTick waits until any further change would show in a ctime.
-func outlastTick(ctx context.Context, m signature.StatMark) error {
+func outlastTick(ctx context.Context, m signature.Stat) error {
 	left := time.Until(time.Unix(0, m.CTime)) + m.Tick() + time.Millisecond
 	if left <= 0 || left > m.Tick()+3*time.Second { // or the clock was put back
 		return nil
@@ -199,17 +199,17 @@ func (v *View) Unread(p signature.Path) int64 {
 func (e *entry) unhashed() bool { return e.copy != "" && e.sig.Hash == signature.Hash{} }
 
 // Look says what stood at p. hash reads one of the copies.
-func (v *View) Look(p signature.Path, hash func(name string) (signature.Hash, error)) signature.Look {
+func (v *View) Look(p signature.Path, hash func(name string) (signature.Hash, error)) signature.Inspection {
 	e := v.entries[p]
 	if e == nil {
-		return signature.Look{Path: p, Sig: signature.Signature{Type: signature.Absent}, Unchanged: v.mounted(p)}
+		return signature.Inspection{Path: p, Sig: signature.Signature{Type: signature.Absent}, Unchanged: v.mounted(p)}
 	}
 	v.mu.Lock()
-	l, unhashed := signature.Look{Path: p, Sig: e.sig, Mark: e.mark}, e.unhashed()
+	l, unhashed := signature.Inspection{Path: p, Sig: e.sig, Stat: e.mark}, e.unhashed()
 	v.mu.Unlock()
 	if unhashed {
 		if l.Sig.Hash, l.Err = hash(e.copy); l.Err != nil {
-			return signature.Look{Path: p, Err: l.Err}
+			return signature.Inspection{Path: p, Err: l.Err}
 		}
 		v.mu.Lock()
 		e.sig, v.copies[l.Sig.Hash] = l.Sig, e.copy
@@ -229,8 +229,8 @@ func (v *View) Differs(records func(yield func(signature.Record) bool)) (paths [
 	same := make(map[signature.Path]bool, len(v.entries))
 	for r := range records {
 		if e := v.entries[r.Path]; e != nil {
-			same[r.Path] = r.Shown == e.sig && r.Mark.Same(e.mark)
-		} else if r.Shown.Exists() && !v.mounted(r.Path) {
+			same[r.Path] = r.OnDisk == e.sig && r.Stat.Same(e.mark)
+		} else if r.OnDisk.Exists() && !v.mounted(r.Path) {
 			paths = append(paths, r.Path)
 		}
 	}

@@ -17,8 +17,8 @@ import (
 // anything is. That holds for what no look could find yet when all else was looked through
 // until one does.
 
-// Adrift says that an index and its disk are, until the disk was looked through.
-type Adrift struct {
+// Mismatch says that an index and its disk are, until the disk was looked through.
+type Mismatch struct {
 	Is bool
 	// Old, if the disk is the earlier one: what was changed up to then, in nanoseconds since
 	// 1970, is of the state that was put back. Else 0. Where it alone is set, the index counts
@@ -36,40 +36,40 @@ type Adrift struct {
 // then, the mark is taken for one that has not settled.
 //
 // WINDOW: a clock that was put back after since hides such a change.
-func PutBack(ix Index, since, when, now int64) Adrift {
+func PutBack(ix Index, since, when, now int64) Mismatch {
 	var between []signature.Path
 	ix.Ascend("", func(r signature.Record) bool {
-		for _, v := range r.Listed {
+		for _, v := range r.Versions {
 			when = max(when, min(v.Stamp+lagOf(v.Sig), now))
 		}
-		if r.Mark.Settled() && r.Mark.CTime+int64(r.Mark.Tick()) >= since {
+		if r.Stat.Settled() && r.Stat.CTime+int64(r.Stat.Tick()) >= since {
 			between = append(between, r.Path)
 		}
 		return true
 	})
 	for _, p := range between {
 		r, _ := ix.Get(p)
-		r.Mark.Looked = 0
+		r.Stat.Inspected = 0
 		ix.Put(r)
 	}
-	return Adrift{Is: true, Old: when}
+	return Mismatch{Is: true, Old: when}
 }
 
 // A drift is that, and how far the disk was gone through: folders by a scan, and single
 // paths by looks and applies.
 type drift struct {
-	Adrift
+	Mismatch
 	folders, paths map[signature.Path]bool
 	late           map[signature.Path]bool // the last look there has failed, or none has answered
 	resumed        bool                    // an earlier life has looked all else through
 }
 
-func newDrift(a Adrift) drift {
+func newDrift(a Mismatch) drift {
 	return drift{a, map[signature.Path]bool{}, map[signature.Path]bool{}, map[signature.Path]bool{}, !a.Is}
 }
 
-// Adrift is what a later life must go on with.
-func (c *Core) Adrift() Adrift { return c.drift.Adrift }
+// Mismatch is what a later life must go on with.
+func (c *Core) Mismatch() Mismatch { return c.drift.Mismatch }
 
 // doubts tells whether what the index says of the disk at p is not proven yet.
 func (d *drift) doubts(p signature.Path) bool {
@@ -113,8 +113,8 @@ func (c *Core) sight(p signature.Path, is signature.Type) {
 
 func (c *Core) loosen(r signature.Record) {
 	c.drift.paths[r.Path] = true
-	if r.Held != (signature.Held{}) || r.Shown.Exists() {
-		r.Held, r.Shown, r.Mark = signature.Held{}, signature.Signature{}, signature.StatMark{}
+	if r.Applied != (signature.Applied{}) || r.OnDisk.Exists() {
+		r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{}
 		c.put(r)
 	}
 }
@@ -125,13 +125,13 @@ func (c *Core) passed(ev Scanned, seen map[signature.Path]bool) {
 		return
 	}
 	for _, e := range ev.Entries {
-		if r, ok := c.ix.Get(e.Path); ok && !(r.Mark.Settled() && r.Mark.Same(e.Mark)) && c.drift.doubts(e.Path) {
+		if r, ok := c.ix.Get(e.Path); ok && !(r.Stat.Settled() && r.Stat.Same(e.Stat)) && c.drift.doubts(e.Path) {
 			c.loosen(r)
 		}
 	}
 	var gone []signature.Path
 	c.ix.Children(ev.Folder, func(r signature.Record) bool {
-		if !seen[r.Path] && r.Shown.Exists() {
+		if !seen[r.Path] && r.OnDisk.Exists() {
 			gone = append(gone, r.Path)
 		}
 		return true
@@ -145,11 +145,11 @@ func (c *Core) passed(ev Scanned, seen map[signature.Path]bool) {
 // outdated takes in what stands on a disk that was put back, and is as old as that. A folder
 // of whose facts nothing listed tells is not, where something newer in it is: it is minted
 // with that.
-func (c *Core) outdated(r signature.Record, l signature.Look, fx *Effects) bool {
-	if !c.cameBack(r.Path, l) || r.Held != (signature.Held{}) || withoutOutdated {
+func (c *Core) outdated(r signature.Record, l signature.Inspection, fx *Effects) bool {
+	if !c.cameBack(r.Path, l) || r.Applied != (signature.Applied{}) || withoutOutdated {
 		return false
 	}
-	if l.Sig.Type == signature.Folder && !tellsFacts(r.Listed) && c.live[r.Path] > 0 {
+	if l.Sig.Type == signature.Folder && !tellsFacts(r.Versions) && c.live[r.Path] > 0 {
 		return false
 	}
 	c.unversioned(r, l)
@@ -161,10 +161,10 @@ func (c *Core) outdated(r signature.Record, l signature.Look, fx *Effects) bool 
 //
 // WINDOW: in a later life, what was copied back file by file and no look could find before
 // passes for changed: nothing tells it from what was copied there between the two lives.
-func (c *Core) cameBack(p signature.Path, l signature.Look) bool {
+func (c *Core) cameBack(p signature.Path, l signature.Inspection) bool {
 	d := &c.drift
 	switch {
-	case d.Old == 0 || changedAfter(l, d.Old) || d.resumed && l.Mark.CTime > d.Old:
+	case d.Old == 0 || changedAfter(l, d.Old) || d.resumed && l.Stat.CTime > d.Old:
 		return false
 	case c.unseen.is:
 		return true
@@ -179,16 +179,16 @@ func (c *Core) cameBack(p signature.Path, l signature.Look) bool {
 //
 // WINDOW: there, what users elsewhere dated after that themselves passes for changed once the
 // clock has got further.
-func changedAfter(l signature.Look, old int64) bool {
-	moving := l.Mark.CTime == 0 // and this is a moment of it
-	return l.Sig.MTime > old && (moving || l.Sig.MTime <= l.Mark.CTime)
+func changedAfter(l signature.Inspection, old int64) bool {
+	moving := l.Stat.CTime == 0 // and this is a moment of it
+	return l.Sig.MTime > old && (moving || l.Sig.MTime <= l.Stat.CTime)
 }
 
 // driftEnds lets an index that was adrift count again, once the disk was looked through. What
 // came with a disk that was put back, and no look could find yet, is as old as before.
 func (c *Core) driftEnds(now time.Time, fx *Effects, wake *wakeup) {
 	d, left := &c.drift, c.unseen.left
-	if d.Adrift == (Adrift{}) || c.looksThrough(now, wake) {
+	if d.Mismatch == (Mismatch{}) || c.looksThrough(now, wake) {
 		return
 	}
 	for p := range left {

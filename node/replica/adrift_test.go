@@ -13,7 +13,7 @@ import (
 func settled(t *testing.T) *bench {
 	b := newBench(t)
 	listed := map[signature.Path]signature.Version{
-		"d": othersVersion(1, signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: 1}}),
+		"d": othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}),
 		"p": othersVersion(2, file("new p", 0o644)), "q": othersVersion(3, file("q", 0o644)), "d/r": othersVersion(4, file("r", 0o644))}
 	ino := uint64(5)
 	for _, p := range []signature.Path{"d", "p", "q", "d/r"} {
@@ -41,7 +41,7 @@ func (b *bench) scanned() {
 		ev := Scanned{Folder: dir}
 		for p, l := range b.disk {
 			if parent, _ := p.Parent(); parent == dir {
-				ev.Entries = append(ev.Entries, Entry{Path: p, Mark: l.Mark})
+				ev.Entries = append(ev.Entries, Entry{Path: p, Stat: l.Stat})
 			}
 		}
 		b.step(ev)
@@ -63,7 +63,7 @@ func (b *bench) carriesOut() map[signature.Path]ApplyTask {
 			} else {
 				delete(b.disk, task.Path)
 			}
-			ev.Results = append(ev.Results, Result{Task: task, Kept: task.Keep != nil, Look: b.look(task.Path, signature.Signature{}, signature.StatMark{})})
+			ev.Results = append(ev.Results, ApplyResult{Task: task, Kept: task.Keep != nil, Found: b.look(task.Path, signature.Signature{}, signature.Stat{})})
 		}
 		b.apply = nil
 		b.step(ev)
@@ -91,11 +91,11 @@ func TestTreePutBack_I5(t *testing.T) {
 	b.put("ahead, copied back", ahead, 25, 1)
 	b.now = epoch.Add(time.Hour)
 	b.put("edit", later, 23, 1)
-	b.adrift = Adrift{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
+	b.adrift = Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
 	b.restart()
 	b.scanned()
 	b.made(1, "of what was made after the disk was put back")
-	if b.Adrift().Is {
+	if b.Mismatch().Is {
 		t.Error("the disk was looked through, and the index does not count yet")
 	}
 	tasks := b.carriesOut()
@@ -111,10 +111,10 @@ func TestTreePutBack_I5(t *testing.T) {
 		t.Error("what is as it was is applied")
 	}
 	r, _ := b.ix.Get("p")
-	if b.fetch == nil || r.Listed[0].Dot.Seq != 2 || !r.Shown.SameContent(old) {
+	if b.fetch == nil || r.Versions[0].Dot.Seq != 2 || !r.OnDisk.SameContent(old) {
 		t.Errorf("asks for %+v; p is %+v", b.fetch, r)
 	}
-	if r, _ := b.ix.Get("d/r"); len(r.Listed) != 1 || !r.Listed[0].Sig.Exists() {
+	if r, _ := b.ix.Get("d/r"); len(r.Versions) != 1 || !r.Versions[0].Sig.Exists() {
 		t.Errorf("d/r, which is absent, is %+v", r)
 	}
 }
@@ -126,11 +126,11 @@ func TestTreePutBackAndFoundLate_I5(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		b := newBench(t)
 		old := file("deleted since", 0o644)
-		b.disk["gone"] = signature.Look{Err: errors.New("input/output error")}
-		b.adrift = Adrift{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
+		b.disk["gone"] = signature.Inspection{Err: errors.New("input/output error")}
+		b.adrift = Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
 		b.restart()
 		b.scanned()
-		if b.adrift = b.Adrift(); b.adrift.Is || b.adrift.Old == 0 {
+		if b.adrift = b.Mismatch(); b.adrift.Is || b.adrift.Old == 0 {
 			t.Errorf("the index is %+v", b.adrift)
 		}
 		b.put("gone", old, 22, 1)
@@ -144,8 +144,8 @@ func TestTreePutBackAndFoundLate_I5(t *testing.T) {
 		if gone := b.carriesOut()["gone"]; gone.Target.Type != signature.Absent || gone.Keep == nil || gone.Keep.Sig.Hash != old.Hash {
 			t.Errorf("another life: %v: what was deleted long ago: %+v", again, gone)
 		}
-		if r := b.get("copied"); len(r.Listed) != 1 || b.Adrift() != (Adrift{}) {
-			t.Errorf("another life: %v: what was copied there is %+v; the index is %+v", again, r, b.Adrift())
+		if r := b.get("copied"); len(r.Versions) != 1 || b.Mismatch() != (Mismatch{}) {
+			t.Errorf("another life: %v: what was copied there is %+v; the index is %+v", again, r, b.Mismatch())
 		}
 	}
 }
@@ -176,18 +176,18 @@ func TestTreePutBackBetweenTwoChanges_I1(t *testing.T) {
 	between := b.disk["p"]
 	between.Sig = file("old p", 0o644)
 	b.disk["p"] = between
-	tick := between.Mark.CTime + int64(between.Mark.Tick())
-	if PutBack(b.ix, tick+1, b.now.UnixNano(), b.now.UnixNano()); !b.get("p").Mark.Settled() {
+	tick := between.Stat.CTime + int64(between.Stat.Tick())
+	if PutBack(b.ix, tick+1, b.now.UnixNano(), b.now.UnixNano()); !b.get("p").Stat.Settled() {
 		t.Error("a mark of long before proves nothing")
 	}
 	b.adrift = PutBack(b.ix, tick, b.now.UnixNano(), b.now.UnixNano())
 	b.restart()
 	b.scanned()
 	b.made(0, "of what had been replaced")
-	if r := b.get("p"); b.State().Pending != 1 || !r.Shown.SameContent(between.Sig) {
+	if r := b.get("p"); b.State().Pending != 1 || !r.OnDisk.SameContent(between.Sig) {
 		t.Errorf("%d are wanted; p is %+v", b.State().Pending, r)
 	}
-	if r := b.get("q"); r.Held.Version != r.Listed[0] || len(b.apply) > 0 {
+	if r := b.get("q"); r.Applied.Version != r.Versions[0] || len(b.apply) > 0 {
 		t.Errorf("q, which is as it was, is %+v; applies %+v", r, b.apply)
 	}
 }
@@ -196,26 +196,26 @@ func TestTreePutBackBetweenTwoChanges_I1(t *testing.T) {
 // where the folder was come across before: whoever hears of the one hears of the other.
 // Simulated with seed 399176459809127599.
 func TestOldFolderWithSomethingNewer_I1(t *testing.T) {
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o750, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}}
 	for _, before := range []bool{false, true} {
 		b := newBench(t)
 		b.put("d", folder, 5, 1)
 		b.put("d/e", folder, 6, 1)
-		b.adrift, b.unseen = Adrift{Is: true, Old: epoch.UnixNano() - 1}, true
+		b.adrift, b.unseen = Mismatch{Is: true, Old: epoch.UnixNano() - 1}, true
 		b.restart()
 		if before {
 			b.step(Hinted{Paths: []signature.Path{"d", "d/e"}})
 			b.made(0, "of old folders")
 		}
 		b.put("d/e/x", file("newer", 0o644), 7, 1)
-		var seen Looked
-		for _, task := range b.Step(b.now, Hinted{Paths: []signature.Path{"d/e/x"}}).Looks {
-			seen.Looks = append(seen.Looks, Seen{Task: task, Look: b.look(task.Path, task.Shown, task.Mark)})
+		var seen Inspected
+		for _, task := range b.Step(b.now, Hinted{Paths: []signature.Path{"d/e/x"}}).Inspect {
+			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
 		}
 		b.Step(b.now, seen)
 		for _, p := range []signature.Path{"d", "d/e", "d/e/x"} {
-			if r, _ := b.ix.Get(p); len(r.Listed) != 1 || r.Listed[0].Sig != b.disk[p].Sig {
-				t.Errorf("come across before: %v: %s lists %+v", before, p, r.Listed)
+			if r, _ := b.ix.Get(p); len(r.Versions) != 1 || r.Versions[0].Sig != b.disk[p].Sig {
+				t.Errorf("come across before: %v: %s lists %+v", before, p, r.Versions)
 			}
 		}
 	}
@@ -226,9 +226,9 @@ func TestOldFolderWithSomethingNewer_I1(t *testing.T) {
 // Simulated with seed 9951176573643636285.
 func TestOldFolderBesideAFile_I1(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o750, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}}
 	b.put("d", folder, 5, 1)
-	b.adrift, b.unseen = Adrift{Is: true, Old: epoch.UnixNano() - 1}, true
+	b.adrift, b.unseen = Mismatch{Is: true, Old: epoch.UnixNano() - 1}, true
 	b.restart()
 	b.step(Hinted{Paths: []signature.Path{"d"}})
 	b.cut(1, map[signature.Path]signature.Version{"d": othersVersion(1, file("d", 0o644))})
@@ -237,8 +237,8 @@ func TestOldFolderBesideAFile_I1(t *testing.T) {
 	b.step(Hinted{Paths: []signature.Path{"d/x"}})
 	b.wait(time.Second)
 	r := b.get("d")
-	if tg, _ := b.targetOf(r); tg.Sig != folder || len(r.Listed) != 2 {
-		t.Errorf("d is to show %+v, and lists %+v", tg.Sig, r.Listed)
+	if tg, _ := b.targetOf(r); tg.Sig != folder || len(r.Versions) != 2 {
+		t.Errorf("d is to show %+v, and lists %+v", tg.Sig, r.Versions)
 	}
 }
 
@@ -258,7 +258,7 @@ func TestIndexPutBack_I11(t *testing.T) {
 			sig.MTime = mtime
 			b.put(p, sig, 30+uint64(len(p)), 1)
 		}
-		b.adrift = Adrift{Is: true}
+		b.adrift = Mismatch{Is: true}
 		b.restart()
 		if hinted {
 			b.step(Hinted{Paths: []signature.Path{"p", "d", "q"}})
@@ -266,23 +266,23 @@ func TestIndexPutBack_I11(t *testing.T) {
 		}
 		b.scanned()
 		for _, p := range []signature.Path{"p", "d", "d/r"} {
-			if r, _ := b.ix.Get(p); len(r.Listed) != 1 || !r.Listed[0].Sig.Exists() {
+			if r, _ := b.ix.Get(p); len(r.Versions) != 1 || !r.Versions[0].Sig.Exists() {
 				t.Errorf("hinted %v: %s is %+v", hinted, p, r)
 			}
 		}
 		for p := range alone {
-			if r, _ := b.ix.Get(p); len(r.Listed) != 1 {
+			if r, _ := b.ix.Get(p); len(r.Versions) != 1 {
 				t.Errorf("hinted %v: %s is %+v", hinted, p, r)
 			}
 		}
-		if r, _ := b.ix.Get("q"); r.Listed[0].Stamp > epoch.UnixNano() {
+		if r, _ := b.ix.Get("q"); r.Versions[0].Stamp > epoch.UnixNano() {
 			t.Errorf("hinted %v: q has the stamp of now: %+v", hinted, r)
 		}
 		b.now = b.now.Add(time.Second)
 		delete(b.disk, "q") // from here on the index counts
 		b.step(Hinted{Paths: []signature.Path{"q"}})
 		b.wait(time.Second)
-		if r, _ := b.ix.Get("q"); r.Listed[0].Sig.Exists() {
+		if r, _ := b.ix.Get("q"); r.Versions[0].Sig.Exists() {
 			t.Errorf("hinted %v: a delete by a user is %+v", hinted, r)
 		}
 	}

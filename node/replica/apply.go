@@ -115,15 +115,15 @@ func (c *Core) adopts(now time.Time, p signature.Path, fx *Effects, wake *wakeup
 	}
 	r := c.get(p)
 	t, ok := c.targetOf(r)
-	if !ok || r.Held.Form == signature.Nothing || r.Held.Form == signature.Local || r.Shown != t.Sig {
+	if !ok || r.Applied.Form == signature.Nothing || r.Applied.Form == signature.Local || r.OnDisk != t.Sig {
 		return false
 	}
-	mark := r.Mark
+	mark := r.Stat
 	mark.Links = max(mark.Links, 2) // our hand may have made a link since it was taken
 	if t.Sig.Linkable() && !c.linkedRight(r, t, mark) && !withoutLinkedAdoption {
 		return false
 	}
-	r.Held = signature.Held{Version: t.Version, Form: t.Form}
+	r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
 	c.put(r)
 	c.headsDue, fx.Save = true, true
 	if c.conflicts[p] != nil || c.pointUnitOf(p) != nil {
@@ -157,7 +157,7 @@ func (b *batch) full(p signature.Path) bool {
 	full := false
 	b.c.ix.Children(p, func(r signature.Record) bool {
 		t, made := b.made[r.Path]
-		full = !withoutEmptying && r.Shown.Exists() && !b.moved[r.Path] && (!made || t != signature.Absent)
+		full = !withoutEmptying && r.OnDisk.Exists() && !b.moved[r.Path] && (!made || t != signature.Absent)
 		return !full
 	})
 	return full
@@ -167,19 +167,19 @@ func (b *batch) add(r signature.Record, t target) {
 	if parent, ok := r.Path.Parent(); ok && !withoutParentFirst && !b.folder(parent) && !b.revive(parent) {
 		return
 	}
-	if r.Shown.Type == signature.Folder && t.Sig.Type != signature.Folder && b.full(r.Path) {
+	if r.OnDisk.Type == signature.Folder && t.Sig.Type != signature.Folder && b.full(r.Path) {
 		return // its removals come first, in a batch of their own
 	}
-	task := ApplyTask{Path: r.Path, Version: t.Version, Form: t.Form, Target: t.Sig, Expect: r.Shown, Mark: r.Mark}
+	task := ApplyTask{Path: r.Path, Version: t.Version, Form: t.Form, Target: t.Sig, Expect: r.OnDisk, Stat: r.Stat}
 	if t.Sig.Linkable() && !b.link(&task, r, t) && !b.content(&task, r, t) {
 		return
 	}
-	if task.Keep = keeps(r, t); task.Keep == nil && emptied(r.Shown, t.Sig) && !withoutOldContent {
+	if task.Keep = keeps(r, t); task.Keep == nil && emptied(r.OnDisk, t.Sig) && !withoutOldContent {
 		switch b.rotated(r) {
 		case unknown:
 			return
 		case no:
-			task.Keep, task.Emptied = &r.Held.Version, true
+			task.Keep, task.Emptied = &r.Applied.Version, true
 		}
 	}
 	b.tasks = append(b.tasks, task)
@@ -194,7 +194,7 @@ func (b *batch) add(r signature.Record, t target) {
 func (b *batch) revive(p signature.Path) bool {
 	r := b.c.get(p)
 	t, ok := b.c.targetOf(r)
-	if b.c.untold(p) || !ok || r.Held.Form != signature.Local || t.Sig.Type != signature.Folder || b.made[p] != signature.Unknown {
+	if b.c.untold(p) || !ok || r.Applied.Form != signature.Local || t.Sig.Type != signature.Folder || b.made[p] != signature.Unknown {
 		return false
 	}
 	b.add(r, t)
@@ -211,10 +211,10 @@ func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 	c.mates(r.Path, t, func(q signature.Record) bool {
 		if holdsFirst(c, q) && b.made[q.Path] == signature.Unknown {
 			linked = true
-			if r.Shown.Linkable() && r.Mark.Ino == q.Mark.Ino && r.Mark.Dev == q.Mark.Dev {
+			if r.OnDisk.Linkable() && r.Stat.Ino == q.Stat.Ino && r.Stat.Dev == q.Stat.Dev {
 				task.Source = NoContent // linked with it already; facts follow
 			} else {
-				task.Source, task.Name, task.From, task.FromSig = FromLink, q.Path, q.Mark, q.Shown
+				task.Source, task.Name, task.From, task.FromSig = FromLink, q.Path, q.Stat, q.OnDisk
 			}
 			return false
 		}
@@ -224,7 +224,7 @@ func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 		return true
 	}
 	if i, ok := b.groups[groupName(t.Version)]; ok && b.tasks[i].Target == t.Sig {
-		if q := b.tasks[i]; q.Source == NoContent && q.Expect == r.Shown && q.Mark.Ino == r.Mark.Ino && q.Mark.Dev == r.Mark.Dev {
+		if q := b.tasks[i]; q.Source == NoContent && q.Expect == r.OnDisk && q.Stat.Ino == r.Stat.Ino && q.Stat.Dev == r.Stat.Dev {
 			return true // of one inode, and changed with it
 		}
 		task.Source, task.Name, task.FromSig = FromLink, b.tasks[i].Path, t.Sig
@@ -237,9 +237,9 @@ func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 // fetched. An empty file, and what is no file, is made.
 func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 	c := b.c
-	if r.Shown.SameContent(t.Sig) {
+	if r.OnDisk.SameContent(t.Sig) {
 		if !withoutStrangers && (c.strangers(r, t) || b.perhapsLinked(r) || c.reachesOutside(r, t)) {
-			task.Source, task.Name, task.From, task.FromSig = FromCopy, r.Path, r.Mark, r.Shown
+			task.Source, task.Name, task.From, task.FromSig = FromCopy, r.Path, r.Stat, r.OnDisk
 		}
 		return true
 	}
@@ -259,11 +259,11 @@ func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 			return true
 		}
 		qr := c.get(q)
-		if qr.Shown.Type != signature.File || qr.Held.Form != signature.Plain {
+		if qr.OnDisk.Type != signature.File || qr.Applied.Form != signature.Plain {
 			return true
 		}
-		task.Source, task.Name, task.From, task.FromSig, found = FromCopy, q, qr.Mark, qr.Shown, true
-		if qt, ok := c.targetOf(qr); ok && qt.Sig.Type == signature.Absent && qr.Mark.Links <= 1 && c.retry[q].at.IsZero() && keeps(qr, qt) == nil {
+		task.Source, task.Name, task.From, task.FromSig, found = FromCopy, q, qr.Stat, qr.OnDisk, true
+		if qt, ok := c.targetOf(qr); ok && qt.Sig.Type == signature.Absent && qr.Stat.Links <= 1 && c.retry[q].at.IsZero() && keeps(qr, qt) == nil {
 			// Without its own delete in the batch, a look would take our move for a user's.
 			if _, goes := slices.BinarySearch(b.ready, q); goes {
 				task.Source = FromMove
@@ -281,7 +281,7 @@ func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 // our change for a user's.
 func (c *Core) strangers(r signature.Record, t target) bool {
 	strange := false
-	c.sameInode(r.Path, r.Mark, func(q signature.Record) bool {
+	c.sameInode(r.Path, r.Stat, func(q signature.Record) bool {
 		qt, ok := c.targetOf(q)
 		strange = !ok || qt.Sig != t.Sig || groupName(qt.Version) != groupName(t.Version)
 		return !strange
@@ -298,7 +298,7 @@ func (b *batch) perhapsLinked(r signature.Record) bool {
 			b.untold[contentOf(e.Target)] = !withoutPerhapsLinked
 		}
 	}
-	return b.untold[contentOf(r.Shown)]
+	return b.untold[contentOf(r.OnDisk)]
 }
 
 func (b *batch) remove(r signature.Record, t target) {
@@ -308,11 +308,11 @@ func (b *batch) remove(r signature.Record, t target) {
 	}
 	// The content may be wanted under another name: that one first, or the
 	// content would have to come over the network again.
-	if h := r.Shown.Hash; r.Shown.Type == signature.File && len(c.pending.wanted[h]) > 0 && !b.moved[r.Path] && b.waits(h, r.Path) {
+	if h := r.OnDisk.Hash; r.OnDisk.Type == signature.File && len(c.pending.wanted[h]) > 0 && !b.moved[r.Path] && b.waits(h, r.Path) {
 		return
 	}
 	b.tasks = append(b.tasks, ApplyTask{Path: r.Path, Version: t.Version, Form: t.Form, Target: t.Sig,
-		Expect: r.Shown, Mark: r.Mark, Keep: keeps(r, t)})
+		Expect: r.OnDisk, Stat: r.Stat, Keep: keeps(r, t)})
 	b.made[r.Path] = signature.Absent
 }
 
@@ -334,23 +334,23 @@ func (b *batch) waits(h signature.Hash, from signature.Path) bool {
 // under whatever dot it shows it. What was changed here and is no version, as on a
 // receive-only node, is kept as well.
 func keeps(r signature.Record, t target) *signature.Version {
-	switch r.Shown.Type {
+	switch r.OnDisk.Type {
 	case signature.Absent, signature.Unknown, signature.Folder:
 		return nil
 	}
-	if r.Shown.SameContent(t.Sig) {
+	if r.OnDisk.SameContent(t.Sig) {
 		return nil
 	}
-	for _, v := range r.Listed { // also where v is the target, and children imply a folder
-		if v.Sig.SameContent(r.Shown) && !withoutKeeping {
+	for _, v := range r.Versions { // also where v is the target, and children imply a folder
+		if v.Sig.SameContent(r.OnDisk) && !withoutKeeping {
 			return &v
 		}
 	}
-	was := signature.Version{Sig: r.Shown, Stamp: r.Shown.MTime}
+	was := signature.Version{Sig: r.OnDisk, Stamp: r.OnDisk.MTime}
 	switch {
-	case r.Held.Form == signature.Local, r.Held == signature.Held{Form: signature.Plain}:
-	case forgone(r.Listed), len(r.Listed) == 0 && r.Held.Version.Case == signature.Forgone:
-		was.Case = signature.Forgone // tells why it is kept
+	case r.Applied.Form == signature.Local, r.Applied == signature.Applied{Form: signature.Plain}:
+	case forgone(r.Versions), len(r.Versions) == 0 && r.Applied.Version.Case == signature.Overriding:
+		was.Case = signature.Overriding // tells why it is kept
 	default:
 		return nil
 	}
@@ -385,60 +385,60 @@ func (c *Core) appliedAll(now time.Time, ev Applied, fx *Effects) {
 }
 
 // applied takes in what became of one path, and tells whether it has landed.
-func (c *Core) applied(now time.Time, res Result) bool {
+func (c *Core) applied(now time.Time, res ApplyResult) bool {
 	p, t := res.Task.Path, res.Task
 	r := c.get(p)
 	if res.Outcome == Done && t.Keep != nil && !res.Kept && !withoutUserDelete {
 		// A user was first: what was to be kept had gone by the user's hand, and
 		// that is a change which replaces the version.
 		res.Outcome = Moved
-	} else if res.Outcome == Moved && t.Keep == nil && t.Target.Exists() && res.Look.Sig == t.Target {
+	} else if res.Outcome == Moved && t.Keep == nil && t.Target.Exists() && res.Found.Sig == t.Target {
 		res.Outcome = Done // by way of another name, or by a user's hand
 	}
-	if res.Outcome == Done && res.Look.Err == nil {
+	if res.Outcome == Done && res.Found.Err == nil {
 		c.brake.landed(t, c.released(r, t.Version.Dot) || c.swaps(p))
 		delete(c.retry, p)
 		delete(c.noLocal, p)
 		c.drift.proven(p)
 		delete(c.perhaps, p)
-		r.Held = signature.Held{Version: t.Version, Form: t.Form}
-		r.Shown, r.Mark = res.Look.Sig, res.Look.Mark
+		r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
+		r.OnDisk, r.Stat = res.Found.Sig, res.Found.Stat
 		want := t.Target
-		if res.Unkept {
-			want.Facts = want.Keeping(r.Shown.Xattrs)
+		if res.XattrsDropped {
+			want.Metadata = want.Keeping(r.OnDisk.Xattrs)
 		}
-		if r.Shown != want && !coarser(r.Shown, want) && !withoutLookAfter {
+		if r.OnDisk != want && !coarser(r.OnDisk, want) && !withoutLookAfter {
 			// Somebody has changed it since our hand was off it. That is a local
 			// change, and the next look shall find it as one, but for what this disk
 			// makes of the time that we gave it.
 			kept := want
-			if kept.MTime = r.Shown.MTime; shows(r, signature.Look{Sig: kept, Mark: r.Mark}, want) {
+			if kept.MTime = r.OnDisk.MTime; shows(r, signature.Inspection{Sig: kept, Stat: r.Stat}, want) {
 				want = kept
 			}
-			if r.Shown, r.Mark.Looked = want, 0; !want.Exists() {
-				r.Mark = signature.StatMark{} // what stands there is another inode
+			if r.OnDisk, r.Stat.Inspected = want, 0; !want.Exists() {
+				r.Stat = signature.Stat{} // what stands there is another inode
 			}
 			c.dirty.by(p, time.Time{})
 		}
-		if r.Shown.Linkable() && !c.linkedRight(r, target{t.Version, t.Form, t.Target}, r.Mark) {
+		if r.OnDisk.Linkable() && !c.linkedRight(r, target{t.Version, t.Form, t.Target}, r.Stat) {
 			// What it is to be linked with has come to be held meanwhile, or a user has put
 			// another file here, or nothing: no other name is to be judged by that inode.
-			r.Held.Version = butForLinks(t.Version)
+			r.Applied.Version = butForLinks(t.Version)
 		}
 		c.put(r)
 		// Our hand has moved what other names show, too.
-		for _, m := range []signature.StatMark{t.Mark, r.Mark} {
+		for _, m := range []signature.Stat{t.Stat, r.Stat} {
 			if m.Ino != 0 {
 				c.stirred[inode{m.Dev, m.Ino}] = c.gen
 			}
 		}
-		c.leftInode(p, t.Mark, r.Mark)
-		anew := t.Mark.Ino != r.Mark.Ino || t.Mark.Dev != r.Mark.Dev
-		if anew && t.Expect.Type == signature.Folder && r.Shown.Type == signature.Folder && !withoutAnewScanned {
+		c.leftInode(p, t.Stat, r.Stat)
+		anew := t.Stat.Ino != r.Stat.Ino || t.Stat.Dev != r.Stat.Dev
+		if anew && t.Expect.Type == signature.Folder && r.OnDisk.Type == signature.Folder && !withoutAnewScanned {
 			c.scan(p) // it had come anew, as in found
 		}
-		if r.Mark.Links > 1 {
-			c.lookAtLinks(p, r.Mark)
+		if r.Stat.Links > 1 {
+			c.lookAtLinks(p, r.Stat)
 		}
 		return true
 	}
@@ -446,7 +446,7 @@ func (c *Core) applied(now time.Time, res Result) bool {
 	case InUse:
 		delete(c.retry, p)
 		c.used(now, p)
-	case Shut: // the gate says when it goes on
+	case UnitBlocked: // the gate says when it goes on
 		delete(c.retry, p)
 	case Moved:
 		c.dirty.by(p, time.Time{})
@@ -484,12 +484,12 @@ func coarser(shown, want signature.Signature) bool { return tickOf(shown, want) 
 // ctime tells that it does not keep them better. What stood there before is an older time,
 // and not what such a disk makes of the wanted one. Nor need be what stands there now: where
 // it is not the very time, that is set once, and what the disk then shows is what it keeps.
-func shows(r signature.Record, l signature.Look, want signature.Signature) bool {
-	if l.Sig == want || l.Sig == r.Shown {
+func shows(r signature.Record, l signature.Inspection, want signature.Signature) bool {
+	if l.Sig == want || l.Sig == r.OnDisk {
 		return l.Sig == want
 	}
 	tick := tickOf(l.Sig, want)
-	return tick > 0 && l.Mark.CTime%tick == 0 && !withoutCoarseCTime
+	return tick > 0 && l.Stat.CTime%tick == 0 && !withoutCoarseCTime
 }
 
 // tickOf is the resolution in nanoseconds of a disk that makes shown of want; 0: none does.

@@ -24,7 +24,7 @@ func TestNoMoveFromWhereACrashCutShort_I3(t *testing.T) {
 		t.Fatalf("asked for %+v", b.apply)
 	}
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, b.ix,
-		Start{Knowledge: b.Knowledge(), Ledger: slices.Collect(maps.Values(b.ledger))})
+		Start{Known: b.Known(), Journal: slices.Collect(maps.Values(b.ledger))})
 	fx := c.Step(b.now, cutOf(3, map[signature.Path]signature.Version{"b": othersVersion(3, one.Sig)}))
 	if len(fx.Apply) != 1 || fx.Apply[0].Path != "b" || fx.Apply[0].Source != FromCopy {
 		t.Errorf("asked for %+v", fx.Apply)

@@ -18,9 +18,9 @@ import (
 type Authority uint8
 
 const (
-	Doubtful Authority = iota // not known
-	Author                    // it is held here, or by nobody
-	Foreign                   // it is held by another
+	AuthorityUnknown Authority = iota // not known
+	Author                            // it is held here, or by nobody
+	Foreign                           // it is held by another
 )
 
 // Authorities: so it is with a unit of a tree that has leases.
@@ -51,7 +51,7 @@ func (c *Core) authority(p signature.Path) (unit string, is Authority) {
 
 // mayMint tells whether a version of what was found may be made now. If not, it has
 // done what is to be done instead.
-func (c *Core) mayMint(r signature.Record, l signature.Look, fx *Effects) bool {
+func (c *Core) mayMint(r signature.Record, l signature.Inspection, fx *Effects) bool {
 	if !c.mayAuthor() {
 		c.unlike(r.Path)
 		return false
@@ -73,21 +73,21 @@ func (c *Core) mayMint(r signature.Record, l signature.Look, fx *Effects) bool {
 func (c *Core) doubt(unit string, fx *Effects) {
 	if !c.doubts[unit] {
 		c.doubts[unit] = true
-		fx.Doubts = append(fx.Doubts, unit)
+		fx.FindAuthority = append(fx.FindAuthority, unit)
 	}
 }
 
 // loses notes a change in a unit that another holds.
-func (c *Core) loses(r signature.Record, l signature.Look, fx *Effects) {
-	r.Shown, r.Mark = l.Sig, l.Mark
+func (c *Core) loses(r signature.Record, l signature.Inspection, fx *Effects) {
+	r.OnDisk, r.Stat = l.Sig, l.Stat
 	t, ok := c.targetOf(r)
 	switch {
 	case ok && t.Sig == l.Sig:
-		r.Held = signature.Held{Version: t.Version, Form: t.Form}
+		r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
 	case !ok && !l.Sig.Exists():
-		r.Held = signature.Held{}
+		r.Applied = signature.Applied{}
 	default:
-		r.Held = signature.Held{Form: signature.Local} // of no version: what is listed lands on it
+		r.Applied = signature.Applied{Form: signature.Local} // of no version: what is listed lands on it
 	}
 	c.put(r)
 	fx.Save = true
@@ -114,7 +114,7 @@ func (c *Core) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 	for p := range c.unborn {
 		switch {
 		case !in(p):
-		case ev.Is == Doubtful:
+		case ev.Is == AuthorityUnknown:
 			c.doubt(ev.Unit, fx)
 			return
 		default:
@@ -130,10 +130,10 @@ func (c *Core) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 func (c *Core) recast(now time.Time, in func(signature.Path) bool) {
 	for _, p := range slices.Sorted(maps.Keys(c.local)) {
 		r := c.get(p)
-		if r.Held.Form != signature.Local || !r.Held.Version.Dot.IsZero() || !in(p) || c.applying[p] {
+		if r.Applied.Form != signature.Local || !r.Applied.Version.Dot.IsZero() || !in(p) || c.applying[p] {
 			continue
 		}
-		r.Held = signature.Held{}
+		r.Applied = signature.Applied{}
 		c.put(r)
 		c.unlike(p) // or it would be overwritten first
 		c.soil(p, now)

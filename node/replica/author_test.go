@@ -13,9 +13,9 @@ import (
 
 // leasedBench is a bench of which a tree's folders at the top are units with leases.
 func leasedBench(t *testing.T) *bench {
-	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Look{}, ledger: map[signature.Path]LedgerEntry{}}
-	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Leased: true, Unit: containers}, b.ix, Start{Knowledge: signature.Knowledge{}})
-	b.step(PeerUp{ID: other.Node, Known: signature.Knowledge{}, Landed: signature.Knowledge{}})
+	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]JournalEntry{}}
+	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Leased: true, Unit: containers}, b.ix, Start{Known: signature.VersionVector{}})
+	b.step(PeerUp{ID: other.Node, Known: signature.VersionVector{}, Applied: signature.VersionVector{}})
 	return b
 }
 
@@ -26,7 +26,7 @@ func containers(p signature.Path) (string, bool) {
 }
 
 func folder() signature.Signature {
-	return signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: epoch.UnixNano()}}
+	return signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: epoch.UnixNano()}}
 }
 
 // What is changed in a unit waits until it is known that it may become a version, and
@@ -40,12 +40,12 @@ func TestDoubtfulChangeWaits(t *testing.T) {
 	var ev Event = Hinted{Paths: []signature.Path{"c1", "c1/own", "loose"}}
 	for range 10 {
 		fx := b.Step(b.now, ev)
-		asked = append(asked, fx.Doubts...)
-		var seen Looked
-		for _, task := range fx.Looks {
-			seen.Looks = append(seen.Looks, Seen{Task: task, Look: b.look(task.Path, task.Shown, task.Mark)})
+		asked = append(asked, fx.FindAuthority...)
+		var seen Inspected
+		for _, task := range fx.Inspect {
+			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
 		}
-		if ev = seen; len(fx.Looks) == 0 {
+		if ev = seen; len(fx.Inspect) == 0 {
 			b.now = b.now.Add(time.Second)
 			ev = Tick{}
 		}
@@ -58,10 +58,10 @@ func TestDoubtfulChangeWaits(t *testing.T) {
 	b.wait(time.Second)
 	b.made(1, "while it is known of another unit")
 	all := func(signature.Path) bool { return true }
-	if odd, _ := b.Odd(10, all); !slices.Equal(odd, []signature.Path{"c1", "c1/own"}) {
+	if odd, _ := b.OutOfSync(10, all); !slices.Equal(odd, []signature.Path{"c1", "c1/own"}) {
 		t.Errorf("named as odd: %q", odd)
 	}
-	if got, why := b.StandingOf(b.now, "c1/own"); got != LocalOnly || !strings.Contains(why, "not known yet") {
+	if got, why := b.StatusOf(b.now, "c1/own"); got != LocalOnly || !strings.Contains(why, "not known yet") {
 		t.Errorf("stands as %d (%s)", got, why)
 	}
 	b.step(Authorities{Unit: "c1", Is: Author})
@@ -69,13 +69,13 @@ func TestDoubtfulChangeWaits(t *testing.T) {
 	b.made(3, "once it is held here")
 
 	// Doubt comes back, and so does the question.
-	b.step(Authorities{Unit: "c1", Is: Doubtful})
+	b.step(Authorities{Unit: "c1", Is: AuthorityUnknown})
 	b.put("c1/own", file("more", 0o644), 4, 1)
 	asked = nil
 	fx := b.Step(b.now, Hinted{Paths: []signature.Path{"c1/own"}})
-	fx = b.Step(b.now, Looked{[]Seen{{Task: fx.Looks[0], Look: b.look("c1/own", signature.Signature{}, signature.StatMark{})}}})
-	if !slices.Equal(fx.Doubts, []string{"c1"}) {
-		t.Errorf("asked about %q", fx.Doubts)
+	fx = b.Step(b.now, Inspected{[]InspectResult{{Task: fx.Inspect[0], Found: b.look("c1/own", signature.Signature{}, signature.Stat{})}}})
+	if !slices.Equal(fx.FindAuthority, []string{"c1"}) {
+		t.Errorf("asked about %q", fx.FindAuthority)
 	}
 	b.made(3, "in doubt again")
 }

@@ -16,36 +16,36 @@ type bench struct {
 	t       *testing.T
 	ix      *index.Memory
 	now     time.Time
-	disk    map[signature.Path]signature.Look
-	ledger  map[signature.Path]LedgerEntry // as the shell has it
-	apply   []ApplyTask                    // asked for last
+	disk    map[signature.Path]signature.Inspection
+	ledger  map[signature.Path]JournalEntry // as the shell has it
+	apply   []ApplyTask                     // asked for last
 	asked   []StoreTask
-	fetch   *FetchTask          // asked for last
-	told    signature.Knowledge // landed, as peers were told last
+	fetch   *FetchTask              // asked for last
+	told    signature.VersionVector // landed, as peers were told last
 	scans   []signature.Path
-	adrift  Adrift // of the next life
-	unseen  bool   // its index tells nothing of its disk
-	changed Span   // what looks find
+	adrift  Mismatch // of the next life
+	unseen  bool     // its index tells nothing of its disk
+	changed Span     // what looks find
 }
 
 func newBench(t *testing.T) *bench {
-	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Look{}, ledger: map[signature.Path]LedgerEntry{}}
+	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]JournalEntry{}}
 	b.restart()
 	return b
 }
 
 // restart begins a life from what is durable: all of it was.
 func (b *bench) restart() {
-	start := Start{Ledger: nil, Knowledge: signature.Knowledge{}, Adrift: b.adrift, Unseen: b.unseen}
+	start := Start{Journal: nil, Known: signature.VersionVector{}, Mismatch: b.adrift, Unscanned: b.unseen}
 	if b.Core != nil {
-		start.Seq, start.Knowledge = b.Seq(), b.Knowledge()
-		start.Unseen = b.unseen || b.Unseen()
+		start.Seq, start.Known = b.Seq(), b.Known()
+		start.Unscanned = b.unseen || b.Unscanned()
 	}
 	for _, e := range b.ledger {
-		start.Ledger = append(start.Ledger, e)
+		start.Journal = append(start.Journal, e)
 	}
 	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, b.ix, start)
-	b.step(PeerUp{ID: other.Node, Known: signature.Knowledge{}, Landed: signature.Knowledge{}})
+	b.step(PeerUp{ID: other.Node, Known: signature.VersionVector{}, Applied: signature.VersionVector{}})
 }
 
 // step plays an event, and every look that is asked for after it.
@@ -53,7 +53,7 @@ func (b *bench) step(ev Event) {
 	b.t.Helper()
 	for range 100 {
 		fx := b.Step(b.now, ev)
-		for _, e := range fx.Ledger {
+		for _, e := range fx.Journal {
 			b.ledger[e.Path] = e
 		}
 		for _, p := range fx.Cleared {
@@ -64,32 +64,32 @@ func (b *bench) step(ev Event) {
 		}
 		b.asked = append(b.asked, fx.Store...)
 		if fx.Heads {
-			b.told = b.Landed().Clone()
+			b.told = b.Applied().Clone()
 		}
 		b.scans = append(b.scans, fx.Scans...)
 		if len(fx.Fetch) > 0 {
 			b.fetch = &fx.Fetch[0]
 		}
-		if len(fx.Looks) == 0 {
+		if len(fx.Inspect) == 0 {
 			return
 		}
-		var seen Looked
-		for _, task := range fx.Looks {
-			seen.Looks = append(seen.Looks, Seen{Task: task, Look: b.look(task.Path, task.Shown, task.Mark), Changed: b.changed})
+		var seen Inspected
+		for _, task := range fx.Inspect {
+			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat), Changed: b.changed})
 		}
 		ev = seen
 	}
 	b.t.Fatal("looks without end")
 }
 
-func (b *bench) look(p signature.Path, shown signature.Signature, mark signature.StatMark) signature.Look {
+func (b *bench) look(p signature.Path, shown signature.Signature, mark signature.Stat) signature.Inspection {
 	l, ok := b.disk[p]
 	if !ok {
 		l.Sig = signature.Signature{Type: signature.Absent}
 	}
-	l.Path, l.Mark.Looked = p, b.now.UnixNano()
-	if shown.Exists() && mark.Settled() && l.Mark.Same(mark) {
-		return signature.Look{Path: p, Mark: l.Mark, Unchanged: true}
+	l.Path, l.Stat.Inspected = p, b.now.UnixNano()
+	if shown.Exists() && mark.Settled() && l.Stat.Same(mark) {
+		return signature.Inspection{Path: p, Stat: l.Stat, Unchanged: true}
 	}
 	return l
 }
@@ -105,7 +105,7 @@ func (b *bench) wait(d time.Duration) {
 
 // put lets something stand at a path.
 func (b *bench) put(p signature.Path, s signature.Signature, ino uint64, links uint32) {
-	b.disk[p] = signature.Look{Sig: s, Mark: signature.StatMark{Ino: ino, CTime: b.now.UnixNano(), Links: links}}
+	b.disk[p] = signature.Inspection{Sig: s, Stat: signature.Stat{Ino: ino, CTime: b.now.UnixNano(), Links: links}}
 }
 
 // did answers the apply that was asked for last.
@@ -116,7 +116,7 @@ func (b *bench) did(outcome Outcome) {
 	}
 	var ev Applied
 	for _, task := range b.apply {
-		ev.Results = append(ev.Results, Result{Task: task, Outcome: outcome, Look: b.look(task.Path, signature.Signature{}, signature.StatMark{})})
+		ev.Results = append(ev.Results, ApplyResult{Task: task, Outcome: outcome, Found: b.look(task.Path, signature.Signature{}, signature.Stat{})})
 	}
 	b.apply = nil
 	b.step(ev)
@@ -141,7 +141,7 @@ func (b *bench) records() func(func(signature.Path, signature.Record) bool) {
 }
 
 func file(content string, mode uint32) signature.Signature {
-	return signature.Signature{Type: signature.File, Facts: signature.Facts{Mode: mode, MTime: epoch.UnixNano()}, Size: int64(len(content)), Hash: hashOf(content)}
+	return signature.Signature{Type: signature.File, Metadata: signature.Metadata{Mode: mode, MTime: epoch.UnixNano()}, Size: int64(len(content)), Hash: hashOf(content)}
 }
 
 // linkedPair is a bench that holds a and b, two names of one inode.

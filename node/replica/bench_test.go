@@ -19,25 +19,25 @@ func benchVersion(seq int, kind signature.Type) signature.Version {
 	v.Sig.Type = kind
 	switch kind {
 	case signature.File:
-		v.Sig.Facts = signature.Facts{Mode: 0o644, MTime: v.Stamp}
+		v.Sig.Metadata = signature.Metadata{Mode: 0o644, MTime: v.Stamp}
 		v.Sig.Size, v.Sig.Hash = 8, hashOf(fmt.Sprint(seq))
 	case signature.Folder:
-		v.Sig.Facts = signature.Facts{Mode: 0o755, MTime: v.Stamp}
+		v.Sig.Metadata = signature.Metadata{Mode: 0o755, MTime: v.Stamp}
 	}
 	return v
 }
 
 // benchTree fills an index with n files in folders, all held, and returns the cut
 // that deletes all of them and creates as many others.
-func benchTree(store *index.Store, n int) (cut Cut) {
+func benchTree(store *index.Store, n int) (cut Changeset) {
 	seq := 0
 	list := func(p signature.Path, kind signature.Type) {
 		seq++
-		cut.Listings = append(cut.Listings, signature.Listing{Path: p, Versions: []signature.Version{benchVersion(seq, kind)}})
+		cut.Paths = append(cut.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{benchVersion(seq, kind)}})
 	}
 	hold := func(p signature.Path, v signature.Version) {
-		mark := signature.StatMark{Ino: v.Dot.Seq, Dev: 1, CTime: 1, Looked: epoch.UnixNano(), Links: 1}
-		store.Put(signature.Record{Path: p, Listed: []signature.Version{v}, Held: signature.Held{Version: v, Form: signature.Plain}, Shown: v.Sig, Mark: mark})
+		mark := signature.Stat{Ino: v.Dot.Seq, Dev: 1, CTime: 1, Inspected: epoch.UnixNano(), Links: 1}
+		store.Put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: v.Sig, Stat: mark})
 	}
 	for i := range n {
 		from, to := signature.Path(fmt.Sprintf("old%03d", i/100)), signature.Path(fmt.Sprintf("new%03d", i/100))
@@ -51,7 +51,7 @@ func benchTree(store *index.Store, n int) (cut Cut) {
 		list(from+name, signature.Absent)
 		list(to+name, signature.File)
 	}
-	cut.Knowledge = signature.Knowledge{benchPeer: uint64(9 * n)}
+	cut.Known = signature.VersionVector{benchPeer: uint64(9 * n)}
 	return cut
 }
 
@@ -61,11 +61,11 @@ func perfect(fx Effects, now time.Time, ino *uint64) (events []Event) {
 		ev := Applied{}
 		for _, t := range fx.Apply {
 			*ino++
-			l := signature.Look{Path: t.Path, Sig: t.Target}
+			l := signature.Inspection{Path: t.Path, Sig: t.Target}
 			if t.Target.Exists() {
-				l.Mark = signature.StatMark{Ino: *ino, Dev: 1, CTime: 1, Looked: now.UnixNano(), Links: 1}
+				l.Stat = signature.Stat{Ino: *ino, Dev: 1, CTime: 1, Inspected: now.UnixNano(), Links: 1}
 			}
-			ev.Results = append(ev.Results, Result{Task: t, Look: l})
+			ev.Results = append(ev.Results, ApplyResult{Task: t, Found: l})
 		}
 		events = append(events, ev)
 	}
@@ -76,10 +76,10 @@ func perfect(fx Effects, now time.Time, ino *uint64) (events []Event) {
 		}
 		events = append(events, ev)
 	}
-	if len(fx.Looks) > 0 {
-		ev := Looked{}
-		for _, t := range fx.Looks {
-			ev.Looks = append(ev.Looks, Seen{Task: t, Look: signature.Look{Path: t.Path, Unchanged: true}})
+	if len(fx.Inspect) > 0 {
+		ev := Inspected{}
+		for _, t := range fx.Inspect {
+			ev.Results = append(ev.Results, InspectResult{Task: t, Found: signature.Inspection{Path: t.Path, Unchanged: true}})
 		}
 		events = append(events, ev)
 	}
@@ -94,22 +94,22 @@ func benchmarkCut(b *testing.B, n int) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		commit := func(k signature.Knowledge) {
-			if err := store.Commit(index.Meta{Actor: benchSelf, Knowledge: k}); err != nil {
+		commit := func(k signature.VersionVector) {
+			if err := store.Commit(index.Meta{Actor: benchSelf, Known: k}); err != nil {
 				b.Fatal(err)
 			}
 		}
 		cut := benchTree(store, n)
 		commit(nil)
 		c := New(Config{Self: benchSelf}, store, Start{})
-		c.Step(epoch, PeerUp{ID: benchPeer.Node, Known: cut.Knowledge.Clone(), Landed: cut.Knowledge.Clone()})
+		c.Step(epoch, PeerUp{ID: benchPeer.Node, Known: cut.Known.Clone(), Applied: cut.Known.Clone()})
 		b.StartTimer()
 		steps, ino, now := 0, uint64(100*n), epoch
-		for events := []Event{CutIn{From: benchPeer.Node, Cut: cut}}; len(events) > 0; steps++ {
+		for events := []Event{ChangesetIn{From: benchPeer.Node, Changeset: cut}}; len(events) > 0; steps++ {
 			now = now.Add(time.Millisecond)
 			fx := c.Step(now, events[0])
 			if fx.Save {
-				commit(c.Knowledge())
+				commit(c.Known())
 			}
 			events = append(events[1:], perfect(fx, now, &ino)...)
 		}

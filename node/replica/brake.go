@@ -30,9 +30,9 @@ func (r BrakeRule) near(loss, entries int) bool {
 
 // A BrakeState is what of the brake outlives the process.
 type BrakeState struct {
-	Since    time.Time           // when it was pulled; zero: it is not
-	Released signature.Knowledge // deletions that a person has let go
-	Pulled   Pulled              // nothing, if that was lost
+	Since    time.Time               // when it was pulled; zero: it is not
+	Released signature.VersionVector // deletions that a person has let go
+	Pulled   Pulled                  // nothing, if that was lost
 }
 
 // Pulled is what the tree was when its brake was pulled.
@@ -151,9 +151,9 @@ func (b *brake) pending(p signature.Path, d *pend, by int) {
 
 // changed takes in what this disk shows.
 func (b *brake) changed(old, now signature.Record) {
-	if old.Shown.Exists() {
+	if old.OnDisk.Exists() {
 		b.shown--
-		if !now.Shown.Exists() {
+		if !now.OnDisk.Exists() {
 			if b.aside[now.Path] && b.pulled() { // by a user's hand: it has not come back
 				b.state.Pulled.Gone++
 			}
@@ -161,10 +161,10 @@ func (b *brake) changed(old, now signature.Record) {
 			delete(b.made[1], now.Path)
 		}
 	}
-	if now.Shown.Exists() {
+	if now.OnDisk.Exists() {
 		b.shown++
 	}
-	if k := contentOf(now.Shown); k != contentOf(old.Shown) && b.came[0][now.Path] != k && b.came[1][now.Path] != k {
+	if k := contentOf(now.OnDisk); k != contentOf(old.OnDisk) && b.came[0][now.Path] != k && b.came[1][now.Path] != k {
 		b.withdraw(now.Path)
 	}
 }
@@ -387,13 +387,13 @@ func (c *Core) release(fx *Effects) {
 	}
 	b.state.Since, b.state.Pulled = time.Time{}, Pulled{}
 	if b.state.Released == nil {
-		b.state.Released = signature.Knowledge{}
+		b.state.Released = signature.VersionVector{}
 	}
 	b.state.Released.Join(c.knowledge)
 	for p, d := range c.pending.all {
 		if d.doomed && d.dot.IsZero() {
 			r := c.get(p)
-			r.Held = letGo
+			r.Applied = letGo
 			c.ix.Put(r)
 		}
 	}
@@ -408,13 +408,13 @@ func (c *Core) release(fx *Effects) {
 // letGo is held where nothing is listed any more and a person has let go what is shown:
 // an absence of no version. A deletion whose tombstone was dropped elsewhere has no dot by
 // which it could be told from one that comes later.
-var letGo = signature.Held{Version: signature.Version{Sig: signature.Signature{Type: signature.Absent}}, Form: signature.Plain}
+var letGo = signature.Applied{Version: signature.Version{Sig: signature.Signature{Type: signature.Absent}}, Form: signature.Plain}
 
 // released tells whether a person has let the deletion of what is shown go, which d has
 // made.
 func (c *Core) released(r signature.Record, d signature.Dot) bool {
 	if d.IsZero() {
-		return r.Held == letGo
+		return r.Applied == letGo
 	}
 	return c.brake.state.Released.Covers(d)
 }
@@ -428,17 +428,17 @@ func (c *Core) undo(now time.Time, fx *Effects) {
 	paths, _ := c.BrakedPaths(len(c.pending.all))
 	for _, p := range paths {
 		r := c.get(p)
-		if len(distinct(r.Listed)) > 1 || c.applying[p] {
+		if len(distinct(r.Versions)) > 1 || c.applying[p] {
 			continue
 		}
 		c.seq++
 		v := signature.Version{Dot: signature.Dot{Actor: c.cfg.Self, Seq: c.seq}, Sig: c.asStands(r), Stamp: now.UnixNano()}
-		if len(r.Listed) > 0 { // otherwise its tombstone was dropped elsewhere
-			v.Stamp = max(v.Stamp, r.Listed[0].Stamp+1)
+		if len(r.Versions) > 0 { // otherwise its tombstone was dropped elsewhere
+			v.Stamp = max(v.Stamp, r.Versions[0].Stamp+1)
 		}
 		c.knowledge[c.cfg.Self] = c.seq
 		c.mark(p, c.seq)
-		r.Listed, r.Held = []signature.Version{v}, signature.Held{Version: v, Form: signature.Plain}
+		r.Versions, r.Applied = []signature.Version{v}, signature.Applied{Version: v, Form: signature.Plain}
 		c.put(r)
 		c.count.VersionsMade++
 	}
@@ -463,9 +463,9 @@ type Braked struct {
 	Entries int       // that the tree has here
 }
 
-// Lost lists what went by deletions of others shortly before the brake was pulled, and
+// RecentlyDeleted lists what went by deletions of others shortly before the brake was pulled, and
 // since; nil if that is not known any more.
-func (c *Core) Lost() map[signature.Path]bool {
+func (c *Core) RecentlyDeleted() map[signature.Path]bool {
 	if c.brake.forgot {
 		return nil
 	}

@@ -37,7 +37,7 @@ func (f *follower) start(rule BrakeRule, s Start) {
 
 // restart begins anew with what is durable.
 func (f *follower) restart(rule BrakeRule) {
-	f.start(rule, Start{Seq: f.core.Seq(), Knowledge: f.core.Knowledge(), Brake: f.core.Brake()})
+	f.start(rule, Start{Seq: f.core.Seq(), Known: f.core.Known(), Brake: f.core.Brake()})
 }
 
 // step takes in an event and lands what the core asks for, until it asks for nothing.
@@ -49,9 +49,9 @@ func (f *follower) step(ev Event) {
 		if len(fx.Apply) > 0 {
 			var done Applied
 			for _, task := range fx.Apply {
-				r := Result{Task: task, Look: signature.Look{Path: task.Path, Sig: task.Target}}
+				r := ApplyResult{Task: task, Found: signature.Inspection{Path: task.Path, Sig: task.Target}}
 				if task.Target.Exists() {
-					r.Look.Mark = signature.StatMark{Ino: uint64(len(task.Path)), CTime: 1, Looked: int64(time.Hour)}
+					r.Found.Stat = signature.Stat{Ino: uint64(len(task.Path)), CTime: 1, Inspected: int64(time.Hour)}
 				}
 				done.Results = append(done.Results, r)
 			}
@@ -70,7 +70,7 @@ func (f *follower) wait(d time.Duration) {
 
 // cut sends one cut with all these paths: there with that target, or gone for "".
 func (f *follower) cut(change func(put func(p, target string))) {
-	var cut Cut
+	var cut Changeset
 	change(func(p, target string) {
 		f.seq++
 		v := signature.Version{Dot: signature.Dot{Actor: f.peer, Seq: f.seq}, Stamp: int64(f.seq)}
@@ -79,12 +79,12 @@ func (f *follower) cut(change func(put func(p, target string))) {
 		} else {
 			v.Sig = signature.Signature{Type: signature.Symlink, Target: target}
 		}
-		cut.Listings = append(cut.Listings, signature.Listing{Path: signature.Path(p), Versions: []signature.Version{v}})
+		cut.Paths = append(cut.Paths, signature.PathVersions{Path: signature.Path(p), Versions: []signature.Version{v}})
 		f.links[signature.Path(p)] = v
 	})
-	cut.Knowledge = f.core.Knowledge().Clone() // the peer has seen what was made here
-	cut.Knowledge[f.peer] = f.seq
-	f.step(CutIn{From: f.peer.Node, Cut: cut})
+	cut.Known = f.core.Known().Clone() // the peer has seen what was made here
+	cut.Known[f.peer] = f.seq
+	f.step(ChangesetIn{From: f.peer.Node, Changeset: cut})
 }
 
 func (f *follower) make(prefix string, from, to int) {
@@ -110,12 +110,12 @@ func (f *follower) user(prefix string, from, to int) {
 		h.Paths = append(h.Paths, signature.Path(fmt.Sprintf("%s%03d", prefix, i)))
 	}
 	fx := f.core.Step(f.now, h)
-	for len(fx.Looks) > 0 {
-		var seen Looked
-		for _, task := range fx.Looks {
-			seen.Looks = append(seen.Looks, Seen{Task: task, Look: signature.Look{Path: task.Path,
+	for len(fx.Inspect) > 0 {
+		var seen Inspected
+		for _, task := range fx.Inspect {
+			seen.Results = append(seen.Results, InspectResult{Task: task, Found: signature.Inspection{Path: task.Path,
 				Sig:  signature.Signature{Type: signature.Symlink, Target: "made here as " + string(task.Path)},
-				Mark: signature.StatMark{Ino: 1, CTime: 1, Looked: int64(time.Hour)}}})
+				Stat: signature.Stat{Ino: 1, CTime: 1, Inspected: int64(time.Hour)}}})
 		}
 		fx = f.core.Step(f.now, seen)
 	}
@@ -127,10 +127,10 @@ func (f *follower) userRemoves(prefix string, from, to int) {
 	for i := from; i < to; i++ {
 		h.Paths = append(h.Paths, signature.Path(fmt.Sprintf("%s%03d", prefix, i)))
 	}
-	for fx := f.core.Step(f.now, h); len(fx.Looks) > 0; fx = f.core.Step(f.now, Tick{}) {
-		var seen Looked
-		for _, task := range fx.Looks {
-			seen.Looks = append(seen.Looks, Seen{Task: task, Look: signature.Look{Path: task.Path, Sig: signature.Signature{Type: signature.Absent}}})
+	for fx := f.core.Step(f.now, h); len(fx.Inspect) > 0; fx = f.core.Step(f.now, Tick{}) {
+		var seen Inspected
+		for _, task := range fx.Inspect {
+			seen.Results = append(seen.Results, InspectResult{Task: task, Found: signature.Inspection{Path: task.Path, Sig: signature.Signature{Type: signature.Absent}}})
 		}
 		f.step(seen)
 	}
@@ -138,7 +138,7 @@ func (f *follower) userRemoves(prefix string, from, to int) {
 
 func (f *follower) shown() (n int) {
 	f.ix.Ascend("", func(r signature.Record) bool {
-		if r.Shown.Exists() {
+		if r.OnDisk.Exists() {
 			n++
 		}
 		return true
@@ -175,7 +175,7 @@ func TestBrake_I6(t *testing.T) {
 			if len(paths) != 2 || paths[0] != "a001" || by[f.peer.Node] != 99 {
 				f.t.Errorf("listed are %q, %v", paths, by)
 			}
-			if landed := f.core.Landed(); landed[f.peer] != 101 {
+			if landed := f.core.Applied(); landed[f.peer] != 101 {
 				f.t.Errorf("landed is %v: deletions that are held back hold it up", landed)
 			}
 			f.step(Release{})
@@ -375,7 +375,7 @@ func TestBrake_I6(t *testing.T) {
 			f.remove("a", 40, 100)
 			f.wait(10 * time.Second)
 			f.want(60, 60)
-			if lost := f.core.Lost(); len(lost) != 40 || !lost["a039"] {
+			if lost := f.core.RecentlyDeleted(); len(lost) != 40 || !lost["a039"] {
 				f.t.Errorf("lost are %v", lost)
 			}
 			f.make("a", 55, 100)
@@ -404,9 +404,9 @@ func TestBrake_I6(t *testing.T) {
 			f.step(Undo{})
 			f.want(100, 0)
 			r, _ := f.ix.Get("a007")
-			tomb, v := f.links["a007"], r.Listed[0]
-			if len(r.Listed) != 1 || v.Dot.Actor.Node == f.peer.Node || v.Sig.Target != "content 7" || v.Stamp <= tomb.Stamp {
-				f.t.Errorf("listed is %+v after %+v", r.Listed, tomb)
+			tomb, v := f.links["a007"], r.Versions[0]
+			if len(r.Versions) != 1 || v.Dot.Actor.Node == f.peer.Node || v.Sig.Target != "content 7" || v.Stamp <= tomb.Stamp {
+				f.t.Errorf("listed is %+v after %+v", r.Versions, tomb)
 			}
 			f.wait(time.Minute)
 			f.want(100, 0)

@@ -66,7 +66,7 @@ type comparison struct {
 	asked time.Time     // when our sums went out; zero: no answer is due
 	// compared: in this session, with all of our floor; it may be given our knowledge.
 	compared bool
-	since    signature.Knowledge // what it knew then, at least
+	since    signature.VersionVector // what it knew then, at least
 	forced   bool
 	whole    *signature.LeafSet // what the next cut to it must list whole
 	going    *signature.LeafSet // and the one under way
@@ -74,12 +74,12 @@ type comparison struct {
 
 // relisted keeps the digest when what a path lists changes.
 func (c *Core) relisted(old, r signature.Record) {
-	if slices.Equal(old.Listed, r.Listed) {
+	if slices.Equal(old.Versions, r.Versions) {
 		return
 	}
 	leaf := signature.LeafOf(r.Path)
-	was := signature.SumOf(signature.Listing{Path: r.Path, Versions: old.Listed})
-	is := signature.SumOf(signature.Listing{Path: r.Path, Versions: r.Listed})
+	was := signature.SumOf(signature.PathVersions{Path: r.Path, Versions: old.Versions})
+	is := signature.SumOf(signature.PathVersions{Path: r.Path, Versions: r.Versions})
 	c.sums[leaf] = c.sums[leaf].Sub(was).Add(is)
 	c.digest = c.digest.Sub(was).Add(is)
 	delete(c.disputes, r.Path)
@@ -222,16 +222,16 @@ func (c *Core) askFacts() {
 }
 
 // wholeListings adds to a cut the leaves that it must list whole.
-func (c *Core) wholeListings(cut *Cut, whole *signature.LeafSet) {
+func (c *Core) wholeListings(cut *Changeset, whole *signature.LeafSet) {
 	cut.Whole = whole
-	there := make(map[signature.Path]bool, len(cut.Listings))
-	for _, l := range cut.Listings {
+	there := make(map[signature.Path]bool, len(cut.Paths))
+	for _, l := range cut.Paths {
 		there[l.Path] = true
 	}
 	for leaf := range whole.All {
 		c.ix.ByLeaf(leaf, func(p signature.Path) bool {
 			if !there[p] {
-				cut.Listings = append(cut.Listings, signature.Listing{Path: p, Versions: c.get(p).Listed})
+				cut.Paths = append(cut.Paths, signature.PathVersions{Path: p, Versions: c.get(p).Versions})
 			}
 			return true
 		})
@@ -241,9 +241,9 @@ func (c *Core) wholeListings(cut *Cut, whole *signature.LeafSet) {
 // mergeWhole merges the leaves that a cut lists whole: what it does not name, its
 // sender does not list. What neither side can have superseded without the other's
 // knowing is not merged but disputed: a clone, a rollback or a bug.
-func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cut Cut, floor signature.Knowledge, units *takeover, fx *Effects) {
-	theirs := map[signature.Path]signature.Listing{}
-	for _, l := range cut.Listings {
+func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cut Changeset, floor signature.VersionVector, units *takeover, fx *Effects) {
+	theirs := map[signature.Path]signature.PathVersions{}
+	for _, l := range cut.Paths {
 		if cut.Whole.Has(signature.LeafOf(l.Path)) && units.of(l.Path) == merge {
 			theirs[l.Path] = l
 		}
@@ -251,7 +251,7 @@ func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cut Cut, floor s
 	for leaf := range cut.Whole.All {
 		c.ix.ByLeaf(leaf, func(p signature.Path) bool {
 			if _, named := theirs[p]; !named && units.of(p) == merge {
-				theirs[p] = signature.Listing{Path: p}
+				theirs[p] = signature.PathVersions{Path: p}
 			}
 			return true
 		})
@@ -264,7 +264,7 @@ func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cut Cut, floor s
 			continue
 		}
 		delete(c.disputes, p)
-		c.mergeListing(l, cut.Knowledge)
+		c.mergeListing(l, cut.Known)
 	}
 	if c.digest != before {
 		c.headsDue, fx.Save = true, true
@@ -274,15 +274,15 @@ func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cut Cut, floor s
 // disputed looks for a version that one side lists, and the other knows and does not
 // list, though it knows of the path nothing that the first does not know: neither a
 // version that it lists nor a tombstone that it has dropped.
-func (c *Core) disputed(l signature.Listing, cut Cut, floor signature.Knowledge) (signature.Version, bool) {
+func (c *Core) disputed(l signature.PathVersions, cut Changeset, floor signature.VersionVector) (signature.Version, bool) {
 	r := c.get(l.Path)
 	if withoutDisputes {
 		return signature.Version{}, false
 	}
-	if v, odd := missing(r.Listed, l.Versions, cut.Knowledge, cut.Floor); odd && coversListed(c.knowledge, l.Versions) && c.knowledge.CoversAll(cut.Floor) {
+	if v, odd := missing(r.Versions, l.Versions, cut.Known, cut.Pruned); odd && coversListed(c.knowledge, l.Versions) && c.knowledge.CoversAll(cut.Pruned) {
 		return v, true
 	}
-	if v, odd := missing(l.Versions, r.Listed, c.knowledge, floor); odd && coversListed(cut.Knowledge, r.Listed) && cut.Knowledge.CoversAll(floor) {
+	if v, odd := missing(l.Versions, r.Versions, c.knowledge, floor); odd && coversListed(cut.Known, r.Versions) && cut.Known.CoversAll(floor) {
 		return v, true
 	}
 	return signature.Version{}, false
@@ -291,7 +291,7 @@ func (c *Core) disputed(l signature.Listing, cut Cut, floor signature.Knowledge)
 // missing looks in ours for a version that they know and do not list. A tombstone that
 // their floor covers they may have dropped: not all who list it need have been members
 // then.
-func missing(ours, theirs []signature.Version, k, floor signature.Knowledge) (signature.Version, bool) {
+func missing(ours, theirs []signature.Version, k, floor signature.VersionVector) (signature.Version, bool) {
 	for _, v := range ours {
 		if k.Covers(v.Dot) && !lists(theirs, v.Dot) && (v.Sig.Exists() || !floor.Covers(v.Dot)) {
 			return v, true
@@ -304,7 +304,7 @@ func lists(vs []signature.Version, d signature.Dot) bool {
 	return slices.ContainsFunc(vs, func(v signature.Version) bool { return v.Dot == d })
 }
 
-func coversListed(k signature.Knowledge, vs []signature.Version) bool {
+func coversListed(k signature.VersionVector, vs []signature.Version) bool {
 	return !slices.ContainsFunc(vs, func(v signature.Version) bool { return !k.Covers(v.Dot) })
 }
 

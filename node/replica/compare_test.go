@@ -16,7 +16,7 @@ type duo struct {
 	core  [2]*Core
 	ix    [2]*index.Memory
 	node  [2]signature.NodeID
-	cuts  []Cut
+	cuts  []Changeset
 	alarm []Notice
 	queue []func()
 }
@@ -35,19 +35,19 @@ func duoVersion(d signature.Dot, text string) signature.Version {
 }
 
 // side makes one of the cores over what it lists. Its disk shows nothing.
-func (d *duo) side(i int, a signature.Actor, k signature.Knowledge, listed map[signature.Path]signature.Version) {
+func (d *duo) side(i int, a signature.Actor, k signature.VersionVector, listed map[signature.Path]signature.Version) {
 	d.ix[i] = index.NewMemory()
 	for p, v := range listed {
-		d.ix[i].Put(signature.Record{Path: p, Listed: []signature.Version{v}})
+		d.ix[i].Put(signature.Record{Path: p, Versions: []signature.Version{v}})
 	}
 	d.node[i] = a.Node
-	d.core[i] = New(Config{Self: a}, d.ix[i], Start{Seq: k[a], Knowledge: k})
+	d.core[i] = New(Config{Self: a}, d.ix[i], Start{Seq: k[a], Known: k})
 }
 
 func (d *duo) up() {
 	for i := range d.core {
 		o := d.core[1-i]
-		d.send(i, PeerUp{ID: d.node[1-i], Known: o.Knowledge().Clone(), Landed: o.Landed(), Digest: o.Digest()})
+		d.send(i, PeerUp{ID: d.node[1-i], Known: o.Known().Clone(), Applied: o.Applied(), Digest: o.Digest()})
 	}
 	d.run()
 }
@@ -76,13 +76,13 @@ func (d *duo) take(i int, ev Event) {
 	for range fx.Acks {
 		d.send(to, Acked{ID: d.node[i], OK: true})
 	}
-	for _, c := range fx.Cuts {
-		d.cuts = append(d.cuts, c.Cut)
-		d.send(to, CutIn{From: d.node[i], Cut: c.Cut})
+	for _, c := range fx.Changesets {
+		d.cuts = append(d.cuts, c.Changeset)
+		d.send(to, ChangesetIn{From: d.node[i], Changeset: c.Changeset})
 	}
 	if fx.Heads {
 		c := d.core[i]
-		d.send(to, HeadIn{ID: d.node[i], Known: c.Knowledge().Clone(), Landed: c.Landed(), Digest: c.Digest()})
+		d.send(to, HeadIn{ID: d.node[i], Known: c.Known().Clone(), Applied: c.Applied(), Digest: c.Digest()})
 	}
 	for _, s := range fx.Sums {
 		d.send(to, Sums{From: d.node[i], Sums: s.Sums})
@@ -101,7 +101,7 @@ func (d *duo) tick(after time.Duration) {
 func (d *duo) lists(i int, p signature.Path) string {
 	var dots []string
 	r, _ := d.ix[i].Get(p)
-	for _, v := range r.Listed {
+	for _, v := range r.Versions {
 		dots = append(dots, v.Dot.String())
 	}
 	return strings.Join(dots, " ")
@@ -122,23 +122,23 @@ func TestComparisonFindsWhatWasNotSent(t *testing.T) {
 	dot := func(seq uint64) signature.Dot { return signature.Dot{Actor: duoA, Seq: seq} }
 	d := &duo{t: t, now: epoch}
 	same := duoVersion(dot(1), "same")
-	d.side(0, duoA, signature.Knowledge{duoA: 3}, map[signature.Path]signature.Version{"same": same, "p": duoVersion(dot(3), "new")})
-	d.side(1, duoB, signature.Knowledge{duoA: 2}, map[signature.Path]signature.Version{"same": same, "p": duoVersion(dot(2), "old")})
+	d.side(0, duoA, signature.VersionVector{duoA: 3}, map[signature.Path]signature.Version{"same": same, "p": duoVersion(dot(3), "new")})
+	d.side(1, duoB, signature.VersionVector{duoA: 2}, map[signature.Path]signature.Version{"same": same, "p": duoVersion(dot(2), "old")})
 	// A is told of more than B knows, so that it sends no cut.
-	d.step(0, PeerUp{ID: duoB.Node, Known: signature.Knowledge{duoA: 3}})
-	d.step(0, HeadIn{ID: duoB.Node, Known: signature.Knowledge{duoA: 2}, Digest: d.core[1].Digest()})
-	d.step(1, PeerUp{ID: duoA.Node, Known: signature.Knowledge{duoA: 3}, Digest: d.core[0].Digest()})
+	d.step(0, PeerUp{ID: duoB.Node, Known: signature.VersionVector{duoA: 3}})
+	d.step(0, HeadIn{ID: duoB.Node, Known: signature.VersionVector{duoA: 2}, Digest: d.core[1].Digest()})
+	d.step(1, PeerUp{ID: duoA.Node, Known: signature.VersionVector{duoA: 3}, Digest: d.core[0].Digest()})
 	if got := d.lists(1, "p"); got != dot(2).String() {
 		t.Fatalf("B lists %q before any comparison: this test shows nothing", got)
 	}
 	d.step(1, Compare{})
 	d.wantSame("p", dot(3))
-	if !d.core[0].Knowledge().Equal(d.core[1].Knowledge()) || d.core[0].Digest() != d.core[1].Digest() || len(d.alarm) > 0 {
-		t.Errorf("knowledge %v and %v, digests %x and %x, alarms %v", d.core[0].Knowledge(), d.core[1].Knowledge(), d.core[0].Digest(), d.core[1].Digest(), d.alarm)
+	if !d.core[0].Known().Equal(d.core[1].Known()) || d.core[0].Digest() != d.core[1].Digest() || len(d.alarm) > 0 {
+		t.Errorf("knowledge %v and %v, digests %x and %x, alarms %v", d.core[0].Known(), d.core[1].Known(), d.core[0].Digest(), d.core[1].Digest(), d.alarm)
 	}
 	for _, c := range d.cuts {
-		if len(c.Listings) != 1 || c.Whole == nil || c.Whole.Count() != 1 {
-			t.Errorf("a cut of %d listings, leaves %v", len(c.Listings), c.Whole)
+		if len(c.Paths) != 1 || c.Whole == nil || c.Whole.Count() != 1 {
+			t.Errorf("a cut of %d listings, leaves %v", len(c.Paths), c.Whole)
 		}
 	}
 }
@@ -147,8 +147,8 @@ func TestComparisonFindsWhatWasNotSent(t *testing.T) {
 func TestComparisonEveryFewMinutes(t *testing.T) {
 	d := &duo{t: t, now: epoch}
 	v := duoVersion(signature.Dot{Actor: duoA, Seq: 1}, "x")
-	d.side(0, duoA, signature.Knowledge{duoA: 1}, map[signature.Path]signature.Version{"p": v})
-	d.side(1, duoB, signature.Knowledge{duoA: 1}, map[signature.Path]signature.Version{"p": v})
+	d.side(0, duoA, signature.VersionVector{duoA: 1}, map[signature.Path]signature.Version{"p": v})
+	d.side(1, duoB, signature.VersionVector{duoA: 1}, map[signature.Path]signature.Version{"p": v})
 	d.up()
 	d.tick(time.Hour)
 	if n := d.core[0].Counters().Comparisons + d.core[1].Counters().Comparisons; n != 0 {
@@ -171,7 +171,7 @@ func TestComparisonEveryFewMinutes(t *testing.T) {
 func TestEqualKnowledgeDifferentListings_I2_I11(t *testing.T) {
 	dot := func(seq uint64) signature.Dot { return signature.Dot{Actor: duoA, Seq: seq} }
 	d := &duo{t: t, now: epoch}
-	k := signature.Knowledge{duoA: 9}
+	k := signature.VersionVector{duoA: 9}
 	d.side(0, duoA, k, map[signature.Path]signature.Version{"p": duoVersion(dot(4), "a"), "only": duoVersion(dot(6), "x")})
 	d.side(1, duoB, k, map[signature.Path]signature.Version{"p": duoVersion(dot(5), "b")})
 	d.up()
@@ -198,7 +198,7 @@ func TestEqualKnowledgeDifferentListings_I2_I11(t *testing.T) {
 	for i, p := range []signature.Path{"p", "only"} {
 		v := duoVersion(dot(uint64(10+i)), "edited")
 		r, _ := d.ix[0].Get(p)
-		r.Listed = []signature.Version{v}
+		r.Versions = []signature.Version{v}
 		d.core[0].put(r)
 		d.core[0].seq, d.core[0].knowledge[duoA] = v.Dot.Seq, v.Dot.Seq
 	}
@@ -220,18 +220,18 @@ func TestFloorGrowsDuringComparison_I1(t *testing.T) {
 	for _, taken := range []bool{true, false} {
 		ix := index.NewMemory()
 		v := duoVersion(signature.Dot{Actor: duoA, Seq: 1}, "x")
-		ix.Put(signature.Record{Path: "p", Listed: []signature.Version{v}})
-		c := New(Config{Self: duoA}, ix, Start{Seq: 1, Knowledge: signature.Knowledge{duoA: 1}})
+		ix.Put(signature.Record{Path: "p", Versions: []signature.Version{v}})
+		c := New(Config{Self: duoA}, ix, Start{Seq: 1, Known: signature.VersionVector{duoA: 1}})
 		b, third := duoB.Node, signature.Actor{Node: signature.NodeID{3}, Incarnation: 1}
 		now := epoch
 		var sums, cuts int
-		step := func(ev Event) (last Cut) {
+		step := func(ev Event) (last Changeset) {
 			now = now.Add(10 * time.Millisecond)
 			fx := c.Step(now, ev)
 			sums += len(fx.Sums)
-			cuts += len(fx.Cuts)
-			for _, cut := range fx.Cuts {
-				last = cut.Cut
+			cuts += len(fx.Changesets)
+			for _, cut := range fx.Changesets {
+				last = cut.Changeset
 			}
 			return last
 		}
@@ -242,7 +242,7 @@ func TestFloorGrowsDuringComparison_I1(t *testing.T) {
 		theirs := &signature.Sums{}
 		theirs[signature.LeafOf("p")] = signature.Sum{1}
 		step(Sums{From: b, Sums: theirs})
-		step(CutIn{From: third.Node, Cut: Cut{Knowledge: signature.Knowledge{third: 5}, Floor: signature.Knowledge{third: 5}}})
+		step(ChangesetIn{From: third.Node, Changeset: Changeset{Known: signature.VersionVector{third: 5}, Pruned: signature.VersionVector{third: 5}}})
 		if sums != 1 {
 			t.Errorf("taken %v: %d comparisons of a peer that the floor has outgrown", taken, sums)
 		}
@@ -250,7 +250,7 @@ func TestFloorGrowsDuringComparison_I1(t *testing.T) {
 		var differ signature.LeafSet
 		differ.Put(signature.LeafOf("p"))
 		cut := step(Differ{From: b, Leaves: differ})
-		if cuts != 2 || cut.Whole == nil || !cut.Whole.Has(signature.LeafOf("p")) || cut.Floor[third] != 5 {
+		if cuts != 2 || cut.Whole == nil || !cut.Whole.Has(signature.LeafOf("p")) || cut.Pruned[third] != 5 {
 			t.Errorf("taken %v: %d cuts, the last %+v", taken, cuts, cut)
 		}
 	}
@@ -260,22 +260,22 @@ func TestFloorGrowsDuringComparison_I1(t *testing.T) {
 func TestFloorGrowsDuringWholeCut_I1(t *testing.T) {
 	ix := index.NewMemory()
 	v := duoVersion(signature.Dot{Actor: duoA, Seq: 1}, "x")
-	ix.Put(signature.Record{Path: "p", Listed: []signature.Version{v}})
-	c := New(Config{Self: duoA}, ix, Start{Seq: 1, Knowledge: signature.Knowledge{duoA: 1}})
+	ix.Put(signature.Record{Path: "p", Versions: []signature.Version{v}})
+	c := New(Config{Self: duoA}, ix, Start{Seq: 1, Known: signature.VersionVector{duoA: 1}})
 	third := signature.Actor{Node: signature.NodeID{3}, Incarnation: 1}
-	c.Step(epoch, PeerUp{ID: duoB.Node, Known: signature.Knowledge{duoA: 1}, Digest: c.Digest()})
+	c.Step(epoch, PeerUp{ID: duoB.Node, Known: signature.VersionVector{duoA: 1}, Digest: c.Digest()})
 	theirs := &signature.Sums{}
 	theirs[signature.LeafOf("p")] = signature.Sum{1}
-	if fx := c.Step(epoch, Sums{From: duoB.Node, Sums: theirs}); len(fx.Cuts) != 1 || fx.Cuts[0].Cut.Whole == nil {
-		t.Fatalf("cuts %+v", fx.Cuts)
+	if fx := c.Step(epoch, Sums{From: duoB.Node, Sums: theirs}); len(fx.Changesets) != 1 || fx.Changesets[0].Changeset.Whole == nil {
+		t.Fatalf("cuts %+v", fx.Changesets)
 	}
-	c.Step(epoch, CutIn{From: third.Node, Cut: Cut{Knowledge: signature.Knowledge{third: 5}, Floor: signature.Knowledge{third: 5}}})
+	c.Step(epoch, ChangesetIn{From: third.Node, Changeset: Changeset{Known: signature.VersionVector{third: 5}, Pruned: signature.VersionVector{third: 5}}})
 	fx := c.Step(epoch, Acked{ID: duoB.Node})
 	if len(fx.Sums) != 1 {
 		t.Fatalf("%d comparisons after the cut was not taken in", len(fx.Sums))
 	}
 	fx = c.Step(epoch, Differ{From: duoB.Node})
-	if len(fx.Cuts) != 1 || fx.Cuts[0].Cut.Whole == nil {
-		t.Errorf("cuts %+v", fx.Cuts)
+	if len(fx.Changesets) != 1 || fx.Changesets[0].Changeset.Whole == nil {
+		t.Errorf("cuts %+v", fx.Changesets)
 	}
 }

@@ -52,7 +52,7 @@ func (c *Core) settleConflicts(now time.Time, fx *Effects, wake *wakeup) {
 		if !k.noticed && !k.merges {
 			k.noticed = true
 			c.count.Conflicts++
-			fx.Notices = append(fx.Notices, Notice{Kind: NoticeConflict, Path: p, Text: fmt.Sprintf("%d versions", len(distinct(r.Listed)))})
+			fx.Notices = append(fx.Notices, Notice{Kind: NoticeConflict, Path: p, Text: fmt.Sprintf("%d versions", len(distinct(r.Versions)))})
 		}
 		if k.rests && !k.late {
 			if late := k.since.Add(mergeWait); late.After(now) {
@@ -63,7 +63,7 @@ func (c *Core) settleConflicts(now time.Time, fx *Effects, wake *wakeup) {
 			}
 		}
 		due := k.since.Add(verdictWait + time.Duration(c.before(r))*patience)
-		if !k.merges && mayBeOldCopy(r.Listed) {
+		if !k.merges && mayBeOldCopy(r.Versions) {
 			due = due.Add(patience)
 		}
 		ours := c.mayAuthor() && !c.untold(p) && (c.pending.all[p] == nil || k.rests) && !c.applying[p] && !k.storing
@@ -84,7 +84,7 @@ func (c *Core) settleConflicts(now time.Time, fx *Effects, wake *wakeup) {
 // first does not decide: it may be cut off from a content, or its path be blocked.
 func (c *Core) before(r signature.Record) (n int) {
 	author := func(id signature.NodeID) bool {
-		return slices.ContainsFunc(r.Listed, func(v signature.Version) bool { return v.Dot.Actor.Node == id })
+		return slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Dot.Actor.Node == id })
 	}
 	self := c.cfg.Self.Node
 	mine := author(self)
@@ -94,7 +94,7 @@ func (c *Core) before(r signature.Record) (n int) {
 		case theirs != mine && mine:
 		case theirs && (!mine || id.Compare(self) < 0):
 			n++
-		case !theirs && id.Compare(self) < 0 && slices.ContainsFunc(r.Listed, func(v signature.Version) bool { return p.landed.Covers(v.Dot) }):
+		case !theirs && id.Compare(self) < 0 && slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return p.landed.Covers(v.Dot) }):
 			n++
 		}
 	}
@@ -111,7 +111,7 @@ func (c *Core) settle(now time.Time, p signature.Path, r signature.Record, k *co
 	k.fetch = FetchItem{}
 	u := c.rule(r, t)
 	if u.merged && !withoutLosers {
-		if s := c.staged[p]; u.sig.Type == signature.File && u.sig.Size > 0 && !r.Shown.SameContent(u.sig) && s.hash != u.sig.Hash {
+		if s := c.staged[p]; u.sig.Type == signature.File && u.sig.Size > 0 && !r.OnDisk.SameContent(u.sig) && s.hash != u.sig.Hash {
 			// Who has made it may replace it before it has heard of the verdict: then nobody had it.
 			k.fetch = FetchItem{Path: p, Dot: u.of.Dot, Hash: u.sig.Hash, Size: u.sig.Size}
 			if k.retry.After(now) {
@@ -122,12 +122,12 @@ func (c *Core) settle(now time.Time, p signature.Path, r signature.Record, k *co
 		c.verdict(r, t, u, fx)
 		return
 	}
-	for _, v := range distinct(r.Listed) {
+	for _, v := range distinct(r.Versions) {
 		if withoutLosers {
 			break
 		}
 		// What is shown first loses, too, where only another side has changed the content.
-		shown := v.Dot == t.Version.Dot && t.Form == signature.Plain || v.Sig.SameContent(r.Shown)
+		shown := v.Dot == t.Version.Dot && t.Form == signature.Plain || v.Sig.SameContent(r.OnDisk)
 		if shown && (t.Form != signature.Plain || u.sig.SameContent(t.Sig)) || k.have[v.Sig.Hash] {
 			continue
 		}
@@ -176,12 +176,12 @@ func linkKey(v signature.Version) signature.Hash {
 // the version whose content it chose: with a stamp of its own it could show one that
 // an edit it met had already replaced.
 func (c *Core) verdict(r signature.Record, t target, u ruling, fx *Effects) {
-	v := signature.Version{Sig: u.sig, Stamp: u.of.Stamp, Case: caseOf(r.Listed)}
+	v := signature.Version{Sig: u.sig, Stamp: u.of.Stamp, Case: caseOf(r.Versions)}
 	if withoutVerdictStamp {
-		v.Stamp = r.Listed[0].Stamp + int64(verdictWait)
+		v.Stamp = r.Versions[0].Stamp + int64(verdictWait)
 	}
-	if v.Sig.Type != signature.Folder && !v.Sig.Kept.Set {
-		v.Sig.Kept = keptBy(r.Listed)
+	if v.Sig.Type != signature.Folder && !v.Sig.FormerFolder.Set {
+		v.Sig.FormerFolder = keptBy(r.Versions)
 	}
 	if v.Sig.Linkable() && !withoutVerdictGroup {
 		v.Sig.Group = groupName(u.of) // whoever links with what was chosen means this
@@ -189,13 +189,13 @@ func (c *Core) verdict(r signature.Record, t target, u ruling, fx *Effects) {
 	c.seq++
 	v.Dot = signature.Dot{Actor: c.cfg.Self, Seq: c.seq}
 	c.knowledge[c.cfg.Self] = c.seq
-	n := len(distinct(r.Listed))
+	n := len(distinct(r.Versions))
 	if holds(r, t) && v.Sig.Bare() == t.Sig {
-		r.Held = signature.Held{Version: v, Form: signature.Plain}
-	} else if r.Held.Form == signature.Plain && r.Shown.SameContent(v.Sig) {
-		r.Held.Version = butForLinks(v) // its facts are still to be applied
+		r.Applied = signature.Applied{Version: v, Form: signature.Plain}
+	} else if r.Applied.Form == signature.Plain && r.OnDisk.SameContent(v.Sig) {
+		r.Applied.Version = butForLinks(v) // its facts are still to be applied
 	}
-	r.Listed = []signature.Version{v}
+	r.Versions = []signature.Version{v}
 	c.put(r)
 	c.count.VersionsMade++
 	c.count.Verdicts++
@@ -210,23 +210,23 @@ func (c *Core) verdict(r signature.Record, t target, u ruling, fx *Effects) {
 }
 
 // keptBy are the folder facts that one must keep which replaces all these versions.
-func keptBy(listed []signature.Version) signature.Kept {
+func keptBy(listed []signature.Version) signature.FormerFolder {
 	for _, w := range listed {
-		if w.Sig.Kept.Set {
-			return w.Sig.Kept
+		if w.Sig.FormerFolder.Set {
+			return w.Sig.FormerFolder
 		}
 		if w.Sig.Type == signature.Folder {
-			return signature.Kept{Set: true, Facts: w.Sig.Facts}
+			return signature.FormerFolder{Set: true, Metadata: w.Sig.Metadata}
 		}
 	}
-	return signature.Kept{}
+	return signature.FormerFolder{}
 }
 
 // caseOf names a decision: the digest of the dots it is about. One about a version for which
 // others have forgone a content says so as well: whoever comes back with that has not heard of it.
 func caseOf(listed []signature.Version) (id signature.Case) {
 	if forgone(listed) {
-		return signature.Forgone
+		return signature.Overriding
 	}
 	dots := make([]signature.Dot, 0, len(listed))
 	for _, v := range listed {

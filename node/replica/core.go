@@ -45,36 +45,36 @@ const (
 // Start is what a Core goes on from.
 type Start struct {
 	Seq       uint64 // the highest that may have been used
-	Knowledge signature.Knowledge
-	Floor     signature.Knowledge                      // as Core.Floor was
-	Members   map[signature.NodeID]signature.Knowledge // as Core.Members were, without those that left
-	Others    []signature.NodeID                       // all that this node has ever met; each may have the tree
-	Left      []signature.NodeID                       // that an operator has taken out
-	Ledger    []LedgerEntry
-	Unseen    bool                // the index knows nothing of the disk: it is scanned before anything is fetched or applied
-	Adrift    Adrift              // what it says of the disk need not hold; likewise
-	Join      []signature.NodeID  // whom a node without memory must learn from before it may author
-	Batch     uint64              // the latest that an earlier Core has asked for
-	Disowned  signature.Knowledge // earlier actors of this node whose dots beyond may have been used twice
+	Known     signature.VersionVector
+	Pruned    signature.VersionVector                      // as Core.Floor was
+	Members   map[signature.NodeID]signature.VersionVector // as Core.Members were, without those that left
+	Others    []signature.NodeID                           // all that this node has ever met; each may have the tree
+	Removed   []signature.NodeID                           // that an operator has taken out
+	Journal   []JournalEntry
+	Unscanned bool                    // the index knows nothing of the disk: it is scanned before anything is fetched or applied
+	Mismatch  Mismatch                // what it says of the disk need not hold; likewise
+	Join      []signature.NodeID      // whom a node without memory must learn from before it may author
+	Batch     uint64                  // the latest that an earlier Core has asked for
+	Disowned  signature.VersionVector // earlier actors of this node whose dots beyond may have been used twice
 	Brake     BrakeState
 	Units     []UnitRecord  // as Core.Units were
 	Points    []PointRecord // as Core.Points were
-	Past      Past          // nil: none
+	History   History       // nil: none
 }
 
 // Counters count since the Core was made.
 type Counters struct {
 	// FolderVersionsMade are those by which nothing but a folder's mtime changed;
 	// VersionsMade are all others.
-	VersionsMade, FolderVersionsMade                  uint64
-	RecordsSent, RecordsReceived, RecordsApplied      uint64
-	ContentsReceived, BytesReceived                   uint64
-	Looks, Applies, Echoes, EchoesSuppressed          uint64
-	Conflicts, Verdicts, Fetches, CutsSent, CutsTaken uint64
-	Comparisons                                       uint64 // begun here
-	TombstonesDropped                                 uint64
-	Relics                                            uint64 // old copies of newcomers that were refused here
-	Splits, UnitVerdicts, Swaps                       uint64 // of units: found, decided and carried out here
+	VersionsMade, FolderVersionsMade                               uint64
+	RecordsSent, RecordsReceived, RecordsApplied                   uint64
+	ContentsReceived, BytesReceived                                uint64
+	Inspections, Applies, Echoes, EchoesSuppressed                 uint64
+	Conflicts, Verdicts, Fetches, ChangesetsSent, ChangesetsMerged uint64
+	Comparisons                                                    uint64 // begun here
+	TombstonesDropped                                              uint64
+	OldCopies                                                      uint64 // old copies of newcomers that were refused here
+	Splits, UnitVerdicts, Swaps                                    uint64 // of units: found, decided and carried out here
 }
 
 // Core decides for one tree. It is not safe for concurrent use: one goroutine
@@ -84,22 +84,22 @@ type Core struct {
 	ix  Index
 
 	seq       uint64
-	knowledge signature.Knowledge
+	knowledge signature.VersionVector
 	sums      signature.Sums // of what is listed
 	digest    signature.Sum  // their total
 	disputes  map[signature.Path]Dispute
 	unlisted  map[signature.Path]bool // folders that are implied, and have no facts
 	asks      bool                    // a peer may not have heard of them
-	floor     signature.Knowledge     // of dropped tombstones
-	members   map[signature.NodeID]signature.Knowledge
+	floor     signature.VersionVector // of dropped tombstones
+	members   map[signature.NodeID]signature.VersionVector
 	reap      reaping
-	join      map[signature.NodeID]bool      // to be learned from before anything is authored
-	unborn    map[signature.Path]likeness    // no version could be made of what stands there
-	unseen    unseen                         // nothing is fetched or applied before the disk was looked through
-	drift     drift                          // nor is the index believed
-	ledger    map[signature.Path]LedgerEntry // what our hand may have done, and no look has told yet
-	shaken    map[signature.Path]bool        // folders in which a crash cut it short
-	displaced map[signature.Path]*displaced  // of ledger: whether the conflict store has what was there
+	join      map[signature.NodeID]bool       // to be learned from before anything is authored
+	unborn    map[signature.Path]likeness     // no version could be made of what stands there
+	unseen    unseen                          // nothing is fetched or applied before the disk was looked through
+	drift     drift                           // nor is the index believed
+	ledger    map[signature.Path]JournalEntry // what our hand may have done, and no look has told yet
+	shaken    map[signature.Path]bool         // folders in which a crash cut it short
+	displaced map[signature.Path]*displaced   // of ledger: whether the conflict store has what was there
 
 	told map[signature.Path]int64 // when an event told of a path that was not looked at since
 
@@ -126,8 +126,8 @@ type Core struct {
 	pending   pendings // what is shown first is not held
 	retry     map[signature.Path]retryState
 	applying  map[signature.Path]bool
-	amending  map[inode]bool                 // whose facts the apply under way sets in place
-	beside    map[signature.Path]LedgerEntry // what the apply under way changes besides its targets
+	amending  map[inode]bool                  // whose facts the apply under way sets in place
+	beside    map[signature.Path]JournalEntry // what the apply under way changes besides its targets
 	staged    map[signature.Path]stagedContent
 	batchUse  map[uint64]int               // staged contents of a batch still needed
 	fetching  map[signature.Path]time.Time // since when
@@ -140,7 +140,7 @@ type Core struct {
 	linked    map[signature.Dot]map[signature.Path]bool // paths whose first version names that group
 	conflicts map[signature.Path]*conflict
 	relics    map[signature.Path]bool // that were brought just now, and may be old copies
-	past      Past
+	past      History
 	landings  map[signature.NodeID][]landing // of others, the latest last
 	landedAt  map[signature.NodeID]landing   // what they had landed when this life began
 	local     map[signature.Path]bool        // receive-only: changed here
@@ -160,9 +160,9 @@ type Core struct {
 	first  firstMerge
 
 	units   map[string]*splitUnit
-	crowded bool                                     // units are more than are remembered, and it was said
-	lost    map[signature.NodeID]bool                // nothing is heard of these
-	parted  map[signature.NodeID]signature.Knowledge // what a node knew when its session ended
+	crowded bool                                         // units are more than are remembered, and it was said
+	lost    map[signature.NodeID]bool                    // nothing is heard of these
+	parted  map[signature.NodeID]signature.VersionVector // what a node knew when its session ended
 	late    map[signature.NodeID][]lagMark
 	others  map[signature.NodeID]bool // these were met, and may have the tree without having told of it
 	left    map[signature.NodeID]bool // these are none, or no more
@@ -217,8 +217,8 @@ func New(cfg Config, ix Index, s Start) *Core {
 		cfg.Ignored = func(signature.Path, bool) bool { return false }
 	}
 	c := &Core{
-		cfg: cfg, ix: ix, seq: s.Seq, knowledge: s.Knowledge.Clone(), nextBatch: s.Batch,
-		ledger:    map[signature.Path]LedgerEntry{},
+		cfg: cfg, ix: ix, seq: s.Seq, knowledge: s.Known.Clone(), nextBatch: s.Batch,
+		ledger:    map[signature.Path]JournalEntry{},
 		shaken:    map[signature.Path]bool{},
 		displaced: map[signature.Path]*displaced{},
 		told:      map[signature.Path]int64{},
@@ -237,7 +237,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 		retry:     map[signature.Path]retryState{},
 		applying:  map[signature.Path]bool{},
 		amending:  map[inode]bool{},
-		beside:    map[signature.Path]LedgerEntry{},
+		beside:    map[signature.Path]JournalEntry{},
 		staged:    map[signature.Path]stagedContent{},
 		batchUse:  map[uint64]int{},
 		fetching:  map[signature.Path]time.Time{},
@@ -258,18 +258,18 @@ func New(cfg Config, ix Index, s Start) *Core {
 		brake:     newBrake(cfg.Brake, s.Brake),
 		barred:    map[signature.Path]bool{},
 		still:     map[signature.Path]bool{},
-		floor:     s.Floor.Clone(),
+		floor:     s.Pruned.Clone(),
 		members:   cloneMembers(s.Members),
 		reap:      reaping{due: true, all: true},
 		join:      map[signature.NodeID]bool{},
 		unborn:    map[signature.Path]likeness{},
 
 		authorities: map[string]Authority{}, doubts: map[string]bool{}, terms: map[string]term{},
-		unseen: unseen{is: s.Unseen || s.Adrift != (Adrift{})}, drift: newDrift(s.Adrift),
-		points: points{units: map[string]*pointUnit{}, deferred: map[signature.NodeID]Cut{}, rereads: map[signature.Path]bool{}},
+		unseen: unseen{is: s.Unscanned || s.Mismatch != (Mismatch{})}, drift: newDrift(s.Mismatch),
+		points: points{units: map[string]*pointUnit{}, deferred: map[signature.NodeID]Changeset{}, rereads: map[signature.Path]bool{}},
 		units:  map[string]*splitUnit{},
 		lost:   map[signature.NodeID]bool{},
-		parted: map[signature.NodeID]signature.Knowledge{},
+		parted: map[signature.NodeID]signature.VersionVector{},
 		late:   map[signature.NodeID][]lagMark{},
 		others: map[signature.NodeID]bool{},
 		left:   map[signature.NodeID]bool{},
@@ -283,11 +283,11 @@ func New(cfg Config, ix Index, s Start) *Core {
 	for _, id := range s.Others {
 		c.others[id] = true
 	}
-	for _, id := range s.Left {
+	for _, id := range s.Removed {
 		c.left[id] = true
 	}
-	if c.past = s.Past; c.past == nil {
-		c.past = Formers{}
+	if c.past = s.History; c.past == nil {
+		c.past = MemoryHistory{}
 	}
 	for id, landed := range s.Members {
 		if c.knowledge.CoversAll(landed) { // so it did not know of anything that has replaced what is listed here
@@ -295,7 +295,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 		}
 	}
 	c.disown(s.Disowned)
-	for _, e := range s.Ledger {
+	for _, e := range s.Journal {
 		c.ledger[e.Path] = e
 		c.dirty.by(e.Path, time.Time{})
 		if parent, ok := e.Path.Parent(); ok {
@@ -313,7 +313,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 		c.regroup(signature.Record{}, r)
 		c.relisted(signature.Record{}, r)
 		c.brake.changed(signature.Record{}, r)
-		if c.ignored(r) || r.Held.Form == signature.Local || lacks(r) || len(r.Listed) != 1 || r.Held.Version.Dot != r.Listed[0].Dot || r.Held.Form != signature.Plain {
+		if c.ignored(r) || r.Applied.Form == signature.Local || lacks(r) || len(r.Versions) != 1 || r.Applied.Version.Dot != r.Versions[0].Dot || r.Applied.Form != signature.Plain {
 			paths = append(paths, r.Path)
 		}
 		return true
@@ -331,8 +331,8 @@ func New(cfg Config, ix Index, s Start) *Core {
 // Seq is the highest seq that this actor has used.
 func (c *Core) Seq() uint64 { return c.seq }
 
-// Knowledge is what was taken in. The caller must not change it.
-func (c *Core) Knowledge() signature.Knowledge { return c.knowledge }
+// Known is what was taken in. The caller must not change it.
+func (c *Core) Known() signature.VersionVector { return c.knowledge }
 
 // Step takes in one event and says what shall be done.
 func (c *Core) Step(now time.Time, ev Event) Effects {
@@ -353,24 +353,24 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 		if ev.Path == "" && !(ev.Early && c.drift.Is) {
 			c.scannedAll(now)
 		}
-	case Looked:
+	case Inspected:
 		c.looked(now, ev, &fx)
 	case PeerUp:
 		if p := c.peers[ev.ID]; withoutNewSession && p != nil {
 			break
 		}
-		p := &peer{known: ev.Known.Clone(), told: ev.Known.Clone(), brings: ev.Known.Clone(), landed: ev.Landed.Clone(), receiveOnly: ev.ReceiveOnly, noPoints: ev.NoPoints}
+		p := &peer{known: ev.Known.Clone(), told: ev.Known.Clone(), brings: ev.Known.Clone(), landed: ev.Applied.Clone(), receiveOnly: ev.ReceiveOnly, noPoints: ev.NoPoints}
 		delete(c.points.deferred, ev.ID)
 		p.cmp.head = ev.Digest
-		c.claims(p, ev.Known, ev.Landed)
-		c.hadLanded(ev.ID, ev.Known, ev.Landed)
+		c.claims(p, ev.Known, ev.Applied)
+		c.hadLanded(ev.ID, ev.Known, ev.Applied)
 		c.peers[ev.ID] = p
 		c.asks = true
 		for _, m := range c.notHere {
 			delete(m, ev.ID)
 		}
 		if _, member := c.members[ev.ID]; !member && !withoutMeeting {
-			c.members[ev.ID], fx.Save = signature.Knowledge{}, true // until what it says counts, it has landed nothing
+			c.members[ev.ID], fx.Save = signature.VersionVector{}, true // until what it says counts, it has landed nothing
 		}
 		delete(c.left, ev.ID)
 		c.met(ev.ID)
@@ -390,9 +390,9 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 		}
 	case HeadIn:
 		c.headIn(ev)
-	case CutIn:
+	case ChangesetIn:
 		if c.landsPoint() {
-			c.points.deferred[ev.From] = ev.Cut
+			c.points.deferred[ev.From] = ev.Changeset
 		} else {
 			c.cutIn(now, ev, &fx)
 		}
@@ -410,10 +410,10 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 		c.sumsIn(now, ev, &fx)
 	case Differ:
 		c.differIn(now, ev)
-	case Gone:
+	case NodeRemoved:
 		c.leave(ev.ID)
 		c.teachesNothing(now, ev.ID)
-	case Alone:
+	case JoinAlone:
 		c.joined(now)
 	case Compare:
 		for _, p := range c.peers {
@@ -428,17 +428,17 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 		c.undo(now, &fx)
 	case Accept:
 		c.accept(now, ev, &fx)
-	case Gates:
-		c.setGates(ev.Shut)
+	case BlockUnits:
+		c.setGates(ev.Reasons)
 	case Authorities:
 		c.setAuthority(now, ev, &fx)
 	case TermBegun:
 		c.termBegun(now, ev, &fx)
 	case Quiesce:
 		c.quiesce(ev)
-	case Spoilt:
+	case Repair:
 		c.spoilt(ev, &fx)
-	case Lost:
+	case Unreachable:
 		c.lose(ev, &fx)
 	case Decided:
 		c.decided(now, ev, &fx)
@@ -454,7 +454,7 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 		c.stopped(now, ev, &fx)
 	case Reread:
 		c.reread(ev)
-	case Stay:
+	case PausePoints:
 		if u := c.points.units[ev.Unit]; u != nil {
 			u.stays = ev.On
 		}
@@ -520,8 +520,8 @@ func (c *Core) get(p signature.Path) signature.Record {
 func (c *Core) put(r signature.Record) {
 	old := c.get(r.Path)
 	was, is := listedAlive(old), listedAlive(r)
-	if len(r.Listed) == 0 && r.Held.Form != signature.Local && !r.Shown.Exists() {
-		r.Held, r.Shown, r.Mark = signature.Held{}, signature.Signature{}, signature.StatMark{} // all of it is over
+	if len(r.Versions) == 0 && r.Applied.Form != signature.Local && !r.OnDisk.Exists() {
+		r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{} // all of it is over
 	}
 	c.ix.Put(r)
 	c.countFirstMerge(old, r)
@@ -529,9 +529,9 @@ func (c *Core) put(r signature.Record) {
 	c.regroup(old, r)
 	c.relisted(old, r)
 	c.brake.changed(old, r)
-	if old.Shown.Hash != r.Shown.Hash || old.Held.Form != r.Held.Form {
-		c.pending.sourceMoved(old.Shown.Hash)
-		c.pending.sourceMoved(r.Shown.Hash)
+	if old.OnDisk.Hash != r.OnDisk.Hash || old.Applied.Form != r.Applied.Form {
+		c.pending.sourceMoved(old.OnDisk.Hash)
+		c.pending.sourceMoved(r.OnDisk.Hash)
 	}
 	switch {
 	case c.live[r.Path] > 0: // what is beneath makes it count in any case
@@ -544,7 +544,7 @@ func (c *Core) put(r signature.Record) {
 }
 
 func listedAlive(r signature.Record) bool {
-	for _, v := range r.Listed {
+	for _, v := range r.Versions {
 		if v.Sig.Exists() {
 			return true
 		}

@@ -14,9 +14,9 @@ import (
 // Two nodes that have each changed many units while a third was lost go on taking in what
 // the other has: marks beyond the bound are left out, and make room for a split.
 func TestManyMarkedUnits_I1_I9(t *testing.T) {
-	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Look{}, ledger: map[signature.Path]LedgerEntry{}}
-	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, b.ix, Start{Knowledge: signature.Knowledge{}})
-	b.step(Lost{IDs: []signature.NodeID{third.Node}})
+	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]JournalEntry{}}
+	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, b.ix, Start{Known: signature.VersionVector{}})
+	b.step(Unreachable{IDs: []signature.NodeID{third.Node}})
 	const each = maxUnits/2 + 100
 	var all []signature.Path
 	for i := range each {
@@ -28,18 +28,18 @@ func TestManyMarkedUnits_I1_I9(t *testing.T) {
 	b.wait(time.Second)
 	b.made(each, "to begin with")
 	b.step(PeerUp{ID: other.Node})
-	ev := CutIn{From: other.Node, Cut: Cut{Knowledge: signature.Knowledge{other: each}}}
+	ev := ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: each}}}
 	for i := range each {
 		p := signature.Path(fmt.Sprintf("b%04d", i))
 		seq := uint64(i + 1)
-		ev.Cut.Listings = append(ev.Cut.Listings, signature.Listing{Path: p, Versions: []signature.Version{othersVersion(seq, file("theirs", 0o644))}})
-		ev.Cut.Units = append(ev.Cut.Units, signature.UnitState{Name: string(p), Marks: []signature.UnitMark{{Actor: other, Lost: third.Node, Seq: seq, Told: seq}}})
+		ev.Changeset.Paths = append(ev.Changeset.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{othersVersion(seq, file("theirs", 0o644))}})
+		ev.Changeset.Units = append(ev.Changeset.Units, signature.UnitState{Name: string(p), Divergences: []signature.Divergence{{Actor: other, Unreachable: third.Node, Seq: seq, Announced: seq}}})
 	}
 	said := func(fx Effects) (n int) {
 		for _, x := range fx.Notices {
 			if x.Kind == NoticeAlarm {
 				t.Errorf("alarm: %s", x.Text)
-			} else if x.Kind == NoticeMarks {
+			} else if x.Kind == NoticeTooManyUnits {
 				n++
 			}
 		}
@@ -49,8 +49,8 @@ func TestManyMarkedUnits_I1_I9(t *testing.T) {
 	if len(fx.Acks) != 1 || said(fx) != 1 {
 		t.Errorf("taken in %v, notices %v", len(fx.Acks), fx.Notices)
 	}
-	last := ev.Cut.Listings[each-1].Path
-	if r, ok := b.ix.Get(last); !ok || len(r.Listed) != 1 {
+	last := ev.Changeset.Paths[each-1].Path
+	if r, ok := b.ix.Get(last); !ok || len(r.Versions) != 1 {
 		t.Errorf("%s is not listed: %+v", last, r)
 	}
 	if n := len(b.Units()); n != maxUnits {
@@ -58,22 +58,22 @@ func TestManyMarkedUnits_I1_I9(t *testing.T) {
 	}
 	// A split that others have found has to be known.
 	late := cutOf(each+1, map[signature.Path]signature.Version{"d": othersVersion(each+1, file("theirs", 0o644))})
-	late.Cut.Units = []signature.UnitState{{Name: "d", Split: signature.Split{Round: 1, Found: signature.Knowledge{other: each + 1}, Parties: []signature.Party{{Actor: other}, {Actor: third}}}}}
-	late.Cut.Knowledge[third] = 0
+	late.Changeset.Units = []signature.UnitState{{Name: "d", Split: signature.Split{Round: 1, Found: signature.VersionVector{other: each + 1}, Parties: []signature.Party{{Actor: other}, {Actor: third}}}}}
+	late.Changeset.Known[third] = 0
 	fx = b.Step(b.now, late)
-	if len(fx.Acks) != 1 || b.UnitHeld("d") == "" || len(b.Units()) != maxUnits {
-		t.Errorf("taken in %v, held %q, %d units; %v", len(fx.Acks), b.UnitHeld("d"), len(b.Units()), fx.Notices)
+	if len(fx.Acks) != 1 || b.SplitBlocks("d") == "" || len(b.Units()) != maxUnits {
+		t.Errorf("taken in %v, held %q, %d units; %v", len(fx.Acks), b.SplitBlocks("d"), len(b.Units()), fx.Notices)
 	}
 	b.step(HoldUnit{Unit: "e", On: true})
-	if b.UnitHeld("e") == "" || len(b.Units()) != maxUnits {
-		t.Errorf("held %q, %d units", b.UnitHeld("e"), len(b.Units()))
+	if b.SplitBlocks("e") == "" || len(b.Units()) != maxUnits {
+		t.Errorf("held %q, %d units", b.SplitBlocks("e"), len(b.Units()))
 	}
 	// As many splits as are remembered, and one more, are refused whole.
-	rogue := CutIn{From: other.Node, Cut: Cut{Knowledge: signature.Knowledge{other: each + 2}, Since: signature.Knowledge{other: each + 1}}}
+	rogue := ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: each + 2}, Since: signature.VersionVector{other: each + 1}}}
 	for i := range maxUnits {
-		u := late.Cut.Units[0]
+		u := late.Changeset.Units[0]
 		u.Name = fmt.Sprintf("r%d", i)
-		rogue.Cut.Units = append(rogue.Cut.Units, u)
+		rogue.Changeset.Units = append(rogue.Changeset.Units, u)
 	}
 	fx = b.Step(b.now, rogue)
 	if len(fx.Acks) != 0 || !slices.ContainsFunc(fx.Notices, func(n Notice) bool { return n.Kind == NoticeAlarm }) {
@@ -88,23 +88,23 @@ func TestRogueMarksCanBeTold_I2_I9(t *testing.T) {
 	for n := range 3 {
 		seq := uint64(n + 3)
 		ev := cutOf(seq, nil)
-		u := signature.UnitState{Name: "c", Split: signature.Split{Round: 1, Found: signature.Knowledge{other: seq}}}
-		for i := range signature.MaxMarks {
+		u := signature.UnitState{Name: "c", Split: signature.Split{Round: 1, Found: signature.VersionVector{other: seq}}}
+		for i := range signature.MaxDivergences {
 			id := signature.NodeID{9, byte(n), byte(i >> 8), byte(i)}
-			u.Marks = append(u.Marks, signature.UnitMark{Actor: other, Lost: id, Seq: 1, Told: 1})
+			u.Divergences = append(u.Divergences, signature.Divergence{Actor: other, Unreachable: id, Seq: 1, Announced: 1})
 			u.Split.Parties = append(u.Split.Parties, signature.Party{Actor: signature.Actor{Node: id, Incarnation: 1}})
 		}
-		ev.Cut.Units = []signature.UnitState{u}
+		ev.Changeset.Units = []signature.UnitState{u}
 		b.step(ev)
 	}
 	b.step(theirs(true)) // a mark and a party more
-	b.step(Lost{IDs: []signature.NodeID{third.Node}})
+	b.step(Unreachable{IDs: []signature.NodeID{third.Node}})
 	b.put("c/f", file("ours again", 0o644), 2, 2)
 	b.step(Hinted{Paths: []signature.Path{"c/f"}})
 	b.wait(time.Second)
 	units := b.Units()
-	if len(units) != 1 || len(units[0].Marks) != signature.MaxMarks {
-		t.Fatalf("%d units, %d marks", len(units), len(units[0].Marks))
+	if len(units) != 1 || len(units[0].Divergences) != signature.MaxDivergences {
+		t.Fatalf("%d units, %d marks", len(units), len(units[0].Divergences))
 	}
 	w := wire.NewWriter()
 	signature.WriteUnitState(w, units[0].UnitState)

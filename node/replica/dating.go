@@ -26,9 +26,9 @@ type Span struct {
 	Until int64 // its ctime
 }
 
-// Hands remember the folders whose ctimes our own hand has moved, and what these were before.
+// OwnCTimes remember the folders whose ctimes our own hand has moved, and what these were before.
 // Whoever looks shares them with whoever applies. The zero value is ready.
-type Hands struct{ folders map[signature.Path]hand }
+type OwnCTimes struct{ folders map[signature.Path]hand }
 
 type hand struct {
 	was, is int64
@@ -41,7 +41,7 @@ const maxHands = 1 << 16
 
 // Begin notes that a batch is about to change folders, of which ctime tells the ctimes (0: none
 // stands there). The function returned notes that it has.
-func (h *Hands) Begin(batch []ApplyTask, ctime func(signature.Path) int64) (end func()) {
+func (h *OwnCTimes) Begin(batch []ApplyTask, ctime func(signature.Path) int64) (end func()) {
 	if len(h.folders) > maxHands || h.folders == nil {
 		h.folders = map[signature.Path]hand{}
 	}
@@ -81,7 +81,7 @@ func (h *Hands) Begin(batch []ApplyTask, ctime func(signature.Path) int64) (end 
 }
 
 // Changed says when a folder with that ctime was changed.
-func (h *Hands) Changed(p signature.Path, ctime int64) Span {
+func (h *OwnCTimes) Changed(p signature.Path, ctime int64) Span {
 	if f, ok := h.folders[p]; ok && (f.busy || f.is == ctime) {
 		return Span{f.was, ctime}
 	}
@@ -90,7 +90,7 @@ func (h *Hands) Changed(p signature.Path, ctime int64) Span {
 
 // Removed says when what stood at p was removed: before the nearest folder that still stands
 // above it was changed last.
-func (h *Hands) Removed(p signature.Path, ctime func(signature.Path) int64) Span {
+func (h *OwnCTimes) Removed(p signature.Path, ctime func(signature.Path) int64) Span {
 	for below := true; below; {
 		p, below = p.Parent()
 		if at := ctime(p); at != 0 {
@@ -102,9 +102,9 @@ func (h *Hands) Removed(p signature.Path, ctime func(signature.Path) int64) Span
 
 // changed says when what a look has found was changed. Of a removal during an apply in the same
 // folder an event tells.
-func (c *Core) changed(now time.Time, s Seen) int64 {
+func (c *Core) changed(now time.Time, s InspectResult) int64 {
 	at := s.Changed.From
-	if told, ok := c.told[s.Task.Path]; ok && s.Look.Sig.Type == signature.Absent {
+	if told, ok := c.told[s.Task.Path]; ok && s.Found.Sig.Type == signature.Absent {
 		at = max(at, min(told, s.Changed.Until))
 	}
 	if s.Changed.Until == 0 || withoutCTimes { // a moment of a file that moves has none
@@ -124,14 +124,14 @@ func lagOf(sig signature.Signature) int64 {
 // stampOf dates a version of what a look has found to be changed at a time. It stands above
 // the version that it replaces.
 func stampOf(r signature.Record, sig signature.Signature, at int64) int64 {
-	if sig.Exists() && !(r.Shown.Exists() && sig.SameContent(r.Shown)) && (sig.MTime < at || withoutCutStamps) {
+	if sig.Exists() && !(r.OnDisk.Exists() && sig.SameContent(r.OnDisk)) && (sig.MTime < at || withoutCutStamps) {
 		at = sig.MTime
 	}
 	at -= lagOf(sig)
-	held := r.Held.Version
+	held := r.Applied.Version
 	switch {
 	case held.Dot.IsZero() && held.Stamp == 0:
-	case r.Held.Form == signature.Plain && sig.Linkable() && sig.Bare() == held.Sig.Bare() && !withoutLinkStamps:
+	case r.Applied.Form == signature.Plain && sig.Linkable() && sig.Bare() == held.Sig.Bare() && !withoutLinkStamps:
 		at = held.Stamp + 1
 	case at < held.Stamp+lift && !withoutRaisedStamps:
 		at = held.Stamp + lift

@@ -34,7 +34,7 @@ func TestDatedByWhenItWasChanged_I5(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
 			one := othersVersion(2, file("one", 0o644))
-			folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: epoch.UnixNano()}}
+			folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: epoch.UnixNano()}}
 			b.put("d", folder, 6, 1)
 			b.put(p, one.Sig, 7, 1)
 			b.cut(2, map[signature.Path]signature.Version{"d": othersVersion(1, folder), p: one})
@@ -49,7 +49,7 @@ func TestDatedByWhenItWasChanged_I5(t *testing.T) {
 				}
 				b.put(p, c.is, 7, 1)
 				l := b.disk[p]
-				l.Mark.CTime += int64(c.ahead)
+				l.Stat.CTime += int64(c.ahead)
 				b.disk[p] = l
 			}
 			b.now = b.now.Add(time.Minute)
@@ -62,12 +62,12 @@ func TestDatedByWhenItWasChanged_I5(t *testing.T) {
 			} else {
 				ev := Scanned{Folder: "d"}
 				if l, ok := b.disk[p]; ok {
-					ev.Entries = append(ev.Entries, Entry{Path: p, Mark: l.Mark})
+					ev.Entries = append(ev.Entries, Entry{Path: p, Stat: l.Stat})
 				}
 				b.step(ev)
 			}
 			b.wait(time.Minute)
-			v := b.get(p).Listed[0]
+			v := b.get(p).Versions[0]
 			if v.Dot.Actor == other || v.Sig.Type != max(c.is.Type, signature.Absent) {
 				t.Fatalf("lists %+v", v)
 			}
@@ -80,7 +80,7 @@ func TestDatedByWhenItWasChanged_I5(t *testing.T) {
 
 // What our own hand does in a folder does not change when others have changed it last.
 func TestHands(t *testing.T) {
-	var h Hands
+	var h OwnCTimes
 	at := map[signature.Path]int64{"": 1, "d": 2}
 	ctime := func(p signature.Path) int64 { return at[p] }
 	say := func(when string, want Span) {

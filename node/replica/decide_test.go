@@ -19,14 +19,14 @@ func (b *bench) asksToDecide(d time.Duration, first ...Event) (n int) {
 }
 
 // reported is a cut of a node that has found the split of c as well, between these nodes.
-func reported(by signature.Actor, parties ...signature.Actor) CutIn {
-	s := signature.Split{Round: 1, Found: signature.Knowledge{by: 9}}
-	k := signature.Knowledge{by: 9}
+func reported(by signature.Actor, parties ...signature.Actor) ChangesetIn {
+	s := signature.Split{Round: 1, Found: signature.VersionVector{by: 9}}
+	k := signature.VersionVector{by: 9}
 	for _, a := range parties {
 		s.Parties = append(s.Parties, signature.Party{Actor: a})
 		k[a] = max(k[a], 2)
 	}
-	return CutIn{From: by.Node, Cut: Cut{Knowledge: k, Units: []signature.UnitState{{Name: "c", Split: s}}}}
+	return ChangesetIn{From: by.Node, Changeset: Changeset{Known: k, Units: []signature.UnitState{{Name: "c", Split: s}}}}
 }
 
 // Each node that finds a split says so, some of them late. It is the same one: nobody is
@@ -38,13 +38,13 @@ func TestLateReportOfASplit_I8(t *testing.T) {
 		t.Fatalf("asked %d times", n)
 	}
 	b.step(Decided{Unit: "c", Case: b.SplitCase("c"), Why: "left to the operator"})
-	held := b.UnitHeld("c")
+	held := b.SplitBlocks("c")
 	b.step(PeerUp{ID: third.Node})
 	b.step(reported(third, signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, other))
 	if n := b.asksToDecide(2 * time.Second); n != 0 {
 		t.Errorf("asked %d times more", n)
 	}
-	if now := b.UnitHeld("c"); now != held {
+	if now := b.SplitBlocks("c"); now != held {
 		t.Errorf("was %q, is %q", held, now)
 	}
 	// A further party makes it another case.
@@ -72,17 +72,17 @@ func TestPartyDecides_I8(t *testing.T) {
 // Who has just come may bring the changes of a further party.
 func TestSplitWaitsForWhatPeersBring_I8(t *testing.T) {
 	b := apart(t)
-	b.step(PeerUp{ID: third.Node, Known: signature.Knowledge{third: 4}})
+	b.step(PeerUp{ID: third.Node, Known: signature.VersionVector{third: 4}})
 	b.step(theirs(true))
 	if n := b.asksToDecide(5 * time.Second); n != 0 {
 		t.Errorf("asked %d times before all is known", n)
 	}
-	if n := b.asksToDecide(time.Second, CutIn{From: third.Node, Cut: Cut{Knowledge: signature.Knowledge{third: 4}}}); n != 1 {
+	if n := b.asksToDecide(time.Second, ChangesetIn{From: third.Node, Changeset: Changeset{Known: signature.VersionVector{third: 4}}}); n != 1 {
 		t.Errorf("asked %d times then", n)
 	}
 	// One that never tells is not waited for.
 	b = apart(t)
-	b.step(PeerUp{ID: third.Node, Known: signature.Knowledge{third: 4}})
+	b.step(PeerUp{ID: third.Node, Known: signature.VersionVector{third: 4}})
 	b.step(theirs(true))
 	if n := b.asksToDecide(splitPatience + time.Second); n != 1 {
 		t.Errorf("asked %d times in the end", n)

@@ -10,16 +10,16 @@ import (
 
 // disowned is the bench's node after it has disowned all it ever made, connected with one
 // that knows none of it.
-func (b *bench) disowned(known signature.Knowledge) {
+func (b *bench) disowned(known signature.VersionVector) {
 	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 2}, Unit: firstName}, b.ix,
-		Start{Knowledge: b.Knowledge(), Units: b.Units(), Disowned: signature.Knowledge{{Node: signature.NodeID{1}, Incarnation: 1}: 0}})
+		Start{Known: b.Known(), Units: b.Units(), Disowned: signature.VersionVector{{Node: signature.NodeID{1}, Incarnation: 1}: 0}})
 	fx := b.Step(b.now, Tick{})
 	if !fx.Save {
 		b.t.Error("what it says of units anew is not saved before it is told")
 	}
-	var seen Looked
-	for _, task := range fx.Looks {
-		seen.Looks = append(seen.Looks, Seen{Task: task, Look: b.look(task.Path, task.Shown, task.Mark)})
+	var seen Inspected
+	for _, task := range fx.Inspect {
+		seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
 	}
 	b.step(seen)
 	b.step(PeerUp{ID: other.Node, Known: known})
@@ -27,37 +27,37 @@ func (b *bench) disowned(known signature.Knowledge) {
 }
 
 // nextCut is what the other node is told next.
-func (b *bench) nextCut() Cut {
+func (b *bench) nextCut() Changeset {
 	b.t.Helper()
 	for range 30 {
 		b.now = b.now.Add(100 * time.Millisecond)
-		for _, out := range b.Step(b.now, Acked{ID: other.Node, OK: false}).Cuts {
-			return out.Cut
+		for _, out := range b.Step(b.now, Acked{ID: other.Node, OK: false}).Changesets {
+			return out.Changeset
 		}
 	}
 	b.t.Fatal("nothing is told")
-	return Cut{}
+	return Changeset{}
 }
 
 // A node that disowns its changes says their marks by its new name: peers take that in,
 // and the split is seen as if nothing had been.
 func TestDisownedMarksAreMadeAnew_I9(t *testing.T) {
 	b := apart(t)
-	b.disowned(signature.Knowledge{})
+	b.disowned(signature.VersionVector{})
 	cut := b.nextCut()
-	p := &bench{t: t, ix: index.NewMemory(), now: b.now, disk: map[signature.Path]signature.Look{}, ledger: map[signature.Path]LedgerEntry{}}
-	p.Core = New(Config{Self: other, Unit: firstName}, p.ix, Start{Knowledge: signature.Knowledge{}})
-	p.step(Lost{IDs: []signature.NodeID{{1}}})
-	p.put("c", signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o750}}, 1, 1)
+	p := &bench{t: t, ix: index.NewMemory(), now: b.now, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]JournalEntry{}}
+	p.Core = New(Config{Self: other, Unit: firstName}, p.ix, Start{Known: signature.VersionVector{}})
+	p.step(Unreachable{IDs: []signature.NodeID{{1}}})
+	p.put("c", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}, 1, 1)
 	p.put("c/g", file("theirs", 0o644), 2, 1)
 	p.step(Hinted{Paths: []signature.Path{"c", "c/g"}})
 	p.wait(time.Second)
 	p.made(2, "to begin with")
-	fx := p.Step(p.now, CutIn{From: signature.NodeID{1}, Cut: cut})
+	fx := p.Step(p.now, ChangesetIn{From: signature.NodeID{1}, Changeset: cut})
 	if len(fx.Acks) != 1 {
 		t.Errorf("not taken in: %v", fx.Notices)
 	}
-	if p.UnitHeld("c") == "" {
+	if p.SplitBlocks("c") == "" {
 		t.Errorf("no split: %+v", cut.Units)
 	}
 }
@@ -70,19 +70,19 @@ func TestDisownedLineIsMadeAnew_I8_I9(t *testing.T) {
 		if decided {
 			b.decidedFor(signature.NodeID{1})
 		}
-		b.disowned(signature.Knowledge{other: 2})
-		if held := b.UnitHeld("c") != ""; held == decided {
-			t.Errorf("decided %v: held %q", decided, b.UnitHeld("c"))
+		b.disowned(signature.VersionVector{other: 2})
+		if held := b.SplitBlocks("c") != ""; held == decided {
+			t.Errorf("decided %v: held %q", decided, b.SplitBlocks("c"))
 		}
 		cut := b.nextCut()
-		p := New(Config{Self: other, Unit: firstName}, index.NewMemory(), Start{Seq: 2, Knowledge: signature.Knowledge{other: 2}})
-		if fx := p.Step(b.now, CutIn{From: signature.NodeID{1}, Cut: cut}); len(fx.Acks) != 1 {
+		p := New(Config{Self: other, Unit: firstName}, index.NewMemory(), Start{Seq: 2, Known: signature.VersionVector{other: 2}})
+		if fx := p.Step(b.now, ChangesetIn{From: signature.NodeID{1}, Changeset: cut}); len(fx.Acks) != 1 {
 			t.Errorf("decided %v: not taken in: %v", decided, fx.Notices)
 		}
-		if r, ok := b.ix.Get("c/f"); decided && (!ok || len(r.Listed) != 1 || r.Listed[0].Dot.Actor != b.cfg.Self) {
-			t.Errorf("c/f lists %+v", r.Listed)
+		if r, ok := b.ix.Get("c/f"); decided && (!ok || len(r.Versions) != 1 || r.Versions[0].Dot.Actor != b.cfg.Self) {
+			t.Errorf("c/f lists %+v", r.Versions)
 		}
-		if u := b.units["c"]; decided && (u.line.Actor != b.cfg.Self || u.verdict.Line != u.line) {
+		if u := b.units["c"]; decided && (u.line.Actor != b.cfg.Self || u.verdict.Branch != u.line) {
 			t.Errorf("line %v of verdict %+v", u.line, u.verdict)
 		}
 	}

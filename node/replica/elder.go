@@ -46,18 +46,18 @@ func (u *ruling) elder(listed []signature.Version) {
 
 // follows tells whether what was found is a copy of what is listed, and no version is made of
 // it: this actor began later, and had nothing there. Its facts give way to those listed.
-func (c *Core) follows(at int64, r signature.Record, l signature.Look, fx *Effects) bool {
+func (c *Core) follows(at int64, r signature.Record, l signature.Inspection, fx *Effects) bool {
 	mine := signature.Version{Dot: signature.Dot{Actor: c.cfg.Self}, Stamp: stampOf(r, l.Sig, at)}
 	t, ok := c.targetOf(r)
-	if r.Held.Form != signature.Nothing || !ok || t.Form != signature.Plain || !t.Sig.Exists() || !l.Sig.SameContent(t.Sig) || !elder(t.Version, mine) {
+	if r.Applied.Form != signature.Nothing || !ok || t.Form != signature.Plain || !t.Sig.Exists() || !l.Sig.SameContent(t.Sig) || !elder(t.Version, mine) {
 		return false
 	}
 	if !sameFacts(l.Sig, t.Sig) {
 		u := ruling{sig: t.Sig, lost: []signature.Version{{Sig: l.Sig, Stamp: mine.Stamp}}}
 		c.tellLost(r.Path, u, fx)
 	}
-	r.Held = signature.Held{Form: signature.Plain} // of no version: to be applied
-	r.Shown, r.Mark = l.Sig, l.Mark
+	r.Applied = signature.Applied{Form: signature.Plain} // of no version: to be applied
+	r.OnDisk, r.Stat = l.Sig, l.Stat
 	c.put(r)
 	fx.Save = true
 	return true

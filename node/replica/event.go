@@ -17,7 +17,7 @@ type Index interface {
 	// Children yields the records directly beneath dir.
 	Children(dir signature.Path, yield func(signature.Record) bool)
 	// Since yields every record that lists a version not covered by k.
-	Since(k signature.Knowledge, yield func(signature.Record) bool)
+	Since(k signature.VersionVector, yield func(signature.Record) bool)
 	// ByHash yields the paths whose disk shows a file with that content.
 	ByHash(h signature.Hash, yield func(signature.Path) bool)
 	// ByDot yields the path that lists the version with that dot, if any does.
@@ -51,14 +51,14 @@ type (
 		Early bool // it did not get through; another will be asked for
 	}
 	// Looked answers Effects.Looks.
-	Looked struct{ Looks []Seen }
+	Inspected struct{ Results []InspectResult }
 	// PeerUp: a session with a peer began. Its cuts in flight are forgotten.
 	PeerUp struct {
-		ID            signature.NodeID
-		Known, Landed signature.Knowledge
-		Digest        signature.Sum // of what it lists
-		ReceiveOnly   bool          // it authors nothing, so it decides nothing
-		NoPoints      bool          // it is of a release that knows no points
+		ID             signature.NodeID
+		Known, Applied signature.VersionVector
+		Digest         signature.Sum // of what it lists
+		ReceiveOnly    bool          // it authors nothing, so it decides nothing
+		NoPoints       bool          // it is of a release that knows no points
 	}
 	// PeerDown: the session ended, or one began in which the peer has not told of the tree
 	// yet, or it does not have it.
@@ -68,14 +68,14 @@ type (
 	}
 	// HeadIn: what a peer knows and has landed now.
 	HeadIn struct {
-		ID            signature.NodeID
-		Known, Landed signature.Knowledge
-		Digest        signature.Sum
+		ID             signature.NodeID
+		Known, Applied signature.VersionVector
+		Digest         signature.Sum
 	}
-	// CutIn: a whole cut arrived.
-	CutIn struct {
-		From signature.NodeID
-		Cut  Cut
+	// ChangesetIn: a whole cut arrived.
+	ChangesetIn struct {
+		From      signature.NodeID
+		Changeset Changeset
 	}
 	// Acked: the peer has taken in our cut, or it could not be sent.
 	Acked struct {
@@ -88,7 +88,7 @@ type (
 		Items []FetchedItem
 	}
 	// Applied answers Effects.Apply.
-	Applied struct{ Results []Result }
+	Applied struct{ Results []ApplyResult }
 	// Stored answers an Effects.Store.
 	Stored struct {
 		Task StoreTask
@@ -104,74 +104,74 @@ type (
 	// Undo: a person wants back on all nodes what is to be deleted and held back.
 	Undo struct{}
 	// Gates: into these units nothing may be applied now, and why; into all others it may.
-	Gates struct{ Shut map[string]string }
+	BlockUnits struct{ Reasons map[string]string }
 	// Quiesce: from now on nothing changes beneath Folder but by our hand, so that
 	// nothing there need rest before it is looked at. Off ends that.
 	Quiesce struct {
 		Folder signature.Path // "" is the root
 		On     bool
 	}
-	// Spoilt: the disk shows another content at Look.Path than the one of this hash, which
+	// Repair: the disk shows another content at Look.Path than the one of this hash, which
 	// the record says, and nobody changed it. A person wants the recorded one back.
-	Spoilt struct {
-		Look signature.Look
-		Hash signature.Hash
+	Repair struct {
+		Found signature.Inspection
+		Hash  signature.Hash
 	}
 	// Tick: time passed.
 	Tick struct{}
 )
 
-func (Hinted) event()   {}
-func (Scanned) event()  {}
-func (ScanDone) event() {}
-func (Looked) event()   {}
-func (PeerUp) event()   {}
-func (PeerDown) event() {}
-func (HeadIn) event()   {}
-func (CutIn) event()    {}
-func (Acked) event()    {}
-func (Fetched) event()  {}
-func (Applied) event()  {}
-func (Stored) event()   {}
-func (Rules) event()    {}
-func (Release) event()  {}
-func (Undo) event()     {}
-func (Gates) event()    {}
-func (Quiesce) event()  {}
-func (Spoilt) event()   {}
-func (Tick) event()     {}
+func (Hinted) event()      {}
+func (Scanned) event()     {}
+func (ScanDone) event()    {}
+func (Inspected) event()   {}
+func (PeerUp) event()      {}
+func (PeerDown) event()    {}
+func (HeadIn) event()      {}
+func (ChangesetIn) event() {}
+func (Acked) event()       {}
+func (Fetched) event()     {}
+func (Applied) event()     {}
+func (Stored) event()      {}
+func (Rules) event()       {}
+func (Release) event()     {}
+func (Undo) event()        {}
+func (BlockUnits) event()  {}
+func (Quiesce) event()     {}
+func (Repair) event()      {}
+func (Tick) event()        {}
 
 // An Entry is one name in a folder, as a scan found it.
 type Entry struct {
 	Path signature.Path
-	Mark signature.StatMark
+	Stat signature.Stat
 }
 
-// A Cut is one snapshot of a node's listing and knowledge: what the other side
+// A Changeset is one snapshot of a node's listing and knowledge: what the other side
 // lacks of it. It is taken in whole or not at all.
-type Cut struct {
-	Listings  []signature.Listing
-	Knowledge signature.Knowledge
+type Changeset struct {
+	Paths []signature.PathVersions
+	Known signature.VersionVector
 	// Whole are the leaves of which Listings has all paths; nil: none.
-	Whole *signature.LeafSet
-	Floor signature.Knowledge
+	Whole  *signature.LeafSet
+	Pruned signature.VersionVector
 	// Since is what the cut was made from: Listings has every path of which a version
 	// beyond it is listed.
-	Since signature.Knowledge
+	Since signature.VersionVector
 	Units []signature.UnitState // by name, what the receiver may lack
 	Runs  []signature.Run       // that the receiver may lack
 }
 
-// A LookTask asks for a look, given what was seen last.
-type LookTask struct {
-	Path  signature.Path
-	Shown signature.Signature
-	Mark  signature.StatMark
+// A InspectTask asks for a look, given what was seen last.
+type InspectTask struct {
+	Path   signature.Path
+	OnDisk signature.Signature
+	Stat   signature.Stat
 	// Final: do not wait for other looks to explain an absence.
 	Final bool
-	// Moving is for how long looks here have failed because the path moved; from
+	// Changing is for how long looks here have failed because the path moved; from
 	// Restless on a moment of it may be shown instead.
-	Moving time.Duration
+	Changing time.Duration
 	// Quiet: nobody changes it now; it need not rest.
 	Quiet bool
 	// Truncated is for how long looks here have found a file that its writer has truncated
@@ -181,10 +181,10 @@ type LookTask struct {
 	gen uint64
 }
 
-// Seen is a look and the task that asked for it.
-type Seen struct {
-	Task LookTask
-	Look signature.Look
+// InspectResult is a look and the task that asked for it.
+type InspectResult struct {
+	Task  InspectTask
+	Found signature.Inspection
 	// Later: not looked at yet, since a big file must rest first, or one that moves.
 	Later time.Duration
 	// Truncated, with Later: its writer has truncated it and not closed it yet.
@@ -212,12 +212,12 @@ type ApplyTask struct {
 	Form    signature.Form
 	Target  signature.Signature // bare: what the disk shall show
 	Expect  signature.Signature // what it should show now
-	Mark    signature.StatMark
+	Stat    signature.Stat
 	Source  Source
 	Name    signature.Path // of FromMove, FromCopy, FromLink
 	// From and FromSig: what Name shows now. From is zero where an earlier task of
 	// the batch makes it.
-	From    signature.StatMark
+	From    signature.Stat
 	FromSig signature.Signature
 	Staged  Staged
 	// Keep: what is displaced is the content of a listed version, this one, and
@@ -237,29 +237,29 @@ type Staged struct {
 type Outcome uint8
 
 const (
-	Done     Outcome = iota
-	Moved            // the disk did not show what was expected: a local change nobody had seen
-	Busy             // somebody writes or maps the file
-	NoParent         // its folder is not there
-	NotEmpty         // the folder holds something
-	NoSource         // the content is not where it was
-	Shut             // its unit runs here
-	Blocked          // anything else: Err says what
-	InUse            // a program here works with it by its name
+	Done        Outcome = iota
+	Moved               // the disk did not show what was expected: a local change nobody had seen
+	Busy                // somebody writes or maps the file
+	NoParent            // its folder is not there
+	NotEmpty            // the folder holds something
+	NoSource            // the content is not where it was
+	UnitBlocked         // its unit runs here
+	Blocked             // anything else: Err says what
+	InUse               // a program here works with it by its name
 )
 
 var outcomeNames = [...]string{"done", "moved", "busy", "no parent folder", "folder not empty", "content gone", "runs here", "blocked", "in use"}
 
 func (o Outcome) String() string { return outcomeNames[o] }
 
-// A Result is what became of one ApplyTask. Look was taken afterwards.
-type Result struct {
-	Task    ApplyTask
-	Outcome Outcome
-	Look    signature.Look
-	Kept    bool // what was displaced stands in the conflict store
-	Unkept  bool // the disk does not keep some of the attributes
-	Err     error
+// A ApplyResult is what became of one ApplyTask. Look was taken afterwards.
+type ApplyResult struct {
+	Task          ApplyTask
+	Outcome       Outcome
+	Found         signature.Inspection
+	Kept          bool // what was displaced stands in the conflict store
+	XattrsDropped bool // the disk does not keep some of the attributes
+	Err           error
 }
 
 // A Lane is how contents travel.
@@ -322,34 +322,34 @@ func (t StoreTask) Asks() bool {
 	return t.Version.Sig.Type == signature.File && t.Staged == Staged{} && !t.Live
 }
 
-// A LedgerEntry is written before an apply makes it true.
-type LedgerEntry struct {
-	Path    signature.Path
-	Version signature.Version
-	Form    signature.Form
-	Target  signature.Signature
-	Spare   bool // the apply displaces nothing that is to be kept, whatever comes to be listed later
+// A JournalEntry is written before an apply makes it true.
+type JournalEntry struct {
+	Path         signature.Path
+	Version      signature.Version
+	Form         signature.Form
+	Target       signature.Signature
+	KeepsNothing bool // the apply displaces nothing that is to be kept, whatever comes to be listed later
 }
 
-// A CutOut is a cut for one peer. The owner answers with Acked.
-type CutOut struct {
-	To  signature.NodeID
-	Cut Cut
+// A ChangesetOut is a cut for one peer. The owner answers with Acked.
+type ChangesetOut struct {
+	To        signature.NodeID
+	Changeset Changeset
 }
 
 // A NoticeKind is what a Notice is about.
 type NoticeKind uint8
 
 const (
-	NoticeConflict NoticeKind = iota // several versions of a path are listed
-	NoticeVerdict                    // this node chose one
-	NoticeAlarm                      // a promise is broken: a clone, a rollback or a bug
-	NoticeBlocked                    // a path cannot land
-	NoticeBrake                      // deletions of others are held back, or no longer
-	NoticeUnit                       // a unit is held, or no longer
-	NoticeMarks                      // more units are marked than are remembered
-	NoticeFacts                      // owner, mode or attributes of Lost are no more
-	NoticePoint                      // the copy of a unit shows no one moment any more
+	NoticeConflict     NoticeKind = iota // several versions of a path are listed
+	NoticeVerdict                        // this node chose one
+	NoticeAlarm                          // a promise is broken: a clone, a rollback or a bug
+	NoticeBlocked                        // a path cannot land
+	NoticeBrake                          // deletions of others are held back, or no longer
+	NoticeUnit                           // a unit is held, or no longer
+	NoticeTooManyUnits                   // more units are marked than are remembered
+	NoticeMetadata                       // owner, mode or attributes of Lost are no more
+	NoticePoint                          // the copy of a unit shows no one moment any more
 )
 
 // A Notice is something people should hear of.
@@ -367,28 +367,28 @@ type Notice struct {
 // if Save is set, the index, Ledger, Cleared, Core.Seq and Core.Knowledge are
 // durable before anything below it begins.
 type Effects struct {
-	Ledger  []LedgerEntry
+	Journal []JournalEntry
 	Cleared []signature.Path // entries of the ledger that are done with; none of Ledger's
 	Save    bool
 
-	Notices  []Notice
-	Accepted []Accepted
-	Cuts     []CutOut
-	Sums     []SumsOut
-	Differ   []DifferOut
-	Acks     []signature.NodeID // cuts taken in, to be told so
-	Heads    bool               // tell all peers what is known and landed
-	Looks    []LookTask
-	Scans    []signature.Path
-	Store    []StoreTask
-	Apply    []ApplyTask // one batch, in this order
-	Decide   []DecideTask
-	Swap     []SwapTask
-	Sync     []string // units whose staged contents are to be made durable
-	Salvage  []SalvageTask
-	Fetch    []FetchTask
-	Doubts   []string // units of which Authorities is to be told
-	Discard  []Staged // superseded while their batches wait for a point
-	Release  []uint64 // staging batches that nobody needs any more
-	Wake     time.Time
+	Notices       []Notice
+	Accepted      []Accepted
+	Changesets    []ChangesetOut
+	Sums          []SumsOut
+	Differ        []DifferOut
+	Acks          []signature.NodeID // cuts taken in, to be told so
+	Heads         bool               // tell all peers what is known and landed
+	Inspect       []InspectTask
+	Scans         []signature.Path
+	Store         []StoreTask
+	Apply         []ApplyTask // one batch, in this order
+	Decide        []DecideTask
+	Swap          []SwapTask
+	Sync          []string // units whose staged contents are to be made durable
+	Salvage       []SalvageTask
+	Fetch         []FetchTask
+	FindAuthority []string // units of which Authorities is to be told
+	Discard       []Staged // superseded while their batches wait for a point
+	Release       []uint64 // staging batches that nobody needs any more
+	Wake          time.Time
 }

@@ -27,8 +27,8 @@ func (c *Core) SplitCase(name string) signature.Case {
 	return signature.Case{}
 }
 
-// Line names the line in which a unit is listed; zero: the first.
-func (c *Core) Line(name string) signature.Dot {
+// Branch names the line in which a unit is listed; zero: the first.
+func (c *Core) Branch(name string) signature.Dot {
 	if u := c.units[name]; u != nil {
 		return u.line
 	}
@@ -38,7 +38,7 @@ func (c *Core) Line(name string) signature.Dot {
 // Undecided tells whether a unit waits for a verdict, or for the winner of one.
 func (c *Core) Undecided(name string) bool {
 	u := c.units[name]
-	return u != nil && (u.undecided() || u.verdict.Round > 0 && u.verdict.Line.IsZero())
+	return u != nil && (u.undecided() || u.verdict.Round > 0 && u.verdict.Branch.IsZero())
 }
 
 // Decisions are the latest verdicts over a unit, in their order.
@@ -49,9 +49,9 @@ func (c *Core) Decisions(name string) []signature.Decision {
 	return nil
 }
 
-// UnitHeld says why nothing is applied into a unit, where that is because of a split or
+// SplitBlocks says why nothing is applied into a unit, where that is because of a split or
 // an operator's word; empty: it is not.
-func (c *Core) UnitHeld(name string) string {
+func (c *Core) SplitBlocks(name string) string {
 	if u := c.units[name]; u != nil {
 		return u.held()
 	}
@@ -96,7 +96,7 @@ func (c *Core) SplitSides(name string) []SplitSide {
 		base[p.Actor] = p.Base
 	}
 	for _, r := range c.recordsOf(name) {
-		for _, v := range r.Listed {
+		for _, v := range r.Versions {
 			if b, ok := base[v.Dot.Actor]; ok && v.Dot.Seq > b {
 				s := &sides[of[v.Dot.Actor.Node]]
 				s.Changes = append(s.Changes, SplitChange{r.Path, v})
@@ -109,5 +109,5 @@ func (c *Core) SplitSides(name string) []SplitSide {
 // HasLost tells whether the variant on this disk is to be replaced by one that has won.
 func (c *Core) HasLost(name string) bool {
 	u := c.units[name]
-	return u != nil && u.swap && !u.hold && !u.undecided() && u.line == u.verdict.Line && c.pendingIn(name)
+	return u != nil && u.swap && !u.hold && !u.undecided() && u.line == u.verdict.Branch && c.pendingIn(name)
 }

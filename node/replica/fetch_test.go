@@ -63,7 +63,7 @@ func TestMissingFilesTakeTurns_I12(t *testing.T) {
 		ev := cutOf(301, listed)
 		third := signature.NodeID{3}
 		if peers == 2 { // that answers at the same pace, and has nothing
-			b.Step(b.now, PeerUp{ID: third, Known: ev.Cut.Knowledge})
+			b.Step(b.now, PeerUp{ID: third, Known: ev.Changeset.Known})
 		}
 		serves := func(from signature.NodeID, p signature.Path) FetchOutcome {
 			if p == "f250" && from == other.Node {
@@ -86,7 +86,7 @@ func TestMissingFilesTakeTurns_I12(t *testing.T) {
 func TestWhyItCannotBeReceivedStays_I12(t *testing.T) {
 	b := newBench(t)
 	ev := cutOf(1, map[signature.Path]signature.Version{"f": othersVersion(1, file("f", 0o644))})
-	b.Step(b.now, PeerUp{ID: signature.NodeID{3}, Known: ev.Cut.Knowledge})
+	b.Step(b.now, PeerUp{ID: signature.NodeID{3}, Known: ev.Changeset.Known})
 	began, tries := b.now, 0
 	has := true
 	serves := func(from signature.NodeID, _ signature.Path) FetchOutcome {

@@ -41,7 +41,7 @@ func (c *Core) countFirstMerge(old, r signature.Record) {
 		return
 	}
 	theirs := func(r signature.Record) signature.Signature {
-		for _, v := range r.Listed {
+		for _, v := range r.Versions {
 			if v.Dot.Actor.Node != c.cfg.Self.Node && v.Stamp <= f.Met.UnixNano() {
 				return v.Sig
 			}
@@ -50,12 +50,12 @@ func (c *Core) countFirstMerge(old, r signature.Record) {
 	}
 	was, is := theirs(old), theirs(r)
 	switch {
-	case untouched && counted(old.Shown) != counted(r.Shown):
-		f.add(old.Shown, was, -1)
-		f.add(r.Shown, was, 1)
-	case !counted(was) && counted(is) && !slices.ContainsFunc(old.Listed, func(v signature.Version) bool { _, stays := r.List(v.Dot); return !stays }):
-		f.add(r.Shown, was, -1)
-		f.add(r.Shown, is, 1)
+	case untouched && counted(old.OnDisk) != counted(r.OnDisk):
+		f.add(old.OnDisk, was, -1)
+		f.add(r.OnDisk, was, 1)
+	case !counted(was) && counted(is) && !slices.ContainsFunc(old.Versions, func(v signature.Version) bool { _, stays := r.Find(v.Dot); return !stays }):
+		f.add(r.OnDisk, was, -1)
+		f.add(r.OnDisk, is, 1)
 	default:
 		return
 	}

@@ -17,10 +17,10 @@ import (
 // whether it has the tree, or is known by its changes alone, as others have told of them,
 // none goes here.
 
-// Gone: a node is no member of this tree any more, by an operator's word.
-type Gone struct{ ID signature.NodeID }
+// NodeRemoved: a node is no member of this tree any more, by an operator's word.
+type NodeRemoved struct{ ID signature.NodeID }
 
-func (Gone) event() {}
+func (NodeRemoved) event() {}
 
 const (
 	reapBatch = 2000                   // tombstones looked at in one step
@@ -31,7 +31,7 @@ const (
 
 // A claim is what a head says its node has landed, knowing what. It counts once we
 // know as much: what else it lists beneath a tombstone, we list then too.
-type claim struct{ known, landed signature.Knowledge }
+type claim struct{ known, landed signature.VersionVector }
 
 // A reaping is one pass over tombstones: over those that have come within the front since
 // the last one, and over all of them at the start, when a member has left, and now and
@@ -40,25 +40,25 @@ type reaping struct {
 	due    bool // something has moved since the last pass began
 	all    bool // the next pass is over all
 	going  bool
-	whole  bool                // this one is
-	at     signature.Path      // of a whole one: the last that was looked at
-	from   signature.Knowledge // of another: what the front was, and how far the pass has got
-	front  signature.Knowledge // what all have landed
+	whole  bool                    // this one is
+	at     signature.Path          // of a whole one: the last that was looked at
+	from   signature.VersionVector // of another: what the front was, and how far the pass has got
+	front  signature.VersionVector // what all have landed
 	later  map[signature.Path]bool
 	seen   int
 	next   time.Time // when the next pass may begin
 	passed time.Time // when the last one over all began
 }
 
-// Floor is what is dropped: the dots of tombstones. The caller must not change it.
-func (c *Core) Floor() signature.Knowledge { return c.floor }
+// Pruned is what is dropped: the dots of tombstones. The caller must not change it.
+func (c *Core) Pruned() signature.VersionVector { return c.floor }
 
 // Members returns what each member is known to have landed. The caller must not
 // change it.
-func (c *Core) Members() map[signature.NodeID]signature.Knowledge { return c.members }
+func (c *Core) Members() map[signature.NodeID]signature.VersionVector { return c.members }
 
 // claims takes in a head's claim of what is landed.
-func (c *Core) claims(p *peer, known, landed signature.Knowledge) {
+func (c *Core) claims(p *peer, known, landed signature.VersionVector) {
 	p.claimed[1] = &claim{known.Clone(), landed.Clone()}
 	if p.claimed[0] == nil {
 		p.claimed[0], p.claimed[1] = p.claimed[1], nil
@@ -75,7 +75,7 @@ func (c *Core) believe(now time.Time) {
 			// life, or since what is beneath an implied folder has gone. Joined to nothing,
 			// since names of actors without a change do not count: what is kept of a
 			// member never names more actors than we know.
-			k := signature.Knowledge{}
+			k := signature.VersionVector{}
 			k.Join(p.claimed[0].landed)
 			if was, known := c.members[id]; !known || !was.Equal(k) || withoutLatestClaim {
 				if withoutLatestClaim {
@@ -234,7 +234,7 @@ func (c *Core) within() (batch []signature.Path, more bool) {
 // leastOf is the least seq beyond from under which an actor's versions are listed.
 func leastOf(r signature.Record, a signature.Actor, from uint64) uint64 {
 	least := uint64(signature.MaxSeq)
-	for _, v := range r.Listed {
+	for _, v := range r.Versions {
 		if v.Dot.Actor == a && v.Dot.Seq > from {
 			least = min(least, v.Dot.Seq)
 		}
@@ -247,20 +247,20 @@ func leastOf(r signature.Record, a signature.Actor, from uint64) uint64 {
 func (c *Core) bury(p signature.Path) {
 	for more := true; more; p, more = p.Parent() {
 		r := c.get(p)
-		if len(r.Listed) == 0 {
+		if len(r.Versions) == 0 {
 			continue // what is above it may have waited for the same
 		}
-		if listedAlive(r) || !c.withinFront(r.Listed) || c.listsBeneath(p) {
+		if listedAlive(r) || !c.withinFront(r.Versions) || c.listsBeneath(p) {
 			return // a change of the path, the front, or what goes beneath it brings it up again
 		}
-		if r.Shown.Exists() || c.busyWith(p) || !c.allLanded(r.Listed) {
+		if r.OnDisk.Exists() || c.busyWith(p) || !c.allLanded(r.Versions) {
 			c.putOff(p)
 			return
 		}
-		for _, v := range r.Listed {
+		for _, v := range r.Versions {
 			c.floor[v.Dot.Actor] = max(c.floor[v.Dot.Actor], v.Dot.Seq)
 		}
-		r.Listed = nil
+		r.Versions = nil
 		c.put(r)
 		c.count.TombstonesDropped++
 		for _, q := range c.peers {
@@ -317,7 +317,7 @@ func (c *Core) allLanded(vs []signature.Version) bool {
 func (c *Core) listsBeneath(p signature.Path) bool {
 	found := false
 	c.ix.Ascend(p, func(r signature.Record) bool {
-		found = len(r.Listed) > 0 && !withoutOutliving
+		found = len(r.Versions) > 0 && !withoutOutliving
 		return !found
 	})
 	return found
@@ -343,7 +343,7 @@ func (c *Core) covered(p *peer) bool {
 }
 
 // sink takes over a peer's floor, with its knowledge.
-func (c *Core) sink(floor signature.Knowledge) {
+func (c *Core) sink(floor signature.VersionVector) {
 	if !c.floor.Join(floor) {
 		return
 	}
@@ -352,8 +352,8 @@ func (c *Core) sink(floor signature.Knowledge) {
 	}
 }
 
-func cloneMembers(m map[signature.NodeID]signature.Knowledge) map[signature.NodeID]signature.Knowledge {
-	out := make(map[signature.NodeID]signature.Knowledge, len(m))
+func cloneMembers(m map[signature.NodeID]signature.VersionVector) map[signature.NodeID]signature.VersionVector {
+	out := make(map[signature.NodeID]signature.VersionVector, len(m))
 	for id, k := range m {
 		out[id] = k.Clone()
 	}

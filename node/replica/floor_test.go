@@ -27,11 +27,11 @@ func newYard(t *testing.T, seqs map[signature.Path]uint64) *yard {
 	top := uint64(0)
 	for p, seq := range seqs {
 		v := duoVersion(signature.Dot{Actor: duoA, Seq: seq}, "")
-		y.ix.Put(signature.Record{Path: p, Listed: []signature.Version{v}, Held: signature.Held{Version: v, Form: signature.Plain}, Shown: v.Sig})
+		y.ix.Put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: v.Sig})
 		top = max(top, seq)
 	}
-	y.c = New(Config{Self: duoA}, y.ix, Start{Seq: top, Knowledge: signature.Knowledge{duoA: top},
-		Members: map[signature.NodeID]signature.Knowledge{yardB: {}, yardC: {}}})
+	y.c = New(Config{Self: duoA}, y.ix, Start{Seq: top, Known: signature.VersionVector{duoA: top},
+		Members: map[signature.NodeID]signature.VersionVector{yardB: {}, yardC: {}}})
 	return y
 }
 
@@ -41,11 +41,11 @@ func (y *yard) step(ev Event) {
 }
 
 // says lets a member tell what it knows and has landed.
-func (y *yard) says(id signature.NodeID, known, landed signature.Knowledge) {
+func (y *yard) says(id signature.NodeID, known, landed signature.VersionVector) {
 	if y.c.peers[id] == nil {
-		y.step(PeerUp{ID: id, Known: known, Landed: landed})
+		y.step(PeerUp{ID: id, Known: known, Applied: landed})
 	} else {
-		y.step(HeadIn{ID: id, Known: known, Landed: landed})
+		y.step(HeadIn{ID: id, Known: known, Applied: landed})
 	}
 }
 
@@ -61,16 +61,16 @@ func (y *yard) want(stays bool, p signature.Path) {
 // floor then, and no record is left.
 func TestTombstoneGoesWhenAllHaveLanded_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 3})
-	all := signature.Knowledge{duoA: 3}
+	all := signature.VersionVector{duoA: 3}
 	y.want(true, "p")
 	y.says(yardB, all, all)
 	y.want(true, "p")
-	y.says(yardC, all, signature.Knowledge{duoA: 2})
+	y.says(yardC, all, signature.VersionVector{duoA: 2})
 	y.want(true, "p")
 	y.says(yardC, all, all)
 	y.want(false, "p")
-	if y.c.Floor()[duoA] != 3 || y.c.Counters().TombstonesDropped != 1 {
-		t.Errorf("floor %v, %d dropped", y.c.Floor(), y.c.Counters().TombstonesDropped)
+	if y.c.Pruned()[duoA] != 3 || y.c.Counters().TombstonesDropped != 1 {
+		t.Errorf("floor %v, %d dropped", y.c.Pruned(), y.c.Counters().TombstonesDropped)
 	}
 }
 
@@ -79,14 +79,14 @@ func TestTombstoneGoesWhenAllHaveLanded_I5(t *testing.T) {
 // in a folder whose tombstone had gone.
 func TestMemberWhoseWordNeverCounted_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 3})
-	all := signature.Knowledge{duoA: 3}
+	all := signature.VersionVector{duoA: 3}
 	late := signature.Actor{Node: signature.NodeID{4}, Incarnation: 1}
-	y.says(late.Node, signature.Knowledge{late: 5}, signature.Knowledge{late: 5})
+	y.says(late.Node, signature.VersionVector{late: 5}, signature.VersionVector{late: 5})
 	y.step(PeerDown{ID: late.Node})
 	y.says(yardB, all, all)
 	y.says(yardC, all, all)
 	y.want(true, "p")
-	y.step(Gone{ID: late.Node})
+	y.step(NodeRemoved{ID: late.Node})
 	y.want(false, "p")
 }
 
@@ -95,10 +95,10 @@ func TestMemberWhoseWordNeverCounted_I5(t *testing.T) {
 func TestMemberKnownByHearsay_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 3})
 	far := signature.Actor{Node: signature.NodeID{4}, Incarnation: 1}
-	all := signature.Knowledge{duoA: 3, far: 1}
+	all := signature.VersionVector{duoA: 3, far: 1}
 	y.says(yardB, all, all)
 	y.says(yardC, all, all)
-	y.step(CutIn{From: yardB, Cut: Cut{Knowledge: all.Clone(), Since: all.Clone()}})
+	y.step(ChangesetIn{From: yardB, Changeset: Changeset{Known: all.Clone(), Since: all.Clone()}})
 	y.want(true, "p")
 	y.says(far.Node, all, all)
 	y.want(false, "p")
@@ -106,9 +106,9 @@ func TestMemberKnownByHearsay_I5(t *testing.T) {
 	y = newYard(t, map[signature.Path]uint64{"p": 3})
 	y.says(yardB, all, all)
 	y.says(yardC, all, all)
-	y.step(CutIn{From: yardB, Cut: Cut{Knowledge: all.Clone(), Since: all.Clone()}})
+	y.step(ChangesetIn{From: yardB, Changeset: Changeset{Known: all.Clone(), Since: all.Clone()}})
 	y.want(true, "p")
-	y.step(Gone{ID: far.Node})
+	y.step(NodeRemoved{ID: far.Node})
 	y.want(false, "p")
 }
 
@@ -117,7 +117,7 @@ func TestMemberKnownByHearsay_I5(t *testing.T) {
 // comes back without its index. Simulated with seed 979 and all faults.
 func TestMemberMetInPassing_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 3})
-	passing, all := signature.NodeID{4}, signature.Knowledge{duoA: 3}
+	passing, all := signature.NodeID{4}, signature.VersionVector{duoA: 3}
 	y.step(PeerDown{ID: passing})
 	y.says(yardB, all, all)
 	y.says(yardC, all, all)
@@ -130,11 +130,11 @@ func TestMemberMetInPassing_I5(t *testing.T) {
 // the start; an absent one's last word counts.
 func TestMembersLeaveByWord_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 3})
-	all := signature.Knowledge{duoA: 3}
+	all := signature.VersionVector{duoA: 3}
 	y.says(yardB, all, all)
 	y.step(PeerDown{ID: yardB})
 	y.want(true, "p")
-	y.step(Gone{ID: yardC})
+	y.step(NodeRemoved{ID: yardC})
 	y.want(false, "p")
 
 	y = newYard(t, map[signature.Path]uint64{"p": 3})
@@ -149,12 +149,12 @@ func TestMembersLeaveByWord_I5(t *testing.T) {
 // the folder that has gone here something may be listed there.
 func TestLandedCountsOnceWeKnowAsMuch_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"d": 3})
-	all, more := signature.Knowledge{duoA: 3}, signature.Knowledge{duoA: 3, duoB: 1}
+	all, more := signature.VersionVector{duoA: 3}, signature.VersionVector{duoA: 3, duoB: 1}
 	y.says(yardC, all, all)
 	y.says(yardB, more, all)
 	y.want(true, "d")
 	child := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 1}, Sig: signature.Signature{Type: signature.File, Size: 1, Hash: hashOf("x")}}
-	y.step(CutIn{From: yardB, Cut: Cut{Knowledge: more, Listings: []signature.Listing{{Path: "d/x", Versions: []signature.Version{child}}}}})
+	y.step(ChangesetIn{From: yardB, Changeset: Changeset{Known: more, Paths: []signature.PathVersions{{Path: "d/x", Versions: []signature.Version{child}}}}})
 	y.want(true, "d")
 }
 
@@ -162,9 +162,9 @@ func TestLandedCountsOnceWeKnowAsMuch_I5(t *testing.T) {
 // until that is gone: then the folder must go there first.
 func TestLandedIsTakenBack_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"d": 3})
-	all := signature.Knowledge{duoA: 3}
+	all := signature.VersionVector{duoA: 3}
 	y.says(yardB, all, all)
-	y.says(yardB, all, signature.Knowledge{duoA: 2})
+	y.says(yardB, all, signature.VersionVector{duoA: 2})
 	y.says(yardC, all, all)
 	y.want(true, "d")
 	y.says(yardB, all, all)
@@ -173,10 +173,10 @@ func TestLandedIsTakenBack_I5(t *testing.T) {
 	// A third one has heard that what was beneath has landed everywhere; B's word that
 	// is known here is older.
 	y = newYard(t, map[signature.Path]uint64{"d": 3})
-	more := signature.Knowledge{duoA: 3, duoB: 1}
+	more := signature.VersionVector{duoA: 3, duoB: 1}
 	y.says(yardB, all, all)
 	y.says(yardC, more, more)
-	y.step(CutIn{From: yardC, Cut: Cut{Knowledge: more, Floor: signature.Knowledge{duoB: 1}, Since: all}})
+	y.step(ChangesetIn{From: yardC, Changeset: Changeset{Known: more, Pruned: signature.VersionVector{duoB: 1}, Since: all}})
 	y.want(true, "d")
 	y.says(yardB, more, more)
 	y.want(false, "d")
@@ -185,7 +185,7 @@ func TestLandedIsTakenBack_I5(t *testing.T) {
 // A folder's tombstone stays while a tombstone beneath it does, and goes with it.
 func TestFolderTombstoneOutlivesThoseBeneath_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"d": 1, "d/e/x": 5, "d-": 2})
-	most, all := signature.Knowledge{duoA: 4}, signature.Knowledge{duoA: 5}
+	most, all := signature.VersionVector{duoA: 4}, signature.VersionVector{duoA: 5}
 	y.says(yardB, all, all)
 	y.says(yardC, all, most)
 	y.want(true, "d")
@@ -200,7 +200,7 @@ func TestFolderTombstoneOutlivesThoseBeneath_I5(t *testing.T) {
 // lost or restored.
 func TestLandedOfAnEarlierLifeIsForgotten_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 3})
-	all := signature.Knowledge{duoA: 3}
+	all := signature.VersionVector{duoA: 3}
 	y.says(yardB, all, all)
 	y.step(PeerDown{ID: yardB})
 	y.says(yardB, nil, nil)
@@ -214,13 +214,13 @@ func TestFloor_I5(t *testing.T) {
 	dot := func(seq uint64) signature.Dot { return signature.Dot{Actor: duoA, Seq: seq} }
 	old := func(d *duo) {
 		stale, own := duoVersion(dot(1), "stale"), duoVersion(signature.Dot{Actor: duoB, Seq: 1}, "own")
-		d.side(1, duoB, signature.Knowledge{duoA: 1, duoB: 1}, map[signature.Path]signature.Version{"stale": stale, "own": own, "same": duoVersion(dot(2), "same")})
+		d.side(1, duoB, signature.VersionVector{duoA: 1, duoB: 1}, map[signature.Path]signature.Version{"stale": stale, "own": own, "same": duoVersion(dot(2), "same")})
 		d.core[1].knowledge[duoA] = 2
 	}
 	d := &duo{t: t, now: epoch}
 	old(d)
-	d.side(0, duoA, signature.Knowledge{duoA: 9}, map[signature.Path]signature.Version{"same": duoVersion(dot(2), "same"), "new": duoVersion(dot(9), "new")})
-	d.core[0].floor = signature.Knowledge{duoA: 3}
+	d.side(0, duoA, signature.VersionVector{duoA: 9}, map[signature.Path]signature.Version{"same": duoVersion(dot(2), "same"), "new": duoVersion(dot(9), "new")})
+	d.core[0].floor = signature.VersionVector{duoA: 3}
 	d.up()
 	if got := d.lists(1, "stale"); got != "" {
 		t.Errorf("stale lists %s", got)
@@ -228,11 +228,11 @@ func TestFloor_I5(t *testing.T) {
 	d.wantSame("own", signature.Dot{Actor: duoB, Seq: 1})
 	d.wantSame("new", dot(9))
 	d.wantSame("same", dot(2))
-	if d.core[0].Digest() != d.core[1].Digest() || len(d.alarm) > 0 || !d.core[1].Floor().Covers(dot(3)) {
-		t.Errorf("digests %x and %x, alarms %v, floor %v", d.core[0].Digest(), d.core[1].Digest(), d.alarm, d.core[1].Floor())
+	if d.core[0].Digest() != d.core[1].Digest() || len(d.alarm) > 0 || !d.core[1].Pruned().Covers(dot(3)) {
+		t.Errorf("digests %x and %x, alarms %v, floor %v", d.core[0].Digest(), d.core[1].Digest(), d.alarm, d.core[1].Pruned())
 	}
 	for i, c := range d.cuts {
-		if c.Knowledge.Covers(dot(3)) && c.Whole == nil {
+		if c.Known.Covers(dot(3)) && c.Whole == nil {
 			t.Errorf("cut %d gives knowledge above the floor without a comparison", i)
 		}
 	}
@@ -244,32 +244,32 @@ func TestUnlistedIsRemoved_I5_I2(t *testing.T) {
 	dot := signature.Dot{Actor: duoB, Seq: 1}
 	v := duoVersion(dot, "x")
 	ix := index.NewMemory()
-	ix.Put(signature.Record{Path: "p", Listed: []signature.Version{v}, Held: signature.Held{Version: v, Form: signature.Plain}, Shown: v.Sig})
-	c := New(Config{Self: duoA}, ix, Start{Knowledge: signature.Knowledge{duoB: 1}})
+	ix.Put(signature.Record{Path: "p", Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: v.Sig})
+	c := New(Config{Self: duoA}, ix, Start{Known: signature.VersionVector{duoB: 1}})
 	whole := &signature.LeafSet{}
 	whole.Put(signature.LeafOf("p"))
-	fx := c.Step(epoch, CutIn{From: duoB.Node, Cut: Cut{Knowledge: signature.Knowledge{duoB: 9}, Floor: signature.Knowledge{duoB: 5}, Whole: whole}})
+	fx := c.Step(epoch, ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: signature.VersionVector{duoB: 9}, Pruned: signature.VersionVector{duoB: 5}, Whole: whole}})
 	if len(fx.Apply) != 1 || fx.Apply[0].Target.Type != signature.Absent || fx.Apply[0].Expect != v.Sig {
 		t.Fatalf("applies %+v", fx.Apply)
 	}
 	task := fx.Apply[0]
 	edited := duoVersion(dot, "edited").Sig
-	fx = c.Step(epoch, Applied{Results: []Result{{Task: task, Outcome: Moved, Look: signature.Look{Path: "p", Sig: edited}}}})
-	if len(fx.Looks) != 1 {
-		t.Fatalf("looks %+v", fx.Looks)
+	fx = c.Step(epoch, Applied{Results: []ApplyResult{{Task: task, Outcome: Moved, Found: signature.Inspection{Path: "p", Sig: edited}}}})
+	if len(fx.Inspect) != 1 {
+		t.Fatalf("looks %+v", fx.Inspect)
 	}
-	c.Step(epoch.Add(time.Second), Looked{[]Seen{{Task: fx.Looks[0], Look: signature.Look{Path: "p", Sig: edited, Mark: signature.StatMark{Ino: 1, CTime: 1, Looked: 1e9}}}}})
-	if r, _ := ix.Get("p"); len(r.Listed) != 1 || r.Listed[0].Sig.Hash != edited.Hash {
-		t.Errorf("a user's edit is listed as %+v", r.Listed)
+	c.Step(epoch.Add(time.Second), Inspected{[]InspectResult{{Task: fx.Inspect[0], Found: signature.Inspection{Path: "p", Sig: edited, Stat: signature.Stat{Ino: 1, CTime: 1, Inspected: 1e9}}}}})
+	if r, _ := ix.Get("p"); len(r.Versions) != 1 || r.Versions[0].Sig.Hash != edited.Hash {
+		t.Errorf("a user's edit is listed as %+v", r.Versions)
 	}
 	// The same, undisturbed.
-	ix.Put(signature.Record{Path: "p", Held: signature.Held{Version: v, Form: signature.Plain}, Shown: v.Sig})
-	c = New(Config{Self: duoA}, ix, Start{Knowledge: signature.Knowledge{duoB: 9}})
+	ix.Put(signature.Record{Path: "p", Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: v.Sig})
+	c = New(Config{Self: duoA}, ix, Start{Known: signature.VersionVector{duoB: 9}})
 	fx = c.Step(epoch, Tick{})
 	if len(fx.Apply) != 1 {
 		t.Fatalf("after a restart: applies %+v", fx.Apply)
 	}
-	c.Step(epoch, Applied{Results: []Result{{Task: fx.Apply[0], Outcome: Done, Look: signature.Look{Path: "p", Sig: signature.Signature{Type: signature.Absent}}}}})
+	c.Step(epoch, Applied{Results: []ApplyResult{{Task: fx.Apply[0], Outcome: Done, Found: signature.Inspection{Path: "p", Sig: signature.Signature{Type: signature.Absent}}}}})
 	if r, ok := ix.Get("p"); ok {
 		t.Errorf("a record is left: %+v", r)
 	}
@@ -286,7 +286,7 @@ func TestBrakeHoldsWhatIsUnlisted_I6(t *testing.T) {
 			whole.Put(signature.LeafOf(p))
 		}
 		f.seq += 200
-		f.step(CutIn{From: f.peer.Node, Cut: Cut{Knowledge: signature.Knowledge{f.peer: f.seq}, Floor: signature.Knowledge{f.peer: f.seq}, Whole: whole}})
+		f.step(ChangesetIn{From: f.peer.Node, Changeset: Changeset{Known: signature.VersionVector{f.peer: f.seq}, Pruned: signature.VersionVector{f.peer: f.seq}, Whole: whole}})
 		f.wait(10 * time.Second)
 		f.want(100, 100)
 		if undone {
@@ -310,11 +310,11 @@ func TestBrakeLetsGoWhatIsUnlistedByName_I6(t *testing.T) {
 	lose := func(floor uint64) {
 		for p := range f.links {
 			r, ok := f.ix.Get(p)
-			if r.Listed = nil; ok && r.Shown.Exists() {
+			if r.Versions = nil; ok && r.OnDisk.Exists() {
 				f.ix.Put(r)
 			}
 		}
-		f.start(brakeRule, Start{Knowledge: f.core.Knowledge(), Floor: signature.Knowledge{f.peer: floor}, Brake: f.core.Brake()})
+		f.start(brakeRule, Start{Known: f.core.Known(), Pruned: signature.VersionVector{f.peer: floor}, Brake: f.core.Brake()})
 		f.wait(10 * time.Second)
 	}
 	f.make("a", 0, 100)
@@ -336,33 +336,33 @@ func TestBrakeLetsGoWhatIsUnlistedByName_I6(t *testing.T) {
 func TestFloorAndMembersStayWithinKnowledge_I12(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 3})
 	rogue := signature.NodeID{9}
-	others := func(seq uint64) signature.Knowledge {
-		k := signature.Knowledge{}
+	others := func(seq uint64) signature.VersionVector {
+		k := signature.VersionVector{}
 		for i := range uint64(signature.MaxActors) {
 			k[signature.Actor{Node: rogue, Incarnation: i}] = seq
 		}
 		return k
 	}
-	all := signature.Knowledge{duoA: 3}
+	all := signature.VersionVector{duoA: 3}
 	y.says(rogue, others(0), others(0))
 	y.says(rogue, all, all)
 	if k := y.c.Members()[rogue]; len(k) != 1 || k[duoA] != 3 {
 		t.Errorf("%d actors are kept of a member", len(k))
 	}
-	more := signature.Knowledge{duoA: 3, duoB: 5}
-	fx := y.c.Step(y.now, CutIn{From: rogue, Cut: Cut{Knowledge: more, Floor: others(1)}})
-	if len(y.c.Floor()) != 0 || len(fx.Acks) != 0 || len(fx.Notices) != 1 || fx.Notices[0].Kind != NoticeAlarm || y.c.Knowledge()[duoB] != 0 {
-		t.Errorf("floor of %d actors, acks %v, notices %v", len(y.c.Floor()), fx.Acks, fx.Notices)
+	more := signature.VersionVector{duoA: 3, duoB: 5}
+	fx := y.c.Step(y.now, ChangesetIn{From: rogue, Changeset: Changeset{Known: more, Pruned: others(1)}})
+	if len(y.c.Pruned()) != 0 || len(fx.Acks) != 0 || len(fx.Notices) != 1 || fx.Notices[0].Kind != NoticeAlarm || y.c.Known()[duoB] != 0 {
+		t.Errorf("floor of %d actors, acks %v, notices %v", len(y.c.Pruned()), fx.Acks, fx.Notices)
 	}
 }
 
 // A claim that did not count yet makes no member of a node that has left.
 func TestClaimsLeaveWithTheirNode_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 3})
-	more := signature.Knowledge{duoA: 3, duoB: 1}
+	more := signature.VersionVector{duoA: 3, duoB: 1}
 	y.says(yardB, more, nil)
-	y.step(Gone{ID: yardB})
-	y.step(CutIn{From: yardC, Cut: Cut{Knowledge: more}})
+	y.step(NodeRemoved{ID: yardB})
+	y.step(ChangesetIn{From: yardC, Changeset: Changeset{Known: more}})
 	if _, is := y.c.Members()[yardB]; is {
 		t.Error("a node that was removed is a member again")
 	}
@@ -376,23 +376,23 @@ func TestAStaleThirdNodeBetweenComparisonAndCut_I5(t *testing.T) {
 	for name, late := range map[string]bool{"while the cut is on its way": false, "before it is made": true} {
 		dot := func(seq uint64) signature.Dot { return signature.Dot{Actor: duoA, Seq: seq} }
 		d := &duo{t: t, now: epoch}
-		d.side(0, duoA, signature.Knowledge{duoA: 9}, map[signature.Path]signature.Version{"new": duoVersion(dot(9), "new")})
-		d.side(1, duoB, signature.Knowledge{duoB: 1}, map[signature.Path]signature.Version{"own": duoVersion(signature.Dot{Actor: duoB, Seq: 1}, "own")})
-		d.core[0].floor = signature.Knowledge{duoA: 3} // "stale", of change 1, was deleted by change 3
+		d.side(0, duoA, signature.VersionVector{duoA: 9}, map[signature.Path]signature.Version{"new": duoVersion(dot(9), "new")})
+		d.side(1, duoB, signature.VersionVector{duoB: 1}, map[signature.Path]signature.Version{"own": duoVersion(signature.Dot{Actor: duoB, Seq: 1}, "own")})
+		d.core[0].floor = signature.VersionVector{duoA: 3} // "stale", of change 1, was deleted by change 3
 		third := func() {
-			k := signature.Knowledge{duoA: 1}
-			fx := d.core[1].Step(d.now, CutIn{From: yardC, Cut: Cut{Knowledge: k, Listings: []signature.Listing{{Path: "stale", Versions: []signature.Version{duoVersion(dot(1), "stale")}}}}})
+			k := signature.VersionVector{duoA: 1}
+			fx := d.core[1].Step(d.now, ChangesetIn{From: yardC, Changeset: Changeset{Known: k, Paths: []signature.PathVersions{{Path: "stale", Versions: []signature.Version{duoVersion(dot(1), "stale")}}}}})
 			if len(fx.Acks) != 1 || d.lists(1, "stale") == "" {
 				t.Fatalf("the third node's cut is not taken in: %+v", fx.Notices)
 			}
 			if fx.Heads {
-				d.send(0, HeadIn{ID: d.node[1], Known: d.core[1].Knowledge().Clone(), Digest: d.core[1].Digest()})
+				d.send(0, HeadIn{ID: d.node[1], Known: d.core[1].Known().Clone(), Digest: d.core[1].Digest()})
 			}
 		}
 		told := false
 		for i := range d.core {
 			o := d.core[1-i]
-			d.send(i, PeerUp{ID: d.node[1-i], Known: o.Knowledge().Clone(), Landed: o.Landed(), Digest: o.Digest()})
+			d.send(i, PeerUp{ID: d.node[1-i], Known: o.Known().Clone(), Applied: o.Applied(), Digest: o.Digest()})
 		}
 		for len(d.queue) > 0 {
 			f := d.queue[0]
@@ -400,7 +400,7 @@ func TestAStaleThirdNodeBetweenComparisonAndCut_I5(t *testing.T) {
 			f()
 			p := d.core[0].peers[duoB.Node]
 			if late && p != nil && p.cmp.asked.IsZero() == false && !p.sending {
-				p.sending, p.sent = true, signature.Knowledge{} // another cut is under way meanwhile
+				p.sending, p.sent = true, signature.VersionVector{} // another cut is under way meanwhile
 			}
 			if !told && p != nil && p.cmp.compared && (late || p.sending) {
 				told = true
@@ -437,15 +437,15 @@ func TestAStaleThirdNodeBetweenComparisonAndCut_I5(t *testing.T) {
 func TestWhatNoFloorExplainsIsNotDropped_I2(t *testing.T) {
 	ix := index.NewMemory()
 	v := duoVersion(signature.Dot{Actor: duoB, Seq: 2}, "alive")
-	ix.Put(signature.Record{Path: "p", Listed: []signature.Version{v}})
-	c := New(Config{Self: duoA}, ix, Start{Knowledge: signature.Knowledge{duoB: 2}})
-	c.Step(epoch, CutIn{From: duoB.Node, Cut: Cut{Knowledge: signature.Knowledge{duoB: 5}, Floor: signature.Knowledge{duoB: 1}}})
-	if r, _ := ix.Get("p"); len(r.Listed) != 1 {
-		t.Errorf("p lists %+v", r.Listed)
+	ix.Put(signature.Record{Path: "p", Versions: []signature.Version{v}})
+	c := New(Config{Self: duoA}, ix, Start{Known: signature.VersionVector{duoB: 2}})
+	c.Step(epoch, ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: signature.VersionVector{duoB: 5}, Pruned: signature.VersionVector{duoB: 1}}})
+	if r, _ := ix.Get("p"); len(r.Versions) != 1 {
+		t.Errorf("p lists %+v", r.Versions)
 	}
-	fx := c.Step(epoch, CutIn{From: duoB.Node, Cut: Cut{Knowledge: signature.Knowledge{duoB: 6}, Floor: signature.Knowledge{duoB: 6}, Since: signature.Knowledge{duoB: 2}}})
-	if r, _ := ix.Get("p"); len(r.Listed) != 1 || len(fx.Notices) != 0 {
-		t.Errorf("p, which its sender knew us to know, lists %+v; %+v", r.Listed, fx.Notices)
+	fx := c.Step(epoch, ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: signature.VersionVector{duoB: 6}, Pruned: signature.VersionVector{duoB: 6}, Since: signature.VersionVector{duoB: 2}}})
+	if r, _ := ix.Get("p"); len(r.Versions) != 1 || len(fx.Notices) != 0 {
+		t.Errorf("p, which its sender knew us to know, lists %+v; %+v", r.Versions, fx.Notices)
 	}
 }
 
@@ -457,7 +457,7 @@ func TestReapGoesOverWhatIsNew_I12(t *testing.T) {
 		seqs[signature.Path(fmt.Sprintf("f%04d", i))] = uint64(i) + 1
 	}
 	y := newYard(t, seqs)
-	stuck := signature.Knowledge{duoA: 0}
+	stuck := signature.VersionVector{duoA: 0}
 	y.says(yardB, stuck, stuck)
 	y.says(yardC, stuck, stuck)
 	y.step(Tick{})
@@ -467,7 +467,7 @@ func TestReapGoesOverWhatIsNew_I12(t *testing.T) {
 	counted := &countedIndex{Index: y.c.ix}
 	y.c.ix = counted
 	for seq := range uint64(5) {
-		k := signature.Knowledge{duoA: seq + 1}
+		k := signature.VersionVector{duoA: seq + 1}
 		y.says(yardB, k, k)
 		y.says(yardC, k, k)
 		y.want(false, signature.Path(fmt.Sprintf("f%04d", seq)))
@@ -493,16 +493,16 @@ func (c *countedIndex) Get(p signature.Path) (signature.Record, bool) {
 func TestABusyTombstoneGoesLater_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 1, "q": 2})
 	y.step(Tick{})
-	all := signature.Knowledge{duoA: 2}
+	all := signature.VersionVector{duoA: 2}
 	fx := y.c.Step(y.now, Hinted{Paths: []signature.Path{"p"}})
-	if len(fx.Looks) != 1 {
-		t.Fatalf("looks %+v", fx.Looks)
+	if len(fx.Inspect) != 1 {
+		t.Fatalf("looks %+v", fx.Inspect)
 	}
 	y.says(yardB, all, all)
 	y.says(yardC, all, all)
 	y.want(false, "q")
 	y.want(true, "p")
-	y.step(Looked{[]Seen{{Task: fx.Looks[0], Look: signature.Look{Path: "p", Sig: signature.Signature{Type: signature.Absent}}}}})
-	y.step(HeadIn{ID: yardB, Known: all, Landed: all})
+	y.step(Inspected{[]InspectResult{{Task: fx.Inspect[0], Found: signature.Inspection{Path: "p", Sig: signature.Signature{Type: signature.Absent}}}}})
+	y.step(HeadIn{ID: yardB, Known: all, Applied: all})
 	y.want(false, "p")
 }

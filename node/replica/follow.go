@@ -18,13 +18,13 @@ const PointsOverdue = 10 * time.Minute
 
 const waitsForPoint = "runs elsewhere, and this waits for its next point"
 
-// Stay: a unit is being claimed here, and no further point begins to land. Off ends that.
-type Stay struct {
+// PausePoints: a unit is being claimed here, and no further point begins to land. Off ends that.
+type PausePoints struct {
 	Unit string
 	On   bool
 }
 
-func (Stay) event() {}
+func (PausePoints) event() {}
 
 // A SalvageTask asks to keep what had arrived beyond the point from which a unit goes on.
 type SalvageTask struct {
@@ -65,12 +65,12 @@ func (c *Core) takeRuns(now time.Time, runs []signature.Run, fx *Effects) {
 }
 
 // shownAtFirst says which moment a copy shows that begins to follow. own: the unit ran here last.
-func (c *Core) shownAtFirst(u *pointUnit, own bool) Moment {
+func (c *Core) shownAtFirst(u *pointUnit, own bool) PointID {
 	name := u.Run.Unit
 	split, _ := c.SplitWaits(name)
 	whole := own && (u.runsHere || split != "") || (own || len(u.Run.Point) > 0) && !c.pendingIn(name)
 	if !whole || c.unseen.is {
-		return Moment{}
+		return PointID{}
 	}
 	// Had it heard of everything but the announcement, it shows the first point.
 	known := c.knowledge.Clone()
@@ -82,9 +82,9 @@ func (c *Core) shownAtFirst(u *pointUnit, own bool) Moment {
 	if len(u.Run.Point) > 0 && known.CoversAll(u.Run.Point) && split == "" {
 		return u.moment()
 	}
-	var m Moment
+	var m PointID
 	for _, r := range c.recordsOf(name) {
-		if at := time.Unix(0, r.Mark.CTime); r.Shown.Exists() && at.After(m.At) {
+		if at := time.Unix(0, r.Stat.CTime); r.OnDisk.Exists() && at.After(m.At) {
 			m.At = at
 		}
 	}
@@ -109,7 +109,7 @@ func (c *Core) reviewPoints() {
 
 // beyondPoint tells whether the listing of a unit has gone on beyond its latest point.
 func (c *Core) beyondPoint(u *pointUnit) (beyond bool) {
-	if len(u.Run.Point) == 0 || !u.Run.Point.Covers(c.Line(u.Run.Unit)) {
+	if len(u.Run.Point) == 0 || !u.Run.Point.Covers(c.Branch(u.Run.Unit)) {
 		return true
 	}
 	c.ix.Since(u.Run.Point, func(r signature.Record) bool {
@@ -140,11 +140,11 @@ func (c *Core) planFollowing(now time.Time, fx *Effects, wake *wakeup) {
 			continue
 		}
 		_, held := c.terms[name]
-		open := !held && !u.runsHere && c.gates[name] == "" && c.UnitHeld(name) == ""
+		open := !held && !u.runsHere && c.gates[name] == "" && c.SplitBlocks(name) == ""
 		switch {
 		case c.runIsOver(u):
 			c.unfollow(u, fx)
-		case !c.listsPoint(u) || c.UnitHeld(name) != "":
+		case !c.listsPoint(u) || c.SplitBlocks(name) != "":
 		case !c.pendingIn(name):
 			c.reached(u, u.moment(), fx)
 		case open && u.guarded() && !u.stays && c.complete(name):
@@ -185,7 +185,7 @@ func (c *Core) runIsOver(u *pointUnit) bool {
 }
 
 // reached notes that the disk shows a point.
-func (c *Core) reached(u *pointUnit, m Moment, fx *Effects) {
+func (c *Core) reached(u *pointUnit, m PointID, fx *Effects) {
 	if u.Shown.RunOrder != m.RunOrder || u.Shown.At.IsZero() != m.At.IsZero() {
 		u.Shown, u.waiting = m, time.Time{}
 		c.savePoints(fx)
@@ -196,14 +196,14 @@ func (c *Core) reached(u *pointUnit, m Moment, fx *Effects) {
 }
 
 func (c *Core) unfollow(u *pointUnit, fx *Effects) {
-	u.Follows, u.Shown = false, Moment{}
+	u.Follows, u.Shown = false, PointID{}
 	c.unbar()
 	c.savePoints(fx)
 }
 
 // unguard has changes land one by one until the copy has caught up with a point.
 func (c *Core) unguard(u *pointUnit, why string, fx *Effects) {
-	u.Shown = Moment{}
+	u.Shown = PointID{}
 	c.unbar()
 	c.savePoints(fx)
 	fx.Notices = append(fx.Notices, Notice{Kind: NoticePoint, Path: unitFolder(u.Run.Unit), Text: why})
@@ -291,15 +291,15 @@ func (c *Core) startFromPoint(now time.Time, u *pointUnit, fx *Effects) {
 
 // Following is how a unit stands with its points.
 type Following struct {
-	Run     signature.Run // zero: none was ever announced
-	Follows bool
-	Shown   Moment // of Follows; zero: the copy is not consistent
-	Landing bool
-	Passed  bool // the latest point cannot land here any more
+	Run      signature.Run // zero: none was ever announced
+	Follows  bool
+	OnDisk   PointID // of Follows; zero: the copy is not consistent
+	Applying bool
+	Passed   bool // the latest point cannot land here any more
 }
 
 // Guarded tells whether changes land by points alone.
-func (f Following) Guarded() bool { return f.Follows && !f.Shown.At.IsZero() }
+func (f Following) Guarded() bool { return f.Follows && !f.OnDisk.At.IsZero() }
 
 // Following says how a unit stands with its points.
 func (c *Core) Following(name string) Following {
@@ -307,12 +307,12 @@ func (c *Core) Following(name string) Following {
 	if u == nil {
 		return Following{}
 	}
-	return Following{Run: u.Run, Follows: u.Follows, Shown: u.Shown, Landing: u.progress != nil, Passed: u.passed}
+	return Following{Run: u.Run, Follows: u.Follows, OnDisk: u.Shown, Applying: u.progress != nil, Passed: u.passed}
 }
 
 // Unstaged says how far the contents of a unit are here that k covers: how many are still
 // coming, and how many were changed again before they could be fetched.
-func (c *Core) Unstaged(name string, k signature.Knowledge) (coming, missed int) {
+func (c *Core) Unstaged(name string, k signature.VersionVector) (coming, missed int) {
 	c.eachPending(name, func(p signature.Path, d *pend) bool {
 		if !k.Covers(d.dot) || !d.content || c.hasContent(p, d) || c.provided(p, d) {
 			return true
@@ -328,10 +328,10 @@ func (c *Core) Unstaged(name string, k signature.Knowledge) (coming, missed int)
 	return coming, missed
 }
 
-// ToLand counts the paths of a unit that k covers and that a claim can still wait for. Of a unit
+// ToApply counts the paths of a unit that k covers and that a claim can still wait for. Of a unit
 // that lands by points that is all of one point, or nothing.
-func (c *Core) ToLand(name string, k signature.Knowledge) int {
-	part, u := c.Beneath(unitFolder(name), k), c.points.units[name]
+func (c *Core) ToApply(name string, k signature.VersionVector) int {
+	part, u := c.Progress(unitFolder(name), k), c.points.units[name]
 	switch {
 	case !u.guarded():
 		return part.Behind - part.Nowhere

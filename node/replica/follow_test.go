@@ -55,21 +55,21 @@ func (f *idleCopy) wait(d time.Duration) {
 	f.do(Tick{})
 }
 
-func (f *idleCopy) cut() Cut {
+func (f *idleCopy) cut() Changeset {
 	f.seq++
-	return Cut{Knowledge: signature.Knowledge{benchPeer: uint64(f.seq)}}
+	return Changeset{Known: signature.VersionVector{benchPeer: uint64(f.seq)}}
 }
 
 func (f *idleCopy) change(p signature.Path) {
 	cut := f.cut()
-	cut.Listings = []signature.Listing{{Path: p, Versions: []signature.Version{benchVersion(f.seq, signature.File)}}}
-	f.do(CutIn{From: benchPeer.Node, Cut: cut})
+	cut.Paths = []signature.PathVersions{{Path: p, Versions: []signature.Version{benchVersion(f.seq, signature.File)}}}
+	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cut})
 }
 
 func (f *idleCopy) point() {
 	cut := f.cut()
-	cut.Runs = []signature.Run{{Unit: wholeTree, Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: uint64(f.seq)}, Running: true, Point: cut.Knowledge}}
-	f.do(CutIn{From: benchPeer.Node, Cut: cut})
+	cut.Runs = []signature.Run{{Unit: wholeTree, Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: uint64(f.seq)}, Running: true, Point: cut.Known}}
+	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cut})
 }
 
 func (f *idleCopy) is(t *testing.T, when string, consistent bool, pending int) {
@@ -103,11 +103,11 @@ func TestStuckLandingHoldsUpNoCuts_I12(t *testing.T) {
 	f.is(t, "nothing of the point has landed", true, 1)
 	f.change("b")
 	f.point()
-	if f.change("c"); len(f.get("c").Listed) > 0 {
+	if f.change("c"); len(f.get("c").Versions) > 0 {
 		t.Error("a cut was taken in while a point lands")
 	}
 	f.wait(landingStuck)
-	if f.is(t, "the point has landed in part", false, 1); !f.get("c").Shown.Exists() {
+	if f.is(t, "the point has landed in part", false, 1); !f.get("c").OnDisk.Exists() {
 		t.Error("the cut that has waited did not land")
 	}
 }
@@ -134,11 +134,11 @@ func TestRefusalFromBeforeAPointDoesNotCount(t *testing.T) {
 	f.refuses = true
 	f.change("a")
 	f.wait(time.Second)
-	if _, missed := f.Unstaged(wholeTree, f.Knowledge()); missed != 1 {
+	if _, missed := f.Unstaged(wholeTree, f.Known()); missed != 1 {
 		t.Fatalf("%d missed before the point", missed)
 	}
 	f.point()
-	if _, missed := f.Unstaged(wholeTree, f.Knowledge()); missed != 0 {
+	if _, missed := f.Unstaged(wholeTree, f.Known()); missed != 0 {
 		t.Fatalf("%d missed after one refusal", missed)
 	}
 	f.refuses = false

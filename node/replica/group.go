@@ -22,13 +22,13 @@ func groupName(v signature.Version) signature.Dot {
 }
 
 // sameInode yields the other paths that showed the inode of m at their last look.
-func (c *Core) sameInode(p signature.Path, m signature.StatMark, yield func(signature.Record) bool) {
+func (c *Core) sameInode(p signature.Path, m signature.Stat, yield func(signature.Record) bool) {
 	c.ix.ByInode(m.Dev, m.Ino, func(q signature.Path) bool {
 		if q == p {
 			return true
 		}
 		r, ok := c.ix.Get(q)
-		if !ok || !r.Shown.Linkable() {
+		if !ok || !r.OnDisk.Linkable() {
 			return true
 		}
 		return yield(r)
@@ -42,20 +42,20 @@ func (c *Core) sameInode(p signature.Path, m signature.StatMark, yield func(sign
 // that was seen there last: one seen before it may have left unseen. None is of a group
 // of which another name shows the very same on an inode of its own: records would link
 // the two, and this disk does not.
-func (c *Core) groupOf(r signature.Record, l signature.Look) signature.Dot {
+func (c *Core) groupOf(r signature.Record, l signature.Inspection) signature.Dot {
 	var group signature.Dot
-	stays := r.Held.Form == signature.Plain && r.Shown.Type == l.Sig.Type && r.Mark.Ino == l.Mark.Ino && r.Mark.Dev == l.Mark.Dev
-	if stays && !r.Held.Version.Dot.IsZero() {
-		group = groupName(r.Held.Version)
+	stays := r.Applied.Form == signature.Plain && r.OnDisk.Type == l.Sig.Type && r.Stat.Ino == l.Stat.Ino && r.Stat.Dev == l.Stat.Dev
+	if stays && !r.Applied.Version.Dot.IsZero() {
+		group = groupName(r.Applied.Version)
 	}
 	var last signature.Record
-	c.sameInode(r.Path, l.Mark, func(q signature.Record) bool {
+	c.sameInode(r.Path, l.Stat, func(q signature.Record) bool {
 		switch {
-		case q.Held.Form != signature.Plain || q.Held.Version.Dot.IsZero():
-		case stays && (q.Mark.CTime != l.Mark.CTime || c.pending.all[q.Path] != nil): // or it is about to leave
+		case q.Applied.Form != signature.Plain || q.Applied.Version.Dot.IsZero():
+		case stays && (q.Stat.CTime != l.Stat.CTime || c.pending.all[q.Path] != nil): // or it is about to leave
 		case withoutJoining:
-		case last.Path == "" || q.Mark.CTime > last.Mark.CTime || q.Mark.CTime == last.Mark.CTime && q.Path < last.Path:
-			last, group = q, groupName(q.Held.Version)
+		case last.Path == "" || q.Stat.CTime > last.Stat.CTime || q.Stat.CTime == last.Stat.CTime && q.Path < last.Path:
+			last, group = q, groupName(q.Applied.Version)
 		}
 		return true
 	})
@@ -67,7 +67,7 @@ func (c *Core) groupOf(r signature.Record, l signature.Look) signature.Dot {
 
 // matesElsewhere tells whether a path that would be linked with what was found at p, were
 // that of the group, stands on another inode.
-func (c *Core) matesElsewhere(p signature.Path, group signature.Dot, l signature.Look) bool {
+func (c *Core) matesElsewhere(p signature.Path, group signature.Dot, l signature.Inspection) bool {
 	if group.IsZero() || withoutApart {
 		return false
 	}
@@ -76,8 +76,8 @@ func (c *Core) matesElsewhere(p signature.Path, group signature.Dot, l signature
 		r := c.get(q)
 		t, ok := c.targetOf(r)
 		// What a disk with coarse times shows alike is minted alike (asShown).
-		found = q != p && ok && t.Form == signature.Plain && (t.Sig == l.Sig || r.Shown == l.Sig) && groupName(t.Version) == group && holds(r, t) &&
-			(r.Mark.Ino != l.Mark.Ino || r.Mark.Dev != l.Mark.Dev)
+		found = q != p && ok && t.Form == signature.Plain && (t.Sig == l.Sig || r.OnDisk == l.Sig) && groupName(t.Version) == group && holds(r, t) &&
+			(r.Stat.Ino != l.Stat.Ino || r.Stat.Dev != l.Stat.Dev)
 		return !found
 	}
 	for q := range c.linked[group] {
@@ -92,25 +92,25 @@ func (c *Core) matesElsewhere(p signature.Path, group signature.Dot, l signature
 // regrouped tells whether a name whose facts are as shown has joined or left a
 // group: it stands on another inode than at its last look, and one of the two has
 // or had other names; or a name of another group has come to its inode.
-func (c *Core) regrouped(r signature.Record, l signature.Look, group signature.Dot) bool {
+func (c *Core) regrouped(r signature.Record, l signature.Inspection, group signature.Dot) bool {
 	if withoutRegrouping || !l.Sig.Linkable() {
 		return false
 	}
-	held := groupName(r.Held.Version)
-	if r.Mark.Ino == l.Mark.Ino && r.Mark.Dev == l.Mark.Dev {
-		return !group.IsZero() && group != held && !r.Held.Version.Dot.IsZero() && c.pending.all[r.Path] == nil
+	held := groupName(r.Applied.Version)
+	if r.Stat.Ino == l.Stat.Ino && r.Stat.Dev == l.Stat.Dev {
+		return !group.IsZero() && group != held && !r.Applied.Version.Dot.IsZero() && c.pending.all[r.Path] == nil
 	}
 	if group.IsZero() {
-		return r.Mark.Links > 1 && c.hasMates(r.Path, held)
+		return r.Stat.Links > 1 && c.hasMates(r.Path, held)
 	}
 	return group != held
 }
 
 // lookAtLinks asks for looks at the other names of an inode that changed: a write
 // through one name gives no event for the others.
-func (c *Core) lookAtLinks(p signature.Path, m signature.StatMark) {
+func (c *Core) lookAtLinks(p signature.Path, m signature.Stat) {
 	c.sameInode(p, m, func(q signature.Record) bool {
-		if q.Mark.CTime != m.CTime {
+		if q.Stat.CTime != m.CTime {
 			c.lookSoon(q.Path)
 		}
 		return true
@@ -119,7 +119,7 @@ func (c *Core) lookAtLinks(p signature.Path, m signature.StatMark) {
 
 // leftInode asks for looks at the other names of an inode that p no longer names:
 // its ctime has moved, and a mark that does not match serves nobody.
-func (c *Core) leftInode(p signature.Path, was, is signature.StatMark) {
+func (c *Core) leftInode(p signature.Path, was, is signature.Stat) {
 	if was.Ino == 0 || was.Ino == is.Ino && was.Dev == is.Dev {
 		return
 	}
@@ -156,10 +156,10 @@ func (c *Core) regroup(was, is signature.Record) {
 }
 
 func namedGroup(r signature.Record) signature.Dot {
-	if len(r.Listed) == 0 {
+	if len(r.Versions) == 0 {
 		return signature.Dot{}
 	}
-	return r.Listed[0].Sig.Group
+	return r.Versions[0].Sig.Group
 }
 
 // inGroup yields the paths whose first version is of a group, but p: those that
@@ -176,7 +176,7 @@ func (c *Core) inGroup(p signature.Path, group signature.Dot, yield func(signatu
 	}
 	c.ix.ByDot(group, func(q signature.Path) bool {
 		r := c.get(q)
-		if q != p && !members[q] && groupName(r.Listed[0]) == group {
+		if q != p && !members[q] && groupName(r.Versions[0]) == group {
 			return yield(r)
 		}
 		return true
@@ -214,7 +214,7 @@ func (c *Core) hasMates(p signature.Path, group signature.Dot) bool {
 
 // linkedRight tells whether what stands at p with mark m has the links that
 // the target asks for: those held on one inode with it, and no stranger on it.
-func (c *Core) linkedRight(r signature.Record, t target, m signature.StatMark) bool {
+func (c *Core) linkedRight(r signature.Record, t target, m signature.Stat) bool {
 	right := true
 	if withoutLinkedRight || m.Links <= 1 && len(c.linked[groupName(t.Version)]) == 0 {
 		return right
@@ -222,7 +222,7 @@ func (c *Core) linkedRight(r signature.Record, t target, m signature.StatMark) b
 	mates := map[signature.Path]bool{}
 	c.mates(r.Path, t, func(q signature.Record) bool {
 		mates[q.Path] = true
-		if holdsFirst(c, q) && (q.Mark.Ino != m.Ino || q.Mark.Dev != m.Dev) {
+		if holdsFirst(c, q) && (q.Stat.Ino != m.Ino || q.Stat.Dev != m.Dev) {
 			right = false
 		}
 		return right
@@ -249,32 +249,32 @@ func holdsFirst(c *Core, r signature.Record) bool {
 // reachesOutside tells whether a change in place would give other rights to a file that has names
 // which the index does not know. A user may have linked somebody else's file into the tree.
 func (c *Core) reachesOutside(r signature.Record, t target) bool {
-	rights := t.Sig.Facts
-	if rights.MTime = r.Shown.MTime; r.Mark.Links <= 1 || rights == r.Shown.Facts {
+	rights := t.Sig.Metadata
+	if rights.MTime = r.OnDisk.MTime; r.Stat.Links <= 1 || rights == r.OnDisk.Metadata {
 		return false
 	}
 	known := uint32(1)
-	c.sameInode(r.Path, r.Mark, func(q signature.Record) bool {
-		if q.Mark.CTime == r.Mark.CTime { // else the two were not seen at one time, and may be one name
+	c.sameInode(r.Path, r.Stat, func(q signature.Record) bool {
+		if q.Stat.CTime == r.Stat.CTime { // else the two were not seen at one time, and may be one name
 			known++
 		}
 		return true
 	})
-	return known < r.Mark.Links
+	return known < r.Stat.Links
 }
 
 // linksLanding tells whether a look may have found a user's link to a file that an apply has just
 // made. Until that has answered, the link would get the times as this disk rounds them, and the two
 // names would be linked nowhere else (seed 90119).
-func (c *Core) linksLanding(s Seen) bool {
-	if s.Look.Mark.Links <= 1 || len(c.applying) == 0 || s.Look.Mark.Ino == s.Task.Mark.Ino {
+func (c *Core) linksLanding(s InspectResult) bool {
+	if s.Found.Stat.Links <= 1 || len(c.applying) == 0 || s.Found.Stat.Ino == s.Task.Stat.Ino {
 		return false
 	}
-	for p := range c.pending.wanted[s.Look.Sig.Hash] {
+	for p := range c.pending.wanted[s.Found.Sig.Hash] {
 		if !c.applying[p] {
 			continue
 		}
-		if t, ok := c.targetOf(c.get(p)); ok && t.Sig != s.Look.Sig && coarser(s.Look.Sig, t.Sig) {
+		if t, ok := c.targetOf(c.get(p)); ok && t.Sig != s.Found.Sig && coarser(s.Found.Sig, t.Sig) {
 			return true
 		}
 	}

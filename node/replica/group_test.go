@@ -12,15 +12,15 @@ import (
 func TestGroupOfOneInodeAlone(t *testing.T) {
 	b, group := linkedPair(t)
 	r := b.get("a")
-	r.Mark.Ino = 9 // our hand has copied it, for b had another content then
-	b.put("a", r.Shown, 9, 1)
-	r.Mark = b.look("a", signature.Signature{}, signature.StatMark{}).Mark
+	r.Stat.Ino = 9 // our hand has copied it, for b had another content then
+	b.put("a", r.OnDisk, 9, 1)
+	r.Stat = b.look("a", signature.Signature{}, signature.Stat{}).Stat
 	b.ix.Put(r)
-	b.put("b", r.Shown, 7, 2)
-	b.put("c", r.Shown, 7, 2)
+	b.put("b", r.OnDisk, 7, 2)
+	b.put("c", r.OnDisk, 7, 2)
 	b.step(Hinted{Paths: []signature.Path{"c"}})
 	b.wait(time.Second)
-	of := func(p signature.Path) signature.Dot { return groupName(b.get(p).Listed[0]) }
+	of := func(p signature.Path) signature.Dot { return groupName(b.get(p).Versions[0]) }
 	if of("c") == group || of("b") != of("c") || of("a") != group {
 		t.Errorf("a is of the group %v, b of %v, c of %v", of("a"), of("b"), of("c"))
 	}
@@ -49,17 +49,17 @@ func TestNameTakenRightAfterItWasLinked_I1(t *testing.T) {
 			b.put("b", one.Sig, 7, 2) // was z
 			tt.user(b)
 			b.now = b.now.Add(time.Second)
-			tasks := b.Step(b.now, Hinted{Paths: []signature.Path{"a", "b"}}).Looks
-			linked := Result{Task: b.apply[0], Outcome: Done, Look: b.look("z", signature.Signature{}, signature.StatMark{})}
-			tasks = append(tasks, b.Step(b.now, Applied{Results: []Result{linked}}).Looks...)
-			var seen Looked // of a and b before that of z
+			tasks := b.Step(b.now, Hinted{Paths: []signature.Path{"a", "b"}}).Inspect
+			linked := ApplyResult{Task: b.apply[0], Outcome: Done, Found: b.look("z", signature.Signature{}, signature.Stat{})}
+			tasks = append(tasks, b.Step(b.now, Applied{Results: []ApplyResult{linked}}).Inspect...)
+			var seen Inspected // of a and b before that of z
 			for _, task := range tasks {
-				seen.Looks = append(seen.Looks, Seen{Task: task, Look: b.look(task.Path, task.Shown, task.Mark)})
+				seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
 			}
 			b.step(seen)
 			b.wait(time.Second)
-			if of := groupName(b.get("b").Listed[0]); of != one.Dot {
-				t.Errorf("b is of the group %v, and a of %v", of, groupName(b.get("a").Listed[0]))
+			if of := groupName(b.get("b").Versions[0]); of != one.Dot {
+				t.Errorf("b is of the group %v, and a of %v", of, groupName(b.get("a").Versions[0]))
 			}
 		})
 	}
@@ -79,7 +79,7 @@ func TestCopyInPlaceOfANameJustLinked_I1(t *testing.T) {
 	b.put("z", one.Sig, 9, 1)
 	b.step(Hinted{Paths: []signature.Path{"z"}})
 	b.wait(time.Second)
-	if b.State().Pending == 0 && groupName(b.get("z").Listed[0]) == one.Dot {
+	if b.State().Pending == 0 && groupName(b.get("z").Versions[0]) == one.Dot {
 		t.Error("the records link a and z, and this disk does not")
 	}
 }
@@ -90,18 +90,18 @@ func TestCopyInPlaceOfANameJustLinked_I1(t *testing.T) {
 func TestChangeReplacesLesserOnesOfItsContent(t *testing.T) {
 	b := newBench(t)
 	lesser, greater := othersVersion(1, symlink("x")), othersVersion(2, symlink("x"))
-	lesser.Sig.Kept = signature.Kept{Set: true, Facts: signature.Facts{Mode: 0o711}}
+	lesser.Sig.FormerFolder = signature.FormerFolder{Set: true, Metadata: signature.Metadata{Mode: 0o711}}
 	b.put("d", symlink("x"), 7, 1)
-	b.step(CutIn{From: other.Node, Cut: Cut{Knowledge: signature.Knowledge{other: 2},
-		Listings: []signature.Listing{{Path: "d", Versions: []signature.Version{greater, lesser}}}}})
+	b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 2},
+		Paths: []signature.PathVersions{{Path: "d", Versions: []signature.Version{greater, lesser}}}}})
 	b.did(Done)
-	if r := b.get("d"); r.Held.Version != greater {
-		t.Fatalf("held %v of %v", r.Held, r.Listed)
+	if r := b.get("d"); r.Applied.Version != greater {
+		t.Fatalf("held %v of %v", r.Applied, r.Versions)
 	}
 	b.put("d", symlink("y"), 8, 1)
 	b.step(Hinted{Paths: []signature.Path{"d"}})
-	if r := b.get("d"); len(r.Listed) != 1 || r.Listed[0].Sig.Target != "y" || r.Listed[0].Sig.Kept != lesser.Sig.Kept {
-		t.Errorf("lists %v", r.Listed)
+	if r := b.get("d"); len(r.Versions) != 1 || r.Versions[0].Sig.Target != "y" || r.Versions[0].Sig.FormerFolder != lesser.Sig.FormerFolder {
+		t.Errorf("lists %v", r.Versions)
 	}
 }
 
@@ -117,12 +117,12 @@ func TestNewNameKeepsWhatTheDiskDoesNot(t *testing.T) {
 	b.cut(1, map[signature.Path]signature.Version{"a": exact})
 	b.step(Hinted{Paths: []signature.Path{"a"}})
 	r := b.get("a")
-	r.Shown = shown
+	r.OnDisk = shown
 	b.put("a", shown, 7, 2)
 	b.put("b", shown, 7, 2)
 	b.ix.Put(r)
 	b.step(Hinted{Paths: []signature.Path{"b"}})
-	if v := b.get("b").Listed[0]; v.Sig.MTime != exact.Sig.MTime || v.Sig.Group != exact.Dot {
+	if v := b.get("b").Versions[0]; v.Sig.MTime != exact.Sig.MTime || v.Sig.Group != exact.Dot {
 		t.Errorf("the new name has %v, of a file with %v", v, exact)
 	}
 	// Also over a file that stood there (seed 369800650).
@@ -131,7 +131,7 @@ func TestNewNameKeepsWhatTheDiskDoesNot(t *testing.T) {
 	b.put("c", shown, 7, 3)
 	b.step(Hinted{Paths: []signature.Path{"c"}})
 	b.wait(time.Second)
-	if v := b.get("c").Listed[0]; v.Sig.MTime != exact.Sig.MTime {
+	if v := b.get("c").Versions[0]; v.Sig.MTime != exact.Sig.MTime {
 		t.Errorf("a file that was replaced by it has %v, of one with %v", v, exact)
 	}
 	// And where an apply has just removed that (seed 405789222725760657).
@@ -139,11 +139,11 @@ func TestNewNameKeepsWhatTheDiskDoesNot(t *testing.T) {
 	b.step(Hinted{Paths: []signature.Path{"d"}})
 	gone := othersVersion(2, signature.Signature{Type: signature.Absent})
 	gone.Stamp = b.now.Add(time.Hour).UnixNano()
-	b.step(CutIn{From: other.Node, Cut: Cut{Knowledge: signature.Knowledge{other: 2, b.cfg.Self: b.Seq()}, Listings: []signature.Listing{{Path: "d", Versions: []signature.Version{gone}}}}})
+	b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 2, b.cfg.Self: b.Seq()}, Paths: []signature.PathVersions{{Path: "d", Versions: []signature.Version{gone}}}}})
 	b.put("d", shown, 7, 4)
 	b.did(Done)
 	b.wait(time.Second)
-	if v := b.get("d").Listed[0]; v.Sig.MTime != exact.Sig.MTime {
+	if v := b.get("d").Versions[0]; v.Sig.MTime != exact.Sig.MTime {
 		t.Errorf("a name made where an apply removed a file has %v, of one with %v", v, exact)
 	}
 }
@@ -153,11 +153,11 @@ func TestNewNameKeepsWhatTheDiskDoesNot(t *testing.T) {
 func TestLinkedSinceTheLookIsNotAdopted(t *testing.T) {
 	b, _ := linkedPair(t)
 	r := b.get("b")
-	r.Mark.Links = 1
+	r.Stat.Links = 1
 	b.ix.Put(r)
-	b.cut(3, map[signature.Path]signature.Version{"b": othersVersion(3, r.Shown)})
+	b.cut(3, map[signature.Path]signature.Version{"b": othersVersion(3, r.OnDisk)})
 	if len(b.apply) != 1 || b.apply[0].Path != "b" || b.apply[0].Source != FromCopy {
-		t.Errorf("applies %+v, and holds %v", b.apply, b.get("b").Held)
+		t.Errorf("applies %+v, and holds %v", b.apply, b.get("b").Applied)
 	}
 }
 
@@ -184,7 +184,7 @@ func TestLinkIsNoNewerThanItsFile_I5(t *testing.T) {
 		b.step(Hinted{Paths: []signature.Path{"c"}})
 		b.made(1, "of what a user did")
 	}
-	link, edit := here.get("c").Listed[0], there.get("c").Listed[0]
+	link, edit := here.get("c").Versions[0], there.get("c").Versions[0]
 	if link.Sig.Group.IsZero() || link.Stamp <= epoch.UnixNano() || edit.Stamp <= link.Stamp {
 		t.Errorf("linked: %+v, edited: %+v", link, edit)
 	}
@@ -205,9 +205,9 @@ func TestLinkBesideARemovedName_I1(t *testing.T) {
 	b.put("a", one.Sig, 7, 2)
 	b.put("b", one.Sig, 7, 2)
 	for p, v := range map[signature.Path]signature.Version{"a": one, "b": two, "c": three} {
-		r := signature.Record{Path: p, Listed: []signature.Version{v}, Held: signature.Held{Version: v, Form: signature.Plain}, Shown: one.Sig, Mark: b.disk["a"].Mark}
+		r := signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: one.Sig, Stat: b.disk["a"].Stat}
 		if p != "a" {
-			r.Held.Version = butForLinks(v)
+			r.Applied.Version = butForLinks(v)
 		}
 		b.ix.Put(r)
 	}
@@ -216,7 +216,7 @@ func TestLinkBesideARemovedName_I1(t *testing.T) {
 	for ; len(b.apply) > 0 && applies < 10; applies++ {
 		var ev Applied
 		for _, task := range b.apply {
-			r := Result{Task: task, Outcome: Done, Look: b.look(task.Path, signature.Signature{}, signature.StatMark{})}
+			r := ApplyResult{Task: task, Outcome: Done, Found: b.look(task.Path, signature.Signature{}, signature.Stat{})}
 			if task.Path == "c" {
 				r.Outcome = Moved
 			}
@@ -239,11 +239,11 @@ func TestGroupsOfOneInode(t *testing.T) {
 		of := map[signature.Dot]bool{}
 		for _, p := range ps {
 			r := b.get(p)
-			if len(r.Listed) != 1 {
-				b.t.Errorf("%s lists %v", p, r.Listed)
+			if len(r.Versions) != 1 {
+				b.t.Errorf("%s lists %v", p, r.Versions)
 				continue
 			}
-			of[groupName(r.Listed[0])] = true
+			of[groupName(r.Versions[0])] = true
 		}
 		if len(of) != 1 {
 			b.t.Errorf("%v are of the groups %v", ps, of)
@@ -255,7 +255,7 @@ func TestGroupsOfOneInode(t *testing.T) {
 		b.put("a", file("x", 0o644), 7, 1)
 		b.step(Hinted{Paths: []signature.Path{"a"}})
 		b.wait(time.Second)
-		b.disk = map[signature.Path]signature.Look{}
+		b.disk = map[signature.Path]signature.Inspection{}
 		b.put("f", file("x", 0o644), 7, 1) // renamed
 		b.step(Hinted{Paths: []signature.Path{"f"}})
 		b.wait(time.Second)
@@ -272,16 +272,16 @@ func TestGroupsOfOneInode(t *testing.T) {
 		b.put("a", file("x", 0o644), 7, 1)
 		b.step(Hinted{Paths: []signature.Path{"a"}})
 		b.wait(time.Second)
-		b.disk = map[signature.Path]signature.Look{}
+		b.disk = map[signature.Path]signature.Inspection{}
 		b.put("f", file("x", 0o644), 7, 1)
 		b.step(Hinted{Paths: []signature.Path{"f"}})
-		mine := b.get("f").Held.Version
+		mine := b.get("f").Applied.Version
 		b.now = b.now.Add(5 * time.Millisecond) // before a was missed
 		b.put("f", file("x", 0o644), 7, 2)
 		b.put("d", file("x", 0o644), 7, 2)
 		b.step(Hinted{Paths: []signature.Path{"f"}})
 		b.wait(50 * time.Millisecond)
-		if now := b.get("f").Held.Version; now != mine {
+		if now := b.get("f").Applied.Version; now != mine {
 			t.Errorf("f was %v and is %v", mine, now)
 		}
 	})
@@ -294,8 +294,8 @@ func TestGroupsOfOneInode(t *testing.T) {
 		b.cut(3, map[signature.Path]signature.Version{"b": grouped(3, file("one", 0o755), group)})
 		b.did(Busy)
 		b.cut(5, map[signature.Path]signature.Version{"a": othersVersion(4, file("one", 0o644)), "b": grouped(5, file("one", 0o644), othersVersion(4, signature.Signature{}).Dot)})
-		if r := b.get("a"); r.Held.Version.Dot.Seq != 4 || b.State().Pending != 1 {
-			t.Fatalf("a holds %v, %d pending", r.Held, b.State().Pending)
+		if r := b.get("a"); r.Applied.Version.Dot.Seq != 4 || b.State().Pending != 1 {
+			t.Fatalf("a holds %v, %d pending", r.Applied, b.State().Pending)
 		}
 		b.wait(time.Second)
 		b.made(0, "since")
@@ -306,7 +306,7 @@ func TestGroupsOfOneInode(t *testing.T) {
 		b.put("b", file("x", 0o644), 7, 1)
 		b.step(Hinted{Paths: []signature.Path{"b"}})
 		b.wait(time.Second)
-		b.disk = map[signature.Path]signature.Look{}
+		b.disk = map[signature.Path]signature.Inspection{}
 		b.put("a", file("x", 0o644), 7, 1)
 		b.step(Hinted{Paths: []signature.Path{"a"}})
 		b.wait(time.Second)

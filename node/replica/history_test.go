@@ -27,7 +27,7 @@ func TestDecisionsAreRemembered_I8(t *testing.T) {
 		later.Decisions = append(later.Decisions, d)
 		later.Verdict = signature.Verdict{Round: d.Round, Dot: d.Dot, Winner: d.Winner}
 	}
-	b.step(CutIn{From: other.Node, Cut: Cut{Knowledge: signature.Knowledge{third: signature.MaxDecisions}, Units: []signature.UnitState{later}}})
+	b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{third: signature.MaxDecisions}, Units: []signature.UnitState{later}}})
 	if now := b.Decisions("c"); !slices.Equal(now, later.Decisions) {
 		t.Errorf("remembers %+v", now)
 	}
@@ -39,7 +39,7 @@ func TestDisownedDecision_I8(t *testing.T) {
 	b := apart(t)
 	b.step(theirs(true))
 	b.decidedFor(other.Node)
-	b.disowned(signature.Knowledge{})
+	b.disowned(signature.VersionVector{})
 	said := b.Decisions("c")
 	if len(said) != 1 || said[0].Why != "test" || said[0].Dot.Actor.Incarnation != 2 {
 		t.Errorf("remembers %+v", said)
@@ -50,15 +50,15 @@ func TestDisownedDecision_I8(t *testing.T) {
 // same path later.
 func TestUnitIsBehindSince(t *testing.T) {
 	b := apart(t)
-	if since := b.Beneath("c", nil).Since; !since.IsZero() {
+	if since := b.Progress("c", nil).Since; !since.IsZero() {
 		t.Errorf("behind since %v with nothing pending", since)
 	}
-	b.step(Gates{Shut: map[string]string{"c": "runs here"}})
+	b.step(BlockUnits{Reasons: map[string]string{"c": "runs here"}})
 	came := b.now
 	b.step(theirs(false))
 	b.wait(3 * time.Second)
 	b.step(cutOf(9, map[signature.Path]signature.Version{"c/g": othersVersion(9, file("again", 0o644))}))
-	if since := b.Beneath("c", nil).Since; !since.Equal(came) {
+	if since := b.Progress("c", nil).Since; !since.Equal(came) {
 		t.Errorf("behind since %v, want %v", since, came)
 	}
 }

@@ -42,11 +42,11 @@ func TestPatternsForFolders(t *testing.T) {
 			touched := map[signature.Path]signature.Signature{}
 			for life, d := range tt.disks {
 				maps.Copy(touched, d)
-				look := func(p signature.Path) signature.Look {
+				look := func(p signature.Path) signature.Inspection {
 					if sig, ok := d[p]; ok {
-						return signature.Look{Path: p, Sig: sig, Mark: signature.StatMark{Ino: uint64(len(p) + life<<10), CTime: 1, Looked: int64(time.Hour)}}
+						return signature.Inspection{Path: p, Sig: sig, Stat: signature.Stat{Ino: uint64(len(p) + life<<10), CTime: 1, Inspected: int64(time.Hour)}}
 					}
-					return signature.Look{Path: p, Sig: signature.Signature{Type: signature.Absent}}
+					return signature.Inspection{Path: p, Sig: signature.Signature{Type: signature.Absent}}
 				}
 				next := []Event{Hinted{Paths: slices.Collect(maps.Keys(touched))}}
 				for range 50 {
@@ -54,10 +54,10 @@ func TestPatternsForFolders(t *testing.T) {
 					for _, p := range fx.Scans { // the hints have named all
 						next = append(next, ScanDone{Path: p})
 					}
-					if len(fx.Looks) > 0 {
-						var ev Looked
-						for _, task := range fx.Looks {
-							ev.Looks = append(ev.Looks, Seen{Task: task, Look: look(task.Path)})
+					if len(fx.Inspect) > 0 {
+						var ev Inspected
+						for _, task := range fx.Inspect {
+							ev.Results = append(ev.Results, InspectResult{Task: task, Found: look(task.Path)})
 						}
 						next = append(next, ev)
 					}
@@ -77,7 +77,7 @@ func TestPatternsForFolders(t *testing.T) {
 			if !slices.Equal(got, tt.want) {
 				t.Errorf("listed are %q, want %q", got, tt.want)
 			}
-			if s := c.State(); s.Dirty+s.Looking+s.Gone > 0 || len(c.Stuck(10)) > 0 {
+			if s := c.State(); s.Dirty+s.Inspecting+s.Vanished > 0 || len(c.Stuck(10)) > 0 {
 				t.Errorf("not at rest: %+v, %+v", s, c.Stuck(10))
 			}
 		})
@@ -93,11 +93,11 @@ func TestNoLongerIgnored_I2(t *testing.T) {
 		cfg := Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Ignored: func(signature.Path, bool) bool { return ignored }}
 		ix, disk := index.NewMemory(), map[signature.Path]signature.Signature{}
 		c := New(cfg, ix, Start{})
-		look := func(p signature.Path) signature.Look {
+		look := func(p signature.Path) signature.Inspection {
 			if sig, ok := disk[p]; ok {
-				return signature.Look{Path: p, Sig: sig, Mark: signature.StatMark{Ino: uint64(len(p)), CTime: 1, Looked: int64(time.Hour)}}
+				return signature.Inspection{Path: p, Sig: sig, Stat: signature.Stat{Ino: uint64(len(p)), CTime: 1, Inspected: int64(time.Hour)}}
 			}
-			return signature.Look{Path: p, Sig: signature.Signature{Type: signature.Absent}}
+			return signature.Inspection{Path: p, Sig: signature.Signature{Type: signature.Absent}}
 		}
 		run := func(next ...Event) {
 			for range 30 {
@@ -106,17 +106,17 @@ func TestNoLongerIgnored_I2(t *testing.T) {
 				for range fx.Scans {
 					next = append(next, Hinted{Paths: []signature.Path{"gone", "stays"}}, ScanDone{})
 				}
-				var seen Looked
-				for _, task := range fx.Looks {
-					seen.Looks = append(seen.Looks, Seen{Task: task, Look: look(task.Path)})
+				var seen Inspected
+				for _, task := range fx.Inspect {
+					seen.Results = append(seen.Results, InspectResult{Task: task, Found: look(task.Path)})
 				}
 				var done Applied
 				for _, task := range fx.Apply {
-					r := Result{Task: task, Outcome: Moved}
+					r := ApplyResult{Task: task, Outcome: Moved}
 					if there := look(task.Path).Sig; there.Exists() == task.Expect.Exists() {
 						r.Outcome, disk[task.Path] = Done, task.Target
 					}
-					r.Look = look(task.Path)
+					r.Found = look(task.Path)
 					done.Results = append(done.Results, r)
 				}
 				if next = append(next[1:], seen); len(fx.Apply) > 0 {
@@ -126,7 +126,7 @@ func TestNoLongerIgnored_I2(t *testing.T) {
 		}
 		change := func(to bool) {
 			if ignored = to; restart {
-				c = New(cfg, ix, Start{Seq: c.Seq(), Knowledge: c.Knowledge()})
+				c = New(cfg, ix, Start{Seq: c.Seq(), Known: c.Known()})
 				run(Hinted{Paths: []signature.Path{"gone", "stays"}})
 			} else {
 				run(Rules{})

@@ -20,14 +20,14 @@ func TestInUse(t *testing.T) {
 	for range 100 {
 		if len(fx.Apply) > 0 {
 			tries++
-			fx = c.Step(now, Applied{Results: []Result{{Task: fx.Apply[0], Outcome: InUse, Look: signature.Look{Path: "sock", Sig: signature.Signature{Type: signature.Socket}}}}})
+			fx = c.Step(now, Applied{Results: []ApplyResult{{Task: fx.Apply[0], Outcome: InUse, Found: signature.Inspection{Path: "sock", Sig: signature.Signature{Type: signature.Socket}}}}})
 			if s := c.State(); !c.landed().CoversAll(c.knowledge) || s.Pending+s.Stuck > 0 {
 				t.Fatalf("try %d: others wait: %+v", tries, s)
 			}
 		}
 		now = now.Add(5 * time.Second)
-		if fx = c.Step(now, Hinted{Paths: []signature.Path{"sock"}}); len(fx.Looks) > 0 && len(fx.Apply) == 0 {
-			t.Fatalf("looked at: %+v", fx.Looks)
+		if fx = c.Step(now, Hinted{Paths: []signature.Path{"sock"}}); len(fx.Inspect) > 0 && len(fx.Apply) == 0 {
+			t.Fatalf("looked at: %+v", fx.Inspect)
 		}
 	}
 	if tries < 5 || tries > 20 || c.count.VersionsMade != made {
@@ -40,7 +40,7 @@ func TestInUse(t *testing.T) {
 		now = now.Add(5 * time.Second)
 		fx = c.Step(now, Tick{})
 	}
-	if r := c.get("sock"); r.Shown.Exists() || len(c.uses) > 0 {
+	if r := c.get("sock"); r.OnDisk.Exists() || len(c.uses) > 0 {
 		t.Errorf("it is still there: %+v, %v", r, c.uses)
 	}
 }

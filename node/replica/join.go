@@ -13,8 +13,8 @@ import (
 // already of it; what else stands there is no version yet. A node that never knew of
 // another has nobody to learn from.
 
-// Alone: an operator lets a joining node author, though some members were not heard.
-type Alone struct{}
+// JoinAlone: an operator lets a joining node author, though some members were not heard.
+type JoinAlone struct{}
 
 // Anyone, in Start.Join, stands for the others where none is known: the registry was lost
 // as well. It is over once something was learned from each node that was there by then.
@@ -27,7 +27,7 @@ type likeness struct {
 	typ signature.Type
 }
 
-func (Alone) event() {}
+func (JoinAlone) event() {}
 
 // Joining lists the nodes from which this one has still to learn, in order.
 func (c *Core) Joining() []signature.NodeID {
@@ -102,7 +102,7 @@ func (c *Core) seenAgain(p signature.Path) {
 // disown forgets what this node has made beyond what others are known to have had of it:
 // its index was put back, and other changes may bear these names. What the disk shows of
 // that is looked at, and made anew under other names.
-func (c *Core) disown(upTo signature.Knowledge) {
+func (c *Core) disown(upTo signature.VersionVector) {
 	for a, seq := range upTo {
 		since := c.knowledge.Clone()
 		since[a] = seq
@@ -113,8 +113,8 @@ func (c *Core) disown(upTo signature.Knowledge) {
 			return true
 		})
 		for _, r := range rs {
-			if r.Listed = slices.DeleteFunc(slices.Clone(r.Listed), twice); twice(r.Held.Version) {
-				r.Held, r.Shown, r.Mark = signature.Held{}, signature.Signature{}, signature.StatMark{}
+			if r.Versions = slices.DeleteFunc(slices.Clone(r.Versions), twice); twice(r.Applied.Version) {
+				r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{}
 			}
 			c.ix.Put(r)
 			c.dirty.by(r.Path, time.Time{})
@@ -165,8 +165,8 @@ func (c *Core) disownUnit(u *splitUnit, a signature.Actor, seq uint64) {
 			}
 		}
 	}
-	if twice(u.verdict.Line) {
-		u.verdict.Line = signature.Dot{}
+	if twice(u.verdict.Branch) {
+		u.verdict.Branch = signature.Dot{}
 	}
 	if twice(u.line) {
 		u.line = signature.Dot{}

@@ -30,11 +30,11 @@ func (n *newcomer) look(p signature.Path) {
 }
 
 func (n *newcomer) answer(fx Effects) {
-	for len(fx.Looks) > 0 {
-		var ev Looked
-		for _, t := range fx.Looks {
-			l := signature.Look{Path: t.Path, Sig: n.sig, Mark: signature.StatMark{Ino: 7, CTime: 1, Looked: 1e9, Links: 1}}
-			ev.Looks = append(ev.Looks, Seen{Task: t, Look: l})
+	for len(fx.Inspect) > 0 {
+		var ev Inspected
+		for _, t := range fx.Inspect {
+			l := signature.Inspection{Path: t.Path, Sig: n.sig, Stat: signature.Stat{Ino: 7, CTime: 1, Inspected: 1e9, Links: 1}}
+			ev.Results = append(ev.Results, InspectResult{Task: t, Found: l})
 		}
 		fx = n.c.Step(n.now, ev)
 	}
@@ -50,9 +50,9 @@ func TestJoinBeforeAuthoring_I11(t *testing.T) {
 		t.Fatalf("%d versions made before anything was learned", n.c.Seq())
 	}
 	theirs := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 4}, Sig: n.sig, Stamp: 1}
-	k := signature.Knowledge{duoB: 4}
+	k := signature.VersionVector{duoB: 4}
 	n.c.Step(n.now, PeerUp{ID: yardB, Known: k})
-	n.answer(n.c.Step(n.now, CutIn{From: yardB, Cut: Cut{Knowledge: k, Listings: []signature.Listing{{Path: "listed", Versions: []signature.Version{theirs}}}}}))
+	n.answer(n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: Changeset{Known: k, Paths: []signature.PathVersions{{Path: "listed", Versions: []signature.Version{theirs}}}}}))
 	n.look("own")
 	if n.c.Seq() != 0 || len(n.c.Joining()) != 1 {
 		t.Fatalf("%d versions made, waiting for %v", n.c.Seq(), n.c.Joining())
@@ -64,10 +64,10 @@ func TestJoinBeforeAuthoring_I11(t *testing.T) {
 	if len(n.c.Joining()) != 0 || n.c.Seq() != 1 {
 		t.Errorf("waiting for %v, %d versions made, want one", n.c.Joining(), n.c.Seq())
 	}
-	if r, _ := n.ix.Get("listed"); len(r.Listed) != 1 || r.Listed[0].Dot != theirs.Dot || r.Held.Version.Dot != theirs.Dot {
+	if r, _ := n.ix.Get("listed"); len(r.Versions) != 1 || r.Versions[0].Dot != theirs.Dot || r.Applied.Version.Dot != theirs.Dot {
 		t.Errorf("what was listed is now %+v", r)
 	}
-	if r, _ := n.ix.Get("own"); len(r.Listed) != 1 || r.Listed[0].Dot.Actor != duoA {
+	if r, _ := n.ix.Get("own"); len(r.Versions) != 1 || r.Versions[0].Dot.Actor != duoA {
 		t.Errorf("what is its own is now %+v", r)
 	}
 }
@@ -75,7 +75,7 @@ func TestJoinBeforeAuthoring_I11(t *testing.T) {
 // Who is heard must also be learned from: a head alone is not enough.
 func TestJoinLearnsBeforeItAuthors_I11(t *testing.T) {
 	n := newNewcomer(yardB)
-	n.c.Step(n.now, PeerUp{ID: yardB, Known: signature.Knowledge{duoB: 4}})
+	n.c.Step(n.now, PeerUp{ID: yardB, Known: signature.VersionVector{duoB: 4}})
 	n.look("p")
 	if n.c.Seq() != 0 || len(n.c.Joining()) != 1 {
 		t.Errorf("%d versions made, waiting for %v", n.c.Seq(), n.c.Joining())
@@ -86,18 +86,18 @@ func TestJoinLearnsBeforeItAuthors_I11(t *testing.T) {
 // back to become a version.
 func TestJoinEndsByItself_I1(t *testing.T) {
 	n := newNewcomer(yardB)
-	n.c.Step(n.now, PeerUp{ID: yardB, Known: signature.Knowledge{duoB: 4}})
+	n.c.Step(n.now, PeerUp{ID: yardB, Known: signature.VersionVector{duoB: 4}})
 	n.look("p")
-	fx := n.c.Step(n.now, CutIn{From: yardB, Cut: Cut{Knowledge: signature.Knowledge{duoB: 4}}})
-	if len(n.c.Joining()) != 0 || len(fx.Looks) == 0 && (fx.Wake.IsZero() || fx.Wake.After(n.now)) {
-		t.Errorf("waits for %v, looks %v, wakes %v", n.c.Joining(), fx.Looks, fx.Wake)
+	fx := n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: Changeset{Known: signature.VersionVector{duoB: 4}}})
+	if len(n.c.Joining()) != 0 || len(fx.Inspect) == 0 && (fx.Wake.IsZero() || fx.Wake.After(n.now)) {
+		t.Errorf("waits for %v, looks %v, wakes %v", n.c.Joining(), fx.Inspect, fx.Wake)
 	}
 }
 
 // An operator lets a lone survivor author; a node without the tree teaches nothing; one
 // that was removed is waited for no longer.
 func TestJoinAlone_I11(t *testing.T) {
-	for name, ev := range map[string]Event{"alone": Alone{}, "without the tree": PeerDown{ID: yardB, Left: true}, "gone": Gone{ID: yardB}} {
+	for name, ev := range map[string]Event{"alone": JoinAlone{}, "without the tree": PeerDown{ID: yardB, Left: true}, "gone": NodeRemoved{ID: yardB}} {
 		n := newNewcomer(yardB)
 		n.look("p")
 		n.answer(n.c.Step(n.now, ev))
@@ -115,12 +115,12 @@ func TestJoinAlone_I11(t *testing.T) {
 func TestRemovedBeforeAuthoring_I1(t *testing.T) {
 	b := newBench(t)
 	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 2}}, b.ix, Start{Join: []signature.NodeID{other.Node, yardC}})
-	b.step(PeerUp{ID: other.Node, Known: signature.Knowledge{}})
+	b.step(PeerUp{ID: other.Node, Known: signature.VersionVector{}})
 	b.put("a", symlink("x"), 7, 1)
 	b.cut(1, map[signature.Path]signature.Version{"a": othersVersion(1, symlink("x"))})
 	b.step(Hinted{Paths: []signature.Path{"a"}})
 	b.did(Moved)
-	if r := b.get("a"); r.Held.Version != r.Listed[0] {
+	if r := b.get("a"); r.Applied.Version != r.Versions[0] {
 		t.Fatalf("not held: %+v", r)
 	}
 	delete(b.disk, "a")
@@ -132,7 +132,7 @@ func TestRemovedBeforeAuthoring_I1(t *testing.T) {
 	if len(b.apply) > 0 {
 		t.Errorf("applies %+v", b.apply)
 	}
-	b.step(Alone{})
+	b.step(JoinAlone{})
 	b.wait(time.Second)
 	b.made(1, "when it may author")
 }
@@ -141,14 +141,14 @@ func TestRemovedBeforeAuthoring_I1(t *testing.T) {
 func TestJoiningDecidesNothing_I8(t *testing.T) {
 	n := newNewcomer(yardB, yardC)
 	a, b := duoVersion(signature.Dot{Actor: duoB, Seq: 1}, ""), signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 2}, Sig: signature.Signature{Type: signature.Fifo}, Stamp: 9}
-	k := signature.Knowledge{duoB: 2}
+	k := signature.VersionVector{duoB: 2}
 	listed := []signature.Version{b, a}
 	n.c.Step(n.now, PeerUp{ID: yardB, Known: k})
-	fx := n.c.Step(n.now, CutIn{From: yardB, Cut: Cut{Knowledge: k, Listings: []signature.Listing{{Path: "p", Versions: listed}}}})
+	fx := n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: Changeset{Known: k, Paths: []signature.PathVersions{{Path: "p", Versions: listed}}}})
 	if len(fx.Apply) != 1 {
 		t.Fatalf("a joining node applies %+v", fx.Apply)
 	}
-	n.c.Step(n.now, Applied{Results: []Result{{Task: fx.Apply[0], Look: signature.Look{Path: "p", Sig: b.Sig}}}})
+	n.c.Step(n.now, Applied{Results: []ApplyResult{{Task: fx.Apply[0], Found: signature.Inspection{Path: "p", Sig: b.Sig}}}})
 	for range 5 {
 		n.now = n.now.Add(time.Second)
 		n.c.Step(n.now, Tick{})
@@ -156,7 +156,7 @@ func TestJoiningDecidesNothing_I8(t *testing.T) {
 	if n.c.Seq() != 0 {
 		t.Error("a joining node has decided")
 	}
-	n.c.Step(n.now, Alone{})
+	n.c.Step(n.now, JoinAlone{})
 	n.now = n.now.Add(patience + time.Second) // the author comes first
 	n.c.Step(n.now, Tick{})
 	if n.c.Seq() != 1 {
@@ -174,14 +174,14 @@ func TestJoinWithoutRegistry_I11(t *testing.T) {
 		n.answer(n.c.Step(n.now, Tick{}))
 	}
 	tick()
-	ahead := signature.Knowledge{duoB: 4}
+	ahead := signature.VersionVector{duoB: 4}
 	n.c.Step(n.now, PeerUp{ID: yardB, Known: ahead})
-	n.c.Step(n.now, PeerUp{ID: yardC, Known: signature.Knowledge{}})
+	n.c.Step(n.now, PeerUp{ID: yardC, Known: signature.VersionVector{}})
 	tick()
 	if n.c.Seq() != 0 || len(n.c.Joining()) != 1 || n.c.Joining()[0] != yardB {
 		t.Fatalf("%d versions made, waiting for %v", n.c.Seq(), n.c.Joining())
 	}
-	n.c.Step(n.now, CutIn{From: yardB, Cut: Cut{Knowledge: ahead}})
+	n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: Changeset{Known: ahead}})
 	tick()
 	if n.c.Seq() != 1 || len(n.c.Joining()) != 0 {
 		t.Errorf("%d versions made, waiting for %v", n.c.Seq(), n.c.Joining())
@@ -208,7 +208,7 @@ func TestCoarseCopyIsAdopted(t *testing.T) {
 		b.put("a", shown, 7, 1)
 		if coarse {
 			l := b.disk["a"]
-			l.Mark.CTime = 1_600_000_007_000_000_000
+			l.Stat.CTime = 1_600_000_007_000_000_000
 			b.disk["a"] = l
 		}
 		b.cut(1, map[signature.Path]signature.Version{"a": v})
@@ -225,30 +225,30 @@ func TestDisownedChangesAreMadeAnew_I11_I2(t *testing.T) {
 	ix := index.NewMemory()
 	old, self := duoA, signature.Actor{Node: duoA.Node, Incarnation: 2}
 	dot := func(seq uint64) signature.Dot { return signature.Dot{Actor: old, Seq: seq} }
-	mark := signature.StatMark{Ino: 7, CTime: 1, Looked: 1e9, Links: 1}
+	mark := signature.Stat{Ino: 7, CTime: 1, Inspected: 1e9, Links: 1}
 	sure, mine, theirs := duoVersion(dot(1), "sure"), duoVersion(dot(2), "mine"), duoVersion(dot(2), "theirs")
 	for p, v := range map[signature.Path]signature.Version{"sure": sure, "mine": mine} {
-		ix.Put(signature.Record{Path: p, Listed: []signature.Version{v}, Held: signature.Held{Version: v, Form: signature.Plain}, Shown: v.Sig, Mark: mark})
+		ix.Put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: v.Sig, Stat: mark})
 	}
 	n := &newcomer{ix: ix, now: epoch, sig: mine.Sig}
-	n.c = New(Config{Self: self}, ix, Start{Knowledge: signature.Knowledge{old: 2}, Floor: signature.Knowledge{old: 2}, Disowned: signature.Knowledge{old: 1}})
-	if k := n.c.Knowledge(); k[old] != 1 || !k.CoversAll(n.c.Floor()) {
-		t.Errorf("known %v, floor %v", k, n.c.Floor())
+	n.c = New(Config{Self: self}, ix, Start{Known: signature.VersionVector{old: 2}, Pruned: signature.VersionVector{old: 2}, Disowned: signature.VersionVector{old: 1}})
+	if k := n.c.Known(); k[old] != 1 || !k.CoversAll(n.c.Pruned()) {
+		t.Errorf("known %v, floor %v", k, n.c.Pruned())
 	}
 	n.answer(n.c.Step(n.now, Tick{}))
-	if r := n.c.get("mine"); len(r.Listed) != 1 || r.Listed[0].Dot.Actor != self || r.Listed[0].Sig.Hash != mine.Sig.Hash {
-		t.Errorf("mine lists %+v", r.Listed)
+	if r := n.c.get("mine"); len(r.Versions) != 1 || r.Versions[0].Dot.Actor != self || r.Versions[0].Sig.Hash != mine.Sig.Hash {
+		t.Errorf("mine lists %+v", r.Versions)
 	}
-	if r := n.c.get("sure"); len(r.Listed) != 1 || r.Listed[0].Dot != sure.Dot || r.Held.Version.Dot != sure.Dot {
-		t.Errorf("sure lists %+v", r.Listed)
+	if r := n.c.get("sure"); len(r.Versions) != 1 || r.Versions[0].Dot != sure.Dot || r.Applied.Version.Dot != sure.Dot {
+		t.Errorf("sure lists %+v", r.Versions)
 	}
-	k := signature.Knowledge{old: 5, duoB: 1}
+	k := signature.VersionVector{old: 5, duoB: 1}
 	n.c.Step(n.now, PeerUp{ID: duoB.Node, Known: k})
-	fx := n.c.Step(n.now, CutIn{From: duoB.Node, Cut: Cut{Knowledge: k, Listings: []signature.Listing{{Path: "theirs", Versions: []signature.Version{theirs}}}}})
+	fx := n.c.Step(n.now, ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: k, Paths: []signature.PathVersions{{Path: "theirs", Versions: []signature.Version{theirs}}}}})
 	if len(fx.Acks) != 1 || len(fx.Notices) != 0 {
 		t.Errorf("the others' change is not taken in: %+v", fx.Notices)
 	}
-	if r := n.c.get("theirs"); len(r.Listed) != 1 {
-		t.Errorf("theirs lists %+v", r.Listed)
+	if r := n.c.get("theirs"); len(r.Versions) != 1 {
+		t.Errorf("theirs lists %+v", r.Versions)
 	}
 }

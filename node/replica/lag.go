@@ -25,7 +25,7 @@ const maxLag = 10000
 // A lagMark is what was known here at a moment, while a node lacked some of it.
 type lagMark struct {
 	at    time.Time
-	known signature.Knowledge
+	known signature.VersionVector
 }
 
 // noteLags keeps, of each node that lacks something, what was known here at some moments:
@@ -54,7 +54,7 @@ func (c *Core) noteLag(now time.Time, id signature.NodeID) {
 }
 
 // landedBy is what a node said last that it has landed.
-func (c *Core) landedBy(id signature.NodeID) signature.Knowledge {
+func (c *Core) landedBy(id signature.NodeID) signature.VersionVector {
 	if p := c.peers[id]; p != nil {
 		return p.landed
 	}
@@ -84,10 +84,10 @@ func (c *Core) Lags() []Lag {
 
 // lacks counts the paths that list a version beyond k, and the bytes of it, up to
 // maxLag paths.
-func (c *Core) lacks(k signature.Knowledge) (records uint64, bytes int64) {
+func (c *Core) lacks(k signature.VersionVector) (records uint64, bytes int64) {
 	c.ix.Since(k, func(r signature.Record) bool {
 		records++
-		bytes += r.Listed[0].Sig.Size
+		bytes += r.Versions[0].Sig.Size
 		return records < maxLag
 	})
 	return records, bytes

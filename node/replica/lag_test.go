@@ -12,7 +12,7 @@ import (
 // that is away lacks what it lacked when it went, and all since.
 func TestLag(t *testing.T) {
 	b := newBench(t)
-	known := func() signature.Knowledge { return b.Knowledge().Clone() }
+	known := func() signature.VersionVector { return b.Known().Clone() }
 	lag := func() Lag {
 		t.Helper()
 		lags := b.Lags()
@@ -27,11 +27,11 @@ func TestLag(t *testing.T) {
 		b.step(Hinted{Paths: []signature.Path{p}})
 		b.wait(time.Second)
 	}
-	var before signature.Knowledge
+	var before signature.VersionVector
 	for n := range 100 {
 		edit(n)
 		if before != nil {
-			b.step(HeadIn{ID: other.Node, Known: before, Landed: before})
+			b.step(HeadIn{ID: other.Node, Known: before, Applied: before})
 		}
 		before = known()
 		l := lag()
@@ -39,7 +39,7 @@ func TestLag(t *testing.T) {
 			t.Fatalf("after %d changes: %+v, %v", n, l, age)
 		}
 	}
-	b.step(HeadIn{ID: other.Node, Known: known(), Landed: known()})
+	b.step(HeadIn{ID: other.Node, Known: known(), Applied: known()})
 	if l := lag(); l.Records != 0 || !l.Since.IsZero() {
 		t.Errorf("lacks nothing: %+v", l)
 	}

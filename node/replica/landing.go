@@ -99,7 +99,7 @@ func (c *Core) endLandings(now time.Time, fx *Effects, wake *wakeup) {
 		return
 	}
 	for _, id := range sortedPeers(c.points.deferred) {
-		c.cutIn(now, CutIn{From: id, Cut: c.points.deferred[id]}, fx)
+		c.cutIn(now, ChangesetIn{From: id, Changeset: c.points.deferred[id]}, fx)
 	}
 	clear(c.points.deferred)
 }

@@ -20,24 +20,24 @@ type displaced struct {
 }
 
 // entry is what the ledger says of a task.
-func (t ApplyTask) entry() LedgerEntry {
-	return LedgerEntry{Path: t.Path, Version: t.Version, Form: t.Form, Target: t.Target, Spare: t.Keep == nil}
+func (t ApplyTask) entry() JournalEntry {
+	return JournalEntry{Path: t.Path, Version: t.Version, Form: t.Form, Target: t.Target, KeepsNothing: t.Keep == nil}
 }
 
 // enter enters a batch into the ledger. A path that this very step has cleared stays
 // in it.
 func (c *Core) enter(tasks []ApplyTask, fx *Effects) {
 	entered := make(map[signature.Path]bool, len(tasks))
-	fx.Ledger = slices.Grow(fx.Ledger, len(tasks))
+	fx.Journal = slices.Grow(fx.Journal, len(tasks))
 	for _, t := range tasks {
 		entered[t.Path] = true
-		fx.Ledger = append(fx.Ledger, t.entry())
+		fx.Journal = append(fx.Journal, t.entry())
 	}
 	for _, e := range c.alongside(tasks) {
 		c.applying[e.Path], c.beside[e.Path] = true, e
 		if !entered[e.Path] {
 			entered[e.Path] = true
-			fx.Ledger = append(fx.Ledger, e)
+			fx.Journal = append(fx.Journal, e)
 		}
 	}
 	fx.Cleared = slices.DeleteFunc(fx.Cleared, func(p signature.Path) bool { return entered[p] })
@@ -60,7 +60,7 @@ func (c *Core) untold(p signature.Path) bool {
 // right, and each further apply would overtake the look.
 func (c *Core) untoldBeside(p signature.Path) bool {
 	found := false
-	c.sameInode(p, c.get(p).Mark, func(q signature.Record) bool {
+	c.sameInode(p, c.get(p).Stat, func(q signature.Record) bool {
 		_, gone := c.gone[q.Path]
 		found = gone || c.untold(q.Path)
 		return !found
@@ -71,19 +71,19 @@ func (c *Core) untoldBeside(p signature.Path) bool {
 // alongside notes the inodes whose facts a batch sets in place, and lists what that
 // changes besides its targets: their other names. They come to show their own targets by
 // it, and may be looked at when others are the targets.
-func (c *Core) alongside(tasks []ApplyTask) []LedgerEntry {
-	var es []LedgerEntry
+func (c *Core) alongside(tasks []ApplyTask) []JournalEntry {
+	var es []JournalEntry
 	for i := range tasks {
 		t := &tasks[i]
-		at := inode{t.Mark.Dev, t.Mark.Ino}
+		at := inode{t.Stat.Dev, t.Stat.Ino}
 		if t.Source != NoContent || !t.Target.Linkable() || !t.Target.SameContent(t.Expect) || c.amending[at] {
 			continue
 		}
 		c.amending[at] = true
 		n := len(es)
-		c.sameInode(t.Path, t.Mark, func(q signature.Record) bool {
+		c.sameInode(t.Path, t.Stat, func(q signature.Record) bool {
 			if qt, ok := c.targetOf(q); ok && qt.Sig == t.Target {
-				es = append(es, LedgerEntry{Path: q.Path, Version: qt.Version, Form: qt.Form, Target: qt.Sig, Spare: true})
+				es = append(es, JournalEntry{Path: q.Path, Version: qt.Version, Form: qt.Form, Target: qt.Sig, KeepsNothing: true})
 			}
 			return true
 		})
@@ -108,11 +108,11 @@ func (c *Core) cameAlong(landed map[signature.Path]bool) {
 
 // inLedger takes in what a look tells of an apply of whose end nobody has heard. It
 // tells whether what stands there is that apply's work.
-func (c *Core) inLedger(r *signature.Record, e LedgerEntry, l signature.Look, fx *Effects) bool {
+func (c *Core) inLedger(r *signature.Record, e JournalEntry, l signature.Inspection, fx *Effects) bool {
 	done := shows(*r, l, e.Target)
 	at := l.Sig
 	at.MTime = e.Target.MTime // a folder's comes last, and what lands in it moves it
-	stirred := !done && !withoutShaken && c.shaken[r.Path] && l.Sig.Type == signature.Folder && (at == e.Target || betweenFacts(at, r.Shown, e.Target))
+	stirred := !done && !withoutShaken && c.shaken[r.Path] && l.Sig.Type == signature.Folder && (at == e.Target || betweenFacts(at, r.OnDisk, e.Target))
 	if done || stirred {
 		switch c.wasKept(*r, e, fx) {
 		case unknown:
@@ -124,13 +124,13 @@ func (c *Core) inLedger(r *signature.Record, e LedgerEntry, l signature.Look, fx
 	c.strike(r.Path, fx)
 	switch {
 	case done:
-		r.Held = signature.Held{Version: e.Version, Form: e.Form}
-		if l.Sig != e.Target || l.Sig.Linkable() && !c.linkedRight(*r, target{e.Version, e.Form, e.Target}, l.Mark) {
-			r.Held.Version = butForLinks(e.Version)
+		r.Applied = signature.Applied{Version: e.Version, Form: e.Form}
+		if l.Sig != e.Target || l.Sig.Linkable() && !c.linkedRight(*r, target{e.Version, e.Form, e.Target}, l.Stat) {
+			r.Applied.Version = butForLinks(e.Version)
 		}
 	case stirred:
-		r.Held = signature.Held{Form: signature.Plain} // of no version: to be applied again
-	case l.Sig != e.Target && betweenFacts(l.Sig, r.Shown, e.Target):
+		r.Applied = signature.Applied{Form: signature.Plain} // of no version: to be applied again
+	case l.Sig != e.Target && betweenFacts(l.Sig, r.OnDisk, e.Target):
 		// Cut short between two attributes: neither a version nor done.
 	default:
 		if replacedPerhaps(*r, e, l) && !withoutPerhapsReplaced {
@@ -139,7 +139,7 @@ func (c *Core) inLedger(r *signature.Record, e LedgerEntry, l signature.Look, fx
 		return false
 	}
 	delete(c.shaken, r.Path)
-	r.Shown, r.Mark = l.Sig, l.Mark
+	r.OnDisk, r.Stat = l.Sig, l.Stat
 	c.put(*r)
 	c.headsDue = true // it has landed, and nobody was told before the crash
 	return true
@@ -148,9 +148,9 @@ func (c *Core) inLedger(r *signature.Record, e LedgerEntry, l signature.Look, fx
 // replacedPerhaps tells whether a user may have changed, or removed, what an apply had put
 // in place before a crash, and not what stood there before it. Then the user's version stands
 // beside the applied one, whose content is kept, and above it.
-func replacedPerhaps(r signature.Record, e LedgerEntry, l signature.Look) bool {
-	before := l.Sig.Exists() && l.Mark.Ino == r.Mark.Ino && l.Mark.Dev == r.Mark.Dev && !e.Target.SameContent(r.Shown)
-	return !before && l.Sig != r.Shown
+func replacedPerhaps(r signature.Record, e JournalEntry, l signature.Inspection) bool {
+	before := l.Sig.Exists() && l.Stat.Ino == r.Stat.Ino && l.Stat.Dev == r.Stat.Dev && !e.Target.SameContent(r.OnDisk)
+	return !before && l.Sig != r.OnDisk
 }
 
 // strike takes an entry out of the ledger.
@@ -163,9 +163,9 @@ func (c *Core) strike(p signature.Path, fx *Effects) {
 // wasKept tells whether the conflict store has what an apply was to displace: not what has
 // come to be listed since it was planned. If not, a user was first, who did the same: the
 // version is replaced, and its content is nowhere.
-func (c *Core) wasKept(r signature.Record, e LedgerEntry, fx *Effects) whether {
+func (c *Core) wasKept(r signature.Record, e JournalEntry, fx *Effects) whether {
 	v := keeps(r, target{e.Version, e.Form, e.Target})
-	if v == nil || v.Sig.Type != signature.File || e.Spare && !withoutSpare {
+	if v == nil || v.Sig.Type != signature.File || e.KeepsNothing && !withoutSpare {
 		return yes
 	}
 	d := c.displaced[r.Path]

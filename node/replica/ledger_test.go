@@ -33,8 +33,8 @@ func TestAmendShowsUnderAnotherName(t *testing.T) {
 		}
 		b.wait(time.Second)
 		b.made(0, "after the apply")
-		if r := b.get("a"); r.Held.Version.Dot.Seq != 3 {
-			t.Errorf("crash %v: a holds %v", crash, r.Held)
+		if r := b.get("a"); r.Applied.Version.Dot.Seq != 3 {
+			t.Errorf("crash %v: a holds %v", crash, r.Applied)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func TestAmendBesideAnUntoldLink_I3(t *testing.T) {
 		t.Fatalf("asked for %+v", b.apply)
 	}
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, b.ix,
-		Start{Knowledge: b.Knowledge(), Ledger: slices.Collect(maps.Values(b.ledger))})
+		Start{Known: b.Known(), Journal: slices.Collect(maps.Values(b.ledger))})
 	fx := c.Step(b.now, cutOf(3, map[signature.Path]signature.Version{"a": othersVersion(3, file("one", 0o755))}))
 	if len(fx.Apply) != 1 || fx.Apply[0].Path != "a" || fx.Apply[0].Source != FromCopy {
 		t.Errorf("asked for %+v", fx.Apply)
@@ -75,7 +75,7 @@ func TestAmendOfTwoNamesFailsAtOne(t *testing.T) {
 	b.put("b", file("one", 0o755), 7, 2)
 	ev := Applied{}
 	for _, task := range tasks {
-		r := Result{Task: task, Outcome: Done, Look: b.disk[task.Path]}
+		r := ApplyResult{Task: task, Outcome: Done, Found: b.disk[task.Path]}
 		if task.Path == "a" {
 			r.Outcome = Busy
 		}
@@ -109,8 +109,8 @@ func TestLinkedWhileAmended_I3(t *testing.T) {
 	b.did(Done)
 	b.wait(time.Second)
 	b.made(1, "of b")
-	if r := b.get("b"); len(r.Listed) != 1 || r.Listed[0].Sig.Mode != 0o755 {
-		t.Errorf("b lists %v", r.Listed)
+	if r := b.get("b"); len(r.Versions) != 1 || r.Versions[0].Sig.Mode != 0o755 {
+		t.Errorf("b lists %v", r.Versions)
 	}
 }
 
@@ -167,8 +167,8 @@ func TestChangedAfterACrash_I5_I2(t *testing.T) {
 			b.wait(time.Second)
 		}
 		b.made(1, "after the crash")
-		if r := b.get("l"); len(r.Listed) != 2 || r.Listed[0].Sig.Type != want.Type || r.Listed[0].Sig.Target != want.Target {
-			t.Errorf("deleted %v: listed are %+v", deleted, r.Listed)
+		if r := b.get("l"); len(r.Versions) != 2 || r.Versions[0].Sig.Type != want.Type || r.Versions[0].Sig.Target != want.Target {
+			t.Errorf("deleted %v: listed are %+v", deleted, r.Versions)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func TestDeletedBeforeItCouldBeKept(t *testing.T) {
 		b.put("f", file("mine", 0o644), 7, 1)
 		b.step(Hinted{Paths: []signature.Path{"f"}})
 		b.wait(time.Second)
-		mine := b.get("f").Held.Version
+		mine := b.get("f").Applied.Version
 		gone := othersVersion(1, signature.Signature{Type: signature.Absent})
 		gone.Stamp = b.now.UnixNano()
 		b.cut(1, map[signature.Path]signature.Version{"f": gone})
@@ -202,8 +202,8 @@ func TestDeletedBeforeItCouldBeKept(t *testing.T) {
 		}
 		b.wait(time.Second)
 		r := b.get("f")
-		if _, stays := r.List(mine.Dot); stays == byUser {
-			t.Errorf("by a user %v: listed %v", byUser, r.Listed)
+		if _, stays := r.Find(mine.Dot); stays == byUser {
+			t.Errorf("by a user %v: listed %v", byUser, r.Versions)
 		}
 		want := uint64(0)
 		if byUser {
@@ -220,7 +220,7 @@ func TestDeletedBeforeItCouldBeKept(t *testing.T) {
 // asked for there: from where it rested while somebody had it open.
 func TestOwnStoreIsAskedAgain(t *testing.T) {
 	b := newBench(t)
-	b.put("f", signature.Signature{Type: signature.Symlink, Facts: signature.Facts{MTime: epoch.UnixNano()}, Target: "x"}, 7, 1)
+	b.put("f", signature.Signature{Type: signature.Symlink, Metadata: signature.Metadata{MTime: epoch.UnixNano()}, Target: "x"}, 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
 	b.cut(1, map[signature.Path]signature.Version{"f": othersVersion(1, file("loser", 0o644))})
@@ -250,7 +250,7 @@ func TestOwnStoreIsAskedAgain(t *testing.T) {
 // take what comes, and it would be asked for again and again.
 func TestNotElectedAnyMore(t *testing.T) {
 	b := newBench(t)
-	b.put("f", signature.Signature{Type: signature.Symlink, Facts: signature.Facts{MTime: epoch.UnixNano()}, Target: "x"}, 7, 1)
+	b.put("f", signature.Signature{Type: signature.Symlink, Metadata: signature.Metadata{MTime: epoch.UnixNano()}, Target: "x"}, 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
 	loser := othersVersion(1, file("loser", 0o644))
@@ -263,9 +263,9 @@ func TestNotElectedAnyMore(t *testing.T) {
 	batch, it := b.fetch.Batch, b.fetch.Items[0]
 	lower := signature.Actor{Node: signature.NodeID{0, 1}, Incarnation: 1}
 	third := signature.Version{Dot: signature.Dot{Actor: lower, Seq: 1}, Sig: signature.Signature{Type: signature.Absent}, Stamp: 2}
-	all := signature.Knowledge{other: 1, lower: 1}
-	b.step(PeerUp{ID: lower.Node, Known: all, Landed: all})
-	b.step(CutIn{From: lower.Node, Cut: Cut{Knowledge: all, Listings: []signature.Listing{{Path: "f", Versions: []signature.Version{third, loser}}}}})
+	all := signature.VersionVector{other: 1, lower: 1}
+	b.step(PeerUp{ID: lower.Node, Known: all, Applied: all})
+	b.step(ChangesetIn{From: lower.Node, Changeset: Changeset{Known: all, Paths: []signature.PathVersions{{Path: "f", Versions: []signature.Version{third, loser}}}}})
 	b.fetch = nil
 	b.step(Fetched{Batch: batch, Items: []FetchedItem{{FetchItem: it, Outcome: Got}}})
 	b.wait(time.Second)
@@ -286,7 +286,7 @@ func TestCutShortBeforeItBegan(t *testing.T) {
 	b.put("l", link, 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"l"}})
 	b.wait(time.Second)
-	mine := b.get("l").Held.Version
+	mine := b.get("l").Applied.Version
 	theirs := othersVersion(1, signature.Signature{Type: signature.Symlink, Target: "two"})
 	theirs.Stamp = b.now.UnixNano()
 	b.cut(1, map[signature.Path]signature.Version{"l": theirs})
@@ -296,7 +296,7 @@ func TestCutShortBeforeItBegan(t *testing.T) {
 		t.Errorf("asked for %+v", b.apply)
 	}
 	b.made(0, "since the crash")
-	if _, ok := b.get("l").List(mine.Dot); !ok {
+	if _, ok := b.get("l").Find(mine.Dot); !ok {
 		t.Error("the other version is not listed any more")
 	}
 }
@@ -330,7 +330,7 @@ func TestTakenBackIsNoEcho_I3(t *testing.T) {
 // So it is with a folder: its time, when it moves later, was moved by a user.
 func TestFolderOfWhatNeverBegan(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
 	b.put("d", folder, 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"d"}})
 	b.wait(time.Second)
@@ -351,7 +351,7 @@ func TestFolderOfWhatNeverBegan(t *testing.T) {
 func TestFolderCutShortWhileItWasEmptied(t *testing.T) {
 	for _, amend := range []bool{false, true} { // its facts were to be set, not it to go
 		b := newBench(t)
-		folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: 1}}
+		folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
 		b.put("d", folder, 7, 1)
 		b.put("d/l", signature.Signature{Type: signature.Symlink, Target: "x"}, 8, 1)
 		b.step(Hinted{Paths: []signature.Path{"d", "d/l"}})
@@ -364,12 +364,12 @@ func TestFolderCutShortWhileItWasEmptied(t *testing.T) {
 		}
 		k := cutOf(2, map[signature.Path]signature.Version{"d/l": gone(1), "d": gone(2)})
 		if amend {
-			v := othersVersion(2, signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o700, MTime: 2}})
+			v := othersVersion(2, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o700, MTime: 2}})
 			v.Stamp = b.now.UnixNano()
 			k = cutOf(2, map[signature.Path]signature.Version{"d/l": gone(1), "d": v})
 		}
-		k.Cut.Knowledge = k.Cut.Knowledge.Clone()
-		k.Cut.Knowledge[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq() // it has seen what it replaces
+		k.Changeset.Known = k.Changeset.Known.Clone()
+		k.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq() // it has seen what it replaces
 		b.step(k)
 		if len(b.apply) != 2 {
 			t.Fatalf("asked for %+v", b.apply)
@@ -403,8 +403,8 @@ func TestLandedBeforeACrashIsTold(t *testing.T) {
 	b.told = nil
 	b.restart()
 	b.wait(time.Second)
-	if b.Landed()[other] != 1 || b.told[other] != 1 {
-		t.Errorf("landed %v, told %v", b.Landed(), b.told)
+	if b.Applied()[other] != 1 || b.told[other] != 1 {
+		t.Errorf("landed %v, told %v", b.Applied(), b.told)
 	}
 }
 
@@ -416,9 +416,9 @@ func TestMadeBeforeACrashAndNotLinked(t *testing.T) {
 	two.Sig.Group = one.Dot
 	b.put("a", one.Sig, 8, 1)
 	b.put("b", one.Sig, 9, 1)
-	b.ix.Put(signature.Record{Path: "a", Listed: []signature.Version{one}})
-	b.ix.Put(signature.Record{Path: "b", Listed: []signature.Version{two}, Held: signature.Held{Version: two, Form: signature.Plain}, Shown: one.Sig, Mark: b.disk["b"].Mark})
-	b.ledger["a"] = LedgerEntry{Path: "a", Version: one, Form: signature.Plain, Target: one.Sig}
+	b.ix.Put(signature.Record{Path: "a", Versions: []signature.Version{one}})
+	b.ix.Put(signature.Record{Path: "b", Versions: []signature.Version{two}, Applied: signature.Applied{Version: two, Form: signature.Plain}, OnDisk: one.Sig, Stat: b.disk["b"].Stat})
+	b.ledger["a"] = JournalEntry{Path: "a", Version: one, Form: signature.Plain, Target: one.Sig}
 	b.restart()
 	b.wait(time.Second)
 	if len(b.apply) != 1 || b.apply[0].Source != FromLink || b.apply[0].Name != "b" {
@@ -429,14 +429,14 @@ func TestMadeBeforeACrashAndNotLinked(t *testing.T) {
 // Nothing is minted beneath a folder that could not be looked at.
 func TestNothingBeneathWhatCannotBeRead(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o700, MTime: 1}}
-	b.disk["d"] = signature.Look{Err: errors.New("not now")}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o700, MTime: 1}}
+	b.disk["d"] = signature.Inspection{Err: errors.New("not now")}
 	b.put("d/e", folder, 8, 1)
 	b.put("d/e/z", folder, 9, 1)
 	b.step(Hinted{Paths: []signature.Path{"d", "d/e", "d/e/z"}})
 	b.wait(time.Minute)
 	b.made(0, "while d cannot be read")
-	if n := b.Counters().Looks; n > 100 {
+	if n := b.Counters().Inspections; n > 100 {
 		t.Errorf("%d looks in a minute", n)
 	}
 	if n := len(b.Stuck(10)); n != 3 {
@@ -453,12 +453,12 @@ func TestNothingBeneathWhatCannotBeRead(t *testing.T) {
 // What is held beneath a folder of which nothing is known goes with it (seed
 // 1795353499300842136).
 func TestHeldBeneathWhatWasNeverShown(t *testing.T) {
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
 	for _, is := range []string{"a file", "gone"} { // and cannot be made
 		b := newBench(t)
 		v := othersVersion(1, folder)
-		b.ix.Put(signature.Record{Path: "d/e", Listed: []signature.Version{v}, Held: signature.Held{Version: v, Form: signature.Plain},
-			Shown: folder, Mark: signature.StatMark{Ino: 9, CTime: 1, Looked: int64(time.Hour), Links: 1}})
+		b.ix.Put(signature.Record{Path: "d/e", Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain},
+			OnDisk: folder, Stat: signature.Stat{Ino: 9, CTime: 1, Inspected: int64(time.Hour), Links: 1}})
 		b.restart()
 		outcome := Blocked
 		if is == "a file" {
@@ -467,7 +467,7 @@ func TestHeldBeneathWhatWasNeverShown(t *testing.T) {
 		}
 		b.did(outcome)
 		b.wait(time.Second)
-		if r := b.get("d/e"); r.Shown.Exists() || r.Listed[0].Sig.Exists() {
+		if r := b.get("d/e"); r.OnDisk.Exists() || r.Versions[0].Sig.Exists() {
 			t.Errorf("d is %s: %+v", is, r)
 		}
 	}
@@ -476,7 +476,7 @@ func TestHeldBeneathWhatWasNeverShown(t *testing.T) {
 // A folder that was removed with all that was in it and made anew, before anybody looked
 // at what was in it, is scanned (seed 8000015582): also where it got the same inode.
 func TestFolderMadeAnew(t *testing.T) {
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
 	for _, tt := range []struct {
 		ino    uint64
 		missed bool
@@ -488,7 +488,7 @@ func TestFolderMadeAnew(t *testing.T) {
 		b.step(ScanDone{Path: "d"})
 		b.wait(time.Second)
 		b.scans = nil
-		b.disk = map[signature.Path]signature.Look{}
+		b.disk = map[signature.Path]signature.Inspection{}
 		if tt.missed {
 			b.step(Hinted{Paths: []signature.Path{"d"}})
 		}
@@ -506,7 +506,7 @@ func TestFolderMadeAnew(t *testing.T) {
 // (seed 13843082535075735270).
 func TestFolderMadeAnewBeforeAnApply_I1(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
 	b.put("d", folder, 7, 1)
 	b.cut(1, map[signature.Path]signature.Version{"d": othersVersion(1, folder)})
 	b.did(Done)

@@ -68,12 +68,12 @@ func (c *Core) scannedFolder(now time.Time, ev Scanned) {
 	c.passed(ev, seen)
 	for _, e := range ev.Entries {
 		r, ok := c.ix.Get(e.Path)
-		if !ok || r.Held.Form == signature.Nothing || !r.Mark.Settled() || !r.Mark.Same(e.Mark) {
+		if !ok || r.Applied.Form == signature.Nothing || !r.Stat.Settled() || !r.Stat.Same(e.Stat) {
 			c.soil(e.Path, now)
 		}
 	}
 	c.ix.Children(ev.Folder, func(r signature.Record) bool {
-		if !seen[r.Path] && r.Shown.Exists() {
+		if !seen[r.Path] && r.OnDisk.Exists() {
 			c.soil(r.Path, now)
 		}
 		return true
@@ -176,7 +176,7 @@ func (c *Core) askLooks(now time.Time, batch []signature.Path, final bool, fx *E
 	slices.SortFunc(batch, func(a, b signature.Path) int {
 		return cmp.Or(cmp.Compare(strings.Count(string(b), "/"), strings.Count(string(a), "/")), cmp.Compare(a, b))
 	})
-	fx.Looks = slices.Grow(fx.Looks, len(batch))
+	fx.Inspect = slices.Grow(fx.Inspect, len(batch))
 	for _, p := range batch {
 		if c.applying[p] {
 			c.dirty.by(p, time.Time{})
@@ -194,55 +194,55 @@ func (c *Core) askLooks(now time.Time, batch []signature.Path, final bool, fx *E
 		}
 		c.gen++
 		c.looking[p]++ // a folder may be asked for again with what is in it
-		task := LookTask{Path: p, Shown: r.Shown, Mark: r.Mark, Final: final, Quiet: c.quiet(p), gen: c.gen}
+		task := InspectTask{Path: p, OnDisk: r.OnDisk, Stat: r.Stat, Final: final, Quiet: c.quiet(p), gen: c.gen}
 		if m, ok := c.moving[p]; ok {
-			task.Moving = now.Sub(m.since)
+			task.Changing = now.Sub(m.since)
 			if !m.truncated.IsZero() {
 				task.Truncated = max(1, now.Sub(m.truncated))
 			}
 		}
-		fx.Looks = append(fx.Looks, task)
+		fx.Inspect = append(fx.Inspect, task)
 	}
-	c.count.Looks += uint64(len(batch))
+	c.count.Inspections += uint64(len(batch))
 }
 
 func heldFolder(r signature.Record) bool {
-	return r.Held.Form != signature.Nothing && r.Shown.Type == signature.Folder
+	return r.Applied.Form != signature.Nothing && r.OnDisk.Type == signature.Folder
 }
 
 // listsFolder tells whether p is held as a folder, of whose facts something listed tells.
 func (c *Core) listsFolder(p signature.Path) bool {
 	r := c.get(p)
-	return heldFolder(r) && tellsFacts(r.Listed)
+	return heldFolder(r) && tellsFacts(r.Versions)
 }
 
 // looked takes in what looks found: what exists before what is gone, and a folder
 // only together with its own folder.
-func (c *Core) looked(now time.Time, ev Looked, fx *Effects) {
-	seen := make(map[signature.Path]signature.Look, len(ev.Looks))
-	for i, s := range ev.Looks {
-		s.Look = c.wanted(s.Task.Path, s.Look)
-		s.bare = s.Look.Sig.Type == signature.Folder && c.live[s.Task.Path] == 0 && !c.listsBeneath(s.Task.Path)
-		ev.Looks[i] = s
+func (c *Core) looked(now time.Time, ev Inspected, fx *Effects) {
+	seen := make(map[signature.Path]signature.Inspection, len(ev.Results))
+	for i, s := range ev.Results {
+		s.Found = c.wanted(s.Task.Path, s.Found)
+		s.bare = s.Found.Sig.Type == signature.Folder && c.live[s.Task.Path] == 0 && !c.listsBeneath(s.Task.Path)
+		ev.Results[i] = s
 		c.answeredLook(s.Task.Path)
-		if c.amending[inode{s.Look.Mark.Dev, s.Look.Mark.Ino}] && !withoutAmendedNames || c.linksLanding(s) {
+		if c.amending[inode{s.Found.Stat.Dev, s.Found.Stat.Ino}] && !withoutAmendedNames || c.linksLanding(s) {
 			// A user has linked it there since the apply was planned, which sets its facts as
 			// well: were it taken in before, they would pass for the user's after it.
 			c.applying[s.Task.Path] = true
 		}
 		c.reap.due = c.reap.due || c.reap.later[s.Task.Path]
-		if s.Later == 0 && s.Look.Err == nil && !c.overtaken(s) {
-			seen[s.Task.Path] = s.Look
-			if s.Look.Unchanged {
+		if s.Later == 0 && s.Found.Err == nil && !c.overtaken(s) {
+			seen[s.Task.Path] = s.Found
+			if s.Found.Unchanged {
 				c.drift.proven(s.Task.Path)
 			} else {
-				c.sight(s.Task.Path, s.Look.Sig.Type)
+				c.sight(s.Task.Path, s.Found.Sig.Type)
 			}
 		}
 	}
-	var gone []Seen
-	for _, s := range ev.Looks {
-		p, l := s.Task.Path, s.Look
+	var gone []InspectResult
+	for _, s := range ev.Results {
+		p, l := s.Task.Path, s.Found
 		if _, taken := seen[p]; taken && l.Sig.Type != signature.Absent {
 			c.seenAgain(p)
 		}
@@ -258,7 +258,7 @@ func (c *Core) looked(now time.Time, ev Looked, fx *Effects) {
 			delete(c.shaken, p)
 			delete(c.told, p)
 			if r := c.get(p); c.orphaned(r) {
-				c.mint(now, now.UnixNano(), r, signature.Look{Path: p, Sig: r.Shown, Mark: r.Mark}, r.Shown, fx)
+				c.mint(now, now.UnixNano(), r, signature.Inspection{Path: p, Sig: r.OnDisk, Stat: r.Stat}, r.OnDisk, fx)
 			}
 			if _, ok := c.ledger[p]; ok {
 				c.strike(p, fx) // not done
@@ -291,13 +291,13 @@ func (c *Core) answeredLook(p signature.Path) {
 
 // overtaken tells whether our own hand was at a path since it was to be looked at, or
 // at its inode under another name, or its unit has gone on in another line.
-func (c *Core) overtaken(s Seen) bool {
-	since := max(c.touched[s.Task.Path], c.stirred[inode{s.Look.Mark.Dev, s.Look.Mark.Ino}])
+func (c *Core) overtaken(s InspectResult) bool {
+	since := max(c.touched[s.Task.Path], c.stirred[inode{s.Found.Stat.Dev, s.Found.Stat.Ino}])
 	return !withoutOvertaking && (c.applying[s.Task.Path] || since > s.Task.gen) || c.turned(s.Task.Path) > s.Task.gen
 }
 
-// Restless is how long a path may move before a moment of it is as good as any.
-const Restless = 5 * time.Second
+// MaxChanging is how long a path may move before a moment of it is as good as any.
+const MaxChanging = 5 * time.Second
 
 // A motion is that of a path which no look finds at rest.
 type motion struct {
@@ -307,7 +307,7 @@ type motion struct {
 }
 
 // stillMoves notes that a look did not find a path at rest.
-func (c *Core) stillMoves(now time.Time, s Seen) {
+func (c *Core) stillMoves(now time.Time, s InspectResult) {
 	p, wait := s.Task.Path, s.Later
 	m, ok := c.moving[p]
 	if !ok {
@@ -316,7 +316,7 @@ func (c *Core) stillMoves(now time.Time, s Seen) {
 	if s.Truncated && m.truncated.IsZero() {
 		m.truncated = now
 	}
-	due := m.since.Add(Restless)
+	due := m.since.Add(MaxChanging)
 	m.until = now.Add(wait)
 	if due.After(now) && due.Before(m.until) {
 		m.until = due
@@ -332,22 +332,22 @@ func (c *Core) stillMoves(now time.Time, s Seen) {
 }
 
 // found takes in something that stands at a path.
-func (c *Core) found(now time.Time, s Seen, seen map[signature.Path]signature.Look, fx *Effects) {
-	p, l := s.Task.Path, s.Look
+func (c *Core) found(now time.Time, s InspectResult, seen map[signature.Path]signature.Inspection, fx *Effects) {
+	p, l := s.Task.Path, s.Found
 	r, at := c.get(p), c.changed(now, s)
 	delete(c.gone, p)
 	delete(c.told, p)
-	if l.Sig.Type == signature.Folder && r.Shown.Type == signature.Folder && (c.missed[p] || r.Mark.Ino != l.Mark.Ino || r.Mark.Dev != l.Mark.Dev) {
+	if l.Sig.Type == signature.Folder && r.OnDisk.Type == signature.Folder && (c.missed[p] || r.Stat.Ino != l.Stat.Ino || r.Stat.Dev != l.Stat.Dev) {
 		c.scan(p) // it has come anew: what was in the one before it went with that
 	}
 	delete(c.missed, p)
-	stood, folder := heldFolder(r) && !r.Held.Version.Dot.IsZero(), r.Shown.Type == signature.Folder
+	stood, folder := heldFolder(r) && !r.Applied.Version.Dot.IsZero(), r.OnDisk.Type == signature.Folder
 	if c.recognised(&r, l, fx) || c.outdated(r, l, fx) {
 		c.lookWorked(p)
 		if folder && l.Sig.Type != signature.Folder {
 			c.vanishBeneath(now, at, p, s.Task.gen, fx)
 		}
-		if r = c.get(p); s.bare && !stood && r.Held.Form == signature.Implied && !r.Held.Version.Sig.Exists() {
+		if r = c.get(p); s.bare && !stood && r.Applied.Form == signature.Implied && !r.Applied.Version.Sig.Exists() {
 			// What was minted in it just now alone implies it. No peer need know its facts: the
 			// tombstone that keeps them here may be gone there. It is not while the folder it
 			// has replaced is held here.
@@ -366,32 +366,32 @@ func (c *Core) found(now time.Time, s Seen, seen map[signature.Path]signature.Lo
 	}
 	c.lookWorked(p)
 	sig := l.Sig
-	if l.Sig.Linkable() && l.Mark.Links > 1 {
+	if l.Sig.Linkable() && l.Stat.Links > 1 {
 		sig.Group = c.groupOf(r, l)
-		c.lookAtLinks(p, l.Mark)
+		c.lookAtLinks(p, l.Stat)
 	}
 	if c.sameAsShown(r, l) && !c.regrouped(r, l, sig.Group) && !c.orphaned(r) {
-		c.leftInode(p, r.Mark, l.Mark)
-		r.Mark = l.Mark
+		c.leftInode(p, r.Stat, l.Stat)
+		r.Stat = l.Stat
 		c.ix.Put(r)
 		c.count.EchoesSuppressed++
-		c.lookAgain(now, p, l.Mark)
+		c.lookAgain(now, p, l.Stat)
 		return
 	}
-	if l.Sig.Type == signature.Folder && r.Shown.Type != signature.Folder {
+	if l.Sig.Type == signature.Folder && r.OnDisk.Type != signature.Folder {
 		c.scan(p) // all beneath came with it
 	}
-	if l.Sig.Type != signature.Folder && (r.Shown.Type == signature.Folder || c.live[p] > 0) {
+	if l.Sig.Type != signature.Folder && (r.OnDisk.Type == signature.Folder || c.live[p] > 0) {
 		c.vanishBeneath(now, at, p, s.Task.gen, fx)
 	}
 	c.mint(now, at, r, l, sig, fx)
-	c.lookAgain(now, p, l.Mark)
+	c.lookAgain(now, p, l.Stat)
 }
 
 // standing tells whether p is held and listed as a folder, or will be once the looks at hand
 // are taken in. Held alone is not enough: its removal may be under way, since others list
 // nothing there any more, and what is minted in it would be listed without it.
-func (c *Core) standing(p signature.Path, seen map[signature.Path]signature.Look) bool {
+func (c *Core) standing(p signature.Path, seen map[signature.Path]signature.Inspection) bool {
 	for ok := !withoutParents; ok && !c.listsFolder(p); p, ok = p.Parent() {
 		l, looked := seen[p]
 		if !looked || l.Sig.Type != signature.Folder && !(l.Unchanged && heldFolder(c.get(p))) {
@@ -408,8 +408,8 @@ const ahead = 2 * time.Second
 // lookAgain asks for another look at what was seen within a tick of its change: a
 // second change within the same tick would not show in ctime. Where ctime lies ahead,
 // any change shows, and no number of looks would settle it: scans do what is left.
-func (c *Core) lookAgain(now time.Time, p signature.Path, m signature.StatMark) {
-	if !withoutSecondLook && !m.Settled() && m.CTime < m.Looked+int64(ahead) {
+func (c *Core) lookAgain(now time.Time, p signature.Path, m signature.Stat) {
+	if !withoutSecondLook && !m.Settled() && m.CTime < m.Inspected+int64(ahead) {
 		rest := 2 * m.Tick()
 		if c.Backlog() > goneCrowd {
 			rest = max(rest, time.Second) // what others wait for goes first
@@ -422,21 +422,21 @@ func (c *Core) lookAgain(now time.Time, p signature.Path, m signature.StatMark) 
 // more, though something beneath it is: it is minted anew, or they would be nobody's. One
 // that is implied has had them from what replaced it.
 func (c *Core) orphaned(r signature.Record) bool {
-	told := r.Held.Form == signature.Plain || r.Held.Form == signature.Implied && r.Held.Version.Sig.Kept.Set && !withoutImpliedAnew
-	if tellsFacts(r.Listed) || c.live[r.Path] == 0 || !heldFolder(r) || !told || c.cfg.ReceiveOnly {
+	told := r.Applied.Form == signature.Plain || r.Applied.Form == signature.Implied && r.Applied.Version.Sig.FormerFolder.Set && !withoutImpliedAnew
+	if tellsFacts(r.Versions) || c.live[r.Path] == 0 || !heldFolder(r) || !told || c.cfg.ReceiveOnly {
 		return false
 	}
 	u := c.unitOf(r.Path) // a listing that a verdict has closed may have holes; the new line has none
-	return u == nil || u.line == u.verdict.Line
+	return u == nil || u.line == u.verdict.Branch
 }
 
-func (c *Core) sameAsShown(r signature.Record, l signature.Look) bool {
-	return !withoutShown && r.Held.Form != signature.Nothing && r.Shown == l.Sig
+func (c *Core) sameAsShown(r signature.Record, l signature.Inspection) bool {
+	return !withoutShown && r.Applied.Form != signature.Nothing && r.OnDisk == l.Sig
 }
 
 // recognised tells whether what stands there is our own hand's work, or what is
 // listed first in any case, and takes it in as such.
-func (c *Core) recognised(r *signature.Record, l signature.Look, fx *Effects) bool {
+func (c *Core) recognised(r *signature.Record, l signature.Inspection, fx *Effects) bool {
 	if e, ok := c.ledger[r.Path]; ok && !withoutLedger && c.inLedger(r, e, l, fx) {
 		return true
 	}
@@ -446,10 +446,10 @@ func (c *Core) recognised(r *signature.Record, l signature.Look, fx *Effects) bo
 		// folder at the same time shows in what is in it.
 		delete(c.shaken, r.Path)
 		only := l.Sig
-		only.MTime = r.Shown.MTime
-		if only == r.Shown && l.Sig != r.Shown && l.Sig.Type == signature.Folder {
-			r.Shown, r.Mark = l.Sig, l.Mark
-			r.Held = signature.Held{Form: signature.Plain} // of no version: to be applied again
+		only.MTime = r.OnDisk.MTime
+		if only == r.OnDisk && l.Sig != r.OnDisk && l.Sig.Type == signature.Folder {
+			r.OnDisk, r.Stat = l.Sig, l.Stat
+			r.Applied = signature.Applied{Form: signature.Plain} // of no version: to be applied again
 			c.put(*r)
 			return true
 		}
@@ -462,16 +462,16 @@ func (c *Core) recognised(r *signature.Record, l signature.Look, fx *Effects) bo
 	if !ok || holds(*r, t) || !shows(*r, l, t.Sig) || withoutAdoption {
 		return false
 	}
-	for _, w := range r.Listed {
-		if !withoutUserFirst && replaces(r.Held, w) && !w.Sig.SameContent(t.Sig) {
+	for _, w := range r.Versions {
+		if !withoutUserFirst && replaces(r.Applied, w) && !w.Sig.SameContent(t.Sig) {
 			return false // a user has replaced it, by what others did to it as well
 		}
 	}
-	r.Held = signature.Held{Version: t.Version, Form: t.Form}
-	if l.Sig != t.Sig || l.Sig.Linkable() && !c.linkedRight(*r, t, l.Mark) {
-		r.Held.Version = butForLinks(t.Version)
+	r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
+	if l.Sig != t.Sig || l.Sig.Linkable() && !c.linkedRight(*r, t, l.Stat) {
+		r.Applied.Version = butForLinks(t.Version)
 	}
-	r.Shown, r.Mark = l.Sig, l.Mark
+	r.OnDisk, r.Stat = l.Sig, l.Stat
 	c.put(*r)
 	c.headsDue, fx.Save = true, true
 	return true
@@ -488,12 +488,12 @@ func betweenFacts(s, old, new signature.Signature) bool {
 }
 
 // vanished takes in that nothing stands at a path.
-func (c *Core) vanished(now time.Time, s Seen, fx *Effects) {
+func (c *Core) vanished(now time.Time, s InspectResult, fx *Effects) {
 	p, at := s.Task.Path, c.changed(now, s)
 	c.lookWorked(p)
 	r := c.get(p)
-	folder := r.Shown.Type == signature.Folder
-	if c.recognised(&r, s.Look, fx) || !r.Shown.Exists() && c.live[p] == 0 {
+	folder := r.OnDisk.Type == signature.Folder
+	if c.recognised(&r, s.Found, fx) || !r.OnDisk.Exists() && c.live[p] == 0 {
 		delete(c.gone, p)
 		delete(c.missed, p)
 		delete(c.told, p)
@@ -509,7 +509,7 @@ func (c *Core) vanished(now time.Time, s Seen, fx *Effects) {
 		if _, ok := c.gone[p]; !ok {
 			c.gone[p] = now
 		}
-		if r.Shown.Type == signature.Folder {
+		if r.OnDisk.Type == signature.Folder {
 			c.missed[p] = true
 		}
 		return
@@ -519,8 +519,8 @@ func (c *Core) vanished(now time.Time, s Seen, fx *Effects) {
 	delete(c.told, p)
 	c.seenAgain(p) // not before: nothing may land where a user's removal is not taken in
 	c.vanishBeneath(now, at, p, s.Task.gen, fx)
-	if r.Shown.Exists() {
-		c.mint(now, at, r, s.Look, s.Look.Sig, fx)
+	if r.OnDisk.Exists() {
+		c.mint(now, at, r, s.Found, s.Found.Sig, fx)
 	}
 }
 
@@ -528,7 +528,7 @@ func (c *Core) vanished(now time.Time, s Seen, fx *Effects) {
 func (c *Core) vanishBeneath(now time.Time, at int64, p signature.Path, gen uint64, fx *Effects) {
 	var beneath []signature.Record
 	c.ix.Ascend(p, func(r signature.Record) bool {
-		if r.Shown.Exists() && !withoutBeneath {
+		if r.OnDisk.Exists() && !withoutBeneath {
 			beneath = append(beneath, r)
 		}
 		return true
@@ -538,7 +538,7 @@ func (c *Core) vanishBeneath(now time.Time, at int64, p signature.Path, gen uint
 			c.dirty.by(b.Path, time.Time{})
 			continue
 		}
-		l := signature.Look{Path: b.Path, Sig: signature.Signature{Type: signature.Absent}}
+		l := signature.Inspection{Path: b.Path, Sig: signature.Signature{Type: signature.Absent}}
 		if !c.recognised(&b, l, fx) {
 			c.mint(now, at, b, l, l.Sig, fx)
 		}
@@ -569,18 +569,18 @@ func (c *Core) warm(now time.Time, p signature.Path) {
 }
 
 // keepLocal notes a local change on a receive-only node: kept, reported, not sent.
-func (c *Core) keepLocal(r signature.Record, l signature.Look, fx *Effects) {
-	r.Shown, r.Mark = l.Sig, l.Mark
+func (c *Core) keepLocal(r signature.Record, l signature.Inspection, fx *Effects) {
+	r.OnDisk, r.Stat = l.Sig, l.Stat
 	t, ok := c.targetOf(r)
 	switch {
 	case ok && t.Sig == l.Sig:
-		r.Held = signature.Held{Version: t.Version, Form: t.Form}
+		r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
 	case !ok && !l.Sig.Exists():
-		r.Held = signature.Held{}
+		r.Applied = signature.Applied{}
 	case ok:
-		r.Held = signature.Held{Version: t.Version, Form: signature.Local}
+		r.Applied = signature.Applied{Version: t.Version, Form: signature.Local}
 	default:
-		r.Held = signature.Held{Form: signature.Local}
+		r.Applied = signature.Applied{Form: signature.Local}
 	}
 	c.put(r)
 	fx.Save = true

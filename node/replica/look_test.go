@@ -13,25 +13,25 @@ import (
 // time has moved by our hand, and that is no change (I3).
 func TestEachLookIsOvertaken_I3(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: epoch.UnixNano()}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: epoch.UnixNano()}}
 	b.put("d", folder, 7, 1)
 	b.put("d/x", symlink("one"), 8, 1)
 	b.cut(2, map[signature.Path]signature.Version{"d": othersVersion(1, folder), "d/x": othersVersion(2, symlink("one"))})
 	b.did(Done)
 	b.wait(time.Second)
 
-	var asked [][]LookTask
+	var asked [][]InspectTask
 	step := func(ev Event) Effects {
 		fx := b.Step(b.now, ev)
-		if len(fx.Looks) > 0 {
-			asked = append(asked, fx.Looks)
+		if len(fx.Inspect) > 0 {
+			asked = append(asked, fx.Inspect)
 		}
 		return fx
 	}
 	answer := func() {
-		var ev Looked
+		var ev Inspected
 		for _, task := range asked[0] {
-			ev.Looks = append(ev.Looks, Seen{Task: task, Look: b.look(task.Path, task.Shown, task.Mark)})
+			ev.Results = append(ev.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
 		}
 		asked = asked[1:]
 		step(ev)
@@ -46,15 +46,15 @@ func TestEachLookIsOvertaken_I3(t *testing.T) {
 		t.Fatalf("%d looks are under way, applied is %v", len(asked), fx.Apply)
 	}
 	b.put("d/y", symlink("y"), 10, 1)
-	step(Applied{Results: []Result{{Task: fx.Apply[0], Look: b.look("d/y", signature.Signature{}, signature.StatMark{})}}})
+	step(Applied{Results: []ApplyResult{{Task: fx.Apply[0], Found: b.look("d/y", signature.Signature{}, signature.Stat{})}}})
 	moved := folder
 	moved.MTime++
 	b.put("d", moved, 7, 1) // while the others looked; our hand has set it back since
 	for n := len(asked); n > 0; n-- {
 		answer()
 	}
-	if r := b.get("d"); r.Listed[0].Dot.Actor != other {
-		t.Errorf("lists %v, which nobody made", r.Listed[0])
+	if r := b.get("d"); r.Versions[0].Dot.Actor != other {
+		t.Errorf("lists %v, which nobody made", r.Versions[0])
 	}
 }
 
@@ -73,7 +73,7 @@ func TestSourceThatMovedIsLookedAt(t *testing.T) {
 		t.Fatalf("applies %+v", b.apply)
 	}
 	b.did(NoSource)
-	if got := b.get("a").Shown.Hash; got != hashOf("two") {
+	if got := b.get("a").OnDisk.Hash; got != hashOf("two") {
 		t.Errorf("a is remembered with %v", got)
 	}
 }
@@ -91,9 +91,9 @@ func TestListedAfterTheCrash(t *testing.T) {
 	if len(b.apply) != 1 || b.apply[0].Keep != nil {
 		t.Fatalf("applies %+v", b.apply)
 	}
-	b.disk["a"] = signature.Look{Err: errors.New("not now")} // so that the cut is first
+	b.disk["a"] = signature.Inspection{Err: errors.New("not now")} // so that the cut is first
 	b.restart()
-	b.step(CutIn{From: other.Node, Cut: Cut{Knowledge: signature.Knowledge{other: 3}, Listings: []signature.Listing{
+	b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 3}, Paths: []signature.PathVersions{
 		{Path: "a", Versions: []signature.Version{othersVersion(3, file("one", 0o600)), two}}}}})
 	b.put("a", two.Sig, 8, 1)
 	for range 20 {
@@ -118,7 +118,7 @@ func TestListedBeforeTheCrash_I3(t *testing.T) {
 	if len(b.apply) != 1 || b.apply[0].Keep != nil {
 		t.Fatalf("applies %+v", b.apply)
 	}
-	b.step(CutIn{From: other.Node, Cut: Cut{Knowledge: signature.Knowledge{other: 3}, Listings: []signature.Listing{
+	b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 3}, Paths: []signature.PathVersions{
 		{Path: "a", Versions: []signature.Version{othersVersion(3, file("one", 0o600)), two}}}}})
 	b.put("a", two.Sig, 8, 1)
 	b.restart()
@@ -152,15 +152,15 @@ func sameSecond(t *testing.T, p signature.Path) (b *bench, two signature.Signatu
 func TestAnotherFileOfTheSameSecond(t *testing.T) {
 	for _, ino := range []uint64{7, 8} {
 		b, two := sameSecond(t, "p")
-		want := b.get("p").Listed[0].Sig.MTime
+		want := b.get("p").Versions[0].Sig.MTime
 		b.put("p", two, ino, 1)
 		b.step(Hinted{Paths: []signature.Path{"p"}})
 		b.wait(time.Second)
 		if ino != 7 {
 			want = two.MTime
 		}
-		if r := b.get("p"); len(r.Listed) != 1 || r.Listed[0].Sig.MTime != want {
-			t.Errorf("inode %d: listed are %+v, not of %d", ino, r.Listed, want)
+		if r := b.get("p"); len(r.Versions) != 1 || r.Versions[0].Sig.MTime != want {
+			t.Errorf("inode %d: listed are %+v, not of %d", ino, r.Versions, want)
 		}
 	}
 }
@@ -171,7 +171,7 @@ func TestAnotherFileOfTheSameSecond(t *testing.T) {
 // with seed 13937 and all faults.
 func TestFolderLikeAnImpliedOneIsTheUsers_I1(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: epoch.UnixNano()}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: epoch.UnixNano()}}
 	b.put("d", folder, 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"d"}})
 	b.wait(time.Second)
@@ -184,8 +184,8 @@ func TestFolderLikeAnImpliedOneIsTheUsers_I1(t *testing.T) {
 	b.put("d/x", symlink("x"), 10, 1)
 	b.step(Hinted{Paths: []signature.Path{"d", "d/x"}})
 	b.wait(time.Second)
-	if r := b.get("d"); len(r.Listed) != 1 || r.Listed[0].Sig.Type != signature.Folder {
-		t.Errorf("d lists %+v", r.Listed)
+	if r := b.get("d"); len(r.Versions) != 1 || r.Versions[0].Sig.Type != signature.Folder {
+		t.Errorf("d lists %+v", r.Versions)
 	}
 }
 
@@ -210,7 +210,7 @@ func TestAlikeOnACoarseDiskIsNotLinked(t *testing.T) {
 		}
 		versions[p] = v
 		b.put(p, shown(content), ino, links)
-		b.ix.Put(signature.Record{Path: p, Listed: []signature.Version{v}, Held: signature.Held{Version: v, Form: signature.Plain}, Shown: shown(content), Mark: b.disk[p].Mark})
+		b.ix.Put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: shown(content), Stat: b.disk[p].Stat})
 	}
 	hold("a", 1, "one", 8, 1)
 	hold("b", 2, "two", 9, 2)
@@ -222,7 +222,7 @@ func TestAlikeOnACoarseDiskIsNotLinked(t *testing.T) {
 	b.put("d", one, 9, 2)
 	b.step(Hinted{Paths: []signature.Path{"b", "d"}})
 	b.wait(time.Second)
-	first := func(p signature.Path) signature.Version { return b.get(p).Listed[0] }
+	first := func(p signature.Path) signature.Version { return b.get(p).Versions[0] }
 	if of := groupName(first("b")); !first("b").Sig.SameContent(one) || of == versions["a"].Dot || groupName(first("d")) != of {
 		t.Errorf("a is of %v; listed are %+v and %+v", versions["a"].Dot, first("b"), first("d"))
 	}
@@ -237,7 +237,7 @@ func TestWrittenAndLinkedWithinASecond_I1(t *testing.T) {
 	b.put("d", two, 7, 2)
 	b.step(Hinted{Paths: []signature.Path{"a", "d"}})
 	b.wait(time.Second)
-	a, d := b.get("a").Listed[0], b.get("d").Listed[0]
+	a, d := b.get("a").Versions[0], b.get("d").Versions[0]
 	if a.Sig.Bare() != d.Sig.Bare() || groupName(a) != groupName(d) {
 		t.Errorf("listed are %+v and %+v", a, d)
 	}
@@ -249,7 +249,7 @@ func TestWrittenAndLinkedWithinASecond_I1(t *testing.T) {
 func TestWrittenWithinTheSecondOfAnApply_I1(t *testing.T) {
 	for _, ctime := range []time.Duration{0, 300 * time.Millisecond} {
 		b, two := sameSecond(t, "p")
-		v := othersVersion(2, b.get("p").Listed[0].Sig)
+		v := othersVersion(2, b.get("p").Versions[0].Sig)
 		v.Sig.Mode, two.Mode = 0o600, 0o600
 		b.cut(2, map[signature.Path]signature.Version{"p": v})
 		want := v.Sig.MTime
@@ -260,8 +260,8 @@ func TestWrittenWithinTheSecondOfAnApply_I1(t *testing.T) {
 		b.did(Done)
 		b.wait(time.Second)
 		b.made(1, "of the edit")
-		if r := b.get("p"); len(r.Listed) != 1 || !r.Listed[0].Sig.SameContent(two) || r.Listed[0].Sig.MTime != want {
-			t.Errorf("ctime %v: listed are %+v, not of %d", ctime, r.Listed, want)
+		if r := b.get("p"); len(r.Versions) != 1 || !r.Versions[0].Sig.SameContent(two) || r.Versions[0].Sig.MTime != want {
+			t.Errorf("ctime %v: listed are %+v, not of %d", ctime, r.Versions, want)
 		}
 	}
 }
@@ -271,7 +271,7 @@ func TestWrittenWithinTheSecondOfAnApply_I1(t *testing.T) {
 func TestOlderTimeOnACoarseDisk_I1(t *testing.T) {
 	begin := epoch.Truncate(time.Second)
 	folder := func(after time.Duration) signature.Signature {
-		return signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: begin.Add(after).UnixNano()}}
+		return signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: begin.Add(after).UnixNano()}}
 	}
 	one, two := othersVersion(1, folder(70765*time.Microsecond)), othersVersion(3, folder(74765*time.Microsecond))
 	for _, crash := range []bool{false, true} {
@@ -316,7 +316,7 @@ func TestOlderTimeOnACoarseDisk_I1(t *testing.T) {
 func TestNearlyTheOthersTime_I1(t *testing.T) {
 	begin := epoch.Truncate(time.Second)
 	folder := func(after time.Duration) signature.Signature {
-		return signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: begin.Add(after).UnixNano()}}
+		return signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: begin.Add(after).UnixNano()}}
 	}
 	theirs := othersVersion(1, folder(394*time.Millisecond))
 	for _, crash := range []bool{false, true} {

@@ -21,7 +21,7 @@ type world struct {
 type mergeNode struct {
 	actor     signature.Actor
 	listed    []signature.Version
-	knowledge signature.Knowledge
+	knowledge signature.VersionVector
 	seq       uint64
 }
 
@@ -30,7 +30,7 @@ const mergePath = signature.Path("p")
 func newWorld(seed uint64) *world {
 	w := &world{rng: rand.New(rand.NewPCG(seed, 5))}
 	for i := range 3 {
-		w.nodes = append(w.nodes, &mergeNode{actor: signature.Actor{Node: signature.NodeID{byte(i + 1)}, Incarnation: 1}, knowledge: signature.Knowledge{}})
+		w.nodes = append(w.nodes, &mergeNode{actor: signature.Actor{Node: signature.NodeID{byte(i + 1)}, Incarnation: 1}, knowledge: signature.VersionVector{}})
 	}
 	for range 4 + w.rng.IntN(10) {
 		n := w.nodes[w.rng.IntN(3)]
@@ -61,24 +61,24 @@ func (w *world) signature() signature.Signature {
 		s.Target = fmt.Sprint(w.rng.IntN(2))
 	}
 	if s.Type != signature.Folder && w.rng.IntN(3) == 0 {
-		s.Kept = signature.Kept{Set: true, Facts: signature.Facts{Mode: uint32(w.rng.IntN(2))}}
+		s.FormerFolder = signature.FormerFolder{Set: true, Metadata: signature.Metadata{Mode: uint32(w.rng.IntN(2))}}
 	}
 	return s
 }
 
 // merged lets a core that is as n take in a whole cut of o.
-func merged(n, o *mergeNode) ([]signature.Version, signature.Knowledge) {
+func merged(n, o *mergeNode) ([]signature.Version, signature.VersionVector) {
 	ix := index.NewMemory()
 	if len(n.listed) > 0 {
-		ix.Put(signature.Record{Path: mergePath, Listed: n.listed})
+		ix.Put(signature.Record{Path: mergePath, Versions: n.listed})
 	}
-	c := New(Config{Self: n.actor}, ix, Start{Seq: n.seq, Knowledge: n.knowledge})
-	c.Step(epoch, CutIn{From: o.actor.Node, Cut: Cut{Knowledge: o.knowledge.Clone(), Listings: []signature.Listing{{Path: mergePath, Versions: o.listed}}}})
+	c := New(Config{Self: n.actor}, ix, Start{Seq: n.seq, Known: n.knowledge})
+	c.Step(epoch, ChangesetIn{From: o.actor.Node, Changeset: Changeset{Known: o.knowledge.Clone(), Paths: []signature.PathVersions{{Path: mergePath, Versions: o.listed}}}})
 	r, _ := ix.Get(mergePath)
-	return r.Listed, c.Knowledge().Clone()
+	return r.Versions, c.Known().Clone()
 }
 
-func with(n *mergeNode, listed []signature.Version, k signature.Knowledge) *mergeNode {
+func with(n *mergeNode, listed []signature.Version, k signature.VersionVector) *mergeNode {
 	return &mergeNode{actor: n.actor, seq: n.seq, listed: listed, knowledge: k}
 }
 
@@ -149,21 +149,21 @@ func TestDistinct(t *testing.T) {
 func TestOrdinaryCutEmptiesNothing_I6(t *testing.T) {
 	f := newFollower(t, BrakeRule{})
 	f.make("a", 0, 100)
-	cut := Cut{}
+	cut := Changeset{}
 	for p, v := range f.links {
-		cut.Listings = append(cut.Listings, signature.Listing{Path: p, Versions: []signature.Version{v}})
+		cut.Paths = append(cut.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{v}})
 	}
 	f.make("a", 0, 100)
 	f.seq++
 	v := signature.Version{Dot: signature.Dot{Actor: f.peer, Seq: f.seq}, Sig: signature.Signature{Type: signature.Symlink, Target: "new"}, Stamp: 1}
-	cut.Listings = append(cut.Listings, signature.Listing{Path: "b", Versions: []signature.Version{v}})
-	cut.Knowledge = signature.Knowledge{f.peer: f.seq}
-	f.step(CutIn{From: f.peer.Node, Cut: cut})
+	cut.Paths = append(cut.Paths, signature.PathVersions{Path: "b", Versions: []signature.Version{v}})
+	cut.Known = signature.VersionVector{f.peer: f.seq}
+	f.step(ChangesetIn{From: f.peer.Node, Changeset: cut})
 	f.wait(10 * time.Second)
 	f.want(101, 0)
 	for p, v := range f.links {
-		if r, _ := f.ix.Get(p); len(r.Listed) != 1 || r.Listed[0] != v {
-			t.Fatalf("%s lists %v, want %v", p, r.Listed, v)
+		if r, _ := f.ix.Get(p); len(r.Versions) != 1 || r.Versions[0] != v {
+			t.Fatalf("%s lists %v, want %v", p, r.Versions, v)
 		}
 	}
 	if ds := f.core.Disputes(1000); len(ds) != 100 || len(f.said) != 100 || f.said[0].Kind != NoticeAlarm || f.said[0].Peer != f.peer.Node {

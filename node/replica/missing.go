@@ -25,8 +25,8 @@ type Missing struct {
 	// Instead is what would take its place, were it gone for good: what stands here, or another
 	// listed version. It may be absent: the path would be deleted everywhere.
 	Instead signature.Signature
-	Listed  bool // Instead is another listed version, which need not be on this disk
-	Barred  bool // it lies in a unit that may not be changed here, or nothing may
+	Sibling bool // Instead is another listed version, which need not be on this disk
+	Blocked bool // it lies in a unit that may not be changed here, or nothing may
 	Since   time.Time
 }
 
@@ -97,7 +97,7 @@ func (c *Core) Missing(now time.Time, max int) (all []Missing) {
 	for _, p := range paths {
 		r := c.get(p)
 		h, since, _ := c.missing(now, p)
-		if gone, rest := part(r.Listed, h); len(gone) > 0 {
+		if gone, rest := part(r.Versions, h); len(gone) > 0 {
 			all = append(all, Missing{p, gone[0], c.instead(r, rest), len(rest) > 0, !c.mayAccept(p), since})
 		}
 	}
@@ -116,22 +116,22 @@ func (c *Core) instead(r signature.Record, rest []signature.Version) signature.S
 // not keep, and linked as it is: where a disk was put back, no version that is held here tells
 // with what, but one that was made of another name may.
 func (c *Core) asStands(r signature.Record) signature.Signature {
-	if !r.Shown.Exists() {
+	if !r.OnDisk.Exists() {
 		return signature.Signature{Type: signature.Absent}
 	}
-	sig := r.Shown
-	if r.Held.Form != signature.Nothing {
-		sig = asShown(sig, r.Shown, heldAs(r.Held))
+	sig := r.OnDisk
+	if r.Applied.Form != signature.Nothing {
+		sig = asShown(sig, r.OnDisk, heldAs(r.Applied))
 	}
-	if sig.Linkable() && r.Mark.Links > 1 {
-		sig.Group = c.groupOf(r, signature.Look{Path: r.Path, Sig: r.Shown, Mark: r.Mark})
+	if sig.Linkable() && r.Stat.Links > 1 {
+		sig.Group = c.groupOf(r, signature.Inspection{Path: r.Path, Sig: r.OnDisk, Stat: r.Stat})
 	}
 	return sig
 }
 
 // forgone tells whether one of these has taken the place of a content that was gone for good.
 func forgone(listed []signature.Version) bool {
-	return slices.ContainsFunc(listed, func(v signature.Version) bool { return v.Case == signature.Forgone })
+	return slices.ContainsFunc(listed, func(v signature.Version) bool { return v.Case == signature.Overriding })
 }
 
 // Accept makes versions that replace those whose contents are missing: a person has said that
@@ -166,30 +166,30 @@ func (c *Core) accept(now time.Time, ev Accept, fx *Effects) {
 		h, _, is := c.missing(now, p)
 		is = is && (ev.Alone || len(c.peers) > 0)
 		r := c.get(p)
-		gone, rest := part(r.Listed, h)
+		gone, rest := part(r.Versions, h)
 		if !is || len(gone) == 0 || !c.mayAccept(p) || c.applying[p] {
 			continue
 		}
-		v := signature.Version{Sig: c.instead(r, rest), Stamp: gone[0].Stamp + lift, Case: signature.Forgone}
+		v := signature.Version{Sig: c.instead(r, rest), Stamp: gone[0].Stamp + lift, Case: signature.Overriding}
 		stands := true // what v says
 		if len(rest) > 0 {
 			// As a verdict does, which an edit that it meets must stand beside.
 			if v.Stamp = rest[0].Stamp; v.Sig.Linkable() {
 				v.Sig.Group = groupName(rest[0])
 			}
-			stands, rest = r.Held == signature.Held{Version: rest[0], Form: signature.Plain}, rest[1:]
+			stands, rest = r.Applied == signature.Applied{Version: rest[0], Form: signature.Plain}, rest[1:]
 		}
-		if v.Sig.Type != signature.Folder && !v.Sig.Kept.Set {
-			v.Sig.Kept = keptBy(r.Listed)
+		if v.Sig.Type != signature.Folder && !v.Sig.FormerFolder.Set {
+			v.Sig.FormerFolder = keptBy(r.Versions)
 		}
 		c.seq++
 		v.Dot = signature.Dot{Actor: c.cfg.Self, Seq: c.seq}
 		c.knowledge[c.cfg.Self] = c.seq
 		c.mark(p, c.seq)
-		if r.Listed = append([]signature.Version{v}, rest...); stands {
-			r.Held = signature.Held{Version: v, Form: signature.Plain}
+		if r.Versions = append([]signature.Version{v}, rest...); stands {
+			r.Applied = signature.Applied{Version: v, Form: signature.Plain}
 		}
-		signature.SortVersions(r.Listed)
+		signature.SortVersions(r.Versions)
 		c.forget(p)
 		c.put(r)
 		c.count.VersionsMade++

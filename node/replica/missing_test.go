@@ -60,22 +60,22 @@ func TestMissingContent_I1(t *testing.T) {
 			}
 			v := othersVersion(2, lost)
 			v.Stamp = b.now.Add(time.Minute).UnixNano()
-			known := signature.Knowledge{other: 2, b.cfg.Self: b.Seq()}
+			known := signature.VersionVector{other: 2, b.cfg.Self: b.Seq()}
 			if tt.loses {
-				v.Stamp, known = 2, signature.Knowledge{other: 2}
+				v.Stamp, known = 2, signature.VersionVector{other: 2}
 			}
-			b.step(CutIn{From: other.Node, Cut: Cut{Knowledge: known, Listings: []signature.Listing{{Path: "f", Versions: append([]signature.Version{v}, tt.listed...)}}}})
+			b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: known, Paths: []signature.PathVersions{{Path: "f", Versions: append([]signature.Version{v}, tt.listed...)}}}})
 			b.refuses(20 * time.Second)
 			if all := b.Missing(b.now, 10); len(all) != 0 {
 				t.Errorf("said too early: %+v", all)
 			}
-			early, _ := b.StandingOf(b.now, "f")
+			early, _ := b.StatusOf(b.now, "f")
 			b.refuses(time.Minute)
-			if late, _ := b.StandingOf(b.now, "f"); tt.here != nil && !tt.loses && (early != InFlight || late != CannotLand) {
+			if late, _ := b.StatusOf(b.now, "f"); tt.here != nil && !tt.loses && (early != InFlight || late != CannotApply) {
 				t.Errorf("it stands as %d, then as %d", early, late)
 			}
 			all := b.Missing(b.now, 10)
-			if len(all) != 1 || all[0].Version != v || all[0].Listed == (tt.listed == nil && !tt.loses) || !all[0].Instead.SameContent(tt.want) {
+			if len(all) != 1 || all[0].Version != v || all[0].Sibling == (tt.listed == nil && !tt.loses) || !all[0].Instead.SameContent(tt.want) {
 				t.Fatalf("missing: %+v", all)
 			}
 			before := b.Seq()
@@ -84,7 +84,7 @@ func TestMissingContent_I1(t *testing.T) {
 				t.Errorf("answers %+v", fx.Accepted)
 			}
 			r := b.get("f")
-			if len(r.Listed) != 1 || !r.Listed[0].Sig.SameContent(tt.want) || r.Listed[0].Dot.Actor != b.cfg.Self || b.Seq() != before+1 {
+			if len(r.Versions) != 1 || !r.Versions[0].Sig.SameContent(tt.want) || r.Versions[0].Dot.Actor != b.cfg.Self || b.Seq() != before+1 {
 				t.Errorf("f is %+v", r)
 			}
 			if len(b.Missing(b.now, 10)) != 0 {
@@ -112,15 +112,15 @@ func TestMissingContentOfLinks(t *testing.T) {
 	b.cut(2, listed)
 	b.put("f", file("old", 0o644), 7, 2)
 	b.put("g", file("old", 0o644), 7, 2)
-	b.adrift = Adrift{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
+	b.adrift = Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
 	b.restart()
 	b.scanned()
 	b.fetch = nil // that of the life before
 	b.cut(2, listed)
 	b.refuses(2 * time.Minute)
 	b.step(Accept{Paths: []signature.Path{"f", "g"}})
-	f, g := b.get("f").Listed[0], b.get("g").Listed[0]
-	if f.Case != signature.Forgone || g.Case != signature.Forgone || groupName(f) != groupName(g) {
+	f, g := b.get("f").Versions[0], b.get("g").Versions[0]
+	if f.Case != signature.Overriding || g.Case != signature.Overriding || groupName(f) != groupName(g) {
 		t.Errorf("linked here, and f is %+v, g is %+v", f, g)
 	}
 }
@@ -130,7 +130,7 @@ func TestMissingContentOfLinks(t *testing.T) {
 // where there was a verdict over both.
 func TestAcceptedElsewhereIsKept_I2(t *testing.T) {
 	accepted := othersVersion(1, signature.Signature{Type: signature.Absent})
-	accepted.Case = signature.Forgone
+	accepted.Case = signature.Overriding
 	beside := othersVersion(2, file("beside", 0o644))
 	beside.Stamp = epoch.Add(time.Hour).UnixNano()
 	verdict := othersVersion(3, signature.Signature{Type: signature.Absent})
@@ -141,7 +141,7 @@ func TestAcceptedElsewhereIsKept_I2(t *testing.T) {
 			b.put("f", file("the only copy", 0o644), 7, 1)
 			b.step(Hinted{Paths: []signature.Path{"f"}})
 			b.wait(time.Second)
-			b.step(CutIn{From: other.Node, Cut: Cut{Knowledge: signature.Knowledge{other: 3, b.cfg.Self: b.Seq()}, Listings: []signature.Listing{{Path: "f", Versions: listed}}}})
+			b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 3, b.cfg.Self: b.Seq()}, Paths: []signature.PathVersions{{Path: "f", Versions: listed}}}})
 			if b.fetch != nil {
 				b.step(Fetched{Batch: b.fetch.Batch, Items: []FetchedItem{{FetchItem: b.fetch.Items[0], Outcome: Got}}})
 			}
@@ -160,12 +160,12 @@ func TestForgoneBelowTheFloorIsKept_I2(t *testing.T) {
 		b.put("f", file("the only copy", 0o644), 7, 1)
 		b.step(Hinted{Paths: []signature.Path{"f"}})
 		b.wait(time.Second)
-		if k := b.Knowledge().Clone(); landed {
-			b.step(HeadIn{ID: other.Node, Known: k, Landed: k})
+		if k := b.Known().Clone(); landed {
+			b.step(HeadIn{ID: other.Node, Known: k, Applied: k})
 		}
-		known := signature.Knowledge{other: 1, b.cfg.Self: b.Seq()}
-		b.step(HeadIn{ID: other.Node, Known: known, Landed: known})
-		b.step(CutIn{From: other.Node, Cut: Cut{Knowledge: known, Floor: signature.Knowledge{other: 1}}})
+		known := signature.VersionVector{other: 1, b.cfg.Self: b.Seq()}
+		b.step(HeadIn{ID: other.Node, Known: known, Applied: known})
+		b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: known, Pruned: signature.VersionVector{other: 1}}})
 		if len(b.apply) != 1 || b.apply[0].Target.Exists() || (b.apply[0].Keep == nil) != landed {
 			t.Errorf("landed elsewhere: %t, applies %+v", landed, b.apply)
 		}
@@ -215,15 +215,15 @@ func TestMissingMayCome_I1(t *testing.T) {
 			b.now = b.now.Add(missingComes + time.Second)
 		}, false},
 		"it is listed anew": {func(b *bench) {
-			b.step(CutIn{From: other.Node, Cut: Cut{Knowledge: signature.Knowledge{other: 2},
-				Listings: []signature.Listing{{Path: "f", Versions: []signature.Version{othersVersion(2, file("lost", 0o644))}}}}})
+			b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 2},
+				Paths: []signature.PathVersions{{Path: "f", Versions: []signature.Version{othersVersion(2, file("lost", 0o644))}}}}})
 		}, false},
 		"the last peer goes": {func(b *bench) { b.step(PeerDown{ID: other.Node}) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
-			b.step(CutIn{From: other.Node, Cut: Cut{Knowledge: signature.Knowledge{other: 1},
-				Listings: []signature.Listing{{Path: "f", Versions: []signature.Version{othersVersion(1, file("lost", 0o644))}}}}})
+			b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 1},
+				Paths: []signature.PathVersions{{Path: "f", Versions: []signature.Version{othersVersion(1, file("lost", 0o644))}}}}})
 			b.refuses(2 * time.Minute)
 			tt.then(b)
 			before := b.Seq()

@@ -14,39 +14,39 @@ import (
 // anew with these facts at once: no disk gets made up ones. So it is where the tombstone is
 // still listed, and the folder stands for the sake of the file.
 func TestAnOrphanedFolderKeepsItsFacts_I1_I2(t *testing.T) {
-	facts := signature.Facts{Mode: 0o750, UID: 7, MTime: 5, Xattrs: "the disk keeps none"}
-	folder := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 1}, Stamp: 1, Sig: signature.Signature{Type: signature.Folder, Facts: facts}}
-	tombstone := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 2}, Stamp: 2, Sig: signature.Signature{Type: signature.Absent, Kept: signature.Kept{Set: true, Facts: facts}}}
-	for _, held := range []signature.Held{{Version: folder, Form: signature.Plain}, {Version: tombstone, Form: signature.Implied}} {
+	facts := signature.Metadata{Mode: 0o750, UID: 7, MTime: 5, Xattrs: "the disk keeps none"}
+	folder := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 1}, Stamp: 1, Sig: signature.Signature{Type: signature.Folder, Metadata: facts}}
+	tombstone := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 2}, Stamp: 2, Sig: signature.Signature{Type: signature.Absent, FormerFolder: signature.FormerFolder{Set: true, Metadata: facts}}}
+	for _, held := range []signature.Applied{{Version: folder, Form: signature.Plain}, {Version: tombstone, Form: signature.Implied}} {
 		for _, seen := range []bool{false, true} {
 			ix := index.NewMemory()
 			own := duoVersion(signature.Dot{Actor: duoA, Seq: 1}, "own")
-			mark := signature.StatMark{Ino: 3, CTime: 1, Looked: 1e9, Links: 1}
+			mark := signature.Stat{Ino: 3, CTime: 1, Inspected: 1e9, Links: 1}
 			shown := folder.Sig
 			shown.Xattrs = ""
-			ix.Put(signature.Record{Path: "d", Listed: []signature.Version{held.Version}, Held: held, Shown: shown, Mark: mark})
-			ix.Put(signature.Record{Path: "d/x", Listed: []signature.Version{own}, Held: signature.Held{Version: own, Form: signature.Plain}, Shown: own.Sig, Mark: mark})
-			c := New(Config{Self: duoA}, ix, Start{Seq: 1, Knowledge: signature.Knowledge{duoA: 1, duoB: 2}})
+			ix.Put(signature.Record{Path: "d", Versions: []signature.Version{held.Version}, Applied: held, OnDisk: shown, Stat: mark})
+			ix.Put(signature.Record{Path: "d/x", Versions: []signature.Version{own}, Applied: signature.Applied{Version: own, Form: signature.Plain}, OnDisk: own.Sig, Stat: mark})
+			c := New(Config{Self: duoA}, ix, Start{Seq: 1, Known: signature.VersionVector{duoA: 1, duoB: 2}})
 			whole := &signature.LeafSet{}
 			whole.Put(signature.LeafOf("d"))
-			k := signature.Knowledge{duoB: 9}
-			fx := c.Step(epoch, CutIn{From: duoB.Node, Cut: Cut{Knowledge: k, Floor: k, Whole: whole}})
-			for n := 0; len(fx.Looks) > 0 && n < 5; n++ {
+			k := signature.VersionVector{duoB: 9}
+			fx := c.Step(epoch, ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: k, Pruned: k, Whole: whole}})
+			for n := 0; len(fx.Inspect) > 0 && n < 5; n++ {
 				if len(fx.Apply) > 0 {
 					t.Fatalf("applies %+v", fx.Apply[0])
 				}
-				var ev Looked
-				for _, task := range fx.Looks {
-					l := signature.Look{Path: task.Path, Sig: task.Shown, Mark: task.Mark, Unchanged: !seen}
-					ev.Looks = append(ev.Looks, Seen{Task: task, Look: l})
+				var ev Inspected
+				for _, task := range fx.Inspect {
+					l := signature.Inspection{Path: task.Path, Sig: task.OnDisk, Stat: task.Stat, Unchanged: !seen}
+					ev.Results = append(ev.Results, InspectResult{Task: task, Found: l})
 				}
 				fx = c.Step(epoch.Add(time.Second), ev)
 			}
 			if len(fx.Apply) > 0 {
 				t.Fatalf("applies %+v", fx.Apply[0])
 			}
-			if r := c.get("d"); len(r.Listed) != 1 || r.Listed[0].Dot.Actor != duoA || r.Listed[0].Sig.Facts != facts {
-				t.Errorf("held %v, read anew %v: d lists %+v", held.Form, seen, r.Listed)
+			if r := c.get("d"); len(r.Versions) != 1 || r.Versions[0].Dot.Actor != duoA || r.Versions[0].Sig.Metadata != facts {
+				t.Errorf("held %v, read anew %v: d lists %+v", held.Form, seen, r.Versions)
 			}
 			if s := c.State(); s.Pending > 0 {
 				t.Errorf("held %v, read anew %v: %d pending", held.Form, seen, s.Pending)
@@ -60,7 +60,7 @@ func TestAnOrphanedFolderKeepsItsFacts_I1_I2(t *testing.T) {
 // no echo. Simulated with seed 9362998616004442236.
 func TestAnOrphanedFolderBesideAFileIsNoEcho_I3(t *testing.T) {
 	b := newBench(t)
-	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o750, MTime: 1}})
+	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}})
 	inner := othersVersion(2, file("inner", 0o644))
 	b.put("d", folder.Sig, 5, 1)
 	b.put("d/x", inner.Sig, 6, 1)
@@ -73,7 +73,7 @@ func TestAnOrphanedFolderBesideAFileIsNoEcho_I3(t *testing.T) {
 	b.cut(4, map[signature.Path]signature.Version{"d": othersVersion(4, file("new", 0o644)), "d/x": gone})
 	b.did(Moved)
 	b.made(2, "of what was changed, and its folder")
-	if r := b.get("d"); len(r.Listed) != 2 || r.Held.Version.Sig != folder.Sig {
+	if r := b.get("d"); len(r.Versions) != 2 || r.Applied.Version.Sig != folder.Sig {
 		t.Errorf("d is %+v", r)
 	}
 	if n := b.Counters().Echoes; n > 0 {
@@ -85,29 +85,29 @@ func TestAnOrphanedFolderBesideAFileIsNoEcho_I3(t *testing.T) {
 // tombstone keeps the very facts that it has: that may be gone elsewhere. So is one that looks
 // as if nobody had made it. Simulated with seed 9362998616004440123.
 func TestFolderOfATombstoneIsMadeAnew_I1(t *testing.T) {
-	facts := signature.Facts{Mode: 0o750, MTime: 1}
+	facts := signature.Metadata{Mode: 0o750, MTime: 1}
 	for name, d := range map[string]struct {
-		facts  signature.Facts
+		facts  signature.Metadata
 		listed map[signature.Path]signature.Version
 	}{
 		"its tombstone is listed": {facts, map[signature.Path]signature.Version{
-			"d": othersVersion(1, signature.Signature{Type: signature.Absent, Kept: signature.Kept{Set: true, Facts: facts}})}},
-		"nothing is": {signature.Facts{Mode: 0o755}, nil},
+			"d": othersVersion(1, signature.Signature{Type: signature.Absent, FormerFolder: signature.FormerFolder{Set: true, Metadata: facts}})}},
+		"nothing is": {signature.Metadata{Mode: 0o755}, nil},
 	} {
 		b := newBench(t)
 		b.unseen = true
 		b.restart()
 		b.cut(1, d.listed)
-		b.put("d", signature.Signature{Type: signature.Folder, Facts: d.facts}, 5, 1)
+		b.put("d", signature.Signature{Type: signature.Folder, Metadata: d.facts}, 5, 1)
 		b.put("d/x", file("x", 0o644), 6, 1)
-		var seen Looked
-		for _, task := range b.Step(b.now, Hinted{Paths: []signature.Path{"d/x"}}).Looks {
-			seen.Looks = append(seen.Looks, Seen{Task: task, Look: b.look(task.Path, task.Shown, task.Mark)})
+		var seen Inspected
+		for _, task := range b.Step(b.now, Hinted{Paths: []signature.Path{"d/x"}}).Inspect {
+			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
 		}
 		b.Step(b.now, seen)
 		for _, p := range []signature.Path{"d", "d/x"} {
-			if r := b.get(p); len(r.Listed) != 1 || r.Listed[0].Sig != b.disk[p].Sig {
-				t.Errorf("%s: %s lists %+v", name, p, r.Listed)
+			if r := b.get(p); len(r.Versions) != 1 || r.Versions[0].Sig != b.disk[p].Sig {
+				t.Errorf("%s: %s lists %+v", name, p, r.Versions)
 			}
 		}
 	}
@@ -118,8 +118,8 @@ func TestFolderOfATombstoneIsMadeAnew_I1(t *testing.T) {
 // the folder has landed as deleted and a user has put it back. Simulated with seed
 // 14004685083278169168.
 func TestHeldFolderOfATombstoneIsNoEcho_I3(t *testing.T) {
-	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o750, MTime: 1}})
-	gone := othersVersion(2, signature.Signature{Type: signature.Absent, Kept: signature.Kept{Set: true, Facts: folder.Sig.Facts}})
+	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}})
+	gone := othersVersion(2, signature.Signature{Type: signature.Absent, FormerFolder: signature.FormerFolder{Set: true, Metadata: folder.Sig.Metadata}})
 	for landed, want := range map[bool]uint64{false: 1, true: 2} {
 		b := newBench(t)
 		b.put("d", folder.Sig, 5, 1)
@@ -145,13 +145,13 @@ func TestHeldFolderOfATombstoneIsNoEcho_I3(t *testing.T) {
 // seed 33099.
 func TestFoundWhileItsFolderIsRemoved_I1(t *testing.T) {
 	b := newBench(t)
-	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o750, MTime: 1}})
+	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}})
 	b.put("d", folder.Sig, 5, 1)
 	b.cut(1, map[signature.Path]signature.Version{"d": folder})
 	b.did(Done)
 	b.wait(time.Second)
 	gone := cutOf(2, nil)
-	gone.Cut.Floor = gone.Cut.Knowledge.Clone()
+	gone.Changeset.Pruned = gone.Changeset.Known.Clone()
 	b.step(gone)
 	if len(b.apply) != 1 || b.apply[0].Target.Exists() {
 		t.Fatalf("applies %+v", b.apply)
@@ -162,8 +162,8 @@ func TestFoundWhileItsFolderIsRemoved_I1(t *testing.T) {
 	b.did(NotEmpty)
 	b.wait(time.Second)
 	b.made(2, "once that has failed")
-	if r := b.get("d"); len(r.Listed) != 1 || r.Listed[0].Sig != folder.Sig {
-		t.Errorf("d lists %+v", r.Listed)
+	if r := b.get("d"); len(r.Versions) != 1 || r.Versions[0].Sig != folder.Sig {
+		t.Errorf("d lists %+v", r.Versions)
 	}
 }
 
@@ -176,18 +176,18 @@ func TestWhoKeptAFoldersFactsIsAsked_I1(t *testing.T) {
 	file := duoVersion(signature.Dot{Actor: duoB, Seq: 1}, "changed")
 	folder := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 2}, Sig: signature.Signature{Type: signature.Folder}}
 	for _, listed := range []bool{false, true} {
-		floor := signature.Knowledge{duoA: 3}
-		c := New(Config{Self: duoA}, index.NewMemory(), Start{Seq: 4, Knowledge: signature.Knowledge{duoA: 4}, Floor: floor})
-		cut := Cut{Knowledge: signature.Knowledge{duoA: 3, duoB: 2}, Listings: []signature.Listing{{Path: "d/x", Versions: []signature.Version{file}}}}
+		floor := signature.VersionVector{duoA: 3}
+		c := New(Config{Self: duoA}, index.NewMemory(), Start{Seq: 4, Known: signature.VersionVector{duoA: 4}, Pruned: floor})
+		cut := Changeset{Known: signature.VersionVector{duoA: 3, duoB: 2}, Paths: []signature.PathVersions{{Path: "d/x", Versions: []signature.Version{file}}}}
 		if listed {
-			cut.Listings = append(cut.Listings, signature.Listing{Path: "d", Versions: []signature.Version{folder}})
+			cut.Paths = append(cut.Paths, signature.PathVersions{Path: "d", Versions: []signature.Version{folder}})
 		}
-		all := signature.Knowledge{duoA: 4, duoB: 2}
+		all := signature.VersionVector{duoA: 4, duoB: 2}
 		asked := func(fx Effects) bool {
-			return len(fx.Cuts) == 1 && fx.Cuts[0].Cut.Whole != nil && fx.Cuts[0].Cut.Whole.Has(signature.LeafOf("d"))
+			return len(fx.Changesets) == 1 && fx.Changesets[0].Changeset.Whole != nil && fx.Changesets[0].Changeset.Whole.Has(signature.LeafOf("d"))
 		}
 		c.Step(epoch, PeerUp{ID: yardC, Known: all})
-		if got := asked(c.Step(epoch, CutIn{From: yardC, Cut: cut})); got == listed {
+		if got := asked(c.Step(epoch, ChangesetIn{From: yardC, Changeset: cut})); got == listed {
 			t.Errorf("d is listed: %v, and asked for: %v", listed, got)
 		}
 		c.Step(epoch, PeerDown{ID: yardC})

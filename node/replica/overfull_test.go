@@ -24,26 +24,26 @@ func TestOverfullCutsAreNotTakenIn(t *testing.T) {
 		return v
 	}
 	// cut lists versions n to m-1, greatest first, and knows their actors.
-	cut := func(n, m uint64, xattrs int) CutIn {
-		l := signature.Listing{Path: "p"}
-		k := signature.Knowledge{}
+	cut := func(n, m uint64, xattrs int) ChangesetIn {
+		l := signature.PathVersions{Path: "p"}
+		k := signature.VersionVector{}
 		for i := m - 1; i >= n; i-- {
 			v := version(i, xattrs)
 			l.Versions = append(l.Versions, v)
 			k[v.Dot.Actor] = 1
 		}
-		return CutIn{From: rogue, Cut: Cut{Listings: []signature.Listing{l}, Knowledge: k}}
+		return ChangesetIn{From: rogue, Changeset: Changeset{Paths: []signature.PathVersions{l}, Known: k}}
 	}
-	actors := func(n, m uint64) CutIn {
-		k := signature.Knowledge{}
+	actors := func(n, m uint64) ChangesetIn {
+		k := signature.VersionVector{}
 		for i := n; i < m; i++ {
 			k[signature.Actor{Node: rogue, Incarnation: i}] = 1
 		}
-		return CutIn{From: rogue, Cut: Cut{Knowledge: k}}
+		return ChangesetIn{From: rogue, Changeset: Changeset{Known: k}}
 	}
 	tests := []struct {
 		name        string
-		first, then CutIn
+		first, then ChangesetIn
 		fits        bool
 	}{
 		{"few versions", cut(1, 100, 0), cut(100, 200, 0), true},
@@ -63,7 +63,7 @@ func TestOverfullCutsAreNotTakenIn(t *testing.T) {
 			if fx := c.Step(now, tt.first); len(fx.Acks) != 1 {
 				t.Fatalf("the first cut is refused: %+v", fx.Notices)
 			}
-			listed, known := len(c.get("p").Listed), len(c.Knowledge())
+			listed, known := len(c.get("p").Versions), len(c.Known())
 			fx := c.Step(now, tt.then)
 			alarmed := false
 			for _, n := range fx.Notices {
@@ -72,8 +72,8 @@ func TestOverfullCutsAreNotTakenIn(t *testing.T) {
 			if alarmed == tt.fits || len(fx.Acks) == 1 != tt.fits {
 				t.Errorf("acks %v, notices %+v", fx.Acks, fx.Notices)
 			}
-			if grown := len(c.get("p").Listed) > listed || len(c.Knowledge()) > known; grown != tt.fits {
-				t.Errorf("%d versions listed after %d, %d actors known after %d", len(c.get("p").Listed), listed, len(c.Knowledge()), known)
+			if grown := len(c.get("p").Versions) > listed || len(c.Known()) > known; grown != tt.fits {
+				t.Errorf("%d versions listed after %d, %d actors known after %d", len(c.get("p").Versions), listed, len(c.Known()), known)
 			}
 		})
 	}
@@ -81,8 +81,8 @@ func TestOverfullCutsAreNotTakenIn(t *testing.T) {
 		c := New(Config{Self: self}, index.NewMemory(), Start{})
 		c.Step(now, PeerUp{ID: rogue})
 		for n := range uint64(10) {
-			k := actors(n*4000, (n+1)*4000).Cut.Knowledge
-			c.Step(now, HeadIn{ID: rogue, Known: k, Landed: k})
+			k := actors(n*4000, (n+1)*4000).Changeset.Known
+			c.Step(now, HeadIn{ID: rogue, Known: k, Applied: k})
 		}
 		if p := c.peers[rogue]; len(p.known) > 2*signature.MaxActors || len(p.landed) > 2*signature.MaxActors {
 			t.Errorf("%d and %d actors are kept of a peer", len(p.known), len(p.landed))

@@ -11,21 +11,21 @@ import (
 // each node remembers what it listed, in a Past, and by the heads of the others what they had
 // landed before they made their changes.
 
-// A Past is what is remembered of the versions that paths listed and list no more. It may
+// A History is what is remembered of the versions that paths listed and list no more. It may
 // forget anything at any time: then the greatest version wins with all its facts.
-type Past interface {
-	Get(p signature.Path) Former
-	Put(p signature.Path, f Former)
+type History interface {
+	Get(p signature.Path) PathHistory
+	Put(p signature.Path, f PathHistory)
 }
 
-// A Former is what a path was.
-type Former struct {
-	Bases []Base  // the latest, oldest first
-	Stood []Stood // likewise
+// A PathHistory is what a path was.
+type PathHistory struct {
+	Bases    []Base       // the latest, oldest first
+	Contents []OldContent // likewise
 }
 
-// A Stood is a content that was replaced or deleted; of a folder, no hash.
-type Stood struct {
+// A OldContent is a content that was replaced or deleted; of a folder, no hash.
+type OldContent struct {
 	Hash signature.Hash
 	Till int64 // nanoseconds since 1970
 }
@@ -36,7 +36,7 @@ type Base struct {
 	By      signature.Dot // what has replaced it here
 	// Had are the nodes that held it then, and all the changes that each had made: what it
 	// makes beyond them is made from this version, or from one that has replaced it.
-	Had signature.Knowledge
+	Had signature.VersionVector
 }
 
 // Bounds of what is remembered, and of what is remembered of others.
@@ -48,14 +48,14 @@ const (
 	maxFormers  = 1 << 14 // paths, of those in memory alone
 )
 
-// Formers is a Past in memory.
-type Formers map[signature.Path]Former
+// MemoryHistory is a Past in memory.
+type MemoryHistory map[signature.Path]PathHistory
 
 // Get returns what is remembered of a path.
-func (m Formers) Get(p signature.Path) Former { return m[p] }
+func (m MemoryHistory) Get(p signature.Path) PathHistory { return m[p] }
 
 // Put remembers f instead; when there is too much, all else is forgotten.
-func (m Formers) Put(p signature.Path, f Former) {
+func (m MemoryHistory) Put(p signature.Path, f PathHistory) {
 	if len(m) >= maxFormers {
 		clear(m)
 	}
@@ -63,7 +63,7 @@ func (m Formers) Put(p signature.Path, f Former) {
 }
 
 // A landing is what a head has said.
-type landing struct{ known, landed signature.Knowledge }
+type landing struct{ known, landed signature.VersionVector }
 
 // holds tells whether a node showed a version then: it had landed that, and did not know of
 // what has replaced it.
@@ -72,8 +72,8 @@ func (l landing) holds(v, by signature.Dot) bool { return l.landed.Covers(v) && 
 // outlive remembers the versions that a path lists no more.
 func (c *Core) outlive(old, r signature.Record) {
 	var by signature.Dot
-	for _, v := range r.Listed {
-		if _, before := old.List(v.Dot); !before {
+	for _, v := range r.Versions {
+		if _, before := old.Find(v.Dot); !before {
 			by = v.Dot
 			break
 		}
@@ -81,9 +81,9 @@ func (c *Core) outlive(old, r signature.Record) {
 	if by.IsZero() {
 		return
 	}
-	var f Former
-	for i, v := range slices.Backward(old.Listed) {
-		if _, stays := r.List(v.Dot); stays || !v.Sig.Exists() || len(v.Sig.Xattrs) > maxBase {
+	var f PathHistory
+	for i, v := range slices.Backward(old.Versions) {
+		if _, stays := r.Find(v.Dot); stays || !v.Sig.Exists() || len(v.Sig.Xattrs) > maxBase {
 			continue
 		}
 		if f.Bases == nil {
@@ -91,8 +91,8 @@ func (c *Core) outlive(old, r signature.Record) {
 			f.Bases = slices.Clone(f.Bases)
 		}
 		f.stood(v.Sig, r, c.now.UnixNano())
-		b := Base{Version: v, By: by, Had: signature.Knowledge{}}
-		if by.Actor == c.cfg.Self || old.Held.Version.Dot == v.Dot {
+		b := Base{Version: v, By: by, Had: signature.VersionVector{}}
+		if by.Actor == c.cfg.Self || old.Applied.Version.Dot == v.Dot {
 			b.had(c.cfg.Self.Node, c.knowledge)
 			b.Had[c.cfg.Self] = c.seq
 			if by.Actor == c.cfg.Self {
@@ -132,7 +132,7 @@ func (c *Core) outlive(old, r signature.Record) {
 }
 
 // had notes that a node held the version when it knew that.
-func (b Base) had(id signature.NodeID, known signature.Knowledge) {
+func (b Base) had(id signature.NodeID, known signature.VersionVector) {
 	b.Had[signature.Actor{Node: id}] = 0
 	for a, seq := range known {
 		if a.Node == id {
@@ -152,8 +152,8 @@ func (c *Core) allHad(d signature.Dot) bool {
 
 // hadLanded notes what a node has landed, as its head says: the last before each of its own
 // changes tells what that was made from.
-func (c *Core) hadLanded(id signature.NodeID, known, landed signature.Knowledge) {
-	made := func(k signature.Knowledge) (n uint64) {
+func (c *Core) hadLanded(id signature.NodeID, known, landed signature.VersionVector) {
+	made := func(k signature.VersionVector) (n uint64) {
 		for a, seq := range k {
 			if a.Node == id {
 				n += seq
@@ -187,7 +187,7 @@ func (c *Core) madeFrom(v signature.Version, b Base) whether {
 }
 
 // goesOn tells whether a change was made after its node knew that, by an actor that was known.
-func goesOn(known signature.Knowledge, d signature.Dot) whether {
+func goesOn(known signature.VersionVector, d signature.Dot) whether {
 	if known.Covers(d) {
 		return no
 	}
@@ -206,7 +206,7 @@ func (c *Core) baseOf(r signature.Record) (base signature.Signature, is whether)
 			is = no
 			continue
 		}
-		for _, v := range r.Listed {
+		for _, v := range r.Versions {
 			// A change replaces what its author showed: that must have been made from b as well.
 			for _, w := range bases {
 				if w.By == v.Dot && w.Version.Dot != b.Version.Dot && c.madeFrom(w.Version, b) == no {

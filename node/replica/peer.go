@@ -8,18 +8,18 @@ import (
 
 // A peer is what is known of a node with which a session stands.
 type peer struct {
-	known, landed signature.Knowledge
-	told          signature.Knowledge // what its last head says that it knows
-	brings        signature.Knowledge // what it knew when its session began
+	known, landed signature.VersionVector
+	told          signature.VersionVector // what its last head says that it knows
+	brings        signature.VersionVector // what it knew when its session began
 	receiveOnly   bool
 	noPoints      bool
 	runs          uint64 // points.told, as of the last cut to it
 	cmp           comparison
-	claimed       [2]*claim           // the oldest that does not count yet, and the latest
-	sending       bool                // a cut is under way
-	sent          signature.Knowledge // what the peer will know once it is acked
-	asked         [2]signature.Path   // per lane: the content that it was asked for last, if more were waiting
-	behind        time.Time           // since when it lacks only what others should tell it
+	claimed       [2]*claim               // the oldest that does not count yet, and the latest
+	sending       bool                    // a cut is under way
+	sent          signature.VersionVector // what the peer will know once it is acked
+	asked         [2]signature.Path       // per lane: the content that it was asked for last, if more were waiting
+	behind        time.Time               // since when it lacks only what others should tell it
 }
 
 func (p *peer) acked(ok bool) {
@@ -41,16 +41,16 @@ func (c *Core) headIn(ev HeadIn) {
 		return
 	}
 	p.told, p.cmp.head = ev.Known.Clone(), ev.Digest
-	c.claims(p, ev.Known, ev.Landed)
-	c.hadLanded(ev.ID, ev.Known, ev.Landed)
+	c.claims(p, ev.Known, ev.Applied)
+	c.hadLanded(ev.ID, ev.Known, ev.Applied)
 	p.known.Join(ev.Known)
 	if len(p.known) > signature.MaxActors { // it names others each time; what it says now counts
 		p.known = ev.Known.Clone()
 	}
 	if len(p.landed) > signature.MaxActors {
-		p.landed = signature.Knowledge{}
+		p.landed = signature.VersionVector{}
 	}
-	if p.landed.Join(ev.Landed) {
+	if p.landed.Join(ev.Applied) {
 		c.forgiveNotHere(ev.ID)
 	}
 }
@@ -58,12 +58,12 @@ func (c *Core) headIn(ev HeadIn) {
 // knownTo is what a cut for a peer is made from: what it knows of what we know. One that
 // our floor has outgrown has been compared with, and what it came to know since then
 // may be what we know to be superseded by a tombstone that is gone: our next cut tells.
-func (c *Core) knownTo(p *peer) signature.Knowledge {
+func (c *Core) knownTo(p *peer) signature.VersionVector {
 	known := p.known
 	if !known.CoversAll(c.floor) {
 		known = p.cmp.since
 	}
-	since := signature.Knowledge{}
+	since := signature.VersionVector{}
 	for a, seq := range c.knowledge {
 		if seq = min(seq, known[a]); seq > 0 {
 			since[a] = seq
@@ -97,9 +97,9 @@ func (c *Core) planCuts(now time.Time, fx *Effects, wake *wakeup) {
 				continue
 			}
 		}
-		cut := Cut{Knowledge: c.knowledge.Clone(), Floor: c.floor.Clone(), Since: c.knownTo(p)}
+		cut := Changeset{Known: c.knowledge.Clone(), Pruned: c.floor.Clone(), Since: c.knownTo(p)}
 		c.ix.Since(cut.Since, func(r signature.Record) bool {
-			cut.Listings = append(cut.Listings, signature.Listing{Path: r.Path, Versions: r.Listed})
+			cut.Paths = append(cut.Paths, signature.PathVersions{Path: r.Path, Versions: r.Versions})
 			return true
 		})
 		if p.cmp.whole != nil {
@@ -110,9 +110,9 @@ func (c *Core) planCuts(now time.Time, fx *Effects, wake *wakeup) {
 		if runs {
 			cut.Runs, p.runs = c.runs(now, p.runs), c.points.told
 		}
-		p.sending, p.sent, p.behind = true, cut.Knowledge, time.Time{}
-		fx.Cuts = append(fx.Cuts, CutOut{To: id, Cut: cut})
-		c.count.CutsSent++
-		c.count.RecordsSent += uint64(len(cut.Listings))
+		p.sending, p.sent, p.behind = true, cut.Known, time.Time{}
+		fx.Changesets = append(fx.Changesets, ChangesetOut{To: id, Changeset: cut})
+		c.count.ChangesetsSent++
+		c.count.RecordsSent += uint64(len(cut.Paths))
 	}
 }

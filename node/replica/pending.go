@@ -67,16 +67,16 @@ func laneOf(size int64) Lane {
 }
 
 func (c *Core) pend(p signature.Path, r signature.Record, t target) {
-	file := r.Shown.Type == signature.File
+	file := r.OnDisk.Type == signature.File
 	d := &pend{dot: t.Version.Dot, group: groupName(t.Version), typ: t.Sig.Type, hash: t.Sig.Hash, size: t.Sig.Size,
-		content: t.Sig.Type == signature.File && t.Sig.Size > 0 && !(file && r.Shown.SameContent(t.Sig)),
-		basis:   file && r.Shown.Size > 0,
-		same:    r.Held.Form != signature.Nothing && r.Held.Form != signature.Local && r.Shown == t.Sig}
+		content: t.Sig.Type == signature.File && t.Sig.Size > 0 && !(file && r.OnDisk.SameContent(t.Sig)),
+		basis:   file && r.OnDisk.Size > 0,
+		same:    r.Applied.Form != signature.Nothing && r.Applied.Form != signature.Local && r.OnDisk == t.Sig}
 	switch {
 	case t.Sig.Exists():
-		d.key, d.comes = contentOf(t.Sig), contentOf(t.Sig) != contentOf(r.Shown)
-	case r.Shown.Exists():
-		d.key, d.doomed = contentOf(r.Shown), !c.released(r, d.dot) && !c.swaps(p)
+		d.key, d.comes = contentOf(t.Sig), contentOf(t.Sig) != contentOf(r.OnDisk)
+	case r.OnDisk.Exists():
+		d.key, d.doomed = contentOf(r.OnDisk), !c.released(r, d.dot) && !c.swaps(p)
 	}
 	old := c.pending.all[p]
 	if d.since = c.now; old != nil {
@@ -147,7 +147,7 @@ func (c *Core) here(p signature.Path, d *pend) bool {
 		d.source = no
 		c.ix.ByHash(d.hash, func(q signature.Path) bool {
 			r := c.get(q)
-			if q != p && r.Shown.Type == signature.File && r.Held.Form == signature.Plain {
+			if q != p && r.OnDisk.Type == signature.File && r.Applied.Form == signature.Plain {
 				d.source = yes
 			}
 			return d.source == no
@@ -210,7 +210,7 @@ func (s *pendings) awaits(a signature.Actor, w awaits) bool {
 }
 
 // landed is the part of knowledge of which everything shown first is held.
-func (c *Core) landed() signature.Knowledge {
+func (c *Core) landed() signature.VersionVector {
 	k := c.knowledge.Clone()
 	if withoutLanded {
 		return k

@@ -45,7 +45,7 @@ func TestNothingIsLeftAside(t *testing.T) {
 	for seed := range uint64(40) {
 		luck := rand.New(rand.NewPCG(seed, seed))
 		c := New(Config{Self: benchSelf}, index.NewMemory(), Start{})
-		cuts := []Cut{{Knowledge: signature.Knowledge{benchPeer: 40}}, {Knowledge: signature.Knowledge{benchPeer: 60}}}
+		cuts := []Changeset{{Known: signature.VersionVector{benchPeer: 40}}, {Known: signature.VersionVector{benchPeer: 60}}}
 		for i := 1; i <= 60; i++ {
 			v := benchVersion(i, signature.File)
 			v.Sig.Size, v.Sig.Hash = int64(1+i%3*largeFile/2), hashOf(fmt.Sprint(i%30))
@@ -54,15 +54,15 @@ func TestNothingIsLeftAside(t *testing.T) {
 				cut = &cuts[1]
 				if i <= 50 {
 					first := benchVersion(i-10, signature.File)
-					v.Sig = cuts[0].Listings[i-11].Versions[0].Sig
+					v.Sig = cuts[0].Paths[i-11].Versions[0].Sig
 					v.Sig.Group = first.Dot
 				}
 			}
-			cut.Listings = append(cut.Listings, signature.Listing{Path: signature.Path(fmt.Sprintf("f%02d", i)), Versions: []signature.Version{v}})
+			cut.Paths = append(cut.Paths, signature.PathVersions{Path: signature.Path(fmt.Sprintf("f%02d", i)), Versions: []signature.Version{v}})
 		}
 		unlucky := func() bool { return luck.IntN(5) == 0 }
-		up := PeerUp{ID: benchPeer.Node, Known: cuts[1].Knowledge.Clone(), Landed: cuts[1].Knowledge.Clone()}
-		events := []Event{up, CutIn{From: benchPeer.Node, Cut: cuts[0]}, Tick{}, CutIn{From: benchPeer.Node, Cut: cuts[1]}}
+		up := PeerUp{ID: benchPeer.Node, Known: cuts[1].Known.Clone(), Applied: cuts[1].Known.Clone()}
+		events := []Event{up, ChangesetIn{From: benchPeer.Node, Changeset: cuts[0]}, Tick{}, ChangesetIn{From: benchPeer.Node, Changeset: cuts[1]}}
 		now, ino := epoch, uint64(1)
 		inodes := map[signature.Path]uint64{}
 		for steps := 0; len(c.pending.all) > 0 || len(events) > 0; steps++ {
@@ -97,13 +97,13 @@ func TestNothingIsLeftAside(t *testing.T) {
 					for i := range ev.Results {
 						res := &ev.Results[i]
 						if unlucky() {
-							res.Outcome, res.Look = NoSource, signature.Look{Sig: signature.Signature{Type: signature.Absent}}
+							res.Outcome, res.Found = NoSource, signature.Inspection{Sig: signature.Signature{Type: signature.Absent}}
 							continue
 						}
 						if res.Task.Source == FromLink {
-							res.Look.Mark.Ino, res.Look.Mark.Links = inodes[res.Task.Name], 2
+							res.Found.Stat.Ino, res.Found.Stat.Links = inodes[res.Task.Name], 2
 						}
-						inodes[res.Task.Path] = res.Look.Mark.Ino
+						inodes[res.Task.Path] = res.Found.Stat.Ino
 					}
 				}
 				events = append(events, ev)

@@ -41,7 +41,7 @@ type (
 	Reread struct {
 		Unit    string
 		Since   int64
-		Trusted func(signature.StatMark) bool // but not these; nil: none
+		Trusted func(signature.Stat) bool // but not these; nil: none
 	}
 )
 
@@ -50,8 +50,8 @@ func (PointMade) event() {}
 func (Stopped) event()   {}
 func (Reread) event()    {}
 
-// A Moment names a point. The zero one is none.
-type Moment struct {
+// A PointID names a point. The zero one is none.
+type PointID struct {
 	signature.RunOrder
 	At time.Time // by the clock of this node
 }
@@ -61,7 +61,7 @@ type PointRecord struct {
 	Run     signature.Run
 	At      time.Time // of Run.Point
 	Follows bool      // the unit runs elsewhere, or its last point has not landed
-	Shown   Moment    // of Follows: what this disk shows; zero: no one moment
+	Shown   PointID   // of Follows: what this disk shows; zero: no one moment
 	Landing bool      // Run.Point is complete here, and may have landed in part
 	Staged  []PointContent
 }
@@ -77,7 +77,7 @@ type points struct {
 	units    map[string]*pointUnit
 	told     uint64 // counts the changes that peers must hear of
 	saved    uint64 // and those that must be durable
-	deferred map[signature.NodeID]Cut
+	deferred map[signature.NodeID]Changeset
 	rereads  map[signature.Path]bool
 }
 
@@ -91,7 +91,7 @@ type pointUnit struct {
 	progress *progress // of the landing, also while its contents are being synced
 }
 
-func (u *pointUnit) moment() Moment { return Moment{u.Run.RunOrder, u.At} }
+func (u *pointUnit) moment() PointID { return PointID{u.Run.RunOrder, u.At} }
 
 // loadPoints goes on from the records of an earlier life. They are written before the index is,
 // and may be one commit ahead of it.
@@ -279,13 +279,13 @@ func (c *Core) runs(now time.Time, told uint64) (all []signature.Run) {
 func (c *Core) reread(ev Reread) {
 	var files []signature.Record
 	c.ix.Ascend(unitFolder(ev.Unit), func(r signature.Record) bool {
-		if r.Shown.Type == signature.File && r.Mark.CTime >= ev.Since && !c.leftOut(r) && (ev.Trusted == nil || !ev.Trusted(r.Mark)) {
+		if r.OnDisk.Type == signature.File && r.Stat.CTime >= ev.Since && !c.leftOut(r) && (ev.Trusted == nil || !ev.Trusted(r.Stat)) {
 			files = append(files, r)
 		}
 		return true
 	})
 	for _, r := range files {
-		r.Mark.Looked = 0
+		r.Stat.Inspected = 0
 		c.ix.Put(r)
 		c.dirty.by(r.Path, time.Time{})
 		c.points.rereads[r.Path] = true

@@ -9,30 +9,30 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Landed is the part of knowledge of which everything shown first is held.
-func (c *Core) Landed() signature.Knowledge { return c.landed() }
+// Applied is the part of knowledge of which everything shown first is held.
+func (c *Core) Applied() signature.VersionVector { return c.landed() }
 
 // Counters returns what was counted since the Core was made.
 func (c *Core) Counters() Counters { return c.count }
 
 // Serves tells whether this disk holds that content at that path, and the mark
 // under which it was seen.
-func (c *Core) Serves(p signature.Path, h signature.Hash) (signature.StatMark, bool) {
+func (c *Core) Serves(p signature.Path, h signature.Hash) (signature.Stat, bool) {
 	r, ok := c.ix.Get(p)
-	if !ok || r.Shown.Type != signature.File || r.Shown.Hash != h || c.applying[p] {
-		return signature.StatMark{}, false
+	if !ok || r.OnDisk.Type != signature.File || r.OnDisk.Hash != h || c.applying[p] {
+		return signature.Stat{}, false
 	}
-	return r.Mark, true
+	return r.Stat, true
 }
 
 // Needs tells whether a kept state is one that a path still lists without showing it:
 // a conflict that is not decided, or a version that others may fetch from here.
 func (c *Core) Needs(p signature.Path, sig signature.Signature) bool {
 	r, ok := c.ix.Get(p)
-	if !ok || r.Shown.SameContent(sig) {
+	if !ok || r.OnDisk.SameContent(sig) {
 		return false
 	}
-	for _, v := range r.Listed {
+	for _, v := range r.Versions {
 		if v.Sig.Exists() && v.Sig.SameContent(sig) {
 			return true
 		}
@@ -42,12 +42,12 @@ func (c *Core) Needs(p signature.Path, sig signature.Signature) bool {
 
 // A Stuck path is one that cannot land, or not be read, and why.
 type Stuck struct {
-	Path  signature.Path
-	Why   string
-	Err   error
-	Since time.Time
-	Busy  bool
-	Look  bool // it cannot be looked at; otherwise it cannot land
+	Path       signature.Path
+	Why        string
+	Err        error
+	Since      time.Time
+	Busy       bool
+	Unreadable bool // it cannot be looked at; otherwise it cannot land
 }
 
 // Busy counts the paths that some program keeps writing, and says since when the first does.
@@ -95,22 +95,22 @@ func (c *Core) Local(max int) []signature.Path {
 	return all[:min(len(all), max)]
 }
 
-// Lacking lists what this disk shows without some of its attributes, at most max.
-func (c *Core) Lacking(max int) []signature.Path {
+// XattrsDropped lists what this disk shows without some of its attributes, at most max.
+func (c *Core) XattrsDropped(max int) []signature.Path {
 	all := slices.Sorted(maps.Keys(c.lacking))
 	return all[:min(len(all), max)]
 }
 
 // State is how much is under way.
 type State struct {
-	Dirty, Looking, Gone, Pending, Applying, Fetching, Conflicts, Scans, Local, Stuck int
-	PendingBytes                                                                      int64
+	Dirty, Inspecting, Vanished, Pending, Applying, Fetching, Conflicts, Scans, Local, Stuck int
+	PendingBytes                                                                             int64
 }
 
 // State says how much is under way.
 func (c *Core) State() State {
 	s := State{
-		Dirty: c.dirty.len(), Looking: len(c.looking), Gone: len(c.gone), Pending: len(c.pending.all), Applying: len(c.applying),
+		Dirty: c.dirty.len(), Inspecting: len(c.looking), Vanished: len(c.gone), Pending: len(c.pending.all), Applying: len(c.applying),
 		Fetching: len(c.fetching), Conflicts: len(c.conflicts), Scans: c.scanned + len(c.scans), Local: len(c.local), Stuck: len(c.retry),
 	}
 	for _, d := range c.pending.all {

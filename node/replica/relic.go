@@ -18,34 +18,34 @@ import (
 const relicsFor = 24 * time.Hour
 
 // brought tells whether what was found had stood there before this actor began.
-func (c *Core) brought(r signature.Record, l signature.Look) bool {
+func (c *Core) brought(r signature.Record, l signature.Inspection) bool {
 	began, ok := c.cfg.Self.Began()
-	return ok && r.Held.Form == signature.Nothing && l.Sig.Exists() && l.Mark.CTime < began && !withoutRelics
+	return ok && r.Applied.Form == signature.Nothing && l.Sig.Exists() && l.Stat.CTime < began && !withoutRelics
 }
 
 // mayBeOldCopy tells whether what a newcomer has brought would win over a change made in the
 // cluster. A verdict would make that final, so it waits for a node that may recognise the copy.
 func mayBeOldCopy(listed []signature.Version) bool {
-	return listed[0].Case == signature.Brought && slices.ContainsFunc(listed, func(v signature.Version) bool { return v.Case != signature.Brought })
+	return listed[0].Case == signature.Preexisting && slices.ContainsFunc(listed, func(v signature.Version) bool { return v.Case != signature.Preexisting })
 }
 
 // stood remembers that a content was listed, unless it still is. Of too many it forgets the
 // one that had stood for the shortest time: a copy is likelier of one that stood for long.
-func (f *Former) stood(s signature.Signature, r signature.Record, now int64) {
-	if s.Type != signature.File && s.Type != signature.Folder || slices.ContainsFunc(r.Listed, func(v signature.Version) bool { return v.Sig.SameContent(s) }) {
+func (f *PathHistory) stood(s signature.Signature, r signature.Record, now int64) {
+	if s.Type != signature.File && s.Type != signature.Folder || slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Sig.SameContent(s) }) {
 		return
 	}
-	f.Stood = append(slices.DeleteFunc(slices.Clone(f.Stood), func(o Stood) bool { return o.Hash == s.Hash }), Stood{s.Hash, now})
-	if len(f.Stood) <= maxStood {
+	f.Contents = append(slices.DeleteFunc(slices.Clone(f.Contents), func(o OldContent) bool { return o.Hash == s.Hash }), OldContent{s.Hash, now})
+	if len(f.Contents) <= maxStood {
 		return
 	}
 	least := 1
-	for i := 1; i < len(f.Stood); i++ {
-		if f.Stood[i].Till-f.Stood[i-1].Till < f.Stood[least].Till-f.Stood[least-1].Till {
+	for i := 1; i < len(f.Contents); i++ {
+		if f.Contents[i].Till-f.Contents[i-1].Till < f.Contents[least].Till-f.Contents[least-1].Till {
 			least = i
 		}
 	}
-	f.Stood = slices.Delete(f.Stood, least, least+1)
+	f.Contents = slices.Delete(f.Contents, least, least+1)
 }
 
 // refuseRelics replaces old copies that newcomers have brought, the deepest first: a folder
@@ -60,41 +60,41 @@ func (c *Core) refuseRelics(now time.Time, fx *Effects) {
 }
 
 func (c *Core) refuse(now time.Time, r signature.Record, fx *Effects) {
-	stood := c.past.Get(r.Path).Stood
+	stood := c.past.Get(r.Path).Contents
 	old := func(v signature.Version) bool {
 		began, ok := v.Dot.Actor.Began()
-		return v.Case == signature.Brought && ok && now.UnixNano()-began < int64(relicsFor) &&
+		return v.Case == signature.Preexisting && ok && now.UnixNano()-began < int64(relicsFor) &&
 			(v.Sig.Type == signature.File || v.Sig.Type == signature.Folder && c.live[r.Path] == 0) &&
-			slices.ContainsFunc(stood, func(s Stood) bool { return s.Hash == v.Sig.Hash })
+			slices.ContainsFunc(stood, func(s OldContent) bool { return s.Hash == v.Sig.Hash })
 	}
-	i := slices.IndexFunc(r.Listed, old)
+	i := slices.IndexFunc(r.Versions, old)
 	if i < 0 {
 		return
 	}
-	v := signature.Version{Sig: signature.Signature{Type: signature.Absent}, Stamp: r.Listed[i].Stamp + lift, Case: signature.Forgone}
-	stands := !r.Shown.Exists()
-	if rest := slices.DeleteFunc(slices.Clone(r.Listed), old); len(rest) > 0 {
-		if rest[0].Sig.SameContent(r.Listed[i].Sig) || len(distinct(rest)) > 1 {
+	v := signature.Version{Sig: signature.Signature{Type: signature.Absent}, Stamp: r.Versions[i].Stamp + lift, Case: signature.Overriding}
+	stands := !r.OnDisk.Exists()
+	if rest := slices.DeleteFunc(slices.Clone(r.Versions), old); len(rest) > 0 {
+		if rest[0].Sig.SameContent(r.Versions[i].Sig) || len(distinct(rest)) > 1 {
 			return // it is what stands there, or there is a conflict in any case
 		}
 		v.Sig, v.Stamp = rest[0].Sig, rest[0].Stamp
 		if v.Sig.Linkable() {
 			v.Sig.Group = groupName(rest[0])
 		}
-		stands = r.Held == signature.Held{Version: rest[0], Form: signature.Plain}
+		stands = r.Applied == signature.Applied{Version: rest[0], Form: signature.Plain}
 	}
-	if v.Sig.Type != signature.Folder && !v.Sig.Kept.Set {
-		v.Sig.Kept = keptBy(r.Listed)
+	if v.Sig.Type != signature.Folder && !v.Sig.FormerFolder.Set {
+		v.Sig.FormerFolder = keptBy(r.Versions)
 	}
 	c.seq++
 	v.Dot = signature.Dot{Actor: c.cfg.Self, Seq: c.seq}
 	c.knowledge[c.cfg.Self] = c.seq
 	c.mark(r.Path, c.seq)
-	if r.Listed = []signature.Version{v}; stands {
-		r.Held = signature.Held{Version: v, Form: signature.Plain}
+	if r.Versions = []signature.Version{v}; stands {
+		r.Applied = signature.Applied{Version: v, Form: signature.Plain}
 	}
 	c.put(r)
 	c.count.VersionsMade++
-	c.count.Relics++
+	c.count.OldCopies++
 	c.headsDue, fx.Save = true, true
 }

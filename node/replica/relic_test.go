@@ -17,10 +17,10 @@ func TestOldCopyIsRefused(t *testing.T) {
 		content string
 		refused bool
 	}{
-		{"old copy", signature.Brought, time.Minute, "one", true},
-		{"another content", signature.Brought, time.Minute, "own", false},
+		{"old copy", signature.Preexisting, time.Minute, "one", true},
+		{"another content", signature.Preexisting, time.Minute, "own", false},
 		{"put back by a user", signature.Case{}, time.Minute, "one", false},
-		{"of one who joined long ago", signature.Brought, -48 * time.Hour, "one", false},
+		{"of one who joined long ago", signature.Preexisting, -48 * time.Hour, "one", false},
 	} {
 		for _, deleted := range []bool{false, true} {
 			b := newBench(t)
@@ -32,16 +32,16 @@ func TestOldCopyIsRefused(t *testing.T) {
 			}
 			b.step(Hinted{Paths: []signature.Path{"f"}})
 			b.wait(time.Second)
-			is := b.get("f").Listed[0]
+			is := b.get("f").Versions[0]
 
 			by := signature.Actor{Node: signature.NodeID{9}, Incarnation: signature.NewIncarnation(b.now.Add(tt.began), 1)}
 			v := signature.Version{Dot: signature.Dot{Actor: by, Seq: 1}, Sig: file(tt.content, 0o644), Stamp: is.Stamp + 1e9, Case: tt.kase}
-			b.step(CutIn{From: other.Node, Cut: Cut{Knowledge: signature.Knowledge{by: 1},
-				Listings: []signature.Listing{{Path: "f", Versions: []signature.Version{v}}}}})
+			b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{by: 1},
+				Paths: []signature.PathVersions{{Path: "f", Versions: []signature.Version{v}}}}})
 			r := b.get("f")
-			refused := len(r.Listed) == 1 && r.Listed[0].Sig.Bare() == is.Sig.Bare() && r.Listed[0].Case == signature.Forgone
+			refused := len(r.Versions) == 1 && r.Versions[0].Sig.Bare() == is.Sig.Bare() && r.Versions[0].Case == signature.Overriding
 			if refused != tt.refused {
-				t.Errorf("%s (deleted: %v): lists %v", tt.name, deleted, r.Listed)
+				t.Errorf("%s (deleted: %v): lists %v", tt.name, deleted, r.Versions)
 			}
 		}
 	}

@@ -25,12 +25,12 @@ func TestLargeRename_I2(t *testing.T) {
 	for i := range uint64(n) {
 		from, to := signature.Path(fmt.Sprintf("z%05d", i)), signature.Path(fmt.Sprintf("a%05d", i))
 		v := othersVersion(i+1, file(string(from), 0o644))
-		store.Put(signature.Record{Path: from, Listed: []signature.Version{v}, Held: signature.Held{Version: v, Form: signature.Plain},
-			Shown: v.Sig, Mark: signature.StatMark{Ino: i + 10, Links: 1}})
+		store.Put(signature.Record{Path: from, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain},
+			OnDisk: v.Sig, Stat: signature.Stat{Ino: i + 10, Links: 1}})
 		is[to] = othersVersion(n+i+1, v.Sig)
 		is[from] = othersVersion(2*n+i+1, signature.Signature{Type: signature.Absent})
 	}
-	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, store, Start{Knowledge: signature.Knowledge{other: n}})
+	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, store, Start{Known: signature.VersionVector{other: n}})
 	c.Step(epoch, PeerUp{ID: other.Node})
 	fx := c.Step(epoch, cutOf(3*n, is))
 	deletes, moves := map[signature.Path]bool{}, 0

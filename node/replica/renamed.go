@@ -4,9 +4,9 @@ import "github.com/clsync/clsync/signature"
 
 // RenamedFrom returns the record of another name that had the file with mark m, of the same size
 // and mtime. It is the zero record if there is none.
-func (c *Core) RenamedFrom(p signature.Path, m signature.StatMark) (was signature.Record) {
+func (c *Core) RenamedFrom(p signature.Path, m signature.Stat) (was signature.Record) {
 	c.sameInode(p, m, func(q signature.Record) bool {
-		if q.Shown.Type == signature.File && m.Links == 1 && q.Mark.Size == m.Size && q.Mark.MTime == m.MTime {
+		if q.OnDisk.Type == signature.File && m.Links == 1 && q.Stat.Size == m.Size && q.Stat.MTime == m.MTime {
 			was = q
 		}
 		return was.Path == ""
@@ -18,5 +18,5 @@ func (c *Core) RenamedFrom(p signature.Path, m signature.StatMark) (was signatur
 // deletion need not wait then: in one cut with the new name, it lets the peers move their file
 // and not copy it. A small file waits in any case, since editors rename one and write it anew.
 func (c *Core) movedAway(r signature.Record) bool {
-	return r.Shown.Size >= largeFile && c.RenamedFrom(r.Path, r.Mark).Shown.SameContent(r.Shown)
+	return r.OnDisk.Size >= largeFile && c.RenamedFrom(r.Path, r.Stat).OnDisk.SameContent(r.OnDisk)
 }

@@ -18,15 +18,15 @@ const TruncatedFor = 30 * time.Second
 // Rewritten tells whether a look may have met a file between its truncation and its close, so
 // that it counts only if nobody has the file open for writing. Before the look, when sig tells
 // nothing, it does so of a file that was found truncated before.
-func (t LookTask) Rewritten(sig signature.Signature) bool {
+func (t InspectTask) Rewritten(sig signature.Signature) bool {
 	if t.Quiet || t.Truncated >= TruncatedFor || withoutRewriting {
 		return false
 	}
-	return t.Truncated > 0 || t.Shown.Type == signature.File && sig.Type == signature.File && sig.Size < t.Shown.Size
+	return t.Truncated > 0 || t.OnDisk.Type == signature.File && sig.Type == signature.File && sig.Size < t.OnDisk.Size
 }
 
 // RewriteRest is how long to wait before another look: its close need make no event.
-func (t LookTask) RewriteRest() time.Duration {
+func (t InspectTask) RewriteRest() time.Duration {
 	return min(max(20*time.Millisecond, t.Truncated/8), time.Second, max(TruncatedFor-t.Truncated, 1))
 }
 
@@ -34,7 +34,7 @@ func (t LookTask) RewriteRest() time.Duration {
 // name as well, as that of a log does: then it need not be kept. While it is still to come to
 // stand there, that is unknown.
 func (b *batch) rotated(r signature.Record) whether {
-	c, h := b.c, r.Shown.Hash
+	c, h := b.c, r.OnDisk.Hash
 	for p := range c.pending.wanted[h] {
 		if longer(r.Path, p) && c.retry[p].at.IsZero() && !c.noLocal[p] {
 			if up, ok := p.Parent(); !ok || b.made[p] != signature.Unknown || b.folder(up) {
@@ -46,7 +46,7 @@ func (b *batch) rotated(r signature.Record) whether {
 	c.ix.ByHash(h, func(p signature.Path) bool {
 		if longer(r.Path, p) && b.made[p] == signature.Unknown {
 			q := c.get(p)
-			if t, ok := c.targetOf(q); ok && q.Shown.SameContent(t.Sig) && q.Shown.SameContent(r.Shown) {
+			if t, ok := c.targetOf(q); ok && q.OnDisk.SameContent(t.Sig) && q.OnDisk.SameContent(r.OnDisk) {
 				there = yes
 			}
 		}

@@ -30,16 +30,16 @@ func (b *bench) saved(p signature.Path, content string) time.Duration {
 	b.put(p, file(content, 0o644), 7, 1)
 	began := b.now
 	fx := b.Step(b.now, Hinted{Paths: []signature.Path{p}})
-	for b.get(p).Listed[0].Sig.Hash != hashOf(content) {
-		var seen Looked
-		for _, task := range fx.Looks {
-			s := Seen{Task: task, Look: b.look(task.Path, task.Shown, task.Mark)}
-			if task.Path == p && task.Rewritten(s.Look.Sig) {
-				s = Seen{Task: task, Later: task.RewriteRest(), Truncated: true}
+	for b.get(p).Versions[0].Sig.Hash != hashOf(content) {
+		var seen Inspected
+		for _, task := range fx.Inspect {
+			s := InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)}
+			if task.Path == p && task.Rewritten(s.Found.Sig) {
+				s = InspectResult{Task: task, Later: task.RewriteRest(), Truncated: true}
 			}
-			seen.Looks = append(seen.Looks, s)
+			seen.Results = append(seen.Results, s)
 		}
-		if len(seen.Looks) > 0 {
+		if len(seen.Results) > 0 {
 			fx = b.Step(b.now, seen)
 			continue
 		}
@@ -73,7 +73,7 @@ func TestTruncatedFileIsNoChangeYet_I2(t *testing.T) {
 // away: then it is not emptied before it stands under its other name.
 func TestEmptiedContentIsKept_I2(t *testing.T) {
 	b := holding(t, map[signature.Path]string{"p": "one", "q": "one", "app.log": "lines"})
-	q := b.get("q").Listed[0]
+	q := b.get("q").Versions[0]
 	b.cut(22, map[signature.Path]signature.Version{"q": q, "p": othersVersion(20, file("", 0o644)), "app.log": othersVersion(21, file("", 0o644)), "app.log.1": othersVersion(22, file("lines", 0o644))})
 	kept := map[signature.Path]bool{}
 	for range 3 {

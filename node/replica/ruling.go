@@ -28,21 +28,21 @@ func (c *Core) rule(r signature.Record, t target) (u ruling) {
 	if t.Form == signature.Implied && !withoutFolderVerdict {
 		u.sig = t.Sig
 	}
-	alike := !slices.ContainsFunc(r.Listed, func(v signature.Version) bool { return v.Sig.Type != t.Sig.Type })
+	alike := !slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Sig.Type != t.Sig.Type })
 	if t.Form != signature.Plain || !alike || !t.Sig.Exists() {
 		return u
 	}
 	base, is := c.baseOf(r)
-	if is == unknown && slices.ContainsFunc(r.Listed, func(v signature.Version) bool { return !v.Sig.SameContent(t.Sig) }) {
+	if is == unknown && slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return !v.Sig.SameContent(t.Sig) }) {
 		is = no // no content is dropped for that
 	}
 	if is != no && base.Type == t.Sig.Type && !withoutBases {
-		u.merge(base, r.Listed)
+		u.merge(base, r.Versions)
 	} else {
-		u.elder(r.Listed)
+		u.elder(r.Versions)
 	}
 	others := 0
-	for _, v := range r.Listed {
+	for _, v := range r.Versions {
 		switch {
 		case !v.Sig.SameContent(u.sig):
 			others++ // its content is kept, with all its facts
@@ -104,7 +104,7 @@ func (u *ruling) merge(base signature.Signature, listed []signature.Version) {
 }
 
 func isVerdict(v signature.Version) bool {
-	return v.Case != signature.Case{} && v.Case != signature.Brought
+	return v.Case != signature.Case{} && v.Case != signature.Preexisting
 }
 
 // loses tells whether s says anything of access or attributes that the ruling does not, and
@@ -198,19 +198,19 @@ func contested(listed []signature.Version) bool {
 // lesser versions of the same content have, which a change made now replaces as well. behind
 // tells whether it may not show that yet.
 func (c *Core) shallShow(r signature.Record, fx *Effects) (s signature.Signature, behind bool) {
-	s = heldAs(r.Held)
-	v := r.Held.Version
+	s = heldAs(r.Applied)
+	v := r.Applied.Version
 	behind = isBehind(v)
-	if r.Held.Form != signature.Plain || !v.Sig.Exists() || withoutBases {
+	if r.Applied.Form != signature.Plain || !v.Sig.Exists() || withoutBases {
 		return s, behind
 	}
-	with := signature.Record{Path: r.Path, Listed: []signature.Version{v}}
-	for _, w := range r.Listed {
-		if w.Dot != v.Dot && replaces(r.Held, w) && w.Sig.SameContent(v.Sig) && !sameFacts(w.Sig, v.Sig) {
-			with.Listed = append(with.Listed, w)
+	with := signature.Record{Path: r.Path, Versions: []signature.Version{v}}
+	for _, w := range r.Versions {
+		if w.Dot != v.Dot && replaces(r.Applied, w) && w.Sig.SameContent(v.Sig) && !sameFacts(w.Sig, v.Sig) {
+			with.Versions = append(with.Versions, w)
 		}
 	}
-	if len(with.Listed) == 1 {
+	if len(with.Versions) == 1 {
 		return s, behind
 	}
 	u := c.rule(with, target{v, signature.Plain, v.Sig.Bare()})
@@ -225,10 +225,10 @@ func isBehind(held signature.Version) bool { return held.Dot.IsZero() && held.St
 // tellLost tells of owners, modes and attributes that are no more.
 func (c *Core) tellLost(p signature.Path, u ruling, fx *Effects) {
 	for _, v := range u.lost {
-		fx.Notices = append(fx.Notices, Notice{Kind: NoticeFacts, Path: p, Lost: v, Text: "changed at the same time elsewhere: " + differ(v.Sig, u.sig)})
+		fx.Notices = append(fx.Notices, Notice{Kind: NoticeMetadata, Path: p, Lost: v, Text: "changed at the same time elsewhere: " + differ(v.Sig, u.sig)})
 	}
 	if u.shorn {
-		fx.Notices = append(fx.Notices, Notice{Kind: NoticeFacts, Path: p, Lost: u.of,
+		fx.Notices = append(fx.Notices, Notice{Kind: NoticeMetadata, Path: p, Lost: u.of,
 			Text: "its setuid and setgid bits and its capabilities are gone: one node has given them to it, and another has changed its content"})
 	}
 }

@@ -29,19 +29,19 @@ func ruled(t *testing.T, base, mine, theirs signature.Signature, later bool) (si
 	b.cut(1, map[signature.Path]signature.Version{"f": othersVersion(1, base)})
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
-	b.step(HeadIn{ID: other.Node, Known: signature.Knowledge{other: 1}, Landed: signature.Knowledge{other: 1}})
+	b.step(HeadIn{ID: other.Node, Known: signature.VersionVector{other: 1}, Applied: signature.VersionVector{other: 1}})
 	b.put("f", mine, 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	v := othersVersion(2, theirs)
-	v.Stamp = b.get("f").Listed[0].Stamp - 1
+	v.Stamp = b.get("f").Versions[0].Stamp - 1
 	if later {
 		v.Stamp += 2
 	}
-	b.step(HeadIn{ID: other.Node, Known: signature.Knowledge{other: 2}, Landed: signature.Knowledge{other: 2}})
+	b.step(HeadIn{ID: other.Node, Known: signature.VersionVector{other: 2}, Applied: signature.VersionVector{other: 2}})
 	b.cut(2, map[signature.Path]signature.Version{"f": v})
 	r := b.get("f")
-	if len(r.Listed) != 2 {
-		t.Fatalf("listed %v", r.Listed)
+	if len(r.Versions) != 2 {
+		t.Fatalf("listed %v", r.Versions)
 	}
 	tt, _ := b.targetOf(r)
 	u := b.rule(r, tt)
@@ -138,14 +138,14 @@ func TestBaseIsKnownAfterARestart(t *testing.T) {
 	b.cut(1, map[signature.Path]signature.Version{"f": othersVersion(1, base)})
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
-	one, two := signature.Knowledge{other: 1}, signature.Knowledge{other: 2}
-	b.Core = New(b.cfg, b.ix, Start{Seq: b.Seq(), Knowledge: b.Knowledge(), Members: map[signature.NodeID]signature.Knowledge{other.Node: one}})
-	b.step(PeerUp{ID: other.Node, Known: two, Landed: two})
+	one, two := signature.VersionVector{other: 1}, signature.VersionVector{other: 2}
+	b.Core = New(b.cfg, b.ix, Start{Seq: b.Seq(), Known: b.Known(), Members: map[signature.NodeID]signature.VersionVector{other.Node: one}})
+	b.step(PeerUp{ID: other.Node, Known: two, Applied: two})
 	b.put("f", but(base, func(s *signature.Signature) { s.MTime++ }), 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.cut(2, map[signature.Path]signature.Version{"f": othersVersion(2, but(base, func(s *signature.Signature) { s.UID = 33 }))})
 	if got, is := b.baseOf(b.get("f")); is != yes || got != base {
-		t.Errorf("%v, %+v of %v", is, got, b.get("f").Listed)
+		t.Errorf("%v, %+v of %v", is, got, b.get("f").Versions)
 	}
 }
 
@@ -157,17 +157,17 @@ func TestLinkedBeforeAMergeIsShown(t *testing.T) {
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
 	r := b.get("f")
-	merged := r.Listed[0]
+	merged := r.Versions[0]
 	merged.Sig.MTime-- // as somebody else has touched it
-	r.Listed, r.Held.Version = []signature.Version{merged}, butForLinks(merged)
+	r.Versions, r.Applied.Version = []signature.Version{merged}, butForLinks(merged)
 	b.put("f", file("one", 0o644), 7, 2)
 	b.put("d", file("one", 0o644), 7, 2)
 	b.Core.put(r)
-	l := b.look("d", signature.Signature{}, signature.StatMark{})
+	l := b.look("d", signature.Signature{}, signature.Stat{})
 	b.mint(b.now, b.now.UnixNano(), b.get("d"), l, l.Sig, new(Effects))
 	d := b.get("d")
-	if !d.Shown.Exists() || d.Shown == d.Held.Version.Sig.Bare() || !isBehind(d.Held.Version) {
-		t.Errorf("shows %+v as %+v", d.Shown, d.Held)
+	if !d.OnDisk.Exists() || d.OnDisk == d.Applied.Version.Sig.Bare() || !isBehind(d.Applied.Version) {
+		t.Errorf("shows %+v as %+v", d.OnDisk, d.Applied)
 	}
 }
 
@@ -182,12 +182,12 @@ func TestNoVerdictWithoutItsContent(t *testing.T) {
 	b.wait(time.Second)
 	b.step(Fetched{Batch: b.fetch.Batch, Items: []FetchedItem{{FetchItem: b.fetch.Items[0], Outcome: Got}}})
 	b.fetch = nil
-	b.step(HeadIn{ID: other.Node, Known: signature.Knowledge{other: 1}, Landed: signature.Knowledge{other: 1}})
+	b.step(HeadIn{ID: other.Node, Known: signature.VersionVector{other: 1}, Applied: signature.VersionVector{other: 1}})
 	b.put("f", but(base, func(s *signature.Signature) { s.Mode = 0o600 }), 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	edited := othersVersion(2, but(file("two", 0o644), func(s *signature.Signature) { s.MTime++ }))
-	edited.Stamp = b.get("f").Listed[0].Stamp + 1
-	b.step(HeadIn{ID: other.Node, Known: signature.Knowledge{other: 2}, Landed: signature.Knowledge{other: 2}})
+	edited.Stamp = b.get("f").Versions[0].Stamp + 1
+	b.step(HeadIn{ID: other.Node, Known: signature.VersionVector{other: 2}, Applied: signature.VersionVector{other: 2}})
 	b.cut(2, map[signature.Path]signature.Version{"f": edited})
 	b.wait(2 * patience)
 	if n := b.Counters().Verdicts; n != 0 || b.fetch == nil {
@@ -203,27 +203,27 @@ func TestWhatIsNotShownFirstIsNoBase(t *testing.T) {
 	b.put("f", one, 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
-	mine := b.get("f").Listed[0]
+	mine := b.get("f").Versions[0]
 	theirs := othersVersion(1, file("two", 0o644))
 	theirs.Stamp = mine.Stamp + int64(time.Minute)
 	b.cut(1, map[signature.Path]signature.Version{"f": theirs})
-	both := signature.Knowledge{other: 1, mine.Dot.Actor: mine.Dot.Seq}
-	b.step(HeadIn{ID: other.Node, Known: both, Landed: both})
+	both := signature.VersionVector{other: 1, mine.Dot.Actor: mine.Dot.Seq}
+	b.step(HeadIn{ID: other.Node, Known: both, Applied: both})
 	b.put("f", but(one, func(s *signature.Signature) { s.MTime++ }), 7, 1) // before theirs lands here
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	edited := othersVersion(2, file("three", 0o644))
 	edited.Stamp = theirs.Stamp + 1
 	r := b.get("f")
 	again, found := signature.Version{}, false
-	for _, v := range r.Listed {
+	for _, v := range r.Versions {
 		if v.Dot.Actor == mine.Dot.Actor && v.Dot != mine.Dot {
 			again, found = v, true
 		}
 	}
 	if !found {
-		t.Fatalf("listed %v", r.Listed)
+		t.Fatalf("listed %v", r.Versions)
 	}
-	r.Listed = []signature.Version{edited, again}
+	r.Versions = []signature.Version{edited, again}
 	if base, is := b.baseOf(r); is != no {
 		t.Errorf("%+v is taken for what both were made from", base)
 	}

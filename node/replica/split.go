@@ -72,9 +72,9 @@ type UnitRecord struct {
 	Swap, Hold bool
 }
 
-// Lost: nothing was heard of these nodes by any route for the bound; of all others
+// Unreachable: nothing was heard of these nodes by any route for the bound; of all others
 // something was.
-type Lost struct{ IDs []signature.NodeID }
+type Unreachable struct{ IDs []signature.NodeID }
 
 // Decided answers Effects.Decide: the node whose variant the unit becomes, or why none
 // is named; and it is what an operator's word says, of whom Why tells.
@@ -91,9 +91,9 @@ type HoldUnit struct {
 	On   bool
 }
 
-func (Lost) event()     {}
-func (Decided) event()  {}
-func (HoldUnit) event() {}
+func (Unreachable) event() {}
+func (Decided) event()     {}
+func (HoldUnit) event()    {}
 
 // A DecideTask asks for a decision: whose variant a split unit becomes.
 type DecideTask struct {
@@ -130,19 +130,19 @@ func (c *Core) unitOf(p signature.Path) *splitUnit {
 }
 
 func (u *splitUnit) load(r UnitRecord) {
-	for _, m := range r.Marks {
-		u.marks[markKey{m.Actor, m.Lost}] = markSeq{m.Seq, m.Told, m.Epoch, m.Alone}
+	for _, m := range r.Divergences {
+		u.marks[markKey{m.Actor, m.Unreachable}] = markSeq{m.Seq, m.Announced, m.Epoch, m.Alone}
 	}
 	s := r.UnitState.Clone()
-	u.split, u.verdict, u.line, u.swap, u.hold, u.history = s.Split, s.Verdict, s.Line, r.Swap, r.Hold, s.Decisions
+	u.split, u.verdict, u.line, u.swap, u.hold, u.history = s.Split, s.Verdict, s.Branch, r.Swap, r.Hold, s.Decisions
 }
 
 func (u *splitUnit) state() signature.UnitState {
-	s := signature.UnitState{Name: u.name, Line: u.line, Split: u.split, Verdict: u.verdict, Decisions: u.history}
+	s := signature.UnitState{Name: u.name, Branch: u.line, Split: u.split, Verdict: u.verdict, Decisions: u.history}
 	for k, m := range u.marks {
-		s.Marks = append(s.Marks, signature.UnitMark{Actor: k.actor, Lost: k.lost, Seq: m.seq, Told: m.told, Epoch: m.epoch, Alone: m.alone})
+		s.Divergences = append(s.Divergences, signature.Divergence{Actor: k.actor, Unreachable: k.lost, Seq: m.seq, Announced: m.told, Epoch: m.epoch, Alone: m.alone})
 	}
-	slices.SortFunc(s.Marks, signature.CompareMarks)
+	slices.SortFunc(s.Divergences, signature.CompareDivergences)
 	return s.Clone()
 }
 
@@ -173,11 +173,11 @@ func (u *splitUnit) held() string {
 		return "split brain, not decided: " + u.why
 	case u.undecided():
 		return "split brain, not decided yet"
-	case u.verdict.Round > 0 && u.verdict.Line.IsZero() && u.why != "":
+	case u.verdict.Round > 0 && u.verdict.Branch.IsZero() && u.why != "":
 		return "split brain, decided; the winner is not ready: " + u.why
-	case u.verdict.Round > 0 && u.verdict.Line.IsZero():
+	case u.verdict.Round > 0 && u.verdict.Branch.IsZero():
 		return "split brain, decided; the winner has not been reached"
-	case u.line != u.verdict.Line:
+	case u.line != u.verdict.Branch:
 		return "split brain, decided; the winner's variant has not come yet"
 	case u.swap && u.why != "":
 		return "split brain, decided; the winner's variant cannot take its place: " + u.why
@@ -240,7 +240,7 @@ func (c *Core) mark(p signature.Path, seq uint64) {
 
 // lose takes in who is lost. What was changed before that was noticed, and did not reach
 // the node, is marked now. Who had heard of it after all shows that by what it knows.
-func (c *Core) lose(ev Lost, fx *Effects) {
+func (c *Core) lose(ev Unreachable, fx *Effects) {
 	was := c.lost
 	c.lost = map[signature.NodeID]bool{}
 	for _, id := range ev.IDs {
@@ -256,7 +256,7 @@ func (c *Core) lose(ev Lost, fx *Effects) {
 		last := map[string]uint64{}
 		c.ix.Since(k, func(r signature.Record) bool {
 			if name, ok := c.cfg.Unit(r.Path); ok {
-				for _, v := range r.Listed {
+				for _, v := range r.Versions {
 					if v.Dot.Actor == c.cfg.Self && !k.Covers(v.Dot) {
 						last[name] = max(last[name], v.Dot.Seq)
 					}
@@ -292,9 +292,9 @@ func (c *Core) planSplits(now time.Time, fx *Effects, wake *wakeup) {
 		case u.hold || c.appliesIn(u):
 		case u.undecided():
 			c.planDecision(now, u, fx, wake)
-		case u.verdict.Winner == c.cfg.Self.Node && u.verdict.Line.IsZero() && c.mayAuthor():
+		case u.verdict.Winner == c.cfg.Self.Node && u.verdict.Branch.IsZero() && c.mayAuthor():
 			c.enact(now, u, fx)
-		case u.swap && u.line == u.verdict.Line:
+		case u.swap && u.line == u.verdict.Branch:
 			c.planSwap(now, u, fx, wake)
 		}
 	}
@@ -415,7 +415,7 @@ func caseOfSplit(u *splitUnit) (id signature.Case) {
 // winner who does not come.
 func (c *Core) decided(now time.Time, ev Decided, fx *Effects) {
 	u := c.units[ev.Unit]
-	if u == nil || caseOfUnit(u) != ev.Case || !u.undecided() && !u.verdict.Line.IsZero() {
+	if u == nil || caseOfUnit(u) != ev.Case || !u.undecided() && !u.verdict.Branch.IsZero() {
 		return // it was decided meanwhile, or is another one by now
 	}
 	before := u.held()
@@ -467,11 +467,11 @@ func (c *Core) enact(now time.Time, u *splitUnit, fx *Effects) {
 	for _, r := range records {
 		up, _ := r.Path.Parent()
 		switch {
-		case c.ignored(r) && (up == "" || len(c.get(up).Listed) > 0):
-		case !r.Shown.Exists():
-			r.Listed = nil
-		case r.Held.Form == signature.Plain && !r.Held.Version.Dot.IsZero():
-			if v := &r.Held.Version; v.Case == signature.Forgone && !slices.Contains(r.Listed, *v) {
+		case c.ignored(r) && (up == "" || len(c.get(up).Versions) > 0):
+		case !r.OnDisk.Exists():
+			r.Versions = nil
+		case r.Applied.Form == signature.Plain && !r.Applied.Version.Dot.IsZero():
+			if v := &r.Applied.Version; v.Case == signature.Overriding && !slices.Contains(r.Versions, *v) {
 				// Others may know it by its dot as it was before keepsOwn marked it.
 				if v.Sig.Linkable() {
 					v.Sig.Group = groupName(*v)
@@ -479,16 +479,16 @@ func (c *Core) enact(now time.Time, u *splitUnit, fx *Effects) {
 				v.Dot = signature.Dot{Actor: c.cfg.Self, Seq: c.spend(fx)}
 				c.count.VersionsMade++
 			}
-			r.Listed = []signature.Version{r.Held.Version}
+			r.Versions = []signature.Version{r.Applied.Version}
 		default:
-			v := signature.Version{Sig: r.Shown, Stamp: now.UnixNano(), Dot: signature.Dot{Actor: c.cfg.Self, Seq: c.spend(fx)}}
-			r.Listed, r.Held = []signature.Version{v}, signature.Held{Version: v, Form: signature.Plain}
+			v := signature.Version{Sig: r.OnDisk, Stamp: now.UnixNano(), Dot: signature.Dot{Actor: c.cfg.Self, Seq: c.spend(fx)}}
+			r.Versions, r.Applied = []signature.Version{v}, signature.Applied{Version: v, Form: signature.Plain}
 			c.count.VersionsMade++
 		}
 		c.put(r)
 	}
 	u.line = signature.Dot{Actor: c.cfg.Self, Seq: c.spend(fx)}
-	u.verdict.Line, u.swap, u.why = u.line, false, ""
+	u.verdict.Branch, u.swap, u.why = u.line, false, ""
 	c.turn(u)
 	u.split = signature.Split{}
 	clear(u.marks)
@@ -519,7 +519,7 @@ func (c *Core) holdUnit(ev HoldUnit, fx *Effects) {
 		return
 	}
 	if c.units[ev.Unit] == nil && len(c.units) >= maxUnits && !c.giveWay() {
-		fx.Notices = append(fx.Notices, Notice{Kind: NoticeMarks, Text: fmt.Sprintf("%q is not held: %d units are split or held already", ev.Unit, maxUnits)})
+		fx.Notices = append(fx.Notices, Notice{Kind: NoticeTooManyUnits, Text: fmt.Sprintf("%q is not held: %d units are split or held already", ev.Unit, maxUnits)})
 		return
 	}
 	u := c.unit(ev.Unit)
@@ -542,7 +542,7 @@ func (c *Core) unbar() {
 
 // reapMarks forgets the marks of changes that every member has landed: nobody can be
 // apart from those any more. One never met may still come with its own.
-func (c *Core) reapMarks(front signature.Knowledge) {
+func (c *Core) reapMarks(front signature.VersionVector) {
 	for name, u := range c.units {
 		if u.undecided() {
 			continue // they say who held the unit last

@@ -14,29 +14,29 @@ var third = signature.Actor{Node: signature.NodeID{3}, Incarnation: 1}
 
 // apart is a bench whose node has changed c/f of unit c while the other node was lost.
 func apart(t *testing.T) *bench {
-	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Look{}, ledger: map[signature.Path]LedgerEntry{}}
-	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, b.ix, Start{Knowledge: signature.Knowledge{}})
-	b.step(Lost{IDs: []signature.NodeID{other.Node}})
-	b.put("c", signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o750}}, 1, 1)
+	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]JournalEntry{}}
+	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, b.ix, Start{Known: signature.VersionVector{}})
+	b.step(Unreachable{IDs: []signature.NodeID{other.Node}})
+	b.put("c", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}, 1, 1)
 	b.put("c/f", file("ours", 0o644), 2, 1)
 	b.step(Hinted{Paths: []signature.Path{"c", "c/f"}})
 	b.wait(time.Second)
 	b.made(2, "to begin with")
 	b.step(PeerUp{ID: other.Node})
-	b.step(Lost{})
+	b.step(Unreachable{})
 	return b
 }
 
 // theirs is a cut of the other node, which has changed c/g; marked: while it had lost us.
-func theirs(marked bool) CutIn {
+func theirs(marked bool) ChangesetIn {
 	ev := cutOf(2, map[signature.Path]signature.Version{
-		"c": othersVersion(1, signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o750}}), "c/g": othersVersion(2, file("theirs", 0o644)),
+		"c": othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}), "c/g": othersVersion(2, file("theirs", 0o644)),
 	})
 	u := signature.UnitState{Name: "c"}
 	if marked {
-		u.Marks = []signature.UnitMark{{Actor: other, Lost: signature.NodeID{1}, Seq: 2, Told: 2}}
+		u.Divergences = []signature.Divergence{{Actor: other, Unreachable: signature.NodeID{1}, Seq: 2, Announced: 2}}
 	}
-	ev.Cut.Units = []signature.UnitState{u}
+	ev.Changeset.Units = []signature.UnitState{u}
 	return ev
 }
 
@@ -46,7 +46,7 @@ func TestSplitIsWhatMarksSay_I9(t *testing.T) {
 	for _, marked := range []bool{true, false} {
 		b := apart(t)
 		b.step(theirs(marked))
-		if held := b.UnitHeld("c"); (held != "") != marked {
+		if held := b.SplitBlocks("c"); (held != "") != marked {
 			t.Errorf("marked %v: held %q", marked, held)
 		}
 		if asked := b.fetch != nil; asked == marked {
@@ -59,15 +59,15 @@ func TestSplitIsWhatMarksSay_I9(t *testing.T) {
 // comes with the knowledge.
 func TestSplitIsTold_I9(t *testing.T) {
 	b := apart(t)
-	b.step(PeerUp{ID: third.Node, Known: signature.Knowledge{}})
+	b.step(PeerUp{ID: third.Node, Known: signature.VersionVector{}})
 	b.step(Acked{ID: third.Node, OK: true})
 	fx := b.Step(b.now, theirs(true))
-	for _, out := range fx.Cuts {
-		if len(out.Cut.Units) != 1 || out.Cut.Units[0].Split.Round != 1 || len(out.Cut.Units[0].Split.Parties) != 2 {
-			t.Errorf("%v is told %+v", out.To, out.Cut.Units)
+	for _, out := range fx.Changesets {
+		if len(out.Changeset.Units) != 1 || out.Changeset.Units[0].Split.Round != 1 || len(out.Changeset.Units[0].Split.Parties) != 2 {
+			t.Errorf("%v is told %+v", out.To, out.Changeset.Units)
 		}
 	}
-	if len(fx.Cuts) == 0 {
+	if len(fx.Changesets) == 0 {
 		t.Error("nobody is told")
 	}
 }
@@ -91,12 +91,12 @@ func TestWinnerListsItsDisk_I8_I9(t *testing.T) {
 		t.Errorf("asked %d times", asked)
 	}
 	b.decidedFor(signature.NodeID{1})
-	if held := b.UnitHeld("c"); held != "" {
+	if held := b.SplitBlocks("c"); held != "" {
 		t.Errorf("held: %s", held)
 	}
 	var listed []signature.Path
 	for p, r := range b.records() {
-		if len(r.Listed) > 0 {
+		if len(r.Versions) > 0 {
 			listed = append(listed, p)
 		}
 	}
@@ -105,13 +105,13 @@ func TestWinnerListsItsDisk_I8_I9(t *testing.T) {
 	}
 	// What still arrives of the other side is void.
 	late := theirs(true)
-	late.Cut.Knowledge = signature.Knowledge{other: 3}
-	late.Cut.Listings = append(late.Cut.Listings, signature.Listing{Path: "c/late", Versions: []signature.Version{othersVersion(3, file("late", 0o644))}})
+	late.Changeset.Known = signature.VersionVector{other: 3}
+	late.Changeset.Paths = append(late.Changeset.Paths, signature.PathVersions{Path: "c/late", Versions: []signature.Version{othersVersion(3, file("late", 0o644))}})
 	b.step(late)
 	if r, ok := b.ix.Get("c/late"); ok {
 		t.Errorf("listed: %+v", r)
 	}
-	if !b.Knowledge().Covers(signature.Dot{Actor: other, Seq: 3}) {
+	if !b.Known().Covers(signature.Dot{Actor: other, Seq: 3}) {
 		t.Error("its knowledge does not count")
 	}
 }
@@ -120,14 +120,14 @@ func TestWinnerListsItsDisk_I8_I9(t *testing.T) {
 // know the old one by its dot, and a dot names one version.
 func TestWinnerListsWhatAFloorRemoved_I9(t *testing.T) {
 	b := apart(t)
-	was := b.get("c/f").Listed[0]
+	was := b.get("c/f").Versions[0]
 	b.step(theirs(true))
 	r := b.get("c/f")
-	r.Listed = nil
+	r.Versions = nil
 	b.keepsOwn(&r)
 	b.Core.put(r)
 	b.decidedFor(signature.NodeID{1})
-	now := b.get("c/f").Listed
+	now := b.get("c/f").Versions
 	if len(now) != 1 || !now[0].Sig.SameContent(was.Sig) || groupName(now[0]) != was.Dot || now[0].Dot == was.Dot {
 		t.Errorf("%+v was listed, and is %+v", was, now)
 	}
@@ -139,26 +139,26 @@ func TestWinnerListsWhatAFloorRemoved_I9(t *testing.T) {
 func TestNothingIsBeneathWhatOthersRemoved_I8_I9(t *testing.T) {
 	for _, now := range []signature.Signature{{Type: signature.Absent}, file("instead", 0o644)} {
 		b := newBench(t)
-		b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, b.ix, Start{Knowledge: signature.Knowledge{}})
-		folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o750}}
+		b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, b.ix, Start{Known: signature.VersionVector{}})
+		folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}
 		b.put("c", folder, 1, 1)
 		b.put("c/d", folder, 2, 1)
 		b.put("c/d/x", file("x", 0o644), 3, 1)
 		b.step(Hinted{Paths: []signature.Path{"c", "c/d", "c/d/x"}})
 		b.wait(time.Second)
-		known := b.Knowledge().Clone()
-		b.step(Lost{IDs: []signature.NodeID{other.Node}})
+		known := b.Known().Clone()
+		b.step(Unreachable{IDs: []signature.NodeID{other.Node}})
 		b.put("c/f", file("ours", 0o644), 4, 1)
 		b.step(Hinted{Paths: []signature.Path{"c/f"}})
 
 		gone := now
-		gone.Kept = signature.Kept{Set: true, Facts: folder.Facts}
+		gone.FormerFolder = signature.FormerFolder{Set: true, Metadata: folder.Metadata}
 		ev := cutOf(2, map[signature.Path]signature.Version{"c/d/x": othersVersion(1, signature.Signature{Type: signature.Absent}), "c/d": othersVersion(2, gone)})
-		ev.Cut.Knowledge.Join(known)
-		ev.Cut.Units = []signature.UnitState{{Name: "c", Marks: []signature.UnitMark{{Actor: other, Lost: signature.NodeID{1}, Seq: 2, Told: 2}}}}
+		ev.Changeset.Known.Join(known)
+		ev.Changeset.Units = []signature.UnitState{{Name: "c", Divergences: []signature.Divergence{{Actor: other, Unreachable: signature.NodeID{1}, Seq: 2, Announced: 2}}}}
 		b.step(PeerUp{ID: other.Node})
 		b.step(ev)
-		if b.UnitHeld("c") == "" {
+		if b.SplitBlocks("c") == "" {
 			t.Fatal("no split")
 		}
 		delete(b.disk, "c/d")
@@ -169,7 +169,7 @@ func TestNothingIsBeneathWhatOthersRemoved_I8_I9(t *testing.T) {
 		b.step(Hinted{Paths: []signature.Path{"c/d"}})
 		b.wait(time.Second)
 		b.decidedFor(signature.NodeID{1})
-		if r, _ := b.ix.Get("c/d/x"); len(r.Listed) > 0 || r.Shown.Exists() {
+		if r, _ := b.ix.Get("c/d/x"); len(r.Versions) > 0 || r.OnDisk.Exists() {
 			t.Errorf("%v in place of its folder: %+v", now.Type, r)
 		}
 	}
@@ -178,44 +178,44 @@ func TestNothingIsBeneathWhatOthersRemoved_I8_I9(t *testing.T) {
 // A winner that knows nothing of its disk looks it through before it says what its variant
 // is; what its rules leave out stays listed.
 func TestWinnerWithoutMemory_I8_I12(t *testing.T) {
-	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Look{}, ledger: map[signature.Path]LedgerEntry{}}
+	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]JournalEntry{}}
 	was := signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}
 	anew := signature.Actor{Node: was.Node, Incarnation: 2}
-	b.Core = New(Config{Self: anew, Unit: firstName, Ignored: func(p signature.Path, _ bool) bool { return p == "c/ignored" }}, b.ix, Start{Knowledge: signature.Knowledge{}, Join: []signature.NodeID{other.Node}, Unseen: true})
+	b.Core = New(Config{Self: anew, Unit: firstName, Ignored: func(p signature.Path, _ bool) bool { return p == "c/ignored" }}, b.ix, Start{Known: signature.VersionVector{}, Join: []signature.NodeID{other.Node}, Unscanned: true})
 	b.step(PeerUp{ID: other.Node})
 	ev := theirs(false)
-	ev.Cut.Listings = append(ev.Cut.Listings, signature.Listing{Path: "c/ignored", Versions: []signature.Version{othersVersion(3, file("left out", 0o644))}})
-	ev.Cut.Knowledge = signature.Knowledge{other: 9, was: 4}
-	ev.Cut.Units = []signature.UnitState{{Name: "c", Split: signature.Split{Round: 1, Found: signature.Knowledge{other: 5}, Parties: []signature.Party{{Actor: was}, {Actor: other}}},
+	ev.Changeset.Paths = append(ev.Changeset.Paths, signature.PathVersions{Path: "c/ignored", Versions: []signature.Version{othersVersion(3, file("left out", 0o644))}})
+	ev.Changeset.Known = signature.VersionVector{other: 9, was: 4}
+	ev.Changeset.Units = []signature.UnitState{{Name: "c", Split: signature.Split{Round: 1, Found: signature.VersionVector{other: 5}, Parties: []signature.Party{{Actor: was}, {Actor: other}}},
 		Verdict: signature.Verdict{Round: 1, Dot: signature.Dot{Actor: other, Seq: 8}, Winner: was.Node}}}
 	b.step(ev)
 	b.learned(b.now, other.Node)
 	b.step(Tick{})
-	if u := b.units["c"]; !u.verdict.Line.IsZero() || u.why == "" {
-		t.Fatalf("begins a line with its disk unseen: held %q", b.UnitHeld("c"))
+	if u := b.units["c"]; !u.verdict.Branch.IsZero() || u.why == "" {
+		t.Fatalf("begins a line with its disk unseen: held %q", b.SplitBlocks("c"))
 	}
-	b.put("c", signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o750}}, 1, 1)
+	b.put("c", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}, 1, 1)
 	b.step(Hinted{Paths: []signature.Path{"c"}})
 	b.wait(time.Second)
 	b.step(ScanDone{})
 	b.wait(time.Second)
-	if held := b.UnitHeld("c"); held != "" {
+	if held := b.SplitBlocks("c"); held != "" {
 		t.Fatalf("held: %s", held)
 	}
 	for p, want := range map[signature.Path]int{"c": 1, "c/ignored": 1, "c/g": 0} {
-		if r, _ := b.ix.Get(p); len(r.Listed) != want {
-			t.Errorf("%s: listed %d times, not %d", p, len(r.Listed), want)
+		if r, _ := b.ix.Get(p); len(r.Versions) != want {
+			t.Errorf("%s: listed %d times, not %d", p, len(r.Versions), want)
 		}
 	}
 }
 
 // line is a cut by which the other node, the winner, tells of its line.
-func line(known uint64) CutIn {
+func line(known uint64) ChangesetIn {
 	ev := theirs(false)
 	dot := signature.Dot{Actor: other, Seq: known}
-	ev.Cut.Knowledge = signature.Knowledge{other: known, {Node: signature.NodeID{1}, Incarnation: 1}: 4}
-	ev.Cut.Units = []signature.UnitState{{Name: "c", Line: dot, Whole: true, Verdict: signature.Verdict{
-		Round: 1, Dot: signature.Dot{Actor: other, Seq: known - 1}, Winner: other.Node, Line: dot,
+	ev.Changeset.Known = signature.VersionVector{other: known, {Node: signature.NodeID{1}, Incarnation: 1}: 4}
+	ev.Changeset.Units = []signature.UnitState{{Name: "c", Branch: dot, Whole: true, Verdict: signature.Verdict{
+		Round: 1, Dot: signature.Dot{Actor: other, Seq: known - 1}, Winner: other.Node, Branch: dot,
 	}}}
 	return ev
 }
@@ -230,11 +230,11 @@ func TestLoserSwaps_I9(t *testing.T) {
 		b.step(Tick{})
 	}
 	ev := line(9)
-	ev.Cut.Knowledge[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
+	ev.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
 	b.fetch = nil
 	b.step(ev)
-	if r, _ := b.ix.Get("c/f"); len(r.Listed) > 0 {
-		t.Errorf("still listed: %+v", r.Listed)
+	if r, _ := b.ix.Get("c/f"); len(r.Versions) > 0 {
+		t.Errorf("still listed: %+v", r.Versions)
 	}
 	if b.fetch == nil || b.fetch.Items[0].Path != "c/g" {
 		t.Fatalf("asked for %+v", b.fetch)
@@ -257,16 +257,16 @@ func TestLoserSwaps_I9(t *testing.T) {
 		t.Errorf("makes %v", paths)
 	}
 	clear(b.disk)
-	b.put("c", othersVersion(1, signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o750}}).Sig, 7, 1)
+	b.put("c", othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}).Sig, 7, 1)
 	b.put("c/g", file("theirs", 0o644), 8, 1)
 	done := Swapped{Task: swap, Done: true}
 	for _, p := range paths {
-		done.Looks = append(done.Looks, b.look(p, signature.Signature{}, signature.StatMark{}))
+		done.Found = append(done.Found, b.look(p, signature.Signature{}, signature.Stat{}))
 	}
 	b.step(done)
 	b.wait(time.Second)
 	b.made(made, "after it was replaced")
-	if held, st := b.UnitHeld("c"), b.State(); held != "" || st.Pending > 0 {
+	if held, st := b.SplitBlocks("c"), b.State(); held != "" || st.Pending > 0 {
 		t.Errorf("held %q, %+v: %v", held, st, maps.Collect(b.records()))
 	}
 }
@@ -278,15 +278,15 @@ func TestHeldLoserMakesNothing_I9(t *testing.T) {
 	b.step(theirs(true))
 	b.step(HoldUnit{Unit: "c", On: true})
 	ev := line(9)
-	ev.Cut.Knowledge[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
+	ev.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
 	b.step(ev)
 	made := b.Counters().VersionsMade
 	b.put("c/f", file("ours, edited while held", 0o644), 2, 1)
 	b.step(Hinted{Paths: []signature.Path{"c/f"}})
 	b.wait(time.Second)
 	b.made(made, "while held")
-	if r, _ := b.ix.Get("c/f"); len(r.Listed) > 0 || r.Shown != b.disk["c/f"].Sig {
-		t.Errorf("listed %+v, shown %+v", r.Listed, r.Shown)
+	if r, _ := b.ix.Get("c/f"); len(r.Versions) > 0 || r.OnDisk != b.disk["c/f"].Sig {
+		t.Errorf("listed %+v, shown %+v", r.Versions, r.OnDisk)
 	}
 	if b.fetch != nil {
 		t.Errorf("asked for %+v while held", b.fetch)
@@ -302,8 +302,8 @@ func TestHoldByHand(t *testing.T) {
 	b := apart(t)
 	b.step(HoldUnit{Unit: "c", On: true})
 	b.step(theirs(false))
-	if b.fetch != nil || b.UnitHeld("c") == "" {
-		t.Errorf("fetched %+v, held %q", b.fetch, b.UnitHeld("c"))
+	if b.fetch != nil || b.SplitBlocks("c") == "" {
+		t.Errorf("fetched %+v, held %q", b.fetch, b.SplitBlocks("c"))
 	}
 	b.step(HoldUnit{Unit: "c"})
 	if b.fetch == nil {
@@ -314,16 +314,16 @@ func TestHoldByHand(t *testing.T) {
 // No correct node tells of a unit what it does not know, or begins a line with less than
 // all of it.
 func TestBelied(t *testing.T) {
-	for name, change := range map[string]func(*Cut){
-		"unknown mark": func(c *Cut) {
-			c.Units[0].Marks = []signature.UnitMark{{Actor: third, Lost: other.Node, Seq: 1, Told: 1}}
+	for name, change := range map[string]func(*Changeset){
+		"unknown mark": func(c *Changeset) {
+			c.Units[0].Divergences = []signature.Divergence{{Actor: third, Unreachable: other.Node, Seq: 1, Announced: 1}}
 		},
-		"half a line": func(c *Cut) { c.Units[0].Whole = false },
+		"half a line": func(c *Changeset) { c.Units[0].Whole = false },
 	} {
 		b := apart(t)
 		ev := line(9)
-		ev.Cut.Knowledge[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
-		change(&ev.Cut)
+		ev.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
+		change(&ev.Changeset)
 		fx := b.Step(b.now, ev)
 		if len(fx.Acks) > 0 || len(fx.Notices) != 1 || fx.Notices[0].Kind != NoticeAlarm {
 			t.Errorf("%s: %+v", name, fx.Notices)
@@ -337,7 +337,7 @@ func TestSwapIsRecognised_I9_I10(t *testing.T) {
 	b := apart(t)
 	b.step(theirs(true))
 	ev := line(9)
-	ev.Cut.Knowledge[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
+	ev.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
 	b.fetch = nil
 	b.step(ev)
 	it := b.fetch.Items[0]
@@ -345,18 +345,18 @@ func TestSwapIsRecognised_I9_I10(t *testing.T) {
 	if len(fx.Swap) != 1 {
 		t.Fatalf("swaps %+v", fx.Swap)
 	}
-	for _, e := range fx.Ledger {
+	for _, e := range fx.Journal {
 		b.ledger[e.Path] = e
 	}
 	clear(b.disk)
-	b.put("c", othersVersion(1, signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o750}}).Sig, 7, 1)
+	b.put("c", othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}).Sig, 7, 1)
 	b.put("c/g", file("theirs", 0o644), 8, 1)
-	start := Start{Seq: b.Seq(), Knowledge: b.Knowledge(), Units: b.Units()}
+	start := Start{Seq: b.Seq(), Known: b.Known(), Units: b.Units()}
 	for _, e := range b.ledger {
-		start.Ledger = append(start.Ledger, e)
+		start.Journal = append(start.Journal, e)
 	}
 	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, b.ix, start)
-	next := []Event{PeerUp{ID: other.Node, Known: signature.Knowledge{other: 9}}}
+	next := []Event{PeerUp{ID: other.Node, Known: signature.VersionVector{other: 9}}}
 	for range 50 {
 		if len(next) == 0 {
 			b.now = b.now.Add(50 * time.Millisecond)
@@ -367,11 +367,11 @@ func TestSwapIsRecognised_I9_I10(t *testing.T) {
 		if len(fx.Swap) > 0 {
 			t.Fatalf("exchanged again: pending %v", slices.Collect(maps.Keys(b.pending.all)))
 		}
-		for _, task := range fx.Looks { // one at a time
-			next = append(next, Looked{Looks: []Seen{{Task: task, Look: b.look(task.Path, task.Shown, task.Mark)}}})
+		for _, task := range fx.Inspect { // one at a time
+			next = append(next, Inspected{Results: []InspectResult{{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)}}})
 		}
 	}
-	if held := b.UnitHeld("c"); held != "" {
+	if held := b.SplitBlocks("c"); held != "" {
 		t.Errorf("held: %s", held)
 	}
 }
@@ -384,13 +384,13 @@ func TestRelinked_I9(t *testing.T) {
 	second := othersVersion(4, file("linked", 0o644))
 	second.Sig.Group = first.Dot
 	for i, v := range []signature.Version{first, second} {
-		r := signature.Record{Path: signature.Path([]string{"c/x", "c/y"}[i]), Listed: []signature.Version{v}, Shown: file("linked", 0o644)}
-		r.Held = signature.Held{Form: signature.Plain, Version: v}
-		r.Mark.Ino = uint64(70 + i)
+		r := signature.Record{Path: signature.Path([]string{"c/x", "c/y"}[i]), Versions: []signature.Version{v}, OnDisk: file("linked", 0o644)}
+		r.Applied = signature.Applied{Form: signature.Plain, Version: v}
+		r.Stat.Ino = uint64(70 + i)
 		b.Core.put(r)
 	}
 	b.relink("c")
-	if r := b.get("c/x"); !r.Held.Version.Dot.IsZero() || b.pending.all["c/x"] == nil {
-		t.Errorf("c/x stands alone: %+v", r.Held)
+	if r := b.get("c/x"); !r.Applied.Version.Dot.IsZero() || b.pending.all["c/x"] == nil {
+		t.Errorf("c/x stands alone: %+v", r.Applied)
 	}
 }

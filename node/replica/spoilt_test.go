@@ -17,33 +17,33 @@ func TestSpoilt(t *testing.T) {
 	good := signature.Signature{Type: signature.File, Size: 4, Hash: hashOf("good")}
 	first, second := othersVersion(1, good), othersVersion(2, good)
 	second.Sig.Group = first.Dot
-	mark := signature.StatMark{Ino: 7, CTime: 1, Size: 4, Looked: int64(time.Hour), Links: 2}
+	mark := signature.Stat{Ino: 7, CTime: 1, Size: 4, Inspected: int64(time.Hour), Links: 2}
 	for p, v := range map[signature.Path]signature.Version{"f": first, "link": second} {
-		c.put(signature.Record{Path: p, Listed: []signature.Version{v}, Held: signature.Held{Version: v, Form: signature.Plain}, Shown: good, Mark: mark})
+		c.put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: good, Stat: mark})
 	}
-	c.knowledge = signature.Knowledge{other: 2}
-	c.Step(now, PeerUp{ID: other.Node, Known: signature.Knowledge{other: 2}, Landed: signature.Knowledge{other: 2}})
+	c.knowledge = signature.VersionVector{other: 2}
+	c.Step(now, PeerUp{ID: other.Node, Known: signature.VersionVector{other: 2}, Applied: signature.VersionVector{other: 2}})
 	bad := good
 	bad.Hash = hashOf("baad")
 	touched := mark
 	touched.CTime = 9
-	for name, ev := range map[string]Spoilt{
-		"touched since":       {Look: signature.Look{Path: "f", Sig: bad, Mark: touched}, Hash: good.Hash},
-		"of another content":  {Look: signature.Look{Path: "f", Sig: bad, Mark: mark}, Hash: hashOf("else")},
-		"which is right":      {Look: signature.Look{Path: "f", Sig: good, Mark: mark}, Hash: good.Hash},
-		"of a path not known": {Look: signature.Look{Path: "none", Sig: bad, Mark: mark}, Hash: good.Hash},
+	for name, ev := range map[string]Repair{
+		"touched since":       {Found: signature.Inspection{Path: "f", Sig: bad, Stat: touched}, Hash: good.Hash},
+		"of another content":  {Found: signature.Inspection{Path: "f", Sig: bad, Stat: mark}, Hash: hashOf("else")},
+		"which is right":      {Found: signature.Inspection{Path: "f", Sig: good, Stat: mark}, Hash: good.Hash},
+		"of a path not known": {Found: signature.Inspection{Path: "none", Sig: bad, Stat: mark}, Hash: good.Hash},
 	} {
 		if fx := c.Step(now, ev); fx.Save || len(fx.Fetch) > 0 || len(fx.Apply) > 0 {
 			t.Errorf("%s: %+v", name, fx)
 		}
 	}
 
-	fx := c.Step(now, Spoilt{Look: signature.Look{Path: "link", Sig: bad, Mark: mark}, Hash: good.Hash})
+	fx := c.Step(now, Repair{Found: signature.Inspection{Path: "link", Sig: bad, Stat: mark}, Hash: good.Hash})
 	if !fx.Save || len(fx.Fetch) != 1 || len(fx.Fetch[0].Items) == 0 {
 		t.Fatalf("not fetched: %+v", fx)
 	}
 	for _, p := range []signature.Path{"f", "link"} {
-		if r := c.get(p); r.Shown.Hash != bad.Hash || c.pending.all[p] == nil {
+		if r := c.get(p); r.OnDisk.Hash != bad.Hash || c.pending.all[p] == nil {
 			t.Errorf("%s is taken for sound: %+v", p, r)
 		}
 		if _, serves := c.Serves(p, good.Hash); serves {
@@ -53,7 +53,7 @@ func TestSpoilt(t *testing.T) {
 	if l := c.Local(10); len(l) > 0 {
 		t.Errorf("told of as changed by a user, and made a version of once that may be: %v", l)
 	}
-	if l := c.Landed(); l[other] != 0 {
+	if l := c.Applied(); l[other] != 0 {
 		t.Errorf("landed up to %d", l[other])
 	}
 	applied := map[signature.Path]ApplyTask{}
@@ -73,8 +73,8 @@ func TestSpoilt(t *testing.T) {
 			var ev Applied
 			for _, task := range fx.Apply {
 				applied[task.Path] = task
-				ev.Results = append(ev.Results, Result{Task: task, Outcome: Done, Kept: task.Keep != nil, Look: signature.Look{Path: task.Path, Sig: task.Target,
-					Mark: signature.StatMark{Ino: 8, CTime: 1, Looked: int64(time.Hour), Links: 2}}})
+				ev.Results = append(ev.Results, ApplyResult{Task: task, Outcome: Done, Kept: task.Keep != nil, Found: signature.Inspection{Path: task.Path, Sig: task.Target,
+					Stat: signature.Stat{Ino: 8, CTime: 1, Inspected: int64(time.Hour), Links: 2}}})
 			}
 			next = c.Step(now, ev)
 		}
@@ -85,7 +85,7 @@ func TestSpoilt(t *testing.T) {
 		if task.Expect.Hash != bad.Hash || task.Keep == nil || task.Target.Hash != good.Hash {
 			t.Errorf("%s: %+v", p, task)
 		}
-		if r := c.get(p); !holdsFirst(c, r) || r.Shown.Hash != good.Hash {
+		if r := c.get(p); !holdsFirst(c, r) || r.OnDisk.Hash != good.Hash {
 			t.Errorf("%s: %+v", p, r)
 		}
 	}

@@ -9,32 +9,32 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A Standing is how a path stands with what is listed for it.
-type Standing uint8
+// A PathStatus is how a path stands with what is listed for it.
+type PathStatus uint8
 
-// From InOrder on they are worse and worse; what travels names them by these numbers.
+// From InSync on they are worse and worse; what travels names them by these numbers.
 const (
-	InOrder    Standing = iota // the disk shows what is shown first, as far as anybody has looked
-	InFlight                   // on its way, or about to be looked at
-	LeftOut                    // by the rules of this node
-	LocalOnly                  // changed here, and kept: receive-only, or in a unit that another holds, or may
-	Unkept                     // held, and the disk does not keep all of its attributes
-	Undecided                  // several versions are listed, and no verdict is made yet
-	HeldBack                   // by the brake, or its unit runs here
-	CannotLand                 // blocked, busy, or nobody has its content
-	Unreadable                 // it cannot be looked at
-	Disputed                   // another node that knows the same lists something else
-	LastStanding
+	InSync        PathStatus = iota // the disk shows what is shown first, as far as anybody has looked
+	InFlight                        // on its way, or about to be looked at
+	Ignored                         // by the rules of this node
+	LocalOnly                       // changed here, and kept: receive-only, or in a unit that another holds, or may
+	XattrsDropped                   // held, and the disk does not keep all of its attributes
+	Undecided                       // several versions are listed, and no verdict is made yet
+	Deferred                        // by the brake, or its unit runs here
+	CannotApply                     // blocked, busy, or nobody has its content
+	Unreadable                      // it cannot be looked at
+	Disputed                        // another node that knows the same lists something else
+	LastPathStatus
 )
 
-// StandingOf tells how a path stands, and for people why.
-func (c *Core) StandingOf(now time.Time, p signature.Path) (Standing, string) {
+// StatusOf tells how a path stands, and for people why.
+func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 	r := c.get(p)
 	if d, ok := c.disputes[p]; ok {
 		return Disputed, d.Text
 	}
 	if c.ignored(r) {
-		return LeftOut, "ignored there"
+		return Ignored, "ignored there"
 	}
 	if s, ok := c.retry[p]; ok && (s.tries > 1 || s.kind == Blocked) {
 		why := s.why
@@ -42,7 +42,7 @@ func (c *Core) StandingOf(now time.Time, p signature.Path) (Standing, string) {
 			why += ": " + s.err.Error()
 		}
 		if s.own() {
-			return LeftOut, why
+			return Ignored, why
 		}
 		if s.kind == Busy { // some program writes it: it gets on by itself
 			return InFlight, why
@@ -50,7 +50,7 @@ func (c *Core) StandingOf(now time.Time, p signature.Path) (Standing, string) {
 		if s.look {
 			return Unreadable, why
 		}
-		return CannotLand, why
+		return CannotApply, why
 	}
 	d := c.pending.all[p]
 	switch {
@@ -58,14 +58,14 @@ func (c *Core) StandingOf(now time.Time, p signature.Path) (Standing, string) {
 		return InFlight, "its unit " + waitsForPoint
 	case d != nil && c.barred[p]:
 		why, _ := c.shut(p)
-		return HeldBack, "its unit " + why
+		return Deferred, "its unit " + why
 	case d != nil && c.brake.aside[p] && c.brake.pulled():
-		return HeldBack, "a deletion, by the brake"
-	case len(distinct(r.Listed)) > 1:
+		return Deferred, "a deletion, by the brake"
+	case len(distinct(r.Versions)) > 1:
 		return Undecided, ""
 	case d != nil:
 		if _, _, is := c.missing(now, p); is { // not at once: what is written through a mapping there is listed only after a while
-			return CannotLand, "no connected node has its content"
+			return CannotApply, "no connected node has its content"
 		}
 		return InFlight, "listed, and not landed yet"
 	case c.applying[p], c.looking[p] > 0, c.dirty.has(p), c.moves(p):
@@ -75,9 +75,9 @@ func (c *Core) StandingOf(now time.Time, p signature.Path) (Standing, string) {
 	case c.unbornAt(p):
 		return LocalOnly, "found there, and not known yet whether that node may change it"
 	case c.lacking[p]:
-		return Unkept, "the disk there does not keep all of its attributes"
+		return XattrsDropped, "the disk there does not keep all of its attributes"
 	}
-	return InOrder, ""
+	return InSync, ""
 }
 
 // unbornAt tells whether something stands at p of which no version may be made yet.
@@ -93,11 +93,11 @@ func (c *Core) moves(p signature.Path) bool {
 	return gone || moving
 }
 
-// Odd names paths that may stand otherwise than in order, at most max of them, those
+// OutOfSync names paths that may stand otherwise than in order, at most max of them, those
 // that are on their way after all others, and asked again the same. Paths left out by the
 // rules are not among them. keep says which are of interest; the second result tells
 // whether there are more.
-func (c *Core) Odd(max int, keep func(signature.Path) bool) (paths []signature.Path, more bool) {
+func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signature.Path, more bool) {
 	some := map[signature.Path]bool{}
 	for _, all := range []iter.Seq[signature.Path]{
 		maps.Keys(c.disputes), maps.Keys(c.retry), maps.Keys(c.conflicts), maps.Keys(c.barred), maps.Keys(c.brake.aside),

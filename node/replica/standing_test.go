@@ -19,9 +19,9 @@ func TestStanding(t *testing.T) {
 	file := func(s string) signature.Signature {
 		return signature.Signature{Type: signature.File, Size: 1, Hash: hashOf(s)}
 	}
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755}}
-	c.Step(now, Gates{Shut: map[string]string{"shut": "runs here"}})
-	c.Step(now, PeerUp{ID: other.Node, Landed: signature.Knowledge{other: 9}})
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
+	c.Step(now, BlockUnits{Reasons: map[string]string{"shut": "runs here"}})
+	c.Step(now, PeerUp{ID: other.Node, Applied: signature.VersionVector{other: 9}})
 	fx := c.Step(now, cutOf(6, map[signature.Path]signature.Version{
 		"here": othersVersion(1, folder), "shut": othersVersion(2, folder), "left": othersVersion(3, file("left")),
 		"comes": othersVersion(4, file("comes")), "nowhere": othersVersion(5, file("nowhere")),
@@ -38,27 +38,27 @@ func TestStanding(t *testing.T) {
 	}
 	c.Step(now, Hinted{Paths: []signature.Path{"new"}})
 	for p, want := range map[signature.Path]struct {
-		standing Standing
+		standing PathStatus
 		why      string
 	}{
-		"here": {InOrder, ""}, "shut": {HeldBack, "runs here"}, "left": {LeftOut, "ignored"}, "comes": {InFlight, "not landed"},
-		"nowhere": {InFlight, "not landed"}, "new": {InFlight, "looked at"}, "never heard of": {InOrder, ""},
+		"here": {InSync, ""}, "shut": {Deferred, "runs here"}, "left": {Ignored, "ignored"}, "comes": {InFlight, "not landed"},
+		"nowhere": {InFlight, "not landed"}, "new": {InFlight, "looked at"}, "never heard of": {InSync, ""},
 	} {
-		got, why := c.StandingOf(now, p)
+		got, why := c.StatusOf(now, p)
 		if got != want.standing || !strings.Contains(why, want.why) {
 			t.Errorf("%s: %d (%s), want %d (%s)", p, got, why, want.standing, want.why)
 		}
 	}
 	all := func(signature.Path) bool { return true }
-	if odd, more := c.Odd(10, all); more || !slices.Equal(odd, []signature.Path{"comes", "nowhere", "shut"}) {
+	if odd, more := c.OutOfSync(10, all); more || !slices.Equal(odd, []signature.Path{"comes", "nowhere", "shut"}) {
 		t.Errorf("odd: %q, more %v", odd, more)
 	}
 	for range 20 { // the same two each time
-		if odd, more := c.Odd(2, all); !more || !slices.Equal(odd, []signature.Path{"comes", "shut"}) {
+		if odd, more := c.OutOfSync(2, all); !more || !slices.Equal(odd, []signature.Path{"comes", "shut"}) {
 			t.Fatalf("odd, two at the most: %q, more %v", odd, more)
 		}
 	}
-	if odd, _ := c.Odd(10, func(p signature.Path) bool { return p == "comes" }); len(odd) != 1 {
+	if odd, _ := c.OutOfSync(10, func(p signature.Path) bool { return p == "comes" }); len(odd) != 1 {
 		t.Errorf("odd, beneath: %q", odd)
 	}
 }

@@ -13,10 +13,10 @@ import (
 var other = signature.Actor{Node: signature.NodeID{2}, Incarnation: 1}
 
 // cutOf is a cut of another node's versions: those of the map, in order of their seq.
-func cutOf(known uint64, listed map[signature.Path]signature.Version) CutIn {
-	ev := CutIn{From: other.Node, Cut: Cut{Knowledge: signature.Knowledge{other: known}}}
+func cutOf(known uint64, listed map[signature.Path]signature.Version) ChangesetIn {
+	ev := ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: known}}}
 	for p, v := range listed {
-		ev.Cut.Listings = append(ev.Cut.Listings, signature.Listing{Path: p, Versions: []signature.Version{v}})
+		ev.Changeset.Paths = append(ev.Changeset.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{v}})
 	}
 	return ev
 }
@@ -32,8 +32,8 @@ func carryOut(c *Core, now time.Time, fx Effects) map[signature.Path]bool {
 		var ev Applied
 		for i, task := range fx.Apply {
 			did[task.Path] = true
-			m := signature.StatMark{Ino: uint64(100 + i), CTime: 1, Looked: int64(time.Hour), Links: 1}
-			ev.Results = append(ev.Results, Result{Task: task, Outcome: Done, Look: signature.Look{Path: task.Path, Sig: task.Target, Mark: m}})
+			m := signature.Stat{Ino: uint64(100 + i), CTime: 1, Inspected: int64(time.Hour), Links: 1}
+			ev.Results = append(ev.Results, ApplyResult{Task: task, Outcome: Done, Found: signature.Inspection{Path: task.Path, Sig: task.Target, Stat: m}})
 		}
 		fx = c.Step(now, ev)
 	}
@@ -45,7 +45,7 @@ func carryOut(c *Core, now time.Time, fx Effects) map[signature.Path]bool {
 func TestReceiveOnlyFolderComesBack(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, ReceiveOnly: true}, index.NewMemory(), Start{})
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
 	link := signature.Signature{Type: signature.Symlink, Target: "one"}
 	c.Step(now, PeerUp{ID: other.Node})
 	fx := c.Step(now, cutOf(3, map[signature.Path]signature.Version{"d": othersVersion(1, folder), "d/e": othersVersion(2, folder), "d/e/l": othersVersion(3, link)}))
@@ -54,11 +54,11 @@ func TestReceiveOnlyFolderComesBack(t *testing.T) {
 	}
 	fx = c.Step(now, Hinted{Paths: []signature.Path{"d"}})
 	for range 10 { // until the look that counts
-		var ev Looked
-		for _, task := range fx.Looks {
-			ev.Looks = append(ev.Looks, Seen{Task: task, Look: signature.Look{Path: task.Path, Sig: signature.Signature{Type: signature.Absent}}})
+		var ev Inspected
+		for _, task := range fx.Inspect {
+			ev.Results = append(ev.Results, InspectResult{Task: task, Found: signature.Inspection{Path: task.Path, Sig: signature.Signature{Type: signature.Absent}}})
 		}
-		if fx = c.Step(now, ev); len(fx.Looks) == 0 && !fx.Wake.IsZero() {
+		if fx = c.Step(now, ev); len(fx.Inspect) == 0 && !fx.Wake.IsZero() {
 			now = fx.Wake
 			fx = c.Step(now, Tick{})
 		}
@@ -82,11 +82,11 @@ func TestIgnoredIsNotStuck(t *testing.T) {
 		Ignored: func(signature.Path, bool) bool { return ignored }}, index.NewMemory(), Start{})
 	c.Step(now, PeerUp{ID: other.Node})
 	fx := c.Step(now, cutOf(1, map[signature.Path]signature.Version{"l": othersVersion(1, signature.Signature{Type: signature.Symlink, Target: "x"})}))
-	c.Step(now, Applied{Results: []Result{{Task: fx.Apply[0], Outcome: Blocked, Err: errors.New("immutable")}}})
+	c.Step(now, Applied{Results: []ApplyResult{{Task: fx.Apply[0], Outcome: Blocked, Err: errors.New("immutable")}}})
 	fx = c.Step(now, Hinted{Paths: []signature.Path{"secret"}})
-	var ev Looked
-	for _, task := range fx.Looks {
-		ev.Looks = append(ev.Looks, Seen{Task: task, Look: signature.Look{Path: task.Path, Err: errors.New("denied")}})
+	var ev Inspected
+	for _, task := range fx.Inspect {
+		ev.Results = append(ev.Results, InspectResult{Task: task, Found: signature.Inspection{Path: task.Path, Err: errors.New("denied")}})
 	}
 	c.Step(now, ev)
 	if got := c.Stuck(10); len(got) != 2 {
@@ -111,13 +111,13 @@ func TestCTimeAhead(t *testing.T) {
 		at, looks := now, 0
 		fx := c.Step(at, Hinted{Paths: []signature.Path{"l"}})
 		for range 20 {
-			var ev Looked
-			for _, task := range fx.Looks {
+			var ev Inspected
+			for _, task := range fx.Inspect {
 				looks++
-				m := signature.StatMark{CTime: at.Add(tt.ctime).UnixNano(), Looked: at.UnixNano(), Ino: 7, Links: 1}
-				ev.Looks = append(ev.Looks, Seen{Task: task, Look: signature.Look{Path: task.Path, Sig: signature.Signature{Type: signature.Symlink, Target: "x"}, Mark: m}})
+				m := signature.Stat{CTime: at.Add(tt.ctime).UnixNano(), Inspected: at.UnixNano(), Ino: 7, Links: 1}
+				ev.Results = append(ev.Results, InspectResult{Task: task, Found: signature.Inspection{Path: task.Path, Sig: signature.Signature{Type: signature.Symlink, Target: "x"}, Stat: m}})
 			}
-			if len(ev.Looks) > 0 {
+			if len(ev.Results) > 0 {
 				c.Step(at, ev)
 			}
 			at = at.Add(100 * time.Millisecond)
@@ -156,19 +156,19 @@ func TestMountIsNotStuck(t *testing.T) {
 	mounted := fmt.Errorf("look at up: %w", signature.ErrMount)
 	for range 3 {
 		fx := c.Step(now, Hinted{Paths: []signature.Path{"up"}})
-		c.Step(now, Looked{Looks: []Seen{{Task: fx.Looks[0], Look: signature.Look{Path: "up", Err: mounted}}}})
+		c.Step(now, Inspected{Results: []InspectResult{{Task: fx.Inspect[0], Found: signature.Inspection{Path: "up", Err: mounted}}}})
 		now = now.Add(time.Minute)
 	}
 	if got := c.Stuck(10); len(got) != 0 {
 		t.Errorf("stuck: %+v", got)
 	}
-	if s, _ := c.StandingOf(now, "up"); s != LeftOut {
+	if s, _ := c.StatusOf(now, "up"); s != Ignored {
 		t.Errorf("standing %d", s)
 	}
 	c = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, index.NewMemory(), Start{})
 	c.Step(now, PeerUp{ID: other.Node})
 	fx := c.Step(now, cutOf(1, map[signature.Path]signature.Version{"up": othersVersion(1, signature.Signature{Type: signature.Symlink, Target: "x"})}))
-	c.Step(now, Applied{Results: []Result{{Task: fx.Apply[0], Outcome: Blocked, Err: mounted}}})
+	c.Step(now, Applied{Results: []ApplyResult{{Task: fx.Apply[0], Outcome: Blocked, Err: mounted}}})
 	if got := c.Stuck(10); len(got) != 1 {
 		t.Errorf("stuck: %+v", got)
 	}

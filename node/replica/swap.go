@@ -28,10 +28,10 @@ type SwapTask struct {
 	// its own folder. None: the unit shall be gone. Name is a path of the live tree, of
 	// FromLink one of an earlier task. Expect, Mark and Keep say nothing.
 	Tasks   []ApplyTask
-	Line    signature.Dot
+	Branch  signature.Dot
 	Verdict signature.Verdict
 	gone    []ApplyTask // what it shows now and shall not
-	point   Moment      // that Tasks are, if they are one
+	point   PointID     // that Tasks are, if they are one
 }
 
 // Swapped answers an Effects.Swap.
@@ -39,7 +39,7 @@ type Swapped struct {
 	Task SwapTask
 	// Done: the folders have changed places. Looks has a look at each of the tasks since.
 	Done  bool
-	Looks []signature.Look
+	Found []signature.Inspection
 	// NoContent: whose contents were not where they should be. Spent: whose were taken out
 	// of staging, though nothing was exchanged.
 	NoContent, Spent []signature.Path
@@ -70,7 +70,7 @@ func (c *Core) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) 
 			return
 		}
 		differs = true
-		facts = facts && d.typ == signature.Folder && c.get(p).Shown.Type == signature.Folder
+		facts = facts && d.typ == signature.Folder && c.get(p).OnDisk.Type == signature.Folder
 		if d.content && !d.same && !c.isStaged(p, d) && !c.here(p, d) && len(c.linked[d.group]) == 0 && !c.serves(p, c.staged[p].of) {
 			return // it is being fetched
 		}
@@ -83,14 +83,14 @@ func (c *Core) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) 
 	if follows.swapsByPoint() && (follows.stays || !c.listsPoint(follows)) {
 		return // the variant that stands here is of one moment, and so shall the next one be
 	}
-	task := SwapTask{Unit: u.name, Line: u.line, Verdict: u.verdict}
+	task := SwapTask{Unit: u.name, Branch: u.line, Verdict: u.verdict}
 	groups := map[signature.Dot]int{}
 	for _, r := range c.recordsOf(u.name) {
 		t, ok := c.targetOf(r)
 		if !ok || c.ignored(r) {
 			continue
 		}
-		a := ApplyTask{Path: r.Path, Version: t.Version, Form: t.Form, Target: t.Sig, Expect: r.Shown, Mark: r.Mark}
+		a := ApplyTask{Path: r.Path, Version: t.Version, Form: t.Form, Target: t.Sig, Expect: r.OnDisk, Stat: r.Stat}
 		if !t.Sig.Exists() {
 			task.gone = append(task.gone, a)
 			continue
@@ -106,7 +106,7 @@ func (c *Core) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) 
 	}
 	for _, a := range slices.Concat(task.Tasks, task.gone) {
 		a.Keep = keeps(c.get(a.Path), target{a.Version, a.Form, a.Target})
-		fx.Ledger = append(fx.Ledger, a.entry())
+		fx.Journal = append(fx.Journal, a.entry())
 		c.applying[a.Path] = true
 		fx.Cleared = slices.DeleteFunc(fx.Cleared, func(p signature.Path) bool { return p == a.Path })
 	}
@@ -129,7 +129,7 @@ func (c *Core) SwapsAgain(now time.Time, name string) bool {
 // bare tells whether nothing of a unit stands on this disk: then no variant can be mixed
 // with another, and what is listed lands path by path.
 func (c *Core) bare(name string) bool {
-	return !c.unseen.is && !slices.ContainsFunc(c.recordsOf(name), func(r signature.Record) bool { return r.Shown.Exists() })
+	return !c.unseen.is && !slices.ContainsFunc(c.recordsOf(name), func(r signature.Record) bool { return r.OnDisk.Exists() })
 }
 
 // An instant is what the winner showed at a path when its content was asked for. What runs
@@ -175,14 +175,14 @@ func (c *Core) swapContent(a *ApplyTask, r signature.Record, t target, before []
 		a.Source, a.Staged = FromStaging, s.Staged
 		return true
 	}
-	if !c.noLocal[r.Path] && r.Shown.SameContent(t.Sig) {
+	if !c.noLocal[r.Path] && r.OnDisk.SameContent(t.Sig) {
 		a.Source, a.Name = FromCopy, r.Path
 		return true
 	}
 	found := false
 	if !c.noLocal[r.Path] {
 		c.ix.ByHash(t.Sig.Hash, func(q signature.Path) bool {
-			if qr := c.get(q); q != r.Path && qr.Shown.Type == signature.File && qr.Held.Form == signature.Plain {
+			if qr := c.get(q); q != r.Path && qr.OnDisk.Type == signature.File && qr.Applied.Form == signature.Plain {
 				a.Source, a.Name, found = FromCopy, q, true
 			}
 			return !found
@@ -214,7 +214,7 @@ func (c *Core) swapped(now time.Time, ev Swapped, fx *Effects) {
 	}
 	if !ev.Done {
 		u.rest = min(max(2*u.rest, swapAgain), swapAgainMost)
-		if ev.Task.Line != u.line { // another has won meanwhile
+		if ev.Task.Branch != u.line { // another has won meanwhile
 			u.rest = swapAgain
 		}
 		u.retry, u.why = now.Add(u.rest), "not done"
@@ -223,9 +223,9 @@ func (c *Core) swapped(now time.Time, ev Swapped, fx *Effects) {
 		}
 		for _, p := range ev.NoContent {
 			u.retry, u.why = now.Add(lookRest), ""
-			if r := c.get(p); r.Shown.Type == signature.File {
+			if r := c.get(p); r.OnDisk.Type == signature.File {
 				c.dirty.by(p, time.Time{}) // it may show something else by now
-				if t, ok := c.targetOf(r); ok && r.Shown.SameContent(t.Sig) {
+				if t, ok := c.targetOf(r); ok && r.OnDisk.SameContent(t.Sig) {
 					continue
 				}
 			}
@@ -238,26 +238,26 @@ func (c *Core) swapped(now time.Time, ev Swapped, fx *Effects) {
 		return
 	}
 	for i, t := range ev.Task.Tasks {
-		c.applied(now, Result{Task: t, Look: ev.Looks[i], Unkept: ev.Looks[i].Sig.Xattrs != t.Target.Xattrs})
+		c.applied(now, ApplyResult{Task: t, Found: ev.Found[i], XattrsDropped: ev.Found[i].Sig.Xattrs != t.Target.Xattrs})
 	}
 	for _, t := range ev.Task.gone {
-		c.applied(now, Result{Task: t, Look: signature.Look{Path: t.Path, Sig: signature.Signature{Type: signature.Absent}}})
+		c.applied(now, ApplyResult{Task: t, Found: signature.Inspection{Path: t.Path, Sig: signature.Signature{Type: signature.Absent}}})
 	}
 	c.count.Swaps++
 	if follows := c.points.units[u.name]; follows != nil && follows.Follows {
 		c.reached(follows, ev.Task.point, fx)
 	}
-	if ev.Task.Line == u.line { // else another has won meanwhile
+	if ev.Task.Branch == u.line { // else another has won meanwhile
 		c.endSwap(u, fx)
 	}
 }
 
 // unversioned takes in what a user has made of a path whose unit is about to be replaced.
-func (c *Core) unversioned(r signature.Record, l signature.Look) {
-	c.leftInode(r.Path, r.Mark, l.Mark)
-	r.Held, r.Shown, r.Mark = signature.Held{Form: signature.Plain}, l.Sig, l.Mark
+func (c *Core) unversioned(r signature.Record, l signature.Inspection) {
+	c.leftInode(r.Path, r.Stat, l.Stat)
+	r.Applied, r.OnDisk, r.Stat = signature.Applied{Form: signature.Plain}, l.Sig, l.Stat
 	if !l.Sig.Exists() {
-		r.Held, r.Mark = signature.Held{}, signature.StatMark{}
+		r.Applied, r.Stat = signature.Applied{}, signature.Stat{}
 	}
 	c.put(r)
 }

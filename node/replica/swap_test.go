@@ -15,7 +15,7 @@ func lost(t *testing.T) *bench {
 	b := apart(t)
 	b.step(theirs(true))
 	ev := line(9)
-	ev.Cut.Knowledge[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
+	ev.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
 	b.fetch = nil
 	b.step(ev)
 	if b.fetch == nil {
@@ -54,8 +54,8 @@ func (b *bench) refused(first SwapTask, d time.Duration, spent ...signature.Path
 					then = append(then, Fetched{Batch: f.Batch, Items: []FetchedItem{{FetchItem: it, Outcome: Got}}})
 				}
 			}
-			for _, task := range fx.Looks {
-				then = append(then, Looked{Looks: []Seen{{Task: task, Look: b.look(task.Path, task.Shown, task.Mark)}}})
+			for _, task := range fx.Inspect {
+				then = append(then, Inspected{Results: []InspectResult{{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)}}})
 			}
 		}
 		b.now = b.now.Add(100 * time.Millisecond)
@@ -111,8 +111,8 @@ func TestWinnerWritesOn_I9(t *testing.T) {
 	b := lost(t)
 	first := *b.fetch
 	later := cutOf(11, map[signature.Path]signature.Version{"c/g": othersVersion(11, file("written on", 0o644))})
-	later.Cut.Units = line(9).Cut.Units
-	later.Cut.Units[0].Whole = false
+	later.Changeset.Units = line(9).Changeset.Units
+	later.Changeset.Units[0].Whole = false
 	b.step(later)
 	fx := b.Step(b.now, Fetched{Batch: first.Batch, Items: []FetchedItem{{FetchItem: first.Items[0], Outcome: Got}}})
 	if len(fx.Swap) != 1 {
@@ -124,13 +124,13 @@ func TestWinnerWritesOn_I9(t *testing.T) {
 			t.Errorf("c/g is made as %+v", task)
 		}
 		b.put(task.Path, task.Target, 40, 1)
-		done.Looks = append(done.Looks, b.look(task.Path, signature.Signature{}, signature.StatMark{}))
+		done.Found = append(done.Found, b.look(task.Path, signature.Signature{}, signature.Stat{}))
 	}
 	delete(b.disk, "c/f")
 	b.fetch = nil
 	b.step(done)
 	b.wait(time.Second)
-	if held := b.UnitHeld("c"); held != "" {
+	if held := b.SplitBlocks("c"); held != "" {
 		t.Errorf("held: %s", held)
 	}
 	if b.fetch == nil || b.fetch.Items[0].Hash != file("written on", 0o644).Hash {
@@ -144,9 +144,9 @@ func TestLoserWritesOn_I9(t *testing.T) {
 	first := b.fetch
 	b.Step(b.now, Fetched{Batch: first.Batch, Items: []FetchedItem{{FetchItem: first.Items[0], Outcome: NotHere}}})
 	fx := b.Step(b.now, Hinted{Paths: []signature.Path{"c/g"}})
-	var busy Looked
-	for _, task := range fx.Looks {
-		busy.Looks = append(busy.Looks, Seen{Task: task, Look: signature.Look{Path: task.Path}, Later: 20 * time.Second})
+	var busy Inspected
+	for _, task := range fx.Inspect {
+		busy.Results = append(busy.Results, InspectResult{Task: task, Found: signature.Inspection{Path: task.Path}, Later: 20 * time.Second})
 	}
 	b.Step(b.now, busy)
 	b.fetch = nil
@@ -164,16 +164,16 @@ func TestLookFromAnotherLine_I9(t *testing.T) {
 	during := func(b *bench, when string, ev Event) {
 		const late = "c/late"
 		b.put(late, file("of the line before", 0o644), 30, 1)
-		var found Looked
-		for _, task := range b.Step(b.now, Hinted{Paths: []signature.Path{late}}).Looks {
-			found.Looks = append(found.Looks, Seen{Task: task, Look: b.look(task.Path, task.Shown, task.Mark)})
+		var found Inspected
+		for _, task := range b.Step(b.now, Hinted{Paths: []signature.Path{late}}).Inspect {
+			found.Results = append(found.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
 		}
 		delete(b.disk, late)
 		b.Step(b.now, ev)
 		b.step(found)
 		b.wait(time.Second)
-		if r, ok := b.ix.Get(late); len(found.Looks) == 0 || ok || b.UnitHeld("c") != "" {
-			t.Errorf("%s: %d looks, held %q: %+v", when, len(found.Looks), b.UnitHeld("c"), r)
+		if r, ok := b.ix.Get(late); len(found.Results) == 0 || ok || b.SplitBlocks("c") != "" {
+			t.Errorf("%s: %d looks, held %q: %+v", when, len(found.Results), b.SplitBlocks("c"), r)
 		}
 	}
 
@@ -182,13 +182,13 @@ func TestLookFromAnotherLine_I9(t *testing.T) {
 	done := Swapped{Task: swap, Done: true}
 	for _, task := range swap.Tasks {
 		b.put(task.Path, task.Target, 40, 1)
-		done.Looks = append(done.Looks, b.look(task.Path, signature.Signature{}, signature.StatMark{}))
+		done.Found = append(done.Found, b.look(task.Path, signature.Signature{}, signature.Stat{}))
 	}
 	during(b, "displaced", done)
 
 	again := line(12)
-	again.Cut.Units[0].Verdict.Round = 2
-	again.Cut.Knowledge[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
+	again.Changeset.Units[0].Verdict.Round = 2
+	again.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
 	during(b, "held already", again)
 
 	b = apart(t)

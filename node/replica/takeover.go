@@ -44,7 +44,7 @@ func (t *takeover) of(p signature.Path) taking {
 }
 
 // belied looks for what no correct node says of units.
-func (c *Core) belied(cut Cut) *Notice {
+func (c *Core) belied(cut Changeset) *Notice {
 	if len(cut.Units) == 0 {
 		return nil
 	}
@@ -55,13 +55,13 @@ func (c *Core) belied(cut Cut) *Notice {
 		}
 	}
 	for _, s := range cut.Units {
-		if !cut.Knowledge.CoversAll(s.Dots()) {
+		if !cut.Known.CoversAll(s.Dots()) {
 			return &Notice{Kind: NoticeAlarm, Path: unitFolder(s.Name), Text: "peer tells of a unit what it does not know; nothing of it is taken in"}
 		}
 		if u := c.units[s.Name]; !marksOnly(s) && (u == nil || u.light()) {
 			full++
 		}
-		if !s.Line.IsZero() && !s.Whole && !c.knowledge.Covers(s.Line) {
+		if !s.Branch.IsZero() && !s.Whole && !c.knowledge.Covers(s.Branch) {
 			return &Notice{Kind: NoticeAlarm, Path: unitFolder(s.Name), Text: "peer lists a unit in a line that is new here, and not all of it; nothing of it is taken in"}
 		}
 	}
@@ -72,7 +72,7 @@ func (c *Core) belied(cut Cut) *Notice {
 }
 
 // takeUnits takes in what a cut says of units, before its listings.
-func (c *Core) takeUnits(now time.Time, cut Cut, fx *Effects) takeover {
+func (c *Core) takeUnits(now time.Time, cut Changeset, fx *Effects) takeover {
 	t := takeover{c: c}
 	if len(cut.Units)+len(c.units) == 0 {
 		return t
@@ -91,15 +91,15 @@ func (c *Core) takeUnits(now time.Time, cut Cut, fx *Effects) takeover {
 		u.remember(s.Decisions...)
 		later := u.laterTerms(s)
 		switch {
-		case s.Line == u.line:
+		case s.Branch == u.line:
 			t.how[s.Name] = merge
-			c.joinSplit(now, u, s, cut.Knowledge, fx)
-		case s.Line == u.verdict.Line && s.Whole:
+			c.joinSplit(now, u, s, cut.Known, fx)
+		case s.Branch == u.verdict.Branch && s.Whole:
 			t.how[s.Name] = adopt
 			t.whole[s.Name] = map[signature.Path][]signature.Version{}
 			clear(u.marks)
 			c.joinMarks(u, s)
-			u.line, u.swap, u.why = s.Line, true, ""
+			u.line, u.swap, u.why = s.Branch, true, ""
 			u.split = signature.Split{}
 			c.takeSplit(now, u, s.Split)
 		default:
@@ -126,7 +126,7 @@ func (c *Core) room(s signature.UnitState, fx *Effects) bool {
 	}
 	if !c.crowded {
 		c.crowded = true
-		fx.Notices = append(fx.Notices, Notice{Kind: NoticeMarks, Text: fmt.Sprintf("%d units are changed while nodes are lost: a split brain of any more is not seen, each path in them is decided by itself", maxUnits)})
+		fx.Notices = append(fx.Notices, Notice{Kind: NoticeTooManyUnits, Text: fmt.Sprintf("%d units are changed while nodes are lost: a split brain of any more is not seen, each path in them is decided by itself", maxUnits)})
 	}
 	return !marksOnly(s) && c.giveWay()
 }
@@ -149,8 +149,8 @@ func (c *Core) joinVerdict(now time.Time, u *splitUnit, v signature.Verdict) {
 	switch n := v.Compare(u.verdict); {
 	case n > 0 || n != 0 && withoutVerdictOrder:
 		u.asked, u.why, u.since, u.verdict = false, "", now, v
-	case n == 0 && u.verdict.Line.IsZero():
-		u.verdict.Line = v.Line
+	case n == 0 && u.verdict.Branch.IsZero():
+		u.verdict.Branch = v.Branch
 	}
 }
 
@@ -167,21 +167,21 @@ func (c *Core) noticeHold(u *splitUnit, before string, fx *Effects) {
 
 // joinSplit looks for a split between what is known here and what a cut brings, and
 // takes in what its sender knows of one.
-func (c *Core) joinSplit(now time.Time, u *splitUnit, s signature.UnitState, theirs signature.Knowledge, fx *Effects) {
+func (c *Core) joinSplit(now time.Time, u *splitUnit, s signature.UnitState, theirs signature.VersionVector, fx *Effects) {
 	c.takeSplit(now, u, s.Split)
 	var parties []signature.Party
 	for k, m := range u.marks {
 		if theirs[k.actor] >= m.seq {
 			continue
 		}
-		for _, o := range s.Marks {
-			if k.lost == o.Actor.Node && o.Lost == k.actor.Node && c.knowledge[o.Actor] < o.Seq {
+		for _, o := range s.Divergences {
+			if k.lost == o.Actor.Node && o.Unreachable == k.actor.Node && c.knowledge[o.Actor] < o.Seq {
 				parties = append(parties, signature.Party{Actor: k.actor, Base: theirs[k.actor]}, signature.Party{Actor: o.Actor, Base: c.knowledge[o.Actor]})
 			}
 		}
 	}
 	c.joinMarks(u, s)
-	if len(parties) == 0 || u.verdict.Round > 0 && (u.verdict.Line.IsZero() || u.line != u.verdict.Line) {
+	if len(parties) == 0 || u.verdict.Round > 0 && (u.verdict.Branch.IsZero() || u.line != u.verdict.Branch) {
 		return // where a verdict is not carried out yet it will do for these as well
 	}
 	c.findSplit(now, u, parties, fx)
@@ -196,7 +196,7 @@ func (c *Core) findSplit(now time.Time, u *splitUnit, parties []signature.Party,
 	if !slices.ContainsFunc(parties, func(p signature.Party) bool { return !known(p) }) {
 		return
 	}
-	c.takeSplit(now, u, signature.Split{Round: round, Parties: parties, Found: signature.Knowledge{c.cfg.Self: c.spend(fx)}})
+	c.takeSplit(now, u, signature.Split{Round: round, Parties: parties, Found: signature.VersionVector{c.cfg.Self: c.spend(fx)}})
 	c.count.Splits++
 }
 
@@ -228,15 +228,15 @@ func (c *Core) takeSplit(now time.Time, u *splitUnit, s signature.Split) {
 }
 
 func (c *Core) joinMarks(u *splitUnit, s signature.UnitState) {
-	for _, m := range s.Marks {
-		u.markAs(markKey{m.Actor, m.Lost}, markSeq{m.Seq, m.Told, m.Epoch, m.Alone})
+	for _, m := range s.Divergences {
+		u.markAs(markKey{m.Actor, m.Unreachable}, markSeq{m.Seq, m.Announced, m.Epoch, m.Alone})
 	}
 }
 
 // markAs leaves a mark, or moves it on. More than can be told are not remembered: of a
 // change without one there is no split, but a conflict.
 func (u *splitUnit) markAs(k markKey, m markSeq) {
-	if was, ok := u.marks[k]; ok || len(u.marks) < signature.MaxMarks {
+	if was, ok := u.marks[k]; ok || len(u.marks) < signature.MaxDivergences {
 		m.told = max(m.told, was.told)
 		if was.seq > m.seq {
 			m.seq, m.epoch = was.seq, was.epoch
@@ -247,7 +247,7 @@ func (u *splitUnit) markAs(k markKey, m markSeq) {
 }
 
 // put notes a listing of a unit that is to be adopted.
-func (t *takeover) put(l signature.Listing) {
+func (t *takeover) put(l signature.PathVersions) {
 	name, _ := t.c.cfg.Unit(l.Path)
 	t.whole[name][l.Path] = l.Versions
 }
@@ -263,7 +263,7 @@ func (t *takeover) finish(fx *Effects) {
 		}
 		for _, p := range slices.Sorted(maps.Keys(theirs)) {
 			r := t.c.get(p)
-			r.Listed = theirs[p]
+			r.Versions = theirs[p]
 			t.c.put(r)
 		}
 		t.c.relink(name)
@@ -278,8 +278,8 @@ func (c *Core) relink(name string) {
 		return
 	}
 	for _, r := range c.recordsOf(name) {
-		if t, ok := c.targetOf(r); ok && r.Shown.Linkable() && holds(r, t) && !c.linkedRight(r, t, r.Mark) {
-			r.Held.Version = butForLinks(t.Version)
+		if t, ok := c.targetOf(r); ok && r.OnDisk.Linkable() && holds(r, t) && !c.linkedRight(r, t, r.Stat) {
+			r.Applied.Version = butForLinks(t.Version)
 			c.put(r)
 		}
 	}
@@ -304,12 +304,12 @@ func (c *Core) recordsOf(name string) []signature.Record {
 
 // tellUnits adds to a cut what its receiver does not know of units, and the line of each
 // unit that it lists anything of.
-func (c *Core) tellUnits(cut *Cut, known signature.Knowledge) {
+func (c *Core) tellUnits(cut *Changeset, known signature.VersionVector) {
 	if len(c.units) == 0 {
 		return
 	}
-	listed, there := map[string]bool{}, make(map[signature.Path]bool, len(cut.Listings))
-	for _, l := range cut.Listings {
+	listed, there := map[string]bool{}, make(map[signature.Path]bool, len(cut.Paths))
+	for _, l := range cut.Paths {
 		there[l.Path] = true
 		if name, ok := c.cfg.Unit(l.Path); ok {
 			listed[name] = true
@@ -321,13 +321,13 @@ func (c *Core) tellUnits(cut *Cut, known signature.Knowledge) {
 		if withoutTelling {
 			s.Split = signature.Split{}
 		}
-		if u.empty() || known.CoversAll(s.Dots()) && (s.Line.IsZero() || !listed[name] && cut.Whole == nil) {
+		if u.empty() || known.CoversAll(s.Dots()) && (s.Branch.IsZero() || !listed[name] && cut.Whole == nil) {
 			continue
 		}
-		if s.Whole = !s.Line.IsZero() && !known.Covers(s.Line); s.Whole {
+		if s.Whole = !s.Branch.IsZero() && !known.Covers(s.Branch); s.Whole {
 			for _, r := range c.recordsOf(name) {
-				if len(r.Listed) > 0 && !there[r.Path] {
-					cut.Listings = append(cut.Listings, signature.Listing{Path: r.Path, Versions: r.Listed})
+				if len(r.Versions) > 0 && !there[r.Path] {
+					cut.Paths = append(cut.Paths, signature.PathVersions{Path: r.Path, Versions: r.Versions})
 				}
 			}
 		}

@@ -20,28 +20,28 @@ type target struct {
 // nothing implied, and nothing there.
 func (c *Core) targetOf(r signature.Record) (target, bool) {
 	if c.live[r.Path] == 0 || withoutImplied {
-		if len(r.Listed) == 0 {
-			if r.Held.Form != signature.Plain && r.Held.Form != signature.Implied || !r.Shown.Exists() {
+		if len(r.Versions) == 0 {
+			if r.Applied.Form != signature.Plain && r.Applied.Form != signature.Implied || !r.OnDisk.Exists() {
 				return target{}, false
 			}
 			return target{Form: signature.Plain, Sig: signature.Signature{Type: signature.Absent}}, true
 		}
-		v := r.Listed[0]
+		v := r.Versions[0]
 		return target{v, signature.Plain, v.Sig.Bare()}, true
 	}
-	for _, v := range r.Listed {
+	for _, v := range r.Versions {
 		if v.Sig.Type == signature.Folder {
 			return target{v, signature.Plain, v.Sig.Bare()}, true
 		}
 	}
 	t := target{Form: signature.Implied}
-	t.Sig = signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755}}
-	if len(r.Listed) > 0 {
-		t.Version = r.Listed[0]
+	t.Sig = signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
+	if len(r.Versions) > 0 {
+		t.Version = r.Versions[0]
 	}
-	for _, v := range r.Listed {
-		if v.Sig.Kept.Set && !withoutImpliedFacts {
-			t.Version, t.Sig.Facts = v, v.Sig.Kept.Facts
+	for _, v := range r.Versions {
+		if v.Sig.FormerFolder.Set && !withoutImpliedFacts {
+			t.Version, t.Sig.Metadata = v, v.Sig.FormerFolder.Metadata
 			break
 		}
 	}
@@ -52,16 +52,16 @@ func (c *Core) targetOf(r signature.Record) (target, bool) {
 // one, or by having replaced one.
 func tellsFacts(listed []signature.Version) bool {
 	return slices.ContainsFunc(listed, func(v signature.Version) bool {
-		return v.Sig.Type == signature.Folder || v.Sig.Kept.Set
+		return v.Sig.Type == signature.Folder || v.Sig.FormerFolder.Set
 	})
 }
 
 // holds tells whether the record's disk shows the target, in its form.
 func holds(r signature.Record, t target) bool {
 	if t.Version.Dot.IsZero() && t.Sig.Type == signature.Absent {
-		return !r.Shown.Exists()
+		return !r.OnDisk.Exists()
 	}
-	return (r.Held.Form == t.Form || withoutForm && r.Held.Form != signature.Nothing) && r.Held.Version.Dot == t.Version.Dot
+	return (r.Applied.Form == t.Form || withoutForm && r.Applied.Form != signature.Nothing) && r.Applied.Version.Dot == t.Version.Dot
 }
 
 // review works out again whether a path is pending, in conflict, or changed here
@@ -87,7 +87,7 @@ func (c *Core) review(p signature.Path) {
 		return
 	}
 	t, ok := c.targetOf(r)
-	if contested(r.Listed) {
+	if contested(r.Versions) {
 		if c.conflicts[p] == nil {
 			c.conflicts[p] = &conflict{}
 		}
@@ -97,11 +97,11 @@ func (c *Core) review(p signature.Path) {
 		delete(c.conflicts, p)
 	}
 	c.factless(p, ok && t.Form == signature.Implied && t.Version.Dot.IsZero() && !c.orphaned(r))
-	if r.Held.Form == signature.Local {
+	if r.Applied.Form == signature.Local {
 		if !ok || !spoiltAs(r, t) {
 			c.local[p] = true
 		}
-		if !ok || r.Held.Version.Dot == t.Version.Dot {
+		if !ok || r.Applied.Version.Dot == t.Version.Dot {
 			return
 		}
 	}
@@ -128,8 +128,8 @@ func (c *Core) forget(p signature.Path) {
 }
 
 func (c *Core) ignored(r signature.Record) bool {
-	folder := c.live[r.Path] > 0 || r.Shown.Type == signature.Folder
-	for _, v := range r.Listed {
+	folder := c.live[r.Path] > 0 || r.OnDisk.Type == signature.Folder
+	for _, v := range r.Versions {
 		folder = folder || v.Sig.Type == signature.Folder
 	}
 	return c.isUsed(r.Path) || c.cfg.Ignored(r.Path, folder)
@@ -138,7 +138,7 @@ func (c *Core) ignored(r signature.Record) bool {
 // leftOut tells whether a path need not be looked at. Patterns may hang on whether a
 // folder stands there: of what is not shown here yet, only a look tells.
 func (c *Core) leftOut(r signature.Record) bool {
-	if r.Shown.Exists() || c.live[r.Path] > 0 {
+	if r.OnDisk.Exists() || c.live[r.Path] > 0 {
 		return c.ignored(r)
 	}
 	return c.cfg.Ignored(r.Path, false) && c.cfg.Ignored(r.Path, true)
@@ -146,19 +146,19 @@ func (c *Core) leftOut(r signature.Record) bool {
 
 // wanted is what a look has found, as far as it is replicated: where a folder has come that
 // is ignored, nothing stands. What the rules have left out since it was shown stays as it is.
-func (c *Core) wanted(p signature.Path, l signature.Look) signature.Look {
+func (c *Core) wanted(p signature.Path, l signature.Inspection) signature.Inspection {
 	if l.Err != nil || l.Unchanged || !l.Sig.Exists() || !c.cfg.Ignored(p, l.Sig.Type == signature.Folder) {
 		return l
 	}
-	if r := c.get(p); r.Shown.Exists() && c.ignored(r) {
+	if r := c.get(p); r.OnDisk.Exists() && c.ignored(r) {
 		return l
 	}
-	return signature.Look{Path: p, Sig: signature.Signature{Type: signature.Absent}}
+	return signature.Inspection{Path: p, Sig: signature.Signature{Type: signature.Absent}}
 }
 
 // lacks tells whether the disk shows a held version without some of its attributes.
 func lacks(r signature.Record) bool {
-	return r.Held.Form == signature.Plain && r.Shown.Exists() && !r.Held.Version.Dot.IsZero() && r.Shown.Xattrs != r.Held.Version.Sig.Xattrs
+	return r.Applied.Form == signature.Plain && r.OnDisk.Exists() && !r.Applied.Version.Dot.IsZero() && r.OnDisk.Xattrs != r.Applied.Version.Sig.Xattrs
 }
 
 func (c *Core) rulesChanged() {
@@ -179,20 +179,20 @@ func (c *Core) rulesChanged() {
 // nobody who clears a folder of his own means those of all.
 func (c *Core) letBe(p signature.Path) {
 	if r := c.get(p); heldHere(r) && !letBe(r) && c.ignored(r) {
-		r.Mark.CTime, r.Mark.Looked = leftToUs, 0
+		r.Stat.CTime, r.Stat.Inspected = leftToUs, 0
 		c.put(r)
 	}
 }
 
 func heldHere(r signature.Record) bool {
-	return r.Shown.Exists() && r.Mark.Ino != 0 && (r.Held.Form == signature.Plain || r.Held.Form == signature.Implied)
+	return r.OnDisk.Exists() && r.Stat.Ino != 0 && (r.Applied.Form == signature.Plain || r.Applied.Form == signature.Implied)
 }
 
 // leftToUs is the ctime of what has been left out since it was last looked at. No file
 // system gives it, and a snapshot has 0.
 const leftToUs = -1
 
-func letBe(r signature.Record) bool { return heldHere(r) && r.Mark.CTime == leftToUs }
+func letBe(r signature.Record) bool { return heldHere(r) && r.Stat.CTime == leftToUs }
 
 // comesAgain takes in that what was left out was removed here meanwhile, with all beneath.
 func (c *Core) comesAgain(r signature.Record, fx *Effects) {
@@ -200,7 +200,7 @@ func (c *Core) comesAgain(r signature.Record, fx *Effects) {
 		c.dirty.by(b.Path, time.Time{})
 		return true
 	})
-	r.Held, r.Shown, r.Mark = signature.Held{}, signature.Signature{}, signature.StatMark{}
+	r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{}
 	c.put(r)
 	fx.Save = true
 }

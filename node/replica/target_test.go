@@ -12,17 +12,17 @@ func TestTarget(t *testing.T) {
 	version := func(seq uint64, s signature.Signature) signature.Version {
 		return signature.Version{Dot: signature.Dot{Actor: signature.Actor{Node: signature.NodeID{1}}, Seq: seq}, Stamp: int64(seq), Sig: s}
 	}
-	facts := signature.Facts{Mode: 0o700, MTime: 7}
-	kept := signature.Kept{Set: true, Facts: facts}
-	older := signature.Kept{Set: true, Facts: signature.Facts{Mode: 0o711, MTime: 6}}
+	facts := signature.Metadata{Mode: 0o700, MTime: 7}
+	kept := signature.FormerFolder{Set: true, Metadata: facts}
+	older := signature.FormerFolder{Set: true, Metadata: signature.Metadata{Mode: 0o711, MTime: 6}}
 	file := signature.Signature{Type: signature.File, Size: 1, Hash: hashOf("x")}
 	fileOver := file
-	fileOver.Kept = kept
-	folder := signature.Signature{Type: signature.Folder, Facts: facts}
+	fileOver.FormerFolder = kept
+	folder := signature.Signature{Type: signature.Folder, Metadata: facts}
 	gone := signature.Signature{Type: signature.Absent}
-	goneFolder := signature.Signature{Type: signature.Absent, Kept: kept}
-	goneEarlier := signature.Signature{Type: signature.Absent, Kept: older}
-	made := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755}}
+	goneFolder := signature.Signature{Type: signature.Absent, FormerFolder: kept}
+	goneEarlier := signature.Signature{Type: signature.Absent, FormerFolder: older}
+	made := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
 	for name, tt := range map[string]struct {
 		listed []signature.Version // greatest first
 		child  bool                // something beneath is alive
@@ -46,10 +46,10 @@ func TestTarget(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ix := index.NewMemory()
 			if len(tt.listed) > 0 {
-				ix.Put(signature.Record{Path: "d", Listed: tt.listed})
+				ix.Put(signature.Record{Path: "d", Versions: tt.listed})
 			}
 			if tt.child {
-				ix.Put(signature.Record{Path: "d/e/f", Listed: []signature.Version{version(9, file)}})
+				ix.Put(signature.Record{Path: "d/e/f", Versions: []signature.Version{version(9, file)}})
 			}
 			c := New(Config{}, ix, Start{})
 			got, ok := c.targetOf(c.get("d"))

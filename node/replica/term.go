@@ -69,7 +69,7 @@ func (c *Core) termBegun(now time.Time, ev TermBegun, fx *Effects) {
 		return
 	}
 	before := u.held()
-	c.takeSplit(now, u, signature.Split{Round: u.verdict.Round + 1, Parties: []signature.Party{{Actor: c.cfg.Self}}, Found: signature.Knowledge{c.cfg.Self: c.spend(fx)}})
+	c.takeSplit(now, u, signature.Split{Round: u.verdict.Round + 1, Parties: []signature.Party{{Actor: c.cfg.Self}}, Found: signature.VersionVector{c.cfg.Self: c.spend(fx)}})
 	c.decided(now, Decided{Unit: ev.Unit, Case: caseOfSplit(u), Winner: c.cfg.Self.Node, Why: "it was not taken over, and goes on here"}, fx)
 	c.noticeHold(u, before, fx)
 }
@@ -109,7 +109,7 @@ func (c *Core) partUnlanded(now time.Time, name string, fx *Effects) {
 	authors := map[signature.Actor]bool{}
 	for p, d := range c.pending.all {
 		of, ok := c.cfg.Unit(p)
-		facts := d.typ == signature.Folder && c.get(p).Shown.Type == signature.Folder
+		facts := d.typ == signature.Folder && c.get(p).OnDisk.Type == signature.Folder
 		if ok && of == name && !d.same && !facts && !c.stuck(p) {
 			authors[d.dot.Actor] = true
 		}
@@ -252,7 +252,7 @@ func (c *Core) overstayed(now time.Time, p signature.Path, fx *Effects) {
 // apart finds a split between what has just been changed here and what others did that left
 // such marks.
 func (c *Core) apart(now time.Time, u *splitUnit, such func(markKey, markSeq) bool, fx *Effects) {
-	if u.undecided() || u.verdict.Round > 0 && (u.verdict.Line.IsZero() || u.line != u.verdict.Line) {
+	if u.undecided() || u.verdict.Round > 0 && (u.verdict.Branch.IsZero() || u.line != u.verdict.Branch) {
 		return
 	}
 	base := map[signature.Actor]uint64{}
@@ -271,7 +271,7 @@ func (c *Core) apart(now time.Time, u *splitUnit, such func(markKey, markSeq) bo
 		parties = append(parties, signature.Party{Actor: a, Base: seq})
 	}
 	before := u.held()
-	c.takeSplit(now, u, signature.Split{Round: u.verdict.Round + 1, Parties: parties, Found: signature.Knowledge{c.cfg.Self: c.spend(fx)}})
+	c.takeSplit(now, u, signature.Split{Round: u.verdict.Round + 1, Parties: parties, Found: signature.VersionVector{c.cfg.Self: c.spend(fx)}})
 	c.count.Splits++
 	c.noticeHold(u, before, fx)
 }
@@ -279,28 +279,28 @@ func (c *Core) apart(now time.Time, u *splitUnit, such func(markKey, markSeq) bo
 // laterTerms returns the marks, of those known here and those in a cut, of terms that the
 // verdict has left out: they are later than all that its maker knew of and than all in its
 // line, and were not in that. Of a term without a majority nobody can say that it was later.
-func (u *splitUnit) laterTerms(s signature.UnitState) (later []signature.UnitMark) {
+func (u *splitUnit) laterTerms(s signature.UnitState) (later []signature.Divergence) {
 	v := u.verdict
-	if v.Round == 0 || !v.Line.IsZero() && u.line == v.Line && s.Line == v.Line || withoutOverturning {
+	if v.Round == 0 || !v.Branch.IsZero() && u.line == v.Branch && s.Branch == v.Branch || withoutOverturning {
 		return nil
 	}
 	epoch := v.Epoch
 	for _, side := range []signature.UnitState{u.state(), s} {
-		for _, m := range side.Marks {
-			if !v.Line.IsZero() && side.Line == v.Line {
+		for _, m := range side.Divergences {
+			if !v.Branch.IsZero() && side.Branch == v.Branch {
 				epoch = max(epoch, m.Epoch)
 			} else if !m.Alone {
 				later = append(later, m)
 			}
 		}
 	}
-	return slices.DeleteFunc(later, func(m signature.UnitMark) bool { return m.Epoch <= epoch })
+	return slices.DeleteFunc(later, func(m signature.Divergence) bool { return m.Epoch <= epoch })
 }
 
 // overturn finds a split where a verdict has left out such terms. The next one is for the
 // latest of them: so it rises from verdict to verdict, and this comes to an end.
-func (c *Core) overturn(now time.Time, u *splitUnit, later []signature.UnitMark, fx *Effects) {
-	c.joinMarks(u, signature.UnitState{Marks: later})
+func (c *Core) overturn(now time.Time, u *splitUnit, later []signature.Divergence, fx *Effects) {
+	c.joinMarks(u, signature.UnitState{Divergences: later})
 	var parties []signature.Party
 	for _, m := range later {
 		parties = append(parties, signature.Party{Actor: m.Actor, Base: m.Seq - 1})

@@ -24,12 +24,12 @@ func inTerm(t *testing.T, epoch uint64) *bench {
 
 // lateOf is a cut of the other node, which has changed c1/late in a term of that epoch, and
 // knows so much of ours.
-func lateOf(b *bench, epoch, known uint64) CutIn {
+func lateOf(b *bench, epoch, known uint64) ChangesetIn {
 	ev := cutOf(3, map[signature.Path]signature.Version{"c1/late": othersVersion(3, file("late", 0o644))})
 	if known > 0 {
-		ev.Cut.Knowledge[b.cfg.Self] = known
+		ev.Changeset.Known[b.cfg.Self] = known
 	}
-	ev.Cut.Units = []signature.UnitState{{Name: "c1", Marks: []signature.UnitMark{{Actor: other, Lost: b.cfg.Self.Node, Seq: 3, Told: 3, Epoch: epoch}}}}
+	ev.Changeset.Units = []signature.UnitState{{Name: "c1", Divergences: []signature.Divergence{{Actor: other, Unreachable: b.cfg.Self.Node, Seq: 3, Announced: 3, Epoch: epoch}}}}
 	return ev
 }
 
@@ -38,7 +38,7 @@ func lateOf(b *bench, epoch, known uint64) CutIn {
 func TestFormerHolderHasLost_I9(t *testing.T) {
 	b := inTerm(t, 7)
 	b.step(lateOf(b, 5, 0))
-	if b.UnitHeld("c1") == "" {
+	if b.SplitBlocks("c1") == "" {
 		t.Fatal("merged")
 	}
 	asked := 0
@@ -46,11 +46,11 @@ func TestFormerHolderHasLost_I9(t *testing.T) {
 		b.now = b.now.Add(100 * time.Millisecond)
 		asked += len(b.Step(b.now, Tick{}).Decide)
 	}
-	if held := b.UnitHeld("c1"); held != "" || asked > 0 {
+	if held := b.SplitBlocks("c1"); held != "" || asked > 0 {
 		t.Errorf("held: %q; a program was asked %d times", held, asked)
 	}
-	if r, _ := b.ix.Get("c1/late"); len(r.Listed) > 0 {
-		t.Errorf("listed: %+v", r.Listed)
+	if r, _ := b.ix.Get("c1/late"); len(r.Versions) > 0 {
+		t.Errorf("listed: %+v", r.Versions)
 	}
 }
 
@@ -63,8 +63,8 @@ func TestHeldTwice_I9(t *testing.T) {
 		b.now = b.now.Add(100 * time.Millisecond)
 		asked += len(b.Step(b.now, Tick{}).Decide)
 	}
-	if asked != 1 || b.UnitHeld("c1") == "" {
-		t.Errorf("held: %q; a program was asked %d times", b.UnitHeld("c1"), asked)
+	if asked != 1 || b.SplitBlocks("c1") == "" {
+		t.Errorf("held: %q; a program was asked %d times", b.SplitBlocks("c1"), asked)
 	}
 }
 
@@ -72,7 +72,7 @@ func TestHeldTwice_I9(t *testing.T) {
 func TestHandedOnIsNoSplit(t *testing.T) {
 	b := inTerm(t, 7)
 	b.step(lateOf(b, 8, b.Seq()))
-	if held := b.UnitHeld("c1"); held != "" {
+	if held := b.SplitBlocks("c1"); held != "" {
 		t.Errorf("held: %s", held)
 	}
 }
@@ -86,7 +86,7 @@ func TestFoundAfterTheTerm_I9(t *testing.T) {
 	b.put("c1/unseen", file("unseen", 0o644), 5, 1)
 	b.step(Hinted{Paths: []signature.Path{"c1/unseen"}})
 	b.wait(500 * time.Millisecond)
-	if b.UnitHeld("c1") == "" {
+	if b.SplitBlocks("c1") == "" {
 		t.Error("merged")
 	}
 }
@@ -95,10 +95,10 @@ func TestFoundAfterTheTerm_I9(t *testing.T) {
 func TestTermNamesWhoWasNeverMet_I9(t *testing.T) {
 	b := leasedBench(t)
 	never := signature.NodeID{9}
-	b.step(Lost{IDs: []signature.NodeID{never}})
+	b.step(Unreachable{IDs: []signature.NodeID{never}})
 	b.step(TermBegun{Unit: "c1", Epoch: 3})
 	for _, u := range b.Units() {
-		if slices.ContainsFunc(u.Marks, func(m signature.UnitMark) bool { return m.Lost == never && m.Epoch == 3 }) {
+		if slices.ContainsFunc(u.Divergences, func(m signature.Divergence) bool { return m.Unreachable == never && m.Epoch == 3 }) {
 			return
 		}
 	}
@@ -118,7 +118,7 @@ func TestAloneGoesOnFromWhatWasKnown(t *testing.T) {
 		b.put("c1/more", file("more", 0o644), 5, 1)
 		b.step(Hinted{Paths: []signature.Path{"c1/more"}})
 		b.wait(500 * time.Millisecond)
-		if held := b.UnitHeld("c1"); held != "" {
+		if held := b.SplitBlocks("c1"); held != "" {
 			t.Errorf("held before by epoch %d: %s", before, held)
 		}
 	}
@@ -129,10 +129,10 @@ func TestAloneGoesOnFromWhatWasKnown(t *testing.T) {
 func TestTermOfASplitIsNotForgotten_I8(t *testing.T) {
 	b := inTerm(t, 5)
 	ev := lateOf(b, 7, 0)
-	ev.Cut.Listings = nil // the new term has just begun
+	ev.Changeset.Paths = nil // the new term has just begun
 	b.step(ev)
-	all := b.Knowledge().Clone()
-	b.step(HeadIn{ID: other.Node, Known: all, Landed: all})
+	all := b.Known().Clone()
+	b.step(HeadIn{ID: other.Node, Known: all, Applied: all})
 	asked := 0
 	for range 20 {
 		b.now = b.now.Add(100 * time.Millisecond)
@@ -149,7 +149,7 @@ func TestTermHeldBegins_I9(t *testing.T) {
 	b := leasedBench(t)
 	b.step(Authorities{Unit: "c1", Is: Author, Held: true, Epoch: 7})
 	b.step(lateOf(b, 5, 0))
-	if b.UnitHeld("c1") == "" {
+	if b.SplitBlocks("c1") == "" {
 		t.Error("merged")
 	}
 }
@@ -164,8 +164,8 @@ func TestNotLandedIsApart_I9(t *testing.T) {
 	for range 20 {
 		b.wait(100 * time.Millisecond)
 	}
-	if r, _ := b.ix.Get("c1/late"); b.UnitHeld("c1") != "" || len(r.Listed) > 0 {
-		t.Errorf("held: %q; listed: %+v", b.UnitHeld("c1"), r.Listed)
+	if r, _ := b.ix.Get("c1/late"); b.SplitBlocks("c1") != "" || len(r.Versions) > 0 {
+		t.Errorf("held: %q; listed: %+v", b.SplitBlocks("c1"), r.Versions)
 	}
 }
 
@@ -177,14 +177,14 @@ func TestFailedForNowIsApart_I9(t *testing.T) {
 		b := inTerm(t, 5)
 		b.step(Authorities{Unit: "c1", Is: Foreign})
 		ev := lateOf(b, 6, b.Seq())
-		ev.Cut.Listings[0] = signature.Listing{Path: "c1/dir", Versions: []signature.Version{othersVersion(3, folder())}}
+		ev.Changeset.Paths[0] = signature.PathVersions{Path: "c1/dir", Versions: []signature.Version{othersVersion(3, folder())}}
 		b.step(ev)
 		b.did(failed)
 		if failed == Blocked {
 			b.cut(4, map[signature.Path]signature.Version{"c1/dir/f": othersVersion(4, file("f", 0o644))})
 		}
 		b.step(TermBegun{Unit: "c1", Epoch: 7})
-		if held := b.UnitHeld("c1"); (held == "") != (failed == Blocked) {
+		if held := b.SplitBlocks("c1"); (held == "") != (failed == Blocked) {
 			t.Errorf("%v: held: %q", failed, held)
 		}
 	}
@@ -229,16 +229,16 @@ func TestClaimedAloneWaitsForTheOther_I8(t *testing.T) {
 		b.put("c1/own", file("own", 0o644), 7, 1)
 		b.step(Hinted{Paths: []signature.Path{"c1/own"}})
 		b.wait(time.Second)
-		if r, _ := b.ix.Get("c1/own"); len(r.Listed) != 1 {
+		if r, _ := b.ix.Get("c1/own"); len(r.Versions) != 1 {
 			t.Errorf("%s: what runs here makes no versions", tt.name)
 		}
 
 		back := cutOf(3, nil)
 		if tt.epoch > 0 {
 			back = cutOf(4, map[signature.Path]signature.Version{"c1/later": othersVersion(4, file("later", 0o644))})
-			back.Cut.Units = []signature.UnitState{{Name: "c1", Marks: []signature.UnitMark{{Actor: other, Lost: b.cfg.Self.Node, Seq: 4, Told: 4, Epoch: tt.epoch, Alone: true}}}}
+			back.Changeset.Units = []signature.UnitState{{Name: "c1", Divergences: []signature.Divergence{{Actor: other, Unreachable: b.cfg.Self.Node, Seq: 4, Announced: 4, Epoch: tt.epoch, Alone: true}}}}
 		}
-		b.step(PeerUp{ID: other.Node, Known: back.Cut.Knowledge, Landed: back.Cut.Knowledge})
+		b.step(PeerUp{ID: other.Node, Known: back.Changeset.Known, Applied: back.Changeset.Known})
 		b.step(back)
 		n := b.asksToDecide(2 * time.Second)
 		b.step(Authorities{Unit: "c1", Is: Author, Held: true, Epoch: 9})
@@ -287,8 +287,8 @@ func TestHeldAloneIsNotForgotten_I8(t *testing.T) {
 		if !b.HeldAlone("c1") {
 			t.Errorf("epoch %d: forgotten as it ended", epoch)
 		}
-		all := b.Knowledge().Clone()
-		b.step(HeadIn{ID: other.Node, Known: all, Landed: all})
+		all := b.Known().Clone()
+		b.step(HeadIn{ID: other.Node, Known: all, Applied: all})
 		b.wait(time.Second)
 		if b.HeldAlone("c1") {
 			t.Errorf("epoch %d: remembered though all have landed it", epoch)
@@ -298,11 +298,11 @@ func TestHeldAloneIsNotForgotten_I8(t *testing.T) {
 
 // wonBy is a cut of the other node, which lists c1 in the line of a verdict for itself. Who
 // made that knew of terms up to that epoch.
-func wonBy(epoch uint64) CutIn {
+func wonBy(epoch uint64) ChangesetIn {
 	line := signature.Dot{Actor: other, Seq: 9}
 	ev := cutOf(9, map[signature.Path]signature.Version{"c1": othersVersion(4, folder()), "c1/theirs": othersVersion(5, file("theirs", 0o644))})
-	ev.Cut.Units = []signature.UnitState{{Name: "c1", Line: line, Whole: true, Verdict: signature.Verdict{
-		Round: 1, Dot: signature.Dot{Actor: other, Seq: 8}, Winner: other.Node, Line: line, Epoch: epoch,
+	ev.Changeset.Units = []signature.UnitState{{Name: "c1", Branch: line, Whole: true, Verdict: signature.Verdict{
+		Round: 1, Dot: signature.Dot{Actor: other, Seq: 8}, Winner: other.Node, Branch: line, Epoch: epoch,
 	}}}
 	return ev
 }
@@ -329,11 +329,11 @@ func TestVerdictWithoutTheLatestTerm_I9(t *testing.T) {
 		}
 		b.wait(2 * time.Second)
 		last := b.Decisions("c1")
-		if won := len(last) > 0 && last[len(last)-1].Winner == b.cfg.Self.Node && b.UnitHeld("c1") == ""; won != tt.wins {
-			t.Errorf("%s: won here: %v; held: %q; decided: %+v", name, won, b.UnitHeld("c1"), last)
+		if won := len(last) > 0 && last[len(last)-1].Winner == b.cfg.Self.Node && b.SplitBlocks("c1") == ""; won != tt.wins {
+			t.Errorf("%s: won here: %v; held: %q; decided: %+v", name, won, b.SplitBlocks("c1"), last)
 		}
-		if r, _ := b.ix.Get("c1/theirs"); (len(r.Listed) == 0) != tt.wins {
-			t.Errorf("%s: listed: %+v", name, r.Listed)
+		if r, _ := b.ix.Get("c1/theirs"); (len(r.Versions) == 0) != tt.wins {
+			t.Errorf("%s: listed: %+v", name, r.Versions)
 		}
 	}
 }
@@ -344,10 +344,10 @@ func TestLaterTermIsHeardOf_I9(t *testing.T) {
 	b := leasedBench(t)
 	b.step(wonBy(5))
 	third := signature.Actor{Node: signature.NodeID{3}, Incarnation: 1}
-	b.step(PeerUp{ID: third.Node, Known: signature.Knowledge{third: 2}})
+	b.step(PeerUp{ID: third.Node, Known: signature.VersionVector{third: 2}})
 	for _, epoch := range []uint64{5, 6} {
-		b.step(CutIn{From: third.Node, Cut: Cut{Knowledge: signature.Knowledge{third: epoch}, Units: []signature.UnitState{{
-			Name: "c1", Marks: []signature.UnitMark{{Actor: third, Lost: other.Node, Seq: epoch, Told: epoch, Epoch: epoch}},
+		b.step(ChangesetIn{From: third.Node, Changeset: Changeset{Known: signature.VersionVector{third: epoch}, Units: []signature.UnitState{{
+			Name: "c1", Divergences: []signature.Divergence{{Actor: third, Unreachable: other.Node, Seq: epoch, Announced: epoch, Epoch: epoch}},
 		}}}})
 		if _, undecided := b.SplitWaits("c1"); undecided != (epoch > 5) {
 			t.Errorf("epoch %d: split: %v", epoch, undecided)
@@ -361,14 +361,14 @@ func TestTermBegunInASplit_I9(t *testing.T) {
 	b := leasedBench(t)
 	third := signature.Actor{Node: signature.NodeID{3}, Incarnation: 1}
 	ev := cutOf(3, map[signature.Path]signature.Version{"c1": othersVersion(3, folder())})
-	ev.Cut.Knowledge[third] = 2
-	ev.Cut.Units = []signature.UnitState{{
+	ev.Changeset.Known[third] = 2
+	ev.Changeset.Units = []signature.UnitState{{
 		Name: "c1",
-		Marks: []signature.UnitMark{
-			{Actor: other, Lost: third.Node, Seq: 2, Told: 2, Epoch: 5},
-			{Actor: third, Lost: other.Node, Seq: 2, Told: 2, Epoch: 6},
+		Divergences: []signature.Divergence{
+			{Actor: other, Unreachable: third.Node, Seq: 2, Announced: 2, Epoch: 5},
+			{Actor: third, Unreachable: other.Node, Seq: 2, Announced: 2, Epoch: 6},
 		},
-		Split: signature.Split{Round: 1, Found: signature.Knowledge{other: 3}, Parties: []signature.Party{{Actor: other}, {Actor: third}}},
+		Split: signature.Split{Round: 1, Found: signature.VersionVector{other: 3}, Parties: []signature.Party{{Actor: other}, {Actor: third}}},
 	}}
 	b.step(ev)
 	b.step(TermBegun{Unit: "c1", Epoch: 7})
@@ -401,7 +401,7 @@ func TestOvertakenWhileItStoodFrozen_I9(t *testing.T) {
 			known = b.Seq()
 		}
 		ev := lateOf(b, tt.epoch, known)
-		ev.Cut.Listings = nil
+		ev.Changeset.Paths = nil
 		b.step(ev)
 		if got := b.Overtaken("c1", tt.heir); got != tt.want {
 			t.Errorf("%s: %v", tt.name, got)

@@ -63,9 +63,9 @@ func (c *Core) quiet(p signature.Path) bool {
 	return false
 }
 
-// A Part is how much is under way beneath one folder.
-type Part struct {
-	Looks        int // to be looked at, or being looked at
+// A Progress is how much is under way beneath one folder.
+type Progress struct {
+	Uninspected  int // to be looked at, or being looked at
 	Scans        int // under way or asked for, anywhere: any may find something here
 	Pending      int // listed and not held
 	PendingBytes int64
@@ -82,24 +82,24 @@ type Part struct {
 // maxStuckPart bounds Part.Stuck.
 const maxStuckPart = 20
 
-// Beneath says how much is under way at a folder and beneath it; "" is the root. Part.Behind
+// Progress says how much is under way at a folder and beneath it; "" is the root. Part.Behind
 // is counted for k.
-func (c *Core) Beneath(dir signature.Path, k signature.Knowledge) Part {
+func (c *Core) Progress(dir signature.Path, k signature.VersionVector) Progress {
 	in := func(p signature.Path) bool { return dir == "" || p == dir || p.In(dir) }
-	part := Part{Scans: c.scanned + len(c.scans)}
+	part := Progress{Scans: c.scanned + len(c.scans)}
 	for p := range c.dirty.at {
 		if in(p) {
-			part.Looks++
+			part.Uninspected++
 		}
 	}
 	for p := range c.looking {
 		if in(p) {
-			part.Looks++
+			part.Uninspected++
 		}
 	}
 	for p := range c.gone {
 		if in(p) {
-			part.Looks++
+			part.Uninspected++
 		}
 	}
 	for p, d := range c.pending.all {

@@ -19,11 +19,11 @@ func firstName(p signature.Path) (string, bool) {
 func TestGate(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, index.NewMemory(), Start{})
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
 	link := signature.Signature{Type: signature.Symlink, Target: "one"}
 	file := signature.Signature{Type: signature.File, Size: 1, Hash: hashOf("x")}
-	c.Step(now, Gates{Shut: map[string]string{"a": "runs here"}})
-	c.Step(now, PeerUp{ID: other.Node, Landed: signature.Knowledge{other: 9}})
+	c.Step(now, BlockUnits{Reasons: map[string]string{"a": "runs here"}})
+	c.Step(now, PeerUp{ID: other.Node, Applied: signature.VersionVector{other: 9}})
 	fx := c.Step(now, cutOf(5, map[signature.Path]signature.Version{
 		"a": othersVersion(1, folder), "a/l": othersVersion(2, link), "a/f": othersVersion(3, file),
 		"b": othersVersion(4, folder), "b/l": othersVersion(5, link),
@@ -34,10 +34,10 @@ func TestGate(t *testing.T) {
 	if did := carryOut(c, now, fx); len(did) != 2 || !did["b"] || !did["b/l"] {
 		t.Fatalf("applied %v", did)
 	}
-	if part := c.Beneath("a", signature.Knowledge{other: 2}); part.Pending != 3 || part.Behind != 2 || part.PendingBytes != 1 || c.Beneath("b", nil).Pending != 0 {
-		t.Errorf("beneath a: %+v, beneath b: %+v", part, c.Beneath("b", nil))
+	if part := c.Progress("a", signature.VersionVector{other: 2}); part.Pending != 3 || part.Behind != 2 || part.PendingBytes != 1 || c.Progress("b", nil).Pending != 0 {
+		t.Errorf("beneath a: %+v, beneath b: %+v", part, c.Progress("b", nil))
 	}
-	fx = c.Step(now, Gates{})
+	fx = c.Step(now, BlockUnits{})
 	if len(fx.Fetch) != 1 {
 		t.Errorf("open, and fetched: %v", fx.Fetch)
 	}
@@ -53,10 +53,10 @@ func TestQuiesce(t *testing.T) {
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Delay: time.Minute}, index.NewMemory(), Start{})
 	c.hot["a/hot"] = heat{last: now, delay: time.Hour}
 	fx := c.Step(now, Hinted{Paths: []signature.Path{"a/x", "a/hot", "b/x"}})
-	if len(fx.Looks) > 0 {
-		t.Fatalf("looked at once: %v", fx.Looks)
+	if len(fx.Inspect) > 0 {
+		t.Fatalf("looked at once: %v", fx.Inspect)
 	}
-	looks := c.Step(now, Quiesce{Folder: "a", On: true}).Looks
+	looks := c.Step(now, Quiesce{Folder: "a", On: true}).Inspect
 	asked := map[signature.Path]bool{}
 	for _, task := range looks {
 		asked[task.Path] = true
@@ -67,7 +67,7 @@ func TestQuiesce(t *testing.T) {
 	if !asked["a/x"] || !asked["a/hot"] || asked["b/x"] {
 		t.Errorf("looked at %v", asked)
 	}
-	if part := c.Beneath("a", nil); part.Looks != len(looks) {
+	if part := c.Progress("a", nil); part.Uninspected != len(looks) {
 		t.Errorf("%+v, of %d looks", part, len(looks))
 	}
 }

@@ -25,9 +25,9 @@ type unseen struct {
 	moved   time.Time               // when the last of those was looked at
 }
 
-// Unseen tells whether something may stand on the disk of which the index does not tell: a
+// Unscanned tells whether something may stand on the disk of which the index does not tell: a
 // later life must go on with that.
-func (c *Core) Unseen() bool { return c.unseen.is || len(c.unborn) > 0 }
+func (c *Core) Unscanned() bool { return c.unseen.is || len(c.unborn) > 0 }
 
 // scannedAll takes in that a scan of the whole tree has ended.
 func (c *Core) scannedAll(now time.Time) {
@@ -75,5 +75,5 @@ func (c *Core) looksThrough(now time.Time, wake *wakeup) bool {
 // unfound tells whether something may stand at a path of which the index knows nothing, as
 // the last look at it has failed.
 func (c *Core) unfound(p signature.Path) bool {
-	return !withoutFindFirst && c.retry[p].look && c.get(p).Held.Form == signature.Nothing
+	return !withoutFindFirst && c.retry[p].look && c.get(p).Applied.Form == signature.Nothing
 }

@@ -16,24 +16,24 @@ type blank struct {
 	now     time.Time
 	fetched bool
 	applies []ApplyTask
-	answer  func(LookTask) Seen // nil: the look hangs
+	answer  func(InspectTask) InspectResult // nil: the look hangs
 }
 
-func newBlank(answer func(LookTask) Seen) *blank {
-	b := &blank{Core: New(Config{Self: duoA}, index.NewMemory(), Start{Unseen: true}), now: epoch, answer: answer}
+func newBlank(answer func(InspectTask) InspectResult) *blank {
+	b := &blank{Core: New(Config{Self: duoA}, index.NewMemory(), Start{Unscanned: true}), now: epoch, answer: answer}
 	v := duoVersion(signature.Dot{Actor: duoB, Seq: 1}, "theirs")
-	k := signature.Knowledge{duoB: 1}
-	b.step(PeerUp{ID: duoB.Node, Known: k, Landed: k})
-	b.step(CutIn{From: duoB.Node, Cut: Cut{Knowledge: k, Listings: []signature.Listing{{Path: "wanted", Versions: []signature.Version{v}}}}})
+	k := signature.VersionVector{duoB: 1}
+	b.step(PeerUp{ID: duoB.Node, Known: k, Applied: k})
+	b.step(ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: k, Paths: []signature.PathVersions{{Path: "wanted", Versions: []signature.Version{v}}}}})
 	return b
 }
 
 func (b *blank) step(ev Event) {
 	fx := b.does(ev)
-	for len(fx.Looks) > 0 && b.answer != nil {
-		var seen Looked
-		for _, t := range fx.Looks {
-			seen.Looks = append(seen.Looks, b.answer(t))
+	for len(fx.Inspect) > 0 && b.answer != nil {
+		var seen Inspected
+		for _, t := range fx.Inspect {
+			seen.Results = append(seen.Results, b.answer(t))
 		}
 		fx = b.does(seen)
 	}
@@ -56,16 +56,16 @@ func (b *blank) wait(d time.Duration) {
 // at each look. It does not keep the node from fetching what it lacks.
 func TestOneRestlessFileHoldsUpNoFetch_I1(t *testing.T) {
 	changes := int64(0)
-	for name, answer := range map[string]func(LookTask) Seen{
-		"being written": func(t LookTask) Seen { return Seen{Task: t, Later: 500 * time.Millisecond} },
-		"unreadable": func(t LookTask) Seen {
-			return Seen{Task: t, Look: signature.Look{Path: t.Path, Err: errors.New("input/output error")}}
+	for name, answer := range map[string]func(InspectTask) InspectResult{
+		"being written": func(t InspectTask) InspectResult { return InspectResult{Task: t, Later: 500 * time.Millisecond} },
+		"unreadable": func(t InspectTask) InspectResult {
+			return InspectResult{Task: t, Found: signature.Inspection{Path: t.Path, Err: errors.New("input/output error")}}
 		},
-		"hot": func(t LookTask) Seen {
+		"hot": func(t InspectTask) InspectResult {
 			changes++
-			l := signature.Look{Path: t.Path, Sig: duoVersion(signature.Dot{}, "x").Sig}
-			l.Sig.Size, l.Mark = changes, signature.StatMark{Ino: 7, CTime: changes, Looked: changes, Links: 1}
-			return Seen{Task: t, Look: l}
+			l := signature.Inspection{Path: t.Path, Sig: duoVersion(signature.Dot{}, "x").Sig}
+			l.Sig.Size, l.Stat = changes, signature.Stat{Ino: 7, CTime: changes, Inspected: changes, Links: 1}
+			return InspectResult{Task: t, Found: l}
 		},
 	} {
 		b := newBlank(answer)
@@ -97,9 +97,9 @@ func TestOneRestlessFileHoldsUpNoFetch_I1(t *testing.T) {
 // were the node killed then, what stood there all along would pass for a user's change of what
 // was applied, and win over it (seed 18036752606740734592).
 func TestNothingIsAppliedToWhatNoLookHasFound_I5(t *testing.T) {
-	b := newBlank(func(t LookTask) Seen { return Seen{Task: t, Later: 500 * time.Millisecond} })
+	b := newBlank(func(t InspectTask) InspectResult { return InspectResult{Task: t, Later: 500 * time.Millisecond} })
 	gone := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 2}, Sig: signature.Signature{Type: signature.Absent}, Stamp: 1}
-	b.step(CutIn{From: duoB.Node, Cut: Cut{Knowledge: signature.Knowledge{duoB: 2}, Listings: []signature.Listing{{Path: "log", Versions: []signature.Version{gone}}}}})
+	b.step(ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: signature.VersionVector{duoB: 2}, Paths: []signature.PathVersions{{Path: "log", Versions: []signature.Version{gone}}}}})
 	b.step(Scanned{Entries: []Entry{{Path: "log"}}})
 	b.step(ScanDone{})
 	b.wait(20 * time.Second)
@@ -130,8 +130,8 @@ func TestAJoiningNodeFetchesNothingItsDiskShows_I11(t *testing.T) {
 	for _, at := range []string{"listed before the look", "listed after it"} {
 		stands := duoVersion(signature.Dot{Actor: duoB, Seq: 1}, "it stands here")
 		lacks := duoVersion(signature.Dot{Actor: duoB, Seq: 2}, "it does not")
-		k := signature.Knowledge{duoB: 2}
-		c := New(Config{Self: duoA}, index.NewMemory(), Start{Unseen: true, Join: []signature.NodeID{duoB.Node, yardC}})
+		k := signature.VersionVector{duoB: 2}
+		c := New(Config{Self: duoA}, index.NewMemory(), Start{Unscanned: true, Join: []signature.NodeID{duoB.Node, yardC}})
 		now := epoch
 		var wanted []signature.Path
 		step := func(ev Event) {
@@ -143,15 +143,15 @@ func TestAJoiningNodeFetchesNothingItsDiskShows_I11(t *testing.T) {
 						wanted = append(wanted, it.Path)
 					}
 				}
-				var seen Looked
-				for _, task := range fx.Looks {
-					l := signature.Look{Path: task.Path, Sig: signature.Signature{Type: signature.Absent}}
+				var seen Inspected
+				for _, task := range fx.Inspect {
+					l := signature.Inspection{Path: task.Path, Sig: signature.Signature{Type: signature.Absent}}
 					if task.Path == "here" {
-						l.Sig, l.Mark = stands.Sig, signature.StatMark{Ino: 7, CTime: 1, Looked: 1e9, Links: 1}
+						l.Sig, l.Stat = stands.Sig, signature.Stat{Ino: 7, CTime: 1, Inspected: 1e9, Links: 1}
 					}
-					seen.Looks = append(seen.Looks, Seen{Task: task, Look: l})
+					seen.Results = append(seen.Results, InspectResult{Task: task, Found: l})
 				}
-				if len(seen.Looks) > 0 {
+				if len(seen.Results) > 0 {
 					next = append(next, seen)
 				}
 			}
@@ -161,8 +161,8 @@ func TestAJoiningNodeFetchesNothingItsDiskShows_I11(t *testing.T) {
 			step(ScanDone{})
 		}
 		learn := func() {
-			step(PeerUp{ID: duoB.Node, Known: k, Landed: k})
-			step(CutIn{From: duoB.Node, Cut: Cut{Knowledge: k, Listings: []signature.Listing{
+			step(PeerUp{ID: duoB.Node, Known: k, Applied: k})
+			step(ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: k, Paths: []signature.PathVersions{
 				{Path: "here", Versions: []signature.Version{stands}}, {Path: "there", Versions: []signature.Version{lacks}}}}})
 		}
 		if at == "listed after it" {
@@ -179,8 +179,8 @@ func TestAJoiningNodeFetchesNothingItsDiskShows_I11(t *testing.T) {
 		if len(wanted) != 1 || wanted[0] != "there" {
 			t.Errorf("%s: fetched %v, want only what is not here", at, wanted)
 		}
-		if r := c.get("here"); r.Held.Version.Dot != stands.Dot {
-			t.Errorf("%s: held as %+v", at, r.Held)
+		if r := c.get("here"); r.Applied.Version.Dot != stands.Dot {
+			t.Errorf("%s: held as %+v", at, r.Applied)
 		}
 	}
 }
@@ -194,19 +194,19 @@ func TestKilledBeforeTheDiskWasLookedThrough_I5(t *testing.T) {
 	b.restart()
 	b.unseen = false // it is remembered
 	b.put("a", file("old", 0o644), 7, 1)
-	theirs := othersVersion(1, signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: 1}})
+	theirs := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}})
 	theirs.Stamp = b.now.Add(time.Second).UnixNano()
 	b.cut(1, map[signature.Path]signature.Version{"a": theirs})
 	b.restart()
 	b.step(Tick{})
 	b.restart()
-	b.step(Scanned{Entries: []Entry{{Path: "a", Mark: b.disk["a"].Mark}}})
+	b.step(Scanned{Entries: []Entry{{Path: "a", Stat: b.disk["a"].Stat}}})
 	b.step(ScanDone{})
 	b.wait(time.Second)
-	if r := b.get("a"); len(r.Listed) == 0 || r.Listed[0].Sig.Type != signature.Folder {
-		t.Errorf("listed are %+v", r.Listed)
+	if r := b.get("a"); len(r.Versions) == 0 || r.Versions[0].Sig.Type != signature.Folder {
+		t.Errorf("listed are %+v", r.Versions)
 	}
-	if b.made(1, "of what stood there"); b.Unseen() {
+	if b.made(1, "of what stood there"); b.Unscanned() {
 		t.Error("it is looked through for ever")
 	}
 }

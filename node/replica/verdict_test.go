@@ -8,7 +8,7 @@ import (
 )
 
 func symlink(to string) signature.Signature {
-	return signature.Signature{Type: signature.Symlink, Facts: signature.Facts{MTime: epoch.UnixNano()}, Target: to}
+	return signature.Signature{Type: signature.Symlink, Metadata: signature.Metadata{MTime: epoch.UnixNano()}, Target: to}
 }
 
 // A verdict says what the version it chose has said, and no more: an edit of that
@@ -22,24 +22,24 @@ func TestVerdictCarriesTheStampOfTheChosen(t *testing.T) {
 	chosen.Stamp = b.now.UnixNano()
 	b.cut(1, map[signature.Path]signature.Version{"f": chosen})
 	b.put("f", symlink("theirs"), 8, 1)
-	var results []Result
+	var results []ApplyResult
 	for _, task := range b.apply {
-		results = append(results, Result{Task: task, Outcome: Done, Kept: true, Look: b.look(task.Path, signature.Signature{}, signature.StatMark{})})
+		results = append(results, ApplyResult{Task: task, Outcome: Done, Kept: true, Found: b.look(task.Path, signature.Signature{}, signature.Stat{})})
 	}
 	b.step(Applied{Results: results})
 	b.wait(time.Minute)
 	r := b.get("f")
-	if len(r.Listed) != 1 || r.Listed[0].Case == (signature.Case{}) || r.Listed[0].Sig.Target != "theirs" {
-		t.Fatalf("listed %v", r.Listed)
+	if len(r.Versions) != 1 || r.Versions[0].Case == (signature.Case{}) || r.Versions[0].Sig.Target != "theirs" {
+		t.Fatalf("listed %v", r.Versions)
 	}
-	if r.Listed[0].Stamp != chosen.Stamp {
-		t.Errorf("the verdict's stamp is %d, of what it chose %d", r.Listed[0].Stamp, chosen.Stamp)
+	if r.Versions[0].Stamp != chosen.Stamp {
+		t.Errorf("the verdict's stamp is %d, of what it chose %d", r.Versions[0].Stamp, chosen.Stamp)
 	}
 	edit := othersVersion(2, symlink("edited"))
 	edit.Stamp = chosen.Stamp + 1
 	b.cut(2, map[signature.Path]signature.Version{"f": edit})
-	if r = b.get("f"); len(r.Listed) != 2 || r.Listed[0] != edit {
-		t.Errorf("shown first is %v of %d", r.Listed[0], len(r.Listed))
+	if r = b.get("f"); len(r.Versions) != 2 || r.Versions[0] != edit {
+		t.Errorf("shown first is %v of %d", r.Versions[0], len(r.Versions))
 	}
 }
 
@@ -48,10 +48,10 @@ func TestVerdictCarriesTheStampOfTheChosen(t *testing.T) {
 func TestFileBesideItsChildrenIsKept(t *testing.T) {
 	b := newBench(t)
 	loser, link, child := othersVersion(3, file("loser", 0o644)), othersVersion(2, symlink("x")), othersVersion(1, symlink("y"))
-	ev := CutIn{From: other.Node, Cut: Cut{Knowledge: signature.Knowledge{other: 3}}}
-	ev.Cut.Listings = []signature.Listing{{Path: "d", Versions: []signature.Version{loser, link}}, {Path: "d/e", Versions: []signature.Version{child}}}
+	ev := ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 3}}}
+	ev.Changeset.Paths = []signature.PathVersions{{Path: "d", Versions: []signature.Version{loser, link}}, {Path: "d/e", Versions: []signature.Version{child}}}
 	b.step(ev)
-	b.put("d", signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755}}, 7, 1)
+	b.put("d", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}, 7, 1)
 	b.put("d/e", symlink("y"), 8, 1)
 	b.did(Done)
 	b.wait(time.Second)
@@ -70,8 +70,8 @@ func TestFileBesideItsChildrenIsKept(t *testing.T) {
 		b.wait(time.Second)
 	}
 	b.made(1, "when all is")
-	if r := b.get("d"); len(r.Listed) != 1 || r.Listed[0].Sig.Type != signature.Folder {
-		t.Errorf("the verdict is %v", r.Listed)
+	if r := b.get("d"); len(r.Versions) != 1 || r.Versions[0].Sig.Type != signature.Folder {
+		t.Errorf("the verdict is %v", r.Versions)
 	}
 }
 
@@ -79,7 +79,7 @@ func TestFileBesideItsChildrenIsKept(t *testing.T) {
 // went, was moved by no user. It is set back.
 func TestFolderShakenByACrash(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
 	b.cut(1, map[signature.Path]signature.Version{"d": othersVersion(1, folder)})
 	b.put("d", folder, 7, 1)
 	b.did(Done)
@@ -99,8 +99,8 @@ func TestFolderShakenByACrash(t *testing.T) {
 	if len(b.apply) != 1 || b.apply[0].Path != "d" || b.apply[0].Target.MTime != 1 {
 		t.Errorf("asked for %+v", b.apply)
 	}
-	if r := b.get("d/l"); r.Held.Version.Dot.Seq != 2 {
-		t.Errorf("d/l holds %v", r.Held)
+	if r := b.get("d/l"); r.Applied.Version.Dot.Seq != 2 {
+		t.Errorf("d/l holds %v", r.Applied)
 	}
 }
 
@@ -108,7 +108,7 @@ func TestFolderShakenByACrash(t *testing.T) {
 // crash cut short (seed 3000004107).
 func TestFolderMadeBeforeACrash(t *testing.T) {
 	folder := func(mode uint32, mtime int64) signature.Signature {
-		return signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: mode, MTime: mtime}}
+		return signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: mode, MTime: mtime}}
 	}
 	for name, shows := range map[string]signature.Signature{"made": folder(0o755, 9), "old facts": folder(0o700, 9)} {
 		b := newBench(t)
@@ -138,11 +138,11 @@ func TestFolderMadeBeforeACrash(t *testing.T) {
 // wait for the other (seed 19000004805).
 func TestFileInPlaceOfItsFolder(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
 	v := map[signature.Path]signature.Version{"d": othersVersion(1, folder), "d/e": othersVersion(2, file("x", 0o644))}
 	for p, w := range v {
 		b.put(p, w.Sig, w.Dot.Seq, 1)
-		b.ix.Put(signature.Record{Path: p, Listed: []signature.Version{w}, Held: signature.Held{Version: w, Form: signature.Plain}, Shown: w.Sig, Mark: b.disk[p].Mark})
+		b.ix.Put(signature.Record{Path: p, Versions: []signature.Version{w}, Applied: signature.Applied{Version: w, Form: signature.Plain}, OnDisk: w.Sig, Stat: b.disk[p].Stat})
 	}
 	b.restart()
 	b.cut(4, map[signature.Path]signature.Version{"d/e": othersVersion(3, signature.Signature{Type: signature.Absent}), "d": othersVersion(4, file("x", 0o644))})
@@ -161,7 +161,7 @@ func TestFolderMadeBeforeTheFileCouldBeKept(t *testing.T) {
 		b.put("d", file("mine", 0o644), 7, 1)
 		b.step(Hinted{Paths: []signature.Path{"d"}})
 		b.wait(time.Second)
-		mine, theirs := b.get("d").Held.Version, othersVersion(1, folder())
+		mine, theirs := b.get("d").Applied.Version, othersVersion(1, folder())
 		theirs.Stamp = b.now.UnixNano()
 		b.cut(2, map[signature.Path]signature.Version{"d": theirs, "d/l": othersVersion(2, symlink("x"))})
 		if len(b.apply) != 2 || b.apply[0].Keep == nil {
@@ -177,8 +177,8 @@ func TestFolderMadeBeforeTheFileCouldBeKept(t *testing.T) {
 		}
 		b.step(Stored{Task: b.asked[0], OK: !byUser})
 		b.wait(time.Second)
-		if _, stays := b.get("d").List(mine.Dot); stays == byUser {
-			t.Errorf("by a user %v: listed %+v", byUser, b.get("d").Listed)
+		if _, stays := b.get("d").Find(mine.Dot); stays == byUser {
+			t.Errorf("by a user %v: listed %+v", byUser, b.get("d").Versions)
 		}
 	}
 }

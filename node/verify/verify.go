@@ -54,16 +54,16 @@ const (
 func (k Kind) Passing() bool { return k == InFlight || k == NotKnown || k == Changed }
 
 var kinds = map[uint8]Kind{
-	uint8(replica.InFlight): InFlight, uint8(replica.LeftOut): Rules, uint8(replica.LocalOnly): Local,
-	uint8(replica.Unkept): Attributes, uint8(replica.Undecided): Conflict, uint8(replica.HeldBack): HeldBack,
-	uint8(replica.CannotLand): Blocked, uint8(replica.Unreadable): NotRead, uint8(replica.Disputed): Otherwise,
+	uint8(replica.InFlight): InFlight, uint8(replica.Ignored): Rules, uint8(replica.LocalOnly): Local,
+	uint8(replica.XattrsDropped): Attributes, uint8(replica.Undecided): Conflict, uint8(replica.Deferred): HeldBack,
+	uint8(replica.CannotApply): Blocked, uint8(replica.Unreadable): NotRead, uint8(replica.Disputed): Otherwise,
 	Content: Rotten, Facts: Altered, Missing: Gone, Unnoticed: Changed, Unreadable: NotRead, InUse: Changed,
 }
 
 // A Node is what one node lists, in sums.
 type Node struct {
 	Name   string
-	Known  signature.Knowledge
+	Known  signature.VersionVector
 	Rules  [16]byte
 	Sums   *signature.Sums
 	States map[signature.Path]message.PathState // of the leaves that differ
@@ -95,8 +95,8 @@ func Differing(nodes []Node) *signature.LeafSet {
 // Odd returns the differences that a node's own answers name.
 func Odd(node string, states []message.PathState) (all []Difference) {
 	for _, s := range states {
-		if s.Standing != uint8(replica.InOrder) {
-			k, ok := kinds[s.Standing]
+		if s.Status != uint8(replica.InSync) {
+			k, ok := kinds[s.Status]
 			if !ok { // of a later release
 				k = NotRead
 			}
@@ -198,16 +198,16 @@ func Settle(before, now []Difference) ([]Difference, bool) {
 // Judge says what a path is like that was read again, given its record: 0 if it is as
 // the record says, or none of ours to judge. written tells whether a program has it open
 // for writing.
-func Judge(r signature.Record, l signature.Look, written func() bool) (finding uint8, why string) {
-	shown := r.Shown.Bare()
+func Judge(r signature.Record, l signature.Inspection, written func() bool) (finding uint8, why string) {
+	shown := r.OnDisk.Bare()
 	switch {
 	case l.Err != nil:
 		return Unreadable, l.Err.Error()
-	case r.Held.Form == signature.Nothing, !shown.Exists() && l.Sig.Type == signature.Absent:
+	case r.Applied.Form == signature.Nothing, !shown.Exists() && l.Sig.Type == signature.Absent:
 		return 0, ""
 	case l.Sig.Type == signature.Absent:
 		return Missing, "nothing stands there on this disk, and no change of it was seen"
-	case !l.Mark.Same(r.Mark) || !r.Mark.Settled():
+	case !l.Stat.Same(r.Stat) || !r.Stat.Settled():
 		if l.Sig == shown {
 			return 0, ""
 		}

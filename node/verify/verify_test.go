@@ -16,10 +16,10 @@ var (
 
 func listed(p signature.Path, by signature.Actor, seq uint64, size int64) message.PathState {
 	v := signature.Version{Dot: signature.Dot{Actor: by, Seq: seq}, Sig: signature.Signature{Type: signature.File, Size: size}}
-	return message.PathState{Path: p, Sum: signature.SumOf(signature.Listing{Path: p, Versions: []signature.Version{v}}), Dot: v.Dot, Type: signature.File, Size: size}
+	return message.PathState{Path: p, Sum: signature.SumOf(signature.PathVersions{Path: p, Versions: []signature.Version{v}}), Dot: v.Dot, Type: signature.File, Size: size}
 }
 
-func node(name string, known signature.Knowledge, states ...message.PathState) Node {
+func node(name string, known signature.VersionVector, states ...message.PathState) Node {
 	n := Node{Name: name, Known: known, Sums: &signature.Sums{}, States: map[signature.Path]message.PathState{}}
 	for _, s := range states {
 		n.States[s.Path] = s
@@ -33,16 +33,16 @@ func node(name string, known signature.Knowledge, states ...message.PathState) N
 // only that is wrong, and neither of the two is said to be right.
 func TestCompare(t *testing.T) {
 	x, y, other := listed("x", one, 1, 10), listed("y", one, 2, 20), listed("x", two, 1, 11)
-	both := signature.Knowledge{one: 2, two: 1}
+	both := signature.VersionVector{one: 2, two: 1}
 	tests := []struct {
 		name  string
 		nodes []Node
 		want  []Difference // without reasons
 	}{
 		{"the same", []Node{node("a", both, x, y), node("b", both, y, x)}, nil},
-		{"not heard", []Node{node("a", signature.Knowledge{one: 2}, x, y), node("b", signature.Knowledge{one: 1}, x)}, []Difference{{Path: "y", Node: "b", With: "a", Kind: NotKnown}}},
-		{"not heard, the other way", []Node{node("b", signature.Knowledge{one: 1}, x), node("a", signature.Knowledge{one: 2}, x, y)}, []Difference{{Path: "y", Node: "b", With: "a", Kind: NotKnown}}},
-		{"superseded by what the other has not heard", []Node{node("a", signature.Knowledge{one: 1}, x), node("b", signature.Knowledge{one: 1, two: 1})}, []Difference{{Path: "x", Node: "b", With: "a", Kind: NotKnown}}},
+		{"not heard", []Node{node("a", signature.VersionVector{one: 2}, x, y), node("b", signature.VersionVector{one: 1}, x)}, []Difference{{Path: "y", Node: "b", With: "a", Kind: NotKnown}}},
+		{"not heard, the other way", []Node{node("b", signature.VersionVector{one: 1}, x), node("a", signature.VersionVector{one: 2}, x, y)}, []Difference{{Path: "y", Node: "b", With: "a", Kind: NotKnown}}},
+		{"superseded by what the other has not heard", []Node{node("a", signature.VersionVector{one: 1}, x), node("b", signature.VersionVector{one: 1, two: 1})}, []Difference{{Path: "x", Node: "b", With: "a", Kind: NotKnown}}},
 		{"both know, one does not list", []Node{node("a", both, x, y), node("b", both, x)}, []Difference{{Path: "y", Node: "b", With: "a", Kind: Otherwise}}},
 		{"both know, and list different things", []Node{node("a", both, x), node("b", both, other)}, []Difference{{Path: "x", Node: "b", With: "a", Kind: Otherwise}}},
 		{"one of three, the first", []Node{node("a", both, other), node("b", both, x), node("c", both, x)}, []Difference{{Path: "x", Node: "a", With: "b", Kind: Otherwise}}},
@@ -99,12 +99,12 @@ func TestSettle(t *testing.T) {
 }
 
 func TestEveryStandingHasAKind(t *testing.T) {
-	for s := replica.InOrder + 1; s < replica.LastStanding; s++ {
+	for s := replica.InSync + 1; s < replica.LastPathStatus; s++ {
 		if kinds[uint8(s)] == "" {
 			t.Errorf("standing %d has no kind", s)
 		}
 	}
-	if got := Odd("a", []message.PathState{{Path: "x"}, {Path: "y", Standing: 63}}); len(got) != 1 || got[0].Kind.Passing() {
+	if got := Odd("a", []message.PathState{{Path: "x"}, {Path: "y", Status: 63}}); len(got) != 1 || got[0].Kind.Passing() {
 		t.Errorf("%+v", got)
 	}
 }
@@ -116,13 +116,13 @@ func TestJudge(t *testing.T) {
 		s.Hash.Sum[0] = content
 		return s
 	}
-	mark := signature.StatMark{CTime: 1e9 + 1, MTime: 5, Ino: 7, Size: 5, Looked: 3e9}
+	mark := signature.Stat{CTime: 1e9 + 1, MTime: 5, Ino: 7, Size: 5, Inspected: 3e9}
 	again, touched, young := mark, mark, mark
-	again.Looked = 9e9
+	again.Inspected = 9e9
 	touched.CTime = 4e9
-	young.Looked = mark.CTime + 1
-	rec := func(m signature.StatMark, s signature.Signature) signature.Record {
-		return signature.Record{Path: "f", Held: signature.Held{Form: signature.Plain}, Shown: s, Mark: m}
+	young.Inspected = mark.CTime + 1
+	rec := func(m signature.Stat, s signature.Signature) signature.Record {
+		return signature.Record{Path: "f", Applied: signature.Applied{Form: signature.Plain}, OnDisk: s, Stat: m}
 	}
 	chmod := sig(1)
 	chmod.Mode = 0o600
@@ -130,21 +130,21 @@ func TestJudge(t *testing.T) {
 	tests := []struct {
 		name    string
 		r       signature.Record
-		l       signature.Look
+		l       signature.Inspection
 		written bool
 		want    uint8
 	}{
-		{"sound", rec(mark, sig(1)), signature.Look{Sig: sig(1), Mark: again}, false, 0},
-		{"rotten", rec(mark, sig(1)), signature.Look{Sig: sig(2), Mark: again}, false, Content},
-		{"mapped by a program", rec(mark, sig(1)), signature.Look{Sig: sig(2), Mark: again}, true, InUse},
-		{"changed", rec(mark, sig(1)), signature.Look{Sig: sig(2), Mark: touched}, false, Unnoticed},
-		{"touched only", rec(mark, sig(1)), signature.Look{Sig: sig(1), Mark: touched}, false, 0},
-		{"recorded within a tick of its change", rec(young, sig(1)), signature.Look{Sig: sig(2), Mark: again}, false, Unnoticed},
-		{"facts alone", rec(mark, sig(1)), signature.Look{Sig: chmod, Mark: again}, false, Facts},
-		{"missing", rec(mark, sig(1)), signature.Look{Sig: absent}, false, Missing},
-		{"deleted, as recorded", rec(signature.StatMark{}, absent), signature.Look{Sig: absent}, false, 0},
-		{"a disk that fails", rec(mark, sig(1)), signature.Look{Err: errors.New("input/output error")}, false, Unreadable},
-		{"never held", signature.Record{Path: "f"}, signature.Look{Sig: sig(2), Mark: again}, false, 0},
+		{"sound", rec(mark, sig(1)), signature.Inspection{Sig: sig(1), Stat: again}, false, 0},
+		{"rotten", rec(mark, sig(1)), signature.Inspection{Sig: sig(2), Stat: again}, false, Content},
+		{"mapped by a program", rec(mark, sig(1)), signature.Inspection{Sig: sig(2), Stat: again}, true, InUse},
+		{"changed", rec(mark, sig(1)), signature.Inspection{Sig: sig(2), Stat: touched}, false, Unnoticed},
+		{"touched only", rec(mark, sig(1)), signature.Inspection{Sig: sig(1), Stat: touched}, false, 0},
+		{"recorded within a tick of its change", rec(young, sig(1)), signature.Inspection{Sig: sig(2), Stat: again}, false, Unnoticed},
+		{"facts alone", rec(mark, sig(1)), signature.Inspection{Sig: chmod, Stat: again}, false, Facts},
+		{"missing", rec(mark, sig(1)), signature.Inspection{Sig: absent}, false, Missing},
+		{"deleted, as recorded", rec(signature.Stat{}, absent), signature.Inspection{Sig: absent}, false, 0},
+		{"a disk that fails", rec(mark, sig(1)), signature.Inspection{Err: errors.New("input/output error")}, false, Unreadable},
+		{"never held", signature.Record{Path: "f"}, signature.Inspection{Sig: sig(2), Stat: again}, false, 0},
 	}
 	for _, tt := range tests {
 		if got, why := Judge(tt.r, tt.l, func() bool { return tt.written }); got != tt.want || (why == "") != (got == 0) {

@@ -14,26 +14,26 @@ type ID uint8
 
 // The points, in the order in which one change comes by them.
 const (
-	IndexBegin     ID = iota + 1 // a fresh index is complete, under another name
-	IndexBegun                   // it has its name
-	IndexCommit                  // what a step has put is about to be committed
-	IndexCommitted               // it is
-	LedgerWritten                // what a batch will do is in the ledger, nothing is done
-	HeadsDue                     // what was learned is durable, nobody was told
-	CutSend                      // a cut is about to go out
-	CutTaken                     // a peer's cut is durable, the peer does not know
-	CutAcked                     // the ack is on its way
-	Staging                      // the folder of a batch is made
-	Wanted                       // the contents were asked for
-	Received                     // they are staged, not verified
-	Verified                     // and verified
-	Pushing                      // contents are about to be sent
-	Pushed                       // they are, and not sealed
-	Sealed                       // the answer to the want has gone
-	RunOpened                    // an apply's folder and manifest are written
-	RunReady                     // all is made ready
-	RunSynced                    // and durable
-	Create                       // per path: before and after each switch
+	IndexBegin      ID = iota + 1 // a fresh index is complete, under another name
+	IndexBegun                    // it has its name
+	IndexCommit                   // what a step has put is about to be committed
+	IndexCommitted                // it is
+	JournalWritten                // what a batch will do is in the ledger, nothing is done
+	HeadsDue                      // what was learned is durable, nobody was told
+	ChangesetSend                 // a cut is about to go out
+	ChangesetMerged               // a peer's cut is durable, the peer does not know
+	ChangesetAcked                // the ack is on its way
+	Staging                       // the folder of a batch is made
+	Wanted                        // the contents were asked for
+	Received                      // they are staged, not verified
+	Verified                      // and verified
+	Pushing                       // contents are about to be sent
+	Pushed                        // they are, and not sealed
+	Sealed                        // the answer to the want has gone
+	RunOpened                     // an apply's folder and manifest are written
+	RunReady                      // all is made ready
+	RunSynced                     // and durable
+	Create                        // per path: before and after each switch
 	Created
 	Exchange
 	Exchanged
@@ -65,7 +65,7 @@ const (
 
 var names = [Last]string{
 	IndexBegin: "index-begin", IndexBegun: "index-begun", IndexCommit: "index-commit", IndexCommitted: "index-committed",
-	LedgerWritten: "ledger-written", HeadsDue: "heads-due", CutSend: "cut-send", CutTaken: "cut-taken", CutAcked: "cut-acked",
+	JournalWritten: "ledger-written", HeadsDue: "heads-due", ChangesetSend: "cut-send", ChangesetMerged: "cut-taken", ChangesetAcked: "cut-acked",
 	Staging: "staging", Wanted: "wanted", Received: "received", Verified: "verified",
 	Pushing: "pushing", Pushed: "pushed", Sealed: "sealed",
 	RunOpened: "run-opened", RunReady: "run-ready", RunSynced: "run-synced",

@@ -17,18 +17,18 @@ func sample(i int) signature.Record {
 	n := binary.BigEndian.AppendUint64(nil, uint64(i))
 	a := signature.Actor{Node: signature.NodeID{9, 8, 7}, Incarnation: 1 << 60}
 	s := signature.Signature{
-		Type:  signature.File,
-		Facts: signature.Facts{Mode: 0o644, UID: 1000, GID: 1000, MTime: 1_700_000_000_000_000_000 + int64(i)},
-		Size:  int64(i),
-		Hash:  signature.Hash{Algorithm: signature.SHA256, Sum: sha256.Sum256(n)},
+		Type:     signature.File,
+		Metadata: signature.Metadata{Mode: 0o644, UID: 1000, GID: 1000, MTime: 1_700_000_000_000_000_000 + int64(i)},
+		Size:     int64(i),
+		Hash:     signature.Hash{Algorithm: signature.SHA256, Sum: sha256.Sum256(n)},
 	}
 	v := signature.Version{Dot: signature.Dot{Actor: a, Seq: uint64(i) + 1}, Sig: s, Stamp: s.MTime}
 	return signature.Record{
-		Path:   samplePath(i),
-		Listed: []signature.Version{v},
-		Held:   signature.Held{Version: v, Form: signature.Plain},
-		Shown:  s,
-		Mark:   signature.StatMark{CTime: s.MTime, MTime: s.MTime, Ino: uint64(i) + 12, Dev: 64769, Size: s.Size, Mode: 0o100644, Links: 1, Looked: s.MTime + 1e9},
+		Path:     samplePath(i),
+		Versions: []signature.Version{v},
+		Applied:  signature.Applied{Version: v, Form: signature.Plain},
+		OnDisk:   s,
+		Stat:     signature.Stat{CTime: s.MTime, MTime: s.MTime, Ino: uint64(i) + 12, Dev: 64769, Size: s.Size, Mode: 0o100644, Links: 1, Inspected: s.MTime + 1e9},
 	}
 }
 
@@ -130,8 +130,8 @@ func BenchmarkStep(b *testing.B) {
 				b.Fatal(s.Err())
 			}
 			seq++
-			r.Listed[0].Dot.Seq = seq
-			r.Held.Version = r.Listed[0]
+			r.Versions[0].Dot.Seq = seq
+			r.Applied.Version = r.Versions[0]
 			s.Put(r)
 		}
 		if err := s.Commit(Meta{TreeID: "bench", Reserved: seq}); err != nil {
@@ -142,7 +142,7 @@ func BenchmarkStep(b *testing.B) {
 
 func BenchmarkSinceLast20(b *testing.B) {
 	s := benchStore(b)
-	k := signature.Knowledge{sample(0).Listed[0].Dot.Actor: some - 20}
+	k := signature.VersionVector{sample(0).Versions[0].Dot.Actor: some - 20}
 	for b.Loop() {
 		n := 0
 		s.Since(k, func(signature.Record) bool { n++; return true })

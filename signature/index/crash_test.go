@@ -35,9 +35,9 @@ func round(n uint64) []signature.Record {
 	rs := make([]signature.Record, perRound)
 	for i := range rs {
 		rs[i] = sample(i)
-		rs[i].Listed[0].Dot.Seq = n*perRound + uint64(i)
-		rs[i].Listed[0].Stamp = int64(n)
-		rs[i].Held.Version = rs[i].Listed[0]
+		rs[i].Versions[0].Dot.Seq = n*perRound + uint64(i)
+		rs[i].Versions[0].Stamp = int64(n)
+		rs[i].Applied.Version = rs[i].Versions[0]
 	}
 	return rs
 }
@@ -51,7 +51,7 @@ func writeForEver(dir string) error {
 		for _, r := range round(n) {
 			s.Put(r)
 		}
-		s.PutLedger([]LedgerEntry{{Path: samplePath(int(n % 5)), Version: sample(1).Held.Version}})
+		s.PutJournal([]JournalEntry{{Path: samplePath(int(n % 5)), Version: sample(1).Applied.Version}})
 		if err := s.Commit(Meta{TreeID: "crash", Actor: signature.Actor{Incarnation: 1}, Reserved: n}); err != nil {
 			return err
 		}
@@ -76,8 +76,8 @@ func TestKilledWhileCommitting(t *testing.T) {
 		}
 		last = got
 		for _, want := range round(got) {
-			if r, ok := s.Get(want.Path); !ok || r.Listed[0] != want.Listed[0] {
-				t.Fatalf("round %d: %s is of round %d", got, want.Path, r.Listed[0].Stamp)
+			if r, ok := s.Get(want.Path); !ok || r.Versions[0] != want.Versions[0] {
+				t.Fatalf("round %d: %s is of round %d", got, want.Path, r.Versions[0].Stamp)
 			}
 		}
 		n := 0

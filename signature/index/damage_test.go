@@ -32,20 +32,20 @@ func aged(t testing.TB) (file []byte, says []string) {
 	for round := range 3 {
 		for i := round; i < 600; i += round + 1 {
 			r := sample(i)
-			r.Listed[0].Dot.Seq += uint64(round) * 1000
-			r.Held.Version = r.Listed[0]
-			r.Mark.Links = uint32(i % 2 * 2)
-			r.Mark.Dev, r.Mark.Ino = 3, uint64(i%3)
-			r.Shown.Hash.Sum = [32]byte{byte(i % 3)}
+			r.Versions[0].Dot.Seq += uint64(round) * 1000
+			r.Applied.Version = r.Versions[0]
+			r.Stat.Links = uint32(i % 2 * 2)
+			r.Stat.Dev, r.Stat.Ino = 3, uint64(i%3)
+			r.OnDisk.Hash.Sum = [32]byte{byte(i % 3)}
 			s.Put(r)
 		}
 		for i := range 50 * round {
 			s.Put(signature.Record{Path: samplePath(i)})
 		}
 		big := sample(1000)
-		big.Listed[0].Sig.Xattrs = signature.EncodeXattrs([]signature.Xattr{{Name: "user.big", Value: string(make([]byte, 9000))}})
+		big.Versions[0].Sig.Xattrs = signature.EncodeXattrs([]signature.Xattr{{Name: "user.big", Value: string(make([]byte, 9000))}})
 		s.Put(big)
-		s.PutLedger([]LedgerEntry{{Path: samplePath(round), Target: big.Shown, Version: big.Held.Version, Form: signature.Plain}})
+		s.PutJournal([]JournalEntry{{Path: samplePath(round), Target: big.OnDisk, Version: big.Applied.Version, Form: signature.Plain}})
 		if err := s.Commit(Meta{TreeID: "aged", Actor: signature.Actor{Incarnation: 3}, Reserved: uint64(round)}); err != nil {
 			t.Fatal(err)
 		}
@@ -209,7 +209,7 @@ func TestDamageWhileOpen(t *testing.T) {
 			s.ByHash(signature.Hash{Algorithm: signature.SHA256}, func(signature.Path) bool { return true })
 		},
 		"inode":   func(s *Store) { s.ByInode(3, 1, func(signature.Path) bool { return true }) },
-		"ledger":  func(s *Store) { s.Ledger(func(LedgerEntry) bool { return true }) },
+		"ledger":  func(s *Store) { s.Journal(func(JournalEntry) bool { return true }) },
 		"discard": func(s *Store) { s.Discard() },
 		"commit": func(s *Store) {
 			if s.Commit(Meta{TreeID: "x"}) == nil {

@@ -136,17 +136,17 @@ func (p place) weight() uint64 { return weight(p.bucket, checksum(bytesOf(p.key)
 
 // places returns all that lead to r.
 func places(r signature.Record) []place {
-	ps := make([]place, 0, len(r.Listed)+4)
-	for _, v := range r.Listed {
+	ps := make([]place, 0, len(r.Versions)+4)
+	for _, v := range r.Versions {
 		ps = append(ps, place{dots, dotKey(v.Dot, r.Path)})
 	}
 	if hasContent(r) {
-		ps = append(ps, place{hashes, hashPrefix(r.Shown.Hash) + string(r.Path)})
+		ps = append(ps, place{hashes, hashPrefix(r.OnDisk.Hash) + string(r.Path)})
 	}
 	if linked(r) {
-		ps = append(ps, place{inodes, inodePrefix(r.Mark.Dev, r.Mark.Ino) + string(r.Path)})
+		ps = append(ps, place{inodes, inodePrefix(r.Stat.Dev, r.Stat.Ino) + string(r.Path)})
 	}
-	if len(r.Listed) > 0 {
+	if len(r.Versions) > 0 {
 		ps = append(ps, place{leaves, leafPrefix(signature.LeafOf(r.Path)) + string(r.Path)})
 		if !live(r) {
 			ps = append(ps, place{tombstones, string(r.Path)})
@@ -157,17 +157,17 @@ func places(r signature.Record) []place {
 
 // hasContent tells whether r's path shows a content that can serve for another's.
 func hasContent(r signature.Record) bool {
-	return r.Held.Form == signature.Plain && r.Shown.Hash.Algorithm != signature.NoHash
+	return r.Applied.Form == signature.Plain && r.OnDisk.Hash.Algorithm != signature.NoHash
 }
 
 // linked tells whether r's path was last seen as a name of an inode that can have
 // several. One that has one name counts too: when it gets another, only the new name
 // need be told of.
-func linked(r signature.Record) bool { return r.Shown.Linkable() && r.Mark.Ino != 0 }
+func linked(r signature.Record) bool { return r.OnDisk.Linkable() && r.Stat.Ino != 0 }
 
 // live tells whether anything that exists is listed.
 func live(r signature.Record) bool {
-	for _, v := range r.Listed {
+	for _, v := range r.Versions {
 		if v.Sig.Exists() {
 			return true
 		}
@@ -176,8 +176,8 @@ func live(r signature.Record) bool {
 }
 
 // leastUnknown returns the least dot that r lists and k does not cover.
-func leastUnknown(r signature.Record, k signature.Knowledge) (least signature.Dot, ok bool) {
-	for _, v := range r.Listed {
+func leastUnknown(r signature.Record, k signature.VersionVector) (least signature.Dot, ok bool) {
+	for _, v := range r.Versions {
 		if !k.Covers(v.Dot) && (!ok || v.Dot.Compare(least) < 0) {
 			least, ok = v.Dot, true
 		}

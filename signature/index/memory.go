@@ -13,28 +13,28 @@ import (
 type Memory struct {
 	records map[signature.Path]signature.Record
 	paths   []signature.Path // those of records, in order
-	ledger  map[signature.Path]LedgerEntry
+	ledger  map[signature.Path]JournalEntry
 	meta    Meta
 	live    int
 
 	// What the last Commit left: a record that was not there is an empty one.
 	undo       map[signature.Path]signature.Record
-	keptLedger map[signature.Path]LedgerEntry
+	keptLedger map[signature.Path]JournalEntry
 }
 
 // NewMemory returns an empty index.
 func NewMemory() *Memory {
 	return &Memory{
 		records:    map[signature.Path]signature.Record{},
-		ledger:     map[signature.Path]LedgerEntry{},
+		ledger:     map[signature.Path]JournalEntry{},
 		meta:       Meta{}.clone(),
 		undo:       map[signature.Path]signature.Record{},
-		keptLedger: map[signature.Path]LedgerEntry{},
+		keptLedger: map[signature.Path]JournalEntry{},
 	}
 }
 
 func unshared(r signature.Record) signature.Record {
-	r.Listed = append([]signature.Version(nil), r.Listed...)
+	r.Versions = append([]signature.Version(nil), r.Versions...)
 	return r
 }
 
@@ -105,7 +105,7 @@ func (m *Memory) Children(dir signature.Path, yield func(signature.Record) bool)
 
 // Since yields every record that lists a dot which k does not cover, once, in order
 // of the least such dot (actor, then seq).
-func (m *Memory) Since(k signature.Knowledge, yield func(signature.Record) bool) {
+func (m *Memory) Since(k signature.VersionVector, yield func(signature.Record) bool) {
 	type found struct {
 		dot  signature.Dot
 		path signature.Path
@@ -126,13 +126,13 @@ func (m *Memory) Since(k signature.Knowledge, yield func(signature.Record) bool)
 
 // ByHash yields the paths that show the content h as their version says, in order.
 func (m *Memory) ByHash(h signature.Hash, yield func(signature.Path) bool) {
-	m.where(yield, func(r signature.Record) bool { return hasContent(r) && r.Shown.Hash == h })
+	m.where(yield, func(r signature.Record) bool { return hasContent(r) && r.OnDisk.Hash == h })
 }
 
 // ByDot yields the path that lists the version with that dot.
 func (m *Memory) ByDot(d signature.Dot, yield func(signature.Path) bool) {
 	m.where(yield, func(r signature.Record) bool {
-		_, ok := r.List(d)
+		_, ok := r.Find(d)
 		return ok
 	})
 }
@@ -140,21 +140,21 @@ func (m *Memory) ByDot(d signature.Dot, yield func(signature.Path) bool) {
 // ByInode yields the paths last seen as names of that inode, in order.
 func (m *Memory) ByInode(dev, ino uint64, yield func(signature.Path) bool) {
 	m.where(yield, func(r signature.Record) bool {
-		return linked(r) && r.Mark.Dev == dev && r.Mark.Ino == ino
+		return linked(r) && r.Stat.Dev == dev && r.Stat.Ino == ino
 	})
 }
 
 // ByLeaf yields the paths of a leaf of the tree's digest that list anything, in order.
 func (m *Memory) ByLeaf(l signature.Leaf, yield func(signature.Path) bool) {
 	m.where(yield, func(r signature.Record) bool {
-		return len(r.Listed) > 0 && signature.LeafOf(r.Path) == l
+		return len(r.Versions) > 0 && signature.LeafOf(r.Path) == l
 	})
 }
 
 // Tombstones yields the paths behind after that list tombstones alone, in byte order.
 func (m *Memory) Tombstones(after signature.Path, yield func(signature.Path) bool) {
 	m.where(yield, func(r signature.Record) bool {
-		return r.Path > after && len(r.Listed) > 0 && !live(r)
+		return r.Path > after && len(r.Versions) > 0 && !live(r)
 	})
 }
 
@@ -166,22 +166,22 @@ func (m *Memory) where(yield func(signature.Path) bool, match func(signature.Rec
 	}
 }
 
-// PutLedger keeps entries, one per path.
-func (m *Memory) PutLedger(es []LedgerEntry) {
+// PutJournal keeps entries, one per path.
+func (m *Memory) PutJournal(es []JournalEntry) {
 	for _, e := range es {
 		m.ledger[e.Path] = e
 	}
 }
 
-// ClearLedger removes the entries of those paths.
-func (m *Memory) ClearLedger(ps []signature.Path) {
+// ClearJournal removes the entries of those paths.
+func (m *Memory) ClearJournal(ps []signature.Path) {
 	for _, p := range ps {
 		delete(m.ledger, p)
 	}
 }
 
-// Ledger yields the entries in byte order of the path.
-func (m *Memory) Ledger(yield func(LedgerEntry) bool) {
+// Journal yields the entries in byte order of the path.
+func (m *Memory) Journal(yield func(JournalEntry) bool) {
 	for _, p := range slices.Sorted(maps.Keys(m.ledger)) {
 		if !yield(m.ledger[p]) {
 			return

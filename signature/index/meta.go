@@ -16,17 +16,17 @@ type Meta struct {
 	Root      []byte // tells the tree's root folder from another one
 	Actor     signature.Actor
 	Reserved  uint64 // seqs up to here may have been used
-	Knowledge signature.Knowledge
-	Floor     signature.Knowledge                      // of dropped tombstones
-	Join      []signature.NodeID                       // to be learned from before anything is authored
-	Peers     map[signature.NodeID]signature.Knowledge // what each has landed
-	Extra     []byte                                   // the owner's own, at most MaxExtra
+	Known     signature.VersionVector
+	Pruned    signature.VersionVector                      // of dropped tombstones
+	Join      []signature.NodeID                           // to be learned from before anything is authored
+	Peers     map[signature.NodeID]signature.VersionVector // what each has landed
+	Extra     []byte                                       // the owner's own, at most MaxExtra
 	Brake     Brake
 	Ran       time.Duration // for how long the tree has run
 	Units     []Unit        // by name
 	Watermark Watermark
-	Adrift    Adrift
-	Unseen    bool // something may stand on the disk of which no record tells
+	Mismatch  Mismatch
+	Unscanned bool // something may stand on the disk of which no record tells
 }
 
 // A Watermark is what the tree itself says at least of how far this index has got.
@@ -35,9 +35,9 @@ type Watermark struct {
 	When       int64 // the latest time that the clock has shown when one was written, in nanoseconds since 1970
 }
 
-// Adrift says that the records need not hold for the disk, and up to when what it shows is
+// Mismatch says that the records need not hold for the disk, and up to when what it shows is
 // of an earlier state, if it is.
-type Adrift struct {
+type Mismatch struct {
 	Is  bool
 	Old int64
 }
@@ -54,8 +54,8 @@ const maxUnits = 4096
 
 // A Brake holds deletions of others back.
 type Brake struct {
-	Since    int64               // nanoseconds since 1970; 0: it does not
-	Released signature.Knowledge // deletions that a person has let go
+	Since    int64                   // nanoseconds since 1970; 0: it does not
+	Released signature.VersionVector // deletions that a person has let go
 }
 
 // MaxExtra bounds what an owner may keep in Meta.Extra.
@@ -72,9 +72,9 @@ func (m Meta) clone() Meta {
 	m.Root = append([]byte(nil), m.Root...)
 	m.Extra = append([]byte(nil), m.Extra...)
 	m.Join = append([]signature.NodeID(nil), m.Join...)
-	m.Knowledge, m.Floor = m.Knowledge.Clone(), m.Floor.Clone()
+	m.Known, m.Pruned = m.Known.Clone(), m.Pruned.Clone()
 	m.Brake.Released = m.Brake.Released.Clone()
-	peers := make(map[signature.NodeID]signature.Knowledge, len(m.Peers))
+	peers := make(map[signature.NodeID]signature.VersionVector, len(m.Peers))
 	for id, k := range m.Peers {
 		peers[id] = k.Clone()
 	}
@@ -90,7 +90,7 @@ func (m Meta) clone() Meta {
 
 // check refuses what could not be read back.
 func (m Meta) check() error {
-	ks := []signature.Knowledge{m.Knowledge, m.Floor, m.Brake.Released}
+	ks := []signature.VersionVector{m.Known, m.Pruned, m.Brake.Released}
 	for _, k := range m.Peers {
 		ks = append(ks, k)
 	}
@@ -160,8 +160,8 @@ func (m Meta) fields() map[string][]byte {
 		fieldRoot:      frame(func(w *wire.Writer) { w.Bytes(m.Root) }),
 		fieldActor:     frame(func(w *wire.Writer) { writeActor(w, m.Actor) }),
 		fieldReserved:  frame(func(w *wire.Writer) { w.Uint(m.Reserved) }),
-		fieldKnowledge: frame(func(w *wire.Writer) { signature.WriteKnowledge(w, m.Knowledge) }),
-		fieldFloor:     frame(func(w *wire.Writer) { signature.WriteKnowledge(w, m.Floor) }),
+		fieldKnowledge: frame(func(w *wire.Writer) { signature.WriteVersionVector(w, m.Known) }),
+		fieldFloor:     frame(func(w *wire.Writer) { signature.WriteVersionVector(w, m.Pruned) }),
 		fieldJoin: frame(func(w *wire.Writer) {
 			w.Array(len(m.Join))
 			for _, id := range m.Join {
@@ -173,7 +173,7 @@ func (m Meta) fields() map[string][]byte {
 		fieldBrake: frame(func(w *wire.Writer) {
 			w.Array(2)
 			w.Int(m.Brake.Since)
-			signature.WriteKnowledge(w, m.Brake.Released)
+			signature.WriteVersionVector(w, m.Brake.Released)
 		}),
 	}
 	f[fieldWatermark] = frame(func(w *wire.Writer) {
@@ -183,10 +183,10 @@ func (m Meta) fields() map[string][]byte {
 	})
 	f[fieldAdrift] = frame(func(w *wire.Writer) {
 		w.Array(2)
-		w.Bool(m.Adrift.Is)
-		w.Int(m.Adrift.Old)
+		w.Bool(m.Mismatch.Is)
+		w.Int(m.Mismatch.Old)
 	})
-	f[fieldUnseen] = frame(func(w *wire.Writer) { w.Bool(m.Unseen) })
+	f[fieldUnseen] = frame(func(w *wire.Writer) { w.Bool(m.Unscanned) })
 	f[fieldUnits] = frame(func(w *wire.Writer) {
 		w.Array(len(m.Units))
 		for _, u := range m.Units {
@@ -197,7 +197,7 @@ func (m Meta) fields() map[string][]byte {
 		}
 	})
 	for id, k := range m.Peers {
-		f[fieldPeer+string(id[:])] = frame(func(w *wire.Writer) { signature.WriteKnowledge(w, k) })
+		f[fieldPeer+string(id[:])] = frame(func(w *wire.Writer) { signature.WriteVersionVector(w, k) })
 	}
 	return f
 }
@@ -215,9 +215,9 @@ func (m *Meta) read(name string, b []byte) error {
 	case name == fieldReserved:
 		m.Reserved = r.Uint(math.MaxUint64)
 	case name == fieldKnowledge:
-		m.Knowledge = signature.ReadKnowledge(r)
+		m.Known = signature.ReadVersionVector(r)
 	case name == fieldFloor:
-		m.Floor = signature.ReadKnowledge(r)
+		m.Pruned = signature.ReadVersionVector(r)
 	case name == fieldJoin:
 		for range r.Array(maxJoin) {
 			var id signature.NodeID
@@ -231,7 +231,7 @@ func (m *Meta) read(name string, b []byte) error {
 	case name == fieldBrake:
 		r.Tuple(2)
 		m.Brake.Since = r.Int()
-		m.Brake.Released = signature.ReadKnowledge(r)
+		m.Brake.Released = signature.ReadVersionVector(r)
 	case name == fieldUnits:
 		for range r.Array(maxUnits) {
 			r.Tuple(3)
@@ -247,11 +247,11 @@ func (m *Meta) read(name string, b []byte) error {
 		m.Watermark = Watermark{r.Uint(math.MaxUint64), r.Int()}
 	case name == fieldAdrift:
 		r.Tuple(2)
-		m.Adrift = Adrift{r.Bool(), r.Int()}
+		m.Mismatch = Mismatch{r.Bool(), r.Int()}
 	case name == fieldUnseen:
-		m.Unseen = r.Bool()
+		m.Unscanned = r.Bool()
 	case isPeer(name):
-		m.Peers[signature.NodeID([]byte(name[len(fieldPeer):]))] = signature.ReadKnowledge(r)
+		m.Peers[signature.NodeID([]byte(name[len(fieldPeer):]))] = signature.ReadVersionVector(r)
 	default:
 		return nil
 	}

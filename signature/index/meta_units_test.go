@@ -18,17 +18,17 @@ func TestUnreadableUnitIsRefused_I2(t *testing.T) {
 	marked := func(n int) Unit {
 		u := Unit{UnitState: signature.UnitState{Name: "c"}}
 		for i := range n {
-			u.Marks = append(u.Marks, signature.UnitMark{Actor: actor, Lost: signature.NodeID{byte(i >> 8), byte(i)}, Seq: 1, Told: 1})
+			u.Divergences = append(u.Divergences, signature.Divergence{Actor: actor, Unreachable: signature.NodeID{byte(i >> 8), byte(i)}, Seq: 1, Announced: 1})
 		}
 		return u
 	}
 	good := s.Meta()
-	good.Actor, good.Units = signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, []Unit{marked(signature.MaxMarks)}
+	good.Actor, good.Units = signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, []Unit{marked(signature.MaxDivergences)}
 	if err := s.Commit(good); err != nil {
 		t.Fatal(err)
 	}
 	for name, u := range map[string]Unit{
-		"marks": marked(signature.MaxMarks + 1),
+		"marks": marked(signature.MaxDivergences + 1),
 		"split": {UnitState: signature.UnitState{Name: "c", Split: signature.Split{Round: 1, Parties: []signature.Party{{Actor: actor}}}}},
 		"name":  {UnitState: signature.UnitState{Name: "../c"}},
 	} {
@@ -45,7 +45,7 @@ func TestUnreadableUnitIsRefused_I2(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if f := s.Found(); f.State == Damaged || len(s.Meta().Units) != 1 || len(s.Meta().Units[0].Marks) != signature.MaxMarks {
+	if f := s.Found(); f.State == Damaged || len(s.Meta().Units) != 1 || len(s.Meta().Units[0].Divergences) != signature.MaxDivergences {
 		t.Errorf("found %+v, %d units", f, len(s.Meta().Units))
 	}
 }

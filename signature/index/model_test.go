@@ -19,15 +19,15 @@ type Index interface {
 	Put(r signature.Record)
 	Ascend(dir signature.Path, yield func(signature.Record) bool)
 	Children(dir signature.Path, yield func(signature.Record) bool)
-	Since(k signature.Knowledge, yield func(signature.Record) bool)
+	Since(k signature.VersionVector, yield func(signature.Record) bool)
 	ByHash(h signature.Hash, yield func(signature.Path) bool)
 	ByInode(dev, ino uint64, yield func(signature.Path) bool)
 	ByLeaf(l signature.Leaf, yield func(signature.Path) bool)
 	Tombstones(after signature.Path, yield func(signature.Path) bool)
 	Len() int
-	PutLedger([]LedgerEntry)
-	ClearLedger([]signature.Path)
-	Ledger(yield func(LedgerEntry) bool)
+	PutJournal([]JournalEntry)
+	ClearJournal([]signature.Path)
+	Journal(yield func(JournalEntry) bool)
 	Meta() Meta
 	Commit(Meta) error
 	Discard()
@@ -74,23 +74,23 @@ var (
 		h.Sum[20] = rapid.ByteRange(0, 1).Draw(t, "beyond the key")
 		return h
 	})
-	genKnowledge = rapid.Custom(func(t *rapid.T) signature.Knowledge {
-		k := signature.Knowledge(rapid.MapOfN(genActor, rapid.OneOf(rapid.Uint64Range(0, 13), rapid.Just(uint64(1<<64-1))), 0, 5).Draw(t, "knowledge"))
+	genKnowledge = rapid.Custom(func(t *rapid.T) signature.VersionVector {
+		k := signature.VersionVector(rapid.MapOfN(genActor, rapid.OneOf(rapid.Uint64Range(0, 13), rapid.Just(uint64(1<<64-1))), 0, 5).Draw(t, "knowledge"))
 		return k
 	})
 )
 
 func drawSignature(t *rapid.T) signature.Signature {
-	f := signature.Facts{Mode: 0o644, MTime: rapid.Int64().Draw(t, "mtime"), Xattrs: signature.EncodeXattrs([]signature.Xattr{{Name: "user.a", Value: "b"}})}
+	f := signature.Metadata{Mode: 0o644, MTime: rapid.Int64().Draw(t, "mtime"), Xattrs: signature.EncodeXattrs([]signature.Xattr{{Name: "user.a", Value: "b"}})}
 	switch rapid.IntRange(0, 3).Draw(t, "type") {
 	case 0:
-		return signature.Signature{Type: signature.Absent, Kept: signature.Kept{Set: true, Facts: f}}
+		return signature.Signature{Type: signature.Absent, FormerFolder: signature.FormerFolder{Set: true, Metadata: f}}
 	case 1:
-		return signature.Signature{Type: signature.Folder, Facts: f}
+		return signature.Signature{Type: signature.Folder, Metadata: f}
 	case 2:
-		return signature.Signature{Type: signature.Symlink, Facts: signature.Facts{UID: 3}, Target: "\xfe/.."}
+		return signature.Signature{Type: signature.Symlink, Metadata: signature.Metadata{UID: 3}, Target: "\xfe/.."}
 	}
-	return signature.Signature{Type: signature.File, Facts: f, Size: 5, Hash: genHash.Draw(t, "hash")}
+	return signature.Signature{Type: signature.File, Metadata: f, Size: 5, Hash: genHash.Draw(t, "hash")}
 }
 
 func drawVersion(t *rapid.T) signature.Version {
@@ -108,21 +108,21 @@ var genRecord = rapid.Custom(func(t *rapid.T) signature.Record {
 		v := drawVersion(t)
 		if !seen[v.Dot] {
 			seen[v.Dot] = true
-			r.Listed = append(r.Listed, v)
+			r.Versions = append(r.Versions, v)
 		}
 	}
-	signature.SortVersions(r.Listed)
-	r.Held.Form = signature.Form(rapid.IntRange(0, int(signature.Local)).Draw(t, "form"))
-	if r.Held.Form != signature.Nothing {
-		r.Held.Version = drawVersion(t)
-		if len(r.Listed) > 0 && rapid.Bool().Draw(t, "holds a listed one") {
-			r.Held.Version = rapid.SampledFrom(r.Listed).Draw(t, "held")
+	signature.SortVersions(r.Versions)
+	r.Applied.Form = signature.Form(rapid.IntRange(0, int(signature.Local)).Draw(t, "form"))
+	if r.Applied.Form != signature.Nothing {
+		r.Applied.Version = drawVersion(t)
+		if len(r.Versions) > 0 && rapid.Bool().Draw(t, "holds a listed one") {
+			r.Applied.Version = rapid.SampledFrom(r.Versions).Draw(t, "held")
 		}
-		r.Shown = r.Held.Version.Sig.Bare()
+		r.OnDisk = r.Applied.Version.Sig.Bare()
 		if rapid.Bool().Draw(t, "shows another") {
-			r.Shown = drawSignature(t)
+			r.OnDisk = drawSignature(t)
 		}
-		r.Mark = signature.StatMark{CTime: 5, Ino: rapid.Uint64Range(0, 2).Draw(t, "ino"), Dev: 3,
+		r.Stat = signature.Stat{CTime: 5, Ino: rapid.Uint64Range(0, 2).Draw(t, "ino"), Dev: 3,
 			Links: rapid.Uint32Range(0, 3).Draw(t, "links")}
 	}
 	return r
@@ -134,25 +134,25 @@ var genMeta = rapid.Custom(func(t *rapid.T) Meta {
 		Root:      []byte(rapid.SampledFrom([]string{"", "root"}).Draw(t, "root")),
 		Actor:     genActor.Draw(t, "actor"),
 		Reserved:  rapid.Uint64().Draw(t, "reserved"),
-		Knowledge: signature.Knowledge{},
-		Floor:     signature.Knowledge{{Incarnation: 1}: rapid.Uint64Range(0, 9).Draw(t, "floor")},
-		Peers:     map[signature.NodeID]signature.Knowledge{},
+		Known:     signature.VersionVector{},
+		Pruned:    signature.VersionVector{{Incarnation: 1}: rapid.Uint64Range(0, 9).Draw(t, "floor")},
+		Peers:     map[signature.NodeID]signature.VersionVector{},
 		Join:      []signature.NodeID{{rapid.Byte().Draw(t, "join")}},
 		Extra:     rapid.SliceOfN(rapid.Byte(), 0, 4).Draw(t, "extra"),
-		Unseen:    rapid.Bool().Draw(t, "unseen"),
+		Unscanned: rapid.Bool().Draw(t, "unseen"),
 	}
 	for id := range rapid.MapOfN(rapid.ByteRange(0, 3), rapid.Bool(), 0, 2).Draw(t, "peers") {
-		m.Peers[signature.NodeID{id}] = signature.Knowledge{{Node: signature.NodeID{id}}: rapid.Uint64Range(0, 9).Draw(t, "landed")}
+		m.Peers[signature.NodeID{id}] = signature.VersionVector{{Node: signature.NodeID{id}}: rapid.Uint64Range(0, 9).Draw(t, "landed")}
 	}
 	m.Ran = time.Duration(rapid.Int64Range(0, 3).Draw(t, "ran"))
 	if rapid.Bool().Draw(t, "braked") {
-		m.Brake = Brake{rapid.Int64Range(0, 9).Draw(t, "since"), signature.Knowledge{{Node: signature.NodeID{7}}: rapid.Uint64Range(0, 9).Draw(t, "released")}}
+		m.Brake = Brake{rapid.Int64Range(0, 9).Draw(t, "since"), signature.VersionVector{{Node: signature.NodeID{7}}: rapid.Uint64Range(0, 9).Draw(t, "released")}}
 	}
 	return m.clone()
 })
 
 // dump is all that can be asked of an index.
-func dump(x Index, k signature.Knowledge) []string {
+func dump(x Index, k signature.VersionVector) []string {
 	var out []string
 	say := func(what string) func(signature.Record) bool {
 		return func(r signature.Record) bool {
@@ -190,7 +190,7 @@ func dump(x Index, k signature.Knowledge) []string {
 		x.ByLeaf(signature.LeafOf(p), sayPath("leaf of "+p.Quote()))
 		x.Tombstones(p, sayPath("tombstone behind "+p.Quote()))
 	}
-	x.Ledger(func(e LedgerEntry) bool {
+	x.Journal(func(e JournalEntry) bool {
 		out = append(out, fmt.Sprintf("ledger %+v", e))
 		return true
 	})
@@ -239,22 +239,22 @@ func TestStoreAnswersAsMemoryDoes(t *testing.T) {
 				if d := cmp.Diff(a, b); d != "" || okA != okB {
 					t.Fatalf("get %q: %v, %v\n%s", p, okA, okB, d)
 				}
-				if len(a.Listed) > 1 {
-					a.Listed, b.Listed = a.Listed[1:], b.Listed[1:]
+				if len(a.Versions) > 1 {
+					a.Versions, b.Versions = a.Versions[1:], b.Versions[1:]
 				}
-				a.Mark.Links, b.Mark.Links = 2, 2
+				a.Stat.Links, b.Stat.Links = 2, 2
 				m.Put(a)
 				s.Put(b)
 			},
 			"ledger": func(t *rapid.T) {
-				e := LedgerEntry{Path: genPath.Draw(t, "path"), Target: drawSignature(t), Version: drawVersion(t), Form: signature.Plain, Spare: rapid.Bool().Draw(t, "spare")}
-				m.PutLedger([]LedgerEntry{e})
-				s.PutLedger([]LedgerEntry{e})
+				e := JournalEntry{Path: genPath.Draw(t, "path"), Target: drawSignature(t), Version: drawVersion(t), Form: signature.Plain, KeepsNothing: rapid.Bool().Draw(t, "spare")}
+				m.PutJournal([]JournalEntry{e})
+				s.PutJournal([]JournalEntry{e})
 			},
 			"clear": func(t *rapid.T) {
 				ps := rapid.SliceOfN(genPath, 1, 4).Draw(t, "paths")
-				m.ClearLedger(ps)
-				s.ClearLedger(ps)
+				m.ClearJournal(ps)
+				s.ClearJournal(ps)
 			},
 			"commit": func(t *rapid.T) {
 				meta := genMeta.Draw(t, "meta")

@@ -105,7 +105,7 @@ func TestNotClosedIsNotClean(t *testing.T) {
 	dir := lived(t)
 	s := mustOpen(t, dir, here)
 	committed(t, s, Meta{Actor: actorA, Reserved: 11})
-	s.PutLedger([]LedgerEntry{{Path: "a"}})
+	s.PutJournal([]JournalEntry{{Path: "a"}})
 	// Left as a crash leaves it, but for the locks.
 	s.release()
 	if err := errors.Join(s.db.Close(), s.lock.Close()); err != nil {
@@ -212,14 +212,14 @@ func TestCompaction(t *testing.T) {
 // What could not be read back is refused when it is put, and nothing of it stays.
 func TestUnreadableIsRefused(t *testing.T) {
 	bad := sample(1)
-	bad.Listed = append(bad.Listed, bad.Listed[0]) // a dot twice
+	bad.Versions = append(bad.Versions, bad.Versions[0]) // a dot twice
 	long := sample(1)
 	long.Path = signature.Path(strings.Repeat("a/", 3000) + "b")
 	for name, use := range map[string]func(*Store) error{
 		"record": func(s *Store) error { s.Put(bad); return s.Err() },
 		"path":   func(s *Store) error { s.Put(long); return s.Err() },
 		"ledger": func(s *Store) error {
-			s.PutLedger([]LedgerEntry{{Path: "a", Target: signature.Signature{Type: 99}}})
+			s.PutJournal([]JournalEntry{{Path: "a", Target: signature.Signature{Type: 99}}})
 			return s.Err()
 		},
 	} {
@@ -242,11 +242,11 @@ func TestUnreadableIsRefused(t *testing.T) {
 	}
 	s := mustOpen(t, t.TempDir(), here)
 	defer s.Close()
-	k := signature.Knowledge{}
+	k := signature.VersionVector{}
 	for i := range signature.MaxActors + 1 {
 		k[signature.Actor{Incarnation: uint64(i)}] = 1
 	}
-	for _, m := range []Meta{{Knowledge: k}, {Peers: map[signature.NodeID]signature.Knowledge{{1}: k}}, {Knowledge: signature.Knowledge{actorA: signature.MaxSeq + 1}}, {Extra: make([]byte, MaxExtra+1)}, {TreeID: string(make([]byte, maxName+1))}} {
+	for _, m := range []Meta{{Known: k}, {Peers: map[signature.NodeID]signature.VersionVector{{1}: k}}, {Known: signature.VersionVector{actorA: signature.MaxSeq + 1}}, {Extra: make([]byte, MaxExtra+1)}, {TreeID: string(make([]byte, maxName+1))}} {
 		if err := s.Commit(m); err == nil {
 			t.Error("committed a meta that cannot be read back")
 		}
@@ -267,7 +267,7 @@ func TestPutAndCommitWithinAnIteration(t *testing.T) {
 		if want := samplePath(n); r.Path != want {
 			t.Fatalf("%s, want %s", r.Path, want)
 		}
-		r.Mark.Links = 9
+		r.Stat.Links = 9
 		s.Put(r)
 		if n%7 == 0 {
 			committed(t, s, Meta{Reserved: uint64(n)})
@@ -292,8 +292,8 @@ func TestPutAndCommitWithinAnIteration(t *testing.T) {
 func TestCommitWritesWhatChanged(t *testing.T) {
 	s := mustOpen(t, t.TempDir(), here)
 	defer s.Close()
-	k := signature.Knowledge{actorA: 3}
-	m := Meta{TreeID: "t", Knowledge: k, Peers: map[signature.NodeID]signature.Knowledge{{1}: k, {2}: k}}
+	k := signature.VersionVector{actorA: 3}
+	m := Meta{TreeID: "t", Known: k, Peers: map[signature.NodeID]signature.VersionVector{{1}: k, {2}: k}}
 	committed(t, s, m)
 	k[actorA] = 99 // the caller's own; what was committed is a copy
 	before := s.version()
@@ -327,8 +327,8 @@ func TestByInode(t *testing.T) {
 	defer s.Close()
 	for _, x := range []Index{NewMemory(), s} {
 		one, folder, gone := sample(1), sample(2), sample(3)
-		folder.Shown = signature.Signature{Type: signature.Folder}
-		gone.Shown, gone.Mark = signature.Signature{Type: signature.Absent}, signature.StatMark{}
+		folder.OnDisk = signature.Signature{Type: signature.Folder}
+		gone.OnDisk, gone.Stat = signature.Signature{Type: signature.Absent}, signature.Stat{}
 		for _, r := range []signature.Record{one, folder, gone} {
 			x.Put(r)
 		}
@@ -339,15 +339,15 @@ func TestByInode(t *testing.T) {
 			x.ByInode(64769, ino, func(p signature.Path) bool { ps = append(ps, p); return true })
 			return ps
 		}
-		if ps := committed(one.Mark.Ino); len(ps) != 1 || ps[0] != one.Path || one.Mark.Links != 1 {
+		if ps := committed(one.Stat.Ino); len(ps) != 1 || ps[0] != one.Path || one.Stat.Links != 1 {
 			t.Errorf("%T: a file of one name: %v", x, ps)
 		}
-		if ps := committed(folder.Mark.Ino); ps != nil {
+		if ps := committed(folder.Stat.Ino); ps != nil {
 			t.Errorf("%T: a folder: %v", x, ps)
 		}
 		x.ByInode(0, 0, func(p signature.Path) bool { t.Errorf("%T: nothing is inode 0: %s", x, p); return true })
-		old := one.Mark.Ino
-		one.Mark.Ino = 999
+		old := one.Stat.Ino
+		one.Stat.Ino = 999
 		x.Put(one)
 		if a, b := committed(old), committed(999); a != nil || len(b) != 1 {
 			t.Errorf("%T: moved to another inode: %v and %v", x, a, b)
@@ -406,7 +406,7 @@ func TestCompactionWhileOpen(t *testing.T) {
 		}
 		s.Put(sample(7))
 		committed(t, s, meta)
-		if r, ok := s.Get(samplePath(7)); !ok || r.Shown != sample(7).Shown {
+		if r, ok := s.Get(samplePath(7)); !ok || r.OnDisk != sample(7).OnDisk {
 			t.Errorf("%+v, %v", r, ok)
 		}
 	}

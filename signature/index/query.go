@@ -39,7 +39,7 @@ func (s *Store) Children(dir signature.Path, yield func(signature.Record) bool) 
 
 // Since yields every record that lists a dot which k does not cover, once, in order
 // of the least such dot (actor, then seq). What k covers is jumped over.
-func (s *Store) Since(k signature.Knowledge, yield func(signature.Record) bool) {
+func (s *Store) Since(k signature.VersionVector, yield func(signature.Record) bool) {
 	c := s.cursor(dots)
 	for ok := c.seek(""); ok; {
 		d, p, whole := splitDotKey(c.key)
@@ -56,7 +56,7 @@ func (s *Store) Since(k signature.Knowledge, yield func(signature.Record) bool) 
 		if !led {
 			return
 		}
-		if _, lists := r.List(d); !lists {
+		if _, lists := r.Find(d); !lists {
 			s.damaged(dots, c.key, "leads to a record that does not list it")
 			return
 		}
@@ -77,7 +77,7 @@ func (s *Store) ByHash(h signature.Hash, yield func(signature.Path) bool) {
 	for ok := c.seek(prefix); ok && strings.HasPrefix(c.key, prefix); ok = c.next() {
 		p := signature.Path(c.key[sumLen:])
 		r, led := s.lead(hashes, c.key, p)
-		if !led || r.Shown.Hash == h && !yield(p) {
+		if !led || r.OnDisk.Hash == h && !yield(p) {
 			return
 		}
 	}

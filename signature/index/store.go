@@ -292,8 +292,8 @@ func (s *Store) readFields() {
 	}
 }
 
-// PutLedger keeps entries, one per path.
-func (s *Store) PutLedger(es []LedgerEntry) {
+// PutJournal keeps entries, one per path.
+func (s *Store) PutJournal(es []JournalEntry) {
 	for _, e := range es {
 		if s.err != nil {
 			return
@@ -310,8 +310,8 @@ func (s *Store) PutLedger(es []LedgerEntry) {
 	}
 }
 
-// ClearLedger removes the entries of those paths.
-func (s *Store) ClearLedger(ps []signature.Path) {
+// ClearJournal removes the entries of those paths.
+func (s *Store) ClearJournal(ps []signature.Path) {
 	for _, p := range ps {
 		if s.unweigh(p) {
 			s.drop(ledger, string(p))
@@ -327,8 +327,8 @@ func (s *Store) unweigh(p signature.Path) bool {
 	return ok
 }
 
-// Ledger yields the entries in byte order of the path.
-func (s *Store) Ledger(yield func(LedgerEntry) bool) {
+// Journal yields the entries in byte order of the path.
+func (s *Store) Journal(yield func(JournalEntry) bool) {
 	c := s.cursor(ledger)
 	for ok := c.seek(""); ok; ok = c.next() {
 		e, err := decodeEntry(signature.Path(c.key), c.sealed[:len(c.sealed)-crcLen])

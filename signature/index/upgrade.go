@@ -110,8 +110,8 @@ func (s *Store) takeOver(from *Store, fields map[string][]byte) error {
 		s.Put(r)
 		return write(batch)
 	})
-	from.Ledger(func(e LedgerEntry) bool {
-		s.PutLedger([]LedgerEntry{e})
+	from.Journal(func(e JournalEntry) bool {
+		s.PutJournal([]JournalEntry{e})
 		return write(batch)
 	})
 	if err := errors.Join(from.err, s.err); err != nil {

@@ -72,11 +72,11 @@ func TestAnEarlierFormatIsRebuilt_I5_I11(t *testing.T) {
 			}
 			s := mustOpen(t, dir, here)
 			gone := sample(5000)
-			gone.Listed[0].Sig, gone.Shown = signature.Signature{Type: signature.Absent}, signature.Signature{Type: signature.Absent}
-			gone.Held.Version, gone.Mark = gone.Listed[0], signature.StatMark{}
+			gone.Versions[0].Sig, gone.OnDisk = signature.Signature{Type: signature.Absent}, signature.Signature{Type: signature.Absent}
+			gone.Applied.Version, gone.Stat = gone.Versions[0], signature.Stat{}
 			s.Put(gone)
 			actor := signature.Actor{Incarnation: 4} // proven from here on
-			committed(t, s, Meta{TreeID: "aged", Actor: actor, Reserved: 7, Floor: signature.Knowledge{actor: 2}})
+			committed(t, s, Meta{TreeID: "aged", Actor: actor, Reserved: 7, Pruned: signature.VersionVector{actor: 2}})
 			says, was := dump(s, nil), s.Meta()
 			closed(t, s)
 			rewritten(t, dir, written, l)

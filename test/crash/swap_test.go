@@ -18,7 +18,7 @@ import (
 // the end it is a's, and b's is kept whole.
 func TestSwap_I9_I10(t *testing.T) {
 	t.Parallel()
-	for i, at := range []string{fail.LedgerWritten.String(), fail.SwapReady.String(), fail.SwapDone.String(), fail.Applied.String()} {
+	for i, at := range []string{fail.JournalWritten.String(), fail.SwapReady.String(), fail.SwapDone.String(), fail.Applied.String()} {
 		for j, how := range ways {
 			if !long && (i+j)%2 == 1 {
 				continue

@@ -287,11 +287,11 @@ func TestRogueFlood_I12(t *testing.T) {
 		r.connect()
 		before := resident(t, a)
 		for n := range uint64(300) {
-			k := signature.Knowledge{}
+			k := signature.VersionVector{}
 			for i := range uint64(4000) {
 				k[signature.Actor{Node: r.self.Node, Incarnation: n<<20 | i}] = 1
 			}
-			r.send(message.TypeHead, message.Head{Tree: "data", Known: k, Landed: k}.Encode())
+			r.send(message.TypeHead, message.Head{Tree: "data", Known: k, Applied: k}.Encode())
 		}
 		unharmed(t, c, "heads")
 		after := resident(t, a)
@@ -316,7 +316,7 @@ func TestRogueFlood_I12(t *testing.T) {
 				v := signature.Version{Dot: r.dot(seq), Sig: signature.Signature{Type: signature.Absent}}
 				ls[i] = listing(fmt.Sprintf("%x", seq), v)
 			}
-			if !r.try(encodeFrame(message.TypeCut, r.page(1, page, false, nil, ls...))) {
+			if !r.try(encodeFrame(message.TypeChangeset, r.page(1, page, false, nil, ls...))) {
 				break
 			}
 			if page%16 == 0 {
@@ -338,7 +338,7 @@ func TestRogueFlood_I12(t *testing.T) {
 		r := newRogue(t, c, a, "rogue-actors")
 		r.connect()
 		for range 2 {
-			k := signature.Knowledge{}
+			k := signature.VersionVector{}
 			for range 3000 {
 				r.cut++
 				k[signature.Actor{Node: r.self.Node, Incarnation: r.cut}] = 1

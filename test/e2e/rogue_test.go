@@ -36,8 +36,8 @@ type rogue struct {
 	id     *trust.Identity
 	name   string
 	self   signature.Actor
-	theirs signature.Actor     // the victim
-	known  signature.Knowledge // of the victim, when the tree was begun
+	theirs signature.Actor         // the victim
+	known  signature.VersionVector // of the victim, when the tree was begun
 
 	conn   *tls.Conn
 	mu     sync.Mutex // of writes
@@ -227,19 +227,19 @@ func (r *rogue) await(typ byte) []byte {
 }
 
 // page encodes a page by hand.
-func (r *rogue) page(cut, page uint64, last bool, k signature.Knowledge, listings ...[]byte) []byte {
+func (r *rogue) page(cut, page uint64, last bool, k signature.VersionVector, listings ...[]byte) []byte {
 	w := wire.NewWriter()
-	signature.WriteKnowledge(w, k)
+	signature.WriteVersionVector(w, k)
 	l := wire.NewWriter()
 	l.Array(len(listings))
 	return tuple("data", cut, page, last, raw(append(l.Frame(), bytes.Join(listings, nil)...)), raw(w.Frame()), []byte{}, raw{0x90}, raw{0x90}, raw{0x90})
 }
 
 // list sends a whole cut.
-func (r *rogue) list(k signature.Knowledge, listings ...[]byte) {
+func (r *rogue) list(k signature.VersionVector, listings ...[]byte) {
 	r.t.Helper()
 	r.cut++
-	r.send(message.TypeCut, r.page(r.cut, 0, true, k, listings...))
+	r.send(message.TypeChangeset, r.page(r.cut, 0, true, k, listings...))
 }
 
 func listing(path string, vs ...signature.Version) []byte {
@@ -256,18 +256,18 @@ func listing(path string, vs ...signature.Version) []byte {
 func (r *rogue) dot(seq uint64) signature.Dot { return signature.Dot{Actor: r.self, Seq: seq} }
 
 func folder(d signature.Dot, stamp int64) signature.Version {
-	return signature.Version{Dot: d, Stamp: stamp, Sig: signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755}}}
+	return signature.Version{Dot: d, Stamp: stamp, Sig: signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}}
 }
 
 func file(d signature.Dot, content string) signature.Version {
 	return signature.Version{Dot: d, Stamp: 1, Sig: signature.Signature{
-		Type: signature.File, Facts: signature.Facts{Mode: 0o644}, Size: int64(len(content)),
+		Type: signature.File, Metadata: signature.Metadata{Mode: 0o644}, Size: int64(len(content)),
 		Hash: signature.Hash{Algorithm: signature.SHA256, Sum: sha256.Sum256([]byte(content))},
 	}}
 }
 
 // knows returns a knowledge of a single actor.
-func knows(d signature.Dot) signature.Knowledge { return signature.Knowledge{d.Actor: d.Seq} }
+func knows(d signature.Dot) signature.VersionVector { return signature.VersionVector{d.Actor: d.Seq} }
 
 // tempt lists a file and waits until the victim asks for it.
 func (r *rogue) tempt(path, content string) message.Want {
@@ -387,10 +387,10 @@ func TestRogueFrames_I7(t *testing.T) {
 			r.list(knows(d), listing(escape, folder(d, 1)))
 		}},
 		{"own-knowledge", "which has made", func(r *rogue) {
-			r.list(signature.Knowledge{r.theirs: r.known[r.theirs] + 1<<30})
+			r.list(signature.VersionVector{r.theirs: r.known[r.theirs] + 1<<30})
 		}},
 		{"own-head", "which has made", func(r *rogue) {
-			r.send(message.TypeHead, message.Head{Tree: "data", Known: signature.Knowledge{r.theirs: 1 << 40}}.Encode())
+			r.send(message.TypeHead, message.Head{Tree: "data", Known: signature.VersionVector{r.theirs: 1 << 40}}.Encode())
 		}},
 		{"absurd-seq", "at most", func(r *rogue) {
 			r.list(knows(r.dot(1<<60)), listing(escape, folder(r.dot(1<<60), 1)))
@@ -402,11 +402,11 @@ func TestRogueFrames_I7(t *testing.T) {
 		{"third-dot", "two versions are named", func(r *rogue) {
 			// What a lists for a path of b's, under b's dot, with other facts: b's name is
 			// not enough where the dot is known already.
-			var l signature.Listing
+			var l signature.PathVersions
 			for l.Path == "" {
-				p, err := message.DecodeCutPage(r.await(message.TypeCut))
+				p, err := message.DecodeChangesetPage(r.await(message.TypeChangeset))
 				must(r.t, err)
-				for _, x := range p.Listings {
+				for _, x := range p.Paths {
 					if x.Versions[0].Dot.Actor.Node == bID {
 						l = x
 					}
@@ -427,33 +427,33 @@ func TestRogueFrames_I7(t *testing.T) {
 		{"not-known", "does not cover", func(r *rogue) { r.list(nil, listing(escape, folder(r.dot(1), 1))) }},
 		{"no-version", "no version", func(r *rogue) { r.list(r.known, listing("kept")) }},
 		{"unknown-type", "type", func(r *rogue) { r.list(knows(r.dot(1)), listing(escape, signature.Version{Dot: r.dot(1)})) }},
-		{"page-1-first", "out of order", func(r *rogue) { r.send(message.TypeCut, r.page(1, 1, true, nil)) }},
+		{"page-1-first", "out of order", func(r *rogue) { r.send(message.TypeChangeset, r.page(1, 1, true, nil)) }},
 		{"page-left-out", "out of order", func(r *rogue) {
-			r.send(message.TypeCut, r.page(1, 0, false, nil, listing(escape, folder(r.dot(1), 1))))
-			r.send(message.TypeCut, r.page(1, 2, true, knows(r.dot(1))))
+			r.send(message.TypeChangeset, r.page(1, 0, false, nil, listing(escape, folder(r.dot(1), 1))))
+			r.send(message.TypeChangeset, r.page(1, 2, true, knows(r.dot(1))))
 		}},
 		{"page-of-other-cut", "out of order", func(r *rogue) {
-			r.send(message.TypeCut, r.page(1, 0, false, nil, listing(escape, folder(r.dot(1), 1))))
-			r.send(message.TypeCut, r.page(2, 1, true, knows(r.dot(1))))
+			r.send(message.TypeChangeset, r.page(1, 0, false, nil, listing(escape, folder(r.dot(1), 1))))
+			r.send(message.TypeChangeset, r.page(2, 1, true, knows(r.dot(1))))
 		}},
 		{"cut-in-cut", "begins before", func(r *rogue) {
-			r.send(message.TypeCut, r.page(1, 0, false, nil, listing(escape, folder(r.dot(1), 1))))
-			r.send(message.TypeCut, r.page(2, 0, true, knows(r.dot(1))))
+			r.send(message.TypeChangeset, r.page(1, 0, false, nil, listing(escape, folder(r.dot(1), 1))))
+			r.send(message.TypeChangeset, r.page(2, 0, true, knows(r.dot(1))))
 		}},
 		{"early-knowledge", "before the last page", func(r *rogue) {
-			r.send(message.TypeCut, r.page(1, 0, false, knows(r.dot(1)), listing(escape, folder(r.dot(1), 1))))
+			r.send(message.TypeChangeset, r.page(1, 0, false, knows(r.dot(1)), listing(escape, folder(r.dot(1), 1))))
 		}},
-		{"empty-page", "before the last page", func(r *rogue) { r.send(message.TypeCut, r.page(1, 0, false, nil)) }},
-		{"ack", "ack of cut", func(r *rogue) { r.send(message.TypeAck, message.Ack{Tree: "data", Cut: 1 << 40}.Encode()) }},
-		{"frame-type", "frame type 99", func(r *rogue) { r.send(99, message.Ack{Tree: "data", Cut: 1}.Encode()) }},
+		{"empty-page", "before the last page", func(r *rogue) { r.send(message.TypeChangeset, r.page(1, 0, false, nil)) }},
+		{"ack", "ack of cut", func(r *rogue) { r.send(message.TypeAck, message.Ack{Tree: "data", Changeset: 1 << 40}.Encode()) }},
+		{"frame-type", "frame type 99", func(r *rogue) { r.send(99, message.Ack{Tree: "data", Changeset: 1}.Encode()) }},
 		{"own-frame-type", "malformed", func(r *rogue) { r.send(0xf9, nil) }},
 		{"checksum", "checksum", func(r *rogue) {
 			f := encodeFrame(message.TypeAck, nil)
 			f[len(f)-1]++
 			r.write(f)
 		}},
-		{"long-frame", "at most", func(r *rogue) { r.write([]byte{0x7f, 0xff, 0xff, 0xff, message.TypeCut}) }},
-		{"long-array", "malformed", func(r *rogue) { r.send(message.TypeCut, []byte{0xdd, 0x7f, 0xff, 0xff, 0xff}) }},
+		{"long-frame", "at most", func(r *rogue) { r.write([]byte{0x7f, 0xff, 0xff, 0xff, message.TypeChangeset}) }},
+		{"long-array", "malformed", func(r *rogue) { r.send(message.TypeChangeset, []byte{0xdd, 0x7f, 0xff, 0xff, 0xff}) }},
 		{"begins", "begun", func(r *rogue) {
 			for r.try(encodeFrame(message.TypeHead, message.Head{Tree: "data", Known: r.known, Begin: true}.Encode())) {
 				select {
@@ -521,7 +521,7 @@ func TestRogueHearsay_I7(t *testing.T) {
 	must(t, err)
 	r := newRogue(t, c, a, "rogue-hearsay")
 	r.connect()
-	k := signature.Knowledge{}
+	k := signature.VersionVector{}
 	for actor, seq := range r.known {
 		if actor.Node == bID {
 			k[actor] = seq + 1<<40

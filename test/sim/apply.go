@@ -37,16 +37,16 @@ type touchedFolder struct {
 }
 
 type knownInode struct {
-	mark signature.StatMark
+	mark signature.Stat
 	sig  signature.Signature
 }
 
-func (r *fakeRun) run(tasks []replica.ApplyTask) ([]replica.Result, bool) {
+func (r *fakeRun) run(tasks []replica.ApplyTask) ([]replica.ApplyResult, bool) {
 	r.touched, r.folders = map[signature.Path]*touchedFolder{}, map[signature.Path]int64{}
 	r.took, r.copies, r.known = map[signature.Path]bool{}, map[int]string{}, map[uint64]knownInode{}
-	results := make([]replica.Result, len(tasks))
+	results := make([]replica.ApplyResult, len(tasks))
 	for i, t := range tasks {
-		results[i] = replica.Result{Task: t}
+		results[i] = replica.ApplyResult{Task: t}
 		results[i].Outcome = r.prepare(i, t)
 	}
 	for i, t := range tasks {
@@ -83,7 +83,7 @@ func (r *fakeRun) run(tasks []replica.ApplyTask) ([]replica.Result, bool) {
 	}
 	r.between()
 	for i, t := range tasks {
-		results[i].Look = r.d.look(t.Path, signature.Signature{}, signature.StatMark{})
+		results[i].Found = r.d.look(t.Path, signature.Signature{}, signature.Stat{})
 	}
 	return results, true
 }
@@ -130,7 +130,7 @@ func (r *fakeRun) touch(p signature.Path) func() {
 }
 
 // verify tells whether the inode is what was expected.
-func (r *fakeRun) verify(n *inode, expect signature.Signature, mark signature.StatMark) bool {
+func (r *fakeRun) verify(n *inode, expect signature.Signature, mark signature.Stat) bool {
 	if without.compare {
 		return true
 	}
@@ -179,7 +179,7 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 		if r.took[t.Path] {
 			return replica.Moved, false
 		}
-		if !r.verify(n, t.Expect, t.Mark) {
+		if !r.verify(n, t.Expect, t.Stat) {
 			return replica.Moved, false
 		}
 		over := r.touch(t.Path)
@@ -209,7 +209,7 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 	if !d.hasParent(t.Path) {
 		return replica.NoParent, false
 	}
-	if n == nil || !r.verify(n, t.Expect, t.Mark) {
+	if n == nil || !r.verify(n, t.Expect, t.Stat) {
 		return replica.Moved, false
 	}
 	if n.kind == signature.Folder && len(d.children(t.Path)) > 0 {
@@ -260,10 +260,10 @@ func (r *fakeRun) amend(t replica.ApplyTask, n *inode) replica.Outcome {
 	if k, ok := r.known[n.ino]; ok && k.mark.Same(now) && k.sig == t.Target.Bare() {
 		return replica.Done
 	}
-	if !r.verify(n, t.Expect, t.Mark) {
+	if !r.verify(n, t.Expect, t.Stat) {
 		return replica.Moved
 	}
-	if !without.others && now.Links > 1 && n.kind != signature.Folder && (now.Ino != t.Mark.Ino || now.Dev != t.Mark.Dev) {
+	if !without.others && now.Links > 1 && n.kind != signature.Folder && (now.Ino != t.Stat.Ino || now.Dev != t.Stat.Dev) {
 		return replica.Moved
 	}
 	if n.kind != signature.Symlink {

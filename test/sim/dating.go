@@ -40,14 +40,14 @@ func (n *simNode) heardOf(ev replica.Event) {
 }
 
 // dates says when what a look has found was changed.
-func (n *simNode) dates(l signature.Look) replica.Span {
+func (n *simNode) dates(l signature.Inspection) replica.Span {
 	switch l.Sig.Type {
 	case signature.Absent:
 		return n.hands.Removed(l.Path, n.disk.ctime)
 	case signature.Folder:
-		return n.hands.Changed(l.Path, l.Mark.CTime)
+		return n.hands.Changed(l.Path, l.Stat.CTime)
 	}
-	return replica.Span{From: l.Mark.CTime, Until: l.Mark.CTime}
+	return replica.Span{From: l.Stat.CTime, Until: l.Stat.CTime}
 }
 
 // relink notes whose ctimes a batch moves: where it takes or gives a file one of several names,
@@ -96,7 +96,7 @@ func (n *simNode) toldOf(p signature.Path) bool {
 // a folder above. What was changed before a crash may be dated up to that: what our hand had
 // done in its folder is not known any more.
 func (n *simNode) judgeDate(p signature.Path, v signature.Version, was signature.Record) {
-	if _, ok := n.changed[p]; !ok || n.toldOf(p) || n.vague || n.lost || n.s.unit.has(p) || was.Held.Form == signature.Nothing || v.Stamp <= was.Held.Version.Stamp+1000 {
+	if _, ok := n.changed[p]; !ok || n.toldOf(p) || n.vague || n.lost || n.s.unit.has(p) || was.Applied.Form == signature.Nothing || v.Stamp <= was.Applied.Version.Stamp+1000 {
 		return
 	}
 	// The clock may have been put back between what the look has found and what came after it.

@@ -139,7 +139,7 @@ func (d *fakeDisk) remove(p signature.Path) {
 }
 
 func (d *fakeDisk) signature(n *inode) signature.Signature {
-	s := signature.Signature{Type: n.kind, Facts: signature.Facts{Mode: n.mode, MTime: n.mtime}}
+	s := signature.Signature{Type: n.kind, Metadata: signature.Metadata{Mode: n.mode, MTime: n.mtime}}
 	switch n.kind {
 	case signature.File:
 		s.Size, s.Hash = int64(len(n.content)), hashOf(n.content)
@@ -149,8 +149,8 @@ func (d *fakeDisk) signature(n *inode) signature.Signature {
 	return s
 }
 
-func (d *fakeDisk) mark(n *inode) signature.StatMark {
-	m := signature.StatMark{CTime: n.ctime, MTime: n.mtime, Ino: n.ino, Dev: 1, Mode: uint32(n.kind)<<12 | n.mode, Links: 1, Looked: d.now()}
+func (d *fakeDisk) mark(n *inode) signature.Stat {
+	m := signature.Stat{CTime: n.ctime, MTime: n.mtime, Ino: n.ino, Dev: 1, Mode: uint32(n.kind)<<12 | n.mode, Links: 1, Inspected: d.now()}
 	if n.kind != signature.Folder {
 		m.Links = uint32(len(d.links(n)))
 	}
@@ -161,16 +161,16 @@ func (d *fakeDisk) mark(n *inode) signature.StatMark {
 }
 
 // look is what signature.Root.Look does.
-func (d *fakeDisk) look(p signature.Path, shown signature.Signature, mark signature.StatMark) signature.Look {
+func (d *fakeDisk) look(p signature.Path, shown signature.Signature, mark signature.Stat) signature.Inspection {
 	n := d.names[p]
 	if n == nil {
-		return signature.Look{Path: p, Sig: signature.Signature{Type: signature.Absent}}
+		return signature.Inspection{Path: p, Sig: signature.Signature{Type: signature.Absent}}
 	}
 	fresh := d.mark(n)
 	if shown.Exists() && mark.Settled() && fresh.Same(mark) {
-		return signature.Look{Path: p, Mark: fresh, Unchanged: true}
+		return signature.Inspection{Path: p, Stat: fresh, Unchanged: true}
 	}
-	return signature.Look{Path: p, Sig: d.signature(n), Mark: fresh}
+	return signature.Inspection{Path: p, Sig: d.signature(n), Stat: fresh}
 }
 
 func (d *fakeDisk) String() string {

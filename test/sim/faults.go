@@ -266,7 +266,7 @@ func (s *sim) lift() bool {
 	some := false
 	for _, n := range s.nodes {
 		if (s.has(sparse) || s.removed != [2]int{}) && len(n.core.Joining()) > 0 {
-			n.inbox = append(n.inbox, replica.Alone{})
+			n.inbox = append(n.inbox, replica.JoinAlone{})
 			some = true
 		}
 	}

@@ -40,9 +40,9 @@ func imageOf(n *simNode) image {
 func copyOf(ix *index.Memory) *index.Memory {
 	m := index.NewMemory()
 	ix.Ascend("", func(r signature.Record) bool { m.Put(r); return true })
-	ix.Ledger(func(e index.LedgerEntry) bool { m.PutLedger([]index.LedgerEntry{e}); return true })
+	ix.Journal(func(e index.JournalEntry) bool { m.PutJournal([]index.JournalEntry{e}); return true })
 	meta := ix.Meta()
-	meta.Knowledge = meta.Knowledge.Clone()
+	meta.Known = meta.Known.Clone()
 	if err := m.Commit(meta); err != nil {
 		panic(err)
 	}
@@ -70,7 +70,7 @@ func (n *simNode) forget(ix *index.Memory) {
 	} else {
 		ix = copyOf(ix)
 		meta = ix.Meta()
-		meta.Adrift.Is = true
+		meta.Mismatch.Is = true
 	}
 	meta.Join = slices.DeleteFunc(n.others(), func(id signature.NodeID) bool { return slices.Contains(n.out(), id) })
 	n.ix.Memory = ix
@@ -103,7 +103,7 @@ func (n *simNode) rollBack(old *fakeDisk, rng *rand.Rand) {
 	n.goneWith(was)
 	clear(n.ousted)
 	meta := n.ix.Meta()
-	meta.Adrift = index.Adrift(replica.PutBack(n.ix, old.told, n.told, n.time().UnixNano()))
+	meta.Mismatch = index.Mismatch(replica.PutBack(n.ix, old.told, n.told, n.time().UnixNano()))
 	n.adrift(meta)
 }
 
@@ -148,7 +148,7 @@ func (n *simNode) restore(im image) {
 // nor that one was made since, and has been replaced. It is as if users had put it there again.
 func (n *simNode) findsAnew() {
 	for p, at := range n.disk.names {
-		if r, _ := n.ix.Get(p); r.Shown != n.disk.signature(at) {
+		if r, _ := n.ix.Get(p); r.OnDisk != n.disk.signature(at) {
 			n.s.puts[pair{p, at.content}]++
 		}
 	}
@@ -159,8 +159,8 @@ func (n *simNode) findsAnew() {
 func (n *simNode) adrift(meta index.Meta) {
 	n.vague = true
 	var begun []signature.Path
-	n.ix.Ledger(func(e index.LedgerEntry) bool { begun = append(begun, e.Path); return true })
-	n.ix.ClearLedger(begun)
+	n.ix.Journal(func(e index.JournalEntry) bool { begun = append(begun, e.Path); return true })
+	n.ix.ClearJournal(begun)
 	if err := n.ix.Commit(meta); err != nil {
 		panic(err)
 	}

@@ -242,21 +242,21 @@ func (n *simNode) closed() bool {
 
 func (n *simNode) gate(shut bool) {
 	n.lease.gate = shut
-	ev := replica.Gates{Shut: map[string]string{}}
+	ev := replica.BlockUnits{Reasons: map[string]string{}}
 	if shut {
-		ev.Shut[n.s.unit.name] = "its lease is held here"
+		ev.Reasons[n.s.unit.name] = "its lease is held here"
 	}
 	n.inbox = append(n.inbox, ev)
 }
 
 // admit returns the tasks that may be carried out; of the others the core hears at once.
-func (n *simNode) admit(tasks []replica.ApplyTask) (open []replica.ApplyTask, refused []replica.Result) {
+func (n *simNode) admit(tasks []replica.ApplyTask) (open []replica.ApplyTask, refused []replica.ApplyResult) {
 	if !n.s.leases.is || !n.closed() {
 		return tasks, nil
 	}
 	for _, t := range tasks {
 		if n.s.unit.has(t.Path) || t.Source == replica.FromMove && n.s.unit.has(t.Name) {
-			refused = append(refused, replica.Result{Task: t, Outcome: replica.Shut})
+			refused = append(refused, replica.ApplyResult{Task: t, Outcome: replica.UnitBlocked})
 		} else {
 			open = append(open, t)
 		}
@@ -281,7 +281,7 @@ func (n *simNode) findAuthority() {
 	}
 	h.asking = true
 	n.begin(func(wait waiter) {
-		for was := replica.Doubtful; was != replica.Author; wait(freeFor, nil) {
+		for was := replica.AuthorityUnknown; was != replica.Author; wait(freeFor, nil) {
 			if n.authority().Is != replica.Author {
 				n.poll()
 			}
@@ -302,7 +302,7 @@ func (n *simNode) poll() {
 			yes++
 		}
 	}
-	switch h.is = replica.Doubtful; {
+	switch h.is = replica.AuthorityUnknown; {
 	case n.s.majority(yes):
 		h.is = replica.Author
 	case yes < len(votes):

@@ -22,9 +22,9 @@ const (
 type message struct {
 	kind          messageKind
 	begin         bool
-	known, landed signature.Knowledge
+	known, landed signature.VersionVector
 	digest        signature.Sum
-	cut           replica.Cut
+	cut           replica.Changeset
 	sums          *signature.Sums
 	differ        replica.Differ
 	id            int // of a cut
@@ -141,14 +141,14 @@ func (s *sim) deliver(from, to int, rng *rand.Rand) {
 	case headMessage:
 		if !l.open[mine] {
 			l.open[mine] = true
-			n.step(replica.PeerUp{ID: id, Known: m.known, Landed: m.landed, Digest: m.digest}, rng)
+			n.step(replica.PeerUp{ID: id, Known: m.known, Applied: m.landed, Digest: m.digest}, rng)
 		} else {
-			n.step(replica.HeadIn{ID: id, Known: m.known, Landed: m.landed, Digest: m.digest}, rng)
+			n.step(replica.HeadIn{ID: id, Known: m.known, Applied: m.landed, Digest: m.digest}, rng)
 		}
 	case cutMessage:
 		l.acks[mine] = m.id
 		for _, page := range pages(m.cut) {
-			n.step(replica.CutIn{From: id, Cut: page}, rng)
+			n.step(replica.ChangesetIn{From: id, Changeset: page}, rng)
 		}
 	case ackMessage:
 		if m.id == l.sending[mine] && m.id != 0 {
@@ -167,10 +167,10 @@ func (s *sim) deliver(from, to int, rng *rand.Rand) {
 }
 
 // pages is a cut as it is taken in: as one.
-func pages(c replica.Cut) []replica.Cut {
-	if !without.wholeCuts || len(c.Listings) < 2 {
-		return []replica.Cut{c}
+func pages(c replica.Changeset) []replica.Changeset {
+	if !without.wholeCuts || len(c.Paths) < 2 {
+		return []replica.Changeset{c}
 	}
-	k := len(c.Listings) / 2
-	return []replica.Cut{{Listings: c.Listings[:k], Knowledge: c.Knowledge}, {Listings: c.Listings[k:], Knowledge: c.Knowledge}}
+	k := len(c.Paths) / 2
+	return []replica.Changeset{{Paths: c.Paths[:k], Known: c.Known}, {Paths: c.Paths[k:], Known: c.Known}}
 }

@@ -69,5 +69,5 @@ type listedContent struct {
 
 // refusesCopy tells whether v replaces what a newcomer has brought.
 func refusesCopy(v signature.Version, was signature.Record) bool {
-	return v.Case == signature.Forgone && slices.ContainsFunc(was.Listed, func(w signature.Version) bool { return w.Case == signature.Brought })
+	return v.Case == signature.Overriding && slices.ContainsFunc(was.Versions, func(w signature.Version) bool { return w.Case == signature.Preexisting })
 }

@@ -32,7 +32,7 @@ type simNode struct {
 	life  int
 	wake  time.Time
 	inbox []replica.Event
-	looks [][]replica.LookTask
+	looks [][]replica.InspectTask
 	jobs  []func(*rand.Rand) // one after the other
 	scan  []scanStep
 	hints []signature.Path
@@ -50,7 +50,7 @@ type simNode struct {
 	changed map[signature.Path]dated
 	sighted map[signature.Path]sighting
 	died    int64 // when the last life ended
-	hands   replica.Hands
+	hands   replica.OwnCTimes
 	pool    []resting
 	full    bool
 	lost    bool           // the machine went down, not the daemon alone
@@ -60,7 +60,7 @@ type simNode struct {
 	backup  image          // of the machine, from an earlier moment
 	told    int64          // when the tree was last told how far its index has got
 	fetches map[uint64]replica.FetchTask
-	past    replica.Formers // what the core remembers of replaced versions; may be lost
+	past    replica.MemoryHistory // what the core remembers of replaced versions; may be lost
 
 	edits   map[signature.Path]int      // by users
 	ousted  map[signature.Path][]string // contents they have replaced, of which no version was made yet
@@ -86,7 +86,7 @@ type serveJob struct {
 	session int
 	got     []string // read and to be sealed
 	task    replica.FetchTask
-	marks   []signature.StatMark
+	marks   []signature.Stat
 	here    []bool
 }
 
@@ -119,7 +119,7 @@ func (ix *seenIndex) Put(r signature.Record) {
 func (s *sim) newNode(id int) *simNode {
 	n := &simNode{
 		s: s, id: id, node: signature.NodeID{byte(id + 1)}, ix: &seenIndex{Memory: index.NewMemory(), puts: map[signature.Path][]signature.Record{}, unsaved: map[signature.Path]bool{}}, store: map[string]bool{},
-		past: replica.Formers{}, changed: map[signature.Path]dated{}, edits: map[signature.Path]int{}, ousted: map[signature.Path][]string{}, minted: map[signature.Path]int{}, blocked: map[signature.Path]bool{},
+		past: replica.MemoryHistory{}, changed: map[signature.Path]dated{}, edits: map[signature.Path]int{}, ousted: map[signature.Path][]string{}, minted: map[signature.Path]int{}, blocked: map[signature.Path]bool{},
 	}
 	n.disk = newDisk(func() int64 { return n.time().UnixNano() })
 	n.actor = signature.Actor{Node: n.node, Incarnation: 1}
@@ -137,26 +137,26 @@ func (n *simNode) start() {
 	n.inbox, n.looks, n.jobs, n.scan, n.hints, n.serve, n.decides = nil, nil, nil, nil, nil, nil, nil
 	n.fetches, n.staged, n.unsaved = map[uint64]replica.FetchTask{}, map[replica.Staged]string{}, nil
 	n.recoverStaged()
-	n.moment, n.sighted, n.hands = map[signature.Path]string{}, map[signature.Path]sighting{}, replica.Hands{}
+	n.moment, n.sighted, n.hands = map[signature.Path]string{}, map[signature.Path]sighting{}, replica.OwnCTimes{}
 	n.ix.Discard()
 	meta := n.ix.Meta()
 	if meta.Actor != n.actor {
-		meta.Reserved, meta.Knowledge = 1, meta.Knowledge.Clone() // as node/tree.go
-		meta.Knowledge[n.actor] = 1
+		meta.Reserved, meta.Known = 1, meta.Known.Clone() // as node/tree.go
+		meta.Known[n.actor] = 1
 	}
-	var ledger []replica.LedgerEntry
-	n.ix.Ledger(func(e index.LedgerEntry) bool {
-		ledger = append(ledger, replica.LedgerEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, Spare: e.Spare})
+	var ledger []replica.JournalEntry
+	n.ix.Journal(func(e index.JournalEntry) bool {
+		ledger = append(ledger, replica.JournalEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing})
 		return true
 	})
 	for _, id := range n.out() {
 		delete(meta.Peers, id)
 	}
 	if n.life%pastLives == 0 {
-		n.past = replica.Formers{}
+		n.past = replica.MemoryHistory{}
 	}
-	n.core = replica.New(replica.Config{Self: n.actor, Delay: n.s.delay, Unit: n.s.unitOf(), Leased: n.s.leases.is}, n.ix, replica.Start{Seq: meta.Reserved, Knowledge: meta.Knowledge, Floor: meta.Floor,
-		Members: meta.Peers, Others: n.others(), Left: n.out(), Ledger: ledger, Unseen: meta.Unseen || len(meta.Join) > 0, Adrift: replica.Adrift(meta.Adrift), Join: meta.Join, Units: unitsOf(meta), Points: n.points, Past: n.past})
+	n.core = replica.New(replica.Config{Self: n.actor, Delay: n.s.delay, Unit: n.s.unitOf(), Leased: n.s.leases.is}, n.ix, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
+		Members: meta.Peers, Others: n.others(), Removed: n.out(), Journal: ledger, Unscanned: meta.Unscanned || len(meta.Join) > 0, Mismatch: replica.Mismatch(meta.Mismatch), Join: meta.Join, Units: unitsOf(meta), Points: n.points, History: n.past})
 	n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
 	n.lostNodes, n.heard = nil, map[int]time.Time{}
 	for o := range n.s.nodes {
@@ -217,13 +217,13 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 	n.spent(before, n.enacts(was))
 	n.judgeEffects(fx)
 	n.followUnit(was)
-	for _, e := range fx.Ledger {
+	for _, e := range fx.Journal {
 		if without.ledger {
 			break
 		}
-		n.ix.PutLedger([]index.LedgerEntry{{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, Spare: e.Spare}})
+		n.ix.PutJournal([]index.JournalEntry{{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing}})
 	}
-	n.ix.ClearLedger(fx.Cleared)
+	n.ix.ClearJournal(fx.Cleared)
 	n.points = n.core.Points() // they are written before the index
 	if n.dying && rng.IntN(3) == 0 {
 		n.crash()
@@ -240,9 +240,9 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 
 func (n *simNode) commit() {
 	meta := n.ix.Meta()
-	meta.Actor, meta.Reserved, meta.Knowledge = n.actor, n.core.Seq(), n.core.Knowledge()
-	meta.Floor, meta.Peers, meta.Join = n.core.Floor(), n.core.Members(), n.core.Joining()
-	meta.Adrift, meta.Unseen = index.Adrift(n.core.Adrift()), n.core.Unseen()
+	meta.Actor, meta.Reserved, meta.Known = n.actor, n.core.Seq(), n.core.Known()
+	meta.Pruned, meta.Peers, meta.Join = n.core.Pruned(), n.core.Members(), n.core.Joining()
+	meta.Mismatch, meta.Unscanned = index.Mismatch(n.core.Mismatch()), n.core.Unscanned()
 	meta.Units = nil
 	for _, u := range n.core.Units() {
 		meta.Units = append(meta.Units, index.Unit(u))
@@ -265,8 +265,8 @@ func (n *simNode) spent(seq uint64, enacted bool) {
 		}
 		puts := n.ix.puts[p]
 		for i, r := range puts[1:] {
-			for _, v := range r.Listed {
-				if _, before := puts[i].List(v.Dot); !before && v.Dot.Actor == n.actor && v.Dot.Seq > seq {
+			for _, v := range r.Versions {
+				if _, before := puts[i].Find(v.Dot); !before && v.Dot.Actor == n.actor && v.Dot.Seq > seq {
 					n.spentOne(p, v, puts[i], r)
 				}
 			}
@@ -279,19 +279,19 @@ func (n *simNode) spentOne(p signature.Path, v signature.Version, was, r signatu
 		n.forgoes = ""
 		return
 	}
-	if v.Case != (signature.Case{}) && v.Case != signature.Brought {
+	if v.Case != (signature.Case{}) && v.Case != signature.Preexisting {
 		n.s.verdicts++
 		if !refusesCopy(v, was) {
 			n.judgeVerdict(p, v, was)
 		}
-		for _, w := range was.Listed {
+		for _, w := range was.Versions {
 			if w.Sig.SameContent(v.Sig) {
 				n.s.origin[v.Dot] = n.s.of(w.Dot)
 				break
 			}
 			n.s.overruled[n.s.of(w.Dot)] = true
 		}
-		for _, w := range was.Listed {
+		for _, w := range was.Versions {
 			if w.Stamp < v.Stamp {
 				n.s.outdone[n.s.of(w.Dot)] = n.s.of(v.Dot)
 			}
@@ -300,7 +300,7 @@ func (n *simNode) spentOne(p signature.Path, v signature.Version, was, r signatu
 	}
 	delete(n.s.origin, v.Dot) // of a verdict that a crash has undone
 	ousted := n.takeOusted(p, v.Sig)
-	if was.Held.Form == signature.Nothing && n.vague {
+	if was.Applied.Form == signature.Nothing && n.vague {
 		ousted = nil // nobody can know any more what that was
 		cut := func(w signature.Version) bool {
 			return w.Sig.SameContent(v.Sig) && w.Stamp < w.Sig.MTime && w.Stamp < v.Stamp
@@ -309,11 +309,11 @@ func (n *simNode) spentOne(p signature.Path, v signature.Version, was, r signatu
 		if at != nil && n.s.said(cut) {
 			n.s.confirmed(n, at) // nor that its time lay ahead of its author's clock: it may win over what has replaced it
 		}
-		if at != nil && n.unaware(pair{p, at.content}, was.Listed) {
+		if at != nil && n.unaware(pair{p, at.content}, was.Versions) {
 			n.s.puts[pair{p, at.content}]++
 		}
 	}
-	n.made = append(n.made, change{p, v.Dot, n.s.of(was.Held.Version.Dot), ousted})
+	n.made = append(n.made, change{p, v.Dot, n.s.of(was.Applied.Version.Dot), ousted})
 	n.mark(p, v.Dot)
 	n.judgeStamp(p, v, was)
 	n.judgeDate(p, v, was)
@@ -328,7 +328,7 @@ func (n *simNode) spentOne(p signature.Path, v signature.Version, was, r signatu
 	}
 	n.unsaved = append(n.unsaved, p)
 	if n.minted[p] > n.edits[p] {
-		n.s.fail("echo: node %d made version %v of %s, which nobody touched; held %v", n.id, v.Dot, p, was.Held.Version.Dot)
+		n.s.fail("echo: node %d made version %v of %s, which nobody touched; held %v", n.id, v.Dot, p, was.Applied.Version.Dot)
 	}
 }
 
@@ -351,8 +351,8 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 	if die() {
 		return
 	}
-	for _, c := range fx.Cuts {
-		n.s.send(n.id, n.peer(c.To), message{kind: cutMessage, cut: c.Cut})
+	for _, c := range fx.Changesets {
+		n.s.send(n.id, n.peer(c.To), message{kind: cutMessage, cut: c.Changeset})
 	}
 	if die() {
 		return
@@ -374,7 +374,7 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 		n.jobs = append(n.jobs, func(rng *rand.Rand) { n.apply(fx.Apply, rng) })
 	}
 	n.decides = append(n.decides, fx.Decide...)
-	if len(fx.Doubts) > 0 {
+	if len(fx.FindAuthority) > 0 {
 		n.findAuthority()
 	}
 	for _, t := range fx.Swap {
@@ -402,8 +402,8 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 			}
 		})
 	}
-	if len(fx.Looks) > 0 {
-		n.looks = append(n.looks, fx.Looks)
+	if len(fx.Inspect) > 0 {
+		n.looks = append(n.looks, fx.Inspect)
 	}
 	for _, p := range fx.Scans {
 		if len(n.scan) > 0 {
@@ -417,7 +417,7 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 }
 
 func (n *simNode) head(begin bool) message {
-	m := message{kind: headMessage, begin: begin, known: n.core.Knowledge().Clone(), landed: n.core.Landed(), digest: n.core.Digest()}
+	m := message{kind: headMessage, begin: begin, known: n.core.Known().Clone(), landed: n.core.Applied(), digest: n.core.Digest()}
 	n.judgeLanded(m.landed)
 	return m
 }
@@ -447,30 +447,30 @@ func source(ev replica.Event) string {
 func (n *simNode) lookStep(rng *rand.Rand) {
 	tasks := n.looks[0]
 	n.looks = n.looks[1:]
-	ev := replica.Looked{}
+	ev := replica.Inspected{}
 	for _, t := range tasks {
-		seen := replica.Seen{Task: t, Look: n.disk.look(t.Path, t.Shown, t.Mark)}
-		seen.Changed = n.dates(seen.Look)
+		seen := replica.InspectResult{Task: t, Found: n.disk.look(t.Path, t.OnDisk, t.Stat)}
+		seen.Changed = n.dates(seen.Found)
 		n.sighted[t.Path] = sighting{n.latest(t.Path), n.writes(n.disk.names[t.Path]) && !t.Quiet}
 		switch {
-		case t.Rewritten(seen.Look.Sig) && n.writes(n.disk.names[t.Path]):
-			seen.Look, seen.Later, seen.Truncated = signature.Look{Path: t.Path}, t.RewriteRest(), true
+		case t.Rewritten(seen.Found.Sig) && n.writes(n.disk.names[t.Path]):
+			seen.Found, seen.Later, seen.Truncated = signature.Inspection{Path: t.Path}, t.RewriteRest(), true
 		case n.blocked[t.Path]:
-			seen.Look = signature.Look{Path: t.Path, Err: fmt.Errorf("not now")}
-		case t.Moving > 0 && seen.Look.Sig.Type == signature.File && seen.Look.Mark.Links == 1 && rng.IntN(2) == 0:
+			seen.Found = signature.Inspection{Path: t.Path, Err: fmt.Errorf("not now")}
+		case t.Changing > 0 && seen.Found.Sig.Type == signature.File && seen.Found.Stat.Links == 1 && rng.IntN(2) == 0:
 			n.moment[t.Path] = n.disk.names[t.Path].content
-			seen.Look.Mark.CTime, seen.Look.Mark.Looked = 0, 0
+			seen.Found.Stat.CTime, seen.Found.Stat.Inspected = 0, 0
 		case rng.IntN(50) == 0:
-			seen.Look, seen.Later = signature.Look{Path: t.Path}, 30*time.Millisecond
+			seen.Found, seen.Later = signature.Inspection{Path: t.Path}, 30*time.Millisecond
 		default:
 			delete(n.moment, t.Path)
 		}
-		ev.Looks = append(ev.Looks, seen)
+		ev.Results = append(ev.Results, seen)
 		if rng.IntN(60) == 0 && !n.s.still && !n.s.asTold {
 			n.s.use(n, rng) // in the middle of a batch
 		}
 	}
-	n.disk.harden(ev.Looks)
+	n.disk.harden(ev.Results)
 	n.inbox = append(n.inbox, ev)
 }
 
@@ -489,7 +489,7 @@ func (n *simNode) scanOne() {
 			var inner []scanStep
 			for _, p := range n.disk.children(at.folder) {
 				m := n.disk.names[p]
-				n.scan[len(n.scan)-1].entries = append(n.scan[len(n.scan)-1].entries, replica.Entry{Path: p, Mark: n.disk.mark(m)})
+				n.scan[len(n.scan)-1].entries = append(n.scan[len(n.scan)-1].entries, replica.Entry{Path: p, Stat: n.disk.mark(m)})
 				if m.kind == signature.Folder {
 					inner = append(inner, scanStep{folder: p})
 				}

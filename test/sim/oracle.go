@@ -30,7 +30,7 @@ func (s *sim) busy() string {
 	for _, n := range s.nodes {
 		text += fmt.Sprintf("node %d: %+v wake %v stuck %v\n", n.id, n.core.State(), n.wake.Sub(n.time()), n.core.Stuck(5))
 		n.ix.Ascend("", func(r signature.Record) bool {
-			if len(r.Listed) != 1 || r.Held.Form != signature.Plain || r.Held.Version.Dot != r.Listed[0].Dot {
+			if len(r.Versions) != 1 || r.Applied.Form != signature.Plain || r.Applied.Version.Dot != r.Versions[0].Dot {
 				text += fmt.Sprintf("  %s\n", showRecord(r))
 			}
 			return true
@@ -54,13 +54,13 @@ func (s *sim) resting() bool {
 	for _, n := range s.nodes {
 		st := n.core.State()
 		a := s.nodes[0].core
-		gone := st.Conflicts+st.Pending > 0 && n.core.Digest() == a.Digest() && n.core.Knowledge().Equal(a.Knowledge())
+		gone := st.Conflicts+st.Pending > 0 && n.core.Digest() == a.Digest() && n.core.Known().Equal(a.Known())
 		st.Conflicts, st.Fetching, st.Local, st.Pending, st.Stuck, st.PendingBytes = 0, 0, 0, 0, 0, 0
 		if st != (replica.State{}) || len(n.inbox)+len(n.looks)+len(n.jobs)+len(n.scan)+len(n.hints)+len(n.serve) > 0 {
 			return false
 		}
 		n.ix.Ascend("", func(r signature.Record) bool {
-			gone = gone && !s.late(n, r) && (!undecided(r) || s.nowhere(r.Path, r.Listed...))
+			gone = gone && !s.late(n, r) && (!undecided(r) || s.nowhere(r.Path, r.Versions...))
 			return gone
 		})
 		if !gone {
@@ -73,31 +73,31 @@ func (s *sim) resting() bool {
 // late tells whether a node is yet to show what it shall, and will: it tries again, however
 // long after a full disk, say, whatever else is listed there.
 func (s *sim) late(n *simNode, r signature.Record) bool {
-	if len(r.Listed) == 0 {
+	if len(r.Versions) == 0 {
 		return false
 	}
 	want, plain := n.shows(r)
 	if !plain {
-		i := slices.IndexFunc(r.Listed, func(v signature.Version) bool { return v.Sig.Type == signature.Folder })
+		i := slices.IndexFunc(r.Versions, func(v signature.Version) bool { return v.Sig.Type == signature.Folder })
 		if i < 0 {
-			return r.Held.Form != signature.Implied
+			return r.Applied.Form != signature.Implied
 		}
-		want = r.Listed[i]
+		want = r.Versions[i]
 	}
-	return r.Held.Version.Dot != want.Dot && !s.nowhere(r.Path, want)
+	return r.Applied.Version.Dot != want.Dot && !s.nowhere(r.Path, want)
 }
 
 // undecided tells whether a path waits for a verdict: it lists a version of which no greater
 // one has the content, and the folder's facts that it keeps, if any; or what is shown first has
 // its content and another mode.
 func undecided(r signature.Record) bool {
-	for i, v := range r.Listed {
-		first := r.Listed[0]
+	for i, v := range r.Versions {
+		first := r.Versions[0]
 		if v.Sig.SameContent(first.Sig) && v.Sig.Mode != first.Sig.Mode && (v.Case == signature.Case{} || v.Case != first.Case) {
 			return true
 		}
-		if i > 0 && !slices.ContainsFunc(r.Listed[:i], func(w signature.Version) bool {
-			return w.Sig.SameContent(v.Sig) && (!v.Sig.Kept.Set || v.Sig.Kept == w.Sig.Kept)
+		if i > 0 && !slices.ContainsFunc(r.Versions[:i], func(w signature.Version) bool {
+			return w.Sig.SameContent(v.Sig) && (!v.Sig.FormerFolder.Set || v.Sig.FormerFolder == w.Sig.FormerFolder)
 		}) {
 			return true
 		}
@@ -135,14 +135,14 @@ func (s *sim) judge() {
 		if st != (replica.State{}) {
 			s.fail("undone: %s", s.busy())
 		}
-		if !n.core.Knowledge().Equal(a.core.Knowledge()) {
-			s.fail("knowledge: nodes 0 and %d know %v and %v", n.id, a.core.Knowledge(), n.core.Knowledge())
+		if !n.core.Known().Equal(a.core.Known()) {
+			s.fail("knowledge: nodes 0 and %d know %v and %v", n.id, a.core.Known(), n.core.Known())
 		}
 		if n.core.Digest() != a.core.Digest() {
 			s.fail("digest: nodes 0 and %d know the same and list otherwise\n%s", n.id, s.records())
 		}
-		if !n.core.Landed().Equal(n.core.Knowledge()) {
-			s.fail("landed: node %d knows %v and landed %v", n.id, n.core.Knowledge(), n.core.Landed())
+		if !n.core.Applied().Equal(n.core.Known()) {
+			s.fail("landed: node %d knows %v and landed %v", n.id, n.core.Known(), n.core.Applied())
 		}
 		keeps := max(a.disk.coarse, n.disk.coarse)
 		if x, y := a.disk.replicated(keeps), n.disk.replicated(keeps); x != y {
@@ -209,17 +209,17 @@ func (s *sim) judgeLinks(n *simNode) {
 // shows is the version of a path that the disk shall show, unless something alive
 // beneath it makes it a folder.
 func (n *simNode) shows(r signature.Record) (v signature.Version, ok bool) {
-	if len(r.Listed) == 0 {
+	if len(r.Versions) == 0 {
 		return v, false
 	}
 	implied := false
 	n.ix.Ascend(r.Path, func(q signature.Record) bool {
-		for _, w := range q.Listed {
+		for _, w := range q.Versions {
 			implied = implied || w.Sig.Exists()
 		}
 		return !implied
 	})
-	return r.Listed[0], !implied
+	return r.Versions[0], !implied
 }
 
 // superseded tells whether a change was replaced by one that still counts.
@@ -272,8 +272,8 @@ func (s *sim) judgeContents() {
 	}
 	s.nodes[0].ix.Ascend("", func(r signature.Record) bool {
 		// A folder stands for what is in it, whoever replaced it.
-		if len(r.Listed) > 0 && r.Listed[0].Sig.Type != signature.Folder && s.superseded(s.of(r.Listed[0].Dot)) && !s.unwarned(r.Path) {
-			s.fail("superseded: %s shows %v, which was replaced where it was shown\n%s", r.Path, r.Listed[0].Dot, s.records())
+		if len(r.Versions) > 0 && r.Versions[0].Sig.Type != signature.Folder && s.superseded(s.of(r.Versions[0].Dot)) && !s.unwarned(r.Path) {
+			s.fail("superseded: %s shows %v, which was replaced where it was shown\n%s", r.Path, r.Versions[0].Dot, s.records())
 		}
 		return true
 	})

@@ -52,7 +52,7 @@ func refusedOnce(schedule uint64) (s *sim) {
 func TestUndecided(t *testing.T) {
 	version := func(content string, mode uint32) signature.Version {
 		return signature.Version{Sig: signature.Signature{Type: signature.File, Hash: hashOf(content),
-			Kept: signature.Kept{Set: mode != 0, Facts: signature.Facts{Mode: mode}}}}
+			FormerFolder: signature.FormerFolder{Set: mode != 0, Metadata: signature.Metadata{Mode: mode}}}}
 	}
 	for _, tt := range []struct {
 		listed []signature.Version // the greatest first
@@ -66,7 +66,7 @@ func TestUndecided(t *testing.T) {
 		{[]signature.Version{version("x", 0o755), version("x", 0o700)}, true},
 		{[]signature.Version{version("x", 0), version("y", 0)}, true},
 	} {
-		if got := undecided(signature.Record{Path: "a", Listed: tt.listed}); got != tt.want {
+		if got := undecided(signature.Record{Path: "a", Versions: tt.listed}); got != tt.want {
 			t.Errorf("of %d versions, %v: undecided %v", len(tt.listed), tt.listed, got)
 		}
 	}

@@ -22,7 +22,7 @@ func TestWrittenBeforeItIsLinked(t *testing.T) {
 	n := s.nodes[0]
 	n.disk.coarse = 1e9
 	was := s.fresh()
-	sig := signature.Signature{Type: signature.File, Size: int64(len(was)), Hash: hashOf(was), Facts: signature.Facts{Mode: 0o644, MTime: n.disk.stamp()}}
+	sig := signature.Signature{Type: signature.File, Size: int64(len(was)), Hash: hashOf(was), Metadata: signature.Metadata{Mode: 0o644, MTime: n.disk.stamp()}}
 	absent := signature.Signature{Type: signature.Absent}
 	r := &fakeRun{
 		d: n.disk, stop: -1, written: n.written,
@@ -84,7 +84,7 @@ func TestDeletedLaterAndFoundByACopy(t *testing.T) {
 		gone signature.Dot
 		want bool
 	}{{change, false}, {tombstone, true}, {verdict, true}} {
-		if err := n.ix.Commit(index.Meta{Actor: n.actor, Floor: signature.Knowledge{tt.gone.Actor: tt.gone.Seq}}); err != nil {
+		if err := n.ix.Commit(index.Meta{Actor: n.actor, Pruned: signature.VersionVector{tt.gone.Actor: tt.gone.Seq}}); err != nil {
 			t.Fatal(err)
 		}
 		n.start()
@@ -109,14 +109,14 @@ func TestReplacedTwiceAndDeletedOnce(t *testing.T) {
 	change := version(s.nodes[2], 1, signature.Signature{Type: signature.File, Hash: hashOf("c011")})
 	s.past[c] = change.Dot
 	n.passed = true
-	was := signature.Record{Path: c.path, Listed: []signature.Version{tombstone, change}}
-	if n.unaware(c, was.Listed) {
+	was := signature.Record{Path: c.path, Versions: []signature.Version{tombstone, change}}
+	if n.unaware(c, was.Versions) {
 		t.Error("what replaced it counts for nothing before there is a verdict")
 	}
 	verdict := version(n, 2, tombstone.Sig)
 	verdict.Case = signature.Case{1}
-	is := signature.Record{Path: c.path, Listed: []signature.Version{verdict}, Held: signature.Held{Version: verdict, Form: signature.Plain}}
-	if n.spentOne(c.path, verdict, was, is); !n.unaware(c, is.Listed) {
+	is := signature.Record{Path: c.path, Versions: []signature.Version{verdict}, Applied: signature.Applied{Version: verdict, Form: signature.Plain}}
+	if n.spentOne(c.path, verdict, was, is); !n.unaware(c, is.Versions) {
 		t.Error("it may not come back, though the verdict chose the deletion")
 	}
 }

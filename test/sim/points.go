@@ -36,7 +36,7 @@ func (n *simNode) makePoint(wait waiter) {
 }
 
 // listPoint lists a unit that stands frozen, and announces that as a point if it has points.
-func (n *simNode) listPoint(wait waiter) signature.Knowledge {
+func (n *simNode) listPoint(wait waiter) signature.VersionVector {
 	k := n.settle(wait, !without.listing)
 	if !n.s.leases.points || !n.lease.frozen {
 		return k
@@ -44,7 +44,7 @@ func (n *simNode) listPoint(wait waiter) signature.Knowledge {
 	n.noteMoment()
 	n.inbox = append(n.inbox, replica.PointMade{Unit: n.s.unit.name, Interval: time.Second})
 	wait(forever, func() bool { return len(n.inbox) == 0 })
-	return n.core.Knowledge().Clone()
+	return n.core.Known().Clone()
 }
 
 func (n *simNode) started(fresh bool) {
@@ -72,8 +72,8 @@ func (n *simNode) stay(wait waiter, on bool) {
 	if !n.s.leases.points {
 		return
 	}
-	if n.inbox = append(n.inbox, replica.Stay{Unit: n.s.unit.name, On: on}); on {
-		wait(forever, func() bool { return len(n.inbox) == 0 && !n.core.Following(n.s.unit.name).Landing })
+	if n.inbox = append(n.inbox, replica.PausePoints{Unit: n.s.unit.name, On: on}); on {
+		wait(forever, func() bool { return len(n.inbox) == 0 && !n.core.Following(n.s.unit.name).Applying })
 	}
 }
 
@@ -140,12 +140,12 @@ func (n *simNode) judgePoint(fx replica.Effects) {
 		}
 	}
 	for _, t := range fx.Fetch {
-		if f.Landing && slices.ContainsFunc(t.Items, func(it replica.FetchItem) bool { return n.s.unit.has(it.Path) }) {
+		if f.Applying && slices.ContainsFunc(t.Items, func(it replica.FetchItem) bool { return n.s.unit.has(it.Path) }) {
 			n.s.fail("incomplete: node %d needs a peer to finish a point: %v", n.id, t.Items)
 		}
 	}
 	shown := n.unitContents()
-	if f.Guarded() && !f.Landing && !slices.ContainsFunc(n.s.moments, func(m map[signature.Path]string) bool { return maps.Equal(m, shown) }) {
+	if f.Guarded() && !f.Applying && !slices.ContainsFunc(n.s.moments, func(m map[signature.Path]string) bool { return maps.Equal(m, shown) }) {
 		n.s.fail("no moment: node %d shows %v, which the unit never was\n%s", n.id, shown, n.s.records())
 	}
 }

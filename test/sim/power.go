@@ -83,13 +83,13 @@ func (d *fakeDisk) syncName(p signature.Path) {
 
 // harden is what the node does with what looks have found: it is durable before a version is
 // made of it.
-func (d *fakeDisk) harden(seen []replica.Seen) {
+func (d *fakeDisk) harden(seen []replica.InspectResult) {
 	if !d.lazy || without.harden {
 		return
 	}
 	for _, s := range seen {
-		p, was, l := s.Task.Path, s.Task.Shown, s.Look
-		if l.Err != nil || s.Later != 0 || l.Unchanged || l.Sig == was && l.Mark.Same(s.Task.Mark) {
+		p, was, l := s.Task.Path, s.Task.OnDisk, s.Found
+		if l.Err != nil || s.Later != 0 || l.Unchanged || l.Sig == was && l.Stat.Same(s.Task.Stat) {
 			continue
 		}
 		if l.Sig.Exists() {
@@ -98,7 +98,7 @@ func (d *fakeDisk) harden(seen []replica.Seen) {
 		if l.Sig.Type == signature.Folder {
 			d.syncNames(p)
 		}
-		if was.Type != l.Sig.Type && (was.Exists() || l.Sig.Exists()) || s.Task.Mark.Ino != l.Mark.Ino {
+		if was.Type != l.Sig.Type && (was.Exists() || l.Sig.Exists()) || s.Task.Stat.Ino != l.Stat.Ino {
 			up, _ := p.Parent()
 			d.syncNames(up)
 		}
@@ -106,7 +106,7 @@ func (d *fakeDisk) harden(seen []replica.Seen) {
 }
 
 // hardenApplied is what an apply does before it says that it is done.
-func (d *fakeDisk) hardenApplied(results []replica.Result) {
+func (d *fakeDisk) hardenApplied(results []replica.ApplyResult) {
 	for _, r := range results {
 		if up, _ := r.Task.Path.Parent(); r.Outcome == replica.Done {
 			d.syncInode(d.names[r.Task.Path])
@@ -226,7 +226,7 @@ func (n *simNode) forgive(stood map[pair]bool) {
 		r, _ := n.ix.Get(c.path)
 		same := func(v signature.Version) bool { return v.Sig.Hash == hashOf(c.content) || v.Sig.Target == c.content }
 		at := n.disk.names[c.path]
-		if is && (at == nil || at.content != c.content) && !same(r.Held.Version) && !slices.ContainsFunc(r.Listed, same) {
+		if is && (at == nil || at.content != c.content) && !same(r.Applied.Version) && !slices.ContainsFunc(r.Versions, same) {
 			n.s.replaced[c] = true
 		}
 	}

@@ -31,7 +31,7 @@ func (s *sim) remove(n *simNode, o int) {
 		}
 	}
 	if !n.down {
-		n.inbox = append(n.inbox, replica.Gone{ID: s.nodes[o].node})
+		n.inbox = append(n.inbox, replica.NodeRemoved{ID: s.nodes[o].node})
 	}
 }
 
@@ -51,22 +51,22 @@ func (s *sim) forgets() bool { return s.cloned || s.removed != [2]int{} }
 // alone: the tombstone that kept them has gone, and what a user has made or changed in the folder
 // is listed. A file that others list in its place by then tells of none.
 func (s *sim) madeAnew(was, is signature.Record) bool {
-	tells := func(v signature.Version) bool { return v.Sig.Type == signature.Folder || v.Sig.Kept.Set }
-	return s.forgets() && was.Shown.Type == signature.Folder && is.Shown == was.Shown && !slices.ContainsFunc(was.Listed, tells)
+	tells := func(v signature.Version) bool { return v.Sig.Type == signature.Folder || v.Sig.FormerFolder.Set }
+	return s.forgets() && was.OnDisk.Type == signature.Folder && is.OnDisk == was.OnDisk && !slices.ContainsFunc(was.Versions, tells)
 }
 
 // unwarned tells whether a verdict shows at p what was deleted without its author's knowledge,
 // and the tombstone is gone. See PROTOCOL.md, section 10, Floor.
 func (s *sim) unwarned(p signature.Path) bool {
 	r, _ := s.nodes[0].ix.Get(p)
-	if !s.forgets() || len(r.Listed) == 0 || r.Listed[0].Case == (signature.Case{}) {
+	if !s.forgets() || len(r.Versions) == 0 || r.Versions[0].Case == (signature.Case{}) {
 		return false
 	}
-	if s.removed != [2]int{} && r.Listed[0].Dot.Actor.Node == s.nodes[s.removed[1]].node && len(s.nodes[0].core.Floor()) > 0 {
+	if s.removed != [2]int{} && r.Versions[0].Dot.Actor.Node == s.nodes[s.removed[1]].node && len(s.nodes[0].core.Pruned()) > 0 {
 		return true
 	}
-	for by, ok := s.dead[s.of(r.Listed[0].Dot)]; ok; by, ok = s.dead[by] {
-		if !s.told[by].Sig.Exists() && s.dropped(by, s.nodes[0].core.Floor()) {
+	for by, ok := s.dead[s.of(r.Versions[0].Dot)]; ok; by, ok = s.dead[by] {
+		if !s.told[by].Sig.Exists() && s.dropped(by, s.nodes[0].core.Pruned()) {
 			return true
 		}
 	}
@@ -74,7 +74,7 @@ func (s *sim) unwarned(p signature.Path) bool {
 }
 
 // dropped tells whether a tombstone has gone into a floor, or that of a verdict which chose it.
-func (s *sim) dropped(tombstone signature.Dot, floor signature.Knowledge) bool {
+func (s *sim) dropped(tombstone signature.Dot, floor signature.VersionVector) bool {
 	if floor.Covers(tombstone) {
 		return true
 	}
@@ -96,7 +96,7 @@ func (n *simNode) unaware(c pair, listed []signature.Version) bool {
 	for ; replaced && n.passed; by, replaced = n.s.after(by) {
 		switch {
 		case n.s.told[by].Sig.Exists():
-		case len(listed) == 0 && n.s.dropped(by, n.core.Floor()):
+		case len(listed) == 0 && n.s.dropped(by, n.core.Pruned()):
 			return true
 		case len(listed) > 0 && !listed[0].Sig.Exists() && n.s.of(listed[0].Dot) == by:
 			return true

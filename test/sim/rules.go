@@ -40,16 +40,16 @@ func (s *sim) saved(n *simNode) {
 		r, _ := n.ix.Get(p)
 		// Elsewhere, with its folder's; or its author could not know that the folder's had gone.
 		dropped := func(v signature.Version) bool {
-			return !v.Sig.Exists() && (n.core.Floor().Covers(v.Dot) || s.forgets())
+			return !v.Sig.Exists() && (n.core.Pruned().Covers(v.Dot) || s.forgets())
 		}
 		// Where a tombstone has not waited for the author, the folder is made anew by whoever has its facts.
-		awaited := !s.forgets() || len(n.core.Floor()) == 0
-		if up, ok := p.Parent(); ok && awaited && slices.ContainsFunc(r.Listed, func(v signature.Version) bool { return !dropped(v) }) {
-			if q, _ := n.ix.Get(up); len(q.Listed) == 0 {
+		awaited := !s.forgets() || len(n.core.Pruned()) == 0
+		if up, ok := p.Parent(); ok && awaited && slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return !dropped(v) }) {
+			if q, _ := n.ix.Get(up); len(q.Versions) == 0 {
 				s.fail("orphan: node %d lists %s and nothing for its folder", n.id, showRecord(r))
 			}
 		}
-		for _, v := range r.Listed {
+		for _, v := range r.Versions {
 			if w, ok := s.told[v.Dot]; ok && w != v {
 				s.fail("one dot, two signatures: %s is %s, and was %s", p, showVersion(v), showVersion(w))
 			}
@@ -63,7 +63,7 @@ func (s *sim) saved(n *simNode) {
 // come back with whoever had it.
 func (s *sim) forgotten() {
 	known := func(d signature.Dot) bool {
-		return slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.ix.Meta().Knowledge.Covers(d) })
+		return slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.ix.Meta().Known.Covers(d) })
 	}
 	for was, by := range s.dead {
 		if !known(by) {
@@ -92,10 +92,10 @@ func (s *sim) judgeAlone() {
 			if s.unit.voided[d] {
 				continue
 			}
-			if len(r.Listed) == 0 && !s.told[d].Sig.Exists() {
+			if len(r.Versions) == 0 && !s.told[d].Sig.Exists() {
 				continue // a tombstone that all have landed, and dropped
 			}
-			if len(r.Listed) == 0 || s.of(r.Listed[0].Dot) != d && !isFolder(r) && !s.overruled[d] {
+			if len(r.Versions) == 0 || s.of(r.Versions[0].Dot) != d && !isFolder(r) && !s.overruled[d] {
 				s.fail("lone: %s shows not %s, which nobody has replaced\n%s", p, showDot(d), s.records())
 			}
 		}
@@ -103,12 +103,12 @@ func (s *sim) judgeAlone() {
 }
 
 func isFolder(r signature.Record) bool {
-	return r.Shown.Type == signature.Folder
+	return r.OnDisk.Type == signature.Folder
 }
 
 // judgeVerdict: there is something to decide.
 func (n *simNode) judgeVerdict(p signature.Path, v signature.Version, was signature.Record) {
-	if by, twice := n.s.judges[v.Case]; twice && v.Case != signature.Forgone && by != n.id && n.s.faults == 0 && n.s.healthy {
+	if by, twice := n.s.judges[v.Case]; twice && v.Case != signature.Overriding && by != n.id && n.s.faults == 0 && n.s.healthy {
 		n.s.fail("judges: nodes %d and %d both decided %s", by, n.id, showRecord(was))
 	}
 	n.s.judges[v.Case] = n.id
@@ -120,11 +120,11 @@ func (n *simNode) judgeVerdict(p signature.Path, v signature.Version, was signat
 // judgeFacts: what a user has not touched is as the author had it, whatever this disk
 // makes of it. A file that replaces another has its own.
 func (n *simNode) judgeFacts(p signature.Path, v signature.Version, was, is signature.Record) {
-	held := was.Held.Version
-	if held.Dot.IsZero() || was.Held.Form != signature.Plain || held.Sig.Type != v.Sig.Type || was.Mark.Ino != is.Mark.Ino {
+	held := was.Applied.Version
+	if held.Dot.IsZero() || was.Applied.Form != signature.Plain || held.Sig.Type != v.Sig.Type || was.Stat.Ino != is.Stat.Ino {
 		return
 	}
-	if was.Shown.MTime == is.Shown.MTime && v.Sig.MTime != held.Sig.MTime {
+	if was.OnDisk.MTime == is.OnDisk.MTime && v.Sig.MTime != held.Sig.MTime {
 		n.s.fail("facts: node %d gave %s of %s a time that is its disk's alone, not %s's", n.id, showVersion(v), p, showVersion(held))
 	}
 }
@@ -133,7 +133,7 @@ func (n *simNode) judgeFacts(p signature.Path, v signature.Version, was, is sign
 // have, and above that: by a microsecond, or by the least where links alone have changed. What
 // it replaces may be listed no more: a crash has cut short its apply.
 func (n *simNode) judgeStamp(p signature.Path, v signature.Version, was signature.Record) {
-	held := was.Held.Version
+	held := was.Applied.Version
 	above := func(w signature.Version) bool { return v.Stamp == w.Stamp+1 || v.Stamp == w.Stamp+1000 }
 	if v.Stamp > n.time().UnixNano() && !(above(held) && !held.Dot.IsZero()) && !n.s.said(above) {
 		n.s.fail("stamp: node %d gave %s of %s one that lies ahead", n.id, showVersion(v), p)
@@ -155,9 +155,9 @@ func (s *sim) said(such func(signature.Version) bool) bool {
 
 // judgeLanded: what is told to have landed is on the disk, as far as the core knows
 // its disk.
-func (n *simNode) judgeLanded(landed signature.Knowledge) {
+func (n *simNode) judgeLanded(landed signature.VersionVector) {
 	n.ix.Ascend("", func(r signature.Record) bool {
-		if v, ok := n.shows(r); ok && landed.Covers(v.Dot) && r.Held.Version.Dot != v.Dot {
+		if v, ok := n.shows(r); ok && landed.Covers(v.Dot) && r.Applied.Version.Dot != v.Dot {
 			n.s.fail("landed: node %d tells that %s has, and holds %s", n.id, showVersion(v), showRecord(r))
 		}
 		return true
@@ -167,7 +167,7 @@ func (n *simNode) judgeLanded(landed signature.Knowledge) {
 // judgeEffects: an apply asks for nothing that the index says cannot be, and a
 // cluster at rest does nothing.
 func (n *simNode) judgeEffects(fx replica.Effects) {
-	if n.s.still && len(fx.Apply)+len(fx.Cuts)+len(fx.Fetch)+len(fx.Store) > 0 {
+	if n.s.still && len(fx.Apply)+len(fx.Changesets)+len(fx.Fetch)+len(fx.Store) > 0 {
 		n.s.fail("not silent: node %d: %s", n.id, showEffects(fx))
 	}
 	shows := map[signature.Path]signature.Type{}
@@ -176,7 +176,7 @@ func (n *simNode) judgeEffects(fx replica.Effects) {
 			return t
 		}
 		r, _ := n.ix.Get(p)
-		return r.Shown.Type
+		return r.OnDisk.Type
 	}
 	for _, t := range fx.Apply {
 		up, below := t.Path.Parent()
@@ -206,7 +206,7 @@ func (s *sim) judgeRecords(n *simNode) {
 		at := n.disk.names[r.Path]
 		v, plain := n.shows(r)
 		switch {
-		case !plain && len(r.Listed) > 0:
+		case !plain && len(r.Versions) > 0:
 			listed[r.Path] = true
 			if at == nil || at.kind != signature.Folder {
 				s.fail("records: node %d: %s is no folder\n%s", n.id, showRecord(r), s.records())

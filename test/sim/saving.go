@@ -56,7 +56,7 @@ func (n *simNode) writes(at *inode) bool {
 // judgeSaved: a file that had content and is being saved is not told to be empty. It may have
 // been empty before, and closed, when it was looked at.
 func (n *simNode) judgeSaved(p signature.Path, v signature.Version, was signature.Record) {
-	if was.Shown.Size == 0 || !n.sighted[p].saved {
+	if was.OnDisk.Size == 0 || !n.sighted[p].saved {
 		return
 	}
 	for _, w := range n.saving {
@@ -79,7 +79,7 @@ func (n *simNode) emptied(tasks []replica.ApplyTask) map[signature.Path]string {
 }
 
 // judgeEmptied: they are kept.
-func (n *simNode) judgeEmptied(was map[signature.Path]string, results []replica.Result) {
+func (n *simNode) judgeEmptied(was map[signature.Path]string, results []replica.ApplyResult) {
 	for _, r := range results {
 		c, ok := was[r.Task.Path]
 		if at := n.disk.names[r.Task.Path]; !ok || r.Outcome != replica.Done || at == nil || at.content != "" || n.store[c] {

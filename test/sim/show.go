@@ -26,8 +26,8 @@ func showSig(s signature.Signature) string {
 	if !s.Group.IsZero() {
 		t += " group " + showDot(s.Group)
 	}
-	if s.Kept.Set {
-		t += fmt.Sprintf(" kept %o @%d", s.Kept.Mode, (s.Kept.MTime-epoch.UnixNano())/1e6)
+	if s.FormerFolder.Set {
+		t += fmt.Sprintf(" kept %o @%d", s.FormerFolder.Mode, (s.FormerFolder.MTime-epoch.UnixNano())/1e6)
 	}
 	return t + s.Target
 }
@@ -44,13 +44,13 @@ var formNames = [...]string{"nothing", "plain", "implied", "local"}
 
 func showRecord(r signature.Record) string {
 	t := string(r.Path) + ": lists"
-	for _, v := range r.Listed {
+	for _, v := range r.Versions {
 		t += " " + showVersion(v)
 	}
-	return fmt.Sprintf("%s; held %s %s; shown %s; ino %d links %d", t, showDot(r.Held.Version.Dot), formNames[r.Held.Form], showSig(r.Shown), r.Mark.Ino, r.Mark.Links)
+	return fmt.Sprintf("%s; held %s %s; shown %s; ino %d links %d", t, showDot(r.Applied.Version.Dot), formNames[r.Applied.Form], showSig(r.OnDisk), r.Stat.Ino, r.Stat.Links)
 }
 
-func showKnowledge(k signature.Knowledge) string {
+func showKnowledge(k signature.VersionVector) string {
 	t := ""
 	for _, a := range k.Actors() {
 		t += " " + showDot(signature.Dot{Actor: a, Seq: k[a]})
@@ -69,31 +69,31 @@ func show(x any) string {
 			t += " " + string(e.Path)
 		}
 		return t
-	case replica.Looked:
+	case replica.Inspected:
 		t := "looked"
-		for _, l := range x.Looks {
-			what := showSig(l.Look.Sig)
-			if l.Look.Unchanged {
+		for _, l := range x.Results {
+			what := showSig(l.Found.Sig)
+			if l.Found.Unchanged {
 				what = "unchanged"
 			}
-			if l.Look.Err != nil || l.Later > 0 {
+			if l.Found.Err != nil || l.Later > 0 {
 				what = "not yet"
 			}
-			t += fmt.Sprintf("; %s %s ino %d", l.Task.Path, what, l.Look.Mark.Ino)
+			t += fmt.Sprintf("; %s %s ino %d", l.Task.Path, what, l.Found.Stat.Ino)
 		}
 		return t
 	case replica.PeerUp:
-		return fmt.Sprintf("up n%d %s %s", x.ID[0]-1, showKnowledge(x.Known), showKnowledge(x.Landed))
+		return fmt.Sprintf("up n%d %s %s", x.ID[0]-1, showKnowledge(x.Known), showKnowledge(x.Applied))
 	case replica.PeerDown:
 		return fmt.Sprintf("down n%d", x.ID[0]-1)
 	case replica.HeadIn:
-		return fmt.Sprintf("head n%d %s %s", x.ID[0]-1, showKnowledge(x.Known), showKnowledge(x.Landed))
-	case replica.CutIn:
-		return fmt.Sprintf("cut n%d %s", x.From[0]-1, showCut(x.Cut))
+		return fmt.Sprintf("head n%d %s %s", x.ID[0]-1, showKnowledge(x.Known), showKnowledge(x.Applied))
+	case replica.ChangesetIn:
+		return fmt.Sprintf("cut n%d %s", x.From[0]-1, showCut(x.Changeset))
 	case replica.Applied:
 		t := "applied"
 		for _, r := range x.Results {
-			t += fmt.Sprintf("; %s %s shows %s kept %v", r.Task.Path, r.Outcome, showSig(r.Look.Sig), r.Kept)
+			t += fmt.Sprintf("; %s %s shows %s kept %v", r.Task.Path, r.Outcome, showSig(r.Found.Sig), r.Kept)
 		}
 		return t
 	case replica.Fetched:
@@ -104,7 +104,7 @@ func show(x any) string {
 		return t
 	case replica.Stored:
 		return fmt.Sprintf("stored %s %s %v", x.Task.Path, showVersion(x.Task.Version), x.OK)
-	case replica.Lost:
+	case replica.Unreachable:
 		t := "lost"
 		for _, id := range x.IDs {
 			t += fmt.Sprintf(" n%d", id[0]-1)
@@ -120,9 +120,9 @@ func show(x any) string {
 	return fmt.Sprintf("%T", x)
 }
 
-func showCut(c replica.Cut) string {
-	t := showKnowledge(c.Knowledge)
-	for _, l := range c.Listings {
+func showCut(c replica.Changeset) string {
+	t := showKnowledge(c.Known)
+	for _, l := range c.Paths {
 		t += "; " + string(l.Path)
 		for _, v := range l.Versions {
 			t += " " + showVersion(v)
@@ -135,9 +135,9 @@ func showCut(c replica.Cut) string {
 }
 
 func showUnit(u signature.UnitState) string {
-	t := fmt.Sprintf("unit %s line %s whole %v", u.Name, showDot(u.Line), u.Whole)
-	for _, m := range u.Marks {
-		t += fmt.Sprintf(" mark %s lost n%d told %d term %d", showDot(signature.Dot{Actor: m.Actor, Seq: m.Seq}), m.Lost[0]-1, m.Told, m.Epoch)
+	t := fmt.Sprintf("unit %s line %s whole %v", u.Name, showDot(u.Branch), u.Whole)
+	for _, m := range u.Divergences {
+		t += fmt.Sprintf(" mark %s lost n%d told %d term %d", showDot(signature.Dot{Actor: m.Actor, Seq: m.Seq}), m.Unreachable[0]-1, m.Announced, m.Epoch)
 	}
 	if u.Split.Round > 0 {
 		t += fmt.Sprintf(" split %d found %s", u.Split.Round, showKnowledge(u.Split.Found))
@@ -146,7 +146,7 @@ func showUnit(u signature.UnitState) string {
 		}
 	}
 	if v := u.Verdict; v.Round > 0 {
-		t += fmt.Sprintf(" verdict %d %s for n%d line %s term %d", v.Round, showDot(v.Dot), v.Winner[0]-1, showDot(v.Line), v.Epoch)
+		t += fmt.Sprintf(" verdict %d %s for n%d line %s term %d", v.Round, showDot(v.Dot), v.Winner[0]-1, showDot(v.Branch), v.Epoch)
 	}
 	return t
 }
@@ -163,8 +163,8 @@ func showEffects(fx replica.Effects) string {
 	for _, n := range fx.Notices {
 		add("notice %d %s %s", n.Kind, n.Path, n.Text)
 	}
-	for _, c := range fx.Cuts {
-		add("cut to n%d %s", c.To[0]-1, showCut(c.Cut))
+	for _, c := range fx.Changesets {
+		add("cut to n%d %s", c.To[0]-1, showCut(c.Changeset))
 	}
 	for _, id := range fx.Acks {
 		add("ack n%d", id[0]-1)
@@ -182,7 +182,7 @@ func showEffects(fx replica.Effects) string {
 		}
 		add("swap %s%s", t.Unit, w)
 	}
-	for _, l := range fx.Looks {
+	for _, l := range fx.Inspect {
 		add("look %s final %v", l.Path, l.Final)
 	}
 	if len(fx.Scans) > 0 {

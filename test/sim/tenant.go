@@ -24,7 +24,7 @@ func (n *simNode) claim(wait waiter) bool { return n.claimAs(wait, false, nil) }
 
 // claimAs does that. frozen: what stands still here is to go on, and nothing may land before;
 // undone is what another node made of it before it said that it did not take it over.
-func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.Knowledge) bool {
+func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.VersionVector) bool {
 	h := &n.lease
 	h.goneOn = false
 	if h.note.epoch > 0 && !h.holds && !h.losing && !h.leaving {
@@ -49,7 +49,7 @@ func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.Knowledge) 
 	in := n.takeIn(wait, frozen)
 	if in && frozen {
 		split, undecided := n.core.SplitWaits(n.s.unit.name)
-		part := n.core.Beneath(n.unitFolder(), undone)
+		part := n.core.Progress(n.unitFolder(), undone)
 		var heir signature.NodeID
 		if h.handing.to != nil {
 			heir = h.handing.to.node
@@ -89,7 +89,7 @@ func (n *simNode) hasBegun(wait waiter) bool {
 
 // takeIn brings the unit up to date.
 func (n *simNode) takeIn(wait waiter, frozen bool) bool {
-	k, line := signature.Knowledge{}, n.core.Line(n.s.unit.name)
+	k, line := signature.VersionVector{}, n.core.Branch(n.s.unit.name)
 	n.lease.heard = map[int]int{}
 	for _, o := range n.s.nodes {
 		l, mine := n.s.link(n.id, o.id)
@@ -109,10 +109,10 @@ func (n *simNode) takeIn(wait waiter, frozen bool) bool {
 		case o.authority().Held:
 			return false
 		default:
-			k.Join(o.core.Knowledge())
+			k.Join(o.core.Known())
 		}
 	}
-	k.Join(n.core.Knowledge())
+	k.Join(n.core.Known())
 	type landing struct {
 		known    bool
 		left     int
@@ -122,13 +122,13 @@ func (n *simNode) takeIn(wait waiter, frozen bool) bool {
 	}
 	var last landing
 	for moved := n.s.now; ; wait(enterLook, nil) {
-		if is := n.core.Line(n.s.unit.name); is != line {
+		if is := n.core.Branch(n.s.unit.name); is != line {
 			line = is
-			k.Join(n.core.Knowledge())
+			k.Join(n.core.Known())
 		}
-		part := n.core.Beneath(n.unitFolder(), k)
+		part := n.core.Progress(n.unitFolder(), k)
 		split, undecided := n.core.SplitWaits(n.s.unit.name)
-		now := landing{n.core.Knowledge().CoversAll(k), n.core.ToLand(n.s.unit.name, k), part.Fetching, n.core.Counters().CutsTaken, split}
+		now := landing{n.core.Known().CoversAll(k), n.core.ToApply(n.s.unit.name, k), part.Fetching, n.core.Counters().ChangesetsMerged, split}
 		switch {
 		case now.known && (frozen || now.left == 0 && split == ""):
 			return true
@@ -144,20 +144,20 @@ func (n *simNode) takeIn(wait waiter, frozen bool) bool {
 
 // settle waits until what was changed in the unit is in the index, and returns what is known
 // then. quiet: nothing is changed there any more.
-func (n *simNode) settle(wait waiter, quiet bool) signature.Knowledge {
+func (n *simNode) settle(wait waiter, quiet bool) signature.VersionVector {
 	n.tell() // or what a restarted core has found would wait for that, and be of no term
 	if quiet {
 		n.inbox = append(n.inbox, replica.Quiesce{Folder: n.unitFolder(), On: true})
 	}
 	n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{n.unitFolder()}, Deep: true})
 	wait(forever, func() bool {
-		part := n.core.Beneath(n.unitFolder(), nil)
-		return len(n.inbox) == 0 && part.Scans == 0 && (part.Looks == 0 || !quiet)
+		part := n.core.Progress(n.unitFolder(), nil)
+		return len(n.inbox) == 0 && part.Scans == 0 && (part.Uninspected == 0 || !quiet)
 	})
 	if quiet {
 		n.inbox = append(n.inbox, replica.Quiesce{Folder: n.unitFolder()})
 	}
-	return n.core.Knowledge().Clone()
+	return n.core.Known().Clone()
 }
 
 // letGo ends the term of a unit in which nothing runs any more. turn is from when that was seen.
@@ -260,12 +260,12 @@ type handingNote struct {
 }
 
 // landed waits until another node shows all that k covers of the unit.
-func (n *simNode) landed(wait waiter, o *simNode, k signature.Knowledge, most time.Duration) bool {
+func (n *simNode) landed(wait waiter, o *simNode, k signature.VersionVector, most time.Duration) bool {
 	l, _ := n.s.link(n.id, o.id)
 	session := l.session
 	there := func() bool { return l.up && l.session == session }
 	has := func() bool {
-		return there() && o.core.Knowledge().CoversAll(k) && o.core.Beneath(n.unitFolder(), k).Behind == 0
+		return there() && o.core.Known().CoversAll(k) && o.core.Progress(n.unitFolder(), k).Behind == 0
 	}
 	return there() && !o.closed() && wait(most, func() bool { return !there() || has() }) && has()
 }
@@ -290,13 +290,13 @@ func (n *simNode) handOver(wait waiter, o *simNode) {
 	n.release(wait, o, h.turn)
 	l, _ := n.s.link(n.id, o.id)
 	session, answered, started := l.session, false, false
-	var undone signature.Knowledge
+	var undone signature.VersionVector
 	there := func() bool { return l.up && l.session == session }
 	if there() {
 		o.begin(func(wait waiter) {
 			started = o.inherit(wait)
 			if answered = true; o.lease.note.epoch == 0 {
-				undone = o.core.Knowledge().Clone()
+				undone = o.core.Known().Clone()
 				maps.DeleteFunc(undone, func(a signature.Actor, _ uint64) bool { return a.Node != o.node })
 			}
 		})
@@ -381,7 +381,7 @@ func (n *simNode) resolve(wait waiter) (started bool) {
 }
 
 // claimBack has the unit go on where it was, unless it has gone on elsewhere.
-func (n *simNode) claimBack(wait waiter, undone signature.Knowledge) {
+func (n *simNode) claimBack(wait waiter, undone signature.VersionVector) {
 	h := &n.lease
 	for !n.claimAs(wait, true, undone) {
 		l, _ := n.s.link(n.id, h.handing.to.id)

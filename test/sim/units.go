@@ -82,7 +82,7 @@ type programRun struct{ node, life, parted int }
 type markedChange struct {
 	dot   signature.Dot
 	lost  []signature.NodeID
-	known signature.Knowledge
+	known signature.VersionVector
 }
 
 func newUnitOracle(name string) unitOracle {
@@ -134,7 +134,7 @@ func unitRecord(c *replica.Core) (u replica.UnitRecord) {
 // followUnit takes in what a step has made of the unit: was is what it was before.
 func (n *simNode) followUnit(was replica.UnitRecord) {
 	u := unitRecord(n.core)
-	if u.Line != was.Line {
+	if u.Branch != was.Branch {
 		// What was listed and no longer is counts no more.
 		for _, p := range slices.Sorted(maps.Keys(n.ix.puts)) {
 			if !n.s.unit.has(p) {
@@ -142,22 +142,22 @@ func (n *simNode) followUnit(was replica.UnitRecord) {
 			}
 			puts := n.ix.puts[p]
 			last := puts[len(puts)-1]
-			for _, v := range puts[0].Listed {
-				if _, still := last.List(v.Dot); !still {
+			for _, v := range puts[0].Versions {
+				if _, still := last.Find(v.Dot); !still {
 					n.s.unit.voided[v.Dot] = true
 					n.s.unit.voided[n.s.of(v.Dot)] = true
 				}
 			}
 		}
 	}
-	if u.Line.Actor == n.actor && u.Line != was.Line && was.Verdict.Line != u.Line { // enacted here
+	if u.Branch.Actor == n.actor && u.Branch != was.Branch && was.Verdict.Branch != u.Branch { // enacted here
 		for _, c := range n.unitContents() {
-			n.s.unit.note(u.Line, c)
+			n.s.unit.note(u.Branch, c)
 		}
 		// What replaced it until now is void.
 		n.ix.Ascend("", func(r signature.Record) bool {
 			if n.s.unit.has(r.Path) {
-				for _, v := range r.Listed {
+				for _, v := range r.Versions {
 					delete(n.s.dead, n.s.of(v.Dot))
 				}
 			}
@@ -165,16 +165,16 @@ func (n *simNode) followUnit(was replica.UnitRecord) {
 		})
 		// A user may have changed again what is listed, and nobody has looked yet.
 		for at := range n.s.written {
-			if r, ok := n.ix.Get(at.path); ok && n.s.unit.has(at.path) && len(r.Listed) > 0 && (r.Listed[0].Sig.Target == at.content || r.Listed[0].Sig.Hash == hashOf(at.content)) {
-				n.s.unit.note(u.Line, at.content)
+			if r, ok := n.ix.Get(at.path); ok && n.s.unit.has(at.path) && len(r.Versions) > 0 && (r.Versions[0].Sig.Target == at.content || r.Versions[0].Sig.Hash == hashOf(at.content)) {
+				n.s.unit.note(u.Branch, at.content)
 			}
 		}
 	}
-	if !u.Swap && u.Line != n.line {
-		n.s.say("n%d goes on in line %s", n.id, showDot(u.Line))
-		n.line = u.Line
+	if !u.Swap && u.Branch != n.line {
+		n.s.say("n%d goes on in line %s", n.id, showDot(u.Branch))
+		n.line = u.Branch
 		for _, c := range n.unitContents() {
-			n.s.unit.note(u.Line, c) // it held that variant already; what else users made of it is new
+			n.s.unit.note(u.Branch, c) // it held that variant already; what else users made of it is new
 		}
 	}
 	n.judgeUnit()
@@ -183,13 +183,13 @@ func (n *simNode) followUnit(was replica.UnitRecord) {
 // enacts tells whether a step has made this node's variant the unit's listing.
 func (n *simNode) enacts(was replica.UnitRecord) bool {
 	u := unitRecord(n.core)
-	return u.Line != was.Line && u.Line.Actor == n.actor && was.Verdict.Line != u.Line
+	return u.Branch != was.Branch && u.Branch.Actor == n.actor && was.Verdict.Branch != u.Branch
 }
 
 // mark notes a change made while others were lost.
 func (n *simNode) mark(p signature.Path, d signature.Dot) {
 	if len(n.lostNodes) > 0 && n.s.unit.has(p) {
-		n.marking = append(n.marking, markedChange{d, slices.Clone(n.lostNodes), n.core.Knowledge().Clone()})
+		n.marking = append(n.marking, markedChange{d, slices.Clone(n.lostNodes), n.core.Known().Clone()})
 	}
 }
 
@@ -224,7 +224,7 @@ func (s *sim) listen(rng *rand.Rand) {
 		}
 		if !slices.Equal(lost, n.lostNodes) {
 			n.lostNodes = lost
-			n.step(replica.Lost{IDs: lost}, rng)
+			n.step(replica.Unreachable{IDs: lost}, rng)
 		}
 		if s.leases.is {
 			n.tend(rng)
@@ -328,7 +328,7 @@ func (n *simNode) swap(t replica.SwapTask, rng *rand.Rand) {
 	for p, at := range fresh {
 		n.disk.names[p] = at
 	}
-	n.line = t.Line
+	n.line = t.Branch
 	n.s.say("n%d exchanges the unit: line %s\n%s", n.id, showDot(n.line), n.disk)
 	n.judgeUnit()
 	if n.dying {
@@ -336,7 +336,7 @@ func (n *simNode) swap(t replica.SwapTask, rng *rand.Rand) {
 		return
 	}
 	for _, a := range t.Tasks {
-		ev.Looks = append(ev.Looks, n.disk.look(a.Path, signature.Signature{}, signature.StatMark{}))
+		ev.Found = append(ev.Found, n.disk.look(a.Path, signature.Signature{}, signature.Stat{}))
 		n.hints = append(n.hints, a.Path)
 	}
 	ev.Done = true
@@ -350,7 +350,7 @@ func (s *sim) judgeUnits() {
 	first := unitRecord(s.nodes[0].core)
 	for _, n := range s.nodes {
 		u := unitRecord(n.core)
-		if u.Line != first.Line || u.Verdict != first.Verdict || u.Swap || u.Split.Round > u.Verdict.Round || u.Line != u.Verdict.Line || !slices.Equal(u.Decisions, first.Decisions) {
+		if u.Branch != first.Branch || u.Verdict != first.Verdict || u.Swap || u.Split.Round > u.Verdict.Round || u.Branch != u.Verdict.Branch || !slices.Equal(u.Decisions, first.Decisions) {
 			s.fail("verdicts: node 0 has %+v, node %d %+v", first, n.id, u)
 		}
 		n.judgeUnit()

@@ -33,7 +33,7 @@ func TestChangedBesideAnEnactedUnit(t *testing.T) {
 	clear(n.ix.puts)
 	for i, p := range []signature.Path{"a", "d/x"} {
 		v := signature.Version{Dot: signature.Dot{Actor: n.actor, Seq: uint64(i + 1)}, Sig: signature.Signature{Type: signature.File}}
-		n.ix.Put(signature.Record{Path: p, Listed: []signature.Version{v}, Held: signature.Held{Version: v, Form: signature.Plain}})
+		n.ix.Put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}})
 	}
 	n.edits["a"]++ // and what is in the unit is the verdict's
 	n.spent(0, true)

@@ -20,7 +20,7 @@ func (r *run) amend(ctx context.Context, it *item) error {
 		return err
 	}
 	defer pin.Close()
-	now, err := signature.Mark(pin)
+	now, err := signature.Fstat(pin)
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (r *run) amend(ctx context.Context, it *item) error {
 	}
 	failpoint("amend", it.Path)
 	fail.Point(fail.Amend)
-	d, err := setFacts(r.t.root, pin, it.Target.Facts)
+	d, err := setFacts(r.t.root, pin, it.Target.Metadata)
 	it.out.Unkept = d.unkept
 	if err != nil {
 		return errors.Join(err, r.unamend(pin, it, before))
@@ -56,7 +56,7 @@ func (r *run) amend(ctx context.Context, it *item) error {
 		r.folders[it.Path] = it
 	case signature.File:
 		if l != nil && l.whole() {
-			if now, err = signature.Mark(pin); err != nil {
+			if now, err = signature.Fstat(pin); err != nil {
 				return err
 			}
 			r.known[inode{now.Dev, now.Ino}] = facts{mark: now, sig: it.Target.Bare()}
@@ -75,10 +75,10 @@ func (r *run) amend(ctx context.Context, it *item) error {
 
 // unamend gives back the facts of which only some could be set: a look would take
 // the mixture for a user's change.
-func (r *run) unamend(pin *os.File, it *item, before signature.StatMark) error {
-	if now, err := signature.Mark(pin); err != nil || now.Same(before) {
+func (r *run) unamend(pin *os.File, it *item, before signature.Stat) error {
+	if now, err := signature.Fstat(pin); err != nil || now.Same(before) {
 		return err
 	}
-	_, err := setFacts(r.t.root, pin, it.Expect.Facts)
+	_, err := setFacts(r.t.root, pin, it.Expect.Metadata)
 	return err
 }

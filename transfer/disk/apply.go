@@ -55,15 +55,15 @@ type item struct {
 	name      string   // in it
 	step      step
 	holds     holding
-	taken     bool               // ours was moved away from Content.MoveFrom
-	ready     signature.StatMark // of what was made ready
-	displaced signature.StatMark // of what was displaced, after it was verified
-	inStaging bool               // what was made ready is where it was staged
-	exact     bool               // what was made ready was read to have the target's attributes
-	verified  bool               // what was displaced is what was expected
-	broken    bool               // somebody waits to write to what was displaced
-	spared    bool               // what was deleted stays in the run's folder
-	unkept    error              // why that could not be kept before he does
+	taken     bool           // ours was moved away from Content.MoveFrom
+	ready     signature.Stat // of what was made ready
+	displaced signature.Stat // of what was displaced, after it was verified
+	inStaging bool           // what was made ready is where it was staged
+	exact     bool           // what was made ready was read to have the target's attributes
+	verified  bool           // what was displaced is what was expected
+	broken    bool           // somebody waits to write to what was displaced
+	spared    bool           // what was deleted stays in the run's folder
+	unkept    error          // why that could not be kept before he does
 	out       Applied
 }
 
@@ -71,7 +71,7 @@ type inode struct{ dev, ino uint64 }
 
 // knowledge of an inode: its signature, for as long as the mark holds.
 type facts struct {
-	mark  signature.StatMark
+	mark  signature.Stat
 	sig   signature.Signature
 	exact bool // the attributes were read to be those of sig
 }
@@ -174,7 +174,7 @@ func (t *Tree) begin(batch []Apply, mode SyncMode) (*run, error) {
 func (t *Tree) refuse(batch []Apply, err error) []Applied {
 	out := make([]Applied, len(batch))
 	for i, a := range batch {
-		out[i] = Applied{Path: a.Path, Outcome: Blocked, Err: err, Look: signature.Look{Path: a.Path, Err: err}}
+		out[i] = Applied{Path: a.Path, Outcome: Blocked, Err: err, Look: signature.Inspection{Path: a.Path, Err: err}}
 	}
 	return out
 }
@@ -261,14 +261,14 @@ func (r *run) prepareStaged(it *item) error {
 		return notStaged(err)
 	}
 	defer pin.Close()
-	m, err := signature.Mark(pin)
+	m, err := signature.Fstat(pin)
 	if err != nil {
 		return err
 	}
 	if err := checkStaged(m, it.Target); err != nil {
 		return err
 	}
-	d, err := setFacts(r.t.root, pin, it.Target.Facts)
+	d, err := setFacts(r.t.root, pin, it.Target.Metadata)
 	if err != nil {
 		return err
 	}
@@ -337,7 +337,7 @@ func (r *run) look(ctx context.Context, it *item) {
 	if it.out.Err == nil {
 		ctx = context.WithoutCancel(ctx)
 	}
-	it.out.Look = r.t.root.LookKnowing(ctx, it.Path, func(fresh signature.StatMark) signature.Known {
+	it.out.Look = r.t.root.InspectKnowing(ctx, it.Path, func(fresh signature.Stat) signature.Known {
 		if k, ok := r.known[inode{fresh.Dev, fresh.Ino}]; ok && k.mark.Same(fresh) {
 			return signature.Known{Hash: k.sig.Hash, Xattrs: k.sig.Xattrs, Attributes: k.exact}
 		}

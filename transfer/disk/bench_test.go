@@ -130,7 +130,7 @@ func tool(t *testing.T, argv ...string) {
 
 func newBench(t *testing.T, dir string, mode SyncMode) *bench {
 	t.Helper()
-	root, err := signature.OpenRoot(dir, signature.LookConfig{})
+	root, err := signature.OpenRoot(dir, signature.RootConfig{})
 	must(t, err)
 	tree, err := Open(root, Config{Node: "test", Ignored: func(p signature.Path, folder bool) bool {
 		return strings.HasSuffix(string(p), ".tmp") || folder && strings.HasSuffix(string(p), ".cache")
@@ -163,9 +163,9 @@ func (b *bench) read(p string) string {
 	return string(c)
 }
 
-func (b *bench) look(p string) signature.Look {
+func (b *bench) look(p string) signature.Inspection {
 	b.t.Helper()
-	l := b.root.Look(context.Background(), signature.Path(p), signature.Signature{}, signature.StatMark{})
+	l := b.root.Inspect(context.Background(), signature.Path(p), signature.Signature{}, signature.Stat{})
 	must(b.t, l.Err)
 	return l
 }
@@ -183,13 +183,13 @@ const testTime = 1_600_000_000_123_456_789
 
 func file(content string) signature.Signature {
 	return signature.Signature{
-		Type: signature.File, Facts: signature.Facts{Mode: 0o640, UID: 12, GID: 34, MTime: testTime},
+		Type: signature.File, Metadata: signature.Metadata{Mode: 0o640, UID: 12, GID: 34, MTime: testTime},
 		Size: int64(len(content)), Hash: signature.Hash{Algorithm: signature.SHA256, Sum: sha256.Sum256([]byte(content))},
 	}
 }
 
 func kind(t signature.Type) signature.Signature {
-	s := signature.Signature{Type: t, Facts: signature.Facts{Mode: 0o755, UID: 3, GID: 4, MTime: testTime}}
+	s := signature.Signature{Type: t, Metadata: signature.Metadata{Mode: 0o755, UID: 3, GID: 4, MTime: testTime}}
 	switch t {
 	case signature.Symlink:
 		s.Mode, s.Target = 0, "../../etc/passwd"
@@ -227,7 +227,7 @@ func (b *bench) want(r Applied, want Outcome, a Apply) {
 	if want == Done && (r.Look.Err != nil || r.Look.Sig != a.Target.Bare()) {
 		b.t.Fatalf("%s shows %+v, %v; want %+v", a.Path.Quote(), r.Look.Sig, r.Look.Err, a.Target)
 	}
-	if l := b.look(string(a.Path)); l.Sig != r.Look.Sig || !l.Mark.Same(r.Look.Mark) {
+	if l := b.look(string(a.Path)); l.Sig != r.Look.Sig || !l.Stat.Same(r.Look.Stat) {
 		b.t.Fatalf("%s shows %+v, then %+v", a.Path.Quote(), r.Look, l)
 	}
 }

@@ -38,11 +38,11 @@ func (t *Tree) keep(ctx context.Context, dir *os.File, name string, sig signatur
 		return "", fmt.Errorf("keep: %w", err)
 	}
 	defer pin.Close()
-	mark, err := signature.Mark(pin)
+	mark, err := signature.Fstat(pin)
 	if err == nil && !sig.Exists() {
 		sig, mark, err = t.root.Read(ctx, pin)
 	}
-	if errors.Is(err, signature.ErrMoving) {
+	if errors.Is(err, signature.ErrChanging) {
 		err = errBusy
 	}
 	if err != nil {
@@ -88,7 +88,7 @@ func (t *Tree) keepCopy(ctx context.Context, e *entry, pin *os.File, sig signatu
 	}
 	defer made.Close()
 	// What the disk cannot keep, the description beside it does.
-	_, err = setFacts(t.root, made, sig.Facts)
+	_, err = setFacts(t.root, made, sig.Metadata)
 	return errors.Join(err, syncPin(made))
 }
 
@@ -213,8 +213,8 @@ func (t *Tree) Conflict(id string) (Conflict, error) {
 	if err := readMeta(dir, &c); err != nil {
 		return Conflict{}, fmt.Errorf("conflict %s: %w", signature.Quote(id), err)
 	}
-	if m, err := signature.Mark(pin); err == nil && signature.TypeOf(m.Mode) == c.Sig.Type {
-		_, _ = setFacts(t.root, pin, c.Sig.Facts) // what cannot be set stands in the description
+	if m, err := signature.Fstat(pin); err == nil && signature.TypeOf(m.Mode) == c.Sig.Type {
+		_, _ = setFacts(t.root, pin, c.Sig.Metadata) // what cannot be set stands in the description
 	}
 	if c.Size = c.Sig.Size; c.Sig.Type == signature.Folder {
 		if c.Size, err = sizeOf(dir); err != nil {

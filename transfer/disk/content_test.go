@@ -21,8 +21,8 @@ func TestMoveFrom(t *testing.T) {
 		for _, deleteFirst := range []bool{false, true} {
 			b.write("a", "content")
 			l := b.look("a")
-			move := Apply{Path: "b", Target: file("content"), Content: Content{MoveFrom: "a", Sig: l.Sig, Mark: l.Mark}}
-			del := Apply{Path: "a", Target: gone, Expect: l.Sig, Mark: l.Mark}
+			move := Apply{Path: "b", Target: file("content"), Content: Content{MoveFrom: "a", Sig: l.Sig, Mark: l.Stat}}
+			del := Apply{Path: "a", Target: gone, Expect: l.Sig, Mark: l.Stat}
 			var r Applied
 			if deleteFirst {
 				out := b.apply(del, move)
@@ -35,18 +35,18 @@ func TestMoveFrom(t *testing.T) {
 				b.want(out[1], Done, del)
 				r = out[0]
 			}
-			if r.Look.Mark.Ino != l.Mark.Ino {
+			if r.Look.Stat.Ino != l.Stat.Ino {
 				t.Error("moved to another inode")
 			}
-			b.one(Done, Apply{Path: "b", Target: gone, Expect: r.Look.Sig, Mark: r.Look.Mark})
+			b.one(Done, Apply{Path: "b", Target: gone, Expect: r.Look.Sig, Mark: r.Look.Stat})
 		}
 		// The name is taken: the file goes back, as it was.
 		b.write("a", "content")
 		b.write("b", "taken")
 		l := b.look("a")
-		move := Apply{Path: "b", Target: file("content"), Content: Content{MoveFrom: "a", Sig: l.Sig, Mark: l.Mark}}
+		move := Apply{Path: "b", Target: file("content"), Content: Content{MoveFrom: "a", Sig: l.Sig, Mark: l.Stat}}
 		b.one(Moved, move)
-		if got := b.look("a"); got.Sig != l.Sig || got.Mark.Ino != l.Mark.Ino {
+		if got := b.look("a"); got.Sig != l.Sig || got.Stat.Ino != l.Stat.Ino {
 			t.Errorf("given back as %+v, was %+v", got, l)
 		}
 		// The source is not what it was.
@@ -60,10 +60,10 @@ func TestMoveFrom(t *testing.T) {
 		b.write("a", "content")
 		must(t, os.Link(b.at("a"), b.at("a2")))
 		l = b.look("a")
-		move.Content.Sig, move.Content.Mark = l.Sig, l.Mark
-		out := b.apply(move, Apply{Path: "a", Target: gone, Expect: l.Sig, Mark: l.Mark})
+		move.Content.Sig, move.Content.Mark = l.Sig, l.Stat
+		out := b.apply(move, Apply{Path: "a", Target: gone, Expect: l.Sig, Mark: l.Stat})
 		b.want(out[0], Done, move)
-		if got := b.look("a2"); out[1].Outcome != Done || got.Sig != l.Sig || got.Mark.Links != 1 {
+		if got := b.look("a2"); out[1].Outcome != Done || got.Sig != l.Sig || got.Stat.Links != 1 {
 			t.Errorf("%+v, a2: %+v", out[1], got)
 		}
 		b.clean()
@@ -120,10 +120,10 @@ func TestHardLinks(t *testing.T) {
 			out := b.apply(group...)
 			for i, r := range out {
 				b.want(r, Done, group[i])
-				if r.Look.Mark.Links != want || r.Look.Mark.Ino != out[0].Look.Mark.Ino {
-					t.Fatalf("%s: %d links, inode %d", r.Path, r.Look.Mark.Links, r.Look.Mark.Ino)
+				if r.Look.Stat.Links != want || r.Look.Stat.Ino != out[0].Look.Stat.Ino {
+					t.Fatalf("%s: %d links, inode %d", r.Path, r.Look.Stat.Links, r.Look.Stat.Ino)
 				}
-				group[i].Expect, group[i].Mark = r.Look.Sig, r.Look.Mark
+				group[i].Expect, group[i].Mark = r.Look.Sig, r.Look.Stat
 			}
 		}
 		step(3)
@@ -161,12 +161,12 @@ func TestHardLinks(t *testing.T) {
 		shown := b.look("a")
 		target := shown.Sig
 		target.MTime += 7
-		r = b.apply(Apply{Path: "b", Target: target, Content: Content{LinkTo: "a", Sig: shown.Sig, Mark: shown.Mark}})[0]
-		if r.Outcome != Done || r.Look.Mark.Ino != shown.Mark.Ino || r.Look.Sig != shown.Sig {
-			t.Errorf("%v %v: inode %d shows %v", r.Outcome, r.Err, r.Look.Mark.Ino, r.Look.Sig)
+		r = b.apply(Apply{Path: "b", Target: target, Content: Content{LinkTo: "a", Sig: shown.Sig, Mark: shown.Stat}})[0]
+		if r.Outcome != Done || r.Look.Stat.Ino != shown.Stat.Ino || r.Look.Sig != shown.Sig {
+			t.Errorf("%v %v: inode %d shows %v", r.Outcome, r.Err, r.Look.Stat.Ino, r.Look.Sig)
 		}
 		target.Mode ^= 0o111
-		r = b.one(Blocked, Apply{Path: "c", Target: target, Content: Content{LinkTo: "a", Sig: shown.Sig, Mark: shown.Mark}})
+		r = b.one(Blocked, Apply{Path: "c", Target: target, Content: Content{LinkTo: "a", Sig: shown.Sig, Mark: shown.Stat}})
 		if !errors.Is(r.Err, ErrSource) {
 			t.Error(r.Err)
 		}
@@ -184,12 +184,12 @@ func TestLinkedToItsEqual_I3(t *testing.T) {
 		must(t, os.Link(b.at("a"), b.at("b")))
 		target := was.Sig
 		target.Mode = 0o600
-		b.one(Moved, Apply{Path: "b", Target: target, Expect: was.Sig, Mark: was.Mark})
+		b.one(Moved, Apply{Path: "b", Target: target, Expect: was.Sig, Mark: was.Stat})
 		if got := b.look("a"); got.Sig != before.Sig {
 			t.Errorf("a shows %+v, was %+v", got.Sig, before.Sig)
 		}
 		linked := b.look("b")
-		b.one(Done, Apply{Path: "b", Target: target, Expect: linked.Sig, Mark: linked.Mark}) // it is known now
+		b.one(Done, Apply{Path: "b", Target: target, Expect: linked.Sig, Mark: linked.Stat}) // it is known now
 	})
 }
 
@@ -214,14 +214,14 @@ func TestFacts(t *testing.T) {
 			func(s *signature.Signature) { *s = rich },
 			func(s *signature.Signature) { s.MTime = -1_000_000_001 },
 		} {
-			a := Apply{Path: "f", Target: r.Look.Sig, Expect: r.Look.Sig, Mark: r.Look.Mark}
+			a := Apply{Path: "f", Target: r.Look.Sig, Expect: r.Look.Sig, Mark: r.Look.Stat}
 			change(&a.Target)
-			ino := r.Look.Mark.Ino
-			if r = b.one(Done, a); r.Look.Mark.Ino != ino {
+			ino := r.Look.Stat.Ino
+			if r = b.one(Done, a); r.Look.Stat.Ino != ino {
 				t.Error("other facts, other inode")
 			}
 		}
-		r = b.one(Done, Apply{Path: "f", Target: func() signature.Signature { s := rich; n := file("two"); s.Size, s.Hash = n.Size, n.Hash; return s }(), Expect: r.Look.Sig, Mark: r.Look.Mark, Content: b.stage("x", "two")})
+		r = b.one(Done, Apply{Path: "f", Target: func() signature.Signature { s := rich; n := file("two"); s.Size, s.Hash = n.Size, n.Hash; return s }(), Expect: r.Look.Sig, Mark: r.Look.Stat, Content: b.stage("x", "two")})
 		// A symlink's and a device's facts.
 		for _, k := range []signature.Type{signature.Symlink, signature.BlockDevice, signature.Fifo, signature.Folder} {
 			p := signature.Path(k.String())
@@ -232,8 +232,8 @@ func TestFacts(t *testing.T) {
 			if k == signature.Folder {
 				s.Mode = 0o2775
 			}
-			ino := r.Look.Mark.Ino
-			if r = b.one(Done, Apply{Path: p, Target: s, Expect: r.Look.Sig, Mark: r.Look.Mark}); r.Look.Mark.Ino != ino {
+			ino := r.Look.Stat.Ino
+			if r = b.one(Done, Apply{Path: p, Target: s, Expect: r.Look.Sig, Mark: r.Look.Stat}); r.Look.Stat.Ino != ino {
 				t.Errorf("%s has another inode", k)
 			}
 		}
@@ -275,8 +275,8 @@ func TestAttributesWithoutRoom(t *testing.T) {
 			t.Errorf("shows %o and %d bytes of attributes, unkept: %v", r.Look.Sig.Mode, len(r.Look.Sig.Xattrs), r.Unkept)
 		}
 		// So does a second name of it.
-		l := b.apply(Apply{Path: "g", Target: want, Content: Content{LinkTo: "f", Sig: r.Look.Sig, Mark: r.Look.Mark}})[0]
-		if l.Outcome != Done || l.Look.Mark.Ino != r.Look.Mark.Ino || l.Unkept == nil {
+		l := b.apply(Apply{Path: "g", Target: want, Content: Content{LinkTo: "f", Sig: r.Look.Sig, Mark: r.Look.Stat}})[0]
+		if l.Outcome != Done || l.Look.Stat.Ino != r.Look.Stat.Ino || l.Unkept == nil {
 			t.Errorf("linked: %s, %v, unkept: %v", l.Outcome, l.Err, l.Unkept)
 		}
 		b.clean()
@@ -313,8 +313,8 @@ func TestFolderTimes(t *testing.T) {
 		s := sub
 		s.MTime = testTime + 7
 		as = []Apply{
-			{Path: "new/f", Target: gone, Expect: out[1].Look.Sig, Mark: out[1].Look.Mark},
-			{Path: "new", Target: s, Expect: out[0].Look.Sig, Mark: out[0].Look.Mark},
+			{Path: "new/f", Target: gone, Expect: out[1].Look.Sig, Mark: out[1].Look.Stat},
+			{Path: "new", Target: s, Expect: out[0].Look.Sig, Mark: out[0].Look.Stat},
 		}
 		for i, r := range b.apply(as...) {
 			b.want(r, Done, as[i])
@@ -339,13 +339,13 @@ func TestHostileNames(t *testing.T) {
 		for _, n := range []string{"-rf", "a\nb", "\xff\xfe", "'\"$(x)`*?[", strings.Repeat("n", 255), ".clsync2", " ", "..."} {
 			p := signature.Path(n)
 			r := b.one(Done, Apply{Path: p, Target: file("one"), Content: b.stage("x", "one")})
-			r = b.one(Done, Apply{Path: p, Target: file("two"), Expect: r.Look.Sig, Mark: r.Look.Mark, Content: b.stage("x", "two"), Keep: "case", Note: Note{Why: n}})
+			r = b.one(Done, Apply{Path: p, Target: file("two"), Expect: r.Look.Sig, Mark: r.Look.Stat, Content: b.stage("x", "two"), Keep: "case", Note: Note{Why: n}})
 			c, err := b.tree.Conflict(r.Kept)
 			must(t, err)
 			if c.Path != p {
 				t.Errorf("kept as %q, was %q", c.Path, p)
 			}
-			b.one(Done, Apply{Path: p, Target: gone, Expect: r.Look.Sig, Mark: r.Look.Mark})
+			b.one(Done, Apply{Path: p, Target: gone, Expect: r.Look.Sig, Mark: r.Look.Stat})
 		}
 		b.clean()
 	})
@@ -369,7 +369,7 @@ func TestLongPath(t *testing.T) {
 			b.want(r, Done, as[i])
 		}
 		for i := len(as) - 1; i >= 0; i-- { // children first
-			a := Apply{Path: as[i].Path, Target: gone, Expect: out[i].Look.Sig, Mark: out[i].Look.Mark}
+			a := Apply{Path: as[i].Path, Target: gone, Expect: out[i].Look.Sig, Mark: out[i].Look.Stat}
 			b.one(Done, a)
 		}
 		// Staged as deep as it will stand.
@@ -451,7 +451,7 @@ func TestHalfAmendedIsSetBack(t *testing.T) {
 		target.Xattrs = signature.EncodeXattrs([]signature.Xattr{
 			{Name: "trusted.a", Value: "set"}, {Name: "trusted.b", Value: strings.Repeat("x", 65<<10)}, // no file system takes that
 		})
-		b.one(Blocked, Apply{Path: "f", Target: target, Expect: before.Sig, Mark: before.Mark})
+		b.one(Blocked, Apply{Path: "f", Target: target, Expect: before.Sig, Mark: before.Stat})
 		if got := b.look("f"); got.Sig != before.Sig {
 			t.Errorf("shows %+v, was %+v", got.Sig, before.Sig)
 		}
@@ -464,7 +464,7 @@ func TestUnsyncedContentIsNotUsedAgain(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		b.write("f", "old")
 		l := b.look("f")
-		a := Apply{Path: "f", Target: file("new"), Expect: l.Sig, Mark: l.Mark, Content: b.stage("x", "new")}
+		a := Apply{Path: "f", Target: file("new"), Expect: l.Sig, Mark: l.Stat, Content: b.stage("x", "new")}
 		one, all := fsync, syncfs
 		defer func() { fsync, syncfs = one, all }()
 		fail := func(*os.File) error {

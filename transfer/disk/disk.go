@@ -180,7 +180,7 @@ var errNotOurs = errors.New("not a file, or too large")
 // readFile reads one of our own files. Root of a container that has the tree's top may have put
 // anything in its place.
 func readFile(dir *os.File, name string, limit int64) ([]byte, error) {
-	m, err := signature.MarkAt(dir, name)
+	m, err := signature.StatAt(dir, name)
 	if err != nil {
 		return nil, err
 	}
@@ -188,7 +188,7 @@ func readFile(dir *os.File, name string, limit int64) ([]byte, error) {
 		return nil, &os.PathError{Op: "read", Path: name, Err: errNotOurs}
 	}
 	b := make([]byte, m.Size)
-	if _, err := signature.ReadAt(dir, name, b); errors.Is(err, signature.ErrMoving) {
+	if _, err := signature.ReadAt(dir, name, b); errors.Is(err, signature.ErrChanging) {
 		return nil, nil // it is being written: as good as cut off
 	} else if err != nil {
 		return nil, &os.PathError{Op: "read", Path: name, Err: err}

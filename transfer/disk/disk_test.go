@@ -12,14 +12,14 @@ import (
 func TestCreateReplaceDelete(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		r := b.one(Done, Apply{Path: "f", Target: file("one"), Content: b.stage("x", "one")})
-		ino := r.Look.Mark.Ino
-		r = b.one(Done, Apply{Path: "f", Target: file("two"), Expect: r.Look.Sig, Mark: r.Look.Mark, Content: b.stage("x", "two")})
-		if r.Look.Mark.Ino == ino {
+		ino := r.Look.Stat.Ino
+		r = b.one(Done, Apply{Path: "f", Target: file("two"), Expect: r.Look.Sig, Mark: r.Look.Stat, Content: b.stage("x", "two")})
+		if r.Look.Stat.Ino == ino {
 			t.Error("a replaced file kept its inode")
 		}
-		r = b.one(Done, Apply{Path: "f", Target: file(""), Expect: r.Look.Sig, Mark: r.Look.Mark})
-		b.one(Done, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: r.Look.Sig, Mark: r.Look.Mark})
-		b.one(Done, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: r.Look.Sig, Mark: r.Look.Mark})
+		r = b.one(Done, Apply{Path: "f", Target: file(""), Expect: r.Look.Sig, Mark: r.Look.Stat})
+		b.one(Done, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: r.Look.Sig, Mark: r.Look.Stat})
+		b.one(Done, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: r.Look.Sig, Mark: r.Look.Stat})
 		b.one(Blocked, Apply{Path: "f", Target: file("x")})
 		b.clean()
 		if k := b.kept(); len(k) != 0 {
@@ -35,11 +35,11 @@ var kinds = []signature.Type{
 
 func TestEveryFlip(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
-		shown := signature.Look{Sig: signature.Signature{Type: signature.Absent}}
+		shown := signature.Inspection{Sig: signature.Signature{Type: signature.Absent}}
 		for _, from := range kinds {
 			for _, to := range kinds {
 				for _, k := range []signature.Type{from, to} {
-					a := Apply{Path: "p", Target: kind(k), Expect: shown.Sig, Mark: shown.Mark}
+					a := Apply{Path: "p", Target: kind(k), Expect: shown.Sig, Mark: shown.Stat}
 					switch k {
 					case signature.Absent:
 						a.Target = signature.Signature{Type: k}
@@ -65,13 +65,13 @@ func TestFolderNotEmpty(t *testing.T) {
 		b.one(Done, Apply{Path: "d", Target: kind(signature.Folder)})
 		b.write("d/f", "x")
 		l := b.look("d")
-		b.one(NotEmpty, Apply{Path: "d", Target: file(""), Expect: l.Sig, Mark: l.Mark})
-		b.one(NotEmpty, Apply{Path: "d", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Mark})
+		b.one(NotEmpty, Apply{Path: "d", Target: file(""), Expect: l.Sig, Mark: l.Stat})
+		b.one(NotEmpty, Apply{Path: "d", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Stat})
 		must(t, os.Rename(b.at("d/f"), b.at("d/f.cache"))) // ignored, were it a folder
-		b.one(NotEmpty, Apply{Path: "d", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Mark})
+		b.one(NotEmpty, Apply{Path: "d", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Stat})
 		must(t, os.Rename(b.at("d/f.cache"), b.at("d/f.tmp")))
 		must(t, os.Mkdir(b.at("d/g.cache"), 0o755))
-		b.one(Done, Apply{Path: "d", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Mark})
+		b.one(Done, Apply{Path: "d", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Stat})
 		k := b.kept()
 		if len(k) != 1 || k[0].Path != "d" || k[0].Sig.Type != signature.Folder {
 			t.Fatalf("kept %+v", k)
@@ -87,7 +87,7 @@ func TestFolderNotEmpty(t *testing.T) {
 				b.write("e/late", "y")
 			}
 		}
-		b.one(NotEmpty, Apply{Path: "e", Target: file(""), Expect: l.Sig, Mark: l.Mark})
+		b.one(NotEmpty, Apply{Path: "e", Target: file(""), Expect: l.Sig, Mark: l.Stat})
 		if got := b.read("e/late"); got != "y" {
 			t.Errorf("e/late: %s", got)
 		}
@@ -121,9 +121,9 @@ func TestUnseenEdit(t *testing.T) {
 				for _, a := range []Apply{
 					{Path: "f", Target: file("new"), Content: b.stage("x", "new")},
 					{Path: "f", Target: signature.Signature{Type: signature.Absent}},
-					{Path: "f", Target: signature.Signature{Type: signature.File, Facts: signature.Facts{Mode: 0o600}, Size: 4, Hash: l.Sig.Hash}},
+					{Path: "f", Target: signature.Signature{Type: signature.File, Metadata: signature.Metadata{Mode: 0o600}, Size: 4, Hash: l.Sig.Hash}},
 				} {
-					a.Expect, a.Mark = l.Sig, l.Mark
+					a.Expect, a.Mark = l.Sig, l.Stat
 					b.one(Moved, a)
 					if got := b.read("f"); got != "mine" {
 						b.t.Errorf("the local change is gone: %s", got)
@@ -169,7 +169,7 @@ func TestUnseenEditInBetween(t *testing.T) {
 					save(fmt.Sprintf("mine %d", n))
 				}
 			}
-			a := Apply{Path: "f", Target: tt.target, Expect: l.Sig, Mark: l.Mark}
+			a := Apply{Path: "f", Target: tt.target, Expect: l.Sig, Mark: l.Stat}
 			if tt.target.Exists() {
 				a.Content = b.stage("x", "new")
 			}
@@ -197,21 +197,21 @@ func TestBusy(t *testing.T) {
 		l := b.look("f")
 		w, err := os.OpenFile(b.at("f"), os.O_WRONLY|os.O_APPEND, 0)
 		must(t, err)
-		a := Apply{Path: "f", Target: file("new"), Expect: l.Sig, Mark: l.Mark, Content: b.stage("x", "new")}
+		a := Apply{Path: "f", Target: file("new"), Expect: l.Sig, Mark: l.Stat, Content: b.stage("x", "new")}
 		b.one(Busy, a)
-		b.one(Busy, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Mark})
+		b.one(Busy, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Stat})
 		if got := b.read("f"); got != "held" {
 			t.Errorf("f: %s", got)
 		}
 		// Facts alone are set, and the inode stays.
 		chmod := l.Sig
 		chmod.Mode, chmod.MTime = 0o604, testTime
-		r := b.one(Done, Apply{Path: "f", Target: chmod, Expect: l.Sig, Mark: l.Mark})
-		if r.Look.Mark.Ino != l.Mark.Ino {
+		r := b.one(Done, Apply{Path: "f", Target: chmod, Expect: l.Sig, Mark: l.Stat})
+		if r.Look.Stat.Ino != l.Stat.Ino {
 			t.Error("an open file was replaced")
 		}
 		w.Close()
-		a.Expect, a.Mark = r.Look.Sig, r.Look.Mark
+		a.Expect, a.Mark = r.Look.Sig, r.Look.Stat
 		b.one(Done, a)
 		b.clean()
 	})

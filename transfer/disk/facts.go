@@ -15,8 +15,8 @@ import (
 // an ACL changes the mode, and everything but the access time may move the times.
 // What is right already is not touched, so that nothing is dropped without need.
 // What the file system cannot keep is told apart: all else is then as it should be.
-func setFacts(root *signature.Root, pin *os.File, want signature.Facts) (d dressed, err error) {
-	m, st, err := signature.Stat(pin)
+func setFacts(root *signature.Root, pin *os.File, want signature.Metadata) (d dressed, err error) {
+	m, st, err := signature.FstatRaw(pin)
 	if err != nil {
 		return d, err
 	}
@@ -33,7 +33,7 @@ func setFacts(root *signature.Root, pin *os.File, want signature.Facts) (d dress
 	d.exact = before == want.Xattrs
 	if !d.exact {
 		d.unkept = root.SetXattrs(pin, want.Xattrs)
-		if d.unkept != nil && !errors.Is(d.unkept, signature.ErrUnkept) {
+		if d.unkept != nil && !errors.Is(d.unkept, signature.ErrXattrsDropped) {
 			return d, d.unkept
 		}
 		if d.unkept != nil {
@@ -56,7 +56,7 @@ func setFacts(root *signature.Root, pin *os.File, want signature.Facts) (d dress
 		if err := setTime(pin, want.MTime); err != nil {
 			return d, err
 		}
-		m, err = signature.Mark(pin)
+		m, err = signature.Fstat(pin)
 	}
 	d.mark = m
 	return d, err
@@ -64,9 +64,9 @@ func setFacts(root *signature.Root, pin *os.File, want signature.Facts) (d dress
 
 // dressed is what became of setting facts.
 type dressed struct {
-	unkept error              // attributes that the file system does not keep
-	exact  bool               // the attributes were those wanted before, as they were read
-	mark   signature.StatMark // of the result
+	unkept error          // attributes that the file system does not keep
+	exact  bool           // the attributes were those wanted before, as they were read
+	mark   signature.Stat // of the result
 }
 
 func setTime(pin *os.File, mtime int64) error {
@@ -80,7 +80,7 @@ func setTime(pin *os.File, mtime int64) error {
 // syncPin makes a file or folder durable; other kinds have no descriptor for it,
 // and go with the folder they are in.
 func syncPin(pin *os.File) error {
-	m, err := signature.Mark(pin)
+	m, err := signature.Fstat(pin)
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ type touched struct {
 
 // touch is called before a folder is changed; the function that it returns, after.
 func (r *run) touch(p signature.Path, dir *os.File) (func(), error) {
-	m, err := signature.Mark(dir)
+	m, err := signature.Fstat(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (r *run) touch(p signature.Path, dir *os.File) (func(), error) {
 		d.foreign = true
 	}
 	return func() {
-		m, err := signature.Mark(dir)
+		m, err := signature.Fstat(dir)
 		if err != nil {
 			d.foreign = true
 			return
@@ -50,14 +50,14 @@ func (r *run) touch(p signature.Path, dir *os.File) (func(), error) {
 func (r *run) setFolderTimes() {
 	for p, it := range r.folders {
 		if it.out.Err == nil {
-			it.out.Err = r.setFolderTime(p, func(signature.StatMark) (int64, bool) { return it.Target.MTime, true })
+			it.out.Err = r.setFolderTime(p, func(signature.Stat) (int64, bool) { return it.Target.MTime, true })
 		}
 	}
 	for p, d := range r.touched {
 		if it := r.folders[p]; it != nil && it.out.Err == nil {
 			continue
 		}
-		err := r.setFolderTime(p, func(m signature.StatMark) (int64, bool) {
+		err := r.setFolderTime(p, func(m signature.Stat) (int64, bool) {
 			return d.before, m.Ino == d.ino && m.MTime == d.last && !d.foreign
 		})
 		if err != nil { // its own look will show what it has now
@@ -67,7 +67,7 @@ func (r *run) setFolderTimes() {
 }
 
 // setFolderTime gives a folder the time that choose names, if it names one.
-func (r *run) setFolderTime(p signature.Path, choose func(signature.StatMark) (int64, bool)) error {
+func (r *run) setFolderTime(p signature.Path, choose func(signature.Stat) (int64, bool)) error {
 	pin, err := r.pinFolder(p)
 	if signature.IsAbsent(err) || errors.Is(err, signature.ErrKind) {
 		return nil // removed or replaced in this run or by somebody else
@@ -76,7 +76,7 @@ func (r *run) setFolderTime(p signature.Path, choose func(signature.StatMark) (i
 		return err
 	}
 	defer pin.Close()
-	m, err := signature.Mark(pin)
+	m, err := signature.Fstat(pin)
 	if err != nil {
 		return err
 	}

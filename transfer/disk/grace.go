@@ -112,13 +112,13 @@ func (r *run) keepTheirs(ctx context.Context, it *item, why string) error {
 // letGo ends the rest of a displaced object; errBusy if a writer still has it. If
 // mark still holds, it is what it was when it was displaced; else it is read. With spare,
 // what would be dropped stays where it is.
-func (t *Tree) letGo(ctx context.Context, dir *os.File, name string, a Apply, mark signature.StatMark, whole, spare bool) (string, error) {
+func (t *Tree) letGo(ctx context.Context, dir *os.File, name string, a Apply, mark signature.Stat, whole, spare bool) (string, error) {
 	pin, err := pinAt(dir, name)
 	if err != nil {
 		return "", err
 	}
 	defer pin.Close()
-	now, err := signature.Mark(pin)
+	now, err := signature.Fstat(pin)
 	if err != nil {
 		return "", err
 	}
@@ -129,7 +129,7 @@ func (t *Tree) letGo(ctx context.Context, dir *os.File, name string, a Apply, ma
 	}
 	defer l.release()
 	late := false
-	if now, err = signature.Mark(pin); err != nil {
+	if now, err = signature.Fstat(pin); err != nil {
 		return "", err
 	}
 	if !now.Same(mark) && kind != signature.Folder {
@@ -284,7 +284,7 @@ func (t *Tree) sweepEntry(ctx context.Context, dir *os.File, name string, a Appl
 	}
 	sig, _, err := t.root.Read(ctx, pin)
 	pin.Close()
-	if errors.Is(err, signature.ErrMoving) {
+	if errors.Is(err, signature.ErrChanging) {
 		return "", errBusy
 	}
 	if err != nil {
@@ -303,5 +303,5 @@ func (t *Tree) sweepEntry(ctx context.Context, dir *os.File, name string, a Appl
 			a.Keep = "" // by a copy, while somebody had it open
 		}
 	}
-	return t.letGo(ctx, dir, name, a, signature.StatMark{}, false, false)
+	return t.letGo(ctx, dir, name, a, signature.Stat{}, false, false)
 }

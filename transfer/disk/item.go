@@ -22,7 +22,7 @@ type Apply struct {
 	Path   signature.Path
 	Target signature.Signature
 	Expect signature.Signature // what this disk should show now, as it was shown; Absent or zero: nothing
-	Mark   signature.StatMark  // of Expect
+	Mark   signature.Stat      // of Expect
 	// Content of a file, or a name to link to. Without one, a path whose content is
 	// that of Expect keeps its inode, and only its facts are set; what needs no
 	// content (folders, symlinks, devices, empty files) is made.
@@ -43,7 +43,7 @@ type Content struct {
 	// Of MoveFrom and LinkTo: what that path should show now; of LinkTo the target, but for
 	// times and attributes that the disk does not keep.
 	Sig  signature.Signature
-	Mark signature.StatMark
+	Mark signature.Stat
 }
 
 func (c Content) none() bool {
@@ -76,11 +76,11 @@ func (o Outcome) String() string {
 type Applied struct {
 	Path    signature.Path
 	Outcome Outcome
-	Look    signature.Look // taken after everything, whatever happened
-	Kept    string         // the entry made in the conflict store
-	Resting bool           // what was displaced rests in the grace pool: somebody may still write to it
-	Err     error          // why the outcome is not Done
-	Unkept  error          // attributes that the file system does not keep; Look has the others
+	Look    signature.Inspection // taken after everything, whatever happened
+	Kept    string               // the entry made in the conflict store
+	Resting bool                 // what was displaced rests in the grace pool: somebody may still write to it
+	Err     error                // why the outcome is not Done
+	Unkept  error                // attributes that the file system does not keep; Look has the others
 }
 
 // SyncMode says how an apply is made durable.

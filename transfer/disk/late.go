@@ -45,13 +45,13 @@ func (r *run) link(ctx context.Context, it *item, parent *os.File) error {
 	defer pin.Close()
 	expect, mark := it.Content.Sig.Bare(), it.Content.Mark
 	kept := it.Target.Bare()
-	kept.Facts = kept.Keeping(expect.Xattrs)
+	kept.Metadata = kept.Keeping(expect.Xattrs)
 	kept.MTime = expect.MTime
 	if kept != expect {
-		expect, mark = it.Target, signature.StatMark{}
+		expect, mark = it.Target, signature.Stat{}
 	}
 	if expect.Xattrs != it.Target.Xattrs {
-		it.out.Unkept = signature.ErrUnkept
+		it.out.Unkept = signature.ErrXattrsDropped
 	}
 	if _, err := r.verify(ctx, pin, expect, mark); err != nil {
 		return err
@@ -80,7 +80,7 @@ func (r *run) link(ctx context.Context, it *item, parent *os.File) error {
 	}
 	fail.Point(fail.Link)
 	it.holds = holdsOurs
-	it.ready, err = signature.Mark(pin)
+	it.ready, err = signature.Fstat(pin)
 	return err
 }
 
@@ -126,7 +126,7 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 	}
 	fail.Point(fail.Moved)
 	it.holds, it.taken = holdsOurs, true
-	now, err := signature.MarkAt(it.dir, it.name)
+	now, err := signature.StatAt(it.dir, it.name)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (r *run) moveRemoved(ctx context.Context, it, gone *item, to *os.File) erro
 		return err
 	}
 	defer l.release()
-	now, err := r.verify(ctx, pin, gone.Expect, signature.StatMark{})
+	now, err := r.verify(ctx, pin, gone.Expect, signature.Stat{})
 	if err != nil {
 		return err
 	}
@@ -188,7 +188,7 @@ func (r *run) copyPin(ctx context.Context, it *item, pin *os.File) error {
 }
 
 func (r *run) dress(it *item, pin *os.File) error {
-	d, err := setFacts(r.t.root, pin, it.Target.Facts)
+	d, err := setFacts(r.t.root, pin, it.Target.Metadata)
 	if err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func (r *run) giveBack(ctx context.Context, it *item) error {
 		return err
 	}
 	defer pin.Close()
-	if _, err := setFacts(r.t.root, pin, it.Content.Sig.Facts); err != nil {
+	if _, err := setFacts(r.t.root, pin, it.Content.Sig.Metadata); err != nil {
 		return errors.Join(err, r.keepTheirs(ctx, it, "could not be given back"))
 	}
 	parent, base, done, err := r.parent(it.Content.MoveFrom)

@@ -69,21 +69,21 @@ func leaseAsOwner(f *os.File) error {
 
 // Written tells whether somebody has the file at p open for writing; if not, the mark is of a
 // moment at which nobody had.
-func Written(root *signature.Root, p signature.Path) (signature.StatMark, bool, error) {
+func Written(root *signature.Root, p signature.Path) (signature.Stat, bool, error) {
 	pin, err := root.OpenBeneath(p, oPath)
 	if err != nil {
-		return signature.StatMark{}, false, err
+		return signature.Stat{}, false, err
 	}
 	defer pin.Close()
 	l, err := takeLease(pin)
 	if errors.Is(err, errBusy) {
-		return signature.StatMark{}, true, nil
+		return signature.Stat{}, true, nil
 	}
 	if err != nil {
-		return signature.StatMark{}, false, err
+		return signature.Stat{}, false, err
 	}
 	defer l.release()
-	m, err := signature.Mark(pin)
+	m, err := signature.Fstat(pin)
 	return m, false, err
 }
 

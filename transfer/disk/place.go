@@ -34,11 +34,11 @@ func (t *Tree) swapRoot(ctx context.Context, s Swap) (out Swapped, err error) {
 	if ended, err := t.endSwaps(placing); ended || err != nil {
 		return out, errors.Join(ErrGoesOn, err)
 	}
-	mark, st, err := signature.Stat(t.root.Handle())
+	mark, st, err := signature.FstatRaw(t.root.Handle())
 	if err != nil {
 		return out, err
 	}
-	live := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid, MTime: mark.MTime}}
+	live := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid, MTime: mark.MTime}}
 	e, err := t.newEntry(s.Keep, wholeTree, live, s.Note)
 	if err != nil {
 		return out, err
@@ -197,7 +197,7 @@ func (t *Tree) placeAll(entry *os.File) error {
 	var c Conflict
 	err = errors.Join(err, readMeta(entry, &c))
 	if c.Sig.Type == signature.Folder { // else its description was lost
-		_, ferr := setFacts(t.root, aside, c.Sig.Facts)
+		_, ferr := setFacts(t.root, aside, c.Sig.Metadata)
 		err = errors.Join(err, ferr)
 	}
 	return errors.Join(err, root.Sync(), aside.Sync(), rename(entry, placing, entry, content, unix.RENAME_NOREPLACE), entry.Sync())

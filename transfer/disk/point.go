@@ -15,10 +15,10 @@ import (
 
 // CopyFrozen clones or copies a file that nobody writes to staging/<batch>/<name>. The look that
 // it returns has no hash: that is read from the copy, when the unit runs again.
-func (t *Tree) CopyFrozen(ctx context.Context, p signature.Path, batch, name string) (signature.Look, error) {
+func (t *Tree) CopyFrozen(ctx context.Context, p signature.Path, batch, name string) (signature.Inspection, error) {
 	src, err := t.root.OpenBeneath(p, unix.O_RDONLY)
 	if err != nil {
-		return signature.Look{}, err
+		return signature.Inspection{}, err
 	}
 	defer src.Close()
 	l, err := t.facts(src)
@@ -26,15 +26,15 @@ func (t *Tree) CopyFrozen(ctx context.Context, p signature.Path, batch, name str
 		return l, err
 	}
 	if l.Sig.Type != signature.File {
-		return l, signature.ErrMoving
+		return l, signature.ErrChanging
 	}
-	l.Path, l.Sig.Size = p, l.Mark.Size
-	if err := t.copyInto(ctx, src, l.Mark.Size, batch, signature.Path(name)); err != nil {
+	l.Path, l.Sig.Size = p, l.Stat.Size
+	if err := t.copyInto(ctx, src, l.Stat.Size, batch, signature.Path(name)); err != nil {
 		return l, err
 	}
-	after, err := signature.Mark(src)
-	if err == nil && !after.Same(l.Mark) {
-		err = signature.ErrMoving
+	after, err := signature.Fstat(src)
+	if err == nil && !after.Same(l.Stat) {
+		err = signature.ErrChanging
 	}
 	return l, err
 }
@@ -118,7 +118,7 @@ func (t *Tree) Restage(ctx context.Context, files []StagedFile) error {
 	lacking := map[signature.Hash][]StagedFile{}
 	for _, f := range files {
 		if dir, base, err := staged.parent(f.content()); err == nil {
-			if _, err := signature.MarkAt(dir, base); signature.IsAbsent(err) {
+			if _, err := signature.StatAt(dir, base); signature.IsAbsent(err) {
 				lacking[f.Hash] = append(lacking[f.Hash], f)
 			}
 		}
@@ -145,7 +145,7 @@ func (s *Staging) takeBack(ctx context.Context, run string, lacking map[signatur
 	names, err := list(dir)
 	for _, name := range names {
 		h, size, unread := signature.HashAt(ctx, dir, name)
-		m, unseen := signature.MarkAt(dir, name)
+		m, unseen := signature.StatAt(dir, name)
 		// One with further names was displaced, and still stands in the tree.
 		if unread != nil || unseen != nil || m.Links > 1 || len(lacking[h]) == 0 {
 			continue

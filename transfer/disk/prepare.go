@@ -20,7 +20,7 @@ func (t *Tree) build(ctx context.Context, dir *os.File, name string, target sign
 	if err != nil {
 		return nil, d, err
 	}
-	if d, err = setFacts(t.root, pin, target.Facts); err != nil {
+	if d, err = setFacts(t.root, pin, target.Metadata); err != nil {
 		pin.Close()
 		return nil, d, err
 	}

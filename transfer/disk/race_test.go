@@ -31,15 +31,15 @@ func TestFlipper(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(victim, "sub/f"), []byte("untouched"), 0o600))
 	must(t, os.MkdirAll(filepath.Join(dir, "a/sub"), 0o755))
 	must(t, os.Symlink(victim, filepath.Join(dir, "l")))
-	snapshot := func() map[string]signature.Look {
+	snapshot := func() map[string]signature.Inspection {
 		t.Helper()
-		r, err := signature.OpenRoot(victim, signature.LookConfig{})
+		r, err := signature.OpenRoot(victim, signature.RootConfig{})
 		must(t, err)
 		defer r.Close()
-		out := map[string]signature.Look{}
+		out := map[string]signature.Inspection{}
 		must(t, r.Walk(context.Background(), "", func(e signature.Entry) error {
-			l := r.Look(context.Background(), e.Path, signature.Signature{}, signature.StatMark{})
-			l.Mark.Looked = 0
+			l := r.Inspect(context.Background(), e.Path, signature.Signature{}, signature.Stat{})
+			l.Stat.Inspected = 0
 			out[string(e.Path)] = l
 			return nil
 		}))
@@ -67,7 +67,7 @@ func TestFlipper(t *testing.T) {
 	})
 	outcomes := map[Outcome]int{}
 	expect := signature.Signature{}
-	mark := signature.StatMark{}
+	mark := signature.Stat{}
 	for end := time.Now().Add(2 * time.Second); time.Now().Before(end); {
 		out, err := b.tree.Apply(context.Background(), []Apply{
 			{Path: "a/sub/f", Target: file("one"), Content: b.stage("x", "one"), Expect: expect, Mark: mark},
@@ -75,7 +75,7 @@ func TestFlipper(t *testing.T) {
 			{Path: "a/sub/d", Target: gone, Expect: kind(signature.Folder)},
 			{Path: "a/sub/f", Target: gone, Expect: file("one")},
 			{Path: "a/sub/f", Target: gone, Expect: file("untouched")},
-			{Path: "a/sub", Target: signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o700}}, Expect: signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755}}},
+			{Path: "a/sub", Target: signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o700}}, Expect: signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}},
 		}, SyncEach)
 		must(t, err)
 		for _, r := range out {
@@ -94,7 +94,7 @@ func TestFlipper(t *testing.T) {
 		t.Errorf("the victim has %d paths, had %d", len(after), len(before))
 	}
 	for p, l := range before {
-		if after[p].Sig != l.Sig || !after[p].Mark.Same(l.Mark) {
+		if after[p].Sig != l.Sig || !after[p].Stat.Same(l.Stat) {
 			t.Errorf("victim's %s: %+v, was %+v", p, after[p], l)
 		}
 	}
@@ -126,11 +126,11 @@ func TestUserAtWork(t *testing.T) {
 			cancel()
 			break
 		}
-		l := b.root.Look(context.Background(), "f", signature.Signature{}, signature.StatMark{})
+		l := b.root.Inspect(context.Background(), "f", signature.Signature{}, signature.Stat{})
 		if l.Err != nil {
 			continue
 		}
-		a := Apply{Path: "f", Target: file("peer"), Expect: l.Sig, Mark: l.Mark, Content: b.stage("x", "peer"), Keep: "c"}
+		a := Apply{Path: "f", Target: file("peer"), Expect: l.Sig, Mark: l.Stat, Content: b.stage("x", "peer"), Keep: "c"}
 		out, err := b.tree.Apply(context.Background(), []Apply{a}, SyncEach)
 		must(t, err)
 		if outcomes[out[0].Outcome]++; out[0].Outcome == Blocked {
@@ -234,7 +234,7 @@ func TestUnmount(t *testing.T) {
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=4m"); err != nil {
 		t.Skipf("needs to mount: %v", err)
 	}
-	root, err := signature.OpenRoot(dir, signature.LookConfig{})
+	root, err := signature.OpenRoot(dir, signature.RootConfig{})
 	must(t, err)
 	must(t, root.WriteMarker("id"))
 	id, err := root.Identity()
@@ -284,7 +284,7 @@ func TestFull(t *testing.T) {
 	if err := unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""); err != nil {
 		t.Skipf("needs to remount: %v", err)
 	}
-	r, err := b.tree.Apply(context.Background(), []Apply{{Path: "small", Target: gone, Expect: small, Mark: out[1].Look.Mark}}, SyncEach)
+	r, err := b.tree.Apply(context.Background(), []Apply{{Path: "small", Target: gone, Expect: small, Mark: out[1].Look.Stat}}, SyncEach)
 	if !errors.Is(err, unix.EROFS) || r[0].Outcome != Blocked || b.read("small") != "small" {
 		t.Errorf("%v, %+v", err, r)
 	}
@@ -298,7 +298,7 @@ func TestMountInside(t *testing.T) {
 			t.Skipf("needs to mount: %v", err)
 		}
 		defer unix.Unmount(b.at("d/m"), unix.MNT_DETACH)
-		folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o755}}
+		folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
 		for _, a := range []Apply{
 			{Path: "d/m/f", Target: file("")},
 			{Path: "d/m", Target: file(""), Expect: folder},
@@ -347,7 +347,7 @@ func TestSnapshotInside(t *testing.T) {
 	if !slices.Equal(seen, want) {
 		t.Errorf("walk: %q", seen)
 	}
-	l := b.root.Look(context.Background(), ".snapshots/1", signature.Signature{}, signature.StatMark{})
+	l := b.root.Inspect(context.Background(), ".snapshots/1", signature.Signature{}, signature.Stat{})
 	if !errors.Is(l.Err, signature.ErrMount) {
 		t.Errorf("look: %+v", l)
 	}

@@ -27,14 +27,14 @@ func without(t *testing.T) {
 func TestWithoutFlags(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		without(t)
-		shown := signature.Look{Sig: signature.Signature{Type: signature.Absent}}
+		shown := signature.Inspection{Sig: signature.Signature{Type: signature.Absent}}
 		for _, from := range kinds {
 			for _, to := range kinds {
 				if to == signature.Folder || from == signature.Folder {
 					continue
 				}
 				for _, k := range []signature.Type{from, to} {
-					a := Apply{Path: "p", Target: kind(k), Expect: shown.Sig, Mark: shown.Mark, Keep: "c"}
+					a := Apply{Path: "p", Target: kind(k), Expect: shown.Sig, Mark: shown.Stat, Keep: "c"}
 					if k == signature.Absent {
 						a.Target = gone
 					} else if k == signature.File {
@@ -45,17 +45,17 @@ func TestWithoutFlags(t *testing.T) {
 			}
 		}
 		d := b.one(Done, Apply{Path: "d", Target: kind(signature.Folder)})
-		a := Apply{Path: "d", Target: file("one"), Expect: d.Look.Sig, Mark: d.Look.Mark, Content: b.stage("x", "one")}
+		a := Apply{Path: "d", Target: file("one"), Expect: d.Look.Sig, Mark: d.Look.Stat, Content: b.stage("x", "one")}
 		if r := b.one(Blocked, a); !errors.Is(r.Err, errNoExchange) {
 			t.Errorf("a folder becomes a file: %v", r.Err)
 		}
 		f := b.one(Done, Apply{Path: "d/f", Target: file("one"), Content: b.stage("y", "one")})
-		a = Apply{Path: "d/f", Target: kind(signature.Folder), Expect: f.Look.Sig, Mark: f.Look.Mark}
+		a = Apply{Path: "d/f", Target: kind(signature.Folder), Expect: f.Look.Sig, Mark: f.Look.Stat}
 		if r := b.one(Blocked, a); !errors.Is(r.Err, errNoExchange) {
 			t.Errorf("a file becomes a folder: %v", r.Err)
 		}
-		b.one(Done, Apply{Path: "d/f", Target: gone, Expect: f.Look.Sig, Mark: f.Look.Mark})
-		b.one(Done, Apply{Path: "d", Target: gone, Expect: d.Look.Sig, Mark: d.Look.Mark})
+		b.one(Done, Apply{Path: "d/f", Target: gone, Expect: f.Look.Sig, Mark: f.Look.Stat})
+		b.one(Done, Apply{Path: "d", Target: gone, Expect: d.Look.Sig, Mark: d.Look.Stat})
 		b.clean()
 	})
 }
@@ -71,7 +71,7 @@ func TestUserWithoutFlags(t *testing.T) {
 				must(t, os.Rename(b.at("user"), b.at("f")))
 			}
 		}
-		r = b.apply(Apply{Path: "f", Target: file("two"), Expect: r.Look.Sig, Mark: r.Look.Mark, Content: b.stage("x", "two")})[0]
+		r = b.apply(Apply{Path: "f", Target: file("two"), Expect: r.Look.Sig, Mark: r.Look.Stat, Content: b.stage("x", "two")})[0]
 		if r.Outcome != Moved || b.read("f") != "a user's" {
 			t.Errorf("%s, %v; shows %s", r.Outcome, r.Err, b.read("f"))
 		}

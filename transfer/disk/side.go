@@ -112,7 +112,7 @@ func (r *run) copyReady(ctx context.Context, it *item, from *os.File, name strin
 		return err
 	}
 	defer pin.Close()
-	d, err := setFacts(r.t.root, pin, it.Target.Facts)
+	d, err := setFacts(r.t.root, pin, it.Target.Metadata)
 	if err != nil {
 		return err
 	}
@@ -268,7 +268,7 @@ func (t *Tree) sweepSide(ctx context.Context, dir *os.File, note, id string, ite
 	if left, err := t.sweepAll(ctx, in, names, items, out); left > 0 || err != nil {
 		return false, err
 	}
-	before, err := signature.Mark(parent)
+	before, err := signature.Fstat(parent)
 	if err != nil {
 		return false, err
 	}
@@ -318,7 +318,7 @@ func (t *Tree) copyAll(ctx context.Context, from *os.File, name string, to *os.F
 			return err
 		}
 	}
-	_, err = setFacts(t.root, made, sig.Facts)
+	_, err = setFacts(t.root, made, sig.Metadata)
 	return errors.Join(err, syncPin(made))
 }
 

@@ -21,12 +21,12 @@ var ErrNoRoom = errors.New("too little space for a snapshot")
 // Snapshot puts a moment of a file that does not come to rest into staging/<id>,
 // and returns a look at that moment. Where the file system clones, the clone is the
 // moment; elsewhere a file that only grew gives its beginning, and for all others
-// the error is signature.ErrMoving. The mark in the look is like that of no later
+// the error is signature.ErrChanging. The mark in the look is like that of no later
 // one, and never settled. Of a file with several names none is taken: a moment of
 // one would be no moment of the others.
-func (t *Tree) Snapshot(ctx context.Context, id string, p signature.Path) (signature.Look, error) {
-	fail := func(err error) (signature.Look, error) {
-		return signature.Look{}, fmt.Errorf("snapshot of %s: %w", p.Quote(), err)
+func (t *Tree) Snapshot(ctx context.Context, id string, p signature.Path) (signature.Inspection, error) {
+	fail := func(err error) (signature.Inspection, error) {
+		return signature.Inspection{}, fmt.Errorf("snapshot of %s: %w", p.Quote(), err)
 	}
 	if err := checkName(id); err != nil {
 		return fail(err)
@@ -42,36 +42,36 @@ func (t *Tree) Snapshot(ctx context.Context, id string, p signature.Path) (signa
 	}
 	defer dir.Close()
 	l, err := t.snapshot(ctx, pin, dir)
-	if err == nil && !t.stillThere(p, l.Mark) {
-		err = signature.ErrMoving
+	if err == nil && !t.stillThere(p, l.Stat) {
+		err = signature.ErrChanging
 	}
 	if err != nil {
 		return fail(errors.Join(err, t.RemoveBatch(id)))
 	}
-	l.Path, l.Mark.CTime, l.Mark.Looked = p, 0, 0
+	l.Path, l.Stat.CTime, l.Stat.Inspected = p, 0, 0
 	return l, nil
 }
 
 // stillThere tells whether p names the inode of m.
-func (t *Tree) stillThere(p signature.Path, m signature.StatMark) bool {
+func (t *Tree) stillThere(p signature.Path, m signature.Stat) bool {
 	pin, err := t.root.OpenBeneath(p, unix.O_PATH)
 	if err != nil {
 		return false
 	}
 	defer pin.Close()
-	now, err := signature.Mark(pin)
+	now, err := signature.Fstat(pin)
 	return err == nil && now.Ino == m.Ino && now.Dev == m.Dev
 }
 
-func (t *Tree) snapshot(ctx context.Context, pin, dir *os.File) (signature.Look, error) {
+func (t *Tree) snapshot(ctx context.Context, pin, dir *os.File) (signature.Inspection, error) {
 	l, err := t.facts(pin)
 	if err != nil {
 		return l, err
 	}
-	if l.Sig.Type != signature.File || l.Mark.Links != 1 {
-		return l, signature.ErrMoving
+	if l.Sig.Type != signature.File || l.Stat.Links != 1 {
+		return l, signature.ErrChanging
 	}
-	if err := t.roomFor(l.Mark.Size); err != nil {
+	if err := t.roomFor(l.Stat.Size); err != nil {
 		return l, err
 	}
 	src, err := signature.Reopen(pin, unix.O_RDONLY|unix.O_NOATIME)
@@ -89,23 +89,23 @@ func (t *Tree) snapshot(ctx context.Context, pin, dir *os.File) (signature.Look,
 	defer dst.Close()
 	l, err = t.cloneMoment(ctx, pin, src, dst)
 	if errors.Is(err, ErrNoReflink) {
-		l.Sig.Size = l.Mark.Size
-		l.Sig.Hash, err = beginning(ctx, src, dst, l.Mark.Size)
+		l.Sig.Size = l.Stat.Size
+		l.Sig.Hash, err = beginning(ctx, src, dst, l.Stat.Size)
 	}
 	return l, err
 }
 
 // facts reads all but the content of what is pinned.
-func (t *Tree) facts(pin *os.File) (l signature.Look, err error) {
-	if l.Mark, err = signature.Mark(pin); err != nil {
+func (t *Tree) facts(pin *os.File) (l signature.Inspection, err error) {
+	if l.Stat, err = signature.Fstat(pin); err != nil {
 		return l, err
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(int(pin.Fd()), &st); err != nil {
 		return l, &os.PathError{Op: "stat", Path: pin.Name(), Err: err}
 	}
-	l.Sig.Type = signature.TypeOf(l.Mark.Mode)
-	l.Sig.UID, l.Sig.GID, l.Sig.Mode, l.Sig.MTime = st.Uid, st.Gid, l.Mark.Mode&0o7777, l.Mark.MTime
+	l.Sig.Type = signature.TypeOf(l.Stat.Mode)
+	l.Sig.UID, l.Sig.GID, l.Sig.Mode, l.Sig.MTime = st.Uid, st.Gid, l.Stat.Mode&0o7777, l.Stat.MTime
 	l.Sig.Xattrs, err = t.root.Xattrs(pin)
 	return l, err
 }
@@ -113,7 +113,7 @@ func (t *Tree) facts(pin *os.File) (l signature.Look, err error) {
 // cloneMoment clones src, which no write can cut in two, and reads the clone. A few
 // times it tries to meet facts that held before and after; then the facts are those
 // of just before. With ErrNoReflink the look has the facts alone.
-func (t *Tree) cloneMoment(ctx context.Context, pin, src, dst *os.File) (l signature.Look, err error) {
+func (t *Tree) cloneMoment(ctx context.Context, pin, src, dst *os.File) (l signature.Inspection, err error) {
 	for range 4 {
 		if l, err = t.facts(pin); err != nil {
 			return l, err
@@ -124,11 +124,11 @@ func (t *Tree) cloneMoment(ctx context.Context, pin, src, dst *os.File) (l signa
 		if err := clone(dst, src); err != nil {
 			return l, err
 		}
-		after, err := signature.Mark(pin)
+		after, err := signature.Fstat(pin)
 		if err != nil {
 			return l, err
 		}
-		if after.Same(l.Mark) {
+		if after.Same(l.Stat) {
 			break
 		}
 	}
@@ -207,7 +207,7 @@ func beginning(ctx context.Context, src, dst *os.File, size int64) (signature.Ha
 	sum, zeros := sha256.New(), make([]byte, piece)
 	err = pieces(ctx, src, size, func(at int64, b []byte) error {
 		if maphash.Bytes(seed, b) != sums[at/piece] {
-			return signature.ErrMoving
+			return signature.ErrChanging
 		}
 		sum.Write(b)
 		if bytes.Equal(b, zeros[:len(b)]) { // perhaps a hole: it is one in the copy
@@ -230,7 +230,7 @@ func pieces(ctx context.Context, src *os.File, size int64, fn func(at int64, b [
 		}
 		b := buf[:min(size-at, piece)]
 		if _, err := src.ReadAt(b, at); errors.Is(err, io.EOF) {
-			return signature.ErrMoving // it has shrunk
+			return signature.ErrChanging // it has shrunk
 		} else if err != nil {
 			return err
 		}

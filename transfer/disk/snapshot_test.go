@@ -60,7 +60,7 @@ func writing(t *testing.T, write func(i int) error) (stop func()) {
 }
 
 // snapshot wants a snapshot whose look is what it holds, and returns its content.
-func (b *bench) snapshot(id, p string) ([]byte, signature.Look) {
+func (b *bench) snapshot(id, p string) ([]byte, signature.Inspection) {
 	b.t.Helper()
 	l, err := b.tree.Snapshot(b.t.Context(), id, signature.Path(p))
 	must(b.t, err)
@@ -110,8 +110,8 @@ func TestSnapshotOfGrowing(t *testing.T) {
 			}
 			live, err := os.Stat(b.at("log"))
 			must(t, err)
-			if l.Mark.Settled() || l.Mark.Ino != live.Sys().(*syscall.Stat_t).Ino {
-				t.Errorf("mark %+v", l.Mark)
+			if l.Stat.Settled() || l.Stat.Ino != live.Sys().(*syscall.Stat_t).Ino {
+				t.Errorf("mark %+v", l.Stat)
 			}
 			must(t, b.tree.RemoveBatch("s1"))
 		}
@@ -141,7 +141,7 @@ func TestSnapshotOfRewritten(t *testing.T) {
 		clones, taken := b.clones(), 0
 		for range 5 {
 			l, err := b.tree.Snapshot(t.Context(), "s1", "f")
-			if errors.Is(err, signature.ErrMoving) && !clones {
+			if errors.Is(err, signature.ErrChanging) && !clones {
 				if left := b.staged(); len(left) != 0 {
 					t.Fatalf("left in staging: %q", left)
 				}
@@ -191,9 +191,9 @@ func TestNoSnapshot(t *testing.T) {
 		none("huge", ErrNoRoom)
 		b.write("one", "linked")
 		must(t, os.Link(b.at("one"), b.at("two")))
-		none("one", signature.ErrMoving)
+		none("one", signature.ErrChanging)
 		must(t, os.Mkdir(b.at("folder"), 0o755))
-		none("folder", signature.ErrMoving)
+		none("folder", signature.ErrChanging)
 		none("absent", os.ErrNotExist)
 
 		// What has shrunk has not only grown.
@@ -204,7 +204,7 @@ func TestNoSnapshot(t *testing.T) {
 		dst, err := os.Create(b.at("dst.tmp"))
 		must(t, err)
 		defer dst.Close()
-		if _, err := beginning(t.Context(), src, dst, 6); !errors.Is(err, signature.ErrMoving) {
+		if _, err := beginning(t.Context(), src, dst, 6); !errors.Is(err, signature.ErrChanging) {
 			t.Error(err)
 		}
 		if h, err := beginning(t.Context(), src, dst, 5); err != nil || h.Sum != sha256.Sum256([]byte("short")) {

@@ -202,8 +202,8 @@ func (t *Tree) undelete(ctx context.Context, dir *os.File, name string, a Apply)
 		return false, err
 	}
 	defer pin.Close()
-	if m, err := signature.Mark(pin); err != nil || m.Links == 1 { // another name may have been changed rightly
-		_, err2 := setFacts(t.root, pin, a.Expect.Facts) // somebody may have changed all that is in the tree
+	if m, err := signature.Fstat(pin); err != nil || m.Links == 1 { // another name may have been changed rightly
+		_, err2 := setFacts(t.root, pin, a.Expect.Metadata) // somebody may have changed all that is in the tree
 		if err := errors.Join(err, err2); err != nil {
 			return false, err
 		}
@@ -240,6 +240,6 @@ func (t *Tree) dressFolder(a Apply) error {
 		return err
 	}
 	defer pin.Close()
-	_, err = setFacts(t.root, pin, a.Expect.Facts)
+	_, err = setFacts(t.root, pin, a.Expect.Metadata)
 	return err
 }

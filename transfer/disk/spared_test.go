@@ -21,14 +21,14 @@ func TestUndelete(t *testing.T) {
 		must(t, os.Symlink("f", b.at("d/l")))
 		b.write("other", "meant")
 		names := []signature.Path{"d", "d/f", "d/g", "d/h", "d/l", "other"}
-		was := map[signature.Path]signature.Look{}
+		was := map[signature.Path]signature.Inspection{}
 		for _, p := range names {
 			was[p] = b.look(string(p))
 		}
 		remove := func(names ...signature.Path) {
 			var batch []Apply
 			for _, p := range names {
-				batch = append(batch, Apply{Path: p, Target: gone, Expect: was[p].Sig, Mark: b.look(string(p)).Mark})
+				batch = append(batch, Apply{Path: p, Target: gone, Expect: was[p].Sig, Mark: b.look(string(p)).Stat})
 			}
 			for _, r := range b.apply(batch...) {
 				if r.Outcome != Done {
@@ -53,7 +53,7 @@ func TestUndelete(t *testing.T) {
 			t.Errorf("back are %q", back)
 		}
 		for _, p := range names[:5] {
-			if l := b.look(string(p)); l.Sig != was[p].Sig || l.Mark.Ino != was[p].Mark.Ino && l.Sig.Type != signature.Folder {
+			if l := b.look(string(p)); l.Sig != was[p].Sig || l.Stat.Ino != was[p].Stat.Ino && l.Sig.Type != signature.Folder {
 				t.Errorf("%s is %+v, was %+v", p, l, was[p])
 			}
 		}
@@ -69,7 +69,7 @@ func TestUndelete(t *testing.T) {
 
 		// What was made again stays.
 		l := b.look("d/f")
-		b.one(Done, Apply{Path: "d/f", Target: gone, Expect: l.Sig, Mark: l.Mark})
+		b.one(Done, Apply{Path: "d/f", Target: gone, Expect: l.Sig, Mark: l.Stat})
 		b.write("d/f", "newer")
 		back, err = b.tree.Undelete(context.Background(), func(signature.Path) bool { return true })
 		if k := b.kept(); err != nil || len(back) > 0 || b.read("d/f") != "newer" || len(k) != 1 || k[0].Path != "d/f" || k[0].Sig != l.Sig.Bare() {

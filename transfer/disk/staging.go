@@ -127,9 +127,9 @@ func (s *Staging) parent(c Content) (*os.File, string, error) {
 // is gone has to come from a peer again.
 func (s *Staging) move(dir *os.File, name string, target signature.Signature, c Content) error {
 	from, base, err := s.parent(c)
-	var m signature.StatMark
+	var m signature.Stat
 	if err == nil {
-		m, err = signature.MarkAt(from, base)
+		m, err = signature.StatAt(from, base)
 	}
 	if err != nil {
 		return notStaged(err)
@@ -147,7 +147,7 @@ func notStaged(err error) error {
 	return err
 }
 
-func checkStaged(m signature.StatMark, target signature.Signature) error {
+func checkStaged(m signature.Stat, target signature.Signature) error {
 	if t := signature.TypeOf(m.Mode); t != signature.File || m.Size != target.Size {
 		return fmt.Errorf("%w: %s of %d bytes is staged", ErrContent, t, m.Size)
 	}

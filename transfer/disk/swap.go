@@ -101,7 +101,7 @@ func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 		if err != nil {
 			return out, err
 		}
-		m, err := signature.Mark(pin)
+		m, err := signature.Fstat(pin)
 		pin.Close()
 		if err != nil {
 			return out, err
@@ -115,7 +115,7 @@ func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 		return out, err
 	}
 	fail.Point(fail.SwapReady)
-	before, err := signature.Mark(parent)
+	before, err := signature.Fstat(parent)
 	if err != nil {
 		return out, err
 	}
@@ -202,11 +202,11 @@ func (t *Tree) moveIgnored(from, to *os.File, p signature.Path) error {
 	if err != nil {
 		return err
 	}
-	before, err := signature.Mark(to)
+	before, err := signature.Fstat(to)
 	if err != nil {
 		return err
 	}
-	was, err := signature.Mark(from)
+	was, err := signature.Fstat(from)
 	if err != nil {
 		return err
 	}
@@ -324,7 +324,7 @@ func (t *Tree) finishFolder(dir *os.File, top signature.Path, it SwapItem, out *
 		return err
 	}
 	defer pin.Close()
-	d, err := setFacts(t.root, pin, it.Target.Facts)
+	d, err := setFacts(t.root, pin, it.Target.Metadata)
 	if d.unkept != nil {
 		out.Unkept = append(out.Unkept, it.Path)
 	}
@@ -418,7 +418,7 @@ func (t *Tree) endSwap(id string, which []string) (ended bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		m, err := signature.Mark(pin)
+		m, err := signature.Fstat(pin)
 		pin.Close()
 		if err != nil {
 			return false, err
@@ -461,7 +461,7 @@ func (t *Tree) endIgnored(dir *os.File, name, made string, p signature.Path) err
 	if err != nil {
 		return err
 	}
-	m, err := signature.Mark(pin)
+	m, err := signature.Fstat(pin)
 	pin.Close()
 	if err != nil || strconv.FormatUint(m.Ino, 10) != made {
 		return err

@@ -49,7 +49,7 @@ func TestSwap_I9(t *testing.T) {
 		if got := b.read("c/sub/theirs") + b.read("c/link"); got != "theirsthe same" {
 			t.Errorf("reads %q", got)
 		}
-		if x, y := b.look("c/link"), b.look("c/same"); x.Mark.Ino != y.Mark.Ino || x.Sig != same {
+		if x, y := b.look("c/link"), b.look("c/same"); x.Stat.Ino != y.Stat.Ino || x.Sig != same {
 			t.Errorf("%+v and %+v are to be linked", x, y)
 		}
 		if got := b.read("c/sub/of.cache/x"); got != "left out with its folder" {
@@ -61,10 +61,10 @@ func TestSwap_I9(t *testing.T) {
 		if _, err := os.Lstat(b.at("c/unseen")); err == nil {
 			t.Error("the variants are mixed")
 		}
-		if l := b.look("c"); l.Sig.Facts != items[0].Target.Facts {
+		if l := b.look("c"); l.Sig.Metadata != items[0].Target.Metadata {
 			t.Errorf("the folder itself has %+v", l.Sig)
 		}
-		if l := b.look("c/sub"); l.Sig.Facts != items[3].Target.Facts {
+		if l := b.look("c/sub"); l.Sig.Metadata != items[3].Target.Metadata {
 			t.Errorf("folder has %+v", l.Sig)
 		}
 		kept, err := b.tree.Conflict(out.Kept)
@@ -167,7 +167,7 @@ func TestEndSwaps_I9_I10(t *testing.T) {
 			if ino == "own" {
 				pin, err := pinAt(e.dir, name)
 				must(t, err)
-				m, err := signature.Mark(pin)
+				m, err := signature.Fstat(pin)
 				must(t, err)
 				pin.Close()
 				ino = strconv.FormatUint(m.Ino, 10)
@@ -211,7 +211,7 @@ func TestEndSwapsLeftOut_I9_I10(t *testing.T) {
 		must(t, os.MkdirAll(filepath.Join(entry, building, "sub"), 0o755))
 		pin, err := pinAt(e.dir, building)
 		must(t, err)
-		m, err := signature.Mark(pin)
+		m, err := signature.Fstat(pin)
 		must(t, err)
 		pin.Close()
 		name := ready + strconv.FormatUint(m.Ino, 10)

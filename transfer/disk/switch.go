@@ -72,7 +72,7 @@ func (r *run) create(ctx context.Context, it *item) error {
 
 // landed notes what is known of an inode that has just been put in place, and
 // that a folder's time is still to be set.
-func (r *run) landed(it *item, m signature.StatMark) {
+func (r *run) landed(it *item, m signature.Stat) {
 	if it.Target.Type == signature.Folder {
 		r.folders[it.Path] = it
 	}
@@ -82,7 +82,7 @@ func (r *run) landed(it *item, m signature.StatMark) {
 }
 
 func (r *run) landedAt(it *item, parent *os.File, base string) error {
-	m, err := signature.MarkAt(parent, base)
+	m, err := signature.StatAt(parent, base)
 	if signature.IsAbsent(err) { // moved on by a user already
 		err = nil
 	}
@@ -154,7 +154,7 @@ func (r *run) replace(ctx context.Context, it *item) error {
 
 // accept looks at what an exchange has displaced. If it is not what was there
 // before, a local user has put it there meanwhile: it goes back.
-func (r *run) accept(ctx context.Context, it *item, parent *os.File, base string, before signature.StatMark) error {
+func (r *run) accept(ctx context.Context, it *item, parent *os.File, base string, before signature.Stat) error {
 	pin, err := pinAt(it.dir, it.name)
 	if err != nil {
 		return err
@@ -175,7 +175,7 @@ func (r *run) putBack(ctx context.Context, it *item, parent *os.File, base strin
 	// yet another object there. It is then displaced itself, and found to be so: the
 	// second turn puts it back, and the older one is kept.
 	for turn := range 2 {
-		m, err := signature.MarkAt(parent, base)
+		m, err := signature.StatAt(parent, base)
 		if err != nil || turn == 0 && m.Ino != it.ready.Ino {
 			break
 		}
@@ -183,7 +183,7 @@ func (r *run) putBack(ctx context.Context, it *item, parent *os.File, base strin
 		if err := rename(it.dir, it.name, parent, base, unix.RENAME_EXCHANGE); err != nil {
 			break
 		}
-		if m, err = signature.MarkAt(it.dir, it.name); err == nil && m.Ino == it.ready.Ino && m.Dev == it.ready.Dev {
+		if m, err = signature.StatAt(it.dir, it.name); err == nil && m.Ino == it.ready.Ino && m.Dev == it.ready.Dev {
 			it.holds = holdsOurs
 			return nil
 		}

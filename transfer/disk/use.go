@@ -18,7 +18,7 @@ var errInUse = errors.New("in use here")
 // checkUse returns errInUse for a socket that is bound, a fifo that is open and a file that
 // is locked.
 func checkUse(pin *os.File) error {
-	m, err := signature.Mark(pin)
+	m, err := signature.Fstat(pin)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func isBound(pin *os.File) bool {
 }
 
 // isOpen tells whether some process has the inode open.
-func isOpen(m signature.StatMark) bool {
+func isOpen(m signature.Stat) bool {
 	processes, err := os.ReadDir("/proc")
 	if err != nil {
 		return false
@@ -67,7 +67,7 @@ func isOpen(m signature.StatMark) bool {
 	return false
 }
 
-func isOpenIn(pid string, m signature.StatMark) bool {
+func isOpenIn(pid string, m signature.Stat) bool {
 	dir := "/proc/" + pid
 	files, err := os.ReadDir(dir + "/fd")
 	if err != nil { // ended, or not ours to see
@@ -114,7 +114,7 @@ func mayBeLocked(pin *os.File) bool {
 }
 
 // isLocked tells whether the kernel lists a lock on a file; leases are none.
-func isLocked(pin *os.File, m signature.StatMark) bool {
+func isLocked(pin *os.File, m signature.Stat) bool {
 	b, err := os.ReadFile("/proc/locks")
 	if err != nil || !strings.Contains(string(b), fmt.Sprintf(":%d ", m.Ino)) {
 		return false

@@ -21,7 +21,7 @@ import (
 // KeepStaged makes one entry of the conflict store of items at and beneath top, each behind its
 // folder. Their contents leave staging. Folders that are not among the items are private ones.
 func (t *Tree) KeepStaged(ctx context.Context, top signature.Path, items []SwapItem, kase string, note Note) (string, error) {
-	folder := signature.Signature{Type: signature.Folder, Facts: signature.Facts{Mode: 0o700, UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), MTime: clock.Now().UnixNano()}}
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o700, UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), MTime: clock.Now().UnixNano()}}
 	s, made := Swap{Path: top}, map[signature.Path]bool{}
 	var add func(SwapItem)
 	add = func(it SwapItem) {
@@ -78,12 +78,12 @@ func (t *Tree) SwapKept(ctx context.Context, k Conflict, top signature.Path, not
 		default:
 			return nil
 		}
-		at := inode{e.Mark.Dev, e.Mark.Ino}
+		at := inode{e.Stat.Dev, e.Stat.Ino}
 		if name, ok := first[at]; ok {
 			s.Items = append(s.Items, SwapItem{Path: p, LinkTo: name})
 			return nil
 		}
-		l := entry.Look(ctx, e.Path, signature.Signature{}, signature.StatMark{})
+		l := entry.Inspect(ctx, e.Path, signature.Signature{}, signature.Stat{})
 		s.Items, first[at] = append(s.Items, SwapItem{Path: p, Target: l.Sig, Content: Content{CopyFrom: e.Path}}), p
 		return l.Err
 	}); err != nil {

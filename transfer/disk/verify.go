@@ -16,8 +16,8 @@ func unexpected(format string, args ...any) error {
 // verify returns ErrUnexpected unless the inode is what expect says. A settled
 // mark proves it; without one everything is read. The mark returned is of the
 // moment at which it was so.
-func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signature, mark signature.StatMark) (signature.StatMark, error) {
-	now, err := signature.Mark(pin)
+func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signature, mark signature.Stat) (signature.Stat, error) {
+	now, err := signature.Fstat(pin)
 	if err != nil {
 		return now, err
 	}
@@ -34,7 +34,7 @@ func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signatu
 		return now, unexpected("a file of %d bytes", now.Size)
 	}
 	sig, now, err := r.t.root.Read(ctx, pin)
-	if errors.Is(err, signature.ErrMoving) {
+	if errors.Is(err, signature.ErrChanging) {
 		return now, unexpected("%v", err)
 	}
 	if err != nil {
@@ -72,14 +72,14 @@ func leaseError(err error) error {
 
 // alike tells whether both marks are of one inode that was not written to between
 // them. A rename moves ctime.
-func alike(a, b signature.StatMark) bool {
+func alike(a, b signature.Stat) bool {
 	a.CTime = b.CTime
 	return a.Same(b)
 }
 
 // inspect verifies what was displaced and takes note of it.
-func (r *run) inspect(ctx context.Context, it *item, pin *os.File, before signature.StatMark) error {
-	now, err := signature.Mark(pin)
+func (r *run) inspect(ctx context.Context, it *item, pin *os.File, before signature.Stat) error {
+	now, err := signature.Fstat(pin)
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (r *run) inspect(ctx context.Context, it *item, pin *os.File, before signat
 	}
 	if !same {
 		// Somebody may have saved the very same once more.
-		if now, err = r.verify(ctx, pin, it.Expect, signature.StatMark{}); err != nil {
+		if now, err = r.verify(ctx, pin, it.Expect, signature.Stat{}); err != nil {
 			return err
 		}
 	}

@@ -17,22 +17,22 @@ import (
 )
 
 // documented is the one change that PROTOCOL.md shows in bytes.
-func documented() (signature.Listing, signature.Knowledge) {
+func documented() (signature.PathVersions, signature.VersionVector) {
 	actor := signature.Actor{Incarnation: 0x1122334455667788}
 	for i := range actor.Node {
 		actor.Node[i] = byte(i)
 	}
 	const mtime = 1_700_000_000_123_456_789
-	return signature.Listing{Path: "etc/motd", Versions: []signature.Version{{
+	return signature.PathVersions{Path: "etc/motd", Versions: []signature.Version{{
 		Dot:   signature.Dot{Actor: actor, Seq: 7},
 		Stamp: mtime,
 		Sig: signature.Signature{
 			Type: signature.File, Size: 6,
-			Facts: signature.Facts{Mode: 0o644, UID: 1000, GID: 8, MTime: mtime,
+			Metadata: signature.Metadata{Mode: 0o644, UID: 1000, GID: 8, MTime: mtime,
 				Xattrs: signature.EncodeXattrs([]signature.Xattr{{Name: "user.a", Value: "1"}})},
 			Hash: signature.Hash{Algorithm: signature.SHA256, Sum: sha256.Sum256([]byte("hello\n"))},
 		},
-	}}}, signature.Knowledge{actor: 7}
+	}}}, signature.VersionVector{actor: 7}
 }
 
 // framed puts a payload into a frame, by what PROTOCOL.md says.
@@ -50,15 +50,15 @@ func TestDocument(t *testing.T) {
 	}
 	l, k := documented()
 	w := wire.NewWriter()
-	signature.WriteListing(w, l)
+	signature.WritePathVersions(w, l)
 	var page []byte
-	if err := (message.Cut{Tree: "www", ID: 1, Listings: []signature.Listing{l}, Knowledge: k}).Pages(func(b []byte) error { page = b; return nil }); err != nil {
+	if err := (message.Changeset{Tree: "www", ID: 1, Paths: []signature.PathVersions{l}, Known: k}).Pages(func(b []byte) error { page = b; return nil }); err != nil {
 		t.Fatal(err)
 	}
 	want := map[string][]byte{
 		"listing":   w.Frame(),
-		"cut frame": framed(message.TypeCut, page),
-		"ack frame": framed(message.TypeAck, message.Ack{Tree: "www", Cut: 1}.Encode()),
+		"cut frame": framed(message.TypeChangeset, page),
+		"ack frame": framed(message.TypeAck, message.Ack{Tree: "www", Changeset: 1}.Encode()),
 	}
 	blocks := regexp.MustCompile("(?s)```hex ([a-z ]+)\n(.*?)```").FindAllSubmatch(text, -1)
 	if len(blocks) != len(want) {

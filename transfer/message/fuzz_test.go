@@ -30,21 +30,21 @@ func again[T any](t *testing.T, b []byte, decode func([]byte) (T, error), encode
 
 func FuzzHead(f *testing.F) {
 	_, k := documented()
-	f.Add(message.Head{Tree: "www", Known: k, Landed: k, Begin: true}.Encode())
+	f.Add(message.Head{Tree: "www", Known: k, Applied: k, Begin: true}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) { again(t, b, message.DecodeHead, message.Head.Encode) })
 }
 
 func FuzzCutPage(f *testing.F) {
 	l, k := documented()
-	if err := (message.Cut{Tree: "www", ID: 1, Listings: []signature.Listing{l, l}, Knowledge: k, Runs: []signature.Run{{Unit: "c1", Point: k}}}).Pages(func(b []byte) error { f.Add(b); return nil }); err != nil {
+	if err := (message.Changeset{Tree: "www", ID: 1, Paths: []signature.PathVersions{l, l}, Known: k, Runs: []signature.Run{{Unit: "c1", Point: k}}}).Pages(func(b []byte) error { f.Add(b); return nil }); err != nil {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		p, err := message.DecodeCutPage(b)
+		p, err := message.DecodeChangesetPage(b)
 		if err != nil {
 			return
 		}
-		for _, l := range p.Listings {
+		for _, l := range p.Paths {
 			if _, err := signature.ParsePath(string(l.Path)); err != nil || len(l.Versions) == 0 {
 				t.Fatalf("accepted %q with %d versions: %v", l.Path, len(l.Versions), err)
 			}
@@ -53,7 +53,7 @@ func FuzzCutPage(f *testing.F) {
 }
 
 func FuzzAck(f *testing.F) {
-	f.Add(message.Ack{Tree: "www", Cut: 1}.Encode())
+	f.Add(message.Ack{Tree: "www", Changeset: 1}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) { again(t, b, message.DecodeAck, message.Ack.Encode) })
 }
 
@@ -86,7 +86,7 @@ func FuzzDiffer(f *testing.F) {
 
 func FuzzAsk(f *testing.F) {
 	_, k := documented()
-	f.Add(message.Ask{Tree: "www", ID: 1, Verb: message.Landed, Unit: "c1", Patience: time.Minute, Known: k}.Encode())
+	f.Add(message.Ask{Tree: "www", ID: 1, Verb: message.Applied, Unit: "c1", Patience: time.Minute, Known: k}.Encode())
 	f.Add(message.Ask{Tree: "www", ID: 2, Verb: message.Start, Unit: "."}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) { again(t, b, message.DecodeAsk, message.Ask.Encode) })
 }
@@ -111,7 +111,7 @@ func FuzzStatesAsk(f *testing.F) {
 func FuzzStatesReply(f *testing.F) {
 	l, _ := documented()
 	f.Add(message.StatesReply{Next: message.Cursor{Leaf: signature.Leaves}, More: true, Paths: 2, Bytes: 3, States: []message.PathState{
-		{Path: l.Path, Sum: signature.SumOf(l), Standing: 7, Why: "no room", Dot: l.Versions[0].Dot, Type: signature.File, Size: 6, MTime: 7},
+		{Path: l.Path, Sum: signature.SumOf(l), Status: 7, Why: "no room", Dot: l.Versions[0].Dot, Type: signature.File, Size: 6, MTime: 7},
 	}}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) { again(t, b, message.DecodeStatesReply, message.StatesReply.Encode) })
 }
@@ -140,7 +140,7 @@ func FuzzSideReply(f *testing.F) {
 }
 
 func FuzzPointBodies(f *testing.F) {
-	f.Add(message.PointLanded.Encode())
+	f.Add(message.PointApplied.Encode())
 	f.Add(message.PointReply{Waits: "2 paths", Consistent: true, Age: time.Second}.Encode())
 	f.Add(message.EncodeMoves([]message.Move{{When: 1, What: "claimed"}}))
 	f.Fuzz(func(t *testing.T, b []byte) {

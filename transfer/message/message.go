@@ -15,61 +15,61 @@ import (
 
 // Types of frames on a session.
 const (
-	TypeHead   byte = 1
-	TypeCut    byte = 2
-	TypeAck    byte = 3
-	TypeWant   byte = 4
-	TypeDone   byte = 5
-	TypeClose  byte = 6
-	TypeSums   byte = 7
-	TypeDiffer byte = 8
+	TypeHead      byte = 1
+	TypeChangeset byte = 2
+	TypeAck       byte = 3
+	TypeWant      byte = 4
+	TypeDone      byte = 5
+	TypeClose     byte = 6
+	TypeSums      byte = 7
+	TypeDiffer    byte = 8
 )
 
 // Bounds of what one message holds.
 const (
-	MaxTreeName = 64
-	MaxItems    = 4096      // of a want
-	MaxListings = 1 << 14   // of one page
-	MaxUnits    = 1 << 12   // of one page
-	PageBytes   = 192 << 10 // after which a page is closed
-	MaxLane     = 3
-	MaxInline   = 4 << 20 // bytes of a content that travels without rsync
-	MaxArgs     = 64      // words of an argument vector
-	maxBraked   = 1 << 40
+	MaxTreeName  = 64
+	MaxItems     = 4096      // of a want
+	MaxPagePaths = 1 << 14   // of one page
+	MaxUnits     = 1 << 12   // of one page
+	PageBytes    = 192 << 10 // after which a page is closed
+	MaxLane      = 3
+	MaxInline    = 4 << 20 // bytes of a content that travels without rsync
+	MaxArgs      = 64      // words of an argument vector
+	maxBraked    = 1 << 40
 )
 
 // Head is what a node knows and has landed of a tree. One with Begin opens the tree
 // on a session: whatever was under way for it counts for nothing, the receiver
 // answers with its own head and may stream cuts from then on.
 type Head struct {
-	Tree          string
-	Known, Landed signature.Knowledge
-	Digest        signature.Sum // of what it lists
-	ReceiveOnly   bool
-	Begin         bool
-	Braked        uint64 // deletions that the sender holds back until a person lets them go
+	Tree           string
+	Known, Applied signature.VersionVector
+	Digest         signature.Sum // of what it lists
+	ReceiveOnly    bool
+	Begin          bool
+	Braked         uint64 // deletions that the sender holds back until a person lets them go
 }
 
-// CutPage is one page of a cut. Pages come in order, from 0; the last one brings
+// ChangesetPage is one page of a cut. Pages come in order, from 0; the last one brings
 // the knowledge.
-type CutPage struct {
-	Tree      string
-	Cut       uint64
-	Page      uint64
-	Last      bool
-	Runs      []signature.Run
-	Listings  []signature.Listing
-	Knowledge signature.Knowledge
-	Whole     *signature.LeafSet  // the leaves listed whole; nil: none
-	Floor     signature.Knowledge // of dropped tombstones
-	Since     signature.Knowledge // every path is listed of which the sender lists a version beyond it
-	Units     []signature.UnitState
+type ChangesetPage struct {
+	Tree   string
+	ID     uint64
+	Page   uint64
+	Last   bool
+	Runs   []signature.Run
+	Paths  []signature.PathVersions
+	Known  signature.VersionVector
+	Whole  *signature.LeafSet      // the leaves listed whole; nil: none
+	Pruned signature.VersionVector // of dropped tombstones
+	Since  signature.VersionVector // every path is listed of which the sender lists a version beyond it
+	Units  []signature.UnitState
 }
 
 // Ack says that a cut is durable.
 type Ack struct {
-	Tree string
-	Cut  uint64
+	Tree      string
+	Changeset uint64
 }
 
 // Want asks for contents, to be pushed into the batch's staging.
@@ -142,8 +142,8 @@ func (h Head) Encode() []byte {
 	w := wire.NewWriter()
 	w.Array(7)
 	writeTree(w, h.Tree)
-	signature.WriteKnowledge(w, h.Known)
-	signature.WriteKnowledge(w, h.Landed)
+	signature.WriteVersionVector(w, h.Known)
+	signature.WriteVersionVector(w, h.Applied)
 	w.Bytes(h.Digest.Append(nil))
 	w.Bool(h.ReceiveOnly)
 	w.Bool(h.Begin)
@@ -157,13 +157,13 @@ func DecodeHead(b []byte) (Head, error) {
 	var h Head
 	r.Tuple(7)
 	h.Tree = readTree(r)
-	h.Known = signature.ReadKnowledge(r)
-	h.Landed = signature.ReadKnowledge(r)
+	h.Known = signature.ReadVersionVector(r)
+	h.Applied = signature.ReadVersionVector(r)
 	h.Digest = readSum(r)
 	h.ReceiveOnly = r.Bool()
 	h.Begin = r.Bool()
 	h.Braked = r.Uint(maxBraked)
-	if r.Err() == nil && !h.Known.CoversAll(h.Landed) {
+	if r.Err() == nil && !h.Known.CoversAll(h.Applied) {
 		r.Fail("head has landed what it does not know")
 	}
 	return h, r.Err()
@@ -189,17 +189,17 @@ func DecodeClose(b []byte) (Close, error) {
 	return c, r.Err()
 }
 
-// Cut is what Pages cuts into pages.
-type Cut struct {
-	Tree      string
-	ID        uint64
-	Listings  []signature.Listing
-	Knowledge signature.Knowledge
-	Whole     *signature.LeafSet
-	Floor     signature.Knowledge
-	Since     signature.Knowledge
-	Units     []signature.UnitState
-	Runs      []signature.Run // not for a node of the first release
+// Changeset is what Pages cuts into pages.
+type Changeset struct {
+	Tree   string
+	ID     uint64
+	Paths  []signature.PathVersions
+	Known  signature.VersionVector
+	Whole  *signature.LeafSet
+	Pruned signature.VersionVector
+	Since  signature.VersionVector
+	Units  []signature.UnitState
+	Runs   []signature.Run // not for a node of the first release
 }
 
 // lastBytes bounds a last page: the three knowledges of one, of the greatest size each,
@@ -208,16 +208,16 @@ const lastBytes = 1 << 20
 
 // Pages cuts a cut into pages that fit into frames and hands them out one by one. Where
 // the end does not fit behind a great listing, it has a page of its own.
-func (c Cut) Pages(send func([]byte) error) error {
-	listings, units, runs := c.Listings, c.Units, c.Runs
+func (c Changeset) Pages(send func([]byte) error) error {
+	listings, units, runs := c.Paths, c.Units, c.Runs
 	end, none := wire.NewWriter(), wire.NewWriter()
 	writeEnd(end, c)
-	writeEnd(none, Cut{})
+	writeEnd(none, Changeset{})
 	for page := uint64(0); ; page++ {
 		body := wire.NewWriter()
 		n := 0
-		for n < len(listings) && n < MaxListings && body.Len() < PageBytes {
-			signature.WriteListing(body, listings[n])
+		for n < len(listings) && n < MaxPagePaths && body.Len() < PageBytes {
+			signature.WritePathVersions(body, listings[n])
 			n++
 		}
 		listings = listings[n:]
@@ -271,63 +271,63 @@ const pageHead = 128
 
 // writeEnd writes what stands behind the listings of a page; of all but the last it is
 // empty.
-func writeEnd(w *wire.Writer, c Cut) {
-	signature.WriteKnowledge(w, c.Knowledge)
+func writeEnd(w *wire.Writer, c Changeset) {
+	signature.WriteVersionVector(w, c.Known)
 	writeLeaves(w, c.Whole)
-	signature.WriteKnowledge(w, c.Floor)
-	signature.WriteKnowledge(w, c.Since)
+	signature.WriteVersionVector(w, c.Pruned)
+	signature.WriteVersionVector(w, c.Since)
 }
 
-// DecodeCutPage reads a page.
-func DecodeCutPage(b []byte) (CutPage, error) {
+// DecodeChangesetPage reads a page.
+func DecodeChangesetPage(b []byte) (ChangesetPage, error) {
 	r := wire.NewReader(b)
-	var p CutPage
+	var p ChangesetPage
 	fields := r.Array(pageFields + 1)
 	if r.Err() == nil && fields < pageFields {
 		r.Fail("a page of %d fields", fields)
 	}
 	p.Tree = readTree(r)
-	p.Cut = r.Uint(math.MaxUint64)
+	p.ID = r.Uint(math.MaxUint64)
 	p.Page = r.Uint(math.MaxUint32)
 	p.Last = r.Bool()
-	n := r.Array(MaxListings)
-	p.Listings = make([]signature.Listing, 0, min(n, 1024))
+	n := r.Array(MaxPagePaths)
+	p.Paths = make([]signature.PathVersions, 0, min(n, 1024))
 	for range n {
-		l := signature.ReadListing(r)
+		l := signature.ReadPathVersions(r)
 		if r.Err() == nil && len(l.Versions) == 0 {
 			// It would make a path vanish without a version that says so.
 			r.Fail("%s is listed with no version", l.Path.Quote())
 		}
 		if r.Err() != nil {
-			return CutPage{}, r.Err()
+			return ChangesetPage{}, r.Err()
 		}
-		p.Listings = append(p.Listings, l)
+		p.Paths = append(p.Paths, l)
 	}
-	p.Knowledge = signature.ReadKnowledge(r)
+	p.Known = signature.ReadVersionVector(r)
 	p.Whole = readLeaves(r)
-	p.Floor = signature.ReadKnowledge(r)
-	p.Since = signature.ReadKnowledge(r)
+	p.Pruned = signature.ReadVersionVector(r)
+	p.Since = signature.ReadVersionVector(r)
 	for range r.Array(MaxUnits) {
 		u := signature.ReadUnitState(r)
 		if r.Err() != nil {
-			return CutPage{}, r.Err()
+			return ChangesetPage{}, r.Err()
 		}
 		p.Units = append(p.Units, u)
 	}
 	if fields > pageFields {
 		for range r.Array(MaxUnits) {
 			if p.Runs = append(p.Runs, signature.ReadRun(r)); r.Err() != nil {
-				return CutPage{}, r.Err()
+				return ChangesetPage{}, r.Err()
 			}
 		}
 	}
-	if r.Err() == nil && !p.Last && (len(p.Knowledge)+len(p.Floor)+len(p.Since) > 0 || p.Whole != nil || n+len(p.Units)+len(p.Runs) == 0) {
-		r.Fail("%d listings and knowledge of %d actors before the last page", n, len(p.Knowledge))
+	if r.Err() == nil && !p.Last && (len(p.Known)+len(p.Pruned)+len(p.Since) > 0 || p.Whole != nil || n+len(p.Units)+len(p.Runs) == 0) {
+		r.Fail("%d listings and knowledge of %d actors before the last page", n, len(p.Known))
 	}
-	if r.Err() == nil && !p.Knowledge.CoversAll(p.Floor) {
+	if r.Err() == nil && !p.Known.CoversAll(p.Pruned) {
 		r.Fail("floor of what the cut does not know")
 	}
-	if r.Err() == nil && !p.Knowledge.CoversAll(p.Since) {
+	if r.Err() == nil && !p.Known.CoversAll(p.Since) {
 		r.Fail("made since what the cut does not know")
 	}
 	return p, r.Err()
@@ -338,7 +338,7 @@ func (a Ack) Encode() []byte {
 	w := wire.NewWriter()
 	w.Array(2)
 	writeTree(w, a.Tree)
-	w.Uint(a.Cut)
+	w.Uint(a.Changeset)
 	return w.Frame()
 }
 
@@ -348,7 +348,7 @@ func DecodeAck(b []byte) (Ack, error) {
 	var a Ack
 	r.Tuple(2)
 	a.Tree = readTree(r)
-	a.Cut = r.Uint(math.MaxUint64)
+	a.Changeset = r.Uint(math.MaxUint64)
 	return a, r.Err()
 }
 

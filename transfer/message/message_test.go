@@ -26,8 +26,8 @@ func drawDot(t *rapid.T) signature.Dot {
 	return signature.Dot{Actor: drawActor(t), Seq: rapid.Uint64Range(1, signature.MaxSeq).Draw(t, "seq")}
 }
 
-func drawKnowledge(t *rapid.T) signature.Knowledge {
-	k := signature.Knowledge{}
+func drawKnowledge(t *rapid.T) signature.VersionVector {
+	k := signature.VersionVector{}
 	for range rapid.IntRange(0, 5).Draw(t, "actors") {
 		k[drawActor(t)] = rapid.Uint64Range(0, signature.MaxSeq).Draw(t, "seq")
 	}
@@ -35,8 +35,8 @@ func drawKnowledge(t *rapid.T) signature.Knowledge {
 }
 
 // drawWithin draws what k covers.
-func drawWithin(t *rapid.T, k signature.Knowledge) signature.Knowledge {
-	o := signature.Knowledge{}
+func drawWithin(t *rapid.T, k signature.VersionVector) signature.VersionVector {
+	o := signature.VersionVector{}
 	for _, a := range k.Actors() {
 		if rapid.Bool().Draw(t, "names it") {
 			o[a] = rapid.Uint64Range(0, k[a]).Draw(t, "seq")
@@ -60,8 +60,8 @@ func drawPath(t *rapid.T) signature.Path {
 
 func drawVersion(t *rapid.T) signature.Version {
 	v := signature.Version{Dot: drawDot(t), Stamp: rapid.Int64().Draw(t, "stamp")}
-	facts := func() signature.Facts {
-		return signature.Facts{
+	facts := func() signature.Metadata {
+		return signature.Metadata{
 			Mode: rapid.Uint32Range(0, 0o7777).Draw(t, "mode"), UID: rapid.Uint32().Draw(t, "uid"), GID: rapid.Uint32().Draw(t, "gid"),
 			MTime:  rapid.Int64().Draw(t, "mtime"),
 			Xattrs: signature.EncodeXattrs([]signature.Xattr{{Name: "user.x", Value: rapid.StringN(0, 9, 30).Draw(t, "value")}}),
@@ -69,24 +69,24 @@ func drawVersion(t *rapid.T) signature.Version {
 	}
 	switch v.Sig.Type = rapid.SampledFrom([]signature.Type{signature.Absent, signature.File, signature.Folder, signature.Symlink, signature.BlockDevice}).Draw(t, "type"); v.Sig.Type {
 	case signature.Absent:
-		v.Sig.Kept = signature.Kept{Set: true, Facts: facts()}
+		v.Sig.FormerFolder = signature.FormerFolder{Set: true, Metadata: facts()}
 	case signature.File:
-		v.Sig.Facts, v.Sig.Size = facts(), rapid.Int64Min(0).Draw(t, "size")
+		v.Sig.Metadata, v.Sig.Size = facts(), rapid.Int64Min(0).Draw(t, "size")
 		v.Sig.Hash.Algorithm = signature.SHA256
 		v.Sig.Group = drawDot(t)
 	case signature.Symlink:
-		v.Sig.Facts, v.Sig.Target = facts(), "x"+rapid.StringMatching(`[^\x00]{0,20}`).Draw(t, "target")
+		v.Sig.Metadata, v.Sig.Target = facts(), "x"+rapid.StringMatching(`[^\x00]{0,20}`).Draw(t, "target")
 		v.Sig.Mode = 0
 	case signature.BlockDevice:
-		v.Sig.Facts, v.Sig.Rdev = facts(), rapid.Uint64().Draw(t, "rdev")
+		v.Sig.Metadata, v.Sig.Rdev = facts(), rapid.Uint64().Draw(t, "rdev")
 	default:
-		v.Sig.Facts = facts()
+		v.Sig.Metadata = facts()
 	}
 	return v
 }
 
-func drawListing(t *rapid.T) signature.Listing {
-	l := signature.Listing{Path: drawPath(t)}
+func drawListing(t *rapid.T) signature.PathVersions {
+	l := signature.PathVersions{Path: drawPath(t)}
 	seen := map[signature.Dot]bool{}
 	for range rapid.IntRange(1, 4).Draw(t, "versions") {
 		if v := drawVersion(t); !seen[v.Dot] {
@@ -109,17 +109,17 @@ func TestRoundTrips(t *testing.T) {
 		}
 		tree, batch := drawTree(t), rapid.Uint64().Draw(t, "batch")
 		known := drawKnowledge(t)
-		h := message.Head{Tree: tree, Known: known, Landed: drawWithin(t, known), Digest: signature.Sum{rapid.Uint64().Draw(t, "digest"), 7}, ReceiveOnly: rapid.Bool().Draw(t, "ro"), Begin: rapid.Bool().Draw(t, "begin"),
+		h := message.Head{Tree: tree, Known: known, Applied: drawWithin(t, known), Digest: signature.Sum{rapid.Uint64().Draw(t, "digest"), 7}, ReceiveOnly: rapid.Bool().Draw(t, "ro"), Begin: rapid.Bool().Draw(t, "begin"),
 			Braked: rapid.Uint64Range(0, 1<<40).Draw(t, "braked")}
 		h2, err := message.DecodeHead(h.Encode())
 		same(h, h2, err)
 		for a := range h.Known {
-			h.Landed[a] = h.Known[a] + 1
+			h.Applied[a] = h.Known[a] + 1
 			if _, err := message.DecodeHead(h.Encode()); !errors.Is(err, wire.ErrFrame) {
 				t.Fatalf("a head that has landed what it does not know: %v", err)
 			}
 		}
-		a := message.Ack{Tree: tree, Cut: batch}
+		a := message.Ack{Tree: tree, Changeset: batch}
 		a2, err := message.DecodeAck(a.Encode())
 		same(a, a2, err)
 		w := message.Want{Tree: tree, Batch: batch, Lane: rapid.Uint8Range(0, message.MaxLane).Draw(t, "lane"), Inline: rapid.Int64Range(0, message.MaxInline).Draw(t, "inline")}
@@ -146,7 +146,7 @@ func TestRoundTrips(t *testing.T) {
 		if _, err := message.DecodeDiffer(df.Encode()); !errors.Is(err, wire.ErrFrame) {
 			t.Fatalf("a leaf that is empty and does not differ: %v", err)
 		}
-		q := message.Ask{Tree: tree, ID: batch, Verb: message.Landed, Unit: string(drawPath(t)), Patience: time.Second, Known: drawKnowledge(t)}
+		q := message.Ask{Tree: tree, ID: batch, Verb: message.Applied, Unit: string(drawPath(t)), Patience: time.Second, Known: drawKnowledge(t)}
 		q2, err := message.DecodeAsk(q.Encode())
 		same(q, q2, err)
 		r := message.Reply{Tree: tree, ID: batch, Yes: rapid.Bool().Draw(t, "yes"), Text: "because"}
@@ -162,7 +162,7 @@ func TestRoundTrips(t *testing.T) {
 // A cut comes out of its pages as it went in, and every page fits into a frame.
 func TestPages(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var in []signature.Listing
+		var in []signature.PathVersions
 		one := drawListing(t)
 		for i := range rapid.SampledFrom([]int{0, 1, 2, 3, 4, 8000}).Draw(t, "listings") {
 			one.Path = signature.Path(fmt.Sprintf("%06d", i))
@@ -176,18 +176,18 @@ func TestPages(t *testing.T) {
 		}
 		var units, told []signature.UnitState
 		for i := range rapid.SampledFrom([]int{0, 1, 5000}).Draw(t, "units") {
-			units = append(units, signature.UnitState{Name: fmt.Sprint("unit", i), Split: signature.Split{Found: signature.Knowledge{}}})
+			units = append(units, signature.UnitState{Name: fmt.Sprint("unit", i), Split: signature.Split{Found: signature.VersionVector{}}})
 		}
-		var out []signature.Listing
+		var out []signature.PathVersions
 		pages, ended := uint64(0), false
-		err := (message.Cut{Tree: "tree", ID: 9, Listings: in, Knowledge: k, Whole: whole, Floor: floor, Since: since, Units: units}).Pages(func(b []byte) error {
-			p, err := message.DecodeCutPage(b)
-			if err != nil || ended || p.Page != pages || p.Cut != 9 || len(b) > 1<<20 {
+		err := (message.Changeset{Tree: "tree", ID: 9, Paths: in, Known: k, Whole: whole, Pruned: floor, Since: since, Units: units}).Pages(func(b []byte) error {
+			p, err := message.DecodeChangesetPage(b)
+			if err != nil || ended || p.Page != pages || p.ID != 9 || len(b) > 1<<20 {
 				t.Fatalf("page %d of %d bytes: %+v, %v", pages, len(b), p.Page, err)
 			}
 			pages++
-			out, told = append(out, p.Listings...), append(told, p.Units...)
-			if ended = p.Last; ended && !(p.Knowledge.Equal(k) && p.Floor.Equal(floor) && p.Since.Equal(since) && reflect.DeepEqual(p.Whole, whole)) {
+			out, told = append(out, p.Paths...), append(told, p.Units...)
+			if ended = p.Last; ended && !(p.Known.Equal(k) && p.Pruned.Equal(floor) && p.Since.Equal(since) && reflect.DeepEqual(p.Whole, whole)) {
 				t.Fatal("knowledge or leaves differ")
 			}
 			return nil
@@ -199,12 +199,12 @@ func TestPages(t *testing.T) {
 			t.Fatalf("%d units in, %d out", len(units), len(told))
 		}
 	})
-	beyond := message.Cut{Tree: "tree", ID: 1, Knowledge: signature.Knowledge{{Incarnation: 1}: 7}, Floor: signature.Knowledge{{Incarnation: 1}: 8}}
-	if err := beyond.Pages(func(b []byte) error { _, err := message.DecodeCutPage(b); return err }); !errors.Is(err, wire.ErrFrame) {
+	beyond := message.Changeset{Tree: "tree", ID: 1, Known: signature.VersionVector{{Incarnation: 1}: 7}, Pruned: signature.VersionVector{{Incarnation: 1}: 8}}
+	if err := beyond.Pages(func(b []byte) error { _, err := message.DecodeChangesetPage(b); return err }); !errors.Is(err, wire.ErrFrame) {
 		t.Errorf("a floor of what the cut does not know: %v", err)
 	}
 	broken := errors.New("broken")
-	if err := (message.Cut{Tree: "tree", ID: 1}).Pages(func([]byte) error { return broken }); !errors.Is(err, broken) {
+	if err := (message.Changeset{Tree: "tree", ID: 1}).Pages(func([]byte) error { return broken }); !errors.Is(err, broken) {
 		t.Error(err)
 	}
 }
@@ -212,27 +212,27 @@ func TestPages(t *testing.T) {
 // The greatest listing and the greatest knowledges there can be do not fit into one frame:
 // the end then has a page of its own.
 func TestTheGreatestCutFitsIntoFrames_I12(t *testing.T) {
-	k := signature.Knowledge{}
+	k := signature.VersionVector{}
 	for i := range uint64(signature.MaxActors) {
 		k[signature.Actor{Node: signature.NodeID{0xff}, Incarnation: 1<<63 + i}] = signature.MaxSeq
 	}
 	some := signature.EncodeXattrs([]signature.Xattr{{Name: "user.a", Value: strings.Repeat("x", 60<<10)}, {Name: "user.b", Value: strings.Repeat("x", 60<<10)}})
-	great := signature.Listing{Path: "p"}
+	great := signature.PathVersions{Path: "p"}
 	for i := range 5 {
 		great.Versions = append(great.Versions, signature.Version{
 			Dot: signature.Dot{Actor: signature.Actor{Incarnation: 1}, Seq: uint64(9 - i)}, Stamp: int64(9 - i),
-			Sig: signature.Signature{Type: signature.Folder, Facts: signature.Facts{Xattrs: some}},
+			Sig: signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Xattrs: some}},
 		})
 	}
-	for _, listings := range [][]signature.Listing{nil, {great}} {
+	for _, listings := range [][]signature.PathVersions{nil, {great}} {
 		pages, listed := 0, 0
-		var last message.CutPage
-		err := (message.Cut{Tree: strings.Repeat("t", 64), ID: 1 << 63, Listings: listings, Knowledge: k, Floor: k, Since: k, Whole: &signature.LeafSet{1}}).Pages(func(b []byte) error {
+		var last message.ChangesetPage
+		err := (message.Changeset{Tree: strings.Repeat("t", 64), ID: 1 << 63, Paths: listings, Known: k, Pruned: k, Since: k, Whole: &signature.LeafSet{1}}).Pages(func(b []byte) error {
 			if len(b) > 1<<20 {
 				t.Errorf("page of %d bytes", len(b))
 			}
-			p, err := message.DecodeCutPage(b)
-			pages, listed, last = pages+1, listed+len(p.Listings), p
+			p, err := message.DecodeChangesetPage(b)
+			pages, listed, last = pages+1, listed+len(p.Paths), p
 			return err
 		})
 		if err != nil || pages != len(listings)+1 || listed != len(listings) || !last.Last || !last.Since.Equal(k) {
@@ -261,9 +261,9 @@ func TestTreeNames(t *testing.T) {
 func TestBadPages(t *testing.T) {
 	l, k := documented()
 	var leaves []byte
-	var floor, since signature.Knowledge
+	var floor, since signature.VersionVector
 	var units []signature.UnitState
-	page := func(last bool, k signature.Knowledge, ls ...signature.Listing) []byte {
+	page := func(last bool, k signature.VersionVector, ls ...signature.PathVersions) []byte {
 		w := wire.NewWriter()
 		w.Array(10)
 		w.String("tree")
@@ -272,12 +272,12 @@ func TestBadPages(t *testing.T) {
 		w.Bool(last)
 		w.Array(len(ls))
 		for _, l := range ls {
-			signature.WriteListing(w, l)
+			signature.WritePathVersions(w, l)
 		}
-		signature.WriteKnowledge(w, k)
+		signature.WriteVersionVector(w, k)
 		w.Bytes(leaves)
-		signature.WriteKnowledge(w, floor)
-		signature.WriteKnowledge(w, since)
+		signature.WriteVersionVector(w, floor)
+		signature.WriteVersionVector(w, since)
 		w.Array(len(units))
 		for _, u := range units {
 			signature.WriteUnitState(w, u)
@@ -285,48 +285,48 @@ func TestBadPages(t *testing.T) {
 		return w.Frame()
 	}
 	for name, b := range map[string][]byte{
-		"no version":      page(true, k, signature.Listing{Path: "p"}),
+		"no version":      page(true, k, signature.PathVersions{Path: "p"}),
 		"early knowledge": page(false, k, l),
 		"empty":           page(false, nil),
-		"above":           page(true, k, signature.Listing{Path: "../p", Versions: l.Versions}),
-		"own folder":      page(true, k, signature.Listing{Path: ".clsync/p", Versions: l.Versions}),
-		"twice":           page(true, k, signature.Listing{Path: "p", Versions: append(l.Versions, l.Versions...)}),
+		"above":           page(true, k, signature.PathVersions{Path: "../p", Versions: l.Versions}),
+		"own folder":      page(true, k, signature.PathVersions{Path: ".clsync/p", Versions: l.Versions}),
+		"twice":           page(true, k, signature.PathVersions{Path: "p", Versions: append(l.Versions, l.Versions...)}),
 		"more":            append(page(true, k, l), 0),
 	} {
-		if p, err := message.DecodeCutPage(b); !errors.Is(err, wire.ErrFrame) {
+		if p, err := message.DecodeChangesetPage(b); !errors.Is(err, wire.ErrFrame) {
 			t.Errorf("%s: %+v, %v", name, p, err)
 		}
 	}
 	for _, leaves = range [][]byte{{1}, make([]byte, 511), make([]byte, 513)} {
-		if _, err := message.DecodeCutPage(page(true, k, l)); !errors.Is(err, wire.ErrFrame) {
+		if _, err := message.DecodeChangesetPage(page(true, k, l)); !errors.Is(err, wire.ErrFrame) {
 			t.Errorf("leaves in %d bytes: %v", len(leaves), err)
 		}
 	}
 	leaves = make([]byte, 512)
-	if _, err := message.DecodeCutPage(page(false, nil, l)); !errors.Is(err, wire.ErrFrame) {
+	if _, err := message.DecodeChangesetPage(page(false, nil, l)); !errors.Is(err, wire.ErrFrame) {
 		t.Errorf("leaves before the last page: %v", err)
 	}
 	leaves, floor = nil, k
-	if _, err := message.DecodeCutPage(page(false, nil, l)); !errors.Is(err, wire.ErrFrame) {
+	if _, err := message.DecodeChangesetPage(page(false, nil, l)); !errors.Is(err, wire.ErrFrame) {
 		t.Errorf("a floor before the last page: %v", err)
 	}
 	floor, since = nil, k
-	if _, err := message.DecodeCutPage(page(false, nil, l)); !errors.Is(err, wire.ErrFrame) {
+	if _, err := message.DecodeChangesetPage(page(false, nil, l)); !errors.Is(err, wire.ErrFrame) {
 		t.Errorf("what it is made since before the last page: %v", err)
 	}
-	if _, err := message.DecodeCutPage(page(true, nil, l)); !errors.Is(err, wire.ErrFrame) {
+	if _, err := message.DecodeChangesetPage(page(true, nil, l)); !errors.Is(err, wire.ErrFrame) {
 		t.Errorf("made since what it does not know: %v", err)
 	}
 	since = nil
-	if _, err := message.DecodeCutPage(page(false, nil, l)); err != nil {
+	if _, err := message.DecodeChangesetPage(page(false, nil, l)); err != nil {
 		t.Error(err)
 	}
 	units = []signature.UnitState{{Name: "c1"}}
-	if _, err := message.DecodeCutPage(page(false, nil)); err != nil {
+	if _, err := message.DecodeChangesetPage(page(false, nil)); err != nil {
 		t.Error(err)
 	}
 	units[0].Name = "../c1"
-	if _, err := message.DecodeCutPage(page(false, nil)); !errors.Is(err, wire.ErrFrame) {
+	if _, err := message.DecodeChangesetPage(page(false, nil)); !errors.Is(err, wire.ErrFrame) {
 		t.Errorf("a unit outside the tree: %v", err)
 	}
 }

@@ -13,9 +13,9 @@ import (
 type PointStep uint8
 
 const (
-	PointStaged PointStep = iota + 1 // have you fetched what you can of all that I know?
-	PointLanded                      // has it landed?
-	PointShown                       // which point does your disk show?
+	PointStaged  PointStep = iota + 1 // have you fetched what you can of all that I know?
+	PointApplied                      // has it landed?
+	PointOnDisk                       // which point does your disk show?
 )
 
 // Encode writes the body.
@@ -28,7 +28,7 @@ func (s PointStep) Encode() []byte {
 // DecodePointStep reads it.
 func DecodePointStep(b []byte) (PointStep, error) {
 	r := wire.NewReader(b)
-	s := PointStep(r.Uint(uint64(PointShown)))
+	s := PointStep(r.Uint(uint64(PointOnDisk)))
 	if r.Err() == nil && s == 0 {
 		r.Fail("step 0")
 	}
@@ -39,7 +39,7 @@ func DecodePointStep(b []byte) (PointStep, error) {
 type PointReply struct {
 	Waits      string // for people; empty: the step is done
 	Consistent bool   // the disk shows a point:
-	Shown      signature.RunOrder
+	OnDisk     signature.RunOrder
 	Age        time.Duration
 }
 
@@ -49,8 +49,8 @@ func (p PointReply) Encode() []byte {
 	w.Array(5)
 	w.String(p.Waits[:min(len(p.Waits), MaxReply)])
 	w.Bool(p.Consistent)
-	w.Uint(p.Shown.Epoch)
-	w.Uint(p.Shown.Round)
+	w.Uint(p.OnDisk.Epoch)
+	w.Uint(p.OnDisk.Round)
 	w.Duration(p.Age)
 	return w.Frame()
 }
@@ -60,7 +60,7 @@ func DecodePointReply(b []byte) (p PointReply, err error) {
 	r := wire.NewReader(b)
 	r.Tuple(5)
 	p.Waits, p.Consistent = r.String(MaxReply), r.Bool()
-	p.Shown.Epoch, p.Shown.Round = r.Uint(math.MaxUint64), r.Uint(signature.MaxSeq)
+	p.OnDisk.Epoch, p.OnDisk.Round = r.Uint(math.MaxUint64), r.Uint(signature.MaxSeq)
 	p.Age = r.Duration()
 	return p, r.Err()
 }

@@ -20,7 +20,7 @@ type Verb uint8
 
 const (
 	Ready   Verb = iota + 1 // could you take the unit over, as things are?
-	Landed                  // answer once all that I know of the unit is on your disk
+	Applied                 // answer once all that I know of the unit is on your disk
 	Start                   // start what runs in the unit, and answer once it runs; no says what was made of it until then. See DecodeKnown
 	Runs                    // does it run at your place?
 	Digests                 // what do you list, in sums? See DigestsReply
@@ -54,8 +54,8 @@ type Ask struct {
 	Verb     Verb
 	Unit     string // its folder, or "." for the tree as one
 	Patience time.Duration
-	Known    signature.Knowledge // of Landed: what the asker knows of the tree
-	Body     []byte              // of States and Reread
+	Known    signature.VersionVector // of Landed: what the asker knows of the tree
+	Body     []byte                  // of States and Reread
 }
 
 // Reply answers an Ask. Text says for people why not.
@@ -76,7 +76,7 @@ func (a Ask) Encode() []byte {
 	w.Uint(uint64(a.Verb))
 	w.String(a.Unit)
 	w.Uint(uint64(a.Patience / time.Millisecond))
-	signature.WriteKnowledge(w, a.Known)
+	signature.WriteVersionVector(w, a.Known)
 	w.Bytes(a.Body)
 	return w.Frame()
 }
@@ -91,7 +91,7 @@ func DecodeAsk(b []byte) (Ask, error) {
 	a.Verb = Verb(r.Uint(uint64(lastVerb) - 1))
 	a.Unit = r.String(maxUnit)
 	a.Patience = time.Duration(r.Uint(uint64(MaxPatience/time.Millisecond))) * time.Millisecond
-	a.Known = signature.ReadKnowledge(r)
+	a.Known = signature.ReadVersionVector(r)
 	a.Body = r.Bytes(MaxAskBody)
 	if r.Err() == nil && a.Verb == 0 {
 		r.Fail("verb 0")
@@ -130,15 +130,15 @@ func DecodeReply(b []byte) (Reply, error) {
 }
 
 // EncodeKnown writes the body of the answer to a Knows, and of a no to Start.
-func EncodeKnown(k signature.Knowledge) []byte {
+func EncodeKnown(k signature.VersionVector) []byte {
 	w := wire.NewWriter()
-	signature.WriteKnowledge(w, k)
+	signature.WriteVersionVector(w, k)
 	return w.Frame()
 }
 
 // DecodeKnown reads it.
-func DecodeKnown(b []byte) (signature.Knowledge, error) {
+func DecodeKnown(b []byte) (signature.VersionVector, error) {
 	r := wire.NewReader(b)
-	k := signature.ReadKnowledge(r)
+	k := signature.ReadVersionVector(r)
 	return k, r.Err()
 }

@@ -17,7 +17,7 @@ const (
 
 // DigestsReply answers Digests: what its sender lists at a path and beneath it.
 type DigestsReply struct {
-	Known signature.Knowledge
+	Known signature.VersionVector
 	Rules [16]byte // digest of what is ignored there
 	Paths uint64   // that are listed as something which exists
 	Sums  *signature.Sums
@@ -43,14 +43,14 @@ type StatesAsk struct {
 
 // A PathState is how a path stands on one node.
 type PathState struct {
-	Path     signature.Path
-	Sum      signature.Sum // of its listing; zero: nothing is listed that exists
-	Standing uint8         // replica.Standing, or a finding
-	Why      string        // for people
-	Dot      signature.Dot // of the first version listed
-	Type     signature.Type
-	Size     int64
-	MTime    int64
+	Path   signature.Path
+	Sum    signature.Sum // of its listing; zero: nothing is listed that exists
+	Status uint8         // replica.Standing, or a finding
+	Why    string        // for people
+	Dot    signature.Dot // of the first version listed
+	Type   signature.Type
+	Size   int64
+	MTime  int64
 }
 
 // StatesReply answers States and Reread. Of States without Odd the paths go on at Next.
@@ -71,7 +71,7 @@ type RereadAsk struct{ From Cursor }
 func (d DigestsReply) Encode() []byte {
 	w := wire.NewWriter()
 	w.Array(4)
-	signature.WriteKnowledge(w, d.Known)
+	signature.WriteVersionVector(w, d.Known)
 	w.Bytes(d.Rules[:])
 	w.Uint(d.Paths)
 	writeSums(w, d.Sums)
@@ -83,7 +83,7 @@ func DecodeDigestsReply(b []byte) (DigestsReply, error) {
 	r := wire.NewReader(b)
 	var d DigestsReply
 	r.Tuple(4)
-	d.Known = signature.ReadKnowledge(r)
+	d.Known = signature.ReadVersionVector(r)
 	r.Fixed(d.Rules[:])
 	d.Paths = r.Uint(math.MaxUint64)
 	d.Sums = readSums(r)
@@ -172,7 +172,7 @@ func (s StatesReply) Encode() []byte {
 		w.Array(8)
 		w.String(string(p.Path))
 		w.Bytes(p.Sum.Append(nil))
-		w.Uint(uint64(p.Standing))
+		w.Uint(uint64(p.Status))
 		w.String(p.Why[:min(len(p.Why), maxWhy)])
 		signature.WriteDot(w, p.Dot)
 		w.Uint(uint64(p.Type))
@@ -200,7 +200,7 @@ func DecodeStatesReply(b []byte) (StatesReply, error) {
 		r.Tuple(8)
 		p.Path = signature.ReadPath(r)
 		p.Sum = readSum(r)
-		p.Standing = uint8(r.Uint(maxStanding))
+		p.Status = uint8(r.Uint(maxStanding))
 		p.Why = string(r.Bytes(maxWhy))
 		p.Dot = signature.ReadDot(r)
 		p.Type = signature.Type(r.Uint(uint64(signature.BlockDevice)))

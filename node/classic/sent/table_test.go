@@ -186,7 +186,7 @@ func TestBound(t *testing.T) {
 
 func TestLook(t *testing.T) {
 	dir := t.TempDir()
-	root, err := signature.OpenRoot(dir, signature.LookConfig{})
+	root, err := signature.OpenRoot(dir, signature.RootConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
