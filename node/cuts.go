@@ -323,13 +323,12 @@ func (t *tree) sendCut(ctx context.Context, c replica.ChangesetOut) {
 	}
 	s.nextCut++
 	id := s.nextCut
-	cut := message.Changeset{Tree: t.name, ID: id, Paths: c.Changeset.Paths, Known: c.Changeset.Known, Whole: c.Changeset.Whole, Pruned: c.Changeset.Pruned, Since: c.Changeset.Since, Units: c.Changeset.Units, Runs: c.Changeset.Runs}
 	s.sending = id
 	// A small one goes at once, if there is room. One that must wait, or be cut into
 	// pages first, is not the tree's goroutine's to send.
 	var late []byte
 	if len(c.Changeset.Paths) < smallCut {
-		err := cut.Pages(func(b []byte) error {
+		err := message.Pages(t.name, id, c.Changeset, func(b []byte) error {
 			if late != nil {
 				return session.ErrFull // a second page, after one that must wait
 			}
@@ -348,7 +347,7 @@ func (t *tree) sendCut(ctx context.Context, c replica.ChangesetOut) {
 	s.stream = st
 	t.background.Go(func() error {
 		skip := late // pages before it have gone
-		err := cut.Pages(func(b []byte) error {
+		err := message.Pages(t.name, id, c.Changeset, func(b []byte) error {
 			if skip != nil && !bytes.Equal(b, skip) {
 				return nil
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/session"
 )
 
@@ -53,7 +54,7 @@ func TestBigLooks(t *testing.T) {
 	if err := errors.Join(os.Truncate(name, bigLook), os.Chtimes(name, time.Time{}, time.Now().Add(time.Hour))); err != nil {
 		t.Fatal(err)
 	}
-	r, err := signature.OpenRoot(dir, signature.RootConfig{})
+	r, err := inspect.OpenRoot(dir, inspect.RootConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

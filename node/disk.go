@@ -11,6 +11,7 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -142,7 +143,7 @@ func (t *tree) lookAll(ctx context.Context) error {
 		}
 		var seen []replica.InspectResult
 		var large []largeLook
-		ok := t.root.with(ctx, func(r *signature.Root) {
+		ok := t.root.with(ctx, func(r *inspect.Root) {
 			seen, large = make([]replica.InspectResult, 0, len(tasks)), large[:0]
 			for _, task := range tasks {
 				s, size := t.look(ctx, r, task, false)
@@ -184,7 +185,7 @@ func (t *tree) lookLarge(ctx context.Context, q *queue[replica.InspectTask]) err
 
 func (t *tree) lookOne(ctx context.Context, task replica.InspectTask) {
 	seen := make([]replica.InspectResult, 1)
-	if t.root.with(ctx, func(r *signature.Root) {
+	if t.root.with(ctx, func(r *inspect.Root) {
 		seen[0], _ = t.look(ctx, r, task, true)
 		t.harden(r, seen)
 	}) {
@@ -194,7 +195,7 @@ func (t *tree) lookOne(ctx context.Context, task replica.InspectTask) {
 }
 
 // lookLive looks at one path on the disk. A file that its writer has truncated, and has open, is put off.
-func (t *tree) lookLive(ctx context.Context, r *signature.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
+func (t *tree) lookLive(ctx context.Context, r *inspect.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
 	later := replica.InspectResult{Task: task, Found: signature.Inspection{Path: task.Path}, Later: task.RewriteRest(), Truncated: true}
 	if task.Rewritten(signature.Signature{}) && t.isWritten(r, task.Path, signature.Stat{}) {
 		return later, 0
@@ -212,7 +213,7 @@ func (t *tree) lookLive(ctx context.Context, r *signature.Root, task replica.Ins
 // isWritten tells whether somebody has a file open for writing, or has changed it since a look
 // that gave mark, if that is one. Where no lease can tell, who has written nothing for a second
 // is done.
-func (t *tree) isWritten(r *signature.Root, p signature.Path, mark signature.Stat) bool {
+func (t *tree) isWritten(r *inspect.Root, p signature.Path, mark signature.Stat) bool {
 	now, written, err := disk.Written(r, p)
 	if err == nil {
 		return written || mark != signature.Stat{} && !now.Same(mark)
@@ -224,7 +225,7 @@ func (t *tree) isWritten(r *signature.Root, p signature.Path, mark signature.Sta
 // lookAt looks at one path. A big file that still changes is put off, and any big
 // file is left to lookLarge, with its size, unless large. What has moved for longer than its bound
 // gives a snapshot, if it can.
-func (t *tree) lookAt(ctx context.Context, r *signature.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
+func (t *tree) lookAt(ctx context.Context, r *inspect.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
 	s.Task = task
 	t.snapshots.shows(task.Path, task.OnDisk.Hash)
 	var st signature.Stat
@@ -282,7 +283,7 @@ func (t *tree) lookAt(ctx context.Context, r *signature.Root, task replica.Inspe
 	if s.Found = l; !l.Unchanged && l.Err == nil {
 		t.flagged.note(task.Path, l.Flags)
 	}
-	if !errors.Is(s.Found.Err, signature.ErrChanging) {
+	if !errors.Is(s.Found.Err, inspect.ErrChanging) {
 		if s.Found.Err == nil {
 			t.rested(r, task.Path)
 		}
@@ -330,7 +331,7 @@ func (t *tree) scanAll(ctx context.Context) error {
 		}
 		t.counts.scans.Add(1)
 		var err error
-		ok := t.root.with(ctx, func(r *signature.Root) { err = t.scan(ctx, r, from) })
+		ok := t.root.with(ctx, func(r *inspect.Root) { err = t.scan(ctx, r, from) })
 		if !ok {
 			return nil
 		}
@@ -352,7 +353,7 @@ func (t *tree) scanAll(ctx context.Context) error {
 // scanRetry is how long a scan rests that ended early: no descriptors, a bad disk.
 const scanRetry = 5 * time.Second
 
-func (t *tree) scan(ctx context.Context, r *signature.Root, from signature.Path) error {
+func (t *tree) scan(ctx context.Context, r *inspect.Root, from signature.Path) error {
 	s := scanner{t: t, ctx: ctx}
 	if from == "" {
 		t.noteTop(r)
@@ -364,7 +365,7 @@ func (t *tree) scan(ctx context.Context, r *signature.Root, from signature.Path)
 	for len(s.folders) > 0 {
 		s.closeLast(err == nil)
 	}
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil // the look at it says so
 	}
 	return err
@@ -400,7 +401,7 @@ func (s *scanner) closeLast(whole bool) {
 	}
 }
 
-func (s *scanner) visit(e signature.Entry) error {
+func (s *scanner) visit(e inspect.Entry) error {
 	parent, _ := e.Path.Parent()
 	for len(s.folders) > 0 && s.folders[len(s.folders)-1].path != parent {
 		s.closeLast(true)
@@ -462,7 +463,7 @@ func (t *tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 		batch = append(batch, d)
 	}
 	results := make([]replica.ApplyResult, len(tasks))
-	ok := t.root.with(ctx, func(r *signature.Root) {
+	ok := t.root.with(ctx, func(r *inspect.Root) {
 		d, err := t.openDisk(r)
 		if err != nil {
 			for i, a := range tasks {

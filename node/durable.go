@@ -12,6 +12,7 @@ import (
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // wholeFrom is the number of fsyncs from which one syncfs costs less.
@@ -23,7 +24,7 @@ const wholeFrom = 65
 // replace the one that peers have meanwhile, and a block that was lost without a
 // trace in the stat mark would stay another one for ever. What cannot be made durable
 // is not looked at, so to speak: it is tried again.
-func (t *tree) harden(r *signature.Root, seen []replica.InspectResult) {
+func (t *tree) harden(r *inspect.Root, seen []replica.InspectResult) {
 	h := hardening{root: r, files: map[signature.Path][]int{}, folders: map[signature.Path][]int{}}
 	for i, s := range seen {
 		h.add(i, s)
@@ -50,7 +51,7 @@ func (t *tree) harden(r *signature.Root, seen []replica.InspectResult) {
 
 // A hardening collects what is to be synced, and for which looks.
 type hardening struct {
-	root           *signature.Root
+	root           *inspect.Root
 	files, folders map[signature.Path][]int
 	whole          bool // something changed that has no descriptor to sync
 }
@@ -85,7 +86,7 @@ func (h *hardening) add(i int, s replica.InspectResult) {
 
 func (h *hardening) sync(seen []replica.InspectResult, p signature.Path, of []int) {
 	err := syncPath(h.root, p)
-	if err == nil || signature.IsAbsent(err) || errors.Is(err, signature.ErrKind) {
+	if err == nil || inspect.IsAbsent(err) || errors.Is(err, inspect.ErrKind) {
 		return // or it has changed since, and the next look will show it
 	}
 	for _, i := range of {
@@ -97,7 +98,7 @@ func (h *hardening) fail(seen []replica.InspectResult, i int, err error) {
 	seen[i].Found.Err = fmt.Errorf("make it durable: %w", err)
 }
 
-func syncPath(r *signature.Root, p signature.Path) error {
+func syncPath(r *inspect.Root, p signature.Path) error {
 	if p == "" {
 		return r.Handle().Sync()
 	}
@@ -106,7 +107,7 @@ func syncPath(r *signature.Root, p signature.Path) error {
 		return err
 	}
 	defer pin.Close()
-	f, err := signature.Reopen(pin, unix.O_RDONLY)
+	f, err := inspect.Reopen(pin, unix.O_RDONLY)
 	if err != nil {
 		return err
 	}
@@ -114,7 +115,7 @@ func syncPath(r *signature.Root, p signature.Path) error {
 	return f.Sync()
 }
 
-func syncRoot(r *signature.Root) error {
+func syncRoot(r *inspect.Root) error {
 	if err := unix.Syncfs(int(r.Handle().Fd())); err != nil {
 		return &os.PathError{Op: "sync file system of", Path: signature.Quote(r.Dir()), Err: err}
 	}
@@ -123,7 +124,7 @@ func syncRoot(r *signature.Root) error {
 
 // syncDisk syncs the file system of the tree.
 func (t *tree) syncDisk(ctx context.Context) (err error) {
-	if !t.root.with(ctx, func(r *signature.Root) { err = syncRoot(r) }) {
+	if !t.root.with(ctx, func(r *inspect.Root) { err = syncRoot(r) }) {
 		return context.Cause(ctx)
 	}
 	return err

@@ -19,6 +19,7 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/index"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
 	"github.com/clsync/clsync/transfer/rsync"
@@ -427,7 +428,7 @@ func (n *Node) RestoreConflict(ctx context.Context, tree, id, to string) error {
 		if err != nil {
 			return fmt.Errorf("%w: %w", control.ErrRefused, err)
 		}
-		ok := t.root.with(ctx, func(r *signature.Root) { err = t.restore(ctx, r, k.File, p) })
+		ok := t.root.with(ctx, func(r *inspect.Root) { err = t.restore(ctx, r, k.File, p) })
 		if !ok {
 			return ctx.Err()
 		}
@@ -441,7 +442,7 @@ func (n *Node) RestoreConflict(ctx context.Context, tree, id, to string) error {
 }
 
 // restore copies a kept object to a path. What stands there is kept in its turn.
-func (t *tree) restore(ctx context.Context, r *signature.Root, file string, p signature.Path) error {
+func (t *tree) restore(ctx context.Context, r *inspect.Root, file string, p signature.Path) error {
 	d, err := t.openDisk(r)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // Units returns the units of a tree, or of all.
@@ -159,7 +160,7 @@ func (t *tree) stands(ctx context.Context, u unit.Name) (found bool) {
 	if _, _, why := t.root.state(); why != nil {
 		return false
 	}
-	t.root.with(ctx, func(r *signature.Root) {
+	t.root.with(ctx, func(r *inspect.Root) {
 		m, err := r.Stat(u.Folder())
 		found = err == nil && m.Mode&unix.S_IFMT == unix.S_IFDIR
 	})

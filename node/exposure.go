@@ -6,7 +6,7 @@ import (
 
 	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/node/control"
-	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/rsync"
 )
 
@@ -26,8 +26,8 @@ func (n *Node) exposure(s *control.Status) {
 }
 
 // noteTop tells the peers the mode of the tree's top folder, if that is news.
-func (t *tree) noteTop(r *signature.Root) {
-	if m, err := signature.Fstat(r.Handle()); err == nil && t.topMode.Swap(m.Mode) != m.Mode {
+func (t *tree) noteTop(r *inspect.Root) {
+	if m, err := inspect.Fstat(r.Handle()); err == nil && t.topMode.Swap(m.Mode) != m.Mode {
 		t.node.introduce(t.node.hub.Peers()...)
 	}
 }

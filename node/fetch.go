@@ -13,6 +13,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/inline"
 	"github.com/clsync/clsync/transfer/message"
@@ -155,7 +156,7 @@ func (t *tree) receive(ctx context.Context, task replica.FetchTask, r *receiving
 	defer cancel()
 	var lane rsync.Lane
 	var err error
-	ok := t.root.with(ctx, func(root *signature.Root) { lane, err = t.prepare(ctx, root, task) })
+	ok := t.root.with(ctx, func(root *inspect.Root) { lane, err = t.prepare(ctx, root, task) })
 	if !ok {
 		return items
 	}
@@ -196,7 +197,7 @@ func (t *tree) receive(ctx context.Context, task replica.FetchTask, r *receiving
 	}
 	// What is here is verified, whatever happens to the session.
 	fail.Point(fail.Received)
-	t.root.with(run, func(root *signature.Root) { t.verify(run, root, task, d.Answers, items) })
+	t.root.with(run, func(root *inspect.Root) { t.verify(run, root, task, d.Answers, items) })
 	fail.Point(fail.Verified)
 	return items
 }
@@ -247,7 +248,7 @@ func failed(items []replica.FetchedItem, err error) []replica.FetchedItem {
 
 // prepare makes the batch's staging folder and chooses the lane. A clone of the live
 // file can be patched in place: only what changed is written.
-func (t *tree) prepare(ctx context.Context, root *signature.Root, task replica.FetchTask) (rsync.Lane, error) {
+func (t *tree) prepare(ctx context.Context, root *inspect.Root, task replica.FetchTask) (rsync.Lane, error) {
 	d, err := t.openDisk(root)
 	if err != nil {
 		return 0, err
@@ -264,7 +265,7 @@ func (t *tree) prepare(ctx context.Context, root *signature.Root, task replica.F
 		return rsync.LargeReflink, nil
 	case errors.Is(err, disk.ErrNoReflink):
 		return rsync.LargeCompare, nil
-	case signature.IsAbsent(err):
+	case inspect.IsAbsent(err):
 		return rsync.Small, nil
 	default:
 		return 0, err
@@ -272,7 +273,7 @@ func (t *tree) prepare(ctx context.Context, root *signature.Root, task replica.F
 }
 
 // verify compares what was staged with the hashes that were asked for.
-func (t *tree) verify(ctx context.Context, root *signature.Root, task replica.FetchTask, answers []message.Answer, items []replica.FetchedItem) {
+func (t *tree) verify(ctx context.Context, root *inspect.Root, task replica.FetchTask, answers []message.Answer, items []replica.FetchedItem) {
 	d, err := t.openDisk(root)
 	if err != nil {
 		t.log.Warn("cannot verify; fetched again", "err", err)
@@ -299,9 +300,9 @@ func (t *tree) verify(ctx context.Context, root *signature.Root, task replica.Fe
 			// not what its version names, so it is not wanted.
 			t.node.distrust(task.From, fmt.Errorf("tree %s: content of %s is not what version %v names: a program writes it there through a mapping, its disk rots, or it lies", t.name, it.Path.Quote(), it.Dot))
 			it.Outcome = replica.NotHere
-		case signature.IsAbsent(err):
+		case inspect.IsAbsent(err):
 			it.Outcome = replica.NotHere
-		case errors.Is(err, signature.ErrKind), errors.Is(err, unix.ELOOP):
+		case errors.Is(err, inspect.ErrKind), errors.Is(err, unix.ELOOP):
 			t.node.distrust(task.From, fmt.Errorf("tree %s: what came for %s is no file", t.name, it.Path.Quote()))
 			it.Outcome = replica.NotHere
 		default:

@@ -6,6 +6,7 @@ import (
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // hands say when what looks find was changed, whatever applies do in the same folders.
@@ -15,7 +16,7 @@ type hands struct {
 }
 
 // begin is called before a batch is applied; the function that it returns, after.
-func (h *hands) begin(r *signature.Root, batch []replica.ApplyTask) func() {
+func (h *hands) begin(r *inspect.Root, batch []replica.ApplyTask) func() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	end := h.of.Begin(batch, ctimes(r))
@@ -27,7 +28,7 @@ func (h *hands) begin(r *signature.Root, batch []replica.ApplyTask) func() {
 }
 
 // changed says when what a look has found was changed.
-func (h *hands) changed(r *signature.Root, l signature.Inspection) replica.Span {
+func (h *hands) changed(r *inspect.Root, l signature.Inspection) replica.Span {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch l.Sig.Type {
@@ -40,7 +41,7 @@ func (h *hands) changed(r *signature.Root, l signature.Inspection) replica.Span 
 }
 
 // ctimes tells the ctime of a folder, 0 where none stands.
-func ctimes(r *signature.Root) func(signature.Path) int64 {
+func ctimes(r *inspect.Root) func(signature.Path) int64 {
 	return func(p signature.Path) int64 {
 		m, err := r.Stat(cmp.Or(p, "."))
 		if err != nil || signature.TypeOf(m.Mode) != signature.Folder {

@@ -27,7 +27,7 @@ type heldCut struct {
 }
 
 func (h *heldCut) event(from signature.NodeID) replica.Event {
-	return replica.ChangesetIn{From: from, Changeset: replica.Changeset{Paths: h.listings, Known: h.known, Whole: h.whole, Pruned: h.floor, Since: h.made, Units: h.units, Runs: h.runs}}
+	return replica.ChangesetIn{From: from, Changeset: signature.Changeset{Paths: h.listings, Known: h.known, Whole: h.whole, Pruned: h.floor, Since: h.made, Units: h.units, Runs: h.runs}}
 }
 
 // hearsay names a connected node of which k knows more than it has said itself, and

@@ -9,6 +9,7 @@ import (
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/inline"
 	"github.com/clsync/clsync/transfer/message"
@@ -42,7 +43,7 @@ func (t *tree) pushInline(ctx context.Context, to signature.NodeID, w message.Wa
 	out, buf := bufio.NewWriterSize(s, int(min(all, 60<<10))), make([]byte, largest)
 	for _, i := range which {
 		content := buf[:w.Items[i].Size]
-		if m, err := signature.ReadAt(dir, string(w.Items[i].Path), content); err != nil || marks != nil && !m.Same(marks[i]) {
+		if m, err := inspect.ReadAt(dir, string(w.Items[i].Path), content); err != nil || marks != nil && !m.Same(marks[i]) {
 			continue
 		}
 		if err := inline.Write(out, i, content); err != nil {
@@ -63,7 +64,7 @@ func (t *tree) receiveInline(ctx context.Context, r *receiving, s *session.Strea
 	if errors.Join(s.Accept(ctx), s.CloseWrite()) != nil {
 		return false, nil
 	}
-	err := t.withDiskOnce(ctx, func(_ *signature.Root, d *disk.Tree) error {
+	err := t.withDiskOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 		staged := d.Staging()
 		defer staged.Close()
 		return r.inline.Read(s, func(it message.Item, content []byte) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -64,7 +65,7 @@ func (t *tree) keep(ctx context.Context, task replica.StoreTask) {
 		c.Batch, c.Staged = batchName(task.Staged.Batch), string(task.Staged.Path)
 	}
 	var err error
-	ok := t.root.with(ctx, func(r *signature.Root) {
+	ok := t.root.with(ctx, func(r *inspect.Root) {
 		var d *disk.Tree
 		if d, err = t.openDisk(r); err != nil {
 			return
@@ -93,7 +94,7 @@ func (t *tree) askKept(ctx context.Context, task replica.StoreTask) {
 	found := false
 	for id, ok := t.kept.find(task.Version.Sig.Hash); ok; id, ok = t.kept.find(task.Version.Sig.Hash) {
 		var err error
-		if !t.root.with(ctx, func(r *signature.Root) { err = t.stillKept(r, id) }) {
+		if !t.root.with(ctx, func(r *inspect.Root) { err = t.stillKept(r, id) }) {
 			return
 		}
 		if found = err == nil; found {
@@ -110,7 +111,7 @@ func (t *tree) askKept(ctx context.Context, task replica.StoreTask) {
 	t.post(ctx, replica.Stored{Task: task, OK: found})
 }
 
-func (t *tree) stillKept(r *signature.Root, id string) error {
+func (t *tree) stillKept(r *inspect.Root, id string) error {
 	d, err := t.openDisk(r)
 	if err != nil {
 		return err
@@ -122,7 +123,7 @@ func (t *tree) stillKept(r *signature.Root, id string) error {
 
 // release removes a batch of which nothing is needed any more.
 func (t *tree) release(ctx context.Context, batch string) {
-	t.root.with(ctx, func(r *signature.Root) {
+	t.root.with(ctx, func(r *inspect.Root) {
 		d, err := t.openDisk(r)
 		if err == nil {
 			defer d.Close()
@@ -138,7 +139,7 @@ func (t *tree) release(ctx context.Context, batch string) {
 // tidy clears what an earlier life has left, and brings to an end what a crash has
 // interrupted, before anything new is begun.
 func (t *tree) tidy(ctx context.Context) {
-	t.root.with(ctx, func(r *signature.Root) {
+	t.root.with(ctx, func(r *inspect.Root) {
 		d, err := t.openDisk(r)
 		if err != nil {
 			t.log.Error("private folder cannot be opened", "err", err)
@@ -174,7 +175,7 @@ func (t *tree) tidy(ctx context.Context) {
 // endSwaps brings to an end what a crash has interrupted where one variant of a unit was
 // taking another's place.
 func (t *tree) endSwaps(ctx context.Context) {
-	t.root.with(ctx, func(r *signature.Root) {
+	t.root.with(ctx, func(r *inspect.Root) {
 		d, err := t.openDisk(r)
 		if err == nil {
 			defer d.Close()
@@ -188,7 +189,7 @@ func (t *tree) endSwaps(ctx context.Context) {
 
 // sweep lets go of what rests in the grace pool, if nobody writes to it any more.
 func (t *tree) sweep(ctx context.Context) {
-	t.root.with(ctx, func(r *signature.Root) {
+	t.root.with(ctx, func(r *inspect.Root) {
 		d, err := t.openDisk(r)
 		if err != nil {
 			t.log.Warn("private folder cannot be opened", "err", err)
@@ -305,7 +306,7 @@ func (k *keptStates) count() int64 {
 
 // findKept reads the conflict store, once.
 func (t *tree) findKept(ctx context.Context) {
-	t.root.with(ctx, func(r *signature.Root) {
+	t.root.with(ctx, func(r *inspect.Root) {
 		d, err := t.openDisk(r)
 		if err != nil {
 			return // tidy has said so
@@ -327,7 +328,7 @@ func (t *tree) findKept(ctx context.Context) {
 func (t *tree) conflicts(ctx context.Context) ([]disk.Conflict, error) {
 	var kept []disk.Conflict
 	var err error
-	t.root.with(ctx, func(r *signature.Root) {
+	t.root.with(ctx, func(r *inspect.Root) {
 		var d *disk.Tree
 		if d, err = t.openDisk(r); err != nil {
 			return

@@ -1,13 +1,13 @@
 package node
 
 import (
-	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
 // tryDisk says once for each root what its file system cannot do, or this process may not:
 // else people would find it out path by path.
-func (t *tree) tryDisk(r *signature.Root) {
+func (t *tree) tryDisk(r *inspect.Root) {
 	d, err := r.OpenPrivate()
 	if err != nil {
 		return // whoever needs it says so

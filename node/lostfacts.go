@@ -5,6 +5,7 @@ import (
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -37,7 +38,7 @@ func (t *tree) losesFacts(ctx context.Context, n replica.Notice) {
 	note := t.note(n.Path, n.Lost, signature.Version{})
 	note.Why = n.Text
 	var err error
-	t.root.with(ctx, func(r *signature.Root) {
+	t.root.with(ctx, func(r *inspect.Root) {
 		var d *disk.Tree
 		if d, err = t.openDisk(r); err != nil {
 			return

@@ -16,6 +16,7 @@ import (
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -138,7 +139,7 @@ func (t *tree) syncStaged(ctx context.Context, name string) {
 
 // discard removes staged contents that were superseded.
 func (t *tree) discard(ctx context.Context, all []replica.Staged) {
-	err := t.withDisk(ctx, func(_ *signature.Root, d *disk.Tree) (err error) {
+	err := t.withDisk(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
 		staged := d.Staging()
 		defer staged.Close()
 		for _, s := range all {
@@ -161,7 +162,7 @@ func (t *tree) salvage(ctx context.Context, task replica.SalvageTask) {
 	}
 	note := disk.Note{Node: t.node.knownName(task.From), Ran: t.ran(),
 		Why: "an incomplete variant: only the files that had arrived after the point from which the unit was started here"}
-	err := t.withDisk(ctx, func(_ *signature.Root, d *disk.Tree) error {
+	err := t.withDisk(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 		id, err := d.KeepStaged(ctx, unit.Name(task.Unit).Folder(), files, incompleteCase, note)
 		if err == nil {
 			t.findKept(ctx)
@@ -207,7 +208,7 @@ func (t *tree) stage(ctx context.Context, task replica.FetchTask, r *receiving) 
 // copyStaged stages the items for which from names a source on this disk, and returns the others.
 func (t *tree) copyStaged(ctx context.Context, batch uint64, items []replica.FetchItem, from func(replica.FetchItem) disk.Content) (got []replica.FetchedItem, rest []replica.FetchItem) {
 	for _, it := range items {
-		if c := from(it); c != (disk.Content{}) && t.withDisk(ctx, func(_ *signature.Root, d *disk.Tree) error {
+		if c := from(it); c != (disk.Content{}) && t.withDisk(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 			staged := d.Staging()
 			defer staged.Close()
 			return staged.Copy(ctx, c, disk.StagedFile{Batch: batchName(batch), Path: it.Path, Hash: it.Hash}, it.Size)

@@ -11,6 +11,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
 )
@@ -184,7 +185,7 @@ func (m *pointMaker) runThaw(ctx context.Context) error {
 
 // capture completes the view of the frozen unit. From then on looks are answered from it.
 func (m *pointMaker) capture(ctx context.Context, view *point.View) error {
-	err := m.t.withDiskOnce(ctx, func(r *signature.Root, d *disk.Tree) error {
+	err := m.t.withDiskOnce(ctx, func(r *inspect.Root, d *disk.Tree) error {
 		if err := view.Walk(ctx, r, m.t.ignored); err != nil {
 			return err
 		}
@@ -292,7 +293,7 @@ func (t *tree) viewed(it message.Item) (disk.Source, bool) {
 
 // look looks at one path: in the view of its unit while there is one, else on the disk. A big
 // file is left to lookLarge, with its size, unless large.
-func (t *tree) look(ctx context.Context, r *signature.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
+func (t *tree) look(ctx context.Context, r *inspect.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
 	for {
 		v := t.viewOf(task.Path)
 		if v == nil {
@@ -312,7 +313,7 @@ func (t *tree) look(ctx context.Context, r *signature.Root, task replica.Inspect
 	}
 }
 
-func (t *tree) hashStaged(ctx context.Context, r *signature.Root, batch, name string) (signature.Hash, error) {
+func (t *tree) hashStaged(ctx context.Context, r *inspect.Root, batch, name string) (signature.Hash, error) {
 	d, err := t.openDisk(r)
 	if err != nil {
 		return signature.Hash{}, err

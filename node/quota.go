@@ -7,7 +7,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/message"
 )
 
@@ -50,7 +50,7 @@ func quotaOf(w message.Want, spare int64) quota {
 
 // roomNow is what contents of others may still take; 0 if that is not known.
 func (t *tree) roomNow(ctx context.Context) (room int64) {
-	t.root.with(ctx, func(r *signature.Root) { room, _, _ = t.room(r, true) })
+	t.root.with(ctx, func(r *inspect.Root) { room, _, _ = t.room(r, true) })
 	return room
 }
 

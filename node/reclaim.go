@@ -16,6 +16,7 @@ import (
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -37,9 +38,9 @@ var errUnmarked = errors.New("has no marker of this tree")
 // A rootMemory is what is remembered of a root beside its marker. It has a file of its
 // own, which may be lost: then a root that has lost its marker stops the tree.
 type rootMemory struct {
-	Trace   signature.RootTrace `json:"trace"`   // when it was taken last
-	Emptied bool                `json:"emptied"` // nothing was left in it for longer than emptyFor
-	Kept    int64               `json:"kept"`    // states in the conflict store
+	Trace   inspect.RootTrace `json:"trace"`   // when it was taken last
+	Emptied bool              `json:"emptied"` // nothing was left in it for longer than emptyFor
+	Kept    int64             `json:"kept"`    // states in the conflict store
 }
 
 // A reclaimer knows when a root without marker is ours all the same.
@@ -108,7 +109,7 @@ func (g *rootGuard) keeps(n int64) {
 }
 
 // mend sets the private folder right if that is all that is wrong with the root.
-func (o *reclaimer) mend(r *signature.Root) error {
+func (o *reclaimer) mend(r *inspect.Root) error {
 	mended, err := disk.Mend(r)
 	if mended {
 		o.log.Warn("owner or mode of .clsync was changed, and is set right; what was being received comes again")
@@ -118,7 +119,7 @@ func (o *reclaimer) mend(r *signature.Root) error {
 
 // reclaim makes the marker again that a root has lost, or says why not. same: it is the
 // folder that had it.
-func (o *reclaimer) reclaim(r *signature.Root, same bool, marker, index string, low uint64) error {
+func (o *reclaimer) reclaim(r *inspect.Root, same bool, marker, index string, low uint64) error {
 	dir := signature.Quote(r.Dir())
 	left, err := o.left(r)
 	if err != nil {
@@ -161,8 +162,8 @@ func (o *reclaimer) reclaim(r *signature.Root, same bool, marker, index string, 
 }
 
 // left tells whether anything that is replicated stands at the root's top.
-func (o *reclaimer) left(r *signature.Root) (bool, error) {
-	entries, err := os.ReadDir(signature.ProcPath(r.Handle()))
+func (o *reclaimer) left(r *inspect.Root) (bool, error) {
+	entries, err := os.ReadDir(inspect.ProcPath(r.Handle()))
 	if err != nil {
 		return false, fmt.Errorf("list tree %s: %w", signature.Quote(r.Dir()), err)
 	}

@@ -9,15 +9,16 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // marked makes a root that a guard has taken, with a file in it.
 func marked(t *testing.T) (*rootGuard, string) {
 	t.Helper()
 	dir := t.TempDir()
-	g := newRootGuard(dir, signature.RootConfig{})
+	g := newRootGuard(dir, inspect.RootConfig{})
 	do(t, os.WriteFile(filepath.Join(dir, "index.html"), []byte("site\n"), 0o644), g.check())
-	if !g.once(func(r *signature.Root) { do(t, writeWatermark(r, 7)) }) {
+	if !g.once(func(r *inspect.Root) { do(t, writeWatermark(r, 7)) }) {
 		t.Fatal("the root has gone")
 	}
 	g.between(7, 9)
@@ -65,7 +66,7 @@ func TestReclaim_I6(t *testing.T) {
 		t.Helper()
 		want, _ := g.marker()
 		do(t, g.check())
-		r, err := signature.OpenRoot(dir, signature.RootConfig{})
+		r, err := inspect.OpenRoot(dir, inspect.RootConfig{})
 		do(t, err)
 		defer r.Close()
 		id, err := r.Identity()
@@ -130,19 +131,19 @@ func TestReclaimAnother_I6(t *testing.T) {
 // TestTraceFollows: a root that is put back to before it was marked is not the folder that
 // has lost its marker since.
 func TestTraceFollows_I6(t *testing.T) {
-	was := signature.RootTrace{Dev: 1, Ino: 2, Mount: 3, FS: 4, Born: 5, Changed: 100, PrivateIno: 6, PrivateBorn: 7}
+	was := inspect.RootTrace{Dev: 1, Ino: 2, Mount: 3, FS: 4, Born: 5, Changed: 100, PrivateIno: 6, PrivateBorn: 7}
 	for name, tt := range map[string]struct {
-		change func(*signature.RootTrace)
+		change func(*inspect.RootTrace)
 		want   bool
 	}{
-		"deleted since":       {func(n *signature.RootTrace) { n.PrivateIno, n.PrivateBorn, n.Changed = 0, 0, 101 }, true},
-		"put back":            {func(n *signature.RootTrace) { n.PrivateIno, n.PrivateBorn, n.Changed = 0, 0, 99 }, false},
-		"its marker deleted":  {func(n *signature.RootTrace) {}, true},
-		"mounted again":       {func(n *signature.RootTrace) { n.Dev, n.Mount = 8, 9 }, true},
-		"another file system": {func(n *signature.RootTrace) { n.Dev, n.Mount, n.FS = 8, 9, 10 }, false},
-		"no name, again":      {func(n *signature.RootTrace) { n.Mount, n.FS = 9, 0 }, false},
-		"another folder":      {func(n *signature.RootTrace) { n.Ino = 9 }, false},
-		"made anew":           {func(n *signature.RootTrace) { n.Born = 9 }, false},
+		"deleted since":       {func(n *inspect.RootTrace) { n.PrivateIno, n.PrivateBorn, n.Changed = 0, 0, 101 }, true},
+		"put back":            {func(n *inspect.RootTrace) { n.PrivateIno, n.PrivateBorn, n.Changed = 0, 0, 99 }, false},
+		"its marker deleted":  {func(n *inspect.RootTrace) {}, true},
+		"mounted again":       {func(n *inspect.RootTrace) { n.Dev, n.Mount = 8, 9 }, true},
+		"another file system": {func(n *inspect.RootTrace) { n.Dev, n.Mount, n.FS = 8, 9, 10 }, false},
+		"no name, again":      {func(n *inspect.RootTrace) { n.Mount, n.FS = 9, 0 }, false},
+		"another folder":      {func(n *inspect.RootTrace) { n.Ino = 9 }, false},
+		"made anew":           {func(n *inspect.RootTrace) { n.Born = 9 }, false},
 	} {
 		now := was
 		tt.change(&now)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // lookRenamed looks at a large file whose inode is known under another name, without reading it.
@@ -12,7 +13,7 @@ import (
 //
 // Size and mtime do not prove that the content is unchanged. So the mark of the look is not
 // settled, and the file is read afterwards.
-func (t *tree) lookRenamed(ctx context.Context, r *signature.Root, p signature.Path, m signature.Stat) (signature.Inspection, bool) {
+func (t *tree) lookRenamed(ctx context.Context, r *inspect.Root, p signature.Path, m signature.Stat) (signature.Inspection, bool) {
 	found := make(chan signature.Record, 1)
 	if t.call(ctx, func() { found <- t.core.RenamedFrom(p, m) }) != nil {
 		return signature.Inspection{}, false
@@ -21,7 +22,7 @@ func (t *tree) lookRenamed(ctx context.Context, r *signature.Root, p signature.P
 	if was.Path == "" || !r.BornBy(p, was.Stat.CTime) { // else the inode's number was used again
 		return signature.Inspection{}, false
 	}
-	l := r.InspectKnowing(ctx, p, func(signature.Stat) signature.Known { return signature.Known{Hash: was.OnDisk.Hash} })
+	l := r.InspectKnowing(ctx, p, func(signature.Stat) inspect.Known { return inspect.Known{Hash: was.OnDisk.Hash} })
 	l.Stat.Inspected = l.Stat.CTime
 	return l, l.Err == nil && l.Stat.Same(m)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/verify"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // Repair lets a file whose content its disk has changed by itself have the recorded one
@@ -40,7 +41,7 @@ func (n *Node) Repair(ctx context.Context, tree, path string) error {
 	var l signature.Inspection
 	var finding uint8
 	var why string
-	if !t.root.with(ctx, func(root *signature.Root) {
+	if !t.root.with(ctx, func(root *inspect.Root) {
 		l = root.Reread(ctx, p, t.pace)
 		finding, why = verify.Judge(r, l, func() bool { return root.Written(p) })
 	}) {

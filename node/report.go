@@ -13,6 +13,7 @@ import (
 	"github.com/clsync/clsync/node/verify"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/signature/wire"
 	"github.com/clsync/clsync/transfer/message"
 )
@@ -195,7 +196,7 @@ func (t *tree) reread(ctx context.Context, from message.Cursor, in func(signatur
 	}
 	var why error
 	began := clock.Now()
-	ok := t.root.with(ctx, func(root *signature.Root) {
+	ok := t.root.with(ctx, func(root *inspect.Root) {
 		out, why = message.StatesReply{Next: from}, nil
 		var odd []signature.Record
 		for ; !out.Next.End(); out.Next = nextLeaf(out.Next) {
@@ -237,7 +238,7 @@ func (t *tree) reread(ctx context.Context, from message.Cursor, in func(signatur
 
 // rereadAgain looks a second time at what a first one has found: by now it may have
 // landed, or been noticed.
-func (t *tree) rereadAgain(ctx context.Context, root *signature.Root, odd []signature.Record) (all []message.PathState, err error) {
+func (t *tree) rereadAgain(ctx context.Context, root *inspect.Root, odd []signature.Record) (all []message.PathState, err error) {
 	if len(odd) == 0 {
 		return nil, nil
 	}
@@ -276,12 +277,12 @@ func (t *tree) rereadAgain(ctx context.Context, root *signature.Root, odd []sign
 }
 
 // judge reads one path again and says what it is like, given its record.
-func (t *tree) judge(ctx context.Context, root *signature.Root, r signature.Record, pace func(context.Context, int) error) (finding uint8, why string) {
+func (t *tree) judge(ctx context.Context, root *inspect.Root, r signature.Record, pace func(context.Context, int) error) (finding uint8, why string) {
 	if err := pace(ctx, smallRead); err != nil {
 		return 0, ""
 	}
 	l := root.Reread(ctx, r.Path, pace)
-	if errors.Is(l.Err, signature.ErrChanging) {
+	if errors.Is(l.Err, inspect.ErrChanging) {
 		return verify.Unnoticed, "being written"
 	}
 	return verify.Judge(r, l, func() bool { return root.Written(r.Path) })

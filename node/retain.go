@@ -10,6 +10,7 @@ import (
 
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -163,7 +164,7 @@ func (t *tree) dropKept(ctx context.Context, k disk.Conflict) error {
 	if needed {
 		return fmt.Errorf("%w: the conflict about %s is not decided yet, and this is one of its states", control.ErrRefused, k.Path.Quote())
 	}
-	ok := t.root.with(ctx, func(r *signature.Root) {
+	ok := t.root.with(ctx, func(r *inspect.Root) {
 		var d *disk.Tree
 		if d, err = t.openDisk(r); err != nil {
 			return

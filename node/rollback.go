@@ -13,6 +13,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
 )
@@ -78,8 +79,8 @@ func (c *course) snapshot(ctx context.Context, name string) error {
 	t, m := c.t, c.t.pointMaker(c.unit)
 	view := point.NewView(c.unit.Folder(), t.snapshots.draw())
 	defer t.jobs.push(func(ctx context.Context) { t.release(ctx, view.Batch) })
-	copyChanged := func(ctx context.Context, copy func(*signature.Root, *disk.Tree) error) error {
-		return t.withDisk(ctx, func(r *signature.Root, d *disk.Tree) error {
+	copyChanged := func(ctx context.Context, copy func(*inspect.Root, *disk.Tree) error) error {
+		return t.withDisk(ctx, func(r *inspect.Root, d *disk.Tree) error {
 			if err := view.Walk(ctx, r, t.ignored); err != nil {
 				return err
 			}
@@ -95,7 +96,7 @@ func (c *course) snapshot(ctx context.Context, name string) error {
 			return err
 		}
 		s.End = point.Now()
-		if err := copyChanged(ctx, func(_ *signature.Root, d *disk.Tree) error { return view.CopyAhead(ctx, d, s) }); err != nil {
+		if err := copyChanged(ctx, func(_ *inspect.Root, d *disk.Tree) error { return view.CopyAhead(ctx, d, s) }); err != nil {
 			return err
 		}
 		return t.syncDisk(ctx)
@@ -104,7 +105,7 @@ func (c *course) snapshot(ctx context.Context, name string) error {
 	}
 	delta := func(ctx context.Context) error {
 		return c.phase("delta", func() error {
-			return copyChanged(ctx, func(r *signature.Root, d *disk.Tree) error { return view.Copy(ctx, r, d) })
+			return copyChanged(ctx, func(r *inspect.Root, d *disk.Tree) error { return view.Copy(ctx, r, d) })
 		})
 	}
 	runs, err := t.runs(ctx, c.unit)
@@ -123,7 +124,7 @@ func (c *course) snapshot(ctx context.Context, name string) error {
 		return err
 	}
 	return c.phase("keep", func() error {
-		return t.withDisk(ctx, func(_ *signature.Root, d *disk.Tree) error {
+		return t.withDisk(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 			_, err := d.KeepStaged(ctx, view.Folder, view.Items(), control.SnapshotCase+name, disk.Note{Why: "snapshot " + name, Ran: t.ran()})
 			t.findKept(ctx)
 			return err
@@ -250,7 +251,7 @@ func (c *course) mayReplace(ctx context.Context, k disk.Conflict) (here bool, th
 		}
 	}
 	if err == nil {
-		err = t.withDisk(ctx, func(r *signature.Root, _ *disk.Tree) error { return t.roomForCopy(r, k.Size) })
+		err = t.withDisk(ctx, func(r *inspect.Root, _ *disk.Tree) error { return t.roomForCopy(r, k.Size) })
 	}
 	return here, there, err
 }
@@ -299,7 +300,7 @@ func (t *tree) exchange(ctx context.Context, u unit.Name, k disk.Conflict) error
 	t.post(ctx, replica.Started{Unit: string(u), Fresh: true, Interval: t.pointMaker(u).wanted()})
 	defer t.deliver(replica.Stopped{Unit: string(u)})
 	err := t.job(ctx, func(ctx context.Context) error {
-		return t.withDisk(ctx, func(_ *signature.Root, d *disk.Tree) error {
+		return t.withDisk(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 			id, err := d.SwapKept(ctx, k, u.Folder(), disk.Note{Why: "stood here before " + k.ID + " took its place", Ran: t.ran()})
 			if id != "" {
 				t.findKept(ctx)

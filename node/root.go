@@ -19,6 +19,7 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/index"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -35,23 +36,23 @@ const (
 // emptied or swapped one deletes nothing anywhere (I6).
 type rootGuard struct {
 	dir    string
-	config signature.RootConfig
+	config inspect.RootConfig
 
 	checking sync.Mutex // held while the root is looked at
 	own      reclaimer  // guarded by checking
 
 	mu      sync.Mutex
-	want    string                 // the marker; "" until the first root was taken
-	index   string                 // the file that remembers it
-	low     uint64                 // between these is the watermark,
-	high    uint64                 // unless the index or the tree was put back
-	now     signature.RootIdentity // of the root that is worked on
-	reason  error                  // why nothing is worked on
-	epoch   int                    // counts the roots that were taken
-	changed chan struct{}          // closed when reason or epoch changes
+	want    string               // the marker; "" until the first root was taken
+	index   string               // the file that remembers it
+	low     uint64               // between these is the watermark,
+	high    uint64               // unless the index or the tree was put back
+	now     inspect.RootIdentity // of the root that is worked on
+	reason  error                // why nothing is worked on
+	epoch   int                  // counts the roots that were taken
+	changed chan struct{}        // closed when reason or epoch changes
 }
 
-func newRootGuard(dir string, cfg signature.RootConfig) *rootGuard {
+func newRootGuard(dir string, cfg inspect.RootConfig) *rootGuard {
 	return &rootGuard{dir: dir, config: cfg, reason: errors.New("not looked at yet"), changed: make(chan struct{}),
 		own: reclaimer{log: slog.New(slog.DiscardHandler), ignored: func(signature.Path, bool) bool { return false }, done: func() {}}}
 }
@@ -139,8 +140,8 @@ func (g *rootGuard) checkLocked() error {
 
 // identify returns the identity of what stands there, its trace, and its watermark. It
 // marks a root that has no marker if the tree has none yet either, or if it had one.
-func (g *rootGuard) identify() (id signature.RootIdentity, trace signature.RootTrace, watermark uint64, err error) {
-	r, err := signature.OpenRoot(g.dir, g.config)
+func (g *rootGuard) identify() (id inspect.RootIdentity, trace inspect.RootTrace, watermark uint64, err error) {
+	r, err := inspect.OpenRoot(g.dir, g.config)
 	if err != nil {
 		return id, trace, 0, err
 	}
@@ -184,7 +185,7 @@ func (g *rootGuard) identify() (id signature.RootIdentity, trace signature.RootT
 	return id, trace, told.Generation, err
 }
 
-func markNew(r *signature.Root) error {
+func markNew(r *inspect.Root) error {
 	var b [16]byte
 	if _, err := rand.Read(b[:]); err != nil {
 		return fmt.Errorf("draw a tree ID: %w", err)
@@ -222,7 +223,7 @@ type rootFound struct {
 
 // peek looks at whatever stands there.
 func (g *rootGuard) peek() rootFound {
-	r, err := signature.OpenRoot(g.dir, g.config)
+	r, err := inspect.OpenRoot(g.dir, g.config)
 	if err != nil {
 		return rootFound{}
 	}
@@ -232,7 +233,7 @@ func (g *rootGuard) peek() rootFound {
 		return rootFound{mount: id.Mount, unmarked: err == nil}
 	}
 	if dir, err := r.OpenPrivate(); err == nil {
-		_ = signature.HideFromGit(dir) // an earlier release has not; what git then removes is made again
+		_ = inspect.HideFromGit(dir) // an earlier release has not; what git then removes is made again
 		dir.Close()
 	}
 	watermark, err := readWatermark(r)
@@ -279,7 +280,7 @@ func (g *rootGuard) run(ctx context.Context) error {
 // with waits for the tree's root, opens it and runs f on it. What f did counts only
 // if with returns true: if the root was not the tree's at the end, f is run again
 // once it is back. It returns false when ctx ends.
-func (g *rootGuard) with(ctx context.Context, f func(*signature.Root)) bool {
+func (g *rootGuard) with(ctx context.Context, f func(*inspect.Root)) bool {
 	for ctx.Err() == nil {
 		_, changed, reason := g.state()
 		if reason != nil {
@@ -296,16 +297,16 @@ func (g *rootGuard) with(ctx context.Context, f func(*signature.Root)) bool {
 	return false
 }
 
-func (g *rootGuard) once(f func(*signature.Root)) bool {
+func (g *rootGuard) once(f func(*inspect.Root)) bool {
 	g.mu.Lock()
 	want := g.now
 	g.mu.Unlock()
-	r, err := signature.OpenRoot(g.dir, g.config)
+	r, err := inspect.OpenRoot(g.dir, g.config)
 	if err == nil {
 		defer r.Close()
-		var id signature.RootIdentity
+		var id inspect.RootIdentity
 		if id, err = r.Identity(); err == nil && id != want {
-			err = signature.ErrRootChanged
+			err = inspect.ErrRootChanged
 		}
 	}
 	if err == nil {
@@ -320,18 +321,18 @@ func (g *rootGuard) once(f func(*signature.Root)) bool {
 }
 
 // openDisk opens the private side of a root for one piece of work.
-func (t *tree) openDisk(r *signature.Root) (*disk.Tree, error) {
+func (t *tree) openDisk(r *inspect.Root) (*disk.Tree, error) {
 	cfg := disk.Config{Ignored: t.ignored, Node: t.node.name, Spare: t.spares(), RefuseSpecial: t.cfg.Load().Special == config.SpecialRefuse}
 	d, err := disk.Open(r, cfg)
-	if errors.Is(err, signature.ErrPrivate) && t.root.check() == nil { // which has set it right
+	if errors.Is(err, inspect.ErrPrivate) && t.root.check() == nil { // which has set it right
 		return disk.Open(r, cfg)
 	}
 	return d, err
 }
 
 // withDisk runs f on the root and its private side, as rootGuard.with does.
-func (t *tree) withDisk(ctx context.Context, f func(*signature.Root, *disk.Tree) error) (err error) {
-	if !t.root.with(ctx, func(r *signature.Root) {
+func (t *tree) withDisk(ctx context.Context, f func(*inspect.Root, *disk.Tree) error) (err error) {
+	if !t.root.with(ctx, func(r *inspect.Root) {
 		var d *disk.Tree
 		if d, err = t.openDisk(r); err == nil {
 			defer d.Close()
@@ -344,11 +345,11 @@ func (t *tree) withDisk(ctx context.Context, f func(*signature.Root, *disk.Tree)
 }
 
 // withDiskOnce is withDisk for work that cannot be done again on another root.
-func (t *tree) withDiskOnce(ctx context.Context, f func(*signature.Root, *disk.Tree) error) error {
+func (t *tree) withDiskOnce(ctx context.Context, f func(*inspect.Root, *disk.Tree) error) error {
 	again := false
-	return t.withDisk(ctx, func(r *signature.Root, d *disk.Tree) error {
+	return t.withDisk(ctx, func(r *inspect.Root, d *disk.Tree) error {
 		if again {
-			return signature.ErrRootChanged
+			return inspect.ErrRootChanged
 		}
 		again = true
 		return f(r, d)

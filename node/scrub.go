@@ -20,6 +20,7 @@ import (
 	"github.com/clsync/clsync/node/verify"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/message"
 )
 
@@ -171,7 +172,7 @@ func (t *tree) scrubOne(ctx context.Context, r signature.Record) error {
 	var finding uint8
 	var why string
 	judge := func(r signature.Record) bool {
-		return t.root.with(ctx, func(root *signature.Root) { finding, why = t.judge(ctx, root, r, t.scrubPace) }) && ctx.Err() == nil
+		return t.root.with(ctx, func(root *inspect.Root) { finding, why = t.judge(ctx, root, r, t.scrubPace) }) && ctx.Err() == nil
 	}
 	if !judge(r) {
 		return context.Cause(ctx)

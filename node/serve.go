@@ -12,6 +12,7 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
 	"github.com/clsync/clsync/transfer/rsync"
@@ -83,7 +84,7 @@ func (t *tree) push(ctx context.Context, to signature.NodeID, w message.Want, an
 		}
 	}()
 	again := false
-	t.root.with(ctx, func(root *signature.Root) {
+	t.root.with(ctx, func(root *inspect.Root) {
 		if again { // the root was replaced meanwhile; the peer verifies what it has got
 			return
 		}
@@ -189,7 +190,7 @@ func (t *tree) runSender(ctx context.Context, to signature.NodeID, w message.Wan
 
 // pushKept serves contents that only the conflict store, a snapshot or a view has, from a
 // folder in which they have the names they were asked for by.
-func (t *tree) pushKept(ctx context.Context, to signature.NodeID, w message.Want, root *signature.Root, which []int, answers []message.Answer) {
+func (t *tree) pushKept(ctx context.Context, to signature.NodeID, w message.Want, root *inspect.Root, which []int, answers []message.Answer) {
 	want := map[signature.Path]disk.Source{}
 	for _, i := range which {
 		if from, ok := t.viewed(w.Items[i]); ok {

@@ -203,12 +203,12 @@ func TestSideOfNoSplit(t *testing.T) {
 	n.leases = &leases{node: n}
 	tr := newTree(n, &config.Tree{Name: "w", Path: "/w", Unit: "*", Units: units})
 	self, other := signature.Actor{Node: signature.NodeID{2}, Incarnation: 1}, signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}
-	split := func(name string) replica.UnitRecord {
-		return replica.UnitRecord{UnitState: signature.UnitState{Name: name, Split: signature.Split{
+	split := func(name string) signature.UnitRecord {
+		return signature.UnitRecord{UnitState: signature.UnitState{Name: name, Split: signature.Split{
 			Round: 1, Found: signature.VersionVector{other: 1}, Parties: []signature.Party{{Actor: other}, {Actor: self}}}}}
 	}
 	tr.core = replica.New(replica.Config{Self: self, Unit: tr.unitOf}, index.NewMemory(),
-		replica.Start{Known: signature.VersionVector{other: 1}, Units: []replica.UnitRecord{split("c")}})
+		replica.Start{Known: signature.VersionVector{other: 1}, Units: []signature.UnitRecord{split("c")}})
 	go func() {
 		for {
 			select {

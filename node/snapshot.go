@@ -10,6 +10,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -31,7 +32,7 @@ const unfetched = time.Minute
 
 // moment takes a snapshot of a file that has moved for too long. It is the version
 // then, and served from staging, although the live file has gone on.
-func (t *tree) moment(ctx context.Context, r *signature.Root, task replica.InspectTask) (signature.Inspection, bool) {
+func (t *tree) moment(ctx context.Context, r *inspect.Root, task replica.InspectTask) (signature.Inspection, bool) {
 	// What a receive-only node shows of its own is not sent.
 	if t.cfg.Load().ReceiveOnly || !t.snapshots.due(task.Path, task.Changing) {
 		return signature.Inspection{}, false
@@ -46,7 +47,7 @@ func (t *tree) moment(ctx context.Context, r *signature.Root, task replica.Inspe
 	l, err := d.Snapshot(ctx, id, task.Path)
 	if err != nil {
 		t.snapshots.failed(task.Path, task.Changing)
-		if !errors.Is(err, signature.ErrChanging) && !signature.IsAbsent(err) && ctx.Err() == nil {
+		if !errors.Is(err, inspect.ErrChanging) && !inspect.IsAbsent(err) && ctx.Err() == nil {
 			t.log.Warn("a file that is written without pause cannot be shown; tried again", "path", task.Path.Quote(), "err", err)
 		}
 		return signature.Inspection{}, false
@@ -58,7 +59,7 @@ func (t *tree) moment(ctx context.Context, r *signature.Root, task replica.Inspe
 }
 
 // rested forgets the snapshot of a path that was found at rest.
-func (t *tree) rested(r *signature.Root, p signature.Path) {
+func (t *tree) rested(r *inspect.Root, p signature.Path) {
 	id := t.snapshots.forget(p)
 	if id == "" {
 		return
@@ -88,7 +89,7 @@ func (t *tree) sweepSnapshots(ctx context.Context) {
 	if len(paths) == 0 {
 		return
 	}
-	t.root.with(ctx, func(r *signature.Root) {
+	t.root.with(ctx, func(r *inspect.Root) {
 		for _, p := range paths {
 			if _, err := r.Stat(p); err != nil || t.ignored(p, false) {
 				t.rested(r, p)

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/node/replica"
-	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -19,7 +19,7 @@ var ErrReserve = errors.New("not enough space")
 
 // room is what contents of others may still take of the tree's file system, and whether
 // a copy on it takes none. Without a reserve there is no limit, unless always.
-func (t *tree) room(r *signature.Root, always bool) (room int64, reflinks bool, err error) {
+func (t *tree) room(r *inspect.Root, always bool) (room int64, reflinks bool, err error) {
 	var st unix.Statfs_t
 	if err := unix.Fstatfs(int(r.Handle().Fd()), &st); err != nil {
 		return 0, false, fmt.Errorf("ask for free space: %w", err)
@@ -42,7 +42,7 @@ func (t *tree) noRoom(size, room int64) error {
 }
 
 // roomForCopy returns ErrReserve unless files of that size can be cloned or copied.
-func (t *tree) roomForCopy(r *signature.Root, size int64) error {
+func (t *tree) roomForCopy(r *inspect.Root, size int64) error {
 	room, reflinks, err := t.room(r, true)
 	if room -= t.arriving.Load(); err == nil && !reflinks && size > max(0, room) {
 		return t.noRoom(size, room)
@@ -55,7 +55,7 @@ func (t *tree) roomForCopy(r *signature.Root, size int64) error {
 func (t *tree) fit(ctx context.Context, items []replica.FetchItem) (fit []replica.FetchItem, rest []replica.FetchedItem, done func()) {
 	var room int64
 	var err error
-	if !t.root.with(ctx, func(r *signature.Root) { room, _, err = t.room(r, false) }) {
+	if !t.root.with(ctx, func(r *inspect.Root) { room, _, err = t.room(r, false) }) {
 		err = ctx.Err()
 	}
 	var taken int64
@@ -78,7 +78,7 @@ func (t *tree) fit(ctx context.Context, items []replica.FetchItem) (fit []replic
 
 // copyable leaves out what is to be copied and has no room, and says of the rest which
 // task each is.
-func (t *tree) copyable(r *signature.Root, tasks []replica.ApplyTask, batch []disk.Apply, results []replica.ApplyResult) (left []disk.Apply, at []int) {
+func (t *tree) copyable(r *inspect.Root, tasks []replica.ApplyTask, batch []disk.Apply, results []replica.ApplyResult) (left []disk.Apply, at []int) {
 	room, reflinks, err := t.room(r, false)
 	left, at = make([]disk.Apply, 0, len(batch)), make([]int, 0, len(batch))
 	for i := range tasks {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -23,8 +24,8 @@ func (t *tree) spares() bool {
 }
 
 // onSpared runs f on what is kept of deletions, the oldest first, if there is any.
-func (t *tree) onSpared(ctx context.Context, f func(*signature.Root, *disk.Tree, []disk.Spared) error) {
-	t.root.with(ctx, func(r *signature.Root) {
+func (t *tree) onSpared(ctx context.Context, f func(*inspect.Root, *disk.Tree, []disk.Spared) error) {
+	t.root.with(ctx, func(r *inspect.Root) {
 		d, err := t.openDisk(r)
 		if err == nil {
 			defer d.Close()
@@ -41,7 +42,7 @@ func (t *tree) onSpared(ctx context.Context, f func(*signature.Root, *disk.Tree,
 
 // dropSpared lets go of what nobody will want back any more.
 func (t *tree) dropSpared(ctx context.Context) {
-	t.onSpared(ctx, func(r *signature.Root, d *disk.Tree, all []disk.Spared) error {
+	t.onSpared(ctx, func(r *inspect.Root, d *disk.Tree, all []disk.Spared) error {
 		pulled := false
 		if err := t.call(ctx, func() { pulled = t.core.Braked().Paths > 0 }); err != nil || pulled {
 			return nil // at the end it is left to the next life
@@ -64,7 +65,7 @@ func (t *tree) dropSpared(ctx context.Context) {
 
 // forgetSpared lets go of all of it: the deletions are meant.
 func (t *tree) forgetSpared(ctx context.Context) {
-	t.onSpared(ctx, func(_ *signature.Root, d *disk.Tree, all []disk.Spared) error {
+	t.onSpared(ctx, func(_ *inspect.Root, d *disk.Tree, all []disk.Spared) error {
 		var errs []error
 		for _, s := range all {
 			errs = append(errs, d.DropSpared(s))
@@ -79,7 +80,7 @@ func (t *tree) sparedNow(ctx context.Context) (n int64) {
 	if _, _, reason := t.root.state(); reason != nil {
 		return 0 // nobody can look
 	}
-	t.onSpared(ctx, func(_ *signature.Root, _ *disk.Tree, all []disk.Spared) error {
+	t.onSpared(ctx, func(_ *inspect.Root, _ *disk.Tree, all []disk.Spared) error {
 		for _, s := range all {
 			n += int64(s.Files)
 		}
@@ -99,7 +100,7 @@ const hintsAtOnce = 4096
 // lost names it; nil: all that is kept.
 func (t *tree) undelete(ctx context.Context, lost map[signature.Path]bool) {
 	var back []signature.Path
-	t.onSpared(ctx, func(_ *signature.Root, d *disk.Tree, all []disk.Spared) (err error) {
+	t.onSpared(ctx, func(_ *inspect.Root, d *disk.Tree, all []disk.Spared) (err error) {
 		back, err = d.Undelete(ctx, func(p signature.Path) bool { return lost == nil || lost[p] })
 		errs := []error{err}
 		for _, s := range all {

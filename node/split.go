@@ -15,14 +15,14 @@ import (
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/fail"
-	"github.com/clsync/clsync/signature/index"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-func unitRecords(all []index.Unit) []replica.UnitRecord {
-	var rs []replica.UnitRecord
+func unitRecords(all []signature.UnitRecord) []signature.UnitRecord {
+	var rs []signature.UnitRecord
 	for _, u := range all {
-		rs = append(rs, replica.UnitRecord(u))
+		rs = append(rs, signature.UnitRecord(u))
 	}
 	return rs
 }
@@ -59,7 +59,7 @@ func (t *tree) swap(ctx context.Context, task replica.SwapTask) {
 			copied += a.Target.Size
 		}
 	}
-	err := t.withDisk(ctx, func(r *signature.Root, _ *disk.Tree) error { return t.roomForCopy(r, copied) })
+	err := t.withDisk(ctx, func(r *inspect.Root, _ *disk.Tree) error { return t.roomForCopy(r, copied) })
 	if err == nil {
 		err = t.standStill(ctx, u)
 	}
@@ -87,7 +87,7 @@ func (t *tree) swap(ctx context.Context, task replica.SwapTask) {
 		}
 		s.Items = append(s.Items, it)
 	}
-	ok := t.root.with(ctx, func(r *signature.Root) {
+	ok := t.root.with(ctx, func(r *inspect.Root) {
 		d, err := t.openDisk(r)
 		if err != nil {
 			ev.Err = err

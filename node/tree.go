@@ -23,6 +23,7 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/index"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/message"
 )
 
@@ -171,7 +172,7 @@ func newTree(n *Node, c *config.Tree) *tree {
 	t.bursts.news = make(chan struct{}, 1)
 	t.splits.judges, t.splits.parties = make(chan struct{}, maxJudges), make(chan struct{}, maxParties)
 	t.cfg.Store(c)
-	t.root = newRootGuard(c.Path, signature.RootConfig{SELinux: c.SELinux})
+	t.root = newRootGuard(c.Path, inspect.RootConfig{SELinux: c.SELinux})
 	return t
 }
 
@@ -237,9 +238,9 @@ func (t *tree) openIndex(ctx context.Context) error {
 	for _, k := range meta.Peers {
 		t.sure = max(t.sure, k[t.actor])
 	}
-	var ledger []replica.JournalEntry
-	t.store.Journal(func(e index.JournalEntry) bool {
-		ledger = append(ledger, replica.JournalEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing})
+	var ledger []signature.JournalEntry
+	t.store.Journal(func(e signature.JournalEntry) bool {
+		ledger = append(ledger, signature.JournalEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing})
 		return true
 	})
 	if t.past, err = past.Open(dir); err != nil {
@@ -499,9 +500,9 @@ func (t *tree) decide(now time.Time, ev replica.Event) replica.Effects {
 	fx := t.core.Step(now, ev)
 	t.backlog.Store(int64(t.core.Backlog()))
 	if len(fx.Journal) > 0 {
-		entries := make([]index.JournalEntry, 0, len(fx.Journal))
+		entries := make([]signature.JournalEntry, 0, len(fx.Journal))
 		for _, e := range fx.Journal {
-			entries = append(entries, index.JournalEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing})
+			entries = append(entries, signature.JournalEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing})
 		}
 		t.store.PutJournal(entries)
 	}
@@ -526,10 +527,10 @@ func (t *tree) commit() error {
 	meta.Brake = t.brakeMeta(t.core.Brake(), meta.Brake)
 	meta.Units = nil
 	for _, u := range t.core.Units() {
-		meta.Units = append(meta.Units, index.Unit(u))
+		meta.Units = append(meta.Units, signature.UnitRecord(u))
 	}
 	meta.Ran = t.ran().Truncate(ranStep)
-	meta.Watermark, meta.Mismatch, meta.Unscanned = t.mark.told, index.Mismatch(t.core.Mismatch()), t.core.Unscanned()
+	meta.Watermark, meta.Mismatch, meta.Unscanned = t.mark.told, signature.Mismatch(t.core.Mismatch()), t.core.Unscanned()
 	before := t.store.Generation()
 	if err := t.store.Commit(meta); err != nil || t.proof == nil || t.store.Generation() == before {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/clsync/clsync/node/verify"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/message"
 )
 
@@ -98,7 +99,7 @@ func (v *verifier) exists(ctx context.Context) error {
 		return err
 	}
 	stands := false
-	t.root.with(ctx, func(r *signature.Root) { _, err := r.Stat(p); stands = err == nil })
+	t.root.with(ctx, func(r *inspect.Root) { _, err := r.Stat(p); stands = err == nil })
 	if stands {
 		return fmt.Errorf("%w: %s stands here and is not replicated: the rules of tree %s leave it out, or it was made just now", control.ErrNotFound, p.Quote(), t.name)
 	}

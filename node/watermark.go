@@ -16,6 +16,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/index"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // The watermark stands in the tree's private folder and says how far the index had got. It
@@ -38,7 +39,7 @@ var errAdrift = errors.New("the tree and its index are of different times: one o
 
 // readWatermark returns what the tree says, and when it was told; 0 if it says nothing that
 // can be read.
-func readWatermark(r *signature.Root) (w index.Watermark, err error) {
+func readWatermark(r *inspect.Root) (w index.Watermark, err error) {
 	dir, err := r.OpenPrivate()
 	if err != nil {
 		return w, err
@@ -69,7 +70,7 @@ func readWatermark(r *signature.Root) (w index.Watermark, err error) {
 }
 
 // writeWatermark returns once it is on disk.
-func writeWatermark(r *signature.Root, generation uint64) error {
+func writeWatermark(r *inspect.Root, generation uint64) error {
 	dir, err := r.OpenPrivate()
 	if err != nil {
 		return err
@@ -103,8 +104,8 @@ func (m *watermarking) tells(w index.Watermark) {
 
 // drifted finds out whether the index or the tree was put back without the other, and
 // has the index go on from there.
-func (t *tree) drifted(found index.Found, meta index.Meta, at rootFound) (drift replica.Mismatch, older bool) {
-	drift = replica.Mismatch(meta.Mismatch)
+func (t *tree) drifted(found index.Found, meta index.Meta, at rootFound) (drift signature.Mismatch, older bool) {
+	drift = signature.Mismatch(meta.Mismatch)
 	told, got := meta.Watermark, t.store.Generation()
 	if at.spared {
 		at.watermark = told
@@ -113,14 +114,14 @@ func (t *tree) drifted(found index.Found, meta index.Meta, at rootFound) (drift 
 	case !at.marked || found.State != index.Continued:
 	case at.watermark.Generation > got:
 		t.log.Warn("the index was put back to an earlier state, the tree was not: what stands there is kept, nothing is deleted, and the other nodes are heard first", "index", got, "tree", at.watermark.Generation)
-		drift, older = replica.Mismatch{Is: true}, true
+		drift, older = signature.Mismatch{Is: true}, true
 	case at.watermark.Generation < told.Generation:
 		t.log.Warn("the tree was put back to an earlier state, the index was not: newer states of other nodes replace what stands there, which goes into the conflict store", "index", told.Generation, "tree", at.watermark.Generation, "since", time.Unix(0, told.When))
 		drift = replica.PutBack(t.store, at.watermark.When, max(told.When, drift.Old), time.Now().UnixNano())
 	}
-	if drift.Is && drift != replica.Mismatch(meta.Mismatch) {
+	if drift.Is && drift != signature.Mismatch(meta.Mismatch) {
 		var begun []signature.Path // applies, on another disk so to speak
-		t.store.Journal(func(e index.JournalEntry) bool {
+		t.store.Journal(func(e signature.JournalEntry) bool {
 			begun = append(begun, e.Path)
 			return true
 		})
@@ -146,7 +147,7 @@ func (t *tree) raise(now time.Time) {
 	t.jobs.push(func(ctx context.Context) {
 		var err error
 		when := time.Now().UnixNano()
-		if t.root.with(ctx, func(r *signature.Root) { err = writeWatermark(r, generation) }) {
+		if t.root.with(ctx, func(r *inspect.Root) { err = writeWatermark(r, generation) }) {
 			_ = t.call(ctx, func() { t.raised(index.Watermark{Generation: generation, When: when}, err) }) // at the end it is raised once more
 		}
 	})
@@ -180,7 +181,7 @@ func (t *tree) raiseLast() error {
 	t.root.upTo(w.Generation)
 	t.root.keeps(t.kept.count())
 	var err error
-	if !t.root.once(func(r *signature.Root) { err = writeWatermark(r, w.Generation) }) {
+	if !t.root.once(func(r *inspect.Root) { err = writeWatermark(r, w.Generation) }) {
 		return nil // it has gone just now
 	}
 	if err != nil {

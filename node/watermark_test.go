@@ -9,17 +9,18 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/index"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // A watermark that is damaged says nothing, and a root whose watermark is not what the index
 // knows of is not worked on: one of the two was put back.
 func TestWatermark_I5_I11(t *testing.T) {
 	dir := t.TempDir()
-	g := newRootGuard(dir, signature.RootConfig{})
+	g := newRootGuard(dir, inspect.RootConfig{})
 	if err := g.check(); err != nil {
 		t.Fatal(err)
 	}
-	r, err := signature.OpenRoot(dir, signature.RootConfig{})
+	r, err := inspect.OpenRoot(dir, inspect.RootConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +86,7 @@ func TestWatermarkOfAClockPutBack_I5(t *testing.T) {
 
 // Who looks while the watermark is raised finds it in order.
 func TestWatermarkIsRaisedMeanwhile_I12(t *testing.T) {
-	g := newRootGuard(t.TempDir(), signature.RootConfig{})
+	g := newRootGuard(t.TempDir(), inspect.RootConfig{})
 	if err := g.check(); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +95,7 @@ func TestWatermarkIsRaisedMeanwhile_I12(t *testing.T) {
 		var err error
 		for n := uint64(1); n <= 2000 && err == nil; n++ {
 			g.upTo(n)
-			if !g.once(func(r *signature.Root) { err = writeWatermark(r, n) }) {
+			if !g.once(func(r *inspect.Root) { err = writeWatermark(r, n) }) {
 				err = errors.New("the root has gone")
 			}
 			g.from(n)

@@ -1,8 +1,7 @@
 package signature
 
 import (
-	"math"
-	"time"
+	"errors"
 
 	"golang.org/x/sys/unix"
 )
@@ -28,14 +27,18 @@ func TypeOf(mode uint32) Type {
 	return Unknown
 }
 
-// nanoseconds ends at the bounds of int64 rather than running over: a file may
-// carry any second that its file system can store.
-func nanoseconds(sec, nsec int64) int64 {
-	switch {
-	case sec >= math.MaxInt64/int64(time.Second):
-		return math.MaxInt64
-	case sec <= math.MinInt64/int64(time.Second):
-		return math.MinInt64
-	}
-	return sec*int64(time.Second) + nsec
-}
+// Flags are facts of a path that no other node gets.
+type Flags uint8
+
+// The flags that chattr +i and +a set.
+const (
+	Immutable Flags = 1 << iota
+	AppendOnly
+)
+
+// ErrMount is the error of an inspection at or beneath a mount point in a tree. What is mounted
+// there is not replicated.
+var ErrMount = errors.New("a mount stands here")
+
+// IsMount tells whether err is an ErrMount.
+func IsMount(err error) bool { return errors.Is(err, ErrMount) }

@@ -285,3 +285,10 @@ func (u UnitState) Dots() VersionVector {
 	}
 	return k
 }
+
+// A UnitRecord is what is kept of a unit beside its records.
+type UnitRecord struct {
+	UnitState
+	Swap bool // its disk has still to follow its listing
+	Hold bool // by an operator's word
+}

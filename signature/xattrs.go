@@ -66,14 +66,14 @@ func DecodeXattrs(e Xattrs) ([]Xattr, error) {
 	return xs, nil
 }
 
-const accessACL = "system.posix_acl_access"
+const AccessACL = "system.posix_acl_access"
 
 // Keeping returns f as a disk shows it that keeps no attributes but these. Where the
 // access ACL is not among them, the mode's group bits are no longer its mask, which
 // may grant more than the owning group ever had: they become the rights of the group's
 // own entry.
 func (f Metadata) Keeping(xs Xattrs) Metadata {
-	if lost := f.Xattrs.value(accessACL); xs.value(accessACL) == "" && lost != "" {
+	if lost := f.Xattrs.value(AccessACL); xs.value(AccessACL) == "" && lost != "" {
 		f.Mode = f.Mode&^0o070 | f.Mode&(groupRights(lost)<<3)
 	}
 	f.Xattrs = xs

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/clsync/clsync/transfer/handler"
+	"github.com/clsync/clsync/node/classic/handler"
 )
 
 // maxJobs bounds the handlers that run side by side.

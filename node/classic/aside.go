@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/transfer/handler"
 )
 
 // An instance that may have a mirror image deletes nothing of the destination's own at

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/node/classic/sent"
-	"github.com/clsync/clsync/transfer/handler"
 )
 
 // What the destination had before the first copy stays aside, however often its file is

@@ -3,8 +3,8 @@ package classic
 import (
 	"time"
 
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/node/classic/sent"
-	"github.com/clsync/clsync/transfer/handler"
 )
 
 // maxPending is how many paths may wait for a batch. Beyond it they are forgotten

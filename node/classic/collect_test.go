@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/transfer/handler"
 )
 
 var t0 = time.Unix(1000, 0)

@@ -7,9 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/node/classic/sent"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/transfer/handler"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // copies tells our copies at the destination from what somebody made of them: it knows what they
@@ -78,7 +79,7 @@ func written(there sent.Stat, source string, began time.Time) bool {
 	switch {
 	case signature.TypeOf(there.Mode) == signature.Folder:
 		return false
-	case signature.IsAbsent(err):
+	case inspect.IsAbsent(err):
 		now.MTime = math.MaxInt64
 	case err != nil:
 		return false
@@ -98,7 +99,7 @@ func written(there sent.Stat, source string, began time.Time) bool {
 
 // lookAt looks at a path in whatever file system it lies.
 func lookAt(path string) (sent.Stat, error) {
-	root, err := signature.OpenRoot(filepath.Dir(path), signature.RootConfig{})
+	root, err := inspect.OpenRoot(filepath.Dir(path), inspect.RootConfig{})
 	if err != nil {
 		return sent.Stat{}, err
 	}

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 
 	"github.com/clsync/clsync/monitor"
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/transfer/handler"
 )
 
 // What --debug adds level by level; the first is slog.LevelDebug.

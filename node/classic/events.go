@@ -1,6 +1,6 @@
 package classic
 
-import "github.com/clsync/clsync/transfer/handler"
+import "github.com/clsync/clsync/node/classic/handler"
 
 // Handlers of the modes simple and shell go by the numbers of inotify's events, which say more than
 // two looks do: that a file came or went by a rename.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/clsync/clsync/transfer/handler"
+	"github.com/clsync/clsync/node/classic/handler"
 )
 
 // A handler that compares the number of the event gets those of inotify, one by one.

@@ -13,18 +13,19 @@ import (
 	"sync/atomic"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // A place is which folder stands at a path.
 type place struct{ dev, ino, mount uint64 }
 
-func placeOf(r *signature.Root) (place, error) {
+func placeOf(r *inspect.Root) (place, error) {
 	id, err := r.Identity()
 	return place{id.Dev, id.Ino, id.Mount}, err
 }
 
 func placeAt(dir string) (place, error) {
-	r, err := signature.OpenRoot(dir, signature.RootConfig{})
+	r, err := inspect.OpenRoot(dir, inspect.RootConfig{})
 	if err != nil {
 		return place{}, err
 	}
@@ -104,7 +105,7 @@ func newGuard(c *Config, log *slog.Logger) (*guard, error) {
 func (g *guard) open(whole, deleting bool) (io.Closer, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	r, err := signature.OpenRoot(g.source, signature.RootConfig{})
+	r, err := inspect.OpenRoot(g.source, inspect.RootConfig{})
 	if err != nil {
 		return nil, unopened(err)
 	}
@@ -242,7 +243,7 @@ func (g *guard) made() {
 func (g *guard) returned() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	r, err := signature.OpenRoot(g.source, signature.RootConfig{})
+	r, err := inspect.OpenRoot(g.source, inspect.RootConfig{})
 	if err != nil {
 		return false
 	}
@@ -261,7 +262,7 @@ func (g *guard) returned() bool {
 }
 
 // same tells whether r is the source.
-func (g *guard) same(r *signature.Root) bool {
+func (g *guard) same(r *inspect.Root) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now, err := placeOf(r)

@@ -3,7 +3,7 @@ package classic
 import (
 	"context"
 
-	"github.com/clsync/clsync/transfer/handler"
+	"github.com/clsync/clsync/node/classic/handler"
 )
 
 // runHook runs a hook with the label and waits for it. Its failure is told; it

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/node/classic/sent"
-	"github.com/clsync/clsync/transfer/handler"
 )
 
 // A job hands over one batch, in a goroutine of its own.

@@ -5,8 +5,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/transfer/handler"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // rsync links two names at the destination only if it is told of both. So a batch
@@ -50,7 +51,7 @@ func (l *looker) group(key inode) *group {
 }
 
 // completeGroups adds the other names of what was found to fs.
-func (l *looker) completeGroups(ctx context.Context, root *signature.Root, fs *[]found) error {
+func (l *looker) completeGroups(ctx context.Context, root *inspect.Root, fs *[]found) error {
 	if len(l.multi) == 0 {
 		return nil
 	}

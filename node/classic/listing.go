@@ -9,9 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/node/classic/rules"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/transfer/handler"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // hiddenBy tells the monitor what nobody needs to know of.
@@ -49,7 +50,7 @@ func (l *looker) all(ctx context.Context) looked {
 	if l.table == nil {
 		return out
 	}
-	root, err := signature.OpenRoot(l.watch, signature.RootConfig{})
+	root, err := inspect.OpenRoot(l.watch, inspect.RootConfig{})
 	if err != nil {
 		out.err = unopened(err)
 		return out
@@ -98,7 +99,7 @@ func (l *looker) all(ctx context.Context) looked {
 	return out
 }
 
-func (l *looker) list(root *signature.Root, p string, t thing, err error, out *looked, x *exclusion) error {
+func (l *looker) list(root *inspect.Root, p string, t thing, err error, out *looked, x *exclusion) error {
 	if err != nil {
 		l.log.Warn("cannot be looked at", "path", signature.Quote(p), "err", err)
 		return nil
@@ -128,7 +129,7 @@ func (l *looker) list(root *signature.Root, p string, t thing, err error, out *l
 // protect excludes what stands only at the destination and is left out by the rules, too: rsync
 // would delete it.
 func (l *looker) protect(ctx context.Context, x *exclusion) error {
-	to, err := signature.OpenRoot(l.copy, signature.RootConfig{})
+	to, err := inspect.OpenRoot(l.copy, inspect.RootConfig{})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // it is to be made
 	}
@@ -136,7 +137,7 @@ func (l *looker) protect(ctx context.Context, x *exclusion) error {
 		return fmt.Errorf("look at what the rules leave out at the destination: %w", err)
 	}
 	defer to.Close()
-	err = to.Walk(ctx, "", func(e signature.Entry) error {
+	err = to.Walk(ctx, "", func(e inspect.Entry) error {
 		p, t := string(e.Path), thing{mark: e.Stat}
 		if e.Err != nil { // rsync finds out
 			return nil

@@ -11,10 +11,11 @@ import (
 	"sync/atomic"
 
 	"github.com/clsync/clsync/monitor"
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/node/classic/rules"
 	"github.com/clsync/clsync/node/classic/sent"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/transfer/handler"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // A looker turns hints into changes. One goroutine owns it.
@@ -74,7 +75,7 @@ func newLooker(c *Config, r *rules.Rules, g *guard, log *slog.Logger) (*looker, 
 
 // hinted looks at what hints name. whole tells that a full pass is due instead.
 func (l *looker) hinted(ctx context.Context, hints []monitor.Hint) (fs []found, whole bool, err error) {
-	root, err := signature.OpenRoot(l.watch, signature.RootConfig{})
+	root, err := inspect.OpenRoot(l.watch, inspect.RootConfig{})
 	if err != nil {
 		return nil, false, unopened(err)
 	}
@@ -108,7 +109,7 @@ func (l *looker) hinted(ctx context.Context, hints []monitor.Hint) (fs []found, 
 }
 
 // flat looks at one path.
-func (l *looker) flat(ctx context.Context, root *signature.Root, p string, out *[]found) error {
+func (l *looker) flat(ctx context.Context, root *inspect.Root, p string, out *[]found) error {
 	there := false
 	err := l.walk(ctx, root, p, func(q string, t thing, err error) error {
 		there = true
@@ -124,7 +125,7 @@ func (l *looker) flat(ctx context.Context, root *signature.Root, p string, out *
 }
 
 // beneath looks at p and at everything beneath it, and at what was there.
-func (l *looker) beneath(ctx context.Context, root *signature.Root, p string, out *[]found) error {
+func (l *looker) beneath(ctx context.Context, root *inspect.Root, p string, out *[]found) error {
 	if l.deep && l.table == nil {
 		before := len(*out)
 		if err := l.flat(ctx, root, p, out); err != nil {
@@ -175,7 +176,7 @@ func (l *looker) beneath(ctx context.Context, root *signature.Root, p string, ou
 }
 
 // changed notes that t stands at p.
-func (l *looker) changed(root *signature.Root, p string, t thing, err error, everything bool, out *[]found) error {
+func (l *looker) changed(root *inspect.Root, p string, t thing, err error, everything bool, out *[]found) error {
 	if err != nil {
 		l.log.Warn("cannot be looked at", "path", signature.Quote(p), "err", err)
 		return nil
@@ -223,7 +224,7 @@ func (l *looker) isBig(m signature.Stat) bool {
 
 // signed tells whether p differs in the fields of --modification-signature since it
 // was handed over, and returns what it is like.
-func (l *looker) signed(root *signature.Root, p string) (*sent.Stat, bool) {
+func (l *looker) signed(root *inspect.Root, p string) (*sent.Stat, bool) {
 	if l.sent == nil {
 		return nil, true
 	}
@@ -285,7 +286,7 @@ func (l *looker) limited() {
 
 // walk calls fn for p and everything beneath it, into other file systems too if it
 // may. What cannot be read is told as an error, but for what vanishes meanwhile.
-func (l *looker) walk(ctx context.Context, root *signature.Root, p string, fn visit) error {
+func (l *looker) walk(ctx context.Context, root *inspect.Root, p string, fn visit) error {
 	if p == "" {
 		fi, err := os.Lstat(l.watch)
 		if err != nil {
@@ -302,8 +303,8 @@ func (l *looker) walk(ctx context.Context, root *signature.Root, p string, fn vi
 }
 
 // walkIn walks from p beneath root, which stands at the path at.
-func (l *looker) walkIn(ctx context.Context, root *signature.Root, at, p string, fn visit) error {
-	return root.Walk(ctx, signature.Path(p), func(e signature.Entry) error {
+func (l *looker) walkIn(ctx context.Context, root *inspect.Root, at, p string, fn visit) error {
+	return root.Walk(ctx, signature.Path(p), func(e inspect.Entry) error {
 		q := under(at, string(e.Path))
 		switch {
 		case l.own.has(q):
@@ -355,7 +356,7 @@ func (l *looker) mounted(ctx context.Context, p string, fn visit) error {
 	if err := fn(p, t, nil); err != nil || l.oneFS || !t.folder() {
 		return skip(err)
 	}
-	root, err := signature.OpenRoot(abs, signature.RootConfig{})
+	root, err := inspect.OpenRoot(abs, inspect.RootConfig{})
 	if err != nil {
 		return skip(fn(p, thing{}, err))
 	}

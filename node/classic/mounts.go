@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/clsync/clsync/monitor"
-	"github.com/clsync/clsync/transfer/handler"
+	"github.com/clsync/clsync/node/classic/handler"
 )
 
 // A mountings knows what is mounted beneath the watched folder, and what was. The

@@ -21,6 +21,7 @@ import (
 	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/trust"
 )
 
@@ -191,7 +192,7 @@ func tomlString(s string) string {
 // openAside makes the place for what an instance that may have a mirror image would
 // overwrite at the destination before the two have met.
 func openAside(destination string) (string, error) {
-	r, err := signature.OpenRoot(destination, signature.RootConfig{})
+	r, err := inspect.OpenRoot(destination, inspect.RootConfig{})
 	if err != nil {
 		return "", err
 	}

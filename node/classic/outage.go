@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/clsync/clsync/transfer/handler"
+	"github.com/clsync/clsync/node/classic/handler"
 )
 
 // An outage is a row of failures that the program outlives, as when the target reboots.

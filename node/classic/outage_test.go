@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/clsync/clsync/transfer/handler"
+	"github.com/clsync/clsync/node/classic/handler"
 )
 
 // TestOutage: an hour of failures is a few lines, and its end is told.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/clsync/clsync/transfer/handler"
+	"github.com/clsync/clsync/node/classic/handler"
 )
 
 // maxProcesses is how many handlers are remembered: events of one that has ended

@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/node/classic/rules"
 	"github.com/clsync/clsync/node/classic/sent"
-	"github.com/clsync/clsync/transfer/handler"
 )
 
 // An Environment is what a program needs of its process.

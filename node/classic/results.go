@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/node/classic/sent"
-	"github.com/clsync/clsync/transfer/handler"
 )
 
 // longestPause is how long what failed waits at most until it is tried again.

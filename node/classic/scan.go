@@ -10,6 +10,7 @@ import (
 	"github.com/clsync/clsync/node/classic/rules"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // What a program writes through a memory map or by asynchronous I/O makes no event before it
@@ -57,7 +58,7 @@ type youngFiles struct {
 
 // young lists the files whose content has changed since then, at a slow pace.
 func (l *looker) young(ctx context.Context, since time.Time) (map[string]signature.Stat, error) {
-	root, err := signature.OpenRoot(l.watch, signature.RootConfig{})
+	root, err := inspect.OpenRoot(l.watch, inspect.RootConfig{})
 	if err != nil {
 		return nil, unopened(err)
 	}

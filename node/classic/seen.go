@@ -5,9 +5,9 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/node/classic/rules"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/transfer/handler"
 )
 
 // A thing is what stood at a path when it was looked at.

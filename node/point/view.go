@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -48,7 +49,7 @@ type View struct {
 	Bytes  int64  // that Copy has to copy
 
 	entries map[signature.Path]*entry
-	changed []signature.Entry
+	changed []inspect.Entry
 	mounts  []signature.Path
 	names   int
 
@@ -77,9 +78,9 @@ func (v *View) Know(r signature.Record, s Sync) {
 }
 
 // Walk finds what differs in the frozen unit from what is known.
-func (v *View) Walk(ctx context.Context, root *signature.Root, ignored func(signature.Path, bool) bool) error {
+func (v *View) Walk(ctx context.Context, root *inspect.Root, ignored func(signature.Path, bool) bool) error {
 	v.changed, v.mounts, v.Bytes = nil, nil, 0
-	err := root.Walk(ctx, v.Folder, func(e signature.Entry) error {
+	err := root.Walk(ctx, v.Folder, func(e inspect.Entry) error {
 		folder := e.Type == signature.Folder
 		switch known := v.entries[e.Path]; {
 		case signature.IsMount(e.Err):
@@ -104,7 +105,7 @@ func (v *View) Walk(ctx context.Context, root *signature.Root, ignored func(sign
 }
 
 // Copy reads what Walk has found, and clones or copies the files among it.
-func (v *View) Copy(ctx context.Context, root *signature.Root, d *disk.Tree) error {
+func (v *View) Copy(ctx context.Context, root *inspect.Root, d *disk.Tree) error {
 	linked := map[[2]uint64]*entry{}
 	for _, e := range v.changed {
 		inode := [2]uint64{e.Stat.Dev, e.Stat.Ino}
@@ -124,7 +125,7 @@ func (v *View) Copy(ctx context.Context, root *signature.Root, d *disk.Tree) err
 		} else {
 			l = root.Inspect(ctx, e.Path, signature.Signature{}, signature.Stat{})
 		}
-		if errors.Is(l.Err, signature.ErrChanging) || l.Err == nil && !l.Stat.Same(e.Stat) {
+		if errors.Is(l.Err, inspect.ErrChanging) || l.Err == nil && !l.Stat.Same(e.Stat) {
 			return fmt.Errorf("%s is changed while the unit stands frozen: have the hook freeze stop what writes it, or leave it out by ignore", e.Path.Quote())
 		}
 		if l.Err != nil {

@@ -17,15 +17,6 @@ import (
 // anything is. That holds for what no look could find yet when all else was looked through
 // until one does.
 
-// Mismatch says that an index and its disk are, until the disk was looked through.
-type Mismatch struct {
-	Is bool
-	// Old, if the disk is the earlier one: what was changed up to then, in nanoseconds since
-	// 1970, is of the state that was put back. Else 0. Where it alone is set, the index counts
-	// again, and something of that state may stand there yet of which it does not tell.
-	Old int64
-}
-
 // PutBack is how a disk that was put back to an earlier state stands with its index. That
 // state is no older than since, and the tree was last known to fit the index at when, both in
 // nanoseconds since 1970. What others made was dated by their clocks, which may be ahead:
@@ -36,7 +27,7 @@ type Mismatch struct {
 // then, the mark is taken for one that has not settled.
 //
 // WINDOW: a clock that was put back after since hides such a change.
-func PutBack(ix Index, since, when, now int64) Mismatch {
+func PutBack(ix Index, since, when, now int64) signature.Mismatch {
 	var between []signature.Path
 	ix.Ascend("", func(r signature.Record) bool {
 		for _, v := range r.Versions {
@@ -52,24 +43,24 @@ func PutBack(ix Index, since, when, now int64) Mismatch {
 		r.Stat.Inspected = 0
 		ix.Put(r)
 	}
-	return Mismatch{Is: true, Old: when}
+	return signature.Mismatch{Is: true, Old: when}
 }
 
 // A drift is that, and how far the disk was gone through: folders by a scan, and single
 // paths by looks and applies.
 type drift struct {
-	Mismatch
+	signature.Mismatch
 	folders, paths map[signature.Path]bool
 	late           map[signature.Path]bool // the last look there has failed, or none has answered
 	resumed        bool                    // an earlier life has looked all else through
 }
 
-func newDrift(a Mismatch) drift {
+func newDrift(a signature.Mismatch) drift {
 	return drift{a, map[signature.Path]bool{}, map[signature.Path]bool{}, map[signature.Path]bool{}, !a.Is}
 }
 
 // Mismatch is what a later life must go on with.
-func (c *Core) Mismatch() Mismatch { return c.drift.Mismatch }
+func (c *Core) Mismatch() signature.Mismatch { return c.drift.Mismatch }
 
 // doubts tells whether what the index says of the disk at p is not proven yet.
 func (d *drift) doubts(p signature.Path) bool {
@@ -188,7 +179,7 @@ func changedAfter(l signature.Inspection, old int64) bool {
 // came with a disk that was put back, and no look could find yet, is as old as before.
 func (c *Core) driftEnds(now time.Time, fx *Effects, wake *wakeup) {
 	d, left := &c.drift, c.unseen.left
-	if d.Mismatch == (Mismatch{}) || c.looksThrough(now, wake) {
+	if d.Mismatch == (signature.Mismatch{}) || c.looksThrough(now, wake) {
 		return
 	}
 	for p := range left {

@@ -91,7 +91,7 @@ func TestTreePutBack_I5(t *testing.T) {
 	b.put("ahead, copied back", ahead, 25, 1)
 	b.now = epoch.Add(time.Hour)
 	b.put("edit", later, 23, 1)
-	b.adrift = Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
+	b.adrift = signature.Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
 	b.restart()
 	b.scanned()
 	b.made(1, "of what was made after the disk was put back")
@@ -127,7 +127,7 @@ func TestTreePutBackAndFoundLate_I5(t *testing.T) {
 		b := newBench(t)
 		old := file("deleted since", 0o644)
 		b.disk["gone"] = signature.Inspection{Err: errors.New("input/output error")}
-		b.adrift = Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
+		b.adrift = signature.Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
 		b.restart()
 		b.scanned()
 		if b.adrift = b.Mismatch(); b.adrift.Is || b.adrift.Old == 0 {
@@ -144,7 +144,7 @@ func TestTreePutBackAndFoundLate_I5(t *testing.T) {
 		if gone := b.carriesOut()["gone"]; gone.Target.Type != signature.Absent || gone.Keep == nil || gone.Keep.Sig.Hash != old.Hash {
 			t.Errorf("another life: %v: what was deleted long ago: %+v", again, gone)
 		}
-		if r := b.get("copied"); len(r.Versions) != 1 || b.Mismatch() != (Mismatch{}) {
+		if r := b.get("copied"); len(r.Versions) != 1 || b.Mismatch() != (signature.Mismatch{}) {
 			t.Errorf("another life: %v: what was copied there is %+v; the index is %+v", again, r, b.Mismatch())
 		}
 	}
@@ -201,7 +201,7 @@ func TestOldFolderWithSomethingNewer_I1(t *testing.T) {
 		b := newBench(t)
 		b.put("d", folder, 5, 1)
 		b.put("d/e", folder, 6, 1)
-		b.adrift, b.unseen = Mismatch{Is: true, Old: epoch.UnixNano() - 1}, true
+		b.adrift, b.unseen = signature.Mismatch{Is: true, Old: epoch.UnixNano() - 1}, true
 		b.restart()
 		if before {
 			b.step(Hinted{Paths: []signature.Path{"d", "d/e"}})
@@ -228,7 +228,7 @@ func TestOldFolderBesideAFile_I1(t *testing.T) {
 	b := newBench(t)
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}}
 	b.put("d", folder, 5, 1)
-	b.adrift, b.unseen = Mismatch{Is: true, Old: epoch.UnixNano() - 1}, true
+	b.adrift, b.unseen = signature.Mismatch{Is: true, Old: epoch.UnixNano() - 1}, true
 	b.restart()
 	b.step(Hinted{Paths: []signature.Path{"d"}})
 	b.cut(1, map[signature.Path]signature.Version{"d": othersVersion(1, file("d", 0o644))})
@@ -258,7 +258,7 @@ func TestIndexPutBack_I11(t *testing.T) {
 			sig.MTime = mtime
 			b.put(p, sig, 30+uint64(len(p)), 1)
 		}
-		b.adrift = Mismatch{Is: true}
+		b.adrift = signature.Mismatch{Is: true}
 		b.restart()
 		if hinted {
 			b.step(Hinted{Paths: []signature.Path{"p", "d", "q"}})

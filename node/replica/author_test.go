@@ -13,7 +13,7 @@ import (
 
 // leasedBench is a bench of which a tree's folders at the top are units with leases.
 func leasedBench(t *testing.T) *bench {
-	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]JournalEntry{}}
+	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]signature.JournalEntry{}}
 	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Leased: true, Unit: containers}, b.ix, Start{Known: signature.VersionVector{}})
 	b.step(PeerUp{ID: other.Node, Known: signature.VersionVector{}, Applied: signature.VersionVector{}})
 	return b

@@ -17,19 +17,19 @@ type bench struct {
 	ix      *index.Memory
 	now     time.Time
 	disk    map[signature.Path]signature.Inspection
-	ledger  map[signature.Path]JournalEntry // as the shell has it
-	apply   []ApplyTask                     // asked for last
+	ledger  map[signature.Path]signature.JournalEntry // as the shell has it
+	apply   []ApplyTask                               // asked for last
 	asked   []StoreTask
 	fetch   *FetchTask              // asked for last
 	told    signature.VersionVector // landed, as peers were told last
 	scans   []signature.Path
-	adrift  Mismatch // of the next life
-	unseen  bool     // its index tells nothing of its disk
-	changed Span     // what looks find
+	adrift  signature.Mismatch // of the next life
+	unseen  bool               // its index tells nothing of its disk
+	changed Span               // what looks find
 }
 
 func newBench(t *testing.T) *bench {
-	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]JournalEntry{}}
+	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]signature.JournalEntry{}}
 	b.restart()
 	return b
 }

@@ -29,7 +29,7 @@ func benchVersion(seq int, kind signature.Type) signature.Version {
 
 // benchTree fills an index with n files in folders, all held, and returns the cut
 // that deletes all of them and creates as many others.
-func benchTree(store *index.Store, n int) (cut Changeset) {
+func benchTree(store *index.Store, n int) (cut signature.Changeset) {
 	seq := 0
 	list := func(p signature.Path, kind signature.Type) {
 		seq++

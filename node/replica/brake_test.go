@@ -70,7 +70,7 @@ func (f *follower) wait(d time.Duration) {
 
 // cut sends one cut with all these paths: there with that target, or gone for "".
 func (f *follower) cut(change func(put func(p, target string))) {
-	var cut Changeset
+	var cut signature.Changeset
 	change(func(p, target string) {
 		f.seq++
 		v := signature.Version{Dot: signature.Dot{Actor: f.peer, Seq: f.seq}, Stamp: int64(f.seq)}

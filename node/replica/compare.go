@@ -222,7 +222,7 @@ func (c *Core) askFacts() {
 }
 
 // wholeListings adds to a cut the leaves that it must list whole.
-func (c *Core) wholeListings(cut *Changeset, whole *signature.LeafSet) {
+func (c *Core) wholeListings(cut *signature.Changeset, whole *signature.LeafSet) {
 	cut.Whole = whole
 	there := make(map[signature.Path]bool, len(cut.Paths))
 	for _, l := range cut.Paths {
@@ -241,7 +241,7 @@ func (c *Core) wholeListings(cut *Changeset, whole *signature.LeafSet) {
 // mergeWhole merges the leaves that a cut lists whole: what it does not name, its
 // sender does not list. What neither side can have superseded without the other's
 // knowing is not merged but disputed: a clone, a rollback or a bug.
-func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cut Changeset, floor signature.VersionVector, units *takeover, fx *Effects) {
+func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cut signature.Changeset, floor signature.VersionVector, units *takeover, fx *Effects) {
 	theirs := map[signature.Path]signature.PathVersions{}
 	for _, l := range cut.Paths {
 		if cut.Whole.Has(signature.LeafOf(l.Path)) && units.of(l.Path) == merge {
@@ -274,7 +274,7 @@ func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cut Changeset, f
 // disputed looks for a version that one side lists, and the other knows and does not
 // list, though it knows of the path nothing that the first does not know: neither a
 // version that it lists nor a tombstone that it has dropped.
-func (c *Core) disputed(l signature.PathVersions, cut Changeset, floor signature.VersionVector) (signature.Version, bool) {
+func (c *Core) disputed(l signature.PathVersions, cut signature.Changeset, floor signature.VersionVector) (signature.Version, bool) {
 	r := c.get(l.Path)
 	if withoutDisputes {
 		return signature.Version{}, false

@@ -16,7 +16,7 @@ type duo struct {
 	core  [2]*Core
 	ix    [2]*index.Memory
 	node  [2]signature.NodeID
-	cuts  []Changeset
+	cuts  []signature.Changeset
 	alarm []Notice
 	queue []func()
 }
@@ -225,7 +225,7 @@ func TestFloorGrowsDuringComparison_I1(t *testing.T) {
 		b, third := duoB.Node, signature.Actor{Node: signature.NodeID{3}, Incarnation: 1}
 		now := epoch
 		var sums, cuts int
-		step := func(ev Event) (last Changeset) {
+		step := func(ev Event) (last signature.Changeset) {
 			now = now.Add(10 * time.Millisecond)
 			fx := c.Step(now, ev)
 			sums += len(fx.Sums)
@@ -242,7 +242,7 @@ func TestFloorGrowsDuringComparison_I1(t *testing.T) {
 		theirs := &signature.Sums{}
 		theirs[signature.LeafOf("p")] = signature.Sum{1}
 		step(Sums{From: b, Sums: theirs})
-		step(ChangesetIn{From: third.Node, Changeset: Changeset{Known: signature.VersionVector{third: 5}, Pruned: signature.VersionVector{third: 5}}})
+		step(ChangesetIn{From: third.Node, Changeset: signature.Changeset{Known: signature.VersionVector{third: 5}, Pruned: signature.VersionVector{third: 5}}})
 		if sums != 1 {
 			t.Errorf("taken %v: %d comparisons of a peer that the floor has outgrown", taken, sums)
 		}
@@ -269,7 +269,7 @@ func TestFloorGrowsDuringWholeCut_I1(t *testing.T) {
 	if fx := c.Step(epoch, Sums{From: duoB.Node, Sums: theirs}); len(fx.Changesets) != 1 || fx.Changesets[0].Changeset.Whole == nil {
 		t.Fatalf("cuts %+v", fx.Changesets)
 	}
-	c.Step(epoch, ChangesetIn{From: third.Node, Changeset: Changeset{Known: signature.VersionVector{third: 5}, Pruned: signature.VersionVector{third: 5}}})
+	c.Step(epoch, ChangesetIn{From: third.Node, Changeset: signature.Changeset{Known: signature.VersionVector{third: 5}, Pruned: signature.VersionVector{third: 5}}})
 	fx := c.Step(epoch, Acked{ID: duoB.Node})
 	if len(fx.Sums) != 1 {
 		t.Fatalf("%d comparisons after the cut was not taken in", len(fx.Sums))

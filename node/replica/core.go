@@ -50,16 +50,16 @@ type Start struct {
 	Members   map[signature.NodeID]signature.VersionVector // as Core.Members were, without those that left
 	Others    []signature.NodeID                           // all that this node has ever met; each may have the tree
 	Removed   []signature.NodeID                           // that an operator has taken out
-	Journal   []JournalEntry
+	Journal   []signature.JournalEntry
 	Unscanned bool                    // the index knows nothing of the disk: it is scanned before anything is fetched or applied
-	Mismatch  Mismatch                // what it says of the disk need not hold; likewise
+	Mismatch  signature.Mismatch      // what it says of the disk need not hold; likewise
 	Join      []signature.NodeID      // whom a node without memory must learn from before it may author
 	Batch     uint64                  // the latest that an earlier Core has asked for
 	Disowned  signature.VersionVector // earlier actors of this node whose dots beyond may have been used twice
 	Brake     BrakeState
-	Units     []UnitRecord  // as Core.Units were
-	Points    []PointRecord // as Core.Points were
-	History   History       // nil: none
+	Units     []signature.UnitRecord // as Core.Units were
+	Points    []PointRecord          // as Core.Points were
+	History   History                // nil: none
 }
 
 // Counters count since the Core was made.
@@ -93,13 +93,13 @@ type Core struct {
 	floor     signature.VersionVector // of dropped tombstones
 	members   map[signature.NodeID]signature.VersionVector
 	reap      reaping
-	join      map[signature.NodeID]bool       // to be learned from before anything is authored
-	unborn    map[signature.Path]likeness     // no version could be made of what stands there
-	unseen    unseen                          // nothing is fetched or applied before the disk was looked through
-	drift     drift                           // nor is the index believed
-	ledger    map[signature.Path]JournalEntry // what our hand may have done, and no look has told yet
-	shaken    map[signature.Path]bool         // folders in which a crash cut it short
-	displaced map[signature.Path]*displaced   // of ledger: whether the conflict store has what was there
+	join      map[signature.NodeID]bool                 // to be learned from before anything is authored
+	unborn    map[signature.Path]likeness               // no version could be made of what stands there
+	unseen    unseen                                    // nothing is fetched or applied before the disk was looked through
+	drift     drift                                     // nor is the index believed
+	ledger    map[signature.Path]signature.JournalEntry // what our hand may have done, and no look has told yet
+	shaken    map[signature.Path]bool                   // folders in which a crash cut it short
+	displaced map[signature.Path]*displaced             // of ledger: whether the conflict store has what was there
 
 	told map[signature.Path]int64 // when an event told of a path that was not looked at since
 
@@ -126,8 +126,8 @@ type Core struct {
 	pending   pendings // what is shown first is not held
 	retry     map[signature.Path]retryState
 	applying  map[signature.Path]bool
-	amending  map[inode]bool                  // whose facts the apply under way sets in place
-	beside    map[signature.Path]JournalEntry // what the apply under way changes besides its targets
+	amending  map[inode]bool                            // whose facts the apply under way sets in place
+	beside    map[signature.Path]signature.JournalEntry // what the apply under way changes besides its targets
 	staged    map[signature.Path]stagedContent
 	batchUse  map[uint64]int               // staged contents of a batch still needed
 	fetching  map[signature.Path]time.Time // since when
@@ -218,7 +218,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 	}
 	c := &Core{
 		cfg: cfg, ix: ix, seq: s.Seq, knowledge: s.Known.Clone(), nextBatch: s.Batch,
-		ledger:    map[signature.Path]JournalEntry{},
+		ledger:    map[signature.Path]signature.JournalEntry{},
 		shaken:    map[signature.Path]bool{},
 		displaced: map[signature.Path]*displaced{},
 		told:      map[signature.Path]int64{},
@@ -237,7 +237,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 		retry:     map[signature.Path]retryState{},
 		applying:  map[signature.Path]bool{},
 		amending:  map[inode]bool{},
-		beside:    map[signature.Path]JournalEntry{},
+		beside:    map[signature.Path]signature.JournalEntry{},
 		staged:    map[signature.Path]stagedContent{},
 		batchUse:  map[uint64]int{},
 		fetching:  map[signature.Path]time.Time{},
@@ -265,8 +265,8 @@ func New(cfg Config, ix Index, s Start) *Core {
 		unborn:    map[signature.Path]likeness{},
 
 		authorities: map[string]Authority{}, doubts: map[string]bool{}, terms: map[string]term{},
-		unseen: unseen{is: s.Unscanned || s.Mismatch != (Mismatch{})}, drift: newDrift(s.Mismatch),
-		points: points{units: map[string]*pointUnit{}, deferred: map[signature.NodeID]Changeset{}, rereads: map[signature.Path]bool{}},
+		unseen: unseen{is: s.Unscanned || s.Mismatch != (signature.Mismatch{})}, drift: newDrift(s.Mismatch),
+		points: points{units: map[string]*pointUnit{}, deferred: map[signature.NodeID]signature.Changeset{}, rereads: map[signature.Path]bool{}},
 		units:  map[string]*splitUnit{},
 		lost:   map[signature.NodeID]bool{},
 		parted: map[signature.NodeID]signature.VersionVector{},

@@ -14,7 +14,7 @@ import (
 // Two nodes that have each changed many units while a third was lost go on taking in what
 // the other has: marks beyond the bound are left out, and make room for a split.
 func TestManyMarkedUnits_I1_I9(t *testing.T) {
-	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]JournalEntry{}}
+	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]signature.JournalEntry{}}
 	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, b.ix, Start{Known: signature.VersionVector{}})
 	b.step(Unreachable{IDs: []signature.NodeID{third.Node}})
 	const each = maxUnits/2 + 100
@@ -28,7 +28,7 @@ func TestManyMarkedUnits_I1_I9(t *testing.T) {
 	b.wait(time.Second)
 	b.made(each, "to begin with")
 	b.step(PeerUp{ID: other.Node})
-	ev := ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: each}}}
+	ev := ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: each}}}
 	for i := range each {
 		p := signature.Path(fmt.Sprintf("b%04d", i))
 		seq := uint64(i + 1)
@@ -69,7 +69,7 @@ func TestManyMarkedUnits_I1_I9(t *testing.T) {
 		t.Errorf("held %q, %d units", b.SplitBlocks("e"), len(b.Units()))
 	}
 	// As many splits as are remembered, and one more, are refused whole.
-	rogue := ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: each + 2}, Since: signature.VersionVector{other: each + 1}}}
+	rogue := ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: each + 2}, Since: signature.VersionVector{other: each + 1}}}
 	for i := range maxUnits {
 		u := late.Changeset.Units[0]
 		u.Name = fmt.Sprintf("r%d", i)

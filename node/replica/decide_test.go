@@ -26,7 +26,7 @@ func reported(by signature.Actor, parties ...signature.Actor) ChangesetIn {
 		s.Parties = append(s.Parties, signature.Party{Actor: a})
 		k[a] = max(k[a], 2)
 	}
-	return ChangesetIn{From: by.Node, Changeset: Changeset{Known: k, Units: []signature.UnitState{{Name: "c", Split: s}}}}
+	return ChangesetIn{From: by.Node, Changeset: signature.Changeset{Known: k, Units: []signature.UnitState{{Name: "c", Split: s}}}}
 }
 
 // Each node that finds a split says so, some of them late. It is the same one: nobody is
@@ -77,7 +77,7 @@ func TestSplitWaitsForWhatPeersBring_I8(t *testing.T) {
 	if n := b.asksToDecide(5 * time.Second); n != 0 {
 		t.Errorf("asked %d times before all is known", n)
 	}
-	if n := b.asksToDecide(time.Second, ChangesetIn{From: third.Node, Changeset: Changeset{Known: signature.VersionVector{third: 4}}}); n != 1 {
+	if n := b.asksToDecide(time.Second, ChangesetIn{From: third.Node, Changeset: signature.Changeset{Known: signature.VersionVector{third: 4}}}); n != 1 {
 		t.Errorf("asked %d times then", n)
 	}
 	// One that never tells is not waited for.

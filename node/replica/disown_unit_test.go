@@ -27,7 +27,7 @@ func (b *bench) disowned(known signature.VersionVector) {
 }
 
 // nextCut is what the other node is told next.
-func (b *bench) nextCut() Changeset {
+func (b *bench) nextCut() signature.Changeset {
 	b.t.Helper()
 	for range 30 {
 		b.now = b.now.Add(100 * time.Millisecond)
@@ -36,7 +36,7 @@ func (b *bench) nextCut() Changeset {
 		}
 	}
 	b.t.Fatal("nothing is told")
-	return Changeset{}
+	return signature.Changeset{}
 }
 
 // A node that disowns its changes says their marks by its new name: peers take that in,
@@ -45,7 +45,7 @@ func TestDisownedMarksAreMadeAnew_I9(t *testing.T) {
 	b := apart(t)
 	b.disowned(signature.VersionVector{})
 	cut := b.nextCut()
-	p := &bench{t: t, ix: index.NewMemory(), now: b.now, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]JournalEntry{}}
+	p := &bench{t: t, ix: index.NewMemory(), now: b.now, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]signature.JournalEntry{}}
 	p.Core = New(Config{Self: other, Unit: firstName}, p.ix, Start{Known: signature.VersionVector{}})
 	p.step(Unreachable{IDs: []signature.NodeID{{1}}})
 	p.put("c", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}, 1, 1)

@@ -75,7 +75,7 @@ type (
 	// ChangesetIn: a whole cut arrived.
 	ChangesetIn struct {
 		From      signature.NodeID
-		Changeset Changeset
+		Changeset signature.Changeset
 	}
 	// Acked: the peer has taken in our cut, or it could not be sent.
 	Acked struct {
@@ -145,21 +145,6 @@ func (Tick) event()        {}
 type Entry struct {
 	Path signature.Path
 	Stat signature.Stat
-}
-
-// A Changeset is one snapshot of a node's listing and knowledge: what the other side
-// lacks of it. It is taken in whole or not at all.
-type Changeset struct {
-	Paths []signature.PathVersions
-	Known signature.VersionVector
-	// Whole are the leaves of which Listings has all paths; nil: none.
-	Whole  *signature.LeafSet
-	Pruned signature.VersionVector
-	// Since is what the cut was made from: Listings has every path of which a version
-	// beyond it is listed.
-	Since signature.VersionVector
-	Units []signature.UnitState // by name, what the receiver may lack
-	Runs  []signature.Run       // that the receiver may lack
 }
 
 // A InspectTask asks for a look, given what was seen last.
@@ -322,19 +307,10 @@ func (t StoreTask) Asks() bool {
 	return t.Version.Sig.Type == signature.File && t.Staged == Staged{} && !t.Live
 }
 
-// A JournalEntry is written before an apply makes it true.
-type JournalEntry struct {
-	Path         signature.Path
-	Version      signature.Version
-	Form         signature.Form
-	Target       signature.Signature
-	KeepsNothing bool // the apply displaces nothing that is to be kept, whatever comes to be listed later
-}
-
 // A ChangesetOut is a cut for one peer. The owner answers with Acked.
 type ChangesetOut struct {
 	To        signature.NodeID
-	Changeset Changeset
+	Changeset signature.Changeset
 }
 
 // A NoticeKind is what a Notice is about.
@@ -367,7 +343,7 @@ type Notice struct {
 // if Save is set, the index, Ledger, Cleared, Core.Seq and Core.Knowledge are
 // durable before anything below it begins.
 type Effects struct {
-	Journal []JournalEntry
+	Journal []signature.JournalEntry
 	Cleared []signature.Path // entries of the ledger that are done with; none of Ledger's
 	Save    bool
 

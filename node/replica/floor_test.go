@@ -98,7 +98,7 @@ func TestMemberKnownByHearsay_I5(t *testing.T) {
 	all := signature.VersionVector{duoA: 3, far: 1}
 	y.says(yardB, all, all)
 	y.says(yardC, all, all)
-	y.step(ChangesetIn{From: yardB, Changeset: Changeset{Known: all.Clone(), Since: all.Clone()}})
+	y.step(ChangesetIn{From: yardB, Changeset: signature.Changeset{Known: all.Clone(), Since: all.Clone()}})
 	y.want(true, "p")
 	y.says(far.Node, all, all)
 	y.want(false, "p")
@@ -106,7 +106,7 @@ func TestMemberKnownByHearsay_I5(t *testing.T) {
 	y = newYard(t, map[signature.Path]uint64{"p": 3})
 	y.says(yardB, all, all)
 	y.says(yardC, all, all)
-	y.step(ChangesetIn{From: yardB, Changeset: Changeset{Known: all.Clone(), Since: all.Clone()}})
+	y.step(ChangesetIn{From: yardB, Changeset: signature.Changeset{Known: all.Clone(), Since: all.Clone()}})
 	y.want(true, "p")
 	y.step(NodeRemoved{ID: far.Node})
 	y.want(false, "p")
@@ -154,7 +154,7 @@ func TestLandedCountsOnceWeKnowAsMuch_I5(t *testing.T) {
 	y.says(yardB, more, all)
 	y.want(true, "d")
 	child := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 1}, Sig: signature.Signature{Type: signature.File, Size: 1, Hash: hashOf("x")}}
-	y.step(ChangesetIn{From: yardB, Changeset: Changeset{Known: more, Paths: []signature.PathVersions{{Path: "d/x", Versions: []signature.Version{child}}}}})
+	y.step(ChangesetIn{From: yardB, Changeset: signature.Changeset{Known: more, Paths: []signature.PathVersions{{Path: "d/x", Versions: []signature.Version{child}}}}})
 	y.want(true, "d")
 }
 
@@ -176,7 +176,7 @@ func TestLandedIsTakenBack_I5(t *testing.T) {
 	more := signature.VersionVector{duoA: 3, duoB: 1}
 	y.says(yardB, all, all)
 	y.says(yardC, more, more)
-	y.step(ChangesetIn{From: yardC, Changeset: Changeset{Known: more, Pruned: signature.VersionVector{duoB: 1}, Since: all}})
+	y.step(ChangesetIn{From: yardC, Changeset: signature.Changeset{Known: more, Pruned: signature.VersionVector{duoB: 1}, Since: all}})
 	y.want(true, "d")
 	y.says(yardB, more, more)
 	y.want(false, "d")
@@ -248,7 +248,7 @@ func TestUnlistedIsRemoved_I5_I2(t *testing.T) {
 	c := New(Config{Self: duoA}, ix, Start{Known: signature.VersionVector{duoB: 1}})
 	whole := &signature.LeafSet{}
 	whole.Put(signature.LeafOf("p"))
-	fx := c.Step(epoch, ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: signature.VersionVector{duoB: 9}, Pruned: signature.VersionVector{duoB: 5}, Whole: whole}})
+	fx := c.Step(epoch, ChangesetIn{From: duoB.Node, Changeset: signature.Changeset{Known: signature.VersionVector{duoB: 9}, Pruned: signature.VersionVector{duoB: 5}, Whole: whole}})
 	if len(fx.Apply) != 1 || fx.Apply[0].Target.Type != signature.Absent || fx.Apply[0].Expect != v.Sig {
 		t.Fatalf("applies %+v", fx.Apply)
 	}
@@ -286,7 +286,7 @@ func TestBrakeHoldsWhatIsUnlisted_I6(t *testing.T) {
 			whole.Put(signature.LeafOf(p))
 		}
 		f.seq += 200
-		f.step(ChangesetIn{From: f.peer.Node, Changeset: Changeset{Known: signature.VersionVector{f.peer: f.seq}, Pruned: signature.VersionVector{f.peer: f.seq}, Whole: whole}})
+		f.step(ChangesetIn{From: f.peer.Node, Changeset: signature.Changeset{Known: signature.VersionVector{f.peer: f.seq}, Pruned: signature.VersionVector{f.peer: f.seq}, Whole: whole}})
 		f.wait(10 * time.Second)
 		f.want(100, 100)
 		if undone {
@@ -350,7 +350,7 @@ func TestFloorAndMembersStayWithinKnowledge_I12(t *testing.T) {
 		t.Errorf("%d actors are kept of a member", len(k))
 	}
 	more := signature.VersionVector{duoA: 3, duoB: 5}
-	fx := y.c.Step(y.now, ChangesetIn{From: rogue, Changeset: Changeset{Known: more, Pruned: others(1)}})
+	fx := y.c.Step(y.now, ChangesetIn{From: rogue, Changeset: signature.Changeset{Known: more, Pruned: others(1)}})
 	if len(y.c.Pruned()) != 0 || len(fx.Acks) != 0 || len(fx.Notices) != 1 || fx.Notices[0].Kind != NoticeAlarm || y.c.Known()[duoB] != 0 {
 		t.Errorf("floor of %d actors, acks %v, notices %v", len(y.c.Pruned()), fx.Acks, fx.Notices)
 	}
@@ -362,7 +362,7 @@ func TestClaimsLeaveWithTheirNode_I5(t *testing.T) {
 	more := signature.VersionVector{duoA: 3, duoB: 1}
 	y.says(yardB, more, nil)
 	y.step(NodeRemoved{ID: yardB})
-	y.step(ChangesetIn{From: yardC, Changeset: Changeset{Known: more}})
+	y.step(ChangesetIn{From: yardC, Changeset: signature.Changeset{Known: more}})
 	if _, is := y.c.Members()[yardB]; is {
 		t.Error("a node that was removed is a member again")
 	}
@@ -381,7 +381,7 @@ func TestAStaleThirdNodeBetweenComparisonAndCut_I5(t *testing.T) {
 		d.core[0].floor = signature.VersionVector{duoA: 3} // "stale", of change 1, was deleted by change 3
 		third := func() {
 			k := signature.VersionVector{duoA: 1}
-			fx := d.core[1].Step(d.now, ChangesetIn{From: yardC, Changeset: Changeset{Known: k, Paths: []signature.PathVersions{{Path: "stale", Versions: []signature.Version{duoVersion(dot(1), "stale")}}}}})
+			fx := d.core[1].Step(d.now, ChangesetIn{From: yardC, Changeset: signature.Changeset{Known: k, Paths: []signature.PathVersions{{Path: "stale", Versions: []signature.Version{duoVersion(dot(1), "stale")}}}}})
 			if len(fx.Acks) != 1 || d.lists(1, "stale") == "" {
 				t.Fatalf("the third node's cut is not taken in: %+v", fx.Notices)
 			}
@@ -439,11 +439,11 @@ func TestWhatNoFloorExplainsIsNotDropped_I2(t *testing.T) {
 	v := duoVersion(signature.Dot{Actor: duoB, Seq: 2}, "alive")
 	ix.Put(signature.Record{Path: "p", Versions: []signature.Version{v}})
 	c := New(Config{Self: duoA}, ix, Start{Known: signature.VersionVector{duoB: 2}})
-	c.Step(epoch, ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: signature.VersionVector{duoB: 5}, Pruned: signature.VersionVector{duoB: 1}}})
+	c.Step(epoch, ChangesetIn{From: duoB.Node, Changeset: signature.Changeset{Known: signature.VersionVector{duoB: 5}, Pruned: signature.VersionVector{duoB: 1}}})
 	if r, _ := ix.Get("p"); len(r.Versions) != 1 {
 		t.Errorf("p lists %+v", r.Versions)
 	}
-	fx := c.Step(epoch, ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: signature.VersionVector{duoB: 6}, Pruned: signature.VersionVector{duoB: 6}, Since: signature.VersionVector{duoB: 2}}})
+	fx := c.Step(epoch, ChangesetIn{From: duoB.Node, Changeset: signature.Changeset{Known: signature.VersionVector{duoB: 6}, Pruned: signature.VersionVector{duoB: 6}, Since: signature.VersionVector{duoB: 2}}})
 	if r, _ := ix.Get("p"); len(r.Versions) != 1 || len(fx.Notices) != 0 {
 		t.Errorf("p, which its sender knew us to know, lists %+v; %+v", r.Versions, fx.Notices)
 	}

@@ -55,9 +55,9 @@ func (f *idleCopy) wait(d time.Duration) {
 	f.do(Tick{})
 }
 
-func (f *idleCopy) cut() Changeset {
+func (f *idleCopy) cut() signature.Changeset {
 	f.seq++
-	return Changeset{Known: signature.VersionVector{benchPeer: uint64(f.seq)}}
+	return signature.Changeset{Known: signature.VersionVector{benchPeer: uint64(f.seq)}}
 }
 
 func (f *idleCopy) change(p signature.Path) {

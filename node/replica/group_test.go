@@ -92,7 +92,7 @@ func TestChangeReplacesLesserOnesOfItsContent(t *testing.T) {
 	lesser, greater := othersVersion(1, symlink("x")), othersVersion(2, symlink("x"))
 	lesser.Sig.FormerFolder = signature.FormerFolder{Set: true, Metadata: signature.Metadata{Mode: 0o711}}
 	b.put("d", symlink("x"), 7, 1)
-	b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 2},
+	b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 2},
 		Paths: []signature.PathVersions{{Path: "d", Versions: []signature.Version{greater, lesser}}}}})
 	b.did(Done)
 	if r := b.get("d"); r.Applied.Version != greater {
@@ -139,7 +139,7 @@ func TestNewNameKeepsWhatTheDiskDoesNot(t *testing.T) {
 	b.step(Hinted{Paths: []signature.Path{"d"}})
 	gone := othersVersion(2, signature.Signature{Type: signature.Absent})
 	gone.Stamp = b.now.Add(time.Hour).UnixNano()
-	b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 2, b.cfg.Self: b.Seq()}, Paths: []signature.PathVersions{{Path: "d", Versions: []signature.Version{gone}}}}})
+	b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 2, b.cfg.Self: b.Seq()}, Paths: []signature.PathVersions{{Path: "d", Versions: []signature.Version{gone}}}}})
 	b.put("d", shown, 7, 4)
 	b.did(Done)
 	b.wait(time.Second)

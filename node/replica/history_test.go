@@ -27,7 +27,7 @@ func TestDecisionsAreRemembered_I8(t *testing.T) {
 		later.Decisions = append(later.Decisions, d)
 		later.Verdict = signature.Verdict{Round: d.Round, Dot: d.Dot, Winner: d.Winner}
 	}
-	b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{third: signature.MaxDecisions}, Units: []signature.UnitState{later}}})
+	b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{third: signature.MaxDecisions}, Units: []signature.UnitState{later}}})
 	if now := b.Decisions("c"); !slices.Equal(now, later.Decisions) {
 		t.Errorf("remembers %+v", now)
 	}

@@ -52,7 +52,7 @@ func TestJoinBeforeAuthoring_I11(t *testing.T) {
 	theirs := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 4}, Sig: n.sig, Stamp: 1}
 	k := signature.VersionVector{duoB: 4}
 	n.c.Step(n.now, PeerUp{ID: yardB, Known: k})
-	n.answer(n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: Changeset{Known: k, Paths: []signature.PathVersions{{Path: "listed", Versions: []signature.Version{theirs}}}}}))
+	n.answer(n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: signature.Changeset{Known: k, Paths: []signature.PathVersions{{Path: "listed", Versions: []signature.Version{theirs}}}}}))
 	n.look("own")
 	if n.c.Seq() != 0 || len(n.c.Joining()) != 1 {
 		t.Fatalf("%d versions made, waiting for %v", n.c.Seq(), n.c.Joining())
@@ -88,7 +88,7 @@ func TestJoinEndsByItself_I1(t *testing.T) {
 	n := newNewcomer(yardB)
 	n.c.Step(n.now, PeerUp{ID: yardB, Known: signature.VersionVector{duoB: 4}})
 	n.look("p")
-	fx := n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: Changeset{Known: signature.VersionVector{duoB: 4}}})
+	fx := n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: signature.Changeset{Known: signature.VersionVector{duoB: 4}}})
 	if len(n.c.Joining()) != 0 || len(fx.Inspect) == 0 && (fx.Wake.IsZero() || fx.Wake.After(n.now)) {
 		t.Errorf("waits for %v, looks %v, wakes %v", n.c.Joining(), fx.Inspect, fx.Wake)
 	}
@@ -144,7 +144,7 @@ func TestJoiningDecidesNothing_I8(t *testing.T) {
 	k := signature.VersionVector{duoB: 2}
 	listed := []signature.Version{b, a}
 	n.c.Step(n.now, PeerUp{ID: yardB, Known: k})
-	fx := n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: Changeset{Known: k, Paths: []signature.PathVersions{{Path: "p", Versions: listed}}}})
+	fx := n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: signature.Changeset{Known: k, Paths: []signature.PathVersions{{Path: "p", Versions: listed}}}})
 	if len(fx.Apply) != 1 {
 		t.Fatalf("a joining node applies %+v", fx.Apply)
 	}
@@ -181,7 +181,7 @@ func TestJoinWithoutRegistry_I11(t *testing.T) {
 	if n.c.Seq() != 0 || len(n.c.Joining()) != 1 || n.c.Joining()[0] != yardB {
 		t.Fatalf("%d versions made, waiting for %v", n.c.Seq(), n.c.Joining())
 	}
-	n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: Changeset{Known: ahead}})
+	n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: signature.Changeset{Known: ahead}})
 	tick()
 	if n.c.Seq() != 1 || len(n.c.Joining()) != 0 {
 		t.Errorf("%d versions made, waiting for %v", n.c.Seq(), n.c.Joining())
@@ -244,7 +244,7 @@ func TestDisownedChangesAreMadeAnew_I11_I2(t *testing.T) {
 	}
 	k := signature.VersionVector{old: 5, duoB: 1}
 	n.c.Step(n.now, PeerUp{ID: duoB.Node, Known: k})
-	fx := n.c.Step(n.now, ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: k, Paths: []signature.PathVersions{{Path: "theirs", Versions: []signature.Version{theirs}}}}})
+	fx := n.c.Step(n.now, ChangesetIn{From: duoB.Node, Changeset: signature.Changeset{Known: k, Paths: []signature.PathVersions{{Path: "theirs", Versions: []signature.Version{theirs}}}}})
 	if len(fx.Acks) != 1 || len(fx.Notices) != 0 {
 		t.Errorf("the others' change is not taken in: %+v", fx.Notices)
 	}

@@ -20,8 +20,8 @@ type displaced struct {
 }
 
 // entry is what the ledger says of a task.
-func (t ApplyTask) entry() JournalEntry {
-	return JournalEntry{Path: t.Path, Version: t.Version, Form: t.Form, Target: t.Target, KeepsNothing: t.Keep == nil}
+func (t ApplyTask) entry() signature.JournalEntry {
+	return signature.JournalEntry{Path: t.Path, Version: t.Version, Form: t.Form, Target: t.Target, KeepsNothing: t.Keep == nil}
 }
 
 // enter enters a batch into the ledger. A path that this very step has cleared stays
@@ -71,8 +71,8 @@ func (c *Core) untoldBeside(p signature.Path) bool {
 // alongside notes the inodes whose facts a batch sets in place, and lists what that
 // changes besides its targets: their other names. They come to show their own targets by
 // it, and may be looked at when others are the targets.
-func (c *Core) alongside(tasks []ApplyTask) []JournalEntry {
-	var es []JournalEntry
+func (c *Core) alongside(tasks []ApplyTask) []signature.JournalEntry {
+	var es []signature.JournalEntry
 	for i := range tasks {
 		t := &tasks[i]
 		at := inode{t.Stat.Dev, t.Stat.Ino}
@@ -83,7 +83,7 @@ func (c *Core) alongside(tasks []ApplyTask) []JournalEntry {
 		n := len(es)
 		c.sameInode(t.Path, t.Stat, func(q signature.Record) bool {
 			if qt, ok := c.targetOf(q); ok && qt.Sig == t.Target {
-				es = append(es, JournalEntry{Path: q.Path, Version: qt.Version, Form: qt.Form, Target: qt.Sig, KeepsNothing: true})
+				es = append(es, signature.JournalEntry{Path: q.Path, Version: qt.Version, Form: qt.Form, Target: qt.Sig, KeepsNothing: true})
 			}
 			return true
 		})
@@ -108,7 +108,7 @@ func (c *Core) cameAlong(landed map[signature.Path]bool) {
 
 // inLedger takes in what a look tells of an apply of whose end nobody has heard. It
 // tells whether what stands there is that apply's work.
-func (c *Core) inLedger(r *signature.Record, e JournalEntry, l signature.Inspection, fx *Effects) bool {
+func (c *Core) inLedger(r *signature.Record, e signature.JournalEntry, l signature.Inspection, fx *Effects) bool {
 	done := shows(*r, l, e.Target)
 	at := l.Sig
 	at.MTime = e.Target.MTime // a folder's comes last, and what lands in it moves it
@@ -148,7 +148,7 @@ func (c *Core) inLedger(r *signature.Record, e JournalEntry, l signature.Inspect
 // replacedPerhaps tells whether a user may have changed, or removed, what an apply had put
 // in place before a crash, and not what stood there before it. Then the user's version stands
 // beside the applied one, whose content is kept, and above it.
-func replacedPerhaps(r signature.Record, e JournalEntry, l signature.Inspection) bool {
+func replacedPerhaps(r signature.Record, e signature.JournalEntry, l signature.Inspection) bool {
 	before := l.Sig.Exists() && l.Stat.Ino == r.Stat.Ino && l.Stat.Dev == r.Stat.Dev && !e.Target.SameContent(r.OnDisk)
 	return !before && l.Sig != r.OnDisk
 }
@@ -163,7 +163,7 @@ func (c *Core) strike(p signature.Path, fx *Effects) {
 // wasKept tells whether the conflict store has what an apply was to displace: not what has
 // come to be listed since it was planned. If not, a user was first, who did the same: the
 // version is replaced, and its content is nowhere.
-func (c *Core) wasKept(r signature.Record, e JournalEntry, fx *Effects) whether {
+func (c *Core) wasKept(r signature.Record, e signature.JournalEntry, fx *Effects) whether {
 	v := keeps(r, target{e.Version, e.Form, e.Target})
 	if v == nil || v.Sig.Type != signature.File || e.KeepsNothing && !withoutSpare {
 		return yes

@@ -265,7 +265,7 @@ func TestNotElectedAnyMore(t *testing.T) {
 	third := signature.Version{Dot: signature.Dot{Actor: lower, Seq: 1}, Sig: signature.Signature{Type: signature.Absent}, Stamp: 2}
 	all := signature.VersionVector{other: 1, lower: 1}
 	b.step(PeerUp{ID: lower.Node, Known: all, Applied: all})
-	b.step(ChangesetIn{From: lower.Node, Changeset: Changeset{Known: all, Paths: []signature.PathVersions{{Path: "f", Versions: []signature.Version{third, loser}}}}})
+	b.step(ChangesetIn{From: lower.Node, Changeset: signature.Changeset{Known: all, Paths: []signature.PathVersions{{Path: "f", Versions: []signature.Version{third, loser}}}}})
 	b.fetch = nil
 	b.step(Fetched{Batch: batch, Items: []FetchedItem{{FetchItem: it, Outcome: Got}}})
 	b.wait(time.Second)
@@ -418,7 +418,7 @@ func TestMadeBeforeACrashAndNotLinked(t *testing.T) {
 	b.put("b", one.Sig, 9, 1)
 	b.ix.Put(signature.Record{Path: "a", Versions: []signature.Version{one}})
 	b.ix.Put(signature.Record{Path: "b", Versions: []signature.Version{two}, Applied: signature.Applied{Version: two, Form: signature.Plain}, OnDisk: one.Sig, Stat: b.disk["b"].Stat})
-	b.ledger["a"] = JournalEntry{Path: "a", Version: one, Form: signature.Plain, Target: one.Sig}
+	b.ledger["a"] = signature.JournalEntry{Path: "a", Version: one, Form: signature.Plain, Target: one.Sig}
 	b.restart()
 	b.wait(time.Second)
 	if len(b.apply) != 1 || b.apply[0].Source != FromLink || b.apply[0].Name != "b" {

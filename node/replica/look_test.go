@@ -93,7 +93,7 @@ func TestListedAfterTheCrash(t *testing.T) {
 	}
 	b.disk["a"] = signature.Inspection{Err: errors.New("not now")} // so that the cut is first
 	b.restart()
-	b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 3}, Paths: []signature.PathVersions{
+	b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 3}, Paths: []signature.PathVersions{
 		{Path: "a", Versions: []signature.Version{othersVersion(3, file("one", 0o600)), two}}}}})
 	b.put("a", two.Sig, 8, 1)
 	for range 20 {
@@ -118,7 +118,7 @@ func TestListedBeforeTheCrash_I3(t *testing.T) {
 	if len(b.apply) != 1 || b.apply[0].Keep != nil {
 		t.Fatalf("applies %+v", b.apply)
 	}
-	b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 3}, Paths: []signature.PathVersions{
+	b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 3}, Paths: []signature.PathVersions{
 		{Path: "a", Versions: []signature.Version{othersVersion(3, file("one", 0o600)), two}}}}})
 	b.put("a", two.Sig, 8, 1)
 	b.restart()

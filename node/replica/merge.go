@@ -72,7 +72,7 @@ func Weight(vs []signature.Version) int {
 
 // overfull looks for what would make this node list or know more than it could tell
 // its peers: they would take it for the one that breaks the protocol.
-func (c *Core) overfull(cut Changeset) *Notice {
+func (c *Core) overfull(cut signature.Changeset) *Notice {
 	actors := len(c.knowledge)
 	if _, known := c.knowledge[c.cfg.Self]; !known {
 		actors++ // what is made here must have room
@@ -99,7 +99,7 @@ func (c *Core) overfull(cut Changeset) *Notice {
 
 // contradicts looks for what no correct node sends: one dot with two signatures,
 // changes of ours that we never made, or a floor of what its sender does not know.
-func (c *Core) contradicts(cut Changeset) *Notice {
+func (c *Core) contradicts(cut signature.Changeset) *Notice {
 	if seq := cut.Known[c.cfg.Self]; seq > c.seq {
 		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf(
 			"peer knows change %d of this node, which has made %d: its index was restored or copied; nothing of the peer is taken in", seq, c.seq)}
@@ -124,7 +124,7 @@ func (c *Core) contradicts(cut Changeset) *Notice {
 // mergeOrdinary merges a path that a cut names for what is new there. It may replace what
 // is alive, and leave nothing in its place only where tombstones that are gone can have
 // replaced both sides' versions.
-func (c *Core) mergeOrdinary(now time.Time, from signature.NodeID, l signature.PathVersions, cut Changeset, floor signature.VersionVector, fx *Effects) {
+func (c *Core) mergeOrdinary(now time.Time, from signature.NodeID, l signature.PathVersions, cut signature.Changeset, floor signature.VersionVector, fx *Effects) {
 	if r := c.get(l.Path); listedAlive(r) && !c.heldUnit(l.Path) {
 		if listed, _ := c.merged(r, l, cut.Known); len(listed) == 0 {
 			if v, odd := c.disputed(l, cut, floor); odd {
@@ -139,7 +139,7 @@ func (c *Core) mergeOrdinary(now time.Time, from signature.NodeID, l signature.P
 // dropUnnamed drops what the sender of a cut knows and does not list, where the cut would
 // name it: tombstones have replaced it that are gone there and were never here. A floor
 // that we know explains nothing, for we know then what its tombstones replaced.
-func (c *Core) dropUnnamed(cut Changeset, units *takeover) {
+func (c *Core) dropUnnamed(cut signature.Changeset, units *takeover) {
 	if c.knowledge.CoversAll(cut.Pruned) || withoutUnnamed {
 		return
 	}

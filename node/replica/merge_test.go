@@ -73,7 +73,7 @@ func merged(n, o *mergeNode) ([]signature.Version, signature.VersionVector) {
 		ix.Put(signature.Record{Path: mergePath, Versions: n.listed})
 	}
 	c := New(Config{Self: n.actor}, ix, Start{Seq: n.seq, Known: n.knowledge})
-	c.Step(epoch, ChangesetIn{From: o.actor.Node, Changeset: Changeset{Known: o.knowledge.Clone(), Paths: []signature.PathVersions{{Path: mergePath, Versions: o.listed}}}})
+	c.Step(epoch, ChangesetIn{From: o.actor.Node, Changeset: signature.Changeset{Known: o.knowledge.Clone(), Paths: []signature.PathVersions{{Path: mergePath, Versions: o.listed}}}})
 	r, _ := ix.Get(mergePath)
 	return r.Versions, c.Known().Clone()
 }
@@ -149,7 +149,7 @@ func TestDistinct(t *testing.T) {
 func TestOrdinaryCutEmptiesNothing_I6(t *testing.T) {
 	f := newFollower(t, BrakeRule{})
 	f.make("a", 0, 100)
-	cut := Changeset{}
+	cut := signature.Changeset{}
 	for p, v := range f.links {
 		cut.Paths = append(cut.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{v}})
 	}

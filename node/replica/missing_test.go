@@ -64,7 +64,7 @@ func TestMissingContent_I1(t *testing.T) {
 			if tt.loses {
 				v.Stamp, known = 2, signature.VersionVector{other: 2}
 			}
-			b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: known, Paths: []signature.PathVersions{{Path: "f", Versions: append([]signature.Version{v}, tt.listed...)}}}})
+			b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: known, Paths: []signature.PathVersions{{Path: "f", Versions: append([]signature.Version{v}, tt.listed...)}}}})
 			b.refuses(20 * time.Second)
 			if all := b.Missing(b.now, 10); len(all) != 0 {
 				t.Errorf("said too early: %+v", all)
@@ -112,7 +112,7 @@ func TestMissingContentOfLinks(t *testing.T) {
 	b.cut(2, listed)
 	b.put("f", file("old", 0o644), 7, 2)
 	b.put("g", file("old", 0o644), 7, 2)
-	b.adrift = Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
+	b.adrift = signature.Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
 	b.restart()
 	b.scanned()
 	b.fetch = nil // that of the life before
@@ -141,7 +141,7 @@ func TestAcceptedElsewhereIsKept_I2(t *testing.T) {
 			b.put("f", file("the only copy", 0o644), 7, 1)
 			b.step(Hinted{Paths: []signature.Path{"f"}})
 			b.wait(time.Second)
-			b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 3, b.cfg.Self: b.Seq()}, Paths: []signature.PathVersions{{Path: "f", Versions: listed}}}})
+			b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 3, b.cfg.Self: b.Seq()}, Paths: []signature.PathVersions{{Path: "f", Versions: listed}}}})
 			if b.fetch != nil {
 				b.step(Fetched{Batch: b.fetch.Batch, Items: []FetchedItem{{FetchItem: b.fetch.Items[0], Outcome: Got}}})
 			}
@@ -165,7 +165,7 @@ func TestForgoneBelowTheFloorIsKept_I2(t *testing.T) {
 		}
 		known := signature.VersionVector{other: 1, b.cfg.Self: b.Seq()}
 		b.step(HeadIn{ID: other.Node, Known: known, Applied: known})
-		b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: known, Pruned: signature.VersionVector{other: 1}}})
+		b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: known, Pruned: signature.VersionVector{other: 1}}})
 		if len(b.apply) != 1 || b.apply[0].Target.Exists() || (b.apply[0].Keep == nil) != landed {
 			t.Errorf("landed elsewhere: %t, applies %+v", landed, b.apply)
 		}
@@ -215,14 +215,14 @@ func TestMissingMayCome_I1(t *testing.T) {
 			b.now = b.now.Add(missingComes + time.Second)
 		}, false},
 		"it is listed anew": {func(b *bench) {
-			b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 2},
+			b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 2},
 				Paths: []signature.PathVersions{{Path: "f", Versions: []signature.Version{othersVersion(2, file("lost", 0o644))}}}}})
 		}, false},
 		"the last peer goes": {func(b *bench) { b.step(PeerDown{ID: other.Node}) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
-			b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 1},
+			b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 1},
 				Paths: []signature.PathVersions{{Path: "f", Versions: []signature.Version{othersVersion(1, file("lost", 0o644))}}}}})
 			b.refuses(2 * time.Minute)
 			tt.then(b)

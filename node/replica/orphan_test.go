@@ -30,7 +30,7 @@ func TestAnOrphanedFolderKeepsItsFacts_I1_I2(t *testing.T) {
 			whole := &signature.LeafSet{}
 			whole.Put(signature.LeafOf("d"))
 			k := signature.VersionVector{duoB: 9}
-			fx := c.Step(epoch, ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: k, Pruned: k, Whole: whole}})
+			fx := c.Step(epoch, ChangesetIn{From: duoB.Node, Changeset: signature.Changeset{Known: k, Pruned: k, Whole: whole}})
 			for n := 0; len(fx.Inspect) > 0 && n < 5; n++ {
 				if len(fx.Apply) > 0 {
 					t.Fatalf("applies %+v", fx.Apply[0])
@@ -178,7 +178,7 @@ func TestWhoKeptAFoldersFactsIsAsked_I1(t *testing.T) {
 	for _, listed := range []bool{false, true} {
 		floor := signature.VersionVector{duoA: 3}
 		c := New(Config{Self: duoA}, index.NewMemory(), Start{Seq: 4, Known: signature.VersionVector{duoA: 4}, Pruned: floor})
-		cut := Changeset{Known: signature.VersionVector{duoA: 3, duoB: 2}, Paths: []signature.PathVersions{{Path: "d/x", Versions: []signature.Version{file}}}}
+		cut := signature.Changeset{Known: signature.VersionVector{duoA: 3, duoB: 2}, Paths: []signature.PathVersions{{Path: "d/x", Versions: []signature.Version{file}}}}
 		if listed {
 			cut.Paths = append(cut.Paths, signature.PathVersions{Path: "d", Versions: []signature.Version{folder}})
 		}

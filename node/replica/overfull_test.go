@@ -32,14 +32,14 @@ func TestOverfullCutsAreNotTakenIn(t *testing.T) {
 			l.Versions = append(l.Versions, v)
 			k[v.Dot.Actor] = 1
 		}
-		return ChangesetIn{From: rogue, Changeset: Changeset{Paths: []signature.PathVersions{l}, Known: k}}
+		return ChangesetIn{From: rogue, Changeset: signature.Changeset{Paths: []signature.PathVersions{l}, Known: k}}
 	}
 	actors := func(n, m uint64) ChangesetIn {
 		k := signature.VersionVector{}
 		for i := n; i < m; i++ {
 			k[signature.Actor{Node: rogue, Incarnation: i}] = 1
 		}
-		return ChangesetIn{From: rogue, Changeset: Changeset{Known: k}}
+		return ChangesetIn{From: rogue, Changeset: signature.Changeset{Known: k}}
 	}
 	tests := []struct {
 		name        string

@@ -97,7 +97,7 @@ func (c *Core) planCuts(now time.Time, fx *Effects, wake *wakeup) {
 				continue
 			}
 		}
-		cut := Changeset{Known: c.knowledge.Clone(), Pruned: c.floor.Clone(), Since: c.knownTo(p)}
+		cut := signature.Changeset{Known: c.knowledge.Clone(), Pruned: c.floor.Clone(), Since: c.knownTo(p)}
 		c.ix.Since(cut.Since, func(r signature.Record) bool {
 			cut.Paths = append(cut.Paths, signature.PathVersions{Path: r.Path, Versions: r.Versions})
 			return true

@@ -45,7 +45,7 @@ func TestNothingIsLeftAside(t *testing.T) {
 	for seed := range uint64(40) {
 		luck := rand.New(rand.NewPCG(seed, seed))
 		c := New(Config{Self: benchSelf}, index.NewMemory(), Start{})
-		cuts := []Changeset{{Known: signature.VersionVector{benchPeer: 40}}, {Known: signature.VersionVector{benchPeer: 60}}}
+		cuts := []signature.Changeset{{Known: signature.VersionVector{benchPeer: 40}}, {Known: signature.VersionVector{benchPeer: 60}}}
 		for i := 1; i <= 60; i++ {
 			v := benchVersion(i, signature.File)
 			v.Sig.Size, v.Sig.Hash = int64(1+i%3*largeFile/2), hashOf(fmt.Sprint(i%30))

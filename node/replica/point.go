@@ -77,7 +77,7 @@ type points struct {
 	units    map[string]*pointUnit
 	told     uint64 // counts the changes that peers must hear of
 	saved    uint64 // and those that must be durable
-	deferred map[signature.NodeID]Changeset
+	deferred map[signature.NodeID]signature.Changeset
 	rereads  map[signature.Path]bool
 }
 

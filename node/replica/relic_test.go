@@ -36,7 +36,7 @@ func TestOldCopyIsRefused(t *testing.T) {
 
 			by := signature.Actor{Node: signature.NodeID{9}, Incarnation: signature.NewIncarnation(b.now.Add(tt.began), 1)}
 			v := signature.Version{Dot: signature.Dot{Actor: by, Seq: 1}, Sig: file(tt.content, 0o644), Stamp: is.Stamp + 1e9, Case: tt.kase}
-			b.step(ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{by: 1},
+			b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{by: 1},
 				Paths: []signature.PathVersions{{Path: "f", Versions: []signature.Version{v}}}}})
 			r := b.get("f")
 			refused := len(r.Versions) == 1 && r.Versions[0].Sig.Bare() == is.Sig.Bare() && r.Versions[0].Case == signature.Overriding

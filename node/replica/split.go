@@ -66,12 +66,6 @@ type splitUnit struct {
 	rest     time.Duration
 }
 
-// A UnitRecord is what must be durable of a unit.
-type UnitRecord struct {
-	signature.UnitState
-	Swap, Hold bool
-}
-
 // Unreachable: nothing was heard of these nodes by any route for the bound; of all others
 // something was.
 type Unreachable struct{ IDs []signature.NodeID }
@@ -129,7 +123,7 @@ func (c *Core) unitOf(p signature.Path) *splitUnit {
 	return nil
 }
 
-func (u *splitUnit) load(r UnitRecord) {
+func (u *splitUnit) load(r signature.UnitRecord) {
 	for _, m := range r.Divergences {
 		u.marks[markKey{m.Actor, m.Unreachable}] = markSeq{m.Seq, m.Announced, m.Epoch, m.Alone}
 	}
@@ -151,11 +145,11 @@ func (u *splitUnit) empty() bool {
 }
 
 // Units is what must be durable of the units, by name.
-func (c *Core) Units() []UnitRecord {
-	var all []UnitRecord
+func (c *Core) Units() []signature.UnitRecord {
+	var all []signature.UnitRecord
 	for _, name := range slices.Sorted(maps.Keys(c.units)) {
 		if u := c.units[name]; !u.empty() {
-			all = append(all, UnitRecord{u.state(), u.swap, u.hold})
+			all = append(all, signature.UnitRecord{UnitState: u.state(), Swap: u.swap, Hold: u.hold})
 		}
 	}
 	return all

@@ -14,7 +14,7 @@ var third = signature.Actor{Node: signature.NodeID{3}, Incarnation: 1}
 
 // apart is a bench whose node has changed c/f of unit c while the other node was lost.
 func apart(t *testing.T) *bench {
-	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]JournalEntry{}}
+	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]signature.JournalEntry{}}
 	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, b.ix, Start{Known: signature.VersionVector{}})
 	b.step(Unreachable{IDs: []signature.NodeID{other.Node}})
 	b.put("c", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}, 1, 1)
@@ -178,7 +178,7 @@ func TestNothingIsBeneathWhatOthersRemoved_I8_I9(t *testing.T) {
 // A winner that knows nothing of its disk looks it through before it says what its variant
 // is; what its rules leave out stays listed.
 func TestWinnerWithoutMemory_I8_I12(t *testing.T) {
-	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]JournalEntry{}}
+	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]signature.JournalEntry{}}
 	was := signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}
 	anew := signature.Actor{Node: was.Node, Incarnation: 2}
 	b.Core = New(Config{Self: anew, Unit: firstName, Ignored: func(p signature.Path, _ bool) bool { return p == "c/ignored" }}, b.ix, Start{Known: signature.VersionVector{}, Join: []signature.NodeID{other.Node}, Unscanned: true})
@@ -314,11 +314,11 @@ func TestHoldByHand(t *testing.T) {
 // No correct node tells of a unit what it does not know, or begins a line with less than
 // all of it.
 func TestBelied(t *testing.T) {
-	for name, change := range map[string]func(*Changeset){
-		"unknown mark": func(c *Changeset) {
+	for name, change := range map[string]func(*signature.Changeset){
+		"unknown mark": func(c *signature.Changeset) {
 			c.Units[0].Divergences = []signature.Divergence{{Actor: third, Unreachable: other.Node, Seq: 1, Announced: 1}}
 		},
-		"half a line": func(c *Changeset) { c.Units[0].Whole = false },
+		"half a line": func(c *signature.Changeset) { c.Units[0].Whole = false },
 	} {
 		b := apart(t)
 		ev := line(9)

@@ -14,7 +14,7 @@ var other = signature.Actor{Node: signature.NodeID{2}, Incarnation: 1}
 
 // cutOf is a cut of another node's versions: those of the map, in order of their seq.
 func cutOf(known uint64, listed map[signature.Path]signature.Version) ChangesetIn {
-	ev := ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: known}}}
+	ev := ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: known}}}
 	for p, v := range listed {
 		ev.Changeset.Paths = append(ev.Changeset.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{v}})
 	}

@@ -44,7 +44,7 @@ func (t *takeover) of(p signature.Path) taking {
 }
 
 // belied looks for what no correct node says of units.
-func (c *Core) belied(cut Changeset) *Notice {
+func (c *Core) belied(cut signature.Changeset) *Notice {
 	if len(cut.Units) == 0 {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (c *Core) belied(cut Changeset) *Notice {
 }
 
 // takeUnits takes in what a cut says of units, before its listings.
-func (c *Core) takeUnits(now time.Time, cut Changeset, fx *Effects) takeover {
+func (c *Core) takeUnits(now time.Time, cut signature.Changeset, fx *Effects) takeover {
 	t := takeover{c: c}
 	if len(cut.Units)+len(c.units) == 0 {
 		return t
@@ -304,7 +304,7 @@ func (c *Core) recordsOf(name string) []signature.Record {
 
 // tellUnits adds to a cut what its receiver does not know of units, and the line of each
 // unit that it lists anything of.
-func (c *Core) tellUnits(cut *Changeset, known signature.VersionVector) {
+func (c *Core) tellUnits(cut *signature.Changeset, known signature.VersionVector) {
 	if len(c.units) == 0 {
 		return
 	}

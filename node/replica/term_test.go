@@ -346,7 +346,7 @@ func TestLaterTermIsHeardOf_I9(t *testing.T) {
 	third := signature.Actor{Node: signature.NodeID{3}, Incarnation: 1}
 	b.step(PeerUp{ID: third.Node, Known: signature.VersionVector{third: 2}})
 	for _, epoch := range []uint64{5, 6} {
-		b.step(ChangesetIn{From: third.Node, Changeset: Changeset{Known: signature.VersionVector{third: epoch}, Units: []signature.UnitState{{
+		b.step(ChangesetIn{From: third.Node, Changeset: signature.Changeset{Known: signature.VersionVector{third: epoch}, Units: []signature.UnitState{{
 			Name: "c1", Divergences: []signature.Divergence{{Actor: third, Unreachable: other.Node, Seq: epoch, Announced: epoch, Epoch: epoch}},
 		}}}})
 		if _, undecided := b.SplitWaits("c1"); undecided != (epoch > 5) {

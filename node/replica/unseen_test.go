@@ -24,7 +24,7 @@ func newBlank(answer func(InspectTask) InspectResult) *blank {
 	v := duoVersion(signature.Dot{Actor: duoB, Seq: 1}, "theirs")
 	k := signature.VersionVector{duoB: 1}
 	b.step(PeerUp{ID: duoB.Node, Known: k, Applied: k})
-	b.step(ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: k, Paths: []signature.PathVersions{{Path: "wanted", Versions: []signature.Version{v}}}}})
+	b.step(ChangesetIn{From: duoB.Node, Changeset: signature.Changeset{Known: k, Paths: []signature.PathVersions{{Path: "wanted", Versions: []signature.Version{v}}}}})
 	return b
 }
 
@@ -99,7 +99,7 @@ func TestOneRestlessFileHoldsUpNoFetch_I1(t *testing.T) {
 func TestNothingIsAppliedToWhatNoLookHasFound_I5(t *testing.T) {
 	b := newBlank(func(t InspectTask) InspectResult { return InspectResult{Task: t, Later: 500 * time.Millisecond} })
 	gone := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 2}, Sig: signature.Signature{Type: signature.Absent}, Stamp: 1}
-	b.step(ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: signature.VersionVector{duoB: 2}, Paths: []signature.PathVersions{{Path: "log", Versions: []signature.Version{gone}}}}})
+	b.step(ChangesetIn{From: duoB.Node, Changeset: signature.Changeset{Known: signature.VersionVector{duoB: 2}, Paths: []signature.PathVersions{{Path: "log", Versions: []signature.Version{gone}}}}})
 	b.step(Scanned{Entries: []Entry{{Path: "log"}}})
 	b.step(ScanDone{})
 	b.wait(20 * time.Second)
@@ -162,7 +162,7 @@ func TestAJoiningNodeFetchesNothingItsDiskShows_I11(t *testing.T) {
 		}
 		learn := func() {
 			step(PeerUp{ID: duoB.Node, Known: k, Applied: k})
-			step(ChangesetIn{From: duoB.Node, Changeset: Changeset{Known: k, Paths: []signature.PathVersions{
+			step(ChangesetIn{From: duoB.Node, Changeset: signature.Changeset{Known: k, Paths: []signature.PathVersions{
 				{Path: "here", Versions: []signature.Version{stands}}, {Path: "there", Versions: []signature.Version{lacks}}}}})
 		}
 		if at == "listed after it" {

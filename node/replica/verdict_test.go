@@ -48,7 +48,7 @@ func TestVerdictCarriesTheStampOfTheChosen(t *testing.T) {
 func TestFileBesideItsChildrenIsKept(t *testing.T) {
 	b := newBench(t)
 	loser, link, child := othersVersion(3, file("loser", 0o644)), othersVersion(2, symlink("x")), othersVersion(1, symlink("y"))
-	ev := ChangesetIn{From: other.Node, Changeset: Changeset{Known: signature.VersionVector{other: 3}}}
+	ev := ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 3}}}
 	ev.Changeset.Paths = []signature.PathVersions{{Path: "d", Versions: []signature.Version{loser, link}}, {Path: "d/e", Versions: []signature.Version{child}}}
 	b.step(ev)
 	b.put("d", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}, 7, 1)

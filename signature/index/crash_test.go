@@ -51,7 +51,7 @@ func writeForEver(dir string) error {
 		for _, r := range round(n) {
 			s.Put(r)
 		}
-		s.PutJournal([]JournalEntry{{Path: samplePath(int(n % 5)), Version: sample(1).Applied.Version}})
+		s.PutJournal([]signature.JournalEntry{{Path: samplePath(int(n % 5)), Version: sample(1).Applied.Version}})
 		if err := s.Commit(Meta{TreeID: "crash", Actor: signature.Actor{Incarnation: 1}, Reserved: n}); err != nil {
 			return err
 		}

@@ -45,7 +45,7 @@ func aged(t testing.TB) (file []byte, says []string) {
 		big := sample(1000)
 		big.Versions[0].Sig.Xattrs = signature.EncodeXattrs([]signature.Xattr{{Name: "user.big", Value: string(make([]byte, 9000))}})
 		s.Put(big)
-		s.PutJournal([]JournalEntry{{Path: samplePath(round), Target: big.OnDisk, Version: big.Applied.Version, Form: signature.Plain}})
+		s.PutJournal([]signature.JournalEntry{{Path: samplePath(round), Target: big.OnDisk, Version: big.Applied.Version, Form: signature.Plain}})
 		if err := s.Commit(Meta{TreeID: "aged", Actor: signature.Actor{Incarnation: 3}, Reserved: uint64(round)}); err != nil {
 			t.Fatal(err)
 		}
@@ -209,7 +209,7 @@ func TestDamageWhileOpen(t *testing.T) {
 			s.ByHash(signature.Hash{Algorithm: signature.SHA256}, func(signature.Path) bool { return true })
 		},
 		"inode":   func(s *Store) { s.ByInode(3, 1, func(signature.Path) bool { return true }) },
-		"ledger":  func(s *Store) { s.Journal(func(JournalEntry) bool { return true }) },
+		"ledger":  func(s *Store) { s.Journal(func(signature.JournalEntry) bool { return true }) },
 		"discard": func(s *Store) { s.Discard() },
 		"commit": func(s *Store) {
 			if s.Commit(Meta{TreeID: "x"}) == nil {

@@ -13,23 +13,23 @@ import (
 type Memory struct {
 	records map[signature.Path]signature.Record
 	paths   []signature.Path // those of records, in order
-	ledger  map[signature.Path]JournalEntry
+	ledger  map[signature.Path]signature.JournalEntry
 	meta    Meta
 	live    int
 
 	// What the last Commit left: a record that was not there is an empty one.
 	undo       map[signature.Path]signature.Record
-	keptLedger map[signature.Path]JournalEntry
+	keptLedger map[signature.Path]signature.JournalEntry
 }
 
 // NewMemory returns an empty index.
 func NewMemory() *Memory {
 	return &Memory{
 		records:    map[signature.Path]signature.Record{},
-		ledger:     map[signature.Path]JournalEntry{},
+		ledger:     map[signature.Path]signature.JournalEntry{},
 		meta:       Meta{}.clone(),
 		undo:       map[signature.Path]signature.Record{},
-		keptLedger: map[signature.Path]JournalEntry{},
+		keptLedger: map[signature.Path]signature.JournalEntry{},
 	}
 }
 
@@ -167,7 +167,7 @@ func (m *Memory) where(yield func(signature.Path) bool, match func(signature.Rec
 }
 
 // PutJournal keeps entries, one per path.
-func (m *Memory) PutJournal(es []JournalEntry) {
+func (m *Memory) PutJournal(es []signature.JournalEntry) {
 	for _, e := range es {
 		m.ledger[e.Path] = e
 	}
@@ -181,7 +181,7 @@ func (m *Memory) ClearJournal(ps []signature.Path) {
 }
 
 // Journal yields the entries in byte order of the path.
-func (m *Memory) Journal(yield func(JournalEntry) bool) {
+func (m *Memory) Journal(yield func(signature.JournalEntry) bool) {
 	for _, p := range slices.Sorted(maps.Keys(m.ledger)) {
 		if !yield(m.ledger[p]) {
 			return

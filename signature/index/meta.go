@@ -22,10 +22,10 @@ type Meta struct {
 	Peers     map[signature.NodeID]signature.VersionVector // what each has landed
 	Extra     []byte                                       // the owner's own, at most MaxExtra
 	Brake     Brake
-	Ran       time.Duration // for how long the tree has run
-	Units     []Unit        // by name
+	Ran       time.Duration          // for how long the tree has run
+	Units     []signature.UnitRecord // by name
 	Watermark Watermark
-	Mismatch  Mismatch
+	Mismatch  signature.Mismatch
 	Unscanned bool // something may stand on the disk of which no record tells
 }
 
@@ -33,20 +33,6 @@ type Meta struct {
 type Watermark struct {
 	Generation uint64
 	When       int64 // the latest time that the clock has shown when one was written, in nanoseconds since 1970
-}
-
-// Mismatch says that the records need not hold for the disk, and up to when what it shows is
-// of an earlier state, if it is.
-type Mismatch struct {
-	Is  bool
-	Old int64
-}
-
-// A Unit is what is kept of a unit beside its records.
-type Unit struct {
-	signature.UnitState
-	Swap bool // its disk has still to follow its listing
-	Hold bool // by an operator's word
 }
 
 // maxUnits bounds Meta.Units.
@@ -235,7 +221,7 @@ func (m *Meta) read(name string, b []byte) error {
 	case name == fieldUnits:
 		for range r.Array(maxUnits) {
 			r.Tuple(3)
-			u := Unit{UnitState: signature.ReadUnitState(r)}
+			u := signature.UnitRecord{UnitState: signature.ReadUnitState(r)}
 			u.Swap, u.Hold = r.Bool(), r.Bool()
 			if r.Err() != nil {
 				break
@@ -247,7 +233,7 @@ func (m *Meta) read(name string, b []byte) error {
 		m.Watermark = Watermark{r.Uint(math.MaxUint64), r.Int()}
 	case name == fieldAdrift:
 		r.Tuple(2)
-		m.Mismatch = Mismatch{r.Bool(), r.Int()}
+		m.Mismatch = signature.Mismatch{Is: r.Bool(), Old: r.Int()}
 	case name == fieldUnseen:
 		m.Unscanned = r.Bool()
 	case isPeer(name):

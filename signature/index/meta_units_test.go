@@ -15,25 +15,25 @@ func TestUnreadableUnitIsRefused_I2(t *testing.T) {
 		t.Fatal(err)
 	}
 	actor := signature.Actor{Node: signature.NodeID{2}, Incarnation: 1}
-	marked := func(n int) Unit {
-		u := Unit{UnitState: signature.UnitState{Name: "c"}}
+	marked := func(n int) signature.UnitRecord {
+		u := signature.UnitRecord{UnitState: signature.UnitState{Name: "c"}}
 		for i := range n {
 			u.Divergences = append(u.Divergences, signature.Divergence{Actor: actor, Unreachable: signature.NodeID{byte(i >> 8), byte(i)}, Seq: 1, Announced: 1})
 		}
 		return u
 	}
 	good := s.Meta()
-	good.Actor, good.Units = signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, []Unit{marked(signature.MaxDivergences)}
+	good.Actor, good.Units = signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, []signature.UnitRecord{marked(signature.MaxDivergences)}
 	if err := s.Commit(good); err != nil {
 		t.Fatal(err)
 	}
-	for name, u := range map[string]Unit{
+	for name, u := range map[string]signature.UnitRecord{
 		"marks": marked(signature.MaxDivergences + 1),
 		"split": {UnitState: signature.UnitState{Name: "c", Split: signature.Split{Round: 1, Parties: []signature.Party{{Actor: actor}}}}},
 		"name":  {UnitState: signature.UnitState{Name: "../c"}},
 	} {
 		bad := s.Meta()
-		bad.Units = []Unit{u}
+		bad.Units = []signature.UnitRecord{u}
 		if err := s.Commit(bad); err == nil {
 			t.Errorf("%s: written", name)
 		}

@@ -25,9 +25,9 @@ type Index interface {
 	ByLeaf(l signature.Leaf, yield func(signature.Path) bool)
 	Tombstones(after signature.Path, yield func(signature.Path) bool)
 	Len() int
-	PutJournal([]JournalEntry)
+	PutJournal([]signature.JournalEntry)
 	ClearJournal([]signature.Path)
-	Journal(yield func(JournalEntry) bool)
+	Journal(yield func(signature.JournalEntry) bool)
 	Meta() Meta
 	Commit(Meta) error
 	Discard()
@@ -190,7 +190,7 @@ func dump(x Index, k signature.VersionVector) []string {
 		x.ByLeaf(signature.LeafOf(p), sayPath("leaf of "+p.Quote()))
 		x.Tombstones(p, sayPath("tombstone behind "+p.Quote()))
 	}
-	x.Journal(func(e JournalEntry) bool {
+	x.Journal(func(e signature.JournalEntry) bool {
 		out = append(out, fmt.Sprintf("ledger %+v", e))
 		return true
 	})
@@ -247,9 +247,9 @@ func TestStoreAnswersAsMemoryDoes(t *testing.T) {
 				s.Put(b)
 			},
 			"ledger": func(t *rapid.T) {
-				e := JournalEntry{Path: genPath.Draw(t, "path"), Target: drawSignature(t), Version: drawVersion(t), Form: signature.Plain, KeepsNothing: rapid.Bool().Draw(t, "spare")}
-				m.PutJournal([]JournalEntry{e})
-				s.PutJournal([]JournalEntry{e})
+				e := signature.JournalEntry{Path: genPath.Draw(t, "path"), Target: drawSignature(t), Version: drawVersion(t), Form: signature.Plain, KeepsNothing: rapid.Bool().Draw(t, "spare")}
+				m.PutJournal([]signature.JournalEntry{e})
+				s.PutJournal([]signature.JournalEntry{e})
 			},
 			"clear": func(t *rapid.T) {
 				ps := rapid.SliceOfN(genPath, 1, 4).Draw(t, "paths")

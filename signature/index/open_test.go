@@ -105,7 +105,7 @@ func TestNotClosedIsNotClean(t *testing.T) {
 	dir := lived(t)
 	s := mustOpen(t, dir, here)
 	committed(t, s, Meta{Actor: actorA, Reserved: 11})
-	s.PutJournal([]JournalEntry{{Path: "a"}})
+	s.PutJournal([]signature.JournalEntry{{Path: "a"}})
 	// Left as a crash leaves it, but for the locks.
 	s.release()
 	if err := errors.Join(s.db.Close(), s.lock.Close()); err != nil {
@@ -219,7 +219,7 @@ func TestUnreadableIsRefused(t *testing.T) {
 		"record": func(s *Store) error { s.Put(bad); return s.Err() },
 		"path":   func(s *Store) error { s.Put(long); return s.Err() },
 		"ledger": func(s *Store) error {
-			s.PutJournal([]JournalEntry{{Path: "a", Target: signature.Signature{Type: 99}}})
+			s.PutJournal([]signature.JournalEntry{{Path: "a", Target: signature.Signature{Type: 99}}})
 			return s.Err()
 		},
 	} {

@@ -293,7 +293,7 @@ func (s *Store) readFields() {
 }
 
 // PutJournal keeps entries, one per path.
-func (s *Store) PutJournal(es []JournalEntry) {
+func (s *Store) PutJournal(es []signature.JournalEntry) {
 	for _, e := range es {
 		if s.err != nil {
 			return
@@ -328,7 +328,7 @@ func (s *Store) unweigh(p signature.Path) bool {
 }
 
 // Journal yields the entries in byte order of the path.
-func (s *Store) Journal(yield func(JournalEntry) bool) {
+func (s *Store) Journal(yield func(signature.JournalEntry) bool) {
 	c := s.cursor(ledger)
 	for ok := c.seek(""); ok; ok = c.next() {
 		e, err := decodeEntry(signature.Path(c.key), c.sealed[:len(c.sealed)-crcLen])

@@ -110,8 +110,8 @@ func (s *Store) takeOver(from *Store, fields map[string][]byte) error {
 		s.Put(r)
 		return write(batch)
 	})
-	from.Journal(func(e JournalEntry) bool {
-		s.PutJournal([]JournalEntry{e})
+	from.Journal(func(e signature.JournalEntry) bool {
+		s.PutJournal([]signature.JournalEntry{e})
 		return write(batch)
 	})
 	if err := errors.Join(from.err, s.err); err != nil {

@@ -160,7 +160,7 @@ func (d *fakeDisk) mark(n *inode) signature.Stat {
 	return m
 }
 
-// look is what signature.Root.Look does.
+// look is what inspect.Root.Look does.
 func (d *fakeDisk) look(p signature.Path, shown signature.Signature, mark signature.Stat) signature.Inspection {
 	n := d.names[p]
 	if n == nil {

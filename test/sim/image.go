@@ -40,7 +40,7 @@ func imageOf(n *simNode) image {
 func copyOf(ix *index.Memory) *index.Memory {
 	m := index.NewMemory()
 	ix.Ascend("", func(r signature.Record) bool { m.Put(r); return true })
-	ix.Journal(func(e index.JournalEntry) bool { m.PutJournal([]index.JournalEntry{e}); return true })
+	ix.Journal(func(e signature.JournalEntry) bool { m.PutJournal([]signature.JournalEntry{e}); return true })
 	meta := ix.Meta()
 	meta.Known = meta.Known.Clone()
 	if err := m.Commit(meta); err != nil {
@@ -103,7 +103,7 @@ func (n *simNode) rollBack(old *fakeDisk, rng *rand.Rand) {
 	n.goneWith(was)
 	clear(n.ousted)
 	meta := n.ix.Meta()
-	meta.Mismatch = index.Mismatch(replica.PutBack(n.ix, old.told, n.told, n.time().UnixNano()))
+	meta.Mismatch = signature.Mismatch(replica.PutBack(n.ix, old.told, n.told, n.time().UnixNano()))
 	n.adrift(meta)
 }
 
@@ -159,7 +159,7 @@ func (n *simNode) findsAnew() {
 func (n *simNode) adrift(meta index.Meta) {
 	n.vague = true
 	var begun []signature.Path
-	n.ix.Journal(func(e index.JournalEntry) bool { begun = append(begun, e.Path); return true })
+	n.ix.Journal(func(e signature.JournalEntry) bool { begun = append(begun, e.Path); return true })
 	n.ix.ClearJournal(begun)
 	if err := n.ix.Commit(meta); err != nil {
 		panic(err)

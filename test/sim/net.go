@@ -24,7 +24,7 @@ type message struct {
 	begin         bool
 	known, landed signature.VersionVector
 	digest        signature.Sum
-	cut           replica.Changeset
+	cut           signature.Changeset
 	sums          *signature.Sums
 	differ        replica.Differ
 	id            int // of a cut
@@ -167,10 +167,10 @@ func (s *sim) deliver(from, to int, rng *rand.Rand) {
 }
 
 // pages is a cut as it is taken in: as one.
-func pages(c replica.Changeset) []replica.Changeset {
+func pages(c signature.Changeset) []signature.Changeset {
 	if !without.wholeCuts || len(c.Paths) < 2 {
-		return []replica.Changeset{c}
+		return []signature.Changeset{c}
 	}
 	k := len(c.Paths) / 2
-	return []replica.Changeset{{Paths: c.Paths[:k], Known: c.Known}, {Paths: c.Paths[k:], Known: c.Known}}
+	return []signature.Changeset{{Paths: c.Paths[:k], Known: c.Known}, {Paths: c.Paths[k:], Known: c.Known}}
 }

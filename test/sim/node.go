@@ -144,9 +144,9 @@ func (n *simNode) start() {
 		meta.Reserved, meta.Known = 1, meta.Known.Clone() // as node/tree.go
 		meta.Known[n.actor] = 1
 	}
-	var ledger []replica.JournalEntry
-	n.ix.Journal(func(e index.JournalEntry) bool {
-		ledger = append(ledger, replica.JournalEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing})
+	var ledger []signature.JournalEntry
+	n.ix.Journal(func(e signature.JournalEntry) bool {
+		ledger = append(ledger, signature.JournalEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing})
 		return true
 	})
 	for _, id := range n.out() {
@@ -156,7 +156,7 @@ func (n *simNode) start() {
 		n.past = replica.MemoryHistory{}
 	}
 	n.core = replica.New(replica.Config{Self: n.actor, Delay: n.s.delay, Unit: n.s.unitOf(), Leased: n.s.leases.is}, n.ix, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
-		Members: meta.Peers, Others: n.others(), Removed: n.out(), Journal: ledger, Unscanned: meta.Unscanned || len(meta.Join) > 0, Mismatch: replica.Mismatch(meta.Mismatch), Join: meta.Join, Units: unitsOf(meta), Points: n.points, History: n.past})
+		Members: meta.Peers, Others: n.others(), Removed: n.out(), Journal: ledger, Unscanned: meta.Unscanned || len(meta.Join) > 0, Mismatch: signature.Mismatch(meta.Mismatch), Join: meta.Join, Units: unitsOf(meta), Points: n.points, History: n.past})
 	n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
 	n.lostNodes, n.heard = nil, map[int]time.Time{}
 	for o := range n.s.nodes {
@@ -221,7 +221,7 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 		if without.ledger {
 			break
 		}
-		n.ix.PutJournal([]index.JournalEntry{{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing}})
+		n.ix.PutJournal([]signature.JournalEntry{{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing}})
 	}
 	n.ix.ClearJournal(fx.Cleared)
 	n.points = n.core.Points() // they are written before the index
@@ -242,10 +242,10 @@ func (n *simNode) commit() {
 	meta := n.ix.Meta()
 	meta.Actor, meta.Reserved, meta.Known = n.actor, n.core.Seq(), n.core.Known()
 	meta.Pruned, meta.Peers, meta.Join = n.core.Pruned(), n.core.Members(), n.core.Joining()
-	meta.Mismatch, meta.Unscanned = index.Mismatch(n.core.Mismatch()), n.core.Unscanned()
+	meta.Mismatch, meta.Unscanned = signature.Mismatch(n.core.Mismatch()), n.core.Unscanned()
 	meta.Units = nil
 	for _, u := range n.core.Units() {
-		meta.Units = append(meta.Units, index.Unit(u))
+		meta.Units = append(meta.Units, signature.UnitRecord(u))
 	}
 	if err := n.ix.Commit(meta); err != nil {
 		n.s.fail("commit: %v", err)

@@ -120,7 +120,7 @@ func show(x any) string {
 	return fmt.Sprintf("%T", x)
 }
 
-func showCut(c replica.Changeset) string {
+func showCut(c signature.Changeset) string {
 	t := showKnowledge(c.Known)
 	for _, l := range c.Paths {
 		t += "; " + string(l.Path)

@@ -124,7 +124,7 @@ func (n *simNode) judgeUnit() {
 	}
 }
 
-func unitRecord(c *replica.Core) (u replica.UnitRecord) {
+func unitRecord(c *replica.Core) (u signature.UnitRecord) {
 	for _, r := range c.Units() {
 		u = r // there is no other
 	}
@@ -132,7 +132,7 @@ func unitRecord(c *replica.Core) (u replica.UnitRecord) {
 }
 
 // followUnit takes in what a step has made of the unit: was is what it was before.
-func (n *simNode) followUnit(was replica.UnitRecord) {
+func (n *simNode) followUnit(was signature.UnitRecord) {
 	u := unitRecord(n.core)
 	if u.Branch != was.Branch {
 		// What was listed and no longer is counts no more.
@@ -181,7 +181,7 @@ func (n *simNode) followUnit(was replica.UnitRecord) {
 }
 
 // enacts tells whether a step has made this node's variant the unit's listing.
-func (n *simNode) enacts(was replica.UnitRecord) bool {
+func (n *simNode) enacts(was signature.UnitRecord) bool {
 	u := unitRecord(n.core)
 	return u.Branch != was.Branch && u.Branch.Actor == n.actor && was.Verdict.Branch != u.Branch
 }
@@ -378,9 +378,9 @@ func (s *sim) unitOf() func(signature.Path) (string, bool) {
 	return func(p signature.Path) (string, bool) { return s.unit.name, s.unit.has(p) }
 }
 
-func unitsOf(meta index.Meta) (all []replica.UnitRecord) {
+func unitsOf(meta index.Meta) (all []signature.UnitRecord) {
 	for _, u := range meta.Units {
-		all = append(all, replica.UnitRecord(u))
+		all = append(all, signature.UnitRecord(u))
 	}
 	return all
 }

@@ -7,20 +7,21 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // amend sets the facts of what stands at the path and keeps its inode: somebody
 // may have it open, and be writing to it.
 func (r *run) amend(ctx context.Context, it *item) error {
 	pin, err := r.t.root.OpenBeneath(it.Path, oPath)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return unexpected("nothing")
 	}
 	if err != nil {
 		return err
 	}
 	defer pin.Close()
-	now, err := signature.Fstat(pin)
+	now, err := inspect.Fstat(pin)
 	if err != nil {
 		return err
 	}
@@ -56,7 +57,7 @@ func (r *run) amend(ctx context.Context, it *item) error {
 		r.folders[it.Path] = it
 	case signature.File:
 		if l != nil && l.whole() {
-			if now, err = signature.Fstat(pin); err != nil {
+			if now, err = inspect.Fstat(pin); err != nil {
 				return err
 			}
 			r.known[inode{now.Dev, now.Ino}] = facts{mark: now, sig: it.Target.Bare()}
@@ -76,7 +77,7 @@ func (r *run) amend(ctx context.Context, it *item) error {
 // unamend gives back the facts of which only some could be set: a look would take
 // the mixture for a user's change.
 func (r *run) unamend(pin *os.File, it *item, before signature.Stat) error {
-	if now, err := signature.Fstat(pin); err != nil || now.Same(before) {
+	if now, err := inspect.Fstat(pin); err != nil || now.Same(before) {
 		return err
 	}
 	_, err := setFacts(r.t.root, pin, it.Expect.Metadata)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // failpoint is called between the steps of a switch, where tests play the local
@@ -261,7 +262,7 @@ func (r *run) prepareStaged(it *item) error {
 		return notStaged(err)
 	}
 	defer pin.Close()
-	m, err := signature.Fstat(pin)
+	m, err := inspect.Fstat(pin)
 	if err != nil {
 		return err
 	}
@@ -337,10 +338,10 @@ func (r *run) look(ctx context.Context, it *item) {
 	if it.out.Err == nil {
 		ctx = context.WithoutCancel(ctx)
 	}
-	it.out.Look = r.t.root.InspectKnowing(ctx, it.Path, func(fresh signature.Stat) signature.Known {
+	it.out.Look = r.t.root.InspectKnowing(ctx, it.Path, func(fresh signature.Stat) inspect.Known {
 		if k, ok := r.known[inode{fresh.Dev, fresh.Ino}]; ok && k.mark.Same(fresh) {
-			return signature.Known{Hash: k.sig.Hash, Xattrs: k.sig.Xattrs, Attributes: k.exact}
+			return inspect.Known{Hash: k.sig.Hash, Xattrs: k.sig.Xattrs, Attributes: k.exact}
 		}
-		return signature.Known{}
+		return inspect.Known{}
 	})
 }

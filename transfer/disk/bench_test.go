@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // mounts are the file systems under test, by type: a folder on each.
@@ -72,7 +73,7 @@ func mountTest(dir, fs string) error {
 type bench struct {
 	t    *testing.T
 	dir  string
-	root *signature.Root
+	root *inspect.Root
 	tree *Tree
 	mode SyncMode
 }
@@ -130,7 +131,7 @@ func tool(t *testing.T, argv ...string) {
 
 func newBench(t *testing.T, dir string, mode SyncMode) *bench {
 	t.Helper()
-	root, err := signature.OpenRoot(dir, signature.RootConfig{})
+	root, err := inspect.OpenRoot(dir, inspect.RootConfig{})
 	must(t, err)
 	tree, err := Open(root, Config{Node: "test", Ignored: func(p signature.Path, folder bool) bool {
 		return strings.HasSuffix(string(p), ".tmp") || folder && strings.HasSuffix(string(p), ".cache")
@@ -235,7 +236,7 @@ func (b *bench) want(r Applied, want Outcome, a Apply) {
 // clean wants nothing left in the grace pool, nor beside any path.
 func (b *bench) clean() {
 	b.t.Helper()
-	must(b.t, b.root.Walk(context.Background(), "", func(e signature.Entry) error {
+	must(b.t, b.root.Walk(context.Background(), "", func(e inspect.Entry) error {
 		if strings.HasPrefix(e.Path.Base(), signature.Beside) {
 			b.t.Fatalf("left in the tree: %s", e.Path)
 		}

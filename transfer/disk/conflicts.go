@@ -13,6 +13,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // Cases for what no verdict has displaced.
@@ -38,11 +39,11 @@ func (t *Tree) keep(ctx context.Context, dir *os.File, name string, sig signatur
 		return "", fmt.Errorf("keep: %w", err)
 	}
 	defer pin.Close()
-	mark, err := signature.Fstat(pin)
+	mark, err := inspect.Fstat(pin)
 	if err == nil && !sig.Exists() {
 		sig, mark, err = t.root.Read(ctx, pin)
 	}
-	if errors.Is(err, signature.ErrChanging) {
+	if errors.Is(err, inspect.ErrChanging) {
 		err = errBusy
 	}
 	if err != nil {
@@ -74,7 +75,7 @@ func (t *Tree) keep(ctx context.Context, dir *os.File, name string, sig signatur
 }
 
 func (t *Tree) keepCopy(ctx context.Context, e *entry, pin *os.File, sig signature.Signature) error {
-	src, err := signature.Reopen(pin, unix.O_RDONLY)
+	src, err := inspect.Reopen(pin, unix.O_RDONLY)
 	if err != nil {
 		return err
 	}
@@ -167,7 +168,7 @@ func (t *Tree) Conflicts() ([]Conflict, error) {
 // conflictsOf lists the entries of one case.
 func (t *Tree) conflictsOf(kase string) (out []Conflict, err error) {
 	dir, err := openFolder(t.dirs[conflicts], kase)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -201,7 +202,7 @@ func (t *Tree) Conflict(id string) (Conflict, error) {
 	}
 	defer dir.Close()
 	pin, err := pinAt(dir, content)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		err = ErrNoConflict
 	}
 	if err != nil {
@@ -213,7 +214,7 @@ func (t *Tree) Conflict(id string) (Conflict, error) {
 	if err := readMeta(dir, &c); err != nil {
 		return Conflict{}, fmt.Errorf("conflict %s: %w", signature.Quote(id), err)
 	}
-	if m, err := signature.Fstat(pin); err == nil && signature.TypeOf(m.Mode) == c.Sig.Type {
+	if m, err := inspect.Fstat(pin); err == nil && signature.TypeOf(m.Mode) == c.Sig.Type {
 		_, _ = setFacts(t.root, pin, c.Sig.Metadata) // what cannot be set stands in the description
 	}
 	if c.Size = c.Sig.Size; c.Sig.Type == signature.Folder {
@@ -236,7 +237,7 @@ func (t *Tree) OpenConflict(id string) (*os.File, error) {
 		return nil, fmt.Errorf("open conflict %s: %w", signature.Quote(id), err)
 	}
 	defer pin.Close()
-	f, err := signature.Reopen(pin, unix.O_RDONLY)
+	f, err := inspect.Reopen(pin, unix.O_RDONLY)
 	if err != nil {
 		return nil, fmt.Errorf("open conflict %s: %w", signature.Quote(id), err)
 	}
@@ -250,7 +251,7 @@ func (t *Tree) RemoveConflict(id string) error {
 		return fmt.Errorf("remove conflict %s: %w", signature.Quote(id), err)
 	}
 	dir, err := openFolder(t.dirs[conflicts], kase)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		err = ErrNoConflict
 	}
 	if err != nil {

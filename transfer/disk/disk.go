@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 const (
@@ -59,7 +60,7 @@ func (t *Tree) checkSpecial(s signature.Signature) error {
 // work and closed after it: it keeps four folders open. Methods may be called from
 // several goroutines, but two Applies must not share a path.
 type Tree struct {
-	root    *signature.Root
+	root    *inspect.Root
 	cfg     Config
 	private *os.File
 	dirs    map[string]*os.File
@@ -67,7 +68,7 @@ type Tree struct {
 
 // Open opens the private folders of a root and makes them where they are missing.
 // The root must stay open for as long as the Tree is.
-func Open(root *signature.Root, cfg Config) (*Tree, error) {
+func Open(root *inspect.Root, cfg Config) (*Tree, error) {
 	private, err := root.OpenPrivate()
 	if err != nil {
 		return nil, fmt.Errorf("open tree %s: %w", signature.Quote(root.Dir()), err)
@@ -158,7 +159,7 @@ func makeFolder(dir *os.File, name string) (*os.File, error) {
 }
 
 func openFolder(dir *os.File, name string) (*os.File, error) {
-	fd, err := signature.Openat2(dir, name, unix.O_RDONLY|unix.O_DIRECTORY)
+	fd, err := inspect.Openat2(dir, name, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: signature.Quote(name), Err: err}
 	}
@@ -167,7 +168,7 @@ func openFolder(dir *os.File, name string) (*os.File, error) {
 
 // pinAt opens what stands under a name, or a longer path, as itself.
 func pinAt(dir *os.File, name string) (*os.File, error) {
-	fd, err := signature.Openat2(dir, name, unix.O_PATH)
+	fd, err := inspect.Openat2(dir, name, unix.O_PATH)
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: signature.Quote(name), Err: err}
 	}
@@ -180,7 +181,7 @@ var errNotOurs = errors.New("not a file, or too large")
 // readFile reads one of our own files. Root of a container that has the tree's top may have put
 // anything in its place.
 func readFile(dir *os.File, name string, limit int64) ([]byte, error) {
-	m, err := signature.StatAt(dir, name)
+	m, err := inspect.StatAt(dir, name)
 	if err != nil {
 		return nil, err
 	}
@@ -188,7 +189,7 @@ func readFile(dir *os.File, name string, limit int64) ([]byte, error) {
 		return nil, &os.PathError{Op: "read", Path: name, Err: errNotOurs}
 	}
 	b := make([]byte, m.Size)
-	if _, err := signature.ReadAt(dir, name, b); errors.Is(err, signature.ErrChanging) {
+	if _, err := inspect.ReadAt(dir, name, b); errors.Is(err, inspect.ErrChanging) {
 		return nil, nil // it is being written: as good as cut off
 	} else if err != nil {
 		return nil, &os.PathError{Op: "read", Path: name, Err: err}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/signature/wire"
 )
 
@@ -130,7 +131,7 @@ func (e *entry) writeMeta(p signature.Path, sig signature.Signature, note Note) 
 // leaves c without a path: the object is worth more than its description.
 func readMeta(dir *os.File, c *Conflict) error {
 	b, err := readFile(dir, metaName, maxMeta)
-	if signature.IsAbsent(err) || errors.Is(err, errNotOurs) {
+	if inspect.IsAbsent(err) || errors.Is(err, errNotOurs) {
 		return nil
 	}
 	if err != nil {
@@ -156,7 +157,7 @@ func readMeta(dir *os.File, c *Conflict) error {
 
 // sync makes the entry durable, with the folders above it.
 func (e *entry) sync(t *Tree) error {
-	fd, err := signature.Openat2(e.dir, metaName, unix.O_RDONLY)
+	fd, err := inspect.Openat2(e.dir, metaName, unix.O_RDONLY)
 	if err != nil {
 		return err
 	}
@@ -189,7 +190,7 @@ func (t *Tree) openEntry(id string) (*os.File, error) {
 		return nil, err
 	}
 	dir, err := openFolder(t.dirs[conflicts], id)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil, ErrNoConflict
 	}
 	return dir, err

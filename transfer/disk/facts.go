@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // setFacts gives what an O_PATH descriptor holds the owner, attributes, mode and
@@ -15,8 +16,8 @@ import (
 // an ACL changes the mode, and everything but the access time may move the times.
 // What is right already is not touched, so that nothing is dropped without need.
 // What the file system cannot keep is told apart: all else is then as it should be.
-func setFacts(root *signature.Root, pin *os.File, want signature.Metadata) (d dressed, err error) {
-	m, st, err := signature.FstatRaw(pin)
+func setFacts(root *inspect.Root, pin *os.File, want signature.Metadata) (d dressed, err error) {
+	m, st, err := inspect.FstatRaw(pin)
 	if err != nil {
 		return d, err
 	}
@@ -47,7 +48,7 @@ func setFacts(root *signature.Root, pin *os.File, want signature.Metadata) (d dr
 	link := signature.TypeOf(st.Mode) == signature.Symlink
 	moded := !link && (owned || !d.exact || st.Mode&0o7777 != want.Mode)
 	if moded {
-		if err := unix.Chmod(signature.ProcPath(pin), want.Mode); err != nil {
+		if err := unix.Chmod(inspect.ProcPath(pin), want.Mode); err != nil {
 			return d, fmt.Errorf("set mode %o: %w", want.Mode, err)
 		}
 	}
@@ -56,7 +57,7 @@ func setFacts(root *signature.Root, pin *os.File, want signature.Metadata) (d dr
 		if err := setTime(pin, want.MTime); err != nil {
 			return d, err
 		}
-		m, err = signature.Fstat(pin)
+		m, err = inspect.Fstat(pin)
 	}
 	d.mark = m
 	return d, err
@@ -80,14 +81,14 @@ func setTime(pin *os.File, mtime int64) error {
 // syncPin makes a file or folder durable; other kinds have no descriptor for it,
 // and go with the folder they are in.
 func syncPin(pin *os.File) error {
-	m, err := signature.Fstat(pin)
+	m, err := inspect.Fstat(pin)
 	if err != nil {
 		return err
 	}
 	if t := signature.TypeOf(m.Mode); t != signature.File && t != signature.Folder {
 		return nil
 	}
-	f, err := signature.Reopen(pin, unix.O_RDONLY)
+	f, err := inspect.Reopen(pin, unix.O_RDONLY)
 	if err != nil {
 		return err
 	}

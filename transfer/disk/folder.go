@@ -10,6 +10,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // touched is a folder in which this run changes something. Its time is a
@@ -23,7 +24,7 @@ type touched struct {
 
 // touch is called before a folder is changed; the function that it returns, after.
 func (r *run) touch(p signature.Path, dir *os.File) (func(), error) {
-	m, err := signature.Fstat(dir)
+	m, err := inspect.Fstat(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +37,7 @@ func (r *run) touch(p signature.Path, dir *os.File) (func(), error) {
 		d.foreign = true
 	}
 	return func() {
-		m, err := signature.Fstat(dir)
+		m, err := inspect.Fstat(dir)
 		if err != nil {
 			d.foreign = true
 			return
@@ -69,14 +70,14 @@ func (r *run) setFolderTimes() {
 // setFolderTime gives a folder the time that choose names, if it names one.
 func (r *run) setFolderTime(p signature.Path, choose func(signature.Stat) (int64, bool)) error {
 	pin, err := r.pinFolder(p)
-	if signature.IsAbsent(err) || errors.Is(err, signature.ErrKind) {
+	if inspect.IsAbsent(err) || errors.Is(err, inspect.ErrKind) {
 		return nil // removed or replaced in this run or by somebody else
 	}
 	if err != nil {
 		return err
 	}
 	defer pin.Close()
-	m, err := signature.Fstat(pin)
+	m, err := inspect.Fstat(pin)
 	if err != nil {
 		return err
 	}
@@ -96,7 +97,7 @@ func (r *run) pinFolder(p signature.Path) (*os.File, error) {
 	if p == "" {
 		p = "."
 	}
-	fd, err := signature.Openat2(r.t.root.Handle(), string(p), unix.O_PATH|unix.O_DIRECTORY)
+	fd, err := inspect.Openat2(r.t.root.Handle(), string(p), unix.O_PATH|unix.O_DIRECTORY)
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: p.Quote(), Err: err}
 	}
@@ -174,7 +175,7 @@ func (r *run) removeFolder(ctx context.Context, it *item) error {
 		return rmdirError(base, err)
 	}
 	pin, err := pinAt(parent, base)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil
 	}
 	if err != nil {

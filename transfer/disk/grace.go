@@ -14,6 +14,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // settle lets go of what an item has displaced: into the conflict store if it is
@@ -118,7 +119,7 @@ func (t *Tree) letGo(ctx context.Context, dir *os.File, name string, a Apply, ma
 		return "", err
 	}
 	defer pin.Close()
-	now, err := signature.Fstat(pin)
+	now, err := inspect.Fstat(pin)
 	if err != nil {
 		return "", err
 	}
@@ -129,7 +130,7 @@ func (t *Tree) letGo(ctx context.Context, dir *os.File, name string, a Apply, ma
 	}
 	defer l.release()
 	late := false
-	if now, err = signature.Fstat(pin); err != nil {
+	if now, err = inspect.Fstat(pin); err != nil {
 		return "", err
 	}
 	if !now.Same(mark) && kind != signature.Folder {
@@ -201,7 +202,7 @@ func (t *Tree) SweepGrace(ctx context.Context) (Swept, error) {
 
 func (t *Tree) sweepRun(ctx context.Context, id string, out *Swept) error {
 	dir, err := openFolder(t.dirs[grace], id)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil
 	}
 	if err != nil {
@@ -284,7 +285,7 @@ func (t *Tree) sweepEntry(ctx context.Context, dir *os.File, name string, a Appl
 	}
 	sig, _, err := t.root.Read(ctx, pin)
 	pin.Close()
-	if errors.Is(err, signature.ErrChanging) {
+	if errors.Is(err, inspect.ErrChanging) {
 		return "", errBusy
 	}
 	if err != nil {

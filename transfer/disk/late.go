@@ -10,6 +10,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // prepareLate makes ready what depends on what this run has done before: links to
@@ -24,7 +25,7 @@ func (r *run) prepareLate(ctx context.Context, it *item, parent *os.File) error 
 	default:
 		return nil
 	}
-	if errors.Is(err, ErrUnexpected) || signature.IsAbsent(err) { // of the source, not of the path
+	if errors.Is(err, ErrUnexpected) || inspect.IsAbsent(err) { // of the source, not of the path
 		err = fmt.Errorf("%w: %s: %v", ErrSource, it.Content.source().Quote(), err)
 	}
 	return err
@@ -58,7 +59,7 @@ func (r *run) link(ctx context.Context, it *item, parent *os.File) error {
 	}
 	// By descriptor: the inode verified is the one linked, whatever its name has now.
 	link := func() error {
-		err := unix.Linkat(unix.AT_FDCWD, signature.ProcPath(pin), int(it.dir.Fd()), it.name, unix.AT_SYMLINK_FOLLOW)
+		err := unix.Linkat(unix.AT_FDCWD, inspect.ProcPath(pin), int(it.dir.Fd()), it.name, unix.AT_SYMLINK_FOLLOW)
 		if err != nil {
 			return &os.LinkError{Op: "link", Old: it.Content.LinkTo.Quote(), New: it.name, Err: err}
 		}
@@ -80,7 +81,7 @@ func (r *run) link(ctx context.Context, it *item, parent *os.File) error {
 	}
 	fail.Point(fail.Link)
 	it.holds = holdsOurs
-	it.ready, err = signature.Fstat(pin)
+	it.ready, err = inspect.Fstat(pin)
 	return err
 }
 
@@ -126,7 +127,7 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 	}
 	fail.Point(fail.Moved)
 	it.holds, it.taken = holdsOurs, true
-	now, err := signature.StatAt(it.dir, it.name)
+	now, err := inspect.StatAt(it.dir, it.name)
 	if err != nil {
 		return err
 	}
@@ -170,7 +171,7 @@ func (r *run) moveRemoved(ctx context.Context, it, gone *item, to *os.File) erro
 }
 
 func (r *run) copyPin(ctx context.Context, it *item, pin *os.File) error {
-	src, err := signature.Reopen(pin, unix.O_RDONLY)
+	src, err := inspect.Reopen(pin, unix.O_RDONLY)
 	if err != nil {
 		return err
 	}

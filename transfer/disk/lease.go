@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // errBusy is returned where a lease is refused.
@@ -23,7 +24,7 @@ var errNoLease = errors.New("no lease is to be had")
 type lease struct{ f *os.File }
 
 func takeLease(pin *os.File) (*lease, error) {
-	f, err := signature.Reopen(pin, unix.O_RDONLY)
+	f, err := inspect.Reopen(pin, unix.O_RDONLY)
 	if errors.Is(err, unix.EAGAIN) { // somebody else's write lease
 		return nil, errBusy
 	}
@@ -69,7 +70,7 @@ func leaseAsOwner(f *os.File) error {
 
 // Written tells whether somebody has the file at p open for writing; if not, the mark is of a
 // moment at which nobody had.
-func Written(root *signature.Root, p signature.Path) (signature.Stat, bool, error) {
+func Written(root *inspect.Root, p signature.Path) (signature.Stat, bool, error) {
 	pin, err := root.OpenBeneath(p, oPath)
 	if err != nil {
 		return signature.Stat{}, false, err
@@ -83,7 +84,7 @@ func Written(root *signature.Root, p signature.Path) (signature.Stat, bool, erro
 		return signature.Stat{}, false, err
 	}
 	defer l.release()
-	m, err := signature.Fstat(pin)
+	m, err := inspect.Fstat(pin)
 	return m, false, err
 }
 

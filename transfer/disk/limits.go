@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // Limits tries in a folder what an apply needs, and says in words what the file system, or
@@ -29,7 +30,7 @@ func Limits(dir *os.File) (limits []string, err error) {
 		return nil, fmt.Errorf("try the file system: %w", err)
 	}
 	defer pin.Close()
-	at, err := os.Readlink(signature.ProcPath(dir))
+	at, err := os.Readlink(inspect.ProcPath(dir))
 	if err != nil {
 		return nil, fmt.Errorf("try the file system: %w", err)
 	}
@@ -41,7 +42,7 @@ func Limits(dir *os.File) (limits []string, err error) {
 	if err := renameat2(int(in.Fd()), "file", int(in.Fd()), "folder", unix.RENAME_EXCHANGE); err != nil {
 		fs("cannot exchange files, so that no folder lands where a file is, nor a file where a folder is")
 	}
-	file := signature.ProcPath(pin)
+	file := inspect.ProcPath(pin)
 	switch err := unix.Setxattr(file, "user.clsync", nil, 0); err {
 	case nil:
 		if unix.Setxattr(file, "trusted.clsync", nil, 0) == unix.EPERM {

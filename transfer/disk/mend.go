@@ -7,12 +7,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // Mend makes a root's private folder ours alone again, after somebody has changed owner,
 // mode or ACL of all that is in the tree. What was staged could be another's by now and
 // is to come again. What was displaced or kept stays: it may be the last of its kind.
-func Mend(root *signature.Root) (bool, error) {
+func Mend(root *inspect.Root) (bool, error) {
 	return root.MendPrivate(func(dir *os.File, own func(*os.File) error) error {
 		if err := ownFolders(dir, staging, 1, own); err != nil {
 			return err
@@ -56,7 +57,7 @@ func ownFolders(dir *os.File, name string, levels int, own func(*os.File) error)
 
 func empty(dir *os.File, name string) error {
 	f, err := openFolder(dir, name)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil
 	}
 	if err != nil {

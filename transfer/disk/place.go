@@ -14,6 +14,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // The root of a tree cannot be exchanged: it may be a mount point, and it holds what is
@@ -34,7 +35,7 @@ func (t *Tree) swapRoot(ctx context.Context, s Swap) (out Swapped, err error) {
 	if ended, err := t.endSwaps(placing); ended || err != nil {
 		return out, errors.Join(ErrGoesOn, err)
 	}
-	mark, st, err := signature.FstatRaw(t.root.Handle())
+	mark, st, err := inspect.FstatRaw(t.root.Handle())
 	if err != nil {
 		return out, err
 	}
@@ -184,7 +185,7 @@ func (t *Tree) placeAll(entry *os.File) error {
 		default:
 			continue // done already, or made again by a user since
 		}
-		if err != nil && !signature.IsAbsent(err) { // absent: a user has just removed it
+		if err != nil && !inspect.IsAbsent(err) { // absent: a user has just removed it
 			return err
 		}
 		fail.Point(fail.SwapPlace)

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // What the points of a unit need of staging, where it runs and where they land.
@@ -26,15 +27,15 @@ func (t *Tree) CopyFrozen(ctx context.Context, p signature.Path, batch, name str
 		return l, err
 	}
 	if l.Sig.Type != signature.File {
-		return l, signature.ErrChanging
+		return l, inspect.ErrChanging
 	}
 	l.Path, l.Sig.Size = p, l.Stat.Size
 	if err := t.copyInto(ctx, src, l.Stat.Size, batch, signature.Path(name)); err != nil {
 		return l, err
 	}
-	after, err := signature.Fstat(src)
+	after, err := inspect.Fstat(src)
 	if err == nil && !after.Same(l.Stat) {
-		err = signature.ErrChanging
+		err = inspect.ErrChanging
 	}
 	return l, err
 }
@@ -98,7 +99,7 @@ func (s *Staging) open(c Content) (*os.File, error) {
 		return nil, err
 	}
 	defer pin.Close()
-	return signature.Reopen(pin, unix.O_RDONLY)
+	return inspect.Reopen(pin, unix.O_RDONLY)
 }
 
 // Remove removes one file of a batch.
@@ -118,7 +119,7 @@ func (t *Tree) Restage(ctx context.Context, files []StagedFile) error {
 	lacking := map[signature.Hash][]StagedFile{}
 	for _, f := range files {
 		if dir, base, err := staged.parent(f.content()); err == nil {
-			if _, err := signature.StatAt(dir, base); signature.IsAbsent(err) {
+			if _, err := inspect.StatAt(dir, base); inspect.IsAbsent(err) {
 				lacking[f.Hash] = append(lacking[f.Hash], f)
 			}
 		}
@@ -144,8 +145,8 @@ func (s *Staging) takeBack(ctx context.Context, run string, lacking map[signatur
 	defer dir.Close()
 	names, err := list(dir)
 	for _, name := range names {
-		h, size, unread := signature.HashAt(ctx, dir, name)
-		m, unseen := signature.StatAt(dir, name)
+		h, size, unread := inspect.HashAt(ctx, dir, name)
+		m, unseen := inspect.StatAt(dir, name)
 		// One with further names was displaced, and still stands in the tree.
 		if unread != nil || unseen != nil || m.Links > 1 || len(lacking[h]) == 0 {
 			continue

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // build makes, under a name in a private folder, what target says, complete with
@@ -123,7 +124,7 @@ func verifyCopy(ctx context.Context, f *os.File, target signature.Signature) err
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	h, n, err := signature.HashContent(ctx, f)
+	h, n, err := inspect.HashContent(ctx, f)
 	if err == nil && (h != target.Hash || n != target.Size) {
 		err = fmt.Errorf("%w: it has another content", ErrSource)
 	}

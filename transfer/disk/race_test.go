@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // TestFlipper lets a local user exchange a folder on the path with a symlink to a
@@ -33,11 +34,11 @@ func TestFlipper(t *testing.T) {
 	must(t, os.Symlink(victim, filepath.Join(dir, "l")))
 	snapshot := func() map[string]signature.Inspection {
 		t.Helper()
-		r, err := signature.OpenRoot(victim, signature.RootConfig{})
+		r, err := inspect.OpenRoot(victim, inspect.RootConfig{})
 		must(t, err)
 		defer r.Close()
 		out := map[string]signature.Inspection{}
-		must(t, r.Walk(context.Background(), "", func(e signature.Entry) error {
+		must(t, r.Walk(context.Background(), "", func(e inspect.Entry) error {
 			l := r.Inspect(context.Background(), e.Path, signature.Signature{}, signature.Stat{})
 			l.Stat.Inspected = 0
 			out[string(e.Path)] = l
@@ -234,7 +235,7 @@ func TestUnmount(t *testing.T) {
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=4m"); err != nil {
 		t.Skipf("needs to mount: %v", err)
 	}
-	root, err := signature.OpenRoot(dir, signature.RootConfig{})
+	root, err := inspect.OpenRoot(dir, inspect.RootConfig{})
 	must(t, err)
 	must(t, root.WriteMarker("id"))
 	id, err := root.Identity()
@@ -250,7 +251,7 @@ func TestUnmount(t *testing.T) {
 		unix.Unmount(dir, unix.MNT_DETACH)
 		t.Fatalf("after everything was closed: %v", err)
 	}
-	if err := root.StillThere(id); !errors.Is(err, signature.ErrRootChanged) {
+	if err := root.StillThere(id); !errors.Is(err, inspect.ErrRootChanged) {
 		t.Errorf("unmounted: %v", err)
 	}
 }
@@ -335,7 +336,7 @@ func TestSnapshotInside(t *testing.T) {
 	tool(t, "btrfs", "-q", "subvolume", "snapshot", "-r", b.at("data"), b.at(".snapshots/1"))
 	tool(t, "btrfs", "-q", "subvolume", "snapshot", b.at("data"), b.at("copy"))
 	var seen []string
-	must(t, b.root.Walk(context.Background(), "", func(e signature.Entry) error {
+	must(t, b.root.Walk(context.Background(), "", func(e inspect.Entry) error {
 		name := string(e.Path)
 		if e.Err != nil {
 			name += ": " + e.Err.Error()

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // ErrNoReflink is returned where the file system cannot clone a file.
@@ -88,7 +89,7 @@ func (t *Tree) Serve(id string, want map[signature.Path]Source) (*Serving, map[s
 	found := map[signature.Path]bool{}
 	for p, from := range want {
 		err := t.linkFrom(id, p, from)
-		if signature.IsAbsent(err) || errors.Is(err, ErrNoConflict) {
+		if inspect.IsAbsent(err) || errors.Is(err, ErrNoConflict) {
 			continue // an operator has removed it, or a later snapshot has taken its place
 		}
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // A side is a private folder beside a target that no rename from .clsync reaches: between
@@ -54,7 +55,7 @@ func (r *run) side(up signature.Path, parent *os.File) (*side, error) {
 		return nil, &os.PathError{Op: "stat", Path: s.dir.Name(), Err: err}
 	}
 	if int(st.Uid) != os.Geteuid() || st.Mode&0o077 != 0 { // whoever owns the folder above may have put his own there
-		return nil, fmt.Errorf("%s: %w", s.dir.Name(), signature.ErrPrivate)
+		return nil, fmt.Errorf("%s: %w", s.dir.Name(), inspect.ErrPrivate)
 	}
 	return s, nil
 }
@@ -126,7 +127,7 @@ func (r *run) copyReady(ctx context.Context, it *item, from *os.File, name strin
 // copyPrivate copies the content of a file that nobody writes to, and tells whether the
 // copy is a clone.
 func copyPrivate(ctx context.Context, from *os.File, name string, to *os.File, as string) (cloned bool, err error) {
-	fd, err := signature.Openat2(from, name, unix.O_RDONLY)
+	fd, err := inspect.Openat2(from, name, unix.O_RDONLY)
 	if err != nil {
 		return false, &os.PathError{Op: "open", Path: name, Err: err}
 	}
@@ -207,7 +208,7 @@ func (r *run) closeSide(s *side) error {
 			over()
 		}
 	}
-	if err != nil && !signature.IsAbsent(err) { // absent: a user has removed the folder
+	if err != nil && !inspect.IsAbsent(err) { // absent: a user has removed the folder
 		return err
 	}
 	delete(r.sides, s.up)
@@ -228,7 +229,7 @@ func readNote(dir *os.File, note string) (up string, err error) {
 	n, err := unix.Readlinkat(int(dir.Fd()), note, b)
 	if err == unix.EINVAL { // no symlink
 		var fd int
-		if fd, err = signature.Openat2(dir, note, unix.O_RDONLY); err == nil {
+		if fd, err = inspect.Openat2(dir, note, unix.O_RDONLY); err == nil {
 			n, err = unix.Read(fd, b)
 			err = errors.Join(err, unix.Close(fd))
 		}
@@ -246,7 +247,7 @@ func (t *Tree) sweepSide(ctx context.Context, dir *os.File, note, id string, ite
 		return false, err
 	}
 	parent, err := openFolder(t.root.Handle(), up)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return true, unlink(dir, note)
 	}
 	if err != nil {
@@ -254,7 +255,7 @@ func (t *Tree) sweepSide(ctx context.Context, dir *os.File, note, id string, ite
 	}
 	defer parent.Close()
 	in, err := openFolder(parent, signature.Beside+id)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return true, unlink(dir, note)
 	}
 	if err != nil {
@@ -268,7 +269,7 @@ func (t *Tree) sweepSide(ctx context.Context, dir *os.File, note, id string, ite
 	if left, err := t.sweepAll(ctx, in, names, items, out); left > 0 || err != nil {
 		return false, err
 	}
-	before, err := signature.Fstat(parent)
+	before, err := inspect.Fstat(parent)
 	if err != nil {
 		return false, err
 	}

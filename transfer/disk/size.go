@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // sizeName is where an entry of the conflict store remembers what its folder takes: nobody
@@ -21,7 +21,7 @@ func sizeOf(entry *os.File) (int64, error) {
 		if n, err := strconv.ParseInt(string(b), 10, 64); err == nil && n >= 0 {
 			return n, nil
 		} // a crash has cut it off
-	} else if !signature.IsAbsent(err) && !errors.Is(err, errNotOurs) {
+	} else if !inspect.IsAbsent(err) && !errors.Is(err, errNotOurs) {
 		return 0, err
 	}
 	n, err := spaceOf(entry, content, map[[2]uint64]bool{})
@@ -49,7 +49,7 @@ func remember(entry *os.File, size int64) error {
 }
 
 func ignoreAbsent(err error) error {
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil
 	}
 	return err

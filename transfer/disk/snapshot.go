@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // ErrNoRoom is returned where a snapshot would leave too little space.
@@ -43,7 +44,7 @@ func (t *Tree) Snapshot(ctx context.Context, id string, p signature.Path) (signa
 	defer dir.Close()
 	l, err := t.snapshot(ctx, pin, dir)
 	if err == nil && !t.stillThere(p, l.Stat) {
-		err = signature.ErrChanging
+		err = inspect.ErrChanging
 	}
 	if err != nil {
 		return fail(errors.Join(err, t.RemoveBatch(id)))
@@ -59,7 +60,7 @@ func (t *Tree) stillThere(p signature.Path, m signature.Stat) bool {
 		return false
 	}
 	defer pin.Close()
-	now, err := signature.Fstat(pin)
+	now, err := inspect.Fstat(pin)
 	return err == nil && now.Ino == m.Ino && now.Dev == m.Dev
 }
 
@@ -69,14 +70,14 @@ func (t *Tree) snapshot(ctx context.Context, pin, dir *os.File) (signature.Inspe
 		return l, err
 	}
 	if l.Sig.Type != signature.File || l.Stat.Links != 1 {
-		return l, signature.ErrChanging
+		return l, inspect.ErrChanging
 	}
 	if err := t.roomFor(l.Stat.Size); err != nil {
 		return l, err
 	}
-	src, err := signature.Reopen(pin, unix.O_RDONLY|unix.O_NOATIME)
+	src, err := inspect.Reopen(pin, unix.O_RDONLY|unix.O_NOATIME)
 	if os.IsPermission(err) { // only the owner may leave the access time alone
-		src, err = signature.Reopen(pin, unix.O_RDONLY)
+		src, err = inspect.Reopen(pin, unix.O_RDONLY)
 	}
 	if err != nil {
 		return l, err
@@ -97,7 +98,7 @@ func (t *Tree) snapshot(ctx context.Context, pin, dir *os.File) (signature.Inspe
 
 // facts reads all but the content of what is pinned.
 func (t *Tree) facts(pin *os.File) (l signature.Inspection, err error) {
-	if l.Stat, err = signature.Fstat(pin); err != nil {
+	if l.Stat, err = inspect.Fstat(pin); err != nil {
 		return l, err
 	}
 	var st unix.Stat_t
@@ -124,7 +125,7 @@ func (t *Tree) cloneMoment(ctx context.Context, pin, src, dst *os.File) (l signa
 		if err := clone(dst, src); err != nil {
 			return l, err
 		}
-		after, err := signature.Fstat(pin)
+		after, err := inspect.Fstat(pin)
 		if err != nil {
 			return l, err
 		}
@@ -132,7 +133,7 @@ func (t *Tree) cloneMoment(ctx context.Context, pin, src, dst *os.File) (l signa
 			break
 		}
 	}
-	l.Sig.Hash, l.Sig.Size, err = signature.HashContent(ctx, dst)
+	l.Sig.Hash, l.Sig.Size, err = inspect.HashContent(ctx, dst)
 	return l, err
 }
 
@@ -207,7 +208,7 @@ func beginning(ctx context.Context, src, dst *os.File, size int64) (signature.Ha
 	sum, zeros := sha256.New(), make([]byte, piece)
 	err = pieces(ctx, src, size, func(at int64, b []byte) error {
 		if maphash.Bytes(seed, b) != sums[at/piece] {
-			return signature.ErrChanging
+			return inspect.ErrChanging
 		}
 		sum.Write(b)
 		if bytes.Equal(b, zeros[:len(b)]) { // perhaps a hole: it is one in the copy
@@ -230,7 +231,7 @@ func pieces(ctx context.Context, src *os.File, size int64, fn func(at int64, b [
 		}
 		b := buf[:min(size-at, piece)]
 		if _, err := src.ReadAt(b, at); errors.Is(err, io.EOF) {
-			return signature.ErrChanging // it has shrunk
+			return inspect.ErrChanging // it has shrunk
 		} else if err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // clones tells whether the file system of the bench can.
@@ -141,7 +142,7 @@ func TestSnapshotOfRewritten(t *testing.T) {
 		clones, taken := b.clones(), 0
 		for range 5 {
 			l, err := b.tree.Snapshot(t.Context(), "s1", "f")
-			if errors.Is(err, signature.ErrChanging) && !clones {
+			if errors.Is(err, inspect.ErrChanging) && !clones {
 				if left := b.staged(); len(left) != 0 {
 					t.Fatalf("left in staging: %q", left)
 				}
@@ -191,9 +192,9 @@ func TestNoSnapshot(t *testing.T) {
 		none("huge", ErrNoRoom)
 		b.write("one", "linked")
 		must(t, os.Link(b.at("one"), b.at("two")))
-		none("one", signature.ErrChanging)
+		none("one", inspect.ErrChanging)
 		must(t, os.Mkdir(b.at("folder"), 0o755))
-		none("folder", signature.ErrChanging)
+		none("folder", inspect.ErrChanging)
 		none("absent", os.ErrNotExist)
 
 		// What has shrunk has not only grown.
@@ -204,7 +205,7 @@ func TestNoSnapshot(t *testing.T) {
 		dst, err := os.Create(b.at("dst.tmp"))
 		must(t, err)
 		defer dst.Close()
-		if _, err := beginning(t.Context(), src, dst, 6); !errors.Is(err, signature.ErrChanging) {
+		if _, err := beginning(t.Context(), src, dst, 6); !errors.Is(err, inspect.ErrChanging) {
 			t.Error(err)
 		}
 		if h, err := beginning(t.Context(), src, dst, 5); err != nil || h.Sum != sha256.Sum256([]byte("short")) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // spared holds what deletions of others have taken away lately, by run: the run's folder
@@ -111,7 +112,7 @@ func freeSpace(dir *os.File) (int64, error) {
 // Spared lists what was deleted lately and can be had again, the oldest first.
 func (t *Tree) Spared() (all []Spared, err error) {
 	top, err := openFolder(t.private, spared)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -195,14 +196,14 @@ func (t *Tree) Undelete(ctx context.Context, want func(signature.Path) bool) (ba
 
 func (t *Tree) undelete(ctx context.Context, dir *os.File, name string, a Apply) (bool, error) {
 	pin, err := pinAt(dir, name)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return false, nil // that was no deletion, or it is back already
 	}
 	if err != nil {
 		return false, err
 	}
 	defer pin.Close()
-	if m, err := signature.Fstat(pin); err != nil || m.Links == 1 { // another name may have been changed rightly
+	if m, err := inspect.Fstat(pin); err != nil || m.Links == 1 { // another name may have been changed rightly
 		_, err2 := setFacts(t.root, pin, a.Expect.Metadata) // somebody may have changed all that is in the tree
 		if err := errors.Join(err, err2); err != nil {
 			return false, err
@@ -220,7 +221,7 @@ func (t *Tree) undelete(ctx context.Context, dir *os.File, name string, a Apply)
 			return true, nil
 		}
 	}
-	if !errors.Is(err, unix.EEXIST) && !signature.IsAbsent(err) {
+	if !errors.Is(err, unix.EEXIST) && !inspect.IsAbsent(err) {
 		return false, err
 	}
 	if a.Expect.Type == signature.Folder {
@@ -233,7 +234,7 @@ func (t *Tree) undelete(ctx context.Context, dir *os.File, name string, a Apply)
 
 func (t *Tree) dressFolder(a Apply) error {
 	pin, err := t.root.OpenBeneath(a.Path, oPath)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil
 	}
 	if err != nil {

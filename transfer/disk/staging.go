@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // A Staging reaches staged files. Most come folder by folder, so the last folder stays
@@ -40,7 +41,7 @@ func (s *Staging) Hash(ctx context.Context, batch string, p signature.Path) (sig
 	var h signature.Hash
 	var size int64
 	if err == nil {
-		h, size, err = signature.HashAt(ctx, dir, base)
+		h, size, err = inspect.HashAt(ctx, dir, base)
 	}
 	if err != nil {
 		return signature.Hash{}, 0, fmt.Errorf("read staged %s: %w", p.Quote(), err)
@@ -51,7 +52,7 @@ func (s *Staging) Hash(ctx context.Context, batch string, p signature.Path) (sig
 // Write stages a content. Nothing of it stays if that fails.
 func (s *Staging) Write(batch string, p signature.Path, content []byte) error {
 	dir, base, err := s.parent(Content{Batch: batch, Staged: string(p)})
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		if dir, err = s.t.stagedFolder(batch, p); err == nil {
 			defer dir.Close()
 			base = p.Base()
@@ -129,7 +130,7 @@ func (s *Staging) move(dir *os.File, name string, target signature.Signature, c 
 	from, base, err := s.parent(c)
 	var m signature.Stat
 	if err == nil {
-		m, err = signature.StatAt(from, base)
+		m, err = inspect.StatAt(from, base)
 	}
 	if err != nil {
 		return notStaged(err)
@@ -141,7 +142,7 @@ func (s *Staging) move(dir *os.File, name string, target signature.Signature, c 
 }
 
 func notStaged(err error) error {
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		err = fmt.Errorf("%w: nothing is staged: %w", ErrContent, err)
 	}
 	return err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // A Swap replaces a folder, with all that is in it, by one that is made ready beside it.
@@ -23,7 +24,7 @@ type Swap struct {
 	Keep  string         // case of the conflict store
 	Note  Note
 
-	from *signature.Root // where CopyFrom is found; nil: in the tree
+	from *inspect.Root // where CopyFrom is found; nil: in the tree
 }
 
 // A SwapItem is one path that the folder shall have.
@@ -101,7 +102,7 @@ func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 		if err != nil {
 			return out, err
 		}
-		m, err := signature.Fstat(pin)
+		m, err := inspect.Fstat(pin)
 		pin.Close()
 		if err != nil {
 			return out, err
@@ -115,7 +116,7 @@ func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 		return out, err
 	}
 	fail.Point(fail.SwapReady)
-	before, err := signature.Fstat(parent)
+	before, err := inspect.Fstat(parent)
 	if err != nil {
 		return out, err
 	}
@@ -202,11 +203,11 @@ func (t *Tree) moveIgnored(from, to *os.File, p signature.Path) error {
 	if err != nil {
 		return err
 	}
-	before, err := signature.Fstat(to)
+	before, err := inspect.Fstat(to)
 	if err != nil {
 		return err
 	}
-	was, err := signature.Fstat(from)
+	was, err := inspect.Fstat(from)
 	if err != nil {
 		return err
 	}
@@ -245,7 +246,7 @@ func (t *Tree) moveIgnored(from, to *os.File, p signature.Path) error {
 // liveSignature is what stands at a path, without its content.
 func (t *Tree) liveSignature(ctx context.Context, p signature.Path) (signature.Signature, error) {
 	pin, err := t.root.OpenBeneath(p, unix.O_PATH)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return signature.Signature{Type: signature.Absent}, nil
 	}
 	if err != nil {
@@ -418,7 +419,7 @@ func (t *Tree) endSwap(id string, which []string) (ended bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		m, err := signature.Fstat(pin)
+		m, err := inspect.Fstat(pin)
 		pin.Close()
 		if err != nil {
 			return false, err
@@ -447,7 +448,7 @@ func (t *Tree) endExchange(dir *os.File, name, made string) error {
 // endIgnored gives the new folder at p what is left out of replication, if it still stands there.
 func (t *Tree) endIgnored(dir *os.File, name, made string, p signature.Path) error {
 	parent, base, err := t.root.OpenParent(p)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil
 	}
 	if err != nil {
@@ -455,13 +456,13 @@ func (t *Tree) endIgnored(dir *os.File, name, made string, p signature.Path) err
 	}
 	defer parent.Close()
 	pin, err := pinAt(parent, base)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	m, err := signature.Fstat(pin)
+	m, err := inspect.Fstat(pin)
 	pin.Close()
 	if err != nil || strconv.FormatUint(m.Ino, 10) != made {
 		return err

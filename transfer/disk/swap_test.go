@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // swapOf is the swap of folder c by what items say, by path.
@@ -167,7 +168,7 @@ func TestEndSwaps_I9_I10(t *testing.T) {
 			if ino == "own" {
 				pin, err := pinAt(e.dir, name)
 				must(t, err)
-				m, err := signature.Fstat(pin)
+				m, err := inspect.Fstat(pin)
 				must(t, err)
 				pin.Close()
 				ino = strconv.FormatUint(m.Ino, 10)
@@ -211,7 +212,7 @@ func TestEndSwapsLeftOut_I9_I10(t *testing.T) {
 		must(t, os.MkdirAll(filepath.Join(entry, building, "sub"), 0o755))
 		pin, err := pinAt(e.dir, building)
 		must(t, err)
-		m, err := signature.Fstat(pin)
+		m, err := inspect.Fstat(pin)
 		must(t, err)
 		pin.Close()
 		name := ready + strconv.FormatUint(m.Ino, 10)

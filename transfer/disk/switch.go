@@ -10,6 +10,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 const oPath = unix.O_PATH
@@ -18,7 +19,7 @@ const oPath = unix.O_PATH
 // done ends that and closes the folder.
 func (r *run) parent(p signature.Path) (dir *os.File, base string, done func(), err error) {
 	dir, base, err = r.t.root.OpenParent(p)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil, "", nil, fmt.Errorf("%w: %w", errNoParent, err)
 	}
 	if err != nil {
@@ -35,7 +36,7 @@ func (r *run) parent(p signature.Path) (dir *os.File, base string, done func(), 
 
 func (r *run) checkVacant(it *item) error {
 	pin, err := r.t.root.OpenBeneath(it.Path, oPath)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil
 	}
 	if err != nil {
@@ -82,8 +83,8 @@ func (r *run) landed(it *item, m signature.Stat) {
 }
 
 func (r *run) landedAt(it *item, parent *os.File, base string) error {
-	m, err := signature.StatAt(parent, base)
-	if signature.IsAbsent(err) { // moved on by a user already
+	m, err := inspect.StatAt(parent, base)
+	if inspect.IsAbsent(err) { // moved on by a user already
 		err = nil
 	}
 	if err != nil {
@@ -102,7 +103,7 @@ func (r *run) replace(ctx context.Context, it *item) error {
 	}
 	defer done()
 	old, err := pinAt(parent, base)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return unexpected("nothing")
 	}
 	if err != nil {
@@ -175,7 +176,7 @@ func (r *run) putBack(ctx context.Context, it *item, parent *os.File, base strin
 	// yet another object there. It is then displaced itself, and found to be so: the
 	// second turn puts it back, and the older one is kept.
 	for turn := range 2 {
-		m, err := signature.StatAt(parent, base)
+		m, err := inspect.StatAt(parent, base)
 		if err != nil || turn == 0 && m.Ino != it.ready.Ino {
 			break
 		}
@@ -183,7 +184,7 @@ func (r *run) putBack(ctx context.Context, it *item, parent *os.File, base strin
 		if err := rename(it.dir, it.name, parent, base, unix.RENAME_EXCHANGE); err != nil {
 			break
 		}
-		if m, err = signature.StatAt(it.dir, it.name); err == nil && m.Ino == it.ready.Ino && m.Dev == it.ready.Dev {
+		if m, err = inspect.StatAt(it.dir, it.name); err == nil && m.Ino == it.ready.Ino && m.Dev == it.ready.Dev {
 			it.holds = holdsOurs
 			return nil
 		}
@@ -205,7 +206,7 @@ func (r *run) remove(ctx context.Context, it *item) error {
 	}
 	defer done()
 	old, err := pinAt(parent, base)
-	if signature.IsAbsent(err) {
+	if inspect.IsAbsent(err) {
 		return nil
 	}
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // errInUse is returned for what a program on this machine works with by its name, and would
@@ -18,7 +19,7 @@ var errInUse = errors.New("in use here")
 // checkUse returns errInUse for a socket that is bound, a fifo that is open and a file that
 // is locked.
 func checkUse(pin *os.File) error {
-	m, err := signature.Fstat(pin)
+	m, err := inspect.Fstat(pin)
 	if err != nil {
 		return err
 	}
@@ -46,7 +47,7 @@ func isBound(pin *os.File) bool {
 		return false
 	}
 	defer unix.Close(fd)
-	err = unix.Connect(fd, &unix.SockaddrUnix{Name: signature.ProcPath(pin)})
+	err = unix.Connect(fd, &unix.SockaddrUnix{Name: inspect.ProcPath(pin)})
 	return err == nil || err == unix.EPROTOTYPE || err == unix.EPERM // of one that talks to another alone
 }
 
@@ -103,7 +104,7 @@ func isPath(info string) bool {
 // WINDOW: a flock can only be tested by taking it. Who asks for one between the two calls, and
 // does not wait, is refused it. The file is about to be replaced, so it would have locked nothing.
 func mayBeLocked(pin *os.File) bool {
-	f, err := signature.Reopen(pin, unix.O_RDONLY)
+	f, err := inspect.Reopen(pin, unix.O_RDONLY)
 	if err != nil {
 		return true
 	}

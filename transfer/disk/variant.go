@@ -14,6 +14,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // States of a whole unit on their way into the conflict store, and back.
@@ -61,13 +62,13 @@ func (s Swapped) lost() error {
 
 // SwapKept is a Swap for a copy of a kept folder. It returns the entry with what was displaced.
 func (t *Tree) SwapKept(ctx context.Context, k Conflict, top signature.Path, note Note) (string, error) {
-	entry, err := signature.OpenRoot(path.Dir(k.File), t.root.Config())
+	entry, err := inspect.OpenRoot(path.Dir(k.File), t.root.Config())
 	if err != nil {
 		return "", fmt.Errorf("read %s: %w", k.ID, err)
 	}
 	defer entry.Close()
 	s, first := Swap{Path: top, Keep: Replaced, Note: note, from: entry}, map[inode]signature.Path{}
-	if err := entry.Walk(ctx, content, func(e signature.Entry) error {
+	if err := entry.Walk(ctx, content, func(e inspect.Entry) error {
 		p := signature.Path(strings.TrimPrefix(string(top)+string(e.Path[len(content):]), "/"))
 		switch folder := e.Type == signature.Folder; {
 		case e.Err != nil || p == "":

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 func unexpected(format string, args ...any) error {
@@ -17,7 +18,7 @@ func unexpected(format string, args ...any) error {
 // mark proves it; without one everything is read. The mark returned is of the
 // moment at which it was so.
 func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signature, mark signature.Stat) (signature.Stat, error) {
-	now, err := signature.Fstat(pin)
+	now, err := inspect.Fstat(pin)
 	if err != nil {
 		return now, err
 	}
@@ -34,7 +35,7 @@ func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signatu
 		return now, unexpected("a file of %d bytes", now.Size)
 	}
 	sig, now, err := r.t.root.Read(ctx, pin)
-	if errors.Is(err, signature.ErrChanging) {
+	if errors.Is(err, inspect.ErrChanging) {
 		return now, unexpected("%v", err)
 	}
 	if err != nil {
@@ -64,7 +65,7 @@ func hold(pin *os.File, t signature.Type) (*lease, error) {
 
 // leaseError makes a lease on what is no file any more what it is.
 func leaseError(err error) error {
-	if errors.Is(err, signature.ErrKind) {
+	if errors.Is(err, inspect.ErrKind) {
 		return unexpected("%v", err)
 	}
 	return err
@@ -79,7 +80,7 @@ func alike(a, b signature.Stat) bool {
 
 // inspect verifies what was displaced and takes note of it.
 func (r *run) inspect(ctx context.Context, it *item, pin *os.File, before signature.Stat) error {
-	now, err := signature.Fstat(pin)
+	now, err := inspect.Fstat(pin)
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func TestDocument(t *testing.T) {
 	w := wire.NewWriter()
 	signature.WritePathVersions(w, l)
 	var page []byte
-	if err := (message.Changeset{Tree: "www", ID: 1, Paths: []signature.PathVersions{l}, Known: k}).Pages(func(b []byte) error { page = b; return nil }); err != nil {
+	if err := message.Pages("www", 1, signature.Changeset{Paths: []signature.PathVersions{l}, Known: k}, func(b []byte) error { page = b; return nil }); err != nil {
 		t.Fatal(err)
 	}
 	want := map[string][]byte{

@@ -36,7 +36,7 @@ func FuzzHead(f *testing.F) {
 
 func FuzzCutPage(f *testing.F) {
 	l, k := documented()
-	if err := (message.Changeset{Tree: "www", ID: 1, Paths: []signature.PathVersions{l, l}, Known: k, Runs: []signature.Run{{Unit: "c1", Point: k}}}).Pages(func(b []byte) error { f.Add(b); return nil }); err != nil {
+	if err := message.Pages("www", 1, signature.Changeset{Paths: []signature.PathVersions{l, l}, Known: k, Runs: []signature.Run{{Unit: "c1", Point: k}}}, func(b []byte) error { f.Add(b); return nil }); err != nil {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -53,17 +53,12 @@ type Head struct {
 // ChangesetPage is one page of a cut. Pages come in order, from 0; the last one brings
 // the knowledge.
 type ChangesetPage struct {
-	Tree   string
-	ID     uint64
-	Page   uint64
-	Last   bool
-	Runs   []signature.Run
-	Paths  []signature.PathVersions
-	Known  signature.VersionVector
-	Whole  *signature.LeafSet      // the leaves listed whole; nil: none
-	Pruned signature.VersionVector // of dropped tombstones
-	Since  signature.VersionVector // every path is listed of which the sender lists a version beyond it
-	Units  []signature.UnitState
+	Tree string
+	ID   uint64
+	Page uint64
+	Last bool
+	// The page has a part of Paths, Units and Runs. Only the last page has the other fields.
+	signature.Changeset
 }
 
 // Ack says that a cut is durable.
@@ -189,30 +184,17 @@ func DecodeClose(b []byte) (Close, error) {
 	return c, r.Err()
 }
 
-// Changeset is what Pages cuts into pages.
-type Changeset struct {
-	Tree   string
-	ID     uint64
-	Paths  []signature.PathVersions
-	Known  signature.VersionVector
-	Whole  *signature.LeafSet
-	Pruned signature.VersionVector
-	Since  signature.VersionVector
-	Units  []signature.UnitState
-	Runs   []signature.Run // not for a node of the first release
-}
-
 // lastBytes bounds a last page: the three knowledges of one, of the greatest size each,
 // leave room in a frame for little more than an ordinary page.
 const lastBytes = 1 << 20
 
 // Pages cuts a cut into pages that fit into frames and hands them out one by one. Where
 // the end does not fit behind a great listing, it has a page of its own.
-func (c Changeset) Pages(send func([]byte) error) error {
+func Pages(tree string, id uint64, c signature.Changeset, send func([]byte) error) error {
 	listings, units, runs := c.Paths, c.Units, c.Runs
 	end, none := wire.NewWriter(), wire.NewWriter()
 	writeEnd(end, c)
-	writeEnd(none, Changeset{})
+	writeEnd(none, signature.Changeset{})
 	for page := uint64(0); ; page++ {
 		body := wire.NewWriter()
 		n := 0
@@ -241,8 +223,8 @@ func (c Changeset) Pages(send func([]byte) error) error {
 		}
 		w := wire.NewWriter()
 		w.Array(pageFields + min(k, 1))
-		writeTree(w, c.Tree)
-		w.Uint(c.ID)
+		writeTree(w, tree)
+		w.Uint(id)
 		w.Uint(page)
 		w.Bool(last)
 		w.Array(n)
@@ -271,7 +253,7 @@ const pageHead = 128
 
 // writeEnd writes what stands behind the listings of a page; of all but the last it is
 // empty.
-func writeEnd(w *wire.Writer, c Changeset) {
+func writeEnd(w *wire.Writer, c signature.Changeset) {
 	signature.WriteVersionVector(w, c.Known)
 	writeLeaves(w, c.Whole)
 	signature.WriteVersionVector(w, c.Pruned)

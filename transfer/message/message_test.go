@@ -180,7 +180,7 @@ func TestPages(t *testing.T) {
 		}
 		var out []signature.PathVersions
 		pages, ended := uint64(0), false
-		err := (message.Changeset{Tree: "tree", ID: 9, Paths: in, Known: k, Whole: whole, Pruned: floor, Since: since, Units: units}).Pages(func(b []byte) error {
+		err := message.Pages("tree", 9, signature.Changeset{Paths: in, Known: k, Whole: whole, Pruned: floor, Since: since, Units: units}, func(b []byte) error {
 			p, err := message.DecodeChangesetPage(b)
 			if err != nil || ended || p.Page != pages || p.ID != 9 || len(b) > 1<<20 {
 				t.Fatalf("page %d of %d bytes: %+v, %v", pages, len(b), p.Page, err)
@@ -199,12 +199,12 @@ func TestPages(t *testing.T) {
 			t.Fatalf("%d units in, %d out", len(units), len(told))
 		}
 	})
-	beyond := message.Changeset{Tree: "tree", ID: 1, Known: signature.VersionVector{{Incarnation: 1}: 7}, Pruned: signature.VersionVector{{Incarnation: 1}: 8}}
-	if err := beyond.Pages(func(b []byte) error { _, err := message.DecodeChangesetPage(b); return err }); !errors.Is(err, wire.ErrFrame) {
+	beyond := signature.Changeset{Known: signature.VersionVector{{Incarnation: 1}: 7}, Pruned: signature.VersionVector{{Incarnation: 1}: 8}}
+	if err := message.Pages("tree", 1, beyond, func(b []byte) error { _, err := message.DecodeChangesetPage(b); return err }); !errors.Is(err, wire.ErrFrame) {
 		t.Errorf("a floor of what the cut does not know: %v", err)
 	}
 	broken := errors.New("broken")
-	if err := (message.Changeset{Tree: "tree", ID: 1}).Pages(func([]byte) error { return broken }); !errors.Is(err, broken) {
+	if err := message.Pages("tree", 1, signature.Changeset{}, func([]byte) error { return broken }); !errors.Is(err, broken) {
 		t.Error(err)
 	}
 }
@@ -227,7 +227,7 @@ func TestTheGreatestCutFitsIntoFrames_I12(t *testing.T) {
 	for _, listings := range [][]signature.PathVersions{nil, {great}} {
 		pages, listed := 0, 0
 		var last message.ChangesetPage
-		err := (message.Changeset{Tree: strings.Repeat("t", 64), ID: 1 << 63, Paths: listings, Known: k, Pruned: k, Since: k, Whole: &signature.LeafSet{1}}).Pages(func(b []byte) error {
+		err := message.Pages(strings.Repeat("t", 64), 1<<63, signature.Changeset{Paths: listings, Known: k, Pruned: k, Since: k, Whole: &signature.LeafSet{1}}, func(b []byte) error {
 			if len(b) > 1<<20 {
 				t.Errorf("page of %d bytes", len(b))
 			}

@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"github.com/clsync/clsync/node/classic"
-	"github.com/clsync/clsync/transfer/handler"
+	"github.com/clsync/clsync/node/classic/handler"
 )
 
 // checkDestination completes where things go.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/clsync/clsync/cmd/clsync/classic/getopt"
 	"github.com/clsync/clsync/node/classic"
+	"github.com/clsync/clsync/node/classic/handler"
 	"github.com/clsync/clsync/node/classic/keyfile"
-	"github.com/clsync/clsync/transfer/handler"
 )
 
 // A Request is what a command line and its configuration file ask for.

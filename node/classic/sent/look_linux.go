@@ -7,11 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // Look reads the Stat of path, of a symlink itself; "" is the root. Where nothing
-// stands the error is one for signature.IsAbsent.
-func Look(root *signature.Root, path string) (Stat, error) {
+// stands the error is one for inspect.IsAbsent.
+func Look(root *inspect.Root, path string) (Stat, error) {
 	dir, name, flags := root.Handle(), "", unix.AT_EMPTY_PATH
 	if path != "" {
 		p, err := signature.ParsePath(path)

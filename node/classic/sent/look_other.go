@@ -9,11 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // Look reads the Stat of path, of a symlink itself; "" is the root. Where nothing
-// stands the error is one for signature.IsAbsent.
-func Look(root *signature.Root, path string) (Stat, error) {
+// stands the error is one for inspect.IsAbsent.
+func Look(root *inspect.Root, path string) (Stat, error) {
 	looked := time.Now().UnixNano()
 	var st unix.Stat_t
 	if err := stat(root, path, &st); err != nil {
@@ -27,7 +28,7 @@ func Look(root *signature.Root, path string) (Stat, error) {
 	}, nil
 }
 
-func stat(root *signature.Root, path string, st *unix.Stat_t) error {
+func stat(root *inspect.Root, path string, st *unix.Stat_t) error {
 	if path == "" {
 		return unix.Fstat(int(root.Handle().Fd()), st)
 	}

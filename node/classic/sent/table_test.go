@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 const sec = int64(time.Second)
@@ -186,7 +187,7 @@ func TestBound(t *testing.T) {
 
 func TestLook(t *testing.T) {
 	dir := t.TempDir()
-	root, err := signature.OpenRoot(dir, signature.RootConfig{})
+	root, err := inspect.OpenRoot(dir, inspect.RootConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,10 +212,10 @@ func TestLook(t *testing.T) {
 	if r := look(t, root, ""); signature.TypeOf(r.Mode) != signature.Folder {
 		t.Errorf("%+v", r)
 	}
-	if _, err := Look(root, "l/passwd"); !signature.IsAbsent(err) {
+	if _, err := Look(root, "l/passwd"); !inspect.IsAbsent(err) {
 		t.Errorf("through a symlink: %v", err)
 	}
-	if _, err := Look(root, "d/none"); !signature.IsAbsent(err) {
+	if _, err := Look(root, "d/none"); !inspect.IsAbsent(err) {
 		t.Errorf("nothing there: %v", err)
 	}
 	if _, err := Look(root, "../x"); err == nil {
@@ -238,7 +239,7 @@ func TestLook(t *testing.T) {
 	}
 }
 
-func look(t *testing.T, root *signature.Root, path string) Stat {
+func look(t *testing.T, root *inspect.Root, path string) Stat {
 	t.Helper()
 	st, err := Look(root, path)
 	if err != nil {

@@ -1,4 +1,4 @@
-package signature
+package inspect
 
 import (
 	"fmt"
@@ -6,6 +6,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // system is what a Root needs besides on this system: nothing.
@@ -17,7 +19,7 @@ func systemOf(*os.File) (system, error) { return system{}, nil }
 // ErrKind before it is opened: opening a device may already do something, and
 // opening a fifo wakes its other end. With O_PATH in flags anything is opened,
 // a symlink as itself. It never waits for a lease that somebody holds.
-func (r *Root) OpenBeneath(p Path, flags int) (*os.File, error) {
+func (r *Root) OpenBeneath(p signature.Path, flags int) (*os.File, error) {
 	pin, err := r.pin(p)
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: p.Quote(), Err: err}
@@ -31,7 +33,7 @@ func (r *Root) OpenBeneath(p Path, flags int) (*os.File, error) {
 }
 
 // pin opens p as itself, without touching what it is.
-func (r *Root) pin(p Path) (int, error) { return r.openat2(string(p), unix.O_PATH) }
+func (r *Root) pin(p signature.Path) (int, error) { return r.openat2(string(p), unix.O_PATH) }
 
 func (r *Root) openat2(p string, flags uint64) (int, error) {
 	return Openat2(r.f, p, flags)
@@ -48,7 +50,7 @@ func (r *Root) openFolder(p string, list bool) (int, error) {
 }
 
 // Openat2 opens p beneath dir as a Root does: through no symlink, across no
-// mount. A mount is ErrMount.
+// mount. A mount is signature.ErrMount.
 func Openat2(dir *os.File, p string, flags uint64) (int, error) {
 	how := unix.OpenHow{
 		Flags:   flags | unix.O_CLOEXEC | unix.O_NOFOLLOW,
@@ -56,7 +58,7 @@ func Openat2(dir *os.File, p string, flags uint64) (int, error) {
 	}
 	fd, err := retry(func() (int, error) { return unix.Openat2(int(dir.Fd()), p, &how) })
 	if err == unix.EXDEV { // nothing else beneath the root gives it: no ".." and no link is followed
-		err = ErrMount
+		err = signature.ErrMount
 	}
 	return fd, err
 }
@@ -68,7 +70,7 @@ func Reopen(pin *os.File, flags int) (*os.File, error) {
 	if err := unix.Fstat(int(pin.Fd()), &st); err != nil {
 		return nil, &os.PathError{Op: "stat", Path: pin.Name(), Err: err}
 	}
-	if t := TypeOf(st.Mode); t != File && t != Folder {
+	if t := signature.TypeOf(st.Mode); t != signature.File && t != signature.Folder {
 		return nil, &os.PathError{Op: "open", Path: pin.Name(), Err: fmt.Errorf("%w but a %s", ErrKind, t)}
 	}
 	fd, err := retry(func() (int, error) {

@@ -1,20 +1,21 @@
-package signature
+package inspect
 
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 var (
-	// ErrMount is returned where a mount stands on or above a path beneath the
-	// root. What lies behind it is not the tree's.
-	ErrMount = errors.New("a mount stands here")
-	// ErrSnapshot is the ErrMount of a read-only snapshot.
+	// ErrSnapshot is the signature.ErrMount of a read-only snapshot.
 	ErrSnapshot error = asMount("a read-only snapshot stands here")
 	// ErrChanging is returned by a look at a path that changed meanwhile.
 	ErrChanging = errors.New("changes while it is looked at")
@@ -22,11 +23,11 @@ var (
 	ErrKind = errors.New("neither a file nor a folder")
 )
 
-// asMount is an error that is an ErrMount, too.
+// asMount is an error that is an signature.ErrMount, too.
 type asMount string
 
 func (e asMount) Error() string { return string(e) }
-func (asMount) Unwrap() error   { return ErrMount }
+func (asMount) Unwrap() error   { return signature.ErrMount }
 
 // RootConfig says what a look takes for replicated facts.
 type RootConfig struct {
@@ -52,13 +53,13 @@ type Root struct {
 // way to the root are the operator's and are followed.
 func OpenRoot(dir string, cfg RootConfig) (*Root, error) {
 	if !filepath.IsAbs(dir) {
-		return nil, fmt.Errorf("open tree: %s is not an absolute path", Quote(dir))
+		return nil, fmt.Errorf("open tree: %s is not an absolute path", signature.Quote(dir))
 	}
 	fd, err := retry(func() (int, error) {
 		return unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	})
 	if err != nil {
-		return nil, fmt.Errorf("open tree: %w", &os.PathError{Op: "open", Path: Quote(dir), Err: err})
+		return nil, fmt.Errorf("open tree: %w", &os.PathError{Op: "open", Path: signature.Quote(dir), Err: err})
 	}
 	r := &Root{dir: dir, f: os.NewFile(uintptr(fd), dir), cfg: cfg}
 	if r.own, err = systemOf(r.f); err != nil {
@@ -81,7 +82,7 @@ func (r *Root) Handle() *os.File { return r.f }
 
 // OpenParent opens the folder that holds p, for use with the *at calls only, and
 // returns p's last name.
-func (r *Root) OpenParent(p Path) (*os.File, string, error) {
+func (r *Root) OpenParent(p signature.Path) (*os.File, string, error) {
 	dir, ok := p.Parent()
 	if !ok {
 		dir = "."
@@ -99,10 +100,6 @@ func IsAbsent(err error) bool {
 	return errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP)
 }
 
-// IsMount tells whether a path cannot be looked at since what stands there is this
-// machine's own.
-func IsMount(err error) bool { return errors.Is(err, ErrMount) }
-
 func retry[T any](call func() (T, error)) (T, error) {
 	for {
 		v, err := call()
@@ -110,4 +107,16 @@ func retry[T any](call func() (T, error)) (T, error) {
 			return v, err
 		}
 	}
+}
+
+// nanoseconds ends at the bounds of int64 rather than running over: a file may
+// carry any second that its file system can store.
+func nanoseconds(sec, nsec int64) int64 {
+	switch {
+	case sec >= math.MaxInt64/int64(time.Second):
+		return math.MaxInt64
+	case sec <= math.MinInt64/int64(time.Second):
+		return math.MinInt64
+	}
+	return sec*int64(time.Second) + nsec
 }

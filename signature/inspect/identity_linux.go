@@ -1,4 +1,4 @@
-package signature
+package inspect
 
 import (
 	"errors"
@@ -7,6 +7,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 const (
@@ -20,29 +22,29 @@ func (r *Root) Identity() (RootIdentity, error) {
 	// A kernel without unique mount IDs ignores the bit and gives the short ones.
 	mask := unix.STATX_INO | unix.STATX_MNT_ID | unix.STATX_MNT_ID_UNIQUE
 	if err := unix.Statx(int(r.f.Fd()), "", unix.AT_EMPTY_PATH, mask, &st); err != nil {
-		return RootIdentity{}, fmt.Errorf("identify tree %s: %w", Quote(r.dir), err)
+		return RootIdentity{}, fmt.Errorf("identify tree %s: %w", signature.Quote(r.dir), err)
 	}
 	id := RootIdentity{Dev: unix.Mkdev(st.Dev_major, st.Dev_minor), Ino: st.Ino, Mount: st.Mnt_id}
-	fd, err := r.openat2(Private+"/"+markerName, unix.O_PATH)
+	fd, err := r.openat2(signature.Private+"/"+markerName, unix.O_PATH)
 	if IsAbsent(err) {
 		return id, nil
 	}
 	if err != nil {
-		return RootIdentity{}, fmt.Errorf("identify tree %s: %w", Quote(r.dir), err)
+		return RootIdentity{}, fmt.Errorf("identify tree %s: %w", signature.Quote(r.dir), err)
 	}
-	pin := os.NewFile(uintptr(fd), Private+"/"+markerName)
+	pin := os.NewFile(uintptr(fd), signature.Private+"/"+markerName)
 	defer pin.Close()
 	f, err := Reopen(pin, unix.O_RDONLY)
 	if err != nil {
-		return RootIdentity{}, fmt.Errorf("identify tree %s: %w", Quote(r.dir), err)
+		return RootIdentity{}, fmt.Errorf("identify tree %s: %w", signature.Quote(r.dir), err)
 	}
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, maxMarker))
 	if err != nil {
-		return RootIdentity{}, fmt.Errorf("identify tree %s: %w", Quote(r.dir), err)
+		return RootIdentity{}, fmt.Errorf("identify tree %s: %w", signature.Quote(r.dir), err)
 	}
 	if err := unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st); err != nil {
-		return RootIdentity{}, fmt.Errorf("identify tree %s: %w", Quote(r.dir), err)
+		return RootIdentity{}, fmt.Errorf("identify tree %s: %w", signature.Quote(r.dir), err)
 	}
 	id.MarkerIno = st.Ino
 	id.MarkerBorn = born(&st)

@@ -1,4 +1,4 @@
-package signature
+package inspect
 
 import (
 	"bytes"
@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // What is read again is what a look reads, whatever its length; each chunk is asked for
@@ -26,7 +28,7 @@ func TestReread(t *testing.T) {
 			asked += n
 			return nil
 		})
-		want := r.Inspect(ctx, "f", Signature{}, Stat{})
+		want := r.Inspect(ctx, "f", signature.Signature{}, signature.Stat{})
 		if got.Err != nil || got.Sig != want.Sig || !got.Stat.Same(want.Stat) {
 			t.Errorf("%d bytes: %+v, want %+v", size, got, want)
 		}
@@ -35,14 +37,14 @@ func TestReread(t *testing.T) {
 		}
 	}
 	no := errors.New("not now")
-	if l := r.Reread(ctx, "f", func(context.Context, int) error { return no }); !errors.Is(l.Err, no) || l.Sig.Type != Unknown {
+	if l := r.Reread(ctx, "f", func(context.Context, int) error { return no }); !errors.Is(l.Err, no) || l.Sig.Type != signature.Unknown {
 		t.Errorf("%+v", l)
 	}
-	if l := r.Reread(ctx, "none", nil); l.Err != nil || l.Sig.Type != Absent {
+	if l := r.Reread(ctx, "none", nil); l.Err != nil || l.Sig.Type != signature.Absent {
 		t.Errorf("%+v", l)
 	}
 	must(t, unix.Mkfifo(filepath.Join(dir, "fifo"), 0o600))
-	if l := r.Reread(ctx, "fifo", nil); l.Err != nil || l.Sig.Type != Fifo {
+	if l := r.Reread(ctx, "fifo", nil); l.Err != nil || l.Sig.Type != signature.Fifo {
 		t.Errorf("%+v", l)
 	}
 	cut := r.Reread(ctx, "f", func(context.Context, int) error { return os.Truncate(filepath.Join(dir, "f"), 5) })

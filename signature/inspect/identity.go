@@ -1,8 +1,10 @@
-package signature
+package inspect
 
 import (
 	"errors"
 	"fmt"
+
+	"github.com/clsync/clsync/signature"
 )
 
 var (
@@ -40,7 +42,7 @@ func (r *Root) StillThere(want RootIdentity) error {
 		return err
 	}
 	if id != want {
-		return fmt.Errorf("%w: %s is %s, was %s", ErrRootChanged, Quote(r.dir), id, want)
+		return fmt.Errorf("%w: %s is %s, was %s", ErrRootChanged, signature.Quote(r.dir), id, want)
 	}
 	return nil
 }
@@ -48,7 +50,7 @@ func (r *Root) StillThere(want RootIdentity) error {
 func (id RootIdentity) String() string {
 	marker := "no marker"
 	if id.Marked {
-		marker = "marker " + Quote(id.Marker)
+		marker = "marker " + signature.Quote(id.Marker)
 	}
 	return fmt.Sprintf("device %x inode %d mount %d with %s", id.Dev, id.Ino, id.Mount, marker)
 }

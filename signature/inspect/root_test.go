@@ -1,4 +1,4 @@
-package signature
+package inspect
 
 import (
 	"context"
@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 func openTestRoot(t *testing.T) (*Root, string) {
@@ -57,19 +59,19 @@ func TestLookTypes(t *testing.T) {
 	must(t, unix.Mknod(at("whiteout"), unix.S_IFCHR, 0))
 	must(t, unix.Mknod(at("block"), unix.S_IFBLK|0o600, int(unix.Mkdev(7, 300))))
 
-	want := map[string]Signature{
-		"file":      {Type: File, Metadata: Metadata{Mode: 0o4751, Xattrs: EncodeXattrs([]Xattr{{"trusted.a", "1"}})}, Size: 5, Hash: Hash{SHA256, sha256.Sum256([]byte("hello"))}},
-		"folder":    {Type: Folder, Metadata: Metadata{Mode: 0o750}},
-		"link":      {Type: Symlink, Metadata: Metadata{Xattrs: EncodeXattrs([]Xattr{{"trusted.l", "2"}})}, Target: "../../outside"},
-		"fifo":      {Type: Fifo, Metadata: Metadata{Mode: 0o644}},
-		"sock":      {Type: Socket, Metadata: Metadata{Mode: 0o644}},
-		"char":      {Type: CharDevice, Metadata: Metadata{Mode: 0o600}, Rdev: unix.Mkdev(1, 3)},
-		"whiteout":  {Type: CharDevice},
-		"block":     {Type: BlockDevice, Metadata: Metadata{Mode: 0o600}, Rdev: unix.Mkdev(7, 300)},
-		"nothing":   {Type: Absent},
-		"file/x":    {Type: Absent},
-		"link/x":    {Type: Absent},
-		"missing/x": {Type: Absent},
+	want := map[string]signature.Signature{
+		"file":      {Type: signature.File, Metadata: signature.Metadata{Mode: 0o4751, Xattrs: signature.EncodeXattrs([]signature.Xattr{{Name: "trusted.a", Value: "1"}})}, Size: 5, Hash: signature.Hash{Algorithm: signature.SHA256, Sum: sha256.Sum256([]byte("hello"))}},
+		"folder":    {Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}},
+		"link":      {Type: signature.Symlink, Metadata: signature.Metadata{Xattrs: signature.EncodeXattrs([]signature.Xattr{{Name: "trusted.l", Value: "2"}})}, Target: "../../outside"},
+		"fifo":      {Type: signature.Fifo, Metadata: signature.Metadata{Mode: 0o644}},
+		"sock":      {Type: signature.Socket, Metadata: signature.Metadata{Mode: 0o644}},
+		"char":      {Type: signature.CharDevice, Metadata: signature.Metadata{Mode: 0o600}, Rdev: unix.Mkdev(1, 3)},
+		"whiteout":  {Type: signature.CharDevice},
+		"block":     {Type: signature.BlockDevice, Metadata: signature.Metadata{Mode: 0o600}, Rdev: unix.Mkdev(7, 300)},
+		"nothing":   {Type: signature.Absent},
+		"file/x":    {Type: signature.Absent},
+		"link/x":    {Type: signature.Absent},
+		"missing/x": {Type: signature.Absent},
 	}
 	for _, n := range []string{"fifo", "sock"} { // whatever the umask
 		must(t, os.Chmod(at(n), 0o644))
@@ -85,21 +87,21 @@ func TestLookTypes(t *testing.T) {
 		}
 	}
 	for n, w := range want {
-		l := r.Inspect(ctx, Path(n), Signature{}, Stat{})
+		l := r.Inspect(ctx, signature.Path(n), signature.Signature{}, signature.Stat{})
 		if l.Err != nil || l.Sig != w {
 			t.Errorf("look at %s: %+v, %v; want %+v", n, l.Sig, l.Err, w)
 		}
-		if (l.Stat == Stat{}) == w.Exists() {
+		if (l.Stat == signature.Stat{}) == w.Exists() {
 			t.Errorf("look at %s: mark %+v", n, l.Stat)
 		}
 	}
 }
 
 // knowing says that a file has a certain content as long as it has that mark.
-func knowing(m Stat) func(Stat) Known {
-	return func(fresh Stat) Known {
+func knowing(m signature.Stat) func(signature.Stat) Known {
+	return func(fresh signature.Stat) Known {
 		if fresh.Same(m) {
-			return Known{Hash: Hash{SHA256, [32]byte{1}}}
+			return Known{Hash: signature.Hash{Algorithm: signature.SHA256, Sum: [32]byte{1}}}
 		}
 		return Known{}
 	}
@@ -110,7 +112,7 @@ func TestLookUnchanged(t *testing.T) {
 	ctx := context.Background()
 	name := filepath.Join(dir, "f")
 	must(t, os.WriteFile(name, []byte("one"), 0o600))
-	first := r.Inspect(ctx, "f", Signature{}, Stat{})
+	first := r.Inspect(ctx, "f", signature.Signature{}, signature.Stat{})
 	must(t, first.Err)
 	young := first.Stat
 	young.Inspected = young.CTime
@@ -119,10 +121,10 @@ func TestLookUnchanged(t *testing.T) {
 	}
 	old := first.Stat
 	old.Inspected = old.CTime + int64(time.Second)
-	if l := r.Inspect(ctx, "f", first.Sig, old); !l.Unchanged || l.Sig != (Signature{}) || !l.Stat.Same(old) {
+	if l := r.Inspect(ctx, "f", first.Sig, old); !l.Unchanged || l.Sig != (signature.Signature{}) || !l.Stat.Same(old) {
 		t.Errorf("a settled mark was not believed: %+v", l)
 	}
-	if l := r.Inspect(ctx, "f", Signature{}, old); l.Unchanged {
+	if l := r.Inspect(ctx, "f", signature.Signature{}, old); l.Unchanged {
 		t.Error("unchanged since nothing was shown")
 	}
 	// Same size, and the old mtime put back: only ctime and the content tell.
@@ -135,13 +137,13 @@ func TestLookUnchanged(t *testing.T) {
 	if l := r.InspectKnowing(ctx, "f", knowing(old)); l.Sig.Hash.Sum != sha256.Sum256([]byte("two")) {
 		t.Errorf("a known hash was taken for another content: %+v", l)
 	}
-	now := r.Inspect(ctx, "f", Signature{}, Stat{})
+	now := r.Inspect(ctx, "f", signature.Signature{}, signature.Stat{})
 	if l := r.InspectKnowing(ctx, "f", knowing(now.Stat)); l.Sig.Hash.Sum != [32]byte{1} {
 		t.Errorf("a known hash was not taken: %+v", l)
 	}
 	done, cancel := context.WithCancel(ctx)
 	cancel()
-	if l := r.Inspect(done, "f", Signature{}, Stat{}); !errors.Is(l.Err, context.Canceled) || l.Sig.Type != Unknown {
+	if l := r.Inspect(done, "f", signature.Signature{}, signature.Stat{}); !errors.Is(l.Err, context.Canceled) || l.Sig.Type != signature.Unknown {
 		t.Errorf("look after cancel: %+v", l)
 	}
 }
@@ -151,15 +153,15 @@ func TestLookMoving(t *testing.T) {
 	name := filepath.Join(dir, "f")
 	must(t, os.WriteFile(name, []byte("one"), 0o600))
 	calls := 0
-	l := r.look(context.Background(), "f", hashFile, func(Stat) (Known, bool) {
+	l := r.look(context.Background(), "f", hashFile, func(signature.Stat) (Known, bool) {
 		calls++
 		must(t, os.WriteFile(name, []byte("longer"), 0o600))
 		return Known{}, false
 	})
-	if calls != 1 || !errors.Is(l.Err, ErrChanging) || l.Sig.Type != Unknown {
+	if calls != 1 || !errors.Is(l.Err, ErrChanging) || l.Sig.Type != signature.Unknown {
 		t.Errorf("written to during the look: %+v", l)
 	}
-	l = r.look(context.Background(), "f", hashFile, func(Stat) (Known, bool) {
+	l = r.look(context.Background(), "f", hashFile, func(signature.Stat) (Known, bool) {
 		must(t, os.WriteFile(name+".new", []byte("other"), 0o600))
 		must(t, os.Rename(name+".new", name))
 		return Known{}, false
@@ -191,9 +193,9 @@ func TestLookExtremes(t *testing.T) {
 	must(t, err)
 	unix.Close(f)
 	unix.Close(fd)
-	long, err := ParsePath(p + last)
+	long, err := signature.ParsePath(p + last)
 	must(t, err)
-	if l := r.Inspect(ctx, long, Signature{}, Stat{}); l.Err != nil || l.Sig.Type != File || l.Sig.Hash != EmptyHash {
+	if l := r.Inspect(ctx, long, signature.Signature{}, signature.Stat{}); l.Err != nil || l.Sig.Type != signature.File || l.Sig.Hash != signature.EmptyHash {
 		t.Errorf("path of %d bytes: %+v", len(long), l)
 	}
 	seen := 0
@@ -210,7 +212,7 @@ func TestLookExtremes(t *testing.T) {
 	for _, ns := range []int64{-1, -1_500_000_000, 1<<32*1e9 + 1} {
 		ts := unix.NsecToTimespec(ns)
 		must(t, unix.UtimesNanoAt(unix.AT_FDCWD, filepath.Join(dir, "old"), []unix.Timespec{ts, ts}, 0))
-		if l := r.Inspect(ctx, "old", Signature{}, Stat{}); l.Sig.MTime != ns {
+		if l := r.Inspect(ctx, "old", signature.Signature{}, signature.Stat{}); l.Sig.MTime != ns {
 			t.Errorf("mtime %d is read as %d", ns, l.Sig.MTime)
 		}
 	}
@@ -225,7 +227,7 @@ func TestOpenBeneathRefuses(t *testing.T) {
 	must(t, os.Symlink("secret", filepath.Join(dir, "last")))
 	must(t, unix.Mknod(filepath.Join(dir, "fifo"), unix.S_IFIFO|0o644, 0))
 	must(t, unix.Mknod(filepath.Join(dir, "dev"), unix.S_IFCHR|0o600, int(unix.Mkdev(1, 3))))
-	for p, want := range map[Path]error{"out/secret": unix.ELOOP, "last": ErrKind, "fifo": ErrKind, "dev": ErrKind, "../x": ErrMount} {
+	for p, want := range map[signature.Path]error{"out/secret": unix.ELOOP, "last": ErrKind, "fifo": ErrKind, "dev": ErrKind, "../x": signature.ErrMount} {
 		f, err := r.OpenBeneath(p, unix.O_RDONLY)
 		if !errors.Is(err, want) {
 			t.Errorf("open %s: %v, want %v", p, err, want)
@@ -247,8 +249,8 @@ func TestMountBeneath(t *testing.T) {
 		t.Skipf("needs to mount: %v", err)
 	}
 	defer unix.Unmount(filepath.Join(dir, "a/mnt"), unix.MNT_DETACH)
-	for _, p := range []Path{"a/mnt", "a/mnt/sub", "a/mnt/none"} {
-		if l := r.Inspect(ctx, p, Signature{}, Stat{}); !errors.Is(l.Err, ErrMount) || l.Sig.Type != Unknown {
+	for _, p := range []signature.Path{"a/mnt", "a/mnt/sub", "a/mnt/none"} {
+		if l := r.Inspect(ctx, p, signature.Signature{}, signature.Stat{}); !errors.Is(l.Err, signature.ErrMount) || l.Sig.Type != signature.Unknown {
 			t.Errorf("look at %s: %+v", p, l)
 		}
 	}
@@ -258,7 +260,7 @@ func TestMountBeneath(t *testing.T) {
 	}
 }
 
-func walked(t *testing.T, r *Root, from Path) (names []string) {
+func walked(t *testing.T, r *Root, from signature.Path) (names []string) {
 	t.Helper()
 	must(t, r.Walk(context.Background(), from, func(e Entry) error {
 		n := string(e.Path)
@@ -276,7 +278,7 @@ func walked(t *testing.T, r *Root, from Path) (names []string) {
 
 func TestWalkOrder(t *testing.T) {
 	r, dir := openTestRoot(t)
-	for _, d := range []string{"a/x", "a.b", "a-c/skipped/deep", Private + "/staging", "z/" + Private} {
+	for _, d := range []string{"a/x", "a.b", "a-c/skipped/deep", signature.Private + "/staging", "z/" + signature.Private} {
 		must(t, os.MkdirAll(filepath.Join(dir, d), 0o755))
 	}
 	must(t, os.WriteFile(filepath.Join(dir, "a/x/1"), nil, 0o600))
@@ -317,16 +319,16 @@ func TestXattrsRoundTrip(t *testing.T) {
 	defer pin.Close()
 	acl := "\x02\x00\x00\x00\x01\x00\x06\x00\xff\xff\xff\xff\x02\x00\x04\x00\x05\x00\x00\x00\x04\x00\x04\x00\xff\xff\xff\xff\x10\x00\x04\x00\xff\xff\xff\xff\x20\x00\x00\x00\xff\xff\xff\xff"
 	caps := "\x01\x00\x00\x02\x00\x04\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
-	first := EncodeXattrs([]Xattr{{"trusted.x", strings.Repeat("v", 3000)}, {"system.posix_acl_access", acl}, {"security.capability", caps}})
-	second := EncodeXattrs([]Xattr{{"trusted.x", ""}, {"trusted.y", "\x00\xff"}})
-	for _, want := range []Xattrs{first, second, ""} {
+	first := signature.EncodeXattrs([]signature.Xattr{{Name: "trusted.x", Value: strings.Repeat("v", 3000)}, {Name: "system.posix_acl_access", Value: acl}, {Name: "security.capability", Value: caps}})
+	second := signature.EncodeXattrs([]signature.Xattr{{Name: "trusted.x", Value: ""}, {Name: "trusted.y", Value: "\x00\xff"}})
+	for _, want := range []signature.Xattrs{first, second, ""} {
 		must(t, r.SetXattrs(pin, want))
 		if got, err := r.Xattrs(pin); err != nil || got != want {
 			t.Errorf("attributes %q, %v; want %q", got, err, want)
 		}
 	}
 	for _, n := range []string{"security.ima", "security.evm", "security.selinux", "system.nfs4_acl"} {
-		if err := r.SetXattrs(pin, EncodeXattrs([]Xattr{{n, "x"}})); !errors.Is(err, ErrXattrs) {
+		if err := r.SetXattrs(pin, signature.EncodeXattrs([]signature.Xattr{{Name: n, Value: "x"}})); !errors.Is(err, signature.ErrXattrs) {
 			t.Errorf("%s was taken: %v", n, err)
 		}
 	}
@@ -379,7 +381,7 @@ func TestPrivateFolder(t *testing.T) {
 		"link":           func(p string) error { return errors.Join(os.Mkdir(p+"2", 0o700), os.Symlink(p+"2", p)) },
 	} {
 		r, dir := openTestRoot(t)
-		must(t, spoil(filepath.Join(dir, Private)))
+		must(t, spoil(filepath.Join(dir, signature.Private)))
 		if f, err := r.OpenPrivate(); !errors.Is(err, ErrPrivate) {
 			t.Errorf("%s: %v", name, err)
 			f.Close()

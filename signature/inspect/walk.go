@@ -1,4 +1,4 @@
-package signature
+package inspect
 
 import (
 	"context"
@@ -7,28 +7,21 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // An Entry is one path that a walk came by, or a folder that it could not read.
 type Entry struct {
-	Path Path
-	Type Type // Unknown if Err is set
-	Stat Stat // zero if Err is set
+	Path signature.Path
+	Type signature.Type // Unknown if Err is set
+	Stat signature.Stat // zero if Err is set
 	// Flags are told to people only: they are not replicated.
-	Flags Flags
-	// Err: the path could not be read (ErrMount where a mount stands there), or it
+	Flags signature.Flags
+	// Err: the path could not be read (signature.ErrMount where a mount stands there), or it
 	// is a folder whose names could not; nothing beneath it will be named.
 	Err error
 }
-
-// Flags are facts of a path that no other node gets.
-type Flags uint8
-
-// The flags that chattr +i and +a set.
-const (
-	Immutable Flags = 1 << iota
-	AppendOnly
-)
 
 // Walk calls fn for from and everything beneath it, or for everything beneath the
 // root if from is empty: a folder before what is in it, names in byte order. It
@@ -40,7 +33,7 @@ const (
 //
 // One folder is open at a time, whatever the depth; the names, and nothing
 // else, of the folders above are kept in memory.
-func (r *Root) Walk(ctx context.Context, from Path, fn func(Entry) error) error {
+func (r *Root) Walk(ctx context.Context, from signature.Path, fn func(Entry) error) error {
 	w := walk{ctx: ctx, r: r, fn: fn}
 	defer w.close()
 	var err error
@@ -59,7 +52,7 @@ func (r *Root) Walk(ctx context.Context, from Path, fn func(Entry) error) error 
 }
 
 type level struct {
-	path  Path
+	path  signature.Path
 	names []string // still to come
 }
 
@@ -79,7 +72,7 @@ func (w *walk) close() {
 }
 
 // start names the folder, or whatever it is, at which a walk begins.
-func (w *walk) start(from Path) error {
+func (w *walk) start(from signature.Path) error {
 	dir, name, err := w.r.OpenParent(from)
 	if IsAbsent(err) {
 		return nil
@@ -112,7 +105,7 @@ func (w *walk) step() error {
 	}
 	name := l.names[0]
 	l.names = l.names[1:]
-	p := Path(name)
+	p := signature.Path(name)
 	if l.path != "" {
 		p = l.path + "/" + p
 	}
@@ -120,9 +113,9 @@ func (w *walk) step() error {
 }
 
 // visit names p and enters it if it is a folder.
-func (w *walk) visit(dir *os.File, p Path, name string) error {
-	if len(p) > MaxPath {
-		return w.fn(Entry{Path: p, Err: fmt.Errorf("%w: length %d", ErrPath, len(p))})
+func (w *walk) visit(dir *os.File, p signature.Path, name string) error {
+	if len(p) > signature.MaxPath {
+		return w.fn(Entry{Path: p, Err: fmt.Errorf("%w: length %d", signature.ErrPath, len(p))})
 	}
 	mark, flags, err := w.r.statAt(dir, name)
 	if IsAbsent(err) {
@@ -131,19 +124,19 @@ func (w *walk) visit(dir *os.File, p Path, name string) error {
 	if err != nil {
 		return w.fn(Entry{Path: p, Err: err})
 	}
-	t := TypeOf(mark.Mode)
+	t := signature.TypeOf(mark.Mode)
 	err = w.fn(Entry{Path: p, Type: t, Stat: mark, Flags: flags})
-	if t == Folder && err == nil {
+	if t == signature.Folder && err == nil {
 		return w.enter(p)
 	}
-	if t == Folder && errors.Is(err, fs.SkipDir) {
+	if t == signature.Folder && errors.Is(err, fs.SkipDir) {
 		return nil
 	}
 	return err
 }
 
 // enter reads the names of a folder and makes it the last level.
-func (w *walk) enter(p Path) error {
+func (w *walk) enter(p signature.Path) error {
 	w.close()
 	f, err := w.folder(p)
 	if err != nil {
@@ -159,14 +152,14 @@ func (w *walk) enter(p Path) error {
 	}
 	slices.Sort(names)
 	if p == "" {
-		names = slices.DeleteFunc(names, func(n string) bool { return n == Private })
+		names = slices.DeleteFunc(names, func(n string) bool { return n == signature.Private })
 	}
 	w.open = f
 	w.levels = append(w.levels, level{p, names})
 	return nil
 }
 
-func (w *walk) folder(p Path) (*os.File, error) {
+func (w *walk) folder(p signature.Path) (*os.File, error) {
 	if p == "" {
 		p = "."
 	}
@@ -179,7 +172,7 @@ func (w *walk) folder(p Path) (*os.File, error) {
 
 // unreadable reports a folder whose names are not known. The root is no path;
 // that it cannot be read is an error of the walk.
-func (w *walk) unreadable(p Path, err error) error {
+func (w *walk) unreadable(p signature.Path, err error) error {
 	if IsAbsent(err) && p != "" {
 		return nil
 	}

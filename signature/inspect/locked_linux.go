@@ -1,4 +1,4 @@
-package signature
+package inspect
 
 import (
 	"errors"
@@ -7,6 +7,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // ErrLocked is returned for a folder that fscrypt encrypts and whose key is not there. Its
@@ -53,7 +55,7 @@ func ioctl(fd int, request uint, arg unsafe.Pointer) unix.Errno {
 
 // lockedAbove returns ErrLocked where nothing was found at p, and the folder above it, or
 // the nearest that is, is locked.
-func (r *Root) lockedAbove(p Path) error {
+func (r *Root) lockedAbove(p signature.Path) error {
 	for dir := string(p); ; {
 		i := strings.LastIndexByte(dir, '/')
 		if dir = dir[:max(i, 0)]; dir == "" {

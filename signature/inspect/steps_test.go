@@ -1,4 +1,4 @@
-package signature
+package inspect
 
 import (
 	"errors"
@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // What systems without openat2 do to stay beneath a root.
@@ -55,8 +57,8 @@ func TestSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	for name, want := range map[string]Type{"f": File, "l": Symlink, "b\xff": Folder} {
-		if m, err := s.statAt(a, name); err != nil || TypeOf(m.Mode) != want || m.Ino == 0 || m.CTime == 0 {
+	for name, want := range map[string]signature.Type{"f": signature.File, "l": signature.Symlink, "b\xff": signature.Folder} {
+		if m, err := s.statAt(a, name); err != nil || signature.TypeOf(m.Mode) != want || m.Ino == 0 || m.CTime == 0 {
 			t.Errorf("%q: %+v, %v", name, m, err)
 		}
 	}
@@ -65,10 +67,10 @@ func TestSteps(t *testing.T) {
 	}
 	// A mount shows by its device.
 	other := steps{dev: s.dev + 1}
-	if _, err := other.openFolder(root, "a"); !errors.Is(err, ErrMount) {
+	if _, err := other.openFolder(root, "a"); !errors.Is(err, signature.ErrMount) {
 		t.Errorf("%v", err)
 	}
-	if _, err := other.statAt(a, "f"); !errors.Is(err, ErrMount) {
+	if _, err := other.statAt(a, "f"); !errors.Is(err, signature.ErrMount) {
 		t.Errorf("%v", err)
 	}
 }

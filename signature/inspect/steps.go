@@ -1,4 +1,4 @@
-package signature
+package inspect
 
 import (
 	"os"
@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // steps reach what lies beneath a root where there is no openat2 and no statx: name
@@ -57,7 +59,7 @@ func (s steps) step(at int, name string) (int, error) {
 	}
 	var st unix.Stat_t
 	if err = unix.Fstat(fd, &st); err == nil && uint64(st.Dev) != s.dev {
-		err = ErrMount
+		err = signature.ErrMount
 	}
 	if err != nil {
 		_ = unix.Close(fd) // the first error is the one to tell
@@ -66,17 +68,17 @@ func (s steps) step(at int, name string) (int, error) {
 	return fd, nil
 }
 
-// statAt reads the stat mark of a name. Where a mount stands it is ErrMount.
-func (s steps) statAt(dir *os.File, name string) (Stat, error) {
+// statAt reads the stat mark of a name. Where a mount stands it is signature.ErrMount.
+func (s steps) statAt(dir *os.File, name string) (signature.Stat, error) {
 	looked := time.Now().UnixNano()
 	var st unix.Stat_t
 	if err := unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-		return Stat{}, &os.PathError{Op: "stat", Path: Quote(name), Err: err}
+		return signature.Stat{}, &os.PathError{Op: "stat", Path: signature.Quote(name), Err: err}
 	}
 	if uint64(st.Dev) != s.dev {
-		return Stat{}, ErrMount
+		return signature.Stat{}, signature.ErrMount
 	}
-	return Stat{
+	return signature.Stat{
 		CTime: nanoseconds(int64(st.Ctim.Sec), int64(st.Ctim.Nsec)), MTime: nanoseconds(int64(st.Mtim.Sec), int64(st.Mtim.Nsec)),
 		Ino: uint64(st.Ino), Dev: uint64(st.Dev), Size: st.Size, Mode: uint32(st.Mode), Links: uint32(st.Nlink), Inspected: looked,
 	}, nil

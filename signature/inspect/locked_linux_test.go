@@ -1,4 +1,4 @@
-package signature
+package inspect
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // encrypted makes a folder whose content is encrypted, and returns what takes its key away.
@@ -75,15 +77,17 @@ func TestLocked(t *testing.T) {
 	}
 	defer r.Close()
 	ctx := context.Background()
-	look := func(p Path) Inspection { return r.Inspect(ctx, p, Signature{}, Stat{}) }
-	if l := look("home/a/b/f"); l.Sig.Type != File {
+	look := func(p signature.Path) signature.Inspection {
+		return r.Inspect(ctx, p, signature.Signature{}, signature.Stat{})
+	}
+	if l := look("home/a/b/f"); l.Sig.Type != signature.File {
 		t.Errorf("with its key: %+v", l)
 	}
-	if l := look("home/a/gone/f"); l.Err != nil || l.Sig.Type != Absent {
+	if l := look("home/a/gone/f"); l.Err != nil || l.Sig.Type != signature.Absent {
 		t.Errorf("nothing, with the key: %+v", l)
 	}
 	lock()
-	for _, p := range []Path{"home/a/b/f", "home/a/b", "home/a", "home/never"} {
+	for _, p := range []signature.Path{"home/a/b/f", "home/a/b", "home/a", "home/never"} {
 		if l := look(p); !errors.Is(l.Err, ErrLocked) {
 			t.Errorf("%s without the key: %+v", p, l)
 		}
@@ -99,7 +103,7 @@ func TestLocked(t *testing.T) {
 	if err != nil || !errors.Is(told, ErrLocked) {
 		t.Errorf("walk: %v, %v", err, told)
 	}
-	if l := look("none"); l.Err != nil || l.Sig.Type != Absent {
+	if l := look("none"); l.Err != nil || l.Sig.Type != signature.Absent {
 		t.Errorf("beside it: %+v", l)
 	}
 }

@@ -1,4 +1,4 @@
-package signature
+package inspect
 
 import (
 	"context"
@@ -9,17 +9,19 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // Fstat returns the stat mark of what an open descriptor holds. The moment of the
 // look is before the facts are read, so that Settled never promises too much.
-func Fstat(f *os.File) (Stat, error) {
+func Fstat(f *os.File) (signature.Stat, error) {
 	m, _, err := FstatRaw(f)
 	return m, err
 }
 
 // FstatRaw returns the stat mark of what an open descriptor holds, and what it was made of.
-func FstatRaw(f *os.File) (Stat, unix.Stat_t, error) {
+func FstatRaw(f *os.File) (signature.Stat, unix.Stat_t, error) {
 	m, st, err := statFd(int(f.Fd()))
 	if err != nil {
 		err = &os.PathError{Op: "stat", Path: f.Name(), Err: err}
@@ -29,20 +31,20 @@ func FstatRaw(f *os.File) (Stat, unix.Stat_t, error) {
 
 // statFd and the others that take a bare descriptor are called for each path: an
 // os.File would cost as much again as what they do.
-func statFd(fd int) (Stat, unix.Stat_t, error) {
+func statFd(fd int) (signature.Stat, unix.Stat_t, error) {
 	looked := time.Now().UnixNano()
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
-		return Stat{}, st, err
+		return signature.Stat{}, st, err
 	}
 	return markOf(st, looked), st, nil
 }
 
 // Stat returns the stat mark of what stands at p, without looking at its content.
-func (r *Root) Stat(p Path) (Stat, error) {
+func (r *Root) Stat(p signature.Path) (signature.Stat, error) {
 	fd, err := r.pin(p)
 	if err != nil {
-		return Stat{}, &os.PathError{Op: "open", Path: p.Quote(), Err: err}
+		return signature.Stat{}, &os.PathError{Op: "open", Path: p.Quote(), Err: err}
 	}
 	defer unix.Close(fd)
 	m, _, err := statFd(fd)
@@ -50,7 +52,7 @@ func (r *Root) Stat(p Path) (Stat, error) {
 }
 
 // BornBy tells whether the inode at p is known to have been made no later than a time.
-func (r *Root) BornBy(p Path, nanos int64) bool {
+func (r *Root) BornBy(p signature.Path, nanos int64) bool {
 	fd, err := r.pin(p)
 	if err != nil {
 		return false
@@ -62,17 +64,17 @@ func (r *Root) BornBy(p Path, nanos int64) bool {
 }
 
 // StatAt returns the stat mark of what stands under a name in a folder, be it a symlink.
-func StatAt(dir *os.File, name string) (Stat, error) {
+func StatAt(dir *os.File, name string) (signature.Stat, error) {
 	looked := time.Now().UnixNano()
 	var st unix.Stat_t
 	if err := unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-		return Stat{}, &os.PathError{Op: "stat", Path: Quote(name), Err: err}
+		return signature.Stat{}, &os.PathError{Op: "stat", Path: signature.Quote(name), Err: err}
 	}
 	return markOf(st, looked), nil
 }
 
-func markOf(st unix.Stat_t, looked int64) Stat {
-	return Stat{
+func markOf(st unix.Stat_t, looked int64) signature.Stat {
+	return signature.Stat{
 		CTime: nanoseconds(int64(st.Ctim.Sec), int64(st.Ctim.Nsec)), MTime: nanoseconds(int64(st.Mtim.Sec), int64(st.Mtim.Nsec)),
 		Ino: st.Ino, Dev: st.Dev, Size: st.Size, Mode: st.Mode, Links: uint32(st.Nlink), Inspected: looked,
 	}
@@ -81,45 +83,45 @@ func markOf(st unix.Stat_t, looked int64) Stat {
 // Inspect reads what stands at p. If mark was settled and still holds for what was
 // shown, nothing more is read. Nothing at p, or no folder on the way to it, is an
 // Absent signature; whatever could not be read is Unknown, with the error.
-func (r *Root) Inspect(ctx context.Context, p Path, shown Signature, mark Stat) Inspection {
-	return r.look(ctx, p, hashFile, func(fresh Stat) (Known, bool) {
-		return Known{}, shown.Type > Absent && mark.Settled() && fresh.Same(mark)
+func (r *Root) Inspect(ctx context.Context, p signature.Path, shown signature.Signature, mark signature.Stat) signature.Inspection {
+	return r.look(ctx, p, hashFile, func(fresh signature.Stat) (Known, bool) {
+		return Known{}, shown.Type > signature.Absent && mark.Settled() && fresh.Same(mark)
 	})
 }
 
 // InspectUnless looks as Look does, unless put says of the fresh stat mark that it is not
 // to be: then nothing more is read and the result is false.
-func (r *Root) InspectUnless(ctx context.Context, p Path, shown Signature, mark Stat, put func(Stat) bool) (l Inspection, done bool) {
+func (r *Root) InspectUnless(ctx context.Context, p signature.Path, shown signature.Signature, mark signature.Stat, put func(signature.Stat) bool) (l signature.Inspection, done bool) {
 	done = true
-	l = r.look(ctx, p, hashFile, func(fresh Stat) (Known, bool) {
+	l = r.look(ctx, p, hashFile, func(fresh signature.Stat) (Known, bool) {
 		done = !put(fresh)
-		return Known{}, !done || shown.Type > Absent && mark.Settled() && fresh.Same(mark)
+		return Known{}, !done || shown.Type > signature.Absent && mark.Settled() && fresh.Same(mark)
 	})
 	return l, done
 }
 
 // Known is what a caller knows of a path, as of a stat mark.
 type Known struct {
-	Hash       Hash // of the content; none: it is to be read
-	Xattrs     Xattrs
+	Hash       signature.Hash // of the content; none: it is to be read
+	Xattrs     signature.Xattrs
 	Attributes bool // Xattrs are known; else they are to be read
 }
 
 // InspectKnowing looks at a path of which the caller may know something: it is asked with
 // the fresh stat mark.
-func (r *Root) InspectKnowing(ctx context.Context, p Path, know func(Stat) Known) Inspection {
-	return r.look(ctx, p, hashFile, func(fresh Stat) (Known, bool) { return know(fresh), false })
+func (r *Root) InspectKnowing(ctx context.Context, p signature.Path, know func(signature.Stat) Known) signature.Inspection {
+	return r.look(ctx, p, hashFile, func(fresh signature.Stat) (Known, bool) { return know(fresh), false })
 }
 
 // A hasher hashes the regular file that an O_PATH descriptor holds, which was of that
 // size. One that has another by now is ErrChanging.
-type hasher func(ctx context.Context, pin int, size int64) (Hash, error)
+type hasher func(ctx context.Context, pin int, size int64) (signature.Hash, error)
 
 // look calls know with the fresh stat mark; it answers with what still holds, and
 // whether all of the path is unchanged.
-func (r *Root) look(ctx context.Context, p Path, hash hasher, know func(Stat) (Known, bool)) Inspection {
-	fail := func(err error) Inspection {
-		return Inspection{Path: p, Err: fmt.Errorf("look at %s: %w", p.Quote(), err)}
+func (r *Root) look(ctx context.Context, p signature.Path, hash hasher, know func(signature.Stat) (Known, bool)) signature.Inspection {
+	fail := func(err error) signature.Inspection {
+		return signature.Inspection{Path: p, Err: fmt.Errorf("look at %s: %w", p.Quote(), err)}
 	}
 	if err := ctx.Err(); err != nil {
 		return fail(err)
@@ -129,7 +131,7 @@ func (r *Root) look(ctx context.Context, p Path, hash hasher, know func(Stat) (K
 		if err := r.lockedAbove(p); err != nil {
 			return fail(err)
 		}
-		return Inspection{Path: p, Sig: Signature{Type: Absent}}
+		return signature.Inspection{Path: p, Sig: signature.Signature{Type: signature.Absent}}
 	}
 	if err != nil {
 		return fail(err)
@@ -139,21 +141,21 @@ func (r *Root) look(ctx context.Context, p Path, hash hasher, know func(Stat) (K
 	if err != nil {
 		return fail(fmt.Errorf("stat: %w", err))
 	}
-	if fresh.Ino == subvolume && TypeOf(fresh.Mode) == Folder {
+	if fresh.Ino == subvolume && signature.TypeOf(fresh.Mode) == signature.Folder {
 		if _, _, err := r.statBeneath(p); errors.Is(err, ErrSnapshot) {
 			return fail(err)
 		}
 	}
 	known, unchanged := know(fresh)
 	if unchanged {
-		return Inspection{Path: p, Stat: fresh, Unchanged: true}
+		return signature.Inspection{Path: p, Stat: fresh, Unchanged: true}
 	}
 	sig, err := r.facts(ctx, fd, fresh, st, hash, known)
 	if err != nil {
 		return fail(err)
 	}
-	l := Inspection{Path: p, Sig: sig, Stat: fresh}
-	if sig.Type == File && known.Attributes && known.Hash.Algorithm != NoHash {
+	l := signature.Inspection{Path: p, Sig: sig, Stat: fresh}
+	if sig.Type == signature.File && known.Attributes && known.Hash.Algorithm != signature.NoHash {
 		return l // one stat has told all else
 	}
 	if !known.Attributes {
@@ -165,82 +167,82 @@ func (r *Root) look(ctx context.Context, p Path, hash hasher, know func(Stat) (K
 	return l
 }
 
-func (r *Root) statBeneath(p Path) (Stat, Flags, error) {
+func (r *Root) statBeneath(p signature.Path) (signature.Stat, signature.Flags, error) {
 	dir, name, err := r.OpenParent(p)
 	if err != nil {
-		return Stat{}, 0, err
+		return signature.Stat{}, 0, err
 	}
 	defer dir.Close()
 	return r.statAt(dir, name)
 }
 
 // stands tells whether p still names the inode of m, and it is as it was.
-func (r *Root) stands(p Path, m Stat) bool {
+func (r *Root) stands(p signature.Path, m signature.Stat) bool {
 	now, err := r.Stat(p)
 	return err == nil && now.Same(m)
 }
 
 // Read reads the facts of what an O_PATH descriptor holds, wherever it is, and
 // the stat mark that they belong to. It returns ErrChanging if both do not agree.
-func (r *Root) Read(ctx context.Context, pin *os.File) (Signature, Stat, error) {
+func (r *Root) Read(ctx context.Context, pin *os.File) (signature.Signature, signature.Stat, error) {
 	before, st, err := FstatRaw(pin)
 	if err != nil {
-		return Signature{}, before, err
+		return signature.Signature{}, before, err
 	}
 	s, err := r.facts(ctx, int(pin.Fd()), before, st, hashFile, Known{})
 	if err != nil {
-		return Signature{}, before, &os.PathError{Op: "read", Path: pin.Name(), Err: err}
+		return signature.Signature{}, before, &os.PathError{Op: "read", Path: pin.Name(), Err: err}
 	}
 	after, _, err := FstatRaw(pin)
 	if err != nil {
-		return Signature{}, before, err
+		return signature.Signature{}, before, err
 	}
 	if !after.Same(before) {
-		return Signature{}, before, ErrChanging
+		return signature.Signature{}, before, ErrChanging
 	}
 	return s, before, nil
 }
 
 // facts reads what the stat has not. Whether all of it belongs together, a later stat
 // must show.
-func (r *Root) facts(ctx context.Context, fd int, mark Stat, st unix.Stat_t, hash hasher, known Known) (s Signature, err error) {
-	s = Signature{Type: TypeOf(st.Mode)}
+func (r *Root) facts(ctx context.Context, fd int, mark signature.Stat, st unix.Stat_t, hash hasher, known Known) (s signature.Signature, err error) {
+	s = signature.Signature{Type: signature.TypeOf(st.Mode)}
 	s.UID, s.GID, s.MTime = st.Uid, st.Gid, mark.MTime
-	if s.Type != Symlink {
+	if s.Type != signature.Symlink {
 		s.Mode = st.Mode & 0o7777
 	}
 	if s.Xattrs = known.Xattrs; !known.Attributes {
 		if s.Xattrs, err = r.xattrs(fd); err != nil {
-			return Signature{}, err
+			return signature.Signature{}, err
 		}
 	}
 	switch s.Type {
-	case Unknown:
-		return Signature{}, fmt.Errorf("mode %o names no type", st.Mode)
-	case File:
+	case signature.Unknown:
+		return signature.Signature{}, fmt.Errorf("mode %o names no type", st.Mode)
+	case signature.File:
 		s.Size, s.Hash = st.Size, known.Hash
-		if s.Hash.Algorithm == NoHash {
+		if s.Hash.Algorithm == signature.NoHash {
 			s.Hash, err = hash(ctx, fd, st.Size)
 		}
-	case Symlink:
+	case signature.Symlink:
 		s.Target, err = readlink(fd)
-	case CharDevice, BlockDevice:
+	case signature.CharDevice, signature.BlockDevice:
 		s.Rdev = uint64(st.Rdev)
 	}
 	if err != nil {
-		return Signature{}, err
+		return signature.Signature{}, err
 	}
 	return s, nil
 }
 
 // hashFile is the hasher of a look. It reads what the page cache has.
-func hashFile(ctx context.Context, pin int, size int64) (Hash, error) {
+func hashFile(ctx context.Context, pin int, size int64) (signature.Hash, error) {
 	if size == 0 {
-		return EmptyHash, nil
+		return signature.EmptyHash, nil
 	}
 	fd, err := openContent(pin, 0)
 	if err != nil {
-		return Hash{}, fmt.Errorf("open: %w", err)
+		return signature.Hash{}, fmt.Errorf("open: %w", err)
 	}
 	if size < chunk {
 		defer unix.Close(fd)
@@ -271,18 +273,18 @@ func openContent(pin, flags int) (int, error) {
 
 // HashAt hashes the regular file that stands under a name in a folder, and returns its
 // size; anything else is ErrKind, and is not opened.
-func HashAt(ctx context.Context, dir *os.File, name string) (Hash, int64, error) {
+func HashAt(ctx context.Context, dir *os.File, name string) (signature.Hash, int64, error) {
 	fd, err := Openat2(dir, name, unix.O_PATH)
 	if err != nil {
-		return Hash{}, 0, fmt.Errorf("open: %w", err)
+		return signature.Hash{}, 0, fmt.Errorf("open: %w", err)
 	}
 	defer unix.Close(fd)
 	mark, st, err := statFd(fd)
 	if err != nil {
-		return Hash{}, 0, fmt.Errorf("stat: %w", err)
+		return signature.Hash{}, 0, fmt.Errorf("stat: %w", err)
 	}
-	if t := TypeOf(st.Mode); t != File {
-		return Hash{}, 0, fmt.Errorf("%w but a %s", ErrKind, t)
+	if t := signature.TypeOf(st.Mode); t != signature.File {
+		return signature.Hash{}, 0, fmt.Errorf("%w but a %s", ErrKind, t)
 	}
 	h, err := hashFile(ctx, fd, mark.Size)
 	return h, mark.Size, err
@@ -290,24 +292,24 @@ func HashAt(ctx context.Context, dir *os.File, name string) (Hash, int64, error)
 
 // ReadAt fills content from the regular file of that very size which stands under a name in a
 // folder. The mark is of after the reading. Anything but a file is ErrKind, and is not opened.
-func ReadAt(dir *os.File, name string, content []byte) (Stat, error) {
+func ReadAt(dir *os.File, name string, content []byte) (signature.Stat, error) {
 	pin, err := Openat2(dir, name, unix.O_PATH)
 	if err != nil {
-		return Stat{}, fmt.Errorf("open: %w", err)
+		return signature.Stat{}, fmt.Errorf("open: %w", err)
 	}
 	defer unix.Close(pin)
 	if m, _, err := statFd(pin); err != nil {
 		return m, fmt.Errorf("stat: %w", err)
-	} else if t := TypeOf(m.Mode); t != File {
+	} else if t := signature.TypeOf(m.Mode); t != signature.File {
 		return m, fmt.Errorf("%w but a %s", ErrKind, t)
 	}
 	fd, err := openContent(pin, 0)
 	if err != nil {
-		return Stat{}, fmt.Errorf("open: %w", err)
+		return signature.Stat{}, fmt.Errorf("open: %w", err)
 	}
 	defer unix.Close(fd)
 	if err := readExactly(fd, content, len(content)); err != nil {
-		return Stat{}, err
+		return signature.Stat{}, err
 	}
 	m, _, err := statFd(fd)
 	if err == nil && m.Size != int64(len(content)) {
@@ -335,22 +337,22 @@ func readExactly(fd int, buf []byte, size int) error {
 	return nil
 }
 
-func hashSmall(fd, size int) (Hash, error) {
+func hashSmall(fd, size int) (signature.Hash, error) {
 	buf := chunks.Get().(*[]byte)
 	defer chunks.Put(buf)
 	if err := readExactly(fd, (*buf)[:size+1], size); err != nil {
-		return Hash{}, err
+		return signature.Hash{}, err
 	}
-	return Hash{Algorithm: SHA256, Sum: sha256.Sum256((*buf)[:size])}, nil
+	return signature.Hash{Algorithm: signature.SHA256, Sum: sha256.Sum256((*buf)[:size])}, nil
 }
 
 func readlink(fd int) (string, error) {
-	buf := make([]byte, MaxPath+1)
+	buf := make([]byte, signature.MaxPath+1)
 	n, err := unix.Readlinkat(fd, "", buf)
 	if err != nil {
 		return "", fmt.Errorf("readlink: %w", err)
 	}
-	if n == 0 || n > MaxPath {
+	if n == 0 || n > signature.MaxPath {
 		return "", fmt.Errorf("link target of %d bytes", n)
 	}
 	return string(buf[:n]), nil

@@ -1,4 +1,4 @@
-package signature
+package inspect
 
 import (
 	"errors"
@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // keepAway has git leave the private folder alone: git clean would remove it, and git
@@ -16,10 +18,10 @@ const keepAway = ".gitignore"
 // It must be a folder on the root's own mount that belongs to us and is open to
 // nobody else: a local user who could put something there could have it applied.
 func (r *Root) OpenPrivate() (*os.File, error) {
-	err := unix.Mkdirat(int(r.f.Fd()), Private, 0o700)
+	err := unix.Mkdirat(int(r.f.Fd()), signature.Private, 0o700)
 	made := err == nil
 	if err != nil && err != unix.EEXIST {
-		return nil, fmt.Errorf("make %s: %w", Private, err)
+		return nil, fmt.Errorf("make %s: %w", signature.Private, err)
 	}
 	f, err := r.openPrivate()
 	if err != nil {
@@ -28,12 +30,12 @@ func (r *Root) OpenPrivate() (*os.File, error) {
 	if made { // the root may have handed down its group bit or an ACL
 		if err := errors.Join(r.makeOurs(f, 0o700), HideFromGit(f)); err != nil {
 			f.Close()
-			return nil, fmt.Errorf("make %s: %w", Private, err)
+			return nil, fmt.Errorf("make %s: %w", signature.Private, err)
 		}
 	}
 	uid, mode, err := owned(f)
 	if err == nil && (uid != os.Geteuid() || mode != 0o700) {
-		err = fmt.Errorf("%w: %s has owner %d and mode %o, want %d and 700", ErrPrivate, Private, uid, mode, os.Geteuid())
+		err = fmt.Errorf("%w: %s has owner %d and mode %o, want %d and 700", ErrPrivate, signature.Private, uid, mode, os.Geteuid())
 	}
 	if err != nil {
 		f.Close()
@@ -43,20 +45,20 @@ func (r *Root) OpenPrivate() (*os.File, error) {
 }
 
 func (r *Root) openPrivate() (*os.File, error) {
-	fd, err := r.openat2(Private, unix.O_RDONLY|unix.O_DIRECTORY)
+	fd, err := r.openat2(signature.Private, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err == unix.ENOTDIR || err == unix.ELOOP {
-		return nil, fmt.Errorf("%w: %s is no folder", ErrPrivate, Private)
+		return nil, fmt.Errorf("%w: %s is no folder", ErrPrivate, signature.Private)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", Private, err)
+		return nil, fmt.Errorf("open %s: %w", signature.Private, err)
 	}
-	return os.NewFile(uintptr(fd), Private), nil
+	return os.NewFile(uintptr(fd), signature.Private), nil
 }
 
 func owned(f *os.File) (uid int, mode uint32, err error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
-		return 0, 0, fmt.Errorf("open %s: %w", Private, err)
+		return 0, 0, fmt.Errorf("open %s: %w", signature.Private, err)
 	}
 	return int(st.Uid), st.Mode & 0o7777, nil
 }
@@ -102,16 +104,16 @@ const halfOwned = 0o500
 func (r *Root) MendPrivate(distrust func(dir *os.File, own func(*os.File) error) error) (mended bool, err error) {
 	fail := func(err error) (bool, error) {
 		return false, fmt.Errorf("%w: %s was changed, and cannot be set right (%w). As root: chown -h %d:%d %s",
-			ErrPrivate, Quote(r.dir+"/"+Private), err, os.Geteuid(), os.Getegid(), ShellQuote(r.dir+"/"+Private))
+			ErrPrivate, signature.Quote(r.dir+"/"+signature.Private), err, os.Geteuid(), os.Getegid(), signature.ShellQuote(r.dir+"/"+signature.Private))
 	}
-	pin, err := r.openat2(Private, unix.O_PATH|unix.O_DIRECTORY)
+	pin, err := r.openat2(signature.Private, unix.O_PATH|unix.O_DIRECTORY)
 	if IsAbsent(err) {
 		return false, nil // none, or not a folder: others say so
 	}
 	if err != nil {
-		return false, fmt.Errorf("open %s: %w", Private, err)
+		return false, fmt.Errorf("open %s: %w", signature.Private, err)
 	}
-	at := os.NewFile(uintptr(pin), Private)
+	at := os.NewFile(uintptr(pin), signature.Private)
 	defer at.Close()
 	uid, mode, err := owned(at)
 	if err != nil || uid == os.Geteuid() && mode == 0o700 {
@@ -164,15 +166,15 @@ func (r *Root) Trace() (t RootTrace, err error) {
 		err = unix.Fstatfs(int(r.f.Fd()), &fs)
 	}
 	if err != nil {
-		return t, fmt.Errorf("identify tree %s: %w", Quote(r.dir), err)
+		return t, fmt.Errorf("identify tree %s: %w", signature.Quote(r.dir), err)
 	}
 	t = RootTrace{Dev: unix.Mkdev(st.Dev_major, st.Dev_minor), Ino: st.Ino, Mount: st.Mnt_id, Born: born(&st),
 		FS: uint64(uint32(fs.Fsid.Val[0]))<<32 | uint64(uint32(fs.Fsid.Val[1])), Changed: st.Ctime.Sec*1e9 + int64(st.Ctime.Nsec)}
-	err = unix.Statx(int(r.f.Fd()), Private, unix.AT_SYMLINK_NOFOLLOW, mask, &st)
+	err = unix.Statx(int(r.f.Fd()), signature.Private, unix.AT_SYMLINK_NOFOLLOW, mask, &st)
 	if err == nil {
 		t.PrivateIno, t.PrivateBorn = st.Ino, born(&st)
 	} else if !IsAbsent(err) {
-		return t, fmt.Errorf("identify tree %s: %w", Quote(r.dir), err)
+		return t, fmt.Errorf("identify tree %s: %w", signature.Quote(r.dir), err)
 	}
 	return t, nil
 }

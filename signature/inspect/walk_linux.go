@@ -1,4 +1,4 @@
-package signature
+package inspect
 
 import (
 	"errors"
@@ -7,29 +7,31 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // statAt reads the stat mark and the flags of a name. Where a mount or a read-only snapshot
-// stands it is ErrMount.
-func (*Root) statAt(dir *os.File, name string) (Stat, Flags, error) {
+// stands it is signature.ErrMount.
+func (*Root) statAt(dir *os.File, name string) (signature.Stat, signature.Flags, error) {
 	looked := time.Now().UnixNano()
 	var st unix.Statx_t
 	err := unix.Statx(int(dir.Fd()), name, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT, unix.STATX_BASIC_STATS, &st)
 	if err != nil {
-		return Stat{}, 0, &os.PathError{Op: "stat", Path: Quote(name), Err: err}
+		return signature.Stat{}, 0, &os.PathError{Op: "stat", Path: signature.Quote(name), Err: err}
 	}
 	if st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
-		return Stat{}, 0, ErrMount
+		return signature.Stat{}, 0, signature.ErrMount
 	}
 	if st.Ino == subvolume && st.Mode&unix.S_IFMT == unix.S_IFDIR {
 		if fd, err := Openat2(dir, name, unix.O_RDONLY|unix.O_DIRECTORY); err == nil {
 			is := isSnapshot(fd)
 			if err = unix.Close(fd); is || err != nil {
-				return Stat{}, 0, errors.Join(ErrSnapshot, err)
+				return signature.Stat{}, 0, errors.Join(ErrSnapshot, err)
 			}
 		}
 	}
-	return Stat{
+	return signature.Stat{
 		CTime: nanoseconds(st.Ctime.Sec, int64(st.Ctime.Nsec)), MTime: nanoseconds(st.Mtime.Sec, int64(st.Mtime.Nsec)),
 		Ino: st.Ino, Dev: unix.Mkdev(st.Dev_major, st.Dev_minor), Size: int64(st.Size),
 		Mode: uint32(st.Mode), Links: st.Nlink, Inspected: looked,
@@ -49,18 +51,18 @@ func isSnapshot(fd int) bool {
 		ioctl(fd, getFlags, unsafe.Pointer(&flags)) == 0 && flags&readOnly != 0
 }
 
-func flagsOf(st unix.Statx_t) (f Flags) {
+func flagsOf(st unix.Statx_t) (f signature.Flags) {
 	if st.Attributes&unix.STATX_ATTR_IMMUTABLE != 0 {
-		f |= Immutable
+		f |= signature.Immutable
 	}
 	if st.Attributes&unix.STATX_ATTR_APPEND != 0 {
-		f |= AppendOnly
+		f |= signature.AppendOnly
 	}
 	return f
 }
 
 // flagsFd reads the flags of what a descriptor holds: none where they cannot be read.
-func flagsFd(fd int) Flags {
+func flagsFd(fd int) signature.Flags {
 	var st unix.Statx_t
 	if err := unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_TYPE, &st); err != nil {
 		return 0

@@ -1,4 +1,4 @@
-package signature
+package inspect
 
 import (
 	"bytes"
@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 const maxXattrValue = 64 << 10 // XATTR_SIZE_MAX
@@ -22,7 +24,7 @@ func (c RootConfig) replicates(name string) bool {
 		return false
 	case "security.selinux":
 		return c.SELinux
-	case accessACL, "system.posix_acl_default":
+	case signature.AccessACL, "system.posix_acl_default":
 		return true
 	}
 	return strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "trusted.") || strings.HasPrefix(name, "security.")
@@ -30,7 +32,7 @@ func (c RootConfig) replicates(name string) bool {
 
 // Xattrs reads the replicated attributes of what an O_PATH descriptor holds, be
 // it a symlink. A file system without attributes has none.
-func (r *Root) Xattrs(pin *os.File) (Xattrs, error) {
+func (r *Root) Xattrs(pin *os.File) (signature.Xattrs, error) {
 	xs, err := r.xattrs(int(pin.Fd()))
 	if err != nil {
 		err = &os.PathError{Op: "attributes of", Path: pin.Name(), Err: err}
@@ -38,7 +40,7 @@ func (r *Root) Xattrs(pin *os.File) (Xattrs, error) {
 	return xs, err
 }
 
-func (r *Root) xattrs(fd int) (Xattrs, error) {
+func (r *Root) xattrs(fd int) (signature.Xattrs, error) {
 	path := procPath(fd)
 	names, err := grow(256, func(b []byte) (int, error) { return unix.Listxattr(path, b) })
 	if err == unix.ENOTSUP || err == nil && len(names) == 0 {
@@ -47,7 +49,7 @@ func (r *Root) xattrs(fd int) (Xattrs, error) {
 	if err != nil {
 		return "", fmt.Errorf("list attributes: %w", err)
 	}
-	var xs []Xattr
+	var xs []signature.Xattr
 	for raw := range bytes.SplitSeq(names, []byte{0}) {
 		name := string(raw)
 		if name == "" || !r.cfg.replicates(name) {
@@ -58,13 +60,13 @@ func (r *Root) xattrs(fd int) (Xattrs, error) {
 			continue
 		}
 		if err != nil {
-			return "", fmt.Errorf("read attribute %s: %w", Quote(name), err)
+			return "", fmt.Errorf("read attribute %s: %w", signature.Quote(name), err)
 		}
-		xs = append(xs, Xattr{name, string(v)})
+		xs = append(xs, signature.Xattr{Name: name, Value: string(v)})
 	}
-	e := EncodeXattrs(xs)
-	if len(e) > MaxXattrs {
-		return "", fmt.Errorf("%w: %d bytes", ErrXattrs, len(e))
+	e := signature.EncodeXattrs(xs)
+	if len(e) > signature.MaxXattrs {
+		return "", fmt.Errorf("%w: %d bytes", signature.ErrXattrs, len(e))
 	}
 	return e, nil
 }
@@ -72,17 +74,17 @@ func (r *Root) xattrs(fd int) (Xattrs, error) {
 // SetXattrs makes the replicated attributes of what an O_PATH descriptor holds
 // those of want: it writes what differs and removes what is not in it. All other
 // attributes are left alone, and refused if want has them.
-func (r *Root) SetXattrs(pin *os.File, want Xattrs) error {
+func (r *Root) SetXattrs(pin *os.File, want signature.Xattrs) error {
 	var unkept []string
 	have, err := r.Xattrs(pin)
 	if err != nil || have == want {
 		return err
 	}
-	old, err := DecodeXattrs(have)
+	old, err := signature.DecodeXattrs(have)
 	if err != nil {
 		return err
 	}
-	xs, err := DecodeXattrs(want)
+	xs, err := signature.DecodeXattrs(want)
 	if err != nil {
 		return err
 	}
@@ -93,7 +95,7 @@ func (r *Root) SetXattrs(pin *os.File, want Xattrs) error {
 	}
 	for _, x := range xs {
 		if !r.cfg.replicates(x.Name) {
-			return fmt.Errorf("%w: %s is not replicated here", ErrXattrs, Quote(x.Name))
+			return fmt.Errorf("%w: %s is not replicated here", signature.ErrXattrs, signature.Quote(x.Name))
 		}
 		v, ok := current[x.Name]
 		delete(current, x.Name)
@@ -102,20 +104,20 @@ func (r *Root) SetXattrs(pin *os.File, want Xattrs) error {
 		}
 		err := unix.Setxattr(path, x.Name, []byte(x.Value), 0)
 		if cannotKeep(pin, x.Name, err) {
-			unkept = append(unkept, Quote(x.Name))
+			unkept = append(unkept, signature.Quote(x.Name))
 			continue
 		}
 		if err != nil {
-			return &os.PathError{Op: "set attribute " + Quote(x.Name) + " of", Path: pin.Name(), Err: err}
+			return &os.PathError{Op: "set attribute " + signature.Quote(x.Name) + " of", Path: pin.Name(), Err: err}
 		}
 	}
 	for name := range current {
 		if err := unix.Removexattr(path, name); err != nil && !errors.Is(err, unix.ENODATA) {
-			return &os.PathError{Op: "remove attribute " + Quote(name) + " of", Path: pin.Name(), Err: err}
+			return &os.PathError{Op: "remove attribute " + signature.Quote(name) + " of", Path: pin.Name(), Err: err}
 		}
 	}
 	if len(unkept) > 0 {
-		return fmt.Errorf("%w: %s", ErrXattrsDropped, strings.Join(unkept, ", "))
+		return fmt.Errorf("%w: %s", signature.ErrXattrsDropped, strings.Join(unkept, ", "))
 	}
 	return nil
 }
