@@ -20,7 +20,7 @@ import (
 // maxSocket is what fits into a unix socket's address, its closing NUL aside.
 const maxSocket = 107
 
-// checkName allows what can stand in a label, a file name and a table.
+// checkName accepts names that are safe in a metric's label, a file name and a table.
 func checkName(s string) error {
 	if s == "" {
 		return errors.New("missing")
@@ -37,8 +37,8 @@ func checkName(s string) error {
 	return nil
 }
 
-// checkPath takes a path as a shell completes it, with a slash at its end or two in it.
-// What ".." leads to depends on symlinks, so it is not worked out here.
+// checkPath checks and cleans an absolute path. It accepts trailing and doubled slashes, as shell
+// completion leaves them. It refuses "..", whose meaning depends on symlinks.
 func checkPath(path *string) error {
 	s := *path
 	switch {
@@ -176,7 +176,7 @@ func checkGroup(s string) error {
 	return err
 }
 
-// GroupID looks a group up; a number stands for itself.
+// GroupID returns the ID of a group given by name or number.
 func GroupID(s string) (int, error) {
 	if n, err := strconv.ParseUint(s, 10, 31); err == nil {
 		return int(n), nil
@@ -226,8 +226,8 @@ func prefixes(all []string) ([]netip.Prefix, error) {
 	return ps, nil
 }
 
-// together checks what only shows when options are seen side by side.
-func (r *reader) together(c *Config) {
+// crossCheck checks the rules that involve several options.
+func (r *reader) crossCheck(c *Config) {
 	if c.Observer && len(c.Trees) > 0 {
 		r.fail("observer", "observer: an observer holds no trees: take out its [[tree]], or observer")
 	}
@@ -237,20 +237,20 @@ func (r *reader) together(c *Config) {
 	for i := range c.Trees {
 		t := &c.Trees[i]
 		key := treeKey(i)
-		path := followed(t.Path)
-		r.leases(c, t, key)
+		path := resolveLinks(t.Path)
+		r.checkLeases(c, t, key)
 		compiled, err := rules.Compile(t.Ignore, t.Only)
 		if err != nil {
 			name, _, _ := strings.Cut(err.Error(), ":")
 			r.fail(key+"."+name, "%v", err)
 		}
 		t.Rules = compiled
-		r.idle(c, t, key)
+		r.findIdlePatterns(c, t, key)
 		for _, o := range c.Trees[:i] {
 			if t.Name != "" && t.Name == o.Name {
 				r.fail(key+".name", "name: there are two trees %q", t.Name)
 			}
-			if there := followed(o.Path); within(path, there) || within(there, path) {
+			if there := resolveLinks(o.Path); within(path, there) || within(there, path) {
 				r.fail(key+".path", "path: %q and %q of tree %q lie within each other", t.Path, o.Path, o.Name)
 			}
 		}
@@ -258,7 +258,7 @@ func (r *reader) together(c *Config) {
 			key, path string
 			folder    bool
 		}{{"state_dir", c.StateDir, true}, {"run_dir", c.RunDir, true}, {"key_file", c.KeyFile, false}} {
-			if there := followed(own.path); within(there, path) && !ignored(t.Rules, path, there, own.folder) {
+			if there := resolveLinks(own.path); within(there, path) && !ignored(t.Rules, path, there, own.folder) {
 				r.fail(key+".path", "path: %s (%q) lies in the tree and must never be replicated: ignore it, or move it", own.key, own.path)
 			}
 		}
@@ -266,9 +266,9 @@ func (r *reader) together(c *Config) {
 	c.Replaceable = c.findReplaceable()
 }
 
-// idle finds patterns that begin with the tree's own path, as in ignore = ["/srv/www/cache/"]:
-// they count from the tree's top, where there is no such folder.
-func (r *reader) idle(c *Config, t *Tree, key string) {
+// findIdlePatterns finds patterns that begin with the tree's own path, as in ignore =
+// ["/srv/www/cache/"]. Patterns are relative to the tree's top, so these match nothing.
+func (r *reader) findIdlePatterns(c *Config, t *Tree, key string) {
 	for _, list := range []struct {
 		name     string
 		patterns []string
@@ -288,8 +288,8 @@ func (r *reader) idle(c *Config, t *Tree, key string) {
 	}
 }
 
-// leases checks what a tree says of leases and majorities.
-func (r *reader) leases(c *Config, t *Tree, key string) {
+// checkLeases checks a tree's options lease, alone and minority.
+func (r *reader) checkLeases(c *Config, t *Tree, key string) {
 	votes := len(c.Voters) > 0
 	switch {
 	case !t.Lease:
@@ -318,22 +318,22 @@ func (r *reader) leases(c *Config, t *Tree, key string) {
 	}
 }
 
-// ignored tells whether rules leave out a path that lies in their tree.
+// ignored tells whether a tree's rules ignore a path inside it.
 func ignored(r *rules.Rules, tree, path string, folder bool) bool {
 	p, err := signature.ParsePath(strings.TrimPrefix(strings.TrimPrefix(path, tree), "/"))
 	return err == nil && r.Ignored(p, folder)
 }
 
-// followed is where a path leads by the links that are there now: one folder may be
-// known by several names. What is not there yet stands under the name it will have.
-func followed(path string) string {
+// resolveLinks resolves the symlinks in path, so that two names of one folder compare equal.
+// Components that do not exist yet stay as they are.
+func resolveLinks(path string) string {
 	if !filepath.IsAbs(path) || path == "/" {
 		return path
 	}
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		return real
 	}
-	return filepath.Join(followed(filepath.Dir(path)), filepath.Base(path))
+	return filepath.Join(resolveLinks(filepath.Dir(path)), filepath.Base(path))
 }
 
 // within tells whether path is dir or lies beneath it.

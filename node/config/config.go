@@ -39,9 +39,9 @@ type Config struct {
 	Operators string     // group that may ask for status; empty: root only
 
 	Admit      string   // which of the nodes that have the key are let in
-	KnownNodes []string // IDs that AdmitKnown lets in beside those that were met
+	KnownNodes []string // IDs that AdmitKnown admits besides the nodes met before
 
-	Voters   []string // sorted; nobody: no leases, and no majority
+	Voters   []string // sorted; if empty, there are no leases and no majority
 	Observer bool     // votes and holds no trees
 	LeaseTTL Duration
 
@@ -52,14 +52,14 @@ type Config struct {
 	// Demo is set for the nodes of "clsync demo". Nobody else has their key or can write to their
 	// trees, so an old rsync needs no jail.
 	Demo bool
-	// Idle are patterns that match nothing as they are written. check-config refuses them.
-	// A daemon logs them and goes on: releases before this one took them in silence.
+	// Idle are patterns that match nothing as they are written. check-config refuses them. The daemon
+	// only logs them, because earlier releases accepted them.
 	Idle Errors
-	// Replaceable names what the daemon runs or obeys, and members can replace since it lies in a tree.
+	// Replaceable warns of programs and configuration files that lie in a tree, where any member can replace them.
 	Replaceable []string
 }
 
-// Gossip is who is there.
+// Gossip configures the membership protocol.
 type Gossip struct {
 	Listen string
 	Seeds  []string       // host:port, port always filled in
@@ -71,7 +71,7 @@ type Gossip struct {
 type Multicast struct {
 	Enabled    bool
 	Group      string
-	Interfaces []string // none: all that can
+	Interfaces []string // empty: all that support multicast
 }
 
 // A Tree is one replicated folder.
@@ -86,46 +86,46 @@ type Tree struct {
 	Delay        Duration // how long changes are gathered; 0: the first goes at once
 	BigSize      Size     // from this size on BigDelay counts
 	BigDelay     Duration
-	InlineMax    Size     // up to which a content travels without rsync; 0: none does
+	InlineMax    Size     // contents up to this size travel without rsync; 0: none does
 	InlineFiles  int      // a batch of more files goes through rsync
-	ScanInterval Duration // of the scan that finds what no event told
+	ScanInterval Duration // between scans for changes that caused no event
 	ReceiveOnly  bool     // local changes are kept and reported, never sent
-	Special      string   // whether files that carry rights land
+	Special      string   // whether setuid and setgid files, capabilities and devices are applied
 	SELinux      bool     // replicate security.selinux too
-	KeepFor      Duration // how long the conflict store keeps what lost; 0: for good
-	KeepSize     Size     // and how much of it; 0: all
-	BrakePercent int      // deletions of more of the tree are held back; 100: none
-	BrakePaths   int      // and of more paths than these
+	KeepFor      Duration // how long the conflict store keeps a state; 0: for good
+	KeepSize     Size     // size limit of the conflict store; 0: none
+	BrakePercent int      // deletions of a greater share of the tree are braked; 100: never
+	BrakePaths   int      // deletions of up to this many paths are never braked
 	ScrubRate    Size     // bytes a second that the scrub reads; 0: there is none
 	ScrubEvery   Duration // from the end of a round to the next
-	Reserve      Reserve  // of its file system, that no content of others may take
+	Reserve      Reserve  // free space that fetched contents may not use
 
 	Unit  string       // which parts are consistent only as a whole
 	Units unit.Pattern // compiled from Unit
 
 	OnSplitBrain string         // whose variant of a unit stays
 	SplitPolicy  verdict.Policy // compiled from OnSplitBrain
-	SplitUser    string         // whom its program is run as; empty: as the daemon
+	SplitUser    string         // the user that runs the policy's program; empty: the daemon's
 
 	Lease         bool     // one node at a time holds a unit
-	Alone         string   // what a claim does where one of two voters is silent
+	Alone         string   // what a claim does if one of two voters does not answer
 	Minority      string   // what becomes of units on a side without a majority
-	Hooks         string   // folder of the programs about units; empty: none
-	HookTimeout   Duration // of each of these
-	FreezeMax     Duration // how long a unit may stand still for a point, handover or checkpoint
+	Hooks         string   // folder of the hooks; empty: none
+	HookTimeout   Duration // per run of a hook
+	FreezeMax     Duration // how long a unit may be frozen for a point, handover or checkpoint
 	PointInterval Duration // 0: units have no points
 }
 
-// A Reserve is what is kept free of a file system.
+// A Reserve is the space kept free on a file system.
 type Reserve struct {
-	Auto bool // a hundredth of it, at most maxReserve; else:
+	Auto bool // ignore Size and keep 1 % free, at most maxReserve
 	Size Size
 }
 
-// maxReserve bounds what is kept free where nothing is said.
+// maxReserve bounds the automatic reserve.
 const maxReserve = 1 << 30
 
-// Of returns the bytes to be kept free of a file system of that many.
+// Of returns the bytes to keep free on a file system of total bytes.
 func (r Reserve) Of(total int64) int64 {
 	if r.Auto {
 		return min(total/100, maxReserve)

@@ -399,7 +399,7 @@ func TestLines(t *testing.T) {
 		"[t] # [x]\n\"k y\" = {a = 1, b = \"}\"}\n" + // 6-7
 		"[[r]]\nx = '''\n]]'''\nd.e = 1\n[[r]]\nx = 1" // 8-13
 	want := map[string]int{"a": 1, "b": 3, "t": 6, "t.k y": 7, "r[0]": 8, "r[0].x": 9, "r[0].d": 11, "r[0].d.e": 11, "r[1]": 12, "r[1].x": 13}
-	if diff := cmp.Diff(want, lines(text)); diff != "" {
+	if diff := cmp.Diff(want, keyLines(text)); diff != "" {
 		t.Error(diff)
 	}
 }

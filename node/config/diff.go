@@ -10,7 +10,7 @@ type Changes struct {
 	Removed []string // trees
 }
 
-// None tells whether nothing differs. The key file's contents are not looked at.
+// None tells whether nothing differs. The key file's contents are not compared.
 func (c Changes) None() bool {
 	return len(c.Live)+len(c.Restart)+len(c.Added)+len(c.Removed) == 0
 }
@@ -39,17 +39,17 @@ func Diff(before, now *Config) Changes {
 	return c
 }
 
-// Effective returns what runs after a reload: now, with what needs a restart
-// left as it was.
+// Effective returns the configuration in force after a reload: the new one, with the old values of
+// options that need a restart.
 func Effective(before, now *Config) *Config {
 	e := *now
 	e.Trees = nil
-	hold(nodeOptions, before, &e)
-	hold(gossipOptions, &before.Gossip, &e.Gossip)
-	hold(multicastOptions, &before.Multicast, &e.Multicast)
+	keepFixed(nodeOptions, before, &e)
+	keepFixed(gossipOptions, &before.Gossip, &e.Gossip)
+	keepFixed(multicastOptions, &before.Multicast, &e.Multicast)
 	for _, t := range now.Trees {
 		if old, ok := before.Tree(t.Name); ok {
-			hold(treeOptions, &old, &t)
+			keepFixed(treeOptions, &old, &t)
 			t.Units = old.Units // compiled from Unit
 		}
 		e.Trees = append(e.Trees, t)
@@ -57,7 +57,7 @@ func Effective(before, now *Config) *Config {
 	return &e
 }
 
-func hold[T any](options []option[T], before, now *T) {
+func keepFixed[T any](options []option[T], before, now *T) {
 	for _, o := range options {
 		if !o.live {
 			reflect.ValueOf(o.at(now)).Elem().Set(reflect.ValueOf(o.at(before)).Elem())

@@ -41,8 +41,7 @@ func nearest(s string, known []string) (string, bool) {
 	return best, best != ""
 }
 
-// distance is how many bytes must be put in, taken out, changed or swapped with
-// their neighbour to make b of a.
+// distance is the edit distance of a and b in bytes. Swapping two neighbours is one edit.
 func distance(a, b string) int {
 	before, last := []int(nil), make([]int, len(b)+1)
 	for j := range last {
@@ -66,7 +65,7 @@ func distance(a, b string) int {
 	return last[len(b)]
 }
 
-// oneOf checks a word against those that may stand there, and gives it their letter case.
+// oneOf checks that *got is one of words, ignoring case, and normalises its case.
 func oneOf[S ~string](got *S, words ...S) error {
 	all, plain := "", make([]string, len(words))
 	for i, w := range words {

@@ -44,32 +44,32 @@ func (c *Config) Invite(keys trust.Keys, seed string) Invitation {
 		Schema: invitationSchema, From: c.Name, Key: string(keys.Text()), Admit: c.Admit,
 		Seeds: append([]string{seed}, c.Gossip.Seeds...), Settings: Settings{}, Trees: map[string]Settings{},
 	}
-	pass(inv.Settings, "", nodeOptions, c)
-	pass(inv.Settings, "gossip.", gossipOptions, &c.Gossip)
-	pass(inv.Settings, "multicast.", multicastOptions, &c.Multicast)
+	addInvited(inv.Settings, "", nodeOptions, c)
+	addInvited(inv.Settings, "gossip.", gossipOptions, &c.Gossip)
+	addInvited(inv.Settings, "multicast.", multicastOptions, &c.Multicast)
 	for _, t := range c.Trees {
 		if !keys.Observer() {
 			inv.Trees[t.Name] = Settings{}
-			pass(inv.Trees[t.Name], "tree.", treeOptions, &t)
+			addInvited(inv.Trees[t.Name], "tree.", treeOptions, &t)
 		}
 	}
 	return inv
 }
 
-// pass puts into set the invited options that differ from their defaults.
-func pass[T any](set Settings, prefix string, options []option[T], of *T) {
+// addInvited adds to set the invited options that differ from their defaults.
+func addInvited[T any](set Settings, prefix string, options []option[T], of *T) {
 	for _, o := range options {
 		var defaults T
 		if o.def != "" {
-			_ = assign(o.at(&defaults), literal(o.def)) // every file is read with these
+			_ = assign(o.at(&defaults), literal(o.def)) // cannot fail: every Parse assigns the defaults
 		}
-		if v := written(o.at(of)); invited(prefix+o.key) && v != written(o.at(&defaults)) {
+		if v := tomlField(o.at(of)); invited(prefix+o.key) && v != tomlField(o.at(&defaults)) {
 			set[prefix+o.key] = literal(v)
 		}
 	}
 }
 
-// ReadInvitation finds an invitation among whatever a login prints around it.
+// ReadInvitation reads an invitation, skipping text around it such as a login banner.
 func ReadInvitation(r io.Reader) (inv Invitation, keys trust.Keys, err error) {
 	text, err := io.ReadAll(io.LimitReader(r, maxInvitation+1))
 	if err != nil {

@@ -60,7 +60,7 @@ func TestInvitationBringsTheRules(t *testing.T) {
 	}
 }
 
-// No invitation sets what is the machine's own.
+// An invitation never sets machine-specific options.
 func FuzzInvitation(f *testing.F) {
 	_, text := invitation(f)
 	f.Add(text)

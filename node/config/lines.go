@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// The toml library tells no lines of keys. lines finds them in a text that the
-// library has parsed, so every string and bracket in it is known to be closed.
+// keyLines finds the line of each key, which the toml library does not report. The library must have
+// parsed the text, so every string and bracket in it is closed.
 //
-// The result maps a key's full name to its line: "name", "gossip.seeds",
-// "tree[1].path"; tables too: "gossip", "tree[1]".
-func lines(text string) map[string]int {
+// The result maps a key's full name to its line: "name", "gossip.seeds", "tree[1].path"; tables too:
+// "gossip", "tree[1]".
+func keyLines(text string) map[string]int {
 	s := scanner{text: text, line: 1, at: map[string]int{}, count: map[string]int{}}
 	for s.pos < len(s.text) {
 		s.statement()
@@ -147,7 +147,7 @@ func (s *scanner) str() {
 		case strings.HasPrefix(rest, quote):
 			s.skip(len(quote))
 			for len(quote) == 3 && s.pos < len(s.text) && s.text[s.pos] == quote[0] {
-				s.skip(1) // up to two quotes may stand before the closing ones
+				s.skip(1) // up to two quotes may precede the closing ones
 			}
 			return
 		default:

@@ -16,7 +16,7 @@ import (
 // what people are told about it.
 type option[T any] struct {
 	key   string
-	def   string // the default as it would stand in the file; empty: none
+	def   string // the default, in TOML; empty: none
 	show  string // what init writes instead of the default
 	live  bool   // a reload may change it
 	doc   string

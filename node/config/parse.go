@@ -13,7 +13,7 @@ import (
 	"github.com/BurntSushi/toml"
 )
 
-// Parse is Load for a text at hand; file is what errors call it.
+// Parse reads and checks a configuration text. file is the name used in errors.
 func Parse(file, text string) (*Config, error) {
 	var raw map[string]any
 	if _, err := toml.Decode(text, &raw); err != nil {
@@ -21,12 +21,12 @@ func Parse(file, text string) (*Config, error) {
 		if !errors.As(err, &syntax) {
 			return nil, Errors{{File: file, Msg: err.Error()}}
 		}
-		return nil, Errors{{File: file, Line: syntax.Position.Line, Msg: meant(text, syntax)}}
+		return nil, Errors{{File: file, Line: syntax.Position.Line, Msg: explainSyntax(text, syntax)}}
 	}
-	r := &reader{file: file, at: lines(text)}
+	r := &reader{file: file, at: keyLines(text)}
 	c := &Config{File: file}
 	r.config(c, raw)
-	r.together(c)
+	r.crossCheck(c)
 	if len(r.errs) > 0 {
 		slices.SortStableFunc(r.errs, func(a, b Error) int { return cmp.Compare(a.Line, b.Line) })
 		return nil, r.errs
@@ -64,8 +64,8 @@ func (r *reader) config(c *Config, raw map[string]any) {
 
 func treeKey(i int) string { return "tree[" + strconv.Itoa(i) + "]" }
 
-// environment puts in what systemd says, which goes before the defaults and
-// after the file.
+// environment sets the folders that systemd names, and the host name. They override the defaults; the
+// file overrides them.
 func environment(c *Config) {
 	c.StateDir, _, _ = strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
 	c.RunDir, _, _ = strings.Cut(os.Getenv("RUNTIME_DIRECTORY"), ":")
@@ -119,14 +119,14 @@ func read[T any](r *reader, prefix string, raw map[string]any, options []option[
 	}
 	for _, k := range slices.Sorted(maps.Keys(raw)) {
 		if !slices.Contains(known, k) {
-			r.fail(prefix+k, "%s", unknown(prefix, k, known))
+			r.fail(prefix+k, "%s", unknownKey(prefix, k, known))
 		}
 	}
 }
 
-// unknown says what a key was probably meant to be.
-func unknown(prefix, key string, known []string) string {
-	msg := fmt.Sprintf("unknown key %q%s", key, place(prefix))
+// unknownKey returns the message for an unknown key, with a guess at what was meant.
+func unknownKey(prefix, key string, known []string) string {
+	msg := fmt.Sprintf("unknown key %q%s", key, inTable(prefix))
 	if near, ok := nearest(key, known); ok {
 		return msg + fmt.Sprintf("; did you mean %q?", near)
 	}
@@ -141,7 +141,7 @@ func unknown(prefix, key string, known []string) string {
 			if t.prefix == "" {
 				return msg + "; it belongs at the top, before the first table"
 			}
-			return msg + "; it belongs" + place(t.prefix)
+			return msg + "; it belongs" + inTable(t.prefix)
 		}
 	}
 	return msg
@@ -155,8 +155,8 @@ func keys[T any](options []option[T]) []string {
 	return ks
 }
 
-// place names a table as it is written.
-func place(prefix string) string {
+// inTable returns a phrase such as " in [gossip]" for a key prefix.
+func inTable(prefix string) string {
 	switch {
 	case prefix == "":
 		return ""
@@ -166,7 +166,7 @@ func place(prefix string) string {
 	return " in [" + strings.TrimSuffix(prefix, ".") + "]"
 }
 
-// literal reads a value as it would stand in the file.
+// literal parses one TOML value.
 func literal(s string) any {
 	var v map[string]any
 	if _, err := toml.Decode("v = "+s, &v); err != nil {

@@ -16,8 +16,7 @@ func TestReference(t *testing.T) {
 	generated(t, "../../packaging/man/clsync.toml.5", ".\\\" BEGIN options\n", ".\\\" END options\n", manual())
 }
 
-// generated compares what stands between two marks in a file with what should, or
-// writes it.
+// generated checks or updates the text between two markers in a file.
 func generated(t *testing.T, file, from, to, want string) {
 	t.Helper()
 	text, err := os.ReadFile(file)

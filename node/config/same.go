@@ -7,35 +7,34 @@ import (
 	"strings"
 )
 
-// The settings that must be the same on all nodes, but for those without which no two
-// nodes meet at all (cluster, key_file, multicast.group).
+// The settings that nodes compare. cluster, key_file and multicast.group must match too, but nodes
+// that differ in them never meet.
 var (
 	sameNode = []string{"voters", "lease_ttl"}
 	sameTree = []string{"ignore", "only", "unit", "lease", "on_split_brain"}
 )
 
-// Same returns, as text by key, what must be the same on all nodes of c: for the node and
-// for each of its trees.
+// Same returns the node's and each tree's settings that must be the same on all nodes, as text by key.
 func (c *Config) Same() (node map[string]string, trees map[string]map[string]string) {
 	trees = map[string]map[string]string{}
 	for i := range c.Trees {
-		trees[c.Trees[i].Name] = texts(treeOptions, sameTree, &c.Trees[i])
+		trees[c.Trees[i].Name] = comparedTexts(treeOptions, sameTree, &c.Trees[i])
 	}
-	return texts(nodeOptions, sameNode, c), trees
+	return comparedTexts(nodeOptions, sameNode, c), trees
 }
 
-func texts[T any](options []option[T], keys []string, of *T) map[string]string {
+func comparedTexts[T any](options []option[T], keys []string, of *T) map[string]string {
 	all := map[string]string{}
 	for _, o := range options {
 		if slices.Contains(keys, o.key) {
-			all[o.key] = text(reflect.ValueOf(o.at(of)).Elem().Interface())
+			all[o.key] = comparedText(reflect.ValueOf(o.at(of)).Elem().Interface())
 		}
 	}
 	return all
 }
 
-// text writes a value as it could stand in the file.
-func text(value any) string {
+// comparedText formats a value for comparison between nodes.
+func comparedText(value any) string {
 	switch v := value.(type) {
 	case []string:
 		quoted := make([]string, len(v))

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestSame holds the settings that nodes compare against what people are told of them.
+// TestSame checks the settings that nodes compare against their documentation.
 func TestSame(t *testing.T) {
 	met := []string{"cluster", "key_file", "name", "group"} // nodes that differ in these do not meet, or compare nothing
 	said := append(toldSame(nodeOptions), append(toldSame(multicastOptions), toldSame(treeOptions)...)...)

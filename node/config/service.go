@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// sandbox are folders that the packaged service sees otherwise than a shell does.
+// sandbox lists the folders that are read-only or private in the packaged systemd service.
 var sandbox = []struct{ folder, how, set string }{
 	{"/usr", "cannot be written to by", "ReadWritePaths=%s"},
 	{"/boot", "cannot be written to by", "ReadWritePaths=%s"},
@@ -14,8 +14,7 @@ var sandbox = []struct{ folder, how, set string }{
 	{"/var/tmp", "is another folder for", "PrivateTmp=no"},
 }
 
-// Sandboxed says what keeps the packaged service from a path, and how to change that; ""
-// if nothing does.
+// Sandboxed says why the packaged service cannot use a path, and how to change that; "" if it can.
 func Sandboxed(path string) string {
 	for _, s := range sandbox {
 		if within(path, s.folder) {

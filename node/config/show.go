@@ -8,8 +8,7 @@ import (
 	"strings"
 )
 
-// Show returns what was read of a file, every default filled in, as a file that means
-// the same.
+// Show returns an equivalent configuration file with every default filled in.
 func (c *Config) Show() string {
 	var b strings.Builder
 	show(&b, nodeOptions, c)
@@ -26,14 +25,14 @@ func (c *Config) Show() string {
 
 func show[T any](b *strings.Builder, options []option[T], of *T) {
 	for _, o := range options {
-		if v := written(o.at(of)); v != `""` {
+		if v := tomlField(o.at(of)); v != `""` {
 			fmt.Fprintf(b, "%s = %s\n", o.key, v)
 		}
 	}
 }
 
-// written is a field's value as it would stand in the file.
-func written(field any) string {
+// tomlField formats the value of an option's field as TOML.
+func tomlField(field any) string {
 	switch f := field.(type) {
 	case *bool:
 		return strconv.FormatBool(*f)
@@ -59,7 +58,7 @@ func written(field any) string {
 		if f.Auto {
 			return `"auto"`
 		}
-		return written(&f.Size)
+		return tomlField(&f.Size)
 	case fmt.Stringer: // Duration, Size
 		return tomlString(f.String())
 	}

@@ -41,7 +41,7 @@ func checkNodeIDs(ids []string) error {
 func (c *Config) findReplaceable() (found []string) {
 	check := func(what, path string, folder bool) {
 		for _, t := range c.Trees {
-			if top, there := followed(t.Path), followed(path); filepath.IsAbs(path) && within(there, top) && !ignored(t.Rules, top, there, folder) {
+			if top, there := resolveLinks(t.Path), resolveLinks(path); filepath.IsAbs(path) && within(there, top) && !ignored(t.Rules, top, there, folder) {
 				found = append(found, fmt.Sprintf("%s (%q) lies in tree %s, so every member can run programs on this machine: move it, or ignore it", what, path, t.Name))
 			}
 		}

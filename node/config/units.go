@@ -27,7 +27,7 @@ const (
 	week = 7 * day
 )
 
-// durations are the units by all their names. "M" is no minute: elsewhere it is a month.
+// durations maps the names of time units to their lengths. "M" is refused: other programs take it for a month.
 var durations = map[string]time.Duration{
 	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond,
 	"ms": time.Millisecond, "msec": time.Millisecond,
@@ -64,7 +64,7 @@ func ParseDuration(text string) (Duration, error) {
 	return Duration(sum), nil
 }
 
-// leading cuts off what s begins with that is made of those characters.
+// leading splits s after its longest prefix made of the characters in of.
 func leading(s, of string) (head, rest string) {
 	rest = strings.TrimLeft(s, of)
 	return s[:len(s)-len(rest)], rest

@@ -10,14 +10,14 @@ import (
 	"github.com/BurntSushi/toml"
 )
 
-// assign puts a value of the file into a field. What can mean only one thing is taken,
-// however it is written: a number or a truth in quotes, one string where a list may stand.
+// assign stores a TOML value in a field. It accepts any unambiguous spelling: a number or a boolean in
+// quotes, or a single string for a list.
 func assign(field, v any) (err error) {
 	switch f := field.(type) {
 	case *bool:
-		*f, err = truth(v)
+		*f, err = boolOf(v)
 	case *int:
-		*f, err = whole(v)
+		*f, err = intOf(v)
 	case *[]string:
 		*f, err = stringsOf(v)
 	case *[]netip.Prefix:
@@ -53,20 +53,20 @@ func assign(field, v any) (err error) {
 	return err
 }
 
-func truth(v any) (bool, error) {
+func boolOf(v any) (bool, error) {
 	if b, ok := v.(bool); ok {
 		return b, nil
 	}
 	s, ok := v.(string)
-	if yes, known := truths[strings.ToLower(strings.TrimSpace(s))]; ok && known {
+	if yes, known := boolWords[strings.ToLower(strings.TrimSpace(s))]; ok && known {
 		return yes, nil
 	}
 	return false, fmt.Errorf("want true or false, not %s", asTyped(v))
 }
 
-var truths = map[string]bool{"true": true, "yes": true, "on": true, "false": false, "no": false, "off": false}
+var boolWords = map[string]bool{"true": true, "yes": true, "on": true, "false": false, "no": false, "off": false}
 
-func whole(v any) (int, error) {
+func intOf(v any) (int, error) {
 	if n, ok := v.(int64); ok {
 		return int(n), nil
 	}
@@ -78,7 +78,7 @@ func whole(v any) (int, error) {
 	return 0, fmt.Errorf("want a whole number, not %s", asTyped(v))
 }
 
-// asTyped shows a value as it stands in the file.
+// asTyped formats a value as the user wrote it.
 func asTyped(v any) string {
 	if s, ok := v.(string); ok {
 		return strconv.Quote(s)
@@ -131,8 +131,8 @@ func stringsOf(v any) ([]string, error) {
 	return all, nil
 }
 
-// meant says what is wrong in a line that is no TOML. Most often quotes are missing.
-func meant(text string, wrong toml.ParseError) string {
+// explainSyntax explains a TOML syntax error. The usual cause is a value without quotes.
+func explainSyntax(text string, wrong toml.ParseError) string {
 	line := wrong.Position.Line
 	all := strings.Split(text, "\n")
 	if line < 1 || line > len(all) {
@@ -148,7 +148,7 @@ func meant(text string, wrong toml.ParseError) string {
 	if value == "" || strings.ContainsAny(value, "\"'[]{}=") || !parses(key+" = 1") || parses(key+" = "+value) {
 		return wrong.Message
 	}
-	if _, known := truths[strings.ToLower(value)]; known {
+	if _, known := boolWords[strings.ToLower(value)]; known {
 		return fmt.Sprintf("%s: want true or false, not %s", key, value)
 	}
 	return fmt.Sprintf("%s: put it in quotes: %s = %q", key, key, value)

@@ -36,18 +36,18 @@ func Template(set Settings, trees ...Settings) string {
 
 func section[T any](b *strings.Builder, prefix string, options []option[T], set Settings) {
 	for _, o := range options {
-		mark, value := "# ", o.show
+		comment, value := "# ", o.show
 		if value == "" {
 			value = o.def
 		}
 		if v, ok := set[prefix+o.key]; ok {
-			mark, value = "", tomlValue(v)
+			comment, value = "", tomlValue(v)
 		}
 		doc := o.doc
 		if o.live {
 			doc += " (reload)"
 		}
-		fmt.Fprintf(b, "\n# %s\n%s%s = %s\n", doc, mark, o.key, value)
+		fmt.Fprintf(b, "\n# %s\n%s%s = %s\n", doc, comment, o.key, value)
 	}
 }
 

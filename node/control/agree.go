@@ -6,12 +6,11 @@ import (
 	"strings"
 )
 
-// TreeStops is among what a node tells of its trees, and is no setting: why one is stopped.
+// TreeStops is the key in About.Trees that says why a tree is stopped. It is not a setting.
 const TreeStops = "stopped"
 
-// disagreements says in what this node and others differ that must be the same: keys,
-// settings, and the names of trees.
-func (s *Status) disagreements() {
+// configProblems reports keys, settings and tree names that must be the same on all nodes but differ.
+func (s *Status) configProblems() {
 	if s.Node.About == nil {
 		return
 	}
@@ -34,8 +33,8 @@ func (s *Status) disagreements() {
 	s.treesDiffer()
 }
 
-// keysDiffer tells of a change of the cluster key that has not got everywhere. Which of two
-// keys is the old one no node can know.
+// keysDiffer reports a change of the cluster key that has not reached all nodes. No node can know
+// which of two keys is the old one.
 func (s *Status) keysDiffer(own []string, p Peer) {
 	without := func(all, of []string) []string {
 		return slices.DeleteFunc(slices.Clone(all), func(k string) bool { return slices.Contains(of, k) })
@@ -53,7 +52,7 @@ func (s *Status) keysDiffer(own []string, p Peer) {
 
 func (s *Status) settingsDiffer(of string, own map[string]string, p Peer, theirs map[string]string) {
 	for _, key := range slices.Sorted(maps.Keys(own)) {
-		other, has := theirs[key] // a release may not know it
+		other, has := theirs[key] // another release may not know the key
 		if !has || other == own[key] || key == TreeStops || key == TreeTop {
 			continue
 		}
@@ -61,12 +60,12 @@ func (s *Status) settingsDiffer(of string, own map[string]string, p Peer, theirs
 			of = "Setting "
 		}
 		s.problem("%s%s is %s here and %s on node %s, and must be the same on all nodes. Change it in clsync.toml where it is wrong, and there: systemctl restart clsync",
-			of, key, brief(own[key]), brief(other), Escape(p.Name))
+			of, key, truncate(own[key]), truncate(other), Escape(p.Name))
 	}
 }
 
-// brief cuts a long value short.
-func brief(value string) string {
+// truncate cuts a long value short.
+func truncate(value string) string {
 	const most = 120
 	if len(value) <= most {
 		return value
@@ -74,9 +73,8 @@ func brief(value string) string {
 	return strings.ToValidUTF8(value[:most], "") + "..."
 }
 
-// treesDiffer finds names that were mistyped: a tree that one node has alone, while it lacks
-// one that others have. It is told on both sides. A node that has not said what it has may
-// have any.
+// treesDiffer reports mistyped tree names, on both sides: a node has a tree that no other has, and
+// lacks one that others have. While the trees of a peer are unknown, it reports nothing.
 func (s *Status) treesDiffer() {
 	type holder struct {
 		name  string
@@ -96,7 +94,7 @@ func (s *Status) treesDiffer() {
 			count[tree]++
 		}
 	}
-	// lonely are the trees of one that no other has, and lacking those of others that it lacks.
+	// lonely returns the trees that only h has; lacking returns the trees of another node that h lacks.
 	lonely := func(h holder) (trees []string) {
 		for tree := range h.trees {
 			if count[tree] == 1 {
@@ -115,15 +113,15 @@ func (s *Status) treesDiffer() {
 		slices.Sort(trees)
 		return trees
 	}
-	const mend = "Is it the same one? A tree has one name on all nodes: where it is wrong, mend name = of its [[tree]] in clsync.toml, and there: systemctl restart clsync"
+	const advice = "Is it the same one? A tree has one name on all nodes: where it is wrong, mend name = of its [[tree]] in clsync.toml, and there: systemctl restart clsync"
 	names := func(trees []string) string { return Escape(strings.Join(trees, ", ")) }
 	for _, h := range all[1:] {
 		own, theirs := lonely(self), lonely(h)
-		switch missing, here := lacking(self, h), lacking(h, self); {
-		case len(own) > 0 && len(missing) > 0:
-			s.problem("Tree %s is on no other node, and node %s has %s, which is not here. %s", names(own), Escape(h.name), names(missing), mend)
+		switch there, here := lacking(self, h), lacking(h, self); {
+		case len(own) > 0 && len(there) > 0:
+			s.problem("Tree %s is on no other node, and node %s has %s, which is not here. %s", names(own), Escape(h.name), names(there), advice)
 		case len(theirs) > 0 && len(here) > 0:
-			s.problem("Tree %s is on node %s alone, which does not have %s. %s", names(theirs), Escape(h.name), names(here), mend)
+			s.problem("Tree %s is on node %s alone, which does not have %s. %s", names(theirs), Escape(h.name), names(here), advice)
 		}
 	}
 }

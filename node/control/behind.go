@@ -10,20 +10,21 @@ import (
 type Points string
 
 const (
-	PointsOff          Points = "off"            // it has none; Behind.Reason says why
-	PointsIdle         Points = "idle"           // it has none until it runs and changes something
-	PointsMade         Points = "made"           // it runs here
-	PointsFollowed     Points = "followed"       // it runs elsewhere, and this copy shows one of them
-	PointsInconsistent Points = "not consistent" // it runs elsewhere, and this copy lands file by file
+	PointsOff          Points = "off"            // the unit has no points; Behind.Reason says why
+	PointsIdle         Points = "idle"           // no points until the unit runs and changes something
+	PointsMade         Points = "made"           // the unit runs here
+	PointsFollowed     Points = "followed"       // it runs elsewhere, and this copy is one of its points
+	PointsInconsistent Points = "not consistent" // it runs elsewhere, and changes are applied here file by file
 )
 
-// Behind says how much of a unit's life would be lost if the node where it runs died now.
+// Behind says how much of a unit's work would be lost if the node where it runs died now.
 type Behind struct {
 	Unit   string `json:"unit"`
 	Points Points `json:"points"`
-	Node   string `json:"node,omitempty"` // that makes them
-	// Seconds is the age of the last complete point: here, or, where they are made, on any other
-	// node. Without points it is that of the oldest write that has not landed, busy files included.
+	Node   string `json:"node,omitempty"` // the node that makes the points
+	// Seconds is the age of the last complete point here or, if this node makes the points, on any
+	// other node. Without points it is the age of the oldest write not yet applied, busy files
+	// included.
 	Seconds         float64   `json:"seconds"`
 	IntervalSeconds float64   `json:"interval_seconds"`         // in force
 	FrozenSeconds   float64   `json:"frozen_seconds,omitempty"` // for the last point
@@ -31,50 +32,50 @@ type Behind struct {
 	LeftOut         []LeftOut `json:"left_out,omitempty"`
 }
 
-// Ignored is a connected node that did not get the last point.
+// LeftOut is a connected node that did not get the last point.
 type LeftOut struct {
 	Node   string `json:"node"`
 	Reason string `json:"reason"`
 }
 
-// A StartingPoint is what a unit starts from whose last node did not hand it over.
+// A StartingPoint is the state from which a unit starts when there was no handover.
 type StartingPoint struct {
 	Node         string  `json:"node"` // where it ran
 	Consistent   bool    `json:"consistent"`
 	Seconds      float64 `json:"seconds"`          // age of the point
-	Newest       string  `json:"newest,omitempty"` // a node that has a newer one,
-	OlderSeconds float64 `json:"older_seconds"`    // and by how much
+	Newest       string  `json:"newest,omitempty"` // a node that has a newer point
+	OlderSeconds float64 `json:"older_seconds"`    // how much newer that point is
 }
 
-// String is a sentence about it.
+// String describes the starting point in one sentence.
 func (s StartingPoint) String() string {
-	text := fmt.Sprintf("It starts from the point that %s made %s ago", s.Node, shortSeconds(s.Seconds))
+	text := fmt.Sprintf("It starts from the point that %s made %s ago", s.Node, secondsText(s.Seconds))
 	switch {
 	case !s.Consistent && s.Newest != "":
 		return "It starts from a copy that is NOT CONSISTENT, though " + s.Newest + " has a point"
 	case !s.Consistent:
 		return "It starts from a copy that is NOT CONSISTENT: check its databases"
 	case s.Newest != "":
-		text += fmt.Sprintf(", %s older than that on %s", shortSeconds(s.OlderSeconds), s.Newest)
+		text += fmt.Sprintf(", %s older than that on %s", secondsText(s.OlderSeconds), s.Newest)
 	}
 	return text
 }
 
-func shortSeconds(s float64) string { return short(time.Duration(s * float64(time.Second))) }
+func secondsText(s float64) string { return durationText(time.Duration(s * float64(time.Second))) }
 
 func (b *Behind) escape() {
 	b.Unit, b.Node, b.Reason = Escape(b.Unit), Escape(b.Node), Printable(b.Reason)
 	each(&b.LeftOut, func(l *LeftOut) { l.Node, l.Reason = Escape(l.Node), Printable(l.Reason) })
 }
 
-// withoutPoints stands for the interval of a unit that has none.
-const withoutPoints = 30 * time.Second
+// intervalWithoutPoints is the lag allowed to a unit that has no point interval.
+const intervalWithoutPoints = 30 * time.Second
 
-// problems go on after "Tree NAME".
+// problems reports a unit whose copies lag or are inconsistent. Each text continues "Tree NAME".
 func (b Behind) problems() (ps []string) {
 	say := func(format string, args ...any) { ps = append(ps, fmt.Sprintf(format, args...)) }
-	unit, node, age := Escape(b.Unit), Escape(b.Node), shortSeconds(b.Seconds)
-	late := b.Seconds > cmp.Or(b.IntervalSeconds, withoutPoints.Seconds())+patience.Seconds()
+	unit, node, age := Escape(b.Unit), Escape(b.Node), secondsText(b.Seconds)
+	late := b.Seconds > cmp.Or(b.IntervalSeconds, intervalWithoutPoints.Seconds())+problemAfter.Seconds()
 	there := cmp.Or(b.Reason, "clsync status on "+node+" says why")
 	switch {
 	case b.Points == PointsInconsistent:

@@ -19,15 +19,14 @@ var ErrUnreachable = errors.New("no clsync daemon answers")
 
 // A Client asks the daemon behind a socket.
 type Client struct {
-	http    http.Client
-	patient http.Client // for what may take hours
+	http      http.Client
+	noTimeout http.Client // for requests that may take hours
 }
 
-// NewClient returns a client; nothing is dialled before the first question.
+// NewClient returns a client. It does not connect before the first request.
 func NewClient(socket string) *Client {
 	transport := &http.Transport{
-		// One question a program, mostly: a connection kept for another would
-		// take the place of somebody else's.
+		// Most programs send one request, and an idle connection would occupy one of the server's slots.
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			c, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "unix", socket)
@@ -40,7 +39,7 @@ func NewClient(socket string) *Client {
 			return c, nil
 		},
 	}
-	return &Client{http: http.Client{Timeout: patienceOfServer + 10*time.Second, Transport: transport}, patient: http.Client{Transport: transport}}
+	return &Client{http: http.Client{Timeout: requestTimeout + 10*time.Second, Transport: transport}, noTimeout: http.Client{Transport: transport}}
 }
 
 // Status asks for the node's status.
@@ -62,49 +61,49 @@ func (c *Client) Conflicts(ctx context.Context, tree string) ([]Conflict, error)
 	return l.Conflicts, err
 }
 
-// Brakes asks what is held back in a tree, or in all.
+// Brakes asks for the braked deletions of a tree, or of all trees.
 func (c *Client) Brakes(ctx context.Context, tree string) ([]Brake, error) {
 	var l brakeList
 	err := c.ask(ctx, http.MethodGet, "/v1/brakes?"+url.Values{"tree": {tree}}.Encode(), nil, &l)
 	return l.Brakes, err
 }
 
-// ReleaseBrake lets go what is held back in a tree, or has it made again everywhere.
+// ReleaseBrake applies the braked deletions of a tree or, with undo, restores the paths on all nodes.
 func (c *Client) ReleaseBrake(ctx context.Context, tree string, undo bool) (b Brake, err error) {
 	return b, c.ask(ctx, http.MethodPost, "/v1/brakes/release", brakeRelease{tree, undo}, &b)
 }
 
 // RemoveNode takes a node out of the cluster for good.
 func (c *Client) RemoveNode(ctx context.Context, name string) error {
-	return c.ask(ctx, http.MethodPost, "/v1/nodes/remove", removal{name}, nil)
+	return c.ask(ctx, http.MethodPost, "/v1/nodes/remove", removeRequest{name}, nil)
 }
 
 // JoinAlone lets a tree that has lost its index go on without the others.
 func (c *Client) JoinAlone(ctx context.Context, tree string) error {
-	return c.ask(ctx, http.MethodPost, "/v1/join/alone", ofTree{tree}, nil)
+	return c.ask(ctx, http.MethodPost, "/v1/join/alone", treeRequest{tree}, nil)
 }
 
-// AcceptFolder lets a tree go on with the folder that stands at its path.
+// AcceptFolder lets a stopped tree go on with the folder that is at its path now.
 func (c *Client) AcceptFolder(ctx context.Context, tree string) error {
-	return c.ask(ctx, http.MethodPost, "/v1/accept", ofTree{tree}, nil)
+	return c.ask(ctx, http.MethodPost, "/v1/accept", treeRequest{tree}, nil)
 }
 
 // Resync compares a tree with all peers, or all trees if tree is empty, and returns
 // which ones.
 func (c *Client) Resync(ctx context.Context, tree string) ([]string, error) {
 	var l treeList
-	err := c.ask(ctx, http.MethodPost, "/v1/resync", ofTree{tree}, &l)
+	err := c.ask(ctx, http.MethodPost, "/v1/resync", treeRequest{tree}, &l)
 	return l.Trees, err
 }
 
 // Restore puts a kept state back into its tree.
 func (c *Client) Restore(ctx context.Context, tree, id, to string) error {
-	return c.askBy(ctx, &c.patient, http.MethodPost, "/v1/conflicts/restore", restoration{tree, id, Escape(to)}, nil)
+	return c.askBy(ctx, &c.noTimeout, http.MethodPost, "/v1/conflicts/restore", restoreRequest{tree, id, Escape(to)}, nil)
 }
 
 // Drop removes a kept state for good.
 func (c *Client) Drop(ctx context.Context, tree, id string) error {
-	return c.ask(ctx, http.MethodPost, "/v1/conflicts/drop", dropping{tree, id}, nil)
+	return c.ask(ctx, http.MethodPost, "/v1/conflicts/drop", dropRequest{tree, id}, nil)
 }
 
 // ask does one request. into may be nil.
@@ -124,7 +123,7 @@ func (c *Client) askBy(ctx context.Context, by *http.Client, method, path string
 	return json.NewDecoder(resp.Body).Decode(into)
 }
 
-// send sends a request and returns the answer, if it is none of refusal.
+// send sends a request and returns the response. Any status but 200 becomes an error.
 func (c *Client) send(ctx context.Context, by *http.Client, method, path string, body any) (*http.Response, error) {
 	var b bytes.Buffer
 	if body != nil {
@@ -138,7 +137,7 @@ func (c *Client) send(ctx context.Context, by *http.Client, method, path string,
 	}
 	resp, err := by.Do(req)
 	if err != nil {
-		var u *url.Error // its own words name a host that does not exist
+		var u *url.Error // its text would name a host that does not exist
 		if errors.As(err, &u) {
 			err = u.Err
 		}
@@ -148,21 +147,21 @@ func (c *Client) send(ctx context.Context, by *http.Client, method, path string,
 		return nil, err
 	}
 	if resp.StatusCode != http.StatusOK {
-		return nil, errors.Join(refusal(resp), resp.Body.Close())
+		return nil, errors.Join(responseError(resp), resp.Body.Close())
 	}
 	return resp, nil
 }
 
-// remote is what the daemon said, with the sentinel that its status stands for.
-type remote struct {
+// A remoteError is the daemon's error text, wrapping the sentinel that belongs to its HTTP status.
+type remoteError struct {
 	msg string
 	is  error
 }
 
-func (r remote) Error() string { return r.msg }
-func (r remote) Unwrap() error { return r.is }
+func (r remoteError) Error() string { return r.msg }
+func (r remoteError) Unwrap() error { return r.is }
 
-func refusal(resp *http.Response) error {
+func responseError(resp *http.Response) error {
 	text, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
 	if err != nil {
 		return err
@@ -171,11 +170,11 @@ func refusal(resp *http.Response) error {
 	if json.Unmarshal(text, &f) != nil || f.Error == "" {
 		f.Error = "the daemon answered " + resp.Status
 	}
-	return refused(f.Error, resp.StatusCode)
+	return errorOf(f.Error, resp.StatusCode)
 }
 
-func refused(msg string, code int) error {
-	r := remote{msg: msg}
+func errorOf(msg string, code int) error {
+	r := remoteError{msg: msg}
 	for _, c := range codes {
 		if code == c.code {
 			r.is = c.err
@@ -184,5 +183,5 @@ func refused(msg string, code int) error {
 	return r
 }
 
-// Close drops the connections that are kept for the next question.
+// Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }

@@ -115,7 +115,7 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// TestPeerWithoutAddress: of a node that was not heard since this one was started no address is known.
+// TestPeerWithoutAddress: a peer that has not connected since this node started has no known address.
 func TestPeerWithoutAddress(t *testing.T) {
 	now := time.Now()
 	s := control.Status{Node: control.Self{UptimeSeconds: 60}, Peers: []control.Peer{{Name: "b", Since: now.Add(-12 * time.Minute)}}}
@@ -183,7 +183,7 @@ func TestConflictsAndNodes(t *testing.T) {
 	}
 }
 
-// TestVerify: it may take longer than any other answer, and ends when its asker goes.
+// TestVerify: a verification outlasts the request timeout, and ends when its caller disconnects.
 func TestVerify(t *testing.T) {
 	e := sample()
 	cl := client(t, serve(t, e, nil))

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// credOf asks the kernel. The groups are those the process had when it connected,
-// 16 at the most.
+// credOf returns the credentials of the connecting process. The groups are those it had when it
+// connected, at most 16.
 func credOf(c *net.UnixConn) (out cred, err error) {
 	raw, err := c.SyscallConn()
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// credOf asks the kernel. The groups are those the process had when it connected,
-// so nothing is looked up by a process ID that may belong to another by now.
+// credOf returns the credentials of the connecting process. The groups are those it had when it
+// connected, so nothing is looked up by a process ID that may have been reused.
 func credOf(c *net.UnixConn) (out cred, err error) {
 	raw, err := c.SyscallConn()
 	if err != nil {

@@ -1,11 +1,13 @@
-// Package control is how people and scripts ask a running node about itself.
+// Package control is how people and scripts query and command a running node.
 //
-// The daemon serves HTTP on a unix socket. Who asks is known from the kernel, not
-// from what they say: reading is for root, the daemon's user and the operators'
-// group, changing for root and the daemon's user only. There is no other way in;
-// metrics alone can also be had on a loopback address.
+// The daemon serves HTTP on a unix socket, and the kernel identifies the caller. Root, the daemon's
+// user and the operators' group may read; only the first two may change anything. There is no other
+// way in, except that metrics can also be served on a loopback address.
 //
-// Names of files are bytes. In everything that leaves here they are escaped as Go
-// escapes them (without the quotes), so that no name can steer a terminal or
-// break JSON; where that loses the bytes, path_b64 has them.
+// An Engine supplies the raw Status. The files problems*.go turn it into the sentences that "clsync
+// status" prints.
+//
+// File names are bytes. In every response they are escaped as Go escapes them (without the quotes), so
+// that no name can steer a terminal or break JSON. For names that are not UTF-8, path_b64 has the
+// bytes.
 package control

@@ -26,8 +26,8 @@ func b64(s string) string {
 	return base64.StdEncoding.EncodeToString([]byte(s))
 }
 
-// Escape escapes every name in s and keeps the bytes where needed. It is run once,
-// by the server; slices are replaced, for the engine may still hold them.
+// Escape escapes every name in s and keeps the bytes where needed. The server calls it once. Slices
+// are copied, because the engine may still use them.
 func (s *Status) Escape() {
 	each(&s.Problems, func(p *string) { *p = Printable(*p) })
 	each(&s.Notices, func(p *string) { *p = Printable(*p) })
@@ -80,10 +80,10 @@ func (c *Conflict) escape() {
 	c.Why, c.Node = Printable(c.Why), Escape(c.Node)
 }
 
-// ObjectPath returns where the kept object lies, bytes and all.
+// ObjectPath returns the unescaped path of the kept object.
 func (c Conflict) ObjectPath() (string, error) { return raw(c.Object, c.ObjB64) }
 
-// RawPath returns the path in the tree, bytes and all.
+// RawPath returns the unescaped path in the tree.
 func (c Conflict) RawPath() (string, error) { return raw(c.Path, c.PathB64) }
 
 func raw(escaped, b string) (string, error) {
@@ -94,8 +94,8 @@ func raw(escaped, b string) (string, error) {
 	return string(out), err
 }
 
-// Printable escapes what is not printable and leaves quotes and backslashes, of
-// which error texts with quoted names are full, as they are.
+// Printable escapes unprintable characters. It leaves quotes and backslashes alone, because error
+// texts contain names that are quoted already.
 func Printable(s string) string {
 	var b strings.Builder
 	for i := 0; i < len(s); {
@@ -117,8 +117,7 @@ func Printable(s string) string {
 	return b.String()
 }
 
-// each changes copies of the elements, and makes an absent list an empty one: in
-// JSON a list is never null.
+// each replaces list with a changed copy. The copy is never nil, so a list is never null in JSON.
 func each[T any](list *[]T, change func(*T)) {
 	out := make([]T, len(*list))
 	copy(out, *list)

@@ -20,7 +20,7 @@ func FuzzEscape(f *testing.F) {
 func FuzzRequest(f *testing.F) {
 	f.Add(`{"tree":"t","unit":"c\\n1"}`)
 	f.Fuzz(func(t *testing.T, body string) {
-		if _, err := decodeUnit(httptest.NewRequest("POST", "/", strings.NewReader(body))); err != nil && !errors.Is(err, errAsk) {
+		if _, err := decodeUnit(httptest.NewRequest("POST", "/", strings.NewReader(body))); err != nil && !errors.Is(err, errBadRequest) {
 			t.Errorf("not refused as a bad request: %v", err)
 		}
 	})

@@ -9,16 +9,15 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// patience is how long a node that has just started, or a peer that has just
-// gone, may be without a connection before it is a problem.
-const patience = 15 * time.Second
+// problemAfter is how long a passing condition, such as a disconnected peer or a node that has just
+// started, may last before it is a problem.
+const problemAfter = 15 * time.Second
 
-// stuck is the age from which a waiting change or a busy file is a problem.
-const stuck = 10 * time.Minute
+// stuckAfter is the age from which a waiting change or a busy file is a problem.
+const stuckAfter = 10 * time.Minute
 
-// Judge adds to the engine's own problems what the facts show, and says whether
-// the node is healthy. Every problem is a sentence that says what to do. Kept
-// conflicts are none: they are there to be looked at, at leisure.
+// Judge derives problems and notices from s, adds them to the engine's own, and sets Healthy. Every
+// problem is a sentence that says what to do. Kept conflicts are not urgent, so they are not problems.
 func (s *Status) Judge(now time.Time) {
 	s.Schema = Schema
 	s.Time = now.UTC().Truncate(time.Millisecond)
@@ -26,10 +25,10 @@ func (s *Status) Judge(now time.Time) {
 		s.Problems = append(s.Problems, t.problems(now, len(s.Trees) == 1)...)
 	}
 	s.nodeProblems(now)
-	s.disagreements()
+	s.configProblems()
 	s.securityNotices(now)
 	if q := s.Quorum; q != nil {
-		if !q.Majority && q.Since != nil && now.Sub(*q.Since) >= patience {
+		if !q.Majority && q.Since != nil && now.Sub(*q.Since) >= problemAfter {
 			alone := "" // an observer has no units
 			if !q.Observer {
 				alone = ". Only if they are off for certain: clsync units claim UNIT --alone"
@@ -40,7 +39,7 @@ func (s *Status) Judge(now time.Time) {
 		for _, u := range q.Twice {
 			s.problem("Unit %s is held here and by another node too, as may be where one of them claimed it alone. End what runs on one of the two, and there: clsync units yield %s", Escape(u), signature.ShellWord(u))
 		}
-		if q.Problem != "" && time.Duration(s.Node.UptimeSeconds)*time.Second >= 2*patience {
+		if q.Problem != "" && time.Duration(s.Node.UptimeSeconds)*time.Second >= 2*problemAfter {
 			s.problem("This node %s", q.Problem)
 		}
 	}
@@ -51,8 +50,8 @@ func (s *Status) problem(format string, args ...any) {
 	s.Problems = append(s.Problems, fmt.Sprintf(format, args...))
 }
 
-// problems are those of one tree. Where it is not the only one, commands must say which: units
-// of several may have the same name.
+// problems reports the problems of one tree. Unless it is the only tree, advised commands name it,
+// because units of different trees may have the same name.
 func (t Tree) problems(now time.Time, only bool) (ps []string) {
 	in := func(unit string) string {
 		if unit = signature.ShellWord(unit); only {
@@ -91,7 +90,7 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 		say("keeps unit %s frozen since a handover, until others answer. Look: clsync units show %s. What is waited for: %s", unit, in(u.Path), u.Reason)
 	}
 	for _, u := range t.Unleased {
-		if now.Sub(u.Since) >= patience {
+		if now.Sub(u.Since) >= problemAfter {
 			unit := Escape(u.Path)
 			say("has had unit %s running here%s, and %s: another node may run it as well. Where it is to run: clsync units claim %s. End it everywhere else. What starts it must claim it first", unit, lasting(now, u.Since), u.Reason, in(u.Path))
 		}
@@ -122,26 +121,26 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 	if n := len(t.Rotten); n > 0 {
 		say("has %s whose content its disk has changed by itself, the first %s. It goes to no other node. Look after the disk (dmesg, smartctl). To have it right again, from a node that has it: clsync repair %s PATH. If it is right as it is (a program that writes through a mapping): touch it", count(n, "file"), Escape(t.Rotten[0].Path), t.Name)
 	}
-	if n := waiting(now, t.Writing); n > 0 {
+	if n := countStuck(now, t.Writing); n > 0 {
 		say("waits for %s that some program here keeps writing, the first %s. What is changed is sent when that pauses", count(n, "path"), Escape(t.Writing[0].Path))
 	}
-	if n := waiting(now, t.Open); n > 0 {
+	if n := countStuck(now, t.Open); n > 0 {
 		say("has %s that cannot take what was changed elsewhere, the first %s: %s. It lands once that has closed it. Let each node write a file of its own", count(n, "path"), Escape(t.Open[0].Path), t.Open[0].Reason)
 	}
 	for _, l := range t.Peers {
 		if l.Connected && l.Braked > 0 {
 			say("is not followed by node %s, which holds back %s. Look there: clsync brake list %s. If they are meant, there: clsync brake release %s. If not: clsync brake undo %s",
 				Escape(l.Name), count(int(l.Braked), "deletion"), t.Name, t.Name, t.Name)
-			continue // that it is behind is no news
+			continue // the brake explains the lag
 		}
-		if l.Connected && l.Seconds >= stuck.Seconds() {
-			say("is not keeping up on node %s: %s behind for %s. Look at clsync status there", Escape(l.Name), count(int(l.Records), "record"), short(time.Duration(l.Seconds*float64(time.Second))))
+		if l.Connected && l.Seconds >= stuckAfter.Seconds() {
+			say("is not keeping up on node %s: %s behind for %s. Look at clsync status there", Escape(l.Name), count(int(l.Records), "record"), durationText(time.Duration(l.Seconds*float64(time.Second))))
 		}
 	}
 	return ps
 }
 
-// Ready says whether every tree has had its first scan and runs, and if not, why.
+// Ready returns an error unless every tree has had its first scan and runs.
 func (s *Status) Ready() error {
 	var not []string
 	for _, t := range s.Trees {
@@ -155,11 +154,11 @@ func (s *Status) Ready() error {
 	return nil
 }
 
-// waiting counts what has waited for so long that it is a problem, the longest first.
-func waiting(now time.Time, all []PathNote) (n int) {
+// countStuck counts the paths that have waited for stuckAfter. It sorts all, the oldest first.
+func countStuck(now time.Time, all []PathNote) (n int) {
 	slices.SortStableFunc(all, func(a, b PathNote) int { return a.Since.Compare(b.Since) })
 	for _, p := range all {
-		if now.Sub(p.Since) >= stuck {
+		if now.Sub(p.Since) >= stuckAfter {
 			n++
 		}
 	}
@@ -177,7 +176,7 @@ func lasting(now, t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
-	return " for " + short(now.Sub(t))
+	return " for " + durationText(now.Sub(t))
 }
 
 func times(n int64) string {
@@ -194,8 +193,8 @@ func count(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// short is a duration to two digits that matter.
-func short(d time.Duration) string {
+// durationText formats a duration for people, with at most two units.
+func durationText(d time.Duration) string {
 	switch {
 	case d < time.Minute:
 		return fmt.Sprintf("%d s", int(d.Seconds()))

@@ -11,42 +11,42 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Why a node or host was turned away, or turns this one away. What is none of these has
-// no Kind.
+// Values of Refused.Kind: why this node refused another (Refused...), or another refuses this node
+// (Refuses...). For any other reason Kind is empty.
 const (
 	RefusedOtherKey   = "other-key"       // a known name, with another key than before
 	RefusedRemoved    = "removed"         // it was removed here
 	RefusedStranger   = "stranger"        // it has another cluster key, or another name of the cluster
-	RefusedCluster    = "other-cluster"   // likewise, and it says which name
+	RefusedCluster    = "other-cluster"   // it reports another name of the cluster
 	RefusesRemoved    = "removed-us"      // it has removed this node
 	RefusesOtherKey   = "other-key-of-us" // it knows another key under this node's name
 	RefusesStranger   = "stranger-to-us"  // it does not accept this node's cluster key
 	RefusesUs         = "refuses-us"      // for another reason
 	RefusedClone      = "clone"           // its key is in use twice
 	RefusedNotListed  = "not-listed"      // it is new, and only known nodes are admitted
-	removedRunsForMin = 10 * time.Minute  // a removed node may go on for so long before it is a problem
+	removedRunsForMin = 10 * time.Minute  // how long a removed node may keep running before that is a problem
 )
 
-// nodeProblems are those with other nodes: who is missing, who is refused, and why.
+// nodeProblems reports the nodes that are disconnected or refused, and why.
 func (s *Status) nodeProblems(now time.Time) {
-	settled := time.Duration(s.Node.UptimeSeconds)*time.Second >= patience
-	seeds := map[string]bool{} // hosts of which it is told as seeds
+	settled := time.Duration(s.Node.UptimeSeconds)*time.Second >= problemAfter
+	seeds := map[string]bool{} // hosts already reported as seeds
 	if settled {
 		s.seedProblems(seeds)
 	}
-	told := map[string]bool{} // nodes whose refusal says all there is to say
+	reported := map[string]bool{} // nodes already reported as refused
 	by := map[string][]string{}
 	for _, r := range s.Refused {
-		told[r.ID] = true
+		reported[r.ID] = true
 		if r.Kind == RefusedOtherKey {
-			told[r.Name] = true // of the one that had the name, whatever became of it
+			reported[r.Name] = true // this also explains why the name's former owner is disconnected
 		}
 		if r.Kind == RefusesRemoved || r.Kind == RefusesOtherKey {
 			by[r.Kind] = append(by[r.Kind], or(Escape(r.Name), hostOf(r.Addr)))
 			continue
 		}
 		if r.ID == "" {
-			told[s.onlyAt(hostOf(r.Addr))] = true
+			reported[s.onlyAt(hostOf(r.Addr))] = true
 			if seeds[hostOf(r.Addr)] {
 				continue
 			}
@@ -55,7 +55,7 @@ func (s *Status) nodeProblems(now time.Time) {
 			s.problem("%s", text)
 		}
 	}
-	delete(told, "")
+	delete(reported, "")
 	s.refusedBy(by)
 	for _, p := range s.Peers {
 		switch {
@@ -63,7 +63,7 @@ func (s *Status) nodeProblems(now time.Time) {
 			s.problem("Node %s is connected, and no tree is replicated with it: %s", Escape(p.Name), p.Apart)
 		case p.Connected:
 			s.Problems = append(s.Problems, p.oneWay(now, s.Node.Listen)...)
-		case !settled || now.Sub(p.Since) < patience || told[p.ID] || told[p.Name]:
+		case !settled || now.Sub(p.Since) < problemAfter || reported[p.ID] || reported[p.Name]:
 		case p.Heard:
 			s.problem("Node %s is heard by gossip, but its %s cannot be reached by TCP%s%s. Open that port on the way from here to there",
 				Escape(p.Name), or(p.Addr, "address"), lasting(now, p.Since), because(p.LastError))
@@ -87,10 +87,10 @@ func (s *Status) onlyAt(host string) (id string) {
 	return id
 }
 
-// seedProblems says where this node looks for others in vain. Where it has some, a seed
-// that does not answer is no problem: it may be one that was taken out.
-func (s *Status) seedProblems(told map[string]bool) {
-	var bad, mend []string
+// seedProblems reports seeds that do not lead to this cluster. Once this node has peers, a seed that
+// merely does not answer is no problem: it may be a removed node.
+func (s *Status) seedProblems(reported map[string]bool) {
+	var bad, advice []string
 	connected := slices.ContainsFunc(s.Peers, func(p Peer) bool { return p.Connected })
 	for _, seed := range s.Seeds {
 		wrong := false
@@ -99,11 +99,11 @@ func (s *Status) seedProblems(told map[string]bool) {
 			continue
 		case why.OtherKey, why.OtherCluster:
 			if len(s.Peers) > 0 && slices.ContainsFunc(s.Refused, func(r Refused) bool { return slices.Contains(seed.Hosts, hostOf(r.Addr)) }) {
-				continue // it is told as refused
+				continue // reported as refused
 			}
 			wrong = true
 			for _, host := range seed.Hosts {
-				told[host] = true
+				reported[host] = true
 			}
 		case why.NoSuchHost, why.NoGossip:
 			wrong = !connected
@@ -111,9 +111,9 @@ func (s *Status) seedProblems(told map[string]bool) {
 		if !wrong && len(s.Peers) > 0 {
 			continue
 		}
-		bad = append(bad, "seed "+Escape(seed.Addr)+" "+verb(seed.Reason))
-		if m := s.mendSeed(why.Cause(seed.Cause)); m != "" && !strings.Contains(strings.Join(mend, "\n"), m) {
-			mend = append(mend, m)
+		bad = append(bad, "seed "+Escape(seed.Addr)+" "+seedReason(seed.Reason))
+		if m := s.seedAdvice(why.Cause(seed.Cause)); m != "" && !strings.Contains(strings.Join(advice, "\n"), m) {
+			advice = append(advice, m)
 		}
 	}
 	if len(bad) == 0 {
@@ -123,21 +123,21 @@ func (s *Status) seedProblems(told map[string]bool) {
 	if len(s.Peers) > 0 {
 		what = "Not all seeds lead to this cluster: "
 	}
-	s.problem("%s%s. %s", what, strings.Join(bad, "; "), strings.Join(mend, ". "))
+	s.problem("%s%s. %s", what, strings.Join(bad, "; "), strings.Join(advice, ". "))
 }
 
-// verb lets "no such host" stand behind a seed, as "refuses the connection" does.
-func verb(reason string) string {
+// seedReason puts a reason such as "no such host" in parentheses, so that it can follow "seed ADDRESS".
+func seedReason(reason string) string {
 	if strings.HasPrefix(reason, "no ") || strings.HasPrefix(reason, "its ") {
 		return "(" + reason + ")"
 	}
 	return reason
 }
 
-func (s *Status) mendSeed(c why.Cause) string {
+func (s *Status) seedAdvice(c why.Cause) string {
 	switch c {
 	case why.OtherKey:
-		return s.mendKey()
+		return s.keyAdvice()
 	case why.OtherCluster:
 		return fmt.Sprintf("Nodes of one cluster have the same name for it: here it is cluster = %q in clsync.toml. Where that is changed: systemctl restart clsync", s.Node.Cluster)
 	case why.NoSuchHost, why.NoGossip:
@@ -148,11 +148,11 @@ func (s *Status) mendSeed(c why.Cause) string {
 	return "Look whether that server is up, and whether its firewall lets this one through: TCP and UDP for gossip, TCP for files"
 }
 
-func (s *Status) mendKey() string {
+func (s *Status) keyAdvice() string {
 	return fmt.Sprintf("Copy the key file (%s) from the node that is right to the other, and there: systemctl reload clsync", or(s.KeyFile, "cluster.key"))
 }
 
-// refusedBy says what to do about others that do not let this node in, by why they do not.
+// refusedBy reports the nodes that refuse this one. nodes maps a Refused.Kind to their names.
 func (s *Status) refusedBy(nodes map[string][]string) {
 	which := func(names []string) string {
 		if len(names) == 1 {
@@ -171,11 +171,11 @@ func (s *Status) refusedBy(nodes map[string][]string) {
 	}
 }
 
-// refusal says what happened to a node that was turned away, and what to do where.
+// refusal explains a refused connection and what to do about it. It returns "" if that is no problem yet.
 func (s *Status) refusal(r Refused) string {
 	const rename = "give it a name of its own (name = in clsync.toml there), and there: systemctl restart clsync"
 	name, at := Escape(r.Name), hostOf(r.Addr)
-	var known *Peer // the one that is let in under that name, or was met there
+	var known *Peer // the peer admitted under that name, or known at that host
 	for i, p := range s.Peers {
 		if p.Name == r.Name && p.ID != r.ID || r.Name == "" && at != "" && hostOf(p.Addr) == at {
 			known = &s.Peers[i]
@@ -199,17 +199,17 @@ func (s *Status) refusal(r Refused) string {
 			host, name, signature.ShellWord(r.Name), rename)
 	case RefusedRemoved:
 		if r.Since.Sub(r.First) < removedRunsForMin {
-			return "" // one takes a node out first, and switches it off then
+			return "" // operators remove a node first and switch it off later
 		}
 		return fmt.Sprintf("%s was refused: it was removed from the cluster, and still runs. To end it, there: systemctl disable --now clsync. To have it back, its own clsync status says how", host)
 	case RefusedStranger:
-		return fmt.Sprintf("%s was refused: it has another cluster key than this node, or another name of the cluster. If it belongs to cluster %s, %s", host, Escape(s.Node.Cluster), lower(s.mendKey()))
+		return fmt.Sprintf("%s was refused: it has another cluster key than this node, or another name of the cluster. If it belongs to cluster %s, %s", host, Escape(s.Node.Cluster), lower(s.keyAdvice()))
 	case RefusedCluster:
 		return fmt.Sprintf("%s was refused: it is of cluster %s, and here the cluster is %s. If they are one, both have the same cluster = in clsync.toml. If not, take this node out of seeds there", host, r.Reason, Escape(s.Node.Cluster))
 	case RefusesStranger:
-		return fmt.Sprintf("%s does not accept the cluster key of this node. %s", host, s.mendKey())
+		return fmt.Sprintf("%s does not accept the cluster key of this node. %s", host, s.keyAdvice())
 	case RefusesUs:
-		if r.Since.Sub(r.First) < patience {
+		if r.Since.Sub(r.First) < problemAfter {
 			return "" // it may have been dropped, or be starting
 		}
 		return fmt.Sprintf("%s refuses this node: %s", host, r.Reason)

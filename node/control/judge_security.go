@@ -8,17 +8,17 @@ import (
 	"time"
 )
 
-// TreeTop is among what a node tells of its trees, and is no setting: the mode of the top folder, in octal.
+// TreeTop is the key in About.Trees for the octal mode of the top folder. It is not a setting.
 const TreeTop = "top"
 
-// newFor is how long a node that was let in for the first time is named.
+// newFor is how long status mentions a newly admitted node.
 const newFor = 7 * 24 * time.Hour
 
 func (s *Status) notice(format string, args ...any) {
 	s.Notices = append(s.Notices, fmt.Sprintf(format, args...))
 }
 
-// securityNotices names what replicates well, and may give somebody more rights than was meant.
+// securityNotices reports what does not hinder replication but may give somebody more rights than was meant.
 func (s *Status) securityNotices(now time.Time) {
 	allNew := !slices.ContainsFunc(s.Peers, func(p Peer) bool { return p.About == nil })
 	for _, p := range s.Peers {

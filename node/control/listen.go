@@ -16,11 +16,11 @@ import (
 // ErrRuns is why a second daemon does not start.
 var ErrRuns = errors.New("clsync runs here already")
 
-// maxConns bounds how many ask at once; more wait in the kernel's queue.
+// maxConns bounds the open connections; further ones wait in the kernel's queue.
 const maxConns = 32
 
-// listen makes the socket. Until its mode is set only its owner can connect,
-// because connecting takes the right to write and no umask in use leaves that.
+// listen creates the socket. Until its mode is set only its owner can connect: connecting needs write
+// permission, which no usual umask gives to others.
 func listen(socket string, group int) (*listener, error) {
 	dir := filepath.Dir(socket)
 	if err := os.MkdirAll(dir, 0o750); err != nil {
@@ -31,7 +31,7 @@ func listen(socket string, group int) (*listener, error) {
 			return nil, err
 		}
 	}
-	if err := clear(socket); err != nil {
+	if err := removeStale(socket); err != nil {
 		return nil, err
 	}
 	u, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket, Net: "unix"})
@@ -52,8 +52,8 @@ func listen(socket string, group int) (*listener, error) {
 	return &listener{UnixListener: u, slots: make(chan struct{}, maxConns), done: make(chan struct{})}, nil
 }
 
-// clear removes the socket of a daemon that is no more.
-func clear(socket string) error {
+// removeStale removes a socket that a dead daemon left behind.
+func removeStale(socket string) error {
 	st, err := os.Lstat(socket)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -70,7 +70,8 @@ func clear(socket string) error {
 	return os.Remove(socket)
 }
 
-// Free returns why a socket cannot be listened on; where a daemon answers there, which.
+// Free returns nil if the socket does not exist, ErrRuns with the process ID if a daemon answers on
+// it, and otherwise the error of connecting.
 func Free(socket string) error {
 	c, err := net.DialTimeout("unix", socket, time.Second)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -86,8 +87,7 @@ func Free(socket string) error {
 	return errors.Join(fmt.Errorf("%w%s: another clsync answers on %s", ErrRuns, process, socket), c.Close())
 }
 
-// A listener hands out at most maxConns connections at once, each with what the
-// kernel says of who is there.
+// A listener accepts at most maxConns connections at once, and reads the credentials of each caller.
 type listener struct {
 	*net.UnixListener
 	slots chan struct{}
@@ -114,7 +114,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		who, err := credOf(u)
-		if err != nil { // nobody we could name gets an answer
+		if err != nil { // an unidentified caller gets no answer
 			if err := u.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 				<-l.slots
 				return nil, err

@@ -16,7 +16,7 @@ const SnapshotCase = "snapshot-"
 type History struct {
 	Schema  string   `json:"schema"`
 	Moves   []Move   `json:"moves"`
-	Unasked []string `json:"unasked"` // nodes whose part of it is missing
+	Unasked []string `json:"unasked"` // nodes that could not be asked for their moves
 }
 
 // A Move is what one node did with a unit.
@@ -42,7 +42,7 @@ func (s *Server) history(r *http.Request) (any, error) {
 	q := r.URL.Query()
 	name, err := Unescape(q.Get("unit"))
 	if err != nil {
-		return nil, errAsk
+		return nil, errBadRequest
 	}
 	h, err := s.engine.UnitHistory(r.Context(), q.Get("tree"), name)
 	h.Schema = "clsync/unit-history/1"
@@ -52,13 +52,13 @@ func (s *Server) history(r *http.Request) (any, error) {
 }
 
 func (s *Server) snapshot(r *http.Request) (any, error) {
-	return s.unitVerb(r, "snapshot", func(ctx context.Context, v unitVerb) error {
+	return s.unitCommand(r, "snapshot", func(ctx context.Context, v unitRequest) error {
 		return s.engine.SnapshotUnit(ctx, v.Tree, v.Unit, v.Snapshot, v.DryRun)
 	})
 }
 
 func (s *Server) rollBack(r *http.Request) (any, error) {
-	return s.unitVerb(r, "rollback", func(ctx context.Context, v unitVerb) error {
+	return s.unitCommand(r, "rollback", func(ctx context.Context, v unitRequest) error {
 		return s.engine.RollBackUnit(ctx, v.Tree, v.Unit, v.Snapshot, v.DryRun)
 	})
 }
@@ -69,7 +69,7 @@ func (s *Server) drain(r *http.Request) (any, error) {
 		return nil, err
 	}
 	d, err := s.engine.Drain(r.Context(), ask.On)
-	s.note(r, "drain", err, "on", ask.On)
+	s.audit(r, "drain", err, "on", ask.On)
 	return d, err
 }
 
@@ -79,8 +79,8 @@ func (s *Server) recall(r *http.Request) (any, error) {
 		return nil, err
 	}
 	from, err := s.engine.RecallUnit(r.Context(), v.Tree, v.Unit)
-	s.note(r, "recalled unit", err, "tree", v.Tree, "unit", Escape(v.Unit))
-	return unitVerb{Tree: v.Tree, Unit: Escape(v.Unit), Node: Escape(from)}, err
+	s.audit(r, "recalled unit", err, "tree", v.Tree, "unit", Escape(v.Unit))
+	return unitRequest{Tree: v.Tree, Unit: Escape(v.Unit), Node: Escape(from)}, err
 }
 
 // UnitHistory asks when and why a unit has moved.
@@ -89,25 +89,25 @@ func (c *Client) UnitHistory(ctx context.Context, tree, unit string) (h History,
 	return h, err
 }
 
-// SnapshotUnit begins to keep one moment of a unit under a name.
+// SnapshotUnit begins to save a unit's state under a name.
 func (c *Client) SnapshotUnit(ctx context.Context, tree, unit, name string, dry bool) error {
-	return c.ask(ctx, http.MethodPost, "/v1/units/snapshot", unitVerb{Tree: tree, Unit: Escape(unit), Snapshot: name, DryRun: dry}, nil)
+	return c.ask(ctx, http.MethodPost, "/v1/units/snapshot", unitRequest{Tree: tree, Unit: Escape(unit), Snapshot: name, DryRun: dry}, nil)
 }
 
-// RollBackUnit begins to make a snapshot the unit.
+// RollBackUnit begins to restore a unit from a snapshot.
 func (c *Client) RollBackUnit(ctx context.Context, tree, unit, name string, dry bool) error {
-	return c.ask(ctx, http.MethodPost, "/v1/units/rollback", unitVerb{Tree: tree, Unit: Escape(unit), Snapshot: name, DryRun: dry}, nil)
+	return c.ask(ctx, http.MethodPost, "/v1/units/rollback", unitRequest{Tree: tree, Unit: Escape(unit), Snapshot: name, DryRun: dry}, nil)
 }
 
-// Drain has the node take no more units, or take them again.
+// Drain makes the node refuse units, or accept them again.
 func (c *Client) Drain(ctx context.Context, on bool) (d Drain, err error) {
 	err = c.ask(ctx, http.MethodPost, "/v1/drain", Drain{On: on}, &d)
 	return d, err
 }
 
-// RecallUnit has a unit handed over to the node, and returns by which other.
+// RecallUnit has a unit handed over to the node, and returns the node where it ran.
 func (c *Client) RecallUnit(ctx context.Context, u UnitName) (from string, err error) {
-	var v unitVerb
-	err = c.askBy(ctx, &c.patient, http.MethodPost, "/v1/units/recall", unitVerb{Tree: u.Tree, Unit: u.Unit}, &v)
+	var v unitRequest
+	err = c.askBy(ctx, &c.noTimeout, http.MethodPost, "/v1/units/recall", unitRequest{Tree: u.Tree, Unit: u.Unit}, &v)
 	return v.Node, err
 }

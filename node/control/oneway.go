@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// oneWay tells of a firewall that is open one way: a peer is connected, and contents do not
-// come or go, since one of the two is too old to go around that.
+// oneWay reports a firewall that is open in one direction only. The peer is connected, but contents
+// cannot be sent or received, because one of the two nodes is too old to work around it.
 func (p Peer) oneWay(now time.Time, listen string) (ps []string) {
 	if !p.Connected {
 		return nil
@@ -17,7 +17,7 @@ func (p Peer) oneWay(now time.Time, listen string) (ps []string) {
 		ps = append(ps, fmt.Sprintf("Node %s is connected, and gets no contents from here: TCP %s cannot be reached (%s). Open that port there for this node, or upgrade clsync there: then one way is enough",
 			name, p.ShutAddr, Escape(p.Shut)))
 	}
-	if p.Silent != nil && now.Sub(*p.Silent) >= patience {
+	if p.Silent != nil && now.Sub(*p.Silent) >= problemAfter {
 		_, port, err := net.SplitHostPort(listen)
 		if err != nil {
 			port = listen

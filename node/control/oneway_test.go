@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestOneWay judges peers that are connected and to or from which no contents get.
+// TestOneWay checks the problems of connected peers that cannot send or receive contents.
 func TestOneWay(t *testing.T) {
 	now := time.Now()
 	long, just := now.Add(-time.Minute), now.Add(-time.Second)

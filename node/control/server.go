@@ -17,15 +17,15 @@ import (
 	"github.com/clsync/clsync/node/config"
 )
 
-// patienceOfServer bounds one answer; a stuck engine must not gather askers.
-const patienceOfServer = 20 * time.Second
+// requestTimeout bounds one request, so that callers do not pile up behind a stuck engine.
+const requestTimeout = 20 * time.Second
 
 // A Server answers on the control socket, and serves metrics on a loopback
 // address if the configuration names one.
 type Server struct {
 	engine  Engine
 	log     *slog.Logger
-	door    door
+	access  access
 	socket  *listener
 	metrics net.Listener // nil: on the socket only
 }
@@ -33,16 +33,16 @@ type Server struct {
 // Listen opens what the configuration names; from then on clients can connect.
 // Serve must be called, or Close.
 func Listen(c *config.Config, engine Engine, log *slog.Logger) (*Server, error) {
-	s := &Server{engine: engine, log: log, door: door{own: uint32(os.Geteuid()), group: -1}}
+	s := &Server{engine: engine, log: log, access: access{own: uint32(os.Geteuid()), group: -1}}
 	if c.Operators != "" {
 		gid, err := config.GroupID(c.Operators)
 		if err != nil {
 			return nil, fmt.Errorf("open control socket: %w", err)
 		}
-		s.door.group = gid
+		s.access.group = gid
 	}
 	var err error
-	if s.socket, err = listen(c.Socket(), s.door.group); err != nil {
+	if s.socket, err = listen(c.Socket(), s.access.group); err != nil {
 		return nil, fmt.Errorf("open control socket: %w", err)
 	}
 	if c.Metrics != "" {
@@ -83,7 +83,7 @@ func (s *Server) serve(ctx context.Context, g *errgroup.Group, l net.Listener, h
 		Handler:           h,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       10 * time.Second,
-		WriteTimeout:      patienceOfServer + 10*time.Second,
+		WriteTimeout:      requestTimeout + 10*time.Second,
 		IdleTimeout:       30 * time.Second,
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
@@ -113,14 +113,14 @@ func (s *Server) serve(ctx context.Context, g *errgroup.Group, l net.Listener, h
 
 type credKey struct{}
 
-// handler is everything that the socket answers to.
+// handler routes the requests of the control socket.
 func (s *Server) handler(metrics http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	read := func(pattern string, f func(*http.Request) (any, error)) {
-		mux.Handle(pattern, s.guard(s.door.mayRead, answer(f)))
+		mux.Handle(pattern, s.allowTimed(s.access.mayRead, answer(f)))
 	}
 	change := func(pattern string, f func(*http.Request) (any, error)) {
-		mux.Handle(pattern, s.guard(s.door.mayChange, answer(f)))
+		mux.Handle(pattern, s.allowTimed(s.access.mayChange, answer(f)))
 	}
 	read("GET /v1/status", s.status)
 	read("GET /v1/nodes", s.nodes)
@@ -144,28 +144,27 @@ func (s *Server) handler(metrics http.Handler) http.Handler {
 	change("POST /v1/join/alone", s.joinAlone)
 	change("POST /v1/accept", s.acceptFolder)
 	change("POST /v1/resync", s.resync)
-	mux.Handle("POST /v1/verify", s.allow(s.door.mayRead, unhurried(http.HandlerFunc(s.verify))))
-	mux.Handle("POST /v1/units/claim", s.allow(s.door.mayChange, unhurried(answer(s.claim))))
-	mux.Handle("POST /v1/units/yield", s.allow(s.door.mayChange, unhurried(answer(s.yieldUnit))))
-	mux.Handle("POST /v1/units/resolve", s.allow(s.door.mayChange, unhurried(answer(s.resolveUnit))))
-	mux.Handle("POST /v1/units/recall", s.allow(s.door.mayChange, unhurried(answer(s.recall))))
-	mux.Handle("POST /v1/conflicts/restore", s.allow(s.door.mayChange, unhurried(answer(s.restore))))
-	mux.Handle("POST /v1/repair", s.allow(s.door.mayChange, unhurried(answer(s.repair))))
-	mux.Handle("GET /metrics", s.guard(s.door.mayRead, metrics))
+	mux.Handle("POST /v1/verify", s.allow(s.access.mayRead, withoutTimeout(http.HandlerFunc(s.verify))))
+	mux.Handle("POST /v1/units/claim", s.allow(s.access.mayChange, withoutTimeout(answer(s.claim))))
+	mux.Handle("POST /v1/units/yield", s.allow(s.access.mayChange, withoutTimeout(answer(s.yieldUnit))))
+	mux.Handle("POST /v1/units/resolve", s.allow(s.access.mayChange, withoutTimeout(answer(s.resolveUnit))))
+	mux.Handle("POST /v1/units/recall", s.allow(s.access.mayChange, withoutTimeout(answer(s.recall))))
+	mux.Handle("POST /v1/conflicts/restore", s.allow(s.access.mayChange, withoutTimeout(answer(s.restore))))
+	mux.Handle("POST /v1/repair", s.allow(s.access.mayChange, withoutTimeout(answer(s.repair))))
+	mux.Handle("GET /metrics", s.allowTimed(s.access.mayRead, metrics))
 	return mux
 }
 
-// guard lets a request through if its sender may, for as long as an answer may take.
-func (s *Server) guard(may func(cred) bool, h http.Handler) http.Handler {
+// allowTimed checks the caller's permission and bounds the request by requestTimeout.
+func (s *Server) allowTimed(may func(cred) bool, h http.Handler) http.Handler {
 	return s.allow(may, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), patienceOfServer)
+		ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 		defer cancel()
 		h.ServeHTTP(w, r.WithContext(ctx))
 	}))
 }
 
-// allow lets a request through if its sender may. Every request is checked: one
-// connection carries many.
+// allow checks the caller's permission. It does so per request, because one connection can carry many.
 func (s *Server) allow(may func(cred) bool, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		who, ok := r.Context().Value(credKey{}).(cred)
@@ -213,7 +212,7 @@ var codes = []struct {
 	code int
 }{
 	{ErrDenied, http.StatusForbidden}, {ErrNotFound, http.StatusNotFound}, {ErrRefused, http.StatusConflict},
-	{errAsk, http.StatusBadRequest}, {errNotReady, http.StatusServiceUnavailable}, {context.DeadlineExceeded, http.StatusGatewayTimeout},
+	{errBadRequest, http.StatusBadRequest}, {errNotReady, http.StatusServiceUnavailable}, {context.DeadlineExceeded, http.StatusGatewayTimeout},
 }
 
 func reply(w http.ResponseWriter, code int, v any) {
@@ -223,6 +222,6 @@ func reply(w http.ResponseWriter, code int, v any) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	// An asker that went away is nobody's error.
+	// The write fails only if the caller has disconnected.
 	_, _ = w.Write(append(b, '\n'))
 }

@@ -20,7 +20,7 @@ type Status struct {
 	Refused  []Refused `json:"refused"`
 	Trees    []Tree    `json:"trees"`
 
-	// For the sentences in Problems.
+	// Paths that the sentences in Problems mention.
 	KeyFile  string `json:"-"`
 	StateDir string `json:"-"`
 }
@@ -43,18 +43,18 @@ type Self struct {
 type About struct {
 	Keys     []string                     `json:"keys"`     // names of the cluster keys that it accepts, the one that it uses first
 	Settings map[string]string            `json:"settings"` // that must be the same on all nodes, as text
-	Trees    map[string]map[string]string `json:"trees"`    // by tree, those of its settings that must be
+	Trees    map[string]map[string]string `json:"trees"`    // by tree: its settings that must be the same
 }
 
 // A Quorum says whether this side has a majority of the voters.
 type Quorum struct {
 	Voters   []string   `json:"voters"`
-	Present  []string   `json:"present"` // of these, this node included
+	Present  []string   `json:"present"` // the reachable voters, this node included
 	Need     int        `json:"need"`
 	Majority bool       `json:"majority"`
-	Votes    bool       `json:"votes"`             // this node is one of them
-	Observer bool       `json:"observer"`          // and holds no trees
-	Since    *time.Time `json:"since,omitempty"`   // there is no majority
+	Votes    bool       `json:"votes"`             // this node is a voter
+	Observer bool       `json:"observer"`          // this node votes and has no trees
+	Since    *time.Time `json:"since,omitempty"`   // when the majority was lost
 	Problem  string     `json:"problem,omitempty"` // why this node does not vote
 	Twice    []string   `json:"twice,omitempty"`   // units that are held here and, as a voter says, by another node
 }
@@ -65,31 +65,31 @@ type Peer struct {
 	Name      string    `json:"name"`
 	Addr      string    `json:"addr"`
 	Connected bool      `json:"connected"`
-	Since     time.Time `json:"since"` // of being connected, or not
+	Since     time.Time `json:"since"` // when Connected last changed
 	LastError string    `json:"last_error,omitempty"`
 	Version   string    `json:"version,omitempty"` // its release
 	Heard     bool      `json:"heard,omitempty"`   // it gossips
 	Apart     string    `json:"apart,omitempty"`   // why no tree is replicated with it, though it is connected
-	About     *About    `json:"about,omitempty"`   // of a release that tells it, when it was last connected
+	About     *About    `json:"about,omitempty"`   // as of its last session; nil for older releases
 
 	FirstSeen   *time.Time `json:"first_seen,omitempty"`   // when it was let in here
 	ObserverKey bool       `json:"observer_key,omitempty"` // it has no cluster key
 
 	Shut     string     `json:"shut,omitempty"`      // why no content can be sent to it, though it is connected
-	ShutAddr string     `json:"shut_addr,omitempty"` // where that was tried
-	Silent   *time.Time `json:"silent,omitempty"`    // since when it sends no content that it is asked for
+	ShutAddr string     `json:"shut_addr,omitempty"` // the address that could not be reached
+	Silent   *time.Time `json:"silent,omitempty"`    // since when it has not sent the contents asked for
 }
 
 // A Seed is an address where this node looks for others.
 type Seed struct {
 	Addr   string `json:"addr"`
-	Cause  string `json:"cause,omitempty"`  // a word for why nobody could be joined there; empty: somebody was, or it is this node
+	Cause  string `json:"cause,omitempty"`  // a code for why joining failed; empty if it succeeded or the seed is this node
 	Reason string `json:"reason,omitempty"` // the same for people
 
 	Hosts []string `json:"-"` // its addresses
 }
 
-// A Refused peer is one that was turned away of late, or that turns this node away.
+// A Refused peer is one that this node refused recently, or that refuses this node.
 type Refused struct {
 	ID     string    `json:"id,omitempty"` // of its key, where that was known
 	Name   string    `json:"name"`
@@ -120,50 +120,49 @@ type Tree struct {
 	Backend       string      `json:"backend"` // of the monitor
 	BackendReason string      `json:"backend_reason,omitempty"`
 	Files         int64       `json:"files"`             // paths of every type
-	Pending       int64       `json:"pending"`           // wanted here and not landed
+	Pending       int64       `json:"pending"`           // paths wanted here and not yet applied
 	PendingBytes  int64       `json:"pending_bytes"`     // of these
-	Blocked       []PathNote  `json:"blocked"`           // cannot land
+	Blocked       []PathNote  `json:"blocked"`           // cannot be applied
 	Missing       []PathNote  `json:"missing,omitempty"` // wait for a content that no connected node has
 	Busy          int64       `json:"busy"`              // being written, waited for
 	BusySeconds   float64     `json:"busy_seconds"`      // of the oldest of these
-	Writing       []PathNote  `json:"writing,omitempty"` // of these: changed here without a rest
-	Open          []PathNote  `json:"open,omitempty"`    // and changed elsewhere, while a program has them open here
+	Writing       []PathNote  `json:"writing,omitempty"` // busy paths that are written here without pause
+	Open          []PathNote  `json:"open,omitempty"`    // busy paths changed elsewhere while a program has them open here
 	Conflicts     int64       `json:"conflicts"`         // states kept in the conflict store
-	Unreadable    []PathNote  `json:"unreadable"`        // cannot be looked at
-	Queue         int64       `json:"queue"`             // hints not yet looked at
+	Unreadable    []PathNote  `json:"unreadable"`        // cannot be inspected
+	Queue         int64       `json:"queue"`             // hinted paths not yet inspected
 	FirstMerge    *FirstMerge `json:"first_merge,omitempty"`
-	KeptLost      int64       `json:"kept_lost,omitempty"` // states that were kept, and deleted with .clsync within a day
+	KeptLost      int64       `json:"kept_lost,omitempty"` // kept states that somebody deleted with .clsync within the last day
 	Undecided     int64       `json:"undecided"`           // paths with several versions, no verdict yet
 	Local         int64       `json:"local"`               // changed here on a receive-only tree
 	LocalPaths    []PathNote  `json:"local_paths,omitempty"`
-	Lacking       []PathNote  `json:"lacking,omitempty"`      // landed without attributes that this disk cannot keep
-	IndexDamage   string      `json:"index_damage,omitempty"` // why the index was begun anew, until IndexAside is removed
+	Lacking       []PathNote  `json:"lacking,omitempty"`      // applied without attributes that this disk cannot keep
+	IndexDamage   string      `json:"index_damage,omitempty"` // why the index was rebuilt; set until IndexAside is removed
 	IndexAside    string      `json:"index_aside,omitempty"`  // the damaged file
-	Flagged       []PathNote  `json:"flagged,omitempty"`      // immutable or append-only here, which no other node gets
+	Flagged       []PathNote  `json:"flagged,omitempty"`      // immutable or append-only here; these flags are not replicated
 	Joining       []string    `json:"joining,omitempty"`      // nodes to be heard before anything is sent; the index was lost
-	Disputed      []PathNote  `json:"disputed,omitempty"`     // listed otherwise by a node that knows the same
-	Resting       int64       `json:"resting"`                // replaced files that a program still holds open
+	Disputed      []PathNote  `json:"disputed,omitempty"`     // a peer with the same version vector has other versions
+	Resting       int64       `json:"resting"`                // replaced files in the grace pool: a program still has them open
 	Held          []PathNote  `json:"held,omitempty"`         // units into which nothing is applied, and why
-	Frozen        []PathNote  `json:"frozen,omitempty"`       // units that stand still here since a handover, and why
-	Unleased      []PathNote  `json:"unleased,omitempty"`     // units that run here without their lease, and others change
+	Frozen        []PathNote  `json:"frozen,omitempty"`       // units left frozen here by a handover, and why
+	Unleased      []PathNote  `json:"unleased,omitempty"`     // units that run here without their lease while other nodes change them
 	Behind        []Behind    `json:"behind,omitempty"`       // units that run
-	Braked        int64       `json:"braked"`                 // deletions of others that are held back
+	Braked        int64       `json:"braked"`                 // deletions from other nodes behind the brake
 	BrakedSince   *time.Time  `json:"braked_since,omitempty"`
 	Scrub         *Scrub      `json:"scrub,omitempty"`
-	Rotten        []PathNote  `json:"rotten,omitempty"` // content that its disk has changed by itself
+	Rotten        []PathNote  `json:"rotten,omitempty"` // files that the disk has corrupted
 	Counters      Counters    `json:"counters"`
 	Peers         []Lag       `json:"peers"`
 }
 
-// A Scrub is how far the reading of all contents has got, which finds what disks change
-// by themselves.
+// A Scrub is the progress of the periodic read of all contents, which finds silent corruption.
 type Scrub struct {
 	State string     `json:"state"` // reading, resting or off
 	Paths int64      `json:"paths"` // read in this round, or in the last one
 	Bytes int64      `json:"bytes"`
-	Began *time.Time `json:"began,omitempty"` // that round
-	Ended *time.Time `json:"ended,omitempty"` // the last whole one
-	Next  *time.Time `json:"next,omitempty"`  // when one begins
+	Began *time.Time `json:"began,omitempty"` // start of that round
+	Ended *time.Time `json:"ended,omitempty"` // end of the last complete round
+	Next  *time.Time `json:"next,omitempty"`  // start of the next round
 }
 
 // A PathNote says what is the matter with a path.
@@ -182,18 +181,18 @@ type Lag struct {
 	Bytes     int64   `json:"bytes"`
 	Seconds   float64 `json:"seconds"` // age of the oldest change it lacks
 	Connected bool    `json:"connected"`
-	Braked    int64   `json:"braked"` // deletions that it holds back
+	Braked    int64   `json:"braked"` // deletions behind its brake
 }
 
-// A Brake is what one node holds back in a tree: deletions made elsewhere that would
-// take too much of it.
+// A Brake describes the deletions from other nodes that one node does not apply, because they would
+// remove too much of a tree.
 type Brake struct {
 	Tree    string      `json:"tree"`
 	Node    string      `json:"node"`
 	Self    bool        `json:"self"` // this node; of another one only Paths is known
 	Since   *time.Time  `json:"since,omitempty"`
-	Paths   int64       `json:"paths"`             // deletions held back
-	Gone    int64       `json:"gone,omitempty"`    // that had landed before, and can be undone as well
+	Paths   int64       `json:"paths"`             // braked deletions
+	Gone    int64       `json:"gone,omitempty"`    // deletions applied before the brake engaged; undo restores them too
 	Entries int64       `json:"entries,omitempty"` // of the tree
 	By      []BrakedBy  `json:"by,omitempty"`      // who deleted
 	Sample  []BrakePath `json:"sample,omitempty"`  // some of them, in the order of the paths
@@ -205,7 +204,7 @@ type BrakedBy struct {
 	Paths int64  `json:"paths"`
 }
 
-// A BrakePath is a path whose deletion is held back.
+// A BrakePath is a path whose deletion is braked.
 type BrakePath struct {
 	Path    string `json:"path"`
 	PathB64 string `json:"path_b64,omitempty"` // filled in by Escape
@@ -234,7 +233,7 @@ type Counters struct {
 	TombstonesDropped  int64 `json:"tombstones_dropped"`
 }
 
-// ShortKey is how many digits of a node's key name it at the least.
+// ShortKey is the shortest prefix of a node's key that may name the node.
 const ShortKey = 8
 
 // A Node is one entry of the list of nodes.
@@ -247,7 +246,7 @@ type Node struct {
 	LastSeen  time.Time `json:"last_seen"`
 	Version   string    `json:"version"` // its release; empty: not known
 
-	ClusterKeys []string `json:"cluster_keys,omitempty"` // names of those that it accepts, the one that it uses first; none: not known
+	ClusterKeys []string `json:"cluster_keys,omitempty"` // as About.Keys; empty if unknown
 }
 
 // A Conflict is one state that lost and was kept.
@@ -260,7 +259,7 @@ type Conflict struct {
 	When    time.Time `json:"when"`    // kept since
 	Node    string    `json:"node"`    // whose state it was
 	Version string    `json:"version"` // its dot
-	Winner  string    `json:"winner"`  // the dot of what is shown instead
+	Winner  string    `json:"winner"`  // the dot of the winning version
 	Type    string    `json:"type"`
 	Size    int64     `json:"size"`
 	MTime   time.Time `json:"mtime"`

@@ -14,25 +14,25 @@ type Unit struct {
 	UnitB64      string     `json:"unit_b64,omitempty"`
 	Here         string     `json:"here"`               // "runs", "stands still", "unknown", or "-" where no program tells
 	Closed       string     `json:"closed,omitempty"`   // why nothing is applied into it
-	Pending      int64      `json:"pending"`            // wanted here and not landed
+	Pending      int64      `json:"pending"`            // paths wanted here and not yet applied
 	PendingBytes int64      `json:"pending_bytes"`      // of these
 	Undecided    int64      `json:"undecided"`          // paths with several versions
-	Waiting      int64      `json:"waiting"`            // changed here, and not known yet who holds the unit
-	Local        int64      `json:"local"`              // changed here while another held it; kept and not sent
-	Blocked      []PathNote `json:"blocked"`            // some of what cannot land
-	Held         string     `json:"held,omitempty"`     // why nothing is applied into it on any node, or by an operator's word here
-	Sides        []UnitSide `json:"sides,omitempty"`    // of one that is split and not decided
+	Waiting      int64      `json:"waiting"`            // paths changed here while the unit's holder is unknown
+	Local        int64      `json:"local"`              // paths changed here while another node held the unit; kept and not sent
+	Blocked      []PathNote `json:"blocked"`            // a sample of the paths that cannot be applied
+	Held         string     `json:"held,omitempty"`     // why the unit is blocked: on all nodes by a split, or here by an operator's hold
+	Sides        []UnitSide `json:"sides,omitempty"`    // the sides of an undecided split
 	LastRun      *UnitRun   `json:"last_run,omitempty"` // handover or checkpoint, under way or over
 	Lease        *Lease     `json:"lease,omitempty"`    // where the tree has leases
-	Seconds      float64    `json:"seconds"`            // age of the oldest change that is known here and has not landed
+	Seconds      float64    `json:"seconds"`            // age of the oldest change that is known here but not applied
 	Behind       Behind     `json:"behind"`
 	Decisions    []Decision `json:"decisions"` // the latest split brains of it, the latest first; the same on all nodes
 }
 
 // A Lease says who holds a unit, as far as this node knows.
 type Lease struct {
-	Here       bool    `json:"here"`             // this node does
-	Holder     string  `json:"holder,omitempty"` // its name; empty: nobody that is known here
+	Here       bool    `json:"here"`             // this node holds it
+	Holder     string  `json:"holder,omitempty"` // empty if no holder is known here
 	Epoch      uint64  `json:"epoch"`            // the latest that is known here
 	Seconds    float64 `json:"seconds"`          // until it ends if it is not renewed
 	Alone      bool    `json:"alone,omitempty"`  // held without a majority, until it is yielded
@@ -44,14 +44,14 @@ type Lease struct {
 // A ClaimAsk says how a unit is to be claimed.
 type ClaimAsk struct {
 	Alone   bool `json:"alone,omitempty"`   // without a majority if need be
-	Stopped bool `json:"stopped,omitempty"` // nothing runs in it, whatever its program says
+	Stopped bool `json:"stopped,omitempty"` // the unit does not run, whatever its hook says
 	DryRun  bool `json:"dry_run,omitempty"` // say whether it would be granted, and claim nothing
 }
 
-// A YieldAsk says how a unit is to be let go.
+// A YieldAsk says how a unit's lease is to be released.
 type YieldAsk struct {
-	Stopped bool `json:"stopped,omitempty"` // nothing runs in it, whatever its program says
-	DryRun  bool `json:"dry_run,omitempty"` // say whether it is held here, and let nothing go
+	Stopped bool `json:"stopped,omitempty"` // the unit does not run, whatever its hook says
+	DryRun  bool `json:"dry_run,omitempty"` // only report whether it is held here
 }
 
 // Claimed is a claim that succeeded.
@@ -59,32 +59,32 @@ type Claimed struct {
 	Schema       string         `json:"schema"`
 	Tree         string         `json:"tree"`
 	Unit         string         `json:"unit"`
-	DryRun       bool           `json:"dry_run"` // it would have
+	DryRun       bool           `json:"dry_run"` // nothing was claimed
 	Epoch        uint64         `json:"epoch"`
 	Alone        bool           `json:"alone"`         // without a majority: another node may hold it too
-	Pending      int64          `json:"pending"`       // paths changed elsewhere that have not landed here
+	Pending      int64          `json:"pending"`       // paths changed elsewhere and not yet applied here
 	PendingBytes int64          `json:"pending_bytes"` // of these
 	Point        *StartingPoint `json:"point,omitempty"`
 	Absent       []Absence      `json:"absent"` // nodes that could not be asked
 }
 
-// An Absence is a node that cannot be asked: what it changed last may be missing here.
+// An Absence is a disconnected node. Its last changes may not have arrived here.
 type Absence struct {
 	Node  string     `json:"node"`
-	Since *time.Time `json:"since,omitempty"` // its last session ended; nil: before the daemon began
+	Since *time.Time `json:"since,omitempty"` // end of its last session; nil: before the daemon started
 }
 
-// Yielded is a unit that was let go.
+// Yielded is the result of releasing a unit's lease.
 type Yielded struct {
 	Schema string `json:"schema"`
 	Tree   string `json:"tree"`
 	Unit   string `json:"unit"`
-	DryRun bool   `json:"dry_run"`          // nothing was let go
+	DryRun bool   `json:"dry_run"`          // nothing was released
 	Held   bool   `json:"held"`             // it was held here before
-	Landed string `json:"landed,omitempty"` // a node on whose disk all of it is as it was here
+	Landed string `json:"landed,omitempty"` // a node that has applied all of the unit
 }
 
-// A UnitSide is a node that has changed a unit apart from others, which have as well.
+// A UnitSide is one side of a split unit.
 type UnitSide struct {
 	Node    string    `json:"node"`
 	Changes int64     `json:"changes"` // paths
@@ -148,7 +148,7 @@ type (
 	lastRun struct {
 		Run *UnitRun `json:"run"`
 	}
-	unitVerb struct {
+	unitRequest struct {
 		Tree     string `json:"tree"` // empty: the one that has the unit
 		Unit     string `json:"unit"` // escaped
 		Node     string `json:"node,omitempty"`
@@ -171,7 +171,7 @@ func (s *Server) lastRun(r *http.Request) (any, error) {
 	q := r.URL.Query()
 	name, err := Unescape(q.Get("unit"))
 	if err != nil {
-		return nil, errAsk
+		return nil, errBadRequest
 	}
 	run, err := s.engine.LastRun(r.Context(), q.Get("tree"), name)
 	if run != nil {
@@ -181,25 +181,25 @@ func (s *Server) lastRun(r *http.Request) (any, error) {
 }
 
 func (s *Server) handOver(r *http.Request) (any, error) {
-	return s.unitVerb(r, "handover", func(ctx context.Context, v unitVerb) error {
+	return s.unitCommand(r, "handover", func(ctx context.Context, v unitRequest) error {
 		return s.engine.HandOver(ctx, v.Tree, v.Unit, v.Node, v.DryRun)
 	})
 }
 
 func (s *Server) checkpoint(r *http.Request) (any, error) {
-	return s.unitVerb(r, "checkpoint", func(ctx context.Context, v unitVerb) error {
+	return s.unitCommand(r, "checkpoint", func(ctx context.Context, v unitRequest) error {
 		return s.engine.Checkpoint(ctx, v.Tree, v.Unit, v.DryRun)
 	})
 }
 
 func (s *Server) holdUnit(r *http.Request) (any, error) {
-	return s.unitVerb(r, "hold", func(ctx context.Context, v unitVerb) error {
+	return s.unitCommand(r, "hold", func(ctx context.Context, v unitRequest) error {
 		return s.engine.HoldUnit(ctx, v.Tree, v.Unit, v.On)
 	})
 }
 
 func (s *Server) resolveUnit(r *http.Request) (any, error) {
-	return s.unitVerb(r, "resolve", func(ctx context.Context, v unitVerb) error {
+	return s.unitCommand(r, "resolve", func(ctx context.Context, v unitRequest) error {
 		return s.engine.ResolveUnit(ctx, v.Tree, v.Unit, v.Node, v.DryRun)
 	})
 }
@@ -214,7 +214,7 @@ func (s *Server) claim(r *http.Request) (any, error) {
 	}
 	c, err := s.engine.ClaimUnit(r.Context(), v.Tree, v.Unit, *v.Claim)
 	if !c.DryRun {
-		s.note(r, "claimed unit", err, "tree", v.Tree, "unit", Escape(v.Unit), "epoch", c.Epoch, "alone", v.Claim.Alone)
+		s.audit(r, "claimed unit", err, "tree", v.Tree, "unit", Escape(v.Unit), "epoch", c.Epoch, "alone", v.Claim.Alone)
 	}
 	c.Schema, c.Unit = "clsync/unit-claim/1", Escape(c.Unit)
 	each(&c.Absent, func(a *Absence) { a.Node = Escape(a.Node) })
@@ -231,30 +231,30 @@ func (s *Server) yieldUnit(r *http.Request) (any, error) {
 	}
 	y, err := s.engine.YieldUnit(r.Context(), v.Tree, v.Unit, *v.Yield)
 	if !y.DryRun {
-		s.note(r, "yielded unit", err, "tree", v.Tree, "unit", Escape(v.Unit))
+		s.audit(r, "yielded unit", err, "tree", v.Tree, "unit", Escape(v.Unit))
 	}
 	y.Schema, y.Unit, y.Landed = "clsync/unit-yield/1", Escape(y.Unit), Escape(y.Landed)
 	return y, err
 }
 
-func decodeUnit(r *http.Request) (v unitVerb, err error) {
+func decodeUnit(r *http.Request) (v unitRequest, err error) {
 	if err := decode(r, &v); err != nil {
 		return v, err
 	}
 	if v.Unit, err = Unescape(v.Unit); err != nil {
-		return v, errAsk
+		return v, errBadRequest
 	}
 	return v, nil
 }
 
-func (s *Server) unitVerb(r *http.Request, name string, f func(context.Context, unitVerb) error) (any, error) {
+func (s *Server) unitCommand(r *http.Request, name string, f func(context.Context, unitRequest) error) (any, error) {
 	v, err := decodeUnit(r)
 	if err != nil {
 		return nil, err
 	}
 	err = f(r.Context(), v)
 	if !v.DryRun {
-		s.note(r, name+" begun", err, "tree", v.Tree, "unit", Escape(v.Unit), "peer", Escape(v.Node))
+		s.audit(r, name+" begun", err, "tree", v.Tree, "unit", Escape(v.Unit), "peer", Escape(v.Node))
 	}
 	return done{true}, err
 }
@@ -275,34 +275,34 @@ func (c *Client) LastRun(ctx context.Context, tree, unit string) (*UnitRun, erro
 
 // HandOver begins to move what runs in a unit to another node.
 func (c *Client) HandOver(ctx context.Context, tree, unit, node string, dry bool) error {
-	return c.ask(ctx, http.MethodPost, "/v1/units/handover", unitVerb{Tree: tree, Unit: Escape(unit), Node: node, DryRun: dry}, nil)
+	return c.ask(ctx, http.MethodPost, "/v1/units/handover", unitRequest{Tree: tree, Unit: Escape(unit), Node: node, DryRun: dry}, nil)
 }
 
 // Checkpoint begins to make one consistent state of a unit on all peers.
 func (c *Client) Checkpoint(ctx context.Context, tree, unit string, dry bool) error {
-	return c.ask(ctx, http.MethodPost, "/v1/units/checkpoint", unitVerb{Tree: tree, Unit: Escape(unit), DryRun: dry}, nil)
+	return c.ask(ctx, http.MethodPost, "/v1/units/checkpoint", unitRequest{Tree: tree, Unit: Escape(unit), DryRun: dry}, nil)
 }
 
-// ClaimUnit makes the node the holder of a unit. It takes as long as that takes to land.
+// ClaimUnit makes the node the holder of a unit. It waits until the unit's pending changes are applied.
 func (c *Client) ClaimUnit(ctx context.Context, tree, unit string, a ClaimAsk) (Claimed, error) {
 	var got Claimed
-	err := c.askBy(ctx, &c.patient, http.MethodPost, "/v1/units/claim", unitVerb{Tree: tree, Unit: Escape(unit), Claim: &a}, &got)
+	err := c.askBy(ctx, &c.noTimeout, http.MethodPost, "/v1/units/claim", unitRequest{Tree: tree, Unit: Escape(unit), Claim: &a}, &got)
 	return got, err
 }
 
-// YieldUnit lets a unit go that the node holds.
+// YieldUnit releases the node's lease of a unit.
 func (c *Client) YieldUnit(ctx context.Context, tree, unit string, a YieldAsk) (Yielded, error) {
 	var got Yielded
-	err := c.askBy(ctx, &c.patient, http.MethodPost, "/v1/units/yield", unitVerb{Tree: tree, Unit: Escape(unit), Yield: &a}, &got)
+	err := c.askBy(ctx, &c.noTimeout, http.MethodPost, "/v1/units/yield", unitRequest{Tree: tree, Unit: Escape(unit), Yield: &a}, &got)
 	return got, err
 }
 
-// HoldUnit holds a unit on this node, or lets it go on.
+// HoldUnit sets or lifts an operator's hold of a unit on this node.
 func (c *Client) HoldUnit(ctx context.Context, tree, unit string, on bool) error {
-	return c.ask(ctx, http.MethodPost, "/v1/units/hold", unitVerb{Tree: tree, Unit: Escape(unit), On: on}, nil)
+	return c.ask(ctx, http.MethodPost, "/v1/units/hold", unitRequest{Tree: tree, Unit: Escape(unit), On: on}, nil)
 }
 
 // ResolveUnit decides whose variant a split unit becomes.
 func (c *Client) ResolveUnit(ctx context.Context, tree, unit, winner string, dry bool) error {
-	return c.askBy(ctx, &c.patient, http.MethodPost, "/v1/units/resolve", unitVerb{Tree: tree, Unit: Escape(unit), Node: winner, DryRun: dry}, nil)
+	return c.askBy(ctx, &c.noTimeout, http.MethodPost, "/v1/units/resolve", unitRequest{Tree: tree, Unit: Escape(unit), Node: winner, DryRun: dry}, nil)
 }

@@ -10,8 +10,8 @@ import (
 )
 
 var (
-	errAsk      = errors.New("malformed request")
-	errNotReady = errors.New("not ready")
+	errBadRequest = errors.New("malformed request")
+	errNotReady   = errors.New("not ready")
 )
 
 func (s *Server) status(r *http.Request) (any, error) {
@@ -52,36 +52,36 @@ func (s *Server) readyz(r *http.Request) (any, error) {
 }
 
 func (s *Server) removeNode(r *http.Request) (any, error) {
-	var ask removal
+	var ask removeRequest
 	if err := decode(r, &ask); err != nil {
 		return nil, err
 	}
 	err := s.engine.RemoveNode(r.Context(), ask.Name)
-	s.note(r, "removed node", err, "node", ask.Name)
+	s.audit(r, "removed node", err, "node", ask.Name)
 	return done{true}, err
 }
 
 func (s *Server) restore(r *http.Request) (any, error) {
-	var ask restoration
+	var ask restoreRequest
 	if err := decode(r, &ask); err != nil {
 		return nil, err
 	}
 	to, err := Unescape(ask.To)
 	if err != nil {
-		return nil, fmt.Errorf("%w: to: %w", errAsk, err)
+		return nil, fmt.Errorf("%w: to: %w", errBadRequest, err)
 	}
 	err = s.engine.RestoreConflict(r.Context(), ask.Tree, ask.ID, to)
-	s.note(r, "restored conflict", err, "tree", ask.Tree, "id", ask.ID, "to", Escape(to))
+	s.audit(r, "restored conflict", err, "tree", ask.Tree, "id", ask.ID, "to", Escape(to))
 	return done{true}, err
 }
 
 func (s *Server) drop(r *http.Request) (any, error) {
-	var ask dropping
+	var ask dropRequest
 	if err := decode(r, &ask); err != nil {
 		return nil, err
 	}
 	err := s.engine.DropConflict(r.Context(), ask.Tree, ask.ID)
-	s.note(r, "dropped conflict", err, "tree", ask.Tree, "id", ask.ID)
+	s.audit(r, "dropped conflict", err, "tree", ask.Tree, "id", ask.ID)
 	return done{true}, err
 }
 
@@ -97,50 +97,50 @@ func (s *Server) releaseBrake(r *http.Request) (any, error) {
 		return nil, err
 	}
 	b, err := s.engine.ReleaseBrake(r.Context(), ask.Tree, ask.Undo)
-	s.note(r, "released brake", err, "tree", ask.Tree, "paths", b.Paths, "undo", ask.Undo)
+	s.audit(r, "released brake", err, "tree", ask.Tree, "paths", b.Paths, "undo", ask.Undo)
 	b.escape()
 	return b, err
 }
 
 func (s *Server) joinAlone(r *http.Request) (any, error) {
-	var ask ofTree
+	var ask treeRequest
 	if err := decode(r, &ask); err != nil {
 		return nil, err
 	}
 	err := s.engine.JoinAlone(r.Context(), ask.Tree)
-	s.note(r, "let a tree go on alone", err, "tree", ask.Tree)
+	s.audit(r, "let a tree go on alone", err, "tree", ask.Tree)
 	return done{true}, err
 }
 
 func (s *Server) acceptFolder(r *http.Request) (any, error) {
-	var ask ofTree
+	var ask treeRequest
 	if err := decode(r, &ask); err != nil {
 		return nil, err
 	}
 	err := s.engine.AcceptFolder(r.Context(), ask.Tree)
-	s.note(r, "accepted the folder of a tree", err, "tree", ask.Tree)
+	s.audit(r, "accepted the folder of a tree", err, "tree", ask.Tree)
 	return done{true}, err
 }
 
 func (s *Server) resync(r *http.Request) (any, error) {
-	var ask ofTree
+	var ask treeRequest
 	if err := decode(r, &ask); err != nil {
 		return nil, err
 	}
 	trees, err := s.engine.Resync(r.Context(), ask.Tree)
-	s.note(r, "asked for a comparison", err, "trees", trees)
+	s.audit(r, "asked for a comparison", err, "trees", trees)
 	return treeList{trees}, err
 }
 
-// note logs who changed what; what did not happen is for the asker alone.
-func (s *Server) note(r *http.Request, msg string, err error, args ...any) {
+// audit logs who changed what. A failed request is reported to the caller only.
+func (s *Server) audit(r *http.Request, msg string, err error, args ...any) {
 	if err == nil {
 		who, _ := r.Context().Value(credKey{}).(cred)
 		s.log.Info(msg, append(args, "uid", who.uid)...)
 	}
 }
 
-// What travels between server and client beside Status.
+// Bodies of requests and responses.
 type (
 	nodeList struct {
 		Nodes []Node `json:"nodes"`
@@ -158,18 +158,18 @@ type (
 	treeList struct {
 		Trees []string `json:"trees"`
 	}
-	ofTree struct {
+	treeRequest struct {
 		Tree string `json:"tree"`
 	}
-	removal struct {
+	removeRequest struct {
 		Name string `json:"name"`
 	}
-	restoration struct {
+	restoreRequest struct {
 		Tree string `json:"tree"`
 		ID   string `json:"id"`
 		To   string `json:"to"` // escaped; empty: where it was
 	}
-	dropping struct {
+	dropRequest struct {
 		Tree string `json:"tree"`
 		ID   string `json:"id"`
 	}
@@ -182,7 +182,7 @@ func decode(r *http.Request, into any) error {
 	d := json.NewDecoder(http.MaxBytesReader(nil, r.Body, 64<<10))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
-		return fmt.Errorf("%w: %w", errAsk, err)
+		return fmt.Errorf("%w: %w", errBadRequest, err)
 	}
 	return nil
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// A Verification is what came of comparing a tree on all its nodes.
+// A Verification is the result of comparing a tree on all its nodes.
 type Verification struct {
 	Tree        string         `json:"tree"`
-	Path        string         `json:"path,omitempty"` // and all beneath it; empty: all of the tree
+	Path        string         `json:"path,omitempty"` // top of the compared subtree; empty: the whole tree
 	PathB64     string         `json:"path_b64,omitempty"`
 	Deep        bool           `json:"deep"`
 	Seconds     float64        `json:"seconds"`
@@ -30,7 +30,7 @@ type VerifiedNode struct {
 	Unreachable string `json:"unreachable,omitempty"` // why it could not be compared
 	Paths       int64  `json:"paths"`
 	Bytes       int64  `json:"bytes"` // read again
-	More        bool   `json:"more"`  // more is under way or stuck there than it has told
+	More        bool   `json:"more"`  // the node has more pending or stuck paths than it reported
 }
 
 // A Difference is what is the matter with a path on one node. docs/verify.md lists the
@@ -41,11 +41,11 @@ type Difference struct {
 	Node    string `json:"node"`
 	With    string `json:"with,omitempty"` // the other node of the two
 	Kind    string `json:"kind"`
-	Passing bool   `json:"passing"` // may well be over soon: no damage
+	Passing bool   `json:"passing"` // probably transient, not damage
 	Reason  string `json:"reason"`
 }
 
-// Same tells whether nothing but what is under way differs.
+// Same tells whether all differences are transient.
 func (v Verification) Same() bool {
 	for _, d := range v.Differences {
 		if !d.Passing {
@@ -100,7 +100,7 @@ func (v *Verification) escape() {
 }
 
 type (
-	pathAsk struct {
+	pathRequest struct {
 		Tree string `json:"tree"`
 		Path string `json:"path"` // escaped
 		Deep bool   `json:"deep,omitempty"`
@@ -114,11 +114,11 @@ type (
 	}
 )
 
-// unhurried lets an answer take as long as its asker waits.
-func unhurried(h http.Handler) http.Handler {
+// withoutTimeout lets a request run for as long as its caller waits.
+func withoutTimeout(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rc := http.NewResponseController(w)
-		// The first would end it as if the asker had gone.
+		// The read deadline, too, would cancel the request, as if the caller had disconnected.
 		if err := errors.Join(rc.SetReadDeadline(time.Time{}), rc.SetWriteDeadline(time.Time{})); err != nil {
 			fail(w, err)
 			return
@@ -128,26 +128,26 @@ func unhurried(h http.Handler) http.Handler {
 }
 
 func (s *Server) repair(r *http.Request) (any, error) {
-	var ask pathAsk
+	var ask pathRequest
 	if err := decode(r, &ask); err != nil {
 		return nil, err
 	}
 	path, err := Unescape(ask.Path)
 	if err != nil {
-		return nil, fmt.Errorf("%w: path: %w", errAsk, err)
+		return nil, fmt.Errorf("%w: path: %w", errBadRequest, err)
 	}
 	err = s.engine.Repair(r.Context(), ask.Tree, path)
-	s.note(r, "repaired", err, "tree", ask.Tree, "path", ask.Path)
+	s.audit(r, "repaired", err, "tree", ask.Tree, "path", ask.Path)
 	return done{true}, err
 }
 
-// verify answers line by line: it may take hours, and ends when the asker goes.
+// verify streams its answer line by line. It may take hours, and ends when the caller disconnects.
 func (s *Server) verify(w http.ResponseWriter, r *http.Request) {
-	var ask pathAsk
+	var ask pathRequest
 	err := decode(r, &ask)
 	if err == nil {
 		if ask.Path, err = Unescape(ask.Path); err != nil {
-			err = fmt.Errorf("%w: path: %w", errAsk, err)
+			err = fmt.Errorf("%w: path: %w", errBadRequest, err)
 		}
 	}
 	if err != nil {
@@ -160,8 +160,8 @@ func (s *Server) verify(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	var last time.Time
 	say := func(l verifyLine) {
-		// Who does not read for so long has gone.
-		if errors.Join(rc.SetWriteDeadline(clock.Now().Add(patienceOfServer)), out.Encode(l), rc.Flush()) != nil {
+		// A caller that does not read within the timeout counts as disconnected.
+		if errors.Join(rc.SetWriteDeadline(clock.Now().Add(requestTimeout)), out.Encode(l), rc.Flush()) != nil {
 			cancel()
 		}
 	}
@@ -179,19 +179,18 @@ func (s *Server) verify(w http.ResponseWriter, r *http.Request) {
 	say(verifyLine{Result: &v})
 }
 
-// Repair lets a file whose content its disk has changed have the recorded one again.
+// Repair restores the recorded content of a file that the disk has corrupted.
 func (c *Client) Repair(ctx context.Context, tree, path string) error {
-	resp, err := c.send(ctx, &c.patient, http.MethodPost, "/v1/repair", pathAsk{Tree: tree, Path: Escape(path)})
+	resp, err := c.send(ctx, &c.noTimeout, http.MethodPost, "/v1/repair", pathRequest{Tree: tree, Path: Escape(path)})
 	if err != nil {
 		return err
 	}
 	return resp.Body.Close()
 }
 
-// Verify compares a tree on all its nodes. It takes as long as it takes; progress is
-// told of what a deep one has read.
+// Verify compares a tree on all its nodes, without a timeout. With deep, progress reports how much was read.
 func (c *Client) Verify(ctx context.Context, tree, path string, deep bool, progress func(VerifyProgress)) (v Verification, err error) {
-	resp, err := c.send(ctx, &c.patient, http.MethodPost, "/v1/verify", pathAsk{tree, Escape(path), deep})
+	resp, err := c.send(ctx, &c.noTimeout, http.MethodPost, "/v1/verify", pathRequest{tree, Escape(path), deep})
 	if err != nil {
 		return v, err
 	}
@@ -204,7 +203,7 @@ func (c *Client) Verify(ctx context.Context, tree, path string, deep bool, progr
 		case err != nil:
 			return v, err
 		case l.Error != "":
-			return v, refused(l.Error, l.Code)
+			return v, errorOf(l.Error, l.Code)
 		case l.Result != nil:
 			return *l.Result, nil
 		case l.Progress != nil:

@@ -1,5 +1,4 @@
-// Package controltest has an engine that moves no file: what the command line and
-// the control socket are tested with.
+// Package controltest has a fake engine for tests of the command line and the control socket.
 package controltest
 
 import (
@@ -14,7 +13,7 @@ import (
 	"github.com/clsync/clsync/node/control"
 )
 
-// An Engine answers with what it was given and keeps what it was asked to do.
+// An Engine gives canned answers and records the commands that it gets.
 type Engine struct {
 	mu        sync.Mutex
 	status    control.Status
@@ -27,12 +26,12 @@ type Engine struct {
 
 var _ control.Engine = (*Engine)(nil)
 
-// New returns an engine that answers with these.
+// New returns an engine with the given answers.
 func New(s control.Status, nodes []control.Node, conflicts []control.Conflict) *Engine {
 	return &Engine{status: s, nodes: nodes, conflicts: conflicts}
 }
 
-// Asked returns what was asked of it so far, one line each.
+// Asked returns the commands received so far, one line each.
 func (e *Engine) Asked() []string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -106,7 +105,7 @@ func (e *Engine) Checkpoint(_ context.Context, tree, unit string, dry bool) erro
 	return e.run("checkpoint", tree, unit, "")
 }
 
-// ClaimUnit refuses where the unit's lease is another's.
+// ClaimUnit refuses if another node holds the unit's lease.
 func (e *Engine) ClaimUnit(_ context.Context, tree, unit string, a control.ClaimAsk) (control.Claimed, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -294,8 +293,8 @@ func (e *Engine) Missing(_ context.Context, tree, path string, accept control.Ac
 	return m, nil
 }
 
-// Verify finds nothing in a sound path, and something in one that begins with "bad" or
-// "late". It waits for its asker to go where the path is "forever".
+// Verify reports differences only for paths that begin with "bad" or "late". For the path "forever" it
+// blocks until ctx ends.
 func (e *Engine) Verify(ctx context.Context, tree, path string, deep bool, progress func(control.VerifyProgress)) (control.Verification, error) {
 	e.mu.Lock()
 	e.asked = append(e.asked, fmt.Sprintf("verify %s %q deep %t", tree, path, deep))
@@ -362,7 +361,7 @@ func Sample(now time.Time) control.Status {
 	}
 }
 
-// UnitHistory knows of no move.
+// UnitHistory returns an empty history.
 func (e *Engine) UnitHistory(context.Context, string, string) (control.History, error) {
 	return control.History{}, nil
 }
@@ -377,7 +376,7 @@ func (e *Engine) RollBackUnit(_ context.Context, tree, unit, name string, _ bool
 	return e.run("rollback", tree, unit, name)
 }
 
-// Drain has moved nothing.
+// Drain reports no moved units.
 func (e *Engine) Drain(_ context.Context, on bool) (control.Drain, error) {
 	return control.Drain{On: on}, nil
 }
