@@ -1,8 +1,8 @@
-// Package guard ends what runs in a unit before the lease of it does, where the daemon that
-// held it neither renews it nor ends it: because it was stopped, was killed, or is stuck.
+// Package guard stops a unit before its lease runs out if the daemon cannot, because the daemon was
+// stopped, was killed, or is stuck.
 //
-// The daemon writes when each of its leases ends. The guard is a process of its own that
-// reads this, and runs the programs "running" and "stop" of the tree. It asks nobody and
-// renews nothing. A lease that was taken without a majority is not its matter: nobody else can have
-// got the unit by a majority of which this node is a part.
+// The daemon writes the end of each lease to a file. The guard, a separate process, reads that file
+// and runs the tree's hooks "running" and "stop". It contacts no node and renews nothing. It ignores
+// leases taken without a majority: no other node can have got the unit from a majority that includes
+// this node.
 package guard

@@ -12,7 +12,7 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// An End is when a lease ends that a daemon holds, and how what runs in its unit is ended.
+// An End says when one of the daemon's leases ends, and where the hooks are that stop its unit.
 type End struct {
 	Node  string `json:"node"`
 	Tree  string `json:"tree"`
@@ -21,7 +21,7 @@ type End struct {
 	At    int64  `json:"end_ms"`          // since boot
 	Alone bool   `json:"alone,omitempty"` // held without a majority
 	Root  string `json:"root"`            // of the tree
-	Hooks string `json:"hooks,omitempty"` // folder of its programs
+	Hooks string `json:"hooks,omitempty"` // folder of the tree's hooks
 }
 
 // Left is how long the lease lasts.
@@ -29,7 +29,7 @@ func (e End) Left(now time.Duration) time.Duration {
 	return time.Duration(e.At)*time.Millisecond - now
 }
 
-// The ends stand in a file of the run folder. They are of no use after a boot, and not synced.
+// file is the format of lease-ends.json in the run folder. It is useless after a reboot, so it is not synced.
 type file struct {
 	Boot string `json:"boot"`
 	TTL  int64  `json:"ttl_ms"`
@@ -38,7 +38,7 @@ type file struct {
 
 func path(runDir string) string { return filepath.Join(runDir, "lease-ends.json") }
 
-// Write replaces what is known of the ends. ttl is for how long leases are granted.
+// Write replaces the file of lease ends. ttl is the term of a lease.
 func Write(runDir string, ttl time.Duration, ends []End) error {
 	boot, err := clock.BootID()
 	if err != nil {
@@ -55,7 +55,7 @@ func Write(runDir string, ttl time.Duration, ends []End) error {
 	return os.Rename(fresh, path(runDir))
 }
 
-// Read returns what was written last since the machine booted: nothing if nothing was.
+// Read returns the lease ends last written since the machine booted, if any.
 func Read(runDir string) (ttl time.Duration, ends []End, err error) {
 	b, err := os.ReadFile(path(runDir))
 	if errors.Is(err, fs.ErrNotExist) {

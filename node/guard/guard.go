@@ -13,25 +13,25 @@ import (
 )
 
 const (
-	lookMost = 5 * time.Second // between two looks at what the daemon wrote
-	lookSoon = time.Second     // while something runs that should not
-	least    = 2 * time.Second // for a program, also where the lease has ended
+	maxInterval    = 5 * time.Second // longest time between two checks of the lease ends
+	retryInterval  = time.Second     // between attempts to stop a unit
+	minHookTimeout = 2 * time.Second // a hook gets this long even if the lease has ended
 )
 
-// reserve is how long before the end of its lease a unit is ended. A daemon that is well begins before that,
-// at a fifth of the term for the last of its programs.
-func reserve(ttl time.Duration) time.Duration { return ttl * 3 / 20 }
+// stopMargin is how long before the end of a lease the guard stops the unit. A healthy daemon acts
+// earlier: it starts its last hook when a fifth of the term is left.
+func stopMargin(ttl time.Duration) time.Duration { return ttl * 3 / 20 }
 
-// A Guard ends what runs without a lease.
+// A Guard stops units whose leases are not renewed.
 type Guard struct {
-	runDir string
-	log    *slog.Logger
-	over   map[string]End // what is known not to run any more, by unit
+	runDir  string
+	log     *slog.Logger
+	stopped map[string]End // by unit: the lease for which it is known to have stopped
 }
 
 // New makes the guard of the daemon that has that run folder.
 func New(runDir string, log *slog.Logger) *Guard {
-	return &Guard{runDir: runDir, log: log, over: map[string]End{}}
+	return &Guard{runDir: runDir, log: log, stopped: map[string]End{}}
 }
 
 // Run guards until ctx ends.
@@ -43,33 +43,33 @@ func (g *Guard) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-			timer.Reset(g.look(ctx))
+			timer.Reset(g.stopExpiring(ctx))
 		}
 	}
 }
 
-// look ends what must be ended now, and returns in how long to look again.
-func (g *Guard) look(ctx context.Context) time.Duration {
+// stopExpiring stops the units whose leases are about to end, and returns the time until the next check.
+func (g *Guard) stopExpiring(ctx context.Context) time.Duration {
 	ttl, ends, err := Read(g.runDir)
 	if err != nil {
 		g.log.Error("it is not known when leases end, and nothing is guarded: is this the run_dir of the daemon, and does it run as root?", "path", g.runDir, "err", err)
-		return lookMost
+		return maxInterval
 	}
-	late, again := due(ends, g.over, ttl, clock.SinceBoot())
+	late, again := due(ends, g.stopped, ttl, clock.SinceBoot())
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for _, e := range late {
 		all.Go(func() {
-			err := g.end(ctx, e)
+			err := g.stopUnit(ctx, e)
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
-				g.over[e.key()] = e
+				g.stopped[e.key()] = e
 				return
 			}
 			g.log.Error("what runs in a unit has no lease and cannot be ended: END IT BY HAND, another node may run it too",
 				"tree", e.Tree, "unit", signature.Quote(string(e.Unit)), "err", err)
-			again = lookSoon
+			again = retryInterval
 		})
 	}
 	all.Wait()
@@ -78,10 +78,10 @@ func (g *Guard) look(ctx context.Context) time.Duration {
 
 func (e End) key() string { return e.Tree + "\x00" + string(e.Unit) }
 
-// due returns the leases at whose end nothing may run any more, and of which no daemon takes
-// care, and in how long to look again.
+// due returns the leases that end within stopMargin and whose units may still run, and the time until
+// the next check.
 func due(ends []End, over map[string]End, ttl, now time.Duration) (late []End, again time.Duration) {
-	again = lookMost
+	again = maxInterval
 	if ttl > 0 {
 		again = min(again, ttl/3)
 	}
@@ -89,7 +89,7 @@ func due(ends []End, over map[string]End, ttl, now time.Duration) (late []End, a
 		if was, ok := over[e.key()]; e.Alone || ok && was.At == e.At {
 			continue
 		}
-		if left := e.Left(now) - reserve(ttl); left > 0 {
+		if left := e.Left(now) - stopMargin(ttl); left > 0 {
 			again = min(again, left)
 		} else {
 			late = append(late, e)
@@ -98,9 +98,10 @@ func due(ends []End, over map[string]End, ttl, now time.Duration) (late []End, a
 	return late, again
 }
 
-// end ends what runs in a unit, if anything does.
-func (g *Guard) end(ctx context.Context, e End) error {
-	left := max(e.Left(clock.SinceBoot()), least)
+// stopUnit runs the hook Stop unless the hook Running says that the unit does not run, and waits until
+// the unit has exited.
+func (g *Guard) stopUnit(ctx context.Context, e End) error {
+	left := max(e.Left(clock.SinceBoot()), minHookTimeout)
 	u := hook.Unit{Node: e.Node, Tree: e.Tree, Root: e.Root, Unit: string(e.Unit), Epoch: e.Epoch, Seconds: left.Seconds()}
 	asked := hook.Has(e.Hooks, hook.Running)
 	runs := func() (bool, error) { return hook.Yes(u.Run(ctx, e.Hooks, hook.Running, left)) }

@@ -30,7 +30,7 @@ func TestDue(t *testing.T) {
 			t.Errorf("of %+v\nare late %+v, look again in %v;\nwant %+v and %v", c.ends, late, again, c.late, c.again)
 		}
 	}
-	if _, again := due(nil, nil, 0, 0); again != lookMost {
+	if _, again := due(nil, nil, 0, 0); again != maxInterval {
 		t.Errorf("where nothing is known it looks again in %v", again)
 	}
 }

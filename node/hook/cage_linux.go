@@ -16,7 +16,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A plan is what CageMain is told. Paths are bytes, hence no strings.
+// A plan is the argument of CageMain. Paths are byte slices, because JSON strings must be UTF-8.
 type plan struct {
 	Program  []byte
 	Args     [][]byte
@@ -28,27 +28,26 @@ type plan struct {
 // cageFailed is CageMain's exit code for "the program was not started".
 const cageFailed = 126
 
-// lost are the capabilities that would be ways out of the cage, or ways to harm the
-// machine, and that no program needs in order to decide.
-var lost = []uintptr{
+// droppedCaps are the capabilities that could break the cage or harm the machine. No program needs
+// them in order to decide.
+var droppedCaps = []uintptr{
 	unix.CAP_SYS_ADMIN, unix.CAP_SYS_PTRACE, unix.CAP_SYS_MODULE, unix.CAP_SYS_RAWIO, unix.CAP_SYS_BOOT, unix.CAP_SYS_TIME,
 	unix.CAP_SYS_RESOURCE, unix.CAP_MKNOD, unix.CAP_DAC_READ_SEARCH, unix.CAP_SETPCAP, unix.CAP_SYSLOG, unix.CAP_LINUX_IMMUTABLE,
 }
 
-// limits of a caged program, each of its processes.
+// limits apply to each process of a caged program.
 var limits = map[int]uint64{
 	unix.RLIMIT_CORE: 0, unix.RLIMIT_FSIZE: 64 << 20, unix.RLIMIT_DATA: 512 << 20, unix.RLIMIT_NOFILE: 1024, unix.RLIMIT_NPROC: maxProcesses,
 }
 
-// maxProcesses is how many processes a caged program may have at once: the least that the
-// kernel takes.
+// maxProcesses is how many processes a caged program may have at once: the lowest pid_max that the kernel accepts.
 const maxProcesses = 301
 
-// command prepares a program, in its cage if it is to have one and this process may make
-// one: it must be root, and in a container that root may be without the capabilities.
+// command prepares a program, in a cage if c asks for one and this process can make one. That needs
+// root, with capabilities that a container's root may lack.
 func command(ctx context.Context, c Call) (*exec.Cmd, error) {
 	if c.Cage == nil || !mayCage() {
-		return plain(ctx, c), nil
+		return uncaged(ctx, c), nil
 	}
 	if len(c.Cage.Helper) == 0 {
 		return nil, errors.New("no helper to make a cage")
@@ -86,7 +85,7 @@ func mayCage() bool {
 // CageMain runs as the first process of fresh namespaces, makes them a cage and becomes
 // the program. It returns only if it fails. When it dies, all in it die.
 func CageMain(args []string) int {
-	runtime.LockOSThread() // capabilities are a thread's, and this one goes on as the program
+	runtime.LockOSThread() // capabilities are per thread, and this thread execs the program
 	fmt.Fprintf(os.Stderr, "not started: %v\n", cage(args))
 	return cageFailed
 }
@@ -102,10 +101,10 @@ func cage(args []string) error {
 	if os.Getpid() != 1 {
 		return errors.New("not in a namespace of its own")
 	}
-	if err := p.furnish(); err != nil {
+	if err := p.isolate(); err != nil {
 		return err
 	}
-	for _, c := range lost {
+	for _, c := range droppedCaps {
 		if err := unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0); err != nil {
 			return fmt.Errorf("drop capability %d: %w", c, err)
 		}
@@ -120,7 +119,7 @@ func cage(args []string) error {
 		argv = append(argv, string(a))
 	}
 	env := os.Environ()
-	for what, n := range limits { // last: this process itself may take more
+	for what, n := range limits { // last, because this process itself may exceed them
 		var is unix.Rlimit
 		if err := unix.Getrlimit(what, &is); err != nil {
 			return fmt.Errorf("read limit %d: %w", what, err)
@@ -137,13 +136,13 @@ func cage(args []string) error {
 	return fmt.Errorf("run %s: %w", signature.Quote(argv[0]), err)
 }
 
-// furnish makes the namespaces a cage.
-func (p plan) furnish() error {
-	// Nothing done here may show in the host, nor the other way round.
+// isolate sets up the cage's mounts and its process limit.
+func (p plan) isolate() error {
+	// Mounts must not propagate between the cage and the host.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
 	}
-	// Through the host's, other processes could be named, and their roots entered.
+	// The host's /proc would expose other processes and their root folders.
 	if err := unix.Mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return fmt.Errorf("mount /proc: %w", err)
 	}
@@ -151,7 +150,7 @@ func (p plan) furnish() error {
 		return err
 	}
 	for _, dir := range p.ReadOnly {
-		if err := seal(string(dir)); err != nil {
+		if err := mountReadOnly(string(dir)); err != nil {
 			return fmt.Errorf("make %s read-only: %w", signature.Quote(string(dir)), err)
 		}
 	}
@@ -163,8 +162,8 @@ func (p plan) furnish() error {
 	return nil
 }
 
-// seal makes a folder, with what is mounted beneath, read-only for this namespace.
-func seal(dir string) error {
+// mountReadOnly makes a folder, with what is mounted beneath, read-only for this namespace.
+func mountReadOnly(dir string) error {
 	fd, err := unix.OpenTree(unix.AT_FDCWD, dir, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_RECURSIVE)
 	if err != nil {
 		return err
@@ -177,9 +176,9 @@ func seal(dir string) error {
 	return unix.MoveMount(fd, "", unix.AT_FDCWD, dir, unix.MOVE_MOUNT_F_EMPTY_PATH)
 }
 
-// boundProcesses bounds how many processes there are in this namespace: no limit of a user
-// counts for root. Before Linux 6.14 there is one such number for the whole machine, and
-// time alone bounds a program that forks.
+// boundProcesses limits the processes in this namespace by pid_max, because RLIMIT_NPROC does not
+// apply to root. Before Linux 6.14 pid_max is global, so only the timeout stops a program that keeps
+// forking.
 func boundProcesses() error {
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {

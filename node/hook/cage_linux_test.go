@@ -58,8 +58,7 @@ func TestJudges(t *testing.T) {
 	}
 }
 
-// I8: whatever a program does but to answer, the unit is held, in bounded time, and the
-// error says why.
+// I8: without a valid answer the outcome is Hold, in bounded time, and the error says why.
 func TestHostileJudges(t *testing.T) {
 	for _, tt := range []struct {
 		name, text string
@@ -148,7 +147,7 @@ func TestCageHolds(t *testing.T) {
 	}
 }
 
-// What would tell the daemon what to do is not there for a program in its cage.
+// A caged program cannot see the daemon's control socket.
 func TestCageHides(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: a cage is made of namespaces")

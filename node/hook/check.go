@@ -11,7 +11,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// ErrRefused is why a program is not run, whatever it would answer.
+// ErrRefused is returned for a program that is not safe to run.
 var ErrRefused = errors.New("program refused")
 
 // Check tells whether a program may be run: it is named by an absolute path, is an
@@ -65,8 +65,8 @@ func checkOne(path string, fi fs.FileInfo) error {
 	if st.Uid != 0 && int(st.Uid) != os.Geteuid() {
 		return fmt.Errorf("%w: %s belongs to user %d; it must belong to root (chown root)", ErrRefused, signature.Quote(path), st.Uid)
 	}
-	// In a sticky folder such as /tmp others may add names, and touch none but theirs.
-	// The name at hand is root's or ours: its own turn shows that.
+	// In a sticky folder such as /tmp, others can add entries but cannot replace ours. The owner of
+	// the entry itself is checked separately.
 	if fi.Mode()&0o022 != 0 && !(fi.IsDir() && fi.Mode()&fs.ModeSticky != 0) {
 		return fmt.Errorf("%w: others may write to %s (mode %04o); take that away with chmod go-w", ErrRefused, signature.Quote(path), fi.Mode().Perm())
 	}

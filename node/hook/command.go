@@ -6,9 +6,9 @@ import (
 	"syscall"
 )
 
-// plain is the command of a program that is not locked up. It has a group of its own,
-// which is what can be killed of it.
-func plain(ctx context.Context, c Call) *exec.Cmd {
+// uncaged prepares a program without a cage. It gets its own process group, so that its children can
+// be killed with it.
+func uncaged(ctx context.Context, c Call) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, c.Program, c.Args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if c.User != nil {

@@ -8,4 +8,4 @@ import (
 )
 
 // command prepares a program. There are no cages here.
-func command(ctx context.Context, c Call) (*exec.Cmd, error) { return plain(ctx, c), nil }
+func command(ctx context.Context, c Call) (*exec.Cmd, error) { return uncaged(ctx, c), nil }

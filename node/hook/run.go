@@ -27,13 +27,13 @@ type Call struct {
 	User    *User             // nil: as this process
 	// Changes is what the program reads at $CLSYNC_CHANGES; nil: it has no such file.
 	Changes []byte
-	// Cage locks it up, if this process may; nil: not. For programs that only decide or
-	// tell; one that starts a container must not be.
+	// Cage, if not nil, confines the program where this process has the rights. It is for programs
+	// that only decide or notify; one that starts a container must not be caged.
 	Cage *Cage
 }
 
-// A Cage is a process namespace of the program's own, so that nothing of it outlives it
-// and it can signal nobody outside; what it may change and use up is bounded too.
+// A Cage gives a program its own process namespace, so that no child outlives it and it can signal
+// nobody outside. It also limits the program's writes and resources.
 type Cage struct {
 	Helper   []string // command that becomes CageMain
 	ReadOnly []string // folders in which it can change nothing
@@ -50,7 +50,7 @@ type User struct {
 type Answer struct {
 	Code   int    // exit status
 	Output []byte // standard output
-	Stderr []byte // the beginning of it, for people
+	Stderr []byte // the beginning of standard error, for people
 	Took   time.Duration
 }
 
@@ -67,14 +67,14 @@ var (
 	ErrFlood   = errors.New("printed more than 64 KiB and was killed")
 )
 
-// path is where programs look for others: a daemon's own PATH may be anything.
+// path is the hooks' PATH. The daemon's own could be anything.
 const path = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 // shell runs a program without a "#!" line, as shells do: the kernel does not.
 const shell = "/bin/sh"
 
-// reapIn is how long a killed program's children may keep its output open.
-const reapIn = time.Second
+// pipeTimeout is how long a killed program's children may keep its output open.
+const pipeTimeout = time.Second
 
 // Run checks a program, runs it and waits for it. An exit status is an answer, not
 // an error; the Answer also tells what was printed when there is an error.
@@ -95,7 +95,7 @@ func Run(ctx context.Context, c Call) (Answer, error) {
 	}
 	env := environ(c.Env)
 	if c.Changes != nil {
-		f, err := unnamed(c.Changes)
+		f, err := unlinkedFile(c.Changes)
 		if err != nil {
 			return Answer{}, fmt.Errorf("write the changes for %s: %w", signature.Quote(c.Program), err)
 		}
@@ -105,7 +105,7 @@ func Run(ctx context.Context, c Call) (Answer, error) {
 	}
 	cmd.Dir, cmd.Env = "/", env
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(c.Facts), out, errs
-	cmd.WaitDelay = reapIn
+	cmd.WaitDelay = pipeTimeout
 	cmd.Cancel = func() error { return killGroup(cmd.Process) }
 
 	begun := clock.Now()
@@ -119,9 +119,9 @@ func Run(ctx context.Context, c Call) (Answer, error) {
 		a.Code = cmd.ProcessState.ExitCode()
 	}
 	if cmd.Process != nil {
-		// Children that it left behind in its group hold nothing of ours: those of a
-		// caged one are gone, others (a container it started) are meant to stay.
-		err = ending(ctx, err)
+		// Children that outlive the program are not killed here. Those of a caged program are dead
+		// already; others, such as a container that it started, are meant to stay.
+		err = runError(ctx, err)
 	}
 	if err != nil {
 		return a, fmt.Errorf("%s: %w", signature.Quote(c.Program), err)
@@ -129,8 +129,8 @@ func Run(ctx context.Context, c Call) (Answer, error) {
 	return a, nil
 }
 
-// ending says what an end of the program means.
-func ending(ctx context.Context, err error) error {
+// runError returns nil if the program exited by itself with any status, and otherwise why it did not.
+func runError(ctx context.Context, err error) error {
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
@@ -138,7 +138,7 @@ func ending(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.Is(err, exec.ErrWaitDelay):
-		return nil // it ended by itself; a child of it still holds its output
+		return nil // the program exited, but a child still has its output open
 	case errors.As(err, &exit):
 		if s, ok := exit.Sys().(syscall.WaitStatus); ok && s.Signaled() {
 			return fmt.Errorf("%w (%v)", ErrKilled, s.Signal())
@@ -148,8 +148,8 @@ func ending(ctx context.Context, err error) error {
 	return err
 }
 
-// unnamed returns a file that has no name, at its beginning, for anybody to read.
-func unnamed(text []byte) (*os.File, error) {
+// unlinkedFile returns an unlinked, world-readable file that contains text, positioned at its start.
+func unlinkedFile(text []byte) (*os.File, error) {
 	f, err := os.CreateTemp("", "clsync-hook-")
 	if err != nil {
 		return nil, err

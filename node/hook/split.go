@@ -11,7 +11,7 @@ import (
 	"github.com/clsync/clsync/node/verdict"
 )
 
-// ErrStatus is what a program has done that ended with an exit status other than 0.
+// ErrStatus is returned for a program whose exit status is not 0.
 var ErrStatus = errors.New("ended with exit status")
 
 // A Judge is a program that says whose variant of a unit stays.
@@ -22,8 +22,8 @@ type Judge struct {
 	Cage    *Cage
 }
 
-// Decide runs the program on a case and returns what it says. Whatever else it does than
-// to answer, in time, holds the unit: the error tells why, and so does the Answer's reason.
+// Decide runs the program on a case. Without a valid answer in time the outcome is verdict.Hold, and
+// both the error and the Answer's reason say why.
 func (j Judge) Decide(ctx context.Context, f verdict.Facts) (verdict.Answer, error) {
 	a, err := j.ask(ctx, f)
 	if err != nil {
@@ -50,8 +50,8 @@ func (j Judge) ask(ctx context.Context, f verdict.Facts) (verdict.Answer, error)
 		}
 	}
 	if err != nil {
-		if told := strings.TrimSpace(string(said.Stderr)); told != "" {
-			err = fmt.Errorf("%w; it said: %s", err, told)
+		if stderr := strings.TrimSpace(string(said.Stderr)); stderr != "" {
+			err = fmt.Errorf("%w; it said: %s", err, stderr)
 		}
 		return verdict.Answer{}, err
 	}

@@ -13,16 +13,16 @@ import (
 	"time"
 )
 
-// Names of programs in a tree's folder of hooks that more than its daemon runs.
+// Names of the hooks that both the daemon and the guard run.
 const (
-	Running = "running" // exit 0: what is in the unit runs here; 1: it does not
-	Stop    = "stop"    // end it at once, also when it is frozen
+	Running = "running" // exit 0: the unit runs here; 1: it does not
+	Stop    = "stop"    // stop the unit at once, even if it is frozen
 )
 
-// A Unit is what a program about a unit is told: the JSON document on its standard input.
+// A Unit is the facts that a unit's hook gets as JSON on standard input.
 type Unit struct {
 	Schema string `json:"schema"` // Run sets it
-	Hook   string `json:"hook"`   // and this
+	Hook   string `json:"hook"`   // Run sets it
 	Node   string `json:"node"`
 	Tree   string `json:"tree"`
 	Root   string `json:"root"`
@@ -30,14 +30,14 @@ type Unit struct {
 	Path   string `json:"path"` // Run sets it
 	Peer   string `json:"peer,omitempty"`
 
-	// Of the programs about leases and majorities.
+	// Only for the hooks about leases and majorities.
 	Epoch   uint64   `json:"epoch,omitempty"`
 	Seconds float64  `json:"seconds,omitempty"` // until the lease ends
 	Voters  []string `json:"voters,omitempty"`
 	Present []string `json:"present,omitempty"` // of the voters
 }
 
-// Has tells whether the folder dir has a program of that name. One that cannot be looked at is there.
+// Has tells whether dir contains the named hook. If that cannot be determined, the hook counts as present.
 func Has(dir, name string) bool {
 	if dir == "" {
 		return false
@@ -46,7 +46,7 @@ func Has(dir, name string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// Run runs the program of that name in the folder dir about the unit.
+// Run runs the named hook in dir with u as its facts.
 func (u Unit) Run(ctx context.Context, dir, name string, timeout time.Duration) (Answer, error) {
 	u.Schema, u.Hook, u.Path = "clsync/unit/1", name, filepath.Join(u.Root, u.Unit)
 	facts, err := json.Marshal(u)
@@ -67,7 +67,7 @@ func (u Unit) Run(ctx context.Context, dir, name string, timeout time.Duration) 
 	return Run(ctx, Call{Program: filepath.Join(dir, name), Facts: facts, Timeout: timeout, Env: env})
 }
 
-// Done is the error of a program whose only good exit status is 0.
+// Done turns any exit status but 0 into an error, and adds the hook's standard error to an error.
 func Done(a Answer, err error) error {
 	if err == nil && a.Code != 0 {
 		err = fmt.Errorf("exit status %d", a.Code)
@@ -78,7 +78,7 @@ func Done(a Answer, err error) error {
 	return err
 }
 
-// Yes is what a program says that answers by its exit status, 0 or 1.
+// Yes reads exit status 0 as true and 1 as false. Anything else is an error.
 func Yes(a Answer, err error) (bool, error) {
 	if err == nil && a.Code == 1 {
 		return false, nil
@@ -87,21 +87,21 @@ func Yes(a Answer, err error) (bool, error) {
 	return err == nil, err
 }
 
-// exitPatience is how long a unit may still count as running after the hook Stop has returned.
+// exitTimeout is how long a unit may still count as running after the hook Stop has returned.
 // LXC's monitor, for one, outlives its container by as long as the post-stop hooks take.
-const exitPatience = 5 * time.Second
+const exitTimeout = 5 * time.Second
 
-// AwaitExit asks runs until it says no, after the hook Stop has returned.
+// AwaitExit polls runs until it returns false, for at most exitTimeout. It is called after the hook Stop.
 func AwaitExit(ctx context.Context, runs func() (bool, error)) error {
-	patience, cancel := context.WithTimeoutCause(ctx, exitPatience, errors.New("it still runs"))
+	limit, cancel := context.WithTimeoutCause(ctx, exitTimeout, errors.New("it still runs"))
 	defer cancel()
-	for pause := 20 * time.Millisecond; ; pause = min(2*pause, exitPatience/10) {
+	for pause := 20 * time.Millisecond; ; pause = min(2*pause, exitTimeout/10) {
 		if yes, err := runs(); err != nil || !yes {
 			return err
 		}
 		select {
-		case <-patience.Done():
-			return context.Cause(patience)
+		case <-limit.Done():
+			return context.Cause(limit)
 		case <-time.After(pause):
 		}
 	}

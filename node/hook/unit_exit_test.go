@@ -11,7 +11,7 @@ func TestAwaitExit(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			stopped := time.Now()
 			err := AwaitExit(t.Context(), func() (bool, error) { return time.Since(stopped) < lingers, nil })
-			if took := time.Since(stopped); (err == nil) != ends || took > exitPatience {
+			if took := time.Since(stopped); (err == nil) != ends || took > exitTimeout {
 				t.Errorf("a unit that lingers for %s: %v after %s", lingers, err, took)
 			}
 		})

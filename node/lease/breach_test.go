@@ -82,7 +82,7 @@ func (s *scene) boot(now time.Duration, m string, mem Memory) {
 	s.voters[m].broken, s.holders[m].broken = s.broken, s.broken
 }
 
-// put brings what a holder asks to these voters, and returns their answers.
+// put delivers a holder's requests to these voters, and returns their answers.
 func (s *scene) put(now time.Duration, who string, outs []Out, to ...string) (answers []letter) {
 	for _, o := range outs {
 		if slices.Contains(to, o.To) {
@@ -175,8 +175,8 @@ func TestTheMargin(t *testing.T) {
 	}
 }
 
-// Who has lost its memory learns only once what it granted has run out: the others do
-// not know yet of a claim that its grant is a part of.
+// A voter that has lost its memory learns only after its grants have run out. Until then, the others
+// may not know of a claim that used one of them.
 func TestLearnsAfterATerm(t *testing.T) {
 	for _, broken := range []breach{0, learnsEarly} {
 		s := newScene(broken, "a", "b", "c", "d", "e")
@@ -215,7 +215,7 @@ func TestLearnsAfterATerm(t *testing.T) {
 	}
 }
 
-// A unit that is handed on is its heir's alone, at once.
+// A unit yielded to an heir is reserved for that heir at once.
 func TestHeir(t *testing.T) {
 	s := newScene(0, "a", "b", "c")
 	claim := func(who string) []Out {

@@ -7,46 +7,46 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A Config is what a Holder goes by.
+// A Config configures a Holder.
 type Config struct {
 	Self    signature.NodeID
 	Name    string   // this node's
 	Members []string // sorted; the majority of these counts, alive or not
 	TTL     time.Duration
-	// Alone: where a member is silent and none says no, hold the unit without a majority.
+	// Alone allows holding the unit without a majority if a member does not answer and none refuses.
 	Alone bool
 }
 
-// A Phase is how far a Holder is.
+// A Phase is the state of a Holder.
 type Phase uint8
 
 const (
 	Idle     Phase = iota
-	Asking         // who would grant it?
-	Claiming       // an epoch is asked for
-	Holding        // and renewed
-	Losing         // it was given up; what runs is being stopped
+	Asking         // asking whether the voters would grant the lease
+	Claiming       // asking the voters to grant an epoch
+	Holding        // the lease is held and being renewed
+	Losing         // renewal has failed; the unit is being stopped
 )
 
-// A Holder claims one unit's lease for its node, and renews it until it is yielded or
-// lost. Times are as a Voter's.
+// A Holder claims one unit's lease for its node, and renews it until it is yielded or runs out. It
+// uses the same clock as a Voter.
 type Holder struct {
-	cfg     Config
-	unit    Unit
-	phase   Phase
-	word    bool   // the operator's: alone if need be
-	epoch   uint64 // held
-	want    uint64 // asked for; above epoch where a voter knows a higher one
-	lone    bool   // held without a majority
-	until   time.Duration
-	acks    map[string]ack
-	rounds  map[uint64]*round
-	last    uint64 // round
-	current uint64 // the round of Asking or Claiming
-	renewed time.Duration
-	rival   Rival
-	since   uint64 // of Resume
-	broken  breach
+	cfg        Config
+	unit       Unit
+	phase      Phase
+	allowAlone bool   // the operator allows holding without a majority
+	epoch      uint64 // the epoch held
+	want       uint64 // the epoch asked for; above epoch if a voter knows a higher one
+	alone      bool   // held without a majority
+	until      time.Duration
+	acks       map[string]ack
+	rounds     map[uint64]*round
+	last       uint64 // ID of the latest round
+	current    uint64 // ID of the round that Asking or Claiming waits for
+	renewed    time.Duration
+	rival      Rival
+	resumed    uint64 // the epoch given to Resume; 0 for a plain claim
+	broken     breach
 }
 
 // A Rival is another node that a voter says holds the unit too.
@@ -67,8 +67,8 @@ type round struct {
 	answers map[string]Answer
 }
 
-// An Out is a question to a member; the answer comes back with its round. An answer to a
-// question of an earlier Holder must not be taken for one to this.
+// An Out is a request to a member; the answer comes back with its round. The caller must drop answers
+// to requests of an earlier Holder.
 type Out struct {
 	To    string
 	Round uint64
@@ -79,7 +79,7 @@ type Out struct {
 type Result struct {
 	OK      bool
 	Alone   bool // held without a majority
-	Passed  bool // of Resume: another node has held the unit since
+	Passed  bool // Resume failed: another node has held the unit meanwhile
 	Epoch   uint64
 	Silent  []string          // who did not answer in time
 	Refused map[string]Answer // who said no
@@ -90,8 +90,8 @@ type Effects struct {
 	Save   bool // what Note returns must be durable before anything else is done
 	Asks   []Out
 	Result *Result
-	GiveUp bool // stop what runs in the unit, and be done when the lease ends
-	Lost   bool // it has ended
+	GiveUp bool // stop the unit, and finish before the lease ends
+	Lost   bool // the lease has ended
 }
 
 // NewHolder makes a holder that holds nothing.
@@ -99,67 +99,67 @@ func NewHolder(c Config, u Unit) *Holder {
 	return &Holder{cfg: c, unit: u, acks: map[string]ack{}, rounds: map[uint64]*round{}}
 }
 
-// Note is what must be found again after a restart: an epoch that is held.
+// Note returns the state that must survive a restart: the epoch, and whether it is held.
 func (h *Holder) Note() (epoch uint64, ok bool) {
 	return h.epoch, h.phase == Holding || h.phase == Losing
 }
 
-// Phase tells how far it is.
+// Phase returns the holder's state.
 func (h *Holder) Phase() Phase { return h.phase }
 
 // Lone tells whether the unit is held without a majority.
-func (h *Holder) Lone() bool { return h.lone && (h.phase == Holding || h.phase == Losing) }
+func (h *Holder) Lone() bool { return h.alone && (h.phase == Holding || h.phase == Losing) }
 
 // Rival returns who else is said to hold the unit, if anybody is.
 func (h *Holder) Rival() (Rival, bool) { return h.rival, h.rival.Epoch > 0 }
 
 // Holds tells whether the unit is held now.
 func (h *Holder) Holds(now time.Duration) bool {
-	return (h.phase == Holding || h.phase == Losing) && (h.lone || now < h.until)
+	return (h.phase == Holding || h.phase == Losing) && (h.alone || now < h.until)
 }
 
 // Left is how long the unit is still held if it is not renewed.
 func (h *Holder) Left(now time.Duration) time.Duration { return max(0, h.until-now) }
 
-// patience is how long the members may take to answer.
-func (h *Holder) patience() time.Duration { return min(2*time.Second, h.cfg.TTL/4) }
+// roundTimeout is how long the members may take to answer.
+func (h *Holder) roundTimeout() time.Duration { return min(2*time.Second, h.cfg.TTL/4) }
 
 func (h *Holder) renewEvery() time.Duration { return h.cfg.TTL / 6 }
 
-// Claim begins to claim the unit, or says at once that it is held. word is the
-// operator's: hold it without a majority if need be.
-func (h *Holder) Claim(now time.Duration, word bool) (fx Effects) {
+// Claim begins to claim the unit, or succeeds at once if it is held. With allowAlone the operator
+// allows holding it without a majority.
+func (h *Holder) Claim(now time.Duration, allowAlone bool) (fx Effects) {
 	switch h.phase {
 	case Holding:
 		if h.Holds(now) {
-			fx.Result = &Result{OK: true, Alone: h.lone, Epoch: h.epoch}
+			fx.Result = &Result{OK: true, Alone: h.alone, Epoch: h.epoch}
 			return fx
 		}
 	case Asking, Claiming:
-		h.word = h.word || word
+		h.allowAlone = h.allowAlone || allowAlone
 		return fx
 	case Losing:
 		fx.Result = &Result{Epoch: h.epoch}
 		return fx
 	}
-	h.since = 0
-	h.word, h.phase, h.rival = word, Asking, Rival{}
+	h.resumed = 0
+	h.allowAlone, h.phase, h.rival = allowAlone, Asking, Rival{}
 	h.current = h.ask(now, Query, 0, &fx)
 	return fx
 }
 
-// Resume claims a unit again that this node held by that epoch, unless another node has
-// held it since: what runs here would go on from an older state then.
-func (h *Holder) Resume(now time.Duration, word bool, epoch uint64) Effects {
+// Resume claims a unit again that this node held in epoch. It fails if another node has held the unit
+// meanwhile, because the unit would then run on from an outdated state.
+func (h *Holder) Resume(now time.Duration, allowAlone bool, epoch uint64) Effects {
 	idle := h.phase == Idle
-	fx := h.Claim(now, word)
+	fx := h.Claim(now, allowAlone)
 	if idle {
-		h.since = epoch
+		h.resumed = epoch
 	}
 	return fx
 }
 
-// ask sends one question to all members.
+// ask sends one request to all members and returns the ID of that round.
 func (h *Holder) ask(now time.Duration, verb Verb, epoch uint64, fx *Effects) uint64 {
 	for id, r := range h.rounds {
 		if now-r.at > h.cfg.TTL {
@@ -169,12 +169,12 @@ func (h *Holder) ask(now time.Duration, verb Verb, epoch uint64, fx *Effects) ui
 	h.last++
 	h.rounds[h.last] = &round{verb: verb, at: now, epoch: epoch, answers: map[string]Answer{}}
 	for _, m := range h.cfg.Members {
-		fx.Asks = append(fx.Asks, Out{m, h.last, Ask{Verb: verb, Unit: h.unit, Epoch: epoch, TTL: h.cfg.TTL, Members: h.cfg.Members, Alone: h.word || h.lone}})
+		fx.Asks = append(fx.Asks, Out{m, h.last, Ask{Verb: verb, Unit: h.unit, Epoch: epoch, TTL: h.cfg.TTL, Members: h.cfg.Members, Alone: h.allowAlone || h.alone}})
 	}
 	return h.last
 }
 
-// Answered takes in a member's answer to a question of a round.
+// Answered handles a member's answer in round id.
 func (h *Holder) Answered(now time.Duration, from string, id uint64, a Answer) (fx Effects) {
 	r := h.rounds[id]
 	if r == nil || !slices.Contains(h.cfg.Members, from) {
@@ -186,11 +186,11 @@ func (h *Holder) Answered(now time.Duration, from string, id uint64, a Answer) (
 	r.answers[from] = a
 	switch {
 	case h.phase == Asking && id == h.current:
-		h.judgeQuery(now, r, &fx)
+		h.tallyQuery(now, r, &fx)
 	case h.phase == Claiming && id == h.current:
-		h.judgeClaim(now, r, &fx)
+		h.tallyClaim(now, r, &fx)
 	case h.phase == Holding && r.verb == Claim:
-		h.judgeRenewal(now, from, r, a, &fx)
+		h.tallyRenewal(now, from, r, a, &fx)
 	}
 	return fx
 }
@@ -211,36 +211,36 @@ func (h *Holder) majority(r *round) int {
 	return Majority(len(h.cfg.Members))
 }
 
-// over tells whether nothing more can come of a round.
-func (h *Holder) over(now time.Duration, r *round) bool {
-	return len(r.answers) == len(h.cfg.Members) || now >= r.at+h.patience()
+// roundOver tells whether all members have answered or the round has timed out.
+func (h *Holder) roundOver(now time.Duration, r *round) bool {
+	return len(r.answers) == len(h.cfg.Members) || now >= r.at+h.roundTimeout()
 }
 
-func (h *Holder) judgeQuery(now time.Duration, r *round, fx *Effects) {
+func (h *Holder) tallyQuery(now time.Duration, r *round, fx *Effects) {
 	top, passed := h.epoch, false
 	for _, a := range r.answers {
 		top = max(top, a.Epoch)
-		passed = passed || h.since > 0 && a.Epoch > h.since && a.Holder != h.cfg.Self && !a.Holder.IsZero()
+		passed = passed || h.resumed > 0 && a.Epoch > h.resumed && a.Holder != h.cfg.Self && !a.Holder.IsZero()
 	}
 	switch {
 	case passed:
 		h.fail(r, fx)
 		fx.Result.Passed = true
-	case r.yes() >= h.majority(r) && (h.broken&ofAnswering == 0 || h.over(now, r)), h.over(now, r) && h.maySolo(r):
+	case r.yes() >= h.majority(r) && (h.broken&ofAnswering == 0 || h.roundOver(now, r)), h.roundOver(now, r) && h.mayHoldAlone(r):
 		h.phase, h.want = Claiming, top+1
 		h.current = h.ask(now, Claim, h.want, fx)
-	case h.over(now, r):
+	case h.roundOver(now, r):
 		h.fail(r, fx)
 	}
 }
 
-// maySolo tells whether a claim without a majority may go on: it is wanted, nobody says
-// no, and this node's own voter says yes.
-func (h *Holder) maySolo(r *round) bool {
-	return (h.word || h.cfg.Alone) && r.answers[h.cfg.Name].Yes && r.yes() == len(r.answers)
+// mayHoldAlone tells whether a claim may go on without a majority: that is allowed, nobody refuses,
+// and this node's own voter agrees.
+func (h *Holder) mayHoldAlone(r *round) bool {
+	return (h.allowAlone || h.cfg.Alone) && r.answers[h.cfg.Name].Yes && r.yes() == len(r.answers)
 }
 
-func (h *Holder) judgeClaim(now time.Duration, r *round, fx *Effects) {
+func (h *Holder) tallyClaim(now time.Duration, r *round, fx *Effects) {
 	for m, a := range r.answers {
 		if at := r.at; a.Yes {
 			if h.broken&fromAnswer != 0 {
@@ -249,15 +249,15 @@ func (h *Holder) judgeClaim(now time.Duration, r *round, fx *Effects) {
 			h.acks[m] = ack{r.epoch, at}
 		}
 	}
-	whole := r.yes() >= h.majority(r) && (h.broken&ofAnswering == 0 || h.over(now, r))
+	whole := r.yes() >= h.majority(r) && (h.broken&ofAnswering == 0 || h.roundOver(now, r))
 	switch {
-	case whole && now < r.at+h.usable(), h.over(now, r) && h.maySolo(r):
-		h.phase, h.epoch, h.lone = Holding, r.epoch, !whole
+	case whole && now < r.at+h.usable(), h.roundOver(now, r) && h.mayHoldAlone(r):
+		h.phase, h.epoch, h.alone = Holding, r.epoch, !whole
 		h.renewed, h.until = r.at, r.at+h.usable()
 		h.extend()
 		fx.Save = true
-		fx.Result = &Result{OK: true, Alone: h.lone, Epoch: h.epoch}
-	case h.over(now, r):
+		fx.Result = &Result{OK: true, Alone: h.alone, Epoch: h.epoch}
+	case h.roundOver(now, r):
 		h.fail(r, fx)
 		h.ask(now, Release, r.epoch, fx)
 	}
@@ -273,7 +273,7 @@ func (h *Holder) fail(r *round, fx *Effects) {
 			res.Refused[m] = a
 		}
 	}
-	h.phase, h.word = Idle, false
+	h.phase, h.allowAlone = Idle, false
 	fx.Result = res
 }
 
@@ -284,8 +284,8 @@ func (h *Holder) usable() time.Duration {
 	return Usable(h.cfg.TTL)
 }
 
-// extend counts how long a majority has promised the epoch that is wanted. It tells
-// whether that is longer than was known.
+// extend computes until when a majority has granted the wanted epoch. It tells whether the lease has
+// become longer or a new epoch has a majority.
 func (h *Holder) extend() bool {
 	var asked []time.Duration
 	for _, m := range h.cfg.Members {
@@ -306,15 +306,15 @@ func (h *Holder) extend() bool {
 	return true
 }
 
-func (h *Holder) judgeRenewal(now time.Duration, from string, r *round, a Answer, fx *Effects) {
+func (h *Holder) tallyRenewal(now time.Duration, from string, r *round, a Answer, fx *Effects) {
 	if !a.Yes {
 		switch {
 		case a.Left > 0 && a.Holder != h.cfg.Self:
-			if h.lone || a.Epoch >= h.epoch {
+			if h.alone || a.Epoch >= h.epoch {
 				h.rival = Rival{a.Holder, a.Epoch}
 			}
 		case a.Why == Older && a.Epoch >= h.want:
-			h.want = a.Epoch + 1 // it has forgotten whose that was, or it was a claim that came to nothing
+			h.want = a.Epoch + 1 // the voter has forgotten that epoch's holder, or the claim for it failed
 		}
 		return
 	}
@@ -334,23 +334,24 @@ func (h *Holder) judgeRenewal(now time.Duration, from string, r *round, a Answer
 	if h.epoch != h.want {
 		h.epoch, fx.Save = h.want, true
 	}
-	if now < h.until-StopTime(h.cfg.TTL) { // a majority is there, now
-		h.lone, h.word, h.rival = false, false, Rival{}
+	if now < h.until-StopTime(h.cfg.TTL) { // a majority backs the lease again
+		h.alone, h.allowAlone, h.rival = false, false, Rival{}
 	}
 }
 
-// Tick does what is due.
+// Tick times out rounds and renews the lease. If renewal fails, it returns GiveUp at StopTime before
+// the lease ends, and Lost when it has ended.
 func (h *Holder) Tick(now time.Duration) (fx Effects) {
 	switch h.phase {
 	case Asking:
-		h.judgeQuery(now, h.rounds[h.current], &fx)
+		h.tallyQuery(now, h.rounds[h.current], &fx)
 	case Claiming:
-		h.judgeClaim(now, h.rounds[h.current], &fx)
+		h.tallyClaim(now, h.rounds[h.current], &fx)
 	case Holding:
 		switch {
-		case h.lone || now < h.until-StopTime(h.cfg.TTL):
+		case h.alone || now < h.until-StopTime(h.cfg.TTL):
 		case h.cfg.Alone && now < h.until:
-			h.lone = true
+			h.alone = true
 		default:
 			h.phase, fx.GiveUp = Losing, true
 		}
@@ -359,14 +360,14 @@ func (h *Holder) Tick(now time.Duration) (fx Effects) {
 			h.ask(now, Claim, h.want, &fx)
 		}
 	}
-	if h.phase == Losing && !h.lone && now >= h.until {
+	if h.phase == Losing && !h.alone && now >= h.until {
 		h.end()
 		fx.Lost, fx.Save = true, true
 	}
 	return fx
 }
 
-// Decline lets a unit go that was kept for this node by that epoch.
+// Decline releases a unit that the voters reserve for this node as the heir of epoch.
 func (h *Holder) Decline(now time.Duration, epoch uint64) (fx Effects) {
 	if h.phase == Idle {
 		h.ask(now, Release, epoch, &fx)
@@ -374,7 +375,8 @@ func (h *Holder) Decline(now time.Duration, epoch uint64) (fx Effects) {
 	return fx
 }
 
-// Yield lets the unit go, for another node alone if heir is not zero.
+// Yield releases the lease or abandons a claim. If heir is not zero, the voters reserve the released
+// unit for that node.
 func (h *Holder) Yield(now time.Duration, heir signature.NodeID) (fx Effects) {
 	switch h.phase {
 	case Asking:
@@ -397,7 +399,7 @@ func (h *Holder) Yield(now time.Duration, heir signature.NodeID) (fx Effects) {
 }
 
 func (h *Holder) end() {
-	h.phase, h.word, h.lone, h.rival = Idle, false, false, Rival{}
+	h.phase, h.allowAlone, h.alone, h.rival = Idle, false, false, Rival{}
 	clear(h.acks)
 }
 
@@ -405,10 +407,10 @@ func (h *Holder) end() {
 func (h *Holder) Wake() (at time.Duration, ok bool) {
 	switch h.phase {
 	case Asking, Claiming:
-		return h.rounds[h.current].at + h.patience(), true
+		return h.rounds[h.current].at + h.roundTimeout(), true
 	case Holding:
 		at = h.renewed + h.renewEvery()
-		if !h.lone {
+		if !h.alone {
 			at = min(at, h.until-StopTime(h.cfg.TTL))
 		}
 		return at, true

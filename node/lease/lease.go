@@ -1,16 +1,14 @@
-// Package lease decides who may hold what runs in a unit: one node at a time, named by
-// an epoch that a majority of the configured members has granted. A Voter grants; a
-// Holder claims, renews and gives up. Both are pure: readings of the clock, messages and
-// what was on disk come in as arguments, and what is to be sent or written is returned.
+// Package lease decides which node may run a unit: one at a time, in an epoch that a majority of the
+// configured members has granted. A Voter grants; a Holder claims, renews and gives up. Both are pure:
+// clock readings, messages and stored state come in as arguments, and what is to be sent or written is
+// returned.
 //
-// Kept whatever crashes, and whatever the network does, as long as no member comes back
-// with an older memory than it had: of one epoch there is at most one holder, and epochs
-// only rise. Kept if, besides, clocks run at rates that differ from true time by less
-// than RateError and no machine stops between asking Holds and acting on it: at most one
-// holder at a time. A claim made alone (without a majority) keeps neither.
+// Each epoch has at most one holder, and epochs only rise. This survives any crash and network fault,
+// as long as no member restarts with a rolled-back Memory. There is also at most one holder at a time,
+// if clock rates err by less than RateError and no machine pauses between calling Holds and acting on
+// it. A claim made alone (without a majority) has neither guarantee.
 //
-// The rules are those of leases in Gray and Cheriton, "Leases" (SOSP 1989), with Paxos'
-// promise for the epochs.
+// The rules are those of leases in Gray and Cheriton, "Leases" (SOSP 1989), with Paxos' promise for the epochs.
 package lease
 
 import (
@@ -24,7 +22,7 @@ import (
 // slewing stay below 0.001.
 const RateError = 0.01
 
-// Bounds of what a Voter takes in.
+// Limits of what a Voter accepts.
 const (
 	MinTTL     = time.Second
 	MaxTTL     = time.Minute
@@ -44,7 +42,7 @@ type Grant struct {
 	Epoch  uint64
 	Holder signature.NodeID
 	TTL    time.Duration
-	// Kept: who held it let it go for Holder, which has not claimed it yet.
+	// Kept means that the previous holder yielded the unit to Holder, which has not claimed it yet.
 	Kept bool
 }
 
@@ -53,22 +51,22 @@ type Verb uint8
 
 const (
 	Query   Verb = iota + 1 // would you grant the unit? Nothing is promised
-	Claim                   // grant this epoch of it, or go on with that
-	Release                 // its holder needs it no more
-	Learn                   // tell what you remember: the asker's memory or list is new
+	Claim                   // grant this epoch, or renew it
+	Release                 // the holder gives the lease up
+	Learn                   // report your state: the sender has lost its Memory or has a new member list
 )
 
-// An Ask is put to a Voter.
+// An Ask is a request to a Voter.
 type Ask struct {
 	Verb    Verb
 	Unit    Unit          // not of Learn
 	Epoch   uint64        // of Claim and Release
 	TTL     time.Duration // of Query and Claim
-	Members []string      // whom the asker counts, sorted
-	// Heir, of Release: nobody else gets the unit for a term. Zero: anybody may.
+	Members []string      // the sender's member list, sorted
+	// Heir is the node for which a Release reserves the unit for one term. Zero: no reservation.
 	Heir signature.NodeID
-	// Alone: the operator wants the unit held here though a majority, and the memory
-	// of this node, may be missing. Only a node's own voter is asked so.
+	// Alone means that the operator wants the unit held here even without a majority, and even if this
+	// node has lost its Memory. Only the node's own voter gets this flag.
 	Alone bool
 }
 
@@ -77,31 +75,31 @@ type Why uint8
 
 const (
 	Granted   Why = iota // it is yes
-	Older                // a higher epoch is known, or the same was another's
-	Held                 // another's has not run out
-	NoMemory             // not yet learned from the others what was granted
-	OtherList            // asker and voter count different members
+	Older                // a higher epoch is known, or another node had this one
+	Held                 // another node's lease has not run out
+	NoMemory             // the voter has not yet learned from the others what was granted
+	OtherList            // sender and voter have different member lists
 	Changing             // the voter's list of members is new, and not yet that of a majority
 	TooLong              // the TTL is above the voter's own
 	Full                 // the voter remembers as many units as it can
-	NoVote               // no voter at all
+	NoVote               // the node is not a voter
 )
 
-// An Answer to an Ask. Of all verbs but Learn, Epoch is the highest that is known of the
-// unit, Holder whose it is (zero: not known), and Left how long it still runs on the
-// voter's clock. Of a no because of Held they are those of what is held.
+// An Answer is a Voter's reply to an Ask. Except for Learn, Epoch is the unit's highest known epoch,
+// Holder its holder (zero: unknown), and Left its remaining time on the voter's clock. If Why is Held,
+// they describe the lease that is in the way.
 type Answer struct {
 	Yes    bool
 	Why    Why
 	Epoch  uint64 // of Learn: the highest of all units
 	Holder signature.NodeID
 	Left   time.Duration
-	// Of Learn: whether it remembers, by which list it votes, and which is configured.
+	// For Learn: Memory.Known, the member list that the voter uses, and the one that is configured.
 	Known               bool
 	Adopted, Configured []string
 }
 
-// Majority is how many of n members make one.
+// Majority returns the size of a majority of n members.
 func Majority(n int) int { return n/2 + 1 }
 
 // Usable is how long a holder may count on a term, by its own clock, from before it
@@ -110,7 +108,7 @@ func Usable(ttl time.Duration) time.Duration {
 	return time.Duration(float64(ttl) * (1 - RateError) / (1 + RateError))
 }
 
-// StopTime is how long before the end of a lease its holder begins to stop what runs.
+// StopTime is how long before the end of a lease its holder begins to stop the unit.
 func StopTime(ttl time.Duration) time.Duration { return ttl * 2 / 5 }
 
 // near tells whether two lists are equal or differ by one member: then every majority of
@@ -135,13 +133,13 @@ type breach uint16
 
 const (
 	anyEpoch    breach = 1 << iota // a voter grants lower and equal epochs
-	anyHolder                      // and to another before the last grant has run out
-	noRestWait                     // and at once after a restart
-	noLearning                     // and without a memory
-	learnsSelf                     // it counts itself among those it learns from
-	learnsEarly                    // it learns before its lost grants have run out
+	anyHolder                      // a voter grants to another node before the last grant has run out
+	noRestWait                     // a voter grants at once after a restart
+	noLearning                     // a voter grants after losing its Memory
+	learnsSelf                     // a voter counts itself among those it learns from
+	learnsEarly                    // a voter learns before its forgotten grants have run out
 	fullTerm                       // a holder counts the whole term
-	fromAnswer                     // and from the answer
+	fromAnswer                     // a holder counts from the answer instead of the request
 	ofAnswering                    // a majority of those that answer is enough
 	noWrite                        // a grant is not written
 )

@@ -49,27 +49,27 @@ type worldOptions struct {
 }
 
 type simNode struct {
-	name   string
-	id     signature.NodeID
-	off    time.Duration
-	rate   float64
-	list   int // which of the lists it is configured with
-	disk   Memory
-	voter  *Voter
-	holder *Holder
-	downTo time.Duration
-	rest   time.Duration // paused to then
-	asked  time.Duration // Learn, true time
-	life   int           // that of the daemon which runs
-	learns map[uint64]time.Duration
-	last   uint64
-	broken breach
+	name     string
+	id       signature.NodeID
+	off      time.Duration
+	rate     float64
+	list     int // which of the lists it is configured with
+	disk     Memory
+	voter    *Voter
+	holder   *Holder
+	downTo   time.Duration
+	rest     time.Duration // paused to then
+	asked    time.Duration // Learn, true time
+	restarts int           // that of the daemon which runs
+	learns   map[uint64]time.Duration
+	last     uint64
+	broken   breach
 }
 
 type letter struct {
 	at       time.Duration
 	from, to int
-	life     int // of the asker
+	restarts int // of the asker
 	round    uint64
 	learn    bool
 	answer   bool
@@ -128,7 +128,7 @@ func (w *world) boot(n *simNode) {
 	if n.broken&noRestWait != 0 {
 		clear(n.voter.until)
 	}
-	n.life++
+	n.restarts++
 	delete(w.holding, n.name)
 	n.learns = map[uint64]time.Duration{}
 }
@@ -172,7 +172,7 @@ func (w *world) send(l letter) {
 
 func (w *world) perform(n *simNode, fx Effects) {
 	for _, o := range fx.Asks {
-		w.send(letter{from: w.index(n.name), to: w.index(o.To), life: n.life, round: o.Round, asker: n.id, ask: o.Ask})
+		w.send(letter{from: w.index(n.name), to: w.index(o.To), restarts: n.restarts, round: o.Round, asker: n.id, ask: o.Ask})
 	}
 	if fx.Result != nil && fx.Result.OK {
 		w.claims++
@@ -184,7 +184,7 @@ func (w *world) deliver(l letter) {
 	if w.cut[l.from][l.to] || w.now < n.downTo {
 		return
 	}
-	if w.now < n.rest { // it is not lost: it waits for who is paused
+	if w.now < n.rest { // the message waits for the paused node
 		l.at = n.rest
 		w.mail = append(w.mail, l)
 		return
@@ -205,7 +205,7 @@ func (w *world) deliver(l letter) {
 		if asked, ok := n.learns[l.round]; ok && n.voter.Learned(local, from.name, asked, l.ans) {
 			n.save()
 		}
-	case l.life == n.life: // the shell knows its own questions from those of an earlier life
+	case l.restarts == n.restarts: // the shell drops answers to requests from before a restart
 		w.perform(n, n.holder.Answered(local, from.name, l.round, l.ans))
 	}
 }
@@ -248,7 +248,7 @@ func (w *world) step() {
 	}
 }
 
-// check holds the promises against what the nodes take to be so.
+// check verifies the guarantees against the nodes' states.
 func (w *world) check() {
 	var who []string
 	for _, n := range w.nodes {
@@ -331,8 +331,7 @@ func (w *world) fault() {
 	}
 }
 
-// lose takes a node's disk away, unless so many are without a memory that what a
-// majority was promised could be forgotten by all of it.
+// lose wipes a node's disk, unless a whole majority could then have forgotten a grant.
 func (w *world) lose(n *simNode) {
 	if !n.voter.Votes() {
 		return

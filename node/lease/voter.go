@@ -7,12 +7,11 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A Memory is what a Voter must find again after a restart. The zero Memory is that of a
-// node that is new or has lost its disk.
+// A Memory is the durable state of a Voter. The zero Memory is that of a node that is new or has lost its disk.
 type Memory struct {
-	Known   bool     // it is whole: without, nothing is granted before it was learned anew
-	Members []string // by which list it votes
-	Left    bool     // it was no voter meanwhile
+	Known   bool     // the state is complete; if not, the voter must learn before it grants
+	Members []string // the member list in use
+	Left    bool     // the node was not a voter at its last start
 	Floor   uint64   // epochs up to this one may have been granted, to whom is not known
 	Grants  map[Unit]Grant
 }
@@ -31,7 +30,7 @@ type Voter struct {
 	cfg    VoterConfig
 	mem    Memory
 	began  time.Duration
-	until  map[Unit]time.Duration // when a grant has run out; others ran out long ago
+	until  map[Unit]time.Duration // when each grant runs out; absent: long ago
 	heard  map[string]heard       // answers to Learn that count
 	agreed time.Duration          // since when a majority is known to have the new list
 	broken breach
@@ -43,15 +42,14 @@ type heard struct {
 	adopted, configured []string
 }
 
-// NewVoter makes a voter that starts now with what it finds on disk. Memory must be
-// written before it is asked anything.
+// NewVoter starts a voter from the state m found on disk. The caller must write Memory before the first request.
 func NewVoter(now time.Duration, c VoterConfig, m Memory) *Voter {
 	v := &Voter{cfg: c, mem: m, began: now, until: map[Unit]time.Duration{}, heard: map[string]heard{}, agreed: -1}
 	if v.mem.Grants == nil {
 		v.mem.Grants = map[Unit]Grant{}
 	}
-	// Who has left the voters still tells what it knows; what is granted meanwhile is
-	// not told to it.
+	// A node that is no longer a voter still answers Learn, but misses new grants. So when it becomes
+	// a voter again, it must learn.
 	if v.mem.Left && v.Votes() {
 		v.mem.Known = false
 	}
@@ -60,7 +58,7 @@ func NewVoter(now time.Duration, c VoterConfig, m Memory) *Voter {
 		v.mem.Members = slices.Clone(c.Members)
 	}
 	for u, g := range v.mem.Grants {
-		v.until[u] = now + g.TTL // when it was last renewed is not known
+		v.until[u] = now + g.TTL // the last renewal is unknown, so assume a full term
 	}
 	return v
 }
@@ -75,8 +73,8 @@ func (v *Voter) changing() bool {
 	return !slices.Equal(v.mem.Members, v.cfg.Members)
 }
 
-// Leaps tells whether the configured list differs from the one voted by in more than one
-// member. Such a voter does not vote.
+// Leaps tells whether the configured member list differs from the one in use by more than one member.
+// Such a voter does not vote.
 func (v *Voter) Leaps() bool { return !near(v.mem.Members, v.cfg.Members) }
 
 // Grant returns what was last granted of a unit, and how long it still runs.
@@ -85,16 +83,16 @@ func (v *Voter) Grant(now time.Duration, u Unit) (g Grant, left time.Duration, o
 	return g, max(0, v.until[u]-now), ok
 }
 
-// Answer answers a question. If save is set, Memory must be durable before the answer is
-// given; if it cannot be written, none may be given.
+// Answer answers a request. If save is set, Memory must be durable before the answer is sent; if the
+// write fails, the answer must be dropped.
 func (v *Voter) Answer(now time.Duration, from signature.NodeID, a Ask) (ans Answer, save bool) {
 	if a.Verb == Learn {
-		return Answer{Yes: true, Known: v.mem.Known, Epoch: v.top(), Adopted: v.mem.Members, Configured: v.cfg.Members}, false
+		return Answer{Yes: true, Known: v.mem.Known, Epoch: v.highestEpoch(), Adopted: v.mem.Members, Configured: v.cfg.Members}, false
 	}
 	g, left, had := v.Grant(now, a.Unit)
 	ans = Answer{Epoch: max(g.Epoch, v.mem.Floor), Holder: g.Holder, Left: left}
 	if ans.Epoch > g.Epoch {
-		ans.Holder = signature.NodeID{} // who had that is forgotten
+		ans.Holder = signature.NodeID{} // the holder of that epoch is unknown
 	}
 	same := had && g.Holder == from
 	switch a.Verb {
@@ -114,7 +112,7 @@ func (v *Voter) Answer(now time.Duration, from signature.NodeID, a Ask) (ans Ans
 		a.Epoch = ans.Epoch + 1
 	}
 	if ans.Why = v.refuses(now, a, g, left, had, same); ans.Why != Granted {
-		if ans.Why == Held { // by whom is known, though a later epoch may have been somebody's
+		if ans.Why == Held { // name the known holder, even if a higher epoch may have been granted
 			ans.Epoch, ans.Holder = g.Epoch, g.Holder
 		}
 		return ans, false
@@ -142,7 +140,7 @@ func (v *Voter) refuses(now time.Duration, a Ask, g Grant, left time.Duration, h
 	}
 	switch {
 	case same && !g.Kept && near(a.Members, v.mem.Members) && near(a.Members, v.cfg.Members):
-		// A list can be changed without its leases running out.
+		// Allow renewals while the member list changes, so that leases do not run out.
 	case v.changing():
 		return Changing
 	case !slices.Equal(a.Members, v.cfg.Members):
@@ -153,14 +151,14 @@ func (v *Voter) refuses(now time.Duration, a Ask, g Grant, left time.Duration, h
 		return Full
 	case v.broken&anyHolder == 0 && had && !same && left > 0:
 		return Held
-	case v.broken&anyEpoch != 0 || same && !g.Kept && a.Epoch == g.Epoch: // goes on
+	case v.broken&anyEpoch != 0 || same && !g.Kept && a.Epoch == g.Epoch: // a renewal
 	case a.Epoch <= max(g.Epoch, v.mem.Floor):
 		return Older
 	}
 	return Granted
 }
 
-func (v *Voter) top() uint64 {
+func (v *Voter) highestEpoch() uint64 {
 	top := v.mem.Floor
 	for _, g := range v.mem.Grants {
 		top = max(top, g.Epoch)
@@ -168,8 +166,7 @@ func (v *Voter) top() uint64 {
 	return top
 }
 
-// Learning returns the members to be asked with Learn, again and again, while something
-// is to be learned from them.
+// Learning returns the members to ask with Learn. The caller repeats that until there are none.
 func (v *Voter) Learning(now time.Duration) (ask []string) {
 	if !v.Votes() || v.Leaps() || v.mem.Known && !v.changing() || v.broken&noLearning != 0 {
 		return nil
@@ -182,14 +179,14 @@ func (v *Voter) Learning(now time.Duration) (ask []string) {
 	return ask
 }
 
-// Learned takes in a member's answer to Learn; asked is when it was asked. If save is
-// set, Memory must be written before the voter is asked again.
+// Learned handles a member's answer to a Learn that was sent at asked. If save is set, Memory must be
+// written before the next request.
 func (v *Voter) Learned(now time.Duration, from string, asked time.Duration, a Answer) (save bool) {
 	if !slices.Contains(v.Learning(now), from) {
 		return false
 	}
-	// What was granted and forgotten may be a part of a claim that is still under way:
-	// only once that has run out do the others know all of it.
+	// A grant that this voter has forgotten may be part of a claim still under way. The others are
+	// sure to know of that claim only after one term, so earlier answers do not count.
 	if !v.mem.Known && asked < v.began+v.cfg.TTL && v.broken&learnsEarly == 0 {
 		return false
 	}
@@ -197,14 +194,14 @@ func (v *Voter) Learned(now time.Duration, from string, asked time.Duration, a A
 	return v.Settle(now)
 }
 
-// Settle ends learning if enough is known. A member that is its own only one learns from
-// nobody, so that it must be called once a term has passed.
+// Settle ends learning if enough answers have come. The only member of a cluster gets no answers, so
+// the caller must also call Settle once a term has passed.
 func (v *Voter) Settle(now time.Duration) (save bool) {
 	switch {
 	case !v.Votes() || v.Leaps() || v.mem.Known && !v.changing():
 		return false
 	case !v.mem.Known:
-		if now < v.began+v.cfg.TTL || !v.remembered() {
+		if now < v.began+v.cfg.TTL || !v.learnedEnough() {
 			return false
 		}
 	default:
@@ -212,7 +209,7 @@ func (v *Voter) Settle(now time.Duration) (save bool) {
 			return false
 		}
 		if v.agreed < 0 {
-			// Who counts by the list before the old one may hold a lease for a term yet.
+			// A node whose member list is two changes old may still hold a lease, so wait one more term.
 			v.agreed = now
 			clear(v.heard)
 			return false
@@ -231,9 +228,9 @@ func (v *Voter) Settle(now time.Duration) (save bool) {
 	return true
 }
 
-// remembered tells whether what is to be remembered was heard: from a majority, not
-// counting oneself, that has a memory, or from all there are.
-func (v *Voter) remembered() bool {
+// learnedEnough tells whether a lost Memory can be rebuilt: a majority with complete state has
+// answered, not counting this node, or all other members have.
+func (v *Voter) learnedEnough() bool {
 	all, known := 0, 0
 	for m, h := range v.heard {
 		if !slices.Equal(h.configured, v.cfg.Members) || !slices.Contains(v.cfg.Members, m) {

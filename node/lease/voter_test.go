@@ -7,8 +7,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A voter that has learned of a higher epoch of some unit says all the same who holds this one:
-// whoever is to have it from that node must know.
+// A voter that has learned a higher epoch of another unit still names this unit's holder: the node
+// that takes the unit over needs to know it.
 func TestHeldBy(t *testing.T) {
 	a, b := signature.NodeID{1}, signature.NodeID{2}
 	u := Unit{Tree: "lxc", Name: "c1"}

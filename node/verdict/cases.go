@@ -18,8 +18,7 @@ type Case struct {
 //go:embed cases/*.json
 var recorded embed.FS
 
-// Cases are recorded ones to try a program on, one of each class, in the order of the
-// classes.
+// Cases returns the built-in cases for testing a program, one for each of Classes.
 func Cases() ([]Case, error) {
 	var all []Case
 	for _, class := range Classes {

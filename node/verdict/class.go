@@ -8,18 +8,18 @@ const (
 	OneSided    Class = "one-sided"   // only one side changed more than noise
 	MetaOnly    Class = "metadata"    // nothing but owners, modes, times and attributes
 	Disjoint    Class = "disjoint"    // no path was changed on two sides
-	Overlapping Class = "overlapping" // some were
+	Overlapping Class = "overlapping" // some paths were changed on two sides
 	DeleteEdit  Class = "delete-edit" // a path was deleted here and changed there
-	TypeChange  Class = "type"        // a path became a thing of another type
-	BothRan     Class = "both-ran"    // what is in the unit ran on two sides
-	NotKnown    Class = "not-known"   // a side's changes are not all listed
+	TypeChange  Class = "type"        // a path changed its file type
+	BothRan     Class = "both-ran"    // the unit ran on two sides
+	NotKnown    Class = "not-known"   // some of a side's changes are omitted from the facts
 )
 
 // Classes are those of which there is a recorded case.
 var Classes = []Class{OneSided, MetaOnly, Disjoint, Overlapping, DeleteEdit, TypeChange, BothRan}
 
-// Classify says of which class a split is. The greatest that fits counts, but for
-// OneSided, which goes first: noise alone is no second side.
+// Classify returns the worst class that fits a split. OneSided takes precedence, because a side that
+// changed only noise does not count.
 func Classify(sides []Side) Class {
 	ran, real, omitted := 0, 0, false
 	for _, s := range sides {
@@ -39,7 +39,7 @@ func Classify(sides []Side) Class {
 	}
 	type path struct {
 		side                  int
-		both, gone, there     bool
+		both, deleted, exists bool
 		retyped, moreThanMeta bool
 	}
 	paths := map[Name]path{}
@@ -53,7 +53,7 @@ func Classify(sides []Side) Class {
 				p.side = i
 			}
 			p.both = p.both || p.side != i
-			p.gone, p.there = p.gone || c.Kind == Deleted, p.there || c.Kind != Deleted
+			p.deleted, p.exists = p.deleted || c.Kind == Deleted, p.exists || c.Kind != Deleted
 			p.retyped, p.moreThanMeta = p.retyped || c.Kind == Type, p.moreThanMeta || c.Kind != Metadata
 			paths[c.Path] = p
 		}
@@ -64,7 +64,7 @@ func Classify(sides []Side) Class {
 		switch {
 		case p.retyped:
 			is = TypeChange
-		case p.both && p.gone && p.there:
+		case p.both && p.deleted && p.exists:
 			is = DeleteEdit
 		case p.both && p.moreThanMeta:
 			is = Overlapping

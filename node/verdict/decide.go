@@ -19,10 +19,10 @@ type Outcome uint8
 
 // The outcomes. The zero one changes nothing.
 const (
-	Hold     Outcome = iota // the unit stays held until an operator says
-	Defer                   // and until it is asked about again
+	Hold     Outcome = iota // the unit stays blocked until an operator decides
+	Defer                   // the unit stays blocked until the policy is asked again
 	Win                     // one side's variant stays
-	KeepBoth                // it stays, and the others are never dropped by age or size
+	KeepBoth                // as Win, and the losing variants never expire from the conflict store
 )
 
 func (o Outcome) String() string {
@@ -39,10 +39,9 @@ type Decider struct {
 // MaxSkew is how far apart two sides' clocks may be for their times to be compared.
 const MaxSkew = time.Minute
 
-// Decide answers for a built-in policy. A program is asked by whoever may run one; for it
-// the answer is to hold.
+// Decide evaluates a built-in policy. For a program it returns Hold: hook.Judge runs programs.
 func Decide(p Policy, f Facts) Answer {
-	if why := f.wrong(); why != "" {
+	if why := f.invalid(); why != "" {
 		return Answer{Reason: why}
 	}
 	switch p.Rule {
@@ -63,8 +62,8 @@ func Decide(p Policy, f Facts) Answer {
 	return Answer{Reason: "left to the operator (manual)"}
 }
 
-// wrong says why nothing can be decided by these facts.
-func (f Facts) wrong() string {
+// invalid says why the facts allow no decision; "" if they do.
+func (f Facts) invalid() string {
 	if len(f.Sides) < 2 {
 		return fmt.Sprintf("facts of %d sides only", len(f.Sides))
 	}

@@ -18,7 +18,7 @@ const Schema = "clsync/split/1"
 type Facts struct {
 	Schema  string `json:"schema"`
 	Case    string `json:"case"`    // the case's ID
-	Attempt int    `json:"attempt"` // from 1; more if the node that ran the program before is gone
+	Attempt int    `json:"attempt"` // from 1; higher if the node that ran the program before became unreachable
 	Node    string `json:"node"`    // that runs the program
 	Tree    string `json:"tree"`
 	Root    string `json:"root"` // of the tree, on that node
@@ -28,32 +28,31 @@ type Facts struct {
 	Sides   []Side `json:"sides"`
 }
 
-// A Side is a part of the cluster, and what it made of the unit while it was apart.
+// A Side is one part of a partitioned cluster, with its changes to the unit.
 type Side struct {
-	Name  string     `json:"name"`            // of the one of its nodes that speaks for it
-	Nodes []string   `json:"nodes"`           // all of them
+	Name  string     `json:"name"`            // the node that represents the side
+	Nodes []string   `json:"nodes"`           // all nodes of the side
 	ID    string     `json:"id"`              // the lowest node ID among them
-	Since *time.Time `json:"since,omitempty"` // when it lost the others, by its own clock
+	Since *time.Time `json:"since,omitempty"` // when the others became unreachable, by its own clock
 	Clock *Clock     `json:"clock,omitempty"` // nil: not measured
-	Ran   Ran        `json:"ran"`             // whether what is in the unit ran there
+	Ran   Ran        `json:"ran"`             // whether the unit ran there
 	Lease bool       `json:"lease"`           // it held the unit's lease
-	Epoch uint64     `json:"epoch"`           // the lease's, the latest it had
-	// Majority: it had one of the voters while it was apart. Nil: there are no voters, or
-	// it is not known.
+	Epoch uint64     `json:"epoch"`           // the latest epoch of the lease that it had
+	// Majority tells whether the side had a majority of the voters. Nil: there are no voters, or it is not known.
 	Majority *bool `json:"majority,omitempty"`
 	// Generation is when one of its nodes last made a checkpoint, by that node's clock.
 	Generation *time.Time `json:"generation,omitempty"`
 
 	Count   Count    `json:"count"`
-	Changes []Change `json:"changes"` // what is not noise first, the latest first
-	Omitted int      `json:"omitted"` // changes that are counted and not listed
+	Changes []Change `json:"changes"` // the latest first, and noise last
+	Omitted int      `json:"omitted"` // changes that are in Count but not in Changes
 }
 
 // A Clock is what was measured of a side's clock.
 type Clock struct {
-	Now   time.Time `json:"now"`   // what it showed when it was measured
-	Ahead Seconds   `json:"ahead"` // of the deciding node's
-	Error Seconds   `json:"error"` // how wrong that may be
+	Now   time.Time `json:"now"`   // its reading at the measurement
+	Ahead Seconds   `json:"ahead"` // its offset from the deciding node's clock
+	Error Seconds   `json:"error"` // the uncertainty of Ahead
 }
 
 // Seconds are a duration; in JSON a number of seconds with up to nine decimals.
@@ -74,10 +73,10 @@ func (s *Seconds) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// Ran says whether what is in the unit ran on a side while it was apart.
+// Ran says whether the unit ran on a side during the partition.
 type Ran string
 
-// Answers to that; anything else is not known.
+// Any other value counts as RanUnknown.
 const (
 	RanYes     Ran = "yes"
 	RanNo      Ran = "no"
@@ -91,9 +90,9 @@ type Count struct {
 	Deleted  int   `json:"deleted"`
 	Metadata int   `json:"metadata"`
 	Type     int   `json:"type"`
-	Noise    int   `json:"noise"` // of all of these
-	Real     int   `json:"real"`  // the others
-	Bytes    int64 `json:"bytes"` // size of what is there of the others
+	Noise    int   `json:"noise"` // changes of any kind that are noise
+	Real     int   `json:"real"`  // changes that are not noise
+	Bytes    int64 `json:"bytes"` // total size of the real changes
 }
 
 // Kind is what happened to a path.
@@ -108,7 +107,7 @@ const (
 	Type     Kind = "type"     // a file became a folder, or the like
 )
 
-// A Change is what a side made of one path since it was parted from the others.
+// A Change is what a side did to one path during the partition.
 type Change struct {
 	Path   Name       `json:"path"` // from the unit's folder
 	Kind   Kind       `json:"kind"`
@@ -119,8 +118,8 @@ type Change struct {
 	Noise  bool       `json:"noise,omitempty"`
 }
 
-// A Name is bytes of a file system. In JSON and in tables bytes that are not printable
-// are escaped as in Go and C: \n, \xff, and \\ and \" for themselves.
+// A Name is a file name: bytes, not text. In JSON and in tables unprintable bytes are escaped as in Go
+// and C: \n, \xff, and \\ and \" for themselves.
 type Name string
 
 func (n Name) escaped() string {
@@ -141,42 +140,41 @@ func (n *Name) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// MaxChanges is how many changes of a side are listed.
+// MaxChanges bounds Side.Changes.
 const MaxChanges = 1000
 
-// Take notes what a side changed: it tells noise from the rest, counts, and lists the
-// first MaxChanges.
+// Take sets the side's changes: it flags noise, counts all, and keeps the first MaxChanges.
 func (s *Side) Take(all iter.Seq[Change]) {
 	s.Count, s.Changes, s.Omitted = Count{}, nil, 0
 	for c := range all {
 		c.Noise = noise(c, s.Since)
 		s.Count.add(c)
 		if s.Changes = append(s.Changes, c); len(s.Changes) == 4*MaxChanges {
-			s.cut() // so that a unit of any size takes little memory
+			s.truncate() // so that a unit of any size takes little memory
 		}
 	}
-	s.cut()
+	s.truncate()
 }
 
-// cut keeps of the changes the first MaxChanges.
-func (s *Side) cut() {
-	slices.SortFunc(s.Changes, s.earlier)
+// truncate sorts the changes and keeps the first MaxChanges.
+func (s *Side) truncate() {
+	slices.SortFunc(s.Changes, s.compareChanges)
 	if len(s.Changes) > MaxChanges {
 		s.Omitted += len(s.Changes) - MaxChanges
 		s.Changes = s.Changes[:MaxChanges]
 	}
 }
 
-// earlier orders changes as they are listed: noise last, then by time, then by path.
-func (s *Side) earlier(a, b Change) int {
+// compareChanges orders Side.Changes: noise last, then the latest first, then by path.
+func (s *Side) compareChanges(a, b Change) int {
 	if a.Noise != b.Noise {
 		if b.Noise {
 			return -1
 		}
 		return 1
 	}
-	at, _ := s.when(a)
-	bt, _ := s.when(b)
+	at, _ := s.changeTime(a)
+	bt, _ := s.changeTime(b)
 	return cmp.Or(bt.Compare(at), cmp.Compare(a.Path, b.Path), cmp.Compare(a.Kind, b.Kind))
 }
 

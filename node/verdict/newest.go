@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A moment is the latest change of a side, its time by one clock for all sides.
-type moment struct {
+// A lastChange is the latest change of a side, timed by the deciding node's clock.
+type lastChange struct {
 	side *Side
 	path Name
 	at   time.Time
@@ -36,30 +36,30 @@ func (f Facts) newest() Answer {
 	case len(changed) == 1:
 		return Answer{Outcome: Win, Winner: changed[0], Reason: "no other side changed anything but noise"}
 	}
-	last, doubt := f.lasts(len(changed) == 0)
+	last, doubt := f.lastChanges(len(changed) == 0)
 	if doubt == "" {
 		doubt = skewed(last)
 	}
 	if doubt != "" {
 		return Answer{Reason: doubt}
 	}
-	slices.SortFunc(last, func(a, b moment) int { return cmp.Or(b.at.Compare(a.at), cmp.Compare(a.side.ID, b.side.ID)) })
+	slices.SortFunc(last, func(a, b lastChange) int { return cmp.Or(b.at.Compare(a.at), cmp.Compare(a.side.ID, b.side.ID)) })
 
-	// A difference that the measurement of the clocks could have made is none.
+	// Times that differ by no more than the clocks' measuring error are a tie.
 	var margin time.Duration
 	for _, m := range last {
 		margin = max(margin, time.Duration(m.side.Clock.Error))
 	}
-	level := last
-	if i := slices.IndexFunc(last, func(m moment) bool { return last[0].at.Sub(m.at) > 2*margin }); i > 0 {
-		level = last[:i]
+	tied := last
+	if i := slices.IndexFunc(last, func(m lastChange) bool { return last[0].at.Sub(m.at) > 2*margin }); i > 0 {
+		tied = last[:i]
 	}
-	best, why := level[0], "the latest change is "
+	best, why := tied[0], "the latest change is "
 	if len(changed) == 0 {
 		why = "nothing but noise was changed, and the latest of it is "
 	}
-	if len(level) > 1 {
-		best = slices.MinFunc(level, func(a, b moment) int { return larger(a.side, b.side) })
+	if len(tied) > 1 {
+		best = slices.MinFunc(tied, func(a, b lastChange) int { return byMostChanged(a.side, b.side) })
 		why = "the latest changes are of one time, and most was changed with "
 	}
 	a := Answer{Outcome: Win, Winner: best.side.Name}
@@ -79,7 +79,7 @@ func (f Facts) newest() Answer {
 // mostChanges chooses the side that changed most, noise aside.
 func (f Facts) mostChanges() Answer {
 	all := slices.Clone(f.Sides)
-	slices.SortFunc(all, func(a, b Side) int { return larger(&a, &b) })
+	slices.SortFunc(all, func(a, b Side) int { return byMostChanged(&a, &b) })
 	best, next := all[0], all[1]
 	if best.Count.Real == 0 {
 		return Answer{Reason: "no side changed anything but noise"}
@@ -88,14 +88,14 @@ func (f Facts) mostChanges() Answer {
 		best.Name, best.Count.Real, best.Count.Bytes, next.Name, next.Count.Real, next.Count.Bytes)}
 }
 
-// larger orders sides: the one that changed more goes first, then the lower node ID.
-func larger(a, b *Side) int {
+// byMostChanged orders sides: the one that changed more goes first, then the lower node ID.
+func byMostChanged(a, b *Side) int {
 	return cmp.Or(cmp.Compare(b.Count.Real, a.Count.Real), cmp.Compare(b.Count.Bytes, a.Count.Bytes), cmp.Compare(a.ID, b.ID))
 }
 
-// lasts returns the latest change of each side that changed anything, or why it is not
-// known. Where noise is all there is, it is what there is to go by.
-func (f Facts) lasts(noise bool) (all []moment, doubt string) {
+// lastChanges returns the latest change of each side that changed anything, or why that is unknown.
+// With noise it goes by the noise, for when no side has real changes.
+func (f Facts) lastChanges(noise bool) (all []lastChange, doubt string) {
 	for i := range f.Sides {
 		s := &f.Sides[i]
 		if !noise && s.Count.Real == 0 || noise && s.Count.Noise == 0 {
@@ -114,18 +114,18 @@ func (f Facts) lasts(noise bool) (all []moment, doubt string) {
 }
 
 // last returns the latest change of a side, by the deciding node's clock.
-func (s *Side) last(noise bool) (m moment, doubt string) {
+func (s *Side) last(noise bool) (m lastChange, doubt string) {
 	if s.Clock == nil {
 		return m, "its clock was not measured"
 	}
 	found := false
 	for _, c := range s.Changes {
-		at, ok := s.when(c)
+		at, ok := s.changeTime(c)
 		if c.Noise != noise || !ok || found && at.Compare(m.at) < 0 {
 			continue
 		}
 		if !found || at.After(m.at) || c.Path < m.path {
-			m = moment{s, c.Path, at}
+			m = lastChange{s, c.Path, at}
 		}
 		found = true
 	}
@@ -136,14 +136,14 @@ func (s *Side) last(noise bool) (m moment, doubt string) {
 	return m, ""
 }
 
-// ahead is how far a clock may be off before its times are none.
-const ahead = time.Second
+// maxAhead is how far a change's time may lie in the future of its side's clock and still count.
+const maxAhead = time.Second
 
-// when is the time of a change by its side's clock, and whether there is one that counts.
-// What the side noted goes before the file's date, which anybody may set. A date from
-// before the sides parted was brought along; without that moment, one of whole seconds may
-// have been. Nothing has changed in the future.
-func (s *Side) when(c Change) (at time.Time, ok bool) {
+// changeTime returns the time of a change by its side's clock, and whether that time is credible. It
+// prefers the time when the side noticed the change, because anybody can set an mtime. An mtime from
+// before the partition was preserved by a copy and does not count; if the partition's start is
+// unknown, an mtime of whole seconds is taken for such a one. Times in the future never count.
+func (s *Side) changeTime(c Change) (at time.Time, ok bool) {
 	switch {
 	case c.Seen != nil:
 		at, ok = *c.Seen, true
@@ -153,11 +153,11 @@ func (s *Side) when(c Change) (at time.Time, ok bool) {
 	default:
 		at, ok = *c.Mtime, c.Mtime.Nanosecond() != 0
 	}
-	return at, ok && (s.Clock == nil || at.Before(s.Clock.Now.Add(ahead)))
+	return at, ok && (s.Clock == nil || at.Before(s.Clock.Now.Add(maxAhead)))
 }
 
 // skewed says why the times of these sides cannot be compared.
-func skewed(all []moment) string {
+func skewed(all []lastChange) string {
 	low, high := all[0].side, all[0].side
 	for _, m := range all[1:] {
 		if m.side.Clock.Ahead < low.Clock.Ahead {

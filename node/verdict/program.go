@@ -40,18 +40,17 @@ func Env(f Facts) map[string]string {
 	}
 }
 
-// Table is the listed changes of all sides, a line each, its fields parted by tabs: the
-// time that counts in seconds since 1970 by the deciding node's clock, or 0 where it is
-// not known; the file's date likewise, as it is; the side; what happened; the size in
-// bytes; "noise" or "-"; the path from the unit's folder, escaped. So "sort -n" puts the
-// latest last.
+// Table formats the changes of all sides, one per line, so that "sort -n" puts the latest last. The
+// tab-separated fields are: the time of the change in Unix seconds by the deciding node's clock (0:
+// unknown); the uncorrected mtime; the side; the kind; the size in bytes; "noise" or "-"; the escaped
+// path from the unit's folder.
 func Table(f Facts) []byte {
 	var b bytes.Buffer
 	for i := range f.Sides {
 		s := &f.Sides[i]
 		for _, c := range s.Changes {
 			var at, mtime time.Time
-			if t, ok := s.when(c); ok && s.Clock != nil {
+			if t, ok := s.changeTime(c); ok && s.Clock != nil {
 				at = t.Add(-time.Duration(s.Clock.Ahead))
 			}
 			if c.Mtime != nil {
@@ -69,7 +68,7 @@ func Table(f Facts) []byte {
 
 // unixText writes a time as find -printf %T@ does, with nine decimals.
 func unixText(t time.Time) string {
-	if t.Unix() < 0 { // also the zero one
+	if t.Unix() < 0 { // includes the zero time
 		return "0"
 	}
 	return fmt.Sprintf("%d.%09d", t.Unix(), t.Nanosecond())
@@ -81,11 +80,11 @@ const (
 	maxNote  = 1 << 10
 )
 
-// ErrAnswer is what a program that said nothing that counts has done.
+// ErrAnswer is returned for a program whose output is not a valid answer.
 var ErrAnswer = errors.New("that is no answer")
 
-// said is the JSON of a program's answer.
-type said struct {
+// programAnswer is the JSON of a program's answer.
+type programAnswer struct {
 	Winner   string `json:"winner"`
 	KeepBoth bool   `json:"keep_both"`
 	Defer    *int64 `json:"defer"` // seconds
@@ -97,16 +96,16 @@ type said struct {
 // node of the side that is to stay, or one JSON object with "winner" and perhaps
 // "keep_both", or "defer" in seconds, or "hold"; and "note" for the log.
 func Parse(output []byte, f Facts) (Answer, error) {
-	if why := f.wrong(); why != "" {
+	if why := f.invalid(); why != "" {
 		return Answer{}, fmt.Errorf("%w: %s", ErrAnswer, why)
 	}
 	text := strings.TrimSpace(string(output))
-	s := said{Winner: text}
+	s := programAnswer{Winner: text}
 	switch {
 	case text == "":
 		return Answer{}, fmt.Errorf("%w: it printed nothing", ErrAnswer)
 	case text[0] == '{':
-		s = said{}
+		s = programAnswer{}
 		d := json.NewDecoder(strings.NewReader(text))
 		d.DisallowUnknownFields()
 		if err := d.Decode(&s); err != nil {

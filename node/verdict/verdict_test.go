@@ -10,15 +10,15 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// parted is when the sides of these tests lost each other; now is when facts were given.
+// splitAt is when the partition of these tests began; now is when the facts were gathered.
 var (
-	parted = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	now    = parted.Add(time.Hour)
+	splitAt = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	now     = splitAt.Add(time.Hour)
 )
 
-// at is a moment so many seconds after the sides parted.
+// at returns the time so many seconds after the partition began.
 func at(s float64) *time.Time {
-	t := parted.Add(time.Duration(s * float64(time.Second)))
+	t := splitAt.Add(time.Duration(s * float64(time.Second)))
 	return &t
 }
 
@@ -51,7 +51,7 @@ func TestNewest(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		a, b Side
-		win  string // empty: held
+		win  string // empty: Hold
 		why  string // part of the reason
 	}{
 		{"the later change", side("a", edit("etc/x", 10)), side("b", edit("etc/y", 20)), "b", "etc/y on b"},
@@ -156,7 +156,7 @@ func TestClasses(t *testing.T) {
 	}
 }
 
-// What is not listed is counted, and the list keeps what matters.
+// Omitted changes are still counted, and the important ones are kept.
 func TestListsAreBounded(t *testing.T) {
 	all := []Change{edit("late", 3000)}
 	for i := range 3 * MaxChanges {
