@@ -9,30 +9,29 @@ import (
 	"github.com/clsync/clsync/node/control"
 )
 
-// asking makes what a command does that asks the daemon: its errors say what to do.
-func (a *app) asking(do func(*cobra.Command, *control.Client, []string) error) func(*cobra.Command, []string) error {
+// withClient returns a RunE that calls do with a client of the daemon, and adds advice to connection errors.
+func (a *app) withClient(do func(*cobra.Command, *control.Client, []string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		client, err := a.client()
 		if err != nil {
 			return err
 		}
 		defer client.Close()
-		return unreachable(do(c, client, args))
+		return withAdvice(do(c, client, args))
 	}
 }
 
-// An answer is what a command prints of what the daemon has said.
+// An answer describes a query to the daemon and how to print its result.
 type answer[T any] struct {
 	ask  func(*cobra.Command, *control.Client, []string) (T, error)
 	json func(T) any // one object
 	text func(T) string
 }
 
-// answering lets c ask the daemon and print the answer: as text, or with --json as one
-// JSON object.
-func answering[T any](a *app, c *cobra.Command, of answer[T]) *cobra.Command {
+// queryCommand makes c ask the daemon and print the answer: as text, or with --json as one JSON object.
+func queryCommand[T any](a *app, c *cobra.Command, of answer[T]) *cobra.Command {
 	asJSON := jsonFlag(c)
-	c.RunE = a.asking(func(c *cobra.Command, client *control.Client, args []string) error {
+	c.RunE = a.withClient(func(c *cobra.Command, client *control.Client, args []string) error {
 		v, err := of.ask(c, client, args)
 		if err != nil {
 			return err

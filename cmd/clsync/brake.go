@@ -38,7 +38,7 @@ func brakeCommand(a *app) *cobra.Command {
 }
 
 func brakeList(a *app) *cobra.Command {
-	return answering(a, &cobra.Command{
+	return queryCommand(a, &cobra.Command{
 		Use:   "list [TREE]",
 		Short: "List what is held back, here and on the connected nodes",
 		Args:  usageArgs(cobra.MaximumNArgs(1)),
@@ -76,12 +76,12 @@ func brakesText(now time.Time, all []control.Brake) string {
 			fmt.Fprintf(&b, "  %d were made on %s\n", n.Paths, n.Node)
 		}
 		for i, p := range k.Sample {
-			if i == most {
+			if i == maxPrinted {
 				break
 			}
 			fmt.Fprintf(&b, "    %s\n", p.Path)
 		}
-		if rest := k.Paths - int64(min(most, len(k.Sample))); rest > 0 {
+		if rest := k.Paths - int64(min(maxPrinted, len(k.Sample))); rest > 0 {
 			fmt.Fprintf(&b, "    and %d more\n", rest)
 		}
 		if k.Gone > 0 {
@@ -104,9 +104,9 @@ func brakeRelease(a *app, undo bool, c *cobra.Command) *cobra.Command {
 	var dry bool
 	c.Args = usageArgs(cobra.ExactArgs(1))
 	c.Flags().BoolVarP(&dry, "dry-run", "n", false, "only say what would be done")
-	return answering(a, c, answer[control.Brake]{
+	return queryCommand(a, c, answer[control.Brake]{
 		ask: func(c *cobra.Command, client *control.Client, args []string) (control.Brake, error) {
-			b, err := heldHere(c, client, args[0])
+			b, err := localBrake(c, client, args[0])
 			if err == nil && !dry {
 				b, err = client.ReleaseBrake(c.Context(), args[0], undo)
 			}
@@ -127,8 +127,8 @@ func brakeRelease(a *app, undo bool, c *cobra.Command) *cobra.Command {
 	})
 }
 
-// heldHere asks what this node holds back in a tree.
-func heldHere(c *cobra.Command, client *control.Client, tree string) (control.Brake, error) {
+// localBrake returns this node's braked deletions in a tree, or an error if there are none.
+func localBrake(c *cobra.Command, client *control.Client, tree string) (control.Brake, error) {
 	all, err := client.Brakes(c.Context(), tree)
 	if err != nil {
 		return control.Brake{}, err

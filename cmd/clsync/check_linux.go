@@ -46,7 +46,7 @@ func checkCommand(a *app) *cobra.Command {
 					return err
 				}
 			}
-			if err := obstacles(c.Context(), cfg); err != nil || show {
+			if err := checkRequirements(c.Context(), cfg); err != nil || show {
 				return err
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: ok\n", terminal(file))
@@ -57,7 +57,7 @@ func checkCommand(a *app) *cobra.Command {
 	return c
 }
 
-// configError makes a file that cannot be read an error of the configuration.
+// configError gives an unreadable file the exit code of a wrong configuration.
 func configError(err error) error {
 	var wrong config.Errors
 	if errors.As(err, &wrong) {
@@ -66,9 +66,9 @@ func configError(err error) error {
 	return exitError{exitConfig, err.Error()}
 }
 
-// obstacles are what no daemon would start with, or take over by a reload, beside errors in
-// the file itself.
-func obstacles(ctx context.Context, c *config.Config) error {
+// checkRequirements reports the errors that config.Load does not: patterns that match nothing, an
+// unusable key file, and an unusable rsync.
+func checkRequirements(ctx context.Context, c *config.Config) error {
 	wrong := slices.Clone(c.Idle)
 	found := func(format string, args ...any) {
 		wrong = append(wrong, config.Error{File: c.File, Msg: fmt.Sprintf(format, args...)})
@@ -91,8 +91,8 @@ func canJail(ctx context.Context, c *config.Config) bool {
 	return err == nil && found.Jail == rsync.Require
 }
 
-// limits are what the file system of a tree cannot do.
-func limits(path string) (cannot []string, err error) {
+// fileSystemLimits returns the features that the file system at path lacks.
+func fileSystemLimits(path string) (cannot []string, err error) {
 	dir, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -101,14 +101,14 @@ func limits(path string) (cannot []string, err error) {
 	return disk.Limits(dir)
 }
 
-// warnings are what this machine lacks for the configuration to work, and what was
-// probably not meant.
+// warnings returns what this machine lacks for the configuration to work, and the settings that are
+// probably mistakes.
 func warnings(c *config.Config) (ws []string) {
 	warn := func(format string, args ...any) { ws = append(ws, fmt.Sprintf(format, args...)) }
 	for _, t := range c.Trees {
 		if st, err := os.Stat(t.Path); err != nil || !st.IsDir() {
 			warn("tree %s: %q is not a folder on this machine; the tree does not start before it is there: mkdir -p %s", t.Name, t.Path, signature.ShellQuote(t.Path))
-		} else if cannot, err := limits(t.Path); err == nil { // a folder that is not ours to write to says nothing
+		} else if cannot, err := fileSystemLimits(t.Path); err == nil { // without write access the limits cannot be probed
 			for _, l := range cannot {
 				warn("tree %s: %s", t.Name, l)
 			}
@@ -135,7 +135,7 @@ func warnings(c *config.Config) (ws []string) {
 		if port == strconv.Itoa(config.Port) {
 			warn("gossip.seeds: %q has the port of sessions; gossip is heard on %d: write %q", s, config.GossipPort, host)
 		}
-		// An address without brackets takes in the port behind it.
+		// Without brackets, a port is read as part of the IPv6 address.
 		if rest, ok := strings.CutSuffix(host, ":"+strconv.Itoa(config.GossipPort)); ok {
 			warn("gossip.seeds: %q is read as an address without a port; did you mean \"[%s]:%d\"?", host, rest, config.GossipPort)
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/clsync/clsync/node/control"
 )
 
-// A choice asks the daemon what an argument may be.
-type choice func(context.Context, *control.Client) ([]string, error)
+// A completer asks the daemon for the possible values of an argument.
+type completer func(context.Context, *control.Client) ([]string, error)
 
 func trees(ctx context.Context, client *control.Client) (names []string, err error) {
 	s, err := client.Status(ctx)
@@ -42,7 +42,7 @@ func keptStates(ctx context.Context, client *control.Client) (ids []string, err 
 // completeNames lets a shell complete the first argument of the commands that take a name
 // which the daemon knows.
 func (a *app) completeNames(root *cobra.Command) {
-	for path, of := range map[string]choice{
+	for path, of := range map[string]completer{
 		"accept": trees, "join": trees, "resync": trees, "verify": trees, "repair": trees, "missing": trees,
 		"brake list": trees, "brake release": trees, "brake undo": trees, "conflicts list": trees,
 		"nodes remove":   otherNodes,

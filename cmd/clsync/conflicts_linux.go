@@ -28,7 +28,7 @@ func conflictsCommand(a *app) *cobra.Command {
 }
 
 func conflictsList(a *app) *cobra.Command {
-	return answering(a, &cobra.Command{
+	return queryCommand(a, &cobra.Command{
 		Use:   "list [TREE]",
 		Short: "List what is kept, newest first",
 		Args:  usageArgs(cobra.MaximumNArgs(1)),
@@ -54,7 +54,7 @@ func conflictsText(all []control.Conflict) string {
 	for _, k := range all {
 		ids = append(ids, k.ID)
 	}
-	for i, id := range brief(ids) {
+	for i, id := range shortIDs(ids) {
 		k := all[i]
 		rows = append(rows, strings.Join([]string{id, k.When.Local().Format(time.DateTime), k.Tree, k.Type, bytesText(k.Size), k.Node, k.Path}, "\t"))
 	}
@@ -63,8 +63,8 @@ func conflictsText(all []control.Conflict) string {
 	return strings.TrimPrefix(b.String(), "\n")
 }
 
-// find returns the one kept state that id, which may be cut short, names.
-func find(ctx context.Context, client *control.Client, id string) (k control.Conflict, err error) {
+// findConflict returns the one kept state whose ID is id or begins with it.
+func findConflict(ctx context.Context, client *control.Client, id string) (k control.Conflict, err error) {
 	all, err := client.Conflicts(ctx, "")
 	if err != nil {
 		return k, err
@@ -88,13 +88,13 @@ func find(ctx context.Context, client *control.Client, id string) (k control.Con
 }
 
 func conflictsShow(a *app) *cobra.Command {
-	return answering(a, &cobra.Command{
+	return queryCommand(a, &cobra.Command{
 		Use:   "show ID",
 		Short: "Show what is known of one kept state",
 		Args:  usageArgs(cobra.ExactArgs(1)),
 	}, answer[control.Conflict]{
 		ask: func(c *cobra.Command, client *control.Client, args []string) (control.Conflict, error) {
-			return find(c.Context(), client, args[0])
+			return findConflict(c.Context(), client, args[0])
 		},
 		json: itself[control.Conflict], text: conflictText,
 	})
@@ -114,8 +114,8 @@ func conflictText(k control.Conflict) string {
 
 // withConflict looks up the state that the first argument names.
 func (a *app) withConflict(do func(*cobra.Command, *control.Client, control.Conflict) error) func(*cobra.Command, []string) error {
-	return a.asking(func(c *cobra.Command, client *control.Client, args []string) error {
-		k, err := find(c.Context(), client, args[0])
+	return a.withClient(func(c *cobra.Command, client *control.Client, args []string) error {
+		k, err := findConflict(c.Context(), client, args[0])
 		if err != nil {
 			return err
 		}
@@ -154,14 +154,14 @@ func conflictsRestore(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			name, shown := path.Base(raw), path.Base(k.Path)
-			if name == "." { // the tree as one
-				name, shown = k.Tree, k.Tree
+			name, escaped := path.Base(raw), path.Base(k.Path)
+			if name == "." { // the whole tree is the unit
+				name, escaped = k.Tree, k.Tree
 			}
 			if err := restore.Object(object, restore.Target{Root: dir, Path: name}); err != nil {
 				return err
 			}
-			where = path.Join(dir, shown)
+			where = path.Join(dir, escaped)
 		} else {
 			as, err := inTree(c.Context(), client, k.Tree, as)
 			if err != nil {

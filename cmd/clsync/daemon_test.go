@@ -130,7 +130,7 @@ func TestSystemd(t *testing.T) {
 	}
 }
 
-// TestWatchdogStarves: a node that does not answer does not keep the dog quiet.
+// TestWatchdogStarves: a node that does not answer stops pinging the watchdog.
 func TestWatchdogStarves(t *testing.T) {
 	s, dir := newSystemd(t)
 	newKey(t, dir)

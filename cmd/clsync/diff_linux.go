@@ -34,7 +34,7 @@ func conflictsDiff(a *app) *cobra.Command {
 		RunE: a.withConflict(func(c *cobra.Command, client *control.Client, k control.Conflict) error {
 			s, err := client.Status(c.Context())
 			if err != nil {
-				return unreachable(err)
+				return withAdvice(err)
 			}
 			for _, t := range s.Trees {
 				if t.Name == k.Tree {
@@ -46,8 +46,7 @@ func conflictsDiff(a *app) *cobra.Command {
 	}
 }
 
-// diff compares what is kept with what is there. Nothing is opened through a
-// symlink: the tree belongs to its users.
+// diff compares a kept state with the live path. It follows no symlink, because users control the tree.
 func diff(ctx context.Context, out io.Writer, t control.Tree, k control.Conflict) (err error) {
 	root, err := control.Unescape(t.Path)
 	if err != nil {
@@ -61,12 +60,12 @@ func diff(ctx context.Context, out io.Writer, t control.Tree, k control.Conflict
 	if err != nil {
 		return err
 	}
-	kept, err := grab(filepath.Dir(object), filepath.Base(object))
+	kept, err := openPath(filepath.Dir(object), filepath.Base(object))
 	if err != nil {
 		return fmt.Errorf("look at what is kept: %w", err)
 	}
 	defer func() { err = errors.Join(err, kept.Close()) }()
-	live, err := grab(root, path)
+	live, err := openPath(root, path)
 	if errors.Is(err, os.ErrNotExist) {
 		_, err = fmt.Fprintf(out, "%s: kept; nothing stands at its path now\n", k.Path)
 		return errors.Join(err, errNo)
@@ -75,12 +74,12 @@ func diff(ctx context.Context, out io.Writer, t control.Tree, k control.Conflict
 		return fmt.Errorf("look at %s: %w", k.Path, err)
 	}
 	defer func() { err = errors.Join(err, live.Close()) }()
-	return errors.Join(compare(ctx, out, k.Path, kept, live), inside(out, object, filepath.Join(root, path)))
+	return errors.Join(compare(ctx, out, k.Path, kept, live), adviseFolderDiff(out, object, filepath.Join(root, path)))
 }
 
-// inside tells how to compare what is in a kept folder, such as a unit's variant: here
-// only the folder itself is. Whether it differs is then not known, which is no yes.
-func inside(out io.Writer, kept, live string) error {
+// adviseFolderDiff prints the command that compares the content of a kept folder, such as a unit's
+// variant. diff compares only the folder itself, so unless the folder is empty the result is errNo.
+func adviseFolderDiff(out io.Writer, kept, live string) error {
 	st, err := os.Lstat(kept)
 	if err != nil {
 		return fmt.Errorf("look at what is kept: %w", err)
@@ -99,8 +98,8 @@ func inside(out io.Writer, kept, live string) error {
 	return errors.Join(err, errNo)
 }
 
-// grab opens a path beneath a folder, for looking only.
-func grab(dir, path string) (*os.File, error) {
+// openPath opens a path beneath dir with O_PATH, following no symlink.
+func openPath(dir, path string) (*os.File, error) {
 	d, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: dir, Err: err}
@@ -119,11 +118,11 @@ func grab(dir, path string) (*os.File, error) {
 }
 
 func compare(ctx context.Context, out io.Writer, name string, kept, live *os.File) error {
-	a, err := factsOf(kept)
+	a, err := metadataOf(kept)
 	if err != nil {
 		return err
 	}
-	b, err := factsOf(live)
+	b, err := metadataOf(live)
 	if err != nil {
 		return err
 	}
@@ -134,7 +133,7 @@ func compare(ctx context.Context, out io.Writer, name string, kept, live *os.Fil
 		}
 	}
 	if regular(a) && regular(b) {
-		lines, err := contents(ctx, kept, live, a.st.Size, b.st.Size)
+		lines, err := diffContents(ctx, kept, live, a.st.Size, b.st.Size)
 		if err != nil {
 			return err
 		}
@@ -152,15 +151,15 @@ func compare(ctx context.Context, out io.Writer, name string, kept, live *os.Fil
 	return errors.Join(err, errNo)
 }
 
-// facts are what a path shows, in rows to compare.
-type facts struct {
+// metadata is the stat and the attributes of a path, as rows to compare.
+type metadata struct {
 	st   unix.Stat_t
 	rows [][2]string
 }
 
-func regular(f facts) bool { return f.st.Mode&unix.S_IFMT == unix.S_IFREG }
+func regular(f metadata) bool { return f.st.Mode&unix.S_IFMT == unix.S_IFREG }
 
-func factsOf(f *os.File) (out facts, err error) {
+func metadataOf(f *os.File) (out metadata, err error) {
 	if err := unix.Fstatat(int(f.Fd()), "", &out.st, unix.AT_EMPTY_PATH); err != nil {
 		return out, &os.PathError{Op: "stat", Path: f.Name(), Err: err}
 	}
@@ -173,7 +172,7 @@ func factsOf(f *os.File) (out facts, err error) {
 	row("owner", "%d:%d", st.Uid, st.Gid)
 	size := st.Size
 	if st.Mode&unix.S_IFMT == unix.S_IFDIR {
-		size = 0 // the file system's own affair
+		size = 0 // a folder's size depends on the file system
 	}
 	row("size", "%d", size)
 	row("modified", "%s", time.Unix(st.Mtim.Unix()).Format(time.RFC3339Nano))
@@ -237,8 +236,8 @@ func typeName(mode uint32) string {
 	return "block device"
 }
 
-// contents has diff(1) compare two files, which it is given open: it sees no name.
-func contents(ctx context.Context, kept, live *os.File, keptSize, liveSize int64) (string, error) {
+// diffContents runs diff(1) on two files. It passes descriptors, so diff resolves no name in the tree.
+func diffContents(ctx context.Context, kept, live *os.File, keptSize, liveSize int64) (string, error) {
 	if max(keptSize, liveSize) > maxText {
 		return "contents  not compared: more than 1 MiB\n", nil
 	}
@@ -267,7 +266,7 @@ func contents(ctx context.Context, kept, live *os.File, keptSize, liveSize int64
 	return "", fmt.Errorf("run diff: %w: %s", err, strings.TrimSpace(stderr.String()))
 }
 
-// reopen opens for reading what was opened for looking; it is a regular file.
+// reopen opens a regular file for reading, given its O_PATH descriptor.
 func reopen(f *os.File) (*os.File, error) {
 	return os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", f.Fd()), os.O_RDONLY|unix.O_NONBLOCK, 0)
 }

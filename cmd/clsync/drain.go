@@ -19,7 +19,7 @@ func drainCommand(a *app) *cobra.Command {
 			"takes no unit, also after a reboot; it goes on replicating and voting. With --undo it\n" +
 			"takes units again, and those that were moved come back. Either may be run again.",
 		Args: usageArgs(cobra.NoArgs),
-		RunE: a.asking(func(c *cobra.Command, client *control.Client, _ []string) error {
+		RunE: a.withClient(func(c *cobra.Command, client *control.Client, _ []string) error {
 			d, err := client.Drain(c.Context(), !undo)
 			if err != nil {
 				return err

@@ -26,7 +26,7 @@ const (
 // An exitError has its own code.
 type exitError struct {
 	code int
-	msg  string // empty: all has been said
+	msg  string // empty: print nothing more
 }
 
 func (e exitError) Error() string { return e.msg }

@@ -5,9 +5,8 @@ import (
 	"github.com/clsync/clsync/transfer/rsync/rsh"
 )
 
-// helpers are what our own processes start us as. They are not for people and do
-// not show in --help.
+// helpers are the sub-commands that only clsync's own processes run. They do not appear in --help.
 var helpers = map[string]func(args []string) int{
-	"rsh":  rsh.Main,      // rsync -e: the way to the session
+	"rsh":  rsh.Main,      // rsync -e: connects rsync to the session
 	"cage": hook.CageMain, // makes a cage, then becomes the operator's program
 }

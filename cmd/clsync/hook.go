@@ -26,13 +26,13 @@ func hookCommand() *cobra.Command {
 	return c
 }
 
-// tried is what became of one case.
-type tried struct {
+// A caseResult is the result of trying a policy on one case.
+type caseResult struct {
 	Case    string   `json:"case"`
 	Class   string   `json:"class"`
 	About   string   `json:"about"`
 	Sides   []string `json:"sides"`
-	Newest  string   `json:"newest,omitempty"` // whom the default would choose
+	Newest  string   `json:"newest,omitempty"` // the winner by the default policy
 	Why     string   `json:"newest_why"`
 	Outcome string   `json:"outcome"`
 	Winner  string   `json:"winner,omitempty"`
@@ -66,7 +66,7 @@ func hookTest() *cobra.Command {
 				return listCases(c.OutOrStdout())
 			}
 			program := args[0]
-			if strings.Contains(program, "/") { // as typed
+			if strings.Contains(program, "/") { // a path, possibly relative
 				var err error
 				if program, err = filepath.Abs(program); err != nil {
 					return err
@@ -80,26 +80,26 @@ func hookTest() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			ask, err := asker(policy, timeout, as)
+			ask, err := deciderFor(policy, timeout, as)
 			if err != nil {
 				return err
 			}
-			var all []tried
+			var all []caseResult
 			failed := false
 			for _, k := range cases {
-				r := try(c, k, ask)
+				r := tryCase(c, k, ask)
 				failed = failed || r.Error != ""
 				all = append(all, r)
 				if !asJSON {
-					if _, err := io.WriteString(c.OutOrStdout(), triedText(r)); err != nil {
+					if _, err := io.WriteString(c.OutOrStdout(), caseResultText(r)); err != nil {
 						return err
 					}
 				}
 			}
 			if asJSON {
 				if err := printJSON(c.OutOrStdout(), struct {
-					Schema string  `json:"schema"`
-					Cases  []tried `json:"cases"`
+					Schema string       `json:"schema"`
+					Cases  []caseResult `json:"cases"`
 				}{"clsync/hook-test/1", all}); err != nil {
 					return err
 				}
@@ -160,8 +160,8 @@ func findCases(names []string) ([]verdict.Case, error) {
 
 type askFunc func(*cobra.Command, verdict.Facts) (verdict.Answer, error)
 
-// asker returns what answers for a policy.
-func asker(p verdict.Policy, timeout time.Duration, as string) (askFunc, error) {
+// deciderFor returns the function that evaluates a policy or runs its program.
+func deciderFor(p verdict.Policy, timeout time.Duration, as string) (askFunc, error) {
 	if p.Rule != verdict.Program {
 		if as != "" {
 			return nil, usage("%s is no program: --user says nothing", p)
@@ -184,9 +184,9 @@ func asker(p verdict.Policy, timeout time.Duration, as string) (askFunc, error) 
 	return func(c *cobra.Command, f verdict.Facts) (verdict.Answer, error) { return j.Decide(c.Context(), f) }, nil
 }
 
-func try(c *cobra.Command, k verdict.Case, ask askFunc) tried {
+func tryCase(c *cobra.Command, k verdict.Case, ask askFunc) caseResult {
 	newest := verdict.Decide(verdict.Policy{}, k.Facts)
-	r := tried{Case: k.Name, Class: string(k.Facts.Class), About: k.About, Newest: newest.Winner, Why: newest.Reason}
+	r := caseResult{Case: k.Name, Class: string(k.Facts.Class), About: k.About, Newest: newest.Winner, Why: newest.Reason}
 	for _, s := range k.Facts.Sides {
 		r.Sides = append(r.Sides, s.Name)
 	}
@@ -200,7 +200,7 @@ func try(c *cobra.Command, k verdict.Case, ask askFunc) tried {
 	return r
 }
 
-func triedText(r tried) string {
+func caseResultText(r caseResult) string {
 	does, answer := "", strings.TrimSpace(r.Outcome+" "+r.Winner)
 	switch {
 	case r.Error != "":

@@ -22,8 +22,8 @@ import (
 	"github.com/clsync/clsync/transfer/trust"
 )
 
-// An initial is what "clsync init" is told.
-type initial struct {
+// initOptions is the input of "clsync init".
+type initOptions struct {
 	name, cluster, keyFile, stateDir, runDir string
 	seeds, trees                             []string
 	newCluster                               bool
@@ -34,7 +34,7 @@ type initial struct {
 }
 
 func initCommand(a *app) *cobra.Command {
-	var in initial
+	var in initOptions
 	c := &cobra.Command{
 		Use:   "init",
 		Short: "Write a first configuration and make this node's key",
@@ -69,8 +69,8 @@ func initCommand(a *app) *cobra.Command {
 	return c
 }
 
-// settings are those of the invitation and of the flags.
-func (in *initial) settings() (set config.Settings, trees []config.Settings, err error) {
+// settings merges the flags over the invitation's settings.
+func (in *initOptions) settings() (set config.Settings, trees []config.Settings, err error) {
 	set = config.Settings{}
 	maps.Copy(set, in.invitation.Settings)
 	for key, v := range map[string]string{
@@ -107,8 +107,8 @@ func (in *initial) settings() (set config.Settings, trees []config.Settings, err
 	return set, trees, nil
 }
 
-// text is the configuration file, checked as any other.
-func (in *initial) text(ctx context.Context, file string) (string, *config.Config, error) {
+// text generates and validates the configuration file.
+func (in *initOptions) text(ctx context.Context, file string) (string, *config.Config, error) {
 	set, trees, err := in.settings()
 	if err != nil {
 		return "", nil, err
@@ -125,17 +125,17 @@ func (in *initial) text(ctx context.Context, file string) (string, *config.Confi
 	}
 	set["name"] = c.Name // written down, so that a new host name does not change it
 	if canJail(ctx, c) {
-		set["jail"] = string(config.JailRequire) // so that it is not lost unnoticed
+		set["jail"] = string(config.JailRequire) // so that the daemon never drops the jail silently
 	}
 	return config.Template(set, trees...), c, nil
 }
 
-func (in *initial) run(ctx context.Context, out io.Writer, file string) error {
+func (in *initOptions) run(ctx context.Context, out io.Writer, file string) error {
 	text, c, err := in.text(ctx, file)
 	if err != nil {
 		return err
 	}
-	had, _ := c.Keys() // a file that cannot be read is in the way, too
+	had, _ := c.Keys() // an unreadable key file is caught below as an existing file
 	writeKey := in.keys.Len() > 0 && !bytes.Equal(had.Text(), in.keys.Text())
 	fresh := []string{file}
 	if writeKey {
@@ -194,11 +194,11 @@ Files that are already there are merged when the nodes meet:
 A file that the cluster has lately deleted or replaced is kept as a conflict too.
 Once the nodes have met, clsync status has the numbers.`
 
-// classicAlias is where the package leaves the name clsync to the service of 0.4.5, if that was in use.
+// classicAlias is the link by which the package keeps the service name clsync for a 0.4.5 service that was in use.
 const classicAlias = "/etc/systemd/system/clsync.service"
 
 // next says what was made and what to do now.
-func (in *initial) next(file string, c *config.Config, id string) string {
+func (in *initOptions) next(file string, c *config.Config, id string) string {
 	var b strings.Builder
 	say := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	say("Wrote %s", file)
@@ -218,7 +218,7 @@ func (in *initial) next(file string, c *config.Config, id string) string {
 	return b.String()
 }
 
-func (in *initial) steps(file string, c *config.Config, id string) (steps []string) {
+func (in *initOptions) steps(file string, c *config.Config, id string) (steps []string) {
 	todo := func(format string, args ...any) { steps = append(steps, fmt.Sprintf(format, args...)) }
 	absent := func(path string) bool {
 		_, err := os.Stat(path)

@@ -57,7 +57,7 @@ func inviteCommand(a *app) *cobra.Command {
 func ownSeed(c *config.Config, sshConnection, hostname string) string {
 	host, port, _ := net.SplitHostPort(c.Gossip.Listen) // checked when it was loaded
 	if addr, _ := netip.ParseAddr(host); host != "" && !addr.IsUnspecified() {
-		return c.Gossip.Listen // it is heard nowhere else
+		return c.Gossip.Listen // gossip listens on this address only
 	}
 	if ssh := strings.Fields(sshConnection); len(ssh) == 4 { // client, port, server, port
 		// A zone names an interface of this machine, which the other does not have.
@@ -72,7 +72,7 @@ func ownSeed(c *config.Config, sshConnection, hostname string) string {
 }
 
 // readInvitation reads what --from names.
-func (in *initial) readInvitation(r io.Reader) (err error) {
+func (in *initOptions) readInvitation(r io.Reader) (err error) {
 	if in.newCluster {
 		return usage("--from joins a cluster and --new-cluster begins one: give one of them")
 	}
@@ -97,7 +97,7 @@ func (in *initial) readInvitation(r io.Reader) (err error) {
 }
 
 // offer names the trees of the invitation.
-func (in *initial) offer() string {
+func (in *initOptions) offer() string {
 	text := ""
 	for _, name := range slices.Sorted(maps.Keys(in.invitation.Trees)) {
 		text += " --tree " + signature.ShellQuote(fmt.Sprint(name, "=", in.invitation.Trees[name]["tree.path"]))

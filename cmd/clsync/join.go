@@ -20,7 +20,7 @@ func joinCommand(a *app) *cobra.Command {
 			"without them: what was deleted there meanwhile may come back, and what was changed\n" +
 			"on both sides is a conflict. For nodes that are gone for good: clsync nodes remove.",
 		Args: usageArgs(cobra.ExactArgs(1)),
-		RunE: a.asking(func(c *cobra.Command, client *control.Client, args []string) error {
+		RunE: a.withClient(func(c *cobra.Command, client *control.Client, args []string) error {
 			if !alone {
 				return usage("a tree joins by itself; to let it go on without the others: clsync join --alone %s", signature.ShellWord(args[0]))
 			}
@@ -43,7 +43,7 @@ func acceptCommand(a *app) *cobra.Command {
 			"is deleted by mistake. This says that what stands there now is right: it goes to all\n" +
 			"nodes, and what is missing there is deleted on all of them.",
 		Args: usageArgs(cobra.ExactArgs(1)),
-		RunE: a.asking(func(c *cobra.Command, client *control.Client, args []string) error {
+		RunE: a.withClient(func(c *cobra.Command, client *control.Client, args []string) error {
 			if err := client.AcceptFolder(c.Context(), args[0]); err != nil {
 				return err
 			}
@@ -54,7 +54,7 @@ func acceptCommand(a *app) *cobra.Command {
 }
 
 func resyncCommand(a *app) *cobra.Command {
-	return answering(a, &cobra.Command{
+	return queryCommand(a, &cobra.Command{
 		Use:   "resync [TREE]",
 		Short: "Compare a tree with all connected nodes, and with its disk, now",
 		Long: "Compare a tree, or all of them, with every connected node now instead of within\n" +

@@ -62,7 +62,8 @@ func (a *app) observerKeys() (trust.Keys, error) {
 	return keys.ForObserver(cfg.Cluster), err
 }
 
-// keepPrivate closes a file to others that a shell has made for our output with the usual umask.
+// keepPrivate sets mode 600 on out if it is a regular file. A shell redirection usually creates it
+// readable by all.
 func keepPrivate(out io.Writer) error {
 	f, ok := out.(*os.File)
 	if !ok {

@@ -25,7 +25,7 @@ func unitsClaim(a *app) *cobra.Command {
 			"now, and something else if it is not, or if that is not known: start what is in it only\n" +
 			"after a 0. docs/leases.md says under which assumptions nobody else holds it then.",
 		Args: usageArgs(cobra.ExactArgs(1)),
-		RunE: a.ofUnit(&tree, func(c *cobra.Command, client *control.Client, args []string) error {
+		RunE: a.withUnit(&tree, func(c *cobra.Command, client *control.Client, args []string) error {
 			var got control.Claimed
 			var err error
 			for end := time.Now().Add(wait); ; {
@@ -98,7 +98,7 @@ func unitsYield(a *app) *cobra.Command {
 			"no longer than 30 s. Refused while the hook running says that it runs here, or does not\n" +
 			"know.",
 		Args: usageArgs(cobra.ExactArgs(1)),
-		RunE: a.ofUnit(&tree, func(c *cobra.Command, client *control.Client, args []string) error {
+		RunE: a.withUnit(&tree, func(c *cobra.Command, client *control.Client, args []string) error {
 			got, err := client.YieldUnit(c.Context(), tree, args[0], ask)
 			if err != nil {
 				return err
@@ -129,7 +129,7 @@ func yieldedText(y control.Yielded) string {
 	return fmt.Sprintf("%s is let go; all of it is on %s.\n", y.Unit, y.Landed)
 }
 
-// leaseText is who holds a unit, in a table.
+// leaseText formats a unit's holder for a table cell.
 func leaseText(l *control.Lease) string {
 	switch {
 	case l == nil || l.Holder == "":
@@ -142,7 +142,7 @@ func leaseText(l *control.Lease) string {
 	return l.Holder
 }
 
-// leaseLine is all that is known of a lease.
+// leaseLine describes a lease in full.
 func leaseLine(l *control.Lease) string {
 	if l == nil {
 		return ""

@@ -19,7 +19,7 @@ import (
 // newLog makes the daemon's log. For the journal, which has its own clock, lines
 // carry no time, and begin with their priority as sd-daemon(3) has it.
 func newLog(w io.Writer, format string, level slog.Leveler, journal bool) *slog.Logger {
-	h := &logHandler{sink: &sink{w: w, journal: journal}}
+	h := &logHandler{out: &logOutput{w: w, journal: journal}}
 	o := &slog.HandlerOptions{Level: level, ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
 		if journal && len(groups) == 0 && a.Key == slog.TimeKey {
 			return slog.Attr{}
@@ -30,9 +30,9 @@ func newLog(w io.Writer, format string, level slog.Leveler, journal bool) *slog.
 		return a
 	}}
 	if format == "json" {
-		h.inner = slog.NewJSONHandler(&h.sink.buf, o)
+		h.inner = slog.NewJSONHandler(&h.out.buf, o)
 	} else {
-		h.inner = slog.NewTextHandler(&h.sink.buf, o)
+		h.inner = slog.NewTextHandler(&h.out.buf, o)
 	}
 	return slog.New(h)
 }
@@ -55,8 +55,8 @@ func escapeAttr(a slog.Attr) slog.Attr {
 	return a
 }
 
-// A sink is where all handlers of one log meet: one line at a time.
-type sink struct {
+// A logOutput is shared by all handlers of one log, and serialises their lines.
+type logOutput struct {
 	mu      sync.Mutex
 	buf     bytes.Buffer
 	w       io.Writer
@@ -65,31 +65,31 @@ type sink struct {
 
 type logHandler struct {
 	inner slog.Handler
-	sink  *sink
+	out   *logOutput
 }
 
 func (h *logHandler) Enabled(ctx context.Context, l slog.Level) bool { return h.inner.Enabled(ctx, l) }
 
 func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
-	h.sink.mu.Lock()
-	defer h.sink.mu.Unlock()
-	h.sink.buf.Reset()
-	if h.sink.journal {
-		fmt.Fprintf(&h.sink.buf, "<%d>", priority(r.Level))
+	h.out.mu.Lock()
+	defer h.out.mu.Unlock()
+	h.out.buf.Reset()
+	if h.out.journal {
+		fmt.Fprintf(&h.out.buf, "<%d>", priority(r.Level))
 	}
 	if err := h.inner.Handle(ctx, r); err != nil {
 		return err
 	}
-	_, err := h.sink.w.Write(h.sink.buf.Bytes())
+	_, err := h.out.w.Write(h.out.buf.Bytes())
 	return err
 }
 
 func (h *logHandler) WithAttrs(as []slog.Attr) slog.Handler {
-	return &logHandler{h.inner.WithAttrs(as), h.sink}
+	return &logHandler{h.inner.WithAttrs(as), h.out}
 }
 
 func (h *logHandler) WithGroup(name string) slog.Handler {
-	return &logHandler{h.inner.WithGroup(name), h.sink}
+	return &logHandler{h.inner.WithGroup(name), h.out}
 }
 
 // priority is the level as syslog counts.

@@ -1,5 +1,4 @@
-// The runtime would otherwise wake up every second to see whether a limit of
-// processors has changed. What it is at the start counts.
+// Read the CPU limit only at the start. Otherwise the runtime wakes up every second to check it.
 //go:debug updatemaxprocs=0
 
 // Command clsync keeps folders the same on several servers.
@@ -27,7 +26,7 @@ import (
 )
 
 func main() {
-	// rsync starts one of these by the thousand: before anything else.
+	// rsync starts helpers by the thousand, so dispatch them before any other work.
 	if len(os.Args) > 1 {
 		if helper, ok := helpers[os.Args[1]]; ok {
 			os.Exit(helper(os.Args[2:]))
@@ -36,9 +35,9 @@ func main() {
 	os.Exit(run(os.Args[1:], startNode))
 }
 
-// isClassic tells whether args are for the classic program: options and no
-// sub-command. Only a first argument that is one in full selects a sub-command. Without
-// any they are if the classic program's configuration says what to do.
+// isClassic tells whether args are for the classic program: options and no sub-command. A sub-command
+// must be the first argument, written in full. Without arguments, the classic program runs if it has a
+// default configuration.
 func isClassic(root *cobra.Command, args []string) bool {
 	if len(args) == 0 {
 		return classic.Configured()
@@ -55,7 +54,7 @@ func isClassic(root *cobra.Command, args []string) bool {
 	return slices.ContainsFunc(args, func(a string) bool { return len(a) > 1 && a[0] == '-' })
 }
 
-// run is the program without its process: what tests call.
+// run runs the program and returns its exit code. Tests call it directly.
 func run(args []string, start starter) (code int) {
 	defer func() {
 		if bug := recover(); bug != nil {
@@ -67,7 +66,7 @@ func run(args []string, start starter) (code int) {
 	if len(args) == 1 && (args[0] == "--help" || args[0] == "-h") {
 		fmt.Print(subCommands(root)) // the options of the classic program follow
 	}
-	if len(args) > 0 && strings.HasPrefix(args[0], "-") { // no sub-command begins so
+	if len(args) > 0 && strings.HasPrefix(args[0], "-") { // no sub-command begins with a dash
 		return runClassic(args)
 	}
 	if isClassic(root, args) {
@@ -76,12 +75,12 @@ func run(args []string, start starter) (code int) {
 	root.SetArgs(args)
 	err := root.ExecuteContext(context.Background())
 	if err != nil {
-		complain(err)
+		printError(err)
 	}
 	return codeOf(err)
 }
 
-// subCommands lists them for people.
+// subCommands returns the list of sub-commands for --help.
 func subCommands(root *cobra.Command) string {
 	var b strings.Builder
 	b.WriteString("Sub-commands; clsync COMMAND --help tells more:\n")
@@ -102,8 +101,8 @@ func runClassic(args []string) int {
 	})
 }
 
-// complain prints an error, one line for each it is made of.
-func complain(err error) {
+// printError prints each line of err to standard error.
+func printError(err error) {
 	for line := range strings.SplitSeq(err.Error(), "\n") {
 		if line != "" {
 			fmt.Fprintf(os.Stderr, "clsync: %s\n", terminal(line))
@@ -150,8 +149,8 @@ func (a *app) file() string {
 	return config.DefaultPath
 }
 
-// client asks the daemon of the configuration. Asking must work for people who
-// may not read it, and when it is broken: then the usual place is tried.
+// client returns a client for the configured control socket. If the default configuration is broken or
+// the user may not read it, the default socket is used.
 func (a *app) client() (*control.Client, error) {
 	socket := a.socket
 	if socket == "" {
@@ -168,7 +167,7 @@ func (a *app) client() (*control.Client, error) {
 	return control.NewClient(socket), nil
 }
 
-// needSub is what a command does that only has sub-commands.
+// needSub is the RunE of a command that only groups sub-commands.
 func needSub(c *cobra.Command, _ []string) error {
 	c.SetOut(c.ErrOrStderr())
 	if err := c.Help(); err != nil {
@@ -177,7 +176,7 @@ func needSub(c *cobra.Command, _ []string) error {
 	return usage("say what to do")
 }
 
-// usageArgs makes an error about arguments one of usage.
+// usageArgs turns the errors of check into usage errors.
 func usageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		err := check(c, args)

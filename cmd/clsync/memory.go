@@ -14,7 +14,7 @@ import (
 // returns the limit set, or 0.
 func limitMemory(proc, cgroups string) int64 {
 	if os.Getenv("GOMEMLIMIT") != "" {
-		return 0 // somebody knows better
+		return 0 // the operator has set a limit
 	}
 	text, err := os.ReadFile(proc)
 	if err != nil {
@@ -26,9 +26,9 @@ func limitMemory(proc, cgroups string) int64 {
 		kind, group, _ := strings.Cut(rest, ":")
 		switch kind {
 		case "":
-			least = min(least, lowest(cgroups, group, "memory.max"))
+			least = min(least, lowestLimit(cgroups, group, "memory.max"))
 		case "memory":
-			least = min(least, lowest(filepath.Join(cgroups, "memory"), group, "memory.limit_in_bytes"))
+			least = min(least, lowestLimit(filepath.Join(cgroups, "memory"), group, "memory.limit_in_bytes"))
 		}
 	}
 	if least >= 1<<50 { // version 1 writes "none" as a huge number
@@ -39,8 +39,8 @@ func limitMemory(proc, cgroups string) int64 {
 	return least
 }
 
-// lowest reads the limits of a group and of all above it.
-func lowest(top, group, file string) int64 {
+// lowestLimit returns the lowest limit of a cgroup and its ancestors.
+func lowestLimit(top, group, file string) int64 {
 	least := int64(math.MaxInt64)
 	for dir := filepath.Clean("/" + group); ; dir = filepath.Dir(dir) {
 		text, err := os.ReadFile(filepath.Join(top, dir, file))

@@ -28,7 +28,7 @@ func missingCommand(a *app) *cobra.Command {
 	}
 	c.Flags().BoolVar(&accept, "accept", false, "the contents are gone for good: what is named instead takes their place on all nodes")
 	c.Flags().BoolVar(&deletions, "delete", false, "with --accept: also where nothing takes their place, which deletes the path on all nodes")
-	return answering(a, c, answer[[]control.Missing]{
+	return queryCommand(a, c, answer[[]control.Missing]{
 		ask: func(c *cobra.Command, client *control.Client, args []string) ([]control.Missing, error) {
 			how := control.AcceptNothing
 			switch {
@@ -41,7 +41,7 @@ func missingCommand(a *app) *cobra.Command {
 			case accept:
 				how = control.AcceptOlder
 			}
-			trees, path, err := whatToVerify(c, client, args)
+			trees, path, err := treesAndPath(c, client, args)
 			all := []control.Missing{}
 			for _, tree := range trees {
 				m, err := client.Missing(c.Context(), tree, path, how)
@@ -63,7 +63,7 @@ func missingCommand(a *app) *cobra.Command {
 	})
 }
 
-// missingJSON has the facts of the one tree that was asked about at the top as well.
+// missingJSON builds the --json output. If there is one tree, its fields also appear at the top level.
 func missingJSON(all []control.Missing) any {
 	out := struct {
 		Schema string `json:"schema"`
@@ -96,12 +96,12 @@ func missingText(m control.Missing) string {
 	}
 	fmt.Fprintf(&b, "Tree %s waits for %d contents that no connected node has:\n", m.Tree, m.Waiting)
 	for i, p := range m.Paths {
-		if i == most {
+		if i == maxPrinted {
 			break
 		}
 		fmt.Fprintf(&b, "  %s: %s\n", p.Path, p.Reason)
 	}
-	if rest := m.Waiting - int64(min(most, len(m.Paths))); rest > 0 {
+	if rest := m.Waiting - int64(min(maxPrinted, len(m.Paths))); rest > 0 {
 		fmt.Fprintf(&b, "  and %d more\n", rest)
 	}
 	if len(m.Away) > 0 {

@@ -19,17 +19,16 @@ import (
 	"github.com/clsync/clsync/transfer/trust"
 )
 
-// drain is how long a stopping node may take to finish what is under way.
-const drain = 5 * time.Second
+// shutdownTimeout is how long a stopping node may take to finish what is under way.
+const shutdownTimeout = 5 * time.Second
 
-// An engine is the running node. Run works until ctx is done and returns when all
-// has come to rest.
+// An engine is the running node. Run works until ctx is done, and returns when all work has stopped.
 type engine interface {
 	control.Engine
 	Run(ctx context.Context) error
 }
 
-// A starter makes an engine. What it returns can be asked before it runs.
+// A starter makes an engine. The engine must answer requests even before Run.
 type starter func(c *config.Config, log *slog.Logger) (engine, error)
 
 func nodeCommand(a *app) *cobra.Command {
@@ -60,7 +59,7 @@ func nodeCommand(a *app) *cobra.Command {
 
 // A daemon is the process around an engine: signals, systemd, the log.
 type daemon struct {
-	config *config.Config // what runs: replaced by reload, in run's goroutine only
+	config *config.Config // in force; only run's goroutine replaces it, on a reload
 	level  *slog.LevelVar
 	log    *slog.Logger
 	engine engine
@@ -81,7 +80,7 @@ func (d *daemon) run(start starter) error {
 		d.log.Debug("memory limited", "bytes", limit)
 	}
 
-	// Else the first thing that is said is that a port is in use.
+	// Check for a running daemon first, or the error would only say that a port is in use.
 	err := control.Free(d.config.Socket())
 	if errors.Is(err, control.ErrRuns) {
 		return err
@@ -125,23 +124,23 @@ func (d *daemon) run(start starter) error {
 	}
 }
 
-// awaitKey lets a service wait for a cluster key that was not copied to this machine yet.
-// Started by hand the daemon says so and ends.
+// awaitKey waits under systemd until the cluster key has been copied to this machine. A daemon started
+// by hand does not wait, and fails to start.
 func (d *daemon) awaitKey(signals <-chan os.Signal) error {
-	look := time.NewTicker(time.Second)
-	defer look.Stop()
-	for told := false; ; {
+	poll := time.NewTicker(time.Second)
+	defer poll.Stop()
+	for logged := false; ; {
 		_, err := trust.ReadClusterKeys(d.config.KeyFile)
 		if !errors.Is(err, fs.ErrNotExist) || os.Getenv("NOTIFY_SOCKET") == "" {
-			return nil // the engine tells what else is wrong
+			return nil // the engine reports any other error
 		}
-		if !told {
+		if !logged {
 			d.log.Error("waits for the cluster key", "err", err)
-			told = true
+			logged = true
 		}
 		d.notify("READY=1\nWATCHDOG=1\nSTATUS=" + err.Error())
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case s := <-signals:
 			if s != syscall.SIGHUP {
 				return exitError{exitConfig, err.Error()}
@@ -160,10 +159,9 @@ func (d *daemon) warnIdle() {
 	}
 }
 
-// wait waits for the end, and not for ever. To end in the middle is safe: it is
-// what kill -9 does.
+// wait waits for the engine to stop, for at most shutdownTimeout. Exiting earlier is as safe as kill -9.
 func (d *daemon) wait(ended <-chan error, signals <-chan os.Signal) error {
-	late := time.NewTimer(drain)
+	late := time.NewTimer(shutdownTimeout)
 	defer late.Stop()
 	for {
 		select {
@@ -174,7 +172,7 @@ func (d *daemon) wait(ended <-chan error, signals <-chan os.Signal) error {
 			d.log.Info("stopped")
 			return nil
 		case <-late.C:
-			return fmt.Errorf("stop: not at rest after %s; left as it was", drain)
+			return fmt.Errorf("stop: not at rest after %s; left as it was", shutdownTimeout)
 		case s := <-signals:
 			if n, ok := s.(syscall.Signal); ok && n != syscall.SIGHUP {
 				return exitError{128 + int(n), "stopped at once"}
@@ -183,7 +181,7 @@ func (d *daemon) wait(ended <-chan error, signals <-chan os.Signal) error {
 	}
 }
 
-// reload takes over what can be; a file with an error changes nothing.
+// reload applies the options that can change at run time. A file with an error changes nothing.
 func (d *daemon) reload(ctx context.Context) {
 	d.notifyReloading()
 	defer d.notify("READY=1\nSTATUS=running")

@@ -18,7 +18,7 @@ func nodesCommand(a *app) *cobra.Command {
 		Args:  usageArgs(cobra.NoArgs),
 		RunE:  needSub,
 	}
-	list := answering(a, &cobra.Command{
+	list := queryCommand(a, &cobra.Command{
 		Use:   "list",
 		Short: "List the nodes of the cluster",
 		Args:  usageArgs(cobra.NoArgs),
@@ -47,7 +47,7 @@ func nodesCommand(a *app) *cobra.Command {
 			"its state_dir (/var/lib/clsync) away, and start it. What was deleted on the others\n" +
 			"meanwhile and still stands there comes back with it, unless you delete it there first.",
 		Args: usageArgs(cobra.ExactArgs(1)),
-		RunE: a.asking(func(c *cobra.Command, client *control.Client, args []string) error {
+		RunE: a.withClient(func(c *cobra.Command, client *control.Client, args []string) error {
 			all, err := client.Nodes(c.Context())
 			if err != nil {
 				return err
@@ -69,7 +69,7 @@ func nodesCommand(a *app) *cobra.Command {
 	return c
 }
 
-// nodeOf returns the node of that name, or whose key begins so; none: the zero one.
+// nodeOf finds a node by its name or a prefix of its key. It returns the zero Node if none matches.
 func nodeOf(all []control.Node, name string) (found control.Node) {
 	for _, n := range all {
 		if n.Name == name {
@@ -84,21 +84,21 @@ func nodeOf(all []control.Node, name string) (found control.Node) {
 
 func shortKey(id string) string { return id[:min(len(id), control.ShortKey)] }
 
-// removedText says that a node is out here, and what to do on the others. The key names it
-// there: a new node of that name may have been let in already.
-func removedText(all []control.Node, gone control.Node, name string) string {
-	if gone.ID == "" {
+// removedText confirms a removal and gives the command for the other nodes. That command uses the key,
+// because they may have admitted a new node of the same name.
+func removedText(all []control.Node, removed control.Node, name string) string {
+	if removed.ID == "" {
 		return terminal(name) + " was removed from this node before"
 	}
-	text := "removed " + terminal(gone.Name)
+	text := "removed " + terminal(removed.Name)
 	var others []string
 	for _, n := range all {
-		if !n.Self && n.ID != gone.ID {
+		if !n.Self && n.ID != removed.ID {
 			others = append(others, terminal(n.Name))
 		}
 	}
 	if len(others) > 0 {
-		text += fmt.Sprintf(" from this node. On each of the others that knows it (%s): clsync nodes remove %s", strings.Join(others, ", "), shortKey(gone.ID))
+		text += fmt.Sprintf(" from this node. On each of the others that knows it (%s): clsync nodes remove %s", strings.Join(others, ", "), shortKey(removed.ID))
 	}
 	return text
 }
@@ -108,7 +108,7 @@ func nodesText(now time.Time, all []control.Node) string {
 	for _, n := range all {
 		keys = append(keys, n.ID)
 	}
-	keys = brief(keys)
+	keys = shortIDs(keys)
 	for i, n := range all {
 		state := "not connected"
 		switch {

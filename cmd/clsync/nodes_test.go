@@ -12,8 +12,8 @@ import (
 func TestRemovedText(t *testing.T) {
 	all := []control.Node{{ID: "01", Name: "a", Self: true}, {ID: "aabbccddeeff", Name: "b"}, {ID: "03", Name: "c"}}
 	for _, name := range []string{"b", "aabbccdd"} {
-		gone := nodeOf(all, name)
-		if got := removedText(all, gone, name); !strings.Contains(got, "removed b from this node") || !strings.Contains(got, "(c): clsync nodes remove aabbccdd") {
+		removed := nodeOf(all, name)
+		if got := removedText(all, removed, name); !strings.Contains(got, "removed b from this node") || !strings.Contains(got, "(c): clsync nodes remove aabbccdd") {
 			t.Error(got)
 		}
 	}

@@ -10,31 +10,31 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// notify tells systemd; without it, nobody.
+// notify sends a state to systemd, if the daemon runs under it.
 func (d *daemon) notify(state string) {
 	if _, err := sd.SdNotify(false, state); err != nil {
 		d.log.Warn("systemd not told", "state", state, "err", err)
 	}
 }
 
-// notifyReloading says what newer versions of systemd want to hear with it, too.
+// notifyReloading announces a reload, with the timestamp that newer versions of systemd require.
 func (d *daemon) notifyReloading() {
 	d.notify("RELOADING=1\n" + sd.SdNotifyMonotonicUsec() + "STATUS=reading the configuration")
 }
 
-// tell is how often systemd is told a line about the state.
-const tell = 30 * time.Second
+// statusEvery is how often systemd gets a new status line.
+const statusEvery = 30 * time.Second
 
-// watchdog pets systemd's dog as long as the engine answers, and keeps the line
-// that "systemctl status" shows.
+// watchdog pings systemd's watchdog as long as the engine answers, and updates the line that
+// "systemctl status" shows.
 func (d *daemon) watchdog(ctx context.Context) error {
 	limit, err := sd.SdWatchdogEnabled(false)
 	if err != nil {
 		return fmt.Errorf("read systemd's watchdog interval: %w", err)
 	}
-	every := tell
+	every := statusEvery
 	if limit > 0 {
-		every = min(tell, limit/3)
+		every = min(statusEvery, limit/3)
 	}
 	tick := time.NewTimer(clock.OnBeat(every))
 	defer tick.Stop()
@@ -44,13 +44,13 @@ func (d *daemon) watchdog(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 			tick.Reset(clock.OnBeat(every))
-			d.pet(ctx, every, limit > 0)
+			d.heartbeat(ctx, every, limit > 0)
 		}
 	}
 }
 
-// pet asks the engine, for no longer than until the next time.
-func (d *daemon) pet(ctx context.Context, every time.Duration, dog bool) {
+// heartbeat sends one ping and status line if the engine answers before the next one is due.
+func (d *daemon) heartbeat(ctx context.Context, every time.Duration, dog bool) {
 	ask, cancel := context.WithTimeout(ctx, every)
 	defer cancel()
 	if err := d.engine.Health(ask); err != nil {

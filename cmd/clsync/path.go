@@ -9,9 +9,9 @@ import (
 	"github.com/clsync/clsync/node/control"
 )
 
-// inTree returns the path in a tree that a person means: a full one beneath the tree's
-// folder, as Tab completes it, counts from there, and a slash at the end is no part of a
-// name. An empty tree is whichever has it. "." is the tree itself.
+// inTree turns a path typed by a user into one relative to the tree's root; "." is the root. It
+// accepts absolute paths and trailing slashes, as shell completion gives them. If tree is empty, any
+// tree may match.
 func inTree(ctx context.Context, client *control.Client, tree, arg string) (string, error) {
 	if arg == "" {
 		return "", nil
@@ -38,9 +38,9 @@ func inTree(ctx context.Context, client *control.Client, tree, arg string) (stri
 	return arg, nil // the daemon says what is wrong with it
 }
 
-// beneath returns the path of full in the folder root, however both are spelt.
+// beneath returns full relative to root, even if either is reached through symlinks.
 func beneath(root, full string) (string, bool) {
-	real := func(p string) string { // what stands at the path itself may be a link of the tree
+	real := func(p string) string { // do not resolve the last component: it may be a symlink in the tree
 		if dir, err := filepath.EvalSymlinks(filepath.Dir(p)); err == nil {
 			return filepath.Join(dir, filepath.Base(p))
 		}

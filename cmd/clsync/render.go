@@ -9,8 +9,8 @@ import (
 	"github.com/clsync/clsync/node/control"
 )
 
-// statusText is the status for somebody who was woken by it: what is wrong and
-// what to do stands first, everything else is below.
+// statusText formats the status with the problems and their remedies first. The problems' sentences
+// come from the daemon: see node/control/problems*.go.
 func statusText(s control.Status) string {
 	width := columns()
 	var b strings.Builder
@@ -24,11 +24,11 @@ func statusText(s control.Status) string {
 	}
 	for _, p := range s.Problems {
 		for i, line := range wrap(terminal(p)+".", width-4) {
-			mark := "    "
+			bullet := "    "
 			if i == 0 {
-				mark = "\n  * "
+				bullet = "\n  * "
 			}
-			fmt.Fprintf(&b, "%s%s\n", mark, line)
+			fmt.Fprintf(&b, "%s%s\n", bullet, line)
 		}
 	}
 	for _, n := range s.Notices {
@@ -58,7 +58,7 @@ func statusText(s control.Status) string {
 	}
 	if q := s.Quorum; q != nil {
 		fmt.Fprintf(&b, "Voters: %d of %d here (%s), %d are a majority%s\n", len(q.Present), len(q.Voters), strings.Join(q.Present, ", "), q.Need, observerText(q))
-		// Of a node that has just started it is no problem, and yet to be waited for.
+		// Right after a start this is not yet among the problems, but the operator has to wait for it.
 		if q.Problem != "" && !strings.Contains(strings.Join(s.Problems, "\n"), q.Problem) {
 			fmt.Fprintf(&b, "This node %s\n", q.Problem)
 		}
@@ -67,7 +67,7 @@ func statusText(s control.Status) string {
 	treeTable(&b, s)
 	lagTable(&b, s)
 	behindTable(&b, s)
-	notes(&b, s)
+	pathNotes(&b, s)
 	return b.String()
 }
 
@@ -142,11 +142,11 @@ func lagTable(b *strings.Builder, s control.Status) {
 	table(b, "TREE\tPEER\tLACKS", rows)
 }
 
-// most is how many paths are named; the rest is in --json.
-const most = 10
+// maxPrinted is how many paths of a list are printed; the rest is in --json.
+const maxPrinted = 10
 
-// notes are the paths that something is the matter with.
-func notes(b *strings.Builder, s control.Status) {
+// pathNotes prints the paths that need attention, by tree and reason.
+func pathNotes(b *strings.Builder, s control.Status) {
 	for _, t := range s.Trees {
 		for _, list := range []struct {
 			what  string
@@ -157,8 +157,8 @@ func notes(b *strings.Builder, s control.Status) {
 			}
 			fmt.Fprintf(b, "\nTree %s, %s:\n", t.Name, list.what)
 			for i, p := range list.paths {
-				if i == most {
-					fmt.Fprintf(b, "  and %d more; see: clsync status --json\n", len(list.paths)-most)
+				if i == maxPrinted {
+					fmt.Fprintf(b, "  and %d more; see: clsync status --json\n", len(list.paths)-maxPrinted)
 					break
 				}
 				if p.Since.IsZero() {

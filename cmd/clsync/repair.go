@@ -19,7 +19,7 @@ func repairCommand(a *app) *cobra.Command {
 			"node whose copy has the recorded hash. What stands there now is kept: see clsync\n" +
 			"conflicts list.",
 		Args: usageArgs(cobra.ExactArgs(2)),
-		RunE: a.asking(func(c *cobra.Command, client *control.Client, args []string) error {
+		RunE: a.withClient(func(c *cobra.Command, client *control.Client, args []string) error {
 			path, err := inTree(c.Context(), client, args[0], args[1])
 			if err != nil {
 				return err

@@ -36,7 +36,7 @@ func statusCommand(a *app) *cobra.Command {
 			}
 			s, err := client.Status(c.Context())
 			if err != nil {
-				return unreachable(err)
+				return withAdvice(err)
 			}
 			if err := printStatus(c.OutOrStdout(), s, asJSON, "  "); err != nil {
 				return err
@@ -52,8 +52,8 @@ func statusCommand(a *app) *cobra.Command {
 	return c
 }
 
-// unreachable says what to do about a daemon that does not answer.
-func unreachable(err error) error {
+// withAdvice adds what to do to an error of a daemon that does not answer or denies access.
+func withAdvice(err error) error {
 	switch {
 	case errors.Is(err, control.ErrUnreachable):
 		return fmt.Errorf("%w\nlook at: systemctl status clsync; journalctl -u clsync -n 50", err)
@@ -90,7 +90,7 @@ func watchStatus(ctx context.Context, client *control.Client, w io.Writer, asJSO
 			}
 		}
 		if err != nil {
-			complain(err)
+			printError(err)
 		} else if err := printStatus(w, s, asJSON, ""); err != nil {
 			return err
 		}

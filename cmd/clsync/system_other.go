@@ -24,10 +24,10 @@ func canRunNode() error {
 
 func startNode(*config.Config, *slog.Logger) (engine, error) { return nil, canRunNode() }
 
-// helpers are what the node would start us as.
+// helpers is empty: only a node starts helpers.
 var helpers map[string]func(args []string) int
 
-// What asks a node, or prepares one, is of no use here.
+// Commands that prepare or query a node only fail on this system.
 func checkCommand(*app) *cobra.Command { return forNodes("check-config", "Check a configuration file") }
 
 func canJail(context.Context, *config.Config) bool { return false }

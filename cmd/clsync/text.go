@@ -13,11 +13,10 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// terminal makes a line safe to print: what is not printable is escaped, and
-// quotes and backslashes stay, for the text has been through an escape before.
+// terminal escapes unprintable characters. Quotes and backslashes stay, because the text may be escaped already.
 func terminal(s string) string { return control.Printable(s) }
 
-// shellWord writes a name that the daemon has escaped for a command that people are told to type.
+// shellWord quotes a name, as escaped by the daemon, for a command that people may paste into a shell.
 func shellWord(escaped string) string {
 	if name, err := control.Unescape(escaped); err == nil {
 		return signature.ShellWord(name)
@@ -25,13 +24,13 @@ func shellWord(escaped string) string {
 	return signature.ShellWord(escaped)
 }
 
-// onTerminal tells whether people read f.
+// onTerminal tells whether f is a terminal.
 func onTerminal(f *os.File) bool {
 	_, err := unix.IoctlGetTermios(int(f.Fd()), getTerminal)
 	return err == nil
 }
 
-// columns is how wide lines of text may be: as wide as the terminal, or as most are.
+// columns returns the width for wrapped text: the terminal's within bounds, or 80.
 func columns() int {
 	if size, err := unix.IoctlGetWinsize(int(os.Stdout.Fd()), unix.TIOCGWINSZ); err == nil && size.Col > 0 {
 		return max(40, min(int(size.Col), 120))
@@ -39,9 +38,8 @@ func columns() int {
 	return 80
 }
 
-// brief cuts IDs as short as they stay unique, for people: a table of whole ones is wider
-// than their terminal. Programs get them whole.
-func brief(ids []string) []string {
+// shortIDs shortens IDs to unique prefixes on a terminal, so that tables fit. Programs get them whole.
+func shortIDs(ids []string) []string {
 	if !onTerminal(os.Stdout) {
 		return ids
 	}
@@ -90,8 +88,8 @@ func ago(d time.Duration) string {
 	return fmt.Sprintf("%d days", int(d.Hours()/24))
 }
 
-// pieces are the words of a sentence, but for commands that follow a colon: these are copied
-// and stay whole, as long as they fit into a line.
+// pieces splits a sentence into words. A command after a colon stays one piece if it fits a line, so
+// that it can be copied.
 func pieces(s string, width int) (all []string) {
 	words := strings.Fields(s)
 	for i := 0; i < len(words); i++ {

@@ -35,7 +35,7 @@ func unitsCommand(a *app) *cobra.Command {
 }
 
 func unitsList(a *app) *cobra.Command {
-	return answering(a, &cobra.Command{
+	return queryCommand(a, &cobra.Command{
 		Use:   "list [TREE]",
 		Short: "List the units, and where they run",
 		Args:  usageArgs(cobra.MaximumNArgs(1)),
@@ -89,10 +89,9 @@ func runText(r control.UnitRun) string {
 	return what + " done"
 }
 
-// ofUnit makes what a command does whose first argument names a unit: by its name, or by
-// the path of its folder.
-func (a *app) ofUnit(tree *string, do func(*cobra.Command, *control.Client, []string) error) func(*cobra.Command, []string) error {
-	return a.asking(func(c *cobra.Command, client *control.Client, args []string) (err error) {
+// withUnit returns a RunE for a command whose first argument is a unit's name or the path of its folder.
+func (a *app) withUnit(tree *string, do func(*cobra.Command, *control.Client, []string) error) func(*cobra.Command, []string) error {
+	return a.withClient(func(c *cobra.Command, client *control.Client, args []string) (err error) {
 		args = slices.Clone(args)
 		if args[0], err = inTree(c.Context(), client, *tree, args[0]); err != nil {
 			return err
@@ -204,13 +203,13 @@ func unitsCheckpoint(a *app) *cobra.Command {
 		})
 }
 
-// unitsRun makes a command that begins a run, follows it, and ends as it does.
+// unitsRun makes a command that starts an operation on a unit, prints its progress, and fails if it fails.
 func unitsRun(a *app, use, short, long string, args int, begin func(*cobra.Command, *control.Client, control.Unit, []string, bool) error) *cobra.Command {
 	var asJSON, dry bool
 	var tree string
 	c := &cobra.Command{
 		Use: use, Short: short, Long: long, Args: usageArgs(cobra.ExactArgs(args)),
-		RunE: a.ofUnit(&tree, func(c *cobra.Command, client *control.Client, args []string) error {
+		RunE: a.withUnit(&tree, func(c *cobra.Command, client *control.Client, args []string) error {
 			u, err := findUnit(c, client, tree, args[0])
 			if err != nil {
 				return err
@@ -263,12 +262,12 @@ func leftFrozen(name string) string {
 }
 
 const (
-	followEvery = 50 * time.Millisecond // how often a run is asked about
-	followTells = 2 * time.Second       // how long it may wait for others before that is told
+	followEvery       = 50 * time.Millisecond // how often a run is asked about
+	frozenNoticeAfter = 2 * time.Second       // how long a frozen unit waits before the user is told
 )
 
-// waitsFrozen tells whether others are waited for while a unit stands frozen: what a failed
-// phase is followed by takes no time, else.
+// waitsFrozen tells whether a run is in the phase after a failed one. That phase takes time only if
+// the frozen unit waits for other nodes.
 func waitsFrozen(r control.UnitRun) bool {
 	n := len(r.Phases)
 	return n > 1 && !r.Phases[n-1].Done && r.Phases[n-2].Error != ""
@@ -276,7 +275,7 @@ func waitsFrozen(r control.UnitRun) bool {
 
 // follow prints the phases of a unit's run as they end, and returns it once it is over.
 func follow(c *cobra.Command, client *control.Client, tree, name string, out io.Writer) (control.UnitRun, error) {
-	printed, waits, told := 0, time.Now(), false
+	printed, waits, warned := 0, time.Now(), false
 	for {
 		last, err := client.LastRun(c.Context(), tree, name)
 		if errors.Is(err, control.ErrUnreachable) {
@@ -299,8 +298,8 @@ func follow(c *cobra.Command, client *control.Client, tree, name string, out io.
 		}
 		if !waitsFrozen(run) {
 			waits = time.Now()
-		} else if !told && time.Since(waits) > followTells {
-			told = true
+		} else if !warned && time.Since(waits) > frozenNoticeAfter {
+			warned = true
 			if _, err := fmt.Fprintf(out, "%s stands frozen until others answer. What to do says: clsync status\n", terminal(name)); err != nil {
 				return run, err
 			}

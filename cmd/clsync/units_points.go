@@ -10,7 +10,7 @@ import (
 	"github.com/clsync/clsync/node/control"
 )
 
-// pointsText says in a table how a unit stands with its points.
+// pointsText formats the state of a unit's points for a table cell.
 func pointsText(b control.Behind) string {
 	switch b.Points {
 	case control.PointsOff:
@@ -23,7 +23,7 @@ func pointsText(b control.Behind) string {
 	return "every " + time.Duration(b.IntervalSeconds*float64(time.Second)).Round(100*time.Millisecond).String()
 }
 
-// pointsLine is all that is known of them.
+// pointsLine describes a unit's points in full.
 func pointsLine(b control.Behind) string {
 	text := pointsText(b)
 	if b.Node != "" {
@@ -51,7 +51,7 @@ func behindTable(b *strings.Builder, s control.Status) {
 // aboutUnit makes a command that prints something about the unit which its argument names.
 func aboutUnit[T any](a *app, use, short string, ask func(c *cobra.Command, client *control.Client, tree, name string) (T, error), text func(T) string) *cobra.Command {
 	var tree string
-	c := answering(a, &cobra.Command{Use: use, Short: short, Args: usageArgs(cobra.ExactArgs(1))}, answer[T]{
+	c := queryCommand(a, &cobra.Command{Use: use, Short: short, Args: usageArgs(cobra.ExactArgs(1))}, answer[T]{
 		ask: func(c *cobra.Command, client *control.Client, args []string) (v T, err error) {
 			name, err := inTree(c.Context(), client, tree, args[0])
 			if err != nil {
@@ -138,8 +138,8 @@ func findSnapshots(c *cobra.Command, client *control.Client, tree, name string) 
 	}
 	kept, err := client.Conflicts(c.Context(), u.Tree)
 	for _, k := range kept {
-		kase, _, _ := strings.Cut(k.ID, "/")
-		if name, ok := strings.CutPrefix(kase, control.SnapshotCase); ok && k.Path == u.Unit {
+		caseID, _, _ := strings.Cut(k.ID, "/")
+		if name, ok := strings.CutPrefix(caseID, control.SnapshotCase); ok && k.Path == u.Unit {
 			l.Snapshots = append(l.Snapshots, snapshot{name, k})
 		}
 	}

@@ -19,7 +19,7 @@ type unitDone struct {
 	Unit   string `json:"unit"`
 	Winner string `json:"winner,omitempty"`
 	DryRun bool   `json:"dry_run"`
-	Held   string `json:"held,omitempty"` // before
+	Held   string `json:"held,omitempty"` // control.Unit.Held before the command
 }
 
 func unitsHold(a *app) *cobra.Command {
@@ -60,7 +60,7 @@ func unitsChange(a *app, use, short, long string, winner bool, do func(*cobra.Co
 	var tree string
 	c := &cobra.Command{
 		Use: use, Short: short, Long: long, Args: usageArgs(cobra.ExactArgs(1)),
-		RunE: a.ofUnit(&tree, func(c *cobra.Command, client *control.Client, args []string) error {
+		RunE: a.withUnit(&tree, func(c *cobra.Command, client *control.Client, args []string) error {
 			if winner && d.Winner == "" {
 				return usage("say whose variant stays: --winner NODE; clsync units show %s names the sides", signature.ShellWord(args[0]))
 			}
@@ -69,7 +69,7 @@ func unitsChange(a *app, use, short, long string, winner bool, do func(*cobra.Co
 				return err
 			}
 			d.Tree, d.Unit, d.Held = u.Tree, u.Unit, u.Held
-			if winner || !d.DryRun { // the daemon knows who may win
+			if winner || !d.DryRun { // even in a dry run, the daemon validates the winner
 				if err := do(c, client, d, args[0]); err != nil {
 					return err
 				}

@@ -27,8 +27,8 @@ func verifyCommand(a *app) *cobra.Command {
 	}
 	asJSON := jsonFlag(c)
 	c.Flags().BoolVar(&deep, "deep", false, "read all contents again, on every node")
-	c.RunE = a.asking(func(c *cobra.Command, client *control.Client, args []string) error {
-		trees, path, err := whatToVerify(c, client, args)
+	c.RunE = a.withClient(func(c *cobra.Command, client *control.Client, args []string) error {
+		trees, path, err := treesAndPath(c, client, args)
 		if err != nil {
 			return err
 		}
@@ -54,14 +54,13 @@ func verifyCommand(a *app) *cobra.Command {
 				return err
 			}
 		}
-		return verdictOf(all)
+		return verifyExit(all)
 	})
 	return c
 }
 
-// whatToVerify reads [TREE [PATH]]: the trees, all where none is named, and the path in the
-// one; empty: all of it.
-func whatToVerify(c *cobra.Command, client *control.Client, args []string) (trees []string, path string, err error) {
+// treesAndPath parses [TREE [PATH]]. Without TREE it returns all trees; an empty path means the whole tree.
+func treesAndPath(c *cobra.Command, client *control.Client, args []string) (trees []string, path string, err error) {
 	switch len(args) {
 	case 2:
 		path, err := inTree(c.Context(), client, args[0], args[1])
@@ -79,7 +78,7 @@ func whatToVerify(c *cobra.Command, client *control.Client, args []string) (tree
 	return trees, "", err
 }
 
-// progressOf tells people how much has been read; scripts are told at the end.
+// progressOf returns a function that prints how much has been read, on a terminal only.
 func progressOf(tree string) func(control.VerifyProgress) {
 	if !onTerminal(os.Stderr) {
 		return func(control.VerifyProgress) {}
@@ -89,7 +88,7 @@ func progressOf(tree string) func(control.VerifyProgress) {
 	}
 }
 
-func verdictOf(all []control.Verification) error {
+func verifyExit(all []control.Verification) error {
 	whole := true
 	for _, v := range all {
 		if !v.Same() {

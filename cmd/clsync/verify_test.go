@@ -13,14 +13,14 @@ func TestVerifiedAlone(t *testing.T) {
 	away := control.VerifiedNode{Name: "b", Unreachable: "not connected"}
 	for _, nodes := range [][]control.VerifiedNode{{one}, {one, away}} {
 		v := control.Verification{Tree: "w", Nodes: nodes}
-		if got := codeOf(verdictOf([]control.Verification{v})); got != exitAgain {
+		if got := codeOf(verifyExit([]control.Verification{v})); got != exitAgain {
 			t.Errorf("%v: exit code %d", nodes, got)
 		}
 		if text := verificationText(v); strings.Contains(text, "the same") || !strings.Contains(text, "compared with NO other node") {
 			t.Errorf("%v:\n%s", nodes, text)
 		}
 	}
-	if v := (control.Verification{Nodes: []control.VerifiedNode{one, one}}); verdictOf([]control.Verification{v}) != nil {
+	if v := (control.Verification{Nodes: []control.VerifiedNode{one, one}}); verifyExit([]control.Verification{v}) != nil {
 		t.Error("two nodes that are the same")
 	}
 }

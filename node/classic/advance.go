@@ -14,11 +14,11 @@ import (
 // maxJobs bounds the handlers that run side by side.
 const maxJobs = 32
 
-// standby is how often a reason to wait is looked at again.
-const standby = time.Second
+// holdPoll is how often a program on hold checks whether it may go on.
+const holdPoll = time.Second
 
-// lookAround is how often the destination is looked at while nothing changes.
-const lookAround = 10 * time.Second
+// destinationPoll is how often the destination is checked while nothing changes.
+const destinationPoll = 10 * time.Second
 
 // idle is how long the loop sleeps when nothing is due.
 const idle = time.Hour
@@ -30,12 +30,12 @@ func (p *Program) advance(ctx context.Context, now time.Time) time.Duration {
 		return idle
 	}
 	c := p.cfg.Load()
-	if p.waits(c) {
+	if p.blocked(c) {
 		if p.phase == flushing {
-			p.leave(0)
+			p.abandon(0)
 			return 0
 		}
-		return standby
+		return holdPoll
 	}
 	if p.lastIteration(c) {
 		p.preExit(c)
@@ -55,23 +55,23 @@ func (p *Program) advance(ctx context.Context, now time.Time) time.Duration {
 		return idle
 	case !p.full && !waiting && !p.failed():
 		if len(p.jobs) == 0 {
-			return p.rested(c)
+			return p.whenIdle(c)
 		}
 		return idle // a job that ends wakes us
 	case p.full || fresh:
-	case p.failed() && !now.Before(p.failures.again):
+	case p.failed() && !now.Before(p.failures.retryAt):
 		p.full, p.failures.full = p.failures.full, false
-	case !waiting || p.failed() && p.failures.again.Before(due):
-		return p.failures.again.Sub(now)
+	case !waiting || p.failed() && p.failures.retryAt.Before(due):
+		return p.failures.retryAt.Sub(now)
 	default:
 		return due.Sub(now)
 	}
-	if at := later(p.started.Add(gap), p.rest); now.Before(at) {
+	if at := later(p.started.Add(gap), p.notBefore); now.Before(at) {
 		return at.Sub(now)
 	}
 	if p.full {
 		if len(p.jobs) == 0 {
-			p.collector.clear() // all of it is found
+			p.collector.clear() // the full pass covers these changes
 			clear(p.stats)
 			p.full, p.failures.full = false, false
 			p.listing = true
@@ -93,7 +93,7 @@ func (p *Program) advance(ctx context.Context, now time.Time) time.Duration {
 		changes = p.collector.takeFailed(busy)
 	}
 	if c.Mode == Simple {
-		changes = singly(changes, c.Signature != "")
+		changes = splitEvents(changes, c.Signature != "")
 	}
 	if len(changes) > 0 {
 		p.start(ctx, handler.Batch{Changes: changes}, false)
@@ -102,13 +102,14 @@ func (p *Program) advance(ctx context.Context, now time.Time) time.Duration {
 	return idle
 }
 
-// rested is what happens when nothing waits and nothing runs.
-func (p *Program) rested(c *Config) time.Duration {
+// whenIdle runs when no change is pending and no handler runs. A program that is meant to end waits
+// for outstanding events, runs the pre-exit hook and ends.
+func (p *Program) whenIdle(c *Config) time.Duration {
 	if !c.ExitOnNoEvents && !c.OnlyInitial && p.phase == goingOn {
-		return p.lookAround()
+		return p.pollDestination()
 	}
 	if p.watcher.armed() && p.settled != p.iteration {
-		if p.asked != p.iteration { // what happened while the last handler ran is on its way
+		if p.asked != p.iteration { // events from the last handler's run may still be on their way
 			p.asked = p.iteration
 			p.watcher.settle()
 		}
@@ -118,42 +119,41 @@ func (p *Program) rested(c *Config) time.Duration {
 		p.preExit(c)
 		return 0
 	}
-	p.end(p.lastly)
+	p.end(p.flushCode)
 	return 0
 }
 
-// lookAround sees whether the destination still stands.
-func (p *Program) lookAround() time.Duration {
+// pollDestination checks that the destination is still the same folder, and returns the time until the next check.
+func (p *Program) pollDestination() time.Duration {
 	if p.guard.destination == "" {
 		return idle
 	}
-	if wait := lookAround - time.Since(p.looked); wait > 0 {
+	if wait := destinationPoll - time.Since(p.polled); wait > 0 {
 		return wait
 	}
-	p.looked = time.Now()
-	if p.clear() {
+	p.polled = time.Now()
+	if p.completeMirror() {
 		return 0
 	}
-	switch err := p.guard.stands(); {
-	case errors.Is(err, errRenewed):
+	switch err := p.guard.destinationError(); {
+	case errors.Is(err, errNewDestination):
 		p.log.Warn(err.Error())
 		p.full = true
 		return 0
-	case guarded(err):
-		p.hold(reason(err))
-		return standby
+	case isGuardError(err):
+		p.hold(guardReason(err))
+		return holdPoll
 	}
-	return lookAround
+	return destinationPoll
 }
 
-// lastIteration tells whether the pass that --max-iterations has left must be that
-// of the pre-exit hook.
+// lastIteration tells whether --max-iterations leaves only the pass that follows the pre-exit hook.
 func (p *Program) lastIteration(c *Config) bool {
 	return c.MaxIterations > 0 && c.ExitOnNoEvents && c.PreExitHook != "" && p.phase == goingOn &&
 		p.iteration > 0 && p.iteration >= c.MaxIterations-1 && len(p.jobs) == 0 && !p.listing
 }
 
-// preExit runs the hook, and has all that it changed handed over.
+// preExit runs the pre-exit hook and schedules a full pass for its changes.
 func (p *Program) preExit(c *Config) {
 	p.status.set(statePreExit)
 	p.runHook(c.PreExitHook, "pre-exit-hook")
@@ -162,7 +162,7 @@ func (p *Program) preExit(c *Config) {
 	p.status.set(stateLast)
 }
 
-// iterationsDone tells whether --max-iterations is reached. The hook has a last one.
+// iterationsDone tells whether --max-iterations is reached. The pass after the pre-exit hook always runs.
 func (p *Program) iterationsDone(c *Config) bool {
 	if c.MaxIterations == 0 || p.iteration < c.MaxIterations {
 		return false
@@ -172,8 +172,8 @@ func (p *Program) iterationsDone(c *Config) bool {
 
 const pausedBySocket = "paused by the control socket"
 
-// toldToWait returns why people want nothing to be started now; "" if they do not.
-func (p *Program) toldToWait(c *Config) string {
+// pauseReason returns how the operator has paused the program; "" if it is not paused.
+func (p *Program) pauseReason(c *Config) string {
 	if c.StandbyFile != "" {
 		if _, err := os.Lstat(c.StandbyFile); err == nil {
 			return "the standby file " + c.StandbyFile + " exists"
@@ -185,9 +185,9 @@ func (p *Program) toldToWait(c *Config) string {
 	return ""
 }
 
-// waits tells whether there is a reason to start nothing now.
-func (p *Program) waits(c *Config) bool {
-	if why := p.toldToWait(c); why != "" {
+// blocked tells whether no handler may start now. It lifts a hold whose reason has ended.
+func (p *Program) blocked(c *Config) bool {
+	if why := p.pauseReason(c); why != "" {
 		p.hold(why)
 		return true
 	}
@@ -196,7 +196,7 @@ func (p *Program) waits(c *Config) bool {
 		return false
 	}
 	if why == errSource.Error() {
-		if !p.guard.returned() {
+		if !p.guard.sourceIsBack() {
 			return true
 		}
 		p.log.Warn("the watched folder is back: it is watched anew and all is handed over")
@@ -205,21 +205,21 @@ func (p *Program) waits(c *Config) bool {
 			return true
 		}
 		p.full = true
-	} else if guards(why) {
-		held, err := p.guard.open(p.full, p.deletes(c))
-		if guarded(err) {
-			p.hold(reason(err))
+	} else if isGuardReason(why) {
+		pinned, err := p.guard.open(p.full, p.deletes(c))
+		if isGuardError(err) {
+			p.hold(guardReason(err))
 			return true
 		}
 		if err == nil {
-			held.Close() // it was only read from
+			pinned.Close() // it was only read from
 		}
 	}
 	p.hold("")
 	return false
 }
 
-// rearm watches anew, and lists everything after that.
+// rearm restarts the monitor. The caller must schedule a full pass.
 func (p *Program) rearm(c *Config) error {
 	if c.OnlyInitial {
 		return nil
@@ -235,8 +235,8 @@ func (p *Program) mayStart(c *Config) bool {
 	return len(p.jobs) < maxJobs
 }
 
-// startFull hands over everything that the looker listed.
-func (p *Program) startFull(l looked) {
+// startFull starts a full pass from the inspector's listing.
+func (p *Program) startFull(l inspection) {
 	c := p.cfg.Load()
 	b := handler.Batch{Initial: true, Exclude: l.exclude}
 	whole := handler.Change{Path: "", Mask: handler.Create | handler.Folder, Folder: true, Deep: true}
@@ -246,7 +246,7 @@ func (p *Program) startFull(l looked) {
 		if l.strict {
 			b.Admitted = []handler.Change{}
 			for _, f := range l.found {
-				if !f.Gone {
+				if !f.Deleted {
 					b.Admitted = append(b.Admitted, f.Change)
 				}
 			}
@@ -258,14 +258,14 @@ func (p *Program) startFull(l looked) {
 		b.Changes = handler.Sort(b.Changes)
 		b.Exclude = nil // all that is to be copied is named
 	}
-	if p.aside != "" { // the pass itself deletes nothing
-		var gone []found
+	if p.aside != "" { // the full pass deletes nothing, so queue the deletions separately
+		var deleted []found
 		for _, f := range l.found {
-			if f.Gone {
-				gone = append(gone, f)
+			if f.Deleted {
+				deleted = append(deleted, f)
 			}
 		}
-		p.collector.add(time.Time{}, gone)
+		p.collector.add(time.Time{}, deleted)
 	}
 	p.remember(l.found)
 	p.start(p.watcher.ctx, b, true)
@@ -278,8 +278,8 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// overlap tells whether c, or something above or beneath it that is handed over
-// whole, is among cs, which are sorted.
+// overlap tells whether the sorted cs and c have a path in common. A deep change or a deletion covers
+// its whole subtree.
 func overlap(cs []handler.Change, c handler.Change) bool {
 	has := func(p string) (handler.Change, bool) {
 		i := sort.Search(len(cs), func(i int) bool { return cs[i].Path >= p })
@@ -293,11 +293,11 @@ func overlap(cs []handler.Change, c handler.Change) bool {
 	}
 	for p := c.Path; p != ""; {
 		p = p[:max(0, strings.LastIndexByte(p, '/'))]
-		if up, ok := has(p); ok && (up.Deep || up.Gone) {
+		if up, ok := has(p); ok && (up.Deep || up.Deleted) {
 			return true
 		}
 	}
-	if c.Deep || c.Gone {
+	if c.Deep || c.Deleted {
 		prefix := c.Path + "/"
 		i := sort.Search(len(cs), func(i int) bool { return cs[i].Path >= prefix })
 		return i < len(cs) && strings.HasPrefix(cs[i].Path, prefix)

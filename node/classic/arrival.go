@@ -11,31 +11,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// partnerPoll is how often the partner is looked for, where nothing tells of it.
+// partnerPoll is how often the partner's locks are polled when no events are available.
 const partnerPoll = 300 * time.Millisecond
 
-// pairedName is the file that says that both have met.
+// pairedName is the file that exists once the two instances have met.
 const pairedName = "paired"
 
-// tell writes our terms, and wakes a partner that is there already: its monitor sees
-// that the file was touched. It must be locked by then. Whoever looks for us has the lock
-// for a moment only.
-func (p *pair) tell() (err error) {
-	p.told, err = os.OpenFile(filepath.Join(p.dir, termsName(p.role)), os.O_RDWR|os.O_CREATE|os.O_TRUNC|unix.O_NOFOLLOW, 0o600)
+// announce writes and locks our terms file. The chmod then wakes a partner that watches the folder, so
+// the lock must come first. Waiting for the lock is safe: a partner that probes it releases it at
+// once.
+func (p *pair) announce() (err error) {
+	p.termsLock, err = os.OpenFile(filepath.Join(p.dir, termsName(p.role)), os.O_RDWR|os.O_CREATE|os.O_TRUNC|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return err
 	}
-	if _, err := p.told.WriteString(p.terms); err != nil && p.terms != "" { // nothing fits on any disk
+	if _, err := p.termsLock.WriteString(p.oneWayOnly); err != nil && p.oneWayOnly != "" { // a full disk does not matter if there is nothing to write
 		return err
 	}
-	if err := unix.Flock(int(p.told.Fd()), unix.LOCK_EX); err != nil {
+	if err := unix.Flock(int(p.termsLock.Fd()), unix.LOCK_EX); err != nil {
 		return err
 	}
-	return p.told.Chmod(0o600)
+	return p.termsLock.Chmod(0o600)
 }
 
-// arrivals tells when the partner may have come, or both may have met, until stop is
-// called.
+// arrivals signals whenever the partner may have started or the two may have met, until stop is called.
 func (p *pair) arrivals(log *slog.Logger) (come <-chan time.Time, stop func()) {
 	w, err := fsnotify.NewWatcher()
 	if err == nil {
@@ -57,19 +56,19 @@ func (p *pair) arrivals(log *slog.Logger) (come <-chan time.Time, stop func()) {
 				if !ok {
 					return
 				}
-				// Who makes the file of its role has no lock on it yet, and would
-				// find ours.
+				// A file that was just created is not locked yet. Probing it now could make its
+				// creator's lock fail.
 				if e.Op == fsnotify.Create && filepath.Base(e.Name) != pairedName {
 					continue
 				}
-			case _, ok := <-w.Errors: // look, whatever it is
+			case _, ok := <-w.Errors: // on any error, check for the partner
 				if !ok {
 					return
 				}
 			}
 			select {
 			case out <- time.Now():
-			default: // it is told already
+			default: // a signal is pending already
 			}
 		}
 	}()

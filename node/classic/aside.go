@@ -16,28 +16,28 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// An instance that may have a mirror image deletes nothing of the destination's own at
-// first: it may be the other's. Alone for a while it makes the mirror complete, and moves
-// that away. It comes back when the two meet.
+// States of Program.mirror. An instance that may get a partner at first deletes no file that exists
+// only at the destination, because it may be the partner's. After a while alone, the instance moves
+// such files to awayDir. They are moved back when the two meet.
 const (
-	waiting  int32 = iota
-	clearing       // a full pass moves away what is not in the source
-	cleared
+	mirrorPartial    int32 = iota
+	mirrorCompleting       // a full pass moves away what is not in the source
+	mirrorComplete
 )
 
-// awayDir is where that goes, beside the folder for what was overwritten.
+// Folders at the destination: awayDir for files that the source lacks, asideDir for overwritten files.
 const (
 	awayDir  = signature.Private + "/away"
 	asideDir = signature.Private + "/aside"
-	asideRun = ".run-" // begins the name of a folder in it, for what one run overwrites
+	asideRun = ".run-" // prefix of a folder in asideDir for the files that one run overwrites
 )
 
-// clear begins the pass that completes the mirror, once, and tells whether it did.
-func (p *Program) clear() bool {
-	if p.aside == "" || p.mirror.Load() != waiting || time.Since(p.began) < lookAround {
+// completeMirror schedules, once, the full pass that moves extra files away. It tells whether it did.
+func (p *Program) completeMirror() bool {
+	if p.aside == "" || p.mirror.Load() != mirrorPartial || time.Since(p.began) < destinationPoll {
 		return false
 	}
-	p.mirror.Store(clearing)
+	p.mirror.Store(mirrorCompleting)
 	p.log.Info("alone: what the source does not have is moved away at the destination, and comes back if the mirror image of this instance is started",
 		"path", filepath.Join(p.cfg.Load().Destination, awayDir))
 	p.full = true
@@ -58,35 +58,35 @@ func newRunFolder(destination string) (string, error) {
 	return filepath.Join(destination, dir), root.Mkdir(dir, 0o700)
 }
 
-// keeping has what each rsync puts into dir join the rest at once: another one of the same job
-// would overwrite it there. "" is for one that puts things elsewhere.
-func (p *Program) keeping(c *Config, run runs, dir string, changes []handler.Change) runs {
+// withAside wraps run so that the backups in dir are merged into the aside folder after each rsync.
+// Otherwise the job's next rsync would overwrite them. dir is "" if the backups go elsewhere.
+func (p *Program) withAside(c *Config, run runFunc, dir string, changes []handler.Change) runFunc {
 	return func(ctx context.Context, cmd handler.Command) (int, error) {
 		began := time.Now()
 		defer func() {
 			if dir != "" {
-				if err := keepFirst(dir, p.aside, &p.copies); err != nil {
+				if err := mergeAside(dir, p.aside, &p.copies); err != nil {
 					p.log.Warn("what was overwritten stays in a folder of its own", "path", dir, "err", err)
 				}
-				p.tellAside()
+				p.warnAside()
 			}
-			p.copies.note(c.Watch, c.Destination, p.aside, changes, began)
+			p.copies.record(c.Watch, c.Destination, p.aside, changes, began)
 		}()
 		return run(ctx, cmd)
 	}
 }
 
-// keepFirst moves what one run has put aside to what all have. Where something stands there
-// already, what the run found in its place goes if it is one of our copies; else somebody has
-// changed it, and it gets a name of its own. What cannot be moved stays where it is, and keeps
-// nothing else there.
-func keepFirst(run, aside string, ours *copies) error {
+// mergeAside moves the backups of one run into the aside folder, where the first backup of a path
+// always stays. A later backup is dropped if it is one of our own copies; otherwise somebody has
+// edited it, and it gets another name. A file that cannot be moved stays behind without stopping the
+// others.
+func mergeAside(run, aside string, ours *copies) error {
 	ours.mu.Lock()
 	defer ours.mu.Unlock()
 	if _, err := os.Lstat(run); errors.Is(err, fs.ErrNotExist) {
 		return nil // rsync makes it again when it needs it
 	}
-	// Who owns the destination can put a link in the place of our folder in it.
+	// The destination's owner could replace our folder with a symlink, so stay beneath the destination.
 	top := filepath.Dir(filepath.Dir(aside))
 	root, err := os.OpenRoot(top)
 	if err != nil {
@@ -96,12 +96,12 @@ func keepFirst(run, aside string, ours *copies) error {
 	if aside, err = filepath.Rel(top, aside); err != nil {
 		return err
 	}
-	return merging{root, filepath.Join(aside, filepath.Base(run)), aside, ours}.folder("")
+	return asideMerge{root, filepath.Join(aside, filepath.Base(run)), aside, ours}.folder("")
 }
 
-// keepLeft does so for the runs that a killed instance left, the oldest first, and tells whether
-// there were any.
-func keepLeft(aside string, ours *copies) (left bool, err error) {
+// mergeLeftovers merges the run folders of a killed instance into the aside folder, the oldest first.
+// It tells whether there were any.
+func mergeLeftovers(aside string, ours *copies) (left bool, err error) {
 	entries, err := os.ReadDir(aside)
 	errs := []error{err}
 	var runs []fs.FileInfo
@@ -117,19 +117,19 @@ func keepLeft(aside string, ours *copies) (left bool, err error) {
 	}
 	slices.SortFunc(runs, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
 	for _, r := range runs {
-		errs = append(errs, keepFirst(filepath.Join(aside, r.Name()), aside, ours))
+		errs = append(errs, mergeAside(filepath.Join(aside, r.Name()), aside, ours))
 	}
 	return len(runs) > 0, errors.Join(errs...)
 }
 
-// merging moves what is in the folder of a run into the one of all.
-type merging struct {
+// An asideMerge moves the content of one run's folder into the aside folder.
+type asideMerge struct {
 	root       *os.Root
-	run, aside string // beneath it
+	run, aside string // relative to root
 	ours       *copies
 }
 
-func (m merging) folder(path string) error {
+func (m asideMerge) folder(path string) error {
 	from := filepath.Join(m.run, path)
 	entries, err := readDir(m.root, from)
 	errs := []error{err}
@@ -142,7 +142,7 @@ func (m merging) folder(path string) error {
 	return m.root.Remove(from)
 }
 
-func (m merging) entry(path string, folder bool) error {
+func (m asideMerge) entry(path string, folder bool) error {
 	from, to := filepath.Join(m.run, path), filepath.Join(m.aside, path)
 	switch there, err := m.root.Lstat(to); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -152,7 +152,7 @@ func (m merging) entry(path string, folder bool) error {
 	case folder && there.IsDir():
 		return m.folder(path)
 	}
-	if !folder { // some of what is in one may be the destination's own
+	if !folder { // a folder is always kept: it may contain the destination's own files
 		displaced, err := m.root.Lstat(from)
 		if err != nil {
 			return err
@@ -161,12 +161,11 @@ func (m merging) entry(path string, folder bool) error {
 			return m.root.Remove(from)
 		}
 	}
-	return m.beside(from, to)
+	return m.renameUnique(from, to)
 }
 
-// beside gives from a name of its own next to to: that of the run is added, and a number if
-// the run has put something there before.
-func (m merging) beside(from, to string) error {
+// renameUnique renames from to the path to plus the run's name, plus a number if that name is taken.
+func (m asideMerge) renameUnique(from, to string) error {
 	to += filepath.Base(m.run)
 	name := to
 	for n := 2; ; n++ {
@@ -179,9 +178,8 @@ func (m merging) beside(from, to string) error {
 	}
 }
 
-// bringBack puts what was moved away in a folder back where nothing stands now. The rest
-// joins what was overwritten.
-func bringBack(folder string) error {
+// restoreAway moves files from awayDir back to their paths if those are free. The rest goes to asideDir.
+func restoreAway(folder string) error {
 	root, err := os.OpenRoot(folder)
 	if err != nil {
 		return err
@@ -190,7 +188,7 @@ func bringBack(folder string) error {
 	if _, err := root.Lstat(awayDir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := bringBackIn(root, ""); err != nil {
+	if err := restoreAwayIn(root, ""); err != nil {
 		return err
 	}
 	if root.Remove(awayDir) == nil { // it was empty
@@ -202,7 +200,7 @@ func bringBack(folder string) error {
 	return root.Rename(awayDir, filepath.Join(asideDir, "away-"+time.Now().Format("20060102-150405.000")))
 }
 
-func bringBackIn(root *os.Root, dir string) error {
+func restoreAwayIn(root *os.Root, dir string) error {
 	entries, err := readDir(root, filepath.Join(awayDir, dir))
 	if err != nil {
 		return err
@@ -218,7 +216,7 @@ func bringBackIn(root *os.Root, dir string) error {
 		case err != nil:
 			return err
 		case e.IsDir() && there.IsDir():
-			if err := bringBackIn(root, p); err != nil {
+			if err := restoreAwayIn(root, p); err != nil {
 				return err
 			}
 			_ = root.Remove(away) // something may be left in it

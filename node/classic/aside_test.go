@@ -31,10 +31,10 @@ func TestKeepFirst(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		if err := keepFirst(filepath.Join(aside, run), aside, &ours); err != nil {
+		if err := mergeAside(filepath.Join(aside, run), aside, &ours); err != nil {
 			t.Fatal(err)
 		}
-		ours.note(from, to, aside, []handler.Change{{Path: "d", Folder: true}, {Path: "d/f"}, {Path: "g"}}, began)
+		ours.record(from, to, aside, []handler.Change{{Path: "d", Folder: true}, {Path: "d/f"}, {Path: "g"}}, began)
 	}
 	put(t, to, map[string]string{"d/f": "own", "g": "own"})
 	overwrite(".run-1", "first")
@@ -71,21 +71,21 @@ func TestWritten(t *testing.T) {
 		if err := errors.Join(os.Chtimes(from, tt.source, tt.source), os.Chtimes(to, tt.there, tt.there)); err != nil {
 			t.Fatal(err)
 		}
-		there, err := lookAt(to)
+		there, err := statPath(to)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, born := range []int64{there.BTime, 0} { // 0: its file system does not tell
 			there.BTime = born
-			if got := written(there, from, tt.began); got != tt.want {
+			if got := isOurCopy(there, from, tt.began); got != tt.want {
 				t.Errorf("%s, born %d: %v", tt.what, born, got)
 			}
 		}
 	}
 }
 
-// Where nothing tells when a file was born, what was written where it lies is not our copy. A disk
-// that keeps whole seconds cannot tell, and a log would fill it.
+// Without birth times, a file edited in place is not our copy. A disk with whole seconds cannot show
+// such an edit, and backups of a log would fill it.
 func TestWrittenWithoutBirth(t *testing.T) {
 	dir := t.TempDir()
 	put(t, dir, map[string]string{"from": "longer"})
@@ -100,7 +100,7 @@ func TestWrittenWithoutBirth(t *testing.T) {
 		{-time.Second, -time.Second + 1, false},
 	} {
 		there := sent.Stat{Mode: 0o100644, Size: 1, MTime: began.Add(tt.mtime).UnixNano(), CTime: began.Add(tt.ctime).UnixNano()}
-		if got := written(there, filepath.Join(dir, "from"), began); got != tt.want {
+		if got := isOurCopy(there, filepath.Join(dir, "from"), began); got != tt.want {
 			t.Errorf("written after %v, changed after %v: %v", tt.mtime, tt.ctime, got)
 		}
 	}
@@ -114,7 +114,7 @@ func TestKeepFirstFolderForFile(t *testing.T) {
 	long := strings.Repeat("l", 255) // nothing can be added to it
 	put(t, aside, map[string]string{"d/x": "file", "d/xd": "another", "x": "file", "x.run-7": "earlier", long: "file"})
 	put(t, run, map[string]string{"d/x/f": "own", "x/f": "own", long + "/f": "stays", "y": "own", "z/f": "own"})
-	if err := keepFirst(run, aside, new(copies)); err == nil {
+	if err := mergeAside(run, aside, new(copies)); err == nil {
 		t.Error("nothing is said of what stays")
 	}
 	want := map[string]string{
@@ -136,7 +136,7 @@ func TestKeepLeft(t *testing.T) {
 		}
 	}
 	for _, want := range []bool{true, false} {
-		if left, err := keepLeft(aside, new(copies)); left != want || err != nil {
+		if left, err := mergeLeftovers(aside, new(copies)); left != want || err != nil {
 			t.Errorf("left: %v, %v", left, err)
 		}
 	}
@@ -157,7 +157,7 @@ func TestKeepFirstSideBySide(t *testing.T) {
 			put(t, filepath.Join(aside, run), map[string]string{"d/" + run: "own", "e/" + run: "own", "f": "own", "g": "own"})
 			all.Go(func() {
 				<-start
-				if err := keepFirst(filepath.Join(aside, run), aside, &ours); err != nil {
+				if err := mergeAside(filepath.Join(aside, run), aside, &ours); err != nil {
 					t.Error(err)
 				}
 			})
@@ -208,7 +208,7 @@ func TestAsideFollowsNoLink(t *testing.T) {
 	if err := errors.Join(os.MkdirAll(victim, 0o700), os.Symlink(outside, filepath.Join(top, ".clsync"))); err != nil {
 		t.Fatal(err)
 	}
-	_, refused := keepLeft(filepath.Join(top, asideDir), new(copies))
+	_, refused := mergeLeftovers(filepath.Join(top, asideDir), new(copies))
 	if _, err := os.Stat(victim); err != nil || refused == nil {
 		t.Errorf("outside: %v; keepLeft: %v", err, refused)
 	}

@@ -2,5 +2,5 @@
 
 package classic
 
-// keepCapabilities has none to keep: another user reads what it may.
+// keepCapabilities does nothing: this system has no capabilities.
 func keepCapabilities() error { return nil }

@@ -7,47 +7,45 @@ import (
 	"github.com/clsync/clsync/node/classic/sent"
 )
 
-// maxPending is how many paths may wait for a batch. Beyond it they are forgotten
-// for a full pass, which finds them all.
+// maxPending is how many paths may wait for a batch. Beyond that, a full pass replaces them.
 const maxPending = 256 << 10
 
-// A found is one path that was looked at.
+// A found is a change that an inspection found.
 type found struct {
 	handler.Change
 	big  bool
-	stat *sent.Stat // what it was like; nil if that does not matter
+	stat *sent.Stat // for --modification-signature; otherwise nil
 }
 
-// A collector gathers changes until their batch is due. It is pure: what decides
-// when something is handed over is here, and nothing is done.
+// A collector gathers changes until their batch is due. It is pure.
 type collector struct {
-	normal, big gathering
-	failed      gathering // what a handler did not take
-	overflowed  bool      // too much waited: a full pass is due instead
+	normal, big queue
+	failed      queue // changes whose handler failed
+	overflowed  bool  // too much waited: a full pass is due instead
 }
 
-// A gathering is what waits, since when.
-type gathering struct {
+// A queue is a set of pending changes, with the time of the first.
+type queue struct {
 	since   time.Time
 	changes map[string]handler.Change
 }
 
-func (g *gathering) add(now time.Time, c handler.Change) {
+func (g *queue) add(now time.Time, c handler.Change) {
 	if len(g.changes) == 0 {
 		g.since, g.changes = now, map[string]handler.Change{}
 	}
 	if before, ok := g.changes[c.Path]; ok {
 		c.Mask |= before.Mask
-		c.Deep = c.Deep || before.Deep && !c.Gone
+		c.Deep = c.Deep || before.Deep && !c.Deleted
 		c.Linked = c.Linked || before.Linked
 	}
 	g.changes[c.Path] = c
 }
 
-// add takes in what was noticed at now.
+// add queues the changes that were found at now.
 func (c *collector) add(now time.Time, fs []found) {
 	for _, f := range fs {
-		// What it is now counts: while it was being written it may have been small.
+		// A file may cross the size threshold while it is written. Its latest size picks the queue.
 		to, from := &c.normal, &c.big
 		if f.big {
 			to, from = from, to
@@ -59,7 +57,7 @@ func (c *collector) add(now time.Time, fs []found) {
 		if before, ok := c.failed.changes[f.Path]; ok {
 			delete(c.failed.changes, f.Path)
 			f.Mask |= before.Mask
-			f.Deep = f.Deep || before.Deep && !f.Gone
+			f.Deep = f.Deep || before.Deep && !f.Deleted
 		}
 		to.add(now, f.Change)
 	}
@@ -69,10 +67,10 @@ func (c *collector) add(now time.Time, fs []found) {
 	}
 }
 
-// putBack takes in what could not be handed over; it is due at once.
-func (c *collector) putBack(cs []handler.Change) {
+// requeue queues changes that were not synced. They are due at once.
+func (c *collector) requeue(cs []handler.Change) {
 	for _, ch := range cs {
-		if !c.normal.joins(ch) {
+		if !c.normal.absorb(ch) {
 			c.normal.add(time.Time{}, ch)
 		}
 	}
@@ -81,25 +79,25 @@ func (c *collector) putBack(cs []handler.Change) {
 	}
 }
 
-// putAside takes in what a handler did not take. What was noticed since goes first, and
-// takes its path along.
-func (c *collector) putAside(cs []handler.Change) {
+// addFailed queues changes whose handler failed. If a path has changed again meanwhile, it is retried
+// with that newer change.
+func (c *collector) addFailed(cs []handler.Change) {
 	for _, ch := range cs {
 		switch {
-		case c.normal.joins(ch), c.big.joins(ch):
+		case c.normal.absorb(ch), c.big.absorb(ch):
 		default:
 			c.failed.add(time.Time{}, ch)
 		}
 	}
 }
 
-// joins adds ch to what waits of its path, if anything does.
-func (g *gathering) joins(ch handler.Change) bool {
+// absorb merges ch into a newer pending change of the same path, and tells whether there is one.
+func (g *queue) absorb(ch handler.Change) bool {
 	now, ok := g.changes[ch.Path]
 	if ok {
-		// What was noticed since says what is there; the mask adds up.
+		// The newer change describes the path's state; the event masks add up.
 		now.Mask |= ch.Mask
-		now.Deep = now.Deep || ch.Deep && !now.Gone
+		now.Deep = now.Deep || ch.Deep && !now.Deleted
 		g.changes[ch.Path] = now
 	}
 	return ok
@@ -109,7 +107,7 @@ func (c *collector) len() int {
 	return len(c.normal.changes) + len(c.big.changes) + len(c.failed.changes)
 }
 
-func (c *collector) clear() { c.normal, c.big, c.failed = gathering{}, gathering{}, gathering{} }
+func (c *collector) clear() { c.normal, c.big, c.failed = queue{}, queue{}, queue{} }
 
 // due returns when the next batch is, and whether there is one.
 func (c *collector) due(collect, collectBig time.Duration) (at time.Time, ok bool) {
@@ -124,12 +122,11 @@ func (c *collector) due(collect, collectBig time.Duration) (at time.Time, ok boo
 	return at, ok
 }
 
-// take returns what is due at now, sorted. What is busy waits on: another handler
-// has it in hand.
+// take removes and returns the changes due at now, sorted. Paths that a running handler has (busy) stay queued.
 func (c *collector) take(now time.Time, collect, collectBig time.Duration, busy func(handler.Change) bool) []handler.Change {
 	var out []handler.Change
 	for _, g := range []struct {
-		*gathering
+		*queue
 		delay time.Duration
 	}{{&c.normal, collect}, {&c.big, collectBig}} {
 		if now.Before(g.since.Add(g.delay)) {
@@ -140,16 +137,16 @@ func (c *collector) take(now time.Time, collect, collectBig time.Duration, busy 
 	return handler.Sort(out)
 }
 
-// takeFailed returns what failed, sorted, but for what is busy.
+// takeFailed removes and returns the failed changes that are not busy, sorted.
 func (c *collector) takeFailed(busy func(handler.Change) bool) []handler.Change {
 	return handler.Sort(c.failed.take(busy))
 }
 
-func (g *gathering) take(busy func(handler.Change) bool) (out []handler.Change) {
+func (g *queue) take(busy func(handler.Change) bool) (out []handler.Change) {
 	if busy == nil {
 		busy = func(handler.Change) bool { return false }
 	}
-	apart := false // a file would be handed over without one of its names: two at the destination
+	apart := false // a hard link is busy: syncing the other links now would split the file at the destination
 	for _, ch := range g.changes {
 		apart = apart || ch.Linked && busy(ch)
 	}

@@ -58,23 +58,23 @@ func TestWindow(t *testing.T) {
 	}
 }
 
-// TestPutBack: what failed is due at once, and what was noticed since says more.
+// TestPutBack: requeued changes are due at once, and newer changes take precedence.
 func TestPutBack(t *testing.T) {
 	var c collector
-	c.add(at(0), []found{{Change: handler.Change{Path: "a", Mask: handler.Delete, Gone: true}}})
-	c.putBack([]handler.Change{{Path: "a", Mask: handler.Modify}, {Path: "b", Mask: handler.Modify}})
+	c.add(at(0), []found{{Change: handler.Change{Path: "a", Mask: handler.Delete, Deleted: true}}})
+	c.requeue([]handler.Change{{Path: "a", Mask: handler.Modify}, {Path: "b", Mask: handler.Modify}})
 	got := c.take(at(0), time.Hour, time.Hour, nil)
-	want := []handler.Change{{Path: "a", Mask: handler.Delete | handler.Modify, Gone: true}, {Path: "b", Mask: handler.Modify}}
+	want := []handler.Change{{Path: "a", Mask: handler.Delete | handler.Modify, Deleted: true}, {Path: "b", Mask: handler.Modify}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v", got)
 	}
 }
 
-// TestPutAside: what failed waits by itself, until its path changes again.
+// TestPutAside: a failed change waits separately until its path changes again.
 func TestPutAside(t *testing.T) {
 	var c collector
 	c.add(at(0), one("a", false))
-	c.putAside([]handler.Change{{Path: "a", Mask: 4}, {Path: "b", Mask: 4}, {Path: "c", Mask: 4}})
+	c.addFailed([]handler.Change{{Path: "a", Mask: 4}, {Path: "b", Mask: 4}, {Path: "c", Mask: 4}})
 	c.add(at(1), one("b", true))
 	if got := c.take(at(1), 0, time.Hour, nil); !reflect.DeepEqual(got, []handler.Change{{Path: "a", Mask: 6}}) {
 		t.Errorf("what changes: %+v", got)
@@ -92,31 +92,31 @@ func TestPauses(t *testing.T) {
 	var f failures
 	now := t0
 	for _, want := range []time.Duration{1, 2, 4, 8} {
-		f.more(now, time.Second, longestPause)
-		f.more(now.Add(time.Millisecond), time.Second, longestPause) // another one meanwhile
-		if got := f.again.Sub(now); got != want*time.Second {
+		f.backOff(now, time.Second, maxPause)
+		f.backOff(now.Add(time.Millisecond), time.Second, maxPause) // another one meanwhile
+		if got := f.retryAt.Sub(now); got != want*time.Second {
 			t.Errorf("pause %v, want %d s", got, want)
 		}
-		now = f.again
+		now = f.retryAt
 	}
 	for range 20 {
-		f.more(now, time.Second, longestPause)
-		now = f.again
+		f.backOff(now, time.Second, maxPause)
+		now = f.retryAt
 	}
-	if f.pause != longestPause {
+	if f.pause != maxPause {
 		t.Errorf("the longest is %v", f.pause)
 	}
-	f.more(now, time.Second, longestPause)
-	if f.hope(now, time.Second); !f.again.Equal(now.Add(time.Second)) {
-		t.Errorf("with new hope: %v", f.again.Sub(now))
+	f.backOff(now, time.Second, maxPause)
+	if f.resetBackoff(now, time.Second); !f.retryAt.Equal(now.Add(time.Second)) {
+		t.Errorf("with new hope: %v", f.retryAt.Sub(now))
 	}
-	now = f.again
-	if f.more(now, time.Second, longestPause); !f.again.Equal(now.Add(time.Second)) {
-		t.Errorf("after that: %v", f.again.Sub(now))
+	now = f.retryAt
+	if f.backOff(now, time.Second, maxPause); !f.retryAt.Equal(now.Add(time.Second)) {
+		t.Errorf("after that: %v", f.retryAt.Sub(now))
 	}
 }
 
-// TestBusy: a path in hand waits, the others go.
+// TestBusy: a path that a running handler has waits; the others go.
 func TestBusy(t *testing.T) {
 	var c collector
 	c.add(at(0), append(one("a", false), one("b", false)...))
@@ -129,7 +129,7 @@ func TestBusy(t *testing.T) {
 	}
 }
 
-// TestBusyName: the names of one file go together, also where one of them is in hand.
+// TestBusyName: the hard links of a file go together, even if one of them is busy.
 func TestBusyName(t *testing.T) {
 	var c collector
 	for _, p := range []string{"a", "b", "other"} {
@@ -158,7 +158,7 @@ func TestBound(t *testing.T) {
 }
 
 func TestOverlap(t *testing.T) {
-	inHand := []handler.Change{{Path: "a", Deep: true}, {Path: "b/c"}, {Path: "d/e", Gone: true}}
+	inHand := []handler.Change{{Path: "a", Deep: true}, {Path: "b/c"}, {Path: "d/e", Deleted: true}}
 	for p, want := range map[string]bool{"a": true, "a/x/y": true, "b": false, "b/c": true, "b/c/d": false, "d/e/f": true, "": false, "e": false} {
 		if got := overlap(inHand, handler.Change{Path: p}); got != want {
 			t.Errorf("overlap with %q: %v", p, got)
@@ -169,29 +169,29 @@ func TestOverlap(t *testing.T) {
 	}
 }
 
-func file(ino uint64, size, mtime int64) thing {
-	return thing{mark: signature.Stat{Mode: 0o100644, Ino: ino, Size: size, MTime: mtime, CTime: mtime, Inspected: mtime + int64(time.Second)}}
+func file(ino uint64, size, mtime int64) pathState {
+	return pathState{stat: signature.Stat{Mode: 0o100644, Ino: ino, Size: size, MTime: mtime, CTime: mtime, Inspected: mtime + int64(time.Second)}}
 }
 
-func folder(mode uint32, mtime int64) thing {
-	return thing{mark: signature.Stat{Mode: 0o040000 | mode, Ino: 9, MTime: mtime, CTime: mtime, Inspected: mtime + int64(time.Second)}}
+func folder(mode uint32, mtime int64) pathState {
+	return pathState{stat: signature.Stat{Mode: 0o040000 | mode, Ino: 9, MTime: mtime, CTime: mtime, Inspected: mtime + int64(time.Second)}}
 }
 
-// TestTable: what stood there and what stands there make the mask.
+// TestTable: the mask follows from a path's old and new state.
 func TestTable(t *testing.T) {
 	const all = handler.Create | handler.Modify | handler.CloseWrite
 	young := file(1, 5, 2)
-	young.mark.Inspected = 3
+	young.stat.Inspected = 3
 	chowned := file(1, 5, 2)
-	chowned.mark.CTime++
+	chowned.stat.CTime++
 	for _, tt := range []struct {
 		name        string
-		before, now thing
+		before, now pathState
 		want        uint32
 	}{
-		{"new", thing{}, file(1, 5, 1), all},
-		{"new and empty", thing{}, file(1, 0, 1), handler.Create},
-		{"new folder", thing{}, folder(0o755, 1), handler.Create | handler.Folder},
+		{"new", pathState{}, file(1, 5, 1), all},
+		{"new and empty", pathState{}, file(1, 0, 1), handler.Create},
+		{"new folder", pathState{}, folder(0o755, 1), handler.Create | handler.Folder},
 		{"as it was", file(1, 5, 2), file(1, 5, 2), 0},
 		{"too young to tell", young, file(1, 5, 2), handler.Modify | handler.CloseWrite},
 		{"written", file(1, 5, 2), file(1, 5, 3), handler.Modify | handler.CloseWrite},
@@ -202,7 +202,7 @@ func TestTable(t *testing.T) {
 		{"another type", file(1, 5, 2), folder(0o755, 2), handler.Delete | handler.Create | handler.Folder},
 	} {
 		tab := newTable()
-		if tt.before != (thing{}) {
+		if tt.before != (pathState{}) {
 			tab.set("d/p", tt.before)
 		}
 		if got := tab.set("d/p", tt.now); got != tt.want {
@@ -217,7 +217,7 @@ func TestTable(t *testing.T) {
 	tab.set("d/e/g", file(1, 1, 1))
 	tab.set("dx", file(1, 1, 1))
 	gone := map[string]bool{}
-	tab.gone("d", func(p string, _ thing) { gone[p] = true })
+	tab.remove("d", func(p string, _ pathState) { gone[p] = true })
 	if want := map[string]bool{"d": true, "d/e": true, "d/f": true, "d/e/g": true}; !reflect.DeepEqual(gone, want) {
 		t.Errorf("gone: %v", gone)
 	}
@@ -241,7 +241,7 @@ func TestTableBound(t *testing.T) {
 	if mask := tab.set("d/b", file(1, 0, 1)); mask != 0 || !tab.full || tab.n != 3 {
 		t.Errorf("what fits: mask %d, full %v, %d paths", mask, tab.full, tab.n)
 	}
-	tab.gone("d/a", func(string, thing) {})
+	tab.remove("d/a", func(string, pathState) {})
 	tab.set("d/c", file(1, 0, 1))
 	if mask := tab.set("d/c", file(1, 0, 1)); mask != 0 {
 		t.Errorf("with room again: mask %d", mask)

@@ -17,10 +17,10 @@ const (
 	Helper      Mode = "helper"      // one long-lived process, JSON lines
 )
 
-// Modes are all of them, as people are told.
+// Modes lists all modes, for messages.
 var Modes = []Mode{Simple, Direct, Shell, RsyncShell, RsyncDirect, Helper}
 
-// Rsync tells whether the mode hands over rsync filters.
+// Rsync tells whether the mode gives the handler rsync filters.
 func (m Mode) Rsync() bool { return m == RsyncShell || m == RsyncDirect }
 
 // Threading says which handlers may run side by side.
@@ -55,7 +55,7 @@ type Config struct {
 	RuleWays    bool              // folders on the way to what the rules admit are walked into
 	Values      map[string]string // of all options given, for macros
 
-	// When.
+	// Timing.
 	Collect, CollectBig time.Duration // from the first change to its batch
 	Gap                 time.Duration // between starts of syncs, and between tries
 	Big                 int64         // bytes; 0: no file is big

@@ -13,50 +13,50 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// copies tells our copies at the destination from what somebody made of them: it knows what they
-// were like when rsync had written them. It knows only those of which something stands aside
-// already: of any other, what is overwritten is put there whatever it is.
+// copies distinguishes our copies at the destination from later edits, by their state when rsync wrote
+// them. It tracks only paths that have a backup in the aside folder, because the first backup of a
+// path is always kept.
 type copies struct {
-	mu   sync.Mutex // jobs may run side by side, but put aside what they overwrote one after the other
-	like map[string]state
+	mu     sync.Mutex // also serialises the jobs' merges into the aside folder
+	states map[string]fileState
 }
 
-// A state is what a change of content does not leave as it was.
-type state struct{ size, mtime int64 }
+// A fileState is the part of a stat that changes with the content.
+type fileState struct{ size, mtime int64 }
 
-func stateOf(s sent.Stat) state { return state{s.Size, s.MTime} }
+func stateOf(s sent.Stat) fileState { return fileState{s.Size, s.MTime} }
 
-// copyOf tells whether s may be a copy of what is like o. Some file systems keep whole seconds.
-func (s state) copyOf(o state) bool {
+// copyOf tells whether s may be a copy of o. Some file systems keep only whole seconds.
+func (s fileState) copyOf(o fileState) bool {
 	const second = int64(time.Second)
 	return s.size == o.size && (s.mtime == o.mtime || s.mtime%second == 0 && s.mtime/second == o.mtime/second)
 }
 
-// has tells whether what was displaced at path is our copy as it was written. c.mu is held.
+// has tells whether the file displaced at path is our unchanged copy. The caller has locked c.mu.
 func (c *copies) has(path string, displaced fs.FileInfo) bool {
-	was, known := c.like[path]
-	return known && state{displaced.Size(), displaced.ModTime().UnixNano()}.copyOf(was)
+	was, known := c.states[path]
+	return known && fileState{displaced.Size(), displaced.ModTime().UnixNano()}.copyOf(was)
 }
 
-// note looks at what a run that began at began has copied. What cannot be looked at is not known.
-func (c *copies) note(from, to, aside string, changes []handler.Change, began time.Time) {
+// record stores the state of the copies made by the run that started at began. It skips unreadable paths.
+func (c *copies) record(from, to, aside string, changes []handler.Change, began time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, ch := range changes {
-		// It has no error to return: what cannot be read is passed over, and every p lies in aside.
+		// The walk cannot fail: unreadable paths are skipped, and every p lies in aside.
 		_ = filepath.WalkDir(filepath.Join(aside, ch.Path), func(p string, e fs.DirEntry, err error) error {
 			if err != nil {
-				return nil // nothing is there, most often
+				return nil // usually the path has no backup
 			}
 			path, err := filepath.Rel(aside, p)
 			if err != nil {
 				return err
 			}
-			if there, err := lookAt(filepath.Join(to, path)); err == nil && written(there, filepath.Join(from, path), began) {
-				if c.like == nil || len(c.like) >= maxRemembered {
-					c.like = map[string]state{}
+			if there, err := statPath(filepath.Join(to, path)); err == nil && isOurCopy(there, filepath.Join(from, path), began) {
+				if c.states == nil || len(c.states) >= maxRemembered {
+					c.states = map[string]fileState{}
 				}
-				c.like[path] = stateOf(there)
+				c.states[path] = stateOf(there)
 			}
 			if e.IsDir() && !ch.Deep {
 				return fs.SkipDir
@@ -66,16 +66,15 @@ func (c *copies) note(from, to, aside string, changes []handler.Change, began ti
 	}
 }
 
-// written tells whether what stands at the destination is what rsync made of source, in a run
-// that began at began.
+// isOurCopy tells whether the file at the destination is rsync's copy of source, from the run that
+// started at began.
 //
-// WINDOW: if the source has changed since, as a log does all the time, what rsync made is told by
-// its time, which is older than the file itself. So is what somebody has just put there with its
-// old time, or within one tick of the clock, while that run went on. Where the file system does not
-// tell when a file was born, so is all that somebody has made of a copy between its arrival and the
-// run's end and that has changed again since it was written, by a new mode or name.
-func written(there sent.Stat, source string, began time.Time) bool {
-	now, err := lookAt(source)
+// WINDOW: if the source has changed since, as a log always does, rsync's copy is recognised by an
+// mtime no later than its birth time. That also matches a file which somebody put there during the run
+// with an old mtime, or within one clock tick. On a file system without birth times, it also matches a
+// copy that somebody edited, and then renamed or gave a new mode, before the run ended.
+func isOurCopy(there sent.Stat, source string, began time.Time) bool {
+	now, err := statPath(source)
 	switch {
 	case signature.TypeOf(there.Mode) == signature.Folder:
 		return false
@@ -87,22 +86,22 @@ func written(there sent.Stat, source string, began time.Time) bool {
 		return true
 	}
 	born, tick := there.BTime, signature.Tick
-	if born == 0 { // some NFS, ext3: rsync gives a file its time, and then its name
-		mark := signature.Stat{CTime: there.CTime}
-		born, tick = there.CTime, mark.Tick()
+	if born == 0 { // no birth time (some NFS, ext3): use the ctime, since rsync sets the mtime and then renames
+		stat := signature.Stat{CTime: there.CTime}
+		born, tick = there.CTime, stat.Tick()
 		if there.MTime == born && tick == signature.Tick {
-			return false // written where it lies
+			return false // edited in place
 		}
 	}
 	return there.MTime < now.MTime && there.MTime <= born && born >= began.Add(-tick).UnixNano()
 }
 
-// lookAt looks at a path in whatever file system it lies.
-func lookAt(path string) (sent.Stat, error) {
+// statPath stats a path on any file system.
+func statPath(path string) (sent.Stat, error) {
 	root, err := inspect.OpenRoot(filepath.Dir(path), inspect.RootConfig{})
 	if err != nil {
 		return sent.Stat{}, err
 	}
 	defer root.Close()
-	return sent.Look(root, filepath.Base(path))
+	return sent.Inspect(root, filepath.Base(path))
 }

@@ -11,7 +11,7 @@ import (
 
 // What --debug adds level by level; the first is slog.LevelDebug.
 const (
-	detailPaths = slog.LevelDebug - 1 - iota // each path that a handler is told of
+	detailPaths = slog.LevelDebug - 1 - iota // each path given to a handler
 	detailFound                              // each change that was found
 	detailHints                              // what the monitor says
 	detailTurns                              // each turn of the loop
@@ -32,7 +32,7 @@ func (c *Config) Level() slog.Level {
 	return slog.LevelInfo
 }
 
-// detail logs what is said of many things, if anybody wants to know.
+// detail logs one line for each element of all, if level is enabled.
 func detail[T any](log *slog.Logger, level slog.Level, msg string, all []T, say func(T) []any) {
 	ctx := context.Background()
 	if !log.Enabled(ctx, level) {
@@ -43,12 +43,12 @@ func detail[T any](log *slog.Logger, level slog.Level, msg string, all []T, say 
 	}
 }
 
-func sayChange(c handler.Change) []any {
+func changeAttrs(c handler.Change) []any {
 	return []any{"path", signature.Quote(c.Path), "mask", c.Mask, "deep", c.Deep}
 }
 
-func sayFound(f found) []any { return append(sayChange(f.Change), "big", f.big) }
+func foundAttrs(f found) []any { return append(changeAttrs(f.Change), "big", f.big) }
 
-func sayHint(h monitor.Hint) []any {
+func hintAttrs(h monitor.Hint) []any {
 	return []any{"path", signature.Quote(string(h.Path)), "deep", h.Deep, "overflow", h.Overflow}
 }

@@ -29,10 +29,10 @@ type State struct {
 	Running   int      `json:"handlers"`
 	Full      bool     `json:"full_pass_due"`
 	Pending   int      `json:"pending"`
-	Oldest    float64  `json:"oldest_seconds"` // since when the oldest of them waits
+	Oldest    float64  `json:"oldest_seconds"` // age of the oldest pending change
 	Unwatched uint64   `json:"unwatched"`      // folders that are polled
 	Paused    bool     `json:"paused"`
-	Paths     []string `json:"paths,omitempty"` // that wait, escaped; in a dump only
+	Paths     []string `json:"paths,omitempty"` // the pending paths, escaped; in a dump only
 }
 
 // state says what is going on.
@@ -46,7 +46,7 @@ func (p *Program) state(paths bool) State {
 	if m := p.watcher.monitor; m != nil {
 		s.Monitor, s.Unwatched = m.Backend(), m.Stats().Unwatched
 	}
-	for _, g := range []gathering{p.collector.normal, p.collector.big} {
+	for _, g := range []queue{p.collector.normal, p.collector.big} {
 		if len(g.changes) > 0 && !g.since.IsZero() {
 			s.Oldest = max(s.Oldest, time.Since(g.since).Seconds())
 		}

@@ -19,24 +19,24 @@ func TestSingly(t *testing.T) {
 		{"new file", found{Change: handler.Change{Mask: 266}}, false, []uint32{256, 2, 8}},
 		{"renamed to", found{Change: handler.Change{Mask: 266}}, true, []uint32{128}},
 		{"renamed over", found{Change: handler.Change{Mask: 10}}, true, []uint32{128}},
-		{"renamed from", found{Change: handler.Change{Mask: 512, Gone: true}}, true, []uint32{64}},
-		{"folder renamed from", found{Change: handler.Change{Mask: 512 | handler.Folder, Gone: true}}, true, []uint32{64 | handler.Folder}},
-		{"made and deleted", found{Change: handler.Change{Mask: 266 | 512, Gone: true}}, false, []uint32{512}},
+		{"renamed from", found{Change: handler.Change{Mask: 512, Deleted: true}}, true, []uint32{64}},
+		{"folder renamed from", found{Change: handler.Change{Mask: 512 | handler.Folder, Deleted: true}}, true, []uint32{64 | handler.Folder}},
+		{"made and deleted", found{Change: handler.Change{Mask: 266 | 512, Deleted: true}}, false, []uint32{512}},
 		{"chmod of a folder", found{Change: handler.Change{Mask: 4 | handler.Folder}}, false, []uint32{1073741828}},
 		{"nothing known", found{}, false, []uint32{0}},
 	} {
 		fs := []found{tt.found}
 		if tt.moved {
-			renamed(fs, "")
+			markRenamed(fs, "")
 		}
 		var got []uint32
-		for _, c := range singly([]handler.Change{fs[0].Change}, false) {
+		for _, c := range splitEvents([]handler.Change{fs[0].Change}, false) {
 			got = append(got, c.Mask)
 		}
 		if !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %d", tt.what, got)
 		}
-		if one := singly([]handler.Change{fs[0].Change}, true); len(one) != 1 {
+		if one := splitEvents([]handler.Change{fs[0].Change}, true); len(one) != 1 {
 			t.Errorf("%s: by a signature that is %d changes", tt.what, len(one))
 		}
 	}

@@ -16,100 +16,100 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// A place is which folder stands at a path.
-type place struct{ dev, ino, mount uint64 }
+// A folderID identifies a folder independently of its path.
+type folderID struct{ dev, ino, mount uint64 }
 
-func placeOf(r *inspect.Root) (place, error) {
+func folderIDOf(r *inspect.Root) (folderID, error) {
 	id, err := r.Identity()
-	return place{id.Dev, id.Ino, id.Mount}, err
+	return folderID{id.Dev, id.Ino, id.Mount}, err
 }
 
-func placeAt(dir string) (place, error) {
+func folderIDAt(dir string) (folderID, error) {
 	r, err := inspect.OpenRoot(dir, inspect.RootConfig{})
 	if err != nil {
-		return place{}, err
+		return folderID{}, err
 	}
 	defer r.Close()
-	return placeOf(r)
+	return folderIDOf(r)
 }
 
 var (
-	// errSource: what stands at the source's path is not what stood there.
+	// errSource: the source folder was unmounted, replaced or deleted.
 	errSource = errors.New("another folder stands at the watched path, or none: unmounted, moved or deleted; nothing is handed over until it is back")
-	// errClosed: nothing is known of the source.
-	errClosed = errors.New("the watched folder may not be read; nothing is handed over until it may")
+	// errUnreadable: the source cannot be read, so its state is unknown.
+	errUnreadable = errors.New("the watched folder may not be read; nothing is handed over until it may")
 	// errEmpty: a full pass of an empty source would empty the destination.
 	errEmpty = errors.New("the watched folder is empty, and so would be the destination; if that is meant: --allow-empty-source")
-	// errDestination: what is mounted at the destination's path is not what was.
+	// errDestination: the destination's file system was unmounted or replaced.
 	errDestination = errors.New("another file system stands at the destination's path: unmounted; nothing is handed over until it is back")
-	// errRenewed: the destination is a new folder, or missing, and wants all.
-	errRenewed = errors.New("the destination is another folder than before, or missing: all is handed over again")
+	// errNewDestination: the destination was replaced or deleted, and needs a full pass.
+	errNewDestination = errors.New("the destination is another folder than before, or missing: all is handed over again")
 )
 
-// A guard knows the two folders by more than their names.
+// A guard checks that source and destination are still the same folders, so that an unmount deletes nothing.
 type guard struct {
 	source      string
-	destination string // "" if it is not ours to look at
+	destination string // "" if it is remote or the mode is not rsyncdirect
 	allowEmpty  bool
 
 	log *slog.Logger
 
 	mu       sync.Mutex // jobs may run side by side
-	from, to place
-	mounts   mountings
+	from, to folderID
+	mounts   mountTable
 
-	mounted atomic.Pointer[map[string]bool] // those of mounts, for who must not wait
+	mounted atomic.Pointer[map[string]bool] // mounts.mounted, readable without mu
 }
 
-// guarded tells whether err says that it is not safe to hand anything over now.
-func guarded(err error) bool {
-	return errors.Is(err, errSource) || errors.Is(err, errClosed) || errors.Is(err, errEmpty) || errors.Is(err, errDestination)
+// isGuardError tells whether err means that syncing is unsafe now.
+func isGuardError(err error) bool {
+	return errors.Is(err, errSource) || errors.Is(err, errUnreadable) || errors.Is(err, errEmpty) || errors.Is(err, errDestination)
 }
 
-// unopened is why the source could not be opened.
-func unopened(err error) error {
+// sourceError turns an error of opening the source into a guard error.
+func sourceError(err error) error {
 	if errors.Is(err, os.ErrPermission) {
-		return fmt.Errorf("%w: %w", errClosed, err)
+		return fmt.Errorf("%w: %w", errUnreadable, err)
 	}
 	return fmt.Errorf("%w: %w", errSource, err)
 }
 
-// guards tells whether a reason to hold is a word of the guard's.
-func guards(why string) bool {
-	return why == errSource.Error() || why == errClosed.Error() || why == errEmpty.Error() || why == errDestination.Error()
+// isGuardReason tells whether the reason of a hold is the text of a guard error.
+func isGuardReason(why string) bool {
+	return why == errSource.Error() || why == errUnreadable.Error() || why == errEmpty.Error() || why == errDestination.Error()
 }
 
 func newGuard(c *Config, log *slog.Logger) (*guard, error) {
-	g := &guard{source: c.Watch, allowEmpty: c.AllowEmpty, log: log, mounts: mountings{root: c.Watch}}
-	_, err := g.mounts.survey()
+	g := &guard{source: c.Watch, allowEmpty: c.AllowEmpty, log: log, mounts: mountTable{root: c.Watch}}
+	_, err := g.mounts.refresh()
 	if err != nil {
 		return nil, err
 	}
 	g.publish()
-	if g.from, err = placeAt(g.source); err != nil {
+	if g.from, err = folderIDAt(g.source); err != nil {
 		return nil, err
 	}
 	if c.Mode == RsyncDirect && !c.Remote {
 		g.destination = c.Destination
 	}
 	if g.destination != "" {
-		if g.to, err = placeAt(g.destination); err != nil {
+		if g.to, err = folderIDAt(g.destination); err != nil {
 			return nil, err
 		}
 	}
 	return g, nil
 }
 
-// open opens the source for the time of one handler: an open folder cannot be
-// unmounted. deleting tells that the handler deletes what is not in the source.
+// open checks both folders and keeps the source open while a handler runs, so that it cannot be
+// unmounted. deleting means that the handler deletes what is not in the source.
 func (g *guard) open(whole, deleting bool) (io.Closer, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	r, err := inspect.OpenRoot(g.source, inspect.RootConfig{})
 	if err != nil {
-		return nil, unopened(err)
+		return nil, sourceError(err)
 	}
-	now, err := placeOf(r)
+	now, err := folderIDOf(r)
 	if err == nil && now != g.from {
 		err = errSource
 	}
@@ -122,43 +122,42 @@ func (g *guard) open(whole, deleting bool) (io.Closer, error) {
 	if err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
-	held := append(g.mounts.hold(), r)
-	g.look()
-	return held, nil
+	pinned := append(g.mounts.pin(), r)
+	g.refreshMountsLocked()
+	return pinned, nil
 }
 
-// survey sees what is mounted beneath the source now.
-func (g *guard) survey() {
+// refreshMounts reads the mounts beneath the source.
+func (g *guard) refreshMounts() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.look()
+	g.refreshMountsLocked()
 }
 
-func (g *guard) look() {
-	lost, err := g.mounts.survey()
+func (g *guard) refreshMountsLocked() {
+	former, err := g.mounts.refresh()
 	if err != nil {
 		g.log.Error("what is mounted beneath the watched folder is not known", "err", err)
 		return
 	}
 	g.publish()
 	if g.allowEmpty {
-		g.mounts.missing = nil
+		g.mounts.unmounted = nil
 		return
 	}
-	for _, p := range lost {
+	for _, p := range former {
 		g.log.Warn("unmounted: its copy stays as it is until something is mounted there again, or clsync is started anew", "path", signature.Quote(p))
 	}
 }
 
-// publish shows what is mounted. A survey makes a new map.
+// publish shares the map of mounts with lock-free readers. That is safe because each refresh makes a new map.
 func (g *guard) publish() {
 	mounted := g.mounts.mounted
 	g.mounted.Store(&mounted)
 }
 
-// beyond tells whether p lies in another file system, of which only the mount point
-// belongs to the source's.
-func (g *guard) beyond(p string) bool {
+// beneathMount tells whether p lies in another file system. The mount point itself does not count.
+func (g *guard) beneathMount(p string) bool {
 	up, _ := split(p)
 	return g.covered(up)
 }
@@ -174,36 +173,35 @@ func (g *guard) covered(p string) bool {
 	return false
 }
 
-// lacks tells whether p lies where something was mounted and is not.
-func (g *guard) lacks(p string) bool {
+// isUnmounted tells whether p lies at or beneath a former mount point.
+func (g *guard) isUnmounted(p string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.mounts.lacks(p)
+	return g.mounts.isUnmounted(p)
 }
 
-// missing returns where something was mounted and is not.
-func (g *guard) missing() []string {
+// unmounted returns the former mount points, sorted.
+func (g *guard) unmounted() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return slices.Sorted(maps.Keys(g.mounts.missing))
+	return slices.Sorted(maps.Keys(g.mounts.unmounted))
 }
 
 func (g *guard) checkDestination(whole bool) error {
 	if g.destination == "" {
 		return nil
 	}
-	now, err := placeAt(g.destination)
+	now, err := folderIDAt(g.destination)
 	if errors.Is(err, os.ErrNotExist) {
-		// It may lie on a file system that is not mounted, and would be made on the
-		// disk beneath.
-		above, err := placeAt(filepath.Dir(g.destination))
+		// If its file system is unmounted, rsync would create the destination on the disk beneath.
+		above, err := folderIDAt(filepath.Dir(g.destination))
 		switch {
 		case err != nil || above.dev != g.to.dev:
 			return errDestination
 		case whole:
 			return nil // rsync makes it
 		}
-		return errRenewed
+		return errNewDestination
 	}
 	switch {
 	case err != nil:
@@ -216,31 +214,31 @@ func (g *guard) checkDestination(whole bool) error {
 		g.to = now
 		return nil
 	}
-	return errRenewed
+	return errNewDestination
 }
 
-// stands returns what is wrong with the destination; nothing is handed over yet.
-func (g *guard) stands() error {
+// destinationError checks the destination between syncs.
+func (g *guard) destinationError() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.checkDestination(false)
 }
 
-// made takes the destination that stands there after a full pass for ours.
-func (g *guard) made() {
+// adoptDestination accepts the folder at the destination's path after a full pass, which may have created it.
+func (g *guard) adoptDestination() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.destination == "" {
 		return
 	}
-	if now, err := placeAt(g.destination); err == nil && now.dev == g.to.dev {
+	if now, err := folderIDAt(g.destination); err == nil && now.dev == g.to.dev {
 		g.to = now
 	}
 }
 
-// returned tells whether the source is back: the same folder, perhaps mounted anew,
-// or another one of the same file system that is not empty.
-func (g *guard) returned() bool {
+// sourceIsBack tells whether the source can be used again: it is the same folder, possibly remounted,
+// or another non-empty folder of the same file system.
+func (g *guard) sourceIsBack() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	r, err := inspect.OpenRoot(g.source, inspect.RootConfig{})
@@ -248,12 +246,12 @@ func (g *guard) returned() bool {
 		return false
 	}
 	defer r.Close()
-	now, err := placeOf(r)
+	now, err := folderIDOf(r)
 	if err != nil || now.dev != g.from.dev {
 		return false
 	}
 	if now.ino != g.from.ino {
-		if full, err := anything(r.Handle()); err != nil || !full {
+		if full, err := hasEntries(r.Handle()); err != nil || !full {
 			return false
 		}
 	}
@@ -261,17 +259,17 @@ func (g *guard) returned() bool {
 	return true
 }
 
-// same tells whether r is the source.
-func (g *guard) same(r *inspect.Root) bool {
+// isSource tells whether r is the source.
+func (g *guard) isSource(r *inspect.Root) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	now, err := placeOf(r)
+	now, err := folderIDOf(r)
 	return err == nil && now == g.from
 }
 
 // checkEmpty refuses an empty source, unless there is nothing to lose.
 func (g *guard) checkEmpty(source *os.File) error {
-	if full, err := anything(source); err != nil || full {
+	if full, err := hasEntries(source); err != nil || full {
 		return err
 	}
 	if g.destination == "" {
@@ -285,15 +283,15 @@ func (g *guard) checkEmpty(source *os.File) error {
 		return err
 	}
 	defer d.Close()
-	full, err := anything(d)
+	full, err := hasEntries(d)
 	if err == nil && full {
 		err = errEmpty
 	}
 	return err
 }
 
-// anything tells whether a folder has a name in it that is not our own.
-func anything(f *os.File) (bool, error) {
+// hasEntries tells whether a folder contains anything but our private folder.
+func hasEntries(f *os.File) (bool, error) {
 	names, err := f.Readdirnames(2)
 	if errors.Is(err, io.EOF) {
 		err = nil

@@ -6,8 +6,7 @@ import (
 	"github.com/clsync/clsync/node/classic/handler"
 )
 
-// runHook runs a hook with the label and waits for it. Its failure is told; it
-// changes nothing.
+// runHook runs a hook with the label and waits for it. A failure is only logged.
 func (p *Program) runHook(program, which string) {
 	c := p.cfg.Load()
 	r := p.asStarted(c, handler.Runner{Dir: c.Watch, Stdout: p.env.Stdout, Stderr: p.env.Stderr, UID: c.HandlerUID, GID: c.HandlerGID, Timeout: c.Timeout,
@@ -18,7 +17,7 @@ func (p *Program) runHook(program, which string) {
 	}
 }
 
-// exitHook runs the hook for a good end.
+// exitHook runs the exit hook, unless the program was interrupted.
 func (p *Program) exitHook() {
 	if hook := p.cfg.Load().ExitHook; hook != "" && !p.unfinished {
 		p.runHook(hook, "exit-hook")

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// become takes the user and group that were asked for, effectively: handlers run
-// as who started the program, and so is what it made tidied up in the end.
+// become sets the effective user and group. The real ones stay, so that handlers and the final cleanup
+// can run as the user who started the program.
 func (p *Program) become(c *Config) error {
 	uid, gid := os.Geteuid(), os.Getegid()
 	p.undo = append(p.undo, func() error { return errors.Join(setUser(uid), setGroup(gid)) })
@@ -49,11 +49,11 @@ func setGroup(gid int) error {
 	return nil
 }
 
-// listsUser is who writes list files, or, where that does not matter, reads them: -1
-// is who started the program.
+// listsUser returns the owner for the folder of lists: the handler's user if it needs access, else
+// ours. -1 is the user who started the program.
 func (c *Config) listsUser() (uid, gid int) {
 	uid, gid = c.UID, c.GID
-	if c.HandlerUID > 0 { // root reads what is ours
+	if c.HandlerUID > 0 { // root can read the lists anyway
 		uid = c.HandlerUID
 	}
 	if c.HandlerGID >= 0 {
@@ -70,9 +70,9 @@ func chownTo(path string, uid, gid int) error {
 	return os.Lchown(path, uid, gid)
 }
 
-// ownList lets handlers that run as another read a list file.
+// ownList gives a list file to the handler's user.
 func (c *Config) ownList(f *os.File) error {
-	if c.HandlerUID <= 0 { // only its owner reads it
+	if c.HandlerUID <= 0 { // the group does not matter: only the owner can read the file
 		return nil
 	}
 	return f.Chown(c.HandlerUID, c.HandlerGID)

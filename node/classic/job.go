@@ -16,58 +16,58 @@ import (
 	"github.com/clsync/clsync/node/classic/sent"
 )
 
-// A job hands over one batch, in a goroutine of its own.
+// A job syncs one batch, in a goroutine of its own.
 type job struct {
 	id        int
 	batch     handler.Batch
-	whole     bool // everything there is
+	whole     bool // a full pass
 	iteration int
-	stats     map[string]sent.Stat // what its paths were like before
+	stats     map[string]sent.Stat // of its paths, before the handler started
 	cancel    context.CancelFunc
 }
 
-// A result is how a job ended. left is what was not handed over.
+// A result is how a job ended. left are the changes that were not synced.
 type result struct {
 	id   int
 	code int
 	err  error // nil for success
 	left []handler.Change
-	// exact tells that all else was, even of a full pass.
+	// exact means that everything but left was synced, even in a full pass.
 	exact bool
 }
 
-// leastPause is how long a failed handler rests at least.
-const leastPause = 200 * time.Millisecond
+// minPause is the shortest pause before a failed handler is run again.
+const minPause = 200 * time.Millisecond
 
-// run hands the batch over, trying as often as configured.
+// run syncs a job's batch, trying as often as configured.
 func (p *Program) run(ctx context.Context, j *job) result {
 	res := result{id: j.id, left: j.batch.Changes}
 	c := p.cfg.Load()
-	held, err := p.guard.open(j.whole, p.deletes(c))
+	pinned, err := p.guard.open(j.whole, p.deletes(c))
 	if err != nil {
 		res.err, res.code = err, errnoOf(err)
 		return res
 	}
-	defer held.Close()
-	batch := spare(j.batch, p.guard.missing(), c.Mode.Rsync())
+	defer pinned.Close()
+	batch := withoutUnmounted(j.batch, p.guard.unmounted(), c.Mode.Rsync())
 	res.left = batch.Changes
 	if len(batch.Changes) == 0 {
 		return res
 	}
 	if c.Mode == Helper {
-		res.code, res.err = p.try(ctx, c, func() (int, error) { return p.helper.Hand(ctx, p.runner(c, j), p.spec(c, j.whole), batch) })
+		res.code, res.err = p.try(ctx, c, func() (int, error) { return p.helper.Sync(ctx, p.runner(c, j), p.spec(c, j.whole), batch) })
 		if res.err == nil {
 			res.left = nil
 		}
 		return res
 	}
 	spec := p.spec(c, j.whole)
-	run := p.outage.hushed(p.runner(c, j))
+	run := p.outage.quietRunner(p.runner(c, j))
 	if p.aside != "" {
 		var dir string
 		var failed error
 		res.code, res.err = p.try(ctx, c, func() (code int, err error) {
-			// Who owns the destination may have replaced our folder since the last run.
+			// The destination's owner may have replaced our folder since the last run.
 			if _, failed = openAside(c.Destination); failed == nil && spec.Aside == p.aside {
 				dir, failed = newRunFolder(c.Destination)
 			}
@@ -76,17 +76,17 @@ func (p *Program) run(ctx context.Context, j *job) result {
 			}
 			return 0, nil
 		})
-		if res.err = cmp.Or(res.err, failed); res.err != nil { // also if its code is to be ignored
+		if res.err = cmp.Or(res.err, failed); res.err != nil { // fail even if --ignore-exitcode covers the code
 			return res
 		}
 		if dir != "" {
 			spec.Aside = dir
 			defer os.Remove(dir) // if rsync was not run
 		}
-		run = p.keeping(c, run, dir, batch.Changes)
+		run = p.withAside(c, run, dir, batch.Changes)
 	}
 	spec.Nanoseconds = j.iteration > 1 || filepath.Base(c.Handler) == "rsync"
-	spec.Listed = (!j.whole || batch.Admitted != nil) && c.Mode == RsyncDirect && c.Args == nil && p.lister.takes(ctx, c.Handler)
+	spec.FilesFrom = (!j.whole || batch.Admitted != nil) && c.Mode == RsyncDirect && c.Args == nil && p.filesFrom.supports(ctx, c.Handler)
 	cmds, err := handler.Compose(spec, batch)
 	if err != nil {
 		res.err, res.code = fmt.Errorf("write list files: %w", err), errnoOf(err)
@@ -102,15 +102,15 @@ func (p *Program) run(ctx context.Context, j *job) result {
 		code, err := p.try(ctx, c, func() (int, error) {
 			p.log.Debug("run", "program", cmd.Program, "args", cmd.Args)
 			code, err := run(ctx, cmd)
-			if cmd.Instead != nil && p.lister.doubt(c.Handler, code, j.whole) {
+			if cmd.Fallback != nil && p.filesFrom.needsFallback(c.Handler, code, j.whole) {
 				p.log.Debug("rsync did not take a list of paths; they are told as patterns", "err", err)
-				listed := code
-				if code, err = p.byPatterns(ctx, c, run, spec, *cmd.Instead); err == nil {
-					p.lister.blame(c.Handler, listed)
+				firstCode := code
+				if code, err = p.byPatterns(ctx, c, run, spec, *cmd.Fallback); err == nil {
+					p.filesFrom.fallbackWorked(c.Handler, firstCode)
 				}
 			}
-			if spec.Standing && (code == rsyncFiles || code == rsyncIO) {
-				return code, fmt.Errorf("%w (%w)", errRenewed, err)
+			if spec.MustExist && (code == rsyncFiles || code == rsyncIO) {
+				return code, fmt.Errorf("%w (%w)", errNewDestination, err)
 			}
 			return code, err
 		})
@@ -122,8 +122,8 @@ func (p *Program) run(ctx context.Context, j *job) result {
 			res.exact = false
 			return res
 		}
-		res.exact = res.exact && cmd.Told != nil
-		left = append(left, cmd.Told...) // the others are no worse for it
+		res.exact = res.exact && cmd.Changes != nil
+		left = append(left, cmd.Changes...) // the remaining commands still run
 	}
 	if res.err != nil {
 		if res.exact {
@@ -133,7 +133,7 @@ func (p *Program) run(ctx context.Context, j *job) result {
 	}
 	res.left = nil
 	if j.whole {
-		p.guard.made()
+		p.guard.adoptDestination()
 	}
 	return res
 }
@@ -141,15 +141,15 @@ func (p *Program) run(ctx context.Context, j *job) result {
 // deletes tells whether a full pass deletes at the destination what is not in the
 // source.
 func (p *Program) deletes(c *Config) bool {
-	return c.Mode.Rsync() && (p.aside == "" || p.mirror.Load() != waiting)
+	return c.Mode.Rsync() && (p.aside == "" || p.mirror.Load() != mirrorPartial)
 }
 
-// runs is how a command is run.
-type runs func(context.Context, handler.Command) (int, error)
+// A runFunc runs a command and returns its exit code.
+type runFunc func(context.Context, handler.Command) (int, error)
 
-// byPatterns hands over what rsync did not take as a list of paths.
-func (p *Program) byPatterns(ctx context.Context, c *Config, run runs, s handler.Spec, b handler.Batch) (code int, err error) {
-	s.Listed = false
+// byPatterns syncs a batch with include patterns, after rsync has rejected --files-from.
+func (p *Program) byPatterns(ctx context.Context, c *Config, run runFunc, s handler.Spec, b handler.Batch) (code int, err error) {
+	s.FilesFrom = false
 	cmds, err := handler.Compose(s, b)
 	if err != nil {
 		return errnoOf(err), fmt.Errorf("write list files: %w", err)
@@ -175,15 +175,15 @@ func (p *Program) removeLists(c *Config, cmds []handler.Command) {
 	}
 }
 
-// tellAside says once that something was put aside.
-func (p *Program) tellAside() {
+// warnAside logs once that files were put aside.
+func (p *Program) warnAside() {
 	if p.aside == "" {
 		return
 	}
 	names, err := os.ReadDir(p.aside)
 	stays := func(e os.DirEntry) bool { return !strings.HasPrefix(e.Name(), asideRun) }
 	if err == nil && slices.ContainsFunc(names, stays) {
-		p.asideTold.Do(func() {
+		p.asideWarned.Do(func() {
 			p.log.Warn("what stood at the destination and differed was put aside", "path", p.aside)
 		})
 	}
@@ -191,7 +191,7 @@ func (p *Program) tellAside() {
 
 // try calls f until it succeeds, as often as configured.
 func (p *Program) try(ctx context.Context, c *Config, f func() (int, error)) (int, error) {
-	pause := max(c.Gap, leastPause)
+	pause := max(c.Gap, minPause)
 	for n := 1; ; n++ {
 		code, err := f()
 		if ctx.Err() != nil {
@@ -200,11 +200,11 @@ func (p *Program) try(ctx context.Context, c *Config, f func() (int, error)) (in
 		if err == nil || ignored(c, code, err) {
 			return 0, nil
 		}
-		if errors.Is(err, errRenewed) { // the same again would not do
+		if errors.Is(err, errNewDestination) { // a retry cannot help; a full pass is needed
 			return code, err
 		}
 		p.status.failing(true)
-		if c.Retries > 0 && n >= c.Retries || c.Retries == 0 && c.IgnoreFailures && !p.single() {
+		if c.Retries > 0 && n >= c.Retries || c.Retries == 0 && c.IgnoreFailures && !p.oneShot() {
 			return code, err
 		}
 		if c.Retries > 0 || p.outage.failed(time.Now(), err, unreachable(c, code)) {
@@ -213,18 +213,18 @@ func (p *Program) try(ctx context.Context, c *Config, f func() (int, error)) (in
 		select {
 		case <-ctx.Done():
 			return code, context.Cause(ctx)
-		case <-p.hurry:
+		case <-p.ending:
 			return code, err
 		case <-time.After(pause):
 		}
 		if c.Retries == 0 {
-			pause = min(2*pause, max(longest(c, code), c.Gap, leastPause))
+			pause = min(2*pause, max(maxPauseFor(c, code), c.Gap, minPause))
 		}
 	}
 }
 
-// unreachable tells whether a handler failed because its target does not answer: then
-// nothing else would go there either.
+// unreachable tells whether an exit code means that the remote target does not answer, so that other
+// batches would fail too.
 func unreachable(c *Config, code int) bool {
 	return c.Remote && c.Mode.Rsync() && slices.Contains([]int{5, 10, rsyncStream, 30, 35, 255}, code) // the last is ssh's
 }
@@ -232,17 +232,16 @@ func unreachable(c *Config, code int) bool {
 // rsyncStream is rsync's code for a connection that broke off.
 const rsyncStream = 12
 
-// longest is how long at most a handler is not tried again that failed with code. To see
-// whether a target is back costs little.
-func longest(c *Config, code int) time.Duration {
+// maxPauseFor returns the longest pause before a retry after exit code code. It is shorter for an
+// unreachable target, which is cheap to probe.
+func maxPauseFor(c *Config, code int) time.Duration {
 	if unreachable(c, code) {
 		return time.Minute
 	}
-	return longestPause
+	return maxPause
 }
 
-// ignored tells whether a handler's end is no failure. One that did not end by
-// itself always is.
+// ignored tells whether a handler's exit code counts as success. A signal or a timeout never does.
 func ignored(c *Config, code int, err error) bool {
 	if errors.Is(err, handler.ErrSignal) || errors.Is(err, handler.ErrTimeout) {
 		return false
@@ -250,34 +249,32 @@ func ignored(c *Config, code int, err error) bool {
 	return slices.Contains(c.IgnoreExit, code) || c.Mode == RsyncDirect && code == rsyncVanished
 }
 
-// rsyncVanished is rsync's code for files that vanished while it looked: their own
-// events come.
+// rsyncVanished is rsync's code for files deleted during its run. Their events will follow.
 const rsyncVanished = 24
 
-// rsyncPartial is rsync's code for what it could not do for some paths.
+// rsyncPartial is rsync's code for a run in which some paths failed.
 const rsyncPartial = 23
 
-// rsyncProtocol is its code for what confuses it, as a file with two names that cannot take
-// the place of a folder.
+// rsyncProtocol is rsync's code for a protocol error, as when a hard-linked file cannot replace a folder.
 const rsyncProtocol = 2
 
-// Its codes for folders that it cannot go to or make, among others.
+// rsync's codes for, among other things, a folder that it cannot enter or create.
 const (
 	rsyncFiles = 3
 	rsyncIO    = 11
 )
 
-// spec is what a handler is to see. whole says that it is handed everything.
+// spec returns the handler's view of the configuration. whole means a full pass.
 func (p *Program) spec(c *Config, whole bool) handler.Spec {
 	aside := p.aside
-	if aside != "" && whole && p.mirror.Load() == clearing {
+	if aside != "" && whole && p.mirror.Load() == mirrorCompleting {
 		aside = filepath.Join(c.Destination, awayDir)
 	}
 	return handler.Spec{
 		Style:   map[Mode]handler.Style{Simple: handler.Simple, Direct: handler.Direct, Shell: handler.Shell, RsyncShell: handler.RsyncShell, RsyncDirect: handler.RsyncDirect}[c.Mode],
 		Program: c.Handler, Args: c.Args, InitialArgs: c.InitialArgs, Label: c.Label, Watch: c.Watch, Destination: c.Destination,
 		ListsDir: p.lists, Inclimit: c.Inclimit, PreferInclude: c.PreferInclude, Recursive: c.RecursiveSync,
-		Simplify: c.SimplifyLists, Nul: c.NulLists, OneFileSystem: c.OneFileSystem || c.ExcludeMounts, Loose: c.RulesFile == "" && p.aside == "", Ruled: c.RulesFile != "", Remote: c.Remote, Outlived: c.Remote && filepath.Base(c.Handler) == "rsync" && (c.Retries == 0 || c.IgnoreFailures), Standing: c.Remote && !whole && c.Mode == RsyncDirect && filepath.Base(c.Handler) == "rsync", Aside: aside, Mirror: p.mirror.Load() != waiting, Own: c.ownList,
+		Simplify: c.SimplifyLists, Nul: c.NulLists, OneFileSystem: c.OneFileSystem || c.ExcludeMounts, Coalesce: c.RulesFile == "" && p.aside == "", HasRules: c.RulesFile != "", Remote: c.Remote, Retried: c.Remote && filepath.Base(c.Handler) == "rsync" && (c.Retries == 0 || c.IgnoreFailures), MustExist: c.Remote && !whole && c.Mode == RsyncDirect && filepath.Base(c.Handler) == "rsync", Aside: aside, Mirror: p.mirror.Load() != mirrorPartial, Chown: c.ownList,
 		Value: func(name string) (string, bool) { v, ok := c.Values[name]; return v, ok },
 	}
 }
@@ -287,8 +284,8 @@ func (p *Program) spec(c *Config, whole bool) handler.Spec {
 // Other C libraries do not read it.
 const tuning = "GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=16777216"
 
-// environ is what handlers and hooks find in their environment. Where handlers run
-// side by side there is no iteration that all are of.
+// environ returns the extra environment of handlers and hooks. Concurrent handlers have no common
+// iteration, so they get no CLSYNC_ITERATION.
 func (p *Program) environ(c *Config, iteration int) []string {
 	env := []string{"CLSYNC_STATUS=" + p.status.state()}
 	if c.Threading == Off {
@@ -312,8 +309,8 @@ func (p *Program) runner(c *Config, j *job) handler.Runner {
 	return p.asStarted(c, r)
 }
 
-// asStarted has handlers run as the user that started the program, where it has
-// become another and they are not told whom to run as.
+// asStarted makes handlers run as the user who started the program, if the program has changed its
+// user and none is set for handlers.
 func (p *Program) asStarted(c *Config, r handler.Runner) handler.Runner {
 	if c.UID >= 0 && c.HandlerUID < 0 {
 		r.UID, r.KeepGroups = os.Getuid(), true

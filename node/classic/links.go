@@ -10,8 +10,8 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// rsync links two names at the destination only if it is told of both. So a batch
-// with one name of a file that has several gets all of them.
+// rsync links two names at the destination only if one run includes both. So a batch with one hard
+// link of a file gets all the others too.
 
 // maxGroups is how many files with several names are remembered.
 const maxGroups = 4096
@@ -21,11 +21,11 @@ type inode struct{ dev, ino uint64 }
 // A group is the names that one file was last found under.
 type group struct {
 	names []string
-	links uint32 // that it had when the tree was gone through for them; 0: never
+	links uint32 // the link count when the tree was last searched for the names; 0: never
 }
 
-// linked notes a name of a file that has several.
-func (l *looker) linked(p string, m signature.Stat) {
+// noteLink records p if it is one of several hard links of a file.
+func (l *inspector) noteLink(p string, m signature.Stat) {
 	if !l.rsync || m.Links < 2 || signature.TypeOf(m.Mode) == signature.Folder {
 		return
 	}
@@ -38,7 +38,7 @@ func (l *looker) linked(p string, m signature.Stat) {
 	g.names = append(g.names, p)
 }
 
-func (l *looker) group(key inode) *group {
+func (l *inspector) group(key inode) *group {
 	g := l.groups[key]
 	if g == nil {
 		if l.groups == nil || len(l.groups) >= maxGroups {
@@ -50,27 +50,26 @@ func (l *looker) group(key inode) *group {
 	return g
 }
 
-// completeGroups adds the other names of what was found to fs.
-func (l *looker) completeGroups(ctx context.Context, root *inspect.Root, fs *[]found) error {
+// completeGroups adds to fs the other hard links of the files just found.
+func (l *inspector) completeGroups(ctx context.Context, root *inspect.Root, fs *[]found) error {
 	if len(l.multi) == 0 {
 		return nil
 	}
 	search := false
 	for key, m := range l.multi {
 		g := l.group(key)
-		lost := l.verify(key, g)
-		// Names outside the watched folder are never found: one search is enough
-		// for as many links.
-		if len(g.names) < int(m.Links) && (lost || g.links != m.Links) {
+		stale := l.dropStaleNames(key, g)
+		// Links outside the watched folder are never found, so search only once per link count.
+		if len(g.names) < int(m.Links) && (stale || g.links != m.Links) {
 			search = true
 		}
 	}
 	if search {
-		err := l.walk(ctx, root, "", func(p string, t thing, err error) error {
-			if key := (inode{t.mark.Dev, t.mark.Ino}); err == nil && t.mark.Links > 1 {
+		err := l.walk(ctx, root, "", func(p string, t pathState, err error) error {
+			if key := (inode{t.stat.Dev, t.stat.Ino}); err == nil && t.stat.Links > 1 {
 				if _, wanted := l.multi[key]; wanted {
 					g := l.group(key)
-					g.names, g.links = append(g.names, p), t.mark.Links
+					g.names, g.links = append(g.names, p), t.stat.Links
 				}
 			}
 			return nil
@@ -79,16 +78,16 @@ func (l *looker) completeGroups(ctx context.Context, root *inspect.Root, fs *[]f
 			return err
 		}
 	}
-	told := map[string]bool{}
+	added := map[string]bool{}
 	for _, f := range *fs {
-		told[f.Path] = true
+		added[f.Path] = true
 	}
 	for key, m := range l.multi {
 		g := l.group(key)
-		l.verify(key, g)
+		l.dropStaleNames(key, g)
 		for _, p := range g.names {
-			if !told[p] && l.rules.Admits(p, kindOf(m)) {
-				told[p] = true
+			if !added[p] && l.rules.Admits(p, kindOf(m)) {
+				added[p] = true
 				*fs = append(*fs, found{Change: handler.Change{Path: p, Mask: handler.Attrib, Linked: true}, big: l.isBig(m)})
 			}
 		}
@@ -97,9 +96,9 @@ func (l *looker) completeGroups(ctx context.Context, root *inspect.Root, fs *[]f
 	return nil
 }
 
-// verify drops names that no longer lead to the file, and those that are there
-// twice, and tells whether any did.
-func (l *looker) verify(key inode, g *group) (lost bool) {
+// dropStaleNames drops duplicates and names that no longer lead to the inode. It tells whether there
+// were any of the latter.
+func (l *inspector) dropStaleNames(key inode, g *group) (stale bool) {
 	seen := map[string]bool{}
 	names := g.names[:0]
 	for _, p := range g.names {
@@ -109,15 +108,15 @@ func (l *looker) verify(key inode, g *group) (lost bool) {
 		seen[p] = true
 		fi, err := os.Lstat(filepath.Join(l.watch, p))
 		if err != nil {
-			lost = true
+			stale = true
 			continue
 		}
-		if m := thingOf(fi).mark; (inode{m.Dev, m.Ino}) != key {
-			lost = true
+		if m := pathStateOf(fi).stat; (inode{m.Dev, m.Ino}) != key {
+			stale = true
 			continue
 		}
 		names = append(names, p)
 	}
 	g.names = names
-	return lost
+	return stale
 }

@@ -6,38 +6,36 @@ import (
 	"sync"
 )
 
-// A lister knows of which rsync can be told of paths one by one. Jobs that run side
-// by side share it.
-type lister struct {
-	mu    sync.Mutex
-	known map[string]bool // by the handler's name
-	shown map[string]bool // it has taken a list
+// A filesFromCache remembers which rsync programs accept --files-from. Concurrent jobs share it.
+type filesFromCache struct {
+	mu     sync.Mutex
+	known  map[string]bool // by the handler's name
+	worked map[string]bool // a run with --files-from has succeeded
 }
 
-// takes tells whether program is an rsync that can.
-func (l *lister) takes(ctx context.Context, program string) bool {
-	if filepath.Base(program) != "rsync" { // what is given rsync's arguments may know no other
+// supports tells whether program is an rsync that can be given --files-from.
+func (l *filesFromCache) supports(ctx context.Context, program string) bool {
+	if filepath.Base(program) != "rsync" { // a wrapper may know only the traditional arguments
 		return false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	can, asked := l.known[program]
 	if !asked {
-		can = takesLists(ctx, program)
+		can = probeFilesFrom(ctx, program)
 		l.set(program, can)
 	}
 	return can
 }
 
-// doubt takes in how a run with a list of paths ended, and tells whether it says
-// more about the list than about what is on it. whole says that it was of everything: it
-// is better made anew than told in patterns.
-func (l *lister) doubt(program string, code int, whole bool) bool {
+// needsFallback records the exit code of a run with --files-from, and tells whether to repeat the run
+// with patterns. A full pass (whole) that failed in part is better started afresh.
+func (l *filesFromCache) needsFallback(program string, code int, whole bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch code {
 	case 0:
-		l.shown[program] = true
+		l.worked[program] = true
 	case rsyncPartial: // a path led through a link, say
 		return !whole
 	case 1, 2, 4, 12: // syntax, protocol, action not supported, the other end gave up
@@ -46,21 +44,21 @@ func (l *lister) doubt(program string, code int, whole bool) bool {
 	return false
 }
 
-// blame takes in that patterns went well after a list had ended with code. One that this
-// rsync, or the one at the other end, does not understand was the last one. After one that
-// went well it was the connection, or a folder that was one no longer when rsync came to it.
-func (l *lister) blame(program string, code int) {
+// fallbackWorked records that patterns succeeded after --files-from failed with code. If --files-from
+// has never worked, one of the two rsyncs does not support it, and it is not used again. Otherwise the
+// cause was the connection, or a folder that was replaced during the run.
+func (l *filesFromCache) fallbackWorked(program string, code int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if code != rsyncPartial {
-		l.set(program, l.shown[program])
+		l.set(program, l.worked[program])
 	}
 }
 
-// set notes what a program can. Nobody knows more of it yet.
-func (l *lister) set(program string, can bool) {
+// set records whether program supports --files-from.
+func (l *filesFromCache) set(program string, can bool) {
 	if l.known == nil {
-		l.known, l.shown = map[string]bool{}, map[string]bool{}
+		l.known, l.worked = map[string]bool{}, map[string]bool{}
 	}
 	l.known[program] = can
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/clsync/clsync/transfer/rsync"
 )
 
-// takesLists tells whether program is an rsync that follows no foreign link on its
-// way to a path that it is told of.
-func takesLists(ctx context.Context, program string) bool {
+// probeFilesFrom tells whether program is an rsync that follows no symlink out of the source on its
+// way to a named path.
+func probeFilesFrom(ctx context.Context, program string) bool {
 	v, err := rsync.Probe(ctx, program)
 	return err == nil && v.Confines()
 }

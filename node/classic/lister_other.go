@@ -4,5 +4,5 @@ package classic
 
 import "context"
 
-// takesLists: rsync is another program on these systems, or may be.
-func takesLists(context.Context, string) bool { return false }
+// probeFilesFrom returns false: on these systems rsync may be another implementation.
+func probeFilesFrom(context.Context, string) bool { return false }

@@ -2,8 +2,8 @@ package classic
 
 import "testing"
 
-// TestDoubt: an rsync that takes patterns and no list is told no list any more. One that has
-// taken a list, or takes neither just now, is told the next one.
+// TestDoubt: an rsync that accepts patterns but has never accepted --files-from gets no further
+// list. One that has accepted a list, or fails with both, gets the next.
 func TestDoubt(t *testing.T) {
 	const broken = 12
 	for _, tt := range []struct {
@@ -18,18 +18,18 @@ func TestDoubt(t *testing.T) {
 		{[]int{rsyncPartial}, true, true},
 		{[]int{rsyncPartial, broken}, true, false},
 	} {
-		var l lister
+		var l filesFromCache
 		l.set("rsync", true)
 		for _, code := range tt.codes {
-			doubt := l.doubt("rsync", code, false)
-			if doubt != (code != 0) {
-				t.Errorf("%v: told in another way after code %d: %v", tt.codes, code, doubt)
+			fallback := l.needsFallback("rsync", code, false)
+			if fallback != (code != 0) {
+				t.Errorf("%v: told in another way after code %d: %v", tt.codes, code, fallback)
 			}
-			if doubt && tt.patterns {
-				l.blame("rsync", code)
+			if fallback && tt.patterns {
+				l.fallbackWorked("rsync", code)
 			}
 		}
-		if got := l.takes(t.Context(), "rsync"); got != tt.want {
+		if got := l.supports(t.Context(), "rsync"); got != tt.want {
 			t.Errorf("%v, patterns go well: %v: takes lists: %v", tt.codes, tt.patterns, got)
 		}
 	}

@@ -15,35 +15,35 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// hiddenBy tells the monitor what nobody needs to know of.
-func (l *looker) hiddenBy(r *rules.Rules) func(signature.Path) bool {
+// hiddenBy returns the monitor's filter for ignored paths; nil if none are ignored.
+func (l *inspector) hiddenBy(r *rules.Rules) func(signature.Path) bool {
 	if r == nil && l.own.none() && !l.oneFS {
 		return nil
 	}
 	return func(p signature.Path) bool {
-		return l.own.has(string(p)) || r.Hidden(string(p)) || l.oneFS && l.guard.beyond(string(p))
+		return l.own.has(string(p)) || r.Hidden(string(p)) || l.oneFS && l.guard.beneathMount(string(p))
 	}
 }
 
-// ruled are the rules as the configuration has them read.
-func (c *Config) ruled(r *rules.Rules) *rules.Rules {
+// effectiveRules applies --auto-add-rules-w to r.
+func (c *Config) effectiveRules(r *rules.Rules) *rules.Rules {
 	if c.RuleWays {
-		return r.WithWays()
+		return r.WithAncestors()
 	}
 	return r
 }
 
-// use goes by new rules from the next listing on.
-func (l *looker) use(r *rules.Rules) {
+// setRules sets the rules for the next listing and all later inspections.
+func (l *inspector) setRules(r *rules.Rules) {
 	l.rules = r
 	if l.table == nil && r != nil {
 		l.table = newTable()
 	}
 }
 
-// all lists everything there is, and what was there at the last listing and is not.
-func (l *looker) all(ctx context.Context) looked {
-	out := looked{all: true}
+// listAll lists all paths for a full pass, and those deleted since the last listing.
+func (l *inspector) listAll(ctx context.Context) inspection {
+	out := inspection{all: true}
 	if l.rsync {
 		out.exclude = append([]string{handler.Pattern(signature.Private, "")}, l.own.patterns()...)
 	}
@@ -52,23 +52,23 @@ func (l *looker) all(ctx context.Context) looked {
 	}
 	root, err := inspect.OpenRoot(l.watch, inspect.RootConfig{})
 	if err != nil {
-		out.err = unopened(err)
+		out.err = sourceError(err)
 		return out
 	}
 	defer root.Close()
-	if !l.guard.same(root) {
+	if !l.guard.isSource(root) {
 		out.err = errSource
 		return out
 	}
-	l.guard.survey()
+	l.guard.refreshMounts()
 	before := l.table
 	l.table = newTable()
 	l.mounts = nil
 	x := exclusion{needed: map[string]bool{}}
-	out.err = l.walk(ctx, root, "", func(p string, t thing, err error) error { return l.list(root, p, t, err, &out, &x) })
+	out.err = l.walk(ctx, root, "", func(p string, t pathState, err error) error { return l.list(root, p, t, err, &out, &x) })
 	out.strict = l.rules.Len() > 0 && !l.full
 	l.full = false
-	l.limited()
+	l.warnTableFull()
 	if out.err != nil {
 		return out
 	}
@@ -77,16 +77,16 @@ func (l *looker) all(ctx context.Context) looked {
 			return
 		}
 		was, _ := before.get(p)
-		if l.hidden(p) {
+		if l.maskedByMount(p) {
 			l.table.set(p, was)
 			return
 		}
 		if l.rules.Passes(p, was.kind()) {
-			out.found = append(out.found, found{Change: handler.Change{Path: p, Mask: handler.Delete, Folder: was.folder(), Gone: true}})
+			out.found = append(out.found, found{Change: handler.Change{Path: p, Mask: handler.Delete, Folder: was.folder(), Deleted: true}})
 		}
 	})
 	if l.rsync {
-		if out.strict && l.copy != "" {
+		if out.strict && l.destination != "" {
 			if out.err = l.protect(ctx, &x); out.err != nil {
 				return out
 			}
@@ -99,12 +99,12 @@ func (l *looker) all(ctx context.Context) looked {
 	return out
 }
 
-func (l *looker) list(root *inspect.Root, p string, t thing, err error, out *looked, x *exclusion) error {
+func (l *inspector) list(root *inspect.Root, p string, t pathState, err error, out *inspection, x *exclusion) error {
 	if err != nil {
 		l.log.Warn("cannot be looked at", "path", signature.Quote(p), "err", err)
 		return nil
 	}
-	v := l.rules.Judge(p, t.kind())
+	v := l.rules.Match(p, t.kind())
 	if p != "" && !l.rules.Hidden(p) {
 		l.table.set(p, t)
 	}
@@ -116,8 +116,8 @@ func (l *looker) list(root *inspect.Root, p string, t thing, err error, out *loo
 		if t.folder() {
 			mask |= handler.Folder
 		}
-		stat, _ := l.signed(root, p) // a listing is handed over whole
-		out.found = append(out.found, found{Change: handler.Change{Path: p, Mask: mask, Folder: t.folder(), Linked: !t.folder() && t.mark.Links > 1}, stat: stat})
+		stat, _ := l.signatureChanged(root, p) // a full pass includes unchanged paths
+		out.found = append(out.found, found{Change: handler.Change{Path: p, Mask: mask, Folder: t.folder(), Linked: !t.folder() && t.stat.Links > 1}, stat: stat})
 	}
 	x.add(p, t, v)
 	if t.folder() && !v.Walk {
@@ -126,23 +126,22 @@ func (l *looker) list(root *inspect.Root, p string, t thing, err error, out *loo
 	return nil
 }
 
-// protect excludes what stands only at the destination and is left out by the rules, too: rsync
-// would delete it.
-func (l *looker) protect(ctx context.Context, x *exclusion) error {
-	to, err := inspect.OpenRoot(l.copy, inspect.RootConfig{})
+// protect excludes ignored paths that exist only at the destination. rsync would delete them otherwise.
+func (l *inspector) protect(ctx context.Context, x *exclusion) error {
+	to, err := inspect.OpenRoot(l.destination, inspect.RootConfig{})
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it is to be made
+		return nil // rsync will create it
 	}
 	if err != nil {
 		return fmt.Errorf("look at what the rules leave out at the destination: %w", err)
 	}
 	defer to.Close()
 	err = to.Walk(ctx, "", func(e inspect.Entry) error {
-		p, t := string(e.Path), thing{mark: e.Stat}
-		if e.Err != nil { // rsync finds out
+		p, t := string(e.Path), pathState{stat: e.Stat}
+		if e.Err != nil { // rsync will report it
 			return nil
 		}
-		v := l.rules.Judge(p, t.kind())
+		v := l.rules.Match(p, t.kind())
 		if _, err := os.Lstat(filepath.Join(l.watch, p)); errors.Is(err, fs.ErrNotExist) {
 			x.add(p, t, v)
 		}
@@ -157,14 +156,14 @@ func (l *looker) protect(ctx context.Context, x *exclusion) error {
 	return nil
 }
 
-// An exclusion collects what rsync must leave out of a full pass.
+// An exclusion collects the exclude patterns of a full pass.
 type exclusion struct {
 	out    []string        // patterns
-	bare   []string        // folders that are only on the way, perhaps to nothing
-	needed map[string]bool // folders that something beneath needs
+	bare   []string        // folders that are walked but not admitted themselves
+	needed map[string]bool // folders that contain an admitted path
 }
 
-func (x *exclusion) add(p string, t thing, v rules.Verdict) {
+func (x *exclusion) add(p string, t pathState, v rules.Verdict) {
 	switch {
 	case p == "":
 	case v.Sync:

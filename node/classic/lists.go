@@ -49,5 +49,5 @@ func removeLists(dir string, keep bool) error {
 	return err
 }
 
-// listPrefix is how the names of list files, and of the monitor's marks, begin.
+// listPrefix begins the names of list files and of the monitor's marker files.
 const listPrefix = ".clsync-"

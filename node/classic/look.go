@@ -18,48 +18,48 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// A looker turns hints into changes. One goroutine owns it.
-type looker struct {
-	watch    string
-	copy     string       // where rsync copies to, if that is here
-	big      atomic.Int64 // bytes from which on a file is; 0: none
-	rsync    bool
-	full     bool     // the next listing ignores the rules
-	deep     bool     // a folder may be handed over whole
-	recurse  bool     // a new folder is to be, where no rule speaks of what is in it
-	oneFS    bool     // other file systems are not gone into
-	noMounts bool     // mount points are left out
-	numbers  bool     // the handler is told the numbers of inotify's events
-	mounts   []string // those that were, at the last listing
-	rules    *rules.Rules
-	table    *table      // nil: what stood where does not matter
-	told     bool        // that it is full
-	sent     *sent.Table // nil: everything that happens is a change
-	groups   map[inode]*group
-	multi    map[inode]signature.Stat // found just now, with several names
-	lately   map[string]int64         // mtimes of files looked at since the last scan, where there is no table
-	guard    *guard
-	own      own
-	log      *slog.Logger
+// An inspector turns hints into changes. One goroutine owns it.
+type inspector struct {
+	watch       string
+	destination string       // rsync's destination, if it is local
+	big         atomic.Int64 // a file of more bytes is big; 0: none is
+	rsync       bool
+	full        bool     // the next listing ignores the rules
+	deep        bool     // a folder may be synced as one deep change
+	recurse     bool     // a new folder is one deep change if no rule excludes anything in it
+	oneFS       bool     // do not enter other file systems
+	noMounts    bool     // mount points are ignored
+	numbers     bool     // the handler gets inotify's event numbers
+	mounts      []string // the mount points ignored by the last listing
+	rules       *rules.Rules
+	table       *table      // nil if the earlier state of paths does not matter
+	warned      bool        // the full table has been logged
+	sent        *sent.Table // nil: every event is a change
+	groups      map[inode]*group
+	multi       map[inode]signature.Stat // hard-linked files found by the current inspection
+	mtimes      map[string]int64         // without a table: mtimes of the files inspected since the last scan
+	guard       *guard
+	own         ownPaths
+	log         *slog.Logger
 }
 
-// visit is what a walk calls for each path. err says that it could not be looked
-// at, which says nothing of what stands there.
-type visit func(p string, t thing, err error) error
+// visit is what a walk calls for each path. If err is set, the path could not be inspected and its
+// state is unknown.
+type visit func(p string, t pathState, err error) error
 
-func newLooker(c *Config, r *rules.Rules, g *guard, log *slog.Logger) (*looker, error) {
-	r = c.ruled(r)
-	l := &looker{watch: c.Watch, oneFS: c.OneFileSystem || c.ExcludeMounts, rules: r, guard: g, log: log}
+func newInspector(c *Config, r *rules.Rules, g *guard, log *slog.Logger) (*inspector, error) {
+	r = c.effectiveRules(r)
+	l := &inspector{watch: c.Watch, oneFS: c.OneFileSystem || c.ExcludeMounts, rules: r, guard: g, log: log}
 	l.big.Store(c.Big)
 	l.rsync, l.noMounts, l.full = c.Mode.Rsync(), c.ExcludeMounts, c.FullInitial
 	l.recurse = c.RecursiveSync
 	l.numbers = c.Mode == Simple || c.Mode == Shell
 	if c.Mode.Rsync() && !c.Remote {
-		l.copy = c.Destination
+		l.destination = c.Destination
 	}
 	l.deep = c.Mode.Rsync() && r == nil && !c.PreferInclude
-	// rsync finds by itself what differs, unless it must be told what counts, or
-	// everything is hinted again and again.
+	// rsync finds differences by itself. It needs a table only if paths must be selected for it, or if
+	// polling hints at every path again and again.
 	if !c.Mode.Rsync() || r != nil || c.PreferInclude || c.ExcludeMounts || c.Monitor == monitor.Poll {
 		l.table = newTable()
 	}
@@ -73,45 +73,45 @@ func newLooker(c *Config, r *rules.Rules, g *guard, log *slog.Logger) (*looker, 
 	return l, nil
 }
 
-// hinted looks at what hints name. whole tells that a full pass is due instead.
-func (l *looker) hinted(ctx context.Context, hints []monitor.Hint) (fs []found, whole bool, err error) {
+// inspectHints inspects the hinted paths. whole means that a full pass is due instead.
+func (l *inspector) inspectHints(ctx context.Context, hints []monitor.Hint) (fs []found, whole bool, err error) {
 	root, err := inspect.OpenRoot(l.watch, inspect.RootConfig{})
 	if err != nil {
-		return nil, false, unopened(err)
+		return nil, false, sourceError(err)
 	}
 	defer root.Close()
-	if !l.guard.same(root) {
+	if !l.guard.isSource(root) {
 		return nil, false, errSource
 	}
-	l.guard.survey()
+	l.guard.refreshMounts()
 	for _, h := range hints {
 		p, before := string(h.Path), len(fs)
 		switch {
-		case l.oneFS && l.guard.beyond(p): // mounted since it was hinted
+		case l.oneFS && l.guard.beneathMount(p): // mounted since it was hinted
 			continue
 		case !h.Deep:
-			err = l.flat(ctx, root, p, &fs)
+			err = l.inspectPath(ctx, root, p, &fs)
 		case p == "" && l.table == nil:
 			return nil, true, nil
 		default:
-			err = l.beneath(ctx, root, p, &fs)
+			err = l.inspectSubtree(ctx, root, p, &fs)
 		}
 		if err != nil {
 			return nil, false, err
 		}
 		if h.Moved && l.numbers {
-			renamed(fs[before:], p)
+			markRenamed(fs[before:], p)
 		}
 	}
-	l.limited()
+	l.warnTableFull()
 	err = l.completeGroups(ctx, root, &fs)
 	return fs, false, err
 }
 
-// flat looks at one path.
-func (l *looker) flat(ctx context.Context, root *inspect.Root, p string, out *[]found) error {
+// inspectPath inspects p without its children.
+func (l *inspector) inspectPath(ctx context.Context, root *inspect.Root, p string, out *[]found) error {
 	there := false
-	err := l.walk(ctx, root, p, func(q string, t thing, err error) error {
+	err := l.walk(ctx, root, p, func(q string, t pathState, err error) error {
 		there = true
 		if err := l.changed(root, q, t, err, false, out); err != nil {
 			return err
@@ -124,27 +124,27 @@ func (l *looker) flat(ctx context.Context, root *inspect.Root, p string, out *[]
 	return err
 }
 
-// beneath looks at p and at everything beneath it, and at what was there.
-func (l *looker) beneath(ctx context.Context, root *inspect.Root, p string, out *[]found) error {
+// inspectSubtree inspects p and everything beneath it, including paths that only the table still has.
+func (l *inspector) inspectSubtree(ctx context.Context, root *inspect.Root, p string, out *[]found) error {
 	if l.deep && l.table == nil {
 		before := len(*out)
-		if err := l.flat(ctx, root, p, out); err != nil {
+		if err := l.inspectPath(ctx, root, p, out); err != nil {
 			return err
 		}
 		for i := range (*out)[before:] {
 			f := &(*out)[before+i]
 			f.Deep = f.Folder
 		}
-		return l.walk(ctx, root, p, func(q string, t thing, err error) error {
+		return l.walk(ctx, root, p, func(q string, t pathState, err error) error {
 			if err == nil {
-				l.linked(q, t.mark)
-				l.saw(q, t.mark)
+				l.noteLink(q, t.stat)
+				l.noteMTime(q, t.stat)
 			}
 			return nil
 		})
 	}
 	there := map[string]bool{}
-	err := l.walk(ctx, root, p, func(q string, t thing, err error) error {
+	err := l.walk(ctx, root, p, func(q string, t pathState, err error) error {
 		there[q] = true
 		return l.changed(root, q, t, err, true, out)
 	})
@@ -157,32 +157,32 @@ func (l *looker) beneath(ctx context.Context, root *inspect.Root, p string, out 
 		}
 		return nil
 	}
-	// A path that the walk did not name need not be gone: look at each.
-	var missing []string
+	// A path that the walk skipped may still exist, so inspect each.
+	var unvisited []string
 	l.table.each(p, func(q string) {
 		if !there[q] {
-			missing = append(missing, q)
+			unvisited = append(unvisited, q)
 		}
 	})
 	if !there[p] && p != "" {
-		missing = append(missing, p)
+		unvisited = append(unvisited, p)
 	}
-	for _, q := range missing {
-		if err := l.flat(ctx, root, q, out); err != nil {
+	for _, q := range unvisited {
+		if err := l.inspectPath(ctx, root, q, out); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// changed notes that t stands at p.
-func (l *looker) changed(root *inspect.Root, p string, t thing, err error, everything bool, out *[]found) error {
+// changed records that p is in state t, and adds a change to out if p must be synced.
+func (l *inspector) changed(root *inspect.Root, p string, t pathState, err error, everything bool, out *[]found) error {
 	if err != nil {
 		l.log.Warn("cannot be looked at", "path", signature.Quote(p), "err", err)
 		return nil
 	}
-	l.linked(p, t.mark)
-	l.saw(p, t.mark)
+	l.noteLink(p, t.stat)
+	l.noteMTime(p, t.stat)
 	k := t.kind()
 	mask := uint32(handler.Modify | handler.CloseWrite)
 	if t.folder() {
@@ -193,7 +193,7 @@ func (l *looker) changed(root *inspect.Root, p string, t thing, err error, every
 			mask = l.table.set(p, t)
 		}
 		if p == "" {
-			mask = 0 // its times move with its names
+			mask = 0 // the root's times change with its entries
 		}
 		if mask != 0 && t.folder() {
 			mask |= handler.Folder
@@ -204,46 +204,46 @@ func (l *looker) changed(root *inspect.Root, p string, t thing, err error, every
 		pass = l.rules.Admits
 	}
 	if mask != 0 && pass(p, k) {
-		if stat, ok := l.signed(root, p); ok {
+		if stat, ok := l.signatureChanged(root, p); ok {
 			*out = append(*out, found{
-				Change: handler.Change{Path: p, Mask: mask, Folder: t.folder(), Deep: l.recurse && mask == handler.Create|handler.Folder && l.rules.Whole(p), Linked: !t.folder() && t.mark.Links > 1},
-				big:    l.isBig(t.mark), stat: stat,
+				Change: handler.Change{Path: p, Mask: mask, Folder: t.folder(), Deep: l.recurse && mask == handler.Create|handler.Folder && l.rules.Whole(p), Linked: !t.folder() && t.stat.Links > 1},
+				big:    l.isBig(t.stat), stat: stat,
 			})
 		}
 	}
-	if t.folder() && !l.rules.Judge(p, k).Walk {
+	if t.folder() && !l.rules.Match(p, k).Walk {
 		return fs.SkipDir
 	}
 	return nil
 }
 
-func (l *looker) isBig(m signature.Stat) bool {
+func (l *inspector) isBig(m signature.Stat) bool {
 	big := l.big.Load()
 	return big > 0 && kindOf(m) == rules.File && m.Size > big
 }
 
-// signed tells whether p differs in the fields of --modification-signature since it
-// was handed over, and returns what it is like.
-func (l *looker) signed(root *inspect.Root, p string) (*sent.Stat, bool) {
+// signatureChanged returns the stat of p, and whether the fields of --modification-signature differ
+// since its last sync.
+func (l *inspector) signatureChanged(root *inspect.Root, p string) (*sent.Stat, bool) {
 	if l.sent == nil {
 		return nil, true
 	}
-	stat, err := sent.Look(root, p)
+	stat, err := sent.Inspect(root, p)
 	if err != nil {
-		return nil, true // it goes on changing, or lies behind a mount: hand it over
+		return nil, true // p is still changing or lies beneath a mount: sync it
 	}
 	return &stat, l.sent.Changed(p, stat)
 }
 
-// hidden tells that what is seen at p does not say whether it has gone: something was
-// mounted there and is not, or something is that is not gone into.
-func (l *looker) hidden(p string) bool {
-	return l.guard.lacks(p) || l.oneFS && l.guard.covered(p)
+// maskedByMount tells whether a mount, and not a deletion, may explain why p is absent: its file
+// system was unmounted, or one that we do not enter covers it.
+func (l *inspector) maskedByMount(p string) bool {
+	return l.guard.isUnmounted(p) || l.oneFS && l.guard.covered(p)
 }
 
-// vanished notes that nothing stands at p.
-func (l *looker) vanished(p string, out *[]found) {
-	if l.hidden(p) {
+// vanished adds deletions to out for p and the paths known beneath it.
+func (l *inspector) vanished(p string, out *[]found) {
+	if l.maskedByMount(p) {
 		return
 	}
 	if l.sent != nil {
@@ -251,24 +251,24 @@ func (l *looker) vanished(p string, out *[]found) {
 	}
 	if !l.remembers(p) {
 		if l.rules.Passes(p, rules.Unknown) {
-			*out = append(*out, found{Change: handler.Change{Path: p, Mask: handler.Delete, Gone: true}})
+			*out = append(*out, found{Change: handler.Change{Path: p, Mask: handler.Delete, Deleted: true}})
 		}
 		return
 	}
-	l.table.gone(p, func(q string, was thing) {
+	l.table.remove(p, func(q string, was pathState) {
 		mask := uint32(handler.Delete)
 		if was.folder() {
 			mask |= handler.Folder
 		}
 		if l.rules.Passes(q, was.kind()) {
-			*out = append(*out, found{Change: handler.Change{Path: q, Mask: mask, Folder: was.folder(), Gone: true}})
+			*out = append(*out, found{Change: handler.Change{Path: q, Mask: mask, Folder: was.folder(), Deleted: true}})
 		}
 	})
 }
 
-// remembers tells whether the table knows all that it is to know of p. What came and went
-// between two looks is not in it, but rsync may have copied it.
-func (l *looker) remembers(p string) bool {
+// remembers tells whether the table can be trusted about p. A full table may lack p. So may any table
+// if p was created and deleted between two inspections, and rsync may have copied it meanwhile.
+func (l *inspector) remembers(p string) bool {
 	if l.table == nil || !l.table.full && !l.rsync {
 		return l.table != nil
 	}
@@ -276,23 +276,23 @@ func (l *looker) remembers(p string) bool {
 	return known
 }
 
-// limited says once that the table is full.
-func (l *looker) limited() {
-	if l.table != nil && l.table.full && !l.told {
-		l.told = true
+// warnTableFull logs once that the table is full.
+func (l *inspector) warnTableFull() {
+	if l.table != nil && l.table.full && !l.warned {
+		l.warned = true
 		l.log.Warn("more paths than are remembered: of the others it is not known what changed, nor what was in a folder that has gone", "paths", l.table.max)
 	}
 }
 
-// walk calls fn for p and everything beneath it, into other file systems too if it
-// may. What cannot be read is told as an error, but for what vanishes meanwhile.
-func (l *looker) walk(ctx context.Context, root *inspect.Root, p string, fn visit) error {
+// walk calls fn for p and everything beneath it, across mounts if allowed. Unreadable paths are passed
+// with their error; paths that vanish meanwhile are skipped.
+func (l *inspector) walk(ctx context.Context, root *inspect.Root, p string, fn visit) error {
 	if p == "" {
 		fi, err := os.Lstat(l.watch)
 		if err != nil {
 			return err
 		}
-		if err := fn("", thingOf(fi), nil); err != nil {
+		if err := fn("", pathStateOf(fi), nil); err != nil {
 			if errors.Is(err, fs.SkipDir) {
 				return nil
 			}
@@ -302,63 +302,63 @@ func (l *looker) walk(ctx context.Context, root *inspect.Root, p string, fn visi
 	return l.walkIn(ctx, root, "", p, fn)
 }
 
-// walkIn walks from p beneath root, which stands at the path at.
-func (l *looker) walkIn(ctx context.Context, root *inspect.Root, at, p string, fn visit) error {
+// walkIn walks from p beneath root. at is the path of root in the watched folder.
+func (l *inspector) walkIn(ctx context.Context, root *inspect.Root, at, p string, fn visit) error {
 	return root.Walk(ctx, signature.Path(p), func(e inspect.Entry) error {
 		q := under(at, string(e.Path))
 		switch {
 		case l.own.has(q):
-			if e.Err == nil && (thing{mark: e.Stat}).folder() {
+			if e.Err == nil && (pathState{stat: e.Stat}).folder() {
 				return fs.SkipDir
 			}
 			return nil
 		case errors.Is(e.Err, signature.ErrMount):
-			return l.mounted(ctx, q, fn)
+			return l.walkMount(ctx, q, fn)
 		case e.Err != nil:
-			return skip(fn(q, thing{}, e.Err))
+			return ignoreSkipDir(fn(q, pathState{}, e.Err))
 		}
-		t := thing{mark: e.Stat}
+		t := pathState{stat: e.Stat}
 		if !t.folder() {
-			return skip(fn(q, t, nil))
+			return ignoreSkipDir(fn(q, t, nil))
 		}
 		fi, err := os.Lstat(filepath.Join(l.watch, q))
 		if err != nil {
-			return skip(fn(q, thing{}, err))
+			return ignoreSkipDir(fn(q, pathState{}, err))
 		}
 		t.uid, t.gid = owner(fi.Sys())
 		return fn(q, t, nil)
 	})
 }
 
-// skip takes SkipDir for what is not gone into anyway.
-func skip(err error) error {
+// ignoreSkipDir drops SkipDir, for a path that the walk does not enter anyway.
+func ignoreSkipDir(err error) error {
 	if errors.Is(err, fs.SkipDir) {
 		return nil
 	}
 	return err
 }
 
-// mounted goes on in another file system at p.
-func (l *looker) mounted(ctx context.Context, p string, fn visit) error {
+// walkMount continues a walk in the file system mounted at p.
+func (l *inspector) walkMount(ctx context.Context, p string, fn visit) error {
 	abs := filepath.Join(l.watch, p)
 	fi, err := os.Lstat(abs)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
-		return skip(fn(p, thing{}, err))
+		return ignoreSkipDir(fn(p, pathState{}, err))
 	}
 	if l.noMounts {
 		l.mounts = append(l.mounts, p)
 		return nil
 	}
-	t := thingOf(fi)
+	t := pathStateOf(fi)
 	if err := fn(p, t, nil); err != nil || l.oneFS || !t.folder() {
-		return skip(err)
+		return ignoreSkipDir(err)
 	}
 	root, err := inspect.OpenRoot(abs, inspect.RootConfig{})
 	if err != nil {
-		return skip(fn(p, thing{}, err))
+		return ignoreSkipDir(fn(p, pathState{}, err))
 	}
 	defer root.Close()
 	return l.walkIn(ctx, root, p, "", fn)

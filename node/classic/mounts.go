@@ -11,16 +11,16 @@ import (
 	"github.com/clsync/clsync/node/classic/handler"
 )
 
-// A mountings knows what is mounted beneath the watched folder, and what was. The
-// mount point of what was unmounted looks like an emptied folder: its copy stays.
-type mountings struct {
-	root    string
-	mounted map[string]bool // relative paths
-	missing map[string]bool // were mounted, and are not
+// A mountTable tracks the present and former mounts beneath the watched folder. A former mount point
+// looks like an emptied folder, and its copy must not be deleted.
+type mountTable struct {
+	root      string
+	mounted   map[string]bool // relative paths
+	unmounted map[string]bool // former mount points
 }
 
-// survey reads what is mounted, and returns what is missing since the last time.
-func (m *mountings) survey() (lost []string, err error) {
+// refresh reads the mounts, and returns those unmounted since the last call.
+func (m *mountTable) refresh() (former []string, err error) {
 	now, err := monitor.MountsBeneath(m.root)
 	if err != nil {
 		return nil, err
@@ -29,73 +29,73 @@ func (m *mountings) survey() (lost []string, err error) {
 	m.mounted = map[string]bool{}
 	for _, p := range now {
 		m.mounted[p] = true
-		delete(m.missing, p)
+		delete(m.unmounted, p)
 	}
 	for p := range before {
 		if !m.mounted[p] {
-			if m.missing == nil {
-				m.missing = map[string]bool{}
+			if m.unmounted == nil {
+				m.unmounted = map[string]bool{}
 			}
-			m.missing[p] = true
-			lost = append(lost, p)
+			m.unmounted[p] = true
+			former = append(former, p)
 		}
 	}
-	slices.Sort(lost)
-	return lost, nil
+	slices.Sort(former)
+	return former, nil
 }
 
-// lacks tells whether p lies at or beneath the mount point of what is missing.
-func (m *mountings) lacks(p string) bool {
-	if len(m.missing) == 0 {
+// isUnmounted tells whether p lies at or beneath a former mount point.
+func (m *mountTable) isUnmounted(p string) bool {
+	if len(m.unmounted) == 0 {
 		return false
 	}
 	for ; p != ""; p, _ = split(p) {
-		if m.missing[p] {
+		if m.unmounted[p] {
 			return true
 		}
 	}
 	return false
 }
 
-// hold opens what is mounted: what is open cannot be unmounted.
-func (m *mountings) hold() (held folders) {
+// pin opens the mounted folders, so that they cannot be unmounted.
+func (m *mountTable) pin() (pinned openFolders) {
 	for p := range m.mounted {
 		abs := filepath.Join(m.root, p)
-		if fi, err := os.Lstat(abs); err != nil || !fi.IsDir() { // of a device nobody knows what opening it does
+		if fi, err := os.Lstat(abs); err != nil || !fi.IsDir() { // opening a device may have side effects
 			continue
 		}
-		if f, err := os.Open(abs); err == nil { // the handler cannot read it either
-			held = append(held, f)
+		if f, err := os.Open(abs); err == nil { // on an error, the handler cannot read it either
+			pinned = append(pinned, f)
 		}
 	}
-	return held
+	return pinned
 }
 
-// folders are open ones.
-type folders []io.Closer
+// openFolders are folders that stay open while a handler runs.
+type openFolders []io.Closer
 
-// Close closes them. They were only read from.
-func (fs folders) Close() error {
+// Close closes the folders. They were only read, so errors do not matter.
+func (fs openFolders) Close() error {
 	for _, f := range fs {
 		f.Close()
 	}
 	return nil
 }
 
-// spare leaves what is missing out of a batch: it is neither copied nor deleted.
-func spare(b handler.Batch, missing []string, rsync bool) handler.Batch {
-	if len(missing) == 0 {
+// withoutUnmounted removes the former mount points from a batch, so that they are neither copied nor deleted.
+func withoutUnmounted(b handler.Batch, points []string, rsync bool) handler.Batch {
+	if len(points) == 0 {
 		return b
 	}
 	left := func(cs []handler.Change) (out []handler.Change) {
 		for _, c := range cs {
-			above := slices.ContainsFunc(missing, func(m string) bool { return strings.HasPrefix(m, c.Path+"/") })
+			above := slices.ContainsFunc(points, func(m string) bool { return strings.HasPrefix(m, c.Path+"/") })
 			switch {
-			case slices.ContainsFunc(missing, func(m string) bool { return within(c.Path, m) }):
+			case slices.ContainsFunc(points, func(m string) bool { return within(c.Path, m) }):
 				continue
-			case c.Gone && above && !rsync: // a handler may take that for all that was in it
+			case c.Deleted && above && !rsync: // the handler might delete the whole subtree
 				continue
-			case c.Gone && above: // patterns leave out what is excluded; a path does not
+			case c.Deleted && above: // force patterns, which honour exclusions; --files-from does not
 				c.Deep = true
 			}
 			out = append(out, c)
@@ -108,7 +108,7 @@ func spare(b handler.Batch, missing []string, rsync bool) handler.Batch {
 	}
 	if rsync {
 		b.Exclude = slices.Clone(b.Exclude)
-		for _, m := range missing {
+		for _, m := range points {
 			b.Exclude = append(b.Exclude, handler.Pattern(m, ""))
 		}
 	}

@@ -25,8 +25,8 @@ import (
 	"github.com/clsync/clsync/transfer/trust"
 )
 
-// defaultCollect is the delay of a classic program that was told none. Two nodes
-// have none then: what waits can be edited on the other side meanwhile.
+// defaultCollect is the default of --delay-collect. Two-way replication uses no delay in its place,
+// because a waiting file can be edited on the other side meanwhile.
 const defaultCollect = 30 * time.Second
 
 // nodes keep two folders of this host the same, one for each, over loopback.
@@ -56,7 +56,7 @@ func (ns *nodes) run(ctx context.Context) error {
 	return nil
 }
 
-// halted returns why a folder is not kept the same at present; "" if both are.
+// halted returns why one of the two trees is stopped; "" if neither is.
 func (ns *nodes) halted(ctx context.Context) string {
 	for _, n := range ns.both {
 		s, err := n.Status(ctx)
@@ -72,10 +72,10 @@ func (ns *nodes) halted(ctx context.Context) string {
 	return ""
 }
 
-// resync has everything looked at and compared again.
+// resync makes both nodes scan and compare their trees.
 func (ns *nodes) resync(ctx context.Context) {
 	for _, n := range ns.both {
-		_, _ = n.Resync(ctx, "") // it fails only at the end
+		_, _ = n.Resync(ctx, "") // it fails only during shutdown
 	}
 }
 
@@ -94,8 +94,7 @@ func makeKey(file string) error {
 	return trust.WriteKeyFile(file, keys)
 }
 
-// openNodes makes both. Their ports are free ones; somebody may take one before we
-// do, and then others are tried.
+// openNodes creates both nodes on free ports. If another process takes a port first, it tries other ports.
 func openNodes(c *Config, p *pair, keyFile string, log *slog.Logger, version string) ([]*node.Node, error) {
 	var err error
 	for range 5 {
@@ -120,7 +119,7 @@ func openNodes(c *Config, p *pair, keyFile string, log *slog.Logger, version str
 		if err == nil {
 			return nodes, nil
 		}
-		for _, n := range nodes { // what it has opened is closed by its run
+		for _, n := range nodes { // only Run closes what a node has opened
 			ctx, cancel := context.WithCancel(context.Background())
 			cancel()
 			err = errors.Join(err, n.Run(ctx))
@@ -189,8 +188,8 @@ func tomlString(s string) string {
 	return b.String() + `"`
 }
 
-// openAside makes the place for what an instance that may have a mirror image would
-// overwrite at the destination before the two have met.
+// openAside creates the folder for files that are overwritten at the destination before this instance
+// meets its partner.
 func openAside(destination string) (string, error) {
 	r, err := inspect.OpenRoot(destination, inspect.RootConfig{})
 	if err != nil {

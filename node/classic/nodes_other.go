@@ -21,5 +21,5 @@ func (*nodes) halted(context.Context) string { return "" }
 
 func (*nodes) resync(context.Context) {}
 
-// openAside is for instances that may have a mirror image.
+// openAside does nothing: this system has no two-way replication.
 func openAside(string) (string, error) { return "", nil }

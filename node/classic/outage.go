@@ -13,23 +13,22 @@ import (
 	"github.com/clsync/clsync/node/classic/handler"
 )
 
-// An outage is a row of failures that the program outlives, as when the target reboots.
-// It is told of when it begins, when its reason changes, once an hour and when it is
-// over; so is what the handler prints. Jobs that run side by side share it.
+// An outage is a series of handler failures that the program survives, as when the target reboots. It
+// is logged when it begins, when its reason changes, once an hour, and when it ends. The handler's
+// output is limited likewise. Concurrent jobs share it.
 type outage struct {
 	mu     sync.Mutex
 	since  time.Time // zero: there is none
 	tries  int
 	away   bool // the target did not answer
-	errs   told
-	output told // of the handler
+	errs   recentTexts
+	output recentTexts // of the handler
 }
 
-// reminder is how often an outage that goes on is told of.
+// reminder is how often a lasting outage is logged.
 const reminder = time.Hour
 
-// failed takes in a failure, and tells whether it is news. away says that the target did
-// not answer.
+// failed records a failure, and tells whether to log it. away means that the target did not answer.
 func (o *outage) failed(now time.Time, err error, away bool) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -38,17 +37,17 @@ func (o *outage) failed(now time.Time, err error, away bool) bool {
 	}
 	o.tries++
 	o.away = away
-	return o.errs.news(now, err.Error())
+	return o.errs.isNew(now, err.Error())
 }
 
-// A told is what was told lately, numbers aside, and when.
-type told map[string]time.Time
+// recentTexts maps recently logged texts, without their digits, to the time of logging.
+type recentTexts map[string]time.Time
 
-// maxTold bounds it: what has a new text each time is not told for ever.
-const maxTold = 8
+// maxRecentTexts keeps an error whose text always varies from flooding the log.
+const maxRecentTexts = 8
 
-// news tells whether text was not told lately. If so it counts as told.
-func (t *told) news(now time.Time, text string) bool {
+// isNew tells whether text should be logged, and if so records it.
+func (t *recentTexts) isNew(now time.Time, text string) bool {
 	text = strings.Map(func(r rune) rune {
 		if r >= '0' && r <= '9' {
 			return -1
@@ -56,18 +55,18 @@ func (t *told) news(now time.Time, text string) bool {
 		return r
 	}, text)
 	if *t == nil {
-		*t = told{}
+		*t = recentTexts{}
 	}
 	maps.DeleteFunc(*t, func(_ string, at time.Time) bool { return now.Sub(at) >= reminder })
-	if _, known := (*t)[text]; known || len(*t) >= maxTold {
+	if _, known := (*t)[text]; known || len(*t) >= maxRecentTexts {
 		return false
 	}
 	(*t)[text] = now
 	return true
 }
 
-// succeeded takes in a success, and says if it ends the outage: where the target answers,
-// something may still be left that it does not take.
+// succeeded records a success and logs the end of the outage. If the target was reachable all along,
+// the outage lasts while failed paths are left.
 func (o *outage) succeeded(now time.Time, left bool, log *slog.Logger) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -82,9 +81,9 @@ func (o *outage) succeeded(now time.Time, left bool, log *slog.Logger) {
 	o.since, o.tries, o.away, o.errs, o.output = time.Time{}, 0, false, nil, nil
 }
 
-// hushed has a command run by r; during an outage what it prints is told only if it is
-// news, or the command succeeds.
-func (o *outage) hushed(r handler.Runner) runs {
+// quietRunner runs commands with r. During an outage their output is passed on only if it is new or
+// the command succeeds.
+func (o *outage) quietRunner(r handler.Runner) runFunc {
 	return func(ctx context.Context, cmd handler.Command) (int, error) {
 		o.mu.Lock()
 		quiet := !o.since.IsZero()
@@ -92,12 +91,12 @@ func (o *outage) hushed(r handler.Runner) runs {
 		if !quiet {
 			return r.Run(ctx, cmd)
 		}
-		out, errs := &held{to: r.Stdout}, &held{to: r.Stderr}
+		out, errs := &outputBuffer{to: r.Stdout}, &outputBuffer{to: r.Stderr}
 		r.Stdout, r.Stderr = out, errs
 		code, err := r.Run(ctx, cmd)
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		if text := out.String() + errs.String(); err == nil || text != "" && o.output.news(time.Now(), text) {
+		if text := out.String() + errs.String(); err == nil || text != "" && o.output.isNew(time.Now(), text) {
 			out.release()
 			errs.release()
 		}
@@ -105,25 +104,25 @@ func (o *outage) hushed(r handler.Runner) runs {
 	}
 }
 
-// maxHeld bounds what is kept of a handler's output, in bytes; more is passed on.
-const maxHeld = 64 << 10
+// maxBuffered bounds the buffered output of a handler, in bytes; more is passed on.
+const maxBuffered = 64 << 10
 
-// held is output that is kept back. One goroutine writes to it at a time.
-type held struct {
+// An outputBuffer delays a handler's output. One goroutine writes to it at a time.
+type outputBuffer struct {
 	bytes.Buffer
 	to io.Writer // nil: nowhere
 }
 
-func (h *held) Write(b []byte) (int, error) {
+func (h *outputBuffer) Write(b []byte) (int, error) {
 	n, err := h.Buffer.Write(b)
-	if h.Len() > maxHeld {
+	if h.Len() > maxBuffered {
 		h.release()
 	}
 	return n, err
 }
 
-// release passes on what was kept. Nobody is left to tell that it cannot be.
-func (h *held) release() {
+// release passes the buffered output on. There is nowhere to report a write error.
+func (h *outputBuffer) release() {
 	if h.to != nil && h.Len() > 0 {
 		_, _ = h.to.Write(h.Bytes())
 	}

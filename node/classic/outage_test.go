@@ -37,7 +37,7 @@ func TestOutage(t *testing.T) {
 	if !o.failed(start.Add(5*time.Hour), errors.New("rsync: killed"), false) {
 		t.Error("the next outage is not told")
 	}
-	// One path that is never taken is no news because others are.
+	// A path that always fails is not logged again just because others succeed.
 	o.succeeded(start.Add(5*time.Hour), true, slog.New(slog.NewTextHandler(&log, nil)))
 	if o.failed(start.Add(5*time.Hour), errors.New("rsync: killed"), false) || strings.Count(log.String(), "\n") != 1 {
 		t.Errorf("told again: %s", log.String())
@@ -50,7 +50,7 @@ func TestHushed(t *testing.T) {
 	var out, errs bytes.Buffer
 	r := handler.Runner{UID: -1, GID: -1, Stdout: &out, Stderr: &errs}
 	run := func(script string) {
-		if _, err := o.hushed(r)(context.Background(), handler.Command{Program: "sh", Args: []string{"-c", script}}); err != nil {
+		if _, err := o.quietRunner(r)(context.Background(), handler.Command{Program: "sh", Args: []string{"-c", script}}); err != nil {
 			o.failed(time.Now(), err, false)
 		} else {
 			o.succeeded(time.Now(), false, slog.New(slog.DiscardHandler))
@@ -80,7 +80,7 @@ func TestWayOut(t *testing.T) {
 		err  error
 		want bool
 	}{{Direct, 1, failed, true}, {RsyncDirect, 23, failed, false}, {Shell, 137, failed, false}, {Simple, handler.CodeTimeout, handler.ErrTimeout, false}} {
-		got := wayOut(&Config{Mode: tt.mode}, result{code: tt.code, err: tt.err})
+		got := ignoreAdvice(&Config{Mode: tt.mode}, result{code: tt.code, err: tt.err})
 		if (len(got) == 2) != tt.want || tt.want && !strings.Contains(got[1].(string), "--ignore-exitcode=1") {
 			t.Errorf("%+v: %v", tt, got)
 		}

@@ -7,18 +7,18 @@ import (
 	"github.com/clsync/clsync/node/classic/handler"
 )
 
-// own is what lies in the watched folder and is no part of it: the list files, or each
-// run would be the reason for the next, the destination, which would be copied into
-// itself, and the names that the status file has before it is in its place.
-type own struct {
-	status string // the beginning of those names, relative; "": it lies elsewhere
-	lists  bool   // there are list files in it
-	dir    string // where, relative
-	made   bool   // by us: there is nothing else in it
+// ownPaths are the program's own files inside the watched folder, which are ignored: the list files
+// (each run would trigger the next), the destination (it would be copied into itself), and the
+// temporary names of the status file.
+type ownPaths struct {
+	status string // relative prefix of the status file's temporary names; "" if outside
+	lists  bool   // the list files are inside
+	dir    string // their folder, relative
+	made   bool   // we created that folder, so it contains nothing else
 	copy   string // the destination, relative; "": it lies elsewhere
 }
 
-func (p *Program) own(c *Config) (o own) {
+func (p *Program) own(c *Config) (o ownPaths) {
 	o.dir, o.lists = inside(c.Watch, p.lists)
 	o.made = p.listsMade
 	if c.StatusFile != "" {
@@ -51,9 +51,9 @@ func inside(watch, dir string) (rel string, in bool) {
 	return rel, true
 }
 
-func (o own) none() bool { return !o.lists && o.copy == "" && o.status == "" }
+func (o ownPaths) none() bool { return !o.lists && o.copy == "" && o.status == "" }
 
-func (o own) has(path string) bool {
+func (o ownPaths) has(path string) bool {
 	switch {
 	case path == "":
 		return false
@@ -75,8 +75,8 @@ func digits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == 
 // within tells whether path is dir or lies in it.
 func within(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
-// patterns are what rsync is to leave out.
-func (o own) patterns() (ps []string) {
+// patterns returns rsync's exclude patterns for these paths.
+func (o ownPaths) patterns() (ps []string) {
 	if o.copy != "" {
 		ps = append(ps, handler.Pattern(o.copy, ""))
 	}

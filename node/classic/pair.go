@@ -13,53 +13,51 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Two instances on one host, each with the other's destination as its source, are
-// one two-way replication. Left to themselves each would delete what the other has
-// just made. They find each other by locks in a folder that both derive from the
-// two paths:
+// Two instances on one host, each with the other's destination as its source, are partners in one
+// two-way replication. Left to themselves each would delete what the other has just made. They find
+// each other by locks in a folder that both derive from the two paths:
 //
-//	role-0, role-1    held by the instance that watches the lesser, the greater path
-//	terms-0, terms-1  held by the same once it has written there what two-way replication
-//	                  would not know of it; most often nothing
-//	hold-0, hold-1    held while it is to wait
-//	main              held by the only one that acts
+//	role-0, role-1    locked by the instance that watches the lesser, the greater path
+//	terms-0, terms-1  locked by it once the file names its option, if any, that two-way
+//	                  replication does not support
+//	hold-0, hold-1    locked while that instance is paused
+//	main              locked by the one active instance
 //	paired            exists once they have met
 //
-// The one with the main lock copies one way as long as it is alone and they have
-// never met; otherwise it runs two nodes, one for each folder, until it ends, alone
-// or not: what one side has not sent yet must not be overwritten by the other. The
-// second one waits, and takes over when the first ends. Where either has terms of its
-// own, such as a rules file, there is no two-way replication, and one of them is refused.
+// The active instance copies one way until the two have met. From then on it runs two nodes, one for
+// each folder, even when it is alone: changes that one side has not sent yet must not be overwritten.
+// The other instance waits, and takes over when the first ends. If either has an unsupported option,
+// such as a rules file, there is no two-way replication, and one of them is refused.
 
-// errTwice says that another instance does more than the same.
+// errTwice refuses a further instance for folders that are already replicated both ways.
 var errTwice = fmt.Errorf("another instance keeps these folders the same in both directions: %w", syscall.EBUSY)
 
-// A pair is what an instance knows of its mirror image.
+// A pair is an instance's view of the locks that it shares with its partner.
 type pair struct {
-	dir     string // of the pair's state
-	folders [2]string
-	role    int
-	own     *os.File
-	told    *os.File // of our terms
-	held    *os.File // nil: we are not to wait
-	main    *os.File // nil: another one acts
-	terms   string
-	extra   bool // another instance copies in this direction, too
+	dir        string // of the pair's state
+	folders    [2]string
+	role       int
+	roleLock   *os.File
+	termsLock  *os.File // our terms file
+	holdLock   *os.File // nil unless we are paused
+	mainLock   *os.File // nil if another instance is active
+	oneWayOnly string
+	extra      bool // another instance copies in this direction, too
 }
 
-// pairs tells whether an instance can have a mirror image.
-func (c *Config) pairs() bool {
+// canPair tells whether an instance can have a partner.
+func (c *Config) canPair() bool {
 	return c.Mode == RsyncDirect && !c.Remote && c.Destination != "" && filepath.Base(c.Handler) == "rsync" &&
 		!c.OnlyInitial && !c.ExitOnNoEvents && c.MaxIterations == 0
 }
 
-// openPair makes this instance known.
+// openPair takes this instance's locks, so that a partner can find it.
 func openPair(c *Config) (*pair, error) {
 	to, err := filepath.EvalSymlinks(c.Destination)
 	if err != nil {
 		return nil, err
 	}
-	p := &pair{folders: [2]string{c.Watch, to}, terms: c.terms()}
+	p := &pair{folders: [2]string{c.Watch, to}, oneWayOnly: c.oneWayOnly()}
 	slices.Sort(p.folders[:])
 	if p.folders[1] == c.Watch {
 		p.role = 1
@@ -73,16 +71,16 @@ func openPair(c *Config) (*pair, error) {
 	if err := os.MkdirAll(p.dir, 0o700); err != nil {
 		return nil, err
 	}
-	p.own, err = p.lock(roleName(p.role))
+	p.roleLock, err = p.lock(roleName(p.role))
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		// Two may share the work, by their rules, as long as it is one-way.
+		// Two instances in the same direction may divide the work by their rules, as long as it is one-way.
 		if p.extra = true; p.met() {
 			return nil, errTwice
 		}
 		return p, nil
 	}
 	if err == nil {
-		err = p.tell()
+		err = p.announce()
 	}
 	return p, err
 }
@@ -118,21 +116,21 @@ func (p *pair) lock(name string) (*os.File, error) {
 	return f, nil
 }
 
-// acts takes the main lock if it is free, and tells whether this instance has it.
-func (p *pair) acts() bool {
+// tryActivate takes the main lock if it is free, and tells whether this instance may sync.
+func (p *pair) tryActivate() bool {
 	if p.extra {
 		return true
 	}
-	if p.main == nil {
+	if p.mainLock == nil {
 		if f, err := p.lock("main"); err == nil {
-			p.main = f
+			p.mainLock = f
 		}
 	}
-	return p.main != nil
+	return p.mainLock != nil
 }
 
-// partner tells whether the mirror image runs.
-func (p *pair) partner() bool { return p.locked(termsName(1 - p.role)) }
+// partnerRuns tells whether the instance in the opposite direction runs.
+func (p *pair) partnerRuns() bool { return p.locked(termsName(1 - p.role)) }
 
 // locked tells whether another instance has a lock.
 func (p *pair) locked(name string) bool {
@@ -147,18 +145,18 @@ func (p *pair) locked(name string) bool {
 	return false
 }
 
-// mirrored tells whether the mirror image runs and both are one two-way replication.
+// mirrored tells whether the partner runs and two-way replication is possible.
 func (p *pair) mirrored() bool {
 	if p.extra {
 		return p.met()
 	}
-	return p.partner() && p.unlike() == ""
+	return p.partnerRuns() && p.unsupported() == ""
 }
 
-// unlike returns what of either instance two-way replication would not know.
-func (p *pair) unlike() string {
-	if p.terms != "" {
-		return p.terms
+// unsupported names an option of either instance that two-way replication does not support; "" if there is none.
+func (p *pair) unsupported() string {
+	if p.oneWayOnly != "" {
+		return p.oneWayOnly
 	}
 	b, err := os.ReadFile(filepath.Join(p.dir, termsName(1-p.role)))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -167,29 +165,29 @@ func (p *pair) unlike() string {
 	return string(b)
 }
 
-// refused returns why this instance must not run beside what is or was there.
+// refused returns an error if this instance is incompatible with its present or former partner.
 func (p *pair) refused() error {
 	switch {
 	case p.extra:
-	case p.terms != "" && p.met():
-		return fmt.Errorf("%q and %q are kept the same in both directions, which knows no %s: to end that stop the other instance and remove %s: %w", p.folders[0], p.folders[1], p.terms, p.dir, syscall.EINVAL)
-	case !p.acts() && p.partner() && p.unlike() != "":
-		return fmt.Errorf("an instance in the opposite direction runs, and each would undo the other's work: two-way replication, which they would be, knows no %s; use clsync node, with ignore or only: %w", p.unlike(), syscall.EINVAL)
+	case p.oneWayOnly != "" && p.met():
+		return fmt.Errorf("%q and %q are kept the same in both directions, which knows no %s: to end that stop the other instance and remove %s: %w", p.folders[0], p.folders[1], p.oneWayOnly, p.dir, syscall.EINVAL)
+	case !p.tryActivate() && p.partnerRuns() && p.unsupported() != "":
+		return fmt.Errorf("an instance in the opposite direction runs, and each would undo the other's work: two-way replication, which they would be, knows no %s; use clsync node, with ignore or only: %w", p.unsupported(), syscall.EINVAL)
 	}
 	return nil
 }
 
-// hold has the mirror image wait, too, or no longer, and tells whether it has us wait.
+// hold publishes whether this instance is paused, and tells whether the partner is.
 func (p *pair) hold(yes bool) (partner bool, err error) {
 	switch {
-	case yes && p.held == nil:
-		p.held, err = p.lock(holdName(p.role))
-		if errors.Is(err, unix.EWOULDBLOCK) { // the other one looks just now
+	case yes && p.holdLock == nil:
+		p.holdLock, err = p.lock(holdName(p.role))
+		if errors.Is(err, unix.EWOULDBLOCK) { // the partner is probing the lock just now
 			err = nil
 		}
-	case !yes && p.held != nil:
-		err = errors.Join(os.Remove(p.held.Name()), p.held.Close())
-		p.held = nil
+	case !yes && p.holdLock != nil:
+		err = errors.Join(os.Remove(p.holdLock.Name()), p.holdLock.Close())
+		p.holdLock = nil
 	}
 	return p.locked(holdName(1 - p.role)), err
 }
@@ -200,7 +198,7 @@ func (p *pair) met() bool {
 	return err == nil
 }
 
-// meet notes, durably, that they have.
+// meet records durably that the two instances have met.
 func (p *pair) meet() error {
 	f, err := os.OpenFile(filepath.Join(p.dir, pairedName), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
@@ -212,7 +210,7 @@ func (p *pair) meet() error {
 
 func (p *pair) close() error {
 	var errs []error
-	for _, f := range []*os.File{p.held, p.main, p.told, p.own} {
+	for _, f := range []*os.File{p.holdLock, p.mainLock, p.termsLock, p.roleLock} {
 		if f != nil {
 			errs = append(errs, f.Close())
 		}

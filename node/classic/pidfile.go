@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockPidFile writes our process ID into file and keeps it locked: a second
-// instance that is given the same file is refused. It returns what removes it.
+// lockPidFile writes our process ID into file and keeps it locked, so that a second instance with the
+// same file is refused. unlock removes the file.
 func lockPidFile(file string) (unlock func() error, err error) {
 	for {
 		f, err := os.OpenFile(file, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o644)

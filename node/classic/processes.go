@@ -12,18 +12,18 @@ import (
 // may still be on their way.
 const maxProcesses = 64
 
-// processes are the handlers of late. With --modification-signature what they do
-// to the watched folder is no change to hand over: a handler that repairs owners
-// would see its own work. Only fanotify says who did something.
-type processes struct {
+// handlerPIDs are the process IDs of recent handlers. With --modification-signature their changes to
+// the watched folder are ignored, or a handler that repairs owners would trigger itself. Only fanotify
+// reports who made a change.
+type handlerPIDs struct {
 	mu   sync.Mutex
 	pids [maxProcesses]int
 	next int
 }
 
-// starting keeps the answer to who did something back until the process that is
-// started is known: it may be done before its start has been told of.
-func (ps *processes) starting() (started func(pid int)) {
+// starting blocks lookups until the new handler's ID is recorded. Its events may arrive before its
+// start has returned.
+func (ps *handlerPIDs) starting() (started func(pid int)) {
 	ps.mu.Lock()
 	return func(pid int) {
 		ps.pids[ps.next%maxProcesses] = pid
@@ -32,7 +32,7 @@ func (ps *processes) starting() (started func(pid int)) {
 	}
 }
 
-func (ps *processes) has(pid int) bool {
+func (ps *handlerPIDs) has(pid int) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, p := range ps.pids {
@@ -43,10 +43,10 @@ func (ps *processes) has(pid int) bool {
 	return false
 }
 
-// self is what the monitor asks about a process; nil leaves the question to it. What a
-// handler has started is known by its process group, which the handler leads, or, in the
-// foreground of a terminal, by who has started it.
-func (ps *processes) self() func(pid int) bool {
+// self returns the monitor's test for our own processes; nil selects the monitor's default. A
+// handler's descendants are recognised by its process group or, in the foreground of a terminal, by
+// their ancestors.
+func (ps *handlerPIDs) self() func(pid int) bool {
 	if ps == nil {
 		return nil
 	}

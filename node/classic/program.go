@@ -20,8 +20,8 @@ type Environment struct {
 	Log            *slog.Logger
 	Stdout, Stderr io.Writer // of handlers; nil is nowhere
 	Version        string
-	// Reload reads the configuration again with another block, for custom signals.
-	// Applied is told what came of it, once that counts; nil: nobody.
+	// Reload reads the configuration again with another block, for custom signals. Applied, if not
+	// nil, is called once the new configuration is in force.
 	Reload  func(block string) (*Config, error)
 	Applied func(*Config)
 	// Ready is called once all is set up: the process may go into the background.
@@ -31,56 +31,56 @@ type Environment struct {
 // codeLost is the exit code for lost events with ExitOnSyncSkip: EX_TEMPFAIL.
 const codeLost = 75
 
-// A Program is one run of the classic program. Run's goroutine owns what decides.
+// A Program is one run of the classic program. Run's goroutine makes all decisions.
 type Program struct {
-	cfg       atomic.Pointer[Config]
-	env       Environment
-	log       *slog.Logger
-	guard     *guard
-	status    *status
-	helper    *handler.Helper
-	handlers  *processes // nil if it does not matter who changed something
-	pair      *pair      // nil if there can be no mirror image
-	aside     string     // where what is overwritten is put while there may be one; "" if it is not
-	asideTold sync.Once
-	copies    copies
-	outage    outage
-	mirror    atomic.Int32 // how far a copy is that may have a mirror image
-	lists     string       // folder of list files
-	listsMade bool         // by us
-	lister    lister
-	undo      []func() error
+	cfg         atomic.Pointer[Config]
+	env         Environment
+	log         *slog.Logger
+	guard       *guard
+	status      *status
+	helper      *handler.Helper
+	handlers    *handlerPIDs // nil if it does not matter who changed something
+	pair        *pair        // nil if there can be no partner
+	aside       string       // folder for overwritten files while a partner may come; "" if none are kept
+	asideWarned sync.Once
+	copies      copies
+	outage      outage
+	mirror      atomic.Int32 // mirrorPartial, mirrorCompleting or mirrorComplete
+	lists       string       // folder of list files
+	listsMade   bool         // we created that folder
+	filesFrom   filesFromCache
+	undo        []func() error
 
-	// Of the goroutine in Run.
+	// Owned by Run's goroutine.
 	collector collector
-	stats     map[string]sent.Stat // of what is in the collector
+	stats     map[string]sent.Stat // of the paths in the collector
 	jobs      map[int]*job
 	nextJob   int
-	hurry     chan struct{} // closed when failures are not tried again: it ends
+	ending    chan struct{} // closed when the program is ending, to stop retries
 	results   chan result
 	orders    chan order
 	watcher   *watcher
 	running   sync.WaitGroup
 	full      bool // a full pass is due
-	listing   bool // the looker lists everything for it
+	listing   bool // the inspector is listing all paths for a full pass
 	started   time.Time
-	rest      time.Time // nothing is started before
-	looked    time.Time // at the destination
-	began     time.Time // to copy one way
+	notBefore time.Time // no handler starts before this time
+	polled    time.Time // last check of the destination
+	began     time.Time // start of one-way copying
 	failures  failures
 	iteration int
 	phase     phase
-	asked     int // for which iteration it was asked whether all is told
-	settled   int // for which iteration it is
+	asked     int // the iteration after which a flush of events was requested
+	settled   int // the iteration after which that flush completed
 	code      int
-	lastly    int       // of what failed at the end
-	doubts    int       // how many syncs did not go well, one after the other, perhaps for a race
-	doubted   time.Time // when the last of them began
-	changed   time.Time // when something was last found to have
+	flushCode int       // exit code of a handler that failed while flushing
+	races     int       // consecutive failed syncs that a race may explain
+	lastRace  time.Time // start of the last of those syncs
+	changed   time.Time // when a change was last found
 	paused    bool      // by the control socket
 
 	terminated bool // by TERM or INT
-	unfinished bool // and before it had done what it was started for: no good end
+	unfinished bool // terminated before its work was done, so the exit hook is skipped
 }
 
 // A phase is how far the program is on its way to its end.
@@ -88,7 +88,7 @@ type phase int
 
 const (
 	goingOn  phase = iota
-	flushing       // what has been noticed is handed over, then it ends
+	flushing       // pending changes are synced, then the program ends
 	hooked         // the pre-exit hook has run; a last full pass, then it ends
 	ended
 )
@@ -105,13 +105,13 @@ type order struct {
 func Run(ctx context.Context, c *Config, env Environment) (int, error) {
 	p := &Program{
 		env: env, log: env.Log, jobs: map[int]*job{}, stats: map[string]sent.Stat{},
-		results: make(chan result), orders: make(chan order), hurry: make(chan struct{}), asked: -1, settled: -1,
+		results: make(chan result), orders: make(chan order), ending: make(chan struct{}), asked: -1, settled: -1,
 	}
 	p.cfg.Store(c)
 	p.status = &status{log: env.Log, file: c.StatusFile, base: stateStarting}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// Before there is anything that a signal would leave behind.
+	// Catch signals before creating anything that needs cleanup.
 	stopSignals := p.takeSignals(ctx)
 	defer stopSignals()
 	if err := p.setUp(ctx); err != nil {
@@ -126,7 +126,7 @@ func Run(ctx context.Context, c *Config, env Environment) (int, error) {
 			return errnoOf(err), errors.Join(err, p.tearDown())
 		}
 	}
-	p.act(ctx)
+	p.replicate(ctx)
 	cancel()
 	p.running.Wait()
 	p.status.set(stateExiting)
@@ -180,16 +180,16 @@ func (p *Program) setUp(ctx context.Context) (err error) {
 		p.helper = new(handler.Helper)
 		p.undo = append(p.undo, p.helper.Close)
 	}
-	l, err := newLooker(c, rs, p.guard, p.log)
+	l, err := newInspector(c, rs, p.guard, p.log)
 	if err != nil {
 		return err
 	}
 	l.own = p.own(c)
 	if l.sent != nil {
-		p.handlers = new(processes)
+		p.handlers = new(handlerPIDs)
 	}
 	p.watcher = newWatcher(p, l)
-	if !c.OnlyInitial && (p.pair == nil || p.pair.acts()) {
+	if !c.OnlyInitial && (p.pair == nil || p.pair.tryActivate()) {
 		if err := p.watcher.arm(c); err != nil {
 			return err
 		}
@@ -198,11 +198,10 @@ func (p *Program) setUp(ctx context.Context) (err error) {
 	return p.become(c)
 }
 
-// openPair makes this instance known to a mirror image. One that hands over "only
-// what really changed" may be the first of a pair: what it finds at the destination
-// may be the other's.
+// openPair makes this instance known to a partner. An instance with --modification-signature='*' may
+// be the first of a pair, so it puts aside what it overwrites: those files may be the partner's.
 func (p *Program) openPair(c *Config) (err error) {
-	if !c.pairs() || c.Watch == c.Destination {
+	if !c.canPair() || c.Watch == c.Destination {
 		return nil
 	}
 	p.pair, err = openPair(c)
@@ -218,18 +217,18 @@ func (p *Program) openPair(c *Config) (err error) {
 	if err := p.pair.refused(); err != nil {
 		return err
 	}
-	if c.Signature == "*" && p.pair.terms == "" {
+	if c.Signature == "*" && p.pair.oneWayOnly == "" {
 		p.aside, err = openAside(c.Destination)
 	}
-	if err != nil || p.aside == "" || p.pair.extra { // the runs may be another instance's, and go on
+	if err != nil || p.aside == "" || p.pair.extra { // the run folders may be in use by another instance
 		return err
 	}
-	left, err := keepLeft(p.aside, &p.copies)
+	left, err := mergeLeftovers(p.aside, &p.copies)
 	if err != nil {
 		p.log.Warn("what an earlier run overwrote stays in a folder of its own", "path", p.aside, "err", err)
 	}
 	if left {
-		p.tellAside()
+		p.warnAside()
 	}
 	return nil
 }
@@ -244,7 +243,7 @@ func (p *Program) tearDown() error {
 	return errors.Join(errs...)
 }
 
-// errnoOf is the exit code for an error of set-up: its errno, as always.
+// errnoOf returns the exit code for an error: usually its errno, as in clsync 0.4.5.
 func errnoOf(err error) int {
 	var (
 		errno syscall.Errno
@@ -257,7 +256,7 @@ func errnoOf(err error) int {
 		return coded.ExitCode()
 	case errors.Is(err, errEmpty):
 		return codeEmpty
-	case guarded(err):
+	case isGuardError(err):
 		return int(syscall.ENOENT)
 	case errors.As(err, &errno):
 		return int(errno)
@@ -271,11 +270,10 @@ func errnoOf(err error) int {
 // destination: ENODATA of Linux.
 const codeEmpty = 61
 
-// settle is how long nothing may happen before a single run takes the source for
-// quiet where the monitor does not say so: events are on their way for a moment.
-const settle = 60 * time.Millisecond
+// settleTime is how long to wait for events still on their way, if the monitor cannot flush them.
+const settleTime = 60 * time.Millisecond
 
-// loop is the goroutine that decides what is handed over when.
+// loop schedules the one-way syncs, until the program ends or a partner starts.
 func (p *Program) loop(ctx context.Context) {
 	c := p.cfg.Load()
 	if !c.OnlyInitial && !p.watcher.armed() {
@@ -292,7 +290,7 @@ func (p *Program) loop(ctx context.Context) {
 		come, stop := p.pair.arrivals(p.log)
 		defer stop()
 		partner = come
-		if p.pair.mirrored() { // it came before we listened
+		if p.pair.mirrored() { // the partner started before we watched for it
 			return
 		}
 	}
@@ -314,17 +312,17 @@ func (p *Program) loop(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			p.end(0)
-			p.drain()
+			p.abortJobs()
 			return
 		case <-timer.C:
 		case <-partner:
 			if p.pair.mirrored() {
 				p.log.Info("the mirror image of this instance has been started")
-				p.drain()
+				p.abortJobs()
 				return
 			}
-		case l := <-p.watcher.looked:
-			p.take(l)
+		case l := <-p.watcher.results:
+			p.onInspection(l)
 		case r := <-p.results:
 			p.finish(r)
 		case o := <-p.orders:
@@ -336,32 +334,32 @@ func (p *Program) loop(ctx context.Context) {
 	}
 }
 
-// take takes in what the looker found.
-func (p *Program) take(l looked) {
+// onInspection handles a result from the inspector.
+func (p *Program) onInspection(l inspection) {
 	now := time.Now()
 	c := p.cfg.Load()
-	detail(p.log, detailFound, "changed", l.found, sayFound)
+	detail(p.log, detailFound, "changed", l.found, foundAttrs)
 	switch {
 	case l.settled:
 		p.settled = p.asked
 		return
-	case l.lost && c.ExitOnSyncSkip:
+	case l.overflow && c.ExitOnSyncSkip:
 		p.log.Error("events were lost: ending, as told by --exit-on-sync-skipping")
 		p.end(codeLost)
 		return
-	case l.lost:
+	case l.overflow:
 		p.log.Warn("events were lost: everything is looked at again")
 	}
 	switch {
-	case guarded(l.err) && p.single():
+	case isGuardError(l.err) && p.oneShot():
 		p.log.Error("not synced", "err", l.err)
 		p.end(errnoOf(l.err))
-	case guarded(l.err):
-		p.full = true // once it is back
-		p.hold(reason(l.err))
+	case isGuardError(l.err):
+		p.full = true // for when the source is back
+		p.hold(guardReason(l.err))
 	case l.err != nil:
 		p.log.Error("look failed; everything is looked at again", "err", l.err)
-		p.full, p.rest = true, now.Add(time.Second)
+		p.full, p.notBefore = true, now.Add(time.Second)
 	case l.all:
 		p.listing = false
 		p.startFull(l)
@@ -381,7 +379,7 @@ func (p *Program) take(l looked) {
 	}
 }
 
-// remember keeps what paths were like until they are handed over.
+// remember keeps the stats of changed paths until they are synced.
 func (p *Program) remember(fs []found) {
 	for _, f := range fs {
 		if f.stat != nil {
@@ -392,9 +390,9 @@ func (p *Program) remember(fs []found) {
 	}
 }
 
-// reason is the guard's word in err.
-func reason(err error) string {
-	for _, e := range []error{errSource, errClosed, errEmpty, errDestination} {
+// guardReason returns the text of the guard error that err wraps.
+func guardReason(err error) string {
+	for _, e := range []error{errSource, errUnreadable, errEmpty, errDestination} {
 		if errors.Is(err, e) {
 			return e.Error()
 		}
@@ -402,28 +400,28 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// hold stops handing over until the reason has gone.
+// hold suspends syncing for the reason why; "" resumes it.
 func (p *Program) hold(why string) {
 	if p.status.hold(why) && why != "" {
 		p.log.Error("on hold", "err", why)
 	}
 }
 
-// single tells whether the program ends by itself once all is handed over.
-func (p *Program) single() bool {
+// oneShot tells whether the program ends by itself once all is synced.
+func (p *Program) oneShot() bool {
 	c := p.cfg.Load()
 	return c.OnlyInitial || c.ExitOnNoEvents || c.MaxIterations > 0
 }
 
-// leave ends the program though something may wait to be handed over, and says so.
-func (p *Program) leave(code int) {
+// abandon ends the program, with a warning if changes are still pending.
+func (p *Program) abandon(code int) {
 	if n := p.collector.len(); p.phase != ended && (p.full || n > 0) {
 		p.log.Warn("not handed over at the end", "paths", n, "full_pass", p.full, "on_hold", p.status.reason())
 	}
 	p.end(code)
 }
 
-// end ends the program; what runs is killed unless it ends well.
+// end sets the exit code and kills the running handlers.
 func (p *Program) end(code int) {
 	if p.phase == ended {
 		return
@@ -433,8 +431,8 @@ func (p *Program) end(code int) {
 	p.killJobs()
 }
 
-// drain kills what runs and waits for it.
-func (p *Program) drain() {
+// abortJobs kills the running handlers and waits for them.
+func (p *Program) abortJobs() {
 	p.killJobs()
 	for len(p.jobs) > 0 {
 		r := <-p.results
@@ -469,11 +467,11 @@ func (p *Program) start(ctx context.Context, b handler.Batch, whole bool) {
 		}
 	}
 	p.jobs[j.id] = j
-	detail(p.log, detailPaths, "hands over", b.Changes, sayChange)
+	detail(p.log, detailPaths, "hands over", b.Changes, changeAttrs)
 	p.running.Go(func() { p.results <- p.run(ctx, j) })
 }
 
-// busy tells whether a running handler has a path of c in hand.
+// busy tells whether c overlaps the batch of a running handler.
 func (p *Program) busy(c handler.Change) bool {
 	for _, j := range p.jobs {
 		if j.whole || overlap(j.batch.Changes, c) {

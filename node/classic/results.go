@@ -11,40 +11,38 @@ import (
 	"github.com/clsync/clsync/node/classic/sent"
 )
 
-// longestPause is how long what failed waits at most until it is tried again.
-const longestPause = 5 * time.Minute
+// maxPause is the longest pause before failed changes are retried.
+const maxPause = 5 * time.Minute
 
-// failures say when what a handler did not take is tried again, with
-// --ignore-failures. Its paths are the collector's; what changes meanwhile does not
-// wait for them.
+// failures is the retry schedule for --ignore-failures. The failed paths are in the collector; new
+// changes do not wait for them.
 type failures struct {
-	full  bool          // a full pass failed
-	again time.Time     // when it is due
-	pause time.Duration // the last one; it doubles
+	full    bool          // a full pass failed
+	retryAt time.Time     // time of the next retry
+	pause   time.Duration // the last pause; it doubles
 }
 
-// more takes in that something failed at now. least is the first pause, most the longest.
-func (f *failures) more(now time.Time, least, most time.Duration) {
-	if now.Before(f.again) {
-		return // it goes with what waits already
+// backOff schedules a retry after a failure at now. least is the first pause, most the longest.
+func (f *failures) backOff(now time.Time, least, most time.Duration) {
+	if now.Before(f.retryAt) {
+		return // a retry is scheduled already
 	}
 	f.pause = min(max(2*f.pause, least), max(most, least))
-	f.again = now.Add(f.pause)
+	f.retryAt = now.Add(f.pause)
 }
 
-// hope takes in that something succeeded at now: what kept the others back may have
-// gone.
-func (f *failures) hope(now time.Time, least time.Duration) {
+// resetBackoff brings the retry forward after a success, because the cause of the failures may have ended.
+func (f *failures) resetBackoff(now time.Time, least time.Duration) {
 	f.pause = 0
-	if soon := now.Add(least); soon.Before(f.again) {
-		f.again = soon
+	if soon := now.Add(least); soon.Before(f.retryAt) {
+		f.retryAt = soon
 	}
 }
 
-// failed tells whether something waits that a handler did not take.
+// failed tells whether failed changes wait for a retry.
 func (p *Program) failed() bool { return p.failures.full || len(p.collector.failed.changes) > 0 }
 
-// finish takes in how a job ended.
+// finish handles the result of a job.
 func (p *Program) finish(r result) {
 	now := time.Now()
 	j := p.jobs[r.id]
@@ -54,58 +52,58 @@ func (p *Program) finish(r result) {
 	c := p.cfg.Load()
 	switch {
 	case r.err == nil:
-		p.doubts = 0
+		p.races = 0
 		if j.whole {
-			p.mirror.CompareAndSwap(clearing, cleared)
+			p.mirror.CompareAndSwap(mirrorCompleting, mirrorComplete)
 		}
-		p.failures.hope(now, leastRest(c))
+		p.failures.resetBackoff(now, firstPause(c))
 		p.outage.succeeded(now, p.failed(), p.log)
-		p.watcher.taken(j.stats)
+		p.watcher.synced(j.stats)
 		p.log.Debug("handed over", "paths", len(j.batch.Changes), "whole", j.whole)
-		p.status.begun()
+		p.status.initialDone()
 	case p.phase == ended: // it was killed
-	case errors.Is(r.err, errRenewed):
+	case errors.Is(r.err, errNewDestination):
 		p.log.Warn(r.err.Error())
 		p.full = true
 		p.iteration-- // nothing was run
-	case guarded(r.err) && (p.single() || p.phase == flushing):
+	case isGuardError(r.err) && (p.oneShot() || p.phase == flushing):
 		p.log.Error("not synced", "err", r.err)
-		p.again(j, r)
-		p.leave(r.code)
-	case guarded(r.err):
-		p.hold(reason(r.err))
+		p.retryNow(j, r)
+		p.abandon(r.code)
+	case isGuardError(r.err):
+		p.hold(guardReason(r.err))
 		if errors.Is(r.err, errSource) {
 			p.full = true
 		} else {
-			p.again(j, r)
+			p.retryNow(j, r)
 		}
 	case c.Mode == RsyncDirect && (r.code == rsyncPartial || r.code == rsyncProtocol) && p.raced() && p.phase != flushing:
-		// What stands there may have changed between our look and rsync's: that
-		// is not a failure yet, and its own event is on the way.
-		p.doubts, p.doubted = p.doubts+1, p.started
+		// A path may have changed between our inspection and rsync's run. Its event is then on the
+		// way, so retry before calling this a failure.
+		p.races, p.lastRace = p.races+1, p.started
 		p.log.Debug("rsync could not do all of it; once more", "err", r.err)
-		p.again(j, r)
-		p.iteration-- // it is the same one, and no pause between two
-		p.started, p.rest = time.Time{}, now.Add(settle)
+		p.retryNow(j, r)
+		p.iteration-- // a retry is the same iteration, and skips --delay-sync
+		p.started, p.notBefore = time.Time{}, now.Add(settleTime)
 	case p.phase == flushing:
 		p.log.Error("handler failed at the end", "err", r.err, "code", r.code, "paths", len(r.left))
-		p.lastly = r.code
-	case c.IgnoreFailures && p.single():
+		p.flushCode = r.code
+	case c.IgnoreFailures && p.oneShot():
 		p.log.Error("handler failed; its paths are given up", "err", r.err, "paths", len(r.left))
-	case c.IgnoreFailures && !c.told() && c.Retries > 0:
+	case c.IgnoreFailures && !c.passesPaths() && c.Retries > 0:
 		p.log.Error("handler failed; it is run again with the next change", "err", r.err)
 	case c.IgnoreFailures:
-		p.putAside(j, r)
-		most := longest(c, r.code)
-		if j.whole { // it begins with a look at everything
-			most = longestPause
+		p.retryLater(j, r)
+		most := maxPauseFor(c, r.code)
+		if j.whole { // a full pass begins with a costly scan
+			most = maxPause
 		}
-		p.failures.more(now, leastRest(c), most)
+		p.failures.backOff(now, firstPause(c), most)
 		if unreachable(c, r.code) {
-			p.rest = p.failures.again
+			p.notBefore = p.failures.retryAt
 		}
 		if p.outage.failed(now, r.err, unreachable(c, r.code)) {
-			p.log.Error("handler failed; its paths stay queued", append([]any{"err", r.err, "paths", len(r.left), "pause", p.failures.again.Sub(now)}, wayOut(c, r)...)...)
+			p.log.Error("handler failed; its paths stay queued", append([]any{"err", r.err, "paths", len(r.left), "pause", p.failures.retryAt.Sub(now)}, ignoreAdvice(c, r)...)...)
 		}
 	default:
 		p.log.Error("handler failed", "err", r.err, "code", r.code)
@@ -113,48 +111,47 @@ func (p *Program) finish(r result) {
 	}
 }
 
-// wayOut says how a code is taken for no failure: some handlers always end with one, as cp
+// ignoreAdvice returns log attributes that suggest --ignore-exitcode. Some handlers always fail, as cp
 // does when it is given folders.
-func wayOut(c *Config, r result) []any {
+func ignoreAdvice(c *Config, r result) []any {
 	if c.Mode.Rsync() || r.code <= 0 || r.code > 125 || errors.Is(r.err, handler.ErrTimeout) {
 		return nil
 	}
 	return []any{"way_out", fmt.Sprintf("if %d is no failure: --ignore-exitcode=%d", r.code, r.code)}
 }
 
-// maxDoubts is how many syncs may fail one after the other while the tree changes.
-const maxDoubts = 10
+// maxRaces is how many syncs may fail one after the other while the tree changes.
+const maxRaces = 10
 
 // raced tells whether a sync may have failed only because something changed meanwhile.
 func (p *Program) raced() bool {
-	return p.doubts == 0 || p.doubts < maxDoubts && p.changed.After(p.doubted)
+	return p.races == 0 || p.races < maxRaces && p.changed.After(p.lastRace)
 }
 
-// leastRest is how long what failed waits at first.
-func leastRest(c *Config) time.Duration { return max(c.Gap, time.Second) }
+// firstPause is the pause before the first retry.
+func firstPause(c *Config) time.Duration { return max(c.Gap, time.Second) }
 
-// again has what a job did not hand over handed over at once.
-func (p *Program) again(j *job, r result) {
+// retryNow queues the changes that a job did not sync, due at once.
+func (p *Program) retryNow(j *job, r result) {
 	if j.whole {
 		p.full = true
 		return
 	}
 	p.keepStats(j, r.left)
-	p.collector.putBack(r.left)
+	p.collector.requeue(r.left)
 }
 
-// putAside has what a job did not hand over tried again later.
-func (p *Program) putAside(j *job, r result) {
+// retryLater queues the changes that a job did not sync for the next scheduled retry.
+func (p *Program) retryLater(j *job, r result) {
 	if j.whole && !r.exact {
 		p.failures.full = true
 		return
 	}
 	p.keepStats(j, r.left)
-	p.collector.putAside(r.left)
+	p.collector.addFailed(r.left)
 }
 
-// keepStats takes back what paths were like that were not handed over, and notes the
-// others as taken.
+// keepStats keeps the stats of the paths in left for their retry, and records the job's other paths as synced.
 func (p *Program) keepStats(j *job, left []handler.Change) {
 	if len(j.stats) == 0 {
 		return
@@ -170,12 +167,12 @@ func (p *Program) keepStats(j *job, left []handler.Change) {
 		}
 		delete(taken, ch.Path)
 	}
-	p.watcher.taken(taken)
+	p.watcher.synced(taken)
 }
 
-// told tells whether the handler learns which paths there are. One that does not, as
-// make, does the same with any later change.
-func (c *Config) told() bool {
+// passesPaths tells whether the handler is given the changed paths. One that is not, such as make,
+// redoes its work on any later change.
+func (c *Config) passesPaths() bool {
 	return c.Mode.Rsync() || c.Mode == Helper || c.Args == nil || slices.ContainsFunc(c.Args, func(a string) bool {
 		return strings.Contains(a, "%INCLUDE-LIST")
 	})

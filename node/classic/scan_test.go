@@ -32,11 +32,11 @@ func TestScan(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			l, err := newLooker(c, nil, g, log)
+			l, err := newInspector(c, nil, g, log)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, _, err := l.hinted(t.Context(), hints("d/f", "d/g")); err != nil { // as after their events
+			if _, _, err := l.inspectHints(t.Context(), hints("d/f", "d/g")); err != nil { // as after their events
 				t.Fatal(err)
 			}
 			f, err := os.OpenFile(filepath.Join(dir, "d/f"), os.O_RDWR, 0)
@@ -57,7 +57,7 @@ func TestScan(t *testing.T) {
 			w.start(ctx)
 			w.watched.Go(func() { w.scan(ctx, time.Millisecond, nil, since) })
 			select {
-			case got := <-w.looked:
+			case got := <-w.results:
 				if len(got.found) != 1 || got.found[0].Path != "d/f" {
 					t.Errorf("told %v", got.found)
 				}
@@ -67,9 +67,9 @@ func TestScan(t *testing.T) {
 			cancel()
 			w.watched.Wait()
 			w.stop()
-			marks, err := l.young(t.Context(), since.Add(30*time.Second))
-			if again := l.missed(youngFiles{marks: marks}); err != nil || len(marks) != 1 || len(again) > 0 {
-				t.Errorf("of %d young files again %v, %v", len(marks), again, err)
+			stats, err := l.modifiedSince(t.Context(), since.Add(30*time.Second))
+			if again := l.missed(recentFiles{stats: stats}); err != nil || len(stats) != 1 || len(again) > 0 {
+				t.Errorf("of %d young files again %v, %v", len(stats), again, err)
 			}
 		})
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A thing is what stood at a path when it was looked at.
-type thing struct {
-	mark     signature.Stat
+// A pathState is the state of a path when it was inspected.
+type pathState struct {
+	stat     signature.Stat
 	uid, gid uint32
 }
 
-func (t thing) kind() rules.Kind { return kindOf(t.mark) }
+func (t pathState) kind() rules.Kind { return kindOf(t.stat) }
 
 func kindOf(m signature.Stat) rules.Kind {
 	switch signature.TypeOf(m.Mode) {
@@ -28,14 +28,13 @@ func kindOf(m signature.Stat) rules.Kind {
 	return rules.Other
 }
 
-func (t thing) folder() bool { return signature.TypeOf(t.mark.Mode) == signature.Folder }
+func (t pathState) folder() bool { return signature.TypeOf(t.stat.Mode) == signature.Folder }
 
-// A table remembers what stood where, folder by folder, so that events, which tell
-// of names only, become changes, and what has gone is known by its kind. Of what comes
-// after it is full it knows nothing: that is handed over whenever something is heard of
-// it, and its kind is not known when it goes.
+// A table remembers the last state of each path, by folder. Events give only names; the table says
+// what changed, and what kind a deleted path had. Once it is full, further paths are synced on every
+// event, and their kind is unknown when they are deleted.
 type table struct {
-	folders map[string]map[string]thing
+	folders map[string]map[string]pathState
 	n, max  int  // paths
 	full    bool // something did not fit
 }
@@ -43,7 +42,7 @@ type table struct {
 // maxRemembered is how many paths a table holds, at 100 to 200 bytes each.
 const maxRemembered = 1 << 20
 
-func newTable() *table { return &table{folders: map[string]map[string]thing{}, max: maxRemembered} }
+func newTable() *table { return &table{folders: map[string]map[string]pathState{}, max: maxRemembered} }
 
 func split(p string) (dir, name string) {
 	i := strings.LastIndexByte(p, '/')
@@ -57,15 +56,14 @@ func under(dir, name string) string {
 	return dir + "/" + name
 }
 
-func (t *table) get(p string) (thing, bool) {
+func (t *table) get(p string) (pathState, bool) {
 	dir, name := split(p)
 	th, ok := t.folders[dir][name]
 	return th, ok
 }
 
-// set remembers what stands at p and returns how it differs from what stood there:
-// a mask of 0 says it does not.
-func (t *table) set(p string, now thing) (mask uint32) {
+// set stores the state of p and returns the event mask of its difference from the last state; 0: unchanged.
+func (t *table) set(p string, now pathState) (mask uint32) {
 	dir, name := split(p)
 	names := t.folders[dir]
 	before, had := names[name]
@@ -74,7 +72,7 @@ func (t *table) set(p string, now thing) (mask uint32) {
 		return created(now)
 	}
 	if names == nil {
-		names = map[string]thing{}
+		names = map[string]pathState{}
 		t.folders[dir] = names
 	}
 	if !had {
@@ -87,15 +85,15 @@ func (t *table) set(p string, now thing) (mask uint32) {
 	return difference(before, had, now)
 }
 
-func difference(before thing, had bool, now thing) uint32 {
-	a, b := before.mark, now.mark
+func difference(before pathState, had bool, now pathState) uint32 {
+	a, b := before.stat, now.stat
 	switch {
 	case !had:
 		return created(now)
 	case signature.TypeOf(a.Mode) != signature.TypeOf(b.Mode):
 		return handler.Delete | created(now)
 	case now.folder():
-		// Names that come and go move its times: they tell of themselves.
+		// A folder's times change with its entries, which have their own events.
 		if a.Mode != b.Mode || before.uid != now.uid || before.gid != now.gid || a.CTime != b.CTime && a.MTime == b.MTime {
 			return handler.Attrib
 		}
@@ -107,24 +105,24 @@ func difference(before thing, had bool, now thing) uint32 {
 		return handler.Modify | handler.CloseWrite
 	case a.Same(b) && a.Settled():
 		return 0
-	case a.Same(b): // too young to tell
+	case a.Same(b): // changed too recently for the stat to prove anything
 		return handler.Modify | handler.CloseWrite
 	}
 	return handler.Attrib
 }
 
-func created(now thing) uint32 {
+func created(now pathState) uint32 {
 	switch {
 	case now.folder():
 		return handler.Create | handler.Folder
-	case now.kind() == rules.File && now.mark.Size > 0:
+	case now.kind() == rules.File && now.stat.Size > 0:
 		return handler.Create | handler.Modify | handler.CloseWrite
 	}
 	return handler.Create
 }
 
-// gone forgets p and all beneath it, and calls fn for each of them.
-func (t *table) gone(p string, fn func(p string, was thing)) {
+// remove forgets p and all beneath it, and calls fn for each of them.
+func (t *table) remove(p string, fn func(p string, was pathState)) {
 	dir, name := split(p)
 	was, ok := t.folders[dir][name]
 	if !ok {
@@ -133,10 +131,10 @@ func (t *table) gone(p string, fn func(p string, was thing)) {
 	delete(t.folders[dir], name)
 	t.n--
 	fn(p, was)
-	t.goneBeneath(p, fn)
+	t.removeBeneath(p, fn)
 }
 
-func (t *table) goneBeneath(p string, fn func(p string, was thing)) {
+func (t *table) removeBeneath(p string, fn func(p string, was pathState)) {
 	names := t.folders[p]
 	delete(t.folders, p)
 	t.n -= len(names)
@@ -144,7 +142,7 @@ func (t *table) goneBeneath(p string, fn func(p string, was thing)) {
 		q := under(p, n)
 		fn(q, was)
 		if was.folder() {
-			t.goneBeneath(q, fn)
+			t.removeBeneath(q, fn)
 		}
 	}
 }
@@ -170,19 +168,18 @@ func (t *table) each(p string, fn func(p string)) {
 	}
 }
 
-// thingOf is what a stat says. Its ctime is not known everywhere: the mtime stands
-// for it.
-func thingOf(fi fs.FileInfo) (t thing) {
-	t.mark.MTime, t.mark.Size = fi.ModTime().UnixNano(), fi.Size()
-	t.mark.CTime = t.mark.MTime
+// pathStateOf converts a FileInfo. The ctime is not portable, so the mtime is used for it.
+func pathStateOf(fi fs.FileInfo) (t pathState) {
+	t.stat.MTime, t.stat.Size = fi.ModTime().UnixNano(), fi.Size()
+	t.stat.CTime = t.stat.MTime
 	if st, ok := fi.Sys().(*syscall.Stat_t); ok {
-		t.mark.Mode, t.mark.Ino, t.mark.Dev = uint32(st.Mode), st.Ino, uint64(st.Dev)
+		t.stat.Mode, t.stat.Ino, t.stat.Dev = uint32(st.Mode), st.Ino, uint64(st.Dev)
 	}
 	t.uid, t.gid = owner(fi.Sys())
 	return t
 }
 
-// owner reads user and group of what a stat says.
+// owner returns the user and group from FileInfo.Sys.
 func owner(sys any) (uid, gid uint32) {
 	if st, ok := sys.(*syscall.Stat_t); ok {
 		return st.Uid, st.Gid

@@ -15,8 +15,8 @@ import (
 // returns is called.
 func (p *Program) takeSignals(ctx context.Context) (stop func()) {
 	ch := make(chan os.Signal, 16)
-	// PIPE is taken, not ignored: whoever read our output may be gone, but handlers
-	// are to have it as ever.
+	// PIPE must not end us when the reader of our output exits. It is caught, because handlers would
+	// inherit an ignored signal.
 	take := []os.Signal{syscall.SIGPIPE, syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGIO}
 	for n := range p.cfg.Load().CustomSignals {
 		take = append(take, syscall.Signal(n))
@@ -36,7 +36,7 @@ func (p *Program) takeSignals(ctx context.Context) (stop func()) {
 			}
 		}
 	})
-	// They are not given back: the process ends, and to do so takes a millisecond or two.
+	// Skip signal.Stop: it takes a millisecond or two, and the process is ending.
 	return cancel
 }
 
@@ -65,7 +65,7 @@ func (p *Program) ask(ctx context.Context, do func(*Program)) error {
 }
 
 func (p *Program) signalled(s os.Signal) {
-	n, _ := s.(syscall.Signal) // it is one on every system we build for
+	n, _ := s.(syscall.Signal) // the assertion is true on every supported system
 	if block, ok := p.cfg.Load().CustomSignals[int(n)]; ok {
 		p.reconfigure(block)
 		return
@@ -92,21 +92,21 @@ func (p *Program) signalled(s os.Signal) {
 	}
 }
 
-// flush ends the program once what has been noticed is handed over.
+// flush ends the program once the pending changes are synced.
 func (p *Program) flush() {
 	if p.phase == goingOn {
 		p.phase = flushing
-		close(p.hurry)
-		p.asked, p.settled, p.rest, p.failures.again = -1, -1, time.Time{}, time.Time{}
+		close(p.ending)
+		p.asked, p.settled, p.notBefore, p.failures.retryAt = -1, -1, time.Time{}, time.Time{}
 	}
 }
 
-// terminate ends the program. A handler that runs is killed; what has been noticed
-// and is at rest is handed over first. A second time ends at once.
+// terminate ends the program. If only ordinary changes are pending, they are synced first. Otherwise,
+// or on a second call, it kills any running handler and ends at once.
 func (p *Program) terminate() {
-	p.terminated, p.unfinished = true, p.unfinished || p.single() || p.status.initial()
-	if p.phase != goingOn || len(p.jobs) > 0 || p.listing || p.full || p.failed() || p.rest.After(time.Now()) || p.single() {
-		p.leave(0)
+	p.terminated, p.unfinished = true, p.unfinished || p.oneShot() || p.status.initial()
+	if p.phase != goingOn || len(p.jobs) > 0 || p.listing || p.full || p.failed() || p.notBefore.After(time.Now()) || p.oneShot() {
+		p.abandon(0)
 		return
 	}
 	p.flush()
@@ -129,10 +129,9 @@ func (p *Program) reread() {
 	p.replaceRules(c, rs)
 }
 
-// replaceRules has the looker and the monitor go by new rules, and hands everything
-// over that they now permit.
+// replaceRules gives new rules to the inspector and the monitor, and schedules a full pass.
 func (p *Program) replaceRules(c *Config, rs *rules.Rules) {
-	p.watcher.setRules(c.ruled(rs))
+	p.watcher.setRules(c.effectiveRules(rs))
 	if err := p.rearm(c); err != nil {
 		p.log.Error("not watched", "path", c.Watch, "err", err)
 		p.end(errnoOf(err))
@@ -153,11 +152,11 @@ func (p *Program) reconfigure(block string) {
 		p.log.Error("configuration not taken over", "block", block, "err", err)
 		return
 	}
-	if keys := before.keep(now); len(keys) > 0 {
+	if keys := before.keepFixed(now); len(keys) > 0 {
 		p.log.Warn("the rest of the configuration is taken over: these need a restart", "block", block, "options", keys)
 	}
 	p.cfg.Store(now)
-	p.watcher.looker.big.Store(now.Big)
+	p.watcher.inspector.big.Store(now.Big)
 	if p.env.Applied != nil {
 		p.env.Applied(now)
 	}
@@ -203,9 +202,9 @@ func Fixed(option string) bool {
 	return false
 }
 
-// keep puts back in now what cannot change while the program runs, and names the options that
-// differ. With another mode the handler and its arguments stay, too: they go together.
-func (c *Config) keep(now *Config) (keys []string) {
+// keepFixed resets the fixed options in now to their values in c, and names those that differed. If
+// the mode differed, it also resets the handler and its arguments, which depend on the mode.
+func (c *Config) keepFixed(now *Config) (keys []string) {
 	if now.Mode != c.Mode {
 		now.Handler, now.Args, now.InitialArgs = c.Handler, c.Args, c.InitialArgs
 	}

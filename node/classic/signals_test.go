@@ -5,11 +5,11 @@ import (
 	"testing"
 )
 
-// Of a block of a custom signal what can change does, and the rest is named and stays.
+// A custom signal's block changes the options that can change; the others are named and stay.
 func TestKeep(t *testing.T) {
 	before := Config{Mode: RsyncDirect, Handler: "rsync", Watch: "/a", Background: true, Output: Syslog}
 	now := Config{Mode: Simple, Handler: "echo", Args: []string{"x"}, Watch: "/a", Output: Stderr, Debug: 5, Retries: 3}
-	keys := before.keep(&now)
+	keys := before.keepFixed(&now)
 	if want := []string{"mode", "background", "output"}; !reflect.DeepEqual(keys, want) {
 		t.Errorf("kept %q", keys)
 	}
@@ -20,7 +20,7 @@ func TestKeep(t *testing.T) {
 	}
 }
 
-// The names of the status file while it is written are nobody's business; itself travels along.
+// The status file's temporary names are ignored; the file itself is synced.
 func TestOwnStatus(t *testing.T) {
 	dir := t.TempDir()
 	p := &Program{}

@@ -60,7 +60,7 @@ func (p *Program) listen(ctx context.Context, c *Config) error {
 			return err
 		}
 	}
-	// It is made closed to all, and opened to whom it may concern.
+	// Create the socket with mode 0, so that nobody connects before its owner and mode are set.
 	old := syscall.Umask(0o777)
 	l, err := net.Listen("unix", c.Socket)
 	syscall.Umask(old)
@@ -147,7 +147,7 @@ func (p *Program) answer(ctx context.Context, conn io.ReadWriter) {
 			r = reply{Error: err.Error()}
 		}
 		if out.Encode(r) != nil {
-			return // the client is gone
+			return // the client has disconnected
 		}
 	}
 }

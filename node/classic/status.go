@@ -34,7 +34,7 @@ type status struct {
 	mu      sync.Mutex
 	base    string
 	failed  bool
-	held    string // why nothing is handed over; "" if it is
+	blocked string // why syncing is on hold; "" if it is not
 	written string
 }
 
@@ -45,8 +45,8 @@ func (s *status) set(state string) {
 	s.write()
 }
 
-// begun says that the initial sync is done.
-func (s *status) begun() {
+// initialDone records that the initial sync is done.
+func (s *status) initialDone() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.base == stateInitial || s.base == stateRehashing {
@@ -62,7 +62,7 @@ func (s *status) initial() bool {
 	return s.base == stateStarting || s.base == stateInitial
 }
 
-// failing says that a handler fails and is tried again, or no longer.
+// failing records whether a failed handler is waiting for a retry.
 func (s *status) failing(yes bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,12 +70,12 @@ func (s *status) failing(yes bool) {
 	s.write()
 }
 
-// hold says why nothing is handed over at present, and with "" that it is.
+// hold sets the reason why syncing is on hold; "" clears it.
 func (s *status) hold(why string) (changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	changed = s.held != why
-	s.held = why
+	changed = s.blocked != why
+	s.blocked = why
 	s.write()
 	return changed
 }
@@ -89,14 +89,14 @@ func (s *status) state() string {
 func (s *status) reason() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.held
+	return s.blocked
 }
 
 func (s *status) current() string {
 	switch {
 	case s.base == stateTerminating, s.base == stateExiting:
 		return s.base
-	case s.held != "":
+	case s.blocked != "":
 		return stateHold
 	case s.failed:
 		return stateFailing
@@ -116,7 +116,7 @@ func (s *status) write() {
 	s.written = state
 }
 
-// writeWhole replaces a file at once where its folder lets us, and else in place.
+// writeWhole replaces a file atomically, or in place if its folder is not writable.
 func writeWhole(file, text string) error {
 	err := renameio.WriteFile(file, []byte(text), 0o644, renameio.WithStaticPermissions(0o644))
 	if errors.Is(err, fs.ErrPermission) {

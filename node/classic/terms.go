@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// harmless are what options of rsync two-way replication does anyway, or what changes
-// nothing in the copy.
+// harmless are the rsync options that two-way replication implies, or that do not affect the copy.
 var harmless = struct {
 	letters string
 	words   []string
@@ -16,8 +15,8 @@ var harmless = struct {
 		"--progress", "--partial", "--stats", "--numeric-ids", "--itemize-changes", "--checksum", "--whole-file", "--no-whole-file"},
 }
 
-// terms names what of this instance two-way replication would not know; "" is nothing.
-func (c *Config) terms() string {
+// oneWayOnly names an option of this instance that two-way replication does not support; "" if there is none.
+func (c *Config) oneWayOnly() string {
 	switch {
 	case c.RulesFile != "":
 		return "rules file"

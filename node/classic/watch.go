@@ -11,59 +11,58 @@ import (
 	"github.com/clsync/clsync/node/classic/sent"
 )
 
-// looked is what the looker tells the loop.
-type looked struct {
-	found   []found
-	whole   bool // a full pass is due: more may have changed than can be told
-	lost    bool // events were lost
-	all     bool // found, or everything where that is not told, is all there is
-	exclude []string
-	settled bool // nothing else: what happened before it was asked for has been told
-	strict  bool // rules tell what may be copied: nothing that was not found
-	err     error
+// An inspection is a result that the inspector sends to the loop.
+type inspection struct {
+	found    []found
+	whole    bool // a full pass is due: the changes cannot be named one by one
+	overflow bool // events were lost
+	all      bool // this is the listing for a full pass; found is empty if there is no table
+	exclude  []string
+	settled  bool // the answer to settle: all earlier events have been reported
+	strict   bool // rules apply, so only the paths in found may be copied
+	err      error
 }
 
-// A listing is asked for with the rules to go by. A quiet one is remembered only.
-type listing struct {
+// A listRequest asks for a listing under the given rules. A quiet one only fills the table.
+type listRequest struct {
 	rules *rules.Rules
 	quiet bool
 }
 
-// A watcher owns the monitor and the looker's goroutine.
+// A watcher owns the monitor and the inspector's goroutine.
 type watcher struct {
-	p      *Program
-	looker *looker
-	looked chan looked
-	hints  chan []monitor.Hint
-	lists  chan listing
-	young  chan youngFiles
-	asks   chan struct{} // whether all is looked at
-	rules  *rules.Rules  // of the loop: those of the next listing, and of the monitor
+	p         *Program
+	inspector *inspector
+	results   chan inspection
+	hints     chan []monitor.Hint
+	lists     chan listRequest
+	scans     chan recentFiles
+	settles   chan struct{} // requests from settle
+	rules     *rules.Rules  // owned by the loop; for the next listing and the monitor
 
-	ctx     context.Context // of the looker
+	ctx     context.Context // of the inspector
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
 	mu   sync.Mutex
-	sent []map[string]sent.Stat // handed over; the looker has not taken note yet
+	sent []map[string]sent.Stat // synced paths that the inspector has not recorded yet
 
 	monitor *monitor.Monitor // nil if nothing is watched
 	halt    context.CancelFunc
 	watched sync.WaitGroup
 }
 
-func newWatcher(p *Program, l *looker) *watcher {
+func newWatcher(p *Program, l *inspector) *watcher {
 	w := &watcher{
-		p: p, looker: l, looked: make(chan looked), hints: make(chan []monitor.Hint),
-		lists: make(chan listing, 1), young: make(chan youngFiles), asks: make(chan struct{}), rules: l.rules,
+		p: p, inspector: l, results: make(chan inspection), hints: make(chan []monitor.Hint),
+		lists: make(chan listRequest, 1), scans: make(chan recentFiles), settles: make(chan struct{}), rules: l.rules,
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	p.undo = append(p.undo, w.disarm)
 	return w
 }
 
-// arm watches, anew if it did before. Whatever happens from now on is told; what
-// happened before needs a listing.
+// arm starts or restarts the monitor. It reports changes from now on; earlier ones need a listing.
 func (w *watcher) arm(c *Config) error {
 	if err := w.disarm(); err != nil {
 		return err
@@ -79,23 +78,21 @@ func (w *watcher) arm(c *Config) error {
 	w.halt = halt
 	w.watched.Go(func() {
 		if err := m.Run(ctx, w.hints); err != nil && ctx.Err() == nil {
-			w.tell(looked{err: err})
+			w.report(inspection{err: err})
 		}
 	})
-	// Where it matters who changed something, only an event tells.
+	// A scan cannot tell who changed a file, so there is none if the handlers' changes are to be ignored.
 	if rs := w.rules; w.p.handlers == nil && m.Backend() != monitor.Poll {
 		w.watched.Go(func() { w.scan(ctx, scanEvery, rs, since) })
 	}
 	return nil
 }
 
-// open opens the monitor that was asked for. Where none was, each folder is watched
-// by itself: fanotify hears of all that happens on a file system, which for a copy
-// on the same one is the handler's own work, at three times the cost. It is taken
-// where it must be known who did something, and where there are more folders than
-// may be watched.
+// open opens the configured monitor. The default is fsnotify: fanotify reports a whole file system,
+// including the handler's writes to a copy on it, which triples the cost. fanotify is preferred if the
+// writer must be known, or if there are too many folders for fsnotify.
 func (w *watcher) open(c *Config) (*monitor.Monitor, error) {
-	cfg := monitor.Config{Root: c.Watch, Mark: w.p.lists, Backend: c.Monitor, Logger: w.p.log, Ignored: w.looker.hiddenBy(w.rules), Self: w.p.handlers.self()}
+	cfg := monitor.Config{Root: c.Watch, Mark: w.p.lists, Backend: c.Monitor, Logger: w.p.log, Ignored: w.inspector.hiddenBy(w.rules), Self: w.p.handlers.self()}
 	switch {
 	case c.Monitor == "inotify", c.Monitor == "kqueue":
 		cfg.Backend = monitor.Fsnotify
@@ -126,17 +123,17 @@ func (w *watcher) disarm() error {
 
 func (w *watcher) armed() bool { return w.monitor != nil }
 
-// list asks for everything there is. One listing at a time is asked for.
-func (w *watcher) list() { w.lists <- listing{rules: w.rules} }
+// list requests a listing of all paths. At most one request may be outstanding.
+func (w *watcher) list() { w.lists <- listRequest{rules: w.rules} }
 
-// seed has everything there is remembered.
+// seed fills the inspector's table without syncing anything.
 func (w *watcher) seed() {
-	if w.looker.table != nil {
-		w.lists <- listing{rules: w.rules, quiet: true}
+	if w.inspector.table != nil {
+		w.lists <- listRequest{rules: w.rules, quiet: true}
 	}
 }
 
-// setRules has the looker go by new rules. Whoever calls it asks for a listing next.
+// setRules sets new rules. The caller must request a listing next, which passes them to the inspector.
 func (w *watcher) setRules(r *rules.Rules) {
 	w.rules = r
 }
@@ -150,31 +147,30 @@ func (w *watcher) start(ctx context.Context) {
 			case <-ctx.Done():
 				return
 			case ask := <-w.lists:
-				w.looker.use(ask.rules)
-				l := w.looker.all(w.ctx)
+				w.inspector.setRules(ask.rules)
+				l := w.inspector.listAll(w.ctx)
 				if !ask.quiet || l.err != nil {
-					w.tell(l)
+					w.report(l)
 				}
 			case hints := <-w.hints:
-				w.tell(w.look(hints))
-			case young := <-w.young:
-				if missed := w.looker.missed(young); len(missed) > 0 {
-					w.tell(w.look(missed))
+				w.report(w.inspect(hints))
+			case recent := <-w.scans:
+				if missed := w.inspector.missed(recent); len(missed) > 0 {
+					w.report(w.inspect(missed))
 				}
-			case <-w.asks:
-				w.tell(looked{settled: true})
+			case <-w.settles:
+				w.report(inspection{settled: true})
 			}
 		}
 	})
 }
 
-// settle has the looker say that it is settled once it has told of all that happened
-// before.
+// settle makes the inspector send a settled result once it has reported all earlier events.
 func (w *watcher) settle() {
 	flushed, ok := w.monitor.Flush()
-	limit := time.Second // events may be lost; that is told, too
+	limit := time.Second // the flush may be lost in an overflow, which is reported anyway
 	if !ok {
-		limit = settle
+		limit = settleTime
 	}
 	w.running.Go(func() {
 		timer := time.NewTimer(limit)
@@ -186,7 +182,7 @@ func (w *watcher) settle() {
 			return
 		}
 		select {
-		case w.asks <- struct{}{}:
+		case w.settles <- struct{}{}:
 		case <-w.ctx.Done():
 		}
 	})
@@ -197,8 +193,8 @@ func (w *watcher) stop() {
 	w.running.Wait()
 }
 
-// taken notes what a handler has taken.
-func (w *watcher) taken(stats map[string]sent.Stat) {
+// synced queues the stats of successfully synced paths for the inspector.
+func (w *watcher) synced(stats map[string]sent.Stat) {
 	if len(stats) == 0 {
 		return
 	}
@@ -207,34 +203,34 @@ func (w *watcher) taken(stats map[string]sent.Stat) {
 	w.sent = append(w.sent, stats)
 }
 
-// note hands what was taken to the looker.
-func (w *watcher) note() {
+// recordSynced moves the queued stats into the inspector's sent.Table.
+func (w *watcher) recordSynced() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, stats := range w.sent {
 		for p, st := range stats {
-			w.looker.sent.Sent(p, st)
+			w.inspector.sent.Sent(p, st)
 		}
 	}
 	w.sent = nil
 }
 
-func (w *watcher) look(hints []monitor.Hint) (l looked) {
-	w.note()
-	detail(w.p.log, detailHints, "hint", hints, sayHint)
+func (w *watcher) inspect(hints []monitor.Hint) (l inspection) {
+	w.recordSynced()
+	detail(w.p.log, detailHints, "hint", hints, hintAttrs)
 	for _, h := range hints {
-		l.lost = l.lost || h.Overflow
+		l.overflow = l.overflow || h.Overflow
 	}
-	l.found, l.whole, l.err = w.looker.hinted(w.ctx, hints)
+	l.found, l.whole, l.err = w.inspector.inspectHints(w.ctx, hints)
 	return l
 }
 
-func (w *watcher) tell(l looked) {
+func (w *watcher) report(l inspection) {
 	if errors.Is(l.err, context.Canceled) {
 		return
 	}
 	select {
-	case w.looked <- l:
+	case w.results <- l:
 	case <-w.ctx.Done():
 	}
 }

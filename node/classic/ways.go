@@ -7,18 +7,18 @@ import (
 	"time"
 )
 
-// act decides between one way and two, and does it until the program ends.
-func (p *Program) act(ctx context.Context) {
+// replicate runs one-way or two-way replication, or waits for the partner, until the program ends.
+func (p *Program) replicate(ctx context.Context) {
 	if p.pair == nil {
 		p.loop(ctx)
 		return
 	}
 	for p.phase != ended && ctx.Err() == nil {
 		switch {
-		case !p.pair.acts():
-			p.await(ctx)
+		case !p.pair.tryActivate():
+			p.awaitPartnerExit(ctx)
 		case !p.pair.extra && (p.pair.met() || p.pair.mirrored()):
-			p.twoWays(ctx)
+			p.runTwoWay(ctx)
 		default:
 			p.loop(ctx) // until it ends or the partner comes
 			switch {
@@ -27,35 +27,34 @@ func (p *Program) act(ctx context.Context) {
 				p.log.Error("not copied any more", "err", errTwice)
 				p.end(int(syscall.EBUSY))
 			default:
-				p.twoWays(ctx)
+				p.runTwoWay(ctx)
 			}
 		}
 	}
 }
 
-// await waits until the instance that acts has ended.
-func (p *Program) await(ctx context.Context) {
+// awaitPartnerExit waits until the active instance has ended.
+func (p *Program) awaitPartnerExit(ctx context.Context) {
 	p.status.set(stateRunning)
 	p.log.Info("the mirror image of this instance runs: both are one two-way replication, which the other one does")
-	full := p.full // it is due once we act
+	full := p.full // postponed until this instance is active
 	p.full = false
 	defer func() { p.full = p.full || full }()
 	poll := time.NewTicker(partnerPoll)
 	defer poll.Stop()
-	for p.phase != ended && !p.pair.acts() {
-		p.hold(p.pairWaits())
+	for p.phase != ended && !p.pair.tryActivate() {
+		p.hold(p.pairPauseReason())
 		select {
 		case <-ctx.Done():
 			p.end(0)
 		case <-poll.C:
 		case o := <-p.orders:
-			p.obeyIdle(o, func() { p.hold(p.pairWaits()) })
+			p.obeyIdle(o, func() { p.hold(p.pairPauseReason()) })
 		}
 	}
 }
 
-// obeyIdle carries out an order while no handler is ours to run. follow does what it
-// asks for.
+// obeyIdle carries out an order while this instance runs no handlers, then calls follow to act on the new state.
 func (p *Program) obeyIdle(o order, follow func()) {
 	o.do(p)
 	if p.phase == flushing {
@@ -69,9 +68,9 @@ func (p *Program) obeyIdle(o order, follow func()) {
 	}
 }
 
-// pairWaits returns why neither direction is to go on now; "" if they are.
-func (p *Program) pairWaits() string {
-	why := p.toldToWait(p.cfg.Load())
+// pairPauseReason returns why either instance is paused; "" if neither is.
+func (p *Program) pairPauseReason() string {
+	why := p.pauseReason(p.cfg.Load())
 	partner, err := p.pair.hold(why != "")
 	if err != nil {
 		p.log.Error("the mirror image of this instance is not told to wait", "err", err)
@@ -82,8 +81,8 @@ func (p *Program) pairWaits() string {
 	return why
 }
 
-// twoWays runs both nodes until the program ends.
-func (p *Program) twoWays(ctx context.Context) {
+// runTwoWay runs both nodes until the program ends.
+func (p *Program) runTwoWay(ctx context.Context) {
 	if err := p.watcher.disarm(); err != nil {
 		p.log.Warn("monitor not closed", "err", err)
 	}
@@ -93,7 +92,7 @@ func (p *Program) twoWays(ctx context.Context) {
 		return
 	}
 	for _, folder := range p.pair.folders {
-		if err := bringBack(folder); err != nil {
+		if err := restoreAway(folder); err != nil {
 			p.log.Error("not all that was moved away is back", "path", filepath.Join(folder, awayDir), "err", err)
 		}
 	}
@@ -106,7 +105,7 @@ func (p *Program) twoWays(ctx context.Context) {
 	var both replication
 	defer both.stop()
 	follow := func() {
-		why := p.pairWaits()
+		why := p.pairPauseReason()
 		switch {
 		case why != "":
 			both.stop()
@@ -121,7 +120,7 @@ func (p *Program) twoWays(ctx context.Context) {
 		}
 		p.hold(why)
 	}
-	poll := time.NewTicker(standby)
+	poll := time.NewTicker(holdPoll)
 	defer poll.Stop()
 	for p.phase != ended {
 		follow()
@@ -139,7 +138,7 @@ func (p *Program) twoWays(ctx context.Context) {
 	}
 }
 
-// A replication is two nodes that run, or are to.
+// A replication starts and stops the two nodes of a pair.
 type replication struct {
 	nodes  *nodes
 	cancel context.CancelFunc
@@ -165,7 +164,7 @@ func (r *replication) stop() {
 		r.cancel()
 	}
 	if r.over != nil {
-		<-r.over // it was told to
+		<-r.over // the result does not matter after a cancel
 	}
 	*r = replication{}
 }
@@ -178,7 +177,7 @@ func (r *replication) halted(ctx context.Context) string {
 	return r.nodes.halted(ctx)
 }
 
-// resync has both compared again.
+// resync makes both nodes compare their trees, if they run.
 func (r *replication) resync(ctx context.Context) {
 	if r.nodes != nil {
 		r.nodes.resync(ctx)

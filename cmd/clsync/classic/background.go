@@ -21,7 +21,8 @@ const readyFile = 3
 // A background is what the process in the background knows of its parent.
 type background struct{ ready *os.File }
 
-// takeBackground returns nil in any other process. Handlers are not to see it.
+// takeBackground returns nil unless this is the background process. It hides the variable and the
+// descriptor from handlers.
 func takeBackground() *background {
 	if os.Getenv(backgroundEnv) == "" {
 		return nil
@@ -56,7 +57,7 @@ func (h Host) spawn(args []string) int {
 		fmt.Fprintf(h.Stderr, "clsync: go into the background: %v\n", err)
 		return 1
 	}
-	if n, _ := r.Read(make([]byte, 1)); n == 1 { // its end is an answer, too
+	if n, _ := r.Read(make([]byte, 1)); n == 1 { // EOF means that the child ended before it was ready
 		return 0
 	}
 	err = cmd.Wait()
@@ -64,35 +65,34 @@ func (h Host) spawn(args []string) int {
 	if errors.As(err, &exit) {
 		return max(1, exit.ExitCode())
 	}
-	return 0 // it has done all there was to do
+	return 0 // the child has finished its work
 }
 
-// behind is where a handler writes in the background. A file, a pipe or a socket is what
-// the command line names, and stays though we let go of our own; what would go to a
-// terminal, or be thrown away, is logged. So it is with two different pipes: that is
-// somebody, as ssh, who collects both and waits until we let go of them.
-func (h Host) behind(log *slog.Logger) (stdout, stderr io.Writer) {
+// backgroundOutput returns where handlers write in the background. A file, pipe or socket was chosen
+// by the user, so it is duplicated and survives detach. Output for a terminal or /dev/null is logged
+// instead. So is output for two different pipes: a caller such as ssh reads both, and would wait until
+// we close them.
+func (h Host) backgroundOutput(log *slog.Logger) (stdout, stderr io.Writer) {
 	out, err1 := h.Stdout.Stat()
 	errs, err2 := h.Stderr.Stat()
 	const line = os.ModeNamedPipe | os.ModeSocket
 	collected := err1 == nil && err2 == nil && out.Mode()&line != 0 && errs.Mode()&line != 0 && !os.SameFile(out, errs)
 	keep := func(f *os.File, fi os.FileInfo) io.Writer {
 		if fi == nil || fi.Mode()&os.ModeDevice != 0 || collected {
-			return &lines{log: log}
+			return &lineLogger{log: log}
 		}
 		fd, err := unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, readyFile+1)
 		if err != nil {
-			return &lines{log: log}
+			return &lineLogger{log: log}
 		}
 		return os.NewFile(uintptr(fd), f.Name())
 	}
 	return keep(h.Stdout, out), keep(h.Stderr, errs)
 }
 
-// detach lets go of the terminal and of the folder the program was started in, and
-// lets the parent end. Messages go to syslog from now on, unless standard error is
-// a file.
-func (b *background) detach(out *sink) error {
+// detach leaves the terminal and the working folder, and lets the parent exit. Messages go to syslog
+// from now on, unless standard error is a file.
+func (b *background) detach(out *logWriter) error {
 	if fi, err := os.Stderr.Stat(); err != nil || !fi.Mode().IsRegular() {
 		if out.system == nil {
 			if err := out.toSyslog(); err != nil {

@@ -14,8 +14,7 @@ import (
 	"github.com/clsync/clsync/node/classic/sent"
 )
 
-// check completes what was asked for and refuses what cannot be meant. The first
-// error is the one that is told.
+// check completes and validates the configuration. It returns the first error.
 func check(d *draft, all values) error {
 	c := &d.Config
 	if c.Watch == "" {
@@ -24,7 +23,7 @@ func check(d *draft, all values) error {
 	if c.Mode == "" {
 		return wrong(codeUsage, "no mode: give --mode (-M), one of %s", join(classic.Modes))
 	}
-	for _, step := range []func(*draft, values) error{checkConflicts, checkPlaces, checkHandler, checkWords, checkArguments, checkHooks, checkSignature} {
+	for _, step := range []func(*draft, values) error{checkConflicts, checkPaths, checkHandler, checkWords, checkArguments, checkHooks, checkSignature} {
 		if err := step(d, all); err != nil {
 			return err
 		}
@@ -78,7 +77,7 @@ func checkConflicts(d *draft, all values) error {
 	return nil
 }
 
-// dashed writes an option as one; everything else is a phrase.
+// dashed puts "--" before an option's name, and leaves a phrase alone.
 func dashed(s string) string {
 	if strings.Contains(s, " ") {
 		return s
@@ -86,34 +85,34 @@ func dashed(s string) string {
 	return "--" + s
 }
 
-// checkPlaces makes all paths absolute: the program does not stay where it began.
-func checkPlaces(d *draft, _ values) error {
+// checkPaths makes all paths absolute, because the working folder changes later.
+func checkPaths(d *draft, _ values) error {
 	c := &d.Config
 	watch, err := d.abs(c.Watch)
 	if err == nil {
 		watch, err = filepath.EvalSymlinks(watch)
 	}
 	if err != nil {
-		return place("watch-dir", err)
+		return pathError("watch-dir", err)
 	}
 	if fi, err := os.Stat(watch); err != nil {
-		return place("watch-dir", err)
+		return pathError("watch-dir", err)
 	} else if !fi.IsDir() {
-		return place("watch-dir", &os.PathError{Op: "watch", Path: watch, Err: syscall.ENOTDIR})
+		return pathError("watch-dir", &os.PathError{Op: "watch", Path: watch, Err: syscall.ENOTDIR})
 	}
 	c.Watch = watch
 	for _, p := range []*string{&c.RulesFile, &c.ListsDir, &c.StatusFile, &c.PidFile, &c.StandbyFile, &c.DumpDir, &c.Socket} {
 		if *p != "" {
 			if *p, err = d.abs(*p); err != nil {
-				return place("path", err)
+				return pathError("path", err)
 			}
 		}
 	}
 	return checkDestination(d)
 }
 
-// place is an error about a path; its code is errno.
-func place(option string, err error) error {
+// pathError wraps an error about an option's path. Its exit code is the errno.
+func pathError(option string, err error) error {
 	code := codeUsage
 	var errno syscall.Errno
 	if errors.As(err, &errno) {
@@ -133,7 +132,7 @@ func place(option string, err error) error {
 	return wrong(code, "--%s: %s %q: %v%s", option, path.Op, path.Path, path.Err, hint)
 }
 
-// checkHandler fills in the handler that a mode has by itself.
+// checkHandler fills in the mode's default handler and resolves a relative path.
 func checkHandler(d *draft, _ values) error {
 	c := &d.Config
 	if c.Handler == "" {
@@ -149,10 +148,10 @@ func checkHandler(d *draft, _ values) error {
 	if !strings.Contains(c.Handler, "/") || filepath.IsAbs(c.Handler) {
 		return nil // looked up when it is run
 	}
-	// It was always looked for from the watched folder; where people are is tried first.
+	// Try the working folder first, then the watched folder as older releases did.
 	here, err := d.abs(c.Handler)
 	if err != nil {
-		return place("sync-handler", err)
+		return pathError("sync-handler", err)
 	}
 	if _, err := os.Stat(here); err != nil {
 		here = filepath.Join(c.Watch, c.Handler)
@@ -189,8 +188,8 @@ func checkHooks(d *draft, _ values) error {
 	return nil
 }
 
-// checkWords refuses words that belong to nothing. Any handler but these may be meant to
-// have them.
+// checkWords refuses stray operands for rsync and cp; other handlers may expect them. It also requires
+// a source and a destination in rsync's arguments.
 func checkWords(d *draft, _ values) error {
 	c := &d.Config
 	name := filepath.Base(c.Handler)
@@ -210,7 +209,7 @@ func checkWords(d *draft, _ values) error {
 	return nil
 }
 
-// checkSignature refuses what a shell has made of *.
+// checkSignature validates --modification-signature, with a hint if a shell has expanded "*".
 func checkSignature(d *draft, _ values) error {
 	_, err := sent.ParseFields(d.Signature)
 	if err == nil || d.Signature == "" {

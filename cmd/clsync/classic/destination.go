@@ -10,7 +10,7 @@ import (
 	"github.com/clsync/clsync/node/classic/handler"
 )
 
-// checkDestination completes where things go.
+// checkDestination normalises and validates the destination.
 func checkDestination(d *draft) (err error) {
 	c := &d.Config
 	switch {
@@ -20,30 +20,29 @@ func checkDestination(d *draft) (err error) {
 		return nil
 	case isRemote(c.Destination):
 		c.Remote = true
-		if strings.HasSuffix(c.Destination, ":") { // the home folder, and with a slash after it the root
+		if strings.HasSuffix(c.Destination, ":") { // "host:" is the home folder, but with the slash that we append it would be the root
 			c.Destination += "."
 		}
 		return checkTarget(c, c.Destination)
 	}
 	if c.Destination, err = d.abs(c.Destination); err != nil {
-		return place("destination-dir", err)
+		return pathError("destination-dir", err)
 	}
 	if err := checkTarget(c, c.Destination); err != nil {
 		return err
 	}
 	fi, err := os.Stat(c.Destination)
 	if err != nil {
-		return place("destination-dir", err)
+		return pathError("destination-dir", err)
 	}
 	if !fi.IsDir() && c.Mode.Rsync() {
-		return place("destination-dir", &os.PathError{Op: "send to", Path: c.Destination, Err: syscall.ENOTDIR})
+		return pathError("destination-dir", &os.PathError{Op: "send to", Path: c.Destination, Err: syscall.ENOTDIR})
 	}
 	return nil
 }
 
-// checkArguments finds out where the handler's arguments lead, if they are given: a
-// macro for what was forgotten leaves a slash alone, and rsync deletes what it does
-// not know.
+// checkArguments validates the options and the destination in custom handler arguments. Without -D,
+// "%destination-dir%/" would expand to "/", and rsync would delete everything there.
 func checkArguments(d *draft, _ values) error {
 	c := &d.Config
 	for _, args := range [][]string{c.Args, c.InitialArgs} {
@@ -83,7 +82,7 @@ func checkArguments(d *draft, _ values) error {
 	return nil
 }
 
-// checkTarget refuses a place where a copy with --delete would take more than a copy.
+// checkTarget refuses a destination where --delete would destroy a machine's root or the source.
 func checkTarget(c *classic.Config, to string) error {
 	if isRemote(to) {
 		host, path, absolute := strings.Cut(to, "/") // host:/path, not host::module/ or rsync://host/module
@@ -105,7 +104,7 @@ func checkTarget(c *classic.Config, to string) error {
 	}
 	root, err := os.Stat("/")
 	if err != nil {
-		return place("destination-dir", err)
+		return pathError("destination-dir", err)
 	}
 	fi, err := os.Stat(real)
 	switch {

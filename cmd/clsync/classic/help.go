@@ -29,7 +29,7 @@ func Help(w io.Writer) error {
 	return err
 }
 
-// Names returns the spellings of o with what stands for its value.
+// Names returns the spellings of o with the placeholder for its value.
 func (o *Option) Names() string {
 	s := "--" + o.Long
 	switch {

@@ -6,8 +6,8 @@ import (
 	"github.com/clsync/clsync/node/classic"
 )
 
-// tellIdle notes what was given and changes nothing, because of what else was.
-func (r *Request) tellIdle(c *classic.Config, all values) {
+// noteIneffective adds a note for each given option that other options make ineffective.
+func (r *Request) noteIneffective(c *classic.Config, all values) {
 	mode := "mode " + string(c.Mode) + " "
 	for _, o := range []struct {
 		idle    bool

@@ -65,7 +65,7 @@ func Live(args []string) (command []string, printOnly bool, err error) {
 	return command, printOnly, nil
 }
 
-// literal keeps arguments from being searched for macros.
+// literal escapes "%" in args, so that no macro is expanded.
 func literal(args []string) (out []string) {
 	for _, a := range args {
 		out = append(out, strings.ReplaceAll(a, "%", "%%"))
@@ -73,10 +73,10 @@ func literal(args []string) (out []string) {
 	return out
 }
 
-// forRsync are names that both have; people who copy mean rsync's.
+// forRsync are the options of both programs that "clsync live" passes to rsync.
 var forRsync = []string{"quiet", "verbose", "one-file-system", "debug"}
 
-// owner tells whose option an argument is, and whether the next one is its value.
+// owner tells whether arg is an option of clsync, and whether the next argument is its value.
 func owner(arg string) (mine, needs bool) {
 	name, _, glued := strings.Cut(arg, "=")
 	if long, ok := strings.CutPrefix(name, "--"); ok && !slices.Contains(forRsync, long) {

@@ -11,7 +11,7 @@ import (
 	"github.com/clsync/clsync/node/classic"
 )
 
-// A Host is what the command around this package lends it.
+// A Host is what package main provides to the classic program.
 type Host struct {
 	Version string
 	// NewLog makes a log whose lines begin with their priority, as in "<6>".
@@ -26,7 +26,7 @@ func Main(args []string, h Host) int {
 	r, err := Parse(args)
 	if err != nil {
 		if !r.Quiet {
-			h.tell(r.Notes)
+			h.printNotes(r.Notes)
 			fmt.Fprintf(h.Stderr, "clsync: %v\n", err)
 		}
 		var w *Wrong
@@ -50,7 +50,7 @@ func Main(args []string, h Host) int {
 	return 0
 }
 
-func (h Host) tell(notes []string) {
+func (h Host) printNotes(notes []string) {
 	for _, n := range notes {
 		fmt.Fprintf(h.Stderr, "clsync: %s\n", n)
 	}
@@ -63,9 +63,9 @@ func (h Host) run(args []string, r *Request) int {
 		return h.spawn(args)
 	}
 	if !c.Quiet {
-		h.tell(r.Notes)
+		h.printNotes(r.Notes)
 	}
-	out := &sink{file: h.Stderr, journal: h.Journal}
+	out := &logWriter{file: h.Stderr, journal: h.Journal}
 	if c.Output == classic.Stdout {
 		out.file, out.journal = h.Stdout, false
 	}
@@ -87,7 +87,7 @@ func (h Host) run(args []string, r *Request) int {
 		}
 	}
 	if b != nil {
-		env.Stdout, env.Stderr = h.behind(log)
+		env.Stdout, env.Stderr = h.backgroundOutput(log)
 		env.Ready = func() error { return b.detach(out) }
 	}
 	code, err := classic.Run(context.Background(), c, env)

@@ -8,8 +8,8 @@ import (
 	"github.com/clsync/clsync/cmd/clsync/classic/getopt"
 )
 
-// optionNamed returns which option a key of the configuration file is, or -1. It may be
-// shortened as on the command line.
+// optionNamed returns the index in Options of a configuration key, or -1. The key may be shortened as
+// on the command line.
 func optionNamed(key string) int {
 	if i := slices.IndexFunc(Options, func(o Option) bool { return o.Long == key }); i >= 0 || key == "" {
 		return i
@@ -26,13 +26,13 @@ func optionNamed(key string) int {
 	return found
 }
 
-// didYouMean names the option that a name is most like; "" if it is like none.
+// didYouMean suggests the option most similar to name; "" if none is close.
 func didYouMean(name, dashes string) string {
 	name, _, _ = strings.Cut(name, "=")
 	best, at := "", 0.45
 	for i := range Options {
 		if o := &Options[i]; !o.Hidden && o.Fate == Honoured {
-			if l := likeness(name, o.Long); l >= at && (l > at || best == "") {
+			if l := similarity(name, o.Long); l >= at && (l > at || best == "") {
 				best, at = o.Long, l
 			}
 		}
@@ -43,9 +43,9 @@ func didYouMean(name, dashes string) string {
 	return fmt.Sprintf("; did you mean %s%s?", dashes, best)
 }
 
-// likeness is the share of pairs of letters that two names have in common: it finds
-// names that were shortened or put together otherwise, which are many edits apart.
-func likeness(a, b string) float64 {
+// similarity is the share of letter pairs that two names have in common. Unlike edit distance, it
+// finds names that were shortened or reordered.
+func similarity(a, b string) float64 {
 	pairs := func(s string) (out []string) {
 		for i := range len(s) - 1 {
 			out = append(out, s[i:i+2])
@@ -73,7 +73,7 @@ func stray(args []string) []string {
 			return words
 		}
 	}
-	_, words, _ := getopt.Parse(getoptTable(), args, false) // what is wrong is told by read
+	_, words, _ := getopt.Parse(getoptTable(), args, false) // read reports the error
 	return words
 }
 

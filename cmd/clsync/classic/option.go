@@ -18,7 +18,7 @@ import (
 	"github.com/clsync/clsync/node/classic"
 )
 
-// A Fate is what becomes of an option.
+// A Fate says whether an option is supported.
 type Fate int
 
 const (
@@ -33,15 +33,15 @@ type Option struct {
 	Short byte // 0 if there is none
 	Arg   getopt.Arg
 	Value string // what help calls its value; "" for switches
-	Bare  string // the value it has without one; "": 1
-	Off   string // a value that asks for nothing, as the empty one does, and 0 for switches
+	Bare  string // the value when none is given; "" means 1
+	Off   string // a value that turns the option off, besides "" and, for switches, 0
 	Group Group
 	Help  string // one sentence without its full stop
-	// Default is what holds where nothing is said, for people.
+	// Default describes the default for people.
 	Default string
 	Fate    Fate
 	Why     string   // why it is ignored or refused, and what replaces it
-	Repeat  bool     // the values of several are joined by commas, not the last one taken
+	Repeat  bool     // repeated values accumulate; otherwise the last one wins
 	Words   []string // the values there are, for completion; nil: any
 	Hidden  bool     // not in --help
 	set     func(*draft, string) error
@@ -67,7 +67,7 @@ const (
 // Groups are all of them.
 var Groups = []Group{What, Timing, Failures, Once, Lists, Noticing, Daemon, Hooks, Ids, Other}
 
-// draft is what the rows fill in.
+// A draft is the configuration while options are being applied to it.
 type draft struct {
 	classic.Config
 	dir        string // relative paths are beneath it; "": the current folder
@@ -75,7 +75,7 @@ type draft struct {
 	block      string
 	inherits   string
 	stray      []string // words of the command line that are no options and come before "--"
-	notes      []string // to be told
+	notes      []string // for Request.Notes
 	help       bool
 	version    bool
 }
@@ -88,8 +88,7 @@ func (d *draft) abs(p string) (string, error) {
 	return filepath.Abs(p)
 }
 
-// Wrong is an error in what was asked for. Code is the exit code that the classic
-// program has for it.
+// Wrong is an error in the command line or the configuration, with its exit code.
 type Wrong struct {
 	Code int
 	Msg  string
@@ -97,9 +96,9 @@ type Wrong struct {
 
 func (w *Wrong) Error() string { return w.Msg }
 
-// The codes are numbers of errno, as they always were.
+// Exit codes are errno values, as in clsync 0.4.5.
 const (
-	codeValue = int(syscall.EFAULT) // 14: a value that is none
+	codeValue = int(syscall.EFAULT) // 14: an invalid value
 	codeUsage = int(syscall.EINVAL) // 22
 )
 
@@ -107,7 +106,7 @@ func wrong(code int, format string, args ...any) error {
 	return &Wrong{code, fmt.Sprintf(format, args...)}
 }
 
-// off tells whether a value asks for nothing: then there is nothing to refuse.
+// off tells whether v turns the option off. Such a value is accepted even for a refused option.
 func (o *Option) off(v string) bool {
 	if o.Value == "" {
 		n, err := number(v)
@@ -124,7 +123,7 @@ func text(field func(*draft) *string) func(*draft, string) error {
 	}
 }
 
-// flag sets a switch; "0" and the empty text take it back.
+// flag sets a switch; "0" and "" turn it off.
 func flag(field func(*draft) *bool) func(*draft, string) error {
 	return func(d *draft, v string) error {
 		n, err := number(v)
@@ -160,7 +159,7 @@ func seconds(field func(*draft) *time.Duration) func(*draft, string) error {
 	}
 }
 
-// word sets one of a few texts; the empty one leaves what holds where nothing is said.
+// word sets one of the values in all; "" keeps the default.
 func word[T ~string](code int, what string, field func(*draft) *T, all ...T) func(*draft, string) error {
 	return func(d *draft, v string) error {
 		if v == "" {

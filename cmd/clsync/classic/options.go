@@ -209,7 +209,7 @@ func setSignals(d *draft, v string) error {
 			continue
 		case !ok || block == "":
 			return wrong(codeUsage, "custom signal %q names no block: SIGNAL:BLOCK", one)
-		case n > 64 || n == 9 || n == 16 || n == 19 || n >= 32 && n <= 34: // the last are the runtime's
+		case n > 64 || n == 9 || n == 16 || n == 19 || n >= 32 && n <= 34: // 32 to 34 belong to the runtime
 			return wrong(codeUsage, "%d is no signal that a program can take", n)
 		}
 		if d.CustomSignals == nil {

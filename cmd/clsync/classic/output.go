@@ -8,16 +8,16 @@ import (
 	"sync"
 )
 
-// A sink takes the log's lines, which begin with their priority, and brings them
-// where they belong. It may be used from several goroutines.
-type sink struct {
+// A logWriter sends log lines, which begin with their priority, to a file or to syslog. It may be used
+// from several goroutines.
+type logWriter struct {
 	mu      sync.Mutex
 	file    *os.File
-	journal bool           // file reads priorities
+	journal bool           // file is systemd's journal, which reads the priorities
 	system  *syslog.Writer // instead of file, if there is one
 }
 
-func (s *sink) toSyslog() error {
+func (s *logWriter) toSyslog() error {
 	w, err := syslog.New(syslog.LOG_DAEMON|syslog.LOG_INFO, "clsync")
 	if err != nil {
 		return err
@@ -29,7 +29,7 @@ func (s *sink) toSyslog() error {
 }
 
 // Write takes one line.
-func (s *sink) Write(line []byte) (int, error) {
+func (s *logWriter) Write(line []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	priority, text := byte('6'), line
@@ -54,8 +54,8 @@ func (s *sink) Write(line []byte) (int, error) {
 	return len(line), err
 }
 
-// lines logs what a handler says when there is nobody to see its output.
-type lines struct {
+// A lineLogger logs a handler's output line by line, for when nobody would see it otherwise.
+type lineLogger struct {
 	log *slog.Logger
 
 	mu   sync.Mutex
@@ -65,7 +65,7 @@ type lines struct {
 // maxLine is where a handler's line that does not end is cut.
 const maxLine = 8 << 10
 
-func (l *lines) Write(b []byte) (int, error) {
+func (l *lineLogger) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.rest = append(l.rest, b...)

@@ -22,8 +22,8 @@ import (
 type Request struct {
 	Config        *classic.Config
 	Help, Version bool
-	Quiet         bool // nothing is to be told, an error neither
-	// Notes are to be told, one line each: what is accepted and has no effect.
+	Quiet         bool // print nothing, not even errors
+	// Notes are one-line messages about options that are accepted but have no effect.
 	Notes []string
 }
 
@@ -40,9 +40,9 @@ func Parse(args []string) (*Request, error) {
 	return build(given, operands, draft{stray: stray(args)})
 }
 
-// Rebuild is Parse with what another block of the configuration says put over it, for
-// custom signals: over the command line, too, but for what cannot change while the
-// program runs. dir is the folder in which the program was started.
+// Rebuild parses args again for a custom signal. The named block overrides both the configuration and
+// the command line, except for options that cannot change at run time. dir is the folder in which the
+// program was started.
 func Rebuild(args []string, dir, block string) (*classic.Config, error) {
 	given, operands, err := read(args)
 	if err != nil {
@@ -75,8 +75,8 @@ func read(args []string) (values, []string, error) {
 	return given, operands, nil
 }
 
-// add takes in one occurrence of an option. A switch without a value is on; the
-// level of debugging counts its occurrences.
+// add records one occurrence of an option. A switch without a value is on; each --debug without a
+// value raises the level.
 func (v values) add(o *Option, value string, set bool) {
 	if !set {
 		value = cmp.Or(o.Bare, "1")
@@ -92,7 +92,7 @@ func (v values) add(o *Option, value string, set bool) {
 	v[o.Long] = append(v[o.Long], value)
 }
 
-// last returns the value of an option that has one.
+// last returns an option's last value, or otherwise if it was not given.
 func (v values) last(name, otherwise string) string {
 	if vs := v[name]; len(vs) > 0 {
 		return vs[len(vs)-1]
@@ -106,7 +106,7 @@ func (v values) on(name string) bool {
 	return err == nil && n != 0
 }
 
-// defaults are what holds where nothing is said.
+// defaults returns the configuration before any option is applied.
 func defaults() draft {
 	return draft{Config: classic.Config{
 		Label: "nolabel", Threading: classic.Off, Output: classic.Stderr, Verbose: 3,
@@ -116,8 +116,8 @@ func defaults() draft {
 	}}
 }
 
-// build joins command line and configuration: what the command line says counts. at
-// says where it was given, and which block is put over both.
+// build merges the command line over the configuration file. at gives the working folder, and a block
+// that overrides both.
 func build(given values, operands []string, at draft) (*Request, error) {
 	r := &Request{}
 	d := defaults()
@@ -132,7 +132,7 @@ func build(given values, operands []string, at draft) (*Request, error) {
 		return r, err
 	}
 	r.Quiet = all.on("quiet")
-	d.Args, d.InitialArgs = none(arguments["--"]), none(arguments["---"])
+	d.Args, d.InitialArgs = handlerArgs(arguments["--"]), handlerArgs(arguments["---"])
 	if len(operands) > 0 {
 		args, initial := splitOperands(operands)
 		if args != nil {
@@ -152,28 +152,27 @@ func build(given values, operands []string, at draft) (*Request, error) {
 	for _, n := range d.notes {
 		r.note("%s", n)
 	}
-	r.tellIdle(&d.Config, all)
-	for _, o := range idleFilters(d.Args) {
+	r.noteIneffective(&d.Config, all)
+	for _, o := range shadowedFilters(d.Args) {
 		r.note("%s has no effect there: rsync goes by the first rule that matches; put it before %%RSYNC-ARGS%%, and -C as --filter=:C --filter=-C", o)
 	}
 	r.Config = &d.Config
 	return r, nil
 }
 
-// splitOperands tells the handler's arguments from those of the initial sync.
+// splitOperands separates the handler's arguments from those of the initial sync.
 func splitOperands(operands []string) (args, initial []string) {
 	args = operands
 	if i := slices.Index(operands, "---"); i >= 0 {
 		args, initial = operands[:i], operands[i+1:]
-		initial = none(initial)
+		initial = handlerArgs(initial)
 	}
-	return none(args), initial
+	return handlerArgs(args), initial
 }
 
-// none reads arguments as they are meant: nothing, as a script has it that ends in
-// -- $EXTRA, leaves those that the mode has, and a lone empty one says that there are
-// none.
-func none(args []string) []string {
+// handlerArgs normalises custom arguments. An empty list, as from a script that ends in "-- $EXTRA",
+// becomes nil: the mode's defaults. A single "" means no arguments at all.
+func handlerArgs(args []string) []string {
 	switch {
 	case len(args) == 0:
 		return nil
@@ -238,7 +237,7 @@ func (r *Request) withFile(given values, at draft) (all values, arguments map[st
 			continue
 		}
 		s.Key = Options[i].Long
-		// A signal's block counts for more than the command line, or it would change nothing.
+		// A signal's block overrides the command line, or it would change nothing.
 		if given[s.Key] == nil || n >= usual && !classic.Fixed(s.Key) {
 			all[s.Key] = []string{s.Value}
 		}
@@ -246,8 +245,7 @@ func (r *Request) withFile(given values, at draft) (all values, arguments map[st
 	return all, arguments, nil
 }
 
-// settings are those of the block that the command line names. One that is not there
-// is an empty one.
+// settings returns the block that the command line names. An absent block counts as empty.
 func (r *Request) settings(file *keyfile.File, name string, given values) ([]keyfile.Setting, error) {
 	block, inherits := given.last("config-block", "default"), given.last(keyfile.Inherits, "")
 	if file.Has(block) {
@@ -262,8 +260,8 @@ func (r *Request) settings(file *keyfile.File, name string, given values) ([]key
 	return file.Settings(inherits, "")
 }
 
-// Configured tells whether a usual file says what to do where the command line says
-// nothing. One that cannot be read is for Parse to tell of.
+// Configured tells whether a default configuration file has a block [default]. It is also true for an
+// unreadable file, so that Parse reports the error.
 func Configured() bool {
 	file, _, err := loadFile("")
 	return err != nil || file != nil && file.Has("default")
@@ -298,7 +296,8 @@ func loadFile(named string) (*keyfile.File, string, error) {
 	return nil, "", nil
 }
 
-// expand puts macros in: %label% is what label is in the end, wherever it was said.
+// expand expands macros in option values. A macro such as %label% gets the option's final value,
+// wherever that was set.
 func (r *Request) expand(all values, d *draft) error {
 	d.Values = map[string]string{}
 	busy := map[string]bool{}
@@ -375,8 +374,7 @@ func (r *Request) note(format string, args ...any) {
 	}
 }
 
-// apply sets what was given. What is refused comes before any other error: it says
-// most.
+// apply sets the given options in d. It reports a refused option first, as the most useful error.
 func (r *Request) apply(all values, d *draft) error {
 	for i := range Options {
 		o := &Options[i]

@@ -87,7 +87,7 @@ func TestNoFile(t *testing.T) {
 	}
 }
 
-// TestQuiet: who wants no messages gets none of what is wrong either, but the code.
+// TestQuiet: --quiet also suppresses errors, but not the exit code.
 func TestQuiet(t *testing.T) {
 	conf := configured(t, "[default]\nquiet = 1\n")
 	for _, c := range []struct {
@@ -144,7 +144,7 @@ func TestRebuild(t *testing.T) {
 	}
 }
 
-// TestIdle: what has no effect beside the other options is told of, and nothing else.
+// TestIdle: exactly the options that others make ineffective get a note.
 func TestIdle(t *testing.T) {
 	dir, to := t.TempDir(), t.TempDir()
 	for line, want := range map[string]int{

@@ -44,7 +44,7 @@ func operands(args []string) (out []string) {
 // A rsyncOption is one of rsync's options by its name without dashes, long or a letter.
 type rsyncOption struct{ name, value string }
 
-// String writes o as people do.
+// String returns the option's name with its dashes.
 func (o rsyncOption) String() string {
 	if len(o.name) == 1 {
 		return "-" + o.name
@@ -52,8 +52,7 @@ func (o rsyncOption) String() string {
 	return "--" + o.name
 }
 
-// rsyncOptions are the options among arguments for rsync, and those that they have it
-// hand on to the other side.
+// rsyncOptions returns the options in rsync's arguments, including those passed on with --remote-option.
 func rsyncOptions(args []string) (out []rsyncOption) {
 	for i := 0; i < len(args) && args[i] != "--"; i++ {
 		arg, next := args[i], ""

@@ -8,10 +8,9 @@ import (
 	"github.com/clsync/clsync/node/classic"
 )
 
-// unfit are options of rsync that suit one run for everything. Of a batch rsync is told
-// by patterns, which leave out all that has not changed, and what has gone here is
-// deleted there.
-var unfit = []struct {
+// unsafeOptions are rsync options that suit only a single full run. Later runs get patterns that
+// exclude every unchanged path, and they delete at the destination what was deleted here.
+var unsafeOptions = []struct {
 	names, why string
 }{
 	{"delete-excluded", "a later run leaves out all that has not changed, and would delete it at the destination; to have what is left out deleted there, run rsync with it once by hand"},
@@ -22,8 +21,8 @@ var unfit = []struct {
 	{"version V", "rsync tells its version then and copies nothing"},
 }
 
-// removing are those that delete at the source.
-var removing = []string{"remove-source-files", "remove-sent-files"}
+// sourceDeleting are the rsync options that delete at the source.
+var sourceDeleting = []string{"remove-source-files", "remove-sent-files"}
 
 // checkOptions refuses options for rsync that would destroy the copy or the source, or
 // after which no change arrives. args are as they were given, with macros.
@@ -33,19 +32,19 @@ func checkOptions(c *classic.Config, args []string) error {
 	batch := ours || c.Mode.Rsync() && slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "%INCLUDE-LIST") })
 	deletes := ours || slices.ContainsFunc(given, func(o rsyncOption) bool { return strings.HasPrefix(o.name, "del") })
 	for _, o := range given {
-		if deletes && slices.Contains(removing, o.name) {
+		if deletes && slices.Contains(sourceDeleting, o.name) {
 			return wrong(codeUsage, "%s does not go with a mirror: what rsync removes here would be deleted at the destination, too; to move files away, run rsync without --delete", o)
 		}
 		if !batch {
 			continue
 		}
-		for _, u := range unfit {
+		for _, u := range unsafeOptions {
 			if slices.Contains(strings.Fields(u.names), o.name) {
 				return wrong(codeUsage, "%s does not go with a mirror: %s", o, u.why)
 			}
 		}
 		switch {
-		case (o.name == "filter" || o.name == "f") && risks(o.value):
+		case (o.name == "filter" || o.name == "f") && isRiskRule(o.value):
 			return wrong(codeUsage, "the filter rule %q does not go with a mirror: a later run would delete at the destination what it names and has not changed", o.value)
 		case o.name == "log-file" && within(c.Watch, o.value):
 			return wrong(codeUsage, "the log file %q lies in the watched folder: each run would be a reason for the next", o.value)
@@ -54,7 +53,7 @@ func checkOptions(c *classic.Config, args []string) error {
 	return nil
 }
 
-// within tells whether a file, as a handler is told of it, lies in a folder.
+// within tells whether file, a path in a handler's arguments, lies in dir.
 func within(dir, file string) bool {
 	if !filepath.IsAbs(file) {
 		file = filepath.Join(dir, file) // where handlers run
@@ -62,9 +61,9 @@ func within(dir, file string) bool {
 	return strings.HasPrefix(filepath.Clean(file), strings.TrimSuffix(dir, "/")+"/")
 }
 
-// risks tells whether a filter rule has rsync delete at the destination what other rules
-// leave out: "R *.o" and "risk *.o", and "+r *.o", which is the same.
-func risks(rule string) bool {
+// isRiskRule tells whether a filter rule makes rsync delete excluded files at the destination: "R
+// *.o", "risk *.o", or the equivalent "+r *.o".
+func isRiskRule(rule string) bool {
 	kind := strings.TrimLeft(rule, " ")
 	if end := strings.IndexAny(kind, " _"); end >= 0 {
 		kind = kind[:end]
@@ -76,15 +75,15 @@ func risks(rule string) bool {
 	return word == "risk" || strings.HasPrefix(word, "R") || word == "include" && strings.Contains(modifiers, "r")
 }
 
-// idleFilters are the options among args that say what is copied and are not heard: rsync
-// goes by the first rule that matches, and ours speak of everything.
-func idleFilters(args []string) (idle []string) {
+// shadowedFilters returns the filter options in args that have no effect. rsync uses the first rule
+// that matches, and those of %RSYNC-ARGS% match everything.
+func shadowedFilters(args []string) (idle []string) {
 	at := slices.Index(args, "%RSYNC-ARGS%")
 	if at < 0 {
 		return nil
 	}
 	before, after := rsyncOptions(args[:at]), rsyncOptions(args[at+1:])
-	// The rules of -C come last wherever it stands.
+	// The rules of -C come last, whatever its position.
 	heard := slices.ContainsFunc(before, func(o rsyncOption) bool { return (o.name == "filter" || o.name == "f") && o.value == "-C" })
 	for i, o := range append(before, after...) {
 		cvs := o.name == "C" || o.name == "cvs-exclude"

@@ -57,7 +57,7 @@ func TestUnfit(t *testing.T) {
 	}
 }
 
-// TestIdleFilters: what says in vain what is copied is told of.
+// TestIdleFilters: filters that our own would shadow get a note.
 func TestIdleFilters(t *testing.T) {
 	for line, want := range map[string]string{
 		"%RSYNC-ARGS% --exclude=.tmp -avf x --cvs-exclude": "--exclude -f --cvs-exclude",
@@ -65,7 +65,7 @@ func TestIdleFilters(t *testing.T) {
 		"-C --filter=-C --exclude=a %RSYNC-ARGS% -av": "",
 		"-a --exclude=.tmp %watch-dir%/":              "",
 	} {
-		if got := strings.Join(idleFilters(strings.Fields(line)), " "); got != want {
+		if got := strings.Join(shadowedFilters(strings.Fields(line)), " "); got != want {
 			t.Errorf("%s: %q, want %q", line, got, want)
 		}
 	}

@@ -12,7 +12,7 @@ var filterNames = []string{"exclude", "include", "exclude-from", "include-from",
 // rsyncWords are options for rsync as "clsync live" was given them.
 type rsyncWords struct{ filters, others []string }
 
-// add takes in a word and the value that came after it, if it wants one.
+// add sorts an option, with its separate value if any, into filters or others.
 func (r *rsyncWords) add(word string, value []string) {
 	name, glued, ok := strings.Cut(word, "=")
 	if long, isLong := strings.CutPrefix(name, "--"); isLong {
@@ -22,9 +22,9 @@ func (r *rsyncWords) add(word string, value []string) {
 		}
 		switch {
 		case len(value) > 0:
-			value = []string{fromHere(long, value[0])}
+			value = []string{absoluteFile(long, value[0])}
 		case ok:
-			word = name + "=" + fromHere(long, glued)
+			word = name + "=" + absoluteFile(long, glued)
 		}
 		*to = append(append(*to, word), value...)
 		return
@@ -41,14 +41,13 @@ func (r *rsyncWords) add(word string, value []string) {
 		to = &r.filters
 	}
 	if len(value) > 0 && to == &r.filters {
-		value = []string{fromHere("filter", value[0])}
+		value = []string{absoluteFile("filter", value[0])}
 	}
 	*to = append(*to, value...)
 }
 
-// sorted returns the options that say what is copied, which come before ours, and the
-// others, which come after them: of filters rsync takes the first that matches, of other
-// options the last.
+// sorted returns the filter options, which go before ours, and the other options, which go after ours.
+// Among filters rsync takes the first match; among other options, the last.
 func (r *rsyncWords) sorted() (filters, others []string) {
 	given := rsyncOptions(r.others)
 	value := func(names ...string) (string, bool) {
@@ -61,10 +60,9 @@ func (r *rsyncWords) sorted() (filters, others []string) {
 	}
 	filters = r.filters
 	if o := rsyncOptions(filters); slices.ContainsFunc(o, func(o rsyncOption) bool { return o.name == "0" || o.name == "from0" }) {
-		filters = append(filters, "--no-from0") // our own lists have lines
+		filters = append(filters, "--no-from0") // our own lists are separated by newlines
 	}
-	// What rsync adds to the end of all filters by itself would come after ours, which
-	// speak of everything.
+	// rsync appends the filters of -C and --backup after ours, which match everything. So spell them out here.
 	if slices.ContainsFunc(rsyncOptions(filters), func(o rsyncOption) bool { return o.name == "C" || o.name == "cvs-exclude" }) {
 		filters = append(filters, "--filter=:C", "--filter=-C")
 	}
@@ -79,9 +77,8 @@ func (r *rsyncWords) sorted() (filters, others []string) {
 	return filters, r.others
 }
 
-// fromHere has a file that rsync is to open here be the one that was meant: rsync runs in
-// the watched folder.
-func fromHere(option, value string) string {
+// absoluteFile makes a local file name in an option's value absolute, because rsync runs in the watched folder.
+func absoluteFile(option, value string) string {
 	before := ""
 	switch option {
 	case "exclude-from", "include-from", "log-file", "password-file", "early-input":
@@ -106,8 +103,7 @@ func fromHere(option, value string) string {
 	return before + value
 }
 
-// splitLetters takes a word like -avFz apart: the letters that say what is copied, and
-// all others.
+// splitLetters splits a cluster like -avFz into the letters of filter options and all others.
 func splitLetters(word string) (filters, others string) {
 	for i := 1; i < len(word); i++ {
 		one := word[i : i+1]

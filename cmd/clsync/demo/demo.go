@@ -14,8 +14,8 @@ import (
 	"github.com/clsync/clsync/transfer/rsync"
 )
 
-// patience is how long a change may take before the demo has failed.
-const patience = 60 * time.Second
+// timeout is how long a change may take before the demo has failed.
+const timeout = 60 * time.Second
 
 // Run shows the demo and leaves its nodes running until ctx ends. If stay is not zero, it ends
 // by itself no earlier than that, and fails if the trees differ.

@@ -144,11 +144,11 @@ func (d *demo) stop() error {
 	return errors.Join(errs...)
 }
 
-// until polls until there is nothing missing any more.
-func (d *demo) until(what string, missing func() error) error {
-	deadline := time.Now().Add(patience)
+// until polls check until it returns nil. It fails on a timeout or when a node exits.
+func (d *demo) until(what string, check func() error) error {
+	deadline := time.Now().Add(timeout)
 	for {
-		err := missing()
+		err := check()
 		if err == nil {
 			return nil
 		}
@@ -164,7 +164,7 @@ func (d *demo) until(what string, missing func() error) error {
 			return errors.New("interrupted")
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("waited %v for %s: %w", patience, what, err)
+			return fmt.Errorf("waited %v for %s: %w", timeout, what, err)
 		}
 		time.Sleep(time.Millisecond)
 	}

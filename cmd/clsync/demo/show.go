@@ -14,7 +14,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A step is one change on one node, and how the others are seen to have it.
+// A step is one change on one node, with the check that another node has it.
 type step struct {
 	node int
 	what string
@@ -109,7 +109,7 @@ func (d *demo) show() error {
 	return d.conflict()
 }
 
-// step makes a change and waits until each of the others shows it.
+// step makes a change and waits until the other nodes have applied it.
 func (d *demo) step(s step) error {
 	from := d.nodes[s.node]
 	if err := s.do(from.tree); err != nil {
@@ -161,7 +161,7 @@ func (d *demo) conflict() error {
 	if err = errors.Join(err, c.cmd.Process.Signal(syscall.SIGCONT)); err != nil {
 		return err
 	}
-	var shown string
+	var winner string
 	err = d.until("the conflict to be decided", func() error {
 		first, err := os.ReadFile(filepath.Join(a.tree, "contested.txt"))
 		if err != nil {
@@ -181,14 +181,14 @@ func (d *demo) conflict() error {
 		if kept == 0 {
 			return errors.New("no node has kept the other content")
 		}
-		shown = strings.TrimSpace(string(first))
+		winner = strings.TrimSpace(string(first))
 		return nil
 	})
 	if err != nil {
 		return err
 	}
 	fmt.Printf("  %-34s %12s   the same everywhere after %s\n", "one file, two contents at once", "on a and c", since(begin))
-	fmt.Printf("\nShown on all three: %q. The other one is kept:\n", shown)
+	fmt.Printf("\nShown on all three: %q. The other one is kept:\n", winner)
 	for _, n := range d.nodes {
 		out, err := exec.CommandContext(d.ctx, d.binary, "conflicts", "list", "--config", n.config).Output()
 		if err != nil {

@@ -14,12 +14,12 @@ type Command struct {
 	Program string
 	Args    []string
 	Lists   []string // files to remove afterwards
-	Told    []Change // what this run hands over; nil: it cannot be told from the others
-	// Warnings say which names could not be told as they are.
+	Changes []Change // the changes of this run; nil if they cannot be attributed to one run
+	// Warnings name the paths that the list format cannot represent.
 	Warnings []string
-	// Instead is what to compose, without Spec.Listed, if this run fails for the way
-	// in which it is told of paths. nil: it is told as ever.
-	Instead *Batch
+	// Fallback is the batch to compose without Spec.FilesFrom if rsync rejects this run's
+	// --files-from. It is nil for other runs.
+	Fallback *Batch
 }
 
 // Remove removes the command's list files.
@@ -70,11 +70,11 @@ func (s Spec) simple(b Batch, c Change) Command {
 		t.kind = "initialsync"
 	}
 	cmd := t.command("%TYPE%", "%label%", "%EVENT-MASK%", "%INCLUDE-LIST%")
-	cmd.Told = []Change{c}
+	cmd.Changes = []Change{c}
 	return cmd
 }
 
-// direct hands over as many paths as fit at a time.
+// direct passes as many paths per run as fit into the arguments.
 func (s Spec) direct(b Batch) (cmds []Command) {
 	own := []string{"%INCLUDE-LIST%"}
 	if s.Destination != "" {
@@ -89,7 +89,7 @@ func (s Spec) direct(b Batch) (cmds []Command) {
 		var now []Change
 		t.list, now, rest = fitting(rest)
 		cmd := t.command(own...)
-		cmd.Told = now
+		cmd.Changes = now
 		cmds = append(cmds, cmd)
 	}
 	return cmds
@@ -129,7 +129,7 @@ func (s Spec) shell(b Batch) (cmds []Command, err error) {
 		}
 		t := template{spec: s, initial: true, kind: "initialsync", list: []string{s.absolute(c.Path)}, include: s.absolute(c.Path)}
 		cmd := t.command("%TYPE%", "%label%", "%INCLUDE-LIST%")
-		cmd.Told = []Change{c}
+		cmd.Changes = []Change{c}
 		cmds = append(cmds, cmd)
 	}
 	t := template{spec: s, initial: b.Initial, kind: "synclist"}
@@ -146,43 +146,43 @@ func (s Spec) shell(b Batch) (cmds []Command, err error) {
 		}
 		t.files = []string{t.include}
 		c := t.command(own...)
-		c.Warnings, c.Told = warnings, now
+		c.Warnings, c.Changes = warnings, now
 		cmds = append(cmds, c)
 	}
 	return cmds, nil
 }
 
-// rsync writes an include list for each run, and the exclude list. What can be told
-// path by path comes before that, in runs of its own.
+// rsync composes the runs of the rsync modes: first those with --files-from, if possible, then those
+// with include and exclude lists.
 func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 	changes := b.Changes
-	if s.Listed && s.Style == RsyncDirect && s.Args == nil {
+	if s.FilesFrom && s.Style == RsyncDirect && s.Args == nil {
 		switch {
 		case b.Initial && b.Admitted != nil:
 			return s.admitted(b)
 		case !b.Initial:
 			var paths []Change
-			paths, changes = listable(changes)
-			if cmds, err = s.listed(paths, nil); err != nil {
+			paths, changes = splitByMethod(changes)
+			if cmds, err = s.filesFrom(paths, nil); err != nil {
 				return cmds, err
 			}
 		}
 	}
-	if s.Ruled && !b.Initial && s.Style == RsyncDirect && slices.Contains(template{spec: s}.arguments([]string{"%RSYNC-ARGS%"}), "%RSYNC-ARGS%") {
-		var gone []Change
-		gone, changes = departed(changes)
-		// After the others: where a link has become a folder, rsync would delete what the
-		// link leads to at the destination.
+	if s.HasRules && !b.Initial && s.Style == RsyncDirect && slices.Contains(template{spec: s}.arguments([]string{"%RSYNC-ARGS%"}), "%RSYNC-ARGS%") {
+		var deleted []Change
+		deleted, changes = splitDeleted(changes)
+		// Deletions run last. If a symlink has become a folder, rsync would otherwise follow the old
+		// link at the destination and delete there.
 		defer func() {
 			if err == nil {
 				var deletions []Command
-				deletions, err = s.deletions(Batch{Changes: gone, Exclude: b.Exclude})
+				deletions, err = s.deletions(Batch{Changes: deleted, Exclude: b.Exclude})
 				cmds = append(cmds, deletions...)
 			}
 		}()
 	}
-	if s.Loose {
-		changes = loosen(changes, s.blocked)
+	if s.Coalesce {
+		changes = coalesce(changes, s.replacesFolder)
 	}
 	for _, lines := range includes(changes, s.Inclimit, s.inTheWay) {
 		t := template{spec: s, initial: b.Initial, kind: "rsynclist"}
@@ -214,15 +214,15 @@ func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 	return cmds, nil
 }
 
-// deletions has rsync delete what has gone, in runs that copy nothing: patterns must name
-// all that was beneath it, and it may be there again, with what is not to be copied.
+// deletions composes runs that only delete. Their patterns must cover the whole subtree of a deleted
+// path, which may exist again and contain files that must not be copied.
 func (s Spec) deletions(b Batch) ([]Command, error) {
-	s.Ruled, s.Listed, s.DeleteOnly = false, false, true
+	s.HasRules, s.FilesFrom, s.DeleteOnly = false, false, true
 	return s.rsync(b)
 }
 
-// inTheWay tells whether a folder may stand at the destination where something else
-// is to come. rsync removes what is in it only if it is told of that.
+// inTheWay tells whether the destination may have a folder at p. rsync replaces such a folder only if
+// the patterns cover its content.
 func (s Spec) inTheWay(p string) bool {
 	if s.Remote || s.Destination == "" || s.Args != nil {
 		return true
@@ -231,9 +231,9 @@ func (s Spec) inTheWay(p string) bool {
 	return err == nil && fi.IsDir()
 }
 
-// blocked tells of a destination here that a folder stands where c is to come.
-func (s Spec) blocked(c Change) bool {
-	return !c.Folder && !c.Gone && !s.Remote && s.Destination != "" && s.Args == nil && s.inTheWay(c.Path)
+// replacesFolder tells whether c is a non-folder that replaces a folder at a local destination.
+func (s Spec) replacesFolder(c Change) bool {
+	return !c.Folder && !c.Deleted && !s.Remote && s.Destination != "" && s.Args == nil && s.inTheWay(c.Path)
 }
 
 func (s Spec) absolute(p string) string {
@@ -250,8 +250,8 @@ func (s Spec) write(kind, text string) (string, error) {
 		return "", err
 	}
 	_, err = f.WriteString(text)
-	if err == nil && s.Own != nil {
-		err = s.Own(f)
+	if err == nil && s.Chown != nil {
+		err = s.Chown(f)
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
 		return "", errors.Join(err, os.Remove(f.Name()))
@@ -267,7 +267,7 @@ type template struct {
 	mask             uint32
 	list             []string // what a whole %INCLUDE-LIST% becomes
 	include, exclude string   // files
-	from             string   // a file, for rsync's --files-from; then there are no other two
+	from             string   // the list for rsync's --files-from; then include and exclude are unused
 	files            []string
 }
 
@@ -292,12 +292,12 @@ func (t template) command(own ...string) Command {
 		case "%RSYNC-ARGS%":
 			c.Args = append(c.Args, t.rsyncArgs()...)
 		case "%destination-dir%/":
-			if t.spec.Standing {
-				a += "." // mkdir of that fails
+			if t.spec.MustExist {
+				a += "." // rsync cannot create "dir/."
 			}
 			fallthrough
 		default:
-			a, _ = Expand(a, t.value) // what is unknown was told when the program started
+			a, _ = Expand(a, t.value) // unknown macros were reported at the start
 			c.Args = append(c.Args, a)
 		}
 	}
@@ -336,8 +336,8 @@ func (t template) value(name string) (string, bool) {
 	return t.spec.Value(name)
 }
 
-// silence is after how many seconds without a word an outlived target is given up.
-const silence = "600"
+// ioTimeout is rsync's --timeout in seconds, for Spec.Retried.
+const ioTimeout = "600"
 
 // rsyncArgs are rsync's own arguments, without the folders.
 func (t template) rsyncArgs() []string {
@@ -361,11 +361,11 @@ func (t template) rsyncArgs() []string {
 	if t.spec.OneFileSystem {
 		args = append(args, "--one-file-system")
 	}
-	if t.spec.Outlived {
-		args = append(args, "--timeout="+silence)
+	if t.spec.Retried {
+		args = append(args, "--timeout="+ioTimeout)
 	}
 	if t.from != "" {
-		if t.spec.Aside == "" { // it would bound that, too
+		if t.spec.Aside == "" { // --confine-root would also confine the backup folder
 			args = append(args, "--confine-root="+t.spec.Watch)
 		}
 		return append(args, "--from0", "--files-from="+t.from)

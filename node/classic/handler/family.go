@@ -8,21 +8,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A family is a handler with all that it has started.
+// A processTree is a handler with all its descendants.
 //
-// As a rule it is a process group of its own. But a terminal is that of one group: ssh,
-// which wants to ask for a password, would be stopped in any other. So where this program
-// is in the foreground of a terminal its handlers stay in its group, and ^C and ^Z reach
-// all of them, as in a shell.
-type family struct {
+// Normally it is a process group of its own. But only the foreground group can use a terminal: in any
+// other, ssh would be stopped when it asks for a password. So if this program is in the foreground,
+// its handlers stay in its group, and ^C and ^Z reach all of them, as in a shell.
+type processTree struct {
 	ours  bool // in our group
 	known []process
 }
 
-// A process is one that a number alone does not name for long.
+// A process is identified by its ID and its start time, because IDs are reused.
 type process struct {
 	pid, parent int
-	born        string // when, in the kernel's words
+	born        string // start time, as in /proc
 }
 
 // foreground tells whether this program is in the foreground of a terminal.
@@ -36,20 +35,20 @@ func foreground() bool {
 	return err == nil && group == unix.Getpgrp()
 }
 
-// join says of a command that has not been started which group it will be in.
-func (f *family) join(cmd *exec.Cmd, credential *syscall.Credential) {
+// join sets the process group and the credentials of a command before it starts.
+func (f *processTree) join(cmd *exec.Cmd, credential *syscall.Credential) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !f.ours, Credential: credential}
 }
 
-// signal sends a signal to the handler pid and all it has started. Those that got one
-// before get it though the handler has ended.
-func (f *family) signal(pid int, s syscall.Signal) error {
+// signal signals the handler pid and its descendants. Descendants found by an earlier call are
+// signalled even if the handler has exited.
+func (f *processTree) signal(pid int, s syscall.Signal) error {
 	if !f.ours {
 		return syscall.Kill(-pid, s)
 	}
 	f.known = descendants(pid, f.known)
 	for _, p := range f.known {
-		_ = syscall.Kill(p.pid, s) // it may be gone
+		_ = syscall.Kill(p.pid, s) // it may have exited
 	}
 	return nil
 }

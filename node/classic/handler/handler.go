@@ -1,9 +1,7 @@
-// Package handler tells a sync handler what changed: the programs that the classic
-// mode runs, their argument vectors and list files.
+// Package handler runs the sync handlers of the classic program, and builds their arguments and list files.
 //
-// Names come from whoever may write in the watched folder. A handler often runs as
-// root, so none of its arguments is ever a name that it would take for an option,
-// no name is expanded as a macro, and no list says more lines than were meant.
+// Names come from whoever may write in the watched folder, and a handler often runs as root. So no
+// name can be taken for an option, is expanded as a macro, or adds a line to a list.
 package handler
 
 import (
@@ -22,30 +20,30 @@ const (
 	Folder     = 0x40000000 // with Create and Delete
 )
 
-// A Change is one path to be handed over.
+// A Change is one path to sync.
 type Change struct {
-	Path   string // relative to the watched folder; "" is the folder itself
-	Mask   uint32
-	Folder bool
-	Gone   bool
-	Deep   bool // a folder with everything beneath it
-	Linked bool // a file that has other names
+	Path    string // relative to the watched folder; "" is the folder itself
+	Mask    uint32
+	Folder  bool
+	Deleted bool
+	Deep    bool // a folder with everything beneath it
+	Linked  bool // a file with several hard links
 
-	crowd bool // a folder with all names in it
+	children bool // a folder with its direct children
 }
 
-// A Batch is handed over by one run, or by a few if it is too much for one.
+// A Batch is synced by one run of the handler, or by several if it is too large.
 type Batch struct {
 	Initial bool
 	Changes []Change // sorted by path, no path twice
-	// Exclude are rsync patterns of what must be left out.
+	// Exclude are rsync patterns of the ignored paths.
 	Exclude []string
-	// Admitted are all paths there are to be copied, where others may come up that
-	// must not be: patterns name only those that are known. nil: it does not matter.
+	// Admitted, if not nil, are the only paths that may be copied. Exclude covers only known paths, so
+	// it would let through an ignored file that appears during the run.
 	Admitted []Change
 }
 
-// Whole tells whether the batch is everything there is.
+// Whole tells whether the batch covers the whole watched folder.
 func (b Batch) Whole() bool {
 	return len(b.Changes) == 1 && b.Changes[0].Path == "" && b.Changes[0].Deep
 }
@@ -59,8 +57,8 @@ func Sort(cs []Change) []Change {
 		if n := len(out); n > 0 && out[n-1].Path == c.Path {
 			last := &out[n-1]
 			last.Mask |= c.Mask
-			last.Deep, last.crowd, last.Linked = last.Deep || c.Deep, last.crowd || c.crowd, last.Linked || c.Linked
-			last.Folder, last.Gone = c.Folder, c.Gone
+			last.Deep, last.children, last.Linked = last.Deep || c.Deep, last.children || c.children, last.Linked || c.Linked
+			last.Folder, last.Deleted = c.Folder, c.Deleted
 			continue
 		}
 		out = append(out, c)
@@ -87,7 +85,7 @@ func beneath(deep map[string]bool, p string) bool {
 	return false
 }
 
-// A Style says how a handler is told.
+// A Style says how changes are passed to a handler.
 type Style int
 
 // The styles are the modes of the classic program.
@@ -99,7 +97,7 @@ const (
 	RsyncDirect
 )
 
-// A Spec is what of a configuration a handler sees.
+// A Spec is the part of the configuration that shapes a handler's commands.
 type Spec struct {
 	Style       Style
 	Program     string
@@ -116,33 +114,33 @@ type Spec struct {
 	Simplify      bool // lists hold paths only
 	Nul           bool // list lines end in NUL
 	OneFileSystem bool
-	// Listed says that the program is an rsync that can be told of paths one by one
-	// and follows no link out of the watched folder on the way: 3.5.0 or later.
-	Listed bool
+	// FilesFrom means that the program is rsync 3.5.0 or later, which can take --files-from without
+	// following a symlink out of the watched folder.
+	FilesFrom bool
 	// DeleteOnly has rsync delete what is not in the watched folder, and copy nothing.
 	DeleteOnly bool
-	// Loose lets an rsync list name a folder's content where it would name much of it
-	// one by one: rsync tries every line on every name.
-	Loose bool
-	// Ruled says that not all that may come up in the watched folder is to be copied.
-	Ruled bool
+	// Coalesce allows one wildcard in place of many names of a folder. That is faster, because rsync
+	// tries every pattern on every name.
+	Coalesce bool
+	// HasRules means that a rules file may exclude paths.
+	HasRules bool
 	// Aside is a folder to which rsync moves what it would overwrite or delete; then
 	// a full pass deletes nothing, unless it is to be a Mirror. "": none.
 	Aside  string
 	Mirror bool
-	Remote bool // Destination is not here to be looked at
-	// Nanoseconds has a full pass compare them, too, as every later run does. Without it
-	// the arguments are those of clsync 0.4.5, for programs that know no others.
+	Remote bool // Destination is on another machine
+	// Nanoseconds makes a full pass compare mtimes exactly, as every later run does. Without it the
+	// arguments are those of clsync 0.4.5, for programs that know no others.
 	Nanoseconds bool
-	// Standing has rsync fail where Destination is missing, and not make it anew.
-	Standing bool
+	// MustExist makes rsync fail instead of creating Destination.
+	MustExist bool
 
-	// Outlived says that a run that fails is done again. Then rsync gives up a target that
-	// says nothing any more: one that rebooted may not know of the connection.
-	Outlived bool
+	// Retried means that a failed run is repeated. rsync then gets a timeout, because a target that
+	// rebooted may never answer on the old connection.
+	Retried bool
 
-	// Own gives a list file to whom the handler runs as; nil: it stays ours.
-	Own func(*os.File) error
+	// Chown gives a list file to the handler's user; nil: the file stays ours.
+	Chown func(*os.File) error
 
 	// Value gives the value of an option for a macro like %label%.
 	Value func(option string) (string, bool)

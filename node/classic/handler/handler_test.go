@@ -29,8 +29,8 @@ func TestExpand(t *testing.T) {
 }
 
 func TestSort(t *testing.T) {
-	got := Sort([]Change{{Path: "b/c"}, {Path: "a", Mask: 1}, {Path: "b", Deep: true, Folder: true}, {Path: "a", Mask: 2, Gone: true}, {Path: "b-"}, {Path: "b/c/d"}})
-	want := []Change{{Path: "a", Mask: 3, Gone: true}, {Path: "b", Deep: true, Folder: true}, {Path: "b-"}}
+	got := Sort([]Change{{Path: "b/c"}, {Path: "a", Mask: 1}, {Path: "b", Deep: true, Folder: true}, {Path: "a", Mask: 2, Deleted: true}, {Path: "b-"}, {Path: "b/c/d"}})
+	want := []Change{{Path: "a", Mask: 3, Deleted: true}, {Path: "b", Deep: true, Folder: true}, {Path: "b-"}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
@@ -104,7 +104,7 @@ func TestSplits(t *testing.T) {
 		n, told := 0, 0
 		for _, c := range cmds {
 			n += len(c.Args)
-			told += len(c.Told)
+			told += len(c.Changes)
 		}
 		if len(cmds) < 2 || n != 5000 || told != 5000 {
 			t.Errorf("%v: %d runs with %d names of %d", style, len(cmds), n, told)
@@ -121,7 +121,7 @@ func TestIncludes(t *testing.T) {
 		{[]Change{{Path: "a/b/c"}}, "/a|/a/b|/a/b/c"},
 		{[]Change{{Path: "a/x"}, {Path: "a/y"}}, "/a|/a/x|/a/y"},
 		{[]Change{{Path: "d", Folder: true, Deep: true}}, "/d|/d/***"},
-		{[]Change{{Path: "g", Gone: true}}, "/g|/g/***"},
+		{[]Change{{Path: "g", Deleted: true}}, "/g|/g/***"},
 		{[]Change{{Folder: true, Deep: true}}, "/***"},
 		{[]Change{{Path: "s*r"}, {Path: `b\s`}, {Path: "n\nl"}, {Path: `w?\`}}, `/s\*r|/b\s|/n?l|/w\?\\`},
 		{[]Change{{Path: `b\s`, Deep: true, Folder: true}}, `/b\s|/b\\s/***`},
@@ -145,19 +145,19 @@ func TestIncludes(t *testing.T) {
 
 func TestLoosen(t *testing.T) {
 	var cs []Change
-	for i := range crowd {
+	for i := range coalesceFrom {
 		cs = append(cs, Change{Path: "many/" + string(rune('0'+i))})
 	}
-	cs = append(cs, Change{Path: "few/x"}, Change{Path: "many/gone", Gone: true}, Change{Path: "many/sub", Folder: true, Deep: true})
-	got := loosen(Sort(cs), func(Change) bool { return false })
-	want := []Change{{Path: "few/x"}, {Path: "many", Folder: true, crowd: true}, {Path: "many/gone", Gone: true}, {Path: "many/sub", Folder: true, Deep: true}}
+	cs = append(cs, Change{Path: "few/x"}, Change{Path: "many/gone", Deleted: true}, Change{Path: "many/sub", Folder: true, Deep: true})
+	got := coalesce(Sort(cs), func(Change) bool { return false })
+	want := []Change{{Path: "few/x"}, {Path: "many", Folder: true, children: true}, {Path: "many/gone", Deleted: true}, {Path: "many/sub", Folder: true, Deep: true}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 	for i := range cs {
-		cs[i].Gone = true
+		cs[i].Deleted = true
 	}
-	if got := loosen(Sort(cs), func(Change) bool { return false }); len(got) != 2 || !got[1].Deep || got[1].Path != "many" {
+	if got := coalesce(Sort(cs), func(Change) bool { return false }); len(got) != 2 || !got[1].Deep || got[1].Path != "many" {
 		t.Errorf("much gone: %+v", got)
 	}
 }
@@ -242,12 +242,12 @@ func TestHelper(t *testing.T) {
 	} {
 		h := new(Helper)
 		s := Spec{Program: "sh", Args: []string{"-c", tt.script}, Watch: dir}
-		code, err := h.Hand(context.Background(), r, s, batch)
+		code, err := h.Sync(context.Background(), r, s, batch)
 		if code != tt.code || tt.err != nil && !errors.Is(err, tt.err) || (err == nil) != (code == 0) {
 			t.Errorf("%s: %d, %v", tt.script, code, err)
 		}
 		if tt.code == 0 {
-			if code, err := h.Hand(context.Background(), r, s, batch); code != 0 {
+			if code, err := h.Sync(context.Background(), r, s, batch); code != 0 {
 				t.Errorf("second batch: %d, %v", code, err)
 			}
 		}
@@ -267,7 +267,7 @@ func TestPlainHelper(t *testing.T) {
 	h := new(Helper)
 	defer h.Close()
 	r := Runner{Dir: dir, UID: -1, GID: -1, Timeout: 5 * time.Second}
-	if code, err := h.Hand(context.Background(), r, Spec{Program: script, Watch: dir}, Batch{Changes: []Change{{Path: "f"}}}); code != 0 {
+	if code, err := h.Sync(context.Background(), r, Spec{Program: script, Watch: dir}, Batch{Changes: []Change{{Path: "f"}}}); code != 0 {
 		t.Errorf("code %d, %v", code, err)
 	}
 }

@@ -16,33 +16,33 @@ import (
 	"unicode/utf8"
 )
 
-// A Helper is a long-lived handler that speaks JSON lines: a batch on its standard
-// input, an answer on its standard output. One that ends is started again for the
-// next batch. Hand may be called from several goroutines, and is done one by one.
+// A Helper is a long-lived handler that speaks JSON lines: a batch on its standard input, an answer on
+// its standard output. If it exits, it is restarted for the next batch. Concurrent calls of Sync are
+// serialised.
 type Helper struct {
 	mu   sync.Mutex
 	cmd  *exec.Cmd // nil: not running
 	in   io.WriteCloser
 	out  *bufio.Scanner
 	last int
-	used bool // the one that runs was told a batch
+	used bool // the running process has been sent a batch
 }
 
 // maxAnswer bounds a line from the helper, in bytes.
 const maxAnswer = 1 << 20
 
-// Told is the line that a helper is given. Answer is what it says to it.
+// A Request is the line sent to a helper; an Answer is its reply.
 type (
-	Told struct {
-		Schema  string       `json:"schema"` // clsync/helper/1
-		ID      int          `json:"id"`
-		Label   string       `json:"label"`
-		Watch   string       `json:"watch_dir"`
-		Dest    string       `json:"destination_dir,omitempty"`
-		Initial bool         `json:"initial"`
-		Changes []ToldChange `json:"changes"`
+	Request struct {
+		Schema  string          `json:"schema"` // clsync/helper/1
+		ID      int             `json:"id"`
+		Label   string          `json:"label"`
+		Watch   string          `json:"watch_dir"`
+		Dest    string          `json:"destination_dir,omitempty"`
+		Initial bool            `json:"initial"`
+		Changes []RequestChange `json:"changes"`
 	}
-	ToldChange struct {
+	RequestChange struct {
 		Path   string `json:"path,omitempty"`     // relative; absent if it is not UTF-8
 		Bytes  string `json:"path_b64,omitempty"` // the same, base64, if it is not UTF-8
 		Mask   uint32 `json:"mask"`
@@ -52,16 +52,16 @@ type (
 	}
 	Answer struct {
 		ID    int    `json:"id"`
-		Code  int    `json:"code"` // 0: all of it was taken; 1 to 255 as an exit code
+		Code  int    `json:"code"` // 0: success; 1 to 255 as an exit code
 		Error string `json:"error"`
 	}
 )
 
-// ErrAnswer is returned for a helper that answers what is none.
+// ErrAnswer is returned if a helper gives no valid answer.
 var ErrAnswer = errors.New("no answer to the batch")
 
-// Hand tells the helper a batch and waits for its answer. The code is as for Run.
-func (h *Helper) Hand(ctx context.Context, r Runner, s Spec, b Batch) (int, error) {
+// Sync sends a batch to the helper and waits for its answer. The code is as for Run.
+func (h *Helper) Sync(ctx context.Context, r Runner, s Spec, b Batch) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if r.Timeout > 0 {
@@ -74,12 +74,12 @@ func (h *Helper) Hand(ctx context.Context, r Runner, s Spec, b Batch) (int, erro
 			return startCode(err), fmt.Errorf("start %s: %w", s.Program, err)
 		}
 	}
-	return h.tell(ctx, r, s, b)
+	return h.send(ctx, r, s, b)
 }
 
-func (h *Helper) tell(ctx context.Context, r Runner, s Spec, b Batch) (int, error) {
+func (h *Helper) send(ctx context.Context, r Runner, s Spec, b Batch) (int, error) {
 	h.last++
-	line, err := json.Marshal(tell(h.last, s, b))
+	line, err := json.Marshal(newRequest(h.last, s, b))
 	if err != nil {
 		return 1, fmt.Errorf("encode a batch: %w", err)
 	}
@@ -98,8 +98,7 @@ func (h *Helper) tell(ctx context.Context, r Runner, s Spec, b Batch) (int, erro
 		case !reused || ctx.Err() != nil:
 			return h.failed(ctx, r, s, err)
 		}
-		// It may have ended after the batch before, which is its right: then it never
-		// saw this one.
+		// A helper may exit after any batch. If it did, it never saw this one: restart it and send again.
 		code, failure := h.failed(ctx, r, s, err)
 		if !errors.Is(err, syscall.EPIPE) && (!errors.Is(err, io.ErrUnexpectedEOF) || !cmd.ProcessState.Success()) {
 			return code, failure
@@ -110,7 +109,7 @@ func (h *Helper) tell(ctx context.Context, r Runner, s Spec, b Batch) (int, erro
 	}
 }
 
-// failed ends a helper that cannot be talked to, and says why it could not.
+// failed ends a helper that did not answer, and returns the exit code and the cause.
 func (h *Helper) failed(ctx context.Context, r Runner, s Spec, err error) (int, error) {
 	cmd := h.cmd
 	ended := h.end()
@@ -177,20 +176,19 @@ func (h *Helper) ask(line []byte) (Answer, error) {
 	return a, nil
 }
 
-// end closes the helper's input, waits for it, and kills one that stays. It tells
-// whether it had to.
+// end closes the helper's input and waits for it to exit. It tells whether it had to kill it.
 func (h *Helper) end() (killed bool) {
 	cmd := h.cmd
 	h.cmd = nil
 	_ = h.in.Close() // it may be broken already
 	timer := time.AfterFunc(grace, func() { kill(cmd) })
-	_ = cmd.Wait() // how it ended is in its state
+	_ = cmd.Wait() // the result is in cmd.ProcessState
 	return !timer.Stop()
 }
 
 // kill ends the helper with all that it started.
 func kill(cmd *exec.Cmd) {
-	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // it may be gone
+	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // it may have exited
 }
 
 // Close ends the helper, if it runs.
@@ -203,10 +201,10 @@ func (h *Helper) Close() error {
 	return nil
 }
 
-func tell(id int, s Spec, b Batch) Told {
-	t := Told{Schema: "clsync/helper/1", ID: id, Label: s.Label, Watch: s.Watch, Dest: s.Destination, Initial: b.Initial, Changes: []ToldChange{}}
+func newRequest(id int, s Spec, b Batch) Request {
+	t := Request{Schema: "clsync/helper/1", ID: id, Label: s.Label, Watch: s.Watch, Dest: s.Destination, Initial: b.Initial, Changes: []RequestChange{}}
 	for _, c := range b.Changes {
-		one := ToldChange{Mask: c.Mask, Folder: c.Folder, Gone: c.Gone, Deep: c.Deep}
+		one := RequestChange{Mask: c.Mask, Folder: c.Folder, Gone: c.Deleted, Deep: c.Deep}
 		if utf8.ValidString(c.Path) {
 			one.Path = c.Path
 		} else {

@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// synclist writes the list of mode shell: a line per change. A name that would be
-// two lines is told as its folder, unless lines end in NUL.
+// synclist formats the list of mode shell, one line per change. A name with a newline is replaced by
+// its folder, unless lines end in NUL.
 func (s Spec) synclist(cs []Change) (text string, warnings []string) {
 	var b strings.Builder
 	end := byte('\n')
 	if s.Nul {
 		end = 0
 	}
-	told := map[string]bool{}
+	added := map[string]bool{}
 	for _, c := range cs {
 		p, mask := c.Path, c.Mask
 		if !s.Nul && strings.Contains(p, "\n") {
@@ -24,10 +24,10 @@ func (s Spec) synclist(cs []Change) (text string, warnings []string) {
 				p = p[:max(0, strings.LastIndexByte(p, '/'))]
 			}
 			warnings = append(warnings, fmt.Sprintf("the name %q would be several lines in a list: its folder %q is told instead; use --nul-lists", c.Path, p))
-			if mask = Modify; told[p] {
+			if mask = Modify; added[p] {
 				continue
 			}
-			told[p] = true
+			added[p] = true
 		}
 		if s.Simplify {
 			b.WriteString(p)
@@ -39,14 +39,14 @@ func (s Spec) synclist(cs []Change) (text string, warnings []string) {
 	return b.String(), warnings
 }
 
-// crowd is from how many changes on a folder's content is named as a whole.
-const crowd = 100
+// coalesceFrom is the number of changes in one folder from which a wildcard replaces their names.
+const coalesceFrom = 100
 
-// loosen puts a folder in the place of what changed in it, if that is much: with
-// all names in it, or with everything beneath if much of it has gone. What is blocked
-// at the destination is told by name, too.
-func loosen(cs []Change, blocked func(Change) bool) []Change {
-	type counts struct{ all, gone int }
+// coalesce replaces many changes in one folder by a single change that covers its children, or its
+// whole subtree if many are deletions. A path that replaces a folder at the destination is still
+// named.
+func coalesce(cs []Change, replacesFolder func(Change) bool) []Change {
+	type counts struct{ all, deleted int }
 	in := map[string]*counts{}
 	for _, c := range cs {
 		if c.Path == "" {
@@ -58,39 +58,38 @@ func loosen(cs []Change, blocked func(Change) bool) []Change {
 			in[parent(c.Path)] = n
 		}
 		n.all++
-		if c.Gone {
-			n.gone++
+		if c.Deleted {
+			n.deleted++
 		}
 	}
 	out := make([]Change, 0, len(cs))
-	told := map[string]bool{}
+	added := map[string]bool{}
 	for _, c := range cs {
 		n := in[parent(c.Path)]
 		switch {
-		case c.Path == "" || n.all < crowd:
+		case c.Path == "" || n.all < coalesceFrom:
 			out = append(out, c)
 			continue
-		case c.Gone && n.gone < crowd, c.Deep, blocked(c):
-			out = append(out, c) // what is beneath it counts
+		case c.Deleted && n.deleted < coalesceFrom, c.Deep, replacesFolder(c):
+			out = append(out, c) // its subtree must be covered, too
 		}
-		if dir := parent(c.Path); !told[dir] {
-			told[dir] = true
-			out = append(out, Change{Path: dir, Folder: true, Deep: n.gone >= crowd, crowd: n.gone < crowd})
+		if dir := parent(c.Path); !added[dir] {
+			added[dir] = true
+			out = append(out, Change{Path: dir, Folder: true, Deep: n.deleted >= coalesceFrom, children: n.deleted < coalesceFrom})
 		}
 	}
 	return Sort(out)
 }
 
-// listable splits changes into those that rsync can be told of one by one and those
-// that need patterns: folders with everything beneath them, and with such a folder
-// all files that have other names, which may lie in it. Two names become one file
-// only in one run.
-func listable(cs []Change) (paths, rest []Change) {
-	deep := slices.ContainsFunc(cs, func(c Change) bool { return c.Deep && !c.Gone })
+// splitByMethod separates the changes that can go into --files-from from those that need patterns.
+// Deep folders need patterns. If there is one, so do all hard-linked files: their other links may lie
+// in it, and rsync links names only within one run.
+func splitByMethod(cs []Change) (paths, rest []Change) {
+	deep := slices.ContainsFunc(cs, func(c Change) bool { return c.Deep && !c.Deleted })
 	for _, c := range cs {
-		// The folder itself goes with any path, but cannot go alone without all that
-		// is in it. What is deleted but for something excluded is a pattern's work.
-		if c.Path == "" || c.Deep && c.Gone || deep && (c.Deep && !c.Gone || c.Linked) {
+		// The root is synced with any path, but naming it would sync all its content. A deletion that
+		// must spare something excluded needs patterns, too.
+		if c.Path == "" || c.Deep && c.Deleted || deep && (c.Deep && !c.Deleted || c.Linked) {
 			rest = append(rest, c)
 		} else {
 			paths = append(paths, c)
@@ -102,21 +101,21 @@ func listable(cs []Change) (paths, rest []Change) {
 	return paths, rest
 }
 
-// departed splits off what has gone.
-func departed(cs []Change) (gone, rest []Change) {
+// splitDeleted separates the deletions from the other changes.
+func splitDeleted(cs []Change) (deleted, rest []Change) {
 	for _, c := range cs {
-		if c.Gone {
-			gone = append(gone, c)
+		if c.Deleted {
+			deleted = append(deleted, c)
 		} else {
 			rest = append(rest, c)
 		}
 	}
-	return gone, rest
+	return deleted, rest
 }
 
-// rooted puts what stands there instead in the place of paths above which a folder is
-// one no longer: rsync would be led through a link, and not replace what it leads to.
-func (s Spec) rooted(cs []Change) []Change {
+// trimToFolders replaces each path whose ancestor is no longer a folder by that ancestor. If the
+// ancestor is a symlink now, rsync would otherwise follow it instead of replacing the folder.
+func (s Spec) trimToFolders(cs []Change) []Change {
 	folders := map[string]bool{}
 	is := func(dir string) bool {
 		yes, known := folders[dir]
@@ -143,10 +142,9 @@ func (s Spec) rooted(cs []Change) []Change {
 	return out
 }
 
-// admitted has rsync copy what is admitted, path by path, and then delete what is not there
-// or not admitted: what comes up meanwhile is copied by nobody, and no link at the
-// destination stands any more where a folder has come, whose content would be looked for
-// behind it.
+// admitted composes a full pass under rules. It first copies exactly b.Admitted, so that files which
+// appear meanwhile are not copied. Deletions come afterwards, when symlinks at the destination have
+// been replaced by folders and cannot mislead rsync.
 func (s Spec) admitted(b Batch) (cmds []Command, err error) {
 	var paths []Change
 	for _, c := range b.Admitted {
@@ -155,21 +153,21 @@ func (s Spec) admitted(b Batch) (cmds []Command, err error) {
 		}
 	}
 	b.Admitted = nil
-	cmds, err = s.listed(paths, &b)
-	if err != nil || s.Aside != "" { // with one, what has gone is told one by one
+	cmds, err = s.filesFrom(paths, &b)
+	if err != nil || s.Aside != "" { // with Aside, deletions are queued separately
 		return cmds, err
 	}
 	mirror, err := s.deletions(b)
 	return append(cmds, mirror...), err
 }
 
-// listed writes a list of paths for each run. rsync tries every pattern on every
-// name in every folder that one of them names; of a list it looks at what is on it.
-// instead is what may be told in place of any of these runs; nil: what it tells.
-func (s Spec) listed(cs []Change, instead *Batch) (cmds []Command, err error) {
-	// Names that may be one file go together.
+// filesFrom composes runs with --files-from. These visit only the named paths, whereas rsync tries
+// patterns on every name in their folders. fallback is the Fallback of every run; if nil, each run
+// falls back to its own changes.
+func (s Spec) filesFrom(cs []Change, fallback *Batch) (cmds []Command, err error) {
+	// All hard-linked files go into the first run.
 	linked := 0
-	cs = s.rooted(cs)
+	cs = s.trimToFolders(cs)
 	slices.SortStableFunc(cs, func(a, b Change) int {
 		return cmp.Compare(rank(a), rank(b))
 	})
@@ -183,19 +181,19 @@ func (s Spec) listed(cs []Change, instead *Batch) (cmds []Command, err error) {
 		}
 		var b strings.Builder
 		for _, c := range cs[:n] {
-			// The dot makes a name that begins with # or ; no comment, and has the
-			// watched folder's own attributes sent.
+			// The dot keeps a name that begins with # or ; from being a comment, and makes rsync send
+			// the watched folder's own metadata.
 			b.WriteString("./" + c.Path + "\x00")
 		}
-		t := template{spec: s, kind: "rsynclist", initial: instead != nil}
+		t := template{spec: s, kind: "rsynclist", initial: fallback != nil}
 		if t.from, err = s.write("list", b.String()); err != nil {
 			return cmds, err
 		}
 		t.files = []string{t.from}
 		cmd := t.command("%RSYNC-ARGS%", "%watch-dir%/", "%destination-dir%/")
-		if cmd.Instead = instead; instead == nil {
-			cmd.Told = Sort(slices.Clone(cs[:n]))
-			cmd.Instead = &Batch{Changes: slices.Clone(cmd.Told)}
+		if cmd.Fallback = fallback; fallback == nil {
+			cmd.Changes = Sort(slices.Clone(cs[:n]))
+			cmd.Fallback = &Batch{Changes: slices.Clone(cmd.Changes)}
 		}
 		cmds = append(cmds, cmd)
 		cs, linked = cs[n:], 0
@@ -219,14 +217,14 @@ func includes(cs []Change, limit int, inTheWay func(string) bool) [][]string {
 	var (
 		lists [][]string
 		lines []string
-		told  map[string]bool
+		added map[string]bool
 	)
 	cs, together := linkedFirst(cs)
 	for i, c := range cs {
 		if lines == nil {
-			told = map[string]bool{}
+			added = map[string]bool{}
 		}
-		lines = include(lines, told, c, inTheWay)
+		lines = include(lines, added, c, inTheWay)
 		if limit > 0 && len(lines) >= limit && i+1 >= together {
 			lists, lines = append(lists, lines), nil
 		}
@@ -237,15 +235,15 @@ func includes(cs []Change, limit int, inTheWay func(string) bool) [][]string {
 	return lists
 }
 
-// linkedFirst puts those first that may hold names of one file, and counts them: only one
-// run makes them one file again.
+// linkedFirst moves hard-linked files and deep folders to the front, and counts them. rsync links
+// names only within one run.
 func linkedFirst(cs []Change) (sorted []Change, n int) {
 	if !slices.ContainsFunc(cs, func(c Change) bool { return c.Linked }) {
 		return cs, 0
 	}
 	var rest []Change
 	for _, c := range cs {
-		if c.Linked || c.Deep && !c.Gone {
+		if c.Linked || c.Deep && !c.Deleted {
 			sorted = append(sorted, c)
 		} else {
 			rest = append(rest, c)
@@ -254,32 +252,32 @@ func linkedFirst(cs []Change) (sorted []Change, n int) {
 	return append(sorted, rest...), len(sorted)
 }
 
-func include(lines []string, told map[string]bool, c Change, inTheWay func(string) bool) []string {
+func include(lines []string, added map[string]bool, c Change, inTheWay func(string) bool) []string {
 	if c.Path == "" {
 		if c.Deep {
 			return append(lines, "/***")
 		}
-		if c.crowd {
+		if c.children {
 			return append(lines, "/*")
 		}
 		return append(lines, "") // rsync always takes the root itself
 	}
 	for i := range len(c.Path) {
-		if c.Path[i] == '/' && !told[c.Path[:i]] {
-			told[c.Path[:i]] = true
+		if c.Path[i] == '/' && !added[c.Path[:i]] {
+			added[c.Path[:i]] = true
 			lines = append(lines, Pattern(c.Path[:i], ""))
 		}
 	}
-	if !told[c.Path] {
-		told[c.Path] = true
+	if !added[c.Path] {
+		added[c.Path] = true
 		lines = append(lines, Pattern(c.Path, ""))
 	}
-	if c.Deep || c.Gone || !c.Folder && inTheWay(c.Path) {
-		// Of what is gone nobody knows here whether it was a folder. rsync deletes
-		// there what it is told of, so all beneath is named, too.
+	if c.Deep || c.Deleted || !c.Folder && inTheWay(c.Path) {
+		// A deleted path may have been a folder, and rsync deletes only what the patterns include. So
+		// include the subtree.
 		lines = append(lines, Pattern(c.Path, "/***"))
 	}
-	if c.crowd {
+	if c.children {
 		lines = append(lines, Pattern(c.Path, "/*"))
 	}
 	return lines
@@ -290,7 +288,7 @@ func include(lines []string, told map[string]bool, c Change, inTheWay func(strin
 // files: there the pattern matches any byte instead.
 func Pattern(p, suffix string) string {
 	wild := suffix != "" || strings.ContainsAny(p, "*?[\n\r")
-	if !wild { // rsync takes a backslash for itself then
+	if !wild { // without wildcards, rsync reads a backslash literally
 		return "/" + p
 	}
 	var b strings.Builder

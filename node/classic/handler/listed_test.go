@@ -13,10 +13,9 @@ import (
 	"time"
 )
 
-// TestListed: what is told by path, what by pattern, and what a run is that can be
-// made again.
+// TestListed: which changes go by --files-from, which by patterns, and which runs have a fallback.
 func TestListed(t *testing.T) {
-	a, gone, deep := Change{Path: "#a"}, Change{Path: "d/g", Gone: true}, Change{Path: "n", Folder: true, Deep: true}
+	a, gone, deep := Change{Path: "#a"}, Change{Path: "d/g", Deleted: true}, Change{Path: "n", Folder: true, Deep: true}
 	linked := Change{Path: "l", Linked: true}
 	const list, patterns = "-aH --force --delete-missing-args --modify-window=-1 --confine-root=W --from0 --files-from=L0 W/ /none/d/",
 		"-aH --delete --modify-window=-1 --exclude-from L1 --include-from L0 --exclude=* W/ /none/d/"
@@ -28,7 +27,7 @@ func TestListed(t *testing.T) {
 	}{
 		{"paths", []Change{a, gone}, []string{"./#a|./d/g|"}, []string{list}},
 		{"the folder itself goes with any path", []Change{{Folder: true}, a}, []string{"./#a|"}, []string{list}},
-		{"what was beneath a link, and beneath nothing", []Change{{Path: "link/x/y"}, {Path: "none/x", Gone: true}, {Path: "none/y"}}, []string{"./link|./none|"}, []string{list}},
+		{"what was beneath a link, and beneath nothing", []Change{{Path: "link/x/y"}, {Path: "none/x", Deleted: true}, {Path: "none/y"}}, []string{"./link|./none|"}, []string{list}},
 		{"the folder itself, alone", []Change{{Folder: true}}, []string{"\n"}, []string{patterns}},
 		{"a new folder", []Change{a, deep}, []string{"./#a|", "/n\n/n/***\n"}, []string{list, patterns}},
 		{"names that may belong together", []Change{a, linked, deep}, []string{"./#a|", "/l\n/n\n/n/***\n"}, []string{list, patterns}},
@@ -36,7 +35,7 @@ func TestListed(t *testing.T) {
 		{"everything", []Change{{Folder: true, Deep: true}}, []string{"/***\n"}, []string{patterns}},
 	} {
 		s := spec(t, RsyncDirect)
-		s.Listed, s.Watch = true, t.TempDir()
+		s.FilesFrom, s.Watch = true, t.TempDir()
 		make1(t, filepath.Join(s.Watch, "d"))
 		if err := os.Symlink("d", filepath.Join(s.Watch, "link")); err != nil {
 			t.Fatal(err)
@@ -57,8 +56,8 @@ func TestListed(t *testing.T) {
 				t.Fatal(err)
 			}
 			texts = append(texts, strings.ReplaceAll(string(b), "\x00", "|"))
-			if (c.Instead != nil) != strings.Contains(line, "files-from") {
-				t.Errorf("%s: %v could not be told again", tt.name, c.Instead)
+			if (c.Fallback != nil) != strings.Contains(line, "files-from") {
+				t.Errorf("%s: %v could not be told again", tt.name, c.Fallback)
 			}
 			if err := c.Remove(); err != nil {
 				t.Error(err)
@@ -69,7 +68,7 @@ func TestListed(t *testing.T) {
 		}
 	}
 	s := spec(t, RsyncDirect)
-	s.Listed, s.Inclimit, s.Aside = true, 1, "/aside"
+	s.FilesFrom, s.Inclimit, s.Aside = true, 1, "/aside"
 	cmds, err := Compose(s, Batch{Changes: []Change{a, gone}})
 	if err != nil || len(cmds) != 2 || !strings.Contains(strings.Join(cmds[1].Args, " "), "--backup-dir=/aside --from0") {
 		t.Errorf("limit of one: %+v, %v", cmds, err)
@@ -91,8 +90,7 @@ func TestListed(t *testing.T) {
 	}
 }
 
-// TestListedLikePatterns: a list of paths makes of the destination what patterns
-// make of it, whatever stands where.
+// TestListedLikePatterns: --files-from and patterns give the same destination from any state.
 func TestListedLikePatterns(t *testing.T) {
 	if out, err := exec.Command("rsync", "--version").Output(); err != nil || !strings.Contains(string(out), "version 3.") {
 		t.Skip("needs rsync 3.5.0 or later")
@@ -113,13 +111,13 @@ func TestListedLikePatterns(t *testing.T) {
 				p = fmt.Sprintf("%s%d", names[random.IntN(len(names))], i)
 			}
 			text := fmt.Sprint(seed, i)
-			for _, side := range []string{"d1", "d2"} { // what stands at the destination
+			for _, side := range []string{"d1", "d2"} { // the destination's state
 				put(t, path(side, p), int(seed+uint64(i))%5, "old "+text)
 			}
 			c := Change{Path: p, Mask: Modify}
 			switch kind := random.IntN(5); kind {
 			case 0:
-				c.Gone = true
+				c.Deleted = true
 				make1(t, filepath.Dir(path("w", p)))
 			default:
 				put(t, path("w", p), kind, text)
@@ -129,7 +127,7 @@ func TestListedLikePatterns(t *testing.T) {
 			cs = append(cs, c)
 		}
 		for side, listed := range map[string]bool{"d1": false, "d2": true} {
-			s := Spec{Style: RsyncDirect, Program: "rsync", Watch: path("w", ""), Destination: path(side, ""), ListsDir: dir, Listed: listed}
+			s := Spec{Style: RsyncDirect, Program: "rsync", Watch: path("w", ""), Destination: path(side, ""), ListsDir: dir, FilesFrom: listed}
 			cmds, err := Compose(s, Batch{Changes: Sort(append([]Change(nil), cs...))})
 			if err != nil {
 				t.Fatal(err)
@@ -147,7 +145,7 @@ func TestListedLikePatterns(t *testing.T) {
 		}
 		for _, c := range cs {
 			_, err := os.Lstat(path("d2", c.Path))
-			if c.Gone != (err != nil) {
+			if c.Deleted != (err != nil) {
 				t.Errorf("seed %d: %+v: %v", seed, c, err)
 			}
 		}
@@ -185,7 +183,7 @@ func put(t *testing.T, p string, kind int, text string) {
 // others.
 func TestAdmitted(t *testing.T) {
 	s := spec(t, RsyncDirect)
-	s.Listed, s.Inclimit = true, 2
+	s.FilesFrom, s.Inclimit = true, 2
 	whole := Batch{Initial: true, Changes: []Change{{Folder: true, Deep: true}}, Exclude: []string{"/secret"}}
 	b := whole
 	b.Admitted = []Change{{Folder: true}, {Path: "a"}, {Path: "b", Linked: true}, {Path: "c", Linked: true}, {Path: "d", Linked: true}}
@@ -204,8 +202,8 @@ func TestAdmitted(t *testing.T) {
 				line = strings.ReplaceAll(line, l, strings.NewReplacer("\x00", "|", "\n", "|").Replace(string(text)))
 			}
 			got = append(got, line)
-			if (c.Instead != nil) != strings.Contains(line, "files-from") || c.Instead != nil && !reflect.DeepEqual(*c.Instead, whole) {
-				t.Errorf("%s: %+v instead", line, c.Instead)
+			if (c.Fallback != nil) != strings.Contains(line, "files-from") || c.Fallback != nil && !reflect.DeepEqual(*c.Fallback, whole) {
+				t.Errorf("%s: %+v instead", line, c.Fallback)
 			}
 			if err := c.Remove(); err != nil {
 				t.Error(err)
@@ -222,7 +220,7 @@ func TestAdmitted(t *testing.T) {
 	if got := tell(s, b); !reflect.DeepEqual(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
-	s.Listed = false
+	s.FilesFrom = false
 	if got, want := tell(s, b), []string{"-aH --delete --exclude-from /secret| --include-from /***| --exclude=* /w/ /none/d/"}; !reflect.DeepEqual(got, want) {
 		t.Errorf("without lists of paths: %q, want %q", got, want)
 	}

@@ -2,8 +2,8 @@ package handler
 
 import "strings"
 
-// Expand replaces %NAME% by what value says, and %% by %. A name that value does
-// not know stays as it is, and is returned with the others of its kind.
+// Expand replaces %NAME% by value(NAME), and %% by %. Unknown macros stay as they are, and their names
+// are returned.
 func Expand(s string, value func(name string) (string, bool)) (string, []string) {
 	if !strings.Contains(s, "%") {
 		return s, nil

@@ -10,10 +10,10 @@ import (
 // canShare tells whether a handler in our group can be killed with all it has started.
 const canShare = true
 
-// processes are all there are, by their number.
+// processes returns all processes by ID.
 func processes() map[int]process {
 	all := map[int]process{}
-	files, _ := filepath.Glob("/proc/[0-9]*/stat") // the pattern is right
+	files, _ := filepath.Glob("/proc/[0-9]*/stat") // the pattern is valid
 	for _, f := range files {
 		if p, ok := readProcess(f); ok {
 			all[p.pid] = p
@@ -28,7 +28,7 @@ func Parent(pid int) int {
 	return p.parent
 }
 
-// readProcess reads a file as proc_pid_stat(5) has it. It may be gone.
+// readProcess parses a proc_pid_stat(5) file. ok is false if the process has exited.
 func readProcess(stat string) (p process, ok bool) {
 	b, err := os.ReadFile(stat)
 	if err != nil {

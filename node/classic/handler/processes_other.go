@@ -2,11 +2,10 @@
 
 package handler
 
-// canShare: without it handlers have a group of their own in the foreground, too, and
-// cannot ask at the terminal.
+// canShare is false, so handlers always have their own process group and cannot prompt on the terminal.
 const canShare = false
 
 func processes() map[int]process { return nil }
 
-// Parent returns which process has started another one; 0: that is not known here.
+// Parent returns 0: parents are unknown on this system.
 func Parent(int) int { return 0 }

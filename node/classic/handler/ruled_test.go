@@ -5,11 +5,10 @@ import (
 	"testing"
 )
 
-// TestDeletionsLast: what has gone is deleted by a run of its own, after that which makes
-// folders of what was a link at the destination.
+// TestDeletionsLast: deletions have their own run, after the one that replaces symlinks by folders.
 func TestDeletionsLast(t *testing.T) {
-	s := Spec{Style: RsyncDirect, Program: "rsync", Watch: t.TempDir(), Destination: t.TempDir(), ListsDir: t.TempDir(), Ruled: true}
-	cmds, err := Compose(s, Batch{Changes: []Change{{Path: "d", Folder: true}, {Path: "d/f", Gone: true}}})
+	s := Spec{Style: RsyncDirect, Program: "rsync", Watch: t.TempDir(), Destination: t.TempDir(), ListsDir: t.TempDir(), HasRules: true}
+	cmds, err := Compose(s, Batch{Changes: []Change{{Path: "d", Folder: true}, {Path: "d/f", Deleted: true}}})
 	if err != nil {
 		t.Fatal(err)
 	}

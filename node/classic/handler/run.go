@@ -29,25 +29,24 @@ type Runner struct {
 	UID, GID       int  // -1: as we are
 	KeepGroups     bool // supplementary groups stay as they are
 	Timeout        time.Duration
-	// Starting is called before a handler is started, and what it returns after
-	// that, with the process ID, or 0 if it could not be. May be nil.
+	// Starting, if not nil, is called before a handler starts. The function that it returns is then
+	// called with the process ID, or with 0 if the start failed.
 	Starting func() (started func(pid int))
 }
 
 // grace is how long a handler may take to end after TERM.
 const grace = 2 * time.Second
 
-// Run runs one command and returns its exit code: 128 and the signal's number if
-// one ended it, errno if it could not be started, CodeTimeout if it was killed for
-// its time. When ctx ends the handler and all its children are killed. The error
-// says what was wrong in words; it is nil for code 0 only.
+// Run runs one command and returns its exit code: 128 plus the signal that ended it, errno if it could
+// not be started, or CodeTimeout. When ctx ends, the handler and all its children are killed. The
+// error is nil for code 0 only.
 func (r Runner) Run(ctx context.Context, c Command) (code int, err error) {
 	if r.Timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, r.Timeout, ErrTimeout)
 		defer cancel()
 	}
-	f := &family{ours: canShare && foreground()}
+	f := &processTree{ours: canShare && foreground()}
 	for {
 		code, err = r.once(ctx, c, f)
 		if plain, ok := c.byShell(err); ok {
@@ -57,24 +56,24 @@ func (r Runner) Run(ctx context.Context, c Command) (code int, err error) {
 		if err == nil || !f.ours || ctx.Err() != nil {
 			return code, err
 		}
-		// What ends a handler in our group may be meant for us.
+		// The signal that ended a handler in our group may be on its way to us, too.
 		select {
 		case <-ctx.Done(): // as ^C
 			return CodeTimeout, context.Cause(ctx)
-		case <-time.After(echo):
+		case <-time.After(signalDelay):
 		}
 		if foreground() && code != 128+int(syscall.SIGQUIT) {
 			return code, err
 		}
-		// The terminal was closed, and we go on; or by ^\ we were told to finish.
-		f = new(family)
+		// The terminal was closed, or ^\ asked us to finish. Run the handler again in a group of its own.
+		f = new(processTree)
 	}
 }
 
-// shell runs what the kernel does not, for want of a "#!" line, as shells always have.
+// shell runs programs without a "#!" line, as shells do.
 const shell = "/bin/sh"
 
-// byShell returns how shell runs c, if err of its start says that it must.
+// byShell returns c wrapped in shell, if starting c failed with ENOEXEC.
 func (c Command) byShell(err error) (Command, bool) {
 	if !errors.Is(err, syscall.ENOEXEC) || c.Program == shell {
 		return c, false
@@ -84,10 +83,10 @@ func (c Command) byShell(err error) (Command, bool) {
 	return c, err == nil
 }
 
-// echo is how long it takes at most until a key that has ended a handler ends us.
-const echo = 200 * time.Millisecond
+// signalDelay bounds the time between a terminal's signal ending a handler and cancelling our context.
+const signalDelay = 200 * time.Millisecond
 
-func (r Runner) once(ctx context.Context, c Command, f *family) (code int, err error) {
+func (r Runner) once(ctx context.Context, c Command, f *processTree) (code int, err error) {
 	cmd := exec.CommandContext(ctx, c.Program, c.Args...)
 	cmd.Dir = r.Dir
 	cmd.Env = append(os.Environ(), r.Env...)
@@ -100,9 +99,8 @@ func (r Runner) once(ctx context.Context, c Command, f *family) (code int, err e
 	}
 	err = cmd.Wait()
 	if ctx.Err() != nil {
-		// What the handler had started may outlive it. The group is ours: its
-		// leader was reaped just now, so its number can stand for nothing else yet
-		// as long as anything is left in it.
+		// The handler's children may outlive it. Killing its group is safe: the leader has only just
+		// been waited for, and the ID cannot be reused while the group has members.
 		_ = f.signal(cmd.Process.Pid, syscall.SIGKILL)
 		if errors.Is(context.Cause(ctx), ErrTimeout) {
 			return CodeTimeout, fmt.Errorf("%s: %w (%s)", c.Program, ErrTimeout, r.Timeout)
@@ -115,7 +113,7 @@ func (r Runner) once(ctx context.Context, c Command, f *family) (code int, err e
 		return 128 + int(ws.Signal()), fmt.Errorf("%s: %w: %v", c.Program, ErrSignal, ws.Signal())
 	case !state.Success():
 		return state.ExitCode(), fmt.Errorf("%s: exit code %d", c.Program, state.ExitCode())
-	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // it left something with our pipes behind
+	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // ErrWaitDelay: a child still has our pipes open
 		return 1, fmt.Errorf("%s: %w", c.Program, err)
 	}
 	return 0, nil

@@ -34,7 +34,7 @@ const (
 )
 
 var (
-	// ErrSyntax is returned for a line that is none of a key file.
+	// ErrSyntax is returned for a malformed line.
 	ErrSyntax = errors.New("not a key file")
 	// ErrNoBlock is returned for a block that is not in the file.
 	ErrNoBlock = errors.New("no such block")
@@ -45,7 +45,7 @@ var (
 // A Setting is one key of one block.
 type Setting struct {
 	Key, Value string
-	Block      string // where it stands
+	Block      string // the block that sets it
 	Line       int    // from 1
 }
 
@@ -65,7 +65,7 @@ func Parse(file []byte) (*File, error) {
 	bad := func(format string, args ...any) (*File, error) {
 		return nil, fmt.Errorf("line %d: %w: %s", n, ErrSyntax, fmt.Sprintf(format, args...))
 	}
-	file = bytes.TrimPrefix(file, []byte("\xef\xbb\xbf")) // some editors begin with it
+	file = bytes.TrimPrefix(file, []byte("\xef\xbb\xbf")) // a byte order mark
 	for raw := range bytes.SplitSeq(file, []byte("\n")) {
 		n++
 		line := strings.TrimLeft(strings.TrimSuffix(string(raw), "\r"), blanks)
@@ -139,11 +139,9 @@ func (f *File) Has(block string) bool {
 	return ok
 }
 
-// Settings returns what holds for a block: its own settings and, where it says
-// nothing, those of the block it inherits from, and so on. Each key comes once,
-// those inherited first; Inherits itself is not among them. With inherits, the
-// command line has named the block to inherit from, and what the block itself says
-// of that does not count.
+// Settings returns a block's settings merged over those that it inherits. Each key comes once,
+// inherited keys first; Inherits itself is omitted. If inherits is not empty, it overrides the block's
+// own Inherits.
 func (f *File) Settings(block, inherits string) ([]Setting, error) {
 	var chain []string
 	seen := make(map[string]bool)
@@ -174,7 +172,7 @@ func (f *File) Settings(block, inherits string) ([]Setting, error) {
 	return f.merge(chain), nil
 }
 
-// merge puts the blocks together, of which each counts before the next one.
+// merge combines the blocks of chain. An earlier block overrides a later one.
 func (f *File) merge(chain []string) []Setting {
 	at := make(map[string]int)
 	var out []Setting

@@ -31,7 +31,7 @@ func (s *set) String() string {
 
 var errBracket = errors.New(`"[" without its "]"`)
 
-// element is one of a bracket expression: a byte, or a class of them.
+// An element is one item of a bracket expression: a byte or a class.
 type element struct {
 	lo    byte
 	class *set // nil for a byte

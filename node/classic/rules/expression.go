@@ -46,9 +46,8 @@ func compile(s string) (*expression, error) {
 
 func (e *expression) match(path string) bool { return e.re.MatchString(latin(path)) }
 
-// could tells whether a path that begins with dir might match. It never says no
-// of one that does.
-func (e *expression) could(dir string) bool {
+// couldMatch tells whether a path that begins with dir might match. It has no false negatives.
+func (e *expression) couldMatch(dir string) bool {
 	return !e.anchored || strings.HasPrefix(dir, e.prefix) || strings.HasPrefix(e.prefix, dir)
 }
 
@@ -73,8 +72,7 @@ func latin(s string) string {
 	return string(b)
 }
 
-// literalPrefix returns the plain bytes after a leading "^". Alternatives at the
-// top are not looked into: then nothing is known.
+// literalPrefix returns the plain bytes after a leading "^". An expression with alternatives counts as unanchored.
 func literalPrefix(s string) (prefix string, anchored bool) {
 	if !strings.HasPrefix(s, "^") || strings.Contains(s, "|") {
 		return "", false
@@ -181,8 +179,7 @@ func (p *parser) atom(depth int) (out string, repeats bool, err error) {
 	return single(c), true, nil
 }
 
-// escape reads what follows a backslash: the operators of the GNU library that
-// can be had, else the byte itself.
+// escape reads what follows a backslash: a supported GNU operator, or a literal byte.
 func (p *parser) escape() (out string, repeats bool, err error) {
 	if !p.more() {
 		return "", false, errors.New(`a "\" at the end quotes nothing`)
@@ -215,7 +212,7 @@ func (p *parser) escape() (out string, repeats bool, err error) {
 	return single(c), true, nil
 }
 
-// repetition reads one of * + ? {m,n} if it stands there.
+// repetition reads one of * + ? {m,n} if it comes next.
 func (p *parser) repetition() (bounds string, ok bool, err error) {
 	switch c := p.in[p.pos]; c {
 	case '*', '+', '?':
@@ -256,8 +253,7 @@ func (p *parser) interval() (string, error) {
 	return fmt.Sprintf("{%d,%d}", low, high), nil
 }
 
-// bound reads a number of an interval. The GNU library takes none for 0 before a
-// comma.
+// bound reads a number of an interval. As in the GNU library, an omitted lower bound is 0.
 func bound(s string, optional bool) (int, error) {
 	if s == "" && optional {
 		return 0, nil

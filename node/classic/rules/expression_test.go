@@ -164,7 +164,7 @@ func FuzzCompile(f *testing.F) {
 		}
 		if e.match(path) {
 			for i := range len(path) + 1 {
-				if !e.could(path[:i]) {
+				if !e.couldMatch(path[:i]) {
 					t.Errorf("%q matches %q, but could not begin with %q", expr, path, path[:i])
 				}
 			}

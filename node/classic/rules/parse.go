@@ -19,8 +19,8 @@ const (
 var (
 	// ErrRule is returned for a line that is no rule.
 	ErrRule = errors.New("no rule")
-	// ErrExpression is returned for an expression that is none, or that cannot be
-	// matched as the GNU C library would.
+	// ErrExpression is returned for an invalid expression, or one that cannot be matched as the GNU C
+	// library would.
 	ErrExpression = errors.New("bad expression")
 	// ErrOnce is returned by Reload for rules that were read from a pipe or a
 	// terminal: there is nothing to read again.
@@ -35,7 +35,7 @@ func Parse(file []byte) (*Rules, error) {
 	}
 	r := new(Rules)
 	n := 0
-	file = bytes.TrimPrefix(file, []byte("\ufeff")) // as some editors begin a file
+	file = bytes.TrimPrefix(file, []byte("\ufeff")) // a byte order mark
 	for line := range bytes.SplitSeq(file, []byte("\n")) {
 		n++
 		line = bytes.TrimSuffix(line, []byte("\r"))
@@ -90,7 +90,7 @@ func parseRule(line string) (u rule, err error) {
 	if u.expr, err = compile(line[2:]); err != nil {
 		return rule{}, fmt.Errorf("%w %s: %w", ErrExpression, strconv.Quote(line[2:]), err)
 	}
-	if err := vain(line[2:], u.admit || u.files || u.actions != everything); err != nil {
+	if err := checkMistakes(line[2:], u.admit || u.files || u.actions != everything); err != nil {
 		return bad("%w", err)
 	}
 	return u, nil
@@ -114,9 +114,8 @@ func Load(path string) (*Rules, error) {
 	return r, nil
 }
 
-// Reload reads the file again. Where that is not possible, the caller goes on with
-// the rules it has: a pipe that was read to its end would now give none, and none
-// admit everything.
+// Reload reads a regular rules file again. On an error the caller keeps its rules. A pipe is refused:
+// it would now be empty, and empty rules admit everything.
 func Reload(path string) (*Rules, error) {
 	fi, err := os.Stat(path)
 	if err != nil {

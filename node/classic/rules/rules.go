@@ -31,26 +31,25 @@ import (
 	"strings"
 )
 
-// A Kind is what stands at a path, as far as rules tell it apart.
+// A Kind is a file type, as far as rules distinguish them.
 type Kind uint8
 
 const (
-	// Unknown is a path that is gone and was never seen: it is admitted only if it
-	// would be as anything.
+	// Unknown is a deleted path that was never inspected. It is admitted only if every kind would be.
 	Unknown Kind = iota
 	File         // a regular file
 	Folder
-	Other // a symlink, a device, a socket, a fifo: only "*" speaks of them
+	Other // a symlink, device, socket or fifo: only "*" applies
 )
 
 // A Verdict is what the rules say of one path by itself.
 type Verdict struct {
 	Sync    bool // it is handed to the handler
-	Walk    bool // a folder: what lies in it is looked at
+	Walk    bool // a folder: its content is scanned
 	Monitor bool // a folder: changes directly in it count
 }
 
-// what a rule decides.
+// An action is a set of the things that a rule decides.
 type action uint8
 
 const (
@@ -63,14 +62,14 @@ const (
 // A rule is one line.
 type rule struct {
 	admit   bool
-	files   bool // it speaks of regular files
-	folders bool // of folders
-	others  bool // of everything else
+	files   bool // it applies to regular files
+	folders bool // to folders
+	others  bool // to everything else
 	actions action
 	expr    *expression
 }
 
-func (r *rule) speaks(k Kind) bool {
+func (r *rule) appliesTo(k Kind) bool {
 	switch k {
 	case File:
 		return r.files
@@ -82,50 +81,49 @@ func (r *rule) speaks(k Kind) bool {
 
 // Rules are what Parse made. They are never changed; nil admits everything.
 type Rules struct {
-	list []rule
-	ways bool // folders on the way to what a rule admits are walked into
+	list      []rule
+	ancestors bool // folders on the way to what a rule admits are walked into
 }
 
-// WithWays returns the same rules, by which a folder is walked into and monitored, too, if a rule
-// that admits something might do so beneath it, and comes before the one that shuts the folder.
-func (r *Rules) WithWays() *Rules {
+// WithAncestors returns rules that also walk and monitor a folder if an admitting rule might match
+// beneath it and precedes the rule that excludes the folder.
+func (r *Rules) WithAncestors() *Rules {
 	if r == nil {
 		return nil
 	}
-	return &Rules{list: r.list, ways: true}
+	return &Rules{list: r.list, ancestors: true}
 }
 
-// Judge says what the rules say of path by itself; whether it can be reached is
-// for Reached to say.
-func (r *Rules) Judge(path string, k Kind) Verdict {
+// Match applies the rules to path alone. Reached checks its ancestors.
+func (r *Rules) Match(path string, k Kind) Verdict {
 	if r == nil {
 		return Verdict{Sync: true, Walk: true, Monitor: true}
 	}
 	if k == Unknown {
-		file, folder, other := r.judge(path, File), r.judge(path, Folder), r.judge(path, Other)
+		file, folder, other := r.match(path, File), r.match(path, Folder), r.match(path, Other)
 		return verdict(file&folder&other&sync | folder&(walk|monitor))
 	}
-	return verdict(r.judge(path, k))
+	return verdict(r.match(path, k))
 }
 
 func verdict(a action) Verdict {
 	return Verdict{Sync: a&sync != 0, Walk: a&walk != 0, Monitor: a&monitor != 0}
 }
 
-func (r *Rules) judge(path string, k Kind) action {
+func (r *Rules) match(path string, k Kind) action {
 	admitted, open := everything, everything
 	for i := range r.list {
 		u := &r.list[i]
-		if r.ways && k == Folder && u.admit && open&(walk|monitor) != 0 && u.expr.could(path+"/") {
+		if r.ancestors && k == Folder && u.admit && open&(walk|monitor) != 0 && u.expr.couldMatch(path+"/") {
 			open &^= walk | monitor
 		}
 		actions := u.actions & open
-		if actions == 0 || !u.speaks(k) || !u.expr.match(path) {
+		if actions == 0 || !u.appliesTo(k) || !u.expr.match(path) {
 			continue
 		}
 		if path == "" && k == Folder && !u.admit {
 			actions &^= walk
-			if u.expr.match("x") { // it is about the rest
+			if u.expr.match("x") { // a catch-all rule does not apply to the root
 				actions &^= monitor
 			}
 		}
@@ -145,7 +143,7 @@ func (r *Rules) Reached(path string) bool {
 		return true
 	}
 	for dir := range above(path) {
-		if !r.Judge(dir, Folder).Walk {
+		if !r.Match(dir, Folder).Walk {
 			return false
 		}
 	}
@@ -154,17 +152,17 @@ func (r *Rules) Reached(path string) bool {
 
 // Admits tells whether path is handed to the handler by a full pass.
 func (r *Rules) Admits(path string, k Kind) bool {
-	return r == nil || r.Judge(path, k).Sync && r.Reached(path)
+	return r == nil || r.Match(path, k).Sync && r.Reached(path)
 }
 
 // Passes tells whether a change at path is handed to the handler: it is admitted,
 // and its folder monitored.
 func (r *Rules) Passes(path string, k Kind) bool {
-	return r == nil || r.Admits(path, k) && (path == "" || r.Judge(parent(path), Folder).Monitor)
+	return r == nil || r.Admits(path, k) && (path == "" || r.Match(parent(path), Folder).Monitor)
 }
 
-// Hidden tells of a path, whatever stands there, that neither it nor anything
-// beneath it is ever admitted: nobody needs to be told of its changes.
+// Hidden tells whether path and everything beneath it is ignored whatever its kind, so that its events
+// can be dropped.
 func (r *Rules) Hidden(path string) bool {
 	if r == nil || path == "" {
 		return false
@@ -172,13 +170,12 @@ func (r *Rules) Hidden(path string) bool {
 	if !r.Reached(path) {
 		return true
 	}
-	folder := r.Judge(path, Folder)
-	return !folder.Sync && !folder.Walk && !r.Judge(path, File).Sync && !r.Judge(path, Other).Sync
+	folder := r.Match(path, Folder)
+	return !folder.Sync && !folder.Walk && !r.Match(path, File).Sync && !r.Match(path, Other).Sync
 }
 
-// Whole tells whether everything that could ever lie beneath dir is admitted,
-// provided dir is, so that a copier may be told to take the folder as a whole. It
-// may say no where a closer look would say yes.
+// Whole tells whether every possible path beneath an admitted dir is admitted, so that the folder may
+// be copied as a whole. It may give false negatives.
 func (r *Rules) Whole(dir string) bool {
 	if r == nil {
 		return true
@@ -187,11 +184,11 @@ func (r *Rules) Whole(dir string) bool {
 		dir += "/"
 	}
 	for i := range r.list {
-		if u := &r.list[i]; !u.admit && u.actions&(walk|sync) != 0 && u.expr.could(dir) {
+		if u := &r.list[i]; !u.admit && u.actions&(walk|sync) != 0 && u.expr.couldMatch(dir) {
 			return false
 		}
 	}
-	return r.Judge(strings.TrimSuffix(dir, "/"), Folder).Walk
+	return r.Match(strings.TrimSuffix(dir, "/"), Folder).Walk
 }
 
 // Len is the number of rules.

@@ -63,7 +63,7 @@ func TestLetters(t *testing.T) {
 	}
 	for _, tt := range tests {
 		r := parse(t, strings.Fields(tt.rules)...)
-		if got := r.Judge(tt.path, tt.kind); got != tt.want {
+		if got := r.Match(tt.path, tt.kind); got != tt.want {
 			t.Errorf("%q on %q, kind %d: %+v", tt.rules, tt.path, tt.kind, got)
 		}
 	}
@@ -175,16 +175,16 @@ func TestAdmitSome(t *testing.T) {
 			t.Errorf("Passes(%q) = %v", path, got)
 		}
 	}
-	w := r.WithWays()
+	w := r.WithAncestors()
 	for path, want := range map[string]bool{"passwd": true, "d/a.conf": true, "d/e/a.conf": true, "d/shadow": false, "shadow": false} {
 		if got := w.Passes(path, File); got != want || want && w.Hidden("d") {
 			t.Errorf("with ways: Passes(%q) = %v", path, got)
 		}
 	}
-	if w := parse(t, "+f^etc/passwd$", "-*").WithWays(); !w.Passes("etc/passwd", File) || !w.Hidden("var") || w.Judge("etc", Folder).Sync {
+	if w := parse(t, "+f^etc/passwd$", "-*").WithAncestors(); !w.Passes("etc/passwd", File) || !w.Hidden("var") || w.Match("etc", Folder).Sync {
 		t.Error("what is on no way is shut")
 	}
-	if parse(t, "-d^d$", "+f\\.conf$", "-*").WithWays().Passes("d/a.conf", File) {
+	if parse(t, "-d^d$", "+f\\.conf$", "-*").WithAncestors().Passes("d/a.conf", File) {
 		t.Error("what is shut first stays so")
 	}
 }

@@ -5,10 +5,9 @@ import (
 	"strings"
 )
 
-// vain returns why an expression matches no path, or not those that are meant: an exclusion that
-// excludes nothing is found out when it is too late. It knows what people write, not everything
-// that cannot match.
-func vain(expr string, subfolders bool) error {
+// checkMistakes refuses an expression that matches no path, or not the intended ones. A useless
+// exclusion would otherwise be noticed too late. It finds common mistakes only.
+func checkMistakes(expr string, subfolders bool) error {
 	text := strings.Trim(expr, " \t")
 	switch {
 	case text == "": // a blank in a name
@@ -44,7 +43,7 @@ func vain(expr string, subfolders bool) error {
 			continue
 		}
 		if i+1 < len(expr) && strings.IndexByte("?*{", expr[i+1]) >= 0 && c != '$' && c != '^' {
-			last = 0 // it may be missing
+			last = 0 // the byte is optional
 			continue
 		}
 		switch {

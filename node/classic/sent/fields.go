@@ -10,18 +10,17 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Stat is what is known of a path without reading it. Times are nanoseconds since
-// 1970, born is 0 where the file system does not say it.
+// Stat is what is known of a path without reading it. Times are nanoseconds since 1970; BTime is 0 if
+// the file system has no birth times.
 type Stat struct {
 	Dev, Ino, Nlink, Rdev      uint64
 	Mode, UID, GID             uint32
 	Size, BlkSize, Blocks      int64
 	ATime, MTime, CTime, BTime int64
-	Looked                     int64 // when the look began, by the clock that sets the times
+	Inspected                  int64 // when the inspection began, by the clock that sets the times
 }
 
-// Fields is a set of the fields of a Stat. The zero value holds none: then all
-// that happens is a change.
+// Fields is a set of the fields of a Stat. With the empty set, every event is a change.
 type Fields uint16
 
 const (
@@ -43,15 +42,14 @@ const (
 // names are in the order of the bits.
 var names = []string{"dev", "ino", "mode", "nlink", "uid", "gid", "rdev", "size", "blksize", "blocks", "atime", "mtime", "ctime"}
 
-// Really are the fields that tell a change of a path from one of its surroundings:
-// all but nlink (another name came or went, which ctime shows), atime (somebody
-// read it), and blksize and blocks (where it lies on the disk).
-const Really = dev | ino | mode | uid | gid | rdev | size | mtime | ctime
+// Significant are the fields that show a change of the path itself: all but nlink (ctime shows that),
+// atime (a read), and blksize and blocks (the layout on disk).
+const Significant = dev | ino | mode | uid | gid | rdev | size | mtime | ctime
 
 // Names returns the names there are, for help and completion.
 func Names() []string { return append([]string{"*"}, names...) }
 
-// ParseFields reads names separated by commas; "*" is Really, and nothing is none.
+// ParseFields reads names separated by commas; "*" is Significant, and "" is the empty set.
 func ParseFields(s string) (Fields, error) {
 	var f Fields
 	if strings.Trim(s, " ") == "" {
@@ -61,7 +59,7 @@ next:
 	for name := range strings.SplitSeq(s, ",") {
 		name = strings.Trim(name, " ")
 		if name == "*" {
-			f |= Really
+			f |= Significant
 			continue
 		}
 		for i, n := range names {
@@ -84,12 +82,11 @@ func (f Fields) String() string {
 	return strings.Join(out, ",")
 }
 
-// a digest stands for the fields looked at. 128 bits of SHA-256: no two are ever
-// the same by accident.
+// A digest is 128 bits of SHA-256 over the selected fields, enough to rule out accidental collisions.
 type digest [16]byte
 
-// digest adds to the fields what makes it the same object: type, inode, birth. So
-// something new at an old path never passes for what was there.
+// digest hashes the selected fields with the type, inode and birth time, so that a new file at an old
+// path always differs.
 func (f Fields) digest(st *Stat) digest {
 	all := [...]uint64{st.Dev, st.Ino, uint64(st.Mode), st.Nlink, uint64(st.UID), uint64(st.GID), st.Rdev, uint64(st.Size),
 		uint64(st.BlkSize), uint64(st.Blocks), uint64(st.ATime), uint64(st.MTime), uint64(st.CTime)}
@@ -106,12 +103,12 @@ func (f Fields) digest(st *Stat) digest {
 	return digest(sum[:16])
 }
 
-// settled tells whether a later change must differ in the fields. A change within
-// the same tick of the clock may leave the times as they are, and what is deleted
-// and made again within one may look the same in all.
+// settled tells whether any later change must show in the fields. A change within the same clock tick
+// may leave the times as they are, and a file deleted and recreated within one tick may match in every
+// field.
 func (f Fields) settled(st *Stat) bool {
-	if st.Looked-st.BTime <= int64(signature.Tick) {
+	if st.Inspected-st.BTime <= int64(signature.Tick) {
 		return false
 	}
-	return f&(mtime|ctime) == 0 || st.CTime != 0 && st.Looked-st.CTime > int64(signature.Tick)
+	return f&(mtime|ctime) == 0 || st.CTime != 0 && st.Inspected-st.CTime > int64(signature.Tick)
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// Look reads the Stat of path, of a symlink itself; "" is the root. Where nothing
-// stands the error is one for inspect.IsAbsent.
-func Look(root *inspect.Root, path string) (Stat, error) {
-	looked := time.Now().UnixNano()
+// Inspect reads the Stat of path without following a symlink; "" is the root. If path does not exist,
+// the error satisfies inspect.IsAbsent.
+func Inspect(root *inspect.Root, path string) (Stat, error) {
+	now := time.Now().UnixNano()
 	var st unix.Stat_t
 	if err := stat(root, path, &st); err != nil {
 		return Stat{}, fmt.Errorf("stat %s: %w", signature.Quote(path), err)
@@ -24,7 +24,7 @@ func Look(root *inspect.Root, path string) (Stat, error) {
 		Dev: uint64(st.Dev), Ino: uint64(st.Ino), Nlink: uint64(st.Nlink), Rdev: uint64(st.Rdev),
 		Mode: uint32(st.Mode), UID: st.Uid, GID: st.Gid,
 		Size: st.Size, BlkSize: int64(st.Blksize), Blocks: st.Blocks,
-		ATime: st.Atim.Nano(), MTime: st.Mtim.Nano(), CTime: st.Ctim.Nano(), BTime: st.Btim.Nano(), Looked: looked,
+		ATime: st.Atim.Nano(), MTime: st.Mtim.Nano(), CTime: st.Ctim.Nano(), BTime: st.Btim.Nano(), Inspected: now,
 	}, nil
 }
 

@@ -1,15 +1,13 @@
-// Package sent remembers what the paths of a folder were like when the handler of
-// the classic mode last took them, and says which ones differ since, in the fields
-// of stat that --modification-signature names.
+// Package sent implements --modification-signature. It remembers the stat of each path at its last
+// sync, and tells whether the selected fields differ now.
 //
-// It filters what is noticed; it decides nothing else. A path passes that it does
-// not know, that has become another object (deleted and made again, replaced by a
-// rename), or that differs in one of the fields. Times count in nanoseconds. What
-// was changed so shortly before the look that another change could leave the same
-// times passes once more.
+// It only filters events. A path passes if it is unknown, has become another object (deleted and
+// recreated, or replaced by a rename), or differs in one of the fields. Times count in nanoseconds. A
+// path passes once more if it had changed so shortly before its inspection that another change could
+// leave the same times.
 //
-// Memory is bounded: what has not been sent for longest is forgotten, and passes
-// when it is next seen. Nothing here reads a clock or a disk but Look.
+// Memory is bounded: the paths synced longest ago are forgotten, and pass at their next event. Only
+// Inspect reads a clock or a disk.
 package sent
 
 import (
@@ -27,11 +25,11 @@ const (
 
 type entry struct {
 	path    string
-	is      digest
+	digest  digest
 	settled bool
 }
 
-// A Table is what is remembered. It belongs to one goroutine.
+// A Table remembers the synced paths. It belongs to one goroutine.
 type Table struct {
 	fields Fields
 	limit  int
@@ -53,8 +51,7 @@ func generation() *btree.BTreeG[entry] {
 	return btree.NewG(32, func(a, b entry) bool { return a.path < b.path })
 }
 
-// Changed tells whether what stands at path has to be handed over. A path at which
-// nothing stands always has, and is for Gone to be told of.
+// Changed tells whether an existing path must be synced. A deleted path always must; report it with Gone.
 func (t *Table) Changed(path string, now Stat) bool {
 	if t.fields == 0 {
 		return true
@@ -63,11 +60,11 @@ func (t *Table) Changed(path string, now Stat) bool {
 	if !ok {
 		e, ok = t.old.Get(entry{path: path})
 	}
-	return !ok || !e.settled || e.is != t.fields.digest(&now)
+	return !ok || !e.settled || e.digest != t.fields.digest(&now)
 }
 
-// Sent records what the handler has taken without failing: path as it was before
-// the handler was started. What changed while it ran differs from that.
+// Sent records a successful sync of path, with its stat from before the handler started. A change
+// during the run therefore still counts.
 func (t *Table) Sent(path string, before Stat) {
 	if t.fields == 0 {
 		return
@@ -82,8 +79,7 @@ func (t *Table) Sent(path string, before Stat) {
 	}
 }
 
-// Gone forgets path and all beneath it: whatever stands there next is new. It is to
-// be called as soon as the delete is noticed, not only when it was handed over.
+// Gone forgets path and all beneath it. Call it as soon as the deletion is noticed, without waiting for its sync.
 func (t *Table) Gone(path string) {
 	for _, g := range []*btree.BTreeG[entry]{t.young, t.old} {
 		var gone []entry

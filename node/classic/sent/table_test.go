@@ -17,7 +17,7 @@ const sec = int64(time.Second)
 
 // base is a file that was left alone for long.
 var base = Stat{Dev: 1, Ino: 2, Nlink: 1, Rdev: 0, Mode: 0o100644, UID: 3, GID: 4, Size: 5, BlkSize: 4096, Blocks: 8,
-	ATime: 100 * sec, MTime: 90 * sec, CTime: 95 * sec, BTime: 80 * sec, Looked: 1000 * sec}
+	ATime: 100 * sec, MTime: 90 * sec, CTime: 95 * sec, BTime: 80 * sec, Inspected: 1000 * sec}
 
 func fields(t *testing.T, s string) Fields {
 	t.Helper()
@@ -55,7 +55,7 @@ func TestFields(t *testing.T) {
 		{"*", func(s *Stat) { s.ATime++ }, false},
 		{"*", func(s *Stat) { s.Blocks, s.BlkSize = 0, 512 }, false},
 		{"*", func(s *Stat) { s.Nlink++ }, false},
-		{"*", func(s *Stat) { s.Looked++ }, false},
+		{"*", func(s *Stat) { s.Inspected++ }, false},
 		{"*", func(s *Stat) { s.CTime++ }, true}, // a nanosecond is enough
 		{"*", func(s *Stat) { s.MTime++ }, true},
 		{"*", func(s *Stat) { s.Size++ }, true},
@@ -90,12 +90,12 @@ func TestFields(t *testing.T) {
 // A change that the clock cannot tell from the one before is not missed.
 func TestSameTick(t *testing.T) {
 	young := base
-	young.Looked = young.CTime + int64(signature.Tick)
+	young.Inspected = young.CTime + int64(signature.Tick)
 	for text, want := range map[string]bool{"*": true, "mtime": true, "ctime": true, "uid,gid": false, "size": false} {
 		table := New(fields(t, text), 0)
 		table.Sent("a", young)
 		later := young
-		later.Looked += 10 * sec
+		later.Inspected += 10 * sec
 		if got := table.Changed("a", later); got != want {
 			t.Errorf("%s: %v", text, got)
 		}
@@ -105,7 +105,7 @@ func TestSameTick(t *testing.T) {
 		}
 	}
 	born := base
-	born.Looked = born.BTime + int64(signature.Tick)
+	born.Inspected = born.BTime + int64(signature.Tick)
 	table := New(fields(t, "uid,gid"), 0)
 	table.Sent("a", born)
 	if !table.Changed("a", born) {
@@ -115,7 +115,7 @@ func TestSameTick(t *testing.T) {
 
 // What the handler failed on is not recorded, and what changed while it ran passes.
 func TestOnlyWhatWasTaken(t *testing.T) {
-	table := New(Really, 0)
+	table := New(Significant, 0)
 	changed := base
 	changed.MTime++
 	table.Sent("a", base)
@@ -147,7 +147,7 @@ func TestGone(t *testing.T) {
 func TestBound(t *testing.T) {
 	const limit = 100 * (overhead + 2)
 	rapid.Check(t, func(t *rapid.T) {
-		table := New(Really, limit)
+		table := New(Significant, limit)
 		taken := map[string]Stat{}
 		for range rapid.IntRange(0, 400).Draw(t, "steps") {
 			path := rapid.StringMatching("[a-z]/[a-z]{0,3}|[a-z]").Draw(t, "path")
@@ -174,7 +174,7 @@ func TestBound(t *testing.T) {
 			}
 		}
 	})
-	table := New(Really, limit)
+	table := New(Significant, limit)
 	table.Sent("hot", base)
 	for i := range 10_000 {
 		table.Sent(strings.Repeat("x", i%50)+"f", base)
@@ -199,33 +199,33 @@ func TestLook(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	before := look(t, root, name)
-	for !Really.settled(&before) { // a tick long
-		before = look(t, root, name)
+	before := statOf(t, root, name)
+	for !Significant.settled(&before) { // a tick long
+		before = statOf(t, root, name)
 	}
-	if before.Size != 3 || signature.TypeOf(before.Mode) != signature.File || before.Mode&0o7777 != 0o640 || before.Looked == 0 {
+	if before.Size != 3 || signature.TypeOf(before.Mode) != signature.File || before.Mode&0o7777 != 0o640 || before.Inspected == 0 {
 		t.Errorf("%+v", before)
 	}
-	if l := look(t, root, "l"); signature.TypeOf(l.Mode) != signature.Symlink {
+	if l := statOf(t, root, "l"); signature.TypeOf(l.Mode) != signature.Symlink {
 		t.Errorf("%+v", l)
 	}
-	if r := look(t, root, ""); signature.TypeOf(r.Mode) != signature.Folder {
+	if r := statOf(t, root, ""); signature.TypeOf(r.Mode) != signature.Folder {
 		t.Errorf("%+v", r)
 	}
-	if _, err := Look(root, "l/passwd"); !inspect.IsAbsent(err) {
+	if _, err := Inspect(root, "l/passwd"); !inspect.IsAbsent(err) {
 		t.Errorf("through a symlink: %v", err)
 	}
-	if _, err := Look(root, "d/none"); !inspect.IsAbsent(err) {
+	if _, err := Inspect(root, "d/none"); !inspect.IsAbsent(err) {
 		t.Errorf("nothing there: %v", err)
 	}
-	if _, err := Look(root, "../x"); err == nil {
+	if _, err := Inspect(root, "../x"); err == nil {
 		t.Error("out of the root")
 	}
 
 	// The same path, size, owner and mode, but made again: often the same inode.
 	table := New(fields(t, "size,uid,gid,mode"), 0)
 	table.Sent(name, before)
-	if table.Changed(name, look(t, root, name)) {
+	if table.Changed(name, statOf(t, root, name)) {
 		t.Error("nothing happened")
 	}
 	if err := os.Remove(full); err != nil {
@@ -234,14 +234,14 @@ func TestLook(t *testing.T) {
 	if err := os.WriteFile(full, []byte("xyz"), 0o640); err != nil {
 		t.Fatal(err)
 	}
-	if now := look(t, root, name); now.BTime != 0 && !table.Changed(name, now) {
+	if now := statOf(t, root, name); now.BTime != 0 && !table.Changed(name, now) {
 		t.Errorf("made again, and it does not pass: %+v, %+v", before, now)
 	}
 }
 
-func look(t *testing.T, root *inspect.Root, path string) Stat {
+func statOf(t *testing.T, root *inspect.Root, path string) Stat {
 	t.Helper()
-	st, err := Look(root, path)
+	st, err := Inspect(root, path)
 	if err != nil {
 		t.Fatal(err)
 	}

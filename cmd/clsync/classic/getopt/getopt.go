@@ -1,9 +1,8 @@
-// Package getopt reads command lines exactly as GNU getopt_long(3) does: glued
-// values, optional arguments, unique prefixes of long options, options after
-// operands, and "--".
+// Package getopt reads command lines exactly as GNU getopt_long(3) does: glued values, optional
+// arguments, unique prefixes of long options, options after operands, and "--".
 //
-// It is held against glibc's own in its tests. One thing is left out: the "-W foo"
-// form that glibc has for option strings with "W;".
+// Its tests compare it with glibc. One thing is not supported: the "-W foo" form that glibc has for
+// option strings with "W;".
 package getopt
 
 import (
@@ -41,7 +40,7 @@ type Found struct {
 type Error struct {
 	Kind   error
 	Option string   // as it was written, with its dashes
-	Near   []string // for ErrAmbiguous: what it may be
+	Near   []string // for ErrAmbiguous: the candidates
 }
 
 // The kinds of errors.
@@ -163,7 +162,7 @@ func short(table []Option, cluster string, rest []string, found []Found) ([]Foun
 }
 
 func byLetter(table []Option, letter byte) *Option {
-	if letter == 0 { // no argument can hold it
+	if letter == 0 { // no argument can contain NUL
 		return nil
 	}
 	for i := range table {
