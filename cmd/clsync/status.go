@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -50,17 +48,6 @@ func statusCommand(a *app) *cobra.Command {
 	c.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "say it again every 2 s, until ^C; with --json one object a line")
 	return c
-}
-
-// withAdvice adds what to do to an error of a daemon that does not answer or denies access.
-func withAdvice(err error) error {
-	switch {
-	case errors.Is(err, control.ErrUnreachable):
-		return fmt.Errorf("%w\nlook at: systemctl status clsync; journalctl -u clsync -n 50", err)
-	case errors.Is(err, control.ErrDenied):
-		return fmt.Errorf("%w\nask as root, or as a member of the group that the configuration names as operators", err)
-	}
-	return err
 }
 
 func printStatus(w io.Writer, s control.Status, asJSON bool, indent string) error {

@@ -298,3 +298,13 @@ func hasEntries(f *os.File) (bool, error) {
 	}
 	return len(names) > 1 || len(names) == 1 && names[0] != signature.Private, err
 }
+
+// guardReason returns the text of the guard error that err wraps.
+func guardReason(err error) string {
+	for _, e := range []error{errSource, errUnreadable, errEmpty, errDestination} {
+		if errors.Is(err, e) {
+			return e.Error()
+		}
+	}
+	return err.Error()
+}

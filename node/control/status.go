@@ -1,6 +1,10 @@
 package control
 
-import "time"
+import (
+	"fmt"
+	"strings"
+	"time"
+)
 
 // Schema names the form of Status. It changes when a field changes its meaning or
 // goes away, not when one is added.
@@ -274,4 +278,18 @@ type FirstMerge struct {
 	OnlyThere int64     `json:"only_there"`
 	Different int64     `json:"different"`
 	Equal     int64     `json:"equal"`
+}
+
+// Ready returns an error unless every tree has had its first scan and runs.
+func (s *Status) Ready() error {
+	var not []string
+	for _, t := range s.Trees {
+		if t.State != Running {
+			not = append(not, "tree "+t.Name+" is "+string(t.State))
+		}
+	}
+	if len(not) > 0 {
+		return fmt.Errorf("%s", strings.Join(not, ", "))
+	}
+	return nil
 }

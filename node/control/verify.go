@@ -114,19 +114,6 @@ type (
 	}
 )
 
-// withoutTimeout lets a request run for as long as its caller waits.
-func withoutTimeout(h http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rc := http.NewResponseController(w)
-		// The read deadline, too, would cancel the request, as if the caller had disconnected.
-		if err := errors.Join(rc.SetReadDeadline(time.Time{}), rc.SetWriteDeadline(time.Time{})); err != nil {
-			fail(w, err)
-			return
-		}
-		h.ServeHTTP(w, r)
-	})
-}
-
 func (s *Server) repair(r *http.Request) (any, error) {
 	var ask pathRequest
 	if err := decode(r, &ask); err != nil {

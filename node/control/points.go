@@ -1,7 +1,6 @@
 package control
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 )
@@ -66,30 +65,4 @@ func secondsText(s float64) string { return durationText(time.Duration(s * float
 func (b *Behind) escape() {
 	b.Unit, b.Node, b.Reason = Escape(b.Unit), Escape(b.Node), Printable(b.Reason)
 	each(&b.LeftOut, func(l *LeftOut) { l.Node, l.Reason = Escape(l.Node), Printable(l.Reason) })
-}
-
-// intervalWithoutPoints is the lag allowed to a unit that has no point interval.
-const intervalWithoutPoints = 30 * time.Second
-
-// problems reports a unit whose copies lag or are inconsistent. Each text continues "Tree NAME".
-func (b Behind) problems() (ps []string) {
-	say := func(format string, args ...any) { ps = append(ps, fmt.Sprintf(format, args...)) }
-	unit, node, age := Escape(b.Unit), Escape(b.Node), secondsText(b.Seconds)
-	late := b.Seconds > cmp.Or(b.IntervalSeconds, intervalWithoutPoints.Seconds())+problemAfter.Seconds()
-	there := cmp.Or(b.Reason, "clsync status on "+node+" says why")
-	switch {
-	case b.Points == PointsInconsistent:
-		say("has a copy of unit %s that is not consistent: changes land file by file, and a database may not start from it. That ends when a point is complete here%s", unit, because(b.Reason))
-	case !late:
-		for _, l := range b.LeftOut {
-			say("has left node %s out of the last point of unit %s: %s", Escape(l.Node), unit, l.Reason)
-		}
-	case b.Points == PointsMade:
-		say("has unit %s running here, and no other node has its last %s: %s", unit, age, cmp.Or(b.Reason, "a point is still on its way; the line or a disk is too slow for what it writes"))
-	case b.Points == PointsFollowed:
-		say("has a copy of unit %s that is %s behind: %s", unit, age, there)
-	default:
-		say("has a write in unit %s that has reached no other node for %s. A file that is written without pause travels with points, and the unit has none%s; see docs/points.md", unit, age, because(b.Reason))
-	}
-	return ps
 }

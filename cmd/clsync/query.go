@@ -2,6 +2,8 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -57,3 +59,14 @@ func printJSON(w io.Writer, v any) error {
 
 // itself is the JSON of an answer that is an object already.
 func itself[T any](v T) any { return v }
+
+// withAdvice adds what to do to an error of a daemon that does not answer or denies access.
+func withAdvice(err error) error {
+	switch {
+	case errors.Is(err, control.ErrUnreachable):
+		return fmt.Errorf("%w\nlook at: systemctl status clsync; journalctl -u clsync -n 50", err)
+	case errors.Is(err, control.ErrDenied):
+		return fmt.Errorf("%w\nask as root, or as a member of the group that the configuration names as operators", err)
+	}
+	return err
+}

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,46 +10,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// problemAfter is how long a passing condition, such as a disconnected peer or a node that has just
-// started, may last before it is a problem.
-const problemAfter = 15 * time.Second
-
 // stuckAfter is the age from which a waiting change or a busy file is a problem.
 const stuckAfter = 10 * time.Minute
-
-// Judge derives problems and notices from s, adds them to the engine's own, and sets Healthy. Every
-// problem is a sentence that says what to do. Kept conflicts are not urgent, so they are not problems.
-func (s *Status) Judge(now time.Time) {
-	s.Schema = Schema
-	s.Time = now.UTC().Truncate(time.Millisecond)
-	for _, t := range s.Trees {
-		s.Problems = append(s.Problems, t.problems(now, len(s.Trees) == 1)...)
-	}
-	s.nodeProblems(now)
-	s.configProblems()
-	s.securityNotices(now)
-	if q := s.Quorum; q != nil {
-		if !q.Majority && q.Since != nil && now.Sub(*q.Since) >= problemAfter {
-			alone := "" // an observer has no units
-			if !q.Observer {
-				alone = ". Only if they are off for certain: clsync units claim UNIT --alone"
-			}
-			s.problem("This side has had no majority of the voters%s: %d of %d are here (%s), %d are needed. No unit can be claimed. Bring the others back%s",
-				lasting(now, *q.Since), len(q.Present), len(q.Voters), strings.Join(q.Present, ", "), q.Need, alone)
-		}
-		for _, u := range q.Twice {
-			s.problem("Unit %s is held here and by another node too, as may be where one of them claimed it alone. End what runs on one of the two, and there: clsync units yield %s", Escape(u), signature.ShellWord(u))
-		}
-		if q.Problem != "" && time.Duration(s.Node.UptimeSeconds)*time.Second >= 2*problemAfter {
-			s.problem("This node %s", q.Problem)
-		}
-	}
-	s.Healthy = len(s.Problems) == 0
-}
-
-func (s *Status) problem(format string, args ...any) {
-	s.Problems = append(s.Problems, fmt.Sprintf(format, args...))
-}
 
 // problems reports the problems of one tree. Unless it is the only tree, advised commands name it,
 // because units of different trees may have the same name.
@@ -140,20 +103,6 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 	return ps
 }
 
-// Ready returns an error unless every tree has had its first scan and runs.
-func (s *Status) Ready() error {
-	var not []string
-	for _, t := range s.Trees {
-		if t.State != Running {
-			not = append(not, "tree "+t.Name+" is "+string(t.State))
-		}
-	}
-	if len(not) > 0 {
-		return fmt.Errorf("%s", strings.Join(not, ", "))
-	}
-	return nil
-}
-
 // countStuck counts the paths that have waited for stuckAfter. It sorts all, the oldest first.
 func countStuck(now time.Time, all []PathNote) (n int) {
 	slices.SortStableFunc(all, func(a, b PathNote) int { return a.Since.Compare(b.Since) })
@@ -165,43 +114,28 @@ func countStuck(now time.Time, all []PathNote) (n int) {
 	return n
 }
 
-func because(reason string) string {
-	if reason == "" {
-		return ""
-	}
-	return " (" + reason + ")"
-}
+// intervalWithoutPoints is the lag allowed to a unit that has no point interval.
+const intervalWithoutPoints = 30 * time.Second
 
-func lasting(now, t time.Time) string {
-	if t.IsZero() {
-		return ""
-	}
-	return " for " + durationText(now.Sub(t))
-}
-
-func times(n int64) string {
-	if n <= 1 {
-		return ""
-	}
-	return fmt.Sprintf(" %d times", n)
-}
-
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
-}
-
-// durationText formats a duration for people, with at most two units.
-func durationText(d time.Duration) string {
+// problems reports a unit whose copies lag or are inconsistent. Each text continues "Tree NAME".
+func (b Behind) problems() (ps []string) {
+	say := func(format string, args ...any) { ps = append(ps, fmt.Sprintf(format, args...)) }
+	unit, node, age := Escape(b.Unit), Escape(b.Node), secondsText(b.Seconds)
+	late := b.Seconds > cmp.Or(b.IntervalSeconds, intervalWithoutPoints.Seconds())+problemAfter.Seconds()
+	there := cmp.Or(b.Reason, "clsync status on "+node+" says why")
 	switch {
-	case d < time.Minute:
-		return fmt.Sprintf("%d s", int(d.Seconds()))
-	case d < time.Hour:
-		return fmt.Sprintf("%d min", int(d.Minutes()))
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%d h %d min", int(d.Hours()), int(d.Minutes())%60)
+	case b.Points == PointsInconsistent:
+		say("has a copy of unit %s that is not consistent: changes land file by file, and a database may not start from it. That ends when a point is complete here%s", unit, because(b.Reason))
+	case !late:
+		for _, l := range b.LeftOut {
+			say("has left node %s out of the last point of unit %s: %s", Escape(l.Node), unit, l.Reason)
+		}
+	case b.Points == PointsMade:
+		say("has unit %s running here, and no other node has its last %s: %s", unit, age, cmp.Or(b.Reason, "a point is still on its way; the line or a disk is too slow for what it writes"))
+	case b.Points == PointsFollowed:
+		say("has a copy of unit %s that is %s behind: %s", unit, age, there)
+	default:
+		say("has a write in unit %s that has reached no other node for %s. A file that is written without pause travels with points, and the unit has none%s; see docs/points.md", unit, age, because(b.Reason))
 	}
-	return fmt.Sprintf("%d days", int(d.Hours()/24))
+	return ps
 }
