@@ -23,16 +23,16 @@ func brakeCommand(a *app) *cobra.Command {
 	c.AddCommand(brakeList(a),
 		brakeRelease(a, false, &cobra.Command{
 			Use:   "release TREE",
-			Short: "Let the deletions go: they are meant",
-			Long: "Let go the deletions that this node holds back: what was deleted elsewhere is\n" +
+			Short: "Apply the deletions: they are intended",
+			Long: "Apply the deletions that this node holds back: what was deleted elsewhere is\n" +
 				"deleted here too. The other nodes that hold them back have to be told as well.",
 		}),
 		brakeRelease(a, true, &cobra.Command{
 			Use:   "undo TREE",
 			Short: "Take the deletions back on all nodes: they were a mistake",
-			Long: "Make again on all nodes what was deleted elsewhere: what is held back here, as it\n" +
-				"is here, and what had landed since shortly before, as it was. The brakes of the\n" +
-				"other nodes let go by themselves.",
+			Long: "Restore on all nodes what was deleted elsewhere: what is held back here, as it\n" +
+				"is here, and what was deleted here shortly before, as it was. The brakes of the\n" +
+				"other nodes release by themselves.",
 		}))
 	return c
 }
@@ -85,7 +85,7 @@ func brakesText(now time.Time, all []control.Brake) string {
 			fmt.Fprintf(&b, "    and %d more\n", rest)
 		}
 		if k.Gone > 0 {
-			fmt.Fprintf(&b, "  %d more had landed before; they are kept, and undone as well\n", k.Gone)
+			fmt.Fprintf(&b, "  %d more were applied before; they are kept, and undone as well\n", k.Gone)
 		}
 		fmt.Fprintf(&b, "  They are meant:       clsync brake release %s\n  They are a mistake:   clsync brake undo %s\n", k.Tree, k.Tree)
 	}

@@ -26,8 +26,8 @@ const maxText = 1 << 20
 func conflictsDiff(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "diff ID",
-		Short: "Show how a kept state differs from what stands at its path now",
-		Long: "Show how a kept state differs from what stands at its path now: metadata, and for\n" +
+		Short: "Show how a kept state differs from what is at its path now",
+		Long: "Show how a kept state differs from what is at its path now: metadata, and for\n" +
 			"small text files the lines; of a folder with content, how to compare that. Exits with 0\n" +
 			"if they are the same, 1 if they differ or that is not known.",
 		Args: usageArgs(cobra.ExactArgs(1)),
@@ -67,7 +67,7 @@ func diff(ctx context.Context, out io.Writer, t control.Tree, k control.Conflict
 	defer func() { err = errors.Join(err, kept.Close()) }()
 	live, err := openPath(root, path)
 	if errors.Is(err, os.ErrNotExist) {
-		_, err = fmt.Fprintf(out, "%s: kept; nothing stands at its path now\n", k.Path)
+		_, err = fmt.Fprintf(out, "%s: kept; its path does not exist now\n", k.Path)
 		return errors.Join(err, errNo)
 	}
 	if err != nil {

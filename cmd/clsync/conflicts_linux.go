@@ -18,7 +18,7 @@ func conflictsCommand(a *app) *cobra.Command {
 		Use:   "conflicts",
 		Short: "What lost in a conflict and was kept",
 		Long: "Where a path was changed on two nodes at once, all nodes show the same state and\n" +
-			"keep the other one, with all its metadata. Here it is seen and taken back.\n" +
+			"keep the other one, with all its metadata. These commands show and restore it.\n" +
 			"An ID may be cut short as long as it stays unique.",
 		Args: usageArgs(cobra.NoArgs),
 		RunE: needSub,

@@ -164,7 +164,7 @@ type askFunc func(*cobra.Command, verdict.Facts) (verdict.Answer, error)
 func deciderFor(p verdict.Policy, timeout time.Duration, as string) (askFunc, error) {
 	if p.Rule != verdict.Program {
 		if as != "" {
-			return nil, usage("%s is no program: --user says nothing", p)
+			return nil, usage("%s is not a program, so --user does not apply", p)
 		}
 		return func(_ *cobra.Command, f verdict.Facts) (verdict.Answer, error) { return verdict.Decide(p, f), nil }, nil
 	}

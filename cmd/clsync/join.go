@@ -38,9 +38,9 @@ func joinCommand(a *app) *cobra.Command {
 func acceptCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "accept TREE",
-		Short: "Go on with the folder that stands at the tree's path now",
+		Short: "Go on with the folder that is at the tree's path now",
 		Long: "A tree stops where its folder was emptied, or replaced by another one, so that nothing\n" +
-			"is deleted by mistake. This says that what stands there now is right: it goes to all\n" +
+			"is deleted by mistake. This says that the present content is right: it goes to all\n" +
 			"nodes, and what is missing there is deleted on all of them.",
 		Args: usageArgs(cobra.ExactArgs(1)),
 		RunE: a.withClient(func(c *cobra.Command, client *control.Client, args []string) error {

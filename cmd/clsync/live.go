@@ -12,7 +12,7 @@ import (
 func liveCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "live [OPTION]... SOURCE/ DESTINATION",
-		Short: "Keep a copy up to date, told like rsync",
+		Short: "Keep a copy up to date, with rsync's arguments",
 		Long: "Copy what is in a folder with rsync, and go on copying what changes in it.\n\n" +
 			"What is not in the source is deleted at the destination, also without --delete.\n" +
 			"Long options that the classic program has (clsync --help) are its own, such as\n" +

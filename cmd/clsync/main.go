@@ -173,7 +173,7 @@ func needSub(c *cobra.Command, _ []string) error {
 	if err := c.Help(); err != nil {
 		return err
 	}
-	return usage("say what to do")
+	return usage("a sub-command is required")
 }
 
 // usageArgs turns the errors of check into usage errors.

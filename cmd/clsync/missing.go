@@ -16,7 +16,7 @@ func missingCommand(a *app) *cobra.Command {
 		Short: "List files whose content no connected node has, and go on without them",
 		Long: "List the files, in all trees, one, or at and beneath PATH, that this node waits for and\n" +
 			"no connected node has: the node that wrote them is away, or was lost before it could\n" +
-			"send them. They land by themselves once a node is back that has them.\n\n" +
+			"send them. They are applied once a node that has them is back.\n\n" +
 			"If they are gone for good, run this with --accept: the state that is named for each\n" +
 			"takes its place on all nodes. Run it on the node with the best older states; another\n" +
 			"one that had a different state keeps it, see clsync conflicts list there. Files that\n" +
@@ -105,7 +105,7 @@ func missingText(m control.Missing) string {
 		fmt.Fprintf(&b, "  and %d more\n", rest)
 	}
 	if len(m.Away) > 0 {
-		fmt.Fprintf(&b, "Not connected, and may have them: %s. They land by themselves once such a node is back.\n", strings.Join(m.Away, ", "))
+		fmt.Fprintf(&b, "Not connected, and may have them: %s. They are applied once such a node is back.\n", strings.Join(m.Away, ", "))
 	}
 	if m.Alone && len(m.Away) > 0 {
 		fmt.Fprint(&b, "If none will be, say so first, of each: clsync nodes remove NAME\n")

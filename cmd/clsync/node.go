@@ -172,7 +172,7 @@ func (d *daemon) wait(ended <-chan error, signals <-chan os.Signal) error {
 			d.log.Info("stopped")
 			return nil
 		case <-late.C:
-			return fmt.Errorf("stop: not at rest after %s; left as it was", shutdownTimeout)
+			return fmt.Errorf("stop: still busy after %s; exiting anyway", shutdownTimeout)
 		case s := <-signals:
 			if n, ok := s.(syscall.Signal); ok && n != syscall.SIGHUP {
 				return exitError{128 + int(n), "stopped at once"}
@@ -210,6 +210,6 @@ func (d *daemon) reload(ctx context.Context) {
 	d.level.Set(next.LogLevel)
 	d.log.Info("reloaded", "changed", changes.Live, "added", changes.Added, "removed", changes.Removed)
 	if len(changes.Restart) > 0 {
-		d.log.Warn("restart clsync for these to count", "keys", changes.Restart)
+		d.log.Warn("restart clsync for these to take effect", "keys", changes.Restart)
 	}
 }

@@ -45,7 +45,7 @@ func nodesCommand(a *app) *cobra.Command {
 			"nodes list shows, means that very node, also where another has its name by now.\n\n" +
 			"One that was removed by mistake comes back as a new node: stop clsync there, move\n" +
 			"its state_dir (/var/lib/clsync) away, and start it. What was deleted on the others\n" +
-			"meanwhile and still stands there comes back with it, unless you delete it there first.",
+			"meanwhile and still exists there comes back with it, unless you delete it there first.",
 		Args: usageArgs(cobra.ExactArgs(1)),
 		RunE: a.withClient(func(c *cobra.Command, client *control.Client, args []string) error {
 			all, err := client.Nodes(c.Context())

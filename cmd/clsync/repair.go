@@ -12,11 +12,11 @@ import (
 func repairCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "repair TREE PATH",
-		Short: "Have the right content again where a disk has changed a file by itself",
-		Long: "Have the right content again of a file on this node that its disk has changed by\n" +
+		Short: "Restore a file that the disk has corrupted",
+		Long: "Restore the content of a file on this node that its disk has changed by\n" +
 			"itself, as clsync status or clsync verify --deep have found. The file is read again\n" +
 			"first; one whose content is as recorded is left alone. The content comes from any\n" +
-			"node whose copy has the recorded hash. What stands there now is kept: see clsync\n" +
+			"node whose copy has the recorded hash. The corrupt file is kept: see clsync\n" +
 			"conflicts list.",
 		Args: usageArgs(cobra.ExactArgs(2)),
 		RunE: a.withClient(func(c *cobra.Command, client *control.Client, args []string) error {

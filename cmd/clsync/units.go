@@ -197,7 +197,7 @@ func unitsHandover(a *app) *cobra.Command {
 func unitsCheckpoint(a *app) *cobra.Command {
 	return unitsRun(a, "checkpoint UNIT", "Make one consistent state of a unit on all peers",
 		"Make one consistent state of a unit on all peers that are there: a first pass while it\n"+
-			"runs, then it is frozen until the last changes have landed.",
+			"runs, then it is frozen until the last changes are applied.",
 		1, func(c *cobra.Command, client *control.Client, u control.Unit, args []string, dry bool) error {
 			return client.Checkpoint(c.Context(), u.Tree, args[0], dry)
 		})
@@ -300,7 +300,7 @@ func follow(c *cobra.Command, client *control.Client, tree, name string, out io.
 			waits = time.Now()
 		} else if !warned && time.Since(waits) > frozenNoticeAfter {
 			warned = true
-			if _, err := fmt.Fprintf(out, "%s stands frozen until others answer. What to do says: clsync status\n", terminal(name)); err != nil {
+			if _, err := fmt.Fprintf(out, "%s stands frozen until others answer. For advice: clsync status\n", terminal(name)); err != nil {
 				return run, err
 			}
 		}

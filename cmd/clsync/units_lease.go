@@ -21,7 +21,7 @@ func unitsClaim(a *app) *cobra.Command {
 		Use:   "claim UNIT",
 		Short: "Become the one node that holds a unit, or fail",
 		Long: "Become the one node that holds a unit, by a majority of the configured voters. First all\n" +
-			"that other nodes know of it lands here. The exit status is 0 if the unit is held here\n" +
+			"its changes on other nodes are applied here. The exit status is 0 if the unit is held here\n" +
 			"now, and something else if it is not, or if that is not known: start what is in it only\n" +
 			"after a 0. docs/leases.md says under which assumptions nobody else holds it then.",
 		Args: usageArgs(cobra.ExactArgs(1)),
@@ -48,7 +48,7 @@ func unitsClaim(a *app) *cobra.Command {
 			return err
 		}),
 	}
-	c.Flags().BoolVar(&ask.Alone, "alone", false, "without a majority, where others are silent and none says no: they may hold it too")
+	c.Flags().BoolVar(&ask.Alone, "alone", false, "without a majority, if others do not answer and none refuses: they may hold it too")
 	c.Flags().BoolVar(&ask.Stopped, "stopped", false, "nothing runs in it yet for certain: the hook is not asked")
 	c.Flags().DurationVar(&wait, "wait", 0, "try again for so long, as after another node has died")
 	c.Flags().BoolVar(&ask.DryRun, "dry-run", false, "say whether it would be granted, and claim nothing")
@@ -92,9 +92,9 @@ func unitsYield(a *app) *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "yield UNIT",
-		Short: "Let a unit go that this node holds",
-		Long: "Let a unit go that this node holds, so that others need not wait until its lease has\n" +
-			"run out. First all of it lands on another node, if one is connected; that is waited for\n" +
+		Short: "Release this node's lease of a unit",
+		Long: "Release this node's lease of a unit, so that others need not wait until its lease has\n" +
+			"run out. First another node applies all its changes, if one is connected; that is waited for\n" +
 			"no longer than 30 s. Refused while the hook running says that it runs here, or does not\n" +
 			"know.",
 		Args: usageArgs(cobra.ExactArgs(1)),
@@ -111,7 +111,7 @@ func unitsYield(a *app) *cobra.Command {
 		}),
 	}
 	c.Flags().BoolVar(&ask.Stopped, "stopped", false, "what ran in it has ended for certain: the hook is not asked")
-	c.Flags().BoolVar(&ask.DryRun, "dry-run", false, "say whether it is held here, and let nothing go")
+	c.Flags().BoolVar(&ask.DryRun, "dry-run", false, "say whether it is held here, and release nothing")
 	c.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
 	c.Flags().StringVar(&tree, "tree", "", "the tree, where several have such a unit")
 	return c

@@ -88,8 +88,8 @@ func historyText(h control.History) string {
 }
 
 func unitsSnapshot(a *app) *cobra.Command {
-	return unitsRun(a, "snapshot UNIT NAME", "Keep one moment of a unit on this node",
-		"Keep one moment of a unit on this node, until clsync conflicts drop removes it. Where the\n"+
+	return unitsRun(a, "snapshot UNIT NAME", "Keep a snapshot of a unit on this node",
+		"Keep a snapshot of a unit on this node, until clsync conflicts drop removes it. Where the\n"+
 			"unit runs, it is frozen only while its last changes are copied. On another node the\n"+
 			"snapshot is of the last point there.",
 		2, func(c *cobra.Command, client *control.Client, u control.Unit, args []string, dry bool) error {
@@ -98,8 +98,8 @@ func unitsSnapshot(a *app) *cobra.Command {
 }
 
 func unitsRollback(a *app) *cobra.Command {
-	return unitsRun(a, "rollback UNIT NAME", "Put a unit back to a snapshot, on all nodes",
-		"Put a unit back to a snapshot of this node, on all nodes. If it runs, it is ended wherever\n"+
+	return unitsRun(a, "rollback UNIT NAME", "Roll a unit back to a snapshot, on all nodes",
+		"Roll a unit back to a snapshot of this node, on all nodes. If it runs, it is ended wherever\n"+
 			"that is, and started here. The snapshot stays, and what it replaces is kept whole in the\n"+
 			"conflict store.",
 		2, func(c *cobra.Command, client *control.Client, u control.Unit, args []string, dry bool) error {

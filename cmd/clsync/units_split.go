@@ -32,7 +32,7 @@ func unitsHold(a *app) *cobra.Command {
 }
 
 func unitsUnhold(a *app) *cobra.Command {
-	return unitsChange(a, "unhold UNIT", "Let a unit go on that was held by hand",
+	return unitsChange(a, "unhold UNIT", "Lift an operator's hold of a unit",
 		"Let a unit go on that clsync units hold UNIT holds on this node. A split brain is\n"+
 			"not ended by it: see clsync units resolve.", false,
 		func(c *cobra.Command, client *control.Client, d unitDone, name string) error {

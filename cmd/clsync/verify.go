@@ -16,7 +16,7 @@ func verifyCommand(a *app) *cobra.Command {
 		Use:   "verify [TREE [PATH]]",
 		Short: "Compare a tree on all nodes, and say in what they differ and why",
 		Long: "Compare a tree, or all of them, or what is at and beneath one path, on all nodes that\n" +
-			"have it. What is on its way is looked at again and told apart from what is wrong.\n" +
+			"have it. What is on its way is checked again and told apart from what is wrong.\n" +
 			"--deep has every node read its contents again from the disk, which takes a while and\n" +
 			"can be broken off. Nothing is changed anywhere.\n\n" +
 			"Exits with 0 if all nodes have the same, 1 if something differs or no node knows the\n" +

@@ -109,7 +109,7 @@ func checkAdvertise(s string) error {
 	}
 	ip, err := netip.ParseAddr(host)
 	if host == "" || port == 0 || err == nil && ip.IsUnspecified() {
-		return fmt.Errorf("%q is nothing that a peer could dial", s)
+		return fmt.Errorf("%q is not an address that a peer could dial", s)
 	}
 	if err != nil { // gossip carries addresses, and what a name leads to may change
 		return fmt.Errorf(`%q: want an address and no name, such as "192.0.2.1:%d"`, s, port)

@@ -55,7 +55,7 @@ var nodeOptions = []option[Config]{
 		at: func(c *Config) any { return &c.Operators }, check: func(c *Config) error { return checkGroup(c.Operators) }},
 	{key: "admit", def: `"any"`, live: true, doc: `Which nodes are let in: "any" that has the key, or "known": those that were met before, and those in known_nodes.`,
 		at: func(c *Config) any { return &c.Admit }, check: func(c *Config) error { return oneOf(&c.Admit, AdmitAny, AdmitKnown) }},
-	{key: "known_nodes", def: `[]`, show: `["7936ba2eb687ee21b4e7e6391277f161"]`, live: true, doc: "Keys of new nodes to let in; status names that of one which was refused.",
+	{key: "known_nodes", def: `[]`, show: `["7936ba2eb687ee21b4e7e6391277f161"]`, live: true, doc: "Keys of new nodes to let in; status shows the key of a refused node.",
 		at: func(c *Config) any { return &c.KnownNodes }, check: func(c *Config) error { return checkNodeIDs(c.KnownNodes) }},
 	{key: "voters", show: `["a", "b", "c"]`, doc: "Names of the nodes of which a majority decides who holds a lease, observers included, the same on all nodes. Change one at a time. See docs/leases.md.",
 		at: func(c *Config) any { return &c.Voters }, check: func(c *Config) error { return checkVoters(c.Voters) }},
@@ -102,7 +102,7 @@ var treeOptions = []option[Tree]{
 		at: func(t *Tree) any { return &t.Monitor }, check: func(t *Tree) error {
 			return oneOf(&t.Monitor, MonitorAuto, MonitorFanotify, MonitorFsnotify)
 		}},
-	{key: "ignore", def: `[]`, show: `["*.pid", "*.sock", "*.tmp", "/cache/"]`, live: true, doc: "What is left out, as in a .gitignore: first of all what running programs have for themselves, such as sockets and PID files. The same on all nodes.",
+	{key: "ignore", def: `[]`, show: `["*.pid", "*.sock", "*.tmp", "/cache/"]`, live: true, doc: "Paths to ignore, as in a .gitignore: above all the private files of running programs, such as sockets and PID files. The same on all nodes.",
 		at: func(t *Tree) any { return &t.Ignore }},
 	{key: "only", def: `[]`, show: `["passwd", "shadow", "ssh/*.conf"]`, live: true, doc: "Replicate nothing but these, counted from the tree's top, and the folders that lead to them.",
 		at: func(t *Tree) any { return &t.Only }},
@@ -123,21 +123,21 @@ var treeOptions = []option[Tree]{
 		at: func(t *Tree) any { return &t.InlineFiles }, check: func(t *Tree) error { return inRange(t.InlineFiles, 0, message.MaxItems) }},
 	{key: "receive_only", def: `false`, doc: "Take changes and send none: a backup node. Local changes are reported and kept.",
 		at: func(t *Tree) any { return &t.ReceiveOnly }},
-	{key: "scan_interval", def: `"10m"`, live: true, doc: "How often the whole tree is looked over for what no event told.",
+	{key: "scan_interval", def: `"10m"`, live: true, doc: "How often the whole tree is scanned for changes that caused no event.",
 		at: func(t *Tree) any { return &t.ScanInterval }, check: func(t *Tree) error { return between(t.ScanInterval, time.Second, 30*24*time.Hour) }},
-	{key: "keep_for", def: `"180d"`, live: true, doc: "How long what lost in a conflict is kept beside the tree, in time that clsync runs there. 0: for good.",
+	{key: "keep_for", def: `"180d"`, live: true, doc: "How long the losing version of a conflict is kept beside the tree, counting only the time that clsync runs. 0: for good.",
 		at: func(t *Tree) any { return &t.KeepFor }, check: func(t *Tree) error { return between(t.KeepFor, 0, 100*365*24*time.Hour) }},
-	{key: "keep_size", def: `"16GiB"`, live: true, doc: "How much of it is kept on this node; the oldest goes first. 0: all.",
+	{key: "keep_size", def: `"16GiB"`, live: true, doc: "Size limit of the conflict store on this node; the oldest goes first. 0: no limit.",
 		at: func(t *Tree) any { return &t.KeepSize }},
 	{key: "brake_percent", def: `50`, live: true, doc: "Deletions made elsewhere that would take more of the tree's entries than this are held back until `clsync brake release`. Renames do not count. 100: never.",
 		at: func(t *Tree) any { return &t.BrakePercent }, check: func(t *Tree) error { return inRange(t.BrakePercent, 1, 100) }},
-	{key: "brake_paths", def: `1000`, live: true, doc: "But not where they take no more paths than this.",
+	{key: "brake_paths", def: `1000`, live: true, doc: "Deletions of up to this many paths are never held back.",
 		at: func(t *Tree) any { return &t.BrakePaths }, check: func(t *Tree) error { return inRange(t.BrakePaths, 0, 1<<30) }},
-	{key: "reserve", def: `"auto"`, live: true, doc: "What is kept free of the tree's file system: contents made elsewhere wait where they would take of it. \"auto\": one percent, at most 1 GiB; 0: nothing.",
+	{key: "reserve", def: `"auto"`, live: true, doc: "Space kept free on the tree's file system: contents from other nodes wait if they would use it. \"auto\": one percent, at most 1 GiB; 0: nothing.",
 		at: func(t *Tree) any { return &t.Reserve }},
-	{key: "scrub_rate", def: `"8MiB"`, live: true, doc: "How much a second is read of the tree to find what a disk has changed by itself: see docs/verify.md. A file counts for 64 KiB at the least. 0: nothing is.",
+	{key: "scrub_rate", def: `"8MiB"`, live: true, doc: "Bytes per second that the scrub reads to find files corrupted by the disk: see docs/verify.md. A file counts for 64 KiB at least. 0: no scrub.",
 		at: func(t *Tree) any { return &t.ScrubRate }},
-	{key: "scrub_every", def: `"30d"`, live: true, doc: "How long the reading rests when all of the tree was read.",
+	{key: "scrub_every", def: `"30d"`, live: true, doc: "The pause between two scrubs of the whole tree.",
 		at: func(t *Tree) any { return &t.ScrubEvery }, check: func(t *Tree) error { return between(t.ScrubEvery, time.Second, 10*365*24*time.Hour) }},
 	{key: "special", def: `"keep"`, live: true, doc: `Setuid and setgid files, file capabilities and device nodes made elsewhere: "keep" them, or "refuse" them on this node. Containers need "keep".`,
 		at: func(t *Tree) any { return &t.Special }, check: func(t *Tree) error { return oneOf(&t.Special, SpecialKeep, SpecialRefuse) }},
@@ -154,7 +154,7 @@ var treeOptions = []option[Tree]{
 		}},
 	{key: "lease", def: `false`, doc: "One node at a time holds each unit, granted by a majority of the voters: clsync units claim. See docs/leases.md. The same on all nodes.",
 		at: func(t *Tree) any { return &t.Lease }},
-	{key: "alone", def: `"refuse"`, doc: `What a claim does where one of two voters is silent: "refuse", or "claim": hold the unit without a majority. Both may then hold it.`,
+	{key: "alone", def: `"refuse"`, doc: `What a claim does if one of two voters does not answer: "refuse", or "claim": hold the unit without a majority. Both may then hold it.`,
 		at: func(t *Tree) any { return &t.Alone }, check: func(t *Tree) error { return oneOf(&t.Alone, AloneRefuse, AloneClaim) }},
 	{key: "minority", def: `"keep"`, doc: `What becomes of units on a side without a majority of the voters: "keep" (go on), "hold" (nothing is applied into them), "stop-hook" (the hook stop ends those that run).`,
 		at: func(t *Tree) any { return &t.Minority }, check: func(t *Tree) error {
@@ -162,7 +162,7 @@ var treeOptions = []option[Tree]{
 		}},
 	{key: "hook_timeout", def: `"30s"`, live: true, doc: "How long a hook may run before it is killed.",
 		at: func(t *Tree) any { return &t.HookTimeout }, check: func(t *Tree) error { return between(t.HookTimeout, 100*time.Millisecond, time.Hour) }},
-	{key: "on_split_brain", def: `"newest"`, live: true, doc: `Whose variant of a unit stays that several sides changed while they were apart: "newest", "most-changes", "prefer:NODE", "manual" (an operator says), or the full path of a program. See docs/hooks.md. The same on all nodes.`,
+	{key: "on_split_brain", def: `"newest"`, live: true, doc: `Whose variant stays if several sides changed a unit during a partition: "newest", "most-changes", "prefer:NODE", "manual" (an operator says), or the full path of a program. See docs/hooks.md. The same on all nodes.`,
 		at: func(t *Tree) any { return &t.OnSplitBrain }, check: func(t *Tree) (err error) {
 			t.SplitPolicy, err = verdict.ParsePolicy(t.OnSplitBrain)
 			if err == nil && t.SplitPolicy.Rule == verdict.Prefer {
@@ -170,7 +170,7 @@ var treeOptions = []option[Tree]{
 			}
 			return err
 		}},
-	{key: "split_brain_user", show: `"nobody"`, live: true, doc: "Whom that program runs as, if it is one. Default: as clsync.",
+	{key: "split_brain_user", show: `"nobody"`, live: true, doc: "The user that runs the program of on_split_brain. Default: as clsync.",
 		at: func(t *Tree) any { return &t.SplitUser }, check: func(t *Tree) error {
 			if t.SplitUser == "" {
 				return nil
@@ -178,9 +178,9 @@ var treeOptions = []option[Tree]{
 			_, err := hook.LookupUser(t.SplitUser)
 			return err
 		}},
-	{key: "freeze_max", def: `"20s"`, live: true, doc: "How long a unit may stand frozen for a point, handover or checkpoint before it is let go again.",
+	{key: "freeze_max", def: `"20s"`, live: true, doc: "How long a unit may stay frozen for a point, handover or checkpoint before it is thawed.",
 		at: func(t *Tree) any { return &t.FreezeMax }, check: func(t *Tree) error { return between(t.FreezeMax, 100*time.Millisecond, time.Hour) }},
-	{key: "point_interval", def: `"30s"`, live: true, doc: "How often a consistent point is made of a unit that runs here; it takes the hooks freeze and thaw. Stretched so that the unit stands still for 2 % of the time at most. 0: no points, changes land file by file. See docs/points.md.",
+	{key: "point_interval", def: `"30s"`, live: true, doc: "How often a consistent point is made of a unit that runs here; this needs the hooks freeze and thaw. Stretched so that the unit is frozen for 2 % of the time at most. 0: no points, changes are applied file by file. See docs/points.md.",
 		at: func(t *Tree) any { return &t.PointInterval }, check: func(t *Tree) error { return between(t.PointInterval, 0, 24*time.Hour) }},
 }
 

@@ -59,7 +59,7 @@ func ParseDuration(text string) (Duration, error) {
 		rest = strings.TrimLeft(next, " ")
 	}
 	if sum >= 1<<62 {
-		return 0, fmt.Errorf("%q is longer than anything lasts", text)
+		return 0, fmt.Errorf("%q is too long a duration", text)
 	}
 	return Duration(sum), nil
 }
@@ -112,7 +112,7 @@ func ParseSize(text string) (Size, error) {
 		return 0, bad
 	}
 	if f *= float64(size); f >= 1<<62 {
-		return 0, fmt.Errorf("%q is beyond any file", text)
+		return 0, fmt.Errorf("%q is too large a size", text)
 	}
 	return Size(f), nil
 }

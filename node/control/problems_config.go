@@ -24,7 +24,7 @@ func (s *Status) configProblems() {
 		for _, tree := range slices.Sorted(maps.Keys(own.Trees)) {
 			if theirs, both := p.About.Trees[tree]; both {
 				if why := theirs[TreeStops]; why != "" {
-					s.problem("Tree %s is stopped on node %s (%s). What to do says, there: clsync status", tree, Escape(p.Name), why)
+					s.problem("Tree %s is stopped on node %s (%s). For advice, run there: clsync status", tree, Escape(p.Name), why)
 				}
 				s.settingsDiffer("Tree "+tree+": ", own.Trees[tree], p, theirs)
 			}

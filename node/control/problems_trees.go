@@ -32,7 +32,7 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 			count(int(t.Braked), "deletion"), t.Name, t.Name, t.Name)
 	}
 	if t.KeptLost > 0 {
-		say("has lost %s kept from conflicts: somebody has deleted the folder .clsync with all that was in it. Other nodes may have kept them too, there: clsync conflicts list %s. This is said for a day", count(int(t.KeptLost), "state"), t.Name)
+		say("has lost %s kept from conflicts: somebody has deleted the folder .clsync with all that was in it. Other nodes may have kept them too, there: clsync conflicts list %s. This is reported for one day", count(int(t.KeptLost), "state"), t.Name)
 	}
 	for _, u := range t.Held {
 		unit := Escape(u.Path)
@@ -40,7 +40,7 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 			say("does not apply anything into unit %s: %s. It goes on by itself as soon as it can. Look: clsync units show %s", unit, u.Reason, in(u.Path))
 			continue
 		}
-		say("does not apply anything into unit %s: %s. Look: clsync units show %s. To decide it: clsync units resolve %s --winner NODE. What an operator holds goes on by: clsync units unhold %s",
+		say("does not apply anything into unit %s: %s. Look: clsync units show %s. To decide it: clsync units resolve %s --winner NODE. To lift an operator's hold: clsync units unhold %s",
 			unit, u.Reason, in(u.Path), in(u.Path), in(u.Path))
 	}
 	for _, b := range t.Behind {
@@ -55,11 +55,11 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 	for _, u := range t.Unleased {
 		if now.Sub(u.Since) >= problemAfter {
 			unit := Escape(u.Path)
-			say("has had unit %s running here%s, and %s: another node may run it as well. Where it is to run: clsync units claim %s. End it everywhere else. What starts it must claim it first", unit, lasting(now, u.Since), u.Reason, in(u.Path))
+			say("has had unit %s running here%s, and %s: another node may run it as well. Where it is to run: clsync units claim %s. End it everywhere else. The script that starts it must claim it first", unit, lasting(now, u.Since), u.Reason, in(u.Path))
 		}
 	}
 	if t.IndexDamage != "" {
-		say("had a damaged index (%s). It was begun anew from what is on disk, and nothing was deleted by it. Look after the disk that %s is on (dmesg, smartctl), then remove that file",
+		say("had a damaged index (%s). It was rebuilt from the disk, and nothing was deleted. Check the disk that %s is on (dmesg, smartctl), then remove that file",
 			t.IndexDamage, Escape(t.IndexAside))
 	}
 	if n := len(t.Joining); n > 0 {
@@ -70,7 +70,7 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 		say("has %s that cannot land here, the first %s: %s. All else goes on; clsync retries", count(n, "path"), Escape(t.Blocked[0].Path), t.Blocked[0].Reason)
 	}
 	if n := len(t.Missing); n > 0 {
-		say("waits for %s whose content no connected node has, the first %s: %s. It lands by itself once a node is back that has it. If it is gone for good: clsync missing %s", count(n, "path"), Escape(t.Missing[0].Path), t.Missing[0].Reason, t.Name)
+		say("waits for %s whose content no connected node has, the first %s: %s. It is applied once a node that has it is back. If it is gone for good: clsync missing %s", count(n, "path"), Escape(t.Missing[0].Path), t.Missing[0].Reason, t.Name)
 	}
 	if n := len(t.Unreadable); n > 0 {
 		say("has %s that cannot be read, so that changes there are not sent, the first %s: %s", count(n, "path"), Escape(t.Unreadable[0].Path), t.Unreadable[0].Reason)
@@ -79,16 +79,16 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 		say("has %s whose attributes the file system of %s does not keep, the first %s. The others keep them; use ext4, xfs or btrfs here", count(n, "path"), Escape(t.Path), Escape(t.Lacking[0].Path))
 	}
 	if n := len(t.Disputed); n > 0 {
-		say("has %s of which two nodes list different states though both know the same, the first %s: %s. A node was cloned or restored, or this is a bug: please report it", count(n, "path"), Escape(t.Disputed[0].Path), t.Disputed[0].Reason)
+		say("has %s on which two nodes disagree although neither has newer data, the first %s: %s. A node was cloned or restored, or this is a bug: please report it", count(n, "path"), Escape(t.Disputed[0].Path), t.Disputed[0].Reason)
 	}
 	if n := len(t.Rotten); n > 0 {
-		say("has %s whose content its disk has changed by itself, the first %s. It goes to no other node. Look after the disk (dmesg, smartctl). To have it right again, from a node that has it: clsync repair %s PATH. If it is right as it is (a program that writes through a mapping): touch it", count(n, "file"), Escape(t.Rotten[0].Path), t.Name)
+		say("has %s whose content its disk has changed by itself, the first %s. It goes to no other node. Check the disk (dmesg, smartctl). To restore it from a node that has it: clsync repair %s PATH. If it is right as it is (a program that writes through a mapping): touch it", count(n, "file"), Escape(t.Rotten[0].Path), t.Name)
 	}
 	if n := countStuck(now, t.Writing); n > 0 {
 		say("waits for %s that some program here keeps writing, the first %s. What is changed is sent when that pauses", count(n, "path"), Escape(t.Writing[0].Path))
 	}
 	if n := countStuck(now, t.Open); n > 0 {
-		say("has %s that cannot take what was changed elsewhere, the first %s: %s. It lands once that has closed it. Let each node write a file of its own", count(n, "path"), Escape(t.Open[0].Path), t.Open[0].Reason)
+		say("has %s that cannot take what was changed elsewhere, the first %s: %s. The change is applied once the file is closed. Let each node write a file of its own", count(n, "path"), Escape(t.Open[0].Path), t.Open[0].Reason)
 	}
 	for _, l := range t.Peers {
 		if l.Connected && l.Braked > 0 {
@@ -125,13 +125,13 @@ func (b Behind) problems() (ps []string) {
 	there := cmp.Or(b.Reason, "clsync status on "+node+" says why")
 	switch {
 	case b.Points == PointsInconsistent:
-		say("has a copy of unit %s that is not consistent: changes land file by file, and a database may not start from it. That ends when a point is complete here%s", unit, because(b.Reason))
+		say("has a copy of unit %s that is not consistent: changes are applied file by file, and a database may not start from it. That ends when a point is complete here%s", unit, because(b.Reason))
 	case !late:
 		for _, l := range b.LeftOut {
 			say("has left node %s out of the last point of unit %s: %s", Escape(l.Node), unit, l.Reason)
 		}
 	case b.Points == PointsMade:
-		say("has unit %s running here, and no other node has its last %s: %s", unit, age, cmp.Or(b.Reason, "a point is still on its way; the line or a disk is too slow for what it writes"))
+		say("has unit %s running here, and no other node has its last %s: %s", unit, age, cmp.Or(b.Reason, "a point is still on its way; the network or a disk is too slow for what it writes"))
 	case b.Points == PointsFollowed:
 		say("has a copy of unit %s that is %s behind: %s", unit, age, there)
 	default:
