@@ -56,9 +56,9 @@ func TestDocument(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string][]byte{
-		"listing":   w.Frame(),
-		"cut frame": framed(message.TypeChangeset, page),
-		"ack frame": framed(message.TypeAck, message.Ack{Tree: "www", Changeset: 1}.Encode()),
+		"path versions":   w.Frame(),
+		"changeset frame": framed(message.TypeChangeset, page),
+		"ack frame":       framed(message.TypeAck, message.Ack{Tree: "www", Changeset: 1}.Encode()),
 	}
 	blocks := regexp.MustCompile("(?s)```hex ([a-z ]+)\n(.*?)```").FindAllSubmatch(text, -1)
 	if len(blocks) != len(want) {
