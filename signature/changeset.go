@@ -1,16 +1,15 @@
 package signature
 
-// A Changeset is one snapshot of a node's listing and knowledge: what the other side
-// lacks of it. It is taken in whole or not at all.
+// A Changeset is the part of a node's index that a peer lacks, read at one instant together
+// with the node's version vector. The peer merges it whole or not at all.
 type Changeset struct {
 	Paths []PathVersions
 	Known VersionVector
-	// Whole are the leaves of which Listings has all paths; nil: none.
+	// Whole names the leaves of which Paths has every path; nil: none.
 	Whole  *LeafSet
 	Pruned VersionVector
-	// Since is what the cut was made from: Listings has every path of which a version
-	// beyond it is listed.
+	// Since is the base of the changeset: Paths has every path with a version beyond it.
 	Since VersionVector
-	Units []UnitState // by name, what the receiver may lack
-	Runs  []Run       // that the receiver may lack
+	Units []UnitState // those that the receiver may lack, sorted by name
+	Runs  []Run       // those that the receiver may lack
 }

@@ -10,13 +10,12 @@ import (
 // Bounds of what a peer may send, beyond those of Path.
 const (
 	MaxXattrs   = 128 << 10 // bytes of one path's attributes, encoded
-	MaxVersions = 256       // listed for one path
-	MaxActors   = 4096      // in one knowledge
+	MaxVersions = 256       // siblings of one path
+	MaxActors   = 4096      // in one version vector
 	MaxSeq      = 1 << 48   // a seq beyond it is absurd: no node lives that long
 )
 
-// Write and read functions for the types that travel and that the index keeps.
-// PROTOCOL.md gives the layout. All of them are tuples.
+// The codecs of the types that are sent or stored. All are tuples; PROTOCOL.md gives the layout.
 
 func writeActor(w *wire.Writer, a Actor) {
 	w.Array(2)
@@ -59,7 +58,7 @@ func ReadDot(r *wire.Reader) (d Dot) {
 	return d
 }
 
-func writeFacts(w *wire.Writer, f Metadata) {
+func writeMetadata(w *wire.Writer, f Metadata) {
 	w.Uint(uint64(f.Mode))
 	w.Uint(uint64(f.UID))
 	w.Uint(uint64(f.GID))
@@ -67,7 +66,7 @@ func writeFacts(w *wire.Writer, f Metadata) {
 	w.String(string(f.Xattrs))
 }
 
-func readFacts(r *wire.Reader) (f Metadata) {
+func readMetadata(r *wire.Reader) (f Metadata) {
 	f.Mode = uint32(r.Uint(0o7777))
 	f.UID = uint32(r.Uint(math.MaxUint32))
 	f.GID = uint32(r.Uint(math.MaxUint32))
@@ -80,7 +79,7 @@ func readFacts(r *wire.Reader) (f Metadata) {
 func WriteSignature(w *wire.Writer, s Signature) {
 	w.Array(14)
 	w.Uint(uint64(s.Type))
-	writeFacts(w, s.Metadata)
+	writeMetadata(w, s.Metadata)
 	w.Int(s.Size)
 	w.Uint(uint64(s.Hash.Algorithm))
 	if s.Hash.Algorithm == NoHash {
@@ -93,18 +92,18 @@ func WriteSignature(w *wire.Writer, s Signature) {
 	WriteDot(w, s.Group)
 	if s.FormerFolder.Set {
 		w.Array(5)
-		writeFacts(w, s.FormerFolder.Metadata)
+		writeMetadata(w, s.FormerFolder.Metadata)
 	} else {
 		w.Array(0)
 	}
 	w.Uint(0) // reserved; must be 0
 }
 
-// ReadSignature reads a signature and refuses one that no disk could show.
+// ReadSignature reads a signature and refuses one that no path on a disk could have.
 func ReadSignature(r *wire.Reader) (s Signature) {
 	r.Tuple(14)
 	s.Type = Type(r.Uint(uint64(BlockDevice)))
-	s.Metadata = readFacts(r)
+	s.Metadata = readMetadata(r)
 	if s.Size = r.Int(); s.Size < 0 {
 		r.Fail("size %d", s.Size)
 	}
@@ -122,7 +121,7 @@ func ReadSignature(r *wire.Reader) (s Signature) {
 	switch n := r.Array(5); n {
 	case 0:
 	case 5:
-		s.FormerFolder = FormerFolder{Set: true, Metadata: readFacts(r)}
+		s.FormerFolder = FormerFolder{Set: true, Metadata: readMetadata(r)}
 	default:
 		r.Fail("kept facts of %d", n)
 	}
@@ -131,8 +130,8 @@ func ReadSignature(r *wire.Reader) (s Signature) {
 	return s
 }
 
-// check refuses facts that do not belong to the type: equality of signatures is
-// equality of all fields, so a stray one would never converge.
+// check refuses fields that do not belong to the type. Signatures are compared field by
+// field, so one with a stray field would never converge.
 func (s Signature) check(r *wire.Reader) {
 	if r.Err() != nil {
 		return
@@ -217,7 +216,7 @@ func writeVersions(w *wire.Writer, vs []Version) {
 	}
 }
 
-// readVersions reads a listing's versions: greatest first, no dot twice.
+// readVersions reads the versions of a path: greatest first, no dot twice.
 func readVersions(r *wire.Reader) []Version {
 	n := r.Array(MaxVersions)
 	if n == 0 {
@@ -245,7 +244,7 @@ func WritePathVersions(w *wire.Writer, l PathVersions) {
 	writeVersions(w, l.Versions)
 }
 
-// ReadPathVersions reads a listing.
+// ReadPathVersions reads a path and its versions.
 func ReadPathVersions(r *wire.Reader) (l PathVersions) {
 	r.Tuple(2)
 	l.Path = readPath(r)
@@ -277,7 +276,7 @@ func WriteVersionVector(w *wire.Writer, k VersionVector) {
 	}
 }
 
-// ReadVersionVector reads a knowledge: actors in order, none twice.
+// ReadVersionVector reads a version vector: actors in order, none twice.
 func ReadVersionVector(r *wire.Reader) VersionVector {
 	n := r.Array(2 * MaxActors)
 	if n%2 != 0 {
@@ -299,11 +298,11 @@ func ReadVersionVector(r *wire.Reader) VersionVector {
 	return k
 }
 
-// What is held is mostly listed, and what is shown mostly as held; a record then says
-// so instead of repeating it. A form of held beside the index in the listing:
+// The applied version is usually among a record's versions, and is then stored as its position plus
+// 1. Likewise OnDisk is omitted if it equals the applied signature. The other two cases:
 const (
-	heldNone = 0               // the zero version
-	heldFull = MaxVersions + 1 // written in full; between them, the index plus 1
+	appliedNone = 0               // the zero version
+	appliedFull = MaxVersions + 1 // written in full
 )
 
 // EncodeRecord writes a record for the index; the path is its key and not in it.
@@ -312,14 +311,14 @@ func EncodeRecord(rec Record) []byte {
 	w.Array(6)
 	writeVersions(w, rec.Versions)
 	w.Uint(uint64(rec.Applied.Form))
-	held := uint64(heldFull)
+	applied := uint64(appliedFull)
 	if rec.Applied.Version == (Version{}) {
-		held = heldNone
+		applied = appliedNone
 	} else if i := slices.Index(rec.Versions, rec.Applied.Version); i >= 0 {
-		held = uint64(i) + 1
+		applied = uint64(i) + 1
 	}
-	w.Uint(held)
-	if held == heldFull {
+	w.Uint(applied)
+	if applied == appliedFull {
 		w.Array(1)
 		WriteVersion(w, rec.Applied.Version)
 	} else {
@@ -351,7 +350,7 @@ func DecodeRecord(p Path, b []byte) (Record, error) {
 	r.Tuple(6)
 	rec.Versions = readVersions(r)
 	rec.Applied.Form = Form(r.Uint(uint64(Local)))
-	rec.Applied.Version = readHeld(r, rec.Versions)
+	rec.Applied.Version = readApplied(r, rec.Versions)
 	if r.Array(1) == 0 {
 		rec.OnDisk = rec.Applied.Version.Sig.Bare()
 	} else {
@@ -371,19 +370,19 @@ func DecodeRecord(p Path, b []byte) (Record, error) {
 	return rec, nil
 }
 
-func readHeld(r *wire.Reader, listed []Version) (v Version) {
-	held := r.Uint(heldFull)
+func readApplied(r *wire.Reader, versions []Version) (v Version) {
+	applied := r.Uint(appliedFull)
 	full := r.Array(1) == 1
 	switch {
-	case full != (held == heldFull):
-		r.Fail("held version %d", held)
+	case full != (applied == appliedFull):
+		r.Fail("held version %d", applied)
 	case full:
 		v = readVersion(r)
-	case held == heldNone:
-	case held > uint64(len(listed)):
-		r.Fail("held version %d of %d", held, len(listed))
+	case applied == appliedNone:
+	case applied > uint64(len(versions)):
+		r.Fail("held version %d of %d", applied, len(versions))
 	default:
-		v = listed[held-1]
+		v = versions[applied-1]
 	}
 	return v
 }

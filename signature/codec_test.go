@@ -49,11 +49,11 @@ func TestRoundTrips(t *testing.T) {
 	})
 	t.Run("listing", func(t *testing.T) {
 		roundTrip(t, rapid.Custom(func(t *rapid.T) PathVersions {
-			return PathVersions{genPath.Draw(t, "path"), genListed.Draw(t, "listed")}
+			return PathVersions{genPath.Draw(t, "path"), genVersions.Draw(t, "listed")}
 		}), WritePathVersions, ReadPathVersions)
 	})
 	t.Run("knowledge", func(t *testing.T) {
-		roundTrip(t, genKnowledge, WriteVersionVector, ReadVersionVector)
+		roundTrip(t, genVersionVector, WriteVersionVector, ReadVersionVector)
 	})
 	t.Run("record", func(t *testing.T) {
 		rapid.Check(t, func(t *rapid.T) {
@@ -124,7 +124,7 @@ func xattrsOf(names ...string) (e Xattrs) {
 	return e
 }
 
-func TestReadListingRefuses(t *testing.T) {
+func TestReadPathVersionsRefuses(t *testing.T) {
 	v, w := file(), file()
 	w.Stamp = 6
 	w.Dot.Seq = 2
@@ -163,7 +163,7 @@ func TestReadListingRefuses(t *testing.T) {
 	}
 }
 
-func TestReadKnowledgeRefuses(t *testing.T) {
+func TestReadVersionVectorRefuses(t *testing.T) {
 	write := func(as ...any) []byte {
 		w := wire.NewWriter()
 		w.Array(len(as))
@@ -242,7 +242,7 @@ func FuzzDecodeXattrs(f *testing.F) {
 	})
 }
 
-// FuzzReadListing: whatever is accepted is a listing that can be written, read back
+// FuzzReadListing: whatever is accepted can be written, read back
 // the same, and does not lead out of the root.
 func FuzzReadListing(f *testing.F) {
 	f.Add(encoded(WritePathVersions, PathVersions{"a/b", []Version{file()}}))

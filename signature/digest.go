@@ -22,20 +22,18 @@ func LeafOf(p Path) Leaf {
 	return Leaf(binary.BigEndian.Uint16(sum[:]) >> 4)
 }
 
-// A Sum is the digest of a set of listings: two numbers, each the sum of what the
-// listings have there. It does not depend on the order, and changes with one
-// listing without the others being read.
+// A Sum is the digest of a set of paths with their versions: the sum of their digests, as two
+// numbers. It does not depend on the order, and one path is updated without reading the others.
 type Sum [2]uint64
 
-// Add returns s with o added, Sub with o taken away.
+// Add returns s with o added.
 func (s Sum) Add(o Sum) Sum { return Sum{s[0] + o[0], s[1] + o[1]} }
 
 // Sub returns s without o.
 func (s Sum) Sub(o Sum) Sum { return Sum{s[0] - o[0], s[1] - o[1]} }
 
-// SumOf returns the digest of one listing: the first 16 bytes of the SHA-256 of what
-// WritePathVersions writes. A path that lists nothing which exists counts for nothing:
-// when its tombstone goes is each node's own affair.
+// SumOf returns the digest of one path: the first 16 bytes of the SHA-256 of what WritePathVersions
+// writes. A path that has only tombstones counts as zero, because nodes prune at different times.
 func SumOf(l PathVersions) Sum {
 	alive := false
 	for _, v := range l.Versions {
@@ -53,7 +51,7 @@ func SumOf(l PathVersions) Sum {
 // SumLen is the number of bytes of a Sum.
 const SumLen = 16
 
-// Append writes s behind b, big endian.
+// Append appends s to b, big endian.
 func (s Sum) Append(b []byte) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, s[0]), s[1])
 }

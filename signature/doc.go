@@ -1,6 +1,6 @@
-// Package signature says what a path is and how its versions stand to each other.
+// Package signature defines the values that describe a path and order its versions.
 //
-// The types here are values: a Signature is the replicated facts of a path, a
-// Version names it with a Dot, a Record is what the index keeps, Knowledge says
-// which dots a node has taken in. Package inspect reads signatures from a disk.
+// A Signature is the replicated state of a path, a Version names one with a Dot, a Record
+// is what the index keeps of a path, and a VersionVector says which dots a node has merged.
+// Package inspect reads signatures from a disk.
 package signature

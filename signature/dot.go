@@ -29,8 +29,8 @@ func ParseNodeID(s string) (NodeID, error) {
 	return id, nil
 }
 
-// An Actor is one life of a node. The incarnation is random and fresh whenever
-// the index cannot be proven to be continuous, so that no dot is used twice.
+// An Actor is one incarnation of a node. The node draws a new incarnation whenever its
+// index cannot be proven to be continuous, so that no dot is used twice.
 type Actor struct {
 	Node        NodeID
 	Incarnation uint64
@@ -42,26 +42,26 @@ func (a Actor) Compare(b Actor) int {
 
 func (a Actor) String() string { return fmt.Sprintf("%x/%04x", a.Node[:3], a.Incarnation>>48) }
 
-// An incarnation says when it was drawn: 12 random bits, the milliseconds since beganEpoch in
-// 40, and a mark in 12, by which it is told from one that an earlier release has drawn.
+// An incarnation encodes when it was drawn: 12 random bits, 40 bits of milliseconds since
+// beganEpoch, and a 12-bit tag that distinguishes it from the incarnations of earlier releases.
 const (
-	beganMark  = 0x5b7
+	beganTag   = 0x5b7
 	beganEpoch = 1_577_836_800_000 // 2020, in milliseconds since 1970
 )
 
-// NewIncarnation makes one of random bits.
+// NewIncarnation makes an incarnation from the time and random bits.
 func NewIncarnation(now time.Time, random uint64) uint64 {
 	ms := now.UnixMilli() - beganEpoch
 	if ms < 0 || ms >= 1<<40 {
-		return random &^ 0xfff // the clock is not set: it says nothing
+		return random &^ 0xfff // the clock is not set: omit the tag
 	}
-	return random<<52 | uint64(ms)<<12 | beganMark
+	return random<<52 | uint64(ms)<<12 | beganTag
 }
 
-// Began returns when the actor began, in nanoseconds since 1970, if its name tells.
+// Began returns when the actor began, in nanoseconds since 1970, if its incarnation encodes that.
 func (a Actor) Began() (int64, bool) {
 	ms := int64(a.Incarnation >> 12 & (1<<40 - 1))
-	return (ms + beganEpoch) * int64(time.Millisecond), a.Incarnation&0xfff == beganMark
+	return (ms + beganEpoch) * int64(time.Millisecond), a.Incarnation&0xfff == beganTag
 }
 
 // A Dot names one change. Seq counts per actor and tree, from 1; the zero Dot
@@ -79,14 +79,14 @@ func (d Dot) Compare(e Dot) int {
 
 func (d Dot) String() string { return fmt.Sprintf("%s:%d", d.Actor, d.Seq) }
 
-// VersionVector says which dots were taken in: every dot of an actor up to its seq is
-// listed here or superseded. It is about records, not about the disk.
+// A VersionVector covers, for each actor, every dot up to a seq. A node's known vector
+// covers the versions that are in its index or superseded; it says nothing about the disk.
 type VersionVector map[Actor]uint64
 
-// Covers tells whether d was taken in.
+// Covers tells whether k includes d.
 func (k VersionVector) Covers(d Dot) bool { return d.Seq <= k[d.Actor] }
 
-// CoversAll tells whether k knows all that o knows.
+// CoversAll tells whether k includes every dot of o.
 func (k VersionVector) CoversAll(o VersionVector) bool {
 	for a, seq := range o {
 		if k[a] < seq {
@@ -96,7 +96,7 @@ func (k VersionVector) CoversAll(o VersionVector) bool {
 	return true
 }
 
-// Join raises k to what o knows and tells whether that was anything new.
+// Join raises k to cover o and tells whether k changed.
 func (k VersionVector) Join(o VersionVector) bool {
 	news := false
 	for a, seq := range o {
@@ -115,7 +115,7 @@ func (k VersionVector) Clone() VersionVector {
 	return maps.Clone(k)
 }
 
-// Equal tells whether both know the same.
+// Equal tells whether k and o cover the same dots.
 func (k VersionVector) Equal(o VersionVector) bool { return k.CoversAll(o) && o.CoversAll(k) }
 
 // Actors returns the actors of k in order.

@@ -44,7 +44,7 @@ var genXattr = rapid.Custom(func(t *rapid.T) Xattr {
 	}
 })
 
-func drawFacts(t *rapid.T) Metadata {
+func drawMetadata(t *rapid.T) Metadata {
 	xs := rapid.SliceOfNDistinct(genXattr, 0, 3, func(x Xattr) string { return x.Name }).Draw(t, "xattrs")
 	return Metadata{
 		Mode:   rapid.Uint32Range(0, 0o7777).Draw(t, "mode"),
@@ -58,7 +58,7 @@ func drawFacts(t *rapid.T) Metadata {
 func drawSignature(t *rapid.T) Signature {
 	s := Signature{Type: Type(rapid.IntRange(int(Absent), int(BlockDevice)).Draw(t, "type"))}
 	if s.Type != Absent {
-		s.Metadata = drawFacts(t)
+		s.Metadata = drawMetadata(t)
 	}
 	switch s.Type {
 	case File:
@@ -74,7 +74,7 @@ func drawSignature(t *rapid.T) Signature {
 		s.Group = drawDot(t)
 	}
 	if rapid.Bool().Draw(t, "keeps") {
-		s.FormerFolder = FormerFolder{true, drawFacts(t)}
+		s.FormerFolder = FormerFolder{true, drawMetadata(t)}
 	}
 	return s
 }
@@ -87,14 +87,14 @@ func drawVersion(t *rapid.T) Version {
 	return v
 }
 
-var genListed = rapid.Custom(func(t *rapid.T) []Version {
+var genVersions = rapid.Custom(func(t *rapid.T) []Version {
 	vs := rapid.SliceOfNDistinct(rapid.Custom(drawVersion), 0, 3, func(v Version) Dot { return v.Dot }).Draw(t, "versions")
 	SortVersions(vs)
 	return append([]Version(nil), vs...)
 })
 
 var genRecord = rapid.Custom(func(t *rapid.T) Record {
-	r := Record{Path: genPath.Draw(t, "path"), Versions: genListed.Draw(t, "listed")}
+	r := Record{Path: genPath.Draw(t, "path"), Versions: genVersions.Draw(t, "listed")}
 	r.Applied.Form = Form(rapid.IntRange(0, int(Local)).Draw(t, "form"))
 	switch rapid.IntRange(0, 2).Draw(t, "held") {
 	case 1:
@@ -119,8 +119,8 @@ var genRecord = rapid.Custom(func(t *rapid.T) Record {
 	return r
 })
 
-// genKnowledge draws from few actors, so that two of them have something in common.
-var genKnowledge = rapid.Custom(func(t *rapid.T) VersionVector {
+// genVersionVector draws from few actors, so that two of them have something in common.
+var genVersionVector = rapid.Custom(func(t *rapid.T) VersionVector {
 	k := VersionVector{}
 	for range rapid.IntRange(0, 4).Draw(t, "actors") {
 		a := Actor{Node: NodeID{rapid.ByteRange(0, 2).Draw(t, "node")}, Incarnation: rapid.Uint64Range(0, 1).Draw(t, "incarnation")}

@@ -8,7 +8,7 @@ import (
 // EmptyHash is the hash of no bytes.
 var EmptyHash = Hash{Algorithm: SHA256, Sum: sha256.Sum256(nil)}
 
-// String returns the hash as people and file names want it.
+// String returns the hash in hexadecimal, for people and file names.
 func (h Hash) String() string {
 	if h.Algorithm == NoHash {
 		return "none"

@@ -13,9 +13,8 @@ import (
 // names it is refused.
 const Private = ".clsync"
 
-// Beside begins the names of private folders that stand beside a path, anywhere in a
-// tree, while something is put in its place that no rename from Private reaches. They
-// are never replicated either.
+// Beside is the name prefix of temporary private folders. An apply makes one beside a path
+// that no rename from Private can reach. They are never replicated either.
 const Beside = ".clsync-beside-"
 
 // MaxPath and MaxName bound a path and one name in it, in bytes, as Linux does.
@@ -24,7 +23,7 @@ const (
 	MaxName = 255
 )
 
-// ErrPath is returned for bytes that are no path beneath a tree's root.
+// ErrPath is returned for bytes that are not a path beneath a tree's root.
 var ErrPath = errors.New("not a path beneath the root")
 
 // A Path is relative to its tree's root: bytes, not text; slash-separated;
@@ -53,7 +52,7 @@ func ParsePath(s string) (Path, error) {
 	return Path(s), nil
 }
 
-// Parent returns the folder that holds p, and false where that is the root.
+// Parent returns the folder that contains p, and false if that is the root.
 func (p Path) Parent() (Path, bool) {
 	i := strings.LastIndexByte(string(p), '/')
 	if i < 0 {

@@ -8,17 +8,17 @@ import (
 	"github.com/clsync/clsync/signature/wire"
 )
 
-// A Run says where a unit with points runs, or ran last, and names its latest point: one moment
-// of the unit's life. Of two runs of a unit the greater counts.
+// A Run says where a unit with points runs, or last ran, and names its latest point (a
+// consistent state of the unit). Of two runs of a unit the greater wins.
 type Run struct {
 	Unit string
 	Node NodeID
 	RunOrder
 	Running bool
-	// Point is what Node knew when its listing of the unit was one moment. Empty: there is none.
+	// Point is Node's known vector when its records of the unit were consistent. Empty: no point.
 	Point    VersionVector
 	Age      time.Duration // of the point, so that clocks need not agree
-	Interval time.Duration // until the next one
+	Interval time.Duration // until the next point
 }
 
 // A RunOrder orders the runs of a unit, and so its points.
@@ -32,7 +32,7 @@ func (o RunOrder) Compare(p RunOrder) int {
 	return cmp.Or(cmp.Compare(o.Epoch, p.Epoch), cmp.Compare(o.Round, p.Round))
 }
 
-// Replaces tells whether r counts in place of o.
+// Replaces tells whether r supersedes o.
 func (r Run) Replaces(o Run) bool { return cmp.Or(r.Compare(o.RunOrder), r.Node.Compare(o.Node)) > 0 }
 
 // WriteRun writes a run.

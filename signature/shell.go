@@ -7,11 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-// plain are the bytes that no shell takes for anything else.
+// plain are the bytes that have no special meaning in any shell.
 const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_=/.,:%@+"
 
-// ShellQuote writes words as a shell reads them: commands that people are told to type
-// hold names that others chose.
+// ShellQuote quotes words for a shell. Commands that we tell people to type contain names
+// that others chose.
 func ShellQuote(words ...string) string {
 	var b strings.Builder
 	for i, w := range words {

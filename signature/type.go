@@ -27,7 +27,7 @@ func TypeOf(mode uint32) Type {
 	return Unknown
 }
 
-// Flags are facts of a path that no other node gets.
+// Flags are inode flags. They are not replicated.
 type Flags uint8
 
 // The flags that chattr +i and +a set.

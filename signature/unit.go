@@ -8,50 +8,50 @@ import (
 	"github.com/clsync/clsync/signature/wire"
 )
 
-// A UnitState is what is replicated of a unit beside its listing: whether it was changed
-// on two sides of a partition, and what was decided then.
+// A UnitState is the replicated state of a unit apart from its paths: whether it was
+// changed on two sides of a partition, and what was decided then.
 type UnitState struct {
-	Name        string       // its folder's path, or "." for the tree as one
-	Branch      Dot          // of the verdict under which the sender lists the unit; zero: of none
-	Whole       bool         // the cut that brings this lists all of the unit
-	Divergences []Divergence // by actor and the node lost
+	Name        string       // its folder's path, or "." for the whole tree
+	Branch      Dot          // that the sender's records of the unit belong to; zero: no verdict
+	Whole       bool         // the changeset has every path of the unit
+	Divergences []Divergence // sorted by actor, then unreachable node
 	Split       Split
 	Verdict     Verdict
-	// Decisions are the latest verdicts, the one that counts among them, in their order.
+	// Decisions are the latest verdicts in ascending order, including the one in force.
 	Decisions []Decision
 }
 
-// A Decision is a verdict as people want to know of it later.
+// A Decision describes a verdict for people.
 type Decision struct {
 	Round  uint64
-	Dot    Dot // whose actor has decided
+	Dot    Dot // its actor decided
 	Winner NodeID
 	Case   Case
 	When   int64 // by the deciding node's clock, nanoseconds since 1970
 	Why    string
 }
 
-// Compare orders decisions over one unit as their verdicts are.
+// Compare orders the decisions over one unit like their verdicts.
 func (d Decision) Compare(e Decision) int {
 	return Verdict{Round: d.Round, Dot: d.Dot}.Compare(Verdict{Round: e.Round, Dot: e.Dot})
 }
 
-// A Divergence says that an actor changed a unit apart from a node: while it had lost that,
-// or in a term of its own. It is of the latest such change.
+// A Divergence says that an actor changed a unit independently of another node: while that
+// node was unreachable, or in the actor's own term. It describes the latest such change.
 type Divergence struct {
 	Actor       Actor
 	Unreachable NodeID
 	Seq         uint64 // of the change
-	Announced   uint64 // who knows the actor so far knows the mark
-	Epoch       uint64 // of the unit's latest term that the actor knew then; 0: of none
+	Announced   uint64 // a node that knows the actor up to this seq knows the divergence
+	Epoch       uint64 // of the unit's latest term that the actor knew then; 0: none
 	Alone       bool   // the actor has changed the unit in a term that no majority granted
 }
 
-// A Split says that two sides changed a unit apart from each other. The zero Split is none.
+// A Split says that two sides changed a unit independently. The zero Split is none.
 type Split struct {
-	Round   uint64        // one above that of the verdict it came after
-	Found   VersionVector // by dots of those that found it: who knows these knows the split
-	Parties []Party       // by actor
+	Round   uint64        // one above the round of the previous verdict
+	Found   VersionVector // dots of the nodes that found it; a node that knows them knows the split
+	Parties []Party       // sorted by actor
 }
 
 // A Party is an actor whose changes were on one side of a split: those above Base.
@@ -60,24 +60,23 @@ type Party struct {
 	Base  uint64
 }
 
-// A Verdict names the node whose variant a unit becomes. It counts from when that node
-// has made its variant the unit's listing, which the dot Line says. The zero Verdict
-// is none.
+// A Verdict names the node whose variant of a unit wins. It takes effect when the winner has
+// recorded its variant as a new branch, which the dot Branch names. The zero Verdict is none.
 type Verdict struct {
 	Round  uint64
 	Dot    Dot
 	Winner NodeID
 	Case   Case
 	Branch Dot    // zero: the winner has not heard of it yet
-	Epoch  uint64 // of the unit's latest term that the deciding actor knew then; 0: of none
+	Epoch  uint64 // of the unit's latest term that the deciding actor knew then; 0: none
 }
 
-// Compare orders the verdicts over one unit: the greatest counts.
+// Compare orders the verdicts over one unit: the greatest wins.
 func (v Verdict) Compare(w Verdict) int {
 	return cmp.Or(cmp.Compare(v.Round, w.Round), cmp.Compare(v.Dot.Seq, w.Dot.Seq), v.Dot.Compare(w.Dot))
 }
 
-// Bounds of what is said of one unit.
+// Bounds of a UnitState.
 const (
 	MaxDivergences = 4096
 	MaxParties     = 4096
@@ -86,7 +85,7 @@ const (
 	MaxWhy       = 256 // bytes of Decision.Why
 )
 
-// WriteUnitState writes a tuple.
+// WriteUnitState writes u.
 func WriteUnitState(w *wire.Writer, u UnitState) {
 	if len(u.Decisions) > 0 {
 		w.Array(7)
@@ -153,7 +152,7 @@ func WriteUnitState(w *wire.Writer, u UnitState) {
 	}
 }
 
-// ReadUnitState reads what WriteUnitState wrote, and refuses what no node says.
+// ReadUnitState reads what WriteUnitState wrote, and refuses what no correct node sends.
 func ReadUnitState(r *wire.Reader) (u UnitState) {
 	fields := r.Array(7)
 	if r.Err() == nil && fields < 6 {
@@ -257,7 +256,7 @@ func (u UnitState) check(r *wire.Reader) {
 	}
 }
 
-// CompareDivergences orders marks by actor and the node lost.
+// CompareDivergences orders divergences by actor, then by unreachable node.
 func CompareDivergences(a, b Divergence) int {
 	return cmp.Or(a.Actor.Compare(b.Actor), a.Unreachable.Compare(b.Unreachable))
 }
@@ -269,7 +268,7 @@ func (u UnitState) Clone() UnitState {
 	return u
 }
 
-// Dots is what a node must know that knows all that u says.
+// Dots returns the least version vector that covers every dot in u.
 func (u UnitState) Dots() VersionVector {
 	k := u.Split.Found.Clone()
 	for _, d := range []Dot{u.Branch, u.Verdict.Dot, u.Verdict.Branch} {
@@ -286,9 +285,9 @@ func (u UnitState) Dots() VersionVector {
 	return k
 }
 
-// A UnitRecord is what is kept of a unit beside its records.
+// A UnitRecord is what the index keeps of a unit apart from the records of its paths.
 type UnitRecord struct {
 	UnitState
-	Swap bool // its disk has still to follow its listing
-	Hold bool // by an operator's word
+	Swap bool // the winning variant has still to be swapped onto this disk
+	Hold bool // an operator has put the unit on hold
 }

@@ -39,8 +39,8 @@ func TestDecisionsOnTheWire(t *testing.T) {
 	}
 }
 
-// What a mark says of a term is read back, and is left out where it says nothing.
-func TestMarksOnTheWire(t *testing.T) {
+// What a divergence says of a term is read back, and is left out where it says nothing.
+func TestDivergencesOnTheWire(t *testing.T) {
 	mark := Divergence{Actor: Actor{Node: NodeID{1}, Incarnation: 2}, Unreachable: NodeID{3}, Seq: 4, Announced: 5}
 	size := 0
 	for _, term := range []struct {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Type is what kind of thing stands at a path.
+// Type is the kind of object at a path.
 type Type uint8
 
 const (
@@ -30,7 +30,7 @@ func (t Type) String() string {
 	return "invalid"
 }
 
-// Algorithm names a content hash. It is a field so that another can come.
+// Algorithm names a content hash function, so that another can be added.
 type Algorithm uint8
 
 const (
@@ -48,7 +48,7 @@ type Hash struct {
 // canonical encoding (see EncodeXattrs), so that equality is equality of strings.
 type Xattrs string
 
-// Metadata are what any existing path has.
+// Metadata are the replicated attributes that every existing path has.
 type Metadata struct {
 	Mode   uint32 // permission, setuid, setgid and sticky bits; 0 for symlinks
 	UID    uint32
@@ -57,15 +57,15 @@ type Metadata struct {
 	Xattrs Xattrs
 }
 
-// FormerFolder are the facts of the folder that a version replaced, for as long as
-// something beneath it implies the folder.
+// FormerFolder is the metadata of the folder that a version replaced. It is used for as
+// long as paths beneath imply the folder.
 type FormerFolder struct {
 	Set bool
 	Metadata
 }
 
-// A Signature is the replicated facts of a path. Two are equal if == says so. An
-// Absent one (a tombstone) has nothing but Kept.
+// A Signature is the replicated state of a path. Signatures are compared with ==. An Absent
+// one (a tombstone) has nothing but FormerFolder.
 type Signature struct {
 	Type Type
 	Metadata
@@ -80,17 +80,16 @@ type Signature struct {
 // Exists tells whether s is neither absent nor unknown.
 func (s Signature) Exists() bool { return s.Type > Absent }
 
-// Linkable tells whether what stands there can have several names: all but folders.
+// Linkable tells whether s can have hard links: it exists and is not a folder.
 func (s Signature) Linkable() bool { return s.Exists() && s.Type != Folder }
 
-// SameContent tells whether s and o differ in facts at the most: same bytes,
-// same link target, same device. Two folders have equal contents, and so do two
-// tombstones.
+// SameContent tells whether s and o differ at most in metadata: same bytes, same link
+// target, same device. Two folders have equal contents, and so do two tombstones.
 func (s Signature) SameContent(o Signature) bool {
 	return s.Type == o.Type && s.Size == o.Size && s.Hash == o.Hash && s.Target == o.Target && s.Rdev == o.Rdev
 }
 
-// Bare returns s without what no disk shows: the group and the kept facts.
+// Bare returns s without Group and FormerFolder, which cannot be read from a disk.
 func (s Signature) Bare() Signature {
 	s.Group, s.FormerFolder = Dot{}, FormerFolder{}
 	return s
@@ -99,12 +98,13 @@ func (s Signature) Bare() Signature {
 // A Case is the digest of the versions that a verdict chose among.
 type Case [16]byte
 
-// Overriding is the case of a version that a person has put in the place of one whose content is
-// gone for good, and of a verdict about such a one. Whoever shows another content there keeps it.
+// Overriding is the case of a version with which an operator has replaced one whose content
+// is missing, and of a verdict over such a version. A node that has another content on disk
+// there keeps it in the conflict store.
 var Overriding = Case{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
-// Preexisting is the case of a version of what had stood there before its actor began: nobody has
-// changed anything, and it may be an old copy.
+// Preexisting is the case of a version whose path existed before its actor began. Nobody
+// has changed anything, and it may be an old copy.
 var Preexisting = Case{0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe, 0xfe}
 
 // A Version is one change of one path. A tombstone is a version.
@@ -121,7 +121,7 @@ func (v Version) Compare(w Version) int {
 	return cmp.Or(cmp.Compare(v.Stamp, w.Stamp), v.Dot.Compare(w.Dot))
 }
 
-// A Stat is local facts that prove "unchanged since I looked". It is never sent.
+// A Stat is the local inode state that proves a path unchanged since its inspection. It is never sent.
 type Stat struct {
 	CTime, MTime int64 // nanoseconds
 	Ino          uint64
@@ -129,19 +129,17 @@ type Stat struct {
 	Size         int64
 	Mode         uint32 // with the type bits
 	Links        uint32
-	Inspected    int64 `json:"Looked"` // nanoseconds: when the look began, by the local clock; the scrub stores it under that name
+	Inspected    int64 `json:"Looked"` // when the inspection began, local nanoseconds; the scrub stores it as "Looked"
 }
 
-// Tick is how long after a change a file system may still give the same ctime, and
-// coarseTick one that keeps whole seconds, as ext4 does in its smallest inodes, or
-// every other one.
+// Tick is how long after a change a file system may still give the same ctime. coarseTick is the
+// same for file systems with a resolution of one or two seconds, such as ext4 with small inodes.
 const (
 	Tick       = 20 * time.Millisecond
 	coarseTick = 2*time.Second + Tick
 )
 
-// Same tells whether both marks were taken of the same state. The moments at
-// which they were taken do not matter.
+// Same tells whether both stats describe the same state, whenever they were taken.
 func (m Stat) Same(o Stat) bool {
 	m.Inspected, o.Inspected, m.Links, o.Links = 0, 0, 0, 0
 	return m == o
@@ -151,8 +149,8 @@ func (m Stat) Same(o Stat) bool {
 // one must show in ctime.
 func (m Stat) Settled() bool { return m.CTime != 0 && m.Inspected-m.CTime > int64(m.Tick()) }
 
-// Tick is how long after its ctime another change may leave it as it is: Tick, or, as
-// a ctime in whole seconds tells of a disk that keeps no parts of them, coarseTick.
+// Tick returns how long after m's ctime another change may get the same ctime. A ctime in
+// whole seconds suggests a coarse file system.
 func (m Stat) Tick() time.Duration {
 	if m.CTime%int64(time.Second) == 0 {
 		return coarseTick
@@ -160,17 +158,17 @@ func (m Stat) Tick() time.Duration {
 	return Tick
 }
 
-// Form says in which form the disk shows what is held.
+// Form says how the disk represents the applied version.
 type Form uint8
 
 const (
-	Nothing Form = iota // nothing was ever held here
+	Nothing Form = iota // nothing was ever applied here
 	Plain               // as the version says
 	Implied             // a folder that its children imply; the version may be none
-	Local               // on a receive-only node: changed here, away from the version, and kept
+	Local               // on a receive-only node: changed here since, and the change stays
 )
 
-// Applied is the version that this disk shows, and in which form.
+// Applied is the version that is on this disk, and its form.
 type Applied struct {
 	Version Version
 	Form    Form
@@ -181,14 +179,14 @@ type Record struct {
 	Path     Path
 	Versions []Version // greatest first; superseded by nothing known; never shared
 	Applied  Applied
-	OnDisk   Signature // what the disk gave back right after the apply, or at the look
-	Stat     Stat      // of Shown
+	OnDisk   Signature // as read back right after the apply, or by the inspection
+	Stat     Stat      // of OnDisk
 }
 
 // Empty tells whether the record says nothing and need not be kept.
 func (r Record) Empty() bool { return len(r.Versions) == 0 && r.Applied.Form == Nothing }
 
-// Find returns the listed version with that dot.
+// Find returns the record's version with dot d.
 func (r Record) Find(d Dot) (Version, bool) {
 	for _, v := range r.Versions {
 		if v.Dot == d {
@@ -203,20 +201,20 @@ func SortVersions(vs []Version) {
 	slices.SortFunc(vs, func(v, w Version) int { return w.Compare(v) })
 }
 
-// A PathVersions is all that a node lists for a path: what travels in a cut.
+// PathVersions is a path with all of its versions, as it travels in a changeset.
 type PathVersions struct {
 	Path     Path
 	Versions []Version
 }
 
-// A Inspection is what one look at one path found.
+// An Inspection is the result of reading one path from the disk.
 type Inspection struct {
 	Path Path
-	Sig  Signature // Group and Kept are not on the disk; Type is Unknown if Err is set
-	Stat Stat      // zero where nothing stands
-	// Flags are read with the attributes, and none where these are known.
+	Sig  Signature // without Group and FormerFolder; Type is Unknown if Err is set
+	Stat Stat      // zero if the path is absent
+	// Flags are read with the extended attributes, and are zero if the caller supplied those.
 	Flags Flags
-	// Unchanged: the mark given was settled and still holds; Sig is not filled in.
+	// Unchanged means that the given stat was settled and still matches. Sig is then not filled in.
 	Unchanged bool
 	Err       error
 }

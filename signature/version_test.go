@@ -95,7 +95,7 @@ func TestNodeIDText(t *testing.T) {
 }
 
 // Joining is the least upper bound: in any order, any number of times, the same.
-func TestKnowledgeLaws(t *testing.T) {
+func TestVersionVectorLaws(t *testing.T) {
 	join := func(ks ...VersionVector) VersionVector {
 		var all VersionVector
 		all = all.Clone()
@@ -105,7 +105,7 @@ func TestKnowledgeLaws(t *testing.T) {
 		return all
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		a, b, c := genKnowledge.Draw(t, "a"), genKnowledge.Draw(t, "b"), genKnowledge.Draw(t, "c")
+		a, b, c := genVersionVector.Draw(t, "a"), genVersionVector.Draw(t, "b"), genVersionVector.Draw(t, "c")
 		kept := b.Clone()
 		switch {
 		case !join(a, b).Equal(join(b, a)):
@@ -141,7 +141,7 @@ func TestKnowledgeLaws(t *testing.T) {
 	})
 }
 
-func TestStatMark(t *testing.T) {
+func TestStat(t *testing.T) {
 	m := Stat{CTime: 1e9, Ino: 1, Size: 3, Mode: 0o100644, Links: 1, Inspected: 2e9}
 	later := m
 	later.Inspected, later.Links = 3e9, 2
@@ -160,8 +160,8 @@ func TestStatMark(t *testing.T) {
 		}
 	}
 	for _, tt := range []struct {
-		ctime, looked int64
-		want          bool
+		ctime, inspected int64
+		want             bool
 	}{
 		{1e9 + 1, 1e9 + int64(Tick) + 2, true},
 		{1e9 + 1, 1e9 + int64(Tick) + 1, false},
@@ -169,10 +169,10 @@ func TestStatMark(t *testing.T) {
 		{1e9, 3e9 + int64(Tick) + 1, true},
 		{1e9, 1e9, false},
 		{1e9, 5e8, false}, // a clock that was set back
-		{0, 9e9, false},   // no mark
+		{0, 9e9, false},   // no stat
 	} {
-		if got := (Stat{CTime: tt.ctime, Inspected: tt.looked}).Settled(); got != tt.want {
-			t.Errorf("changed at %d, looked at %d: settled is %v", tt.ctime, tt.looked, got)
+		if got := (Stat{CTime: tt.ctime, Inspected: tt.inspected}).Settled(); got != tt.want {
+			t.Errorf("changed at %d, looked at %d: settled is %v", tt.ctime, tt.inspected, got)
 		}
 	}
 }

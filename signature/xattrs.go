@@ -11,8 +11,8 @@ import (
 // ErrXattrs is returned for an encoding of attributes that EncodeXattrs would not make.
 var ErrXattrs = errors.New("malformed extended attributes")
 
-// ErrXattrsDropped is returned when all was set but attributes that the file system does
-// not support or has no room for, or that our privileges do not reach.
+// ErrXattrsDropped is returned when everything was set except attributes that the file
+// system does not support or has no room for, or that we lack the privileges to set.
 var ErrXattrsDropped = errors.New("the file system does not keep these attributes")
 
 // An Xattr is one extended attribute.
@@ -37,8 +37,8 @@ func EncodeXattrs(xs []Xattr) Xattrs {
 	return Xattrs(b)
 }
 
-// DecodeXattrs reads it back. Names are at most 255 bytes without NUL, values at
-// most 64 KiB, both as Linux has it.
+// DecodeXattrs reverses EncodeXattrs. As on Linux, names are at most 255 bytes without NUL,
+// and values at most 64 KiB.
 func DecodeXattrs(e Xattrs) ([]Xattr, error) {
 	var xs []Xattr
 	for b := []byte(e); len(b) > 0; {
@@ -68,10 +68,9 @@ func DecodeXattrs(e Xattrs) ([]Xattr, error) {
 
 const AccessACL = "system.posix_acl_access"
 
-// Keeping returns f as a disk shows it that keeps no attributes but these. Where the
-// access ACL is not among them, the mode's group bits are no longer its mask, which
-// may grant more than the owning group ever had: they become the rights of the group's
-// own entry.
+// Keeping returns f as it is on a disk that keeps only the attributes xs. With an access
+// ACL, the mode's group bits are the ACL's mask, which may grant more than the owning group
+// has. So if the ACL is dropped, they are reduced to the rights of the group's own entry.
 func (f Metadata) Keeping(xs Xattrs) Metadata {
 	if lost := f.Xattrs.value(AccessACL); xs.value(AccessACL) == "" && lost != "" {
 		f.Mode = f.Mode&^0o070 | f.Mode&(groupRights(lost)<<3)
@@ -109,8 +108,8 @@ func groupRights(acl string) uint32 {
 // Capability is the attribute that holds a file's capabilities.
 const Capability = "security.capability"
 
-// CarriesRights tells whether who runs or opens s gains rights by it. A setgid folder gives none,
-// nor does the whiteout of an overlay.
+// CarriesRights tells whether running or opening s grants privileges. A setgid folder
+// grants none, nor does the whiteout of an overlay.
 func (s Signature) CarriesRights() bool {
 	if s.Type == File {
 		return s.Mode&0o6000 != 0 || s.Xattrs.value(Capability) != ""

@@ -5,16 +5,15 @@ import (
 	"time"
 )
 
-// Beat is how far the moments are apart at which a process at rest wakes. What need not be
-// done at an exact time is done then, so that it wakes once for all of it.
+// Beat is the interval at which an idle process wakes. Work that needs no exact time is
+// done on a beat, so that the process wakes once for all of it.
 const Beat = 2 * time.Second
 
 var first atomic.Pointer[time.Time]
 
 func init() { Align() }
 
-// Align counts the beats from now on. It is for timers that cannot be moved: all others
-// then fall together with them.
+// Align counts the beats from now on, so that they coincide with timers that cannot be moved.
 func Align() {
 	now := time.Now()
 	first.Store(&now)

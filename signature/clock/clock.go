@@ -1,9 +1,8 @@
-// Package clock says what time it is: the daemon reads its clock here and nowhere
-// else, but for what is compared with the kernel's own stamps of files.
+// Package clock is where the daemon reads the time. The only exceptions are times that are
+// compared with the kernel's timestamps of files.
 //
-// Built with the tag clocktest, and only then, the clock can be stepped for one
-// process, as an operator or a time service may step a machine's: see stepped.go.
-// Timers and durations are as true as ever, as on a real machine.
+// With the build tag clocktest, the clock can be stepped for one process, as an operator or a time
+// service may step a machine's: see stepped.go. Timers and durations are not affected.
 package clock
 
 import "time"

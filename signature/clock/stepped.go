@@ -14,7 +14,7 @@ import (
 // No file, or nothing that can be read in it, is no offset.
 const FileEnv = "CLSYNC_TEST_CLOCK"
 
-// freshFor is how long an offset that was read counts.
+// freshFor is how long the offset is cached.
 const freshFor = 20 * time.Millisecond
 
 var step struct {
@@ -47,7 +47,7 @@ type instant struct {
 	loc  *time.Location
 }
 
-const _ = -uint(unsafe.Sizeof(instant{}) - unsafe.Sizeof(time.Time{})) // of one size
+const _ = -uint(unsafe.Sizeof(instant{}) - unsafe.Sizeof(time.Time{})) // asserts equal sizes
 
 // shifted moves the wall clock alone. Add would move the monotonic reading with it, and
 // every timer that was set before would be off by the step.

@@ -1,38 +1,36 @@
-// Package fail names the instants at which a crash test ends the daemon: between
-// two steps of which only the first is to be found on the disk afterwards.
+// Package fail names the instants at which a crash test ends the daemon: between two steps,
+// so that only the first is on the disk afterwards.
 //
-// Point does nothing, and is compiled to nothing, in the daemon that is shipped. Under
-// the build tag failpoint it looks at CLSYNC_FAIL, which is NAME:COUNT:ACTION: at the
-// COUNTth time that NAME is reached the process ends as if by kill -9. ACTION is
-// kill, or how the file system that CLSYNC_FAIL_DISK is mounted from goes down
-// at that very instant: default (after it was synced), logflush (its log is written,
-// data is not) or nologflush (nothing is).
+// In the shipped daemon Point compiles to nothing. Under the build tag failpoint it reads CLSYNC_FAIL,
+// which is NAME:COUNT:ACTION: the COUNTth time that NAME is reached, the process ends as if by kill -9.
+// ACTION is kill, or says how the file system of CLSYNC_FAIL_DISK is shut down at that instant: default
+// (after a sync), logflush (its log is written, data is not) or nologflush (nothing is written).
 package fail
 
 // An ID is the number of a point.
 type ID uint8
 
-// The points, in the order in which one change comes by them.
+// The points, in the order in which one change passes them.
 const (
 	IndexBegin      ID = iota + 1 // a fresh index is complete, under another name
-	IndexBegun                    // it has its name
+	IndexBegun                    // it has been renamed into place
 	IndexCommit                   // what a step has put is about to be committed
-	IndexCommitted                // it is
-	JournalWritten                // what a batch will do is in the ledger, nothing is done
+	IndexCommitted                // it is committed
+	JournalWritten                // a batch is in the journal, nothing is applied
 	HeadsDue                      // what was learned is durable, nobody was told
-	ChangesetSend                 // a cut is about to go out
-	ChangesetMerged               // a peer's cut is durable, the peer does not know
+	ChangesetSend                 // a changeset is about to go out
+	ChangesetMerged               // a peer's changeset is durable, and not acknowledged
 	ChangesetAcked                // the ack is on its way
 	Staging                       // the folder of a batch is made
 	Wanted                        // the contents were asked for
 	Received                      // they are staged, not verified
-	Verified                      // and verified
+	Verified                      // they are verified
 	Pushing                       // contents are about to be sent
-	Pushed                        // they are, and not sealed
-	Sealed                        // the answer to the want has gone
+	Pushed                        // they are sent, not sealed
+	Sealed                        // the answer to the want is sent
 	RunOpened                     // an apply's folder and manifest are written
-	RunReady                      // all is made ready
-	RunSynced                     // and durable
+	RunReady                      // all new objects are prepared
+	RunSynced                     // they are durable
 	Create                        // per path: before and after each switch
 	Created
 	Exchange
@@ -46,20 +44,20 @@ const (
 	Link
 	Move
 	Moved
-	Settle   // what was displaced is about to be let go of
+	Settle   // a displaced object is about to be disposed of
 	KeepMade // an entry of the conflict store has its description
-	KeepHeld // and its object, none of it synced
+	KeepHeld // it has its object too; nothing is synced
 	KeepDone
 	FolderTimes // all paths are switched, folders do not have their times
 	RunEnded    // the apply's folder is gone, nothing is synced
-	RunDone     // and durable
+	RunDone     // the apply is durable
 	Applied     // the tree's goroutine does not know yet
 	Release     // a batch is about to be removed from staging
 	Sweep       // at a start: staging is about to be swept
-	SweepEntry  // a crash's leavings are about to be told apart
-	SwapReady   // a unit's other variant is made ready, and durable
-	SwapPlace   // where that is the tree's root: one more name of it has taken its place
-	SwapDone    // it has taken the folder's place
+	SweepEntry  // an object that a crash left is about to be classified
+	SwapReady   // a unit's other variant is prepared and durable
+	SwapPlace   // in a swap of the tree's root: one more name is in place
+	SwapDone    // the variant has replaced the folder
 	Last        // not a point: how many there are
 )
 

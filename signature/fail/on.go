@@ -27,7 +27,7 @@ type order struct {
 	disk   *os.File // of the file system that goes down; nil: kill alone
 }
 
-// read takes a wrong order for a mistake of the test that gave it.
+// read parses CLSYNC_FAIL. A malformed value is a bug in the test, so it panics.
 func read() *order {
 	s := os.Getenv("CLSYNC_FAIL")
 	if s == "" {

@@ -9,12 +9,11 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// maxLive is how much may be in use of a file that is compacted while it is open: who
-// waits for that waits for about a second. A greater one is compacted when it is opened.
+// maxLive is the most live data with which an open index is compacted; that takes about a
+// second. A larger index is compacted when it is opened.
 const maxLive = 64 << 20
 
-// Wasteful tells whether so much of the file is free, after a mass delete, that Compact
-// pays, and can be waited for.
+// Wasteful tells whether Compact is worthwhile, as after a mass delete, and quick enough to wait for.
 func (s *Store) Wasteful() bool {
 	if s.err != nil || s.torn {
 		return false
@@ -39,10 +38,9 @@ func (s *Store) Wasteful() bool {
 	return used < maxLive && used*3 < st.Size()
 }
 
-// Compact puts a smaller file in the place of one that is mostly free. Nothing may wait
-// for a commit, and no iteration be under way. A file that could not be made smaller, for
-// want of room, stays as it is, with the error; if Err is set afterwards, the Store is
-// over.
+// Compact replaces a mostly free file with a smaller one. Nothing may be uncommitted, and
+// no iteration under way. If the copy fails, as on a full disk, the file stays and the
+// error is returned. If Err is set afterwards, the Store is unusable.
 func (s *Store) Compact() error {
 	switch {
 	case s.err != nil:
@@ -51,8 +49,8 @@ func (s *Store) Compact() error {
 		return fmt.Errorf("compact index: %d entries wait for a commit", s.pending())
 	}
 	s.release()
-	if err := shut(s.db, s.file, s.torn); err != nil {
-		s.torn = true // whatever it holds is left to the process's end
+	if err := closeBolt(s.db, s.file, s.torn); err != nil {
+		s.torn = true // its resources are freed when the process ends
 		s.fail(fmt.Errorf("compact index: %w", err))
 		return s.err
 	}

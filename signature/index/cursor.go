@@ -8,18 +8,18 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// A cursor walks one bucket of both layers in order of the keys. It may be used
-// while entries are put, and across a commit: it goes on behind where it stands.
+// A cursor walks one bucket of both layers in key order. It stays valid across puts and
+// commits, and continues after its current key.
 type cursor struct {
 	l      *layers
 	b      bucket
-	within string // a prefix: nothing behind its last key is of interest
+	within string // a prefix: keys past it are of no interest
 	key    string
 	sealed []byte
 
 	at  *bbolt.Cursor
 	age uint64
-	low pair // where at stands; zero at the end
+	low pair // the entry under at; zero at the end
 	eof bool
 }
 
@@ -31,7 +31,7 @@ func (l *layers) cursorWithin(b bucket, prefix string) *cursor {
 
 // seek goes to the first key from key on, and tells whether there is one.
 func (c *cursor) seek(key string) bool {
-	return c.sink(key) && c.merge(key)
+	return c.seekFile(key) && c.merge(key)
 }
 
 // next goes to the next key.
@@ -45,7 +45,7 @@ func (c *cursor) next() bool {
 	}
 	switch {
 	case c.age != c.l.age || c.l.tx == nil:
-		if !c.sink(from) {
+		if !c.seekFile(from) {
 			return false
 		}
 	case !c.eof && c.low.key <= c.key:
@@ -56,8 +56,8 @@ func (c *cursor) next() bool {
 	return c.merge(from)
 }
 
-// sink sets the lower layer to the first key from key on.
-func (c *cursor) sink(key string) bool {
+// seekFile moves the lower layer to the first key from key on.
+func (c *cursor) seekFile(key string) bool {
 	return c.l.read(func(tx *bbolt.Tx) error {
 		if c.at == nil || c.age != c.l.age {
 			c.at, c.age = tx.Bucket([]byte(bucketNames[c.b])).Cursor(), c.l.age
@@ -72,7 +72,7 @@ func (c *cursor) step() bool {
 	})
 }
 
-// set copies: nothing of the mapped file may outlive the transaction.
+// set copies the entry, because the mapped file is valid only during the transaction.
 func (c *cursor) set(k, v []byte) error {
 	c.eof = k == nil
 	c.low = pair{}
@@ -85,7 +85,7 @@ func (c *cursor) set(k, v []byte) error {
 	return nil
 }
 
-// merge takes the lesser of both layers; of equals, the upper.
+// merge moves to the lesser key of the two layers. If the keys are equal, the upper layer wins.
 func (c *cursor) merge(from string) bool {
 	for {
 		high, ok := first(c.l.over[c.b], from)
@@ -108,7 +108,7 @@ func (c *cursor) merge(from string) bool {
 			return true
 		}
 		if !strings.HasPrefix(high.key, c.within) {
-			return false // a step that removes much would go through all of it each time
+			return false // or every seek after a mass removal would walk all removed keys
 		}
 		from = high.key + "\x00"
 	}

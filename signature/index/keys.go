@@ -8,8 +8,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A bucket is one ordered set of keys. Records hold what is known; dots, hashes,
-// inodes, leaves and tombstones say where to find it and are derived from the records alone.
+// A bucket is one ordered set of keys. The buckets dots, hashes, inodes, leaves and
+// tombstones are secondary indexes, derived from the records alone.
 type bucket uint8
 
 const (
@@ -19,11 +19,12 @@ const (
 	inodes                   // device, inode, path: nothing
 	leaves                   // the leaf of the tree's digest, path: nothing
 	tombstones               // path: nothing
-	ledger                   // path: ledger entry
+	journal                  // path: journal entry
 	metas                    // name: value
 	buckets
 )
 
+// bucketNames are part of the file format, in which the journal is called "ledger".
 var bucketNames = [buckets]string{"records", "dots", "hashes", "inodes", "leaves", "tombstones", "ledger", "meta"}
 
 const (
@@ -43,7 +44,7 @@ func checksum(key, value []byte) uint32 {
 	return crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value)
 }
 
-// bytesOf lends a key to be read as bytes, without copying it.
+// bytesOf returns key as read-only bytes, without copying it.
 func bytesOf(key string) []byte { return unsafe.Slice(unsafe.StringData(key), len(key)) }
 
 // seal appends the checksum to value.
@@ -126,46 +127,45 @@ func inodePrefix(dev, ino uint64) string {
 
 func leafPrefix(l signature.Leaf) string { return string([]byte{byte(l >> 8), byte(l)}) }
 
-// A place is a key in a bucket that only leads to a record.
-type place struct {
+// A derivedKey is a key in a secondary index. It has no value and points to a record.
+type derivedKey struct {
 	bucket bucket
 	key    string
 }
 
-func (p place) weight() uint64 { return weight(p.bucket, checksum(bytesOf(p.key), nil)) }
+func (p derivedKey) weight() uint64 { return weight(p.bucket, checksum(bytesOf(p.key), nil)) }
 
-// places returns all that lead to r.
-func places(r signature.Record) []place {
-	ps := make([]place, 0, len(r.Versions)+4)
+// derivedKeys returns all keys that point to r.
+func derivedKeys(r signature.Record) []derivedKey {
+	ps := make([]derivedKey, 0, len(r.Versions)+4)
 	for _, v := range r.Versions {
-		ps = append(ps, place{dots, dotKey(v.Dot, r.Path)})
+		ps = append(ps, derivedKey{dots, dotKey(v.Dot, r.Path)})
 	}
 	if hasContent(r) {
-		ps = append(ps, place{hashes, hashPrefix(r.OnDisk.Hash) + string(r.Path)})
+		ps = append(ps, derivedKey{hashes, hashPrefix(r.OnDisk.Hash) + string(r.Path)})
 	}
 	if linked(r) {
-		ps = append(ps, place{inodes, inodePrefix(r.Stat.Dev, r.Stat.Ino) + string(r.Path)})
+		ps = append(ps, derivedKey{inodes, inodePrefix(r.Stat.Dev, r.Stat.Ino) + string(r.Path)})
 	}
 	if len(r.Versions) > 0 {
-		ps = append(ps, place{leaves, leafPrefix(signature.LeafOf(r.Path)) + string(r.Path)})
+		ps = append(ps, derivedKey{leaves, leafPrefix(signature.LeafOf(r.Path)) + string(r.Path)})
 		if !live(r) {
-			ps = append(ps, place{tombstones, string(r.Path)})
+			ps = append(ps, derivedKey{tombstones, string(r.Path)})
 		}
 	}
 	return ps
 }
 
-// hasContent tells whether r's path shows a content that can serve for another's.
+// hasContent tells whether r's path has a content on disk that another path could be copied from.
 func hasContent(r signature.Record) bool {
 	return r.Applied.Form == signature.Plain && r.OnDisk.Hash.Algorithm != signature.NoHash
 }
 
-// linked tells whether r's path was last seen as a name of an inode that can have
-// several. One that has one name counts too: when it gets another, only the new name
-// need be told of.
+// linked tells whether r belongs in the inode index. Inodes with a single name are indexed
+// too: when one gets another name, there may be a hint for the new name only.
 func linked(r signature.Record) bool { return r.OnDisk.Linkable() && r.Stat.Ino != 0 }
 
-// live tells whether anything that exists is listed.
+// live tells whether r has a version that is not a tombstone.
 func live(r signature.Record) bool {
 	for _, v := range r.Versions {
 		if v.Sig.Exists() {
@@ -175,7 +175,7 @@ func live(r signature.Record) bool {
 	return false
 }
 
-// leastUnknown returns the least dot that r lists and k does not cover.
+// leastUnknown returns the least dot among r's versions that k does not cover.
 func leastUnknown(r signature.Record, k signature.VersionVector) (least signature.Dot, ok bool) {
 	for _, v := range r.Versions {
 		if !k.Covers(v.Dot) && (!ok || v.Dot.Compare(least) < 0) {

@@ -12,11 +12,11 @@ import (
 	"github.com/clsync/clsync/signature/fail"
 )
 
-// ErrDamaged is kept by a Store that read what it never wrote. Closing it and
-// opening it again sets the file aside if the damage is in the file.
+// ErrDamaged is the error of a Store that read something it never wrote. If the damage is
+// in the file, the next Open sets the file aside.
 var ErrDamaged = errors.New("damaged index")
 
-// A pair is a key with its sealed value; without one, the key is gone.
+// A pair is a key with its sealed (checksummed) value. A nil value means that the key was deleted.
 type pair struct {
 	key    string
 	sealed []byte
@@ -173,8 +173,8 @@ func (l *layers) commit() error {
 		l.torn = true
 		l.fail(err)
 	case l.version() != before:
-		// The new state is in the page cache but could not be synced: what is
-		// on disk nobody knows, and a second sync would lie.
+		// The new state is in the page cache but could not be synced. The state on disk is
+		// unknown, and a second sync would falsely report success.
 		l.fail(err)
 	}
 	return err
@@ -218,7 +218,7 @@ func (l *layers) write() error {
 	return err
 }
 
-// version returns which transaction the file shows.
+// version returns the ID of the file's latest transaction.
 func (l *layers) version() (id int) {
 	if l.torn {
 		return 0

@@ -13,23 +13,23 @@ import (
 type Memory struct {
 	records map[signature.Path]signature.Record
 	paths   []signature.Path // those of records, in order
-	ledger  map[signature.Path]signature.JournalEntry
+	journal map[signature.Path]signature.JournalEntry
 	meta    Meta
 	live    int
 
-	// What the last Commit left: a record that was not there is an empty one.
-	undo       map[signature.Path]signature.Record
-	keptLedger map[signature.Path]signature.JournalEntry
+	// The state at the last Commit. An empty record means that there was none.
+	undo             map[signature.Path]signature.Record
+	committedJournal map[signature.Path]signature.JournalEntry
 }
 
 // NewMemory returns an empty index.
 func NewMemory() *Memory {
 	return &Memory{
-		records:    map[signature.Path]signature.Record{},
-		ledger:     map[signature.Path]signature.JournalEntry{},
-		meta:       Meta{}.clone(),
-		undo:       map[signature.Path]signature.Record{},
-		keptLedger: map[signature.Path]signature.JournalEntry{},
+		records:          map[signature.Path]signature.Record{},
+		journal:          map[signature.Path]signature.JournalEntry{},
+		meta:             Meta{}.clone(),
+		undo:             map[signature.Path]signature.Record{},
+		committedJournal: map[signature.Path]signature.JournalEntry{},
 	}
 }
 
@@ -44,7 +44,7 @@ func (m *Memory) Get(p signature.Path) (signature.Record, bool) {
 	return unshared(r), ok
 }
 
-// Put keeps r in place of what is there; an empty one is removed.
+// Put replaces the record of r.Path. An empty record is removed.
 func (m *Memory) Put(r signature.Record) {
 	old, had := m.records[r.Path]
 	if _, done := m.undo[r.Path]; !done {
@@ -75,7 +75,7 @@ func (m *Memory) set(r signature.Record, had, lived bool) {
 	}
 }
 
-// Len counts the records that list something that exists.
+// Len counts the records that have a version which is not a tombstone.
 func (m *Memory) Len() int { return m.live }
 
 // Ascend yields all records strictly beneath dir, in byte order of the whole path;
@@ -103,8 +103,8 @@ func (m *Memory) Children(dir signature.Path, yield func(signature.Record) bool)
 	})
 }
 
-// Since yields every record that lists a dot which k does not cover, once, in order
-// of the least such dot (actor, then seq).
+// Since yields every record with a version that k does not cover, once, in order of the
+// least such dot (actor, then seq).
 func (m *Memory) Since(k signature.VersionVector, yield func(signature.Record) bool) {
 	type found struct {
 		dot  signature.Dot
@@ -124,12 +124,12 @@ func (m *Memory) Since(k signature.VersionVector, yield func(signature.Record) b
 	}
 }
 
-// ByHash yields the paths that show the content h as their version says, in order.
+// ByHash yields the paths whose applied version is on disk with the content h, in order.
 func (m *Memory) ByHash(h signature.Hash, yield func(signature.Path) bool) {
 	m.where(yield, func(r signature.Record) bool { return hasContent(r) && r.OnDisk.Hash == h })
 }
 
-// ByDot yields the path that lists the version with that dot.
+// ByDot yields the path that has the version with dot d.
 func (m *Memory) ByDot(d signature.Dot, yield func(signature.Path) bool) {
 	m.where(yield, func(r signature.Record) bool {
 		_, ok := r.Find(d)
@@ -137,21 +137,21 @@ func (m *Memory) ByDot(d signature.Dot, yield func(signature.Path) bool) {
 	})
 }
 
-// ByInode yields the paths last seen as names of that inode, in order.
+// ByInode yields the paths that named the inode when last inspected, in order.
 func (m *Memory) ByInode(dev, ino uint64, yield func(signature.Path) bool) {
 	m.where(yield, func(r signature.Record) bool {
 		return linked(r) && r.Stat.Dev == dev && r.Stat.Ino == ino
 	})
 }
 
-// ByLeaf yields the paths of a leaf of the tree's digest that list anything, in order.
+// ByLeaf yields the paths in leaf l that have any version, in order.
 func (m *Memory) ByLeaf(l signature.Leaf, yield func(signature.Path) bool) {
 	m.where(yield, func(r signature.Record) bool {
 		return len(r.Versions) > 0 && signature.LeafOf(r.Path) == l
 	})
 }
 
-// Tombstones yields the paths behind after that list tombstones alone, in byte order.
+// Tombstones yields the paths greater than after that have only tombstones, in byte order.
 func (m *Memory) Tombstones(after signature.Path, yield func(signature.Path) bool) {
 	m.where(yield, func(r signature.Record) bool {
 		return r.Path > after && len(r.Versions) > 0 && !live(r)
@@ -169,21 +169,21 @@ func (m *Memory) where(yield func(signature.Path) bool, match func(signature.Rec
 // PutJournal keeps entries, one per path.
 func (m *Memory) PutJournal(es []signature.JournalEntry) {
 	for _, e := range es {
-		m.ledger[e.Path] = e
+		m.journal[e.Path] = e
 	}
 }
 
 // ClearJournal removes the entries of those paths.
 func (m *Memory) ClearJournal(ps []signature.Path) {
 	for _, p := range ps {
-		delete(m.ledger, p)
+		delete(m.journal, p)
 	}
 }
 
 // Journal yields the entries in byte order of the path.
 func (m *Memory) Journal(yield func(signature.JournalEntry) bool) {
-	for _, p := range slices.Sorted(maps.Keys(m.ledger)) {
-		if !yield(m.ledger[p]) {
+	for _, p := range slices.Sorted(maps.Keys(m.journal)) {
+		if !yield(m.journal[p]) {
 			return
 		}
 	}
@@ -199,7 +199,7 @@ func (m *Memory) Commit(meta Meta) error {
 	}
 	m.meta = meta.clone()
 	clear(m.undo)
-	m.keptLedger = maps.Clone(m.ledger)
+	m.committedJournal = maps.Clone(m.journal)
 	return nil
 }
 
@@ -210,7 +210,7 @@ func (m *Memory) Discard() {
 		m.set(r, had, live(now))
 	}
 	clear(m.undo)
-	m.ledger = maps.Clone(m.keptLedger)
+	m.journal = maps.Clone(m.committedJournal)
 }
 
 // Err is nil: memory does not fail.

@@ -17,31 +17,32 @@ type Meta struct {
 	Actor     signature.Actor
 	Reserved  uint64 // seqs up to here may have been used
 	Known     signature.VersionVector
-	Pruned    signature.VersionVector                      // of dropped tombstones
-	Join      []signature.NodeID                           // to be learned from before anything is authored
-	Peers     map[signature.NodeID]signature.VersionVector // what each has landed
-	Extra     []byte                                       // the owner's own, at most MaxExtra
+	Pruned    signature.VersionVector                      // covers the pruned tombstones
+	Join      []signature.NodeID                           // nodes to learn from before any change is recorded
+	Peers     map[signature.NodeID]signature.VersionVector // the applied vector of each peer
+	Extra     []byte                                       // opaque bytes of the caller, at most MaxExtra
 	Brake     Brake
 	Ran       time.Duration          // for how long the tree has run
 	Units     []signature.UnitRecord // by name
 	Watermark Watermark
 	Mismatch  signature.Mismatch
-	Unscanned bool // something may stand on the disk of which no record tells
+	Unscanned bool // paths may exist on the disk that have no record
 }
 
-// A Watermark is what the tree itself says at least of how far this index has got.
+// A Watermark is a generation of this index that is known to be noted in the tree itself,
+// so that a rollback of either can be detected.
 type Watermark struct {
 	Generation uint64
-	When       int64 // the latest time that the clock has shown when one was written, in nanoseconds since 1970
+	When       int64 // the latest time at which a watermark was written, in nanoseconds since 1970
 }
 
 // maxUnits bounds Meta.Units.
 const maxUnits = 4096
 
-// A Brake holds deletions of others back.
+// Brake is the state of the brake on deletions from other nodes.
 type Brake struct {
-	Since    int64                   // nanoseconds since 1970; 0: it does not
-	Released signature.VersionVector // deletions that a person has let go
+	Since    int64                   // nanoseconds since 1970; 0: nothing is braked
+	Released signature.VersionVector // deletions that an operator has released
 }
 
 // MaxExtra bounds what an owner may keep in Meta.Extra.
@@ -109,23 +110,23 @@ func (m Meta) check() error {
 	return nil
 }
 
-// The names of the fields. A peer's has its node ID behind it.
+// The keys of the fields, which are part of the file format. A peer's key ends in its node ID.
 const (
 	fieldFormat    = "format"
 	fieldTree      = "tree"
 	fieldRoot      = "root"
 	fieldActor     = "actor"
 	fieldReserved  = "reserved"
-	fieldKnowledge = "knowledge"
-	fieldFloor     = "floor"
+	fieldKnown     = "knowledge"
+	fieldPruned    = "floor"
 	fieldJoin      = "join"
 	fieldExtra     = "extra"
 	fieldBrake     = "brake"
 	fieldRan       = "ran"
 	fieldUnits     = "units"
 	fieldWatermark = "watermark"
-	fieldAdrift    = "adrift"
-	fieldUnseen    = "unseen"
+	fieldMismatch  = "adrift"
+	fieldUnscanned = "unseen"
 	fieldProof     = "proof"
 	fieldClean     = "clean"
 	fieldCount     = "commits"
@@ -142,12 +143,12 @@ func frame(write func(*wire.Writer)) []byte {
 // fields encodes m, each field by itself.
 func (m Meta) fields() map[string][]byte {
 	f := map[string][]byte{
-		fieldTree:      frame(func(w *wire.Writer) { w.String(m.TreeID) }),
-		fieldRoot:      frame(func(w *wire.Writer) { w.Bytes(m.Root) }),
-		fieldActor:     frame(func(w *wire.Writer) { writeActor(w, m.Actor) }),
-		fieldReserved:  frame(func(w *wire.Writer) { w.Uint(m.Reserved) }),
-		fieldKnowledge: frame(func(w *wire.Writer) { signature.WriteVersionVector(w, m.Known) }),
-		fieldFloor:     frame(func(w *wire.Writer) { signature.WriteVersionVector(w, m.Pruned) }),
+		fieldTree:     frame(func(w *wire.Writer) { w.String(m.TreeID) }),
+		fieldRoot:     frame(func(w *wire.Writer) { w.Bytes(m.Root) }),
+		fieldActor:    frame(func(w *wire.Writer) { writeActor(w, m.Actor) }),
+		fieldReserved: frame(func(w *wire.Writer) { w.Uint(m.Reserved) }),
+		fieldKnown:    frame(func(w *wire.Writer) { signature.WriteVersionVector(w, m.Known) }),
+		fieldPruned:   frame(func(w *wire.Writer) { signature.WriteVersionVector(w, m.Pruned) }),
 		fieldJoin: frame(func(w *wire.Writer) {
 			w.Array(len(m.Join))
 			for _, id := range m.Join {
@@ -167,12 +168,12 @@ func (m Meta) fields() map[string][]byte {
 		w.Uint(m.Watermark.Generation)
 		w.Int(m.Watermark.When)
 	})
-	f[fieldAdrift] = frame(func(w *wire.Writer) {
+	f[fieldMismatch] = frame(func(w *wire.Writer) {
 		w.Array(2)
 		w.Bool(m.Mismatch.Is)
 		w.Int(m.Mismatch.Old)
 	})
-	f[fieldUnseen] = frame(func(w *wire.Writer) { w.Bool(m.Unscanned) })
+	f[fieldUnscanned] = frame(func(w *wire.Writer) { w.Bool(m.Unscanned) })
 	f[fieldUnits] = frame(func(w *wire.Writer) {
 		w.Array(len(m.Units))
 		for _, u := range m.Units {
@@ -188,7 +189,7 @@ func (m Meta) fields() map[string][]byte {
 	return f
 }
 
-// read takes in one field. Fields that are not Meta's are the Store's own.
+// read decodes one field. It skips the fields that belong to the Store.
 func (m *Meta) read(name string, b []byte) error {
 	r := wire.NewReader(b)
 	switch {
@@ -200,9 +201,9 @@ func (m *Meta) read(name string, b []byte) error {
 		m.Actor = readActor(r)
 	case name == fieldReserved:
 		m.Reserved = r.Uint(math.MaxUint64)
-	case name == fieldKnowledge:
+	case name == fieldKnown:
 		m.Known = signature.ReadVersionVector(r)
-	case name == fieldFloor:
+	case name == fieldPruned:
 		m.Pruned = signature.ReadVersionVector(r)
 	case name == fieldJoin:
 		for range r.Array(maxJoin) {
@@ -231,10 +232,10 @@ func (m *Meta) read(name string, b []byte) error {
 	case name == fieldWatermark:
 		r.Tuple(2)
 		m.Watermark = Watermark{r.Uint(math.MaxUint64), r.Int()}
-	case name == fieldAdrift:
+	case name == fieldMismatch:
 		r.Tuple(2)
 		m.Mismatch = signature.Mismatch{Is: r.Bool(), Old: r.Int()}
-	case name == fieldUnseen:
+	case name == fieldUnscanned:
 		m.Unscanned = r.Bool()
 	case isPeer(name):
 		m.Peers[signature.NodeID([]byte(name[len(fieldPeer):]))] = signature.ReadVersionVector(r)

@@ -74,7 +74,7 @@ var (
 		h.Sum[20] = rapid.ByteRange(0, 1).Draw(t, "beyond the key")
 		return h
 	})
-	genKnowledge = rapid.Custom(func(t *rapid.T) signature.VersionVector {
+	genVersionVector = rapid.Custom(func(t *rapid.T) signature.VersionVector {
 		k := signature.VersionVector(rapid.MapOfN(genActor, rapid.OneOf(rapid.Uint64Range(0, 13), rapid.Just(uint64(1<<64-1))), 0, 5).Draw(t, "knowledge"))
 		return k
 	})
@@ -210,7 +210,7 @@ func TestStoreAnswersAsMemoryDoes(t *testing.T) {
 		defer func() { s.Close() }()
 		m := NewMemory()
 		same := func(t *rapid.T) {
-			k := genKnowledge.Draw(t, "known")
+			k := genVersionVector.Draw(t, "known")
 			if d := cmp.Diff(dump(m, k), dump(s, k)); d != "" {
 				t.Fatalf("memory (-) and store (+) differ:\n%s", d)
 			}

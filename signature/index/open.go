@@ -19,7 +19,7 @@ import (
 // ErrLocked is returned by Open where another process has the index open.
 var ErrLocked = errors.New("another daemon uses it")
 
-// The files of an index in its folder, the index itself first. What is not finished has another name.
+// The files in an index's folder. A new index is built as newName and then renamed.
 const (
 	FileName   = "index.db"
 	newName    = "index.new"
@@ -32,7 +32,7 @@ const (
 	private    = 0o600
 )
 
-// State says what Open came upon.
+// State says in which state Open found the index.
 type State uint8
 
 const (
@@ -53,19 +53,19 @@ func (s State) String() string {
 	return "invalid"
 }
 
-// Found is what Open came upon.
+// Found describes what Open found.
 type Found struct {
 	State State
-	// Continuous: boot, mount, and the file's inode and birth time are those last
-	// written. Only then may the actor of Meta go on.
+	// Continuous means that boot, mount, and the file's inode and birth time are those last
+	// written. Only then may Meta.Actor be used again.
 	Continuous bool
-	Clean      bool            // the last run that wrote has closed it in order
-	Actor      signature.Actor // the one it came with
+	Clean      bool            // the last process that wrote to it closed it properly
+	Actor      signature.Actor // the actor stored in the index
 	Reason     error           // Damaged: why
 	Aside      string          // Damaged: where the file is now; the latest three are kept
 	Upgraded   string          // the earlier format that it was rebuilt from
 	Compacted  bool
-	// Uncompacted: why it stays larger than it must be, otherwise nil.
+	// Uncompacted is the error of a compaction that failed.
 	Uncompacted error
 }
 
@@ -102,7 +102,7 @@ func open(dir string, proof Proof) (_ *Store, err error) {
 			var s *Store
 			if s, err = start(path, proof); err == nil {
 				s.dir, s.lock = dir, lock
-				s.settle(found)
+				s.setFound(found)
 				return s, nil
 			}
 		}
@@ -143,9 +143,10 @@ func acquire(path string) (*os.File, error) {
 	}
 }
 
-// examine leaves a sound file at path and says how it came there.
+// examine makes sure that a sound index is at path: it creates one, or verifies the present
+// one and upgrades or compacts it.
 func examine(dir, path string, proof Proof, found *Found) (State, error) {
-	// What an earlier run did not finish.
+	// Remove an index that an earlier process did not finish.
 	if err := os.Remove(filepath.Join(dir, newName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return 0, err
 	}
@@ -181,7 +182,7 @@ func examine(dir, path string, proof Proof, found *Found) (State, error) {
 	return Continued, nil
 }
 
-// create makes an empty index under another name first: a file at path is whole.
+// create builds an empty index under another name and renames it, so a file at path is complete.
 func create(dir, path string) error {
 	fresh := filepath.Join(dir, newName)
 	if err := begin(fresh); err != nil {
@@ -249,7 +250,7 @@ func start(path string, proof Proof) (*Store, error) {
 	}
 	if err != nil {
 		s.release()
-		return nil, errors.Join(err, shut(db, file, s.torn))
+		return nil, errors.Join(err, closeBolt(db, file, s.torn))
 	}
 	return s, nil
 }
@@ -275,8 +276,8 @@ func openBolt(path string, o bbolt.Options) (db *bbolt.DB, file *os.File, err er
 	return db, file, err
 }
 
-// settle completes what was found by what the fields say.
-func (s *Store) settle(found Found) {
+// setFound completes found from the stored fields and keeps it.
+func (s *Store) setFound(found Found) {
 	if found.State == Continued {
 		found.Actor = s.meta.Actor
 		last := s.fields[fieldProof]

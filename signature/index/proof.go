@@ -9,10 +9,9 @@ import (
 	"github.com/clsync/clsync/signature/wire"
 )
 
-// A Proof is what the caller knows of the moment: this boot of this machine (the
-// kernel's random boot_id) and this mount of the tree. With the inode and birth
-// time of the index file, which Open adds, it tells the index that was written here
-// from one restored, cloned or copied.
+// A Proof is the caller's part of the continuity proof: this boot of this machine (the kernel's
+// random boot_id) and this mount of the tree. Open adds the inode and birth time of the index file.
+// Together they distinguish an index written here from one that was restored, cloned or copied.
 type Proof struct {
 	BootID string
 	Mount  uint64

@@ -37,8 +37,8 @@ func (s *Store) Children(dir signature.Path, yield func(signature.Record) bool) 
 	}
 }
 
-// Since yields every record that lists a dot which k does not cover, once, in order
-// of the least such dot (actor, then seq). What k covers is jumped over.
+// Since yields every record with a version that k does not cover, once, in order of the
+// least such dot (actor, then seq). Dots that k covers are skipped unread.
 func (s *Store) Since(k signature.VersionVector, yield func(signature.Record) bool) {
 	c := s.cursor(dots)
 	for ok := c.seek(""); ok; {
@@ -52,11 +52,11 @@ func (s *Store) Since(k signature.VersionVector, yield func(signature.Record) bo
 			ok = more && c.seek(past)
 			continue
 		}
-		r, led := s.lead(dots, c.key, p)
-		if !led {
+		r, found := s.recordFor(dots, c.key, p)
+		if !found {
 			return
 		}
-		if _, lists := r.Find(d); !lists {
+		if _, has := r.Find(d); !has {
 			s.damaged(dots, c.key, "leads to a record that does not list it")
 			return
 		}
@@ -67,7 +67,7 @@ func (s *Store) Since(k signature.VersionVector, yield func(signature.Record) bo
 	}
 }
 
-// ByHash yields the paths that show the content h as their version says, in order.
+// ByHash yields the paths whose applied version is on disk with the content h, in order.
 func (s *Store) ByHash(h signature.Hash, yield func(signature.Path) bool) {
 	if h.Algorithm == signature.NoHash {
 		return
@@ -76,14 +76,14 @@ func (s *Store) ByHash(h signature.Hash, yield func(signature.Path) bool) {
 	c := s.cursorWithin(hashes, prefix)
 	for ok := c.seek(prefix); ok && strings.HasPrefix(c.key, prefix); ok = c.next() {
 		p := signature.Path(c.key[sumLen:])
-		r, led := s.lead(hashes, c.key, p)
-		if !led || r.OnDisk.Hash == h && !yield(p) {
+		r, found := s.recordFor(hashes, c.key, p)
+		if !found || r.OnDisk.Hash == h && !yield(p) {
 			return
 		}
 	}
 }
 
-// ByDot yields the path that lists the version with that dot.
+// ByDot yields the path that has the version with dot d.
 func (s *Store) ByDot(d signature.Dot, yield func(signature.Path) bool) {
 	prefix := dotPrefix(d)
 	c := s.cursor(dots)
@@ -94,7 +94,7 @@ func (s *Store) ByDot(d signature.Dot, yield func(signature.Path) bool) {
 	}
 }
 
-// ByInode yields the paths last seen as names of that inode, in order.
+// ByInode yields the paths that named the inode when last inspected, in order.
 func (s *Store) ByInode(dev, ino uint64, yield func(signature.Path) bool) {
 	prefix := inodePrefix(dev, ino)
 	c := s.cursorWithin(inodes, prefix)
@@ -105,7 +105,7 @@ func (s *Store) ByInode(dev, ino uint64, yield func(signature.Path) bool) {
 	}
 }
 
-// ByLeaf yields the paths of a leaf of the tree's digest that list anything, in order.
+// ByLeaf yields the paths in leaf l that have any version, in order.
 func (s *Store) ByLeaf(l signature.Leaf, yield func(signature.Path) bool) {
 	prefix := leafPrefix(l)
 	c := s.cursorWithin(leaves, prefix)
@@ -116,7 +116,7 @@ func (s *Store) ByLeaf(l signature.Leaf, yield func(signature.Path) bool) {
 	}
 }
 
-// Tombstones yields the paths behind after that list tombstones alone, in byte order.
+// Tombstones yields the paths greater than after that have only tombstones, in byte order.
 func (s *Store) Tombstones(after signature.Path, yield func(signature.Path) bool) {
 	c := s.cursor(tombstones)
 	for ok := c.seek(string(after) + "\x00"); ok; ok = c.next() {
@@ -126,8 +126,8 @@ func (s *Store) Tombstones(after signature.Path, yield func(signature.Path) bool
 	}
 }
 
-// lead follows a key to the record that it must lead to.
-func (s *Store) lead(from bucket, key string, p signature.Path) (signature.Record, bool) {
+// recordFor returns the record that a derived key points to. If there is none, the index is damaged.
+func (s *Store) recordFor(from bucket, key string, p signature.Path) (signature.Record, bool) {
 	r, ok := s.load(p)
 	if !ok {
 		s.damaged(from, key, "leads to no record")

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// compactFrom is the size below which nobody minds what is free.
+// compactFrom is the file size up to which an index is never compacted.
 const compactFrom = 16 << 20
 
 // wasteful tells whether so much of the file is free that a copy pays: bbolt never
@@ -21,9 +21,8 @@ func (s survey) wasteful() bool {
 	return (s.pages-s.used)*3 > s.pages && s.size > compactFrom
 }
 
-// compact copies the index at path into a new file and puts that in its place. A
-// proof that holds for the old file is renewed for the new one before it has the
-// name, so that a crash leaves one or the other, both proven.
+// compact copies the index at path into a new file and renames that over it. A valid continuity
+// proof is renewed for the new file before the rename, so either file is proven after a crash.
 func compact(dir, path string, f *os.File, sound survey, proof Proof) (err error) {
 	fresh := filepath.Join(dir, newName)
 	defer func() {
@@ -55,7 +54,7 @@ func compact(dir, path string, f *os.File, sound survey, proof Proof) (err error
 		}
 		return to.Sync()
 	})
-	err = errors.Join(err, shut(from, fromFile, torn), shut(to, toFile, torn))
+	err = errors.Join(err, closeBolt(from, fromFile, torn), closeBolt(to, toFile, torn))
 	if err != nil {
 		return err
 	}
@@ -96,8 +95,8 @@ func renew(db *bbolt.DB, file *os.File, sound survey, proof Proof) error {
 	})
 }
 
-// setAside renames a damaged file, and removes the oldest of those set aside before:
-// they are for whoever wants to know what happened, and must not fill the disk.
+// setAside renames a damaged file, for later diagnosis. It removes the oldest of those set
+// aside before, so that they do not fill the disk.
 func setAside(dir, path string) (string, error) {
 	names, err := os.ReadDir(dir)
 	if err != nil {

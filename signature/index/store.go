@@ -19,21 +19,21 @@ type Store struct {
 	file   *os.File // bbolt's own handle: closing it frees its lock, whatever has happened
 	found  Found
 	as     Proof
-	proof  []byte // the same, as this run would write it
+	proof  []byte // the encoded proof that this process would write
 	closed bool
-	wrote  bool // this run has committed
+	wrote  bool // this process has committed
 
 	meta   Meta              // as last committed
-	fields map[string][]byte // sealed, as they stand now
-	tally  tally             // as it stands now
+	fields map[string][]byte // sealed, including uncommitted changes
+	tally  tally             // including uncommitted changes
 	count  uint64            // of commits, as last committed
 	recent map[signature.Path]recent
 }
 
-// A tally is over all entries but its own.
+// A tally sums up all entries except the one that stores it.
 type tally struct {
 	sum  uint64 // of the weights
-	live uint64 // records that list something that exists
+	live uint64 // records with a version that is not a tombstone
 }
 
 func (t tally) encode() []byte {
@@ -48,9 +48,8 @@ func decodeTally(b []byte) (t tally, ok bool) {
 	return tally{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}, true
 }
 
-// A recent is a record read or put not long ago, or that there is none. When maxRecent
-// are kept, all are forgotten: a batch of so many paths, gone through again and again,
-// is read from the disk once.
+// A recent is a cached record, or its absence, so that repeated passes over a batch read
+// the file once. The cache is cleared when it has maxRecent entries.
 type recent struct {
 	record signature.Record
 	weight uint64
@@ -102,8 +101,8 @@ func (s *Store) decode(p signature.Path, sealed []byte) (signature.Record, bool)
 	return r, true
 }
 
-// Put keeps r in place of what is there; an empty one is removed. A record that
-// could not be read back is an error, kept like those of the disk.
+// Put replaces the record of r.Path. An empty record is removed. A record that could not be
+// decoded again sets Err.
 func (s *Store) Put(r signature.Record) {
 	old, had := s.load(r.Path)
 	if s.err != nil || !had && r.Empty() {
@@ -126,14 +125,14 @@ func (s *Store) Put(r signature.Record) {
 		s.drop(records, string(r.Path))
 		delete(s.recent, r.Path)
 	}
-	var was, now []place
+	var was, now []derivedKey
 	if had {
 		s.tally.sum -= old.weight
 		s.tally.live -= one(live(old.record))
-		was = places(old.record)
+		was = derivedKeys(old.record)
 	}
 	if !r.Empty() {
-		now = places(r)
+		now = derivedKeys(r)
 	}
 	for _, p := range was {
 		if !slices.Contains(now, p) {
@@ -156,7 +155,7 @@ func one(is bool) uint64 {
 	return 0
 }
 
-// Len counts the records that list something that exists.
+// Len counts the records that have a version which is not a tombstone.
 func (s *Store) Len() int {
 	if s.err != nil {
 		return 0
@@ -178,23 +177,20 @@ func (s *Store) Continuous() bool { return s.found.Continuous }
 // Meta returns what was last committed.
 func (s *Store) Meta() Meta { return s.meta.clone() }
 
-// Generation counts the commits of an index in all its life, so that an earlier state of
-// it can be told.
+// Generation counts all commits that the index has ever had, so that a rollback can be detected.
 func (s *Store) Generation() uint64 { return s.count }
 
-// Reach has the next commit counted above n: an index that is behind what is known of its
-// generation gets there.
+// Reach raises the generation to at least n, for an index that is behind a generation noted elsewhere.
 func (s *Store) Reach(n uint64) { s.count = max(s.count, n) }
 
 // Waiting tells whether anything was put since the last Commit.
 func (s *Store) Waiting() bool { return s.pending() > 0 }
 
-// Commit makes durable what was put, with meta, in one transaction. On an error
-// nothing of it is; as long as Err is nil, everything still waits, and a later Commit
-// may succeed: a full disk is no reason to stop.
+// Commit makes what was put durable, with meta, in one transaction. If it fails and Err is nil,
+// everything is still pending and a later Commit may succeed: a full disk is no reason to stop.
 //
-// The proof of continuity is written with the first actor that is not the one an
-// unproven index came with, so that no crash in between can make that one look proven.
+// An unproven index gets its continuity proof only together with a new actor. Otherwise a
+// crash in between would make the old actor appear proven.
 func (s *Store) Commit(meta Meta) error {
 	if s.err != nil {
 		return s.err
@@ -228,7 +224,7 @@ func (s *Store) Commit(meta Meta) error {
 	return nil
 }
 
-// setField puts a field unless it stands there already; nil removes it.
+// setField puts a field if its value has changed; nil removes it.
 func (s *Store) setField(name string, b []byte) {
 	var sealed []byte
 	if b != nil {
@@ -263,7 +259,7 @@ func (s *Store) Discard() {
 	}
 }
 
-// readFields reads all that is not records or ledger.
+// readFields loads the meta bucket.
 func (s *Store) readFields() {
 	s.meta, s.fields, s.count = Meta{}.clone(), map[string][]byte{}, 0
 	c := s.cursor(metas)
@@ -305,8 +301,8 @@ func (s *Store) PutJournal(es []signature.JournalEntry) {
 		}
 		s.unweigh(e.Path)
 		sealed := seal(string(e.Path), b)
-		s.put(ledger, string(e.Path), sealed)
-		s.tally.sum += weigh(ledger, sealed)
+		s.put(journal, string(e.Path), sealed)
+		s.tally.sum += weigh(journal, sealed)
 	}
 }
 
@@ -314,26 +310,26 @@ func (s *Store) PutJournal(es []signature.JournalEntry) {
 func (s *Store) ClearJournal(ps []signature.Path) {
 	for _, p := range ps {
 		if s.unweigh(p) {
-			s.drop(ledger, string(p))
+			s.drop(journal, string(p))
 		}
 	}
 }
 
 func (s *Store) unweigh(p signature.Path) bool {
-	sealed, ok := s.get(ledger, string(p))
+	sealed, ok := s.get(journal, string(p))
 	if ok {
-		s.tally.sum -= weigh(ledger, sealed)
+		s.tally.sum -= weigh(journal, sealed)
 	}
 	return ok
 }
 
 // Journal yields the entries in byte order of the path.
 func (s *Store) Journal(yield func(signature.JournalEntry) bool) {
-	c := s.cursor(ledger)
+	c := s.cursor(journal)
 	for ok := c.seek(""); ok; ok = c.next() {
 		e, err := decodeEntry(signature.Path(c.key), c.sealed[:len(c.sealed)-crcLen])
 		if err != nil {
-			s.damaged(ledger, c.key, err.Error())
+			s.damaged(journal, c.key, err.Error())
 			return
 		}
 		if !yield(e) {
@@ -359,7 +355,7 @@ func (s *Store) Close() error {
 		}
 	}
 	s.release()
-	if cerr := shut(s.db, s.file, s.torn); err == nil {
+	if cerr := closeBolt(s.db, s.file, s.torn); err == nil {
 		err = cerr
 	}
 	if cerr := s.lock.Close(); err == nil {
@@ -369,9 +365,9 @@ func (s *Store) Close() error {
 	return err
 }
 
-// shut closes db. One that has panicked may hold its own locks for ever; then only
-// its file is closed, and its mapping is left to the process's end.
-func shut(db *bbolt.DB, file *os.File, torn bool) error {
+// closeBolt closes db. After a panic bbolt may hold its locks for ever. Then only the file
+// is closed, and the mapping stays until the process ends.
+func closeBolt(db *bbolt.DB, file *os.File, torn bool) error {
 	if !torn {
 		panicked, err := guard(db.Close)
 		if !panicked {

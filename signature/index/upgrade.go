@@ -9,25 +9,25 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// format is raised whenever a bucket comes or goes, or an entry is written otherwise.
+// format is raised whenever a bucket is added or removed, or the encoding of an entry changes.
 const format = "3"
 
-// A layout lists the buckets of an index in the order of the numbers by which a program
-// weighed their entries. The last holds the format.
+// A layout lists the buckets of one format. A bucket's position is the number that goes
+// into the weights of its entries. The last bucket contains the format field.
 type layout []bucket
 
-var current = layout{records, dots, hashes, inodes, leaves, tombstones, ledger, metas}
+var current = layout{records, dots, hashes, inodes, leaves, tombstones, journal, metas}
 
 // layouts are those that programs have written, by format. Some of format 2 have
 // tombstones already.
 var layouts = map[string][]layout{
-	"1":    {{records, dots, hashes, inodes, ledger, metas}},
-	"2":    {{records, dots, hashes, inodes, leaves, ledger, metas}, current},
+	"1":    {{records, dots, hashes, inodes, journal, metas}},
+	"2":    {{records, dots, hashes, inodes, leaves, journal, metas}, current},
 	format: {current},
 }
 
-// layoutOf returns the layout of so many buckets, or the current one: a later program's
-// format can be read all the same.
+// layoutOf returns the layout with that many buckets. It defaults to the current one, so
+// that the format field of a later release can still be read.
 func layoutOf(buckets int) layout {
 	for _, all := range layouts {
 		for _, l := range all {
@@ -39,8 +39,8 @@ func layoutOf(buckets int) layout {
 	return current
 }
 
-// accepts looks at the format before anything else is believed: what a later program
-// wrote may look like damage, and is none.
+// accepts checks the format. That comes first, because an index from a later release could
+// be mistaken for a damaged one.
 func accepts(got string, buckets int) error {
 	if got == "" {
 		return damage("no format")
@@ -57,9 +57,9 @@ func accepts(got string, buckets int) error {
 	return damage("%d buckets in format %q", buckets, got)
 }
 
-// upgrade rebuilds a sound index of an earlier format under another name and puts that in
-// its place: records, ledger and fields as they are, and all that is derived from the
-// records anew. A proof that holds is renewed, as when compacting.
+// upgrade rebuilds a sound index of an earlier format in a new file and renames that over
+// it. Records, journal and fields are copied, and the derived keys made anew. A valid
+// continuity proof is renewed, as in compact.
 func upgrade(dir, path string, f *os.File, sound survey, proof Proof) (err error) {
 	fresh := filepath.Join(dir, newName)
 	defer func() {
@@ -83,12 +83,12 @@ func upgrade(dir, path string, f *os.File, sound survey, proof Proof) (err error
 		if now != nil && string(now) == string(sound.fields[fieldProof]) {
 			sound.fields[fieldProof] = to.proof
 		}
-		err = to.takeOver(from, sound.fields)
+		err = to.copyFrom(from, sound.fields)
 		to.release()
-		err = errors.Join(err, shut(to.db, to.file, to.torn))
+		err = errors.Join(err, closeBolt(to.db, to.file, to.torn))
 	}
 	from.release()
-	if err = errors.Join(err, shut(from.db, from.file, from.torn)); err != nil {
+	if err = errors.Join(err, closeBolt(from.db, from.file, from.torn)); err != nil {
 		return err
 	}
 	if err := verifyPath(fresh); err != nil {
@@ -97,8 +97,8 @@ func upgrade(dir, path string, f *os.File, sound survey, proof Proof) (err error
 	return replace(dir, fresh, path)
 }
 
-// takeOver fills an empty index with what another holds.
-func (s *Store) takeOver(from *Store, fields map[string][]byte) error {
+// copyFrom fills an empty index from another.
+func (s *Store) copyFrom(from *Store, fields map[string][]byte) error {
 	const batch = 20000
 	write := func(atLeast int) bool {
 		if s.err == nil && s.pending() >= atLeast {

@@ -347,8 +347,8 @@ func part(b []byte, at, n uint64) ([]byte, error) {
 	return b[at : at+n : at+n], nil
 }
 
-// freelist holds what may be overwritten: nothing in use, and nothing twice. Pages
-// that are neither are lost until the next compaction, and harmless.
+// freelist checks that no free page is in use or listed twice. Pages that are neither free
+// nor in use are harmless, and the next compaction reclaims them.
 func (v *verifier) freelist(id uint64) error {
 	b, err := v.read(id, 0)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// chunk is how much is read between two looks at the context.
+// chunk is how much is read between two checks of the context.
 const chunk = 1 << 20
 
 var chunks = sync.Pool{New: func() any { b := make([]byte, chunk); return &b }}

@@ -15,15 +15,15 @@ var (
 	ErrPrivate = errors.New("not a private folder of ours")
 )
 
-// A RootIdentity tells one root from another that stands at the same path.
+// A RootIdentity distinguishes a root from another one at the same path.
 type RootIdentity struct {
 	Dev, Ino uint64
 	Mount    uint64 // never used again while the machine is up, where the kernel has such IDs
 	Marked   bool   // the marker file exists
-	Marker   string // what it says: the tree's ID
+	Marker   string // its content: the tree's ID
 
-	// MarkerIno and MarkerBorn tell the marker from a copy of it. They stay when the
-	// file system is mounted again, on whatever device. Born is 0 where it is not kept.
+	// MarkerIno and MarkerBorn distinguish the marker from a copy of it. They survive a
+	// remount, on whatever device. MarkerBorn is 0 if the file system keeps no birth time.
 	MarkerIno  uint64
 	MarkerBorn int64 // nanoseconds since 1970
 }

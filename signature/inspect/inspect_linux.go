@@ -13,14 +13,14 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Fstat returns the stat mark of what an open descriptor holds. The moment of the
-// look is before the facts are read, so that Settled never promises too much.
+// Fstat returns the stat of an open file. Inspected is taken before the system call, so
+// that Settled never promises too much.
 func Fstat(f *os.File) (signature.Stat, error) {
 	m, _, err := FstatRaw(f)
 	return m, err
 }
 
-// FstatRaw returns the stat mark of what an open descriptor holds, and what it was made of.
+// FstatRaw is Fstat, and also returns the system's stat.
 func FstatRaw(f *os.File) (signature.Stat, unix.Stat_t, error) {
 	m, st, err := statFd(int(f.Fd()))
 	if err != nil {
@@ -29,18 +29,18 @@ func FstatRaw(f *os.File) (signature.Stat, unix.Stat_t, error) {
 	return m, st, err
 }
 
-// statFd and the others that take a bare descriptor are called for each path: an
-// os.File would cost as much again as what they do.
+// statFd takes a bare descriptor, like the other functions that run for each path: an
+// os.File would double their cost.
 func statFd(fd int) (signature.Stat, unix.Stat_t, error) {
-	looked := time.Now().UnixNano()
+	began := time.Now().UnixNano()
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return signature.Stat{}, st, err
 	}
-	return markOf(st, looked), st, nil
+	return statOf(st, began), st, nil
 }
 
-// Stat returns the stat mark of what stands at p, without looking at its content.
+// Stat returns the stat of p.
 func (r *Root) Stat(p signature.Path) (signature.Stat, error) {
 	fd, err := r.pin(p)
 	if err != nil {
@@ -63,63 +63,62 @@ func (r *Root) BornBy(p signature.Path, nanos int64) bool {
 	return err == nil && st.Mask&unix.STATX_BTIME != 0 && nanoseconds(st.Btime.Sec, int64(st.Btime.Nsec)) <= nanos
 }
 
-// StatAt returns the stat mark of what stands under a name in a folder, be it a symlink.
+// StatAt returns the stat of a name in dir. It does not follow a symlink.
 func StatAt(dir *os.File, name string) (signature.Stat, error) {
-	looked := time.Now().UnixNano()
+	began := time.Now().UnixNano()
 	var st unix.Stat_t
 	if err := unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return signature.Stat{}, &os.PathError{Op: "stat", Path: signature.Quote(name), Err: err}
 	}
-	return markOf(st, looked), nil
+	return statOf(st, began), nil
 }
 
-func markOf(st unix.Stat_t, looked int64) signature.Stat {
+func statOf(st unix.Stat_t, began int64) signature.Stat {
 	return signature.Stat{
 		CTime: nanoseconds(int64(st.Ctim.Sec), int64(st.Ctim.Nsec)), MTime: nanoseconds(int64(st.Mtim.Sec), int64(st.Mtim.Nsec)),
-		Ino: st.Ino, Dev: st.Dev, Size: st.Size, Mode: st.Mode, Links: uint32(st.Nlink), Inspected: looked,
+		Ino: st.Ino, Dev: st.Dev, Size: st.Size, Mode: st.Mode, Links: uint32(st.Nlink), Inspected: began,
 	}
 }
 
-// Inspect reads what stands at p. If mark was settled and still holds for what was
-// shown, nothing more is read. Nothing at p, or no folder on the way to it, is an
-// Absent signature; whatever could not be read is Unknown, with the error.
-func (r *Root) Inspect(ctx context.Context, p signature.Path, shown signature.Signature, mark signature.Stat) signature.Inspection {
-	return r.look(ctx, p, hashFile, func(fresh signature.Stat) (Known, bool) {
-		return Known{}, shown.Type > signature.Absent && mark.Settled() && fresh.Same(mark)
+// Inspect reads the signature of p. If stat, which belongs to onDisk, was settled and still
+// matches, nothing more is read. If p or a folder on the way to it does not exist, the
+// signature is Absent. If p cannot be read, it is Unknown, with the error.
+func (r *Root) Inspect(ctx context.Context, p signature.Path, onDisk signature.Signature, stat signature.Stat) signature.Inspection {
+	return r.inspect(ctx, p, hashFile, func(fresh signature.Stat) (Known, bool) {
+		return Known{}, onDisk.Type > signature.Absent && stat.Settled() && fresh.Same(stat)
 	})
 }
 
-// InspectUnless looks as Look does, unless put says of the fresh stat mark that it is not
-// to be: then nothing more is read and the result is false.
-func (r *Root) InspectUnless(ctx context.Context, p signature.Path, shown signature.Signature, mark signature.Stat, put func(signature.Stat) bool) (l signature.Inspection, done bool) {
+// InspectUnless is Inspect, but first calls skip with the fresh stat. If that returns true,
+// nothing more is read and done is false.
+func (r *Root) InspectUnless(ctx context.Context, p signature.Path, onDisk signature.Signature, stat signature.Stat, skip func(signature.Stat) bool) (l signature.Inspection, done bool) {
 	done = true
-	l = r.look(ctx, p, hashFile, func(fresh signature.Stat) (Known, bool) {
-		done = !put(fresh)
-		return Known{}, !done || shown.Type > signature.Absent && mark.Settled() && fresh.Same(mark)
+	l = r.inspect(ctx, p, hashFile, func(fresh signature.Stat) (Known, bool) {
+		done = !skip(fresh)
+		return Known{}, !done || onDisk.Type > signature.Absent && stat.Settled() && fresh.Same(stat)
 	})
 	return l, done
 }
 
-// Known is what a caller knows of a path, as of a stat mark.
+// Known is what a caller already knows of a path with a given stat.
 type Known struct {
 	Hash       signature.Hash // of the content; none: it is to be read
 	Xattrs     signature.Xattrs
 	Attributes bool // Xattrs are known; else they are to be read
 }
 
-// InspectKnowing looks at a path of which the caller may know something: it is asked with
-// the fresh stat mark.
+// InspectKnowing inspects p, but does not read what know returns for the fresh stat.
 func (r *Root) InspectKnowing(ctx context.Context, p signature.Path, know func(signature.Stat) Known) signature.Inspection {
-	return r.look(ctx, p, hashFile, func(fresh signature.Stat) (Known, bool) { return know(fresh), false })
+	return r.inspect(ctx, p, hashFile, func(fresh signature.Stat) (Known, bool) { return know(fresh), false })
 }
 
-// A hasher hashes the regular file that an O_PATH descriptor holds, which was of that
-// size. One that has another by now is ErrChanging.
+// A hasher hashes the regular file behind an O_PATH descriptor. If the file no longer has
+// the given size, it returns ErrChanging.
 type hasher func(ctx context.Context, pin int, size int64) (signature.Hash, error)
 
-// look calls know with the fresh stat mark; it answers with what still holds, and
-// whether all of the path is unchanged.
-func (r *Root) look(ctx context.Context, p signature.Path, hash hasher, know func(signature.Stat) (Known, bool)) signature.Inspection {
+// inspect reads p. It calls know with the fresh stat, to learn which parts need not be read
+// and whether the whole path is unchanged.
+func (r *Root) inspect(ctx context.Context, p signature.Path, hash hasher, know func(signature.Stat) (Known, bool)) signature.Inspection {
 	fail := func(err error) signature.Inspection {
 		return signature.Inspection{Path: p, Err: fmt.Errorf("look at %s: %w", p.Quote(), err)}
 	}
@@ -150,18 +149,18 @@ func (r *Root) look(ctx context.Context, p signature.Path, hash hasher, know fun
 	if unchanged {
 		return signature.Inspection{Path: p, Stat: fresh, Unchanged: true}
 	}
-	sig, err := r.facts(ctx, fd, fresh, st, hash, known)
+	sig, err := r.readSignature(ctx, fd, fresh, st, hash, known)
 	if err != nil {
 		return fail(err)
 	}
 	l := signature.Inspection{Path: p, Sig: sig, Stat: fresh}
 	if sig.Type == signature.File && known.Attributes && known.Hash.Algorithm != signature.NoHash {
-		return l // one stat has told all else
+		return l // a single stat gave all the rest, so it is consistent
 	}
 	if !known.Attributes {
 		l.Flags = flagsFd(fd)
 	}
-	if !r.stands(p, fresh) {
+	if !r.stillAt(p, fresh) {
 		return fail(ErrChanging)
 	}
 	return l
@@ -176,20 +175,20 @@ func (r *Root) statBeneath(p signature.Path) (signature.Stat, signature.Flags, e
 	return r.statAt(dir, name)
 }
 
-// stands tells whether p still names the inode of m, and it is as it was.
-func (r *Root) stands(p signature.Path, m signature.Stat) bool {
+// stillAt tells whether p still names the inode of m, unchanged.
+func (r *Root) stillAt(p signature.Path, m signature.Stat) bool {
 	now, err := r.Stat(p)
 	return err == nil && now.Same(m)
 }
 
-// Read reads the facts of what an O_PATH descriptor holds, wherever it is, and
-// the stat mark that they belong to. It returns ErrChanging if both do not agree.
+// Read returns the signature and the stat of the inode behind an O_PATH descriptor,
+// wherever it is. It returns ErrChanging if the inode changed meanwhile.
 func (r *Root) Read(ctx context.Context, pin *os.File) (signature.Signature, signature.Stat, error) {
 	before, st, err := FstatRaw(pin)
 	if err != nil {
 		return signature.Signature{}, before, err
 	}
-	s, err := r.facts(ctx, int(pin.Fd()), before, st, hashFile, Known{})
+	s, err := r.readSignature(ctx, int(pin.Fd()), before, st, hashFile, Known{})
 	if err != nil {
 		return signature.Signature{}, before, &os.PathError{Op: "read", Path: pin.Name(), Err: err}
 	}
@@ -203,11 +202,11 @@ func (r *Root) Read(ctx context.Context, pin *os.File) (signature.Signature, sig
 	return s, before, nil
 }
 
-// facts reads what the stat has not. Whether all of it belongs together, a later stat
-// must show.
-func (r *Root) facts(ctx context.Context, fd int, mark signature.Stat, st unix.Stat_t, hash hasher, known Known) (s signature.Signature, err error) {
+// readSignature builds a signature from the stat and reads the rest. The caller must stat
+// again to be sure that the parts belong together.
+func (r *Root) readSignature(ctx context.Context, fd int, stat signature.Stat, st unix.Stat_t, hash hasher, known Known) (s signature.Signature, err error) {
 	s = signature.Signature{Type: signature.TypeOf(st.Mode)}
-	s.UID, s.GID, s.MTime = st.Uid, st.Gid, mark.MTime
+	s.UID, s.GID, s.MTime = st.Uid, st.Gid, stat.MTime
 	if s.Type != signature.Symlink {
 		s.Mode = st.Mode & 0o7777
 	}
@@ -235,7 +234,7 @@ func (r *Root) facts(ctx context.Context, fd int, mark signature.Stat, st unix.S
 	return s, nil
 }
 
-// hashFile is the hasher of a look. It reads what the page cache has.
+// hashFile is the usual hasher. It reads through the page cache.
 func hashFile(ctx context.Context, pin int, size int64) (signature.Hash, error) {
 	if size == 0 {
 		return signature.EmptyHash, nil
@@ -257,7 +256,7 @@ func hashFile(ctx context.Context, pin int, size int64) (signature.Hash, error) 
 	return h, err
 }
 
-// openContent opens for reading what an O_PATH descriptor holds.
+// openContent opens the file behind an O_PATH descriptor for reading.
 func openContent(pin, flags int) (int, error) {
 	open := func(more int) (int, error) {
 		return retry(func() (int, error) {
@@ -271,27 +270,27 @@ func openContent(pin, flags int) (int, error) {
 	return fd, err
 }
 
-// HashAt hashes the regular file that stands under a name in a folder, and returns its
-// size; anything else is ErrKind, and is not opened.
+// HashAt returns the hash and size of a regular file in dir. Any other type is ErrKind, and
+// is not opened.
 func HashAt(ctx context.Context, dir *os.File, name string) (signature.Hash, int64, error) {
 	fd, err := Openat2(dir, name, unix.O_PATH)
 	if err != nil {
 		return signature.Hash{}, 0, fmt.Errorf("open: %w", err)
 	}
 	defer unix.Close(fd)
-	mark, st, err := statFd(fd)
+	stat, st, err := statFd(fd)
 	if err != nil {
 		return signature.Hash{}, 0, fmt.Errorf("stat: %w", err)
 	}
 	if t := signature.TypeOf(st.Mode); t != signature.File {
 		return signature.Hash{}, 0, fmt.Errorf("%w but a %s", ErrKind, t)
 	}
-	h, err := hashFile(ctx, fd, mark.Size)
-	return h, mark.Size, err
+	h, err := hashFile(ctx, fd, stat.Size)
+	return h, stat.Size, err
 }
 
-// ReadAt fills content from the regular file of that very size which stands under a name in a
-// folder. The mark is of after the reading. Anything but a file is ErrKind, and is not opened.
+// ReadAt fills content from a regular file in dir, which must have exactly that size, and
+// returns the stat after reading. Any other type is ErrKind, and is not opened.
 func ReadAt(dir *os.File, name string, content []byte) (signature.Stat, error) {
 	pin, err := Openat2(dir, name, unix.O_PATH)
 	if err != nil {

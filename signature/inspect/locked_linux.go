@@ -11,20 +11,19 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// ErrLocked is returned for a folder that fscrypt encrypts and whose key is not there. Its
-// names are then listed in another form, and by their own nothing is found: that they are
-// gone would be a wrong conclusion.
+// ErrLocked is returned for an fscrypt folder whose key is not loaded. Its entries then
+// have encrypted names, and must not be taken for deleted.
 var ErrLocked = errors.New("the folder is encrypted and its key is not there: unlock it, as by a login or fscrypt unlock")
 
-// lockedFd returns ErrLocked if the folder is such a one.
+// lockedFd returns ErrLocked if the open folder is encrypted and locked.
 func lockedFd(fd int) error {
 	var st unix.Statx_t
 	err := unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_TYPE, &st)
 	if err != nil || st.Attributes&unix.STATX_ATTR_ENCRYPTED == 0 || hasKey(fd) {
 		return nil
 	}
-	// The kernel tells of keys that are the file system's. There are those of a session, and
-	// a folder stays open while somebody is in it: whether a file can be made there tells.
+	// hasKey knows only the file system's keys. A key may also belong to a session, and a
+	// folder stays unlocked while it is in use. So try to make a file there.
 	tmp, err := retry(func() (int, error) {
 		return unix.Openat(fd, ".", unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
 	})
@@ -53,8 +52,7 @@ func ioctl(fd int, request uint, arg unsafe.Pointer) unix.Errno {
 	return err
 }
 
-// lockedAbove returns ErrLocked where nothing was found at p, and the folder above it, or
-// the nearest that is, is locked.
+// lockedAbove returns ErrLocked if the nearest existing folder above the absent path p is locked.
 func (r *Root) lockedAbove(p signature.Path) error {
 	for dir := string(p); ; {
 		i := strings.LastIndexByte(dir, '/')
@@ -67,7 +65,7 @@ func (r *Root) lockedAbove(p signature.Path) error {
 			return errors.Join(err, os.NewSyscallError("close", unix.Close(fd)))
 		}
 		if !IsAbsent(err) {
-			return nil // the caller's own look tells as much
+			return nil // the caller's own inspection meets the same error
 		}
 	}
 }

@@ -77,18 +77,18 @@ func TestLocked(t *testing.T) {
 	}
 	defer r.Close()
 	ctx := context.Background()
-	look := func(p signature.Path) signature.Inspection {
+	inspectPath := func(p signature.Path) signature.Inspection {
 		return r.Inspect(ctx, p, signature.Signature{}, signature.Stat{})
 	}
-	if l := look("home/a/b/f"); l.Sig.Type != signature.File {
+	if l := inspectPath("home/a/b/f"); l.Sig.Type != signature.File {
 		t.Errorf("with its key: %+v", l)
 	}
-	if l := look("home/a/gone/f"); l.Err != nil || l.Sig.Type != signature.Absent {
+	if l := inspectPath("home/a/gone/f"); l.Err != nil || l.Sig.Type != signature.Absent {
 		t.Errorf("nothing, with the key: %+v", l)
 	}
 	lock()
 	for _, p := range []signature.Path{"home/a/b/f", "home/a/b", "home/a", "home/never"} {
-		if l := look(p); !errors.Is(l.Err, ErrLocked) {
+		if l := inspectPath(p); !errors.Is(l.Err, ErrLocked) {
 			t.Errorf("%s without the key: %+v", p, l)
 		}
 	}
@@ -103,7 +103,7 @@ func TestLocked(t *testing.T) {
 	if err != nil || !errors.Is(told, ErrLocked) {
 		t.Errorf("walk: %v, %v", err, told)
 	}
-	if l := look("none"); l.Err != nil || l.Sig.Type != signature.Absent {
+	if l := inspectPath("none"); l.Err != nil || l.Sig.Type != signature.Absent {
 		t.Errorf("beside it: %+v", l)
 	}
 }

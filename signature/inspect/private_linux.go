@@ -10,9 +10,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// keepAway has git leave the private folder alone: git clean would remove it, and git
-// stash -u would take it away.
-const keepAway = ".gitignore"
+// gitignore makes git leave the private folder alone: git clean and git stash -u would remove it.
+const gitignore = ".gitignore"
 
 // OpenPrivate opens the tree's private folder, and makes it where there is none.
 // It must be a folder on the root's own mount that belongs to us and is open to
@@ -78,29 +77,28 @@ func (r *Root) makeOurs(f *os.File, mode uint32) error {
 	return err
 }
 
-// HideFromGit has git leave an opened private folder alone.
+// HideFromGit makes git ignore an opened private folder.
 func HideFromGit(dir *os.File) error {
-	fd, err := unix.Openat(int(dir.Fd()), keepAway, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
+	fd, err := unix.Openat(int(dir.Fd()), gitignore, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
 	if err == unix.EEXIST {
 		return nil
 	}
 	if err != nil {
-		return &os.PathError{Op: "create", Path: keepAway, Err: err}
+		return &os.PathError{Op: "create", Path: gitignore, Err: err}
 	}
-	f := os.NewFile(uintptr(fd), keepAway)
+	f := os.NewFile(uintptr(fd), gitignore)
 	_, err = f.WriteString("*\n")
 	return errors.Join(err, f.Close())
 }
 
-// halfOwned is the mode of a private folder that is closed to others and not yet
-// trusted by us. Whoever mends it and is killed leaves it to be mended again.
+// halfOwned is the mode of a private folder that is closed to others and not yet trusted by
+// us. If the process is killed while mending, this mode makes the next one mend again.
 const halfOwned = 0o500
 
-// MendPrivate makes the private folder ours alone again, after somebody has changed the
-// owner, mode or ACL of all that is in the tree, and says whether there was anything to
-// mend. Others could put something there meanwhile: once they cannot any more, and before
-// we trust the folder, distrust has to remove it. The names that it gives to own are made
-// ours alone, each counted from the private folder.
+// MendPrivate makes the private folder ours alone again after a recursive chown, chmod or
+// setfacl of the tree, and tells whether that was needed. Others may have planted something
+// there meanwhile. So once they are locked out, distrust is called to remove it. It calls
+// own on the folders that stay, to make them ours alone.
 func (r *Root) MendPrivate(distrust func(dir *os.File, own func(*os.File) error) error) (mended bool, err error) {
 	fail := func(err error) (bool, error) {
 		return false, fmt.Errorf("%w: %s was changed, and cannot be set right (%w). As root: chown -h %d:%d %s",
@@ -108,7 +106,7 @@ func (r *Root) MendPrivate(distrust func(dir *os.File, own func(*os.File) error)
 	}
 	pin, err := r.openat2(signature.Private, unix.O_PATH|unix.O_DIRECTORY)
 	if IsAbsent(err) {
-		return false, nil // none, or not a folder: others say so
+		return false, nil // absent, or not a folder: other checks report that
 	}
 	if err != nil {
 		return false, fmt.Errorf("open %s: %w", signature.Private, err)
@@ -144,8 +142,7 @@ func (r *Root) MendPrivate(distrust func(dir *os.File, own func(*os.File) error)
 	return true, nil
 }
 
-// A RootTrace is what shows that a root is still the folder that it was, though all is
-// gone by which we had marked it.
+// A RootTrace is evidence that a root is still the same folder after its marker was deleted.
 type RootTrace struct {
 	Dev, Ino, Mount uint64 // as in RootIdentity
 	FS              uint64 // names the file system across mounts; 0: it has no name
@@ -186,11 +183,11 @@ func born(st *unix.Statx_t) int64 {
 	return st.Btime.Sec*1e9 + int64(st.Btime.Nsec)
 }
 
-// Follows tells whether t is a later state of the folder of which was is the trace,
-// taken when it was marked. The same folder put back to a state from before it was
-// marked is not: what has been taken away since has moved its ctime.
+// Follows tells whether t is a later state of the folder that had the trace was when it
+// still had its marker. Removing the private folder advances the root's ctime; a rollback
+// to a state before the marker does not, and is refused.
 //
-// WINDOW: who puts it back to such a state, and then makes or removes a name at its top.
+// WINDOW: such a rollback passes if somebody then adds or removes a name at the top.
 func (t RootTrace) Follows(was RootTrace) bool {
 	same := t.Ino == was.Ino && t.Born == was.Born && (t.Dev == was.Dev && t.Mount == was.Mount && t.Mount != 0 || t.FS == was.FS && t.FS != 0 && t.Born != 0)
 	private := t.PrivateIno != 0 && t.PrivateIno == was.PrivateIno && t.PrivateBorn == was.PrivateBorn

@@ -25,10 +25,9 @@ var directs = sync.Pool{New: func() any {
 	return &b
 }}
 
-// Reread looks at p as Look does, but takes nothing for unchanged: all of the content
-// is read again, from the disk and not from the page cache where the file system lets
-// one. pace is called before each chunk with the bytes that it may have, and may wait;
-// its error ends the look.
+// Reread is Inspect without shortcuts: it reads the whole content, bypassing the page cache
+// if the file system allows. pace is called with the size of each chunk before it is read,
+// and may wait. An error from pace ends the inspection.
 func (r *Root) Reread(ctx context.Context, p signature.Path, pace func(context.Context, int) error) signature.Inspection {
 	hash := func(ctx context.Context, pin int, size int64) (signature.Hash, error) {
 		if size == 0 {
@@ -45,11 +44,11 @@ func (r *Root) Reread(ctx context.Context, p signature.Path, pace func(context.C
 		defer f.Close()
 		return rehash(ctx, fd, size, pace)
 	}
-	return r.look(ctx, p, hash, func(signature.Stat) (Known, bool) { return Known{}, false })
+	return r.inspect(ctx, p, hash, func(signature.Stat) (Known, bool) { return Known{}, false })
 }
 
-// rehash reads size bytes from the beginning on. It asks for the size each time, since
-// the end of a file is where a direct read may be short.
+// rehash hashes the first size bytes. It always asks for a full buffer; at the end of the
+// file a direct read may be short.
 func rehash(ctx context.Context, fd int, size int64, pace func(context.Context, int) error) (signature.Hash, error) {
 	buf := directs.Get().(*[]byte)
 	defer directs.Put(buf)
@@ -60,8 +59,7 @@ func rehash(ctx context.Context, fd int, size int64, pace func(context.Context, 
 		}
 		n, err := retry(func() (int, error) { return unix.Pread(fd, *buf, at) })
 		if err == unix.EINVAL && direct {
-			// Direct reads can be opened and not done here, or not from where a short one has
-			// ended.
+			// The file system accepted O_DIRECT but cannot do it, or a short read left us unaligned.
 			direct = false
 			if _, err = unix.FcntlInt(uintptr(fd), unix.F_SETFL, unix.O_NONBLOCK); err == nil {
 				n, err = retry(func() (int, error) { return unix.Pread(fd, *buf, at) })
@@ -73,7 +71,7 @@ func rehash(ctx context.Context, fd int, size int64, pace func(context.Context, 
 		if n == 0 {
 			return signature.Hash{}, ErrChanging // it has shrunk
 		}
-		n = int(min(int64(n), size-at)) // it may have grown: the stat after it tells
+		n = int(min(int64(n), size-at)) // if it has grown, the next stat shows that
 		sum.Write((*buf)[:n])
 		at += int64(n)
 	}
@@ -82,9 +80,9 @@ func rehash(ctx context.Context, fd int, size int64, pace func(context.Context, 
 	return h, nil
 }
 
-// Written tells whether some program has the file at p open for writing, or mapped so:
-// what it writes through a mapping may show in no stat mark until it is flushed. False
-// where no file stands, or the file system cannot tell.
+// Written tells whether some program has the file at p open or mapped for writing. Writes
+// through a mapping may not change the stat until they are flushed. It returns false if p
+// is not a file, or the file system cannot tell.
 func (r *Root) Written(p signature.Path) bool {
 	f, err := r.OpenBeneath(p, unix.O_RDONLY|unix.O_NONBLOCK)
 	if err != nil {

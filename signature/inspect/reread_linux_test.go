@@ -13,7 +13,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// What is read again is what a look reads, whatever its length; each chunk is asked for
+// What is read again is what Inspect reads, whatever its length; each chunk is asked for
 // before it is read, and a pace that refuses ends it.
 func TestReread(t *testing.T) {
 	r, dir := openTestRoot(t)

@@ -17,19 +17,19 @@ import (
 var (
 	// ErrSnapshot is the signature.ErrMount of a read-only snapshot.
 	ErrSnapshot error = asMount("a read-only snapshot stands here")
-	// ErrChanging is returned by a look at a path that changed meanwhile.
+	// ErrChanging is returned for a path that changed while it was inspected.
 	ErrChanging = errors.New("changes while it is looked at")
 	// ErrKind is returned for an open of anything but a regular file or a folder.
 	ErrKind = errors.New("neither a file nor a folder")
 )
 
-// asMount is an error that is an signature.ErrMount, too.
+// asMount is an error that wraps signature.ErrMount.
 type asMount string
 
 func (e asMount) Error() string { return string(e) }
 func (asMount) Unwrap() error   { return signature.ErrMount }
 
-// RootConfig says what a look takes for replicated facts.
+// RootConfig says which optional metadata is replicated.
 type RootConfig struct {
 	SELinux bool // security.selinux is replicated
 }
@@ -94,8 +94,8 @@ func (r *Root) OpenParent(p signature.Path) (*os.File, string, error) {
 	return os.NewFile(uintptr(fd), dir.Quote()), p.Base(), nil
 }
 
-// IsAbsent tells whether an open beneath the root says that nothing stands at
-// the path: it is missing, or something on the way to it is missing or no folder.
+// IsAbsent tells whether an error from opening a path beneath the root means that it does
+// not exist. That includes a name on the way to it that is absent or not a folder.
 func IsAbsent(err error) bool {
 	return errors.Is(err, syscall.ENOENT) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP)
 }
@@ -109,8 +109,7 @@ func retry[T any](call func() (T, error)) (T, error) {
 	}
 }
 
-// nanoseconds ends at the bounds of int64 rather than running over: a file may
-// carry any second that its file system can store.
+// nanoseconds saturates at the bounds of int64: a file may carry any time that its file system can store.
 func nanoseconds(sec, nsec int64) int64 {
 	switch {
 	case sec >= math.MaxInt64/int64(time.Second):

@@ -10,7 +10,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// system is what a Root needs besides on this system: nothing.
+// system is the platform's part of a Root. Linux needs none.
 type system struct{}
 
 func systemOf(*os.File) (system, error) { return system{}, nil }
@@ -32,7 +32,7 @@ func (r *Root) OpenBeneath(p signature.Path, flags int) (*os.File, error) {
 	return Reopen(f, flags)
 }
 
-// pin opens p as itself, without touching what it is.
+// pin opens p with O_PATH, which refers to the inode without opening its content.
 func (r *Root) pin(p signature.Path) (int, error) { return r.openat2(string(p), unix.O_PATH) }
 
 func (r *Root) openat2(p string, flags uint64) (int, error) {

@@ -10,10 +10,9 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// What the classic mode needs of a Root: to open folders and to stat names beneath
-// it. The node itself needs Linux.
+// These functions are what the classic mode needs of a Root. The node itself needs Linux.
 
-// system is what a Root needs besides on this system.
+// system is the platform's part of a Root.
 type system = steps
 
 func systemOf(f *os.File) (system, error) { return stepsOf(f) }
@@ -26,7 +25,7 @@ func (r *Root) statAt(dir *os.File, name string) (signature.Stat, signature.Flag
 	return m, 0, err
 }
 
-// lockedFd tells of folders whose key is not there; these are Linux's.
+// lockedFd never fails here: only Linux has fscrypt.
 func lockedFd(int) error { return nil }
 
 // Identity returns the identity of the opened root.

@@ -42,7 +42,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestLookTypes(t *testing.T) {
+func TestInspectTypes(t *testing.T) {
 	needRoot(t)
 	r, dir := openTestRoot(t)
 	ctx := context.Background()
@@ -97,7 +97,7 @@ func TestLookTypes(t *testing.T) {
 	}
 }
 
-// knowing says that a file has a certain content as long as it has that mark.
+// knowing says that a file has a certain content as long as it has that stat.
 func knowing(m signature.Stat) func(signature.Stat) Known {
 	return func(fresh signature.Stat) Known {
 		if fresh.Same(m) {
@@ -107,7 +107,7 @@ func knowing(m signature.Stat) func(signature.Stat) Known {
 	}
 }
 
-func TestLookUnchanged(t *testing.T) {
+func TestInspectUnchanged(t *testing.T) {
 	r, dir := openTestRoot(t)
 	ctx := context.Background()
 	name := filepath.Join(dir, "f")
@@ -148,12 +148,12 @@ func TestLookUnchanged(t *testing.T) {
 	}
 }
 
-func TestLookMoving(t *testing.T) {
+func TestInspectChanging(t *testing.T) {
 	r, dir := openTestRoot(t)
 	name := filepath.Join(dir, "f")
 	must(t, os.WriteFile(name, []byte("one"), 0o600))
 	calls := 0
-	l := r.look(context.Background(), "f", hashFile, func(signature.Stat) (Known, bool) {
+	l := r.inspect(context.Background(), "f", hashFile, func(signature.Stat) (Known, bool) {
 		calls++
 		must(t, os.WriteFile(name, []byte("longer"), 0o600))
 		return Known{}, false
@@ -161,7 +161,7 @@ func TestLookMoving(t *testing.T) {
 	if calls != 1 || !errors.Is(l.Err, ErrChanging) || l.Sig.Type != signature.Unknown {
 		t.Errorf("written to during the look: %+v", l)
 	}
-	l = r.look(context.Background(), "f", hashFile, func(signature.Stat) (Known, bool) {
+	l = r.inspect(context.Background(), "f", hashFile, func(signature.Stat) (Known, bool) {
 		must(t, os.WriteFile(name+".new", []byte("other"), 0o600))
 		must(t, os.Rename(name+".new", name))
 		return Known{}, false
@@ -171,7 +171,7 @@ func TestLookMoving(t *testing.T) {
 	}
 }
 
-func TestLookExtremes(t *testing.T) {
+func TestInspectExtremes(t *testing.T) {
 	r, dir := openTestRoot(t)
 	ctx := context.Background()
 	// 255-byte names down to a path of more than 4000 bytes; made step by step,

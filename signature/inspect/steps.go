@@ -10,9 +10,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// steps reach what lies beneath a root where there is no openat2 and no statx: name
-// by name, each opened in the one before it. Linux has better, and uses it only in
-// tests.
+// steps resolves paths beneath a root on systems without openat2 and statx, by opening each
+// name in the previous one. Linux uses it only in tests.
 type steps struct {
 	dev uint64 // of the root; another one beneath it is a mount
 }
@@ -25,8 +24,8 @@ func stepsOf(f *os.File) (steps, error) {
 	return steps{dev: uint64(st.Dev)}, nil
 }
 
-// openFolder opens the folder at p, which may be ".", name by name: no symlink is
-// followed, and what is moved meanwhile is gone.
+// openFolder opens the folder at p, which may be ".", name by name. It follows no symlink.
+// A folder that is renamed meanwhile counts as absent.
 func (s steps) openFolder(root *os.File, p string) (int, error) {
 	at, err := s.step(int(root.Fd()), ".")
 	if p == "." {
@@ -68,9 +67,9 @@ func (s steps) step(at int, name string) (int, error) {
 	return fd, nil
 }
 
-// statAt reads the stat mark of a name. Where a mount stands it is signature.ErrMount.
+// statAt returns the stat of a name, or signature.ErrMount for a mount point.
 func (s steps) statAt(dir *os.File, name string) (signature.Stat, error) {
-	looked := time.Now().UnixNano()
+	began := time.Now().UnixNano()
 	var st unix.Stat_t
 	if err := unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return signature.Stat{}, &os.PathError{Op: "stat", Path: signature.Quote(name), Err: err}
@@ -80,6 +79,6 @@ func (s steps) statAt(dir *os.File, name string) (signature.Stat, error) {
 	}
 	return signature.Stat{
 		CTime: nanoseconds(int64(st.Ctim.Sec), int64(st.Ctim.Nsec)), MTime: nanoseconds(int64(st.Mtim.Sec), int64(st.Mtim.Nsec)),
-		Ino: uint64(st.Ino), Dev: uint64(st.Dev), Size: st.Size, Mode: uint32(st.Mode), Links: uint32(st.Nlink), Inspected: looked,
+		Ino: uint64(st.Ino), Dev: uint64(st.Dev), Size: st.Size, Mode: uint32(st.Mode), Links: uint32(st.Nlink), Inspected: began,
 	}, nil
 }

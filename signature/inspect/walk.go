@@ -11,28 +11,28 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// An Entry is one path that a walk came by, or a folder that it could not read.
+// An Entry is one path that a walk visited, or a folder that it could not read.
 type Entry struct {
 	Path signature.Path
 	Type signature.Type // Unknown if Err is set
 	Stat signature.Stat // zero if Err is set
 	// Flags are told to people only: they are not replicated.
 	Flags signature.Flags
-	// Err: the path could not be read (signature.ErrMount where a mount stands there), or it
-	// is a folder whose names could not; nothing beneath it will be named.
+	// Err is set if the path, or the entries of the folder, could not be read. A mount
+	// point gives signature.ErrMount. Nothing beneath such a path is visited.
 	Err error
 }
 
-// Walk calls fn for from and everything beneath it, or for everything beneath the
-// root if from is empty: a folder before what is in it, names in byte order. It
-// follows no symlink, crosses no mount and leaves out Private. fn may return
-// fs.SkipDir for a folder, which is then not read; any other error ends the walk.
+// Walk calls fn for from and everything beneath it, or for everything beneath the root if
+// from is empty: a folder before its entries, names in byte order. It follows no symlink,
+// crosses no mount and skips signature.Private. fn may return fs.SkipDir for a folder,
+// which is then not read; any other error ends the walk.
 //
-// A path that is not named need not be absent: it may have come or moved meanwhile,
-// or lie beneath a folder that was named with an error. Only a Look says Absent.
+// A path that is not visited need not be absent: it may have been created or renamed
+// meanwhile, or lie beneath a folder that gave an error. Only an inspection says Absent.
 //
-// One folder is open at a time, whatever the depth; the names, and nothing
-// else, of the folders above are kept in memory.
+// One folder is open at a time, whatever the depth. Of the folders above, only the entry
+// names are kept in memory.
 func (r *Root) Walk(ctx context.Context, from signature.Path, fn func(Entry) error) error {
 	w := walk{ctx: ctx, r: r, fn: fn}
 	defer w.close()
@@ -71,7 +71,7 @@ func (w *walk) close() {
 	}
 }
 
-// start names the folder, or whatever it is, at which a walk begins.
+// start visits the path at which a walk begins.
 func (w *walk) start(from signature.Path) error {
 	dir, name, err := w.r.OpenParent(from)
 	if IsAbsent(err) {
@@ -112,20 +112,20 @@ func (w *walk) step() error {
 	return w.visit(w.open, p, name)
 }
 
-// visit names p and enters it if it is a folder.
+// visit calls fn for p and enters it if it is a folder.
 func (w *walk) visit(dir *os.File, p signature.Path, name string) error {
 	if len(p) > signature.MaxPath {
 		return w.fn(Entry{Path: p, Err: fmt.Errorf("%w: length %d", signature.ErrPath, len(p))})
 	}
-	mark, flags, err := w.r.statAt(dir, name)
+	stat, flags, err := w.r.statAt(dir, name)
 	if IsAbsent(err) {
 		return nil // gone since its folder was read
 	}
 	if err != nil {
 		return w.fn(Entry{Path: p, Err: err})
 	}
-	t := signature.TypeOf(mark.Mode)
-	err = w.fn(Entry{Path: p, Type: t, Stat: mark, Flags: flags})
+	t := signature.TypeOf(stat.Mode)
+	err = w.fn(Entry{Path: p, Type: t, Stat: stat, Flags: flags})
 	if t == signature.Folder && err == nil {
 		return w.enter(p)
 	}
@@ -170,8 +170,7 @@ func (w *walk) folder(p signature.Path) (*os.File, error) {
 	return os.NewFile(uintptr(fd), p.Quote()), nil
 }
 
-// unreadable reports a folder whose names are not known. The root is no path;
-// that it cannot be read is an error of the walk.
+// unreadable reports a folder that could not be listed. The root has no path, so its error ends the walk.
 func (w *walk) unreadable(p signature.Path, err error) error {
 	if IsAbsent(err) && p != "" {
 		return nil

@@ -11,10 +11,10 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// statAt reads the stat mark and the flags of a name. Where a mount or a read-only snapshot
-// stands it is signature.ErrMount.
+// statAt returns the stat and the flags of a name, or signature.ErrMount for a mount point
+// or a read-only snapshot.
 func (*Root) statAt(dir *os.File, name string) (signature.Stat, signature.Flags, error) {
-	looked := time.Now().UnixNano()
+	began := time.Now().UnixNano()
 	var st unix.Statx_t
 	err := unix.Statx(int(dir.Fd()), name, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT, unix.STATX_BASIC_STATS, &st)
 	if err != nil {
@@ -34,15 +34,15 @@ func (*Root) statAt(dir *os.File, name string) (signature.Stat, signature.Flags,
 	return signature.Stat{
 		CTime: nanoseconds(st.Ctime.Sec, int64(st.Ctime.Nsec)), MTime: nanoseconds(st.Mtime.Sec, int64(st.Mtime.Nsec)),
 		Ino: st.Ino, Dev: unix.Mkdev(st.Dev_major, st.Dev_minor), Size: int64(st.Size),
-		Mode: uint32(st.Mode), Links: st.Nlink, Inspected: looked,
+		Mode: uint32(st.Mode), Links: st.Nlink, Inspected: began,
 	}, flagsOf(st), nil
 }
 
 // subvolume is the inode of the top of each btrfs subvolume.
 const subvolume = 256
 
-// isSnapshot tells whether an open folder with that inode is a btrfs subvolume that is
-// read-only: others would get full copies of what costs nothing here, and could not change it.
+// isSnapshot tells whether an open subvolume is a read-only btrfs snapshot. These are not
+// replicated: peers would store full copies of what costs nothing here, and could not change it.
 func isSnapshot(fd int) bool {
 	const getFlags, readOnly = 0x80089419, 2 // BTRFS_IOC_SUBVOL_GETFLAGS
 	var st unix.Statfs_t
@@ -61,7 +61,7 @@ func flagsOf(st unix.Statx_t) (f signature.Flags) {
 	return f
 }
 
-// flagsFd reads the flags of what a descriptor holds: none where they cannot be read.
+// flagsFd returns the flags of an open inode, or zero if they cannot be read.
 func flagsFd(fd int) signature.Flags {
 	var st unix.Statx_t
 	if err := unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_TYPE, &st); err != nil {

@@ -14,8 +14,8 @@ import (
 
 const maxXattrValue = 64 << 10 // XATTR_SIZE_MAX
 
-// replicates tells whether the attribute belongs to a path's facts. The integrity
-// subsystem's are bound to one machine's inodes and keys.
+// replicates tells whether an attribute is part of a path's metadata. Those of the
+// integrity subsystem are bound to one machine's inodes and keys.
 func (c RootConfig) replicates(name string) bool {
 	switch name {
 	case "security.evm", "security.ima":
@@ -30,8 +30,8 @@ func (c RootConfig) replicates(name string) bool {
 	return strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "trusted.") || strings.HasPrefix(name, "security.")
 }
 
-// Xattrs reads the replicated attributes of what an O_PATH descriptor holds, be
-// it a symlink. A file system without attributes has none.
+// Xattrs reads the replicated attributes of the inode behind an O_PATH descriptor, which
+// may be a symlink. A file system that does not support attributes gives none.
 func (r *Root) Xattrs(pin *os.File) (signature.Xattrs, error) {
 	xs, err := r.xattrs(int(pin.Fd()))
 	if err != nil {
@@ -56,7 +56,7 @@ func (r *Root) xattrs(fd int) (signature.Xattrs, error) {
 			continue
 		}
 		v, err := grow(256, func(b []byte) (int, error) { return unix.Getxattr(path, name, b) })
-		if err == unix.ENODATA { // gone since it was listed: ctime has moved
+		if err == unix.ENODATA { // removed since Listxattr; the ctime will show that
 			continue
 		}
 		if err != nil {
@@ -71,11 +71,10 @@ func (r *Root) xattrs(fd int) (signature.Xattrs, error) {
 	return e, nil
 }
 
-// SetXattrs makes the replicated attributes of what an O_PATH descriptor holds
-// those of want: it writes what differs and removes what is not in it. All other
-// attributes are left alone, and refused if want has them.
+// SetXattrs makes the replicated attributes of the inode behind an O_PATH descriptor equal
+// to want. Other attributes are left alone, and refused if want has them.
 func (r *Root) SetXattrs(pin *os.File, want signature.Xattrs) error {
-	var unkept []string
+	var dropped []string
 	have, err := r.Xattrs(pin)
 	if err != nil || have == want {
 		return err
@@ -104,7 +103,7 @@ func (r *Root) SetXattrs(pin *os.File, want signature.Xattrs) error {
 		}
 		err := unix.Setxattr(path, x.Name, []byte(x.Value), 0)
 		if cannotKeep(pin, x.Name, err) {
-			unkept = append(unkept, signature.Quote(x.Name))
+			dropped = append(dropped, signature.Quote(x.Name))
 			continue
 		}
 		if err != nil {
@@ -116,22 +115,22 @@ func (r *Root) SetXattrs(pin *os.File, want signature.Xattrs) error {
 			return &os.PathError{Op: "remove attribute " + signature.Quote(name) + " of", Path: pin.Name(), Err: err}
 		}
 	}
-	if len(unkept) > 0 {
-		return fmt.Errorf("%w: %s", signature.ErrXattrsDropped, strings.Join(unkept, ", "))
+	if len(dropped) > 0 {
+		return fmt.Errorf("%w: %s", signature.ErrXattrsDropped, strings.Join(dropped, ", "))
 	}
 	return nil
 }
 
-// cannotKeep tells whether an attribute was refused for what the file system or our
-// privileges are, and not for what will pass.
+// cannotKeep tells whether an attribute was refused permanently, because of the file system
+// or our privileges.
 func cannotKeep(pin *os.File, name string, err error) bool {
 	switch err {
 	case unix.EOPNOTSUPP, unix.E2BIG, unix.ERANGE:
 		return true
-	case unix.ENOSPC: // of the inode's room for attributes, or of the disk's
+	case unix.ENOSPC: // the inode has no room for attributes, or the disk is full
 		var st unix.Statfs_t
 		return unix.Fstatfs(int(pin.Fd()), &st) == nil && st.Bavail*uint64(st.Bsize) > 16*maxXattrValue
-	case unix.EPERM: // or the path is immutable
+	case unix.EPERM: // we lack the privilege, or the path is immutable
 		return !strings.HasPrefix(name, "user.") && flagsFd(int(pin.Fd())) == 0
 	}
 	return false

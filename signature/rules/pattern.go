@@ -79,7 +79,7 @@ func (p *pattern) match(path, base string, dir bool) bool {
 	i, pos := 0, 0
 	span, from := -1, 0
 	for pos <= len(path) {
-		name, next := cut(path, pos)
+		name, next := nameAt(path, pos)
 		switch {
 		case i < len(p.names) && p.names[i].span:
 			span, from = i, pos
@@ -92,7 +92,7 @@ func (p *pattern) match(path, base string, dir bool) bool {
 		case span < 0:
 			return false
 		}
-		_, from = cut(path, from)
+		_, from = nameAt(path, from)
 		i, pos = span+1, from
 	}
 	return i == len(p.names)
@@ -105,7 +105,7 @@ func (p *pattern) leads(path string) bool {
 		if p.names[i].span || pos > len(path) {
 			return true
 		}
-		name, next := cut(path, pos)
+		name, next := nameAt(path, pos)
 		if !p.names[i].match(name) {
 			return false
 		}
@@ -114,9 +114,9 @@ func (p *pattern) leads(path string) bool {
 	return false // it names a folder above, which is then included with all in it
 }
 
-// cut returns the name that begins at pos and where the next one begins, which
-// is beyond the end after the last.
-func cut(path string, pos int) (name string, next int) {
+// nameAt returns the name that begins at pos, and the position of the next one. After the
+// last name that position is beyond the end.
+func nameAt(path string, pos int) (name string, next int) {
 	rest := path[pos:]
 	if i := strings.IndexByte(rest, '/'); i >= 0 {
 		return rest[:i], pos + i + 1

@@ -1,15 +1,14 @@
-// Package rules says which paths of a tree are left out.
+// Package rules says which paths of a tree are ignored.
 //
-// Patterns are shell globs over bytes, read as git reads a .gitignore: a pattern
-// without a slash names a thing at any depth, one with a slash is anchored at the
-// tree's top, a trailing slash means folders only, "!" takes an exclusion back,
-// "**" spans folders, and the last pattern that matches wins. What lies beneath
-// an ignored folder is ignored, whatever is said about it. lost+found at the top is
-// always left out.
+// Patterns are shell globs over bytes, read as git reads a .gitignore: a pattern without a
+// slash names a thing at any depth, one with a slash is anchored at the tree's top, a
+// trailing slash means folders only, "!" takes an exclusion back, "**" spans folders, and
+// the last pattern that matches wins. What lies beneath an ignored folder is ignored,
+// whatever is said about it. lost+found at the top is always ignored.
 //
-// An "only" pattern is always anchored at the top: in a copy of /etc, "passwd"
-// is not pam.d/passwd. With such patterns nothing else is replicated but what
-// lies beneath a match and the folders that lead to one.
+// An "only" pattern is always anchored at the top: in a copy of /etc, "passwd" is not
+// pam.d/passwd. With such patterns nothing else is replicated but what lies beneath a match
+// and the folders that lead to one.
 //
 // "\" takes the special meaning from the byte after it; "\xHH" is the byte HH.
 package rules
@@ -52,8 +51,8 @@ func Compile(ignore, only []string) (*Rules, error) {
 	return r, nil
 }
 
-// Ignored tells whether p is left out. isDir says whether a folder stands there;
-// of a path that is gone, whether one stood there last.
+// Ignored tells whether p is excluded from replication. isDir says whether p is a folder
+// or, if it was deleted, last was one.
 func (r *Rules) Ignored(p signature.Path, isDir bool) bool {
 	if isOwn(string(p)) {
 		return true
@@ -81,8 +80,8 @@ func (r *Rules) Ignored(p signature.Path, isDir bool) bool {
 	return !wanted && !(isDir && r.leads(s))
 }
 
-// isOwn tells whether a path is each machine's own, whatever the patterns say: what fsck
-// has found on the disk whose top the tree's is, and what clsync itself is working on.
+// isOwn tells whether a path is local to each machine, whatever the patterns say:
+// lost+found at the top, and clsync's temporary folders.
 func isOwn(p string) bool {
 	top, _, _ := strings.Cut(p, "/")
 	return top == lostFound || strings.Contains(p, signature.Beside) &&

@@ -248,7 +248,7 @@ func reference(glob, name string, dir bool) bool {
 	return false
 }
 
-// TestOwn: what each machine has of its own is left out, whatever the patterns say.
+// TestOwn: what each machine has of its own is ignored, whatever the patterns say.
 func TestOwn(t *testing.T) {
 	none, err := Compile([]string{"!lost+found"}, nil)
 	if err != nil {

@@ -1,9 +1,8 @@
 // Package wire reads msgpack that strangers may have written.
 //
-// Check walks a frame before anything is decoded from it: depth and every
-// declared length are held against the bytes that are really there, so that five
-// bytes cannot claim two billion elements. Reader then decodes by hand; the first
-// error sticks, and everything read after it is zero.
+// Check walks a frame before anything is decoded from it: depth and every declared length are checked
+// against the bytes that are really there, so that five bytes cannot claim two billion elements. Reader
+// then decodes by hand; the first error sticks, and everything read after it is zero.
 package wire
 
 import (
@@ -15,7 +14,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// MaxDepth bounds how deep arrays may stand in one another.
+// MaxDepth bounds the nesting of arrays.
 const MaxDepth = 12
 
 // ErrFrame is returned for bytes that are not what they should be.
@@ -107,9 +106,8 @@ func Check(b []byte) error {
 	}
 }
 
-// A Reader decodes one frame. Check has been run on it by NewReader. It reads by hand:
-// records are the most of what a node does, and a decoder over an io.Reader takes
-// several times as long.
+// A Reader decodes one frame that has passed Check. It decodes by hand, because records are
+// most of a node's work and a decoder over an io.Reader takes several times as long.
 type Reader struct {
 	b   []byte
 	pos int
@@ -233,7 +231,7 @@ func (r *Reader) Int() int64 {
 	case c >= 0xd0 && c <= 0xd3:
 		size := 1 << (c - 0xd0)
 		free := 64 - 8*size
-		n = int64(r.number(size)<<free) >> free // the sign goes all the way up
+		n = int64(r.number(size)<<free) >> free // sign extension
 	default:
 		r.Fail("type byte %#02x where a number should be", c)
 	}
@@ -252,7 +250,7 @@ func (r *Reader) Bool() bool {
 	return r.err == nil && c == 0xc3
 }
 
-// view reads at most max bytes, and returns them as they stand in the frame.
+// view reads at most max bytes and returns them without copying.
 func (r *Reader) view(max int) []byte {
 	c := r.code()
 	if r.err != nil {
@@ -269,7 +267,7 @@ func (r *Reader) view(max int) []byte {
 	return r.next(int(n))
 }
 
-// Bytes reads at most max bytes. The result is a copy; none are nil.
+// Bytes reads at most max bytes. The result is a copy, or nil if empty.
 func (r *Reader) Bytes(max int) []byte { return append([]byte(nil), r.view(max)...) }
 
 // String reads at most max bytes as a string.
@@ -285,7 +283,7 @@ func (r *Reader) Fixed(b []byte) {
 	copy(b, got)
 }
 
-// Skip reads one value, of whatever kind, away: an element that a later release has added.
+// Skip discards one value of any kind, such as an element that a later release has added.
 func (r *Reader) Skip() {
 	for left := 1; left > 0 && r.err == nil; left-- {
 		switch c := r.code(); {
@@ -311,13 +309,13 @@ type Writer struct {
 	e   *msgpack.Encoder
 }
 
-// roomy is as much as most records take.
-const roomy = 512
+// initialSize is enough for most records.
+const initialSize = 512
 
 // NewWriter returns an empty Writer.
 func NewWriter() *Writer {
 	w := &Writer{}
-	w.buf.Grow(roomy)
+	w.buf.Grow(initialSize)
 	w.e = msgpack.NewEncoder(&w.buf)
 	w.e.UseCompactInts(true)
 	return w
@@ -338,7 +336,7 @@ func (w *Writer) Int(n int64)    { w.must(w.e.EncodeInt(n)) }
 func (w *Writer) Bool(b bool)    { w.must(w.e.EncodeBool(b)) }
 func (w *Writer) Bytes(b []byte) { w.must(w.e.EncodeBytesLen(len(b))); w.buf.Write(b) }
 
-// String writes bytes that are held in a string; on the wire both are bin.
+// String writes s as bin, like Bytes.
 func (w *Writer) String(s string) { w.must(w.e.EncodeBytesLen(len(s))); w.buf.WriteString(s) }
 
 // Raw appends values that another Writer wrote.
