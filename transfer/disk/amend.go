@@ -10,8 +10,8 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// amend sets the facts of what stands at the path and keeps its inode: somebody
-// may have it open, and be writing to it.
+// amend sets the metadata of the path in place. It keeps the inode, because a program may
+// have the file open and be writing to it.
 func (r *run) amend(ctx context.Context, it *item) error {
 	pin, err := r.t.root.OpenBeneath(it.Path, oPath)
 	if inspect.IsAbsent(err) {
@@ -25,12 +25,12 @@ func (r *run) amend(ctx context.Context, it *item) error {
 	if err != nil {
 		return err
 	}
-	if k, ok := r.known[inode{now.Dev, now.Ino}]; ok && k.mark.Same(now) && k.sig == it.Target.Bare() {
+	if k, ok := r.known[inode{now.Dev, now.Ino}]; ok && k.stat.Same(now) && k.sig == it.Target.Bare() {
 		return nil // another name of the same inode was amended before
 	}
-	// An open log is amended, too; but only under a lease is it known that
-	// nothing was written between the look at it and our setting of its time.
-	l, err := hold(pin, it.Expect.Type)
+	// A file that is open for writing, such as a log, is amended too. But only a lease
+	// proves that nothing was written between verifying the file and setting its time.
+	l, err := leaseIfFile(pin, it.Expect.Type)
 	if err != nil && !errors.Is(err, errBusy) {
 		return leaseError(err)
 	}
@@ -41,13 +41,13 @@ func (r *run) amend(ctx context.Context, it *item) error {
 	}
 	if before.Links > 1 && it.Expect.Type != signature.Folder && (inode{before.Dev, before.Ino} != inode{it.Mark.Dev, it.Mark.Ino}) {
 		// Somebody has linked another file here since. Its other names would change with
-		// it, and looks would take that for a user's work.
+		// it, and inspections would take that for a user's change.
 		return unexpected("another file, which has other names")
 	}
 	failpoint("amend", it.Path)
 	fail.Point(fail.Amend)
-	d, err := setFacts(r.t.root, pin, it.Target.Metadata)
-	it.out.Unkept = d.unkept
+	d, err := setMetadata(r.t.root, pin, it.Target.Metadata)
+	it.out.Unkept = d.dropped
 	if err != nil {
 		return errors.Join(err, r.unamend(pin, it, before))
 	}
@@ -56,11 +56,11 @@ func (r *run) amend(ctx context.Context, it *item) error {
 	case signature.Folder:
 		r.folders[it.Path] = it
 	case signature.File:
-		if l != nil && l.whole() {
+		if l != nil && l.unbroken() {
 			if now, err = inspect.Fstat(pin); err != nil {
 				return err
 			}
-			r.known[inode{now.Dev, now.Ino}] = facts{mark: now, sig: it.Target.Bare()}
+			r.known[inode{now.Dev, now.Ino}] = knownInode{stat: now, sig: it.Target.Bare()}
 		} else {
 			delete(r.known, inode{now.Dev, now.Ino})
 		}
@@ -74,12 +74,12 @@ func (r *run) amend(ctx context.Context, it *item) error {
 	return syncPin(pin)
 }
 
-// unamend gives back the facts of which only some could be set: a look would take
-// the mixture for a user's change.
+// unamend restores the old metadata after only a part of the new could be set. An
+// inspection would take the mixture for a user's change.
 func (r *run) unamend(pin *os.File, it *item, before signature.Stat) error {
 	if now, err := inspect.Fstat(pin); err != nil || now.Same(before) {
 		return err
 	}
-	_, err := setFacts(r.t.root, pin, it.Expect.Metadata)
+	_, err := setMetadata(r.t.root, pin, it.Expect.Metadata)
 	return err
 }

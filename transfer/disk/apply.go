@@ -12,8 +12,8 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// failpoint is called between the steps of a switch, where tests play the local
-// user who comes in between.
+// failpoint is called between the steps of a switch, so that tests can play a local user
+// who races with it.
 var failpoint = func(step string, p signature.Path) {}
 
 var (
@@ -39,45 +39,45 @@ func outcomeOf(err error) Outcome {
 	return Blocked
 }
 
-// holding says what lies under an item's name in the run's folder.
-type holding uint8
+// slotState says what is under an item's name in the run's folder.
+type slotState uint8
 
 const (
-	holdsNothing holding = iota
-	holdsOurs            // what was made ready
-	holdsTheirs          // what was displaced
+	slotEmpty     slotState = iota
+	slotPrepared            // the new object
+	slotDisplaced           // the object that was at the path
 )
 
 // An item is one path of a run.
 type item struct {
 	Apply
 	n         int
-	dir       *os.File // the run's folder, or a side
-	name      string   // in it
+	dir       *os.File // the run's folder, or a besideDir
+	name      string   // of the item's slot in dir
 	step      step
-	holds     holding
-	taken     bool           // ours was moved away from Content.MoveFrom
-	ready     signature.Stat // of what was made ready
-	displaced signature.Stat // of what was displaced, after it was verified
-	inStaging bool           // what was made ready is where it was staged
-	exact     bool           // what was made ready was read to have the target's attributes
-	verified  bool           // what was displaced is what was expected
-	broken    bool           // somebody waits to write to what was displaced
-	spared    bool           // what was deleted stays in the run's folder
-	unkept    error          // why that could not be kept before he does
+	slot      slotState
+	taken     bool           // the prepared object was moved here from Content.MoveFrom
+	ready     signature.Stat // of the prepared object
+	displaced signature.Stat // of the displaced object, after it was verified
+	inStaging bool           // the prepared object is still in staging
+	exact     bool           // the prepared object's attributes were read, and equal the target's
+	verified  bool           // the displaced object is the expected one
+	broken    bool           // a writer broke our lease on the displaced file
+	spared    bool           // the deleted object stays in the run's folder
+	keepErr   error          // why the displaced file could not be copied before that writer continued
 	out       Applied
 }
 
 type inode struct{ dev, ino uint64 }
 
-// knowledge of an inode: its signature, for as long as the mark holds.
-type facts struct {
-	mark  signature.Stat
+// A knownInode is the signature of an inode, valid for as long as the stat matches.
+type knownInode struct {
+	stat  signature.Stat
 	sig   signature.Signature
-	exact bool // the attributes were read to be those of sig
+	exact bool // the attributes were read, and equal those of sig
 }
 
-// A run is one Apply at work.
+// A run is the state of one call of Tree.Apply.
 type run struct {
 	t       *Tree
 	staged  *Staging
@@ -86,20 +86,19 @@ type run struct {
 	whole   bool // syncfs rather than fsync
 	resync  bool // something changed that has no descriptor to sync
 	items   []*item
-	known   map[inode]facts
+	known   map[inode]knownInode
 	touched map[signature.Path]*touched
-	folders map[signature.Path]*item // targets whose time is set last
-	took    map[signature.Path]bool  // moved away by MoveFrom
-	removed map[signature.Path]*item // deleted in this run
-	sides   map[signature.Path]*side // by the folder they are in
-	made    int                      // sides so far
-	errs    []error                  // of folders that are no targets
+	folders map[signature.Path]*item      // targets whose time is set last
+	took    map[signature.Path]bool       // moved away by MoveFrom
+	removed map[signature.Path]*item      // deleted in this run
+	besides map[signature.Path]*besideDir // by the folder they are in
+	made    int                           // number of besideDirs made so far
+	errs    []error                       // of folders that are not targets
 }
 
-// Apply makes each path what its target says, in the order given, and returns what
-// became of each. All contents are made ready before the first path is touched.
-// When it returns, everything is durable, unless it returns an error: then the
-// results say what was done, and nothing may be acknowledged.
+// Apply makes each path match its target, in the given order, and returns the result for each. All
+// contents are prepared before the first path is touched. If it returns no error, everything is
+// durable. Otherwise the results say what was done, and nothing may be acknowledged.
 func (t *Tree) Apply(ctx context.Context, batch []Apply, mode SyncMode) ([]Applied, error) {
 	r, err := t.begin(batch, mode)
 	if err != nil {
@@ -133,11 +132,11 @@ func (t *Tree) Apply(ctx context.Context, batch []Apply, mode SyncMode) ([]Appli
 			it.out.Err = errors.Join(it.out.Err, r.undo(ctx, it))
 		}
 	}
-	after := context.WithoutCancel(ctx) // what was begun is brought to its end
+	after := context.WithoutCancel(ctx) // finish what was begun
 	for _, it := range r.items {
-		r.settle(after, it)
+		r.disposeDisplaced(after, it)
 	}
-	r.closeSides()
+	r.closeBesides()
 	fail.Point(fail.FolderTimes)
 	r.setFolderTimes()
 	err = r.end()
@@ -145,7 +144,7 @@ func (t *Tree) Apply(ctx context.Context, batch []Apply, mode SyncMode) ([]Appli
 	err = errors.Join(err, r.sync())
 	fail.Point(fail.RunDone)
 	for _, it := range r.items {
-		r.look(ctx, it)
+		r.inspectResult(ctx, it)
 	}
 	return r.results(), err
 }
@@ -153,9 +152,9 @@ func (t *Tree) Apply(ctx context.Context, batch []Apply, mode SyncMode) ([]Appli
 func (t *Tree) begin(batch []Apply, mode SyncMode) (*run, error) {
 	r := &run{
 		t: t, staged: t.Staging(), whole: mode == SyncWhole || mode == SyncAuto && len(batch) >= wholeFrom,
-		known: map[inode]facts{}, touched: map[signature.Path]*touched{}, folders: map[signature.Path]*item{},
+		known: map[inode]knownInode{}, touched: map[signature.Path]*touched{}, folders: map[signature.Path]*item{},
 		took: map[signature.Path]bool{}, removed: map[signature.Path]*item{},
-		sides: map[signature.Path]*side{},
+		besides: map[signature.Path]*besideDir{},
 	}
 	for n, a := range batch {
 		it := &item{Apply: a, n: n, name: strconv.Itoa(n), out: Applied{Path: a.Path}}
@@ -171,7 +170,7 @@ func (t *Tree) begin(batch []Apply, mode SyncMode) (*run, error) {
 	return r, nil
 }
 
-// refuse answers for a batch of which nothing could be begun.
+// refuse returns the results of a batch that could not be started.
 func (t *Tree) refuse(batch []Apply, err error) []Applied {
 	out := make([]Applied, len(batch))
 	for i, a := range batch {
@@ -192,7 +191,7 @@ func (r *run) results() []Applied {
 	return out
 }
 
-// step is what an apply amounts to.
+// step is the operation that an Apply needs.
 type step uint8
 
 const (
@@ -230,7 +229,7 @@ func plan(a Apply) (step, error) {
 	return stepReplace, nil
 }
 
-// prepare makes ready what does not depend on the live tree's order of changes.
+// prepare builds an item's new object, unless that depends on earlier items; see prepareLate.
 func (r *run) prepare(ctx context.Context, it *item) error {
 	if it.step != stepCreate && it.step != stepReplace || it.Content.MoveFrom != "" || it.Content.LinkTo != "" {
 		return nil
@@ -241,7 +240,7 @@ func (r *run) prepare(ctx context.Context, it *item) error {
 	if it.step == stepCreate && it.Content.Staged != "" {
 		return r.prepareStaged(it)
 	}
-	it.holds = holdsOurs // also if it fails halfway
+	it.slot = slotPrepared // also if it fails halfway
 	pin, d, err := r.t.build(ctx, r.dir, it.name, it.Target, it.Content, r.staged)
 	if err != nil {
 		return err
@@ -250,8 +249,8 @@ func (r *run) prepare(ctx context.Context, it *item) error {
 	return r.markReady(it, pin, d)
 }
 
-// prepareStaged makes a staged file ready where it is: nothing will be displaced, so it
-// goes from there to its place.
+// prepareStaged prepares a file in staging. It will displace nothing, so it can be renamed
+// from there directly to its path.
 func (r *run) prepareStaged(it *item) error {
 	dir, base, err := r.staged.parent(it.Content)
 	if err != nil {
@@ -269,7 +268,7 @@ func (r *run) prepareStaged(it *item) error {
 	if err := checkStaged(m, it.Target); err != nil {
 		return err
 	}
-	d, err := setFacts(r.t.root, pin, it.Target.Metadata)
+	d, err := setMetadata(r.t.root, pin, it.Target.Metadata)
 	if err != nil {
 		return err
 	}
@@ -277,8 +276,8 @@ func (r *run) prepareStaged(it *item) error {
 	return r.markReady(it, pin, d)
 }
 
-func (r *run) markReady(it *item, pin *os.File, d dressed) error {
-	it.out.Unkept, it.ready, it.exact = d.unkept, d.mark, d.exact
+func (r *run) markReady(it *item, pin *os.File, d metadataResult) error {
+	it.out.Unkept, it.ready, it.exact = d.dropped, d.stat, d.exact
 	if r.whole {
 		return nil
 	}
@@ -305,24 +304,24 @@ func (r *run) apply(ctx context.Context, it *item) error {
 	}
 }
 
-// undo puts away what was made ready for nothing.
+// undo removes the prepared object of a failed item, or returns it to where it came from.
 func (r *run) undo(ctx context.Context, it *item) error {
-	if it.inStaging && errors.Is(it.out.Err, errUnsynced) { // it has to come again
+	if it.inStaging && errors.Is(it.out.Err, errUnsynced) { // it must be fetched again
 		dir, base, err := r.staged.parent(it.Content)
 		if err != nil {
 			return err
 		}
 		return unlink(dir, base)
 	}
-	if it.holds != holdsOurs {
+	if it.slot != slotPrepared {
 		return nil
 	}
-	it.holds = holdsNothing
+	it.slot = slotEmpty
 	switch {
 	case it.taken:
 		return r.giveBack(context.WithoutCancel(ctx), it)
-	case errors.Is(it.out.Err, errUnsynced): // it has to come again
-	case it.Content.Staged != "": // perhaps without all of its facts, but with its content
+	case errors.Is(it.out.Err, errUnsynced): // it must be fetched again
+	case it.Content.Staged != "": // its content is good, even if its metadata is incomplete
 		if r.staged.giveBack(it.dir, it.name, it.Content) == nil {
 			return nil
 		}
@@ -330,16 +329,15 @@ func (r *run) undo(ctx context.Context, it *item) error {
 	return removeAll(it.dir, it.name)
 }
 
-// look takes the look after. A content that was verified on this very inode, and
-// whose stat mark has not moved since, need not be read again, nor attributes that were
-// read on it. Who sets one within the tick of our rename makes an event, and the mark
-// is too young to be believed.
-func (r *run) look(ctx context.Context, it *item) {
+// inspectResult inspects a path after the apply. If the inode's stat has not changed since its content
+// was verified or its attributes were read, they are not read again. If somebody sets an attribute within
+// the tick of our rename, that causes an event, and the stat is too young to be trusted.
+func (r *run) inspectResult(ctx context.Context, it *item) {
 	if it.out.Err == nil {
 		ctx = context.WithoutCancel(ctx)
 	}
 	it.out.Look = r.t.root.InspectKnowing(ctx, it.Path, func(fresh signature.Stat) inspect.Known {
-		if k, ok := r.known[inode{fresh.Dev, fresh.Ino}]; ok && k.mark.Same(fresh) {
+		if k, ok := r.known[inode{fresh.Dev, fresh.Ino}]; ok && k.stat.Same(fresh) {
 			return inspect.Known{Hash: k.sig.Hash, Xattrs: k.sig.Xattrs, Attributes: k.exact}
 		}
 		return inspect.Known{}

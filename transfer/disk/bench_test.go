@@ -164,7 +164,7 @@ func (b *bench) read(p string) string {
 	return string(c)
 }
 
-func (b *bench) look(p string) signature.Inspection {
+func (b *bench) inspectPath(p string) signature.Inspection {
 	b.t.Helper()
 	l := b.root.Inspect(context.Background(), signature.Path(p), signature.Signature{}, signature.Stat{})
 	must(b.t, l.Err)
@@ -219,7 +219,7 @@ func (b *bench) one(want Outcome, a Apply) Applied {
 	return r
 }
 
-// want also holds the look after against the target and against a look anew.
+// want also compares the result's inspection with the target and with a fresh one.
 func (b *bench) want(r Applied, want Outcome, a Apply) {
 	b.t.Helper()
 	if r.Outcome != want || (r.Err == nil) != (want == Done) {
@@ -228,7 +228,7 @@ func (b *bench) want(r Applied, want Outcome, a Apply) {
 	if want == Done && (r.Look.Err != nil || r.Look.Sig != a.Target.Bare()) {
 		b.t.Fatalf("%s shows %+v, %v; want %+v", a.Path.Quote(), r.Look.Sig, r.Look.Err, a.Target)
 	}
-	if l := b.look(string(a.Path)); l.Sig != r.Look.Sig || !l.Stat.Same(r.Look.Stat) {
+	if l := b.inspectPath(string(a.Path)); l.Sig != r.Look.Sig || !l.Stat.Same(r.Look.Stat) {
 		b.t.Fatalf("%s shows %+v, then %+v", a.Path.Quote(), r.Look, l)
 	}
 }

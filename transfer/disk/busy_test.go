@@ -20,7 +20,7 @@ import (
 func TestLateWriter(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		b.write("f", "held")
-		l := b.look("f")
+		l := b.inspectPath("f")
 		opened := make(chan *os.File, 1)
 		failpoint = func(step string, p signature.Path) {
 			if step != "exchange" {
@@ -80,12 +80,12 @@ func TestLateWriter(t *testing.T) {
 func TestBlocked(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		b.write("f", "held")
-		l := b.look("f")
+		l := b.inspectPath("f")
 		if out, err := exec.Command("chattr", "+i", b.at("f")).CombinedOutput(); err != nil {
 			t.Skipf("needs chattr +i: %s", out)
 		}
 		defer exec.Command("chattr", "-i", b.at("f")).Run()
-		l = b.look("f")
+		l = b.inspectPath("f")
 		r := b.one(Blocked, Apply{Path: "f", Target: file("new"), Expect: l.Sig, Mark: l.Stat, Content: b.stage("x", "new")})
 		if !errors.Is(r.Err, unix.EPERM) {
 			t.Errorf("%v", r.Err)

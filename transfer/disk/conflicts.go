@@ -16,12 +16,12 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// Cases for what no verdict has displaced.
+// Cases for entries that no verdict has displaced.
 const (
-	unseen  = "unseen"  // local changes that nobody had seen
-	ignored = "ignored" // folders that were removed with the ignored names in them
+	unrecorded = "unseen"  // local changes that were not recorded yet
+	ignored    = "ignored" // folders that were removed with the ignored names in them
 
-	// Replaced is the case of what a kept state has replaced when it was restored.
+	// Replaced is the case of objects that were displaced by restoring a kept state.
 	Replaced = "replaced"
 )
 
@@ -30,18 +30,18 @@ const content = "content" // the kept object in an entry's folder
 // ErrNoConflict is returned for an ID that the conflict store does not have.
 var ErrNoConflict = errors.New("no such entry in the conflict store")
 
-// keep moves an object out of a private folder into the conflict store. An object
-// that has other names in the live tree is copied: it could be written to there.
-// What it is, is read, unless sig says it.
+// keep moves an object out of a private folder into the conflict store. A file that has
+// other names is copied instead, because it could be written to through them. If sig is
+// zero, the signature is read from the object.
 func (t *Tree) keep(ctx context.Context, dir *os.File, name string, sig signature.Signature, kase string, p signature.Path, note Note, whole bool) (string, error) {
 	pin, err := pinAt(dir, name)
 	if err != nil {
 		return "", fmt.Errorf("keep: %w", err)
 	}
 	defer pin.Close()
-	mark, err := inspect.Fstat(pin)
+	stat, err := inspect.Fstat(pin)
 	if err == nil && !sig.Exists() {
-		sig, mark, err = t.root.Read(ctx, pin)
+		sig, stat, err = t.root.Read(ctx, pin)
 	}
 	if errors.Is(err, inspect.ErrChanging) {
 		err = errBusy
@@ -55,7 +55,7 @@ func (t *Tree) keep(ctx context.Context, dir *os.File, name string, sig signatur
 	}
 	defer e.dir.Close()
 	fail.Point(fail.KeepMade)
-	if sig.Type == signature.File && mark.Links > 1 {
+	if sig.Type == signature.File && stat.Links > 1 {
 		err = t.keepCopy(ctx, e, pin, sig)
 		if err == nil {
 			err = unlink(dir, name)
@@ -88,12 +88,12 @@ func (t *Tree) keepCopy(ctx context.Context, e *entry, pin *os.File, sig signatu
 		return err
 	}
 	defer made.Close()
-	// What the disk cannot keep, the description beside it does.
-	_, err = setFacts(t.root, made, sig.Metadata)
+	// Attributes that the disk drops are still in the entry's description.
+	_, err = setMetadata(t.root, made, sig.Metadata)
 	return errors.Join(err, syncPin(made))
 }
 
-// KeepLive moves what stands at a path, whatever it is, into the conflict store.
+// KeepLive moves the object at p, of any type, into the conflict store.
 func (t *Tree) KeepLive(ctx context.Context, p signature.Path, kase string, note Note) (Conflict, error) {
 	fail := func(err error) (Conflict, error) {
 		return Conflict{}, fmt.Errorf("keep %s: %w", p.Quote(), err)
@@ -113,8 +113,8 @@ func (t *Tree) KeepLive(ctx context.Context, p signature.Path, kase string, note
 	return t.Conflict(id)
 }
 
-// KeepReplaced moves what stood at a path before a kept state was restored there out of a
-// private folder into the conflict store.
+// KeepReplaced moves dir/name into the conflict store. It is the object that was at p
+// before a kept state was restored there.
 func (t *Tree) KeepReplaced(ctx context.Context, dir *os.File, name string, p signature.Path, note Note) (Conflict, error) {
 	id, err := t.keep(ctx, dir, name, signature.Signature{}, Replaced, p, note, false)
 	if err != nil {
@@ -123,8 +123,8 @@ func (t *Tree) KeepReplaced(ctx context.Context, dir *os.File, name string, p si
 	return t.Conflict(id)
 }
 
-// KeepCopy puts what sig says into the conflict store, with a content that was
-// staged or that stands at another live path (CopyFrom); the live tree is not changed.
+// KeepCopy builds an object with signature sig in the conflict store, from a staged content
+// or a live path (CopyFrom). It does not change the live tree.
 func (t *Tree) KeepCopy(ctx context.Context, p signature.Path, sig signature.Signature, c Content, kase string, note Note) (Conflict, error) {
 	fail := func(err error) (Conflict, error) {
 		return Conflict{}, fmt.Errorf("keep a copy of %s: %w", p.Quote(), err)
@@ -183,7 +183,7 @@ func (t *Tree) conflictsOf(kase string) (out []Conflict, err error) {
 	for _, id := range ids {
 		c, err := t.Conflict(kase + "/" + id)
 		if errors.Is(err, ErrNoConflict) {
-			continue // in the making, or left by a crash before it held anything
+			continue // being made, or left empty by a crash
 		}
 		if err != nil {
 			return nil, err
@@ -193,8 +193,8 @@ func (t *Tree) conflictsOf(kase string) (out []Conflict, err error) {
 	return out, nil
 }
 
-// Conflict returns one entry. Who changes the owner or mode of all that is in a tree
-// changes it in the conflict store as well: what is recorded is set again.
+// Conflict returns one entry. A recursive chown or chmod of the tree also reaches the
+// conflict store, so the object's recorded metadata is set again.
 func (t *Tree) Conflict(id string) (Conflict, error) {
 	dir, err := t.openEntry(id)
 	if err != nil {
@@ -215,7 +215,7 @@ func (t *Tree) Conflict(id string) (Conflict, error) {
 		return Conflict{}, fmt.Errorf("conflict %s: %w", signature.Quote(id), err)
 	}
 	if m, err := inspect.Fstat(pin); err == nil && signature.TypeOf(m.Mode) == c.Sig.Type {
-		_, _ = setFacts(t.root, pin, c.Sig.Metadata) // what cannot be set stands in the description
+		_, _ = setMetadata(t.root, pin, c.Sig.Metadata) // what cannot be set is in the description
 	}
 	if c.Size = c.Sig.Size; c.Sig.Type == signature.Folder {
 		if c.Size, err = sizeOf(dir); err != nil {

@@ -63,7 +63,7 @@ func TestKeepDisplaced(t *testing.T) {
 		// A file with another live name is kept as a copy.
 		b.write("a", "linked")
 		must(t, os.Link(b.at("a"), b.at("b")))
-		l := b.look("a")
+		l := b.inspectPath("a")
 		r = b.one(Done, Apply{Path: "a", Target: gone, Expect: l.Sig, Mark: l.Stat, Keep: "c2", Note: note})
 		b.write("b", "edited")
 		if got := b.read(".clsync/conflicts/" + r.Kept + "/content"); got != "linked" {
@@ -80,7 +80,7 @@ func TestKeepLiveAndCopy(t *testing.T) {
 		b.write("d/sub/f", "deep")
 		c, err := b.tree.KeepLive(ctx, "d", "split", Note{Why: "lost"})
 		must(t, err)
-		if got, err := os.ReadFile(filepath.Join(c.File, "sub/f")); err != nil || string(got) != "deep" || b.look("d").Sig.Exists() {
+		if got, err := os.ReadFile(filepath.Join(c.File, "sub/f")); err != nil || string(got) != "deep" || b.inspectPath("d").Sig.Exists() {
 			t.Errorf("kept %q, %v", got, err)
 		}
 		if c.Note.Node != "test" || c.Note.When == 0 {
@@ -134,7 +134,7 @@ func TestCrash(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		rest(t, 0)
 		b.write("m", "moved")
-		m := b.look("m")
+		m := b.inspectPath("m")
 		for _, tt := range []struct {
 			name, step string
 			live       string
@@ -150,7 +150,7 @@ func TestCrash(t *testing.T) {
 			{name: "with a moved content", step: "exchange", live: "held", kept: "moved", content: Content{MoveFrom: "m", Sig: m.Sig, Mark: m.Stat}},
 		} {
 			b.write("f", "held")
-			l := b.look("f")
+			l := b.inspectPath("f")
 			a := Apply{Path: "f", Target: file("new"), Expect: l.Sig, Mark: l.Stat, Content: tt.content, Keep: tt.keep}
 			if tt.content.none() {
 				a.Content = b.stage("x", "new")
@@ -158,11 +158,11 @@ func TestCrash(t *testing.T) {
 				a.Target = file("moved")
 			}
 			old := failpoint
-			if tt.edit { // saved between the look and the exchange
+			if tt.edit { // saved between the inspection and the exchange
 				must(t, os.Link(b.at("f"), b.at("keepalive")))
 				b.write("g", "mine")
 				must(t, os.Rename(b.at("g"), b.at("f")))
-				l2 := b.look("f")
+				l2 := b.inspectPath("f")
 				// The manifest says what was expected; the displaced file is not that.
 				a.Mark = l2.Stat
 				a.Mark.Inspected = a.Mark.CTime + int64(time.Hour)

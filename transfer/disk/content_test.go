@@ -20,7 +20,7 @@ func TestMoveFrom(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		for _, deleteFirst := range []bool{false, true} {
 			b.write("a", "content")
-			l := b.look("a")
+			l := b.inspectPath("a")
 			move := Apply{Path: "b", Target: file("content"), Content: Content{MoveFrom: "a", Sig: l.Sig, Mark: l.Stat}}
 			del := Apply{Path: "a", Target: gone, Expect: l.Sig, Mark: l.Stat}
 			var r Applied
@@ -43,10 +43,10 @@ func TestMoveFrom(t *testing.T) {
 		// The name is taken: the file goes back, as it was.
 		b.write("a", "content")
 		b.write("b", "taken")
-		l := b.look("a")
+		l := b.inspectPath("a")
 		move := Apply{Path: "b", Target: file("content"), Content: Content{MoveFrom: "a", Sig: l.Sig, Mark: l.Stat}}
 		b.one(Moved, move)
-		if got := b.look("a"); got.Sig != l.Sig || got.Stat.Ino != l.Stat.Ino {
+		if got := b.inspectPath("a"); got.Sig != l.Sig || got.Stat.Ino != l.Stat.Ino {
 			t.Errorf("given back as %+v, was %+v", got, l)
 		}
 		// The source is not what it was.
@@ -59,11 +59,11 @@ func TestMoveFrom(t *testing.T) {
 		// Another name of the source is not changed with it.
 		b.write("a", "content")
 		must(t, os.Link(b.at("a"), b.at("a2")))
-		l = b.look("a")
+		l = b.inspectPath("a")
 		move.Content.Sig, move.Content.Mark = l.Sig, l.Stat
 		out := b.apply(move, Apply{Path: "a", Target: gone, Expect: l.Sig, Mark: l.Stat})
 		b.want(out[0], Done, move)
-		if got := b.look("a2"); out[1].Outcome != Done || got.Sig != l.Sig || got.Stat.Links != 1 {
+		if got := b.inspectPath("a2"); out[1].Outcome != Done || got.Sig != l.Sig || got.Stat.Links != 1 {
 			t.Errorf("%+v, a2: %+v", out[1], got)
 		}
 		b.clean()
@@ -98,7 +98,7 @@ func TestSparse(t *testing.T) {
 		_, err = f.WriteAt([]byte("middle"), 10<<20)
 		must(t, err)
 		must(t, f.Close())
-		l := b.look("a")
+		l := b.inspectPath("a")
 		b.one(Done, Apply{Path: "b", Target: l.Sig, Content: Content{CopyFrom: "a"}})
 		var st unix.Stat_t
 		must(t, unix.Stat(b.at("b"), &st))
@@ -131,7 +131,7 @@ func TestHardLinks(t *testing.T) {
 		group[1].Target, group[2].Target = file("two"), file("two")
 		step(3)
 		step0 := group[0].Mark.Ino
-		// Facts of a group: every name is listed, one inode is set.
+		// Metadata of a group: every name is in the batch, one inode is set.
 		for i := range group {
 			group[i].Target.Mode, group[i].Content = 0o4755, Content{}
 		}
@@ -156,17 +156,17 @@ func TestHardLinks(t *testing.T) {
 		if !errors.Is(r.Err, ErrSource) {
 			t.Error(r.Err)
 		}
-		// A leader that is held, on a disk that does not keep all of it (seed 26639269).
+		// A leader that is applied, on a disk that does not keep all of it (seed 26639269).
 		b.write("a", "one")
-		shown := b.look("a")
-		target := shown.Sig
+		onDisk := b.inspectPath("a")
+		target := onDisk.Sig
 		target.MTime += 7
-		r = b.apply(Apply{Path: "b", Target: target, Content: Content{LinkTo: "a", Sig: shown.Sig, Mark: shown.Stat}})[0]
-		if r.Outcome != Done || r.Look.Stat.Ino != shown.Stat.Ino || r.Look.Sig != shown.Sig {
+		r = b.apply(Apply{Path: "b", Target: target, Content: Content{LinkTo: "a", Sig: onDisk.Sig, Mark: onDisk.Stat}})[0]
+		if r.Outcome != Done || r.Look.Stat.Ino != onDisk.Stat.Ino || r.Look.Sig != onDisk.Sig {
 			t.Errorf("%v %v: inode %d shows %v", r.Outcome, r.Err, r.Look.Stat.Ino, r.Look.Sig)
 		}
 		target.Mode ^= 0o111
-		r = b.one(Blocked, Apply{Path: "c", Target: target, Content: Content{LinkTo: "a", Sig: shown.Sig, Mark: shown.Stat}})
+		r = b.one(Blocked, Apply{Path: "c", Target: target, Content: Content{LinkTo: "a", Sig: onDisk.Sig, Mark: onDisk.Stat}})
 		if !errors.Is(r.Err, ErrSource) {
 			t.Error(r.Err)
 		}
@@ -174,26 +174,26 @@ func TestHardLinks(t *testing.T) {
 	})
 }
 
-// A name that somebody has linked to another file of the same facts and content is not
+// A name that somebody has linked to another file of the same metadata and content is not
 // changed in place: the file's other names would change with it.
 func TestLinkedToItsEqual_I3(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		b.apply(Apply{Path: "a", Target: file("one"), Content: b.stage("x", "one")}, Apply{Path: "b", Target: file("one"), Content: b.stage("y", "one")})
-		before, was := b.look("a"), b.look("b")
+		before, was := b.inspectPath("a"), b.inspectPath("b")
 		must(t, os.Remove(b.at("b")))
 		must(t, os.Link(b.at("a"), b.at("b")))
 		target := was.Sig
 		target.Mode = 0o600
 		b.one(Moved, Apply{Path: "b", Target: target, Expect: was.Sig, Mark: was.Stat})
-		if got := b.look("a"); got.Sig != before.Sig {
+		if got := b.inspectPath("a"); got.Sig != before.Sig {
 			t.Errorf("a shows %+v, was %+v", got.Sig, before.Sig)
 		}
-		linked := b.look("b")
+		linked := b.inspectPath("b")
 		b.one(Done, Apply{Path: "b", Target: target, Expect: linked.Sig, Mark: linked.Stat}) // it is known now
 	})
 }
 
-func TestFacts(t *testing.T) {
+func TestMetadata(t *testing.T) {
 	acl := "\x02\x00\x00\x00\x01\x00\x06\x00\xff\xff\xff\xff\x02\x00\x04\x00\x05\x00\x00\x00\x04\x00\x04\x00\xff\xff\xff\xff\x10\x00\x04\x00\xff\xff\xff\xff\x20\x00\x00\x00\xff\xff\xff\xff"
 	caps := "\x01\x00\x00\x02\x00\x04\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
 	eachFS(t, func(t *testing.T, b *bench) {
@@ -222,7 +222,7 @@ func TestFacts(t *testing.T) {
 			}
 		}
 		r = b.one(Done, Apply{Path: "f", Target: func() signature.Signature { s := rich; n := file("two"); s.Size, s.Hash = n.Size, n.Hash; return s }(), Expect: r.Look.Sig, Mark: r.Look.Stat, Content: b.stage("x", "two")})
-		// A symlink's and a device's facts.
+		// A symlink's and a device's metadata.
 		for _, k := range []signature.Type{signature.Symlink, signature.BlockDevice, signature.Fifo, signature.Folder} {
 			p := signature.Path(k.String())
 			s := kind(k)
@@ -245,7 +245,7 @@ func TestFacts(t *testing.T) {
 	})
 }
 
-// TestAttributesWithoutRoom: a file lands without the attributes for which its disk has no
+// TestAttributesWithoutRoom: a file is applied without the attributes for which its disk has no
 // room, and an ACL among them leaves nobody more rights than he had.
 func TestAttributesWithoutRoom(t *testing.T) {
 	acl := []byte("\x02\x00\x00\x00\x01\x00\x06\x00\xff\xff\xff\xff")
@@ -268,10 +268,10 @@ func TestAttributesWithoutRoom(t *testing.T) {
 		if r.Look.Sig.Xattrs == want.Xattrs { // xfs, btrfs
 			return
 		}
-		shown := file("one")
-		shown.Mode = 0o640
-		shown.Xattrs = signature.EncodeXattrs([]signature.Xattr{{Name: "trusted.t", Value: "kept"}})
-		if r.Unkept == nil || r.Look.Sig != shown {
+		onDisk := file("one")
+		onDisk.Mode = 0o640
+		onDisk.Xattrs = signature.EncodeXattrs([]signature.Xattr{{Name: "trusted.t", Value: "kept"}})
+		if r.Unkept == nil || r.Look.Sig != onDisk {
 			t.Errorf("shows %o and %d bytes of attributes, unkept: %v", r.Look.Sig.Mode, len(r.Look.Sig.Xattrs), r.Unkept)
 		}
 		// So does a second name of it.
@@ -290,7 +290,7 @@ func TestFolderTimes(t *testing.T) {
 		for _, p := range []string{"old/sub", "old"} {
 			must(t, os.Chtimes(b.at(p), past, past))
 		}
-		mtime := func(p string) time.Time { return time.Unix(0, b.look(p).Sig.MTime) }
+		mtime := func(p string) time.Time { return time.Unix(0, b.inspectPath(p).Sig.MTime) }
 		sub := kind(signature.Folder)
 		as := []Apply{
 			{Path: "new", Target: sub},
@@ -441,18 +441,18 @@ func TestStagedContentIsNotLost(t *testing.T) {
 	})
 }
 
-// Facts of which only some can be set are set back: a mixture is nobody's version.
+// Metadata that can only partly be set is restored: a mixture is nobody's version.
 func TestHalfAmendedIsSetBack(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		b.write("f", "content")
-		before := b.look("f")
+		before := b.inspectPath("f")
 		target := before.Sig
 		target.UID, target.Mode, target.MTime = 77, 0o600, testTime
 		target.Xattrs = signature.EncodeXattrs([]signature.Xattr{
 			{Name: "trusted.a", Value: "set"}, {Name: "trusted.b", Value: strings.Repeat("x", 65<<10)}, // no file system takes that
 		})
 		b.one(Blocked, Apply{Path: "f", Target: target, Expect: before.Sig, Mark: before.Stat})
-		if got := b.look("f"); got.Sig != before.Sig {
+		if got := b.inspectPath("f"); got.Sig != before.Sig {
 			t.Errorf("shows %+v, was %+v", got.Sig, before.Sig)
 		}
 	})
@@ -463,7 +463,7 @@ func TestHalfAmendedIsSetBack(t *testing.T) {
 func TestUnsyncedContentIsNotUsedAgain(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		b.write("f", "old")
-		l := b.look("f")
+		l := b.inspectPath("f")
 		a := Apply{Path: "f", Target: file("new"), Expect: l.Sig, Mark: l.Stat, Content: b.stage("x", "new")}
 		one, all := fsync, syncfs
 		defer func() { fsync, syncfs = one, all }()

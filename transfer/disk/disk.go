@@ -1,17 +1,16 @@
 // Package disk applies what peers have sent: it is the only writer of the live tree.
 //
-// An apply is a compare-and-swap. What is to stand at a path is made ready beside
-// the tree, complete with its metadata, and exchanged with what stands there; what
-// was displaced is looked at, and if it is not what was expected, a local user has
-// made a change that nobody had seen: it is put back, or kept in the conflict
-// store, and never dropped. A reader sees the old or the new state of a path.
+// An apply is a compare-and-swap. The new object is prepared in the private folder, complete with its
+// metadata, and exchanged with the one at the path. The displaced object is then inspected. If it is not
+// the expected one, it is a local change that was not recorded yet: it is returned to its path or kept in
+// the conflict store, never dropped. A reader sees the old or the new state of a path.
 //
-// Every path is opened beneath the root by openat2, through no symlink and across
-// no mount. A path that cannot be applied harms no other path.
+// Every path is opened beneath the root by openat2, through no symlink and across no mount.
+// A path that cannot be applied harms no other path. A "pin" is an O_PATH descriptor, and a
+// "lease" in this package is the kernel's read lease on a file.
 //
-// Beside the tree means <root>/.clsync: staging/ (what is being received, by
-// batch), grace/ (what is being applied or was displaced, by run), conflicts/,
-// deleted/ (what deletions have taken away lately, by run).
+// The private folder <root>/.clsync has staging/ (contents being received, by batch), grace/
+// (prepared and displaced objects, by run), conflicts/ and deleted/ (recent deletions, by run).
 package disk
 
 import (
@@ -32,23 +31,22 @@ const (
 	conflicts = "conflicts"
 )
 
-// ErrName is returned for a batch or case name that is no plain file name.
+// ErrName is returned for a batch or case name that is not a plain file name.
 var ErrName = errors.New("not a plain name")
 
 // Config is what a Tree is opened with.
 type Config struct {
-	// Ignored tells whether a path, at which a folder stands or not, is left out of
-	// replication. A folder that only such names fill can be removed: it goes whole into
-	// the conflict store.
+	// Ignored tells whether a path is excluded from replication. A folder that contains
+	// only ignored names can be removed: it goes whole into the conflict store.
 	Ignored func(p signature.Path, folder bool) bool
 	Node    string // for the notes of what is kept
-	// Spare: what is deleted is kept until DropSpared, so that Undelete can put it back.
+	// Spare keeps deleted objects until DropSpared, so that Undelete can restore them.
 	Spare bool
-	// RefuseSpecial: nothing lands that carries rights.
+	// RefuseSpecial refuses to apply anything that grants privileges; see Signature.CarriesRights.
 	RefuseSpecial bool
 }
 
-// checkSpecial refuses what the tree's rule keeps out.
+// checkSpecial enforces Config.RefuseSpecial.
 func (t *Tree) checkSpecial(s signature.Signature) error {
 	if t.cfg.RefuseSpecial && s.CarriesRights() {
 		return errors.New(`it is setuid or setgid, has capabilities or is a device, and special = "refuse": change it where it was made, or set special = "keep"`)
@@ -56,9 +54,9 @@ func (t *Tree) checkSpecial(s signature.Signature) error {
 	return nil
 }
 
-// A Tree is the private side of a root. Like the Root it is opened for a batch of
-// work and closed after it: it keeps four folders open. Methods may be called from
-// several goroutines, but two Applies must not share a path.
+// A Tree is a root with its private folders. Like the Root it is opened for a batch of work
+// and closed after it: it keeps four folders open. Methods may be called from several
+// goroutines, but two Applies must not share a path.
 type Tree struct {
 	root    *inspect.Root
 	cfg     Config
@@ -66,8 +64,8 @@ type Tree struct {
 	dirs    map[string]*os.File
 }
 
-// Open opens the private folders of a root and makes them where they are missing.
-// The root must stay open for as long as the Tree is.
+// Open opens the private folders of a root, and creates them if needed. The root must stay
+// open for as long as the Tree is.
 func Open(root *inspect.Root, cfg Config) (*Tree, error) {
 	private, err := root.OpenPrivate()
 	if err != nil {
@@ -118,7 +116,7 @@ func (t *Tree) RemoveBatch(id string) error {
 	return nil
 }
 
-// Sweep removes the batches that an earlier life has left and keep does not know.
+// Sweep removes the batches left from before a restart, except those that keep accepts.
 func (t *Tree) Sweep(keep func(id string) bool) error {
 	names, err := list(t.dirs[staging])
 	if err != nil {
@@ -136,8 +134,8 @@ func (t *Tree) Sweep(keep func(id string) bool) error {
 	return nil
 }
 
-// checkName accepts what can be a folder of ours: names come from identifiers, and
-// a peer may have chosen them.
+// checkName accepts only names that are safe for our folders. They come from identifiers
+// that a peer may have chosen.
 func checkName(s string) error {
 	ok := s != "" && len(s) <= 128 && s[0] != '.'
 	for i := 0; ok && i < len(s); i++ {
@@ -166,7 +164,7 @@ func openFolder(dir *os.File, name string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// pinAt opens what stands under a name, or a longer path, as itself.
+// pinAt opens a name or path beneath dir with O_PATH. It follows no symlink.
 func pinAt(dir *os.File, name string) (*os.File, error) {
 	fd, err := inspect.Openat2(dir, name, unix.O_PATH)
 	if err != nil {
@@ -190,14 +188,14 @@ func readFile(dir *os.File, name string, limit int64) ([]byte, error) {
 	}
 	b := make([]byte, m.Size)
 	if _, err := inspect.ReadAt(dir, name, b); errors.Is(err, inspect.ErrChanging) {
-		return nil, nil // it is being written: as good as cut off
+		return nil, nil // it is being written: treat it as truncated
 	} else if err != nil {
 		return nil, &os.PathError{Op: "read", Path: name, Err: err}
 	}
 	return b, nil
 }
 
-// list returns the names in a folder. The descriptor's position is its own.
+// list returns the names in a folder without changing the position of dir.
 func list(dir *os.File) ([]string, error) {
 	f, err := openFolder(dir, ".")
 	if err != nil {

@@ -35,21 +35,21 @@ var kinds = []signature.Type{
 
 func TestEveryFlip(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
-		shown := signature.Inspection{Sig: signature.Signature{Type: signature.Absent}}
+		onDisk := signature.Inspection{Sig: signature.Signature{Type: signature.Absent}}
 		for _, from := range kinds {
 			for _, to := range kinds {
 				for _, k := range []signature.Type{from, to} {
-					a := Apply{Path: "p", Target: kind(k), Expect: shown.Sig, Mark: shown.Stat}
+					a := Apply{Path: "p", Target: kind(k), Expect: onDisk.Sig, Mark: onDisk.Stat}
 					switch k {
 					case signature.Absent:
 						a.Target = signature.Signature{Type: k}
 					case signature.File:
 						a.Target = file("content")
-						if shown.Sig.Type != k {
+						if onDisk.Sig.Type != k {
 							a.Content = b.stage("x", "content")
 						}
 					}
-					shown = b.one(Done, a).Look
+					onDisk = b.one(Done, a).Look
 				}
 			}
 		}
@@ -64,7 +64,7 @@ func TestFolderNotEmpty(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		b.one(Done, Apply{Path: "d", Target: kind(signature.Folder)})
 		b.write("d/f", "x")
-		l := b.look("d")
+		l := b.inspectPath("d")
 		b.one(NotEmpty, Apply{Path: "d", Target: file(""), Expect: l.Sig, Mark: l.Stat})
 		b.one(NotEmpty, Apply{Path: "d", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Stat})
 		must(t, os.Rename(b.at("d/f"), b.at("d/f.cache"))) // ignored, were it a folder
@@ -79,9 +79,9 @@ func TestFolderNotEmpty(t *testing.T) {
 		if c, err := os.ReadFile(filepath.Join(k[0].File, "f.tmp")); err != nil || string(c) != "x" {
 			t.Errorf("kept %q, %v", c, err)
 		}
-		// A name that comes between the look and the exchange keeps the folder, too.
+		// A name that comes between the inspection and the exchange keeps the folder, too.
 		b.one(Done, Apply{Path: "e", Target: kind(signature.Folder)})
-		l = b.look("e")
+		l = b.inspectPath("e")
 		failpoint = func(step string, p signature.Path) {
 			if step == "exchange" {
 				b.write("e/late", "y")
@@ -116,7 +116,7 @@ func TestUnseenEdit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			eachFS(t, func(t *testing.T, b *bench) {
 				b.write("f", "held")
-				l := b.look("f")
+				l := b.inspectPath("f")
 				edit(b)
 				for _, a := range []Apply{
 					{Path: "f", Target: file("new"), Content: b.stage("x", "new")},
@@ -141,7 +141,7 @@ func TestUnseenEdit(t *testing.T) {
 }
 
 // TestUnseenEditInBetween plays a local user who saves, by rename, between the
-// look and the switch; and after it.
+// inspection and the switch; and after it.
 func TestUnseenEditInBetween(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		save := func(content string) {
@@ -161,7 +161,7 @@ func TestUnseenEditInBetween(t *testing.T) {
 		} {
 			failpoint = func(string, signature.Path) {}
 			b.write("f", "held")
-			l := b.look("f")
+			l := b.inspectPath("f")
 			n := 0
 			failpoint = func(step string, p signature.Path) {
 				if n < len(tt.step) && step == tt.step[n] {
@@ -194,7 +194,7 @@ func TestUnseenEditInBetween(t *testing.T) {
 func TestBusy(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		b.write("f", "held")
-		l := b.look("f")
+		l := b.inspectPath("f")
 		w, err := os.OpenFile(b.at("f"), os.O_WRONLY|os.O_APPEND, 0)
 		must(t, err)
 		a := Apply{Path: "f", Target: file("new"), Expect: l.Sig, Mark: l.Stat, Content: b.stage("x", "new")}
@@ -203,7 +203,7 @@ func TestBusy(t *testing.T) {
 		if got := b.read("f"); got != "held" {
 			t.Errorf("f: %s", got)
 		}
-		// Facts alone are set, and the inode stays.
+		// Only metadata is set, and the inode stays.
 		chmod := l.Sig
 		chmod.Mode, chmod.MTime = 0o604, testTime
 		r := b.one(Done, Apply{Path: "f", Target: chmod, Expect: l.Sig, Mark: l.Stat})

@@ -25,13 +25,13 @@ const (
 
 // A Note says what a kept object was, for the people who will look at it.
 type Note struct {
-	Version string // the dot, as text; empty for a change that nobody had seen
+	Version string // the dot, as text; empty for a change that was not recorded
 	Stamp   int64  // of the version, nanoseconds since 1970
 	Why     string
 	Node    string // whose version it is; this node's name if empty
 	When    int64  // when it was kept, nanoseconds since 1970; now if zero
-	// Ran is for how long the tree had run by then, in all its lives; 0: not known. What
-	// is kept ages by it, since a clock that is put right would age it by years.
+	// Ran is the tree's total running time by then, across restarts; 0: unknown. Entries
+	// age by it, because correcting the clock could age them by years.
 	Ran time.Duration
 }
 
@@ -39,15 +39,15 @@ type Note struct {
 type Conflict struct {
 	ID   string // case and entry: "<case>/<entry>"
 	Case string
-	Path signature.Path // where it stood; empty if its description was lost
+	Path signature.Path // its original path; empty if its description was lost
 	Sig  signature.Signature
-	Size int64 // of its content; of a folder what all in it takes on the disk
+	Size int64 // of its content; for a folder, the disk space of everything in it
 	Note Note
 	File string // the kept object itself, with all its metadata
 }
 
-// meta is the description beside the object. The facts are there for people; what
-// is read back is Signature, which has all of them.
+// meta is the description that is stored beside the object. The metadata fields are for
+// people; the program reads them from Signature.
 type meta struct {
 	Path      []byte // as bytes: a name need not be text
 	Name      string // the same, for people
@@ -67,7 +67,7 @@ type meta struct {
 	Signature string
 }
 
-// entry is a folder of the store in the making.
+// entry is an entry of the conflict store that is being made.
 type entry struct {
 	id, kase, name string
 	dir            *os.File
@@ -127,8 +127,8 @@ func (e *entry) writeMeta(p signature.Path, sig signature.Signature, note Note) 
 	return errors.Join(err, f.Close())
 }
 
-// readMeta fills in what the description says. One that is missing or cut off
-// leaves c without a path: the object is worth more than its description.
+// readMeta fills c from the description. If that is absent or truncated, c gets no path and
+// there is no error: the object is worth more than its description.
 func readMeta(dir *os.File, c *Conflict) error {
 	b, err := readFile(dir, metaName, maxMeta)
 	if inspect.IsAbsent(err) || errors.Is(err, errNotOurs) {

@@ -11,12 +11,11 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// setFacts gives what an O_PATH descriptor holds the owner, attributes, mode and
-// times of want, in this order: a change of owner drops setuid and capabilities,
-// an ACL changes the mode, and everything but the access time may move the times.
-// What is right already is not touched, so that nothing is dropped without need.
-// What the file system cannot keep is told apart: all else is then as it should be.
-func setFacts(root *inspect.Root, pin *os.File, want signature.Metadata) (d dressed, err error) {
+// setMetadata sets the owner, attributes, mode and time of a pinned inode, in this order: a change
+// of owner drops setuid and capabilities, an ACL changes the mode, and any of these may change the
+// times. What is already right is not touched, so that nothing is dropped needlessly. Attributes
+// that the file system cannot keep are reported in the result, and the rest is still set.
+func setMetadata(root *inspect.Root, pin *os.File, want signature.Metadata) (d metadataResult, err error) {
 	m, st, err := inspect.FstatRaw(pin)
 	if err != nil {
 		return d, err
@@ -33,11 +32,11 @@ func setFacts(root *inspect.Root, pin *os.File, want signature.Metadata) (d dres
 	}
 	d.exact = before == want.Xattrs
 	if !d.exact {
-		d.unkept = root.SetXattrs(pin, want.Xattrs)
-		if d.unkept != nil && !errors.Is(d.unkept, signature.ErrXattrsDropped) {
-			return d, d.unkept
+		d.dropped = root.SetXattrs(pin, want.Xattrs)
+		if d.dropped != nil && !errors.Is(d.dropped, signature.ErrXattrsDropped) {
+			return d, d.dropped
 		}
-		if d.unkept != nil {
+		if d.dropped != nil {
 			kept, err := root.Xattrs(pin)
 			if err != nil {
 				return d, err
@@ -59,15 +58,15 @@ func setFacts(root *inspect.Root, pin *os.File, want signature.Metadata) (d dres
 		}
 		m, err = inspect.Fstat(pin)
 	}
-	d.mark = m
+	d.stat = m
 	return d, err
 }
 
-// dressed is what became of setting facts.
-type dressed struct {
-	unkept error          // attributes that the file system does not keep
-	exact  bool           // the attributes were those wanted before, as they were read
-	mark   signature.Stat // of the result
+// metadataResult is the result of setMetadata.
+type metadataResult struct {
+	dropped error          // attributes that the file system does not keep
+	exact   bool           // the attributes were read, and were already right
+	stat    signature.Stat // after the change
 }
 
 func setTime(pin *os.File, mtime int64) error {
@@ -78,8 +77,8 @@ func setTime(pin *os.File, mtime int64) error {
 	return nil
 }
 
-// syncPin makes a file or folder durable; other kinds have no descriptor for it,
-// and go with the folder they are in.
+// syncPin makes a file or folder durable. Other types cannot be opened for a sync, and
+// become durable with their folder.
 func syncPin(pin *os.File) error {
 	m, err := inspect.Fstat(pin)
 	if err != nil {
@@ -99,8 +98,8 @@ func syncPin(pin *os.File) error {
 	return nil
 }
 
-// errUnsynced says that a content could not be brought to the disk. It is worth nothing
-// from then on: the kernel takes its pages for clean, and the next sync would lie.
+// errUnsynced says that a sync failed. The content must be discarded: the kernel now treats
+// its pages as clean, and the next sync would falsely report success.
 var errUnsynced = errors.New("sync")
 
 // fsync and syncfs are replaced by tests: no disk can be asked to fail once.

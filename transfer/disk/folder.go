@@ -13,13 +13,13 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// touched is a folder in which this run changes something. Its time is a
-// replicated fact, and moves by our hand.
+// touched is a folder in which this run changes something. Its mtime is replicated, so the
+// effect of our own apply on it must be undone.
 type touched struct {
 	ino     uint64
-	before  int64 // its mtime when we came
-	last    int64 // and when we last went
-	foreign bool  // somebody else has moved it meanwhile: it stays as it is
+	before  int64 // its mtime before our first change
+	last    int64 // its mtime after our last change
+	foreign bool  // somebody else changed the mtime meanwhile, so it is not restored
 }
 
 // touch is called before a folder is changed; the function that it returns, after.
@@ -61,7 +61,7 @@ func (r *run) setFolderTimes() {
 		err := r.setFolderTime(p, func(m signature.Stat) (int64, bool) {
 			return d.before, m.Ino == d.ino && m.MTime == d.last && !d.foreign
 		})
-		if err != nil { // its own look will show what it has now
+		if err != nil { // the folder's own inspection will find its present time
 			r.errs = append(r.errs, err)
 		}
 	}
@@ -104,17 +104,17 @@ func (r *run) pinFolder(p signature.Path) (*os.File, error) {
 	return os.NewFile(uintptr(fd), p.Quote()), nil
 }
 
-// errIgnored says that nothing but ignored names fill a folder.
+// errIgnored says that a folder contains only ignored names.
 var errIgnored = errors.New("ignored names fill the folder")
 
-// fill returns nil for an empty folder, errIgnored or errNotEmpty.
-func (r *run) fill(pin *os.File, p signature.Path) error {
+// checkEntries returns nil for an empty folder, else errIgnored or errNotEmpty.
+func (r *run) checkEntries(pin *os.File, p signature.Path) error {
 	names, err := list(pin)
 	if err != nil || len(names) == 0 {
 		return err
 	}
 	for _, n := range names {
-		if strings.HasPrefix(n, signature.Beside) { // of a run that something holds up
+		if strings.HasPrefix(n, signature.Beside) { // left by a run that could not finish yet
 			return errNotEmpty
 		}
 		if !r.t.ignored(pin, n, p+"/"+signature.Path(n)) {
@@ -124,8 +124,7 @@ func (r *run) fill(pin *os.File, p signature.Path) error {
 	return errIgnored
 }
 
-// ignored tells whether what stands in dir under that name, and belongs to p, is left out
-// of replication. Patterns may hang on whether it is a folder.
+// ignored tells whether dir/name is ignored as the path p. Patterns may depend on whether it is a folder.
 func (t *Tree) ignored(dir *os.File, name string, p signature.Path) bool {
 	if t.cfg.Ignored == nil {
 		return false
@@ -135,17 +134,17 @@ func (t *Tree) ignored(dir *os.File, name string, p signature.Path) bool {
 	return t.cfg.Ignored(p, err == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR)
 }
 
-// checkEmpty accepts ignored names: what holds them is kept whole.
+// checkEmpty accepts a folder that is empty or has only ignored names. The latter is kept whole.
 func (r *run) checkEmpty(pin *os.File, p signature.Path) error {
-	if err := r.fill(pin, p); err != nil && !errors.Is(err, errIgnored) {
+	if err := r.checkEntries(pin, p); err != nil && !errors.Is(err, errIgnored) {
 		return err
 	}
 	return nil
 }
 
-// removeFolder removes an empty folder, whatever its facts: what this run removed
-// from it has moved them, and a folder has no other content. One that only ignored names fill goes
-// whole into the conflict store.
+// removeFolder removes an empty folder. Its metadata is not compared: removing its entries
+// has changed that, and a folder has no other content. A folder with only ignored names
+// goes whole into the conflict store.
 func (r *run) removeFolder(ctx context.Context, it *item) error {
 	parent, base, done, err := r.parent(it.Path)
 	if errors.Is(err, errNoParent) {
@@ -155,7 +154,7 @@ func (r *run) removeFolder(ctx context.Context, it *item) error {
 		return err
 	}
 	defer done()
-	if err := r.leave(ctx, it.Path); err != nil {
+	if err := r.clearBeside(ctx, it.Path); err != nil {
 		return err
 	}
 	failpoint("rmdir", it.Path)
@@ -164,7 +163,7 @@ func (r *run) removeFolder(ctx context.Context, it *item) error {
 	switch err {
 	case nil, unix.ENOENT:
 		fail.Point(fail.RemovedFolder)
-		if err == nil && r.t.cfg.Spare { // an empty one stands for it
+		if err == nil && r.t.cfg.Spare { // an empty folder represents it
 			it.spared = unix.Mkdirat(int(r.dir.Fd()), it.name, 0o700) == nil
 		}
 		return nil
@@ -182,7 +181,7 @@ func (r *run) removeFolder(ctx context.Context, it *item) error {
 		return err
 	}
 	defer pin.Close()
-	if err := r.fill(pin, it.Path); !errors.Is(err, errIgnored) {
+	if err := r.checkEntries(pin, it.Path); !errors.Is(err, errIgnored) {
 		if errors.Is(err, unix.ENOTDIR) {
 			return unexpected("no folder")
 		}
@@ -197,14 +196,14 @@ func (r *run) removeFolder(ctx context.Context, it *item) error {
 	if err := r.take(it, parent, base, parent); err != nil {
 		return err
 	}
-	it.holds = holdsTheirs
+	it.slot = slotDisplaced
 	failpoint("folder removed", it.Path)
 	moved, err := pinAt(it.dir, it.name)
 	if err != nil {
 		return err
 	}
 	defer moved.Close()
-	if err := r.fill(moved, it.Path); err != nil && !errors.Is(err, errIgnored) {
+	if err := r.checkEntries(moved, it.Path); err != nil && !errors.Is(err, errIgnored) {
 		return errors.Join(err, r.restore(ctx, it, parent, base))
 	}
 	it.verified = true

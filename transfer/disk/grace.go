@@ -17,28 +17,28 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// settle lets go of what an item has displaced: into the conflict store if it is
-// to be kept or if somebody has written to it since, else for good. While somebody
-// may still write to it, it rests in the run's folder.
+// disposeDisplaced disposes of the object that an item displaced. If it is to be kept, or
+// was written to since, it goes into the conflict store; otherwise it is deleted. While a
+// program may still write to it, it rests in the run's folder (the grace pool).
 //
-// WINDOW: who has resolved the name before the switch, and opens what it led to
-// only after it was let go of, writes to a file without a name.
-func (r *run) settle(ctx context.Context, it *item) {
-	if it.holds != holdsTheirs {
+// WINDOW: a process that resolved the name before the switch, and completes its open only
+// after the disposal, writes to a file without a name.
+func (r *run) disposeDisplaced(ctx context.Context, it *item) {
+	if it.slot != slotDisplaced {
 		return
 	}
-	// What could neither be put back nor kept, the sweep will try again. And who has
-	// waited for the lease is perhaps not even awake yet.
+	// Two kinds are left to the sweep: objects that could be neither returned nor kept, and
+	// files whose lease was broken, since the writer may not even be awake yet.
 	fail.Point(fail.Settle)
 	if !it.verified || it.broken {
 		it.out.Resting = true
 		if it.verified {
-			it.unkept = r.keepNow(ctx, it)
+			it.keepErr = r.keepNow(ctx, it)
 		}
-		it.out.Err = errors.Join(it.out.Err, it.unkept)
+		it.out.Err = errors.Join(it.out.Err, it.keepErr)
 		return
 	}
-	kept, err := r.t.letGo(ctx, it.dir, it.name, it.Apply, it.displaced, r.whole, r.spares(it))
+	kept, err := r.t.dispose(ctx, it.dir, it.name, it.Apply, it.displaced, r.whole, r.spares(it))
 	switch {
 	case errors.Is(err, errBusy):
 		it.out.Resting = true
@@ -47,27 +47,27 @@ func (r *run) settle(ctx context.Context, it *item) {
 		it.out.Resting = true
 		it.out.Err = errors.Join(it.out.Err, err)
 	default:
-		it.holds, it.out.Kept, it.spared = holdsNothing, kept, kept == "" && r.spares(it)
+		it.slot, it.out.Kept, it.spared = slotEmpty, kept, kept == "" && r.spares(it)
 	}
 }
 
-// spares tells whether what an item deletes is to be had again for a while.
+// spares tells whether the object that an item deletes is kept for Undelete.
 func (r *run) spares(it *item) bool {
 	return r.t.cfg.Spare && it.step == stepRemove && it.dir == r.dir
 }
 
-// letWrite gives back the lease on what an item may have displaced, and tells whether
-// somebody was waiting to write to it. He does so at once: what is to be kept is copied first.
-func (r *run) letWrite(ctx context.Context, it *item, l *lease) bool {
-	if l != nil && it.holds == holdsTheirs && !l.whole() {
-		it.unkept = r.keepNow(ctx, it) // settle tries again, or says why not
+// endLease releases the lease on the file that an item may have displaced, and tells whether a
+// writer was waiting. That writer continues at once, so a file that is to be kept is copied first.
+func (r *run) endLease(ctx context.Context, it *item, l *lease) bool {
+	if l != nil && it.slot == slotDisplaced && !l.unbroken() {
+		it.keepErr = r.keepNow(ctx, it) // disposeDisplaced tries again, or reports the error
 	}
 	return l.end()
 }
 
-// keepNow copies what rests and is the content of a listed version into the conflict store:
-// once it was written to, nobody might have that any more, and no conflict over it would
-// ever be decided. Where the writer was quicker, it is he who has replaced it.
+// keepNow copies a resting file into the conflict store if it is the content of a sibling. Once it
+// is written to, that content might be missing everywhere, and the conflict could never be decided.
+// If the writer was quicker, the content counts as replaced by the writer.
 func (r *run) keepNow(ctx context.Context, it *item) error {
 	if it.Keep == "" || it.out.Kept != "" || it.Expect.Type != signature.File {
 		return nil
@@ -96,24 +96,23 @@ func (r *run) keepNow(ctx context.Context, it *item) error {
 	return nil
 }
 
-// keepTheirs puts what an item has displaced, and what nobody had seen before,
-// into the conflict store.
-func (r *run) keepTheirs(ctx context.Context, it *item, why string) error {
+// keepUnrecorded moves a displaced local change that was not recorded into the conflict store.
+func (r *run) keepUnrecorded(ctx context.Context, it *item, why string) error {
 	note := it.Note
 	note.Version, note.Why = "", why
-	kept, err := r.t.keep(ctx, it.dir, it.name, signature.Signature{}, unseen, it.Path, note, r.whole)
+	kept, err := r.t.keep(ctx, it.dir, it.name, signature.Signature{}, unrecorded, it.Path, note, r.whole)
 	if err != nil {
-		it.holds, it.verified = holdsTheirs, false
+		it.slot, it.verified = slotDisplaced, false
 		return err
 	}
-	it.holds, it.out.Kept = holdsNothing, kept
+	it.slot, it.out.Kept = slotEmpty, kept
 	return nil
 }
 
-// letGo ends the rest of a displaced object; errBusy if a writer still has it. If
-// mark still holds, it is what it was when it was displaced; else it is read. With spare,
-// what would be dropped stays where it is.
-func (t *Tree) letGo(ctx context.Context, dir *os.File, name string, a Apply, mark signature.Stat, whole, spare bool) (string, error) {
+// dispose deletes a displaced object or moves it into the conflict store. It returns
+// errBusy if a writer still has it open. If stat still matches, the object is unchanged;
+// otherwise it is read. With spare, an object that would be deleted stays where it is.
+func (t *Tree) dispose(ctx context.Context, dir *os.File, name string, a Apply, stat signature.Stat, whole, spare bool) (string, error) {
 	pin, err := pinAt(dir, name)
 	if err != nil {
 		return "", err
@@ -124,7 +123,7 @@ func (t *Tree) letGo(ctx context.Context, dir *os.File, name string, a Apply, ma
 		return "", err
 	}
 	kind := signature.TypeOf(now.Mode)
-	l, err := hold(pin, kind)
+	l, err := leaseIfFile(pin, kind)
 	if err != nil {
 		return "", err
 	}
@@ -133,7 +132,7 @@ func (t *Tree) letGo(ctx context.Context, dir *os.File, name string, a Apply, ma
 	if now, err = inspect.Fstat(pin); err != nil {
 		return "", err
 	}
-	if !now.Same(mark) && kind != signature.Folder {
+	if !now.Same(stat) && kind != signature.Folder {
 		sig, _, err := t.root.Read(ctx, pin)
 		if err != nil {
 			return "", err
@@ -144,16 +143,16 @@ func (t *Tree) letGo(ctx context.Context, dir *os.File, name string, a Apply, ma
 	case late:
 		note := a.Note
 		note.Version, note.Why = "", "written to after it was replaced"
-		return t.keep(ctx, dir, name, signature.Signature{}, unseen, a.Path, note, whole)
+		return t.keep(ctx, dir, name, signature.Signature{}, unrecorded, a.Path, note, whole)
 	case a.Keep != "" && kind != signature.Folder:
 		return t.keep(ctx, dir, name, a.Expect.Bare(), a.Keep, a.Path, a.Note, whole)
 	case kind == signature.Folder:
 		err := rmdir(dir, name)
-		if errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EEXIST) { // ignored names fill it
+		if errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EEXIST) { // it contains ignored names
 			kase, note := ignored, a.Note
 			note.Why = "removed with the ignored names in it"
 			if a.Expect.Type != signature.Folder {
-				kase, note.Why = unseen, "a local change came in between"
+				kase, note.Why = unrecorded, "a local change came in between"
 			}
 			return t.keep(ctx, dir, name, signature.Signature{}, kase, a.Path, note, whole)
 		}
@@ -164,8 +163,8 @@ func (t *Tree) letGo(ctx context.Context, dir *os.File, name string, a Apply, ma
 	return "", unlink(dir, name)
 }
 
-// restFor is how long what was displaced rests at least, for a writer who was held
-// up by our lease to get hold of it.
+// restFor is the least time that a displaced file rests, so that a writer whom our lease
+// delayed can finish opening it.
 var restFor = time.Second
 
 // Swept is what SweepGrace found.
@@ -174,11 +173,9 @@ type Swept struct {
 	Kept    []Conflict // entries that went into the conflict store
 }
 
-// SweepGrace lets go of what rests in the grace pool, as far as nobody can write
-// to it any more, and brings to an end what a crash has interrupted. Runs that are
-// at work are left alone, and so are those that ended a moment ago: it is to be
-// called again as long as anything rests. What nobody had seen goes into the conflict store, and
-// so does what no manifest explains.
+// SweepGrace disposes of the objects in the grace pool that nobody can write to any more, and finishes
+// what a crash interrupted. It skips runs that are active or have just ended, so call it again as long as
+// anything rests. Unrecorded changes, and objects that no manifest explains, go into the conflict store.
 func (t *Tree) SweepGrace(ctx context.Context) (Swept, error) {
 	var out Swept
 	ids, err := list(t.dirs[grace])
@@ -223,15 +220,15 @@ func (t *Tree) sweepRun(ctx context.Context, id string, out *Swept) error {
 		return err
 	}
 	if age := time.Since(st.ModTime()); age >= 0 && age < restFor {
-		out.Resting += max(1, len(names)-1) // the manifest is none, but the folder is to go as well
+		out.Resting += max(1, len(names)-1) // the manifest does not count, but the folder needs another sweep
 		return nil
 	}
 	items := readManifest(dir)
 	left, err := t.sweepAll(ctx, dir, names, items, out)
 	errs := []error{err}
 	for _, name := range names {
-		if strings.HasPrefix(name, sideNote) {
-			gone, err := t.sweepSide(ctx, dir, name, id, items, out)
+		if strings.HasPrefix(name, besideNote) {
+			gone, err := t.sweepBeside(ctx, dir, name, id, items, out)
 			if !gone {
 				left++
 			}
@@ -244,11 +241,11 @@ func (t *Tree) sweepRun(ctx context.Context, id string, out *Swept) error {
 	return errors.Join(errs...)
 }
 
-// sweepAll lets go of what a run has left in one of its folders, and counts what stays.
+// sweepAll disposes of the objects in one of a run's folders, and counts those that stay.
 func (t *Tree) sweepAll(ctx context.Context, dir *os.File, names []string, items []Apply, out *Swept) (left int, err error) {
 	var errs []error
 	for _, name := range names {
-		if name == manifest || strings.HasPrefix(name, sideNote) {
+		if name == manifest || strings.HasPrefix(name, besideNote) {
 			continue
 		}
 		var a Apply
@@ -272,8 +269,7 @@ func (t *Tree) sweepAll(ctx context.Context, dir *os.File, names []string, items
 	return left, errors.Join(errs...)
 }
 
-// sweepEntry tells apart what was displaced, what was made ready, and what nobody
-// knows.
+// sweepEntry disposes of one object according to whether it is displaced, prepared or unknown.
 func (t *Tree) sweepEntry(ctx context.Context, dir *os.File, name string, a Apply) (string, error) {
 	fail.Point(fail.SweepEntry)
 	if strings.HasSuffix(name, part) {
@@ -301,8 +297,8 @@ func (t *Tree) sweepEntry(ctx context.Context, dir *os.File, name string, a Appl
 			return "", err
 		}
 		if slices.ContainsFunc(kept, func(c Conflict) bool { return c.Path == a.Path && c.Sig == a.Expect.Bare() }) {
-			a.Keep = "" // by a copy, while somebody had it open
+			a.Keep = "" // keepNow has copied it already
 		}
 	}
-	return t.letGo(ctx, dir, name, a, signature.Stat{}, false, false)
+	return t.dispose(ctx, dir, name, a, signature.Stat{}, false, false)
 }

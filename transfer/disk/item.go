@@ -13,7 +13,7 @@ var (
 	// ErrSource is returned where the live path that the content was to come from
 	// is not as expected; the content has to come from a peer.
 	ErrSource = errors.New("source has changed")
-	// ErrUnexpected is returned where the disk does not show what was expected.
+	// ErrUnexpected is returned if the object on disk is not the expected one.
 	ErrUnexpected = errors.New("the disk shows something else")
 )
 
@@ -21,11 +21,11 @@ var (
 type Apply struct {
 	Path   signature.Path
 	Target signature.Signature
-	Expect signature.Signature // what this disk should show now, as it was shown; Absent or zero: nothing
+	Expect signature.Signature // what should be on disk now; Absent or zero: nothing
 	Mark   signature.Stat      // of Expect
-	// Content of a file, or a name to link to. Without one, a path whose content is
-	// that of Expect keeps its inode, and only its facts are set; what needs no
-	// content (folders, symlinks, devices, empty files) is made.
+	// Content is the source of a file, or a name to link to. If it is zero and Target has
+	// the content of Expect, only the metadata is set, on the same inode. Folders,
+	// symlinks, devices and empty files need no Content.
 	Content Content
 	// Keep, if not empty, is the case under which what is displaced goes into the
 	// conflict store, with Note.
@@ -40,8 +40,8 @@ type Content struct {
 	MoveFrom      signature.Path // a live file whose own delete is in the same apply
 	CopyFrom      signature.Path // a live file with the same content; cloned or copied, then verified
 	LinkTo        signature.Path // a live name that is to be linked with
-	// Of MoveFrom and LinkTo: what that path should show now; of LinkTo the target, but for
-	// times and attributes that the disk does not keep.
+	// Sig and its stat say what should be on disk at MoveFrom or LinkTo. For LinkTo that is
+	// the target, except for times and attributes that the disk does not keep.
 	Sig  signature.Signature
 	Mark signature.Stat
 }
@@ -55,12 +55,12 @@ type Outcome uint8
 
 const (
 	Blocked  Outcome = iota // anything else, Err says what: immutable, full, read-only, no attributes
-	Done                    // the path is as the target says, as far as Look shows
-	Moved                   // an unseen local change stood there; it stands there still, or is in Kept
+	Done                    // the target was applied; the inspection has the result
+	Moved                   // an unrecorded local change was found; it is still there, or in Kept
 	Busy                    // somebody has it open for writing; nothing was done
 	NoParent                // the folder above is not there
-	NotEmpty                // the folder to be removed or replaced holds something
-	InUse                   // a program here works with it by its name; nothing was done
+	NotEmpty                // the folder to be removed or replaced has entries
+	InUse                   // a local program uses it by name; nothing was done
 )
 
 var outcomeNames = [...]string{"blocked", "done", "moved", "busy", "no parent", "not empty", "in use"}
@@ -72,15 +72,15 @@ func (o Outcome) String() string {
 	return "invalid"
 }
 
-// Applied is what became of an Apply.
+// Applied is the result of an Apply.
 type Applied struct {
 	Path    signature.Path
 	Outcome Outcome
-	Look    signature.Inspection // taken after everything, whatever happened
+	Look    signature.Inspection // of the path after the run, whatever the outcome
 	Kept    string               // the entry made in the conflict store
 	Resting bool                 // what was displaced rests in the grace pool: somebody may still write to it
 	Err     error                // why the outcome is not Done
-	Unkept  error                // attributes that the file system does not keep; Look has the others
+	Unkept  error                // attributes that the file system dropped; the inspection has the others
 }
 
 // SyncMode says how an apply is made durable.
@@ -88,7 +88,7 @@ type SyncMode uint8
 
 const (
 	SyncAuto  SyncMode = iota // by the number of paths
-	SyncEach                  // each file and folder; not held up by what others have written
+	SyncEach                  // each file and folder; not delayed by what others have written
 	SyncWhole                 // the file system as a whole, before the first switch and after the last
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// prepareLate makes ready what depends on what this run has done before: links to
-// names just put in place, and contents whose own delete is in the run.
+// prepareLate prepares an object that depends on earlier items: a link to a name that was
+// just put in place, or a content whose old path this run deletes.
 func (r *run) prepareLate(ctx context.Context, it *item, parent *os.File) error {
 	var err error
 	switch {
@@ -33,8 +33,8 @@ func (r *run) prepareLate(ctx context.Context, it *item, parent *os.File) error 
 
 func (c Content) source() signature.Path { return c.LinkTo + c.MoveFrom }
 
-// link makes another link to a live name that shows the target, as far as the disk keeps
-// its times and attributes.
+// link makes a hard link to a live name. That name must match the target, except for times
+// and attributes that the disk does not keep.
 func (r *run) link(ctx context.Context, it *item, parent *os.File) error {
 	if it.Target.Type == signature.Folder {
 		return fmt.Errorf("%w: no folder is linked", ErrSource)
@@ -44,17 +44,17 @@ func (r *run) link(ctx context.Context, it *item, parent *os.File) error {
 		return err
 	}
 	defer pin.Close()
-	expect, mark := it.Content.Sig.Bare(), it.Content.Mark
+	expect, stat := it.Content.Sig.Bare(), it.Content.Mark
 	kept := it.Target.Bare()
 	kept.Metadata = kept.Keeping(expect.Xattrs)
 	kept.MTime = expect.MTime
 	if kept != expect {
-		expect, mark = it.Target, signature.Stat{}
+		expect, stat = it.Target, signature.Stat{}
 	}
 	if expect.Xattrs != it.Target.Xattrs {
 		it.out.Unkept = signature.ErrXattrsDropped
 	}
-	if _, err := r.verify(ctx, pin, expect, mark); err != nil {
+	if _, err := r.verify(ctx, pin, expect, stat); err != nil {
 		return err
 	}
 	// By descriptor: the inode verified is the one linked, whatever its name has now.
@@ -67,31 +67,31 @@ func (r *run) link(ctx context.Context, it *item, parent *os.File) error {
 	}
 	if err = link(); errors.Is(err, unix.EXDEV) {
 		up, _ := it.Path.Parent()
-		s, serr := r.side(up, parent)
+		s, serr := r.besideDir(up, parent)
 		if serr != nil {
 			return serr
 		}
 		it.dir = s.dir
 		if err = link(); errors.Is(err, unix.EXDEV) {
-			err = errApart
+			err = errLinkAcross
 		}
 	}
 	if err != nil {
 		return err
 	}
 	fail.Point(fail.Link)
-	it.holds = holdsOurs
+	it.slot = slotPrepared
 	it.ready, err = inspect.Fstat(pin)
 	return err
 }
 
-// moveLive takes a live file whose own delete is in this run, or has been.
+// moveLive reuses a live file that this run will delete or has deleted.
 func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 	c := it.Content
 	if c.Sig.Hash != it.Target.Hash || c.Sig.Size != it.Target.Size {
 		return unexpected("another content")
 	}
-	if gone := r.removed[c.MoveFrom]; gone != nil && gone.holds == holdsTheirs {
+	if gone := r.removed[c.MoveFrom]; gone != nil && gone.slot == slotDisplaced {
 		return r.moveRemoved(ctx, it, gone, to)
 	}
 	parent, base, done, err := r.parent(c.MoveFrom)
@@ -104,7 +104,7 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 		return err
 	}
 	defer pin.Close()
-	l, err := hold(pin, c.Sig.Type)
+	l, err := leaseIfFile(pin, c.Sig.Type)
 	if err != nil {
 		return leaseError(err)
 	}
@@ -113,7 +113,7 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 	if err != nil {
 		return err
 	}
-	if before.Links > 1 || checkUse(pin) != nil { // its other names stay what they are
+	if before.Links > 1 || checkUse(pin) != nil { // its other names must not change
 		return r.copyPin(ctx, it, pin)
 	}
 	failpoint("move", c.MoveFrom)
@@ -126,27 +126,27 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 		return err
 	}
 	fail.Point(fail.Moved)
-	it.holds, it.taken = holdsOurs, true
+	it.slot, it.taken = slotPrepared, true
 	now, err := inspect.StatAt(it.dir, it.name)
 	if err != nil {
 		return err
 	}
-	if !alike(now, before) {
-		it.holds, it.taken = holdsTheirs, false
+	if !sameButCTime(now, before) {
+		it.slot, it.taken = slotDisplaced, false
 		return errors.Join(unexpected("another file"), r.restore(ctx, it, parent, base))
 	}
 	r.took[c.MoveFrom] = true
-	return r.dress(it, pin)
+	return r.finishPrepared(it, pin)
 }
 
-// moveRemoved takes what an earlier path of this run has displaced.
+// moveRemoved reuses a file that an earlier item of this run deleted.
 func (r *run) moveRemoved(ctx context.Context, it, gone *item, to *os.File) error {
 	pin, err := pinAt(gone.dir, gone.name)
 	if err != nil {
 		return err
 	}
 	defer pin.Close()
-	l, err := hold(pin, signature.File)
+	l, err := leaseIfFile(pin, signature.File)
 	if err != nil {
 		return err
 	}
@@ -165,9 +165,9 @@ func (r *run) moveRemoved(ctx context.Context, it, gone *item, to *os.File) erro
 	if err != nil {
 		return err
 	}
-	// If it is then not wanted, it is as deleted as it was before.
-	it.holds, gone.holds = holdsOurs, holdsNothing
-	return r.dress(it, pin)
+	// If this item fails, the file is simply deleted, as the earlier item wanted.
+	it.slot, gone.slot = slotPrepared, slotEmpty
+	return r.finishPrepared(it, pin)
 }
 
 func (r *run) copyPin(ctx context.Context, it *item, pin *os.File) error {
@@ -176,7 +176,7 @@ func (r *run) copyPin(ctx context.Context, it *item, pin *os.File) error {
 		return err
 	}
 	defer src.Close()
-	it.holds = holdsOurs
+	it.slot = slotPrepared
 	if err := copyVerified(ctx, src, it.dir, it.name, it.Target); err != nil {
 		return err
 	}
@@ -185,11 +185,11 @@ func (r *run) copyPin(ctx context.Context, it *item, pin *os.File) error {
 		return err
 	}
 	defer made.Close()
-	return r.dress(it, made)
+	return r.finishPrepared(it, made)
 }
 
-func (r *run) dress(it *item, pin *os.File) error {
-	d, err := setFacts(r.t.root, pin, it.Target.Metadata)
+func (r *run) finishPrepared(it *item, pin *os.File) error {
+	d, err := setMetadata(r.t.root, pin, it.Target.Metadata)
 	if err != nil {
 		return err
 	}
@@ -198,18 +198,18 @@ func (r *run) dress(it *item, pin *os.File) error {
 
 // giveBack undoes moveLive.
 func (r *run) giveBack(ctx context.Context, it *item) error {
-	it.holds = holdsTheirs
+	it.slot = slotDisplaced
 	pin, err := pinAt(it.dir, it.name)
 	if err != nil {
 		return err
 	}
 	defer pin.Close()
-	if _, err := setFacts(r.t.root, pin, it.Content.Sig.Metadata); err != nil {
-		return errors.Join(err, r.keepTheirs(ctx, it, "could not be given back"))
+	if _, err := setMetadata(r.t.root, pin, it.Content.Sig.Metadata); err != nil {
+		return errors.Join(err, r.keepUnrecorded(ctx, it, "could not be given back"))
 	}
 	parent, base, done, err := r.parent(it.Content.MoveFrom)
 	if err != nil {
-		return errors.Join(err, r.keepTheirs(ctx, it, "could not be given back"))
+		return errors.Join(err, r.keepUnrecorded(ctx, it, "could not be given back"))
 	}
 	defer done()
 	delete(r.took, it.Content.MoveFrom)

@@ -15,12 +15,12 @@ import (
 // errBusy is returned where a lease is refused.
 var errBusy = errors.New("somebody has it open for writing")
 
-// errNoLease is returned where no lease can be had: whether somebody writes is not known.
+// errNoLease is returned if leases are unavailable, so that writers cannot be detected.
 var errNoLease = errors.New("no lease is to be had")
 
-// A lease is a read lease: while it is held nobody has the file open for writing
-// or mapped writable, and who wants to is held up until it is given back. The
-// kernel tells of that by SIGIO, which the runtime ignores; we ask instead.
+// A lease is a kernel read lease. While it is held, nobody has the file open or mapped for
+// writing, and an open for writing waits for its release. The kernel signals such an open
+// by SIGIO, which the runtime ignores; we poll instead.
 type lease struct{ f *os.File }
 
 func takeLease(pin *os.File) (*lease, error) {
@@ -48,8 +48,8 @@ func takeLease(pin *os.File) (*lease, error) {
 	return nil, errors.Join(err, f.Close())
 }
 
-// leaseAsOwner takes a lease as the file's owner does, who needs no privilege for it. Root of a
-// user namespace has none that would do, nor has it in Docker by default.
+// leaseAsOwner takes a lease under the UID of the file's owner, who needs no privilege for
+// it. Root lacks that privilege in a user namespace, and in Docker by default.
 func leaseAsOwner(f *os.File) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
@@ -62,14 +62,14 @@ func leaseAsOwner(f *os.File) error {
 		return err
 	}
 	_, err = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK)
-	if _, back := unix.SetfsuidRetUid(us); back != nil { // never: it is our own
+	if _, back := unix.SetfsuidRetUid(us); back != nil { // cannot fail: it is our own UID
 		return back
 	}
 	return err
 }
 
-// Written tells whether somebody has the file at p open for writing; if not, the mark is of a
-// moment at which nobody had.
+// Written tells whether somebody has the file at p open for writing. If not, it returns a
+// stat that was taken while nobody had.
 func Written(root *inspect.Root, p signature.Path) (signature.Stat, bool, error) {
 	pin, err := root.OpenBeneath(p, oPath)
 	if err != nil {
@@ -88,9 +88,9 @@ func Written(root *inspect.Root, p signature.Path) (signature.Stat, bool, error)
 	return m, false, err
 }
 
-// whole tells whether nobody has asked to write since the lease was taken. The
-// kernel then answers with the state it wants: unlocked.
-func (l *lease) whole() bool {
+// unbroken tells whether nobody has asked to write since the lease was taken. After such a
+// request F_GETLEASE returns the state that the kernel wants: unlocked.
+func (l *lease) unbroken() bool {
 	kind, err := unix.FcntlInt(l.f.Fd(), unix.F_GETLEASE, 0)
 	return err == nil && kind == unix.F_RDLCK
 }
@@ -102,13 +102,13 @@ func (l *lease) release() {
 	}
 }
 
-// end releases the lease and tells whether somebody was waiting for it. He goes
-// on now, and writes to what the lease was on.
+// end releases the lease and tells whether a writer was waiting. That writer now continues
+// on the leased inode.
 func (l *lease) end() (broken bool) {
 	if l == nil {
 		return false
 	}
-	broken = !l.whole()
+	broken = !l.unbroken()
 	l.release()
 	return broken
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// Limits tries in a folder what an apply needs, and says in words what the file system, or
-// what this process may do, does not give, with the way out. It leaves nothing behind.
+// Limits tries in dir the operations that an apply needs. It describes those that the file
+// system or our privileges do not allow, each with a remedy. It leaves nothing behind.
 func Limits(dir *os.File) (limits []string, err error) {
 	name := signature.Beside + randomName()
 	in, err := makeFolder(dir, name)

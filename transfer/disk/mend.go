@@ -10,9 +10,9 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// Mend makes a root's private folder ours alone again, after somebody has changed owner,
-// mode or ACL of all that is in the tree. What was staged could be another's by now and
-// is to come again. What was displaced or kept stays: it may be the last of its kind.
+// Mend makes a root's private folder ours alone again after a recursive chown, chmod or
+// setfacl of the tree. Staged files may have been tampered with, and are removed. Displaced
+// and kept objects stay, because they may be the last copy.
 func Mend(root *inspect.Root) (bool, error) {
 	return root.MendPrivate(func(dir *os.File, own func(*os.File) error) error {
 		if err := ownFolders(dir, staging, 1, own); err != nil {
@@ -29,7 +29,7 @@ func Mend(root *inspect.Root) (bool, error) {
 	})
 }
 
-// ownFolders makes a folder ours, and those in it, so many levels deep. None is no error.
+// ownFolders calls own on a folder and its subfolders, to the given depth. An absent folder is no error.
 func ownFolders(dir *os.File, name string, levels int, own func(*os.File) error) error {
 	var st unix.Stat_t
 	err := unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW)

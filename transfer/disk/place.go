@@ -17,29 +17,29 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// The root of a tree cannot be exchanged: it may be a mount point, and it holds what is
-// ours. So the names directly in it are, one after the other. The folder in which the new
-// ones were made is renamed first: from then on it is known that all of them are to take
-// their places, and whoever finds it goes on. In the end it holds all that was displaced.
+// The root of a tree cannot be exchanged: it may be a mount point, and it contains the
+// private folder. So its entries are exchanged one by one. First the folder with the new
+// entries is renamed to placing. That commits the swap: after a crash it is continued. In
+// the end that folder contains everything that was displaced.
 const (
 	placing = "placing"
-	newOnes = "new" // the inodes that belong into the root, a line each
+	newOnes = "new" // lists the inodes of the new entries, one per line
 )
 
-// ErrGoesOn is returned by a Swap of the root that has brought another one to its end, which
-// had failed in the middle: what stands there now is to be looked at first.
+// ErrGoesOn is returned by a Swap of the root that finished an interrupted swap instead.
+// The caller must scan the tree before it tries again.
 var ErrGoesOn = errors.New("another exchange had to be brought to its end")
 
-// swapRoot is Swap for the tree as one.
+// swapRoot is Swap for the whole tree.
 func (t *Tree) swapRoot(ctx context.Context, s Swap) (out Swapped, err error) {
 	if ended, err := t.endSwaps(placing); ended || err != nil {
 		return out, errors.Join(ErrGoesOn, err)
 	}
-	mark, st, err := inspect.FstatRaw(t.root.Handle())
+	stat, st, err := inspect.FstatRaw(t.root.Handle())
 	if err != nil {
 		return out, err
 	}
-	live := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid, MTime: mark.MTime}}
+	live := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid, MTime: stat.MTime}}
 	e, err := t.newEntry(s.Keep, wholeTree, live, s.Note)
 	if err != nil {
 		return out, err
@@ -77,7 +77,7 @@ func (t *Tree) swapRoot(ctx context.Context, s Swap) (out Swapped, err error) {
 	return out, nil
 }
 
-// wholeTree is where the root stands that an entry of the conflict store is of.
+// wholeTree is the path of the root in an entry of the conflict store.
 const wholeTree = "."
 
 func writeNewOnes(dir, made *os.File) error {
@@ -101,23 +101,23 @@ func writeNewOnes(dir, made *os.File) error {
 	return errors.Join(err, f.Close())
 }
 
-// A place is what stands under one name, in the root or in the folder beside it.
-type place uint8
+// An occupant classifies an entry of the root or of the placing folder.
+type occupant uint8
 
 const (
-	nothing place = iota
+	nothing occupant = iota
 	old
-	fresh   // to be in the root
+	fresh   // belongs in the root
 	mounted // left alone
 )
 
-// places says what stands in a folder.
-func places(dir *os.File, isNew map[uint64]bool) (map[string]place, error) {
+// occupants classifies the entries of dir.
+func occupants(dir *os.File, isNew map[uint64]bool) (map[string]occupant, error) {
 	names, err := list(dir)
 	if err != nil {
 		return nil, err
 	}
-	all := map[string]place{}
+	all := map[string]occupant{}
 	for _, n := range names {
 		var st unix.Statx_t
 		err := unix.Statx(int(dir.Fd()), n, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT, unix.STATX_INO, &st)
@@ -136,8 +136,8 @@ func places(dir *os.File, isNew map[uint64]bool) (map[string]place, error) {
 	return all, nil
 }
 
-// placeAll has every new name take its place in the root, or the rest of them after a
-// crash, and makes what was displaced the entry's content.
+// placeAll moves every new name into the root, or the remaining ones after a crash. The
+// displaced names become the content of the conflict store's entry.
 func (t *Tree) placeAll(entry *os.File) error {
 	isNew, err := readNewOnes(entry)
 	if err != nil {
@@ -153,11 +153,11 @@ func (t *Tree) placeAll(entry *os.File) error {
 		return err
 	}
 	defer root.Close()
-	there, err := places(aside, isNew)
+	there, err := occupants(aside, isNew)
 	if err != nil {
 		return err
 	}
-	here, err := places(root, isNew)
+	here, err := occupants(root, isNew)
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (t *Tree) placeAll(entry *os.File) error {
 		case here[n] == mounted: // what is mounted in a tree is no part of it
 		case there[n] == fresh && here[n] == nothing:
 			err = rename(aside, n, root, n, unix.RENAME_NOREPLACE)
-			if errors.Is(err, unix.EEXIST) { // a user was as fast
+			if errors.Is(err, unix.EEXIST) { // a user has just created the name
 				err = rename(aside, n, root, n, unix.RENAME_EXCHANGE)
 			}
 		case there[n] == fresh:
@@ -198,7 +198,7 @@ func (t *Tree) placeAll(entry *os.File) error {
 	var c Conflict
 	err = errors.Join(err, readMeta(entry, &c))
 	if c.Sig.Type == signature.Folder { // else its description was lost
-		_, ferr := setFacts(t.root, aside, c.Sig.Metadata)
+		_, ferr := setMetadata(t.root, aside, c.Sig.Metadata)
 		err = errors.Join(err, ferr)
 	}
 	return errors.Join(err, root.Sync(), aside.Sync(), rename(entry, placing, entry, content, unix.RENAME_NOREPLACE), entry.Sync())

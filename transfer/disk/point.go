@@ -12,17 +12,17 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// What the points of a unit need of staging, where it runs and where they land.
+// Staging for the points of a unit, on the node that runs it and on those that follow it.
 
-// CopyFrozen clones or copies a file that nobody writes to staging/<batch>/<name>. The look that
-// it returns has no hash: that is read from the copy, when the unit runs again.
+// CopyFrozen clones or copies a file of a frozen unit to staging/<batch>/<name>. The inspection
+// that it returns has no hash: the caller hashes the copy once the unit runs again.
 func (t *Tree) CopyFrozen(ctx context.Context, p signature.Path, batch, name string) (signature.Inspection, error) {
 	src, err := t.root.OpenBeneath(p, unix.O_RDONLY)
 	if err != nil {
 		return signature.Inspection{}, err
 	}
 	defer src.Close()
-	l, err := t.facts(src)
+	l, err := t.readMetadata(src)
 	if err != nil {
 		return l, err
 	}
@@ -40,7 +40,7 @@ func (t *Tree) CopyFrozen(ctx context.Context, p signature.Path, batch, name str
 	return l, err
 }
 
-// copyInto leaves nothing behind if it fails.
+// copyInto clones or copies src into a batch. It leaves nothing behind if it fails.
 func (t *Tree) copyInto(ctx context.Context, src *os.File, size int64, batch string, p signature.Path) error {
 	dir, err := t.stagedFolder(batch, p)
 	if err != nil {
@@ -111,8 +111,8 @@ func (s *Staging) Remove(f StagedFile) error {
 	return unlink(dir, base)
 }
 
-// Restage moves files back into staging that an apply had taken out of it, and not put in place,
-// when a crash came. They are found by content: a power cut may have taken the run's manifest.
+// Restage returns files to staging that an interrupted apply had taken out but not put in
+// place. They are found by content, because a power cut may have lost the run's manifest.
 func (t *Tree) Restage(ctx context.Context, files []StagedFile) error {
 	staged := t.Staging()
 	defer staged.Close()
@@ -145,15 +145,15 @@ func (s *Staging) takeBack(ctx context.Context, run string, lacking map[signatur
 	defer dir.Close()
 	names, err := list(dir)
 	for _, name := range names {
-		h, size, unread := inspect.HashAt(ctx, dir, name)
-		m, unseen := inspect.StatAt(dir, name)
-		// One with further names was displaced, and still stands in the tree.
-		if unread != nil || unseen != nil || m.Links > 1 || len(lacking[h]) == 0 {
+		h, size, hashErr := inspect.HashAt(ctx, dir, name)
+		m, statErr := inspect.StatAt(dir, name)
+		// A file with other names was displaced, and is still part of the live tree.
+		if hashErr != nil || statErr != nil || m.Links > 1 || len(lacking[h]) == 0 {
 			continue
 		}
 		first := lacking[h][0].content()
 		err = errors.Join(err, s.giveBack(dir, name, first))
-		for _, f := range lacking[h][1:] { // which of them has landed is not known
+		for _, f := range lacking[h][1:] { // we do not know which of them were applied
 			err = errors.Join(err, s.Copy(ctx, first, f, size))
 		}
 		delete(lacking, h)

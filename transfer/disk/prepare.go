@@ -13,15 +13,14 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// build makes, under a name in a private folder, what target says, complete with
-// its facts, and returns it as an O_PATH descriptor. Contents that are moved or
-// linked in the live tree are not its business, nor is what this disk cannot keep.
-func (t *Tree) build(ctx context.Context, dir *os.File, name string, target signature.Signature, c Content, from *Staging) (pin *os.File, d dressed, err error) {
+// build makes the target, with its metadata, as dir/name in a private folder, and pins it.
+// It does not handle MoveFrom or LinkTo. Dropped attributes are reported in d.
+func (t *Tree) build(ctx context.Context, dir *os.File, name string, target signature.Signature, c Content, from *Staging) (pin *os.File, d metadataResult, err error) {
 	pin, err = t.makeBare(ctx, dir, name, target, c, from)
 	if err != nil {
 		return nil, d, err
 	}
-	if d, err = setFacts(t.root, pin, target.Metadata); err != nil {
+	if d, err = setMetadata(t.root, pin, target.Metadata); err != nil {
 		pin.Close()
 		return nil, d, err
 	}
@@ -117,7 +116,7 @@ func copyVerified(ctx context.Context, src, dir *os.File, name string, target si
 	return nil
 }
 
-// part ends the name of what is being copied: whatever bears it is worth nothing.
+// part is the suffix of an unfinished copy, which is always safe to delete.
 const part = ".part"
 
 func verifyCopy(ctx context.Context, f *os.File, target signature.Signature) error {
@@ -131,10 +130,10 @@ func verifyCopy(ctx context.Context, f *os.File, target signature.Signature) err
 	return err
 }
 
-// copyContent clones where the file system can, else copies what is no hole.
+// copyContent clones src if the file system can, and otherwise copies it, preserving holes.
 func copyContent(ctx context.Context, dst, src *os.File, size int64) (cloned bool, err error) {
 	if unix.IoctlFileClone(int(dst.Fd()), int(src.Fd())) == nil {
-		return true, nil // whether all of it is right, the hash will say
+		return true, nil // the hash will show whether it is right
 	}
 	return false, copyData(ctx, dst, src, size)
 }
@@ -158,7 +157,7 @@ func copyData(ctx context.Context, dst, src *os.File, size int64) error {
 		if err != nil {
 			return fmt.Errorf("seek hole: %w", err)
 		}
-		end = min(end, size, start+64<<20) // look at ctx now and then
+		end = min(end, size, start+64<<20) // check ctx now and then
 		for _, f := range []*os.File{src, dst} {
 			if _, err := f.Seek(start, io.SeekStart); err != nil {
 				return err
@@ -169,7 +168,7 @@ func copyData(ctx context.Context, dst, src *os.File, size int64) error {
 			return err
 		}
 		if end <= start {
-			return nil // cut off meanwhile; the hash will tell
+			return nil // truncated meanwhile; the hash will show that
 		}
 		pos = end
 	}

@@ -68,10 +68,10 @@ func TestFlipper(t *testing.T) {
 	})
 	outcomes := map[Outcome]int{}
 	expect := signature.Signature{}
-	mark := signature.Stat{}
+	stat := signature.Stat{}
 	for end := time.Now().Add(2 * time.Second); time.Now().Before(end); {
 		out, err := b.tree.Apply(context.Background(), []Apply{
-			{Path: "a/sub/f", Target: file("one"), Content: b.stage("x", "one"), Expect: expect, Mark: mark},
+			{Path: "a/sub/f", Target: file("one"), Content: b.stage("x", "one"), Expect: expect, Mark: stat},
 			{Path: "a/sub/d", Target: kind(signature.Folder)},
 			{Path: "a/sub/d", Target: gone, Expect: kind(signature.Folder)},
 			{Path: "a/sub/f", Target: gone, Expect: file("one")},
@@ -268,7 +268,7 @@ func TestFull(t *testing.T) {
 	defer unix.Unmount(dir, unix.MNT_DETACH)
 	b := newBench(t, dir, SyncEach)
 	b.write("big", strings.Repeat("x", 2<<20))
-	l := b.look("big")
+	l := b.inspectPath("big")
 	small := file("small")
 	out := b.apply(
 		Apply{Path: "copy", Target: l.Sig, Content: Content{CopyFrom: "big"}},

@@ -16,8 +16,8 @@ var errNoExchange = errors.New("this file system cannot exchange a folder with w
 // renameat2 is replaced by tests: no file system at hand lacks its flags.
 var renameat2 = unix.Renameat2
 
-// rename renames from/name to to/as. NFS, most of FUSE and some others know neither
-// RENAME_NOREPLACE nor RENAME_EXCHANGE: what stands for these keeps whatever is displaced.
+// rename renames from/name to to/as. NFS, most of FUSE and some others lack RENAME_NOREPLACE and
+// RENAME_EXCHANGE. There the flags are emulated in a way that preserves the displaced object.
 func rename(from *os.File, name string, to *os.File, as string, flags uint) error {
 	err := renameat2(int(from.Fd()), name, int(to.Fd()), as, flags)
 	if err == unix.EINVAL || err == unix.ENOSYS {
@@ -34,7 +34,7 @@ func rename(from *os.File, name string, to *os.File, as string, flags uint) erro
 	return nil
 }
 
-// renameNew replaces nothing: a link is made only where there is none.
+// renameNew emulates RENAME_NOREPLACE with a link, which fails if the name exists.
 func renameNew(from *os.File, name string, to *os.File, as string) error {
 	err := unix.Linkat(int(from.Fd()), name, int(to.Fd()), as, 0)
 	if err == nil {
@@ -43,10 +43,9 @@ func renameNew(from *os.File, name string, to *os.File, as string) error {
 	if err != unix.EPERM && err != unix.EOPNOTSUPP && err != unix.ENOSYS && err != unix.EMLINK {
 		return err
 	}
-	// A folder, or a file system without links.
+	// It is a folder, or the file system has no links.
 	//
-	// WINDOW: what a user puts there after the look is replaced; by a folder, only an empty
-	// folder is.
+	// WINDOW: what a user puts there after the stat is replaced. A folder replaces only an empty folder.
 	var st unix.Stat_t
 	err = unix.Fstatat(int(to.Fd()), as, &st, unix.AT_SYMLINK_NOFOLLOW)
 	if err == nil {
@@ -58,11 +57,11 @@ func renameNew(from *os.File, name string, to *os.File, as string) error {
 	return unix.Renameat(int(from.Fd()), name, int(to.Fd()), as)
 }
 
-// displaced ends the name of what is about to be replaced by what has the name.
+// displaced is the suffix of renameOver's temporary link to the old object.
 const displaced = ".displaced"
 
-// renameOver links what stands under to/as beside from/name before it replaces it, and
-// gives it that name in the end.
+// renameOver emulates RENAME_EXCHANGE. It makes a temporary link to to/as, renames
+// from/name over to/as, and renames the link to from/name.
 func renameOver(from *os.File, name string, to *os.File, as string) error {
 	var ours, theirs unix.Stat_t
 	if err := unix.Fstatat(int(from.Fd()), name, &ours, unix.AT_SYMLINK_NOFOLLOW); err != nil {
@@ -75,7 +74,7 @@ func renameOver(from *os.File, name string, to *os.File, as string) error {
 	if err != nil {
 		return err
 	}
-	// WINDOW: who replaces the file after this look loses what he has put there.
+	// WINDOW: if a user replaces the file after this stat, the user's file is lost.
 	err = unix.Fstatat(int(to.Fd()), as, &theirs, unix.AT_SYMLINK_NOFOLLOW)
 	if err == nil {
 		var kept unix.Stat_t

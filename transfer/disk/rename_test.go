@@ -22,25 +22,25 @@ func without(t *testing.T) {
 	t.Cleanup(func() { renameat2 = unix.Renameat2 })
 }
 
-// TestWithoutFlags: where files cannot be exchanged, all lands but what would put a folder
+// TestWithoutFlags: where files cannot be exchanged, all is applied but what would put a folder
 // in the place of something else, and that is said.
 func TestWithoutFlags(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		without(t)
-		shown := signature.Inspection{Sig: signature.Signature{Type: signature.Absent}}
+		onDisk := signature.Inspection{Sig: signature.Signature{Type: signature.Absent}}
 		for _, from := range kinds {
 			for _, to := range kinds {
 				if to == signature.Folder || from == signature.Folder {
 					continue
 				}
 				for _, k := range []signature.Type{from, to} {
-					a := Apply{Path: "p", Target: kind(k), Expect: shown.Sig, Mark: shown.Stat, Keep: "c"}
+					a := Apply{Path: "p", Target: kind(k), Expect: onDisk.Sig, Mark: onDisk.Stat, Keep: "c"}
 					if k == signature.Absent {
 						a.Target = gone
 					} else if k == signature.File {
 						a.Target, a.Content = file("content"), b.stage("x", "content")
 					}
-					shown = b.one(Done, a).Look
+					onDisk = b.one(Done, a).Look
 				}
 			}
 		}

@@ -23,7 +23,7 @@ const (
 	maxManifest = 64 << 20
 )
 
-// randomName names what nobody asks for by name.
+// randomName returns a unique name for a run or an entry.
 func randomName() string {
 	var b [12]byte
 	rand.Read(b[:]) // never fails
@@ -98,10 +98,10 @@ func readManifest(dir *os.File) []Apply {
 
 // end removes the run's folder unless something rests in it.
 func (r *run) end() error {
-	rests := len(r.sides) > 0 || slices.ContainsFunc(r.items, func(it *item) bool { return it.holds != holdsNothing })
+	rests := len(r.besides) > 0 || slices.ContainsFunc(r.items, func(it *item) bool { return it.slot != slotEmpty })
 	if r.anySpared() {
 		if err := r.spareAll(rests); err != nil {
-			return fmt.Errorf("keep what was deleted: %w", errors.Join(err, r.forget()))
+			return fmt.Errorf("keep what was deleted: %w", errors.Join(err, r.spareNothing()))
 		}
 	}
 	if rests || r.anySpared() {

@@ -41,7 +41,7 @@ func (t *Tree) Seed(ctx context.Context, batch string, p signature.Path) error {
 	return fmt.Errorf("seed %s: %w", p.Quote(), errors.Join(err, unlink(dir, p.Base())))
 }
 
-// stagedFolder makes the folders of a batch in which p will stand.
+// stagedFolder makes the folders above p in a batch, and opens the last.
 func (t *Tree) stagedFolder(batch string, p signature.Path) (*os.File, error) {
 	if err := checkName(batch); err != nil {
 		return nil, err
@@ -65,15 +65,13 @@ func (t *Tree) stagedFolder(batch string, p signature.Path) (*os.File, error) {
 	return dir, nil
 }
 
-// A Source is what holds a content that the live tree has not: an entry of the
-// conflict store or a snapshot.
+// A Source locates a content outside the live tree: in the conflict store or in a snapshot.
 type Source struct {
 	Kept, Snapshot string
 	Name           string // within a snapshot of several files
 }
 
-// A Serving is a folder in which contents stand under the paths they are asked for
-// by. Close removes it.
+// A Serving is a temporary folder in which contents are linked under the paths that a peer asked for.
 type Serving struct {
 	*os.File
 	t  *Tree
@@ -83,8 +81,8 @@ type Serving struct {
 // Close removes the folder; the contents stay where they are.
 func (s *Serving) Close() error { return errors.Join(s.File.Close(), s.t.RemoveBatch(s.id)) }
 
-// Serve makes a Serving: for each path, the source whose content is to stand there.
-// Sources that are gone are left out; there is no Serving of none.
+// Serve makes a Serving with each source at its path, and returns the paths whose source
+// still exists. If there are none, the Serving is nil.
 func (t *Tree) Serve(id string, want map[signature.Path]Source) (*Serving, map[signature.Path]bool, error) {
 	found := map[signature.Path]bool{}
 	for p, from := range want {

@@ -13,27 +13,26 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// A side is a private folder beside a target that no rename from .clsync reaches: between
-// the two begins a btrfs subvolume, a folder with a project quota or an encrypted one. What
-// is made in it belongs there as the target does. A copy of what was made ready goes
-// from it to its place, and what is displaced goes into it.
-type side struct {
+// A besideDir is a private folder beside a target that no rename from .clsync can reach, because a
+// btrfs subvolume, a project quota or an encrypted folder begins between the two. The prepared
+// object is copied into it and renamed into place from there. The displaced object goes into it.
+type besideDir struct {
 	dir  *os.File
 	up   signature.Path // the folder that it is in
 	note string         // a symlink in the run's folder, which leads the sweep to up
 }
 
-const sideNote = "side."
+const besideNote = "side."
 
-// errApart is returned for names that would have to be one file across such a boundary.
-var errApart = errors.New("other nodes have it as a hard link, and here a subvolume, a project quota or an encrypted folder lies between its names: make them two files there")
+// errLinkAcross is returned for a hard link across the boundary that a besideDir bridges.
+var errLinkAcross = errors.New("other nodes have it as a hard link, and here a subvolume, a project quota or an encrypted folder lies between its names: make them two files there")
 
-// side returns the run's side in the folder up, which is open as parent.
-func (r *run) side(up signature.Path, parent *os.File) (*side, error) {
-	if s := r.sides[up]; s != nil {
+// besideDir returns the run's besideDir in the folder up, which is open as parent.
+func (r *run) besideDir(up signature.Path, parent *os.File) (*besideDir, error) {
+	if s := r.besides[up]; s != nil {
 		return s, nil
 	}
-	s := &side{up: up, note: sideNote + strconv.Itoa(r.made)}
+	s := &besideDir{up: up, note: besideNote + strconv.Itoa(r.made)}
 	r.made++
 	to := string(up)
 	if to == "" {
@@ -49,18 +48,19 @@ func (r *run) side(up signature.Path, parent *os.File) (*side, error) {
 	if s.dir, err = makeFolder(parent, signature.Beside+r.id); err != nil {
 		return nil, errors.Join(err, unlink(r.dir, s.note))
 	}
-	r.sides[up] = s
+	r.besides[up] = s
 	var st unix.Stat_t
 	if err := unix.Fstat(int(s.dir.Fd()), &st); err != nil {
 		return nil, &os.PathError{Op: "stat", Path: s.dir.Name(), Err: err}
 	}
-	if int(st.Uid) != os.Geteuid() || st.Mode&0o077 != 0 { // whoever owns the folder above may have put his own there
+	if int(st.Uid) != os.Geteuid() || st.Mode&0o077 != 0 { // the owner of the folder above may have planted it
 		return nil, fmt.Errorf("%s: %w", s.dir.Name(), inspect.ErrPrivate)
 	}
 	return s, nil
 }
 
-// put renames what was made ready to its place in parent, or a copy of it.
+// put renames the prepared object to its place in parent. If no rename reaches there, it
+// goes through a copy in a besideDir.
 func (r *run) put(ctx context.Context, it *item, parent *os.File, base string, flags uint) error {
 	from, name := it.dir, it.name
 	if it.inStaging {
@@ -74,10 +74,10 @@ func (r *run) put(ctx context.Context, it *item, parent *os.File, base string, f
 		return err
 	}
 	if it.Content.LinkTo != "" {
-		return errApart
+		return errLinkAcross
 	}
 	up, _ := it.Path.Parent()
-	s, err := r.side(up, parent)
+	s, err := r.besideDir(up, parent)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (r *run) put(ctx context.Context, it *item, parent *os.File, base string, f
 		err = rename(s.dir, it.name, parent, base, flags)
 	}
 	if err != nil {
-		return errors.Join(err, removeAll(s.dir, it.name)) // what was made ready stays for another attempt
+		return errors.Join(err, removeAll(s.dir, it.name)) // the prepared object stays for another attempt
 	}
 	it.dir = s.dir
 	if err := removeAll(from, name); err != nil {
@@ -94,9 +94,9 @@ func (r *run) put(ctx context.Context, it *item, parent *os.File, base string, f
 	return nil
 }
 
-// copyReady makes to/it.name the same as from/name, which is ready.
+// copyReady copies the prepared object from/name to to/it.name.
 func (r *run) copyReady(ctx context.Context, it *item, from *os.File, name string, to *os.File) error {
-	ordered := r.whole // what has no content, or shares one that is on disk, a crash leaves whole
+	ordered := r.whole // an object without content, or a clone of a synced one, survives a crash whole
 	var pin *os.File
 	var err error
 	if it.Target.Type == signature.File {
@@ -113,11 +113,11 @@ func (r *run) copyReady(ctx context.Context, it *item, from *os.File, name strin
 		return err
 	}
 	defer pin.Close()
-	d, err := setFacts(r.t.root, pin, it.Target.Metadata)
+	d, err := setMetadata(r.t.root, pin, it.Target.Metadata)
 	if err != nil {
 		return err
 	}
-	it.out.Unkept, it.ready, it.exact = d.unkept, d.mark, d.exact
+	it.out.Unkept, it.ready, it.exact = d.dropped, d.stat, d.exact
 	if ordered {
 		return nil
 	}
@@ -151,15 +151,15 @@ func copyPrivate(ctx context.Context, from *os.File, name string, to *os.File, a
 	return cloned, err
 }
 
-// take renames what stands under a name into the run's folder, or into the side in
-// parent, the folder that the item is in.
+// take renames from/name into the item's slot: in the run's folder, or else in the
+// besideDir of parent, the item's folder.
 func (r *run) take(it *item, from *os.File, name string, parent *os.File) error {
 	err := rename(from, name, it.dir, it.name, unix.RENAME_NOREPLACE)
 	if !errors.Is(err, unix.EXDEV) {
 		return err
 	}
 	up, _ := it.Path.Parent()
-	s, err := r.side(up, parent)
+	s, err := r.besideDir(up, parent)
 	if err != nil {
 		return err
 	}
@@ -170,32 +170,32 @@ func (r *run) take(it *item, from *os.File, name string, parent *os.File) error 
 	return nil
 }
 
-// leave lets go of what the run has displaced in a folder that is to be removed.
-func (r *run) leave(ctx context.Context, up signature.Path) error {
-	s := r.sides[up]
+// clearBeside empties and removes the besideDir of a folder that is about to be removed.
+func (r *run) clearBeside(ctx context.Context, up signature.Path) error {
+	s := r.besides[up]
 	if s == nil {
 		return nil
 	}
 	for _, it := range r.items {
 		if it.dir == s.dir {
-			r.settle(context.WithoutCancel(ctx), it)
+			r.disposeDisplaced(context.WithoutCancel(ctx), it)
 		}
 	}
-	return r.closeSide(s)
+	return r.closeBeside(s)
 }
 
-// closeSides removes the sides in which nothing rests.
-func (r *run) closeSides() {
-	for _, s := range r.sides {
-		if err := r.closeSide(s); err != nil && !errors.Is(err, errNotEmpty) {
+// closeBesides removes the besideDirs in which nothing rests.
+func (r *run) closeBesides() {
+	for _, s := range r.besides {
+		if err := r.closeBeside(s); err != nil && !errors.Is(err, errNotEmpty) {
 			r.errs = append(r.errs, err)
 		}
 	}
 }
 
-func (r *run) closeSide(s *side) error {
+func (r *run) closeBeside(s *besideDir) error {
 	for _, it := range r.items {
-		if it.dir == s.dir && it.holds != holdsNothing {
+		if it.dir == s.dir && it.slot != slotEmpty {
 			return fmt.Errorf("%w: what was replaced in it is still open", errNotEmpty)
 		}
 	}
@@ -211,7 +211,7 @@ func (r *run) closeSide(s *side) error {
 	if err != nil && !inspect.IsAbsent(err) { // absent: a user has removed the folder
 		return err
 	}
-	delete(r.sides, s.up)
+	delete(r.besides, s.up)
 	return errors.Join(s.dir.Close(), unlink(r.dir, s.note))
 }
 
@@ -240,8 +240,9 @@ func readNote(dir *os.File, note string) (up string, err error) {
 	return string(b[:n]), nil
 }
 
-// sweepSide lets go of what rests in a side of the run id, and tells whether the side is gone.
-func (t *Tree) sweepSide(ctx context.Context, dir *os.File, note, id string, items []Apply, out *Swept) (bool, error) {
+// sweepBeside disposes of what rests in a besideDir of the run id, and tells whether that
+// folder is removed.
+func (t *Tree) sweepBeside(ctx context.Context, dir *os.File, note, id string, items []Apply, out *Swept) (bool, error) {
 	up, err := readNote(dir, note)
 	if err != nil {
 		return false, err
@@ -279,7 +280,7 @@ func (t *Tree) sweepSide(ctx context.Context, dir *os.File, note, id string, ite
 	return true, errors.Join(setTime(parent, before.MTime), unlink(dir, note))
 }
 
-// moveAll renames what stands under a name, or copies it where a side would be needed.
+// moveAll renames from/name to to/as. If no rename reaches there, it copies and deletes.
 func (t *Tree) moveAll(ctx context.Context, from *os.File, name string, to *os.File, as string) error {
 	err := rename(from, name, to, as, unix.RENAME_NOREPLACE)
 	if !errors.Is(err, unix.EXDEV) {
@@ -291,7 +292,7 @@ func (t *Tree) moveAll(ctx context.Context, from *os.File, name string, to *os.F
 	return removeAll(from, name)
 }
 
-// copyAll copies what stands under a name, and all beneath it.
+// copyAll copies from/name and everything beneath it.
 func (t *Tree) copyAll(ctx context.Context, from *os.File, name string, to *os.File, as string) error {
 	pin, err := pinAt(from, name)
 	if err != nil {
@@ -319,7 +320,7 @@ func (t *Tree) copyAll(ctx context.Context, from *os.File, name string, to *os.F
 			return err
 		}
 	}
-	_, err = setFacts(t.root, made, sig.Metadata)
+	_, err = setMetadata(t.root, made, sig.Metadata)
 	return errors.Join(err, syncPin(made))
 }
 

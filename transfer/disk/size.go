@@ -10,17 +10,17 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// sizeName is where an entry of the conflict store remembers what its folder takes: nobody
-// but a program that has had a file of it open all the time still changes that.
+// sizeName is the file in which an entry of the conflict store caches its folder's size.
+// Only a program that still has a file in it open can change that size.
 const sizeName = "size"
 
-// sizeOf returns what a kept folder takes on the disk. It is measured once.
+// sizeOf returns the disk space of a kept folder. It is measured once.
 func sizeOf(entry *os.File) (int64, error) {
 	b, err := readFile(entry, sizeName, 32)
 	if err == nil {
 		if n, err := strconv.ParseInt(string(b), 10, 64); err == nil && n >= 0 {
 			return n, nil
-		} // a crash has cut it off
+		} // else a crash has truncated it
 	} else if !inspect.IsAbsent(err) && !errors.Is(err, errNotOurs) {
 		return 0, err
 	}
@@ -28,11 +28,11 @@ func sizeOf(entry *os.File) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	_ = remember(entry, n) // else it is measured again: the disk may be full
+	_ = saveSize(entry, n) // if the disk is full, it is measured again next time
 	return n, nil
 }
 
-func remember(entry *os.File, size int64) error {
+func saveSize(entry *os.File, size int64) error {
 	const tmp = sizeName + part
 	if err := ignoreAbsent(unlink(entry, tmp)); err != nil {
 		return err
@@ -55,7 +55,7 @@ func ignoreAbsent(err error) error {
 	return err
 }
 
-// spaceOf is what a name and all beneath it take; a file with several names counts once.
+// spaceOf returns the disk space of a name and all beneath it. Hard links count once.
 func spaceOf(dir *os.File, name string, seen map[[2]uint64]bool) (sum int64, err error) {
 	err = walk(dir, name, func(_ *os.File, _ string, st *unix.Stat_t) error {
 		if id := [2]uint64{st.Dev, st.Ino}; st.Mode&unix.S_IFMT != unix.S_IFDIR && st.Nlink > 1 {

@@ -19,12 +19,10 @@ import (
 // ErrNoRoom is returned where a snapshot would leave too little space.
 var ErrNoRoom = errors.New("too little space for a snapshot")
 
-// Snapshot puts a moment of a file that does not come to rest into staging/<id>,
-// and returns a look at that moment. Where the file system clones, the clone is the
-// moment; elsewhere a file that only grew gives its beginning, and for all others
-// the error is signature.ErrChanging. The mark in the look is like that of no later
-// one, and never settled. Of a file with several names none is taken: a moment of
-// one would be no moment of the others.
+// Snapshot puts a consistent copy of a constantly changing file into staging/<id>, and returns its
+// inspection. The copy is a clone if the file system can make one. Otherwise, if the file only grows, it
+// is a prefix; any other file gives inspect.ErrChanging. The returned stat is never settled and matches
+// no later one. A file with several names is refused, because its other names would not match the copy.
 func (t *Tree) Snapshot(ctx context.Context, id string, p signature.Path) (signature.Inspection, error) {
 	fail := func(err error) (signature.Inspection, error) {
 		return signature.Inspection{}, fmt.Errorf("snapshot of %s: %w", p.Quote(), err)
@@ -65,7 +63,7 @@ func (t *Tree) stillThere(p signature.Path, m signature.Stat) bool {
 }
 
 func (t *Tree) snapshot(ctx context.Context, pin, dir *os.File) (signature.Inspection, error) {
-	l, err := t.facts(pin)
+	l, err := t.readMetadata(pin)
 	if err != nil {
 		return l, err
 	}
@@ -88,16 +86,16 @@ func (t *Tree) snapshot(ctx context.Context, pin, dir *os.File) (signature.Inspe
 		return l, err
 	}
 	defer dst.Close()
-	l, err = t.cloneMoment(ctx, pin, src, dst)
+	l, err = t.cloneAndHash(ctx, pin, src, dst)
 	if errors.Is(err, ErrNoReflink) {
 		l.Sig.Size = l.Stat.Size
-		l.Sig.Hash, err = beginning(ctx, src, dst, l.Stat.Size)
+		l.Sig.Hash, err = copyPrefix(ctx, src, dst, l.Stat.Size)
 	}
 	return l, err
 }
 
-// facts reads all but the content of what is pinned.
-func (t *Tree) facts(pin *os.File) (l signature.Inspection, err error) {
+// readMetadata inspects a pinned inode without reading its content.
+func (t *Tree) readMetadata(pin *os.File) (l signature.Inspection, err error) {
 	if l.Stat, err = inspect.Fstat(pin); err != nil {
 		return l, err
 	}
@@ -111,12 +109,12 @@ func (t *Tree) facts(pin *os.File) (l signature.Inspection, err error) {
 	return l, err
 }
 
-// cloneMoment clones src, which no write can cut in two, and reads the clone. A few
-// times it tries to meet facts that held before and after; then the facts are those
-// of just before. With ErrNoReflink the look has the facts alone.
-func (t *Tree) cloneMoment(ctx context.Context, pin, src, dst *os.File) (l signature.Inspection, err error) {
+// cloneAndHash clones src, which is atomic with respect to writes, and hashes the clone. It
+// tries a few times to get the same stat before and after, then settles for the metadata
+// from just before. With ErrNoReflink the inspection has only the metadata.
+func (t *Tree) cloneAndHash(ctx context.Context, pin, src, dst *os.File) (l signature.Inspection, err error) {
 	for range 4 {
-		if l, err = t.facts(pin); err != nil {
+		if l, err = t.readMetadata(pin); err != nil {
 			return l, err
 		}
 		if err := dst.Truncate(0); err != nil {
@@ -168,9 +166,8 @@ func likeNoCow(dst, src *os.File) error {
 	return unix.IoctlSetPointerInt(int(dst.Fd()), unix.FS_IOC_SETFLAGS, int(have&^noCow|want&noCow))
 }
 
-// roomFor tells whether the file system has room for size bytes more: what is left
-// then must be a tenth of it, and room for the file once again. A clone takes no
-// room at first; when the live file has been written anew, it has taken all of it.
+// roomFor checks that, after size more bytes, a tenth of the file system and at least size bytes
+// stay free. A clone takes no room at first, but its full size once the live file is rewritten.
 func (t *Tree) roomFor(size int64) error {
 	var st unix.Statfs_t
 	if err := unix.Fstatfs(int(t.dirs[staging].Fd()), &st); err != nil {
@@ -183,16 +180,15 @@ func (t *Tree) roomFor(size int64) error {
 	return nil
 }
 
-// piece is how much of a beginning is compared at a time.
+// piece is how much copyPrefix compares at a time.
 const piece = 1 << 20
 
-// beginning copies the first size bytes of src, if they do not change: all is read,
-// then all is read again and copied. Between the two every byte was what it was in
-// both, so that the copy is a state the file had.
+// copyPrefix copies the first size bytes of src, provided that they do not change. It reads
+// them twice. If both passes agree, the file had exactly these bytes between the passes.
 //
-// WINDOW: a byte that is changed after it was read first, and back before it is
-// read again, looks unchanged. Such a file does not only grow.
-func beginning(ctx context.Context, src, dst *os.File, size int64) (signature.Hash, error) {
+// WINDOW: a byte that is changed after the first pass and changed back before the second
+// appears unchanged. A file that only grows never does that.
+func copyPrefix(ctx context.Context, src, dst *os.File, size int64) (signature.Hash, error) {
 	seed := maphash.MakeSeed()
 	var sums []uint64
 	err := pieces(ctx, src, size, func(_ int64, b []byte) error {
@@ -211,7 +207,7 @@ func beginning(ctx context.Context, src, dst *os.File, size int64) (signature.Ha
 			return inspect.ErrChanging
 		}
 		sum.Write(b)
-		if bytes.Equal(b, zeros[:len(b)]) { // perhaps a hole: it is one in the copy
+		if bytes.Equal(b, zeros[:len(b)]) { // it may be a hole: leave one in the copy
 			return nil
 		}
 		_, err := dst.WriteAt(b, at)

@@ -60,7 +60,7 @@ func writing(t *testing.T, write func(i int) error) (stop func()) {
 	return func() { close(quit); g.Wait() }
 }
 
-// snapshot wants a snapshot whose look is what it holds, and returns its content.
+// snapshot wants a snapshot that matches its inspection, and returns its content.
 func (b *bench) snapshot(id, p string) ([]byte, signature.Inspection) {
 	b.t.Helper()
 	l, err := b.tree.Snapshot(b.t.Context(), id, signature.Path(p))
@@ -205,10 +205,10 @@ func TestNoSnapshot(t *testing.T) {
 		dst, err := os.Create(b.at("dst.tmp"))
 		must(t, err)
 		defer dst.Close()
-		if _, err := beginning(t.Context(), src, dst, 6); !errors.Is(err, inspect.ErrChanging) {
+		if _, err := copyPrefix(t.Context(), src, dst, 6); !errors.Is(err, inspect.ErrChanging) {
 			t.Error(err)
 		}
-		if h, err := beginning(t.Context(), src, dst, 5); err != nil || h.Sum != sha256.Sum256([]byte("short")) {
+		if h, err := copyPrefix(t.Context(), src, dst, 5); err != nil || h.Sum != sha256.Sum256([]byte("short")) {
 			t.Error(h, err)
 		}
 	})

@@ -18,10 +18,10 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// spared holds what deletions of others have taken away lately, by run: the run's folder
-// as it was, with its manifest. So it costs a rename for all of a run, and nothing is copied.
+// spared is the folder for objects that other nodes deleted recently. A run's folder is
+// moved there with its manifest, so sparing costs one rename per run and no copy.
 //
-// WINDOW: what a run has deleted that a crash cuts short is let go of as ever.
+// WINDOW: if a crash interrupts a run, its deletions are not spared.
 const spared = "deleted"
 
 // A Spared is what one run has deleted.
@@ -32,8 +32,8 @@ type Spared struct {
 	name  string
 }
 
-// spareAll keeps what the run has deleted, if it may take its space for a while: no more
-// than half of what is free.
+// spareAll keeps what the run has deleted, unless all spared objects together would exceed
+// half of the free space.
 func (r *run) spareAll(rests bool) error {
 	s := Spared{When: clock.Now()}
 	for _, it := range r.items {
@@ -55,7 +55,7 @@ func (r *run) spareAll(rests bool) error {
 	}
 	for total, i := s.Bytes, len(all)-1; ; i-- {
 		if total > room/2 {
-			return r.forget()
+			return r.spareNothing()
 		}
 		if i < 0 {
 			break
@@ -85,8 +85,8 @@ func (r *run) spareAll(rests bool) error {
 	return errors.Join(errs...)
 }
 
-// forget lets go of what was to be spared.
-func (r *run) forget() error {
+// spareNothing deletes the objects that were to be spared.
+func (r *run) spareNothing() error {
 	var errs []error
 	for _, it := range r.items {
 		if it.spared {
@@ -109,7 +109,7 @@ func freeSpace(dir *os.File) (int64, error) {
 	return int64(st.Bavail) * int64(st.Bsize), nil
 }
 
-// Spared lists what was deleted lately and can be had again, the oldest first.
+// Spared lists the recent deletions that can be undone, the oldest first.
 func (t *Tree) Spared() (all []Spared, err error) {
 	top, err := openFolder(t.private, spared)
 	if inspect.IsAbsent(err) {
@@ -122,7 +122,7 @@ func (t *Tree) Spared() (all []Spared, err error) {
 	names, err := list(top)
 	for _, n := range names {
 		s := Spared{name: n}
-		if f := strings.Split(n, "."); len(f) == 4 { // else nobody knows what it is: it is the oldest
+		if f := strings.Split(n, "."); len(f) == 4 { // a name of another form sorts as the oldest
 			when, _ := strconv.ParseInt(f[0], 10, 64)
 			s.When = time.Unix(0, when)
 			s.Files, _ = strconv.Atoi(f[1])
@@ -134,7 +134,7 @@ func (t *Tree) Spared() (all []Spared, err error) {
 	return all, err
 }
 
-// DropSpared lets go of what a run has deleted, for good.
+// DropSpared removes the spared objects of one run for good.
 func (t *Tree) DropSpared(s Spared) error {
 	top, err := openFolder(t.private, spared)
 	if err != nil {
@@ -144,9 +144,8 @@ func (t *Tree) DropSpared(s Spared) error {
 	return removeAll(top, s.name)
 }
 
-// Undelete puts back what was deleted lately, as it was, and returns the paths. What want
-// does not name stays deleted. Where something else stands by now, that stays, and what was
-// deleted goes into the conflict store.
+// Undelete restores the recently deleted paths that want accepts, and returns them. If something
+// else exists at a path by now, that stays, and the deleted object goes into the conflict store.
 func (t *Tree) Undelete(ctx context.Context, want func(signature.Path) bool) (back []signature.Path, err error) {
 	all, err := t.Spared()
 	if err != nil || len(all) == 0 {
@@ -159,7 +158,7 @@ func (t *Tree) Undelete(ctx context.Context, want func(signature.Path) bool) (ba
 	defer top.Close()
 	var folders []Apply
 	var errs []error
-	for _, s := range slices.Backward(all) { // folders went after what was in them
+	for _, s := range slices.Backward(all) { // folders were deleted after their entries
 		dir, err := openFolder(top, s.name)
 		if err != nil {
 			errs = append(errs, err)
@@ -182,8 +181,8 @@ func (t *Tree) Undelete(ctx context.Context, want func(signature.Path) bool) (ba
 		}
 		errs = append(errs, dir.Close())
 	}
-	for _, a := range folders { // their times have moved since
-		errs = append(errs, t.dressFolder(a))
+	for _, a := range folders { // restoring their entries has changed their times
+		errs = append(errs, t.restoreFolderMetadata(a))
 	}
 	if len(back) > 0 {
 		errs = append(errs, syncWhole(t.private))
@@ -203,8 +202,8 @@ func (t *Tree) undelete(ctx context.Context, dir *os.File, name string, a Apply)
 		return false, err
 	}
 	defer pin.Close()
-	if m, err := inspect.Fstat(pin); err != nil || m.Links == 1 { // another name may have been changed rightly
-		_, err2 := setFacts(t.root, pin, a.Expect.Metadata) // somebody may have changed all that is in the tree
+	if m, err := inspect.Fstat(pin); err != nil || m.Links == 1 { // with other names, it may have been changed on purpose
+		_, err2 := setMetadata(t.root, pin, a.Expect.Metadata) // undo a recursive chown or chmod of the tree
 		if err := errors.Join(err, err2); err != nil {
 			return false, err
 		}
@@ -212,7 +211,7 @@ func (t *Tree) undelete(ctx context.Context, dir *os.File, name string, a Apply)
 	parent, base, err := t.root.OpenParent(a.Path)
 	if err == nil {
 		defer parent.Close()
-		if a.Expect.Type == signature.Folder { // may lie where no rename leads to
+		if a.Expect.Type == signature.Folder { // a rename may not reach there
 			err = unix.Mkdirat(int(parent.Fd()), base, 0o700)
 		} else {
 			err = rename(dir, name, parent, base, unix.RENAME_NOREPLACE)
@@ -228,11 +227,11 @@ func (t *Tree) undelete(ctx context.Context, dir *os.File, name string, a Apply)
 		return false, nil
 	}
 	note := Note{Why: "deleted elsewhere, and taken back when something else stood there"}
-	_, err = t.keep(ctx, dir, name, a.Expect.Bare(), unseen, a.Path, note, true)
+	_, err = t.keep(ctx, dir, name, a.Expect.Bare(), unrecorded, a.Path, note, true)
 	return false, err
 }
 
-func (t *Tree) dressFolder(a Apply) error {
+func (t *Tree) restoreFolderMetadata(a Apply) error {
 	pin, err := t.root.OpenBeneath(a.Path, oPath)
 	if inspect.IsAbsent(err) {
 		return nil
@@ -241,6 +240,6 @@ func (t *Tree) dressFolder(a Apply) error {
 		return err
 	}
 	defer pin.Close()
-	_, err = setFacts(t.root, pin, a.Expect.Metadata)
+	_, err = setMetadata(t.root, pin, a.Expect.Metadata)
 	return err
 }

@@ -23,12 +23,12 @@ func TestUndelete(t *testing.T) {
 		names := []signature.Path{"d", "d/f", "d/g", "d/h", "d/l", "other"}
 		was := map[signature.Path]signature.Inspection{}
 		for _, p := range names {
-			was[p] = b.look(string(p))
+			was[p] = b.inspectPath(string(p))
 		}
 		remove := func(names ...signature.Path) {
 			var batch []Apply
 			for _, p := range names {
-				batch = append(batch, Apply{Path: p, Target: gone, Expect: was[p].Sig, Mark: b.look(string(p)).Stat})
+				batch = append(batch, Apply{Path: p, Target: gone, Expect: was[p].Sig, Mark: b.inspectPath(string(p)).Stat})
 			}
 			for _, r := range b.apply(batch...) {
 				if r.Outcome != Done {
@@ -53,11 +53,11 @@ func TestUndelete(t *testing.T) {
 			t.Errorf("back are %q", back)
 		}
 		for _, p := range names[:5] {
-			if l := b.look(string(p)); l.Sig != was[p].Sig || l.Stat.Ino != was[p].Stat.Ino && l.Sig.Type != signature.Folder {
+			if l := b.inspectPath(string(p)); l.Sig != was[p].Sig || l.Stat.Ino != was[p].Stat.Ino && l.Sig.Type != signature.Folder {
 				t.Errorf("%s is %+v, was %+v", p, l, was[p])
 			}
 		}
-		if l := b.look("other"); l.Sig.Exists() {
+		if l := b.inspectPath("other"); l.Sig.Exists() {
 			t.Error("what was meant to be deleted is back")
 		}
 		for _, s := range all {
@@ -68,7 +68,7 @@ func TestUndelete(t *testing.T) {
 		}
 
 		// What was made again stays.
-		l := b.look("d/f")
+		l := b.inspectPath("d/f")
 		b.one(Done, Apply{Path: "d/f", Target: gone, Expect: l.Sig, Mark: l.Stat})
 		b.write("d/f", "newer")
 		back, err = b.tree.Undelete(context.Background(), func(signature.Path) bool { return true })

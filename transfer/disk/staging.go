@@ -123,9 +123,8 @@ func (s *Staging) parent(c Content) (*os.File, string, error) {
 	return dir, p.Base(), nil
 }
 
-// move moves a staged file to where it is made ready. Its content was verified by the
-// caller; its type and size are looked at again, because that costs nothing. One that
-// is gone has to come from a peer again.
+// move moves a staged file to dir/name. The caller has verified its content; type and size are
+// checked again because that costs nothing. If the file has vanished, it must be fetched again.
 func (s *Staging) move(dir *os.File, name string, target signature.Signature, c Content) error {
 	from, base, err := s.parent(c)
 	var m signature.Stat

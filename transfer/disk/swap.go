@@ -17,10 +17,10 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// A Swap replaces a folder, with all that is in it, by one that is made ready beside it.
+// A Swap replaces a folder and everything in it with one that is prepared in the private folder.
 type Swap struct {
-	Path  signature.Path // empty: the tree's root, which is no item
-	Items []SwapItem     // the folder first, each behind its own folder; none: it shall be gone
+	Path  signature.Path // empty: the tree's root, which is not among Items
+	Items []SwapItem     // the folder first, parents before children; none: remove the folder
 	Keep  string         // case of the conflict store
 	Note  Note
 
@@ -36,29 +36,27 @@ type SwapItem struct {
 	LinkTo signature.Path
 }
 
-// Swapped is what became of a Swap.
+// Swapped is the result of a Swap.
 type Swapped struct {
-	Kept   string           // the conflict store's entry with what was displaced; empty: nothing stood there
+	Kept   string           // the conflict store's entry for the displaced folder; empty: there was none
 	Lost   []signature.Path // items whose content was not where it was said to be
 	Spent  []signature.Path // items whose content may have been taken out of staging
 	Unkept []signature.Path // items of which this disk does not keep some attributes
 }
 
-// What a folder of the conflict store holds while a swap is under way: what is being
-// built, and then what is ready, with its inode in the name. The exchange puts what is
-// displaced under that name, with another inode: whoever finds it knows which of the two
-// it is.
+// Names in an entry of the conflict store during a swap. The new folder is made as
+// building, then renamed to ready plus its inode number. The exchange puts the displaced
+// folder under that name, so after a crash the inode shows whether the exchange happened.
 const (
 	building = "building"
-	making   = "making" // one path of it
+	making   = "making" // the item that is being built
 	ready    = "ready."
 )
 
-// Swap builds what the folder shall be, complete and durable, and exchanges the two. What
-// was displaced is in the conflict store from that moment on, whole, with whatever was
-// written to it until then and is written still. An error means that nothing was
-// exchanged, unless Swapped.Kept is set; of the root, some of it may have been, and the next
-// Swap goes on with that.
+// Swap builds the new folder, complete and durable, and exchanges it with the live one.
+// From then on the displaced folder is in the conflict store, whole, including later writes
+// to its open files. After an error nothing was exchanged, unless Swapped.Kept is set. A
+// swap of the root may be partly done, and the next Swap finishes it.
 func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 	defer func() {
 		if err != nil {
@@ -146,14 +144,14 @@ func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 			err = errors.Join(t.keepIgnored(e.dir, name, parent, base, s.Path), rename(e.dir, name, e.dir, content, unix.RENAME_NOREPLACE))
 		}
 	}
-	// To some file systems a folder that changes its parent has changed.
+	// Some file systems change the mtime of a folder that gets a new parent.
 	if name != "" {
 		err = errors.Join(err, setFolderTimeAt(parent, base, s.Items[0].Target))
 	}
 	if exchanged {
 		err = errors.Join(err, setFolderTimeAt(e.dir, content, live))
 	}
-	if _, beneath := s.Path.Parent(); beneath { // the root's own time is nobody's fact
+	if _, beneath := s.Path.Parent(); beneath { // the root's own time is not replicated
 		err = errors.Join(err, setTime(parent, before.MTime))
 	}
 	return out, errors.Join(err, syncPin(parent), e.dir.Sync())
@@ -171,10 +169,9 @@ func setFolderTimeAt(dir *os.File, name string, sig signature.Signature) error {
 	return errors.Join(setTime(pin, sig.MTime), syncPin(pin))
 }
 
-// keepIgnored moves what is left out of replication from the displaced folder, dir/name,
-// into the new one: it is no part of any variant, and what runs there may need it. It
-// comes before the displaced folder is named content: what a crash cuts short goes on at
-// the next start.
+// keepIgnored moves ignored paths from the displaced folder, dir/name, into the new one.
+// They belong to no variant, and the unit's programs may need them. It runs before the
+// displaced folder gets its final name, so that it is resumed after a crash.
 func (t *Tree) keepIgnored(dir *os.File, name string, parent *os.File, base string, p signature.Path) error {
 	if t.cfg.Ignored == nil {
 		return nil
@@ -219,7 +216,7 @@ func (t *Tree) moveIgnored(from, to *os.File, p signature.Path) error {
 			at = p + "/" + at
 		}
 		if t.ignored(from, n, at) {
-			// Who runs there may have made it again: then the old one is kept.
+			// If a program has created it again, the old one stays in the conflict store.
 			if err := rename(from, n, to, n, unix.RENAME_NOREPLACE); err != nil && !errors.Is(err, unix.EEXIST) {
 				errs = append(errs, err)
 			}
@@ -243,7 +240,7 @@ func (t *Tree) moveIgnored(from, to *os.File, p signature.Path) error {
 	return errors.Join(errs...)
 }
 
-// liveSignature is what stands at a path, without its content.
+// liveSignature reads the signature of p, which may be absent.
 func (t *Tree) liveSignature(ctx context.Context, p signature.Path) (signature.Signature, error) {
 	pin, err := t.root.OpenBeneath(p, unix.O_PATH)
 	if inspect.IsAbsent(err) {
@@ -257,8 +254,8 @@ func (t *Tree) liveSignature(ctx context.Context, p signature.Path) (signature.S
 	return sig, err
 }
 
-// buildAll builds a swap's items. Folders get their facts last, from the bottom up: what
-// is made in them moves their time, and may not be allowed to us.
+// buildAll builds a swap's items. Folders get their metadata last, from the bottom up:
+// creating entries changes their time, and their mode may forbid it.
 func (t *Tree) buildAll(ctx context.Context, dir *os.File, s Swap, out *Swapped) error {
 	staged := t.Staging()
 	defer staged.Close()
@@ -277,21 +274,21 @@ func (t *Tree) buildAll(ctx context.Context, dir *os.File, s Swap, out *Swapped)
 			if pin, err = t.makeBare(ctx, in, name, it.Target, Content{}, staged); err == nil {
 				err = pin.Close()
 			}
-		case it.LinkTo != "" && len(out.Lost) > 0: // perhaps of that one
+		case it.LinkTo != "" && len(out.Lost) > 0: // it may link to the item without a content
 		case it.LinkTo != "":
 			err = linkBuilt(dir, s.Path, it.LinkTo, in, name)
 		default:
 			var pin *os.File
-			var d dressed
+			var d metadataResult
 			if it.Content.Staged != "" {
 				out.Spent = append(out.Spent, it.Path)
 			}
-			// Not where it belongs: there a name of its own has no room for more.
+			// Build it under a short name: its own may be too long to take a suffix.
 			pin, d, err = source.build(ctx, dir, making, it.Target, it.Content, staged)
 			if err == nil {
 				err = errors.Join(pin.Close(), rename(dir, making, in, name, unix.RENAME_NOREPLACE))
 			}
-			if d.unkept != nil {
+			if d.dropped != nil {
 				out.Unkept = append(out.Unkept, it.Path)
 			}
 			if errors.Is(err, ErrContent) || errors.Is(err, ErrSource) {
@@ -325,8 +322,8 @@ func (t *Tree) finishFolder(dir *os.File, top signature.Path, it SwapItem, out *
 		return err
 	}
 	defer pin.Close()
-	d, err := setFacts(t.root, pin, it.Target.Metadata)
-	if d.unkept != nil {
+	d, err := setMetadata(t.root, pin, it.Target.Metadata)
+	if d.dropped != nil {
 		out.Unkept = append(out.Unkept, it.Path)
 	}
 	return err
@@ -359,14 +356,14 @@ func linkBuilt(dir *os.File, top, from signature.Path, to *os.File, name string)
 	return nil
 }
 
-// EndSwaps brings to an end what a crash has interrupted: what was displaced gets its
-// place in the conflict store, and what was only made ready goes.
+// EndSwaps finishes the swaps that a crash interrupted. A displaced folder becomes a proper
+// entry of the conflict store; a folder that was only prepared is removed.
 func (t *Tree) EndSwaps() error {
 	_, err := t.endSwaps(building, placing, ready)
 	return err
 }
 
-// endSwaps does that for entries that hold one of these, and tells whether there were any.
+// endSwaps finishes the swaps whose entry has one of the given names, and tells whether there were any.
 func (t *Tree) endSwaps(which ...string) (ended bool, err error) {
 	cases, err := list(t.dirs[conflicts])
 	if err != nil {
@@ -433,8 +430,8 @@ func (t *Tree) endSwap(id string, which []string) (ended bool, err error) {
 	return false, nil
 }
 
-// endExchange does what was still to do once dir/name and the folder with that inode had
-// changed places.
+// endExchange finishes a swap that was interrupted after the exchange. dir/name is the
+// displaced folder, and made is the inode number of the new one.
 func (t *Tree) endExchange(dir *os.File, name, made string) error {
 	var c Conflict
 	err := readMeta(dir, &c)
@@ -445,7 +442,7 @@ func (t *Tree) endExchange(dir *os.File, name, made string) error {
 	return errors.Join(err, setFolderTimeAt(dir, content, c.Sig))
 }
 
-// endIgnored gives the new folder at p what is left out of replication, if it still stands there.
+// endIgnored moves the ignored paths into the new folder, if that is still at p.
 func (t *Tree) endIgnored(dir *os.File, name, made string, p signature.Path) error {
 	parent, base, err := t.root.OpenParent(p)
 	if inspect.IsAbsent(err) {

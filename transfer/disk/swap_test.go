@@ -44,13 +44,13 @@ func TestSwap_I9(t *testing.T) {
 		b.write("c/sub/cache.tmp", "left out of replication")
 		must(t, os.MkdirAll(b.at("c/sub/of.cache"), 0o755))
 		b.write("c/sub/of.cache/x", "left out with its folder")
-		before := b.look("c/sub")
+		before := b.inspectPath("c/sub")
 		out, err := b.tree.Swap(t.Context(), b.swapOf(items...))
 		must(t, err)
 		if got := b.read("c/sub/theirs") + b.read("c/link"); got != "theirsthe same" {
 			t.Errorf("reads %q", got)
 		}
-		if x, y := b.look("c/link"), b.look("c/same"); x.Stat.Ino != y.Stat.Ino || x.Sig != same {
+		if x, y := b.inspectPath("c/link"), b.inspectPath("c/same"); x.Stat.Ino != y.Stat.Ino || x.Sig != same {
 			t.Errorf("%+v and %+v are to be linked", x, y)
 		}
 		if got := b.read("c/sub/of.cache/x"); got != "left out with its folder" {
@@ -62,10 +62,10 @@ func TestSwap_I9(t *testing.T) {
 		if _, err := os.Lstat(b.at("c/unseen")); err == nil {
 			t.Error("the variants are mixed")
 		}
-		if l := b.look("c"); l.Sig.Metadata != items[0].Target.Metadata {
+		if l := b.inspectPath("c"); l.Sig.Metadata != items[0].Target.Metadata {
 			t.Errorf("the folder itself has %+v", l.Sig)
 		}
-		if l := b.look("c/sub"); l.Sig.Metadata != items[3].Target.Metadata {
+		if l := b.inspectPath("c/sub"); l.Sig.Metadata != items[3].Target.Metadata {
 			t.Errorf("folder has %+v", l.Sig)
 		}
 		kept, err := b.tree.Conflict(out.Kept)
@@ -138,7 +138,7 @@ func TestSwapOfNothing_I9(t *testing.T) {
 	onEach(t, false, func(t *testing.T, b *bench) {
 		out, err := b.tree.Swap(t.Context(), b.swapOf(folderOf("c")))
 		must(t, err)
-		if l := b.look("c"); l.Sig.Type != signature.Folder || out.Kept != "" {
+		if l := b.inspectPath("c"); l.Sig.Type != signature.Folder || out.Kept != "" {
 			t.Errorf("%+v, kept %q", l.Sig, out.Kept)
 		}
 		b.write("c/f", "to be kept")

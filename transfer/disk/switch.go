@@ -15,8 +15,8 @@ import (
 
 const oPath = unix.O_PATH
 
-// parent opens the folder above p and notes that our hand will move its time.
-// done ends that and closes the folder.
+// parent opens the folder above p and notes its mtime, which our own apply is about to
+// change. Call done after the change; it closes the folder.
 func (r *run) parent(p signature.Path) (dir *os.File, base string, done func(), err error) {
 	dir, base, err = r.t.root.OpenParent(p)
 	if inspect.IsAbsent(err) {
@@ -67,35 +67,35 @@ func (r *run) create(ctx context.Context, it *item) error {
 		return err
 	}
 	fail.Point(fail.Created)
-	it.holds, it.inStaging = holdsNothing, false
-	return r.landedAt(it, parent, base)
+	it.slot, it.inStaging = slotEmpty, false
+	return r.notePlacedAt(it, parent, base)
 }
 
-// landed notes what is known of an inode that has just been put in place, and
-// that a folder's time is still to be set.
-func (r *run) landed(it *item, m signature.Stat) {
+// notePlaced remembers the signature of an inode that was just put in place, and that a
+// folder's time is still to be set.
+func (r *run) notePlaced(it *item, m signature.Stat) {
 	if it.Target.Type == signature.Folder {
 		r.folders[it.Path] = it
 	}
-	if alike(m, it.ready) {
-		r.known[inode{m.Dev, m.Ino}] = facts{m, it.Target.Bare(), it.exact}
+	if sameButCTime(m, it.ready) {
+		r.known[inode{m.Dev, m.Ino}] = knownInode{m, it.Target.Bare(), it.exact}
 	}
 }
 
-func (r *run) landedAt(it *item, parent *os.File, base string) error {
+func (r *run) notePlacedAt(it *item, parent *os.File, base string) error {
 	m, err := inspect.StatAt(parent, base)
-	if inspect.IsAbsent(err) { // moved on by a user already
+	if inspect.IsAbsent(err) { // a user has renamed or removed it already
 		err = nil
 	}
 	if err != nil {
 		return err
 	}
-	r.landed(it, m)
+	r.notePlaced(it, m)
 	return nil
 }
 
-// replace exchanges what was made ready with what stands at the path. Types may
-// differ; a folder must be empty.
+// replace exchanges the prepared object with the one at the path. Types may differ; a
+// folder must be empty.
 func (r *run) replace(ctx context.Context, it *item) error {
 	parent, base, done, err := r.parent(it.Path)
 	if err != nil {
@@ -113,11 +113,11 @@ func (r *run) replace(ctx context.Context, it *item) error {
 	if err := checkUse(old); err != nil {
 		return err
 	}
-	l, err := hold(old, it.Expect.Type)
+	l, err := leaseIfFile(old, it.Expect.Type)
 	if err != nil {
 		return leaseError(err)
 	}
-	defer func() { it.broken = r.letWrite(ctx, it, l) }()
+	defer func() { it.broken = r.endLease(ctx, it, l) }()
 	before, err := r.verify(ctx, old, it.Expect, it.Mark)
 	if err != nil {
 		return err
@@ -132,8 +132,8 @@ func (r *run) replace(ctx context.Context, it *item) error {
 	}
 	if it.ready.Ino == before.Ino && it.ready.Dev == before.Dev {
 		// Already a link to it: a rename of two links of one inode does nothing.
-		it.holds = holdsNothing
-		return errors.Join(unlink(it.dir, it.name), r.landedAt(it, parent, base))
+		it.slot = slotEmpty
+		return errors.Join(unlink(it.dir, it.name), r.notePlacedAt(it, parent, base))
 	}
 	failpoint("exchange", it.Path)
 	fail.Point(fail.Exchange)
@@ -144,37 +144,36 @@ func (r *run) replace(ctx context.Context, it *item) error {
 	if err != nil {
 		return err
 	}
-	it.holds = holdsTheirs
+	it.slot = slotDisplaced
 	failpoint("exchanged", it.Path)
 	fail.Point(fail.Exchanged)
 	if err := r.accept(ctx, it, parent, base, before); err != nil {
 		return err
 	}
-	return r.landedAt(it, parent, base)
+	return r.notePlacedAt(it, parent, base)
 }
 
-// accept looks at what an exchange has displaced. If it is not what was there
-// before, a local user has put it there meanwhile: it goes back.
+// accept verifies the object that an exchange displaced. If it is not the expected one, a
+// local user put it there meanwhile, and the exchange is undone.
 func (r *run) accept(ctx context.Context, it *item, parent *os.File, base string, before signature.Stat) error {
 	pin, err := pinAt(it.dir, it.name)
 	if err != nil {
 		return err
 	}
 	defer pin.Close()
-	err = r.inspect(ctx, it, pin, before)
+	err = r.verifyDisplaced(ctx, it, pin, before)
 	if err == nil {
 		return nil
 	}
-	return errors.Join(err, r.putBack(ctx, it, parent, base))
+	return errors.Join(err, r.exchangeBack(ctx, it, parent, base))
 }
 
-// putBack exchanges back what should not have been displaced. It does so only
-// while the name still has what we put there; else what was displaced goes into
-// the conflict store.
-func (r *run) putBack(ctx context.Context, it *item, parent *os.File, base string) error {
-	// WINDOW: between the check of the name and the exchange back, somebody may put
-	// yet another object there. It is then displaced itself, and found to be so: the
-	// second turn puts it back, and the older one is kept.
+// exchangeBack undoes an exchange, provided that the name still has our object. Otherwise
+// the displaced object goes into the conflict store.
+func (r *run) exchangeBack(ctx context.Context, it *item, parent *os.File, base string) error {
+	// WINDOW: between the check of the name and the exchange back, somebody may put yet
+	// another object there. We then displace that one and notice it: the second turn
+	// returns it, and the older one is kept.
 	for turn := range 2 {
 		m, err := inspect.StatAt(parent, base)
 		if err != nil || turn == 0 && m.Ino != it.ready.Ino {
@@ -185,14 +184,14 @@ func (r *run) putBack(ctx context.Context, it *item, parent *os.File, base strin
 			break
 		}
 		if m, err = inspect.StatAt(it.dir, it.name); err == nil && m.Ino == it.ready.Ino && m.Dev == it.ready.Dev {
-			it.holds = holdsOurs
+			it.slot = slotPrepared
 			return nil
 		}
 	}
-	return r.keepTheirs(ctx, it, "a local change came in between")
+	return r.keepUnrecorded(ctx, it, "a local change came in between")
 }
 
-// remove moves what stands at the path into the run's folder.
+// remove moves the object at the path into the run's folder.
 func (r *run) remove(ctx context.Context, it *item) error {
 	if r.took[it.Path] {
 		return r.checkVacant(it)
@@ -216,11 +215,11 @@ func (r *run) remove(ctx context.Context, it *item) error {
 	if err := checkUse(old); err != nil {
 		return err
 	}
-	l, err := hold(old, it.Expect.Type)
+	l, err := leaseIfFile(old, it.Expect.Type)
 	if err != nil {
 		return leaseError(err)
 	}
-	defer func() { it.broken = r.letWrite(ctx, it, l) }()
+	defer func() { it.broken = r.endLease(ctx, it, l) }()
 	before, err := r.verify(ctx, old, it.Expect, it.Mark)
 	if err != nil {
 		return err
@@ -234,7 +233,7 @@ func (r *run) remove(ctx context.Context, it *item) error {
 	if err != nil {
 		return err
 	}
-	it.holds = holdsTheirs
+	it.slot = slotDisplaced
 	failpoint("removed", it.Path)
 	fail.Point(fail.Removed)
 	pin, err := pinAt(it.dir, it.name)
@@ -242,19 +241,19 @@ func (r *run) remove(ctx context.Context, it *item) error {
 		return err
 	}
 	defer pin.Close()
-	if err := r.inspect(ctx, it, pin, before); err != nil {
+	if err := r.verifyDisplaced(ctx, it, pin, before); err != nil {
 		return errors.Join(err, r.restore(ctx, it, parent, base))
 	}
 	r.removed[it.Path] = it
 	return nil
 }
 
-// restore puts back what should not have been moved away, unless the name has
-// been taken meanwhile: then it is kept.
+// restore returns an object that should not have been moved away. If its name was taken
+// meanwhile, it goes into the conflict store.
 func (r *run) restore(ctx context.Context, it *item, parent *os.File, base string) error {
 	if rename(it.dir, it.name, parent, base, unix.RENAME_NOREPLACE) == nil {
-		it.holds = holdsNothing
+		it.slot = slotEmpty
 		return nil
 	}
-	return r.keepTheirs(ctx, it, "a local change came in between")
+	return r.keepUnrecorded(ctx, it, "a local change came in between")
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// errInUse is returned for what a program on this machine works with by its name, and would
-// lose: another one could not find it there, or would take another lock.
+// errInUse is returned for a socket, fifo or lock file that a local program uses. If it were
+// replaced, other programs would not reach that program, or would lock a different file.
 var errInUse = errors.New("in use here")
 
 // checkUse returns errInUse for a socket that is bound, a fifo that is open and a file that
@@ -38,9 +38,9 @@ func checkUse(pin *os.File) error {
 	return nil
 }
 
-// isBound asks for a datagram socket, which sends nothing: whoever has another kind there
-// gives another error than nobody. Unlike the kernel's list of sockets, that finds those of
-// all network namespaces.
+// isBound connects a datagram socket, which sends nothing. A bound socket of another type
+// gives a different error than an unbound one. Unlike the kernel's list of sockets, this
+// works across network namespaces.
 func isBound(pin *os.File) bool {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
@@ -48,7 +48,7 @@ func isBound(pin *os.File) bool {
 	}
 	defer unix.Close(fd)
 	err = unix.Connect(fd, &unix.SockaddrUnix{Name: inspect.ProcPath(pin)})
-	return err == nil || err == unix.EPROTOTYPE || err == unix.EPERM // of one that talks to another alone
+	return err == nil || err == unix.EPROTOTYPE || err == unix.EPERM // EPERM: it is connected to another socket
 }
 
 // isOpen tells whether some process has the inode open.
@@ -75,7 +75,7 @@ func isOpenIn(pid string, m signature.Stat) bool {
 		return false
 	}
 	for _, f := range files {
-		// Nothing is asked of the file system: a server that is gone would not answer.
+		// Use cached attributes only: a network file system without its server would hang.
 		var st unix.Statx_t
 		const flags = unix.AT_NO_AUTOMOUNT | unix.AT_STATX_DONT_SYNC
 		err := unix.Statx(unix.AT_FDCWD, dir+"/fd/"+f.Name(), flags, unix.STATX_TYPE|unix.STATX_INO, &st)
@@ -86,7 +86,7 @@ func isOpenIn(pid string, m signature.Stat) bool {
 	return false
 }
 
-// isPath tells whether a descriptor only names a file, as ours do.
+// isPath tells whether a descriptor was opened with O_PATH, as ours are.
 func isPath(info string) bool {
 	b, err := os.ReadFile(info)
 	if err != nil {
@@ -98,11 +98,11 @@ func isPath(info string) bool {
 	return err == nil && flags&unix.O_PATH != 0
 }
 
-// mayBeLocked spares most files the kernel's list of locks. Reading that takes some 10 ms, and
-// holds up all who lock anything on the machine.
+// mayBeLocked is a cheap test that avoids /proc/locks for most files. Reading that takes
+// some 10 ms and delays all locking on the machine.
 //
-// WINDOW: a flock can only be tested by taking it. Who asks for one between the two calls, and
-// does not wait, is refused it. The file is about to be replaced, so it would have locked nothing.
+// WINDOW: a flock can only be tested by taking it, so a non-blocking flock by another program between the
+// two calls fails. The file is about to be replaced, so that lock would have protected nothing.
 func mayBeLocked(pin *os.File) bool {
 	f, err := inspect.Reopen(pin, unix.O_RDONLY)
 	if err != nil {
@@ -114,7 +114,7 @@ func mayBeLocked(pin *os.File) bool {
 		unix.Flock(int(fd), unix.LOCK_EX|unix.LOCK_NB) != nil || unix.Flock(int(fd), unix.LOCK_UN) != nil
 }
 
-// isLocked tells whether the kernel lists a lock on a file; leases are none.
+// isLocked tells whether /proc/locks has a lock on the file. Leases do not count.
 func isLocked(pin *os.File, m signature.Stat) bool {
 	b, err := os.ReadFile("/proc/locks")
 	if err != nil || !strings.Contains(string(b), fmt.Sprintf(":%d ", m.Ino)) {
@@ -130,8 +130,8 @@ func isLocked(pin *os.File, m signature.Stat) bool {
 		if len(f) < 6 || f[5] != id || f[1] != "FLOCK" && f[1] != "POSIX" && f[1] != "OFDLCK" {
 			continue
 		}
-		// On btrfs a file of another subvolume may have this name. Who has taken the lock has
-		// the file open, unless he has left it to another process, or the kernel does not name him.
+		// On btrfs a file in another subvolume may have the same ID, so check that the locking process
+		// has this file open. If it has exited, or the kernel does not name it, assume a lock.
 		if _, err := os.Stat("/proc/" + f[4]); err != nil || isOpenIn(f[4], m) {
 			return true
 		}
@@ -160,8 +160,8 @@ func mountOf(f *os.File) (m mount) {
 	return m
 }
 
-// checkUsedWithin returns errInUse for a folder in which nothing is left but what is in use,
-// or left out of replication.
+// checkUsedWithin returns errInUse if a folder contains paths that are in use, and
+// otherwise only ignored ones.
 func (t *Tree) checkUsedWithin(pin *os.File, p signature.Path) error {
 	names, err := list(pin)
 	if err != nil {

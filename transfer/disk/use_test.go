@@ -45,7 +45,7 @@ func TestInUse(t *testing.T) {
 
 		paths := []string{"run/sub/sock", "run/sub", "run/log", "run/fifo", "run/flock", "run/posix", "run"}
 		for _, p := range paths {
-			l := b.look(p)
+			l := b.inspectPath(p)
 			b.one(InUse, Apply{Path: signature.Path(p), Target: gone, Expect: l.Sig, Mark: l.Stat})
 			if l.Sig.Type == signature.Folder {
 				continue
@@ -59,7 +59,7 @@ func TestInUse(t *testing.T) {
 			f()
 		}
 		for _, p := range paths {
-			l := b.look(p)
+			l := b.inspectPath(p)
 			b.one(Done, Apply{Path: signature.Path(p), Target: gone, Expect: l.Sig, Mark: l.Stat})
 		}
 		b.clean()

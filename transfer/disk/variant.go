@@ -17,10 +17,10 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// States of a whole unit on their way into the conflict store, and back.
+// Variants of a whole unit, on their way into the conflict store and back.
 
-// KeepStaged makes one entry of the conflict store of items at and beneath top, each behind its
-// folder. Their contents leave staging. Folders that are not among the items are private ones.
+// KeepStaged builds one entry of the conflict store from items at and beneath top, parents before
+// children. Their contents leave staging. Folders that are not among the items are made private.
 func (t *Tree) KeepStaged(ctx context.Context, top signature.Path, items []SwapItem, kase string, note Note) (string, error) {
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o700, UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), MTime: clock.Now().UnixNano()}}
 	s, made := Swap{Path: top}, map[signature.Path]bool{}
@@ -60,7 +60,7 @@ func (s Swapped) lost() error {
 	return nil
 }
 
-// SwapKept is a Swap for a copy of a kept folder. It returns the entry with what was displaced.
+// SwapKept replaces top with a copy of a kept folder. It returns the entry of the displaced folder.
 func (t *Tree) SwapKept(ctx context.Context, k Conflict, top signature.Path, note Note) (string, error) {
 	entry, err := inspect.OpenRoot(path.Dir(k.File), t.root.Config())
 	if err != nil {
@@ -90,7 +90,7 @@ func (t *Tree) SwapKept(ctx context.Context, k Conflict, top signature.Path, not
 	}); err != nil {
 		return "", fmt.Errorf("read %s: %w", k.ID, err)
 	}
-	if len(s.Items) == 0 { // it was dropped meanwhile, and the unit would go
+	if len(s.Items) == 0 { // the entry was dropped meanwhile; an empty swap would remove the unit
 		return "", fmt.Errorf("read %s: %w", k.ID, ErrNoConflict)
 	}
 	out, err := t.Swap(ctx, s)

@@ -14,10 +14,9 @@ func unexpected(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrUnexpected, fmt.Sprintf(format, args...))
 }
 
-// verify returns ErrUnexpected unless the inode is what expect says. A settled
-// mark proves it; without one everything is read. The mark returned is of the
-// moment at which it was so.
-func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signature, mark signature.Stat) (signature.Stat, error) {
+// verify returns ErrUnexpected unless the inode matches expect. A settled stat that still matches
+// proves that; otherwise the inode is read. It returns the stat at which the inode matched.
+func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signature, stat signature.Stat) (signature.Stat, error) {
 	now, err := inspect.Fstat(pin)
 	if err != nil {
 		return now, err
@@ -25,10 +24,10 @@ func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signatu
 	if t := signature.TypeOf(now.Mode); t != expect.Type {
 		return now, unexpected("a %s", t)
 	}
-	if now.Same(mark) && mark.Settled() {
+	if now.Same(stat) && stat.Settled() {
 		return now, nil
 	}
-	if k, ok := r.known[inode{now.Dev, now.Ino}]; ok && k.mark.Same(now) && k.sig == expect.Bare() {
+	if k, ok := r.known[inode{now.Dev, now.Ino}]; ok && k.stat.Same(now) && k.sig == expect.Bare() {
 		return now, nil
 	}
 	if expect.Type == signature.File && now.Size != expect.Size {
@@ -41,7 +40,7 @@ func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signatu
 	if err != nil {
 		return now, err
 	}
-	if sig.Type == signature.Folder { // what happens in it, by our hand too, moves its time
+	if sig.Type == signature.Folder { // any change in it, our own apply included, changes its time
 		sig.MTime = expect.MTime
 	}
 	if sig != expect.Bare() {
@@ -50,9 +49,9 @@ func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signatu
 	return now, nil
 }
 
-// hold takes the lease that a file needs; other kinds need none. Where none can be had, what is
-// displaced is looked at again all the same.
-func hold(pin *os.File, t signature.Type) (*lease, error) {
+// leaseIfFile takes a read lease on a regular file. It returns nil for other types, and if
+// leases are unavailable; the displaced object is verified again in any case.
+func leaseIfFile(pin *os.File, t signature.Type) (*lease, error) {
 	if t != signature.File {
 		return nil, nil
 	}
@@ -63,7 +62,7 @@ func hold(pin *os.File, t signature.Type) (*lease, error) {
 	return l, err
 }
 
-// leaseError makes a lease on what is no file any more what it is.
+// leaseError returns ErrUnexpected if a lease failed because the path is no longer a file.
 func leaseError(err error) error {
 	if errors.Is(err, inspect.ErrKind) {
 		return unexpected("%v", err)
@@ -71,25 +70,25 @@ func leaseError(err error) error {
 	return err
 }
 
-// alike tells whether both marks are of one inode that was not written to between
-// them. A rename moves ctime.
-func alike(a, b signature.Stat) bool {
+// sameButCTime tells whether two stats are of one unmodified inode. It ignores ctime, which
+// a rename changes.
+func sameButCTime(a, b signature.Stat) bool {
 	a.CTime = b.CTime
 	return a.Same(b)
 }
 
-// inspect verifies what was displaced and takes note of it.
-func (r *run) inspect(ctx context.Context, it *item, pin *os.File, before signature.Stat) error {
+// verifyDisplaced checks that the displaced object is the expected one, and notes its stat.
+func (r *run) verifyDisplaced(ctx context.Context, it *item, pin *os.File, before signature.Stat) error {
 	now, err := inspect.Fstat(pin)
 	if err != nil {
 		return err
 	}
-	same := alike(now, before)
+	same := sameButCTime(now, before)
 	if it.Expect.Type == signature.Folder {
 		same = now.Ino == before.Ino && now.Mode == before.Mode
 	}
 	if !same {
-		// Somebody may have saved the very same once more.
+		// A user may have saved an identical file.
 		if now, err = r.verify(ctx, pin, it.Expect, signature.Stat{}); err != nil {
 			return err
 		}
@@ -99,7 +98,7 @@ func (r *run) inspect(ctx context.Context, it *item, pin *os.File, before signat
 			return err
 		}
 	} else {
-		r.known[inode{now.Dev, now.Ino}] = facts{mark: now, sig: it.Expect.Bare()}
+		r.known[inode{now.Dev, now.Ino}] = knownInode{stat: now, sig: it.Expect.Bare()}
 	}
 	it.displaced, it.verified = now, true
 	return nil

@@ -19,17 +19,17 @@ const (
 	maxSettings   = 64
 	maxAboutTrees = 1024
 	maxSetting    = 1 << 10 // bytes of a value
-	shortSetting  = 64      // where all of them would be too much
+	shortSetting  = 64      // the same, if the frame would be too large otherwise
 	aboutBytes    = 512 << 10
 )
 
-// About is what a node says of itself for people to see and for others to compare: at the
-// beginning of a session, and when it has changed. It decides nothing.
+// About describes a node, for status and for comparing configurations. It is sent at the
+// beginning of a session and whenever it changes. No decision depends on it.
 type About struct {
 	Release  string
 	Keys     []string                     // names of the cluster keys it accepts, the one it uses first
 	Settings map[string]string            // that must be the same on all nodes
-	Trees    map[string]map[string]string // by name; the settings of each that must be
+	Trees    map[string]map[string]string // such settings of each tree, by tree name
 }
 
 // Encode writes an About. A value that is too long ends in a digest of all of it, so that
@@ -81,7 +81,7 @@ func shorten(value string, most int) string {
 	return value[:most-len(end)] + end
 }
 
-// DecodeAbout reads an About. What a later release says behind that is skipped.
+// DecodeAbout reads an About. It skips fields that a later release has added.
 func DecodeAbout(b []byte) (About, error) {
 	r := wire.NewReader(b)
 	n := r.Array(4 + maxMore)

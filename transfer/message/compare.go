@@ -5,14 +5,14 @@ import (
 	"github.com/clsync/clsync/signature/wire"
 )
 
-// Sums are the digests of all leaves of what the sender lists. They ask for Differ.
+// Sums are the digests of all leaves of the sender's index. The receiver answers with Differ.
 type Sums struct {
 	Tree string
 	Sums *signature.Sums
 }
 
-// Differ answers Sums: the leaves in which its sender lists something else, and those
-// of them in which it lists nothing that exists.
+// Differ answers Sums. Leaves are those whose sums differ; Empty are those among them in
+// which the answering node has no existing path.
 type Differ struct {
 	Tree          string
 	Leaves, Empty signature.LeafSet
@@ -27,7 +27,7 @@ func (s Sums) Encode() []byte {
 	return w.Frame()
 }
 
-// DecodeSums reads sums: of all leaves, neither more nor less.
+// DecodeSums reads the sums, exactly one per leaf.
 func DecodeSums(b []byte) (Sums, error) {
 	r := wire.NewReader(b)
 	r.Tuple(2)
@@ -63,7 +63,7 @@ func (d Differ) Encode() []byte {
 	return w.Frame()
 }
 
-// DecodeDiffer reads what differs. What is empty must differ.
+// DecodeDiffer reads a Differ. Empty must be a subset of Leaves.
 func DecodeDiffer(b []byte) (Differ, error) {
 	r := wire.NewReader(b)
 	r.Tuple(3)

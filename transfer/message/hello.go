@@ -27,8 +27,8 @@ const (
 	maxMore     = 64 // elements that later releases add to a tuple
 )
 
-// Hello is what a node says first on a session, as the payload of its hello: the versions
-// that it speaks. Both nodes use the greatest that stands in both lists.
+// Hello is the payload of a session's hello: the versions that a node speaks. Both nodes
+// use the greatest that is in both lists.
 type Hello struct {
 	Versions []uint64
 	Leases   []uint64
@@ -49,7 +49,7 @@ func (h Hello) Encode() []byte {
 	return w.Frame()
 }
 
-// DecodeHello reads a hello. What a later release says behind that is skipped.
+// DecodeHello reads a hello. It skips fields that a later release has added.
 func DecodeHello(b []byte) (Hello, error) {
 	r := wire.NewReader(b)
 	n := r.Array(3 + maxMore)
@@ -78,7 +78,7 @@ func EncodeFirst() []byte {
 	return w.Frame()
 }
 
-// DecodeFirst reads such a hello.
+// DecodeFirst reads a hello of the first release.
 func DecodeFirst(b []byte) (Hello, error) {
 	r := wire.NewReader(b)
 	r.Tuple(1)
@@ -89,7 +89,7 @@ func DecodeFirst(b []byte) (Hello, error) {
 	return h, r.Err()
 }
 
-// Common returns the greatest version that stands in both lists; 0: there is none.
+// Common returns the greatest version that is in both lists, or 0.
 func Common(a, b []uint64) (v uint64) {
 	for _, x := range a {
 		if slices.Contains(b, x) {
@@ -99,7 +99,7 @@ func Common(a, b []uint64) (v uint64) {
 	return v
 }
 
-// Apart says for people why a node that said h gets nothing from this one.
+// Apart returns the error for a node that sent h and has no version in common with this one.
 func (h Hello) Apart() error {
 	return fmt.Errorf("it speaks version %s of the protocol, this node %s: upgrade the older of the two, one release at a time", List(h.Versions), List(Versions))
 }

@@ -25,17 +25,16 @@ const (
 	maxLeaseTTL  = uint64(time.Minute / time.Millisecond)
 )
 
-// LeaseAsk asks a voter for a lease; see package lease, of which it carries an Ask. Tree
-// and Unit are empty where what is asked is what the voter remembers (verb 4).
+// LeaseAsk carries a lease.Ask to a voter. For verb 4 (learn), Tree and Unit are empty.
 type LeaseAsk struct {
 	Tree    string
 	ID      uint64 // of the asker's choice; the answer carries it
 	Verb    uint8  // 1 query, 2 claim, 3 release, 4 learn
-	Unit    string // its folder, or "." for the tree as one
+	Unit    string // its folder, or "." for the whole tree
 	Epoch   uint64
 	TTL     time.Duration
-	Members []string         // whom the asker counts, in order
-	Heir    signature.NodeID // of a release: whom it is kept for; zero: nobody
+	Members []string         // the voters in the asker's configuration, sorted
+	Heir    signature.NodeID // of a release: the node that the lease is reserved for; zero: none
 }
 
 // LeaseAnswer answers a LeaseAsk.

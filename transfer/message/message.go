@@ -38,20 +38,19 @@ const (
 	maxBraked    = 1 << 40
 )
 
-// Head is what a node knows and has landed of a tree. One with Begin opens the tree
-// on a session: whatever was under way for it counts for nothing, the receiver
-// answers with its own head and may stream cuts from then on.
+// Head carries a node's known and applied vectors of a tree. A head with Begin opens the
+// tree on a session: the receiver abandons whatever was under way for it, answers with its
+// own head and may send changesets from then on.
 type Head struct {
 	Tree           string
 	Known, Applied signature.VersionVector
-	Digest         signature.Sum // of what it lists
+	Digest         signature.Sum // of the sender's index
 	ReceiveOnly    bool
 	Begin          bool
-	Braked         uint64 // deletions that the sender holds back until a person lets them go
+	Braked         uint64 // deletions behind the sender's brake
 }
 
-// ChangesetPage is one page of a cut. Pages come in order, from 0; the last one brings
-// the knowledge.
+// ChangesetPage is one page of a changeset. Pages come in order, from 0.
 type ChangesetPage struct {
 	Tree string
 	ID   uint64
@@ -61,7 +60,7 @@ type ChangesetPage struct {
 	signature.Changeset
 }
 
-// Ack says that a cut is durable.
+// Ack says that a changeset is merged and durable.
 type Ack struct {
 	Tree      string
 	Changeset uint64
@@ -96,9 +95,9 @@ type Item struct {
 type Answer uint8
 
 const (
-	Sealed  Answer = iota // sent, and its source had not moved since it was looked at
-	NotHere               // this node does not hold it, or it moved meanwhile
-	Failed                // rsync or the way to it failed
+	Sealed  Answer = iota // sent, and its source has not changed since it was inspected
+	NotHere               // this node does not have it, or it changed meanwhile
+	Failed                // rsync or the connection failed
 )
 
 // Done answers a want, item by item, after its push.
@@ -164,8 +163,7 @@ func DecodeHead(b []byte) (Head, error) {
 	return h, r.Err()
 }
 
-// Close says that the sender has taken out a tree: as at the end of the session, as
-// far as that tree is concerned.
+// Close says that the sender no longer has a tree. For that tree it acts like the end of the session.
 type Close struct{ Tree string }
 
 // Encode writes a close.
@@ -184,28 +182,28 @@ func DecodeClose(b []byte) (Close, error) {
 	return c, r.Err()
 }
 
-// lastBytes bounds a last page: the three knowledges of one, of the greatest size each,
-// leave room in a frame for little more than an ordinary page.
+// lastBytes bounds a last page. If its three version vectors have the maximum size, a frame
+// has room for little more than an ordinary page.
 const lastBytes = 1 << 20
 
-// Pages cuts a cut into pages that fit into frames and hands them out one by one. Where
-// the end does not fit behind a great listing, it has a page of its own.
+// Pages splits a changeset into pages that fit into frames, and sends them in order. If the
+// version vectors do not fit after the last path, they get a page of their own.
 func Pages(tree string, id uint64, c signature.Changeset, send func([]byte) error) error {
-	listings, units, runs := c.Paths, c.Units, c.Runs
+	paths, units, runs := c.Paths, c.Units, c.Runs
 	end, none := wire.NewWriter(), wire.NewWriter()
 	writeEnd(end, c)
 	writeEnd(none, signature.Changeset{})
 	for page := uint64(0); ; page++ {
 		body := wire.NewWriter()
 		n := 0
-		for n < len(listings) && n < MaxPagePaths && body.Len() < PageBytes {
-			signature.WritePathVersions(body, listings[n])
+		for n < len(paths) && n < MaxPagePaths && body.Len() < PageBytes {
+			signature.WritePathVersions(body, paths[n])
 			n++
 		}
-		listings = listings[n:]
+		paths = paths[n:]
 		some := wire.NewWriter()
 		m := 0
-		for len(listings) == 0 && m < len(units) && m < MaxUnits && body.Len()+some.Len() < PageBytes {
+		for len(paths) == 0 && m < len(units) && m < MaxUnits && body.Len()+some.Len() < PageBytes {
 			signature.WriteUnitState(some, units[m])
 			m++
 		}
@@ -218,7 +216,7 @@ func Pages(tree string, id uint64, c signature.Changeset, send func([]byte) erro
 		}
 		runs = runs[k:]
 		last, tail := false, none
-		if len(listings)+len(units)+len(runs) == 0 && (n+m+k == 0 || pageHead+body.Len()+some.Len()+more.Len()+end.Len() <= lastBytes) {
+		if len(paths)+len(units)+len(runs) == 0 && (n+m+k == 0 || pageHead+body.Len()+some.Len()+more.Len()+end.Len() <= lastBytes) {
 			last, tail = true, end
 		}
 		w := wire.NewWriter()
@@ -248,11 +246,10 @@ func Pages(tree string, id uint64, c signature.Changeset, send func([]byte) erro
 // pageFields is how many fields a page has. Runs, if there are any, are one more.
 const pageFields = 10
 
-// pageHead is what a page has before its listings, at most.
+// pageHead is the most bytes that a page has before its paths.
 const pageHead = 128
 
-// writeEnd writes what stands behind the listings of a page; of all but the last it is
-// empty.
+// writeEnd writes the fields that follow the paths of a page. They are empty except on the last page.
 func writeEnd(w *wire.Writer, c signature.Changeset) {
 	signature.WriteVersionVector(w, c.Known)
 	writeLeaves(w, c.Whole)
@@ -359,7 +356,7 @@ func (m Want) Encode() []byte {
 	return w.Frame()
 }
 
-// DecodeWant reads a want. No path stands in it twice.
+// DecodeWant reads a want. It refuses duplicate paths.
 func DecodeWant(b []byte) (Want, error) {
 	r := wire.NewReader(b)
 	var m Want

@@ -159,7 +159,7 @@ func TestRoundTrips(t *testing.T) {
 	})
 }
 
-// A cut comes out of its pages as it went in, and every page fits into a frame.
+// A changeset comes out of its pages as it went in, and every page fits into a frame.
 func TestPages(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var in []signature.PathVersions
@@ -169,7 +169,7 @@ func TestPages(t *testing.T) {
 			in = append(in, one)
 		}
 		k := drawKnowledge(t)
-		floor, since := drawWithin(t, k), drawWithin(t, k)
+		pruned, since := drawWithin(t, k), drawWithin(t, k)
 		var whole *signature.LeafSet
 		if rapid.Bool().Draw(t, "whole") {
 			whole = &signature.LeafSet{9: 1}
@@ -180,14 +180,14 @@ func TestPages(t *testing.T) {
 		}
 		var out []signature.PathVersions
 		pages, ended := uint64(0), false
-		err := message.Pages("tree", 9, signature.Changeset{Paths: in, Known: k, Whole: whole, Pruned: floor, Since: since, Units: units}, func(b []byte) error {
+		err := message.Pages("tree", 9, signature.Changeset{Paths: in, Known: k, Whole: whole, Pruned: pruned, Since: since, Units: units}, func(b []byte) error {
 			p, err := message.DecodeChangesetPage(b)
 			if err != nil || ended || p.Page != pages || p.ID != 9 || len(b) > 1<<20 {
 				t.Fatalf("page %d of %d bytes: %+v, %v", pages, len(b), p.Page, err)
 			}
 			pages++
 			out, told = append(out, p.Paths...), append(told, p.Units...)
-			if ended = p.Last; ended && !(p.Known.Equal(k) && p.Pruned.Equal(floor) && p.Since.Equal(since) && reflect.DeepEqual(p.Whole, whole)) {
+			if ended = p.Last; ended && !(p.Known.Equal(k) && p.Pruned.Equal(pruned) && p.Since.Equal(since) && reflect.DeepEqual(p.Whole, whole)) {
 				t.Fatal("knowledge or leaves differ")
 			}
 			return nil
@@ -209,9 +209,9 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// The greatest listing and the greatest knowledges there can be do not fit into one frame:
+// The largest record and the largest version vectors do not fit into one frame:
 // the end then has a page of its own.
-func TestTheGreatestCutFitsIntoFrames_I12(t *testing.T) {
+func TestTheGreatestChangesetFitsIntoFrames_I12(t *testing.T) {
 	k := signature.VersionVector{}
 	for i := range uint64(signature.MaxActors) {
 		k[signature.Actor{Node: signature.NodeID{0xff}, Incarnation: 1<<63 + i}] = signature.MaxSeq
@@ -224,10 +224,10 @@ func TestTheGreatestCutFitsIntoFrames_I12(t *testing.T) {
 			Sig: signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Xattrs: some}},
 		})
 	}
-	for _, listings := range [][]signature.PathVersions{nil, {great}} {
+	for _, paths := range [][]signature.PathVersions{nil, {great}} {
 		pages, listed := 0, 0
 		var last message.ChangesetPage
-		err := message.Pages(strings.Repeat("t", 64), 1<<63, signature.Changeset{Paths: listings, Known: k, Pruned: k, Since: k, Whole: &signature.LeafSet{1}}, func(b []byte) error {
+		err := message.Pages(strings.Repeat("t", 64), 1<<63, signature.Changeset{Paths: paths, Known: k, Pruned: k, Since: k, Whole: &signature.LeafSet{1}}, func(b []byte) error {
 			if len(b) > 1<<20 {
 				t.Errorf("page of %d bytes", len(b))
 			}
@@ -235,7 +235,7 @@ func TestTheGreatestCutFitsIntoFrames_I12(t *testing.T) {
 			pages, listed, last = pages+1, listed+len(p.Paths), p
 			return err
 		})
-		if err != nil || pages != len(listings)+1 || listed != len(listings) || !last.Last || !last.Since.Equal(k) {
+		if err != nil || pages != len(paths)+1 || listed != len(paths) || !last.Last || !last.Since.Equal(k) {
 			t.Errorf("%d pages, %d listed, last %v: %v", pages, listed, last.Last, err)
 		}
 	}
@@ -261,7 +261,7 @@ func TestTreeNames(t *testing.T) {
 func TestBadPages(t *testing.T) {
 	l, k := documented()
 	var leaves []byte
-	var floor, since signature.VersionVector
+	var pruned, since signature.VersionVector
 	var units []signature.UnitState
 	page := func(last bool, k signature.VersionVector, ls ...signature.PathVersions) []byte {
 		w := wire.NewWriter()
@@ -276,7 +276,7 @@ func TestBadPages(t *testing.T) {
 		}
 		signature.WriteVersionVector(w, k)
 		w.Bytes(leaves)
-		signature.WriteVersionVector(w, floor)
+		signature.WriteVersionVector(w, pruned)
 		signature.WriteVersionVector(w, since)
 		w.Array(len(units))
 		for _, u := range units {
@@ -306,11 +306,11 @@ func TestBadPages(t *testing.T) {
 	if _, err := message.DecodeChangesetPage(page(false, nil, l)); !errors.Is(err, wire.ErrFrame) {
 		t.Errorf("leaves before the last page: %v", err)
 	}
-	leaves, floor = nil, k
+	leaves, pruned = nil, k
 	if _, err := message.DecodeChangesetPage(page(false, nil, l)); !errors.Is(err, wire.ErrFrame) {
 		t.Errorf("a floor before the last page: %v", err)
 	}
-	floor, since = nil, k
+	pruned, since = nil, k
 	if _, err := message.DecodeChangesetPage(page(false, nil, l)); !errors.Is(err, wire.ErrFrame) {
 		t.Errorf("what it is made since before the last page: %v", err)
 	}

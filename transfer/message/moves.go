@@ -5,13 +5,13 @@ import "github.com/clsync/clsync/signature/wire"
 // MaxMoves bounds the history of a unit on one node.
 const MaxMoves = 200
 
-// A Move is one line of it. It is stored as JSON.
+// A Move is one entry in the history of a unit. It is stored as JSON.
 type Move struct {
 	When int64  `json:"when"` // nanoseconds since 1970
 	What string `json:"what"`
 }
 
-// EncodeMoves writes the body of the answer to Moves. What is too much is cut.
+// EncodeMoves writes the body of the answer to Moves, truncated to the bounds.
 func EncodeMoves(all []Move) []byte {
 	all = all[max(0, len(all)-MaxMoves):]
 	w := wire.NewWriter()
@@ -24,7 +24,7 @@ func EncodeMoves(all []Move) []byte {
 	return w.Frame()
 }
 
-// DecodeMoves reads it.
+// DecodeMoves reverses EncodeMoves.
 func DecodeMoves(b []byte) (all []Move, err error) {
 	r := wire.NewReader(b)
 	for range r.Array(MaxMoves) {

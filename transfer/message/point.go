@@ -8,14 +8,14 @@ import (
 	"github.com/clsync/clsync/signature/wire"
 )
 
-// A PointStep is the body of a Landed that asks about a point. Such a question is answered at
-// once, and never put to a node of the first release.
+// A PointStep is the body of an Applied question about a point. Such a question is answered
+// at once, and never put to a node of the first release.
 type PointStep uint8
 
 const (
 	PointStaged  PointStep = iota + 1 // have you fetched what you can of all that I know?
-	PointApplied                      // has it landed?
-	PointOnDisk                       // which point does your disk show?
+	PointApplied                      // have you applied the point?
+	PointOnDisk                       // which point is on your disk?
 )
 
 // Encode writes the body.
@@ -25,7 +25,7 @@ func (s PointStep) Encode() []byte {
 	return w.Frame()
 }
 
-// DecodePointStep reads it.
+// DecodePointStep reads the body.
 func DecodePointStep(b []byte) (PointStep, error) {
 	r := wire.NewReader(b)
 	s := PointStep(r.Uint(uint64(PointOnDisk)))
@@ -35,10 +35,10 @@ func DecodePointStep(b []byte) (PointStep, error) {
 	return s, r.Err()
 }
 
-// A PointReply is the body of a yes to such a question. A no means that it is of no use to wait.
+// A PointReply is the body of a yes to a PointStep. A no means that waiting will not help.
 type PointReply struct {
 	Waits      string // for people; empty: the step is done
-	Consistent bool   // the disk shows a point:
+	Consistent bool   // a point is on disk; OnDisk and Age describe it
 	OnDisk     signature.RunOrder
 	Age        time.Duration
 }
@@ -55,7 +55,7 @@ func (p PointReply) Encode() []byte {
 	return w.Frame()
 }
 
-// DecodePointReply reads it.
+// DecodePointReply reads the body.
 func DecodePointReply(b []byte) (p PointReply, err error) {
 	r := wire.NewReader(b)
 	r.Tuple(5)

@@ -8,25 +8,25 @@ import (
 	"github.com/clsync/clsync/signature/wire"
 )
 
-// SideAsk is the body of a Side.
+// SideAsk is the body of a Side question.
 type SideAsk struct {
-	From []signature.NodeID // that the answering node was apart from
+	From []signature.NodeID // the nodes that the answering node was separated from
 	Case signature.Case
-	Run  uint64 // of the program that is about to decide, drawn
+	Run  uint64 // a random ID of this run of the deciding program
 }
 
 // SideReply is what a node says of itself as a party of a unit's split brain.
 type SideReply struct {
-	Since      time.Time // when it last lost one of these nodes, by its clock; zero: not known
+	Since      time.Time // when one of SideAsk.From last became unreachable, by its clock; zero: unknown
 	Ran        Ran
-	Checkpoint time.Time // when it last made one of the unit; zero: not since it was started
-	Lease      bool      // it holds the unit's lease, or held it alone while apart
-	Epoch      uint64    // the latest of the lease that it knows
-	Runs       uint64    // others that this was asked for about the same case, by whom ever
+	Checkpoint time.Time // its last checkpoint of the unit; zero: none since it started
+	Lease      bool      // it holds the unit's lease, or held it alone while separated
+	Epoch      uint64    // the latest epoch of the lease that it knows
+	Runs       uint64    // how many other runs, on any node, have asked about this case
 	Majority   Majority
 }
 
-// Majority says whether a node had one of the voters all the time that it was apart.
+// Majority says whether a node reached a majority of the voters throughout the separation.
 type Majority uint8
 
 const (
@@ -36,7 +36,7 @@ const (
 	lastMajority
 )
 
-// Ran says whether what is in a unit ran on a node since it was apart.
+// Ran says whether a unit has run on a node since the separation.
 type Ran uint8
 
 const (
@@ -108,7 +108,7 @@ func DecodeSideReply(b []byte) (SideReply, error) {
 	return a, r.Err()
 }
 
-// Times are nanoseconds since 1970; 0 is none. Before 1970 no clock of a node stands.
+// writeTime writes nanoseconds since 1970, or 0 for none. No node's clock is before 1970.
 func writeTime(w *wire.Writer, t time.Time) {
 	if t.IsZero() {
 		w.Uint(0)

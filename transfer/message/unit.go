@@ -21,20 +21,20 @@ type Verb uint8
 const (
 	Ready   Verb = iota + 1 // could you take the unit over, as things are?
 	Applied                 // answer once all that I know of the unit is on your disk
-	Start                   // start what runs in the unit, and answer once it runs; no says what was made of it until then. See DecodeKnown
-	Runs                    // does it run at your place?
-	Digests                 // what do you list, in sums? See DigestsReply
-	States                  // which paths, and how do they stand? See StatesAsk
-	Reread                  // read again what your disk holds. See RereadAsk
+	Start                   // start the unit and answer once it runs; a no carries the changes made so far. See DecodeKnown
+	Runs                    // does the unit run on your node?
+	Digests                 // what are the sums of your index? See DigestsReply
+	States                  // what is the status of these paths? See StatesAsk
+	Reread                  // read your disk again. See RereadAsk
 	Clock                   // what does your clock show? In the body, 8 bytes: nanoseconds since 1970
 	Side                    // what do you say of yourself as a party of its split brain? See SideAsk
 	Pin                     // keep for good what you displace by the verdict of the case in the body, 16 bytes
 	Knows                   // what do you know, once no term of yours is left in the unit? See DecodeKnown
 	// The first release refuses the following ones.
-	Cede     // end what runs in the unit, and let its lease go for me
-	Revive   // make the variant the unit that you have lost last; with a body, only say whether you could
+	Cede     // stop the unit and release its lease to me
+	Revive   // restore your variant that lost last; with a body, only say whether you could
 	HandBack // hand the unit over to me
-	Moves    // when and why has it come and gone at your place? See DecodeMoves
+	Moves    // when and why did the unit come to your node and leave it? See DecodeMoves
 	lastVerb
 )
 
@@ -52,9 +52,9 @@ type Ask struct {
 	Tree     string
 	ID       uint64 // of the asker's choice; the reply carries it
 	Verb     Verb
-	Unit     string // its folder, or "." for the tree as one
+	Unit     string // its folder, or "." for the whole tree
 	Patience time.Duration
-	Known    signature.VersionVector // of Landed: what the asker knows of the tree
+	Known    signature.VersionVector // for Applied: the asker's known vector
 	Body     []byte                  // of States and Reread
 }
 
@@ -136,7 +136,7 @@ func EncodeKnown(k signature.VersionVector) []byte {
 	return w.Frame()
 }
 
-// DecodeKnown reads it.
+// DecodeKnown reverses EncodeKnown.
 func DecodeKnown(b []byte) (signature.VersionVector, error) {
 	r := wire.NewReader(b)
 	k := signature.ReadVersionVector(r)

@@ -7,23 +7,23 @@ import (
 	"github.com/clsync/clsync/signature/wire"
 )
 
-// Bounds of what is told of paths.
+// Bounds of a StatesReply.
 const (
 	MaxStates   = 2048      // in one reply
 	statesBytes = 512 << 10 // after which a reply is closed
-	maxStanding = 64
+	maxStatus   = 64
 	maxWhy      = 512
 )
 
-// DigestsReply answers Digests: what its sender lists at a path and beneath it.
+// DigestsReply answers Digests with the sums of the sender's records at and beneath a path.
 type DigestsReply struct {
 	Known signature.VersionVector
-	Rules [16]byte // digest of what is ignored there
-	Paths uint64   // that are listed as something which exists
+	Rules [16]byte // digest of the sender's ignore rules
+	Paths uint64   // how many have a version that is not a tombstone
 	Sums  *signature.Sums
 }
 
-// A Cursor is how far a walk over the leaves has got. It goes on behind Path of Leaf.
+// A Cursor is the position of a walk over the leaves, which continues after Path in Leaf.
 type Cursor struct {
 	Leaf signature.Leaf // Leaves: the end
 	Path signature.Path // empty: the leaf is not begun
@@ -32,28 +32,27 @@ type Cursor struct {
 // End tells whether nothing is left.
 func (c Cursor) End() bool { return c.Leaf >= signature.Leaves }
 
-// StatesAsk asks for how paths stand. With Odd it is those alone that do not stand in
-// order, as far as they are known without looking through the leaves; with Leaves, all
-// that these list.
+// StatesAsk asks for the status of paths. With Leaves it asks for every path in them. With Odd it
+// asks for the paths that the node knows to be out of sync without walking the leaves.
 type StatesAsk struct {
 	From   Cursor
 	Leaves *signature.LeafSet
 	Odd    bool
 }
 
-// A PathState is how a path stands on one node.
+// A PathState is the status of a path on one node.
 type PathState struct {
 	Path   signature.Path
-	Sum    signature.Sum // of its listing; zero: nothing is listed that exists
-	Status uint8         // replica.Standing, or a finding
+	Sum    signature.Sum // of its versions; zero: it has none, or only tombstones
+	Status uint8         // a replica.PathStatus, or a finding of Reread
 	Why    string        // for people
-	Dot    signature.Dot // of the first version listed
+	Dot    signature.Dot // of the winning version
 	Type   signature.Type
 	Size   int64
 	MTime  int64
 }
 
-// StatesReply answers States and Reread. Of States without Odd the paths go on at Next.
+// StatesReply answers States and Reread. For States without Odd, the next question starts at Next.
 type StatesReply struct {
 	Next   Cursor
 	More   bool // of Odd: there are more than these
@@ -62,9 +61,8 @@ type StatesReply struct {
 	States []PathState
 }
 
-// RereadAsk asks to read again from the disk what stands at the paths of a unit, from
-// Cursor on, for about as long as the patience; the reply says how far it got, and
-// names what is not as the records say.
+// RereadAsk asks a node to read a unit's paths from disk again, starting at From, for about as long as
+// the question's timeout. The reply says how far it got and which paths differ from their records.
 type RereadAsk struct{ From Cursor }
 
 // Encode writes digests.
@@ -159,7 +157,7 @@ func (s StatesReply) Full() bool {
 	return len(s.States) >= MaxStates || n >= statesBytes
 }
 
-// Encode writes how paths stand. A reason that is too long is cut.
+// Encode writes the reply. A reason that is too long is truncated.
 func (s StatesReply) Encode() []byte {
 	w := wire.NewWriter()
 	w.Array(5)
@@ -182,7 +180,7 @@ func (s StatesReply) Encode() []byte {
 	return w.Frame()
 }
 
-// DecodeStatesReply reads how paths stand.
+// DecodeStatesReply reads a StatesReply.
 func DecodeStatesReply(b []byte) (StatesReply, error) {
 	r := wire.NewReader(b)
 	var s StatesReply
@@ -200,7 +198,7 @@ func DecodeStatesReply(b []byte) (StatesReply, error) {
 		r.Tuple(8)
 		p.Path = signature.ReadPath(r)
 		p.Sum = readSum(r)
-		p.Status = uint8(r.Uint(maxStanding))
+		p.Status = uint8(r.Uint(maxStatus))
 		p.Why = string(r.Bytes(maxWhy))
 		p.Dot = signature.ReadDot(r)
 		p.Type = signature.Type(r.Uint(uint64(signature.BlockDevice)))

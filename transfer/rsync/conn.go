@@ -23,7 +23,7 @@ type Conn interface {
 	// CloseWrite ends our stream in order. It says that our rsync has read the
 	// final goodbye, and is not called if it ended otherwise.
 	CloseWrite() error
-	// Exit waits for the receiver's exit code and last words. It is called after
+	// Exit waits for the receiver's exit code and the end of its stderr. It is called after
 	// Read returned io.EOF.
 	Exit() (code int, stderr string, err error)
 	// Close gives the stream up: every pending call returns, and the peer's Read
@@ -38,24 +38,24 @@ type ServerConn interface {
 	// is another error.
 	io.Reader
 	io.Writer
-	// Exit ends our stream in order and tells the exit code and last words.
+	// Exit ends our stream cleanly and sends the exit code and the end of stderr.
 	Exit(code int, stderr string) error
 	// Close is as in Conn. What was sent before it, Exit included, still reaches
 	// the peer.
 	Close() error
 }
 
-// DefaultTimeout is longer than rsync's own, so that rsync can say why it left.
+// DefaultTimeout is longer than rsync's own, so that rsync can report why it exits.
 const DefaultTimeout = 90 * time.Second
 
-// errIdle is the cause of a batch that stood still.
+// errIdle is the cause of a batch that stalled.
 var errIdle = fmt.Errorf("%w: nothing moved", ErrBatch)
 
 // A watchdog ends a batch in which no byte has moved for its timeout. A peer can
 // keep a stream alive with noise: the bound on the whole is the caller's context.
 type watchdog struct {
 	began   time.Time
-	last    atomic.Int64 // when something moved, in nanoseconds since began: no step of the clock counts
+	last    atomic.Int64 // time of the last traffic, in nanoseconds since began, so clock steps do not matter
 	timeout time.Duration
 }
 
@@ -70,12 +70,12 @@ func newWatchdog(timeout time.Duration) *watchdog {
 
 func (w *watchdog) moved() { w.last.Store(int64(time.Since(w.began))) }
 
-// run returns when ctx ends, or calls bite and returns.
-func (w *watchdog) run(ctx context.Context, bite func(error)) {
+// run calls abort if the timeout passes without traffic. It returns then, or when ctx ends.
+func (w *watchdog) run(ctx context.Context, abort func(error)) {
 	for {
 		left := w.timeout - (time.Since(w.began) - time.Duration(w.last.Load()))
 		if left <= 0 {
-			bite(fmt.Errorf("%w for %s", errIdle, w.timeout))
+			abort(fmt.Errorf("%w for %s", errIdle, w.timeout))
 			return
 		}
 		select {
@@ -117,7 +117,7 @@ func (w *watchdog) pump(dst io.Writer, src io.Reader) (p pumped) {
 	}
 }
 
-// drain reads to the end what nobody wants any more, so that the end is seen.
+// drain discards the rest of src, to learn how it ends.
 func (w *watchdog) drain(src io.Reader) error {
 	return w.pump(io.Discard, src).read
 }

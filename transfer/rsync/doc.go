@@ -9,7 +9,7 @@
 //     with it (CheckPeerArgs) and never run.
 //   - When Send or Receive return, no process of theirs is left and nothing
 //     writes to staging any more.
-//   - Exit codes are hints. 0, 23 and 24 mean "look at seal and verify": rsync
+//   - Exit codes are hints. 0, 23 and 24 mean "go on to seal and verify": rsync
 //     delivers mixtures of old and new with exit code 0. Verify decides.
 //
 // # The 20 ms at rsync's end
@@ -24,7 +24,7 @@
 // rsync's own proof that everything is in place. Only then, and only for the
 // exit codes 0, 23 and 24, does Send call CloseWrite.
 //
-// The receiver, on that orderly end, looks whether the process that writes
+// The receiver, on that orderly end, checks whether the process that writes
 // content is gone too (rsync's generator ends it after the goodbye; its end of
 // our pipe is then closed). If so, what is left is a generator asleep. It is
 // killed and reaped, which proves that nothing writes any more, and

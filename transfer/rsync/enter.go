@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// jailed is what a process started from a thread in jail needs besides: as the first
-// process of its namespace it takes all others in it along when it dies.
+// jailed returns the attributes of a process that a jailed thread starts. It is the first
+// process of its PID namespace, so all others there die with it.
 func jailed() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNET | unix.CLONE_NEWIPC}
 }
@@ -47,7 +47,7 @@ func (j *jail) enter() error {
 	if err := unix.Chdir("/"); err != nil {
 		return fmt.Errorf("enter root: %w", err)
 	}
-	if err := j.furnish(); err != nil {
+	if err := j.populate(); err != nil {
 		return err
 	}
 	attr := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}
@@ -57,8 +57,7 @@ func (j *jail) enter() error {
 	if err := unix.Chdir(j.work); err != nil {
 		return fmt.Errorf("enter working folder: %w", err)
 	}
-	// What this process inherited would be a way around the root. All that Go opens is closed
-	// in a child anyway.
+	// Inherited descriptors would lead out of the jail. Those that Go opens are close-on-exec anyway.
 	if err := unix.CloseRange(3, ^uint(0), unix.CLOSE_RANGE_CLOEXEC); err != nil {
 		return fmt.Errorf("keep descriptors: %w", err)
 	}
@@ -82,9 +81,9 @@ func emptyRoot() (int, error) {
 	return unix.Fsmount(fs, unix.FSMOUNT_CLOEXEC, unix.MOUNT_ATTR_NOSUID|unix.MOUNT_ATTR_NODEV)
 }
 
-// furnish puts links and mounts where they belong, in the order they were asked for:
-// staging comes after the tree that it lies in.
-func (j *jail) furnish() error {
+// populate makes the links and mounts in the order they were added: staging comes after the
+// tree that contains it.
+func (j *jail) populate() error {
 	for _, l := range j.links {
 		if err := os.MkdirAll(filepath.Dir(l[0]), 0o755); err != nil {
 			return err
@@ -115,8 +114,8 @@ func (m jailMount) attach() error {
 	return unix.MoveMount(int(m.from.Fd()), "", at, "", unix.MOVE_MOUNT_F_EMPTY_PATH|unix.MOVE_MOUNT_T_EMPTY_PATH)
 }
 
-// mountPoint opens the place, making it where it is missing. Inside the tree's
-// mount it is there already; no link a tree's user planted is followed on the way.
+// mountPoint opens target, and creates it if needed. Inside the tree's mount it exists
+// already. It follows no symlink, since a user of the tree may have planted one.
 func mountPoint(target string, file bool) (int, error) {
 	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_SYMLINKS}
 	fd, err := unix.Openat2(unix.AT_FDCWD, target, &how)
@@ -131,8 +130,8 @@ func mountPoint(target string, file bool) (int, error) {
 		return -1, err
 	}
 	if file {
-		// Not opened: a process that another thread begins just then would hold the descriptor for
-		// a while, and the root could not be made read-only.
+		// Create it without opening it. A process that another thread forks just then would
+		// inherit the descriptor for a while, and the root could not be made read-only.
 		if err := unix.Mknod(target, unix.S_IFREG|0o644, 0); err != nil {
 			return -1, err
 		}
@@ -140,9 +139,9 @@ func mountPoint(target string, file bool) (int, error) {
 	return unix.Openat2(unix.AT_FDCWD, target, &how)
 }
 
-// boundCapabilities leaves the thread its own, which starting a process in namespaces
-// takes, and to what it starts only kept: a program that root runs gets the bounding set
-// and what is inheritable (capabilities(7)).
+// boundCapabilities limits the thread's children to kept: a program that root runs gets the
+// bounding and inheritable sets (capabilities(7)). The thread keeps its own capabilities,
+// which it needs to start a process in new namespaces.
 func boundCapabilities(kept []int) error {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("set no_new_privs: %w", err)

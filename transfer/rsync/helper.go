@@ -12,13 +12,13 @@ import (
 	"github.com/clsync/clsync/transfer/rsync/rsh"
 )
 
-// A handover is what the helper (package rsh) brought.
-type handover struct {
+// helperPipes are the arguments and descriptors that the helper (package rsh) passed to us.
+type helperPipes struct {
 	argv     []string
 	from, to *os.File // what rsync writes, what it reads
 }
 
-func (h handover) Close() {
+func (h helperPipes) Close() {
 	if h.from != nil {
 		h.from.Close()
 	}
@@ -50,8 +50,8 @@ func rshPair() (ours *net.UnixConn, theirs *os.File, err error) {
 	return ours, theirs, nil
 }
 
-// takeOver waits for the helper. io.EOF means that rsync ended without calling it.
-func takeOver(c *net.UnixConn) (h handover, err error) {
+// awaitHelper receives the helper's message. io.EOF means that rsync ended without calling it.
+func awaitHelper(c *net.UnixConn) (h helperPipes, err error) {
 	buf := make([]byte, rsh.MaxArgv+1)
 	oob := make([]byte, unix.CmsgSpace(4*4))
 	n, oobn, _, _, err := c.ReadMsgUnix(buf, oob)
@@ -84,7 +84,7 @@ func takeOver(c *net.UnixConn) (h handover, err error) {
 	h.to = os.NewFile(uintptr(fds[1]), "to rsync")
 	if err != nil {
 		h.Close()
-		return handover{}, err
+		return helperPipes{}, err
 	}
 	for _, a := range bytes.Split(buf[:n], []byte{0}) {
 		h.argv = append(h.argv, string(a))

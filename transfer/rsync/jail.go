@@ -26,12 +26,11 @@ const (
 	Require
 )
 
-// In the receiver's jail there is the rsync program and the system's libraries, to be read;
-// the live tree, to be read, if the lane needs a basis; the staging folder; and
-// nothing else, no /proc, no network, no other process. What it lacks on purpose:
-// CAP_SYS_ADMIN, and so trusted.* attributes. rsync reports them with exit code 23,
-// and whoever applies the batch sets them from the record. In the sender's there
-// is the folder that it sends from, to be read, and the helper in place of staging.
+// The receiver's jail has rsync and the system's libraries, read-only; the live tree,
+// read-only, if the lane needs a basis; and the staging folder. It has no /proc, network or
+// other process. It lacks CAP_SYS_ADMIN on purpose, so rsync cannot set trusted.*
+// attributes and exits with 23; the apply sets them from the record. The sender's jail has
+// the source folder, read-only, and the helper in place of staging.
 
 // wanted tells whether to try. Only root is locked up: an rsync of another user
 // has no capability to lose, and that user's rights bound it.
@@ -198,7 +197,7 @@ func senderJail(spec SendSpec) (*jail, error) {
 		j.mount(int(spec.Dir.Fd()), "", jailedDir, false, ro|unix.MOUNT_ATTR_NOEXEC))
 }
 
-// receiverJail keeps the capabilities that giving files their owners, modes and attributes takes.
+// receiverJail keeps the capabilities needed to set owners, modes and attributes.
 func receiverJail(spec ReceiveSpec, tree, staging *os.File) (*jail, error) {
 	j, err := bareJail(spec.Binary, spec.StagingDir,
 		unix.CAP_CHOWN, unix.CAP_FOWNER, unix.CAP_FSETID, unix.CAP_DAC_OVERRIDE, unix.CAP_MKNOD, unix.CAP_SETFCAP)
@@ -234,15 +233,14 @@ func (j *jail) close() {
 	}
 }
 
-// detach clones the mount that path is on, from path downwards and without what is
-// mounted beneath, as one that is nowhere.
+// detach returns a detached clone of the mount at path, without the mounts beneath it.
 func detach(at int, path string, attrs uint64) (*os.File, error) {
 	flags := uint(unix.OPEN_TREE_CLONE | unix.OPEN_TREE_CLOEXEC)
 	if path == "" {
 		flags |= unix.AT_EMPTY_PATH
 	}
 	fd, err := unix.OpenTree(at, path, flags)
-	if err == unix.EINVAL { // a user namespace may not uncover what its maker has mounted over
+	if err == unix.EINVAL { // a user namespace may not uncover what was mounted over outside it
 		fd, err = unix.OpenTree(at, path, flags|unix.AT_RECURSIVE)
 	}
 	if err != nil {

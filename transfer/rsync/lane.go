@@ -41,9 +41,9 @@ func (l Lane) Valid() bool { return l >= Small && l <= LargeCompare }
 // have composed.
 var ErrArgs = errors.New("rsync arguments are not ours")
 
-// Options that both ends must have alike. xxh128 is fast and no secret; our own
-// hash verifies. Compression was the door of several vulnerabilities. The timeout
-// is rsync's own, a peer can defeat it: the watchdog does not rely on it.
+// shared are the options that both ends must agree on. xxh128 is fast and not
+// cryptographic; our own hash verifies. Compression has had several vulnerabilities. A peer
+// can defeat rsync's own timeout, so the watchdog does not rely on it.
 var shared = []string{
 	"--timeout=60",
 	"--checksum-choice=xxh128",
@@ -51,11 +51,11 @@ var shared = []string{
 	"--max-alloc=512M",
 }
 
-// sendArgs is the sender's command line. -I, since the quick check misses a
-// second edit of the same size within a second; --ignore-missing-args, since
-// seal reports what vanished. root is the folder's own path: a name whose parent
-// became a link out of it is refused, where rsync by itself would follow the link
-// if root owns it. rsync does not pass that option on. --no-s has two long names, by version.
+// sendArgs returns the sender's command line. It has -I because the quick check misses a
+// second edit of the same size within a second, and --ignore-missing-args because seal
+// reports what vanished. --confine-root refuses a name whose parent became a symlink out of
+// root, which rsync would follow if the root user owns it; rsync does not pass that option
+// on. --no-s is short because its long name depends on the version.
 func sendArgs(spec SendSpec, root string) []string {
 	argv := append([]string{
 		"-lptgoHAX", "--numeric-ids", "-I", "-0", "--files-from=-", "--no-s",
@@ -81,12 +81,11 @@ func destination(batch string) string { return host + ":" + batch + "/" }
 
 const host = "batch"
 
-// usualBuild is what most builds of rsync say of themselves behind the letter e of their
-// flags: what they can do. A build without iconv lacks the s, a pre-release has its number.
+// usualBuild is the feature string that most builds of rsync put after the letter e of
+// their flags. A build without iconv lacks the s; a pre-release adds its number.
 const usualBuild = ".LsfxCIvu"
 
-// Build returns what the peer's rsync says of its build, in an argument vector that
-// CheckPeerArgs accepts.
+// Build returns the feature string of the peer's rsync from arguments that CheckPeerArgs accepts.
 func Build(argv []string) string {
 	if len(argv) <= flagsAt {
 		return ""
@@ -95,10 +94,10 @@ func Build(argv []string) string {
 	return build
 }
 
-// flagsAt is where the flags stand in a peer's argument vector.
+// flagsAt is the position of the flags in a peer's arguments.
 const flagsAt = 3
 
-// plain tells whether what a peer says of its build can be given to our rsync.
+// plain tells whether a peer's feature string is safe to pass to our rsync.
 func plain(build string) bool {
 	return len(build) <= 24 && strings.Trim(build, ".0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ") == ""
 }

@@ -15,9 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A process is a program with all it forks, as one process group. Its end is the
-// end of all of them: every one of them holds the standard error we gave it, and
-// done is closed when nobody does.
+// A process is a program and all that it forks, as one process group. They all inherit our
+// stderr pipe, and done is closed when the last has closed it.
 type process struct {
 	cmd  *exec.Cmd
 	pid  int // of the leader, and the group's number
@@ -43,8 +42,8 @@ func environment(more ...string) []string {
 	return append(env, more...)
 }
 
-// launch starts cmd, whose standard input and output must be files, or nil out of jail, and
-// returns when it runs; in jail, if j is one.
+// launch starts cmd, in jail unless j is nil. Standard input and output must be files;
+// without a jail they may also be nil.
 func launch(cmd *exec.Cmd, j *jail) (*process, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -84,7 +83,7 @@ func launch(cmd *exec.Cmd, j *jail) (*process, error) {
 	})
 	go func() {
 		both.Wait()
-		p.settle()
+		p.awaitGroup()
 		close(p.done)
 	}()
 	return p, nil
@@ -97,8 +96,8 @@ func (p *process) reap(j *jail, started chan<- error) {
 	case j == nil:
 		defer runtime.UnlockOSThread()
 	case unix.Gettid() == unix.Getpid():
-		// /proc/self tells of the first thread: it stays as it is. While this waits, others
-		// get other threads.
+		// /proc/self describes the main thread, so that one must stay out of jail. While we
+		// occupy it here, the new goroutine gets another thread.
 		defer runtime.UnlockOSThread()
 		var other sync.WaitGroup
 		other.Go(func() { p.reap(j, started) })
@@ -117,8 +116,8 @@ func (p *process) reap(j *jail, started chan<- error) {
 	if err != nil {
 		return
 	}
-	// Wait without reaping: as long as the leader is a zombie, its group's number
-	// is nobody else's and what it left behind can be killed by it.
+	// Wait without reaping. While the leader is a zombie its group ID cannot be reused, so
+	// it is safe to kill the rest of the group.
 	for {
 		err := unix.Waitid(unix.P_PID, p.pid, nil, unix.WEXITED|unix.WNOWAIT, nil)
 		if err != unix.EINTR {
@@ -134,10 +133,10 @@ func (p *process) reap(j *jail, started chan<- error) {
 	}
 }
 
-// settle gives what was killed with the leader a moment to leave its working folder
-// too, which it does right after its descriptors: it would keep a file system busy.
-// A zombie holds nothing, so nobody waits for init to reap it.
-func (p *process) settle() {
+// awaitGroup waits briefly for the killed processes to release their working directory,
+// which would keep a file system busy. They do so right after closing their descriptors. A
+// zombie has none, so there is no need to wait for init to reap it.
+func (p *process) awaitGroup() {
 	for range 5 {
 		if unix.Kill(-p.pid, 0) != nil {
 			return
@@ -146,7 +145,7 @@ func (p *process) settle() {
 	}
 }
 
-// kill ends all of them. It does not wait.
+// kill kills the process group. It does not wait.
 func (p *process) kill() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -157,7 +156,7 @@ func (p *process) kill() {
 	}
 }
 
-// killAfter kills them unless they end by themselves within d.
+// killAfter kills the group unless it exits within d.
 func (p *process) killAfter(d time.Duration) {
 	select {
 	case <-p.done:
@@ -166,7 +165,7 @@ func (p *process) killAfter(d time.Duration) {
 	}
 }
 
-// end kills what is left and waits until nothing is.
+// end kills the group and waits for it.
 func (p *process) end() {
 	p.kill()
 	<-p.done

@@ -198,7 +198,7 @@ func startReceiver(spec ReceiveSpec) (r *receiver, err error) {
 func (r *receiver) run() error {
 	var in, out pumped
 	var early, ended atomic.Bool // ended: by us
-	var over atomic.Bool         // the peer has sent its last
+	var over atomic.Bool         // the peer has finished sending
 	inDone := make(chan struct{})
 	go func() {
 		defer close(inDone)
@@ -261,9 +261,8 @@ func (r *receiver) run() error {
 	return own
 }
 
-// writerGone tells whether the process that writes content has left: it alone
-// holds the other end of the pipe. After an orderly end it is just being told to
-// by the generator, hence the wait. See the package's comment.
+// writerGone tells whether rsync's writing process has exited; only it has the other end of the pipe.
+// After a clean end the generator is just telling it to, hence the short wait. See the package comment.
 func writerGone(to *os.File) bool {
 	raw, err := to.SyscallConn()
 	if err != nil {
@@ -299,7 +298,7 @@ func (s ReceiveSpec) open() (tree, staging *os.File, err error) {
 	return tree, staging, nil
 }
 
-// opened is the path by which this process reaches what it has open.
+// opened returns the /proc path of an open file.
 func opened(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
 
 func openBeneath(at int, path string, resolve uint64) (*os.File, error) {

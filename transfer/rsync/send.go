@@ -55,12 +55,12 @@ func (s SendSpec) check() error {
 }
 
 const (
-	linger  = time.Second      // how long a broken run is left alone to say why
-	leaving = 10 * time.Second // how long one that is through may take to exit
+	linger      = time.Second      // how long a broken run gets to report why
+	exitTimeout = 10 * time.Second // how long a finished run may take to exit
 )
 
-// Send sends one batch over conn and closes it. What moved while it was sent is
-// not its business: the caller seals.
+// Send sends one batch over conn and closes it. It does not detect files that change
+// meanwhile: the caller seals.
 func Send(ctx context.Context, spec SendSpec, conn Conn) (Result, error) {
 	defer conn.Close()
 	began := clock.Now()
@@ -104,12 +104,13 @@ type sender struct {
 }
 
 func (s *sender) run() error {
-	h, err := takeOver(s.rsh)
+	h, err := awaitHelper(s.rsh)
 	if err != nil {
 		return s.noHelper(err)
 	}
 	defer h.Close()
-	// Not before: the helper needs more address space. rsync has seen no byte of the peer yet.
+	// Set the limits only now, because the helper needs more address space. rsync has not
+	// read from the peer yet.
 	if err := (Limits{}).set(s.p.pid); err != nil && !errors.Is(err, unix.ESRCH) {
 		return err
 	}
@@ -120,35 +121,35 @@ func (s *sender) run() error {
 
 	var both sync.WaitGroup
 	var out, in pumped
-	var peer heard
+	var peer peerExit
 	left := time.AfterFunc(time.Hour, func() { s.conn.Close() })
 	defer left.Stop()
 	both.Go(func() {
 		if out = s.dog.pump(s.conn, h.from); out.write != nil {
-			// The peer takes no more. rsync sees that, but would stay to tell it.
+			// The peer has stopped reading. rsync would keep running in order to report that to it.
 			h.from.Close()
 			s.p.killAfter(linger)
 		}
 		<-s.p.done
 		s.res.Code, s.res.Stderr, s.res.Out = s.p.code(), s.p.tail.String(), out.n
-		if settled(s.res.Code) && out.write == nil {
+		if completed(s.res.Code) && out.write == nil {
 			out.write = s.conn.CloseWrite()
 		} else {
-			// The peer may know why. One that does not leave by itself is left.
+			// Give the peer a moment to report why, then close the connection.
 			left.Reset(linger)
 		}
 	})
 	both.Go(func() {
 		in = s.dog.pump(h.to, s.conn)
-		h.to.Close() // rsync sees the end and says what it thinks of it
+		h.to.Close() // rsync gets EOF and reports whether that was early
 		if in.write != nil {
-			in.read = s.dog.drain(s.conn) // rsync left; the peer's exit code is still to come
+			in.read = s.dog.drain(s.conn) // rsync has exited; the peer's exit code is still to come
 		}
 		if in.read == nil {
 			peer.code, peer.words, peer.err = s.conn.Exit()
 		}
-		if in.read == nil && peer.err == nil && settled(peer.code) {
-			s.p.killAfter(leaving) // it has read the goodbye and is about to leave
+		if in.read == nil && peer.err == nil && completed(peer.code) {
+			s.p.killAfter(exitTimeout) // it has read the goodbye and is about to leave
 		} else {
 			s.p.kill() // it might wait for ever to be read
 		}
@@ -156,19 +157,19 @@ func (s *sender) run() error {
 	})
 	both.Wait()
 	s.res.In = in.n
-	return s.verdict(out, in, peer)
+	return s.outcome(out, in, peer)
 }
 
-// heard is what the peer told about its end.
-type heard struct {
+// peerExit is the exit status that the peer sent.
+type peerExit struct {
 	code  int
 	words string
 	err   error
 }
 
-// verdict weighs both ends. Where the stream broke, our rsync's exit code is only
-// the echo of that; where the peer told its end, a write it did not wait for is none.
-func (s *sender) verdict(out, in pumped, peer heard) error {
+// outcome picks the error that explains the run. If the stream broke, our rsync's exit code is only
+// a consequence. If the peer sent its exit status, a failed write to it does not matter.
+func (s *sender) outcome(out, in pumped, peer peerExit) error {
 	own := classify("rsync", s.res.Code, s.res.Stderr)
 	if in.read == nil && peer.err == nil {
 		s.res.PeerCode, s.res.PeerStderr = peer.code, cutStderr(peer.words)
@@ -247,15 +248,14 @@ func startSender(spec SendSpec) (ours *net.UnixConn, p *process, err error) {
 	return ours, p, nil
 }
 
-// nameList is the list in memory, as a file: nobody has to feed it.
+// nameList returns the names as an in-memory file, so that no goroutine has to feed a pipe.
 func nameList(names []signature.Path) (*os.File, error) {
 	var b []byte
 	for _, n := range names {
 		if _, err := signature.ParsePath(string(n)); err != nil || len(b) > MaxList {
 			return nil, fmt.Errorf("%w: name %s, list of %d bytes", ErrSpec, n.Quote(), len(b))
 		}
-		// rsync takes a line that begins so for a comment, even with -0, and
-		// leaves it out without a word.
+		// rsync silently skips such a name as a comment, even with -0.
 		if n[0] == '#' || n[0] == ';' {
 			b = append(b, "./"...)
 		}

@@ -36,10 +36,10 @@ func (v Version) CheckUnjailed() error {
 		"or install rsync %s or later (Debian has it in its security archive)", ErrVersion, v.Path, v.Version, ConfinedVersion)
 }
 
-// SoundVersion is the oldest rsync in which no hole is known that a peer could use.
+// SoundVersion is the oldest rsync without a known vulnerability that a peer could exploit.
 const SoundVersion = "3.5.2"
 
-// HasHoles goes by the number alone: distributions mend holes without changing it.
+// HasHoles tells whether v is older than SoundVersion. A distribution may have patched it all the same.
 func (v Version) HasHoles() bool { return !atLeast(v.Version, SoundVersion) }
 
 // ErrVersion is returned for an rsync that cannot be used.
@@ -99,7 +99,7 @@ func missingFeatures(out string) (missing []string) {
 	return missing
 }
 
-// The classic program starts faster without these, and does not need them.
+// These are compiled lazily, so that the classic program, which does not need them, starts faster.
 var (
 	versionLine = compiled(`(?m)^rsync\s+version\s+v?(\S{1,40})`)
 	prerelease  = compiled(`^(\d+(?:\.\d+)*)(pre|dev|rc|alpha|beta)?`)
@@ -140,9 +140,9 @@ func (l *limited) Write(b []byte) (int, error) {
 
 // atLeast compares version numbers. One that goes on with letters (3.5.0pre1) came
 // before the one without.
-func atLeast(v, floor string) bool {
+func atLeast(v, least string) bool {
 	have, early := numbers(v)
-	want, _ := numbers(floor)
+	want, _ := numbers(least)
 	if c := slices.Compare(have, want); c != 0 {
 		return c > 0
 	}

@@ -46,7 +46,7 @@ func (h *Hub) acceptLoop() error {
 		h.mu.Lock()
 		member := slices.Contains(slices.Collect(maps.Values(h.addrs)), ip)
 		h.mu.Unlock()
-		leave, ok := h.gate.enter(clock.Now(), ip, member)
+		leave, ok := h.limiter.enter(clock.Now(), ip, member)
 		if !ok {
 			h.counts.turnedAway.Add(1)
 			_ = raw.Close()
@@ -66,7 +66,7 @@ func (h *Hub) receive(raw net.Conn, leave func()) {
 	addr := raw.RemoteAddr().String()
 	done := context.AfterFunc(h.ctx, func() { _ = raw.Close() })
 	defer done()
-	p, err := h.shake(h.ctx, c)
+	p, err := h.handshake(h.ctx, c)
 	if err != nil {
 		h.counts.handshakes.Add(1)
 		h.refuse(addr, Peer{}, explain(err))
@@ -93,7 +93,7 @@ func (h *Hub) receive(raw net.Conn, leave func()) {
 		if err != nil {
 			h.turnDown(c, declineFrame(err))
 		}
-		if errors.Is(err, errDuplicate) { // no fault of anybody
+		if errors.Is(err, errDuplicate) { // not an error
 			_ = raw.Close()
 			return
 		}
@@ -106,7 +106,7 @@ func (h *Hub) receive(raw net.Conn, leave func()) {
 		}
 	case prefaceLent:
 		if err == nil {
-			err = h.lent(c, wire, p)
+			err = h.acceptLent(c, wire, p)
 		}
 		if err == nil {
 			leave()
@@ -122,8 +122,8 @@ func (h *Hub) receive(raw net.Conn, leave func()) {
 	}
 }
 
-// shake does the TLS handshake and says who is there.
-func (h *Hub) shake(ctx context.Context, c *tls.Conn) (Peer, error) {
+// handshake does the TLS handshake and identifies the peer.
+func (h *Hub) handshake(ctx context.Context, c *tls.Conn) (Peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.HandshakeTimeout)
 	defer cancel()
 	if err := c.HandshakeContext(ctx); err != nil {
@@ -152,7 +152,7 @@ func (h *Hub) admit(p Peer) error {
 	if err == nil && !met && h.cfg.Met != nil {
 		h.cfg.Met(p)
 	}
-	if errors.Is(err, trust.ErrOtherName) && h.session(p.ID) == nil { // else it runs twice
+	if errors.Is(err, trust.ErrOtherName) && h.session(p.ID) == nil { // with a live session it is a clone, not a rename
 		if err = h.cfg.Nodes.Rename(now, p.Name, p.ID); err == nil {
 			h.log.Info("node has another name now", "peer", p.Name, "node", p.ID.String())
 		}

@@ -12,13 +12,13 @@ import (
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func newPlaces() *places {
-	return &places{min: 100 * time.Millisecond, max: 10 * time.Second, byAddr: map[string]*place{}}
+func newPlaces() *addressBook {
+	return &addressBook{min: 100 * time.Millisecond, max: 10 * time.Second, byAddr: map[string]*peerAddr{}}
 }
 
 func anyone(signature.NodeID) bool { return true }
 
-func addrs(ps []*place) (out []string) {
+func addrs(ps []*peerAddr) (out []string) {
 	for _, p := range ps {
 		out = append(out, p.addr)
 	}
@@ -100,7 +100,7 @@ func TestPlacesThatWorkedAreKept(t *testing.T) {
 		t.Errorf("dialled %v with a live session", addrs(due))
 	}
 	live = false
-	p.lost(later, id, time.Hour, 0)
+	p.disconnected(later, id, time.Hour, 0)
 	if due, again := p.due(later, wanted); len(due) != 0 || again.Sub(later) != p.min/2 {
 		t.Errorf("after the loss: %v, %v", addrs(due), again.Sub(later))
 	}
@@ -124,7 +124,7 @@ func TestShortSessionsBackOff(t *testing.T) {
 	for range 12 {
 		p.due(now, anyone)
 		p.reached(now, "a:1", id)
-		p.lost(now, id, time.Millisecond, 0)
+		p.disconnected(now, id, time.Millisecond, 0)
 		pause = p.byAddr["a:1"].next.Sub(now)
 		now = now.Add(pause)
 	}
@@ -133,7 +133,7 @@ func TestShortSessionsBackOff(t *testing.T) {
 	}
 	p.due(now, anyone)
 	p.reached(now, "a:1", id)
-	p.lost(now, id, time.Hour, 0)
+	p.disconnected(now, id, time.Hour, 0)
 	if pause = p.byAddr["a:1"].next.Sub(now); pause != p.min/2 {
 		t.Errorf("after a long session the pause is %v", pause)
 	}
@@ -145,13 +145,13 @@ func TestPlacesAreBounded(t *testing.T) {
 	p.meet(start, good, "good:1")
 	p.due(start, anyone)
 	p.reached(start, "good:1", good)
-	for i := range 3 * maxPlaces {
+	for i := range 3 * maxAddrs {
 		p.meet(start, signature.NodeID{}, fmt.Sprint("hint:", i))
 	}
-	if len(p.byAddr) > maxPlaces || p.byAddr["good:1"] == nil {
+	if len(p.byAddr) > maxAddrs || p.byAddr["good:1"] == nil {
 		t.Errorf("%d places; the one that worked: %v", len(p.byAddr), p.byAddr["good:1"])
 	}
-	for i := range 3 * maxPlacesEach {
+	for i := range 3 * maxAddrsEach {
 		p.meet(start, good, fmt.Sprint("elsewhere:", i))
 	}
 	n := 0
@@ -160,7 +160,7 @@ func TestPlacesAreBounded(t *testing.T) {
 			n++
 		}
 	}
-	if n > maxPlacesEach || p.byAddr["good:1"] == nil {
+	if n > maxAddrsEach || p.byAddr["good:1"] == nil {
 		t.Errorf("%d places of one peer", n)
 	}
 	// One of a peer's places at a time, the one that worked first.
@@ -179,8 +179,8 @@ func TestPlacesAreBounded(t *testing.T) {
 	}
 }
 
-func TestGate(t *testing.T) {
-	g := gate{maxPending: 4, perAddress: 2, perSecond: 10}
+func TestLimiter(t *testing.T) {
+	g := limiter{maxPending: 4, perAddress: 2, perSecond: 10}
 	ip := func(s string) netip.Addr { return netip.MustParseAddr(s) }
 	in := func(addr string, member bool) (func(), bool) { return g.enter(start, ip(addr), member) }
 	leave1, ok1 := in("10.0.0.1", false)
@@ -211,8 +211,8 @@ func TestGate(t *testing.T) {
 	}
 }
 
-func TestGateRate(t *testing.T) {
-	g := gate{maxPending: 1000, perAddress: 1000, perSecond: 10}
+func TestLimiterRate(t *testing.T) {
+	g := limiter{maxPending: 1000, perAddress: 1000, perSecond: 10}
 	let := func(now time.Time, ip netip.Addr) (n int) {
 		for range 100 {
 			if leave, ok := g.enter(now, ip, false); ok {
@@ -330,7 +330,7 @@ func TestStrangersKeepNoMemberOut(t *testing.T) {
 	_ = c.Close()
 	until(t, "its end", func() bool { return count[Down](a) == 1 })
 	for i := range 2 * a.cfg.MaxPending {
-		a.Hub.gate.enter(time.Now(), netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), false)
+		a.Hub.limiter.enter(time.Now(), netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), false)
 	}
 	if err := dialTLS(t, a, id).Handshake(); err != nil {
 		t.Error(err)

@@ -13,47 +13,46 @@ import (
 	"github.com/clsync/clsync/transfer/trust"
 )
 
-// Lines are made by any connection that can be made. Who wants one dials the peer; where
-// that fails, as behind a firewall that is open one way, it calls: the peer then dials, and
-// lends the line to the caller, who opens its streams.
+// A node that needs a data connection dials the peer. If that fails, as behind a one-way firewall,
+// it sends a call: the peer then dials, and lends the connection to the caller for its streams.
 
 const (
 	// reachIn is how long a TCP connection may take where the peer can be called instead. A
 	// firewall that drops packets answers nothing at all.
 	reachIn = 2 * time.Second
-	// maxShut is the longest that a peer is taken for unreachable without another try.
-	maxShut = time.Minute
+	// maxRetryPause is the longest pause after a failure to make a data connection.
+	maxRetryPause = time.Minute
 )
 
 // ErrShut is why no stream can be opened to a peer that has a session.
 var ErrShut = errors.New("no connection for contents can be made")
 
-// A way is how lines to a peer are made. It belongs to streams, and their lock guards it.
-type way struct {
+// dialState remembers how data connections to a peer are made. streams.mu guards it.
+type dialState struct {
 	lent  bool // the peer dials: that worked last
 	fails int
 	err   error     // of the last try; nil: it worked
 	until time.Time // no other try before
 }
 
-// line makes a line to a peer, first in the way that worked last. That none did is
-// remembered for a while, so that not every stream waits for a connection that hangs.
-func (h *Hub) line(ctx context.Context, s *session) (*line, error) {
+// openDataConn dials or calls the peer, starting with the way that worked last. If both fail, the
+// error is cached for a while, so that not every stream waits for a connection that hangs.
+func (h *Hub) openDataConn(ctx context.Context, s *session) (*dataConn, error) {
 	t := &s.streams
 	began := clock.Now()
 	t.mu.Lock()
-	w := t.way
+	w := t.dialState
 	t.mu.Unlock()
 	if began.Before(w.until) {
 		return nil, w.err
 	}
 	type maker struct {
 		lent bool
-		make func(context.Context, *session) (*line, error)
+		make func(context.Context, *session) (*dataConn, error)
 	}
-	makers := []maker{{false, h.dialLine}}
+	makers := []maker{{false, h.dialDataConn}}
 	if s.peer.Protocol != trust.FirstALPN {
-		makers = append(makers, maker{true, h.callLine})
+		makers = append(makers, maker{true, h.callDataConn})
 	}
 	if w.lent {
 		slices.Reverse(makers)
@@ -63,14 +62,14 @@ func (h *Hub) line(ctx context.Context, s *session) (*line, error) {
 		l, err := m.make(ctx, s)
 		if err == nil {
 			t.mu.Lock()
-			t.way = way{lent: m.lent}
+			t.dialState = dialState{lent: m.lent}
 			t.mu.Unlock()
 			return l, nil
 		}
 		if ctx.Err() != nil || s.ctx.Err() != nil {
 			return nil, err
 		}
-		if why == nil || !m.lent { // that the peer cannot dial either says less
+		if why == nil || !m.lent { // our own dial error says more than a failed call
 			why = err
 		}
 	}
@@ -78,14 +77,14 @@ func (h *Hub) line(ctx context.Context, s *session) (*line, error) {
 	took := clock.Now().Sub(began)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.way.fails++
-	t.way.err = fmt.Errorf("%w: %w", ErrShut, why)
-	t.way.until = clock.Now().Add(min(maxShut, 10*took+time.Second<<min(t.way.fails, 6)))
-	return nil, t.way.err
+	t.dialState.fails++
+	t.dialState.err = fmt.Errorf("%w: %w", ErrShut, why)
+	t.dialState.until = clock.Now().Add(min(maxRetryPause, 10*took+time.Second<<min(t.dialState.fails, 6)))
+	return nil, t.dialState.err
 }
 
-// Shut says why no content can be sent to a peer that has a session, as far as was tried
-// of late: where it listens, and what became of dialling it.
+// Shut returns the address of a connected peer and the error, if a recent attempt to make a
+// data connection to it failed.
 func (h *Hub) Shut(id signature.NodeID) (addr string, err error) {
 	s := h.session(id)
 	if s == nil {
@@ -94,16 +93,16 @@ func (h *Hub) Shut(id signature.NodeID) (addr string, err error) {
 	t := &s.streams
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.way.err == nil || clock.Now().Sub(t.way.until) > maxShut { // else it would have been tried again
+	if t.dialState.err == nil || clock.Now().Sub(t.dialState.until) > maxRetryPause { // the error is out of date
 		return "", nil
 	}
-	return s.at, t.way.err
+	return s.at, t.dialState.err
 }
 
-// callLine asks a peer to dial us, and waits for its line.
-func (h *Hub) callLine(ctx context.Context, s *session) (*line, error) {
+// callDataConn asks a peer to dial us, and waits for the connection.
+func (h *Hub) callDataConn(ctx context.Context, s *session) (*dataConn, error) {
 	t := &s.streams
-	wait := make(chan *line, 1)
+	wait := make(chan *dataConn, 1)
 	t.mu.Lock()
 	t.calls = append(t.calls, wait)
 	t.mu.Unlock()
@@ -138,8 +137,8 @@ func (h *Hub) callLine(ctx context.Context, s *session) (*line, error) {
 	return nil, err
 }
 
-// lent takes a line that a peer has dialled because we called it.
-func (h *Hub) lent(c *tls.Conn, wire *conn, p Peer) error {
+// acceptLent accepts a data connection that a peer dialled because we called it.
+func (h *Hub) acceptLent(c *tls.Conn, wire *conn, p Peer) error {
 	s := h.session(p.ID)
 	if s == nil {
 		return ErrGone
@@ -156,17 +155,17 @@ func (h *Hub) lent(c *tls.Conn, wire *conn, p Peer) error {
 	wait := t.calls[0]
 	t.calls = t.calls[1:]
 	t.mu.Unlock()
-	l := newLine(c, wire, t, true)
+	l := newDataConn(c, wire, t, true)
 	if err := t.add(l); err != nil {
-		return err // the session has ended, and who waits knows it
+		return err // the session has ended, and the waiting caller knows that
 	}
 	wire.gathering()
-	wait <- l // has room for the one that it gets
+	wait <- l // buffered for this one value
 	return nil
 }
 
-// called dials a peer that has asked for it, and serves the streams that it opens there.
-func (s *session) called() {
+// answerCall dials a peer that has sent a call, and serves the streams that it opens there.
+func (s *session) answerCall() {
 	h, t := s.hub, &s.streams
 	t.mu.Lock()
 	full := t.lending >= t.inMost
@@ -175,7 +174,7 @@ func (s *session) called() {
 	}
 	t.mu.Unlock()
 	if full {
-		return // its call runs out
+		return // the call will time out
 	}
 	h.spawn(func() {
 		c, wire, _, err := h.connect(s.ctx, s.at, s.peer.ID, 0)
@@ -188,7 +187,7 @@ func (s *session) called() {
 		t.lending--
 		t.mu.Unlock()
 		if err == nil {
-			if err = h.serveLine(s, c, wire, 2*h.cfg.IdleFor); err != nil {
+			if err = h.serveDataConn(s, c, wire, 2*h.cfg.IdleFor); err != nil {
 				hangUp(c)
 			}
 		}

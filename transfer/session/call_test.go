@@ -108,7 +108,7 @@ func TestStreamShut(t *testing.T) {
 // TestLineNobodyAskedFor is refused, and the session goes on.
 func TestLineNobodyAskedFor(t *testing.T) {
 	a, b := oneWay(t, netip.MustParseAddrPort("127.0.0.1:1"))
-	b.session(a.id.ID()).called()
+	b.session(a.id.ID()).answerCall()
 	until(t, "the refusal", func() bool { return a.Counts().Refused > 0 })
 	if err := roundTrip(a, b, nil); err != nil {
 		t.Error(err)

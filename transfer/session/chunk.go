@@ -31,7 +31,7 @@ func putHead(b []byte, kind byte, n int) {
 	binary.BigEndian.PutUint32(b, uint32(kind)<<24|uint32(n))
 }
 
-// readHead reads a chunk's head and refuses one that no kind has.
+// readHead reads a chunk's head and checks its kind and length.
 func readHead(r *bufio.Reader) (kind byte, n int, err error) {
 	var b [chunkHead]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
@@ -70,14 +70,14 @@ type exit struct {
 
 func (e exit) encode() []byte {
 	b := binary.BigEndian.AppendUint32(nil, uint32(int32(e.code)))
-	return append(b, cut(e.reason)...)
+	return append(b, truncate(e.reason)...)
 }
 
 func decodeExit(b []byte) exit {
 	return exit{int(int32(binary.BigEndian.Uint32(b))), printable(b[4:])}
 }
 
-// printable keeps a peer's text from being anything but text.
+// printable quotes a peer's text unless it is valid UTF-8.
 func printable(b []byte) string {
 	if utf8.Valid(b) {
 		return string(b)
@@ -86,7 +86,7 @@ func printable(b []byte) string {
 }
 
 func rejectChunk(reason string) []byte {
-	reason = cut(reason)
+	reason = truncate(reason)
 	b := make([]byte, chunkHead, chunkHead+len(reason))
 	putHead(b, kindReject, len(reason))
 	return append(b, reason...)

@@ -21,11 +21,11 @@ var (
 	ErrFull = errors.New("queue to the peer is full")
 	// ErrGone is returned where the peer has no session, or no longer.
 	ErrGone = errors.New("peer is gone")
-	// ErrDead is why a session ended of which nothing was heard for DeadAfter.
+	// ErrDead ends a session on which nothing was received for DeadAfter.
 	ErrDead = errors.New("nothing heard from the peer")
 	// ErrFrame is returned for bytes that are not of the protocol.
 	ErrFrame = errors.New("malformed frame")
-	// ErrDropped is why a session ended that Drop ended.
+	// ErrDropped is the reason of a session that Drop ended.
 	ErrDropped = errors.New("session was dropped")
 	// ErrReplaced is why a session ended when a newer one took its place.
 	ErrReplaced = errors.New("a newer session took its place")
@@ -38,9 +38,8 @@ type Config struct {
 	Identity *trust.Identity
 	Nodes    *trust.Nodes
 	Listen   string // host:port; the host empty for all, the port 0 for any
-	// Hello returns the payload that the peer gets in its Up, at most MaxPayload, given
-	// the name of what is spoken with it, one of those in package trust. It is called
-	// from many goroutines, once per handshake.
+	// Hello returns the payload for the peer's Up event, at most MaxPayload. protocol is one of the
+	// ALPN names in package trust. It is called from many goroutines, once per handshake.
 	Hello func(protocol string) []byte
 	// Admits may refuse a node that has a valid key; met: Nodes has it. Met is told of each node
 	// that is added to Nodes. Both may be nil, and must not wait.
@@ -58,13 +57,13 @@ type Config struct {
 	QueueBytes  int // 8 MiB per peer
 	MaxPeers    int // 256
 
-	MaxPending int // 64 connections whose handshake is not through, and as many again of members
+	MaxPending int // 64 connections in the handshake, plus as many from members
 	PerAddress int // 16 of these from one address
 	PerSecond  int // 50 new connections from one address that no member uses
 
 	MaxStreams  int           // 64 per peer and direction
 	IdleStreams int           // 4 connections kept per peer for the next stream
-	IdleFor     time.Duration // 30 s; one that begins to wait while none does is kept for twice as long at most
+	IdleFor     time.Duration // 30 s; the first connection to become idle may be kept up to twice as long
 }
 
 func def[T int | time.Duration](v *T, d T) {
@@ -127,14 +126,14 @@ type Peer struct {
 	Hello    []byte // what its Config.Hello returned
 }
 
-// An Event is what a Hub tells. Of one session, Up comes first and Down last;
+// An Event is a report from a Hub. For each session Up comes first and Down last. The
 // sessions of one peer do not overlap.
 type Event interface{ event() }
 
 // Up: a session with a peer begins.
 type Up struct{ Peer Peer }
 
-// Down: it ended. Its streams have ended too.
+// Down: a session has ended, and so have its streams.
 type Down struct {
 	ID  signature.NodeID
 	Err error
@@ -154,9 +153,8 @@ type Incoming struct {
 	Stream *Stream
 }
 
-// Refused: somebody was not let in, or did not let us in, whom an operator may
-// want to know about. It is told once in a while only, and not when nobody
-// listens; the log has it too.
+// Refused reports a refusal, by us or by the peer, that may interest an operator. It is
+// rate-limited, and dropped if the receiver is not ready; the log has it too.
 type Refused struct {
 	Addr   string
 	ID     signature.NodeID // zero, and Name empty, where TLS ended before it was known

@@ -52,8 +52,8 @@ func (c *conn) flush() error {
 	return c.w.Flush()
 }
 
-// hangUp closes without the farewell of TLS, which may wait for a peer that takes
-// nothing. Both frames and streams say by themselves when they are complete.
+// hangUp closes without TLS's close_notify, which may block on a peer that does not read.
+// Frames and streams have their own end markers.
 func hangUp(c *tls.Conn) { _ = c.NetConn().Close() }
 
 func remoteIP(c net.Conn) netip.Addr {

@@ -22,18 +22,17 @@ const (
 // maxDials bounds the dials under way at once, and how many begin per second.
 const maxDials = 16
 
-// Meet says that a peer may be at addr (host:port); the zero id: somebody may.
-// Addresses where a peer was found are tried, with back-off, whenever there is no
-// session with it, until Forget; one that never worked for an hour after the last
-// hint, so a caller that knows of one repeats it.
+// Meet says that the peer id, or any peer if id is zero, may be at addr (host:port). An address
+// that has worked is dialled, with back-off, whenever its peer is disconnected, until Forget. One
+// that never worked is dropped an hour after the last Meet, so callers repeat the call.
 func (h *Hub) Meet(id signature.NodeID, addr string) {
 	if id == h.self {
 		return
 	}
 	h.mu.Lock()
-	h.places.meet(clock.Now(), id, addr)
+	h.addressBook.meet(clock.Now(), id, addr)
 	h.mu.Unlock()
-	h.look()
+	h.wakeDialer()
 }
 
 // Forget drops an address, and all addresses of a peer if id is not zero. A live
@@ -41,26 +40,26 @@ func (h *Hub) Meet(id signature.NodeID, addr string) {
 func (h *Hub) Forget(id signature.NodeID, addr string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.places.forget(id, addr)
+	h.addressBook.forget(id, addr)
 }
 
-// Unreached says where a peer without a session was last dialled in vain, and why that
-// failed; no error: it was not, or that address led to it since.
+// Unreached returns the address at which a disconnected peer was last dialled, and the
+// error. The error is nil if the peer was never dialled, or the last dial succeeded.
 func (h *Hub) Unreached(id signature.NodeID) (addr string, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.places.unreached(id)
+	return h.addressBook.unreached(id)
 }
 
-// look wakes the dial loop.
-func (h *Hub) look() {
+// wakeDialer wakes the dial loop.
+func (h *Hub) wakeDialer() {
 	select {
 	case h.poke <- struct{}{}:
 	default:
 	}
 }
 
-// dialLoop dials what is due, and looks after what goes by time.
+// dialLoop dials the addresses that are due, and closes idle data connections.
 func (h *Hub) dialLoop() {
 	for h.ctx.Err() == nil {
 		now := clock.Now()
@@ -68,7 +67,7 @@ func (h *Hub) dialLoop() {
 		due, again := h.due(now)
 		h.mu.Unlock()
 		for _, at := range due {
-			if !h.spawn(func() { h.try(at.addr); h.look() }) {
+			if !h.spawn(func() { h.try(at.addr); h.wakeDialer() }) {
 				return
 			}
 		}
@@ -86,10 +85,10 @@ func (h *Hub) dialLoop() {
 	}
 }
 
-// due picks the places to dial now. h.mu is held.
-func (h *Hub) due(now time.Time) ([]*place, time.Time) {
-	var free time.Time // when the first of those left alone is dialled again
-	due, again := h.places.due(now, func(id signature.NodeID) bool {
+// due picks the addresses to dial now. h.mu is held.
+func (h *Hub) due(now time.Time) ([]*peerAddr, time.Time) {
+	var free time.Time // when the first quarantined peer is dialled again
+	due, again := h.addressBook.due(now, func(id signature.NodeID) bool {
 		until := h.strikes[id].again
 		if h.live[id] == nil && now.Before(until) && (free.IsZero() || until.Before(free)) {
 			free = until
@@ -107,7 +106,7 @@ func (h *Hub) due(now time.Time) ([]*place, time.Time) {
 	return due, again
 }
 
-// try dials one place and notes what came of it.
+// try dials one address and notes the result.
 func (h *Hub) try(addr string) {
 	h.counts.dials.Add(1)
 	p, err := h.dial(addr)
@@ -116,12 +115,12 @@ func (h *Hub) try(addr string) {
 	h.dialling--
 	switch {
 	case err == nil:
-		h.places.reached(now, addr, p.ID)
+		h.addressBook.reached(now, addr, p.ID)
 	case errors.Is(err, errSelf):
-		h.places.own(now, addr)
+		h.addressBook.own(now, addr)
 	default:
 		h.counts.failedDial.Add(1)
-		h.places.failed(now, addr, rand.Float64(), err)
+		h.addressBook.failed(now, addr, rand.Float64(), err)
 	}
 	h.mu.Unlock()
 	if err != nil && !errors.Is(err, errSelf) && h.ctx.Err() == nil {
@@ -129,8 +128,8 @@ func (h *Hub) try(addr string) {
 	}
 }
 
-// dial opens a control connection to addr. It returns without an error if a session with
-// whoever is there lives: this one or another.
+// dial opens a control connection to addr. It returns nil if the node there has a session
+// afterwards, on this connection or another.
 func (h *Hub) dial(addr string) (Peer, error) {
 	c, _, p, err := h.connect(h.ctx, addr, signature.NodeID{}, 0)
 	if err != nil {
@@ -150,7 +149,7 @@ func (h *Hub) dial(addr string) (Peer, error) {
 	return p, err
 }
 
-// connect dials and does the TLS handshake. TCP may take as long as all of it, or less.
+// connect dials and does the TLS handshake. If within is not zero, it bounds the TCP connect.
 func (h *Hub) connect(ctx context.Context, addr string, expect signature.NodeID, within time.Duration) (*tls.Conn, *conn, Peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.HandshakeTimeout)
 	defer cancel()
@@ -161,7 +160,7 @@ func (h *Hub) connect(ctx context.Context, addr string, expect signature.NodeID,
 	}
 	wire := newConn(raw)
 	c := tls.Client(wire, h.cfg.Identity.TLSClient(expect))
-	p, err := h.shake(ctx, c)
+	p, err := h.handshake(ctx, c)
 	if err == nil {
 		err = c.SetDeadline(clock.Now().Add(h.cfg.HandshakeTimeout))
 	}

@@ -11,7 +11,7 @@
 // the peer is a new process or says that it has seen that session end.
 //
 // A stream is a connection of its own to the same port, so that a large file never
-// stands in front of a control frame; flow control is TCP's. Connections of
+// delays a control frame; flow control is TCP's. Connections of
 // streams that ended cleanly are used again. Streams live within a session: they
 // end with it, and only a peer with a session may open one.
 //

@@ -8,7 +8,7 @@ import (
 	"io"
 )
 
-// Types of our own. Those below are the caller's.
+// Frame types of this package. Lower numbers belong to the caller.
 const (
 	firstOwnType = 0xf0
 

@@ -43,7 +43,7 @@ func FuzzFrame(f *testing.F) {
 
 func FuzzHello(f *testing.F) {
 	f.Add(hello{instance: instance{1, 2}, listen: netip.MustParseAddrPort("10.0.0.1:7"), payload: []byte("x")}.encode())
-	f.Add(hello{listen: netip.MustParseAddrPort("[fe80::1%eth0]:65535"), ended: term{instance{3}, 1 << 60}}.encode())
+	f.Add(hello{listen: netip.MustParseAddrPort("[fe80::1%eth0]:65535"), ended: sessionID{instance{3}, 1 << 60}}.encode())
 	f.Add([]byte{0x96, 1})
 	f.Add([]byte(nil))
 	f.Add(decline{true, "why"}.encode())
@@ -89,7 +89,7 @@ func FuzzStream(f *testing.F) {
 	f.Add([]byte{kindData, 0xff, 0xff, 0xff})
 	f.Add([]byte{kindOpen, 0, 0, 1, 'x'})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		l := &line{r: bufio.NewReader(bytes.NewReader(b)), of: &streams{}, dead: make(chan struct{})}
+		l := &dataConn{r: bufio.NewReader(bytes.NewReader(b)), of: &streams{}, dead: make(chan struct{})}
 		s := newStream(nil, l, signature.NodeID{}, nil, func() {})
 		s.hearing = true
 		data, err := io.ReadAll(s)

@@ -11,10 +11,9 @@ import (
 // maxVisitors bounds the table of addresses that strangers come from.
 const maxVisitors = 1024
 
-// A gate bounds what connections may cost before it is known who is there.
-// Addresses that members have connected from have a share of their own, so that strangers
-// can keep out neither a member's streams nor its next session.
-type gate struct {
+// A limiter bounds the connections that are not authenticated yet. Addresses that members have connected
+// from have their own quota, so that strangers cannot block a member's streams or its next session.
+type limiter struct {
 	maxPending, perAddress, perSecond int
 
 	mu        sync.Mutex
@@ -42,7 +41,7 @@ func network(ip netip.Addr) netip.Addr {
 
 // enter tells whether a connection is let into the handshake. If so, leave must
 // be called once when it is through.
-func (g *gate) enter(now time.Time, ip netip.Addr, member bool) (leave func(), ok bool) {
+func (g *limiter) enter(now time.Time, ip netip.Addr, member bool) (leave func(), ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if member {
@@ -78,7 +77,7 @@ func (g *gate) enter(now time.Time, ip netip.Addr, member bool) (leave func(), o
 	return g.leaver(&g.strangers, v), true
 }
 
-func (g *gate) leaver(share *int, v *visitor) func() {
+func (g *limiter) leaver(share *int, v *visitor) func() {
 	return sync.OnceFunc(func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -89,9 +88,9 @@ func (g *gate) leaver(share *int, v *visitor) func() {
 	})
 }
 
-// sweep drops the visitors that nothing is held against. Once a second is enough:
-// a flood from many addresses must not make us do it for each.
-func (g *gate) sweep(now time.Time) {
+// sweep forgets visitors that have nothing pending and a full token bucket. It runs once a
+// second at most, so that a flood from many addresses does not trigger it for each.
+func (g *limiter) sweep(now time.Time) {
 	if now.Sub(g.swept) < time.Second {
 		return
 	}

@@ -12,14 +12,14 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// errDuplicate: the two have another connection that lives.
+// errDuplicate: the two nodes already have a live session.
 var errDuplicate = errors.New("another session lives")
 
-// errElsewhere: a session with another process of the same node lives. It may not have
-// heard yet that the other has ended.
+// errElsewhere: another process of the same node has a session. That process may have ended
+// without our noticing yet.
 var errElsewhere = errors.New("another process of this node has a session here, or had one a moment ago")
 
-// ErrClone is why a node is refused that runs twice: the later one is.
+// ErrClone refuses the later of two processes that run with the same node key.
 var ErrClone = errors.New("its key is in use elsewhere as well: a cloned machine. On one of the two stop clsync, change its name in the configuration, remove node.key from its state_dir, and start it again")
 
 // A candidate is a control connection before it is a session.
@@ -56,7 +56,7 @@ func (h *Hub) greetDialled(c *tls.Conn, p Peer, addr string) (err error) {
 	}()
 	k := newCandidate(c, p)
 	k.at = addr
-	if err := k.hear(); err != nil {
+	if err := k.readHello(); err != nil {
 		return err
 	}
 	if err := h.quarantined(k); err != nil {
@@ -71,7 +71,7 @@ func (h *Hub) greetDialled(c *tls.Conn, p Peer, addr string) (err error) {
 // greetAccepted answers the hello on a connection that the peer dialled.
 func (h *Hub) greetAccepted(c *tls.Conn, p Peer) error {
 	k := newCandidate(c, p)
-	if err := k.hear(); err != nil {
+	if err := k.readHello(); err != nil {
 		return err
 	}
 	if err := h.quarantined(k); err != nil {
@@ -105,8 +105,8 @@ func (h *Hub) hello(to Peer) ([]byte, error) {
 	return appendFrame(nil, frame{typeHello, ours.encode()}), nil
 }
 
-// hear reads the peer's hello, or why there is none.
-func (k *candidate) hear() error {
+// readHello reads the peer's hello, or its decline.
+func (k *candidate) readHello() error {
 	f, err := readFrame(k.br, maxFrame)
 	if err != nil {
 		return fmt.Errorf("hear hello: %w", err)
@@ -143,8 +143,8 @@ func declineFrame(why error) []byte {
 	return appendFrame(nil, frame{typeDecline, d.encode()})
 }
 
-// turnDown tells the peer why its connection is not kept, as far as it listens.
-// Closing on what it still sends would destroy the reason on its way.
+// turnDown tries to tell the peer why its connection is refused. It drains the input,
+// because closing with unread data would reset the connection and lose the reason.
 func (h *Hub) turnDown(c *tls.Conn, last []byte) {
 	if err := c.SetDeadline(clock.Now().Add(byeTime)); err != nil {
 		return
@@ -157,20 +157,19 @@ func (h *Hub) turnDown(c *tls.Conn, last []byte) {
 	}
 }
 
-// decide keeps the candidate or does not, as the lower node. What is said before
-// the verdict goes out with it.
+// decide keeps or refuses the candidate, as the lower node. first is sent ahead of the keep frame.
 func (h *Hub) decide(k candidate, first []byte) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if err := h.may(k); err != nil {
+	if err := h.mayKeep(k); err != nil {
 		return err
 	}
 	h.number++
-	return h.start(k, term{h.instance, h.number}, appendFrame(first, frame{typeKeep, encodeKeep(h.number)}))
+	return h.start(k, sessionID{h.instance, h.number}, appendFrame(first, frame{typeKeep, encodeKeep(h.number)}))
 }
 
-// may tells whether the lower node keeps a candidate. h.mu is held.
-func (h *Hub) may(k candidate) error {
+// mayKeep tells whether the lower node keeps a candidate. h.mu is held.
+func (h *Hub) mayKeep(k candidate) error {
 	old := h.live[k.peer.ID]
 	if old == nil {
 		if len(h.live) >= h.cfg.MaxPeers {
@@ -181,7 +180,7 @@ func (h *Hub) may(k candidate) error {
 	if k.said.instance != old.said.instance {
 		return h.twin(k)
 	}
-	if !k.said.ended.covers(old.term) {
+	if !k.said.ended.covers(old.sessionID) {
 		return errDuplicate
 	}
 	return nil
@@ -193,9 +192,8 @@ type twin struct {
 	since    time.Time // when it was first refused
 }
 
-// twin refuses another process of a node while a session with the first lives. Where that
-// has ended without our hearing of it, it is dead within DeadAfter; one that goes on for
-// longer is a clone. h.mu is held.
+// twin refuses a second process of a node while the first has a session. If the first has ended
+// unnoticed, its session dies within DeadAfter. If it lasts longer, the second is a clone. h.mu is held.
 func (h *Hub) twin(k candidate) error {
 	now := clock.Now()
 	t := h.twins[k.peer.ID]
@@ -209,7 +207,7 @@ func (h *Hub) twin(k candidate) error {
 	return errElsewhere
 }
 
-// follow waits for the lower node's verdict.
+// follow waits for the lower node's decision.
 func (h *Hub) follow(k candidate) error {
 	f, err := readFrame(k.br, maxFrame)
 	if err != nil {
@@ -222,13 +220,13 @@ func (h *Hub) follow(k candidate) error {
 	if err != nil {
 		return err
 	}
-	t := term{k.said.instance, number}
+	t := sessionID{k.said.instance, number}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	old := h.live[k.peer.ID]
 	switch {
-	case h.ended[k.peer.ID].covers(t), old != nil && old.term.covers(t):
-		return errDuplicate // decided before the one we have, heard after
+	case h.ended[k.peer.ID].covers(t), old != nil && old.sessionID.covers(t):
+		return errDuplicate // an older decision that arrived late
 	case old != nil && k.said.instance != old.said.instance:
 		return h.twin(k)
 	case old == nil && len(h.live) >= h.cfg.MaxPeers:
@@ -237,8 +235,8 @@ func (h *Hub) follow(k candidate) error {
 	return h.start(k, t, nil)
 }
 
-// start puts a session in the place of what lived before. h.mu is held.
-func (h *Hub) start(k candidate, t term, first []byte) error {
+// start begins a session, which replaces the peer's previous one. h.mu is held.
+func (h *Hub) start(k candidate, t sessionID, first []byte) error {
 	if h.stopped || h.ctx.Err() != nil {
 		return errStopped
 	}
@@ -253,13 +251,13 @@ func (h *Hub) start(k candidate, t term, first []byte) error {
 	h.live[id], h.last[id] = s, s
 	h.addrs[id] = s.ip
 	h.wg.Go(s.run)
-	h.places.meet(clock.Now(), id, s.peer.Addr)
+	h.addressBook.meet(clock.Now(), id, s.peer.Addr)
 	close(h.changed)
 	h.changed = make(chan struct{})
 	return nil
 }
 
-// drop takes s out of what lives. h.mu is held.
+// drop removes s from the live sessions. h.mu is held.
 func (h *Hub) drop(s *session) {
 	if s.dropped {
 		return
@@ -268,7 +266,7 @@ func (h *Hub) drop(s *session) {
 	if h.live[s.peer.ID] == s {
 		delete(h.live, s.peer.ID)
 	}
-	if old, ok := h.ended[s.peer.ID]; !ok || old.decider != s.term.decider || old.number < s.term.number {
-		h.ended[s.peer.ID] = s.term
+	if old, ok := h.ended[s.peer.ID]; !ok || old.decider != s.sessionID.decider || old.number < s.sessionID.number {
+		h.ended[s.peer.ID] = s.sessionID
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const patience = 20 * time.Second
+const testTimeout = 20 * time.Second
 
 // A host is one node under test: a Hub and all that it told.
 type host struct {
@@ -34,7 +34,7 @@ type host struct {
 	up      map[signature.NodeID]Peer
 	fault   error         // a rule of the events was broken
 	changed chan struct{} // closed and replaced with every event
-	gate    chan struct{} // what is in it lets one event through; nil: all
+	stall   chan struct{} // what is in it lets one event through; nil: all
 
 	serve func(Incoming) // called in a goroutine of its own
 	wg    sync.WaitGroup
@@ -119,10 +119,10 @@ func (h *host) breach(err error) {
 // note holds every event against the rules and keeps it.
 func (h *host) note(ev Event) {
 	h.mu.Lock()
-	gate := h.gate
+	stall := h.stall
 	h.mu.Unlock()
-	if gate != nil {
-		<-gate
+	if stall != nil {
+		<-stall
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -163,15 +163,15 @@ func (h *host) note(ev Event) {
 func (h *host) stop() {
 	h.cancel()
 	h.mu.Lock()
-	gate := h.gate
-	h.gate = nil
+	stall := h.stall
+	h.stall = nil
 	h.mu.Unlock()
-	if gate != nil {
-		close(gate)
+	if stall != nil {
+		close(stall)
 	}
 	select {
 	case <-h.ended:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		panic("the hub does not end")
 	}
 	h.mu.Lock()
@@ -185,7 +185,7 @@ func (h *host) stop() {
 // wait waits until ok says yes of what was told so far.
 func (h *host) wait(what string, ok func() bool) {
 	h.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	for {
 		h.mu.Lock()
 		yes, changed := ok(), h.changed
@@ -246,7 +246,7 @@ func count[E Event](h *host) (n int) {
 // until polls what no event tells of.
 func until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for !ok() {
 		if time.Now().After(deadline) {
 			t.Fatalf("waited in vain for: %s", what)

@@ -11,7 +11,7 @@ import (
 
 const protocolVersion = 1
 
-// An instance is one life of a Hub.
+// An instance identifies a Hub. It is new after each restart.
 type instance [16]byte
 
 func newInstance() (i instance, err error) {
@@ -21,20 +21,20 @@ func newInstance() (i instance, err error) {
 	return i, nil
 }
 
-// A term names a session: the lower node's instance, and the number it gave.
-type term struct {
+// A sessionID names a session by the lower node's instance and the number that it gave.
+type sessionID struct {
 	decider instance
 	number  uint64
 }
 
 // covers tells whether t is the same session as o or a later one of the same decider.
-func (t term) covers(o term) bool { return t.decider == o.decider && t.number >= o.number }
+func (t sessionID) covers(o sessionID) bool { return t.decider == o.decider && t.number >= o.number }
 
 // A hello is what both sides say first.
 type hello struct {
 	instance instance
-	listen   netip.AddrPort // the address unspecified: the one seen
-	ended    term           // the last session with this peer that the sender saw end
+	listen   netip.AddrPort // if the address is unspecified, the connection's source counts
+	ended    sessionID      // the last session with this peer that the sender saw end
 	payload  []byte
 }
 
@@ -70,8 +70,8 @@ func decodeHello(b []byte) (h hello, err error) {
 	return h, nil
 }
 
-// reach returns where a peer that said h is to be dialled, given the address it
-// was seen from. Who listens on one address only may be seen from another.
+// reach returns where to dial the sender of h, given its source address. A node that
+// listens on one address may connect from another.
 func (h hello) reach(seen netip.Addr) netip.AddrPort {
 	said := h.listen.Addr().Unmap()
 	if said.IsUnspecified() || said.IsLoopback() && !seen.IsLoopback() {
@@ -108,7 +108,7 @@ func (d decline) encode() []byte {
 	w := wire.NewWriter()
 	w.Array(2)
 	w.Bool(d.duplicate)
-	w.String(cut(d.reason))
+	w.String(truncate(d.reason))
 	return w.Frame()
 }
 
@@ -123,4 +123,4 @@ func decodeDecline(b []byte) (d decline, err error) {
 	return d, nil
 }
 
-func cut(reason string) string { return reason[:min(len(reason), MaxReason)] }
+func truncate(reason string) string { return reason[:min(len(reason), MaxReason)] }

@@ -31,27 +31,27 @@ type Hub struct {
 
 	counts  counters
 	reports reports
-	gate    gate
-	poke    chan struct{} // capacity 1: the places changed
+	limiter limiter
+	poke    chan struct{} // capacity 1: the address book changed
 
 	ctx    context.Context // of Run
 	stop   context.CancelCauseFunc
 	events chan<- Event
 	wg     sync.WaitGroup
 
-	mu       sync.Mutex
-	running  bool
-	stopped  bool // nothing may be started any more
-	live     map[signature.NodeID]*session
-	last     map[signature.NodeID]*session // the latest of each peer, until its Down is told
-	ended    map[signature.NodeID]term
-	number   uint64                          // of the last session that we decided on
-	twins    map[signature.NodeID]twin       // of peers with a live session
-	addrs    map[signature.NodeID]netip.Addr // of the last session, also one that has ended
-	changed  chan struct{}                   // closed and replaced when live changes
-	places   places
-	strikes  map[signature.NodeID]strikes
-	dialling int
+	mu          sync.Mutex
+	running     bool
+	stopped     bool // nothing may be started any more
+	live        map[signature.NodeID]*session
+	last        map[signature.NodeID]*session // the latest of each peer, until its Down is delivered
+	ended       map[signature.NodeID]sessionID
+	number      uint64                          // of the last session that we decided on
+	twins       map[signature.NodeID]twin       // of peers with a live session
+	addrs       map[signature.NodeID]netip.Addr // of the last session, also one that has ended
+	changed     chan struct{}                   // closed and replaced when live changes
+	addressBook addressBook
+	strikes     map[signature.NodeID]strikes
+	dialling    int
 
 	admitting sync.Mutex // so that a node that dials and is dialled at once is new only once
 }
@@ -64,16 +64,16 @@ func New(cfg Config) (*Hub, error) {
 	cfg.defaults()
 	h := &Hub{
 		cfg: cfg, log: cfg.Logger, self: cfg.Identity.ID(),
-		gate:    gate{maxPending: cfg.MaxPending, perAddress: cfg.PerAddress, perSecond: cfg.PerSecond},
-		poke:    make(chan struct{}, 1),
-		live:    map[signature.NodeID]*session{},
-		last:    map[signature.NodeID]*session{},
-		ended:   map[signature.NodeID]term{},
-		twins:   map[signature.NodeID]twin{},
-		addrs:   map[signature.NodeID]netip.Addr{},
-		changed: make(chan struct{}),
-		places:  places{min: cfg.BackoffMin, max: cfg.BackoffMax, byAddr: map[string]*place{}},
-		strikes: map[signature.NodeID]strikes{},
+		limiter:     limiter{maxPending: cfg.MaxPending, perAddress: cfg.PerAddress, perSecond: cfg.PerSecond},
+		poke:        make(chan struct{}, 1),
+		live:        map[signature.NodeID]*session{},
+		last:        map[signature.NodeID]*session{},
+		ended:       map[signature.NodeID]sessionID{},
+		twins:       map[signature.NodeID]twin{},
+		addrs:       map[signature.NodeID]netip.Addr{},
+		changed:     make(chan struct{}),
+		addressBook: addressBook{min: cfg.BackoffMin, max: cfg.BackoffMax, byAddr: map[string]*peerAddr{}},
+		strikes:     map[signature.NodeID]strikes{},
 	}
 	h.ctx, h.stop = context.WithCancelCause(context.Background())
 	var err error
@@ -100,11 +100,9 @@ func (h *Hub) Close() error {
 	return err
 }
 
-// Run accepts, dials and tells events until ctx ends, and then closes events. It
-// runs once. What a session has to tell waits until the receiver takes it, and
-// the peer's sending waits with it: a receiver must be prompt and must not wait
-// for the Hub, other than in Send, Drop, Meet and Forget, which never wait.
-// After ctx has ended events may be missing.
+// Run accepts, dials and delivers events until ctx ends, and then closes events. It runs once. A session
+// stops reading until its event is received. So the receiver must be prompt and must not wait for the
+// Hub; Send, Drop, Meet and Forget never wait. After ctx has ended, events may be dropped.
 func (h *Hub) Run(ctx context.Context, events chan<- Event) error {
 	h.mu.Lock()
 	if h.running {
@@ -184,8 +182,8 @@ func (h *Hub) Peers() []Peer {
 	return out
 }
 
-// Drop ends the session with a peer that broke the rules and leaves it alone for a
-// while, longer each time. A frame that was read already may still be told.
+// Drop ends the session with a peer that violated the protocol, and quarantines it, longer
+// each time. A frame that was read already may still be delivered.
 func (h *Hub) Drop(id signature.NodeID, reason error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -111,7 +111,7 @@ func TestSimultaneousDial(t *testing.T) {
 			return true
 		})
 		sa, sb := a.session(b.id.ID()), b.session(a.id.ID())
-		if sa == nil || sb == nil || sa.term != sb.term {
+		if sa == nil || sb == nil || sa.sessionID != sb.sessionID {
 			t.Fatalf("round %d: the two do not agree: %v, %v", round, sa, sb)
 		}
 		if sa.c.NetConn().LocalAddr().String() != sb.c.NetConn().RemoteAddr().String() {
@@ -162,7 +162,7 @@ func TestOwnAddress(t *testing.T) {
 	})
 	a.Meet(signature.NodeID{}, a.Addr().String())
 	a.Hub.mu.Lock()
-	next := a.places.byAddr[a.Addr().String()].next
+	next := a.addressBook.byAddr[a.Addr().String()].next
 	a.Hub.mu.Unlock()
 	if time.Until(next) < time.Minute {
 		t.Errorf("dials itself again at %v", next)
@@ -286,9 +286,9 @@ func TestQuarantineEndsWithItsCause(t *testing.T) {
 	b.Meet(a.id.ID(), a.Addr().String())
 	find(b, "the reason", func(r Refused) bool { return r.ID == a.id.ID() && strings.Contains(r.Reason.Error(), "nonsense") })
 	b.stop()
-	anew := newHost(t, b.id)
-	anew.Meet(a.id.ID(), a.Addr().String())
-	anew.waitUp(a)
+	restarted := newHost(t, b.id)
+	restarted.Meet(a.id.ID(), a.Addr().String())
+	restarted.waitUp(a)
 }
 
 // Nothing is heard, and the connection does not break: as with a pulled cable.
@@ -331,7 +331,7 @@ func TestSlowPeer(t *testing.T) {
 	a.waitUp(slow, quick)
 	slow.waitUp(a)
 	slow.mu.Lock()
-	slow.gate = make(chan struct{}) // its receiver of events stands still
+	slow.stall = make(chan struct{}) // its receiver of events stands still
 	slow.mu.Unlock()
 
 	payload := make([]byte, 64<<10)

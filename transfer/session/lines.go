@@ -23,25 +23,25 @@ type streams struct {
 
 	mu    sync.Mutex
 	why   error // set: the session ended
-	conns map[*line]struct{}
-	idle  []*line // of ours and free, the latest last
-	in    int     // lines of the peer
+	conns map[*dataConn]struct{}
+	idle  []*dataConn // ours that carry no stream, the latest last
+	in    int         // number of connections on which the peer opens streams
 	wg    sync.WaitGroup
 
-	way     way
-	calls   []chan *line // of who waits for a line that the peer is to dial
-	lending int          // lines that we are dialling because the peer called
+	dialState dialState
+	calls     []chan *dataConn // callers that wait for the peer to dial
+	lending   int              // connections that we are dialling because the peer called
 }
 
 func (t *streams) init(cfg Config) {
 	t.idleMost, t.inMost = cfg.IdleStreams, 2*cfg.MaxStreams
 	t.out = make(chan struct{}, cfg.MaxStreams)
-	t.conns = map[*line]struct{}{}
+	t.conns = map[*dataConn]struct{}{}
 }
 
-// A line is one data connection. It carries one stream after another, all of them opened
-// by one side: by the one that dialled, or by the other one that asked it to.
-type line struct {
+// A dataConn carries one stream after another. One side opens all of them: the one that
+// dialled, or the one that sent the call.
+type dataConn struct {
 	c     *tls.Conn
 	wire  *conn
 	r     *bufio.Reader
@@ -54,12 +54,12 @@ type line struct {
 	why  error // set before dead is closed
 }
 
-func newLine(c *tls.Conn, wire *conn, of *streams, ours bool) *line {
-	return &line{c: c, wire: wire, r: bufio.NewReaderSize(c, 16<<10), of: of, ours: ours, dead: make(chan struct{})}
+func newDataConn(c *tls.Conn, wire *conn, of *streams, ours bool) *dataConn {
+	return &dataConn{c: c, wire: wire, r: bufio.NewReaderSize(c, 16<<10), of: of, ours: ours, dead: make(chan struct{})}
 }
 
-// fail ends the line; the first reason counts.
-func (l *line) fail(why error) {
+// fail closes the connection; the first reason counts.
+func (l *dataConn) fail(why error) {
 	l.once.Do(func() {
 		l.why = why
 		close(l.dead)
@@ -70,8 +70,8 @@ func (l *line) fail(why error) {
 	})
 }
 
-// cause returns why the line failed, rather than what reading or writing says of it.
-func (l *line) cause(err error) error {
+// cause returns the reason given to fail, if any, in place of the I/O error err.
+func (l *dataConn) cause(err error) error {
 	select {
 	case <-l.dead:
 		return l.why
@@ -80,7 +80,7 @@ func (l *line) cause(err error) error {
 	}
 }
 
-func (t *streams) add(l *line) error {
+func (t *streams) add(l *dataConn) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.why != nil {
@@ -97,7 +97,7 @@ func (t *streams) add(l *line) error {
 	return nil
 }
 
-func (t *streams) remove(l *line) {
+func (t *streams) remove(l *dataConn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, ok := t.conns[l]; !ok {
@@ -107,11 +107,11 @@ func (t *streams) remove(l *line) {
 	if !l.ours {
 		t.in--
 	}
-	t.idle = slices.DeleteFunc(t.idle, func(o *line) bool { return o == l })
+	t.idle = slices.DeleteFunc(t.idle, func(o *dataConn) bool { return o == l })
 }
 
-// take returns a free line, the one used last, or nil.
-func (t *streams) take() *line {
+// take returns the most recently used idle connection, or nil.
+func (t *streams) take() *dataConn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := len(t.idle)
@@ -123,8 +123,8 @@ func (t *streams) take() *line {
 	return l
 }
 
-// free keeps a line for the next stream, or closes it.
-func (t *streams) free(l *line) {
+// free keeps a connection for the next stream, or closes it.
+func (t *streams) free(l *dataConn) {
 	t.mu.Lock()
 	keep := t.why == nil && len(t.idle) < t.idleMost
 	if keep {
@@ -137,8 +137,8 @@ func (t *streams) free(l *line) {
 	}
 }
 
-// pick returns the lines that ok says yes to.
-func (t *streams) pick(ok func(*line) bool) (out []*line) {
+// pick returns the connections that ok accepts.
+func (t *streams) pick(ok func(*dataConn) bool) (out []*dataConn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for l := range t.conns {
@@ -149,13 +149,13 @@ func (t *streams) pick(ok func(*line) bool) (out []*line) {
 	return out
 }
 
-// expire closes the lines that were free for so long, and says when to ask again. They
-// are taken off the list first, or one could carry a stream by then.
+// expire closes the connections that have been idle for after, and says when to call again.
+// They leave the idle list first, so that no stream can take one meanwhile.
 func (t *streams) expire(now time.Time, after time.Duration) (next time.Duration) {
 	t.mu.Lock()
-	var old []*line
+	var old []*dataConn
 	next = after
-	t.idle = slices.DeleteFunc(t.idle, func(l *line) bool {
+	t.idle = slices.DeleteFunc(t.idle, func(l *dataConn) bool {
 		if left := after - now.Sub(l.since); left > 0 {
 			next = min(next, left)
 			return false
@@ -170,12 +170,12 @@ func (t *streams) expire(now time.Time, after time.Duration) (next time.Duration
 	return next
 }
 
-// end ends all streams and waits until no more is told of them.
+// end ends all streams and waits until no more Incoming events can come.
 func (t *streams) end(why error) {
 	t.mu.Lock()
 	t.why = why
 	t.mu.Unlock()
-	for _, l := range t.pick(func(*line) bool { return true }) {
+	for _, l := range t.pick(func(*dataConn) bool { return true }) {
 		l.fail(why)
 	}
 	t.wg.Wait()
@@ -183,12 +183,12 @@ func (t *streams) end(why error) {
 
 // recheck ends the streams whose peers came with a key that is no longer accepted.
 func (t *streams) recheck(id *trust.Identity) {
-	for _, l := range t.pick(func(l *line) bool { return id.Verify(l.c.ConnectionState()) != nil }) {
+	for _, l := range t.pick(func(l *dataConn) bool { return id.Verify(l.c.ConnectionState()) != nil }) {
 		l.fail(trust.ErrStranger)
 	}
 }
 
-// sweep closes lines that were free for too long, and says when to sweep again.
+// sweep closes data connections that have been idle too long, and says when to sweep again.
 func (h *Hub) sweep(now time.Time) time.Duration {
 	h.mu.Lock()
 	var all []*session

@@ -38,8 +38,8 @@ func (h *Hub) openStream(ctx context.Context, to signature.NodeID, header []byte
 			}
 			return st, nil
 		}
-		// A free line may have been closed by the peer just now: then the next one, at
-		// last a fresh one. Nothing of the stream has begun before it was accepted.
+		// The peer may have just closed an idle connection. Then try the next, and finally
+		// a fresh one. That is safe because a stream does nothing before it is accepted.
 		var no *Rejected
 		if fresh || errors.As(err, &no) || ctx.Err() != nil || s.ctx.Err() != nil {
 			return nil, err
@@ -47,7 +47,7 @@ func (h *Hub) openStream(ctx context.Context, to signature.NodeID, header []byte
 	}
 }
 
-// tryStream opens a stream on a free line or a fresh one.
+// tryStream opens a stream on an idle connection or a fresh one.
 func (h *Hub) tryStream(ctx context.Context, s *session, header []byte) (st *Stream, fresh bool, err error) {
 	t := &s.streams
 	select {
@@ -59,7 +59,7 @@ func (h *Hub) tryStream(ctx context.Context, s *session, header []byte) (st *Str
 	}
 	l := t.take()
 	if fresh = l == nil; fresh {
-		if l, err = h.line(ctx, s); err != nil {
+		if l, err = h.openDataConn(ctx, s); err != nil {
 			<-t.out
 			return nil, fresh, err
 		}
@@ -68,8 +68,8 @@ func (h *Hub) tryStream(ctx context.Context, s *session, header []byte) (st *Str
 	return st, fresh, st.open(ctx, header)
 }
 
-// dialLine dials the peer for streams: where its session was reached, if we dialled that.
-func (h *Hub) dialLine(ctx context.Context, s *session) (*line, error) {
+// dialDataConn dials the peer for streams. If we dialled the session, it uses the same address.
+func (h *Hub) dialDataConn(ctx context.Context, s *session) (*dataConn, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stop := context.AfterFunc(s.ctx, func() { cancel(fmt.Errorf("%w: %w", ErrGone, context.Cause(s.ctx))) })
@@ -94,7 +94,7 @@ func (h *Hub) dialLine(ctx context.Context, s *session) (*line, error) {
 		return nil, err
 	}
 	wire.gathering()
-	l := newLine(c, wire, &s.streams, true)
+	l := newDataConn(c, wire, &s.streams, true)
 	if err := s.streams.add(l); err != nil {
 		hangUp(c)
 		return nil, err

@@ -7,16 +7,16 @@ import (
 )
 
 const (
-	maxPlaces     = 1024
-	maxPlacesEach = 8         // of one peer
-	hintFor       = time.Hour // an address that never worked is tried so long after the last hint
-	hintGap       = time.Second
-	selfPause     = 10 * time.Minute // until an address that was our own is tried again
-	steady        = 10 * time.Second // a session that lived so long was no failure
+	maxAddrs     = 1024
+	maxAddrsEach = 8         // of one peer
+	hintFor      = time.Hour // an address that never worked is tried so long after the last hint
+	hintGap      = time.Second
+	selfPause    = 10 * time.Minute // until an address that was our own is tried again
+	steady       = 10 * time.Second // a session that lived so long was no failure
 )
 
-// A place is an address where a peer may be.
-type place struct {
+// A peerAddr is an address where a peer may be.
+type peerAddr struct {
 	addr    string
 	id      signature.NodeID // zero: unknown
 	worked  time.Time        // when a session was last reached there; zero: never
@@ -28,21 +28,21 @@ type place struct {
 	dialing bool
 }
 
-// places says whom to dial when. It is told the time, and decides only.
-type places struct {
+// An addressBook decides which address to dial when. It reads no clock and does no I/O.
+type addressBook struct {
 	min, max time.Duration // of the back-off
-	byAddr   map[string]*place
+	byAddr   map[string]*peerAddr
 }
 
 // meet notes a hint. A fresh hint for an address in back-off brings the next dial
 // forward, but never to more than one per hintGap.
-func (p *places) meet(now time.Time, id signature.NodeID, addr string) {
+func (p *addressBook) meet(now time.Time, id signature.NodeID, addr string) {
 	at := p.byAddr[addr]
 	if at == nil {
 		if !p.room(id) {
 			return
 		}
-		at = &place{addr: addr, next: now}
+		at = &peerAddr{addr: addr, next: now}
 		p.byAddr[addr] = at
 	}
 	if !id.IsZero() {
@@ -54,9 +54,9 @@ func (p *places) meet(now time.Time, id signature.NodeID, addr string) {
 	}
 }
 
-// room makes sure that one more place fits, at the cost of the least useful one.
-func (p *places) room(id signature.NodeID) bool {
-	var all, own *place
+// room makes room for one more address by evicting the least useful one.
+func (p *addressBook) room(id signature.NodeID) bool {
+	var all, own *peerAddr
 	n := 0
 	for _, at := range p.byAddr {
 		if at.dialing {
@@ -72,11 +72,11 @@ func (p *places) room(id signature.NodeID) bool {
 			}
 		}
 	}
-	if n >= maxPlacesEach {
+	if n >= maxAddrsEach {
 		delete(p.byAddr, own.addr)
 		return true
 	}
-	if len(p.byAddr) < maxPlaces {
+	if len(p.byAddr) < maxAddrs {
 		return true
 	}
 	if all == nil {
@@ -86,7 +86,7 @@ func (p *places) room(id signature.NodeID) bool {
 	return true
 }
 
-func worse(a, b *place) bool {
+func worse(a, b *peerAddr) bool {
 	if b == nil || !a.worked.Equal(b.worked) {
 		return b == nil || a.worked.Before(b.worked)
 	}
@@ -96,10 +96,10 @@ func worse(a, b *place) bool {
 	return a.hinted.Before(b.hinted)
 }
 
-// due returns the places to dial now and marks them, and when to ask again. Of
-// the places of one peer, one at a time is dialled: the one that last worked.
-func (p *places) due(now time.Time, wanted func(signature.NodeID) bool) (out []*place, again time.Time) {
-	best := map[signature.NodeID]*place{}
+// due returns the addresses to dial now, marked as dialing, and when to ask again. It picks
+// one address per peer at a time, preferring the one that last worked.
+func (p *addressBook) due(now time.Time, wanted func(signature.NodeID) bool) (out []*peerAddr, again time.Time) {
+	best := map[signature.NodeID]*peerAddr{}
 	busy := map[signature.NodeID]bool{}
 	for addr, at := range p.byAddr {
 		if !at.dialing && at.worked.IsZero() && now.Sub(at.hinted) > hintFor {
@@ -134,7 +134,7 @@ func (p *places) due(now time.Time, wanted func(signature.NodeID) bool) (out []*
 }
 
 // reached notes that id was found at addr.
-func (p *places) reached(now time.Time, addr string, id signature.NodeID) {
+func (p *addressBook) reached(now time.Time, addr string, id signature.NodeID) {
 	if at := p.byAddr[addr]; at != nil {
 		at.dialing, at.worked, at.id, at.err = false, now, id, nil
 		at.next = now.Add(p.min)
@@ -142,7 +142,7 @@ func (p *places) reached(now time.Time, addr string, id signature.NodeID) {
 }
 
 // failed notes that nobody was found at addr. The jitter is in [0,1).
-func (p *places) failed(now time.Time, addr string, jitter float64, why error) {
+func (p *addressBook) failed(now time.Time, addr string, jitter float64, why error) {
 	if at := p.byAddr[addr]; at != nil {
 		at.dialing, at.err = false, why
 		at.fails++
@@ -150,9 +150,9 @@ func (p *places) failed(now time.Time, addr string, jitter float64, why error) {
 	}
 }
 
-// unreached returns the place of a peer that was dialled last, if that failed.
-func (p *places) unreached(id signature.NodeID) (addr string, err error) {
-	var last *place
+// unreached returns the peer's most recently dialled address and the error of that dial.
+func (p *addressBook) unreached(id signature.NodeID) (addr string, err error) {
+	var last *peerAddr
 	for _, at := range p.byAddr {
 		if at.id == id && !at.tried.IsZero() && (last == nil || at.tried.After(last.tried)) {
 			last = at
@@ -165,16 +165,16 @@ func (p *places) unreached(id signature.NodeID) (addr string, err error) {
 }
 
 // own notes that addr is our own.
-func (p *places) own(now time.Time, addr string) {
+func (p *addressBook) own(now time.Time, addr string) {
 	if at := p.byAddr[addr]; at != nil {
 		at.dialing, at.next = false, now.Add(selfPause)
 	}
 }
 
-// lost notes that a session with id ended that had lived so long. Its places are
-// tried again soon, but not if sessions come and go: two machines with one key
-// would take them from each other for ever.
-func (p *places) lost(now time.Time, id signature.NodeID, lived time.Duration, jitter float64) {
+// disconnected notes the end of a session that lasted for lived. The peer is dialled again
+// soon, but with back-off after a short session: two machines with one key would otherwise
+// take the session from each other for ever.
+func (p *addressBook) disconnected(now time.Time, id signature.NodeID, lived time.Duration, jitter float64) {
 	for _, at := range p.byAddr {
 		if at.id != id || at.dialing {
 			continue
@@ -187,7 +187,7 @@ func (p *places) lost(now time.Time, id signature.NodeID, lived time.Duration, j
 	}
 }
 
-func (p *places) forget(id signature.NodeID, addr string) {
+func (p *addressBook) forget(id signature.NodeID, addr string) {
 	for a, at := range p.byAddr {
 		if a == addr || !id.IsZero() && at.id == id {
 			delete(p.byAddr, a)
@@ -195,8 +195,8 @@ func (p *places) forget(id signature.NodeID, addr string) {
 	}
 }
 
-// backoff doubles with every failure and is spread over the upper half, so that
-// nodes that lost each other at one moment do not meet again at one moment.
+// backoff doubles with every failure and is spread over the upper half, so that nodes that
+// were disconnected together do not all dial together.
 func backoff(least, most time.Duration, fails int, jitter float64) time.Duration {
 	d := most
 	if fails < 30 {

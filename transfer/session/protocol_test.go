@@ -34,7 +34,7 @@ func TestFirstProtocol(t *testing.T) {
 	cfg.NextProtos = []string{trust.FirstALPN}
 	c := tls.Client(newConn(raw), cfg)
 	defer func() { _ = raw.Close() }()
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	me := hello{instance: instance{1}, listen: netip.MustParseAddrPort("127.0.0.1:1")}

@@ -23,7 +23,7 @@ func dialTLS(t testing.TB, h *host, id *trust.Identity) *tls.Conn {
 		t.Fatal(err)
 	}
 	c := tls.Client(newConn(raw), id.TLSClient(h.id.ID()))
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Handshake(); err != nil {
@@ -57,7 +57,7 @@ func dialMute(t testing.TB, h *host, id *trust.Identity) *tls.Conn {
 // closes waits until the other side ends the connection.
 func closes(t *testing.T, c net.Conn) {
 	t.Helper()
-	if err := c.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(testTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.Copy(io.Discard, c); isTimeout(err) {
@@ -103,7 +103,7 @@ func TestStrangersAreHungUpOn(t *testing.T) {
 // Slow strangers take all places. Members that have a session still get through.
 func TestSlowStrangers(t *testing.T) {
 	keys := clusterKey(t)
-	a := newHost(t, nodeIdentity(t, "alpha", keys), func(c *Config) { c.MaxPending = 8; c.HandshakeTimeout = patience })
+	a := newHost(t, nodeIdentity(t, "alpha", keys), func(c *Config) { c.MaxPending = 8; c.HandshakeTimeout = testTimeout })
 	var held []net.Conn
 	defer func() {
 		for _, c := range held {

@@ -33,7 +33,7 @@ type counters struct {
 	accepted, turnedAway, handshakes, refused, dials, failedDial, sessions, malformed, streams, reused, served atomic.Uint64
 }
 
-// Counts returns the counts of now.
+// Counts returns the current counts.
 func (h *Hub) Counts() Counts {
 	c := &h.counts
 	return Counts{
@@ -59,7 +59,7 @@ type report struct {
 	skipped int
 }
 
-// first tells whether this is to be reported, and how many alike were not before.
+// first tells whether to report key now, and how many such reports were suppressed before.
 func (r *reports) first(now time.Time, key string) (skipped int, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -95,7 +95,7 @@ var remarkable = []error{
 	trust.ErrOtherKey, trust.ErrOtherName, trust.ErrRemoved, trust.ErrStranger, trust.ErrNodesFull, ErrRefusesUs, ErrClone,
 }
 
-// refuse reports why a connection came to nothing.
+// refuse reports why a connection failed.
 func (h *Hub) refuse(addr string, p Peer, reason error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -132,15 +132,14 @@ func explain(err error) error {
 	return err
 }
 
-// maxQuarantine is the longest that a peer is left alone after a Drop; after as
-// long without another one it starts over.
+// maxQuarantine is the longest quarantine. After as long again without a Drop, the doubling starts over.
 const maxQuarantine = 5 * time.Minute
 
-// perhapsAnew is how long a peer that is left alone is not dialled either. It may have been
-// restarted since, and only its hello tells.
-const perhapsAnew = 10 * time.Second
+// quarantineRedial is how often a quarantined peer is dialled. It may have restarted, which
+// only its hello shows.
+const quarantineRedial = 10 * time.Second
 
-// strikes are what is held against one process of a peer.
+// strikes is the quarantine state of one process of a peer.
 type strikes struct {
 	n     int
 	of    instance
@@ -149,8 +148,7 @@ type strikes struct {
 	again time.Time // when it is dialled next
 }
 
-// quarantined tells whether the peer that said hello is one to be left alone. One that was
-// restarted starts afresh.
+// quarantined returns an error if the candidate is in quarantine. A restart of the peer ends that.
 func (h *Hub) quarantined(k candidate) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -158,13 +156,13 @@ func (h *Hub) quarantined(k candidate) error {
 	if !now.Before(s.until) {
 		return nil
 	}
-	anew := s.of != instance{} && s.of != k.said.instance
-	if anew {
-		s.until = now // what it does next still counts with what it did
+	restarted := s.of != instance{} && s.of != k.said.instance
+	if restarted {
+		s.until = now // the count stays, so the next quarantine is still longer
 	}
-	s.again = earlier(s.until, now.Add(perhapsAnew))
+	s.again = earlier(s.until, now.Add(quarantineRedial))
 	h.strikes[k.peer.ID] = s
-	if anew {
+	if restarted {
 		return nil
 	}
 	return fmt.Errorf("%w: %w", errQuarantined, s.why)
@@ -189,7 +187,7 @@ func (h *Hub) strike(now time.Time, id signature.NodeID, why error) {
 	}
 	s.n++
 	s.until = now.Add(min(maxQuarantine, h.cfg.Quarantine<<min(s.n-1, 20)))
-	s.again = earlier(s.until, now.Add(perhapsAnew))
+	s.again = earlier(s.until, now.Add(quarantineRedial))
 	h.strikes[id] = s
 	for old, s := range h.strikes {
 		if now.Sub(s.until) > maxQuarantine {

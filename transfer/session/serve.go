@@ -11,20 +11,20 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// serve tells of the streams on a connection that a peer dialled, one after another.
+// serve delivers the streams on a connection that a peer dialled, one after another.
 func (h *Hub) serve(c *tls.Conn, wire *conn, p Peer, leave func()) error {
 	s, err := h.await(p.ID)
 	if err != nil {
 		return err
 	}
 	leave()
-	return h.serveLine(s, c, wire, h.cfg.HandshakeTimeout)
+	return h.serveDataConn(s, c, wire, h.cfg.HandshakeTimeout)
 }
 
-// serveLine tells of the streams that a peer opens on a connection, of which the first may
-// take so long.
-func (h *Hub) serveLine(s *session, c *tls.Conn, wire *conn, wait time.Duration) error {
-	l := newLine(c, wire, &s.streams, false)
+// serveDataConn delivers the streams that a peer opens on a connection. wait is the timeout
+// for the first.
+func (h *Hub) serveDataConn(s *session, c *tls.Conn, wire *conn, wait time.Duration) error {
+	l := newDataConn(c, wire, &s.streams, false)
 	if err := s.streams.add(l); err != nil {
 		return err
 	}
@@ -72,9 +72,9 @@ func (h *Hub) await(id signature.NodeID) (*session, error) {
 	}
 }
 
-// serveOne tells of one stream, waits until it is over, and says whether the line
-// may carry another.
-func (h *Hub) serveOne(s *session, l *line, wait time.Duration) (bool, error) {
+// serveOne delivers one stream, waits until it is over, and says whether the connection may
+// carry another.
+func (h *Hub) serveOne(s *session, l *dataConn, wait time.Duration) (bool, error) {
 	if err := l.c.SetDeadline(clock.Now().Add(wait)); err != nil {
 		return false, err
 	}

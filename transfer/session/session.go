@@ -20,42 +20,41 @@ import (
 
 const (
 	controlBuffer = 16 << 10
-	// byeTime is how long the last word to a peer may take.
+	// byeTime is the timeout for sending the last frame to a peer.
 	byeTime = 500 * time.Millisecond
-	// stallTimes DeadAfter is how long a peer that is heard may take nothing of what
-	// we write, before its session ends.
+	// If a peer keeps sending but reads nothing for stallTimes * DeadAfter, its session ends.
 	stallTimes = 6
 )
 
-// A session is one control connection that was kept. Three goroutines live in it:
-// run, which tells events, and the reader and the writer that it waits for.
+// A session is one control connection that was kept. It has three goroutines: run, which
+// delivers Up and Down, and the reader and the writer that run waits for.
 type session struct {
-	hub   *Hub
-	c     *tls.Conn
-	br    *bufio.Reader
-	ip    netip.Addr
-	peer  Peer
-	at    string // where its streams are dialled
-	said  hello
-	term  term
-	first []byte   // to be written before all else
-	prev  *session // whose Down is told before our Up
-	queue *queue
+	hub       *Hub
+	c         *tls.Conn
+	br        *bufio.Reader
+	ip        netip.Addr
+	peer      Peer
+	at        string // where its streams are dialled
+	said      hello
+	sessionID sessionID
+	first     []byte   // to be written before all else
+	prev      *session // its Down is delivered before our Up
+	queue     *queue
 
 	pinged chan struct{} // capacity 1: the peer has pinged
 
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
-	up      chan struct{} // closed when Up was told
-	done    chan struct{} // closed when all was told
+	up      chan struct{} // closed when Up was delivered
+	done    chan struct{} // closed when all events were delivered
 	dropped bool          // no longer live; under hub.mu
 
 	streams streams
 }
 
-func newSession(h *Hub, k candidate, t term, first []byte) *session {
+func newSession(h *Hub, k candidate, t sessionID, first []byte) *session {
 	s := &session{
-		hub: h, c: k.c, br: k.br, peer: k.peer, at: cmp.Or(k.at, k.peer.Addr), said: k.said, term: t, first: first,
+		hub: h, c: k.c, br: k.br, peer: k.peer, at: cmp.Or(k.at, k.peer.Addr), said: k.said, sessionID: t, first: first,
 		ip:     remoteIP(k.c.NetConn().(*conn).Conn),
 		queue:  newQueue(h.cfg.QueueFrames, h.cfg.QueueBytes),
 		pinged: make(chan struct{}, 1),
@@ -70,13 +69,13 @@ func newSession(h *Hub, k candidate, t term, first []byte) *session {
 // end makes the session end; the first reason counts.
 func (s *session) end(why error) { s.cancel(why) }
 
-// run is the session's life.
+// run delivers Up, runs the reader and the writer until the session ends, and delivers Down.
 func (s *session) run() {
 	h := s.hub
 	defer close(s.done)
 	began := clock.Now()
 	stop := context.AfterFunc(s.ctx, func() {
-		// The reader ends now; the writer has time for a last word.
+		// The reader ends now; the writer gets time to send bye.
 		_ = s.c.SetReadDeadline(time.Unix(1, 0))
 		_ = s.c.SetWriteDeadline(clock.Now().Add(byeTime))
 	})
@@ -119,12 +118,12 @@ func (s *session) run() {
 	if h.last[s.peer.ID] == s {
 		delete(h.last, s.peer.ID)
 	}
-	h.places.lost(clock.Now(), s.peer.ID, time.Since(began), rand.Float64())
+	h.addressBook.disconnected(clock.Now(), s.peer.ID, time.Since(began), rand.Float64())
 	h.mu.Unlock()
-	h.look()
+	h.wakeDialer()
 }
 
-// open says what is still to be said of the handshake.
+// open sends the rest of the handshake.
 func (s *session) open() error {
 	if err := s.c.SetWriteDeadline(clock.Now().Add(s.hub.cfg.HandshakeTimeout)); err != nil {
 		return err
@@ -137,9 +136,8 @@ func (s *session) open() error {
 	return err
 }
 
-// A source reads a control connection. Once there is a session, it gives the peer
-// DeadAfter for every piece it sends. The time that we wait for the receiver of
-// events does not count, and says nothing about the peer.
+// A source reads a control connection. Once there is a session, each read times out after
+// DeadAfter. Time spent waiting for our own receiver of events does not count against the peer.
 type source struct {
 	c *tls.Conn
 	s *session
@@ -153,7 +151,7 @@ func (r *source) Read(p []byte) (int, error) {
 	if err := r.c.SetReadDeadline(clock.Now().Add(dead)); err != nil {
 		return 0, err
 	}
-	if r.s.ctx.Err() != nil { // the deadline that wakes us was set before ours
+	if r.s.ctx.Err() != nil { // we may have overwritten the deadline that was to wake us
 		return 0, context.Cause(r.s.ctx)
 	}
 	n, err := r.c.Read(p)
@@ -163,7 +161,7 @@ func (r *source) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// read tells the peer's frames until the session ends.
+// read delivers the peer's frames until the session ends.
 func (s *session) read() error {
 	for {
 		f, err := readFrame(s.br, maxFrame)
@@ -185,8 +183,8 @@ func (s *session) read() error {
 		case f.typ == typeBye:
 			return fmt.Errorf("peer ended the session: %q", f.payload[:min(len(f.payload), MaxReason)])
 		case f.typ == typeCall && s.peer.Protocol != trust.FirstALPN:
-			s.called()
-		case f.typ == typeDecline: // we decided to keep what the peer does not
+			s.answerCall()
+		case f.typ == typeDecline: // we kept the connection, but the peer refuses it
 			return s.declined(declined(f))
 		case f.typ >= firstOwnType || len(f.payload) > MaxPayload:
 			return fmt.Errorf("%w: %d bytes of type %#02x", ErrFrame, len(f.payload), f.typ)
@@ -203,8 +201,7 @@ func (s *session) read() error {
 	}
 }
 
-// declined ends a session that the peer did not take, and leaves it alone for a while
-// unless another one lives.
+// declined ends a session that the peer refused. Unless it was a duplicate, the peer is quarantined.
 func (s *session) declined(why error) error {
 	if errors.Is(why, errDuplicate) {
 		return why
@@ -233,7 +230,7 @@ func (s *session) pingAt(wrote time.Time) time.Time {
 
 // write sends what is queued, and pings, until the session ends.
 func (s *session) write() error {
-	bw := bufio.NewWriterSize(putter{s}, 64<<10)
+	bw := bufio.NewWriterSize(deadlineWriter{s}, 64<<10)
 	generation := ^uint64(0) // the keys may have changed since the handshake: the first check counts
 	wrote := clock.Now()
 	ping := time.After(s.pingAt(wrote).Sub(wrote))
@@ -274,14 +271,14 @@ func (s *session) write() error {
 	}
 }
 
-// A putter writes to the peer, however slow it takes it as long as it takes some.
-type putter struct{ *session }
+// A deadlineWriter renews the deadline for each write, so a slow peer only has to make progress.
+type deadlineWriter struct{ *session }
 
-func (s putter) Write(p []byte) (int, error) {
+func (s deadlineWriter) Write(p []byte) (int, error) {
 	if err := s.c.SetWriteDeadline(clock.Now().Add(stallTimes * s.hub.cfg.DeadAfter)); err != nil {
 		return 0, err
 	}
-	if s.ctx.Err() != nil { // the deadline for the last word was set before ours
+	if s.ctx.Err() != nil { // we may have overwritten the deadline for bye
 		if err := s.c.SetWriteDeadline(clock.Now().Add(byeTime)); err != nil {
 			return 0, err
 		}
@@ -291,7 +288,7 @@ func (s putter) Write(p []byte) (int, error) {
 
 func (s *session) bye(bw *bufio.Writer) error {
 	why := context.Cause(s.ctx)
-	if err := writeFrame(bw, frame{typeBye, []byte(cut(why.Error()))}); err == nil {
+	if err := writeFrame(bw, frame{typeBye, []byte(truncate(why.Error()))}); err == nil {
 		_ = bw.Flush() // the peer finds out anyway
 	}
 	return why

@@ -38,11 +38,11 @@ const maxStderr = 64 << 10
 // rejected.
 type Stream struct {
 	hub     *Hub
-	l       *line
+	l       *dataConn
 	peer    signature.NodeID
 	header  []byte
 	release func()
-	over    chan struct{} // closed when the line is free or dead
+	over    chan struct{} // closed when the connection is idle or dead
 	clean   bool          // set before over is closed
 
 	dmu    sync.Mutex
@@ -55,7 +55,7 @@ type Stream struct {
 	rerr    error
 	exited  *exit
 	stderr  []byte
-	hearing bool // accepted, as far as reading goes
+	hearing bool // the reader's copy of accepted
 
 	wmu      sync.Mutex
 	buf      []byte
@@ -67,7 +67,7 @@ type Stream struct {
 	ending sync.Once
 }
 
-func newStream(h *Hub, l *line, peer signature.NodeID, header []byte, release func()) *Stream {
+func newStream(h *Hub, l *dataConn, peer signature.NodeID, header []byte, release func()) *Stream {
 	return &Stream{
 		hub: h, l: l, peer: peer, header: header, release: release,
 		over: make(chan struct{}), detach: func() bool { return true },
@@ -84,7 +84,7 @@ func (s *Stream) Header() []byte { return s.header }
 func (s *Stream) SetDeadline(t time.Time) error {
 	select {
 	case <-s.over:
-		return ErrClosed // the line may carry another stream by now
+		return ErrClosed // the connection may carry another stream by now
 	default:
 		return s.l.c.SetDeadline(t)
 	}
@@ -97,8 +97,8 @@ func (s *Stream) attach(ctx context.Context) {
 	s.detach = context.AfterFunc(ctx, func() { s.Abort(context.Cause(ctx)) })
 }
 
-// loose takes the stream off its ctx; false: that has ended it, or it was off.
-func (s *Stream) loose() bool {
+// detachContext undoes attach. It returns false if ctx has ended the stream, or was detached before.
+func (s *Stream) detachContext() bool {
 	s.dmu.Lock()
 	defer s.dmu.Unlock()
 	return s.detach()
@@ -109,7 +109,7 @@ func (s *Stream) open(ctx context.Context, header []byte) error {
 	s.attach(ctx)
 	if err := s.ask(header); err != nil {
 		var no *Rejected
-		if errors.As(err, &no) && s.loose() {
+		if errors.As(err, &no) && s.detachContext() {
 			s.finish()
 		} else {
 			s.Abort(err)
@@ -176,7 +176,7 @@ func (s *Stream) Reject(reason string) error {
 		return fmt.Errorf("reject stream: %w", ErrClosed)
 	}
 	s.closed = true
-	if err := s.send(kindReject, []byte(cut(reason))); err != nil {
+	if err := s.send(kindReject, []byte(truncate(reason))); err != nil {
 		s.Abort(err)
 		return fmt.Errorf("reject stream: %w", err)
 	}
@@ -184,7 +184,7 @@ func (s *Stream) Reject(reason string) error {
 	return nil
 }
 
-// finish gives the line back for another stream.
+// finish frees the connection for another stream.
 func (s *Stream) finish() {
 	s.ending.Do(func() {
 		s.clean = true
@@ -194,7 +194,7 @@ func (s *Stream) finish() {
 			s.l.of.free(s.l)
 		}
 	})
-	s.loose()
+	s.detachContext()
 }
 
 // Abort ends the stream at once, and the connection with it. Reads and writes
@@ -203,17 +203,17 @@ func (s *Stream) Abort(why error) {
 	if why == nil {
 		why = ErrClosed
 	}
-	s.ending.Do(func() { // a stream that is over has no say about its line
+	s.ending.Do(func() { // a finished stream must not close a connection that was reused
 		s.l.fail(why)
 		s.release()
 		close(s.over)
 	})
-	s.loose()
+	s.detachContext()
 }
 
-// Close says that nothing more comes. It hardly waits: what the peer still sends
-// is read away for a while, and where both sides ended in order the connection is
-// used again. Without CloseWrite before it the peer's Read ends in ErrAborted.
+// Close ends the stream without waiting for the peer, whose remaining data is discarded in
+// the background for a while. If both sides ended cleanly, the connection is reused.
+// Without an earlier CloseWrite, the peer's Read returns ErrAborted.
 func (s *Stream) Close() error {
 	if !s.wmu.TryLock() { // somebody is writing: this cannot end in order
 		s.Abort(ErrClosed)
@@ -238,7 +238,7 @@ func (s *Stream) Close() error {
 	}
 	broken := s.rerr != nil
 	s.rmu.Unlock()
-	if !s.loose() || broken {
+	if !s.detachContext() || broken {
 		s.Abort(ErrClosed)
 		return nil
 	}

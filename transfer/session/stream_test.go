@@ -121,13 +121,13 @@ func TestStreamPoolIsBounded(t *testing.T) {
 	}
 	wg.Wait()
 	s := a.session(b.id.ID())
-	all := func() int { return len(s.streams.pick(func(*line) bool { return true })) }
+	all := func() int { return len(s.streams.pick(func(*dataConn) bool { return true })) }
 	if n := free(s); n > 2 {
 		t.Errorf("%d free connections are kept", n)
 	}
 	until(t, "free connections closed after a while", func() bool { return free(s) == 0 && all() == 0 })
 	until(t, "the other side as well", func() bool {
-		return len(b.session(a.id.ID()).streams.pick(func(*line) bool { return true })) == 0
+		return len(b.session(a.id.ID()).streams.pick(func(*dataConn) bool { return true })) == 0
 	})
 }
 
@@ -140,7 +140,7 @@ func TestStreamStaleLine(t *testing.T) {
 	}
 	sa, sb := a.session(b.id.ID()), b.session(a.id.ID())
 	until(t, "the line free", func() bool { return free(sa) == 1 })
-	for _, l := range sb.streams.pick(func(*line) bool { return true }) {
+	for _, l := range sb.streams.pick(func(*dataConn) bool { return true }) {
 		l.fail(io.EOF)
 	}
 	if err := roundTrip(a, b, []byte("y")); err != nil {
@@ -261,7 +261,7 @@ func TestStreamCutOff(t *testing.T) {
 				if err == nil {
 					t.Error("half a stream was read as a whole one")
 				}
-			case <-time.After(patience):
+			case <-time.After(testTimeout):
 				t.Error("nobody noticed")
 			}
 			s.Abort(nil)

@@ -155,7 +155,7 @@ func (s *Stream) buffer() []byte {
 	return s.buf[:maxChunk]
 }
 
-// sendBuffer writes a chunk whose body stands in b behind room for the head.
+// sendBuffer writes a chunk. b has room for the head, followed by the body.
 func (s *Stream) sendBuffer(b []byte, kind byte) error {
 	if s.werr != nil {
 		return s.werr

@@ -13,18 +13,17 @@ import (
 	"time"
 )
 
-// The dates in certificates are constant and never looked at; RFC 5280 has the
-// second one for "no expiry".
+// The dates in certificates are constant and never checked. RFC 5280 defines the second as "no expiry".
 var (
 	notBefore = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 	notAfter  = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 )
 
-// An authority is the cluster's certificate authority as one cluster key makes it.
+// An authority is the certificate authority that is derived from one cluster key.
 type authority struct {
 	label     string // names it in server names and as the certificate's subject; tells nothing else
 	cert      *x509.Certificate
-	observers *x509.Certificate // issues to those that have an observer key
+	observers *x509.Certificate // issues the certificates of observers
 	own       tls.Certificate   // issued to this node
 }
 

@@ -14,9 +14,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// What is spoken over TLS is agreed on by these names. Nodes that know ALPN say in their
-// hello which versions they speak, so that no further name is needed. The first release
-// knows FirstALPN alone, and takes no other version than its own there.
+// The ALPN names. Under ALPN, nodes negotiate versions in their hello, so no further name is
+// needed. The first release knows only FirstALPN, and accepts only its own version there.
 const (
 	ALPN      = "clsync/2"
 	FirstALPN = "clsync/1"
@@ -70,8 +69,7 @@ func (i *Identity) ID() signature.NodeID { return i.id }
 // Name returns the node's name.
 func (i *Identity) Name() string { return i.name }
 
-// Generation counts the calls of Reload. When it moves, what was verified before
-// is to be verified again.
+// Generation counts the calls of Reload. When it changes, connections must be verified again.
 func (i *Identity) Generation() uint64 { return i.state.Load().generation }
 
 // Keys names the cluster keys that are accepted, the one that issues first. Such a name
@@ -166,7 +164,7 @@ func (i *Identity) config() *tls.Config {
 	}
 }
 
-// Verify tells whether a connection's peer is still a member by the keys of now.
+// Verify tells whether a connection's peer is still a member under the current keys.
 func (i *Identity) Verify(cs tls.ConnectionState) error { return i.state.Load().verify(cs) }
 
 func (s *accepted) verify(cs tls.ConnectionState) error {
@@ -213,8 +211,8 @@ func (s *accepted) serverName() string {
 	return b.String() + serverSuffix
 }
 
-// forServerName picks the certificate that a client with that server name
-// accepts. Sharing none, it gets the first one: its own check then says why.
+// forServerName picks a certificate that a client with that server name accepts. If there
+// is none, it picks the first, and the client's own check reports the error.
 func (s *accepted) forServerName(name string) *tls.Certificate {
 	labels := strings.Split(name, ".")
 	return s.pick(func(a *authority) bool { return slices.Contains(labels, a.label) })

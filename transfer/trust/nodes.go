@@ -170,7 +170,7 @@ func (n *Nodes) Admit(now time.Time, name string, id signature.NodeID) error {
 	return nil
 }
 
-// Remove bars the node of that name for good and frees the name for another key.
+// Remove bans the node of that name for good and frees the name for another key.
 func (n *Nodes) Remove(now time.Time, name string) (signature.NodeID, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -20,7 +20,7 @@ const (
 	useObserver  = "observer"
 )
 
-// observerParts are what an observer key consists of. Of the authority it has the public key.
+// observerParts are the parts of an observer key. For useAuthority it has only the public key.
 var observerParts = [...]string{useGossip, useBeacon, useObserver, useAuthority}
 
 const observerKeySize = len(observerParts) * KeySize
