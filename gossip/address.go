@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// askRoutes bounds how long finding the way to the seeds may take: they may be names, and
-// after a boot nobody may answer for these yet.
+// askRoutes is the timeout for finding a route to the seeds. They may be host names, and
+// DNS may not work yet after a boot.
 const askRoutes = 2 * time.Second
 
 // ownAddr finds the address by which others are most likely to reach this machine: the one
@@ -96,7 +96,7 @@ func likeliest(links []ownLink) netip.Addr {
 // defaultRoutes returns the interfaces that have a default route, as far as /proc tells.
 func defaultRoutes() map[string]bool {
 	routed := map[string]bool{}
-	v4, _ := os.ReadFile("/proc/net/route") // there is none but on Linux
+	v4, _ := os.ReadFile("/proc/net/route") // exists only on Linux
 	for line := range strings.Lines(string(v4)) {
 		if f := strings.Fields(line); len(f) > 7 && f[1] == "00000000" && f[7] == "00000000" {
 			routed[f[0]] = true

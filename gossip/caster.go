@@ -22,7 +22,7 @@ const hintEvery = 20 * time.Millisecond
 
 // A medium carries datagrams to whoever listens on the same links.
 type medium interface {
-	// refresh looks at the interfaces again and tells whether any is new.
+	// refresh lists the interfaces again and tells whether any is new.
 	refresh() (bool, error)
 	// send calls next for each interface, since a datagram that came twice would
 	// count as replayed, and tells how many went out.
@@ -110,8 +110,7 @@ func (k *caster) listen(m medium) error {
 	}
 }
 
-// take decides about one datagram: form, rate, signature, replay, in the order of
-// what they cost.
+// take checks one datagram and passes it on. The cheapest check comes first: form, rate, HMAC, replay.
 func (k *caster) take(g *guard, now time.Time, b []byte, src netip.Addr) {
 	s := *k.seal.Load()
 	if !s.ours(b) {
@@ -131,7 +130,7 @@ func (k *caster) take(g *guard, now time.Time, b []byte, src netip.Addr) {
 		k.stats.badDatagrams.Add(1)
 		return
 	}
-	if d.node == k.id && d.boot == k.heads.life() {
+	if d.node == k.id && d.boot == k.heads.currentBoot() {
 		return // our own, looped back so that others on this machine hear it
 	}
 	if !g.fresh(d) {
@@ -229,7 +228,7 @@ func (k *caster) done(tree string) {
 
 func (k *caster) send(m medium, d datagram, sent *atomic.Uint64) {
 	s := *k.seal.Load()
-	d.node, d.sessionPort, d.gossipPort, d.boot = k.id, k.sessionPort, k.gossipPort(), k.heads.life()
+	d.node, d.sessionPort, d.gossipPort, d.boot = k.id, k.sessionPort, k.gossipPort(), k.heads.currentBoot()
 	n, err := m.send(func() []byte {
 		k.counter++
 		d.counter = k.counter

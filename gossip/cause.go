@@ -16,13 +16,13 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// A Seed is a configured address, and what came of the last try to join there.
+// A Seed is a configured address, with the result of the last attempt to join there.
 type Seed struct {
 	Addr  string
 	Cause why.Cause // empty: it was joined, is this node itself, or was not tried to the end yet
-	Text  string    // the cause for people, to stand after the address
-	Since time.Time // of the first try that failed since one went well
-	Hosts []string  // the addresses that its name stands for, without port
+	Text  string    // the cause for people, worded to follow the address
+	Since time.Time // the first failure since the last success
+	Hosts []string  // the addresses that its name resolves to, without port
 }
 
 // Seeds returns the configured seeds.
@@ -41,7 +41,7 @@ func (s *seeker) seeds() []Seed {
 			out.Hosts = append(out.Hosts, a.Addr().String())
 		}
 		switch {
-		case !t.tried: // a name server that is silent takes its time
+		case !t.tried: // a name server that does not answer delays the first result
 			out.Cause, out.Text = why.Silent, "has not answered yet"
 		case t.why != nil && !s.satisfied(t):
 			out.Cause, out.Text, out.Since = t.why.cause, t.why.Error(), t.failing
@@ -62,8 +62,8 @@ type failure struct {
 func (f *failure) Error() string { return f.text }
 func (f *failure) Unwrap() error { return f.err }
 
-// explain says why a node at one of those addresses could not be joined. memberlist tells
-// causes by text alone, and not by whom a stream was closed.
+// explain classifies the error of a join. memberlist gives causes only as text, and does
+// not say which side closed a stream.
 func (s *seeker) explain(addrs []netip.AddrPort, err error) *failure {
 	say := func(c why.Cause, format string, args ...any) *failure {
 		return &failure{c, fmt.Sprintf(format, args...), err}
@@ -113,8 +113,8 @@ var (
 	otherLabel = regexp.MustCompile(`^discarding \w+ with unacceptable label "` + labelPrefix + `(.+)": from=`)
 )
 
-// readStranger tells whose gossip memberlist says it could not take: that of a host which
-// has another key, or is of the cluster of that name.
+// readStranger parses a memberlist log line about gossip that it rejected. It returns the
+// host and its cluster's name, which is empty if the host only has another key.
 func readStranger(said string) (at netip.Addr, cluster string, ok bool) {
 	from := fromAddr.FindStringSubmatch(said)
 	if from == nil {
@@ -133,13 +133,13 @@ func readStranger(said string) (at netip.Addr, cluster string, ok bool) {
 const (
 	maxStrangers  = 64
 	strangerFor   = 2 * time.Minute  // a seed is tried twice a minute at the least
-	strangerEvery = 10 * time.Second // one event of one host
+	strangerEvery = 10 * time.Second // at most one event per host in this time
 )
 
-// strangers are hosts whose gossip could not be taken, with the time of the last.
+// strangers are the hosts whose gossip was rejected recently.
 type strangers struct {
 	mu   sync.Mutex
-	last map[Stranger]time.Time // when it was last told
+	last map[Stranger]time.Time // when it was last reported
 	seen map[netip.Addr]named   // of other clusters
 }
 
@@ -148,7 +148,7 @@ type named struct {
 	at      time.Time
 }
 
-// note takes in a stranger and tells whether that is news.
+// note remembers a stranger and tells whether to report it.
 func (s *strangers) note(at netip.Addr, cluster string) (Stranger, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -176,7 +176,7 @@ func (s *strangers) note(at netip.Addr, cluster string) (Stranger, bool) {
 	return who, true
 }
 
-// of returns the name of the cluster that a host gossips for, if it was heard of late.
+// of returns the name of a host's cluster, if the host was heard recently.
 func (s *strangers) of(at netip.Addr) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -52,10 +52,10 @@ type Cluster struct {
 	nodes   atomic.Int64 // alive, with this one
 	at      atomic.Pointer[netip.AddrPort]
 
-	keys sync.Mutex // one SetKeys at a time
-	word sync.Mutex // from a head's entry in the table to its place in the queues, else an older one could come last
+	keys     sync.Mutex // one SetKeys at a time
+	spreadMu sync.Mutex // makes storing and queueing a head atomic, or an older head could be queued last
 
-	mu        sync.Mutex // below memberlist's locks and above the mailbox's
+	mu        sync.Mutex // taken after memberlist's locks and before the mailbox's
 	members   map[signature.NodeID]present
 	leaving   map[signature.NodeID]time.Time
 	conflicts map[hintKey]sighting
@@ -88,8 +88,8 @@ func New(cfg Config) (*Cluster, error) {
 	c := &Cluster{
 		cfg: cfg, pace: cfg.Timing.pace(), log: cfg.Logger, ring: ring, cidrs: cidrs,
 		box: newMailbox(),
-		// Later starts are greater while the clock is right; the low bits tell two
-		// clones apart that were started as one.
+		// The boot number grows with each start if the clock is right. Its random low bits
+		// distinguish two clones that start at the same time.
 		heads:     newHeads(cfg.ID, uint64(clock.Now().UnixNano())&^0xffff|rand.Uint64()&0xffff),
 		members:   map[signature.NodeID]present{},
 		leaving:   map[signature.NodeID]time.Time{},
@@ -159,7 +159,7 @@ func (c *Cluster) Run(ctx context.Context, events chan<- Event) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("start memberlist: %w", err), t.Shutdown())
 	}
-	clock.Align() // with its ticks
+	clock.Align() // with memberlist's ticks
 	c.seek.port = adv.Port()
 	c.seek.join = func(id signature.NodeID, addr netip.AddrPort) error {
 		c.stats.tries.Add(1)
@@ -232,8 +232,8 @@ func (c *Cluster) Announce(tree string, digest []byte) error {
 	if tree == "" {
 		return errors.New("announce a tree without a name")
 	}
-	c.word.Lock()
-	defer c.word.Unlock()
+	c.spreadMu.Lock()
+	defer c.spreadMu.Unlock()
 	h, news, err := c.heads.announce(tree, digest)
 	if err != nil {
 		return fmt.Errorf("announce %.64q: %w", tree, err)
@@ -245,11 +245,11 @@ func (c *Cluster) Announce(tree string, digest []byte) error {
 	return nil
 }
 
-// spread queues a head for gossip and, if it is ours, for multicast. word is held.
+// spread queues a head for gossip and, if it is ours, for multicast. c.spreadMu is held.
 func (c *Cluster) spread(h head) {
 	b, err := h.encode()
 	if err != nil {
-		c.badMessage("head", err) // cannot be: it was measured when it came in
+		c.badMessage("head", err) // cannot happen: its size was checked when it came in
 		return
 	}
 	c.queue.QueueBroadcast(broadcast{name: h.node.String() + "/" + h.tree, msg: b})
@@ -275,10 +275,10 @@ func (b broadcast) Invalidates(o memberlist.Broadcast) bool {
 	return ok && other.name == b.name
 }
 
-// learn takes in a head, however it came, and passes on what is new.
+// learn stores a head from any route and, if it is new, passes it on.
 func (c *Cluster) learn(h head) {
-	c.word.Lock()
-	defer c.word.Unlock()
+	c.spreadMu.Lock()
+	defer c.spreadMu.Unlock()
 	switch c.heads.learn(clock.Now(), h, c.isMember) {
 	case stale:
 		c.stats.headsStale.Add(1)
@@ -308,8 +308,8 @@ func (c *Cluster) heard(d datagram, src netip.Addr, mayReport func() bool) {
 	if c.isMember(d.node) || c.isPresent(gossips) || !mayReport() {
 		return
 	}
-	// One that bears our own ID from elsewhere is a clone, or a recording. Joining
-	// it tells: memberlist then reports the conflict.
+	// A datagram with our own ID from elsewhere is a clone or a replay. If it is a clone,
+	// joining it makes memberlist report the conflict.
 	if !c.seek.hear(d.node, gossips) {
 		c.stats.foundDropped.Add(1)
 	}
@@ -322,14 +322,14 @@ func (c *Cluster) heard(d datagram, src netip.Addr, mayReport func() bool) {
 	}
 }
 
-// stranger reports a host whose gossip memberlist cannot take, if that is news.
+// stranger reports a host whose gossip memberlist rejects, unless it was reported recently.
 func (c *Cluster) stranger(at netip.Addr, cluster string) {
 	if ev, news := c.seek.strangers.note(at, cluster); news {
 		c.box.hint(hintKey{kind: hintStranger, about: ev.Addr + " " + cluster}, ev)
 	}
 }
 
-// names returns what people call a member; empty: it is none.
+// names returns the name of a member, or "" if id is not a member.
 func (c *Cluster) names(id signature.NodeID) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

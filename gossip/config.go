@@ -60,12 +60,12 @@ const (
 	Fast               // several nodes on one machine, for tests and demonstrations
 )
 
-// A pace is what a Timing stands for.
+// A pace has the intervals of a Timing.
 type pace struct {
 	list        func() *memberlist.Config
 	retryMin    time.Duration // back-off of a join that failed
 	retryMax    time.Duration
-	check       time.Duration   // of seeds that are members, beside when one leaves
+	check       time.Duration   // how often joined seeds are checked, apart from when a member leaves
 	leave       time.Duration   // the longest that saying goodbye may take
 	beacons     []time.Duration // after the start or a change of interfaces
 	beaconEvery time.Duration   // from then on
@@ -84,7 +84,7 @@ func (t Timing) pace() pace {
 		beacons:     []time.Duration{200 * time.Millisecond, 300 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second, 5 * time.Second},
 		beaconEvery: 15 * time.Second,
 		rescan:      10 * time.Second,
-		moves:       20 * time.Second, // until it is taken for dead where it was, and DeadNodeReclaimTime
+		moves:       20 * time.Second, // the time to declare the old address dead, plus DeadNodeReclaimTime
 		reconflict:  time.Minute,
 	}
 	if t == Fast {
@@ -100,14 +100,13 @@ func (t Timing) pace() pace {
 func lanList() *memberlist.Config {
 	m := memberlist.DefaultLANConfig()
 	m.TCPTimeout = 5 * time.Second
-	// Each tick wakes an idle process. Sessions notice a peer's death and carry the
-	// heads; gossip is for whoever has none. Both ticks fall together, and probes carry
-	// what is to be told as well. A node is suspected for as long as with memberlist's
-	// own intervals: 4 s in a small cluster. With ticks of 2 s a node at rest takes a
-	// fourth more processor time.
+	// Each tick wakes an idle process, so ticks are rare: with 2 s, an idle node uses a
+	// quarter more CPU. Sessions notice a peer's death and carry the heads; gossip is for
+	// nodes without a session. Both ticks coincide, and probes carry broadcasts too. A node
+	// is suspected for as long as with memberlist's defaults: 4 s in a small cluster.
 	m.GossipInterval = 2 * clock.Beat
-	// With so few ticks each must reach all of a small cluster: of memberlist's own 3 and 4,
-	// one time in thirty somebody heard of a new member only half a minute later.
+	// With so few ticks, each must reach all of a small cluster. With memberlist's defaults
+	// of 3 and 4, one time in thirty a node heard of a new member half a minute late.
 	m.GossipNodes, m.RetransmitMult = 8, 8
 	m.ProbeInterval, m.SuspicionMult = 2*clock.Beat, 1
 	m.QueueCheckInterval = time.Hour // for a metric that nobody reads
@@ -257,7 +256,7 @@ func splitSeed(s string, port uint16) (string, uint16, error) {
 
 const labelPrefix = "clsync:"
 
-// label is bound into memberlist's encryption and stands in front of every packet.
+// label is bound into memberlist's encryption and precedes every packet.
 func (c Config) label() string {
 	if len(c.Cluster) <= 57 {
 		return labelPrefix + c.Cluster

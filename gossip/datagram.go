@@ -85,7 +85,7 @@ func (s seal) close(d datagram) []byte {
 	return append(b, s.mac(s.keys[0], b)...)
 }
 
-// ours tells by the first bytes whether opening b is worth the while.
+// ours tells by length and header whether b is worth checking further.
 func (s seal) ours(b []byte) bool {
 	return len(b) <= MaxMessage && len(b) > headerSize+sha256.Size && bytes.HasPrefix(b, s.header)
 }

@@ -169,7 +169,7 @@ func TestFloodOfFound(t *testing.T) {
 	if n := len(c.seek.targets); n > maxFound {
 		t.Errorf("%d nodes to be joined", n)
 	}
-	if n := len(c.box.line); n > maxHints {
+	if n := len(c.box.hintOrder); n > maxHints {
 		t.Errorf("%d events queued", n)
 	}
 	if n := len(c.heads.other); n > maxHeads {

@@ -63,8 +63,7 @@ func (c delegate) MergeRemoteState(b []byte, _ bool) {
 	}
 }
 
-// NotifyAlive refuses members that are not what they should be before memberlist
-// takes them in or passes them on.
+// NotifyAlive refuses invalid members before memberlist accepts them or passes them on.
 func (c delegate) NotifyAlive(n *memberlist.Node) error {
 	m, _, err := readNode(n)
 	if err != nil {
@@ -130,7 +129,7 @@ func (c delegate) NotifyLeave(n *memberlist.Node) {
 	c.mu.Lock()
 	m, known := c.members[id]
 	said, left := c.leaving[id]
-	left = left && time.Since(said) < farewellHolds
+	left = left && time.Since(said) < farewellValid
 	delete(c.members, id)
 	delete(c.leaving, id)
 	c.nodes.Store(int64(len(c.members)) + 1)
@@ -139,14 +138,13 @@ func (c delegate) NotifyLeave(n *memberlist.Node) {
 	}
 	c.mu.Unlock()
 	if known && !left {
-		c.seek.lose(id, m.addr)
+		c.seek.addUnreachable(id, m.addr)
 	}
-	c.seek.miss()
+	c.seek.recheckSeeds()
 }
 
-// farewellHolds is how soon a node must go after it said so; the word of one that
-// stays is forgotten.
-const farewellHolds = 10 * time.Second
+// farewellValid is how long a farewell counts. If the node stays longer, it is ignored.
+const farewellValid = 10 * time.Second
 
 // farewell notes that a member is about to leave. Only members are noted, so that
 // there are no more notes than members.
@@ -173,9 +171,9 @@ func (c delegate) NotifyConflict(existing, other *memberlist.Node) {
 // A sighting is a second address of a node.
 type sighting struct{ first, last, told time.Time }
 
-// conflict reports a second address of a node, if that is news. A node that was restarted
-// there looks like a clone until memberlist has given up its old address, and its word that
-// it leaves often does not arrive: it is told at a tick, for which nobody waits.
+// conflict reports a second address of a node, unless it did so recently. A node that restarted at
+// a new address looks like a clone until memberlist gives up the old one, so the report is delayed.
+// Its leave message often does not arrive, because it exits before the next tick.
 func (c *Cluster) conflict(id signature.NodeID, addr string) bool {
 	key := hintKey{kind: hintConflict, id: id, about: addr}
 	now := clock.Now()

@@ -14,14 +14,14 @@ type Member struct {
 }
 
 type (
-	// Alive tells of a new member, or of one whose facts have changed.
+	// Alive reports a new member, or one whose fields have changed.
 	Alive struct{ Member Member }
 
-	// Gone tells that a member Alive was told of does not answer, or has left.
+	// Gone reports that a member does not answer or has left. It always follows an Alive.
 	Gone struct {
 		ID   signature.NodeID
 		Name string
-		Left bool // it said goodbye; false if it did and nobody heard
+		Left bool // its goodbye was received
 	}
 
 	// Head tells the newest head of a tree of a node, which need not be a member.
@@ -45,8 +45,7 @@ type (
 		Own  bool   // the ID is ours
 	}
 
-	// Stranger tells of a host that gossips to this node and cannot be understood. It is
-	// told again for as long as that goes on.
+	// Stranger reports a host whose gossip this node cannot read. It is repeated while that goes on.
 	Stranger struct {
 		Addr    string // without a port
 		Cluster string // the name of its cluster; empty: this one's, with another key

@@ -9,14 +9,14 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Limits on datagrams. A sender stays below what one source is allowed, and one
-// source stays far below what is opened in all.
+// Rate limits for datagrams. We send less than one source is allowed, and one source is
+// allowed far less than the total.
 const (
 	sendRate, sendBurst     = 200, 50
 	sourceRate, sourceBurst = 400, 400
 	totalRate, totalBurst   = 4000, 4000
-	foundRate, foundBurst   = 1, 4 // a node heard of, per node
-	foundTotal              = 50   // and in all
+	foundRate, foundBurst   = 1, 4 // Found events per node
+	foundTotal              = 50   // Found events in all
 
 	maxSources = 256
 	maxSenders = 1024
@@ -55,8 +55,8 @@ func (g *guard) admit(now time.Time, src netip.Addr) bool {
 	l := g.sources[src]
 	if l == nil {
 		if len(g.sources) >= maxSources {
-			// Any will do: who is forgotten gets a full bucket the next time, and a
-			// flood of forged sources is held by the total.
+			// Evict any source. It gets a full bucket the next time, and the total limit
+			// still bounds a flood of forged sources.
 			for a := range g.sources {
 				delete(g.sources, a)
 				break

@@ -21,7 +21,7 @@ const (
 	stale learned = iota // known, or older than what is known
 	fresh
 	full   // no room
-	outbid // an earlier life of ours had a greater boot: announce again
+	outbid // we had a greater boot number before a restart: announce again
 )
 
 // heads is the newest head of every node and tree, ours included.
@@ -65,7 +65,7 @@ func (t *heads) announce(tree string, digest []byte) (head, bool, error) {
 	return h, true, nil
 }
 
-// learn takes in what was heard. alive tells which nodes are worth their room.
+// learn stores a head that was received. If the table is full, it evicts a node that is not alive.
 func (t *heads) learn(now time.Time, h head, alive func(signature.NodeID) bool) learned {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -89,11 +89,12 @@ func (t *heads) learn(now time.Time, h head, alive func(signature.NodeID) bool) 
 	return fresh
 }
 
-// rebid is how often we outbid ourselves: two clones would do so without end.
+// rebid is the least time between two raises of our boot number; two clones would outbid
+// each other without end.
 const rebid = time.Minute
 
-// heardOfUs looks at a head that bears our name. No clock is trusted: where an
-// earlier life of ours was ahead we pass it by, as memberlist refutes.
+// heardOfUs handles a head with our own ID. The clock may have gone back: if we had a greater boot
+// number before a restart, we raise ours above it, as memberlist refutes a suspicion.
 func (t *heads) heardOfUs(now time.Time, h head) learned {
 	if h.boot <= t.boot || h.boot >= maxBoot || !t.bid.IsZero() && now.Sub(t.bid) < rebid {
 		return stale
@@ -140,7 +141,7 @@ func (t *heads) ours() []head {
 	return t.sorted(nil)
 }
 
-// all returns ours first.
+// all returns all heads, ours first.
 func (t *heads) all() []head {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -159,8 +160,8 @@ func (t *heads) sorted(hs []head) []head {
 	return hs
 }
 
-// life returns the boot that goes into everything we send.
-func (t *heads) life() uint64 {
+// currentBoot returns the boot number that goes into everything we send.
+func (t *heads) currentBoot() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.boot

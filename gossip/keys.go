@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// SetKeys replaces all keys while running. To change a key without losing sight of
-// anyone, give every node first (old, new), then (new, old), then (new).
+// SetKeys replaces all keys while running. To change a key without interruption, give every
+// node first (old, new), then (new, old), then (new).
 func (c *Cluster) SetKeys(keys, beaconKeys [][]byte) error {
 	if err := checkKeys("gossip", keys); err != nil {
 		return err
@@ -29,9 +29,8 @@ func (c *Cluster) SetKeys(keys, beaconKeys [][]byte) error {
 	return nil
 }
 
-// setRing removes keys from the end only: Keyring.RemoveKey moves what stands
-// behind the removed key within the slice that GetKeys has given to readers. A
-// kept key that stands behind a stale one is therefore away for a moment.
+// setRing removes keys from the end only, because Keyring.RemoveKey shifts later keys within the slice
+// that GetKeys has given to readers. So a kept key that follows a stale one is absent for a moment.
 func (c *Cluster) setRing(keys [][]byte) error {
 	in := func(list [][]byte, k []byte) bool {
 		return slices.ContainsFunc(list, func(o []byte) bool { return bytes.Equal(o, k) })

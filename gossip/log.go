@@ -15,18 +15,16 @@ import (
 )
 
 const (
-	sayAgain  = 10 * time.Minute // until what goes on all the time is said again
+	sayAgain  = 10 * time.Minute // until a recurring line is logged again
 	maxCauses = 256
 )
 
-// A bridge turns memberlist's lines into slog records, and into words that say what to
-// do where there is something to do. Strangers can make memberlist complain once per
-// packet, so each cause is said once in a while only; for the same reason its [ERR] is
-// a warning here.
+// A bridge turns memberlist's log lines into slog records, with advice where there is any. Strangers can
+// make memberlist complain once per packet, so each cause is rate-limited and [ERR] is only a warning.
 type bridge struct {
 	log      *slog.Logger
 	name     func(signature.NodeID) string     // of a member; empty: unknown
-	stranger func(at netip.Addr, other string) // is told of whom memberlist cannot understand
+	stranger func(at netip.Addr, other string) // called for hosts whose gossip memberlist rejects
 
 	mu     sync.Mutex
 	causes map[string]*cause
@@ -34,7 +32,7 @@ type bridge struct {
 
 type cause struct {
 	at    time.Time
-	quiet int // lines left out since then
+	quiet int // lines suppressed since then
 }
 
 func newBridge(l *slog.Logger, name func(signature.NodeID) string, stranger func(netip.Addr, string)) *log.Logger {
@@ -93,7 +91,7 @@ func (br *bridge) translate(said string) (string, slog.Attr) {
 	return "memberlist", slog.String("said", said)
 }
 
-// first tells whether a line is to be said, and how many alike were not before.
+// first tells whether to log a line now, and how many like it were suppressed before.
 func (br *bridge) first(line string) (quiet int, ok bool) {
 	br.mu.Lock()
 	defer br.mu.Unlock()
@@ -106,7 +104,7 @@ func (br *bridge) first(line string) (quiet int, ok bool) {
 			}
 		}
 		if len(br.causes) >= maxCauses {
-			line = "" // one for all that is too much
+			line = "" // all further causes share one entry
 			c = br.causes[line]
 		}
 	}
@@ -131,7 +129,7 @@ func (br *bridge) Write(b []byte) (int, error) {
 	}
 	msg, about := br.translate(said)
 	if !br.log.Enabled(ctx, level) {
-		return len(b), nil // but strangers are told of
+		return len(b), nil // translate has reported a stranger all the same
 	}
 	quiet := 0
 	if level >= slog.LevelInfo {

@@ -18,17 +18,16 @@ type hintKey struct {
 	about string
 }
 
-// A mailbox holds events until the reader takes them. Of each member it keeps the
-// last word, and of each hint the newest; so nothing here grows with the time for
-// which the reader sleeps.
+// A mailbox buffers events for the reader. It keeps only the newest event per member and
+// per hintKey, so it does not grow with the time for which the reader sleeps.
 type mailbox struct {
-	mu      sync.Mutex
-	members map[signature.NodeID]Event
-	order   []signature.NodeID
-	told    map[signature.NodeID]bool // of whom the reader believes they are alive
-	hints   map[hintKey]Event
-	line    []hintKey
-	wake    chan struct{} // holds one token while there may be something to take
+	mu        sync.Mutex
+	members   map[signature.NodeID]Event
+	order     []signature.NodeID
+	told      map[signature.NodeID]bool // members that the reader believes to be alive
+	hints     map[hintKey]Event
+	hintOrder []hintKey
+	wake      chan struct{} // holds one token while there may be something to take
 }
 
 func newMailbox() *mailbox {
@@ -40,7 +39,7 @@ func newMailbox() *mailbox {
 	}
 }
 
-func (m *mailbox) rouse() {
+func (m *mailbox) signal() {
 	select {
 	case m.wake <- struct{}{}:
 	default:
@@ -70,7 +69,7 @@ func (m *mailbox) member(id signature.NodeID, ev Event) {
 	if !pending {
 		m.order = append(m.order, id)
 	}
-	m.rouse()
+	m.signal()
 }
 
 // hint puts any other event and tells whether there was room.
@@ -78,13 +77,13 @@ func (m *mailbox) hint(k hintKey, ev Event) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, pending := m.hints[k]; !pending {
-		if len(m.line) >= maxHints {
+		if len(m.hintOrder) >= maxHints {
 			return false
 		}
-		m.line = append(m.line, k)
+		m.hintOrder = append(m.hintOrder, k)
 	}
 	m.hints[k] = ev
-	m.rouse()
+	m.signal()
 	return true
 }
 
@@ -104,9 +103,9 @@ func (m *mailbox) take() (Event, bool) {
 		}
 		return ev, true
 	}
-	if len(m.line) > 0 {
-		k := m.line[0]
-		m.line = m.line[1:]
+	if len(m.hintOrder) > 0 {
+		k := m.hintOrder[0]
+		m.hintOrder = m.hintOrder[1:]
 		ev := m.hints[k]
 		delete(m.hints, k)
 		return ev, true

@@ -44,8 +44,7 @@ const (
 // formState is the version of the state's and the metadata's form.
 const formState = 1
 
-// A head is one node's word about one tree. Of two, the one with the greater
-// (boot, seq) is the newer.
+// A head is one node's announcement about one tree. The greater (boot, seq) is the newer.
 type head struct {
 	node   signature.NodeID
 	boot   uint64 // grows from one start of the node to the next
@@ -154,7 +153,7 @@ func decodeMessage(b []byte) (msg any, err error) {
 // encodeState writes as many of the heads as may travel. The first are the most
 // important.
 func encodeState(hs []head) []byte {
-	const each = 16 + 9 + 9 + 2 + 2 + 3 // what a head takes beside its strings, and more
+	const each = 16 + 9 + 9 + 2 + 2 + 3 // an upper bound on a head's size without its strings
 	n, size := 0, 16
 	for ; n < len(hs); n++ {
 		if size += each + len(hs[n].tree) + len(hs[n].digest); size > maxState {

@@ -107,8 +107,7 @@ func (m *multicast) send(next func() []byte) (int, error) {
 	return sent, errs
 }
 
-// refresh joins the group on interfaces that have come. What has gone needs no
-// leaving: the kernel forgets it.
+// refresh joins the group on new interfaces. The kernel itself forgets those that were removed.
 func (m *multicast) refresh() (bool, error) {
 	all, err := net.Interfaces()
 	if err != nil {

@@ -2,8 +2,7 @@ package gossip
 
 import "fmt"
 
-// SetSeeds replaces the seeds while running, all of them or, where one cannot be,
-// none. Nodes that are members stay so.
+// SetSeeds replaces the seeds while running. If one is invalid, nothing changes. Members stay members.
 func (c *Cluster) SetSeeds(seeds []string) error {
 	if err := checkSeeds(seeds); err != nil {
 		return err
@@ -40,5 +39,5 @@ func (s *seeker) setSeeds(seeds []string) {
 			delete(s.targets, key)
 		}
 	}
-	s.rouse()
+	s.signal()
 }

@@ -17,31 +17,30 @@ import (
 )
 
 const (
-	maxLost  = 64 // members that are gone and looked for where they were
-	maxFound = 64 // nodes that multicast has heard
-	maxJoins = 8  // at a time
+	maxUnreachable = 64 // former members that are tried at their last address
+	maxFound       = 64 // nodes that multicast has heard
+	maxJoins       = 8  // at a time
 )
 
-// A target is an address that is worth to be joined.
+// A target is an address to join.
 type target struct {
-	id    signature.NodeID // zero of a seed
-	seed  string           // host and port as configured; else empty
-	addrs []netip.AddrPort // of a seed: as last resolved
-	lost  bool
-	next  time.Time
-	wait  time.Duration // the last back-off
-	busy  bool
+	id          signature.NodeID // zero for a seed
+	seed        string           // host and port as configured; else empty
+	addrs       []netip.AddrPort // of a seed: as last resolved
+	unreachable bool
+	next        time.Time
+	wait        time.Duration // the last back-off
+	busy        bool
 
-	why     *failure  // of a seed: what came of the last try; nil: it went well
-	failing time.Time // since when none has gone well
-	tried   bool      // one has ended
-	told    string    // what the log has of that
+	why     *failure  // for a seed: why the last attempt failed; nil: it succeeded
+	failing time.Time // the first failure since the last success
+	tried   bool      // an attempt has finished
+	told    string    // the failure that was logged last
 	toldAt  time.Time
 }
 
-// A seeker joins seeds, nodes found by multicast, and members that were lost, for
-// as long as they are not members. memberlist forgets the dead after a while and
-// would never find them again by itself.
+// A seeker joins seeds, nodes found by multicast, and unreachable members, until they are members.
+// memberlist forgets dead nodes after a while and would never find them again by itself.
 type seeker struct {
 	log     *slog.Logger
 	pace    pace
@@ -54,11 +53,11 @@ type seeker struct {
 	sessionPort uint16
 	strangers   *strangers
 
-	mu      sync.Mutex
-	targets map[string]*target
-	lost    int
-	found   int
-	kick    chan struct{} // holds one token after a change
+	mu          sync.Mutex
+	targets     map[string]*target
+	unreachable int
+	found       int
+	kick        chan struct{} // holds one token after a change
 }
 
 func newSeeker(seeds []string, p pace, log *slog.Logger) *seeker {
@@ -76,7 +75,7 @@ func newSeeker(seeds []string, p pace, log *slog.Logger) *seeker {
 	return s
 }
 
-func (s *seeker) rouse() {
+func (s *seeker) signal() {
 	select {
 	case s.kick <- struct{}{}:
 	default:
@@ -96,28 +95,28 @@ func (s *seeker) hear(id signature.NodeID, addr netip.AddrPort) bool {
 	}
 	s.found++
 	s.targets[key] = &target{id: id, addrs: []netip.AddrPort{addr}}
-	s.rouse()
+	s.signal()
 	return true
 }
 
-// lose adds a member that is gone without a word.
-func (s *seeker) lose(id signature.NodeID, addr netip.AddrPort) {
+// addUnreachable adds a member that stopped answering without a farewell.
+func (s *seeker) addUnreachable(id signature.NodeID, addr netip.AddrPort) {
 	key := "lost " + id.String()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.targets[key] == nil {
-		if s.lost >= maxLost {
+		if s.unreachable >= maxUnreachable {
 			s.log.Warn("too many lost members to look for", "peer", id)
 			return
 		}
-		s.lost++
+		s.unreachable++
 	}
-	s.targets[key] = &target{id: id, addrs: []netip.AddrPort{addr}, lost: true, next: clock.Now().Add(s.jitter(s.pace.retryMin))}
-	s.rouse()
+	s.targets[key] = &target{id: id, addrs: []netip.AddrPort{addr}, unreachable: true, next: clock.Now().Add(s.jitter(s.pace.retryMin))}
+	s.signal()
 }
 
-// miss has all seeds looked at again: one of them may be no member any more.
-func (s *seeker) miss() {
+// recheckSeeds schedules a check of all seeds, since one of them may no longer be a member.
+func (s *seeker) recheckSeeds() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	soon := clock.Now().Add(s.jitter(s.pace.retryMin))
@@ -126,7 +125,7 @@ func (s *seeker) miss() {
 			t.next = soon
 		}
 	}
-	s.rouse()
+	s.signal()
 }
 
 // forget stops looking for a member that is back or has left.
@@ -145,8 +144,8 @@ func (s *seeker) remove(key string, t *target) {
 		return
 	}
 	delete(s.targets, key)
-	if t.lost {
-		s.lost--
+	if t.unreachable {
+		s.unreachable--
 	} else {
 		s.found--
 	}
@@ -173,7 +172,7 @@ func (s *seeker) run(ctx context.Context) error {
 	return joins.Wait()
 }
 
-// start begins all joins that are due and returns how long nothing else will be.
+// start begins all joins that are due and returns the time until the next.
 func (s *seeker) start(ctx context.Context, joins *errgroup.Group) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -197,7 +196,7 @@ func (s *seeker) start(ctx context.Context, joins *errgroup.Group) time.Duration
 			sleep = min(sleep, rest)
 			continue
 		}
-		// Where all hands are busy, the next to finish kicks.
+		// If maxJoins are running, the next to finish wakes the loop.
 		t.busy = joins.TryGo(func() error {
 			s.attempt(ctx, key, t)
 			return nil
@@ -236,24 +235,24 @@ func (s *seeker) attempt(ctx context.Context, key string, t *target) {
 	if err != nil {
 		t.wait = min(max(2*t.wait, s.pace.retryMin), s.pace.retryMax)
 	} else {
-		// It answers, but perhaps by another address than the one it advertises:
-		// then it never looks satisfied, and must not be asked all the time.
+		// It may have answered at another address than it advertises. Then it never appears
+		// satisfied, and must not be asked all the time.
 		t.wait = s.pace.retryMax
 	}
-	if t.seed == "" && !t.lost {
-		// What was only heard is tried once per beacon, no more.
+	if t.seed == "" && !t.unreachable {
+		// A node found by multicast is tried once per beacon.
 		s.remove(key, t)
 	}
 	t.next = clock.Now().Add(s.jitter(t.wait))
-	s.rouse()
+	s.signal()
 }
 
 const (
-	seedPatience = 15 * time.Second // before the log says that a seed cannot be joined: it may be starting
-	seedReminder = time.Hour        // before it says so again
+	seedWarnAfter = 15 * time.Second // before the log says that a seed cannot be joined: it may be starting
+	seedReminder  = time.Hour        // before it says so again
 )
 
-// note keeps what came of a try to join t. s.mu is held.
+// note stores and logs the result of an attempt to join t. s.mu is held.
 func (s *seeker) note(t *target, key string, addrs []netip.AddrPort, err error) {
 	if err != nil {
 		s.log.Debug("join", "peer", key, "err", err)
@@ -274,7 +273,7 @@ func (s *seeker) note(t *target, key string, addrs []netip.AddrPort, err error) 
 		t.failing = now
 	}
 	t.why = s.explain(addrs, err)
-	if said := t.why.Error(); now.Sub(t.failing) >= seedPatience && (said != t.told || now.Sub(t.toldAt) >= seedReminder) {
+	if said := t.why.Error(); now.Sub(t.failing) >= seedWarnAfter && (said != t.told || now.Sub(t.toldAt) >= seedReminder) {
 		t.told, t.toldAt = said, now
 		s.log.Warn("seed cannot be joined; it is tried again and again", "seed", t.seed, "err", said)
 	}

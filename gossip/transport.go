@@ -146,7 +146,7 @@ func (t *transport) advertise(want string, seeds []string) (netip.AddrPort, erro
 
 func (t *transport) advertised() netip.AddrPort { return t.adv }
 
-// FinalAdvertiseAddr is memberlist's question for advertised.
+// FinalAdvertiseAddr gives memberlist the advertised address.
 func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return t.adv.Addr().AsSlice(), int(t.adv.Port()), nil
 }
@@ -276,8 +276,8 @@ func (t *transport) pause(doing string, err error) bool {
 	}
 }
 
-// keep wraps c so that it is counted, limited, and closed with the rest. A valid
-// src is that of an accepted one; those have a limit in number.
+// keep wraps c so that it is counted, limited, and closed with the rest. src is valid for
+// accepted connections, whose number is limited.
 func (t *transport) keep(c net.Conn, src netip.Addr) (net.Conn, error) {
 	s := &stream{Conn: c, t: t, src: src, left: maxStream}
 	t.mu.Lock()

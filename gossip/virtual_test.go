@@ -235,7 +235,7 @@ func TestSeedsAreTriedForEver(t *testing.T) {
 		for _, tt := range []struct {
 			word   func()
 			within time.Duration
-		}{{s.miss, time.Second}, {func() {}, 31 * time.Second}} {
+		}{{s.recheckSeeds, time.Second}, {func() {}, 31 * time.Second}} {
 			n, up = len(tries), false
 			mu.Unlock()
 			tt.word()
@@ -258,16 +258,16 @@ func TestSeedsAreTriedForEver(t *testing.T) {
 func TestLostMembersAreBounded(t *testing.T) {
 	s := newSeeker(nil, LAN.pace(), slog.New(slog.DiscardHandler))
 	for i := range byte(200) {
-		s.lose(nodeID(i+1), addrPort("10.0.0.1:1"))
+		s.addUnreachable(nodeID(i+1), addrPort("10.0.0.1:1"))
 	}
-	if len(s.targets) != maxLost || s.lost != maxLost {
-		t.Errorf("%d lost members kept, counted %d", len(s.targets), s.lost)
+	if len(s.targets) != maxUnreachable || s.unreachable != maxUnreachable {
+		t.Errorf("%d lost members kept, counted %d", len(s.targets), s.unreachable)
 	}
 	for i := range byte(200) {
 		s.forget(nodeID(i + 1))
 	}
-	if len(s.targets) != 0 || s.lost != 0 {
-		t.Errorf("%d left, counted %d", len(s.targets), s.lost)
+	if len(s.targets) != 0 || s.unreachable != 0 {
+		t.Errorf("%d left, counted %d", len(s.targets), s.unreachable)
 	}
 }
 

@@ -16,7 +16,7 @@ func (b *recursive) arm(ctx context.Context, f *folder) {
 	for stack := []*folder{f}; len(stack) > 0; {
 		top := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]
-		if top.cut {
+		if top.detached {
 			continue
 		}
 		if ctx.Err() != nil {
@@ -28,15 +28,15 @@ func (b *recursive) arm(ctx context.Context, f *folder) {
 	b.countUnwatched()
 }
 
-// armOne watches f and pushes what lies in it.
+// armOne watches f and pushes its subfolders onto the stack.
 func (b *recursive) armOne(f *folder, stack []*folder) []*folder {
 	rel := f.path()
-	// What stands there may change between two steps. Then an event is on its way,
-	// but to be sure of the watch it is worth another try.
+	// The folder may be replaced between two steps. An event is then on its way, but try
+	// again to be sure of the watch.
 	for range 3 {
 		dir, err := openFolder(b.root, rel)
 		if err != nil {
-			return b.without(f, err, stack)
+			return b.armFailed(f, err, stack)
 		}
 		if err = b.watch(f, dir, rel); err == nil {
 			stack, err = b.list(f, dir, rel, stack)
@@ -46,7 +46,7 @@ func (b *recursive) armOne(f *folder, stack []*folder) []*folder {
 			continue
 		}
 		if err != nil {
-			return b.without(f, err, stack)
+			return b.armFailed(f, err, stack)
 		}
 		return stack
 	}
@@ -54,15 +54,14 @@ func (b *recursive) armOne(f *folder, stack []*folder) []*folder {
 	return stack
 }
 
-// without deals with a folder that could not be watched and listed: it is gone, or
-// polled.
-func (b *recursive) without(f *folder, err error, stack []*folder) []*folder {
+// armFailed handles a folder that could not be watched and listed. If it still exists, it is polled.
+func (b *recursive) armFailed(f *folder, err error, stack []*folder) []*folder {
 	gone := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP)
 	switch {
 	case gone && f.up != nil:
 		b.drop(f)
 		f.detach()
-	case gone: // the root: the owner sees that itself
+	case gone: // the root: the caller notices that itself
 		b.drop(f)
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		b.full = true
@@ -91,8 +90,8 @@ func remedy(err error) string {
 
 var errMoved = errors.New("moved meanwhile")
 
-// watch sets the watch on f, which is the opened folder. What is to be known of the folder is
-// read after that: what was before it makes no event.
+// watch sets the watch on f, which is open as dir. List the folder only afterwards, because
+// earlier changes make no event.
 func (b *recursive) watch(f *folder, dir openedFolder, rel string) error {
 	if f.watched && f.id != dir.id {
 		b.drop(f)
@@ -100,15 +99,15 @@ func (b *recursive) watch(f *folder, dir openedFolder, rel string) error {
 	// The kernel has one watch for a folder, whatever its names. If the other name is an old
 	// one, it has to go before this one is added.
 	if g := b.folder.byID[dir.id]; g != nil && g != f {
-		if there, err := lookFolder(b.root, g.path()); err == nil && there == dir.id {
+		if there, err := statFolder(b.root, g.path()); err == nil && there == dir.id {
 			b.unwatchable(f) // a bind mount: it has both names
 			return nil
 		}
 		b.drop(g)
 		b.sink.hint(g.path(), deep)
 		b.inbox.add(g.path())
-		if f.cut {
-			return nil // f was known beneath g, and will be looked at with it
+		if f.detached {
+			return nil // f was known beneath g, and will be armed with it
 		}
 	}
 	if b.watcher == nil || b.full && !f.watched {
@@ -131,7 +130,7 @@ func (b *recursive) watch(f *folder, dir openedFolder, rel string) error {
 
 // list pushes the folders in f, and drops those known that are not there any more.
 func (b *recursive) list(f *folder, dir openedFolder, rel string, stack []*folder) ([]*folder, error) {
-	if f.polled || f.cut {
+	if f.polled || f.detached {
 		return stack, nil
 	}
 	var seen map[string]struct{} // most folders have none
@@ -167,7 +166,7 @@ func (b *recursive) subfolders(dir openedFolder, yield func(name string)) error 
 	return subfolders(dir, yield)
 }
 
-// unwatchable has f polled, with all beneath it.
+// unwatchable switches f and all beneath it to polling.
 func (b *recursive) unwatchable(f *folder) {
 	b.drop(f)
 	f.polled = true
@@ -178,7 +177,7 @@ func (b *recursive) unwatchable(f *folder) {
 func (b *recursive) drop(f *folder) {
 	for _, k := range f.kids {
 		b.drop(k)
-		k.cut = true
+		k.detached = true
 	}
 	f.kids = nil
 	if f.polled {

@@ -16,7 +16,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// The kernel loses events, among them those of new folders. All is looked at, and
+// The kernel loses events, among them those of new folders. All is scanned, and
 // the new folders are watched.
 func TestOverflow(t *testing.T) {
 	backends(t, func(t *testing.T, cfg Config) {

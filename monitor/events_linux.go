@@ -98,7 +98,7 @@ func parseInfos(infos []info, b []byte) ([]info, error) {
 	return infos, nil
 }
 
-// fileHandle makes of an info's handle what open_by_handle_at takes.
+// fileHandle converts the handle for open_by_handle_at.
 func (i *info) fileHandle() unix.FileHandle {
 	b := []byte(i.handle)
 	return unix.NewFileHandle(int32(binary.NativeEndian.Uint32(b)), b[4:])

@@ -16,15 +16,14 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// fanotify watches whole file systems: that of the root and those mounted beneath
-// it. It costs nothing to arm and sees every name, however deep; what lies outside
-// the tree is dropped as soon as its folder is named.
+// fanotify is the backend that watches whole file systems: that of the root and those
+// mounted beneath it. It costs nothing to arm and sees every name, however deep. Events
+// outside the tree are dropped once their folder is resolved.
 //
-// A folder that cannot be resolved any more (ESTALE) was deleted. Its event is
-// dropped, which is safe: that deletion, or a rename before it, made an event in
-// the folder above, which hints it deep; where that folder is gone as well the
-// same holds for it, up to the root, whose own end is the owner's to notice. For
-// this the removal and renaming of folders is hinted even if we did it ourselves.
+// A folder that cannot be resolved any more (ESTALE) was deleted, and its event is dropped. That is
+// safe: the deletion, or an earlier rename, made an event in the parent, which gives a deep hint.
+// The same holds for a deleted parent, up to the root, whose removal the caller must notice. This
+// is why removals and renames of folders are hinted even if our own apply made them.
 type fanotify struct {
 	root     string
 	self     func(pid int) bool
@@ -37,7 +36,7 @@ type fanotify struct {
 	mask   uint64
 	id     placeID
 	mounts *mounts
-	places atomic.Pointer[[]place] // written by tend, read by read
+	places atomic.Pointer[[]place] // written by followMounts, read by read
 	polled []string                // mounts that cannot be marked
 	lost   atomic.Bool             // an event could not be resolved since the last tick
 }
@@ -100,10 +99,10 @@ func (b *fanotify) chooseMask() (placeID, error) {
 	}
 	defer unix.Close(fd)
 	b.mask = changes | unix.FAN_RENAME | unix.FAN_ONDIR
-	err = b.mark(fd)
+	err = b.markFileSystem(fd)
 	if errors.Is(err, unix.EINVAL) {
 		b.mask = changes | moves | unix.FAN_ONDIR
-		err = b.mark(fd)
+		err = b.markFileSystem(fd)
 	}
 	if err != nil {
 		return id, fmt.Errorf("mark the file system of %s: %w", signature.Quote(b.root), err)
@@ -124,7 +123,7 @@ func openRoot(root string) (fd int, id placeID, err error) {
 	return fd, placeID{fsid, st.Ino}, nil
 }
 
-func (b *fanotify) mark(fd int) (err error) {
+func (b *fanotify) markFileSystem(fd int) (err error) {
 	conn, err := b.file.SyscallConn()
 	if err != nil {
 		return err
@@ -159,20 +158,20 @@ func (b *fanotify) check() error {
 	return nil
 }
 
-// run reads events and tends to mounts until ctx ends.
+// run reads events and follows mounts until ctx ends.
 func (b *fanotify) run(ctx context.Context) error {
 	if err := b.file.SetReadDeadline(time.Time{}); err != nil {
 		return fmt.Errorf("read fanotify: %w", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	var tendErr error
+	var mountErr error
 	wg.Go(func() {
 		<-ctx.Done()
 		_ = b.file.SetReadDeadline(time.Unix(1, 0)) // fails only on a closed file, which ends the read as well
 	})
 	wg.Go(func() {
-		tendErr = b.tend(ctx)
+		mountErr = b.followMounts(ctx)
 		cancel()
 	})
 	err := b.read()
@@ -181,7 +180,7 @@ func (b *fanotify) run(ctx context.Context) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = nil
 	}
-	return errors.Join(err, tendErr)
+	return errors.Join(err, mountErr)
 }
 
 func (b *fanotify) read() error {
@@ -193,7 +192,7 @@ func (b *fanotify) read() error {
 			return fmt.Errorf("read fanotify: %w", err)
 		}
 		l := newLookup(*b.places.Load())
-		err = parseEvents(buf[:n], func(ev *event) { b.see(l, ev) })
+		err = parseEvents(buf[:n], func(ev *event) { b.handleEvent(l, ev) })
 		l.close()
 		if err != nil { // the rest of the batch is lost with it
 			b.log.Error("events lost", "err", err)
@@ -207,8 +206,8 @@ func (b *fanotify) overflow() {
 	b.sink.hint("", deep|overflow)
 }
 
-// see hints what an event names.
-func (b *fanotify) see(l *lookup, ev *event) {
+// handleEvent hints the paths that an event names. It drops events that our own apply caused.
+func (b *fanotify) handleEvent(l *lookup, ev *event) {
 	b.counters.events.Add(1)
 	if ev.mask&unix.FAN_Q_OVERFLOW != 0 {
 		b.overflow()
@@ -216,10 +215,10 @@ func (b *fanotify) see(l *lookup, ev *event) {
 	}
 	folder := ev.mask&unix.FAN_ONDIR != 0
 	// pid is 0 for a writer outside our pid namespace: never us.
-	if ev.pid != 0 && b.self(ev.pid) && !(folder && ev.mask&leaving != 0 && !b.appears(l, ev)) {
+	if ev.pid != 0 && b.self(ev.pid) && !(folder && ev.mask&leaving != 0 && !b.fromPrivate(l, ev)) {
 		return
 	}
-	var m mark
+	var m hintFlags
 	if folder && ev.mask&naming != 0 {
 		m = deep
 	}
@@ -236,9 +235,9 @@ func (b *fanotify) see(l *lookup, ev *event) {
 	}
 }
 
-// appears tells of a rename by ourselves that only brings a folder in from our
-// private one: nobody else can have been in it, so nothing of theirs hangs on it.
-func (b *fanotify) appears(l *lookup, ev *event) bool {
+// fromPrivate tells whether a rename moves a folder out of our private folder. Nobody else
+// can have changed anything in it, so no dropped event depends on this one.
+func (b *fanotify) fromPrivate(l *lookup, ev *event) bool {
 	for n := range ev.infos {
 		if i := &ev.infos[n]; i.kind == unix.FAN_EVENT_INFO_TYPE_OLD_DFID_NAME {
 			a := l.folder(i)
@@ -248,13 +247,13 @@ func (b *fanotify) appears(l *lookup, ev *event) bool {
 	return false
 }
 
-func (b *fanotify) hint(a answer, name string, m mark, named bool) {
+func (b *fanotify) hint(a answer, name string, m hintFlags, named bool) {
 	if a.state == lost {
 		b.unresolved()
 	}
 	for _, rel := range a.rels {
 		switch {
-		case a.cut:
+		case a.truncated:
 			b.sink.hint(rel, deep)
 		case name == "" || name == ".":
 			b.sink.hint(rel, m)
@@ -266,9 +265,9 @@ func (b *fanotify) hint(a answer, name string, m mark, named bool) {
 	}
 }
 
-// hintObject hints an object without a folder. One without a name either counts as
-// unresolved if it was written to. If only its attributes changed it does not:
-// that is what every removal of one hard link of several looks like.
+// hintObject hints an object that came without its folder. If it has no name either, it
+// counts as unresolved only if it was written to: every removal of one of several hard
+// links appears as a nameless change of attributes.
 func (b *fanotify) hintObject(a answer, mask uint64) {
 	if a.state == lost && mask&(unix.FAN_MODIFY|unix.FAN_CLOSE_WRITE) == 0 {
 		return
@@ -276,9 +275,8 @@ func (b *fanotify) hintObject(a answer, mask uint64) {
 	b.hint(a, "", 0, false)
 }
 
-// unresolved remembers that something changed and nobody knows where. The next
-// tick hints the whole tree; not at once, since what cannot be resolved comes
-// often or never.
+// unresolved notes a change at an unknown path. The whole tree is hinted at the next tick
+// rather than at once, because such events come either often or never.
 func (b *fanotify) unresolved() {
 	b.counters.unresolved.Add(1)
 	b.lost.Store(true)

@@ -7,20 +7,20 @@ import (
 	"sync"
 )
 
-// A flusher makes a file in a folder that the same watcher watches: inotify tells of
-// things in the order in which they happen, so whatever was before is told by then.
+// A flusher implements Flush by creating a sentinel in a watched folder. inotify reports
+// events in order, so once the sentinel's event is read, all earlier ones have been.
 type flusher struct {
 	dir   string // "" if there is none
 	inbox *inbox
 
 	mu    sync.Mutex
 	last  int
-	waits map[string]chan struct{} // by the file's name
+	waits map[string]chan struct{} // by the sentinel's name
 }
 
-const markPrefix = ".clsync-mark."
+const sentinelPrefix = ".clsync-mark."
 
-// flush makes the next file.
+// flush creates the next sentinel.
 func (b *recursive) flush() (<-chan struct{}, bool) {
 	f := &b.flusher
 	if f.dir == "" || b.watcher == nil {
@@ -29,14 +29,14 @@ func (b *recursive) flush() (<-chan struct{}, bool) {
 	c := make(chan struct{})
 	f.mu.Lock()
 	f.last++
-	name := fmt.Sprintf("%s%d.%d", markPrefix, os.Getpid(), f.last)
+	name := fmt.Sprintf("%s%d.%d", sentinelPrefix, os.Getpid(), f.last)
 	path := filepath.Join(f.dir, name)
 	if f.waits == nil {
 		f.waits = make(map[string]chan struct{})
 	}
 	f.waits[name] = c
 	f.mu.Unlock()
-	// As a folder, so that nothing in its place is followed or opened.
+	// The sentinel is a folder, so that nothing planted in its place is followed or opened.
 	if err := os.Mkdir(path, 0o700); err != nil {
 		f.mu.Lock()
 		delete(f.waits, name)
@@ -49,7 +49,7 @@ func (b *recursive) flush() (<-chan struct{}, bool) {
 	return c, true
 }
 
-// made hands on what waits for the mark of that name.
+// made passes the waiter for the named sentinel on to the inbox.
 func (f *flusher) made(name string) {
 	f.mu.Lock()
 	c := f.waits[name]

@@ -14,7 +14,7 @@ import (
 )
 
 // TestFlush: once it is flushed, the reader has every change that was made before,
-// also beneath folders that were made just then; marks are no changes.
+// also beneath folders that were made just then; sentinels are not changes.
 func TestFlush(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs Linux: elsewhere events have no order")
@@ -70,13 +70,13 @@ func TestFlush(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Error(err)
 	}
-	for _, mark := range []string{"", root, filepath.Join(root, "d0"), filepath.Dir(root)} {
-		m, err := Open(Config{Root: root, Backend: Fsnotify, Mark: mark})
+	for _, dir := range []string{"", root, filepath.Join(root, "d0"), filepath.Dir(root)} {
+		m, err := Open(Config{Root: root, Backend: Fsnotify, Mark: dir})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if _, ok := m.Flush(); ok {
-			t.Errorf("marks in %q are among what is watched", mark)
+			t.Errorf("marks in %q are among what is watched", dir)
 		}
 		if err := m.Close(); err != nil {
 			t.Error(err)

@@ -10,14 +10,14 @@ type folders struct {
 // A folder is watched, or polled, or about to be either. Its name and the folder above it never
 // change, so that its path may be asked for by any goroutine.
 type folder struct {
-	up      *folder
-	name    string
-	kids    map[string]*folder
-	id      folderID // of what is watched
-	wd      int32    // the watcher's
-	watched bool
-	polled  bool
-	cut     bool // not in the trie any more
+	up       *folder
+	name     string
+	kids     map[string]*folder
+	id       folderID // of what is watched
+	wd       int32    // inotify's watch descriptor
+	watched  bool
+	polled   bool
+	detached bool // not in the trie any more
 }
 
 // A folderID is device and inode: one folder, whatever its name.
@@ -81,8 +81,8 @@ func (f *folder) kid(name string) *folder {
 
 // detach takes f out of the trie. The root stays.
 func (f *folder) detach() {
-	if f.up != nil && !f.cut {
+	if f.up != nil && !f.detached {
 		delete(f.up.kids, f.name)
-		f.cut = true
+		f.detached = true
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// Where events come without a pause they gather for a while: each read costs as much as
-// a hundred events, and the kernel makes one of those that say the same. The first ones
-// after a pause, which are all that a single change makes, are read at once.
+// Under a steady stream of events, reads are delayed a little: a read costs as much as a
+// hundred events, and the kernel merges equal ones. The first reads after a pause, which
+// cover a single change, are not delayed.
 const (
 	gatherAfter = 16 // reads
 	gatherFor   = 3 * time.Millisecond
@@ -19,7 +19,7 @@ type gathering struct {
 	busy int // reads without a pause
 }
 
-// read calls a read of events once enough may have gathered.
+// read calls read, after a short sleep if events have been coming without a pause.
 func (g *gathering) read(read func([]byte) (int, error), buf []byte) (int, error) {
 	if g.busy > gatherAfter {
 		time.Sleep(gatherFor)

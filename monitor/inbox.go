@@ -2,9 +2,9 @@ package monitor
 
 import "sync"
 
-// inbox collects the names that came or went, for the goroutine that sets watches.
-// It takes in events without ever waiting, since fsnotify stops reading the kernel's
-// queue while one is not taken. When it is full, all folders are looked at.
+// inbox collects the names that were created or removed, for the goroutine that sets
+// watches. Adding never blocks, since fsnotify stops reading the kernel's queue while an
+// event is not received. If it overflows, all folders are armed again.
 type inbox struct {
 	wake  chan struct{} // filled when there is something to take
 	limit int
@@ -13,7 +13,7 @@ type inbox struct {
 	names    map[string]struct{}
 	all      bool
 	overflow bool
-	flushes  []chan struct{} // asked for after all of these
+	flushes  []chan struct{} // flushes that wait for all of the above
 }
 
 func newInbox(limit int) *inbox {
@@ -33,7 +33,7 @@ func (b *inbox) add(rel string) {
 	b.signal()
 }
 
-// addAll asks for a look at all folders; overflow says that events were lost.
+// addAll asks to arm all folders again; overflow says that events were lost.
 func (b *inbox) addAll(overflow bool) {
 	b.mu.Lock()
 	b.all, b.overflow = true, b.overflow || overflow
@@ -49,7 +49,7 @@ func (b *inbox) signal() {
 	}
 }
 
-// flush has c come out after what is in it now.
+// flush queues c behind the present contents.
 func (b *inbox) flush(c chan struct{}) {
 	b.mu.Lock()
 	b.flushes = append(b.flushes, c)

@@ -1,17 +1,14 @@
-// Package monitor turns kernel events into "look at this path again".
+// Package monitor turns kernel events into hints: "inspect this path again".
 //
-// A hint says that a path may have changed since Open, nothing more: not what
-// happened, not in which order, not whether anything did. The kernel merges,
-// reorders and drops events, so nothing may be concluded from a hint before a
-// look. A hint may come for a path that does not exist, that is as it was, or
-// that was renamed meanwhile.
+// A hint says only that a path may have changed since Open. The kernel merges, reorders and
+// drops events, so nothing may be concluded before an inspection. A hint may name a path
+// that does not exist, is unchanged, or was renamed meanwhile.
 //
-// What it promises: after Open, every change beneath the root that the kernel
-// tells of yields a hint for the path or a deep hint for a folder above it, and
-// so does the loss of events. What no event tells of (stores to shared memory
-// maps and asynchronous writes until the file is closed, changes made on another
-// machine of a network file system, most of what an NFS server does for its
-// clients) only the owner's paced scan finds.
+// The promise: after Open, every change beneath the root that the kernel reports yields a
+// hint for the path or a deep hint for a folder above it, and so does a loss of events.
+// Only the caller's paced scan finds changes that make no event: stores to shared memory
+// maps and asynchronous writes until the file is closed, changes made on another machine of
+// a network file system, and most of what an NFS server does for its clients.
 //
 // Hints are paths beneath the root, never beneath signature.Private at the top.
 package monitor
@@ -30,12 +27,12 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A Hint says: look at this path again.
+// A Hint says: inspect this path again.
 type Hint struct {
 	Path     signature.Path // "" is the root
-	Deep     bool           // look at everything beneath it too, records included
+	Deep     bool           // scan everything beneath it too, including paths that only have a record
 	Overflow bool           // events were lost: why the hint is deep
-	Moved    bool           // something was renamed to it, or it to something, where the system says so
+	Moved    bool           // it is the source or target of a rename, if the system reports that
 }
 
 // Names of the backends.
@@ -51,22 +48,19 @@ type Config struct {
 	Root    string
 	Backend string // "" is Auto
 
-	// Ignored tells of a path that neither it nor anything beneath it matters.
-	// It is called from several goroutines, and must not wait: the kernel's events
-	// do meanwhile. May be nil.
+	// Ignored tells whether a path and everything beneath it is of no interest. It is called from
+	// several goroutines and must not block, or the kernel's events pile up. May be nil.
 	Ignored func(signature.Path) bool
 
-	// Self tells of a process (thread group) ID that it is this daemon, whose own
-	// changes need no look. nil is os.Getpid. Only fanotify knows who did it.
+	// Self tells whether a process (thread group) ID is this daemon, whose own changes need
+	// no inspection. nil compares with os.Getpid. Only fanotify reports the process.
 	Self func(pid int) bool
 
-	// PollUnwatched is how often folders that cannot be watched are hinted
-	// instead, with Poll the whole tree. 0 is 10 s. A reader that takes longer for
-	// its look finds the next hint waiting: one, however long it took.
+	// PollUnwatched is how often folders that cannot be watched are hinted; with Poll, the
+	// whole tree. 0 is 10 s. A reader whose scan takes longer finds just one hint waiting.
 	PollUnwatched time.Duration
 
-	// Mark is a folder of the caller's own outside Root, for Flush: files come and go
-	// in it. "" is none.
+	// Mark is a private folder outside Root, in which Flush creates its sentinels. "" is none.
 	Mark string
 
 	// Pending is how many hints may wait for a slow reader before they are
@@ -95,7 +89,8 @@ type counters struct {
 	limited                                           atomic.Bool
 }
 
-// A backend feeds a sink from the kernel's events.
+// A backend feeds a sink from the kernel's events. To add a way of noticing changes,
+// implement it (poll is the smallest example), and name it in Open and Config.complete.
 type backend interface {
 	// run feeds the sink until ctx ends, and then returns nil. What happens while it does not run is kept for the next run.
 	run(ctx context.Context) error
@@ -224,7 +219,7 @@ func (m *Monitor) Run(ctx context.Context, hints chan<- []Hint) error {
 	err := m.deliver(ctx, cancel, hints, done)
 	select {
 	case <-m.closed:
-		return nil // whatever a closed file says
+		return nil // ignore errors from the closed file
 	default:
 		return err
 	}
@@ -253,10 +248,10 @@ func (m *Monitor) deliver(ctx context.Context, cancel func(), hints chan<- []Hin
 		case hints <- batch:
 			closeAll(flushed)
 		case err := <-done:
-			m.sink.pending.putBack(batch)
+			m.sink.pending.requeue(batch)
 			return err
 		case <-ctx.Done():
-			m.sink.pending.putBack(batch)
+			m.sink.pending.requeue(batch)
 			return <-done
 		case <-m.closed:
 			cancel()
@@ -265,9 +260,9 @@ func (m *Monitor) deliver(ctx context.Context, cancel func(), hints chan<- []Hin
 	}
 }
 
-// Flush returns a channel that is closed once every change that was made before is
-// hinted and taken by Run's reader. Only fsnotify on Linux can, with a Mark; ok tells
-// whether it could be asked for. When events are lost it may be, too: wait for so long.
+// Flush returns a channel that is closed once Run's reader has received the hints for all
+// earlier changes. That needs fsnotify on Linux and Config.Mark; ok tells whether the flush
+// was started. If events are lost the channel may never close, so wait with a timeout.
 func (m *Monitor) Flush() (flushed <-chan struct{}, ok bool) {
 	b, can := m.backend.(*recursive)
 	if !can {

@@ -104,28 +104,28 @@ func (r *reader) forget() {
 	r.plain, r.deep, r.overflow = map[signature.Path]bool{}, map[signature.Path]bool{}, false
 }
 
-// covers tells whether a look at p was asked for.
+// covers tells whether an inspection of p was asked for.
 func (r *reader) covers(p signature.Path) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.plain[p] || r.deep[p] || covered(asMarks(r.deep), p)
+	return r.plain[p] || r.deep[p] || covered(asFlags(r.deep), p)
 }
 
-func asMarks(deeps map[signature.Path]bool) map[signature.Path]mark {
-	marks := make(map[signature.Path]mark, len(deeps))
+func asFlags(deeps map[signature.Path]bool) map[signature.Path]hintFlags {
+	flags := make(map[signature.Path]hintFlags, len(deeps))
 	for p := range deeps {
-		marks[p] = deep
+		flags[p] = deep
 	}
-	return marks
+	return flags
 }
 
 // uncovered lists what is in the tree, or in also, and was not hinted.
 func (r *reader) uncovered(also ...signature.Path) (list []signature.Path) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	marks := asMarks(r.deep)
+	flags := asFlags(r.deep)
 	check := func(p signature.Path) {
-		if !r.plain[p] && !r.deep[p] && !covered(marks, p) {
+		if !r.plain[p] && !r.deep[p] && !covered(flags, p) {
 			list = append(list, p)
 		}
 	}
@@ -167,7 +167,7 @@ func (r *reader) awaitDeep(p signature.Path) {
 	r.await(fmt.Sprintf("deep hint for %q", p), func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return r.deep[p] || covered(asMarks(r.deep), p)
+		return r.deep[p] || covered(asFlags(r.deep), p)
 	})
 }
 

@@ -14,8 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mounts knows what is mounted at and beneath the root. A mount makes no event
-// that tells of paths, yet changes what stands there.
+// mounts tracks what is mounted at and beneath the root. A mount changes paths without any file event.
 type mounts struct {
 	root string
 	mountSignal
@@ -33,9 +32,8 @@ func openMountSignal() (mountSignal, error) {
 	return mountSignal{file}, nil
 }
 
-// WatchMounts fills changed, which has room for one, at first and whenever something
-// may have been mounted or unmounted, until ctx ends. It returns an error at once
-// where that cannot be watched.
+// WatchMounts signals on changed, which has capacity 1, at the start and whenever the mounts may
+// have changed, until ctx ends. If they cannot be watched, it returns an error at once.
 func WatchMounts(ctx context.Context, changed chan<- struct{}) error {
 	m, err := openMountSignal()
 	if err != nil {
@@ -44,16 +42,15 @@ func WatchMounts(ctx context.Context, changed chan<- struct{}) error {
 	return errors.Join(m.watch(ctx, changed), m.close())
 }
 
-// A mount is one line of mountinfo. The kernel gives id and device anew as soon as they
-// are free, so that one mount in place of another may look the same; serial is given
-// once. Before Linux 6.8 there is none, and what took a place within a moment is
-// found by the owner's scan.
+// A mount is one line of mountinfo. The kernel reuses id and device at once, so a mount
+// that replaces another may appear unchanged; serial is unique. Before Linux 6.8 there is
+// no serial, and only the caller's scan finds a quick replacement.
 type mount struct {
 	id, device, source, point, kind string
 	serial                          uint64
 }
 
-// numbered returns m with the serial of what lies on top of its point.
+// numbered returns m with the serial of the topmost mount at its point.
 func (m mount) numbered() mount {
 	var st unix.Statx_t
 	const flags = unix.AT_SYMLINK_NOFOLLOW | unix.AT_NO_AUTOMOUNT | unix.AT_STATX_DONT_SYNC
@@ -127,8 +124,8 @@ func MountsBeneath(root string) ([]string, error) {
 	return rels, nil
 }
 
-// files returns where a file, not a folder, is mounted beneath the root. What
-// changes it makes its events in the folder it comes from.
+// files returns the paths beneath the root at which a file is mounted. Changes to such a
+// file make events only in its source folder.
 func (m *mounts) files() (rels []string) {
 	for mnt, rel := range m.seen {
 		if fi, err := os.Lstat(mnt.point); rel != "" && err == nil && !fi.IsDir() {
@@ -182,8 +179,7 @@ func unescape(s string) string {
 	return b.String()
 }
 
-// watch fills changed whenever the list may have changed, and at first, until ctx
-// ends.
+// watch signals on changed at the start and whenever the mounts may have changed, until ctx ends.
 func (m mountSignal) watch(ctx context.Context, changed chan<- struct{}) error {
 	conn, err := m.file.SyscallConn()
 	if err != nil {
@@ -200,10 +196,9 @@ func (m mountSignal) watch(ctx context.Context, changed chan<- struct{}) error {
 	})
 	defer wg.Wait()
 	defer cancel()
-	// The poller is woken by a change, and takes the kernel's signal by looking: to
-	// be called again is all there is to know. One call of Read serves them all,
-	// since what wakes between two is forgotten. The first call is for what changed
-	// before.
+	// Go's poller consumes the kernel's signal, so another call of the callback is the only
+	// sign of a change. A single Read serves all changes, because a wake-up between two
+	// Reads would be lost. The first call covers earlier changes.
 	err = conn.Read(func(uintptr) (done bool) {
 		select {
 		case changed <- struct{}{}:

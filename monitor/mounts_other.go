@@ -7,7 +7,7 @@ import (
 	"errors"
 )
 
-// mounts knows nothing here: only the owner's scan finds what was mounted.
+// mounts is a stub here: only the caller's scan finds what was mounted.
 type mounts struct{}
 
 func openMounts(string) (*mounts, error) { return &mounts{}, nil }

@@ -273,7 +273,7 @@ func TestNestedSubvolume(t *testing.T) {
 }
 
 // A file that is written without its name being known, as an NFS server does after
-// a restart: nobody can say where it is, so all is looked at.
+// a restart: nobody can say where it is, so all is scanned.
 func TestWrittenByHandle(t *testing.T) {
 	for _, kind := range []string{"ext4", "xfs"} {
 		t.Run(kind, func(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An openedFolder is one that is being armed: by the thousand, hence no os.File.
+// An openedFolder is a folder that is being armed. There are thousands, so it avoids os.File.
 type openedFolder struct {
 	fd int
 	id folderID
@@ -58,8 +58,8 @@ func openBeneath(root, rel string, how unix.OpenHow) (int, error) {
 	return unix.Openat2(at, rel, &how)
 }
 
-// lookFolder tells which folder stands at rel.
-func lookFolder(root, rel string) (folderID, error) {
+// statFolder returns the ID of the folder at rel.
+func statFolder(root, rel string) (folderID, error) {
 	var st unix.Stat_t
 	if err := unix.Lstat(absolute(root, rel), &st); err != nil {
 		return folderID{}, fmt.Errorf("look at %s: %w", rel, err)

@@ -48,8 +48,8 @@ func openFolder(root, rel string) (openedFolder, error) {
 	return openedFolder{File: dir, id: idOf(fi)}, nil
 }
 
-// lookFolder tells which folder stands at rel.
-func lookFolder(root, rel string) (folderID, error) {
+// statFolder returns the ID of the folder at rel.
+func statFolder(root, rel string) (folderID, error) {
 	fi, err := os.Lstat(absolute(root, rel))
 	if err != nil {
 		return folderID{}, err

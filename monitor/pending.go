@@ -9,35 +9,34 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// pending is the set of hints that wait for the reader. Adding never blocks. When
-// it is full, hints become deep hints on folders above them: what is to be looked
-// at only grows.
+// pending is the set of hints that wait for the reader. Adding never blocks. When it is
+// full, hints become deep hints on folders above them, so no path is forgotten.
 type pending struct {
 	wake  chan struct{} // filled when there is something to take
 	limit int
 
 	mu        sync.Mutex
-	marks     map[signature.Path]mark
+	flags     map[signature.Path]hintFlags
 	flushes   []chan struct{} // to be closed when all that waits is taken
 	collapsed uint64
 }
 
-type mark uint8
+type hintFlags uint8
 
 const (
-	deep mark = 1 << iota
+	deep hintFlags = 1 << iota
 	overflow
 	moved
 )
 
 func newPending(limit int) *pending {
-	return &pending{wake: make(chan struct{}, 1), limit: limit, marks: make(map[signature.Path]mark)}
+	return &pending{wake: make(chan struct{}, 1), limit: limit, flags: make(map[signature.Path]hintFlags)}
 }
 
-func (q *pending) add(p signature.Path, m mark) {
+func (q *pending) add(p signature.Path, m hintFlags) {
 	q.mu.Lock()
-	q.marks[p] |= m
-	if len(q.marks) > q.limit {
+	q.flags[p] |= m
+	if len(q.flags) > q.limit {
 		q.collapse()
 	}
 	q.mu.Unlock()
@@ -51,7 +50,7 @@ func (q *pending) signal() {
 	}
 }
 
-// flush has c closed when all that waits now is taken.
+// flush arranges for c to be closed once the reader has all present hints.
 func (q *pending) flush(c chan struct{}) {
 	q.mu.Lock()
 	q.flushes = append(q.flushes, c)
@@ -59,25 +58,25 @@ func (q *pending) flush(c chan struct{}) {
 	q.signal()
 }
 
-// take returns all that waits, and what to close once it is taken, and forgets both.
+// take removes and returns all hints, and the channels to close once they are delivered.
 func (q *pending) take() ([]Hint, []chan struct{}) {
 	q.mu.Lock()
-	marks, flushes := q.marks, q.flushes
-	q.marks, q.flushes = make(map[signature.Path]mark), nil
+	flags, flushes := q.flags, q.flushes
+	q.flags, q.flushes = make(map[signature.Path]hintFlags), nil
 	q.mu.Unlock()
-	prune(marks)
-	hints := make([]Hint, 0, len(marks))
-	for p, m := range marks {
+	dropCovered(flags)
+	hints := make([]Hint, 0, len(flags))
+	for p, m := range flags {
 		hints = append(hints, Hint{Path: p, Deep: m&deep != 0, Overflow: m&overflow != 0, Moved: m&moved != 0})
 	}
 	slices.SortFunc(hints, func(a, b Hint) int { return cmp.Compare(a.Path, b.Path) })
 	return hints, flushes
 }
 
-// putBack returns what was taken and could not be sent.
-func (q *pending) putBack(hints []Hint) {
+// requeue returns hints that could not be delivered.
+func (q *pending) requeue(hints []Hint) {
 	for _, h := range hints {
-		var m mark
+		var m hintFlags
 		if h.Deep {
 			m |= deep
 		}
@@ -97,53 +96,53 @@ func (q *pending) collapses() uint64 {
 	return q.collapsed
 }
 
-// prune drops what lies beneath a deep hint.
-func prune(marks map[signature.Path]mark) {
+// dropCovered drops the hints beneath a deep hint.
+func dropCovered(flags map[signature.Path]hintFlags) {
 	anyDeep := false
-	for _, m := range marks {
+	for _, m := range flags {
 		anyDeep = anyDeep || m&deep != 0
 	}
 	if !anyDeep {
 		return
 	}
-	for p := range marks {
-		if covered(marks, p) {
-			delete(marks, p)
+	for p := range flags {
+		if covered(flags, p) {
+			delete(flags, p)
 		}
 	}
 }
 
 // covered tells whether a folder above p is hinted deep.
-func covered(marks map[signature.Path]mark, p signature.Path) bool {
+func covered(flags map[signature.Path]hintFlags, p signature.Path) bool {
 	for p != "" {
 		p, _ = p.Parent()
-		if marks[p]&deep != 0 {
+		if flags[p]&deep != 0 {
 			return true
 		}
 	}
 	return false
 }
 
-// collapse makes room for at least as much again: first by dropping what is
-// covered, then by lifting the deepest hints to their folders, level by level.
+// collapse shrinks the set to half of its limit: first by dropping covered hints, then by
+// lifting the deepest hints to their folders, level by level.
 func (q *pending) collapse() {
-	prune(q.marks)
+	dropCovered(q.flags)
 	deepest := 0
-	for p := range q.marks {
+	for p := range q.flags {
 		deepest = max(deepest, level(p))
 	}
-	if len(q.marks) > q.limit/2 {
+	if len(q.flags) > q.limit/2 {
 		q.collapsed++
 	}
-	for n := deepest - 1; n >= 0 && len(q.marks) > q.limit/2; n-- {
-		lifted := make(map[signature.Path]mark)
-		for p, m := range q.marks {
+	for n := deepest - 1; n >= 0 && len(q.flags) > q.limit/2; n-- {
+		lifted := make(map[signature.Path]hintFlags)
+		for p, m := range q.flags {
 			if up := ancestor(p, n); up != p {
 				p, m = up, m&^moved|deep
 			}
 			lifted[p] |= m
 		}
-		q.marks = lifted
+		q.flags = lifted
 	}
 }
 

@@ -17,24 +17,24 @@ func TestPendingLosesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limit := rapid.IntRange(1, 40).Draw(t, "limit")
 		q := newPending(limit)
-		added := make(map[signature.Path]mark)
+		added := make(map[signature.Path]hintFlags)
 		for range rapid.IntRange(1, 200).Draw(t, "n") {
 			p := signature.Path(strings.Join(rapid.SliceOfN(name, 0, 6).Draw(t, "path"), "/"))
-			m := rapid.SampledFrom([]mark{0, 0, 0, deep, deep | overflow}).Draw(t, "mark")
+			m := rapid.SampledFrom([]hintFlags{0, 0, 0, deep, deep | overflow}).Draw(t, "mark")
 			q.add(p, m)
 			added[p] |= m
-			if len(q.marks) > limit {
-				t.Fatalf("%d wait, limit %d", len(q.marks), limit)
+			if len(q.flags) > limit {
+				t.Fatalf("%d wait, limit %d", len(q.flags), limit)
 			}
 		}
 		hints, _ := q.take()
 		if rapid.Bool().Draw(t, "put back") {
-			q.putBack(hints)
+			q.requeue(hints)
 			if again, _ := q.take(); !slices.Equal(again, hints) {
 				t.Fatalf("put back %v, taken %v", hints, again)
 			}
 		}
-		taken := make(map[signature.Path]mark)
+		taken := make(map[signature.Path]hintFlags)
 		for _, h := range hints {
 			taken[h.Path] = 0
 			if h.Deep {

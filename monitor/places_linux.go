@@ -17,15 +17,13 @@ type place struct {
 	fsid [2]int32
 }
 
-// lookup turns handles into paths during one batch of events. It holds a
-// descriptor per place only as long: a descriptor keeps a file system mounted,
-// a mark does not.
+// lookup turns handles into paths during one batch of events. It keeps a descriptor per place only
+// for that long: a descriptor keeps a file system mounted, a fanotify mark does not.
 //
 // WINDOW: umount says "busy" if it comes during a batch.
 //
-// What it found is kept within the batch. A folder may be renamed meanwhile and
-// an answer be out of date, but then the rename's own event is yet to be read and
-// hints both its names deep.
+// Answers are cached within the batch. If a folder is renamed meanwhile they are out of
+// date, but the rename's own event follows and gives deep hints for both names.
 type lookup struct {
 	places []place
 	open   []opened
@@ -41,9 +39,9 @@ type opened struct {
 // An answer lists the relative paths of a folder; more than one if its file system
 // shows in several places, none if in none.
 type answer struct {
-	state state
-	rels  []string
-	cut   bool // the path is too long: rels are folders above
+	state     state
+	rels      []string
+	truncated bool // the path is too long: rels are folders above
 }
 
 type state uint8
@@ -66,7 +64,7 @@ func (l *lookup) close() {
 	}
 }
 
-// folder names the folder of i.
+// folder resolves the folder of i.
 func (l *lookup) folder(i *info) answer {
 	key := i.key()
 	if a, ok := l.known[key]; ok {
@@ -77,11 +75,11 @@ func (l *lookup) folder(i *info) answer {
 	return a
 }
 
-// object names an object that came without its folder: it was opened by handle
-// and not by name, as NFS servers do. The name it has in memory may be none.
+// object resolves an object that came without its folder, because it was opened by handle,
+// as NFS servers do. The kernel may know no name for it.
 func (l *lookup) object(i *info) answer { return l.resolve(i, objectPath) }
 
-type pathOf func(fd int) (path string, cut bool, err error)
+type pathOf func(fd int) (path string, truncated bool, err error)
 
 func (l *lookup) resolve(i *info, path pathOf) (a answer) {
 	a.state = stale
@@ -114,10 +112,10 @@ func (l *lookup) resolveIn(n int, i *info, path pathOf, a *answer) {
 	if err == nil {
 		defer unix.Close(fd)
 		var p string
-		var cut bool
-		if p, cut, err = path(fd); err == nil {
+		var truncated bool
+		if p, truncated, err = path(fd); err == nil {
 			a.state = found // and, unless it is within the place, of no interest
-			a.cut = a.cut || cut
+			a.truncated = a.truncated || truncated
 			a.add(l.places[n].rel, o.real, p)
 			return
 		}
@@ -127,8 +125,8 @@ func (l *lookup) resolveIn(n int, i *info, path pathOf, a *answer) {
 	}
 }
 
-// add takes in an absolute path. Of a folder that was removed but is still open
-// the kernel gives the last one, and an addition that may also be a name's end.
+// add adds an absolute path if it is within the place. For a removed folder that is still open, the
+// kernel appends " (deleted)". A real name may end like that too, so both readings are added.
 func (a *answer) add(prefix, real, path string) {
 	if rel, ok := beneath(real, path); ok {
 		a.rels = append(a.rels, join(prefix, rel))
@@ -174,9 +172,9 @@ func openPlace(path string) (fd int, fsid [2]int32, err error) {
 	return fd, st.Fsid.Val, nil
 }
 
-// fdPath returns the path of a folder as the kernel knows it now. If it is longer
-// than the kernel can tell, it is that of the first folder above that is not.
-func fdPath(fd int) (path string, cut bool, err error) {
+// fdPath returns the current path of a folder. If that is too long for the kernel to
+// report, it returns the path of the nearest ancestor that fits.
+func fdPath(fd int) (path string, truncated bool, err error) {
 	buf := make([]byte, unix.PathMax+1)
 	for at := fd; ; {
 		n, err := unix.Readlink(fmt.Sprintf("/proc/self/fd/%d", at), buf)
@@ -201,7 +199,7 @@ var errNameless = errors.New("object without a name")
 
 // objectPath returns the path of any object, if the one that the kernel gives
 // leads back to it.
-func objectPath(fd int) (path string, cut bool, err error) {
+func objectPath(fd int) (path string, truncated bool, err error) {
 	var st, there unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return "", false, err
@@ -209,9 +207,9 @@ func objectPath(fd int) (path string, cut bool, err error) {
 	if st.Nlink == 0 {
 		return "", false, unix.ESTALE
 	}
-	path, cut, err = fdPath(fd)
-	if err != nil || cut || st.Mode&unix.S_IFMT == unix.S_IFDIR {
-		return path, cut, err
+	path, truncated, err = fdPath(fd)
+	if err != nil || truncated || st.Mode&unix.S_IFMT == unix.S_IFDIR {
+		return path, truncated, err
 	}
 	if err := unix.Lstat(path, &there); err != nil || there.Ino != st.Ino || there.Dev != st.Dev {
 		return "", false, errNameless

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// poll knows nothing and asks for a look at everything, again and again.
+// poll is the backend without events: it hints the whole tree at every tick.
 type poll struct {
 	pace     time.Duration
 	sink     *sink

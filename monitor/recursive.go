@@ -16,14 +16,12 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// recursive watches every folder by itself, for systems that know no trees.
+// recursive is the backend that sets one watch per folder, for systems that cannot watch a tree.
 //
-// What an event says of a folder is never followed, only that something happened
-// to its name: the name is looked at, and what stands there now is watched anew,
-// first the watch and then the list, all the way down. So neither the order of
-// events nor the old paths that are reported until a rename is looked at matter.
-// A deep hint follows when all beneath is watched, and stands for whatever came
-// before that.
+// From an event about a folder it takes only the name. Whatever exists there now is armed
+// anew, all the way down: first the watch, then the list of subfolders. So the order of
+// events does not matter, nor do old paths that are reported until a rename is handled.
+// Once all beneath is watched, a deep hint covers whatever happened before.
 type recursive struct {
 	root     string
 	pace     time.Duration
@@ -32,19 +30,19 @@ type recursive struct {
 	counters *counters
 	inbox    *inbox
 	reading  sync.WaitGroup
-	broken   chan error // that events cannot be read any more
+	broken   chan error // the error that ended the reading of events
 
 	flusher flusher
 
 	watcher *watcher // nil if the system has none left: all is polled
 
-	// Of the goroutine that runs, or of Open before it does.
+	// The rest belongs to the goroutine of run, and to Open before that.
 	mounts *mounts
 	folder *folders
 	dev    uint64               // of the root, when arm began
 	counts bool                 // its file system counts the folders in a folder
 	polled map[*folder]struct{} // topmost folders that cannot be watched
-	files  []string             // files that are mount points; the same
+	files  []string             // files that are mount points; polled too
 	full   bool                 // the limit was met since the last tick
 	warned bool
 }
@@ -71,8 +69,8 @@ func (b *recursive) open() (err error) {
 		b.flusher.inbox = b.inbox
 		_, inside := beneath(b.root, b.flusher.dir)
 		_, around := beneath(b.flusher.dir, b.root)
-		if inside || around || b.flusher.dir != "" && b.watcher.mark(b.flusher.dir) != nil {
-			b.flusher.dir = "" // it is not needed
+		if inside || around || b.flusher.dir != "" && b.watcher.watchFlushDir(b.flusher.dir) != nil {
+			b.flusher.dir = "" // do without Flush
 		}
 		b.reading.Go(func() {
 			if err := b.watcher.read(b); err != nil {
@@ -94,9 +92,8 @@ func (b *recursive) changed(rel string) {
 	b.sink.hint(rel, 0)
 }
 
-// named hints rel, whose name came or went. If it may be that of a folder, it is looked at for
-// watches.
-func (b *recursive) named(rel string, folder bool, m mark) {
+// named hints rel, which was created or removed. If it may be a folder, it is queued for arming.
+func (b *recursive) named(rel string, folder bool, m hintFlags) {
 	b.counters.events.Add(1)
 	if b.sink.skip(rel) {
 		return
@@ -107,7 +104,7 @@ func (b *recursive) named(rel string, folder bool, m mark) {
 	}
 }
 
-// lost has everything looked at: there were events that nobody has seen.
+// lost handles lost events: the whole tree is armed and hinted again.
 func (b *recursive) lost() {
 	b.counters.overflows.Add(1)
 	b.inbox.addAll(true)
@@ -140,7 +137,7 @@ func (b *recursive) run(ctx context.Context) error {
 	}
 }
 
-// follow looks at the names that came or went.
+// follow arms the names in the inbox.
 func (b *recursive) follow(ctx context.Context) {
 	names, all, lost, flushes := b.inbox.take()
 	defer func() {
@@ -172,20 +169,19 @@ func within(set map[string]struct{}, rel string) bool {
 	return false
 }
 
-// rearm watches what stands at rel, hints it deep if it is or was a folder, and
-// tells whether it is one.
+// rearm arms rel, hints it deep if it is or was a folder, and tells whether it is one.
 func (b *recursive) rearm(ctx context.Context, rel string, lost bool) bool {
 	f := b.folder.find(rel)
 	known := f != nil
 	if !known {
 		up := b.folder.find(parent(rel))
 		if up == nil || !up.watched {
-			return false // an old path, or polled; what is above is looked at on its own
+			return false // an old path, or polled; the folder above is handled separately
 		}
 		f = up.kid(filepath.Base(rel))
 	}
 	b.arm(ctx, f)
-	if !known && f.cut {
+	if !known && f.detached {
 		return false
 	}
 	m := deep
@@ -193,7 +189,7 @@ func (b *recursive) rearm(ctx context.Context, rel string, lost bool) bool {
 		m |= overflow
 	}
 	b.sink.hint(rel, m)
-	return !f.cut
+	return !f.detached
 }
 
 func (b *recursive) remount(ctx context.Context) {

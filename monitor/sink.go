@@ -6,8 +6,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A sink takes what the backends find, as bytes relative to the root, and keeps
-// what the reader may see of it.
+// A sink takes raw paths from a backend, relative to the root, filters them and queues them as hints.
 type sink struct {
 	pending *pending
 	ignored func(signature.Path) bool
@@ -17,9 +16,9 @@ func newSink(cfg Config) *sink {
 	return &sink{pending: newPending(cfg.Pending), ignored: cfg.Ignored}
 }
 
-// hint asks for a look at rel; "" is the root. A path too long to have a record is
-// answered by a deep hint on the first folder above it that can.
-func (s *sink) hint(rel string, m mark) {
+// hint queues a hint for rel; "" is the root. If rel is too long to have a record, the
+// nearest valid folder above it gets a deep hint.
+func (s *sink) hint(rel string, m hintFlags) {
 	if s.skip(rel) {
 		return
 	}
@@ -34,8 +33,8 @@ func (s *sink) hint(rel string, m mark) {
 	s.pending.add("", m)
 }
 
-// named hints a path whose name came or went, and its folder, whose times moved.
-func (s *sink) named(rel string, m mark) {
+// named hints a path that was created or removed, and its folder, whose times changed.
+func (s *sink) named(rel string, m hintFlags) {
 	if s.skip(rel) {
 		return
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// tend keeps up with mounts that come and go, and hints what cannot be watched.
-func (b *fanotify) tend(ctx context.Context) error {
+// followMounts keeps up with mounts that come and go, and hints what cannot be watched.
+func (b *fanotify) followMounts(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	changed, done := make(chan struct{}, 1), make(chan error, 1)
@@ -38,8 +38,7 @@ func (b *fanotify) tend(ctx context.Context) error {
 	}
 }
 
-// remount looks at the mounts again, and hints those that came or went once they
-// are marked.
+// remount reads the mounts again, marks them, and then hints those that came or went.
 func (b *fanotify) remount() {
 	changed, err := b.mounts.survey()
 	if err != nil {
@@ -102,7 +101,7 @@ func (b *fanotify) markRoot() error {
 	if id != b.id {
 		return errors.New("not the folder that was opened")
 	}
-	return b.mark(fd)
+	return b.markFileSystem(fd)
 }
 
 // markPlace marks what is mounted on a folder. A file that is a mount point of its
@@ -116,5 +115,5 @@ func (b *fanotify) markPlace(mnt mount, rel string) (place, error) {
 		return place{}, err
 	}
 	defer unix.Close(fd)
-	return place{path: mnt.point, rel: rel, fsid: fsid}, b.mark(fd)
+	return place{path: mnt.point, rel: rel, fsid: fsid}, b.markFileSystem(fd)
 }

@@ -19,18 +19,18 @@ import (
 type watcher struct {
 	file *os.File
 
-	mu      sync.Mutex
-	fd      int // of file, until it is closed
-	closed  bool
-	folders map[int32]*folder // by the kernel's number of the watch
-	marks   int32             // the number of that for Flush; 0 if there is none
+	mu         sync.Mutex
+	fd         int // of file, until it is closed
+	closed     bool
+	folders    map[int32]*folder // by watch descriptor
+	flushWatch int32             // the watch descriptor of the flusher's folder; 0: none
 }
 
 const (
 	names    = unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVED_FROM | unix.IN_MOVED_TO
 	contents = unix.IN_MODIFY | unix.IN_CLOSE_WRITE | unix.IN_ATTRIB
 	self     = unix.IN_DELETE_SELF | unix.IN_MOVE_SELF
-	// What is written to a file that has no name any more in its folder changes nothing there.
+	// IN_EXCL_UNLINK: a write to an unlinked file changes nothing in the tree.
 	watched = names | contents | unix.IN_ONLYDIR | unix.IN_EXCL_UNLINK
 )
 
@@ -46,7 +46,7 @@ func openWatcher() (*watcher, error) {
 // lost.
 func (w *watcher) add(f *folder, dir openedFolder, _ string) error {
 	mask := uint32(watched)
-	if f.up == nil { // the folder above is not watched, which would tell
+	if f.up == nil { // the root has no watched parent to report its removal
 		mask |= self
 	}
 	w.mu.Lock() // an event may come before the number is known
@@ -75,15 +75,15 @@ func (w *watcher) remove(f *folder, _ string) {
 		return // the kernel took it off, with the folder
 	}
 	delete(w.folders, f.wd)
-	_, _ = unix.InotifyRmWatch(w.fd, uint32(f.wd)) // it fails where the kernel is about to say that it did
+	_, _ = unix.InotifyRmWatch(w.fd, uint32(f.wd)) // fails if the kernel has just removed the watch itself
 }
 
-// mark has what is made in dir told to the flusher.
-func (w *watcher) mark(dir string) error {
+// watchFlushDir watches dir for the flusher's sentinels.
+func (w *watcher) watchFlushDir(dir string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	wd, err := unix.InotifyAddWatch(w.fd, dir, unix.IN_CREATE|unix.IN_ONLYDIR)
-	w.marks = int32(wd)
+	w.flushWatch = int32(wd)
 	return err
 }
 
@@ -105,26 +105,26 @@ func (w *watcher) read(b *recursive) error {
 			end := unix.SizeofInotifyEvent + int(binary.NativeEndian.Uint32(rest[12:]))
 			name, _, _ := bytes.Cut(rest[unix.SizeofInotifyEvent:end], []byte{0})
 			rest = rest[end:]
-			w.see(b, wd, mask, string(name))
+			w.handleEvent(b, wd, mask, string(name))
 		}
 	}
 }
 
-// see hands on one event.
-func (w *watcher) see(b *recursive, wd int32, mask uint32, name string) {
+// handleEvent passes one event on to b.
+func (w *watcher) handleEvent(b *recursive, wd int32, mask uint32, name string) {
 	if mask&unix.IN_Q_OVERFLOW != 0 {
 		b.lost()
 		return
 	}
 	w.mu.Lock()
-	f, marks := w.folders[wd], w.marks
+	f, flushWatch := w.folders[wd], w.flushWatch
 	if mask&unix.IN_IGNORED != 0 {
 		delete(w.folders, wd)
 	}
 	w.mu.Unlock()
 	switch {
 	case f == nil:
-		if wd == marks && name != "" {
+		if wd == flushWatch && name != "" {
 			b.flusher.made(name)
 		}
 	case mask&(unix.IN_IGNORED|unix.IN_UNMOUNT|self) != 0: // it is not watched any more, or not for long

@@ -22,15 +22,15 @@ func openWatcher() (*watcher, error) {
 	return &watcher{n}, nil
 }
 
-// add watches the opened folder as f, which stands at path.
+// add watches the opened folder as f, which is at path.
 func (w *watcher) add(f *folder, dir openedFolder, path string) error {
-	if f.watched { // what stands there now may be another folder than the one it watches
+	if f.watched { // the watch may be on another folder that had this path
 		w.remove(f, path)
 	}
 	if err := w.notify.Add(path); err != nil {
 		return fmt.Errorf("watch folder: %w", err)
 	}
-	if now, err := lookFolder(path, ""); err != nil || now != dir.id {
+	if now, err := statFolder(path, ""); err != nil || now != dir.id {
 		w.remove(f, path)
 		return errMoved
 	}
@@ -40,8 +40,8 @@ func (w *watcher) add(f *folder, dir openedFolder, path string) error {
 // remove takes off the watch of f. It fails where that went with the folder.
 func (w *watcher) remove(_ *folder, path string) { _ = w.notify.Remove(path) }
 
-// mark is for Flush: events have no order here.
-func (*watcher) mark(string) error { return errors.ErrUnsupported }
+// watchFlushDir fails here: Flush needs ordered events.
+func (*watcher) watchFlushDir(string) error { return errors.ErrUnsupported }
 
 // read hands what happens to b until the watcher is closed. While nobody takes its events,
 // fsnotify may keep a lock that adding a watch needs.

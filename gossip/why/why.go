@@ -1,5 +1,5 @@
-// Package why has the words for why a seed cannot be joined. Status and its readers know
-// them on all systems, gossip runs on Linux.
+// Package why names the reasons why a seed cannot be joined. It is separate because status
+// needs them on all systems, and gossip builds only on Linux.
 package why
 
 // A Cause is why a seed cannot be joined, in a word for programs.
