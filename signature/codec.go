@@ -123,7 +123,7 @@ func ReadSignature(r *wire.Reader) (s Signature) {
 	case 5:
 		s.FormerFolder = FormerFolder{Set: true, Metadata: readMetadata(r)}
 	default:
-		r.Fail("kept facts of %d", n)
+		r.Fail("former folder of %d fields", n)
 	}
 	r.Uint(0)
 	s.check(r)
@@ -280,7 +280,7 @@ func WriteVersionVector(w *wire.Writer, k VersionVector) {
 func ReadVersionVector(r *wire.Reader) VersionVector {
 	n := r.Array(2 * MaxActors)
 	if n%2 != 0 {
-		r.Fail("knowledge of %d", n)
+		r.Fail("version vector of %d", n)
 	}
 	k := make(VersionVector, min(n/2, 64))
 	var last Actor
@@ -375,12 +375,12 @@ func readApplied(r *wire.Reader, versions []Version) (v Version) {
 	full := r.Array(1) == 1
 	switch {
 	case full != (applied == appliedFull):
-		r.Fail("held version %d", applied)
+		r.Fail("applied version %d", applied)
 	case full:
 		v = readVersion(r)
 	case applied == appliedNone:
 	case applied > uint64(len(versions)):
-		r.Fail("held version %d of %d", applied, len(versions))
+		r.Fail("applied version %d of %d", applied, len(versions))
 	default:
 		v = versions[applied-1]
 	}

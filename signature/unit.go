@@ -178,7 +178,7 @@ func ReadUnitState(r *wire.Reader) (u UnitState) {
 			m.Alone = r.Bool()
 		}
 		if r.Err() == nil && (n < 4 || n == 5 && m.Epoch == 0 || n == 6 && !m.Alone || m.Seq == 0 || m.Announced < m.Seq || len(u.Divergences) > 0 && CompareDivergences(u.Divergences[len(u.Divergences)-1], m) >= 0) {
-			r.Fail("mark %d of %d marks", m.Seq, len(u.Divergences))
+			r.Fail("divergence with seq %d at position %d", m.Seq, len(u.Divergences))
 		}
 		if r.Err() != nil {
 			return u
@@ -248,9 +248,9 @@ func (u UnitState) check(r *wire.Reader) {
 	case (s.Round == 0) != (len(s.Found) == 0) || (s.Round == 0) != (len(s.Parties) == 0):
 		r.Fail("split of round %d, found by %d, with %d parties", s.Round, len(s.Found), len(s.Parties))
 	case (v.Round == 0) != v.Dot.IsZero() || v.Round == 0 && v != (Verdict{}):
-		r.Fail("verdict of round %d without its facts", v.Round)
+		r.Fail("inconsistent verdict of round %d", v.Round)
 	case v.Round == 0 && !u.Branch.IsZero():
-		r.Fail("a line without a verdict")
+		r.Fail("a branch without a verdict")
 	case v.Round == 0 && len(u.Decisions) > 0:
 		r.Fail("decisions without a verdict")
 	}

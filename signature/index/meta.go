@@ -83,11 +83,11 @@ func (m Meta) check() error {
 	}
 	for _, k := range ks {
 		if len(k) > signature.MaxActors {
-			return fmt.Errorf("knowledge of %d actors, at most %d", len(k), signature.MaxActors)
+			return fmt.Errorf("version vector of %d actors, at most %d", len(k), signature.MaxActors)
 		}
 		for a, seq := range k {
 			if seq > signature.MaxSeq {
-				return fmt.Errorf("knowledge of %v up to %d, at most %d", a, seq, uint64(signature.MaxSeq))
+				return fmt.Errorf("version vector of %v up to %d, at most %d", a, seq, uint64(signature.MaxSeq))
 			}
 		}
 	}

@@ -296,7 +296,7 @@ func (s *Store) PutJournal(es []signature.JournalEntry) {
 		}
 		b := encodeEntry(e)
 		if _, err := decodeEntry(e.Path, b); err != nil {
-			s.fail(fmt.Errorf("put ledger entry %s: %w", e.Path.Quote(), err))
+			s.fail(fmt.Errorf("put journal entry %s: %w", e.Path.Quote(), err))
 			return
 		}
 		s.unweigh(e.Path)

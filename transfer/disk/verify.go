@@ -44,7 +44,7 @@ func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signatu
 		sig.MTime = expect.MTime
 	}
 	if sig != expect.Bare() {
-		return now, unexpected("other facts or content")
+		return now, unexpected("other metadata or content")
 	}
 	return now, nil
 }

@@ -158,7 +158,7 @@ func DecodeHead(b []byte) (Head, error) {
 	h.Begin = r.Bool()
 	h.Braked = r.Uint(maxBraked)
 	if r.Err() == nil && !h.Known.CoversAll(h.Applied) {
-		r.Fail("head has landed what it does not know")
+		r.Fail("head has applied what it does not know")
 	}
 	return h, r.Err()
 }
@@ -301,13 +301,13 @@ func DecodeChangesetPage(b []byte) (ChangesetPage, error) {
 		}
 	}
 	if r.Err() == nil && !p.Last && (len(p.Known)+len(p.Pruned)+len(p.Since) > 0 || p.Whole != nil || n+len(p.Units)+len(p.Runs) == 0) {
-		r.Fail("%d listings and knowledge of %d actors before the last page", n, len(p.Known))
+		r.Fail("%d paths and a version vector of %d actors before the last page", n, len(p.Known))
 	}
 	if r.Err() == nil && !p.Known.CoversAll(p.Pruned) {
-		r.Fail("floor of what the cut does not know")
+		r.Fail("changeset has pruned what it does not know")
 	}
 	if r.Err() == nil && !p.Known.CoversAll(p.Since) {
-		r.Fail("made since what the cut does not know")
+		r.Fail("changeset is based on what it does not know")
 	}
 	return p, r.Err()
 }

@@ -150,7 +150,7 @@ func (h *Hub) acceptLent(c *tls.Conn, wire *conn, p Peer) error {
 	t.mu.Lock()
 	if len(t.calls) == 0 {
 		t.mu.Unlock()
-		return errors.New("nobody waits for this line any more")
+		return errors.New("nobody waits for this connection any more")
 	}
 	wait := t.calls[0]
 	t.calls = t.calls[1:]
@@ -192,7 +192,7 @@ func (s *session) answerCall() {
 			}
 		}
 		if err != nil && s.ctx.Err() == nil {
-			h.log.Warn("no line can be made for what the peer has to send", "peer", s.peer.Name, "addr", s.at, "err", err)
+			h.log.Warn("no connection can be made for what the peer has to send", "peer", s.peer.Name, "addr", s.at, "err", err)
 		}
 	})
 }
