@@ -94,8 +94,7 @@ func (t *tree) askPeer(ctx context.Context, to signature.NodeID, q message.Ask) 
 	id, waits := t.asks.begin(to)
 	defer t.asks.end(id)
 	q.Tree, q.ID = t.name, id
-	frame := q.Encode()
-	if err := t.sendPatiently(ctx, func() error { return t.node.hub.Send(to, message.TypeAsk, frame) }); err != nil {
+	if err := t.sendWaiting(ctx, to, message.TypeAsk, q.Encode()); err != nil {
 		return message.Reply{}, fmt.Errorf("ask %s: %w", t.node.peerName(to), err)
 	}
 	late := time.NewTimer(q.Patience + patience)
@@ -128,9 +127,8 @@ func (t *tree) request(ctx context.Context, to signature.NodeID, q message.Ask) 
 func (t *tree) asked(ctx context.Context, from signature.NodeID, q message.Ask, s *peerSession) error {
 	reply := func(ctx context.Context, r message.Reply) {
 		r.Tree, r.ID = t.name, q.ID
-		frame := r.Encode()
 		// A peer that is gone asks again, if it still wants to know.
-		err := t.sendPatiently(ctx, func() error { return t.node.hub.Send(from, message.TypeReply, frame) })
+		err := t.sendWaiting(ctx, from, message.TypeReply, r.Encode())
 		if err != nil {
 			t.log.Debug("not answered", "peer", t.node.peerName(from), "err", err)
 		}

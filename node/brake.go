@@ -37,27 +37,12 @@ func (t *tree) brakeFile() string {
 	return filepath.Join(t.node.stateDir("trees", t.name), "brake.json")
 }
 
-func brakeState(b index.Brake) replica.BrakeState {
-	s := replica.BrakeState{Released: b.Released}
-	if b.Since != 0 {
-		s.Since = time.Unix(0, b.Since)
-	}
-	return s
-}
-
-func brakeMeta(s replica.BrakeState) index.Brake {
-	b := index.Brake{Released: s.Released}
-	if !s.Since.IsZero() {
-		b.Since = s.Since.UnixNano()
-	}
-	return b
-}
-
 func (t *tree) brakeState(b index.Brake) replica.BrakeState {
-	s := brakeState(b)
+	s := replica.BrakeState{Released: b.Released}
 	if b.Since == 0 {
 		return s
 	}
+	s.Since = time.Unix(0, b.Since)
 	var p brakePulled
 	text, err := os.ReadFile(t.brakeFile())
 	if err == nil {
@@ -73,7 +58,10 @@ func (t *tree) brakeState(b index.Brake) replica.BrakeState {
 
 // brakeMeta is run with each commit; was is what the index has.
 func (t *tree) brakeMeta(s replica.BrakeState, was index.Brake) index.Brake {
-	b := brakeMeta(s)
+	b := index.Brake{Released: s.Released}
+	if !s.Since.IsZero() {
+		b.Since = s.Since.UnixNano()
+	}
 	if b.Since != 0 && b.Since != was.Since {
 		text, err := json.Marshal(brakePulled{b.Since, s.Pulled})
 		if err == nil {

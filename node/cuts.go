@@ -185,7 +185,7 @@ func (t *tree) takePage(in inbound, s *peerSession) (replica.Event, error) {
 		s.taking = &cutIn{id: p.ID, dots: signature.VersionVector{}}
 	}
 	c := s.taking
-	if c == nil || c.id != p.ID || c.next != p.Page {
+	if c == nil || c.id != p.ID || c.nextPage != p.Page {
 		return nil, fmt.Errorf("%w: page %d of cut %d out of order", ErrProtocol, p.Page, p.ID)
 	}
 	debug := t.log.Enabled(context.Background(), slog.LevelDebug)
@@ -207,12 +207,12 @@ func (t *tree) takePage(in inbound, s *peerSession) (replica.Event, error) {
 	for _, r := range p.Runs {
 		c.weight += 256 + len(r.Unit) + 64*len(r.Point)
 	}
-	c.units, c.runs = append(c.units, p.Units...), append(c.runs, p.Runs...)
+	c.Units, c.Runs = append(c.Units, p.Units...), append(c.Runs, p.Runs...)
 	if len(c.dots) > signature.MaxActors {
 		return nil, fmt.Errorf("%w: a cut of more than %d actors", ErrProtocol, signature.MaxActors)
 	}
-	c.listings = append(c.listings, p.Paths...)
-	c.next++
+	c.Paths = append(c.Paths, p.Paths...)
+	c.nextPage++
 	if !p.Last {
 		return nil, t.makeRoom(in.from, s)
 	}
@@ -223,13 +223,13 @@ func (t *tree) takePage(in inbound, s *peerSession) (replica.Event, error) {
 	if err := t.neverMade(p.Known); err != nil {
 		return nil, err
 	}
-	h := &heldCut{cutIn: c, known: p.Known, whole: p.Whole, floor: p.Pruned, made: p.Since, since: clock.Now()}
+	c.Known, c.Whole, c.Pruned, c.Since, c.completed = p.Known, p.Whole, p.Pruned, p.Since, clock.Now()
 	if _, rests := t.hearsay(in.from, p.Known); rests {
-		s.held = h
+		s.held = c
 		return nil, nil
 	}
 	s.acks = p.ID
-	return h.event(in.from), nil
+	return replica.ChangesetIn{From: in.from, Changeset: c.Changeset}, nil
 }
 
 // makeRoom gives up the greatest of the cuts that are not complete where all of them
@@ -248,7 +248,7 @@ func (t *tree) makeRoom(from signature.NodeID, s *peerSession) error {
 	if sum <= maxCuts() {
 		return nil
 	}
-	err := fmt.Errorf("%w: a cut of %d listings and no end, too big for this node", ErrProtocol, len(most.taking.listings))
+	err := fmt.Errorf("%w: a cut of %d listings and no end, too big for this node", ErrProtocol, len(most.taking.Paths))
 	if most == s {
 		return err
 	}
@@ -352,7 +352,7 @@ func (t *tree) sendCut(ctx context.Context, c replica.ChangesetOut) {
 				return nil
 			}
 			skip = nil
-			return t.sendPatiently(ctx, func() error {
+			return sendPatiently(ctx, func() error {
 				return st.send(func() error { return t.node.hub.Send(c.To, message.TypeChangeset, b) })
 			})
 		})
@@ -392,7 +392,7 @@ func (s *cutStream) send(page func() error) error {
 const smallCut = 1000
 
 // sendPatiently waits for room in the peer's queue, up to half a minute.
-func (t *tree) sendPatiently(ctx context.Context, send func() error) error {
+func sendPatiently(ctx context.Context, send func() error) error {
 	for start := clock.Now(); ; {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -401,10 +401,13 @@ func (t *tree) sendPatiently(ctx context.Context, send func() error) error {
 		if !errors.Is(err, session.ErrFull) || time.Since(start) > 30*time.Second {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait(ctx, 5*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(5 * time.Millisecond):
 		}
 	}
+}
+
+// sendWaiting sends a frame to a peer. It waits while the queue is full, so the loop must not call it.
+func (t *tree) sendWaiting(ctx context.Context, to signature.NodeID, typ byte, frame []byte) error {
+	return sendPatiently(ctx, func() error { return t.node.hub.Send(to, typ, frame) })
 }

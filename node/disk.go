@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"strconv"
 	"time"
 
@@ -341,10 +342,7 @@ func (t *tree) scanAll(ctx context.Context) error {
 			t.ready.Store(true)
 		case err != nil && ctx.Err() == nil:
 			t.log.Warn("scan ended early; it is tried again", "path", from.Quote(), "err", err)
-			select {
-			case <-ctx.Done():
-			case <-time.After(scanRetry):
-			}
+			wait(ctx, scanRetry)
 			t.post(ctx, replica.Hinted{Paths: []signature.Path{from}, Deep: true})
 		}
 	}
@@ -394,10 +392,7 @@ func (s *scanner) closeLast(whole bool) {
 	}
 	s.t.post(s.ctx, replica.Scanned{Folder: f.path, Entries: f.entries})
 	for s.t.backlog.Load() > maxBacklog && s.ctx.Err() == nil {
-		select {
-		case <-s.ctx.Done():
-		case <-time.After(20 * time.Millisecond):
-		}
+		wait(s.ctx, 20*time.Millisecond)
 	}
 }
 
@@ -416,7 +411,7 @@ func (s *scanner) visit(e inspect.Entry) error {
 	}
 	if s.t.ignored(e.Path, e.Type == signature.Folder) {
 		if e.Type == signature.Folder {
-			return skipFolder
+			return fs.SkipDir
 		}
 		return nil
 	}
@@ -454,8 +449,8 @@ func (t *tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 			d.Content.Sig = a.FromSig
 		}
 		if a.Keep != nil {
-			d.Keep = caseName(a.Path, *a.Keep)
-			d.Note = t.note(a.Path, *a.Keep, a.Version)
+			d.Keep = caseName(*a.Keep)
+			d.Note = t.note(*a.Keep)
 			if a.Emptied {
 				d.Keep, d.Note.Why = emptiedCase, "an empty file has taken its place"
 			}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -43,10 +44,7 @@ func (n *Node) Units(ctx context.Context, tree string) ([]control.Unit, error) {
 		return nil, fmt.Errorf("%w: tree %s", control.ErrNotFound, tree)
 	}
 	slices.SortFunc(all, func(a, b control.Unit) int {
-		if c := strings.Compare(a.Tree, b.Tree); c != 0 {
-			return c
-		}
-		return strings.Compare(a.Unit, b.Unit)
+		return cmp.Or(strings.Compare(a.Tree, b.Tree), strings.Compare(a.Unit, b.Unit))
 	})
 	return all, nil
 }

@@ -172,8 +172,7 @@ func (t *tree) receive(ctx context.Context, task replica.FetchTask, r *receiving
 	r.mu.Lock()
 	r.ctx, r.want, r.inline = ctx, w, inline.NewReader(w)
 	r.mu.Unlock()
-	frame := w.Encode()
-	if err := t.sendPatiently(ctx, func() error { return t.node.hub.Send(task.From, message.TypeWant, frame) }); err != nil {
+	if err := t.sendWaiting(ctx, task.From, message.TypeWant, w.Encode()); err != nil {
 		return items
 	}
 	fail.Point(fail.Wanted)

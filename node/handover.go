@@ -397,10 +397,8 @@ func (c *course) claimBack(ctx context.Context, undone signature.VersionVector) 
 			}
 		}
 		c.t.log.Warn("a unit that was not taken over stands frozen until its lease is held here again", "unit", c.unit.Quote(), "err", err)
-		select {
-		case <-ctx.Done():
+		if !wait(ctx, learnEvery) {
 			return false, context.Cause(ctx)
-		case <-time.After(learnEvery):
 		}
 	}
 }
@@ -457,10 +455,8 @@ func (c *course) resolve(ctx context.Context) (notStarted, err error) {
 				}
 				t.log.Debug("what stands frozen is not claimed back yet", "unit", c.unit.Quote(), "err", err)
 			}
-			select {
-			case <-ctx.Done():
+			if !wait(ctx, askAgain) {
 				return fmt.Errorf("%s stands frozen here until clsync runs again: systemctl start clsync. Whether it runs on %s is not known", c.unit.Quote(), t.node.knownName(c.peer))
-			case <-time.After(askAgain):
 			}
 		}
 	})

@@ -12,23 +12,10 @@ import (
 // node has said itself, before it is reported.
 const hearsayWait = 30 * time.Second
 
-// A heldCut is whole, but rests until the nodes of whose changes it tells have said
+// A changeset may be whole, but rests until the nodes of whose changes it tells have said
 // as much themselves, or are gone. What a node tells of itself comes to all at once,
 // so this hardly ever waits; but one false word about the changes that another node
 // will make would have us take them for superseded when they come.
-type heldCut struct {
-	*cutIn
-	known    signature.VersionVector
-	whole    *signature.LeafSet
-	floor    signature.VersionVector
-	made     signature.VersionVector // since when
-	since    time.Time
-	reported bool
-}
-
-func (h *heldCut) event(from signature.NodeID) replica.Event {
-	return replica.ChangesetIn{From: from, Changeset: signature.Changeset{Paths: h.listings, Known: h.known, Whole: h.whole, Pruned: h.floor, Since: h.made, Units: h.units, Runs: h.runs}}
-}
 
 // hearsay names a connected node of which k knows more than it has said itself, and
 // more than we know. What it says of itself, from tells first hand.
@@ -51,13 +38,13 @@ func (t *tree) confirmed(now time.Time) (evs []replica.Event) {
 		if s.held == nil || s.rogue {
 			continue
 		}
-		about, rests := t.hearsay(id, s.held.known)
+		about, rests := t.hearsay(id, s.held.Known)
 		switch {
 		case !rests:
 			s.acks = s.held.id
-			evs = append(evs, s.held.event(id))
+			evs = append(evs, replica.ChangesetIn{From: id, Changeset: s.held.Changeset})
 			s.held = nil
-		case !s.held.reported && now.Sub(s.held.since) > hearsayWait:
+		case !s.held.reported && now.Sub(s.held.completed) > hearsayWait:
 			s.held.reported = true
 			t.node.distrust(id, fmt.Errorf("tree %s: it knows changes of %s that %s has not told of: one of them lies, or was restored or cloned",
 				t.name, t.node.peerName(about), t.node.peerName(about)))

@@ -94,10 +94,8 @@ func (t *tree) decideSplit(ctx context.Context, task replica.DecideTask) {
 		if j.again == 0 {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !wait(ctx, j.again) {
 			return
-		case <-time.After(j.again):
 		}
 	}
 }

@@ -26,7 +26,7 @@ const (
 
 // caseName names the folder of the conflict store in which a state is kept: by the
 // version it was, or by its content where no version ever named it.
-func caseName(p signature.Path, v signature.Version) string {
+func caseName(v signature.Version) string {
 	if v.Dot.IsZero() {
 		return "local-" + hex.EncodeToString(v.Sig.Hash.Sum[:8])
 	}
@@ -35,7 +35,7 @@ func caseName(p signature.Path, v signature.Version) string {
 }
 
 // note says for people what a kept state was.
-func (t *tree) note(p signature.Path, kept, winner signature.Version) disk.Note {
+func (t *tree) note(kept signature.Version) disk.Note {
 	n := disk.Note{Stamp: kept.Stamp, Why: "changed at the same time elsewhere; the newest is shown", Node: t.node.name, Ran: t.ran()}
 	if kept.Dot.IsZero() {
 		switch {
@@ -72,8 +72,7 @@ func (t *tree) keep(ctx context.Context, task replica.StoreTask) {
 		}
 		defer d.Close()
 		var kept disk.Conflict
-		kept, err = d.KeepCopy(ctx, task.Path, task.Version.Sig.Bare(), c, caseName(task.Path, task.Version),
-			t.note(task.Path, task.Version, signature.Version{}))
+		kept, err = d.KeepCopy(ctx, task.Path, task.Version.Sig.Bare(), c, caseName(task.Version), t.note(task.Version))
 		if err == nil {
 			t.kept.add(kept.ID, kept.Sig.Hash)
 		}
@@ -163,10 +162,7 @@ func (t *tree) tidy(ctx context.Context) {
 	if t.resting.Load() > 0 {
 		// What a crash has left a moment ago must have come to where it belongs, before
 		// it is asked what the conflict store has.
-		select {
-		case <-ctx.Done():
-		case <-time.After(sweepEvery):
-		}
+		wait(ctx, sweepEvery)
 		t.sweep(ctx)
 	}
 	t.findKept(ctx)

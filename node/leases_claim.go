@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -106,10 +107,8 @@ func (l *leases) inherit(ctx context.Context, t *tree, u unit.Name, from signatu
 			_, rerr := l.release(ctx, t.name, u, signature.NodeID{}, turn) // who hands it over claims it back
 			return errors.Join(err, rerr)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait(ctx, learnEvery) {
 			return context.Cause(ctx)
-		case <-time.After(learnEvery):
 		}
 	}
 }
@@ -182,16 +181,11 @@ func (l *leases) holder(u lease.Unit) *lease.Holder {
 
 // drained waits until no apply is under way that began before the gate was shut.
 func (t *tree) drained(ctx context.Context) error {
-	done := make(chan struct{})
-	t.jobs.push(func(context.Context) { close(done) })
-	select {
-	case <-done:
+	err := t.job(ctx, func(context.Context) error { return nil })
+	if errors.Is(err, errTreeEnded) {
 		return nil
-	case <-t.jobsDone:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
+	return err
 }
 
 // refused says why a claim came to nothing, and what can be done.
@@ -247,14 +241,7 @@ func (l *leases) lacks(r lease.Result) string {
 		why = append(why, "no answer from "+strings.Join(r.Silent, ", "))
 	}
 	return fmt.Sprintf("it takes %d of the %d voters (%s); %s", lease.Majority(len(l.members)), len(l.members), strings.Join(l.members, ", "),
-		or(strings.Join(why, "; "), "what ran in it is being stopped: its lease was lost"))
-}
-
-func or(s, instead string) string {
-	if s == "" {
-		return instead
-	}
-	return s
+		cmp.Or(strings.Join(why, "; "), "what ran in it is being stopped: its lease was lost"))
 }
 
 func seconds(d time.Duration) string { return d.Round(100 * time.Millisecond).String() }

@@ -165,10 +165,8 @@ func (t *tree) takeIn(ctx context.Context, u unit.Name, frozen bool) error {
 		if why := t.shutNow(ctx, u); why != "" && !frozen {
 			return fmt.Errorf("%w: %d paths of %s that others changed cannot land here: %s", control.ErrRefused, now.left, u.Quote(), why)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait(ctx, enterLook) {
 			return context.Cause(ctx)
-		case <-time.After(enterLook):
 		}
 	}
 }
@@ -225,10 +223,8 @@ func (t *tree) greeted(ctx context.Context) error {
 		}); err != nil || !waits || clock.SinceBoot() >= end {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait(ctx, enterLook) {
 			return context.Cause(ctx)
-		case <-time.After(enterLook):
 		}
 	}
 }
@@ -302,10 +298,8 @@ func (t *tree) askUntil(ctx context.Context, id signature.NodeID, q message.Ask,
 		if err != nil || r.Yes || clock.SinceBoot() >= end {
 			return r, err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait(ctx, askRest) {
 			return r, context.Cause(ctx)
-		case <-time.After(askRest):
 		}
 	}
 }
@@ -346,10 +340,8 @@ func (t *tree) landedElsewhere(ctx context.Context, u unit.Name, k signature.Ver
 // there.
 func (t *tree) known(ctx context.Context, u unit.Name) (k signature.VersionVector, err error) {
 	for t.node.leases.authority(lease.Unit{Tree: t.name, Name: string(u)}).Held {
-		select {
-		case <-ctx.Done():
+		if !wait(ctx, enterLook) {
 			return nil, fmt.Errorf("%s may still run on %s, which held it before: end it there, and then: clsync units yield %s", u.Quote(), t.node.name, u.ShellWord())
-		case <-time.After(enterLook):
 		}
 	}
 	err = t.call(ctx, func() { k = t.core.Known().Clone() })

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -139,8 +140,5 @@ func (l *leases) writeNotes(must bool) error {
 }
 
 func compareUnits(a, b lease.Unit) int {
-	if c := strings.Compare(a.Tree, b.Tree); c != 0 {
-		return c
-	}
-	return strings.Compare(a.Name, b.Name)
+	return cmp.Or(strings.Compare(a.Tree, b.Tree), strings.Compare(a.Name, b.Name))
 }

@@ -126,10 +126,8 @@ func (l *leases) treeOf(ctx context.Context, name string) (*tree, error) {
 		if clock.SinceBoot() > deadline {
 			return nil, fmt.Errorf("tree %s does not run", name)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait(ctx, 50*time.Millisecond) {
 			return nil, context.Cause(ctx)
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -35,7 +35,7 @@ func (t *tree) losesFacts(ctx context.Context, n replica.Notice) {
 	if sig.Type == signature.File && sig.Size > 0 {
 		c.CopyFrom = n.Path
 	}
-	note := t.note(n.Path, n.Lost, signature.Version{})
+	note := t.note(n.Lost)
 	note.Why = n.Text
 	var err error
 	t.root.with(ctx, func(r *inspect.Root) {
@@ -45,7 +45,7 @@ func (t *tree) losesFacts(ctx context.Context, n replica.Notice) {
 		}
 		defer d.Close()
 		var kept disk.Conflict
-		if kept, err = d.KeepCopy(ctx, n.Path, sig, c, caseName(n.Path, n.Lost), note); err == nil {
+		if kept, err = d.KeepCopy(ctx, n.Path, sig, c, caseName(n.Lost), note); err == nil {
 			t.kept.add(kept.ID, kept.Sig.Hash)
 		}
 	})

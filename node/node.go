@@ -231,10 +231,7 @@ func (n *Node) startTree(ctx context.Context, c *config.Tree, wg *sync.WaitGroup
 				return
 			}
 			n.log.Error("tree stopped; begun again", "tree", c.Name, "err", err)
-			select {
-			case <-ctx.Done():
-			case <-time.After(treeRetry):
-			}
+			wait(ctx, treeRetry)
 		}
 	})
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // perform carries out effects from top to bottom. What must be durable is.
-func (t *tree) perform(ctx context.Context, fx replica.Effects) error {
+func (t *tree) perform(ctx context.Context, fx replica.Effects) {
 	switch {
 	case len(fx.Apply)+len(fx.Swap) > 0:
 		fail.Point(fail.JournalWritten)
@@ -86,7 +86,6 @@ func (t *tree) perform(ctx context.Context, fx replica.Effects) error {
 		case <-ctx.Done():
 		}
 	}
-	return nil
 }
 
 // save commits at once if it must, or when lazy writes have waited long enough. An

@@ -23,10 +23,7 @@ func (q *queue[T]) push(v T) {
 	q.mu.Lock()
 	q.items = append(q.items, v)
 	q.mu.Unlock()
-	select {
-	case q.some <- struct{}{}:
-	default:
-	}
+	wake(q.some)
 }
 
 // ready is to be received from before pop.
@@ -41,10 +38,7 @@ func (q *queue[T]) pop() (v T, ok bool) {
 	}
 	v, q.items = q.items[0], q.items[1:]
 	if len(q.items) > 0 {
-		select {
-		case q.some <- struct{}{}:
-		default:
-		}
+		wake(q.some)
 	}
 	return v, true
 }
@@ -139,9 +133,14 @@ func (q *frameQueue) pop() (inbound, bool) {
 		delete(q.lost, in.from)
 	}
 	q.mu.Unlock()
+	wake(q.took)
+	return in, ok
+}
+
+// wake puts a token into a channel of capacity 1, unless one is there.
+func wake(c chan<- struct{}) {
 	select {
-	case q.took <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
-	return in, ok
 }

@@ -242,10 +242,8 @@ func (t *tree) rereadAgain(ctx context.Context, root *inspect.Root, odd []signat
 	if len(odd) == 0 {
 		return nil, nil
 	}
-	select {
-	case <-ctx.Done():
+	if !wait(ctx, rereadAgain) {
 		return nil, context.Cause(ctx)
-	case <-time.After(rereadAgain):
 	}
 	for _, old := range odd {
 		var r signature.Record

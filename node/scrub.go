@@ -73,17 +73,13 @@ func (t *tree) scrubPath() string { return t.node.stateDir("trees", t.name, "scr
 func (t *tree) scrubAll(ctx context.Context) error {
 	t.scrub.load(t)
 	for {
-		wait := t.scrub.due(clock.Now(), time.Duration(t.cfg.Load().ScrubEvery))
+		left := t.scrub.due(clock.Now(), time.Duration(t.cfg.Load().ScrubEvery))
 		if t.cfg.Load().ScrubRate == 0 {
-			wait = scrubPoll
+			left = scrubPoll
 		}
-		if wait > 0 {
-			timer := time.NewTimer(min(wait, scrubPoll))
-			select {
-			case <-ctx.Done():
-				timer.Stop()
+		if left > 0 {
+			if !wait(ctx, min(left, scrubPoll)) {
 				return nil
-			case <-timer.C:
 			}
 			continue
 		}
@@ -94,10 +90,8 @@ func (t *tree) scrubAll(ctx context.Context) error {
 		}
 		if err != nil {
 			t.log.Warn("scrub interrupted; it goes on later", "err", err)
-			select {
-			case <-ctx.Done():
+			if !wait(ctx, time.Minute) {
 				return nil
-			case <-time.After(time.Minute):
 			}
 		}
 	}
@@ -180,10 +174,8 @@ func (t *tree) scrubOne(ctx context.Context, r signature.Record) error {
 	if finding == 0 {
 		return nil
 	}
-	select {
-	case <-ctx.Done():
+	if !wait(ctx, rereadAgain) {
 		return context.Cause(ctx)
-	case <-time.After(rereadAgain):
 	}
 	var now signature.Record
 	if err := t.call(ctx, func() {

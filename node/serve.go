@@ -51,7 +51,7 @@ func (t *tree) serve(ctx context.Context, from signature.NodeID, w message.Want,
 		t.push(ctx, from, w, answers, marks)
 		fail.Point(fail.Pushed)
 		done := message.Done{Tree: t.name, Batch: w.Batch, Answers: answers}.Encode()
-		err := t.sendPatiently(ctx, func() error { return t.node.hub.Send(from, message.TypeDone, done) })
+		err := t.sendWaiting(ctx, from, message.TypeDone, done)
 		if err != nil && !errors.Is(err, session.ErrGone) && ctx.Err() == nil {
 			t.node.hub.Drop(from, fmt.Errorf("answer a want: %w", err))
 		}

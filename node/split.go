@@ -19,14 +19,6 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-func unitRecords(all []signature.UnitRecord) []signature.UnitRecord {
-	var rs []signature.UnitRecord
-	for _, u := range all {
-		rs = append(rs, signature.UnitRecord(u))
-	}
-	return rs
-}
-
 func (t *tree) unitSide(s replica.SplitSide) control.UnitSide {
 	out := control.UnitSide{Node: t.node.knownName(s.Node), Changes: int64(len(s.Changes))}
 	for _, ch := range s.Changes {

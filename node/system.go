@@ -1,13 +1,9 @@
 package node
 
 import (
-	"io/fs"
 	"net"
 	"strconv"
 )
-
-// skipFolder tells a walk not to go into a folder.
-var skipFolder = fs.SkipDir
 
 func port(a net.Addr) int {
 	if t, ok := a.(*net.TCPAddr); ok {

@@ -239,10 +239,7 @@ func (b *bursts) goesOn(u unit.Name, now time.Time) {
 		b.last = map[unit.Name]time.Time{}
 	}
 	b.last[u] = now
-	select {
-	case b.news <- struct{}{}:
-	default:
-	}
+	wake(b.news)
 }
 
 // fails notes how before-apply ended for a unit, and tells whether that is a failure

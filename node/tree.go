@@ -124,7 +124,7 @@ type peerSession struct {
 	known     signature.VersionVector // as the peer's last head says
 	braked    uint64                  // likewise
 	taking    *cutIn
-	held      *heldCut
+	held      *cutIn
 	acks      uint64 // the cut of the peer to be acked
 	serving   *int   // wants that are served; outlives a beginning of the tree anew
 	answering *int   // questions that are worked on; likewise
@@ -135,13 +135,12 @@ type peerSession struct {
 
 // A cutIn is a cut of which not all pages are here yet.
 type cutIn struct {
-	id       uint64
-	next     uint64
-	listings []signature.PathVersions
-	dots     signature.VersionVector // the greatest listed, per actor
-	weight   int                     // in memory, about
-	units    []signature.UnitState
-	runs     []signature.Run
+	signature.Changeset
+	id, nextPage uint64
+	dots         signature.VersionVector // the greatest seq among its versions, per actor
+	weight       int                     // approximate bytes in memory
+	completed    time.Time               // when the last page came
+	reported     bool                    // as unconfirmed
 }
 
 // lazyWrite is how long marks that need not be durable may wait to be written.
@@ -188,7 +187,7 @@ func (t *tree) ignored(p signature.Path, folder bool) bool {
 // openIndex opens what is remembered of the tree. The actor goes on only if it can
 // be proven that this is the index it wrote last; otherwise it is a new one, so that
 // no dot is used twice (I11).
-func (t *tree) openIndex(ctx context.Context) error {
+func (t *tree) openIndex() error {
 	boot, err := clock.BootID()
 	if err != nil {
 		return err
@@ -240,7 +239,7 @@ func (t *tree) openIndex(ctx context.Context) error {
 	}
 	var ledger []signature.JournalEntry
 	t.store.Journal(func(e signature.JournalEntry) bool {
-		ledger = append(ledger, signature.JournalEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing})
+		ledger = append(ledger, e)
 		return true
 	})
 	if t.past, err = past.Open(dir); err != nil {
@@ -249,7 +248,7 @@ func (t *tree) openIndex(ctx context.Context) error {
 	t.core = replica.New(replica.Config{
 		Self: t.actor, ReceiveOnly: t.cfg.Load().ReceiveOnly, Delay: time.Duration(t.cfg.Load().Delay),
 		Ignored: t.ignored, Unit: t.unitOf, Brake: brakeRule(t.cfg.Load()), Leased: t.cfg.Load().Lease,
-	}, t.store, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned, Members: t.members(meta.Peers), Others: t.others(), Removed: t.left(), Journal: ledger, Units: unitRecords(meta.Units),
+	}, t.store, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned, Members: t.members(meta.Peers), Others: t.others(), Removed: t.left(), Journal: ledger, Units: meta.Units,
 		Unscanned: found.State != index.Continued || meta.Unscanned || len(meta.Join) > 0, Mismatch: drift, Join: t.joins(found, meta, at.unmarked, older), Batch: t.fetches.latest(), Disowned: disowned, Brake: t.brakeState(meta.Brake), History: t.past,
 		Points: t.readPoints(found.State == index.Continued && !drift.Is && drift.Old == 0)})
 	t.log.Info("index", "state", found.State.String(), "continued", continuous, "actor", t.actor.String(), "paths", t.store.Len())
@@ -259,7 +258,7 @@ func (t *tree) openIndex(ctx context.Context) error {
 // run runs the tree until ctx ends. The index is closed in order.
 func (t *tree) run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, t.past.Close()) }()
-	if err := t.openIndex(ctx); err != nil {
+	if err := t.openIndex(); err != nil {
 		err = fmt.Errorf("tree %s: %w", t.name, err)
 		if t.store != nil { // its lock would keep the next run out
 			err = errors.Join(err, t.store.Close(), t.proof.close())
@@ -476,9 +475,7 @@ func (t *tree) step(ctx context.Context, ev replica.Event) (time.Time, error) {
 			return time.Time{}, err
 		}
 		for _, fx := range group {
-			if err := t.perform(ctx, fx); err != nil {
-				return time.Time{}, err
-			}
+			t.perform(ctx, fx)
 		}
 		return fx.Wake, nil
 	}
@@ -500,11 +497,7 @@ func (t *tree) decide(now time.Time, ev replica.Event) replica.Effects {
 	fx := t.core.Step(now, ev)
 	t.backlog.Store(int64(t.core.Backlog()))
 	if len(fx.Journal) > 0 {
-		entries := make([]signature.JournalEntry, 0, len(fx.Journal))
-		for _, e := range fx.Journal {
-			entries = append(entries, signature.JournalEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing})
-		}
-		t.store.PutJournal(entries)
+		t.store.PutJournal(fx.Journal)
 	}
 	if len(fx.Cleared) > 0 {
 		t.store.ClearJournal(fx.Cleared)
@@ -525,12 +518,9 @@ func (t *tree) commit() error {
 	meta.Pruned, meta.Peers, meta.Join = t.core.Pruned(), t.core.Members(), t.core.Joining()
 	meta.TreeID, _ = t.root.marker()
 	meta.Brake = t.brakeMeta(t.core.Brake(), meta.Brake)
-	meta.Units = nil
-	for _, u := range t.core.Units() {
-		meta.Units = append(meta.Units, signature.UnitRecord(u))
-	}
+	meta.Units = t.core.Units()
 	meta.Ran = t.ran().Truncate(ranStep)
-	meta.Watermark, meta.Mismatch, meta.Unscanned = t.mark.told, signature.Mismatch(t.core.Mismatch()), t.core.Unscanned()
+	meta.Watermark, meta.Mismatch, meta.Unscanned = t.mark.told, t.core.Mismatch(), t.core.Unscanned()
 	before := t.store.Generation()
 	if err := t.store.Commit(meta); err != nil || t.proof == nil || t.store.Generation() == before {
 		return err

@@ -181,10 +181,7 @@ func (t *tree) setGate(ctx context.Context, u unit.Name, g gate) {
 	}
 	t.gates.mu.Unlock()
 	if was.why != g.why {
-		select {
-		case t.gates.news <- struct{}{}:
-		default:
-		}
+		wake(t.gates.news)
 		t.post(ctx, replica.BlockUnits{Reasons: shut})
 	}
 }
@@ -338,10 +335,8 @@ func (t *tree) until(ctx context.Context, waits func() string) error {
 		if last = now; last == "" {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait(ctx, rest) {
 			return fmt.Errorf("%w; still waiting: %s", context.Cause(ctx), last)
-		case <-time.After(rest):
 		}
 	}
 }

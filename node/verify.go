@@ -144,10 +144,7 @@ func (v *verifier) run(ctx context.Context, deep bool, out *control.Verification
 			break
 		}
 		last = now
-		select {
-		case <-ctx.Done():
-		case <-time.After(verifyAgain):
-		}
+		wait(ctx, verifyAgain)
 	}
 	v.tell(out, told)
 	return nil

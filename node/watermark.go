@@ -105,7 +105,7 @@ func (m *watermarking) tells(w index.Watermark) {
 // drifted finds out whether the index or the tree was put back without the other, and
 // has the index go on from there.
 func (t *tree) drifted(found index.Found, meta index.Meta, at rootFound) (drift signature.Mismatch, older bool) {
-	drift = signature.Mismatch(meta.Mismatch)
+	drift = meta.Mismatch
 	told, got := meta.Watermark, t.store.Generation()
 	if at.spared {
 		at.watermark = told
@@ -119,7 +119,7 @@ func (t *tree) drifted(found index.Found, meta index.Meta, at rootFound) (drift 
 		t.log.Warn("the tree was put back to an earlier state, the index was not: newer states of other nodes replace what stands there, which goes into the conflict store", "index", told.Generation, "tree", at.watermark.Generation, "since", time.Unix(0, told.When))
 		drift = replica.PutBack(t.store, at.watermark.When, max(told.When, drift.Old), time.Now().UnixNano())
 	}
-	if drift.Is && drift != signature.Mismatch(meta.Mismatch) {
+	if drift.Is && drift != meta.Mismatch {
 		var begun []signature.Path // applies, on another disk so to speak
 		t.store.Journal(func(e signature.JournalEntry) bool {
 			begun = append(begun, e.Path)
