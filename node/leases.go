@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -32,16 +31,8 @@ type leases struct {
 
 	calls      chan func(context.Context) // run with run's; questions and answers; a frame that finds it full is lost, as on the way
 	voter      *lease.Voter
-	held       map[lease.Unit]*lease.Holder
-	notes      map[lease.Unit]heldNote      // as on disk
-	ends       map[lease.Unit]time.Duration // when what the last run of the daemon held ends
-	written    map[lease.Unit]time.Duration // when what is held ends, as in the run folder
-	claims     map[lease.Unit][]chan lease.Result
-	rivals     map[lease.Unit]bool // that were logged
-	losing     map[lease.Unit]bool // what runs in it is being stopped
-	entering   map[lease.Unit]*entry
-	leaving    map[lease.Unit]bool   // it is being let go
-	turns      map[lease.Unit]uint64 // how often it was claimed here or let go
+	units      map[lease.Unit]*unitLease
+	written    map[lease.Unit]time.Duration // the expiries as last written for the guard
 	waits      map[uint64]leaseWait
 	last       uint64
 	polls      map[uint64]*poll
@@ -50,16 +41,54 @@ type leases struct {
 	ended      chan struct{}  // closed when no call is taken any more
 
 	mu        sync.Mutex
-	terms     map[lease.Unit]heldNote  // held here, or before and not let go since, as termOf has it
-	others    map[lease.Unit]authority // of units that are not
-	shut      map[lease.Unit]string    // units into which nothing may be applied, and why
-	empty     map[lease.Unit]bool      // being entered, where by the claimant's word nothing runs yet
-	without   time.Time                // since when there is no majority; zero: there is one
-	missed    time.Time                // when there was none last
-	isolated  bool                     // for so long that it counts
-	unwritten error                    // why the file cannot be written
-	twice     []string                 // units that are held here and elsewhere
-	mute      string                   // why this node does not vote
+	views     map[lease.Unit]leaseView
+	without   time.Time // since when there is no majority; zero: there is one
+	missed    time.Time // when there was none last
+	isolated  bool      // for so long that it counts
+	unwritten error     // why the file cannot be written
+	twice     []string  // units that are held here and elsewhere
+	mute      string    // why this node does not vote
+}
+
+// A unitLease is this node's state of one unit's lease. The lease goroutine owns it.
+type unitLease struct {
+	holder    *lease.Holder       // nil until the unit is first claimed or released
+	saved     bool                // leases.json says that the unit is held here,
+	term      heldNote            // and in which term
+	oldExpiry time.Duration       // of the lease held before the daemon restarted; 0: long ago
+	turn      uint64              // counts the claims and releases here
+	claims    []chan lease.Result // callers that wait for the result of a claim
+
+	entering    *entry // granted, and still catching up
+	leaving     bool   // being released
+	losing      bool   // not renewed; the workload is being stopped
+	rivalLogged bool
+}
+
+// A leaseView is what other goroutines may read of a unit's lease.
+type leaseView struct {
+	held    bool      // here, or before a restart and not released since
+	term    heldNote  // if held
+	blocked string    // why nothing may be applied into the unit; empty: it may
+	stopped bool      // being entered, and the claimant vouches that nothing runs yet
+	polled  authority // what the voters last said, if not held
+}
+
+// unit returns the state of a unit's lease. It runs in the lease goroutine.
+func (l *leases) unit(u lease.Unit) *unitLease {
+	if l.units[u] == nil {
+		l.units[u] = &unitLease{}
+	}
+	return l.units[u]
+}
+
+// holders yields the units that have a holder.
+func (l *leases) holders(yield func(lease.Unit, *lease.Holder) bool) {
+	for u, s := range l.units {
+		if s.holder != nil && !yield(u, s.holder) {
+			return
+		}
+	}
 }
 
 // A leaseWait is a question to another voter whose answer has not come.
@@ -81,11 +110,8 @@ const (
 func newLeases(n *Node, c *config.Config) (*leases, error) {
 	l := &leases{
 		node: n, log: n.log, path: n.stateDir("leases.json"), members: c.Voters, ttl: time.Duration(c.LeaseTTL),
-		calls: make(chan func(context.Context), 256), held: map[lease.Unit]*lease.Holder{}, notes: map[lease.Unit]heldNote{},
-		claims: map[lease.Unit][]chan lease.Result{}, losing: map[lease.Unit]bool{}, entering: map[lease.Unit]*entry{}, leaving: map[lease.Unit]bool{}, turns: map[lease.Unit]uint64{}, rivals: map[lease.Unit]bool{}, waits: map[uint64]leaseWait{},
-		shut: map[lease.Unit]string{}, without: clock.Now(), missed: clock.Now(), polls: map[uint64]*poll{}, ended: make(chan struct{}),
-		ends:  map[lease.Unit]time.Duration{},
-		terms: map[lease.Unit]heldNote{}, empty: map[lease.Unit]bool{}, others: map[lease.Unit]authority{},
+		calls: make(chan func(context.Context), 256), ended: make(chan struct{}), without: clock.Now(), missed: clock.Now(),
+		units: map[lease.Unit]*unitLease{}, views: map[lease.Unit]leaseView{}, waits: map[uint64]leaseWait{}, polls: map[uint64]*poll{},
 	}
 	if len(l.members) == 0 {
 		return l, nil
@@ -94,13 +120,13 @@ func newLeases(n *Node, c *config.Config) (*leases, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.notes = notes
 	if err := l.readEnds(); err != nil {
 		l.log.Warn("when the leases end that were held here is not known", "err", err)
 	}
 	for u, note := range notes {
-		l.shut[u] = heldBefore
-		l.terms[u] = l.termOf(u, note)
+		s := l.unit(u)
+		s.saved, s.term = true, note
+		l.views[u] = leaseView{held: true, term: l.termOf(u, note), blocked: heldBefore}
 	}
 	l.voter = lease.NewVoter(clock.SinceBoot(), lease.VoterConfig{Self: n.id, Name: n.name, Members: l.members, TTL: l.ttl}, mem)
 	return l, l.write()
@@ -130,7 +156,7 @@ func (l *leases) run(ctx context.Context) error {
 		case <-timer.C:
 		}
 		now := clock.SinceBoot()
-		for u, h := range l.held {
+		for u, h := range l.holders {
 			if at, ok := h.Wake(); ok && now >= at {
 				l.perform(ctx, u, h, h.Tick(now))
 			}
@@ -139,7 +165,7 @@ func (l *leases) run(ctx context.Context) error {
 		l.mu.Lock()
 		l.mute = l.whyMute()
 		l.mu.Unlock()
-		for _, h := range l.held {
+		for _, h := range l.holders {
 			if at, ok := h.Wake(); ok {
 				next = min(next, at-now)
 			}
@@ -273,7 +299,7 @@ func (l *leases) answered(ctx context.Context, from signature.NodeID, m message.
 		l.polled(w.round, w.name, a)
 		return
 	}
-	if h := l.held[w.unit]; h != nil {
+	if h := l.unit(w.unit).holder; h != nil {
 		l.perform(ctx, w.unit, h, h.Answered(now, w.name, w.round, a))
 	}
 }
@@ -334,9 +360,9 @@ func (l *leases) perform(ctx context.Context, u lease.Unit, h *lease.Holder, fx 
 	l.publish(ctx)
 	switch r, twice := h.Rival(); {
 	case !twice:
-		delete(l.rivals, u)
-	case !l.rivals[u]:
-		l.rivals[u] = true
+		l.unit(u).rivalLogged = false
+	case !l.unit(u).rivalLogged:
+		l.unit(u).rivalLogged = true
 		l.log.Error("another node holds this unit too, one of them without a majority: end what runs on one of the two, and there: clsync units yield",
 			"tree", u.Tree, "unit", signature.Quote(u.Name), "peer", l.node.knownName(r.Holder), "epoch", r.Epoch)
 	}
@@ -344,10 +370,10 @@ func (l *leases) perform(ctx context.Context, u lease.Unit, h *lease.Holder, fx 
 		if fx.Result.OK {
 			l.log.Info("lease is held here", "tree", u.Tree, "unit", signature.Quote(u.Name), "epoch", fx.Result.Epoch, "alone", fx.Result.Alone)
 		}
-		for _, c := range l.claims[u] {
+		for _, c := range l.unit(u).claims {
 			c <- *fx.Result // of one
 		}
-		delete(l.claims, u)
+		l.unit(u).claims = nil
 	}
 	if fx.GiveUp {
 		l.lose(ctx, u, h)
@@ -376,40 +402,33 @@ func (l *leases) perform(ctx context.Context, u lease.Unit, h *lease.Holder, fx 
 func (l *leases) publish(ctx context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	was := maps.Clone(l.terms)
-	clear(l.shut)
-	clear(l.terms)
-	clear(l.empty)
-	for u, e := range l.entering {
-		l.empty[u] = e.asked.stopped && !e.shut
-	}
 	l.twice = l.twice[:0]
 	now := clock.SinceBoot()
-	for u, h := range l.held {
-		if _, twice := h.Rival(); twice && h.Holds(now) {
-			l.twice = append(l.twice, u.Name)
+	for u, s := range l.units {
+		was, h, e := l.views[u], s.holder, s.entering
+		v := leaseView{polled: was.polled, stopped: e != nil && e.asked.stopped && !e.shut}
+		if h != nil {
+			if _, twice := h.Rival(); twice && h.Holds(now) {
+				l.twice = append(l.twice, u.Name)
+			}
 		}
+		if s.saved && !s.leaving {
+			v.held, v.term = true, l.termOf(u, s.term)
+			if !was.held || was.term != v.term {
+				l.tellOwn(ctx, u)
+			}
+		}
+		switch holding := h != nil && h.Phase() >= lease.Holding; {
+		case h != nil && s.losing:
+			v.blocked = "its lease is lost, and what runs in it is being stopped here"
+		case holding && (e == nil || e.shut):
+			v.blocked = heldHere
+		case !holding && s.saved:
+			v.blocked = heldBefore
+		}
+		l.views[u] = v
 	}
 	slices.Sort(l.twice)
-	for u, note := range l.notes {
-		if !l.leaving[u] {
-			l.terms[u] = l.termOf(u, note)
-		}
-		if term, held := was[u]; !l.leaving[u] && (!held || term != l.terms[u]) {
-			l.tellOwn(ctx, u)
-		}
-		if h := l.held[u]; h == nil || h.Phase() < lease.Holding {
-			l.shut[u] = heldBefore
-		}
-	}
-	for u, h := range l.held {
-		switch {
-		case l.losing[u]:
-			l.shut[u] = "its lease is lost, and what runs in it is being stopped here"
-		case h.Phase() >= lease.Holding && (l.entering[u] == nil || l.entering[u].shut):
-			l.shut[u] = heldHere
-		}
-	}
 }
 
 // termOf is what counts for what is changed in a unit while this node holds it. Where two may
@@ -430,7 +449,7 @@ const (
 func (l *leases) closed(t *config.Tree, unit string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if why := l.shut[lease.Unit{Tree: t.Name, Name: unit}]; why != "" {
+	if why := l.views[lease.Unit{Tree: t.Name, Name: unit}].blocked; why != "" {
 		return why
 	}
 	if l.isolated && t.Minority == config.MinorityHold {
@@ -444,7 +463,7 @@ func (l *leases) closed(t *config.Tree, unit string) string {
 func (l *leases) stands(tree, unit string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.empty[lease.Unit{Tree: tree, Name: unit}]
+	return l.views[lease.Unit{Tree: tree, Name: unit}].stopped
 }
 
 // whyMute says why this node does not vote though it should.

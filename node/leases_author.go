@@ -111,7 +111,9 @@ func (l *leases) poll(ctx context.Context, u lease.Unit) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.others[u] = authority{is, clock.SinceBoot() + freeFor}
+	v := l.views[u]
+	v.polled = authority{is, clock.SinceBoot() + freeFor}
+	l.views[u] = v
 	return nil
 }
 
@@ -132,10 +134,10 @@ func (l *leases) authority(u lease.Unit) replica.Authorities {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a := replica.Authorities{Unit: u.Name}
-	if term, held := l.terms[u]; held {
-		a.Is, a.Held, a.Epoch, a.Alone = replica.Author, true, term.epoch, term.alone
-	} else if o, ok := l.others[u]; ok && (o.is == replica.Foreign || clock.SinceBoot() < o.until) {
-		a.Is = o.is
+	if v := l.views[u]; v.held {
+		a.Is, a.Held, a.Epoch, a.Alone = replica.Author, true, v.term.epoch, v.term.alone
+	} else if v.polled.is == replica.Foreign || clock.SinceBoot() < v.polled.until {
+		a.Is = v.polled.is
 	}
 	return a
 }

@@ -47,7 +47,7 @@ func TestQueryWithoutVoter(t *testing.T) {
 // Before a unit is looked through, the core hears of the term in which it was changed: after a
 // restart it may not have asked. Simulated with seed 11886298757781075148.
 func TestSettleTellsOfTheTerm_I9(t *testing.T) {
-	l := &leases{terms: map[lease.Unit]heldNote{{Tree: "w", Name: "c1"}: {epoch: 3}}}
+	l := &leases{views: map[lease.Unit]leaseView{{Tree: "w", Name: "c1"}: {held: true, term: heldNote{epoch: 3}}}}
 	tr := newTree(&Node{name: "a", leases: l, log: slog.New(slog.DiscardHandler)}, &config.Tree{Name: "w", Path: "/w", Lease: true})
 	close(tr.loopDone) // nobody takes the events but this test
 	if _, err := tr.settle(t.Context(), "c1", true); !errors.Is(err, errTreeEnded) {

@@ -54,15 +54,15 @@ func (l *leases) claim(ctx context.Context, t *tree, u unit.Name, how asked) (cl
 	var e *entry // nil: it was held before
 	first := false
 	granted, err := l.ask(ctx, key, func(h *lease.Holder) (lease.Effects, bool) {
-		if _, begun := l.notes[key]; !begun {
-			if e = l.entering[key]; e == nil {
+		if s := l.unit(key); !s.saved {
+			if e = s.entering; e == nil {
 				e, first = &entry{asked: how, shut: how.frozen, done: make(chan struct{})}, true
-				l.entering[key] = e
+				s.entering = e
 			}
 		}
 		fx := h.Claim(clock.SinceBoot(), how.alone)
 		if e == nil && fx.Result != nil && fx.Result.OK {
-			l.turns[key]++
+			l.unit(key).turn++
 		}
 		return fx, true
 	})
@@ -118,10 +118,9 @@ func (l *leases) inherit(ctx context.Context, t *tree, u unit.Name, from signatu
 func (l *leases) settleBefore(ctx context.Context, t *tree, u lease.Unit, stopped bool) error {
 	left, turn := false, uint64(0)
 	if err := l.call(ctx, func(context.Context) {
-		h := l.held[u]
-		_, noted := l.notes[u]
-		left = noted && (h == nil || h.Phase() == lease.Idle) && !l.losing[u]
-		turn = l.turns[u]
+		s := l.unit(u)
+		left = s.saved && (s.holder == nil || s.holder.Phase() == lease.Idle) && !s.losing
+		turn = s.turn
 	}); err != nil || !left {
 		return err
 	}
@@ -142,7 +141,7 @@ func (l *leases) settleBefore(ctx context.Context, t *tree, u lease.Unit, stoppe
 func (l *leases) ask(ctx context.Context, u lease.Unit, begin func(*lease.Holder) (fx lease.Effects, begun bool)) (lease.Result, error) {
 	ended := make(chan lease.Result, 1)
 	if err := l.call(context.WithoutCancel(ctx), func(run context.Context) { // begin must be known to have run, or not
-		if l.losing[u] || l.leaving[u] {
+		if l.unit(u).losing || l.unit(u).leaving {
 			ended <- lease.Result{}
 			return
 		}
@@ -152,7 +151,7 @@ func (l *leases) ask(ctx context.Context, u lease.Unit, begin func(*lease.Holder
 			ended <- lease.Result{}
 			return
 		}
-		l.claims[u] = append(l.claims[u], ended)
+		l.unit(u).claims = append(l.unit(u).claims, ended)
 		l.perform(run, u, h, fx)
 	}); err != nil {
 		return lease.Result{}, err
@@ -167,14 +166,14 @@ func (l *leases) ask(ctx context.Context, u lease.Unit, begin func(*lease.Holder
 
 // holder is run by the goroutine that owns the leases.
 func (l *leases) holder(u lease.Unit) *lease.Holder {
-	h := l.held[u]
+	h := l.unit(u).holder
 	if h == nil {
 		c := lease.Config{Self: l.node.id, Name: l.node.name, Members: l.members, TTL: l.ttl}
 		if t, ok := l.node.config().Tree(u.Tree); ok {
 			c.Alone = t.Alone == config.AloneClaim
 		}
 		h = lease.NewHolder(c, u)
-		l.held[u] = h
+		l.unit(u).holder = h
 	}
 	return h
 }
@@ -251,7 +250,11 @@ func (l *leases) turn(ctx context.Context, u lease.Unit) (turn uint64, err error
 	if len(l.members) == 0 {
 		return 0, nil
 	}
-	err = l.call(ctx, func(context.Context) { turn = l.turns[u] })
+	err = l.call(ctx, func(context.Context) {
+		if s := l.units[u]; s != nil {
+			turn = s.turn
+		}
+	})
 	return turn, err
 }
 
@@ -267,8 +270,8 @@ func (l *leases) release(ctx context.Context, tree string, u unit.Name, heir sig
 	over := false
 	// First the term ends here: what is changed later is not of it.
 	if err := l.call(ctx, func(run context.Context) {
-		if over = l.turns[key] != turn; !over {
-			l.leaving[key] = true
+		if over = l.unit(key).turn != turn; !over {
+			l.unit(key).leaving = true
 			l.publish(run)
 		}
 	}); err != nil || over {
@@ -278,10 +281,10 @@ func (l *leases) release(ctx context.Context, tree string, u unit.Name, heir sig
 		err = t.endTerm(ctx, u)
 	}
 	return held, errors.Join(err, l.call(context.WithoutCancel(ctx), func(run context.Context) {
-		if l.turns[key] != turn { // somebody else has let it go
+		if l.unit(key).turn != turn { // somebody else has let it go
 			return
 		}
-		delete(l.leaving, key)
+		l.unit(key).leaving = false
 		if err == nil {
 			held = l.yield(run, key, heir)
 		} else {
@@ -292,13 +295,10 @@ func (l *leases) release(ctx context.Context, tree string, u unit.Name, heir sig
 
 // yield is run by the goroutine that owns the leases.
 func (l *leases) yield(ctx context.Context, key lease.Unit, heir signature.NodeID) bool {
-	_, noted := l.notes[key]
-	delete(l.notes, key)
-	l.turns[key]++
-	h := l.held[key]
-	if h == nil {
-		h = l.holder(key)
-	}
+	s, h := l.unit(key), l.holder(key)
+	noted := s.saved
+	s.saved, s.term = false, heldNote{}
+	s.turn++
 	held := h.Phase() >= lease.Holding
 	now := clock.SinceBoot()
 	fx := h.Yield(now, heir)
@@ -317,7 +317,7 @@ func (l *leases) holds(ctx context.Context, tree string, u unit.Name) (holds boo
 		return false, nil
 	}
 	err = l.call(ctx, func(context.Context) {
-		h := l.held[lease.Unit{Tree: tree, Name: string(u)}]
+		h := l.unit(lease.Unit{Tree: tree, Name: string(u)}).holder
 		holds = h != nil && h.Holds(clock.SinceBoot()) && h.Phase() == lease.Holding
 	})
 	return holds, err
@@ -332,7 +332,7 @@ func (l *leases) status(ctx context.Context, tree string, u unit.Name) (s *contr
 	err = l.call(ctx, func(context.Context) {
 		now := clock.SinceBoot()
 		s = &control.Lease{}
-		if h := l.held[key]; h != nil && h.Holds(now) {
+		if h := l.unit(key).holder; h != nil && h.Holds(now) {
 			epoch, _ := h.Note()
 			s.Here, s.Holder, s.Epoch, s.Alone = true, l.node.name, epoch, h.Lone()
 			s.Losing = h.Phase() == lease.Losing
@@ -406,7 +406,7 @@ func (t *tree) absent() []control.Absence {
 // contested tells whether another node holds a unit too that is held here.
 func (l *leases) contested(ctx context.Context, u lease.Unit) (rival bool, err error) {
 	err = l.call(ctx, func(context.Context) {
-		if h := l.held[u]; h != nil {
+		if h := l.unit(u).holder; h != nil {
 			_, rival = h.Rival()
 		}
 	})

@@ -14,13 +14,10 @@ import (
 func (l *leases) readEnds() error {
 	_, all, err := guard.Read(l.node.config().RunDir)
 	for _, e := range all {
-		l.ends[lease.Unit{Tree: e.Tree, Name: string(e.Unit)}] = time.Duration(e.At) * time.Millisecond
+		l.unit(lease.Unit{Tree: e.Tree, Name: string(e.Unit)}).oldExpiry = time.Duration(e.At) * time.Millisecond
 	}
 	return err
 }
-
-// lastEnd is when a lease ends that was held here as the daemon was started; 0: long ago.
-func (l *leases) lastEnd(u lease.Unit) time.Duration { return l.ends[u] }
 
 // noteEnds writes when each lease ends that is held here, or was by the last run of the daemon, if one has moved on by
 // enough or is gone.
@@ -28,9 +25,12 @@ func (l *leases) noteEnds(now time.Duration) {
 	var all []guard.End
 	ends := map[lease.Unit]time.Duration{}
 	moved := false
-	for u, note := range l.notes {
-		end, alone := l.lastEnd(u), note.alone
-		if h := l.held[u]; h != nil && h.Holds(now) {
+	for u, s := range l.units {
+		if !s.saved {
+			continue
+		}
+		end, alone := s.oldExpiry, s.term.alone
+		if h := s.holder; h != nil && h.Holds(now) {
 			end, alone = now+h.Left(now), h.Lone()
 			if alone {
 				end = now + l.ttl
@@ -40,7 +40,7 @@ func (l *leases) noteEnds(now time.Duration) {
 		if !ok || end <= now {
 			continue
 		}
-		all = append(all, guard.End{Node: l.node.name, Tree: u.Tree, Unit: []byte(u.Name), Epoch: note.epoch,
+		all = append(all, guard.End{Node: l.node.name, Tree: u.Tree, Unit: []byte(u.Name), Epoch: s.term.epoch,
 			At: end.Milliseconds(), Alone: alone, Root: t.Path, Hooks: t.Hooks})
 		ends[u] = end
 		moved = moved || end-l.written[u] > l.ttl/20

@@ -58,8 +58,8 @@ func (l *leases) enter(ctx context.Context, t *tree, u lease.Unit, e *entry, err
 	begun := false
 	var term heldNote
 	err = errors.Join(err, l.call(context.WithoutCancel(ctx), func(run context.Context) {
-		delete(l.entering, u)
-		h := l.held[u]
+		l.unit(u).entering = nil
+		h := l.unit(u).holder
 		if err == nil && (h == nil || h.Phase() != lease.Holding || !h.Holds(clock.SinceBoot())) {
 			err = fmt.Errorf("%w: the lease of %s was lost again before its latest changes were here", control.ErrRefused, name.Quote())
 		}
@@ -71,8 +71,8 @@ func (l *leases) enter(ctx context.Context, t *tree, u lease.Unit, e *entry, err
 			return
 		}
 		l.noteEnds(clock.SinceBoot()) // the daemon may be started anew before the first renewal
-		l.turns[u]++
-		term = l.termOf(u, l.notes[u])
+		l.unit(u).turn++
+		term = l.termOf(u, l.unit(u).term)
 		l.publish(run)
 	}))
 	if begun {

@@ -103,8 +103,10 @@ func (l *leases) write() (err error) {
 		g := m.Grants[u]
 		f.Grants = append(f.Grants, grantLine{u.Tree, []byte(u.Name), g.Epoch, g.Holder.String(), g.TTL.Milliseconds(), g.Kept})
 	}
-	for _, u := range slices.SortedFunc(maps.Keys(l.notes), compareUnits) {
-		f.Held = append(f.Held, heldLine{u.Tree, []byte(u.Name), l.notes[u].epoch, l.notes[u].alone})
+	for _, u := range slices.SortedFunc(maps.Keys(l.units), compareUnits) {
+		if s := l.units[u]; s.saved {
+			f.Held = append(f.Held, heldLine{u.Tree, []byte(u.Name), s.term.epoch, s.term.alone})
+		}
 	}
 	defer func() {
 		l.mu.Lock()
@@ -125,12 +127,12 @@ func (l *leases) write() (err error) {
 // changed, or must be written anyway. One goes when the unit is let go, and by nothing else.
 func (l *leases) writeNotes(must bool) error {
 	changed := must
-	for u, h := range l.held {
-		was := l.notes[u]
+	for u, h := range l.holders {
+		s := l.units[u]
 		epoch, holds := h.Note()
 		now := heldNote{epoch, h.Lone()}
-		if holds && now != was && l.entering[u] == nil {
-			l.notes[u], changed = now, true
+		if holds && now != s.term && s.entering == nil {
+			s.saved, s.term, changed = true, now, true
 		}
 	}
 	if !changed {

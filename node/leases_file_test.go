@@ -24,7 +24,7 @@ func TestLeasesAreReadBack(t *testing.T) {
 	want := lease.Memory{Known: true, Members: []string{"a", "b"}, Floor: 3, Grants: map[lease.Unit]lease.Grant{
 		u: {Epoch: 1<<63 + 5, Holder: signature.NodeID{1, 2}, TTL: 15 * time.Second},
 	}}
-	l := &leases{path: path, notes: map[lease.Unit]heldNote{u: {epoch: 7, alone: true}}}
+	l := &leases{path: path, units: map[lease.Unit]*unitLease{u: {saved: true, term: heldNote{epoch: 7, alone: true}}}}
 	l.voter = lease.NewVoter(0, lease.VoterConfig{Name: "a", Members: []string{"a", "b"}, TTL: time.Second}, want)
 	if err := l.write(); err != nil {
 		t.Fatal(err)

@@ -29,10 +29,10 @@ const stopLeast = 2 * time.Second
 // by the hook lease-lost in half of the time, and by the hook stop in the rest. It is run
 // by the goroutine that owns the leases.
 func (l *leases) lose(ctx context.Context, u lease.Unit, h *lease.Holder) {
-	if l.losing[u] {
+	if l.unit(u).losing {
 		return
 	}
-	l.losing[u] = true
+	l.unit(u).losing = true
 	l.publish(ctx)
 	epoch, _ := h.Note()
 	left := h.Left(clock.SinceBoot())
@@ -66,7 +66,7 @@ func (l *leases) gone(ctx context.Context, u lease.Unit, err error) error {
 	} else {
 		l.log.Warn("lease is lost; nothing runs here any more", "tree", u.Tree, "unit", signature.Quote(u.Name))
 	}
-	return ended(ctx, l.call(ctx, func(run context.Context) { delete(l.losing, u); l.publish(run) }))
+	return ended(ctx, l.call(ctx, func(run context.Context) { l.unit(u).losing = false; l.publish(run) }))
 }
 
 // stop ends what runs in a unit.
@@ -135,15 +135,16 @@ func (l *leases) treeOf(ctx context.Context, name string) (*tree, error) {
 // resume claims again what was held here when the last run of the daemon ended: what
 // runs in it may have gone on.
 func (l *leases) resume(ctx context.Context) {
-	for u, note := range l.notes {
-		turn := l.turns[u]
-		l.background.Go(func() error { return l.claimAgain(ctx, u, note, turn) })
+	for u, s := range l.units {
+		if note, expiry, turn := s.term, s.oldExpiry, s.turn; s.saved {
+			l.background.Go(func() error { return l.claimAgain(ctx, u, note, expiry, turn) })
+		}
 	}
 }
 
 // claimAgain does that. turn is from the start: who has let the unit go since, or claimed it then,
 // answers for what runs there.
-func (l *leases) claimAgain(ctx context.Context, u lease.Unit, note heldNote, turn uint64) error {
+func (l *leases) claimAgain(ctx context.Context, u lease.Unit, note heldNote, expiry time.Duration, turn uint64) error {
 	t, err := l.treeOf(ctx, u.Tree)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -162,29 +163,28 @@ func (l *leases) claimAgain(ctx context.Context, u lease.Unit, note heldNote, tu
 		t.log.Info("lease was held here, and nothing runs, or the tree has no leases any more: let go", "unit", name.Quote())
 		return ended(ctx, l.letGo(ctx, t, name, turn))
 	}
-	back, why := l.hadAgain(ctx, u, note)
+	back, why := l.hadAgain(ctx, u, note, expiry)
 	if back || ctx.Err() != nil {
 		return nil
 	}
 	over := false
 	if err := l.call(ctx, func(run context.Context) {
-		if over = l.turns[u] != turn; !over {
-			l.losing[u] = true
+		if over = l.unit(u).turn != turn; !over {
+			l.unit(u).losing = true
 			l.publish(run)
 		}
 	}); err != nil || over {
 		return ended(ctx, err)
 	}
 	t.log.Error("lease was held here and cannot be had again; what runs is being stopped", "unit", name.Quote(), "err", why)
-	left := l.lastEnd(u) - clock.SinceBoot()
+	left := expiry - clock.SinceBoot()
 	return l.gone(ctx, u, l.stop(ctx, u, note.epoch, max(0, left)))
 }
 
 // hadAgain claims a unit that was held here when the last run of the daemon ended, until what
 // runs in it must be stopped: as if that run had gone on. One that another node has held
 // since is not claimed.
-func (l *leases) hadAgain(ctx context.Context, u lease.Unit, note heldNote) (back bool, err error) {
-	end := l.lastEnd(u)
+func (l *leases) hadAgain(ctx context.Context, u lease.Unit, note heldNote, end time.Duration) (back bool, err error) {
 	if end < clock.SinceBoot() { // it is late already, and perhaps nobody wants the unit
 		end = clock.SinceBoot() + 2*lease.StopTime(l.ttl)
 	}
@@ -201,7 +201,7 @@ func (l *leases) hadAgain(ctx context.Context, u lease.Unit, note heldNote) (bac
 	for {
 		noted := true
 		r, err := l.ask(ctx, u, func(h *lease.Holder) (fx lease.Effects, begun bool) {
-			if _, noted = l.notes[u]; noted {
+			if noted = l.unit(u).saved; noted {
 				fx = h.Resume(clock.SinceBoot(), note.alone, note.epoch)
 			}
 			return fx, noted
