@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/clsync/clsync/node/lease"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
@@ -176,26 +175,9 @@ func (t *tree) answer(ctx context.Context, from signature.NodeID, q message.Ask)
 	case message.Moves:
 		return message.EncodeMoves(t.moves(u)), nil
 	case message.Side:
-		a, err := message.DecodeSideAsk(q.Body)
-		if err != nil {
-			return nil, err
-		}
-		if err := t.splitHere(ctx, u, from); err != nil {
-			return nil, err
-		}
-		r, err := t.sideReply(ctx, u, a)
-		return r.Encode(), err
+		return t.answerSide(ctx, u, from, q.Body)
 	case message.Start:
-		t.log.Info("taking over", "unit", u.Quote(), "peer", t.node.peerName(from))
-		err := t.startUnit(ctx, u, from)
-		if err == nil {
-			t.noteMove(u, "taken over from %s, by a handover", t.node.knownName(from))
-		}
-		if err == nil || t.node.leases.authority(lease.Unit{Tree: t.name, Name: string(u)}).Held {
-			return nil, err // or it is held for somebody who has claimed it here meanwhile
-		}
-		k, kerr := t.madeHere(ctx)
-		return message.EncodeKnown(k), errors.Join(err, kerr)
+		return t.takeOver(ctx, u, from)
 	case message.Knows:
 		k, err := t.known(ctx, u)
 		return message.EncodeKnown(k), err
@@ -230,13 +212,7 @@ func (t *tree) unitAsked(q message.Ask) (unit.Name, error) {
 func (t *tree) answerUnit(ctx context.Context, from signature.NodeID, u unit.Name, q message.Ask) error {
 	switch q.Verb {
 	case message.Ready:
-		if err := t.settled(ctx, u); err != nil {
-			return err
-		}
-		if err := t.mayTake(ctx, u); err != nil {
-			return err
-		}
-		return t.node.leases.mayInherit(ctx, t, u, from)
+		return t.readyToTake(ctx, u, from)
 	case message.Applied:
 		return t.landedAll(ctx, u, q.Known)
 	case message.Cede:
@@ -253,4 +229,43 @@ func (t *tree) answerUnit(ctx context.Context, from signature.NodeID, u unit.Nam
 		return err
 	}
 	return fmt.Errorf("%s does not know what is asked", t.node.name)
+}
+
+// answerSide tells the deciding node what this node knows as a party of a split.
+func (t *tree) answerSide(ctx context.Context, u unit.Name, from signature.NodeID, body []byte) ([]byte, error) {
+	a, err := message.DecodeSideAsk(body)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.splitHere(ctx, u, from); err != nil {
+		return nil, err
+	}
+	r, err := t.sideReply(ctx, u, a)
+	return r.Encode(), err
+}
+
+// takeOver starts a unit that a peer hands over. On failure it also returns the encoded version
+// vector of the changes made here, which the peer discards.
+func (t *tree) takeOver(ctx context.Context, u unit.Name, from signature.NodeID) ([]byte, error) {
+	t.log.Info("taking over", "unit", u.Quote(), "peer", t.node.peerName(from))
+	err := t.startUnit(ctx, u, from)
+	if err == nil {
+		t.noteMove(u, "taken over from %s, by a handover", t.node.knownName(from))
+	}
+	if err == nil || t.leaseHeld(u) {
+		return nil, err // or it is held for somebody who has claimed it here meanwhile
+	}
+	k, kerr := t.madeHere(ctx)
+	return message.EncodeKnown(k), errors.Join(err, kerr)
+}
+
+// readyToTake returns nil if this node could take a unit over from a peer now.
+func (t *tree) readyToTake(ctx context.Context, u unit.Name, from signature.NodeID) error {
+	if err := t.settled(ctx, u); err != nil {
+		return err
+	}
+	if err := t.mayTake(ctx, u); err != nil {
+		return err
+	}
+	return t.node.leases.mayInherit(ctx, t, u, from)
 }

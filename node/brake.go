@@ -90,7 +90,7 @@ func (n *Node) Brakes(ctx context.Context, tree string) ([]control.Brake, error)
 		all = append(all, held...)
 	}
 	if !found {
-		return nil, fmt.Errorf("%w: tree %s", control.ErrNotFound, tree)
+		return nil, errNoTree(tree)
 	}
 	for i := range all {
 		if t := n.tree(all[i].Tree); all[i].Self && t != nil {
@@ -140,10 +140,15 @@ func (t *tree) brakes() (all []control.Brake) {
 func (n *Node) ReleaseBrake(ctx context.Context, tree string, undo bool) (control.Brake, error) {
 	t := n.tree(tree)
 	if t == nil {
-		return control.Brake{}, fmt.Errorf("%w: tree %s", control.ErrNotFound, tree)
+		return control.Brake{}, errNoTree(tree)
 	}
+	return t.releaseBrake(ctx, undo)
+}
+
+// releaseBrake applies the braked deletions or, with undo, restores the paths on all nodes.
+func (t *tree) releaseBrake(ctx context.Context, undo bool) (control.Brake, error) {
 	if undo && t.cfg.Load().ReceiveOnly {
-		return control.Brake{}, fmt.Errorf("%w: tree %s is receive-only here, and sends nothing; run this on another node", control.ErrRefused, tree)
+		return control.Brake{}, fmt.Errorf("%w: tree %s is receive-only here, and sends nothing; run this on another node", control.ErrRefused, t.name)
 	}
 	var held []control.Brake
 	var lost map[signature.Path]bool
@@ -152,7 +157,7 @@ func (n *Node) ReleaseBrake(ctx context.Context, tree string, undo bool) (contro
 	}
 	i := slices.IndexFunc(held, func(b control.Brake) bool { return b.Self })
 	if i < 0 {
-		return control.Brake{}, fmt.Errorf("%w: nothing is held back in tree %s on this node", control.ErrNotFound, tree)
+		return control.Brake{}, fmt.Errorf("%w: nothing is held back in tree %s on this node", control.ErrNotFound, t.name)
 	}
 	held[i].Gone = t.sparedNow(ctx)
 	if undo {

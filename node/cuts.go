@@ -120,7 +120,9 @@ func (t *tree) decode(ctx context.Context, in inbound, s *peerSession) (replica.
 		if err != nil {
 			return nil, err
 		}
-		t.serve(ctx, in.from, w, s)
+		if refusal := t.serve(ctx, in.from, w, s.serving); refusal != nil {
+			t.sendSoon(in.from, s, message.TypeDone, refusal)
+		}
 		return nil, nil
 	case message.TypeSums:
 		m, err := message.DecodeSums(in.payload)
@@ -410,4 +412,34 @@ func sendPatiently(ctx context.Context, send func() error) error {
 // sendWaiting sends a frame to a peer. It waits while the queue is full, so the loop must not call it.
 func (t *tree) sendWaiting(ctx context.Context, to signature.NodeID, typ byte, frame []byte) error {
 	return sendPatiently(ctx, func() error { return t.node.hub.Send(to, typ, frame) })
+}
+
+// A peerInfo is the state of a tree's session with one node.
+type peerInfo struct {
+	Connected    bool
+	Open         bool      // it has sent its head, so it has the tree
+	Disconnected time.Time // when a session last ended; zero: never
+}
+
+// peers returns the nodes that have or had a session. It runs in the loop.
+func (t *tree) peers() map[signature.NodeID]peerInfo {
+	all := map[signature.NodeID]peerInfo{}
+	for id, at := range t.disconnected {
+		all[id] = peerInfo{Disconnected: at}
+	}
+	for id, s := range t.sessions {
+		all[id] = peerInfo{Connected: true, Open: s.open, Disconnected: t.disconnected[id]}
+	}
+	return all
+}
+
+// peerUp tells the tree that a session has begun.
+func (t *tree) peerUp(id signature.NodeID) { t.frames.push(inbound{from: id, up: true}) }
+
+// peerDown tells the tree that a session has ended.
+func (t *tree) peerDown(id signature.NodeID) { t.frames.push(inbound{from: id, down: true}) }
+
+// receiveFrame queues a frame for the loop. Only the node's router calls it.
+func (t *tree) receiveFrame(f session.Frame) {
+	t.frames.push(inbound{from: f.From, typ: f.Type, payload: f.Payload})
 }

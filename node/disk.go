@@ -98,7 +98,7 @@ func (t *tree) watchRoot(ctx context.Context, epoch int) error {
 func (t *tree) watched(m *monitor.Monitor, seen monitor.Stats) monitor.Stats {
 	s := m.Stats()
 	if s.Overflows > seen.Overflows {
-		t.counts.overflows.Add(int64(s.Overflows - seen.Overflows))
+		t.overflows.Add(int64(s.Overflows - seen.Overflows))
 		t.log.Warn("the kernel lost events; scanning")
 	}
 	if s.Limited != seen.Limited {
@@ -330,7 +330,7 @@ func (t *tree) scanAll(ctx context.Context) error {
 			return nil
 		case from = <-t.scans:
 		}
-		t.counts.scans.Add(1)
+		t.scanCount.Add(1)
 		var err error
 		ok := t.root.with(ctx, func(r *inspect.Root) { err = t.scan(ctx, r, from) })
 		if !ok {
@@ -520,3 +520,17 @@ func outcome(res disk.Applied) replica.Outcome {
 }
 
 func batchName(b uint64) string { return "b" + strconv.FormatUint(b, 10) }
+
+// queueInspect has paths inspected. It never waits.
+func (t *tree) queueInspect(tasks []replica.InspectTask) { t.looks.push(tasks) }
+
+// setBacklog notes how many paths wait in the core to be inspected.
+func (t *tree) setBacklog(n int) { t.backlog.Store(int64(n)) }
+
+// backend names the monitor in use, and why it was chosen.
+func (t *tree) backend() (name, reason string) {
+	if m := t.monitor.Load(); m != nil {
+		return m.backend, m.reason
+	}
+	return "", ""
+}

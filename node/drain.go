@@ -23,8 +23,8 @@ type draining struct {
 
 func (n *Node) drained() bool { return n.drain.on.Load() }
 
-func (n *Node) errDrained() error {
-	return fmt.Errorf("%s is drained and takes no unit; there: clsync drain --undo", n.name)
+func (t *tree) errDrained() error {
+	return fmt.Errorf("%s is drained and takes no unit; there: clsync drain --undo", t.node.name)
 }
 
 func (n *Node) drainPath() string { return n.stateDir("drain.json") }

@@ -142,6 +142,11 @@ func (n *Node) treeStatus(ctx context.Context, sl *slot) control.Tree {
 		}
 		return s
 	}
+	return t.fullStatus(ctx, s)
+}
+
+// fullStatus completes s, which has the tree's name and path. It returns soon even if the loop hangs.
+func (t *tree) fullStatus(ctx context.Context, s control.Tree) control.Tree {
 	ctx, cancel := context.WithTimeout(ctx, answerIn)
 	defer cancel()
 	var core control.Tree
@@ -156,7 +161,7 @@ func (n *Node) treeStatus(ctx context.Context, sl *slot) control.Tree {
 	for i := range core.Open { // not by the tree's goroutine: it takes a while
 		p := &core.Open[i]
 		if i < maxHolders {
-			p.Reason = cmp.Or(holder(filepath.Join(cfg.Path, p.Path)), "some program") + " has it open here"
+			p.Reason = cmp.Or(holder(filepath.Join(s.Path, p.Path)), "some program") + " has it open here"
 		}
 	}
 	core.Name, core.Path = s.Name, s.Path
@@ -173,19 +178,17 @@ func (t *tree) status() control.Tree {
 		Counters: control.Counters{
 			VersionsMade: int64(c.VersionsMade), FolderVersionsMade: int64(c.FolderVersionsMade),
 			RecordsApplied: int64(c.RecordsApplied), RecordsSent: int64(c.RecordsSent), RecordsReceived: int64(c.RecordsReceived),
-			ContentsSent: t.counts.contentsSent.Load(), ContentsReceived: int64(c.ContentsReceived),
-			BytesSent: t.counts.bytesSent.Load(), BytesReceived: int64(c.BytesReceived), RsyncRuns: t.counts.rsyncRuns.Load(),
+			ContentsSent: t.contentsSent.Load(), ContentsReceived: int64(c.ContentsReceived),
+			BytesSent: t.bytesSent.Load(), BytesReceived: int64(c.BytesReceived), RsyncRuns: t.rsyncRuns.Load(),
 			Echoes: int64(c.Echoes), EchoesSuppressed: int64(c.EchoesSuppressed), Looks: int64(c.Inspections), Applies: int64(c.Applies),
-			ConflictsMade: int64(c.Conflicts), Overflows: t.counts.overflows.Load(), Scans: t.counts.scans.Load(),
+			ConflictsMade: int64(c.Conflicts), Overflows: t.overflows.Load(), Scans: t.scanCount.Load(),
 			Comparisons: int64(c.Comparisons), TombstonesDropped: int64(c.TombstonesDropped),
 		},
 	}
 	if !t.ready.Load() {
 		s.State = control.Scanning
 	}
-	if m := t.monitor.Load(); m != nil {
-		s.Backend, s.BackendReason = m.backend, m.reason
-	}
+	s.Backend, s.BackendReason = t.backend()
 	if _, _, reason := t.root.state(); reason != nil {
 		s.State, s.Reason = control.Stopped, reason.Error()
 	}
@@ -257,7 +260,7 @@ func (t *tree) status() control.Tree {
 	}
 	s.Flagged = t.flagged.list(maxStuck)
 	s.Rotten = t.rotten(maxStuck)
-	s.Scrub = t.scrub.status(t.cfg.Load().ScrubRate == 0)
+	s.Scrub = t.scrubStatus()
 	if found := t.store.Found(); found.State == index.Damaged {
 		if _, err := os.Lstat(found.Aside); err == nil { // until a person has seen to it
 			s.IndexDamage, s.IndexAside = found.Reason.Error(), found.Aside
@@ -375,30 +378,14 @@ func (n *Node) Conflicts(ctx context.Context, tree string) ([]control.Conflict, 
 			continue
 		}
 		found = true
-		kept, err := t.conflicts(ctx)
+		kept, err := t.listConflicts(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("tree %s: %w", t.name, err)
 		}
-		shown := map[signature.Path]string{}
-		if err := t.call(ctx, func() {
-			for _, k := range kept {
-				if r, _ := t.store.Get(k.Path); len(r.Versions) > 0 {
-					shown[k.Path] = r.Versions[0].Dot.String()
-				}
-			}
-		}); err != nil {
-			return nil, fmt.Errorf("tree %s: %w", t.name, err)
-		}
-		for _, k := range kept {
-			all = append(all, control.Conflict{
-				Winner: shown[k.Path],
-				ID:     k.ID, Tree: t.name, Path: string(k.Path), Why: k.Note.Why, When: time.Unix(0, k.Note.When), Node: k.Note.Node,
-				Version: k.Note.Version, Type: k.Sig.Type.String(), Size: k.Size, MTime: time.Unix(0, k.Sig.MTime), Object: k.File,
-			})
-		}
+		all = append(all, kept...)
 	}
 	if !found && tree != "" {
-		return nil, fmt.Errorf("%w: tree %s", control.ErrNotFound, tree)
+		return nil, errNoTree(tree)
 	}
 	slices.SortFunc(all, func(a, b control.Conflict) int { return b.When.Compare(a.When) })
 	return all, nil
@@ -408,8 +395,13 @@ func (n *Node) Conflicts(ctx context.Context, tree string) ([]control.Conflict, 
 func (n *Node) RestoreConflict(ctx context.Context, tree, id, to string) error {
 	t := n.tree(tree)
 	if t == nil {
-		return fmt.Errorf("%w: tree %s", control.ErrNotFound, tree)
+		return errNoTree(tree)
 	}
+	return t.restoreConflict(ctx, id, to)
+}
+
+// restoreConflict restores an entry of the conflict store to its own path, or to another.
+func (t *tree) restoreConflict(ctx context.Context, id, to string) error {
 	kept, err := t.conflicts(ctx)
 	if err != nil {
 		return err
@@ -424,21 +416,9 @@ func (n *Node) RestoreConflict(ctx context.Context, tree, id, to string) error {
 		if u := unit.Name(k.Path); to == string(k.Path) && holdsUnit(k) && t.cfg.Load().Units.Names(u) && (u == unit.Whole || t.stands(ctx, u)) {
 			return t.restoreUnit(ctx, u, k)
 		}
-		p, err := signature.ParsePath(to)
-		if err != nil {
-			return fmt.Errorf("%w: %w", control.ErrRefused, err)
-		}
-		ok := t.root.with(ctx, func(r *inspect.Root) { err = t.restore(ctx, r, k.File, p) })
-		if !ok {
-			return ctx.Err()
-		}
-		// The monitor leaves out what our own process did. Whoever asked may have gone by now.
-		told, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-		defer cancel()
-		t.post(told, replica.Hinted{Paths: []signature.Path{p}, Deep: true})
-		return err
+		return t.restoreTo(ctx, k, to)
 	}
-	return fmt.Errorf("%w: conflict %s of tree %s", control.ErrNotFound, id, tree)
+	return fmt.Errorf("%w: conflict %s of tree %s", control.ErrNotFound, id, t.name)
 }
 
 // restore copies a kept object to a path. What stands there is kept in its turn.
@@ -506,7 +486,7 @@ func (n *Node) Reload(ctx context.Context, c *config.Config) error {
 	}
 	n.cfg = c
 	n.mu.Unlock()
-	n.introduce(n.hub.Peers()...)
+	n.introduceAll()
 	for _, s := range gone {
 		select {
 		case <-s.done:
@@ -527,3 +507,48 @@ func (n *Node) Reload(ctx context.Context, c *config.Config) error {
 	}
 	return nil
 }
+
+// restoreTo copies an entry to a path of the tree, where it counts as a user's edit.
+func (t *tree) restoreTo(ctx context.Context, k disk.Conflict, to string) error {
+	p, err := signature.ParsePath(to)
+	if err != nil {
+		return fmt.Errorf("%w: %w", control.ErrRefused, err)
+	}
+	ok := t.root.with(ctx, func(r *inspect.Root) { err = t.restore(ctx, r, k.File, p) })
+	if !ok {
+		return ctx.Err()
+	}
+	// The monitor leaves out what our own process did. Whoever asked may have gone by now.
+	told, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancel()
+	t.post(told, replica.Hinted{Paths: []signature.Path{p}, Deep: true})
+	return err
+}
+
+// listConflicts describes the entries of the conflict store for the control socket.
+func (t *tree) listConflicts(ctx context.Context) (all []control.Conflict, err error) {
+	kept, err := t.conflicts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	shown := map[signature.Path]string{}
+	if err := t.call(ctx, func() {
+		for _, k := range kept {
+			if r, _ := t.store.Get(k.Path); len(r.Versions) > 0 {
+				shown[k.Path] = r.Versions[0].Dot.String()
+			}
+		}
+	}); err != nil {
+		return nil, err
+	}
+	for _, k := range kept {
+		all = append(all, control.Conflict{
+			Winner: shown[k.Path],
+			ID:     k.ID, Tree: t.name, Path: string(k.Path), Why: k.Note.Why, When: time.Unix(0, k.Note.When), Node: k.Note.Node,
+			Version: k.Note.Version, Type: k.Sig.Type.String(), Size: k.Size, MTime: time.Unix(0, k.Sig.MTime), Object: k.File,
+		})
+	}
+	return all, nil
+}
+
+func errNoTree(name string) error { return fmt.Errorf("%w: tree %s", control.ErrNotFound, name) }

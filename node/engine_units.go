@@ -41,7 +41,7 @@ func (n *Node) Units(ctx context.Context, tree string) ([]control.Unit, error) {
 		}
 	}
 	if !found && tree != "" {
-		return nil, fmt.Errorf("%w: tree %s", control.ErrNotFound, tree)
+		return nil, errNoTree(tree)
 	}
 	slices.SortFunc(all, func(a, b control.Unit) int {
 		return cmp.Or(strings.Compare(a.Tree, b.Tree), strings.Compare(a.Unit, b.Unit))
@@ -196,8 +196,12 @@ func (n *Node) HandOver(ctx context.Context, tree, name, to string, dry bool) er
 	if err != nil {
 		return err
 	}
-	if to == n.name {
-		u := unit.Name(name)
+	return t.beginHandOver(ctx, unit.Name(name), to, n.partnerNamed(to), dry)
+}
+
+// beginHandOver begins to move a unit to the node named to. peer is its ID, or zero if it is not connected.
+func (t *tree) beginHandOver(ctx context.Context, u unit.Name, to string, peer signature.NodeID, dry bool) error {
+	if to == t.node.name {
 		runs, err := t.runs(ctx, u)
 		if err == nil && runs {
 			err = fmt.Errorf("%s runs on %s already", u.Quote(), to)
@@ -206,14 +210,7 @@ func (n *Node) HandOver(ctx context.Context, tree, name, to string, dry bool) er
 		}
 		return refusedAs(err)
 	}
-	var peer signature.NodeID
-	n.mu.Lock()
-	for id, p := range n.peers {
-		if p.connected && p.apart == nil && p.name == to {
-			peer = id
-		}
-	}
-	n.mu.Unlock()
+
 	if peer.IsZero() {
 		return fmt.Errorf("%w: no node %q is connected; see: clsync nodes list", control.ErrRefused, to)
 	}
@@ -224,9 +221,9 @@ func (n *Node) HandOver(ctx context.Context, tree, name, to string, dry bool) er
 		return errors.Join(err, fmt.Errorf("%w: %s does not have tree %s", control.ErrRefused, to, t.name))
 	}
 	if dry {
-		return refusedAs((&course{t: t, unit: unit.Name(name), peer: peer}).mayHand(ctx))
+		return refusedAs((&course{t: t, unit: u, peer: peer}).mayHand(ctx))
 	}
-	c, err := t.beginCourse("handover", unit.Name(name), to)
+	c, err := t.beginCourse("handover", u, to)
 	if err != nil {
 		return err
 	}
@@ -248,14 +245,32 @@ func (n *Node) Checkpoint(ctx context.Context, tree, name string, dry bool) erro
 	if err != nil {
 		return err
 	}
+	return t.beginCheckpoint(ctx, unit.Name(name), dry)
+}
+
+// beginCheckpoint begins to bring one consistent state of a unit to all peers.
+func (t *tree) beginCheckpoint(ctx context.Context, u unit.Name, dry bool) error {
 	if dry {
-		_, err := t.mayCheckpoint(ctx, unit.Name(name))
+		_, err := t.mayCheckpoint(ctx, u)
 		return refusedAs(err)
 	}
-	c, err := t.beginCourse("checkpoint", unit.Name(name), "")
+	c, err := t.beginCourse("checkpoint", u, "")
 	if err != nil {
 		return err
 	}
 	t.begin(c, c.checkpoint)
 	return nil
+}
+
+// partnerNamed returns the partner of that name, or zero.
+func (n *Node) partnerNamed(to string) signature.NodeID {
+	var peer signature.NodeID
+	n.mu.Lock()
+	for id, p := range n.peers {
+		if p.connected && p.apart == nil && p.name == to {
+			peer = id
+		}
+	}
+	n.mu.Unlock()
+	return peer
 }

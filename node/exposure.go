@@ -28,6 +28,6 @@ func (n *Node) exposure(s *control.Status) {
 // noteTop tells the peers the mode of the tree's top folder, if that is news.
 func (t *tree) noteTop(r *inspect.Root) {
 	if m, err := inspect.Fstat(r.Handle()); err == nil && t.topMode.Swap(m.Mode) != m.Mode {
-		t.node.introduce(t.node.hub.Peers()...)
+		t.node.introduceAll()
 	}
 }

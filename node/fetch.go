@@ -391,7 +391,7 @@ func (t *tree) runReceiver(ctx context.Context, from signature.NodeID, p message
 	if err := s.Accept(ctx); err != nil {
 		return nil // the sender notices as well
 	}
-	t.counts.rsyncRuns.Add(1)
+	t.rsyncRuns.Add(1)
 	dir := t.cfg.Load().Path
 	room := t.roomNow(ctx)
 	q := quotaOf(w, room-t.arriving.Load())

@@ -146,3 +146,6 @@ func (n *Node) releases() map[signature.NodeID]string {
 	}
 	return all
 }
+
+// introduceAll tells all peers about this node again.
+func (n *Node) introduceAll() { n.introduce(n.hub.Peers()...) }

@@ -191,14 +191,9 @@ func (c *course) handOver(ctx context.Context) (err error) {
 	var started error
 	var undone signature.VersionVector
 	if err := c.phase("start", func() error {
-		if t.cfg.Load().Lease { // it claims the lease before it starts what runs
-			var turn uint64
-			if turn, started = t.node.leases.turn(ctx, lease.Unit{Tree: t.name, Name: string(c.unit)}); started == nil {
-				_, started = t.node.leases.release(ctx, t.name, c.unit, c.peer, turn)
-			}
-			if started != nil {
-				return started
-			}
+		// The peer claims the lease before it starts the workload.
+		if started = t.letGoFor(ctx, c.unit, c.peer); started != nil {
+			return started
 		}
 		r, err := t.askPeer(ctx, c.peer, message.Ask{Verb: message.Start, Unit: string(c.unit), Patience: startPatience})
 		if err == nil && !r.Yes {
@@ -235,11 +230,11 @@ func (c *course) check(ctx context.Context) error {
 			return err
 		case <-time.After(rest):
 		}
-		if !m.active.Load() || c.t.node.isFirstRelease(c.peer) {
+		if !m.isActive() || c.t.node.isFirstRelease(c.peer) {
 			continue
 		}
 		if r, err := c.t.askPoint(ctx, c.peer, c.unit, message.PointOnDisk, nil); err == nil && r.Waits != "" {
-			m.failed(m.make(ctx))
+			m.makeNow(ctx)
 			rest = askAgain
 		}
 	}
@@ -291,7 +286,7 @@ func (c *course) pass(ctx context.Context, peers []signature.NodeID, bound time.
 	if quiet {
 		k, err = m.listFrozen(ctx, at)
 	} else {
-		if m.active.Load() {
+		if m.isActive() {
 			_, err = m.readAhead(ctx)
 		}
 		if err == nil {
@@ -304,7 +299,7 @@ func (c *course) pass(ctx context.Context, peers []signature.NodeID, bound time.
 	answers := make(chan error, len(peers))
 	for _, id := range peers {
 		go func() {
-			if !quiet && m.active.Load() && !t.node.isFirstRelease(id) {
+			if !quiet && m.isActive() && !t.node.isFirstRelease(id) {
 				answers <- t.awaitStep(ctx, id, c.unit, message.PointStaged, k)
 				return
 			}
@@ -316,7 +311,7 @@ func (c *course) pass(ctx context.Context, peers []signature.NodeID, bound time.
 		err = errors.Join(err, <-answers)
 	}
 	if err == nil && quiet {
-		m.locked(func() { m.safe = at })
+		m.noteSafe(at)
 	}
 	return err
 }
@@ -379,9 +374,8 @@ func (c *course) back(ctx context.Context, undone signature.VersionVector) error
 // Without a majority it waits for one: it may neither go on here nor is it known to run
 // anywhere.
 func (c *course) claimBack(ctx context.Context, undone signature.VersionVector) (taken bool, err error) {
-	l := c.t.node.leases
 	for {
-		r, err := l.claim(ctx, c.t, c.unit, asked{frozen: true, heir: c.peer, undone: undone})
+		r, err := c.t.claimFrozen(ctx, c.unit, c.peer, undone)
 		if err == nil || ctx.Err() != nil {
 			return false, err
 		}
@@ -448,7 +442,7 @@ func (c *course) resolve(ctx context.Context) (notStarted, err error) {
 				return nil
 			}
 			if err != nil && t.cfg.Load().Lease {
-				_, err := t.node.leases.claim(ctx, t, c.unit, asked{frozen: true, heir: c.peer})
+				_, err := t.claimFrozen(ctx, c.unit, c.peer, nil)
 				if err == nil || errors.Is(err, errGoneOn) {
 					notStarted = errors.New("it does not answer, and holds the lease no more")
 					return nil

@@ -55,18 +55,23 @@ func (n *Node) UnitHistory(ctx context.Context, tree, name string) (h control.Hi
 	if err != nil {
 		return h, err
 	}
+	return t.unitHistory(ctx, u)
+}
+
+// unitHistory merges what this node and the connected ones remember of the moves of a unit.
+func (t *tree) unitHistory(ctx context.Context, u unit.Name) (h control.History, err error) {
 	add := func(node string, moves ...message.Move) {
 		for _, m := range moves {
 			h.Moves = append(h.Moves, control.Move{When: time.Unix(0, m.When).UTC(), Node: node, What: m.What})
 		}
 	}
-	add(n.name, t.moves(u)...)
+	add(t.node.name, t.moves(u)...)
 	if err := t.call(context.WithoutCancel(ctx), func() {
-		for _, d := range t.core.Decisions(name) {
-			add(n.knownName(d.Dot.Actor.Node), message.Move{When: d.When, What: "decided that the variant of " + n.knownName(d.Winner) + " stays: " + d.Why})
+		for _, d := range t.core.Decisions(string(u)) {
+			add(t.node.knownName(d.Dot.Actor.Node), message.Move{When: d.When, What: "decided that the variant of " + t.node.knownName(d.Winner) + " stays: " + d.Why})
 		}
 		for id := range t.core.Members() {
-			h.Unasked = append(h.Unasked, n.knownName(id))
+			h.Unasked = append(h.Unasked, t.node.knownName(id))
 		}
 	}); err != nil {
 		return h, err
@@ -75,12 +80,12 @@ func (n *Node) UnitHistory(ctx context.Context, tree, name string) (h control.Hi
 	for _, id := range peers {
 		var r message.Reply
 		unanswered := hold(ctx, t.enquiries, func() (err error) {
-			r, err = t.request(ctx, id, message.Ask{Verb: message.Moves, Unit: name, Patience: askRound})
+			r, err = t.request(ctx, id, message.Ask{Verb: message.Moves, Unit: string(u), Patience: askRound})
 			return err
 		})
 		if moves, err := message.DecodeMoves(r.Body); unanswered == nil && err == nil {
-			add(n.knownName(id), moves...)
-			h.Unasked = slices.DeleteFunc(h.Unasked, func(s string) bool { return s == n.knownName(id) })
+			add(t.node.knownName(id), moves...)
+			h.Unasked = slices.DeleteFunc(h.Unasked, func(s string) bool { return s == t.node.knownName(id) })
 		}
 	}
 	slices.Sort(h.Unasked)

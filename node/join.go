@@ -62,21 +62,29 @@ var errAnew = errors.New("a peer knows changes of this node that its index does 
 // disowns notes that dots of this actor may have been used twice, once in the life of the
 // process: a peer that lies would have us take a new incarnation with every word.
 func (t *tree) disowns() {
-	n := t.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if s := n.trees[t.name]; s != nil && s.tree == t && !s.disowned {
-		s.disowned, s.anew, s.sure, t.over = true, true, t.sure, true
+	if t.node.disown(t, t.sure) {
+		t.over = true
 	}
 }
 
-// disowned tells whether an actor must not go on, and up to where others are known to have
-// had its changes.
-func (t *tree) disowned(a signature.Actor) signature.VersionVector {
-	n := t.node
+// disown has the next run of a tree take a new incarnation. It does so once per process, or a
+// lying peer could force one with every message. Peers are known to have had the changes up to seq.
+func (n *Node) disown(t *tree, seq uint64) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	s := n.trees[t.name]
+	if s == nil || s.tree != t || s.disowned {
+		return false
+	}
+	s.disowned, s.anew, s.sure = true, true, seq
+	return true
+}
+
+// takeDisowned returns, once, the seq with which a tree's actor was disowned; nil: it was not.
+func (n *Node) takeDisowned(tree string, a signature.Actor) signature.VersionVector {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	s := n.trees[tree]
 	if s == nil || !s.anew {
 		return nil
 	}
@@ -88,14 +96,19 @@ func (t *tree) disowned(a signature.Actor) signature.VersionVector {
 func (n *Node) JoinAlone(ctx context.Context, tree string) error {
 	t := n.tree(tree)
 	if t == nil {
-		return fmt.Errorf("%w: tree %s", control.ErrNotFound, tree)
+		return errNoTree(tree)
 	}
+	return t.joinAlone(ctx)
+}
+
+// joinAlone lets a joining tree record changes although it has not heard from all members.
+func (t *tree) joinAlone(ctx context.Context) error {
 	joins := false
 	if err := t.call(ctx, func() { joins = len(t.core.Joining()) > 0 }); err != nil {
 		return err
 	}
 	if !joins {
-		return fmt.Errorf("%w: tree %s waits for nobody", control.ErrRefused, tree)
+		return fmt.Errorf("%w: tree %s waits for nobody", control.ErrRefused, t.name)
 	}
 	t.log.Warn("goes on alone, by an operator's word: what only nodes know that were not heard may come back, or be in conflict")
 	t.post(ctx, replica.JoinAlone{})
@@ -113,7 +126,7 @@ func (n *Node) Resync(ctx context.Context, tree string) ([]string, error) {
 		}
 	}
 	if len(trees) == 0 && tree != "" {
-		return nil, fmt.Errorf("%w: tree %s", control.ErrNotFound, tree)
+		return nil, errNoTree(tree)
 	}
 	slices.Sort(trees)
 	return trees, ctx.Err()

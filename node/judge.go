@@ -31,12 +31,10 @@ const (
 
 // splits are what is under way about split units. The tree's goroutine owns what is no channel.
 type splits struct {
-	parted   map[signature.NodeID]time.Time // when each node was last lost, at the earliest
-	deciding map[string]context.CancelFunc  // by unit
-	judges   chan struct{}                  // a place for each program that decides
-	parties  chan struct{}                  // and for each party that is asked
-	held     map[unit.Name]bool             // of which hooks were told that they are
-	sided    map[unit.Name]caseRuns         // for which this node was asked as a party
+	deciding map[string]context.CancelFunc // by unit
+	judges   chan struct{}                 // a place for each program that decides
+	parties  chan struct{}                 // and for each party that is asked
+	sided    map[unit.Name]caseRuns        // for which this node was asked as a party
 }
 
 // A judgement is what came of a case.
@@ -199,7 +197,7 @@ func (t *tree) askPolicy(ctx context.Context, cfg *config.Tree, f verdict.Facts)
 		log.Warn("split brain", "outcome", a.Outcome, "winner", a.Winner, "why", a.Reason)
 		return a
 	}
-	j := hook.Judge{Program: cfg.SplitPolicy.Program, Timeout: time.Duration(cfg.HookTimeout), Cage: &hook.Cage{Helper: t.node.helper("cage"), ReadOnly: t.node.guarded(), Hidden: []string{t.node.config().RunDir}}}
+	j := hook.Judge{Program: cfg.SplitPolicy.Program, Timeout: time.Duration(cfg.HookTimeout), Cage: &hook.Cage{Helper: t.node.helper("cage"), ReadOnly: guarded(t.node.config()), Hidden: []string{t.node.config().RunDir}}}
 	var err error
 	if cfg.SplitUser != "" {
 		if j.User, err = hook.LookupUser(cfg.SplitUser); err != nil {
@@ -220,8 +218,7 @@ func (t *tree) askPolicy(ctx context.Context, cfg *config.Tree, f verdict.Facts)
 }
 
 // guarded are the folders in which a program that decides can change nothing.
-func (n *Node) guarded() (dirs []string) {
-	c := n.config()
+func guarded(c *config.Config) (dirs []string) {
 	for _, dir := range append([]string{c.StateDir}, treePaths(c)...) {
 		if _, err := os.Stat(dir); err == nil { // of a tree whose disk is not there, nothing is
 			dirs = append(dirs, dir)

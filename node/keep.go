@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
@@ -138,25 +137,7 @@ func (t *tree) release(ctx context.Context, batch string) {
 // tidy clears what an earlier life has left, and brings to an end what a crash has
 // interrupted, before anything new is begun.
 func (t *tree) tidy(ctx context.Context) {
-	t.root.with(ctx, func(r *inspect.Root) {
-		d, err := t.openDisk(r)
-		if err != nil {
-			t.log.Error("private folder cannot be opened", "err", err)
-			return
-		}
-		defer d.Close()
-		fail.Point(fail.Sweep)
-		if err := d.Restage(ctx, t.points.staged); err != nil {
-			t.log.Error("a point that was landing may lack contents; they are asked for again", "err", err)
-		}
-		needed := map[string]bool{}
-		for _, f := range t.points.staged {
-			needed[f.Batch] = true
-		}
-		if err := d.Sweep(func(batch string) bool { return needed[batch] }); err != nil {
-			t.log.Warn("staging cannot be cleared", "err", err)
-		}
-	})
+	t.clearStaging(ctx, t.points.staged)
 	t.endSwaps(ctx)
 	t.sweep(ctx)
 	if t.resting.Load() > 0 {
@@ -214,7 +195,6 @@ type keptStates struct {
 	gone   int64     // were deleted with the private folder,
 	goneAt time.Time // lately
 
-	largest atomic.Pointer[keptSize] // as of the last time that the store was read
 }
 
 // keptSize is what the conflict store takes, and its largest entry.
@@ -223,14 +203,15 @@ type keptSize struct {
 	id    string
 }
 
-func (k *keptStates) measure(all []disk.Conflict) {
+// measure notes the size of the conflict store, for the advice given when space runs out.
+func (t *tree) measure(all []disk.Conflict) {
 	s, most := &keptSize{}, int64(0)
 	for _, c := range all {
 		if s.bytes += c.Size; c.Size > most {
 			s.id, most = c.ID, c.Size
 		}
 	}
-	k.largest.Store(s)
+	t.largest.Store(s)
 }
 
 // goneFor is for how long status says that kept states were deleted.
@@ -313,7 +294,7 @@ func (t *tree) findKept(ctx context.Context) {
 			t.log.Warn("conflict store cannot be read", "err", err)
 			return
 		}
-		t.kept.measure(kept)
+		t.measure(kept)
 		for _, c := range kept {
 			t.kept.add(c.ID, c.Sig.Hash)
 		}
@@ -331,9 +312,35 @@ func (t *tree) conflicts(ctx context.Context) ([]disk.Conflict, error) {
 		}
 		defer d.Close()
 		if kept, err = d.Conflicts(); err == nil {
-			t.kept.measure(kept)
+			t.measure(kept)
 		}
 	})
 	slices.SortFunc(kept, func(a, b disk.Conflict) int { return int(min(1, max(-1, b.Note.When-a.Note.When))) })
 	return kept, err
+}
+
+// startClock goes on counting the run time from what the index has stored.
+func (t *tree) startClock(before time.Duration) { t.began, t.ranBefore = clock.Now(), before }
+
+// clearStaging empties staging after a restart, except for the contents of interrupted points.
+func (t *tree) clearStaging(ctx context.Context, staged []disk.StagedFile) {
+	t.root.with(ctx, func(r *inspect.Root) {
+		d, err := t.openDisk(r)
+		if err != nil {
+			t.log.Error("private folder cannot be opened", "err", err)
+			return
+		}
+		defer d.Close()
+		fail.Point(fail.Sweep)
+		if err := d.Restage(ctx, staged); err != nil {
+			t.log.Error("a point that was landing may lack contents; they are asked for again", "err", err)
+		}
+		needed := map[string]bool{}
+		for _, f := range staged {
+			needed[f.Batch] = true
+		}
+		if err := d.Sweep(func(batch string) bool { return needed[batch] }); err != nil {
+			t.log.Warn("staging cannot be cleared", "err", err)
+		}
+	})
 }

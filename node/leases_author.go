@@ -7,6 +7,7 @@ import (
 
 	"github.com/clsync/clsync/node/lease"
 	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 )
@@ -213,3 +214,8 @@ func (l *leases) tellOwn(ctx context.Context, u lease.Unit) {
 		return nil
 	})
 }
+
+func (t *tree) leaseKey(u unit.Name) lease.Unit { return lease.Unit{Tree: t.name, Name: string(u)} }
+
+// leaseHeld reports whether this node has a term of the unit that it has not ended.
+func (t *tree) leaseHeld(u unit.Name) bool { return t.node.leases.authority(t.leaseKey(u)).Held }

@@ -47,7 +47,7 @@ func (l *leases) claim(ctx context.Context, t *tree, u unit.Name, how asked) (cl
 	if !t.cfg.Load().Lease {
 		return claimed{}, l.unleased(t)
 	}
-	key := lease.Unit{Tree: t.name, Name: string(u)}
+	key := t.leaseKey(u)
 	if err := l.settleBefore(ctx, t, key, how.stopped || how.frozen); err != nil {
 		return claimed{}, err
 	}
@@ -94,7 +94,7 @@ func (l *leases) unleased(t *tree) error {
 // inherit claims a unit that another node hands over to this one. It is kept for it, and not
 // every voter need have heard that yet.
 func (l *leases) inherit(ctx context.Context, t *tree, u unit.Name, from signature.NodeID) error {
-	turn, err := l.turn(ctx, lease.Unit{Tree: t.name, Name: string(u)})
+	turn, err := l.turn(ctx, t.leaseKey(u))
 	if err != nil {
 		return err
 	}
@@ -364,18 +364,24 @@ func (n *Node) ClaimUnit(ctx context.Context, tree, name string, a control.Claim
 	if err := t.beingReplaced(u); err != nil {
 		return control.Claimed{DryRun: a.DryRun}, err
 	}
+	return t.claimUnit(ctx, u, a)
+}
+
+// claimUnit carries out "clsync units claim".
+func (t *tree) claimUnit(ctx context.Context, u unit.Name, a control.ClaimAsk) (control.Claimed, error) {
+	var err error
 	var r claimed
-	if n.drained() && !n.leases.authority(lease.Unit{Tree: t.name, Name: name}).Held {
-		err = refusedAs(n.errDrained())
+	if t.node.drained() && !t.leaseHeld(u) {
+		err = refusedAs(t.errDrained())
 	} else if a.DryRun {
-		r.Result, err = n.leases.wouldHold(ctx, t, u, a.Alone)
+		r.Result, err = t.node.leases.wouldHold(ctx, t, u, a.Alone)
 	} else if err = t.letNewestFirst(ctx, u, a.Alone); err == nil {
-		r, err = n.leases.claim(ctx, t, u, asked{alone: a.Alone, stopped: a.Stopped})
+		r, err = t.node.leases.claim(ctx, t, u, asked{alone: a.Alone, stopped: a.Stopped})
 	}
 	if err != nil {
 		return control.Claimed{DryRun: a.DryRun}, err
 	}
-	c := control.Claimed{Tree: t.name, Unit: name, DryRun: a.DryRun, Epoch: r.Epoch, Alone: r.Alone, Point: r.start, Absent: []control.Absence{}}
+	c := control.Claimed{Tree: t.name, Unit: string(u), DryRun: a.DryRun, Epoch: r.Epoch, Alone: r.Alone, Point: r.start, Absent: []control.Absence{}}
 	err = t.call(ctx, func() {
 		part := t.core.Progress(u.Folder(), nil)
 		c.Pending, c.PendingBytes = int64(part.Pending), part.PendingBytes
@@ -387,14 +393,13 @@ func (n *Node) ClaimUnit(ctx context.Context, tree, name string, a control.Claim
 // absent lists the nodes that have the tree and are not connected. It is run by the tree's
 // goroutine.
 func (t *tree) absent() []control.Absence {
-	all := []control.Absence{}
+	all, peers := []control.Absence{}, t.peers()
 	for id := range t.core.Members() {
-		if s := t.sessions[id]; s != nil && s.open {
+		if peers[id].Open {
 			continue
 		}
 		a := control.Absence{Node: t.node.knownName(id)}
-		if at, ok := t.splits.parted[id]; ok {
-			at = at.Add(noticeLag)
+		if at := peers[id].Disconnected; !at.IsZero() {
 			a.Since = &at
 		}
 		all = append(all, a)
@@ -418,7 +423,7 @@ func (l *leases) wouldHold(ctx context.Context, t *tree, u unit.Name, alone bool
 	if !t.cfg.Load().Lease {
 		return r, l.unleased(t)
 	}
-	key := lease.Unit{Tree: t.name, Name: string(u)}
+	key := t.leaseKey(u)
 	p, err := l.query(ctx, key, alone)
 	if err != nil {
 		return r, err
@@ -446,7 +451,7 @@ func (l *leases) mayInherit(ctx context.Context, t *tree, u unit.Name, from sign
 	if !t.cfg.Load().Lease {
 		return nil
 	}
-	p, err := l.query(ctx, lease.Unit{Tree: t.name, Name: string(u)}, false)
+	p, err := l.query(ctx, t.leaseKey(u), false)
 	if err != nil {
 		return err
 	}
@@ -470,8 +475,15 @@ func (n *Node) YieldUnit(ctx context.Context, tree, name string, a control.Yield
 	if err := t.beingReplaced(u); err != nil {
 		return y, err
 	}
-	key := lease.Unit{Tree: t.name, Name: name}
-	turn, err := n.leases.turn(ctx, key)
+	return t.yieldUnit(ctx, u, a)
+}
+
+// yieldUnit carries out "clsync units yield": it records the last changes, waits until a peer has
+// applied them, and releases the lease.
+func (t *tree) yieldUnit(ctx context.Context, u unit.Name, a control.YieldAsk) (control.Yielded, error) {
+	y := control.Yielded{Tree: t.name, Unit: string(u), DryRun: a.DryRun}
+	key := t.leaseKey(u)
+	turn, err := t.node.leases.turn(ctx, key)
 	if err != nil {
 		return y, err
 	}
@@ -484,14 +496,14 @@ func (n *Node) YieldUnit(ctx context.Context, tree, name string, a control.Yield
 			return y, fmt.Errorf("%w: %s runs here: end it first, or hand it over", control.ErrRefused, u.Quote())
 		}
 	}
-	if y.Held = n.leases.authority(key).Held; a.DryRun {
+	if y.Held = t.node.leases.authority(key).Held; a.DryRun {
 		return y, nil
 	}
 	if y.Held {
 		k, err := t.pointMaker(u).last(ctx)
 		rival := false // it takes nothing from here while it holds the unit too
 		if err == nil {
-			rival, err = n.leases.contested(ctx, key)
+			rival, err = t.node.leases.contested(ctx, key)
 		}
 		if err == nil && !rival {
 			y.Landed, err = t.landedElsewhere(ctx, u, k)
@@ -500,11 +512,18 @@ func (n *Node) YieldUnit(ctx context.Context, tree, name string, a control.Yield
 			return y, err
 		}
 	}
-	if y.Held, err = n.leases.release(ctx, t.name, u, signature.NodeID{}, turn); err == nil && y.Held {
+	if y.Held, err = t.node.leases.release(ctx, t.name, u, signature.NodeID{}, turn); err == nil && y.Held {
 		t.noteMove(u, "stopped and let go")
-		t.log.Info("lease is let go", "unit", signature.Quote(name), "landed", y.Landed)
-	} else if err == nil && n.leases.authority(key).Held {
+		t.log.Info("lease is let go", "unit", signature.Quote(string(u)), "landed", y.Landed)
+	} else if err == nil && t.node.leases.authority(key).Held {
 		err = fmt.Errorf("%w: %s was claimed here again meanwhile, and stays held", control.ErrRefused, u.Quote())
 	}
 	return y, err
+}
+
+// claimFrozen claims back a unit that is frozen here after a failed handover to heir. undone
+// covers what heir changed before it gave up.
+func (t *tree) claimFrozen(ctx context.Context, u unit.Name, heir signature.NodeID, undone signature.VersionVector) (lease.Result, error) {
+	r, err := t.node.leases.claim(ctx, t, u, asked{frozen: true, heir: heir, undone: undone})
+	return r.Result, err
 }

@@ -102,7 +102,7 @@ func (t *tree) endTerm(ctx context.Context, u unit.Name) error {
 	t.tellAuthority(ctx, string(u))
 	over := t.inTerm(u, false)
 	return t.until(ctx, func() string {
-		if t.node.leases.authority(lease.Unit{Tree: t.name, Name: string(u)}).Held {
+		if t.leaseHeld(u) {
 			return ""
 		}
 		return over()
@@ -216,9 +216,9 @@ func (t *tree) greeted(ctx context.Context) error {
 	for end := clock.SinceBoot() + greetPatience; ; {
 		waits := false
 		if err := t.call(ctx, func() {
+			peers := t.peers()
 			for id := range t.core.Members() {
-				s := t.sessions[id]
-				waits = waits || s != nil && !s.open
+				waits = waits || peers[id].Connected && !peers[id].Open
 			}
 		}); err != nil || !waits || clock.SinceBoot() >= end {
 			return err
@@ -271,8 +271,8 @@ func (t *tree) gather(ctx context.Context, u unit.Name) (signature.VersionVector
 // openPeers returns the peers that have the tree and are connected.
 func (t *tree) openPeers(ctx context.Context) (peers []signature.NodeID, err error) {
 	err = t.call(ctx, func() {
-		for id, s := range t.sessions {
-			if s.open {
+		for id, s := range t.peers() {
+			if s.Open {
 				peers = append(peers, id)
 			}
 		}
@@ -339,7 +339,7 @@ func (t *tree) landedElsewhere(ctx context.Context, u unit.Name, k signature.Ver
 // known answers a node that is about to hold a unit, once no term of this node is left
 // there.
 func (t *tree) known(ctx context.Context, u unit.Name) (k signature.VersionVector, err error) {
-	for t.node.leases.authority(lease.Unit{Tree: t.name, Name: string(u)}).Held {
+	for t.leaseHeld(u) {
 		if !wait(ctx, enterLook) {
 			return nil, fmt.Errorf("%s may still run on %s, which held it before: end it there, and then: clsync units yield %s", u.Quote(), t.node.name, u.ShellWord())
 		}

@@ -38,8 +38,14 @@ func (t *tree) missingNote(m replica.Missing) control.PathNote {
 func (n *Node) Missing(ctx context.Context, tree, path string, accept control.Acceptance) (control.Missing, error) {
 	t := n.tree(tree)
 	if t == nil {
-		return control.Missing{}, fmt.Errorf("%w: tree %s", control.ErrNotFound, tree)
+		return control.Missing{}, errNoTree(tree)
 	}
+	return t.listMissing(ctx, path, accept)
+}
+
+// listMissing lists the paths at and beneath path whose content no connected node has. With
+// accept, the tree goes on without those contents.
+func (t *tree) listMissing(ctx context.Context, path string, accept control.Acceptance) (control.Missing, error) {
 	var dir signature.Path
 	if path != "" {
 		var err error
@@ -48,9 +54,9 @@ func (n *Node) Missing(ctx context.Context, tree, path string, accept control.Ac
 		}
 	}
 	if accept != control.AcceptNothing && t.cfg.Load().ReceiveOnly {
-		return control.Missing{}, fmt.Errorf("%w: tree %s is receive-only here, and sends nothing; run this on another node", control.ErrRefused, tree)
+		return control.Missing{}, fmt.Errorf("%w: tree %s is receive-only here, and sends nothing; run this on another node", control.ErrRefused, t.name)
 	}
-	m := control.Missing{Tree: tree, Path: path}
+	m := control.Missing{Tree: t.name, Path: path}
 	err := t.ask(ctx, func() {
 		m.Alone = t.alone()
 		for _, a := range t.absent() {
@@ -63,7 +69,7 @@ func (n *Node) Missing(ctx context.Context, tree, path string, accept control.Ac
 	if accept != control.AcceptNothing && m.Alone && len(m.Away) > 0 {
 		// Nobody has said that he has not got them: they may well be fine elsewhere.
 		return m, fmt.Errorf("%w: no other node with tree %s is connected, and these may have the contents: %s. Bring one back; of those that are gone for good, say so first: clsync nodes remove NAME",
-			control.ErrRefused, tree, strings.Join(m.Away, ", "))
+			control.ErrRefused, t.name, strings.Join(m.Away, ", "))
 	}
 	among := func(one replica.Missing) bool { return dir == "" || one.Path == dir || one.Path.In(dir) }
 	if accept != control.AcceptNothing {
@@ -90,8 +96,8 @@ func (n *Node) Missing(ctx context.Context, tree, path string, accept control.Ac
 // alone tells whether no other node is connected that has the tree. It is run by the tree's
 // goroutine.
 func (t *tree) alone() bool {
-	for _, s := range t.sessions {
-		if s.open {
+	for _, s := range t.peers() {
+		if s.Open {
 			return false
 		}
 	}

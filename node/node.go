@@ -210,7 +210,7 @@ func (n *Node) startTree(ctx context.Context, c *config.Tree, wg *sync.WaitGroup
 			}
 			n.mu.Unlock()
 			for _, id := range here { // whoever comes from now on is told of by up
-				t.frames.push(inbound{from: id, up: true})
+				t.peerUp(id)
 			}
 			running, ended := context.WithCancel(ctx)
 			wg.Go(func() { n.tellStops(running, t) })
@@ -222,7 +222,7 @@ func (n *Node) startTree(ctx context.Context, c *config.Tree, wg *sync.WaitGroup
 			n.batches[c.Name] = t.fetches.latest()
 			n.mu.Unlock()
 			if news && ctx.Err() == nil {
-				n.introduce(n.hub.Peers()...)
+				n.introduceAll()
 			}
 			if ctx.Err() != nil {
 				if err != nil && !errors.Is(err, context.Canceled) {
@@ -333,7 +333,7 @@ func (n *Node) up(p session.Peer) {
 		return
 	}
 	for _, t := range trees {
-		t.frames.push(inbound{from: p.ID, up: true})
+		t.peerUp(p.ID)
 	}
 }
 
@@ -356,7 +356,7 @@ func (n *Node) down(ev session.Down) {
 		n.distrust(ev.ID, ev.Err)
 	}
 	for _, t := range n.running() {
-		t.frames.push(inbound{from: ev.ID, down: true})
+		t.peerDown(ev.ID)
 	}
 }
 
@@ -399,7 +399,7 @@ func (n *Node) frame(ev session.Frame) {
 	if s == nil {
 		n.without(name, ev)
 	} else if t := n.tree(name); t != nil {
-		t.frames.push(inbound{from: ev.From, typ: ev.Type, payload: ev.Payload})
+		t.receiveFrame(ev)
 	}
 }
 

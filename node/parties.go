@@ -120,9 +120,10 @@ func (t *tree) sideReply(ctx context.Context, u unit.Name, ask message.SideAsk) 
 		r.Lease, r.Epoch = l.Here, l.Epoch
 	}
 	err = t.call(ctx, func() {
+		peers := t.peers()
 		for _, id := range ask.From {
-			if at, ok := t.splits.parted[id]; ok && at.After(r.Since) {
-				r.Since = at
+			if at := peers[id].Disconnected; !at.IsZero() && at.Add(-noticeLag).After(r.Since) {
+				r.Since = at.Add(-noticeLag)
 			}
 		}
 		maps.DeleteFunc(t.splits.sided, func(other unit.Name, _ caseRuns) bool { return !t.core.Undecided(string(other)) })
@@ -130,16 +131,12 @@ func (t *tree) sideReply(ctx context.Context, u unit.Name, ask message.SideAsk) 
 		r.Lease = r.Lease || t.core.HeldAlone(string(u)) // its end decides nothing
 	})
 	r.Majority = t.node.leases.hadMajority(r.Since)
-	t.gates.mu.Lock()
-	if at := t.gates.ran[u]; !at.IsZero() && !at.Before(r.Since) {
+	if at := t.lastRan(u); !at.IsZero() && !at.Before(r.Since) {
 		r.Ran = message.RanYes
 	}
-	t.gates.mu.Unlock()
-	t.handing.mu.Lock()
-	if run := t.handing.runs[u]; run != nil && run.Verb == "checkpoint" && !run.Running && run.Error == "" {
+	if run := t.lastRun(u); run != nil && run.Verb == "checkpoint" && !run.Running && run.Error == "" {
 		r.Checkpoint = run.Began
 	}
-	t.handing.mu.Unlock()
 	return r, err
 }
 

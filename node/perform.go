@@ -78,13 +78,10 @@ func (t *tree) perform(ctx context.Context, fx replica.Effects) {
 		t.jobs.push(func(ctx context.Context) { t.release(ctx, batchName(b)) })
 	}
 	if len(fx.Inspect) > 0 {
-		t.looks.push(fx.Inspect)
+		t.queueInspect(fx.Inspect)
 	}
 	for _, p := range fx.Scans {
-		select {
-		case t.scans <- p:
-		case <-ctx.Done():
-		}
+		t.queueScan(ctx, p)
 	}
 }
 
@@ -248,18 +245,23 @@ func unitAt(folder signature.Path) unit.Name {
 // tellUnit tells that a unit has come to be held, or goes on; not that it is held for
 // another reason by now.
 func (t *tree) tellUnit(u unit.Name, held bool, what string) {
-	if t.splits.held[u] == held {
+	if t.blockedUnits[u] == held {
 		return
-	}
-	if t.splits.held == nil {
-		t.splits.held = map[unit.Name]bool{}
 	}
 	o := occasion{hook: tellHeld, unit: u, what: what}
 	if held {
-		t.splits.held[u] = true
+		t.blockedUnits[u] = true
 	} else {
-		delete(t.splits.held, u)
+		delete(t.blockedUnits, u)
 		o.hook = tellResolved
 	}
 	t.tell(o)
+}
+
+// queueScan has p and all beneath it scanned.
+func (t *tree) queueScan(ctx context.Context, p signature.Path) {
+	select {
+	case t.scans <- p:
+	case <-ctx.Done():
+	}
 }

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/clsync/clsync/node/lease"
 	"github.com/clsync/clsync/node/point"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/unit"
@@ -95,7 +94,7 @@ func (t *tree) noPoints() string {
 // runs tells whether the unit runs here with points, and whether it stands frozen.
 func (m *pointMaker) runs(ctx context.Context) (runs, frozen bool, err error) {
 	t := m.t
-	if t.cfg.Load().Lease && !t.node.leases.authority(lease.Unit{Tree: t.name, Name: string(m.unit)}).Held || t.noPoints() != "" {
+	if t.cfg.Load().Lease && !t.leaseHeld(m.unit) || t.noPoints() != "" {
 		return false, false, nil
 	}
 	if !t.hooked(hookRunning) {
@@ -131,7 +130,7 @@ func (t *tree) noticeStarts(ctx context.Context, seen []replica.InspectResult) {
 func (m *pointMaker) noticeStart(ctx context.Context) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
-	if m.active.Load() || clock.SinceBoot() < m.mute {
+	if m.isActive() || clock.SinceBoot() < m.mute {
 		return
 	}
 	// All looks of the tree wait for the answer.
@@ -177,7 +176,7 @@ func (m *pointMaker) watch(ctx context.Context) {
 		rest = runsEvery
 		m.unlessPaused(ctx, func(ctx context.Context) { rest = m.tend(ctx) })
 		m.changing.Lock()
-		m.watched = m.active.Load()
+		m.watched = m.isActive()
 		over := !m.watched
 		m.changing.Unlock()
 		if over {
@@ -188,7 +187,7 @@ func (m *pointMaker) watch(ctx context.Context) {
 
 // tend does what is due, and returns for how long nothing will be.
 func (m *pointMaker) tend(ctx context.Context) time.Duration {
-	if !m.active.Load() || m.failed(m.thaw(ctx)) {
+	if !m.isActive() || m.failed(m.thaw(ctx)) {
 		return runsEvery
 	}
 	runs, frozen, err := m.runs(ctx)
@@ -296,7 +295,7 @@ func (m *pointMaker) last(ctx context.Context) (k signature.VersionVector, err e
 
 // reread has the files read again that may have been written through a shared map.
 func (m *pointMaker) reread(ctx context.Context) {
-	if m.active.Load() {
+	if m.isActive() {
 		ev := replica.Reread{Unit: string(m.unit)}
 		m.locked(func() { ev.Since, ev.Trusted = m.clean, m.synced.Trusts })
 		m.t.post(ctx, ev)
@@ -305,7 +304,7 @@ func (m *pointMaker) reread(ctx context.Context) {
 
 // claimed notes that nothing has any file of the unit mapped.
 func (m *pointMaker) claimed() {
-	if !m.active.Load() {
+	if !m.isActive() {
 		m.locked(func() { m.clean = point.Sync{Began: point.Now()}.Cleaned() })
 	}
 }
@@ -336,3 +335,12 @@ func (m *pointMaker) unlessPaused(ctx context.Context, f func(context.Context)) 
 		f(ctx)
 	}
 }
+
+// isActive reports whether the unit runs here with points.
+func (m *pointMaker) isActive() bool { return m.active.Load() }
+
+// noteSafe notes that another node has the unit as it was at that time.
+func (m *pointMaker) noteSafe(at time.Time) { m.locked(func() { m.safe = at }) }
+
+// makeNow makes a point for a caller that has paused the maker. A failure shows in status.
+func (m *pointMaker) makeNow(ctx context.Context) { m.failed(m.make(ctx)) }

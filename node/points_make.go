@@ -245,7 +245,7 @@ func (m *pointMaker) listView(ctx context.Context, view *point.View, at time.Tim
 // unit has any. It returns what this node then knows.
 func (m *pointMaker) listFrozen(ctx context.Context, at time.Time) (signature.VersionVector, error) {
 	m.reread(ctx)
-	if k, err := m.t.settle(ctx, m.unit, true); err != nil || !m.active.Load() {
+	if k, err := m.t.settle(ctx, m.unit, true); err != nil || !m.isActive() {
 		return k, err
 	}
 	return m.announce(ctx, at)

@@ -29,8 +29,8 @@ func (t *tree) pointPeers(ctx context.Context, u unit.Name) ([]signature.NodeID,
 	var line signature.Dot
 	if err := t.call(ctx, func() {
 		line = t.core.Branch(string(u))
-		for id, s := range t.sessions {
-			if s.open && !t.node.isFirstRelease(id) {
+		for id, s := range t.peers() {
+			if s.Open && !t.node.isFirstRelease(id) {
 				peers = append(peers, id)
 			}
 		}

@@ -15,7 +15,7 @@ func (t *tree) behind(now time.Time, u unit.Name) control.Behind {
 	b := control.Behind{Unit: string(u), Points: control.PointsIdle, IntervalSeconds: m.wanted().Seconds()}
 	why := cmp.Or(t.noPoints(), t.nobodyKnowsPoints())
 	switch {
-	case m.active.Load() && why == "":
+	case m.isActive() && why == "":
 		m.status(now, &b)
 		return b
 	case f.Follows:
@@ -37,7 +37,7 @@ func (t *tree) behind(now time.Time, u unit.Name) control.Behind {
 // nobodyKnowsPoints says so if no other node could take a point.
 func (t *tree) nobodyKnowsPoints() string {
 	for id := range t.core.Members() {
-		if t.sessions[id] == nil || !t.node.isFirstRelease(id) {
+		if !t.peers()[id].Connected || !t.node.isFirstRelease(id) {
 			return ""
 		}
 	}
@@ -47,7 +47,7 @@ func (t *tree) nobodyKnowsPoints() string {
 // whyNoPoint says what keeps the next point from landing here, as far as that is known here.
 func (t *tree) whyNoPoint(u unit.Name) string {
 	from := t.core.Following(string(u)).Run.Node
-	if t.sessions[from] == nil {
+	if !t.peers()[from].Connected {
 		return t.node.knownName(from) + " is not connected"
 	}
 	for _, s := range t.core.Progress(u.Folder(), nil).Stuck {
@@ -66,7 +66,7 @@ func (m *pointMaker) status(now time.Time, b *control.Behind) {
 		b.Reason = "no other node is connected"
 	}
 	for id, why := range m.leftOut {
-		if m.t.sessions[id] != nil { // else it is named for being away
+		if m.t.peers()[id].Connected { // else it is named for being away
 			b.LeftOut = append(b.LeftOut, control.LeftOut{Node: m.t.node.knownName(id), Reason: why})
 		}
 	}

@@ -58,11 +58,10 @@ type reclaimer struct {
 
 // recall reads what is remembered of the root of a tree. It is called before the root is
 // looked at for the first time.
-func (g *rootGuard) recall(t *tree, dir string) {
+func (g *rootGuard) recall(t *tree, dir string, reclaimed func()) {
 	g.checking.Lock()
 	defer g.checking.Unlock()
-	g.own = reclaimer{tree: t.name, file: filepath.Join(dir, "root.json"), ignored: t.ignored, log: t.log,
-		done: func() { t.jobs.push(t.recountKept) }}
+	g.own = reclaimer{tree: t.name, file: filepath.Join(dir, "root.json"), ignored: t.ignored, log: t.log, done: reclaimed}
 	b, err := os.ReadFile(g.own.file)
 	if err == nil {
 		err = json.Unmarshal(b, &g.own.memory)
@@ -198,7 +197,7 @@ func (g *rootGuard) accept() error {
 func (n *Node) AcceptFolder(_ context.Context, tree string) error {
 	t := n.tree(tree)
 	if t == nil {
-		return fmt.Errorf("%w: tree %s", control.ErrNotFound, tree)
+		return errNoTree(tree)
 	}
 	if !t.opened.Load() {
 		return fmt.Errorf("%w: tree %s is starting", control.ErrRefused, tree)

@@ -16,14 +16,19 @@ import (
 func (n *Node) Repair(ctx context.Context, tree, path string) error {
 	t := n.tree(tree)
 	if t == nil {
-		return fmt.Errorf("%w: tree %s", control.ErrNotFound, tree)
+		return errNoTree(tree)
 	}
+	return t.repair(ctx, path)
+}
+
+// repair has the recorded content of a corrupted file fetched again. The record's hash names it.
+func (t *tree) repair(ctx context.Context, path string) error {
 	p, err := signature.ParsePath(path)
 	if err != nil {
 		return fmt.Errorf("%w: %w", control.ErrRefused, err)
 	}
 	if !t.opened.Load() {
-		return fmt.Errorf("%w: tree %s is starting", control.ErrRefused, tree)
+		return fmt.Errorf("%w: tree %s is starting", control.ErrRefused, t.name)
 	}
 	ctx, end := t.whileItRuns(ctx)
 	defer end()
@@ -33,7 +38,7 @@ func (n *Node) Repair(ctx context.Context, tree, path string) error {
 		return err
 	}
 	if !known {
-		return fmt.Errorf("%w: %s in tree %s", control.ErrNotFound, p.Quote(), tree)
+		return fmt.Errorf("%w: %s in tree %s", control.ErrNotFound, p.Quote(), t.name)
 	}
 	if _, _, reason := t.root.state(); reason != nil {
 		return fmt.Errorf("%w: %w", control.ErrRefused, reason)

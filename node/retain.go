@@ -185,8 +185,13 @@ func (t *tree) dropKept(ctx context.Context, k disk.Conflict) error {
 func (n *Node) DropConflict(ctx context.Context, tree, id string) error {
 	t := n.tree(tree)
 	if t == nil || !t.opened.Load() {
-		return fmt.Errorf("%w: tree %s", control.ErrNotFound, tree)
+		return errNoTree(tree)
 	}
+	return t.dropConflict(ctx, id)
+}
+
+// dropConflict removes an entry for good, at an operator's request.
+func (t *tree) dropConflict(ctx context.Context, id string) error {
 	kept, err := t.conflicts(ctx)
 	if err != nil {
 		return err
@@ -208,5 +213,5 @@ func (n *Node) DropConflict(ctx context.Context, tree, id string) error {
 			return err
 		})
 	}
-	return fmt.Errorf("%w: conflict %s of tree %s", control.ErrNotFound, id, tree)
+	return fmt.Errorf("%w: conflict %s of tree %s", control.ErrNotFound, id, t.name)
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/clsync/clsync/node/control"
-	"github.com/clsync/clsync/node/lease"
 	"github.com/clsync/clsync/node/point"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/unit"
@@ -56,6 +55,11 @@ func (n *Node) SnapshotUnit(ctx context.Context, tree, name, snapshot string, dr
 	if err != nil {
 		return err
 	}
+	return t.beginSnapshot(ctx, u, snapshot, dry)
+}
+
+// beginSnapshot begins to keep the present state of a unit under a name.
+func (t *tree) beginSnapshot(ctx context.Context, u unit.Name, snapshot string, dry bool) error {
 	if !message.TreeName(snapshot) {
 		return fmt.Errorf("%w: %q cannot name a snapshot: take up to 64 letters, digits, dots, dashes and underscores, as in before-upgrade", control.ErrRefused, snapshot)
 	}
@@ -111,7 +115,7 @@ func (c *course) snapshot(ctx context.Context, name string) error {
 	runs, err := t.runs(ctx, c.unit)
 	switch {
 	case err != nil:
-	case !runs && (t.hooked(hookRunning) || !m.active.Load()):
+	case !runs && (t.hooked(hookRunning) || !m.isActive()):
 		err = t.betweenPoints(ctx, c.unit, delta)
 	case !t.hooked(hookFreeze) || !t.hooked(hookThaw):
 		err = fmt.Errorf("%s runs here, and tree %s has no hooks freeze and thaw: stop it first", c.unit.Quote(), t.name)
@@ -160,6 +164,11 @@ func (n *Node) RollBackUnit(ctx context.Context, tree, name, snapshot string, dr
 	if err != nil {
 		return err
 	}
+	return t.beginRollBack(ctx, u, snapshot, dry)
+}
+
+// beginRollBack begins to replace a unit by one of its snapshots, on all nodes.
+func (t *tree) beginRollBack(ctx context.Context, u unit.Name, snapshot string, dry bool) error {
 	k, err := t.keptOf(ctx, u, control.SnapshotCase+snapshot)
 	if err != nil {
 		return fmt.Errorf("%w: snapshot %q of %s. Each lies on the node where it was taken; see: clsync units snapshots %s", err, snapshot, u.Quote(), u.ShellWord())
@@ -235,7 +244,7 @@ func (t *tree) revive(ctx context.Context, u unit.Name, dry bool) error {
 		if err := c.replace(ctx, k, true); err != nil {
 			return err
 		}
-		return t.node.DropConflict(ctx, t.name, k.ID)
+		return t.dropConflict(ctx, k.ID)
 	})
 }
 
@@ -270,7 +279,7 @@ func (c *course) replace(ctx context.Context, k disk.Conflict, restart bool) err
 	}); err != nil {
 		return err
 	}
-	held := t.node.leases.authority(lease.Unit{Tree: t.name, Name: string(c.unit)}).Held
+	held := t.leaseHeld(c.unit)
 	if err := c.phase(phaseEnd, func() (err error) {
 		if !there.IsZero() {
 			_, err = t.request(ctx, there, message.Ask{Verb: message.Cede, Unit: string(c.unit), Patience: startPatience})
@@ -335,7 +344,7 @@ func (t *tree) letGoFor(ctx context.Context, u unit.Name, heir signature.NodeID)
 	if !t.cfg.Load().Lease {
 		return nil
 	}
-	turn, err := t.node.leases.turn(ctx, lease.Unit{Tree: t.name, Name: string(u)})
+	turn, err := t.node.leases.turn(ctx, t.leaseKey(u))
 	if err == nil {
 		_, err = t.node.leases.release(ctx, t.name, u, heir, turn)
 	}

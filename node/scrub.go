@@ -273,13 +273,14 @@ func (s *scrub) counts() (paths, bytes int64) {
 	return s.state.Paths, s.state.Bytes
 }
 
-// status is what people are told of it.
-func (s *scrub) status(off bool) *control.Scrub {
+// scrubStatus is what people are told of it.
+func (t *tree) scrubStatus() *control.Scrub {
+	s := &t.scrub
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := &control.Scrub{State: "resting", Paths: s.state.Paths, Bytes: s.state.Bytes}
 	switch {
-	case off:
+	case t.cfg.Load().ScrubRate == 0:
 		out.State = "off"
 	case s.state.Next.IsZero():
 		out.State = "reading"

@@ -25,7 +25,7 @@ const maxServing = 8
 
 // serve answers a want: it pushes what this disk holds and says of each item what
 // became of it. It is called by the tree's goroutine.
-func (t *tree) serve(ctx context.Context, from signature.NodeID, w message.Want, s *peerSession) {
+func (t *tree) serve(ctx context.Context, from signature.NodeID, w message.Want, serving *int) (refusal []byte) {
 	answers := make([]message.Answer, len(w.Items))
 	marks := make([]signature.Stat, len(w.Items))
 	for i, it := range w.Items {
@@ -37,14 +37,13 @@ func (t *tree) serve(ctx context.Context, from signature.NodeID, w message.Want,
 			answers[i], marks[i] = message.Sealed, m
 		}
 	}
-	if *s.serving >= maxServing || !rsync.Lane(w.Lane).Valid() {
+	if *serving >= maxServing || !rsync.Lane(w.Lane).Valid() {
 		for i := range answers {
 			answers[i] = message.Failed
 		}
-		t.sendSoon(from, s, message.TypeDone, message.Done{Tree: t.name, Batch: w.Batch, Answers: answers}.Encode())
-		return
+		return message.Done{Tree: t.name, Batch: w.Batch, Answers: answers}.Encode()
 	}
-	*s.serving++
+	*serving++
 	w.Inline = min(w.Inline, int64(t.cfg.Load().InlineMax))
 	t.background.Go(func() error {
 		fail.Point(fail.Pushing)
@@ -56,15 +55,13 @@ func (t *tree) serve(ctx context.Context, from signature.NodeID, w message.Want,
 			t.node.hub.Drop(from, fmt.Errorf("answer a want: %w", err))
 		}
 		fail.Point(fail.Sealed)
-		return t.ended(ctx, s)
-	})
-}
 
-func (t *tree) ended(ctx context.Context, s *peerSession) error {
-	// The session may be over; its count then belongs to nobody.
-	if err := t.call(ctx, func() { *s.serving-- }); err != nil && ctx.Err() == nil {
-		return err
-	}
+		// The session may be over; its count then belongs to nobody.
+		if err := t.call(ctx, func() { *serving-- }); err != nil && ctx.Err() == nil {
+			return err
+		}
+		return nil
+	})
 	return nil
 }
 
@@ -78,8 +75,8 @@ func (t *tree) push(ctx context.Context, to signature.NodeID, w message.Want, an
 		}
 		for i, a := range answers {
 			if a == message.Sealed {
-				t.counts.contentsSent.Add(1)
-				t.counts.bytesSent.Add(w.Items[i].Size)
+				t.contentsSent.Add(1)
+				t.bytesSent.Add(w.Items[i].Size)
 			}
 		}
 	}()
@@ -179,7 +176,7 @@ func (t *tree) runSender(ctx context.Context, to signature.NodeID, w message.Wan
 		names = append(names, w.Items[i].Path)
 	}
 	lane := rsync.Lane(w.Lane)
-	t.counts.rsyncRuns.Add(1)
+	t.rsyncRuns.Add(1)
 	_, err := rsync.Send(ctx, rsync.SendSpec{
 		Binary: t.node.rsync().Path, Unconfined: !t.node.rsync().Confines(),
 		Helper: t.node.helper("rsh"), Dir: dir, Lane: lane, Batch: batchName(w.Batch),

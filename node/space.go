@@ -34,7 +34,7 @@ func (t *tree) room(r *inspect.Root, always bool) (room int64, reflinks bool, er
 
 func (t *tree) noRoom(size, room int64) error {
 	kept := ""
-	if k := t.kept.largest.Load(); k != nil && k.bytes >= 1<<20 {
+	if k := t.largest.Load(); k != nil && k.bytes >= 1<<20 {
 		kept = fmt.Sprintf(". Kept states take %d MiB (clsync conflicts list); the largest goes by: clsync conflicts drop %s", k.bytes>>20, k.id)
 	}
 	return fmt.Errorf("%w: it has %d MiB, and %d MiB may be used of the file system before its reserve; free some, or lower reserve%s",

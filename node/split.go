@@ -135,7 +135,7 @@ func (t *tree) standStill(ctx context.Context, u unit.Name) error {
 func (t *tree) endLoser(ctx context.Context, u unit.Name) {
 	lost := func() bool {
 		_, held := t.core.Term(string(u))
-		return t.core.HasLost(string(u)) && (held || t.pointMaker(u).active.Load())
+		return t.core.HasLost(string(u)) && (held || t.pointMaker(u).isActive())
 	}
 	if !lost() {
 		return
@@ -180,8 +180,14 @@ func (n *Node) ResolveUnit(ctx context.Context, tree, name, winner string, dry b
 	if err != nil {
 		return err
 	}
+	return t.resolveUnit(ctx, unit.Name(name), winner, dry)
+}
+
+// resolveUnit decides a split as an operator says. If none is open, it restores the variant with
+// which winner lost the last one.
+func (t *tree) resolveUnit(ctx context.Context, u unit.Name, winner string, dry bool) error {
 	var id signature.NodeID
-	for _, known := range n.nodes.List() {
+	for _, known := range t.node.nodes.List() {
 		if known.Name == winner && !known.Removed {
 			id = known.ID
 		}
@@ -192,26 +198,28 @@ func (n *Node) ResolveUnit(ctx context.Context, tree, name, winner string, dry b
 	var sides []replica.SplitSide
 	var kase signature.Case
 	open := false
-	if err := t.call(ctx, func() { sides, kase, open = t.core.SplitSides(name), t.core.SplitCase(name), t.core.Undecided(name) }); err != nil {
+	if err := t.call(ctx, func() {
+		sides, kase, open = t.core.SplitSides(string(u)), t.core.SplitCase(string(u)), t.core.Undecided(string(u))
+	}); err != nil {
 		return err
 	}
 	if !open {
-		return refusedAs(t.reviveOn(ctx, id, unit.Name(name), dry))
+		return refusedAs(t.reviveOn(ctx, id, u, dry))
 	}
 	party := map[string]bool{}
 	for _, s := range sides {
 		for _, p := range s.Nodes {
-			party[n.knownName(p)] = true
+			party[t.node.knownName(p)] = true
 		}
 	}
 	if len(party) > 0 && !party[winner] {
-		return fmt.Errorf("%w: %s has changed nothing in %s; it is between %s", control.ErrRefused, winner, unit.Name(name).Quote(),
+		return fmt.Errorf("%w: %s has changed nothing in %s; it is between %s", control.ErrRefused, winner, u.Quote(),
 			strings.Join(slices.SortedFunc(maps.Keys(party), cmp.Compare[string]), ", "))
 	}
 	if dry {
 		return nil
 	}
-	t.log.Warn("split brain decided by an operator", "unit", unit.Name(name).Quote(), "winner", winner)
-	t.post(ctx, replica.Decided{Unit: name, Case: kase, Winner: id, Why: "an operator's word"})
+	t.log.Warn("split brain decided by an operator", "unit", u.Quote(), "winner", winner)
+	t.post(ctx, replica.Decided{Unit: string(u), Case: kase, Winner: id, Why: "an operator's word"})
 	return ctx.Err()
 }

@@ -6,14 +6,14 @@ import "context"
 // status says so too.
 func (n *Node) tellStops(ctx context.Context, t *tree) {
 	_, changed, _ := t.root.state()
-	n.introduce(n.hub.Peers()...)
+	n.introduceAll()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
 			_, changed, _ = t.root.state()
-			n.introduce(n.hub.Peers()...)
+			n.introduceAll()
 		}
 	}
 }

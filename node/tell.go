@@ -177,14 +177,7 @@ func (t *tree) runOccasion(ctx context.Context, w waiting, missed int) error {
 
 // missing notes when the session with a peer ended.
 func (t *tree) missing(id signature.NodeID, now time.Time) {
-	if t.gone == nil {
-		t.gone = map[signature.NodeID]time.Time{}
-	}
-	t.gone[id] = now
-	if t.splits.parted == nil {
-		t.splits.parted = map[signature.NodeID]time.Time{}
-	}
-	t.splits.parted[id] = now.Add(-noticeLag)
+	t.gone[id], t.disconnected[id] = now, now
 }
 
 // tellLost tells of peers that have been gone for long enough. It is run by the tree's

@@ -55,53 +55,53 @@ type tree struct {
 
 	jobsDone, loopDone chan struct{} // closed when no job, and no event, is taken any more
 
-	background errgroup.Group // fetches, serves and cuts: all end with ctx
-	sessions   map[signature.NodeID]*peerSession
-	backlog    atomic.Int64
-	fetches    fetches
-	asks       asks
-	enquiries  chan struct{} // a place for each question that a claim or yield asks
-	gates      gates
-	authors    authorities
-	hearing    hearing
-	handing    handing
-	history    sync.Mutex // held while that of a unit is written
-	ending     sync.Map   // units that have lost and are being ended
-	points     pointMakers
-	verifying  sync.Mutex                       // held while this node verifies the tree
-	pace       func(context.Context, int) error // of all who have the disk read again
-	tellings   tellings
-	bursts     bursts
-	gone       map[signature.NodeID]time.Time // peers: since when they are not connected
-	splits     splits
-	courses    chan func(context.Context) // handovers and checkpoints: beginCourse lets in one
-	scrub      scrub
-	monitor    atomic.Pointer[monitorState]
-	counts     counts
-	problem    atomic.Pointer[string] // why the index cannot be written
-	kept       keptStates
-	flagged    flagged
-	mark       watermarking
-	snapshots  snapshots
-	slips      slips
-	hands      hands
-	lost       lostFacts
-	resting    atomic.Int64                     // in the grace pool
-	arriving   atomic.Int64                     // bytes that were asked for and are not here yet
-	overlay    time.Time                        // since when lazy writes wait
-	counters   atomic.Pointer[control.Counters] // as last told
-	compacts   time.Time                        // when the index is next asked whether it is mostly free
-	lastScan   time.Time
-	began      time.Time     // when the index was opened
-	ranBefore  time.Duration // the tree, in its earlier lives
-	topMode    atomic.Uint32 // of the top folder, as of the last scan
-	opened     atomic.Bool   // the index is open, core and store are there
-	ready      atomic.Bool   // the first scan is done
-}
-
-// counts are what the shells count; the core counts what it decides.
-type counts struct {
-	contentsSent, bytesSent, rsyncRuns, overflows, scans atomic.Int64
+	background                                               errgroup.Group // fetches, serves and cuts: all end with ctx
+	sessions                                                 map[signature.NodeID]*peerSession
+	backlog                                                  atomic.Int64
+	fetches                                                  fetches
+	asks                                                     asks
+	enquiries                                                chan struct{} // a place for each question that a claim or yield asks
+	gates                                                    gates
+	authors                                                  authorities
+	hearing                                                  hearing
+	handing                                                  handing
+	history                                                  sync.Mutex // held while that of a unit is written
+	ending                                                   sync.Map   // units that have lost and are being ended
+	points                                                   pointMakers
+	verifying                                                sync.Mutex                       // held while this node verifies the tree
+	pace                                                     func(context.Context, int) error // of all who have the disk read again
+	tellings                                                 tellings
+	bursts                                                   bursts
+	gone                                                     map[signature.NodeID]time.Time // peers: since when they are not connected
+	splits                                                   splits
+	courses                                                  chan func(context.Context) // handovers and checkpoints: beginCourse lets in one
+	scrub                                                    scrub
+	monitor                                                  atomic.Pointer[monitorState]
+	contentsSent, bytesSent, rsyncRuns, overflows, scanCount atomic.Int64
+	disconnected                                             map[signature.NodeID]time.Time
+	blockedUnits                                             map[unit.Name]bool
+	ranMu                                                    sync.Mutex
+	ranAt                                                    map[unit.Name]time.Time
+	largest                                                  atomic.Pointer[keptSize]
+	problem                                                  atomic.Pointer[string] // why the index cannot be written
+	kept                                                     keptStates
+	flagged                                                  flagged
+	mark                                                     watermarking
+	snapshots                                                snapshots
+	slips                                                    slips
+	hands                                                    hands
+	lost                                                     lostFacts
+	resting                                                  atomic.Int64                     // in the grace pool
+	arriving                                                 atomic.Int64                     // bytes that were asked for and are not here yet
+	overlay                                                  time.Time                        // since when lazy writes wait
+	counters                                                 atomic.Pointer[control.Counters] // as last told
+	compacts                                                 time.Time                        // when the index is next asked whether it is mostly free
+	lastScan                                                 time.Time
+	began                                                    time.Time     // when the index was opened
+	ranBefore                                                time.Duration // the tree, in its earlier lives
+	topMode                                                  atomic.Uint32 // of the top folder, as of the last scan
+	opened                                                   atomic.Bool   // the index is open, core and store are there
+	ready                                                    atomic.Bool   // the first scan is done
 }
 
 type monitorState struct{ backend, reason string }
@@ -170,6 +170,8 @@ func newTree(n *Node, c *config.Tree) *tree {
 	t.tellings.paths, t.tellings.others = make(chan waiting, tellQueue), make(chan waiting, tellQueue)
 	t.bursts.news = make(chan struct{}, 1)
 	t.splits.judges, t.splits.parties = make(chan struct{}, maxJudges), make(chan struct{}, maxParties)
+	t.gone, t.disconnected = map[signature.NodeID]time.Time{}, map[signature.NodeID]time.Time{}
+	t.blockedUnits, t.ranAt = map[unit.Name]bool{}, map[unit.Name]time.Time{}
 	t.cfg.Store(c)
 	t.root = newRootGuard(c.Path, inspect.RootConfig{SELinux: c.SELinux})
 	return t
@@ -195,7 +197,7 @@ func (t *tree) openIndex() error {
 	dir := t.node.stateDir("trees", t.name)
 	// The marker is in the index, and the mount in the index's proof: look at the
 	// root first, whatever it is.
-	t.root.recall(t, dir)
+	t.root.recall(t, dir, func() { t.jobs.push(t.recountKept) })
 	at := t.root.peek()
 	mount := at.mount
 	if t.proof = newWitness(t.node.config().RunDir, t.name); t.proof != nil {
@@ -212,7 +214,7 @@ func (t *tree) openIndex() error {
 		}
 	}
 	found, meta := t.store.Found(), t.store.Meta()
-	t.began, t.ranBefore = clock.Now(), meta.Ran
+	t.startClock(meta.Ran)
 	if found.State == index.Damaged {
 		t.log.Error("index was damaged and is begun anew from what is on disk; nothing is deleted by it. Look after the disk (dmesg, smartctl), then remove the file set aside",
 			"err", found.Reason, "aside", found.Aside)
@@ -223,7 +225,7 @@ func (t *tree) openIndex() error {
 	drift, older := t.drifted(found, meta, at)
 	t.root.expect(meta.TreeID, filepath.Join(dir, index.FileName))
 	t.actor = meta.Actor
-	disowned := t.disowned(t.actor)
+	disowned := t.node.takeDisowned(t.name, t.actor)
 	continuous = continuous && !older
 	if disowned != nil || !continuous || t.actor.Node != t.node.id {
 		t.actor = signature.Actor{Node: t.node.id, Incarnation: t.incarnation(found.State == index.Fresh)}
@@ -277,17 +279,11 @@ func (t *tree) run(ctx context.Context) (err error) {
 	g, ctx := errgroup.WithContext(ctx)
 	t.resumePoints(ctx)
 	g.Go(func() error { return t.root.run(ctx) })
-	g.Go(func() error { return t.watch(ctx) })
-	g.Go(func() error { return t.lookAll(ctx) })
-	g.Go(func() error { return t.lookLarge(ctx, t.big) })
-	g.Go(func() error { return t.lookLarge(ctx, t.huge) })
-	g.Go(func() error { return t.scanAll(ctx) })
+	t.startScanner(ctx, g)
 	g.Go(func() error { return t.doJobs(ctx) })
 	g.Go(func() error { return t.tendGates(ctx) })
 	g.Go(func() error { return t.runCourses(ctx) })
-	g.Go(func() error { return t.tellAll(ctx, t.tellings.paths) })
-	g.Go(func() error { return t.tellAll(ctx, t.tellings.others) })
-	g.Go(func() error { return t.tellApplied(ctx) })
+	t.startNotifier(ctx, g)
 	g.Go(func() error { return t.scrubAll(ctx) })
 	g.Go(func() error { return t.remember(ctx) })
 	g.Go(func() error { return t.loop(ctx) })
@@ -386,8 +382,8 @@ func (t *tree) nap(now, wake time.Time) time.Duration {
 	if !wake.IsZero() {
 		d = min(d, wake.Sub(now))
 	}
-	if !t.mark.writes && t.store.Generation() != t.mark.counted {
-		d = min(d, watermarkEvery-now.Sub(t.mark.last))
+	if left, due := t.watermarkDue(now); due {
+		d = min(d, left)
 	}
 	if !t.hearing.next.IsZero() {
 		d = min(d, t.hearing.next.Sub(now))
@@ -428,7 +424,7 @@ func (t *tree) last() error {
 		if err := t.commit(); err != nil || !done {
 			return err
 		}
-		return t.raiseLast()
+		return t.raiseLast(t.kept.count())
 	}
 }
 
@@ -495,7 +491,7 @@ func (t *tree) decide(now time.Time, ev replica.Event) replica.Effects {
 		defer func() { s.known <- t.core.Known().Clone() }()
 	}
 	fx := t.core.Step(now, ev)
-	t.backlog.Store(int64(t.core.Backlog()))
+	t.setBacklog(t.core.Backlog())
 	if len(fx.Journal) > 0 {
 		t.store.PutJournal(fx.Journal)
 	}
@@ -520,7 +516,7 @@ func (t *tree) commit() error {
 	meta.Brake = t.brakeMeta(t.core.Brake(), meta.Brake)
 	meta.Units = t.core.Units()
 	meta.Ran = t.ran().Truncate(ranStep)
-	meta.Watermark, meta.Mismatch, meta.Unscanned = t.mark.told, t.core.Mismatch(), t.core.Unscanned()
+	meta.Watermark, meta.Mismatch, meta.Unscanned = t.watermark(), t.core.Mismatch(), t.core.Unscanned()
 	before := t.store.Generation()
 	if err := t.store.Commit(meta); err != nil || t.proof == nil || t.store.Generation() == before {
 		return err
@@ -572,4 +568,20 @@ type fetches struct {
 func (t *tree) head() message.Head {
 	return message.Head{Tree: t.name, Known: t.core.Known(), Applied: t.core.Applied(), Digest: t.core.Digest(), ReceiveOnly: t.cfg.Load().ReceiveOnly,
 		Braked: uint64(t.core.Braked().Paths)}
+}
+
+// startScanner starts the scanner's goroutines in g.
+func (t *tree) startScanner(ctx context.Context, g *errgroup.Group) {
+	g.Go(func() error { return t.watch(ctx) })
+	g.Go(func() error { return t.lookAll(ctx) })
+	g.Go(func() error { return t.lookLarge(ctx, t.big) })
+	g.Go(func() error { return t.lookLarge(ctx, t.huge) })
+	g.Go(func() error { return t.scanAll(ctx) })
+}
+
+// startNotifier starts the notifier's goroutines in g.
+func (t *tree) startNotifier(ctx context.Context, g *errgroup.Group) {
+	g.Go(func() error { return t.tellAll(ctx, t.tellings.paths) })
+	g.Go(func() error { return t.tellAll(ctx, t.tellings.others) })
+	g.Go(func() error { return t.tellApplied(ctx) })
 }

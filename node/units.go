@@ -14,7 +14,6 @@ import (
 	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/hook"
-	"github.com/clsync/clsync/node/lease"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
@@ -48,7 +47,6 @@ type gates struct {
 	news    chan struct{} // capacity 1: a gate was shut or opened
 	mu      sync.Mutex
 	asked   map[unit.Name]gate
-	ran     map[unit.Name]time.Time // when it was last seen to run here
 }
 
 type gate struct {
@@ -121,12 +119,9 @@ func (t *tree) askRunning(ctx context.Context, u unit.Name) (runs bool, says []b
 		return false, nil, fmt.Errorf("hook %s of %s on %s: %w", hookRunning, u.Quote(), t.node.name, err)
 	}
 	if runs {
-		t.gates.mu.Lock()
-		if t.gates.ran == nil {
-			t.gates.ran = map[unit.Name]time.Time{}
-		}
-		t.gates.ran[u] = clock.Now()
-		t.gates.mu.Unlock()
+		t.ranMu.Lock()
+		t.ranAt[u] = clock.Now()
+		t.ranMu.Unlock()
 	}
 	return runs, a.Output, nil
 }
@@ -275,16 +270,21 @@ func (t *tree) shutGates() map[unit.Name]string {
 
 // unleased lists the units that run here though another node may hold them, or run them as
 // well. What a handover has frozen is none.
-func (t *tree) unleased() (all []control.PathNote) {
+func (t *tree) unleased() []control.PathNote {
+	t.handing.mu.Lock()
+	defer t.handing.mu.Unlock()
+	return t.unleasedBut(func(u unit.Name) bool { return t.handing.runs[u] != nil && t.handing.runs[u].Running })
+}
+
+// unleasedBut lists the units that run here without their lease, except the busy ones.
+func (t *tree) unleasedBut(busy func(unit.Name) bool) (all []control.PathNote) {
 	if !t.cfg.Load().Lease {
 		return nil
 	}
-	t.handing.mu.Lock()
-	defer t.handing.mu.Unlock()
 	t.gates.mu.Lock()
 	defer t.gates.mu.Unlock()
 	for u, g := range t.gates.asked {
-		if r := t.handing.runs[u]; g.why == runsHere && (r == nil || !r.Running) {
+		if g.why == runsHere && !busy(u) {
 			all = append(all, control.PathNote{Path: string(u), Reason: "its lease is not held here", Since: g.since})
 		}
 	}
@@ -444,7 +444,7 @@ var errRunsHere = errors.New("runs already")
 // mayTake tells whether this node could take a unit over: errRunsHere if it has it.
 func (t *tree) mayTake(ctx context.Context, u unit.Name) error {
 	if t.node.drained() {
-		return t.node.errDrained()
+		return t.errDrained()
 	}
 	for _, h := range []string{hookStart, hookRunning} {
 		if !t.hooked(h) {
@@ -475,7 +475,7 @@ func (t *tree) mayTake(ctx context.Context, u unit.Name) error {
 
 // startUnit starts what is in a unit and makes sure that it runs.
 func (t *tree) startUnit(ctx context.Context, u unit.Name, from signature.NodeID) error {
-	leased, key := t.cfg.Load().Lease, lease.Unit{Tree: t.name, Name: string(u)}
+	leased, key := t.cfg.Load().Lease, t.leaseKey(u)
 	turn, err := t.node.leases.turn(ctx, key)
 	if err != nil {
 		return err
@@ -527,4 +527,11 @@ func (t *tree) startUnit(ctx context.Context, u unit.Name, from signature.NodeID
 		}
 	}
 	return err
+}
+
+// lastRan returns when the hook running last said that a unit runs here; zero: never.
+func (t *tree) lastRan(u unit.Name) time.Time {
+	t.ranMu.Lock()
+	defer t.ranMu.Unlock()
+	return t.ranAt[u]
 }

@@ -60,8 +60,14 @@ func (n *Node) Verify(ctx context.Context, tree, path string, deep bool, progres
 	out := control.Verification{Tree: tree, Path: path, Deep: deep}
 	t := n.tree(tree)
 	if t == nil {
-		return out, fmt.Errorf("%w: tree %s", control.ErrNotFound, tree)
+		return out, errNoTree(tree)
 	}
+	return t.verifyTree(ctx, path, deep, progress)
+}
+
+// verifyTree compares the tree, or a path and all beneath it, on all nodes.
+func (t *tree) verifyTree(ctx context.Context, path string, deep bool, progress func(control.VerifyProgress)) (control.Verification, error) {
+	out := control.Verification{Tree: t.name, Path: path, Deep: deep}
 	v := &verifier{t: t, unit: ".", progress: progress}
 	if path = strings.Trim(path, "/"); path != "" && path != "." {
 		p, err := signature.ParsePath(path)
@@ -71,11 +77,11 @@ func (n *Node) Verify(ctx context.Context, tree, path string, deep bool, progres
 		v.unit = string(p)
 	}
 	if !t.verifying.TryLock() {
-		return out, fmt.Errorf("%w: tree %s is being verified from here already", control.ErrRefused, tree)
+		return out, fmt.Errorf("%w: tree %s is being verified from here already", control.ErrRefused, t.name)
 	}
 	defer t.verifying.Unlock()
 	if !t.opened.Load() {
-		return out, fmt.Errorf("%w: tree %s is starting", control.ErrRefused, tree)
+		return out, fmt.Errorf("%w: tree %s is starting", control.ErrRefused, t.name)
 	}
 	ctx, end := t.whileItRuns(ctx)
 	defer end()
@@ -159,8 +165,8 @@ func (v *verifier) gather(ctx context.Context, out *control.Verification) error 
 		for id := range t.core.Members() {
 			members = append(members, id)
 		}
-		for id, s := range t.sessions {
-			if open[id] = s.open; s.open && !slices.Contains(members, id) {
+		for id, s := range t.peers() {
+			if open[id] = s.Open; s.Open && !slices.Contains(members, id) {
 				members = append(members, id)
 			}
 		}

@@ -173,13 +173,13 @@ func (t *tree) raised(w index.Watermark, err error) {
 }
 
 // raiseLast does all of that at the end.
-func (t *tree) raiseLast() error {
+func (t *tree) raiseLast(kept int64) error {
 	w := index.Watermark{Generation: t.store.Generation(), When: time.Now().UnixNano()}
 	if _, _, reason := t.root.state(); reason != nil || w.Generation == t.mark.counted {
 		return nil
 	}
 	t.root.upTo(w.Generation)
-	t.root.keeps(t.kept.count())
+	t.root.keeps(kept)
 	var err error
 	if !t.root.once(func(r *inspect.Root) { err = writeWatermark(r, w.Generation) }) {
 		return nil // it has gone just now
@@ -189,4 +189,12 @@ func (t *tree) raiseLast() error {
 	}
 	t.mark.tells(w)
 	return t.commit()
+}
+
+// watermark returns what the index is to store of the watermark. It runs in the loop.
+func (t *tree) watermark() index.Watermark { return t.mark.told }
+
+// watermarkDue returns in how long the watermark is to be raised, if at all. It runs in the loop.
+func (t *tree) watermarkDue(now time.Time) (time.Duration, bool) {
+	return watermarkEvery - now.Sub(t.mark.last), !t.mark.writes && t.store.Generation() != t.mark.counted
 }
