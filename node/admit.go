@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/node/notify"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/message"
 	"github.com/clsync/clsync/transfer/session"
@@ -18,7 +19,7 @@ var errNotListed = errors.New(`it was never met, and admit = "known"`)
 
 // admits says why a node with a valid key is refused, if it is.
 func (n *Node) admits(p session.Peer, met bool) error {
-	c := n.config()
+	c := n.Config()
 	switch {
 	case p.Observer && !slices.Contains(c.Voters, p.Name):
 		return fmt.Errorf("it has an observer key and is no voter on %s; to let it in, add %s to voters", n.name, p.Name)
@@ -32,7 +33,7 @@ func (n *Node) admits(p session.Peer, met bool) error {
 func (n *Node) met(p session.Peer) {
 	n.log.Info("new node", "peer", p.Name, "node", p.ID.String())
 	for _, t := range n.running() {
-		t.tell(occasion{hook: tellNewNode, peer: p.Name, what: "let in for the first time, with the key " + p.ID.String()})
+		t.Notifier.Notify(notify.Event{Hook: notify.OnNewNode, Peer: p.Name, What: "let in for the first time, with the key " + p.ID.String()})
 	}
 }
 

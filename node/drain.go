@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/transfer/message"
@@ -21,17 +22,13 @@ type draining struct {
 	on atomic.Bool
 }
 
-func (n *Node) drained() bool { return n.drain.on.Load() }
-
-func (t *tree) errDrained() error {
-	return fmt.Errorf("%s is drained and takes no unit; there: clsync drain --undo", t.node.name)
-}
+func (n *Node) Drained() bool { return n.drain.on.Load() }
 
 func (n *Node) drainPath() string { return n.stateDir("drain.json") }
 
 // readDrain reads what is stored of a drain. Names are escaped there.
 func (n *Node) readDrain() (d control.Drain) {
-	if err := readJSON(n.drainPath(), &d); err != nil {
+	if err := shell.ReadJSON(n.drainPath(), &d); err != nil {
 		n.log.Warn("not known whether this node was drained; it takes units", "path", n.drainPath(), "err", err)
 	}
 	n.drain.on.Store(d.On)
@@ -43,7 +40,7 @@ func (n *Node) changeDrain(change func(*control.Drain)) (control.Drain, error) {
 	defer n.drain.mu.Unlock()
 	d := n.readDrain()
 	change(&d)
-	if err := writeJSON(n.drainPath(), d); err != nil {
+	if err := shell.WriteJSON(n.drainPath(), d); err != nil {
 		return d, fmt.Errorf("note the drain: %w", err)
 	}
 	n.drain.on.Store(d.On)
@@ -75,29 +72,19 @@ func (n *Node) RecallUnit(ctx context.Context, tree, name string) (from string, 
 	var id signature.NodeID
 	t, err := n.treeOfUnit(ctx, tree, unit.Name(name))
 	if err == nil {
-		id, err = t.runner(ctx, unit.Name(name))
+		id, err = t.Units.Runner(ctx, unit.Name(name))
 	}
 	if err != nil && !errors.Is(err, control.ErrNotFound) {
 		return "", err
 	}
 	if !id.IsZero() {
-		from = n.knownName(id)
-		if _, err := t.request(ctx, id, message.Ask{Verb: message.HandBack, Unit: name, Patience: message.MaxPatience}); err != nil {
-			return "", refusedAs(fmt.Errorf("%w. On %s: clsync units handover %s %s", err, from, signature.ShellWord(name), n.name))
+		from = n.KnownName(id)
+		if _, err := t.Request(ctx, id, message.Ask{Verb: message.HandBack, Unit: name, Patience: message.MaxPatience}); err != nil {
+			return "", shell.Refused(fmt.Errorf("%w. On %s: clsync units handover %s %s", err, from, signature.ShellWord(name), n.name))
 		}
 	}
 	_, err = n.changeDrain(func(d *control.Drain) {
 		d.Units = slices.DeleteFunc(d.Units, func(u control.UnitName) bool { return u == control.UnitName{Tree: tree, Unit: control.Escape(name)} })
 	})
 	return from, err
-}
-
-// handBack hands a unit over to the peer that asks for it, and waits for the end of that.
-func (t *tree) handBack(ctx context.Context, u unit.Name, to signature.NodeID) error {
-	c, err := t.beginCourse("handover", u, t.node.knownName(to))
-	if err != nil {
-		return err
-	}
-	c.peer = to
-	return t.await(ctx, c, c.handOver)
 }

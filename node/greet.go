@@ -3,11 +3,9 @@ package node
 import (
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/message"
 	"github.com/clsync/clsync/transfer/session"
 	"github.com/clsync/clsync/transfer/trust"
@@ -24,9 +22,9 @@ func (n *Node) hello(protocol string) []byte {
 	return message.Hello{Versions: message.Versions, Leases: message.LeaseVersions, Release: n.release}.Encode()
 }
 
-// greeted reads a peer's hello. Two nodes without a version in common keep their session:
+// readHello reads a peer's hello. Two nodes without a version in common keep their session:
 // leases may go on over it, and each says what is to be done.
-func greeted(p session.Peer) (*peerState, error) {
+func readHello(p session.Peer) (*peerState, error) {
 	decode := message.DecodeHello
 	if p.Protocol == trust.FirstALPN {
 		decode = message.DecodeFirst
@@ -38,53 +36,26 @@ func greeted(p session.Peer) (*peerState, error) {
 	s := &peerState{name: p.Name, addr: p.Addr, protocol: p.Protocol, observer: p.Observer, release: h.Release}
 	s.votes = message.Common(message.LeaseVersions, h.Leases) != 0
 	if message.Common(message.Versions, h.Versions) == 0 {
-		s.apart = h.Apart()
+		s.incompatible = h.Apart()
 	}
 	return s, nil
-}
-
-// isFirstRelease tells whether a peer may be of the release that has neither points nor inline contents.
-func (n *Node) isFirstRelease(id signature.NodeID) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	p := n.peers[id]
-	return p == nil || p.protocol == trust.FirstALPN
 }
 
 // about is what this node says of itself.
 func (n *Node) about() message.About {
 	a := message.About{Release: n.release, Keys: n.identity.Keys()}
-	a.Settings, a.Trees = n.config().Same()
+	a.Settings, a.Trees = n.Config().Same()
 	for tree, why := range n.stoppedTrees() {
 		if of := a.Trees[tree]; of != nil {
 			of[control.TreeStops] = why
 		}
 	}
 	for _, t := range n.running() {
-		if of, mode := a.Trees[t.name], t.topMode.Load(); of != nil && mode != 0 {
+		if of, mode := a.Trees[t.Name], t.Scanner.TopMode.Load(); of != nil && mode != 0 {
 			of[control.TreeTop] = fmt.Sprintf("%03o", mode&0o777)
 		}
 	}
 	return a
-}
-
-// stoppedTrees says why trees of this node are stopped.
-func (n *Node) stoppedTrees() map[string]string {
-	all := map[string]string{}
-	n.mu.Lock()
-	for name, s := range n.trees {
-		if s.err != nil && (s.tree == nil || !s.tree.opened.Load()) {
-			all[name] = s.err.Error()
-		}
-	}
-	running := n.runningLocked()
-	n.mu.Unlock()
-	for _, t := range running {
-		if _, _, reason := t.root.state(); reason != nil && t.opened.Load() {
-			all[t.name] = reason.Error()
-		}
-	}
-	return all
 }
 
 // introduce tells peers about this node. Older releases do not ask for it.
@@ -114,38 +85,13 @@ func (n *Node) introduced(from signature.NodeID, payload []byte) error {
 	return nil
 }
 
-// sends notes whether a peer gets as far as pushing what it is asked for. One that never does
-// cannot dial this node, and is of a release that does not say so.
-func (n *Node) sends(id signature.NodeID, yes bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	p := n.peers[id]
-	switch {
-	case p == nil:
-	case yes:
-		p.silent = time.Time{}
-	case p.silent.IsZero():
-		p.silent = clock.Now()
-	}
-}
-
-// shown is an About as status shows it.
-func shown(a *message.About) *control.About {
+// aboutStatus is an About as status shows it.
+func aboutStatus(a *message.About) *control.About {
 	if a == nil {
 		return nil
 	}
 	return &control.About{Keys: a.Keys, Settings: a.Settings, Trees: a.Trees}
 }
 
-// releases returns which release each node runs, as far as gossip tells: the first release
-// does not say it on a session.
-func (n *Node) releases() map[signature.NodeID]string {
-	all := map[signature.NodeID]string{}
-	for _, m := range n.cluster.Members() {
-		all[m.ID] = m.Version
-	}
-	return all
-}
-
-// introduceAll tells all peers about this node again.
-func (n *Node) introduceAll() { n.introduce(n.hub.Peers()...) }
+// IntroduceAll tells all peers about this node again.
+func (n *Node) IntroduceAll() { n.introduce(n.hub.Peers()...) }

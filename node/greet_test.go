@@ -25,16 +25,16 @@ func TestGreeted(t *testing.T) {
 		{"much later", trust.ALPN, later.Encode(), true, true},
 		{"later still", trust.ALPN, stranger.Encode(), true, false},
 	} {
-		s, err := greeted(session.Peer{Name: "b", Protocol: tt.protocol, Hello: tt.hello})
-		if err != nil || (s.apart != nil) != tt.apart || s.votes != tt.votes {
+		s, err := readHello(session.Peer{Name: "b", Protocol: tt.protocol, Hello: tt.hello})
+		if err != nil || (s.incompatible != nil) != tt.apart || s.votes != tt.votes {
 			t.Errorf("%s: %+v, %v", tt.name, s, err)
 			continue
 		}
-		if tt.apart && !strings.Contains(s.apart.Error(), "this node 7") {
-			t.Errorf("%s: %v", tt.name, s.apart)
+		if tt.apart && !strings.Contains(s.incompatible.Error(), "this node 7") {
+			t.Errorf("%s: %v", tt.name, s.incompatible)
 		}
 	}
-	if _, err := greeted(session.Peer{Protocol: trust.ALPN, Hello: []byte("noise")}); err == nil {
+	if _, err := readHello(session.Peer{Protocol: trust.ALPN, Hello: []byte("noise")}); err == nil {
 		t.Error("noise is taken for a hello")
 	}
 }

@@ -37,7 +37,7 @@ type otherCluster string
 
 func (o otherCluster) Error() string { return string(o) }
 
-func (r *refusal) over(now time.Time) bool {
+func (r *refusal) expired(now time.Time) bool {
 	if r.kind == "" {
 		return now.Sub(r.last) >= strikeFor
 	}
@@ -56,7 +56,7 @@ func refusalKey(id signature.NodeID, name, addr string) string {
 func (rs refusals) note(now time.Time, id signature.NodeID, name, addr string, why error) {
 	key := refusalKey(id, name, addr)
 	r := rs[key]
-	if r == nil || r.over(now) {
+	if r == nil || r.expired(now) {
 		if len(rs) >= maxRefused {
 			oldest := slices.MinFunc(slices.Collect(maps.Keys(rs)), func(a, b string) int { return rs[a].last.Compare(rs[b].last) })
 			delete(rs, oldest)
@@ -76,14 +76,14 @@ func (rs refusals) forgive(id signature.NodeID, addr string) {
 	})
 }
 
-// rename forgets who was refused for having another's name: that is free now.
-func (rs refusals) rename(name string) {
+// freeName forgets who was refused for having another's name: that is free now.
+func (rs refusals) freeName(name string) {
 	maps.DeleteFunc(rs, func(_ string, r *refusal) bool { return r.name == name && r.kind == control.RefusedOtherKey })
 }
 
 // list returns what is not over yet.
 func (rs refusals) list(now time.Time) (all []control.Refused) {
-	maps.DeleteFunc(rs, func(_ string, r *refusal) bool { return r.over(now) })
+	maps.DeleteFunc(rs, func(_ string, r *refusal) bool { return r.expired(now) })
 	for _, r := range rs {
 		c := control.Refused{Name: r.name, Addr: r.addr, Kind: r.kind, Reason: r.reason, First: r.first, Since: r.last, Count: r.count}
 		if !r.id.IsZero() {

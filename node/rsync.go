@@ -6,21 +6,16 @@ import (
 	"os"
 
 	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/node/exchange"
 	"github.com/clsync/clsync/transfer/rsync"
 )
 
-// Rsync is the rsync that a node runs, and how.
-type Rsync struct {
-	rsync.Version
-	Jail rsync.JailMode // Require or Off
-}
-
 // FindRsync finds the rsync of a configuration and tries its jail. It refuses one that is too
 // old to run as it would have to.
-func FindRsync(ctx context.Context, c *config.Config, log *slog.Logger) (Rsync, error) {
+func FindRsync(ctx context.Context, c *config.Config, log *slog.Logger) (exchange.Rsync, error) {
 	v, err := rsync.Probe(ctx, c.Rsync)
 	if err != nil {
-		return Rsync{}, err
+		return exchange.Rsync{}, err
 	}
 	folder := c.StateDir
 	if _, err := os.Stat(folder); err != nil { // the daemon has never run
@@ -31,13 +26,13 @@ func FindRsync(ctx context.Context, c *config.Config, log *slog.Logger) (Rsync, 
 	if err == nil && jail == rsync.Off && !c.Demo {
 		err = v.CheckUnjailed()
 	}
-	return Rsync{v, jail}, err
+	return exchange.Rsync{Version: v, Jail: jail}, err
 }
 
 // findRsync makes sure of rsync before a tree depends on it. A node without trees needs none,
 // until a reload adds one.
 func (n *Node) findRsync(ctx context.Context, c *config.Config) error {
-	if n.rsync().Path != "" {
+	if n.Rsync().Path != "" {
 		return nil
 	}
 	found, err := FindRsync(ctx, c, n.log)
@@ -49,9 +44,9 @@ func (n *Node) findRsync(ctx context.Context, c *config.Config) error {
 	return nil
 }
 
-func (n *Node) rsync() Rsync {
+func (n *Node) Rsync() exchange.Rsync {
 	if found := n.foundRsync.Load(); found != nil {
 		return *found
 	}
-	return Rsync{}
+	return exchange.Rsync{}
 }

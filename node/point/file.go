@@ -18,8 +18,8 @@ const format = 1
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Encode writes the records of a tree: one value, and its CRC-32C.
-func Encode(all []replica.PointRecord) []byte {
+// encodeFile writes the records of a tree: one value, and its CRC-32C.
+func encodeFile(all []replica.PointRecord) []byte {
 	w := wire.NewWriter()
 	w.Array(2)
 	w.Uint(format)
@@ -44,8 +44,8 @@ func Encode(all []replica.PointRecord) []byte {
 	return binary.BigEndian.AppendUint32(w.Frame(), crc32.Checksum(w.Frame(), castagnoli))
 }
 
-// Decode reads what Encode has written.
-func Decode(b []byte) ([]replica.PointRecord, error) {
+// decodeFile reads what Encode has written.
+func decodeFile(b []byte) ([]replica.PointRecord, error) {
 	end := len(b) - crc32.Size
 	if end < 0 || crc32.Checksum(b[:end], castagnoli) != binary.BigEndian.Uint32(b[end:]) {
 		return nil, errors.New("wrong checksum")

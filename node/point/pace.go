@@ -1,6 +1,8 @@
 package point
 
-import "time"
+import (
+	"time"
+)
 
 const (
 	// share: a unit stands still for one part in so many of its time, at most.
@@ -17,11 +19,11 @@ type Pace struct {
 }
 
 // Froze notes that the unit stood still from a time on.
-func (p *Pace) Froze(at, still time.Duration) {
+func (p *Pace) Froze(at, frozenFor time.Duration) {
 	if p.last == 0 {
 		p.paid = at
 	}
-	p.last, p.paid = at, max(p.paid, at-maxSaved)+share*still
+	p.last, p.paid = at, max(p.paid, at-maxSaved)+share*frozenFor
 }
 
 // Earliest is when the unit may be frozen again, if there is a reason to hurry.

@@ -16,13 +16,13 @@ func TestPaceKeepsItsShare(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var p Pace
 		const began = time.Hour
-		for at, still := began, time.Duration(0); at < 3*began; {
-			if still*share > at-began {
-				t.Fatalf("seed %d: frozen for %v of %v", seed, still, at-began)
+		for at, frozenFor := began, time.Duration(0); at < 3*began; {
+			if frozenFor*share > at-began {
+				t.Fatalf("seed %d: frozen for %v of %v", seed, frozenFor, at-began)
 			}
 			d := time.Duration(rng.ExpFloat64() * float64(time.Second) / 2)
 			p.Froze(at, d)
-			at, still = max(at+d, []time.Duration{p.Earliest(), p.Due(30 * time.Second)}[rng.IntN(2)]), still+d
+			at, frozenFor = max(at+d, []time.Duration{p.Earliest(), p.Due(30 * time.Second)}[rng.IntN(2)]), frozenFor+d
 		}
 	}
 }
@@ -72,14 +72,14 @@ var records = []replica.PointRecord{{
 }}
 
 func TestFile(t *testing.T) {
-	b := Encode(records)
-	got, err := Decode(b)
+	b := encodeFile(records)
+	got, err := decodeFile(b)
 	if diff := cmp.Diff(records, got); err != nil || diff != "" || !got[0].Shown.At.IsZero() {
 		t.Fatal(err, diff)
 	}
 	for i := range b {
 		b[i] ^= 1
-		if _, err := Decode(b); err == nil {
+		if _, err := decodeFile(b); err == nil {
 			t.Errorf("damage at byte %d is not noticed", i)
 		}
 		b[i] ^= 1
@@ -87,11 +87,11 @@ func TestFile(t *testing.T) {
 }
 
 func FuzzFile(f *testing.F) {
-	b := Encode(records)
+	b := encodeFile(records)
 	f.Add(b[:len(b)-4])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if all, err := decode(b); err == nil {
-			if again, err := Decode(Encode(all)); err != nil || !cmp.Equal(all, again) {
+			if again, err := decodeFile(encodeFile(all)); err != nil || !cmp.Equal(all, again) {
 				t.Fatalf("%v is read again as %v, %v", all, again, err)
 			}
 		}

@@ -60,7 +60,7 @@ type View struct {
 
 type entry struct {
 	sig    signature.Signature // guarded by mu
-	mark   signature.Stat
+	stat   signature.Stat
 	copy   string
 	walked bool
 }
@@ -73,7 +73,7 @@ func NewView(folder signature.Path, batch string) *View {
 // Know notes a record whose content the peers have fetched before the freeze.
 func (v *View) Know(r signature.Record, s Sync) {
 	if r.OnDisk.Exists() && r.Stat.Settled() && (r.OnDisk.Type != signature.File || s.Trusts(r.Stat)) {
-		v.entries[r.Path] = &entry{sig: r.OnDisk, mark: r.Stat}
+		v.entries[r.Path] = &entry{sig: r.OnDisk, stat: r.Stat}
 	}
 }
 
@@ -91,7 +91,7 @@ func (v *View) Walk(ctx context.Context, root *inspect.Root, ignored func(signat
 			}
 		case e.Err != nil:
 			return fmt.Errorf("%s: %w", e.Path.Quote(), e.Err)
-		case known != nil && known.mark.Same(e.Stat):
+		case known != nil && known.stat.Same(e.Stat):
 			known.walked = true
 		default:
 			if v.changed = append(v.changed, e); e.Type == signature.File {
@@ -131,7 +131,7 @@ func (v *View) Copy(ctx context.Context, root *inspect.Root, d *disk.Tree) error
 		if l.Err != nil {
 			return fmt.Errorf("copy %s: %w", e.Path.Quote(), l.Err)
 		}
-		v.entries[e.Path] = &entry{sig: l.Sig, mark: l.Stat, copy: name}
+		v.entries[e.Path] = &entry{sig: l.Sig, stat: l.Stat, copy: name}
 		linked[inode] = v.entries[e.Path]
 	}
 	return nil
@@ -146,7 +146,7 @@ func (v *View) CopyAhead(ctx context.Context, d *disk.Tree, s Sync) error {
 		if e.Type == signature.File && linked[inode] == nil && s.Trusts(e.Stat) {
 			name := v.nextName()
 			if l, err := d.CopyFrozen(ctx, e.Path, v.Batch, name); err == nil && l.Stat.Same(e.Stat) {
-				linked[inode] = &entry{sig: l.Sig, mark: l.Stat, copy: name}
+				linked[inode] = &entry{sig: l.Sig, stat: l.Stat, copy: name}
 			}
 		}
 		if first := linked[inode]; first != nil {
@@ -166,7 +166,7 @@ func (v *View) Items() (items []disk.SwapItem) {
 	first := map[[2]uint64]signature.Path{}
 	for _, p := range slices.Sorted(maps.Keys(v.entries)) {
 		e := v.entries[p]
-		inode := [2]uint64{e.mark.Dev, e.mark.Ino}
+		inode := [2]uint64{e.stat.Dev, e.stat.Ino}
 		items = append(items, disk.SwapItem{Path: p, Target: e.sig, LinkTo: first[inode], Content: disk.Content{Batch: v.Batch, Staged: e.copy}})
 		first[inode] = p
 	}
@@ -199,14 +199,14 @@ func (v *View) Unread(p signature.Path) int64 {
 
 func (e *entry) unhashed() bool { return e.copy != "" && e.sig.Hash == signature.Hash{} }
 
-// Look says what stood at p. hash reads one of the copies.
-func (v *View) Look(p signature.Path, hash func(name string) (signature.Hash, error)) signature.Inspection {
+// Inspect says what stood at p. hash reads one of the copies.
+func (v *View) Inspect(p signature.Path, hash func(name string) (signature.Hash, error)) signature.Inspection {
 	e := v.entries[p]
 	if e == nil {
 		return signature.Inspection{Path: p, Sig: signature.Signature{Type: signature.Absent}, Unchanged: v.mounted(p)}
 	}
 	v.mu.Lock()
-	l, unhashed := signature.Inspection{Path: p, Sig: e.sig, Stat: e.mark}, e.unhashed()
+	l, unhashed := signature.Inspection{Path: p, Sig: e.sig, Stat: e.stat}, e.unhashed()
 	v.mu.Unlock()
 	if unhashed {
 		if l.Sig.Hash, l.Err = hash(e.copy); l.Err != nil {
@@ -230,7 +230,7 @@ func (v *View) Differs(records func(yield func(signature.Record) bool)) (paths [
 	same := make(map[signature.Path]bool, len(v.entries))
 	for r := range records {
 		if e := v.entries[r.Path]; e != nil {
-			same[r.Path] = r.OnDisk == e.sig && r.Stat.Same(e.mark)
+			same[r.Path] = r.OnDisk == e.sig && r.Stat.Same(e.stat)
 		} else if r.OnDisk.Exists() && !v.mounted(r.Path) {
 			paths = append(paths, r.Path)
 		}

@@ -22,8 +22,8 @@ var readsItself = map[string]string{
 	"signature/inspect/walk_other.go":    "compares with the kernel's ctime",
 	"signature/index/open.go":            "waits for a lock",
 	"node/point/view.go":                 "compares with the kernel's ctime",
-	"node/disk.go":                       "compares with the kernel's ctime",
-	"node/watermark.go":                  "is compared with the times of files",
+	"node/scan/inspect.go":               "compares with the kernel's ctime",
+	"node/root/watermark.go":             "is compared with the times of files",
 }
 
 // TestNobodyElseReadsTheClock parses the shells.

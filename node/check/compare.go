@@ -1,0 +1,179 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// A Kind names a difference for programs.
+type Kind string
+
+// Kinds of differences.
+const (
+	InFlight   Kind = "in-flight"        // about to land, or to be looked at
+	NotKnown   Kind = "not-known"        // the node has not heard of a version of the other
+	Changed    Kind = "changed"          // changed on disk, and not noticed yet
+	Disputed   Kind = "listed-otherwise" // both know the same and list different versions
+	Rules      Kind = "rules"            // left out by the rules of the node
+	Local      Kind = "local"            // changed on a receive-only node, or in a unit that another holds
+	Attributes Kind = "attributes"       // the disk does not keep them
+	Conflict   Kind = "conflict"         // several versions and no verdict yet
+	Deferred   Kind = "held-back"        // by the brake or a running unit
+	Blocked    Kind = "blocked"          // cannot land
+	NotRead    Kind = "unreadable"       // cannot be looked at, or be read
+	Corrupted  Kind = "content"          // the content differs from its record
+	Altered    Kind = "facts"            // other facts do
+	Absent     Kind = "missing"          // not on disk
+)
+
+// Passing tells whether a difference of that kind may well be over soon: it is no damage.
+func (k Kind) Passing() bool { return k == InFlight || k == NotKnown || k == Changed }
+
+var kinds = map[uint8]Kind{
+	uint8(replica.InFlight): InFlight, uint8(replica.Ignored): Rules, uint8(replica.LocalOnly): Local,
+	uint8(replica.XattrsDropped): Attributes, uint8(replica.Undecided): Conflict, uint8(replica.Deferred): Deferred,
+	uint8(replica.CannotApply): Blocked, uint8(replica.Unreadable): NotRead, uint8(replica.Disputed): Disputed,
+	foundContent: Corrupted, foundMetadata: Altered, foundAbsent: Absent, foundUnnoticed: Changed, foundUnreadable: NotRead, foundInUse: Changed,
+}
+
+// A summary is what one node lists, in sums.
+type summary struct {
+	Name   string
+	Known  signature.VersionVector
+	Rules  [16]byte
+	Sums   *signature.Sums
+	States map[signature.Path]message.PathState // of the leaves that differ
+}
+
+// A difference is what is the matter with a path on one node.
+type difference struct {
+	Path signature.Path
+	Node string
+	With string // the other node of the two, where it takes two
+	Kind Kind
+	Why  string // for people
+}
+
+// differingLeaves returns the leaves in which not all nodes list the same.
+func differingLeaves(nodes []summary) *signature.LeafSet {
+	var s signature.LeafSet
+	for l := signature.Leaf(0); l < signature.Leaves; l++ {
+		for _, n := range nodes[min(1, len(nodes)):] {
+			if n.Sums[l] != nodes[0].Sums[l] {
+				s.Put(l)
+				break
+			}
+		}
+	}
+	return &s
+}
+
+// selfReported returns the differences that a node's own answers name.
+func selfReported(node string, states []message.PathState) (all []difference) {
+	for _, s := range states {
+		if s.Status != uint8(replica.InSync) {
+			k, ok := kinds[s.Status]
+			if !ok { // of a later release
+				k = NotRead
+			}
+			all = append(all, difference{Path: s.Path, Node: node, Kind: k, Why: s.Why})
+		}
+	}
+	return all
+}
+
+// compareNodes holds what the nodes list against each other: path by path, each node that
+// lists something else than most.
+func compareNodes(nodes []summary) []difference {
+	paths := map[signature.Path]bool{}
+	for _, n := range nodes {
+		for p := range n.States {
+			paths[p] = true
+		}
+	}
+	var all []difference
+	for _, p := range slices.Sorted(maps.Keys(paths)) {
+		most := common(nodes, p)
+		for i := range nodes {
+			if nodes[i].States[p].Sum != nodes[most].States[p].Sum {
+				all = append(all, comparePair(p, &nodes[most], &nodes[i]))
+			}
+		}
+	}
+	return all
+}
+
+// common returns the first of the nodes that list what most list.
+func common(nodes []summary, p signature.Path) int {
+	count := map[signature.Sum]int{}
+	for _, n := range nodes {
+		count[n.States[p].Sum]++
+	}
+	best := 0
+	for i, n := range nodes {
+		if count[n.States[p].Sum] > count[nodes[best].States[p].Sum] {
+			best = i
+		}
+	}
+	return best
+}
+
+func comparePair(p signature.Path, a, b *summary) difference {
+	x, y := a.States[p], b.States[p]
+	d := difference{Path: p, Node: b.Name, With: a.Name}
+	switch {
+	case lacks(b, x):
+		d.Kind, d.Why = NotKnown, a.Name+" lists "+text(x)
+	case lacks(a, y):
+		d.Node, d.With = a.Name, b.Name
+		d.Kind, d.Why = NotKnown, b.Name+" lists "+text(y)
+	case !a.Known.Equal(b.Known):
+		d.Kind, d.Why = NotKnown, fmt.Sprintf("%s lists %s, %s lists %s, and one has not heard all that the other has", a.Name, text(x), b.Name, text(y))
+	default:
+		d.Kind, d.Why = Disputed, fmt.Sprintf("%s lists %s, %s lists %s, though both know the same: a cloned or restored node, or a bug", a.Name, text(x), b.Name, text(y))
+	}
+	return d
+}
+
+// lacks tells whether a node has not heard of what another lists first.
+func lacks(n *summary, s message.PathState) bool { return !s.Dot.IsZero() && !n.Known.Covers(s.Dot) }
+
+func text(s message.PathState) string {
+	switch s.Type {
+	case signature.Unknown, signature.Absent:
+		return "nothing"
+	case signature.File:
+		return fmt.Sprintf("a file of %d bytes of %s", s.Size, time.Unix(0, s.MTime).UTC().Format(time.RFC3339))
+	}
+	return "a " + s.Type.String()
+}
+
+// confirmed returns what is to be told of two comparisons, one after the other: what only
+// the later one has found is in flight. The second result tells whether nothing is, so
+// that a third one would find the same.
+func confirmed(before, now []difference) ([]difference, bool) {
+	had := map[difference]bool{}
+	for _, d := range before {
+		had[d] = true
+	}
+	out, settled := slices.Clone(now), len(before) == len(now)
+	for i, d := range out {
+		switch {
+		case d.Kind.Passing():
+			settled = false
+		case !had[d]:
+			out[i].Kind, settled = InFlight, false
+		}
+	}
+	slices.SortFunc(out, func(a, b difference) int {
+		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.Node, b.Node), cmp.Compare(a.With, b.With), cmp.Compare(a.Kind, b.Kind))
+	})
+	return slices.Compact(out), settled
+}

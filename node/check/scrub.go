@@ -1,0 +1,332 @@
+package check
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/google/renameio/v2"
+	"golang.org/x/time/rate"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// A scrub reads all contents of a tree again, slowly, round after round, and holds them
+// against their records. Content that differs though its stat mark does not is nobody's
+// change: it is reported, here, and makes no version. What else it finds is a change that
+// no event told, and a hint like any other. No peer is asked: what the record says, all
+// nodes have agreed on.
+//
+// How far it has got stands on disk, so that a round goes on after a restart.
+type scrub struct {
+	mu    sync.Mutex
+	state scrubState
+	pacer *rate.Limiter // scrubAll's own
+}
+
+// scrubState is what of a scrub outlives the process.
+type scrubState struct {
+	Next   time.Time       `json:"next"`           // when a round begins; zero: one is under way
+	Began  time.Time       `json:"began,omitzero"` // that round
+	Ended  time.Time       `json:"ended,omitzero"` // the last whole one
+	Leaf   uint16          `json:"leaf,omitempty"` // how far it has got
+	Path   []byte          `json:"path,omitempty"`
+	Paths  int64           `json:"paths,omitempty"` // read in this round, or the last
+	Bytes  int64           `json:"bytes,omitempty"`
+	Rotten []corruptedFile `json:"rotten,omitempty"`
+}
+
+// A corruptedFile file is one whose content its disk has changed, as long as its record and its
+// stat mark stay as they were.
+type corruptedFile struct {
+	Path  []byte         `json:"path"`
+	Why   string         `json:"why"`
+	Since time.Time      `json:"since"`
+	Stat  signature.Stat `json:"mark"`
+	Hash  []byte         `json:"hash"` // that the record says
+}
+
+const (
+	firstScrub   = time.Hour        // after the tree was first seen; nothing reads all of a new tree at once
+	saveScrub    = 30 * time.Second // of reading is lost at the most
+	scrubPoll    = 10 * time.Minute // how soon a changed configuration counts
+	maxCorrupted = 1000             // that are remembered
+	scrubBurst   = 1 << 20          // bytes that are read in one go
+)
+
+func (ck *Checker) scrubPath() string { return ck.tree.StatePath("scrub.json") }
+
+// Scrub reads the tree again and again until ctx ends.
+func (ck *Checker) Scrub(ctx context.Context) error {
+	ck.scrub.load(ck)
+	for {
+		left := ck.scrub.due(clock.Now(), time.Duration(ck.tree.Config().ScrubEvery))
+		if ck.tree.Config().ScrubRate == 0 {
+			left = scrubPoll
+		}
+		if left > 0 {
+			if !shell.Sleep(ctx, min(left, scrubPoll)) {
+				return nil
+			}
+			continue
+		}
+		err := ck.scrubRound(ctx)
+		ck.scrub.save(ck)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
+			ck.tree.Log.Warn("scrub interrupted; it goes on later", "err", err)
+			if !shell.Sleep(ctx, time.Minute) {
+				return nil
+			}
+		}
+	}
+}
+
+// due says how long it is until something is to be read: 0, now.
+func (s *scrub) due(now time.Time, every time.Duration) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.state.Next.IsZero():
+		return 0
+	case s.state.Ended.IsZero():
+		every = min(every, firstScrub)
+	}
+	if last := now.Add(every); s.state.Next.After(last) { // the clock was put back, or every is less now
+		s.state.Next = last
+	}
+	if wait := s.state.Next.Sub(now); wait > 0 {
+		return wait
+	}
+	ended, found := s.state.Ended, s.state.Rotten
+	s.state = scrubState{Began: now, Ended: ended, Rotten: found}
+	return 0
+}
+
+// scrubRound reads on until the round is over. Each file has the root to itself, so
+// that it can be unmounted in between.
+func (ck *Checker) scrubRound(ctx context.Context) error {
+	s, saved := &ck.scrub, clock.Now()
+	all := beneath(".")
+	for at := s.at(); !at.End(); at = nextLeaf(at) {
+		recs, err := ck.leaf(ctx, at.Leaf, all)
+		if err != nil {
+			return err
+		}
+		for _, r := range recs {
+			if r.Path <= at.Path || ck.tree.Ignored(r.Path, r.OnDisk.Type == signature.Folder) {
+				continue
+			}
+			if ck.tree.Config().ScrubRate == 0 {
+				return nil // turned off; where it stands it goes on
+			}
+			if err := ck.scrubOne(ctx, r); err != nil {
+				return err
+			}
+			s.advance(message.Cursor{Leaf: at.Leaf, Path: r.Path}, max(0, r.OnDisk.Size))
+			if time.Since(saved) > saveScrub {
+				saved = clock.Now()
+				s.save(ck)
+			}
+		}
+		s.advance(nextLeaf(at), -1)
+	}
+	s.finish(clock.Now(), time.Duration(ck.tree.Config().ScrubEvery))
+	paths, bytes := s.counts()
+	ck.tree.Log.Info("scrubbed: all contents were read again", "paths", paths, "bytes", bytes)
+	return nil
+}
+
+// scrubPace holds the scrub down to its rate, which a reload may change.
+func (ck *Checker) scrubPace(ctx context.Context, n int) error {
+	p := ck.scrub.pacer
+	if want := rate.Limit(ck.tree.Config().ScrubRate); want > 0 && p.Limit() != want {
+		p.SetLimit(want)
+	}
+	return p.WaitN(ctx, min(n, p.Burst()))
+}
+
+// scrubOne reads one path again, and once more, after a rest, if it is not as recorded.
+func (ck *Checker) scrubOne(ctx context.Context, r signature.Record) error {
+	var finding uint8
+	var why string
+	reread := func(r signature.Record) bool {
+		return ck.root.With(ctx, func(root *inspect.Root) { finding, why = ck.rereadPath(ctx, root, r, ck.scrubPace) }) && ctx.Err() == nil
+	}
+	if !reread(r) {
+		return context.Cause(ctx)
+	}
+	if finding == 0 {
+		return nil
+	}
+	if !shell.Sleep(ctx, confirmAfter) {
+		return context.Cause(ctx)
+	}
+	var now signature.Record
+	if err := ck.tree.Call(ctx, func() {
+		now, _ = ck.tree.Index().Get(r.Path)
+		now.Path = r.Path
+	}); err != nil {
+		return err
+	}
+	if !reread(now) {
+		return context.Cause(ctx)
+	}
+	switch finding {
+	case foundContent:
+		ck.noteCorrupted(now, why)
+	case foundAbsent, foundUnnoticed, foundMetadata, foundUnreadable:
+		ck.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{r.Path}}) // a look says what is the matter
+	}
+	return nil
+}
+
+// noteCorrupted remembers a file whose content differs from its record, and says so once.
+func (ck *Checker) noteCorrupted(r signature.Record, why string) {
+	s := &ck.scrub
+	found := corruptedFile{Path: []byte(r.Path), Why: why, Since: clock.Now(), Stat: r.Stat, Hash: r.OnDisk.Hash.Sum[:]}
+	s.mu.Lock()
+	i := slices.IndexFunc(s.state.Rotten, func(f corruptedFile) bool { return string(f.Path) == string(r.Path) })
+	known := i >= 0 && s.state.Rotten[i].matches(r)
+	switch {
+	case known:
+	case i >= 0:
+		s.state.Rotten[i] = found
+	case len(s.state.Rotten) < maxCorrupted:
+		s.state.Rotten = append(s.state.Rotten, found)
+	}
+	s.mu.Unlock()
+	if known {
+		return
+	}
+	ck.tree.Log.Error("content has changed on the disk, and nobody changed it; it is not sent to anybody. Look after the disk (dmesg, smartctl); to have it right again: clsync repair",
+		"path", r.Path.Quote(), "what", why)
+	s.save(ck)
+}
+
+// matches tells whether what was found may still be so.
+func (f corruptedFile) matches(r signature.Record) bool {
+	return r.Stat.Same(f.Stat) && string(r.OnDisk.Hash.Sum[:]) == string(f.Hash)
+}
+
+// Corrupted returns what is known to be rotten, and forgets what has changed since. It is
+// run by the tree's goroutine.
+func (ck *Checker) Corrupted(max int) (notes []control.PathNote) {
+	s := &ck.scrub
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	kept := s.state.Rotten[:0]
+	for _, f := range s.state.Rotten {
+		if r, ok := ck.tree.Index().Get(signature.Path(f.Path)); ok && f.matches(r) {
+			kept = append(kept, f)
+			if len(notes) < max {
+				notes = append(notes, control.PathNote{Path: string(f.Path), Reason: f.Why, Since: f.Since})
+			}
+		}
+	}
+	s.state.Rotten = kept
+	slices.SortFunc(notes, func(a, b control.PathNote) int { return strings.Compare(a.Path, b.Path) })
+	return notes
+}
+
+func (s *scrub) at() message.Cursor {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return message.Cursor{Leaf: signature.Leaf(s.state.Leaf), Path: signature.Path(s.state.Path)}
+}
+
+// advance notes how far the round has got; bytes below 0 are of no path.
+func (s *scrub) advance(at message.Cursor, bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.state.Leaf, s.state.Path = uint16(at.Leaf), []byte(at.Path)
+	if bytes >= 0 {
+		s.state.Paths++
+		s.state.Bytes += bytes
+	}
+}
+
+func (s *scrub) finish(now time.Time, every time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.state.Next, s.state.Ended, s.state.Leaf, s.state.Path = now.Add(every), now, 0, nil
+}
+
+func (s *scrub) counts() (paths, bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.state.Paths, s.state.Bytes
+}
+
+// ScrubStatus is what people are told of it.
+func (ck *Checker) ScrubStatus() *control.Scrub {
+	s := &ck.scrub
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := &control.Scrub{State: "resting", Paths: s.state.Paths, Bytes: s.state.Bytes}
+	switch {
+	case ck.tree.Config().ScrubRate == 0:
+		out.State = "off"
+	case s.state.Next.IsZero():
+		out.State = "reading"
+	}
+	for to, at := range map[**time.Time]time.Time{&out.Began: s.state.Began, &out.Ended: s.state.Ended, &out.Next: s.state.Next} {
+		if !at.IsZero() {
+			*to = &at
+		}
+	}
+	return out
+}
+
+// load goes on from what an earlier run has written. Where that cannot be read, a
+// round is begun anew: nothing but time is lost.
+func (s *scrub) load(ck *Checker) {
+	var st scrubState
+	b, err := os.ReadFile(ck.scrubPath())
+	if err == nil {
+		err = json.Unmarshal(b, &st)
+	}
+	if err == nil && st.Leaf > signature.Leaves {
+		err = fmt.Errorf("leaf %d", st.Leaf)
+	}
+	if err != nil {
+		if !errors.Is(err, fs.ErrNotExist) {
+			ck.tree.Log.Warn("how far the scrub has got cannot be read; it begins anew", "err", err)
+		}
+		st = scrubState{Next: clock.Now().Add(firstScrub)}
+	}
+	s.mu.Lock()
+	s.state = st
+	s.mu.Unlock()
+	if err != nil {
+		s.save(ck)
+	}
+}
+
+// save writes down how far it has got; what is lost of that is read again.
+func (s *scrub) save(ck *Checker) {
+	s.mu.Lock()
+	b, err := json.Marshal(s.state)
+	s.mu.Unlock()
+	if err == nil {
+		err = renameio.WriteFile(ck.scrubPath(), b, 0o600)
+	}
+	if err != nil {
+		ck.tree.Log.Warn("how far the scrub has got cannot be written down", "err", err)
+	}
+}

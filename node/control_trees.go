@@ -1,0 +1,164 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+)
+
+func errNoTree(name string) error { return fmt.Errorf("%w: tree %s", control.ErrNotFound, name) }
+
+var _ control.Engine = (*Node)(nil)
+
+// Conflicts returns what the conflict stores keep, newest first.
+func (n *Node) Conflicts(ctx context.Context, tree string) ([]control.Conflict, error) {
+	var all []control.Conflict
+	found := false
+	for _, t := range n.running() {
+		if tree != "" && t.Name != tree {
+			continue
+		}
+		found = true
+		kept, err := t.Kept.List(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("tree %s: %w", t.Name, err)
+		}
+		all = append(all, kept...)
+	}
+	if !found && tree != "" {
+		return nil, errNoTree(tree)
+	}
+	slices.SortFunc(all, func(a, b control.Conflict) int { return b.When.Compare(a.When) })
+	return all, nil
+}
+
+// RestoreConflict puts a kept state back, as a user's edit.
+func (n *Node) RestoreConflict(ctx context.Context, tree, id, to string) error {
+	t := n.tree(tree)
+	if t == nil {
+		return errNoTree(tree)
+	}
+	return t.RestoreConflict(ctx, id, to)
+}
+
+// DropConflict removes a kept state for good.
+func (n *Node) DropConflict(ctx context.Context, tree, id string) error {
+	t := n.tree(tree)
+	if t == nil || !t.Opened.Load() {
+		return errNoTree(tree)
+	}
+	return t.Kept.Drop(ctx, id)
+}
+
+// Brakes returns what is held back here and on the connected nodes.
+func (n *Node) Brakes(ctx context.Context, tree string) ([]control.Brake, error) {
+	var all []control.Brake
+	found := tree == ""
+	for _, t := range n.running() {
+		if tree != "" && t.Name != tree {
+			continue
+		}
+		found = true
+		var brakes []control.Brake
+		if err := t.CallIfOpened(ctx, func() { brakes = t.Brakes() }); err != nil {
+			return nil, err
+		}
+		all = append(all, brakes...)
+	}
+	if !found {
+		return nil, errNoTree(tree)
+	}
+	for i := range all {
+		if t := n.tree(all[i].Tree); all[i].Self && t != nil {
+			all[i].Gone = t.Kept.CountSpared(ctx)
+		}
+	}
+	slices.SortFunc(all, func(a, b control.Brake) int {
+		return cmp.Or(cmp.Compare(a.Tree, b.Tree), cmp.Compare(a.Node, b.Node))
+	})
+	return all, nil
+}
+
+// ReleaseBrake lets go what is held back here in a tree, or has it made again on all
+// nodes.
+func (n *Node) ReleaseBrake(ctx context.Context, tree string, undo bool) (control.Brake, error) {
+	t := n.tree(tree)
+	if t == nil {
+		return control.Brake{}, errNoTree(tree)
+	}
+	return t.ReleaseBrake(ctx, undo)
+}
+
+// Missing tells which paths at and beneath one wait for a content that no connected node
+// has, and lets the tree go on without those contents if accept says so.
+func (n *Node) Missing(ctx context.Context, tree, path string, accept control.Acceptance) (control.Missing, error) {
+	t := n.tree(tree)
+	if t == nil {
+		return control.Missing{}, errNoTree(tree)
+	}
+	return t.Missing(ctx, path, accept)
+}
+
+// JoinAlone lets a tree that joins author, though some members were not heard.
+func (n *Node) JoinAlone(ctx context.Context, tree string) error {
+	t := n.tree(tree)
+	if t == nil {
+		return errNoTree(tree)
+	}
+	return t.JoinAlone(ctx)
+}
+
+// AcceptFolder lets a tree go on with the folder that stands at its path, though it has no
+// marker of the tree: what is missing there counts as deleted.
+func (n *Node) AcceptFolder(_ context.Context, tree string) error {
+	t := n.tree(tree)
+	if t == nil {
+		return errNoTree(tree)
+	}
+	if !t.Opened.Load() {
+		return fmt.Errorf("%w: tree %s is starting", control.ErrRefused, tree)
+	}
+	return t.Root.Accept()
+}
+
+// Resync compares trees with all peers, and scans their disks. It returns their names.
+func (n *Node) Resync(ctx context.Context, tree string) ([]string, error) {
+	trees := []string{}
+	for _, t := range n.running() {
+		if tree == "" || t.Name == tree {
+			trees = append(trees, t.Name)
+			t.Post(ctx, replica.Compare{})
+			t.Post(ctx, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
+		}
+	}
+	if len(trees) == 0 && tree != "" {
+		return nil, errNoTree(tree)
+	}
+	slices.Sort(trees)
+	return trees, ctx.Err()
+}
+
+// Verify compares a tree, or a path in it and all beneath, on all its nodes.
+func (n *Node) Verify(ctx context.Context, tree, path string, deep bool, progress func(control.VerifyProgress)) (control.Verification, error) {
+	out := control.Verification{Tree: tree, Path: path, Deep: deep}
+	t := n.tree(tree)
+	if t == nil {
+		return out, errNoTree(tree)
+	}
+	return t.Checker.Verify(ctx, path, deep, progress)
+}
+
+// Repair lets a file whose content its disk has changed by itself have the recorded one
+// again. Which content that is nobody need say: its hash is in the record.
+func (n *Node) Repair(ctx context.Context, tree, path string) error {
+	t := n.tree(tree)
+	if t == nil {
+		return errNoTree(tree)
+	}
+	return t.Checker.Repair(ctx, path)
+}

@@ -1,0 +1,178 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/tree"
+	"github.com/clsync/clsync/node/unit"
+)
+
+// Units returns the units of a tree, or of all.
+func (n *Node) Units(ctx context.Context, tree string) ([]control.Unit, error) {
+	all := []control.Unit{}
+	found := false
+	for _, t := range n.running() {
+		if tree != "" && t.Name != tree || !t.Opened.Load() {
+			continue
+		}
+		found = true
+		var names []unit.Name
+		if err := t.Call(ctx, func() { names = t.UnitNames() }); err != nil {
+			return nil, fmt.Errorf("tree %s: %w", t.Name, err)
+		}
+		for _, u := range names {
+			s, err := t.UnitStatus(ctx, u)
+			if err != nil {
+				return nil, fmt.Errorf("tree %s: unit %s: %w", t.Name, u.Quote(), err)
+			}
+			all = append(all, s)
+		}
+	}
+	if !found && tree != "" {
+		return nil, errNoTree(tree)
+	}
+	slices.SortFunc(all, func(a, b control.Unit) int {
+		return cmp.Or(strings.Compare(a.Tree, b.Tree), strings.Compare(a.Unit, b.Unit))
+	})
+	return all, nil
+}
+
+// LastRun returns the latest handover or checkpoint of a unit, if there was one.
+func (n *Node) LastRun(ctx context.Context, tree, name string) (*control.UnitRun, error) {
+	t, err := n.treeOfUnit(ctx, tree, unit.Name(name))
+	if err != nil {
+		return nil, err
+	}
+	return t.Operations.LastRun(unit.Name(name)), nil
+}
+
+// treeOfUnit finds the tree that has a unit, where none is named.
+func (n *Node) treeOfUnit(ctx context.Context, name string, u unit.Name) (*tree.Tree, error) {
+	var have []*tree.Tree
+	for _, t := range n.running() {
+		if name != "" && t.Name != name || !t.Opened.Load() || !t.Config().Units.Names(u) {
+			continue
+		}
+		var names []unit.Name
+		if err := t.Call(ctx, func() { names = t.UnitNames() }); err != nil {
+			return nil, fmt.Errorf("tree %s: %w", t.Name, err)
+		}
+		if slices.Contains(names, u) || t.Root.HasFolder(ctx, u) {
+			have = append(have, t)
+		}
+	}
+	switch len(have) {
+	case 1:
+		return have[0], nil
+	case 0:
+		for _, c := range n.Config().Trees {
+			if t := n.tree(c.Name); (name == "" || name == c.Name) && c.Units.Names(u) && (t == nil || !t.Opened.Load()) {
+				return nil, fmt.Errorf("%w: tree %s does not run yet; see: clsync status", control.ErrRefused, c.Name)
+			}
+		}
+		return nil, fmt.Errorf("%w: unit %s; see: clsync units list", control.ErrNotFound, u.Quote())
+	}
+	return nil, fmt.Errorf("%w: %d trees have a unit %s; say which with --tree", control.ErrRefused, len(have), u.Quote())
+}
+
+// HandOver begins to move what runs in a unit to another node.
+func (n *Node) HandOver(ctx context.Context, tree, name, to string, dry bool) error {
+	t, err := n.treeOfUnit(ctx, tree, unit.Name(name))
+	if err != nil {
+		return err
+	}
+	return t.Operations.HandOver(ctx, unit.Name(name), to, n.partnerNamed(to), dry)
+}
+
+// Checkpoint begins to make one consistent state of a unit on all peers.
+func (n *Node) Checkpoint(ctx context.Context, tree, name string, dry bool) error {
+	t, err := n.treeOfUnit(ctx, tree, unit.Name(name))
+	if err != nil {
+		return err
+	}
+	return t.Operations.Checkpoint(ctx, unit.Name(name), dry)
+}
+
+// ClaimUnit makes this node the holder of a unit.
+func (n *Node) ClaimUnit(ctx context.Context, tree, name string, a control.ClaimAsk) (control.Claimed, error) {
+	u := unit.Name(name)
+	t, err := n.treeOfUnit(ctx, tree, u)
+	if err != nil {
+		return control.Claimed{}, err
+	}
+	if err := t.Operations.BeingReplaced(u); err != nil {
+		return control.Claimed{DryRun: a.DryRun}, err
+	}
+	return t.Units.Claim(ctx, u, a)
+}
+
+// YieldUnit lets a unit go that this node holds. stopped is the asker's word that what
+// ran in it has ended.
+func (n *Node) YieldUnit(ctx context.Context, tree, name string, a control.YieldAsk) (control.Yielded, error) {
+	u := unit.Name(name)
+	y := control.Yielded{Unit: name, DryRun: a.DryRun}
+	t, err := n.treeOfUnit(ctx, tree, u)
+	if err != nil {
+		return y, err
+	}
+	y.Tree = t.Name
+	if err := t.Operations.BeingReplaced(u); err != nil {
+		return y, err
+	}
+	return t.Units.Yield(ctx, u, a)
+}
+
+// HoldUnit holds a unit on this node by an operator's word, or lets it go on.
+func (n *Node) HoldUnit(ctx context.Context, tree, name string, on bool) error {
+	t, err := n.treeOfUnit(ctx, tree, unit.Name(name))
+	if err != nil {
+		return err
+	}
+	t.Post(ctx, replica.HoldUnit{Unit: name, On: on})
+	return ctx.Err()
+}
+
+// ResolveUnit decides a split unit by an operator's word, or says whether it could.
+func (n *Node) ResolveUnit(ctx context.Context, tree, name, winner string, dry bool) error {
+	t, err := n.treeOfUnit(ctx, tree, unit.Name(name))
+	if err != nil {
+		return err
+	}
+	return t.Splits.Resolve(ctx, unit.Name(name), winner, dry)
+}
+
+// SnapshotUnit begins to keep one moment of a unit under a name.
+func (n *Node) SnapshotUnit(ctx context.Context, tree, name, snapshot string, dry bool) error {
+	u := unit.Name(name)
+	t, err := n.treeOfUnit(ctx, tree, u)
+	if err != nil {
+		return err
+	}
+	return t.Operations.Snapshot(ctx, u, snapshot, dry)
+}
+
+// RollBackUnit begins to make a snapshot the unit, on all nodes.
+func (n *Node) RollBackUnit(ctx context.Context, tree, name, snapshot string, dry bool) error {
+	u := unit.Name(name)
+	t, err := n.treeOfUnit(ctx, tree, u)
+	if err != nil {
+		return err
+	}
+	return t.Operations.RollBack(ctx, u, snapshot, dry)
+}
+
+// UnitHistory returns when and why a unit has moved, as this node and the connected ones remember.
+func (n *Node) UnitHistory(ctx context.Context, tree, name string) (h control.History, err error) {
+	u := unit.Name(name)
+	t, err := n.treeOfUnit(ctx, tree, u)
+	if err != nil {
+		return h, err
+	}
+	return t.Units.History(ctx, u)
+}

@@ -1,0 +1,146 @@
+package exchange
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// A receiving is a batch that this node has asked for.
+type receiving struct {
+	from signature.NodeID
+
+	mu           sync.Mutex
+	ctx          context.Context // nil until it was asked for
+	want         message.Want
+	streams      sync.WaitGroup
+	open         int           // streams
+	runs         map[uint8]int // by lane
+	ended        bool
+	broken       bool              // an inline stream broke off, which its sender does not learn
+	err          error             // why our rsync could not receive; read when all streams have ended
+	done         chan message.Done // the peer's answer; capacity 1
+	disconnected chan struct{}     // closed when the session ends
+
+	turn   sync.Mutex // held by the stream that writes into staging; it guards inline
+	inline *inlineReader
+}
+
+// wait waits for the peer's answer. From its end on no stream of the batch begins.
+func (r *receiving) wait(ctx context.Context, cancel func()) (d message.Done, answered bool) {
+	late := time.NewTicker(shell.PeerTimeout / 2)
+	defer late.Stop()
+	quiet := 0
+	for {
+		select {
+		case d = <-r.done:
+			answered = true
+		case <-r.disconnected:
+			cancel()
+		case <-ctx.Done():
+		case <-late.C:
+			r.mu.Lock()
+			if quiet++; r.open > 0 { // a stream has a time limit of its own
+				quiet = 0
+			}
+			r.mu.Unlock()
+			if quiet <= 2 {
+				continue
+			}
+		}
+		r.mu.Lock()
+		r.ended = true
+		r.mu.Unlock()
+		return d, answered
+	}
+}
+
+// begun tells whether the peer has begun to push.
+func (r *receiving) begun() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.runs) > 0
+}
+
+// Batches are the batches that this node has asked for and that are under way.
+type Batches struct {
+	mu     sync.Mutex
+	active map[uint64]*receiving
+	last   uint64 // the latest batch
+}
+
+func (f *Batches) add(batch uint64, r *receiving) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.active == nil {
+		f.active = map[uint64]*receiving{}
+	}
+	f.active[batch] = r
+	f.last = max(f.last, batch)
+}
+
+func (f *Batches) remove(batch uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.active, batch)
+}
+
+func (f *Batches) get(from signature.NodeID, batch uint64) *receiving {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if r := f.active[batch]; r != nil && r.from == from {
+		return r
+	}
+	return nil
+}
+
+// ContinueFrom lets the numbers of batches go on from an earlier run of the tree: what a
+// peer still sends of that one is not taken for this one's.
+func (f *Batches) ContinueFrom(last uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.last = last
+}
+
+func (f *Batches) Latest() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.last
+}
+
+// asked tells whether a peer may take a batch for one that was asked of it: also one
+// that was given up meanwhile.
+func (f *Batches) asked(from signature.NodeID, batch uint64) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	r := f.active[batch]
+	return batch > 0 && batch <= f.last && (r == nil || r.from == from)
+}
+
+func (f *Batches) Answered(from signature.NodeID, d message.Done) {
+	if r := f.get(from, d.Batch); r != nil {
+		select {
+		case r.done <- d:
+		default: // answered already
+		}
+	}
+}
+
+// Abandon ends what was asked of a peer whose session has ended.
+func (f *Batches) Abandon(from signature.NodeID) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, r := range f.active {
+		if r.from == from {
+			select {
+			case <-r.disconnected:
+			default:
+				close(r.disconnected)
+			}
+		}
+	}
+}

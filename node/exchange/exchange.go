@@ -1,0 +1,75 @@
+package exchange
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/clsync/clsync/node/keep"
+	"github.com/clsync/clsync/node/point"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/scan"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/rsync"
+	"github.com/clsync/clsync/transfer/session"
+)
+
+// A Node is what an Exchange needs of the daemon.
+type Node interface {
+	shell.Node
+	Rsync() Rsync
+	NotePushing(id signature.NodeID, yes bool)
+	Reject(s *session.Stream, why string)
+	Distrust(id signature.NodeID, why error)
+	Expel(id signature.NodeID, why error)
+}
+
+// An Exchange fetches and serves the contents of one tree.
+type Exchange struct {
+	node Node
+	tree *shell.Tree
+	root *root.Disk
+
+	// These have contents that the live tree no longer has.
+	kept    *keep.Store
+	scanner *scan.Scanner
+	points  *point.Points
+
+	Batches                            Batches
+	ContentsSent, BytesSent, RsyncRuns atomic.Int64
+}
+
+// New returns the Exchange of a tree.
+func New(n Node, t *shell.Tree, dk *root.Disk, kept *keep.Store, sc *scan.Scanner, points *point.Points) *Exchange {
+	return &Exchange{node: n, tree: t, root: dk, kept: kept, scanner: sc, points: points}
+}
+
+// Rsync is the rsync that a node runs, and how.
+type Rsync struct {
+	rsync.Version
+	Jail rsync.JailMode // Require or Off
+}
+
+// slowestRate, in bytes a second, is the least that a transfer has to make over its whole time.
+// A peer that sends a byte now and then would else keep it open for ever.
+const slowestRate = 4 << 10
+
+// transferTime is how long a stream may take to carry the contents of a want.
+func transferTime(w message.Want) time.Duration {
+	seconds := 5 * shell.PeerTimeout.Seconds()
+	for _, it := range w.Items {
+		seconds += float64(it.Size) / slowestRate
+	}
+	return time.Duration(min(seconds, 1e9)) * time.Second
+}
+
+// upToRoot leads from a batch's staging folder to the tree's root.
+const upToRoot = "../../.."
+
+func compareDest(lane rsync.Lane) string {
+	if lane == rsync.LargeCompare {
+		return upToRoot
+	}
+	return ""
+}

@@ -1,0 +1,210 @@
+package exchange
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/rsync"
+)
+
+// Fetch asks a peer for contents and waits for them in staging.
+func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
+	r := &receiving{from: task.From, runs: map[uint8]int{}, done: make(chan message.Done, 1), disconnected: make(chan struct{})}
+	x.Batches.add(task.Batch, r)
+	x.tree.Go(func() error {
+		defer x.Batches.remove(task.Batch)
+		fit, rest, done := x.root.Allot(ctx, task.Items)
+		defer done()
+		if task.Items = fit; len(fit) > 0 {
+			rest = append(rest, x.stage(ctx, task, r)...)
+		}
+		x.tree.Post(ctx, replica.Fetched{Batch: task.Batch, Items: rest})
+		return nil
+	})
+}
+
+// stage brings the contents of a batch into staging. A point needs a file of its own for each
+// path, and yet no content travels that this disk has, nor any twice.
+func (x *Exchange) stage(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
+	got, rest := x.copyStaged(ctx, task.Batch, task.Items, func(it replica.FetchItem) disk.Content { return disk.Content{CopyFrom: it.Local} })
+	var twice []replica.FetchItem
+	first := map[signature.Hash]int{}
+	task.Items = nil
+	for _, it := range rest {
+		if _, asked := first[it.Hash]; asked {
+			twice = append(twice, it)
+		} else {
+			first[it.Hash], task.Items = len(task.Items), append(task.Items, it)
+		}
+	}
+	if len(task.Items) == 0 {
+		return got
+	}
+	received := x.request(ctx, task, r)
+	copied, rest := x.copyStaged(ctx, task.Batch, twice, func(it replica.FetchItem) (c disk.Content) {
+		if f := received[first[it.Hash]]; f.Outcome == replica.Got {
+			c.Batch, c.Staged = root.BatchName(task.Batch), string(f.Path)
+		}
+		return c
+	})
+	for _, it := range rest {
+		got = append(got, replica.FetchedItem{FetchItem: it, Outcome: replica.Failed})
+	}
+	return append(append(got, received...), copied...)
+}
+
+// copyStaged stages the items for which from names a source on this disk, and returns the others.
+func (x *Exchange) copyStaged(ctx context.Context, batch uint64, items []replica.FetchItem, from func(replica.FetchItem) disk.Content) (got []replica.FetchedItem, rest []replica.FetchItem) {
+	for _, it := range items {
+		if c := from(it); c != (disk.Content{}) && x.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+			staged := d.Staging()
+			defer staged.Close()
+			return staged.Copy(ctx, c, disk.StagedFile{Batch: root.BatchName(batch), Path: it.Path, Hash: it.Hash}, it.Size)
+		}) == nil {
+			got = append(got, replica.FetchedItem{FetchItem: it, Outcome: replica.Got})
+		} else {
+			rest = append(rest, it)
+		}
+	}
+	return got, rest
+}
+
+func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
+	items := make([]replica.FetchedItem, len(task.Items))
+	for i, it := range task.Items {
+		items[i] = replica.FetchedItem{FetchItem: it, Outcome: replica.Failed}
+	}
+	run := ctx
+	ctx, cancel := context.WithCancel(run) // until the session ends
+	defer cancel()
+	var lane rsync.Lane
+	var err error
+	ok := x.root.With(ctx, func(top *inspect.Root) { lane, err = x.prepare(ctx, top, task) })
+	if !ok {
+		return items
+	}
+	if err != nil {
+		x.tree.Log.Warn("cannot receive; tried again", "peer", x.node.PeerName(task.From), "err", err)
+		return failed(items, err)
+	}
+	fail.Point(fail.Staging)
+	w := message.Want{Tree: x.tree.Name, Batch: task.Batch, Lane: uint8(lane), Inline: x.inlineLimit(task)}
+	for _, it := range task.Items {
+		w.Items = append(w.Items, message.Item{Path: it.Path, Dot: it.Dot, Hash: it.Hash, Size: it.Size})
+	}
+	r.mu.Lock()
+	r.ctx, r.want, r.inline = ctx, w, newInlineReader(w)
+	r.mu.Unlock()
+	if err := x.tree.Send(ctx, task.From, message.TypeWant, w.Encode()); err != nil {
+		return items
+	}
+	fail.Point(fail.Wanted)
+	d, answered := r.wait(ctx, cancel)
+	r.streams.Wait()
+	if !answered {
+		return items // our rsync may have failed by that alone
+	}
+	if r.err != nil {
+		failed(items, r.err)
+	}
+	x.node.NotePushing(task.From, r.begun() || slices.ContainsFunc(d.Answers, func(a message.Answer) bool { return a != message.Failed }))
+	if len(d.Answers) != len(items) {
+		x.node.Expel(task.From, fmt.Errorf("tree %s: %w: %d answers to %d wants", x.tree.Name, shell.ErrProtocol, len(d.Answers), len(items)))
+		return items
+	}
+	for i, a := range d.Answers {
+		if a == message.Sealed && r.broken && w.Inlines(i) {
+			d.Answers[i] = message.Failed
+		}
+	}
+	// What is here is verified, whatever happens to the session.
+	fail.Point(fail.Received)
+	x.root.With(run, func(top *inspect.Root) { x.verifyStaged(run, top, task, d.Answers, items) })
+	fail.Point(fail.Verified)
+	return items
+}
+
+// failed notes on all items why they are not here.
+func failed(items []replica.FetchedItem, err error) []replica.FetchedItem {
+	for i := range items {
+		items[i].Err = err
+	}
+	return items
+}
+
+// prepare makes the batch's staging folder and chooses the lane. A clone of the live
+// file can be patched in place: only what changed is written.
+func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.FetchTask) (rsync.Lane, error) {
+	d, err := x.root.Open(top)
+	if err != nil {
+		return 0, err
+	}
+	defer d.Close()
+	if _, err := d.Batch(root.BatchName(task.Batch)); err != nil {
+		return 0, err
+	}
+	if task.Lane != replica.Large || !task.Items[0].Basis {
+		return rsync.Small, nil
+	}
+	switch err := d.Seed(ctx, root.BatchName(task.Batch), task.Items[0].Path); {
+	case err == nil:
+		return rsync.LargeReflink, nil
+	case errors.Is(err, disk.ErrNoReflink):
+		return rsync.LargeCompare, nil
+	case inspect.IsAbsent(err):
+		return rsync.Small, nil
+	default:
+		return 0, err
+	}
+}
+
+// verifyStaged compares what was staged with the hashes that were asked for.
+func (x *Exchange) verifyStaged(ctx context.Context, top *inspect.Root, task replica.FetchTask, answers []message.Answer, items []replica.FetchedItem) {
+	d, err := x.root.Open(top)
+	if err != nil {
+		x.tree.Log.Warn("cannot verify; fetched again", "err", err)
+		return
+	}
+	defer d.Close()
+	staged := d.Staging()
+	defer staged.Close()
+	for i := range items {
+		it := &items[i]
+		switch answers[i] {
+		case message.NotHere:
+			it.Outcome = replica.NotHere
+			continue
+		case message.Failed:
+			continue
+		}
+		h, size, err := staged.Hash(ctx, root.BatchName(task.Batch), it.Path)
+		switch {
+		case err == nil && h == it.Hash && size == it.Size:
+			it.Outcome = replica.Got
+		case err == nil:
+			// Torn under rsync's hands, a disk that rots there, or a peer that lies:
+			// not what its version names, so it is not wanted.
+			x.node.Distrust(task.From, fmt.Errorf("tree %s: content of %s is not what version %v names: a program writes it there through a mapping, its disk rots, or it lies", x.tree.Name, it.Path.Quote(), it.Dot))
+			it.Outcome = replica.NotHere
+		case inspect.IsAbsent(err):
+			it.Outcome = replica.NotHere
+		case errors.Is(err, inspect.ErrKind), errors.Is(err, unix.ELOOP):
+			x.node.Distrust(task.From, fmt.Errorf("tree %s: what came for %s is no file", x.tree.Name, it.Path.Quote()))
+			it.Outcome = replica.NotHere
+		default:
+			x.tree.Log.Warn("staged content cannot be read", "path", it.Path.Quote(), "err", err)
+		}
+	}
+}

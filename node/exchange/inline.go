@@ -1,0 +1,136 @@
+package exchange
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/session"
+)
+
+// Small contents travel on a stream of their own, without rsync. They are staged, verified and
+// applied like all others.
+
+// inlineLimit returns the size up to which the contents of a batch may come inline; 0: none may.
+func (x *Exchange) inlineLimit(task replica.FetchTask) int64 {
+	c := x.tree.Config()
+	if task.Lane != replica.Small || len(task.Items) > c.InlineFiles || x.node.IsFirstRelease(task.From) {
+		return 0
+	}
+	return int64(c.InlineMax)
+}
+
+// pushInline sends items of a want from beneath dir, and returns which it sent. It leaves out
+// what cannot be read, and what is not as its mark says; nil marks are for contents that do not change.
+func (x *Exchange) pushInline(ctx context.Context, to signature.NodeID, w message.Want, dir *os.File, which []int, stats []signature.Stat) (sent []int, err error) {
+	s, err := x.node.Hub().OpenStream(ctx, to, message.Push{Tree: x.tree.Name, Batch: w.Batch, Lane: message.InlineLane}.Encode())
+	if err != nil {
+		return nil, err
+	}
+	defer s.Close()
+	var largest, all int64
+	for _, i := range which {
+		largest, all = max(largest, w.Items[i].Size), all+w.Items[i].Size+4
+	}
+	out, buf := bufio.NewWriterSize(s, int(min(all, 60<<10))), make([]byte, largest)
+	for _, i := range which {
+		content := buf[:w.Items[i].Size]
+		if m, err := inspect.ReadAt(dir, string(w.Items[i].Path), content); err != nil || stats != nil && !m.Same(stats[i]) {
+			continue
+		}
+		if err := writeInline(out, i, content); err != nil {
+			return nil, err
+		}
+		sent = append(sent, i)
+	}
+	if err := errors.Join(out.Flush(), s.CloseWrite()); err != nil {
+		return nil, err
+	}
+	return sent, nil
+}
+
+// receiveInline stages what a stream brings. whole is false if it broke off; refused is why this
+// disk does not take the contents, as for runReceiver.
+func (x *Exchange) receiveInline(ctx context.Context, r *receiving, s *session.Stream) (whole bool, refused error) {
+	defer s.Close()
+	if errors.Join(s.Accept(ctx), s.CloseWrite()) != nil {
+		return false, nil
+	}
+	err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+		staged := d.Staging()
+		defer staged.Close()
+		return r.inline.read(s, func(it message.Item, content []byte) error {
+			refused = staged.Write(root.BatchName(r.want.Batch), it.Path, content)
+			return refused
+		})
+	})
+	if errors.Is(err, errUnasked) {
+		x.node.Expel(r.from, fmt.Errorf("tree %s: %w: %w", x.tree.Name, shell.ErrProtocol, err))
+	} else if refused != nil {
+		x.tree.Log.Warn("cannot receive; tried again", "peer", x.node.PeerName(r.from), "err", refused)
+	}
+	return err == nil, refused
+}
+
+// errUnasked is returned for a content that the want does not allow inline, or that comes twice.
+var errUnasked = errors.New("content was not asked for")
+
+// writeInline writes the content of the want's item i.
+func writeInline(w io.Writer, i int, content []byte) error {
+	if _, err := w.Write(binary.BigEndian.AppendUint32(nil, uint32(i))); err != nil {
+		return err
+	}
+	_, err := w.Write(content)
+	return err
+}
+
+// A inlineReader reads the streams that answer one want, one after the other.
+type inlineReader struct {
+	want message.Want
+	got  []bool
+	buf  []byte
+}
+
+// newInlineReader returns the Reader of a want.
+func newInlineReader(w message.Want) *inlineReader {
+	return &inlineReader{want: w, got: make([]bool, len(w.Items))}
+}
+
+// read hands each content of a stream to take, which must not keep the bytes.
+func (r *inlineReader) read(stream io.Reader, take func(message.Item, []byte) error) error {
+	in := bufio.NewReader(stream)
+	for {
+		var head [4]byte
+		if _, err := io.ReadFull(in, head[:]); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		i := binary.BigEndian.Uint32(head[:])
+		if uint64(i) >= uint64(len(r.got)) || r.got[i] || !r.want.Inlines(int(i)) {
+			return fmt.Errorf("%w: item %d", errUnasked, i)
+		}
+		r.got[i] = true
+		it := r.want.Items[i]
+		if int64(len(r.buf)) < it.Size {
+			r.buf = make([]byte, it.Size)
+		}
+		if _, err := io.ReadFull(in, r.buf[:it.Size]); err != nil {
+			return fmt.Errorf("content of %s: %w", it.Path.Quote(), err)
+		}
+		if err := take(it, r.buf[:it.Size]); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,113 @@
+package exchange
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/rsync"
+	"github.com/clsync/clsync/transfer/session"
+)
+
+// AcceptPush takes in a stream that a peer opened to push a batch. One that comes too
+// late is turned down; one that was never asked for so is a breach of the protocol.
+func (x *Exchange) AcceptPush(from signature.NodeID, p message.Push, s *session.Stream) {
+	breach := func(why string) {
+		x.node.Reject(s, why)
+		x.node.Expel(from, fmt.Errorf("tree %s: %w: push of batch %d: %s", x.tree.Name, shell.ErrProtocol, p.Batch, why))
+	}
+	if !x.Batches.asked(from, p.Batch) {
+		breach("no such batch")
+		return
+	}
+	r := x.Batches.get(from, p.Batch)
+	if r == nil {
+		x.node.Reject(s, "batch was given up")
+		return
+	}
+	r.mu.Lock()
+	ctx, ended := r.ctx, r.ended
+	inlined := p.Lane == message.InlineLane && r.want.Inline > 0
+	begin := ctx != nil && !ended && r.runs[p.Lane] < 2 && (inlined || p.Lane == r.want.Lane)
+	if begin {
+		r.runs[p.Lane]++
+		r.open++
+		r.streams.Add(1)
+	}
+	r.mu.Unlock()
+	switch {
+	case begin:
+	case ended:
+		x.node.Reject(s, "batch was given up")
+		return
+	default:
+		breach("not as it was asked for")
+		return
+	}
+	x.tree.Go(func() error {
+		defer r.streams.Done()
+		r.turn.Lock()
+		defer r.turn.Unlock()
+		ctx, cancel := context.WithTimeout(ctx, transferTime(r.want))
+		defer cancel()
+		var err error
+		whole := true
+		if inlined {
+			whole, err = x.receiveInline(ctx, r, s)
+		} else {
+			err = x.runReceiver(ctx, from, p, r.want, s)
+		}
+		r.mu.Lock()
+		r.broken = r.broken || !whole
+		r.open--
+		r.err = errors.Join(r.err, err)
+		r.mu.Unlock()
+		return nil
+	})
+}
+
+// runReceiver runs our rsync on a stream. The error is for the status: why contents
+// cannot be received here. That a transfer broke off is none: others may have them, and what
+// this disk does not take is no part of a split (replica.TermBegun).
+func (x *Exchange) runReceiver(ctx context.Context, from signature.NodeID, p message.Push, w message.Want, s *session.Stream) error {
+	batch, lane := root.BatchName(p.Batch), rsync.Lane(w.Lane)
+	if err := rsync.CheckPeerArgs(lane, batch, compareDest(lane), p.Argv); err != nil {
+		// An rsync that puts it in other words than ours is no breach: it may be another build.
+		x.node.Reject(s, err.Error())
+		x.node.Distrust(from, err)
+		return nil
+	}
+	if err := s.Accept(ctx); err != nil {
+		return nil // the sender notices as well
+	}
+	x.RsyncRuns.Add(1)
+	dir := x.tree.Config().Path
+	room := x.root.RoomNow(ctx)
+	q := quotaOf(w, room-x.root.Arriving())
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watch sync.WaitGroup
+	defer watch.Wait()
+	defer cancel(nil)
+	watch.Go(func() { cancel(x.watchQuota(ctx, q, room)) })
+	res, err := rsync.Receive(ctx, rsync.ReceiveSpec{
+		Binary: x.node.Rsync().Path, Unconfined: !x.node.Rsync().Confines(),
+		Lane: lane, Limits: rsync.Limits{FileSize: uint64(q.file)},
+		StagingDir: dir + "/" + signature.Private + "/staging/" + batch, TreeRoot: dir,
+		CompareDest: compareDest(lane), Build: rsync.Build(p.Argv), Jail: x.node.Rsync().Jail, Logger: x.tree.Log,
+	}, &serverConn{s, q.stream})
+	if why := context.Cause(ctx); errors.Is(why, root.ErrReserve) {
+		return why
+	} else if err == nil || why != nil {
+		return nil
+	}
+	x.tree.Log.Warn("receiving rsync", "peer", x.node.PeerName(from), "err", err)
+	if res.BrokeOff(err) {
+		return nil
+	}
+	return err
+}

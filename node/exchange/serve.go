@@ -1,0 +1,228 @@
+package exchange
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/rsync"
+	"github.com/clsync/clsync/transfer/session"
+)
+
+// maxServing bounds the wants of one peer that are served side by side; more are
+// answered as failed, and asked for again.
+const maxServing = 8
+
+// Serve answers a want: it pushes what this disk holds and says of each item what
+// became of it. It is called by the tree's goroutine.
+func (x *Exchange) Serve(ctx context.Context, from signature.NodeID, w message.Want, serving *int) (refusal []byte) {
+	answers := make([]message.Answer, len(w.Items))
+	stats := make([]signature.Stat, len(w.Items))
+	for i, it := range w.Items {
+		answers[i] = message.NotHere
+		if _, copied := x.points.SourceOf(it); copied {
+			continue // the live file has gone on, or may at any moment
+		}
+		if m, ok := x.tree.Core().Serves(it.Path, it.Hash); ok {
+			answers[i], stats[i] = message.Sealed, m
+		}
+	}
+	if *serving >= maxServing || !rsync.Lane(w.Lane).Valid() {
+		for i := range answers {
+			answers[i] = message.Failed
+		}
+		return message.Done{Tree: x.tree.Name, Batch: w.Batch, Answers: answers}.Encode()
+	}
+	*serving++
+	w.Inline = min(w.Inline, int64(x.tree.Config().InlineMax))
+	x.tree.Go(func() error {
+		fail.Point(fail.Pushing)
+		x.push(ctx, from, w, answers, stats)
+		fail.Point(fail.Pushed)
+		done := message.Done{Tree: x.tree.Name, Batch: w.Batch, Answers: answers}.Encode()
+		err := x.tree.Send(ctx, from, message.TypeDone, done)
+		if err != nil && !errors.Is(err, session.ErrGone) && ctx.Err() == nil {
+			x.node.Hub().Drop(from, fmt.Errorf("answer a want: %w", err))
+		}
+		fail.Point(fail.Sealed)
+
+		// The session may be over; its count then belongs to nobody.
+		if err := x.tree.Call(ctx, func() { *serving-- }); err != nil && ctx.Err() == nil {
+			return err
+		}
+		return nil
+	})
+	return nil
+}
+
+// push sends the contents and looks at each source again: what moved meanwhile is
+// left out and comes as its own change.
+func (x *Exchange) push(ctx context.Context, to signature.NodeID, w message.Want, answers []message.Answer, stats []signature.Stat) {
+	var changed []signature.Path // since they were looked at: perhaps no event tells
+	defer func() {
+		if len(changed) > 0 {
+			x.tree.Post(ctx, replica.Hinted{Paths: changed})
+		}
+		for i, a := range answers {
+			if a == message.Sealed {
+				x.ContentsSent.Add(1)
+				x.BytesSent.Add(w.Items[i].Size)
+			}
+		}
+	}()
+	again := false
+	x.root.With(ctx, func(top *inspect.Root) {
+		if again { // the root was replaced meanwhile; the peer verifies what it has got
+			return
+		}
+		again = true
+		var live, kept []int
+		small := rsync.Lane(w.Lane) == rsync.Small
+		unchanged := func(i int) bool {
+			m, err := top.Stat(w.Items[i].Path)
+			return err == nil && m.Same(stats[i])
+		}
+		hasChanged := func(i int) {
+			answers[i] = message.NotHere
+			kept = append(kept, i)
+			changed = append(changed, w.Items[i].Path)
+		}
+		for i := range answers {
+			switch answers[i] {
+			case message.Sealed:
+				// What has moved already costs a transfer for nothing, and no more.
+				if small || unchanged(i) {
+					live = append(live, i)
+				} else {
+					hasChanged(i)
+				}
+			case message.NotHere:
+				kept = append(kept, i)
+			}
+		}
+		began := clock.Now()
+		x.pushFrom(ctx, to, w, top.Handle(), live, stats, answers)
+		for _, i := range live {
+			sent := answers[i] == message.Sealed
+			if checked := sent && w.Inlines(i); !checked && !unchanged(i) {
+				hasChanged(i)
+			} else if sent {
+				x.scanner.Hot.Pushed(w.Items[i].Path, time.Since(began))
+			}
+		}
+		if len(kept) > 0 {
+			x.pushKept(ctx, to, w, top, kept, answers)
+		}
+		for _, i := range kept {
+			if answers[i] == message.NotHere && slices.Contains(changed, w.Items[i].Path) {
+				x.scanner.Hot.Missed(w.Items[i].Path)
+			}
+		}
+	})
+}
+
+// pushFrom sends items of a want from beneath dir, each in its lane, and sets their answers.
+func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w message.Want, dir *os.File, which []int, stats []signature.Stat, answers []message.Answer) {
+	var small, large []int
+	for _, i := range which {
+		if answers[i] = message.NotHere; w.Inlines(i) {
+			small = append(small, i)
+		} else {
+			large = append(large, i)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, transferTime(w))
+	defer cancel()
+	began := clock.Now()
+	answer := func(tried, sent []int, err error) {
+		a := message.Sealed
+		if err != nil {
+			a, sent = message.Failed, tried
+		}
+		for _, i := range sent {
+			answers[i] = a
+		}
+		switch {
+		case err == nil:
+			x.tree.Log.Debug("pushed", "peer", x.node.PeerName(to), "paths", len(sent), "took", time.Since(began))
+		case errors.Is(err, session.ErrShut): // which is logged whenever it was tried
+		case !errors.Is(ctx.Err(), context.Canceled):
+			x.tree.Log.Warn("push failed; the peer asks again", "peer", x.node.PeerName(to), "paths", len(tried), "err", err)
+		}
+	}
+	if len(small) > 0 {
+		sent, err := x.pushInline(ctx, to, w, dir, small, stats)
+		answer(small, sent, err)
+	}
+	if len(large) > 0 {
+		answer(large, large, x.runSender(ctx, to, w, dir, large))
+	}
+}
+
+// runSender runs our rsync for items of a want.
+func (x *Exchange) runSender(ctx context.Context, to signature.NodeID, w message.Want, dir *os.File, which []int) error {
+	names := make([]signature.Path, 0, len(which))
+	for _, i := range which {
+		names = append(names, w.Items[i].Path)
+	}
+	lane := rsync.Lane(w.Lane)
+	x.RsyncRuns.Add(1)
+	_, err := rsync.Send(ctx, rsync.SendSpec{
+		Binary: x.node.Rsync().Path, Unconfined: !x.node.Rsync().Confines(),
+		Helper: x.node.Helper("rsh"), Dir: dir, Lane: lane, Batch: root.BatchName(w.Batch),
+		Names: names, CompareDest: compareDest(lane), Jail: x.node.Rsync().Jail, Logger: x.tree.Log,
+	}, &pushConn{ctx: ctx, hub: x.node.Hub(), to: to, push: message.Push{Tree: x.tree.Name, Batch: w.Batch, Lane: w.Lane}})
+	return err
+}
+
+// pushKept serves contents that only the conflict store, a snapshot or a view has, from a
+// folder in which they have the names they were asked for by.
+func (x *Exchange) pushKept(ctx context.Context, to signature.NodeID, w message.Want, top *inspect.Root, which []int, answers []message.Answer) {
+	want := map[signature.Path]disk.Source{}
+	for _, i := range which {
+		if from, ok := x.points.SourceOf(w.Items[i]); ok {
+			want[w.Items[i].Path] = from
+		} else if id, ok := x.kept.Find(w.Items[i].Hash); ok {
+			want[w.Items[i].Path] = disk.Source{Kept: id}
+		} else if id, ok := x.scanner.Snapshots.Find(w.Items[i].Hash); ok {
+			want[w.Items[i].Path] = disk.Source{Snapshot: id}
+			defer x.scanner.Snapshots.Use(id)()
+		}
+	}
+	if len(want) == 0 {
+		return
+	}
+	d, err := x.root.Open(top)
+	if err != nil {
+		x.tree.Log.Warn("private folder cannot be opened", "err", err)
+		return
+	}
+	defer d.Close()
+	dir, found, err := d.Serve("serve-"+to.String()+"-"+root.BatchName(w.Batch), want)
+	if err != nil {
+		x.tree.Log.Warn("kept contents cannot be served", "err", err)
+		return
+	}
+	if dir == nil {
+		return
+	}
+	defer dir.Close()
+	var have []int
+	for _, i := range which {
+		if found[w.Items[i].Path] {
+			have = append(have, i)
+		}
+	}
+	x.pushFrom(ctx, to, w, dir.File, have, nil, answers)
+}

@@ -1,0 +1,207 @@
+package failover
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/clsync/clsync/node/lease"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+)
+
+// freeFor is how long it counts that nobody holds a unit.
+const freeFor = time.Second
+
+// A poll is one question to all voters who holds a unit.
+type poll struct {
+	answers map[string]lease.Answer
+	asked   int           // of the voters; the others are not connected
+	done    chan struct{} // closed when all of these have answered
+}
+
+// polledAuthority is what was last heard of a unit that this node does not hold.
+type polledAuthority struct {
+	is    replica.Authority
+	until time.Duration // since boot; then it is not known any more
+}
+
+// authorities keep who may author in the units of a tree.
+type authorities struct {
+	posting sync.Mutex // held until the core has been told, so that it hears the latest last
+	asking  map[string]bool
+	mu      sync.Mutex // guards asking
+}
+
+// query asks all voters who holds a unit, and waits for what they say. alone is the
+// operator's word that no majority is needed.
+func (l *Leases) query(ctx context.Context, u lease.Unit, alone bool) (*poll, error) {
+	p := &poll{answers: map[string]lease.Answer{}, done: make(chan struct{})}
+	var id uint64
+	if err := l.call(ctx, func(context.Context) {
+		l.lastPoll++
+		id = l.lastPoll
+		l.polls[id] = p
+		a := lease.Ask{Verb: lease.Query, Unit: u, TTL: l.ttl, Members: l.voters, Alone: alone}
+		for _, m := range l.voters {
+			if m != l.node.Name() && l.sendAs(m, a, leaseWait{unit: u, round: id, poll: true}) {
+				p.asked++
+			}
+		}
+		if l.votes(l.node.Name()) { // last, when it is known how many answers there will be
+			p.asked++
+			ans, _ := l.voter.Answer(clock.SinceBoot(), l.node.ID(), a) // a query promises nothing
+			l.polled(id, l.node.Name(), ans)
+		}
+	}); err != nil {
+		return nil, err
+	}
+	select {
+	case <-p.done:
+	case <-time.After(min(2*time.Second, l.ttl/4)):
+	case <-ctx.Done():
+	}
+	return p, l.call(ctx, func(context.Context) { delete(l.polls, id) }) // no answer is taken in any more
+}
+
+// freed has the answers as if a node had let go what it holds.
+func (p *poll) freed(by signature.NodeID) {
+	for m, a := range p.answers {
+		if a.Why == lease.Held && a.Holder == by {
+			a.Yes, a.Why = true, lease.Granted
+			p.answers[m] = a
+		}
+	}
+}
+
+// result is what a claim would have come to.
+func (p *poll) result(members []string) lease.Result {
+	r := lease.Result{Refused: map[string]lease.Answer{}}
+	yes := 0
+	for _, m := range members {
+		switch a, ok := p.answers[m]; {
+		case !ok:
+			r.Silent = append(r.Silent, m)
+		case a.Yes:
+			yes++
+		default:
+			r.Refused[m] = a
+		}
+		r.Epoch = max(r.Epoch, p.answers[m].Epoch)
+	}
+	r.OK = yes >= lease.Majority(len(members))
+	return r
+}
+
+// poll asks all voters, and notes what a majority makes of it.
+func (l *Leases) poll(ctx context.Context, u lease.Unit) error {
+	p, err := l.query(ctx, u, false)
+	if err != nil {
+		return err
+	}
+	r, is := p.result(l.voters), replica.AuthorityUnknown
+	for _, a := range r.Refused {
+		if a.Why == lease.Held {
+			is = replica.Foreign
+		}
+	}
+	if r.OK {
+		is = replica.Author
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	v := l.views[u]
+	v.polled = polledAuthority{is, clock.SinceBoot() + freeFor}
+	l.views[u] = v
+	return nil
+}
+
+// polled is run by the goroutine that owns the leases.
+func (l *Leases) polled(id uint64, from string, a lease.Answer) {
+	p := l.polls[id]
+	if p == nil {
+		return
+	}
+	if p.answers[from] = a; len(p.answers) == p.asked {
+		close(p.done)
+		delete(l.polls, id)
+	}
+}
+
+// authority says whether versions may be made in a unit now.
+func (l *Leases) authority(u lease.Unit) replica.Authorities {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a := replica.Authorities{Unit: u.Name}
+	if v := l.views[u]; v.held {
+		a.Is, a.Held, a.Epoch, a.Alone = replica.Author, true, v.term.epoch, v.term.alone
+	} else if v.polled.is == replica.Foreign || clock.SinceBoot() < v.polled.until {
+		a.Is = v.polled.is
+	}
+	return a
+}
+
+// PostAuthority tells the core whether it may author in a unit.
+func (us *Units) PostAuthority(ctx context.Context, unit string) replica.Authority {
+	us.authors.posting.Lock()
+	defer us.authors.posting.Unlock()
+	a := us.Leases.authority(lease.Unit{Tree: us.tree.Name, Name: unit})
+	us.tree.Post(ctx, a)
+	return a.Is
+}
+
+// FindAuthority finds out, until it is known, whether versions may be made in a unit; and
+// where another holds it, until nobody does.
+func (us *Units) FindAuthority(ctx context.Context, unit string) {
+	us.authors.mu.Lock()
+	if us.authors.asking == nil {
+		us.authors.asking = map[string]bool{}
+	}
+	busy := us.authors.asking[unit]
+	us.authors.asking[unit] = true
+	us.authors.mu.Unlock()
+	if busy {
+		return
+	}
+	us.tree.Go(func() error {
+		l, u := us.Leases, lease.Unit{Tree: us.tree.Name, Name: unit}
+		was := replica.AuthorityUnknown
+		for {
+			if l.authority(u).Is != replica.Author {
+				if err := l.poll(ctx, u); err != nil {
+					return shell.UnlessDone(ctx, err)
+				}
+			}
+			if l.authority(u).Is != was {
+				if was = us.PostAuthority(ctx, unit); was == replica.Author {
+					break
+				}
+			}
+			if !shell.Sleep(ctx, pollEvery) {
+				return nil
+			}
+		}
+		shell.Sleep(ctx, freeFor)
+		// From here on the next change asks anew, unless the unit is held here.
+		us.authors.mu.Lock()
+		delete(us.authors.asking, unit)
+		us.authors.mu.Unlock()
+		us.PostAuthority(ctx, unit)
+		return nil
+	})
+}
+
+// pollEvery is how often it is asked who holds a unit while a change waits for that.
+const pollEvery = time.Second
+
+// postOwnAuthority tells a tree of a unit that has become this node's, or is in a new term.
+func (l *Leases) postOwnAuthority(ctx context.Context, u lease.Unit) {
+	l.background.Go(func() error {
+		if us := l.node.TreeUnits()[u.Tree]; us != nil && us.tree.Config().Lease {
+			us.PostAuthority(ctx, u.Name)
+		}
+		return nil
+	})
+}

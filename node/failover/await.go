@@ -1,0 +1,97 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature"
+)
+
+// maxHotBacklog is how many paths may be left to be looked at where a unit goes on changing:
+// there it is never none.
+const maxHotBacklog = 100
+
+// RecordChanges waits until everything that happened in a unit before the call is in the index,
+// if quiet says that nothing happens there any more, and otherwise until little is left.
+// It returns what this node then knows.
+func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (signature.VersionVector, error) {
+	if us.tree.Config().Lease {
+		// After a restart the core asks for its term only once it has found a change, which then
+		// waits and is no look any more: it would become a version when the term has ended.
+		us.PostAuthority(ctx, string(u))
+	}
+	if quiet {
+		us.tree.Post(ctx, replica.Quiesce{Folder: u.Folder(), On: true})
+		defer us.tree.Deliver(replica.Quiesce{Folder: u.Folder()})
+	}
+	// A walk also finds what no event tells of: stores to shared maps.
+	us.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{u.Folder()}, Deep: true})
+	var k signature.VersionVector
+	err := us.tree.Until(ctx, func() string {
+		part := us.tree.Core().Progress(u.Folder(), nil)
+		if us.tree.QueuedEvents() > 0 || part.Scans > 0 || part.Uninspected > maxHotBacklog || quiet && part.Uninspected > 0 {
+			return fmt.Sprintf("%d looks and %d scans on %s", part.Uninspected, part.Scans, us.tree.Node.Name())
+		}
+		k = us.tree.Core().Known().Clone()
+		return ""
+	})
+	if err != nil {
+		return nil, err
+	}
+	return k, nil
+}
+
+// AwaitApplied waits until this disk shows all that k covers of a unit.
+func (us *Units) AwaitApplied(ctx context.Context, u unit.Name, k signature.VersionVector) error {
+	if why := us.WhyBlockedNow(ctx, u); why != "" {
+		return fmt.Errorf("%s is closed on %s: %s", u.Quote(), us.tree.Node.Name(), why)
+	}
+	return us.tree.Until(ctx, func() string {
+		if !us.tree.Core().Known().CoversAll(k) {
+			return "records on their way to " + us.tree.Node.Name()
+		}
+		part := us.tree.Core().Progress(u.Folder(), k)
+		if part.Behind == 0 {
+			return ""
+		}
+		waits := fmt.Sprintf("%d paths to land on %s", part.Behind, us.tree.Node.Name())
+		for _, s := range part.Stuck {
+			return fmt.Sprintf("%s, such as %s: %s", waits, s.Path.Quote(), s.Why)
+		}
+		return waits
+	})
+}
+
+// awaitApplies waits until no apply is under way that began before the gate was shut.
+func (us *Units) awaitApplies(ctx context.Context) error {
+	err := us.tree.RunJob(ctx, func(context.Context) error { return nil })
+	if errors.Is(err, shell.ErrTreeEnded) {
+		return nil
+	}
+	return err
+}
+
+// splitTimeout is how long a handover waits for the end of a split.
+const splitTimeout = 30 * time.Second
+
+// AwaitSplitEnd waits for the end of a unit's split, if that needs nobody's help: a node that has just
+// come back finds there what it had changed last. It returns only ctx's errors.
+func (us *Units) AwaitSplitEnd(ctx context.Context, u unit.Name) error {
+	wait, cancel := context.WithTimeout(ctx, splitTimeout)
+	defer cancel()
+	err := us.tree.Until(wait, func() string {
+		if us.tree.Core().Settles(string(u)) {
+			return us.tree.Core().SplitBlocks(string(u))
+		}
+		return ""
+	})
+	if wait.Err() != nil && ctx.Err() == nil {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,276 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/lease"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// An pendingClaim is a unit that was granted to this node and in which nothing may begin yet: what
+// others know of it still lands.
+type pendingClaim struct {
+	options claimOptions
+	blocked bool                   // nothing lands any more
+	start   *control.StartingPoint // once done is closed
+	done    chan struct{}
+	err     error // once done is closed
+}
+
+const (
+	// gatherTimeout is how long another node may take to end what it ran in the unit.
+	gatherTimeout = 10 * time.Second
+	// stallTimeout is how long nothing more may land before a claim goes on without the rest.
+	stallTimeout = 10 * time.Second
+	recheckEvery = 5 * time.Millisecond
+)
+
+// enter brings a unit up to date that was just granted, and begins a term of it. err is why
+// it was not granted. Whatever fails lets it go again.
+func (l *Leases) enter(ctx context.Context, us *Units, u lease.Unit, pending *pendingClaim, err error) error {
+	name := unit.Name(u.Name)
+	if err == nil {
+		if err = us.catchUp(ctx, name, pending.options.frozen); err == nil && pending.options.frozen {
+			err = us.checkNotOvertaken(ctx, name, pending.options)
+		}
+		if err == nil {
+			defer us.tree.Deliver(replica.PausePoints{Unit: u.Name})
+			err = us.Points.PauseApplying(ctx, name)
+		}
+		if err == nil {
+			err = l.call(ctx, func(run context.Context) { pending.blocked = true; l.publish(run) })
+		}
+		if err == nil {
+			err = us.awaitApplies(ctx)
+		}
+		if err == nil && !pending.options.frozen && pending.options.from.IsZero() {
+			pending.start, err = us.Points.StartingPoint(ctx, name)
+		}
+	}
+	begun := false
+	var term savedTerm
+	err = errors.Join(err, l.call(context.WithoutCancel(ctx), func(run context.Context) {
+		l.unit(u).entering = nil
+		h := l.unit(u).holder
+		if err == nil && (h == nil || h.Phase() != lease.Holding || !h.Holds(clock.SinceBoot())) {
+			err = fmt.Errorf("%w: the lease of %s was lost again before its latest changes were here", control.ErrRefused, name.Quote())
+		}
+		if err == nil {
+			err = l.saveTerms(true)
+		}
+		if begun = err == nil; !begun {
+			l.yield(run, u, signature.NodeID{})
+			return
+		}
+		l.writeExpiries(clock.SinceBoot()) // the daemon may be started anew before the first renewal
+		l.unit(u).turn++
+		term = l.termOf(u, l.unit(u).term)
+		l.publish(run)
+	}))
+	if begun {
+		us.Points.Maker(name).Claimed()
+		us.noteClaim(name, term, pending)
+		us.tree.Deliver(replica.TermBegun{Unit: u.Name, Epoch: term.epoch, Alone: term.alone, Own: pending.options.frozen})
+		err = us.tree.Until(context.WithoutCancel(ctx), us.inTerm(name, true))
+	}
+	pending.err = err
+	close(pending.done)
+	return err
+}
+
+// inTerm waits for the core to go by a term, or to have ended it.
+func (us *Units) inTerm(u unit.Name, want bool) func() string {
+	return func() string {
+		if _, held := us.tree.Core().Term(string(u)); held != want {
+			return "the term of " + u.Quote()
+		}
+		return ""
+	}
+}
+
+// checkNotOvertaken makes sure that a unit which stands frozen here is still what others know of it, but
+// for what was undone, and that nobody has held it since who did not know all of it.
+func (us *Units) checkNotOvertaken(ctx context.Context, u unit.Name, a claimOptions) error {
+	overtaken := false
+	err := us.tree.Call(ctx, func() {
+		split, undecided := us.tree.Core().SplitWaits(string(u))
+		part := us.tree.Core().Progress(u.Folder(), a.undone)
+		overtaken = split != "" && !undecided || us.tree.Core().Overtaken(string(u), a.heir) || part.Pending > part.Behind
+	})
+	if err == nil && overtaken {
+		err = ErrOvertaken
+	}
+	return err
+}
+
+// catchUp brings a unit up to date in which something is about to begin: all that any node
+// knows of it that can be reached is on this disk then, but for what nobody can give. Of one
+// that is frozen it is only known.
+func (us *Units) catchUp(ctx context.Context, u unit.Name, frozen bool) error {
+	last, err := us.progress(ctx, u, nil)
+	if err != nil {
+		return err
+	}
+	k, err := us.gather(ctx, u)
+	if err != nil {
+		return err
+	}
+	for advanced := clock.Now(); ; {
+		now, err := us.progress(ctx, u, k)
+		if err == nil && now.branch != last.branch { // all that is listed has come with it
+			last = now
+			if err = us.tree.Call(ctx, func() { k.Join(us.tree.Core().Known()) }); err == nil {
+				continue
+			}
+		}
+		if err != nil || now.done() || frozen && now.known {
+			return err
+		}
+		if now != last || now.fetching > 0 {
+			last, advanced = now, clock.Now()
+		} else if time.Since(advanced) > stallTimeout {
+			return now.mayStartStalled(us, u)
+		}
+		if why := us.WhyBlockedNow(ctx, u); why != "" && !frozen {
+			return fmt.Errorf("%w: %d paths of %s that others changed cannot land here: %s", control.ErrRefused, now.left, u.Quote(), why)
+		}
+		if !shell.Sleep(ctx, recheckEvery) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// A progress is how far a unit is up to date.
+type progress struct {
+	known      bool // all records are here
+	left       int  // paths to land that somebody can give
+	bytes      int64
+	fetching   int
+	changesets uint64
+	branch     signature.Dot
+	split      string // what a split brain of it waits for
+	undecided  bool
+	guarded    bool // this disk shows a point
+}
+
+func (l progress) done() bool { return l.known && l.left == 0 && l.split == "" }
+
+// mayStartStalled says whether a unit may begin that gets no further. One that is to be replaced by
+// another variant may not, unless it waits for a point of that which will not come.
+func (l progress) mayStartStalled(us *Units, u unit.Name) error {
+	if l.split != "" && !l.undecided && !l.guarded {
+		return fmt.Errorf("%w: %s cannot begin on %s: %s", control.ErrRefused, u.Quote(), us.tree.Node.Name(), l.split)
+	}
+	us.tree.Log.Warn("a unit begins without the latest that others changed in it", "unit", u.Quote(), "paths", l.left)
+	return nil
+}
+
+func (us *Units) progress(ctx context.Context, u unit.Name, k signature.VersionVector) (l progress, err error) {
+	err = us.tree.Call(ctx, func() {
+		part := us.tree.Core().Progress(u.Folder(), k)
+		l = progress{known: us.tree.Core().Known().CoversAll(k), left: us.tree.Core().ToApply(string(u), k), bytes: part.PendingBytes, fetching: part.Fetching, changesets: us.tree.Core().Counters().ChangesetsMerged}
+		l.branch, l.guarded = us.tree.Core().Branch(string(u)), us.tree.Core().Following(string(u)).Guarded()
+		l.split, l.undecided = us.tree.Core().SplitWaits(string(u))
+	})
+	return l, err
+}
+
+// headTimeout is how long a claim waits for the first head of a node that is connected. One
+// that has left the tree sends none.
+const headTimeout = time.Second
+
+// AwaitHeads waits until every node that has the tree and is connected has sent its head: a session
+// may have begun this very moment, with the node that held the unit last.
+func (us *Units) AwaitHeads(ctx context.Context) error {
+	for end := clock.SinceBoot() + headTimeout; ; {
+		waits := false
+		if err := us.tree.Call(ctx, func() {
+			peers := us.tree.Peers()
+			for id := range us.tree.Core().Members() {
+				waits = waits || peers[id].Connected && !peers[id].Open
+			}
+		}); err != nil || !waits || clock.SinceBoot() >= end {
+			return err
+		}
+		if !shell.Sleep(ctx, recheckEvery) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// gather asks all nodes that are connected what they know, and returns all of it, with what is
+// known here.
+func (us *Units) gather(ctx context.Context, u unit.Name) (signature.VersionVector, error) {
+	if err := us.AwaitHeads(ctx); err != nil {
+		return nil, err
+	}
+	peers, err := us.tree.OpenPeers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	type answer struct {
+		k   signature.VersionVector
+		err error
+	}
+	answers := make(chan answer, len(peers))
+	for _, id := range peers {
+		go func() {
+			r, err := us.askUntil(ctx, id, message.Ask{Verb: message.Knows, Unit: string(u)}, gatherTimeout)
+			switch {
+			case err != nil: // it has gone: what it told others counts
+				us.tree.Log.Warn("a node does not say what it knows of a unit that is claimed here", "unit", u.Quote(), "peer", us.tree.Node.PeerName(id), "err", err)
+				answers <- answer{}
+			case !r.Yes:
+				answers <- answer{err: fmt.Errorf("%w: %s", control.ErrRefused, r.Text)}
+			default:
+				k, err := message.DecodeKnown(r.Body)
+				answers <- answer{k, err}
+			}
+		}()
+	}
+	k := signature.VersionVector{}
+	for range peers {
+		a := <-answers
+		k.Join(a.k)
+		err = errors.Join(err, a.err)
+	}
+	return k, errors.Join(err, us.tree.Call(ctx, func() { k.Join(us.tree.Core().Known()) }))
+}
+
+// askUntil asks a peer until it says yes, or for so long.
+func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.Ask, most time.Duration) (r message.Reply, err error) {
+	for end := clock.SinceBoot() + most; ; {
+		q.Patience = max(0, min(shell.AskTimeout, end-clock.SinceBoot()))
+		err := shell.WithSlot(ctx, us.tree.AskSlots, func() (err error) {
+			r, err = us.tree.Ask(ctx, id, q)
+			return err
+		})
+		if err != nil || r.Yes || clock.SinceBoot() >= end {
+			return r, err
+		}
+		if !shell.Sleep(ctx, shell.AskPause) {
+			return r, context.Cause(ctx)
+		}
+	}
+}
+
+// KnownAfterTerm answers a node that is about to hold a unit, once no term of this node is left
+// there.
+func (us *Units) KnownAfterTerm(ctx context.Context, u unit.Name) (k signature.VersionVector, err error) {
+	for us.LeaseHeld(u) {
+		if !shell.Sleep(ctx, recheckEvery) {
+			return nil, fmt.Errorf("%s may still run on %s, which held it before: end it there, and then: clsync units yield %s", u.Quote(), us.tree.Node.Name(), u.ShellWord())
+		}
+	}
+	err = us.tree.Call(ctx, func() { k = us.tree.Core().Known().Clone() })
+	return k, err
+}

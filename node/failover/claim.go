@@ -1,0 +1,206 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/lease"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+)
+
+// claimOptions is what a claimant gives its word for.
+type claimOptions struct {
+	alone   bool // no majority is needed
+	stopped bool // nothing runs in the unit, whatever its program says
+	// frozen: what stands still here goes on. Nothing may land before that.
+	frozen bool
+	heir   signature.NodeID // of frozen: the node that it was handed to
+	// undone, of frozen: what the node that it was handed to made of it before it said that it
+	// did not take it over. That has lost.
+	undone signature.VersionVector
+	from   signature.NodeID // that hands it over to this one
+}
+
+// claimResult is what a claim came to.
+type claimResult struct {
+	lease.Result
+	start *control.StartingPoint // nil: it goes on from all that was written
+}
+
+// ErrOvertaken says that what stands still has gone on elsewhere.
+var ErrOvertaken = errors.New("the unit has gone on elsewhere while it stood frozen here")
+
+// Claim carries out "clsync units claim".
+func (us *Units) Claim(ctx context.Context, u unit.Name, a control.ClaimAsk) (control.Claimed, error) {
+	var err error
+	var r claimResult
+	if us.tree.Node.Drained() && !us.LeaseHeld(u) {
+		err = shell.Refused(us.errDrained())
+	} else if a.DryRun {
+		r.Result, err = us.Leases.wouldHold(ctx, us, u, a.Alone)
+	} else if err = us.letNewestFirst(ctx, u, a.Alone); err == nil {
+		r, err = us.Leases.claim(ctx, us, u, claimOptions{alone: a.Alone, stopped: a.Stopped})
+	}
+	if err != nil {
+		return control.Claimed{DryRun: a.DryRun}, err
+	}
+	c := control.Claimed{Tree: us.tree.Name, Unit: string(u), DryRun: a.DryRun, Epoch: r.Epoch, Alone: r.Alone, Point: r.start, Absent: []control.Absence{}}
+	err = us.tree.Call(ctx, func() {
+		part := us.tree.Core().Progress(u.Folder(), nil)
+		c.Pending, c.PendingBytes = int64(part.Pending), part.PendingBytes
+		c.Absent = us.tree.Absent()
+	})
+	return c, err
+}
+
+// newestFirst is how long a claim lets a node with a newer point go first.
+const newestFirst = 10 * time.Second
+
+// letNewestFirst waits, before a claim, while the unit is free and another node has a newer point.
+func (us *Units) letNewestFirst(ctx context.Context, u unit.Name, alone bool) error {
+	for end := clock.SinceBoot() + newestFirst; clock.SinceBoot() < end; {
+		if s, err := us.Points.StartingPoint(ctx, u); err != nil || s == nil || s.Newest == "" {
+			return err
+		}
+		if _, err := us.Leases.wouldHold(ctx, us, u, alone); err != nil {
+			return err
+		}
+		if !shell.Sleep(ctx, shell.AskPause) {
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+// claim claims a unit for this node. nil: it is held here, all that others know of it and
+// can give is on this disk, and nothing is being applied into it any more. alone is the
+// operator's word that no majority is needed.
+func (l *Leases) claim(ctx context.Context, us *Units, u unit.Name, how claimOptions) (claimResult, error) {
+	if !us.tree.Config().Lease {
+		return claimResult{}, l.errNoLeases(us)
+	}
+	key := us.leaseKey(u)
+	if err := l.endOldTerm(ctx, us, key, how.stopped || how.frozen); err != nil {
+		return claimResult{}, err
+	}
+	var pending *pendingClaim // nil: it was held before
+	first := false
+	granted, err := l.ask(ctx, key, func(h *lease.Holder) (lease.Effects, bool) {
+		if s := l.unit(key); !s.saved {
+			if pending = s.entering; pending == nil {
+				pending, first = &pendingClaim{options: how, blocked: how.frozen, done: make(chan struct{})}, true
+				s.entering = pending
+			}
+		}
+		fx := h.Claim(clock.SinceBoot(), how.alone)
+		if pending == nil && fx.Result != nil && fx.Result.OK {
+			l.unit(key).turn++
+		}
+		return fx, true
+	})
+	r := claimResult{Result: granted}
+	if err == nil && !r.OK {
+		err = l.refused(us, u, granted)
+	}
+	switch {
+	case pending == nil && err == nil:
+		return r, us.awaitApplies(ctx)
+	case first:
+		err = l.enter(ctx, us, key, pending, err)
+		return claimResult{granted, pending.start}, err
+	case err != nil:
+		return r, err
+	}
+	select {
+	case <-pending.done:
+		return claimResult{granted, pending.start}, pending.err
+	case <-ctx.Done():
+		return r, context.Cause(ctx)
+	}
+}
+
+// Inherit claims a unit that another node hands over to this one. It is kept for it, and not
+// every voter need have heard that yet.
+func (l *Leases) Inherit(ctx context.Context, us *Units, u unit.Name, from signature.NodeID) error {
+	turn, err := l.turn(ctx, us.leaseKey(u))
+	if err != nil {
+		return err
+	}
+	for end := clock.SinceBoot() + shell.AskTimeout; ; {
+		_, err := l.claim(ctx, us, u, claimOptions{from: from})
+		if err == nil {
+			return nil
+		}
+		if !errors.Is(err, control.ErrRefused) || clock.SinceBoot() > end {
+			_, rerr := l.release(ctx, us.tree.Name, u, signature.NodeID{}, turn) // who hands it over claims it back
+			return errors.Join(err, rerr)
+		}
+		if !shell.Sleep(ctx, RetryEvery) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// endOldTerm ends what is left of an earlier term of this node in a unit: one that it lost
+// and could not end, or that an earlier run of the daemon had.
+func (l *Leases) endOldTerm(ctx context.Context, us *Units, u lease.Unit, stopped bool) error {
+	left, turn := false, uint64(0)
+	if err := l.call(ctx, func(context.Context) {
+		s := l.unit(u)
+		left = s.saved && (s.holder == nil || s.holder.Phase() == lease.Idle) && !s.losing
+		turn = s.turn
+	}); err != nil || !left {
+		return err
+	}
+	name := unit.Name(u.Name)
+	if !stopped {
+		runs, err := us.Hooks.IsRunning(ctx, name)
+		if err != nil {
+			return fmt.Errorf("%w: %w", control.ErrRefused, err)
+		}
+		if runs {
+			return fmt.Errorf("%w: %s runs here since before its lease was lost, or the daemon was started anew", control.ErrRefused, name.Quote())
+		}
+	}
+	return l.recordAndRelease(ctx, us, name, turn)
+}
+
+// ask has a holder begin to claim a unit, if begin does, and waits for what comes of it.
+func (l *Leases) ask(ctx context.Context, u lease.Unit, begin func(*lease.Holder) (fx lease.Effects, begun bool)) (lease.Result, error) {
+	ended := make(chan lease.Result, 1)
+	if err := l.call(context.WithoutCancel(ctx), func(run context.Context) { // begin must be known to have run, or not
+		if l.unit(u).losing || l.unit(u).leaving {
+			ended <- lease.Result{}
+			return
+		}
+		h := l.holder(u)
+		fx, begun := begin(h)
+		if !begun {
+			ended <- lease.Result{}
+			return
+		}
+		l.unit(u).claims = append(l.unit(u).claims, ended)
+		l.perform(run, u, h, fx)
+	}); err != nil {
+		return lease.Result{}, err
+	}
+	select {
+	case r := <-ended:
+		return r, nil
+	case <-ctx.Done():
+		return lease.Result{}, context.Cause(ctx)
+	}
+}
+
+// ClaimFrozen claims back a unit that is frozen here after a failed handover to heir. undone
+// covers what heir changed before it gave up.
+func (us *Units) ClaimFrozen(ctx context.Context, u unit.Name, heir signature.NodeID, undone signature.VersionVector) (lease.Result, error) {
+	r, err := us.Leases.claim(ctx, us, u, claimOptions{frozen: true, heir: heir, undone: undone})
+	return r.Result, err
+}

@@ -1,0 +1,126 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/clsync/clsync/node/lease"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/node/workload"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+)
+
+// minStopTime is what a program that stops a unit gets where its lease has ended already, and
+// what the last of them gets in any case: better late than not at all.
+const minStopTime = 2 * time.Second
+
+// expire stops what runs in a unit whose lease cannot be renewed, before the lease ends:
+// by the hook lease-lost in half of the time, and by the hook stop in the rest. It is run
+// by the goroutine that owns the leases.
+func (l *Leases) expire(ctx context.Context, u lease.Unit, h *lease.Holder) {
+	if l.unit(u).losing {
+		return
+	}
+	l.unit(u).losing = true
+	l.publish(ctx)
+	epoch, _ := h.Note()
+	left := h.Left(clock.SinceBoot())
+	l.log.Error("lease cannot be renewed; what runs is being stopped", "tree", u.Tree, "unit", signature.Quote(u.Name), "epoch", epoch, "left", left)
+	l.background.Go(func() error {
+		err := l.stopWorkload(ctx, u, epoch, left)
+		return l.finishStop(ctx, u, err)
+	})
+}
+
+// finishStop ends what lose began: once nothing runs any more, and what ran has written is known
+// for a change of its term.
+func (l *Leases) finishStop(ctx context.Context, u lease.Unit, err error) error {
+	if err == nil {
+		var us *Units
+		if us, err = l.awaitTree(ctx, u.Tree); err == nil {
+			var turn uint64 // it is not claimed here while it is being lost
+			if turn, err = l.turn(ctx, u); err == nil {
+				err = l.recordAndRelease(ctx, us, unit.Name(u.Name), turn)
+			}
+			if err != nil {
+				err = fmt.Errorf("what was changed in it is not known: %w", err)
+			}
+		}
+	}
+	if ctx.Err() != nil {
+		return nil // the note stands: the next start goes on
+	}
+	if err != nil {
+		l.log.Error("lease is lost, and what runs may STILL RUN HERE: end it by hand, then: clsync units yield", "tree", u.Tree, "unit", signature.Quote(u.Name), "err", err)
+	} else {
+		l.log.Warn("lease is lost; nothing runs here any more", "tree", u.Tree, "unit", signature.Quote(u.Name))
+	}
+	return shell.UnlessDone(ctx, l.call(ctx, func(run context.Context) { l.unit(u).losing = false; l.publish(run) }))
+}
+
+// stopWorkload ends what runs in a unit.
+func (l *Leases) stopWorkload(ctx context.Context, u lease.Unit, epoch uint64, left time.Duration) error {
+	us, err := l.awaitTree(ctx, u.Tree)
+	if err != nil {
+		return err
+	}
+	name := unit.Name(u.Name)
+	f := us.Hooks.Facts(name, "")
+	f.Epoch, f.Seconds = epoch, left.Seconds()
+	var errs error
+	end := clock.SinceBoot() + left
+	defer us.NoteMove(name, "stopped: its lease could not be renewed")
+	thawing, cancel := context.WithTimeout(ctx, left/10) // what is frozen cannot shut down in order
+	defer us.Points.Maker(name).Pause(thawing)()
+	cancel()
+	if us.tree.HasHook(workload.LeaseLost) {
+		half := left / 2
+		if half <= 0 {
+			half = minStopTime
+		}
+		orderly, cancel := context.WithTimeoutCause(ctx, half, fmt.Errorf("half of what was left of the lease, %s, has passed", half))
+		err := us.Hooks.RunWith(orderly, workload.LeaseLost, f, half)
+		if err == nil {
+			var runs bool
+			if runs, err = us.Hooks.IsRunning(orderly, name); err == nil && !runs {
+				cancel()
+				return nil
+			}
+		}
+		cancel()
+		errs = errors.Join(errs, err)
+	}
+	if !us.tree.HasHook(workload.Stop) {
+		if errs == nil && us.tree.HasHook(workload.LeaseLost) {
+			return nil
+		}
+		return errors.Join(errs, fmt.Errorf("there is no hook %q for tree %s", workload.Stop, u.Tree))
+	}
+	f.Seconds = max(0, end-clock.SinceBoot()).Seconds()
+	if err := us.Hooks.RunWith(ctx, workload.Stop, f, max(end-clock.SinceBoot(), minStopTime)); err != nil {
+		return errors.Join(errs, err)
+	}
+	if err := us.Hooks.AwaitExit(ctx, name); err != nil {
+		return errors.Join(errs, err)
+	}
+	return nil
+}
+
+// awaitTree waits for a tree of this node to run.
+func (l *Leases) awaitTree(ctx context.Context, name string) (*Units, error) {
+	for deadline := clock.SinceBoot() + 10*time.Second; ; {
+		if us := l.node.TreeUnits()[name]; us != nil {
+			return us, nil
+		}
+		if clock.SinceBoot() > deadline {
+			return nil, fmt.Errorf("tree %s does not run", name)
+		}
+		if !shell.Sleep(ctx, 50*time.Millisecond) {
+			return nil, context.Cause(ctx)
+		}
+	}
+}

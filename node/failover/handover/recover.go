@@ -1,0 +1,227 @@
+package handover
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/google/renameio/v2"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/failover"
+	"github.com/clsync/clsync/node/lease"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// stages of a handover that a crash must not forget.
+const (
+	stageFrozen = "frozen" // it stands still here, and nobody else was told to start it
+	stageHanded = "handed" // the peer was told to start it
+)
+
+// phases in which a unit stands still until others have answered.
+const (
+	phaseAsk  = "ask again"
+	phaseBack = "claim back"
+)
+
+// A handoverNote stands on disk from before a unit is frozen until it is let go or has
+// been handed over.
+type handoverNote struct {
+	Unit  unit.Name `json:"unit"`
+	Peer  string    `json:"peer"` // its node ID
+	Stage string    `json:"stage"`
+}
+
+// Frozen lists the units that stand still here for as long as others do not answer.
+func (ops *Operations) Frozen() (all []control.PathNote) {
+	ops.mu.Lock()
+	defer ops.mu.Unlock()
+	for u, r := range ops.runs {
+		if !r.Running || len(r.Phases) == 0 {
+			continue
+		}
+		switch r.Phases[len(r.Phases)-1].Name {
+		case phaseAsk:
+			all = append(all, control.PathNote{Path: string(u), Reason: r.Peer + " does not say whether it has started it. " + ops.thawAdvice(u)})
+		case phaseBack:
+			all = append(all, control.PathNote{Path: string(u), Reason: r.Peer + " did not take it over, and its lease is not held here again yet. " + ops.thawAdvice(u)})
+		}
+	}
+	return all
+}
+
+// thawAdvice says how a person lets a unit go on for which others do not answer.
+func (ops *Operations) thawAdvice(u unit.Name) string {
+	by := "do what the hook thaw does (of LXC: lxc-unfreeze -n " + u.Quote() + ")"
+	if ops.tree.Config().Lease { // once that is held, it is thawed
+		by = fmt.Sprintf("clsync units claim %s --tree %s --alone --wait 1m", u.ShellWord(), ops.tree.Name)
+	}
+	return "If it runs nowhere else for certain: " + by
+}
+
+func (ops *Operations) notePath() string { return ops.tree.StatePath("handover.json") }
+
+func (ops *Operations) writeNote(n handoverNote) error {
+	b, err := json.Marshal(n)
+	if err != nil {
+		return err
+	}
+	// renameio syncs the file; the folder's entry may be lost with the machine, and then
+	// what was frozen is gone as well.
+	if err := renameio.WriteFile(ops.notePath(), b, 0o600); err != nil {
+		return fmt.Errorf("note the handover: %w", err)
+	}
+	return nil
+}
+
+func (ops *Operations) dropNote() {
+	if err := os.Remove(ops.notePath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		ops.tree.Log.Error("note of a handover cannot be removed; the next start will take the unit for frozen", "err", err)
+	}
+}
+
+// resumeHandover ends what a handover left that this daemon's end cut short.
+func (ops *Operations) resumeHandover(ctx context.Context) {
+	b, err := os.ReadFile(ops.notePath())
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	var n handoverNote
+	var peer signature.NodeID
+	if err == nil {
+		err = json.Unmarshal(b, &n)
+	}
+	if err == nil {
+		peer, err = signature.ParseNodeID(n.Peer)
+	}
+	if err != nil {
+		ops.tree.Log.Error("note of a handover cannot be read; a unit may stand frozen: let it go as the hook thaw does (of LXC: lxc-unfreeze -n UNIT) if it runs nowhere else, and remove the note", "path", ops.notePath(), "err", err)
+		return
+	}
+	verb, to := "handover", ops.tree.Node.KnownName(peer)
+	if peer.IsZero() {
+		verb, to = "checkpoint", ""
+	}
+	op, err := ops.reserve(verb, n.Unit, to)
+	if err != nil {
+		ops.tree.Log.Error("what stood frozen cannot be resumed", "verb", verb, "unit", n.Unit.Quote(), "err", err)
+		return
+	}
+	op.peer = peer
+	defer ops.points.Maker(op.unit).Pause(ctx)()
+	if n.Stage == stageHanded {
+		var notStarted error
+		if notStarted, err = op.askWhetherStarted(ctx); err == nil && notStarted == nil {
+			op.end(op.phase("stop", func() error { return op.stop(ctx) }))
+			return
+		}
+	}
+	if err == nil {
+		err = op.takeBack(ctx, nil)
+	}
+	if err == nil {
+		err = fmt.Errorf("clsync ended in the middle of it; %s has gone on on %s since", n.Unit.Quote(), ops.tree.Node.Name())
+	}
+	op.end(err)
+}
+
+// failure says what became of a unit after a failure: it goes on here, if nothing was the matter
+// with that either.
+func (op *operation) failure(failed, back error) error {
+	if back != nil {
+		return errors.Join(failed, back)
+	}
+	return fmt.Errorf("%w. %s goes on on %s", failed, op.unit.Quote(), op.ops.tree.Node.Name())
+}
+
+// takeBack lets the unit go on where it was, once its lease is held here again. Where it has gone
+// on elsewhere meanwhile, what stands frozen here is ended. undone is what the peer made of it
+// before it said that it did not take it over.
+func (op *operation) takeBack(ctx context.Context, undone signature.VersionVector) error {
+	if op.ops.tree.Config().Lease {
+		taken := false
+		if err := op.phase(phaseBack, func() (err error) {
+			taken, err = op.claimBack(ctx, undone)
+			return err
+		}); taken {
+			return errors.Join(err, op.phase("stop", func() error { return op.stop(ctx) }))
+		} else if err != nil { // the daemon ends; the next one goes on
+			return fmt.Errorf("%w; %s STANDS FROZEN on %s until its lease is held there again", err, op.unit.Quote(), op.ops.tree.Node.Name())
+		}
+	}
+	return op.phase("thaw", func() error { return op.thaw(ctx) })
+}
+
+// claimBack claims the unit again until that is done, or it runs elsewhere, or did.
+// Without a majority it waits for one: it may neither go on here nor is it known to run
+// anywhere.
+func (op *operation) claimBack(ctx context.Context, undone signature.VersionVector) (taken bool, err error) {
+	for {
+		r, err := op.ops.units.ClaimFrozen(ctx, op.unit, op.peer, undone)
+		if err == nil || ctx.Err() != nil {
+			return false, err
+		}
+		if errors.Is(err, failover.ErrOvertaken) {
+			return true, err
+		}
+		for _, a := range r.Refused {
+			if a.Why != lease.Held || a.Holder == op.ops.tree.Node.ID() {
+				continue
+			}
+			if a.Holder != op.peer || op.runsThere(ctx) {
+				return true, err
+			}
+		}
+		op.ops.tree.Log.Warn("a unit that was not taken over stands frozen until its lease is held here again", "unit", op.unit.Quote(), "err", err)
+		if !shell.Sleep(ctx, failover.RetryEvery) {
+			return false, context.Cause(ctx)
+		}
+	}
+}
+
+// runsThere tells whether the peer says that it runs the unit: it may have started it after it
+// was last asked.
+func (op *operation) runsThere(ctx context.Context) bool {
+	r, err := op.ops.tree.Ask(ctx, op.peer, message.Ask{Verb: message.Runs, Unit: string(op.unit), Patience: shell.AskTimeout})
+	return err == nil && r.Yes
+}
+
+// askWhetherStarted asks the peer whether it runs the unit until it says so, or until its lease has
+// run out: then a majority gives it back. The first result is nil if it does, and otherwise
+// why not; the second is set if nobody could be asked. The unit stays frozen meanwhile: two
+// that run are worse than none.
+func (op *operation) askWhetherStarted(ctx context.Context) (notStarted, err error) {
+	ops := op.ops
+	ops.tree.Log.Error("not known whether the peer has started the unit; it stays frozen here until the peer says", "unit", op.unit.Quote(), "peer", ops.tree.Node.KnownName(op.peer))
+	err = op.phase(phaseAsk, func() error {
+		for {
+			r, err := ops.tree.Ask(ctx, op.peer, message.Ask{Verb: message.Runs, Unit: string(op.unit), Patience: time.Minute})
+			if err == nil && (r.Yes || r.Text == failover.ErrNotRunning.Error()) {
+				if !r.Yes {
+					notStarted = failover.ErrNotRunning
+				}
+				return nil
+			}
+			if err != nil && ops.tree.Config().Lease {
+				_, err := ops.units.ClaimFrozen(ctx, op.unit, op.peer, nil)
+				if err == nil || errors.Is(err, failover.ErrOvertaken) {
+					notStarted = errors.New("it does not answer, and holds the lease no more")
+					return nil
+				}
+				ops.tree.Log.Debug("what stands frozen is not claimed back yet", "unit", op.unit.Quote(), "err", err)
+			}
+			if !shell.Sleep(ctx, askAgain) {
+				return fmt.Errorf("%s stands frozen here until clsync runs again: systemctl start clsync. Whether it runs on %s is not known", op.unit.Quote(), ops.tree.Node.KnownName(op.peer))
+			}
+		}
+	})
+	return notStarted, err
+}

@@ -1,0 +1,224 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/failover"
+	"github.com/clsync/clsync/node/keep"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// The way back to an earlier state of a whole unit: to a snapshot, or to a variant that has lost.
+// Both are entries of this node's conflict store.
+
+// Phases in which the lease stays as it is, whatever the unit's own programs claim or yield.
+const (
+	phaseEnd      = "end"
+	phaseExchange = "exchange"
+)
+
+// BeingReplaced refuses a claim or yield in the middle of a rollback.
+func (ops *Operations) BeingReplaced(u unit.Name) error {
+	if r := ops.LastRun(u); r != nil && r.Running && len(r.Phases) > 0 {
+		if phase := r.Phases[len(r.Phases)-1].Name; phase == phaseEnd || phase == phaseExchange {
+			return fmt.Errorf("%w: %s is being replaced by an earlier state", control.ErrRefused, u.Quote())
+		}
+	}
+	return nil
+}
+
+// findKept finds the newest entry of a case that holds a whole unit.
+func (ops *Operations) findKept(ctx context.Context, u unit.Name, kase string) (disk.Conflict, error) {
+	kept, err := ops.kept.Entries(ctx)
+	if err != nil {
+		return disk.Conflict{}, err
+	}
+	if i := slices.IndexFunc(kept, func(k disk.Conflict) bool { return k.Case == kase && unit.Name(k.Path) == u }); i >= 0 {
+		return kept[i], nil
+	}
+	return disk.Conflict{}, control.ErrNotFound
+}
+
+// RollBack begins to replace a unit by one of its snapshots, on all nodes.
+func (ops *Operations) RollBack(ctx context.Context, u unit.Name, snapshot string, dry bool) error {
+	k, err := ops.findKept(ctx, u, control.SnapshotCase+snapshot)
+	if err != nil {
+		return fmt.Errorf("%w: snapshot %q of %s. Each lies on the node where it was taken; see: clsync units snapshots %s", err, snapshot, u.Quote(), u.ShellWord())
+	}
+	if dry {
+		_, _, err := (&operation{ops: ops, unit: u}).mayReplace(ctx, k)
+		return shell.Refused(err)
+	}
+	op, err := ops.reserve("rollback", u, "")
+	if err == nil {
+		ops.begin(op, func(ctx context.Context) error { return op.replace(ctx, k, true) })
+	}
+	return err
+}
+
+// RestoreUnit has a kept state of a unit that runs nowhere change places with what stands there.
+func (ops *Operations) RestoreUnit(ctx context.Context, u unit.Name, k disk.Conflict) error {
+	if k.Case == keep.IncompleteCase {
+		return fmt.Errorf("%w: %s holds only some files of %s. Copy it out by --to DIR", control.ErrRefused, k.ID, u.Quote())
+	}
+	op, err := ops.reserve("restore", u, "")
+	if err != nil {
+		return err
+	}
+	return shell.Refused(ops.await(ctx, op, func(ctx context.Context) error { return op.replace(ctx, k, false) }))
+}
+
+// ReviveOn has a node revive its variant.
+func (ops *Operations) ReviveOn(ctx context.Context, id signature.NodeID, u unit.Name, dry bool) error {
+	if id == ops.tree.Node.ID() {
+		return ops.Revive(ctx, u, dry)
+	}
+	if peers, _, err := ops.points.Peers(ctx, u); err != nil || !slices.Contains(peers, id) {
+		return errors.Join(err, fmt.Errorf("%s is not split, or decided already. To go back to the variant of %s, that must be connected, and of this release", u.Quote(), ops.tree.Node.KnownName(id)))
+	}
+	q := message.Ask{Verb: message.Revive, Unit: string(u), Patience: message.MaxPatience}
+	if dry {
+		q.Body = []byte{1}
+	}
+	_, err := ops.tree.Request(ctx, id, q)
+	return err
+}
+
+// Revive makes the variant the unit that this node has lost by the latest decision. That leaves
+// the conflict store, so that asking twice does not undo what was written in between.
+func (ops *Operations) Revive(ctx context.Context, u unit.Name, dry bool) error {
+	if err := ops.units.AwaitSplitEnd(ctx, u); err != nil {
+		return err
+	}
+	var decisions []signature.Decision
+	var absent []control.Absence
+	if err := ops.tree.Call(ctx, func() { decisions, absent = ops.tree.Core().Decisions(string(u)), ops.tree.Absent() }); err != nil {
+		return err
+	}
+	k, err := disk.Conflict{}, control.ErrNotFound
+	if n := len(decisions); n > 0 {
+		k, err = ops.findKept(ctx, u, keep.SplitCaseName(decisions[n-1].Case))
+	}
+	if errors.Is(err, control.ErrNotFound) {
+		return fmt.Errorf("%s is not split, or decided already, and %s keeps no variant that has lost the last decision. Older ones, there: clsync conflicts list", u.Quote(), ops.tree.Node.Name())
+	}
+	if err == nil && len(absent) > 0 { // whoever asks may mean a new split, which is not known here yet
+		err = fmt.Errorf("no split of %s is known, and %s is not connected. To go back to the kept variant all the same, stop the unit, and on %s: clsync conflicts restore %s", u.Quote(), absent[0].Node, ops.tree.Node.Name(), k.ID)
+	}
+	if err != nil || dry {
+		return err
+	}
+	op, err := ops.reserve("resolve", u, "")
+	if err != nil {
+		return err
+	}
+	return ops.await(ctx, op, func(ctx context.Context) error {
+		if err := op.replace(ctx, k, true); err != nil {
+			return err
+		}
+		return ops.kept.Drop(ctx, k.ID)
+	})
+}
+
+// mayReplace makes sure that all is there that replace needs, and says where the unit runs.
+func (op *operation) mayReplace(ctx context.Context, k disk.Conflict) (here bool, there signature.NodeID, err error) {
+	ops := op.ops
+	if here, err = ops.hooks.IsRunning(ctx, op.unit); err == nil && !here {
+		there, err = ops.units.Runner(ctx, op.unit)
+	}
+	if err == nil && (here || !there.IsZero()) {
+		if err = ops.units.MayTake(ctx, op.unit); errors.Is(err, failover.ErrRunsHere) {
+			err = nil
+		}
+	}
+	if err == nil {
+		err = ops.root.Use(ctx, func(r *inspect.Root, _ *disk.Tree) error { return ops.root.RoomForCopy(r, k.Size) })
+	}
+	return here, there, err
+}
+
+// replace makes a kept state the unit, and keeps what stood there. With restart, a unit that runs
+// is ended wherever that is, and started here afterwards; without, it is refused.
+func (op *operation) replace(ctx context.Context, k disk.Conflict, restart bool) error {
+	ops, leased, ran := op.ops, op.ops.tree.Config().Lease, false
+	var there signature.NodeID
+	if err := op.phase("check", func() (err error) {
+		ran, there, err = op.mayReplace(ctx, k)
+		if ran = ran || !there.IsZero(); err == nil && ran && !restart {
+			err = fmt.Errorf("%s runs. Stop it on all servers first, or restore beside it by --as NAME", op.unit.Quote())
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	held := ops.units.LeaseHeld(op.unit)
+	if err := op.phase(phaseEnd, func() (err error) {
+		if !there.IsZero() {
+			_, err = ops.tree.Request(ctx, there, message.Ask{Verb: message.Cede, Unit: string(op.unit), Patience: startTimeout})
+		} else if ran {
+			_, err = ops.units.EndUnit(ctx, op.unit)
+		}
+		if err == nil && leased {
+			err = ops.units.Leases.Inherit(ctx, ops.units, op.unit, ops.tree.Node.ID())
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	err := op.phase(phaseExchange, func() error { return ops.exchange(ctx, op.unit, k) })
+	switch { // also if that has failed: then it goes on as it was
+	case ran:
+		err = errors.Join(err, op.phase("start", func() error { return ops.units.StartUnit(ctx, op.unit, ops.tree.Node.ID()) }))
+	case leased && !held:
+		err = errors.Join(err, ops.units.ReleaseTo(ctx, op.unit, signature.NodeID{}))
+	}
+	return err
+}
+
+// exchange puts a copy of a kept state in the place of a unit that does not run. To the other
+// nodes that is a short run, so that it lands there as one point.
+func (ops *Operations) exchange(ctx context.Context, u unit.Name, k disk.Conflict) error {
+	ops.tree.Post(ctx, replica.Started{Unit: string(u), Fresh: true, Interval: ops.points.Maker(u).WantedInterval()})
+	defer ops.tree.Deliver(replica.Stopped{Unit: string(u)})
+	err := ops.tree.RunJob(ctx, func(ctx context.Context) error {
+		return ops.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+			id, err := d.SwapKept(ctx, k, u.Folder(), disk.Note{Why: "stood here before " + k.ID + " took its place", Ran: ops.kept.RunTime()})
+			if id != "" {
+				ops.kept.ReadCatalog(ctx)
+				ops.units.NoteMove(u, "put back to %s; what stood there is kept as %s", k.ID, id)
+			}
+			return err
+		})
+	})
+	_, unrecorded := ops.units.RecordChanges(ctx, u, true)
+	return errors.Join(err, unrecorded)
+}
+
+// Cede ends a unit here for a peer that is about to replace it.
+func (ops *Operations) Cede(ctx context.Context, u unit.Name, to signature.NodeID) error {
+	op, err := ops.reserve("cede", u, ops.tree.Node.KnownName(to))
+	if err != nil {
+		return err
+	}
+	return ops.await(ctx, op, func(ctx context.Context) error {
+		return op.phase(phaseEnd, func() error {
+			k, err := ops.units.EndUnit(ctx, u)
+			if err != nil {
+				return err
+			}
+			ops.units.NoteMove(u, "stopped: %s puts an earlier state back", ops.tree.Node.KnownName(to))
+			_, err = ops.tree.Request(ctx, to, message.Ask{Verb: message.Applied, Unit: string(u), Known: k, Patience: startTimeout})
+			return errors.Join(err, ops.units.ReleaseTo(ctx, u, to))
+		})
+	})
+}

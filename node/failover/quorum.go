@@ -1,0 +1,133 @@
+package failover
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/lease"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/node/workload"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// checkQuorum looks whether this side has a majority, and acts once it had none for a term.
+func (l *Leases) checkQuorum(ctx context.Context) {
+	have, here := l.present()
+	l.mu.Lock()
+	was := l.isolated
+	if have < lease.Majority(len(l.voters)) {
+		l.lastMinority = clock.Now()
+	}
+	switch {
+	case have >= lease.Majority(len(l.voters)):
+		l.minoritySince, l.isolated = time.Time{}, false
+	case l.minoritySince.IsZero():
+		l.minoritySince = clock.Now()
+	case clock.Now().Sub(l.minoritySince) >= l.ttl:
+		l.isolated = true
+	}
+	now := l.isolated
+	l.mu.Unlock()
+	switch {
+	case now == was:
+	case !now:
+		l.log.Info("this side has a majority of the voters again", "voters", here)
+	default:
+		l.log.Error("this side has no majority of the voters", "have", here, "voters", l.voters)
+		for _, us := range l.node.TreeUnits() {
+			l.background.Go(func() error { us.quorumLost(ctx, l.voters, here); return nil })
+		}
+	}
+}
+
+// present returns the voters that this side has.
+func (l *Leases) present() (n int, names []string) {
+	for _, m := range l.voters {
+		_, connected := l.node.Voter(m)
+		if connected || m == l.node.Name() {
+			names = append(names, m)
+		}
+	}
+	return len(names), names
+}
+
+// quorumLost does what the tree's policy is where this side has lost its majority.
+func (us *Units) quorumLost(ctx context.Context, voters, here []string) {
+	if us.tree.HasHook(workload.QuorumLost) {
+		f := us.Hooks.Facts("", "")
+		f.Voters, f.Present = voters, here
+		if err := us.Hooks.RunWith(ctx, workload.QuorumLost, f, time.Duration(us.tree.Config().HookTimeout)); err != nil {
+			us.tree.Log.Error("hook failed", "hook", workload.QuorumLost, "err", err)
+		}
+	}
+	if us.tree.Config().Minority != config.MinorityStop {
+		return
+	}
+	var names []unit.Name
+	if err := us.tree.Call(ctx, func() { names = us.tree.UnitNames() }); err != nil {
+		us.tree.Log.Error("no majority, and the units are not known", "err", err)
+		return
+	}
+	for _, u := range names {
+		runs, err := us.Hooks.IsRunning(ctx, u)
+		if err == nil && !runs {
+			continue
+		}
+		us.tree.Log.Warn(`no majority, minority = "stop-hook": stopping`, "unit", u.Quote())
+		if err := us.Hooks.Run(ctx, workload.Stop, u, ""); err != nil {
+			us.tree.Log.Error("it may STILL RUN HERE: end it by hand", "unit", u.Quote(), "err", err)
+		}
+	}
+}
+
+// Quorum says which voters are there.
+func (l *Leases) Quorum() *control.Quorum {
+	if len(l.voters) == 0 {
+		return nil
+	}
+	have, here := l.present()
+	q := &control.Quorum{Voters: l.voters, Present: here, Need: lease.Majority(len(l.voters)), Votes: l.votes(l.node.Name()), Observer: l.node.Config().Observer}
+	q.Majority = have >= q.Need
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q.Twice = slices.Clone(l.heldTwice)
+	if !l.minoritySince.IsZero() {
+		since := l.minoritySince
+		q.Since = &since
+	}
+	if l.writeErr != nil {
+		q.Problem = l.writeErr.Error()
+	} else {
+		q.Problem = l.notVoting
+	}
+	return q
+}
+
+// HasMajority tells whether this side has a majority of the voters now; nil: there are none.
+func (l *Leases) HasMajority() *bool {
+	if len(l.voters) == 0 {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	has := l.minoritySince.IsZero()
+	return &has
+}
+
+// HadMajority tells whether it had one all the time since it lost other nodes; zero: it is
+// not known when that was.
+func (l *Leases) HadMajority(since time.Time) message.Majority {
+	if len(l.voters) == 0 || since.IsZero() {
+		return message.MajorityUnknown
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.lastMinority.Before(since) {
+		return message.MajorityYes
+	}
+	return message.MajorityNo
+}

@@ -1,0 +1,123 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/lease"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature"
+)
+
+// wouldHold says whether a claim would be granted to this node, and asks for nothing.
+func (l *Leases) wouldHold(ctx context.Context, us *Units, u unit.Name, alone bool) (r lease.Result, err error) {
+	if !us.tree.Config().Lease {
+		return r, l.errNoLeases(us)
+	}
+	key := us.leaseKey(u)
+	p, err := l.query(ctx, key, alone)
+	if err != nil {
+		return r, err
+	}
+	r = l.outcome(us, p, alone)
+	if held, err := l.Holds(ctx, us.tree.Name, u); err != nil || held || r.OK {
+		return r, err
+	}
+	return r, l.refused(us, u, r)
+}
+
+// outcome is what a claim in a tree would have come to.
+func (l *Leases) outcome(us *Units, p *poll, alone bool) lease.Result {
+	r := p.result(l.voters)
+	if !r.OK && len(r.Refused) == 0 && p.answers[l.node.Name()].Yes { // see Holder.maySolo
+		r.OK = alone || us.tree.Config().Alone == config.AloneClaim
+		r.Alone = r.OK
+	}
+	return r
+}
+
+// mayInherit tells whether this node would be granted a unit that another one lets go for it.
+// Found out by a claim, that would take the time in which the unit stands frozen there.
+func (l *Leases) mayInherit(ctx context.Context, us *Units, u unit.Name, from signature.NodeID) error {
+	if !us.tree.Config().Lease {
+		return nil
+	}
+	p, err := l.query(ctx, us.leaseKey(u), false)
+	if err != nil {
+		return err
+	}
+	p.freed(from)
+	if r := l.outcome(us, p, false); !r.OK {
+		return fmt.Errorf("%s would not be granted the lease of %s yet, so nothing was touched: %s", l.node.Name(), u.Quote(), l.whyNoMajority(r))
+	}
+	return nil
+}
+
+func (l *Leases) errNoLeases(us *Units) error {
+	return fmt.Errorf("%w: tree %s has no leases: set lease = true in its configuration, and voters, on all nodes", control.ErrRefused, us.tree.Name)
+}
+
+// refused says why a claim came to nothing, and what can be done.
+func (l *Leases) refused(us *Units, u unit.Name, r lease.Result) error {
+	others := false
+	for _, a := range r.Refused {
+		others = others || a.Why == lease.Held
+	}
+	need := lease.Majority(len(l.voters))
+	err := fmt.Errorf("%w: %s of tree %s is not held here: %s", control.ErrRefused, u.Quote(), us.tree.Name, l.whyNoMajority(r))
+	if others || len(r.Silent) == 0 || len(l.voters)-len(r.Silent) >= need {
+		return err
+	}
+	off := "is off for certain, or what it runs"
+	if len(r.Silent) > 1 {
+		off = "are off for certain, or what they run"
+	}
+	err = fmt.Errorf("%w. Only if %s %s is wanted twice: clsync units claim %s --alone", err, strings.Join(r.Silent, " and "), off, u.ShellWord())
+	if len(l.voters) == 2 {
+		err = fmt.Errorf("%w; alone = \"claim\" does so by itself; a third voter, also one without trees (observer = true), makes both unnecessary", err)
+	}
+	return err
+}
+
+// whyNoMajority says what a claim takes, and why it did not have that.
+func (l *Leases) whyNoMajority(r lease.Result) string {
+	var why, changing []string
+	for _, m := range slices.Sorted(maps.Keys(r.Refused)) {
+		a := r.Refused[m]
+		switch a.Why {
+		case lease.Held:
+			why = append(why, fmt.Sprintf("%s has granted it to %s, epoch %d, for %s more at the most unless it is renewed", m, l.node.KnownName(a.Holder), a.Epoch, seconds(a.Left)))
+		case lease.NoMemory:
+			why = append(why, fmt.Sprintf("%s is new, or has lost its disk: it votes %s after its start, once it has learned from a majority of the others", m, l.ttl))
+		case lease.OtherList:
+			why = append(why, m+" counts other voters: make voters = [...] the same on all nodes")
+		case lease.Changing:
+			changing = append(changing, m)
+		case lease.TooLong:
+			why = append(why, m+" has a shorter lease_ttl: make it the same on all nodes")
+		case lease.NoVote:
+			why = append(why, m+" does not vote: its configuration does not name it in voters")
+		case lease.Full:
+			why = append(why, fmt.Sprintf("%s remembers %d units and takes no more", m, lease.MaxGrants))
+		case lease.Older:
+			why = append(why, fmt.Sprintf("another claim, with epoch %d, was faster at %s: try again", a.Epoch, m))
+		}
+	}
+	if len(changing) > 0 {
+		why = append(why, fmt.Sprintf("there is a new list of voters on %s: nothing is granted to another node until %s after a majority of the old list has it too", strings.Join(changing, " and "), l.ttl))
+	}
+	if len(r.Silent) > 0 {
+		why = append(why, "no answer from "+strings.Join(r.Silent, ", "))
+	}
+	return fmt.Sprintf("it takes %d of the %d voters (%s); %s", lease.Majority(len(l.voters)), len(l.voters), strings.Join(l.voters, ", "),
+		cmp.Or(strings.Join(why, "; "), "what ran in it is being stopped: its lease was lost"))
+}
+
+func seconds(d time.Duration) string { return d.Round(100 * time.Millisecond).String() }

@@ -1,0 +1,167 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+
+	"github.com/clsync/clsync/node/hook"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/node/workload"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+var ErrRunsHere = errors.New("runs already")
+
+// ErrNotRunning is the answer of a node where what is in the unit does not run. Its text
+// is part of the protocol: any other means that it is not known.
+var ErrNotRunning = errors.New("stands still")
+
+func (us *Units) errDrained() error {
+	return fmt.Errorf("%s is drained and takes no unit; there: clsync drain --undo", us.tree.Node.Name())
+}
+
+// ReadyToTake returns nil if this node could take a unit over from a peer now.
+func (us *Units) ReadyToTake(ctx context.Context, u unit.Name, from signature.NodeID) error {
+	if err := us.AwaitSplitEnd(ctx, u); err != nil {
+		return err
+	}
+	if err := us.MayTake(ctx, u); err != nil {
+		return err
+	}
+	return us.Leases.mayInherit(ctx, us, u, from)
+}
+
+// MayTake tells whether this node could take a unit over: errRunsHere if it has it.
+func (us *Units) MayTake(ctx context.Context, u unit.Name) error {
+	if us.tree.Node.Drained() {
+		return us.errDrained()
+	}
+	for _, h := range []string{workload.Start, workload.Running} {
+		if !us.tree.HasHook(h) {
+			return fmt.Errorf("%s has no hook %q for tree %s: put one into the folder that hooks = in its configuration names", us.tree.Node.Name(), h, us.tree.Name)
+		}
+		if err := hook.Check(filepath.Join(us.tree.Config().Hooks, h)); err != nil {
+			return err
+		}
+	}
+	switch runs, err := us.Hooks.IsRunning(ctx, u); {
+	case err != nil:
+		return err
+	case runs:
+		return fmt.Errorf("%s %w on %s", u.Quote(), ErrRunsHere, us.tree.Node.Name())
+	}
+	var held string
+	if err := us.tree.Call(ctx, func() { held = us.tree.Core().SplitBlocks(string(u)) }); err != nil {
+		return err
+	}
+	if held != "" {
+		return fmt.Errorf("nothing is applied into %s on %s: %s", u.Quote(), us.tree.Node.Name(), held)
+	}
+	if us.tree.Config().ReceiveOnly {
+		return fmt.Errorf("tree %s is receive_only on %s: what would run there could send no change", us.tree.Name, us.tree.Node.Name())
+	}
+	return nil
+}
+
+// TakeOver starts a unit that a peer hands over. On failure it also returns the encoded version
+// vector of the changes made here, which the peer discards.
+func (us *Units) TakeOver(ctx context.Context, u unit.Name, from signature.NodeID) ([]byte, error) {
+	us.tree.Log.Info("taking over", "unit", u.Quote(), "peer", us.tree.Node.PeerName(from))
+	err := us.StartUnit(ctx, u, from)
+	if err == nil {
+		us.NoteMove(u, "taken over from %s, by a handover", us.tree.Node.KnownName(from))
+	}
+	if err == nil || us.LeaseHeld(u) {
+		return nil, err // or it is held for somebody who has claimed it here meanwhile
+	}
+	k, kerr := us.madeHere(ctx)
+	return message.EncodeKnown(k), errors.Join(err, kerr)
+}
+
+// madeHere returns how far this node has changed the tree.
+func (us *Units) madeHere(ctx context.Context) (signature.VersionVector, error) {
+	var k signature.VersionVector
+	if err := us.tree.Call(context.WithoutCancel(ctx), func() { k = us.tree.Core().Known().Clone() }); err != nil {
+		return nil, fmt.Errorf("what was made of it here is not known: %w", err)
+	}
+	maps.DeleteFunc(k, func(a signature.Actor, _ uint64) bool { return a.Node != us.tree.Node.ID() })
+	return k, nil
+}
+
+// StartUnit starts what is in a unit and makes sure that it runs.
+func (us *Units) StartUnit(ctx context.Context, u unit.Name, from signature.NodeID) error {
+	leased, key := us.tree.Config().Lease, us.leaseKey(u)
+	turn, err := us.Leases.turn(ctx, key)
+	if err != nil {
+		return err
+	}
+	if err := us.MayTake(ctx, u); err != nil {
+		if leased && errors.Is(err, ErrRunsHere) {
+			// A service that waited for the unit here may have claimed it as its heir and
+			// started it: then it is taken over. It claims first: asked in this order, no
+			// moment between the two is taken for a failure.
+			held, herr := us.Leases.Holds(ctx, us.tree.Name, u)
+			if held {
+				return nil
+			}
+			err = errors.Join(err, herr)
+		}
+		if leased { // it is kept for this node
+			_, rerr := us.Leases.release(ctx, us.tree.Name, u, signature.NodeID{}, turn)
+			err = errors.Join(err, rerr)
+		}
+		return err
+	}
+	if leased {
+		if err := us.Leases.Inherit(ctx, us, u, from); err != nil {
+			return err
+		}
+		if turn, err = us.Leases.turn(ctx, key); err != nil {
+			return err
+		}
+	}
+	// Nothing may be applied from here on, whatever an earlier answer said.
+	us.setBlock(ctx, u, block{at: clock.Now(), why: "being started here"})
+	err = us.Hooks.Run(ctx, workload.Start, u, "")
+	if err == nil {
+		var runs bool
+		if runs, err = us.Hooks.IsRunning(ctx, u); err == nil && !runs {
+			err = fmt.Errorf("hook %s of %s on %s: it returned, and nothing runs", workload.Start, u.Quote(), us.tree.Node.Name())
+		}
+	}
+	if err == nil {
+		return nil
+	}
+	if us.tree.HasHook(workload.Stop) {
+		err = errors.Join(err, us.Hooks.StopUnit(ctx, u))
+	}
+	if leased {
+		if runs, rerr := us.Hooks.IsRunning(ctx, u); rerr == nil && !runs { // else it is held until it does not
+			rerr = us.Leases.recordAndRelease(ctx, us, u, turn)
+			err = errors.Join(err, rerr)
+		}
+	}
+	return err
+}
+
+// EndUnit ends what runs in a unit here, and lists all that it has written.
+func (us *Units) EndUnit(ctx context.Context, u unit.Name) (signature.VersionVector, error) {
+	m := us.Points.Maker(u)
+	defer m.Pause(ctx)()
+	runs, err := us.Hooks.IsRunning(ctx, u)
+	if err == nil && (runs || !us.tree.HasHook(workload.Running)) {
+		if !us.tree.HasHook(workload.Stop) {
+			return nil, workload.MissingHook(workload.Stop, us.tree.Name)
+		}
+		err = us.Hooks.StopUnit(ctx, u)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return m.RecordLast(ctx)
+}

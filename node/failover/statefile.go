@@ -1,0 +1,196 @@
+package failover
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/clsync/clsync/node/guard"
+	"github.com/clsync/clsync/node/lease"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+)
+
+// A savedTerm is a lease that is held here, and must be claimed again after a restart.
+type savedTerm struct {
+	epoch uint64
+	alone bool
+}
+
+// What leases.json holds. Units are bytes.
+type (
+	leaseFile struct {
+		Version int         `json:"version"`
+		Known   bool        `json:"known"`
+		Left    bool        `json:"left,omitempty"`
+		Members []string    `json:"members"`
+		Floor   uint64      `json:"floor"`
+		Grants  []grantLine `json:"grants"`
+		Held    []heldLine  `json:"held"`
+	}
+	grantLine struct {
+		Tree   string `json:"tree"`
+		Unit   []byte `json:"unit"`
+		Epoch  uint64 `json:"epoch"`
+		Holder string `json:"holder"`
+		TTL    int64  `json:"ttl_ms"`
+		Kept   bool   `json:"kept,omitempty"`
+	}
+	heldLine struct {
+		Tree  string `json:"tree"`
+		Unit  []byte `json:"unit"`
+		Epoch uint64 `json:"epoch"`
+		Alone bool   `json:"alone,omitempty"`
+	}
+)
+
+// readLeases reads what a voter remembers. A file that is not there is a memory that is
+// new or lost; a damaged one is set aside, and the memory lost.
+func readLeases(path string, log *slog.Logger) (lease.Memory, map[lease.Unit]savedTerm, error) {
+	b, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return lease.Memory{}, map[lease.Unit]savedTerm{}, nil
+	}
+	if err != nil {
+		return lease.Memory{}, nil, fmt.Errorf("read leases: %w", err)
+	}
+	m, held, err := parseLeases(b)
+	if err == nil {
+		return m, held, nil
+	}
+	aside := path + ".damaged"
+	if err := os.Rename(path, aside); err != nil {
+		return lease.Memory{}, nil, fmt.Errorf("set damaged leases aside: %w", err)
+	}
+	log.Error("what this node remembers of leases is damaged; it votes again once it has learned from the others. Look after the disk (dmesg, smartctl)", "aside", aside, "err", err)
+	return lease.Memory{}, map[lease.Unit]savedTerm{}, nil
+}
+
+func parseLeases(b []byte) (lease.Memory, map[lease.Unit]savedTerm, error) {
+	var f leaseFile
+	if err := json.Unmarshal(b, &f); err != nil {
+		return lease.Memory{}, nil, err
+	}
+	if f.Version != 1 {
+		return lease.Memory{}, nil, fmt.Errorf("version %d, want 1", f.Version)
+	}
+	m := lease.Memory{Known: f.Known, Left: f.Left, Members: f.Members, Floor: f.Floor, Grants: map[lease.Unit]lease.Grant{}}
+	for _, g := range f.Grants {
+		id, err := signature.ParseNodeID(g.Holder)
+		if err != nil {
+			return lease.Memory{}, nil, err
+		}
+		m.Grants[lease.Unit{Tree: g.Tree, Name: string(g.Unit)}] = lease.Grant{Epoch: g.Epoch, Holder: id, TTL: time.Duration(g.TTL) * time.Millisecond, Kept: g.Kept}
+	}
+	held := map[lease.Unit]savedTerm{}
+	for _, h := range f.Held {
+		held[lease.Unit{Tree: h.Tree, Name: string(h.Unit)}] = savedTerm{h.Epoch, h.Alone}
+	}
+	return m, held, nil
+}
+
+// write makes what the voter remembers and this node holds durable.
+func (l *Leases) write() (err error) {
+	m := l.voter.Memory()
+	f := leaseFile{Version: 1, Known: m.Known, Left: m.Left, Members: m.Members, Floor: m.Floor}
+	for _, u := range slices.SortedFunc(maps.Keys(m.Grants), compareUnits) {
+		g := m.Grants[u]
+		f.Grants = append(f.Grants, grantLine{u.Tree, []byte(u.Name), g.Epoch, g.Holder.String(), g.TTL.Milliseconds(), g.Kept})
+	}
+	for _, u := range slices.SortedFunc(maps.Keys(l.units), compareUnits) {
+		if s := l.units[u]; s.saved {
+			f.Held = append(f.Held, heldLine{u.Tree, []byte(u.Name), s.term.epoch, s.term.alone})
+		}
+	}
+	defer func() {
+		l.mu.Lock()
+		l.writeErr = err
+		l.mu.Unlock()
+	}()
+	b, err := json.MarshalIndent(f, "", " ")
+	if err != nil {
+		return err
+	}
+	if err := shell.WriteDurably(l.path, append(b, '\n')); err != nil {
+		return fmt.Errorf("write leases: %w", err)
+	}
+	return nil
+}
+
+// saveTerms brings the notes of what is held up to date, and writes them if they have
+// changed, or must be written anyway. One goes when the unit is let go, and by nothing else.
+func (l *Leases) saveTerms(must bool) error {
+	changed := must
+	for u, h := range l.holders {
+		s := l.units[u]
+		epoch, holds := h.Note()
+		now := savedTerm{epoch, h.Lone()}
+		if holds && now != s.term && s.entering == nil {
+			s.saved, s.term, changed = true, now, true
+		}
+	}
+	if !changed {
+		return nil
+	}
+	return l.write()
+}
+
+func compareUnits(a, b lease.Unit) int {
+	return cmp.Or(strings.Compare(a.Tree, b.Tree), strings.Compare(a.Name, b.Name))
+}
+
+// When the leases end that are held here stands in the run folder: for the guard, and so that
+// a daemon that is started anew stops what runs in time.
+
+// readExpiries reads when the leases end that an earlier run of the daemon held.
+func (l *Leases) readExpiries() error {
+	_, all, err := guard.Read(l.node.Config().RunDir)
+	for _, pending := range all {
+		l.unit(lease.Unit{Tree: pending.Tree, Name: string(pending.Unit)}).oldExpiry = time.Duration(pending.At) * time.Millisecond
+	}
+	return err
+}
+
+// writeExpiries writes when each lease ends that is held here, or was by the last run of the daemon, if one has moved on by
+// enough or is gone.
+func (l *Leases) writeExpiries(now time.Duration) {
+	var all []guard.End
+	ends := map[lease.Unit]time.Duration{}
+	moved := false
+	for u, s := range l.units {
+		if !s.saved {
+			continue
+		}
+		end, alone := s.oldExpiry, s.term.alone
+		if h := s.holder; h != nil && h.Holds(now) {
+			end, alone = now+h.Left(now), h.Lone()
+			if alone {
+				end = now + l.ttl
+			}
+		}
+		t, ok := l.node.Config().Tree(u.Tree)
+		if !ok || end <= now {
+			continue
+		}
+		all = append(all, guard.End{Node: l.node.Name(), Tree: u.Tree, Unit: []byte(u.Name), Epoch: s.term.epoch,
+			At: end.Milliseconds(), Alone: alone, Root: t.Path, Hooks: t.Hooks})
+		ends[u] = end
+		moved = moved || end-l.written[u] > l.ttl/20
+	}
+	if !moved && l.written != nil && len(ends) == len(l.written) {
+		return
+	}
+	if err := guard.Write(l.node.Config().RunDir, l.ttl, all); err != nil {
+		l.log.Warn("it cannot be noted when leases end: clsync guard, and a daemon that is started anew, may stop what runs too early", "err", err)
+		return
+	}
+	l.written = ends
+}

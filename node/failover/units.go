@@ -1,0 +1,67 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/clsync/clsync/node/lease"
+	"github.com/clsync/clsync/node/notify"
+	"github.com/clsync/clsync/node/point"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/node/workload"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// Units connects one tree to the node's leases and to the workloads in its units.
+type Units struct {
+	Leases   *Leases
+	Hooks    *workload.Hooks
+	Points   *point.Points
+	tree     *shell.Tree
+	notifier *notify.Notifier
+
+	blocks    blocks
+	authors   authorities
+	historyMu sync.Mutex // locked while a unit's history is written
+}
+
+// NewUnits returns the Units of a tree.
+func NewUnits(t *shell.Tree, dk *root.Disk, l *Leases, nt *notify.Notifier) *Units {
+	us := &Units{Leases: l, Hooks: workload.New(t), tree: t, notifier: nt, blocks: blocks{changed: make(chan struct{}, 1)}}
+	us.Points = point.New(t, dk, us.Hooks, us)
+	return us
+}
+
+func (us *Units) leaseKey(u unit.Name) lease.Unit {
+	return lease.Unit{Tree: us.tree.Name, Name: string(u)}
+}
+
+// LeaseHeld reports whether this node has a term of the unit that it has not ended.
+func (us *Units) LeaseHeld(u unit.Name) bool { return us.Leases.authority(us.leaseKey(u)).Held }
+
+// Runner returns a peer that says that it runs a unit; zero: none does.
+func (us *Units) Runner(ctx context.Context, u unit.Name) (signature.NodeID, error) {
+	peers, err := us.tree.OpenPeers(ctx)
+	for _, id := range peers {
+		if _, err := us.tree.Request(ctx, id, message.Ask{Verb: message.Runs, Unit: string(u), Patience: shell.AskTimeout}); err == nil {
+			return id, nil
+		}
+	}
+	return signature.NodeID{}, err
+}
+
+// RunsElsewhere refuses what can only be done where a unit runs, and says where that is.
+func (us *Units) RunsElsewhere(ctx context.Context, u unit.Name, verb string) error {
+	id, err := us.Runner(ctx, u)
+	if err != nil {
+		return err
+	}
+	if !id.IsZero() {
+		return fmt.Errorf("%s does not run on %s, but on %s. There: clsync units %s", u.Quote(), us.tree.Node.Name(), us.tree.Node.PeerName(id), verb)
+	}
+	return fmt.Errorf("%s runs neither on %s nor on a node that is connected. Start it where it is to run", u.Quote(), us.tree.Node.Name())
+}

@@ -1,0 +1,140 @@
+package node
+
+import (
+	"context"
+	"crypto/sha256"
+	"net"
+	"strconv"
+
+	"github.com/clsync/clsync/gossip"
+	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/session"
+	"github.com/clsync/clsync/transfer/trust"
+)
+
+func (n *Node) gossipConfig(c *config.Config, keys trust.Keys) gossip.Config {
+	g := gossip.Config{
+		ID: n.id, Name: c.Name, Cluster: c.Cluster, SessionPort: port(n.hub.Addr()),
+		Listen: c.Gossip.Listen, Advertise: host(c.Advertise), Seeds: c.Gossip.Seeds,
+		Keys: keys.Gossip(c.Cluster), BeaconKeys: keys.Beacon(c.Cluster), Version: n.release, Logger: n.log,
+		Multicast: gossip.MulticastConfig{Off: !c.Multicast.Enabled, Group: c.Multicast.Group, Interfaces: c.Multicast.Interfaces},
+	}
+	for _, p := range c.Gossip.CIDRs {
+		g.CIDRs = append(g.CIDRs, p.String())
+	}
+	if c.Gossip.Fast {
+		g.Timing = gossip.Fast
+	}
+	return g
+}
+
+// followGossip follows gossip: it says where a peer may be met, and nothing else.
+func (n *Node) followGossip(ctx context.Context, events <-chan gossip.Event) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case ev := <-events:
+			switch ev := ev.(type) {
+			case gossip.Alive:
+				n.noteAlive(ev.Member.ID, true)
+				n.hub.Meet(ev.Member.ID, ev.Member.SessionAddr)
+			case gossip.Found:
+				n.hub.Meet(ev.ID, ev.Addr)
+			case gossip.Gone:
+				n.noteAlive(ev.ID, false)
+				n.log.Info("peer is gone", "peer", ev.Name, "left", ev.Left)
+			case gossip.Head:
+				n.meetSender(ev)
+			case gossip.Conflict:
+				n.noteRefused(signature.NodeID{}, ev.Name, ev.Addr, session.ErrClone)
+			case gossip.Stranger:
+				n.noteStranger(ev)
+			}
+		}
+	}
+}
+
+// noteAlive notes that gossip has heard of a node, or does not any more.
+func (n *Node) noteAlive(id signature.NodeID, is bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if _, known := n.heard[id]; is && !known {
+		n.heard[id] = clock.Now()
+	} else if !is {
+		delete(n.heard, id)
+	}
+}
+
+// noteStranger notes a host whose gossip is of another key or cluster.
+func (n *Node) noteStranger(ev gossip.Stranger) {
+	why := error(trust.ErrStranger)
+	if ev.Cluster != "" {
+		why = otherCluster(ev.Cluster)
+	}
+	n.noteRefused(signature.NodeID{}, "", ev.Addr, why)
+}
+
+// meetSender takes a head heard by gossip from a node that has no session as the news
+// that it is there.
+func (n *Node) meetSender(ev gossip.Head) {
+	n.mu.Lock()
+	p := n.peers[ev.From]
+	known := p != nil && p.connected
+	n.mu.Unlock()
+	if known {
+		return
+	}
+	for _, m := range n.cluster.Members() {
+		if m.ID == ev.From {
+			n.hub.Meet(m.ID, m.SessionAddr)
+		}
+	}
+}
+
+// Announce gossips a head in brief: a digest of what is known and landed.
+func (n *Node) Announce(tree string, h message.Head) {
+	sum := sha256.Sum256(h.Encode())
+	if err := n.cluster.Announce(tree, sum[:16]); err != nil {
+		n.log.Debug("head not announced", "tree", tree, "err", err)
+	}
+}
+
+// Alive are the nodes that gossip believes to be alive.
+func (n *Node) Alive() map[signature.NodeID]bool {
+	ids := map[signature.NodeID]bool{}
+	for _, m := range n.cluster.Members() {
+		ids[m.ID] = true
+	}
+	return ids
+}
+
+// releases returns which release each node runs, as far as gossip tells: the first release
+// does not say it on a session.
+func (n *Node) releases() map[signature.NodeID]string {
+	all := map[signature.NodeID]string{}
+	for _, m := range n.cluster.Members() {
+		all[m.ID] = m.Version
+	}
+	return all
+}
+
+func port(a net.Addr) int {
+	if t, ok := a.(*net.TCPAddr); ok {
+		return t.Port
+	}
+	return 0
+}
+
+// host returns the host of host:port, or all of s where there is no port.
+func host(s string) string {
+	if h, p, err := net.SplitHostPort(s); err == nil {
+		if _, err := strconv.Atoi(p); err == nil {
+			return h
+		}
+	}
+	return s
+}

@@ -1,0 +1,205 @@
+package keep
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+)
+
+// The conflict store is looked over for what has been kept long enough when the first of
+// it is due, within these bounds.
+const (
+	retainSoonest = time.Second
+	retainLatest  = 10 * time.Minute
+)
+
+// Retain drops what the conflict store has kept for longer than keep_for, and then,
+// the oldest first, what is more than keep_size. What a conflict that is not decided
+// still needs stays in any case, and so does an entry whose description was lost: nobody
+// knows how old it is. It returns when to look again. It is run by the goroutine of the jobs.
+func (st *Store) Retain(ctx context.Context) time.Duration {
+	cfg := st.tree.Config()
+	kept, err := st.Entries(ctx)
+	if err != nil {
+		st.tree.Log.Warn("conflict store cannot be read", "err", err)
+		return retainLatest
+	}
+	if kept, err = st.unpinned(slices.DeleteFunc(kept, isSnapshot)); err != nil {
+		st.tree.Log.Warn("nothing is dropped from the conflict store", "err", err)
+		return retainLatest
+	}
+	old := surplus(kept, st.RunTime(), time.Duration(cfg.KeepFor), int64(cfg.KeepSize))
+	dropped := 0
+	for _, k := range old {
+		switch err := st.dropEntry(ctx, k); {
+		case err == nil:
+			dropped++
+		case ctx.Err() != nil:
+			return retainLatest
+		case !errors.Is(err, control.ErrRefused):
+			st.tree.Log.Warn("not dropped from the conflict store", "path", k.Path.Quote(), "id", k.ID, "err", err)
+		}
+	}
+	if dropped > 0 {
+		st.tree.Log.Info("dropped from the conflict store", "entries", dropped, "keep_for", cfg.KeepFor.String(), "keep_size", cfg.KeepSize.String())
+		st.ReadCatalog(ctx) // another entry may have a content that was dropped
+	}
+	return due(kept, st.RunTime(), time.Duration(cfg.KeepFor))
+}
+
+// due says in how long the next entry will have been kept too long. What has been already,
+// and stays since it is needed, is tried again at the latest.
+func due(kept []disk.Conflict, ran, age time.Duration) time.Duration {
+	next := retainLatest
+	for _, k := range kept {
+		age := staysFor(k, age)
+		if left := age - (ran - k.Note.Ran); age > 0 && k.Note.Ran > 0 && left >= 0 {
+			next = min(next, max(left, retainSoonest))
+		}
+	}
+	return next
+}
+
+// variantStays is for how long keep_size does not count a unit's variant that has lost: one
+// that is larger would be gone before anybody had looked at it.
+const variantStays = 24 * time.Hour
+
+// EmptiedCase is the folder of the conflict store for what empty files have replaced, and
+// emptiedFor how long that stays: most programs truncate a file to save it, and a peer of an
+// earlier release tells of that moment each time. Of a file that this happens to again and
+// again one content in each emptiedEvery stays after that time.
+const (
+	EmptiedCase  = "emptied"
+	emptiedFor   = 7 * 24 * time.Hour
+	emptiedEvery = time.Hour
+)
+
+// staysFor says how long an entry stays where others do for age.
+func staysFor(k disk.Conflict, age time.Duration) time.Duration {
+	if k.Case == EmptiedCase {
+		return emptiedFor
+	}
+	return age
+}
+
+// crowded lists what empty files have replaced in too quick succession.
+func crowded(kept []disk.Conflict, ran time.Duration) map[string]bool {
+	last, drop := map[signature.Path]time.Duration{}, map[string]bool{}
+	for _, k := range kept { // the oldest first
+		if k.Case != EmptiedCase || k.Note.Ran == 0 || ran-k.Note.Ran < emptiedEvery {
+			continue
+		}
+		if before, ok := last[k.Path]; ok && k.Note.Ran-before < emptiedEvery {
+			drop[k.ID] = true
+		} else {
+			last[k.Path] = k.Note.Ran
+		}
+	}
+	return drop
+}
+
+// surplus lists what is kept too long or is too much, the oldest first, and before all else
+// what empty files have replaced. No age and no size means no bound. Age is time that the tree has run since: a clock that was wrong
+// and is put right must not make old what was kept a moment ago.
+func surplus(kept []disk.Conflict, ran, age time.Duration, size int64) (old []disk.Conflict) {
+	young := func(k disk.Conflict) bool {
+		return k.Sig.Type == signature.Folder && k.Note.Ran > 0 && ran-k.Note.Ran < variantStays
+	}
+	kept = slices.DeleteFunc(slices.Clone(kept), func(k disk.Conflict) bool { return k.Note.When == 0 })
+	slices.SortFunc(kept, func(a, b disk.Conflict) int {
+		if x, y := a.Case == EmptiedCase, b.Case == EmptiedCase; x != y {
+			if x {
+				return -1
+			}
+			return 1
+		}
+		return cmp.Compare(a.Note.When, b.Note.When)
+	})
+	crowd := crowded(kept, ran)
+	var sum int64
+	for _, k := range kept {
+		if !young(k) {
+			sum += space(k)
+		}
+	}
+	for _, k := range kept {
+		age := staysFor(k, age)
+		late := crowd[k.ID] || age > 0 && k.Note.Ran > 0 && ran-k.Note.Ran > age
+		much := size > 0 && sum > size && !young(k)
+		if !late && !much {
+			continue
+		}
+		if old = append(old, k); !young(k) {
+			sum -= space(k)
+		}
+	}
+	return old
+}
+
+// space is about what an entry takes: its content, and a few blocks for the rest.
+func space(k disk.Conflict) int64 { return k.Size + 8<<10 }
+
+// dropEntry removes one entry for good.
+func (st *Store) dropEntry(ctx context.Context, k disk.Conflict) error {
+	needed, split := false, false
+	u, inUnit := st.tree.UnitOf(k.Path)
+	err := st.tree.Call(ctx, func() { needed, split = st.tree.Core().Needs(k.Path, k.Sig), inUnit && st.tree.Core().Undecided(u) })
+	if err != nil {
+		return err
+	}
+	if split {
+		return fmt.Errorf("%w: the split brain of unit %s is not decided yet, and until then all that is kept of it stays. Look: clsync units show %s", control.ErrRefused, signature.Quote(u), signature.ShellWord(u))
+	}
+	if needed {
+		return fmt.Errorf("%w: the conflict about %s is not decided yet, and this is one of its states", control.ErrRefused, k.Path.Quote())
+	}
+	ok := st.root.With(ctx, func(r *inspect.Root) {
+		var d *disk.Tree
+		if d, err = st.root.Open(r); err != nil {
+			return
+		}
+		defer d.Close()
+		err = d.RemoveConflict(k.ID)
+	})
+	if !ok {
+		return ctx.Err()
+	}
+	if err == nil {
+		st.remove(k.ID, k.Sig.Hash)
+	}
+	return err
+}
+
+// Drop removes an entry for good, at an operator's request.
+func (st *Store) Drop(ctx context.Context, id string) error {
+	kept, err := st.Entries(ctx)
+	if err != nil {
+		return err
+	}
+	for _, k := range kept {
+		if k.ID != id {
+			continue
+		}
+		// The store is changed by one goroutine.
+		return st.tree.RunJob(ctx, func(ctx context.Context) error {
+			err := st.dropEntry(ctx, k)
+			if err == nil {
+				st.ReadCatalog(ctx)
+				var left []disk.Conflict
+				if left, err = st.Entries(ctx); err == nil && ctx.Err() == nil {
+					err = st.unpin(k.Case, left)
+				}
+			}
+			return err
+		})
+	}
+	return fmt.Errorf("%w: conflict %s of tree %s", control.ErrNotFound, id, st.tree.Name)
+}

@@ -1,0 +1,194 @@
+package keep
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+)
+
+// A Store manages the conflict store and the grace pool of one tree.
+type Store struct {
+	tree *shell.Tree
+	root *root.Disk
+
+	catalog
+	Resting   atomic.Int64 // files in the grace pool
+	lost      lostMetadata
+	began     time.Time     // when the index was opened
+	ranBefore time.Duration // the tree's run time until then
+}
+
+// New returns the Store of a tree.
+func New(t *shell.Tree, dk *root.Disk) *Store { return &Store{tree: t, root: dk} }
+
+// StartClock goes on counting the run time from what the index has stored.
+func (st *Store) StartClock(before time.Duration) { st.began, st.ranBefore = clock.Now(), before }
+
+// RunTime is for how long the tree has run, in all its lives that the index remembers.
+func (st *Store) RunTime() time.Duration { return st.ranBefore + time.Since(st.began) }
+
+// Keep puts a loser's content into the conflict store, or says whether it is there.
+func (st *Store) Keep(ctx context.Context, task replica.StoreTask) {
+	if task.Asks() {
+		st.answerHas(ctx, task)
+		return
+	}
+	var c disk.Content
+	if task.Live {
+		c.CopyFrom = task.Path
+	} else if task.Version.Sig.Type == signature.File {
+		c.Batch, c.Staged = root.BatchName(task.Staged.Batch), string(task.Staged.Path)
+	}
+	var err error
+	ok := st.root.With(ctx, func(r *inspect.Root) {
+		var d *disk.Tree
+		if d, err = st.root.Open(r); err != nil {
+			return
+		}
+		defer d.Close()
+		var kept disk.Conflict
+		kept, err = d.KeepCopy(ctx, task.Path, task.Version.Sig.Bare(), c, CaseName(task.Version), st.Note(task.Version))
+		if err == nil {
+			st.Add(kept.ID, kept.Sig.Hash)
+		}
+	})
+	if !ok {
+		return
+	}
+	if err != nil {
+		st.tree.Log.Warn("conflict cannot be decided: its contents cannot be kept; tried again", "path", task.Path.Quote(), "err", err)
+	}
+	st.tree.Post(ctx, replica.Stored{Task: task, OK: err == nil})
+}
+
+// answerHas answers whether the conflict store has a content. What it has is remembered;
+// only that it is still there is asked of the disk: after a partition there are as many
+// questions as there are entries.
+func (st *Store) answerHas(ctx context.Context, task replica.StoreTask) {
+	found := false
+	for id, ok := st.Find(task.Version.Sig.Hash); ok; id, ok = st.Find(task.Version.Sig.Hash) {
+		var err error
+		if !st.root.With(ctx, func(r *inspect.Root) { err = st.stillKept(r, id) }) {
+			return
+		}
+		if found = err == nil; found {
+			break
+		}
+		if !errors.Is(err, disk.ErrNoConflict) {
+			st.tree.Log.Warn("conflict store cannot be read; its content is fetched", "path", task.Path.Quote(), "err", err)
+			break
+		}
+		// An operator has taken it away; another entry may have the same content.
+		st.remove(id, task.Version.Sig.Hash)
+		st.ReadCatalog(ctx)
+	}
+	st.tree.Post(ctx, replica.Stored{Task: task, OK: found})
+}
+
+func (st *Store) stillKept(r *inspect.Root, id string) error {
+	d, err := st.root.Open(r)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	_, err = d.Conflict(id)
+	return err
+}
+
+// SweepGrace lets go of what rests in the grace pool, if nobody writes to it any more.
+func (st *Store) SweepGrace(ctx context.Context) {
+	st.root.With(ctx, func(r *inspect.Root) {
+		d, err := st.root.Open(r)
+		if err != nil {
+			st.tree.Log.Warn("private folder cannot be opened", "err", err)
+			return
+		}
+		defer d.Close()
+		swept, err := d.SweepGrace(ctx)
+		if err != nil {
+			st.tree.Log.Warn("grace pool", "err", err)
+		}
+		for _, c := range swept.Kept {
+			st.tree.Log.Warn("kept in the conflict store", "path", c.Path.Quote(), "id", c.ID, "why", c.Note.Why)
+			st.Add(c.ID, c.Sig.Hash)
+		}
+		st.Resting.Store(int64(swept.Resting))
+	})
+	st.dropSpared(ctx)
+}
+
+func (st *Store) Salvage(ctx context.Context, task replica.SalvageTask) {
+	var files []disk.SwapItem
+	for _, f := range task.Files {
+		files = append(files, disk.SwapItem{Path: f.Path, Target: f.Version.Sig.Bare(), Content: disk.Content{Batch: root.BatchName(f.Staged.Batch), Staged: string(f.Path)}})
+	}
+	note := disk.Note{Node: st.tree.Node.KnownName(task.From), Ran: st.RunTime(),
+		Why: "an incomplete variant: only the files that had arrived after the point from which the unit was started here"}
+	err := st.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+		id, err := d.KeepStaged(ctx, unit.Name(task.Unit).Folder(), files, IncompleteCase, note)
+		if err == nil {
+			st.ReadCatalog(ctx)
+			st.tree.Log.Warn("what had arrived after the last point is in the conflict store", "unit", signature.Quote(task.Unit), "id", id, "paths", len(files))
+		}
+		return err
+	})
+	if err != nil {
+		st.tree.Log.Error("what had arrived after the last point cannot be kept; the node where it was written still has it", "unit", signature.Quote(task.Unit), "err", err)
+	}
+}
+
+// Entries lists the conflict store, newest first.
+func (st *Store) Entries(ctx context.Context) ([]disk.Conflict, error) {
+	var kept []disk.Conflict
+	var err error
+	st.root.With(ctx, func(r *inspect.Root) {
+		var d *disk.Tree
+		if d, err = st.root.Open(r); err != nil {
+			return
+		}
+		defer d.Close()
+		if kept, err = d.Conflicts(); err == nil {
+			st.root.NoteKept(kept)
+		}
+	})
+	slices.SortFunc(kept, func(a, b disk.Conflict) int { return int(min(1, max(-1, b.Note.When-a.Note.When))) })
+	return kept, err
+}
+
+// List describes the entries of the conflict store for the control socket.
+func (st *Store) List(ctx context.Context) (all []control.Conflict, err error) {
+	kept, err := st.Entries(ctx)
+	if err != nil {
+		return nil, err
+	}
+	winners := map[signature.Path]string{}
+	if err := st.tree.Call(ctx, func() {
+		for _, k := range kept {
+			if r, _ := st.tree.Index().Get(k.Path); len(r.Versions) > 0 {
+				winners[k.Path] = r.Versions[0].Dot.String()
+			}
+		}
+	}); err != nil {
+		return nil, err
+	}
+	for _, k := range kept {
+		all = append(all, control.Conflict{
+			Winner: winners[k.Path],
+			ID:     k.ID, Tree: st.tree.Name, Path: string(k.Path), Why: k.Note.Why, When: time.Unix(0, k.Note.When), Node: k.Note.Node,
+			Version: k.Note.Version, Type: k.Sig.Type.String(), Size: k.Size, MTime: time.Unix(0, k.Sig.MTime), Object: k.File,
+		})
+	}
+	return all, nil
+}

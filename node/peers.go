@@ -1,0 +1,145 @@
+package node
+
+import (
+	"time"
+
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/trust"
+)
+
+type peerState struct {
+	name, addr string
+	connected  bool
+	since      time.Time
+	err        error // why it is not
+
+	protocol     string         // trust.ALPN, or what older releases speak
+	release      string         // as it says; empty: gossip may tell
+	incompatible error          // why no tree is replicated with it, though it is connected
+	observer     bool           // it has an observer key only
+	votes        bool           // it speaks of leases as we do
+	about        *message.About // the last one; nil: it has said nothing
+	notPushing   time.Time      // since when it fails to begin the pushes that it is asked for; zero: it does not
+}
+
+func (n *Node) connected() []signature.NodeID {
+	return n.peersWhere(func(p *peerState) bool { return p.connected })
+}
+
+// Partners returns the nodes with which trees are replicated now.
+func (n *Node) Partners() []signature.NodeID {
+	return n.peersWhere(func(p *peerState) bool { return p.connected && p.incompatible == nil })
+}
+
+func (n *Node) peersWhere(ok func(*peerState) bool) (ids []signature.NodeID) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for id, p := range n.peers {
+		if ok(p) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// partnerNamed returns the partner of that name, or zero.
+func (n *Node) partnerNamed(to string) signature.NodeID {
+	var peer signature.NodeID
+	n.mu.Lock()
+	for id, p := range n.peers {
+		if p.connected && p.incompatible == nil && p.name == to {
+			peer = id
+		}
+	}
+	n.mu.Unlock()
+	return peer
+}
+
+// Voter returns the node that is connected under a name, if it votes as we do.
+func (n *Node) Voter(name string) (signature.NodeID, bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for id, p := range n.peers {
+		if p.connected && p.votes && p.name == name {
+			return id, true
+		}
+	}
+	return signature.NodeID{}, false
+}
+
+// IsFirstRelease tells whether a peer may be of the release that has neither points nor inline contents.
+func (n *Node) IsFirstRelease(id signature.NodeID) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	p := n.peers[id]
+	return p == nil || p.protocol == trust.FirstALPN
+}
+
+// NotePushing notes whether a peer gets as far as pushing what it is asked for. One that never does
+// cannot dial this node, and is of a release that does not say so.
+func (n *Node) NotePushing(id signature.NodeID, yes bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	p := n.peers[id]
+	switch {
+	case p == nil:
+	case yes:
+		p.notPushing = time.Time{}
+	case p.notPushing.IsZero():
+		p.notPushing = clock.Now()
+	}
+}
+
+// noteSeen notes until when nodes were there, for whoever asks after a restart.
+func (n *Node) noteSeen(ids ...signature.NodeID) {
+	if err := n.nodes.Seen(clock.Now(), ids...); err != nil {
+		n.log.Warn("when nodes were last seen is not kept", "err", err)
+	}
+}
+
+// Expel ends the session of a peer that breaks the protocol, and reports it.
+func (n *Node) Expel(id signature.NodeID, why error) {
+	n.Distrust(id, why)
+	n.hub.Drop(id, why)
+}
+
+// Distrust reports what a peer sent and was not taken in.
+func (n *Node) Distrust(id signature.NodeID, why error) {
+	n.mu.Lock()
+	var addr string
+	if p := n.peers[id]; p != nil {
+		addr = p.addr
+	}
+	n.mu.Unlock()
+	n.log.Error("refused what a peer sent", "peer", n.PeerName(id), "err", why)
+	n.noteRefused(id, n.PeerName(id), addr, why)
+}
+
+func (n *Node) noteRefused(id signature.NodeID, name, addr string, why error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.refused.note(clock.Now(), id, name, addr, why)
+}
+
+// KnownName returns what people call a node, also one that was not seen yet.
+func (n *Node) KnownName(id signature.NodeID) string {
+	if k, ok := n.nodes.Get(id); ok {
+		return k.Name
+	}
+	return n.PeerName(id)
+}
+
+// PeerName returns what people call a node.
+func (n *Node) PeerName(id signature.NodeID) string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if p := n.peers[id]; p != nil && p.name != "" {
+		return p.name
+	}
+	if id == n.id {
+		return n.name
+	}
+	return id.String()[:12]
+}

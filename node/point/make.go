@@ -1,0 +1,271 @@
+package point
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/workload"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// make makes one point:
+//
+//  1. While the unit runs, the peers fetch what has changed so far.
+//  2. It is frozen, what has changed since is cloned or copied, and it is thawed.
+//  3. That view of it is listed and announced. Nothing newer is, until the peers have landed it.
+//
+// Without room for the copies the unit stays frozen during step 3.
+func (m *Maker) make(ctx context.Context) error {
+	ps, began := m.ps, clock.SinceBoot()
+	ctx, cancel := context.WithTimeoutCause(ctx, replica.PointsOverdue, fmt.Errorf("not done within %s", replica.PointsOverdue))
+	defer cancel()
+	peers, branch, err := ps.Peers(ctx, m.unit)
+	if err != nil {
+		return err
+	}
+	m.locked(func() { m.asked, m.branch = peers, branch })
+	view := NewView(m.unit.Folder(), ps.root.ScratchBatch())
+	defer m.closeView(view)
+	synced, k, err := m.prepare(ctx, view)
+	if err != nil {
+		return err
+	}
+	if peers, err = m.await(ctx, peers, message.PointStaged, k); err != nil {
+		return err
+	}
+	var at time.Time
+	err = m.whileFrozen(ctx, view, func(ctx context.Context) (err error) {
+		at = clock.Now()
+		if err = m.capture(ctx, view); errors.Is(err, root.ErrReserve) {
+			if k, err = m.RecordFrozen(ctx, at); err == nil {
+				_, err = m.await(ctx, peers, message.PointApplied, k)
+			}
+		}
+		return err
+	})
+	if err == nil && m.view.Load() != nil {
+		if k, err = m.recordView(ctx, view, at); err == nil {
+			_, err = m.await(ctx, peers, message.PointApplied, k)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	m.locked(func() {
+		m.clean, m.safe, m.failure = synced.Cleaned(), at, ""
+		m.lead = min(clock.SinceBoot()-began, m.WantedInterval()/2)
+		ps.tree.Log.Debug("point made", "unit", m.unit.Quote(), "bytes", view.Bytes, "frozen", m.frozenFor, "took", clock.SinceBoot()-began)
+	})
+	return m.noteFrozen(false) // and with it the new times
+}
+
+// ReadAhead syncs the running unit and reads again what may have been written through a shared map.
+// What lies still from then on need not be read while the unit is frozen.
+func (m *Maker) ReadAhead(ctx context.Context) (Sync, error) {
+	ps, name := m.ps, string(m.unit)
+	s := Sync{Began: Now()}
+	if err := ps.root.Sync(ctx); err != nil {
+		return s, err
+	}
+	s.End = Now()
+	m.locked(func() {
+		s.Clean = m.clean
+		m.synced = s
+	})
+	if ps.tree.Config().Lease {
+		ps.units.PostAuthority(ctx, name)
+	}
+	if _, err := ps.tree.Submit(ctx, replica.Reread{Unit: name, Since: s.Clean}); err != nil {
+		return s, err
+	}
+	return s, ps.tree.Until(ctx, func() string {
+		if split, _ := ps.tree.Core().SplitWaits(name); split == "" && ps.tree.Core().Rereading(name) {
+			return "files are read again"
+		}
+		return ""
+	})
+}
+
+// prepare brings the index near to the running unit, and tells the view what is in it. It returns
+// what this node knew then.
+func (m *Maker) prepare(ctx context.Context, view *View) (Sync, signature.VersionVector, error) {
+	ps := m.ps
+	s, err := m.ReadAhead(ctx)
+	if err != nil {
+		return s, nil, err
+	}
+	var split string
+	var k signature.VersionVector
+	err = ps.tree.Call(ctx, func() {
+		split, _ = ps.tree.Core().SplitWaits(string(m.unit))
+		for r := range ps.records(view.Folder) {
+			view.Know(r, s)
+		}
+		k = ps.tree.Core().Known().Clone()
+	})
+	if err != nil {
+		return s, nil, err
+	}
+	if split != "" {
+		err = errors.New(split)
+	}
+	return s, k, err
+}
+
+// records yields what the index has of a folder and beneath it, in the tree's goroutine.
+func (ps *Points) records(folder signature.Path) func(func(signature.Record) bool) {
+	return func(yield func(signature.Record) bool) {
+		if r, ok := ps.tree.Index().Get(folder); folder == "" || !ok || yield(r) {
+			ps.tree.Index().Ascend(folder, yield)
+		}
+	}
+}
+
+// whileFrozen runs f while the unit stands still, for freeze_max at most.
+func (m *Maker) whileFrozen(ctx context.Context, view *View, f func(context.Context) error) error {
+	// The hook freeze may sync, too. It has little left to do after this.
+	if err := m.ps.root.Sync(ctx); err != nil {
+		return err
+	}
+	if err := m.noteFrozen(true); err != nil {
+		return err
+	}
+	began, bound := clock.SinceBoot(), time.Duration(m.ps.tree.Config().FreezeMax)
+	limited, cancel := context.WithTimeout(ctx, bound)
+	defer cancel()
+	err := m.ps.hooks.Run(limited, workload.Freeze, m.unit, "")
+	if err == nil {
+		err = f(limited)
+	}
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+		err = fmt.Errorf("a point of %d MiB does not fit into freeze_max, %s (%w). Put the tree on XFS or Btrfs, which clone files in no time, or raise freeze_max", view.Bytes>>20, bound, err)
+	}
+	stuck := m.runThaw(ctx)
+	m.locked(func() {
+		m.frozenFor = clock.SinceBoot() - began
+		m.pace.Froze(began, m.frozenFor)
+	})
+	if stuck == nil {
+		stuck = m.noteFrozen(false)
+	}
+	return errors.Join(err, stuck)
+}
+
+// thaw lets the unit go on if a point has left it frozen.
+func (m *Maker) thaw(ctx context.Context) error {
+	frozen := false
+	if m.locked(func() { frozen = m.frozen }); !frozen {
+		return nil
+	}
+	if err := m.runThaw(ctx); err != nil {
+		return err
+	}
+	return m.noteFrozen(false)
+}
+
+func (m *Maker) runThaw(ctx context.Context) error {
+	ctx = context.WithoutCancel(ctx)
+	err := m.ps.hooks.Run(ctx, workload.Thaw, m.unit, "")
+	if err == nil {
+		return nil
+	}
+	if runs, _, unknown := m.runs(ctx); unknown == nil && !runs {
+		return nil // it has ended meanwhile
+	}
+	return fmt.Errorf("%w; it may STAND FROZEN, and the hook is tried again and again", err)
+}
+
+// capture completes the view of the frozen unit. From then on looks are answered from it.
+func (m *Maker) capture(ctx context.Context, view *View) error {
+	err := m.ps.root.UseOnce(ctx, func(r *inspect.Root, d *disk.Tree) error {
+		if err := view.Walk(ctx, r, m.ps.tree.Ignored); err != nil {
+			return err
+		}
+		if err := m.ps.root.RoomForCopy(r, view.Bytes); err != nil {
+			return err
+		}
+		return view.Copy(ctx, r, d)
+	})
+	if err == nil {
+		m.view.Store(view)
+	}
+	return err
+}
+
+// recordRounds is how often the index is brought to a view. Once is enough, but for looks at the
+// running unit that were under way.
+const recordRounds = 4
+
+// recordView makes the listing of the unit that of the view, and announces it as a point.
+func (m *Maker) recordView(ctx context.Context, view *View, at time.Time) (signature.VersionVector, error) {
+	ps := m.ps
+	ps.tree.Post(ctx, replica.Quiesce{Folder: view.Folder, On: true})
+	defer ps.tree.Deliver(replica.Quiesce{Folder: view.Folder})
+	for round := 0; ; round++ {
+		var differ []signature.Path
+		var unread error
+		if err := ps.tree.Until(ctx, func() string {
+			part := ps.tree.Core().Progress(view.Folder, nil)
+			if i := slices.IndexFunc(part.Stuck, func(s replica.Stuck) bool { return s.Unreadable && s.Err != nil && s.Since.After(at) }); i >= 0 {
+				unread = part.Stuck[i].Err
+			} else if part.Uninspected > 0 && round > 0 {
+				return fmt.Sprintf("%d looks", part.Uninspected)
+			}
+			differ = slices.DeleteFunc(view.Differs(ps.records(view.Folder)), func(p signature.Path) bool {
+				is, _ := ps.tree.Core().StatusOf(at, p)
+				return is == replica.Ignored
+			})
+			return ""
+		}); err != nil {
+			return nil, err
+		}
+		switch {
+		case unread != nil:
+			return nil, unread
+		case len(differ) == 0 && round > 0:
+			return m.announce(ctx, at)
+		case round == recordRounds:
+			return nil, fmt.Errorf("no version can be made of %s here", differ[0].Quote())
+		}
+		if _, err := ps.tree.Submit(ctx, replica.Hinted{Paths: differ}); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// RecordFrozen lists all of a unit that stands frozen since at, and announces that as a point if the
+// unit has any. It returns what this node then knows.
+func (m *Maker) RecordFrozen(ctx context.Context, at time.Time) (signature.VersionVector, error) {
+	m.reread(ctx)
+	if k, err := m.ps.units.RecordChanges(ctx, m.unit, true); err != nil || !m.Active() {
+		return k, err
+	}
+	return m.announce(ctx, at)
+}
+
+func (m *Maker) announce(ctx context.Context, at time.Time) (signature.VersionVector, error) {
+	ev := replica.PointMade{Unit: string(m.unit), Age: clock.Now().Sub(at)}
+	m.locked(func() {
+		m.interval = m.pace.Interval(m.WantedInterval())
+		ev.Interval = m.interval
+	})
+	return m.ps.tree.Submit(ctx, ev)
+}
+
+// closeView has looks go to the live unit again, and removes the copies.
+func (m *Maker) closeView(view *View) {
+	m.view.Store(nil)
+	flat, deep := view.Close()
+	m.ps.tree.Deliver(replica.Hinted{Paths: flat})
+	m.ps.tree.Deliver(replica.Hinted{Paths: deep, Deep: true})
+	m.ps.tree.QueueJob(func(ctx context.Context) { m.ps.root.RemoveBatch(ctx, view.Batch) })
+}

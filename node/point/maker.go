@@ -1,0 +1,287 @@
+package point
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/node/workload"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+)
+
+// This file finds out which units run here with points, and when the next one of each is due.
+// points_make.go makes one; node/replica/point.go says how they work.
+
+var errPreempted = errors.New("something else with the unit has gone first")
+
+// A Maker makes the points of one unit. While that runs here it has a goroutine.
+type Maker struct {
+	ps   *Points
+	unit unit.Name
+	view atomic.Pointer[View]
+
+	// changing is held from asking whether the unit runs until the core was told of a change.
+	changing  sync.Mutex
+	active    atomic.Bool   // the core was told that it runs
+	watched   bool          // it has a goroutine; guarded by changing
+	muteUntil time.Duration // until then the hook is not asked, since it did not answer; likewise
+
+	mu        sync.Mutex // guards the rest
+	paused    int
+	cancel    context.CancelCauseFunc // of the goroutine's work under way
+	idle      chan struct{}           // closed when that has ended
+	clean     int64                   // as point.Sync has it
+	synced    Sync                    // the last one
+	frozen    bool                    // by a point, and not thawed yet
+	pace      Pace
+	interval  time.Duration // as the last point has announced it
+	frozenFor time.Duration // the last freeze
+	lead      time.Duration // how long it took until it had landed: the next is begun that much before it is due
+	safe      time.Time     // the latest moment that another node has
+	failure   string        // of the last try
+	skipped   map[signature.NodeID]string
+	asked     []signature.NodeID // by the last try
+	branch    signature.Dot      // likewise
+}
+
+// runs tells whether the unit runs here with points, and whether it stands frozen.
+func (m *Maker) runs(ctx context.Context) (runs, frozen bool, err error) {
+	ps := m.ps
+	if ps.tree.Config().Lease && !ps.units.LeaseHeld(m.unit) || ps.whyOff() != "" {
+		return false, false, nil
+	}
+	if !ps.tree.HasHook(workload.Running) {
+		return true, false, nil
+	}
+	runs, says, err := ps.hooks.AskRunning(ctx, m.unit)
+	return runs, bytes.EqualFold(bytes.TrimSpace(says), []byte("frozen")), err
+}
+
+// noticeStart begins to make points if the unit runs. ctx is that of the tree.
+func (m *Maker) noticeStart(ctx context.Context) {
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	if m.Active() || clock.SinceBoot() < m.muteUntil {
+		return
+	}
+	// All looks of the tree wait for the answer.
+	limited, cancel := context.WithTimeout(ctx, 5*runsEvery)
+	defer cancel()
+	runs, _, err := m.runs(limited)
+	if err != nil && limited.Err() != nil {
+		m.muteUntil = clock.SinceBoot() + stopTimeout
+	}
+	if !runs {
+		return
+	}
+	if m.ps.tree.Config().Lease {
+		m.ps.units.PostAuthority(ctx, string(m.unit))
+	}
+	m.ps.tree.Post(ctx, replica.Started{Unit: string(m.unit), Fresh: m.ps.tree.Scanned.Load(), Interval: m.WantedInterval()})
+	m.locked(func() { m.safe = clock.Now() })
+	m.activate(ctx)
+}
+
+// activate is called with changing held.
+func (m *Maker) activate(ctx context.Context) {
+	m.locked(func() { m.failure, m.skipped, m.asked = "", map[signature.NodeID]string{}, nil })
+	m.active.Store(true)
+	if !m.watched {
+		m.watched = true
+		m.ps.tree.Go(func() error { m.watch(ctx); return nil })
+	}
+}
+
+func (m *Maker) locked(f func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f()
+}
+
+func (m *Maker) WantedInterval() time.Duration {
+	return time.Duration(m.ps.tree.Config().PointInterval)
+}
+
+// watch makes points for as long as the unit runs.
+func (m *Maker) watch(ctx context.Context) {
+	m.unlessPaused(ctx, func(ctx context.Context) { m.failed(m.thaw(ctx)) })
+	for rest := min(runsEvery, m.WantedInterval()); shell.Sleep(ctx, rest); {
+		rest = runsEvery
+		m.unlessPaused(ctx, func(ctx context.Context) { rest = m.tend(ctx) })
+		m.changing.Lock()
+		m.watched = m.Active()
+		over := !m.watched
+		m.changing.Unlock()
+		if over {
+			return
+		}
+	}
+}
+
+// tend does what is due, and returns for how long nothing will be.
+func (m *Maker) tend(ctx context.Context) time.Duration {
+	if !m.Active() || m.failed(m.thaw(ctx)) {
+		return runsEvery
+	}
+	runs, frozen, err := m.runs(ctx)
+	switch {
+	case err != nil:
+	case !runs:
+		err = m.noticeStop(ctx)
+	case frozen:
+		err = errors.New("somebody else has frozen it, and a point would thaw it")
+	default:
+		var left time.Duration
+		if left, err = m.untilDue(ctx); err == nil && left > 0 {
+			return min(left, runsEvery)
+		} else if err == nil {
+			if err = m.make(ctx); err == nil {
+				return 0
+			}
+		}
+	}
+	if ctx.Err() == nil {
+		m.failed(err)
+	}
+	return runsEvery
+}
+
+// untilDue says in how long the next point is to be begun. One that has failed, and a peer that
+// has come or has none of the present line, wait no longer than the pace demands.
+func (m *Maker) untilDue(ctx context.Context) (time.Duration, error) {
+	peers, branch, err := m.ps.Peers(ctx, m.unit)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.asked = slices.DeleteFunc(m.asked, func(id signature.NodeID) bool { return !slices.Contains(peers, id) })
+	if err != nil || len(peers) == 0 || !m.ps.tree.Scanned.Load() {
+		return runsEvery, err
+	}
+	due := max(m.pace.Due(m.WantedInterval())-m.lead, m.pace.Earliest())
+	if m.failure != "" || branch != m.branch || len(m.asked) < len(peers) {
+		due = m.pace.Earliest()
+	}
+	return due - clock.SinceBoot(), nil
+}
+
+// failed notes why there is no new point, if err is an error.
+func (m *Maker) failed(err error) bool {
+	if err == nil {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.failure == "" {
+		m.ps.tree.Log.Warn("no point could be made; tried again", "unit", m.unit.Quote(), "err", err)
+	}
+	m.failure = err.Error()
+	return true
+}
+
+// noticeStop makes the last point of a unit that has stopped without a word.
+func (m *Maker) noticeStop(ctx context.Context) error {
+	m.reread(ctx)
+	for end := clock.SinceBoot() + stopTimeout; ctx.Err() == nil; {
+		limited, cancel := context.WithTimeout(ctx, runsEvery)
+		_, unsettled := m.ps.units.RecordChanges(limited, m.unit, true)
+		cancel()
+		m.changing.Lock()
+		runs, _, err := m.runs(ctx) // it may have been started again
+		over := err != nil || runs
+		if !over && ctx.Err() == nil && (unsettled == nil || clock.SinceBoot() > end || m.ps.whyOff() != "") {
+			over, err = true, m.deactivate(ctx)
+		}
+		m.changing.Unlock()
+		if over {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// deactivate is called with changing held.
+func (m *Maker) deactivate(ctx context.Context) error {
+	if !m.active.Swap(false) {
+		return nil
+	}
+	m.dropNote()
+	_, err := m.ps.tree.Submit(ctx, replica.Stopped{Unit: string(m.unit)})
+	return err
+}
+
+// Stopped ends the points of a unit that does not run here any more.
+func (m *Maker) Stopped(ctx context.Context) error {
+	m.changing.Lock()
+	defer m.changing.Unlock()
+	return m.deactivate(ctx)
+}
+
+// RecordLast lists all of a unit that has stopped, as its last point if it had any. It returns what
+// this node then knows.
+func (m *Maker) RecordLast(ctx context.Context) (k signature.VersionVector, err error) {
+	defer m.Pause(ctx)()
+	m.reread(ctx)
+	if k, err = m.ps.units.RecordChanges(ctx, m.unit, true); err != nil {
+		return nil, err
+	}
+	return k, m.Stopped(ctx)
+}
+
+// reread has the files read again that may have been written through a shared map.
+func (m *Maker) reread(ctx context.Context) {
+	if m.Active() {
+		ev := replica.Reread{Unit: string(m.unit)}
+		m.locked(func() { ev.Since, ev.Trusted = m.clean, m.synced.Trusts })
+		m.ps.tree.Post(ctx, ev)
+	}
+}
+
+// Claimed notes that nothing has any file of the unit mapped.
+func (m *Maker) Claimed() {
+	if !m.Active() {
+		m.locked(func() { m.clean = Sync{Began: Now()}.Cleaned() })
+	}
+}
+
+// Pause ends the point that is under way and waits for that, as long as ctx lasts. None begins
+// until resume is called.
+func (m *Maker) Pause(ctx context.Context) (resume func()) {
+	m.mu.Lock()
+	m.paused++
+	cancel, idle := m.cancel, m.idle
+	m.mu.Unlock()
+	if cancel != nil {
+		cancel(errPreempted)
+		select {
+		case <-idle:
+		case <-ctx.Done():
+		}
+	}
+	return func() { m.locked(func() { m.paused-- }) }
+}
+
+func (m *Maker) unlessPaused(ctx context.Context, f func(context.Context)) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	idle, paused := make(chan struct{}), false
+	defer close(idle)
+	if m.locked(func() { paused, m.cancel, m.idle = m.paused > 0, cancel, idle }); !paused {
+		f(ctx)
+	}
+}
+
+// Active reports whether the unit runs here with points.
+func (m *Maker) Active() bool { return m.active.Load() }
+
+// NoteSafe notes that another node has the unit as it was at that time.
+func (m *Maker) NoteSafe(at time.Time) { m.locked(func() { m.safe = at }) }
+
+// MakeNow makes a point for a caller that has paused the maker. A failure shows in status.
+func (m *Maker) MakeNow(ctx context.Context) { m.failed(m.make(ctx)) }

@@ -1,0 +1,217 @@
+package point
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// What nodes ask each other about points, and their answers.
+
+// slowPeer is how long a step of a point waits for further peers once one has done it.
+const slowPeer = 5 * time.Second
+
+// Peers returns the connected peers that have points, and the line of a unit.
+func (ps *Points) Peers(ctx context.Context, u unit.Name) ([]signature.NodeID, signature.Dot, error) {
+	var peers []signature.NodeID
+	var branch signature.Dot
+	if err := ps.tree.Call(ctx, func() {
+		branch = ps.tree.Core().Branch(string(u))
+		for id, s := range ps.tree.Peers() {
+			if s.Open && !ps.tree.Node.IsFirstRelease(id) {
+				peers = append(peers, id)
+			}
+		}
+	}); err != nil {
+		return nil, signature.Dot{}, err
+	}
+	return peers, branch, nil
+}
+
+// await returns the peers that have done a step. The others are left out of this point. It is
+// an error if all are.
+func (m *Maker) await(ctx context.Context, peers []signature.NodeID, step message.PointStep, k signature.VersionVector) (done []signature.NodeID, err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	type answer struct {
+		id  signature.NodeID
+		err error
+	}
+	answers := make(chan answer, len(peers))
+	for _, id := range peers {
+		go func() { answers <- answer{id, m.ps.AwaitStep(ctx, id, m.unit, step, k)} }()
+	}
+	err = errors.New("no other node is connected")
+	for range peers {
+		a := <-answers
+		m.locked(func() {
+			if a.err != nil && !errors.Is(a.err, errPreempted) {
+				m.skipped[a.id] = a.err.Error()
+			} else if a.err == nil && step == message.PointApplied {
+				delete(m.skipped, a.id)
+			}
+		})
+		if a.err != nil {
+			err = fmt.Errorf("%s: %w", m.ps.tree.Node.KnownName(a.id), a.err)
+		} else if done = append(done, a.id); len(done) == 1 {
+			defer time.AfterFunc(slowPeer, func() { cancel(errors.New("it is slower than the others")) }).Stop()
+		}
+	}
+	if len(done) == 0 {
+		return nil, err
+	}
+	return done, nil
+}
+
+// AwaitStep asks a peer until it has done a step. A question that waited there would take one of
+// the few places that all units share.
+func (ps *Points) AwaitStep(ctx context.Context, id signature.NodeID, u unit.Name, step message.PointStep, k signature.VersionVector) error {
+	for rest := 5 * time.Millisecond; ; rest = min(rest*5/4, shell.AskPause) {
+		r, err := ps.Ask(ctx, id, u, step, k)
+		if err != nil || r.Waits == "" {
+			return err
+		}
+		if !shell.Sleep(ctx, rest) {
+			return fmt.Errorf("%w; still waiting: %s", context.Cause(ctx), r.Waits)
+		}
+	}
+}
+
+func (ps *Points) Ask(ctx context.Context, id signature.NodeID, u unit.Name, step message.PointStep, k signature.VersionVector) (message.PointReply, error) {
+	var r message.Reply
+	err := shell.WithSlot(ctx, ps.tree.AskSlots, func() (err error) {
+		r, err = ps.tree.Request(ctx, id, message.Ask{Verb: message.Applied, Unit: string(u), Patience: time.Minute, Known: k, Body: step.Encode()})
+		return err
+	})
+	if err != nil {
+		return message.PointReply{}, err
+	}
+	return message.DecodePointReply(r.Body)
+}
+
+// Answer says how far a point is here.
+func (ps *Points) Answer(ctx context.Context, u unit.Name, q message.Ask) ([]byte, error) {
+	step, err := message.DecodePointStep(q.Body)
+	if err != nil {
+		return nil, err
+	}
+	if _, _, why := ps.root.State(); why != nil {
+		return nil, fmt.Errorf("its tree is stopped: %w", why)
+	}
+	if step != message.PointOnDisk && ps.units.Blocked()[u] != "" {
+		if why := ps.units.WhyBlocked(ctx, u, 0); why != "" {
+			return nil, fmt.Errorf("%s is closed on %s: %s", u.Quote(), ps.tree.Node.Name(), why)
+		}
+	}
+	var r message.PointReply
+	var refused error
+	if err := ps.tree.Call(ctx, func() {
+		f := ps.tree.Core().Following(string(u))
+		r = message.PointReply{Consistent: f.Guarded() && !ps.tree.Node.Drained() && !ps.tree.Config().ReceiveOnly, OnDisk: f.OnDisk.RunOrder, Age: clock.Now().Sub(f.OnDisk.At)}
+		if step != message.PointOnDisk {
+			r.Waits, refused = ps.stepWaitsFor(u, step, q.Known)
+		} else if f.Guarded() && ps.tree.Core().HasLost(string(u)) {
+			r.Waits = "a point of the variant that has won"
+		}
+	}); err != nil {
+		return nil, err
+	}
+	return r.Encode(), refused
+}
+
+// stepWaitsFor says what a step still waits for here, or why it will not be done. It is run by the
+// tree's goroutine.
+func (ps *Points) stepWaitsFor(u unit.Name, step message.PointStep, k signature.VersionVector) (string, error) {
+	name := string(u)
+	if why := ps.tree.Core().SplitBlocks(name); why != "" && !ps.tree.Core().Settles(name) && !ps.tree.Core().SwapsAgain(clock.Now(), name) {
+		return "", errors.New(why)
+	}
+	if !ps.tree.Core().Known().CoversAll(k) {
+		return "records on their way", nil
+	}
+	part, f := ps.tree.Core().Progress(u.Folder(), k), ps.tree.Core().Following(name)
+	coming, missed := ps.tree.Core().Unstaged(name, k)
+	if step == message.PointStaged && coming == 0 {
+		return "", nil
+	}
+	for _, s := range part.Stuck {
+		// A landing ends by itself if it is stuck. One that has not begun may work this time.
+		if coming > 0 && s.Why == replica.NotReceived || !s.Unreadable && !f.Guarded() && clock.Now().Sub(s.Since) > slowPeer {
+			return "", fmt.Errorf("%s %s", s.Path.Quote(), shell.StuckText(s))
+		}
+	}
+	switch {
+	case step == message.PointStaged:
+		return fmt.Sprintf("%d contents to fetch", coming), nil
+	case f.Follows && f.OnDisk.RunOrder == f.Run.RunOrder, !f.Follows && part.Behind == 0:
+		return "", nil
+	case ps.tree.Core().Braked().Paths > 0 && coming == 0 && !f.Applying:
+		return "", fmt.Errorf("it holds back deletions; there: clsync brake list %s", ps.tree.Name)
+	case f.Passed && len(part.Stuck) > 0:
+		return "", fmt.Errorf("%s %s", part.Stuck[0].Path.Quote(), shell.StuckText(part.Stuck[0]))
+	case f.Passed || missed > 0:
+		return "", errors.New("the unit was changed before the point was complete there")
+	}
+	return fmt.Sprintf("%d paths to land", part.Behind), nil
+}
+
+// Following says how a unit stands with its points here.
+func (ps *Points) Following(ctx context.Context, u unit.Name) (replica.Following, error) {
+	var f replica.Following
+	if err := ps.tree.Call(ctx, func() { f = ps.tree.Core().Following(string(u)) }); err != nil {
+		return replica.Following{}, err
+	}
+	return f, nil
+}
+
+// StartingPoint says from which point a unit would start here, and which connected node has the
+// newest if that is another. It is nil where the unit does not follow another node.
+func (ps *Points) StartingPoint(ctx context.Context, u unit.Name) (*control.StartingPoint, error) {
+	own, err := ps.Following(ctx, u)
+	if err != nil || !own.Follows {
+		return nil, err
+	}
+	peers, _, err := ps.Peers(ctx, u)
+	if err != nil {
+		return nil, err
+	}
+	s := &control.StartingPoint{Node: ps.tree.Node.KnownName(own.Run.Node), Consistent: own.Guarded()}
+	if s.Consistent {
+		s.Seconds = max(0, clock.Now().Sub(own.OnDisk.At).Seconds())
+	}
+	newest := own.OnDisk.RunOrder
+	for _, id := range peers {
+		if id == own.Run.Node {
+			continue
+		}
+		limited, cancel := context.WithTimeout(ctx, shell.AskTimeout)
+		r, err := ps.Ask(limited, id, u, message.PointOnDisk, nil)
+		cancel()
+		if err == nil && r.Consistent && (r.OnDisk.Compare(newest) > 0 || !s.Consistent && s.Newest == "") {
+			newest, s.Newest, s.OlderSeconds = r.OnDisk, ps.tree.Node.KnownName(id), max(0, s.Seconds-r.Age.Seconds())
+		}
+	}
+	return s, nil
+}
+
+// PauseApplying has no further point of a unit begin to land, and waits for one that has.
+func (ps *Points) PauseApplying(ctx context.Context, u unit.Name) error {
+	if _, err := ps.tree.Submit(ctx, replica.PausePoints{Unit: string(u), On: true}); err != nil {
+		return err
+	}
+	return ps.tree.Until(ctx, func() string {
+		if ps.tree.Core().Following(string(u)).Applying {
+			return "a point lands"
+		}
+		return ""
+	})
+}

@@ -1,0 +1,120 @@
+package point
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/node/workload"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/disk"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// Units is what points need of failover.Units, which documents the methods.
+type Units interface {
+	LeaseHeld(unit.Name) bool
+	PostAuthority(ctx context.Context, unit string) replica.Authority
+	RecordChanges(ctx context.Context, u unit.Name, quiet bool) (signature.VersionVector, error)
+	WhyBlocked(ctx context.Context, u unit.Name, maxAge time.Duration) string
+	Blocked() map[unit.Name]string
+}
+
+// Points makes the points of one tree's units, and answers peers about theirs.
+type Points struct {
+	tree  *shell.Tree
+	root  *root.Disk
+	hooks *workload.Hooks
+	units Units
+
+	Staged []disk.StagedFile // contents of the points that a restart interrupted; set by Resume
+	saved  uint64            // Core.PointsChanged as of the last Save; owned by the loop
+
+	mu     sync.Mutex
+	makers map[unit.Name]*Maker
+}
+
+// New returns the Points of a tree.
+func New(t *shell.Tree, dk *root.Disk, hooks *workload.Hooks, units Units) *Points {
+	return &Points{tree: t, root: dk, hooks: hooks, units: units, makers: map[unit.Name]*Maker{}}
+}
+
+const (
+	runsEvery   = 2 * time.Second // how often the hook running is asked about a unit with points
+	stopTimeout = time.Minute     // for a unit that has stopped to come to rest
+)
+
+func (ps *Points) Maker(u unit.Name) *Maker {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	m := ps.makers[u]
+	if m == nil {
+		m = &Maker{ps: ps, unit: u, clean: Now() - int64(clock.SinceBoot())}
+		ps.makers[u] = m
+	}
+	return m
+}
+
+// whyOff says why the units of the tree have no points; empty: they have.
+func (ps *Points) whyOff() string {
+	switch c := ps.tree.Config(); {
+	case c.Units.None() || c.PointInterval == 0:
+		return "point_interval is 0"
+	case c.ReceiveOnly:
+		return "the tree is receive_only"
+	case !ps.tree.HasHook(workload.Freeze) || !ps.tree.HasHook(workload.Thaw):
+		return "the tree has no hooks freeze and thaw"
+	case !c.Lease && !ps.tree.HasHook(workload.Running):
+		return "the tree has neither leases nor the hook running"
+	}
+	return ""
+}
+
+// NoticeStarts tells the core that a unit runs before it takes in the first change of it.
+func (ps *Points) NoticeStarts(ctx context.Context, seen []replica.InspectResult) {
+	units := ps.tree.Config().Units
+	if units.None() {
+		return
+	}
+	changed := map[unit.Name]bool{}
+	for _, s := range seen {
+		l := s.Found
+		differs := l.Err == nil && !l.Unchanged && l.Sig != s.Task.OnDisk && (l.Sig.Exists() || s.Task.OnDisk.Exists())
+		if u, ok := units.Of(s.Task.Path); ok && (differs || s.Later > 0) {
+			changed[u] = true
+		}
+	}
+	if len(changed) == 0 || ps.whyOff() != "" {
+		return
+	}
+	for u := range changed {
+		ps.Maker(u).noticeStart(ctx)
+	}
+}
+
+// ViewOf returns the view from which looks at p are answered now, if there is one.
+func (ps *Points) ViewOf(p signature.Path) *View {
+	u, ok := ps.tree.Config().Units.Of(p)
+	if !ok {
+		return nil
+	}
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if m := ps.makers[u]; m != nil {
+		return m.view.Load()
+	}
+	return nil
+}
+
+// SourceOf says where a view has the copy of a wanted content.
+func (ps *Points) SourceOf(it message.Item) (disk.Source, bool) {
+	if v := ps.ViewOf(it.Path); v != nil {
+		return v.Source(it.Hash)
+	}
+	return disk.Source{}, false
+}

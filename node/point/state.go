@@ -1,0 +1,98 @@
+package point
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/disk"
+)
+
+// What points leave on disk: their records beside the index, a note for each unit that runs
+// here, and contents in staging.
+
+func (ps *Points) path() string { return ps.tree.StatePath("points") }
+
+// Load reads the records. They mean nothing without the index and disk they were made for.
+func (ps *Points) Load(valid bool) (all []replica.PointRecord) {
+	b, err := os.ReadFile(ps.path())
+	if err == nil && valid {
+		all, err = decodeFile(b)
+	} else if err == nil {
+		err = os.Remove(ps.path())
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		ps.tree.Log.Warn("points are not remembered; changes land file by file until the next one", "path", ps.path(), "err", err)
+	}
+	return all
+}
+
+// Save is run by the tree's goroutine before each commit of the index.
+func (ps *Points) Save() error {
+	if now := ps.tree.Core().PointsChanged(); now != ps.saved {
+		if err := shell.WriteDurably(ps.path(), encodeFile(ps.tree.Core().Points())); err != nil {
+			return err
+		}
+		ps.saved = now
+	}
+	return nil
+}
+
+// Resume goes on with the units that ran here when the last life ended, and notes what the
+// points need that were landing. It is called before the tree's goroutine begins.
+func (ps *Points) Resume(ctx context.Context) {
+	for _, p := range ps.tree.Core().Points() {
+		for _, c := range p.Staged {
+			ps.Staged = append(ps.Staged, disk.StagedFile{Batch: root.BatchName(c.Batch), Path: c.Path, Hash: c.Hash})
+		}
+	}
+	for _, u := range ps.tree.UnitNames() {
+		m, f := ps.Maker(u), ps.tree.Core().Following(string(u))
+		if m.readNote(); m.frozen || f.Run.Running && f.Run.Node == ps.tree.Node.ID() {
+			m.changing.Lock()
+			m.activate(ctx)
+			m.changing.Unlock()
+		}
+	}
+}
+
+// A pointNote is what the next life of the daemon must know of a unit that runs here.
+type pointNote struct {
+	Frozen bool      `json:"frozen"`
+	Clean  int64     `json:"clean"`
+	Safe   time.Time `json:"safe"`
+}
+
+func (m *Maker) noteFrozen(frozen bool) error {
+	n := pointNote{Frozen: frozen}
+	m.locked(func() { n.Clean, n.Safe = m.clean, m.safe })
+	err := shell.WriteJSON(m.ps.tree.UnitFile("point", m.unit), n)
+	m.locked(func() { m.frozen = frozen && err == nil })
+	if err != nil {
+		return fmt.Errorf("note the freeze: %w", err)
+	}
+	return nil
+}
+
+func (m *Maker) readNote() {
+	n := pointNote{Safe: clock.Now()}
+	err := shell.ReadJSON(m.ps.tree.UnitFile("point", m.unit), &n)
+	if err != nil {
+		m.ps.tree.Log.Warn("not known whether a point has left the unit frozen; it is thawed", "unit", m.unit.Quote(), "err", err)
+	}
+	m.locked(func() { m.frozen, m.clean, m.safe = n.Frozen || err != nil, max(m.clean, n.Clean), n.Safe })
+}
+
+func (m *Maker) dropNote() {
+	m.locked(func() { m.frozen = false })
+	if err := os.Remove(m.ps.tree.UnitFile("point", m.unit)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		m.ps.tree.Log.Warn("note of a point cannot be removed", "unit", m.unit.Quote(), "err", err)
+	}
+}

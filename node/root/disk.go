@@ -1,0 +1,133 @@
+package root
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+)
+
+// A Disk gives access to a tree's folder for as long as it is the right one.
+type Disk struct {
+	*guard
+	tree   *shell.Tree
+	commit func() error // commits the index; runs in the loop
+
+	watermark watermarkState
+	arriving  atomic.Int64             // bytes that were asked for and are not here yet
+	keptSize  atomic.Pointer[keptSize] // as of the last reading of the conflict store
+	scratch   atomic.Uint64            // the number of the latest scratch batch
+}
+
+// New returns the Disk of a tree. It is unusable until Check has accepted the root.
+func New(t *shell.Tree, commit func() error) *Disk {
+	c := t.Config()
+	return &Disk{guard: newGuard(c.Path, inspect.RootConfig{SELinux: c.SELinux}), tree: t, commit: commit}
+}
+
+// Open opens the private side of a root for one piece of work.
+func (dk *Disk) Open(r *inspect.Root) (*disk.Tree, error) {
+	c := dk.tree.Config()
+	spare := c.BrakePercent < 100 && !c.ReceiveOnly // keep what peers delete, in case the brake is pulled
+	cfg := disk.Config{Ignored: dk.tree.Ignored, Node: dk.tree.Node.Name(), Spare: spare, RefuseSpecial: c.Special == config.SpecialRefuse}
+	d, err := disk.Open(r, cfg)
+	if errors.Is(err, inspect.ErrPrivate) && dk.Check() == nil { // which has set it right
+		return disk.Open(r, cfg)
+	}
+	return d, err
+}
+
+// Use runs f on the root and its private side, as rootGuard.with does.
+func (dk *Disk) Use(ctx context.Context, f func(*inspect.Root, *disk.Tree) error) (err error) {
+	if !dk.With(ctx, func(r *inspect.Root) {
+		var d *disk.Tree
+		if d, err = dk.Open(r); err == nil {
+			defer d.Close()
+			err = f(r, d)
+		}
+	}) {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// UseOnce is withDisk for work that cannot be done again on another root.
+func (dk *Disk) UseOnce(ctx context.Context, f func(*inspect.Root, *disk.Tree) error) error {
+	again := false
+	return dk.Use(ctx, func(r *inspect.Root, d *disk.Tree) error {
+		if again {
+			return inspect.ErrRootChanged
+		}
+		again = true
+		return f(r, d)
+	})
+}
+
+// HasFolder tells whether a unit's folder is on this disk: one that was just made may not have
+// been looked at, nor may it be known yet who changes it.
+func (dk *Disk) HasFolder(ctx context.Context, u unit.Name) (found bool) {
+	if _, _, why := dk.State(); why != nil {
+		return false
+	}
+	dk.With(ctx, func(r *inspect.Root) {
+		m, err := r.Stat(u.Folder())
+		found = err == nil && m.Mode&unix.S_IFMT == unix.S_IFDIR
+	})
+	return found
+}
+
+// Sync syncs the file system of the tree.
+func (dk *Disk) Sync(ctx context.Context) (err error) {
+	if !dk.With(ctx, func(r *inspect.Root) { err = SyncFS(r) }) {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+func SyncFS(r *inspect.Root) error {
+	if err := unix.Syncfs(int(r.Handle().Fd())); err != nil {
+		return &os.PathError{Op: "sync file system of", Path: signature.Quote(r.Dir()), Err: err}
+	}
+	return nil
+}
+
+// LogLimits says once for each root what its file system cannot do, or this process may not:
+// else people would find it out path by path.
+func (dk *Disk) LogLimits(r *inspect.Root) {
+	d, err := r.OpenPrivate()
+	if err != nil {
+		return // whoever needs it says so
+	}
+	defer d.Close()
+	limits, err := disk.Limits(d)
+	if err != nil {
+		dk.tree.Log.Debug("the file system was not tried", "err", err)
+	}
+	for _, l := range limits {
+		dk.tree.Log.Warn("limited", "why", l)
+	}
+}
+
+// FinishSwaps brings to an end what a crash has interrupted where one variant of a unit was
+// taking another's place.
+func (dk *Disk) FinishSwaps(ctx context.Context) {
+	dk.With(ctx, func(r *inspect.Root) {
+		d, err := dk.Open(r)
+		if err == nil {
+			defer d.Close()
+			err = d.EndSwaps()
+		}
+		if err != nil {
+			dk.tree.Log.Error("an exchange of a unit that a crash has cut short cannot be brought to its end", "err", err)
+		}
+	})
+}

@@ -1,0 +1,103 @@
+package root
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+)
+
+// ErrReserve is why a content made elsewhere waits: it would take of the space that is
+// kept free. It is tried again, and lands once there is room.
+var ErrReserve = errors.New("not enough space")
+
+// keptSize is what the conflict store takes, and its largest entry.
+type keptSize struct {
+	bytes int64
+	id    string
+}
+
+// NoteKept notes the size of the conflict store, for the advice given when space runs out.
+func (dk *Disk) NoteKept(all []disk.Conflict) {
+	s, most := &keptSize{}, int64(0)
+	for _, c := range all {
+		if s.bytes += c.Size; c.Size > most {
+			s.id, most = c.ID, c.Size
+		}
+	}
+	dk.keptSize.Store(s)
+}
+
+// Room is what contents of others may still take of the tree's file system, and whether
+// a copy on it takes none. Without a reserve there is no limit, unless always.
+func (dk *Disk) Room(r *inspect.Root, always bool) (room int64, reflinks bool, err error) {
+	var st unix.Statfs_t
+	if err := unix.Fstatfs(int(r.Handle().Fd()), &st); err != nil {
+		return 0, false, fmt.Errorf("ask for free space: %w", err)
+	}
+	block := int64(st.Bsize)
+	reserve := dk.tree.Config().Reserve.Of(int64(st.Blocks) * block)
+	if room = int64(st.Bavail)*block - reserve; st.Blocks == 0 || reserve == 0 && !always {
+		room = math.MaxInt64
+	}
+	return room, st.Type == unix.BTRFS_SUPER_MAGIC || st.Type == unix.XFS_SUPER_MAGIC, nil
+}
+
+// RoomNow is what contents of others may still take; 0 if that is not known.
+func (dk *Disk) RoomNow(ctx context.Context) (room int64) {
+	dk.With(ctx, func(r *inspect.Root) { room, _, _ = dk.Room(r, true) })
+	return room
+}
+
+func (dk *Disk) NoRoom(size, room int64) error {
+	kept := ""
+	if k := dk.keptSize.Load(); k != nil && k.bytes >= 1<<20 {
+		kept = fmt.Sprintf(". Kept states take %d MiB (clsync conflicts list); the largest goes by: clsync conflicts drop %s", k.bytes>>20, k.id)
+	}
+	return fmt.Errorf("%w: it has %d MiB, and %d MiB may be used of the file system before its reserve; free some, or lower reserve%s",
+		ErrReserve, size>>20, max(0, room)>>20, kept)
+}
+
+// RoomForCopy returns ErrReserve unless files of that size can be cloned or copied.
+func (dk *Disk) RoomForCopy(r *inspect.Root, size int64) error {
+	room, reflinks, err := dk.Room(r, true)
+	if room -= dk.arriving.Load(); err == nil && !reflinks && size > max(0, room) {
+		return dk.NoRoom(size, room)
+	}
+	return err
+}
+
+// Allot divides wanted contents into those for which there is room and those that have to
+// wait. done is called when the former have arrived, or not.
+func (dk *Disk) Allot(ctx context.Context, items []replica.FetchItem) (fit []replica.FetchItem, rest []replica.FetchedItem, done func()) {
+	var room int64
+	var err error
+	if !dk.With(ctx, func(r *inspect.Root) { room, _, err = dk.Room(r, false) }) {
+		err = ctx.Err()
+	}
+	var taken int64
+	for _, it := range items {
+		why := err
+		// What others are receiving at this moment is not on the disk yet.
+		if on := dk.arriving.Load() + taken; why == nil && it.Size > room-on {
+			why = dk.NoRoom(it.Size, room-on)
+		}
+		if why != nil {
+			rest = append(rest, replica.FetchedItem{FetchItem: it, Outcome: replica.Failed, Err: why})
+			continue
+		}
+		taken += it.Size
+		fit = append(fit, it)
+	}
+	dk.arriving.Add(taken)
+	return fit, rest, func() { dk.arriving.Add(-taken) }
+}
+
+// Arriving returns the bytes that were allotted and are not on the disk yet.
+func (dk *Disk) Arriving() int64 { return dk.arriving.Load() }

@@ -1,0 +1,80 @@
+package root
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+)
+
+// ScratchBatch names a new staging folder for copies of local files.
+func (dk *Disk) ScratchBatch() string { return "s" + strconv.FormatUint(dk.scratch.Add(1), 10) }
+
+func BatchName(b uint64) string { return "b" + strconv.FormatUint(b, 10) }
+
+// RemoveBatch removes a batch of which nothing is needed any more.
+func (dk *Disk) RemoveBatch(ctx context.Context, batch string) {
+	dk.With(ctx, func(r *inspect.Root) {
+		d, err := dk.Open(r)
+		if err == nil {
+			defer d.Close()
+			fail.Point(fail.Release)
+			err = d.RemoveBatch(batch)
+		}
+		if err != nil {
+			dk.tree.Log.Warn("staging cannot be cleared; done at the next start", "err", err)
+		}
+	})
+}
+
+// ClearStaging empties staging after a restart, except for the contents of interrupted points.
+func (dk *Disk) ClearStaging(ctx context.Context, staged []disk.StagedFile) {
+	dk.With(ctx, func(r *inspect.Root) {
+		d, err := dk.Open(r)
+		if err != nil {
+			dk.tree.Log.Error("private folder cannot be opened", "err", err)
+			return
+		}
+		defer d.Close()
+		fail.Point(fail.Sweep)
+		if err := d.Restage(ctx, staged); err != nil {
+			dk.tree.Log.Error("a point that was landing may lack contents; they are asked for again", "err", err)
+		}
+		needed := map[string]bool{}
+		for _, f := range staged {
+			needed[f.Batch] = true
+		}
+		if err := d.Sweep(func(batch string) bool { return needed[batch] }); err != nil {
+			dk.tree.Log.Warn("staging cannot be cleared", "err", err)
+		}
+	})
+}
+
+// SyncStaged makes the staged contents of a point durable.
+func (dk *Disk) SyncStaged(ctx context.Context, name string) {
+	err := dk.Sync(ctx)
+	if err != nil && ctx.Err() == nil {
+		dk.tree.Log.Error("a point cannot be made durable; the last one stays", "unit", signature.Quote(name), "err", err)
+	}
+	dk.tree.Post(ctx, replica.Synced{Unit: name, OK: err == nil})
+}
+
+// Discard removes staged contents that were superseded.
+func (dk *Disk) Discard(ctx context.Context, all []replica.Staged) {
+	err := dk.Use(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
+		staged := d.Staging()
+		defer staged.Close()
+		for _, s := range all {
+			err = errors.Join(err, staged.Remove(disk.StagedFile{Batch: BatchName(s.Batch), Path: s.Path}))
+		}
+		return err
+	})
+	if err != nil && ctx.Err() == nil {
+		dk.tree.Log.Warn("staging cannot be cleared; done with the next point", "err", err)
+	}
+}

@@ -1,0 +1,200 @@
+package root
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/index"
+	"github.com/clsync/clsync/signature/inspect"
+)
+
+// The watermark stands in the tree's private folder and says how far the index had got. It
+// is raised at the start, at the end, and now and then in between, and only then does the
+// index note that it was. So one of the two that is put back to an earlier state without
+// the other is told from both that were, and from neither.
+//
+// WINDOW: where a tree or an index is put back to a state less than watermarkEvery before
+// a kill or power cut, nothing may tell: what has changed since the image is then taken for
+// changed back by a user.
+
+const (
+	watermarkName  = "watermark"
+	watermarkLen   = 8 + 4 // generation, CRC-32C
+	watermarkEvery = 10 * time.Second
+)
+
+// ErrMismatch is why a tree is begun again when its root comes, or comes back.
+var ErrMismatch = errors.New("the tree and its index are of different times: one of them was put back to an earlier state")
+
+// readWatermark returns what the tree says, and when it was told; 0 if it says nothing that
+// can be read.
+func readWatermark(r *inspect.Root) (w index.Watermark, err error) {
+	dir, err := r.OpenPrivate()
+	if err != nil {
+		return w, err
+	}
+	defer dir.Close()
+	fd, err := unix.Openat(int(dir.Fd()), watermarkName, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return w, nil
+	}
+	if err != nil {
+		return w, &os.PathError{Op: "open", Path: watermarkName, Err: err}
+	}
+	f := os.NewFile(uintptr(fd), watermarkName)
+	defer f.Close()
+	b, err := io.ReadAll(io.LimitReader(f, watermarkLen+1))
+	if err != nil {
+		return w, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return w, err
+	}
+	w.When = info.ModTime().UnixNano()
+	if len(b) == watermarkLen && crc32.Checksum(b[:8], castagnoli) == binary.BigEndian.Uint32(b[8:]) {
+		w.Generation = binary.BigEndian.Uint64(b)
+	}
+	return w, nil
+}
+
+// writeWatermark returns once it is on disk.
+func writeWatermark(r *inspect.Root, generation uint64) error {
+	dir, err := r.OpenPrivate()
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	fd, err := unix.Openat(int(dir.Fd()), watermarkName, unix.O_WRONLY|unix.O_CREAT|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
+	if err != nil {
+		return &os.PathError{Op: "open", Path: watermarkName, Err: err}
+	}
+	f := os.NewFile(uintptr(fd), watermarkName)
+	b := binary.BigEndian.AppendUint64(nil, generation)
+	_, err = f.WriteAt(binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)), 0) // within a sector: whole or not at all
+	return errors.Join(err, f.Sync(), f.Close(), dir.Sync())
+}
+
+// A watermarkState is how far the tree's goroutine has got with it.
+type watermarkState struct {
+	written   index.Watermark // what the tree says at least
+	committed uint64          // generation of the index with which that was noted
+	last      time.Time
+	writing   bool
+	failed    bool // and it was said
+}
+
+// wrote notes what the tree says now. When it was told does not go back with the clock: of a
+// tree that is put back, what was changed before that would seem newer than it is.
+func (m *watermarkState) wrote(w index.Watermark) {
+	w.When = max(w.When, m.written.When)
+	m.written = w
+}
+
+// DetectRollback finds out whether the index or the tree was put back without the other, and
+// has the index go on from there.
+func (dk *Disk) DetectRollback(found index.Found, meta index.Meta, at Found) (mismatch signature.Mismatch, older bool) {
+	mismatch = meta.Mismatch
+	stored, got := meta.Watermark, dk.tree.Index().Generation()
+	if at.watermarkDeleted {
+		at.watermark = stored
+	}
+	switch {
+	case !at.marked || found.State != index.Continued:
+	case at.watermark.Generation > got:
+		dk.tree.Log.Warn("the index was put back to an earlier state, the tree was not: what stands there is kept, nothing is deleted, and the other nodes are heard first", "index", got, "tree", at.watermark.Generation)
+		mismatch, older = signature.Mismatch{Is: true}, true
+	case at.watermark.Generation < stored.Generation:
+		dk.tree.Log.Warn("the tree was put back to an earlier state, the index was not: newer states of other nodes replace what stands there, which goes into the conflict store", "index", stored.Generation, "tree", at.watermark.Generation, "since", time.Unix(0, stored.When))
+		mismatch = replica.PutBack(dk.tree.Index(), at.watermark.When, max(stored.When, mismatch.Old), time.Now().UnixNano())
+	}
+	if mismatch.Is && mismatch != meta.Mismatch {
+		var begun []signature.Path // applies, on another disk so to speak
+		dk.tree.Index().Journal(func(e signature.JournalEntry) bool {
+			begun = append(begun, e.Path)
+			return true
+		})
+		dk.tree.Index().ClearJournal(begun)
+	}
+	if at.marked {
+		dk.tree.Index().Reach(at.watermark.Generation)
+		stored.Generation = at.watermark.Generation
+	}
+	dk.watermark.written = meta.Watermark
+	dk.expectWatermark(stored.Generation, max(got, at.watermark.Generation))
+	return mismatch, older
+}
+
+// RaiseWatermark has the watermark raised if the index has got further, and it is time.
+func (dk *Disk) RaiseWatermark(now time.Time) {
+	m, generation := &dk.watermark, dk.tree.Index().Generation()
+	if m.writing || generation == m.committed || now.Sub(m.last) < watermarkEvery {
+		return
+	}
+	m.writing, m.last = true, now
+	dk.raiseHigh(generation)
+	dk.tree.QueueJob(func(ctx context.Context) {
+		var err error
+		when := time.Now().UnixNano()
+		if dk.With(ctx, func(r *inspect.Root) { err = writeWatermark(r, generation) }) {
+			_ = dk.tree.Call(ctx, func() { dk.commitWatermark(index.Watermark{Generation: generation, When: when}, err) }) // at the end it is raised once more
+		}
+	})
+}
+
+// commitWatermark notes in the index what the tree says now.
+func (dk *Disk) commitWatermark(w index.Watermark, err error) {
+	dk.watermark.writing = false
+	if err == nil {
+		dk.watermark.wrote(w)
+		dk.raiseLow(w.Generation)
+		err = dk.commit()
+	}
+	if err != nil {
+		if !dk.watermark.failed {
+			dk.tree.Log.Warn("the tree does not say how far its index has got: should one of them be put back to an earlier state, that may not be noticed", "err", err)
+		}
+		dk.watermark.failed = true
+		return
+	}
+	dk.watermark.failed = false
+	dk.watermark.committed = dk.tree.Index().Generation()
+}
+
+// RaiseFinalWatermark does all of that at the end.
+func (dk *Disk) RaiseFinalWatermark(kept int64) error {
+	w := index.Watermark{Generation: dk.tree.Index().Generation(), When: time.Now().UnixNano()}
+	if _, _, reason := dk.State(); reason != nil || w.Generation == dk.watermark.committed {
+		return nil
+	}
+	dk.raiseHigh(w.Generation)
+	dk.SetKeptCount(kept)
+	var err error
+	if !dk.once(func(r *inspect.Root) { err = writeWatermark(r, w.Generation) }) {
+		return nil // it has gone just now
+	}
+	if err != nil {
+		return fmt.Errorf("write watermark: %w", err)
+	}
+	dk.watermark.wrote(w)
+	return dk.commit()
+}
+
+// Watermark returns what the index is to store of the watermark. It runs in the loop.
+func (dk *Disk) Watermark() index.Watermark { return dk.watermark.written }
+
+// WatermarkDue returns in how long the watermark is to be raised, if at all. It runs in the loop.
+func (dk *Disk) WatermarkDue(now time.Time) (time.Duration, bool) {
+	return watermarkEvery - now.Sub(dk.watermark.last), !dk.watermark.writing && dk.tree.Index().Generation() != dk.watermark.committed
+}

@@ -1,0 +1,101 @@
+package scan
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/signature"
+)
+
+func TestSnapshotDue(t *testing.T) {
+	var s FileSnapshots
+	due := func(want bool, changing time.Duration) {
+		t.Helper()
+		if got := s.due("p", changing); got != want {
+			t.Errorf("after %v: due is %v", changing, got)
+		}
+	}
+	due(false, replica.MaxChanging-1)
+	due(true, replica.MaxChanging)
+
+	// It gave none: less and less often, but never less than every maxPause.
+	s.failed("p", replica.MaxChanging)
+	due(false, 2*replica.MaxChanging-1)
+	due(true, 2*replica.MaxChanging)
+	s.failed("p", 10*maxPause)
+	due(false, 11*maxPause-1)
+	due(true, 11*maxPause)
+	due(true, replica.MaxChanging) // it rested in between
+
+	// The dearer the last one, the later the next.
+	s.add("p", snapshot{id: "s1", took: time.Minute})
+	due(false, pauseFor*time.Minute-1)
+	due(true, pauseFor*time.Minute)
+
+	// One that nobody has asked for yet stays for a while.
+	s.add("p", snapshot{id: "s0"})
+	due(false, unfetched-1)
+	due(true, unfetched)
+	s.Use("s0")()
+	due(true, replica.MaxChanging)
+
+	// None while the last one is on its way.
+	s.add("p", snapshot{id: "s2"})
+	first, second := s.Use("s2"), s.Use("s2")
+	due(false, maxPause-1)
+	due(true, maxPause)
+	first()
+	due(false, replica.MaxChanging)
+	second()
+	due(true, replica.MaxChanging)
+	if len(s.users) != 0 {
+		t.Errorf("users %v", s.users)
+	}
+}
+
+func TestSnapshotsAreFew(t *testing.T) {
+	var dk root.Disk
+	var s FileSnapshots
+	hash := func(i int) signature.Hash {
+		return signature.Hash{Algorithm: signature.SHA256, Sum: [32]byte{byte(i), 1}}
+	}
+	add := func(p string, i int) string {
+		return s.add(signature.Path(p), snapshot{id: dk.ScratchBatch(), hash: hash(i)})
+	}
+	first := dk.ScratchBatch()
+	s.add("p0", snapshot{id: first, hash: hash(0)})
+	for i := 1; i < maxSnapshots; i++ {
+		if old := add(fmt.Sprintf("p%d", i), i); old != "" {
+			t.Fatalf("%s goes for the one of p%d", old, i)
+		}
+	}
+	renewed, _ := s.Find(hash(1))
+	if old := add("p1", 100); old != renewed {
+		t.Errorf("%s goes for the next one of its path, want %s", old, renewed)
+	}
+	if old := add("more", 101); old != first {
+		t.Errorf("%s goes when all are taken, want the oldest, %s", old, first)
+	}
+	if id, ok := s.Find(hash(0)); ok {
+		t.Errorf("%s is still found", id)
+	}
+	if id, _ := s.Find(hash(100)); id == "" || s.forget("p1") != id || s.forget("p1") != "" {
+		t.Errorf("forgetting p1, with %q", id)
+	}
+	if n := len(s.Paths()); n != maxSnapshots-1 {
+		t.Errorf("%d left", n)
+	}
+}
+
+func TestUnrecordedSnapshotIsNotWaitedFor(t *testing.T) {
+	var s FileSnapshots
+	s.add("log", snapshot{id: "s1", hash: signature.EmptyHash})
+	for onDisk, due := range map[signature.Hash]bool{signature.EmptyHash: false, {}: true} {
+		if s.indexed("log", onDisk); s.due("log", replica.MaxChanging) != due {
+			t.Errorf("the index has %v: want due = %v", onDisk, due)
+		}
+	}
+}

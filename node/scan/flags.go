@@ -1,0 +1,67 @@
+package scan
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/signature"
+)
+
+// maxFlagged bounds the paths with flags that are remembered; beyond it status says
+// of no more.
+const maxFlagged = 10000
+
+// A Flags set is the paths that bear flags which are not replicated: people are to
+// know that the other nodes do not have them.
+type Flags struct {
+	mu    sync.Mutex
+	paths map[signature.Path]signature.Flags
+}
+
+func (g *Flags) note(p signature.Path, f signature.Flags) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	_, had := g.paths[p]
+	switch {
+	case f == 0 && !had, f != 0 && !had && len(g.paths) >= maxFlagged:
+	case f == 0:
+		delete(g.paths, p)
+	case g.paths == nil:
+		g.paths = map[signature.Path]signature.Flags{p: f}
+	default:
+		g.paths[p] = f
+	}
+}
+
+// Blocker returns the path whose flag keeps p as it is: its own, or that of its folder.
+func (g *Flags) Blocker(p signature.Path) (who signature.Path, is bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.paths[p] != 0 {
+		return p, true
+	}
+	dir, _ := p.Parent()
+	return dir, g.paths[dir] != 0
+}
+
+// List names the first max paths.
+func (g *Flags) List(max int) (all []control.PathNote) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for p, f := range g.paths {
+		why := "append-only here"
+		if f&signature.Immutable != 0 {
+			why = "immutable here"
+		}
+		all = append(all, control.PathNote{Path: string(p), Reason: why +
+			": that flag is not replicated, so others can change the path, and what they change cannot land here while it is set"})
+	}
+	slices.SortFunc(all, func(a, b control.PathNote) int {
+		if a.Path < b.Path {
+			return -1
+		}
+		return 1
+	})
+	return all[:min(len(all), max)]
+}

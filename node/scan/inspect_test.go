@@ -1,0 +1,67 @@
+package scan
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/node/point"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell/shelltest"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
+)
+
+// A big file is read by the goroutine that holds up no others, also where its mark
+// is as it was but proves nothing yet. Its own time says nothing about when it was written.
+func TestBigFiles(t *testing.T) {
+	dir := t.TempDir()
+	name := filepath.Join(dir, "big")
+	if err := os.WriteFile(name, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(os.Truncate(name, bigFile), os.Chtimes(name, time.Time{}, time.Now().Add(time.Hour))); err != nil {
+		t.Fatal(err)
+	}
+	r, err := inspect.OpenRoot(dir, inspect.RootConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	stat, err := r.Stat("big")
+	if err != nil {
+		t.Fatal(err)
+	}
+	young, old := stat, stat
+	young.Inspected, old.Inspected = stat.CTime, stat.CTime+int64(time.Second)
+	read := func(m signature.Stat, delay time.Duration) (replica.InspectResult, bool) {
+		// The loop has ended, so no index knows the file under another name.
+		tr := new(shelltest.Loop).Tree(&config.Tree{BigSize: bigFile, BigDelay: config.Duration(delay)})
+		onDisk := signature.Signature{Type: signature.File, Size: bigFile}
+		s, left := New(tr, nil, point.New(tr, nil, nil, nil)).inspectPath(context.Background(), r, replica.InspectTask{Path: "big", OnDisk: onDisk, Stat: m}, false)
+		return s, left == bigFile
+	}
+	if s, big := read(old, 0); big || !s.Found.Unchanged {
+		t.Errorf("an old mark: %+v", s)
+	}
+	for _, m := range []signature.Stat{young, {}} {
+		if s, big := read(m, 0); !big {
+			t.Errorf("mark %+v: %+v", m, s)
+		}
+	}
+	if s, _ := read(signature.Stat{}, time.Minute); s.Later <= 0 || s.Later > time.Minute {
+		t.Errorf("written just now, looked at in %s", s.Later)
+	}
+	for deadline := time.Now().Add(10 * time.Second); ; {
+		if _, big := read(signature.Stat{}, 50*time.Millisecond); big {
+			break
+		}
+		if time.Now().After(deadline) {
+			t.Fatal("a file with a time to come is never looked at")
+		}
+	}
+}

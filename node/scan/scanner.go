@@ -1,0 +1,78 @@
+package scan
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/clsync/clsync/node/point"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+)
+
+// A Scanner watches, scans and inspects one tree, and posts the results to its core.
+type Scanner struct {
+	tree   *shell.Tree
+	root   *root.Disk
+	points *point.Points
+
+	scans     chan signature.Path
+	small     *shell.Queue[[]replica.InspectTask] // every task begins here
+	big, huge *shell.Queue[replica.InspectTask]
+	backlog   atomic.Int64
+	monitor   atomic.Pointer[monitorState]
+
+	Snapshots FileSnapshots
+	Hot       HotFiles
+	CTimes    CTimes
+	Flags     Flags
+
+	ScanCount, Overflows atomic.Int64
+	TopMode              atomic.Uint32 // of the top folder, as of the last scan
+}
+
+// New returns the Scanner of a tree.
+func New(t *shell.Tree, dk *root.Disk, points *point.Points) *Scanner {
+	return &Scanner{
+		tree: t, root: dk, points: points, scans: make(chan signature.Path, 1),
+		small: shell.NewQueue[[]replica.InspectTask](), big: shell.NewQueue[replica.InspectTask](), huge: shell.NewQueue[replica.InspectTask](),
+	}
+}
+
+// bigFile is the size from which a file is hashed by a second goroutine, hugeLook that
+// from which by a third: what takes seconds or minutes holds up its like only. maxBacklog
+// is how many paths may wait for a look before a scan pauses, statsEvery how often the
+// monitor's counts are read.
+const (
+	bigFile    = 8 << 20
+	hugeFile   = 512 << 20
+	maxBacklog = 20000
+	statsEvery = 10 * time.Second
+)
+
+// Start starts the scanner's goroutines in g.
+func (sc *Scanner) Start(ctx context.Context, g *errgroup.Group) {
+	g.Go(func() error { return sc.watch(ctx) })
+	g.Go(func() error { return sc.inspectBatches(ctx) })
+	g.Go(func() error { return sc.inspectLarge(ctx, sc.big) })
+	g.Go(func() error { return sc.inspectLarge(ctx, sc.huge) })
+	g.Go(func() error { return sc.scanAll(ctx) })
+}
+
+// QueueInspect has paths inspected. It never waits.
+func (sc *Scanner) QueueInspect(tasks []replica.InspectTask) { sc.small.Push(tasks) }
+
+// QueueScan has p and all beneath it scanned.
+func (sc *Scanner) QueueScan(ctx context.Context, p signature.Path) {
+	select {
+	case sc.scans <- p:
+	case <-ctx.Done():
+	}
+}
+
+// SetBacklog notes how many paths wait in the core to be inspected.
+func (sc *Scanner) SetBacklog(n int) { sc.backlog.Store(int64(n)) }

@@ -1,0 +1,125 @@
+package scan
+
+import (
+	"context"
+	"io/fs"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
+)
+
+// scanAll walks where the core asks for, folder by folder, and pauses while much is
+// still to be looked at.
+func (sc *Scanner) scanAll(ctx context.Context) error {
+	for {
+		var from signature.Path
+		select {
+		case <-ctx.Done():
+			return nil
+		case from = <-sc.scans:
+		}
+		sc.ScanCount.Add(1)
+		var err error
+		ok := sc.root.With(ctx, func(r *inspect.Root) { err = sc.scan(ctx, r, from) })
+		if !ok {
+			return nil
+		}
+		sc.tree.Post(ctx, replica.ScanDone{Path: from, Early: err != nil})
+		switch {
+		case err == nil && from == "":
+			sc.tree.Scanned.Store(true)
+		case err != nil && ctx.Err() == nil:
+			sc.tree.Log.Warn("scan ended early; it is tried again", "path", from.Quote(), "err", err)
+			shell.Sleep(ctx, scanRetry)
+			sc.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{from}, Deep: true})
+		}
+	}
+}
+
+// scanRetry is how long a scan rests that ended early: no descriptors, a bad disk.
+const scanRetry = 5 * time.Second
+
+func (sc *Scanner) scan(ctx context.Context, r *inspect.Root, from signature.Path) error {
+	s := walker{sc: sc, ctx: ctx}
+	if from == "" {
+		sc.noteTopMode(r)
+		s.open("")
+	} else {
+		sc.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{from}})
+	}
+	err := r.Walk(ctx, from, s.visit)
+	for len(s.folders) > 0 {
+		s.closeLast(err == nil)
+	}
+	if inspect.IsAbsent(err) {
+		return nil // the look at it says so
+	}
+	return err
+}
+
+// A walker collects what a walk names, folder by folder.
+type walker struct {
+	sc      *Scanner
+	ctx     context.Context
+	folders []walkedFolder
+}
+
+type walkedFolder struct {
+	path    signature.Path
+	entries []replica.Entry
+	broken  bool // not all of its names could be read
+}
+
+func (s *walker) open(p signature.Path) { s.folders = append(s.folders, walkedFolder{path: p}) }
+
+func (s *walker) closeLast(whole bool) {
+	f := s.folders[len(s.folders)-1]
+	s.folders = s.folders[:len(s.folders)-1]
+	if f.broken || !whole {
+		return
+	}
+	s.sc.tree.Post(s.ctx, replica.Scanned{Folder: f.path, Entries: f.entries})
+	for s.sc.backlog.Load() > maxBacklog && s.ctx.Err() == nil {
+		shell.Sleep(s.ctx, 20*time.Millisecond)
+	}
+}
+
+func (s *walker) visit(e inspect.Entry) error {
+	parent, _ := e.Path.Parent()
+	for len(s.folders) > 0 && s.folders[len(s.folders)-1].path != parent {
+		s.closeLast(true)
+	}
+	if e.Err != nil {
+		// What cannot be read says nothing about what is in it.
+		if len(s.folders) > 0 {
+			s.folders[len(s.folders)-1].broken = true
+		}
+		s.sc.tree.Post(s.ctx, replica.Hinted{Paths: []signature.Path{e.Path}})
+		return nil
+	}
+	if s.sc.tree.Ignored(e.Path, e.Type == signature.Folder) {
+		if e.Type == signature.Folder {
+			return fs.SkipDir
+		}
+		return nil
+	}
+	s.sc.Flags.note(e.Path, e.Flags)
+	if len(s.folders) > 0 {
+		f := &s.folders[len(s.folders)-1]
+		f.entries = append(f.entries, replica.Entry{Path: e.Path, Stat: e.Stat})
+	}
+	if e.Type == signature.Folder {
+		s.open(e.Path)
+	}
+	return nil
+}
+
+// noteTopMode tells the peers the mode of the tree's top folder, if that is news.
+func (sc *Scanner) noteTopMode(r *inspect.Root) {
+	if m, err := inspect.Fstat(r.Handle()); err == nil && sc.TopMode.Swap(m.Mode) != m.Mode {
+		sc.tree.Node.IntroduceAll()
+	}
+}

@@ -1,0 +1,123 @@
+package scan
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/clsync/clsync/monitor"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+)
+
+type monitorState struct{ backend, reason string }
+
+// Backend names the monitor in use, and why it was chosen.
+func (sc *Scanner) Backend() (name, reason string) {
+	if m := sc.monitor.Load(); m != nil {
+		return m.backend, m.reason
+	}
+	return "", ""
+}
+
+// watch arms the monitor, then asks for a scan: whatever happens after the arming
+// gives a hint, whatever happened before is found. It starts over for each root.
+func (sc *Scanner) watch(ctx context.Context) error {
+	for ctx.Err() == nil {
+		epoch, changed, reason := sc.root.State()
+		if reason != nil {
+			select {
+			case <-ctx.Done():
+			case <-changed:
+			}
+			continue
+		}
+		if err := sc.watchRoot(ctx, epoch); err != nil {
+			why := err.Error()
+			sc.monitor.Store(&monitorState{"none", why})
+			sc.tree.Log.Error("not watched: changes are found by scans only, until it can be", "err", err)
+			sc.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
+			select {
+			case <-ctx.Done():
+			case <-time.After(10 * time.Second):
+			case <-changed:
+			}
+		}
+	}
+	return nil
+}
+
+func (sc *Scanner) watchRoot(ctx context.Context, epoch int) error {
+	m, err := monitor.Open(monitor.Config{
+		Root: sc.tree.Config().Path, Backend: string(sc.tree.Config().Monitor), Logger: sc.tree.Log,
+		Ignored: func(p signature.Path) bool { return sc.tree.Ignored(p, true) && sc.tree.Ignored(p, false) },
+	})
+	if err != nil {
+		return err
+	}
+	sc.root.With(ctx, sc.root.LogLimits)
+	sc.monitor.Store(&monitorState{m.Backend(), m.Reason()})
+	sc.tree.Log.Info("watching", "backend", m.Backend(), "why", m.Reason())
+	sc.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
+
+	ctx, cancel := context.WithCancel(ctx)
+	hints := make(chan []monitor.Hint)
+	done := make(chan error, 1)
+	go func() { done <- m.Run(ctx, hints) }()
+	// What is lost or limited shows in hints as well; else it can wait.
+	stats := time.NewTimer(clock.OnBeat(statsEvery))
+	defer stats.Stop()
+	var last monitor.Stats
+	for {
+		last = sc.noteStats(m, last)
+		now, changed, _ := sc.root.State()
+		if now != epoch {
+			cancel()
+		}
+		select {
+		case batch := <-hints:
+			sc.hint(ctx, batch)
+		case <-changed:
+		case <-stats.C:
+			stats.Reset(clock.OnBeat(statsEvery))
+		case err := <-done:
+			cancel()
+			return errors.Join(err, m.Close())
+		}
+	}
+}
+
+// noteStats says what has changed in what the monitor counts.
+func (sc *Scanner) noteStats(m *monitor.Monitor, last monitor.Stats) monitor.Stats {
+	s := m.Stats()
+	if s.Overflows > last.Overflows {
+		sc.Overflows.Add(int64(s.Overflows - last.Overflows))
+		sc.tree.Log.Warn("the kernel lost events; scanning")
+	}
+	if s.Limited != last.Limited {
+		why := m.Reason()
+		if s.Limited {
+			why = "limit of watches reached; the rest is scanned again and again: raise fs.inotify.max_user_watches"
+		}
+		sc.monitor.Store(&monitorState{m.Backend(), why})
+	}
+	return s
+}
+
+func (sc *Scanner) hint(ctx context.Context, batch []monitor.Hint) {
+	flat := replica.Hinted{Now: true}
+	for _, h := range batch {
+		if v := sc.points.ViewOf(h.Path); v != nil && v.Postpone(h.Path, h.Deep) {
+			continue
+		}
+		if h.Deep {
+			sc.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{h.Path}, Deep: true})
+		} else if h.Path != "" {
+			flat.Paths = append(flat.Paths, h.Path)
+		}
+	}
+	if len(flat.Paths) > 0 {
+		sc.tree.Post(ctx, flat)
+	}
+}

@@ -1,0 +1,130 @@
+package shell
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/session"
+	"github.com/clsync/clsync/transfer/trust"
+)
+
+// A Node is the daemon as the features see it. It is safe for concurrent use; node.Node
+// documents the methods.
+type Node interface {
+	Name() string
+	ID() signature.NodeID
+	Config() *config.Config
+	Drained() bool
+	Helper(verb string) []string
+
+	Hub() *session.Hub
+	Registry() *trust.Nodes
+	PeerName(signature.NodeID) string
+	KnownName(signature.NodeID) string
+	IsFirstRelease(signature.NodeID) bool
+	IntroduceAll()
+}
+
+// ErrProtocol is why a session ends whose peer breaks the protocol.
+var ErrProtocol = errors.New("protocol broken")
+
+// PeerTimeout is how long a peer may take to begin a push or to answer a want, beside
+// the time in which it pushes. Others may have what it keeps us waiting for.
+const PeerTimeout = 2 * time.Minute
+
+// AskTimeout is how long one question of a claim or yield may take. A peer works on few at once,
+// and many units may come or go together: so what takes longer is asked again.
+const AskTimeout = 2 * time.Second
+
+// AskPause is how long it waits after a no.
+const AskPause = 100 * time.Millisecond
+
+// A Peer is the state of a tree's session with one node.
+type Peer struct {
+	Connected    bool
+	Open         bool      // it has sent its head, so it has the tree
+	Disconnected time.Time // when a session last ended; zero: never
+}
+
+// OpenPeers returns the peers that have the tree and are connected.
+func (t *Tree) OpenPeers(ctx context.Context) (peers []signature.NodeID, err error) {
+	err = t.Call(ctx, func() {
+		for id, s := range t.Peers() {
+			if s.Open {
+				peers = append(peers, id)
+			}
+		}
+	})
+	return peers, err
+}
+
+// Alone tells whether no other node is connected that has the tree. It is run by the tree's
+// goroutine.
+func (t *Tree) Alone() bool {
+	for _, s := range t.Peers() {
+		if s.Open {
+			return false
+		}
+	}
+	return true
+}
+
+// Absent lists the nodes that have the tree and are not connected. It is run by the tree's
+// goroutine.
+func (t *Tree) Absent() []control.Absence {
+	all, peers := []control.Absence{}, t.Peers()
+	for id := range t.Core().Members() {
+		if peers[id].Open {
+			continue
+		}
+		a := control.Absence{Node: t.Node.KnownName(id)}
+		if at := peers[id].Disconnected; !at.IsZero() {
+			a.Since = &at
+		}
+		all = append(all, a)
+	}
+	slices.SortFunc(all, func(a, b control.Absence) int { return strings.Compare(a.Node, b.Node) })
+	return all
+}
+
+// Request is askPeer where a no is an error.
+func (t *Tree) Request(ctx context.Context, to signature.NodeID, q message.Ask) (message.Reply, error) {
+	if q.Verb > message.Knows && t.Node.IsFirstRelease(to) {
+		return message.Reply{}, fmt.Errorf("%s is not connected, or of a release that cannot do this for another node", t.Node.KnownName(to))
+	}
+	r, err := t.Ask(ctx, to, q)
+	if err == nil && !r.Yes {
+		err = errors.New(r.Text)
+	}
+	return r, err
+}
+
+// Send sends a frame to a peer. It waits while the queue is full, so the loop must not call it.
+func (t *Tree) Send(ctx context.Context, to signature.NodeID, typ byte, frame []byte) error {
+	return RetryWhileFull(ctx, func() error { return t.Node.Hub().Send(to, typ, frame) })
+}
+
+// RetryWhileFull waits for room in the peer's queue, up to half a minute.
+func RetryWhileFull(ctx context.Context, send func() error) error {
+	for start := clock.Now(); ; {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		err := send()
+		if !errors.Is(err, session.ErrFull) || time.Since(start) > 30*time.Second {
+			return err
+		}
+		if !Sleep(ctx, 5*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+}

@@ -1,0 +1,217 @@
+package splitbrain
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/node/hook"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/node/verdict"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// A decision is what came of a case.
+type decision struct {
+	winner signature.NodeID // zero: held
+	why    string
+	again  time.Duration // ask again after that long; 0: not by itself
+}
+
+// A splitCase is what is to be decided, as the core knows it.
+type splitCase struct {
+	unit  unit.Name
+	id    signature.Case
+	sides []replica.SplitSide
+}
+
+// BeginDecide has a split decided in the background. One about the same unit that is under
+// way knew less, and ends. It is run by the tree's goroutine.
+func (sb *Resolver) BeginDecide(ctx context.Context, task replica.DecideTask) {
+	if sb.deciding == nil {
+		sb.deciding = map[string]context.CancelFunc{}
+	}
+	if end := sb.deciding[task.Unit]; end != nil {
+		end()
+	}
+	ctx, end := context.WithCancel(ctx)
+	sb.deciding[task.Unit] = end
+	sb.tree.Go(func() error {
+		defer end()
+		sb.decideSplit(ctx, task)
+		return nil
+	})
+}
+
+// decideSplit has a split decided, and tells the core: again and again, until that is done or
+// somebody else has done it.
+func (sb *Resolver) decideSplit(ctx context.Context, task replica.DecideTask) {
+	run := rand.Uint64()
+	for {
+		c, ours, err := sb.openCase(ctx, task)
+		if err != nil || len(c.sides) == 0 {
+			return // the tree ends, or it is decided
+		}
+		j := decision{again: decideAgain} // a lower node has come back: unless it goes again, it decides
+		if ours {
+			var ran bool
+			if j, ran = sb.decideCase(ctx, task, c, run); ctx.Err() != nil {
+				return
+			}
+			if ran {
+				run = rand.Uint64()
+			}
+			sb.tree.Post(ctx, replica.Decided{Unit: task.Unit, Case: task.Case, Winner: j.winner, Why: j.why})
+		}
+		if j.again == 0 {
+			return
+		}
+		if !shell.Sleep(ctx, j.again) {
+			return
+		}
+	}
+}
+
+// openCase returns what is to be decided, and whether it is this node that decides. A case
+// that has been decided, or is another one by now, has no sides.
+func (sb *Resolver) openCase(ctx context.Context, task replica.DecideTask) (c splitCase, ours bool, err error) {
+	c = splitCase{unit: unit.Name(task.Unit), id: task.Case}
+	err = sb.tree.Call(ctx, func() {
+		for _, r := range sb.tree.Core().Units() {
+			if r.Name == task.Unit && r.Split.Round > r.Verdict.Round && sb.tree.Core().SplitCase(task.Unit) == task.Case {
+				c.sides, ours = sidesOf(sb.tree.Core().SplitSides(task.Unit), r.Divergences), sb.tree.Core().Decides(task.Unit)
+			}
+		}
+	})
+	return c, ours, err
+}
+
+// decideCase decides by the tree's policy, and tells whether that was asked. It asks every
+// party what only that knows.
+func (sb *Resolver) decideCase(ctx context.Context, task replica.DecideTask, c splitCase, run uint64) (j decision, ran bool) {
+	again := func(err error) (decision, bool) { return decision{why: err.Error(), again: decideAgain}, false }
+	asked, err := sb.askSides(ctx, c, run)
+	if err != nil {
+		return again(err)
+	}
+	f, err := sb.splitFacts(ctx, c, asked)
+	if err != nil {
+		return again(err)
+	}
+	cfg := sb.tree.Config()
+	var a verdict.Answer
+	err = shell.WithSlot(ctx, sb.programSlots, func() error {
+		// One that goes before us may have come while we asked and waited: it decides.
+		if now, ours, err := sb.openCase(ctx, task); err != nil || !ours || len(now.sides) == 0 {
+			return errors.Join(errNotOurs, err)
+		}
+		a = sb.askPolicy(ctx, cfg, f)
+		return ctx.Err()
+	})
+	if errors.Is(err, errNotOurs) {
+		return again(err)
+	}
+	if err != nil {
+		return decision{}, false // the tree ends, or more is known by now
+	}
+	return sb.carryOut(ctx, c, f, a), true
+}
+
+var errNotOurs = errors.New("left to another node, or decided")
+
+// carryOut says what is to be done by a policy's answer.
+func (sb *Resolver) carryOut(ctx context.Context, c splitCase, f verdict.Facts, a verdict.Answer) decision {
+	sb.recordCase(f, sb.tree.Config().SplitPolicy, a)
+	switch a.Outcome {
+	case verdict.Defer:
+		return decision{why: fmt.Sprintf("the program is asked again in %s: %s", a.Defer, a.Reason), again: a.Defer}
+	case verdict.Hold:
+		return decision{why: a.Reason}
+	}
+	if a.Outcome == verdict.KeepBoth {
+		if err := sb.pinAll(ctx, c); err != nil {
+			return decision{why: err.Error(), again: decideAgain}
+		}
+	}
+	i := slices.IndexFunc(f.Sides, func(s verdict.Side) bool { return s.Name == a.Winner })
+	return decision{winner: c.sides[i].Node, why: a.Reason}
+}
+
+// pinAll has all parties keep for good what they displace. It comes before the verdict:
+// nothing else would tell who was away when it was made.
+func (sb *Resolver) pinAll(ctx context.Context, c splitCase) error {
+	for _, side := range c.sides {
+		for _, id := range side.Nodes {
+			if id == sb.tree.Node.ID() {
+				if err := sb.kept.Pin(c.id); err != nil {
+					return err
+				}
+				continue
+			}
+			err := shell.WithSlot(ctx, sb.askSlots, func() error {
+				r, err := sb.tree.Ask(ctx, id, message.Ask{Verb: message.Pin, Unit: string(c.unit), Patience: askTimeout, Body: c.id[:]})
+				if err == nil && !r.Yes {
+					err = errors.New(r.Text)
+				}
+				return err
+			})
+			if err != nil {
+				return fmt.Errorf("waits for %s to note that its variant is kept for good: %w", sb.tree.Node.KnownName(id), err)
+			}
+		}
+	}
+	return nil
+}
+
+// askPolicy answers by the tree's policy, and says so in the log.
+func (sb *Resolver) askPolicy(ctx context.Context, cfg *config.Tree, f verdict.Facts) verdict.Answer {
+	log := sb.tree.Log.With("unit", signature.Quote(string(f.Unit)), "case", f.Case, "class", f.Class, "policy", cfg.SplitPolicy)
+	if cfg.SplitPolicy.Rule != verdict.Program {
+		a := verdict.Decide(cfg.SplitPolicy, f)
+		log.Warn("split brain", "outcome", a.Outcome, "winner", a.Winner, "why", a.Reason)
+		return a
+	}
+	j := hook.Judge{Program: cfg.SplitPolicy.Program, Timeout: time.Duration(cfg.HookTimeout), Cage: &hook.Cage{Helper: sb.tree.Node.Helper("cage"), ReadOnly: readOnlyDirs(sb.tree.Node.Config()), Hidden: []string{sb.tree.Node.Config().RunDir}}}
+	var err error
+	if cfg.SplitUser != "" {
+		if j.User, err = hook.LookupUser(cfg.SplitUser); err != nil {
+			err = fmt.Errorf("split_brain_user: %w", err)
+		}
+	}
+	a := verdict.Answer{}
+	if err == nil {
+		a, err = j.Decide(ctx, f)
+	}
+	if err != nil {
+		a = verdict.Answer{Reason: err.Error()}
+		log.Error("split brain: the program gave no answer; the unit is held until somebody says whose variant stays (clsync units resolve)", "attempt", f.Attempt, "err", err)
+		return a
+	}
+	log.Warn("split brain", "outcome", a.Outcome, "winner", a.Winner, "why", a.Reason, "attempt", f.Attempt)
+	return a
+}
+
+// readOnlyDirs are the folders in which a program that decides can change nothing.
+func readOnlyDirs(c *config.Config) (dirs []string) {
+	for _, dir := range append([]string{c.StateDir}, treePaths(c)...) {
+		if _, err := os.Stat(dir); err == nil { // of a tree whose disk is not there, nothing is
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
+func treePaths(c *config.Config) (paths []string) {
+	for _, t := range c.Trees {
+		paths = append(paths, t.Path)
+	}
+	return paths
+}

@@ -1,0 +1,106 @@
+package splitbrain
+
+import (
+	"context"
+	"fmt"
+	"maps"
+
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/node/workload"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// AnswerSide tells the deciding node what this node knows as a party of a split.
+func (sb *Resolver) AnswerSide(ctx context.Context, u unit.Name, from signature.NodeID, body []byte) ([]byte, error) {
+	a, err := message.DecodeSideAsk(body)
+	if err != nil {
+		return nil, err
+	}
+	if err := sb.checkSplitKnown(ctx, u, from); err != nil {
+		return nil, err
+	}
+	r, err := sb.sideReply(ctx, u, a)
+	return r.Encode(), err
+}
+
+// checkSplitKnown refuses a question about a unit of whose split this node does not know: no
+// program is run for it, and nothing is counted. Who is asked too early is asked again.
+func (sb *Resolver) checkSplitKnown(ctx context.Context, u unit.Name, asks signature.NodeID) error {
+	open, leaves := false, false
+	if err := sb.tree.Call(ctx, func() { open, leaves = sb.tree.Core().Undecided(string(u)), sb.tree.Core().LeavesTo(string(u), asks) }); err != nil {
+		return err
+	}
+	if open && !leaves {
+		return fmt.Errorf("%s decides about %s itself", sb.tree.Node.Name(), u.Quote())
+	}
+	if !open {
+		return fmt.Errorf("%s knows of no split of %s that is not decided", sb.tree.Node.Name(), u.Quote())
+	}
+	return nil
+}
+
+// sideReply says what this node knows of itself as a party of a unit's split.
+func (sb *Resolver) sideReply(ctx context.Context, u unit.Name, ask message.SideAsk) (r message.SideReply, err error) {
+	if sb.tree.HasHook(workload.Running) {
+		if runs, err := sb.units.Hooks.IsRunning(ctx, u); err == nil && !runs {
+			r.Ran = message.RanNo
+		}
+	}
+	l, err := sb.units.Leases.Status(ctx, sb.tree.Name, u)
+	if err != nil {
+		return r, err
+	}
+	if l != nil && sb.tree.Config().Lease {
+		r.Lease, r.Epoch = l.Here, l.Epoch
+	}
+	err = sb.tree.Call(ctx, func() {
+		peers := sb.tree.Peers()
+		for _, id := range ask.From {
+			if at := peers[id].Disconnected; !at.IsZero() && at.Add(-noticeLag).After(r.Since) {
+				r.Since = at.Add(-noticeLag)
+			}
+		}
+		maps.DeleteFunc(sb.askedAsParty, func(other unit.Name, _ caseRuns) bool { return !sb.tree.Core().Undecided(string(other)) })
+		r.Runs = sb.count(u, ask)
+		r.Lease = r.Lease || sb.tree.Core().HeldAlone(string(u)) // its end decides nothing
+	})
+	r.Majority = sb.units.Leases.HadMajority(r.Since)
+	if at := sb.units.Hooks.LastRan(u); !at.IsZero() && !at.Before(r.Since) {
+		r.Ran = message.RanYes
+	}
+	if run := sb.ops.LastRun(u); run != nil && run.Verb == "checkpoint" && !run.Running && run.Error == "" {
+		r.Checkpoint = run.Began
+	}
+	return r, err
+}
+
+// caseRuns are the runs of a program that this node was asked for as a party of a case.
+type caseRuns struct {
+	id   signature.Case
+	runs map[uint64]bool
+}
+
+// maxRuns bounds how many of them are told apart.
+const maxRuns = 1000
+
+// count notes that a party is asked for a run, and returns how many others there were
+// about the same case.
+func (s *Resolver) count(u unit.Name, ask message.SideAsk) uint64 {
+	if s.askedAsParty == nil {
+		s.askedAsParty = map[unit.Name]caseRuns{}
+	}
+	c := s.askedAsParty[u]
+	if c.id != ask.Case || c.runs == nil {
+		c = caseRuns{ask.Case, map[uint64]bool{}}
+	}
+	s.askedAsParty[u] = c
+	if len(c.runs) < maxRuns {
+		c.runs[ask.Run] = true
+	}
+	others := uint64(len(c.runs))
+	if c.runs[ask.Run] {
+		others--
+	}
+	return others
+}

@@ -1,0 +1,121 @@
+package splitbrain
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/failover"
+	"github.com/clsync/clsync/node/failover/handover"
+	"github.com/clsync/clsync/node/keep"
+	"github.com/clsync/clsync/node/notify"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature"
+)
+
+// A Resolver decides the splits of one tree and carries out their verdicts.
+type Resolver struct {
+	tree     *shell.Tree
+	root     *root.Disk
+	kept     *keep.Store
+	notifier *notify.Notifier
+	units    *failover.Units
+	ops      *handover.Operations
+
+	programSlots, askSlots chan struct{}
+	ending                 sync.Map // units that have lost and are being stopped
+
+	// Owned by the loop.
+	deciding     map[string]context.CancelFunc // by unit
+	askedAsParty map[unit.Name]caseRuns
+}
+
+// New returns the Resolver of a tree.
+func New(t *shell.Tree, dk *root.Disk, kept *keep.Store, nt *notify.Notifier, us *failover.Units, ops *handover.Operations) *Resolver {
+	return &Resolver{
+		tree: t, root: dk, kept: kept, notifier: nt, units: us, ops: ops,
+		programSlots: make(chan struct{}, maxPrograms), askSlots: make(chan struct{}, maxParties),
+	}
+}
+
+// decideAgain is how long a decision rests for which a party could not be asked;
+// askTimeout how long each may take to answer.
+const (
+	decideAgain = 5 * time.Second
+	askTimeout  = time.Minute
+	maxPrograms = 4                // programs that run for a tree at a time
+	maxParties  = 2                // parties that are asked at a time: a peer takes maxAsked questions
+	clockAsks   = 3                // the quickest answer counts
+	noticeLag   = 10 * time.Second // before a lost connection is noticed, changes were made
+)
+
+// WhyBlocked says why nothing is applied into a unit because of a split or an operator's word. What
+// a decision waits for is known where it is made. It is run by the tree's goroutine.
+func (sb *Resolver) WhyBlocked(name string) string {
+	why := sb.tree.Core().SplitBlocks(name)
+	split, undecided := sb.tree.Core().SplitWaits(name)
+	if by := sb.tree.Core().Decider(name); undecided && why == split && !by.IsZero() && by != sb.tree.Node.ID() {
+		why += fmt.Sprintf("; %[1]s decides. What it waits for is said there: clsync units show %[2]s", sb.tree.Node.KnownName(by), signature.ShellWord(name))
+	}
+	return why
+}
+
+func (sb *Resolver) UnitSide(s replica.SplitSide) control.UnitSide {
+	out := control.UnitSide{Node: sb.tree.Node.KnownName(s.Node), Changes: int64(len(s.Changes))}
+	for _, ch := range s.Changes {
+		if at := time.Unix(0, ch.Version.Stamp); at.After(out.Latest) {
+			out.Latest = at
+		}
+	}
+	return out
+}
+
+// Resolve decides a split as an operator says. If none is open, it restores the variant with
+// which winner lost the last one.
+func (sb *Resolver) Resolve(ctx context.Context, u unit.Name, winner string, dry bool) error {
+	var id signature.NodeID
+	for _, known := range sb.tree.Node.Registry().List() {
+		if known.Name == winner && !known.Removed {
+			id = known.ID
+		}
+	}
+	if id.IsZero() {
+		return fmt.Errorf("%w: no node %q; see: clsync nodes list", control.ErrNotFound, winner)
+	}
+	var sides []replica.SplitSide
+	var kase signature.Case
+	open := false
+	if err := sb.tree.Call(ctx, func() {
+		sides, kase, open = sb.tree.Core().SplitSides(string(u)), sb.tree.Core().SplitCase(string(u)), sb.tree.Core().Undecided(string(u))
+	}); err != nil {
+		return err
+	}
+	if !open {
+		return shell.Refused(sb.ops.ReviveOn(ctx, id, u, dry))
+	}
+	party := map[string]bool{}
+	for _, s := range sides {
+		for _, p := range s.Nodes {
+			party[sb.tree.Node.KnownName(p)] = true
+		}
+	}
+	if len(party) > 0 && !party[winner] {
+		return fmt.Errorf("%w: %s has changed nothing in %s; it is between %s", control.ErrRefused, winner, u.Quote(),
+			strings.Join(slices.SortedFunc(maps.Keys(party), cmp.Compare[string]), ", "))
+	}
+	if dry {
+		return nil
+	}
+	sb.tree.Log.Warn("split brain decided by an operator", "unit", u.Quote(), "winner", winner)
+	sb.tree.Post(ctx, replica.Decided{Unit: string(u), Case: kase, Winner: id, Why: "an operator's word"})
+	return ctx.Err()
+}

@@ -1,0 +1,129 @@
+package tree
+
+import (
+	"context"
+	"errors"
+
+	"github.com/clsync/clsync/node/keep"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/signature/fail"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+)
+
+// apply carries out a batch on the live tree.
+func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
+	tasks, refused := t.Units.Admit(ctx, tasks)
+	if len(tasks) == 0 {
+		t.Deliver(replica.Applied{Results: refused})
+		return
+	}
+	batch := make([]disk.Apply, 0, len(tasks))
+	for _, a := range tasks {
+		d := disk.Apply{Path: a.Path, Target: a.Target, Expect: a.Expect, Mark: a.Stat}
+		switch a.Source {
+		case replica.FromStaging:
+			d.Content.Batch, d.Content.Staged = root.BatchName(a.Staged.Batch), string(a.Staged.Path)
+		case replica.FromMove:
+			d.Content.MoveFrom, d.Content.Mark = a.Name, a.From
+			d.Content.Sig = a.FromSig
+		case replica.FromCopy:
+			d.Content.CopyFrom = a.Name
+		case replica.FromLink:
+			d.Content.LinkTo, d.Content.Mark = a.Name, a.From
+			d.Content.Sig = a.FromSig
+		}
+		if a.Keep != nil {
+			d.Keep = keep.CaseName(*a.Keep)
+			d.Note = t.Kept.Note(*a.Keep)
+			if a.Emptied {
+				d.Keep, d.Note.Why = keep.EmptiedCase, "an empty file has taken its place"
+			}
+		}
+		batch = append(batch, d)
+	}
+	results := make([]replica.ApplyResult, len(tasks))
+	ok := t.Root.With(ctx, func(r *inspect.Root) {
+		d, err := t.Root.Open(r)
+		if err != nil {
+			for i, a := range tasks {
+				results[i] = replica.ApplyResult{Task: a, Outcome: replica.Blocked, Err: err}
+			}
+			return
+		}
+		defer d.Close()
+		defer t.Scanner.CTimes.BeginApply(r, tasks)()
+		batch, at := t.withRoom(r, tasks, batch, results)
+		applied, err := d.Apply(ctx, batch, disk.SyncAuto)
+		if err != nil {
+			t.Log.Error("apply", "err", err)
+		}
+		for j, res := range applied {
+			i := at[j]
+			results[i] = replica.ApplyResult{Task: tasks[i], Outcome: outcome(res), Found: res.Look, Kept: res.Kept != "", XattrsDropped: res.Unkept != nil, Err: res.Err}
+			results[i].Found.Path = tasks[i].Path
+			if res.Kept != "" {
+				t.Kept.Add(res.Kept, tasks[i].Expect.Hash)
+			}
+			if res.Resting {
+				t.Kept.Resting.Add(1)
+			}
+			if err != nil && res.Outcome == disk.Done {
+				// Done, and perhaps not on disk: it is looked at again.
+				results[i].Outcome, results[i].Err = replica.Blocked, err
+			}
+			if res.Outcome == disk.Blocked {
+				t.Log.Debug("not applied", "path", tasks[i].Path.Quote(), "err", res.Err)
+			}
+		}
+	})
+	fail.Point(fail.Applied)
+	if ok {
+		t.Deliver(replica.Applied{Results: append(results, refused...)})
+	}
+}
+
+func outcome(res disk.Applied) replica.Outcome {
+	switch res.Outcome {
+	case disk.Done:
+		return replica.Done
+	case disk.Moved:
+		return replica.Moved
+	case disk.Busy:
+		return replica.Busy
+	case disk.NoParent:
+		return replica.NoParent
+	case disk.NotEmpty:
+		return replica.NotEmpty
+	case disk.InUse:
+		return replica.InUse
+	}
+	if errors.Is(res.Err, disk.ErrContent) || errors.Is(res.Err, disk.ErrSource) {
+		return replica.NoSource
+	}
+	return replica.Blocked
+}
+
+// withRoom leaves out what is to be copied and has no room, and says of the rest which
+// task each is.
+func (t *Tree) withRoom(r *inspect.Root, tasks []replica.ApplyTask, batch []disk.Apply, results []replica.ApplyResult) (left []disk.Apply, at []int) {
+	room, reflinks, err := t.Root.Room(r, false)
+	left, at = make([]disk.Apply, 0, len(batch)), make([]int, 0, len(batch))
+	for i := range tasks {
+		a := &tasks[i]
+		if a.Source == replica.FromCopy && (err != nil || !reflinks && a.Target.Size > room) {
+			why := err
+			if why == nil {
+				why = t.Root.NoRoom(a.Target.Size, room)
+			}
+			results[i] = replica.ApplyResult{Task: *a, Outcome: replica.Blocked, Err: why}
+			continue
+		}
+		if a.Source == replica.FromCopy && !reflinks {
+			room -= a.Target.Size
+		}
+		left, at = append(left, batch[i]), append(at, i)
+	}
+	return left, at
+}

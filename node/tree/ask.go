@@ -1,0 +1,207 @@
+package tree
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/clsync/clsync/node/failover"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// asks are the questions that this node has put to others.
+type asks struct {
+	mu   sync.Mutex
+	last uint64
+	open map[uint64]*asking
+}
+
+type asking struct {
+	to           signature.NodeID
+	reply        chan message.Reply // of one
+	disconnected chan struct{}      // closed when the session ends
+}
+
+// errNoReply is why it is unknown what became of a question.
+var errNoReply = errors.New("no answer")
+
+// maxAsked bounds the questions of one peer that are worked on at once.
+const maxAsked = 8
+
+func (a *asks) begin(to signature.NodeID) (uint64, *asking) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.open == nil {
+		a.open = map[uint64]*asking{}
+	}
+	for a.last == 0 { // an answer to an earlier run of the daemon must find nobody who asked
+		a.last = rand.Uint64() >> 1
+	}
+	a.last++
+	q := &asking{to: to, reply: make(chan message.Reply, 1), disconnected: make(chan struct{})}
+	a.open[a.last] = q
+	return a.last, q
+}
+
+func (a *asks) end(id uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.open, id)
+}
+
+// replied hands an answer to who waits for it. One that nobody waits for any more, or
+// that comes from another peer than was asked, is dropped.
+func (a *asks) replied(from signature.NodeID, r message.Reply) {
+	a.mu.Lock()
+	q := a.open[r.ID]
+	a.mu.Unlock()
+	if q == nil || q.to != from {
+		return
+	}
+	select {
+	case q.reply <- r:
+	default: // answered already
+	}
+}
+
+// abandon ends what was asked of a peer whose session has ended.
+func (a *asks) abandon(from signature.NodeID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for id, q := range a.open {
+		if q.to == from {
+			close(q.disconnected)
+			delete(a.open, id)
+		}
+	}
+}
+
+// Ask puts a question to a peer and waits for the answer, up to its patience. errNoReply
+// means that the peer may have done what was asked, or not.
+func (t *Tree) Ask(ctx context.Context, to signature.NodeID, q message.Ask) (message.Reply, error) {
+	id, waits := t.asks.begin(to)
+	defer t.asks.end(id)
+	q.Tree, q.ID = t.Name, id
+	if err := t.Send(ctx, to, message.TypeAsk, q.Encode()); err != nil {
+		return message.Reply{}, fmt.Errorf("ask %s: %w", t.node.PeerName(to), err)
+	}
+	late := time.NewTimer(q.Patience + shell.PeerTimeout)
+	defer late.Stop()
+	select {
+	case r := <-waits.reply:
+		return r, nil
+	case <-waits.disconnected:
+		return message.Reply{}, fmt.Errorf("%w from %s: the connection broke", errNoReply, t.node.PeerName(to))
+	case <-late.C:
+		return message.Reply{}, fmt.Errorf("%w from %s in time", errNoReply, t.node.PeerName(to))
+	case <-ctx.Done():
+		return message.Reply{}, fmt.Errorf("%w from %s: %w", errNoReply, t.node.PeerName(to), context.Cause(ctx))
+	}
+}
+
+// asked answers a peer's question in the background. It is run by the tree's goroutine.
+func (t *Tree) asked(ctx context.Context, from signature.NodeID, q message.Ask, s *peerSession) error {
+	reply := func(ctx context.Context, r message.Reply) {
+		r.Tree, r.ID = t.Name, q.ID
+		// A peer that is gone asks again, if it still wants to know.
+		err := t.Send(ctx, from, message.TypeReply, r.Encode())
+		if err != nil {
+			t.Log.Debug("not answered", "peer", t.node.PeerName(from), "err", err)
+		}
+	}
+	if *s.answering >= maxAsked {
+		return fmt.Errorf("%w: more than %d questions at once", shell.ErrProtocol, maxAsked)
+	}
+	*s.answering++
+	t.Go(func() error {
+		ended := ctx
+		ctx, cancel := context.WithTimeout(ctx, q.Patience)
+		defer cancel()
+		body, err := t.answer(ctx, from, q)
+		if err != nil {
+			reply(ended, message.Reply{Text: err.Error(), Body: body})
+		} else {
+			reply(ended, message.Reply{Yes: true, Body: body})
+		}
+		// Only the tree's goroutine counts.
+		if err := t.Call(ended, func() { *s.answering-- }); err != nil && ended.Err() == nil {
+			return err
+		}
+		return nil
+	})
+	return nil
+}
+
+// answer does what a peer asks. Without an error it is yes.
+func (t *Tree) answer(ctx context.Context, from signature.NodeID, q message.Ask) ([]byte, error) {
+	switch q.Verb {
+	case message.Digests, message.States, message.Reread:
+		return t.Checker.Answer(ctx, q)
+	case message.Clock:
+		return binary.BigEndian.AppendUint64(nil, uint64(clock.Now().UnixNano())), nil
+	}
+	u, err := t.unitAsked(q)
+	if err != nil {
+		return nil, err
+	}
+	switch q.Verb {
+	case message.Applied:
+		if len(q.Body) > 0 {
+			return t.Units.Points.Answer(ctx, u, q)
+		}
+	case message.Moves:
+		return message.EncodeMoves(t.Units.Moves(u)), nil
+	case message.Side:
+		return t.Splits.AnswerSide(ctx, u, from, q.Body)
+	case message.Start:
+		return t.Units.TakeOver(ctx, u, from)
+	case message.Knows:
+		k, err := t.Units.KnownAfterTerm(ctx, u)
+		return message.EncodeKnown(k), err
+	case message.Pin:
+		var id signature.Case
+		if copy(id[:], q.Body) != len(q.Body) || len(q.Body) != len(id) {
+			return nil, fmt.Errorf("a case of %d bytes", len(q.Body))
+		}
+		return nil, t.Kept.Pin(id)
+	}
+	return nil, t.answerUnit(ctx, from, u, q)
+}
+
+func (t *Tree) unitAsked(q message.Ask) (unit.Name, error) {
+	u := unit.Name(q.Unit)
+	if !t.Config().Units.Names(u) {
+		return "", fmt.Errorf("%s has no unit %s; units are %q there", t.node.Name(), u.Quote(), t.Config().Unit)
+	}
+	return u, nil
+}
+
+func (t *Tree) answerUnit(ctx context.Context, from signature.NodeID, u unit.Name, q message.Ask) error {
+	switch q.Verb {
+	case message.Ready:
+		return t.Units.ReadyToTake(ctx, u, from)
+	case message.Applied:
+		return t.Units.AwaitApplied(ctx, u, q.Known)
+	case message.Cede:
+		return t.Operations.Cede(ctx, u, from)
+	case message.Revive:
+		return t.Operations.Revive(ctx, u, len(q.Body) > 0)
+	case message.HandBack:
+		return t.Operations.HandBack(ctx, u, from)
+	case message.Runs:
+		runs, err := t.Units.Hooks.IsRunning(ctx, u)
+		if err == nil && !runs {
+			return failover.ErrNotRunning
+		}
+		return err
+	}
+	return fmt.Errorf("%s does not know what is asked", t.node.Name())
+}

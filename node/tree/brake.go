@@ -1,0 +1,124 @@
+package tree
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/google/renameio/v2"
+
+	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/index"
+)
+
+// maxBraked bounds the paths that are named of what the brake holds back.
+const maxBraked = 100
+
+func BrakeRule(c *config.Tree) replica.BrakeRule {
+	return replica.BrakeRule{Percent: c.BrakePercent, Paths: c.BrakePaths}
+}
+
+// brakePulled is the file beside the index with what the tree was when its brake was pulled.
+// If it is lost, the brake lets go only once all is back.
+type brakePulled struct {
+	Since int64 `json:"since"` // tells whether it is of this brake
+	replica.Pulled
+}
+
+func (t *Tree) brakeFile() string {
+	return filepath.Join(t.StatePath(), "brake.json")
+}
+
+func (t *Tree) brakeState(b index.Brake) replica.BrakeState {
+	s := replica.BrakeState{Released: b.Released}
+	if b.Since == 0 {
+		return s
+	}
+	s.Since = time.Unix(0, b.Since)
+	var p brakePulled
+	text, err := os.ReadFile(t.brakeFile())
+	if err == nil {
+		err = json.Unmarshal(text, &p)
+	}
+	if err != nil {
+		t.Log.Warn("brake lets go only once all is back that was deleted", "err", err)
+	} else if p.Since == b.Since {
+		s.Pulled = p.Pulled
+	}
+	return s
+}
+
+// brakeMeta is run with each commit; was is what the index has.
+func (t *Tree) brakeMeta(s replica.BrakeState, was index.Brake) index.Brake {
+	b := index.Brake{Released: s.Released}
+	if !s.Since.IsZero() {
+		b.Since = s.Since.UnixNano()
+	}
+	if b.Since != 0 && b.Since != was.Since {
+		text, err := json.Marshal(brakePulled{b.Since, s.Pulled})
+		if err == nil {
+			err = renameio.WriteFile(t.brakeFile(), text, 0o600)
+		}
+		if err != nil {
+			t.Log.Warn("after a restart the brake will let go only once all is back that was deleted", "err", err)
+		}
+	}
+	return b
+}
+
+// Brakes is run by the tree's goroutine.
+func (t *Tree) Brakes() (all []control.Brake) {
+	if b := t.core.Braked(); b.Paths > 0 {
+		own := control.Brake{Tree: t.Name, Node: t.node.Name(), Self: true, Since: &b.Since, Paths: int64(b.Paths), Entries: int64(b.Entries)}
+		paths, by := t.core.BrakedPaths(maxBraked)
+		for id, n := range by {
+			own.By = append(own.By, control.BrakedBy{Node: t.node.PeerName(id), Paths: int64(n)})
+		}
+		slices.SortFunc(own.By, func(a, b control.BrakedBy) int {
+			return cmp.Or(cmp.Compare(b.Paths, a.Paths), cmp.Compare(a.Node, b.Node))
+		})
+		for _, p := range paths {
+			own.Sample = append(own.Sample, control.BrakePath{Path: string(p)})
+		}
+		all = append(all, own)
+	}
+	for id, s := range t.sessions {
+		if s.braked > 0 {
+			all = append(all, control.Brake{Tree: t.Name, Node: t.node.PeerName(id), Paths: int64(s.braked)})
+		}
+	}
+	return all
+}
+
+// ReleaseBrake applies the braked deletions or, with undo, restores the paths on all nodes.
+func (t *Tree) ReleaseBrake(ctx context.Context, undo bool) (control.Brake, error) {
+	if undo && t.Config().ReceiveOnly {
+		return control.Brake{}, fmt.Errorf("%w: tree %s is receive-only here, and sends nothing; run this on another node", control.ErrRefused, t.Name)
+	}
+	var brakes []control.Brake
+	var deleted map[signature.Path]bool
+	if err := t.CallIfOpened(ctx, func() { brakes, deleted = t.Brakes(), t.core.RecentlyDeleted() }); err != nil {
+		return control.Brake{}, err
+	}
+	i := slices.IndexFunc(brakes, func(b control.Brake) bool { return b.Self })
+	if i < 0 {
+		return control.Brake{}, fmt.Errorf("%w: nothing is held back in tree %s on this node", control.ErrNotFound, t.Name)
+	}
+	brakes[i].Gone = t.Kept.CountSpared(ctx)
+	if undo {
+		t.Post(ctx, replica.Undo{})
+		t.QueueJob(func(ctx context.Context) { t.Kept.Undelete(ctx, deleted) })
+	} else {
+		t.Post(ctx, replica.Release{})
+		t.QueueJob(t.Kept.ForgetSpared)
+	}
+	return brakes[i], ctx.Err()
+}

@@ -1,0 +1,110 @@
+package tree
+
+import (
+	"context"
+	"time"
+
+	"github.com/clsync/clsync/signature/clock"
+)
+
+// lazyWrite is how long marks that need not be durable may wait to be written.
+const lazyWrite = 5 * time.Second
+
+// save commits at once if it must, or when lazy writes have waited long enough. An
+// index that cannot be written stops the tree, which says so, until it can.
+func (t *Tree) save(ctx context.Context, now time.Time, must bool) error {
+	if !must {
+		switch {
+		case !t.index.Waiting():
+			t.lazySince = time.Time{}
+		case t.lazySince.IsZero():
+			t.lazySince = now
+		}
+		if t.lazySince.IsZero() || now.Sub(t.lazySince) < lazyWrite {
+			return t.index.Err()
+		}
+	}
+	t.lazySince = time.Time{}
+	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
+		err := t.commit()
+		if err == nil {
+			if t.writeProblem.Swap(nil) != nil {
+				t.Log.Info("index can be written again")
+			}
+			t.compact(now)
+			return t.index.Err()
+		}
+		if t.index.Err() != nil {
+			return t.index.Err()
+		}
+		why := "index cannot be written: " + err.Error()
+		if t.writeProblem.Swap(&why) == nil {
+			t.Log.Error("stopped: index cannot be written; make room or mend the disk, it goes on by itself", "err", err)
+		}
+		// Status must be answered while nothing else is.
+		deadline := time.NewTimer(wait)
+		for waiting := true; waiting; {
+			select {
+			case <-deadline.C:
+				waiting = false
+			case f := <-t.calls:
+				f()
+			case <-ctx.Done():
+				deadline.Stop()
+				return err
+			}
+		}
+	}
+}
+
+// ranStep is how exactly it is remembered for how long a tree has run.
+const ranStep = 10 * time.Second
+
+// commit makes durable what the core wrote.
+func (t *Tree) commit() error {
+	if err := t.Units.Points.Save(); err != nil {
+		return err
+	}
+	meta := t.index.Meta()
+	meta.Actor, meta.Reserved, meta.Known = t.actor, t.core.Seq(), t.core.Known()
+	meta.Pruned, meta.Peers, meta.Join = t.core.Pruned(), t.core.Members(), t.core.Joining()
+	meta.TreeID, _ = t.Root.Marker()
+	meta.Brake = t.brakeMeta(t.core.Brake(), meta.Brake)
+	meta.Units = t.core.Units()
+	meta.Ran = t.Kept.RunTime().Truncate(ranStep)
+	meta.Watermark, meta.Mismatch, meta.Unscanned = t.Root.Watermark(), t.core.Mismatch(), t.core.Unscanned()
+	before := t.index.Generation()
+	if err := t.index.Commit(meta); err != nil || t.proof == nil || t.index.Generation() == before {
+		return err
+	}
+	if err := t.proof.Update(t.actor, t.index.Generation()); err != nil {
+		t.Log.Warn("the next start begins a new incarnation", "err", err)
+	}
+	return nil
+}
+
+// compactEvery and compactAgain are how often an index is asked whether it is mostly
+// free, and after which a compaction that failed is tried again.
+const (
+	compactEvery = time.Minute
+	compactAgain = time.Hour
+)
+
+// compact makes the index smaller after a mass delete: bbolt never does, and writes down
+// all that is free with each commit.
+func (t *Tree) compact(now time.Time) {
+	if now.Before(t.nextCompact) && t.nextCompact.Sub(now) <= compactAgain {
+		return
+	}
+	t.nextCompact = now.Add(compactEvery)
+	if !t.index.Wasteful() {
+		return
+	}
+	began := clock.Now()
+	if err := t.index.Compact(); err != nil {
+		t.nextCompact = now.Add(compactAgain)
+		t.Log.Warn("index stays larger than it must be; tried again later", "err", err)
+		return
+	}
+	t.Log.Info("index compacted", "took", time.Since(began))
+}

@@ -1,0 +1,112 @@
+package tree
+
+import (
+	"sync"
+	"time"
+
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/transfer/session"
+)
+
+// inbound is one frame or change of session for a tree.
+type inbound struct {
+	from    signature.NodeID
+	up      bool
+	down    bool
+	typ     byte
+	payload []byte
+}
+
+// PeerUp tells the tree that a session has begun.
+func (t *Tree) PeerUp(id signature.NodeID) { t.frames.push(inbound{from: id, up: true}) }
+
+// PeerDown tells the tree that a session has ended.
+func (t *Tree) PeerDown(id signature.NodeID) { t.frames.push(inbound{from: id, down: true}) }
+
+// Receive queues a frame for the loop. Only the node's router calls it.
+func (t *Tree) Receive(f session.Frame) {
+	t.frames.push(inbound{from: f.From, typ: f.Type, payload: f.Payload})
+}
+
+// maxFrames bounds the bytes of frames that wait for a tree, and frameWait how long
+// the router waits for it to take one.
+const (
+	maxFrames = 64 << 20
+	frameWait = 2 * time.Second
+)
+
+// weight is about what a frame takes in memory, however small its payload.
+func (in inbound) weight() int { return max(len(in.payload), 256) }
+
+// A frameQueue holds what sessions bring for a tree. When it is full, the router
+// waits while the tree goes on taking frames, and so does the peer. It does not wait
+// for a tree whose disk hangs, since that would hold up the others: what the peer
+// sends is dropped then, and the tree begins anew with it once it is back, as on a
+// new session. Losing a message never matters.
+type frameQueue struct {
+	*shell.Queue[inbound]
+
+	mu       sync.Mutex // guards bytes and dropping
+	bytes    int
+	took     chan struct{} // holds a token after a frame was taken
+	dropping map[signature.NodeID]bool
+}
+
+func newFrameQueue() *frameQueue {
+	return &frameQueue{Queue: shell.NewQueue[inbound](), took: make(chan struct{}, 1), dropping: map[signature.NodeID]bool{}}
+}
+
+// push is called by one goroutine, the router.
+func (q *frameQueue) push(in inbound) {
+	q.mu.Lock()
+	if in.up || in.down {
+		delete(q.dropping, in.from)
+	}
+	for !in.up && !in.down && q.bytes+in.weight() > maxFrames {
+		if q.dropping[in.from] {
+			q.mu.Unlock()
+			return
+		}
+		q.mu.Unlock()
+		taken := q.wait()
+		q.mu.Lock()
+		if !taken {
+			q.dropping[in.from] = true
+			in = inbound{from: in.from, up: true}
+		}
+	}
+	if q.dropping[in.from] && !in.up {
+		q.mu.Unlock()
+		return
+	}
+	q.bytes += in.weight()
+	q.mu.Unlock()
+	q.Queue.Push(in)
+}
+
+// wait waits until a frame was taken; false: none was.
+func (q *frameQueue) wait() bool {
+	late := time.NewTimer(frameWait)
+	defer late.Stop()
+	select {
+	case <-q.took:
+		return true
+	case <-late.C:
+		return false
+	}
+}
+
+func (q *frameQueue) pop() (inbound, bool) {
+	in, ok := q.Queue.Pop()
+	q.mu.Lock()
+	if ok {
+		q.bytes -= in.weight()
+	}
+	if in.up {
+		delete(q.dropping, in.from)
+	}
+	q.mu.Unlock()
+	shell.Wake(q.took)
+	return in, ok
+}

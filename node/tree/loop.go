@@ -1,0 +1,223 @@
+package tree
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+)
+
+// loop is the goroutine that owns core and store.
+func (t *Tree) loop(ctx context.Context) error {
+	defer close(t.loopDone)
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	epoch := 0
+	_, changed, reason := t.Root.State()
+	// Peers that were there before this run are told that the tree begins; of later
+	// ones the router tells.
+	for _, id := range t.node.Partners() {
+		t.handleInbound(ctx, inbound{from: id, up: true})
+	}
+	for {
+		var ev replica.Event
+		select {
+		case <-ctx.Done():
+			return t.finish()
+		case ev = <-t.events:
+		case <-t.frames.Ready():
+			in, ok := t.frames.pop()
+			if !ok {
+				continue
+			}
+			if ev = t.handleInbound(ctx, in); t.disowned {
+				return errDisowned
+			} else if ev == nil {
+				continue
+			}
+		case f := <-t.calls:
+			f()
+			continue
+		case <-changed:
+			var now int
+			var was = reason
+			now, changed, reason = t.Root.State()
+			switch {
+			case errors.Is(reason, root.ErrMismatch):
+				return reason
+			case reason != nil:
+				t.Log.Warn("stopped: nothing is replicated until the root is back", "err", reason)
+				continue
+			case was != nil && epoch > 0:
+				t.Log.Info("resumed: the root is back")
+			}
+			if now == epoch {
+				continue
+			}
+			epoch = now
+			continue // the monitor is armed anew and asks for a scan
+		case <-timer.C:
+			ev = replica.Tick{}
+		}
+		wake, err := t.step(ctx, ev)
+		if err != nil {
+			return err
+		}
+		if t.disowned {
+			return errDisowned
+		}
+		now := clock.Now()
+		for _, ev := range slices.Concat(t.confirmed(now), t.checkReachability(now)) {
+			if wake, err = t.step(ctx, ev); err != nil {
+				return err
+			}
+		}
+		t.Root.RaiseWatermark(now)
+		t.notifyDisconnected(now)
+		for id, s := range t.sessions {
+			t.flush(id, s)
+		}
+		timer.Reset(t.idleTime(clock.Now(), wake))
+	}
+}
+
+// idleTime is how long nothing need be done unless something happens. wake is the core's.
+func (t *Tree) idleTime(now, wake time.Time) time.Duration {
+	d := min(clock.OnBeat(time.Minute), t.disconnectedDue(now))
+	if t.Scanned.Load() {
+		d = min(d, time.Duration(t.Config().ScanInterval)-now.Sub(t.lastScan))
+	}
+	if !t.lazySince.IsZero() {
+		d = min(d, lazyWrite-now.Sub(t.lazySince))
+	}
+	for _, s := range t.sessions {
+		if s.unconfirmed != nil || len(s.outbox.frames) > 0 {
+			d = min(d, time.Second)
+		}
+	}
+	if !wake.IsZero() {
+		d = min(d, wake.Sub(now))
+	}
+	if left, due := t.Root.WatermarkDue(now); due {
+		d = min(d, left)
+	}
+	if !t.reach.next.IsZero() {
+		d = min(d, t.reach.next.Sub(now))
+	}
+	return max(0, d)
+}
+
+// finishWait bounds how long the end waits for an apply that is under way.
+const finishWait = 3 * time.Second
+
+// finish takes in what an apply that was under way has done, and writes what still waits.
+// Were that left to the ledger, then what a user changes while we are away would not be
+// told from a change of what stood there before the apply: it would replace nothing, and
+// what it replaced might win over it.
+func (t *Tree) finish() error {
+	late := time.NewTimer(finishWait)
+	defer late.Stop()
+	done := false
+	for waiting := true; waiting; {
+		select {
+		case ev := <-t.events:
+			t.stepIfApplied(ev)
+		case f := <-t.calls:
+			f()
+		case <-t.jobsDone:
+			waiting, done = false, true
+		case <-late.C:
+			waiting = false
+		}
+	}
+	for {
+		select {
+		case ev := <-t.events:
+			t.stepIfApplied(ev)
+			continue
+		default:
+		}
+		if err := t.commit(); err != nil || !done {
+			return err
+		}
+		return t.Root.RaiseFinalWatermark(t.Kept.Count())
+	}
+}
+
+// stepIfApplied takes in an event at the end: nothing new is begun any more.
+func (t *Tree) stepIfApplied(ev replica.Event) {
+	_, applied := ev.(replica.Applied)
+	_, swapped := ev.(replica.Swapped)
+	if applied || swapped {
+		t.index.ClearJournal(t.core.Step(clock.Now(), ev).Cleared)
+	}
+}
+
+// Bounds of what one commit makes durable together, where events come faster than the
+// disk: as many events, and for as long.
+const (
+	groupEvents = 16
+	groupFor    = 50 * time.Millisecond
+)
+
+// step takes in an event, and those that wait behind it while something must be made
+// durable anyway: one commit serves them all, and nothing of them is told or done before.
+func (t *Tree) step(ctx context.Context, ev replica.Event) (time.Time, error) {
+	var group []replica.Effects
+	must := false
+	began := clock.Now()
+	for {
+		now := clock.Now()
+		fx := t.decide(now, ev)
+		must = must || fx.Save
+		if fx.Heads { // the latest says it all
+			for i := range group {
+				group[i].Heads = false
+			}
+		}
+		group = append(group, fx)
+		if must && len(group) < groupEvents && now.Sub(began) < groupFor {
+			select {
+			case ev = <-t.events:
+				continue
+			default:
+			}
+		}
+		if err := t.save(ctx, now, must); err != nil {
+			return time.Time{}, err
+		}
+		for _, fx := range group {
+			t.perform(ctx, fx)
+		}
+		return fx.Wake, nil
+	}
+}
+
+// decide asks the core, and puts what its effects must find in the ledger.
+func (t *Tree) decide(now time.Time, ev replica.Event) replica.Effects {
+	if t.Scanned.Load() && t.lastScan.IsZero() {
+		t.lastScan = now // the first one has just ended
+	}
+	if _, ok := ev.(replica.Tick); ok && t.Scanned.Load() && now.Sub(t.lastScan) > time.Duration(t.Config().ScanInterval) {
+		t.lastScan = now
+		ev = replica.Hinted{Paths: []signature.Path{""}, Deep: true}
+	}
+	if s, ok := ev.(submitted); ok {
+		ev = s.Event
+		defer func() { s.known <- t.core.Known().Clone() }()
+	}
+	fx := t.core.Step(now, ev)
+	t.Scanner.SetBacklog(t.core.Backlog())
+	if len(fx.Journal) > 0 {
+		t.index.PutJournal(fx.Journal)
+	}
+	if len(fx.Cleared) > 0 {
+		t.index.ClearJournal(fx.Cleared)
+	}
+	return fx
+}

@@ -1,0 +1,282 @@
+package tree
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/wire"
+)
+
+// historyFile is the name of the file in a tree's state folder.
+const historyFile = "past.db"
+
+const (
+	historyFor        = 45 * 24 * time.Hour
+	maxHistoryPaths   = 2_000_000 // in the file; beyond them the oldest go sooner
+	maxHistoryWaiting = 100_000   // not written yet; what comes beyond them is not remembered
+	writeHistoryEvery = 5 * time.Second
+	sweepHistoryEvery = time.Hour
+	sweepHistoryBatch = 10_000
+)
+
+var historyBucket = []byte("past 1")
+
+// A historyStore is a replica.Past in a file. It is safe for concurrent use.
+type historyStore struct {
+	path string
+
+	mu            sync.Mutex
+	db            *bbolt.DB // nil: the file cannot be used, and only what waits is known
+	waiting, last map[signature.Path]replica.PathHistory
+}
+
+var _ replica.History = (*historyStore)(nil)
+
+// openHistory opens the file in dir, or begins one. The error says why there was none that could be
+// used, or can be: the store works in any case.
+func openHistory(dir string) (*historyStore, error) {
+	s := &historyStore{path: filepath.Join(dir, historyFile), waiting: map[signature.Path]replica.PathHistory{}}
+	err := s.open()
+	if err == nil || errors.Is(err, os.ErrPermission) {
+		return s, err
+	}
+	return s, errors.Join(err, os.Remove(s.path), s.open())
+}
+
+func (s *historyStore) open() error {
+	return catchPanic(func() (err error) {
+		s.db, err = bbolt.Open(s.path, 0o600, &bbolt.Options{Timeout: time.Second, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType})
+		if err != nil {
+			return fmt.Errorf("open %s: %w", s.path, err)
+		}
+		return s.db.Update(func(tx *bbolt.Tx) error {
+			_, err := tx.CreateBucketIfNotExists(historyBucket)
+			return err
+		})
+	})
+}
+
+// catchPanic makes an error of what bbolt does about a damaged file: it panics.
+func catchPanic(f func() error) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("damaged: %v", r)
+		}
+	}()
+	return f()
+}
+
+// Get returns what is remembered of a path.
+func (s *historyStore) Get(p signature.Path) (f replica.PathHistory) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f, ok := s.waiting[p]; ok {
+		return f
+	}
+	if f, ok := s.last[p]; ok || s.db == nil {
+		return f
+	}
+	err := catchPanic(func() error {
+		return s.db.View(func(tx *bbolt.Tx) error {
+			if b := tx.Bucket(historyBucket).Get([]byte(p)); b != nil {
+				f = decodeHistory(b)
+			}
+			return nil
+		})
+	})
+	if err != nil {
+		s.db = nil // Run tells
+	}
+	return f
+}
+
+// Put remembers f.
+func (s *historyStore) Put(p signature.Path, f replica.PathHistory) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, ok := s.waiting[p]; ok || len(s.waiting) < maxHistoryWaiting {
+		s.waiting[p] = f
+	}
+}
+
+// Run writes what was put until ctx ends, and then the rest of it, and closes the file.
+func (s *historyStore) Run(ctx context.Context) error {
+	write := time.NewTicker(writeHistoryEvery)
+	defer write.Stop()
+	var at []byte // where the sweep is
+	age, kept, next := historyFor, 0, clock.Now()
+	for {
+		select {
+		case <-ctx.Done():
+			return errors.Join(s.write(), s.Close())
+		case <-write.C:
+		}
+		if err := s.write(); err != nil {
+			return errors.Join(err, s.Close())
+		}
+		if clock.Now().Before(next) {
+			continue
+		}
+		n, end, err := s.sweep(&at, clock.Now().Add(-age).UnixNano())
+		if err != nil {
+			return errors.Join(err, s.Close())
+		}
+		if kept += n; end {
+			if next = clock.Now().Add(sweepHistoryEvery); kept > maxHistoryPaths {
+				age /= 2
+			} else {
+				age = historyFor
+			}
+			kept = 0
+		}
+	}
+}
+
+// Close closes the file. What was not written is forgotten.
+func (s *historyStore) Close() error {
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	db := s.db
+	s.db = nil
+	s.mu.Unlock()
+	if db == nil {
+		return nil
+	}
+	return catchPanic(db.Close)
+}
+
+// write makes what waits durable. Meanwhile it is still found.
+func (s *historyStore) write() error {
+	s.mu.Lock()
+	db := s.db
+	if db == nil || len(s.waiting) == 0 {
+		s.mu.Unlock()
+		return nil
+	}
+	s.last, s.waiting = s.waiting, map[signature.Path]replica.PathHistory{}
+	last := s.last
+	s.mu.Unlock()
+	now := clock.Now().UnixNano()
+	err := catchPanic(func() error {
+		return db.Update(func(tx *bbolt.Tx) error {
+			b := tx.Bucket(historyBucket)
+			for p, f := range last {
+				if err := b.Put([]byte(p), encodeHistory(f, now)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	})
+	s.mu.Lock()
+	s.last = nil
+	s.mu.Unlock()
+	if err != nil {
+		return fmt.Errorf("write %s: %w", s.path, err)
+	}
+	return nil
+}
+
+// sweep goes through a part of the file, forgets what was put before a moment, and counts the rest.
+func (s *historyStore) sweep(at *[]byte, before int64) (kept int, end bool, err error) {
+	s.mu.Lock()
+	db := s.db
+	s.mu.Unlock()
+	if db == nil {
+		return 0, true, nil
+	}
+	err = catchPanic(func() error {
+		return db.Update(func(tx *bbolt.Tx) error {
+			c := tx.Bucket(historyBucket).Cursor()
+			var old [][]byte
+			k, v := c.Seek(*at)
+			for n := 0; k != nil && n < sweepHistoryBatch; n++ {
+				if len(v) < 8 || int64(binary.BigEndian.Uint64(v)) < before {
+					old = append(old, append([]byte(nil), k...))
+				} else {
+					kept++
+				}
+				k, v = c.Next()
+			}
+			*at, end = append([]byte(nil), k...), k == nil
+			for _, k := range old {
+				if err := tx.Bucket(historyBucket).Delete(k); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	})
+	if err != nil {
+		return 0, true, fmt.Errorf("sweep %s: %w", s.path, err)
+	}
+	return kept, end, nil
+}
+
+// encodeHistory writes when, and then one value.
+func encodeHistory(f replica.PathHistory, when int64) []byte {
+	w := wire.NewWriter()
+	w.Array(2)
+	w.Array(len(f.Bases))
+	for _, b := range f.Bases {
+		w.Array(3)
+		signature.WriteVersion(w, b.Version)
+		signature.WriteDot(w, b.By)
+		signature.WriteVersionVector(w, b.Had)
+	}
+	w.Array(len(f.Contents))
+	for _, s := range f.Contents {
+		w.Array(3)
+		w.Uint(uint64(s.Hash.Algorithm))
+		w.Bytes(s.Hash.Sum[:])
+		w.Int(s.Till)
+	}
+	return append(binary.BigEndian.AppendUint64(nil, uint64(when)), w.Frame()...)
+}
+
+// decodeHistory reads it back; what it cannot read is forgotten.
+func decodeHistory(b []byte) (f replica.PathHistory) {
+	if len(b) < 8 {
+		return f
+	}
+	r := wire.NewReader(b[8:])
+	r.Tuple(2)
+	for range r.Array(math.MaxUint16) {
+		r.Tuple(3)
+		f.Bases = append(f.Bases, replica.Base{Version: signature.ReadVersion(r), By: signature.ReadDot(r), Had: signature.ReadVersionVector(r)})
+	}
+	for range r.Array(math.MaxUint16) {
+		var s replica.OldContent
+		r.Tuple(3)
+		s.Hash.Algorithm = signature.Algorithm(r.Uint(uint64(signature.SHA256)))
+		r.Fixed(s.Hash.Sum[:])
+		s.Till = r.Int()
+		f.Contents = append(f.Contents, s)
+	}
+	if r.Err() != nil {
+		return replica.PathHistory{}
+	}
+	return f
+}
+
+// runHistory writes down what paths were. Nothing depends on it but how conflicts are decided.
+func (t *Tree) runHistory(ctx context.Context) error {
+	if err := t.history.Run(ctx); err != nil {
+		t.Log.Warn("what paths were is not remembered any more; the next start begins anew", "err", err)
+	}
+	return nil
+}

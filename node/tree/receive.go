@@ -1,0 +1,176 @@
+package tree
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"syscall"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// A incomingChangeset is a cut of which not all pages are here yet.
+type incomingChangeset struct {
+	signature.Changeset
+	id, nextPage uint64
+	dots         signature.VersionVector // the greatest seq among its versions, per actor
+	weight       int                     // approximate bytes in memory
+	completed    time.Time               // when the last page came
+	reported     bool                    // as unconfirmed
+}
+
+// maxIncomingBytes bounds what the cuts that are not complete yet take in memory, those of
+// all peers together. About two million paths are 1 GiB. A small machine gives half of what it has.
+func maxIncomingBytes() int {
+	var m syscall.Sysinfo_t
+	if syscall.Sysinfo(&m) != nil {
+		return 1 << 30
+	}
+	return int(min(1<<30, (uint64(m.Totalram)+uint64(m.Totalswap))*uint64(m.Unit)/2))
+}
+
+// receivePage keeps a page aside. The last one makes the cut whole.
+func (t *Tree) receivePage(in inbound, s *peerSession) (replica.Event, error) {
+	p, err := message.DecodeChangesetPage(in.payload)
+	if err != nil {
+		return nil, err
+	}
+	if p.Page == 0 {
+		if s.receiving != nil || s.unconfirmed != nil {
+			return nil, fmt.Errorf("%w: cut %d begins before the last one has ended", shell.ErrProtocol, p.ID)
+		}
+		s.receiving = &incomingChangeset{id: p.ID, dots: signature.VersionVector{}}
+	}
+	c := s.receiving
+	if c == nil || c.id != p.ID || c.nextPage != p.Page {
+		return nil, fmt.Errorf("%w: page %d of cut %d out of order", shell.ErrProtocol, p.Page, p.ID)
+	}
+	debug := t.Log.Enabled(context.Background(), slog.LevelDebug)
+	for _, l := range p.Paths {
+		for _, v := range l.Versions {
+			if debug {
+				t.Log.Debug("told of", "path", l.Path.Quote(), "version", v.Dot.String(), "content", v.Sig.Hash.String(), "peer", t.node.PeerName(in.from))
+			}
+			if v.Dot.Actor == t.actor && v.Dot.Seq > t.core.Seq() {
+				return nil, fmt.Errorf("%w: %s lists %v, which this node never made", shell.ErrProtocol, l.Path.Quote(), v.Dot)
+			}
+			c.dots[v.Dot.Actor] = max(c.dots[v.Dot.Actor], v.Dot.Seq)
+		}
+		c.weight += 64 + len(l.Path) + replica.Weight(l.Versions)
+	}
+	for _, u := range p.Units {
+		c.weight += 512 + len(u.Name) + 64*(len(u.Divergences)+len(u.Split.Parties)+len(u.Split.Found))
+	}
+	for _, r := range p.Runs {
+		c.weight += 256 + len(r.Unit) + 64*len(r.Point)
+	}
+	c.Units, c.Runs = append(c.Units, p.Units...), append(c.Runs, p.Runs...)
+	if len(c.dots) > signature.MaxActors {
+		return nil, fmt.Errorf("%w: a cut of more than %d actors", shell.ErrProtocol, signature.MaxActors)
+	}
+	c.Paths = append(c.Paths, p.Paths...)
+	c.nextPage++
+	if !p.Last {
+		return nil, t.makeRoom(in.from, s)
+	}
+	s.receiving = nil
+	if !p.Known.CoversAll(c.dots) {
+		return nil, fmt.Errorf("%w: cut %d lists what its knowledge does not cover", shell.ErrProtocol, p.ID)
+	}
+	if err := t.checkOwnSeq(p.Known); err != nil {
+		return nil, err
+	}
+	c.Known, c.Whole, c.Pruned, c.Since, c.completed = p.Known, p.Whole, p.Pruned, p.Since, clock.Now()
+	if _, waits := t.unconfirmed(in.from, p.Known); waits {
+		s.unconfirmed = c
+		return nil, nil
+	}
+	s.toAck = p.ID
+	return replica.ChangesetIn{From: in.from, Changeset: c.Changeset}, nil
+}
+
+// makeRoom gives up the greatest of the cuts that are not complete where all of them
+// together are too much.
+func (t *Tree) makeRoom(from signature.NodeID, s *peerSession) error {
+	sum, most := 0, s
+	for id, o := range t.sessions {
+		if o.receiving == nil {
+			continue
+		}
+		sum += o.receiving.weight
+		if o.receiving.weight > most.receiving.weight {
+			from, most = id, o
+		}
+	}
+	if sum <= maxIncomingBytes() {
+		return nil
+	}
+	err := fmt.Errorf("%w: a cut of %d listings and no end, too big for this node", shell.ErrProtocol, len(most.receiving.Paths))
+	if most == s {
+		return err
+	}
+	most.expelled, most.receiving = true, nil
+	t.node.Expel(from, fmt.Errorf("tree %s: %w", t.Name, err))
+	return nil
+}
+
+// checkOwnSeq tells whether a peer claims to know changes that this node has never made.
+// It lies, or this node's index was put back to an older state, or the node was cloned:
+// nothing of the peer may be taken in before a person has looked.
+func (t *Tree) checkOwnSeq(k signature.VersionVector) error {
+	if seq := k[t.actor]; seq > t.core.Seq() {
+		return fmt.Errorf("%w: peer knows change %d of this node, which has made %d: this node's index was restored or copied, or the peer lies",
+			shell.ErrProtocol, seq, t.core.Seq())
+	}
+	return nil
+}
+
+// confirmTimeout is how long a cut rests that knows more of a connected node than that
+// node has said itself, before it is reported.
+const confirmTimeout = 30 * time.Second
+
+// A changeset may be whole, but rests until the nodes of whose changes it tells have said
+// as much themselves, or are gone. What a node tells of itself comes to all at once,
+// so this hardly ever waits; but one false word about the changes that another node
+// will make would have us take them for superseded when they come.
+
+// unconfirmed names a connected node of which k knows more than it has said itself, and
+// more than we know. What it says of itself, from tells first hand.
+func (t *Tree) unconfirmed(from signature.NodeID, k signature.VersionVector) (signature.NodeID, bool) {
+	ours := t.core.Known()
+	for a, seq := range k {
+		if a.Node == from || a.Node == t.node.ID() || seq <= ours[a] {
+			continue
+		}
+		if s := t.sessions[a.Node]; s != nil && s.open && !s.expelled && seq > s.known[a] {
+			return a.Node, true
+		}
+	}
+	return signature.NodeID{}, false
+}
+
+// confirmed returns the cuts that need not rest any longer.
+func (t *Tree) confirmed(now time.Time) (evs []replica.Event) {
+	for id, s := range t.sessions {
+		if s.unconfirmed == nil || s.expelled {
+			continue
+		}
+		about, waits := t.unconfirmed(id, s.unconfirmed.Known)
+		switch {
+		case !waits:
+			s.toAck = s.unconfirmed.id
+			evs = append(evs, replica.ChangesetIn{From: id, Changeset: s.unconfirmed.Changeset})
+			s.unconfirmed = nil
+		case !s.unconfirmed.reported && now.Sub(s.unconfirmed.completed) > confirmTimeout:
+			s.unconfirmed.reported = true
+			t.node.Distrust(id, fmt.Errorf("tree %s: it knows changes of %s that %s has not told of: one of them lies, or was restored or cloned",
+				t.Name, t.node.PeerName(about), t.node.PeerName(about)))
+		}
+	}
+	return evs
+}

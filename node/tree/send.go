@@ -1,0 +1,144 @@
+package tree
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/session"
+)
+
+func (t *Tree) head() message.Head {
+	return message.Head{Tree: t.Name, Known: t.core.Known(), Applied: t.core.Applied(), Digest: t.core.Digest(), ReceiveOnly: t.Config().ReceiveOnly,
+		Braked: uint64(t.core.Braked().Paths)}
+}
+
+func (t *Tree) ack(id signature.NodeID) {
+	if s := t.sessions[id]; s != nil {
+		t.sendSoon(id, s, message.TypeAck, message.Ack{Tree: t.Name, Changeset: s.toAck}.Encode())
+	}
+}
+
+// sendHeads tells all peers what is known and landed, and gossip the same in brief.
+func (t *Tree) sendHeads() {
+	h := t.head()
+	frame := h.Encode()
+	for id, s := range t.sessions {
+		t.sendSoon(id, s, message.TypeHead, frame)
+	}
+	t.node.Announce(t.Name, h)
+}
+
+// sendTo sends a small frame to a peer, if it has a session.
+func (t *Tree) sendTo(id signature.NodeID, typ byte, payload []byte) {
+	if s := t.sessions[id]; s != nil {
+		t.sendSoon(id, s, typ, payload)
+	}
+}
+
+// sendSoon sends a small frame, now or once there is room for it: a cut on its way
+// may fill the peer's queue for as long as it takes.
+func (t *Tree) sendSoon(id signature.NodeID, s *peerSession, typ byte, payload []byte) {
+	s.outbox.put(typ, payload)
+	t.flush(id, s)
+}
+
+func (t *Tree) flush(id signature.NodeID, s *peerSession) {
+	err := s.outbox.flush(clock.Now(), func(typ byte, payload []byte) error { return t.node.Hub().Send(id, typ, payload) })
+	if err != nil {
+		t.node.Hub().Drop(id, fmt.Errorf("send to peer: %w", err))
+	}
+}
+
+// sendFirstHead sends the head that begins a tree, which nothing may overtake. A peer that takes
+// nothing is dropped: what it missed, it gets at its next session.
+func (t *Tree) sendFirstHead(id signature.NodeID, typ byte, payload []byte) {
+	switch err := t.node.Hub().Send(id, typ, payload); {
+	case err == nil, errors.Is(err, session.ErrGone):
+	default:
+		t.node.Hub().Drop(id, fmt.Errorf("send to peer: %w", err))
+	}
+}
+
+// sendChangeset streams a cut, waiting where the peer's queue is full.
+func (t *Tree) sendChangeset(ctx context.Context, c replica.ChangesetOut) {
+	s := t.sessions[c.To]
+	if s == nil {
+		return // its end is on the way to the core
+	}
+	s.lastSent++
+	id := s.lastSent
+	s.sending = id
+	// A small one goes at once, if there is room. One that must wait, or be cut into
+	// pages first, is not the tree's goroutine's to send.
+	var late []byte
+	if len(c.Changeset.Paths) < smallChangeset {
+		err := message.Pages(t.Name, id, c.Changeset, func(b []byte) error {
+			if late != nil {
+				return session.ErrFull // a second page, after one that must wait
+			}
+			err := t.node.Hub().Send(c.To, message.TypeChangeset, b)
+			if errors.Is(err, session.ErrFull) {
+				late = b
+				return nil
+			}
+			return err
+		})
+		if err == nil && late == nil || errors.Is(err, session.ErrGone) {
+			return
+		}
+	}
+	st := &changesetStream{}
+	s.stream = st
+	t.Go(func() error {
+		skip := late // pages before it have gone
+		err := message.Pages(t.Name, id, c.Changeset, func(b []byte) error {
+			if skip != nil && !bytes.Equal(b, skip) {
+				return nil
+			}
+			skip = nil
+			return shell.RetryWhileFull(ctx, func() error {
+				return st.send(func() error { return t.node.Hub().Send(c.To, message.TypeChangeset, b) })
+			})
+		})
+		// A broken-off cut counts for nothing; the next session begins with another
+		// one. If this session has ended already, that is not the peer's fault.
+		if err != nil && !errors.Is(err, session.ErrGone) && ctx.Err() == nil {
+			t.node.Hub().Drop(c.To, fmt.Errorf("cut %d of tree %s could not be sent: %w", id, t.Name, err))
+		}
+		return nil
+	})
+}
+
+// A changesetStream is a cut on its way to a peer: after stop no page of it goes out, not
+// even one behind the head that begins the tree anew.
+type changesetStream struct {
+	mu      sync.Mutex
+	stopped bool
+}
+
+func (s *changesetStream) stop() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stopped = true
+}
+
+func (s *changesetStream) send(page func() error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopped {
+		return session.ErrGone
+	}
+	return page()
+}
+
+// smallChangeset is the number of listings up to which a cut is sent by the tree's
+// goroutine.
+const smallChangeset = 1000

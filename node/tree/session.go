@@ -1,0 +1,186 @@
+package tree
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// A peerSession is what the tree's goroutine keeps of a session.
+type peerSession struct {
+	open        bool // the peer has sent its head: it has the tree
+	lastSent    uint64
+	sending     uint64                  // the cut under way, 0 if none
+	stream      *changesetStream        // the cut that is sent in the background, if any was
+	known       signature.VersionVector // as the peer's last head says
+	braked      uint64                  // likewise
+	receiving   *incomingChangeset
+	unconfirmed *incomingChangeset
+	toAck       uint64 // the cut of the peer to be acked
+	serving     *int   // wants that are served; outlives a beginning of the tree anew
+	answering   *int   // questions that are worked on; likewise
+	outbox      outbox
+	begins      int
+	expelled    bool // it broke the protocol; nothing more of it is looked at
+}
+
+// Peers returns the nodes that have or had a session. It runs in the loop.
+func (t *Tree) Peers() map[signature.NodeID]shell.Peer {
+	all := map[signature.NodeID]shell.Peer{}
+	for id, at := range t.disconnected {
+		all[id] = shell.Peer{Disconnected: at}
+	}
+	for id, s := range t.sessions {
+		all[id] = shell.Peer{Connected: true, Open: s.open, Disconnected: t.disconnected[id]}
+	}
+	return all
+}
+
+// handleInbound takes in a frame, or the begin or end of a session. It returns the event
+// that the core is to see, if any.
+func (t *Tree) handleInbound(ctx context.Context, in inbound) replica.Event {
+	switch {
+	case in.up:
+		old, next := t.sessions[in.from], &peerSession{serving: new(int), answering: new(int)}
+		if old != nil {
+			next.serving, next.answering = old.serving, old.answering
+		}
+		t.endSession(in.from)
+		t.sessions[in.from] = next
+		h := t.head()
+		h.Begin = true
+		t.sendFirstHead(in.from, message.TypeHead, h.Encode())
+		return replica.PeerDown{ID: in.from} // no cut may go before it has sent its head
+	case in.down:
+		if t.sessions[in.from] == nil {
+			return nil
+		}
+		t.endSession(in.from)
+		t.peerDisconnected(in.from, clock.Now())
+		return replica.PeerDown{ID: in.from}
+	}
+	s := t.sessions[in.from]
+	if s == nil || s.expelled {
+		return nil // of a session that has ended, or is about to
+	}
+	ev, err := t.handleFrame(ctx, in, s)
+	if err != nil {
+		s.expelled, s.receiving, s.unconfirmed = true, nil, nil
+		t.node.Expel(in.from, fmt.Errorf("tree %s: %w", t.Name, err))
+		return nil
+	}
+	return ev
+}
+
+func (t *Tree) endSession(id signature.NodeID) {
+	if s := t.sessions[id]; s != nil {
+		if s.stream != nil {
+			s.stream.stop()
+		}
+		delete(t.sessions, id)
+		t.Exchange.Batches.Abandon(id)
+		t.asks.abandon(id)
+	}
+}
+
+func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (replica.Event, error) {
+	if in.typ != message.TypeHead && in.typ != message.TypeClose && !s.open {
+		return nil, nil // sent before the peer knew that we begin anew
+	}
+	switch in.typ {
+	case message.TypeHead:
+		h, err := message.DecodeHead(in.payload)
+		if err != nil {
+			return nil, err
+		}
+		if err := t.checkOwnSeq(h.Known); err != nil {
+			t.disownActor()
+			return nil, err
+		}
+		if !s.open || h.Begin {
+			if h.Begin {
+				if s.begins++; s.begins > maxBegins {
+					return nil, fmt.Errorf("%w: the tree is begun %d times", shell.ErrProtocol, s.begins)
+				}
+				t.endSession(in.from)
+				s = &peerSession{begins: s.begins, serving: s.serving, answering: s.answering}
+				t.sessions[in.from] = s
+				t.sendFirstHead(in.from, message.TypeHead, t.head().Encode())
+			}
+			s.open, s.known, s.braked = true, h.Known, h.Braked
+			return replica.PeerUp{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly, NoPoints: t.node.IsFirstRelease(in.from)}, nil
+		}
+		s.known, s.braked = h.Known, h.Braked
+		return replica.HeadIn{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest}, nil
+	case message.TypeChangeset:
+		return t.receivePage(in, s)
+	case message.TypeClose:
+		if _, err := message.DecodeClose(in.payload); err != nil {
+			return nil, err
+		}
+		t.endSession(in.from)
+		t.sessions[in.from] = &peerSession{begins: s.begins, serving: s.serving, answering: s.answering}
+		return replica.PeerDown{ID: in.from, Left: true}, nil
+	case message.TypeAck:
+		a, err := message.DecodeAck(in.payload)
+		if err == nil && a.Changeset > s.lastSent {
+			err = fmt.Errorf("%w: ack of cut %d, of %d sent", shell.ErrProtocol, a.Changeset, s.lastSent)
+		}
+		if err != nil || a.Changeset != s.sending || s.sending == 0 {
+			return nil, err // a late ack of a cut that was given up says nothing
+		}
+		s.sending = 0
+		return replica.Acked{ID: in.from, OK: true}, nil
+	case message.TypeWant:
+		w, err := message.DecodeWant(in.payload)
+		if err != nil {
+			return nil, err
+		}
+		if refusal := t.Exchange.Serve(ctx, in.from, w, s.serving); refusal != nil {
+			t.sendSoon(in.from, s, message.TypeDone, refusal)
+		}
+		return nil, nil
+	case message.TypeSums:
+		m, err := message.DecodeSums(in.payload)
+		if err != nil {
+			return nil, err
+		}
+		return replica.Sums{From: in.from, Sums: m.Sums}, nil
+	case message.TypeDiffer:
+		m, err := message.DecodeDiffer(in.payload)
+		if err != nil {
+			return nil, err
+		}
+		return replica.Differ{From: in.from, Leaves: m.Leaves, Empty: m.Empty}, nil
+	case message.TypeDone:
+		d, err := message.DecodeDone(in.payload)
+		if err != nil {
+			return nil, err
+		}
+		t.Exchange.Batches.Answered(in.from, d)
+		return nil, nil
+	case message.TypeAsk:
+		q, err := message.DecodeAsk(in.payload)
+		if err != nil {
+			return nil, err
+		}
+		return nil, t.asked(ctx, in.from, q, s)
+	case message.TypeReply:
+		r, err := message.DecodeReply(in.payload)
+		if err != nil {
+			return nil, err
+		}
+		t.asks.replied(in.from, r)
+		return nil, nil
+	}
+	return nil, fmt.Errorf("%w: frame type %d", shell.ErrProtocol, in.typ)
+}
+
+// maxBegins bounds how often a peer begins a tree anew within one session: each time
+// it gets all that it says it lacks.
+const maxBegins = 1000

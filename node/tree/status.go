@@ -1,0 +1,220 @@
+package tree
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/failover"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/node/workload"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/index"
+)
+
+// answerIn is how long a tree may take to answer before it counts as stuck.
+const answerIn = 2 * time.Second
+
+// maxWriters bounds the files for which the program is sought that has them open.
+const maxWriters = 3
+
+// Status completes s, which has the tree's name and path. It returns soon even if the loop hangs.
+func (t *Tree) Status(ctx context.Context, s control.Tree) control.Tree {
+	ctx, cancel := context.WithTimeout(ctx, answerIn)
+	defer cancel()
+	var core control.Tree
+	if err := t.Call(ctx, func() { core = t.loopStatus() }); err != nil {
+		s.State, s.Reason = control.Stopped, "does not answer: its disk may hang"
+		if last := t.counters.Load(); last != nil { // who reads them over time must not see them fall
+			s.Counters = *last
+		}
+		return s
+	}
+	t.counters.Store(&core.Counters)
+	for i := range core.Open { // not by the tree's goroutine: it takes a while
+		p := &core.Open[i]
+		if i < maxWriters {
+			p.Reason = cmp.Or(writerOf(filepath.Join(s.Path, p.Path)), "some program") + " has it open here"
+		}
+	}
+	core.Name, core.Path = s.Name, s.Path
+	return core
+}
+
+// loopStatus is run by the tree's goroutine.
+func (t *Tree) loopStatus() control.Tree {
+	st, c := t.core.State(), t.core.Counters()
+	s := control.Tree{
+		State: control.Running, Files: int64(t.index.Len()), Pending: int64(st.Pending), PendingBytes: st.PendingBytes,
+		Conflicts: t.Kept.Count(), KeptLost: t.Kept.RecentlyWiped(clock.Now()), Queue: int64(st.Dirty + st.Inspecting + st.Vanished + st.Fetching + st.Applying),
+		Undecided: int64(st.Conflicts), Local: int64(st.Local), Resting: t.Kept.Resting.Load(),
+		Counters: control.Counters{
+			VersionsMade: int64(c.VersionsMade), FolderVersionsMade: int64(c.FolderVersionsMade),
+			RecordsApplied: int64(c.RecordsApplied), RecordsSent: int64(c.RecordsSent), RecordsReceived: int64(c.RecordsReceived),
+			ContentsSent: t.Exchange.ContentsSent.Load(), ContentsReceived: int64(c.ContentsReceived),
+			BytesSent: t.Exchange.BytesSent.Load(), BytesReceived: int64(c.BytesReceived), RsyncRuns: t.Exchange.RsyncRuns.Load(),
+			Echoes: int64(c.Echoes), EchoesSuppressed: int64(c.EchoesSuppressed), Looks: int64(c.Inspections), Applies: int64(c.Applies),
+			ConflictsMade: int64(c.Conflicts), Overflows: t.Scanner.Overflows.Load(), Scans: t.Scanner.ScanCount.Load(),
+			Comparisons: int64(c.Comparisons), TombstonesDropped: int64(c.TombstonesDropped),
+		},
+	}
+	if !t.Scanned.Load() {
+		s.State = control.Scanning
+	}
+	s.Backend, s.BackendReason = t.Scanner.Backend()
+	if _, _, reason := t.Root.State(); reason != nil {
+		s.State, s.Reason = control.Stopped, reason.Error()
+	}
+	if why := t.writeProblem.Load(); why != nil {
+		s.State, s.Reason = control.Stopped, *why
+	}
+	if b := t.core.Braked(); b.Paths > 0 {
+		s.Braked, s.BrakedSince = int64(b.Paths), &b.Since
+	}
+	for _, u := range t.core.Units() {
+		if why := t.Splits.WhyBlocked(u.Name); why != "" && len(s.Held) < shell.MaxListed {
+			s.Held = append(s.Held, control.PathNote{Path: u.Name, Reason: why})
+		}
+	}
+	s.Frozen, s.Unleased = t.Operations.Frozen(), t.Operations.Unleased()
+	now := clock.Now()
+	s.Behind = t.Units.Points.AllBehind(now)
+	if m := control.FirstMerge(t.core.FirstMerge()); now.Sub(m.Met) < 24*time.Hour {
+		m.Met = m.Met.UTC()
+		s.FirstMerge = &m
+	}
+	if n, since := t.core.Busy(); n > 0 {
+		s.Busy, s.BusySeconds = int64(n), now.Sub(since).Seconds()
+	}
+	for _, p := range t.core.Stuck(shell.MaxListed) {
+		if p.Busy {
+			note := control.PathNote{Path: string(p.Path), Reason: p.Why, Since: p.Since}
+			if p.Unreadable {
+				s.Writing = append(s.Writing, note)
+			} else {
+				s.Open = append(s.Open, note)
+			}
+			continue
+		}
+		note := control.PathNote{Path: string(p.Path), Reason: shell.StuckText(p), Since: p.Since}
+		if p.Unreadable {
+			s.Unreadable = append(s.Unreadable, note)
+			continue
+		}
+		if who, is := t.Scanner.Flags.Blocker(p.Path); is {
+			note.Reason += ". Let it land: chattr -i -a " + signature.ShellWord(filepath.Join(t.Config().Path, string(who)))
+		}
+		s.Blocked = append(s.Blocked, note)
+	}
+	if !t.Alone() { // else that is what is to be mended first
+		for _, m := range t.core.Missing(now, shell.MaxListed) {
+			s.Missing = append(s.Missing, t.missingNote(m))
+		}
+	}
+	why := "changed here; this tree is receive-only, so it is kept and not sent"
+	if !t.Config().ReceiveOnly {
+		why = "changed here while another node held its unit, so it is kept and not sent"
+	}
+	for _, p := range t.core.Local(shell.MaxListed) {
+		s.LocalPaths = append(s.LocalPaths, control.PathNote{Path: string(p), Reason: why})
+	}
+	for _, p := range t.core.XattrsDropped(shell.MaxListed) {
+		s.Lacking = append(s.Lacking, control.PathNote{Path: string(p), Reason: "the file system here does not keep all of its attributes"})
+	}
+	for _, id := range t.core.Joining() {
+		if id == replica.Anyone {
+			s.Joining = append(s.Joining, "any other node")
+			continue
+		}
+		s.Joining = append(s.Joining, t.node.KnownName(id))
+	}
+	for _, d := range t.core.Disputes(shell.MaxListed) {
+		s.Disputed = append(s.Disputed, control.PathNote{Path: string(d.Path), Reason: "by " + t.node.PeerName(d.Peer) + ": " + d.Text, Since: d.Since})
+	}
+	s.Flagged = t.Scanner.Flags.List(shell.MaxListed)
+	s.Rotten = t.Checker.Corrupted(shell.MaxListed)
+	s.Scrub = t.Checker.ScrubStatus()
+	if found := t.index.Found(); found.State == index.Damaged {
+		if _, err := os.Lstat(found.Aside); err == nil { // until a person has seen to it
+			s.IndexDamage, s.IndexAside = found.Reason.Error(), found.Aside
+		}
+	}
+	for _, l := range t.core.Lags() {
+		s.Peers = append(s.Peers, t.lag(now, l))
+	}
+	return s
+}
+
+func (t *Tree) lag(now time.Time, l replica.Lag) control.Lag {
+	out := control.Lag{ID: l.ID.String(), Name: t.node.KnownName(l.ID), Records: int64(l.Records), Bytes: l.Bytes, Connected: l.Connected}
+	if s := t.sessions[l.ID]; s != nil {
+		if out.Braked = int64(s.braked); out.Braked > 0 { // what has landed since does not count
+			out.Records, out.Bytes = min(out.Records, out.Braked+int64(l.Untold)), l.BytesOf
+		}
+	}
+	if !l.Since.IsZero() {
+		out.Seconds = now.Sub(l.Since).Seconds()
+	}
+	return out
+}
+
+func (t *Tree) UnitStatus(ctx context.Context, u unit.Name) (control.Unit, error) {
+	s := control.Unit{Tree: t.Name, Unit: string(u), Here: "-"}
+	s.Closed = t.Units.WhyBlocked(ctx, u, failover.MaxAnswerAge)
+	switch {
+	case !t.HasHook(workload.Running):
+	case s.Closed == "":
+		s.Here = "stands still"
+	case s.Closed == failover.RunsHere:
+		s.Here = "runs"
+	default:
+		switch runs, err := t.Units.Hooks.IsRunning(ctx, u); {
+		case err != nil:
+			s.Here = "unknown"
+		case runs:
+			s.Here = "runs"
+		default:
+			s.Here = "stands still"
+		}
+	}
+	if t.Config().Lease {
+		var err error
+		if s.Lease, err = t.Units.Leases.Status(ctx, t.Name, u); err != nil {
+			return s, err
+		}
+	}
+	if s.Closed == "" {
+		s.Closed = t.Notifier.WhyBlocked(u)
+	}
+	s.LastRun = t.Operations.LastRun(u)
+	err := t.Call(ctx, func() {
+		s.Held, s.Behind = t.Splits.WhyBlocked(string(u)), t.Units.Points.Behind(clock.Now(), u)
+		if t.core.Undecided(string(u)) {
+			for _, side := range t.core.SplitSides(string(u)) {
+				s.Sides = append(s.Sides, t.Splits.UnitSide(side))
+			}
+		}
+		for _, d := range slices.Backward(t.core.Decisions(string(u))) {
+			s.Decisions = append(s.Decisions, control.Decision{When: time.Unix(0, d.When).UTC(), Case: hex.EncodeToString(d.Case[:]),
+				By: t.node.KnownName(d.Dot.Actor.Node), Winner: t.node.KnownName(d.Winner), Why: d.Why})
+		}
+		part := t.core.Progress(u.Folder(), nil)
+		if !part.Since.IsZero() {
+			s.Seconds = max(0, clock.Now().Sub(part.Since).Seconds())
+		}
+		s.Pending, s.PendingBytes, s.Undecided = int64(part.Pending), part.PendingBytes, int64(part.Conflicts)
+		s.Waiting, s.Local = int64(part.Waiting), int64(part.Local)
+		for _, b := range part.Stuck {
+			s.Blocked = append(s.Blocked, control.PathNote{Path: string(b.Path), Reason: shell.StuckText(b), Since: b.Since})
+		}
+	})
+	return s, err
+}

@@ -1,0 +1,135 @@
+package tree
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/clsync/clsync/node/notify"
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+)
+
+// unreachableAfter is how long nothing must be heard of a node, by a session, by gossip or in
+// what others know of it, before it is lost.
+const unreachableAfter = 3 * time.Second
+
+// A reachability says of which nodes anything was heard, and when. The tree's goroutine owns it.
+type reachability struct {
+	at          map[signature.NodeID]time.Time
+	known       map[signature.NodeID]uint64 // of its changes
+	unreachable []signature.NodeID
+	next        time.Time // when a node is lost unless something is heard of it; zero: none is quiet
+}
+
+// checkReachability says which nodes are lost, if these are others than before.
+func (t *Tree) checkReachability(now time.Time) []replica.Event {
+	h := &t.reach
+	h.next = time.Time{}
+	if t.Config().Units.None() {
+		return nil
+	}
+	if h.at == nil {
+		h.at, h.known = map[signature.NodeID]time.Time{}, map[signature.NodeID]uint64{}
+		h.unreachable = []signature.NodeID{{}} // whatever comes is news
+	}
+	known := map[signature.NodeID]uint64{}
+	for a, seq := range t.core.Known() {
+		known[a.Node] += seq
+	}
+	var alive map[signature.NodeID]bool
+	var unreachable []signature.NodeID
+	for _, n := range t.node.Registry().List() {
+		if n.Removed || n.ID == t.node.ID() {
+			continue
+		}
+		s := t.sessions[n.ID]
+		open := s != nil && s.open
+		heard := open || known[n.ID] != h.known[n.ID]
+		if !heard {
+			if alive == nil {
+				alive = t.node.Alive()
+			}
+			heard = alive[n.ID]
+		}
+		if h.hear(now, n.ID, heard, open) {
+			unreachable = append(unreachable, n.ID)
+		}
+		h.known[n.ID] = known[n.ID]
+	}
+	slices.SortFunc(unreachable, signature.NodeID.Compare)
+	if slices.Equal(unreachable, h.unreachable) {
+		return nil
+	}
+	var names []string
+	for _, id := range unreachable {
+		names = append(names, t.node.KnownName(id))
+	}
+	if len(names) > 0 {
+		t.Log.Warn("lost", "peers", strings.Join(names, " "))
+	} else if len(h.unreachable) > 0 && !h.unreachable[0].IsZero() {
+		t.Log.Info("all nodes are heard again")
+	}
+	h.unreachable = unreachable
+	return []replica.Event{replica.Unreachable{IDs: unreachable}}
+}
+
+// hear takes in whether anything is heard of a node now, if need be by an open session,
+// and says whether it is lost. It is listened for from the first call on: after a start no
+// node is lost before it had the time to be heard, else all would be after a power cut.
+func (h *reachability) hear(now time.Time, id signature.NodeID, heard, open bool) (unreachable bool) {
+	at, met := h.at[id]
+	if heard || !met {
+		h.at[id], at = now, now
+	}
+	due := at.Add(unreachableAfter)
+	switch {
+	case !due.After(now):
+		return true
+	case !heard:
+		h.next = earlier(h.next, due)
+	case !open: // gossip may fall silent without a word
+		h.next = earlier(h.next, now.Add(unreachableAfter/2))
+	}
+	return false
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// peerDisconnected notes when the session with a peer ended.
+func (t *Tree) peerDisconnected(id signature.NodeID, now time.Time) {
+	t.unannounced[id], t.disconnected[id] = now, now
+}
+
+// notifyDisconnected tells of peers that have been gone for long enough. It is run by the tree's
+// goroutine.
+func (t *Tree) notifyDisconnected(now time.Time) {
+	unreachable := 0
+	for id, since := range t.unannounced {
+		switch {
+		case t.sessions[id] != nil:
+			delete(t.unannounced, id)
+		case now.Sub(since) >= notify.PeerLostAfter:
+			delete(t.unannounced, id)
+			unreachable++
+			t.Notifier.Notify(notify.Event{Hook: notify.OnPeerLost, Peer: t.node.PeerName(id), What: "not connected any more"})
+		}
+	}
+	if unreachable > 0 && len(t.sessions) == 0 && len(t.unannounced) == 0 {
+		t.Notifier.Notify(notify.Event{Hook: notify.OnIsolated, What: "no peer is connected any more"})
+	}
+}
+
+// disconnectedDue is how long until a peer that has gone counts as lost.
+func (t *Tree) disconnectedDue(now time.Time) time.Duration {
+	d := time.Duration(1<<63 - 1)
+	for _, since := range t.unannounced {
+		d = min(d, notify.PeerLostAfter-now.Sub(since))
+	}
+	return d
+}

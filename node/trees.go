@@ -1,0 +1,172 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/node/failover"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/tree"
+	"github.com/clsync/clsync/signature"
+)
+
+// A slot is a configured tree: the run of it that is under way, and why the last
+// one ended.
+type slot struct {
+	cfg    *config.Tree
+	tree   *tree.Tree
+	err    error
+	cancel context.CancelFunc
+	done   chan struct{}
+
+	needsNewActor, disowned bool   // the next run is another actor; there was one for that reason
+	sharedSeq               uint64 // up to where others are known to have had the changes of the last
+}
+
+// treeRetry is how long a tree whose run has failed rests before the next one.
+const treeRetry = 2 * time.Second
+
+// startTree runs a tree and, if it fails, runs it again: a damaged index, say, is
+// set aside by the next run. n.mu is held.
+func (n *Node) startTree(ctx context.Context, c *config.Tree, wg *sync.WaitGroup) {
+	ctx, cancel := context.WithCancel(ctx)
+	s := &slot{cfg: c, cancel: cancel, done: make(chan struct{})}
+	n.trees[c.Name] = s
+	wg.Go(func() {
+		defer close(s.done)
+		for ctx.Err() == nil {
+			n.mu.Lock()
+			t := tree.New(n, n.leases, s.cfg, n.log)
+			t.Exchange.Batches.ContinueFrom(n.batches[c.Name])
+			s.tree = t
+			var here []signature.NodeID
+			for id, p := range n.peers {
+				if p.connected && p.incompatible == nil {
+					here = append(here, id)
+				}
+			}
+			n.mu.Unlock()
+			for _, id := range here { // whoever comes from now on is told of by up
+				t.PeerUp(id)
+			}
+			running, ended := context.WithCancel(ctx)
+			wg.Go(func() { n.announceStops(running, t) })
+			err := t.Run(ctx)
+			ended()
+			n.mu.Lock()
+			news := s.err == nil || err != nil && err.Error() != s.err.Error()
+			s.tree, s.err = nil, err
+			n.batches[c.Name] = t.Exchange.Batches.Latest()
+			n.mu.Unlock()
+			if news && ctx.Err() == nil {
+				n.IntroduceAll()
+			}
+			if ctx.Err() != nil {
+				if err != nil && !errors.Is(err, context.Canceled) {
+					n.log.Error("tree ended", "tree", c.Name, "err", err)
+				}
+				return
+			}
+			n.log.Error("tree stopped; begun again", "tree", c.Name, "err", err)
+			shell.Sleep(ctx, treeRetry)
+		}
+	})
+}
+
+// tree returns the run of a tree that is under way, if any.
+func (n *Node) tree(name string) *tree.Tree {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if s := n.trees[name]; s != nil {
+		return s.tree
+	}
+	return nil
+}
+
+func (n *Node) running() []*tree.Tree {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.runningLocked()
+}
+
+func (n *Node) runningLocked() []*tree.Tree {
+	var all []*tree.Tree
+	for _, s := range n.trees {
+		if s.tree != nil {
+			all = append(all, s.tree)
+		}
+	}
+	return all
+}
+
+// stoppedTrees says why trees of this node are stopped.
+func (n *Node) stoppedTrees() map[string]string {
+	all := map[string]string{}
+	n.mu.Lock()
+	for name, s := range n.trees {
+		if s.err != nil && (s.tree == nil || !s.tree.Opened.Load()) {
+			all[name] = s.err.Error()
+		}
+	}
+	running := n.runningLocked()
+	n.mu.Unlock()
+	for _, t := range running {
+		if _, _, reason := t.Root.State(); reason != nil && t.Opened.Load() {
+			all[t.Name] = reason.Error()
+		}
+	}
+	return all
+}
+
+// announceStops lets peers know when a tree stops and when it goes on, until ctx ends: their
+// status says so too.
+func (n *Node) announceStops(ctx context.Context, t *tree.Tree) {
+	_, changed, _ := t.Root.State()
+	n.IntroduceAll()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+			_, changed, _ = t.Root.State()
+			n.IntroduceAll()
+		}
+	}
+}
+
+// Disown has the next run of a tree take a new incarnation. It does so once per process, or a
+// lying peer could force one with every message. Peers are known to have had the changes up to seq.
+func (n *Node) Disown(t *tree.Tree, seq uint64) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	s := n.trees[t.Name]
+	if s == nil || s.tree != t || s.disowned {
+		return false
+	}
+	s.disowned, s.needsNewActor, s.sharedSeq = true, true, seq
+	return true
+}
+
+// TakeDisowned returns, once, the seq with which a tree's actor was disowned; nil: it was not.
+func (n *Node) TakeDisowned(tree string, a signature.Actor) signature.VersionVector {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	s := n.trees[tree]
+	if s == nil || !s.needsNewActor {
+		return nil
+	}
+	s.needsNewActor = false
+	return signature.VersionVector{a: s.sharedSeq}
+}
+
+// TreeUnits returns the units of each running tree, by the tree's name.
+func (n *Node) TreeUnits() map[string]*failover.Units {
+	all := map[string]*failover.Units{}
+	for _, t := range n.running() {
+		all[t.Name] = t.Units
+	}
+	return all
+}

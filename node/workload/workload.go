@@ -1,0 +1,118 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/clsync/clsync/node/hook"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/node/unit"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+)
+
+// Hooks controls the workloads of one tree. It is safe for concurrent use.
+type Hooks struct {
+	tree *shell.Tree
+
+	mu    sync.Mutex
+	ranAt map[unit.Name]time.Time
+}
+
+// New returns the Hooks of a tree.
+func New(t *shell.Tree) *Hooks { return &Hooks{tree: t, ranAt: map[unit.Name]time.Time{}} }
+
+// Names of the programs in a tree's folder of hooks.
+const (
+	Running = hook.Running
+	Freeze  = "freeze" // make it stand still, its files included
+	Thaw    = "thaw"   // let it go on
+	Start   = "start"  // start it, and return once it runs
+	Stop    = hook.Stop
+)
+
+// Names of the programs about leases and majorities in a tree's folder of hooks.
+const (
+	LeaseLost  = "lease-lost"     // end it in order, before the lease ends
+	QuorumLost = "on-quorum-lost" // this side has no majority of the voters any more
+)
+
+func MissingHook(hook, tree string) error {
+	return fmt.Errorf("there is no hook %q for tree %s: put one into the folder that hooks = in the configuration names", hook, tree)
+}
+
+func (h *Hooks) Facts(u unit.Name, peer string) hook.Unit {
+	return hook.Unit{Node: h.tree.Node.Name(), Tree: h.tree.Name, Root: h.tree.Config().Path, Unit: string(u), Peer: peer}
+}
+
+// runHook runs a program of the tree about a unit. Its exit status is in the answer.
+func (h *Hooks) runHook(ctx context.Context, name string, u unit.Name, peer string) (hook.Answer, error) {
+	return h.runProgram(ctx, name, h.Facts(u, peer), time.Duration(h.tree.Config().HookTimeout))
+}
+
+func (h *Hooks) runProgram(ctx context.Context, name string, f hook.Unit, timeout time.Duration) (hook.Answer, error) {
+	a, err := f.Run(ctx, h.tree.Config().Hooks, name, timeout)
+	h.tree.Log.Debug("hook", "hook", name, "unit", signature.Quote(f.Unit), "code", a.Code, "took", a.Took, "err", err)
+	return a, err
+}
+
+// Run runs a program of which any exit status but 0 is a failure.
+func (h *Hooks) Run(ctx context.Context, name string, u unit.Name, peer string) error {
+	return h.RunWith(ctx, name, h.Facts(u, peer), time.Duration(h.tree.Config().HookTimeout))
+}
+
+// RunWith is mustHook with facts and a timeout of its own.
+func (h *Hooks) RunWith(ctx context.Context, name string, f hook.Unit, timeout time.Duration) error {
+	if err := hook.Done(h.runProgram(ctx, name, f, timeout)); err != nil {
+		return fmt.Errorf("hook %s of %s on %s: %w", name, signature.Quote(f.Unit), h.tree.Node.Name(), err)
+	}
+	return nil
+}
+
+// IsRunning asks the running program whether what is in the unit runs here. Without such a
+// program nothing is known to run. An error means that it is not known.
+func (h *Hooks) IsRunning(ctx context.Context, u unit.Name) (bool, error) {
+	if !h.tree.HasHook(Running) {
+		return false, nil
+	}
+	runs, _, err := h.AskRunning(ctx, u)
+	return runs, err
+}
+
+// StopUnit runs the hook stop, and returns once the unit no longer runs.
+func (h *Hooks) StopUnit(ctx context.Context, u unit.Name) error {
+	if err := h.Run(ctx, Stop, u, ""); err != nil {
+		return err
+	}
+	return h.AwaitExit(ctx, u)
+}
+
+func (h *Hooks) AwaitExit(ctx context.Context, u unit.Name) error {
+	if err := hook.AwaitExit(ctx, func() (bool, error) { return h.IsRunning(ctx, u) }); err != nil {
+		return fmt.Errorf("hook %s of %s returned, and %w", Stop, u.Quote(), err)
+	}
+	return nil
+}
+
+// AskRunning runs that program, and also returns what it has printed.
+func (h *Hooks) AskRunning(ctx context.Context, u unit.Name) (runs bool, says []byte, err error) {
+	a, err := h.runHook(ctx, Running, u, "")
+	if runs, err = hook.Yes(a, err); err != nil {
+		return false, nil, fmt.Errorf("hook %s of %s on %s: %w", Running, u.Quote(), h.tree.Node.Name(), err)
+	}
+	if runs {
+		h.mu.Lock()
+		h.ranAt[u] = clock.Now()
+		h.mu.Unlock()
+	}
+	return runs, a.Output, nil
+}
+
+// LastRan returns when the hook running last said that a unit runs here; zero: never.
+func (h *Hooks) LastRan(u unit.Name) time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.ranAt[u]
+}
