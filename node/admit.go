@@ -13,8 +13,6 @@ import (
 	"github.com/clsync/clsync/transfer/trust"
 )
 
-// Who is let in among those that have a key, and what an observer key opens.
-
 var errNotListed = errors.New(`it was never met, and admit = "known"`)
 
 // admits says why a node with a valid key is refused, if it is.
@@ -29,7 +27,7 @@ func (n *Node) admits(p session.Peer, met bool) error {
 	return nil
 }
 
-// met tells of a node that was let in for the first time.
+// met logs a node that was admitted for the first time, and notifies the hooks.
 func (n *Node) met(p session.Peer) {
 	n.log.Info("new node", "peer", p.Name, "node", p.ID.String())
 	for _, t := range n.running() {
@@ -37,8 +35,8 @@ func (n *Node) met(p session.Peer) {
 	}
 }
 
-// observerSends tells whether a node with an observer key may send frames of a type. By a close
-// it says that it has no such tree.
+// observerSends reports whether a node with an observer key may send frames of a type. It needs Close
+// to say that it has no such tree.
 func observerSends(typ byte) bool {
 	return slices.Contains([]byte{message.TypeLeaseAsk, message.TypeLeaseAnswer, message.TypeAbout, message.TypeClose}, typ)
 }

@@ -46,7 +46,7 @@ func (n *Node) RemoveNode(ctx context.Context, name string) error {
 	}
 	name, removed := n.named(name)
 	if removed {
-		return nil // twice is as good as once
+		return nil // removing it twice is no error
 	}
 	id, err := n.nodes.Remove(clock.Now(), name)
 	if errors.Is(err, trust.ErrUnknownNode) {
@@ -70,8 +70,8 @@ func (n *Node) RemoveNode(ctx context.Context, name string) error {
 	return nil
 }
 
-// named returns the name of the node that is meant by it or by the beginning of its key, and
-// whether it was removed already.
+// named resolves a node's name, or a prefix of its key, to the name. It also reports whether that node
+// was removed already.
 func (n *Node) named(name string) (string, bool) {
 	all := n.nodes.List()
 	if slices.ContainsFunc(all, func(k trust.Node) bool { return k.Name == name && !k.Removed }) || len(name) < control.ShortKey {

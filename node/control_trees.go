@@ -55,7 +55,7 @@ func (n *Node) DropConflict(ctx context.Context, tree, id string) error {
 	return t.Kept.Drop(ctx, id)
 }
 
-// Brakes returns what is held back here and on the connected nodes.
+// Brakes lists the braked deletions here and on the connected nodes.
 func (n *Node) Brakes(ctx context.Context, tree string) ([]control.Brake, error) {
 	var all []control.Brake
 	found := tree == ""
@@ -84,8 +84,7 @@ func (n *Node) Brakes(ctx context.Context, tree string) ([]control.Brake, error)
 	return all, nil
 }
 
-// ReleaseBrake lets go what is held back here in a tree, or has it made again on all
-// nodes.
+// ReleaseBrake applies a tree's braked deletions or, with undo, restores the paths on all nodes.
 func (n *Node) ReleaseBrake(ctx context.Context, tree string, undo bool) (control.Brake, error) {
 	t := n.tree(tree)
 	if t == nil {
@@ -94,8 +93,7 @@ func (n *Node) ReleaseBrake(ctx context.Context, tree string, undo bool) (contro
 	return t.ReleaseBrake(ctx, undo)
 }
 
-// Missing tells which paths at and beneath one wait for a content that no connected node
-// has, and lets the tree go on without those contents if accept says so.
+// Missing lists, and may give up, the contents that no connected node has.
 func (n *Node) Missing(ctx context.Context, tree, path string, accept control.Acceptance) (control.Missing, error) {
 	t := n.tree(tree)
 	if t == nil {
@@ -104,7 +102,7 @@ func (n *Node) Missing(ctx context.Context, tree, path string, accept control.Ac
 	return t.Missing(ctx, path, accept)
 }
 
-// JoinAlone lets a tree that joins author, though some members were not heard.
+// JoinAlone lets a joining tree record changes although it has not heard from all members.
 func (n *Node) JoinAlone(ctx context.Context, tree string) error {
 	t := n.tree(tree)
 	if t == nil {
@@ -113,8 +111,7 @@ func (n *Node) JoinAlone(ctx context.Context, tree string) error {
 	return t.JoinAlone(ctx)
 }
 
-// AcceptFolder lets a tree go on with the folder that stands at its path, though it has no
-// marker of the tree: what is missing there counts as deleted.
+// AcceptFolder resumes a tree whose folder lacks the marker. Paths absent from it count as deleted.
 func (n *Node) AcceptFolder(_ context.Context, tree string) error {
 	t := n.tree(tree)
 	if t == nil {
@@ -153,8 +150,7 @@ func (n *Node) Verify(ctx context.Context, tree, path string, deep bool, progres
 	return t.Checker.Verify(ctx, path, deep, progress)
 }
 
-// Repair lets a file whose content its disk has changed by itself have the recorded one
-// again. Which content that is nobody need say: its hash is in the record.
+// Repair has the recorded content of a corrupted file fetched again.
 func (n *Node) Repair(ctx context.Context, tree, path string) error {
 	t := n.tree(tree)
 	if t == nil {

@@ -52,7 +52,7 @@ func (n *Node) LastRun(ctx context.Context, tree, name string) (*control.UnitRun
 	return t.Operations.LastRun(unit.Name(name)), nil
 }
 
-// treeOfUnit finds the tree that has a unit, where none is named.
+// treeOfUnit finds the tree that has a unit. If name is empty, exactly one tree must have it.
 func (n *Node) treeOfUnit(ctx context.Context, name string, u unit.Name) (*tree.Tree, error) {
 	var have []*tree.Tree
 	for _, t := range n.running() {
@@ -81,7 +81,7 @@ func (n *Node) treeOfUnit(ctx context.Context, name string, u unit.Name) (*tree.
 	return nil, fmt.Errorf("%w: %d trees have a unit %s; say which with --tree", control.ErrRefused, len(have), u.Quote())
 }
 
-// HandOver begins to move what runs in a unit to another node.
+// HandOver begins to move a unit's workload to another node.
 func (n *Node) HandOver(ctx context.Context, tree, name, to string, dry bool) error {
 	t, err := n.treeOfUnit(ctx, tree, unit.Name(name))
 	if err != nil {
@@ -112,8 +112,7 @@ func (n *Node) ClaimUnit(ctx context.Context, tree, name string, a control.Claim
 	return t.Units.Claim(ctx, u, a)
 }
 
-// YieldUnit lets a unit go that this node holds. stopped is the asker's word that what
-// ran in it has ended.
+// YieldUnit releases this node's lease of a unit.
 func (n *Node) YieldUnit(ctx context.Context, tree, name string, a control.YieldAsk) (control.Yielded, error) {
 	u := unit.Name(name)
 	y := control.Yielded{Unit: name, DryRun: a.DryRun}
@@ -128,7 +127,7 @@ func (n *Node) YieldUnit(ctx context.Context, tree, name string, a control.Yield
 	return t.Units.Yield(ctx, u, a)
 }
 
-// HoldUnit holds a unit on this node by an operator's word, or lets it go on.
+// HoldUnit sets or clears an operator's hold, which blocks applies into a unit on this node.
 func (n *Node) HoldUnit(ctx context.Context, tree, name string, on bool) error {
 	t, err := n.treeOfUnit(ctx, tree, unit.Name(name))
 	if err != nil {
@@ -138,7 +137,7 @@ func (n *Node) HoldUnit(ctx context.Context, tree, name string, on bool) error {
 	return ctx.Err()
 }
 
-// ResolveUnit decides a split unit by an operator's word, or says whether it could.
+// ResolveUnit decides a split as an operator says. With dry it only checks that it could.
 func (n *Node) ResolveUnit(ctx context.Context, tree, name, winner string, dry bool) error {
 	t, err := n.treeOfUnit(ctx, tree, unit.Name(name))
 	if err != nil {
@@ -157,7 +156,7 @@ func (n *Node) SnapshotUnit(ctx context.Context, tree, name, snapshot string, dr
 	return t.Operations.Snapshot(ctx, u, snapshot, dry)
 }
 
-// RollBackUnit begins to make a snapshot the unit, on all nodes.
+// RollBackUnit begins to replace a unit by one of its snapshots, on all nodes.
 func (n *Node) RollBackUnit(ctx context.Context, tree, name, snapshot string, dry bool) error {
 	u := unit.Name(name)
 	t, err := n.treeOfUnit(ctx, tree, u)

@@ -1,7 +1,6 @@
-// Package node ties the parts together: it runs one replica per tree, gives it what
-// the monitor and the peers say, and carries out what it decides.
+// Package node is the daemon. It starts, stops and reloads trees, routes what sessions and gossip
+// bring, and answers the control socket.
 //
-// Each tree has one goroutine that owns its replica core and index. It waits for
-// nothing but the index's disk: looks, applies, scans, contents and cuts are done by
-// others, which hand their results back to it.
+// The work is done below it. node/tree runs one tree's loop around the pure core, node/replica, and
+// wires the features, which reach that loop through node/shell.
 package node

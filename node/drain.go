@@ -15,18 +15,19 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// A drained node claims no unit and takes none over, also after a reboot. It goes on replicating
-// and voting. The command moves the units away one by one, and back.
+// A drained node claims no unit and takes none over, even after a reboot. It still replicates and
+// votes. The command "clsync drain" moves the units away, and back, one by one.
 type draining struct {
-	mu sync.Mutex // held while the file is changed
+	mu sync.Mutex // locked while the file is changed
 	on atomic.Bool
 }
 
+// Drained reports whether this node takes no units.
 func (n *Node) Drained() bool { return n.drain.on.Load() }
 
 func (n *Node) drainPath() string { return n.stateDir("drain.json") }
 
-// readDrain reads what is stored of a drain. Names are escaped there.
+// readDrain loads the drain state. The unit names in it are escaped.
 func (n *Node) readDrain() (d control.Drain) {
 	if err := shell.ReadJSON(n.drainPath(), &d); err != nil {
 		n.log.Warn("not known whether this node was drained; it takes units", "path", n.drainPath(), "err", err)

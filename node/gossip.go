@@ -31,7 +31,7 @@ func (n *Node) gossipConfig(c *config.Config, keys trust.Keys) gossip.Config {
 	return g
 }
 
-// followGossip follows gossip: it says where a peer may be met, and nothing else.
+// followGossip handles gossip events. Gossip only says where a peer can be dialled.
 func (n *Node) followGossip(ctx context.Context, events <-chan gossip.Event) error {
 	for {
 		select {
@@ -78,8 +78,7 @@ func (n *Node) noteStranger(ev gossip.Stranger) {
 	n.noteRefused(signature.NodeID{}, "", ev.Addr, why)
 }
 
-// meetSender takes a head heard by gossip from a node that has no session as the news
-// that it is there.
+// meetSender dials a node that gossips a head and has no session with us.
 func (n *Node) meetSender(ev gossip.Head) {
 	n.mu.Lock()
 	p := n.peers[ev.From]
@@ -95,7 +94,7 @@ func (n *Node) meetSender(ev gossip.Head) {
 	}
 }
 
-// Announce gossips a head in brief: a digest of what is known and landed.
+// Announce gossips a digest of a tree's head.
 func (n *Node) Announce(tree string, h message.Head) {
 	sum := sha256.Sum256(h.Encode())
 	if err := n.cluster.Announce(tree, sum[:16]); err != nil {
@@ -103,7 +102,7 @@ func (n *Node) Announce(tree string, h message.Head) {
 	}
 }
 
-// Alive are the nodes that gossip believes to be alive.
+// Alive returns the nodes that gossip believes to be alive.
 func (n *Node) Alive() map[signature.NodeID]bool {
 	ids := map[signature.NodeID]bool{}
 	for _, m := range n.cluster.Members() {

@@ -11,9 +11,6 @@ import (
 	"github.com/clsync/clsync/transfer/trust"
 )
 
-// What nodes say of themselves when they meet: which versions they speak, and what people
-// want to see of them.
-
 // hello tells a peer which versions we speak.
 func (n *Node) hello(protocol string) []byte {
 	if protocol == trust.FirstALPN {
@@ -22,8 +19,8 @@ func (n *Node) hello(protocol string) []byte {
 	return message.Hello{Versions: message.Versions, Leases: message.LeaseVersions, Release: n.release}.Encode()
 }
 
-// readHello reads a peer's hello. Two nodes without a version in common keep their session:
-// leases may go on over it, and each says what is to be done.
+// readHello decodes a peer's hello. Nodes without a common protocol version keep their session: they
+// may still vote on leases, and both can show the problem in status.
 func readHello(p session.Peer) (*peerState, error) {
 	decode := message.DecodeHello
 	if p.Protocol == trust.FirstALPN {
@@ -41,7 +38,7 @@ func readHello(p session.Peer) (*peerState, error) {
 	return s, nil
 }
 
-// about is what this node says of itself.
+// about describes this node for its peers' status.
 func (n *Node) about() message.About {
 	a := message.About{Release: n.release, Keys: n.identity.Keys()}
 	a.Settings, a.Trees = n.Config().Same()

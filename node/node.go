@@ -48,15 +48,14 @@ type Node struct {
 	trees   map[string]*slot
 	peers   map[signature.NodeID]*peerState
 	refused refusals
-	heard   map[signature.NodeID]time.Time // by gossip, since then
-	batches map[string]uint64              // the latest of each tree
+	heard   map[signature.NodeID]time.Time // since when gossip knows each node
+	batches map[string]uint64              // each tree's latest batch number, across its runs
 	ballast []byte
 	run     func(*config.Tree) // starts a tree; set while the node runs
 }
 
-// ballast is bytes that nobody touches, so that they take no memory, but that the garbage
-// collector counts: it lets so much more garbage gather on a small heap before it runs.
-// In a burst of files it would otherwise run at every 16 MB.
+// ballast is the size of an allocation that is never touched. It takes no memory, but the garbage
+// collector counts it and so runs less often: in a burst of files it would run every 16 MB.
 const ballast = 24 << 20
 
 // New makes a node and opens its sockets. Run starts it.
@@ -111,6 +110,7 @@ func New(c *config.Config, log *slog.Logger, release string) (*Node, error) {
 	return n, nil
 }
 
+// Helper returns the command line that runs a helper verb of our own binary.
 func (n *Node) Helper(verb string) []string { return []string{n.program, verb} }
 
 // stateDir names a folder in the state folder.
@@ -118,6 +118,7 @@ func (n *Node) stateDir(elem ...string) string {
 	return filepath.Join(append([]string{n.Config().StateDir}, elem...)...)
 }
 
+// Config returns the current configuration.
 func (n *Node) Config() *config.Config {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -146,7 +147,7 @@ func (n *Node) Run(ctx context.Context) error {
 	return err
 }
 
-// Reload takes over what a configuration may change while the node runs.
+// Reload applies a new configuration and keys. It starts new trees and stops removed ones.
 func (n *Node) Reload(ctx context.Context, c *config.Config) error {
 	keys, err := c.Keys()
 	if err != nil {

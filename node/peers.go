@@ -13,13 +13,13 @@ type peerState struct {
 	name, addr string
 	connected  bool
 	since      time.Time
-	err        error // why it is not
+	err        error // why it is disconnected
 
 	protocol     string         // trust.ALPN, or what older releases speak
 	release      string         // as it says; empty: gossip may tell
 	incompatible error          // why no tree is replicated with it, though it is connected
 	observer     bool           // it has an observer key only
-	votes        bool           // it speaks of leases as we do
+	votes        bool           // it shares a version of the lease protocol with us
 	about        *message.About // the last one; nil: it has said nothing
 	notPushing   time.Time      // since when it fails to begin the pushes that it is asked for; zero: it does not
 }
@@ -57,7 +57,7 @@ func (n *Node) partnerNamed(to string) signature.NodeID {
 	return peer
 }
 
-// Voter returns the node that is connected under a name, if it votes as we do.
+// Voter returns the connected node of that name, if it speaks our lease protocol.
 func (n *Node) Voter(name string) (signature.NodeID, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -69,7 +69,7 @@ func (n *Node) Voter(name string) (signature.NodeID, bool) {
 	return signature.NodeID{}, false
 }
 
-// IsFirstRelease tells whether a peer may be of the release that has neither points nor inline contents.
+// IsFirstRelease reports whether a peer may be of the release that has neither points nor inline contents.
 func (n *Node) IsFirstRelease(id signature.NodeID) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -77,8 +77,8 @@ func (n *Node) IsFirstRelease(id signature.NodeID) bool {
 	return p == nil || p.protocol == trust.FirstALPN
 }
 
-// NotePushing notes whether a peer gets as far as pushing what it is asked for. One that never does
-// cannot dial this node, and is of a release that does not say so.
+// NotePushing notes whether a peer began the push that it was asked for. A peer that never does cannot
+// dial this node, and its release is too old to report that.
 func (n *Node) NotePushing(id signature.NodeID, yes bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -92,7 +92,7 @@ func (n *Node) NotePushing(id signature.NodeID, yes bool) {
 	}
 }
 
-// noteSeen notes until when nodes were there, for whoever asks after a restart.
+// noteSeen stores when nodes were last connected, for status after a restart.
 func (n *Node) noteSeen(ids ...signature.NodeID) {
 	if err := n.nodes.Seen(clock.Now(), ids...); err != nil {
 		n.log.Warn("when nodes were last seen is not kept", "err", err)
@@ -105,7 +105,7 @@ func (n *Node) Expel(id signature.NodeID, why error) {
 	n.hub.Drop(id, why)
 }
 
-// Distrust reports what a peer sent and was not taken in.
+// Distrust logs that a peer's message was refused, and shows it in status. The session goes on.
 func (n *Node) Distrust(id signature.NodeID, why error) {
 	n.mu.Lock()
 	var addr string
@@ -123,7 +123,7 @@ func (n *Node) noteRefused(id signature.NodeID, name, addr string, why error) {
 	n.refused.note(clock.Now(), id, name, addr, why)
 }
 
-// KnownName returns what people call a node, also one that was not seen yet.
+// KnownName is PeerName, but also knows the nodes that have not connected since the start.
 func (n *Node) KnownName(id signature.NodeID) string {
 	if k, ok := n.nodes.Get(id); ok {
 		return k.Name
@@ -131,7 +131,7 @@ func (n *Node) KnownName(id signature.NodeID) string {
 	return n.PeerName(id)
 }
 
-// PeerName returns what people call a node.
+// PeerName returns a node's name, or a prefix of its ID if it has not connected since the start.
 func (n *Node) PeerName(id signature.NodeID) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -15,12 +15,12 @@ import (
 
 const (
 	maxRefused = 64
-	refusedFor = 3 * time.Minute  // who goes on trying comes twice a minute
-	strikeFor  = 15 * time.Minute // who broke the protocol is left alone for up to 5 minutes each time
+	refusedFor = 3 * time.Minute  // a node that keeps trying dials twice a minute
+	strikeFor  = 15 * time.Minute // a node that broke the protocol is not dialled for up to 5 minutes
 )
 
-// refusals are who was turned away of late, and who turns this node away. What is not
-// repeated is forgotten. It is told the time, and decides only.
+// refusals lists the nodes that this one has recently refused, or that refuse it. An entry expires
+// unless the refusal repeats.
 type refusals map[string]*refusal
 
 type refusal struct {
@@ -44,8 +44,8 @@ func (r *refusal) expired(now time.Time) bool {
 	return now.Sub(r.last) >= refusedFor
 }
 
-// refusalKey is one for all that a key does; where that is not known, for all that a host
-// does under a name: its port changes with every try.
+// refusalKey groups refusals by node ID or, if that is unknown, by name and host. The port is no part
+// of it, since it changes with every try.
 func refusalKey(id signature.NodeID, name, addr string) string {
 	if !id.IsZero() {
 		return id.String()
@@ -68,20 +68,20 @@ func (rs refusals) note(now time.Time, id signature.NodeID, name, addr string, w
 	r.count++
 }
 
-// forgive forgets why a node was turned away: it is let in now. What its host did before its
-// key was known was most likely its doing too.
+// forgive drops the refusals of a node that is now admitted, and those of its host that have no ID:
+// most likely they were the same node's.
 func (rs refusals) forgive(id signature.NodeID, addr string) {
 	maps.DeleteFunc(rs, func(_ string, r *refusal) bool {
 		return r.id == id || r.id.IsZero() && host(r.addr) == host(addr)
 	})
 }
 
-// freeName forgets who was refused for having another's name: that is free now.
+// freeName drops the refusals for using a name whose owner was just removed.
 func (rs refusals) freeName(name string) {
 	maps.DeleteFunc(rs, func(_ string, r *refusal) bool { return r.name == name && r.kind == control.RefusedOtherKey })
 }
 
-// list returns what is not over yet.
+// list returns the refusals that have not expired.
 func (rs refusals) list(now time.Time) (all []control.Refused) {
 	maps.DeleteFunc(rs, func(_ string, r *refusal) bool { return r.expired(now) })
 	for _, r := range rs {
@@ -95,8 +95,8 @@ func (rs refusals) list(now time.Time) (all []control.Refused) {
 	return all
 }
 
-// refusalKind names the reasons for which there is something to do. Why a peer refuses us it says
-// in words, which are those of our own errors.
+// refusalKind classifies the reasons for which status has advice. A peer that refuses us sends only a
+// text, which is compared with the texts of our own errors.
 func refusalKind(why error) string {
 	var cluster otherCluster
 	said := func(e error) bool { return strings.Contains(why.Error(), e.Error()) }

@@ -127,8 +127,8 @@ func (n *Node) frame(ev session.Frame) {
 	}
 }
 
-// refuseTree tells a peer that begins a tree that this node has none of that name. Of one
-// that does not run yet nothing is said: it begins by itself.
+// refuseTree sends Close to a peer that begins a tree which is not configured here. A configured tree
+// that does not run yet needs no answer: it sends its own head when it starts.
 func (n *Node) refuseTree(tree string, ev session.Frame) {
 	if ev.Type != message.TypeHead {
 		return
@@ -162,6 +162,7 @@ func (n *Node) incoming(ev session.Incoming) {
 	t.Exchange.AcceptPush(ev.From, p, ev.Stream)
 }
 
+// Reject turns down a stream that a peer has opened.
 func (n *Node) Reject(s *session.Stream, why string) {
 	if err := s.Reject(why); err != nil {
 		n.log.Debug("stream not rejected", "peer", n.PeerName(s.Peer()), "err", err)

@@ -10,8 +10,8 @@ import (
 	"github.com/clsync/clsync/transfer/rsync"
 )
 
-// FindRsync finds the rsync of a configuration and tries its jail. It refuses one that is too
-// old to run as it would have to.
+// FindRsync finds the configured rsync and tests its jail. It refuses a version that is too old to be
+// safe with the jail mode that results.
 func FindRsync(ctx context.Context, c *config.Config, log *slog.Logger) (exchange.Rsync, error) {
 	v, err := rsync.Probe(ctx, c.Rsync)
 	if err != nil {
@@ -44,6 +44,7 @@ func (n *Node) findRsync(ctx context.Context, c *config.Config) error {
 	return nil
 }
 
+// Rsync returns the rsync in use, or the zero value if none was found.
 func (n *Node) Rsync() exchange.Rsync {
 	if found := n.foundRsync.Load(); found != nil {
 		return *found

@@ -23,7 +23,7 @@ func (n *Node) jailed() string {
 	return "off"
 }
 
-// Status says what is going on.
+// Status collects the state of the node, its peers and its trees. control.Judge derives problems from it.
 func (n *Node) Status(ctx context.Context) (control.Status, error) {
 	s := control.Status{Node: control.Self{
 		ID: n.id.String(), Name: n.name, Version: n.release, UptimeSeconds: int64(time.Since(n.started).Seconds()),
@@ -91,7 +91,7 @@ func (n *Node) unreached(s *control.Status) {
 		}
 		addr, err := n.hub.Unreached(m.ID)
 		if err == nil {
-			continue // it is being dialled, or comes by itself
+			continue // it is being dialled, or will dial us
 		}
 		if at < 0 {
 			n.mu.Lock()
@@ -122,7 +122,7 @@ func (n *Node) treeStatus(ctx context.Context, sl *slot) control.Tree {
 	return t.Status(ctx, s)
 }
 
-// Health returns nil as long as every tree's goroutine answers.
+// Health returns nil as long as every tree's loop answers.
 func (n *Node) Health(ctx context.Context) error {
 	for _, t := range n.running() {
 		if !t.Opened.Load() {
@@ -135,7 +135,7 @@ func (n *Node) Health(ctx context.Context) error {
 	return nil
 }
 
-// exposure adds to a status where this machine is more open to its peers than it need be.
+// exposure warns in a status where peers have more access to this machine than they need.
 func (n *Node) exposure(s *control.Status) {
 	c := n.Config()
 	s.Notices = append(s.Notices, c.Replaceable...)

@@ -22,15 +22,15 @@ type slot struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 
-	needsNewActor, disowned bool   // the next run is another actor; there was one for that reason
-	sharedSeq               uint64 // up to where others are known to have had the changes of the last
+	needsNewActor, disowned bool   // the next run is another actor; Disown has succeeded once
+	sharedSeq               uint64 // as given to Disown
 }
 
-// treeRetry is how long a tree whose run has failed rests before the next one.
+// treeRetry is the pause before a failed tree is run again.
 const treeRetry = 2 * time.Second
 
-// startTree runs a tree and, if it fails, runs it again: a damaged index, say, is
-// set aside by the next run. n.mu is held.
+// startTree runs a tree, and again whenever it fails: the next run may recover, for example by setting
+// a damaged index aside. The caller has locked n.mu.
 func (n *Node) startTree(ctx context.Context, c *config.Tree, wg *sync.WaitGroup) {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &slot{cfg: c, cancel: cancel, done: make(chan struct{})}
@@ -49,7 +49,7 @@ func (n *Node) startTree(ctx context.Context, c *config.Tree, wg *sync.WaitGroup
 				}
 			}
 			n.mu.Unlock()
-			for _, id := range here { // whoever comes from now on is told of by up
+			for _, id := range here { // Node.up reports the peers that connect from now on
 				t.PeerUp(id)
 			}
 			running, ended := context.WithCancel(ctx)

@@ -16,17 +16,16 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// What a node answers when it, or a peer, compares the tree: see verify.go. Nothing here
-// changes anything.
+// A node's answers to a verification, whether it leads that itself or a peer does.
 
 const (
-	rereadRate   = 128 << 20               // bytes a second that all who verify a tree may have read here
-	rereadPage   = 3 * time.Second         // after which a reply tells how far it got
-	confirmAfter = 1500 * time.Millisecond // after which what was found is looked at again
-	smallRead    = 64 << 10                // what reading a small file counts for
+	rereadRate   = 128 << 20               // bytes a second, for all verifications of a tree together
+	rereadPage   = 3 * time.Second         // time spent reading for one reply
+	confirmAfter = 1500 * time.Millisecond // pause before a finding is checked again
+	smallRead    = 64 << 10                // bytes charged to the rate for opening a file
 )
 
-// Answer answers the verbs about a path and all beneath it.
+// Answer answers the questions Digests, States and Reread. q.Unit is any path, or ".".
 func (ck *Checker) Answer(ctx context.Context, q message.Ask) ([]byte, error) {
 	in := beneath(q.Unit)
 	switch q.Verb {
@@ -49,7 +48,7 @@ func (ck *Checker) Answer(ctx context.Context, q message.Ask) ([]byte, error) {
 	return ck.reread(ctx, a.From, in)
 }
 
-// beneath returns what tells whether a path is the one asked about, or beneath it.
+// beneath returns a predicate for a path and all beneath it.
 func beneath(path string) func(signature.Path) bool {
 	if path == "." {
 		return func(signature.Path) bool { return true }
@@ -58,7 +57,7 @@ func beneath(path string) func(signature.Path) bool {
 	return func(p signature.Path) bool { return p == top || p.In(top) }
 }
 
-// rulesDigest tells apart what nodes leave out.
+// rulesDigest hashes the ignore rules, so that nodes can compare them.
 func (ck *Checker) rulesDigest() (d [16]byte) {
 	c := ck.tree.Config()
 	w := wire.NewWriter()
@@ -89,7 +88,7 @@ func (ck *Checker) digests(ctx context.Context, path string, in func(signature.P
 	if path == "." {
 		return d.Encode(), nil
 	}
-	// Not one snapshot: what changes meanwhile is compared again.
+	// The leaves are not read atomically. The verifier compares again if something changes.
 	for l := range d.Sums {
 		recs, err := ck.leaf(ctx, signature.Leaf(l), in)
 		if err != nil {
@@ -107,7 +106,7 @@ func (ck *Checker) digests(ctx context.Context, path string, in func(signature.P
 
 func nextLeaf(c message.Cursor) message.Cursor { return message.Cursor{Leaf: c.Leaf + 1} }
 
-// leaf returns the records of a leaf that list anything, of the paths asked about.
+// leaf returns the records of a leaf of the digest tree whose paths satisfy in.
 func (ck *Checker) leaf(ctx context.Context, l signature.Leaf, in func(signature.Path) bool) (recs []signature.Record, err error) {
 	err = ck.tree.Call(ctx, func() {
 		ck.tree.Index().ByLeaf(l, func(p signature.Path) bool {
@@ -122,7 +121,7 @@ func (ck *Checker) leaf(ctx context.Context, l signature.Leaf, in func(signature
 	return recs, err
 }
 
-// state is run by the tree's goroutine.
+// state describes a path for a verifier. It runs in the loop.
 func (ck *Checker) state(r signature.Record) message.PathState {
 	s := message.PathState{Path: r.Path, Sum: signature.SumOf(signature.PathVersions{Path: r.Path, Versions: r.Versions})}
 	status, why := ck.tree.Core().StatusOf(clock.Now(), r.Path)
@@ -184,9 +183,8 @@ func (ck *Checker) states(ctx context.Context, a message.StatesAsk, in func(sign
 	return out.Encode(), nil
 }
 
-// reread reads again, from the disk, what stands at the paths from a cursor on, for
-// some seconds, and names what is not as its record says. What it finds it looks at
-// twice, the second time after a rest.
+// reread reads paths from the disk, from a cursor on and for about rereadPage. It reports those that
+// differ from their record twice.
 func (ck *Checker) reread(ctx context.Context, from message.Cursor, in func(signature.Path) bool) ([]byte, error) {
 	out := message.StatesReply{Next: from}
 	if _, _, reason := ck.root.State(); reason != nil {
@@ -234,8 +232,7 @@ func (ck *Checker) reread(ctx context.Context, from message.Cursor, in func(sign
 	return out.Encode(), nil
 }
 
-// confirm looks a second time at what a first one has found: by now it may have
-// landed, or been noticed.
+// confirm rereads the suspects after a pause, in which an apply or inspection may have explained them.
 func (ck *Checker) confirm(ctx context.Context, root *inspect.Root, suspects []signature.Record) (all []message.PathState, err error) {
 	if len(suspects) == 0 {
 		return nil, nil

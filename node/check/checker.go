@@ -1,3 +1,8 @@
+// Package check finds and repairs damage: verify compares a tree across nodes, scrub rereads the local
+// disk in the background, and repair fetches a corrupted file again.
+//
+// No node is trusted over another. Nodes with different versions are both named, and a content is
+// right exactly if it has the hash in its record.
 package check
 
 import (
@@ -29,13 +34,13 @@ func New(t *shell.Tree, dk *root.Disk) *Checker {
 	return &Checker{tree: t, root: dk, pace: newPacer(rereadRate), scrub: scrub{pacer: rate.NewLimiter(rate.Inf, scrubBurst)}}
 }
 
-// newPacer returns what holds reading down to so many bytes a second.
+// newPacer returns a function that limits reading to so many bytes a second.
 func newPacer(bytes int) func(context.Context, int) error {
 	l := rate.NewLimiter(rate.Limit(bytes), max(bytes, 2<<20))
 	return func(ctx context.Context, n int) error { return l.WaitN(ctx, min(n, l.Burst())) }
 }
 
-// rereadPath reads one path again and says what it is like, given its record.
+// rereadPath reads one path from the disk and compares it with its record.
 func (ck *Checker) rereadPath(ctx context.Context, root *inspect.Root, r signature.Record, pace func(context.Context, int) error) (finding uint8, why string) {
 	if err := pace(ctx, smallRead); err != nil {
 		return 0, ""
@@ -47,20 +52,19 @@ func (ck *Checker) rereadPath(ctx context.Context, root *inspect.Root, r signatu
 	return classify(r, l, func() bool { return root.Written(r.Path) })
 }
 
-// A Finding is what reading a path again has found. It travels in the place of a
-// replica.Standing, from 32 on.
+// The findings of rereading a path. On the wire they share a field with replica.PathStatus, so they
+// begin at 32.
 const (
-	foundContent    = 32 + iota // it differs from its record, and nothing says that anybody changed it
-	foundMetadata               // likewise, but for the content
-	foundAbsent                 // nothing stands there, and no look has told
-	foundUnnoticed              // it was changed, and no look has told yet
+	foundContent    = 32 + iota // the content differs from the record, but the stat does not
+	foundMetadata               // the same for metadata
+	foundAbsent                 // deleted, and not inspected yet
+	foundUnnoticed              // changed, and not inspected yet
 	foundUnreadable             // reading fails
 	foundInUse                  // it differs, and a program has it open for writing
 )
 
-// classify says what a path is like that was read again, given its record: 0 if it is as
-// the record says, or none of ours to judge. written tells whether a program has it open
-// for writing.
+// classify compares a reread path with its record. It returns 0 if they agree or no version is applied
+// there. written reports whether a program has the file open for writing.
 func classify(r signature.Record, l signature.Inspection, written func() bool) (finding uint8, why string) {
 	onDisk := r.OnDisk.Bare()
 	switch {

@@ -17,23 +17,23 @@ type Kind string
 
 // Kinds of differences.
 const (
-	InFlight   Kind = "in-flight"        // about to land, or to be looked at
+	InFlight   Kind = "in-flight"        // about to be applied or inspected
 	NotKnown   Kind = "not-known"        // the node has not heard of a version of the other
 	Changed    Kind = "changed"          // changed on disk, and not noticed yet
-	Disputed   Kind = "listed-otherwise" // both know the same and list different versions
-	Rules      Kind = "rules"            // left out by the rules of the node
+	Disputed   Kind = "listed-otherwise" // equal version vectors, but different versions
+	Rules      Kind = "rules"            // ignored by the node
 	Local      Kind = "local"            // changed on a receive-only node, or in a unit that another holds
 	Attributes Kind = "attributes"       // the disk does not keep them
 	Conflict   Kind = "conflict"         // several versions and no verdict yet
 	Deferred   Kind = "held-back"        // by the brake or a running unit
-	Blocked    Kind = "blocked"          // cannot land
-	NotRead    Kind = "unreadable"       // cannot be looked at, or be read
+	Blocked    Kind = "blocked"          // cannot be applied
+	NotRead    Kind = "unreadable"       // cannot be inspected or read
 	Corrupted  Kind = "content"          // the content differs from its record
-	Altered    Kind = "facts"            // other facts do
+	Altered    Kind = "facts"            // the metadata differs from its record
 	Absent     Kind = "missing"          // not on disk
 )
 
-// Passing tells whether a difference of that kind may well be over soon: it is no damage.
+// Passing reports whether a difference of this kind is transient, and so no damage.
 func (k Kind) Passing() bool { return k == InFlight || k == NotKnown || k == Changed }
 
 var kinds = map[uint8]Kind{
@@ -43,7 +43,7 @@ var kinds = map[uint8]Kind{
 	foundContent: Corrupted, foundMetadata: Altered, foundAbsent: Absent, foundUnnoticed: Changed, foundUnreadable: NotRead, foundInUse: Changed,
 }
 
-// A summary is what one node lists, in sums.
+// A summary is one node's digest of its versions.
 type summary struct {
 	Name   string
 	Known  signature.VersionVector
@@ -61,7 +61,7 @@ type difference struct {
 	Why  string // for people
 }
 
-// differingLeaves returns the leaves in which not all nodes list the same.
+// differingLeaves returns the leaves whose sums are not the same on all nodes.
 func differingLeaves(nodes []summary) *signature.LeafSet {
 	var s signature.LeafSet
 	for l := signature.Leaf(0); l < signature.Leaves; l++ {
@@ -89,8 +89,7 @@ func selfReported(node string, states []message.PathState) (all []difference) {
 	return all
 }
 
-// compareNodes holds what the nodes list against each other: path by path, each node that
-// lists something else than most.
+// compareNodes reports, for each path, every node whose versions differ from the most common ones.
 func compareNodes(nodes []summary) []difference {
 	paths := map[signature.Path]bool{}
 	for _, n := range nodes {
@@ -110,7 +109,7 @@ func compareNodes(nodes []summary) []difference {
 	return all
 }
 
-// common returns the first of the nodes that list what most list.
+// common returns the index of the first node that has the most common versions of p.
 func common(nodes []summary, p signature.Path) int {
 	count := map[signature.Sum]int{}
 	for _, n := range nodes {
@@ -142,7 +141,7 @@ func comparePair(p signature.Path, a, b *summary) difference {
 	return d
 }
 
-// lacks tells whether a node has not heard of what another lists first.
+// lacks reports whether a node does not know another node's winning version.
 func lacks(n *summary, s message.PathState) bool { return !s.Dot.IsZero() && !n.Known.Covers(s.Dot) }
 
 func text(s message.PathState) string {
@@ -155,9 +154,8 @@ func text(s message.PathState) string {
 	return "a " + s.Type.String()
 }
 
-// confirmed returns what is to be told of two comparisons, one after the other: what only
-// the later one has found is in flight. The second result tells whether nothing is, so
-// that a third one would find the same.
+// confirmed combines two successive comparisons: a difference that only the later one found counts as
+// in flight. The second result is true if nothing is in flight, so that a third is not needed.
 func confirmed(before, now []difference) ([]difference, bool) {
 	had := map[difference]bool{}
 	for _, d := range before {

@@ -24,20 +24,19 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// A scrub reads all contents of a tree again, slowly, round after round, and holds them
-// against their records. Content that differs though its stat mark does not is nobody's
-// change: it is reported, here, and makes no version. What else it finds is a change that
-// no event told, and a hint like any other. No peer is asked: what the record says, all
-// nodes have agreed on.
+// A scrub slowly rereads all contents of a tree, round after round, and compares them with their
+// records. A content that differs although its stat does not is corrupted: it is reported here and not
+// replicated. Any other difference is a change that the monitor missed, and becomes a hint. No peer is
+// asked, since all nodes agree on the record.
 //
-// How far it has got stands on disk, so that a round goes on after a restart.
+// The position is stored, so that a round continues after a restart.
 type scrub struct {
 	mu    sync.Mutex
 	state scrubState
-	pacer *rate.Limiter // scrubAll's own
+	pacer *rate.Limiter // used only by Scrub
 }
 
-// scrubState is what of a scrub outlives the process.
+// scrubState is the content of scrub.json.
 type scrubState struct {
 	Next   time.Time       `json:"next"`           // when a round begins; zero: one is under way
 	Began  time.Time       `json:"began,omitzero"` // that round
@@ -49,8 +48,7 @@ type scrubState struct {
 	Rotten []corruptedFile `json:"rotten,omitempty"`
 }
 
-// A corruptedFile file is one whose content its disk has changed, as long as its record and its
-// stat mark stay as they were.
+// A corruptedFile is a finding of the scrub. It is valid while the file's record and stat are unchanged.
 type corruptedFile struct {
 	Path  []byte         `json:"path"`
 	Why   string         `json:"why"`
@@ -60,8 +58,8 @@ type corruptedFile struct {
 }
 
 const (
-	firstScrub   = time.Hour        // after the tree was first seen; nothing reads all of a new tree at once
-	saveScrub    = 30 * time.Second // of reading is lost at the most
+	firstScrub   = time.Hour        // delay for a new tree, which has just been read in full
+	saveScrub    = 30 * time.Second // how often the position is stored
 	scrubPoll    = 10 * time.Minute // how soon a changed configuration counts
 	maxCorrupted = 1000             // that are remembered
 	scrubBurst   = 1 << 20          // bytes that are read in one go
@@ -97,7 +95,7 @@ func (ck *Checker) Scrub(ctx context.Context) error {
 	}
 }
 
-// due says how long it is until something is to be read: 0, now.
+// due returns the time until the next round. If that is 0, it begins the round.
 func (s *scrub) due(now time.Time, every time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,7 +105,7 @@ func (s *scrub) due(now time.Time, every time.Duration) time.Duration {
 	case s.state.Ended.IsZero():
 		every = min(every, firstScrub)
 	}
-	if last := now.Add(every); s.state.Next.After(last) { // the clock was put back, or every is less now
+	if last := now.Add(every); s.state.Next.After(last) { // the clock was set back, or the interval was shortened
 		s.state.Next = last
 	}
 	if wait := s.state.Next.Sub(now); wait > 0 {
@@ -118,8 +116,8 @@ func (s *scrub) due(now time.Time, every time.Duration) time.Duration {
 	return 0
 }
 
-// scrubRound reads on until the round is over. Each file has the root to itself, so
-// that it can be unmounted in between.
+// scrubRound continues a round to its end. It opens the root for each file, so that the disk can be
+// unmounted in between.
 func (ck *Checker) scrubRound(ctx context.Context) error {
 	s, saved := &ck.scrub, clock.Now()
 	all := beneath(".")
@@ -133,7 +131,7 @@ func (ck *Checker) scrubRound(ctx context.Context) error {
 				continue
 			}
 			if ck.tree.Config().ScrubRate == 0 {
-				return nil // turned off; where it stands it goes on
+				return nil // turned off; it resumes here when turned on
 			}
 			if err := ck.scrubOne(ctx, r); err != nil {
 				return err
@@ -152,7 +150,7 @@ func (ck *Checker) scrubRound(ctx context.Context) error {
 	return nil
 }
 
-// scrubPace holds the scrub down to its rate, which a reload may change.
+// scrubPace limits the scrub to its rate, which a reload may change.
 func (ck *Checker) scrubPace(ctx context.Context, n int) error {
 	p := ck.scrub.pacer
 	if want := rate.Limit(ck.tree.Config().ScrubRate); want > 0 && p.Limit() != want {
@@ -191,7 +189,7 @@ func (ck *Checker) scrubOne(ctx context.Context, r signature.Record) error {
 	case foundContent:
 		ck.noteCorrupted(now, why)
 	case foundAbsent, foundUnnoticed, foundMetadata, foundUnreadable:
-		ck.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{r.Path}}) // a look says what is the matter
+		ck.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{r.Path}}) // an inspection handles it
 	}
 	return nil
 }
@@ -219,13 +217,12 @@ func (ck *Checker) noteCorrupted(r signature.Record, why string) {
 	s.save(ck)
 }
 
-// matches tells whether what was found may still be so.
+// matches reports whether the finding is still valid for a record.
 func (f corruptedFile) matches(r signature.Record) bool {
 	return r.Stat.Same(f.Stat) && string(r.OnDisk.Hash.Sum[:]) == string(f.Hash)
 }
 
-// Corrupted returns what is known to be rotten, and forgets what has changed since. It is
-// run by the tree's goroutine.
+// Corrupted lists the corrupted files, and forgets those that have changed since. It runs in the loop.
 func (ck *Checker) Corrupted(max int) (notes []control.PathNote) {
 	s := &ck.scrub
 	s.mu.Lock()
@@ -250,7 +247,7 @@ func (s *scrub) at() message.Cursor {
 	return message.Cursor{Leaf: signature.Leaf(s.state.Leaf), Path: signature.Path(s.state.Path)}
 }
 
-// advance notes how far the round has got; bytes below 0 are of no path.
+// advance moves the position. It counts one path unless bytes is negative.
 func (s *scrub) advance(at message.Cursor, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -273,7 +270,7 @@ func (s *scrub) counts() (paths, bytes int64) {
 	return s.state.Paths, s.state.Bytes
 }
 
-// ScrubStatus is what people are told of it.
+// ScrubStatus describes the scrub for status.
 func (ck *Checker) ScrubStatus() *control.Scrub {
 	s := &ck.scrub
 	s.mu.Lock()
@@ -293,8 +290,7 @@ func (ck *Checker) ScrubStatus() *control.Scrub {
 	return out
 }
 
-// load goes on from what an earlier run has written. Where that cannot be read, a
-// round is begun anew: nothing but time is lost.
+// load reads the stored state. If that fails the round starts over, which only costs time.
 func (s *scrub) load(ck *Checker) {
 	var st scrubState
 	b, err := os.ReadFile(ck.scrubPath())
@@ -318,7 +314,7 @@ func (s *scrub) load(ck *Checker) {
 	}
 }
 
-// save writes down how far it has got; what is lost of that is read again.
+// save stores the state. If that fails, some files are read twice.
 func (s *scrub) save(ck *Checker) {
 	s.mu.Lock()
 	b, err := json.Marshal(s.state)

@@ -19,18 +19,17 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// A verification compares a tree on all nodes that have it: what they list, by sums;
-// what has not landed, by what each says of itself; and, if it is deep, what their disks
-// hold, which each reads again. It changes nothing. What it finds it asks again, so that
-// what is on its way is not taken for damage.
+// A verification compares a tree on all its nodes: the versions by their digests, unapplied changes by
+// each node's own report and, if it is deep, the disks, which each node rereads. It changes nothing.
+// It repeats the comparison, so that a change in flight is not reported as damage.
 const (
 	verifyAgain    = time.Second      // between two comparisons
-	verifyFor      = 15 * time.Second // after which what is in flight is told as such
+	verifyFor      = 15 * time.Second // after this, changes still in flight are reported as such
 	answerTimeout  = time.Minute      // for one answer
-	rereadTimeout  = time.Hour        // likewise, of what may be one huge file
-	maxDifferences = 1000             // that are told one by one
+	rereadTimeout  = time.Hour        // for an answer that may read one huge file
+	maxDifferences = 1000             // reported one by one
 	comparedPaths  = 100_000          // about so many paths are compared one by one
-	maxStates      = 1 << 20          // that a peer may name where that many were asked for
+	maxStates      = 1 << 20          // limit on the paths that a peer returns for them
 )
 
 // A verifier is one verification.
@@ -45,13 +44,13 @@ type verifier struct {
 	done control.VerifyProgress
 }
 
-// participant is a node that takes part.
+// A participant is a node that takes part in a verification.
 type participant struct {
 	summary
 	id    signature.NodeID
 	paths int64
 	bytes int64
-	more  bool // it names not all that is odd there
+	more  bool // its list of paths out of sync was truncated
 	err   error
 }
 
@@ -84,8 +83,8 @@ func (ck *Checker) Verify(ctx context.Context, path string, deep bool, progress 
 	return out, err
 }
 
-// exists returns an error if nothing is at the path here, and so, where nothing differs,
-// on no node: a mistyped name is not "the same everywhere".
+// exists returns an error if the path is not replicated here. It is called when no node differs, so
+// that a mistyped name is not reported as "the same everywhere".
 func (v *verifier) exists(ctx context.Context) error {
 	ck, p, replicated := v.ck, signature.Path(v.path), false
 	if err := ck.tree.Call(ctx, func() {
@@ -174,8 +173,7 @@ func (v *verifier) ask(ctx context.Context, n *participant, verb message.Verb, b
 	return r.Body, err
 }
 
-// each does something with every node that still takes part, side by side. One that
-// fails is left out from then on, and told.
+// each runs f concurrently for the remaining nodes. A node for which f fails drops out, and is reported.
 func (v *verifier) each(f func(*participant) error) {
 	var g errgroup.Group
 	for _, n := range v.nodes {
@@ -196,7 +194,7 @@ func (v *verifier) remaining() (all []summary) {
 	return all
 }
 
-// compare compares once, and adds what reading again has found.
+// compare compares the nodes once, and adds the findings of reread.
 func (v *verifier) compare(ctx context.Context, found []difference) ([]difference, error) {
 	var mu sync.Mutex
 	all := slices.Clone(found)
@@ -253,8 +251,7 @@ func (v *verifier) compare(ctx context.Context, found []difference) ([]differenc
 	return all, nil
 }
 
-// limitLeaves returns so many of the leaves as hold about as many paths as can be compared, and
-// whether these are all.
+// limitLeaves limits leaves to about comparedPaths paths, and reports whether all leaves fit.
 func limitLeaves(leaves *signature.LeafSet, nodes []*participant) (*signature.LeafSet, bool) {
 	paths := int64(1)
 	for _, n := range nodes {
@@ -274,7 +271,7 @@ func limitLeaves(leaves *signature.LeafSet, nodes []*participant) (*signature.Le
 	return &some, false
 }
 
-// states asks a node for all paths of some leaves. Without take they are kept.
+// states fetches a node's paths of some leaves page by page: into take or, if that is nil, into n.States.
 func (v *verifier) states(ctx context.Context, n *participant, leaves *signature.LeafSet, take func([]message.PathState)) error {
 	keep := take == nil
 	if keep {
@@ -305,7 +302,7 @@ func (v *verifier) states(ctx context.Context, n *participant, leaves *signature
 	return nil
 }
 
-// advances tells whether an answer brings us on.
+// advances reports whether a reply moves the cursor forward.
 func advances(from, next message.Cursor) bool {
 	return next.Leaf > from.Leaf || next.Leaf == from.Leaf && next.Path > from.Path
 }

@@ -26,11 +26,11 @@ type receiving struct {
 	done         chan message.Done // the peer's answer; capacity 1
 	disconnected chan struct{}     // closed when the session ends
 
-	turn   sync.Mutex // held by the stream that writes into staging; it guards inline
+	turn   sync.Mutex // locked by the stream that writes into staging; guards inline
 	inline *inlineReader
 }
 
-// wait waits for the peer's answer. From its end on no stream of the batch begins.
+// wait waits for the peer's Done. After it returns, no new stream of the batch is accepted.
 func (r *receiving) wait(ctx context.Context, cancel func()) (d message.Done, answered bool) {
 	late := time.NewTicker(shell.PeerTimeout / 2)
 	defer late.Stop()
@@ -59,7 +59,7 @@ func (r *receiving) wait(ctx context.Context, cancel func()) (d message.Done, an
 	}
 }
 
-// begun tells whether the peer has begun to push.
+// begun reports whether the peer has begun to push.
 func (r *receiving) begun() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -98,22 +98,22 @@ func (f *Batches) get(from signature.NodeID, batch uint64) *receiving {
 	return nil
 }
 
-// ContinueFrom lets the numbers of batches go on from an earlier run of the tree: what a
-// peer still sends of that one is not taken for this one's.
+// ContinueFrom continues the batch numbers of the tree's previous run, so that a late push for that
+// run is not mistaken for one of this run.
 func (f *Batches) ContinueFrom(last uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.last = last
 }
 
+// Latest returns the greatest batch number so far.
 func (f *Batches) Latest() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.last
 }
 
-// asked tells whether a peer may take a batch for one that was asked of it: also one
-// that was given up meanwhile.
+// asked reports whether a batch may have been asked of a peer, even if it was given up since.
 func (f *Batches) asked(from signature.NodeID, batch uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -121,6 +121,7 @@ func (f *Batches) asked(from signature.NodeID, batch uint64) bool {
 	return batch > 0 && batch <= f.last && (r == nil || r.from == from)
 }
 
+// Answered passes a peer's Done to the fetch that waits for it.
 func (f *Batches) Answered(from signature.NodeID, d message.Done) {
 	if r := f.get(from, d.Batch); r != nil {
 		select {
@@ -130,7 +131,7 @@ func (f *Batches) Answered(from signature.NodeID, d message.Done) {
 	}
 }
 
-// Abandon ends what was asked of a peer whose session has ended.
+// Abandon ends the fetches from a disconnected peer.
 func (f *Batches) Abandon(from signature.NodeID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

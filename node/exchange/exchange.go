@@ -1,3 +1,8 @@
+// Package exchange fetches contents from peers into staging, and serves ours:
+//
+//  1. The receiver sends a want (fetch.go).
+//  2. The sender pushes the contents, inline or by rsync, and then sends Done (serve.go).
+//  3. The receiver stages them (receive.go) and verifies their hashes (fetch.go).
 package exchange
 
 import (
@@ -51,8 +56,8 @@ type Rsync struct {
 	Jail rsync.JailMode // Require or Off
 }
 
-// slowestRate, in bytes a second, is the least that a transfer has to make over its whole time.
-// A peer that sends a byte now and then would else keep it open for ever.
+// slowestRate is the lowest average rate of a transfer, in bytes a second. Without it a peer could
+// keep a stream open for ever by sending a byte now and then.
 const slowestRate = 4 << 10
 
 // transferTime is how long a stream may take to carry the contents of a want.

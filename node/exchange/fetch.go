@@ -19,7 +19,7 @@ import (
 	"github.com/clsync/clsync/transfer/rsync"
 )
 
-// Fetch asks a peer for contents and waits for them in staging.
+// Fetch brings a batch of contents into staging in the background, and posts replica.Fetched.
 func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 	r := &receiving{from: task.From, runs: map[uint8]int{}, done: make(chan message.Done, 1), disconnected: make(chan struct{})}
 	x.Batches.add(task.Batch, r)
@@ -35,8 +35,8 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 	})
 }
 
-// stage brings the contents of a batch into staging. A point needs a file of its own for each
-// path, and yet no content travels that this disk has, nor any twice.
+// stage stages one file for each item, as a point needs. Contents that this disk has, or that occur
+// twice in the batch, are copied locally. The others are requested from the peer.
 func (x *Exchange) stage(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
 	got, rest := x.copyStaged(ctx, task.Batch, task.Items, func(it replica.FetchItem) disk.Content { return disk.Content{CopyFrom: it.Local} })
 	var twice []replica.FetchItem
@@ -81,6 +81,7 @@ func (x *Exchange) copyStaged(ctx context.Context, batch uint64, items []replica
 	return got, rest
 }
 
+// request sends a want, waits for the peer's push and Done, and verifies the staged contents.
 func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
 	items := make([]replica.FetchedItem, len(task.Items))
 	for i, it := range task.Items {
@@ -114,7 +115,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	d, answered := r.wait(ctx, cancel)
 	r.streams.Wait()
 	if !answered {
-		return items // our rsync may have failed by that alone
+		return items // an error of our rsync may just be a consequence
 	}
 	if r.err != nil {
 		failed(items, r.err)
@@ -129,14 +130,14 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 			d.Answers[i] = message.Failed
 		}
 	}
-	// What is here is verified, whatever happens to the session.
+	// Verify the staged contents even if the session has ended.
 	fail.Point(fail.Received)
 	x.root.With(run, func(top *inspect.Root) { x.verifyStaged(run, top, task, d.Answers, items) })
 	fail.Point(fail.Verified)
 	return items
 }
 
-// failed notes on all items why they are not here.
+// failed sets err on all items.
 func failed(items []replica.FetchedItem, err error) []replica.FetchedItem {
 	for i := range items {
 		items[i].Err = err
@@ -194,8 +195,7 @@ func (x *Exchange) verifyStaged(ctx context.Context, top *inspect.Root, task rep
 		case err == nil && h == it.Hash && size == it.Size:
 			it.Outcome = replica.Got
 		case err == nil:
-			// Torn under rsync's hands, a disk that rots there, or a peer that lies:
-			// not what its version names, so it is not wanted.
+			// The file changed while rsync read it, the peer's disk is corrupt, or the peer lies.
 			x.node.Distrust(task.From, fmt.Errorf("tree %s: content of %s is not what version %v names: a program writes it there through a mapping, its disk rots, or it lies", x.tree.Name, it.Path.Quote(), it.Dot))
 			it.Outcome = replica.NotHere
 		case inspect.IsAbsent(err):

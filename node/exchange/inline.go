@@ -19,8 +19,11 @@ import (
 	"github.com/clsync/clsync/transfer/session"
 )
 
-// Small contents travel on a stream of their own, without rsync. They are staged, verified and
-// applied like all others.
+// Small contents travel on a stream of their own, since starting rsync costs far more than they do.
+// They are staged, verified and applied like all others.
+//
+// Each content is its index in the want (4 bytes, big endian), then as many bytes as the want says. So
+// the sender names neither a path nor a length, and cannot send more than was asked for.
 
 // inlineLimit returns the size up to which the contents of a batch may come inline; 0: none may.
 func (x *Exchange) inlineLimit(task replica.FetchTask) int64 {
@@ -31,8 +34,8 @@ func (x *Exchange) inlineLimit(task replica.FetchTask) int64 {
 	return int64(c.InlineMax)
 }
 
-// pushInline sends items of a want from beneath dir, and returns which it sent. It leaves out
-// what cannot be read, and what is not as its mark says; nil marks are for contents that do not change.
+// pushInline sends items of a want from beneath dir, and returns which it sent. It skips files that
+// are unreadable or differ from their stat. stats is nil for contents that cannot change.
 func (x *Exchange) pushInline(ctx context.Context, to signature.NodeID, w message.Want, dir *os.File, which []int, stats []signature.Stat) (sent []int, err error) {
 	s, err := x.node.Hub().OpenStream(ctx, to, message.Push{Tree: x.tree.Name, Batch: w.Batch, Lane: message.InlineLane}.Encode())
 	if err != nil {
@@ -95,14 +98,13 @@ func writeInline(w io.Writer, i int, content []byte) error {
 	return err
 }
 
-// A inlineReader reads the streams that answer one want, one after the other.
+// An inlineReader reads the streams that answer one want, one after the other.
 type inlineReader struct {
 	want message.Want
 	got  []bool
 	buf  []byte
 }
 
-// newInlineReader returns the Reader of a want.
 func newInlineReader(w message.Want) *inlineReader {
 	return &inlineReader{want: w, got: make([]bool, len(w.Items))}
 }

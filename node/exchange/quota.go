@@ -17,8 +17,8 @@ import (
 var errQuota = errors.New("more is sent than was asked for")
 
 const (
-	// A file may grow while it is sent, and is then asked for anew. Within these bounds, and
-	// where there is room, that costs the others of its batch nothing.
+	// A file may grow while it is sent, and is then fetched again. If it grows within these bounds and
+	// there is room, the rest of its batch is not affected.
 	leastGrowth, usualGrowth = 1 << 20, 256 << 20
 
 	itemOverhead = 8 << 10  // on the stream, for a name and usual attributes
@@ -35,7 +35,7 @@ type quota struct {
 
 // quotaOf returns the quota of a want. spare is the room that nothing has been asked for yet.
 func quotaOf(w message.Want, spare int64) quota {
-	const most = math.MaxInt64 / 8 // sizes are a peer's word
+	const most = math.MaxInt64 / 8 // sizes come from a peer and must not overflow
 	var largest, all int64
 	for _, it := range w.Items {
 		size := min(it.Size, most)

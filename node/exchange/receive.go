@@ -14,8 +14,8 @@ import (
 	"github.com/clsync/clsync/transfer/session"
 )
 
-// AcceptPush takes in a stream that a peer opened to push a batch. One that comes too
-// late is turned down; one that was never asked for so is a breach of the protocol.
+// AcceptPush receives a stream that a peer opened to push a batch. A late one is rejected. One that
+// does not match any want is a protocol error.
 func (x *Exchange) AcceptPush(from signature.NodeID, p message.Push, s *session.Stream) {
 	breach := func(why string) {
 		x.node.Reject(s, why)
@@ -71,13 +71,15 @@ func (x *Exchange) AcceptPush(from signature.NodeID, p message.Push, s *session.
 	})
 }
 
-// runReceiver runs our rsync on a stream. The error is for the status: why contents
-// cannot be received here. That a transfer broke off is none: others may have them, and what
-// this disk does not take is no part of a split (replica.TermBegun).
+// runReceiver runs the receiving rsync on a stream. The peer's command line is only compared;
+// rsync.Receive composes the one that runs.
+//
+// An error means that this disk cannot take the contents. Status shows it, and such paths are no part
+// of a split (see replica.TermBegun). So a broken transfer is no error: another peer may serve them.
 func (x *Exchange) runReceiver(ctx context.Context, from signature.NodeID, p message.Push, w message.Want, s *session.Stream) error {
 	batch, lane := root.BatchName(p.Batch), rsync.Lane(w.Lane)
 	if err := rsync.CheckPeerArgs(lane, batch, compareDest(lane), p.Argv); err != nil {
-		// An rsync that puts it in other words than ours is no breach: it may be another build.
+		// Other arguments are no protocol error: the peer may have another build of rsync.
 		x.node.Reject(s, err.Error())
 		x.node.Distrust(from, err)
 		return nil

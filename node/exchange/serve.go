@@ -24,15 +24,16 @@ import (
 // answered as failed, and asked for again.
 const maxServing = 8
 
-// Serve answers a want: it pushes what this disk holds and says of each item what
-// became of it. It is called by the tree's goroutine.
+// Serve answers a want in the background: it pushes the contents, then sends Done with each item's
+// outcome. serving counts the peer's wants in progress. If Serve refuses the want, it returns the Done
+// frame for the caller to send. It runs in the loop.
 func (x *Exchange) Serve(ctx context.Context, from signature.NodeID, w message.Want, serving *int) (refusal []byte) {
 	answers := make([]message.Answer, len(w.Items))
 	stats := make([]signature.Stat, len(w.Items))
 	for i, it := range w.Items {
 		answers[i] = message.NotHere
 		if _, copied := x.points.SourceOf(it); copied {
-			continue // the live file has gone on, or may at any moment
+			continue // serve the view's copy: the live file may change at any moment
 		}
 		if m, ok := x.tree.Core().Serves(it.Path, it.Hash); ok {
 			answers[i], stats[i] = message.Sealed, m
@@ -57,7 +58,7 @@ func (x *Exchange) Serve(ctx context.Context, from signature.NodeID, w message.W
 		}
 		fail.Point(fail.Sealed)
 
-		// The session may be over; its count then belongs to nobody.
+		// Only the loop touches the counter.
 		if err := x.tree.Call(ctx, func() { *serving-- }); err != nil && ctx.Err() == nil {
 			return err
 		}
@@ -66,10 +67,10 @@ func (x *Exchange) Serve(ctx context.Context, from signature.NodeID, w message.W
 	return nil
 }
 
-// push sends the contents and looks at each source again: what moved meanwhile is
-// left out and comes as its own change.
+// push sends the contents, then checks each file's stat again. A file that changed meanwhile is served
+// from a copy if there is one; otherwise the peer gets it with its next version.
 func (x *Exchange) push(ctx context.Context, to signature.NodeID, w message.Want, answers []message.Answer, stats []signature.Stat) {
-	var changed []signature.Path // since they were looked at: perhaps no event tells
+	var changed []signature.Path // since their inspection, perhaps without an event
 	defer func() {
 		if len(changed) > 0 {
 			x.tree.Post(ctx, replica.Hinted{Paths: changed})
@@ -101,7 +102,7 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w message.Want
 		for i := range answers {
 			switch answers[i] {
 			case message.Sealed:
-				// What has moved already costs a transfer for nothing, and no more.
+				// Small files are not checked first: a changed one only wastes its transfer.
 				if small || unchanged(i) {
 					live = append(live, i)
 				} else {
@@ -156,7 +157,7 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w message.
 		switch {
 		case err == nil:
 			x.tree.Log.Debug("pushed", "peer", x.node.PeerName(to), "paths", len(sent), "took", time.Since(began))
-		case errors.Is(err, session.ErrShut): // which is logged whenever it was tried
+		case errors.Is(err, session.ErrShut): // the hub has logged it
 		case !errors.Is(ctx.Err(), context.Canceled):
 			x.tree.Log.Warn("push failed; the peer asks again", "peer", x.node.PeerName(to), "paths", len(tried), "err", err)
 		}
@@ -186,8 +187,8 @@ func (x *Exchange) runSender(ctx context.Context, to signature.NodeID, w message
 	return err
 }
 
-// pushKept serves contents that only the conflict store, a snapshot or a view has, from a
-// folder in which they have the names they were asked for by.
+// pushKept serves contents that only the conflict store, a file snapshot or a view has. It sends them
+// from a temporary folder in which they have the requested names.
 func (x *Exchange) pushKept(ctx context.Context, to signature.NodeID, w message.Want, top *inspect.Root, which []int, answers []message.Answer) {
 	want := map[signature.Path]disk.Source{}
 	for _, i := range which {

@@ -12,31 +12,30 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// freeFor is how long it counts that nobody holds a unit.
+// freeFor is how long the voters' answer that nobody holds a unit stays valid.
 const freeFor = time.Second
 
-// A poll is one question to all voters who holds a unit.
+// A poll asks all voters who holds a unit.
 type poll struct {
 	answers map[string]lease.Answer
 	asked   int           // of the voters; the others are not connected
 	done    chan struct{} // closed when all of these have answered
 }
 
-// polledAuthority is what was last heard of a unit that this node does not hold.
+// A polledAuthority is the result of the last poll about a unit.
 type polledAuthority struct {
 	is    replica.Authority
-	until time.Duration // since boot; then it is not known any more
+	until time.Duration // when it expires, since boot
 }
 
-// authorities keep who may author in the units of a tree.
+// authorities tracks the polls that find out whether a tree may record changes in its units.
 type authorities struct {
-	posting sync.Mutex // held until the core has been told, so that it hears the latest last
+	posting sync.Mutex // locked from reading to posting, so that the core gets them in order
 	asking  map[string]bool
 	mu      sync.Mutex // guards asking
 }
 
-// query asks all voters who holds a unit, and waits for what they say. alone is the
-// operator's word that no majority is needed.
+// query asks all voters who holds a unit, and waits for their answers. alone is as in claimOptions.
 func (l *Leases) query(ctx context.Context, u lease.Unit, alone bool) (*poll, error) {
 	p := &poll{answers: map[string]lease.Answer{}, done: make(chan struct{})}
 	var id uint64
@@ -63,10 +62,10 @@ func (l *Leases) query(ctx context.Context, u lease.Unit, alone bool) (*poll, er
 	case <-time.After(min(2*time.Second, l.ttl/4)):
 	case <-ctx.Done():
 	}
-	return p, l.call(ctx, func(context.Context) { delete(l.polls, id) }) // no answer is taken in any more
+	return p, l.call(ctx, func(context.Context) { delete(l.polls, id) }) // later answers are dropped
 }
 
-// freed has the answers as if a node had let go what it holds.
+// freed rewrites the answers as if a node had released its lease.
 func (p *poll) freed(by signature.NodeID) {
 	for m, a := range p.answers {
 		if a.Why == lease.Held && a.Holder == by {
@@ -76,7 +75,7 @@ func (p *poll) freed(by signature.NodeID) {
 	}
 }
 
-// result is what a claim would have come to.
+// result returns the result that a claim would have had.
 func (p *poll) result(members []string) lease.Result {
 	r := lease.Result{Refused: map[string]lease.Answer{}}
 	yes := 0
@@ -95,7 +94,7 @@ func (p *poll) result(members []string) lease.Result {
 	return r
 }
 
-// poll asks all voters, and notes what a majority makes of it.
+// poll queries the voters and publishes whether the unit is free, held by another node, or unknown.
 func (l *Leases) poll(ctx context.Context, u lease.Unit) error {
 	p, err := l.query(ctx, u, false)
 	if err != nil {
@@ -118,7 +117,7 @@ func (l *Leases) poll(ctx context.Context, u lease.Unit) error {
 	return nil
 }
 
-// polled is run by the goroutine that owns the leases.
+// polled adds an answer to a poll. It runs in the lease goroutine.
 func (l *Leases) polled(id uint64, from string, a lease.Answer) {
 	p := l.polls[id]
 	if p == nil {
@@ -130,7 +129,7 @@ func (l *Leases) polled(id uint64, from string, a lease.Answer) {
 	}
 }
 
-// authority says whether versions may be made in a unit now.
+// authority says whether this node may record changes in a unit: if it holds the lease, or nobody does.
 func (l *Leases) authority(u lease.Unit) replica.Authorities {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -143,7 +142,7 @@ func (l *Leases) authority(u lease.Unit) replica.Authorities {
 	return a
 }
 
-// PostAuthority tells the core whether it may author in a unit.
+// PostAuthority tells the core whether it may record changes in a unit.
 func (us *Units) PostAuthority(ctx context.Context, unit string) replica.Authority {
 	us.authors.posting.Lock()
 	defer us.authors.posting.Unlock()
@@ -152,8 +151,8 @@ func (us *Units) PostAuthority(ctx context.Context, unit string) replica.Authori
 	return a.Is
 }
 
-// FindAuthority finds out, until it is known, whether versions may be made in a unit; and
-// where another holds it, until nobody does.
+// FindAuthority polls the voters in the background until this node may record changes in a unit. It
+// posts every change of their answer to the core.
 func (us *Units) FindAuthority(ctx context.Context, unit string) {
 	us.authors.mu.Lock()
 	if us.authors.asking == nil {
@@ -184,7 +183,7 @@ func (us *Units) FindAuthority(ctx context.Context, unit string) {
 			}
 		}
 		shell.Sleep(ctx, freeFor)
-		// From here on the next change asks anew, unless the unit is held here.
+		// The answer has expired. The next change polls again, unless the unit is held here.
 		us.authors.mu.Lock()
 		delete(us.authors.asking, unit)
 		us.authors.mu.Unlock()
@@ -193,10 +192,10 @@ func (us *Units) FindAuthority(ctx context.Context, unit string) {
 	})
 }
 
-// pollEvery is how often it is asked who holds a unit while a change waits for that.
+// pollEvery is the interval of FindAuthority.
 const pollEvery = time.Second
 
-// postOwnAuthority tells a tree of a unit that has become this node's, or is in a new term.
+// postOwnAuthority tells a tree's core that this node has a new term of a unit.
 func (l *Leases) postOwnAuthority(ctx context.Context, u lease.Unit) {
 	l.background.Go(func() error {
 		if us := l.node.TreeUnits()[u.Tree]; us != nil && us.tree.Config().Lease {

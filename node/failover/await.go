@@ -12,24 +12,22 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// maxHotBacklog is how many paths may be left to be looked at where a unit goes on changing:
-// there it is never none.
+// maxHotBacklog is how many uninspected paths are tolerated in a running unit, which always has some.
 const maxHotBacklog = 100
 
-// RecordChanges waits until everything that happened in a unit before the call is in the index,
-// if quiet says that nothing happens there any more, and otherwise until little is left.
-// It returns what this node then knows.
+// RecordChanges scans a unit, waits until its changes are in the index, and returns the known vector.
+// If quiet, the unit is frozen or stopped and every change is awaited; otherwise all but a few.
 func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (signature.VersionVector, error) {
 	if us.tree.Config().Lease {
-		// After a restart the core asks for its term only once it has found a change, which then
-		// waits and is no look any more: it would become a version when the term has ended.
+		// After a restart the core asks for its term only once it has found a change. That change then waits
+		// without counting as uninspected, and would be recorded after the term has ended.
 		us.PostAuthority(ctx, string(u))
 	}
 	if quiet {
 		us.tree.Post(ctx, replica.Quiesce{Folder: u.Folder(), On: true})
 		defer us.tree.Deliver(replica.Quiesce{Folder: u.Folder()})
 	}
-	// A walk also finds what no event tells of: stores to shared maps.
+	// A scan also finds writes through shared mappings, which cause no event.
 	us.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{u.Folder()}, Deep: true})
 	var k signature.VersionVector
 	err := us.tree.Until(ctx, func() string {
@@ -46,7 +44,7 @@ func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (si
 	return k, nil
 }
 
-// AwaitApplied waits until this disk shows all that k covers of a unit.
+// AwaitApplied waits until this node has applied all changes of a unit that k covers.
 func (us *Units) AwaitApplied(ctx context.Context, u unit.Name, k signature.VersionVector) error {
 	if why := us.WhyBlockedNow(ctx, u); why != "" {
 		return fmt.Errorf("%s is closed on %s: %s", u.Quote(), us.tree.Node.Name(), why)
@@ -67,7 +65,7 @@ func (us *Units) AwaitApplied(ctx context.Context, u unit.Name, k signature.Vers
 	})
 }
 
-// awaitApplies waits until no apply is under way that began before the gate was shut.
+// awaitApplies waits for the applies that were queued before a unit was blocked.
 func (us *Units) awaitApplies(ctx context.Context) error {
 	err := us.tree.RunJob(ctx, func(context.Context) error { return nil })
 	if errors.Is(err, shell.ErrTreeEnded) {
@@ -79,8 +77,8 @@ func (us *Units) awaitApplies(ctx context.Context) error {
 // splitTimeout is how long a handover waits for the end of a split.
 const splitTimeout = 30 * time.Second
 
-// AwaitSplitEnd waits for the end of a unit's split, if that needs nobody's help: a node that has just
-// come back finds there what it had changed last. It returns only ctx's errors.
+// AwaitSplitEnd waits up to splitTimeout for a split that resolves by itself, as it does when a node
+// returns with its last changes. The timeout is no error.
 func (us *Units) AwaitSplitEnd(ctx context.Context, u unit.Name) error {
 	wait, cancel := context.WithTimeout(ctx, splitTimeout)
 	defer cancel()

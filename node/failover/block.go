@@ -18,21 +18,21 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// MaxAnswerAge is how old an answer of the running program may be when something is to be
-// applied into its unit. WINDOW: what is started by itself, without a claim, within that time
-// before a batch is applied, or while it is, has that applied into it. gateAgain is how often one that ran is asked about.
+// MaxAnswerAge is how old an answer of the hook running may be when a batch is applied. WINDOW: if a
+// workload starts without a claim within that time before a batch, or during it, the batch is applied
+// underneath it.
 const (
 	MaxAnswerAge        = 250 * time.Millisecond
 	recheckBlockedEvery = 2 * time.Second
 )
 
-// RunsHere is why most units are closed.
+// RunsHere is the usual reason why a unit is blocked.
 const RunsHere = "runs here"
 
-// blocks say into which units nothing may be applied, because what is in them runs here.
+// blocks remembers which units are blocked, so that nothing may be applied into them, and why.
 type blocks struct {
-	posting sync.Mutex    // held until the core has been told, so that it hears the latest last
-	changed chan struct{} // capacity 1: a gate was shut or opened
+	posting sync.Mutex    // locked from the change to posting it, so that the core gets them in order
+	changed chan struct{} // capacity 1: a reason has changed
 	mu      sync.Mutex
 	of      map[unit.Name]block
 }
@@ -40,12 +40,12 @@ type blocks struct {
 type block struct {
 	at    time.Time
 	since time.Time // of why
-	why   string    // empty: open
-	lease bool      // because of what node/lease says, which may change at any time
+	why   string    // empty: not blocked
+	lease bool      // the reason comes from Leases and may change at any time
 }
 
-// WhyBlocked says why nothing may be applied into a unit now; empty: it may. What is not
-// known is taken for running.
+// WhyBlocked says why nothing may be applied into a unit now, or "". It asks the leases, then the hook
+// running, unless that has answered within maxAge. If the hook fails, the unit is blocked.
 func (us *Units) WhyBlocked(ctx context.Context, u unit.Name, maxAge time.Duration) string {
 	if why := us.Leases.whyBlocked(us.tree.Config(), string(u)); why != "" {
 		us.setBlock(ctx, u, block{at: clock.Now(), why: why, lease: true})
@@ -73,7 +73,7 @@ func (us *Units) WhyBlocked(ctx context.Context, u unit.Name, maxAge time.Durati
 	return b.why
 }
 
-// setBlock notes what is known of a unit's gate, and tells the core if that is news.
+// setBlock stores a unit's state, and tells the core if the reason has changed.
 func (us *Units) setBlock(ctx context.Context, u unit.Name, b block) {
 	us.blocks.posting.Lock()
 	defer us.blocks.posting.Unlock()
@@ -99,7 +99,7 @@ func (us *Units) setBlock(ctx context.Context, u unit.Name, b block) {
 	}
 }
 
-// WhyBlockedNow is closed, without taking an old answer for a no: what ran may have ended.
+// WhyBlockedNow is WhyBlocked, but confirms a block by a fresh answer: the workload may have ended.
 func (us *Units) WhyBlockedNow(ctx context.Context, u unit.Name) string {
 	if us.WhyBlocked(ctx, u, MaxAnswerAge) == "" {
 		return ""
@@ -107,8 +107,8 @@ func (us *Units) WhyBlockedNow(ctx context.Context, u unit.Name) string {
 	return us.WhyBlocked(ctx, u, 0)
 }
 
-// Admit returns the tasks of a batch that lie in no closed unit. The others are answered
-// at once, and the core hears which units are closed.
+// Admit divides a batch into the tasks that may be applied, and results for those in blocked units. It
+// also runs the hook before-apply.
 func (us *Units) Admit(ctx context.Context, tasks []replica.ApplyTask) (open []replica.ApplyTask, refused []replica.ApplyResult) {
 	c := us.tree.Config()
 	if c.Units.None() {
@@ -139,7 +139,7 @@ func (us *Units) Admit(ctx context.Context, tasks []replica.ApplyTask) (open []r
 	for _, a := range tasks {
 		why := whyBlocked(a.Path)
 		if why == "" && a.Source == replica.FromMove {
-			why = whyBlocked(a.Name) // it would be taken from there
+			why = whyBlocked(a.Name) // a rename changes its source too
 		}
 		if why != "" {
 			refused = append(refused, replica.ApplyResult{Task: a, Outcome: replica.UnitBlocked, Err: errors.New(why)})
@@ -150,9 +150,9 @@ func (us *Units) Admit(ctx context.Context, tasks []replica.ApplyTask) (open []r
 	return open, refused
 }
 
-// RecheckBlocked asks again about the units that were closed: nothing else would open them.
+// RecheckBlocked polls the blocked units until ctx ends, since nothing else would unblock them.
 func (us *Units) RecheckBlocked(ctx context.Context) error {
-	var again <-chan time.Time // none: all are open, and nothing need be asked
+	var again <-chan time.Time // nil while no unit is blocked
 	for {
 		if again == nil && len(us.Blocked()) > 0 {
 			again = time.After(recheckBlockedEvery)
@@ -173,7 +173,7 @@ func (us *Units) RecheckBlocked(ctx context.Context) error {
 	}
 }
 
-// Blocked returns the units that are closed, and why.
+// Blocked returns the blocked units with their reasons.
 func (us *Units) Blocked() map[unit.Name]string {
 	us.blocks.mu.Lock()
 	defer us.blocks.mu.Unlock()

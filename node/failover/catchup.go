@@ -16,26 +16,26 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// An pendingClaim is a unit that was granted to this node and in which nothing may begin yet: what
-// others know of it still lands.
+// A pendingClaim is a granted lease whose workload may not start yet, because the unit is still catching up.
 type pendingClaim struct {
 	options claimOptions
-	blocked bool                   // nothing lands any more
+	blocked bool                   // nothing more may be applied
 	start   *control.StartingPoint // once done is closed
 	done    chan struct{}
 	err     error // once done is closed
 }
 
 const (
-	// gatherTimeout is how long another node may take to end what it ran in the unit.
+	// gatherTimeout is how long the previous holder may take to end its term.
 	gatherTimeout = 10 * time.Second
-	// stallTimeout is how long nothing more may land before a claim goes on without the rest.
+	// stallTimeout is how long a claim waits without progress before it does without the remaining changes.
 	stallTimeout = 10 * time.Second
 	recheckEvery = 5 * time.Millisecond
 )
 
-// enter brings a unit up to date that was just granted, and begins a term of it. err is why
-// it was not granted. Whatever fails lets it go again.
+// enter completes a claim: it catches up, blocks further applies, saves the term and begins it in the
+// core. err is not nil if the voters refused. On a failure before the term begins, it releases the
+// lease.
 func (l *Leases) enter(ctx context.Context, us *Units, u lease.Unit, pending *pendingClaim, err error) error {
 	name := unit.Name(u.Name)
 	if err == nil {
@@ -71,7 +71,7 @@ func (l *Leases) enter(ctx context.Context, us *Units, u lease.Unit, pending *pe
 			l.yield(run, u, signature.NodeID{})
 			return
 		}
-		l.writeExpiries(clock.SinceBoot()) // the daemon may be started anew before the first renewal
+		l.writeExpiries(clock.SinceBoot()) // the daemon may restart before the first renewal
 		l.unit(u).turn++
 		term = l.termOf(u, l.unit(u).term)
 		l.publish(run)
@@ -87,7 +87,7 @@ func (l *Leases) enter(ctx context.Context, us *Units, u lease.Unit, pending *pe
 	return err
 }
 
-// inTerm waits for the core to go by a term, or to have ended it.
+// inTerm returns a condition for Until: the core has begun a term of the unit, or has ended it.
 func (us *Units) inTerm(u unit.Name, want bool) func() string {
 	return func() string {
 		if _, held := us.tree.Core().Term(string(u)); held != want {
@@ -97,8 +97,8 @@ func (us *Units) inTerm(u unit.Name, want bool) func() string {
 	}
 }
 
-// checkNotOvertaken makes sure that a unit which stands frozen here is still what others know of it, but
-// for what was undone, and that nobody has held it since who did not know all of it.
+// checkNotOvertaken returns ErrOvertaken if a unit that is frozen here must not resume: a peer has
+// changed it beyond a.undone, or a node has held it since without knowing all its changes.
 func (us *Units) checkNotOvertaken(ctx context.Context, u unit.Name, a claimOptions) error {
 	overtaken := false
 	err := us.tree.Call(ctx, func() {
@@ -112,9 +112,8 @@ func (us *Units) checkNotOvertaken(ctx context.Context, u unit.Name, a claimOpti
 	return err
 }
 
-// catchUp brings a unit up to date in which something is about to begin: all that any node
-// knows of it that can be reached is on this disk then, but for what nobody can give. Of one
-// that is frozen it is only known.
+// catchUp waits until this node has applied all changes of a unit that the connected nodes know,
+// except missing contents. For a frozen unit it waits only until the changes are known.
 func (us *Units) catchUp(ctx context.Context, u unit.Name, frozen bool) error {
 	last, err := us.progress(ctx, u, nil)
 	if err != nil {
@@ -126,7 +125,7 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, frozen bool) error {
 	}
 	for advanced := clock.Now(); ; {
 		now, err := us.progress(ctx, u, k)
-		if err == nil && now.branch != last.branch { // all that is listed has come with it
+		if err == nil && now.branch != last.branch { // a new branch brings all its versions with it
 			last = now
 			if err = us.tree.Call(ctx, func() { k.Join(us.tree.Core().Known()) }); err == nil {
 				continue
@@ -149,23 +148,24 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, frozen bool) error {
 	}
 }
 
-// A progress is how far a unit is up to date.
+// progress says how far a unit has caught up.
 type progress struct {
 	known      bool // all records are here
-	left       int  // paths to land that somebody can give
+	left       int  // paths to apply whose content is available
 	bytes      int64
 	fetching   int
 	changesets uint64
 	branch     signature.Dot
 	split      string // what a split brain of it waits for
 	undecided  bool
-	guarded    bool // this disk shows a point
+	guarded    bool // the disk is at a point
 }
 
 func (l progress) done() bool { return l.known && l.left == 0 && l.split == "" }
 
-// mayStartStalled says whether a unit may begin that gets no further. One that is to be replaced by
-// another variant may not, unless it waits for a point of that which will not come.
+// mayStartStalled returns nil if a unit may start although catching up has stalled. A unit that is to
+// be replaced by another variant may not, unless it waits for a point of that variant which will not
+// come.
 func (l progress) mayStartStalled(us *Units, u unit.Name) error {
 	if l.split != "" && !l.undecided && !l.guarded {
 		return fmt.Errorf("%w: %s cannot begin on %s: %s", control.ErrRefused, u.Quote(), us.tree.Node.Name(), l.split)
@@ -184,8 +184,7 @@ func (us *Units) progress(ctx context.Context, u unit.Name, k signature.VersionV
 	return l, err
 }
 
-// headTimeout is how long a claim waits for the first head of a node that is connected. One
-// that has left the tree sends none.
+// headTimeout bounds AwaitHeads, since a node that no longer has the tree sends no head.
 const headTimeout = time.Second
 
 // AwaitHeads waits until every node that has the tree and is connected has sent its head: a session
@@ -207,8 +206,7 @@ func (us *Units) AwaitHeads(ctx context.Context) error {
 	}
 }
 
-// gather asks all nodes that are connected what they know, and returns all of it, with what is
-// known here.
+// gather returns the join of the known vectors of this node and all connected ones.
 func (us *Units) gather(ctx context.Context, u unit.Name) (signature.VersionVector, error) {
 	if err := us.AwaitHeads(ctx); err != nil {
 		return nil, err
@@ -226,7 +224,7 @@ func (us *Units) gather(ctx context.Context, u unit.Name) (signature.VersionVect
 		go func() {
 			r, err := us.askUntil(ctx, id, message.Ask{Verb: message.Knows, Unit: string(u)}, gatherTimeout)
 			switch {
-			case err != nil: // it has gone: what it told others counts
+			case err != nil: // do with what the others know of its changes
 				us.tree.Log.Warn("a node does not say what it knows of a unit that is claimed here", "unit", u.Quote(), "peer", us.tree.Node.PeerName(id), "err", err)
 				answers <- answer{}
 			case !r.Yes:
@@ -246,7 +244,7 @@ func (us *Units) gather(ctx context.Context, u unit.Name) (signature.VersionVect
 	return k, errors.Join(err, us.tree.Call(ctx, func() { k.Join(us.tree.Core().Known()) }))
 }
 
-// askUntil asks a peer until it says yes, or for so long.
+// askUntil repeats a question until the peer says yes or most has passed.
 func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.Ask, most time.Duration) (r message.Reply, err error) {
 	for end := clock.SinceBoot() + most; ; {
 		q.Patience = max(0, min(shell.AskTimeout, end-clock.SinceBoot()))
@@ -263,8 +261,8 @@ func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.As
 	}
 }
 
-// KnownAfterTerm answers a node that is about to hold a unit, once no term of this node is left
-// there.
+// KnownAfterTerm returns the known vector for a peer that claims a unit. It first waits for this
+// node's own term to end, so that the vector covers all changes of that term.
 func (us *Units) KnownAfterTerm(ctx context.Context, u unit.Name) (k signature.VersionVector, err error) {
 	for us.LeaseHeld(u) {
 		if !shell.Sleep(ctx, recheckEvery) {

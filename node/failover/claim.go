@@ -14,26 +14,24 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// claimOptions is what a claimant gives its word for.
+// claimOptions are what a claimant vouches for.
 type claimOptions struct {
 	alone   bool // no majority is needed
-	stopped bool // nothing runs in the unit, whatever its program says
-	// frozen: what stands still here goes on. Nothing may land before that.
+	stopped bool // the workload does not run, whatever the hook running says
+	// frozen: the workload is frozen here after a failed handover, so nothing may be applied.
 	frozen bool
-	heir   signature.NodeID // of frozen: the node that it was handed to
-	// undone, of frozen: what the node that it was handed to made of it before it said that it
-	// did not take it over. That has lost.
+	heir   signature.NodeID // if frozen: the node that it was handed to
+	// undone, if frozen, covers what heir changed before it gave up. Those changes lose.
 	undone signature.VersionVector
-	from   signature.NodeID // that hands it over to this one
+	from   signature.NodeID // the node that hands the unit over to this one
 }
 
-// claimResult is what a claim came to.
 type claimResult struct {
 	lease.Result
-	start *control.StartingPoint // nil: it goes on from all that was written
+	start *control.StartingPoint // nil: the unit has all changes
 }
 
-// ErrOvertaken says that what stands still has gone on elsewhere.
+// ErrOvertaken says that a frozen workload must not resume, because the unit has run elsewhere since.
 var ErrOvertaken = errors.New("the unit has gone on elsewhere while it stood frozen here")
 
 // Claim carries out "clsync units claim".
@@ -78,9 +76,8 @@ func (us *Units) letNewestFirst(ctx context.Context, u unit.Name, alone bool) er
 	return nil
 }
 
-// claim claims a unit for this node. nil: it is held here, all that others know of it and
-// can give is on this disk, and nothing is being applied into it any more. alone is the
-// operator's word that no majority is needed.
+// claim acquires a unit's lease. On success the unit has caught up, and nothing is applied into it any
+// more. Concurrent claims of one unit share the work of the first.
 func (l *Leases) claim(ctx context.Context, us *Units, u unit.Name, how claimOptions) (claimResult, error) {
 	if !us.tree.Config().Lease {
 		return claimResult{}, l.errNoLeases(us)
@@ -125,8 +122,8 @@ func (l *Leases) claim(ctx context.Context, us *Units, u unit.Name, how claimOpt
 	}
 }
 
-// Inherit claims a unit that another node hands over to this one. It is kept for it, and not
-// every voter need have heard that yet.
+// Inherit claims a unit that another node hands over. The voters reserve it for this node, but some
+// may not have heard that yet, so a refusal is retried.
 func (l *Leases) Inherit(ctx context.Context, us *Units, u unit.Name, from signature.NodeID) error {
 	turn, err := l.turn(ctx, us.leaseKey(u))
 	if err != nil {
@@ -138,7 +135,7 @@ func (l *Leases) Inherit(ctx context.Context, us *Units, u unit.Name, from signa
 			return nil
 		}
 		if !errors.Is(err, control.ErrRefused) || clock.SinceBoot() > end {
-			_, rerr := l.release(ctx, us.tree.Name, u, signature.NodeID{}, turn) // who hands it over claims it back
+			_, rerr := l.release(ctx, us.tree.Name, u, signature.NodeID{}, turn) // so that the sender can claim it back
 			return errors.Join(err, rerr)
 		}
 		if !shell.Sleep(ctx, RetryEvery) {
@@ -147,8 +144,8 @@ func (l *Leases) Inherit(ctx context.Context, us *Units, u unit.Name, from signa
 	}
 }
 
-// endOldTerm ends what is left of an earlier term of this node in a unit: one that it lost
-// and could not end, or that an earlier run of the daemon had.
+// endOldTerm ends a leftover term of this node: one that expired and could not be ended, or one from
+// before a restart.
 func (l *Leases) endOldTerm(ctx context.Context, us *Units, u lease.Unit, stopped bool) error {
 	left, turn := false, uint64(0)
 	if err := l.call(ctx, func(context.Context) {
@@ -171,10 +168,10 @@ func (l *Leases) endOldTerm(ctx context.Context, us *Units, u lease.Unit, stoppe
 	return l.recordAndRelease(ctx, us, name, turn)
 }
 
-// ask has a holder begin to claim a unit, if begin does, and waits for what comes of it.
+// ask runs begin on the unit's holder in the lease goroutine. If that begins a claim, it waits for the result.
 func (l *Leases) ask(ctx context.Context, u lease.Unit, begin func(*lease.Holder) (fx lease.Effects, begun bool)) (lease.Result, error) {
 	ended := make(chan lease.Result, 1)
-	if err := l.call(context.WithoutCancel(ctx), func(run context.Context) { // begin must be known to have run, or not
+	if err := l.call(context.WithoutCancel(ctx), func(run context.Context) { // the caller must know whether begin ran
 		if l.unit(u).losing || l.unit(u).leaving {
 			ended <- lease.Result{}
 			return

@@ -14,13 +14,16 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// minStopTime is what a program that stops a unit gets where its lease has ended already, and
-// what the last of them gets in any case: better late than not at all.
+// minStopTime is the timeout of the hook lease-lost if the lease has already expired, and the least
+// timeout of the hook stop. Stopping late is better than not at all.
 const minStopTime = 2 * time.Second
 
-// expire stops what runs in a unit whose lease cannot be renewed, before the lease ends:
-// by the hook lease-lost in half of the time, and by the hook stop in the rest. It is run
-// by the goroutine that owns the leases.
+// expire runs in the lease goroutine when a holder gives up renewing, shortly before its lease runs
+// out. In order:
+//
+//  1. The unit is blocked, and claims of it are refused.
+//  2. stopWorkload runs the hook lease-lost and, if that is not enough, the hook stop.
+//  3. finishStop records the last changes and releases the lease.
 func (l *Leases) expire(ctx context.Context, u lease.Unit, h *lease.Holder) {
 	if l.unit(u).losing {
 		return
@@ -36,13 +39,13 @@ func (l *Leases) expire(ctx context.Context, u lease.Unit, h *lease.Holder) {
 	})
 }
 
-// finishStop ends what lose began: once nothing runs any more, and what ran has written is known
-// for a change of its term.
+// finishStop records the last changes of a stopped workload as part of its term, and releases the
+// lease. If err says that stopping failed, the term is not ended and the unit stays blocked.
 func (l *Leases) finishStop(ctx context.Context, u lease.Unit, err error) error {
 	if err == nil {
 		var us *Units
 		if us, err = l.awaitTree(ctx, u.Tree); err == nil {
-			var turn uint64 // it is not claimed here while it is being lost
+			var turn uint64 // cannot change by a claim while losing is set
 			if turn, err = l.turn(ctx, u); err == nil {
 				err = l.recordAndRelease(ctx, us, unit.Name(u.Name), turn)
 			}
@@ -52,7 +55,7 @@ func (l *Leases) finishStop(ctx context.Context, u lease.Unit, err error) error 
 		}
 	}
 	if ctx.Err() != nil {
-		return nil // the note stands: the next start goes on
+		return nil // the term is still saved, so the next start goes on
 	}
 	if err != nil {
 		l.log.Error("lease is lost, and what runs may STILL RUN HERE: end it by hand, then: clsync units yield", "tree", u.Tree, "unit", signature.Quote(u.Name), "err", err)
@@ -62,7 +65,9 @@ func (l *Leases) finishStop(ctx context.Context, u lease.Unit, err error) error 
 	return shell.UnlessDone(ctx, l.call(ctx, func(run context.Context) { l.unit(u).losing = false; l.publish(run) }))
 }
 
-// stopWorkload ends what runs in a unit.
+// stopWorkload stops a unit's workload in the time that is left of its lease. It cancels a point in
+// progress, gives the hook lease-lost half of the time and, if the workload still runs, the hook stop
+// the rest.
 func (l *Leases) stopWorkload(ctx context.Context, u lease.Unit, epoch uint64, left time.Duration) error {
 	us, err := l.awaitTree(ctx, u.Tree)
 	if err != nil {
@@ -74,7 +79,7 @@ func (l *Leases) stopWorkload(ctx context.Context, u lease.Unit, epoch uint64, l
 	var errs error
 	end := clock.SinceBoot() + left
 	defer us.NoteMove(name, "stopped: its lease could not be renewed")
-	thawing, cancel := context.WithTimeout(ctx, left/10) // what is frozen cannot shut down in order
+	thawing, cancel := context.WithTimeout(ctx, left/10) // a frozen workload cannot shut down cleanly
 	defer us.Points.Maker(name).Pause(thawing)()
 	cancel()
 	if us.tree.HasHook(workload.LeaseLost) {

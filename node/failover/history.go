@@ -13,8 +13,7 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// NoteMove adds to what this node remembers of a unit's comings and goings. It is for people:
-// nothing fails if it cannot be written.
+// NoteMove appends to a unit's history. Only people read that, so a failure is just logged.
 func (us *Units) NoteMove(u unit.Name, format string, args ...any) {
 	us.historyMu.Lock()
 	defer us.historyMu.Unlock()
@@ -24,6 +23,7 @@ func (us *Units) NoteMove(u unit.Name, format string, args ...any) {
 	}
 }
 
+// Moves returns this node's history of a unit.
 func (us *Units) Moves(u unit.Name) (all []message.Move) {
 	if err := shell.ReadJSON(us.tree.UnitFile("history", u), &all); err != nil {
 		us.tree.Log.Warn("history cannot be read, and begins anew", "unit", u.Quote(), "err", err)

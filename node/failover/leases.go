@@ -27,8 +27,9 @@ type Node interface {
 	TreeUnits() map[string]*Units
 }
 
-// Leases votes, and holds leases for this node. The goroutine of run owns voter, holders
-// and the file; what others ask for often is published under mu.
+// Leases votes on leases and holds those of this node, by driving the pure machines of node/lease. Run
+// is "the lease goroutine": it owns the voter, the units and leases.json, and publishes under mu what
+// other goroutines often read.
 type Leases struct {
 	node   Node
 	log    *slog.Logger
@@ -36,7 +37,7 @@ type Leases struct {
 	voters []string // sorted
 	ttl    time.Duration
 
-	calls      chan func(context.Context) // run with run's; questions and answers; a frame that finds it full is lost, as on the way
+	calls      chan func(context.Context) // run with Run's ctx; a frame that finds it full is dropped
 	voter      *lease.Voter
 	units      map[lease.Unit]*unitLease
 	written    map[lease.Unit]time.Duration // the expiries as last written for the guard
@@ -44,14 +45,14 @@ type Leases struct {
 	lastAsk    uint64
 	polls      map[uint64]*poll
 	lastPoll   uint64
-	background errgroup.Group // all end with run's ctx
+	background errgroup.Group // all end with Run's ctx
 	ended      chan struct{}  // closed when no call is taken any more
 
 	mu            sync.Mutex
 	views         map[lease.Unit]leaseView
 	minoritySince time.Time // since when there is no majority; zero: there is one
-	lastMinority  time.Time // when there was none last
-	isolated      bool      // for so long that it counts
+	lastMinority  time.Time // the last time without a majority
+	isolated      bool      // without a majority for a whole ttl
 	writeErr      error     // why the file cannot be written
 	heldTwice     []string  // units that are held here and elsewhere
 	notVoting     string    // why this node does not vote
@@ -103,6 +104,7 @@ const (
 	quorumEvery = time.Second
 )
 
+// NewLeases loads the voter's memory and the saved terms. Their units stay blocked until Run resumes them.
 func NewLeases(n Node, c *config.Config, log *slog.Logger) (*Leases, error) {
 	l := &Leases{
 		node: n, log: log, path: filepath.Join(c.StateDir, "leases.json"), voters: c.Voters, ttl: time.Duration(c.LeaseTTL),
@@ -128,7 +130,7 @@ func NewLeases(n Node, c *config.Config, log *slog.Logger) (*Leases, error) {
 	return l, l.write()
 }
 
-// Run runs until ctx ends. Where nobody votes there is nothing to do.
+// Run is the lease goroutine. It returns when ctx ends, or at once if there are no voters.
 func (l *Leases) Run(ctx context.Context) error {
 	if len(l.voters) == 0 {
 		return nil
@@ -172,7 +174,7 @@ func (l *Leases) Run(ctx context.Context) error {
 
 var errLeasesEnded = errors.New("the daemon is ending")
 
-// call runs f in the goroutine that owns the leases, with its context, and waits for it.
+// call runs f in the lease goroutine, with Run's context, and waits for it.
 func (l *Leases) call(ctx context.Context, f func(run context.Context)) error {
 	done := make(chan struct{})
 	select {
@@ -192,7 +194,7 @@ func (l *Leases) call(ctx context.Context, f func(run context.Context)) error {
 	}
 }
 
-// perform carries out what a holder wants, in its order.
+// perform carries out a holder's effects: save, publish, answer claims, expire, ask the voters.
 func (l *Leases) perform(ctx context.Context, u lease.Unit, h *lease.Holder, fx lease.Effects) {
 	if err := l.saveTerms(fx.Save); err != nil && fx.Result != nil && fx.Result.OK {
 		l.log.Error("a lease cannot be noted, and is let go", "tree", u.Tree, "unit", signature.Quote(u.Name), "err", err)
@@ -215,7 +217,7 @@ func (l *Leases) perform(ctx context.Context, u lease.Unit, h *lease.Holder, fx 
 			l.log.Info("lease is held here", "tree", u.Tree, "unit", signature.Quote(u.Name), "epoch", fx.Result.Epoch, "alone", fx.Result.Alone)
 		}
 		for _, c := range l.unit(u).claims {
-			c <- *fx.Result // of one
+			c <- *fx.Result // capacity 1
 		}
 		l.unit(u).claims = nil
 	}
@@ -242,7 +244,7 @@ func (l *Leases) perform(ctx context.Context, u lease.Unit, h *lease.Holder, fx 
 	}
 }
 
-// publish tells the gates, and the trees, what is held here.
+// publish derives the views from the units' state, and tells the trees of new terms.
 func (l *Leases) publish(ctx context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -275,8 +277,8 @@ func (l *Leases) publish(ctx context.Context) {
 	slices.Sort(l.heldTwice)
 }
 
-// termOf is what counts for what is changed in a unit while this node holds it. Where two may
-// hold it at once (alone = "claim") no epoch does, unless a majority granted it.
+// termOf returns the term under which the core records a unit's changes. If two nodes may hold the
+// unit at once (alone = "claim"), an epoch counts only if a majority granted it.
 func (l *Leases) termOf(u lease.Unit, term savedTerm) savedTerm {
 	if t, ok := l.node.Config().Tree(u.Tree); ok && term.alone && t.Alone == config.AloneClaim {
 		return savedTerm{alone: true}
@@ -302,15 +304,15 @@ func (l *Leases) whyBlocked(t *config.Tree, unit string) string {
 	return ""
 }
 
-// vouchedStopped tells whether nothing runs in a unit, whatever its program says: who claims it, to
-// start it then, has given word.
+// vouchedStopped reports whether a pending claim vouches that the workload does not run yet, whatever
+// the hook running says.
 func (l *Leases) vouchedStopped(tree, unit string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.views[lease.Unit{Tree: tree, Name: unit}].stopped
 }
 
-// holder is run by the goroutine that owns the leases.
+// holder returns a unit's holder, creating it if need be. It runs in the lease goroutine.
 func (l *Leases) holder(u lease.Unit) *lease.Holder {
 	h := l.unit(u).holder
 	if h == nil {
@@ -324,7 +326,7 @@ func (l *Leases) holder(u lease.Unit) *lease.Holder {
 	return h
 }
 
-// turn changes whenever a unit is claimed here or let go.
+// turn returns a counter that changes whenever a unit is claimed or released here. See release.
 func (l *Leases) turn(ctx context.Context, u lease.Unit) (turn uint64, err error) {
 	if len(l.voters) == 0 {
 		return 0, nil
@@ -337,7 +339,7 @@ func (l *Leases) turn(ctx context.Context, u lease.Unit) (turn uint64, err error
 	return turn, err
 }
 
-// Holds tells whether this node holds a unit now.
+// Holds reports whether this node holds a unit now.
 func (l *Leases) Holds(ctx context.Context, tree string, u unit.Name) (holds bool, err error) {
 	if len(l.voters) == 0 {
 		return false, nil
@@ -349,7 +351,7 @@ func (l *Leases) Holds(ctx context.Context, tree string, u unit.Name) (holds boo
 	return holds, err
 }
 
-// contested tells whether another node holds a unit too that is held here.
+// contested reports whether another node also holds a unit that is held here.
 func (l *Leases) contested(ctx context.Context, u lease.Unit) (rival bool, err error) {
 	err = l.call(ctx, func(context.Context) {
 		if h := l.unit(u).holder; h != nil {

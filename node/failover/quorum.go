@@ -14,7 +14,8 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// checkQuorum looks whether this side has a majority, and acts once it had none for a term.
+// checkQuorum notes whether this side has a majority. After a whole ttl without one it runs quorumLost
+// for each tree.
 func (l *Leases) checkQuorum(ctx context.Context) {
 	have, here := l.present()
 	l.mu.Lock()
@@ -44,7 +45,7 @@ func (l *Leases) checkQuorum(ctx context.Context) {
 	}
 }
 
-// present returns the voters that this side has.
+// present returns the connected voters, including this node.
 func (l *Leases) present() (n int, names []string) {
 	for _, m := range l.voters {
 		_, connected := l.node.Voter(m)
@@ -55,7 +56,7 @@ func (l *Leases) present() (n int, names []string) {
 	return len(names), names
 }
 
-// quorumLost does what the tree's policy is where this side has lost its majority.
+// quorumLost runs the hook on-quorum-lost and, if minority = "stop-hook", stops all workloads.
 func (us *Units) quorumLost(ctx context.Context, voters, here []string) {
 	if us.tree.HasHook(workload.QuorumLost) {
 		f := us.Hooks.Facts("", "")
@@ -84,7 +85,7 @@ func (us *Units) quorumLost(ctx context.Context, voters, here []string) {
 	}
 }
 
-// Quorum says which voters are there.
+// Quorum describes the voters for status.
 func (l *Leases) Quorum() *control.Quorum {
 	if len(l.voters) == 0 {
 		return nil
@@ -107,7 +108,7 @@ func (l *Leases) Quorum() *control.Quorum {
 	return q
 }
 
-// HasMajority tells whether this side has a majority of the voters now; nil: there are none.
+// HasMajority reports whether this side has a majority of the voters now; nil: there are none.
 func (l *Leases) HasMajority() *bool {
 	if len(l.voters) == 0 {
 		return nil
@@ -118,8 +119,8 @@ func (l *Leases) HasMajority() *bool {
 	return &has
 }
 
-// HadMajority tells whether it had one all the time since it lost other nodes; zero: it is
-// not known when that was.
+// HadMajority reports whether this side has had a majority without a break since a time. That is
+// unknown if the time is zero.
 func (l *Leases) HadMajority(since time.Time) message.Majority {
 	if len(l.voters) == 0 || since.IsZero() {
 		return message.MajorityUnknown

@@ -16,7 +16,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// wouldHold says whether a claim would be granted to this node, and asks for nothing.
+// wouldHold is a dry run of a claim: the voters promise nothing.
 func (l *Leases) wouldHold(ctx context.Context, us *Units, u unit.Name, alone bool) (r lease.Result, err error) {
 	if !us.tree.Config().Lease {
 		return r, l.errNoLeases(us)
@@ -33,7 +33,7 @@ func (l *Leases) wouldHold(ctx context.Context, us *Units, u unit.Name, alone bo
 	return r, l.refused(us, u, r)
 }
 
-// outcome is what a claim in a tree would have come to.
+// outcome returns the result that a claim would have had, including one without a majority.
 func (l *Leases) outcome(us *Units, p *poll, alone bool) lease.Result {
 	r := p.result(l.voters)
 	if !r.OK && len(r.Refused) == 0 && p.answers[l.node.Name()].Yes { // see Holder.maySolo
@@ -43,8 +43,8 @@ func (l *Leases) outcome(us *Units, p *poll, alone bool) lease.Result {
 	return r
 }
 
-// mayInherit tells whether this node would be granted a unit that another one lets go for it.
-// Found out by a claim, that would take the time in which the unit stands frozen there.
+// mayInherit checks that this node would be granted a unit once from has released it. A handover asks
+// before the freeze, since a failed claim would prolong that.
 func (l *Leases) mayInherit(ctx context.Context, us *Units, u unit.Name, from signature.NodeID) error {
 	if !us.tree.Config().Lease {
 		return nil
@@ -64,7 +64,7 @@ func (l *Leases) errNoLeases(us *Units) error {
 	return fmt.Errorf("%w: tree %s has no leases: set lease = true in its configuration, and voters, on all nodes", control.ErrRefused, us.tree.Name)
 }
 
-// refused says why a claim came to nothing, and what can be done.
+// refused explains a refused claim, with advice.
 func (l *Leases) refused(us *Units, u unit.Name, r lease.Result) error {
 	others := false
 	for _, a := range r.Refused {
@@ -86,7 +86,7 @@ func (l *Leases) refused(us *Units, u unit.Name, r lease.Result) error {
 	return err
 }
 
-// whyNoMajority says what a claim takes, and why it did not have that.
+// whyNoMajority says how many votes a claim needs, and why each voter did not give one.
 func (l *Leases) whyNoMajority(r lease.Result) string {
 	var why, changing []string
 	for _, m := range slices.Sorted(maps.Keys(r.Refused)) {

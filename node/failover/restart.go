@@ -13,8 +13,7 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// resume claims again what was held here when the last run of the daemon ended: what
-// runs in it may have gone on.
+// resume handles the leases that were held here before a restart. Their workloads may still run.
 func (l *Leases) resume(ctx context.Context) {
 	for u, s := range l.units {
 		if term, expiry, turn := s.term, s.oldExpiry, s.turn; s.saved {
@@ -23,8 +22,9 @@ func (l *Leases) resume(ctx context.Context) {
 	}
 }
 
-// resumeUnit does that. turn is from the start: who has let the unit go since, or claimed it then,
-// answers for what runs there.
+// resumeUnit releases the lease if the workload has ended. Otherwise it reacquires the lease or,
+// failing that, stops the workload. turn is from the daemon's start: whoever has released or claimed
+// the unit since is responsible for it.
 func (l *Leases) resumeUnit(ctx context.Context, u lease.Unit, term savedTerm, expiry time.Duration, turn uint64) error {
 	us, err := l.awaitTree(ctx, u.Tree)
 	if err != nil {
@@ -62,15 +62,15 @@ func (l *Leases) resumeUnit(ctx context.Context, u lease.Unit, term savedTerm, e
 	return l.finishStop(ctx, u, l.stopWorkload(ctx, u, term.epoch, max(0, left)))
 }
 
-// reacquire claims a unit that was held here when the last run of the daemon ended, until what
-// runs in it must be stopped: as if that run had gone on. One that another node has held
-// since is not claimed.
+// reacquire tries to renew a lease from before a restart, which expires at end. It gives up when the
+// workload must be stopped, as if there had been no restart, or if another node has held the unit
+// since.
 func (l *Leases) reacquire(ctx context.Context, u lease.Unit, term savedTerm, end time.Duration) (back bool, err error) {
-	if end < clock.SinceBoot() { // it is late already, and perhaps nobody wants the unit
+	if end < clock.SinceBoot() { // expired already, but the unit may still be free
 		end = clock.SinceBoot() + 2*lease.StopTime(l.ttl)
 	}
 	end -= lease.StopTime(l.ttl)
-	// Asked before the others are connected, a question would take all the time there is.
+	// Wait for a majority to connect: an unanswered round would use up all the time.
 	for have := 0; have < lease.Majority(len(l.voters)) && !term.alone; have, _ = l.present() {
 		if clock.SinceBoot() >= end {
 			return false, errors.New("no majority of the voters is connected")
@@ -90,7 +90,7 @@ func (l *Leases) reacquire(ctx context.Context, u lease.Unit, term savedTerm, en
 		switch {
 		case err != nil:
 			return false, err
-		case r.OK || !noted: // or somebody has let it go
+		case r.OK || !noted: // or it was released meanwhile
 			return true, nil
 		case r.Passed:
 			return false, errors.New("another node has held it since")

@@ -17,8 +17,8 @@ import (
 
 var ErrRunsHere = errors.New("runs already")
 
-// ErrNotRunning is the answer of a node where what is in the unit does not run. Its text
-// is part of the protocol: any other means that it is not known.
+// ErrNotRunning answers message.Runs if the workload does not run here. Peers compare its text, so it
+// must not change. Any other text means "unknown".
 var ErrNotRunning = errors.New("stands still")
 
 func (us *Units) errDrained() error {
@@ -36,7 +36,7 @@ func (us *Units) ReadyToTake(ctx context.Context, u unit.Name, from signature.No
 	return us.Leases.mayInherit(ctx, us, u, from)
 }
 
-// MayTake tells whether this node could take a unit over: errRunsHere if it has it.
+// MayTake returns nil if this node could start a unit, and ErrRunsHere if it runs here already.
 func (us *Units) MayTake(ctx context.Context, u unit.Name) error {
 	if us.tree.Node.Drained() {
 		return us.errDrained()
@@ -77,13 +77,13 @@ func (us *Units) TakeOver(ctx context.Context, u unit.Name, from signature.NodeI
 		us.NoteMove(u, "taken over from %s, by a handover", us.tree.Node.KnownName(from))
 	}
 	if err == nil || us.LeaseHeld(u) {
-		return nil, err // or it is held for somebody who has claimed it here meanwhile
+		return nil, err // started, or held for another local claimant
 	}
 	k, kerr := us.madeHere(ctx)
 	return message.EncodeKnown(k), errors.Join(err, kerr)
 }
 
-// madeHere returns how far this node has changed the tree.
+// madeHere returns the known vector of this node's own actors.
 func (us *Units) madeHere(ctx context.Context) (signature.VersionVector, error) {
 	var k signature.VersionVector
 	if err := us.tree.Call(context.WithoutCancel(ctx), func() { k = us.tree.Core().Known().Clone() }); err != nil {
@@ -93,7 +93,8 @@ func (us *Units) madeHere(ctx context.Context) (signature.VersionVector, error) 
 	return k, nil
 }
 
-// StartUnit starts what is in a unit and makes sure that it runs.
+// StartUnit inherits a unit's lease, runs the hook start, and checks that the workload runs. On a
+// failure it stops the workload and releases the lease.
 func (us *Units) StartUnit(ctx context.Context, u unit.Name, from signature.NodeID) error {
 	leased, key := us.tree.Config().Lease, us.leaseKey(u)
 	turn, err := us.Leases.turn(ctx, key)
@@ -102,16 +103,15 @@ func (us *Units) StartUnit(ctx context.Context, u unit.Name, from signature.Node
 	}
 	if err := us.MayTake(ctx, u); err != nil {
 		if leased && errors.Is(err, ErrRunsHere) {
-			// A service that waited for the unit here may have claimed it as its heir and
-			// started it: then it is taken over. It claims first: asked in this order, no
-			// moment between the two is taken for a failure.
+			// A local service that waited for the unit may have claimed and started it, which counts as a success.
+			// It claims before it starts, so checking the lease second cannot miss that.
 			held, herr := us.Leases.Holds(ctx, us.tree.Name, u)
 			if held {
 				return nil
 			}
 			err = errors.Join(err, herr)
 		}
-		if leased { // it is kept for this node
+		if leased { // the voters have reserved it for this node
 			_, rerr := us.Leases.release(ctx, us.tree.Name, u, signature.NodeID{}, turn)
 			err = errors.Join(err, rerr)
 		}
@@ -141,7 +141,7 @@ func (us *Units) StartUnit(ctx context.Context, u unit.Name, from signature.Node
 		err = errors.Join(err, us.Hooks.StopUnit(ctx, u))
 	}
 	if leased {
-		if runs, rerr := us.Hooks.IsRunning(ctx, u); rerr == nil && !runs { // else it is held until it does not
+		if runs, rerr := us.Hooks.IsRunning(ctx, u); rerr == nil && !runs { // else the lease stays held
 			rerr = us.Leases.recordAndRelease(ctx, us, u, turn)
 			err = errors.Join(err, rerr)
 		}
@@ -149,7 +149,7 @@ func (us *Units) StartUnit(ctx context.Context, u unit.Name, from signature.Node
 	return err
 }
 
-// EndUnit ends what runs in a unit here, and lists all that it has written.
+// EndUnit stops a unit's workload, records all its changes, and returns the known vector.
 func (us *Units) EndUnit(ctx context.Context, u unit.Name) (signature.VersionVector, error) {
 	m := us.Points.Maker(u)
 	defer m.Pause(ctx)()

@@ -25,7 +25,7 @@ type savedTerm struct {
 	alone bool
 }
 
-// What leases.json holds. Units are bytes.
+// The format of leases.json. Unit names are bytes, not text.
 type (
 	leaseFile struct {
 		Version int         `json:"version"`
@@ -52,8 +52,8 @@ type (
 	}
 )
 
-// readLeases reads what a voter remembers. A file that is not there is a memory that is
-// new or lost; a damaged one is set aside, and the memory lost.
+// readLeases reads the voter's memory and the saved terms. Without a file both are empty. A damaged
+// file is set aside, and counts as none.
 func readLeases(path string, log *slog.Logger) (lease.Memory, map[lease.Unit]savedTerm, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -125,8 +125,8 @@ func (l *Leases) write() (err error) {
 	return nil
 }
 
-// saveTerms brings the notes of what is held up to date, and writes them if they have
-// changed, or must be written anyway. One goes when the unit is let go, and by nothing else.
+// saveTerms updates the saved terms from the holders, and writes the file if one has changed or must
+// is set. Only yield removes a term.
 func (l *Leases) saveTerms(must bool) error {
 	changed := must
 	for u, h := range l.holders {
@@ -147,10 +147,10 @@ func compareUnits(a, b lease.Unit) int {
 	return cmp.Or(strings.Compare(a.Tree, b.Tree), strings.Compare(a.Name, b.Name))
 }
 
-// When the leases end that are held here stands in the run folder: for the guard, and so that
-// a daemon that is started anew stops what runs in time.
+// The expiries of the held leases are kept in the run folder, so that "clsync guard" or a restarted
+// daemon can stop the workloads in time.
 
-// readExpiries reads when the leases end that an earlier run of the daemon held.
+// readExpiries reads the expiries that were written before a restart.
 func (l *Leases) readExpiries() error {
 	_, all, err := guard.Read(l.node.Config().RunDir)
 	for _, pending := range all {
@@ -159,8 +159,8 @@ func (l *Leases) readExpiries() error {
 	return err
 }
 
-// writeExpiries writes when each lease ends that is held here, or was by the last run of the daemon, if one has moved on by
-// enough or is gone.
+// writeExpiries writes the expiries of all saved terms, if one has advanced by ttl/20 or their number
+// has changed.
 func (l *Leases) writeExpiries(now time.Duration) {
 	var all []guard.End
 	ends := map[lease.Unit]time.Duration{}

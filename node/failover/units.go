@@ -1,3 +1,9 @@
+// Package failover decides which node may run a unit, and blocks applies into a unit that runs here.
+// The daemon has one Leases, and each tree one Units.
+//
+// A lease is claimed (claim.go), the unit catches up (catchup.go), and a term begins. The term ends by
+// a yield (yield.go) or because the lease cannot be renewed (expire.go). It outlives a restart of the
+// daemon (restart.go).
 package failover
 
 import (
@@ -54,7 +60,7 @@ func (us *Units) Runner(ctx context.Context, u unit.Name) (signature.NodeID, err
 	return signature.NodeID{}, err
 }
 
-// RunsElsewhere refuses what can only be done where a unit runs, and says where that is.
+// RunsElsewhere returns the error for a command that must be given where the unit runs, naming that node.
 func (us *Units) RunsElsewhere(ctx context.Context, u unit.Name, verb string) error {
 	id, err := us.Runner(ctx, u)
 	if err != nil {

@@ -25,7 +25,7 @@ type leaseWait struct {
 	at    time.Duration
 }
 
-// learn asks the other voters what they remember, while this one does not.
+// learn asks the other voters for their memory while this voter has none, and returns when to ask again.
 func (l *Leases) learn(now time.Duration, last *time.Duration) (next time.Duration) {
 	ask := l.voter.Learning(now)
 	if len(ask) == 0 && l.voter.Memory().Known {
@@ -52,7 +52,7 @@ func (l *Leases) saveLearned() {
 	l.log.Info("votes on leases", "voters", l.voters)
 }
 
-// Receive takes in a frame about leases. It is of no consequence if it is lost.
+// Receive queues a frame of the lease protocol, which tolerates lost frames.
 func (l *Leases) Receive(from signature.NodeID, typ byte, payload []byte) error {
 	var f func(context.Context)
 	switch typ {
@@ -69,7 +69,7 @@ func (l *Leases) Receive(from signature.NodeID, typ byte, payload []byte) error 
 		}
 		f = func(ctx context.Context) { l.answered(ctx, from, a) }
 	}
-	if len(l.voters) == 0 { // who asks counts us in; we do not
+	if len(l.voters) == 0 { // the sender takes us for a voter, but we are none
 		if typ == message.TypeLeaseAsk {
 			a, _ := message.DecodeLeaseAsk(payload) // read once already
 			l.reply(from, message.LeaseAnswer{ID: a.ID, Why: uint8(lease.NoVote)})
@@ -84,7 +84,7 @@ func (l *Leases) Receive(from signature.NodeID, typ byte, payload []byte) error 
 	return nil
 }
 
-// asked answers another node. What is promised is on disk first.
+// asked votes on another node's request. The vote is durable before it is sent.
 func (l *Leases) asked(from signature.NodeID, a message.LeaseAsk) {
 	ans, save := l.voter.Answer(clock.SinceBoot(), from, lease.Ask{
 		Verb: lease.Verb(a.Verb), Unit: lease.Unit{Tree: a.Tree, Name: a.Unit}, Epoch: a.Epoch, TTL: a.TTL, Members: a.Members, Heir: a.Heir,
@@ -138,7 +138,7 @@ func (l *Leases) send(to string, u lease.Unit, round uint64, a lease.Ask) {
 	l.sendAs(to, a, leaseWait{unit: u, round: round, learn: a.Verb == lease.Learn})
 }
 
-// sendAs tells whether the question is on its way.
+// sendAs sends a question whose answer is routed by w, and reports whether it was sent.
 func (l *Leases) sendAs(to string, a lease.Ask, w leaseWait) bool {
 	now := clock.SinceBoot()
 	for id, w := range l.waits {
@@ -150,7 +150,7 @@ func (l *Leases) sendAs(to string, a lease.Ask, w leaseWait) bool {
 	if !ok {
 		return false
 	}
-	for l.lastAsk == 0 { // an answer to an earlier run of the daemon must find nobody who asked
+	for l.lastAsk == 0 { // start at random, so that answers from before a restart match no question
 		l.lastAsk = rand.Uint64() >> 1
 	}
 	l.lastAsk++

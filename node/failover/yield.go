@@ -37,7 +37,7 @@ func (us *Units) Yield(ctx context.Context, u unit.Name, a control.YieldAsk) (co
 	}
 	if y.Held {
 		k, err := us.Points.Maker(u).RecordLast(ctx)
-		rival := false // it takes nothing from here while it holds the unit too
+		rival := false // a rival applies nothing while it holds the unit too
 		if err == nil {
 			rival, err = us.Leases.contested(ctx, key)
 		}
@@ -57,8 +57,7 @@ func (us *Units) Yield(ctx context.Context, u unit.Name, a control.YieldAsk) (co
 	return y, err
 }
 
-// recordAndRelease lets a unit go in which nothing runs any more, once all that was changed in its term
-// is known for such. turn is as release has it.
+// recordAndRelease records the last changes of a stopped unit as part of its term, then calls release.
 func (l *Leases) recordAndRelease(ctx context.Context, us *Units, u unit.Name, turn uint64) error {
 	if _, err := us.Points.Maker(u).RecordLast(ctx); err != nil {
 		return err
@@ -67,7 +66,8 @@ func (l *Leases) recordAndRelease(ctx context.Context, us *Units, u unit.Name, t
 	return err
 }
 
-// ReleaseTo lets the lease go of a unit that has ended and is listed: for an heir, or for anybody.
+// ReleaseTo releases the lease of a unit whose changes are all recorded: to heir or, if that is zero,
+// to anybody.
 func (us *Units) ReleaseTo(ctx context.Context, u unit.Name, heir signature.NodeID) error {
 	if !us.tree.Config().Lease {
 		return nil
@@ -79,17 +79,18 @@ func (us *Units) ReleaseTo(ctx context.Context, u unit.Name, heir signature.Node
 	return err
 }
 
-// release lets a unit go that this node holds, and tells whether it did. What was changed
-// in its term must have been looked at. Where there is an heir, nobody else gets it first.
-// turn is from when it was seen that nothing runs there: whoever has claimed it since, and
-// was told that it is held, goes on holding it.
+// release ends this node's term of a unit, returns the lease, and reports whether it was held. All
+// changes of the term must be recorded already. The voters reserve the unit for heir, if there is one.
+//
+// turn must be read before checking that the workload has stopped. If the unit was claimed here since,
+// the turn differs and that claimant keeps the lease.
 func (l *Leases) release(ctx context.Context, tree string, u unit.Name, heir signature.NodeID, turn uint64) (held bool, err error) {
 	if len(l.voters) == 0 {
 		return false, nil
 	}
 	key := lease.Unit{Tree: tree, Name: string(u)}
 	over := false
-	// First the term ends here: what is changed later is not of it.
+	// End the term first, so that later changes are not part of it.
 	if err := l.call(ctx, func(run context.Context) {
 		if over = l.unit(key).turn != turn; !over {
 			l.unit(key).leaving = true
@@ -102,7 +103,7 @@ func (l *Leases) release(ctx context.Context, tree string, u unit.Name, heir sig
 		err = us.endTerm(ctx, u)
 	}
 	return held, errors.Join(err, l.call(context.WithoutCancel(ctx), func(run context.Context) {
-		if l.unit(key).turn != turn { // somebody else has let it go
+		if l.unit(key).turn != turn { // another caller has released it
 			return
 		}
 		l.unit(key).leaving = false
@@ -114,7 +115,8 @@ func (l *Leases) release(ctx context.Context, tree string, u unit.Name, heir sig
 	}))
 }
 
-// yield is run by the goroutine that owns the leases.
+// yield drops a unit's saved term and returns its lease, or its reservation, to the voters. It runs in
+// the lease goroutine.
 func (l *Leases) yield(ctx context.Context, key lease.Unit, heir signature.NodeID) bool {
 	s, h := l.unit(key), l.holder(key)
 	noted := s.saved
@@ -132,8 +134,7 @@ func (l *Leases) yield(ctx context.Context, key lease.Unit, heir signature.NodeI
 	return held || noted
 }
 
-// endTerm has the core count what is changed in a unit from now on to no term of this node, or
-// to another that has begun meanwhile.
+// endTerm waits until the core has ended this node's term of a unit, or a new term has begun.
 func (us *Units) endTerm(ctx context.Context, u unit.Name) error {
 	us.PostAuthority(ctx, string(u))
 	over := us.inTerm(u, false)
@@ -145,11 +146,11 @@ func (us *Units) endTerm(ctx context.Context, u unit.Name) error {
 	})
 }
 
-// yieldTimeout is how long a unit that is let go is kept for another node to have it all.
+// yieldTimeout is how long a yield waits for a peer to apply the unit's last changes.
 const yieldTimeout = 30 * time.Second
 
-// awaitAppliedElsewhere waits until the disk of another node shows all that k covers of a unit, and
-// names that node: this one may be about to be switched off. Empty: there is none.
+// awaitAppliedElsewhere waits until one peer has applied all that k covers of a unit, since this node
+// may be about to shut down. It returns that peer's name, or "" if none did.
 func (us *Units) awaitAppliedElsewhere(ctx context.Context, u unit.Name, k signature.VersionVector) (string, error) {
 	peers, err := us.tree.OpenPeers(ctx)
 	if err != nil {

@@ -9,8 +9,7 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// CaseName names the folder of the conflict store in which a state is kept: by the
-// version it was, or by its content where no version ever named it.
+// CaseName names the conflict store's folder for a version: by its dot or, if it has none, by its hash.
 func CaseName(v signature.Version) string {
 	if v.Dot.IsZero() {
 		return "local-" + hex.EncodeToString(v.Sig.Hash.Sum[:8])
@@ -21,21 +20,20 @@ func CaseName(v signature.Version) string {
 
 const variantCase = "unit-"
 
-// SplitCaseName names the folder of the conflict store in which the variant stands that
-// lost a split.
+// SplitCaseName names the conflict store's folder for the variant that lost a split.
 func SplitCaseName(id signature.Case) string { return variantCase + hex.EncodeToString(id[:6]) }
 
-// IncompleteCase is the folder of the conflict store for what had arrived beyond a point.
+// IncompleteCase is the conflict store's folder for files that arrived after a unit's last complete point.
 const IncompleteCase = "incomplete"
 
 func isSnapshot(k disk.Conflict) bool { return strings.HasPrefix(k.Case, control.SnapshotCase) }
 
-// IsWholeUnit tells whether an entry has the contents of a unit, and not only the facts of a folder.
+// IsWholeUnit reports whether an entry has a unit's contents, and not only a folder's metadata.
 func IsWholeUnit(k disk.Conflict) bool {
 	return k.Sig.Type == signature.Folder && (isSnapshot(k) || strings.HasPrefix(k.Case, variantCase) || k.Case == disk.Replaced || k.Case == IncompleteCase)
 }
 
-// Note says for people what a kept state was.
+// Note explains to people why a version is kept.
 func (st *Store) Note(kept signature.Version) disk.Note {
 	n := disk.Note{Stamp: kept.Stamp, Why: "changed at the same time elsewhere; the newest is shown", Node: st.tree.Node.Name(), Ran: st.RunTime()}
 	if kept.Dot.IsZero() {

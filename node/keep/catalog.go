@@ -10,21 +10,20 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// catalog remembers what the conflict store holds, so that a content is found
-// without reading it all.
+// A catalog lists the conflict store in memory, so that a content can be found by its hash.
 type catalog struct {
 	mu      sync.Mutex
 	states  map[string]bool
 	files   map[signature.Hash]string
-	wiped   int64     // were deleted with the private folder,
-	wipedAt time.Time // lately
+	wiped   int64     // entries that were deleted with the private folder,
+	wipedAt time.Time // and when
 
 }
 
 // wipedFor is for how long status says that kept states were deleted.
 const wipedFor = 24 * time.Hour
 
-// RecentlyWiped returns how many kept states were deleted with the private folder of late.
+// RecentlyWiped returns how many entries were deleted with the private folder within wipedFor.
 func (k *catalog) RecentlyWiped(now time.Time) int64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -34,8 +33,7 @@ func (k *catalog) RecentlyWiped(now time.Time) int64 {
 	return k.wiped
 }
 
-// Recount finds out what is left of the conflict store after the private folder was
-// deleted with all that was in it.
+// Recount rebuilds the catalog after the private folder was deleted, and notes how many entries were lost.
 func (st *Store) Recount(ctx context.Context) {
 	had := max(st.Count(), st.root.KeptCount())
 	st.mu.Lock()
@@ -53,6 +51,7 @@ func (st *Store) Recount(ctx context.Context) {
 	st.wiped, st.wipedAt = lost, clock.Now()
 }
 
+// Add notes a new entry.
 func (k *catalog) Add(id string, h signature.Hash) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -65,6 +64,7 @@ func (k *catalog) Add(id string, h signature.Hash) {
 	}
 }
 
+// Find returns an entry with that content.
 func (k *catalog) Find(h signature.Hash) (id string, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -72,7 +72,7 @@ func (k *catalog) Find(h signature.Hash) (id string, ok bool) {
 	return id, ok
 }
 
-// remove forgets what an operator has taken away.
+// remove forgets an entry.
 func (k *catalog) remove(id string, h signature.Hash) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -82,18 +82,19 @@ func (k *catalog) remove(id string, h signature.Hash) {
 	}
 }
 
+// Count returns the number of entries.
 func (k *catalog) Count() int64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return int64(len(k.states))
 }
 
-// ReadCatalog reads the conflict store, once.
+// ReadCatalog adds all entries on the disk to the catalog.
 func (st *Store) ReadCatalog(ctx context.Context) {
 	st.root.With(ctx, func(r *inspect.Root) {
 		d, err := st.root.Open(r)
 		if err != nil {
-			return // tidy has said so
+			return // ClearStaging has logged it
 		}
 		defer d.Close()
 		kept, err := d.Conflicts()

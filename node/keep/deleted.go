@@ -12,12 +12,12 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// What others delete is kept beside the tree for sparedFor: if the brake is pulled by then,
-// that was perhaps part of a mistake, and a person can have it back with the rest. It makes
-// room where the reserve of the file system is touched.
+// sparedFor is how long files that peers deleted stay in the private folder. If the brake is pulled
+// meanwhile, they may be part of the same mistake, and an operator can restore them with the rest.
+// They go sooner if the file system reaches its reserve.
 const sparedFor = 5 * time.Minute
 
-// onSpared runs f on what is kept of deletions, the oldest first, if there is any.
+// onSpared runs f on the spared deletions, oldest first, if there are any.
 func (st *Store) onSpared(ctx context.Context, f func(*inspect.Root, *disk.Tree, []disk.Spared) error) {
 	st.root.With(ctx, func(r *inspect.Root) {
 		d, err := st.root.Open(r)
@@ -34,12 +34,12 @@ func (st *Store) onSpared(ctx context.Context, f func(*inspect.Root, *disk.Tree,
 	})
 }
 
-// dropSpared lets go of what nobody will want back any more.
+// dropSpared removes the spared deletions that have expired, unless the brake is pulled.
 func (st *Store) dropSpared(ctx context.Context) {
 	st.onSpared(ctx, func(r *inspect.Root, d *disk.Tree, all []disk.Spared) error {
 		pulled := false
 		if err := st.tree.Call(ctx, func() { pulled = st.tree.Core().Braked().Paths > 0 }); err != nil || pulled {
-			return nil // at the end it is left to the next life
+			return nil // at shutdown, the next run does it
 		}
 		for _, s := range all {
 			room, _, err := st.root.Room(r, false)
@@ -57,7 +57,7 @@ func (st *Store) dropSpared(ctx context.Context) {
 	})
 }
 
-// ForgetSpared lets go of all of it: the deletions are meant.
+// ForgetSpared removes all spared deletions, after an operator has confirmed them.
 func (st *Store) ForgetSpared(ctx context.Context) {
 	st.onSpared(ctx, func(_ *inspect.Root, d *disk.Tree, all []disk.Spared) error {
 		var errs []error
@@ -68,11 +68,10 @@ func (st *Store) ForgetSpared(ctx context.Context) {
 	})
 }
 
-// CountSpared counts the deletions that had landed before the brake was pulled and can be
-// taken back.
+// CountSpared counts the deletions that were applied before the brake was pulled and can be undone.
 func (st *Store) CountSpared(ctx context.Context) (n int64) {
 	if _, _, reason := st.root.State(); reason != nil {
-		return 0 // nobody can look
+		return 0 // the root is unusable
 	}
 	st.onSpared(ctx, func(_ *inspect.Root, _ *disk.Tree, all []disk.Spared) error {
 		for _, s := range all {
@@ -90,8 +89,7 @@ func (st *Store) CountSpared(ctx context.Context) (n int64) {
 // hintsAtOnce bounds the paths of one hint.
 const hintsAtOnce = 4096
 
-// Undelete puts back what has gone by deletions of others, as a user would: all nodes get it.
-// lost names it; nil: all that is kept.
+// Undelete restores the given spared paths, or all if deleted is nil. They replicate like a user's edit.
 func (st *Store) Undelete(ctx context.Context, deleted map[signature.Path]bool) {
 	var back []signature.Path
 	st.onSpared(ctx, func(_ *inspect.Root, d *disk.Tree, all []disk.Spared) (err error) {
@@ -106,7 +104,7 @@ func (st *Store) Undelete(ctx context.Context, deleted map[signature.Path]bool) 
 	})
 	st.tree.Log.Info("deletions taken back", "paths", len(back))
 	slices.Sort(back)                                   // folders first
-	for some := range slices.Chunk(back, hintsAtOnce) { // the monitor leaves out what our own process did
+	for some := range slices.Chunk(back, hintsAtOnce) { // the monitor ignores our own process
 		st.tree.Post(ctx, replica.Hinted{Paths: some})
 	}
 }

@@ -9,18 +9,18 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// Bounds of what is told and kept of owners, modes and attributes that have lost. The first
-// merge of two trees may bring as many as there are files.
+// Limits on logging and keeping metadata that lost a conflict. The first merge of two trees may bring
+// one case per file.
 const (
-	lostLogged = 10       // paths named in the log, until nothing came for a while
-	lostKept   = 100      // and entries in the conflict store
-	lostCopy   = 64 << 20 // bytes of a content that is copied for its facts' sake
+	lostLogged = 10       // paths logged per burst
+	lostKept   = 100      // entries kept per burst
+	lostCopy   = 64 << 20 // size of the largest file that is copied to keep its metadata
 )
 
-// lostMetadata counts them. Only the tree's jobs touch it.
+// lostMetadata counts the cases of one burst. The job goroutine owns it.
 type lostMetadata struct{ seen, reported int }
 
-// KeepLostMetadata keeps what a notice says has lost: the file as it would have been.
+// KeepLostMetadata keeps a copy of a file with the metadata that lost.
 func (st *Store) KeepLostMetadata(ctx context.Context, n replica.Notice) {
 	st.lost.seen++
 	if st.lost.seen <= lostLogged {
@@ -49,12 +49,12 @@ func (st *Store) KeepLostMetadata(ctx context.Context, n replica.Notice) {
 			st.Add(kept.ID, kept.Sig.Hash)
 		}
 	})
-	if err != nil { // its content has changed since, say: what it was stands in the log
+	if err != nil { // the content may have changed since; the log has the metadata
 		st.tree.Log.Debug("lost owner, mode or attributes are not kept", "path", n.Path.Quote(), "err", err)
 	}
 }
 
-// SummarizeLostMetadata tells how many there were, once no more come.
+// SummarizeLostMetadata logs the total once a burst has ended.
 func (st *Store) SummarizeLostMetadata() {
 	l := &st.lost
 	if l.seen != l.reported { // more may come

@@ -16,13 +16,13 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// maxPinned bounds of how many cases the variants that lost are kept for good.
+// maxPinned bounds the number of pinned cases.
 const maxPinned = 4096
 
 func (st *Store) pinnedDir() string { return st.tree.StatePath("pinned") }
 
-// Pin has this node keep for good what it displaces by a case's verdict, whatever keep_for
-// and keep_size say. An operator may drop it, and the pin goes with it.
+// Pin exempts the variant that loses a case from keep_for and keep_size. The pin ends when an operator
+// drops the variant.
 func (st *Store) Pin(id signature.Case) error {
 	dir := st.pinnedDir()
 	all, err := os.ReadDir(dir)
@@ -52,7 +52,7 @@ func (st *Store) unpin(kase string, left []disk.Conflict) error {
 	return nil
 }
 
-// unpinned leaves out what is kept for good.
+// unpinned returns the entries that are not pinned.
 func (st *Store) unpinned(kept []disk.Conflict) ([]disk.Conflict, error) {
 	all, err := os.ReadDir(st.pinnedDir())
 	if errors.Is(err, fs.ErrNotExist) {

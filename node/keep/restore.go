@@ -24,14 +24,14 @@ func (st *Store) Restore(ctx context.Context, k disk.Conflict, to string) error 
 	if !ok {
 		return ctx.Err()
 	}
-	// The monitor leaves out what our own process did. Whoever asked may have gone by now.
+	// The monitor ignores our own process, so post a hint, even if the caller has hung up.
 	told, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 	st.tree.Post(told, replica.Hinted{Paths: []signature.Path{p}, Deep: true})
 	return err
 }
 
-// copyBack copies a kept object to a path. What stands there is kept in its turn.
+// copyBack copies a kept object to a path, and keeps what it replaces.
 func (st *Store) copyBack(ctx context.Context, r *inspect.Root, file string, p signature.Path) error {
 	d, err := st.root.Open(r)
 	if err != nil {

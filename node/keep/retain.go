@@ -14,17 +14,15 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// The conflict store is looked over for what has been kept long enough when the first of
-// it is due, within these bounds.
+// Retain runs when the next entry expires, within these bounds.
 const (
 	retainSoonest = time.Second
 	retainLatest  = 10 * time.Minute
 )
 
-// Retain drops what the conflict store has kept for longer than keep_for, and then,
-// the oldest first, what is more than keep_size. What a conflict that is not decided
-// still needs stays in any case, and so does an entry whose description was lost: nobody
-// knows how old it is. It returns when to look again. It is run by the goroutine of the jobs.
+// Retain drops the entries older than keep_for and then, oldest first, those beyond keep_size. It
+// spares snapshots, pinned variants, entries that an undecided conflict needs, and entries whose age
+// is unknown because their note is lost. It runs in the job goroutine, and returns when to run next.
 func (st *Store) Retain(ctx context.Context) time.Duration {
 	cfg := st.tree.Config()
 	kept, err := st.Entries(ctx)
@@ -55,8 +53,8 @@ func (st *Store) Retain(ctx context.Context) time.Duration {
 	return due(kept, st.RunTime(), time.Duration(cfg.KeepFor))
 }
 
-// due says in how long the next entry will have been kept too long. What has been already,
-// and stays since it is needed, is tried again at the latest.
+// due returns the time until the next entry expires. An expired entry that is still needed is tried
+// again after retainLatest.
 func due(kept []disk.Conflict, ran, age time.Duration) time.Duration {
 	next := retainLatest
 	for _, k := range kept {
@@ -68,21 +66,21 @@ func due(kept []disk.Conflict, ran, age time.Duration) time.Duration {
 	return next
 }
 
-// variantStays is for how long keep_size does not count a unit's variant that has lost: one
-// that is larger would be gone before anybody had looked at it.
+// variantStays is how long a losing variant is exempt from keep_size. A large one would otherwise be
+// dropped before anybody had seen it.
 const variantStays = 24 * time.Hour
 
-// EmptiedCase is the folder of the conflict store for what empty files have replaced, and
-// emptiedFor how long that stays: most programs truncate a file to save it, and a peer of an
-// earlier release tells of that moment each time. Of a file that this happens to again and
-// again one content in each emptiedEvery stays after that time.
+// EmptiedCase is the conflict store's folder for contents that an empty file replaced. They stay only
+// for emptiedFor, because they are common: most programs truncate a file to save it, and peers of an
+// earlier release replicate that moment. Entries older than emptiedEvery are thinned out to one per
+// path and emptiedEvery.
 const (
 	EmptiedCase  = "emptied"
 	emptiedFor   = 7 * 24 * time.Hour
 	emptiedEvery = time.Hour
 )
 
-// staysFor says how long an entry stays where others do for age.
+// staysFor returns how long an entry stays if keep_for is age.
 func staysFor(k disk.Conflict, age time.Duration) time.Duration {
 	if k.Case == EmptiedCase {
 		return emptiedFor
@@ -90,7 +88,7 @@ func staysFor(k disk.Conflict, age time.Duration) time.Duration {
 	return age
 }
 
-// crowded lists what empty files have replaced in too quick succession.
+// crowded returns the IDs of the EmptiedCase entries that are to be thinned out.
 func crowded(kept []disk.Conflict, ran time.Duration) map[string]bool {
 	last, drop := map[signature.Path]time.Duration{}, map[string]bool{}
 	for _, k := range kept { // the oldest first
@@ -106,9 +104,9 @@ func crowded(kept []disk.Conflict, ran time.Duration) map[string]bool {
 	return drop
 }
 
-// surplus lists what is kept too long or is too much, the oldest first, and before all else
-// what empty files have replaced. No age and no size means no bound. Age is time that the tree has run since: a clock that was wrong
-// and is put right must not make old what was kept a moment ago.
+// surplus returns the entries beyond age or size: those of EmptiedCase first, then the oldest. Zero
+// means no limit. Age is counted in the tree's run time, so that correcting a wrong clock does not
+// expire new entries.
 func surplus(kept []disk.Conflict, ran, age time.Duration, size int64) (old []disk.Conflict) {
 	young := func(k disk.Conflict) bool {
 		return k.Sig.Type == signature.Folder && k.Note.Ran > 0 && ran-k.Note.Ran < variantStays
@@ -188,7 +186,7 @@ func (st *Store) Drop(ctx context.Context, id string) error {
 		if k.ID != id {
 			continue
 		}
-		// The store is changed by one goroutine.
+		// Only the job goroutine changes the store.
 		return st.tree.RunJob(ctx, func(ctx context.Context) error {
 			err := st.dropEntry(ctx, k)
 			if err == nil {

@@ -1,3 +1,6 @@
+// Package keep decides what is kept of the states that replication displaces, and for how long: the
+// conflict store, the grace pool, and files that peers deleted. transfer/disk does the file
+// operations.
 package keep
 
 import (
@@ -36,7 +39,7 @@ func New(t *shell.Tree, dk *root.Disk) *Store { return &Store{tree: t, root: dk}
 // StartClock goes on counting the run time from what the index has stored.
 func (st *Store) StartClock(before time.Duration) { st.began, st.ranBefore = clock.Now(), before }
 
-// RunTime is for how long the tree has run, in all its lives that the index remembers.
+// RunTime returns how long the tree has run in total since its index was created.
 func (st *Store) RunTime() time.Duration { return st.ranBefore + time.Since(st.began) }
 
 // Keep puts a loser's content into the conflict store, or says whether it is there.
@@ -73,9 +76,8 @@ func (st *Store) Keep(ctx context.Context, task replica.StoreTask) {
 	st.tree.Post(ctx, replica.Stored{Task: task, OK: err == nil})
 }
 
-// answerHas answers whether the conflict store has a content. What it has is remembered;
-// only that it is still there is asked of the disk: after a partition there are as many
-// questions as there are entries.
+// answerHas tells the core whether the conflict store has a content. It uses the catalog and checks
+// only that entry on the disk, since after a partition there are as many questions as entries.
 func (st *Store) answerHas(ctx context.Context, task replica.StoreTask) {
 	found := false
 	for id, ok := st.Find(task.Version.Sig.Hash); ok; id, ok = st.Find(task.Version.Sig.Hash) {
@@ -107,7 +109,8 @@ func (st *Store) stillKept(r *inspect.Root, id string) error {
 	return err
 }
 
-// SweepGrace lets go of what rests in the grace pool, if nobody writes to it any more.
+// SweepGrace removes the files of the grace pool that nobody writes to any more, or moves them into
+// the conflict store. It also drops expired spared deletions.
 func (st *Store) SweepGrace(ctx context.Context) {
 	st.root.With(ctx, func(r *inspect.Root) {
 		d, err := st.root.Open(r)
@@ -129,6 +132,7 @@ func (st *Store) SweepGrace(ctx context.Context) {
 	st.dropSpared(ctx)
 }
 
+// Salvage keeps the files that had arrived after the point from which a unit was started here.
 func (st *Store) Salvage(ctx context.Context, task replica.SalvageTask) {
 	var files []disk.SwapItem
 	for _, f := range task.Files {

@@ -13,7 +13,7 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// bursts are the units into which something is being applied, and since when nothing came.
+// bursts tracks each unit's burst: a series of applies without a pause of applyQuiet.
 type bursts struct {
 	mu     sync.Mutex
 	last   map[unit.Name]time.Time
@@ -21,7 +21,7 @@ type bursts struct {
 	failed map[unit.Name]string // what before-apply failed with last, as it was logged
 }
 
-// begins tells whether what is to be applied into a unit is the first after a rest.
+// begins reports whether an apply into a unit would begin a burst.
 func (b *bursts) begins(u unit.Name) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -40,8 +40,7 @@ func (b *bursts) extend(u unit.Name, now time.Time) {
 	shell.Wake(b.news)
 }
 
-// fails notes how before-apply ended for a unit, and tells whether that is a failure
-// that was not the last one.
+// fails notes the result of before-apply ("" for success), and reports whether it is a new failure.
 func (b *bursts) fails(u unit.Name, why string) (news bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -57,7 +56,7 @@ func (b *bursts) fails(u unit.Name, why string) (news bool) {
 	return news
 }
 
-// WhyBlocked says why before-apply keeps a unit closed, if it does.
+// WhyBlocked returns the failure of before-apply that blocks a unit, if any.
 func (nt *Notifier) WhyBlocked(u unit.Name) string {
 	b := &nt.bursts
 	b.mu.Lock()
@@ -65,8 +64,7 @@ func (nt *Notifier) WhyBlocked(u unit.Name) string {
 	return b.failed[u]
 }
 
-// over removes and returns the units into which nothing came any more, and how long it is
-// until that may be so of another; 0: there is none.
+// over removes and returns the bursts that have ended, and the time until the next may end (0: none is left).
 func (b *bursts) over(now time.Time) (ended []unit.Name, next time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -83,9 +81,8 @@ func (b *bursts) over(now time.Time) (ended []unit.Name, next time.Duration) {
 	return ended, next
 }
 
-// BeforeApply runs before-apply, if what is to be applied into a unit is the first after a
-// rest. Nothing is applied as long as it fails: a snapshot that was not made is wanted most
-// when something goes wrong.
+// BeforeApply runs the hook before-apply at the start of a burst. Nothing is applied while it fails:
+// the hook may take a backup, which is needed most when things go wrong.
 func (nt *Notifier) BeforeApply(ctx context.Context, u unit.Name) error {
 	before, after := nt.tree.HasHook(beforeApply), nt.tree.HasHook(afterApply)
 	if !before && !after {
@@ -106,7 +103,7 @@ func (nt *Notifier) BeforeApply(ctx context.Context, u unit.Name) error {
 	return nil
 }
 
-// runAfterApply tells of units into which nothing was applied any more for a while.
+// runAfterApply queues after-apply at the end of each burst.
 func (nt *Notifier) runAfterApply(ctx context.Context) error {
 	for {
 		ended, next := nt.bursts.over(clock.Now())

@@ -1,3 +1,5 @@
+// Package notify runs the hooks that tell an operator of events: conflicts, blocked units,
+// disconnected peers, and bursts of applies.
 package notify
 
 import (
@@ -44,30 +46,28 @@ func New(t *shell.Tree, hasMajority func() *bool) *Notifier {
 	}
 }
 
-// Names of the programs in a tree's folder of hooks that are told of what has happened.
-// Nothing waits for them, but for before-apply.
+// The event hooks. Only before-apply is waited for.
 const (
 	OnConflict  = "on-conflict"  // a path was changed on several nodes at once
-	OnHeld      = "on-held"      // a unit is held: split brain, or an operator's word
-	OnResolved  = "on-resolved"  // a conflict was decided here; a unit is no longer held
+	OnHeld      = "on-held"      // a unit is blocked by a split or an operator's hold
+	OnResolved  = "on-resolved"  // a conflict was decided here, or a unit is no longer blocked
 	OnNewNode   = "on-new-node"  // a node was let in for the first time
-	OnPeerLost  = "on-peer-lost" // a peer has not been connected for lostAfter
+	OnPeerLost  = "on-peer-lost" // a peer has been disconnected for PeerLostAfter
 	OnIsolated  = "on-isolated"  // and it was the last
-	beforeApply = "before-apply" // what others changed is about to come into a unit
-	afterApply  = "after-apply"  // nothing came any more for applyRest
+	beforeApply = "before-apply" // a burst of applies into a unit begins
+	afterApply  = "after-apply"  // the burst has ended
 )
 
-// Bounds of telling. A hook that is told of more than it keeps up with misses the rest,
-// and is told how much.
+// Limits. A hook that does not keep up misses events, and is told how many.
 const (
-	queueLen      = 64              // occasions that wait
+	queueLen      = 64              // events that wait
 	runEvery      = time.Second     // between two runs of one hook
-	runBurst      = 10              // which so many may follow at once
-	PeerLostAfter = 5 * time.Second // so that a connection made anew at once is none lost
+	runBurst      = 10              // runs that may exceed that rate
+	PeerLostAfter = 5 * time.Second // a quick reconnect is no event
 	applyQuiet    = 5 * time.Second
 )
 
-// An Event is what a hook is told of. What does not apply is empty.
+// An Event is the reason to run a hook. Fields that do not apply are empty.
 type Event struct {
 	Hook string
 	Unit unit.Name
@@ -76,7 +76,7 @@ type Event struct {
 	What string
 }
 
-// eventFacts is its JSON document.
+// eventFacts is the JSON document that a hook gets.
 type eventFacts struct {
 	Schema string    `json:"schema"`
 	Hook   string    `json:"hook"`
@@ -89,7 +89,7 @@ type eventFacts struct {
 	Peer   string    `json:"peer,omitempty"`
 	What   string    `json:"what"`
 	Missed int       `json:"missed"`
-	// Majority: this side has one of the voters. Nil: there are none.
+	// Majority says whether this side has a majority of the voters; nil: there are no voters.
 	Majority *bool `json:"majority,omitempty"`
 }
 
@@ -105,8 +105,8 @@ func (nt *Notifier) Start(ctx context.Context, g *errgroup.Group) {
 	g.Go(func() error { return nt.runAfterApply(ctx) })
 }
 
-// Notify has a hook of the tree run, if there is one. It never waits: what finds the queue
-// full is counted, and the hook hears of the number when it is run next.
+// Notify queues an event if the tree has that hook. It never waits: if the queue is full it drops the
+// event, and the hook's next run gets the count.
 func (nt *Notifier) Notify(ev Event) {
 	if !nt.tree.HasHook(ev.Hook) {
 		return
@@ -130,14 +130,14 @@ func (nt *Notifier) Notify(ev Event) {
 	}
 }
 
-// NotifyPath tells a hook of what a notice says of a path.
+// NotifyPath queues an event for a notice of the core about a path.
 func (nt *Notifier) NotifyPath(hook string, n replica.Notice) {
 	u, _ := nt.tree.Config().Units.Of(n.Path)
 	nt.Notify(Event{Hook: hook, Unit: u, Path: n.Path, What: n.Text})
 }
 
-// NotifyBlocked tells that a unit has come to be held, or goes on; not that it is held for
-// another reason by now.
+// NotifyBlocked queues an event when a unit becomes blocked or unblocked, but not when only the reason
+// changes. It runs in the loop.
 func (nt *Notifier) NotifyBlocked(u unit.Name, blocked bool, what string) {
 	if nt.blockedUnits[u] == blocked {
 		return
@@ -152,7 +152,7 @@ func (nt *Notifier) NotifyBlocked(u unit.Name, blocked bool, what string) {
 	nt.Notify(ev)
 }
 
-// runQueue runs the hooks that are told of something, one after the other.
+// runQueue runs the hooks for the events of a queue, one at a time.
 func (nt *Notifier) runQueue(ctx context.Context, queue <-chan queued) error {
 	limits := map[string]*rate.Limiter{}
 	for {
@@ -166,7 +166,7 @@ func (nt *Notifier) runQueue(ctx context.Context, queue <-chan queued) error {
 			limits[w.Hook] = rate.NewLimiter(rate.Every(runEvery), runBurst)
 		}
 		if limits[w.Hook].Wait(ctx) != nil {
-			return nil // the end
+			return nil // ctx has ended
 		}
 		nt.mu.Lock()
 		missed := nt.missed[w.Hook]

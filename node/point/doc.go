@@ -1,4 +1,5 @@
-// Package point holds what a node needs to make consistent points of a running unit, apart from
-// its peers and hooks: a View of the unit as it stood frozen, the Pace at which it may be frozen,
-// and the file in which points outlive a restart. How points land is decided in node/replica.
+// Package point makes points: consistent states of a running unit, which the peers apply as a whole.
+//
+// Each unit has a Maker, which decides when a point is due (maker.go, pace.go) and makes it (make.go)
+// from a View of the frozen unit. node/replica decides how points are applied.
 package point

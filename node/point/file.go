@@ -12,8 +12,8 @@ import (
 	"github.com/clsync/clsync/signature/wire"
 )
 
-// format is the first value of the file. The file may be lost: a copy then lands file by file
-// until it hears of the next point.
+// format is the first value in the file of point records. If the file is lost, changes are applied
+// file by file until the next point.
 const format = 1
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -44,7 +44,7 @@ func encodeFile(all []replica.PointRecord) []byte {
 	return binary.BigEndian.AppendUint32(w.Frame(), crc32.Checksum(w.Frame(), castagnoli))
 }
 
-// decodeFile reads what Encode has written.
+// decodeFile is the inverse of encodeFile.
 func decodeFile(b []byte) ([]replica.PointRecord, error) {
 	end := len(b) - crc32.Size
 	if end < 0 || crc32.Checksum(b[:end], castagnoli) != binary.BigEndian.Uint32(b[end:]) {

@@ -19,9 +19,9 @@ import (
 
 // make makes one point:
 //
-//  1. While the unit runs, the peers fetch what has changed so far.
-//  2. It is frozen, what has changed since is cloned or copied, and it is thawed.
-//  3. That view of it is listed and announced. Nothing newer is, until the peers have landed it.
+//  1. While the unit runs, the peers fetch the changes so far.
+//  2. The unit is frozen, the files changed since are cloned or copied, and it is thawed.
+//  3. That view is recorded and announced. Newer changes wait until the peers have applied it.
 //
 // Without room for the copies the unit stays frozen during step 3.
 func (m *Maker) make(ctx context.Context) error {
@@ -65,11 +65,11 @@ func (m *Maker) make(ctx context.Context) error {
 		m.lead = min(clock.SinceBoot()-began, m.WantedInterval()/2)
 		ps.tree.Log.Debug("point made", "unit", m.unit.Quote(), "bytes", view.Bytes, "frozen", m.frozenFor, "took", clock.SinceBoot()-began)
 	})
-	return m.noteFrozen(false) // and with it the new times
+	return m.noteFrozen(false) // this also stores the new times
 }
 
-// ReadAhead syncs the running unit and reads again what may have been written through a shared map.
-// What lies still from then on need not be read while the unit is frozen.
+// ReadAhead syncs the running unit and rereads the files that may have been written through a shared
+// mapping. Those that stay unchanged need not be read during the freeze.
 func (m *Maker) ReadAhead(ctx context.Context) (Sync, error) {
 	ps, name := m.ps, string(m.unit)
 	s := Sync{Began: Now()}
@@ -95,8 +95,8 @@ func (m *Maker) ReadAhead(ctx context.Context) (Sync, error) {
 	})
 }
 
-// prepare brings the index near to the running unit, and tells the view what is in it. It returns
-// what this node knew then.
+// prepare brings the index nearly up to date with the running unit, and seeds the view from it. It
+// returns the known vector of that moment.
 func (m *Maker) prepare(ctx context.Context, view *View) (Sync, signature.VersionVector, error) {
 	ps := m.ps
 	s, err := m.ReadAhead(ctx)
@@ -121,7 +121,7 @@ func (m *Maker) prepare(ctx context.Context, view *View) (Sync, signature.Versio
 	return s, k, err
 }
 
-// records yields what the index has of a folder and beneath it, in the tree's goroutine.
+// records yields the records of a folder and all beneath it. It runs in the loop.
 func (ps *Points) records(folder signature.Path) func(func(signature.Record) bool) {
 	return func(yield func(signature.Record) bool) {
 		if r, ok := ps.tree.Index().Get(folder); folder == "" || !ok || yield(r) {
@@ -130,7 +130,7 @@ func (ps *Points) records(folder signature.Path) func(func(signature.Record) boo
 	}
 }
 
-// whileFrozen runs f while the unit stands still, for freeze_max at most.
+// whileFrozen freezes the unit, runs f for freeze_max at most, and thaws it.
 func (m *Maker) whileFrozen(ctx context.Context, view *View, f func(context.Context) error) error {
 	// The hook freeze may sync, too. It has little left to do after this.
 	if err := m.ps.root.Sync(ctx); err != nil {
@@ -184,7 +184,7 @@ func (m *Maker) runThaw(ctx context.Context) error {
 	return fmt.Errorf("%w; it may STAND FROZEN, and the hook is tried again and again", err)
 }
 
-// capture completes the view of the frozen unit. From then on looks are answered from it.
+// capture completes the view of the frozen unit. From then on inspections read the view.
 func (m *Maker) capture(ctx context.Context, view *View) error {
 	err := m.ps.root.UseOnce(ctx, func(r *inspect.Root, d *disk.Tree) error {
 		if err := view.Walk(ctx, r, m.ps.tree.Ignored); err != nil {
@@ -201,11 +201,11 @@ func (m *Maker) capture(ctx context.Context, view *View) error {
 	return err
 }
 
-// recordRounds is how often the index is brought to a view. Once is enough, but for looks at the
-// running unit that were under way.
+// recordRounds bounds the rounds of recordView. One is enough, unless inspections of the live unit
+// were still under way.
 const recordRounds = 4
 
-// recordView makes the listing of the unit that of the view, and announces it as a point.
+// recordView has paths inspected until the index equals the view, and announces that as a point.
 func (m *Maker) recordView(ctx context.Context, view *View, at time.Time) (signature.VersionVector, error) {
 	ps := m.ps
 	ps.tree.Post(ctx, replica.Quiesce{Folder: view.Folder, On: true})
@@ -242,8 +242,8 @@ func (m *Maker) recordView(ctx context.Context, view *View, at time.Time) (signa
 	}
 }
 
-// RecordFrozen lists all of a unit that stands frozen since at, and announces that as a point if the
-// unit has any. It returns what this node then knows.
+// RecordFrozen records all changes of a unit that has been frozen since at. If the unit has points, it
+// announces one. It returns the known vector.
 func (m *Maker) RecordFrozen(ctx context.Context, at time.Time) (signature.VersionVector, error) {
 	m.reread(ctx)
 	if k, err := m.ps.units.RecordChanges(ctx, m.unit, true); err != nil || !m.Active() {
@@ -261,7 +261,7 @@ func (m *Maker) announce(ctx context.Context, at time.Time) (signature.VersionVe
 	return m.ps.tree.Submit(ctx, ev)
 }
 
-// closeView has looks go to the live unit again, and removes the copies.
+// closeView sends inspections to the live unit again, and removes the copies.
 func (m *Maker) closeView(view *View) {
 	m.view.Store(nil)
 	flat, deep := view.Close()

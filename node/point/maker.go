@@ -17,9 +17,6 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// This file finds out which units run here with points, and when the next one of each is due.
-// points_make.go makes one; node/replica/point.go says how they work.
-
 var errPreempted = errors.New("something else with the unit has gone first")
 
 // A Maker makes the points of one unit. While that runs here it has a goroutine.
@@ -28,31 +25,31 @@ type Maker struct {
 	unit unit.Name
 	view atomic.Pointer[View]
 
-	// changing is held from asking whether the unit runs until the core was told of a change.
+	// changing is locked from asking whether the unit runs until the core has the answer.
 	changing  sync.Mutex
 	active    atomic.Bool   // the core was told that it runs
 	watched   bool          // it has a goroutine; guarded by changing
-	muteUntil time.Duration // until then the hook is not asked, since it did not answer; likewise
+	muteUntil time.Duration // the hook timed out and is not asked until then; likewise
 
 	mu        sync.Mutex // guards the rest
 	paused    int
 	cancel    context.CancelCauseFunc // of the goroutine's work under way
 	idle      chan struct{}           // closed when that has ended
-	clean     int64                   // as point.Sync has it
+	clean     int64                   // see Sync.Clean
 	synced    Sync                    // the last one
 	frozen    bool                    // by a point, and not thawed yet
 	pace      Pace
 	interval  time.Duration // as the last point has announced it
-	frozenFor time.Duration // the last freeze
-	lead      time.Duration // how long it took until it had landed: the next is begun that much before it is due
-	safe      time.Time     // the latest moment that another node has
+	frozenFor time.Duration // duration of the last freeze
+	lead      time.Duration // how long the last point took; the next begins that much early
+	safe      time.Time     // the time of the newest state that another node has
 	failure   string        // of the last try
 	skipped   map[signature.NodeID]string
 	asked     []signature.NodeID // by the last try
 	branch    signature.Dot      // likewise
 }
 
-// runs tells whether the unit runs here with points, and whether it stands frozen.
+// runs reports whether the unit runs here with points, and whether it is frozen.
 func (m *Maker) runs(ctx context.Context) (runs, frozen bool, err error) {
 	ps := m.ps
 	if ps.tree.Config().Lease && !ps.units.LeaseHeld(m.unit) || ps.whyOff() != "" {
@@ -72,7 +69,7 @@ func (m *Maker) noticeStart(ctx context.Context) {
 	if m.Active() || clock.SinceBoot() < m.muteUntil {
 		return
 	}
-	// All looks of the tree wait for the answer.
+	// All inspections of the tree wait for this answer.
 	limited, cancel := context.WithTimeout(ctx, 5*runsEvery)
 	defer cancel()
 	runs, _, err := m.runs(limited)
@@ -90,7 +87,7 @@ func (m *Maker) noticeStart(ctx context.Context) {
 	m.activate(ctx)
 }
 
-// activate is called with changing held.
+// activate starts making points. The caller has locked changing.
 func (m *Maker) activate(ctx context.Context) {
 	m.locked(func() { m.failure, m.skipped, m.asked = "", map[signature.NodeID]string{}, nil })
 	m.active.Store(true)
@@ -106,6 +103,7 @@ func (m *Maker) locked(f func()) {
 	f()
 }
 
+// WantedInterval returns point_interval.
 func (m *Maker) WantedInterval() time.Duration {
 	return time.Duration(m.ps.tree.Config().PointInterval)
 }
@@ -126,7 +124,7 @@ func (m *Maker) watch(ctx context.Context) {
 	}
 }
 
-// tend does what is due, and returns for how long nothing will be.
+// tend makes a point if one is due, or notices that the unit has stopped. It returns how long to sleep.
 func (m *Maker) tend(ctx context.Context) time.Duration {
 	if !m.Active() || m.failed(m.thaw(ctx)) {
 		return runsEvery
@@ -154,8 +152,8 @@ func (m *Maker) tend(ctx context.Context) time.Duration {
 	return runsEvery
 }
 
-// untilDue says in how long the next point is to be begun. One that has failed, and a peer that
-// has come or has none of the present line, wait no longer than the pace demands.
+// untilDue returns the time until the next point is to begin. After a failure, a new peer or a change
+// of branch, that is as soon as the pace allows.
 func (m *Maker) untilDue(ctx context.Context) (time.Duration, error) {
 	peers, branch, err := m.ps.Peers(ctx, m.unit)
 	m.mu.Lock()
@@ -185,7 +183,7 @@ func (m *Maker) failed(err error) bool {
 	return true
 }
 
-// noticeStop makes the last point of a unit that has stopped without a word.
+// noticeStop makes the last point of a unit that has stopped without a yield or handover.
 func (m *Maker) noticeStop(ctx context.Context) error {
 	m.reread(ctx)
 	for end := clock.SinceBoot() + stopTimeout; ctx.Err() == nil; {
@@ -206,7 +204,7 @@ func (m *Maker) noticeStop(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// deactivate is called with changing held.
+// deactivate stops making points. The caller has locked changing.
 func (m *Maker) deactivate(ctx context.Context) error {
 	if !m.active.Swap(false) {
 		return nil
@@ -223,8 +221,8 @@ func (m *Maker) Stopped(ctx context.Context) error {
 	return m.deactivate(ctx)
 }
 
-// RecordLast lists all of a unit that has stopped, as its last point if it had any. It returns what
-// this node then knows.
+// RecordLast records all changes of a stopped unit, as its last point if it has points. It returns the
+// known vector.
 func (m *Maker) RecordLast(ctx context.Context) (k signature.VersionVector, err error) {
 	defer m.Pause(ctx)()
 	m.reread(ctx)
@@ -243,15 +241,15 @@ func (m *Maker) reread(ctx context.Context) {
 	}
 }
 
-// Claimed notes that nothing has any file of the unit mapped.
+// Claimed notes that the unit was just claimed, so that no process has its files mapped.
 func (m *Maker) Claimed() {
 	if !m.Active() {
 		m.locked(func() { m.clean = Sync{Began: Now()}.Cleaned() })
 	}
 }
 
-// Pause ends the point that is under way and waits for that, as long as ctx lasts. None begins
-// until resume is called.
+// Pause cancels the point in progress and waits for its end, or for ctx. No point begins until resume
+// is called.
 func (m *Maker) Pause(ctx context.Context) (resume func()) {
 	m.mu.Lock()
 	m.paused++

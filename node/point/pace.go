@@ -5,7 +5,7 @@ import (
 )
 
 const (
-	// share: a unit stands still for one part in so many of its time, at most.
+	// A unit is frozen for at most 1/share of the time.
 	share = 50
 	// maxSaved bounds the running time that quick points save up for a slow one.
 	maxSaved = 10 * time.Minute
@@ -18,7 +18,7 @@ type Pace struct {
 	paid time.Duration // until when the unit must run to make up for all freezes
 }
 
-// Froze notes that the unit stood still from a time on.
+// Froze notes the start and duration of a freeze.
 func (p *Pace) Froze(at, frozenFor time.Duration) {
 	if p.last == 0 {
 		p.paid = at
@@ -29,7 +29,7 @@ func (p *Pace) Froze(at, frozenFor time.Duration) {
 // Earliest is when the unit may be frozen again, if there is a reason to hurry.
 func (p Pace) Earliest() time.Duration { return p.paid }
 
-// Interval is the one in force: the wanted one, stretched if freezes take too long for it.
+// Interval returns the wanted interval, stretched if freezes take too long for it.
 func (p Pace) Interval(wanted time.Duration) time.Duration { return max(wanted, p.paid-p.last) }
 
 // Due is when the next freeze shall begin.

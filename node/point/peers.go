@@ -20,7 +20,7 @@ import (
 // slowPeer is how long a step of a point waits for further peers once one has done it.
 const slowPeer = 5 * time.Second
 
-// Peers returns the connected peers that have points, and the line of a unit.
+// Peers returns the connected peers whose release has points, and the unit's branch.
 func (ps *Points) Peers(ctx context.Context, u unit.Name) ([]signature.NodeID, signature.Dot, error) {
 	var peers []signature.NodeID
 	var branch signature.Dot
@@ -37,8 +37,8 @@ func (ps *Points) Peers(ctx context.Context, u unit.Name) ([]signature.NodeID, s
 	return peers, branch, nil
 }
 
-// await returns the peers that have done a step. The others are left out of this point. It is
-// an error if all are.
+// await waits for the peers to do a step, and returns those that did. The others skip this point. It
+// fails if none did.
 func (m *Maker) await(ctx context.Context, peers []signature.NodeID, step message.PointStep, k signature.VersionVector) (done []signature.NodeID, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -72,8 +72,8 @@ func (m *Maker) await(ctx context.Context, peers []signature.NodeID, step messag
 	return done, nil
 }
 
-// AwaitStep asks a peer until it has done a step. A question that waited there would take one of
-// the few places that all units share.
+// AwaitStep polls a peer until it has done a step. A question that waited on the peer would occupy one
+// of the few slots that all units share.
 func (ps *Points) AwaitStep(ctx context.Context, id signature.NodeID, u unit.Name, step message.PointStep, k signature.VersionVector) error {
 	for rest := 5 * time.Millisecond; ; rest = min(rest*5/4, shell.AskPause) {
 		r, err := ps.Ask(ctx, id, u, step, k)
@@ -86,6 +86,7 @@ func (ps *Points) AwaitStep(ctx context.Context, id signature.NodeID, u unit.Nam
 	}
 }
 
+// Ask asks a peer once how far it is with a step.
 func (ps *Points) Ask(ctx context.Context, id signature.NodeID, u unit.Name, step message.PointStep, k signature.VersionVector) (message.PointReply, error) {
 	var r message.Reply
 	err := shell.WithSlot(ctx, ps.tree.AskSlots, func() (err error) {
@@ -98,7 +99,7 @@ func (ps *Points) Ask(ctx context.Context, id signature.NodeID, u unit.Name, ste
 	return message.DecodePointReply(r.Body)
 }
 
-// Answer says how far a point is here.
+// Answer tells a peer how far this node is with a step of its point.
 func (ps *Points) Answer(ctx context.Context, u unit.Name, q message.Ask) ([]byte, error) {
 	step, err := message.DecodePointStep(q.Body)
 	if err != nil {
@@ -128,8 +129,7 @@ func (ps *Points) Answer(ctx context.Context, u unit.Name, q message.Ask) ([]byt
 	return r.Encode(), refused
 }
 
-// stepWaitsFor says what a step still waits for here, or why it will not be done. It is run by the
-// tree's goroutine.
+// stepWaitsFor says what a step still waits for here, or why it will not be done. It runs in the loop.
 func (ps *Points) stepWaitsFor(u unit.Name, step message.PointStep, k signature.VersionVector) (string, error) {
 	name := string(u)
 	if why := ps.tree.Core().SplitBlocks(name); why != "" && !ps.tree.Core().Settles(name) && !ps.tree.Core().SwapsAgain(clock.Now(), name) {
@@ -144,7 +144,7 @@ func (ps *Points) stepWaitsFor(u unit.Name, step message.PointStep, k signature.
 		return "", nil
 	}
 	for _, s := range part.Stuck {
-		// A landing ends by itself if it is stuck. One that has not begun may work this time.
+		// Applying a point ends by itself if it is stuck. A point not yet begun may succeed this time.
 		if coming > 0 && s.Why == replica.NotReceived || !s.Unreadable && !f.Guarded() && clock.Now().Sub(s.Since) > slowPeer {
 			return "", fmt.Errorf("%s %s", s.Path.Quote(), shell.StuckText(s))
 		}
@@ -164,7 +164,7 @@ func (ps *Points) stepWaitsFor(u unit.Name, step message.PointStep, k signature.
 	return fmt.Sprintf("%d paths to land", part.Behind), nil
 }
 
-// Following says how a unit stands with its points here.
+// Following returns the core's state of a unit's points.
 func (ps *Points) Following(ctx context.Context, u unit.Name) (replica.Following, error) {
 	var f replica.Following
 	if err := ps.tree.Call(ctx, func() { f = ps.tree.Core().Following(string(u)) }); err != nil {
@@ -203,7 +203,7 @@ func (ps *Points) StartingPoint(ctx context.Context, u unit.Name) (*control.Star
 	return s, nil
 }
 
-// PauseApplying has no further point of a unit begin to land, and waits for one that has.
+// PauseApplying keeps further points of a unit from being applied, and waits for the one in progress.
 func (ps *Points) PauseApplying(ctx context.Context, u unit.Name) error {
 	if _, err := ps.tree.Submit(ctx, replica.PausePoints{Unit: string(u), On: true}); err != nil {
 		return err

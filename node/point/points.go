@@ -46,9 +46,10 @@ func New(t *shell.Tree, dk *root.Disk, hooks *workload.Hooks, units Units) *Poin
 
 const (
 	runsEvery   = 2 * time.Second // how often the hook running is asked about a unit with points
-	stopTimeout = time.Minute     // for a unit that has stopped to come to rest
+	stopTimeout = time.Minute     // for the files of a stopped unit to stop changing
 )
 
+// Maker returns the maker of a unit, creating it if need be.
 func (ps *Points) Maker(u unit.Name) *Maker {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -75,7 +76,8 @@ func (ps *Points) whyOff() string {
 	return ""
 }
 
-// NoticeStarts tells the core that a unit runs before it takes in the first change of it.
+// NoticeStarts checks whether the units in which changes were found have started to run. The core must
+// know that before it records their first change.
 func (ps *Points) NoticeStarts(ctx context.Context, seen []replica.InspectResult) {
 	units := ps.tree.Config().Units
 	if units.None() {
@@ -97,7 +99,7 @@ func (ps *Points) NoticeStarts(ctx context.Context, seen []replica.InspectResult
 	}
 }
 
-// ViewOf returns the view from which looks at p are answered now, if there is one.
+// ViewOf returns the view that inspections of p must read now, or nil.
 func (ps *Points) ViewOf(p signature.Path) *View {
 	u, ok := ps.tree.Config().Units.Of(p)
 	if !ok {

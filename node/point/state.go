@@ -20,7 +20,8 @@ import (
 
 func (ps *Points) path() string { return ps.tree.StatePath("points") }
 
-// Load reads the records. They mean nothing without the index and disk they were made for.
+// Load reads the point records. If they are not valid, because the index or the disk is not the one
+// they were made for, it removes them.
 func (ps *Points) Load(valid bool) (all []replica.PointRecord) {
 	b, err := os.ReadFile(ps.path())
 	if err == nil && valid {
@@ -34,7 +35,7 @@ func (ps *Points) Load(valid bool) (all []replica.PointRecord) {
 	return all
 }
 
-// Save is run by the tree's goroutine before each commit of the index.
+// Save writes the point records if they have changed. The loop calls it before each commit.
 func (ps *Points) Save() error {
 	if now := ps.tree.Core().PointsChanged(); now != ps.saved {
 		if err := shell.WriteDurably(ps.path(), encodeFile(ps.tree.Core().Points())); err != nil {
@@ -45,8 +46,8 @@ func (ps *Points) Save() error {
 	return nil
 }
 
-// Resume goes on with the units that ran here when the last life ended, and notes what the
-// points need that were landing. It is called before the tree's goroutine begins.
+// Resume reactivates the units that ran here before a restart, and sets Staged. It is called before
+// the loop starts.
 func (ps *Points) Resume(ctx context.Context) {
 	for _, p := range ps.tree.Core().Points() {
 		for _, c := range p.Staged {
@@ -63,7 +64,7 @@ func (ps *Points) Resume(ctx context.Context) {
 	}
 }
 
-// A pointNote is what the next life of the daemon must know of a unit that runs here.
+// A pointNote is what the daemon must know after a restart about a unit that runs here.
 type pointNote struct {
 	Frozen bool      `json:"frozen"`
 	Clean  int64     `json:"clean"`

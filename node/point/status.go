@@ -10,7 +10,7 @@ import (
 	"github.com/clsync/clsync/node/unit"
 )
 
-// Behind says how far the copies of a unit are behind it. It is run by the tree's goroutine.
+// Behind says how far the copies of a unit are behind it. It runs in the loop.
 func (ps *Points) Behind(now time.Time, u unit.Name) control.Behind {
 	m, f := ps.Maker(u), ps.tree.Core().Following(string(u))
 	b := control.Behind{Unit: string(u), Points: control.PointsIdle, IntervalSeconds: m.WantedInterval().Seconds()}
@@ -35,7 +35,7 @@ func (ps *Points) Behind(now time.Time, u unit.Name) control.Behind {
 	return b
 }
 
-// nobodyKnowsPoints says so if no other node could take a point.
+// nobodyKnowsPoints returns a reason if no other node could apply a point.
 func (ps *Points) nobodyKnowsPoints() string {
 	for id := range ps.tree.Core().Members() {
 		if !ps.tree.Peers()[id].Connected || !ps.tree.Node.IsFirstRelease(id) {
@@ -45,7 +45,7 @@ func (ps *Points) nobodyKnowsPoints() string {
 	return "no other node with this tree is of a release that has them"
 }
 
-// whyNoPoint says what keeps the next point from landing here, as far as that is known here.
+// whyNoPoint says why the next point is not applied here, as far as this node knows.
 func (ps *Points) whyNoPoint(u unit.Name) string {
 	from := ps.tree.Core().Following(string(u)).Run.Node
 	if !ps.tree.Peers()[from].Connected {
@@ -67,7 +67,7 @@ func (m *Maker) status(now time.Time, b *control.Behind) {
 		b.Reason = "no other node is connected"
 	}
 	for id, why := range m.skipped {
-		if m.ps.tree.Peers()[id].Connected { // else it is named for being away
+		if m.ps.tree.Peers()[id].Connected { // status lists a disconnected peer anyway
 			b.LeftOut = append(b.LeftOut, control.LeftOut{Node: m.ps.tree.Node.KnownName(id), Reason: why})
 		}
 	}

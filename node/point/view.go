@@ -16,32 +16,31 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// A Sync is one sync of a unit's file system, in nanoseconds since 1970.
+// A Sync is one sync of a unit's file system. Times are nanoseconds since 1970.
 //
-// A store through a shared map moves a file's times only if its page was clean. So a hash holds
-// only if the file was unchanged between a sync, which cleans all pages, and the look.
+// A write through a shared mapping updates a file's times only if the page was clean. So a hash is
+// valid only if the file was unchanged between a sync, which cleans all pages, and the inspection.
 type Sync struct {
-	Clean      int64 // the hashes of files that were last changed before this are known to hold
+	Clean      int64 // the hashes of files last changed before this are valid
 	Began, End int64
 }
 
 // Now is the time by the clock that gives files their ctimes.
 func Now() int64 { return time.Now().UnixNano() }
 
-// Trusts tells whether a file whose stat mark is still m has the content that was hashed with m.
+// Trusts reports whether a file whose stat is still m has the content that was hashed with m.
 func (s Sync) Trusts(m signature.Stat) bool {
 	return m.Settled() && (m.CTime < s.Clean || m.CTime+int64(m.Tick()) < s.Began && m.Inspected > s.End)
 }
 
-// Cleaned is Clean of the next sync, once a view has been listed after this one. It leaves room
-// for the coarsest tick of a ctime.
+// Cleaned returns Clean for the next sync, once a view was recorded after this one. It allows for the
+// coarsest tick of a ctime.
 func (s Sync) Cleaned() int64 { return s.Began - int64(signature.Stat{}.Tick()) }
 
-// A View is a unit as it stood frozen. Looks are answered from it while the unit runs again, so
-// that the unit stands still only while what has changed is cloned or copied. Hashing and
-// sending come afterwards.
+// A View is the state of a unit during a freeze. Inspections read it while the unit runs again, so the
+// freeze lasts only while the changed files are cloned or copied. Hashing and sending come later.
 //
-// Know, Walk and Copy make it, in this order and in one goroutine. From then on it is safe for
+// Know, Walk and Copy build it, in this order and in one goroutine. From then on it is safe for
 // concurrent use.
 type View struct {
 	Folder signature.Path
@@ -137,8 +136,8 @@ func (v *View) Copy(ctx context.Context, root *inspect.Root, d *disk.Tree) error
 	return nil
 }
 
-// CopyAhead copies what Walk has found in a unit that still runs, as far as it lies still. It
-// stands in for Know where the view is to have copies of all files.
+// CopyAhead copies the files that Walk found in a running unit, except those that are changing. It
+// replaces Know if the view needs copies of all files.
 func (v *View) CopyAhead(ctx context.Context, d *disk.Tree, s Sync) error {
 	linked := map[[2]uint64]*entry{}
 	for _, e := range v.changed {
@@ -161,7 +160,7 @@ func (v *View) nextName() string {
 	return strconv.Itoa(v.names)
 }
 
-// Items lists a view that has copies of all files, each path behind its folder.
+// Items lists a view that has copies of all files, parents first.
 func (v *View) Items() (items []disk.SwapItem) {
 	first := map[[2]uint64]signature.Path{}
 	for _, p := range slices.Sorted(maps.Keys(v.entries)) {
@@ -176,7 +175,7 @@ func (v *View) Items() (items []disk.SwapItem) {
 // outlastTick waits until any further change would show in a ctime.
 func outlastTick(ctx context.Context, m signature.Stat) error {
 	left := time.Until(time.Unix(0, m.CTime)) + m.Tick() + time.Millisecond
-	if left <= 0 || left > m.Tick()+3*time.Second { // or the clock was put back
+	if left <= 0 || left > m.Tick()+3*time.Second { // the latter: the clock was set back
 		return nil
 	}
 	select {
@@ -187,7 +186,7 @@ func outlastTick(ctx context.Context, m signature.Stat) error {
 	}
 }
 
-// Unread is how many bytes a look at p has to read.
+// Unread returns how many bytes an inspection of p has to read.
 func (v *View) Unread(p signature.Path) int64 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -199,7 +198,7 @@ func (v *View) Unread(p signature.Path) int64 {
 
 func (e *entry) unhashed() bool { return e.copy != "" && e.sig.Hash == signature.Hash{} }
 
-// Inspect says what stood at p. hash reads one of the copies.
+// Inspect returns the state of p during the freeze. hash reads one of the copies.
 func (v *View) Inspect(p signature.Path, hash func(name string) (signature.Hash, error)) signature.Inspection {
 	e := v.entries[p]
 	if e == nil {
@@ -254,7 +253,7 @@ func (v *View) Source(h signature.Hash) (disk.Source, bool) {
 // maxHints bounds the hints that wait. More of them make a scan of the unit.
 const maxHints = 1 << 16
 
-// Postpone keeps a hint until the view is closed. It returns false if that has happened.
+// Postpone keeps a hint until the view is closed. It returns false if the view is closed already.
 func (v *View) Postpone(p signature.Path, deep bool) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -268,7 +267,7 @@ func (v *View) Postpone(p signature.Path, deep bool) bool {
 	return true
 }
 
-// Close returns the hints that have waited: paths, and those with all beneath.
+// Close returns the postponed hints.
 func (v *View) Close() (flat, deep []signature.Path) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

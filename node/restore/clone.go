@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A copying remembers where in the copy the first name of each file is that has several.
+// A copying remembers the first copied name of each inode, to preserve hard links.
 type copying struct {
 	top   *os.File // the folder that the copy is made in
 	first map[inode]string
@@ -18,8 +18,8 @@ type copying struct {
 
 type inode struct{ dev, ino uint64 }
 
-// clone makes to/new, which is at beneath the top, the same as from/old. What it makes is
-// nobody else's until it is complete: mode 0, or 0700 for a folder.
+// clone copies from/old to to/new, whose path beneath c.top is at. Until the copy is complete its mode
+// is 0, or 0700 for a folder, so that nobody else can use it.
 func (c *copying) clone(from *os.File, old string, to *os.File, new, at string, depth int) error {
 	var st unix.Stat_t
 	if err := unix.Fstatat(int(from.Fd()), old, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
@@ -55,8 +55,8 @@ func (c *copying) clone(from *os.File, old string, to *os.File, new, at string, 
 	if err != nil {
 		return &os.PathError{Op: "create", Path: new, Err: err}
 	}
-	// Both are reached through /proc, for these cannot be opened for real. Our
-	// names lead to our folders, which nobody but us can change.
+	// Links and special files cannot be opened for I/O, so they are reached by paths in /proc. That is
+	// safe because only we can change these folders.
 	src, err := open(int(from.Fd()), old, unix.O_PATH|unix.O_NOFOLLOW)
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func (c *copying) clone(from *os.File, old string, to *os.File, new, at string, 
 	if err != nil {
 		return errors.Join(err, src.Close())
 	}
-	err = facts(object{src, self(from) + "/" + old, true}, object{dst, self(to) + "/" + new, true})
+	err = copyMetadata(object{src, self(from) + "/" + old, true}, object{dst, self(to) + "/" + new, true})
 	return errors.Join(err, src.Close(), dst.Close())
 }
 
@@ -80,7 +80,7 @@ func cloneFile(from *os.File, old string, to *os.File, new string) error {
 	}
 	err = contents(src, dst)
 	if err == nil {
-		err = facts(object{f: src, path: self(src)}, object{f: dst, path: self(dst)})
+		err = copyMetadata(object{f: src, path: self(src)}, object{f: dst, path: self(dst)})
 	}
 	if err == nil {
 		err = dst.Sync()
@@ -88,7 +88,7 @@ func cloneFile(from *os.File, old string, to *os.File, new string) error {
 	return errors.Join(err, src.Close(), dst.Close())
 }
 
-// contents copies bytes and leaves holes holes.
+// contents clones or copies a file's data, preserving holes.
 func contents(src, dst *os.File) error {
 	if err := unix.IoctlFileClone(int(dst.Fd()), int(src.Fd())); err == nil {
 		return nil
@@ -134,8 +134,8 @@ func (c *copying) folder(from *os.File, old string, to *os.File, new, at string,
 			err = c.clone(src, n, dst, n, at+"/"+n, depth-1)
 		}
 	}
-	if err == nil { // last: its children moved its time
-		err = facts(object{f: src, path: self(src)}, object{f: dst, path: self(dst)})
+	if err == nil { // last, since creating the children changed its mtime
+		err = copyMetadata(object{f: src, path: self(src)}, object{f: dst, path: self(dst)})
 	}
 	if err == nil {
 		err = dst.Sync()
@@ -153,9 +153,9 @@ type object struct {
 	named bool
 }
 
-// facts gives dst the owner, attributes, mode and times of src, in this order:
-// each takes something of what comes later with it.
-func facts(src, dst object) error {
+// copyMetadata copies owner, attributes, mode and times. The order matters: each step can change what
+// a later one sets.
+func copyMetadata(src, dst object) error {
 	var st unix.Stat_t
 	if err := unix.Fstatat(int(src.f.Fd()), "", &st, unix.AT_EMPTY_PATH); err != nil {
 		return fmt.Errorf("stat: %w", err)
@@ -181,8 +181,8 @@ func facts(src, dst object) error {
 	return nil
 }
 
-// xattrs copies every attribute, ACLs among them. One that cannot be set is an
-// error: a copy that lacks something is none.
+// xattrs copies every attribute, including ACLs. It fails if one cannot be set, since the copy must be
+// complete.
 func xattrs(src, dst object) error {
 	list, get, set := unix.Listxattr, unix.Getxattr, unix.Setxattr
 	if src.named {
@@ -198,7 +198,7 @@ func xattrs(src, dst object) error {
 	}
 	value := make([]byte, 64<<10)
 	for name := range strings.SplitSeq(string(names[:n]), "\x00") {
-		if name == "" || name == "security.selinux" { // labels are the policy's
+		if name == "" || name == "security.selinux" { // the SELinux policy assigns labels
 			continue
 		}
 		n, err := get(src.path, name, value)

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrInTheWay is returned where something stands that must not be replaced.
+// ErrInTheWay is returned if the target exists and must not be replaced.
 var ErrInTheWay = errors.New("something stands there already")
 
 // maxDepth bounds how deep a kept folder may go: two descriptors are open for
@@ -22,8 +22,8 @@ type Target struct {
 	Root    string // a folder; the way to it is trusted, what is in it is not
 	Path    string // beneath Root; its parent must exist
 	Staging string // a folder on the same file system; empty: the parent itself
-	// Keep takes what stands there and is replaced, under a name in the folder given. Without
-	// it nothing is replaced, and a full folder never is.
+	// Keep is given the object that was replaced, as a name in dir. If it is nil, nothing is replaced. A
+	// folder that is not empty never is.
 	Keep func(dir *os.File, name string) error
 }
 
@@ -65,7 +65,7 @@ func Object(from string, t Target) (err error) {
 		return fmt.Errorf("restore: %w", err)
 	}
 	defer func() { err = errors.Join(err, own.Close(), unix.Unlinkat(int(aside.Fd()), tmp, unix.AT_REMOVEDIR)) }()
-	// Whatever happens, nothing of ours stays under a name of ours.
+	// Leave no temporary copy behind.
 	defer func() { err = errors.Join(err, removeAll(own, tmp)) }()
 	c := copying{own, map[inode]string{}}
 	if err := c.clone(srcDir, path.Base(from), own, tmp, tmp, maxDepth); err != nil {
@@ -77,8 +77,8 @@ func Object(from string, t Target) (err error) {
 	return parent.Sync()
 }
 
-// privateFolder makes a folder in which nobody else can swap a name between its making and the
-// setting of its owner. Who owns dir can swap the folder itself, hence the look at it.
+// privateFolder makes a folder in which nobody else can swap a name between its creation and its
+// chown. The owner of dir could swap the folder itself, so it is checked after opening.
 func privateFolder(dir *os.File, name string) (*os.File, error) {
 	if err := unix.Mkdirat(int(dir.Fd()), name, 0o700); err != nil {
 		return nil, &os.PathError{Op: "mkdir", Path: name, Err: err}
@@ -99,7 +99,7 @@ func privateFolder(dir *os.File, name string) (*os.File, error) {
 
 var errFullFolder = fmt.Errorf("%w: a folder that is not empty", ErrInTheWay)
 
-// inTheWay refuses what place would refuse, as things stand.
+// inTheWay checks early for what place would refuse.
 func inTheWay(parent *os.File, base string, keeps bool) error {
 	if unix.Fstatat(int(parent.Fd()), base, &unix.Stat_t{}, unix.AT_SYMLINK_NOFOLLOW) == nil && !keeps {
 		return ErrInTheWay
@@ -115,7 +115,7 @@ func inTheWay(parent *os.File, base string, keeps bool) error {
 	return nil
 }
 
-// place gives the copy its name. What stood there gets the copy's old one, and is kept.
+// place renames the copy to its target. An existing target is exchanged with it and passed to keep.
 func place(aside *os.File, tmp string, parent *os.File, base string, keep func(*os.File, string) error) error {
 	from, to := int(aside.Fd()), int(parent.Fd())
 	err := unix.Renameat2(from, tmp, to, base, unix.RENAME_NOREPLACE)
@@ -135,7 +135,7 @@ func place(aside *os.File, tmp string, parent *os.File, base string, keep func(*
 	if err == nil {
 		return nil
 	}
-	// It gets its name back, and our copy goes.
+	// Undo the exchange. The caller removes our copy.
 	if back := unix.Renameat2(from, tmp, to, base, unix.RENAME_EXCHANGE); back != nil {
 		return errors.Join(err, back)
 	}
@@ -169,7 +169,7 @@ func beneath(root *os.File, dir string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), dir), nil
 }
 
-// removeAll removes a copy, wherever it came to a stop. A missing one is none.
+// removeAll removes a partial or complete copy, if there is one.
 func removeAll(dir *os.File, name string) error {
 	err := unix.Unlinkat(int(dir.Fd()), name, 0)
 	if !errors.Is(err, unix.EISDIR) {

@@ -16,16 +16,16 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A ContinuityProof stands in the run folder, in memory, and says how far an index has got and
-// whose it is. An index that is behind it was put back to an earlier state; where there
-// is none, the machine was started anew, or copied. With it an incarnation outlives a
-// restart of the service, which under systemd sees its trees through new mounts each time.
+// A ContinuityProof is a file in the run folder, which is in memory, with the actor and generation of
+// an index. An index that is behind it was rolled back. If the file is absent, the machine was
+// rebooted or copied. It lets an incarnation outlive a restart of the service, which the mount ID
+// cannot do: under systemd every start sees the trees through new mounts.
 type ContinuityProof struct {
 	path string
-	file *os.File // opened at the first note
+	file *os.File // opened by the first Update
 }
 
-// AnyMount takes the place of a mount in the proof of an index that has a witness.
+// AnyMount replaces the mount ID in the index.Proof of an index that has a ContinuityProof.
 const AnyMount = math.MaxUint64
 
 // proofLen is: node, incarnation, generation, CRC-32C.
@@ -33,8 +33,8 @@ const proofLen = 16 + 8 + 8 + 4
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// NewContinuityProof returns the witness of a tree, or nil if the run folder is not in memory:
-// then it could be put back together with the index.
+// NewContinuityProof returns the proof of a tree. It returns nil if the run folder is not in memory,
+// since the file could then be rolled back together with the index.
 func NewContinuityProof(runDir, tree string) *ContinuityProof {
 	var st unix.Statfs_t
 	if err := unix.Statfs(runDir, &st); err != nil || st.Type != unix.TMPFS_MAGIC && st.Type != unix.RAMFS_MAGIC {
@@ -43,8 +43,7 @@ func NewContinuityProof(runDir, tree string) *ContinuityProof {
 	return &ContinuityProof{path: filepath.Join(runDir, "index-"+tree)}
 }
 
-// Proves tells whether an index of that actor and generation is the one that was written
-// last.
+// Proves reports whether an index of that actor and generation is the one that was written last.
 func (w *ContinuityProof) Proves(a signature.Actor, generation uint64) (bool, error) {
 	b, err := os.ReadFile(w.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -60,8 +59,8 @@ func (w *ContinuityProof) Proves(a signature.Actor, generation uint64) (bool, er
 	return bytes.Equal(b, encodeProof(a, says)) && generation >= says, nil
 }
 
-// Update follows a commit. A witness that cannot be written is removed: one that stays
-// behind would let an earlier state pass.
+// Update follows each commit. If the write fails it removes the file, since a stale proof would accept
+// a rolled back index.
 func (w *ContinuityProof) Update(a signature.Actor, generation uint64) error {
 	err := w.write(encodeProof(a, generation))
 	if err == nil {

@@ -1,3 +1,6 @@
+// Package root guards a tree's folder. It checks that the folder is the right one (guard.go,
+// reclaim.go), and that neither the disk nor the index was rolled back (watermark.go, continuity.go).
+// All work on the disk goes through it, and it accounts for free space.
 package root
 
 import (
@@ -34,19 +37,19 @@ func New(t *shell.Tree, commit func() error) *Disk {
 	return &Disk{guard: newGuard(c.Path, inspect.RootConfig{SELinux: c.SELinux}), tree: t, commit: commit}
 }
 
-// Open opens the private side of a root for one piece of work.
+// Open opens the private folder of a root for one piece of work.
 func (dk *Disk) Open(r *inspect.Root) (*disk.Tree, error) {
 	c := dk.tree.Config()
 	spare := c.BrakePercent < 100 && !c.ReceiveOnly // keep what peers delete, in case the brake is pulled
 	cfg := disk.Config{Ignored: dk.tree.Ignored, Node: dk.tree.Node.Name(), Spare: spare, RefuseSpecial: c.Special == config.SpecialRefuse}
 	d, err := disk.Open(r, cfg)
-	if errors.Is(err, inspect.ErrPrivate) && dk.Check() == nil { // which has set it right
+	if errors.Is(err, inspect.ErrPrivate) && dk.Check() == nil { // Check has repaired the private folder
 		return disk.Open(r, cfg)
 	}
 	return d, err
 }
 
-// Use runs f on the root and its private side, as rootGuard.with does.
+// Use is With, but also opens the private folder.
 func (dk *Disk) Use(ctx context.Context, f func(*inspect.Root, *disk.Tree) error) (err error) {
 	if !dk.With(ctx, func(r *inspect.Root) {
 		var d *disk.Tree
@@ -60,7 +63,7 @@ func (dk *Disk) Use(ctx context.Context, f func(*inspect.Root, *disk.Tree) error
 	return err
 }
 
-// UseOnce is withDisk for work that cannot be done again on another root.
+// UseOnce is Use for work that cannot be repeated if the root was replaced meanwhile.
 func (dk *Disk) UseOnce(ctx context.Context, f func(*inspect.Root, *disk.Tree) error) error {
 	again := false
 	return dk.Use(ctx, func(r *inspect.Root, d *disk.Tree) error {
@@ -72,8 +75,8 @@ func (dk *Disk) UseOnce(ctx context.Context, f func(*inspect.Root, *disk.Tree) e
 	})
 }
 
-// HasFolder tells whether a unit's folder is on this disk: one that was just made may not have
-// been looked at, nor may it be known yet who changes it.
+// HasFolder reports whether a unit's folder is on this disk. A new one may not be in the index yet,
+// because it was not inspected or because the holder of its lease is not known.
 func (dk *Disk) HasFolder(ctx context.Context, u unit.Name) (found bool) {
 	if _, _, why := dk.State(); why != nil {
 		return false
@@ -93,6 +96,7 @@ func (dk *Disk) Sync(ctx context.Context) (err error) {
 	return err
 }
 
+// SyncFS syncs the file system of a root.
 func SyncFS(r *inspect.Root) error {
 	if err := unix.Syncfs(int(r.Handle().Fd())); err != nil {
 		return &os.PathError{Op: "sync file system of", Path: signature.Quote(r.Dir()), Err: err}
@@ -100,12 +104,12 @@ func SyncFS(r *inspect.Root) error {
 	return nil
 }
 
-// LogLimits says once for each root what its file system cannot do, or this process may not:
-// else people would find it out path by path.
+// LogLimits logs what the root's file system or this process cannot do, so that people do not have to
+// find it out path by path.
 func (dk *Disk) LogLimits(r *inspect.Root) {
 	d, err := r.OpenPrivate()
 	if err != nil {
-		return // whoever needs it says so
+		return // reported by the work that needs the folder
 	}
 	defer d.Close()
 	limits, err := disk.Limits(d)
@@ -117,8 +121,7 @@ func (dk *Disk) LogLimits(r *inspect.Root) {
 	}
 }
 
-// FinishSwaps brings to an end what a crash has interrupted where one variant of a unit was
-// taking another's place.
+// FinishSwaps completes the swaps of units that a crash has interrupted.
 func (dk *Disk) FinishSwaps(ctx context.Context) {
 	dk.With(ctx, func(r *inspect.Root) {
 		d, err := dk.Open(r)

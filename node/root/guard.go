@@ -22,32 +22,31 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// checkMissingEvery is how often a root that is gone is looked for. One that is there is asked
-// whether it still is whenever something is mounted or unmounted, before and after
-// each piece of work on it, and every rootRest: for status, since a root that is moved
-// away and not worked on harms nothing.
+// How often the root is checked while it is unusable, and while it is usable. It is also checked at
+// every mount or unmount, and before and after each piece of work. So the second timer only serves
+// status: a root that is moved away while idle harms nothing.
 const (
-	checkMissingEvery = time.Second
-	checkPresentEvery = 10 * time.Second
+	checkUnusableEvery = time.Second
+	checkUsableEvery   = 10 * time.Second
 )
 
-// A guard lets nobody work on a root that is not the tree's: an unmounted,
-// emptied or swapped one deletes nothing anywhere (I6).
+// A guard allows work only on the tree's own root, so that an unmounted, emptied or swapped root
+// deletes nothing anywhere (I6).
 type guard struct {
 	dir    string
 	config inspect.RootConfig
 
-	checking  sync.Mutex // held while the root is looked at
+	checking  sync.Mutex // locked during a check
 	reclaimer reclaimer  // guarded by checking
 
 	mu      sync.Mutex
-	want    string               // the marker; "" until the first root was taken
-	index   string               // the file that remembers it
-	low     uint64               // between these is the watermark,
-	high    uint64               // unless the index or the tree was put back
-	current inspect.RootIdentity // of the root that is worked on
-	reason  error                // why nothing is worked on
-	epoch   int                  // counts the roots that were taken
+	want    string               // the expected marker; "" until a root was accepted
+	index   string               // the index file, for messages
+	low     uint64               // the watermark lies between low and high,
+	high    uint64               // unless the index or the tree was rolled back
+	current inspect.RootIdentity // of the accepted root
+	reason  error                // why the root is unusable; nil: it is usable
+	epoch   int                  // counts the accepted roots
 	changed chan struct{}        // closed when reason or epoch changes
 }
 
@@ -56,16 +55,15 @@ func newGuard(dir string, cfg inspect.RootConfig) *guard {
 		reclaimer: reclaimer{log: slog.New(slog.DiscardHandler), ignored: func(signature.Path, bool) bool { return false }, reclaimed: func() {}}}
 }
 
-// Expect names the marker that the tree's root has, "" if it has none yet, and the file that
-// says so.
+// Expect sets the marker that the root must have ("" if none yet), and the index file that says so.
 func (g *guard) Expect(marker, index string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.want, g.index = marker, index
 }
 
-// expectWatermark says what the watermark must be; upTo and from, that it is about to be raised,
-// and that it was.
+// expectWatermark sets the range in which the watermark must lie. raiseHigh is called before a new
+// watermark is written, raiseLow after.
 func (g *guard) expectWatermark(low, high uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -84,8 +82,8 @@ func (g *guard) raiseLow(low uint64) {
 	g.low = low
 }
 
-// Check takes the root that stands there, if it is the tree's, and otherwise notes
-// why not.
+// Check accepts the folder at the tree's path if it is the tree's root. Otherwise it stops all work on
+// the disk, and returns the reason.
 func (g *guard) Check() error {
 	g.checking.Lock()
 	defer g.checking.Unlock()
@@ -98,7 +96,7 @@ func (g *guard) checkLocked() error {
 	g.mu.Unlock()
 	id, trace, watermark, err := g.identify()
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.EROFS) {
-		// The folder may be there, and writable, for whoever reads this.
+		// The service's sandbox may hide a folder that the operator sees and can write.
 		if why := config.Sandboxed(g.dir); why != "" && os.Getenv("INVOCATION_ID") != "" {
 			err = fmt.Errorf("%w; %s", err, why)
 		}
@@ -137,8 +135,8 @@ func (g *guard) checkLocked() error {
 	return err
 }
 
-// identify returns the identity of what stands there, its trace, and its watermark. It
-// marks a root that has no marker if the tree has none yet either, or if it had one.
+// identify reads the identity, trace and watermark of the folder at the tree's path. If that has no
+// marker, it writes one for a new tree, and tries to reclaim the folder for an existing tree.
 func (g *guard) identify() (id inspect.RootIdentity, trace inspect.RootTrace, watermark uint64, err error) {
 	r, err := inspect.OpenRoot(g.dir, g.config)
 	if err != nil {
@@ -178,7 +176,7 @@ func (g *guard) identify() (id inspect.RootIdentity, trace inspect.RootTrace, wa
 		}
 	}
 	stored, err := readWatermark(r)
-	if err == nil && stored == (index.Watermark{}) && low > 0 && same { // deleted with all files that are old
+	if err == nil && stored == (index.Watermark{}) && low > 0 && same { // a cleanup of old files has deleted it
 		stored.Generation, err = low, writeWatermark(r, low)
 	}
 	return id, trace, stored.Generation, err
@@ -197,30 +195,30 @@ func (g *guard) signal() {
 	g.changed = make(chan struct{})
 }
 
-// State returns why nothing is worked on, the count of roots taken, and a channel
-// that is closed at the next change.
+// State returns the count of accepted roots, a channel that is closed at the next change, and why the
+// root is unusable, if it is.
 func (g *guard) State() (epoch int, changed <-chan struct{}, reason error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.epoch, g.changed, g.reason
 }
 
-// Marker returns the tree's marker, once a root was taken.
+// Marker returns the tree's marker and mount ID, once a root was accepted.
 func (g *guard) Marker() (string, uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.want, g.current.Mount
 }
 
-// A Found is what stood at a tree's path before anything was done to it.
+// Found describes the folder at a tree's path before the daemon has touched it.
 type Found struct {
-	Mount            uint64 // 0: nothing stood there
-	marked, Unmarked bool   // by a tree; neither if that could not be seen
+	Mount            uint64 // 0: there is no folder
+	marked, Unmarked bool   // has a marker, or has none; neither if unreadable
 	watermark        index.Watermark
-	watermarkDeleted bool // it is the folder that was marked, though its watermark is gone
+	watermarkDeleted bool // it is the same folder, but has no watermark
 }
 
-// Peek looks at whatever stands there.
+// Peek describes the folder at the tree's path without accepting it.
 func (g *guard) Peek() Found {
 	r, err := inspect.OpenRoot(g.dir, g.config)
 	if err != nil {
@@ -232,13 +230,13 @@ func (g *guard) Peek() Found {
 		return Found{Mount: id.Mount, Unmarked: err == nil}
 	}
 	if dir, err := r.OpenPrivate(); err == nil {
-		_ = inspect.HideFromGit(dir) // an earlier release has not; what git then removes is made again
+		_ = inspect.HideFromGit(dir) // an earlier release did not; if git removes the folder, it is reclaimed
 		dir.Close()
 	}
 	watermark, err := readWatermark(r)
 	trace, terr := r.Trace()
 	deleted := err == nil && terr == nil && watermark == (index.Watermark{}) && trace.Follows(g.reclaimer.memory.Trace)
-	return Found{Mount: id.Mount, marked: err == nil, watermark: watermark, watermarkDeleted: deleted} // if not, check says why
+	return Found{Mount: id.Mount, marked: err == nil, watermark: watermark, watermarkDeleted: deleted} // Check reports err
 }
 
 // Run keeps checking until ctx ends.
@@ -252,12 +250,12 @@ func (g *guard) Run(ctx context.Context) error {
 			<-ended
 		}
 	}()
-	rest := checkPresentEvery
+	rest := checkUsableEvery
 	for {
 		_, changed, reason := g.State()
 		next := rest
 		if reason != nil {
-			next = checkMissingEvery
+			next = checkUnusableEvery
 		}
 		timer := time.NewTimer(clock.OnBeat(next))
 		select {
@@ -265,10 +263,10 @@ func (g *guard) Run(ctx context.Context) error {
 			timer.Stop()
 			return nil
 		case <-changed:
-		case <-ended: // nothing tells of mounts
-			ended, rest = nil, checkMissingEvery
+		case <-ended: // mounts cannot be watched, so poll
+			ended, rest = nil, checkUnusableEvery
 		case <-mounts:
-			_ = g.Check() // the reason is kept for whoever asks
+			_ = g.Check() // State returns the reason
 		case <-timer.C:
 			_ = g.Check() // likewise
 		}
@@ -276,9 +274,9 @@ func (g *guard) Run(ctx context.Context) error {
 	}
 }
 
-// With waits for the tree's root, opens it and runs f on it. What f did counts only
-// if with returns true: if the root was not the tree's at the end, f is run again
-// once it is back. It returns false when ctx ends.
+// With waits until the root is usable, opens it and runs f. If the root has changed by the end of f, f
+// runs again once it is back. The results of f are valid only if With returns true; it returns false
+// when ctx ends.
 func (g *guard) With(ctx context.Context, f func(*inspect.Root)) bool {
 	for ctx.Err() == nil {
 		_, changed, reason := g.State()
@@ -315,6 +313,6 @@ func (g *guard) once(f func(*inspect.Root)) bool {
 	if err == nil {
 		return true
 	}
-	_ = g.Check() // the reason is kept; if another root of the same tree came between, the caller runs again
+	_ = g.Check() // notes the reason, or accepts another root of the same tree
 	return false
 }

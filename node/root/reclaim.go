@@ -19,30 +19,28 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// People clean, mirror into, and change the owner of whole trees, and take our private
-// folder along. It is made again where this is known to be the same folder, and something
-// is left in it; else the tree stops (I6).
+// People clean up, mirror into and chown whole trees, including our private folder. That folder is
+// recreated if the root is provably the same and is not empty. Otherwise the tree stops (I6).
 const (
-	// reclaimAfter is how long the marker has been gone before it is made again: whoever
-	// removes the folder with it must not find it there again at the end.
+	// reclaimAfter is how long the marker must be absent before it is recreated, so that a running rm -r
+	// does not trip over the new one.
 	reclaimAfter = 5 * time.Second
-	// emptyFor is for how long a root may be empty and still be taken for one that is just
-	// being filled anew.
+	// emptyFor is how long a root may be empty and still count as being refilled.
 	emptyFor = time.Minute
 )
 
 // errUnmarked is why a root without our marker is not worked on.
 var errUnmarked = errors.New("has no marker of this tree")
 
-// A rootMemory is what is remembered of a root beside its marker. It has a file of its
-// own, which may be lost: then a root that has lost its marker stops the tree.
+// A rootMemory identifies a root without its marker. If its file is lost, a root that loses its marker
+// stops the tree.
 type rootMemory struct {
-	Trace   inspect.RootTrace `json:"trace"`   // when it was taken last
+	Trace   inspect.RootTrace `json:"trace"`   // as of the last acceptance
 	Emptied bool              `json:"emptied"` // nothing was left in it for longer than emptyFor
 	Kept    int64             `json:"kept"`    // states in the conflict store
 }
 
-// A reclaimer knows when a root without marker is ours all the same.
+// A reclaimer decides whether a root without a marker is still ours.
 type reclaimer struct {
 	tree      string
 	file      string // of the memory; "": none
@@ -51,12 +49,12 @@ type reclaimer struct {
 	reclaimed func() // called when the private folder was made again
 
 	memory        rootMemory
-	unmarkedSince time.Time // since when the marker is gone
-	accepted      bool      // a person says that what stands there is right
+	unmarkedSince time.Time // zero while it has its marker
+	accepted      bool      // an operator vouches for the folder
 }
 
-// LoadMemory reads what is remembered of the root of a tree. It is called before the root is
-// looked at for the first time.
+// LoadMemory reads the rootMemory from dir, before the first Peek or Check. reclaimed is called
+// whenever the private folder was recreated.
 func (dk *Disk) LoadMemory(dir string, reclaimed func()) {
 	dk.checking.Lock()
 	defer dk.checking.Unlock()
@@ -73,7 +71,7 @@ func (dk *Disk) LoadMemory(dir string, reclaimed func()) {
 	}
 }
 
-// remember notes the trace of a root that was taken.
+// remember stores m if it has changed.
 func (o *reclaimer) remember(m rootMemory) {
 	if m == o.memory {
 		return
@@ -106,7 +104,7 @@ func (g *guard) SetKeptCount(n int64) {
 	g.reclaimer.remember(m)
 }
 
-// mend sets the private folder right if that is all that is wrong with the root.
+// mend repairs the owner and mode of the private folder.
 func (o *reclaimer) mend(r *inspect.Root) error {
 	mended, err := disk.Mend(r)
 	if mended {
@@ -115,8 +113,8 @@ func (o *reclaimer) mend(r *inspect.Root) error {
 	return err
 }
 
-// reclaim makes the marker again that a root has lost, or says why not. same: it is the
-// folder that had it.
+// reclaim recreates a root's marker and watermark, or says why it must not. same says that this is the
+// folder that had the marker.
 func (o *reclaimer) reclaim(r *inspect.Root, same bool, marker, index string, low uint64) error {
 	dir := signature.Quote(r.Dir())
 	left, err := o.hasEntries(r)
@@ -159,7 +157,7 @@ func (o *reclaimer) reclaim(r *inspect.Root, same bool, marker, index string, lo
 	return nil
 }
 
-// hasEntries tells whether anything that is replicated stands at the root's top.
+// hasEntries reports whether the root contains any replicated name.
 func (o *reclaimer) hasEntries(r *inspect.Root) (bool, error) {
 	entries, err := os.ReadDir(inspect.ProcPath(r.Handle()))
 	if err != nil {
@@ -173,7 +171,7 @@ func (o *reclaimer) hasEntries(r *inspect.Root) (bool, error) {
 	return false, nil
 }
 
-// Accept takes what stands at the tree's path as it is, by a person's word.
+// Accept takes an unmarked folder as the tree's root, at an operator's request.
 func (g *guard) Accept() error {
 	if _, _, reason := g.State(); !errors.Is(reason, errUnmarked) {
 		if reason == nil {

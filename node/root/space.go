@@ -13,11 +13,10 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// ErrReserve is why a content made elsewhere waits: it would take of the space that is
-// kept free. It is tried again, and lands once there is room.
+// ErrReserve says that a content would use the space that is kept free. It is retried until it fits.
 var ErrReserve = errors.New("not enough space")
 
-// keptSize is what the conflict store takes, and its largest entry.
+// keptSize is the size of the conflict store and the ID of its largest entry.
 type keptSize struct {
 	bytes int64
 	id    string
@@ -34,8 +33,8 @@ func (dk *Disk) NoteKept(all []disk.Conflict) {
 	dk.keptSize.Store(s)
 }
 
-// Room is what contents of others may still take of the tree's file system, and whether
-// a copy on it takes none. Without a reserve there is no limit, unless always.
+// Room returns the free bytes above the reserve, and whether the file system can clone files. If no
+// reserve is configured the room is unlimited, unless always is set.
 func (dk *Disk) Room(r *inspect.Root, always bool) (room int64, reflinks bool, err error) {
 	var st unix.Statfs_t
 	if err := unix.Fstatfs(int(r.Handle().Fd()), &st); err != nil {
@@ -49,7 +48,7 @@ func (dk *Disk) Room(r *inspect.Root, always bool) (room int64, reflinks bool, e
 	return room, st.Type == unix.BTRFS_SUPER_MAGIC || st.Type == unix.XFS_SUPER_MAGIC, nil
 }
 
-// RoomNow is what contents of others may still take; 0 if that is not known.
+// RoomNow returns the free bytes above the reserve, or 0 on an error.
 func (dk *Disk) RoomNow(ctx context.Context) (room int64) {
 	dk.With(ctx, func(r *inspect.Root) { room, _, _ = dk.Room(r, true) })
 	return room
@@ -73,8 +72,8 @@ func (dk *Disk) RoomForCopy(r *inspect.Root, size int64) error {
 	return err
 }
 
-// Allot divides wanted contents into those for which there is room and those that have to
-// wait. done is called when the former have arrived, or not.
+// Allot sets space aside for the wanted contents that fit, and returns the rest as failed. The caller
+// calls done when the transfer has ended.
 func (dk *Disk) Allot(ctx context.Context, items []replica.FetchItem) (fit []replica.FetchItem, rest []replica.FetchedItem, done func()) {
 	var room int64
 	var err error
@@ -84,7 +83,7 @@ func (dk *Disk) Allot(ctx context.Context, items []replica.FetchItem) (fit []rep
 	var taken int64
 	for _, it := range items {
 		why := err
-		// What others are receiving at this moment is not on the disk yet.
+		// Contents that other fetches are receiving are not on the disk yet.
 		if on := dk.arriving.Load() + taken; why == nil && it.Size > room-on {
 			why = dk.NoRoom(it.Size, room-on)
 		}

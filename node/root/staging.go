@@ -15,6 +15,7 @@ import (
 // ScratchBatch names a new staging folder for copies of local files.
 func (dk *Disk) ScratchBatch() string { return "s" + strconv.FormatUint(dk.scratch.Add(1), 10) }
 
+// BatchName names the staging folder of a fetch.
 func BatchName(b uint64) string { return "b" + strconv.FormatUint(b, 10) }
 
 // RemoveBatch removes a batch of which nothing is needed any more.

@@ -19,14 +19,12 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// The watermark stands in the tree's private folder and says how far the index had got. It
-// is raised at the start, at the end, and now and then in between, and only then does the
-// index note that it was. So one of the two that is put back to an earlier state without
-// the other is told from both that were, and from neither.
+// The watermark is a file in the tree's private folder with a generation of the index. It is raised at
+// start, at shutdown and periodically, and afterwards the index stores its value. So if only one of
+// the two is rolled back, comparing them shows which: see DetectRollback.
 //
-// WINDOW: where a tree or an index is put back to a state less than watermarkEvery before
-// a kill or power cut, nothing may tell: what has changed since the image is then taken for
-// changed back by a user.
+// WINDOW: a rollback to a state less than watermarkEvery before a kill or power cut may go unnoticed.
+// The changes since that state then look as if a user had reverted them.
 
 const (
 	watermarkName  = "watermark"
@@ -34,11 +32,11 @@ const (
 	watermarkEvery = 10 * time.Second
 )
 
-// ErrMismatch is why a tree is begun again when its root comes, or comes back.
+// ErrMismatch restarts a tree whose root appears with an unexpected watermark, so that DetectRollback runs.
 var ErrMismatch = errors.New("the tree and its index are of different times: one of them was put back to an earlier state")
 
-// readWatermark returns what the tree says, and when it was told; 0 if it says nothing that
-// can be read.
+// readWatermark returns the watermark and when it was written. If it is absent or damaged, the
+// generation is 0.
 func readWatermark(r *inspect.Root) (w index.Watermark, err error) {
 	dir, err := r.OpenPrivate()
 	if err != nil {
@@ -86,24 +84,26 @@ func writeWatermark(r *inspect.Root, generation uint64) error {
 	return errors.Join(err, f.Sync(), f.Close(), dir.Sync())
 }
 
-// A watermarkState is how far the tree's goroutine has got with it.
+// A watermarkState tracks the raising of the watermark. The loop owns it.
 type watermarkState struct {
-	written   index.Watermark // what the tree says at least
-	committed uint64          // generation of the index with which that was noted
+	written   index.Watermark // the watermark on disk is at least this
+	committed uint64          // the index's generation after it stored written
 	last      time.Time
 	writing   bool
-	failed    bool // and it was said
+	failed    bool // the last try failed, and was logged
 }
 
-// wrote notes what the tree says now. When it was told does not go back with the clock: of a
-// tree that is put back, what was changed before that would seem newer than it is.
+// wrote notes a new watermark. Its time never goes back with the clock: after a rollback of the tree,
+// earlier changes would seem newer than they are.
 func (m *watermarkState) wrote(w index.Watermark) {
 	w.When = max(w.When, m.written.When)
 	m.written = w
 }
 
-// DetectRollback finds out whether the index or the tree was put back without the other, and
-// has the index go on from there.
+// DetectRollback compares a freshly opened index with the watermark on the disk. If the watermark is
+// ahead of the index's generation, the index was rolled back, and older is true. If it is behind the
+// value that the index has stored, the tree was rolled back. The core needs the mismatch so that it
+// does not take the differences for a user's changes.
 func (dk *Disk) DetectRollback(found index.Found, meta index.Meta, at Found) (mismatch signature.Mismatch, older bool) {
 	mismatch = meta.Mismatch
 	stored, got := meta.Watermark, dk.tree.Index().Generation()
@@ -120,7 +120,7 @@ func (dk *Disk) DetectRollback(found index.Found, meta index.Meta, at Found) (mi
 		mismatch = replica.PutBack(dk.tree.Index(), at.watermark.When, max(stored.When, mismatch.Old), time.Now().UnixNano())
 	}
 	if mismatch.Is && mismatch != meta.Mismatch {
-		var begun []signature.Path // applies, on another disk so to speak
+		var begun []signature.Path // these applies were begun on another state of the disk
 		dk.tree.Index().Journal(func(e signature.JournalEntry) bool {
 			begun = append(begun, e.Path)
 			return true
@@ -136,7 +136,8 @@ func (dk *Disk) DetectRollback(found index.Found, meta index.Meta, at Found) (mi
 	return mismatch, older
 }
 
-// RaiseWatermark has the watermark raised if the index has got further, and it is time.
+// RaiseWatermark queues a write of the watermark if the index has advanced and one is due. It runs in
+// the loop.
 func (dk *Disk) RaiseWatermark(now time.Time) {
 	m, generation := &dk.watermark, dk.tree.Index().Generation()
 	if m.writing || generation == m.committed || now.Sub(m.last) < watermarkEvery {
@@ -148,12 +149,12 @@ func (dk *Disk) RaiseWatermark(now time.Time) {
 		var err error
 		when := time.Now().UnixNano()
 		if dk.With(ctx, func(r *inspect.Root) { err = writeWatermark(r, generation) }) {
-			_ = dk.tree.Call(ctx, func() { dk.commitWatermark(index.Watermark{Generation: generation, When: when}, err) }) // at the end it is raised once more
+			_ = dk.tree.Call(ctx, func() { dk.commitWatermark(index.Watermark{Generation: generation, When: when}, err) }) // at shutdown RaiseFinalWatermark does it
 		}
 	})
 }
 
-// commitWatermark notes in the index what the tree says now.
+// commitWatermark stores in the index the watermark that was just written.
 func (dk *Disk) commitWatermark(w index.Watermark, err error) {
 	dk.watermark.writing = false
 	if err == nil {
@@ -172,7 +173,8 @@ func (dk *Disk) commitWatermark(w index.Watermark, err error) {
 	dk.watermark.committed = dk.tree.Index().Generation()
 }
 
-// RaiseFinalWatermark does all of that at the end.
+// RaiseFinalWatermark writes and commits the watermark at shutdown, when no job runs any more. It also
+// stores kept, the number of entries in the conflict store.
 func (dk *Disk) RaiseFinalWatermark(kept int64) error {
 	w := index.Watermark{Generation: dk.tree.Index().Generation(), When: time.Now().UnixNano()}
 	if _, _, reason := dk.State(); reason != nil || w.Generation == dk.watermark.committed {
@@ -182,7 +184,7 @@ func (dk *Disk) RaiseFinalWatermark(kept int64) error {
 	dk.SetKeptCount(kept)
 	var err error
 	if !dk.once(func(r *inspect.Root) { err = writeWatermark(r, w.Generation) }) {
-		return nil // it has gone just now
+		return nil // the root has just become unusable
 	}
 	if err != nil {
 		return fmt.Errorf("write watermark: %w", err)

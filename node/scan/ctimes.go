@@ -9,7 +9,7 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// CTimes say when what looks find was changed, whatever applies do in the same folders.
+// CTimes dates the changes that inspections find, discounting what our own applies did to folders' ctimes.
 type CTimes struct {
 	mu sync.Mutex
 	of replica.OwnCTimes
@@ -27,7 +27,7 @@ func (h *CTimes) BeginApply(r *inspect.Root, batch []replica.ApplyTask) func() {
 	}
 }
 
-// changed says when what a look has found was changed.
+// changed returns the span in which an inspected path was changed.
 func (h *CTimes) changed(r *inspect.Root, found signature.Inspection) replica.Span {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -40,7 +40,7 @@ func (h *CTimes) changed(r *inspect.Root, found signature.Inspection) replica.Sp
 	return replica.Span{From: found.Stat.CTime, Until: found.Stat.CTime}
 }
 
-// ctimes tells the ctime of a folder, 0 where none stands.
+// ctimes returns a function that reads a folder's ctime, or 0 if there is no such folder.
 func ctimes(r *inspect.Root) func(signature.Path) int64 {
 	return func(p signature.Path) int64 {
 		m, err := r.Stat(cmp.Or(p, "."))

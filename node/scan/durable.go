@@ -15,12 +15,12 @@ import (
 // syncfsFrom is the number of fsyncs from which one syncfs costs less.
 const syncfsFrom = 65
 
-// makeDurable makes what looks have found durable, before a version is made of it. The
-// index is; were the disk behind it after a power cut, what a user's program had
-// not synced would be taken for a change: a file of no bytes, or none at all, would
-// replace the one that peers have meanwhile, and a block that was lost without a
-// trace in the stat mark would stay another one for ever. What cannot be made durable
-// is not looked at, so to speak: it is tried again.
+// makeDurable syncs the changes that inspections found, before the core records them. If the sync
+// fails, the result becomes an error and the path is inspected again later.
+//
+// The index is durable, so the disk must not be behind it after a power cut. Otherwise data that a
+// program had not synced would look like a change: an empty or absent file would replace the good one
+// on the peers. A lost block that does not show in the stat would differ for ever.
 func (sc *Scanner) makeDurable(r *inspect.Root, results []replica.InspectResult) {
 	h := syncSet{root: r, files: map[signature.Path][]int{}, folders: map[signature.Path][]int{}}
 	for i, s := range results {
@@ -46,14 +46,14 @@ func (sc *Scanner) makeDurable(r *inspect.Root, results []replica.InspectResult)
 	}
 }
 
-// A syncSet collects what is to be synced, and for which looks.
+// A syncSet collects the paths to sync, each with the indexes of the results that depend on it.
 type syncSet struct {
 	root           *inspect.Root
 	files, folders map[signature.Path][]int
 	whole          bool // something changed that has no descriptor to sync
 }
 
-// changed tells whether a look found what the index does not have.
+// changed reports whether an inspection differs from the index.
 func changed(s replica.InspectResult) bool {
 	found := s.Found
 	return found.Err == nil && s.Later == 0 && !found.Unchanged && !(found.Sig == s.Task.OnDisk && found.Stat.Same(s.Task.Stat))
@@ -72,7 +72,7 @@ func (h *syncSet) add(i int, s replica.InspectResult) {
 		h.folders[p] = append(h.folders[p], i)
 	case signature.Absent:
 		renamed = was.Exists()
-	default: // goes with the folder it is in
+	default: // a new name is synced with its folder
 		h.whole = h.whole || !renamed
 	}
 	if renamed {
@@ -84,7 +84,7 @@ func (h *syncSet) add(i int, s replica.InspectResult) {
 func (h *syncSet) sync(results []replica.InspectResult, p signature.Path, of []int) {
 	err := syncPath(h.root, p)
 	if err == nil || inspect.IsAbsent(err) || errors.Is(err, inspect.ErrKind) {
-		return // or it has changed since, and the next look will show it
+		return // synced, or changed again, which the next inspection finds
 	}
 	for _, i := range of {
 		h.fail(results, i, err)

@@ -13,26 +13,25 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// maxSnapshots bounds how many are kept, one per path: the oldest goes first. Peers
-// then wait for the next one of that path, if they do not have it yet.
+// maxSnapshots bounds the file snapshots, of which a path has one at most. The oldest is dropped
+// first; peers that lack it wait for the next one of that path.
 const maxSnapshots = 64
 
-// Taking a snapshot may read and write all of the file. So a path that gave none
-// waits for the next try up to maxPause longer than for the last, and one that gave
-// one waits for pauseFor times as long as that took.
+// A snapshot may copy the whole file. So after a failure the pause doubles, growing by maxPause at
+// most, and after a success it is pauseFor times as long as the snapshot took.
 const (
 	maxPause = 10 * time.Minute
 	pauseFor = 4
 )
 
-// unfetched is how long a snapshot stands that no peer has asked for: on a machine with
-// much else to do they need longer than Restless, and each would be gone before they had it.
+// unfetched is how long a snapshot waits for its first fetch. On a loaded machine peers need longer
+// than replica.MaxChanging, and every snapshot would be replaced before they had it.
 const unfetched = time.Minute
 
-// snapshotFile takes a snapshot of a file that has moved for too long. It is the version
-// then, and served from staging, although the live file has gone on.
+// snapshotFile copies a file that has been changing for too long into staging. The copy becomes the
+// version and is served from there, while the live file keeps changing.
 func (sc *Scanner) snapshotFile(ctx context.Context, r *inspect.Root, task replica.InspectTask) (signature.Inspection, bool) {
-	// What a receive-only node shows of its own is not sent.
+	// A receive-only node sends no changes.
 	if sc.tree.Config().ReceiveOnly || !sc.Snapshots.due(task.Path, task.Changing) {
 		return signature.Inspection{}, false
 	}
@@ -81,8 +80,7 @@ func (sc *Scanner) removeSnapshot(d *disk.Tree, id string) {
 	}
 }
 
-// SweepSnapshots forgets the paths at which nothing stands any more, or nothing that
-// is replicated: no look need have said so.
+// SweepSnapshots drops the snapshots of deleted or ignored paths, which may never be inspected again.
 func (sc *Scanner) SweepSnapshots(ctx context.Context) {
 	paths := sc.Snapshots.Paths()
 	if len(paths) == 0 {
@@ -97,12 +95,12 @@ func (sc *Scanner) SweepSnapshots(ctx context.Context) {
 	})
 }
 
-// FileSnapshots remembers which there are, and which paths gave none.
+// FileSnapshots tracks the copies in staging of files that change without pause.
 type FileSnapshots struct {
 	mu    sync.Mutex
 	last  uint64
 	taken map[signature.Path]snapshot
-	tried map[signature.Path]time.Duration // how long it had moved then
+	tried map[signature.Path]time.Duration // how long a path had been changing when its snapshot failed
 	users map[string]int                   // pushes under way, by snapshot
 }
 
@@ -112,14 +110,13 @@ type snapshot struct {
 	hash signature.Hash
 	took time.Duration
 
-	fetched    bool // by a peer at least
+	fetched    bool // by at least one peer
 	unrecorded bool // no version was made of it
 }
 
-// due tells whether a path that has moved for so long is to give a snapshot. If it
-// gave none, the next try is after twice the time. While its last one is on its way
-// to a peer there is no next one: a peer whose line is slower than the writer would
-// get one after the other, and each too late.
+// due reports whether to take a snapshot of a path that has been changing for that long. There is no
+// new one while the last is being pushed: a peer whose link is slower than the writer would get one
+// after the other, each too late.
 func (s *FileSnapshots) due(p signature.Path, changing time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -135,8 +132,8 @@ func (s *FileSnapshots) due(p signature.Path, changing time.Duration) bool {
 	return changing < at || changing >= at+min(at, maxPause)
 }
 
-// indexed notes which content the index has of a path. The look that took a snapshot is dropped if
-// an apply was tried meanwhile, and then no peer will ask for that one.
+// indexed notes which content the index has for a path. The core drops an inspection if an apply was
+// tried meanwhile, and then no peer will ask for its snapshot.
 func (s *FileSnapshots) indexed(p signature.Path, h signature.Hash) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,7 +143,7 @@ func (s *FileSnapshots) indexed(p signature.Path, h signature.Hash) {
 	}
 }
 
-// Use notes that a snapshot is pushed; what it returns, that it no longer is.
+// Use notes that a snapshot is being pushed, until done is called.
 func (s *FileSnapshots) Use(id string) (done func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,7 +175,7 @@ func (s *FileSnapshots) failed(p signature.Path, changing time.Duration) {
 	s.tried[p] = changing
 }
 
-// add remembers a snapshot and returns the one that is to go for it, if any.
+// add remembers a snapshot and returns the ID of the one that it evicts, if any.
 func (s *FileSnapshots) add(p signature.Path, taken snapshot) (old string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -212,6 +209,7 @@ func (s *FileSnapshots) forget(p signature.Path) (id string) {
 	return id
 }
 
+// Find returns the snapshot with that content.
 func (s *FileSnapshots) Find(h signature.Hash) (id string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -223,6 +221,7 @@ func (s *FileSnapshots) Find(h signature.Hash) (id string, ok bool) {
 	return "", false
 }
 
+// Paths lists the paths that have a snapshot.
 func (s *FileSnapshots) Paths() []signature.Path {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,12 +8,10 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// maxFlagged bounds the paths with flags that are remembered; beyond it status says
-// of no more.
+// maxFlagged bounds the flagged paths that are remembered for status.
 const maxFlagged = 10000
 
-// A Flags set is the paths that bear flags which are not replicated: people are to
-// know that the other nodes do not have them.
+// Flags lists the immutable and append-only paths. Status shows them, since these flags are not replicated.
 type Flags struct {
 	mu    sync.Mutex
 	paths map[signature.Path]signature.Flags
@@ -34,7 +32,7 @@ func (g *Flags) note(p signature.Path, f signature.Flags) {
 	}
 }
 
-// Blocker returns the path whose flag keeps p as it is: its own, or that of its folder.
+// Blocker returns the path whose flag prevents changes of p: p itself, or its folder.
 func (g *Flags) Blocker(p signature.Path) (who signature.Path, is bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -9,26 +9,25 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// HotFiles are the files that lie still for long enough to be looked at, and never for as
-// long as it takes to fetch them: a log with a line every few milliseconds, a database.
-// No peer would ever have one. After Restless they are shown by snapshots, as are those
-// that cannot even be read once.
+// HotFiles finds the files that pause long enough to be inspected, but never long enough to be
+// fetched, such as a busy log or a database. No peer would ever get them. After replica.MaxChanging
+// they are replicated through file snapshots, like files that cannot even be read once.
 type HotFiles struct {
 	mu sync.Mutex
 	of map[signature.Path]hotFile
 }
 
 type hotFile struct {
-	since  time.Time // of the first fetch that found it moved, or of its last snapshot
+	since  time.Time // of the first fetch that found it changed, or of its last snapshot
 	hot    bool
-	pushed time.Time     // when a peer had all of it, if it has not been looked at since
+	pushed time.Time     // when a push succeeded, if it was not inspected since
 	took   time.Duration // that push
 }
 
-// hotQuiet is how long such a file must lie still to be fetched as others are.
+// hotQuiet is how long a hot file must be unchanged to be treated normally again.
 const hotQuiet = time.Second
 
-// Missed notes that a path has moved before a peer had it.
+// Missed notes that a path changed before a peer had fetched it.
 func (s *HotFiles) Missed(p signature.Path) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -40,8 +39,8 @@ func (s *HotFiles) Missed(p signature.Path) {
 	}
 }
 
-// Pushed notes that a peer has all of a path. What is changed again before the peer can have
-// landed that takes its place there: nothing lands, however often it succeeds.
+// Pushed notes that a peer has fetched a path. That is not enough yet: if the file changes before the
+// peer has applied it, the new version supersedes it there.
 func (s *HotFiles) Pushed(p signature.Path, took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,7 +50,7 @@ func (s *HotFiles) Pushed(p signature.Path, took time.Duration) {
 	}
 }
 
-// forget notes that a path lay still for long enough.
+// forget notes that a path was unchanged for long enough.
 func (s *HotFiles) forget(p signature.Path) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -68,8 +67,8 @@ func (s *HotFiles) snapshotTaken(p signature.Path) {
 	}
 }
 
-// changingFor says for how long no peer could have a path that has changed; zero and false: it is as
-// others are.
+// changingFor is called for a changed path. It returns for how long no peer could get the file, and
+// whether that makes it hot.
 func (s *HotFiles) changingFor(p signature.Path) (time.Duration, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,7 +77,7 @@ func (s *HotFiles) changingFor(p signature.Path) (time.Duration, bool) {
 		return 0, false
 	}
 	now := clock.Now()
-	if !f.pushed.IsZero() && now.Sub(f.pushed) > 2*f.took { // landing takes no longer than fetching
+	if !f.pushed.IsZero() && now.Sub(f.pushed) > 2*f.took { // applying takes no longer than fetching
 		delete(s.of, p)
 		return 0, false
 	}

@@ -12,11 +12,11 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// maxBatch is how many looks are taken together at most.
+// maxBatch is the number of tasks from which a batch takes no more.
 const maxBatch = 4096
 
-// inspectBatches looks at what the core asks for. What has gathered while the last looks were
-// taken makes one batch: one sync, and one commit of the index, serves all of it.
+// inspectBatches inspects the paths that the core asks for. All queued tasks form one batch, which
+// shares one sync and one commit of the index.
 func (sc *Scanner) inspectBatches(ctx context.Context) error {
 	return sc.small.Each(ctx, func(tasks []replica.InspectTask) {
 		for len(tasks) < maxBatch {
@@ -57,13 +57,13 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 	})
 }
 
-// A largeTask is a look that another goroutine has to take.
+// A largeTask is passed on to a goroutine for large files.
 type largeTask struct {
 	replica.InspectTask
 	size int64
 }
 
-// inspectLarge takes the looks of one of the queues for large files.
+// inspectLarge works off one of the queues for large files.
 func (sc *Scanner) inspectLarge(ctx context.Context, q *shell.Queue[replica.InspectTask]) error {
 	return q.Each(ctx, func(task replica.InspectTask) { sc.inspectOneLarge(ctx, task) })
 }
@@ -79,8 +79,9 @@ func (sc *Scanner) inspectOneLarge(ctx context.Context, task replica.InspectTask
 	}
 }
 
-// inspectPath looks at one path: in the view of its unit while there is one, else on the disk. A big
-// file is left to lookLarge, with its size, unless large.
+// inspectPath inspects one path: in its unit's view while a point is being made, else on the disk. If
+// a big file must be read and large is false, it only returns the size in left, and the caller queues
+// the task for inspectLarge.
 func (sc *Scanner) inspectPath(ctx context.Context, r *inspect.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
 	for {
 		v := sc.points.ViewOf(task.Path)
@@ -95,7 +96,7 @@ func (sc *Scanner) inspectPath(ctx context.Context, r *inspect.Root, task replic
 			return s, size
 		}
 		found := v.Inspect(task.Path, func(name string) (signature.Hash, error) { return sc.hashStaged(ctx, r, v.Batch, name) })
-		if v.Postpone(task.Path, false) { // what has asked for this look may be newer than the view
+		if v.Postpone(task.Path, false) { // the change behind this task may be newer than the view
 			return replica.InspectResult{Task: task, Found: found, Changed: sc.CTimes.changed(r, found)}, 0
 		}
 	}
@@ -113,7 +114,7 @@ func (sc *Scanner) hashStaged(ctx context.Context, r *inspect.Root, batch, name 
 	return h, err
 }
 
-// inspectLive looks at one path on the disk. A file that its writer has truncated, and has open, is put off.
+// inspectLive inspects one path on the disk. It defers a file that a writer has truncated and still has open.
 func (sc *Scanner) inspectLive(ctx context.Context, r *inspect.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
 	later := replica.InspectResult{Task: task, Found: signature.Inspection{Path: task.Path}, Later: task.RewriteRest(), Truncated: true}
 	if task.Rewritten(signature.Signature{}) && sc.isWritten(r, task.Path, signature.Stat{}) {
@@ -129,9 +130,9 @@ func (sc *Scanner) inspectLive(ctx context.Context, r *inspect.Root, task replic
 	return s, left
 }
 
-// isWritten tells whether somebody has a file open for writing, or has changed it since a look
-// that gave mark, if that is one. Where no lease can tell, who has written nothing for a second
-// is done.
+// isWritten reports whether a file is open for writing, or differs from stat if that is not zero.
+// Where the kernel's file leases are unavailable, a file counts as written for a second after its last
+// change.
 func (sc *Scanner) isWritten(r *inspect.Root, p signature.Path, stat signature.Stat) bool {
 	now, written, err := disk.Written(r, p)
 	if err == nil {
@@ -141,16 +142,21 @@ func (sc *Scanner) isWritten(r *inspect.Root, p signature.Path, stat signature.S
 	return err == nil && delayLeft(now, time.Second) > 0
 }
 
-// readOrDefer looks at one path. A big file that still changes is put off, and any big
-// file is left to lookLarge, with its size, unless large. What has moved for longer than its bound
-// gives a snapshot, if it can.
+// readOrDefer reads a path, or sets s.Later to say when to try again. The cases, in order:
+//
+//   - A big file that was only renamed is not read.
+//   - A hot file is deferred until it has been quiet for hotQuiet.
+//   - A big file is deferred for big_delay, and read only if large is set (see inspectPath).
+//   - A file that changes while it is read is deferred briefly.
+//
+// A file that has been deferred for too long gets a snapshot instead, if possible.
 func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
 	s.Task = task
 	sc.Snapshots.indexed(task.Path, task.OnDisk.Hash)
 	var stat signature.Stat
 	var hotFor time.Duration
 	hot := false
-	// A mark that is young proves nothing: all of it is read then as well.
+	// A stat that is not settled proves nothing, so the file has to be read then too.
 	found, done := r.InspectUnless(ctx, task.Path, task.OnDisk, task.Stat, func(fresh signature.Stat) bool {
 		stat = fresh
 		same := fresh.Same(task.Stat)
@@ -185,7 +191,7 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 			case task.Changing < time.Duration(sc.tree.Config().BigDelay) || !sc.Snapshots.due(task.Path, task.Changing):
 			case !large:
 				return s, stat.Size
-			default: // a look would only tell that it moves
+			default: // reading it would only show that it still changes
 				if found, ok := sc.snapshotFile(ctx, r, task); ok {
 					s.Found, s.Later = found, 0
 				}
@@ -219,7 +225,7 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 	return s, 0
 }
 
-// bigDelayLeft says for how long a big file must still lie still before it is looked at.
+// bigDelayLeft returns how much longer a big file must be unchanged before it is read.
 func (sc *Scanner) bigDelayLeft(stat signature.Stat) time.Duration {
 	c := sc.tree.Config()
 	if stat.Size < int64(c.BigSize) {
@@ -228,8 +234,8 @@ func (sc *Scanner) bigDelayLeft(stat signature.Stat) time.Duration {
 	return delayLeft(stat, time.Duration(c.BigDelay))
 }
 
-// delayLeft says what is left of a delay since a file was changed. Its mtime may be
-// anything; a ctime that lies ahead is of a clock that was put back.
+// delayLeft returns what remains of a delay since a file's ctime; the mtime could be anything. A ctime
+// in the future means that the clock was set back, and counts as elapsed.
 func delayLeft(stat signature.Stat, delay time.Duration) time.Duration {
 	rest := delay - time.Duration(time.Now().UnixNano()-stat.CTime)
 	if rest <= 0 || rest > delay {
@@ -238,19 +244,19 @@ func delayLeft(stat signature.Stat, delay time.Duration) time.Duration {
 	return max(rest, 10*time.Millisecond)
 }
 
-// inspectRenamed looks at a large file whose inode is known under another name, without reading it.
-// Reading would take so long that the old name's deletion reached the peers first, and all of the
-// content had to be sent again.
+// inspectRenamed inspects, without reading it, a large file whose inode the index has under another
+// name. Reading would take so long that the old name's deletion would reach the peers first, and the
+// whole content would be sent again.
 //
-// Size and mtime do not prove that the content is unchanged. So the mark of the look is not
-// settled, and the file is read afterwards.
+// Size and mtime do not prove that the content is unchanged. So the returned stat is not settled, and
+// the file is read afterwards.
 func (sc *Scanner) inspectRenamed(ctx context.Context, r *inspect.Root, p signature.Path, m signature.Stat) (signature.Inspection, bool) {
 	found := make(chan signature.Record, 1)
 	if sc.tree.Call(ctx, func() { found <- sc.tree.Core().RenamedFrom(p, m) }) != nil {
 		return signature.Inspection{}, false
 	}
 	was := <-found
-	if was.Path == "" || !r.BornBy(p, was.Stat.CTime) { // else the inode's number was used again
+	if was.Path == "" || !r.BornBy(p, was.Stat.CTime) { // or the inode number was reused
 		return signature.Inspection{}, false
 	}
 	l := r.InspectKnowing(ctx, p, func(signature.Stat) inspect.Known { return inspect.Known{Hash: was.OnDisk.Hash} })

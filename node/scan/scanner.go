@@ -1,3 +1,6 @@
+// Package scan finds local changes. It passes the monitor's hints to the core (watch.go), scans
+// folders (walk.go), inspects paths (inspect.go), and syncs each change before the core records it
+// (durable.go).
 package scan
 
 import (
@@ -43,10 +46,9 @@ func New(t *shell.Tree, dk *root.Disk, points *point.Points) *Scanner {
 	}
 }
 
-// bigFile is the size from which a file is hashed by a second goroutine, hugeLook that
-// from which by a third: what takes seconds or minutes holds up its like only. maxBacklog
-// is how many paths may wait for a look before a scan pauses, statsEvery how often the
-// monitor's counts are read.
+// Files from bigFile and from hugeFile on are hashed by a goroutine each, so that they delay only
+// files of their size. A scan pauses while more than maxBacklog paths wait to be inspected. The
+// monitor's counters are read every statsEvery.
 const (
 	bigFile    = 8 << 20
 	hugeFile   = 512 << 20

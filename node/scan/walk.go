@@ -11,8 +11,7 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// scanAll walks where the core asks for, folder by folder, and pauses while much is
-// still to be looked at.
+// scanAll runs the scans that the core asks for, one at a time.
 func (sc *Scanner) scanAll(ctx context.Context) error {
 	for {
 		var from signature.Path
@@ -39,7 +38,7 @@ func (sc *Scanner) scanAll(ctx context.Context) error {
 	}
 }
 
-// scanRetry is how long a scan rests that ended early: no descriptors, a bad disk.
+// scanRetry is the pause after a scan has failed, for example for lack of descriptors.
 const scanRetry = 5 * time.Second
 
 func (sc *Scanner) scan(ctx context.Context, r *inspect.Root, from signature.Path) error {
@@ -55,12 +54,12 @@ func (sc *Scanner) scan(ctx context.Context, r *inspect.Root, from signature.Pat
 		s.closeLast(err == nil)
 	}
 	if inspect.IsAbsent(err) {
-		return nil // the look at it says so
+		return nil // the inspection of from reports that
 	}
 	return err
 }
 
-// A walker collects what a walk names, folder by folder.
+// A walker posts the entries of a walk folder by folder. It pauses while the backlog is large.
 type walker struct {
 	sc      *Scanner
 	ctx     context.Context
@@ -93,7 +92,7 @@ func (s *walker) visit(e inspect.Entry) error {
 		s.closeLast(true)
 	}
 	if e.Err != nil {
-		// What cannot be read says nothing about what is in it.
+		// The folder's list is incomplete, so the core must not infer deletions from it.
 		if len(s.folders) > 0 {
 			s.folders[len(s.folders)-1].broken = true
 		}
@@ -117,7 +116,7 @@ func (s *walker) visit(e inspect.Entry) error {
 	return nil
 }
 
-// noteTopMode tells the peers the mode of the tree's top folder, if that is news.
+// noteTopMode tells the peers the mode of the tree's top folder if it has changed.
 func (sc *Scanner) noteTopMode(r *inspect.Root) {
 	if m, err := inspect.Fstat(r.Handle()); err == nil && sc.TopMode.Swap(m.Mode) != m.Mode {
 		sc.tree.Node.IntroduceAll()

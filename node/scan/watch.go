@@ -65,7 +65,7 @@ func (sc *Scanner) watchRoot(ctx context.Context, epoch int) error {
 	hints := make(chan []monitor.Hint)
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx, hints) }()
-	// What is lost or limited shows in hints as well; else it can wait.
+	// Overflows and limits also cause hints, which wake this loop, so the timer can be slow.
 	stats := time.NewTimer(clock.OnBeat(statsEvery))
 	defer stats.Stop()
 	var last monitor.Stats
@@ -88,7 +88,7 @@ func (sc *Scanner) watchRoot(ctx context.Context, epoch int) error {
 	}
 }
 
-// noteStats says what has changed in what the monitor counts.
+// noteStats reports new overflows and changes of the watch limit.
 func (sc *Scanner) noteStats(m *monitor.Monitor, last monitor.Stats) monitor.Stats {
 	s := m.Stats()
 	if s.Overflows > last.Overflows {

@@ -34,18 +34,18 @@ type Node interface {
 	IntroduceAll()
 }
 
-// ErrProtocol is why a session ends whose peer breaks the protocol.
+// ErrProtocol ends the session of a peer that breaks the protocol.
 var ErrProtocol = errors.New("protocol broken")
 
-// PeerTimeout is how long a peer may take to begin a push or to answer a want, beside
-// the time in which it pushes. Others may have what it keeps us waiting for.
+// PeerTimeout is how long a peer may take to begin a push or to answer, not counting the transfer
+// itself. After it, another peer may be asked.
 const PeerTimeout = 2 * time.Minute
 
-// AskTimeout is how long one question of a claim or yield may take. A peer works on few at once,
-// and many units may come or go together: so what takes longer is asked again.
+// AskTimeout bounds one question of a claim or yield. A peer answers few questions at once and many
+// units may move together, so a long wait is made of repeated short questions.
 const AskTimeout = 2 * time.Second
 
-// AskPause is how long it waits after a no.
+// AskPause is the pause before a question is repeated after a no.
 const AskPause = 100 * time.Millisecond
 
 // A Peer is the state of a tree's session with one node.
@@ -67,8 +67,7 @@ func (t *Tree) OpenPeers(ctx context.Context) (peers []signature.NodeID, err err
 	return peers, err
 }
 
-// Alone tells whether no other node is connected that has the tree. It is run by the tree's
-// goroutine.
+// Alone reports whether no connected peer has the tree. It runs in the loop.
 func (t *Tree) Alone() bool {
 	for _, s := range t.Peers() {
 		if s.Open {
@@ -78,8 +77,7 @@ func (t *Tree) Alone() bool {
 	return true
 }
 
-// Absent lists the nodes that have the tree and are not connected. It is run by the tree's
-// goroutine.
+// Absent lists the nodes that have the tree and are not connected. It runs in the loop.
 func (t *Tree) Absent() []control.Absence {
 	all, peers := []control.Absence{}, t.Peers()
 	for id := range t.Core().Members() {
@@ -96,7 +94,7 @@ func (t *Tree) Absent() []control.Absence {
 	return all
 }
 
-// Request is askPeer where a no is an error.
+// Request is Ask, but a negative reply is an error.
 func (t *Tree) Request(ctx context.Context, to signature.NodeID, q message.Ask) (message.Reply, error) {
 	if q.Verb > message.Knows && t.Node.IsFirstRelease(to) {
 		return message.Reply{}, fmt.Errorf("%s is not connected, or of a release that cannot do this for another node", t.Node.KnownName(to))
@@ -113,7 +111,7 @@ func (t *Tree) Send(ctx context.Context, to signature.NodeID, typ byte, frame []
 	return RetryWhileFull(ctx, func() error { return t.Node.Hub().Send(to, typ, frame) })
 }
 
-// RetryWhileFull waits for room in the peer's queue, up to half a minute.
+// RetryWhileFull repeats send while the peer's queue is full, for up to half a minute.
 func RetryWhileFull(ctx context.Context, send func() error) error {
 	for start := clock.Now(); ; {
 		if ctx.Err() != nil {

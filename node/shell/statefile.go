@@ -19,7 +19,7 @@ func (t *Tree) StatePath(elem ...string) string {
 	return filepath.Join(t.Node.Config().StateDir, "trees", t.Name, filepath.Join(elem...))
 }
 
-// UnitFile names a file of the state folder that is about one unit. Names of units may be long.
+// UnitFile returns the path of a state file about one unit. The name is hashed, since it may be long.
 func (t *Tree) UnitFile(kind string, u unit.Name) string {
 	sum := sha256.Sum256([]byte(u))
 	return t.StatePath(kind + "-" + hex.EncodeToString(sum[:12]) + ".json")
@@ -37,6 +37,7 @@ func WriteDurably(path string, b []byte) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
+// WriteJSON stores v durably.
 func WriteJSON(path string, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {

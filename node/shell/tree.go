@@ -1,3 +1,7 @@
+// Package shell is the seam between a tree and its features (scan, keep, exchange, failover and so
+// on). Together they are the shell around the pure core. A feature owns its state, and reaches the
+// loop and the daemon only through the interfaces here, so node/tree imports the features and never
+// the reverse.
 package shell
 
 import (
@@ -78,19 +82,21 @@ func (t *Tree) SetConfig(c *config.Tree) { t.config.Store(c) }
 
 var ErrTreeEnded = errors.New("the tree has ended")
 
+// UnitOf returns the unit in which a path lies.
 func (t *Tree) UnitOf(p signature.Path) (string, bool) {
 	u, ok := t.Config().Units.Of(p)
 	return string(u), ok
 }
 
+// Ignored reports whether the rules exclude a path from replication.
 func (t *Tree) Ignored(p signature.Path, folder bool) bool {
 	return t.Config().Rules.Ignored(p, folder)
 }
 
-// HasHook tells whether a tree has a program of that name.
+// HasHook reports whether a tree has a program of that name.
 func (t *Tree) HasHook(name string) bool { return hook.Has(t.Config().Hooks, name) }
 
-// CallIfOpened runs f in the goroutine of a tree that has opened its index.
+// CallIfOpened is Call, but refuses while the tree is still opening its index.
 func (t *Tree) CallIfOpened(ctx context.Context, f func()) error {
 	if !t.Opened.Load() {
 		return fmt.Errorf("%w: tree %s is starting", control.ErrRefused, t.Name)
@@ -98,8 +104,8 @@ func (t *Tree) CallIfOpened(ctx context.Context, f func()) error {
 	return t.Call(ctx, f)
 }
 
-// Until waits until what is asked of the tree, in its own goroutine, is so. while is asked
-// again and again; its text says what is waited for.
+// Until polls waits in the loop until it returns "". Any other text says what is still awaited, and
+// goes into the error if ctx ends.
 func (t *Tree) Until(ctx context.Context, waits func() string) error {
 	var last string
 	for rest := 2 * time.Millisecond; ; rest = min(rest*9/8, 50*time.Millisecond) {
@@ -134,8 +140,7 @@ func (t *Tree) WhileRunning(ctx context.Context) (context.Context, func()) {
 	return ctx, func() { cancel(nil); <-gone }
 }
 
-// UnitNames lists the units of the tree: those with a folder, and those that are
-// remembered. It is run by the tree's goroutine.
+// UnitNames lists the units that the index has on disk or as a live version. It runs in the loop.
 func (t *Tree) UnitNames() []unit.Name {
 	p := t.Config().Units
 	if p.Names(unit.Whole) {

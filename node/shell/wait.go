@@ -6,6 +6,7 @@ import (
 	"time"
 )
 
+// Sleep waits for d. It returns false if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -23,18 +24,18 @@ func Wake(c chan<- struct{}) {
 	}
 }
 
-// WithSlot runs f while it holds one of so many places as the channel has.
-func WithSlot(ctx context.Context, places chan struct{}, f func() error) error {
+// WithSlot runs f once it has a slot of a semaphore.
+func WithSlot(ctx context.Context, slots chan struct{}, f func() error) error {
 	select {
-	case places <- struct{}{}:
+	case slots <- struct{}{}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	defer func() { <-places }()
+	defer func() { <-slots }()
 	return f()
 }
 
-// UnlessDone drops an error that is nothing but the end of the run.
+// UnlessDone returns err, or nil if ctx has ended: then the error only reflects the shutdown.
 func UnlessDone(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
@@ -42,17 +43,19 @@ func UnlessDone(ctx context.Context, err error) error {
 	return err
 }
 
-// A Queue hands work from the tree's goroutine to a worker and never makes it
-// wait: two that wait for each other's full channel would stand still for ever.
-// What bounds it is the core, which asks for a thing once and waits for the answer.
+// A Queue hands work from the loop to a worker. Push never waits, because the two would deadlock on
+// each other's full channel. The core bounds the length: it asks for each thing once, and then waits
+// for the result.
 type Queue[T any] struct {
 	mu    sync.Mutex
 	items []T
 	some  chan struct{} // holds a token while there may be items
 }
 
+// NewQueue returns an empty queue.
 func NewQueue[T any]() *Queue[T] { return &Queue[T]{some: make(chan struct{}, 1)} }
 
+// Push appends an item.
 func (q *Queue[T]) Push(v T) {
 	q.mu.Lock()
 	q.items = append(q.items, v)
@@ -60,7 +63,7 @@ func (q *Queue[T]) Push(v T) {
 	Wake(q.some)
 }
 
-// Ready is to be received from before pop.
+// Ready signals that Pop may return an item.
 func (q *Queue[T]) Ready() <-chan struct{} { return q.some }
 
 // Pop takes the oldest item, if there is one.

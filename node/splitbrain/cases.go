@@ -15,7 +15,7 @@ import (
 	"github.com/clsync/clsync/node/verdict"
 )
 
-// maxCases is how many decided cases are kept, to be looked at and tried again.
+// maxCases is how many decided cases are kept for "clsync hook test".
 const maxCases = 100
 
 // A recordedCase is a file that "clsync hook test" reads.

@@ -19,11 +19,11 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// A decision is what came of a case.
+// A decision is the result of one try to decide a case.
 type decision struct {
-	winner signature.NodeID // zero: held
+	winner signature.NodeID // zero: the unit stays blocked
 	why    string
-	again  time.Duration // ask again after that long; 0: not by itself
+	again  time.Duration // retry after this long; 0: do not
 }
 
 // A splitCase is what is to be decided, as the core knows it.
@@ -33,8 +33,8 @@ type splitCase struct {
 	sides []replica.SplitSide
 }
 
-// BeginDecide has a split decided in the background. One about the same unit that is under
-// way knew less, and ends. It is run by the tree's goroutine.
+// BeginDecide decides a split in the background. It cancels an earlier try for the same unit, which
+// knew less. It runs in the loop.
 func (sb *Resolver) BeginDecide(ctx context.Context, task replica.DecideTask) {
 	if sb.deciding == nil {
 		sb.deciding = map[string]context.CancelFunc{}
@@ -51,8 +51,7 @@ func (sb *Resolver) BeginDecide(ctx context.Context, task replica.DecideTask) {
 	})
 }
 
-// decideSplit has a split decided, and tells the core: again and again, until that is done or
-// somebody else has done it.
+// decideSplit posts a decision to the core, and retries until that is final or another node has decided.
 func (sb *Resolver) decideSplit(ctx context.Context, task replica.DecideTask) {
 	run := rand.Uint64()
 	for {
@@ -60,7 +59,7 @@ func (sb *Resolver) decideSplit(ctx context.Context, task replica.DecideTask) {
 		if err != nil || len(c.sides) == 0 {
 			return // the tree ends, or it is decided
 		}
-		j := decision{again: decideAgain} // a lower node has come back: unless it goes again, it decides
+		j := decision{again: decideAgain} // if not ours: a lower node is back and decides, unless it disconnects again
 		if ours {
 			var ran bool
 			if j, ran = sb.decideCase(ctx, task, c, run); ctx.Err() != nil {
@@ -94,8 +93,8 @@ func (sb *Resolver) openCase(ctx context.Context, task replica.DecideTask) (c sp
 	return c, ours, err
 }
 
-// decideCase decides by the tree's policy, and tells whether that was asked. It asks every
-// party what only that knows.
+// decideCase collects the facts from all parties and asks the tree's policy. ran reports whether it
+// got that far.
 func (sb *Resolver) decideCase(ctx context.Context, task replica.DecideTask, c splitCase, run uint64) (j decision, ran bool) {
 	again := func(err error) (decision, bool) { return decision{why: err.Error(), again: decideAgain}, false }
 	asked, err := sb.askSides(ctx, c, run)
@@ -109,7 +108,7 @@ func (sb *Resolver) decideCase(ctx context.Context, task replica.DecideTask, c s
 	cfg := sb.tree.Config()
 	var a verdict.Answer
 	err = shell.WithSlot(ctx, sb.programSlots, func() error {
-		// One that goes before us may have come while we asked and waited: it decides.
+		// A lower node may have connected while we waited. Then that node decides.
 		if now, ours, err := sb.openCase(ctx, task); err != nil || !ours || len(now.sides) == 0 {
 			return errors.Join(errNotOurs, err)
 		}
@@ -127,7 +126,7 @@ func (sb *Resolver) decideCase(ctx context.Context, task replica.DecideTask, c s
 
 var errNotOurs = errors.New("left to another node, or decided")
 
-// carryOut says what is to be done by a policy's answer.
+// carryOut stores the case and turns the policy's answer into a decision.
 func (sb *Resolver) carryOut(ctx context.Context, c splitCase, f verdict.Facts, a verdict.Answer) decision {
 	sb.recordCase(f, sb.tree.Config().SplitPolicy, a)
 	switch a.Outcome {
@@ -145,8 +144,8 @@ func (sb *Resolver) carryOut(ctx context.Context, c splitCase, f verdict.Facts, 
 	return decision{winner: c.sides[i].Node, why: a.Reason}
 }
 
-// pinAll has all parties keep for good what they displace. It comes before the verdict:
-// nothing else would tell who was away when it was made.
+// pinAll has all parties pin the case. This must precede the verdict, since a party that is
+// disconnected at that moment would never learn of the pin.
 func (sb *Resolver) pinAll(ctx context.Context, c splitCase) error {
 	for _, side := range c.sides {
 		for _, id := range side.Nodes {
@@ -171,7 +170,7 @@ func (sb *Resolver) pinAll(ctx context.Context, c splitCase) error {
 	return nil
 }
 
-// askPolicy answers by the tree's policy, and says so in the log.
+// askPolicy runs the tree's built-in policy or its program, and logs the answer.
 func (sb *Resolver) askPolicy(ctx context.Context, cfg *config.Tree, f verdict.Facts) verdict.Answer {
 	log := sb.tree.Log.With("unit", signature.Quote(string(f.Unit)), "case", f.Case, "class", f.Class, "policy", cfg.SplitPolicy)
 	if cfg.SplitPolicy.Rule != verdict.Program {
@@ -199,10 +198,10 @@ func (sb *Resolver) askPolicy(ctx context.Context, cfg *config.Tree, f verdict.F
 	return a
 }
 
-// readOnlyDirs are the folders in which a program that decides can change nothing.
+// readOnlyDirs returns the folders that the deciding program must not change.
 func readOnlyDirs(c *config.Config) (dirs []string) {
 	for _, dir := range append([]string{c.StateDir}, treePaths(c)...) {
-		if _, err := os.Stat(dir); err == nil { // of a tree whose disk is not there, nothing is
+		if _, err := os.Stat(dir); err == nil { // a tree's disk may be unmounted
 			dirs = append(dirs, dir)
 		}
 	}

@@ -114,8 +114,8 @@ func (sb *Resolver) splitFacts(ctx context.Context, c splitCase, asked map[signa
 	return f, nil
 }
 
-// sideFacts are a side's facts but for its changes, and by how much each of its nodes'
-// clocks is ahead of that of the node that speaks for it.
+// sideFacts returns a side's facts without its changes, and how far each of its nodes' clocks is ahead
+// of side.Node's.
 func (sb *Resolver) sideFacts(side replica.SplitSide, asked map[signature.NodeID]askedNode) (verdict.Side, map[signature.NodeID]time.Duration) {
 	speaker := asked[side.Node].clock
 	s := verdict.Side{Name: sb.tree.Node.KnownName(side.Node), ID: side.Node.String(), Ran: verdict.RanNo, Clock: &speaker}

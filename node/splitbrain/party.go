@@ -24,8 +24,8 @@ func (sb *Resolver) AnswerSide(ctx context.Context, u unit.Name, from signature.
 	return r.Encode(), err
 }
 
-// checkSplitKnown refuses a question about a unit of whose split this node does not know: no
-// program is run for it, and nothing is counted. Who is asked too early is asked again.
+// checkSplitKnown refuses a question unless this node knows of an undecided split and leaves it to the
+// asker. So no hook runs and nothing is counted for other units. A peer that asks too early retries.
 func (sb *Resolver) checkSplitKnown(ctx context.Context, u unit.Name, asks signature.NodeID) error {
 	open, leaves := false, false
 	if err := sb.tree.Call(ctx, func() { open, leaves = sb.tree.Core().Undecided(string(u)), sb.tree.Core().LeavesTo(string(u), asks) }); err != nil {
@@ -63,7 +63,7 @@ func (sb *Resolver) sideReply(ctx context.Context, u unit.Name, ask message.Side
 		}
 		maps.DeleteFunc(sb.askedAsParty, func(other unit.Name, _ caseRuns) bool { return !sb.tree.Core().Undecided(string(other)) })
 		r.Runs = sb.count(u, ask)
-		r.Lease = r.Lease || sb.tree.Core().HeldAlone(string(u)) // its end decides nothing
+		r.Lease = r.Lease || sb.tree.Core().HeldAlone(string(u)) // the end of a lease held alone decides nothing
 	})
 	r.Majority = sb.units.Leases.HadMajority(r.Since)
 	if at := sb.units.Hooks.LastRan(u); !at.IsZero() && !at.Before(r.Since) {
@@ -75,13 +75,13 @@ func (sb *Resolver) sideReply(ctx context.Context, u unit.Name, ask message.Side
 	return r, err
 }
 
-// caseRuns are the runs of a program that this node was asked for as a party of a case.
+// caseRuns are the runs of the deciding program for which this node was asked as a party.
 type caseRuns struct {
 	id   signature.Case
 	runs map[uint64]bool
 }
 
-// maxRuns bounds how many of them are told apart.
+// maxRuns bounds the runs that are counted per case.
 const maxRuns = 1000
 
 // count notes that a party is asked for a run, and returns how many others there were

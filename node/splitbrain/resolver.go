@@ -1,3 +1,6 @@
+// Package splitbrain resolves a unit that two sides changed while they were apart. The core detects
+// the split. The deciding node gathers the facts (facts.go) from all parties (party.go) and asks the
+// policy (decide.go). The losers then swap their variant for the winner's (swap.go).
 package splitbrain
 
 import (
@@ -47,19 +50,18 @@ func New(t *shell.Tree, dk *root.Disk, kept *keep.Store, nt *notify.Notifier, us
 	}
 }
 
-// decideAgain is how long a decision rests for which a party could not be asked;
-// askTimeout how long each may take to answer.
+// decideAgain is the pause after a party could not be asked. askTimeout bounds each answer.
 const (
 	decideAgain = 5 * time.Second
 	askTimeout  = time.Minute
 	maxPrograms = 4                // programs that run for a tree at a time
-	maxParties  = 2                // parties that are asked at a time: a peer takes maxAsked questions
+	maxParties  = 2                // parties asked at a time; a peer limits concurrent questions
 	clockAsks   = 3                // the quickest answer counts
-	noticeLag   = 10 * time.Second // before a lost connection is noticed, changes were made
+	noticeLag   = 10 * time.Second // a connection may have broken this long before that was noticed
 )
 
-// WhyBlocked says why nothing is applied into a unit because of a split or an operator's word. What
-// a decision waits for is known where it is made. It is run by the tree's goroutine.
+// WhyBlocked says why a split or an operator's hold blocks a unit. If another node decides, it names
+// that node, which alone knows what the decision waits for. It runs in the loop.
 func (sb *Resolver) WhyBlocked(name string) string {
 	why := sb.tree.Core().SplitBlocks(name)
 	split, undecided := sb.tree.Core().SplitWaits(name)
@@ -69,6 +71,7 @@ func (sb *Resolver) WhyBlocked(name string) string {
 	return why
 }
 
+// UnitSide describes a side of a split for status.
 func (sb *Resolver) UnitSide(s replica.SplitSide) control.UnitSide {
 	out := control.UnitSide{Node: sb.tree.Node.KnownName(s.Node), Changes: int64(len(s.Changes))}
 	for _, ch := range s.Changes {

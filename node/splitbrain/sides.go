@@ -11,7 +11,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// sidesOf groups the parties of a split: two are on different sides if one has lost the
+// sidesOf groups the parties of a split. Two are on different sides if one was unreachable for the
 // other. The order is that of the parties, which is the same on all nodes.
 func sidesOf(parties []replica.SplitSide, divergences []signature.Divergence) (sides []replica.SplitSide) {
 	apart := map[[2]signature.NodeID]bool{}
@@ -33,12 +33,11 @@ func sidesOf(parties []replica.SplitSide, divergences []signature.Divergence) (s
 	return sides
 }
 
-// A diskState is what is known of a path on this disk: what it shows, and of which version.
+// A diskState returns a path's signature on this disk and the dot of its applied version.
 type diskState func(signature.Path) (onDisk signature.Signature, applied signature.Dot)
 
-// changesOf yields what a side made of a unit. ahead is by how much each of its nodes'
-// clocks is ahead of that of the node that speaks for it; since, when it lost the others,
-// may be nil.
+// changesOf yields the changes of side i. ahead is as returned by sideFacts. since is when the side
+// was disconnected from the others, or nil.
 func changesOf(u unit.Name, sides []replica.SplitSide, i int, here diskState, since *time.Time, ahead map[signature.NodeID]time.Duration) iter.Seq[verdict.Change] {
 	others := map[signature.Path]signature.Signature{}
 	for j, side := range sides {
@@ -63,8 +62,8 @@ func changesOf(u unit.Name, sides []replica.SplitSide, i int, here diskState, si
 				t := time.Unix(0, v.Sig.MTime).UTC()
 				c.Mtime = &t
 			}
-			// The stamp is the file's date, or when its author looked if there is none that
-			// counts. One from before the parting says when somebody else made it.
+			// The stamp is the mtime or, for deletions and metadata, the time of the inspection. An mtime from
+			// before the partition was copied with the file and does not date this change.
 			seen := time.Unix(0, v.Stamp).Add(-ahead[v.Dot.Actor.Node]).UTC()
 			if c.Kind == verdict.Deleted || c.Kind == verdict.Metadata || since != nil && !seen.Before(*since) {
 				c.Seen = &seen
@@ -76,9 +75,9 @@ func changesOf(u unit.Name, sides []replica.SplitSide, i int, here diskState, si
 	}
 }
 
-// guessKind says what was made of a path of which nobody here shows the state before. The stamp
-// of a new content is the file's date, or right above that of what it replaced; that of
-// other facts alone is when they were seen, which was after the parting.
+// guessKind classifies a change whose previous state is unknown here. A new content is stamped with
+// its mtime, or just above the version it replaced. A change of metadata is stamped with the time of
+// its inspection. So an mtime before the partition with a stamp after it means metadata.
 func guessKind(v signature.Version, since *time.Time, ahead time.Duration) verdict.Kind {
 	switch {
 	case !v.Sig.Exists():
@@ -89,7 +88,7 @@ func guessKind(v signature.Version, since *time.Time, ahead time.Duration) verdi
 	return verdict.Edited
 }
 
-// beneath returns a path from the unit's folder; of that folder itself it is ".".
+// beneath returns p relative to the unit's folder, or "." for that folder.
 func beneath(u unit.Name, p signature.Path) string {
 	folder := u.Folder()
 	switch {
@@ -101,7 +100,7 @@ func beneath(u unit.Name, p signature.Path) string {
 	return string(p[len(folder)+1:])
 }
 
-// kindOf says what was made of a path.
+// kindOf classifies the change between two signatures.
 func kindOf(before, now signature.Signature) verdict.Kind {
 	switch {
 	case !now.Exists():

@@ -18,8 +18,8 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// Swap exchanges a unit's folder for the variant that has won. What runs in it is ended
-// by its hook first.
+// Swap stops a unit's workload and replaces its folder by the winning variant. The old folder goes
+// into the conflict store. It runs in the job goroutine.
 func (sb *Resolver) Swap(ctx context.Context, task replica.SwapTask) {
 	u := unit.Name(task.Unit)
 	ev := replica.Swapped{Task: task}
@@ -85,8 +85,8 @@ func (sb *Resolver) Swap(ctx context.Context, task replica.SwapTask) {
 			sb.tree.Log.Error("unit cannot be replaced; tried again", "unit", u.Quote(), "err", ev.Err)
 		}
 		sb.tree.Deliver(ev)
-		sb.kept.ReadCatalog(ctx)              // to know what it takes
-		if ev.Err != nil && u == unit.Whole { // some of it may have been
+		sb.kept.ReadCatalog(ctx)              // to learn the entry's size
+		if ev.Err != nil && u == unit.Whole { // it may be partly replaced
 			sb.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
 		}
 	}
@@ -111,8 +111,8 @@ func (sb *Resolver) ensureStopped(ctx context.Context, u unit.Name) error {
 // stopAgain is the pause after a losing workload could not be stopped.
 const stopAgain = 30 * time.Second
 
-// EndLoser ends a unit that is held here, or has points, once another variant has won: its lease
-// and its run would keep that out for ever. It is called by the tree's goroutine.
+// EndLoser stops a unit that has lost a split and is held here or has points. Its lease or its run
+// would block the winning variant for ever. It runs in the loop.
 func (sb *Resolver) EndLoser(ctx context.Context, u unit.Name) {
 	lost := func() bool {
 		_, held := sb.tree.Core().Term(string(u))

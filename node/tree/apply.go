@@ -12,7 +12,7 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// apply carries out a batch on the live tree.
+// apply carries out a batch on the live tree and delivers replica.Applied. It runs in the job goroutine.
 func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 	tasks, refused := t.Units.Admit(ctx, tasks)
 	if len(tasks) == 0 {
@@ -70,7 +70,7 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 				t.Kept.Resting.Add(1)
 			}
 			if err != nil && res.Outcome == disk.Done {
-				// Done, and perhaps not on disk: it is looked at again.
+				// Applied, but maybe not durable, so the path is inspected again.
 				results[i].Outcome, results[i].Err = replica.Blocked, err
 			}
 			if res.Outcome == disk.Blocked {
@@ -105,8 +105,8 @@ func outcome(res disk.Applied) replica.Outcome {
 	return replica.Blocked
 }
 
-// withRoom leaves out what is to be copied and has no room, and says of the rest which
-// task each is.
+// withRoom fails the copies that do not fit on the disk. It returns the rest of the batch, and the
+// index in tasks of each.
 func (t *Tree) withRoom(r *inspect.Root, tasks []replica.ApplyTask, batch []disk.Apply, results []replica.ApplyResult) (left []disk.Apply, at []int) {
 	room, reflinks, err := t.Root.Room(r, false)
 	left, at = make([]disk.Apply, 0, len(batch)), make([]int, 0, len(batch))

@@ -26,11 +26,11 @@ type asks struct {
 
 type asking struct {
 	to           signature.NodeID
-	reply        chan message.Reply // of one
+	reply        chan message.Reply // capacity 1
 	disconnected chan struct{}      // closed when the session ends
 }
 
-// errNoReply is why it is unknown what became of a question.
+// errNoReply means that the peer may or may not have done what was asked.
 var errNoReply = errors.New("no answer")
 
 // maxAsked bounds the questions of one peer that are worked on at once.
@@ -42,7 +42,7 @@ func (a *asks) begin(to signature.NodeID) (uint64, *asking) {
 	if a.open == nil {
 		a.open = map[uint64]*asking{}
 	}
-	for a.last == 0 { // an answer to an earlier run of the daemon must find nobody who asked
+	for a.last == 0 { // start at random, so that replies from before a restart match no question
 		a.last = rand.Uint64() >> 1
 	}
 	a.last++
@@ -57,8 +57,7 @@ func (a *asks) end(id uint64) {
 	delete(a.open, id)
 }
 
-// replied hands an answer to who waits for it. One that nobody waits for any more, or
-// that comes from another peer than was asked, is dropped.
+// replied passes a reply to the caller of Ask. It drops one that is late or comes from the wrong peer.
 func (a *asks) replied(from signature.NodeID, r message.Reply) {
 	a.mu.Lock()
 	q := a.open[r.ID]
@@ -72,7 +71,7 @@ func (a *asks) replied(from signature.NodeID, r message.Reply) {
 	}
 }
 
-// abandon ends what was asked of a peer whose session has ended.
+// abandon ends the questions to a disconnected peer.
 func (a *asks) abandon(from signature.NodeID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -84,8 +83,7 @@ func (a *asks) abandon(from signature.NodeID) {
 	}
 }
 
-// Ask puts a question to a peer and waits for the answer, up to its patience. errNoReply
-// means that the peer may have done what was asked, or not.
+// Ask sends a question to a peer and waits for the reply, up to the question's timeout plus shell.PeerTimeout.
 func (t *Tree) Ask(ctx context.Context, to signature.NodeID, q message.Ask) (message.Reply, error) {
 	id, waits := t.asks.begin(to)
 	defer t.asks.end(id)
@@ -107,11 +105,11 @@ func (t *Tree) Ask(ctx context.Context, to signature.NodeID, q message.Ask) (mes
 	}
 }
 
-// asked answers a peer's question in the background. It is run by the tree's goroutine.
+// asked answers a peer's question in the background. It runs in the loop.
 func (t *Tree) asked(ctx context.Context, from signature.NodeID, q message.Ask, s *peerSession) error {
 	reply := func(ctx context.Context, r message.Reply) {
 		r.Tree, r.ID = t.Name, q.ID
-		// A peer that is gone asks again, if it still wants to know.
+		// A disconnected peer asks again if it still needs the answer.
 		err := t.Send(ctx, from, message.TypeReply, r.Encode())
 		if err != nil {
 			t.Log.Debug("not answered", "peer", t.node.PeerName(from), "err", err)
@@ -131,7 +129,7 @@ func (t *Tree) asked(ctx context.Context, from signature.NodeID, q message.Ask, 
 		} else {
 			reply(ended, message.Reply{Yes: true, Body: body})
 		}
-		// Only the tree's goroutine counts.
+		// Only the loop touches the counter.
 		if err := t.Call(ended, func() { *s.answering-- }); err != nil && ended.Err() == nil {
 			return err
 		}
@@ -140,7 +138,7 @@ func (t *Tree) asked(ctx context.Context, from signature.NodeID, q message.Ask, 
 	return nil
 }
 
-// answer does what a peer asks. Without an error it is yes.
+// answer passes a peer's question to the feature that handles it. A nil error means yes.
 func (t *Tree) answer(ctx context.Context, from signature.NodeID, q message.Ask) ([]byte, error) {
 	switch q.Verb {
 	case message.Digests, message.States, message.Reread:

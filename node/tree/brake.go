@@ -19,17 +19,17 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// maxBraked bounds the paths that are named of what the brake holds back.
+// maxBraked bounds the braked paths that are listed by name.
 const maxBraked = 100
 
 func BrakeRule(c *config.Tree) replica.BrakeRule {
 	return replica.BrakeRule{Percent: c.BrakePercent, Paths: c.BrakePaths}
 }
 
-// brakePulled is the file beside the index with what the tree was when its brake was pulled.
-// If it is lost, the brake lets go only once all is back.
+// brakePulled is brake.json: the state of the tree when the core pulled the brake. If the file is
+// lost, the brake releases itself only once all deleted paths are back.
 type brakePulled struct {
-	Since int64 `json:"since"` // tells whether it is of this brake
+	Since int64 `json:"since"` // must match the index, or the file is stale
 	replica.Pulled
 }
 
@@ -56,7 +56,7 @@ func (t *Tree) brakeState(b index.Brake) replica.BrakeState {
 	return s
 }
 
-// brakeMeta is run with each commit; was is what the index has.
+// brakeMeta returns the brake's state for a commit. If the brake was pulled since was, it writes brake.json.
 func (t *Tree) brakeMeta(s replica.BrakeState, was index.Brake) index.Brake {
 	b := index.Brake{Released: s.Released}
 	if !s.Since.IsZero() {
@@ -74,7 +74,7 @@ func (t *Tree) brakeMeta(s replica.BrakeState, was index.Brake) index.Brake {
 	return b
 }
 
-// Brakes is run by the tree's goroutine.
+// Brakes lists the braked deletions here and on the connected peers. It runs in the loop.
 func (t *Tree) Brakes() (all []control.Brake) {
 	if b := t.core.Braked(); b.Paths > 0 {
 		own := control.Brake{Tree: t.Name, Node: t.node.Name(), Self: true, Since: &b.Since, Paths: int64(b.Paths), Entries: int64(b.Entries)}

@@ -7,11 +7,11 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// lazyWrite is how long marks that need not be durable may wait to be written.
+// lazyWrite is how long updates that need not be durable, such as refreshed stats, may stay uncommitted.
 const lazyWrite = 5 * time.Second
 
-// save commits at once if it must, or when lazy writes have waited long enough. An
-// index that cannot be written stops the tree, which says so, until it can.
+// save commits if must is set or lazy writes have waited long enough. While the index cannot be
+// written it retries, and the tree shows as stopped.
 func (t *Tree) save(ctx context.Context, now time.Time, must bool) error {
 	if !must {
 		switch {
@@ -41,7 +41,7 @@ func (t *Tree) save(ctx context.Context, now time.Time, must bool) error {
 		if t.writeProblem.Swap(&why) == nil {
 			t.Log.Error("stopped: index cannot be written; make room or mend the disk, it goes on by itself", "err", err)
 		}
-		// Status must be answered while nothing else is.
+		// Keep serving calls, so that status can report the problem.
 		deadline := time.NewTimer(wait)
 		for waiting := true; waiting; {
 			select {
@@ -57,10 +57,11 @@ func (t *Tree) save(ctx context.Context, now time.Time, must bool) error {
 	}
 }
 
-// ranStep is how exactly it is remembered for how long a tree has run.
+// ranStep is the precision with which the tree's run time is stored.
 const ranStep = 10 * time.Second
 
-// commit makes durable what the core wrote.
+// commit makes the point records durable, then the index with the core's state in one transaction, and
+// then updates the continuity proof.
 func (t *Tree) commit() error {
 	if err := t.Units.Points.Save(); err != nil {
 		return err
@@ -83,15 +84,14 @@ func (t *Tree) commit() error {
 	return nil
 }
 
-// compactEvery and compactAgain are how often an index is asked whether it is mostly
-// free, and after which a compaction that failed is tried again.
+// compactEvery is how often the index is checked for waste. compactAgain is the pause after a failure.
 const (
 	compactEvery = time.Minute
 	compactAgain = time.Hour
 )
 
-// compact makes the index smaller after a mass delete: bbolt never does, and writes down
-// all that is free with each commit.
+// compact shrinks the index after a mass delete. bbolt never does that itself, and writes its whole
+// free list with each commit.
 func (t *Tree) compact(now time.Time) {
 	if now.Before(t.nextCompact) && t.nextCompact.Sub(now) <= compactAgain {
 		return

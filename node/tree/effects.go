@@ -13,7 +13,7 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// perform carries out effects from top to bottom. What must be durable is.
+// perform carries out the core's effects, in this order. step has committed what they depend on.
 func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 	switch {
 	case len(fx.Apply)+len(fx.Swap) > 0:
@@ -30,7 +30,7 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 		}
 	}
 	for _, a := range fx.Accepted {
-		a.Asker.(chan int) <- a.Made // which has room for it
+		a.Asker.(chan int) <- a.Made // capacity 1
 	}
 	for _, id := range fx.Acks {
 		t.ack(id)
@@ -85,6 +85,7 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 	}
 }
 
+// notice logs a notice of the core, and passes it on to the hooks.
 func (t *Tree) notice(n replica.Notice) {
 	if n.Own {
 		t.disownActor()
@@ -96,7 +97,7 @@ func (t *Tree) notice(n replica.Notice) {
 		t.Notifier.NotifyPath(notify.OnConflict, n)
 	case n.Kind == replica.NoticeVerdict:
 		t.Log.Warn("conflict decided", args...)
-		if n.Peer.IsZero() { // of a unit: it is told of once the unit goes on
+		if n.Peer.IsZero() { // a unit's verdict is notified when the unit is unblocked
 			t.Notifier.NotifyPath(notify.OnResolved, n)
 		}
 	case n.Kind == replica.NoticeMetadata:

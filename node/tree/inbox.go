@@ -39,11 +39,10 @@ const (
 // weight is about what a frame takes in memory, however small its payload.
 func (in inbound) weight() int { return max(len(in.payload), 256) }
 
-// A frameQueue holds what sessions bring for a tree. When it is full, the router
-// waits while the tree goes on taking frames, and so does the peer. It does not wait
-// for a tree whose disk hangs, since that would hold up the others: what the peer
-// sends is dropped then, and the tree begins anew with it once it is back, as on a
-// new session. Losing a message never matters.
+// A frameQueue is a tree's inbox. While it is full and the loop still takes frames, the router waits,
+// which slows the peer down. If the loop hangs, waiting would stall all other trees. Then the peer's
+// frames are dropped, and the tree later starts over with that peer as on a new session. The protocol
+// tolerates any lost message.
 type frameQueue struct {
 	*shell.Queue[inbound]
 

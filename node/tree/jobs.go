@@ -8,14 +8,13 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// sweepEvery is how often what rests in the grace pool is tried to be let go, and
-// sweepRest how soon it is seen that there is anything.
+// The grace pool and the file snapshots are swept every sweepEvery, or every sweepRest while they are empty.
 const (
 	sweepEvery = 2 * time.Second
 	sweepRest  = 20 * time.Second
 )
 
-// doJobs does the work on the disk that must be done one after the other.
+// doJobs is the job goroutine: it changes the disk, one job at a time, and cleans up in between.
 func (t *Tree) doJobs(ctx context.Context) error {
 	defer close(t.jobsDone)
 	t.recoverDisk(ctx)
@@ -48,15 +47,14 @@ func (t *Tree) doJobs(ctx context.Context) error {
 	}
 }
 
-// recoverDisk clears what an earlier life has left, and brings to an end what a crash has
-// interrupted, before anything new is begun.
+// recoverDisk clears staging and finishes interrupted work after a restart, before the first job.
 func (t *Tree) recoverDisk(ctx context.Context) {
 	t.Root.ClearStaging(ctx, t.Units.Points.Staged)
 	t.Root.FinishSwaps(ctx)
 	t.Kept.SweepGrace(ctx)
 	if t.Kept.Resting.Load() > 0 {
-		// What a crash has left a moment ago must have come to where it belongs, before
-		// it is asked what the conflict store has.
+		// Files that a recent crash left in the grace pool may belong in the conflict store. They must be
+		// there before the core asks what it has.
 		shell.Sleep(ctx, sweepEvery)
 		t.Kept.SweepGrace(ctx)
 	}

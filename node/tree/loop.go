@@ -12,15 +12,14 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// loop is the goroutine that owns core and store.
+// loop owns the core and the index. It turns frames, results of features and the timer into steps.
 func (t *Tree) loop(ctx context.Context) error {
 	defer close(t.loopDone)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	epoch := 0
 	_, changed, reason := t.Root.State()
-	// Peers that were there before this run are told that the tree begins; of later
-	// ones the router tells.
+	// Begin with the peers that are connected already. The router reports later ones.
 	for _, id := range t.node.Partners() {
 		t.handleInbound(ctx, inbound{from: id, up: true})
 	}
@@ -56,9 +55,6 @@ func (t *Tree) loop(ctx context.Context) error {
 			case was != nil && epoch > 0:
 				t.Log.Info("resumed: the root is back")
 			}
-			if now == epoch {
-				continue
-			}
 			epoch = now
 			continue // the monitor is armed anew and asks for a scan
 		case <-timer.C:
@@ -86,7 +82,7 @@ func (t *Tree) loop(ctx context.Context) error {
 	}
 }
 
-// idleTime is how long nothing need be done unless something happens. wake is the core's.
+// idleTime returns how long the loop may sleep. wake is when the core wants its next tick.
 func (t *Tree) idleTime(now, wake time.Time) time.Duration {
 	d := min(clock.OnBeat(time.Minute), t.disconnectedDue(now))
 	if t.Scanned.Load() {
@@ -112,13 +108,12 @@ func (t *Tree) idleTime(now, wake time.Time) time.Duration {
 	return max(0, d)
 }
 
-// finishWait bounds how long the end waits for an apply that is under way.
+// finishWait bounds how long a shutdown waits for an apply in progress.
 const finishWait = 3 * time.Second
 
-// finish takes in what an apply that was under way has done, and writes what still waits.
-// Were that left to the ledger, then what a user changes while we are away would not be
-// told from a change of what stood there before the apply: it would replace nothing, and
-// what it replaced might win over it.
+// finish hands the results of the last applies to the core at shutdown, and commits. The journal alone
+// is not enough: an edit made while the daemon is down could not be told from an edit of the state
+// before the apply. It would not supersede the applied version, and might lose against it.
 func (t *Tree) finish() error {
 	late := time.NewTimer(finishWait)
 	defer late.Stop()
@@ -149,7 +144,7 @@ func (t *Tree) finish() error {
 	}
 }
 
-// stepIfApplied takes in an event at the end: nothing new is begun any more.
+// stepIfApplied steps the core with the result of an apply or swap, but starts no new work.
 func (t *Tree) stepIfApplied(ev replica.Event) {
 	_, applied := ev.(replica.Applied)
 	_, swapped := ev.(replica.Swapped)
@@ -158,15 +153,15 @@ func (t *Tree) stepIfApplied(ev replica.Event) {
 	}
 }
 
-// Bounds of what one commit makes durable together, where events come faster than the
-// disk: as many events, and for as long.
+// When events come faster than commits, one commit covers up to this many, gathered for this long.
 const (
 	groupEvents = 16
 	groupFor    = 50 * time.Millisecond
 )
 
-// step takes in an event, and those that wait behind it while something must be made
-// durable anyway: one commit serves them all, and nothing of them is told or done before.
+// step passes an event to the core, commits if the core demands it, and only then performs the
+// effects. So a change is durable before any peer hears of it, and a journal entry before its apply.
+// If a commit is needed, queued events share it. step returns when the core wants its next tick.
 func (t *Tree) step(ctx context.Context, ev replica.Event) (time.Time, error) {
 	var group []replica.Effects
 	must := false
@@ -175,7 +170,7 @@ func (t *Tree) step(ctx context.Context, ev replica.Event) (time.Time, error) {
 		now := clock.Now()
 		fx := t.decide(now, ev)
 		must = must || fx.Save
-		if fx.Heads { // the latest says it all
+		if fx.Heads { // only the latest head is sent
 			for i := range group {
 				group[i].Heads = false
 			}
@@ -198,10 +193,10 @@ func (t *Tree) step(ctx context.Context, ev replica.Event) (time.Time, error) {
 	}
 }
 
-// decide asks the core, and puts what its effects must find in the ledger.
+// decide steps the core and updates the journal. It turns a tick into a scan when one is due.
 func (t *Tree) decide(now time.Time, ev replica.Event) replica.Effects {
 	if t.Scanned.Load() && t.lastScan.IsZero() {
-		t.lastScan = now // the first one has just ended
+		t.lastScan = now // the first scan has just ended
 	}
 	if _, ok := ev.(replica.Tick); ok && t.Scanned.Load() && now.Sub(t.lastScan) > time.Duration(t.Config().ScanInterval) {
 		t.lastScan = now

@@ -58,7 +58,7 @@ func (t *Tree) Missing(ctx context.Context, path string, accept control.Acceptan
 		return m, err
 	}
 	if accept != control.AcceptNothing && m.Alone && len(m.Away) > 0 {
-		// Nobody has said that he has not got them: they may well be fine elsewhere.
+		// No peer could be asked, so the contents may well exist elsewhere.
 		return m, fmt.Errorf("%w: no other node with tree %s is connected, and these may have the contents: %s. Bring one back; of those that are gone for good, say so first: clsync nodes remove NAME",
 			control.ErrRefused, t.Name, strings.Join(m.Away, ", "))
 	}
@@ -84,8 +84,8 @@ func (t *Tree) Missing(ctx context.Context, path string, accept control.Acceptan
 	return m, err
 }
 
-// accept lets the tree go on without the missing contents that which chooses, and tells
-// without how many it does: some may have come meanwhile.
+// accept gives up the missing contents that which selects. It returns how many, since some may have
+// arrived meanwhile.
 func (t *Tree) accept(ctx context.Context, alone bool, which func(replica.Missing) bool) (int64, error) {
 	made := make(chan int, 1)
 	ev := replica.Accept{Asker: made, Alone: alone}

@@ -14,17 +14,16 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// openIndex opens what is remembered of the tree. The actor goes on only if it can
-// be proven that this is the index it wrote last; otherwise it is a new one, so that
-// no dot is used twice (I11).
+// openIndex opens the index and creates the core. The actor continues only if this is provably the
+// index that it wrote last. Otherwise it gets a new incarnation, so that no dot is used twice (I11).
 func (t *Tree) openIndex() error {
 	boot, err := clock.BootID()
 	if err != nil {
 		return err
 	}
 	dir := t.StatePath()
-	// The marker is in the index, and the mount in the index's proof: look at the
-	// root first, whatever it is.
+	// Checking the root needs the marker from the index, and opening the index needs the root's mount ID.
+	// So peek at the root first.
 	t.Root.LoadMemory(dir, func() { t.QueueJob(t.Kept.Recount) })
 	at := t.Root.Peek()
 	mount := at.Mount
@@ -57,8 +56,8 @@ func (t *Tree) openIndex() error {
 	continuous = continuous && !older
 	if disowned != nil || !continuous || t.actor.Node != t.node.ID() {
 		t.actor = signature.Actor{Node: t.node.ID(), Incarnation: t.incarnation(found.State == index.Fresh)}
-		// A seq that names nothing: the others hear of this actor before it changes anything, and
-		// can tell what its first change was made from.
+		// Seq 1 names no change. It makes the actor known to the peers before its first change, so that they
+		// can tell what that change was based on.
 		meta.Reserved = 1
 		meta.Known = meta.Known.Clone()
 		meta.Known[t.actor] = 1
@@ -85,8 +84,8 @@ func (t *Tree) openIndex() error {
 	return t.index.Err()
 }
 
-// members leaves out whom an operator has removed while this tree did not run, and this
-// node itself: what it has landed it knows first hand.
+// members drops from the stored applied vectors this node's own, and those of nodes that were removed
+// while the tree did not run.
 func (t *Tree) members(all map[signature.NodeID]signature.VersionVector) map[signature.NodeID]signature.VersionVector {
 	here := map[signature.NodeID]bool{}
 	for _, n := range t.node.Registry().List() {
@@ -116,16 +115,16 @@ func (t *Tree) removed() (ids []signature.NodeID) {
 	return ids
 }
 
-// mustJoin names the nodes that this tree must learn from before it may author: after the
-// index was lost, or replaced by an older one, all that the cluster has, and whoever comes first if the registry was
-// lost with it. A root that was never replicated has no memory to lose.
+// mustJoin returns the nodes that the tree must hear from before it may record changes. If the index
+// was lost or rolled back, these are all nodes, or any one if the registry was lost too. For a root
+// that was never replicated there are none.
 func (t *Tree) mustJoin(found index.Found, meta index.Meta, unmarked, older bool) (ids []signature.NodeID) {
 	here := map[signature.NodeID]bool{}
 	for _, n := range t.node.Registry().List() {
 		here[n.ID] = !n.Removed && n.ID != t.node.ID()
 	}
 	if found.State == index.Continued && !older {
-		for _, id := range meta.Join { // an earlier run has begun it
+		for _, id := range meta.Join { // an earlier run began to join
 			if here[id] || id == replica.Anyone {
 				ids = append(ids, id)
 			}
@@ -146,9 +145,9 @@ func (t *Tree) mustJoin(found index.Found, meta index.Meta, unmarked, older bool
 	return ids
 }
 
-// incarnation draws one. It tells when the tree was started, so that of two that are merged
-// for the first time the later follows the earlier: a fresh one with its node, however long
-// that took to come to it.
+// incarnation draws a new incarnation. It contains the tree's start time, so that in a first merge the
+// later tree follows the earlier. A fresh tree counts as started with its node, so that a slow start
+// does not change that order.
 func (t *Tree) incarnation(fresh bool) uint64 {
 	began := clock.Now()
 	if fresh && began.Sub(t.node.Started()) < time.Minute {
@@ -157,11 +156,10 @@ func (t *Tree) incarnation(fresh bool) uint64 {
 	return signature.NewIncarnation(began, rand.Uint64())
 }
 
-// errDisowned is why a tree is begun again, as another actor.
+// errDisowned restarts a tree as another actor.
 var errDisowned = errors.New("a peer knows changes of this node that its index does not have: the index was put back to an earlier state, or the machine was copied. It goes on under a new incarnation")
 
-// disownActor notes that dots of this actor may have been used twice, once in the life of the
-// process: a peer that lies would have us take a new incarnation with every word.
+// disownActor has the tree restart as another actor, because its dots may have been used twice.
 func (t *Tree) disownActor() {
 	if t.node.Disown(t, t.sharedSeq) {
 		t.disowned = true

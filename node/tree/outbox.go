@@ -14,7 +14,7 @@ const (
 	unsentFor = 30 * time.Second
 )
 
-// An outbox holds small frames while a cut on its way fills the peer's queue.
+// An outbox buffers small frames while a changeset fills the peer's queue.
 type outbox struct {
 	frames []outFrame
 	since  time.Time // when the first of them found no room
@@ -25,8 +25,7 @@ type outFrame struct {
 	payload []byte
 }
 
-// put adds a frame. A head takes the place of one that still waits: it says all that
-// the other did.
+// put adds a frame. A head replaces a waiting head, which it supersedes.
 func (o *outbox) put(typ byte, payload []byte) {
 	if typ == message.TypeHead {
 		for i := range o.frames {
@@ -39,8 +38,8 @@ func (o *outbox) put(typ byte, payload []byte) {
 	o.frames = append(o.frames, outFrame{typ, payload})
 }
 
-// flush sends what there is room for. It returns an error if the peer takes nothing
-// for too long; one that is gone needs nothing.
+// flush sends the frames that fit. It fails if the peer takes none for too long. Frames for a
+// disconnected peer are dropped.
 func (o *outbox) flush(now time.Time, send func(typ byte, payload []byte) error) error {
 	for len(o.frames) > 0 {
 		err := send(o.frames[0].typ, o.frames[0].payload)

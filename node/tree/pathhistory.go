@@ -25,7 +25,7 @@ const historyFile = "past.db"
 const (
 	historyFor        = 45 * 24 * time.Hour
 	maxHistoryPaths   = 2_000_000 // in the file; beyond them the oldest go sooner
-	maxHistoryWaiting = 100_000   // not written yet; what comes beyond them is not remembered
+	maxHistoryWaiting = 100_000   // unwritten paths; further ones are dropped
 	writeHistoryEvery = 5 * time.Second
 	sweepHistoryEvery = time.Hour
 	sweepHistoryBatch = 10_000
@@ -33,19 +33,23 @@ const (
 
 var historyBucket = []byte("past 1")
 
-// A historyStore is a replica.Past in a file. It is safe for concurrent use.
+// A historyStore is a replica.History in a file: each path's superseded versions and former contents.
+// It is safe for concurrent use.
+//
+// If the file is lost, conflicts are merely decided with less information. So it is written in the
+// background, earlier releases ignore it, and a damaged one is replaced.
 type historyStore struct {
 	path string
 
 	mu            sync.Mutex
-	db            *bbolt.DB // nil: the file cannot be used, and only what waits is known
+	db            *bbolt.DB // nil: the file is unusable, and only waiting is known
 	waiting, last map[signature.Path]replica.PathHistory
 }
 
 var _ replica.History = (*historyStore)(nil)
 
-// openHistory opens the file in dir, or begins one. The error says why there was none that could be
-// used, or can be: the store works in any case.
+// openHistory opens or creates the file in dir. The store works even if there is an error, which says
+// why the file was replaced or is unusable.
 func openHistory(dir string) (*historyStore, error) {
 	s := &historyStore{path: filepath.Join(dir, historyFile), waiting: map[signature.Path]replica.PathHistory{}}
 	err := s.open()
@@ -68,7 +72,7 @@ func (s *historyStore) open() error {
 	})
 }
 
-// catchPanic makes an error of what bbolt does about a damaged file: it panics.
+// catchPanic turns a panic, which is how bbolt reports a damaged file, into an error.
 func catchPanic(f func() error) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -97,7 +101,7 @@ func (s *historyStore) Get(p signature.Path) (f replica.PathHistory) {
 		})
 	})
 	if err != nil {
-		s.db = nil // Run tells
+		s.db = nil // go on without the file
 	}
 	return f
 }
@@ -111,7 +115,7 @@ func (s *historyStore) Put(p signature.Path, f replica.PathHistory) {
 	}
 }
 
-// Run writes what was put until ctx ends, and then the rest of it, and closes the file.
+// Run writes and expires entries in the background. When ctx ends it writes the rest and closes the file.
 func (s *historyStore) Run(ctx context.Context) error {
 	write := time.NewTicker(writeHistoryEvery)
 	defer write.Stop()
@@ -159,7 +163,7 @@ func (s *historyStore) Close() error {
 	return catchPanic(db.Close)
 }
 
-// write makes what waits durable. Meanwhile it is still found.
+// write makes the waiting entries durable. Meanwhile Get finds them in last.
 func (s *historyStore) write() error {
 	s.mu.Lock()
 	db := s.db
@@ -227,7 +231,7 @@ func (s *historyStore) sweep(at *[]byte, before int64) (kept int, end bool, err 
 	return kept, end, nil
 }
 
-// encodeHistory writes when, and then one value.
+// encodeHistory encodes the time of writing, then the history.
 func encodeHistory(f replica.PathHistory, when int64) []byte {
 	w := wire.NewWriter()
 	w.Array(2)
@@ -248,7 +252,7 @@ func encodeHistory(f replica.PathHistory, when int64) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, uint64(when)), w.Frame()...)
 }
 
-// decodeHistory reads it back; what it cannot read is forgotten.
+// decodeHistory is the inverse of encodeHistory. A damaged entry counts as empty.
 func decodeHistory(b []byte) (f replica.PathHistory) {
 	if len(b) < 8 {
 		return f
@@ -273,7 +277,7 @@ func decodeHistory(b []byte) (f replica.PathHistory) {
 	return f
 }
 
-// runHistory writes down what paths were. Nothing depends on it but how conflicts are decided.
+// runHistory runs the history store. Its failure does not stop the tree.
 func (t *Tree) runHistory(ctx context.Context) error {
 	if err := t.history.Run(ctx); err != nil {
 		t.Log.Warn("what paths were is not remembered any more; the next start begins anew", "err", err)

@@ -14,7 +14,7 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// A incomingChangeset is a cut of which not all pages are here yet.
+// An incomingChangeset is being assembled from its pages, or waits to be confirmed.
 type incomingChangeset struct {
 	signature.Changeset
 	id, nextPage uint64
@@ -24,8 +24,8 @@ type incomingChangeset struct {
 	reported     bool                    // as unconfirmed
 }
 
-// maxIncomingBytes bounds what the cuts that are not complete yet take in memory, those of
-// all peers together. About two million paths are 1 GiB. A small machine gives half of what it has.
+// maxIncomingBytes bounds the memory of all peers' incomplete changesets: 1 GiB, which is about two
+// million paths, or half of a small machine's memory.
 func maxIncomingBytes() int {
 	var m syscall.Sysinfo_t
 	if syscall.Sysinfo(&m) != nil {
@@ -34,7 +34,8 @@ func maxIncomingBytes() int {
 	return int(min(1<<30, (uint64(m.Totalram)+uint64(m.Totalswap))*uint64(m.Unit)/2))
 }
 
-// receivePage keeps a page aside. The last one makes the cut whole.
+// receivePage decodes and checks one page of a changeset. With the last page it returns the changeset
+// as an event, unless that is unconfirmed. On an error nothing of it is merged: see handleInbound.
 func (t *Tree) receivePage(in inbound, s *peerSession) (replica.Event, error) {
 	p, err := message.DecodeChangesetPage(in.payload)
 	if err != nil {
@@ -94,8 +95,7 @@ func (t *Tree) receivePage(in inbound, s *peerSession) (replica.Event, error) {
 	return replica.ChangesetIn{From: in.from, Changeset: c.Changeset}, nil
 }
 
-// makeRoom gives up the greatest of the cuts that are not complete where all of them
-// together are too much.
+// makeRoom expels the peer with the largest incomplete changeset if all together exceed maxIncomingBytes.
 func (t *Tree) makeRoom(from signature.NodeID, s *peerSession) error {
 	sum, most := 0, s
 	for id, o := range t.sessions {
@@ -119,9 +119,8 @@ func (t *Tree) makeRoom(from signature.NodeID, s *peerSession) error {
 	return nil
 }
 
-// checkOwnSeq tells whether a peer claims to know changes that this node has never made.
-// It lies, or this node's index was put back to an older state, or the node was cloned:
-// nothing of the peer may be taken in before a person has looked.
+// checkOwnSeq fails if a peer knows changes of this actor that it never made. Then the peer lies, our
+// index was rolled back, or this node was cloned. Nothing from that peer may be merged.
 func (t *Tree) checkOwnSeq(k signature.VersionVector) error {
 	if seq := k[t.actor]; seq > t.core.Seq() {
 		return fmt.Errorf("%w: peer knows change %d of this node, which has made %d: this node's index was restored or copied, or the peer lies",
@@ -130,17 +129,14 @@ func (t *Tree) checkOwnSeq(k signature.VersionVector) error {
 	return nil
 }
 
-// confirmTimeout is how long a cut rests that knows more of a connected node than that
-// node has said itself, before it is reported.
+// confirmTimeout is how long a changeset may stay unconfirmed before it is reported.
 const confirmTimeout = 30 * time.Second
 
-// A changeset may be whole, but rests until the nodes of whose changes it tells have said
-// as much themselves, or are gone. What a node tells of itself comes to all at once,
-// so this hardly ever waits; but one false word about the changes that another node
-// will make would have us take them for superseded when they come.
-
-// unconfirmed names a connected node of which k knows more than it has said itself, and
-// more than we know. What it says of itself, from tells first hand.
+// unconfirmed returns a connected third node of which k covers changes that neither we know nor that
+// node has announced. Such a changeset waits until the node announces them or disconnects.
+//
+// A node sends its head to all peers at once, so this rarely waits. But if we merged one false vector,
+// that node's future changes would count as superseded when they come.
 func (t *Tree) unconfirmed(from signature.NodeID, k signature.VersionVector) (signature.NodeID, bool) {
 	ours := t.core.Known()
 	for a, seq := range k {
@@ -154,7 +150,7 @@ func (t *Tree) unconfirmed(from signature.NodeID, k signature.VersionVector) (si
 	return signature.NodeID{}, false
 }
 
-// confirmed returns the cuts that need not rest any longer.
+// confirmed returns the waiting changesets that may be merged now.
 func (t *Tree) confirmed(now time.Time) (evs []replica.Event) {
 	for id, s := range t.sessions {
 		if s.unconfirmed == nil || s.expelled {

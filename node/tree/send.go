@@ -26,7 +26,7 @@ func (t *Tree) ack(id signature.NodeID) {
 	}
 }
 
-// sendHeads tells all peers what is known and landed, and gossip the same in brief.
+// sendHeads sends the known and applied vectors to all peers, and gossips their digest.
 func (t *Tree) sendHeads() {
 	h := t.head()
 	frame := h.Encode()
@@ -43,8 +43,7 @@ func (t *Tree) sendTo(id signature.NodeID, typ byte, payload []byte) {
 	}
 }
 
-// sendSoon sends a small frame, now or once there is room for it: a cut on its way
-// may fill the peer's queue for as long as it takes.
+// sendSoon sends a small frame now, or later if a changeset fills the peer's queue.
 func (t *Tree) sendSoon(id signature.NodeID, s *peerSession, typ byte, payload []byte) {
 	s.outbox.put(typ, payload)
 	t.flush(id, s)
@@ -57,8 +56,8 @@ func (t *Tree) flush(id signature.NodeID, s *peerSession) {
 	}
 }
 
-// sendFirstHead sends the head that begins a tree, which nothing may overtake. A peer that takes
-// nothing is dropped: what it missed, it gets at its next session.
+// sendFirstHead sends the head that begins a tree. It bypasses the outbox, since nothing may overtake
+// it. If the queue is full the peer is dropped, and catches up in its next session.
 func (t *Tree) sendFirstHead(id signature.NodeID, typ byte, payload []byte) {
 	switch err := t.node.Hub().Send(id, typ, payload); {
 	case err == nil, errors.Is(err, session.ErrGone):
@@ -67,17 +66,16 @@ func (t *Tree) sendFirstHead(id signature.NodeID, typ byte, payload []byte) {
 	}
 }
 
-// sendChangeset streams a cut, waiting where the peer's queue is full.
+// sendChangeset sends a changeset page by page, without blocking the loop.
 func (t *Tree) sendChangeset(ctx context.Context, c replica.ChangesetOut) {
 	s := t.sessions[c.To]
 	if s == nil {
-		return // its end is on the way to the core
+		return // the core is about to get PeerDown
 	}
 	s.lastSent++
 	id := s.lastSent
 	s.sending = id
-	// A small one goes at once, if there is room. One that must wait, or be cut into
-	// pages first, is not the tree's goroutine's to send.
+	// The loop sends a small changeset itself, as far as there is room. A goroutine does the rest.
 	var late []byte
 	if len(c.Changeset.Paths) < smallChangeset {
 		err := message.Pages(t.Name, id, c.Changeset, func(b []byte) error {
@@ -98,7 +96,7 @@ func (t *Tree) sendChangeset(ctx context.Context, c replica.ChangesetOut) {
 	st := &changesetStream{}
 	s.stream = st
 	t.Go(func() error {
-		skip := late // pages before it have gone
+		skip := late // the pages before it were sent
 		err := message.Pages(t.Name, id, c.Changeset, func(b []byte) error {
 			if skip != nil && !bytes.Equal(b, skip) {
 				return nil
@@ -108,8 +106,8 @@ func (t *Tree) sendChangeset(ctx context.Context, c replica.ChangesetOut) {
 				return st.send(func() error { return t.node.Hub().Send(c.To, message.TypeChangeset, b) })
 			})
 		})
-		// A broken-off cut counts for nothing; the next session begins with another
-		// one. If this session has ended already, that is not the peer's fault.
+		// The peer discards a partial changeset, and the next session begins with a new one. A session that
+		// has ended already needs no drop.
 		if err != nil && !errors.Is(err, session.ErrGone) && ctx.Err() == nil {
 			t.node.Hub().Drop(c.To, fmt.Errorf("cut %d of tree %s could not be sent: %w", id, t.Name, err))
 		}
@@ -117,8 +115,8 @@ func (t *Tree) sendChangeset(ctx context.Context, c replica.ChangesetOut) {
 	})
 }
 
-// A changesetStream is a cut on its way to a peer: after stop no page of it goes out, not
-// even one behind the head that begins the tree anew.
+// A changesetStream is a changeset being sent in the background. After stop no page is sent, so none
+// can follow the head that begins the tree anew.
 type changesetStream struct {
 	mu      sync.Mutex
 	stopped bool
@@ -139,6 +137,5 @@ func (s *changesetStream) send(page func() error) error {
 	return page()
 }
 
-// smallChangeset is the number of listings up to which a cut is sent by the tree's
-// goroutine.
+// smallChangeset is the number of paths below which the loop sends a changeset itself.
 const smallChangeset = 1000

@@ -11,22 +11,22 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// A peerSession is what the tree's goroutine keeps of a session.
+// A peerSession is the loop's state of a session.
 type peerSession struct {
 	open        bool // the peer has sent its head: it has the tree
 	lastSent    uint64
-	sending     uint64                  // the cut under way, 0 if none
-	stream      *changesetStream        // the cut that is sent in the background, if any was
+	sending     uint64                  // ID of the changeset that awaits its ack; 0: none
+	stream      *changesetStream        // the last changeset sent in the background
 	known       signature.VersionVector // as the peer's last head says
 	braked      uint64                  // likewise
 	receiving   *incomingChangeset
 	unconfirmed *incomingChangeset
-	toAck       uint64 // the cut of the peer to be acked
-	serving     *int   // wants that are served; outlives a beginning of the tree anew
+	toAck       uint64 // ID of the peer's changeset that is acked next
+	serving     *int   // wants being served; kept when the peer begins the tree anew
 	answering   *int   // questions that are worked on; likewise
 	outbox      outbox
 	begins      int
-	expelled    bool // it broke the protocol; nothing more of it is looked at
+	expelled    bool // it broke the protocol; further frames are dropped
 }
 
 // Peers returns the nodes that have or had a session. It runs in the loop.
@@ -41,8 +41,9 @@ func (t *Tree) Peers() map[signature.NodeID]shell.Peer {
 	return all
 }
 
-// handleInbound takes in a frame, or the begin or end of a session. It returns the event
-// that the core is to see, if any.
+// handleInbound handles a frame, or the start or end of a session, and returns the event for the core,
+// if any. If a frame is malformed or breaks the protocol, the peer's partial changeset is discarded,
+// its session is ended, and status reports it.
 func (t *Tree) handleInbound(ctx context.Context, in inbound) replica.Event {
 	switch {
 	case in.up:
@@ -55,7 +56,7 @@ func (t *Tree) handleInbound(ctx context.Context, in inbound) replica.Event {
 		h := t.head()
 		h.Begin = true
 		t.sendFirstHead(in.from, message.TypeHead, h.Encode())
-		return replica.PeerDown{ID: in.from} // no cut may go before it has sent its head
+		return replica.PeerDown{ID: in.from} // send no changeset before the peer's head has come
 	case in.down:
 		if t.sessions[in.from] == nil {
 			return nil
@@ -88,6 +89,7 @@ func (t *Tree) endSession(id signature.NodeID) {
 	}
 }
 
+// handleFrame decodes a frame and dispatches it. An error means that the peer broke the protocol.
 func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (replica.Event, error) {
 	if in.typ != message.TypeHead && in.typ != message.TypeClose && !s.open {
 		return nil, nil // sent before the peer knew that we begin anew
@@ -132,7 +134,7 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 			err = fmt.Errorf("%w: ack of cut %d, of %d sent", shell.ErrProtocol, a.Changeset, s.lastSent)
 		}
 		if err != nil || a.Changeset != s.sending || s.sending == 0 {
-			return nil, err // a late ack of a cut that was given up says nothing
+			return nil, err // a late ack of an abandoned changeset is ignored
 		}
 		s.sending = 0
 		return replica.Acked{ID: in.from, OK: true}, nil
@@ -181,6 +183,6 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 	return nil, fmt.Errorf("%w: frame type %d", shell.ErrProtocol, in.typ)
 }
 
-// maxBegins bounds how often a peer begins a tree anew within one session: each time
-// it gets all that it says it lacks.
+// maxBegins bounds how often a peer may begin a tree in one session, since each time it can demand the
+// whole index.
 const maxBegins = 1000

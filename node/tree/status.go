@@ -23,7 +23,7 @@ import (
 // answerIn is how long a tree may take to answer before it counts as stuck.
 const answerIn = 2 * time.Second
 
-// maxWriters bounds the files for which the program is sought that has them open.
+// maxWriters bounds the open files for which status looks up the writing process.
 const maxWriters = 3
 
 // Status completes s, which has the tree's name and path. It returns soon even if the loop hangs.
@@ -33,13 +33,13 @@ func (t *Tree) Status(ctx context.Context, s control.Tree) control.Tree {
 	var core control.Tree
 	if err := t.Call(ctx, func() { core = t.loopStatus() }); err != nil {
 		s.State, s.Reason = control.Stopped, "does not answer: its disk may hang"
-		if last := t.counters.Load(); last != nil { // who reads them over time must not see them fall
+		if last := t.counters.Load(); last != nil { // metrics must not fall back to zero
 			s.Counters = *last
 		}
 		return s
 	}
 	t.counters.Store(&core.Counters)
-	for i := range core.Open { // not by the tree's goroutine: it takes a while
+	for i := range core.Open { // outside the loop, since it is slow
 		p := &core.Open[i]
 		if i < maxWriters {
 			p.Reason = cmp.Or(writerOf(filepath.Join(s.Path, p.Path)), "some program") + " has it open here"
@@ -49,7 +49,7 @@ func (t *Tree) Status(ctx context.Context, s control.Tree) control.Tree {
 	return core
 }
 
-// loopStatus is run by the tree's goroutine.
+// loopStatus collects the status from the core and the features. It runs in the loop.
 func (t *Tree) loopStatus() control.Tree {
 	st, c := t.core.State(), t.core.Counters()
 	s := control.Tree{
@@ -114,7 +114,7 @@ func (t *Tree) loopStatus() control.Tree {
 		}
 		s.Blocked = append(s.Blocked, note)
 	}
-	if !t.Alone() { // else that is what is to be mended first
+	if !t.Alone() { // without peers, the connection is the problem to report
 		for _, m := range t.core.Missing(now, shell.MaxListed) {
 			s.Missing = append(s.Missing, t.missingNote(m))
 		}
@@ -143,7 +143,7 @@ func (t *Tree) loopStatus() control.Tree {
 	s.Rotten = t.Checker.Corrupted(shell.MaxListed)
 	s.Scrub = t.Checker.ScrubStatus()
 	if found := t.index.Found(); found.State == index.Damaged {
-		if _, err := os.Lstat(found.Aside); err == nil { // until a person has seen to it
+		if _, err := os.Lstat(found.Aside); err == nil { // until an operator removes the file
 			s.IndexDamage, s.IndexAside = found.Reason.Error(), found.Aside
 		}
 	}
@@ -156,7 +156,7 @@ func (t *Tree) loopStatus() control.Tree {
 func (t *Tree) lag(now time.Time, l replica.Lag) control.Lag {
 	out := control.Lag{ID: l.ID.String(), Name: t.node.KnownName(l.ID), Records: int64(l.Records), Bytes: l.Bytes, Connected: l.Connected}
 	if s := t.sessions[l.ID]; s != nil {
-		if out.Braked = int64(s.braked); out.Braked > 0 { // what has landed since does not count
+		if out.Braked = int64(s.braked); out.Braked > 0 { // changes applied since the brake was pulled do not count
 			out.Records, out.Bytes = min(out.Records, out.Braked+int64(l.Untold)), l.BytesOf
 		}
 	}
@@ -166,6 +166,7 @@ func (t *Tree) lag(now time.Time, l replica.Lag) control.Lag {
 	return out
 }
 
+// UnitStatus describes a unit for "clsync units".
 func (t *Tree) UnitStatus(ctx context.Context, u unit.Name) (control.Unit, error) {
 	s := control.Unit{Tree: t.Name, Unit: string(u), Here: "-"}
 	s.Closed = t.Units.WhyBlocked(ctx, u, failover.MaxAnswerAge)

@@ -1,3 +1,8 @@
+// Package tree runs one replicated folder: the loop around the pure core, node/replica.
+//
+// Events come from peers (session.go) and from the features. The loop steps the core (loop.go),
+// commits the index (commit.go), and then performs the effects (effects.go). It waits for nothing but
+// the index's disk: other goroutines inspect, scan, fetch and apply, and post their results.
 package tree
 
 import (
@@ -112,7 +117,7 @@ func New(n Node, leases *failover.Leases, c *config.Tree, log *slog.Logger) *Tre
 	return t
 }
 
-// Run runs the tree until ctx ends. The index is closed in order.
+// Run opens the index, runs the loop and the features until ctx ends or one fails, and closes the index.
 func (t *Tree) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, t.history.Close()) }()
 	if err := t.openIndex(); err != nil {
@@ -125,11 +130,11 @@ func (t *Tree) Run(ctx context.Context) (err error) {
 	t.Opened.Store(true)
 	defer func() { err = errors.Join(err, t.index.Close(), t.proof.Close()) }()
 	if err := t.Root.Check(); errors.Is(err, root.ErrMismatch) {
-		return err // it has come only now
+		return err // the root appeared only after openIndex
 	} else if err != nil {
 		t.Log.Warn("stopped: nothing is replicated until the root is back", "err", err)
 	} else {
-		t.Root.FinishSwaps(ctx) // before anything is looked at
+		t.Root.FinishSwaps(ctx) // before the first inspection
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	t.Units.Points.Resume(ctx)

@@ -10,19 +10,19 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// unreachableAfter is how long nothing must be heard of a node, by a session, by gossip or in
-// what others know of it, before it is lost.
+// unreachableAfter is how long there must be no sign of a node before it is unreachable. Signs are a
+// session, gossip, and new changes of it that other peers relay.
 const unreachableAfter = 3 * time.Second
 
-// A reachability says of which nodes anything was heard, and when. The tree's goroutine owns it.
+// reachability tracks the last sign of each node. The loop owns it.
 type reachability struct {
 	at          map[signature.NodeID]time.Time
-	known       map[signature.NodeID]uint64 // of its changes
+	known       map[signature.NodeID]uint64 // the sum of its actors' seqs, to notice relayed changes
 	unreachable []signature.NodeID
-	next        time.Time // when a node is lost unless something is heard of it; zero: none is quiet
+	next        time.Time // when to check again; zero: no need
 }
 
-// checkReachability says which nodes are lost, if these are others than before.
+// checkReachability returns an event if the set of unreachable nodes has changed.
 func (t *Tree) checkReachability(now time.Time) []replica.Event {
 	h := &t.reach
 	h.next = time.Time{}
@@ -31,7 +31,7 @@ func (t *Tree) checkReachability(now time.Time) []replica.Event {
 	}
 	if h.at == nil {
 		h.at, h.known = map[signature.NodeID]time.Time{}, map[signature.NodeID]uint64{}
-		h.unreachable = []signature.NodeID{{}} // whatever comes is news
+		h.unreachable = []signature.NodeID{{}} // so that the first result differs
 	}
 	known := map[signature.NodeID]uint64{}
 	for a, seq := range t.core.Known() {
@@ -74,9 +74,8 @@ func (t *Tree) checkReachability(now time.Time) []replica.Event {
 	return []replica.Event{replica.Unreachable{IDs: unreachable}}
 }
 
-// hear takes in whether anything is heard of a node now, if need be by an open session,
-// and says whether it is lost. It is listened for from the first call on: after a start no
-// node is lost before it had the time to be heard, else all would be after a power cut.
+// hear notes whether there is a sign of a node now, and reports whether it is unreachable. The timeout
+// starts at the first call, or all nodes would be unreachable for each other after a power cut.
 func (h *reachability) hear(now time.Time, id signature.NodeID, heard, open bool) (unreachable bool) {
 	at, met := h.at[id]
 	if heard || !met {
@@ -88,7 +87,7 @@ func (h *reachability) hear(now time.Time, id signature.NodeID, heard, open bool
 		return true
 	case !heard:
 		h.next = earlier(h.next, due)
-	case !open: // gossip may fall silent without a word
+	case !open: // no event reports the end of gossip, so poll
 		h.next = earlier(h.next, now.Add(unreachableAfter/2))
 	}
 	return false
@@ -106,8 +105,7 @@ func (t *Tree) peerDisconnected(id signature.NodeID, now time.Time) {
 	t.unannounced[id], t.disconnected[id] = now, now
 }
 
-// notifyDisconnected tells of peers that have been gone for long enough. It is run by the tree's
-// goroutine.
+// notifyDisconnected queues on-peer-lost and on-isolated when they are due. It runs in the loop.
 func (t *Tree) notifyDisconnected(now time.Time) {
 	unreachable := 0
 	for id, since := range t.unannounced {
@@ -125,7 +123,7 @@ func (t *Tree) notifyDisconnected(now time.Time) {
 	}
 }
 
-// disconnectedDue is how long until a peer that has gone counts as lost.
+// disconnectedDue returns the time until notifyDisconnected has something to do.
 func (t *Tree) disconnectedDue(now time.Time) time.Duration {
 	d := time.Duration(1<<63 - 1)
 	for _, since := range t.unannounced {

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writerOf names a program that has a file open for writing, as "nginx (812)"; empty: none
-// that this daemon may see. It looks through all processes: ask for one file, and rarely.
+// writerOf names a visible process that has a file open for writing, as "nginx (812)", or returns "".
+// It reads the descriptors of all processes, so use it rarely.
 func writerOf(file string) string {
 	var want, got unix.Stat_t
 	if unix.Lstat(file, &want) != nil {
@@ -22,7 +22,7 @@ func writerOf(file string) string {
 		return ""
 	}
 	for _, fd := range all {
-		// Through the link, not by its text: that is a path in another mount namespace.
+		// Stat through the link: its text may be a path in another mount namespace.
 		if unix.Stat(fd, &got) != nil || got.Ino != want.Ino || got.Dev != want.Dev || !writes(fd) {
 			continue
 		}
@@ -36,7 +36,7 @@ func writerOf(file string) string {
 	return ""
 }
 
-// writes tells whether a descriptor in /proc is open for writing.
+// writes reports whether a descriptor in /proc is open for writing.
 func writes(fd string) bool {
 	info, err := os.ReadFile(filepath.Join(filepath.Dir(filepath.Dir(fd)), "fdinfo", filepath.Base(fd)))
 	if err != nil {

@@ -54,7 +54,7 @@ func Parse(s string) (Pattern, error) {
 	return Pattern{globs: globs}, nil
 }
 
-// None tells whether there are no units.
+// None reports whether there are no units.
 func (p Pattern) None() bool { return !p.whole && len(p.globs) == 0 }
 
 // Depth is how many names a unit's path has; 0 where there are none, or the tree is one.
@@ -94,7 +94,7 @@ func (n Name) Folder() signature.Path {
 	return signature.Path(n)
 }
 
-// Names tells whether n can be a unit of the pattern.
+// Names reports whether n can be a unit of the pattern.
 func (p Pattern) Names(n Name) bool {
 	if p.whole {
 		return n == Whole
@@ -107,7 +107,7 @@ func (p Pattern) Names(n Name) bool {
 	return ok && of == n
 }
 
-// Holds tells whether a path lies in the unit or is its folder.
+// Holds reports whether a path lies in the unit or is its folder.
 func (n Name) Holds(at signature.Path) bool {
 	return n == Whole || string(at) == string(n) || at.In(signature.Path(n))
 }

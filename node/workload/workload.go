@@ -1,3 +1,5 @@
+// Package workload starts, stops, freezes and queries a unit's workload through the tree's hooks. The
+// workload is whatever runs in the unit, such as a container.
 package workload
 
 import (
@@ -27,27 +29,29 @@ func New(t *shell.Tree) *Hooks { return &Hooks{tree: t, ranAt: map[unit.Name]tim
 // Names of the programs in a tree's folder of hooks.
 const (
 	Running = hook.Running
-	Freeze  = "freeze" // make it stand still, its files included
-	Thaw    = "thaw"   // let it go on
+	Freeze  = "freeze" // suspend the workload, so that its files do not change
+	Thaw    = "thaw"   // resume it
 	Start   = "start"  // start it, and return once it runs
 	Stop    = hook.Stop
 )
 
 // Names of the programs about leases and majorities in a tree's folder of hooks.
 const (
-	LeaseLost  = "lease-lost"     // end it in order, before the lease ends
+	LeaseLost  = "lease-lost"     // shut the workload down cleanly before the lease expires
 	QuorumLost = "on-quorum-lost" // this side has no majority of the voters any more
 )
 
+// MissingHook returns the error for a required hook that a tree lacks.
 func MissingHook(hook, tree string) error {
 	return fmt.Errorf("there is no hook %q for tree %s: put one into the folder that hooks = in the configuration names", hook, tree)
 }
 
+// Facts returns the input of a hook about a unit.
 func (h *Hooks) Facts(u unit.Name, peer string) hook.Unit {
 	return hook.Unit{Node: h.tree.Node.Name(), Tree: h.tree.Name, Root: h.tree.Config().Path, Unit: string(u), Peer: peer}
 }
 
-// runHook runs a program of the tree about a unit. Its exit status is in the answer.
+// runHook runs a hook for a unit. The answer has its exit status.
 func (h *Hooks) runHook(ctx context.Context, name string, u unit.Name, peer string) (hook.Answer, error) {
 	return h.runProgram(ctx, name, h.Facts(u, peer), time.Duration(h.tree.Config().HookTimeout))
 }
@@ -58,12 +62,12 @@ func (h *Hooks) runProgram(ctx context.Context, name string, f hook.Unit, timeou
 	return a, err
 }
 
-// Run runs a program of which any exit status but 0 is a failure.
+// Run runs a hook for a unit, and fails on any exit status but 0.
 func (h *Hooks) Run(ctx context.Context, name string, u unit.Name, peer string) error {
 	return h.RunWith(ctx, name, h.Facts(u, peer), time.Duration(h.tree.Config().HookTimeout))
 }
 
-// RunWith is mustHook with facts and a timeout of its own.
+// RunWith is Run with the given facts and timeout.
 func (h *Hooks) RunWith(ctx context.Context, name string, f hook.Unit, timeout time.Duration) error {
 	if err := hook.Done(h.runProgram(ctx, name, f, timeout)); err != nil {
 		return fmt.Errorf("hook %s of %s on %s: %w", name, signature.Quote(f.Unit), h.tree.Node.Name(), err)
@@ -71,8 +75,8 @@ func (h *Hooks) RunWith(ctx context.Context, name string, f hook.Unit, timeout t
 	return nil
 }
 
-// IsRunning asks the running program whether what is in the unit runs here. Without such a
-// program nothing is known to run. An error means that it is not known.
+// IsRunning asks the hook running whether a unit's workload runs here. Without that hook the answer is
+// no. An error means that it is unknown.
 func (h *Hooks) IsRunning(ctx context.Context, u unit.Name) (bool, error) {
 	if !h.tree.HasHook(Running) {
 		return false, nil
@@ -89,6 +93,7 @@ func (h *Hooks) StopUnit(ctx context.Context, u unit.Name) error {
 	return h.AwaitExit(ctx, u)
 }
 
+// AwaitExit waits, after the hook stop, until the workload no longer runs.
 func (h *Hooks) AwaitExit(ctx context.Context, u unit.Name) error {
 	if err := hook.AwaitExit(ctx, func() (bool, error) { return h.IsRunning(ctx, u) }); err != nil {
 		return fmt.Errorf("hook %s of %s returned, and %w", Stop, u.Quote(), err)
@@ -96,7 +101,7 @@ func (h *Hooks) AwaitExit(ctx context.Context, u unit.Name) error {
 	return nil
 }
 
-// AskRunning runs that program, and also returns what it has printed.
+// AskRunning runs the hook running, and also returns its output.
 func (h *Hooks) AskRunning(ctx context.Context, u unit.Name) (runs bool, says []byte, err error) {
 	a, err := h.runHook(ctx, Running, u, "")
 	if runs, err = hook.Yes(a, err); err != nil {

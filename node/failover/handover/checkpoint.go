@@ -25,8 +25,7 @@ func (ops *Operations) Checkpoint(ctx context.Context, u unit.Name, dry bool) er
 	return nil
 }
 
-// mayCheckpoint makes sure that all is there that a checkpoint needs, and returns who would
-// keep it.
+// mayCheckpoint checks the preconditions of a checkpoint, and returns the peers that would get it.
 func (ops *Operations) mayCheckpoint(ctx context.Context, u unit.Name) ([]signature.NodeID, error) {
 	for _, h := range []string{workload.Freeze, workload.Thaw} {
 		if !ops.tree.HasHook(h) {
@@ -45,7 +44,7 @@ func (ops *Operations) mayCheckpoint(ctx context.Context, u unit.Name) ([]signat
 	return peers, err
 }
 
-// checkpoint makes one consistent state of a unit on all peers that are there.
+// checkpoint freezes a unit until all connected peers have applied its state.
 func (op *operation) checkpoint(ctx context.Context) error {
 	ops := op.ops
 	peers, err := ops.mayCheckpoint(ctx, op.unit)

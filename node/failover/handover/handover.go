@@ -66,9 +66,15 @@ func (ops *Operations) HandBack(ctx context.Context, u unit.Name, to signature.N
 	return ops.await(ctx, op, op.handOver)
 }
 
-// handOver moves what runs in a unit to another node: a hot pass while it runs, freeze,
-// the last changes, start there, stop here. Until the peer has been told to start it,
-// any failure lets it go on here.
+// handOver moves a unit's workload to the peer:
+//
+//  1. Check the preconditions on both nodes.
+//  2. Replicate most changes while it runs (the hot pass).
+//  3. Freeze it and replicate the rest.
+//  4. Release the lease, and have the peer start it.
+//  5. Stop the frozen workload here.
+//
+// After a failure before step 4 it resumes here. For later failures see recover.go.
 func (op *operation) handOver(ctx context.Context) (err error) {
 	ops := op.ops
 	if err := op.phase("check", func() error { return op.check(ctx) }); err != nil {
@@ -77,7 +83,7 @@ func (op *operation) handOver(ctx context.Context) (err error) {
 	if err := op.phase("hot pass", func() error { return op.hotPass(ctx, op.peer) }); err != nil {
 		return err
 	}
-	still := func(ctx context.Context) error {
+	delta := func(ctx context.Context) error {
 		if err := op.phase("delta", func() error {
 			return op.pass(ctx, []signature.NodeID{op.peer}, time.Duration(ops.tree.Config().FreezeMax), true)
 		}); err != nil {
@@ -85,43 +91,43 @@ func (op *operation) handOver(ctx context.Context) (err error) {
 		}
 		return ops.writeNote(handoverNote{op.unit, op.peer.String(), stageHanded})
 	}
-	if err := op.freezeAnd(ctx, still); err != nil {
+	if err := op.freezeAnd(ctx, delta); err != nil {
 		return err
 	}
-	// From here on it may run there. Only an answer tells.
-	var started error
+	// From here on the workload may run on the peer. Only the peer's answer can tell.
+	var notStarted error
 	var undone signature.VersionVector
 	if err := op.phase("start", func() error {
 		// The peer claims the lease before it starts the workload.
-		if started = ops.units.ReleaseTo(ctx, op.unit, op.peer); started != nil {
-			return started
+		if notStarted = ops.units.ReleaseTo(ctx, op.unit, op.peer); notStarted != nil {
+			return notStarted
 		}
 		r, err := ops.tree.Ask(ctx, op.peer, message.Ask{Verb: message.Start, Unit: string(op.unit), Patience: startTimeout})
 		if err == nil && !r.Yes {
-			started = errors.New(r.Text)
-			if len(r.Body) > 0 { // a peer that could not begin says nothing
+			notStarted = errors.New(r.Text)
+			if len(r.Body) > 0 { // empty if the peer did not get as far as trying
 				var err error
 				undone, err = message.DecodeKnown(r.Body)
-				started = errors.Join(started, err)
+				notStarted = errors.Join(notStarted, err)
 			}
-			return started
+			return notStarted
 		}
 		return err
 	}); err != nil {
-		if started == nil { // not known: ask until it is
-			if started, err = op.askWhetherStarted(ctx); err != nil {
+		if notStarted == nil { // no answer: ask until the outcome is known
+			if notStarted, err = op.askWhetherStarted(ctx); err != nil {
 				return err
 			}
 		}
-		if started != nil {
-			return op.failure(fmt.Errorf("%s did not take over: %w", ops.tree.Node.KnownName(op.peer), started), op.takeBack(ctx, undone))
+		if notStarted != nil {
+			return op.failure(fmt.Errorf("%s did not take over: %w", ops.tree.Node.KnownName(op.peer), notStarted), op.takeBack(ctx, undone))
 		}
 	}
 	return op.phase("stop", func() error { return op.stop(ctx) })
 }
 
-// check is mayHand. A peer that has just come back is ready only after a point, which no other
-// goroutine makes now.
+// check runs mayHandOver, and meanwhile makes points if the peer waits for one. A peer that has just
+// returned is not ready without a point, and the maker is paused.
 func (op *operation) check(ctx context.Context) error {
 	checked, m := make(chan error, 1), op.ops.points.Maker(op.unit)
 	go func() { checked <- op.mayHandOver(ctx) }()
@@ -141,7 +147,7 @@ func (op *operation) check(ctx context.Context) error {
 	}
 }
 
-// mayHandOver makes sure that all is there that a handover needs, on both nodes.
+// mayHandOver checks the preconditions of a handover on both nodes.
 func (op *operation) mayHandOver(ctx context.Context) error {
 	ops := op.ops
 	for _, h := range []string{workload.Freeze, workload.Thaw, workload.Stop, workload.Running} {
@@ -166,8 +172,8 @@ func (op *operation) mayHandOver(ctx context.Context) error {
 	return err
 }
 
-// hotPass brings the peers near, while the unit runs. What is written is given to the disk,
-// too: the freeze hook does so again, and has little left to do.
+// hotPass replicates most changes while the unit runs. It also syncs the disk, so that the sync in the
+// hook freeze is short.
 func (op *operation) hotPass(ctx context.Context, peers ...signature.NodeID) (err error) {
 	if err = op.pass(ctx, peers, hotTimeout, false); err != nil {
 		return err
@@ -175,8 +181,8 @@ func (op *operation) hotPass(ctx context.Context, peers ...signature.NodeID) (er
 	return op.ops.root.Sync(ctx)
 }
 
-// pass waits until all that has changed in the unit stands on the disks of these peers. While
-// the unit runs, staging is enough where it lands by points.
+// pass records a unit's changes and waits until the peers have applied them. quiet says that the unit
+// is frozen. If it runs and has points, the peers only need to stage the contents.
 func (op *operation) pass(ctx context.Context, peers []signature.NodeID, bound time.Duration, quiet bool) error {
 	ops := op.ops
 	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("not done within %s", bound))
@@ -217,14 +223,14 @@ func (op *operation) pass(ctx context.Context, peers []signature.NodeID, bound t
 	return err
 }
 
-// freezeAnd freezes the unit and runs f. If that fails, or takes longer than freeze_max, the
-// unit is let go on; otherwise it stays frozen.
+// freezeAnd freezes the unit and runs f. If that fails or exceeds freeze_max, it thaws the unit.
+// Otherwise the unit stays frozen.
 func (op *operation) freezeAnd(ctx context.Context, f func(context.Context) error) error {
 	ops := op.ops
 	if err := ops.writeNote(handoverNote{op.unit, op.peer.String(), stageFrozen}); err != nil {
 		return err
 	}
-	// From when the program begins the unit may stand still.
+	// The unit may be frozen as soon as the hook starts, so the limit includes the hook.
 	bound := time.Duration(ops.tree.Config().FreezeMax)
 	limited, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("frozen for more than freeze_max, %s", bound))
 	defer cancel()
@@ -244,7 +250,7 @@ func (op *operation) freezeAnd(ctx context.Context, f func(context.Context) erro
 	return nil
 }
 
-// thaw lets the unit go on, also when what was done has been given up.
+// thaw resumes the workload, even if ctx has ended.
 func (op *operation) thaw(ctx context.Context) error {
 	err := op.ops.hooks.Run(context.WithoutCancel(ctx), workload.Thaw, op.unit, "")
 	if err != nil {
@@ -254,7 +260,7 @@ func (op *operation) thaw(ctx context.Context) error {
 	return nil
 }
 
-// stop ends what was handed over and still stands frozen here.
+// stop ends the frozen workload here, once the unit runs elsewhere.
 func (op *operation) stop(ctx context.Context) error {
 	err := op.ops.hooks.Run(context.WithoutCancel(ctx), workload.Stop, op.unit, "")
 	if err != nil {

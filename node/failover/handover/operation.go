@@ -1,3 +1,5 @@
+// Package handover runs the operations on a whole unit that an operator starts: handover, checkpoint,
+// snapshot and rollback.
 package handover
 
 import (
@@ -40,7 +42,7 @@ func New(t *shell.Tree, dk *root.Disk, kept *keep.Store, us *failover.Units) *Op
 	return &Operations{tree: t, root: dk, kept: kept, units: us, hooks: us.Hooks, points: us.Points, queue: make(chan func(context.Context), 1)}
 }
 
-// A operation is one handover or checkpoint that is under way.
+// An operation is one handover, checkpoint, snapshot or rollback in progress.
 type operation struct {
 	ops  *Operations
 	unit unit.Name
@@ -48,7 +50,7 @@ type operation struct {
 	run  *control.UnitRun
 }
 
-// reserve takes the tree's only place for a handover or checkpoint.
+// reserve creates an operation, unless the tree has one in progress.
 func (ops *Operations) reserve(verb string, u unit.Name, peer string) (*operation, error) {
 	if !ops.tree.Config().Units.Names(u) {
 		return nil, fmt.Errorf("%w: tree %s has no unit %s (unit = %q)", control.ErrNotFound, ops.tree.Name, u.Quote(), ops.tree.Config().Unit)
@@ -102,10 +104,10 @@ func (op *operation) end(err error) {
 	op.ops.tree.Log.Info(op.run.Verb+" done", "unit", op.unit.Quote(), "peer", op.run.Peer, "took", time.Since(op.run.Began))
 }
 
-// begin hands a course to the tree and returns where its end is told.
+// begin queues a reserved operation and returns a channel for its result. Points pause while it runs.
 func (ops *Operations) begin(op *operation, f func(context.Context) error) <-chan error {
 	done := make(chan error, 1)
-	ops.queue <- func(ctx context.Context) { // room for the one that beginCourse let in
+	ops.queue <- func(ctx context.Context) { // never blocks: reserve admits one at a time
 		resume := ops.points.Maker(op.unit).Pause(ctx)
 		err := f(ctx)
 		resume()
@@ -115,7 +117,7 @@ func (ops *Operations) begin(op *operation, f func(context.Context) error) <-cha
 	return done
 }
 
-// await begins a course and waits for its end. It goes on if ctx ends.
+// await begins an operation and waits for it. The operation continues if ctx ends.
 func (ops *Operations) await(ctx context.Context, op *operation, f func(context.Context) error) error {
 	select {
 	case err := <-ops.begin(op, f):
@@ -127,8 +129,7 @@ func (ops *Operations) await(ctx context.Context, op *operation, f func(context.
 	}
 }
 
-// Run runs handovers and checkpoints, one after the other, after what the last
-// run of the daemon has left of one.
+// Run finishes an operation that a restart interrupted, then runs the queued ones until ctx ends.
 func (ops *Operations) Run(ctx context.Context) error {
 	ops.resumeHandover(ctx)
 	for {
@@ -141,6 +142,7 @@ func (ops *Operations) Run(ctx context.Context) error {
 	}
 }
 
+// LastRun returns a copy of the state of a unit's latest operation, or nil.
 func (ops *Operations) LastRun(u unit.Name) *control.UnitRun {
 	ops.mu.Lock()
 	defer ops.mu.Unlock()
@@ -153,8 +155,8 @@ func (ops *Operations) LastRun(u unit.Name) *control.UnitRun {
 	return &last
 }
 
-// Unleased lists the units that run here though another node may hold them, or run them as
-// well. What a handover has frozen is none.
+// Unleased lists the units that run here without their lease, and so may also run elsewhere. A unit in
+// an operation does not count: a handover releases the lease of a frozen workload.
 func (ops *Operations) Unleased() []control.PathNote {
 	ops.mu.Lock()
 	defer ops.mu.Unlock()

@@ -20,27 +20,26 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// stages of a handover that a crash must not forget.
+// The stages of a handover that must survive a crash.
 const (
-	stageFrozen = "frozen" // it stands still here, and nobody else was told to start it
+	stageFrozen = "frozen" // frozen here, and no peer was told to start it
 	stageHanded = "handed" // the peer was told to start it
 )
 
-// phases in which a unit stands still until others have answered.
+// The phases in which a unit stays frozen until other nodes answer.
 const (
 	phaseAsk  = "ask again"
 	phaseBack = "claim back"
 )
 
-// A handoverNote stands on disk from before a unit is frozen until it is let go or has
-// been handed over.
+// A handoverNote is on disk from before a unit is frozen until it is thawed or stopped.
 type handoverNote struct {
 	Unit  unit.Name `json:"unit"`
 	Peer  string    `json:"peer"` // its node ID
 	Stage string    `json:"stage"`
 }
 
-// Frozen lists the units that stand still here for as long as others do not answer.
+// Frozen lists the units that stay frozen here because other nodes do not answer.
 func (ops *Operations) Frozen() (all []control.PathNote) {
 	ops.mu.Lock()
 	defer ops.mu.Unlock()
@@ -58,10 +57,10 @@ func (ops *Operations) Frozen() (all []control.PathNote) {
 	return all
 }
 
-// thawAdvice says how a person lets a unit go on for which others do not answer.
+// thawAdvice tells an operator how to resume such a unit.
 func (ops *Operations) thawAdvice(u unit.Name) string {
 	by := "do what the hook thaw does (of LXC: lxc-unfreeze -n " + u.Quote() + ")"
-	if ops.tree.Config().Lease { // once that is held, it is thawed
+	if ops.tree.Config().Lease { // once the lease is held, the unit is thawed
 		by = fmt.Sprintf("clsync units claim %s --tree %s --alone --wait 1m", u.ShellWord(), ops.tree.Name)
 	}
 	return "If it runs nowhere else for certain: " + by
@@ -74,8 +73,8 @@ func (ops *Operations) writeNote(n handoverNote) error {
 	if err != nil {
 		return err
 	}
-	// renameio syncs the file; the folder's entry may be lost with the machine, and then
-	// what was frozen is gone as well.
+	// renameio syncs the file but not its folder. A power cut may lose the note, but it also ends the
+	// frozen workload.
 	if err := renameio.WriteFile(ops.notePath(), b, 0o600); err != nil {
 		return fmt.Errorf("note the handover: %w", err)
 	}
@@ -88,7 +87,8 @@ func (ops *Operations) dropNote() {
 	}
 }
 
-// resumeHandover ends what a handover left that this daemon's end cut short.
+// resumeHandover finishes an interrupted operation: it stops the frozen workload if the peer runs the
+// unit, and otherwise takes the unit back.
 func (ops *Operations) resumeHandover(ctx context.Context) {
 	b, err := os.ReadFile(ops.notePath())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -133,8 +133,7 @@ func (ops *Operations) resumeHandover(ctx context.Context) {
 	op.end(err)
 }
 
-// failure says what became of a unit after a failure: it goes on here, if nothing was the matter
-// with that either.
+// failure adds to an operation's error that the unit has resumed here or, if back is not nil, why not.
 func (op *operation) failure(failed, back error) error {
 	if back != nil {
 		return errors.Join(failed, back)
@@ -142,9 +141,9 @@ func (op *operation) failure(failed, back error) error {
 	return fmt.Errorf("%w. %s goes on on %s", failed, op.unit.Quote(), op.ops.tree.Node.Name())
 }
 
-// takeBack lets the unit go on where it was, once its lease is held here again. Where it has gone
-// on elsewhere meanwhile, what stands frozen here is ended. undone is what the peer made of it
-// before it said that it did not take it over.
+// takeBack reclaims the lease after a failed handover and thaws the unit. If the unit has run
+// elsewhere meanwhile, it stops the frozen workload instead. undone covers what the peer changed
+// before it gave up.
 func (op *operation) takeBack(ctx context.Context, undone signature.VersionVector) error {
 	if op.ops.tree.Config().Lease {
 		taken := false
@@ -153,16 +152,16 @@ func (op *operation) takeBack(ctx context.Context, undone signature.VersionVecto
 			return err
 		}); taken {
 			return errors.Join(err, op.phase("stop", func() error { return op.stop(ctx) }))
-		} else if err != nil { // the daemon ends; the next one goes on
+		} else if err != nil { // shutdown: the next start goes on
 			return fmt.Errorf("%w; %s STANDS FROZEN on %s until its lease is held there again", err, op.unit.Quote(), op.ops.tree.Node.Name())
 		}
 	}
 	return op.phase("thaw", func() error { return op.thaw(ctx) })
 }
 
-// claimBack claims the unit again until that is done, or it runs elsewhere, or did.
-// Without a majority it waits for one: it may neither go on here nor is it known to run
-// anywhere.
+// claimBack repeats the claim until it succeeds, or until the unit turns out to be taken by another
+// node. Without a majority it keeps waiting: the unit may not resume here, and is not known to run
+// elsewhere.
 func (op *operation) claimBack(ctx context.Context, undone signature.VersionVector) (taken bool, err error) {
 	for {
 		r, err := op.ops.units.ClaimFrozen(ctx, op.unit, op.peer, undone)
@@ -187,17 +186,16 @@ func (op *operation) claimBack(ctx context.Context, undone signature.VersionVect
 	}
 }
 
-// runsThere tells whether the peer says that it runs the unit: it may have started it after it
-// was last asked.
+// runsThere reports whether the peer says that it runs the unit: it may have started it after it was
+// last asked.
 func (op *operation) runsThere(ctx context.Context) bool {
 	r, err := op.ops.tree.Ask(ctx, op.peer, message.Ask{Verb: message.Runs, Unit: string(op.unit), Patience: shell.AskTimeout})
 	return err == nil && r.Yes
 }
 
-// askWhetherStarted asks the peer whether it runs the unit until it says so, or until its lease has
-// run out: then a majority gives it back. The first result is nil if it does, and otherwise
-// why not; the second is set if nobody could be asked. The unit stays frozen meanwhile: two
-// that run are worse than none.
+// askWhetherStarted asks the peer whether it runs the unit, until it answers or its lease has expired
+// and a majority returns it to us. notStarted is nil if the peer runs it. err is set if ctx ended
+// first. The unit stays frozen meanwhile, since two running copies are worse than none.
 func (op *operation) askWhetherStarted(ctx context.Context) (notStarted, err error) {
 	ops := op.ops
 	ops.tree.Log.Error("not known whether the peer has started the unit; it stays frozen here until the peer says", "unit", op.unit.Quote(), "peer", ops.tree.Node.KnownName(op.peer))

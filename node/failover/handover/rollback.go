@@ -18,10 +18,10 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// The way back to an earlier state of a whole unit: to a snapshot, or to a variant that has lost.
-// Both are entries of this node's conflict store.
+// A unit can be rolled back to a snapshot or to a variant that lost a split. Both are entries of this
+// node's conflict store.
 
-// Phases in which the lease stays as it is, whatever the unit's own programs claim or yield.
+// In these phases the lease must not change, even if the unit's own scripts claim or yield.
 const (
 	phaseEnd      = "end"
 	phaseExchange = "exchange"
@@ -37,7 +37,7 @@ func (ops *Operations) BeingReplaced(u unit.Name) error {
 	return nil
 }
 
-// findKept finds the newest entry of a case that holds a whole unit.
+// findKept returns the newest entry of a case whose path is the unit.
 func (ops *Operations) findKept(ctx context.Context, u unit.Name, kase string) (disk.Conflict, error) {
 	kept, err := ops.kept.Entries(ctx)
 	if err != nil {
@@ -66,7 +66,7 @@ func (ops *Operations) RollBack(ctx context.Context, u unit.Name, snapshot strin
 	return err
 }
 
-// RestoreUnit has a kept state of a unit that runs nowhere change places with what stands there.
+// RestoreUnit swaps a unit that runs nowhere with an entry of the conflict store.
 func (ops *Operations) RestoreUnit(ctx context.Context, u unit.Name, k disk.Conflict) error {
 	if k.Case == keep.IncompleteCase {
 		return fmt.Errorf("%w: %s holds only some files of %s. Copy it out by --to DIR", control.ErrRefused, k.ID, u.Quote())
@@ -78,7 +78,7 @@ func (ops *Operations) RestoreUnit(ctx context.Context, u unit.Name, k disk.Conf
 	return shell.Refused(ops.await(ctx, op, func(ctx context.Context) error { return op.replace(ctx, k, false) }))
 }
 
-// ReviveOn has a node revive its variant.
+// ReviveOn runs Revive on the given node.
 func (ops *Operations) ReviveOn(ctx context.Context, id signature.NodeID, u unit.Name, dry bool) error {
 	if id == ops.tree.Node.ID() {
 		return ops.Revive(ctx, u, dry)
@@ -94,8 +94,8 @@ func (ops *Operations) ReviveOn(ctx context.Context, id signature.NodeID, u unit
 	return err
 }
 
-// Revive makes the variant the unit that this node has lost by the latest decision. That leaves
-// the conflict store, so that asking twice does not undo what was written in between.
+// Revive restores the variant with which this node lost the last split. It then drops the entry, so
+// that repeating the command does not undo later changes.
 func (ops *Operations) Revive(ctx context.Context, u unit.Name, dry bool) error {
 	if err := ops.units.AwaitSplitEnd(ctx, u); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (ops *Operations) Revive(ctx context.Context, u unit.Name, dry bool) error 
 	if errors.Is(err, control.ErrNotFound) {
 		return fmt.Errorf("%s is not split, or decided already, and %s keeps no variant that has lost the last decision. Older ones, there: clsync conflicts list", u.Quote(), ops.tree.Node.Name())
 	}
-	if err == nil && len(absent) > 0 { // whoever asks may mean a new split, which is not known here yet
+	if err == nil && len(absent) > 0 { // the operator may mean a new split that is not known here yet
 		err = fmt.Errorf("no split of %s is known, and %s is not connected. To go back to the kept variant all the same, stop the unit, and on %s: clsync conflicts restore %s", u.Quote(), absent[0].Node, ops.tree.Node.Name(), k.ID)
 	}
 	if err != nil || dry {
@@ -130,7 +130,7 @@ func (ops *Operations) Revive(ctx context.Context, u unit.Name, dry bool) error 
 	})
 }
 
-// mayReplace makes sure that all is there that replace needs, and says where the unit runs.
+// mayReplace checks the preconditions of replace, and returns where the unit runs.
 func (op *operation) mayReplace(ctx context.Context, k disk.Conflict) (here bool, there signature.NodeID, err error) {
 	ops := op.ops
 	if here, err = ops.hooks.IsRunning(ctx, op.unit); err == nil && !here {
@@ -147,8 +147,8 @@ func (op *operation) mayReplace(ctx context.Context, k disk.Conflict) (here bool
 	return here, there, err
 }
 
-// replace makes a kept state the unit, and keeps what stood there. With restart, a unit that runs
-// is ended wherever that is, and started here afterwards; without, it is refused.
+// replace replaces a unit by a kept state, and keeps the old one. If the unit runs on any node and
+// restart is set, it is stopped there and started here afterwards. Without restart that is an error.
 func (op *operation) replace(ctx context.Context, k disk.Conflict, restart bool) error {
 	ops, leased, ran := op.ops, op.ops.tree.Config().Lease, false
 	var there signature.NodeID
@@ -176,7 +176,7 @@ func (op *operation) replace(ctx context.Context, k disk.Conflict, restart bool)
 		return err
 	}
 	err := op.phase(phaseExchange, func() error { return ops.exchange(ctx, op.unit, k) })
-	switch { // also if that has failed: then it goes on as it was
+	switch { // even after a failure: the unit then resumes unchanged
 	case ran:
 		err = errors.Join(err, op.phase("start", func() error { return ops.units.StartUnit(ctx, op.unit, ops.tree.Node.ID()) }))
 	case leased && !held:
@@ -185,8 +185,8 @@ func (op *operation) replace(ctx context.Context, k disk.Conflict, restart bool)
 	return err
 }
 
-// exchange puts a copy of a kept state in the place of a unit that does not run. To the other
-// nodes that is a short run, so that it lands there as one point.
+// exchange swaps a stopped unit with a copy of a kept state. It announces this as a short run, so that
+// the peers apply it as one point.
 func (ops *Operations) exchange(ctx context.Context, u unit.Name, k disk.Conflict) error {
 	ops.tree.Post(ctx, replica.Started{Unit: string(u), Fresh: true, Interval: ops.points.Maker(u).WantedInterval()})
 	defer ops.tree.Deliver(replica.Stopped{Unit: string(u)})

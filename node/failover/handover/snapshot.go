@@ -35,7 +35,8 @@ func (ops *Operations) Snapshot(ctx context.Context, u unit.Name, snapshot strin
 	return err
 }
 
-// snapshot copies the unit while it goes on, and what has changed by then while it stands still.
+// snapshot copies the unit while it runs, freezes it to copy what has changed since, and puts the copy
+// into the conflict store.
 func (op *operation) snapshot(ctx context.Context, name string) error {
 	ops, m := op.ops, op.ops.points.Maker(op.unit)
 	view := point.NewView(op.unit.Folder(), ops.root.ScratchBatch())
@@ -93,7 +94,7 @@ func (op *operation) snapshot(ctx context.Context, name string) error {
 	})
 }
 
-// betweenPoints runs f while nothing lands, and no point of a unit has landed in part.
+// betweenPoints runs f in the job goroutine, at a time when no point of the unit is partly applied.
 func (ops *Operations) betweenPoints(ctx context.Context, u unit.Name, f func(context.Context) error) error {
 	errApplying := errors.New("a point lands")
 	for {
