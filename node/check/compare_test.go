@@ -68,7 +68,7 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-// What one look alone has found is in flight; what two have found is told.
+// What one comparison alone has found is in flight; what two have found is told.
 func TestConfirmed(t *testing.T) {
 	wrong := difference{Path: "a", Node: "b", Kind: Disputed}
 	late := difference{Path: "c", Node: "b", Kind: InFlight}
@@ -109,7 +109,7 @@ func TestEveryStatusHasAKind(t *testing.T) {
 	}
 }
 
-// Content that differs under the mark it was recorded with is nobody's change.
+// Content that differs under the stat it was recorded with is nobody's change.
 func TestClassify(t *testing.T) {
 	sig := func(content byte) signature.Signature {
 		s := signature.Signature{Type: signature.File, Size: 5, Hash: signature.Hash{Algorithm: signature.SHA256}}

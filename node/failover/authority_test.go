@@ -45,7 +45,7 @@ func TestQueryWithoutVoter(t *testing.T) {
 	})
 }
 
-// Before a unit is looked through, the core hears of the term in which it was changed: after a
+// Before a unit is scanned, the core hears of the term in which it was changed: after a
 // restart it may not have asked. Simulated with seed 11886298757781075148.
 func TestRecordChangesPostsTheTerm_I9(t *testing.T) {
 	l := &Leases{views: map[lease.Unit]leaseView{{Tree: "w", Name: "c1"}: {held: true, term: savedTerm{epoch: 3}}}}

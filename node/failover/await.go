@@ -33,7 +33,7 @@ func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (si
 	err := us.tree.Until(ctx, func() string {
 		part := us.tree.Core().Progress(u.Folder(), nil)
 		if us.tree.QueuedEvents() > 0 || part.Scans > 0 || part.Uninspected > maxHotBacklog || quiet && part.Uninspected > 0 {
-			return fmt.Sprintf("%d looks and %d scans on %s", part.Uninspected, part.Scans, us.tree.Node.Name())
+			return fmt.Sprintf("%d inspections and %d scans on %s", part.Uninspected, part.Scans, us.tree.Node.Name())
 		}
 		k = us.tree.Core().Known().Clone()
 		return ""
@@ -57,7 +57,7 @@ func (us *Units) AwaitApplied(ctx context.Context, u unit.Name, k signature.Vers
 		if part.Behind == 0 {
 			return ""
 		}
-		waits := fmt.Sprintf("%d paths to land on %s", part.Behind, us.tree.Node.Name())
+		waits := fmt.Sprintf("%d paths to apply on %s", part.Behind, us.tree.Node.Name())
 		for _, s := range part.Stuck {
 			return fmt.Sprintf("%s, such as %s: %s", waits, s.Path.Quote(), s.Why)
 		}

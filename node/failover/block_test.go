@@ -12,7 +12,7 @@ import (
 )
 
 // What runs without its lease is told, with the time since when; what is held here, is open, or
-// stands still for a handover is not.
+// is frozen for a handover is not.
 func TestUnleased(t *testing.T) {
 	began := time.Now().Add(-time.Minute)
 	tr := &Units{tree: &shell.Tree{}}

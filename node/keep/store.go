@@ -121,7 +121,7 @@ func (st *Store) SweepGrace(ctx context.Context) {
 		defer d.Close()
 		swept, err := d.SweepGrace(ctx)
 		if err != nil {
-			st.tree.Log.Warn("grace pool", "err", err)
+			st.tree.Log.Warn("cannot clean up replaced files", "err", err)
 		}
 		for _, c := range swept.Kept {
 			st.tree.Log.Warn("kept in the conflict store", "path", c.Path.Quote(), "id", c.ID, "why", c.Note.Why)

@@ -218,7 +218,7 @@ func (m *Maker) recordView(ctx context.Context, view *View, at time.Time) (signa
 			if i := slices.IndexFunc(part.Stuck, func(s replica.Stuck) bool { return s.Unreadable && s.Err != nil && s.Since.After(at) }); i >= 0 {
 				unread = part.Stuck[i].Err
 			} else if part.Uninspected > 0 && round > 0 {
-				return fmt.Sprintf("%d looks", part.Uninspected)
+				return fmt.Sprintf("%d inspections", part.Uninspected)
 			}
 			differ = slices.DeleteFunc(view.Differs(ps.records(view.Folder)), func(p signature.Path) bool {
 				is, _ := ps.tree.Core().StatusOf(at, p)

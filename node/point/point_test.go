@@ -48,9 +48,9 @@ func TestTrusts(t *testing.T) {
 	at := func(seconds float64) int64 { return int64(seconds*1e9) + 1 }
 	s := Sync{Clean: at(10), Began: at(20), End: at(21)}
 	for _, tt := range []struct {
-		why             string
-		changed, looked float64
-		want            bool
+		why                string
+		changed, inspected float64
+		want               bool
 	}{
 		{"settled by an earlier point", 5, 6, true},
 		{"hashed while its pages were dirty", 15, 16, false},
@@ -59,7 +59,7 @@ func TestTrusts(t *testing.T) {
 		{"made dirty within a tick of the sync", 19.999, 22, false},
 		{"made dirty after the sync", 22, 23, false},
 	} {
-		if got := s.Trusts(signature.Stat{CTime: at(tt.changed), Inspected: at(tt.looked)}); got != tt.want {
+		if got := s.Trusts(signature.Stat{CTime: at(tt.changed), Inspected: at(tt.inspected)}); got != tt.want {
 			t.Errorf("%s: trusted %v", tt.why, got)
 		}
 	}

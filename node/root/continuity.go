@@ -50,7 +50,7 @@ func (w *ContinuityProof) Proves(a signature.Actor, generation uint64) (bool, er
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("read witness of the index: %w", err)
+		return false, fmt.Errorf("read continuity proof of the index: %w", err)
 	}
 	if len(b) != proofLen {
 		return false, nil
@@ -69,7 +69,7 @@ func (w *ContinuityProof) Update(a signature.Actor, generation uint64) error {
 	if rerr := os.Remove(w.path); rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
 		err = errors.Join(err, rerr)
 	}
-	return fmt.Errorf("write witness of the index: %w", err)
+	return fmt.Errorf("write continuity proof of the index: %w", err)
 }
 
 func (w *ContinuityProof) write(b []byte) error {

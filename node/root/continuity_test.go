@@ -10,7 +10,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A witness proves the index it was written for, at that commit or a later one that it
+// A proof holds for the index it was written for, at that commit or a later one that it
 // could not be told of, and nothing else.
 func TestContinuityProof_I11(t *testing.T) {
 	a, b := signature.Actor{Node: signature.NodeID{1}, Incarnation: 7}, signature.Actor{Node: signature.NodeID{1}, Incarnation: 8}
@@ -24,7 +24,7 @@ func TestContinuityProof_I11(t *testing.T) {
 		return ok
 	}
 	if proves(a, 0) {
-		t.Error("without a witness the index is proven")
+		t.Error("without a proof the index is proven")
 	}
 	w := &ContinuityProof{path: path}
 	for _, g := range []uint64{1, 5, 6} {
@@ -54,14 +54,14 @@ func TestContinuityProof_I11(t *testing.T) {
 			t.Fatal(err)
 		}
 		if proves(a, 6) {
-			t.Errorf("proven by a witness with another byte %d", i)
+			t.Errorf("proven by a proof with another byte %d", i)
 		}
 	}
 	if err := os.WriteFile(path, sound[:20], 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if proves(a, 6) {
-		t.Error("proven by half a witness")
+		t.Error("proven by half a proof")
 	}
 	// One that cannot be written does not stay behind.
 	w = &ContinuityProof{path: path}
@@ -75,11 +75,11 @@ func TestContinuityProof_I11(t *testing.T) {
 		t.Error("written into a closed file")
 	}
 	if _, err := os.Lstat(path); err == nil {
-		t.Error("a witness that is behind has stayed")
+		t.Error("a proof that is behind has stayed")
 	}
 }
 
-// Only memory loses a witness with the machine's state: on a disk it could be put back
+// Only memory loses a proof with the machine's state: on a disk it could be put back
 // together with the index.
 func TestContinuityProofIsInMemory_I11(t *testing.T) {
 	dir := t.TempDir()
@@ -89,12 +89,12 @@ func TestContinuityProofIsInMemory_I11(t *testing.T) {
 	}
 	inMemory := st.Type == unix.TMPFS_MAGIC || st.Type == unix.RAMFS_MAGIC
 	if w := NewContinuityProof(dir, "data"); (w != nil) != inMemory {
-		t.Errorf("a witness in %s: %v, in memory: %v", dir, w != nil, inMemory)
+		t.Errorf("a proof in %s: %v, in memory: %v", dir, w != nil, inMemory)
 	}
 	if w := NewContinuityProof("/dev/shm", "data"); w == nil && unix.Statfs("/dev/shm", &st) == nil && st.Type == unix.TMPFS_MAGIC {
-		t.Error("no witness in memory")
+		t.Error("no proof in memory")
 	}
 	if NewContinuityProof(filepath.Join(dir, "none"), "data") != nil {
-		t.Error("a witness in a folder that is not there")
+		t.Error("a proof in a folder that is not there")
 	}
 }

@@ -44,7 +44,7 @@ func (dk *Disk) ClearStaging(ctx context.Context, staged []disk.StagedFile) {
 		defer d.Close()
 		fail.Point(fail.Sweep)
 		if err := d.Restage(ctx, staged); err != nil {
-			dk.tree.Log.Error("a point that was landing may lack contents; they are asked for again", "err", err)
+			dk.tree.Log.Error("an interrupted point may lack contents; they are asked for again", "err", err)
 		}
 		needed := map[string]bool{}
 		for _, f := range staged {

@@ -46,7 +46,7 @@ func (sc *Scanner) snapshotFile(ctx context.Context, r *inspect.Root, task repli
 	if err != nil {
 		sc.Snapshots.failed(task.Path, task.Changing)
 		if !errors.Is(err, inspect.ErrChanging) && !inspect.IsAbsent(err) && ctx.Err() == nil {
-			sc.tree.Log.Warn("a file that is written without pause cannot be shown; tried again", "path", task.Path.Quote(), "err", err)
+			sc.tree.Log.Warn("a file that is written without pause cannot be copied for the peers; tried again", "path", task.Path.Quote(), "err", err)
 		}
 		return signature.Inspection{}, false
 	}

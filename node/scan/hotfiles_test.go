@@ -9,11 +9,11 @@ import (
 )
 
 // A file gives snapshots once no peer could have it for long: it moves while it is fetched, or
-// has changed again before what was fetched can have landed.
+// has changed again before what was fetched can have been applied.
 func TestHotFiles(t *testing.T) {
 	const fetch = 100 * time.Millisecond
 	for name, tt := range map[string]struct {
-		every time.Duration // a line is written, and looked at
+		every time.Duration // a line is written, and inspected
 		hit   int           // each how many-th fetch meets no line; 0: none
 		want  bool
 	}{

@@ -16,7 +16,7 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// A big file is read by the goroutine that holds up no others, also where its mark
+// A big file is read by the goroutine that holds up no others, also where its stat
 // is as it was but proves nothing yet. Its own time says nothing about when it was written.
 func TestBigFiles(t *testing.T) {
 	dir := t.TempDir()
@@ -46,22 +46,22 @@ func TestBigFiles(t *testing.T) {
 		return s, left == bigFile
 	}
 	if s, big := read(old, 0); big || !s.Found.Unchanged {
-		t.Errorf("an old mark: %+v", s)
+		t.Errorf("an old stat: %+v", s)
 	}
 	for _, m := range []signature.Stat{young, {}} {
 		if s, big := read(m, 0); !big {
-			t.Errorf("mark %+v: %+v", m, s)
+			t.Errorf("stat %+v: %+v", m, s)
 		}
 	}
 	if s, _ := read(signature.Stat{}, time.Minute); s.Later <= 0 || s.Later > time.Minute {
-		t.Errorf("written just now, looked at in %s", s.Later)
+		t.Errorf("written just now, inspected in %s", s.Later)
 	}
 	for deadline := time.Now().Add(10 * time.Second); ; {
 		if _, big := read(signature.Stat{}, 50*time.Millisecond); big {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("a file with a time to come is never looked at")
+			t.Fatal("a file with a time to come is never inspected")
 		}
 	}
 }

@@ -32,10 +32,10 @@ func TestSidesOf(t *testing.T) {
 		return signature.Divergence{Actor: signature.Actor{Node: id(a), Incarnation: 1}, Unreachable: id(b)}
 	}
 	for _, tt := range []struct {
-		name    string
-		parties []byte
-		marks   []signature.Divergence
-		want    [][]byte
+		name        string
+		parties     []byte
+		divergences []signature.Divergence
+		want        [][]byte
 	}{
 		{"two", []byte{1, 2}, []signature.Divergence{lost(1, 2), lost(2, 1)}, [][]byte{{1}, {2}}},
 		{"one against two", []byte{1, 2, 3}, []signature.Divergence{lost(1, 2), lost(1, 3), lost(2, 1), lost(3, 1)}, [][]byte{{1}, {2, 3}}},
@@ -49,7 +49,7 @@ func TestSidesOf(t *testing.T) {
 		}
 		var got [][]byte
 		changes := 0
-		for _, s := range sidesOf(parties, tt.marks) {
+		for _, s := range sidesOf(parties, tt.divergences) {
 			var ids []byte
 			for _, n := range s.Nodes {
 				ids = append(ids, n[0])

@@ -62,7 +62,6 @@ func (t *Tree) openIndex() error {
 		meta.Known = meta.Known.Clone()
 		meta.Known[t.actor] = 1
 	}
-	t.sharedSeq = 0
 	for _, k := range meta.Peers {
 		t.sharedSeq = max(t.sharedSeq, k[t.actor])
 	}
@@ -72,14 +71,23 @@ func (t *Tree) openIndex() error {
 		return true
 	})
 	if t.history, err = openHistory(dir); err != nil {
-		t.Log.Warn("what paths were is not remembered; a conflict is decided by the newest version alone", "err", err)
+		t.Log.Warn("the history of paths cannot be read; a conflict is decided by the newest version alone", "err", err)
 	}
 	t.core = replica.New(replica.Config{
 		Self: t.actor, ReceiveOnly: t.Config().ReceiveOnly, Delay: time.Duration(t.Config().Delay),
 		Ignored: t.Ignored, Unit: t.UnitOf, Brake: BrakeRule(t.Config()), Leased: t.Config().Lease,
-	}, t.index, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned, Members: t.members(meta.Peers), Others: t.others(), Removed: t.removed(), Journal: journal, Units: meta.Units,
-		Unscanned: found.State != index.Continued || meta.Unscanned || len(meta.Join) > 0, Mismatch: mismatch, Join: t.mustJoin(found, meta, at.Unmarked, older), Batch: t.Exchange.Batches.Latest(), Disowned: disowned, Brake: t.brakeState(meta.Brake), History: t.history,
-		Points: t.Units.Points.Load(found.State == index.Continued && !mismatch.Is && mismatch.Old == 0)})
+	}, t.index, replica.Start{
+		Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
+		Members: t.members(meta.Peers), Others: t.others(), Removed: t.removed(),
+		Journal: journal, Units: meta.Units,
+		Unscanned: found.State != index.Continued || meta.Unscanned || len(meta.Join) > 0,
+		Mismatch:  mismatch,
+		Join:      t.mustJoin(found, meta, at.Unmarked, older),
+		Batch:     t.Exchange.Batches.Latest(), Disowned: disowned,
+		Brake:   t.brakeState(meta.Brake),
+		History: t.history,
+		Points:  t.Units.Points.Load(found.State == index.Continued && !mismatch.Is && mismatch.Old == 0),
+	})
 	t.Log.Info("index", "state", found.State.String(), "continued", continuous, "actor", t.actor.String(), "paths", t.index.Len())
 	return t.index.Err()
 }

@@ -280,7 +280,7 @@ func decodeHistory(b []byte) (f replica.PathHistory) {
 // runHistory runs the history store. Its failure does not stop the tree.
 func (t *Tree) runHistory(ctx context.Context) error {
 	if err := t.history.Run(ctx); err != nil {
-		t.Log.Warn("what paths were is not remembered any more; the next start begins anew", "err", err)
+		t.Log.Warn("the history of paths cannot be written; the next start begins anew", "err", err)
 	}
 	return nil
 }

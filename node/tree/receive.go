@@ -43,13 +43,13 @@ func (t *Tree) receivePage(in inbound, s *peerSession) (replica.Event, error) {
 	}
 	if p.Page == 0 {
 		if s.receiving != nil || s.unconfirmed != nil {
-			return nil, fmt.Errorf("%w: cut %d begins before the last one has ended", shell.ErrProtocol, p.ID)
+			return nil, fmt.Errorf("%w: changeset %d begins before the last one has ended", shell.ErrProtocol, p.ID)
 		}
 		s.receiving = &incomingChangeset{id: p.ID, dots: signature.VersionVector{}}
 	}
 	c := s.receiving
 	if c == nil || c.id != p.ID || c.nextPage != p.Page {
-		return nil, fmt.Errorf("%w: page %d of cut %d out of order", shell.ErrProtocol, p.Page, p.ID)
+		return nil, fmt.Errorf("%w: page %d of changeset %d out of order", shell.ErrProtocol, p.Page, p.ID)
 	}
 	debug := t.Log.Enabled(context.Background(), slog.LevelDebug)
 	for _, l := range p.Paths {
@@ -72,7 +72,7 @@ func (t *Tree) receivePage(in inbound, s *peerSession) (replica.Event, error) {
 	}
 	c.Units, c.Runs = append(c.Units, p.Units...), append(c.Runs, p.Runs...)
 	if len(c.dots) > signature.MaxActors {
-		return nil, fmt.Errorf("%w: a cut of more than %d actors", shell.ErrProtocol, signature.MaxActors)
+		return nil, fmt.Errorf("%w: a changeset of more than %d actors", shell.ErrProtocol, signature.MaxActors)
 	}
 	c.Paths = append(c.Paths, p.Paths...)
 	c.nextPage++
@@ -81,7 +81,7 @@ func (t *Tree) receivePage(in inbound, s *peerSession) (replica.Event, error) {
 	}
 	s.receiving = nil
 	if !p.Known.CoversAll(c.dots) {
-		return nil, fmt.Errorf("%w: cut %d lists what its knowledge does not cover", shell.ErrProtocol, p.ID)
+		return nil, fmt.Errorf("%w: changeset %d has versions that its known vector does not cover", shell.ErrProtocol, p.ID)
 	}
 	if err := t.checkOwnSeq(p.Known); err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func (t *Tree) makeRoom(from signature.NodeID, s *peerSession) error {
 	if sum <= maxIncomingBytes() {
 		return nil
 	}
-	err := fmt.Errorf("%w: a cut of %d listings and no end, too big for this node", shell.ErrProtocol, len(most.receiving.Paths))
+	err := fmt.Errorf("%w: a changeset of %d paths and no end, too big for this node", shell.ErrProtocol, len(most.receiving.Paths))
 	if most == s {
 		return err
 	}

@@ -109,7 +109,7 @@ func (t *Tree) sendChangeset(ctx context.Context, c replica.ChangesetOut) {
 		// The peer discards a partial changeset, and the next session begins with a new one. A session that
 		// has ended already needs no drop.
 		if err != nil && !errors.Is(err, session.ErrGone) && ctx.Err() == nil {
-			t.node.Hub().Drop(c.To, fmt.Errorf("cut %d of tree %s could not be sent: %w", id, t.Name, err))
+			t.node.Hub().Drop(c.To, fmt.Errorf("changeset %d of tree %s could not be sent: %w", id, t.Name, err))
 		}
 		return nil
 	})

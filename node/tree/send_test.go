@@ -7,7 +7,7 @@ import (
 	"github.com/clsync/clsync/transfer/session"
 )
 
-// No page of a cut that was given up goes out behind the head that begins anew.
+// No page of a changeset that was given up goes out behind the head that begins anew.
 func TestStoppedChangesetSendsNothing(t *testing.T) {
 	var s changesetStream
 	pages := 0
