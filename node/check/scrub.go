@@ -59,7 +59,7 @@ type corruptedFile struct {
 
 const (
 	firstScrub   = time.Hour        // delay for a new tree, which has just been read in full
-	saveScrub    = 30 * time.Second // how often the position is stored
+	saveEvery    = 30 * time.Second // how often the position is stored
 	scrubPoll    = 10 * time.Minute // how soon a changed configuration counts
 	maxCorrupted = 1000             // that are remembered
 	scrubBurst   = 1 << 20          // bytes that are read in one go
@@ -69,7 +69,7 @@ func (ck *Checker) scrubPath() string { return ck.tree.StatePath("scrub.json") }
 
 // Scrub reads the tree again and again until ctx ends.
 func (ck *Checker) Scrub(ctx context.Context) error {
-	ck.scrub.load(ck)
+	ck.loadScrub()
 	for {
 		left := ck.scrub.due(clock.Now(), time.Duration(ck.tree.Config().ScrubEvery))
 		if ck.tree.Config().ScrubRate == 0 {
@@ -82,7 +82,7 @@ func (ck *Checker) Scrub(ctx context.Context) error {
 			continue
 		}
 		err := ck.scrubRound(ctx)
-		ck.scrub.save(ck)
+		ck.saveScrub()
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -137,9 +137,9 @@ func (ck *Checker) scrubRound(ctx context.Context) error {
 				return err
 			}
 			s.advance(message.Cursor{Leaf: at.Leaf, Path: r.Path}, max(0, r.OnDisk.Size))
-			if time.Since(saved) > saveScrub {
+			if time.Since(saved) > saveEvery {
 				saved = clock.Now()
-				s.save(ck)
+				ck.saveScrub()
 			}
 		}
 		s.advance(nextLeaf(at), -1)
@@ -214,7 +214,7 @@ func (ck *Checker) noteCorrupted(r signature.Record, why string) {
 	}
 	ck.tree.Log.Error("content has changed on the disk, and nobody changed it; it is not sent to anybody. Look after the disk (dmesg, smartctl); to have it right again: clsync repair",
 		"path", r.Path.Quote(), "what", why)
-	s.save(ck)
+	ck.saveScrub()
 }
 
 // matches reports whether the finding is still valid for a record.
@@ -290,8 +290,9 @@ func (ck *Checker) ScrubStatus() *control.Scrub {
 	return out
 }
 
-// load reads the stored state. If that fails the round starts over, which only costs time.
-func (s *scrub) load(ck *Checker) {
+// loadScrub reads the stored state. If that fails the round starts over, which only costs time.
+func (ck *Checker) loadScrub() {
+	s := &ck.scrub
 	var st scrubState
 	b, err := os.ReadFile(ck.scrubPath())
 	if err == nil {
@@ -310,12 +311,13 @@ func (s *scrub) load(ck *Checker) {
 	s.state = st
 	s.mu.Unlock()
 	if err != nil {
-		s.save(ck)
+		ck.saveScrub()
 	}
 }
 
-// save stores the state. If that fails, some files are read twice.
-func (s *scrub) save(ck *Checker) {
+// saveScrub stores the state. If that fails, some files are read twice.
+func (ck *Checker) saveScrub() {
+	s := &ck.scrub
 	s.mu.Lock()
 	b, err := json.Marshal(s.state)
 	s.mu.Unlock()

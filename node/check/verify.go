@@ -2,7 +2,6 @@ package check
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -166,10 +165,7 @@ func (v *verifier) ask(ctx context.Context, n *participant, verb message.Verb, b
 	if n.id == v.ck.tree.Node.ID() {
 		return v.ck.Answer(ctx, q)
 	}
-	r, err := v.ck.tree.Ask(ctx, n.id, q)
-	if err == nil && !r.Yes {
-		err = errors.New(r.Text)
-	}
+	r, err := v.ck.tree.AskYes(ctx, n.id, q)
 	return r.Body, err
 }
 

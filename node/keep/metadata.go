@@ -5,7 +5,6 @@ import (
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -37,19 +36,7 @@ func (st *Store) KeepLostMetadata(ctx context.Context, n replica.Notice) {
 	}
 	note := st.Note(n.Lost)
 	note.Why = n.Text
-	var err error
-	st.root.With(ctx, func(r *inspect.Root) {
-		var d *disk.Tree
-		if d, err = st.root.Open(r); err != nil {
-			return
-		}
-		defer d.Close()
-		var kept disk.Conflict
-		if kept, err = d.KeepCopy(ctx, n.Path, sig, c, CaseName(n.Lost), note); err == nil {
-			st.Add(kept.ID, kept.Sig.Hash)
-		}
-	})
-	if err != nil { // the content may have changed since; the log has the metadata
+	if _, err := st.keepCopy(ctx, n.Path, n.Lost, c, note); err != nil { // the content may have changed since; the log has the metadata
 		st.tree.Log.Debug("lost owner, mode or attributes are not kept", "path", n.Path.Quote(), "err", err)
 	}
 }

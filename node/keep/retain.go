@@ -159,14 +159,7 @@ func (st *Store) dropEntry(ctx context.Context, k disk.Conflict) error {
 	if needed {
 		return fmt.Errorf("%w: the conflict about %s is not decided yet, and this is one of its states", control.ErrRefused, k.Path.Quote())
 	}
-	ok := st.root.With(ctx, func(r *inspect.Root) {
-		var d *disk.Tree
-		if d, err = st.root.Open(r); err != nil {
-			return
-		}
-		defer d.Close()
-		err = d.RemoveConflict(k.ID)
-	})
+	ok, err := st.root.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) error { return d.RemoveConflict(k.ID) })
 	if !ok {
 		return ctx.Err()
 	}

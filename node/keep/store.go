@@ -54,19 +54,7 @@ func (st *Store) Keep(ctx context.Context, task replica.StoreTask) {
 	} else if task.Version.Sig.Type == signature.File {
 		c.Batch, c.Staged = root.BatchName(task.Staged.Batch), string(task.Staged.Path)
 	}
-	var err error
-	ok := st.root.With(ctx, func(r *inspect.Root) {
-		var d *disk.Tree
-		if d, err = st.root.Open(r); err != nil {
-			return
-		}
-		defer d.Close()
-		var kept disk.Conflict
-		kept, err = d.KeepCopy(ctx, task.Path, task.Version.Sig.Bare(), c, CaseName(task.Version), st.Note(task.Version))
-		if err == nil {
-			st.Add(kept.ID, kept.Sig.Hash)
-		}
-	})
+	ok, err := st.keepCopy(ctx, task.Path, task.Version, c, st.Note(task.Version))
 	if !ok {
 		return
 	}
@@ -76,13 +64,27 @@ func (st *Store) Keep(ctx context.Context, task replica.StoreTask) {
 	st.tree.Post(ctx, replica.Stored{Task: task, OK: err == nil})
 }
 
+// keepCopy adds a version of p with content c to the conflict store. ok is false if ctx has ended.
+func (st *Store) keepCopy(ctx context.Context, p signature.Path, v signature.Version, c disk.Content, note disk.Note) (ok bool, err error) {
+	return st.root.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+		kept, err := d.KeepCopy(ctx, p, v.Sig.Bare(), c, CaseName(v), note)
+		if err == nil {
+			st.Add(kept.ID, kept.Sig.Hash)
+		}
+		return err
+	})
+}
+
 // answerHas tells the core whether the conflict store has a content. It uses the catalog and checks
 // only that entry on the disk, since after a partition there are as many questions as entries.
 func (st *Store) answerHas(ctx context.Context, task replica.StoreTask) {
 	found := false
 	for id, ok := st.Find(task.Version.Sig.Hash); ok; id, ok = st.Find(task.Version.Sig.Hash) {
-		var err error
-		if !st.root.With(ctx, func(r *inspect.Root) { err = st.stillKept(r, id) }) {
+		usable, err := st.root.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
+			_, err = d.Conflict(id)
+			return err
+		})
+		if !usable {
 			return
 		}
 		if found = err == nil; found {
@@ -97,16 +99,6 @@ func (st *Store) answerHas(ctx context.Context, task replica.StoreTask) {
 		st.ReadCatalog(ctx)
 	}
 	st.tree.Post(ctx, replica.Stored{Task: task, OK: found})
-}
-
-func (st *Store) stillKept(r *inspect.Root, id string) error {
-	d, err := st.root.Open(r)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	_, err = d.Conflict(id)
-	return err
 }
 
 // SweepGrace removes the files of the grace pool that nobody writes to any more, or moves them into
@@ -156,16 +148,11 @@ func (st *Store) Salvage(ctx context.Context, task replica.SalvageTask) {
 // Entries lists the conflict store, newest first.
 func (st *Store) Entries(ctx context.Context) ([]disk.Conflict, error) {
 	var kept []disk.Conflict
-	var err error
-	st.root.With(ctx, func(r *inspect.Root) {
-		var d *disk.Tree
-		if d, err = st.root.Open(r); err != nil {
-			return
-		}
-		defer d.Close()
+	_, err := st.root.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
 		if kept, err = d.Conflicts(); err == nil {
 			st.root.NoteKept(kept)
 		}
+		return err
 	})
 	slices.SortFunc(kept, func(a, b disk.Conflict) int { return int(min(1, max(-1, b.Note.When-a.Note.When))) })
 	return kept, err

@@ -49,15 +49,22 @@ func (dk *Disk) Open(r *inspect.Root) (*disk.Tree, error) {
 	return d, err
 }
 
-// Use is With, but also opens the private folder.
-func (dk *Disk) Use(ctx context.Context, f func(*inspect.Root, *disk.Tree) error) (err error) {
-	if !dk.With(ctx, func(r *inspect.Root) {
+// WithPrivate is With, but also opens the private folder. err comes from that or from f.
+func (dk *Disk) WithPrivate(ctx context.Context, f func(*inspect.Root, *disk.Tree) error) (ok bool, err error) {
+	ok = dk.With(ctx, func(r *inspect.Root) {
 		var d *disk.Tree
 		if d, err = dk.Open(r); err == nil {
 			defer d.Close()
 			err = f(r, d)
 		}
-	}) {
+	})
+	return ok, err
+}
+
+// Use is WithPrivate for callers to which the end of ctx is an error like any other.
+func (dk *Disk) Use(ctx context.Context, f func(*inspect.Root, *disk.Tree) error) error {
+	ok, err := dk.WithPrivate(ctx, f)
+	if !ok {
 		return context.Cause(ctx)
 	}
 	return err

@@ -94,11 +94,16 @@ func (t *Tree) Absent() []control.Absence {
 	return all
 }
 
-// Request is Ask, but a negative reply is an error.
+// Request is AskYes, but first checks that the peer's release knows the verb.
 func (t *Tree) Request(ctx context.Context, to signature.NodeID, q message.Ask) (message.Reply, error) {
 	if q.Verb > message.Knows && t.Node.IsFirstRelease(to) {
 		return message.Reply{}, fmt.Errorf("%s is not connected, or of a release that cannot do this for another node", t.Node.KnownName(to))
 	}
+	return t.AskYes(ctx, to, q)
+}
+
+// AskYes is Ask, but a negative reply is an error.
+func (t *Tree) AskYes(ctx context.Context, to signature.NodeID, q message.Ask) (message.Reply, error) {
 	r, err := t.Ask(ctx, to, q)
 	if err == nil && !r.Yes {
 		err = errors.New(r.Text)

@@ -156,10 +156,7 @@ func (sb *Resolver) pinAll(ctx context.Context, c splitCase) error {
 				continue
 			}
 			err := shell.WithSlot(ctx, sb.askSlots, func() error {
-				r, err := sb.tree.Ask(ctx, id, message.Ask{Verb: message.Pin, Unit: string(c.unit), Patience: askTimeout, Body: c.id[:]})
-				if err == nil && !r.Yes {
-					err = errors.New(r.Text)
-				}
+				_, err := sb.tree.AskYes(ctx, id, message.Ask{Verb: message.Pin, Unit: string(c.unit), Patience: askTimeout, Body: c.id[:]})
 				return err
 			})
 			if err != nil {
