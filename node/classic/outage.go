@@ -92,8 +92,9 @@ func (o *outage) quietRunner(r handler.Runner) runFunc {
 			return r.Run(ctx, cmd)
 		}
 		out, errs := &outputBuffer{to: r.Stdout}, &outputBuffer{to: r.Stderr}
-		r.Stdout, r.Stderr = out, errs
-		code, err := r.Run(ctx, cmd)
+		buffered := r
+		buffered.Stdout, buffered.Stderr = out, errs
+		code, err := buffered.Run(ctx, cmd)
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		if text := out.String() + errs.String(); err == nil || text != "" && o.output.isNew(time.Now(), text) {

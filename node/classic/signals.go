@@ -208,6 +208,7 @@ func (c *Config) keepFixed(now *Config) (keys []string) {
 	if now.Mode != c.Mode {
 		now.Handler, now.Args, now.InitialArgs = c.Handler, c.Args, c.InitialArgs
 	}
+	now.Remote = c.Remote // it describes Destination
 	was, is := reflect.ValueOf(c).Elem(), reflect.ValueOf(now).Elem()
 	for _, o := range fixed {
 		old, put := was.FieldByName(o.field), is.FieldByName(o.field)

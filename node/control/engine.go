@@ -89,7 +89,7 @@ type Engine interface {
 
 // Errors with which an Engine rejects a request.
 var (
-	ErrNotFound = errors.New("not found")         // no such node, tree or conflict
-	ErrRefused  = errors.New("refused as it is")  // the request is valid but cannot be carried out now
-	ErrDenied   = errors.New("permission denied") // the caller lacks the right
+	ErrNotFound = errors.New("not found")          // no such node, tree or conflict
+	ErrRefused  = errors.New("cannot do this now") // the request is valid but cannot be carried out now
+	ErrDenied   = errors.New("permission denied")  // the caller lacks the right
 )
