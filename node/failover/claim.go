@@ -103,7 +103,7 @@ func (l *Leases) claim(ctx context.Context, us *Units, u unit.Name, how claimOpt
 	})
 	r := claimResult{Result: granted}
 	if err == nil && !r.OK {
-		err = l.refused(us, u, granted)
+		err = l.refused(us.tree.Name, u, granted)
 	}
 	switch {
 	case pending == nil && err == nil:

@@ -30,7 +30,7 @@ func (l *Leases) wouldHold(ctx context.Context, us *Units, u unit.Name, alone bo
 	if held, err := l.Holds(ctx, us.tree.Name, u); err != nil || held || r.OK {
 		return r, err
 	}
-	return r, l.refused(us, u, r)
+	return r, l.refused(us.tree.Name, u, r)
 }
 
 // outcome returns the result that a claim would have had, including one without a majority.
@@ -65,13 +65,13 @@ func (l *Leases) errNoLeases(us *Units) error {
 }
 
 // refused explains a refused claim, with advice.
-func (l *Leases) refused(us *Units, u unit.Name, r lease.Result) error {
+func (l *Leases) refused(tree string, u unit.Name, r lease.Result) error {
 	others := false
 	for _, a := range r.Refused {
 		others = others || a.Why == lease.Held
 	}
 	need := lease.Majority(len(l.voters))
-	err := fmt.Errorf("%w: %s of tree %s is not held here: %s", control.ErrRefused, u.Quote(), us.tree.Name, l.whyNoMajority(r))
+	err := fmt.Errorf("%w: %s of tree %s is not held here: %s", control.ErrRefused, u.Quote(), tree, l.whyNoMajority(r))
 	if others || len(r.Silent) == 0 || len(l.voters)-len(r.Silent) >= need {
 		return err
 	}

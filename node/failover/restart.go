@@ -95,7 +95,7 @@ func (l *Leases) reacquire(ctx context.Context, u lease.Unit, term savedTerm, en
 		case r.Passed:
 			return false, errors.New("another node has held it since")
 		case clock.SinceBoot() >= end:
-			return false, l.refused(l.node.TreeUnits()[u.Tree], unit.Name(u.Name), r)
+			return false, l.refused(u.Tree, unit.Name(u.Name), r)
 		}
 		if !shell.Sleep(ctx, RetryEvery) {
 			return false, context.Cause(ctx)

@@ -110,13 +110,14 @@ type snapshot struct {
 	hash signature.Hash
 	took time.Duration
 
-	fetched    bool // by at least one peer
-	unrecorded bool // no version was made of it
+	applyUntil time.Time // a peer that has fetched it may still be verifying and applying it
+	fetched    bool      // by at least one peer
+	unrecorded bool      // no version was made of it
 }
 
 // due reports whether to take a snapshot of a path that has been changing for that long. There is no
-// new one while the last is being pushed: a peer whose link is slower than the writer would get one
-// after the other, each too late.
+// new one while the last is being pushed or applied: a slow peer would get one after the other, each
+// superseded before it is on the disk.
 func (s *FileSnapshots) due(p signature.Path, changing time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -124,7 +125,7 @@ func (s *FileSnapshots) due(p signature.Path, changing time.Duration) bool {
 	switch {
 	case changing < max(replica.MaxChanging, min(pauseFor*last.took, maxPause)):
 		return false
-	case s.users[last.id] > 0 && changing < maxPause:
+	case (s.users[last.id] > 0 || clock.Now().Before(last.applyUntil)) && changing < maxPause:
 		return false
 	case last.id != "" && !last.fetched && !last.unrecorded && changing < unfetched:
 		return false
@@ -151,15 +152,16 @@ func (s *FileSnapshots) Use(id string) (done func()) {
 		s.users = map[string]int{}
 	}
 	s.users[id]++
-	for p, t := range s.taken {
-		if t.id == id {
-			t.fetched = true
-			s.taken[p] = t
-		}
-	}
+	began := clock.Now()
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		for p, t := range s.taken {
+			if now := clock.Now(); t.id == id {
+				t.fetched, t.applyUntil = true, now.Add(now.Sub(began)) // applying takes no longer than fetching
+				s.taken[p] = t
+			}
+		}
 		if s.users[id]--; s.users[id] == 0 {
 			delete(s.users, id)
 		}

@@ -3,6 +3,7 @@ package scan
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
@@ -10,7 +11,9 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-func TestSnapshotDue(t *testing.T) {
+func TestSnapshotDue(t *testing.T) { synctest.Test(t, snapshotsDue) }
+
+func snapshotsDue(t *testing.T) {
 	var s FileSnapshots
 	due := func(want bool, changing time.Duration) {
 		t.Helper()
@@ -49,7 +52,10 @@ func TestSnapshotDue(t *testing.T) {
 	due(true, maxPause)
 	first()
 	due(false, replica.MaxChanging)
+	time.Sleep(3 * time.Second)
 	second()
+	due(false, replica.MaxChanging) // the peer applies it
+	time.Sleep(3 * time.Second)
 	due(true, replica.MaxChanging)
 	if len(s.users) != 0 {
 		t.Errorf("users %v", s.users)

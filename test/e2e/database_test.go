@@ -179,14 +179,26 @@ func (l *leased) committed(n *cluster.Node) (count int) {
 // passes waits until a node has more than so many transactions, and returns how many.
 func (l *leased) passes(n *cluster.Node, least int) (count int) {
 	l.t.Helper()
-	l.Until(fmt.Sprintf("more than %d transactions on %s", least, n.Name), wait, func() string {
+	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		var err error
-		if count, err = transactions(n.Path("c1", "db")); err != nil || count <= least {
-			return fmt.Sprint(count, err, l.problems())
+		if count, err = transactions(n.Path("c1", "db")); err == nil && count > least {
+			return count
 		}
-		return ""
-	})
-	return count
+		if took := time.Since(began); took > wait && took > wait+l.pause() {
+			l.t.Fatalf("%s has %d transactions after %v, not more than %d: %v %v", n.Name, count, took, least, err, l.problems())
+		}
+	}
+}
+
+// pause is how long no point may follow the last one: a unit is frozen for 2 % of the time at most.
+func (l *leased) pause() (longest time.Duration) {
+	for _, n := range l.Nodes {
+		var u control.Unit
+		if out, err := n.Clsync("units", "show", "c1", "--json"); err == nil && json.Unmarshal([]byte(out), &u) == nil {
+			longest = max(longest, time.Duration(50*u.Behind.FrozenSeconds*float64(time.Second)))
+		}
+	}
+	return longest
 }
 
 // halt ends the database on a node, and returns what it has committed.
