@@ -31,7 +31,7 @@ func PutBack(ix Index, since, when, now int64) signature.Mismatch {
 	var between []signature.Path
 	ix.Ascend("", func(r signature.Record) bool {
 		for _, v := range r.Versions {
-			when = max(when, min(v.Stamp+lagOf(v.Sig), now))
+			when = max(when, min(v.Stamp+backdateOf(v.Sig), now))
 		}
 		if r.Stat.Settled() && r.Stat.CTime+int64(r.Stat.Tick()) >= since {
 			between = append(between, r.Path)
@@ -48,22 +48,22 @@ func PutBack(ix Index, since, when, now int64) signature.Mismatch {
 
 // A drift is that, and how far the disk was gone through: folders by a scan, and single
 // paths by looks and applies.
-type drift struct {
+type mismatch struct {
 	signature.Mismatch
 	folders, paths map[signature.Path]bool
 	late           map[signature.Path]bool // the last look there has failed, or none has answered
 	resumed        bool                    // an earlier life has looked all else through
 }
 
-func newDrift(a signature.Mismatch) drift {
-	return drift{a, map[signature.Path]bool{}, map[signature.Path]bool{}, map[signature.Path]bool{}, !a.Is}
+func newMismatch(a signature.Mismatch) mismatch {
+	return mismatch{a, map[signature.Path]bool{}, map[signature.Path]bool{}, map[signature.Path]bool{}, !a.Is}
 }
 
 // Mismatch is what a later life must go on with.
-func (c *Core) Mismatch() signature.Mismatch { return c.drift.Mismatch }
+func (c *Core) Mismatch() signature.Mismatch { return c.inspector.mismatch.Mismatch }
 
 // doubts tells whether what the index says of the disk at p is not proven yet.
-func (d *drift) doubts(p signature.Path) bool {
+func (d *mismatch) unproven(p signature.Path) bool {
 	if !d.Is || d.paths[p] || withoutDrift {
 		return false
 	}
@@ -72,7 +72,7 @@ func (d *drift) doubts(p signature.Path) bool {
 }
 
 // proven notes that the index says what the disk shows at p.
-func (d *drift) proven(p signature.Path) {
+func (d *mismatch) prove(p signature.Path) {
 	delete(d.late, p)
 	if d.Is {
 		d.paths[p] = true
@@ -81,69 +81,69 @@ func (d *drift) proven(p signature.Path) {
 
 // sight takes in that the disk does not show at p what the index says, and where that is no
 // folder, that nothing is beneath.
-func (c *Core) sight(p signature.Path, is signature.Type) {
-	if !c.drift.Is {
+func (in *inspector) disprove(p signature.Path, is signature.Type) {
+	if !in.mismatch.Is {
 		return
 	}
 	if is != signature.Folder {
 		var beneath []signature.Record
-		c.ix.Ascend(p, func(r signature.Record) bool {
-			if c.drift.doubts(r.Path) {
+		in.ix.Ascend(p, func(r signature.Record) bool {
+			if in.mismatch.unproven(r.Path) {
 				beneath = append(beneath, r)
 			}
 			return true
 		})
 		for _, r := range beneath {
-			c.loosen(r)
+			in.forgetOnDisk(r)
 		}
 	}
-	if c.drift.doubts(p) {
-		c.loosen(c.get(p))
+	if in.mismatch.unproven(p) {
+		in.forgetOnDisk(in.get(p))
 	}
 }
 
-func (c *Core) loosen(r signature.Record) {
-	c.drift.paths[r.Path] = true
+func (in *inspector) forgetOnDisk(r signature.Record) {
+	in.mismatch.paths[r.Path] = true
 	if r.Applied != (signature.Applied{}) || r.OnDisk.Exists() {
 		r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{}
-		c.put(r)
+		in.put(r)
 	}
 }
 
 // passed takes in that a scan has gone through a folder.
-func (c *Core) passed(ev Scanned, seen map[signature.Path]bool) {
-	if !c.drift.Is {
+func (in *inspector) proveFolder(ev Scanned, present map[signature.Path]bool) {
+	if !in.mismatch.Is {
 		return
 	}
 	for _, e := range ev.Entries {
-		if r, ok := c.ix.Get(e.Path); ok && !(r.Stat.Settled() && r.Stat.Same(e.Stat)) && c.drift.doubts(e.Path) {
-			c.loosen(r)
+		if r, ok := in.ix.Get(e.Path); ok && !(r.Stat.Settled() && r.Stat.Same(e.Stat)) && in.mismatch.unproven(e.Path) {
+			in.forgetOnDisk(r)
 		}
 	}
 	var gone []signature.Path
-	c.ix.Children(ev.Folder, func(r signature.Record) bool {
-		if !seen[r.Path] && r.OnDisk.Exists() {
+	in.ix.Children(ev.Folder, func(r signature.Record) bool {
+		if !present[r.Path] && r.OnDisk.Exists() {
 			gone = append(gone, r.Path)
 		}
 		return true
 	})
 	for _, p := range gone {
-		c.sight(p, signature.Absent)
+		in.disprove(p, signature.Absent)
 	}
-	c.drift.folders[ev.Folder] = true
+	in.mismatch.folders[ev.Folder] = true
 }
 
 // outdated takes in what stands on a disk that was put back, and is as old as that. A folder
 // of whose facts nothing listed tells is not, where something newer in it is: it is minted
 // with that.
-func (c *Core) outdated(r signature.Record, l signature.Inspection, fx *Effects) bool {
-	if !c.cameBack(r.Path, l) || r.Applied != (signature.Applied{}) || withoutOutdated {
+func (in *inspector) rejectRolledBack(r signature.Record, found signature.Inspection, fx *Effects) bool {
+	if !in.isRolledBack(r.Path, found) || r.Applied != (signature.Applied{}) || withoutOutdated {
 		return false
 	}
-	if l.Sig.Type == signature.Folder && !tellsFacts(r.Versions) && c.live[r.Path] > 0 {
+	if found.Sig.Type == signature.Folder && !hasFolderMetadata(r.Versions) && in.live[r.Path] > 0 {
 		return false
 	}
-	c.unversioned(r, l)
+	in.recorder.noteUnversioned(r, found)
 	fx.Save = true
 	return true
 }
@@ -152,12 +152,12 @@ func (c *Core) outdated(r signature.Record, l signature.Inspection, fx *Effects)
 //
 // WINDOW: in a later life, what was copied back file by file and no look could find before
 // passes for changed: nothing tells it from what was copied there between the two lives.
-func (c *Core) cameBack(p signature.Path, l signature.Inspection) bool {
-	d := &c.drift
+func (in *inspector) isRolledBack(p signature.Path, found signature.Inspection) bool {
+	d := &in.mismatch
 	switch {
-	case d.Old == 0 || changedAfter(l, d.Old) || d.resumed && l.Stat.CTime > d.Old:
+	case d.Old == 0 || changedAfter(found, d.Old) || d.resumed && found.Stat.CTime > d.Old:
 		return false
-	case c.unseen.is:
+	case in.firstScan.running:
 		return true
 	}
 	return d.late[p] && !withoutLate
@@ -170,16 +170,16 @@ func (c *Core) cameBack(p signature.Path, l signature.Inspection) bool {
 //
 // WINDOW: there, what users elsewhere dated after that themselves passes for changed once the
 // clock has got further.
-func changedAfter(l signature.Inspection, old int64) bool {
-	moving := l.Stat.CTime == 0 // and this is a moment of it
-	return l.Sig.MTime > old && (moving || l.Sig.MTime <= l.Stat.CTime)
+func changedAfter(found signature.Inspection, old int64) bool {
+	moving := found.Stat.CTime == 0 // and this is a moment of it
+	return found.Sig.MTime > old && (moving || found.Sig.MTime <= found.Stat.CTime)
 }
 
 // driftEnds lets an index that was adrift count again, once the disk was looked through. What
 // came with a disk that was put back, and no look could find yet, is as old as before.
-func (c *Core) driftEnds(now time.Time, fx *Effects, wake *wakeup) {
-	d, left := &c.drift, c.unseen.left
-	if d.Mismatch == (signature.Mismatch{}) || c.looksThrough(now, wake) {
+func (in *inspector) endMismatch(now time.Time, fx *Effects, wake *wakeup) {
+	d, left := &in.mismatch, in.firstScan.left
+	if d.Mismatch == (signature.Mismatch{}) || in.inFirstScan(now, wake) {
 		return
 	}
 	for p := range left {
@@ -187,7 +187,7 @@ func (c *Core) driftEnds(now time.Time, fx *Effects, wake *wakeup) {
 	}
 	switch {
 	case d.Old == 0 || len(d.late) == 0:
-		*d, fx.Save = drift{}, true
+		*d, fx.Save = mismatch{}, true
 	case d.Is:
 		d.Is, fx.Save = false, true
 	}

@@ -12,15 +12,15 @@ import (
 // settled is a bench that holds what its disk shows: of p, q and d/r the newest version.
 func settled(t *testing.T) *bench {
 	b := newBench(t)
-	listed := map[signature.Path]signature.Version{
+	versions := map[signature.Path]signature.Version{
 		"d": othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}),
 		"p": othersVersion(2, file("new p", 0o644)), "q": othersVersion(3, file("q", 0o644)), "d/r": othersVersion(4, file("r", 0o644))}
 	ino := uint64(5)
 	for _, p := range []signature.Path{"d", "p", "q", "d/r"} {
 		ino++
-		b.put(p, listed[p].Sig, ino, 1)
+		b.put(p, versions[p].Sig, ino, 1)
 	}
-	b.cut(4, listed)
+	b.receive(4, versions)
 	b.did(Done)
 	b.step(Hinted{Paths: []signature.Path{"d", "p", "q", "d/r"}})
 	b.wait(time.Second)
@@ -63,7 +63,7 @@ func (b *bench) carriesOut() map[signature.Path]ApplyTask {
 			} else {
 				delete(b.disk, task.Path)
 			}
-			ev.Results = append(ev.Results, ApplyResult{Task: task, Kept: task.Keep != nil, Found: b.look(task.Path, signature.Signature{}, signature.Stat{})})
+			ev.Results = append(ev.Results, ApplyResult{Task: task, Kept: task.Keep != nil, Found: b.inspect(task.Path, signature.Signature{}, signature.Stat{})})
 		}
 		b.apply = nil
 		b.step(ev)
@@ -156,7 +156,7 @@ func TestTreePutBackWithOthersAhead_I5(t *testing.T) {
 	b := newBench(t)
 	gone := othersVersion(1, signature.Signature{Type: signature.Absent})
 	gone.Stamp = epoch.Add(time.Hour).UnixNano()
-	b.cut(1, map[signature.Path]signature.Version{"f": gone})
+	b.receive(1, map[signature.Path]signature.Version{"f": gone})
 	theirs := file("made where the clock is ahead", 0o644)
 	theirs.MTime = gone.Stamp - 1
 	b.now = epoch.Add(2 * time.Hour) // when the disk was put back, file by file
@@ -210,7 +210,7 @@ func TestOldFolderWithSomethingNewer_I1(t *testing.T) {
 		b.put("d/e/x", file("newer", 0o644), 7, 1)
 		var seen Inspected
 		for _, task := range b.Step(b.now, Hinted{Paths: []signature.Path{"d/e/x"}}).Inspect {
-			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
+			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)})
 		}
 		b.Step(b.now, seen)
 		for _, p := range []signature.Path{"d", "d/e", "d/e/x"} {
@@ -231,7 +231,7 @@ func TestOldFolderBesideAFile_I1(t *testing.T) {
 	b.adrift, b.unseen = signature.Mismatch{Is: true, Old: epoch.UnixNano() - 1}, true
 	b.restart()
 	b.step(Hinted{Paths: []signature.Path{"d"}})
-	b.cut(1, map[signature.Path]signature.Version{"d": othersVersion(1, file("d", 0o644))})
+	b.receive(1, map[signature.Path]signature.Version{"d": othersVersion(1, file("d", 0o644))})
 	b.made(0, "of an old folder")
 	b.put("d/x", file("newer", 0o644), 6, 1)
 	b.step(Hinted{Paths: []signature.Path{"d/x"}})

@@ -10,41 +10,41 @@ import (
 // planApply makes the next batch out of what is pending and can land now. Folders
 // come before what is in them, removals last and from the bottom up; what an
 // earlier entry of the batch makes possible may follow in the same batch.
-func (c *Core) planApply(now time.Time, fx *Effects, wake *wakeup) {
-	if len(c.applying) > 0 || len(c.pending.ready) == 0 || c.looksThrough(now, wake) {
+func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
+	if len(ap.active) > 0 || len(ap.pending.ready) == 0 || ap.inspector.inFirstScan(now, wake) {
 		return
 	}
-	ready := make([]signature.Path, 0, len(c.pending.ready))
-	for p := range c.pending.ready {
-		if c.untold(p) {
+	ready := make([]signature.Path, 0, len(ap.pending.ready))
+	for p := range ap.pending.ready {
+		if ap.echo.unresolved(p) {
 			continue
 		}
-		d := c.pending.all[p]
-		if c.brake.holds(d) {
-			delete(c.pending.ready, p)
-			c.brake.aside[p] = true
+		d := ap.pending.all[p]
+		if ap.brake.stops(d) {
+			delete(ap.pending.ready, p)
+			ap.brake.braked[p] = true
 			continue
 		}
-		if d.orphan || c.standsOther(p, d) {
-			delete(c.pending.ready, p)
+		if d.needsVersion || ap.recorder.blocksApply(p, d) {
+			delete(ap.pending.ready, p)
 			continue
 		}
-		if _, shut := c.shut(p); shut && !d.same {
-			delete(c.pending.ready, p)
-			c.barred[p] = true
+		if _, blocked := ap.units.blocked(p); blocked && !d.same {
+			delete(ap.pending.ready, p)
+			ap.pending.blocked[p] = true
 			continue
 		}
-		if s, waits := c.retry[p]; waits && s.at.After(now) {
+		if s, waits := ap.pending.retry[p]; waits && s.at.After(now) {
 			wake.by(s.at)
 			continue
 		}
-		if c.unfound(p) {
+		if ap.inspector.neverInspected(p) {
 			continue // the look that is due comes first
 		}
 		if d.content && !d.same {
 			// The content must be somewhere, or that of a name to be linked with.
-			if !c.isStaged(p, d) && len(c.linked[d.group]) == 0 && !c.here(p, d) {
-				delete(c.pending.ready, p)
+			if !ap.fetcher.isStaged(p, d) && len(ap.links.groups[d.group]) == 0 && !ap.pending.hasLocalSource(p, d) {
+				delete(ap.pending.ready, p)
 				continue
 			}
 		}
@@ -52,20 +52,20 @@ func (c *Core) planApply(now time.Time, fx *Effects, wake *wakeup) {
 	}
 	slices.Sort(ready)
 	ready = slices.DeleteFunc(ready, func(p signature.Path) bool {
-		if c.adopts(now, p, fx, wake) { // touches no disk: also where a gate is shut
+		if ap.adopt(now, p, fx, wake) { // touches no disk: also where a gate is shut
 			return true
 		}
-		if d := c.pending.all[p]; d != nil && d.same && c.untoldBeside(p) {
+		if d := ap.pending.all[p]; d != nil && d.same && ap.echo.linkUnresolved(p) {
 			return true
 		}
-		_, shut := c.shut(p)
-		if shut {
-			delete(c.pending.ready, p)
-			c.barred[p] = true
+		_, blocked := ap.units.blocked(p)
+		if blocked {
+			delete(ap.pending.ready, p)
+			ap.pending.blocked[p] = true
 		}
-		return shut
+		return blocked
 	})
-	b := batch{c: c, ready: ready, tasks: make([]ApplyTask, 0, min(len(ready), applyBatch)), made: map[signature.Path]signature.Type{}, moved: map[signature.Path]bool{}, groups: map[signature.Dot]int{}}
+	b := batch{c: ap.Core, ready: ready, tasks: make([]ApplyTask, 0, min(len(ready), applyBatch)), made: map[signature.Path]signature.Type{}, moved: map[signature.Path]bool{}, groups: map[signature.Dot]int{}}
 	var removals []signature.Path
 	for _, p := range ready {
 		if len(b.tasks) >= applyBatch {
@@ -74,8 +74,8 @@ func (c *Core) planApply(now time.Time, fx *Effects, wake *wakeup) {
 			}
 			continue
 		}
-		r := c.get(p)
-		t, ok := c.targetOf(r)
+		r := ap.get(p)
+		t, ok := ap.targetOf(r)
 		switch {
 		case !ok:
 		case t.Sig.Type == signature.Absent:
@@ -88,45 +88,45 @@ func (c *Core) planApply(now time.Time, fx *Effects, wake *wakeup) {
 		if len(b.tasks) >= 2*applyBatch && !b.moved[p] {
 			continue
 		}
-		r := c.get(p)
-		if t, ok := c.targetOf(r); ok {
+		r := ap.get(p)
+		if t, ok := ap.targetOf(r); ok {
 			b.remove(r, t)
 		}
 	}
 	for _, task := range b.tasks {
-		c.applying[task.Path] = true
+		ap.active[task.Path] = true
 		if parent, ok := task.Path.Parent(); ok {
-			c.applying[parent] = !withoutStirring // its mtime moves by our hand
+			ap.active[parent] = !withoutStirring // its mtime moves by our hand
 		}
 	}
-	c.enter(b.tasks, fx)
+	ap.echo.writeJournal(b.tasks, fx)
 	if len(b.tasks) > 0 {
 		fx.Apply, fx.Save = b.tasks, true
-		c.count.Applies += uint64(len(b.tasks))
+		ap.count.Applies += uint64(len(b.tasks))
 	}
 }
 
 // adopts holds a version that the disk shows already, without touching the disk: a
 // verdict, or a tree that was here before it was joined. All of these come before
 // the first task: a name that is to be linked must find what it is linked with.
-func (c *Core) adopts(now time.Time, p signature.Path, fx *Effects, wake *wakeup) bool {
-	if d := c.pending.all[p]; d == nil || !d.same {
+func (ap *applier) adopt(now time.Time, p signature.Path, fx *Effects, wake *wakeup) bool {
+	if d := ap.pending.all[p]; d == nil || !d.same {
 		return false
 	}
-	r := c.get(p)
-	t, ok := c.targetOf(r)
+	r := ap.get(p)
+	t, ok := ap.targetOf(r)
 	if !ok || r.Applied.Form == signature.Nothing || r.Applied.Form == signature.Local || r.OnDisk != t.Sig {
 		return false
 	}
-	mark := r.Stat
-	mark.Links = max(mark.Links, 2) // our hand may have made a link since it was taken
-	if t.Sig.Linkable() && !c.linkedRight(r, t, mark) && !withoutLinkedAdoption {
+	stat := r.Stat
+	stat.Links = max(stat.Links, 2) // our hand may have made a link since it was taken
+	if t.Sig.Linkable() && !ap.links.linkedRight(r, t, stat) && !withoutLinkedAdoption {
 		return false
 	}
 	r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
-	c.put(r)
-	c.headsDue, fx.Save = true, true
-	if c.conflicts[p] != nil || c.pointUnitOf(p) != nil {
+	ap.put(r)
+	ap.headsDue, fx.Save = true, true
+	if ap.conflicts.open[p] != nil || ap.points.at(p) != nil {
 		wake.by(now) // it waited for this
 	}
 	return true
@@ -134,13 +134,13 @@ func (c *Core) adopts(now time.Time, p signature.Path, fx *Effects, wake *wakeup
 
 // A batch collects tasks and what the disk will show once they are done.
 type batch struct {
-	c      *Core
-	ready  []signature.Path // what may land now, in order
-	tasks  []ApplyTask
-	made   map[signature.Path]signature.Type
-	moved  map[signature.Path]bool // sources of FromMove
-	groups map[signature.Dot]int   // the task that makes the inode of a group
-	untold map[contentKey]bool     // contents that the ledger names; made when asked for
+	c         *Core
+	ready     []signature.Path // what may land now, in order
+	tasks     []ApplyTask
+	made      map[signature.Path]signature.Type
+	moved     map[signature.Path]bool // sources of FromMove
+	groups    map[signature.Dot]int   // the task that makes the inode of a group
+	journaled map[contentKey]bool     // contents that the ledger names; made when asked for
 }
 
 // folder tells whether p will be a folder when the batch comes to it.
@@ -149,7 +149,7 @@ func (b *batch) folder(p signature.Path) bool {
 		return t == signature.Folder
 	}
 	r := b.c.get(p)
-	return heldFolder(r)
+	return folderOnDisk(r)
 }
 
 // full tells whether anything the index knows of still stands beneath p.
@@ -174,7 +174,7 @@ func (b *batch) add(r signature.Record, t target) {
 	if t.Sig.Linkable() && !b.link(&task, r, t) && !b.content(&task, r, t) {
 		return
 	}
-	if task.Keep = keeps(r, t); task.Keep == nil && emptied(r.OnDisk, t.Sig) && !withoutOldContent {
+	if task.Keep = toKeep(r, t); task.Keep == nil && emptied(r.OnDisk, t.Sig) && !withoutOldContent {
 		switch b.rotated(r) {
 		case unknown:
 			return
@@ -194,7 +194,7 @@ func (b *batch) add(r signature.Record, t target) {
 func (b *batch) revive(p signature.Path) bool {
 	r := b.c.get(p)
 	t, ok := b.c.targetOf(r)
-	if b.c.untold(p) || !ok || r.Applied.Form != signature.Local || t.Sig.Type != signature.Folder || b.made[p] != signature.Unknown {
+	if b.c.echo.unresolved(p) || !ok || r.Applied.Form != signature.Local || t.Sig.Type != signature.Folder || b.made[p] != signature.Unknown {
 		return false
 	}
 	b.add(r, t)
@@ -204,12 +204,12 @@ func (b *batch) revive(p signature.Path) bool {
 // link finds a mate that is held already, or will be by then: it gives the inode.
 func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 	c := b.c
-	if len(c.linked[groupName(t.Version)]) == 0 {
+	if len(c.links.groups[groupName(t.Version)]) == 0 {
 		return false // it has no mates
 	}
 	linked := false
-	c.mates(r.Path, t, func(q signature.Record) bool {
-		if holdsFirst(c, q) && b.made[q.Path] == signature.Unknown {
+	c.links.mates(r.Path, t, func(q signature.Record) bool {
+		if winnerApplied(c, q) && b.made[q.Path] == signature.Unknown {
 			linked = true
 			if r.OnDisk.Linkable() && r.Stat.Ino == q.Stat.Ino && r.Stat.Dev == q.Stat.Dev {
 				task.Source = NoContent // linked with it already; facts follow
@@ -238,7 +238,7 @@ func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 	c := b.c
 	if r.OnDisk.SameContent(t.Sig) {
-		if !withoutStrangers && (c.strangers(r, t) || b.perhapsLinked(r) || c.reachesOutside(r, t)) {
+		if !withoutStrangers && (c.links.strangers(r, t) || b.maybeLinked(r) || c.links.reachesOutside(r, t)) {
 			task.Source, task.Name, task.From, task.FromSig = FromCopy, r.Path, r.Stat, r.OnDisk
 		}
 		return true
@@ -246,16 +246,16 @@ func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 	if t.Sig.Type != signature.File || t.Sig.Size == 0 {
 		return true
 	}
-	if s, ok := c.staged[r.Path]; ok && s.hash == t.Sig.Hash {
+	if s, ok := c.fetcher.staged[r.Path]; ok && s.hash == t.Sig.Hash {
 		task.Source, task.Staged = FromStaging, s.Staged
 		return true
 	}
-	if c.noLocal[r.Path] {
+	if c.pending.noLocalSource[r.Path] {
 		return false
 	}
 	found := false
 	c.ix.ByHash(t.Sig.Hash, func(q signature.Path) bool {
-		if q == r.Path || b.made[q] != signature.Unknown || b.moved[q] || c.applying[q] {
+		if q == r.Path || b.made[q] != signature.Unknown || b.moved[q] || c.applier.active[q] {
 			return true
 		}
 		qr := c.get(q)
@@ -263,7 +263,7 @@ func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 			return true
 		}
 		task.Source, task.Name, task.From, task.FromSig, found = FromCopy, q, qr.Stat, qr.OnDisk, true
-		if qt, ok := c.targetOf(qr); ok && qt.Sig.Type == signature.Absent && qr.Stat.Links <= 1 && c.retry[q].at.IsZero() && keeps(qr, qt) == nil {
+		if qt, ok := c.targetOf(qr); ok && qt.Sig.Type == signature.Absent && qr.Stat.Links <= 1 && c.pending.retry[q].at.IsZero() && toKeep(qr, qt) == nil {
 			// Without its own delete in the batch, a look would take our move for a user's.
 			if _, goes := slices.BinarySearch(b.ready, q); goes {
 				task.Source = FromMove
@@ -279,10 +279,10 @@ func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 // linked with it: then a change in place would change the other. That the other
 // is to follow is not enough: until its own version is here, a look would take
 // our change for a user's.
-func (c *Core) strangers(r signature.Record, t target) bool {
+func (li *linkTracker) strangers(r signature.Record, t target) bool {
 	strange := false
-	c.sameInode(r.Path, r.Stat, func(q signature.Record) bool {
-		qt, ok := c.targetOf(q)
+	li.sameInode(r.Path, r.Stat, func(q signature.Record) bool {
+		qt, ok := li.targetOf(q)
 		strange = !ok || qt.Sig != t.Sig || groupName(qt.Version) != groupName(t.Version)
 		return !strange
 	})
@@ -291,14 +291,14 @@ func (c *Core) strangers(r signature.Record, t target) bool {
 
 // perhapsLinked tells whether an apply of whose end no look has told yet may have given
 // the inode of r another name.
-func (b *batch) perhapsLinked(r signature.Record) bool {
-	if b.untold == nil {
-		b.untold = make(map[contentKey]bool, len(b.c.ledger))
-		for _, e := range b.c.ledger {
-			b.untold[contentOf(e.Target)] = !withoutPerhapsLinked
+func (b *batch) maybeLinked(r signature.Record) bool {
+	if b.journaled == nil {
+		b.journaled = make(map[contentKey]bool, len(b.c.echo.journal))
+		for _, e := range b.c.echo.journal {
+			b.journaled[contentOf(e.Target)] = !withoutPerhapsLinked
 		}
 	}
-	return b.untold[contentOf(r.OnDisk)]
+	return b.journaled[contentOf(r.OnDisk)]
 }
 
 func (b *batch) remove(r signature.Record, t target) {
@@ -308,19 +308,19 @@ func (b *batch) remove(r signature.Record, t target) {
 	}
 	// The content may be wanted under another name: that one first, or the
 	// content would have to come over the network again.
-	if h := r.OnDisk.Hash; r.OnDisk.Type == signature.File && len(c.pending.wanted[h]) > 0 && !b.moved[r.Path] && b.waits(h, r.Path) {
+	if h := r.OnDisk.Hash; r.OnDisk.Type == signature.File && len(c.pending.wanted[h]) > 0 && !b.moved[r.Path] && b.neededAsSource(h, r.Path) {
 		return
 	}
 	b.tasks = append(b.tasks, ApplyTask{Path: r.Path, Version: t.Version, Form: t.Form, Target: t.Sig,
-		Expect: r.OnDisk, Stat: r.Stat, Keep: keeps(r, t)})
+		Expect: r.OnDisk, Stat: r.Stat, Keep: toKeep(r, t)})
 	b.made[r.Path] = signature.Absent
 }
 
 // waits tells whether a path that wants the content can still land by itself, and
 // is not served by this very batch: not one that waits for from itself to go.
-func (b *batch) waits(h signature.Hash, from signature.Path) bool {
+func (b *batch) neededAsSource(h signature.Hash, from signature.Path) bool {
 	for p := range b.c.pending.wanted[h] {
-		if b.made[p] == signature.Unknown && !from.In(p) && b.c.retry[p].at.IsZero() && !b.c.noLocal[p] {
+		if b.made[p] == signature.Unknown && !from.In(p) && b.c.pending.retry[p].at.IsZero() && !b.c.pending.noLocalSource[p] {
 			if parent, ok := p.Parent(); !ok || b.folder(parent) {
 				return true
 			}
@@ -333,7 +333,7 @@ func (b *batch) waits(h signature.Hash, from signature.Path) bool {
 // place: a node that ceases to show the content of a listed version keeps it,
 // under whatever dot it shows it. What was changed here and is no version, as on a
 // receive-only node, is kept as well.
-func keeps(r signature.Record, t target) *signature.Version {
+func toKeep(r signature.Record, t target) *signature.Version {
 	switch r.OnDisk.Type {
 	case signature.Absent, signature.Unknown, signature.Folder:
 		return nil
@@ -349,7 +349,7 @@ func keeps(r signature.Record, t target) *signature.Version {
 	was := signature.Version{Sig: r.OnDisk, Stamp: r.OnDisk.MTime}
 	switch {
 	case r.Applied.Form == signature.Local, r.Applied == signature.Applied{Form: signature.Plain}:
-	case forgone(r.Versions), len(r.Versions) == 0 && r.Applied.Version.Case == signature.Overriding:
+	case anyOverriding(r.Versions), len(r.Versions) == 0 && r.Applied.Version.Case == signature.Overriding:
 		was.Case = signature.Overriding // tells why it is kept
 	default:
 		return nil
@@ -358,36 +358,36 @@ func keeps(r signature.Record, t target) *signature.Version {
 }
 
 // appliedAll takes in what became of a batch.
-func (c *Core) appliedAll(now time.Time, ev Applied, fx *Effects) {
-	clear(c.applying)
-	clear(c.amending)
-	c.gen++
-	landed := map[signature.Path]bool{}
+func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
+	clear(ap.active)
+	clear(ap.echo.inPlace)
+	ap.echo.gen++
+	applied := map[signature.Path]bool{}
 	for _, res := range ev.Results {
 		p := res.Task.Path
-		c.touched[p] = c.gen
+		ap.echo.touched[p] = ap.echo.gen
 		if parent, ok := p.Parent(); ok {
-			c.touched[parent] = c.gen
+			ap.echo.touched[parent] = ap.echo.gen
 		}
 		if res.Task.Source == FromStaging && res.Outcome == Done {
-			c.dropStaged(p)
+			ap.fetcher.dropStaged(p)
 		}
 		if res.Kept && res.Task.Keep != nil {
-			c.kept(p, *res.Task.Keep)
+			ap.conflicts.kept(p, *res.Task.Keep)
 		}
-		landed[p] = c.applied(now, res)
-		if _, ok := c.beside[p]; landed[p] || !ok {
+		applied[p] = ap.taskDone(now, res)
+		if _, ok := ap.echo.sideEffects[p]; applied[p] || !ok {
 			fx.Cleared = append(fx.Cleared, p)
 		}
 	}
-	c.cameAlong(landed)
-	c.headsDue, fx.Save = true, true
+	ap.echo.inspectOtherNames(applied)
+	ap.headsDue, fx.Save = true, true
 }
 
 // applied takes in what became of one path, and tells whether it has landed.
-func (c *Core) applied(now time.Time, res ApplyResult) bool {
+func (ap *applier) taskDone(now time.Time, res ApplyResult) bool {
 	p, t := res.Task.Path, res.Task
-	r := c.get(p)
+	r := ap.get(p)
 	if res.Outcome == Done && t.Keep != nil && !res.Kept && !withoutUserDelete {
 		// A user was first: what was to be kept had gone by the user's hand, and
 		// that is a change which replaces the version.
@@ -396,11 +396,11 @@ func (c *Core) applied(now time.Time, res ApplyResult) bool {
 		res.Outcome = Done // by way of another name, or by a user's hand
 	}
 	if res.Outcome == Done && res.Found.Err == nil {
-		c.brake.landed(t, c.released(r, t.Version.Dot) || c.swaps(p))
-		delete(c.retry, p)
-		delete(c.noLocal, p)
-		c.drift.proven(p)
-		delete(c.perhaps, p)
+		ap.brake.countApplied(t, ap.brake.released(r, t.Version.Dot) || ap.units.awaitsSwap(p))
+		delete(ap.pending.retry, p)
+		delete(ap.pending.noLocalSource, p)
+		ap.inspector.mismatch.prove(p)
+		delete(ap.echo.maybeOurs, p)
 		r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
 		r.OnDisk, r.Stat = res.Found.Sig, res.Found.Stat
 		want := t.Target
@@ -412,65 +412,65 @@ func (c *Core) applied(now time.Time, res ApplyResult) bool {
 			// change, and the next look shall find it as one, but for what this disk
 			// makes of the time that we gave it.
 			kept := want
-			if kept.MTime = r.OnDisk.MTime; shows(r, signature.Inspection{Sig: kept, Stat: r.Stat}, want) {
+			if kept.MTime = r.OnDisk.MTime; matches(r, signature.Inspection{Sig: kept, Stat: r.Stat}, want) {
 				want = kept
 			}
 			if r.OnDisk, r.Stat.Inspected = want, 0; !want.Exists() {
 				r.Stat = signature.Stat{} // what stands there is another inode
 			}
-			c.dirty.by(p, time.Time{})
+			ap.inspector.dirty.by(p, time.Time{})
 		}
-		if r.OnDisk.Linkable() && !c.linkedRight(r, target{t.Version, t.Form, t.Target}, r.Stat) {
+		if r.OnDisk.Linkable() && !ap.links.linkedRight(r, target{t.Version, t.Form, t.Target}, r.Stat) {
 			// What it is to be linked with has come to be held meanwhile, or a user has put
 			// another file here, or nothing: no other name is to be judged by that inode.
-			r.Applied.Version = butForLinks(t.Version)
+			r.Applied.Version = partlyApplied(t.Version)
 		}
-		c.put(r)
+		ap.put(r)
 		// Our hand has moved what other names show, too.
-		for _, m := range []signature.Stat{t.Stat, r.Stat} {
-			if m.Ino != 0 {
-				c.stirred[inode{m.Dev, m.Ino}] = c.gen
+		for _, stat := range []signature.Stat{t.Stat, r.Stat} {
+			if stat.Ino != 0 {
+				ap.echo.touchedInodes[inode{stat.Dev, stat.Ino}] = ap.echo.gen
 			}
 		}
-		c.leftInode(p, t.Stat, r.Stat)
+		ap.links.leftInode(p, t.Stat, r.Stat)
 		anew := t.Stat.Ino != r.Stat.Ino || t.Stat.Dev != r.Stat.Dev
 		if anew && t.Expect.Type == signature.Folder && r.OnDisk.Type == signature.Folder && !withoutAnewScanned {
-			c.scan(p) // it had come anew, as in found
+			ap.inspector.scan(p) // it had come anew, as in found
 		}
 		if r.Stat.Links > 1 {
-			c.lookAtLinks(p, r.Stat)
+			ap.links.inspectOthers(p, r.Stat)
 		}
 		return true
 	}
 	switch res.Outcome {
 	case InUse:
-		delete(c.retry, p)
-		c.used(now, p)
+		delete(ap.pending.retry, p)
+		ap.used(now, p)
 	case UnitBlocked: // the gate says when it goes on
-		delete(c.retry, p)
+		delete(ap.pending.retry, p)
 	case Moved:
-		c.dirty.by(p, time.Time{})
-		c.setRetry(now, p, Moved, "changed here meanwhile", res.Err, 50*time.Millisecond)
+		ap.inspector.dirty.by(p, time.Time{})
+		ap.pending.setRetry(now, p, Moved, "changed here meanwhile", res.Err, 50*time.Millisecond)
 	case NoSource:
-		c.noLocal[p] = true
+		ap.pending.noLocalSource[p] = true
 		if t.Name != "" {
-			c.lookSoon(t.Name)
+			ap.inspector.request(t.Name)
 		}
 		if t.Source == FromStaging {
-			c.dropStaged(p)
+			ap.fetcher.dropStaged(p)
 		}
-		c.setRetry(now, p, NoSource, "content was not where it was", res.Err, 10*time.Millisecond)
+		ap.pending.setRetry(now, p, NoSource, "content was not where it was", res.Err, 10*time.Millisecond)
 	case Busy:
-		c.setRetry(now, p, Busy, "open for writing here", res.Err, 0)
+		ap.pending.setRetry(now, p, Busy, "open for writing here", res.Err, 0)
 	case NoParent, NotEmpty:
-		c.dirty.by(p, time.Time{})
-		c.scan(p)
-		c.setRetry(now, p, res.Outcome, res.Outcome.String(), res.Err, 0)
+		ap.inspector.dirty.by(p, time.Time{})
+		ap.inspector.scan(p)
+		ap.pending.setRetry(now, p, res.Outcome, res.Outcome.String(), res.Err, 0)
 	default:
-		c.dirty.by(p, time.Time{})
-		c.setRetry(now, p, Blocked, "cannot be applied", res.Err, 0)
+		ap.inspector.dirty.by(p, time.Time{})
+		ap.pending.setRetry(now, p, Blocked, "cannot be applied", res.Err, 0)
 	}
-	c.review(p) // perhaps it is not wanted any more
+	ap.pending.review(p) // perhaps it is not wanted any more
 	return false
 }
 
@@ -478,29 +478,29 @@ func (c *Core) applied(now time.Time, res ApplyResult) bool {
 // than a nanosecond's resolution. Such a disk must not look changed for ever. One of every
 // other second, as FAT is, cannot be told from one of seconds on which a user was busy
 // (seeds 7000391, 7004665).
-func coarser(shown, want signature.Signature) bool { return tickOf(shown, want) > 0 }
+func coarser(onDisk, want signature.Signature) bool { return tickOf(onDisk, want) > 0 }
 
 // shows tells whether a look found what is wanted, as far as the disk keeps times: its
 // ctime tells that it does not keep them better. What stood there before is an older time,
 // and not what such a disk makes of the wanted one. Nor need be what stands there now: where
 // it is not the very time, that is set once, and what the disk then shows is what it keeps.
-func shows(r signature.Record, l signature.Inspection, want signature.Signature) bool {
-	if l.Sig == want || l.Sig == r.OnDisk {
-		return l.Sig == want
+func matches(r signature.Record, found signature.Inspection, want signature.Signature) bool {
+	if found.Sig == want || found.Sig == r.OnDisk {
+		return found.Sig == want
 	}
-	tick := tickOf(l.Sig, want)
-	return tick > 0 && l.Stat.CTime%tick == 0 && !withoutCoarseCTime
+	tick := tickOf(found.Sig, want)
+	return tick > 0 && found.Stat.CTime%tick == 0 && !withoutCoarseCTime
 }
 
 // tickOf is the resolution in nanoseconds of a disk that makes shown of want; 0: none does.
-func tickOf(shown, want signature.Signature) int64 {
-	at := shown
+func tickOf(onDisk, want signature.Signature) int64 {
+	at := onDisk
 	at.MTime = want.MTime
 	if at != want || withoutCoarser {
 		return 0
 	}
 	for _, tick := range []time.Duration{100, time.Microsecond, time.Millisecond, 10 * time.Millisecond, time.Second} {
-		if shown.MTime%int64(tick) == 0 && want.MTime-shown.MTime >= 0 && want.MTime-shown.MTime < int64(tick) {
+		if onDisk.MTime%int64(tick) == 0 && want.MTime-onDisk.MTime >= 0 && want.MTime-onDisk.MTime < int64(tick) {
 			return int64(tick)
 		}
 	}
@@ -509,8 +509,8 @@ func tickOf(shown, want signature.Signature) int64 {
 
 // setRetry notes why a path cannot land and when it is tried again: after wait, or
 // after a time that doubles with every try.
-func (c *Core) setRetry(now time.Time, p signature.Path, kind Outcome, why string, err error, wait time.Duration) {
-	s := c.retry[p]
+func (pe *pendingSet) setRetry(now time.Time, p signature.Path, kind Outcome, why string, err error, wait time.Duration) {
+	s := pe.retry[p]
 	if s.kind != kind || s.since.IsZero() {
 		s = retryState{since: now}
 	}
@@ -520,27 +520,38 @@ func (c *Core) setRetry(now time.Time, p signature.Path, kind Outcome, why strin
 	} else if s.tries > 3 {
 		wait = min(wait<<min(s.tries-3, 8), 10*time.Second)
 	}
-	s.why, s.err, s.kind, s.at, s.look = why, err, kind, now.Add(wait), false
-	c.retry[p] = s
+	s.why, s.err, s.kind, s.at, s.inspection = why, err, kind, now.Add(wait), false
+	pe.retry[p] = s
 }
 
 // lookFailed notes why a path cannot be looked at.
-func (c *Core) lookFailed(now time.Time, p signature.Path, kind Outcome, why string, err error, wait time.Duration) {
-	c.setRetry(now, p, kind, why, err, wait)
-	s := c.retry[p]
-	s.look = true
-	c.retry[p] = s
-	c.soil(p, s.at)
-	if c.unseen.is && c.drift.Old != 0 {
-		c.drift.late[p] = true
+func (in *inspector) failed(now time.Time, p signature.Path, kind Outcome, why string, err error, wait time.Duration) {
+	in.pending.setRetry(now, p, kind, why, err, wait)
+	s := in.pending.retry[p]
+	s.inspection = true
+	in.pending.retry[p] = s
+	in.markDirty(p, s.at)
+	if in.firstScan.running && in.mismatch.Old != 0 {
+		in.mismatch.late[p] = true
 	}
 }
 
 // lookWorked forgets that a look failed; why an apply failed stays.
-func (c *Core) lookWorked(p signature.Path) {
-	delete(c.moving, p)
-	delete(c.drift.late, p)
-	if c.retry[p].look {
-		delete(c.retry, p)
+func (in *inspector) succeeded(p signature.Path) {
+	delete(in.changing, p)
+	delete(in.mismatch.late, p)
+	if in.pending.retry[p].inspection {
+		delete(in.pending.retry, p)
 	}
+}
+
+// The applier turns pending paths into batches of changes to the disk, and handles their results.
+type applier struct {
+	*Core
+	active map[signature.Path]bool // what the running batch or swap may change, with the folders
+	uses   map[signature.Path]use
+}
+
+func newApplier(c *Core) *applier {
+	return &applier{Core: c, active: map[signature.Path]bool{}, uses: map[signature.Path]use{}}
 }

@@ -16,16 +16,16 @@ func TestNoMoveFromWhereACrashCutShort_I3(t *testing.T) {
 	b := newBench(t)
 	one := othersVersion(1, file("one", 0o644))
 	b.put("f", one.Sig, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"f": one})
+	b.receive(1, map[signature.Path]signature.Version{"f": one})
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
-	b.cut(2, map[signature.Path]signature.Version{"f": othersVersion(2, signature.Signature{Type: signature.Absent})})
+	b.receive(2, map[signature.Path]signature.Version{"f": othersVersion(2, signature.Signature{Type: signature.Absent})})
 	if len(b.apply) != 1 || len(b.ledger) != 1 {
 		t.Fatalf("asked for %+v", b.apply)
 	}
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, b.ix,
 		Start{Known: b.Known(), Journal: slices.Collect(maps.Values(b.ledger))})
-	fx := c.Step(b.now, cutOf(3, map[signature.Path]signature.Version{"b": othersVersion(3, one.Sig)}))
+	fx := c.Step(b.now, changesetOf(3, map[signature.Path]signature.Version{"b": othersVersion(3, one.Sig)}))
 	if len(fx.Apply) != 1 || fx.Apply[0].Path != "b" || fx.Apply[0].Source != FromCopy {
 		t.Errorf("asked for %+v", fx.Apply)
 	}

@@ -38,104 +38,104 @@ type Authorities struct {
 func (Authorities) event() {}
 
 // authority says whether versions may be made at p. All that lies in no unit is free.
-func (c *Core) authority(p signature.Path) (unit string, is Authority) {
-	if !c.cfg.Leased {
+func (us *unitSet) authority(p signature.Path) (unit string, is Authority) {
+	if !us.cfg.Leased {
 		return "", Author
 	}
-	unit, ok := c.cfg.Unit(p)
+	unit, ok := us.cfg.Unit(p)
 	if !ok {
 		return "", Author
 	}
-	return unit, c.authorities[unit]
+	return unit, us.authorities[unit]
 }
 
 // mayMint tells whether a version of what was found may be made now. If not, it has
 // done what is to be done instead.
-func (c *Core) mayMint(r signature.Record, l signature.Inspection, fx *Effects) bool {
-	if !c.mayAuthor() {
-		c.unlike(r.Path)
+func (rc *recorder) mayRecord(r signature.Record, found signature.Inspection, fx *Effects) bool {
+	if !rc.mayAuthor() {
+		rc.postpone(r.Path)
 		return false
 	}
-	unit, is := c.authority(r.Path)
+	unit, is := rc.units.authority(r.Path)
 	switch is {
 	case Author:
 		return true
 	case Foreign:
-		c.loses(r, l, fx)
+		rc.rejectForeign(r, found, fx)
 		return false
 	}
-	c.unlike(r.Path)
-	c.doubt(unit, fx)
+	rc.postpone(r.Path)
+	rc.units.askAuthority(unit, fx)
 	return false
 }
 
 // doubt asks whether versions may be made in a unit; Authorities answers.
-func (c *Core) doubt(unit string, fx *Effects) {
-	if !c.doubts[unit] {
-		c.doubts[unit] = true
+func (us *unitSet) askAuthority(unit string, fx *Effects) {
+	if !us.doubts[unit] {
+		us.doubts[unit] = true
 		fx.FindAuthority = append(fx.FindAuthority, unit)
 	}
 }
 
 // loses notes a change in a unit that another holds.
-func (c *Core) loses(r signature.Record, l signature.Inspection, fx *Effects) {
-	r.OnDisk, r.Stat = l.Sig, l.Stat
-	t, ok := c.targetOf(r)
+func (rc *recorder) rejectForeign(r signature.Record, found signature.Inspection, fx *Effects) {
+	r.OnDisk, r.Stat = found.Sig, found.Stat
+	t, ok := rc.targetOf(r)
 	switch {
-	case ok && t.Sig == l.Sig:
+	case ok && t.Sig == found.Sig:
 		r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
-	case !ok && !l.Sig.Exists():
+	case !ok && !found.Sig.Exists():
 		r.Applied = signature.Applied{}
 	default:
 		r.Applied = signature.Applied{Form: signature.Local} // of no version: what is listed lands on it
 	}
-	c.put(r)
+	rc.put(r)
 	fx.Save = true
 }
 
 // setAuthority takes in whether versions may be made in a unit, and looks again at what
 // waited for that.
-func (c *Core) setAuthority(now time.Time, ev Authorities, fx *Effects) {
-	c.authorities[ev.Unit] = ev.Is
-	was, held := c.terms[ev.Unit]
-	if delete(c.terms, ev.Unit); ev.Held {
-		c.terms[ev.Unit] = c.termOf(ev, was, held)
-		if ev.Epoch > 0 && (!held || was.epoch == 0) && !c.begun(ev.Unit, ev.Epoch) { // also where a crash has cut a claim short
-			c.beginTerm(ev.Unit, c.terms[ev.Unit], fx)
-			c.partUnlanded(now, ev.Unit, fx)
-			c.takeRun(now, ev.Unit, fx)
+func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
+	us.authorities[ev.Unit] = ev.Is
+	was, held := us.terms[ev.Unit]
+	if delete(us.terms, ev.Unit); ev.Held {
+		us.terms[ev.Unit] = us.termOf(ev, was, held)
+		if ev.Epoch > 0 && (!held || was.epoch == 0) && !us.begun(ev.Unit, ev.Epoch) { // also where a crash has cut a claim short
+			us.beginTerm(ev.Unit, us.terms[ev.Unit], fx)
+			us.splitFromPending(now, ev.Unit, fx)
+			us.points.takeRun(now, ev.Unit, fx)
 		}
 	}
-	delete(c.doubts, ev.Unit)
+	delete(us.doubts, ev.Unit)
 	in := func(p signature.Path) bool {
-		u, ok := c.cfg.Unit(p)
+		u, ok := us.cfg.Unit(p)
 		return ok && u == ev.Unit
 	}
-	for p := range c.unborn {
+	for p := range us.recorder.postponed {
 		switch {
 		case !in(p):
 		case ev.Is == AuthorityUnknown:
-			c.doubt(ev.Unit, fx)
+			us.askAuthority(ev.Unit, fx)
 			return
 		default:
-			c.soil(p, now)
+			us.inspector.markDirty(p, now)
 		}
 	}
 	if ev.Is == Author {
-		c.recast(now, in)
+		us.recorder.retryRejected(now, in)
 	}
 }
 
 // recast looks again at what was changed where no version could be made of it.
-func (c *Core) recast(now time.Time, in func(signature.Path) bool) {
-	for _, p := range slices.Sorted(maps.Keys(c.local)) {
-		r := c.get(p)
-		if r.Applied.Form != signature.Local || !r.Applied.Version.Dot.IsZero() || !in(p) || c.applying[p] {
+func (rc *recorder) retryRejected(now time.Time, in func(signature.Path) bool) {
+	for _, p := range slices.Sorted(maps.Keys(rc.pending.local)) {
+		r := rc.get(p)
+		if r.Applied.Form != signature.Local || !r.Applied.Version.Dot.IsZero() || !in(p) || rc.applier.active[p] {
 			continue
 		}
 		r.Applied = signature.Applied{}
-		c.put(r)
-		c.unlike(p) // or it would be overwritten first
-		c.soil(p, now)
+		rc.put(r)
+		rc.postpone(p) // or it would be overwritten first
+		rc.inspector.markDirty(p, now)
 	}
 }

@@ -43,7 +43,7 @@ func TestDoubtfulChangeWaits(t *testing.T) {
 		asked = append(asked, fx.FindAuthority...)
 		var seen Inspected
 		for _, task := range fx.Inspect {
-			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
+			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)})
 		}
 		if ev = seen; len(fx.Inspect) == 0 {
 			b.now = b.now.Add(time.Second)
@@ -73,7 +73,7 @@ func TestDoubtfulChangeWaits(t *testing.T) {
 	b.put("c1/own", file("more", 0o644), 4, 1)
 	asked = nil
 	fx := b.Step(b.now, Hinted{Paths: []signature.Path{"c1/own"}})
-	fx = b.Step(b.now, Inspected{[]InspectResult{{Task: fx.Inspect[0], Found: b.look("c1/own", signature.Signature{}, signature.Stat{})}}})
+	fx = b.Step(b.now, Inspected{[]InspectResult{{Task: fx.Inspect[0], Found: b.inspect("c1/own", signature.Signature{}, signature.Stat{})}}})
 	if !slices.Equal(fx.FindAuthority, []string{"c1"}) {
 		t.Errorf("asked about %q", fx.FindAuthority)
 	}
@@ -87,7 +87,7 @@ func TestForeignChangeLoses_I2(t *testing.T) {
 	b := leasedBench(t)
 	one := othersVersion(1, file("theirs", 0o644))
 	b.put("c1", folder(), 1, 2)
-	b.cut(2, map[signature.Path]signature.Version{"c1": othersVersion(2, folder()), "c1/f": one})
+	b.receive(2, map[signature.Path]signature.Version{"c1": othersVersion(2, folder()), "c1/f": one})
 	b.did(Done)
 	fetched := func() {
 		t.Helper()

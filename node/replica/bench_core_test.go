@@ -75,20 +75,20 @@ func (b *bench) step(ev Event) {
 		}
 		var seen Inspected
 		for _, task := range fx.Inspect {
-			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat), Changed: b.changed})
+			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat), Changed: b.changed})
 		}
 		ev = seen
 	}
 	b.t.Fatal("looks without end")
 }
 
-func (b *bench) look(p signature.Path, shown signature.Signature, mark signature.Stat) signature.Inspection {
+func (b *bench) inspect(p signature.Path, onDisk signature.Signature, stat signature.Stat) signature.Inspection {
 	l, ok := b.disk[p]
 	if !ok {
 		l.Sig = signature.Signature{Type: signature.Absent}
 	}
 	l.Path, l.Stat.Inspected = p, b.now.UnixNano()
-	if shown.Exists() && mark.Settled() && l.Stat.Same(mark) {
+	if onDisk.Exists() && stat.Settled() && l.Stat.Same(stat) {
 		return signature.Inspection{Path: p, Stat: l.Stat, Unchanged: true}
 	}
 	return l
@@ -116,15 +116,15 @@ func (b *bench) did(outcome Outcome) {
 	}
 	var ev Applied
 	for _, task := range b.apply {
-		ev.Results = append(ev.Results, ApplyResult{Task: task, Outcome: outcome, Found: b.look(task.Path, signature.Signature{}, signature.Stat{})})
+		ev.Results = append(ev.Results, ApplyResult{Task: task, Outcome: outcome, Found: b.inspect(task.Path, signature.Signature{}, signature.Stat{})})
 	}
 	b.apply = nil
 	b.step(ev)
 }
 
-func (b *bench) cut(known uint64, listed map[signature.Path]signature.Version) {
+func (b *bench) receive(known uint64, versions map[signature.Path]signature.Version) {
 	b.t.Helper()
-	b.step(cutOf(known, listed))
+	b.step(changesetOf(known, versions))
 }
 
 func (b *bench) made(want uint64, when string) {
@@ -152,7 +152,7 @@ func linkedPair(t *testing.T) (b *bench, group signature.Dot) {
 	two.Sig.Group = one.Dot
 	b.put("a", one.Sig, 7, 2) // it is there already
 	b.put("b", one.Sig, 7, 2)
-	b.cut(2, map[signature.Path]signature.Version{"a": one, "b": two})
+	b.receive(2, map[signature.Path]signature.Version{"a": one, "b": two})
 	b.step(Hinted{Paths: []signature.Path{"a", "b"}})
 	b.wait(time.Second)
 	b.made(0, "to begin with")

@@ -29,15 +29,15 @@ func benchVersion(seq int, kind signature.Type) signature.Version {
 
 // benchTree fills an index with n files in folders, all held, and returns the cut
 // that deletes all of them and creates as many others.
-func benchTree(store *index.Store, n int) (cut signature.Changeset) {
+func benchTree(store *index.Store, n int) (cs signature.Changeset) {
 	seq := 0
 	list := func(p signature.Path, kind signature.Type) {
 		seq++
-		cut.Paths = append(cut.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{benchVersion(seq, kind)}})
+		cs.Paths = append(cs.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{benchVersion(seq, kind)}})
 	}
 	hold := func(p signature.Path, v signature.Version) {
-		mark := signature.Stat{Ino: v.Dot.Seq, Dev: 1, CTime: 1, Inspected: epoch.UnixNano(), Links: 1}
-		store.Put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: v.Sig, Stat: mark})
+		stat := signature.Stat{Ino: v.Dot.Seq, Dev: 1, CTime: 1, Inspected: epoch.UnixNano(), Links: 1}
+		store.Put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: v.Sig, Stat: stat})
 	}
 	for i := range n {
 		from, to := signature.Path(fmt.Sprintf("old%03d", i/100)), signature.Path(fmt.Sprintf("new%03d", i/100))
@@ -51,8 +51,8 @@ func benchTree(store *index.Store, n int) (cut signature.Changeset) {
 		list(from+name, signature.Absent)
 		list(to+name, signature.File)
 	}
-	cut.Known = signature.VersionVector{benchPeer: uint64(9 * n)}
-	return cut
+	cs.Known = signature.VersionVector{benchPeer: uint64(9 * n)}
+	return cs
 }
 
 // A perfect disk and a perfect peer do at once what the core asks for.
@@ -87,7 +87,7 @@ func perfect(fx Effects, now time.Time, ino *uint64) (events []Event) {
 }
 
 // benchmarkCut takes in a cut of n creates and n deletes and lets it land.
-func benchmarkCut(b *testing.B, n int) {
+func benchmarkChangeset(b *testing.B, n int) {
 	for b.Loop() {
 		b.StopTimer()
 		store, err := index.Open(b.TempDir(), index.Proof{BootID: "boot", Mount: 1})
@@ -99,13 +99,13 @@ func benchmarkCut(b *testing.B, n int) {
 				b.Fatal(err)
 			}
 		}
-		cut := benchTree(store, n)
+		cs := benchTree(store, n)
 		commit(nil)
 		c := New(Config{Self: benchSelf}, store, Start{})
-		c.Step(epoch, PeerUp{ID: benchPeer.Node, Known: cut.Known.Clone(), Applied: cut.Known.Clone()})
+		c.Step(epoch, PeerUp{ID: benchPeer.Node, Known: cs.Known.Clone(), Applied: cs.Known.Clone()})
 		b.StartTimer()
 		steps, ino, now := 0, uint64(100*n), epoch
-		for events := []Event{ChangesetIn{From: benchPeer.Node, Changeset: cut}}; len(events) > 0; steps++ {
+		for events := []Event{ChangesetIn{From: benchPeer.Node, Changeset: cs}}; len(events) > 0; steps++ {
 			now = now.Add(time.Millisecond)
 			fx := c.Step(now, events[0])
 			if fx.Save {
@@ -125,5 +125,5 @@ func benchmarkCut(b *testing.B, n int) {
 	}
 }
 
-func BenchmarkCut2000(b *testing.B)  { benchmarkCut(b, 2000) }
-func BenchmarkCut20000(b *testing.B) { benchmarkCut(b, 20000) }
+func BenchmarkCut2000(b *testing.B)  { benchmarkChangeset(b, 2000) }
+func BenchmarkCut20000(b *testing.B) { benchmarkChangeset(b, 20000) }

@@ -51,18 +51,19 @@ type Pulled struct {
 // that come near it rest until no more arrive, so that a whole tree's deletion, which
 // comes bit by bit, is seen as one before the most of it has landed.
 type brake struct {
-	rule    BrakeRule
-	state   BrakeState
-	holding bool                    // in this step: pulled, or resting
-	aside   map[signature.Path]bool // what is held, to be tried again when it is let go
-	freed   bool                    // some of that may land after all: it is a rename
+	*Core
+	rule     BrakeRule
+	state    BrakeState
+	stopping bool                    // in this step: pulled, or resting
+	braked   map[signature.Path]bool // what is held, to be tried again when it is let go
+	freed    bool                    // some of that may land after all: it is a rename
 
-	shown  int // entries on this disk
-	tally  map[contentKey]tally
-	excess int // deletions pending that are not renames, of all contents
-	grown  bool
-	calm   time.Time // when excess last grew
-	flood  time.Time // when it came near
+	entries int // entries on this disk
+	tally   map[contentKey]tally
+	excess  int // deletions pending that are not renames, of all contents
+	grown   bool
+	calm    time.Time // when excess last grew
+	flood   time.Time // when it came near
 
 	// level falls with each entry that is lost and rises with each that comes; high
 	// are its greatest values of late.
@@ -78,11 +79,11 @@ type brake struct {
 	// lost are names that went by deletions of others, in this brakeMemory and the last, or
 	// since shortly before the brake was pulled: a person may want them back. Those whose
 	// content stood under a newer name have the time: they may have been renamed.
-	lost   [2]map[signature.Path]time.Time
-	forgot bool      // it was pulled in an earlier life: lost has not all of them
-	most   int       // that were to go at once since the brake was pulled
-	left   int       // that are to go now,
-	less   time.Time // and when some of them came back
+	deleted [2]map[signature.Path]time.Time
+	forgot  bool      // it was pulled in an earlier life: lost has not all of them
+	most    int       // that were to go at once since the brake was pulled
+	left    int       // that are to go now,
+	less    time.Time // and when some of them came back
 
 	// came are names that have come, and still stand, in this brakeMemory and the
 	// last; spent says how many of them have explained a name of theirs that went.
@@ -117,14 +118,21 @@ type tally struct{ doomed, coming, came int }
 
 func (t tally) excess() int { return max(0, t.doomed-t.coming-t.came) }
 
-func newBrake(rule BrakeRule, s BrakeState) *brake {
-	return &brake{rule: rule, forgot: !s.Since.IsZero(), state: BrakeState{s.Since, s.Released.Clone(), s.Pulled}, tally: map[contentKey]tally{}, spent: map[contentKey]int{},
-		aside: map[signature.Path]bool{}}
+func newBrake(c *Core, s BrakeState) *brake {
+	return &brake{
+		Core:   c,
+		rule:   c.cfg.Brake,
+		state:  BrakeState{s.Since, s.Released.Clone(), s.Pulled},
+		braked: map[signature.Path]bool{},
+		tally:  map[contentKey]tally{},
+		forgot: !s.Since.IsZero(),
+		spent:  map[contentKey]int{},
+	}
 }
 
 func (b *brake) pulled() bool { return !b.state.Since.IsZero() }
 
-func (b *brake) count(k contentKey, change func(*tally)) {
+func (b *brake) updateTally(k contentKey, change func(*tally)) {
 	t := b.tally[k]
 	was := t.excess()
 	change(&t)
@@ -139,22 +147,22 @@ func (b *brake) count(k contentKey, change func(*tally)) {
 }
 
 // pending takes in, by +1 or -1, that a path is wanted otherwise than it is shown.
-func (b *brake) pending(p signature.Path, d *pend, by int) {
+func (b *brake) countPending(p signature.Path, d *pendingPath, by int) {
 	switch {
 	case d.doomed:
 		b.withdraw(p)
-		b.count(d.key, func(t *tally) { t.doomed += by })
+		b.updateTally(d.key, func(t *tally) { t.doomed += by })
 	case d.comes:
-		b.count(d.key, func(t *tally) { t.coming += by })
+		b.updateTally(d.key, func(t *tally) { t.coming += by })
 	}
 }
 
 // changed takes in what this disk shows.
 func (b *brake) changed(old, now signature.Record) {
 	if old.OnDisk.Exists() {
-		b.shown--
+		b.entries--
 		if !now.OnDisk.Exists() {
-			if b.aside[now.Path] && b.pulled() { // by a user's hand: it has not come back
+			if b.braked[now.Path] && b.pulled() { // by a user's hand: it has not come back
 				b.state.Pulled.Gone++
 			}
 			delete(b.made[0], now.Path)
@@ -162,7 +170,7 @@ func (b *brake) changed(old, now signature.Record) {
 		}
 	}
 	if now.OnDisk.Exists() {
-		b.shown++
+		b.entries++
 	}
 	if k := contentOf(now.OnDisk); k != contentOf(old.OnDisk) && b.came[0][now.Path] != k && b.came[1][now.Path] != k {
 		b.withdraw(now.Path)
@@ -182,7 +190,7 @@ func (b *brake) withdraw(p signature.Path) {
 func (b *brake) forgetName(k contentKey) {
 	switch n := b.spent[k]; n {
 	case 0:
-		b.count(k, func(t *tally) { t.came-- })
+		b.updateTally(k, func(t *tally) { t.came-- })
 	case 1:
 		delete(b.spent, k)
 	default:
@@ -191,12 +199,12 @@ func (b *brake) forgetName(k contentKey) {
 }
 
 // landed takes in what an apply has done to a path.
-func (b *brake) landed(t ApplyTask, released bool) {
+func (b *brake) countApplied(t ApplyTask, released bool) {
 	switch {
 	case !t.Expect.Exists() && t.Target.Exists():
 		b.level++
 		b.high[0] = max(b.high[0], b.level)
-		for _, lost := range b.lost {
+		for _, lost := range b.deleted {
 			if renamed, ok := lost[t.Path]; ok {
 				delete(lost, t.Path)
 				if b.pulled() && renamed.IsZero() {
@@ -211,7 +219,7 @@ func (b *brake) landed(t ApplyTask, released bool) {
 			}
 			k := contentOf(t.Target)
 			b.came[0][t.Path] = k
-			b.count(k, func(t *tally) { t.came++ })
+			b.updateTally(k, func(t *tally) { t.came++ })
 		}
 	case t.Expect.Exists() && !t.Target.Exists():
 		b.level--
@@ -220,11 +228,11 @@ func (b *brake) landed(t ApplyTask, released bool) {
 		if b.cameFirst(contentOf(t.Expect)) || released {
 			since, renamed = 0, b.rolled // no loss: as if it had never been
 		}
-		if !released && len(b.lost[0]) < maxCame {
-			if b.lost[0] == nil {
-				b.lost[0] = map[signature.Path]time.Time{}
+		if !released && len(b.deleted[0]) < maxCame {
+			if b.deleted[0] == nil {
+				b.deleted[0] = map[signature.Path]time.Time{}
 			}
-			b.lost[0][t.Path] = renamed
+			b.deleted[0][t.Path] = renamed
 		}
 		for i := since; i < brakeSlots; i++ {
 			b.high[i]--
@@ -234,7 +242,7 @@ func (b *brake) landed(t ApplyTask, released bool) {
 
 // makes takes in that a name was made here. A spool that is filled here and emptied
 // elsewhere loses nothing that it had.
-func (b *brake) makes(now time.Time, p signature.Path) {
+func (b *brake) countCreated(now time.Time, p signature.Path) {
 	b.roll(now)
 	if b.made[0] == nil {
 		b.made[0] = map[signature.Path]int{}
@@ -260,7 +268,7 @@ func (b *brake) cameFirst(k contentKey) bool {
 	if b.tally[k].came == 0 {
 		return false
 	}
-	b.count(k, func(t *tally) { t.came-- })
+	b.updateTally(k, func(t *tally) { t.came-- })
 	b.spent[k]++
 	return true
 }
@@ -293,7 +301,7 @@ func (b *brake) roll(now time.Time) {
 		}
 		b.came[0], b.came[1] = nil, b.came[0]
 		if !b.pulled() {
-			b.lost[0], b.lost[1] = nil, b.lost[0]
+			b.deleted[0], b.deleted[1] = nil, b.deleted[0]
 		}
 	}
 }
@@ -302,46 +310,45 @@ func (b *brake) roll(now time.Time) {
 func (b *brake) drop() int { return slices.Max(b.high[:]) - b.level }
 
 // holds tells whether a pending deletion must wait.
-func (b *brake) holds(d *pend) bool {
-	return b.holding && d != nil && d.doomed && b.tally[d.key].excess() > 0
+func (b *brake) stops(d *pendingPath) bool {
+	return b.stopping && d != nil && d.doomed && b.tally[d.key].excess() > 0
 }
 
 // planBrake decides whether deletions are held back in this step.
-func (c *Core) planBrake(now time.Time, fx *Effects, wake *wakeup) {
-	b := c.brake
+func (b *brake) plan(now time.Time, fx *Effects, wake *wakeup) {
 	b.roll(now)
-	held := b.holding
+	held := b.stopping
 	defer func() {
-		if b.freed || held && !b.holding {
-			for p := range b.aside {
-				c.pending.stir(p)
+		if b.freed || held && !b.stopping {
+			for p := range b.braked {
+				b.pending.requeue(p)
 			}
-			clear(b.aside)
+			clear(b.braked)
 		}
 		b.freed = false
 	}()
 	if b.grown {
 		b.calm, b.grown = now, false
 	}
-	loss, entries := b.drop()+b.excess, b.shown+b.drop()
+	loss, entries := b.drop()+b.excess, b.entries+b.drop()
 	switch {
 	case b.pulled() && (b.excess == 0 || b.rule.off()):
 		b.state.Since, b.state.Pulled = time.Time{}, Pulled{}
-		fx.Save, c.headsDue = true, true
+		fx.Save, b.headsDue = true, true
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeBrake, Text: "let go: no deletion is held back any more"})
 	case b.pulled() && b.cameBack(now, wake):
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeBrake, Text: fmt.Sprintf(
 			"let go: most of what was deleted elsewhere is back; %d deletions are followed", b.excess)})
-		c.release(fx)
+		b.release(fx)
 	case !b.pulled() && b.excess > 0 && b.rule.broken(loss, entries):
 		b.state.Since, b.state.Pulled = now, Pulled{Entries: entries, Gone: b.drop()}
 		b.most, b.left, b.forgot = 0, 0, false
-		fx.Save, c.headsDue = true, true
+		fx.Save, b.headsDue = true, true
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeBrake, Text: fmt.Sprintf(
 			"pulled: deletions made elsewhere would take %d of %d paths; %d of them are held back", loss, entries, b.excess)})
 	}
-	b.holding = b.pulled()
-	if b.holding || b.excess == 0 || !b.rule.near(loss, entries) {
+	b.stopping = b.pulled()
+	if b.stopping || b.excess == 0 || !b.rule.near(loss, entries) {
 		b.flood = time.Time{}
 		return
 	}
@@ -353,7 +360,7 @@ func (c *Core) planBrake(now time.Time, fx *Effects, wake *wakeup) {
 		due = last
 	}
 	if due.After(now) && !b.flood.After(now) {
-		b.holding = true
+		b.stopping = true
 		wake.by(due)
 	}
 }
@@ -380,8 +387,7 @@ func (b *brake) cameBack(now time.Time, wake *wakeup) bool {
 
 // release lets go what is held back, and what of it is still to land. What is deleted
 // elsewhere from now on counts anew.
-func (c *Core) release(fx *Effects) {
-	b := c.brake
+func (b *brake) release(fx *Effects) {
 	if !b.pulled() {
 		return
 	}
@@ -389,67 +395,67 @@ func (c *Core) release(fx *Effects) {
 	if b.state.Released == nil {
 		b.state.Released = signature.VersionVector{}
 	}
-	b.state.Released.Join(c.knowledge)
-	for p, d := range c.pending.all {
+	b.state.Released.Join(b.known)
+	for p, d := range b.pending.all {
 		if d.doomed && d.dot.IsZero() {
-			r := c.get(p)
-			r.Applied = letGo
-			c.ix.Put(r)
+			r := b.get(p)
+			r.Applied = releasedDeletion
+			b.ix.Put(r)
 		}
 	}
 	b.high = [brakeSlots]int{}
 	for i := range b.high {
 		b.high[i] = b.level
 	}
-	c.recount()
-	fx.Save, c.headsDue = true, true
+	b.pending.reviewAll()
+	fx.Save, b.headsDue = true, true
 }
 
 // letGo is held where nothing is listed any more and a person has let go what is shown:
 // an absence of no version. A deletion whose tombstone was dropped elsewhere has no dot by
 // which it could be told from one that comes later.
-var letGo = signature.Applied{Version: signature.Version{Sig: signature.Signature{Type: signature.Absent}}, Form: signature.Plain}
+var releasedDeletion = signature.Applied{Version: signature.Version{Sig: signature.Signature{Type: signature.Absent}}, Form: signature.Plain}
 
 // released tells whether a person has let the deletion of what is shown go, which d has
 // made.
-func (c *Core) released(r signature.Record, d signature.Dot) bool {
+func (b *brake) released(r signature.Record, d signature.Dot) bool {
 	if d.IsZero() {
-		return r.Applied == letGo
+		return r.Applied == releasedDeletion
 	}
-	return c.brake.state.Released.Covers(d)
+	return b.state.Released.Covers(d)
 }
 
 // undo makes again what is to be deleted and held back, as it is here: as a change of
 // this node that replaces the deletions. What has several versions is left alone.
-func (c *Core) undo(now time.Time, fx *Effects) {
-	if !c.mayAuthor() {
+func (b *brake) undo(now time.Time, fx *Effects) {
+	if !b.recorder.mayAuthor() {
 		return
 	}
-	paths, _ := c.BrakedPaths(len(c.pending.all))
+	paths, _ := b.BrakedPaths(len(b.pending.all))
 	for _, p := range paths {
-		r := c.get(p)
-		if len(distinct(r.Versions)) > 1 || c.applying[p] {
+		r := b.get(p)
+		if len(distinct(r.Versions)) > 1 || b.applier.active[p] {
 			continue
 		}
-		c.seq++
-		v := signature.Version{Dot: signature.Dot{Actor: c.cfg.Self, Seq: c.seq}, Sig: c.asStands(r), Stamp: now.UnixNano()}
+		b.seq++
+		v := signature.Version{Dot: signature.Dot{Actor: b.cfg.Self, Seq: b.seq}, Sig: b.recorder.currentSig(r), Stamp: now.UnixNano()}
 		if len(r.Versions) > 0 { // otherwise its tombstone was dropped elsewhere
 			v.Stamp = max(v.Stamp, r.Versions[0].Stamp+1)
 		}
-		c.knowledge[c.cfg.Self] = c.seq
-		c.mark(p, c.seq)
+		b.known[b.cfg.Self] = b.seq
+		b.units.noteDivergence(p, b.seq)
 		r.Versions, r.Applied = []signature.Version{v}, signature.Applied{Version: v, Form: signature.Plain}
-		c.put(r)
-		c.count.VersionsMade++
+		b.put(r)
+		b.count.VersionsMade++
 	}
-	c.headsDue, fx.Save = true, true
+	b.headsDue, fx.Save = true, true
 }
 
 // recount looks at all that is pending anew, after the brake has come to see some of
 // it otherwise.
-func (c *Core) recount() {
-	for _, p := range slices.Collect(maps.Keys(c.pending.all)) {
-		c.review(p)
+func (pe *pendingSet) reviewAll() {
+	for _, p := range slices.Collect(maps.Keys(pe.all)) {
+		pe.review(p)
 	}
 }
 
@@ -470,7 +476,7 @@ func (c *Core) RecentlyDeleted() map[signature.Path]bool {
 		return nil
 	}
 	all := map[signature.Path]bool{}
-	for _, lost := range c.brake.lost {
+	for _, lost := range c.brake.deleted {
 		for p, renamed := range lost {
 			if renamed.IsZero() || c.brake.state.Since.Sub(renamed) < brakeWindow { // one too many is better than one too few
 				all[p] = true
@@ -485,7 +491,7 @@ func (c *Core) Braked() Braked {
 	if !c.brake.pulled() {
 		return Braked{}
 	}
-	return Braked{c.brake.state.Since, c.brake.excess, c.brake.shown}
+	return Braked{c.brake.state.Since, c.brake.excess, c.brake.entries}
 }
 
 // BrakedPaths lists deletions that are held back by path, at most max, and counts all
@@ -496,7 +502,7 @@ func (c *Core) BrakedPaths(max int) (paths []signature.Path, by map[signature.No
 		return nil, by
 	}
 	for p, d := range c.pending.all {
-		if c.brake.holds(d) {
+		if c.brake.stops(d) {
 			paths = append(paths, p)
 			if !d.dot.IsZero() {
 				by[d.dot.Actor.Node]++

@@ -69,8 +69,8 @@ func (f *follower) wait(d time.Duration) {
 }
 
 // cut sends one cut with all these paths: there with that target, or gone for "".
-func (f *follower) cut(change func(put func(p, target string))) {
-	var cut signature.Changeset
+func (f *follower) receive(change func(put func(p, target string))) {
+	var cs signature.Changeset
 	change(func(p, target string) {
 		f.seq++
 		v := signature.Version{Dot: signature.Dot{Actor: f.peer, Seq: f.seq}, Stamp: int64(f.seq)}
@@ -79,16 +79,16 @@ func (f *follower) cut(change func(put func(p, target string))) {
 		} else {
 			v.Sig = signature.Signature{Type: signature.Symlink, Target: target}
 		}
-		cut.Paths = append(cut.Paths, signature.PathVersions{Path: signature.Path(p), Versions: []signature.Version{v}})
+		cs.Paths = append(cs.Paths, signature.PathVersions{Path: signature.Path(p), Versions: []signature.Version{v}})
 		f.links[signature.Path(p)] = v
 	})
-	cut.Known = f.core.Known().Clone() // the peer has seen what was made here
-	cut.Known[f.peer] = f.seq
-	f.step(ChangesetIn{From: f.peer.Node, Changeset: cut})
+	cs.Known = f.core.Known().Clone() // the peer has seen what was made here
+	cs.Known[f.peer] = f.seq
+	f.step(ChangesetIn{From: f.peer.Node, Changeset: cs})
 }
 
 func (f *follower) make(prefix string, from, to int) {
-	f.cut(func(put func(string, string)) {
+	f.receive(func(put func(string, string)) {
 		for i := from; i < to; i++ {
 			put(fmt.Sprintf("%s%03d", prefix, i), fmt.Sprintf("content %d", i))
 		}
@@ -96,7 +96,7 @@ func (f *follower) make(prefix string, from, to int) {
 }
 
 func (f *follower) remove(prefix string, from, to int) {
-	f.cut(func(put func(string, string)) {
+	f.receive(func(put func(string, string)) {
 		for i := from; i < to; i++ {
 			put(fmt.Sprintf("%s%03d", prefix, i), "")
 		}
@@ -136,7 +136,7 @@ func (f *follower) userRemoves(prefix string, from, to int) {
 	}
 }
 
-func (f *follower) shown() (n int) {
+func (f *follower) onDisk() (n int) {
 	f.ix.Ascend("", func(r signature.Record) bool {
 		if r.OnDisk.Exists() {
 			n++
@@ -147,10 +147,10 @@ func (f *follower) shown() (n int) {
 }
 
 // want checks how many paths are shown, and how many deletions are held back.
-func (f *follower) want(shown, braked int) {
+func (f *follower) want(onDisk, braked int) {
 	f.t.Helper()
-	if got := f.shown(); got != shown || f.core.Braked().Paths != braked {
-		f.t.Errorf("%d paths are shown and %+v, want %d and %d", got, f.core.Braked(), shown, braked)
+	if got := f.onDisk(); got != onDisk || f.core.Braked().Paths != braked {
+		f.t.Errorf("%d paths are shown and %+v, want %d and %d", got, f.core.Braked(), onDisk, braked)
 	}
 }
 
@@ -164,7 +164,7 @@ func TestBrake_I6(t *testing.T) {
 			f.remove("a", 0, 100)
 			f.wait(2 * time.Minute)
 			f.want(100, 100)
-			f.cut(func(put func(string, string)) {
+			f.receive(func(put func(string, string)) {
 				for i := range 5 {
 					put(fmt.Sprintf("b%03d", i), fmt.Sprintf("new %d", i))
 				}
@@ -175,8 +175,8 @@ func TestBrake_I6(t *testing.T) {
 			if len(paths) != 2 || paths[0] != "a001" || by[f.peer.Node] != 99 {
 				f.t.Errorf("listed are %q, %v", paths, by)
 			}
-			if landed := f.core.Applied(); landed[f.peer] != 101 {
-				f.t.Errorf("landed is %v: deletions that are held back hold it up", landed)
+			if applied := f.core.Applied(); applied[f.peer] != 101 {
+				f.t.Errorf("landed is %v: deletions that are held back hold it up", applied)
 			}
 			f.step(Release{})
 			f.want(6, 0)
@@ -187,7 +187,7 @@ func TestBrake_I6(t *testing.T) {
 				f.remove("a", i, i+4)
 				f.wait(250 * time.Millisecond)
 			}
-			if n := f.shown(); n < 85 || f.core.Braked().Paths != n {
+			if n := f.onDisk(); n < 85 || f.core.Braked().Paths != n {
 				f.t.Errorf("%d paths are left, %+v", n, f.core.Braked())
 			}
 		}},
@@ -255,7 +255,7 @@ func TestBrake_I6(t *testing.T) {
 		}},
 		{"everything is renamed at once: followed", func(f *follower) {
 			f.make("a", 0, 100)
-			f.cut(func(put func(string, string)) {
+			f.receive(func(put func(string, string)) {
 				for i := range 100 {
 					put(fmt.Sprintf("b%03d", i), fmt.Sprintf("content %d", i))
 					put(fmt.Sprintf("a%03d", i), "")
@@ -276,7 +276,7 @@ func TestBrake_I6(t *testing.T) {
 		}},
 		{"some are renamed and most go: the renames are followed", func(f *follower) {
 			f.make("a", 0, 100)
-			f.cut(func(put func(string, string)) {
+			f.receive(func(put func(string, string)) {
 				for i := range 100 {
 					if i < 20 {
 						put(fmt.Sprintf("b%03d", i), fmt.Sprintf("content %d", i))
@@ -289,7 +289,7 @@ func TestBrake_I6(t *testing.T) {
 		}},
 		{"other contents come in the same number: held", func(f *follower) {
 			f.make("a", 0, 100)
-			f.cut(func(put func(string, string)) {
+			f.receive(func(put func(string, string)) {
 				for i := range 100 {
 					put(fmt.Sprintf("a%03d", i), "")
 					put(fmt.Sprintf("z%03d", i), fmt.Sprintf("other %d", i))
@@ -444,12 +444,12 @@ func TestBrakeHoldsWhatComesBitByBit_I6(t *testing.T) {
 	for i := 0; i < 200; i += 10 {
 		f.remove("a", i, i+10)
 		f.wait(250 * time.Millisecond)
-		if f.shown() < 170 {
-			t.Fatalf("%d of 200 are left once %d are deleted elsewhere", f.shown(), i+10)
+		if f.onDisk() < 170 {
+			t.Fatalf("%d of 200 are left once %d are deleted elsewhere", f.onDisk(), i+10)
 		}
 	}
 	f.wait(10 * time.Second)
-	if left := f.shown(); left < 170 || f.core.Braked().Paths != left {
+	if left := f.onDisk(); left < 170 || f.core.Braked().Paths != left {
 		t.Errorf("%d are left, %+v", left, f.core.Braked())
 	}
 	f = newFollower(t, rule)

@@ -53,96 +53,98 @@ type DifferOut struct {
 }
 
 // Digest is the digest of all that is listed.
-func (c *Core) Digest() signature.Sum { return c.digest }
+func (c *Core) Digest() signature.Sum { return c.comparer.digest }
 
 // Sums are the digests of all leaves of what is listed.
-func (c *Core) Sums() signature.Sums { return c.sums }
+func (c *Core) Sums() signature.Sums { return c.comparer.sums }
 
 // A comparison is how far this node has got with comparing itself to a peer.
 type comparison struct {
-	head  signature.Sum // the digest of its last head
-	apart time.Time     // since when no head has shown both to agree; zero: they do
-	last  time.Time     // when leaves were last compared
-	asked time.Time     // when our sums went out; zero: no answer is due
+	head         signature.Sum // the digest of its last head
+	differsSince time.Time     // since when no head has shown both to agree; zero: they do
+	last         time.Time     // when leaves were last compared
+	asked        time.Time     // when our sums went out; zero: no answer is due
 	// compared: in this session, with all of our floor; it may be given our knowledge.
 	compared bool
 	since    signature.VersionVector // what it knew then, at least
 	forced   bool
 	whole    *signature.LeafSet // what the next cut to it must list whole
-	going    *signature.LeafSet // and the one under way
+	inFlight *signature.LeafSet // and the one under way
 }
 
 // relisted keeps the digest when what a path lists changes.
-func (c *Core) relisted(old, r signature.Record) {
+func (co *comparer) updateDigest(old, r signature.Record) {
 	if slices.Equal(old.Versions, r.Versions) {
 		return
 	}
 	leaf := signature.LeafOf(r.Path)
 	was := signature.SumOf(signature.PathVersions{Path: r.Path, Versions: old.Versions})
 	is := signature.SumOf(signature.PathVersions{Path: r.Path, Versions: r.Versions})
-	c.sums[leaf] = c.sums[leaf].Sub(was).Add(is)
-	c.digest = c.digest.Sub(was).Add(is)
-	delete(c.disputes, r.Path)
+	co.sums[leaf] = co.sums[leaf].Sub(was).Add(is)
+	co.digest = co.digest.Sub(was).Add(is)
+	delete(co.disputes, r.Path)
 }
 
 // agrees tells whether a peer knows and lists the same, as far as its last head says.
-func (c *Core) agrees(p *peer) bool { return p.cmp.head == c.digest && p.told.Equal(c.knowledge) }
+func (co *comparer) agrees(p *peer) bool {
+	return p.cmp.head == co.digest && p.headKnown.Equal(co.known)
+}
 
 // planCompare sends our sums to peers that a comparison is due with.
-func (c *Core) planCompare(now time.Time, fx *Effects, wake *wakeup) {
-	for _, id := range sortedPeers(c.peers) {
-		p := c.peers[id]
+func (co *comparer) plan(now time.Time, fx *Effects, wake *wakeup) {
+	for _, id := range sortedPeers(co.peers.connected) {
+		p := co.peers.connected[id]
 		switch {
-		case c.agrees(p):
-			p.cmp.apart = time.Time{}
-			maps.DeleteFunc(c.disputes, func(_ signature.Path, d Dispute) bool { return d.Peer == id })
-		case p.cmp.apart.IsZero():
-			p.cmp.apart = now
+		case co.agrees(p):
+			p.cmp.differsSince = time.Time{}
+			maps.DeleteFunc(co.disputes, func(_ signature.Path, d Dispute) bool { return d.Peer == id })
+		case p.cmp.differsSince.IsZero():
+			p.cmp.differsSince = now
 		}
 		// Whole leaves go out with the next cut, and nothing need be compared before.
 		// To one that our floor has outgrown meanwhile no cut goes without.
-		waits := p.cmp.going != nil || p.cmp.whole != nil && c.covered(p)
-		if waits || !p.cmp.asked.IsZero() && now.Sub(p.cmp.asked) < compareAgain || !c.compareDue(now, p) {
-			if !waits && !p.cmp.apart.IsZero() && p.told.Equal(c.knowledge) {
+		waits := p.cmp.inFlight != nil || p.cmp.whole != nil && co.pruner.covered(p)
+		if waits || !p.cmp.asked.IsZero() && now.Sub(p.cmp.asked) < compareAgain || !co.isDue(now, p) {
+			if !waits && !p.cmp.differsSince.IsZero() && p.headKnown.Equal(co.known) {
 				wake.by(p.cmp.last.Add(compareAgain)) // nothing else would bring us here
 			}
 			continue
 		}
 		p.cmp.asked, p.cmp.last, p.cmp.forced = now, now, false
-		sums := c.sums
+		sums := co.sums
 		fx.Sums = append(fx.Sums, SumsOut{To: id, Sums: &sums})
-		c.count.Comparisons++
+		co.count.Comparisons++
 	}
 }
 
-func (c *Core) compareDue(now time.Time, p *peer) bool {
+func (co *comparer) isDue(now time.Time, p *peer) bool {
 	switch {
 	case withoutComparison:
 		return false
-	case p.cmp.forced, !c.covered(p):
+	case p.cmp.forced, !co.pruner.covered(p):
 		return true
-	case p.cmp.apart.IsZero():
+	case p.cmp.differsSince.IsZero():
 		return false
-	case p.told.Equal(c.knowledge): // and listing otherwise
+	case p.headKnown.Equal(co.known): // and listing otherwise
 		return p.cmp.last.IsZero() || now.Sub(p.cmp.last) >= compareAgain
 	}
-	return now.Sub(p.cmp.apart) > compareEvery && now.Sub(p.cmp.last) > compareEvery
+	return now.Sub(p.cmp.differsSince) > compareEvery && now.Sub(p.cmp.last) > compareEvery
 }
 
 // sumsIn answers a peer's sums.
-func (c *Core) sumsIn(now time.Time, ev Sums, fx *Effects) {
-	p := c.peers[ev.From]
+func (co *comparer) sumsIn(now time.Time, ev Sums, fx *Effects) {
+	p := co.peers.connected[ev.From]
 	if p == nil {
 		return
 	}
 	out := DifferOut{To: ev.From}
 	var some signature.LeafSet
 	for l, sum := range ev.Sums {
-		if sum == c.sums[l] {
+		if sum == co.sums[l] {
 			continue
 		}
 		out.Leaves.Put(signature.Leaf(l))
-		if c.sums[l] == (signature.Sum{}) {
+		if co.sums[l] == (signature.Sum{}) {
 			out.Empty.Put(signature.Leaf(l))
 		}
 		if sum != (signature.Sum{}) {
@@ -150,12 +152,12 @@ func (c *Core) sumsIn(now time.Time, ev Sums, fx *Effects) {
 		}
 	}
 	fx.Differ = append(fx.Differ, out)
-	c.compared(now, p, out.Leaves, some)
+	co.compared(now, p, out.Leaves, some)
 }
 
 // differIn takes in the answer to our sums.
-func (c *Core) differIn(now time.Time, ev Differ) {
-	p := c.peers[ev.From]
+func (co *comparer) differIn(now time.Time, ev Differ) {
+	p := co.peers.connected[ev.From]
 	if p == nil || p.cmp.asked.IsZero() {
 		return
 	}
@@ -164,26 +166,26 @@ func (c *Core) differIn(now time.Time, ev Differ) {
 	for i, b := range ev.Empty {
 		some[i] &^= b
 	}
-	c.compared(now, p, ev.Leaves, some)
+	co.compared(now, p, ev.Leaves, some)
 }
 
 // compared notes the leaves in which a peer lists something else, and those of them in
 // which it lists anything. Where it lists nothing, nothing can be there that we know to
 // be superseded, and an ordinary cut brings it the rest: unless it knows all that we
 // know, when both sides must hear what is the matter.
-func (c *Core) compared(now time.Time, p *peer, differ, some signature.LeafSet) {
+func (co *comparer) compared(now time.Time, p *peer, differ, some signature.LeafSet) {
 	p.cmp.last, p.cmp.compared, p.cmp.since = now, true, p.known.Clone()
 	if differ == (signature.LeafSet{}) {
 		return
 	}
-	if p.told.Equal(c.knowledge) {
+	if p.headKnown.Equal(co.known) {
 		some = differ
 	}
-	p.cmp.owes(&some)
+	p.cmp.sendWhole(&some)
 }
 
 // owes has the next cut to a peer list some leaves whole.
-func (m *comparison) owes(some *signature.LeafSet) {
+func (m *comparison) sendWhole(some *signature.LeafSet) {
 	if m.whole == nil {
 		m.whole = &signature.LeafSet{}
 	}
@@ -192,11 +194,11 @@ func (m *comparison) owes(some *signature.LeafSet) {
 
 // factless notes whether a folder is implied of which nothing is listed, and was never held
 // here with facts of its own: its tombstone has gone, with those that it kept.
-func (c *Core) factless(p signature.Path, is bool) {
+func (co *comparer) setNeedsMetadata(p signature.Path, is bool) {
 	if !is {
-		delete(c.unlisted, p)
-	} else if !c.unlisted[p] {
-		c.unlisted[p], c.asks = true, true
+		delete(co.needMetadata, p)
+	} else if !co.needMetadata[p] {
+		co.needMetadata[p], co.mustAsk = true, true
 	}
 }
 
@@ -204,34 +206,34 @@ func (c *Core) factless(p signature.Path, is bool) {
 // may have waited for a machine that is no member here: no cut would tell of it, and who lists
 // it would show its facts for ever, and we made up ones. So it goes there as well, and the
 // folder is made anew.
-func (c *Core) askFacts() {
-	if !c.asks {
+func (co *comparer) askForMetadata() {
+	if !co.mustAsk {
 		return
 	}
-	c.asks = false
+	co.mustAsk = false
 	var leaves signature.LeafSet
-	for d := range c.unlisted {
+	for d := range co.needMetadata {
 		leaves.Put(signature.LeafOf(d))
 	}
 	if leaves == (signature.LeafSet{}) || withoutAsking {
 		return
 	}
-	for _, p := range c.peers {
-		p.cmp.owes(&leaves)
+	for _, p := range co.peers.connected {
+		p.cmp.sendWhole(&leaves)
 	}
 }
 
 // wholeListings adds to a cut the leaves that it must list whole.
-func (c *Core) wholeListings(cut *signature.Changeset, whole *signature.LeafSet) {
-	cut.Whole = whole
-	there := make(map[signature.Path]bool, len(cut.Paths))
-	for _, l := range cut.Paths {
-		there[l.Path] = true
+func (co *comparer) addWholeLeaves(cs *signature.Changeset, whole *signature.LeafSet) {
+	cs.Whole = whole
+	there := make(map[signature.Path]bool, len(cs.Paths))
+	for _, pv := range cs.Paths {
+		there[pv.Path] = true
 	}
 	for leaf := range whole.All {
-		c.ix.ByLeaf(leaf, func(p signature.Path) bool {
+		co.ix.ByLeaf(leaf, func(p signature.Path) bool {
 			if !there[p] {
-				cut.Paths = append(cut.Paths, signature.PathVersions{Path: p, Versions: c.get(p).Versions})
+				cs.Paths = append(cs.Paths, signature.PathVersions{Path: p, Versions: co.get(p).Versions})
 			}
 			return true
 		})
@@ -241,14 +243,14 @@ func (c *Core) wholeListings(cut *signature.Changeset, whole *signature.LeafSet)
 // mergeWhole merges the leaves that a cut lists whole: what it does not name, its
 // sender does not list. What neither side can have superseded without the other's
 // knowing is not merged but disputed: a clone, a rollback or a bug.
-func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cut signature.Changeset, floor signature.VersionVector, units *takeover, fx *Effects) {
+func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cs signature.Changeset, pruned signature.VersionVector, units *unitMerge, fx *Effects) {
 	theirs := map[signature.Path]signature.PathVersions{}
-	for _, l := range cut.Paths {
-		if cut.Whole.Has(signature.LeafOf(l.Path)) && units.of(l.Path) == merge {
-			theirs[l.Path] = l
+	for _, pv := range cs.Paths {
+		if cs.Whole.Has(signature.LeafOf(pv.Path)) && units.of(pv.Path) == merge {
+			theirs[pv.Path] = pv
 		}
 	}
-	for leaf := range cut.Whole.All {
+	for leaf := range cs.Whole.All {
 		c.ix.ByLeaf(leaf, func(p signature.Path) bool {
 			if _, named := theirs[p]; !named && units.of(p) == merge {
 				theirs[p] = signature.PathVersions{Path: p}
@@ -256,17 +258,17 @@ func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cut signature.Ch
 			return true
 		})
 	}
-	before := c.digest
+	before := c.comparer.digest
 	for _, p := range slices.Sorted(maps.Keys(theirs)) {
-		l := theirs[p]
-		if v, odd := c.disputed(l, cut, floor); odd && !c.heldUnit(p) {
-			c.dispute(now, from, p, v, fx)
+		pv := theirs[p]
+		if v, odd := c.comparer.disputed(pv, cs, pruned); odd && !c.units.splitBlocked(p) {
+			c.comparer.dispute(now, from, p, v, fx)
 			continue
 		}
-		delete(c.disputes, p)
-		c.mergeListing(l, cut.Known)
+		delete(c.comparer.disputes, p)
+		c.mergePath(pv, cs.Known)
 	}
-	if c.digest != before {
+	if c.comparer.digest != before {
 		c.headsDue, fx.Save = true, true
 	}
 }
@@ -274,15 +276,15 @@ func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cut signature.Ch
 // disputed looks for a version that one side lists, and the other knows and does not
 // list, though it knows of the path nothing that the first does not know: neither a
 // version that it lists nor a tombstone that it has dropped.
-func (c *Core) disputed(l signature.PathVersions, cut signature.Changeset, floor signature.VersionVector) (signature.Version, bool) {
-	r := c.get(l.Path)
+func (co *comparer) disputed(pv signature.PathVersions, cs signature.Changeset, pruned signature.VersionVector) (signature.Version, bool) {
+	r := co.get(pv.Path)
 	if withoutDisputes {
 		return signature.Version{}, false
 	}
-	if v, odd := missing(r.Versions, l.Versions, cut.Known, cut.Pruned); odd && coversListed(c.knowledge, l.Versions) && c.knowledge.CoversAll(cut.Pruned) {
+	if v, odd := droppedBy(r.Versions, pv.Versions, cs.Known, cs.Pruned); odd && coversVersions(co.known, pv.Versions) && co.known.CoversAll(cs.Pruned) {
 		return v, true
 	}
-	if v, odd := missing(l.Versions, r.Versions, c.knowledge, floor); odd && coversListed(cut.Known, r.Versions) && cut.Known.CoversAll(floor) {
+	if v, odd := droppedBy(pv.Versions, r.Versions, co.known, pruned); odd && coversVersions(cs.Known, r.Versions) && cs.Known.CoversAll(pruned) {
 		return v, true
 	}
 	return signature.Version{}, false
@@ -291,20 +293,20 @@ func (c *Core) disputed(l signature.PathVersions, cut signature.Changeset, floor
 // missing looks in ours for a version that they know and do not list. A tombstone that
 // their floor covers they may have dropped: not all who list it need have been members
 // then.
-func missing(ours, theirs []signature.Version, k, floor signature.VersionVector) (signature.Version, bool) {
+func droppedBy(ours, theirs []signature.Version, k, pruned signature.VersionVector) (signature.Version, bool) {
 	for _, v := range ours {
-		if k.Covers(v.Dot) && !lists(theirs, v.Dot) && (v.Sig.Exists() || !floor.Covers(v.Dot)) {
+		if k.Covers(v.Dot) && !hasDot(theirs, v.Dot) && (v.Sig.Exists() || !pruned.Covers(v.Dot)) {
 			return v, true
 		}
 	}
 	return signature.Version{}, false
 }
 
-func lists(vs []signature.Version, d signature.Dot) bool {
+func hasDot(vs []signature.Version, d signature.Dot) bool {
 	return slices.ContainsFunc(vs, func(v signature.Version) bool { return v.Dot == d })
 }
 
-func coversListed(k signature.VersionVector, vs []signature.Version) bool {
+func coversVersions(k signature.VersionVector, vs []signature.Version) bool {
 	return !slices.ContainsFunc(vs, func(v signature.Version) bool { return !k.Covers(v.Dot) })
 }
 
@@ -320,23 +322,41 @@ type Dispute struct {
 // maxDisputes bounds what is remembered of them.
 const maxDisputes = 1000
 
-func (c *Core) dispute(now time.Time, from signature.NodeID, p signature.Path, v signature.Version, fx *Effects) {
-	if _, known := c.disputes[p]; known || len(c.disputes) >= maxDisputes {
+func (co *comparer) dispute(now time.Time, from signature.NodeID, p signature.Path, v signature.Version, fx *Effects) {
+	if _, known := co.disputes[p]; known || len(co.disputes) >= maxDisputes {
 		return
 	}
 	d := Dispute{Path: p, Peer: from, Since: now, Text: fmt.Sprintf(
 		"%v is listed on one side alone, though both know it: a restored or cloned node, or a bug; not merged. Change the path where its state is right", v.Dot)}
-	c.disputes[p] = d
-	fx.Notices = append(fx.Notices, Notice{Kind: NoticeAlarm, Path: p, Peer: from, Text: d.Text, Own: v.Dot.Actor == c.cfg.Self})
+	co.disputes[p] = d
+	fx.Notices = append(fx.Notices, Notice{Kind: NoticeAlarm, Path: p, Peer: from, Text: d.Text, Own: v.Dot.Actor == co.cfg.Self})
 }
 
 // Disputes lists the disputed paths, at most max of them.
 func (c *Core) Disputes(max int) []Dispute {
 	var all []Dispute
-	for _, p := range slices.Sorted(maps.Keys(c.disputes)) {
+	for _, p := range slices.Sorted(maps.Keys(c.comparer.disputes)) {
 		if len(all) < max {
-			all = append(all, c.disputes[p])
+			all = append(all, c.comparer.disputes[p])
 		}
 	}
 	return all
+}
+
+// The comparer finds the differences that changesets missed (anti-entropy). A head carries the
+// digest of its node's versions, and two nodes with the same version vector must have the same
+// digest. If they do not, or have not been seen to agree for compareEvery, one sends the sums of
+// its digest's leaves. Each then sends the differing leaves whole in its next changeset. That
+// changeset is a snapshot like any other, so it does not matter what has changed since the sums.
+type comparer struct {
+	*Core
+	sums         signature.Sums // per leaf
+	digest       signature.Sum  // their total
+	disputes     map[signature.Path]Dispute
+	needMetadata map[signature.Path]bool // see setNeedsMetadata
+	mustAsk      bool                    // a peer may not have been asked for those
+}
+
+func newComparer(c *Core) *comparer {
+	return &comparer{Core: c, disputes: map[signature.Path]Dispute{}, needMetadata: map[signature.Path]bool{}}
 }

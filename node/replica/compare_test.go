@@ -35,9 +35,9 @@ func duoVersion(d signature.Dot, text string) signature.Version {
 }
 
 // side makes one of the cores over what it lists. Its disk shows nothing.
-func (d *duo) side(i int, a signature.Actor, k signature.VersionVector, listed map[signature.Path]signature.Version) {
+func (d *duo) side(i int, a signature.Actor, k signature.VersionVector, versions map[signature.Path]signature.Version) {
 	d.ix[i] = index.NewMemory()
-	for p, v := range listed {
+	for p, v := range versions {
 		d.ix[i].Put(signature.Record{Path: p, Versions: []signature.Version{v}})
 	}
 	d.node[i] = a.Node
@@ -98,7 +98,7 @@ func (d *duo) tick(after time.Duration) {
 	d.step(1, Tick{})
 }
 
-func (d *duo) lists(i int, p signature.Path) string {
+func (d *duo) versions(i int, p signature.Path) string {
 	var dots []string
 	r, _ := d.ix[i].Get(p)
 	for _, v := range r.Versions {
@@ -110,7 +110,7 @@ func (d *duo) lists(i int, p signature.Path) string {
 func (d *duo) wantSame(p signature.Path, want signature.Dot) {
 	d.t.Helper()
 	for i := range d.core {
-		if got := d.lists(i, p); got != want.String() {
+		if got := d.versions(i, p); got != want.String() {
 			d.t.Errorf("side %d lists %q for %s, want %v", i, got, p, want)
 		}
 	}
@@ -128,7 +128,7 @@ func TestComparisonFindsWhatWasNotSent(t *testing.T) {
 	d.step(0, PeerUp{ID: duoB.Node, Known: signature.VersionVector{duoA: 3}})
 	d.step(0, HeadIn{ID: duoB.Node, Known: signature.VersionVector{duoA: 2}, Digest: d.core[1].Digest()})
 	d.step(1, PeerUp{ID: duoA.Node, Known: signature.VersionVector{duoA: 3}, Digest: d.core[0].Digest()})
-	if got := d.lists(1, "p"); got != dot(2).String() {
+	if got := d.versions(1, "p"); got != dot(2).String() {
 		t.Fatalf("B lists %q before any comparison: this test shows nothing", got)
 	}
 	d.step(1, Compare{})
@@ -175,10 +175,10 @@ func TestEqualKnowledgeDifferentListings_I2_I11(t *testing.T) {
 	d.side(0, duoA, k, map[signature.Path]signature.Version{"p": duoVersion(dot(4), "a"), "only": duoVersion(dot(6), "x")})
 	d.side(1, duoB, k, map[signature.Path]signature.Version{"p": duoVersion(dot(5), "b")})
 	d.up()
-	if a, b := d.lists(0, "p"), d.lists(1, "p"); a != dot(4).String() || b != dot(5).String() {
+	if a, b := d.versions(0, "p"), d.versions(1, "p"); a != dot(4).String() || b != dot(5).String() {
 		t.Errorf("merged: A lists %q, B %q", a, b)
 	}
-	if got := d.lists(0, "only"); got != dot(6).String() {
+	if got := d.versions(0, "only"); got != dot(6).String() {
 		t.Errorf("A lists %q for what B does not list", got)
 	}
 	for i, c := range d.core {
@@ -200,7 +200,7 @@ func TestEqualKnowledgeDifferentListings_I2_I11(t *testing.T) {
 		r, _ := d.ix[0].Get(p)
 		r.Versions = []signature.Version{v}
 		d.core[0].put(r)
-		d.core[0].seq, d.core[0].knowledge[duoA] = v.Dot.Seq, v.Dot.Seq
+		d.core[0].seq, d.core[0].known[duoA] = v.Dot.Seq, v.Dot.Seq
 	}
 	d.core[0].headsDue = true
 	d.tick(compareAgain + time.Second)
@@ -224,20 +224,20 @@ func TestFloorGrowsDuringComparison_I1(t *testing.T) {
 		c := New(Config{Self: duoA}, ix, Start{Seq: 1, Known: signature.VersionVector{duoA: 1}})
 		b, third := duoB.Node, signature.Actor{Node: signature.NodeID{3}, Incarnation: 1}
 		now := epoch
-		var sums, cuts int
+		var sums, changesets int
 		step := func(ev Event) (last signature.Changeset) {
 			now = now.Add(10 * time.Millisecond)
 			fx := c.Step(now, ev)
 			sums += len(fx.Sums)
-			cuts += len(fx.Changesets)
-			for _, cut := range fx.Changesets {
-				last = cut.Changeset
+			changesets += len(fx.Changesets)
+			for _, cs := range fx.Changesets {
+				last = cs.Changeset
 			}
 			return last
 		}
 		step(PeerUp{ID: b})
-		if cuts != 1 {
-			t.Fatalf("%d cuts under way", cuts)
+		if changesets != 1 {
+			t.Fatalf("%d cuts under way", changesets)
 		}
 		theirs := &signature.Sums{}
 		theirs[signature.LeafOf("p")] = signature.Sum{1}
@@ -249,9 +249,9 @@ func TestFloorGrowsDuringComparison_I1(t *testing.T) {
 		step(Acked{ID: b, OK: taken})
 		var differ signature.LeafSet
 		differ.Put(signature.LeafOf("p"))
-		cut := step(Differ{From: b, Leaves: differ})
-		if cuts != 2 || cut.Whole == nil || !cut.Whole.Has(signature.LeafOf("p")) || cut.Pruned[third] != 5 {
-			t.Errorf("taken %v: %d cuts, the last %+v", taken, cuts, cut)
+		cs := step(Differ{From: b, Leaves: differ})
+		if changesets != 2 || cs.Whole == nil || !cs.Whole.Has(signature.LeafOf("p")) || cs.Pruned[third] != 5 {
+			t.Errorf("taken %v: %d cuts, the last %+v", taken, changesets, cs)
 		}
 	}
 }

@@ -15,15 +15,15 @@ import (
 // one first at once; one of them, elected, stores the contents of the others and
 // then mints the verdict, a version that replaces all it lists.
 type conflict struct {
-	since   time.Time
-	noticed bool
-	merges  bool                    // no content loses
-	rests   bool                    // and something else will be shown: nothing lands before the verdict,
-	late    bool                    // unless that does not come
-	have    map[signature.Hash]bool // stood in this node's conflict store; false: it did not
-	storing bool
-	fetch   FetchItem // of a loser's content
-	retry   time.Time
+	since         time.Time
+	noticed       bool
+	merges        bool                    // no content loses
+	waitsForMerge bool                    // and something else will be shown: nothing lands before the verdict,
+	overdue       bool                    // unless that does not come
+	have          map[signature.Hash]bool // stood in this node's conflict store; false: it did not
+	storing       bool
+	fetch         FetchItem // of a loser's content
+	retry         time.Time
 }
 
 // verdictWait lets a burst of writes to one path end before it is judged.
@@ -34,39 +34,39 @@ const verdictWait = 100 * time.Millisecond
 const mergeWait = time.Second
 
 // patience is how long each node that is to decide leaves the next one waiting.
-const patience = 10 * time.Second
+const electionTimeout = 10 * time.Second
 
-func (c *Core) settleConflicts(now time.Time, fx *Effects, wake *wakeup) {
-	if len(c.conflicts) == 0 {
+func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
+	if len(re.open) == 0 {
 		return
 	}
-	for _, p := range slices.Sorted(maps.Keys(c.conflicts)) {
-		k := c.conflicts[p]
-		if c.heldUnit(p) {
+	for _, p := range slices.Sorted(maps.Keys(re.open)) {
+		k := re.open[p]
+		if re.units.splitBlocked(p) {
 			continue // the unit is decided as a whole
 		}
-		r := c.get(p)
+		r := re.get(p)
 		if k.since.IsZero() {
 			k.since = now
 		}
 		if !k.noticed && !k.merges {
 			k.noticed = true
-			c.count.Conflicts++
+			re.count.Conflicts++
 			fx.Notices = append(fx.Notices, Notice{Kind: NoticeConflict, Path: p, Text: fmt.Sprintf("%d versions", len(distinct(r.Versions)))})
 		}
-		if k.rests && !k.late {
+		if k.waitsForMerge && !k.overdue {
 			if late := k.since.Add(mergeWait); late.After(now) {
 				wake.by(late)
 			} else {
-				k.late = true
-				c.review(p)
+				k.overdue = true
+				re.pending.review(p)
 			}
 		}
-		due := k.since.Add(verdictWait + time.Duration(c.before(r))*patience)
+		due := k.since.Add(verdictWait + time.Duration(re.rank(r))*electionTimeout)
 		if !k.merges && mayBeOldCopy(r.Versions) {
-			due = due.Add(patience)
+			due = due.Add(electionTimeout)
 		}
-		ours := c.mayAuthor() && !c.untold(p) && (c.pending.all[p] == nil || k.rests) && !c.applying[p] && !k.storing
+		ours := re.recorder.mayAuthor() && !re.echo.unresolved(p) && (re.pending.all[p] == nil || k.waitsForMerge) && !re.applier.active[p] && !k.storing
 		if ours && due.After(now) {
 			wake.by(due)
 		}
@@ -74,7 +74,7 @@ func (c *Core) settleConflicts(now time.Time, fx *Effects, wake *wakeup) {
 			k.fetch = FetchItem{} // it may have been ours to decide: nobody would take what comes
 			continue
 		}
-		c.settle(now, p, r, k, fx, wake)
+		re.settle(now, p, r, k, fx, wake)
 	}
 }
 
@@ -82,19 +82,19 @@ func (c *Core) settleConflicts(now time.Time, fx *Effects, wake *wakeup) {
 // the versions, so that all who can reach each other agree without a word: the lowest
 // of the authors, then of the others who hold one. The next one takes over where the
 // first does not decide: it may be cut off from a content, or its path be blocked.
-func (c *Core) before(r signature.Record) (n int) {
+func (re *resolver) rank(r signature.Record) (n int) {
 	author := func(id signature.NodeID) bool {
 		return slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Dot.Actor.Node == id })
 	}
-	self := c.cfg.Self.Node
+	self := re.cfg.Self.Node
 	mine := author(self)
-	for id, p := range c.peers {
+	for id, p := range re.peers.connected {
 		switch theirs := author(id); {
 		case p.receiveOnly || withoutElection:
 		case theirs != mine && mine:
 		case theirs && (!mine || id.Compare(self) < 0):
 			n++
-		case !theirs && id.Compare(self) < 0 && slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return p.landed.Covers(v.Dot) }):
+		case !theirs && id.Compare(self) < 0 && slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return p.applied.Covers(v.Dot) }):
 			n++
 		}
 	}
@@ -103,15 +103,15 @@ func (c *Core) before(r signature.Record) (n int) {
 
 // settle brings the losers' contents into the conflict store, one after the other,
 // and then decides.
-func (c *Core) settle(now time.Time, p signature.Path, r signature.Record, k *conflict, fx *Effects, wake *wakeup) {
-	t, ok := c.targetOf(r)
+func (re *resolver) settle(now time.Time, p signature.Path, r signature.Record, k *conflict, fx *Effects, wake *wakeup) {
+	t, ok := re.targetOf(r)
 	if !ok {
 		return
 	}
 	k.fetch = FetchItem{}
-	u := c.rule(r, t)
+	u := re.rule(r, t)
 	if u.merged && !withoutLosers {
-		if s := c.staged[p]; u.sig.Type == signature.File && u.sig.Size > 0 && !r.OnDisk.SameContent(u.sig) && s.hash != u.sig.Hash {
+		if s := re.fetcher.staged[p]; u.sig.Type == signature.File && u.sig.Size > 0 && !r.OnDisk.SameContent(u.sig) && s.hash != u.sig.Hash {
 			// Who has made it may replace it before it has heard of the verdict: then nobody had it.
 			k.fetch = FetchItem{Path: p, Dot: u.of.Dot, Hash: u.sig.Hash, Size: u.sig.Size}
 			if k.retry.After(now) {
@@ -119,7 +119,7 @@ func (c *Core) settle(now time.Time, p signature.Path, r signature.Record, k *co
 			}
 			return
 		}
-		c.verdict(r, t, u, fx)
+		re.verdict(r, t, u, fx)
 		return
 	}
 	for _, v := range distinct(r.Versions) {
@@ -127,8 +127,8 @@ func (c *Core) settle(now time.Time, p signature.Path, r signature.Record, k *co
 			break
 		}
 		// What is shown first loses, too, where only another side has changed the content.
-		shown := v.Dot == t.Version.Dot && t.Form == signature.Plain || v.Sig.SameContent(r.OnDisk)
-		if shown && (t.Form != signature.Plain || u.sig.SameContent(t.Sig)) || k.have[v.Sig.Hash] {
+		onDisk := v.Dot == t.Version.Dot && t.Form == signature.Plain || v.Sig.SameContent(r.OnDisk)
+		if onDisk && (t.Form != signature.Plain || u.sig.SameContent(t.Sig)) || k.have[v.Sig.Hash] {
 			continue
 		}
 		switch v.Sig.Type {
@@ -143,7 +143,7 @@ func (c *Core) settle(now time.Time, p signature.Path, r signature.Record, k *co
 		default:
 			continue // a folder, a tombstone or a special file is all in its record
 		}
-		if s, ok := c.staged[p]; ok && s.hash == v.Sig.Hash {
+		if s, ok := re.fetcher.staged[p]; ok && s.hash == v.Sig.Hash {
 			k.storing = true
 			fx.Store = append(fx.Store, StoreTask{Path: p, Version: v, Staged: s.Staged})
 			return
@@ -153,7 +153,7 @@ func (c *Core) settle(now time.Time, p signature.Path, r signature.Record, k *co
 			fx.Store = append(fx.Store, StoreTask{Path: p, Version: v})
 			return
 		}
-		if shown {
+		if onDisk {
 			k.storing = true
 			fx.Store = append(fx.Store, StoreTask{Path: p, Version: v, Live: true})
 			return
@@ -164,7 +164,7 @@ func (c *Core) settle(now time.Time, p signature.Path, r signature.Record, k *co
 		}
 		return // planFetch asks for it
 	}
-	c.verdict(r, t, u, fx)
+	re.verdict(r, t, u, fx)
 }
 
 // linkKey names a symlink's target as a content.
@@ -175,32 +175,32 @@ func linkKey(v signature.Version) signature.Hash {
 // verdict replaces all that is listed by what was ruled. It carries the stamp of
 // the version whose content it chose: with a stamp of its own it could show one that
 // an edit it met had already replaced.
-func (c *Core) verdict(r signature.Record, t target, u ruling, fx *Effects) {
+func (re *resolver) verdict(r signature.Record, t target, u ruling, fx *Effects) {
 	v := signature.Version{Sig: u.sig, Stamp: u.of.Stamp, Case: caseOf(r.Versions)}
 	if withoutVerdictStamp {
 		v.Stamp = r.Versions[0].Stamp + int64(verdictWait)
 	}
 	if v.Sig.Type != signature.Folder && !v.Sig.FormerFolder.Set {
-		v.Sig.FormerFolder = keptBy(r.Versions)
+		v.Sig.FormerFolder = formerFolderOf(r.Versions)
 	}
 	if v.Sig.Linkable() && !withoutVerdictGroup {
 		v.Sig.Group = groupName(u.of) // whoever links with what was chosen means this
 	}
-	c.seq++
-	v.Dot = signature.Dot{Actor: c.cfg.Self, Seq: c.seq}
-	c.knowledge[c.cfg.Self] = c.seq
+	re.seq++
+	v.Dot = signature.Dot{Actor: re.cfg.Self, Seq: re.seq}
+	re.known[re.cfg.Self] = re.seq
 	n := len(distinct(r.Versions))
-	if holds(r, t) && v.Sig.Bare() == t.Sig {
+	if isApplied(r, t) && v.Sig.Bare() == t.Sig {
 		r.Applied = signature.Applied{Version: v, Form: signature.Plain}
 	} else if r.Applied.Form == signature.Plain && r.OnDisk.SameContent(v.Sig) {
-		r.Applied.Version = butForLinks(v) // its facts are still to be applied
+		r.Applied.Version = partlyApplied(v) // its facts are still to be applied
 	}
 	r.Versions = []signature.Version{v}
-	c.put(r)
-	c.count.VersionsMade++
-	c.count.Verdicts++
-	c.headsDue, fx.Save = true, true
-	c.tellLost(r.Path, u, fx)
+	re.put(r)
+	re.count.VersionsMade++
+	re.count.Verdicts++
+	re.headsDue, fx.Save = true, true
+	re.noticeLostMetadata(r.Path, u, fx)
 	if u.merged {
 		return
 	}
@@ -210,8 +210,8 @@ func (c *Core) verdict(r signature.Record, t target, u ruling, fx *Effects) {
 }
 
 // keptBy are the folder facts that one must keep which replaces all these versions.
-func keptBy(listed []signature.Version) signature.FormerFolder {
-	for _, w := range listed {
+func formerFolderOf(versions []signature.Version) signature.FormerFolder {
+	for _, w := range versions {
 		if w.Sig.FormerFolder.Set {
 			return w.Sig.FormerFolder
 		}
@@ -224,12 +224,12 @@ func keptBy(listed []signature.Version) signature.FormerFolder {
 
 // caseOf names a decision: the digest of the dots it is about. One about a version for which
 // others have forgone a content says so as well: whoever comes back with that has not heard of it.
-func caseOf(listed []signature.Version) (id signature.Case) {
-	if forgone(listed) {
+func caseOf(versions []signature.Version) (id signature.Case) {
+	if anyOverriding(versions) {
 		return signature.Overriding
 	}
-	dots := make([]signature.Dot, 0, len(listed))
-	for _, v := range listed {
+	dots := make([]signature.Dot, 0, len(versions))
+	for _, v := range versions {
 		dots = append(dots, v.Dot)
 	}
 	slices.SortFunc(dots, signature.Dot.Compare)
@@ -244,13 +244,13 @@ func caseOf(listed []signature.Version) (id signature.Case) {
 
 // stored takes in that a loser's content stands in the conflict store, or could
 // not be put there.
-func (c *Core) stored(now time.Time, ev Stored) {
-	if c.answered(ev.Task, ev.OK) {
+func (re *resolver) stored(now time.Time, ev Stored) {
+	if re.echo.storeAnswered(ev.Task, ev.OK) {
 		return
 	}
-	k := c.conflicts[ev.Task.Path]
+	k := re.open[ev.Task.Path]
 	if !ev.Task.Asks() && !ev.Task.Live {
-		c.dropStaged(ev.Task.Path)
+		re.fetcher.dropStaged(ev.Task.Path)
 	}
 	if k == nil {
 		return
@@ -280,12 +280,42 @@ func (k *conflict) note(h signature.Hash, have bool) {
 }
 
 // kept notes that an apply put a displaced content into the conflict store.
-func (c *Core) kept(p signature.Path, v signature.Version) {
-	if k := c.conflicts[p]; k != nil {
+func (re *resolver) kept(p signature.Path, v signature.Version) {
+	if k := re.open[p]; k != nil {
 		if v.Sig.Type == signature.Symlink {
 			k.note(linkKey(v), true)
 		} else {
 			k.note(v.Sig.Hash, true)
 		}
 	}
+}
+
+// The resolver ends conflicts by verdicts.
+type resolver struct {
+	*Core
+	open        map[signature.Path]*conflict
+	preexisting map[signature.Path]bool // arrived in this step, and may be old copies
+	history     History
+	heads       map[signature.NodeID][]pastHead // the latest last
+	headAtStart map[signature.NodeID]pastHead   // what the members had applied when this Core was made
+}
+
+func newResolver(c *Core, s Start) *resolver {
+	re := &resolver{
+		Core:        c,
+		open:        map[signature.Path]*conflict{},
+		preexisting: map[signature.Path]bool{},
+		history:     s.History,
+		heads:       map[signature.NodeID][]pastHead{},
+		headAtStart: map[signature.NodeID]pastHead{},
+	}
+	if re.history == nil {
+		re.history = MemoryHistory{}
+	}
+	for id, applied := range s.Members {
+		if c.known.CoversAll(applied) { // so it knew nothing that replaces our versions
+			re.headAtStart[id] = pastHead{applied, applied}
+		}
+	}
+	return re
 }

@@ -25,21 +25,21 @@ type Config struct {
 
 // Bounds and paces. They are about memory and fairness, not about correctness.
 const (
-	lookBatch  = 1024      // paths in one look request
-	looksOpen  = 4096      // looks asked for and not answered
-	applyBatch = 8192      // paths in one apply
-	fetchFiles = 4000      // files in one small fetch
-	fetchBytes = 64 << 20  // and bytes
-	fetchNames = 512 << 10 // and bytes of their paths: a want is one frame
-	fetchOpen  = 2         // small fetches under way per peer
-	largeFile  = 4 << 20   // bytes from which a file travels alone
-	relayWait  = 300 * time.Millisecond
-	goneWait   = 30 * time.Second      // what vanished rests at most so long,
-	goneRest   = 10 * time.Millisecond // and at least so long
-	goneCrowd  = 128                   // paths to be looked at, above which a folder is being gone through
-	hotMax     = 2 * time.Second       // a path that keeps changing is looked at no less often
-	hotCalm    = 150 * time.Millisecond
-	hotHits    = 4
+	inspectBatch  = 1024      // paths in one look request
+	maxInspecting = 4096      // looks asked for and not answered
+	applyBatch    = 8192      // paths in one apply
+	fetchFiles    = 4000      // files in one small fetch
+	fetchBytes    = 64 << 20  // and bytes
+	fetchNames    = 512 << 10 // and bytes of their paths: a want is one frame
+	fetchOpen     = 2         // small fetches under way per peer
+	largeFile     = 4 << 20   // bytes from which a file travels alone
+	relayWait     = 300 * time.Millisecond
+	vanishedMax   = 30 * time.Second      // what vanished rests at most so long,
+	vanishedMin   = 10 * time.Millisecond // and at least so long
+	longBacklog   = 128                   // paths to be looked at, above which a folder is being gone through
+	hotMax        = 2 * time.Second       // a path that keeps changing is looked at no less often
+	hotCalm       = 150 * time.Millisecond
+	hotHits       = 4
 )
 
 // Start is what a Core goes on from.
@@ -80,96 +80,33 @@ type Counters struct {
 // Core decides for one tree. It is not safe for concurrent use: one goroutine
 // owns it.
 type Core struct {
-	cfg Config
-	ix  Index
-
-	seq       uint64
-	knowledge signature.VersionVector
-	sums      signature.Sums // of what is listed
-	digest    signature.Sum  // their total
-	disputes  map[signature.Path]Dispute
-	unlisted  map[signature.Path]bool // folders that are implied, and have no facts
-	asks      bool                    // a peer may not have heard of them
-	floor     signature.VersionVector // of dropped tombstones
-	members   map[signature.NodeID]signature.VersionVector
-	reap      reaping
-	join      map[signature.NodeID]bool                 // to be learned from before anything is authored
-	unborn    map[signature.Path]likeness               // no version could be made of what stands there
-	unseen    unseen                                    // nothing is fetched or applied before the disk was looked through
-	drift     drift                                     // nor is the index believed
-	ledger    map[signature.Path]signature.JournalEntry // what our hand may have done, and no look has told yet
-	shaken    map[signature.Path]bool                   // folders in which a crash cut it short
-	displaced map[signature.Path]*displaced             // of ledger: whether the conflict store has what was there
-
-	told map[signature.Path]int64 // when an event told of a path that was not looked at since
-
-	perhaps map[signature.Path]signature.Signature // what an apply had put there before a crash; a user may have changed that
-
-	peers map[signature.NodeID]*peer
-
-	// live counts, per folder, the names directly in it that are listed as
-	// something or imply something; "" is the root.
+	cfg   Config
+	ix    Index
+	seq   uint64
+	known signature.VersionVector
+	// live counts, per folder, the children that have a live version or live children of their
+	// own. "" is the root.
 	live map[signature.Path]int
 
-	dirty   *schedule                    // to be looked at, not before
-	looking map[signature.Path]int       // looks asked for, not answered
-	gone    map[signature.Path]time.Time // seen absent; rests in case a rename explains it
-	missed  map[signature.Path]bool      // folders among them, also while they are looked at once more
-	hot     map[signature.Path]heat
-	moving  map[signature.Path]motion // no look finds it at rest
-	scans   []signature.Path
-	scanned int // scans under way
-	gen     uint64
-	touched map[signature.Path]uint64 // gen of the last apply, while looks are out
-	stirred map[inode]uint64          // the same of inodes, which may have other names
+	inspector *inspector   // what to inspect
+	echo      *echoFilter  // is this our own work?
+	recorder  *recorder    // local changes become versions
+	links     *linkTracker // hard links
+	peers     *peerSet     // what to tell whom
+	comparer  *comparer    // anti-entropy
+	pending   *pendingSet  // what is not on the disk yet
+	fetcher   *fetcher     // what to fetch
+	applier   *applier     // what to apply
+	brake     *brake       // mass deletions
+	conflicts *resolver    // siblings
+	pruner    *pruner      // what to forget
+	units     *unitSet     // split brain, terms
+	points    *pointSet    // consistent copies of running units
 
-	pending   pendings // what is shown first is not held
-	retry     map[signature.Path]retryState
-	applying  map[signature.Path]bool
-	amending  map[inode]bool                            // whose facts the apply under way sets in place
-	beside    map[signature.Path]signature.JournalEntry // what the apply under way changes besides its targets
-	staged    map[signature.Path]stagedContent
-	batchUse  map[uint64]int               // staged contents of a batch still needed
-	fetching  map[signature.Path]time.Time // since when
-	fetchHash map[signature.Hash]signature.Path
-	fetches   map[uint64]*fetch
-	nextBatch uint64
-	notHere   map[signature.Path]map[signature.NodeID]refusedContent
-	noLocal   map[signature.Path]bool // a copy on this disk was promised and not there
-
-	linked    map[signature.Dot]map[signature.Path]bool // paths whose first version names that group
-	conflicts map[signature.Path]*conflict
-	relics    map[signature.Path]bool // that were brought just now, and may be old copies
-	past      History
-	landings  map[signature.NodeID][]landing // of others, the latest last
-	landedAt  map[signature.NodeID]landing   // what they had landed when this life began
-	local     map[signature.Path]bool        // receive-only: changed here
-	lacking   map[signature.Path]bool        // held, and the disk does not keep all of its attributes
-	uses      map[signature.Path]use         // others want these otherwise, and programs here work with them
-
-	brake  *brake
-	gates  map[string]string       // units into which nothing may be applied, and why
-	barred map[signature.Path]bool // what waits for that to change
-	still  map[signature.Path]bool // folders beneath which nobody changes anything now
-
-	authorities map[string]Authority // of units, where the tree has leases
-	doubts      map[string]bool      // units of which it was asked
-	terms       map[string]term      // of the units that are held here
-
-	points points
-	first  firstMerge
-
-	units   map[string]*splitUnit
-	crowded bool                                         // units are more than are remembered, and it was said
-	lost    map[signature.NodeID]bool                    // nothing is heard of these
-	parted  map[signature.NodeID]signature.VersionVector // what a node knew when its session ended
-	late    map[signature.NodeID][]lagMark
-	others  map[signature.NodeID]bool // these were met, and may have the tree without having told of it
-	left    map[signature.NodeID]bool // these are none, or no more
-
-	now      time.Time // of the step at hand
-	headsDue bool
-	count    Counters
+	now        time.Time // of the current step
+	headsDue   bool      // known, applied or the digest may have changed in this step
+	count      Counters
+	firstMerge firstMerge
 }
 
 // An inode on one of the disks of a tree.
@@ -177,7 +114,7 @@ type inode struct{ dev, ino uint64 }
 
 // A refusedContent is one that a peer has said it does not have: another content of
 // the same path may be asked of it at once.
-type refusedContent struct {
+type refusal struct {
 	hash  signature.Hash
 	since time.Time     // zero: it has failed, and may have it
 	last  time.Time     // that it said so
@@ -193,19 +130,19 @@ type heat struct {
 }
 
 type retryState struct {
-	why   string
-	since time.Time
-	tries int
-	at    time.Time
-	err   error
-	kind  Outcome
-	look  bool // it was a look that failed, not an apply
+	why        string
+	since      time.Time
+	tries      int
+	at         time.Time
+	err        error
+	kind       Outcome
+	inspection bool // it was a look that failed, not an apply
 }
 
 type stagedContent struct {
 	Staged
-	hash signature.Hash
-	of   instant
+	hash   signature.Hash
+	target fetchedTarget
 }
 
 // New makes a Core over what ix holds. It reads ix once.
@@ -216,123 +153,79 @@ func New(cfg Config, ix Index, s Start) *Core {
 	if cfg.Ignored == nil {
 		cfg.Ignored = func(signature.Path, bool) bool { return false }
 	}
-	c := &Core{
-		cfg: cfg, ix: ix, seq: s.Seq, knowledge: s.Known.Clone(), nextBatch: s.Batch,
-		ledger:    map[signature.Path]signature.JournalEntry{},
-		shaken:    map[signature.Path]bool{},
-		displaced: map[signature.Path]*displaced{},
-		told:      map[signature.Path]int64{},
-		perhaps:   map[signature.Path]signature.Signature{},
-		peers:     map[signature.NodeID]*peer{},
-		live:      map[signature.Path]int{},
-		dirty:     newSchedule(),
-		looking:   map[signature.Path]int{},
-		gone:      map[signature.Path]time.Time{},
-		missed:    map[signature.Path]bool{},
-		hot:       map[signature.Path]heat{},
-		moving:    map[signature.Path]motion{},
-		touched:   map[signature.Path]uint64{},
-		stirred:   map[inode]uint64{},
-		pending:   newPendings(),
-		retry:     map[signature.Path]retryState{},
-		applying:  map[signature.Path]bool{},
-		amending:  map[inode]bool{},
-		beside:    map[signature.Path]signature.JournalEntry{},
-		staged:    map[signature.Path]stagedContent{},
-		batchUse:  map[uint64]int{},
-		fetching:  map[signature.Path]time.Time{},
-		fetchHash: map[signature.Hash]signature.Path{},
-		fetches:   map[uint64]*fetch{},
-		notHere:   map[signature.Path]map[signature.NodeID]refusedContent{},
-		noLocal:   map[signature.Path]bool{},
-		linked:    map[signature.Dot]map[signature.Path]bool{},
-		conflicts: map[signature.Path]*conflict{},
-		relics:    map[signature.Path]bool{},
-		landings:  map[signature.NodeID][]landing{},
-		landedAt:  map[signature.NodeID]landing{},
-		local:     map[signature.Path]bool{},
-		lacking:   map[signature.Path]bool{},
-		uses:      map[signature.Path]use{},
-		disputes:  map[signature.Path]Dispute{},
-		unlisted:  map[signature.Path]bool{},
-		brake:     newBrake(cfg.Brake, s.Brake),
-		barred:    map[signature.Path]bool{},
-		still:     map[signature.Path]bool{},
-		floor:     s.Pruned.Clone(),
-		members:   cloneMembers(s.Members),
-		reap:      reaping{due: true, all: true},
-		join:      map[signature.NodeID]bool{},
-		unborn:    map[signature.Path]likeness{},
+	c := &Core{cfg: cfg, ix: ix, seq: s.Seq, known: s.Known.Clone(), live: map[signature.Path]int{}}
+	c.inspector = newInspector(c, s)
+	c.echo = newEchoFilter(c)
+	c.recorder = newRecorder(c, s)
+	c.links = newLinkTracker(c)
+	c.peers = newPeerSet(c, s)
+	c.comparer = newComparer(c)
+	c.pending = newPendingSet(c)
+	c.fetcher = newFetcher(c, s)
+	c.applier = newApplier(c)
+	c.brake = newBrake(c, s.Brake)
+	c.conflicts = newResolver(c, s)
+	c.pruner = newPruner(c, s)
+	c.units = newUnitSet(c, s)
+	c.points = newPointSet(c)
+	c.firstMerge.counting = len(s.Members) == 0
 
-		authorities: map[string]Authority{}, doubts: map[string]bool{}, terms: map[string]term{},
-		unseen: unseen{is: s.Unscanned || s.Mismatch != (signature.Mismatch{})}, drift: newDrift(s.Mismatch),
-		points: points{units: map[string]*pointUnit{}, deferred: map[signature.NodeID]signature.Changeset{}, rereads: map[signature.Path]bool{}},
-		units:  map[string]*splitUnit{},
-		lost:   map[signature.NodeID]bool{},
-		parted: map[signature.NodeID]signature.VersionVector{},
-		late:   map[signature.NodeID][]lagMark{},
-		others: map[signature.NodeID]bool{},
-		left:   map[signature.NodeID]bool{},
+	c.recorder.disown(s.Disowned)
+	c.echo.load(s.Journal)
+	c.loadIndex()
+	c.points.load(s.Points)
+	return c
+}
+
+func setOf(ids []signature.NodeID) map[signature.NodeID]bool {
+	set := map[signature.NodeID]bool{}
+	for _, id := range ids {
+		set[id] = true
 	}
-	for _, r := range s.Units {
-		c.unit(r.Name).load(r)
-	}
-	for _, id := range s.Join {
-		c.join[id] = true
-	}
-	for _, id := range s.Others {
-		c.others[id] = true
-	}
-	for _, id := range s.Removed {
-		c.left[id] = true
-	}
-	if c.past = s.History; c.past == nil {
-		c.past = MemoryHistory{}
-	}
-	for id, landed := range s.Members {
-		if c.knowledge.CoversAll(landed) { // so it did not know of anything that has replaced what is listed here
-			c.landedAt[id] = landing{landed, landed}
-		}
-	}
-	c.disown(s.Disowned)
-	for _, e := range s.Journal {
-		c.ledger[e.Path] = e
-		c.dirty.by(e.Path, time.Time{})
+	return set
+}
+
+// load takes over the journal after a restart, and has its paths and their folders inspected.
+func (ec *echoFilter) load(journal []signature.JournalEntry) {
+	for _, e := range journal {
+		ec.journal[e.Path] = e
+		ec.inspector.dirty.by(e.Path, time.Time{})
 		if parent, ok := e.Path.Parent(); ok {
-			c.dirty.by(parent, time.Time{})
-			c.shaken[parent] = true
+			ec.inspector.dirty.by(parent, time.Time{})
+			ec.interrupted[parent] = true
 		}
 	}
-	c.first.counting = len(s.Members) == 0
+}
+
+// loadIndex derives from all records what put keeps up to date afterwards.
+func (c *Core) loadIndex() {
 	var paths []signature.Path
 	c.ix.Ascend("", func(r signature.Record) bool {
 		c.countFirstMerge(signature.Record{}, r)
-		if listedAlive(r) {
+		if isLive(r) {
 			c.liveUp(r.Path)
 		}
-		c.regroup(signature.Record{}, r)
-		c.relisted(signature.Record{}, r)
+		c.links.regroup(signature.Record{}, r)
+		c.comparer.updateDigest(signature.Record{}, r)
 		c.brake.changed(signature.Record{}, r)
-		if c.ignored(r) || r.Applied.Form == signature.Local || lacks(r) || len(r.Versions) != 1 || r.Applied.Version.Dot != r.Versions[0].Dot || r.Applied.Form != signature.Plain {
+		if c.ignored(r) || r.Applied.Form == signature.Local || lacksXattrs(r) || len(r.Versions) != 1 || r.Applied.Version.Dot != r.Versions[0].Dot || r.Applied.Form != signature.Plain {
 			paths = append(paths, r.Path)
 		}
 		return true
 	})
 	for _, p := range paths {
-		c.letBe(p)
+		c.markIgnored(p)
 		if !withoutReview {
-			c.review(p)
+			c.pending.review(p)
 		}
 	}
-	c.loadPoints(s.Points)
-	return c
 }
 
 // Seq is the highest seq that this actor has used.
 func (c *Core) Seq() uint64 { return c.seq }
 
 // Known is what was taken in. The caller must not change it.
-func (c *Core) Known() signature.VersionVector { return c.knowledge }
+func (c *Core) Known() signature.VersionVector { return c.known }
 
 // Step takes in one event and says what shall be done.
 func (c *Core) Step(now time.Time, ev Event) Effects {
@@ -345,121 +238,121 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 	c.now = now
 	switch ev := ev.(type) {
 	case Hinted:
-		c.hinted(now, ev)
+		c.inspector.hinted(now, ev)
 	case Scanned:
-		c.scannedFolder(now, ev)
+		c.inspector.scannedFolder(now, ev)
 	case ScanDone:
-		c.scanned--
-		if ev.Path == "" && !(ev.Early && c.drift.Is) {
-			c.scannedAll(now)
+		c.inspector.scanning--
+		if ev.Path == "" && !(ev.Early && c.inspector.mismatch.Is) {
+			c.inspector.scannedAll(now)
 		}
 	case Inspected:
-		c.looked(now, ev, &fx)
+		c.inspector.inspected(now, ev, &fx)
 	case PeerUp:
-		if p := c.peers[ev.ID]; withoutNewSession && p != nil {
+		if p := c.peers.connected[ev.ID]; withoutNewSession && p != nil {
 			break
 		}
-		p := &peer{known: ev.Known.Clone(), told: ev.Known.Clone(), brings: ev.Known.Clone(), landed: ev.Applied.Clone(), receiveOnly: ev.ReceiveOnly, noPoints: ev.NoPoints}
+		p := &peer{known: ev.Known.Clone(), headKnown: ev.Known.Clone(), knownAtStart: ev.Known.Clone(), applied: ev.Applied.Clone(), receiveOnly: ev.ReceiveOnly, noPoints: ev.NoPoints}
 		delete(c.points.deferred, ev.ID)
 		p.cmp.head = ev.Digest
-		c.claims(p, ev.Known, ev.Applied)
-		c.hadLanded(ev.ID, ev.Known, ev.Applied)
-		c.peers[ev.ID] = p
-		c.asks = true
-		for _, m := range c.notHere {
+		c.peers.queueReport(p, ev.Known, ev.Applied)
+		c.conflicts.rememberHead(ev.ID, ev.Known, ev.Applied)
+		c.peers.connected[ev.ID] = p
+		c.comparer.mustAsk = true
+		for _, m := range c.fetcher.refusals {
 			delete(m, ev.ID)
 		}
-		if _, member := c.members[ev.ID]; !member && !withoutMeeting {
-			c.members[ev.ID], fx.Save = signature.VersionVector{}, true // until what it says counts, it has landed nothing
+		if _, member := c.peers.members[ev.ID]; !member && !withoutMeeting {
+			c.peers.members[ev.ID], fx.Save = signature.VersionVector{}, true // until what it says counts, it has landed nothing
 		}
-		delete(c.left, ev.ID)
-		c.met(ev.ID)
+		delete(c.peers.removed, ev.ID)
+		c.recorder.met(ev.ID)
 	case PeerDown:
 		delete(c.points.deferred, ev.ID)
-		if p := c.peers[ev.ID]; p != nil {
-			c.parted[ev.ID] = p.known
+		if p := c.peers.connected[ev.ID]; p != nil {
+			c.peers.lastKnown[ev.ID] = p.known
 		} else {
-			c.others[ev.ID] = true
+			c.peers.met[ev.ID] = true
 		}
 		if !withoutNewSession {
-			delete(c.peers, ev.ID)
+			delete(c.peers.connected, ev.ID)
 		}
 		if ev.Left {
-			c.leave(ev.ID)
-			c.teachesNothing(now, ev.ID)
+			c.peers.remove(ev.ID)
+			c.recorder.stopWaitingFor(now, ev.ID)
 		}
 	case HeadIn:
-		c.headIn(ev)
+		c.peers.headIn(ev)
 	case ChangesetIn:
-		if c.landsPoint() {
+		if c.points.applying() {
 			c.points.deferred[ev.From] = ev.Changeset
 		} else {
-			c.cutIn(now, ev, &fx)
+			c.mergeChangeset(now, ev, &fx)
 		}
 	case Acked:
-		if p := c.peers[ev.ID]; p != nil {
+		if p := c.peers.connected[ev.ID]; p != nil {
 			p.acked(ev.OK)
 		}
 	case Fetched:
-		c.fetched(now, ev)
+		c.fetcher.fetched(now, ev)
 	case Applied:
-		c.appliedAll(now, ev, &fx)
+		c.applier.batchDone(now, ev, &fx)
 	case Stored:
-		c.stored(now, ev)
+		c.conflicts.stored(now, ev)
 	case Sums:
-		c.sumsIn(now, ev, &fx)
+		c.comparer.sumsIn(now, ev, &fx)
 	case Differ:
-		c.differIn(now, ev)
+		c.comparer.differIn(now, ev)
 	case NodeRemoved:
-		c.leave(ev.ID)
-		c.teachesNothing(now, ev.ID)
+		c.peers.remove(ev.ID)
+		c.recorder.stopWaitingFor(now, ev.ID)
 	case JoinAlone:
-		c.joined(now)
+		c.recorder.joined(now)
 	case Compare:
-		for _, p := range c.peers {
+		for _, p := range c.peers.connected {
 			p.cmp.forced = true
 		}
 	case Rules:
 		c.cfg.Delay, c.brake.rule = ev.Delay, ev.Brake
 		c.rulesChanged()
 	case Release:
-		c.release(&fx)
+		c.brake.release(&fx)
 	case Undo:
-		c.undo(now, &fx)
+		c.brake.undo(now, &fx)
 	case Accept:
-		c.accept(now, ev, &fx)
+		c.fetcher.accept(now, ev, &fx)
 	case BlockUnits:
-		c.setGates(ev.Reasons)
+		c.units.setBlocked(ev.Reasons)
 	case Authorities:
-		c.setAuthority(now, ev, &fx)
+		c.units.setAuthority(now, ev, &fx)
 	case TermBegun:
-		c.termBegun(now, ev, &fx)
+		c.units.termBegun(now, ev, &fx)
 	case Quiesce:
-		c.quiesce(ev)
+		c.inspector.quiesce(ev)
 	case Repair:
-		c.spoilt(ev, &fx)
+		c.applier.repair(ev, &fx)
 	case Unreachable:
-		c.lose(ev, &fx)
+		c.units.setUnreachable(ev, &fx)
 	case Decided:
-		c.decided(now, ev, &fx)
+		c.units.decided(now, ev, &fx)
 	case HoldUnit:
-		c.holdUnit(ev, &fx)
+		c.units.hold(ev, &fx)
 	case Swapped:
-		c.swapped(now, ev, &fx)
+		c.units.swapped(now, ev, &fx)
 	case Started:
-		c.started(now, ev, &fx)
+		c.points.started(now, ev, &fx)
 	case PointMade:
-		c.pointMade(now, ev, &fx)
+		c.points.made(now, ev, &fx)
 	case Stopped:
-		c.stopped(now, ev, &fx)
+		c.points.stopped(now, ev, &fx)
 	case Reread:
-		c.reread(ev)
+		c.points.reread(ev)
 	case PausePoints:
-		if u := c.points.units[ev.Unit]; u != nil {
-			u.stays = ev.On
+		if u := c.points.all[ev.Unit]; u != nil {
+			u.paused = ev.On
 		}
 	case Synced:
-		c.synced(now, ev, &fx)
+		c.points.synced(now, ev, &fx)
 	case Tick:
 	}
 	c.advance(now, &fx)
@@ -472,31 +365,31 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 // advance asks for whatever can be done now.
 func (c *Core) advance(now time.Time, fx *Effects) {
 	wake := wakeup{}
-	c.driftEnds(now, fx, &wake)
-	c.endLandings(now, fx, &wake)
-	c.planBrake(now, fx, &wake)
-	c.refuseRelics(now, fx)
-	c.settleConflicts(now, fx, &wake)
-	c.planSplits(now, fx, &wake)
-	c.planUses(now, &wake)
-	c.planFollowing(now, fx, &wake)
-	c.planApply(now, fx, &wake)
-	c.planFetch(now, fx, &wake)
-	c.planLooks(now, fx, &wake)
-	c.planReap(now, &wake)
-	c.planCompare(now, fx, &wake)
-	c.askFacts()
-	c.planCuts(now, fx, &wake)
-	c.noteLags(now)
-	if c.scanned == 0 && len(c.scans) > 0 {
-		fx.Scans = append(fx.Scans, c.scans[0])
-		c.scans = c.scans[1:]
-		c.scanned++
+	c.inspector.endMismatch(now, fx, &wake)
+	c.points.endApplies(now, fx, &wake)
+	c.brake.plan(now, fx, &wake)
+	c.conflicts.refuseOldCopies(now, fx)
+	c.conflicts.plan(now, fx, &wake)
+	c.units.plan(now, fx, &wake)
+	c.applier.planUses(now, &wake)
+	c.points.plan(now, fx, &wake)
+	c.applier.plan(now, fx, &wake)
+	c.fetcher.plan(now, fx, &wake)
+	c.inspector.plan(now, fx, &wake)
+	c.pruner.plan(now, &wake)
+	c.comparer.plan(now, fx, &wake)
+	c.comparer.askForMetadata()
+	c.peers.planChangesets(now, fx, &wake)
+	c.peers.noteLags(now)
+	if c.inspector.scanning == 0 && len(c.inspector.scans) > 0 {
+		fx.Scans = append(fx.Scans, c.inspector.scans[0])
+		c.inspector.scans = c.inspector.scans[1:]
+		c.inspector.scanning++
 	}
 	if c.headsDue {
 		fx.Heads, fx.Save, c.headsDue = true, true, false
 	}
-	fx.Release = append(fx.Release, c.releasable(fx)...)
+	fx.Release = append(fx.Release, c.fetcher.releasable(fx)...)
 	fx.Wake = wake.at
 }
 
@@ -519,19 +412,19 @@ func (c *Core) get(p signature.Path) signature.Record {
 // put writes a record and keeps what is derived from it.
 func (c *Core) put(r signature.Record) {
 	old := c.get(r.Path)
-	was, is := listedAlive(old), listedAlive(r)
+	was, is := isLive(old), isLive(r)
 	if len(r.Versions) == 0 && r.Applied.Form != signature.Local && !r.OnDisk.Exists() {
 		r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{} // all of it is over
 	}
 	c.ix.Put(r)
 	c.countFirstMerge(old, r)
-	c.outlive(old, r)
-	c.regroup(old, r)
-	c.relisted(old, r)
+	c.conflicts.rememberReplaced(old, r)
+	c.links.regroup(old, r)
+	c.comparer.updateDigest(old, r)
 	c.brake.changed(old, r)
 	if old.OnDisk.Hash != r.OnDisk.Hash || old.Applied.Form != r.Applied.Form {
-		c.pending.sourceMoved(old.OnDisk.Hash)
-		c.pending.sourceMoved(r.OnDisk.Hash)
+		c.pending.sourceChanged(old.OnDisk.Hash)
+		c.pending.sourceChanged(r.OnDisk.Hash)
 	}
 	switch {
 	case c.live[r.Path] > 0: // what is beneath makes it count in any case
@@ -540,10 +433,10 @@ func (c *Core) put(r signature.Record) {
 	case was && !is:
 		c.liveDown(r.Path)
 	}
-	c.review(r.Path)
+	c.pending.review(r.Path)
 }
 
-func listedAlive(r signature.Record) bool {
+func isLive(r signature.Record) bool {
 	for _, v := range r.Versions {
 		if v.Sig.Exists() {
 			return true
@@ -562,11 +455,11 @@ func (c *Core) liveUp(p signature.Path) {
 			return
 		}
 		// The folder is implied from here on.
-		if r := c.get(parent); listedAlive(r) {
-			c.review(parent)
+		if r := c.get(parent); isLive(r) {
+			c.pending.review(parent)
 			return
 		}
-		c.review(parent)
+		c.pending.review(parent)
 		p = parent
 	}
 }
@@ -582,8 +475,8 @@ func (c *Core) liveDown(p signature.Path) {
 		if !ok {
 			return
 		}
-		c.review(parent)
-		if r := c.get(parent); listedAlive(r) {
+		c.pending.review(parent)
+		if r := c.get(parent); isLive(r) {
 			return
 		}
 		p = parent

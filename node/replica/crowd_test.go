@@ -57,7 +57,7 @@ func TestManyMarkedUnits_I1_I9(t *testing.T) {
 		t.Errorf("remembers %d units, of at most %d", n, maxUnits)
 	}
 	// A split that others have found has to be known.
-	late := cutOf(each+1, map[signature.Path]signature.Version{"d": othersVersion(each+1, file("theirs", 0o644))})
+	late := changesetOf(each+1, map[signature.Path]signature.Version{"d": othersVersion(each+1, file("theirs", 0o644))})
 	late.Changeset.Units = []signature.UnitState{{Name: "d", Split: signature.Split{Round: 1, Found: signature.VersionVector{other: each + 1}, Parties: []signature.Party{{Actor: other}, {Actor: third}}}}}
 	late.Changeset.Known[third] = 0
 	fx = b.Step(b.now, late)
@@ -87,7 +87,7 @@ func TestRogueMarksCanBeTold_I2_I9(t *testing.T) {
 	b := apart(t)
 	for n := range 3 {
 		seq := uint64(n + 3)
-		ev := cutOf(seq, nil)
+		ev := changesetOf(seq, nil)
 		u := signature.UnitState{Name: "c", Split: signature.Split{Round: 1, Found: signature.VersionVector{other: seq}}}
 		for i := range signature.MaxDivergences {
 			id := signature.NodeID{9, byte(n), byte(i >> 8), byte(i)}

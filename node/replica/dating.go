@@ -14,11 +14,11 @@ import (
 // lift is how far a change stands above what it replaces at least, in nanoseconds. Between
 // the two is room for versions that say no more than with what a name is linked: nobody has
 // changed the file, so an edit made elsewhere is newer, whatever its author's clock said.
-const lift = 1000
+const stampStep = 1000
 
 // emptyLag is by how much an empty file is dated earlier: a program that makes a log anew on
 // each node must not take from one what was written to it on the other just then.
-const emptyLag = 2 * time.Second
+const emptyBackdate = 2 * time.Second
 
 // A Span is in which a change was made, in nanoseconds since 1970; 0: not known.
 type Span struct {
@@ -28,22 +28,22 @@ type Span struct {
 
 // OwnCTimes remember the folders whose ctimes our own hand has moved, and what these were before.
 // Whoever looks shares them with whoever applies. The zero value is ready.
-type OwnCTimes struct{ folders map[signature.Path]hand }
+type OwnCTimes struct{ folders map[signature.Path]ownCTime }
 
-type hand struct {
+type ownCTime struct {
 	was, is int64
 	busy    bool // an apply is under way there
 }
 
 // maxHands bounds how many folders are remembered: a removal in one that is forgotten, and of
 // which no event tells, is dated too late.
-const maxHands = 1 << 16
+const maxOwnCTimes = 1 << 16
 
 // Begin notes that a batch is about to change folders, of which ctime tells the ctimes (0: none
 // stands there). The function returned notes that it has.
 func (h *OwnCTimes) Begin(batch []ApplyTask, ctime func(signature.Path) int64) (end func()) {
-	if len(h.folders) > maxHands || h.folders == nil {
-		h.folders = map[signature.Path]hand{}
+	if len(h.folders) > maxOwnCTimes || h.folders == nil {
+		h.folders = map[signature.Path]ownCTime{}
 	}
 	var changed []signature.Path
 	begin := func(p signature.Path) {
@@ -102,9 +102,9 @@ func (h *OwnCTimes) Removed(p signature.Path, ctime func(signature.Path) int64) 
 
 // changed says when what a look has found was changed. Of a removal during an apply in the same
 // folder an event tells.
-func (c *Core) changed(now time.Time, s InspectResult) int64 {
+func (in *inspector) changedAt(now time.Time, s InspectResult) int64 {
 	at := s.Changed.From
-	if told, ok := c.told[s.Task.Path]; ok && s.Found.Sig.Type == signature.Absent {
+	if told, ok := in.hintedAt[s.Task.Path]; ok && s.Found.Sig.Type == signature.Absent {
 		at = max(at, min(told, s.Changed.Until))
 	}
 	if s.Changed.Until == 0 || withoutCTimes { // a moment of a file that moves has none
@@ -114,9 +114,9 @@ func (c *Core) changed(now time.Time, s InspectResult) int64 {
 }
 
 // lagOf is by how much a version is dated earlier than it was made.
-func lagOf(sig signature.Signature) int64 {
+func backdateOf(sig signature.Signature) int64 {
 	if sig.Type == signature.File && sig.Size == 0 {
-		return int64(emptyLag)
+		return int64(emptyBackdate)
 	}
 	return 0
 }
@@ -127,14 +127,14 @@ func stampOf(r signature.Record, sig signature.Signature, at int64) int64 {
 	if sig.Exists() && !(r.OnDisk.Exists() && sig.SameContent(r.OnDisk)) && (sig.MTime < at || withoutCutStamps) {
 		at = sig.MTime
 	}
-	at -= lagOf(sig)
-	held := r.Applied.Version
+	at -= backdateOf(sig)
+	applied := r.Applied.Version
 	switch {
-	case held.Dot.IsZero() && held.Stamp == 0:
-	case r.Applied.Form == signature.Plain && sig.Linkable() && sig.Bare() == held.Sig.Bare() && !withoutLinkStamps:
-		at = held.Stamp + 1
-	case at < held.Stamp+lift && !withoutRaisedStamps:
-		at = held.Stamp + lift
+	case applied.Dot.IsZero() && applied.Stamp == 0:
+	case r.Applied.Form == signature.Plain && sig.Linkable() && sig.Bare() == applied.Sig.Bare() && !withoutLinkStamps:
+		at = applied.Stamp + 1
+	case at < applied.Stamp+stampStep && !withoutRaisedStamps:
+		at = applied.Stamp + stampStep
 	}
 	return at
 }

@@ -24,7 +24,7 @@ func TestDatedByWhenItWasChanged_I5(t *testing.T) {
 		"metadata, clock ahead":   {is: chmodded, ahead: time.Hour, want: ofNow},
 		"time":                    {is: touched, want: ofChange},
 		"content":                 {is: edited, want: func(time.Time, time.Time) int64 { return edited.MTime }},
-		"emptied":                 {is: file("", 0o644), want: func(time.Time, time.Time) int64 { return touched.MTime - int64(emptyLag) }},
+		"emptied":                 {is: file("", 0o644), want: func(time.Time, time.Time) int64 { return touched.MTime - int64(emptyBackdate) }},
 		"removed":                 {want: ofChange},
 		"removed, then an apply":  {apply: true, want: ofChange},
 		"removed, and an event":   {event: true, want: ofChange},
@@ -37,7 +37,7 @@ func TestDatedByWhenItWasChanged_I5(t *testing.T) {
 			folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: epoch.UnixNano()}}
 			b.put("d", folder, 6, 1)
 			b.put(p, one.Sig, 7, 1)
-			b.cut(2, map[signature.Path]signature.Version{"d": othersVersion(1, folder), p: one})
+			b.receive(2, map[signature.Path]signature.Version{"d": othersVersion(1, folder), p: one})
 			b.did(Done)
 			b.step(Hinted{Paths: []signature.Path{p}})
 			b.wait(time.Minute)

@@ -84,7 +84,7 @@ func TestSplitWaitsForWhatPeersBring_I8(t *testing.T) {
 	b = apart(t)
 	b.step(PeerUp{ID: third.Node, Known: signature.VersionVector{third: 4}})
 	b.step(theirs(true))
-	if n := b.asksToDecide(splitPatience + time.Second); n != 1 {
+	if n := b.asksToDecide(splitTimeout + time.Second); n != 1 {
 		t.Errorf("asked %d times in the end", n)
 	}
 }

@@ -19,7 +19,7 @@ func (b *bench) disowned(known signature.VersionVector) {
 	}
 	var seen Inspected
 	for _, task := range fx.Inspect {
-		seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
+		seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)})
 	}
 	b.step(seen)
 	b.step(PeerUp{ID: other.Node, Known: known})
@@ -27,7 +27,7 @@ func (b *bench) disowned(known signature.VersionVector) {
 }
 
 // nextCut is what the other node is told next.
-func (b *bench) nextCut() signature.Changeset {
+func (b *bench) nextChangeset() signature.Changeset {
 	b.t.Helper()
 	for range 30 {
 		b.now = b.now.Add(100 * time.Millisecond)
@@ -44,7 +44,7 @@ func (b *bench) nextCut() signature.Changeset {
 func TestDisownedMarksAreMadeAnew_I9(t *testing.T) {
 	b := apart(t)
 	b.disowned(signature.VersionVector{})
-	cut := b.nextCut()
+	cs := b.nextChangeset()
 	p := &bench{t: t, ix: index.NewMemory(), now: b.now, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]signature.JournalEntry{}}
 	p.Core = New(Config{Self: other, Unit: firstName}, p.ix, Start{Known: signature.VersionVector{}})
 	p.step(Unreachable{IDs: []signature.NodeID{{1}}})
@@ -53,12 +53,12 @@ func TestDisownedMarksAreMadeAnew_I9(t *testing.T) {
 	p.step(Hinted{Paths: []signature.Path{"c", "c/g"}})
 	p.wait(time.Second)
 	p.made(2, "to begin with")
-	fx := p.Step(p.now, ChangesetIn{From: signature.NodeID{1}, Changeset: cut})
+	fx := p.Step(p.now, ChangesetIn{From: signature.NodeID{1}, Changeset: cs})
 	if len(fx.Acks) != 1 {
 		t.Errorf("not taken in: %v", fx.Notices)
 	}
 	if p.SplitBlocks("c") == "" {
-		t.Errorf("no split: %+v", cut.Units)
+		t.Errorf("no split: %+v", cs.Units)
 	}
 }
 
@@ -74,16 +74,16 @@ func TestDisownedLineIsMadeAnew_I8_I9(t *testing.T) {
 		if held := b.SplitBlocks("c") != ""; held == decided {
 			t.Errorf("decided %v: held %q", decided, b.SplitBlocks("c"))
 		}
-		cut := b.nextCut()
+		cs := b.nextChangeset()
 		p := New(Config{Self: other, Unit: firstName}, index.NewMemory(), Start{Seq: 2, Known: signature.VersionVector{other: 2}})
-		if fx := p.Step(b.now, ChangesetIn{From: signature.NodeID{1}, Changeset: cut}); len(fx.Acks) != 1 {
+		if fx := p.Step(b.now, ChangesetIn{From: signature.NodeID{1}, Changeset: cs}); len(fx.Acks) != 1 {
 			t.Errorf("decided %v: not taken in: %v", decided, fx.Notices)
 		}
 		if r, ok := b.ix.Get("c/f"); decided && (!ok || len(r.Versions) != 1 || r.Versions[0].Dot.Actor != b.cfg.Self) {
 			t.Errorf("c/f lists %+v", r.Versions)
 		}
-		if u := b.units["c"]; decided && (u.line.Actor != b.cfg.Self || u.verdict.Branch != u.line) {
-			t.Errorf("line %v of verdict %+v", u.line, u.verdict)
+		if u := b.units.splits["c"]; decided && (u.branch.Actor != b.cfg.Self || u.verdict.Branch != u.branch) {
+			t.Errorf("line %v of verdict %+v", u.branch, u.verdict)
 		}
 	}
 }

@@ -15,30 +15,30 @@ import (
 
 // together is how close two beginnings are of which neither is the first: machines, or their
 // daemons, that were started at once. Then the older file is the original, and the other the copy.
-const together = 300 * time.Millisecond
+const startedTogether = 300 * time.Millisecond
 
 // elder tells whether v was there before the actor of w began, and is of an earlier one.
-func elder(v, w signature.Version) bool {
+func predates(v, w signature.Version) bool {
 	began, ok := w.Dot.Actor.Began()
 	if !ok || v.Stamp >= began || withoutElders {
 		return false
 	}
 	first, ok := v.Dot.Actor.Began()
-	if apart := time.Duration(began - first).Abs(); ok && apart < together && v.Stamp != w.Stamp {
+	if apart := time.Duration(began - first).Abs(); ok && apart < startedTogether && v.Stamp != w.Stamp {
 		return v.Stamp < w.Stamp
 	}
 	return !ok || first < began
 }
 
 // elder takes all facts from the eldest version, where all have the same content.
-func (u *ruling) elder(listed []signature.Version) {
-	for _, v := range listed {
+func (u *ruling) preferOriginal(versions []signature.Version) {
+	for _, v := range versions {
 		if !v.Sig.SameContent(u.sig) {
 			return
 		}
 	}
-	for _, v := range listed {
-		if elder(v, u.of) {
+	for _, v := range versions {
+		if predates(v, u.of) {
 			u.of, u.sig = v, v.Sig
 		}
 	}
@@ -46,19 +46,19 @@ func (u *ruling) elder(listed []signature.Version) {
 
 // follows tells whether what was found is a copy of what is listed, and no version is made of
 // it: this actor began later, and had nothing there. Its facts give way to those listed.
-func (c *Core) follows(at int64, r signature.Record, l signature.Inspection, fx *Effects) bool {
-	mine := signature.Version{Dot: signature.Dot{Actor: c.cfg.Self}, Stamp: stampOf(r, l.Sig, at)}
-	t, ok := c.targetOf(r)
-	if r.Applied.Form != signature.Nothing || !ok || t.Form != signature.Plain || !t.Sig.Exists() || !l.Sig.SameContent(t.Sig) || !elder(t.Version, mine) {
+func (re *resolver) followOriginal(at int64, r signature.Record, found signature.Inspection, fx *Effects) bool {
+	mine := signature.Version{Dot: signature.Dot{Actor: re.cfg.Self}, Stamp: stampOf(r, found.Sig, at)}
+	t, ok := re.targetOf(r)
+	if r.Applied.Form != signature.Nothing || !ok || t.Form != signature.Plain || !t.Sig.Exists() || !found.Sig.SameContent(t.Sig) || !predates(t.Version, mine) {
 		return false
 	}
-	if !sameFacts(l.Sig, t.Sig) {
-		u := ruling{sig: t.Sig, lost: []signature.Version{{Sig: l.Sig, Stamp: mine.Stamp}}}
-		c.tellLost(r.Path, u, fx)
+	if !sameOwnerModeXattrs(found.Sig, t.Sig) {
+		u := ruling{sig: t.Sig, lost: []signature.Version{{Sig: found.Sig, Stamp: mine.Stamp}}}
+		re.noticeLostMetadata(r.Path, u, fx)
 	}
 	r.Applied = signature.Applied{Form: signature.Plain} // of no version: to be applied
-	r.OnDisk, r.Stat = l.Sig, l.Stat
-	c.put(r)
+	r.OnDisk, r.Stat = found.Sig, found.Stat
+	re.put(r)
 	fx.Save = true
 	return true
 }

@@ -21,7 +21,7 @@ type SplitChange struct {
 
 // SplitCase names what is to be decided about a unit, or was.
 func (c *Core) SplitCase(name string) signature.Case {
-	if u := c.units[name]; u != nil {
+	if u := c.units.splits[name]; u != nil {
 		return caseOfUnit(u)
 	}
 	return signature.Case{}
@@ -29,21 +29,21 @@ func (c *Core) SplitCase(name string) signature.Case {
 
 // Branch names the line in which a unit is listed; zero: the first.
 func (c *Core) Branch(name string) signature.Dot {
-	if u := c.units[name]; u != nil {
-		return u.line
+	if u := c.units.splits[name]; u != nil {
+		return u.branch
 	}
 	return signature.Dot{}
 }
 
 // Undecided tells whether a unit waits for a verdict, or for the winner of one.
 func (c *Core) Undecided(name string) bool {
-	u := c.units[name]
+	u := c.units.splits[name]
 	return u != nil && (u.undecided() || u.verdict.Round > 0 && u.verdict.Branch.IsZero())
 }
 
 // Decisions are the latest verdicts over a unit, in their order.
 func (c *Core) Decisions(name string) []signature.Decision {
-	if u := c.units[name]; u != nil {
+	if u := c.units.splits[name]; u != nil {
 		return slices.Clone(u.history)
 	}
 	return nil
@@ -52,25 +52,25 @@ func (c *Core) Decisions(name string) []signature.Decision {
 // SplitBlocks says why nothing is applied into a unit, where that is because of a split or
 // an operator's word; empty: it is not.
 func (c *Core) SplitBlocks(name string) string {
-	if u := c.units[name]; u != nil {
-		return u.held()
+	if u := c.units.splits[name]; u != nil {
+		return u.whyBlocked()
 	}
 	return ""
 }
 
 // Settles tells whether a split keeps a unit held, and nothing stands in the way of its end.
 func (c *Core) Settles(name string) bool {
-	u := c.units[name]
-	return u != nil && !u.hold && u.why == "" && u.held() != ""
+	u := c.units.splits[name]
+	return u != nil && !u.hold && u.why == "" && u.whyBlocked() != ""
 }
 
 // SplitWaits says what the split of a unit still waits for on this node, whatever an
 // operator holds; undecided: for a verdict.
 func (c *Core) SplitWaits(name string) (why string, undecided bool) {
-	if u := c.units[name]; u != nil {
+	if u := c.units.splits[name]; u != nil {
 		s := *u
 		s.hold = false
-		return s.held(), s.undecided()
+		return s.whyBlocked(), s.undecided()
 	}
 	return "", false
 }
@@ -79,7 +79,7 @@ func (c *Core) SplitWaits(name string) (why string, undecided bool) {
 // since it was parted from the others. Each party is a side of its own: what it has on
 // its disk is what it can win with.
 func (c *Core) SplitSides(name string) []SplitSide {
-	u := c.units[name]
+	u := c.units.splits[name]
 	if u == nil {
 		return nil
 	}
@@ -108,6 +108,6 @@ func (c *Core) SplitSides(name string) []SplitSide {
 
 // HasLost tells whether the variant on this disk is to be replaced by one that has won.
 func (c *Core) HasLost(name string) bool {
-	u := c.units[name]
-	return u != nil && u.swap && !u.hold && !u.undecided() && u.line == u.verdict.Branch && c.pendingIn(name)
+	u := c.units.splits[name]
+	return u != nil && u.swap && !u.hold && !u.undecided() && u.branch == u.verdict.Branch && c.pending.anyIn(name)
 }

@@ -11,10 +11,10 @@ import (
 
 // A fetch is one request for contents that is under way.
 type fetch struct {
-	from  signature.NodeID
-	lane  Lane
-	items []FetchItem
-	of    map[signature.Path]instant
+	from    signature.NodeID
+	lane    Lane
+	items   []FetchItem
+	targets map[signature.Path]fetchedTarget
 }
 
 // A peer that does not have a content may have it in a moment: it is displacing it,
@@ -28,39 +28,39 @@ const (
 const NotReceived = "cannot be received"
 
 // planFetch asks peers for contents that this disk has nowhere.
-func (c *Core) planFetch(now time.Time, fx *Effects, wake *wakeup) {
-	if c.looksThrough(now, wake) {
+func (fe *fetcher) plan(now time.Time, fx *Effects, wake *wakeup) {
+	if fe.inspector.inFirstScan(now, wake) {
 		return
 	}
-	if len(c.pending.all) == 0 && len(c.conflicts) == 0 || len(c.peers) == 0 {
+	if len(fe.pending.all) == 0 && len(fe.conflicts.open) == 0 || len(fe.peers.connected) == 0 {
 		return
 	}
-	losers := c.losers(now)
+	losers := fe.conflicts.wanted(now)
 	for _, lane := range []Lane{Large, Small} {
-		b := c.book(now, lane, wake)
+		b := fe.book(now, lane, wake)
 		if len(b.after) == 0 {
 			continue
 		}
-		c.eachWant(now, lane, b.first(), losers, wake, b.take)
-		if b.anew() {
-			c.eachWant(now, lane, "", losers, wake, b.take)
+		fe.eachWant(now, lane, b.first(), losers, wake, b.take)
+		if b.wrapAround() {
+			fe.eachWant(now, lane, "", losers, wake, b.take)
 		}
 		for _, id := range sortedPeers(b.tasks) {
 			t := b.tasks[id]
-			c.ask(fx, t.FetchTask)
-			c.peers[id].asked[lane] = t.Items[len(t.Items)-1].Path
+			fe.ask(fx, t.FetchTask)
+			fe.peers.connected[id].asked[lane] = t.Items[len(t.Items)-1].Path
 		}
 		for id := range b.after {
-			c.peers[id].asked[lane] = "" // nothing else waits for it
+			fe.peers.connected[id].asked[lane] = "" // nothing else waits for it
 		}
 	}
 }
 
 // losers are the contents that conflicts wait for, by path.
-func (c *Core) losers(now time.Time) (items []FetchItem) {
-	for p, k := range c.conflicts {
-		if k.fetch.Path != "" && !c.applying[p] && (c.pending.all[p] == nil || k.rests) {
-			if _, busy := c.fetching[p]; !busy && !k.retry.After(now) {
+func (re *resolver) wanted(now time.Time) (items []FetchItem) {
+	for p, k := range re.open {
+		if k.fetch.Path != "" && !re.applier.active[p] && (re.pending.all[p] == nil || k.waitsForMerge) {
+			if _, busy := re.fetcher.running[p]; !busy && !k.retry.After(now) {
 				items = append(items, k.fetch)
 			}
 		}
@@ -71,7 +71,7 @@ func (c *Core) losers(now time.Time) (items []FetchItem) {
 
 // eachWant yields what must be fetched now in a lane, by path from that one on, until yield
 // says no: whatever ends next brings us to the others. Of losers it yields all.
-func (c *Core) eachWant(now time.Time, lane Lane, from signature.Path, losers []FetchItem, wake *wakeup, yield func(FetchItem) bool) {
+func (fe *fetcher) eachWant(now time.Time, lane Lane, from signature.Path, losers []FetchItem, wake *wakeup, yield func(FetchItem) bool) {
 	more := true
 	lose := func(before signature.Path) {
 		for ; more && len(losers) > 0 && (before == "" || losers[0].Path < before); losers = losers[1:] {
@@ -81,12 +81,12 @@ func (c *Core) eachWant(now time.Time, lane Lane, from signature.Path, losers []
 		}
 	}
 	var found []signature.Path
-	c.pending.lacking[lane].AscendGreaterOrEqual(from, func(p signature.Path) bool {
+	fe.pending.lacking[lane].AscendGreaterOrEqual(from, func(p signature.Path) bool {
 		if lose(p); !more {
 			return false
 		}
-		d := c.pending.all[p]
-		it, ok, here := c.wants(now, p, d, wake)
+		d := fe.pending.all[p]
+		it, ok, here := fe.wants(now, p, d, wake)
 		if here {
 			found = append(found, p)
 		}
@@ -97,7 +97,7 @@ func (c *Core) eachWant(now time.Time, lane Lane, from signature.Path, losers []
 	})
 	lose("")
 	for _, p := range found {
-		c.pending.lacking[lane].Delete(p)
+		fe.pending.lacking[lane].Delete(p)
 	}
 }
 
@@ -126,16 +126,16 @@ func (t *bookedTask) takes(it FetchItem) bool {
 	return len(t.Items) == 0 || t.Lane == Small && len(t.Items) < fetchFiles && t.bytes+it.Size <= fetchBytes && t.names+len(it.Path) <= fetchNames
 }
 
-func (c *Core) book(now time.Time, lane Lane, wake *wakeup) *booking {
-	b := &booking{c: c, now: now, wake: wake, lane: lane, peers: sortedPeers(c.peers),
+func (fe *fetcher) book(now time.Time, lane Lane, wake *wakeup) *booking {
+	b := &booking{c: fe.Core, now: now, wake: wake, lane: lane, peers: sortedPeers(fe.peers.connected),
 		after: map[signature.NodeID]signature.Path{}, tasks: map[signature.NodeID]*bookedTask{}}
 	open := map[signature.NodeID]int{}
-	for _, f := range c.fetches {
+	for _, f := range fe.batches {
 		if f.lane == lane {
 			open[f.from]++
 		}
 	}
-	for id, p := range c.peers {
+	for id, p := range fe.peers.connected {
 		if open[id] == 0 || lane == Small && open[id] < fetchOpen {
 			b.after[id] = p.asked[lane]
 		}
@@ -149,7 +149,7 @@ func (b *booking) first() signature.Path {
 }
 
 // anew lets those begin with the first path again that may still be asked for more.
-func (b *booking) anew() bool {
+func (b *booking) wrapAround() bool {
 	for id, p := range b.after {
 		b.until = max(b.until, p)
 		b.after[id] = ""
@@ -161,10 +161,10 @@ func (b *booking) take(it FetchItem) (more bool) {
 	if b.until != "" && it.Path > b.until {
 		return false
 	}
-	if _, twice := b.c.fetchHash[it.Hash]; twice && !it.Staged {
+	if _, twice := b.c.fetcher.byHash[it.Hash]; twice && !it.Staged {
 		return true // once it is here, the others copy it
 	}
-	from, ok := b.c.whom(b.now, b.peers, it, b.wake)
+	from, ok := b.c.fetcher.choosePeer(b.now, b.peers, it, b.wake)
 	after, free := b.after[from]
 	if !ok || !free || it.Path <= after {
 		return true
@@ -179,7 +179,7 @@ func (b *booking) take(it FetchItem) (more bool) {
 		return len(b.after) > 0
 	}
 	t.Items, t.bytes, t.names = append(t.Items, it), t.bytes+it.Size, t.names+len(it.Path)
-	b.c.fetchHash[it.Hash] = it.Path
+	b.c.fetcher.byHash[it.Hash] = it.Path
 	return true
 }
 
@@ -192,66 +192,66 @@ func sortedPeers[T any](m map[signature.NodeID]T) []signature.NodeID {
 	return ids
 }
 
-func (c *Core) ask(fx *Effects, t FetchTask) {
-	c.nextBatch++
-	t.Batch = c.nextBatch
+func (fe *fetcher) ask(fx *Effects, t FetchTask) {
+	fe.lastBatch++
+	t.Batch = fe.lastBatch
 	f := &fetch{from: t.From, lane: t.Lane, items: t.Items}
-	c.fetches[t.Batch] = f
+	fe.batches[t.Batch] = f
 	for _, it := range t.Items {
-		if m, ok := c.instantOf(it); ok {
-			if f.of == nil {
-				f.of = map[signature.Path]instant{}
+		if m, ok := fe.units.targetToFetch(it); ok {
+			if f.targets == nil {
+				f.targets = map[signature.Path]fetchedTarget{}
 			}
-			f.of[it.Path] = m
+			f.targets[it.Path] = m
 		}
-		c.fetching[it.Path] = c.now
-		c.fetchHash[it.Hash] = it.Path
-		c.pending.lacking[t.Lane].Delete(it.Path)
+		fe.running[it.Path] = fe.now
+		fe.byHash[it.Hash] = it.Path
+		fe.pending.lacking[t.Lane].Delete(it.Path)
 	}
-	c.count.Fetches++
+	fe.count.Fetches++
 	fx.Fetch = append(fx.Fetch, t)
 }
 
 // wants says which content a pending path must fetch now, if any, and whether it
 // need not be asked again until something happens: it is on this disk already, say.
-func (c *Core) wants(now time.Time, p signature.Path, d *pend, wake *wakeup) (it FetchItem, ok, here bool) {
-	if _, shut := c.shut(p); shut && !c.comes(p) {
-		c.barred[p] = true
+func (fe *fetcher) wants(now time.Time, p signature.Path, d *pendingPath, wake *wakeup) (it FetchItem, ok, here bool) {
+	if _, blocked := fe.units.blocked(p); blocked && !fe.units.fetchesAhead(p) {
+		fe.pending.blocked[p] = true
 		return it, false, true // nothing to be asked for until the gate opens
 	}
-	if _, busy := c.fetching[p]; busy || c.applying[p] {
+	if _, busy := fe.running[p]; busy || fe.applier.active[p] {
 		return it, false, false
 	}
 	// That a look fails keeps nothing away from a unit that is replaced whole.
-	if s, waits := c.retry[p]; waits && s.at.After(now) && s.kind != NoSource && !(s.look && c.comes(p)) {
+	if s, waits := fe.pending.retry[p]; waits && s.at.After(now) && s.kind != NoSource && !(s.inspection && fe.units.fetchesAhead(p)) {
 		wake.by(s.at)
 		return it, false, false
 	}
-	if c.standsOther(p, d) || c.hasContent(p, d) {
+	if fe.recorder.blocksApply(p, d) || fe.hasContent(p, d) {
 		return it, false, true
 	}
-	it = FetchItem{Path: p, Dot: d.dot, Hash: d.hash, Size: d.size, Basis: d.basis, Staged: c.stages(p)}
+	it = FetchItem{Path: p, Dot: d.dot, Hash: d.hash, Size: d.size, Basis: d.basis, Staged: fe.points.stages(p)}
 	if it.Staged {
-		it.Local = c.copyOf(d.hash)
+		it.Local = fe.copyOf(d.hash)
 	}
 	return it, true, false
 }
 
 // hasContent tells whether nothing need be fetched for a pending path.
-func (c *Core) hasContent(p signature.Path, d *pend) bool {
-	if c.stages(p) {
-		return c.provided(p, d)
+func (fe *fetcher) hasContent(p signature.Path, d *pendingPath) bool {
+	if fe.points.stages(p) {
+		return fe.points.provided(p, d)
 	}
-	return c.isStaged(p, d) || c.here(p, d)
+	return fe.isStaged(p, d) || fe.pending.hasLocalSource(p, d)
 }
 
 // whom chooses the peer to ask: the author, else one that has landed the version,
 // else any that knows it; none that has just said it does not have it.
-func (c *Core) whom(now time.Time, peers []signature.NodeID, it FetchItem, wake *wakeup) (signature.NodeID, bool) {
+func (fe *fetcher) choosePeer(now time.Time, peers []signature.NodeID, it FetchItem, wake *wakeup) (signature.NodeID, bool) {
 	best, rank := signature.NodeID{}, 0
 	for _, id := range peers {
-		p := c.peers[id]
-		if no := c.notHere[it.Path][id]; no.hash == it.Hash && no.until.After(now) {
+		p := fe.peers.connected[id]
+		if no := fe.refusals[it.Path][id]; no.hash == it.Hash && no.until.After(now) {
 			wake.by(no.until)
 			continue
 		}
@@ -260,7 +260,7 @@ func (c *Core) whom(now time.Time, peers []signature.NodeID, it FetchItem, wake 
 		case !p.known.Covers(it.Dot):
 		case id == it.Dot.Actor.Node:
 			n = 3
-		case p.landed.Covers(it.Dot):
+		case p.applied.Covers(it.Dot):
 			n = 2
 		default:
 			n = 1
@@ -273,48 +273,48 @@ func (c *Core) whom(now time.Time, peers []signature.NodeID, it FetchItem, wake 
 }
 
 // forgiveNotHere lets a peer be asked again at once: it has landed something.
-func (c *Core) forgiveNotHere(id signature.NodeID) {
-	for _, m := range c.notHere {
+func (fe *fetcher) askAgain(id signature.NodeID) {
+	for _, m := range fe.refusals {
 		if no, is := m[id]; is {
-			m[id] = refusedContent{hash: no.hash, since: no.since, last: no.last, every: no.every}
+			m[id] = refusal{hash: no.hash, since: no.since, last: no.last, every: no.every}
 		}
 	}
 }
 
 // fetched takes in what arrived in staging.
-func (c *Core) fetched(now time.Time, ev Fetched) {
-	f := c.fetches[ev.Batch]
+func (fe *fetcher) fetched(now time.Time, ev Fetched) {
+	f := fe.batches[ev.Batch]
 	if f == nil {
 		return
 	}
-	delete(c.fetches, ev.Batch)
+	delete(fe.batches, ev.Batch)
 	for _, it := range f.items {
-		delete(c.fetching, it.Path)
-		c.pending.stir(it.Path)
-		if c.fetchHash[it.Hash] == it.Path {
-			delete(c.fetchHash, it.Hash)
+		delete(fe.running, it.Path)
+		fe.pending.requeue(it.Path)
+		if fe.byHash[it.Hash] == it.Path {
+			delete(fe.byHash, it.Hash)
 		}
 	}
-	c.batchUse[ev.Batch] += 0 // an empty one is released as well
+	fe.batchUse[ev.Batch] += 0 // an empty one is released as well
 	for _, it := range ev.Items {
 		switch it.Outcome {
 		case Got:
-			c.count.ContentsReceived++
-			c.count.BytesReceived += uint64(it.Size)
-			c.dropStaged(it.Path)
-			c.staged[it.Path] = stagedContent{Staged{ev.Batch, it.Path}, it.Hash, f.of[it.Path]}
-			c.batchUse[ev.Batch]++
-			delete(c.notHere, it.Path)
-			if s := c.retry[it.Path]; s.kind == NoSource || s.why == NotReceived && it.Staged {
-				delete(c.retry, it.Path)
+			fe.count.ContentsReceived++
+			fe.count.BytesReceived += uint64(it.Size)
+			fe.dropStaged(it.Path)
+			fe.staged[it.Path] = stagedContent{Staged{ev.Batch, it.Path}, it.Hash, f.targets[it.Path]}
+			fe.batchUse[ev.Batch]++
+			delete(fe.refusals, it.Path)
+			if s := fe.pending.retry[it.Path]; s.kind == NoSource || s.why == NotReceived && it.Staged {
+				delete(fe.pending.retry, it.Path)
 			}
 		default:
-			m := c.notHere[it.Path]
+			m := fe.refusals[it.Path]
 			if m == nil {
-				m = map[signature.NodeID]refusedContent{}
-				c.notHere[it.Path] = m
+				m = map[signature.NodeID]refusal{}
+				fe.refusals[it.Path] = m
 			}
-			no, was := refusedContent{hash: it.Hash}, m[f.from]
+			no, was := refusal{hash: it.Hash}, m[f.from]
 			if was.hash == it.Hash && !was.until.IsZero() {
 				no.tries = was.tries + 1
 			}
@@ -325,18 +325,18 @@ func (c *Core) fetched(now time.Time, ev Fetched) {
 			}
 			no.until = now.Add(min(notHereMin<<min(no.tries, 8), notHereMax))
 			m[f.from] = no
-			if k := c.conflicts[it.Path]; k != nil && c.pending.all[it.Path] == nil {
+			if k := fe.conflicts.open[it.Path]; k != nil && fe.pending.all[it.Path] == nil {
 				delete(k.have, it.Hash) // it may have come into the own store meanwhile
 				if it.Size == 0 && it.Outcome == NotHere {
 					k.note(it.Hash, true) // no content is lost with an empty file, so it is not waited for
 				}
 			}
-			if s := c.retry[it.Path]; it.Outcome == NotHere && s.kind == Blocked && !s.look && !c.failedLast(it.FetchItem) {
-				delete(c.retry, it.Path) // why it could not be received before is no news
+			if s := fe.pending.retry[it.Path]; it.Outcome == NotHere && s.kind == Blocked && !s.inspection && !fe.failedLast(it.FetchItem) {
+				delete(fe.pending.retry, it.Path) // why it could not be received before is no news
 			}
 			if it.Outcome == Failed {
-				if it.Err != nil && c.pending.all[it.Path] != nil {
-					c.setRetry(now, it.Path, Blocked, NotReceived, it.Err, 0)
+				if it.Err != nil && fe.pending.all[it.Path] != nil {
+					fe.pending.setRetry(now, it.Path, Blocked, NotReceived, it.Err, 0)
 				}
 			}
 		}
@@ -344,9 +344,9 @@ func (c *Core) fetched(now time.Time, ev Fetched) {
 }
 
 // failedLast tells whether a peer may have a content that it could not be received from.
-func (c *Core) failedLast(it FetchItem) bool {
-	for id := range c.peers {
-		if no, is := c.notHere[it.Path][id]; is && no.hash == it.Hash && no.since.IsZero() {
+func (fe *fetcher) failedLast(it FetchItem) bool {
+	for id := range fe.peers.connected {
+		if no, is := fe.refusals[it.Path][id]; is && no.hash == it.Hash && no.since.IsZero() {
 			return true
 		}
 	}
@@ -354,38 +354,63 @@ func (c *Core) failedLast(it FetchItem) bool {
 }
 
 // dropStaged forgets a staged content.
-func (c *Core) dropStaged(p signature.Path) {
-	if s, ok := c.staged[p]; ok {
-		delete(c.staged, p)
-		c.batchUse[s.Batch]--
-		c.pending.stir(p)
+func (fe *fetcher) dropStaged(p signature.Path) {
+	if s, ok := fe.staged[p]; ok {
+		delete(fe.staged, p)
+		fe.batchUse[s.Batch]--
+		fe.pending.requeue(p)
 	}
 }
 
 // releasable names the staging batches of which nothing is needed any more: also
 // contents that were superseded while they travelled.
-func (c *Core) releasable(fx *Effects) []uint64 {
-	if len(c.applying) > 0 {
+func (fe *fetcher) releasable(fx *Effects) []uint64 {
+	if len(fe.applier.active) > 0 {
 		return nil // a batch under way may be using them
 	}
-	for p, s := range c.staged {
-		if k := c.conflicts[p]; k != nil && k.fetch.Hash == s.hash {
+	for p, s := range fe.staged {
+		if k := fe.conflicts.open[p]; k != nil && k.fetch.Hash == s.hash {
 			continue
 		}
-		if d := c.pending.all[p]; (d == nil || d.hash != s.hash) && !c.serves(p, s.of) {
-			if c.dropStaged(p); c.stages(p) {
+		if d := fe.pending.all[p]; (d == nil || d.hash != s.hash) && !fe.units.usableInSwap(p, s.target) {
+			if fe.dropStaged(p); fe.points.stages(p) {
 				fx.Discard = append(fx.Discard, s.Staged)
 			}
 		}
 	}
 	slices.SortFunc(fx.Discard, func(a, b Staged) int { return cmp.Compare(a.Path, b.Path) })
 	var done []uint64
-	for b, n := range c.batchUse {
+	for b, n := range fe.batchUse {
 		if n == 0 {
 			done = append(done, b)
-			delete(c.batchUse, b)
+			delete(fe.batchUse, b)
 		}
 	}
 	slices.Sort(done)
 	return done
+}
+
+// The fetcher decides which contents to ask of which peer, and tracks them in staging.
+type fetcher struct {
+	*Core
+	lastBatch uint64
+	batches   map[uint64]*fetch                 // in flight
+	running   map[signature.Path]time.Time      // their paths, and since when
+	byHash    map[signature.Hash]signature.Path // their contents
+	refusals  map[signature.Path]map[signature.NodeID]refusal
+	staged    map[signature.Path]stagedContent
+	batchUse  map[uint64]int // how many staged contents of a batch are still needed
+}
+
+func newFetcher(c *Core, s Start) *fetcher {
+	return &fetcher{
+		Core:      c,
+		lastBatch: s.Batch,
+		batches:   map[uint64]*fetch{},
+		running:   map[signature.Path]time.Time{},
+		byHash:    map[signature.Hash]signature.Path{},
+		refusals:  map[signature.Path]map[signature.NodeID]refusal{},
+		staged:    map[signature.Path]stagedContent{},
+		batchUse:  map[uint64]int{},
+	}
 }

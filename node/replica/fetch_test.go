@@ -54,13 +54,13 @@ func (b *bench) serve(ev Event, d, takes time.Duration, serves func(signature.No
 func TestMissingFilesTakeTurns_I12(t *testing.T) {
 	for peers := 1; peers <= 2; peers++ {
 		b := newBench(t)
-		listed := map[signature.Path]signature.Version{}
+		versions := map[signature.Path]signature.Version{}
 		for i := range 301 {
 			v := othersVersion(uint64(i+1), file(fmt.Sprint(i), 0o644))
 			v.Sig.Size = largeFile
-			listed[signature.Path(fmt.Sprintf("f%03d", i))] = v
+			versions[signature.Path(fmt.Sprintf("f%03d", i))] = v
 		}
-		ev := cutOf(301, listed)
+		ev := changesetOf(301, versions)
 		third := signature.NodeID{3}
 		if peers == 2 { // that answers at the same pace, and has nothing
 			b.Step(b.now, PeerUp{ID: third, Known: ev.Changeset.Known})
@@ -85,7 +85,7 @@ func TestMissingFilesTakeTurns_I12(t *testing.T) {
 // another, nor to try that again as if it were for the first time.
 func TestWhyItCannotBeReceivedStays_I12(t *testing.T) {
 	b := newBench(t)
-	ev := cutOf(1, map[signature.Path]signature.Version{"f": othersVersion(1, file("f", 0o644))})
+	ev := changesetOf(1, map[signature.Path]signature.Version{"f": othersVersion(1, file("f", 0o644))})
 	b.Step(b.now, PeerUp{ID: signature.NodeID{3}, Known: ev.Changeset.Known})
 	began, tries := b.now, 0
 	has := true

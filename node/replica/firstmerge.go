@@ -24,7 +24,7 @@ type firstMerge struct {
 }
 
 // FirstMerge returns the numbers so far.
-func (c *Core) FirstMerge() FirstMerge { return c.first.FirstMerge }
+func (c *Core) FirstMerge() FirstMerge { return c.firstMerge.FirstMerge }
 
 // met notes that a peer has sent its changes.
 func (f *firstMerge) met(now time.Time) {
@@ -35,8 +35,8 @@ func (f *firstMerge) met(now time.Time) {
 
 // countFirstMerge counts a changed record. Our scan and the peer's records come in any order.
 func (c *Core) countFirstMerge(old, r signature.Record) {
-	f := &c.first
-	untouched := f.Met.IsZero() || c.unseen.is // nothing was applied yet
+	f := &c.firstMerge
+	untouched := f.Met.IsZero() || c.inspector.firstScan.running // nothing was applied yet
 	if f.counting = f.counting && (untouched || c.now.Sub(f.last) < firstMergeQuiet); !f.counting {
 		return
 	}

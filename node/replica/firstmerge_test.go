@@ -10,7 +10,7 @@ import (
 func TestFirstMergeIsCountedInEitherOrder(t *testing.T) {
 	for _, scanFirst := range []bool{true, false} {
 		b := newBench(t)
-		b.Core.unseen.is = true
+		b.Core.inspector.firstScan.running = true
 		b.wait(time.Second)
 		paths := []signature.Path{"here", "here2", "differs", "equal"}
 		for i, p := range paths {
@@ -19,7 +19,7 @@ func TestFirstMergeIsCountedInEitherOrder(t *testing.T) {
 		if scanFirst {
 			b.step(Hinted{Paths: paths})
 		}
-		b.cut(3, map[signature.Path]signature.Version{
+		b.receive(3, map[signature.Path]signature.Version{
 			"there": othersVersion(1, symlink("x")), "differs": othersVersion(2, file("other", 0o644)), "equal": othersVersion(3, file("equal", 0o600)),
 		})
 		b.step(Hinted{Paths: paths})

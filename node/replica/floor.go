@@ -23,81 +23,81 @@ type NodeRemoved struct{ ID signature.NodeID }
 func (NodeRemoved) event() {}
 
 const (
-	reapBatch = 2000                   // tombstones looked at in one step
-	reapRest  = 100 * time.Millisecond // between two passes at least,
-	reapPause = 20 * time.Microsecond  // and for each that was looked at
-	reapAll   = 10 * time.Minute       // between two over all of them, while anything moves
+	pruneBatch    = 2000                   // tombstones looked at in one step
+	pruneRest     = 100 * time.Millisecond // between two passes at least,
+	prunePause    = 20 * time.Microsecond  // and for each that was looked at
+	pruneAllEvery = 10 * time.Minute       // between two over all of them, while anything moves
 )
 
 // A claim is what a head says its node has landed, knowing what. It counts once we
 // know as much: what else it lists beneath a tombstone, we list then too.
-type claim struct{ known, landed signature.VersionVector }
+type report struct{ known, applied signature.VersionVector }
 
 // A reaping is one pass over tombstones: over those that have come within the front since
 // the last one, and over all of them at the start, when a member has left, and now and
 // then for what none of that brings up.
-type reaping struct {
-	due    bool // something has moved since the last pass began
-	all    bool // the next pass is over all
-	going  bool
-	whole  bool                    // this one is
-	at     signature.Path          // of a whole one: the last that was looked at
-	from   signature.VersionVector // of another: what the front was, and how far the pass has got
-	front  signature.VersionVector // what all have landed
-	later  map[signature.Path]bool
-	seen   int
-	next   time.Time // when the next pass may begin
-	passed time.Time // when the last one over all began
+type prunePass struct {
+	due     bool // something has moved since the last pass began
+	all     bool // the next pass is over all
+	running bool
+	whole   bool                    // this one is
+	at      signature.Path          // of a whole one: the last that was looked at
+	from    signature.VersionVector // of another: what the front was, and how far the pass has got
+	front   signature.VersionVector // what all have landed
+	later   map[signature.Path]bool
+	visited int
+	next    time.Time // when the next pass may begin
+	passed  time.Time // when the last one over all began
 }
 
 // Pruned is what is dropped: the dots of tombstones. The caller must not change it.
-func (c *Core) Pruned() signature.VersionVector { return c.floor }
+func (c *Core) Pruned() signature.VersionVector { return c.pruner.pruned }
 
 // Members returns what each member is known to have landed. The caller must not
 // change it.
-func (c *Core) Members() map[signature.NodeID]signature.VersionVector { return c.members }
+func (c *Core) Members() map[signature.NodeID]signature.VersionVector { return c.peers.members }
 
 // claims takes in a head's claim of what is landed.
-func (c *Core) claims(p *peer, known, landed signature.VersionVector) {
-	p.claimed[1] = &claim{known.Clone(), landed.Clone()}
-	if p.claimed[0] == nil {
-		p.claimed[0], p.claimed[1] = p.claimed[1], nil
+func (ps *peerSet) queueReport(p *peer, known, applied signature.VersionVector) {
+	p.reports[1] = &report{known.Clone(), applied.Clone()}
+	if p.reports[0] == nil {
+		p.reports[0], p.reports[1] = p.reports[1], nil
 	}
 }
 
 // believe takes over the claims that count by now.
-func (c *Core) believe(now time.Time) {
-	for _, id := range sortedPeers(c.peers) {
-		p := c.peers[id]
-		for p.claimed[0] != nil && (c.knowledge.CoversAll(p.claimed[0].known) || withoutClaimOrder) {
-			c.learned(now, id)
+func (ps *peerSet) confirmReports(now time.Time) {
+	for _, id := range sortedPeers(ps.connected) {
+		p := ps.connected[id]
+		for p.reports[0] != nil && (ps.known.CoversAll(p.reports[0].known) || withoutClaimOrder) {
+			ps.recorder.learned(now, id)
 			// The latest counts alone: what an earlier one says may be undone, by another
 			// life, or since what is beneath an implied folder has gone. Joined to nothing,
 			// since names of actors without a change do not count: what is kept of a
 			// member never names more actors than we know.
 			k := signature.VersionVector{}
-			k.Join(p.claimed[0].landed)
-			if was, known := c.members[id]; !known || !was.Equal(k) || withoutLatestClaim {
+			k.Join(p.reports[0].applied)
+			if was, known := ps.members[id]; !known || !was.Equal(k) || withoutLatestClaim {
 				if withoutLatestClaim {
 					k.Join(was)
 				}
-				c.members[id], c.reap.due = k, true
+				ps.members[id], ps.pruner.pass.due = k, true
 			}
-			p.claimed[0], p.claimed[1] = p.claimed[1], nil
+			p.reports[0], p.reports[1] = p.reports[1], nil
 		}
 	}
 }
 
 // planReap drops the tombstones that all have landed.
-func (c *Core) planReap(now time.Time, wake *wakeup) {
-	joins := len(c.join) > 0
-	c.believe(now)
-	if joins && len(c.join) == 0 {
+func (pr *pruner) plan(now time.Time, wake *wakeup) {
+	joins := len(pr.recorder.join) > 0
+	pr.peers.confirmReports(now)
+	if joins && len(pr.recorder.join) == 0 {
 		wake.by(now) // what no version could be made of is looked at again
 	}
-	r := &c.reap
-	r.due = r.due || c.headsDue // what we have landed has moved
-	if !r.going {
+	r := &pr.pass
+	r.due = r.due || pr.headsDue // what we have landed has moved
+	if !r.running {
 		if !r.due {
 			return
 		}
@@ -105,58 +105,58 @@ func (c *Core) planReap(now time.Time, wake *wakeup) {
 			wake.by(r.next)
 			return
 		}
-		if r.due = false; !c.beginReap(now) {
+		if r.due = false; !pr.beginPass(now) {
 			return
 		}
 	}
 	var batch []signature.Path
 	if r.whole {
-		c.ix.Tombstones(r.at, func(p signature.Path) bool {
+		pr.ix.Tombstones(r.at, func(p signature.Path) bool {
 			batch = append(batch, p)
-			return len(batch) < reapBatch
+			return len(batch) < pruneBatch
 		})
-		r.going = len(batch) == reapBatch
+		r.running = len(batch) == pruneBatch
 	} else {
-		batch, r.going = c.within()
+		batch, r.running = pr.nextBatch()
 	}
 	for _, p := range batch {
 		r.at = p
-		c.bury(p)
+		pr.prune(p)
 	}
-	if r.going {
+	if r.running {
 		wake.by(now)
 		return
 	}
-	r.next = now.Add(max(reapRest, time.Duration(r.seen)*reapPause))
+	r.next = now.Add(max(pruneRest, time.Duration(r.visited)*prunePause))
 	if r.due {
 		wake.by(r.next)
 	}
 }
 
 // beginReap begins a pass, if any tombstone may go by it.
-func (c *Core) beginReap(now time.Time) bool {
-	r := &c.reap
-	if c.hearsay() {
+func (pr *pruner) beginPass(now time.Time) bool {
+	r := &pr.pass
+	if pr.peers.hasUndeclaredAuthor() {
 		return false
 	}
-	front := c.landed()
-	if !c.allTold() {
+	front := pr.pending.applied()
+	if !pr.peers.allDeclared() {
 		clear(front)
 	}
-	for _, k := range c.members {
+	for _, k := range pr.peers.members {
 		for a, seq := range front {
 			if !withoutMembers {
 				front[a] = min(seq, k[a])
 			}
 		}
 	}
-	c.reapMarks(front)
-	r.all = r.all || now.Sub(r.passed) > reapAll
+	pr.units.pruneDivergences(front)
+	r.all = r.all || now.Sub(r.passed) > pruneAllEvery
 	if !r.all && len(r.later) == 0 && r.front.CoversAll(front) {
 		return false
 	}
-	r.from, r.front, r.seen = r.front, front, 0
-	r.whole, r.all, r.going = r.all, false, true
+	r.from, r.front, r.visited = r.front, front, 0
+	r.whole, r.all, r.running = r.all, false, true
 	if r.whole {
 		r.at, r.passed, r.later = "", now, nil
 	}
@@ -165,9 +165,9 @@ func (c *Core) beginReap(now time.Time) bool {
 
 // hearsay tells whether a change is known of a node that has never told us of the tree
 // itself, nor left it: nobody can say what that has landed.
-func (c *Core) hearsay() bool {
-	for a := range c.knowledge {
-		if a.Node != c.cfg.Self.Node && c.silent(a.Node) && !withoutHearsay {
+func (ps *peerSet) hasUndeclaredAuthor() bool {
+	for a := range ps.known {
+		if a.Node != ps.cfg.Self.Node && ps.undeclared(a.Node) && !withoutHearsay {
 			return true
 		}
 	}
@@ -175,16 +175,16 @@ func (c *Core) hearsay() bool {
 }
 
 // silent tells whether a node has said neither that it has the tree nor that it has not.
-func (c *Core) silent(id signature.NodeID) bool {
-	_, member := c.members[id]
-	return !member && !c.left[id]
+func (ps *peerSet) undeclared(id signature.NodeID) bool {
+	_, member := ps.members[id]
+	return !member && !ps.removed[id]
 }
 
 // allTold tells whether no node was met that is silent. One that is has landed nothing, for
 // all we know.
-func (c *Core) allTold() bool {
-	for id := range c.others {
-		if c.silent(id) && !withoutAcquaintance {
+func (ps *peerSet) allDeclared() bool {
+	for id := range ps.met {
+		if ps.undeclared(id) && !withoutAcquaintance {
 			return false
 		}
 	}
@@ -193,8 +193,8 @@ func (c *Core) allTold() bool {
 
 // within goes through what has come within the front since the last pass, and what could
 // not go then, a batch at a time.
-func (c *Core) within() (batch []signature.Path, more bool) {
-	r := &c.reap
+func (pr *pruner) nextBatch() (batch []signature.Path, more bool) {
+	r := &pr.pass
 	for p := range r.later {
 		batch = append(batch, p)
 	}
@@ -204,20 +204,20 @@ func (c *Core) within() (batch []signature.Path, more bool) {
 		if r.from[a] >= r.front[a] {
 			continue
 		}
-		since := c.knowledge.Clone()
+		since := pr.known.Clone()
 		since[a] = r.from[a]
 		next := r.front[a]
-		c.ix.Since(since, func(rec signature.Record) bool {
+		pr.ix.Since(since, func(rec signature.Record) bool {
 			seq := leastOf(rec, a, r.from[a])
 			if seq > r.front[a] {
 				return false
 			}
-			if n == reapBatch {
+			if n == pruneBatch {
 				next, more = seq-1, true
 				return false
 			}
 			n++
-			if !listedAlive(rec) {
+			if !isLive(rec) {
 				batch = append(batch, rec.Path)
 			}
 			return true
@@ -227,7 +227,7 @@ func (c *Core) within() (batch []signature.Path, more bool) {
 			break
 		}
 	}
-	r.seen += n
+	r.visited += n
 	return batch, more
 }
 
@@ -244,35 +244,35 @@ func leastOf(r signature.Record, a signature.Actor, from uint64) uint64 {
 
 // bury drops what a path lists if it lists nothing but tombstones that all have
 // landed. Its folder may follow.
-func (c *Core) bury(p signature.Path) {
+func (pr *pruner) prune(p signature.Path) {
 	for more := true; more; p, more = p.Parent() {
-		r := c.get(p)
+		r := pr.get(p)
 		if len(r.Versions) == 0 {
 			continue // what is above it may have waited for the same
 		}
-		if listedAlive(r) || !c.withinFront(r.Versions) || c.listsBeneath(p) {
+		if isLive(r) || !pr.withinFront(r.Versions) || pr.hasVersionsBeneath(p) {
 			return // a change of the path, the front, or what goes beneath it brings it up again
 		}
-		if r.OnDisk.Exists() || c.busyWith(p) || !c.allLanded(r.Versions) {
-			c.putOff(p)
+		if r.OnDisk.Exists() || pr.busyWith(p) || !pr.stillApplied(r.Versions) {
+			pr.putOff(p)
 			return
 		}
 		for _, v := range r.Versions {
-			c.floor[v.Dot.Actor] = max(c.floor[v.Dot.Actor], v.Dot.Seq)
+			pr.pruned[v.Dot.Actor] = max(pr.pruned[v.Dot.Actor], v.Dot.Seq)
 		}
 		r.Versions = nil
-		c.put(r)
-		c.count.TombstonesDropped++
-		for _, q := range c.peers {
-			q.cmp.compared = q.cmp.compared && q.known.CoversAll(c.floor)
+		pr.put(r)
+		pr.count.TombstonesDropped++
+		for _, q := range pr.peers.connected {
+			q.cmp.compared = q.cmp.compared && q.known.CoversAll(pr.pruned)
 		}
 	}
 }
 
 // putOff has a tombstone looked at in the next pass.
-func (c *Core) putOff(p signature.Path) {
-	r := &c.reap
-	if len(r.later) >= reapBatch {
+func (pr *pruner) putOff(p signature.Path) {
+	r := &pr.pass
+	if len(r.later) >= pruneBatch {
 		r.all, r.later = true, nil
 	}
 	if r.all {
@@ -284,24 +284,24 @@ func (c *Core) putOff(p signature.Path) {
 	r.later[p] = true
 }
 
-func (c *Core) busyWith(p signature.Path) bool {
-	return c.pending.all[p] != nil || c.applying[p] || c.looking[p] > 0 || c.conflicts[p] != nil
+func (pr *pruner) busyWith(p signature.Path) bool {
+	return pr.pending.all[p] != nil || pr.applier.active[p] || pr.inspector.running[p] > 0 || pr.conflicts.open[p] != nil
 }
 
 // withinFront tells whether all had landed these versions when the pass began.
-func (c *Core) withinFront(vs []signature.Version) bool {
-	return coversListed(c.reap.front, vs)
+func (pr *pruner) withinFront(vs []signature.Version) bool {
+	return coversVersions(pr.pass.front, vs)
 }
 
 // allLanded tells whether all members still have.
-func (c *Core) allLanded(vs []signature.Version) bool {
-	if !c.allTold() {
+func (pr *pruner) stillApplied(vs []signature.Version) bool {
+	if !pr.peers.allDeclared() {
 		return false
 	}
-	for _, k := range c.members {
+	for _, k := range pr.peers.members {
 		// What has gone into the floor they have landed, too: one whose word is older may
 		// show a folder for the sake of what has gone since.
-		if !k.CoversAll(c.floor) && !withoutLatestClaim {
+		if !k.CoversAll(pr.pruned) && !withoutLatestClaim {
 			return false
 		}
 		for _, v := range vs {
@@ -314,7 +314,7 @@ func (c *Core) allLanded(vs []signature.Version) bool {
 }
 
 // listsBeneath tells whether anything is listed beneath p, alive or not.
-func (c *Core) listsBeneath(p signature.Path) bool {
+func (c *Core) hasVersionsBeneath(p signature.Path) bool {
 	found := false
 	c.ix.Ascend(p, func(r signature.Record) bool {
 		found = len(r.Versions) > 0 && !withoutOutliving
@@ -324,31 +324,31 @@ func (c *Core) listsBeneath(p signature.Path) bool {
 }
 
 // leave takes a member out, and what it has claimed while it was one.
-func (c *Core) leave(id signature.NodeID) {
-	if p := c.peers[id]; p != nil {
-		p.claimed = [2]*claim{}
+func (ps *peerSet) remove(id signature.NodeID) {
+	if p := ps.connected[id]; p != nil {
+		p.reports = [2]*report{}
 	}
-	c.unmark(id)
-	delete(c.late, id)
-	c.left[id], c.reap.due = true, true
-	if _, was := c.members[id]; was {
-		delete(c.members, id)
-		c.reap.due, c.reap.all = true, true
+	ps.units.forgetNode(id)
+	delete(ps.lags, id)
+	ps.removed[id], ps.pruner.pass.due = true, true
+	if _, was := ps.members[id]; was {
+		delete(ps.members, id)
+		ps.pruner.pass.due, ps.pruner.pass.all = true, true
 	}
 }
 
 // covered tells whether a peer may be given our knowledge by an ordinary cut.
-func (c *Core) covered(p *peer) bool {
-	return p.cmp.compared || p.known.CoversAll(c.floor) || withoutFloor
+func (pr *pruner) covered(p *peer) bool {
+	return p.cmp.compared || p.known.CoversAll(pr.pruned) || withoutFloor
 }
 
 // sink takes over a peer's floor, with its knowledge.
-func (c *Core) sink(floor signature.VersionVector) {
-	if !c.floor.Join(floor) {
+func (pr *pruner) mergePruned(pruned signature.VersionVector) {
+	if !pr.pruned.Join(pruned) {
 		return
 	}
-	for _, p := range c.peers {
-		p.cmp.compared = p.cmp.compared && p.known.CoversAll(c.floor)
+	for _, p := range pr.peers.connected {
+		p.cmp.compared = p.cmp.compared && p.known.CoversAll(pr.pruned)
 	}
 }
 
@@ -358,4 +358,15 @@ func cloneMembers(m map[signature.NodeID]signature.VersionVector) map[signature.
 		out[id] = k.Clone()
 	}
 	return out
+}
+
+// The pruner drops tombstones that nobody needs any more.
+type pruner struct {
+	*Core
+	pruned signature.VersionVector
+	pass   prunePass
+}
+
+func newPruner(c *Core, s Start) *pruner {
+	return &pruner{Core: c, pruned: s.Pruned.Clone(), pass: prunePass{due: true, all: true}}
 }

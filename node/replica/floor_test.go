@@ -41,11 +41,11 @@ func (y *yard) step(ev Event) {
 }
 
 // says lets a member tell what it knows and has landed.
-func (y *yard) says(id signature.NodeID, known, landed signature.VersionVector) {
-	if y.c.peers[id] == nil {
-		y.step(PeerUp{ID: id, Known: known, Applied: landed})
+func (y *yard) says(id signature.NodeID, known, applied signature.VersionVector) {
+	if y.c.peers.connected[id] == nil {
+		y.step(PeerUp{ID: id, Known: known, Applied: applied})
 	} else {
-		y.step(HeadIn{ID: id, Known: known, Applied: landed})
+		y.step(HeadIn{ID: id, Known: known, Applied: applied})
 	}
 }
 
@@ -215,14 +215,14 @@ func TestFloor_I5(t *testing.T) {
 	old := func(d *duo) {
 		stale, own := duoVersion(dot(1), "stale"), duoVersion(signature.Dot{Actor: duoB, Seq: 1}, "own")
 		d.side(1, duoB, signature.VersionVector{duoA: 1, duoB: 1}, map[signature.Path]signature.Version{"stale": stale, "own": own, "same": duoVersion(dot(2), "same")})
-		d.core[1].knowledge[duoA] = 2
+		d.core[1].known[duoA] = 2
 	}
 	d := &duo{t: t, now: epoch}
 	old(d)
 	d.side(0, duoA, signature.VersionVector{duoA: 9}, map[signature.Path]signature.Version{"same": duoVersion(dot(2), "same"), "new": duoVersion(dot(9), "new")})
-	d.core[0].floor = signature.VersionVector{duoA: 3}
+	d.core[0].pruner.pruned = signature.VersionVector{duoA: 3}
 	d.up()
-	if got := d.lists(1, "stale"); got != "" {
+	if got := d.versions(1, "stale"); got != "" {
 		t.Errorf("stale lists %s", got)
 	}
 	d.wantSame("own", signature.Dot{Actor: duoB, Seq: 1})
@@ -307,14 +307,14 @@ func TestBrakeHoldsWhatIsUnlisted_I6(t *testing.T) {
 func TestBrakeLetsGoWhatIsUnlistedByName_I6(t *testing.T) {
 	f := newFollower(t, brakeRule)
 	// lose makes a core of whose paths nothing is listed any more, as a bug would.
-	lose := func(floor uint64) {
+	lose := func(pruned uint64) {
 		for p := range f.links {
 			r, ok := f.ix.Get(p)
 			if r.Versions = nil; ok && r.OnDisk.Exists() {
 				f.ix.Put(r)
 			}
 		}
-		f.start(brakeRule, Start{Known: f.core.Known(), Pruned: signature.VersionVector{f.peer: floor}, Brake: f.core.Brake()})
+		f.start(brakeRule, Start{Known: f.core.Known(), Pruned: signature.VersionVector{f.peer: pruned}, Brake: f.core.Brake()})
 		f.wait(10 * time.Second)
 	}
 	f.make("a", 0, 100)
@@ -378,11 +378,11 @@ func TestAStaleThirdNodeBetweenComparisonAndCut_I5(t *testing.T) {
 		d := &duo{t: t, now: epoch}
 		d.side(0, duoA, signature.VersionVector{duoA: 9}, map[signature.Path]signature.Version{"new": duoVersion(dot(9), "new")})
 		d.side(1, duoB, signature.VersionVector{duoB: 1}, map[signature.Path]signature.Version{"own": duoVersion(signature.Dot{Actor: duoB, Seq: 1}, "own")})
-		d.core[0].floor = signature.VersionVector{duoA: 3} // "stale", of change 1, was deleted by change 3
+		d.core[0].pruner.pruned = signature.VersionVector{duoA: 3} // "stale", of change 1, was deleted by change 3
 		third := func() {
 			k := signature.VersionVector{duoA: 1}
 			fx := d.core[1].Step(d.now, ChangesetIn{From: yardC, Changeset: signature.Changeset{Known: k, Paths: []signature.PathVersions{{Path: "stale", Versions: []signature.Version{duoVersion(dot(1), "stale")}}}}})
-			if len(fx.Acks) != 1 || d.lists(1, "stale") == "" {
+			if len(fx.Acks) != 1 || d.versions(1, "stale") == "" {
 				t.Fatalf("the third node's cut is not taken in: %+v", fx.Notices)
 			}
 			if fx.Heads {
@@ -398,7 +398,7 @@ func TestAStaleThirdNodeBetweenComparisonAndCut_I5(t *testing.T) {
 			f := d.queue[0]
 			d.queue = d.queue[1:]
 			f()
-			p := d.core[0].peers[duoB.Node]
+			p := d.core[0].peers.connected[duoB.Node]
 			if late && p != nil && p.cmp.asked.IsZero() == false && !p.sending {
 				p.sending, p.sent = true, signature.VersionVector{} // another cut is under way meanwhile
 			}
@@ -421,7 +421,7 @@ func TestAStaleThirdNodeBetweenComparisonAndCut_I5(t *testing.T) {
 		if !told {
 			t.Fatalf("%s: nothing was compared", name)
 		}
-		if got := d.lists(1, "stale"); got != "" {
+		if got := d.versions(1, "stale"); got != "" {
 			t.Errorf("%s: stale lists %s", name, got)
 		}
 		d.wantSame("own", signature.Dot{Actor: duoB, Seq: 1})

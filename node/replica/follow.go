@@ -40,50 +40,50 @@ func (u *pointUnit) guarded() bool { return u != nil && u.Follows && !u.Shown.At
 func (u *pointUnit) swapsByPoint() bool { return u.guarded() && u.Run.Running }
 
 // takeRuns takes in what a cut says of points, before its listings.
-func (c *Core) takeRuns(now time.Time, runs []signature.Run, fx *Effects) {
+func (pt *pointSet) mergeRuns(now time.Time, runs []signature.Run, fx *Effects) {
 	for _, r := range runs {
-		u := c.pointUnit(r.Unit, r.Running)
+		u := pt.ensure(r.Unit, r.Running)
 		if u != nil && r.Round == 1 && u.Run.Replaces(r) {
-			c.tellRun(u) // its node has forgotten the earlier rounds
+			pt.tellRun(u) // its node has forgotten the earlier rounds
 		}
 		if u == nil || !r.Replaces(u.Run) {
 			continue
 		}
-		own := u.Run.Node == c.cfg.Self.Node
+		own := u.Run.Node == pt.cfg.Self.Node
 		u.Run, u.At, u.passed = r, now.Add(-r.Age), false
 		// What had changed again before it could be fetched may be among the copies of the point.
-		maps.DeleteFunc(c.notHere, func(p signature.Path, _ map[signature.NodeID]refusedContent) bool { return c.inUnit(p, r.Unit) })
-		c.tellRun(u)
-		c.savePoints(fx)
+		maps.DeleteFunc(pt.fetcher.refusals, func(p signature.Path, _ map[signature.NodeID]refusal) bool { return pt.inUnit(p, r.Unit) })
+		pt.tellRun(u)
+		pt.save(fx)
 		switch {
-		case r.Node == c.cfg.Self.Node, u.runsHere && !r.Running: // it is out of date
-			c.announce(u, time.Time{}, r.Interval, fx)
+		case r.Node == pt.cfg.Self.Node, u.runsHere && !r.Running: // it is out of date
+			pt.announce(u, time.Time{}, r.Interval, fx)
 		case r.Running && !u.Follows:
-			u.Follows, u.Shown, u.waiting = true, c.shownAtFirst(u, own), time.Time{}
+			u.Follows, u.Shown, u.waiting = true, pt.initialPoint(u, own), time.Time{}
 		}
 	}
 }
 
 // shownAtFirst says which moment a copy shows that begins to follow. own: the unit ran here last.
-func (c *Core) shownAtFirst(u *pointUnit, own bool) PointID {
+func (pt *pointSet) initialPoint(u *pointUnit, own bool) PointID {
 	name := u.Run.Unit
-	split, _ := c.SplitWaits(name)
-	whole := own && (u.runsHere || split != "") || (own || len(u.Run.Point) > 0) && !c.pendingIn(name)
-	if !whole || c.unseen.is {
+	split, _ := pt.SplitWaits(name)
+	whole := own && (u.runsHere || split != "") || (own || len(u.Run.Point) > 0) && !pt.pending.anyIn(name)
+	if !whole || pt.inspector.firstScan.running {
 		return PointID{}
 	}
 	// Had it heard of everything but the announcement, it shows the first point.
-	known := c.knowledge.Clone()
+	known := pt.known.Clone()
 	for a := range known {
 		if a.Node == u.Run.Node {
 			known[a]++
 		}
 	}
 	if len(u.Run.Point) > 0 && known.CoversAll(u.Run.Point) && split == "" {
-		return u.moment()
+		return u.latest()
 	}
 	var m PointID
-	for _, r := range c.recordsOf(name) {
+	for _, r := range pt.recordsOf(name) {
 		if at := time.Unix(0, r.Stat.CTime); r.OnDisk.Exists() && at.After(m.At) {
 			m.At = at
 		}
@@ -93,14 +93,14 @@ func (c *Core) shownAtFirst(u *pointUnit, own bool) PointID {
 
 // reviewPoints notes which points a cut has made impossible, and has the contents of the others
 // asked for.
-func (c *Core) reviewPoints() {
-	for _, u := range c.followed() {
+func (pt *pointSet) review() {
+	for _, u := range pt.followed() {
 		if u.passed {
 			continue
 		}
-		if u.passed = c.beyondPoint(u); !u.passed {
-			c.eachPending(u.Run.Unit, func(p signature.Path, _ *pend) bool {
-				c.pending.stir(p) // it may have counted on a link that is none any more
+		if u.passed = pt.beyondPoint(u); !u.passed {
+			pt.pending.eachIn(u.Run.Unit, func(p signature.Path, _ *pendingPath) bool {
+				pt.pending.requeue(p) // it may have counted on a link that is none any more
 				return true
 			})
 		}
@@ -108,49 +108,49 @@ func (c *Core) reviewPoints() {
 }
 
 // beyondPoint tells whether the listing of a unit has gone on beyond its latest point.
-func (c *Core) beyondPoint(u *pointUnit) (beyond bool) {
-	if len(u.Run.Point) == 0 || !u.Run.Point.Covers(c.Branch(u.Run.Unit)) {
+func (pt *pointSet) beyondPoint(u *pointUnit) (beyond bool) {
+	if len(u.Run.Point) == 0 || !u.Run.Point.Covers(pt.Branch(u.Run.Unit)) {
 		return true
 	}
-	c.ix.Since(u.Run.Point, func(r signature.Record) bool {
-		beyond = c.inUnit(r.Path, u.Run.Unit)
+	pt.ix.Since(u.Run.Point, func(r signature.Record) bool {
+		beyond = pt.inUnit(r.Path, u.Run.Unit)
 		return !beyond
 	})
 	return beyond
 }
 
 // listsPoint tells whether the listing of a unit is that of its latest point.
-func (c *Core) listsPoint(u *pointUnit) bool {
-	return !u.passed && c.knowledge.CoversAll(u.Run.Point)
+func (pt *pointSet) indexAtPoint(u *pointUnit) bool {
+	return !u.passed && pt.known.CoversAll(u.Run.Point)
 }
 
-func (c *Core) eachPending(name string, yield func(signature.Path, *pend) bool) {
-	for p, d := range c.pending.all {
-		if c.inUnit(p, name) && !yield(p, d) {
+func (pe *pendingSet) eachIn(name string, yield func(signature.Path, *pendingPath) bool) {
+	for p, d := range pe.all {
+		if pe.inUnit(p, name) && !yield(p, d) {
 			return
 		}
 	}
 }
 
 // planFollowing lets each copy go on to the next point, or stop waiting for one.
-func (c *Core) planFollowing(now time.Time, fx *Effects, wake *wakeup) {
-	for _, u := range c.followed() {
+func (pt *pointSet) plan(now time.Time, fx *Effects, wake *wakeup) {
+	for _, u := range pt.followed() {
 		name := u.Run.Unit
 		if u.progress != nil {
 			continue
 		}
-		_, held := c.terms[name]
-		open := !held && !u.runsHere && c.gates[name] == "" && c.SplitBlocks(name) == ""
+		_, held := pt.units.terms[name]
+		open := !held && !u.runsHere && pt.units.blockedByOwner[name] == "" && pt.SplitBlocks(name) == ""
 		switch {
-		case c.runIsOver(u):
-			c.unfollow(u, fx)
-		case !c.listsPoint(u) || c.SplitBlocks(name) != "":
-		case !c.pendingIn(name):
-			c.reached(u, u.moment(), fx)
-		case open && u.guarded() && !u.stays && c.complete(name):
-			c.beginLanding(now, u, fx)
+		case pt.runIsOver(u):
+			pt.unfollow(u, fx)
+		case !pt.indexAtPoint(u) || pt.SplitBlocks(name) != "":
+		case !pt.pending.anyIn(name):
+			pt.reached(u, u.latest(), fx)
+		case open && u.guarded() && !u.paused && pt.complete(name):
+			pt.beginApply(now, u, fx)
 		}
-		if !u.guarded() || u.progress != nil || c.peers[u.Run.Node] == nil || !open && !c.comes(unitFolder(name)) {
+		if !u.guarded() || u.progress != nil || pt.peers.connected[u.Run.Node] == nil || !open && !pt.units.fetchesAhead(unitFolder(name)) {
 			u.waiting = time.Time{}
 			continue
 		}
@@ -160,23 +160,23 @@ func (c *Core) planFollowing(now time.Time, fx *Effects, wake *wakeup) {
 		if due := u.waiting.Add(max(PointsOverdue, 2*u.Run.Interval)); due.After(now) {
 			wake.by(due)
 		} else {
-			c.unguard(u, "no point has been complete here for too long", fx)
+			pt.unguard(u, "no point has been complete here for too long", fx)
 		}
 	}
 }
 
 // runIsOver tells whether no point is to come of a run: the unit was changed after it had
 // stopped, or it has gone to a node of a release without points.
-func (c *Core) runIsOver(u *pointUnit) bool {
-	split, _ := c.SplitWaits(u.Run.Unit)
-	if p := c.peers[u.Run.Node]; !u.Run.Running && u.passed && split == "" || p != nil && p.noPoints {
+func (pt *pointSet) runIsOver(u *pointUnit) bool {
+	split, _ := pt.SplitWaits(u.Run.Unit)
+	if p := pt.peers.connected[u.Run.Node]; !u.Run.Running && u.passed && split == "" || p != nil && p.noPoints {
 		return true
 	}
-	s := c.units[u.Run.Unit]
+	s := pt.units.splits[u.Run.Unit]
 	if s == nil || s.latestTerm() <= u.Run.Epoch {
 		return false
 	}
-	for k, m := range s.marks {
+	for k, m := range s.divergences {
 		if k.actor.Node == u.Run.Node && m.epoch == s.latestTerm() {
 			return false
 		}
@@ -185,47 +185,47 @@ func (c *Core) runIsOver(u *pointUnit) bool {
 }
 
 // reached notes that the disk shows a point.
-func (c *Core) reached(u *pointUnit, m PointID, fx *Effects) {
+func (pt *pointSet) reached(u *pointUnit, m PointID, fx *Effects) {
 	if u.Shown.RunOrder != m.RunOrder || u.Shown.At.IsZero() != m.At.IsZero() {
 		u.Shown, u.waiting = m, time.Time{}
-		c.savePoints(fx)
+		pt.save(fx)
 	}
 	if !u.Run.Running && m.RunOrder == u.Run.RunOrder {
-		c.unfollow(u, fx)
+		pt.unfollow(u, fx)
 	}
 }
 
-func (c *Core) unfollow(u *pointUnit, fx *Effects) {
+func (pt *pointSet) unfollow(u *pointUnit, fx *Effects) {
 	u.Follows, u.Shown = false, PointID{}
-	c.unbar()
-	c.savePoints(fx)
+	pt.pending.requeueUnblocked()
+	pt.save(fx)
 }
 
 // unguard has changes land one by one until the copy has caught up with a point.
-func (c *Core) unguard(u *pointUnit, why string, fx *Effects) {
+func (pt *pointSet) unguard(u *pointUnit, why string, fx *Effects) {
 	u.Shown = PointID{}
-	c.unbar()
-	c.savePoints(fx)
+	pt.pending.requeueUnblocked()
+	pt.save(fx)
 	fx.Notices = append(fx.Notices, Notice{Kind: NoticePoint, Path: unitFolder(u.Run.Unit), Text: why})
 }
 
 // stages tells whether the content of p is fetched to wait for a point.
-func (c *Core) stages(p signature.Path) bool {
-	u := c.pointUnitOf(p)
-	return u.guarded() && c.gates[u.Run.Unit] == "" && !c.heldUnit(p)
+func (pt *pointSet) stages(p signature.Path) bool {
+	u := pt.at(p)
+	return u.guarded() && pt.units.blockedByOwner[u.Run.Unit] == "" && !pt.units.splitBlocked(p)
 }
 
 // provided tells whether a pending path of a point can land with no peer's help. A content that
 // stands elsewhere in the tree does not count: the same point may replace it there.
-func (c *Core) provided(p signature.Path, d *pend) bool {
-	if !d.content || c.isStaged(p, d) {
+func (pt *pointSet) provided(p signature.Path, d *pendingPath) bool {
+	if !d.content || pt.fetcher.isStaged(p, d) {
 		return true
 	}
 	linked := false
-	if len(c.linked[d.group]) > 0 {
-		t, _ := c.targetOf(c.get(p))
-		c.mates(p, t, func(q signature.Record) bool {
-			linked = holdsFirst(c, q) || q.Path < p && c.pending.all[q.Path] != nil && c.pointUnitOf(q.Path) == c.pointUnitOf(p)
+	if len(pt.links.groups[d.group]) > 0 {
+		t, _ := pt.targetOf(pt.get(p))
+		pt.links.mates(p, t, func(q signature.Record) bool {
+			linked = winnerApplied(pt.Core, q) || q.Path < p && pt.pending.all[q.Path] != nil && pt.at(q.Path) == pt.at(p)
 			return !linked
 		})
 	}
@@ -233,8 +233,8 @@ func (c *Core) provided(p signature.Path, d *pend) bool {
 }
 
 // copyOf names a path of this disk that shows a content, if any does.
-func (c *Core) copyOf(h signature.Hash) (at signature.Path) {
-	c.ix.ByHash(h, func(q signature.Path) bool {
+func (fe *fetcher) copyOf(h signature.Hash) (at signature.Path) {
+	fe.ix.ByHash(h, func(q signature.Path) bool {
 		at = q
 		return false
 	})
@@ -242,10 +242,10 @@ func (c *Core) copyOf(h signature.Hash) (at signature.Path) {
 }
 
 // complete tells whether all that is pending in a unit can land now.
-func (c *Core) complete(name string) bool {
+func (pt *pointSet) complete(name string) bool {
 	all := true
-	c.eachPending(name, func(p signature.Path, d *pend) bool {
-		all = c.provided(p, d) && !c.brake.holds(d)
+	pt.pending.eachIn(name, func(p signature.Path, d *pendingPath) bool {
+		all = pt.provided(p, d) && !pt.brake.stops(d)
 		return all
 	})
 	return all
@@ -253,40 +253,40 @@ func (c *Core) complete(name string) bool {
 
 // startFromPoint has a unit go on here from what the disk shows. What is known beyond that is
 // the other side of a split: landing later, it would be mixed with what is made without it.
-func (c *Core) startFromPoint(now time.Time, u *pointUnit, fx *Effects) {
+func (pt *pointSet) startFromPoint(now time.Time, u *pointUnit, fx *Effects) {
 	if !u.guarded() {
 		return
 	}
 	name := u.Run.Unit
 	task := SalvageTask{Unit: name, From: u.Run.Node}
 	base := map[signature.Actor]uint64{}
-	for _, p := range slices.Sorted(maps.Keys(c.pending.all)) {
-		d := c.pending.all[p]
-		if !c.inUnit(p, name) || d.dot.Actor.Node != u.Run.Node {
+	for _, p := range slices.Sorted(maps.Keys(pt.pending.all)) {
+		d := pt.pending.all[p]
+		if !pt.inUnit(p, name) || d.dot.Actor.Node != u.Run.Node {
 			continue
 		}
 		if was, ok := base[d.dot.Actor]; !ok || d.dot.Seq <= was {
 			base[d.dot.Actor] = d.dot.Seq - 1
 		}
-		if t, _ := c.targetOf(c.get(p)); c.isStaged(p, d) && !c.applying[p] {
-			task.Files = append(task.Files, StoreTask{Path: p, Version: t.Version, Staged: c.staged[p].Staged})
-			c.dropStaged(p)
+		if t, _ := pt.targetOf(pt.get(p)); pt.fetcher.isStaged(p, d) && !pt.applier.active[p] {
+			task.Files = append(task.Files, StoreTask{Path: p, Version: t.Version, Staged: pt.fetcher.staged[p].Staged})
+			pt.fetcher.dropStaged(p)
 		}
 	}
 	if len(task.Files) > 0 {
 		fx.Salvage = append(fx.Salvage, task)
 	}
-	if split, _ := c.SplitWaits(name); len(base) == 0 && split == "" {
+	if split, _ := pt.SplitWaits(name); len(base) == 0 && split == "" {
 		return
 	}
-	parties := []signature.Party{{Actor: c.cfg.Self, Base: c.seq}}
+	parties := []signature.Party{{Actor: pt.cfg.Self, Base: pt.seq}}
 	for a, seq := range base {
 		parties = append(parties, signature.Party{Actor: a, Base: seq})
 	}
-	s := c.unit(name)
-	before := s.held()
-	c.findSplit(now, s, parties, fx)
-	c.noticeHold(s, before, fx)
+	s := pt.units.ensure(name)
+	before := s.whyBlocked()
+	pt.units.recordSplit(now, s, parties, fx)
+	pt.units.noticeBlocked(s, before, fx)
 }
 
 // Following is how a unit stands with its points.
@@ -303,7 +303,7 @@ func (f Following) Guarded() bool { return f.Follows && !f.OnDisk.At.IsZero() }
 
 // Following says how a unit stands with its points.
 func (c *Core) Following(name string) Following {
-	u := c.points.units[name]
+	u := c.points.all[name]
 	if u == nil {
 		return Following{}
 	}
@@ -313,12 +313,12 @@ func (c *Core) Following(name string) Following {
 // Unstaged says how far the contents of a unit are here that k covers: how many are still
 // coming, and how many were changed again before they could be fetched.
 func (c *Core) Unstaged(name string, k signature.VersionVector) (coming, missed int) {
-	c.eachPending(name, func(p signature.Path, d *pend) bool {
-		if !k.Covers(d.dot) || !d.content || c.hasContent(p, d) || c.provided(p, d) {
+	c.pending.eachIn(name, func(p signature.Path, d *pendingPath) bool {
+		if !k.Covers(d.dot) || !d.content || c.fetcher.hasContent(p, d) || c.points.provided(p, d) {
 			return true
 		}
 		// One refusal may answer a question from before the point.
-		if no := c.notHere[p][d.dot.Actor.Node]; no.hash == d.hash && no.last.After(no.since) {
+		if no := c.fetcher.refusals[p][d.dot.Actor.Node]; no.hash == d.hash && no.last.After(no.since) {
 			missed++
 		} else {
 			coming++
@@ -331,14 +331,14 @@ func (c *Core) Unstaged(name string, k signature.VersionVector) (coming, missed 
 // ToApply counts the paths of a unit that k covers and that a claim can still wait for. Of a unit
 // that lands by points that is all of one point, or nothing.
 func (c *Core) ToApply(name string, k signature.VersionVector) int {
-	part, u := c.Progress(unitFolder(name), k), c.points.units[name]
+	sum, u := c.Progress(unitFolder(name), k), c.points.all[name]
 	switch {
 	case !u.guarded():
-		return part.Behind - part.Nowhere
+		return sum.Behind - sum.Nowhere
 	case u.progress != nil:
-		return max(1, part.Pending)
-	case u.passed || part.Nowhere > 0:
+		return max(1, sum.Pending)
+	case u.passed || sum.Nowhere > 0:
 		return 0
 	}
-	return part.Behind
+	return sum.Behind
 }

@@ -55,21 +55,21 @@ func (f *idleCopy) wait(d time.Duration) {
 	f.do(Tick{})
 }
 
-func (f *idleCopy) cut() signature.Changeset {
+func (f *idleCopy) changeset() signature.Changeset {
 	f.seq++
 	return signature.Changeset{Known: signature.VersionVector{benchPeer: uint64(f.seq)}}
 }
 
 func (f *idleCopy) change(p signature.Path) {
-	cut := f.cut()
-	cut.Paths = []signature.PathVersions{{Path: p, Versions: []signature.Version{benchVersion(f.seq, signature.File)}}}
-	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cut})
+	cs := f.changeset()
+	cs.Paths = []signature.PathVersions{{Path: p, Versions: []signature.Version{benchVersion(f.seq, signature.File)}}}
+	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
 }
 
 func (f *idleCopy) point() {
-	cut := f.cut()
-	cut.Runs = []signature.Run{{Unit: wholeTree, Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: uint64(f.seq)}, Running: true, Point: cut.Known}}
-	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cut})
+	cs := f.changeset()
+	cs.Runs = []signature.Run{{Unit: wholeTree, Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: uint64(f.seq)}, Running: true, Point: cs.Known}}
+	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
 }
 
 func (f *idleCopy) is(t *testing.T, when string, consistent bool, pending int) {
@@ -99,14 +99,14 @@ func TestStuckLandingHoldsUpNoCuts_I12(t *testing.T) {
 	f.blocked = []signature.Path{"a"}
 	f.change("a")
 	f.point()
-	f.wait(landingStuck)
+	f.wait(pointApplyTimeout)
 	f.is(t, "nothing of the point has landed", true, 1)
 	f.change("b")
 	f.point()
 	if f.change("c"); len(f.get("c").Versions) > 0 {
 		t.Error("a cut was taken in while a point lands")
 	}
-	f.wait(landingStuck)
+	f.wait(pointApplyTimeout)
 	if f.is(t, "the point has landed in part", false, 1); !f.get("c").OnDisk.Exists() {
 		t.Error("the cut that has waited did not land")
 	}

@@ -22,12 +22,12 @@ func groupName(v signature.Version) signature.Dot {
 }
 
 // sameInode yields the other paths that showed the inode of m at their last look.
-func (c *Core) sameInode(p signature.Path, m signature.Stat, yield func(signature.Record) bool) {
-	c.ix.ByInode(m.Dev, m.Ino, func(q signature.Path) bool {
+func (li *linkTracker) sameInode(p signature.Path, stat signature.Stat, yield func(signature.Record) bool) {
+	li.ix.ByInode(stat.Dev, stat.Ino, func(q signature.Path) bool {
 		if q == p {
 			return true
 		}
-		r, ok := c.ix.Get(q)
+		r, ok := li.ix.Get(q)
 		if !ok || !r.OnDisk.Linkable() {
 			return true
 		}
@@ -42,24 +42,24 @@ func (c *Core) sameInode(p signature.Path, m signature.Stat, yield func(signatur
 // that was seen there last: one seen before it may have left unseen. None is of a group
 // of which another name shows the very same on an inode of its own: records would link
 // the two, and this disk does not.
-func (c *Core) groupOf(r signature.Record, l signature.Inspection) signature.Dot {
+func (li *linkTracker) groupOf(r signature.Record, found signature.Inspection) signature.Dot {
 	var group signature.Dot
-	stays := r.Applied.Form == signature.Plain && r.OnDisk.Type == l.Sig.Type && r.Stat.Ino == l.Stat.Ino && r.Stat.Dev == l.Stat.Dev
+	stays := r.Applied.Form == signature.Plain && r.OnDisk.Type == found.Sig.Type && r.Stat.Ino == found.Stat.Ino && r.Stat.Dev == found.Stat.Dev
 	if stays && !r.Applied.Version.Dot.IsZero() {
 		group = groupName(r.Applied.Version)
 	}
 	var last signature.Record
-	c.sameInode(r.Path, l.Stat, func(q signature.Record) bool {
+	li.sameInode(r.Path, found.Stat, func(q signature.Record) bool {
 		switch {
 		case q.Applied.Form != signature.Plain || q.Applied.Version.Dot.IsZero():
-		case stays && (q.Stat.CTime != l.Stat.CTime || c.pending.all[q.Path] != nil): // or it is about to leave
+		case stays && (q.Stat.CTime != found.Stat.CTime || li.pending.all[q.Path] != nil): // or it is about to leave
 		case withoutJoining:
 		case last.Path == "" || q.Stat.CTime > last.Stat.CTime || q.Stat.CTime == last.Stat.CTime && q.Path < last.Path:
 			last, group = q, groupName(q.Applied.Version)
 		}
 		return true
 	})
-	if c.matesElsewhere(r.Path, group, l) {
+	if li.matesElsewhere(r.Path, group, found) {
 		return signature.Dot{}
 	}
 	return group
@@ -67,51 +67,51 @@ func (c *Core) groupOf(r signature.Record, l signature.Inspection) signature.Dot
 
 // matesElsewhere tells whether a path that would be linked with what was found at p, were
 // that of the group, stands on another inode.
-func (c *Core) matesElsewhere(p signature.Path, group signature.Dot, l signature.Inspection) bool {
+func (li *linkTracker) matesElsewhere(p signature.Path, group signature.Dot, l signature.Inspection) bool {
 	if group.IsZero() || withoutApart {
 		return false
 	}
 	found := false
 	apart := func(q signature.Path) bool {
-		r := c.get(q)
-		t, ok := c.targetOf(r)
+		r := li.get(q)
+		t, ok := li.targetOf(r)
 		// What a disk with coarse times shows alike is minted alike (asShown).
-		found = q != p && ok && t.Form == signature.Plain && (t.Sig == l.Sig || r.OnDisk == l.Sig) && groupName(t.Version) == group && holds(r, t) &&
+		found = q != p && ok && t.Form == signature.Plain && (t.Sig == l.Sig || r.OnDisk == l.Sig) && groupName(t.Version) == group && isApplied(r, t) &&
 			(r.Stat.Ino != l.Stat.Ino || r.Stat.Dev != l.Stat.Dev)
 		return !found
 	}
-	for q := range c.linked[group] {
+	for q := range li.groups[group] {
 		if !apart(q) {
 			return true
 		}
 	}
-	c.ix.ByDot(group, apart)
+	li.ix.ByDot(group, apart)
 	return found
 }
 
 // regrouped tells whether a name whose facts are as shown has joined or left a
 // group: it stands on another inode than at its last look, and one of the two has
 // or had other names; or a name of another group has come to its inode.
-func (c *Core) regrouped(r signature.Record, l signature.Inspection, group signature.Dot) bool {
-	if withoutRegrouping || !l.Sig.Linkable() {
+func (li *linkTracker) regrouped(r signature.Record, found signature.Inspection, group signature.Dot) bool {
+	if withoutRegrouping || !found.Sig.Linkable() {
 		return false
 	}
-	held := groupName(r.Applied.Version)
-	if r.Stat.Ino == l.Stat.Ino && r.Stat.Dev == l.Stat.Dev {
-		return !group.IsZero() && group != held && !r.Applied.Version.Dot.IsZero() && c.pending.all[r.Path] == nil
+	was := groupName(r.Applied.Version)
+	if r.Stat.Ino == found.Stat.Ino && r.Stat.Dev == found.Stat.Dev {
+		return !group.IsZero() && group != was && !r.Applied.Version.Dot.IsZero() && li.pending.all[r.Path] == nil
 	}
 	if group.IsZero() {
-		return r.Stat.Links > 1 && c.hasMates(r.Path, held)
+		return r.Stat.Links > 1 && li.hasMates(r.Path, was)
 	}
-	return group != held
+	return group != was
 }
 
 // lookAtLinks asks for looks at the other names of an inode that changed: a write
 // through one name gives no event for the others.
-func (c *Core) lookAtLinks(p signature.Path, m signature.Stat) {
-	c.sameInode(p, m, func(q signature.Record) bool {
-		if q.Stat.CTime != m.CTime {
-			c.lookSoon(q.Path)
+func (li *linkTracker) inspectOthers(p signature.Path, stat signature.Stat) {
+	li.sameInode(p, stat, func(q signature.Record) bool {
+		if q.Stat.CTime != stat.CTime {
+			li.inspector.request(q.Path)
 		}
 		return true
 	})
@@ -119,39 +119,39 @@ func (c *Core) lookAtLinks(p signature.Path, m signature.Stat) {
 
 // leftInode asks for looks at the other names of an inode that p no longer names:
 // its ctime has moved, and a mark that does not match serves nobody.
-func (c *Core) leftInode(p signature.Path, was, is signature.Stat) {
+func (li *linkTracker) leftInode(p signature.Path, was, is signature.Stat) {
 	if was.Ino == 0 || was.Ino == is.Ino && was.Dev == is.Dev {
 		return
 	}
-	c.sameInode(p, was, func(q signature.Record) bool {
-		c.lookSoon(q.Path)
+	li.sameInode(p, was, func(q signature.Record) bool {
+		li.inspector.request(q.Path)
 		return true
 	})
 }
 
-func (c *Core) lookSoon(p signature.Path) {
-	if !c.dirty.has(p) && c.looking[p] == 0 {
-		c.dirty.by(p, time.Time{})
+func (in *inspector) request(p signature.Path) {
+	if !in.dirty.has(p) && in.running[p] == 0 {
+		in.dirty.by(p, time.Time{})
 	}
 }
 
 // regroup notes which paths name a group. It is kept for those alone: most files
 // have one name.
-func (c *Core) regroup(was, is signature.Record) {
+func (li *linkTracker) regroup(was, is signature.Record) {
 	if g := namedGroup(was); !g.IsZero() {
-		if delete(c.linked[g], was.Path); len(c.linked[g]) == 0 {
-			delete(c.linked, g)
+		if delete(li.groups[g], was.Path); len(li.groups[g]) == 0 {
+			delete(li.groups, g)
 		}
 	}
 	if g := namedGroup(is); !g.IsZero() {
-		if c.linked[g] == nil {
-			c.linked[g] = map[signature.Path]bool{}
-			c.ix.ByDot(g, func(p signature.Path) bool {
-				c.pending.stir(p) // it may have waited for a content that its new link has
+		if li.groups[g] == nil {
+			li.groups[g] = map[signature.Path]bool{}
+			li.ix.ByDot(g, func(p signature.Path) bool {
+				li.pending.requeue(p) // it may have waited for a content that its new link has
 				return true
 			})
 		}
-		c.linked[g][is.Path] = true
+		li.groups[g][is.Path] = true
 	}
 }
 
@@ -164,18 +164,18 @@ func namedGroup(r signature.Record) signature.Dot {
 
 // inGroup yields the paths whose first version is of a group, but p: those that
 // name it, in order, and the one whose dot it is.
-func (c *Core) inGroup(p signature.Path, group signature.Dot, yield func(signature.Record) bool) {
-	members := c.linked[group]
+func (li *linkTracker) inGroup(p signature.Path, group signature.Dot, yield func(signature.Record) bool) {
+	members := li.groups[group]
 	if len(members) == 0 {
 		return // whose dot it is stands alone
 	}
 	for _, q := range slices.Sorted(maps.Keys(members)) {
-		if q != p && !yield(c.get(q)) {
+		if q != p && !yield(li.get(q)) {
 			return
 		}
 	}
-	c.ix.ByDot(group, func(q signature.Path) bool {
-		r := c.get(q)
+	li.ix.ByDot(group, func(q signature.Path) bool {
+		r := li.get(q)
 		if q != p && !members[q] && groupName(r.Versions[0]) == group {
 			return yield(r)
 		}
@@ -184,9 +184,9 @@ func (c *Core) inGroup(p signature.Path, group signature.Dot, yield func(signatu
 }
 
 // mates yields the other paths that shall be linked with what is shown first at p.
-func (c *Core) mates(p signature.Path, t target, yield func(signature.Record) bool) {
-	c.inGroup(p, groupName(t.Version), func(r signature.Record) bool {
-		qt, ok := c.targetOf(r)
+func (li *linkTracker) mates(p signature.Path, t target, yield func(signature.Record) bool) {
+	li.inGroup(p, groupName(t.Version), func(r signature.Record) bool {
+		qt, ok := li.targetOf(r)
 		if !ok || qt.Form != signature.Plain || qt.Sig != t.Sig {
 			return true
 		}
@@ -197,15 +197,15 @@ func (c *Core) mates(p signature.Path, t target, yield func(signature.Record) bo
 // butForLinks is what a name holds whose content and facts are those of v, and whose links,
 // or parts of whose time, may not be: v is still to be applied, and a user who changes the
 // name has replaced it.
-func butForLinks(v signature.Version) signature.Version {
+func partlyApplied(v signature.Version) signature.Version {
 	v.Dot = signature.Dot{}
 	return v
 }
 
 // hasMates tells whether another path lists that group first.
-func (c *Core) hasMates(p signature.Path, group signature.Dot) bool {
+func (li *linkTracker) hasMates(p signature.Path, group signature.Dot) bool {
 	found := false
-	c.inGroup(p, group, func(signature.Record) bool {
+	li.inGroup(p, group, func(signature.Record) bool {
 		found = true
 		return false
 	})
@@ -214,25 +214,25 @@ func (c *Core) hasMates(p signature.Path, group signature.Dot) bool {
 
 // linkedRight tells whether what stands at p with mark m has the links that
 // the target asks for: those held on one inode with it, and no stranger on it.
-func (c *Core) linkedRight(r signature.Record, t target, m signature.Stat) bool {
+func (li *linkTracker) linkedRight(r signature.Record, t target, stat signature.Stat) bool {
 	right := true
-	if withoutLinkedRight || m.Links <= 1 && len(c.linked[groupName(t.Version)]) == 0 {
+	if withoutLinkedRight || stat.Links <= 1 && len(li.groups[groupName(t.Version)]) == 0 {
 		return right
 	}
 	mates := map[signature.Path]bool{}
-	c.mates(r.Path, t, func(q signature.Record) bool {
+	li.mates(r.Path, t, func(q signature.Record) bool {
 		mates[q.Path] = true
-		if holdsFirst(c, q) && (q.Stat.Ino != m.Ino || q.Stat.Dev != m.Dev) {
+		if winnerApplied(li.Core, q) && (q.Stat.Ino != stat.Ino || q.Stat.Dev != stat.Dev) {
 			right = false
 		}
 		return right
 	})
-	if !right || m.Links <= 1 {
+	if !right || stat.Links <= 1 {
 		return right
 	}
-	c.sameInode(r.Path, m, func(q signature.Record) bool {
+	li.sameInode(r.Path, stat, func(q signature.Record) bool {
 		if !mates[q.Path] {
-			if qt, ok := c.targetOf(q); ok && groupName(qt.Version) != groupName(t.Version) {
+			if qt, ok := li.targetOf(q); ok && groupName(qt.Version) != groupName(t.Version) {
 				right = false
 			}
 		}
@@ -241,20 +241,20 @@ func (c *Core) linkedRight(r signature.Record, t target, m signature.Stat) bool 
 	return right
 }
 
-func holdsFirst(c *Core, r signature.Record) bool {
+func winnerApplied(c *Core, r signature.Record) bool {
 	t, ok := c.targetOf(r)
-	return ok && holds(r, t)
+	return ok && isApplied(r, t)
 }
 
 // reachesOutside tells whether a change in place would give other rights to a file that has names
 // which the index does not know. A user may have linked somebody else's file into the tree.
-func (c *Core) reachesOutside(r signature.Record, t target) bool {
+func (li *linkTracker) reachesOutside(r signature.Record, t target) bool {
 	rights := t.Sig.Metadata
 	if rights.MTime = r.OnDisk.MTime; r.Stat.Links <= 1 || rights == r.OnDisk.Metadata {
 		return false
 	}
 	known := uint32(1)
-	c.sameInode(r.Path, r.Stat, func(q signature.Record) bool {
+	li.sameInode(r.Path, r.Stat, func(q signature.Record) bool {
 		if q.Stat.CTime == r.Stat.CTime { // else the two were not seen at one time, and may be one name
 			known++
 		}
@@ -266,17 +266,29 @@ func (c *Core) reachesOutside(r signature.Record, t target) bool {
 // linksLanding tells whether a look may have found a user's link to a file that an apply has just
 // made. Until that has answered, the link would get the times as this disk rounds them, and the two
 // names would be linked nowhere else (seed 90119).
-func (c *Core) linksLanding(s InspectResult) bool {
-	if s.Found.Stat.Links <= 1 || len(c.applying) == 0 || s.Found.Stat.Ino == s.Task.Stat.Ino {
+func (ec *echoFilter) linksToActiveApply(s InspectResult) bool {
+	if s.Found.Stat.Links <= 1 || len(ec.applier.active) == 0 || s.Found.Stat.Ino == s.Task.Stat.Ino {
 		return false
 	}
-	for p := range c.pending.wanted[s.Found.Sig.Hash] {
-		if !c.applying[p] {
+	for p := range ec.pending.wanted[s.Found.Sig.Hash] {
+		if !ec.applier.active[p] {
 			continue
 		}
-		if t, ok := c.targetOf(c.get(p)); ok && t.Sig != s.Found.Sig && coarser(s.Found.Sig, t.Sig) {
+		if t, ok := ec.targetOf(ec.get(p)); ok && t.Sig != s.Found.Sig && coarser(s.Found.Sig, t.Sig) {
 			return true
 		}
 	}
 	return false
+}
+
+// The linkTracker knows which paths are, and which must be, links of one file.
+type linkTracker struct {
+	*Core
+	// groups has the paths whose greatest version names a group. Most files have one name and
+	// are not in it.
+	groups map[signature.Dot]map[signature.Path]bool
+}
+
+func newLinkTracker(c *Core) *linkTracker {
+	return &linkTracker{Core: c, groups: map[signature.Dot]map[signature.Path]bool{}}
 }

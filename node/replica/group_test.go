@@ -14,7 +14,7 @@ func TestGroupOfOneInodeAlone(t *testing.T) {
 	r := b.get("a")
 	r.Stat.Ino = 9 // our hand has copied it, for b had another content then
 	b.put("a", r.OnDisk, 9, 1)
-	r.Stat = b.look("a", signature.Signature{}, signature.Stat{}).Stat
+	r.Stat = b.inspect("a", signature.Signature{}, signature.Stat{}).Stat
 	b.ix.Put(r)
 	b.put("b", r.OnDisk, 7, 2)
 	b.put("c", r.OnDisk, 7, 2)
@@ -41,20 +41,20 @@ func TestNameTakenRightAfterItWasLinked_I1(t *testing.T) {
 			b := newBench(t)
 			one := othersVersion(1, file("one", 0o644))
 			b.put("a", one.Sig, 7, 1)
-			b.cut(1, map[signature.Path]signature.Version{"a": one})
+			b.receive(1, map[signature.Path]signature.Version{"a": one})
 			b.step(Hinted{Paths: []signature.Path{"a"}})
 			b.wait(time.Second)
-			b.cut(2, map[signature.Path]signature.Version{"z": grouped(2, one.Sig, one.Dot)})
+			b.receive(2, map[signature.Path]signature.Version{"z": grouped(2, one.Sig, one.Dot)})
 			b.put("a", one.Sig, 7, 2)
 			b.put("b", one.Sig, 7, 2) // was z
 			tt.user(b)
 			b.now = b.now.Add(time.Second)
 			tasks := b.Step(b.now, Hinted{Paths: []signature.Path{"a", "b"}}).Inspect
-			linked := ApplyResult{Task: b.apply[0], Outcome: Done, Found: b.look("z", signature.Signature{}, signature.Stat{})}
+			linked := ApplyResult{Task: b.apply[0], Outcome: Done, Found: b.inspect("z", signature.Signature{}, signature.Stat{})}
 			tasks = append(tasks, b.Step(b.now, Applied{Results: []ApplyResult{linked}}).Inspect...)
 			var seen Inspected // of a and b before that of z
 			for _, task := range tasks {
-				seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
+				seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)})
 			}
 			b.step(seen)
 			b.wait(time.Second)
@@ -71,10 +71,10 @@ func TestCopyInPlaceOfANameJustLinked_I1(t *testing.T) {
 	b := newBench(t)
 	one := othersVersion(1, file("one", 0o644))
 	b.put("a", one.Sig, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"a": one})
+	b.receive(1, map[signature.Path]signature.Version{"a": one})
 	b.step(Hinted{Paths: []signature.Path{"a"}})
 	b.wait(time.Second)
-	b.cut(2, map[signature.Path]signature.Version{"z": grouped(2, one.Sig, one.Dot)})
+	b.receive(2, map[signature.Path]signature.Version{"z": grouped(2, one.Sig, one.Dot)})
 	b.did(Done) // and z is gone
 	b.put("z", one.Sig, 9, 1)
 	b.step(Hinted{Paths: []signature.Path{"z"}})
@@ -111,15 +111,15 @@ func TestNewNameKeepsWhatTheDiskDoesNot(t *testing.T) {
 	b := newBench(t)
 	exact := othersVersion(1, file("x", 0o644))
 	exact.Sig.MTime += 1234
-	shown := exact.Sig
-	shown.MTime = shown.MTime / 1e6 * 1e6
+	onDisk := exact.Sig
+	onDisk.MTime = onDisk.MTime / 1e6 * 1e6
 	b.put("a", exact.Sig, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"a": exact})
+	b.receive(1, map[signature.Path]signature.Version{"a": exact})
 	b.step(Hinted{Paths: []signature.Path{"a"}})
 	r := b.get("a")
-	r.OnDisk = shown
-	b.put("a", shown, 7, 2)
-	b.put("b", shown, 7, 2)
+	r.OnDisk = onDisk
+	b.put("a", onDisk, 7, 2)
+	b.put("b", onDisk, 7, 2)
 	b.ix.Put(r)
 	b.step(Hinted{Paths: []signature.Path{"b"}})
 	if v := b.get("b").Versions[0]; v.Sig.MTime != exact.Sig.MTime || v.Sig.Group != exact.Dot {
@@ -128,7 +128,7 @@ func TestNewNameKeepsWhatTheDiskDoesNot(t *testing.T) {
 	// Also over a file that stood there (seed 369800650).
 	b.put("c", file("other", 0o644), 8, 1)
 	b.step(Hinted{Paths: []signature.Path{"c"}})
-	b.put("c", shown, 7, 3)
+	b.put("c", onDisk, 7, 3)
 	b.step(Hinted{Paths: []signature.Path{"c"}})
 	b.wait(time.Second)
 	if v := b.get("c").Versions[0]; v.Sig.MTime != exact.Sig.MTime {
@@ -140,7 +140,7 @@ func TestNewNameKeepsWhatTheDiskDoesNot(t *testing.T) {
 	gone := othersVersion(2, signature.Signature{Type: signature.Absent})
 	gone.Stamp = b.now.Add(time.Hour).UnixNano()
 	b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 2, b.cfg.Self: b.Seq()}, Paths: []signature.PathVersions{{Path: "d", Versions: []signature.Version{gone}}}}})
-	b.put("d", shown, 7, 4)
+	b.put("d", onDisk, 7, 4)
 	b.did(Done)
 	b.wait(time.Second)
 	if v := b.get("d").Versions[0]; v.Sig.MTime != exact.Sig.MTime {
@@ -155,7 +155,7 @@ func TestLinkedSinceTheLookIsNotAdopted(t *testing.T) {
 	r := b.get("b")
 	r.Stat.Links = 1
 	b.ix.Put(r)
-	b.cut(3, map[signature.Path]signature.Version{"b": othersVersion(3, r.OnDisk)})
+	b.receive(3, map[signature.Path]signature.Version{"b": othersVersion(3, r.OnDisk)})
 	if len(b.apply) != 1 || b.apply[0].Path != "b" || b.apply[0].Source != FromCopy {
 		t.Errorf("applies %+v, and holds %v", b.apply, b.get("b").Applied)
 	}
@@ -170,7 +170,7 @@ func TestLinkIsNoNewerThanItsFile_I5(t *testing.T) {
 		b := newBench(t)
 		b.put("a", one, 7, 1)
 		b.put("c", one, 8, 1)
-		b.cut(2, map[signature.Path]signature.Version{"a": othersVersion(1, one), "c": stamped(2, one, epoch)})
+		b.receive(2, map[signature.Path]signature.Version{"a": othersVersion(1, one), "c": stamped(2, one, epoch)})
 		b.step(Hinted{Paths: []signature.Path{"a", "c"}})
 		b.wait(time.Second)
 		b.made(0, "to begin with")
@@ -207,7 +207,7 @@ func TestLinkBesideARemovedName_I1(t *testing.T) {
 	for p, v := range map[signature.Path]signature.Version{"a": one, "b": two, "c": three} {
 		r := signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: one.Sig, Stat: b.disk["a"].Stat}
 		if p != "a" {
-			r.Applied.Version = butForLinks(v)
+			r.Applied.Version = partlyApplied(v)
 		}
 		b.ix.Put(r)
 	}
@@ -216,7 +216,7 @@ func TestLinkBesideARemovedName_I1(t *testing.T) {
 	for ; len(b.apply) > 0 && applies < 10; applies++ {
 		var ev Applied
 		for _, task := range b.apply {
-			r := ApplyResult{Task: task, Outcome: Done, Found: b.look(task.Path, signature.Signature{}, signature.Stat{})}
+			r := ApplyResult{Task: task, Outcome: Done, Found: b.inspect(task.Path, signature.Signature{}, signature.Stat{})}
 			if task.Path == "c" {
 				r.Outcome = Moved
 			}
@@ -291,9 +291,9 @@ func TestGroupsOfOneInode(t *testing.T) {
 		b.put("a", file("one", 0o644), 7, 2)
 		b.put("b", file("one", 0o644), 7, 2)
 		b.step(Hinted{Paths: []signature.Path{"a", "b"}})
-		b.cut(3, map[signature.Path]signature.Version{"b": grouped(3, file("one", 0o755), group)})
+		b.receive(3, map[signature.Path]signature.Version{"b": grouped(3, file("one", 0o755), group)})
 		b.did(Busy)
-		b.cut(5, map[signature.Path]signature.Version{"a": othersVersion(4, file("one", 0o644)), "b": grouped(5, file("one", 0o644), othersVersion(4, signature.Signature{}).Dot)})
+		b.receive(5, map[signature.Path]signature.Version{"a": othersVersion(4, file("one", 0o644)), "b": grouped(5, file("one", 0o644), othersVersion(4, signature.Signature{}).Dot)})
 		if r := b.get("a"); r.Applied.Version.Dot.Seq != 4 || b.State().Pending != 1 {
 			t.Fatalf("a holds %v, %d pending", r.Applied, b.State().Pending)
 		}

@@ -18,8 +18,8 @@ func TestDecisionsAreRemembered_I8(t *testing.T) {
 	if len(said) != 1 || said[0].Winner != other.Node || said[0].Why != "test" || said[0].When != b.now.UnixNano() || said[0].Dot.Actor.Node != (signature.NodeID{1}) {
 		t.Fatalf("remembers %+v", said)
 	}
-	if cut := b.nextCut(); len(cut.Units) != 1 || !slices.Equal(cut.Units[0].Decisions, said) {
-		t.Errorf("tells %+v", cut.Units)
+	if cs := b.nextChangeset(); len(cs.Units) != 1 || !slices.Equal(cs.Units[0].Decisions, said) {
+		t.Errorf("tells %+v", cs.Units)
 	}
 	later := signature.UnitState{Name: "c"}
 	for i := range uint64(signature.MaxDecisions) {
@@ -57,7 +57,7 @@ func TestUnitIsBehindSince(t *testing.T) {
 	came := b.now
 	b.step(theirs(false))
 	b.wait(3 * time.Second)
-	b.step(cutOf(9, map[signature.Path]signature.Version{"c/g": othersVersion(9, file("again", 0o644))}))
+	b.step(changesetOf(9, map[signature.Path]signature.Version{"c/g": othersVersion(9, file("again", 0o644))}))
 	if since := b.Progress("c", nil).Since; !since.Equal(came) {
 		t.Errorf("behind since %v, want %v", since, came)
 	}

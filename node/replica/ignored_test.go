@@ -69,7 +69,7 @@ func TestPatternsForFolders(t *testing.T) {
 			}
 			var got []signature.Path
 			ix.Ascend("", func(r signature.Record) bool {
-				if listedAlive(r) {
+				if isLive(r) {
 					got = append(got, r.Path)
 				}
 				return true
@@ -132,7 +132,7 @@ func TestNoLongerIgnored_I2(t *testing.T) {
 				run(Rules{})
 			}
 		}
-		run(PeerUp{ID: other.Node}, cutOf(2, map[signature.Path]signature.Version{"gone": othersVersion(1, link), "stays": othersVersion(2, link)}))
+		run(PeerUp{ID: other.Node}, changesetOf(2, map[signature.Path]signature.Version{"gone": othersVersion(1, link), "stays": othersVersion(2, link)}))
 		if len(disk) != 2 {
 			t.Fatalf("there are %v", disk)
 		}

@@ -21,26 +21,26 @@ const (
 	useMax  = time.Minute
 )
 
-func (c *Core) isUsed(p signature.Path) bool { return !c.uses[p].at.IsZero() }
+func (ap *applier) isUsed(p signature.Path) bool { return !ap.uses[p].at.IsZero() }
 
 // used takes in that a path could not be applied since it is in use here.
-func (c *Core) used(now time.Time, p signature.Path) {
-	u := c.uses[p]
-	c.uses[p] = use{at: now.Add(min(useRest<<min(u.tries, 8), useMax)), tries: u.tries + 1}
-	c.letBe(p)
+func (ap *applier) used(now time.Time, p signature.Path) {
+	u := ap.uses[p]
+	ap.uses[p] = use{at: now.Add(min(useRest<<min(u.tries, 8), useMax)), tries: u.tries + 1}
+	ap.markIgnored(p)
 }
 
 // planUses has paths land again of which the use may have ended.
-func (c *Core) planUses(now time.Time, wake *wakeup) {
-	for p, u := range c.uses {
+func (ap *applier) planUses(now time.Time, wake *wakeup) {
+	for p, u := range ap.uses {
 		switch {
 		case u.at.After(now):
 			wake.by(u.at)
 		case !u.at.IsZero():
-			c.uses[p] = use{tries: u.tries}
-			c.review(p)
-		case c.pending.all[p] == nil && !c.applying[p]: // it has landed
-			delete(c.uses, p)
+			ap.uses[p] = use{tries: u.tries}
+			ap.pending.review(p)
+		case ap.pending.all[p] == nil && !ap.active[p]: // it has landed
+			delete(ap.uses, p)
 		}
 	}
 }

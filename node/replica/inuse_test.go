@@ -14,14 +14,14 @@ func TestInUse(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, index.NewMemory(), Start{})
 	c.Step(now, PeerUp{ID: other.Node})
-	carryOut(c, now, c.Step(now, cutOf(1, map[signature.Path]signature.Version{"sock": othersVersion(1, signature.Signature{Type: signature.Socket})})))
-	fx := c.Step(now, cutOf(2, map[signature.Path]signature.Version{"sock": othersVersion(2, signature.Signature{Type: signature.Absent})}))
+	carryOut(c, now, c.Step(now, changesetOf(1, map[signature.Path]signature.Version{"sock": othersVersion(1, signature.Signature{Type: signature.Socket})})))
+	fx := c.Step(now, changesetOf(2, map[signature.Path]signature.Version{"sock": othersVersion(2, signature.Signature{Type: signature.Absent})}))
 	made, tries := c.count.VersionsMade, 0
 	for range 100 {
 		if len(fx.Apply) > 0 {
 			tries++
 			fx = c.Step(now, Applied{Results: []ApplyResult{{Task: fx.Apply[0], Outcome: InUse, Found: signature.Inspection{Path: "sock", Sig: signature.Signature{Type: signature.Socket}}}}})
-			if s := c.State(); !c.landed().CoversAll(c.knowledge) || s.Pending+s.Stuck > 0 {
+			if s := c.State(); !c.pending.applied().CoversAll(c.known) || s.Pending+s.Stuck > 0 {
 				t.Fatalf("try %d: others wait: %+v", tries, s)
 			}
 		}
@@ -40,7 +40,7 @@ func TestInUse(t *testing.T) {
 		now = now.Add(5 * time.Second)
 		fx = c.Step(now, Tick{})
 	}
-	if r := c.get("sock"); r.OnDisk.Exists() || len(c.uses) > 0 {
-		t.Errorf("it is still there: %+v, %v", r, c.uses)
+	if r := c.get("sock"); r.OnDisk.Exists() || len(c.applier.uses) > 0 {
+		t.Errorf("it is still there: %+v, %v", r, c.applier.uses)
 	}
 }

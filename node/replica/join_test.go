@@ -23,7 +23,7 @@ func newNewcomer(join ...signature.NodeID) *newcomer {
 }
 
 // look lets the core take in that its disk shows the file at p.
-func (n *newcomer) look(p signature.Path) {
+func (n *newcomer) inspect(p signature.Path) {
 	n.now = n.now.Add(time.Second)
 	fx := n.c.Step(n.now, Hinted{Paths: []signature.Path{p}})
 	n.answer(fx)
@@ -44,8 +44,8 @@ func (n *newcomer) answer(fx Effects) {
 // the members list is then held as it stands on the disk, and only the rest is minted.
 func TestJoinBeforeAuthoring_I11(t *testing.T) {
 	n := newNewcomer(yardB, yardC)
-	n.look("listed")
-	n.look("own")
+	n.inspect("listed")
+	n.inspect("own")
 	if n.c.Seq() != 0 {
 		t.Fatalf("%d versions made before anything was learned", n.c.Seq())
 	}
@@ -53,7 +53,7 @@ func TestJoinBeforeAuthoring_I11(t *testing.T) {
 	k := signature.VersionVector{duoB: 4}
 	n.c.Step(n.now, PeerUp{ID: yardB, Known: k})
 	n.answer(n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: signature.Changeset{Known: k, Paths: []signature.PathVersions{{Path: "listed", Versions: []signature.Version{theirs}}}}}))
-	n.look("own")
+	n.inspect("own")
 	if n.c.Seq() != 0 || len(n.c.Joining()) != 1 {
 		t.Fatalf("%d versions made, waiting for %v", n.c.Seq(), n.c.Joining())
 	}
@@ -76,7 +76,7 @@ func TestJoinBeforeAuthoring_I11(t *testing.T) {
 func TestJoinLearnsBeforeItAuthors_I11(t *testing.T) {
 	n := newNewcomer(yardB)
 	n.c.Step(n.now, PeerUp{ID: yardB, Known: signature.VersionVector{duoB: 4}})
-	n.look("p")
+	n.inspect("p")
 	if n.c.Seq() != 0 || len(n.c.Joining()) != 1 {
 		t.Errorf("%d versions made, waiting for %v", n.c.Seq(), n.c.Joining())
 	}
@@ -87,7 +87,7 @@ func TestJoinLearnsBeforeItAuthors_I11(t *testing.T) {
 func TestJoinEndsByItself_I1(t *testing.T) {
 	n := newNewcomer(yardB)
 	n.c.Step(n.now, PeerUp{ID: yardB, Known: signature.VersionVector{duoB: 4}})
-	n.look("p")
+	n.inspect("p")
 	fx := n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: signature.Changeset{Known: signature.VersionVector{duoB: 4}}})
 	if len(n.c.Joining()) != 0 || len(fx.Inspect) == 0 && (fx.Wake.IsZero() || fx.Wake.After(n.now)) {
 		t.Errorf("waits for %v, looks %v, wakes %v", n.c.Joining(), fx.Inspect, fx.Wake)
@@ -99,7 +99,7 @@ func TestJoinEndsByItself_I1(t *testing.T) {
 func TestJoinAlone_I11(t *testing.T) {
 	for name, ev := range map[string]Event{"alone": JoinAlone{}, "without the tree": PeerDown{ID: yardB, Left: true}, "gone": NodeRemoved{ID: yardB}} {
 		n := newNewcomer(yardB)
-		n.look("p")
+		n.inspect("p")
 		n.answer(n.c.Step(n.now, ev))
 		n.now = n.now.Add(time.Second)
 		n.answer(n.c.Step(n.now, Tick{}))
@@ -117,7 +117,7 @@ func TestRemovedBeforeAuthoring_I1(t *testing.T) {
 	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 2}}, b.ix, Start{Join: []signature.NodeID{other.Node, yardC}})
 	b.step(PeerUp{ID: other.Node, Known: signature.VersionVector{}})
 	b.put("a", symlink("x"), 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"a": othersVersion(1, symlink("x"))})
+	b.receive(1, map[signature.Path]signature.Version{"a": othersVersion(1, symlink("x"))})
 	b.step(Hinted{Paths: []signature.Path{"a"}})
 	b.did(Moved)
 	if r := b.get("a"); r.Applied.Version != r.Versions[0] {
@@ -126,7 +126,7 @@ func TestRemovedBeforeAuthoring_I1(t *testing.T) {
 	delete(b.disk, "a")
 	b.step(Hinted{Paths: []signature.Path{"a"}})
 	b.wait(time.Second)
-	b.cut(2, map[signature.Path]signature.Version{"a": othersVersion(2, symlink("y"))})
+	b.receive(2, map[signature.Path]signature.Version{"a": othersVersion(2, symlink("y"))})
 	b.step(Hinted{Paths: []signature.Path{"a"}})
 	b.wait(time.Second)
 	if len(b.apply) > 0 {
@@ -142,9 +142,9 @@ func TestJoiningDecidesNothing_I8(t *testing.T) {
 	n := newNewcomer(yardB, yardC)
 	a, b := duoVersion(signature.Dot{Actor: duoB, Seq: 1}, ""), signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 2}, Sig: signature.Signature{Type: signature.Fifo}, Stamp: 9}
 	k := signature.VersionVector{duoB: 2}
-	listed := []signature.Version{b, a}
+	versions := []signature.Version{b, a}
 	n.c.Step(n.now, PeerUp{ID: yardB, Known: k})
-	fx := n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: signature.Changeset{Known: k, Paths: []signature.PathVersions{{Path: "p", Versions: listed}}}})
+	fx := n.c.Step(n.now, ChangesetIn{From: yardB, Changeset: signature.Changeset{Known: k, Paths: []signature.PathVersions{{Path: "p", Versions: versions}}}})
 	if len(fx.Apply) != 1 {
 		t.Fatalf("a joining node applies %+v", fx.Apply)
 	}
@@ -157,7 +157,7 @@ func TestJoiningDecidesNothing_I8(t *testing.T) {
 		t.Error("a joining node has decided")
 	}
 	n.c.Step(n.now, JoinAlone{})
-	n.now = n.now.Add(patience + time.Second) // the author comes first
+	n.now = n.now.Add(electionTimeout + time.Second) // the author comes first
 	n.c.Step(n.now, Tick{})
 	if n.c.Seq() != 1 {
 		t.Error("not decided after joining: this shows nothing")
@@ -168,7 +168,7 @@ func TestJoiningDecidesNothing_I8(t *testing.T) {
 // until it has learned from all that were there when it had learned from one.
 func TestJoinWithoutRegistry_I11(t *testing.T) {
 	n := newNewcomer(Anyone)
-	n.look("own")
+	n.inspect("own")
 	tick := func() {
 		n.now = n.now.Add(time.Second)
 		n.answer(n.c.Step(n.now, Tick{}))
@@ -188,7 +188,7 @@ func TestJoinWithoutRegistry_I11(t *testing.T) {
 	}
 	// Who does not have the tree teaches nothing.
 	n = newNewcomer(Anyone)
-	n.look("own")
+	n.inspect("own")
 	n.answer(n.c.Step(n.now, PeerDown{ID: yardB, Left: true}))
 	tick()
 	if n.c.Seq() != 0 || len(n.c.Joining()) != 1 {
@@ -203,15 +203,15 @@ func TestCoarseCopyIsAdopted(t *testing.T) {
 		b := newBench(t)
 		v := othersVersion(1, file("x", 0o644))
 		v.Sig.MTime = 1_600_000_000_123_456_789
-		shown := v.Sig
-		shown.MTime = 1_600_000_000_000_000_000
-		b.put("a", shown, 7, 1)
+		onDisk := v.Sig
+		onDisk.MTime = 1_600_000_000_000_000_000
+		b.put("a", onDisk, 7, 1)
 		if coarse {
 			l := b.disk["a"]
 			l.Stat.CTime = 1_600_000_007_000_000_000
 			b.disk["a"] = l
 		}
-		b.cut(1, map[signature.Path]signature.Version{"a": v})
+		b.receive(1, map[signature.Path]signature.Version{"a": v})
 		b.step(Hinted{Paths: []signature.Path{"a"}})
 		if c := b.Counters(); c.VersionsMade != made {
 			t.Errorf("on a disk of whole seconds, %v: %d versions made, not %d", coarse, c.VersionsMade, made)
@@ -225,10 +225,10 @@ func TestDisownedChangesAreMadeAnew_I11_I2(t *testing.T) {
 	ix := index.NewMemory()
 	old, self := duoA, signature.Actor{Node: duoA.Node, Incarnation: 2}
 	dot := func(seq uint64) signature.Dot { return signature.Dot{Actor: old, Seq: seq} }
-	mark := signature.Stat{Ino: 7, CTime: 1, Inspected: 1e9, Links: 1}
+	stat := signature.Stat{Ino: 7, CTime: 1, Inspected: 1e9, Links: 1}
 	sure, mine, theirs := duoVersion(dot(1), "sure"), duoVersion(dot(2), "mine"), duoVersion(dot(2), "theirs")
 	for p, v := range map[signature.Path]signature.Version{"sure": sure, "mine": mine} {
-		ix.Put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: v.Sig, Stat: mark})
+		ix.Put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: v.Sig, Stat: stat})
 	}
 	n := &newcomer{ix: ix, now: epoch, sig: mine.Sig}
 	n.c = New(Config{Self: self}, ix, Start{Known: signature.VersionVector{old: 2}, Pruned: signature.VersionVector{old: 2}, Disowned: signature.VersionVector{old: 1}})

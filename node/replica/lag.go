@@ -23,7 +23,7 @@ type Lag struct {
 const maxLag = 10000
 
 // A lagMark is what was known here at a moment, while a node lacked some of it.
-type lagMark struct {
+type lagSample struct {
 	at    time.Time
 	known signature.VersionVector
 }
@@ -31,51 +31,51 @@ type lagMark struct {
 // noteLags keeps, of each node that lacks something, what was known here at some moments:
 // the first of which it does not have all tells how long it has lacked the oldest change, to
 // a fourth of that time. Marks lie further apart the longer that is, so they are few.
-func (c *Core) noteLags(now time.Time) {
-	for id := range c.peers {
-		c.noteLag(now, id)
+func (ps *peerSet) noteLags(now time.Time) {
+	for id := range ps.connected {
+		ps.noteLag(now, id)
 	}
-	for id := range c.members {
-		c.noteLag(now, id)
+	for id := range ps.members {
+		ps.noteLag(now, id)
 	}
 }
 
-func (c *Core) noteLag(now time.Time, id signature.NodeID) {
-	landed := c.landedBy(id)
-	if landed.CoversAll(c.knowledge) {
-		delete(c.late, id)
+func (ps *peerSet) noteLag(now time.Time, id signature.NodeID) {
+	applied := ps.appliedBy(id)
+	if applied.CoversAll(ps.known) {
+		delete(ps.lags, id)
 		return
 	}
-	marks := slices.DeleteFunc(c.late[id], func(m lagMark) bool { return landed.CoversAll(m.known) })
-	if n := len(marks); n == 0 || now.Sub(marks[n-1].at) > max(time.Second, now.Sub(marks[0].at)/4) {
-		marks = append(marks, lagMark{now, c.knowledge.Clone()})
+	samples := slices.DeleteFunc(ps.lags[id], func(m lagSample) bool { return applied.CoversAll(m.known) })
+	if n := len(samples); n == 0 || now.Sub(samples[n-1].at) > max(time.Second, now.Sub(samples[0].at)/4) {
+		samples = append(samples, lagSample{now, ps.known.Clone()})
 	}
-	c.late[id] = marks
+	ps.lags[id] = samples
 }
 
 // landedBy is what a node said last that it has landed.
-func (c *Core) landedBy(id signature.NodeID) signature.VersionVector {
-	if p := c.peers[id]; p != nil {
-		return p.landed
+func (ps *peerSet) appliedBy(id signature.NodeID) signature.VersionVector {
+	if p := ps.connected[id]; p != nil {
+		return p.applied
 	}
-	return c.members[id]
+	return ps.members[id]
 }
 
 // Lags lists all other nodes that have the tree, those that are away as well.
 func (c *Core) Lags() []Lag {
-	ids := slices.AppendSeq(slices.Collect(maps.Keys(c.members)), maps.Keys(c.peers))
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(c.peers.members)), maps.Keys(c.peers.connected))
 	slices.SortFunc(ids, signature.NodeID.Compare)
 	var lags []Lag
 	for _, id := range slices.Compact(ids) {
-		l, landed := Lag{ID: id, Connected: c.peers[id] != nil}, c.landedBy(id)
-		if !landed.CoversAll(c.knowledge) {
-			l.Records, l.Bytes = c.lacks(landed)
-			if p := c.peers[id]; p != nil && !p.told.CoversAll(c.knowledge) {
-				l.Untold, l.BytesOf = c.lacks(p.told)
+		l, applied := Lag{ID: id, Connected: c.peers.connected[id] != nil}, c.peers.appliedBy(id)
+		if !applied.CoversAll(c.known) {
+			l.Records, l.Bytes = c.peers.countBeyond(applied)
+			if p := c.peers.connected[id]; p != nil && !p.headKnown.CoversAll(c.known) {
+				l.Untold, l.BytesOf = c.peers.countBeyond(p.headKnown)
 			}
 		}
-		if marks := c.late[id]; l.Records > 0 && len(marks) > 0 {
-			l.Since = marks[0].at
+		if samples := c.peers.lags[id]; l.Records > 0 && len(samples) > 0 {
+			l.Since = samples[0].at
 		}
 		lags = append(lags, l)
 	}
@@ -84,8 +84,8 @@ func (c *Core) Lags() []Lag {
 
 // lacks counts the paths that list a version beyond k, and the bytes of it, up to
 // maxLag paths.
-func (c *Core) lacks(k signature.VersionVector) (records uint64, bytes int64) {
-	c.ix.Since(k, func(r signature.Record) bool {
+func (ps *peerSet) countBeyond(k signature.VersionVector) (records uint64, bytes int64) {
+	ps.ix.Since(k, func(r signature.Record) bool {
 		records++
 		bytes += r.Versions[0].Sig.Size
 		return records < maxLag
@@ -97,26 +97,26 @@ func (c *Core) lacks(k signature.VersionVector) (records uint64, bytes int64) {
 // here, one that has landed on no other node, or a file that is too busy to be read.
 func (c *Core) Unshared(name string) time.Time {
 	var oldest wakeup
-	c.eachPending(name, func(_ signature.Path, d *pend) bool {
+	c.pending.eachIn(name, func(_ signature.Path, d *pendingPath) bool {
 		oldest.by(d.since)
 		return true
 	})
-	for p, m := range c.moving {
+	for p, m := range c.inspector.changing {
 		if c.inUnit(p, name) {
 			oldest.by(m.since)
 		}
 	}
 	var nearest time.Time
-	for id := range c.members {
+	for id := range c.peers.members {
 		lacks, n := false, 0
-		c.ix.Since(c.landedBy(id), func(r signature.Record) bool {
+		c.ix.Since(c.peers.appliedBy(id), func(r signature.Record) bool {
 			lacks, n = c.inUnit(r.Path, name), n+1
 			return !lacks && n < maxLag
 		})
-		if !lacks || len(c.late[id]) == 0 {
+		if !lacks || len(c.peers.lags[id]) == 0 {
 			return oldest.at
 		}
-		if at := c.late[id][0].at; at.After(nearest) {
+		if at := c.peers.lags[id][0].at; at.After(nearest) {
 			nearest = at
 		}
 	}

@@ -53,7 +53,7 @@ func TestLag(t *testing.T) {
 			t.Fatalf("away for %v: %+v, %v", gone, l, age)
 		}
 	}
-	if n := len(b.late[other.Node]); n > 30 {
+	if n := len(b.peers.lags[other.Node]); n > 30 {
 		t.Errorf("%d marks", n)
 	}
 }

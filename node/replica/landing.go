@@ -18,7 +18,7 @@ import (
 
 // landingStuck is how long a landing may get no further before it is given up. It holds up the
 // cuts of the whole tree.
-const landingStuck = 10 * time.Second
+const pointApplyTimeout = 10 * time.Second
 
 // Synced answers Effects.Sync.
 type Synced struct {
@@ -31,56 +31,56 @@ func (Synced) event() {}
 // progress is how far a landing has got.
 type progress struct {
 	all, left int // paths; all is 0 where an earlier life has begun it
-	moved     time.Time
+	advanced  time.Time
 }
 
-func (c *Core) countPending(name string) (n int) {
-	c.eachPending(name, func(signature.Path, *pend) bool { n++; return true })
+func (pe *pendingSet) countIn(name string) (n int) {
+	pe.eachIn(name, func(signature.Path, *pendingPath) bool { n++; return true })
 	return n
 }
 
-func (c *Core) beginLanding(now time.Time, u *pointUnit, fx *Effects) {
-	n := c.countPending(u.Run.Unit)
-	u.progress = &progress{all: n, left: n, moved: now}
+func (pt *pointSet) beginApply(now time.Time, u *pointUnit, fx *Effects) {
+	n := pt.pending.countIn(u.Run.Unit)
+	u.progress = &progress{all: n, left: n, advanced: now}
 	fx.Sync, fx.Save = append(fx.Sync, u.Run.Unit), true
 }
 
-func (c *Core) synced(now time.Time, ev Synced, fx *Effects) {
-	u := c.points.units[ev.Unit]
+func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
+	u := pt.all[ev.Unit]
 	if u == nil || u.progress == nil || u.Landing {
 		return
 	}
-	for _, p := range slices.Sorted(maps.Keys(c.staged)) {
-		switch s := c.staged[p]; {
-		case !c.inUnit(p, ev.Unit):
+	for _, p := range slices.Sorted(maps.Keys(pt.fetcher.staged)) {
+		switch s := pt.fetcher.staged[p]; {
+		case !pt.inUnit(p, ev.Unit):
 		case ev.OK:
 			u.Staged = append(u.Staged, PointContent{s.Staged, s.hash})
 		default: // a later sync would not tell that it is not on the disk
-			c.dropStaged(p)
+			pt.fetcher.dropStaged(p)
 		}
 	}
 	if !ev.OK {
 		u.progress, u.passed = nil, true
 		return
 	}
-	u.Landing, u.progress.moved = true, now
-	c.unbar()
-	c.savePoints(fx)
+	u.Landing, u.progress.advanced = true, now
+	pt.pending.requeueUnblocked()
+	pt.save(fx)
 }
 
 // resumeLanding goes on with a landing that a crash has cut short.
-func (c *Core) resumeLanding(u *pointUnit) {
+func (pt *pointSet) resumeApply(u *pointUnit) {
 	u.progress = &progress{}
 	for _, s := range u.Staged {
-		c.staged[s.Path] = stagedContent{Staged: s.Staged, hash: s.Hash}
-		c.batchUse[s.Batch]++
-		c.nextBatch = max(c.nextBatch, s.Batch)
+		pt.fetcher.staged[s.Path] = stagedContent{Staged: s.Staged, hash: s.Hash}
+		pt.fetcher.batchUse[s.Batch]++
+		pt.fetcher.lastBatch = max(pt.fetcher.lastBatch, s.Batch)
 	}
 }
 
 // landsPoint tells whether cuts must wait.
-func (c *Core) landsPoint() bool {
-	for _, u := range c.points.units {
+func (pt *pointSet) applying() bool {
+	for _, u := range pt.all {
 		if u.progress != nil {
 			return true
 		}
@@ -89,44 +89,44 @@ func (c *Core) landsPoint() bool {
 }
 
 // endLandings ends those that are done or stuck, and takes in the cuts that waited for them.
-func (c *Core) endLandings(now time.Time, fx *Effects, wake *wakeup) {
-	for _, u := range c.followed() {
-		if u.Landing && len(c.applying) == 0 {
-			c.endLanding(now, u, fx, wake)
+func (pt *pointSet) endApplies(now time.Time, fx *Effects, wake *wakeup) {
+	for _, u := range pt.followed() {
+		if u.Landing && len(pt.applier.active) == 0 {
+			pt.endApply(now, u, fx, wake)
 		}
 	}
-	if len(c.points.deferred) == 0 || c.landsPoint() {
+	if len(pt.deferred) == 0 || pt.applying() {
 		return
 	}
-	for _, id := range sortedPeers(c.points.deferred) {
-		c.cutIn(now, ChangesetIn{From: id, Changeset: c.points.deferred[id]}, fx)
+	for _, id := range sortedPeers(pt.deferred) {
+		pt.mergeChangeset(now, ChangesetIn{From: id, Changeset: pt.deferred[id]}, fx)
 	}
-	clear(c.points.deferred)
+	clear(pt.deferred)
 }
 
-func (c *Core) endLanding(now time.Time, u *pointUnit, fx *Effects, wake *wakeup) {
-	at, looking := u.progress, false
-	if left := c.countPending(u.Run.Unit); left != at.left || at.moved.IsZero() {
-		at.left, at.moved = left, now
+func (pt *pointSet) endApply(now time.Time, u *pointUnit, fx *Effects, wake *wakeup) {
+	at, inspecting := u.progress, false
+	if left := pt.pending.countIn(u.Run.Unit); left != at.left || at.advanced.IsZero() {
+		at.left, at.advanced = left, now
 	}
-	for p := range c.ledger { // after a crash, a look at a large file takes long
-		looking = looking || c.looking[p] > 0 && !c.retry[p].look
+	for p := range pt.echo.journal { // after a crash, a look at a large file takes long
+		inspecting = inspecting || pt.inspector.running[p] > 0 && !pt.pending.retry[p].inspection
 	}
-	if looking {
-		at.moved = now
+	if inspecting {
+		at.advanced = now
 	}
-	if due := at.moved.Add(landingStuck); at.left > 0 && due.After(now) {
+	if due := at.advanced.Add(pointApplyTimeout); at.left > 0 && due.After(now) {
 		wake.by(due)
 		return
 	}
 	u.Landing, u.Staged, u.progress = false, nil, nil
-	c.savePoints(fx)
+	pt.save(fx)
 	switch at.left {
 	case 0:
-		c.reached(u, u.moment(), fx)
+		pt.reached(u, u.latest(), fx)
 	case at.all: // the last point still stands
 		u.passed = true
 	default:
-		c.unguard(u, "a point has landed in part", fx)
+		pt.unguard(u, "a point has landed in part", fx)
 	}
 }

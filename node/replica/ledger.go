@@ -16,7 +16,7 @@ import (
 // is not there, then it was not this apply that took it from its path.
 type displaced struct {
 	hash signature.Hash
-	kept whether
+	kept tristate
 }
 
 // entry is what the ledger says of a task.
@@ -26,15 +26,15 @@ func (t ApplyTask) entry() signature.JournalEntry {
 
 // enter enters a batch into the ledger. A path that this very step has cleared stays
 // in it.
-func (c *Core) enter(tasks []ApplyTask, fx *Effects) {
+func (ec *echoFilter) writeJournal(tasks []ApplyTask, fx *Effects) {
 	entered := make(map[signature.Path]bool, len(tasks))
 	fx.Journal = slices.Grow(fx.Journal, len(tasks))
 	for _, t := range tasks {
 		entered[t.Path] = true
 		fx.Journal = append(fx.Journal, t.entry())
 	}
-	for _, e := range c.alongside(tasks) {
-		c.applying[e.Path], c.beside[e.Path] = true, e
+	for _, e := range ec.otherNames(tasks) {
+		ec.applier.active[e.Path], ec.sideEffects[e.Path] = true, e
 		if !entered[e.Path] {
 			entered[e.Path] = true
 			fx.Journal = append(fx.Journal, e)
@@ -45,12 +45,12 @@ func (c *Core) enter(tasks []ApplyTask, fx *Effects) {
 
 // untold tells whether what stands at a path may be an apply's work of which no look
 // has told yet; it is asked for.
-func (c *Core) untold(p signature.Path) bool {
-	if _, ok := c.ledger[p]; !ok {
+func (ec *echoFilter) unresolved(p signature.Path) bool {
+	if _, ok := ec.journal[p]; !ok {
 		return false
 	}
-	if d := c.displaced[p]; d == nil || d.kept != unknown { // else the answer brings it
-		c.lookSoon(p)
+	if d := ec.displaced[p]; d == nil || d.kept != unknown { // else the answer brings it
+		ec.inspector.request(p)
 	}
 	return true
 }
@@ -58,11 +58,11 @@ func (c *Core) untold(p signature.Path) bool {
 // untoldBeside tells whether a look is still to tell of another name of a path's inode: what
 // an apply made of it, or whether it has gone. Where links alone are wrong, that may put them
 // right, and each further apply would overtake the look.
-func (c *Core) untoldBeside(p signature.Path) bool {
+func (ec *echoFilter) linkUnresolved(p signature.Path) bool {
 	found := false
-	c.sameInode(p, c.get(p).Stat, func(q signature.Record) bool {
-		_, gone := c.gone[q.Path]
-		found = gone || c.untold(q.Path)
+	ec.links.sameInode(p, ec.get(p).Stat, func(q signature.Record) bool {
+		_, gone := ec.inspector.vanished[q.Path]
+		found = gone || ec.unresolved(q.Path)
 		return !found
 	})
 	return found && !withoutBesideFirst
@@ -71,18 +71,18 @@ func (c *Core) untoldBeside(p signature.Path) bool {
 // alongside notes the inodes whose facts a batch sets in place, and lists what that
 // changes besides its targets: their other names. They come to show their own targets by
 // it, and may be looked at when others are the targets.
-func (c *Core) alongside(tasks []ApplyTask) []signature.JournalEntry {
+func (ec *echoFilter) otherNames(tasks []ApplyTask) []signature.JournalEntry {
 	var es []signature.JournalEntry
 	for i := range tasks {
 		t := &tasks[i]
 		at := inode{t.Stat.Dev, t.Stat.Ino}
-		if t.Source != NoContent || !t.Target.Linkable() || !t.Target.SameContent(t.Expect) || c.amending[at] {
+		if t.Source != NoContent || !t.Target.Linkable() || !t.Target.SameContent(t.Expect) || ec.inPlace[at] {
 			continue
 		}
-		c.amending[at] = true
+		ec.inPlace[at] = true
 		n := len(es)
-		c.sameInode(t.Path, t.Stat, func(q signature.Record) bool {
-			if qt, ok := c.targetOf(q); ok && qt.Sig == t.Target {
+		ec.links.sameInode(t.Path, t.Stat, func(q signature.Record) bool {
+			if qt, ok := ec.targetOf(q); ok && qt.Sig == t.Target {
 				es = append(es, signature.JournalEntry{Path: q.Path, Version: qt.Version, Form: qt.Form, Target: qt.Sig, KeepsNothing: true})
 			}
 			return true
@@ -96,90 +96,90 @@ func (c *Core) alongside(tasks []ApplyTask) []signature.JournalEntry {
 
 // cameAlong has the names looked at that a batch may have changed besides its targets,
 // or whose own task has failed: what they show may be its work.
-func (c *Core) cameAlong(landed map[signature.Path]bool) {
-	for p, e := range c.beside {
-		if !landed[p] {
-			c.ledger[p], c.touched[p] = e, c.gen
-			c.dirty.by(p, time.Time{})
+func (ec *echoFilter) inspectOtherNames(applied map[signature.Path]bool) {
+	for p, e := range ec.sideEffects {
+		if !applied[p] {
+			ec.journal[p], ec.touched[p] = e, ec.gen
+			ec.inspector.dirty.by(p, time.Time{})
 		}
 	}
-	clear(c.beside)
+	clear(ec.sideEffects)
 }
 
 // inLedger takes in what a look tells of an apply of whose end nobody has heard. It
 // tells whether what stands there is that apply's work.
-func (c *Core) inLedger(r *signature.Record, e signature.JournalEntry, l signature.Inspection, fx *Effects) bool {
-	done := shows(*r, l, e.Target)
-	at := l.Sig
+func (ec *echoFilter) matchJournal(r *signature.Record, e signature.JournalEntry, found signature.Inspection, fx *Effects) bool {
+	done := matches(*r, found, e.Target)
+	at := found.Sig
 	at.MTime = e.Target.MTime // a folder's comes last, and what lands in it moves it
-	stirred := !done && !withoutShaken && c.shaken[r.Path] && l.Sig.Type == signature.Folder && (at == e.Target || betweenFacts(at, r.OnDisk, e.Target))
-	if done || stirred {
-		switch c.wasKept(*r, e, fx) {
+	interrupted := !done && !withoutShaken && ec.interrupted[r.Path] && found.Sig.Type == signature.Folder && (at == e.Target || betweenMetadata(at, r.OnDisk, e.Target))
+	if done || interrupted {
+		switch ec.wasKept(*r, e, fx) {
 		case unknown:
 			return true // the answer brings another look
 		case no:
-			done, stirred = false, false
+			done, interrupted = false, false
 		}
 	}
-	c.strike(r.Path, fx)
+	ec.clearEntry(r.Path, fx)
 	switch {
 	case done:
 		r.Applied = signature.Applied{Version: e.Version, Form: e.Form}
-		if l.Sig != e.Target || l.Sig.Linkable() && !c.linkedRight(*r, target{e.Version, e.Form, e.Target}, l.Stat) {
-			r.Applied.Version = butForLinks(e.Version)
+		if found.Sig != e.Target || found.Sig.Linkable() && !ec.links.linkedRight(*r, target{e.Version, e.Form, e.Target}, found.Stat) {
+			r.Applied.Version = partlyApplied(e.Version)
 		}
-	case stirred:
+	case interrupted:
 		r.Applied = signature.Applied{Form: signature.Plain} // of no version: to be applied again
-	case l.Sig != e.Target && betweenFacts(l.Sig, r.OnDisk, e.Target):
+	case found.Sig != e.Target && betweenMetadata(found.Sig, r.OnDisk, e.Target):
 		// Cut short between two attributes: neither a version nor done.
 	default:
-		if replacedPerhaps(*r, e, l) && !withoutPerhapsReplaced {
-			c.perhaps[r.Path] = e.Target
+		if mayFollowApply(*r, e, found) && !withoutPerhapsReplaced {
+			ec.maybeOurs[r.Path] = e.Target
 		}
 		return false
 	}
-	delete(c.shaken, r.Path)
-	r.OnDisk, r.Stat = l.Sig, l.Stat
-	c.put(*r)
-	c.headsDue = true // it has landed, and nobody was told before the crash
+	delete(ec.interrupted, r.Path)
+	r.OnDisk, r.Stat = found.Sig, found.Stat
+	ec.put(*r)
+	ec.headsDue = true // it has landed, and nobody was told before the crash
 	return true
 }
 
 // replacedPerhaps tells whether a user may have changed, or removed, what an apply had put
 // in place before a crash, and not what stood there before it. Then the user's version stands
 // beside the applied one, whose content is kept, and above it.
-func replacedPerhaps(r signature.Record, e signature.JournalEntry, l signature.Inspection) bool {
-	before := l.Sig.Exists() && l.Stat.Ino == r.Stat.Ino && l.Stat.Dev == r.Stat.Dev && !e.Target.SameContent(r.OnDisk)
-	return !before && l.Sig != r.OnDisk
+func mayFollowApply(r signature.Record, e signature.JournalEntry, found signature.Inspection) bool {
+	before := found.Sig.Exists() && found.Stat.Ino == r.Stat.Ino && found.Stat.Dev == r.Stat.Dev && !e.Target.SameContent(r.OnDisk)
+	return !before && found.Sig != r.OnDisk
 }
 
 // strike takes an entry out of the ledger.
-func (c *Core) strike(p signature.Path, fx *Effects) {
-	delete(c.ledger, p)
-	delete(c.displaced, p)
+func (ec *echoFilter) clearEntry(p signature.Path, fx *Effects) {
+	delete(ec.journal, p)
+	delete(ec.displaced, p)
 	fx.Cleared, fx.Save = append(fx.Cleared, p), true
 }
 
 // wasKept tells whether the conflict store has what an apply was to displace: not what has
 // come to be listed since it was planned. If not, a user was first, who did the same: the
 // version is replaced, and its content is nowhere.
-func (c *Core) wasKept(r signature.Record, e signature.JournalEntry, fx *Effects) whether {
-	v := keeps(r, target{e.Version, e.Form, e.Target})
+func (ec *echoFilter) wasKept(r signature.Record, e signature.JournalEntry, fx *Effects) tristate {
+	v := toKeep(r, target{e.Version, e.Form, e.Target})
 	if v == nil || v.Sig.Type != signature.File || e.KeepsNothing && !withoutSpare {
 		return yes
 	}
-	d := c.displaced[r.Path]
+	d := ec.displaced[r.Path]
 	if d == nil || d.hash != v.Sig.Hash {
 		d = &displaced{hash: v.Sig.Hash}
-		c.displaced[r.Path] = d
+		ec.displaced[r.Path] = d
 		fx.Store = append(fx.Store, StoreTask{Path: r.Path, Version: *v})
 	}
 	return d.kept
 }
 
 // answered takes in whether the conflict store has what an apply was to displace.
-func (c *Core) answered(t StoreTask, ok bool) bool {
-	d := c.displaced[t.Path]
+func (ec *echoFilter) storeAnswered(t StoreTask, ok bool) bool {
+	d := ec.displaced[t.Path]
 	if d == nil || !t.Asks() || d.hash != t.Version.Sig.Hash || d.kept != unknown {
 		return false
 	}
@@ -187,6 +187,40 @@ func (c *Core) answered(t StoreTask, ok bool) bool {
 	if ok {
 		d.kept = yes
 	}
-	c.lookSoon(t.Path)
+	ec.inspector.request(t.Path)
 	return true
+}
+
+// The echoFilter tells our own applies from users' changes.
+type echoFilter struct {
+	*Core
+	// gen orders inspections against applies. The two maps have the gen of the last apply, for
+	// as long as any inspection is running.
+	gen           uint64
+	touched       map[signature.Path]uint64
+	touchedInodes map[inode]uint64
+
+	// Of the running apply:
+	inPlace     map[inode]bool                            // inodes whose metadata it sets
+	sideEffects map[signature.Path]signature.JournalEntry // the names of those that have several
+
+	// Of applies whose result is unknown:
+	journal     map[signature.Path]signature.JournalEntry
+	displaced   map[signature.Path]*displaced
+	interrupted map[signature.Path]bool                // folders whose mtime they may have changed
+	maybeOurs   map[signature.Path]signature.Signature // what they may have written before a user's change
+}
+
+func newEchoFilter(c *Core) *echoFilter {
+	return &echoFilter{
+		Core:          c,
+		touched:       map[signature.Path]uint64{},
+		touchedInodes: map[inode]uint64{},
+		inPlace:       map[inode]bool{},
+		sideEffects:   map[signature.Path]signature.JournalEntry{},
+		journal:       map[signature.Path]signature.JournalEntry{},
+		displaced:     map[signature.Path]*displaced{},
+		interrupted:   map[signature.Path]bool{},
+		maybeOurs:     map[signature.Path]signature.Signature{},
+	}
 }

@@ -16,13 +16,13 @@ import (
 func TestAmendShowsUnderAnotherName(t *testing.T) {
 	for _, crash := range []bool{false, true} {
 		b, group := linkedPair(t)
-		b.cut(3, map[signature.Path]signature.Version{"a": grouped(3, file("one", 0o755), group)})
+		b.receive(3, map[signature.Path]signature.Version{"a": grouped(3, file("one", 0o755), group)})
 		b.did(Busy)
-		b.cut(4, map[signature.Path]signature.Version{"b": grouped(4, file("one", 0o755), group)})
+		b.receive(4, map[signature.Path]signature.Version{"b": grouped(4, file("one", 0o755), group)})
 		if len(b.apply) != 1 || b.apply[0].Path != "b" || b.apply[0].Source != NoContent {
 			t.Fatalf("asked for %+v", b.apply)
 		}
-		b.cut(5, map[signature.Path]signature.Version{"a": othersVersion(5, file("two", 0o755))})
+		b.receive(5, map[signature.Path]signature.Version{"a": othersVersion(5, file("two", 0o755))})
 		b.now = b.now.Add(time.Second)
 		b.put("a", file("one", 0o755), 7, 2)
 		b.put("b", file("one", 0o755), 7, 2)
@@ -46,16 +46,16 @@ func TestAmendBesideAnUntoldLink_I3(t *testing.T) {
 	b := newBench(t)
 	one := othersVersion(1, file("one", 0o644))
 	b.put("a", one.Sig, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"a": one})
+	b.receive(1, map[signature.Path]signature.Version{"a": one})
 	b.step(Hinted{Paths: []signature.Path{"a"}})
 	b.wait(time.Second)
-	b.cut(2, map[signature.Path]signature.Version{"b": grouped(2, one.Sig, one.Dot)})
+	b.receive(2, map[signature.Path]signature.Version{"b": grouped(2, one.Sig, one.Dot)})
 	if len(b.apply) != 1 || b.apply[0].Source != FromLink {
 		t.Fatalf("asked for %+v", b.apply)
 	}
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, b.ix,
 		Start{Known: b.Known(), Journal: slices.Collect(maps.Values(b.ledger))})
-	fx := c.Step(b.now, cutOf(3, map[signature.Path]signature.Version{"a": othersVersion(3, file("one", 0o755))}))
+	fx := c.Step(b.now, changesetOf(3, map[signature.Path]signature.Version{"a": othersVersion(3, file("one", 0o755))}))
 	if len(fx.Apply) != 1 || fx.Apply[0].Path != "a" || fx.Apply[0].Source != FromCopy {
 		t.Errorf("asked for %+v", fx.Apply)
 	}
@@ -64,12 +64,12 @@ func TestAmendBesideAnUntoldLink_I3(t *testing.T) {
 // The same, where both names were to be changed and one of them failed.
 func TestAmendOfTwoNamesFailsAtOne(t *testing.T) {
 	b, group := linkedPair(t)
-	b.cut(4, map[signature.Path]signature.Version{"a": grouped(3, file("one", 0o755), group), "b": grouped(4, file("one", 0o755), group)})
+	b.receive(4, map[signature.Path]signature.Version{"a": grouped(3, file("one", 0o755), group), "b": grouped(4, file("one", 0o755), group)})
 	if len(b.apply) != 2 {
 		t.Fatalf("asked for %+v", b.apply)
 	}
 	tasks := b.apply
-	b.cut(5, map[signature.Path]signature.Version{"a": othersVersion(5, file("two", 0o755))})
+	b.receive(5, map[signature.Path]signature.Version{"a": othersVersion(5, file("two", 0o755))})
 	b.now = b.now.Add(time.Second)
 	b.put("a", file("one", 0o755), 7, 2)
 	b.put("b", file("one", 0o755), 7, 2)
@@ -93,10 +93,10 @@ func TestLinkedWhileAmended_I3(t *testing.T) {
 	b := newBench(t)
 	one := othersVersion(1, file("one", 0o644))
 	b.put("a", one.Sig, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"a": one})
+	b.receive(1, map[signature.Path]signature.Version{"a": one})
 	b.step(Hinted{Paths: []signature.Path{"a"}})
 	b.wait(time.Second)
-	b.cut(2, map[signature.Path]signature.Version{"a": othersVersion(2, file("one", 0o755))})
+	b.receive(2, map[signature.Path]signature.Version{"a": othersVersion(2, file("one", 0o755))})
 	if len(b.apply) != 1 || b.apply[0].Source != NoContent {
 		t.Fatalf("asked for %+v", b.apply)
 	}
@@ -121,8 +121,8 @@ func TestClearedAndEnteredAtOnce(t *testing.T) {
 	link := func(seq uint64, to string) map[signature.Path]signature.Version {
 		return map[signature.Path]signature.Version{"l": othersVersion(seq, signature.Signature{Type: signature.Symlink, Target: to})}
 	}
-	b.cut(1, link(1, "one"))
-	b.cut(2, link(2, "two"))
+	b.receive(1, link(1, "one"))
+	b.receive(2, link(2, "two"))
 	b.put("l", signature.Signature{Type: signature.Symlink, Target: "one"}, 7, 1)
 	b.did(Done)
 	if len(b.apply) != 1 || b.apply[0].Version.Dot.Seq != 2 {
@@ -133,7 +133,7 @@ func TestClearedAndEnteredAtOnce(t *testing.T) {
 	}
 	b.put("l", signature.Signature{Type: signature.Symlink, Target: "two"}, 8, 1)
 	b.restart()
-	b.cut(3, link(3, "three"))
+	b.receive(3, link(3, "three"))
 	b.wait(time.Second)
 	b.made(0, "after the crash")
 }
@@ -146,11 +146,11 @@ func TestChangedAfterACrash_I5_I2(t *testing.T) {
 	for _, deleted := range []bool{false, true} {
 		b := newBench(t)
 		b.put("l", link("one"), 7, 1)
-		b.cut(1, map[signature.Path]signature.Version{"l": othersVersion(1, link("one"))})
+		b.receive(1, map[signature.Path]signature.Version{"l": othersVersion(1, link("one"))})
 		b.did(Done)
 		ahead := othersVersion(2, link("two"))
 		ahead.Stamp = epoch.Add(time.Hour).UnixNano()
-		b.cut(2, map[signature.Path]signature.Version{"l": ahead})
+		b.receive(2, map[signature.Path]signature.Version{"l": ahead})
 		if len(b.apply) != 1 {
 			t.Fatalf("asked for %+v", b.apply)
 		}
@@ -186,7 +186,7 @@ func TestDeletedBeforeItCouldBeKept(t *testing.T) {
 		mine := b.get("f").Applied.Version
 		gone := othersVersion(1, signature.Signature{Type: signature.Absent})
 		gone.Stamp = b.now.UnixNano()
-		b.cut(1, map[signature.Path]signature.Version{"f": gone})
+		b.receive(1, map[signature.Path]signature.Version{"f": gone})
 		if len(b.apply) != 1 || b.apply[0].Keep == nil {
 			t.Fatalf("asked for %+v", b.apply)
 		}
@@ -223,7 +223,7 @@ func TestOwnStoreIsAskedAgain(t *testing.T) {
 	b.put("f", signature.Signature{Type: signature.Symlink, Metadata: signature.Metadata{MTime: epoch.UnixNano()}, Target: "x"}, 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
-	b.cut(1, map[signature.Path]signature.Version{"f": othersVersion(1, file("loser", 0o644))})
+	b.receive(1, map[signature.Path]signature.Version{"f": othersVersion(1, file("loser", 0o644))})
 	b.wait(time.Second)
 	for range 3 {
 		if len(b.asked) != 1 || !b.asked[0].Asks() {
@@ -254,7 +254,7 @@ func TestNotElectedAnyMore(t *testing.T) {
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
 	loser := othersVersion(1, file("loser", 0o644))
-	b.cut(1, map[signature.Path]signature.Version{"f": loser})
+	b.receive(1, map[signature.Path]signature.Version{"f": loser})
 	b.wait(time.Second)
 	b.step(Stored{Task: b.asked[0]})
 	if b.fetch == nil {
@@ -289,7 +289,7 @@ func TestCutShortBeforeItBegan(t *testing.T) {
 	mine := b.get("l").Applied.Version
 	theirs := othersVersion(1, signature.Signature{Type: signature.Symlink, Target: "two"})
 	theirs.Stamp = b.now.UnixNano()
-	b.cut(1, map[signature.Path]signature.Version{"l": theirs})
+	b.receive(1, map[signature.Path]signature.Version{"l": theirs})
 	b.restart()
 	b.wait(time.Second)
 	if len(b.apply) != 1 || b.apply[0].Version != theirs {
@@ -308,12 +308,12 @@ func TestTakenBackIsNoEcho_I3(t *testing.T) {
 	b := newBench(t)
 	one := othersVersion(1, file("one", 0o644))
 	b.put("p", one.Sig, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"p": one})
+	b.receive(1, map[signature.Path]signature.Version{"p": one})
 	b.step(Hinted{Paths: []signature.Path{"p"}})
 	b.wait(time.Second)
 	two := othersVersion(2, file("one", 0o755))
 	two.Sig.MTime = b.now.UnixNano()
-	b.cut(2, map[signature.Path]signature.Version{"p": two})
+	b.receive(2, map[signature.Path]signature.Version{"p": two})
 	b.put("p", file("one", 0o755), 7, 1)
 	b.restart()
 	b.wait(time.Second)
@@ -334,7 +334,7 @@ func TestFolderOfWhatNeverBegan(t *testing.T) {
 	b.put("d", folder, 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"d"}})
 	b.wait(time.Second)
-	b.cut(1, map[signature.Path]signature.Version{"d/l": othersVersion(1, signature.Signature{Type: signature.Symlink, Target: "x"})})
+	b.receive(1, map[signature.Path]signature.Version{"d/l": othersVersion(1, signature.Signature{Type: signature.Symlink, Target: "x"})})
 	b.restart()
 	b.wait(time.Second)
 	b.put("d/l", signature.Signature{Type: signature.Symlink, Target: "x"}, 8, 1)
@@ -362,11 +362,11 @@ func TestFolderCutShortWhileItWasEmptied(t *testing.T) {
 			v.Stamp = b.now.UnixNano()
 			return v
 		}
-		k := cutOf(2, map[signature.Path]signature.Version{"d/l": gone(1), "d": gone(2)})
+		k := changesetOf(2, map[signature.Path]signature.Version{"d/l": gone(1), "d": gone(2)})
 		if amend {
 			v := othersVersion(2, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o700, MTime: 2}})
 			v.Stamp = b.now.UnixNano()
-			k = cutOf(2, map[signature.Path]signature.Version{"d/l": gone(1), "d": v})
+			k = changesetOf(2, map[signature.Path]signature.Version{"d/l": gone(1), "d": v})
 		}
 		k.Changeset.Known = k.Changeset.Known.Clone()
 		k.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq() // it has seen what it replaces
@@ -395,7 +395,7 @@ func TestFolderCutShortWhileItWasEmptied(t *testing.T) {
 func TestLandedBeforeACrashIsTold(t *testing.T) {
 	b := newBench(t)
 	link := signature.Signature{Type: signature.Symlink, Target: "x"}
-	b.cut(1, map[signature.Path]signature.Version{"l": othersVersion(1, link)})
+	b.receive(1, map[signature.Path]signature.Version{"l": othersVersion(1, link)})
 	if len(b.apply) != 1 {
 		t.Fatalf("asked for %+v", b.apply)
 	}
@@ -508,12 +508,12 @@ func TestFolderMadeAnewBeforeAnApply_I1(t *testing.T) {
 	b := newBench(t)
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
 	b.put("d", folder, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"d": othersVersion(1, folder)})
+	b.receive(1, map[signature.Path]signature.Version{"d": othersVersion(1, folder)})
 	b.did(Done)
 	b.wait(time.Second)
 	b.scans = nil
 	folder.Mode = 0o700
-	b.cut(2, map[signature.Path]signature.Version{"d": othersVersion(2, folder)})
+	b.receive(2, map[signature.Path]signature.Version{"d": othersVersion(2, folder)})
 	if len(b.apply) != 1 {
 		t.Fatalf("asked for %+v", b.apply)
 	}

@@ -16,7 +16,7 @@ func TestEachLookIsOvertaken_I3(t *testing.T) {
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: epoch.UnixNano()}}
 	b.put("d", folder, 7, 1)
 	b.put("d/x", symlink("one"), 8, 1)
-	b.cut(2, map[signature.Path]signature.Version{"d": othersVersion(1, folder), "d/x": othersVersion(2, symlink("one"))})
+	b.receive(2, map[signature.Path]signature.Version{"d": othersVersion(1, folder), "d/x": othersVersion(2, symlink("one"))})
 	b.did(Done)
 	b.wait(time.Second)
 
@@ -31,7 +31,7 @@ func TestEachLookIsOvertaken_I3(t *testing.T) {
 	answer := func() {
 		var ev Inspected
 		for _, task := range asked[0] {
-			ev.Results = append(ev.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
+			ev.Results = append(ev.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)})
 		}
 		asked = asked[1:]
 		step(ev)
@@ -41,12 +41,12 @@ func TestEachLookIsOvertaken_I3(t *testing.T) {
 	step(Hinted{Paths: []signature.Path{"d/x"}})
 	answer()
 	step(Hinted{Paths: []signature.Path{"d"}})
-	fx := step(cutOf(3, map[signature.Path]signature.Version{"d/y": othersVersion(3, symlink("y"))}))
+	fx := step(changesetOf(3, map[signature.Path]signature.Version{"d/y": othersVersion(3, symlink("y"))}))
 	if len(fx.Apply) != 1 || len(asked) == 0 {
 		t.Fatalf("%d looks are under way, applied is %v", len(asked), fx.Apply)
 	}
 	b.put("d/y", symlink("y"), 10, 1)
-	step(Applied{Results: []ApplyResult{{Task: fx.Apply[0], Found: b.look("d/y", signature.Signature{}, signature.Stat{})}}})
+	step(Applied{Results: []ApplyResult{{Task: fx.Apply[0], Found: b.inspect("d/y", signature.Signature{}, signature.Stat{})}}})
 	moved := folder
 	moved.MTime++
 	b.put("d", moved, 7, 1) // while the others looked; our hand has set it back since
@@ -64,11 +64,11 @@ func TestSourceThatMovedIsLookedAt(t *testing.T) {
 	b := newBench(t)
 	v := othersVersion(1, file("one", 0o644))
 	b.put("a", v.Sig, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"a": v})
+	b.receive(1, map[signature.Path]signature.Version{"a": v})
 	b.step(Hinted{Paths: []signature.Path{"a"}})
 	b.wait(time.Second)
 	b.put("a", file("two", 0o644), 7, 1) // no event tells
-	b.cut(2, map[signature.Path]signature.Version{"c": othersVersion(2, file("one", 0o644))})
+	b.receive(2, map[signature.Path]signature.Version{"c": othersVersion(2, file("one", 0o644))})
 	if len(b.apply) != 1 || b.apply[0].Name != "a" {
 		t.Fatalf("applies %+v", b.apply)
 	}
@@ -85,9 +85,9 @@ func TestListedAfterTheCrash(t *testing.T) {
 	b := newBench(t)
 	one, two := othersVersion(1, file("one", 0o644)), othersVersion(2, symlink("two"))
 	b.put("a", one.Sig, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"a": one})
+	b.receive(1, map[signature.Path]signature.Version{"a": one})
 	b.step(Hinted{Paths: []signature.Path{"a"}})
-	b.cut(2, map[signature.Path]signature.Version{"a": two})
+	b.receive(2, map[signature.Path]signature.Version{"a": two})
 	if len(b.apply) != 1 || b.apply[0].Keep != nil {
 		t.Fatalf("applies %+v", b.apply)
 	}
@@ -112,9 +112,9 @@ func TestListedBeforeTheCrash_I3(t *testing.T) {
 	b := newBench(t)
 	one, two := othersVersion(1, file("one", 0o644)), othersVersion(2, symlink("two"))
 	b.put("a", one.Sig, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"a": one})
+	b.receive(1, map[signature.Path]signature.Version{"a": one})
 	b.step(Hinted{Paths: []signature.Path{"a"}})
-	b.cut(2, map[signature.Path]signature.Version{"a": two})
+	b.receive(2, map[signature.Path]signature.Version{"a": two})
 	if len(b.apply) != 1 || b.apply[0].Keep != nil {
 		t.Fatalf("applies %+v", b.apply)
 	}
@@ -139,7 +139,7 @@ func sameSecond(t *testing.T, p signature.Path) (b *bench, two signature.Signatu
 	v := othersVersion(1, one)
 	v.Sig.MTime += int64(500 * time.Millisecond)
 	b.put(p, one, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{p: v})
+	b.receive(1, map[signature.Path]signature.Version{p: v})
 	b.step(Hinted{Paths: []signature.Path{p}})
 	b.did(Done)
 	b.wait(time.Second)
@@ -196,27 +196,27 @@ func TestFolderLikeAnImpliedOneIsTheUsers_I1(t *testing.T) {
 func TestAlikeOnACoarseDiskIsNotLinked(t *testing.T) {
 	b := newBench(t)
 	b.now = epoch.Truncate(time.Second)
-	shown := func(content string) signature.Signature {
+	onDisk := func(content string) signature.Signature {
 		s := file(content, 0o644)
 		s.MTime = b.now.UnixNano()
 		return s
 	}
 	versions := map[signature.Path]signature.Version{}
 	hold := func(p signature.Path, seq uint64, content string, ino uint64, links uint32) {
-		v := othersVersion(seq, shown(content))
+		v := othersVersion(seq, onDisk(content))
 		v.Sig.MTime += int64(500 * time.Millisecond)
 		if a, ok := versions["a"]; ok {
 			v.Sig.Group = a.Dot
 		}
 		versions[p] = v
-		b.put(p, shown(content), ino, links)
-		b.ix.Put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: shown(content), Stat: b.disk[p].Stat})
+		b.put(p, onDisk(content), ino, links)
+		b.ix.Put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: onDisk(content), Stat: b.disk[p].Stat})
 	}
 	hold("a", 1, "one", 8, 1)
 	hold("b", 2, "two", 9, 2)
 	hold("d", 3, "two", 9, 2)
 	b.restart()
-	one := shown("one")
+	one := onDisk("one")
 	b.now = b.now.Add(time.Millisecond)
 	b.put("b", one, 9, 2)
 	b.put("d", one, 9, 2)
@@ -251,7 +251,7 @@ func TestWrittenWithinTheSecondOfAnApply_I1(t *testing.T) {
 		b, two := sameSecond(t, "p")
 		v := othersVersion(2, b.get("p").Versions[0].Sig)
 		v.Sig.Mode, two.Mode = 0o600, 0o600
-		b.cut(2, map[signature.Path]signature.Version{"p": v})
+		b.receive(2, map[signature.Path]signature.Version{"p": v})
 		want := v.Sig.MTime
 		if b.now = b.now.Add(ctime); ctime > 0 {
 			want = two.MTime
@@ -278,15 +278,15 @@ func TestOlderTimeOnACoarseDisk_I1(t *testing.T) {
 		b := newBench(t)
 		b.now = begin.Add(70 * time.Millisecond)
 		b.put("d", folder(70*time.Millisecond), 7, 1)
-		b.cut(1, map[signature.Path]signature.Version{"d": one})
+		b.receive(1, map[signature.Path]signature.Version{"d": one})
 		b.did(Done)
 		if b.State().Pending > 0 {
 			t.Fatal("a disk that keeps milliseconds looks changed")
 		}
 		if !crash { // else it is cut short before it began
-			b.cut(2, map[signature.Path]signature.Version{"l": othersVersion(2, symlink("x"))})
+			b.receive(2, map[signature.Path]signature.Version{"l": othersVersion(2, symlink("x"))})
 		}
-		b.cut(3, map[signature.Path]signature.Version{"d": two})
+		b.receive(3, map[signature.Path]signature.Version{"d": two})
 		if crash {
 			b.apply = nil
 			b.restart()
@@ -324,7 +324,7 @@ func TestNearlyTheOthersTime_I1(t *testing.T) {
 			b := newBench(t)
 			b.now = begin.Add(390 * time.Millisecond)
 			b.put("d", folder(390*time.Millisecond), 7, 1)
-			b.cut(1, map[signature.Path]signature.Version{"d": theirs})
+			b.receive(1, map[signature.Path]signature.Version{"d": theirs})
 			if crash {
 				b.apply = nil
 				b.restart()

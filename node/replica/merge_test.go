@@ -25,7 +25,7 @@ type mergeNode struct {
 	seq       uint64
 }
 
-const mergePath = signature.Path("p")
+const testPath = signature.Path("p")
 
 func newWorld(seed uint64) *world {
 	w := &world{rng: rand.New(rand.NewPCG(seed, 5))}
@@ -70,16 +70,16 @@ func (w *world) signature() signature.Signature {
 func merged(n, o *mergeNode) ([]signature.Version, signature.VersionVector) {
 	ix := index.NewMemory()
 	if len(n.listed) > 0 {
-		ix.Put(signature.Record{Path: mergePath, Versions: n.listed})
+		ix.Put(signature.Record{Path: testPath, Versions: n.listed})
 	}
 	c := New(Config{Self: n.actor}, ix, Start{Seq: n.seq, Known: n.knowledge})
-	c.Step(epoch, ChangesetIn{From: o.actor.Node, Changeset: signature.Changeset{Known: o.knowledge.Clone(), Paths: []signature.PathVersions{{Path: mergePath, Versions: o.listed}}}})
-	r, _ := ix.Get(mergePath)
+	c.Step(epoch, ChangesetIn{From: o.actor.Node, Changeset: signature.Changeset{Known: o.knowledge.Clone(), Paths: []signature.PathVersions{{Path: testPath, Versions: o.listed}}}})
+	r, _ := ix.Get(testPath)
 	return r.Versions, c.Known().Clone()
 }
 
-func with(n *mergeNode, listed []signature.Version, k signature.VersionVector) *mergeNode {
-	return &mergeNode{actor: n.actor, seq: n.seq, listed: listed, knowledge: k}
+func with(n *mergeNode, versions []signature.Version, k signature.VersionVector) *mergeNode {
+	return &mergeNode{actor: n.actor, seq: n.seq, listed: versions, knowledge: k}
 }
 
 // Cuts may come in any order and more than once.
@@ -149,16 +149,16 @@ func TestDistinct(t *testing.T) {
 func TestOrdinaryCutEmptiesNothing_I6(t *testing.T) {
 	f := newFollower(t, BrakeRule{})
 	f.make("a", 0, 100)
-	cut := signature.Changeset{}
+	cs := signature.Changeset{}
 	for p, v := range f.links {
-		cut.Paths = append(cut.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{v}})
+		cs.Paths = append(cs.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{v}})
 	}
 	f.make("a", 0, 100)
 	f.seq++
 	v := signature.Version{Dot: signature.Dot{Actor: f.peer, Seq: f.seq}, Sig: signature.Signature{Type: signature.Symlink, Target: "new"}, Stamp: 1}
-	cut.Paths = append(cut.Paths, signature.PathVersions{Path: "b", Versions: []signature.Version{v}})
-	cut.Known = signature.VersionVector{f.peer: f.seq}
-	f.step(ChangesetIn{From: f.peer.Node, Changeset: cut})
+	cs.Paths = append(cs.Paths, signature.PathVersions{Path: "b", Versions: []signature.Version{v}})
+	cs.Known = signature.VersionVector{f.peer: f.seq}
+	f.step(ChangesetIn{From: f.peer.Node, Changeset: cs})
 	f.wait(10 * time.Second)
 	f.want(101, 0)
 	for p, v := range f.links {

@@ -31,30 +31,30 @@ type Missing struct {
 }
 
 // missing tells which content p has waited for since when, if that is missing.
-func (c *Core) missing(now time.Time, p signature.Path) (h signature.Hash, since time.Time, is bool) {
+func (fe *fetcher) missing(now time.Time, p signature.Path) (h signature.Hash, since time.Time, is bool) {
 	// Each is asked again and again: while a question is under way, the last answers count.
-	if asked, busy := c.fetching[p]; busy && now.Sub(asked) > missingComes {
+	if asked, busy := fe.running[p]; busy && now.Sub(asked) > missingComes {
 		return h, since, false
 	}
-	d, k := c.pending.all[p], c.conflicts[p]
+	d, k := fe.pending.all[p], fe.conflicts.open[p]
 	switch {
 	case d != nil && d.content:
 		h, since = d.hash, d.since
-	case d == nil && k != nil && len(c.peers) == 0:
+	case d == nil && k != nil && len(fe.peers.connected) == 0:
 		h, since = k.fetch.Hash, k.since
 	case d == nil && k != nil:
-		for id := range c.peers { // any: all must say the same
-			h, since = c.notHere[p][id].hash, k.since
+		for id := range fe.peers.connected { // any: all must say the same
+			h, since = fe.refusals[p][id].hash, k.since
 		}
 	}
-	if u := c.pointUnitOf(p); u.guarded() && u.Run.Running {
+	if u := fe.points.at(p); u.guarded() && u.Run.Running {
 		return h, since, false // the next point brings it, or a claim goes on without
 	}
-	if h == (signature.Hash{}) || now.Sub(since) < missingAfter || d != nil && (c.isStaged(p, d) || c.here(p, d)) {
+	if h == (signature.Hash{}) || now.Sub(since) < missingAfter || d != nil && (fe.isStaged(p, d) || fe.pending.hasLocalSource(p, d)) {
 		return h, since, false
 	}
-	for id := range c.peers {
-		if no := c.notHere[p][id]; no.hash != h || no.since.IsZero() || now.Sub(no.since) < missingAfter || now.Sub(no.last) > max(missingFresh, 2*no.every) {
+	for id := range fe.peers.connected {
+		if no := fe.refusals[p][id]; no.hash != h || no.since.IsZero() || now.Sub(no.since) < missingAfter || now.Sub(no.last) > max(missingFresh, 2*no.every) {
 			return h, since, false
 		}
 	}
@@ -62,8 +62,8 @@ func (c *Core) missing(now time.Time, p signature.Path) (h signature.Hash, since
 }
 
 // part divides what is listed at a path into what has that content, and the rest.
-func part(listed []signature.Version, h signature.Hash) (gone, rest []signature.Version) {
-	for _, v := range listed {
+func splitByContent(versions []signature.Version, h signature.Hash) (gone, rest []signature.Version) {
+	for _, v := range versions {
 		if v.Sig.Type == signature.File && v.Sig.Hash == h {
 			gone = append(gone, v)
 		} else {
@@ -75,63 +75,63 @@ func part(listed []signature.Version, h signature.Hash) (gone, rest []signature.
 
 // Missing lists paths that wait for a missing content, in order, and at most max.
 func (c *Core) Missing(now time.Time, max int) (all []Missing) {
-	from := maps.Keys(c.notHere)
-	if len(c.peers) == 0 { // nobody says anything
+	from := maps.Keys(c.fetcher.refusals)
+	if len(c.peers.connected) == 0 { // nobody says anything
 		from = func(yield func(signature.Path) bool) {
 			for p := range c.pending.all {
 				if !yield(p) {
 					return
 				}
 			}
-			for p := range c.conflicts {
+			for p := range c.conflicts.open {
 				if c.pending.all[p] == nil && !yield(p) {
 					return
 				}
 			}
 		}
 	}
-	paths, _ := firstOf(from, min(max, len(c.notHere)+len(c.pending.all)+len(c.conflicts)), func(p signature.Path) bool {
-		_, _, is := c.missing(now, p)
+	paths, _ := firstOf(from, min(max, len(c.fetcher.refusals)+len(c.pending.all)+len(c.conflicts.open)), func(p signature.Path) bool {
+		_, _, is := c.fetcher.missing(now, p)
 		return is
 	})
 	for _, p := range paths {
 		r := c.get(p)
-		h, since, _ := c.missing(now, p)
-		if gone, rest := part(r.Versions, h); len(gone) > 0 {
-			all = append(all, Missing{p, gone[0], c.instead(r, rest), len(rest) > 0, !c.mayAccept(p), since})
+		h, since, _ := c.fetcher.missing(now, p)
+		if gone, rest := splitByContent(r.Versions, h); len(gone) > 0 {
+			all = append(all, Missing{p, gone[0], c.fetcher.instead(r, rest), len(rest) > 0, !c.recorder.mayOverride(p), since})
 		}
 	}
 	return all
 }
 
 // instead is what takes the place of a missing content, where these are listed beside it.
-func (c *Core) instead(r signature.Record, rest []signature.Version) signature.Signature {
+func (fe *fetcher) instead(r signature.Record, rest []signature.Version) signature.Signature {
 	if len(rest) > 0 {
 		return rest[0].Sig
 	}
-	return c.asStands(r)
+	return fe.recorder.currentSig(r)
 }
 
 // asStands is what stands here, as a version that others are to get: with what this disk does
 // not keep, and linked as it is: where a disk was put back, no version that is held here tells
 // with what, but one that was made of another name may.
-func (c *Core) asStands(r signature.Record) signature.Signature {
+func (rc *recorder) currentSig(r signature.Record) signature.Signature {
 	if !r.OnDisk.Exists() {
 		return signature.Signature{Type: signature.Absent}
 	}
 	sig := r.OnDisk
 	if r.Applied.Form != signature.Nothing {
-		sig = asShown(sig, r.OnDisk, heldAs(r.Applied))
+		sig = restoreMetadata(sig, r.OnDisk, appliedSig(r.Applied))
 	}
 	if sig.Linkable() && r.Stat.Links > 1 {
-		sig.Group = c.groupOf(r, signature.Inspection{Path: r.Path, Sig: r.OnDisk, Stat: r.Stat})
+		sig.Group = rc.links.groupOf(r, signature.Inspection{Path: r.Path, Sig: r.OnDisk, Stat: r.Stat})
 	}
 	return sig
 }
 
 // forgone tells whether one of these has taken the place of a content that was gone for good.
-func forgone(listed []signature.Version) bool {
-	return slices.ContainsFunc(listed, func(v signature.Version) bool { return v.Case == signature.Overriding })
+func anyOverriding(versions []signature.Version) bool {
+	return slices.ContainsFunc(versions, func(v signature.Version) bool { return v.Case == signature.Overriding })
 }
 
 // Accept makes versions that replace those whose contents are missing: a person has said that
@@ -155,22 +155,22 @@ type Accepted struct {
 }
 
 // mayAccept tells whether a version may be made at p for which nobody has changed anything.
-func (c *Core) mayAccept(p signature.Path) bool {
-	_, is := c.authority(p)
-	return is == Author && c.mayAuthor() && !c.heldUnit(p)
+func (rc *recorder) mayOverride(p signature.Path) bool {
+	_, is := rc.units.authority(p)
+	return is == Author && rc.mayAuthor() && !rc.units.splitBlocked(p)
 }
 
-func (c *Core) accept(now time.Time, ev Accept, fx *Effects) {
+func (fe *fetcher) accept(now time.Time, ev Accept, fx *Effects) {
 	made := 0
 	for _, p := range ev.Paths {
-		h, _, is := c.missing(now, p)
-		is = is && (ev.Alone || len(c.peers) > 0)
-		r := c.get(p)
-		gone, rest := part(r.Versions, h)
-		if !is || len(gone) == 0 || !c.mayAccept(p) || c.applying[p] {
+		h, _, is := fe.missing(now, p)
+		is = is && (ev.Alone || len(fe.peers.connected) > 0)
+		r := fe.get(p)
+		gone, rest := splitByContent(r.Versions, h)
+		if !is || len(gone) == 0 || !fe.recorder.mayOverride(p) || fe.applier.active[p] {
 			continue
 		}
-		v := signature.Version{Sig: c.instead(r, rest), Stamp: gone[0].Stamp + lift, Case: signature.Overriding}
+		v := signature.Version{Sig: fe.instead(r, rest), Stamp: gone[0].Stamp + stampStep, Case: signature.Overriding}
 		stands := true // what v says
 		if len(rest) > 0 {
 			// As a verdict does, which an edit that it meets must stand beside.
@@ -180,20 +180,20 @@ func (c *Core) accept(now time.Time, ev Accept, fx *Effects) {
 			stands, rest = r.Applied == signature.Applied{Version: rest[0], Form: signature.Plain}, rest[1:]
 		}
 		if v.Sig.Type != signature.Folder && !v.Sig.FormerFolder.Set {
-			v.Sig.FormerFolder = keptBy(r.Versions)
+			v.Sig.FormerFolder = formerFolderOf(r.Versions)
 		}
-		c.seq++
-		v.Dot = signature.Dot{Actor: c.cfg.Self, Seq: c.seq}
-		c.knowledge[c.cfg.Self] = c.seq
-		c.mark(p, c.seq)
+		fe.seq++
+		v.Dot = signature.Dot{Actor: fe.cfg.Self, Seq: fe.seq}
+		fe.known[fe.cfg.Self] = fe.seq
+		fe.units.noteDivergence(p, fe.seq)
 		if r.Versions = append([]signature.Version{v}, rest...); stands {
 			r.Applied = signature.Applied{Version: v, Form: signature.Plain}
 		}
 		signature.SortVersions(r.Versions)
-		c.forget(p)
-		c.put(r)
-		c.count.VersionsMade++
-		c.headsDue, fx.Save = true, true
+		fe.pending.forgetFailures(p)
+		fe.put(r)
+		fe.count.VersionsMade++
+		fe.headsDue, fx.Save = true, true
 		made++
 	}
 	fx.Accepted = append(fx.Accepted, Accepted{ev.Asker, made})

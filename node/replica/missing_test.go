@@ -108,15 +108,15 @@ func TestMissingContentOfLinks(t *testing.T) {
 	lost := othersVersion(1, file("lost", 0o644))
 	link := othersVersion(2, lost.Sig)
 	link.Sig.Group = lost.Dot
-	listed := map[signature.Path]signature.Version{"f": lost, "g": link}
-	b.cut(2, listed)
+	versions := map[signature.Path]signature.Version{"f": lost, "g": link}
+	b.receive(2, versions)
 	b.put("f", file("old", 0o644), 7, 2)
 	b.put("g", file("old", 0o644), 7, 2)
 	b.adrift = signature.Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
 	b.restart()
 	b.scanned()
 	b.fetch = nil // that of the life before
-	b.cut(2, listed)
+	b.receive(2, versions)
 	b.refuses(2 * time.Minute)
 	b.step(Accept{Paths: []signature.Path{"f", "g"}})
 	f, g := b.get("f").Versions[0], b.get("g").Versions[0]
@@ -135,13 +135,13 @@ func TestAcceptedElsewhereIsKept_I2(t *testing.T) {
 	beside.Stamp = epoch.Add(time.Hour).UnixNano()
 	verdict := othersVersion(3, signature.Signature{Type: signature.Absent})
 	verdict.Case = caseOf([]signature.Version{beside, accepted})
-	for name, listed := range map[string][]signature.Version{"alone": {accepted}, "beside another": {beside, accepted}, "a verdict": {verdict}} {
+	for name, versions := range map[string][]signature.Version{"alone": {accepted}, "beside another": {beside, accepted}, "a verdict": {verdict}} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
 			b.put("f", file("the only copy", 0o644), 7, 1)
 			b.step(Hinted{Paths: []signature.Path{"f"}})
 			b.wait(time.Second)
-			b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 3, b.cfg.Self: b.Seq()}, Paths: []signature.PathVersions{{Path: "f", Versions: listed}}}})
+			b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 3, b.cfg.Self: b.Seq()}, Paths: []signature.PathVersions{{Path: "f", Versions: versions}}}})
 			if b.fetch != nil {
 				b.step(Fetched{Batch: b.fetch.Batch, Items: []FetchedItem{{FetchItem: b.fetch.Items[0], Outcome: Got}}})
 			}
@@ -155,19 +155,19 @@ func TestAcceptedElsewhereIsKept_I2(t *testing.T) {
 // The tombstone by which the others have forgone a content may be gone when its node has the tree
 // again. What they had landed before is deleted like anything else.
 func TestForgoneBelowTheFloorIsKept_I2(t *testing.T) {
-	for _, landed := range []bool{false, true} {
+	for _, applied := range []bool{false, true} {
 		b := newBench(t)
 		b.put("f", file("the only copy", 0o644), 7, 1)
 		b.step(Hinted{Paths: []signature.Path{"f"}})
 		b.wait(time.Second)
-		if k := b.Known().Clone(); landed {
+		if k := b.Known().Clone(); applied {
 			b.step(HeadIn{ID: other.Node, Known: k, Applied: k})
 		}
 		known := signature.VersionVector{other: 1, b.cfg.Self: b.Seq()}
 		b.step(HeadIn{ID: other.Node, Known: known, Applied: known})
 		b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: known, Pruned: signature.VersionVector{other: 1}}})
-		if len(b.apply) != 1 || b.apply[0].Target.Exists() || (b.apply[0].Keep == nil) != landed {
-			t.Errorf("landed elsewhere: %t, applies %+v", landed, b.apply)
+		if len(b.apply) != 1 || b.apply[0].Target.Exists() || (b.apply[0].Keep == nil) != applied {
+			t.Errorf("landed elsewhere: %t, applies %+v", applied, b.apply)
 		}
 	}
 }
@@ -175,7 +175,7 @@ func TestForgoneBelowTheFloorIsKept_I2(t *testing.T) {
 // A node that cannot send a content now, or has not been asked for long, may have it.
 func TestFailedIsNotMissing(t *testing.T) {
 	b := newBench(t)
-	b.cut(1, map[signature.Path]signature.Version{"f": othersVersion(1, file("there", 0o644))})
+	b.receive(1, map[signature.Path]signature.Version{"f": othersVersion(1, file("there", 0o644))})
 	b.refuses(2 * time.Minute)
 	if len(b.Missing(b.now, 1)) != 1 {
 		t.Fatal("not missing")

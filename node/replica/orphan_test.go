@@ -14,18 +14,18 @@ import (
 // anew with these facts at once: no disk gets made up ones. So it is where the tombstone is
 // still listed, and the folder stands for the sake of the file.
 func TestAnOrphanedFolderKeepsItsFacts_I1_I2(t *testing.T) {
-	facts := signature.Metadata{Mode: 0o750, UID: 7, MTime: 5, Xattrs: "the disk keeps none"}
-	folder := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 1}, Stamp: 1, Sig: signature.Signature{Type: signature.Folder, Metadata: facts}}
-	tombstone := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 2}, Stamp: 2, Sig: signature.Signature{Type: signature.Absent, FormerFolder: signature.FormerFolder{Set: true, Metadata: facts}}}
+	onlyMetadata := signature.Metadata{Mode: 0o750, UID: 7, MTime: 5, Xattrs: "the disk keeps none"}
+	folder := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 1}, Stamp: 1, Sig: signature.Signature{Type: signature.Folder, Metadata: onlyMetadata}}
+	tombstone := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 2}, Stamp: 2, Sig: signature.Signature{Type: signature.Absent, FormerFolder: signature.FormerFolder{Set: true, Metadata: onlyMetadata}}}
 	for _, held := range []signature.Applied{{Version: folder, Form: signature.Plain}, {Version: tombstone, Form: signature.Implied}} {
 		for _, seen := range []bool{false, true} {
 			ix := index.NewMemory()
 			own := duoVersion(signature.Dot{Actor: duoA, Seq: 1}, "own")
-			mark := signature.Stat{Ino: 3, CTime: 1, Inspected: 1e9, Links: 1}
-			shown := folder.Sig
-			shown.Xattrs = ""
-			ix.Put(signature.Record{Path: "d", Versions: []signature.Version{held.Version}, Applied: held, OnDisk: shown, Stat: mark})
-			ix.Put(signature.Record{Path: "d/x", Versions: []signature.Version{own}, Applied: signature.Applied{Version: own, Form: signature.Plain}, OnDisk: own.Sig, Stat: mark})
+			stat := signature.Stat{Ino: 3, CTime: 1, Inspected: 1e9, Links: 1}
+			onDisk := folder.Sig
+			onDisk.Xattrs = ""
+			ix.Put(signature.Record{Path: "d", Versions: []signature.Version{held.Version}, Applied: held, OnDisk: onDisk, Stat: stat})
+			ix.Put(signature.Record{Path: "d/x", Versions: []signature.Version{own}, Applied: signature.Applied{Version: own, Form: signature.Plain}, OnDisk: own.Sig, Stat: stat})
 			c := New(Config{Self: duoA}, ix, Start{Seq: 1, Known: signature.VersionVector{duoA: 1, duoB: 2}})
 			whole := &signature.LeafSet{}
 			whole.Put(signature.LeafOf("d"))
@@ -45,7 +45,7 @@ func TestAnOrphanedFolderKeepsItsFacts_I1_I2(t *testing.T) {
 			if len(fx.Apply) > 0 {
 				t.Fatalf("applies %+v", fx.Apply[0])
 			}
-			if r := c.get("d"); len(r.Versions) != 1 || r.Versions[0].Dot.Actor != duoA || r.Versions[0].Sig.Metadata != facts {
+			if r := c.get("d"); len(r.Versions) != 1 || r.Versions[0].Dot.Actor != duoA || r.Versions[0].Sig.Metadata != onlyMetadata {
 				t.Errorf("held %v, read anew %v: d lists %+v", held.Form, seen, r.Versions)
 			}
 			if s := c.State(); s.Pending > 0 {
@@ -64,13 +64,13 @@ func TestAnOrphanedFolderBesideAFileIsNoEcho_I3(t *testing.T) {
 	inner := othersVersion(2, file("inner", 0o644))
 	b.put("d", folder.Sig, 5, 1)
 	b.put("d/x", inner.Sig, 6, 1)
-	b.cut(2, map[signature.Path]signature.Version{"d": folder, "d/x": inner})
+	b.receive(2, map[signature.Path]signature.Version{"d": folder, "d/x": inner})
 	b.did(Done)
 	b.step(Hinted{Paths: []signature.Path{"d/x"}})
 	b.wait(time.Second)
 	b.put("d/x", file("inner", 0o600), 6, 1)
 	gone := othersVersion(3, signature.Signature{Type: signature.Absent})
-	b.cut(4, map[signature.Path]signature.Version{"d": othersVersion(4, file("new", 0o644)), "d/x": gone})
+	b.receive(4, map[signature.Path]signature.Version{"d": othersVersion(4, file("new", 0o644)), "d/x": gone})
 	b.did(Moved)
 	b.made(2, "of what was changed, and its folder")
 	if r := b.get("d"); len(r.Versions) != 2 || r.Applied.Version.Sig != folder.Sig {
@@ -85,24 +85,24 @@ func TestAnOrphanedFolderBesideAFileIsNoEcho_I3(t *testing.T) {
 // tombstone keeps the very facts that it has: that may be gone elsewhere. So is one that looks
 // as if nobody had made it. Simulated with seed 9362998616004440123.
 func TestFolderOfATombstoneIsMadeAnew_I1(t *testing.T) {
-	facts := signature.Metadata{Mode: 0o750, MTime: 1}
+	onlyMetadata := signature.Metadata{Mode: 0o750, MTime: 1}
 	for name, d := range map[string]struct {
 		facts  signature.Metadata
 		listed map[signature.Path]signature.Version
 	}{
-		"its tombstone is listed": {facts, map[signature.Path]signature.Version{
-			"d": othersVersion(1, signature.Signature{Type: signature.Absent, FormerFolder: signature.FormerFolder{Set: true, Metadata: facts}})}},
+		"its tombstone is listed": {onlyMetadata, map[signature.Path]signature.Version{
+			"d": othersVersion(1, signature.Signature{Type: signature.Absent, FormerFolder: signature.FormerFolder{Set: true, Metadata: onlyMetadata}})}},
 		"nothing is": {signature.Metadata{Mode: 0o755}, nil},
 	} {
 		b := newBench(t)
 		b.unseen = true
 		b.restart()
-		b.cut(1, d.listed)
+		b.receive(1, d.listed)
 		b.put("d", signature.Signature{Type: signature.Folder, Metadata: d.facts}, 5, 1)
 		b.put("d/x", file("x", 0o644), 6, 1)
 		var seen Inspected
 		for _, task := range b.Step(b.now, Hinted{Paths: []signature.Path{"d/x"}}).Inspect {
-			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
+			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)})
 		}
 		b.Step(b.now, seen)
 		for _, p := range []signature.Path{"d", "d/x"} {
@@ -120,23 +120,23 @@ func TestFolderOfATombstoneIsMadeAnew_I1(t *testing.T) {
 func TestHeldFolderOfATombstoneIsNoEcho_I3(t *testing.T) {
 	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}})
 	gone := othersVersion(2, signature.Signature{Type: signature.Absent, FormerFolder: signature.FormerFolder{Set: true, Metadata: folder.Sig.Metadata}})
-	for landed, want := range map[bool]uint64{false: 1, true: 2} {
+	for applied, want := range map[bool]uint64{false: 1, true: 2} {
 		b := newBench(t)
 		b.put("d", folder.Sig, 5, 1)
-		b.cut(1, map[signature.Path]signature.Version{"d": folder})
+		b.receive(1, map[signature.Path]signature.Version{"d": folder})
 		b.did(Done)
-		b.cut(2, map[signature.Path]signature.Version{"d": gone})
-		if landed {
+		b.receive(2, map[signature.Path]signature.Version{"d": gone})
+		if applied {
 			delete(b.disk, "d")
 			b.did(Done)
 			b.put("d", folder.Sig, 6, 1)
 		}
 		b.put("d/x", file("x", 0o644), 7, 1)
-		if !landed {
+		if !applied {
 			b.did(NotEmpty)
 		}
 		b.step(Hinted{Paths: []signature.Path{"d/x"}})
-		b.made(want, fmt.Sprintf("landed %v", landed))
+		b.made(want, fmt.Sprintf("landed %v", applied))
 	}
 }
 
@@ -147,10 +147,10 @@ func TestFoundWhileItsFolderIsRemoved_I1(t *testing.T) {
 	b := newBench(t)
 	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}})
 	b.put("d", folder.Sig, 5, 1)
-	b.cut(1, map[signature.Path]signature.Version{"d": folder})
+	b.receive(1, map[signature.Path]signature.Version{"d": folder})
 	b.did(Done)
 	b.wait(time.Second)
-	gone := cutOf(2, nil)
+	gone := changesetOf(2, nil)
 	gone.Changeset.Pruned = gone.Changeset.Known.Clone()
 	b.step(gone)
 	if len(b.apply) != 1 || b.apply[0].Target.Exists() {
@@ -175,24 +175,24 @@ func TestFoundWhileItsFolderIsRemoved_I1(t *testing.T) {
 func TestWhoKeptAFoldersFactsIsAsked_I1(t *testing.T) {
 	file := duoVersion(signature.Dot{Actor: duoB, Seq: 1}, "changed")
 	folder := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 2}, Sig: signature.Signature{Type: signature.Folder}}
-	for _, listed := range []bool{false, true} {
-		floor := signature.VersionVector{duoA: 3}
-		c := New(Config{Self: duoA}, index.NewMemory(), Start{Seq: 4, Known: signature.VersionVector{duoA: 4}, Pruned: floor})
-		cut := signature.Changeset{Known: signature.VersionVector{duoA: 3, duoB: 2}, Paths: []signature.PathVersions{{Path: "d/x", Versions: []signature.Version{file}}}}
-		if listed {
-			cut.Paths = append(cut.Paths, signature.PathVersions{Path: "d", Versions: []signature.Version{folder}})
+	for _, versions := range []bool{false, true} {
+		pruned := signature.VersionVector{duoA: 3}
+		c := New(Config{Self: duoA}, index.NewMemory(), Start{Seq: 4, Known: signature.VersionVector{duoA: 4}, Pruned: pruned})
+		cs := signature.Changeset{Known: signature.VersionVector{duoA: 3, duoB: 2}, Paths: []signature.PathVersions{{Path: "d/x", Versions: []signature.Version{file}}}}
+		if versions {
+			cs.Paths = append(cs.Paths, signature.PathVersions{Path: "d", Versions: []signature.Version{folder}})
 		}
 		all := signature.VersionVector{duoA: 4, duoB: 2}
 		asked := func(fx Effects) bool {
 			return len(fx.Changesets) == 1 && fx.Changesets[0].Changeset.Whole != nil && fx.Changesets[0].Changeset.Whole.Has(signature.LeafOf("d"))
 		}
 		c.Step(epoch, PeerUp{ID: yardC, Known: all})
-		if got := asked(c.Step(epoch, ChangesetIn{From: yardC, Changeset: cut})); got == listed {
-			t.Errorf("d is listed: %v, and asked for: %v", listed, got)
+		if got := asked(c.Step(epoch, ChangesetIn{From: yardC, Changeset: cs})); got == versions {
+			t.Errorf("d is listed: %v, and asked for: %v", versions, got)
 		}
 		c.Step(epoch, PeerDown{ID: yardC})
-		if got := asked(c.Step(epoch, PeerUp{ID: yardC, Known: all})); got == listed {
-			t.Errorf("in the next session: d is listed: %v, and asked for: %v", listed, got)
+		if got := asked(c.Step(epoch, PeerUp{ID: yardC, Known: all})); got == versions {
+			t.Errorf("in the next session: d is listed: %v, and asked for: %v", versions, got)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func TestOverfullCutsAreNotTakenIn(t *testing.T) {
 		return v
 	}
 	// cut lists versions n to m-1, greatest first, and knows their actors.
-	cut := func(n, m uint64, xattrs int) ChangesetIn {
+	cs := func(n, m uint64, xattrs int) ChangesetIn {
 		l := signature.PathVersions{Path: "p"}
 		k := signature.VersionVector{}
 		for i := m - 1; i >= n; i-- {
@@ -46,10 +46,10 @@ func TestOverfullCutsAreNotTakenIn(t *testing.T) {
 		first, then ChangesetIn
 		fits        bool
 	}{
-		{"few versions", cut(1, 100, 0), cut(100, 200, 0), true},
-		{"too many versions", cut(1, 200, 0), cut(200, 300, 0), false},
-		{"some attributes", cut(1, 3, 50<<10), cut(3, 5, 50<<10), true},
-		{"too many attributes", cut(1, 5, 60<<10), cut(5, 9, 60<<10), false},
+		{"few versions", cs(1, 100, 0), cs(100, 200, 0), true},
+		{"too many versions", cs(1, 200, 0), cs(200, 300, 0), false},
+		{"some attributes", cs(1, 3, 50<<10), cs(3, 5, 50<<10), true},
+		{"too many attributes", cs(1, 5, 60<<10), cs(5, 9, 60<<10), false},
 		{"few actors", actors(1, 1000), actors(1000, 2000), true},
 		{"no actor left for this node", actors(1, 2), actors(2, 4097), false},
 		{"just enough actors", actors(1, 2), actors(2, 4096), true},
@@ -63,7 +63,7 @@ func TestOverfullCutsAreNotTakenIn(t *testing.T) {
 			if fx := c.Step(now, tt.first); len(fx.Acks) != 1 {
 				t.Fatalf("the first cut is refused: %+v", fx.Notices)
 			}
-			listed, known := len(c.get("p").Versions), len(c.Known())
+			versions, known := len(c.get("p").Versions), len(c.Known())
 			fx := c.Step(now, tt.then)
 			alarmed := false
 			for _, n := range fx.Notices {
@@ -72,8 +72,8 @@ func TestOverfullCutsAreNotTakenIn(t *testing.T) {
 			if alarmed == tt.fits || len(fx.Acks) == 1 != tt.fits {
 				t.Errorf("acks %v, notices %+v", fx.Acks, fx.Notices)
 			}
-			if grown := len(c.get("p").Versions) > listed || len(c.Known()) > known; grown != tt.fits {
-				t.Errorf("%d versions listed after %d, %d actors known after %d", len(c.get("p").Versions), listed, len(c.Known()), known)
+			if grown := len(c.get("p").Versions) > versions || len(c.Known()) > known; grown != tt.fits {
+				t.Errorf("%d versions listed after %d, %d actors known after %d", len(c.get("p").Versions), versions, len(c.Known()), known)
 			}
 		})
 	}
@@ -84,8 +84,8 @@ func TestOverfullCutsAreNotTakenIn(t *testing.T) {
 			k := actors(n*4000, (n+1)*4000).Changeset.Known
 			c.Step(now, HeadIn{ID: rogue, Known: k, Applied: k})
 		}
-		if p := c.peers[rogue]; len(p.known) > 2*signature.MaxActors || len(p.landed) > 2*signature.MaxActors {
-			t.Errorf("%d and %d actors are kept of a peer", len(p.known), len(p.landed))
+		if p := c.peers.connected[rogue]; len(p.known) > 2*signature.MaxActors || len(p.applied) > 2*signature.MaxActors {
+			t.Errorf("%d and %d actors are kept of a peer", len(p.known), len(p.applied))
 		}
 	})
 }

@@ -41,11 +41,11 @@ type Base struct {
 
 // Bounds of what is remembered, and of what is remembered of others.
 const (
-	maxBases    = 8
-	maxStood    = 16
-	maxBase     = 4 << 10 // bytes of a version's attributes
-	maxLandings = 32
-	maxFormers  = 1 << 14 // paths, of those in memory alone
+	maxBases        = 8
+	maxOldContents  = 16
+	maxBase         = 4 << 10 // bytes of a version's attributes
+	maxPastHeads    = 32
+	maxHistoryPaths = 1 << 14 // paths, of those in memory alone
 )
 
 // MemoryHistory is a Past in memory.
@@ -56,21 +56,23 @@ func (m MemoryHistory) Get(p signature.Path) PathHistory { return m[p] }
 
 // Put remembers f instead; when there is too much, all else is forgotten.
 func (m MemoryHistory) Put(p signature.Path, f PathHistory) {
-	if len(m) >= maxFormers {
+	if len(m) >= maxHistoryPaths {
 		clear(m)
 	}
 	m[p] = f
 }
 
 // A landing is what a head has said.
-type landing struct{ known, landed signature.VersionVector }
+type pastHead struct{ known, applied signature.VersionVector }
 
 // holds tells whether a node showed a version then: it had landed that, and did not know of
 // what has replaced it.
-func (l landing) holds(v, by signature.Dot) bool { return l.landed.Covers(v) && !l.known.Covers(by) }
+func (h pastHead) hadOnDisk(v, by signature.Dot) bool {
+	return h.applied.Covers(v) && !h.known.Covers(by)
+}
 
 // outlive remembers the versions that a path lists no more.
-func (c *Core) outlive(old, r signature.Record) {
+func (re *resolver) rememberReplaced(old, r signature.Record) {
 	var by signature.Dot
 	for _, v := range r.Versions {
 		if _, before := old.Find(v.Dot); !before {
@@ -87,23 +89,23 @@ func (c *Core) outlive(old, r signature.Record) {
 			continue
 		}
 		if f.Bases == nil {
-			f = c.past.Get(r.Path)
+			f = re.history.Get(r.Path)
 			f.Bases = slices.Clone(f.Bases)
 		}
-		f.stood(v.Sig, r, c.now.UnixNano())
+		f.addContent(v.Sig, r, re.now.UnixNano())
 		b := Base{Version: v, By: by, Had: signature.VersionVector{}}
-		if by.Actor == c.cfg.Self || old.Applied.Version.Dot == v.Dot {
-			b.had(c.cfg.Self.Node, c.knowledge)
-			b.Had[c.cfg.Self] = c.seq
-			if by.Actor == c.cfg.Self {
-				b.Had[c.cfg.Self] = by.Seq - 1
+		if by.Actor == re.cfg.Self || old.Applied.Version.Dot == v.Dot {
+			b.had(re.cfg.Self.Node, re.known)
+			b.Had[re.cfg.Self] = re.seq
+			if by.Actor == re.cfg.Self {
+				b.Had[re.cfg.Self] = by.Seq - 1
 			}
 		}
-		for id := range c.members {
+		for id := range re.peers.members {
 			// The first of them: it may have changed the path since, and said so by now.
-			for _, l := range append([]landing{c.landedAt[id]}, c.landings[id]...) {
-				if l.holds(v.Dot, by) {
-					b.had(id, l.known)
+			for _, h := range append([]pastHead{re.headAtStart[id]}, re.heads[id]...) {
+				if h.hadOnDisk(v.Dot, by) {
+					b.had(id, h.known)
 					break
 				}
 			}
@@ -118,8 +120,8 @@ func (c *Core) outlive(old, r signature.Record) {
 	}
 	// What comes before a version that all have landed, this node included, is no base any more.
 	for i := len(f.Bases) - 1; i > 0; i-- {
-		_, here := f.Bases[i].Had[signature.Actor{Node: c.cfg.Self.Node}]
-		if here && c.allHad(f.Bases[i].Version.Dot) {
+		_, here := f.Bases[i].Had[signature.Actor{Node: re.cfg.Self.Node}]
+		if here && re.peers.allApplied(f.Bases[i].Version.Dot) {
 			f.Bases = f.Bases[i:]
 			break
 		}
@@ -128,7 +130,7 @@ func (c *Core) outlive(old, r signature.Record) {
 	for len(f.Bases) > maxBases {
 		f.Bases = slices.Delete(f.Bases, 1, 2)
 	}
-	c.past.Put(r.Path, f)
+	re.history.Put(r.Path, f)
 }
 
 // had notes that a node held the version when it knew that.
@@ -141,9 +143,9 @@ func (b Base) had(id signature.NodeID, known signature.VersionVector) {
 	}
 }
 
-func (c *Core) allHad(d signature.Dot) bool {
-	for _, landed := range c.members {
-		if !landed.Covers(d) {
+func (ps *peerSet) allApplied(d signature.Dot) bool {
+	for _, applied := range ps.members {
+		if !applied.Covers(d) {
 			return false
 		}
 	}
@@ -152,7 +154,7 @@ func (c *Core) allHad(d signature.Dot) bool {
 
 // hadLanded notes what a node has landed, as its head says: the last before each of its own
 // changes tells what that was made from.
-func (c *Core) hadLanded(id signature.NodeID, known, landed signature.VersionVector) {
+func (re *resolver) rememberHead(id signature.NodeID, known, applied signature.VersionVector) {
 	made := func(k signature.VersionVector) (n uint64) {
 		for a, seq := range k {
 			if a.Node == id {
@@ -161,33 +163,33 @@ func (c *Core) hadLanded(id signature.NodeID, known, landed signature.VersionVec
 		}
 		return n
 	}
-	all := c.landings[id]
+	all := re.heads[id]
 	if n := len(all); n > 0 && made(all[n-1].known) == made(known) {
 		all = all[:n-1]
 	}
-	if len(all) == maxLandings {
+	if len(all) == maxPastHeads {
 		all = slices.Delete(all, 0, 1)
 	}
-	c.landings[id] = append(all, landing{known.Clone(), landed.Clone()})
+	re.heads[id] = append(all, pastHead{known.Clone(), applied.Clone()})
 }
 
 // madeFrom tells whether v was made by who had b, or what replaced it. Where that is the first
 // that is heard of its actor it need not be so: its machine may have been copied, or put back.
-func (c *Core) madeFrom(v signature.Version, b Base) whether {
+func (re *resolver) madeFrom(v signature.Version, b Base) tristate {
 	by := v.Dot.Actor
 	if _, had := b.Had[signature.Actor{Node: by.Node}]; had {
-		return goesOn(b.Had, v.Dot)
+		return madeAfter(b.Had, v.Dot)
 	}
-	for _, l := range slices.Backward(c.landings[by.Node]) {
-		if l.holds(b.Version.Dot, b.By) && !l.known.Covers(v.Dot) {
-			return goesOn(l.known, v.Dot)
+	for _, h := range slices.Backward(re.heads[by.Node]) {
+		if h.hadOnDisk(b.Version.Dot, b.By) && !h.known.Covers(v.Dot) {
+			return madeAfter(h.known, v.Dot)
 		}
 	}
 	return no
 }
 
 // goesOn tells whether a change was made after its node knew that, by an actor that was known.
-func goesOn(known signature.VersionVector, d signature.Dot) whether {
+func madeAfter(known signature.VersionVector, d signature.Dot) tristate {
 	if known.Covers(d) {
 		return no
 	}
@@ -199,8 +201,8 @@ func goesOn(known signature.VersionVector, d signature.Dot) whether {
 
 // baseOf finds the latest version from which all that a path lists were made, and tells
 // whether that is sure.
-func (c *Core) baseOf(r signature.Record) (base signature.Signature, is whether) {
-	bases := c.past.Get(r.Path).Bases
+func (re *resolver) baseOf(r signature.Record) (base signature.Signature, is tristate) {
+	bases := re.history.Get(r.Path).Bases
 	for _, b := range slices.Backward(bases) {
 		if is = yes; len(b.Had) == 0 {
 			is = no
@@ -209,11 +211,11 @@ func (c *Core) baseOf(r signature.Record) (base signature.Signature, is whether)
 		for _, v := range r.Versions {
 			// A change replaces what its author showed: that must have been made from b as well.
 			for _, w := range bases {
-				if w.By == v.Dot && w.Version.Dot != b.Version.Dot && c.madeFrom(w.Version, b) == no {
+				if w.By == v.Dot && w.Version.Dot != b.Version.Dot && re.madeFrom(w.Version, b) == no {
 					is = no
 				}
 			}
-			switch c.madeFrom(v, b) {
+			switch re.madeFrom(v, b) {
 			case no:
 				is = no
 			case unknown:

@@ -8,18 +8,18 @@ import (
 
 // A peer is what is known of a node with which a session stands.
 type peer struct {
-	known, landed signature.VersionVector
-	told          signature.VersionVector // what its last head says that it knows
-	brings        signature.VersionVector // what it knew when its session began
-	receiveOnly   bool
-	noPoints      bool
-	runs          uint64 // points.told, as of the last cut to it
-	cmp           comparison
-	claimed       [2]*claim               // the oldest that does not count yet, and the latest
-	sending       bool                    // a cut is under way
-	sent          signature.VersionVector // what the peer will know once it is acked
-	asked         [2]signature.Path       // per lane: the content that it was asked for last, if more were waiting
-	behind        time.Time               // since when it lacks only what others should tell it
+	known, applied signature.VersionVector
+	headKnown      signature.VersionVector // what its last head says that it knows
+	knownAtStart   signature.VersionVector // what it knew when its session began
+	receiveOnly    bool
+	noPoints       bool
+	runs           uint64 // points.told, as of the last cut to it
+	cmp            comparison
+	reports        [2]*report              // the oldest that does not count yet, and the latest
+	sending        bool                    // a cut is under way
+	sent           signature.VersionVector // what the peer will know once it is acked
+	asked          [2]signature.Path       // per lane: the content that it was asked for last, if more were waiting
+	behind         time.Time               // since when it lacks only what others should tell it
 }
 
 func (p *peer) acked(ok bool) {
@@ -30,41 +30,41 @@ func (p *peer) acked(ok bool) {
 		p.runs = 0
 	}
 	if !ok && p.cmp.whole == nil {
-		p.cmp.whole = p.cmp.going
+		p.cmp.whole = p.cmp.inFlight
 	}
-	p.sending, p.sent, p.cmp.going = false, nil, nil
+	p.sending, p.sent, p.cmp.inFlight = false, nil, nil
 }
 
-func (c *Core) headIn(ev HeadIn) {
-	p := c.peers[ev.ID]
+func (ps *peerSet) headIn(ev HeadIn) {
+	p := ps.connected[ev.ID]
 	if p == nil {
 		return
 	}
-	p.told, p.cmp.head = ev.Known.Clone(), ev.Digest
-	c.claims(p, ev.Known, ev.Applied)
-	c.hadLanded(ev.ID, ev.Known, ev.Applied)
+	p.headKnown, p.cmp.head = ev.Known.Clone(), ev.Digest
+	ps.queueReport(p, ev.Known, ev.Applied)
+	ps.conflicts.rememberHead(ev.ID, ev.Known, ev.Applied)
 	p.known.Join(ev.Known)
 	if len(p.known) > signature.MaxActors { // it names others each time; what it says now counts
 		p.known = ev.Known.Clone()
 	}
-	if len(p.landed) > signature.MaxActors {
-		p.landed = signature.VersionVector{}
+	if len(p.applied) > signature.MaxActors {
+		p.applied = signature.VersionVector{}
 	}
-	if p.landed.Join(ev.Applied) {
-		c.forgiveNotHere(ev.ID)
+	if p.applied.Join(ev.Applied) {
+		ps.fetcher.askAgain(ev.ID)
 	}
 }
 
 // knownTo is what a cut for a peer is made from: what it knows of what we know. One that
 // our floor has outgrown has been compared with, and what it came to know since then
 // may be what we know to be superseded by a tombstone that is gone: our next cut tells.
-func (c *Core) knownTo(p *peer) signature.VersionVector {
+func (ps *peerSet) knownTo(p *peer) signature.VersionVector {
 	known := p.known
-	if !known.CoversAll(c.floor) {
+	if !known.CoversAll(ps.pruner.pruned) {
 		known = p.cmp.since
 	}
 	since := signature.VersionVector{}
-	for a, seq := range c.knowledge {
+	for a, seq := range ps.known {
 		if seq = min(seq, known[a]); seq > 0 {
 			since[a] = seq
 		}
@@ -74,19 +74,19 @@ func (c *Core) knownTo(p *peer) signature.VersionVector {
 
 // planCuts streams to each peer what it lacks, one cut at a time: under load, what
 // gathers while a cut is under way makes the next one.
-func (c *Core) planCuts(now time.Time, fx *Effects, wake *wakeup) {
-	for _, id := range sortedPeers(c.peers) {
-		p := c.peers[id]
-		if !c.covered(p) {
+func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
+	for _, id := range sortedPeers(ps.connected) {
+		p := ps.connected[id]
+		if !ps.pruner.covered(p) {
 			continue // to be compared first
 		}
 		// Its knowledge may have come through a node that passes no runs on.
-		runs := !p.noPoints && p.runs != c.points.told
-		if p.sending || !runs && p.cmp.whole == nil && p.known.CoversAll(c.knowledge) {
+		runs := !p.noPoints && p.runs != ps.points.told
+		if p.sending || !runs && p.cmp.whole == nil && p.known.CoversAll(ps.known) {
 			p.behind = time.Time{}
 			continue
 		}
-		if p.cmp.whole == nil && p.known.Covers(signature.Dot{Actor: c.cfg.Self, Seq: c.seq}) {
+		if p.cmp.whole == nil && p.known.Covers(signature.Dot{Actor: ps.cfg.Self, Seq: ps.seq}) {
 			// Only relayed changes. Their authors stream them as well; a relay
 			// waits until it is clear that somebody must step in.
 			if p.behind.IsZero() {
@@ -97,22 +97,48 @@ func (c *Core) planCuts(now time.Time, fx *Effects, wake *wakeup) {
 				continue
 			}
 		}
-		cut := signature.Changeset{Known: c.knowledge.Clone(), Pruned: c.floor.Clone(), Since: c.knownTo(p)}
-		c.ix.Since(cut.Since, func(r signature.Record) bool {
-			cut.Paths = append(cut.Paths, signature.PathVersions{Path: r.Path, Versions: r.Versions})
+		cs := signature.Changeset{Known: ps.known.Clone(), Pruned: ps.pruner.pruned.Clone(), Since: ps.knownTo(p)}
+		ps.ix.Since(cs.Since, func(r signature.Record) bool {
+			cs.Paths = append(cs.Paths, signature.PathVersions{Path: r.Path, Versions: r.Versions})
 			return true
 		})
 		if p.cmp.whole != nil {
-			c.wholeListings(&cut, p.cmp.whole)
-			p.cmp.whole, p.cmp.going = nil, p.cmp.whole
+			ps.comparer.addWholeLeaves(&cs, p.cmp.whole)
+			p.cmp.whole, p.cmp.inFlight = nil, p.cmp.whole
 		}
-		c.tellUnits(&cut, cut.Since)
+		ps.units.addStates(&cs, cs.Since)
 		if runs {
-			cut.Runs, p.runs = c.runs(now, p.runs), c.points.told
+			cs.Runs, p.runs = ps.points.runs(now, p.runs), ps.points.told
 		}
-		p.sending, p.sent, p.behind = true, cut.Known, time.Time{}
-		fx.Changesets = append(fx.Changesets, ChangesetOut{To: id, Changeset: cut})
-		c.count.ChangesetsSent++
-		c.count.RecordsSent += uint64(len(cut.Paths))
+		p.sending, p.sent, p.behind = true, cs.Known, time.Time{}
+		fx.Changesets = append(fx.Changesets, ChangesetOut{To: id, Changeset: cs})
+		ps.count.ChangesetsSent++
+		ps.count.RecordsSent += uint64(len(cs.Paths))
+	}
+}
+
+// The peerSet tracks what the other nodes know and have applied, and sends them what they lack.
+type peerSet struct {
+	*Core
+	connected map[signature.NodeID]*peer
+	// members are the nodes that have ever said that they have the tree, with what they have applied.
+	members     map[signature.NodeID]signature.VersionVector
+	met         map[signature.NodeID]bool // may have the tree without having said so
+	removed     map[signature.NodeID]bool // do not have the tree, or were removed by an operator
+	unreachable map[signature.NodeID]bool
+	lastKnown   map[signature.NodeID]signature.VersionVector // what a node knew when it disconnected
+	lags        map[signature.NodeID][]lagSample
+}
+
+func newPeerSet(c *Core, s Start) *peerSet {
+	return &peerSet{
+		Core:        c,
+		connected:   map[signature.NodeID]*peer{},
+		members:     cloneMembers(s.Members),
+		met:         setOf(s.Others),
+		removed:     setOf(s.Removed),
+		unreachable: map[signature.NodeID]bool{},
+		lastKnown:   map[signature.NodeID]signature.VersionVector{},
+		lags:        map[signature.NodeID][]lagSample{},
 	}
 }

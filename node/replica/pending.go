@@ -9,55 +9,34 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// pendings are the paths of which what is shown first is not held. At every step
-// something may land or be asked for, and there may be very many: so those of which
-// nothing can come before something else happens are set aside until it does.
-type pendings struct {
-	all map[signature.Path]*pend
-	// ready are those that may land: all but those that were found to wait for a content.
-	ready map[signature.Path]bool
-	// lacking are those whose content may have to be fetched, per lane.
-	lacking [2]*btree.BTreeG[signature.Path]
-	wanted  map[signature.Hash]map[signature.Path]bool // that show another content
-	dots    map[signature.Actor]*awaited
-}
-
-func newPendings() pendings {
-	return pendings{
-		all: map[signature.Path]*pend{}, ready: map[signature.Path]bool{},
-		lacking: [2]*btree.BTreeG[signature.Path]{Small: newPaths(), Large: newPaths()},
-		wanted:  map[signature.Hash]map[signature.Path]bool{}, dots: map[signature.Actor]*awaited{},
-	}
-}
-
 // A pend is what is asked of a pending path at every step, so that the index need
 // not be: it is as of the last review.
-type pend struct {
-	dot, group signature.Dot
-	typ        signature.Type
-	hash       signature.Hash
-	size       int64
-	content    bool // a content is needed that the path does not show
-	basis      bool // it shows a file, of which a delta can be made
-	same       bool // the disk shows the target already
-	source     whether
-	key        contentKey // of what goes or comes
-	doomed     bool       // the name goes, and nobody has let that go yet
-	comes      bool       // the name comes, or another content to it
-	orphan     bool       // a version is to be made of it first: nothing is made up for it, or lands half
-	since      time.Time  // when the path was last as it should be
+type pendingPath struct {
+	dot, group   signature.Dot
+	typ          signature.Type
+	hash         signature.Hash
+	size         int64
+	content      bool // a content is needed that the path does not show
+	basis        bool // it shows a file, of which a delta can be made
+	same         bool // the disk shows the target already
+	source       tristate
+	key          contentKey // of what goes or comes
+	doomed       bool       // the name goes, and nobody has let that go yet
+	comes        bool       // the name comes, or another content to it
+	needsVersion bool       // a version is to be made of it first: nothing is made up for it, or lands half
+	since        time.Time  // when the path was last as it should be
 }
 
 // whether a content stands somewhere on this disk.
-type whether uint8
+type tristate uint8
 
 const (
-	unknown whether = iota // to be asked of the index
+	unknown tristate = iota // to be asked of the index
 	no
 	yes
 )
 
-func (d *pend) lane() Lane { return laneOf(d.size) }
+func (d *pendingPath) lane() Lane { return laneOf(d.size) }
 
 func laneOf(size int64) Lane {
 	if size >= largeFile {
@@ -66,9 +45,9 @@ func laneOf(size int64) Lane {
 	return Small
 }
 
-func (c *Core) pend(p signature.Path, r signature.Record, t target) {
+func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 	file := r.OnDisk.Type == signature.File
-	d := &pend{dot: t.Version.Dot, group: groupName(t.Version), typ: t.Sig.Type, hash: t.Sig.Hash, size: t.Sig.Size,
+	d := &pendingPath{dot: t.Version.Dot, group: groupName(t.Version), typ: t.Sig.Type, hash: t.Sig.Hash, size: t.Sig.Size,
 		content: t.Sig.Type == signature.File && t.Sig.Size > 0 && !(file && r.OnDisk.SameContent(t.Sig)),
 		basis:   file && r.OnDisk.Size > 0,
 		same:    r.Applied.Form != signature.Nothing && r.Applied.Form != signature.Local && r.OnDisk == t.Sig}
@@ -76,89 +55,89 @@ func (c *Core) pend(p signature.Path, r signature.Record, t target) {
 	case t.Sig.Exists():
 		d.key, d.comes = contentOf(t.Sig), contentOf(t.Sig) != contentOf(r.OnDisk)
 	case r.OnDisk.Exists():
-		d.key, d.doomed = contentOf(r.OnDisk), !c.released(r, d.dot) && !c.swaps(p)
+		d.key, d.doomed = contentOf(r.OnDisk), !pe.brake.released(r, d.dot) && !pe.units.awaitsSwap(p)
 	}
-	old := c.pending.all[p]
-	if d.since = c.now; old != nil {
+	old := pe.all[p]
+	if d.since = pe.now; old != nil {
 		d.since = old.since
-		c.pending.unwant(p, old)
-		c.brake.pending(p, old, -1)
+		pe.unwant(p, old)
+		pe.brake.countPending(p, old, -1)
 	}
-	c.brake.pending(p, d, 1)
-	c.pending.all[p] = d
+	pe.brake.countPending(p, d, 1)
+	pe.all[p] = d
 	if d.content {
-		if c.pending.wanted[d.hash] == nil {
-			c.pending.wanted[d.hash] = map[signature.Path]bool{}
+		if pe.wanted[d.hash] == nil {
+			pe.wanted[d.hash] = map[signature.Path]bool{}
 		}
-		c.pending.wanted[d.hash][p] = true
+		pe.wanted[d.hash][p] = true
 	}
 	if old != nil && old.dot != d.dot {
-		delete(c.notHere, p) // whoever made it has it
+		delete(pe.fetcher.refusals, p) // whoever made it has it
 	}
-	if !d.content && c.retry[p].why == NotReceived && c.stages(p) {
-		delete(c.retry, p) // else it would look stuck until the next point, and so prevent that
+	if !d.content && pe.retry[p].why == NotReceived && pe.points.stages(p) {
+		delete(pe.retry, p) // else it would look stuck until the next point, and so prevent that
 	}
 	if old == nil || old.dot != d.dot {
-		c.pending.await(p, d.dot)
+		pe.await(p, d.dot)
 	}
-	c.pending.stir(p)
+	pe.requeue(p)
 }
 
-func (c *Core) unpend(p signature.Path) {
-	if d := c.pending.all[p]; d != nil {
-		c.pending.unwant(p, d)
-		c.brake.pending(p, d, -1)
-		delete(c.pending.all, p)
-		delete(c.pending.ready, p)
+func (pe *pendingSet) remove(p signature.Path) {
+	if d := pe.all[p]; d != nil {
+		pe.unwant(p, d)
+		pe.brake.countPending(p, d, -1)
+		delete(pe.all, p)
+		delete(pe.ready, p)
 	}
 }
 
-func (s *pendings) unwant(p signature.Path, d *pend) {
+func (pe *pendingSet) unwant(p signature.Path, d *pendingPath) {
 	if !d.content {
 		return
 	}
-	s.lacking[d.lane()].Delete(p)
-	if delete(s.wanted[d.hash], p); len(s.wanted[d.hash]) == 0 {
-		delete(s.wanted, d.hash)
+	pe.lacking[d.lane()].Delete(p)
+	if delete(pe.wanted[d.hash], p); len(pe.wanted[d.hash]) == 0 {
+		delete(pe.wanted, d.hash)
 	}
 }
 
 // stir is called when something has happened that a path may have waited for.
-func (s *pendings) stir(p signature.Path) {
-	if d := s.all[p]; d != nil {
-		s.ready[p] = true
+func (pe *pendingSet) requeue(p signature.Path) {
+	if d := pe.all[p]; d != nil {
+		pe.ready[p] = true
 		if d.content {
-			s.lacking[d.lane()].ReplaceOrInsert(p)
+			pe.lacking[d.lane()].ReplaceOrInsert(p)
 		}
 	}
 }
 
 // sourceMoved notes that a content has come to a path or gone from one.
-func (s *pendings) sourceMoved(h signature.Hash) {
-	for p := range s.wanted[h] {
-		s.all[p].source = unknown
-		s.stir(p)
+func (pe *pendingSet) sourceChanged(h signature.Hash) {
+	for p := range pe.wanted[h] {
+		pe.all[p].source = unknown
+		pe.requeue(p)
 	}
 }
 
 // here tells whether a pending path's content stands elsewhere on this disk.
-func (c *Core) here(p signature.Path, d *pend) bool {
+func (pe *pendingSet) hasLocalSource(p signature.Path, d *pendingPath) bool {
 	if d.source == unknown {
 		d.source = no
-		c.ix.ByHash(d.hash, func(q signature.Path) bool {
-			r := c.get(q)
+		pe.ix.ByHash(d.hash, func(q signature.Path) bool {
+			r := pe.get(q)
 			if q != p && r.OnDisk.Type == signature.File && r.Applied.Form == signature.Plain {
 				d.source = yes
 			}
 			return d.source == no
 		})
 	}
-	return d.source == yes && !c.noLocal[p]
+	return d.source == yes && !pe.noLocalSource[p]
 }
 
 // isStaged tells whether a pending path's content is in staging.
-func (c *Core) isStaged(p signature.Path, d *pend) bool {
-	s, ok := c.staged[p]
+func (fe *fetcher) isStaged(p signature.Path, d *pendingPath) bool {
+	s, ok := fe.staged[p]
 	return ok && s.hash == d.hash
 }
 
@@ -181,22 +160,22 @@ func (h *awaited) Pop() any {
 	return last
 }
 
-func (s *pendings) await(p signature.Path, d signature.Dot) {
+func (pe *pendingSet) await(p signature.Path, d signature.Dot) {
 	if d.IsZero() {
 		return
 	}
-	h := s.dots[d.Actor]
+	h := pe.dots[d.Actor]
 	if h == nil {
 		h = &awaited{}
-		s.dots[d.Actor] = h
+		pe.dots[d.Actor] = h
 	}
-	if len(*h) < 2*len(s.all)+1000 {
+	if len(*h) < 2*len(pe.all)+1000 {
 		heap.Push(h, awaits{d.Seq, p})
 		return
 	}
 	// One that is stuck on top keeps those under it from being cleared away.
 	*h = (*h)[:0]
-	for q, w := range s.all {
+	for q, w := range pe.all {
 		if w.dot.Actor == d.Actor {
 			*h = append(*h, awaits{w.dot.Seq, q})
 		}
@@ -204,26 +183,58 @@ func (s *pendings) await(p signature.Path, d signature.Dot) {
 	heap.Init(h)
 }
 
-func (s *pendings) awaits(a signature.Actor, w awaits) bool {
-	d := s.all[w.path]
+func (pe *pendingSet) awaits(a signature.Actor, w awaits) bool {
+	d := pe.all[w.path]
 	return d != nil && d.dot == signature.Dot{Actor: a, Seq: w.seq}
 }
 
 // landed is the part of knowledge of which everything shown first is held.
-func (c *Core) landed() signature.VersionVector {
-	k := c.knowledge.Clone()
+func (pe *pendingSet) applied() signature.VersionVector {
+	k := pe.known.Clone()
 	if withoutLanded {
 		return k
 	}
-	for a, h := range c.pending.dots {
-		for len(*h) > 0 && !c.pending.awaits(a, (*h)[0]) {
+	for a, h := range pe.dots {
+		for len(*h) > 0 && !pe.awaits(a, (*h)[0]) {
 			heap.Pop(h)
 		}
 		if len(*h) == 0 {
-			delete(c.pending.dots, a)
+			delete(pe.dots, a)
 		} else if seq := (*h)[0].seq; k[a] >= seq {
 			k[a] = seq - 1
 		}
 	}
 	return k
+}
+
+// The pendingSet has the paths whose winning version is not on the disk yet.
+type pendingSet struct {
+	*Core
+	all     map[signature.Path]*pendingPath
+	ready   map[signature.Path]bool                    // for the applier to consider
+	lacking [2]*btree.BTreeG[signature.Path]           // for the fetcher to consider, per lane
+	blocked map[signature.Path]bool                    // waiting for their unit
+	wanted  map[signature.Hash]map[signature.Path]bool // by the content that they need
+	dots    map[signature.Actor]*awaited
+
+	retry         map[signature.Path]retryState // failed applies and inspections
+	noLocalSource map[signature.Path]bool       // a copy from elsewhere on this disk has failed
+	local         map[signature.Path]bool       // changed here without a version, as on a receive-only node
+	xattrsDropped map[signature.Path]bool       // applied, but the disk dropped some attributes
+}
+
+func newPendingSet(c *Core) *pendingSet {
+	return &pendingSet{
+		Core:          c,
+		all:           map[signature.Path]*pendingPath{},
+		ready:         map[signature.Path]bool{},
+		lacking:       [2]*btree.BTreeG[signature.Path]{Small: newPaths(), Large: newPaths()},
+		blocked:       map[signature.Path]bool{},
+		wanted:        map[signature.Hash]map[signature.Path]bool{},
+		dots:          map[signature.Actor]*awaited{},
+		retry:         map[signature.Path]retryState{},
+		noLocalSource: map[signature.Path]bool{},
+		local:         map[signature.Path]bool{},
+		xattrsDropped: map[signature.Path]bool{},
+	}
 }

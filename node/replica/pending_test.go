@@ -15,22 +15,22 @@ import (
 // is not what going through all that is pending says.
 func setAside(t *testing.T, c *Core) {
 	t.Helper()
-	landed := c.knowledge.Clone()
+	applied := c.known.Clone()
 	for p, d := range c.pending.all {
-		if k := d.dot.Actor; !d.dot.IsZero() && landed[k] >= d.dot.Seq {
-			landed[k] = d.dot.Seq - 1
+		if k := d.dot.Actor; !d.dot.IsZero() && applied[k] >= d.dot.Seq {
+			applied[k] = d.dot.Seq - 1
 		}
-		_, fetching := c.fetching[p]
-		found := c.isStaged(p, d) || c.here(p, d)
-		if !c.pending.ready[p] && (!d.content || d.same || found || len(c.linked[d.group]) > 0) {
+		_, fetching := c.fetcher.running[p]
+		found := c.fetcher.isStaged(p, d) || c.pending.hasLocalSource(p, d)
+		if !c.pending.ready[p] && (!d.content || d.same || found || len(c.links.groups[d.group]) > 0) {
 			t.Errorf("%s could land and is set aside", p)
 		}
 		if d.content && !c.pending.lacking[d.lane()].Has(p) && !found && !fetching {
 			t.Errorf("%s must be fetched and is set aside", p)
 		}
 	}
-	if got := c.landed(); !got.Equal(landed) {
-		t.Errorf("landed %v, want %v", got, landed)
+	if got := c.pending.applied(); !got.Equal(applied) {
+		t.Errorf("landed %v, want %v", got, applied)
 	}
 	for p := range c.pending.ready {
 		if c.pending.all[p] == nil {
@@ -45,24 +45,24 @@ func TestNothingIsLeftAside(t *testing.T) {
 	for seed := range uint64(40) {
 		luck := rand.New(rand.NewPCG(seed, seed))
 		c := New(Config{Self: benchSelf}, index.NewMemory(), Start{})
-		cuts := []signature.Changeset{{Known: signature.VersionVector{benchPeer: 40}}, {Known: signature.VersionVector{benchPeer: 60}}}
+		changesets := []signature.Changeset{{Known: signature.VersionVector{benchPeer: 40}}, {Known: signature.VersionVector{benchPeer: 60}}}
 		for i := 1; i <= 60; i++ {
 			v := benchVersion(i, signature.File)
 			v.Sig.Size, v.Sig.Hash = int64(1+i%3*largeFile/2), hashOf(fmt.Sprint(i%30))
-			cut := &cuts[0]
+			cs := &changesets[0]
 			if i > 40 { // links of the last ten of the first cut, and others
-				cut = &cuts[1]
+				cs = &changesets[1]
 				if i <= 50 {
 					first := benchVersion(i-10, signature.File)
-					v.Sig = cuts[0].Paths[i-11].Versions[0].Sig
+					v.Sig = changesets[0].Paths[i-11].Versions[0].Sig
 					v.Sig.Group = first.Dot
 				}
 			}
-			cut.Paths = append(cut.Paths, signature.PathVersions{Path: signature.Path(fmt.Sprintf("f%02d", i)), Versions: []signature.Version{v}})
+			cs.Paths = append(cs.Paths, signature.PathVersions{Path: signature.Path(fmt.Sprintf("f%02d", i)), Versions: []signature.Version{v}})
 		}
 		unlucky := func() bool { return luck.IntN(5) == 0 }
-		up := PeerUp{ID: benchPeer.Node, Known: cuts[1].Known.Clone(), Applied: cuts[1].Known.Clone()}
-		events := []Event{up, ChangesetIn{From: benchPeer.Node, Changeset: cuts[0]}, Tick{}, ChangesetIn{From: benchPeer.Node, Changeset: cuts[1]}}
+		up := PeerUp{ID: benchPeer.Node, Known: changesets[1].Known.Clone(), Applied: changesets[1].Known.Clone()}
+		events := []Event{up, ChangesetIn{From: benchPeer.Node, Changeset: changesets[0]}, Tick{}, ChangesetIn{From: benchPeer.Node, Changeset: changesets[1]}}
 		now, ino := epoch, uint64(1)
 		inodes := map[signature.Path]uint64{}
 		for steps := 0; len(c.pending.all) > 0 || len(events) > 0; steps++ {
@@ -109,8 +109,8 @@ func TestNothingIsLeftAside(t *testing.T) {
 				events = append(events, ev)
 			}
 		}
-		if got := c.landed(); !got.Equal(c.knowledge) {
-			t.Errorf("landed %v of %v", got, c.knowledge)
+		if got := c.pending.applied(); !got.Equal(c.known) {
+			t.Errorf("landed %v of %v", got, c.known)
 		}
 		for i := 31; i <= 40; i++ {
 			if a, b := inodes[signature.Path(fmt.Sprintf("f%02d", i))], inodes[signature.Path(fmt.Sprintf("f%02d", i+10))]; a != b {

@@ -72,92 +72,83 @@ type PointContent struct {
 	Hash signature.Hash
 }
 
-// points is the state of all units with points.
-type points struct {
-	units    map[string]*pointUnit
-	told     uint64 // counts the changes that peers must hear of
-	saved    uint64 // and those that must be durable
-	deferred map[signature.NodeID]signature.Changeset
-	rereads  map[signature.Path]bool
-}
-
 type pointUnit struct {
 	PointRecord
 	told     uint64 // points.told, as of the last change of Run
 	runsHere bool
-	stays    bool      // no landing begins: the unit is being claimed
+	paused   bool      // no landing begins: the unit is being claimed
 	passed   bool      // something newer than the point is listed, so it cannot land any more
 	waiting  time.Time // since when a point could have come, and none did
 	progress *progress // of the landing, also while its contents are being synced
 }
 
-func (u *pointUnit) moment() PointID { return PointID{u.Run.RunOrder, u.At} }
+func (u *pointUnit) latest() PointID { return PointID{u.Run.RunOrder, u.At} }
 
 // loadPoints goes on from the records of an earlier life. They are written before the index is,
 // and may be one commit ahead of it.
-func (c *Core) loadPoints(all []PointRecord) {
+func (pt *pointSet) load(all []PointRecord) {
 	for _, r := range all {
-		u := c.pointUnit(r.Run.Unit, r.Run.Running)
+		u := pt.ensure(r.Run.Unit, r.Run.Running)
 		if u == nil {
 			continue
 		}
 		u.PointRecord = r
-		if r.Run.Node == c.cfg.Self.Node {
-			if !c.knowledge.CoversAll(r.Run.Point) { // its seqs will name other changes
+		if r.Run.Node == pt.cfg.Self.Node {
+			if !pt.known.CoversAll(r.Run.Point) { // its seqs will name other changes
 				u.Run.Point, u.Run.Running = nil, true
 			}
 			u.runsHere = u.Run.Running
 		}
-		u.passed = c.beyondPoint(u)
+		u.passed = pt.beyondPoint(u)
 		if r.Landing {
-			c.resumeLanding(u)
+			pt.resumeApply(u)
 		}
-		c.tellRun(u)
+		pt.tellRun(u)
 	}
 }
 
 // pointUnit finds or makes the state of a unit. It is nil for a name that is no unit here, and
 // where too many are remembered. One that has stopped gives way to one that is running.
-func (c *Core) pointUnit(name string, running bool) *pointUnit {
-	u := c.points.units[name]
-	if u != nil || !c.inUnit(unitFolder(name), name) {
+func (pt *pointSet) ensure(name string, running bool) *pointUnit {
+	u := pt.all[name]
+	if u != nil || !pt.inUnit(unitFolder(name), name) {
 		return u
 	}
-	if len(c.points.units) >= maxUnits {
-		all := c.pointUnits()
+	if len(pt.all) >= maxUnits {
+		all := pt.sorted()
 		i := slices.IndexFunc(all, func(o *pointUnit) bool { return !o.Run.Running && !o.Follows && !o.runsHere })
 		if i < 0 || !running {
 			return nil
 		}
-		delete(c.points.units, all[i].Run.Unit)
+		delete(pt.all, all[i].Run.Unit)
 	}
 	u = &pointUnit{PointRecord: PointRecord{Run: signature.Run{Unit: name}}}
-	c.points.units[name] = u
+	pt.all[name] = u
 	return u
 }
 
 // pointUnitOf returns the state of the unit that p lies in, if there is one.
-func (c *Core) pointUnitOf(p signature.Path) *pointUnit {
-	if len(c.points.units) == 0 {
+func (pt *pointSet) at(p signature.Path) *pointUnit {
+	if len(pt.all) == 0 {
 		return nil
 	}
-	if name, ok := c.cfg.Unit(p); ok {
-		return c.points.units[name]
+	if name, ok := pt.cfg.Unit(p); ok {
+		return pt.all[name]
 	}
 	return nil
 }
 
 // pointUnits returns all by name.
-func (c *Core) pointUnits() (all []*pointUnit) {
-	for _, name := range slices.Sorted(maps.Keys(c.points.units)) {
-		all = append(all, c.points.units[name])
+func (pt *pointSet) sorted() (all []*pointUnit) {
+	for _, name := range slices.Sorted(maps.Keys(pt.all)) {
+		all = append(all, pt.all[name])
 	}
 	return all
 }
 
 // followed returns those that follow, by name. It is asked at every step, and most do not.
-func (c *Core) followed() (all []*pointUnit) {
-	for _, u := range c.points.units {
+func (pt *pointSet) followed() (all []*pointUnit) {
+	for _, u := range pt.all {
 		if u.Follows {
 			all = append(all, u)
 		}
@@ -168,7 +159,7 @@ func (c *Core) followed() (all []*pointUnit) {
 
 // Points is what must be durable of points before the index is.
 func (c *Core) Points() (all []PointRecord) {
-	for _, u := range c.pointUnits() {
+	for _, u := range c.points.sorted() {
 		all = append(all, u.PointRecord)
 	}
 	return all
@@ -177,95 +168,95 @@ func (c *Core) Points() (all []PointRecord) {
 // PointsChanged grows whenever Points has changed.
 func (c *Core) PointsChanged() uint64 { return c.points.saved }
 
-func (c *Core) savePoints(fx *Effects) {
-	c.points.saved++
+func (pt *pointSet) save(fx *Effects) {
+	pt.saved++
 	fx.Save = true
 }
 
-func (c *Core) started(now time.Time, ev Started, fx *Effects) {
-	u := c.pointUnit(ev.Unit, true)
+func (pt *pointSet) started(now time.Time, ev Started, fx *Effects) {
+	u := pt.ensure(ev.Unit, true)
 	if u == nil || u.runsHere {
 		return
 	}
-	if !c.cfg.Leased { // else the beginning of the term has done that
-		c.startFromPoint(now, u, fx)
+	if !pt.cfg.Leased { // else the beginning of the term has done that
+		pt.startFromPoint(now, u, fx)
 	}
 	u.runsHere = true
 	if !ev.Fresh {
 		now = time.Time{}
 	}
-	c.announce(u, now, ev.Interval, fx)
+	pt.announce(u, now, ev.Interval, fx)
 }
 
-func (c *Core) pointMade(now time.Time, ev PointMade, fx *Effects) {
-	if u := c.pointUnit(ev.Unit, true); u != nil {
+func (pt *pointSet) made(now time.Time, ev PointMade, fx *Effects) {
+	if u := pt.ensure(ev.Unit, true); u != nil {
 		u.runsHere = true
-		c.announce(u, now.Add(-ev.Age), ev.Interval, fx)
+		pt.announce(u, now.Add(-ev.Age), ev.Interval, fx)
 	}
 }
 
-func (c *Core) stopped(now time.Time, ev Stopped, fx *Effects) {
-	u := c.points.units[ev.Unit]
+func (pt *pointSet) stopped(now time.Time, ev Stopped, fx *Effects) {
+	u := pt.all[ev.Unit]
 	if u == nil || !u.runsHere {
 		return
 	}
-	if u.runsHere = false; u.Run.Node == c.cfg.Self.Node {
-		c.announce(u, now, u.Run.Interval, fx)
+	if u.runsHere = false; u.Run.Node == pt.cfg.Self.Node {
+		pt.announce(u, now, u.Run.Interval, fx)
 	}
 }
 
 // takeRun ends another node's run of a unit whose term begins here: a point counts only in the
 // term in which it was made.
-func (c *Core) takeRun(now time.Time, name string, fx *Effects) {
-	u := c.points.units[name]
-	if u == nil || u.Run.Node == c.cfg.Self.Node || !u.stays { // a term that goes on after a restart may be over
+func (pt *pointSet) takeRun(now time.Time, name string, fx *Effects) {
+	u := pt.all[name]
+	if u == nil || u.Run.Node == pt.cfg.Self.Node || !u.paused { // a term that goes on after a restart may be over
 		return
 	}
-	c.startFromPoint(now, u, fx)
+	pt.startFromPoint(now, u, fx)
 	if u.runsHere {
 		now = time.Time{}
 	}
-	c.announce(u, now, u.Run.Interval, fx)
+	pt.announce(u, now, u.Run.Interval, fx)
 }
 
 // announce tells the others whether a unit runs here. Unless at is zero, what is listed of it
 // now is a point of that time.
-func (c *Core) announce(u *pointUnit, at time.Time, interval time.Duration, fx *Effects) {
+func (pt *pointSet) announce(u *pointUnit, at time.Time, interval time.Duration, fx *Effects) {
 	name := u.Run.Unit
-	if u.Run.Node != c.cfg.Self.Node && !c.mayTakeRun(u) {
+	if u.Run.Node != pt.cfg.Self.Node && !pt.mayTakeRun(u) {
 		return
 	}
 	// A node that knows this seq has heard the announcement.
-	c.spend(fx)
-	order := signature.RunOrder{Epoch: max(u.Run.Epoch, c.terms[name].since), Round: min(u.Run.Round+1, signature.MaxSeq)}
-	run := signature.Run{Unit: name, Node: c.cfg.Self.Node, RunOrder: order, Running: u.runsHere, Interval: interval}
-	if split, _ := c.SplitWaits(name); !at.IsZero() && split == "" {
-		run.Point = c.knowledge.Clone()
+	pt.announceSeq(fx)
+	order := signature.RunOrder{Epoch: max(u.Run.Epoch, pt.units.terms[name].since), Round: min(u.Run.Round+1, signature.MaxSeq)}
+	run := signature.Run{Unit: name, Node: pt.cfg.Self.Node, RunOrder: order, Running: u.runsHere, Interval: interval}
+	if split, _ := pt.SplitWaits(name); !at.IsZero() && split == "" {
+		run.Point = pt.known.Clone()
 	}
 	u.PointRecord, u.progress = PointRecord{Run: run, At: at}, nil
-	c.unbar()
-	c.tellRun(u)
-	c.savePoints(fx)
+	pt.pending.requeueUnblocked()
+	pt.tellRun(u)
+	pt.save(fx)
 }
 
 // mayTakeRun tells whether this node may replace the run of another one. In a tree with leases
 // that takes a term which is not known to be over.
-func (c *Core) mayTakeRun(u *pointUnit) bool {
-	t, held := c.terms[u.Run.Unit]
-	s := c.units[u.Run.Unit]
-	won := s != nil && s.verdict.Winner == c.cfg.Self.Node && s.verdict.Epoch >= u.Run.Epoch
-	return !c.cfg.Leased || held && (t.alone || t.since >= u.Run.Epoch || won)
+func (pt *pointSet) mayTakeRun(u *pointUnit) bool {
+	t, held := pt.units.terms[u.Run.Unit]
+	s := pt.units.splits[u.Run.Unit]
+	won := s != nil && s.verdict.Winner == pt.cfg.Self.Node && s.verdict.Epoch >= u.Run.Epoch
+	return !pt.cfg.Leased || held && (t.alone || t.since >= u.Run.Epoch || won)
 }
 
 // tellRun has the next cut to each peer carry the run of a unit.
-func (c *Core) tellRun(u *pointUnit) {
-	c.points.told++
-	u.told = c.points.told
+func (pt *pointSet) tellRun(u *pointUnit) {
+	pt.told++
+	u.told = pt.told
 }
 
 // runs is what a cut says of points to a peer that was told of so many changes.
-func (c *Core) runs(now time.Time, told uint64) (all []signature.Run) {
-	for _, u := range c.pointUnits() {
+func (pt *pointSet) runs(now time.Time, told uint64) (all []signature.Run) {
+	for _, u := range pt.sorted() {
 		if r := u.Run; r.Round > 0 && u.told > told {
 			if r.Age = 0; len(r.Point) > 0 {
 				r.Age = now.Sub(u.At)
@@ -276,26 +267,26 @@ func (c *Core) runs(now time.Time, told uint64) (all []signature.Run) {
 	return all
 }
 
-func (c *Core) reread(ev Reread) {
+func (pt *pointSet) reread(ev Reread) {
 	var files []signature.Record
-	c.ix.Ascend(unitFolder(ev.Unit), func(r signature.Record) bool {
-		if r.OnDisk.Type == signature.File && r.Stat.CTime >= ev.Since && !c.leftOut(r) && (ev.Trusted == nil || !ev.Trusted(r.Stat)) {
+	pt.ix.Ascend(unitFolder(ev.Unit), func(r signature.Record) bool {
+		if r.OnDisk.Type == signature.File && r.Stat.CTime >= ev.Since && !pt.skipsInspection(r) && (ev.Trusted == nil || !ev.Trusted(r.Stat)) {
 			files = append(files, r)
 		}
 		return true
 	})
 	for _, r := range files {
 		r.Stat.Inspected = 0
-		c.ix.Put(r)
-		c.dirty.by(r.Path, time.Time{})
-		c.points.rereads[r.Path] = true
+		pt.ix.Put(r)
+		pt.inspector.dirty.by(r.Path, time.Time{})
+		pt.rereads[r.Path] = true
 	}
 }
 
 // Rereading tells whether a file of a unit has not been looked at since a Reread named it.
 func (c *Core) Rereading(name string) bool {
 	for p := range c.points.rereads {
-		if c.inUnit(p, name) && (c.dirty.has(p) || c.looking[p] > 0) {
+		if c.inUnit(p, name) && (c.inspector.dirty.has(p) || c.inspector.running[p] > 0) {
 			return true
 		}
 	}
@@ -305,4 +296,23 @@ func (c *Core) Rereading(name string) bool {
 func (c *Core) inUnit(p signature.Path, name string) bool {
 	of, ok := c.cfg.Unit(p)
 	return ok && of == name
+}
+
+// The pointSet has all units with points.
+type pointSet struct {
+	*Core
+	all      map[string]*pointUnit
+	told     uint64                                   // counts the changes that peers must hear of
+	saved    uint64                                   // counts the changes that must be durable
+	deferred map[signature.NodeID]signature.Changeset // arrived while a point was being applied
+	rereads  map[signature.Path]bool                  // named by Reread, not inspected since
+}
+
+func newPointSet(c *Core) *pointSet {
+	return &pointSet{
+		Core:     c,
+		all:      map[string]*pointUnit{},
+		deferred: map[signature.NodeID]signature.Changeset{},
+		rereads:  map[signature.Path]bool{},
+	}
 }

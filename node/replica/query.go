@@ -10,7 +10,7 @@ import (
 )
 
 // Applied is the part of knowledge of which everything shown first is held.
-func (c *Core) Applied() signature.VersionVector { return c.landed() }
+func (c *Core) Applied() signature.VersionVector { return c.pending.applied() }
 
 // Counters returns what was counted since the Core was made.
 func (c *Core) Counters() Counters { return c.count }
@@ -19,7 +19,7 @@ func (c *Core) Counters() Counters { return c.count }
 // under which it was seen.
 func (c *Core) Serves(p signature.Path, h signature.Hash) (signature.Stat, bool) {
 	r, ok := c.ix.Get(p)
-	if !ok || r.OnDisk.Type != signature.File || r.OnDisk.Hash != h || c.applying[p] {
+	if !ok || r.OnDisk.Type != signature.File || r.OnDisk.Hash != h || c.applier.active[p] {
 		return signature.Stat{}, false
 	}
 	return r.Stat, true
@@ -52,7 +52,7 @@ type Stuck struct {
 
 // Busy counts the paths that some program keeps writing, and says since when the first does.
 func (c *Core) Busy() (n int, since time.Time) {
-	for _, s := range c.retry {
+	for _, s := range c.pending.retry {
 		if s.kind == Busy && s.tries > 1 {
 			if n++; n == 1 || s.since.Before(since) {
 				since = s.since
@@ -64,17 +64,17 @@ func (c *Core) Busy() (n int, since time.Time) {
 
 // own tells that a path cannot be looked at since it is this machine's own: something is
 // mounted there, or it is a read-only snapshot.
-func (s retryState) own() bool { return s.look && signature.IsMount(s.err) }
+func (s retryState) isMount() bool { return s.inspection && signature.IsMount(s.err) }
 
-func (s retryState) stuck() bool { return (s.tries > 1 || s.kind == Blocked) && !s.own() }
+func (s retryState) stuck() bool { return (s.tries > 1 || s.kind == Blocked) && !s.isMount() }
 
 // Stuck lists paths that failed at least twice, at most max of them: by path, the busy
 // ones last, since they get on by themselves.
 func (c *Core) Stuck(max int) []Stuck {
 	var all []Stuck
-	for p, s := range c.retry {
+	for p, s := range c.pending.retry {
 		if s.stuck() {
-			all = append(all, Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.look})
+			all = append(all, Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.inspection})
 		}
 	}
 	slices.SortFunc(all, func(a, b Stuck) int {
@@ -91,13 +91,13 @@ func (c *Core) Stuck(max int) []Stuck {
 
 // Local lists what was changed here on a receive-only node, at most max paths.
 func (c *Core) Local(max int) []signature.Path {
-	all := slices.Sorted(maps.Keys(c.local))
+	all := slices.Sorted(maps.Keys(c.pending.local))
 	return all[:min(len(all), max)]
 }
 
 // XattrsDropped lists what this disk shows without some of its attributes, at most max.
 func (c *Core) XattrsDropped(max int) []signature.Path {
-	all := slices.Sorted(maps.Keys(c.lacking))
+	all := slices.Sorted(maps.Keys(c.pending.xattrsDropped))
 	return all[:min(len(all), max)]
 }
 
@@ -110,8 +110,8 @@ type State struct {
 // State says how much is under way.
 func (c *Core) State() State {
 	s := State{
-		Dirty: c.dirty.len(), Inspecting: len(c.looking), Vanished: len(c.gone), Pending: len(c.pending.all), Applying: len(c.applying),
-		Fetching: len(c.fetching), Conflicts: len(c.conflicts), Scans: c.scanned + len(c.scans), Local: len(c.local), Stuck: len(c.retry),
+		Dirty: c.inspector.dirty.len(), Inspecting: len(c.inspector.running), Vanished: len(c.inspector.vanished), Pending: len(c.pending.all), Applying: len(c.applier.active),
+		Fetching: len(c.fetcher.running), Conflicts: len(c.conflicts.open), Scans: c.inspector.scanning + len(c.inspector.scans), Local: len(c.pending.local), Stuck: len(c.pending.retry),
 	}
 	for _, d := range c.pending.all {
 		s.PendingBytes += d.size

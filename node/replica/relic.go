@@ -15,28 +15,28 @@ import (
 
 // relicsFor is how long after an actor began what it brings may be an old copy: its first
 // merge may take a while. Later the others have taken it for good.
-const relicsFor = 24 * time.Hour
+const oldCopyWindow = 24 * time.Hour
 
 // brought tells whether what was found had stood there before this actor began.
-func (c *Core) brought(r signature.Record, l signature.Inspection) bool {
-	began, ok := c.cfg.Self.Began()
-	return ok && r.Applied.Form == signature.Nothing && l.Sig.Exists() && l.Stat.CTime < began && !withoutRelics
+func (re *resolver) isPreexisting(r signature.Record, found signature.Inspection) bool {
+	began, ok := re.cfg.Self.Began()
+	return ok && r.Applied.Form == signature.Nothing && found.Sig.Exists() && found.Stat.CTime < began && !withoutRelics
 }
 
 // mayBeOldCopy tells whether what a newcomer has brought would win over a change made in the
 // cluster. A verdict would make that final, so it waits for a node that may recognise the copy.
-func mayBeOldCopy(listed []signature.Version) bool {
-	return listed[0].Case == signature.Preexisting && slices.ContainsFunc(listed, func(v signature.Version) bool { return v.Case != signature.Preexisting })
+func mayBeOldCopy(versions []signature.Version) bool {
+	return versions[0].Case == signature.Preexisting && slices.ContainsFunc(versions, func(v signature.Version) bool { return v.Case != signature.Preexisting })
 }
 
 // stood remembers that a content was listed, unless it still is. Of too many it forgets the
 // one that had stood for the shortest time: a copy is likelier of one that stood for long.
-func (f *PathHistory) stood(s signature.Signature, r signature.Record, now int64) {
+func (f *PathHistory) addContent(s signature.Signature, r signature.Record, now int64) {
 	if s.Type != signature.File && s.Type != signature.Folder || slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Sig.SameContent(s) }) {
 		return
 	}
 	f.Contents = append(slices.DeleteFunc(slices.Clone(f.Contents), func(o OldContent) bool { return o.Hash == s.Hash }), OldContent{s.Hash, now})
-	if len(f.Contents) <= maxStood {
+	if len(f.Contents) <= maxOldContents {
 		return
 	}
 	least := 1
@@ -50,28 +50,28 @@ func (f *PathHistory) stood(s signature.Signature, r signature.Record, now int64
 
 // refuseRelics replaces old copies that newcomers have brought, the deepest first: a folder
 // that was deleted goes with the last of them in it.
-func (c *Core) refuseRelics(now time.Time, fx *Effects) {
-	for _, p := range slices.Backward(slices.Sorted(maps.Keys(c.relics))) {
-		if r := c.get(p); !withoutRelics && c.mayAccept(p) && !c.applying[p] && !c.untold(p) {
-			c.refuse(now, r, fx)
+func (re *resolver) refuseOldCopies(now time.Time, fx *Effects) {
+	for _, p := range slices.Backward(slices.Sorted(maps.Keys(re.preexisting))) {
+		if r := re.get(p); !withoutRelics && re.recorder.mayOverride(p) && !re.applier.active[p] && !re.echo.unresolved(p) {
+			re.refuseOldCopy(now, r, fx)
 		}
 	}
-	clear(c.relics)
+	clear(re.preexisting)
 }
 
-func (c *Core) refuse(now time.Time, r signature.Record, fx *Effects) {
-	stood := c.past.Get(r.Path).Contents
+func (re *resolver) refuseOldCopy(now time.Time, r signature.Record, fx *Effects) {
+	stood := re.history.Get(r.Path).Contents
 	old := func(v signature.Version) bool {
 		began, ok := v.Dot.Actor.Began()
-		return v.Case == signature.Preexisting && ok && now.UnixNano()-began < int64(relicsFor) &&
-			(v.Sig.Type == signature.File || v.Sig.Type == signature.Folder && c.live[r.Path] == 0) &&
+		return v.Case == signature.Preexisting && ok && now.UnixNano()-began < int64(oldCopyWindow) &&
+			(v.Sig.Type == signature.File || v.Sig.Type == signature.Folder && re.live[r.Path] == 0) &&
 			slices.ContainsFunc(stood, func(s OldContent) bool { return s.Hash == v.Sig.Hash })
 	}
 	i := slices.IndexFunc(r.Versions, old)
 	if i < 0 {
 		return
 	}
-	v := signature.Version{Sig: signature.Signature{Type: signature.Absent}, Stamp: r.Versions[i].Stamp + lift, Case: signature.Overriding}
+	v := signature.Version{Sig: signature.Signature{Type: signature.Absent}, Stamp: r.Versions[i].Stamp + stampStep, Case: signature.Overriding}
 	stands := !r.OnDisk.Exists()
 	if rest := slices.DeleteFunc(slices.Clone(r.Versions), old); len(rest) > 0 {
 		if rest[0].Sig.SameContent(r.Versions[i].Sig) || len(distinct(rest)) > 1 {
@@ -84,17 +84,17 @@ func (c *Core) refuse(now time.Time, r signature.Record, fx *Effects) {
 		stands = r.Applied == signature.Applied{Version: rest[0], Form: signature.Plain}
 	}
 	if v.Sig.Type != signature.Folder && !v.Sig.FormerFolder.Set {
-		v.Sig.FormerFolder = keptBy(r.Versions)
+		v.Sig.FormerFolder = formerFolderOf(r.Versions)
 	}
-	c.seq++
-	v.Dot = signature.Dot{Actor: c.cfg.Self, Seq: c.seq}
-	c.knowledge[c.cfg.Self] = c.seq
-	c.mark(r.Path, c.seq)
+	re.seq++
+	v.Dot = signature.Dot{Actor: re.cfg.Self, Seq: re.seq}
+	re.known[re.cfg.Self] = re.seq
+	re.units.noteDivergence(r.Path, re.seq)
 	if r.Versions = []signature.Version{v}; stands {
 		r.Applied = signature.Applied{Version: v, Form: signature.Plain}
 	}
-	c.put(r)
-	c.count.VersionsMade++
-	c.count.OldCopies++
-	c.headsDue, fx.Save = true, true
+	re.put(r)
+	re.count.VersionsMade++
+	re.count.OldCopies++
+	re.headsDue, fx.Save = true, true
 }

@@ -32,7 +32,7 @@ func TestLargeRename_I2(t *testing.T) {
 	}
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, store, Start{Known: signature.VersionVector{other: n}})
 	c.Step(epoch, PeerUp{ID: other.Node})
-	fx := c.Step(epoch, cutOf(3*n, is))
+	fx := c.Step(epoch, changesetOf(3*n, is))
 	deletes, moves := map[signature.Path]bool{}, 0
 	for _, task := range fx.Apply {
 		deletes[task.Path] = !task.Target.Exists()

@@ -33,10 +33,10 @@ func (t InspectTask) RewriteRest() time.Duration {
 // rotated tells whether the content of a file that is to be emptied stands here under a longer
 // name as well, as that of a log does: then it need not be kept. While it is still to come to
 // stand there, that is unknown.
-func (b *batch) rotated(r signature.Record) whether {
+func (b *batch) rotated(r signature.Record) tristate {
 	c, h := b.c, r.OnDisk.Hash
 	for p := range c.pending.wanted[h] {
-		if longer(r.Path, p) && c.retry[p].at.IsZero() && !c.noLocal[p] {
+		if longer(r.Path, p) && c.pending.retry[p].at.IsZero() && !c.pending.noLocalSource[p] {
 			if up, ok := p.Parent(); !ok || b.made[p] != signature.Unknown || b.folder(up) {
 				return unknown
 			}

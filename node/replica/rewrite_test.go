@@ -12,13 +12,13 @@ import (
 // holding is a bench that holds others' files, by path.
 func holding(t *testing.T, files map[signature.Path]string) *bench {
 	b := newBench(t)
-	listed, ino := map[signature.Path]signature.Version{}, uint64(7)
+	versions, ino := map[signature.Path]signature.Version{}, uint64(7)
 	for p, content := range files {
-		listed[p] = othersVersion(ino, file(content, 0o644))
-		b.put(p, listed[p].Sig, ino, 1)
+		versions[p] = othersVersion(ino, file(content, 0o644))
+		b.put(p, versions[p].Sig, ino, 1)
 		ino++
 	}
-	b.cut(ino, listed)
+	b.receive(ino, versions)
 	b.step(Hinted{Paths: slices.Collect(maps.Keys(files))})
 	b.wait(time.Second)
 	return b
@@ -33,7 +33,7 @@ func (b *bench) saved(p signature.Path, content string) time.Duration {
 	for b.get(p).Versions[0].Sig.Hash != hashOf(content) {
 		var seen Inspected
 		for _, task := range fx.Inspect {
-			s := InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)}
+			s := InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)}
 			if task.Path == p && task.Rewritten(s.Found.Sig) {
 				s = InspectResult{Task: task, Later: task.RewriteRest(), Truncated: true}
 			}
@@ -74,7 +74,7 @@ func TestTruncatedFileIsNoChangeYet_I2(t *testing.T) {
 func TestEmptiedContentIsKept_I2(t *testing.T) {
 	b := holding(t, map[signature.Path]string{"p": "one", "q": "one", "app.log": "lines"})
 	q := b.get("q").Versions[0]
-	b.cut(22, map[signature.Path]signature.Version{"q": q, "p": othersVersion(20, file("", 0o644)), "app.log": othersVersion(21, file("", 0o644)), "app.log.1": othersVersion(22, file("lines", 0o644))})
+	b.receive(22, map[signature.Path]signature.Version{"q": q, "p": othersVersion(20, file("", 0o644)), "app.log": othersVersion(21, file("", 0o644)), "app.log.1": othersVersion(22, file("lines", 0o644))})
 	kept := map[signature.Path]bool{}
 	for range 3 {
 		for _, task := range b.apply {

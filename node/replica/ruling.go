@@ -13,17 +13,17 @@ import (
 // (owner, group, mode, ACL and capabilities, as one), the time, and each attribute that users
 // gave it. Otherwise what is shown first wins with all its facts.
 type ruling struct {
-	sig    signature.Signature // what is to be shown
-	of     signature.Version   // whose content, stamp and links that has
-	base   signature.Signature // what all were made from; zero: not known
-	merged bool                // no content loses, so that none need be kept
-	lost   []signature.Version // whose access or attributes lose, and whose content is no other
-	shorn  bool                // of setuid bits or capabilities that were given to another content
+	sig      signature.Signature // what is to be shown
+	of       signature.Version   // whose content, stamp and links that has
+	base     signature.Signature // what all were made from; zero: not known
+	merged   bool                // no content loses, so that none need be kept
+	lost     []signature.Version // whose access or attributes lose, and whose content is no other
+	stripped bool                // of setuid bits or capabilities that were given to another content
 }
 
 const userXattrs = "user." // names of attributes that are merged one by one begin so
 
-func (c *Core) rule(r signature.Record, t target) (u ruling) {
+func (re *resolver) rule(r signature.Record, t target) (u ruling) {
 	u.of, u.sig = t.Version, t.Version.Sig
 	if t.Form == signature.Implied && !withoutFolderVerdict {
 		u.sig = t.Sig
@@ -32,14 +32,14 @@ func (c *Core) rule(r signature.Record, t target) (u ruling) {
 	if t.Form != signature.Plain || !alike || !t.Sig.Exists() {
 		return u
 	}
-	base, is := c.baseOf(r)
+	base, is := re.baseOf(r)
 	if is == unknown && slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return !v.Sig.SameContent(t.Sig) }) {
 		is = no // no content is dropped for that
 	}
 	if is != no && base.Type == t.Sig.Type && !withoutBases {
 		u.merge(base, r.Versions)
 	} else {
-		u.elder(r.Versions)
+		u.preferOriginal(r.Versions)
 	}
 	others := 0
 	for _, v := range r.Versions {
@@ -55,19 +55,19 @@ func (c *Core) rule(r signature.Record, t target) (u ruling) {
 }
 
 // merge takes from the greatest version that has changed it whatever any has changed.
-func (u *ruling) merge(base signature.Signature, listed []signature.Version) {
+func (u *ruling) merge(base signature.Signature, versions []signature.Version) {
 	changed := func(same func(signature.Signature) bool) signature.Version {
-		if i := slices.IndexFunc(listed, func(v signature.Version) bool { return !same(v.Sig) }); i >= 0 {
-			return listed[i]
+		if i := slices.IndexFunc(versions, func(v signature.Version) bool { return !same(v.Sig) }); i >= 0 {
+			return versions[i]
 		}
-		return listed[0]
+		return versions[0]
 	}
 	u.base = base
 	u.of = changed(base.SameContent)
 	if isVerdict(u.of) {
 		// A greater verdict that kept the base's content may have overruled the change that
 		// replaced this content. Taking the changed one would bring it back.
-		u.of = listed[slices.IndexFunc(listed, isVerdict)]
+		u.of = versions[slices.IndexFunc(versions, isVerdict)]
 	}
 	u.sig = u.of.Sig
 	at := changed(func(s signature.Signature) bool { return accessOf(s) == accessOf(base) }).Sig
@@ -77,13 +77,13 @@ func (u *ruling) merge(base signature.Signature, listed []signature.Version) {
 	own, xs := xattrsOf(at, false), []signature.Xattr{}
 	if t := u.of.Sig; t.Type == signature.File && !t.SameContent(at) && !sameRights(t, at) {
 		// Who could replace this content did not give it rights, or not these.
-		u.shorn = at.Mode&0o6000 != 0 || slices.ContainsFunc(own, isCapability)
+		u.stripped = at.Mode&0o6000 != 0 || slices.ContainsFunc(own, isCapability)
 		u.sig.Mode &^= 0o6000
 		own = slices.DeleteFunc(own, isCapability)
 	}
 	xs = append(xs, own...)
 	names := map[string]bool{}
-	for _, s := range append([]signature.Signature{base}, sigsOf(listed)...) {
+	for _, s := range append([]signature.Signature{base}, sigsOf(versions)...) {
 		for _, x := range xattrsOf(s, true) {
 			names[x.Name] = true
 		}
@@ -120,11 +120,11 @@ func (u *ruling) loses(s signature.Signature) bool {
 			return x.Value != is && x.Value != was
 		})
 	}
-	return !sameFacts(s, u.sig)
+	return !sameOwnerModeXattrs(s, u.sig)
 }
 
 // sameFacts tells whether two signatures differ in content and time at the most.
-func sameFacts(s, o signature.Signature) bool {
+func sameOwnerModeXattrs(s, o signature.Signature) bool {
 	return s.Mode == o.Mode && s.UID == o.UID && s.GID == o.GID && s.Xattrs == o.Xattrs
 }
 
@@ -152,8 +152,8 @@ func sameRights(s, o signature.Signature) bool {
 
 func isCapability(x signature.Xattr) bool { return x.Name == signature.Capability }
 
-func sigsOf(listed []signature.Version) (all []signature.Signature) {
-	for _, v := range listed {
+func sigsOf(versions []signature.Version) (all []signature.Signature) {
+	for _, v := range versions {
 		all = append(all, v.Sig)
 	}
 	return all
@@ -180,14 +180,14 @@ func xattr(s signature.Signature, name string) (value string, ok bool) {
 
 // contested tells whether what a path lists waits for a verdict: several contents, or one
 // with other owners, modes or attributes. Of two verdicts about the same the greater stands.
-func contested(listed []signature.Version) bool {
-	if len(distinct(listed)) > 1 {
+func contested(versions []signature.Version) bool {
+	if len(distinct(versions)) > 1 {
 		return true
 	}
-	for _, v := range listed[min(1, len(listed)):] {
-		w := listed[0]
+	for _, v := range versions[min(1, len(versions)):] {
+		w := versions[0]
 		twice := isVerdict(v) && v.Case == w.Case
-		if !twice && w.Sig.SameContent(v.Sig) && !sameFacts(v.Sig, w.Sig) && !withoutBases {
+		if !twice && w.Sig.SameContent(v.Sig) && !sameOwnerModeXattrs(v.Sig, w.Sig) && !withoutBases {
 			return true
 		}
 	}
@@ -197,37 +197,39 @@ func contested(listed []signature.Version) bool {
 // shallShow is what the disk is to show of what is held: with the access and attributes that
 // lesser versions of the same content have, which a change made now replaces as well. behind
 // tells whether it may not show that yet.
-func (c *Core) shallShow(r signature.Record, fx *Effects) (s signature.Signature, behind bool) {
-	s = heldAs(r.Applied)
+func (rc *recorder) intendedSig(r signature.Record, fx *Effects) (s signature.Signature, behind bool) {
+	s = appliedSig(r.Applied)
 	v := r.Applied.Version
-	behind = isBehind(v)
+	behind = isPartlyApplied(v)
 	if r.Applied.Form != signature.Plain || !v.Sig.Exists() || withoutBases {
 		return s, behind
 	}
 	with := signature.Record{Path: r.Path, Versions: []signature.Version{v}}
 	for _, w := range r.Versions {
-		if w.Dot != v.Dot && replaces(r.Applied, w) && w.Sig.SameContent(v.Sig) && !sameFacts(w.Sig, v.Sig) {
+		if w.Dot != v.Dot && replaces(r.Applied, w) && w.Sig.SameContent(v.Sig) && !sameOwnerModeXattrs(w.Sig, v.Sig) {
 			with.Versions = append(with.Versions, w)
 		}
 	}
 	if len(with.Versions) == 1 {
 		return s, behind
 	}
-	u := c.rule(with, target{v, signature.Plain, v.Sig.Bare()})
-	c.tellLost(r.Path, u, fx)
+	u := rc.conflicts.rule(with, target{v, signature.Plain, v.Sig.Bare()})
+	rc.conflicts.noticeLostMetadata(r.Path, u, fx)
 	u.sig.MTime = s.MTime
 	return u.sig, true
 }
 
 // isBehind tells whether a held version is not shown with all its facts yet: see butForLinks.
-func isBehind(held signature.Version) bool { return held.Dot.IsZero() && held.Stamp != 0 }
+func isPartlyApplied(applied signature.Version) bool {
+	return applied.Dot.IsZero() && applied.Stamp != 0
+}
 
 // tellLost tells of owners, modes and attributes that are no more.
-func (c *Core) tellLost(p signature.Path, u ruling, fx *Effects) {
+func (re *resolver) noticeLostMetadata(p signature.Path, u ruling, fx *Effects) {
 	for _, v := range u.lost {
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeMetadata, Path: p, Lost: v, Text: "changed at the same time elsewhere: " + differ(v.Sig, u.sig)})
 	}
-	if u.shorn {
+	if u.stripped {
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeMetadata, Path: p, Lost: u.of,
 			Text: "its setuid and setgid bits and its capabilities are gone: one node has given them to it, and another has changed its content"})
 	}

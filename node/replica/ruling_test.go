@@ -26,7 +26,7 @@ func ruled(t *testing.T, base, mine, theirs signature.Signature, later bool) (si
 	t.Helper()
 	b := newBench(t)
 	b.put("f", base, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"f": othersVersion(1, base)})
+	b.receive(1, map[signature.Path]signature.Version{"f": othersVersion(1, base)})
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
 	b.step(HeadIn{ID: other.Node, Known: signature.VersionVector{other: 1}, Applied: signature.VersionVector{other: 1}})
@@ -38,13 +38,13 @@ func ruled(t *testing.T, base, mine, theirs signature.Signature, later bool) (si
 		v.Stamp += 2
 	}
 	b.step(HeadIn{ID: other.Node, Known: signature.VersionVector{other: 2}, Applied: signature.VersionVector{other: 2}})
-	b.cut(2, map[signature.Path]signature.Version{"f": v})
+	b.receive(2, map[signature.Path]signature.Version{"f": v})
 	r := b.get("f")
 	if len(r.Versions) != 2 {
 		t.Fatalf("listed %v", r.Versions)
 	}
 	tt, _ := b.targetOf(r)
-	u := b.rule(r, tt)
+	u := b.conflicts.rule(r, tt)
 	return u.sig.Bare(), u.lost
 }
 
@@ -116,7 +116,7 @@ func TestNewcomerFollows(t *testing.T) {
 		b.now = epoch.Add(time.Hour)
 		theirs := othersVersion(1, but(file("one", 0o600), func(s *signature.Signature) { s.UID = 33 }))
 		theirs.Stamp = epoch.UnixNano()
-		b.cut(1, map[signature.Path]signature.Version{"f": theirs})
+		b.receive(1, map[signature.Path]signature.Version{"f": theirs})
 		b.put("f", but(file("one", 0o644), func(s *signature.Signature) { s.MTime += 1e9 }), 7, 1)
 		b.step(Hinted{Paths: []signature.Path{"f"}})
 		b.made(tt.made, tt.name)
@@ -135,7 +135,7 @@ func TestBaseIsKnownAfterARestart(t *testing.T) {
 	b := newBench(t)
 	base := file("one", 0o644)
 	b.put("f", base, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"f": othersVersion(1, base)})
+	b.receive(1, map[signature.Path]signature.Version{"f": othersVersion(1, base)})
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
 	one, two := signature.VersionVector{other: 1}, signature.VersionVector{other: 2}
@@ -143,8 +143,8 @@ func TestBaseIsKnownAfterARestart(t *testing.T) {
 	b.step(PeerUp{ID: other.Node, Known: two, Applied: two})
 	b.put("f", but(base, func(s *signature.Signature) { s.MTime++ }), 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"f"}})
-	b.cut(2, map[signature.Path]signature.Version{"f": othersVersion(2, but(base, func(s *signature.Signature) { s.UID = 33 }))})
-	if got, is := b.baseOf(b.get("f")); is != yes || got != base {
+	b.receive(2, map[signature.Path]signature.Version{"f": othersVersion(2, but(base, func(s *signature.Signature) { s.UID = 33 }))})
+	if got, is := b.conflicts.baseOf(b.get("f")); is != yes || got != base {
 		t.Errorf("%v, %+v of %v", is, got, b.get("f").Versions)
 	}
 }
@@ -159,14 +159,14 @@ func TestLinkedBeforeAMergeIsShown(t *testing.T) {
 	r := b.get("f")
 	merged := r.Versions[0]
 	merged.Sig.MTime-- // as somebody else has touched it
-	r.Versions, r.Applied.Version = []signature.Version{merged}, butForLinks(merged)
+	r.Versions, r.Applied.Version = []signature.Version{merged}, partlyApplied(merged)
 	b.put("f", file("one", 0o644), 7, 2)
 	b.put("d", file("one", 0o644), 7, 2)
 	b.Core.put(r)
-	l := b.look("d", signature.Signature{}, signature.Stat{})
-	b.mint(b.now, b.now.UnixNano(), b.get("d"), l, l.Sig, new(Effects))
+	l := b.inspect("d", signature.Signature{}, signature.Stat{})
+	b.recorder.record(b.now, b.now.UnixNano(), b.get("d"), l, l.Sig, new(Effects))
 	d := b.get("d")
-	if !d.OnDisk.Exists() || d.OnDisk == d.Applied.Version.Sig.Bare() || !isBehind(d.Applied.Version) {
+	if !d.OnDisk.Exists() || d.OnDisk == d.Applied.Version.Sig.Bare() || !isPartlyApplied(d.Applied.Version) {
 		t.Errorf("shows %+v as %+v", d.OnDisk, d.Applied)
 	}
 }
@@ -177,7 +177,7 @@ func TestNoVerdictWithoutItsContent(t *testing.T) {
 	b := newBench(t)
 	base := file("one", 0o644)
 	b.put("f", base, 7, 1)
-	b.cut(1, map[signature.Path]signature.Version{"f": othersVersion(1, base)})
+	b.receive(1, map[signature.Path]signature.Version{"f": othersVersion(1, base)})
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
 	b.step(Fetched{Batch: b.fetch.Batch, Items: []FetchedItem{{FetchItem: b.fetch.Items[0], Outcome: Got}}})
@@ -188,8 +188,8 @@ func TestNoVerdictWithoutItsContent(t *testing.T) {
 	edited := othersVersion(2, but(file("two", 0o644), func(s *signature.Signature) { s.MTime++ }))
 	edited.Stamp = b.get("f").Versions[0].Stamp + 1
 	b.step(HeadIn{ID: other.Node, Known: signature.VersionVector{other: 2}, Applied: signature.VersionVector{other: 2}})
-	b.cut(2, map[signature.Path]signature.Version{"f": edited})
-	b.wait(2 * patience)
+	b.receive(2, map[signature.Path]signature.Version{"f": edited})
+	b.wait(2 * electionTimeout)
 	if n := b.Counters().Verdicts; n != 0 || b.fetch == nil {
 		t.Fatalf("%d verdicts without the content, asked for %+v", n, b.fetch)
 	}
@@ -206,7 +206,7 @@ func TestWhatIsNotShownFirstIsNoBase(t *testing.T) {
 	mine := b.get("f").Versions[0]
 	theirs := othersVersion(1, file("two", 0o644))
 	theirs.Stamp = mine.Stamp + int64(time.Minute)
-	b.cut(1, map[signature.Path]signature.Version{"f": theirs})
+	b.receive(1, map[signature.Path]signature.Version{"f": theirs})
 	both := signature.VersionVector{other: 1, mine.Dot.Actor: mine.Dot.Seq}
 	b.step(HeadIn{ID: other.Node, Known: both, Applied: both})
 	b.put("f", but(one, func(s *signature.Signature) { s.MTime++ }), 7, 1) // before theirs lands here
@@ -224,7 +224,7 @@ func TestWhatIsNotShownFirstIsNoBase(t *testing.T) {
 		t.Fatalf("listed %v", r.Versions)
 	}
 	r.Versions = []signature.Version{edited, again}
-	if base, is := b.baseOf(r); is != no {
+	if base, is := b.conflicts.baseOf(r); is != no {
 		t.Errorf("%+v is taken for what both were made from", base)
 	}
 }

@@ -13,13 +13,13 @@ import (
 // moves to an earlier time. What is due is found in byte order, without the others
 // being gone through.
 type schedule struct {
-	at   map[signature.Path]time.Time
-	ripe *btree.BTreeG[signature.Path] // found due
-	rest moments                       // the others, and what at tells to be out of date
+	at    map[signature.Path]time.Time
+	ready *btree.BTreeG[signature.Path] // found due
+	rest  deadlines                     // the others, and what at tells to be out of date
 }
 
 func newSchedule() *schedule {
-	return &schedule{at: map[signature.Path]time.Time{}, ripe: newPaths()}
+	return &schedule{at: map[signature.Path]time.Time{}, ready: newPaths()}
 }
 
 func newPaths() *btree.BTreeG[signature.Path] { return btree.NewOrderedG[signature.Path](32) }
@@ -38,16 +38,16 @@ func (s *schedule) by(p signature.Path, at time.Time) {
 	}
 	s.at[p] = at
 	if at.IsZero() {
-		s.ripe.ReplaceOrInsert(p)
-	} else if !s.ripe.Has(p) {
-		heap.Push(&s.rest, moment{at, p})
+		s.ready.ReplaceOrInsert(p)
+	} else if !s.ready.Has(p) {
+		heap.Push(&s.rest, deadline{at, p})
 	}
 }
 
 func (s *schedule) drop(p signature.Path) {
 	if s.has(p) {
 		delete(s.at, p)
-		s.ripe.Delete(p)
+		s.ready.Delete(p)
 	}
 }
 
@@ -56,32 +56,32 @@ func (s *schedule) drop(p signature.Path) {
 func (s *schedule) due(now time.Time, yield func(signature.Path) bool) (next time.Time) {
 	for len(s.rest) > 0 {
 		m := s.rest[0]
-		if at, ok := s.at[m.path]; ok && at.Equal(m.at) && !s.ripe.Has(m.path) {
+		if at, ok := s.at[m.path]; ok && at.Equal(m.at) && !s.ready.Has(m.path) {
 			if m.at.After(now) {
 				next = m.at
 				break
 			}
-			s.ripe.ReplaceOrInsert(m.path)
+			s.ready.ReplaceOrInsert(m.path)
 		}
 		heap.Pop(&s.rest)
 	}
-	s.ripe.Ascend(yield)
+	s.ready.Ascend(yield)
 	return next
 }
 
-type moment struct {
+type deadline struct {
 	at   time.Time
 	path signature.Path
 }
 
 // moments are a heap, the earliest on top.
-type moments []moment
+type deadlines []deadline
 
-func (h moments) Len() int           { return len(h) }
-func (h moments) Less(i, j int) bool { return h[i].at.Before(h[j].at) }
-func (h moments) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *moments) Push(m any)        { *h = append(*h, m.(moment)) }
-func (h *moments) Pop() any {
+func (h deadlines) Len() int           { return len(h) }
+func (h deadlines) Less(i, j int) bool { return h[i].at.Before(h[j].at) }
+func (h deadlines) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *deadlines) Push(m any)        { *h = append(*h, m.(deadline)) }
+func (h *deadlines) Pop() any {
 	last := (*h)[len(*h)-1]
 	*h = (*h)[:len(*h)-1]
 	return last

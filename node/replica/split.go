@@ -31,32 +31,32 @@ const splitWait = time.Second
 
 // splitPatience is how long it waits for what a peer knows that is connected and does not
 // tell it.
-const splitPatience = 30 * time.Second
+const splitTimeout = 30 * time.Second
 
 // maxUnits bounds the units of which anything is remembered beside their listings.
 const maxUnits = 4096
 
-type markKey struct {
-	actor signature.Actor
-	lost  signature.NodeID
+type divergenceKey struct {
+	actor       signature.Actor
+	unreachable signature.NodeID
 }
 
-type markSeq struct {
-	seq, told, epoch uint64
-	alone            bool
+type divergence struct {
+	seq, announced, epoch uint64
+	alone                 bool
 }
 
 // A splitUnit is what is known of a unit beside its listing.
 type splitUnit struct {
-	name    string
-	marks   map[markKey]markSeq
-	split   signature.Split
-	verdict signature.Verdict
-	history []signature.Decision
-	line    signature.Dot
-	swap    bool   // listed in a new line, and the disk has not followed
-	hold    bool   // by an operator of this node
-	turned  uint64 // looks that began before are of another line
+	name        string
+	divergences map[divergenceKey]divergence
+	split       signature.Split
+	verdict     signature.Verdict
+	history     []signature.Decision
+	branch      signature.Dot
+	swap        bool   // listed in a new line, and the disk has not followed
+	hold        bool   // by an operator of this node
+	switchedAt  uint64 // looks that began before are of another line
 
 	since    time.Time // when anything was last heard of its split
 	asked    bool      // the program was, about this split
@@ -103,52 +103,52 @@ func unitFolder(name string) signature.Path {
 	return signature.Path(name)
 }
 
-func (c *Core) unit(name string) *splitUnit {
-	u := c.units[name]
+func (us *unitSet) ensure(name string) *splitUnit {
+	u := us.splits[name]
 	if u == nil {
-		u = &splitUnit{name: name, marks: map[markKey]markSeq{}}
-		c.units[name] = u
+		u = &splitUnit{name: name, divergences: map[divergenceKey]divergence{}}
+		us.splits[name] = u
 	}
 	return u
 }
 
 // unitOf returns what is known of the unit that a path lies in, if anything is.
-func (c *Core) unitOf(p signature.Path) *splitUnit {
-	if len(c.units) == 0 {
+func (us *unitSet) at(p signature.Path) *splitUnit {
+	if len(us.splits) == 0 {
 		return nil
 	}
-	if name, ok := c.cfg.Unit(p); ok {
-		return c.units[name]
+	if name, ok := us.cfg.Unit(p); ok {
+		return us.splits[name]
 	}
 	return nil
 }
 
 func (u *splitUnit) load(r signature.UnitRecord) {
 	for _, m := range r.Divergences {
-		u.marks[markKey{m.Actor, m.Unreachable}] = markSeq{m.Seq, m.Announced, m.Epoch, m.Alone}
+		u.divergences[divergenceKey{m.Actor, m.Unreachable}] = divergence{m.Seq, m.Announced, m.Epoch, m.Alone}
 	}
 	s := r.UnitState.Clone()
-	u.split, u.verdict, u.line, u.swap, u.hold, u.history = s.Split, s.Verdict, s.Branch, r.Swap, r.Hold, s.Decisions
+	u.split, u.verdict, u.branch, u.swap, u.hold, u.history = s.Split, s.Verdict, s.Branch, r.Swap, r.Hold, s.Decisions
 }
 
 func (u *splitUnit) state() signature.UnitState {
-	s := signature.UnitState{Name: u.name, Branch: u.line, Split: u.split, Verdict: u.verdict, Decisions: u.history}
-	for k, m := range u.marks {
-		s.Divergences = append(s.Divergences, signature.Divergence{Actor: k.actor, Unreachable: k.lost, Seq: m.seq, Announced: m.told, Epoch: m.epoch, Alone: m.alone})
+	s := signature.UnitState{Name: u.name, Branch: u.branch, Split: u.split, Verdict: u.verdict, Decisions: u.history}
+	for k, m := range u.divergences {
+		s.Divergences = append(s.Divergences, signature.Divergence{Actor: k.actor, Unreachable: k.unreachable, Seq: m.seq, Announced: m.announced, Epoch: m.epoch, Alone: m.alone})
 	}
 	slices.SortFunc(s.Divergences, signature.CompareDivergences)
 	return s.Clone()
 }
 
 func (u *splitUnit) empty() bool {
-	return len(u.marks) == 0 && u.split.Round == 0 && u.verdict.Round == 0 && !u.hold
+	return len(u.divergences) == 0 && u.split.Round == 0 && u.verdict.Round == 0 && !u.hold
 }
 
 // Units is what must be durable of the units, by name.
 func (c *Core) Units() []signature.UnitRecord {
 	var all []signature.UnitRecord
-	for _, name := range slices.Sorted(maps.Keys(c.units)) {
-		if u := c.units[name]; !u.empty() {
+	for _, name := range slices.Sorted(maps.Keys(c.units.splits)) {
+		if u := c.units.splits[name]; !u.empty() {
 			all = append(all, signature.UnitRecord{UnitState: u.state(), Swap: u.swap, Hold: u.hold})
 		}
 	}
@@ -159,7 +159,7 @@ func (c *Core) Units() []signature.UnitRecord {
 func (u *splitUnit) undecided() bool { return u.split.Round > u.verdict.Round }
 
 // held says why nothing may be applied into the unit; empty: it may.
-func (u *splitUnit) held() string {
+func (u *splitUnit) whyBlocked() string {
 	switch {
 	case u.hold:
 		return "held by an operator"
@@ -171,7 +171,7 @@ func (u *splitUnit) held() string {
 		return "split brain, decided; the winner is not ready: " + u.why
 	case u.verdict.Round > 0 && u.verdict.Branch.IsZero():
 		return "split brain, decided; the winner has not been reached"
-	case u.line != u.verdict.Branch:
+	case u.branch != u.verdict.Branch:
 		return "split brain, decided; the winner's variant has not come yet"
 	case u.swap && u.why != "":
 		return "split brain, decided; the winner's variant cannot take its place: " + u.why
@@ -183,75 +183,77 @@ func (u *splitUnit) held() string {
 
 // heldUnit tells whether p lies in a unit that is held. While it waits for a verdict or
 // its line, what it lists need not explain all that is known of it: the line will.
-func (c *Core) heldUnit(p signature.Path) bool {
-	u := c.unitOf(p)
-	return u != nil && u.held() != ""
+func (us *unitSet) splitBlocked(p signature.Path) bool {
+	u := us.at(p)
+	return u != nil && u.whyBlocked() != ""
 }
 
 // turn has looks that are under way tell nothing of a unit that goes on in another line: what
 // they have found was displaced, or is of the time before.
-func (c *Core) turn(u *splitUnit) {
-	c.gen++
-	u.turned = c.gen
+func (us *unitSet) voidInspections(u *splitUnit) {
+	us.echo.gen++
+	u.switchedAt = us.echo.gen
 }
 
 // turned says which looks at p are of another line: those before that.
-func (c *Core) turned(p signature.Path) uint64 {
-	if u := c.unitOf(p); u != nil && !withoutTurning {
-		return u.turned
+func (us *unitSet) switchedAt(p signature.Path) uint64 {
+	if u := us.at(p); u != nil && !withoutTurning {
+		return u.switchedAt
 	}
 	return 0
 }
 
 // swaps tells whether p lies in a unit whose disk has to follow another variant: nothing
 // new is authored there, whether or not an operator holds it as well.
-func (c *Core) swaps(p signature.Path) bool {
-	u := c.unitOf(p)
+func (us *unitSet) awaitsSwap(p signature.Path) bool {
+	u := us.at(p)
 	return u != nil && u.swap
 }
 
 // comes tells whether contents may come for p though nothing may be applied there.
-func (c *Core) comes(p signature.Path) bool { return c.swaps(p) && !c.unitOf(p).hold || c.stages(p) }
+func (us *unitSet) fetchesAhead(p signature.Path) bool {
+	return us.awaitsSwap(p) && !us.at(p).hold || us.points.stages(p)
+}
 
 // mark leaves the marks of a change made here with that seq.
-func (c *Core) mark(p signature.Path, seq uint64) {
-	if len(c.lost)+len(c.terms) == 0 {
+func (us *unitSet) noteDivergence(p signature.Path, seq uint64) {
+	if len(us.peers.unreachable)+len(us.terms) == 0 {
 		return
 	}
-	name, ok := c.cfg.Unit(p)
-	if !ok || c.units[name] == nil && len(c.units) >= maxUnits {
+	name, ok := us.cfg.Unit(p)
+	if !ok || us.splits[name] == nil && len(us.splits) >= maxUnits {
 		return
 	}
-	if t, held := c.terms[name]; held {
-		c.markAll(name, markSeq{seq, seq, t.epoch, t.alone})
+	if t, held := us.terms[name]; held {
+		us.divergeFromAll(name, divergence{seq, seq, t.epoch, t.alone})
 		return
 	}
-	for id := range c.lost {
-		u := c.unit(name)
-		u.markAs(markKey{c.cfg.Self, id}, markSeq{seq: seq, told: seq, epoch: u.latestTerm()})
+	for id := range us.peers.unreachable {
+		u := us.ensure(name)
+		u.diverge(divergenceKey{us.cfg.Self, id}, divergence{seq: seq, announced: seq, epoch: u.latestTerm()})
 	}
 }
 
 // lose takes in who is lost. What was changed before that was noticed, and did not reach
 // the node, is marked now. Who had heard of it after all shows that by what it knows.
-func (c *Core) lose(ev Unreachable, fx *Effects) {
-	was := c.lost
-	c.lost = map[signature.NodeID]bool{}
+func (us *unitSet) setUnreachable(ev Unreachable, fx *Effects) {
+	was := us.peers.unreachable
+	us.peers.unreachable = map[signature.NodeID]bool{}
 	for _, id := range ev.IDs {
-		if c.lost[id] = true; was[id] || c.cfg.ReceiveOnly {
+		if us.peers.unreachable[id] = true; was[id] || us.cfg.ReceiveOnly {
 			continue
 		}
-		k, met := c.parted[id]
+		k, met := us.peers.lastKnown[id]
 		if !met {
-			if k, met = c.members[id]; !met {
+			if k, met = us.peers.members[id]; !met {
 				continue
 			}
 		}
 		last := map[string]uint64{}
-		c.ix.Since(k, func(r signature.Record) bool {
-			if name, ok := c.cfg.Unit(r.Path); ok {
+		us.ix.Since(k, func(r signature.Record) bool {
+			if name, ok := us.cfg.Unit(r.Path); ok {
 				for _, v := range r.Versions {
-					if v.Dot.Actor == c.cfg.Self && !k.Covers(v.Dot) {
+					if v.Dot.Actor == us.cfg.Self && !k.Covers(v.Dot) {
 						last[name] = max(last[name], v.Dot.Seq)
 					}
 				}
@@ -260,44 +262,44 @@ func (c *Core) lose(ev Unreachable, fx *Effects) {
 		})
 		for _, name := range slices.Sorted(maps.Keys(last)) {
 			seq := last[name]
-			key := markKey{c.cfg.Self, id}
-			if c.units[name] == nil && len(c.units) >= maxUnits || c.unit(name).marks[key].seq >= seq {
+			key := divergenceKey{us.cfg.Self, id}
+			if us.splits[name] == nil && len(us.splits) >= maxUnits || us.ensure(name).divergences[key].seq >= seq {
 				continue
 			}
-			c.unit(name).markAs(key, markSeq{seq: seq, told: c.spend(fx), epoch: c.unit(name).latestTerm()})
+			us.ensure(name).diverge(key, divergence{seq: seq, announced: us.announceSeq(fx), epoch: us.ensure(name).latestTerm()})
 		}
 	}
 }
 
 // spend uses up a seq for what is no version.
-func (c *Core) spend(fx *Effects) uint64 {
+func (c *Core) announceSeq(fx *Effects) uint64 {
 	c.seq++
-	c.knowledge[c.cfg.Self] = c.seq
+	c.known[c.cfg.Self] = c.seq
 	c.headsDue, fx.Save = true, true
 	return c.seq
 }
 
 // planSplits has splits decided, makes this node's variant the listing where it has won,
 // and has the disk follow where another has.
-func (c *Core) planSplits(now time.Time, fx *Effects, wake *wakeup) {
-	for _, name := range slices.Sorted(maps.Keys(c.units)) {
-		u := c.units[name]
+func (us *unitSet) plan(now time.Time, fx *Effects, wake *wakeup) {
+	for _, name := range slices.Sorted(maps.Keys(us.splits)) {
+		u := us.splits[name]
 		switch {
-		case u.hold || c.appliesIn(u):
+		case u.hold || us.appliesIn(u):
 		case u.undecided():
-			c.planDecision(now, u, fx, wake)
-		case u.verdict.Winner == c.cfg.Self.Node && u.verdict.Branch.IsZero() && c.mayAuthor():
-			c.enact(now, u, fx)
-		case u.swap && u.line == u.verdict.Branch:
-			c.planSwap(now, u, fx, wake)
+			us.planDecision(now, u, fx, wake)
+		case u.verdict.Winner == us.cfg.Self.Node && u.verdict.Branch.IsZero() && us.recorder.mayAuthor():
+			us.startBranch(now, u, fx)
+		case u.swap && u.branch == u.verdict.Branch:
+			us.planSwap(now, u, fx, wake)
 		}
 	}
 }
 
 // appliesIn tells whether an apply is under way in a unit.
-func (c *Core) appliesIn(u *splitUnit) bool {
-	for p := range c.applying {
-		if name, ok := c.cfg.Unit(p); ok && name == u.name {
+func (us *unitSet) appliesIn(u *splitUnit) bool {
+	for p := range us.applier.active {
+		if name, ok := us.cfg.Unit(p); ok && name == u.name {
 			return true
 		}
 	}
@@ -308,8 +310,8 @@ func (c *Core) appliesIn(u *splitUnit) bool {
 // concerned: not if it goes after this one. Nothing can be decided before every party has
 // said so, and told what it knows: so there are never two at once who could.
 func (c *Core) LeavesTo(name string, id signature.NodeID) bool {
-	u, self := c.units[name], c.cfg.Self.Node
-	return u == nil || !c.mayAuthor() || !u.party(self) || u.party(id) && id.Compare(self) < 0 || withoutLeaving
+	u, self := c.units.splits[name], c.cfg.Self.Node
+	return u == nil || !c.recorder.mayAuthor() || !u.party(self) || u.party(id) && id.Compare(self) < 0 || withoutLeaving
 }
 
 // Decides tells whether this node is the one that decides a unit's split.
@@ -318,14 +320,14 @@ func (c *Core) Decides(name string) bool { return c.Decider(name) == c.cfg.Self.
 // Decider returns the node that decides a unit's split: the first of those connected, parties
 // before others, each by its ID. Zero: there is none, or nothing is known of the unit.
 func (c *Core) Decider(name string) (first signature.NodeID) {
-	u := c.units[name]
+	u := c.units.splits[name]
 	if u == nil {
 		return first
 	}
-	if c.mayAuthor() {
+	if c.recorder.mayAuthor() {
 		first = c.cfg.Self.Node
 	}
-	for id, p := range c.peers {
+	for id, p := range c.peers.connected {
 		theirs, ahead := u.party(id), id.Compare(first) < 0
 		if theirs != u.party(first) && !withoutParties {
 			ahead = theirs
@@ -343,26 +345,26 @@ func (u *splitUnit) party(id signature.NodeID) bool {
 }
 
 // planDecision has one node decide, once: a late report of the same split is no other one.
-func (c *Core) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) {
-	if u.asked || !c.Decides(u.name) {
+func (us *unitSet) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) {
+	if u.asked || !us.Decides(u.name) {
 		return
 	}
 	due := u.since.Add(splitWait)
-	if !c.heardAll() {
-		due = u.since.Add(splitPatience)
+	if !us.heardAll() {
+		due = u.since.Add(splitTimeout)
 	}
 	if due.After(now) {
 		wake.by(due)
 		return
 	}
 	if winner, epoch, alone := u.lastHolder(); epoch > 0 && !withoutTerms {
-		if alone && !c.heardParties(u) && !withoutOtherSide { // another may have held it alone too
-			before := u.held()
+		if alone && !us.heardParties(u) && !withoutOtherSide { // another may have held it alone too
+			before := u.whyBlocked()
 			u.why = "the lease was claimed without a majority, and another side has not been heard since"
-			c.noticeHold(u, before, fx)
+			us.noticeBlocked(u, before, fx)
 			return
 		}
-		c.decided(now, Decided{Unit: u.name, Case: caseOfSplit(u), Winner: winner, Why: fmt.Sprintf("it held the lease last, by epoch %d", epoch)}, fx)
+		us.decided(now, Decided{Unit: u.name, Case: caseOfSplit(u), Winner: winner, Why: fmt.Sprintf("it held the lease last, by epoch %d", epoch)}, fx)
 		return
 	}
 	u.asked = true
@@ -371,9 +373,9 @@ func (c *Core) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *wake
 
 // heardAll tells whether all is known here that any peer knew when it came: it may bring
 // further parties of a split, which makes it another case.
-func (c *Core) heardAll() bool {
-	for _, p := range c.peers {
-		if !c.knowledge.CoversAll(p.brings) && !withoutHearing {
+func (us *unitSet) heardAll() bool {
+	for _, p := range us.peers.connected {
+		if !us.known.CoversAll(p.knownAtStart) && !withoutHearing {
 			return false
 		}
 	}
@@ -382,10 +384,10 @@ func (c *Core) heardAll() bool {
 
 // heardParties tells whether every party of a split is connected, and has told all that it
 // knew when it came.
-func (c *Core) heardParties(u *splitUnit) bool {
+func (us *unitSet) heardParties(u *splitUnit) bool {
 	for _, party := range u.split.Parties {
 		id := party.Actor.Node
-		if p := c.peers[id]; id != c.cfg.Self.Node && (p == nil || !c.knowledge.CoversAll(p.brings)) {
+		if p := us.peers.connected[id]; id != us.cfg.Self.Node && (p == nil || !us.known.CoversAll(p.knownAtStart)) {
 			return false
 		}
 	}
@@ -407,25 +409,25 @@ func caseOfSplit(u *splitUnit) (id signature.Case) {
 
 // decided makes the verdict. It may also be an operator's, over one that waits for a
 // winner who does not come.
-func (c *Core) decided(now time.Time, ev Decided, fx *Effects) {
-	u := c.units[ev.Unit]
+func (us *unitSet) decided(now time.Time, ev Decided, fx *Effects) {
+	u := us.splits[ev.Unit]
 	if u == nil || caseOfUnit(u) != ev.Case || !u.undecided() && !u.verdict.Branch.IsZero() {
 		return // it was decided meanwhile, or is another one by now
 	}
-	before := u.held()
-	if ev.Winner.IsZero() || !c.mayAuthor() {
+	before := u.whyBlocked()
+	if ev.Winner.IsZero() || !us.recorder.mayAuthor() {
 		u.why = ev.Why
-		c.noticeHold(u, before, fx)
+		us.noticeBlocked(u, before, fx)
 		return
 	}
 	round := u.split.Round
 	if !u.undecided() {
 		round = u.verdict.Round + 1
 	}
-	u.verdict = signature.Verdict{Round: round, Winner: ev.Winner, Case: ev.Case, Dot: signature.Dot{Actor: c.cfg.Self, Seq: c.spend(fx)}, Epoch: u.latestTerm()}
+	u.verdict = signature.Verdict{Round: round, Winner: ev.Winner, Case: ev.Case, Dot: signature.Dot{Actor: us.cfg.Self, Seq: us.announceSeq(fx)}, Epoch: u.latestTerm()}
 	u.why, u.asked = "", false
 	u.remember(signature.Decision{Round: round, Dot: u.verdict.Dot, Winner: ev.Winner, Case: ev.Case, When: now.UnixNano(), Why: ev.Why[:min(len(ev.Why), signature.MaxWhy)]})
-	c.count.UnitVerdicts++
+	us.count.UnitVerdicts++
 	fx.Notices = append(fx.Notices, Notice{Kind: NoticeVerdict, Path: unitFolder(u.name), Peer: ev.Winner, Text: ev.Why})
 }
 
@@ -451,17 +453,17 @@ func caseOfUnit(u *splitUnit) signature.Case {
 
 // enact makes what this disk holds of a unit its listing, the first of a new line. What
 // its rules leave out stays listed as it is.
-func (c *Core) enact(now time.Time, u *splitUnit, fx *Effects) {
-	before := u.held()
-	records := c.recordsOf(u.name)
-	if u.why = c.unready(records); u.why != "" {
-		c.noticeHold(u, before, fx)
+func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
+	before := u.whyBlocked()
+	records := us.recordsOf(u.name)
+	if u.why = us.unready(records); u.why != "" {
+		us.noticeBlocked(u, before, fx)
 		return
 	}
 	for _, r := range records {
 		up, _ := r.Path.Parent()
 		switch {
-		case c.ignored(r) && (up == "" || len(c.get(up).Versions) > 0):
+		case us.ignored(r) && (up == "" || len(us.get(up).Versions) > 0):
 		case !r.OnDisk.Exists():
 			r.Versions = nil
 		case r.Applied.Form == signature.Plain && !r.Applied.Version.Dot.IsZero():
@@ -470,37 +472,37 @@ func (c *Core) enact(now time.Time, u *splitUnit, fx *Effects) {
 				if v.Sig.Linkable() {
 					v.Sig.Group = groupName(*v)
 				}
-				v.Dot = signature.Dot{Actor: c.cfg.Self, Seq: c.spend(fx)}
-				c.count.VersionsMade++
+				v.Dot = signature.Dot{Actor: us.cfg.Self, Seq: us.announceSeq(fx)}
+				us.count.VersionsMade++
 			}
 			r.Versions = []signature.Version{r.Applied.Version}
 		default:
-			v := signature.Version{Sig: r.OnDisk, Stamp: now.UnixNano(), Dot: signature.Dot{Actor: c.cfg.Self, Seq: c.spend(fx)}}
+			v := signature.Version{Sig: r.OnDisk, Stamp: now.UnixNano(), Dot: signature.Dot{Actor: us.cfg.Self, Seq: us.announceSeq(fx)}}
 			r.Versions, r.Applied = []signature.Version{v}, signature.Applied{Version: v, Form: signature.Plain}
-			c.count.VersionsMade++
+			us.count.VersionsMade++
 		}
-		c.put(r)
+		us.put(r)
 	}
-	u.line = signature.Dot{Actor: c.cfg.Self, Seq: c.spend(fx)}
-	u.verdict.Branch, u.swap, u.why = u.line, false, ""
-	c.turn(u)
+	u.branch = signature.Dot{Actor: us.cfg.Self, Seq: us.announceSeq(fx)}
+	u.verdict.Branch, u.swap, u.why = u.branch, false, ""
+	us.voidInspections(u)
 	u.split = signature.Split{}
-	clear(u.marks)
-	if t, held := c.terms[u.name]; held {
-		c.beginTerm(u.name, t, fx)
+	clear(u.divergences)
+	if t, held := us.terms[u.name]; held {
+		us.beginTerm(u.name, t, fx)
 	}
-	c.relink(u.name)
-	c.scan(unitFolder(u.name))
-	c.noticeHold(u, before, fx)
+	us.links.relink(u.name)
+	us.inspector.scan(unitFolder(u.name))
+	us.noticeBlocked(u, before, fx)
 }
 
 // unready says why it is not known yet what this disk shows.
-func (c *Core) unready(records []signature.Record) (why string) {
-	if c.unseen.is {
+func (us *unitSet) unready(records []signature.Record) (why string) {
+	if us.inspector.firstScan.running {
 		return "its disk is being looked through"
 	}
 	for _, r := range records {
-		if c.untold(r.Path) {
+		if us.echo.unresolved(r.Path) {
 			why = "a look has to tell what an apply has done"
 		}
 	}
@@ -508,64 +510,89 @@ func (c *Core) unready(records []signature.Record) (why string) {
 }
 
 // holdUnit holds a unit by an operator's word, or lets it go on.
-func (c *Core) holdUnit(ev HoldUnit, fx *Effects) {
-	if name, ok := c.cfg.Unit(unitFolder(ev.Unit)); !ok || name != ev.Unit {
+func (us *unitSet) hold(ev HoldUnit, fx *Effects) {
+	if name, ok := us.cfg.Unit(unitFolder(ev.Unit)); !ok || name != ev.Unit {
 		return
 	}
-	if c.units[ev.Unit] == nil && len(c.units) >= maxUnits && !c.giveWay() {
+	if us.splits[ev.Unit] == nil && len(us.splits) >= maxUnits && !us.evictOne() {
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeTooManyUnits, Text: fmt.Sprintf("%q is not held: %d units are split or held already", ev.Unit, maxUnits)})
 		return
 	}
-	u := c.unit(ev.Unit)
-	before := u.held()
+	u := us.ensure(ev.Unit)
+	before := u.whyBlocked()
 	u.hold, fx.Save = ev.On, true
-	c.unbar()                        // also where it waits for another variant's contents
+	us.pending.requeueUnblocked()    // also where it waits for another variant's contents
 	u.retry, u.rest = time.Time{}, 0 // who lets it go on wants it tried at once
-	c.noticeHold(u, before, fx)
+	us.noticeBlocked(u, before, fx)
 }
 
 // unbar lets go on what waited for a gate or a hold that is over.
-func (c *Core) unbar() {
-	for p := range c.barred {
-		if _, shut := c.shut(p); !shut || c.comes(p) {
-			delete(c.barred, p)
-			c.pending.stir(p)
+func (pe *pendingSet) requeueUnblocked() {
+	for p := range pe.blocked {
+		if _, blocked := pe.units.blocked(p); !blocked || pe.units.fetchesAhead(p) {
+			delete(pe.blocked, p)
+			pe.requeue(p)
 		}
 	}
 }
 
 // reapMarks forgets the marks of changes that every member has landed: nobody can be
 // apart from those any more. One never met may still come with its own.
-func (c *Core) reapMarks(front signature.VersionVector) {
-	for name, u := range c.units {
+func (us *unitSet) pruneDivergences(front signature.VersionVector) {
+	for name, u := range us.splits {
 		if u.undecided() {
 			continue // they say who held the unit last
 		}
 		latest := u.latestTerm()
-		if latest > 0 && !listedAlive(c.get(unitFolder(name))) {
+		if latest > 0 && !isLive(us.get(unitFolder(name))) {
 			latest = 0 // the unit is gone
 		}
-		for k, m := range u.marks {
-			if _, met := c.members[k.lost]; !met || front[k.actor] < m.told || c.lost[k.lost] {
+		for k, m := range u.divergences {
+			if _, met := us.peers.members[k.unreachable]; !met || front[k.actor] < m.announced || us.peers.unreachable[k.unreachable] {
 				continue
 			}
 			if latest > 0 && m.epoch == latest { // who held the unit before may come back with what no look has told
 				m.alone = false
-				u.marks[k] = m
+				u.divergences[k] = m
 				continue
 			}
-			delete(u.marks, k)
+			delete(u.divergences, k)
 		}
 		if u.empty() {
-			delete(c.units, name)
-			c.crowded = false
+			delete(us.splits, name)
+			us.crowded = false
 		}
 	}
 }
 
 // unmark forgets the marks that name a node which left for good.
-func (c *Core) unmark(id signature.NodeID) {
-	for _, u := range c.units {
-		maps.DeleteFunc(u.marks, func(k markKey, _ markSeq) bool { return k.lost == id })
+func (us *unitSet) forgetNode(id signature.NodeID) {
+	for _, u := range us.splits {
+		maps.DeleteFunc(u.divergences, func(k divergenceKey, _ divergence) bool { return k.unreachable == id })
 	}
+}
+
+// The unitSet keeps units whole: it blocks them, and finds and ends their splits.
+type unitSet struct {
+	*Core
+	splits         map[string]*splitUnit // durable, shared with the peers, at most maxUnits
+	crowded        bool                  // maxUnits was reached, and that was reported
+	authorities    map[string]Authority
+	doubts         map[string]bool
+	terms          map[string]term
+	blockedByOwner map[string]string // the reasons of the last BlockUnits
+}
+
+func newUnitSet(c *Core, s Start) *unitSet {
+	us := &unitSet{
+		Core:        c,
+		splits:      map[string]*splitUnit{},
+		authorities: map[string]Authority{},
+		doubts:      map[string]bool{},
+		terms:       map[string]term{},
+	}
+	for _, r := range s.Units {
+		us.ensure(r.Name).load(r)
+	}
+	return us
 }

@@ -29,7 +29,7 @@ func apart(t *testing.T) *bench {
 
 // theirs is a cut of the other node, which has changed c/g; marked: while it had lost us.
 func theirs(marked bool) ChangesetIn {
-	ev := cutOf(2, map[signature.Path]signature.Version{
+	ev := changesetOf(2, map[signature.Path]signature.Version{
 		"c": othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}), "c/g": othersVersion(2, file("theirs", 0o644)),
 	})
 	u := signature.UnitState{Name: "c"}
@@ -94,14 +94,14 @@ func TestWinnerListsItsDisk_I8_I9(t *testing.T) {
 	if held := b.SplitBlocks("c"); held != "" {
 		t.Errorf("held: %s", held)
 	}
-	var listed []signature.Path
+	var versions []signature.Path
 	for p, r := range b.records() {
 		if len(r.Versions) > 0 {
-			listed = append(listed, p)
+			versions = append(versions, p)
 		}
 	}
-	if !slices.Equal(listed, []signature.Path{"c", "c/f"}) {
-		t.Errorf("lists %v", listed)
+	if !slices.Equal(versions, []signature.Path{"c", "c/f"}) {
+		t.Errorf("lists %v", versions)
 	}
 	// What still arrives of the other side is void.
 	late := theirs(true)
@@ -124,7 +124,7 @@ func TestWinnerListsWhatAFloorRemoved_I9(t *testing.T) {
 	b.step(theirs(true))
 	r := b.get("c/f")
 	r.Versions = nil
-	b.keepsOwn(&r)
+	b.keepUnshared(&r)
 	b.Core.put(r)
 	b.decidedFor(signature.NodeID{1})
 	now := b.get("c/f").Versions
@@ -153,7 +153,7 @@ func TestNothingIsBeneathWhatOthersRemoved_I8_I9(t *testing.T) {
 
 		gone := now
 		gone.FormerFolder = signature.FormerFolder{Set: true, Metadata: folder.Metadata}
-		ev := cutOf(2, map[signature.Path]signature.Version{"c/d/x": othersVersion(1, signature.Signature{Type: signature.Absent}), "c/d": othersVersion(2, gone)})
+		ev := changesetOf(2, map[signature.Path]signature.Version{"c/d/x": othersVersion(1, signature.Signature{Type: signature.Absent}), "c/d": othersVersion(2, gone)})
 		ev.Changeset.Known.Join(known)
 		ev.Changeset.Units = []signature.UnitState{{Name: "c", Divergences: []signature.Divergence{{Actor: other, Unreachable: signature.NodeID{1}, Seq: 2, Announced: 2}}}}
 		b.step(PeerUp{ID: other.Node})
@@ -189,9 +189,9 @@ func TestWinnerWithoutMemory_I8_I12(t *testing.T) {
 	ev.Changeset.Units = []signature.UnitState{{Name: "c", Split: signature.Split{Round: 1, Found: signature.VersionVector{other: 5}, Parties: []signature.Party{{Actor: was}, {Actor: other}}},
 		Verdict: signature.Verdict{Round: 1, Dot: signature.Dot{Actor: other, Seq: 8}, Winner: was.Node}}}
 	b.step(ev)
-	b.learned(b.now, other.Node)
+	b.recorder.learned(b.now, other.Node)
 	b.step(Tick{})
-	if u := b.units["c"]; !u.verdict.Branch.IsZero() || u.why == "" {
+	if u := b.units.splits["c"]; !u.verdict.Branch.IsZero() || u.why == "" {
 		t.Fatalf("begins a line with its disk unseen: held %q", b.SplitBlocks("c"))
 	}
 	b.put("c", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}, 1, 1)
@@ -210,7 +210,7 @@ func TestWinnerWithoutMemory_I8_I12(t *testing.T) {
 }
 
 // line is a cut by which the other node, the winner, tells of its line.
-func line(known uint64) ChangesetIn {
+func newBranch(known uint64) ChangesetIn {
 	ev := theirs(false)
 	dot := signature.Dot{Actor: other, Seq: known}
 	ev.Changeset.Known = signature.VersionVector{other: known, {Node: signature.NodeID{1}, Incarnation: 1}: 4}
@@ -229,7 +229,7 @@ func TestLoserSwaps_I9(t *testing.T) {
 		b.now = b.now.Add(100 * time.Millisecond)
 		b.step(Tick{})
 	}
-	ev := line(9)
+	ev := newBranch(9)
 	ev.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
 	b.fetch = nil
 	b.step(ev)
@@ -261,7 +261,7 @@ func TestLoserSwaps_I9(t *testing.T) {
 	b.put("c/g", file("theirs", 0o644), 8, 1)
 	done := Swapped{Task: swap, Done: true}
 	for _, p := range paths {
-		done.Found = append(done.Found, b.look(p, signature.Signature{}, signature.Stat{}))
+		done.Found = append(done.Found, b.inspect(p, signature.Signature{}, signature.Stat{}))
 	}
 	b.step(done)
 	b.wait(time.Second)
@@ -277,7 +277,7 @@ func TestHeldLoserMakesNothing_I9(t *testing.T) {
 	b := apart(t)
 	b.step(theirs(true))
 	b.step(HoldUnit{Unit: "c", On: true})
-	ev := line(9)
+	ev := newBranch(9)
 	ev.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
 	b.step(ev)
 	made := b.Counters().VersionsMade
@@ -321,7 +321,7 @@ func TestBelied(t *testing.T) {
 		"half a line": func(c *signature.Changeset) { c.Units[0].Whole = false },
 	} {
 		b := apart(t)
-		ev := line(9)
+		ev := newBranch(9)
 		ev.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
 		change(&ev.Changeset)
 		fx := b.Step(b.now, ev)
@@ -336,7 +336,7 @@ func TestBelied(t *testing.T) {
 func TestSwapIsRecognised_I9_I10(t *testing.T) {
 	b := apart(t)
 	b.step(theirs(true))
-	ev := line(9)
+	ev := newBranch(9)
 	ev.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
 	b.fetch = nil
 	b.step(ev)
@@ -368,7 +368,7 @@ func TestSwapIsRecognised_I9_I10(t *testing.T) {
 			t.Fatalf("exchanged again: pending %v", slices.Collect(maps.Keys(b.pending.all)))
 		}
 		for _, task := range fx.Inspect { // one at a time
-			next = append(next, Inspected{Results: []InspectResult{{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)}}})
+			next = append(next, Inspected{Results: []InspectResult{{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)}}})
 		}
 	}
 	if held := b.SplitBlocks("c"); held != "" {
@@ -389,7 +389,7 @@ func TestRelinked_I9(t *testing.T) {
 		r.Stat.Ino = uint64(70 + i)
 		b.Core.put(r)
 	}
-	b.relink("c")
+	b.links.relink("c")
 	if r := b.get("c/x"); !r.Applied.Version.Dot.IsZero() || b.pending.all["c/x"] == nil {
 		t.Errorf("c/x stands alone: %+v", r.Applied)
 	}

@@ -17,28 +17,28 @@ func TestSpoilt(t *testing.T) {
 	good := signature.Signature{Type: signature.File, Size: 4, Hash: hashOf("good")}
 	first, second := othersVersion(1, good), othersVersion(2, good)
 	second.Sig.Group = first.Dot
-	mark := signature.Stat{Ino: 7, CTime: 1, Size: 4, Inspected: int64(time.Hour), Links: 2}
+	stat := signature.Stat{Ino: 7, CTime: 1, Size: 4, Inspected: int64(time.Hour), Links: 2}
 	for p, v := range map[signature.Path]signature.Version{"f": first, "link": second} {
-		c.put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: good, Stat: mark})
+		c.put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}, OnDisk: good, Stat: stat})
 	}
-	c.knowledge = signature.VersionVector{other: 2}
+	c.known = signature.VersionVector{other: 2}
 	c.Step(now, PeerUp{ID: other.Node, Known: signature.VersionVector{other: 2}, Applied: signature.VersionVector{other: 2}})
 	bad := good
 	bad.Hash = hashOf("baad")
-	touched := mark
+	touched := stat
 	touched.CTime = 9
 	for name, ev := range map[string]Repair{
 		"touched since":       {Found: signature.Inspection{Path: "f", Sig: bad, Stat: touched}, Hash: good.Hash},
-		"of another content":  {Found: signature.Inspection{Path: "f", Sig: bad, Stat: mark}, Hash: hashOf("else")},
-		"which is right":      {Found: signature.Inspection{Path: "f", Sig: good, Stat: mark}, Hash: good.Hash},
-		"of a path not known": {Found: signature.Inspection{Path: "none", Sig: bad, Stat: mark}, Hash: good.Hash},
+		"of another content":  {Found: signature.Inspection{Path: "f", Sig: bad, Stat: stat}, Hash: hashOf("else")},
+		"which is right":      {Found: signature.Inspection{Path: "f", Sig: good, Stat: stat}, Hash: good.Hash},
+		"of a path not known": {Found: signature.Inspection{Path: "none", Sig: bad, Stat: stat}, Hash: good.Hash},
 	} {
 		if fx := c.Step(now, ev); fx.Save || len(fx.Fetch) > 0 || len(fx.Apply) > 0 {
 			t.Errorf("%s: %+v", name, fx)
 		}
 	}
 
-	fx := c.Step(now, Repair{Found: signature.Inspection{Path: "link", Sig: bad, Stat: mark}, Hash: good.Hash})
+	fx := c.Step(now, Repair{Found: signature.Inspection{Path: "link", Sig: bad, Stat: stat}, Hash: good.Hash})
 	if !fx.Save || len(fx.Fetch) != 1 || len(fx.Fetch[0].Items) == 0 {
 		t.Fatalf("not fetched: %+v", fx)
 	}
@@ -85,7 +85,7 @@ func TestSpoilt(t *testing.T) {
 		if task.Expect.Hash != bad.Hash || task.Keep == nil || task.Target.Hash != good.Hash {
 			t.Errorf("%s: %+v", p, task)
 		}
-		if r := c.get(p); !holdsFirst(c, r) || r.OnDisk.Hash != good.Hash {
+		if r := c.get(p); !winnerApplied(c, r) || r.OnDisk.Hash != good.Hash {
 			t.Errorf("%s: %+v", p, r)
 		}
 	}

@@ -30,66 +30,66 @@ const (
 // StatusOf tells how a path stands, and for people why.
 func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 	r := c.get(p)
-	if d, ok := c.disputes[p]; ok {
+	if d, ok := c.comparer.disputes[p]; ok {
 		return Disputed, d.Text
 	}
 	if c.ignored(r) {
 		return Ignored, "ignored there"
 	}
-	if s, ok := c.retry[p]; ok && (s.tries > 1 || s.kind == Blocked) {
+	if s, ok := c.pending.retry[p]; ok && (s.tries > 1 || s.kind == Blocked) {
 		why := s.why
 		if s.err != nil {
 			why += ": " + s.err.Error()
 		}
-		if s.own() {
+		if s.isMount() {
 			return Ignored, why
 		}
 		if s.kind == Busy { // some program writes it: it gets on by itself
 			return InFlight, why
 		}
-		if s.look {
+		if s.inspection {
 			return Unreadable, why
 		}
 		return CannotApply, why
 	}
 	d := c.pending.all[p]
 	switch {
-	case d != nil && c.stages(p):
+	case d != nil && c.points.stages(p):
 		return InFlight, "its unit " + waitsForPoint
-	case d != nil && c.barred[p]:
-		why, _ := c.shut(p)
+	case d != nil && c.pending.blocked[p]:
+		why, _ := c.units.blocked(p)
 		return Deferred, "its unit " + why
-	case d != nil && c.brake.aside[p] && c.brake.pulled():
+	case d != nil && c.brake.braked[p] && c.brake.pulled():
 		return Deferred, "a deletion, by the brake"
 	case len(distinct(r.Versions)) > 1:
 		return Undecided, ""
 	case d != nil:
-		if _, _, is := c.missing(now, p); is { // not at once: what is written through a mapping there is listed only after a while
+		if _, _, is := c.fetcher.missing(now, p); is { // not at once: what is written through a mapping there is listed only after a while
 			return CannotApply, "no connected node has its content"
 		}
 		return InFlight, "listed, and not landed yet"
-	case c.applying[p], c.looking[p] > 0, c.dirty.has(p), c.moves(p):
+	case c.applier.active[p], c.inspector.running[p] > 0, c.inspector.dirty.has(p), c.inspector.unsettled(p):
 		return InFlight, "being looked at"
-	case c.local[p]:
+	case c.pending.local[p]:
 		return LocalOnly, "changed there, where the tree is receive-only or another holds the unit"
-	case c.unbornAt(p):
+	case c.recorder.isPostponed(p):
 		return LocalOnly, "found there, and not known yet whether that node may change it"
-	case c.lacking[p]:
+	case c.pending.xattrsDropped[p]:
 		return XattrsDropped, "the disk there does not keep all of its attributes"
 	}
 	return InSync, ""
 }
 
 // unbornAt tells whether something stands at p of which no version may be made yet.
-func (c *Core) unbornAt(p signature.Path) bool {
-	_, ok := c.unborn[p]
+func (rc *recorder) isPostponed(p signature.Path) bool {
+	_, ok := rc.postponed[p]
 	return ok
 }
 
 // moves tells whether a path is gone or moving, which rests before it counts.
-func (c *Core) moves(p signature.Path) bool {
-	_, gone := c.gone[p]
-	_, moving := c.moving[p]
+func (in *inspector) unsettled(p signature.Path) bool {
+	_, gone := in.vanished[p]
+	_, moving := in.changing[p]
 	return gone || moving
 }
 
@@ -100,8 +100,8 @@ func (c *Core) moves(p signature.Path) bool {
 func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signature.Path, more bool) {
 	some := map[signature.Path]bool{}
 	for _, all := range []iter.Seq[signature.Path]{
-		maps.Keys(c.disputes), maps.Keys(c.retry), maps.Keys(c.conflicts), maps.Keys(c.barred), maps.Keys(c.brake.aside),
-		maps.Keys(c.local), maps.Keys(c.lacking), maps.Keys(c.unborn), maps.Keys(c.pending.all),
+		maps.Keys(c.comparer.disputes), maps.Keys(c.pending.retry), maps.Keys(c.conflicts.open), maps.Keys(c.pending.blocked), maps.Keys(c.brake.braked),
+		maps.Keys(c.pending.local), maps.Keys(c.pending.xattrsDropped), maps.Keys(c.recorder.postponed), maps.Keys(c.pending.all),
 	} {
 		first, left := firstOf(all, max-len(some), func(p signature.Path) bool { return !some[p] && keep(p) })
 		for _, p := range first {
@@ -114,7 +114,7 @@ func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signa
 
 // firstOf returns the first n, in order, of what keep keeps of all, and whether there are more.
 func firstOf(all iter.Seq[signature.Path], n int, keep func(signature.Path) bool) (first []signature.Path, more bool) {
-	cut := func() {
+	trim := func() {
 		slices.Sort(first)
 		more = more || len(first) > n
 		first = first[:min(n, len(first))]
@@ -124,9 +124,9 @@ func firstOf(all iter.Seq[signature.Path], n int, keep func(signature.Path) bool
 			continue
 		}
 		if first = append(first, p); len(first) > 2*n {
-			cut()
+			trim()
 		}
 	}
-	cut()
+	trim()
 	return first, more
 }

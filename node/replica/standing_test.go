@@ -22,7 +22,7 @@ func TestStanding(t *testing.T) {
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
 	c.Step(now, BlockUnits{Reasons: map[string]string{"shut": "runs here"}})
 	c.Step(now, PeerUp{ID: other.Node, Applied: signature.VersionVector{other: 9}})
-	fx := c.Step(now, cutOf(6, map[signature.Path]signature.Version{
+	fx := c.Step(now, changesetOf(6, map[signature.Path]signature.Version{
 		"here": othersVersion(1, folder), "shut": othersVersion(2, folder), "left": othersVersion(3, file("left")),
 		"comes": othersVersion(4, file("comes")), "nowhere": othersVersion(5, file("nowhere")),
 	}))

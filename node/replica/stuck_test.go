@@ -13,9 +13,9 @@ import (
 var other = signature.Actor{Node: signature.NodeID{2}, Incarnation: 1}
 
 // cutOf is a cut of another node's versions: those of the map, in order of their seq.
-func cutOf(known uint64, listed map[signature.Path]signature.Version) ChangesetIn {
+func changesetOf(known uint64, versions map[signature.Path]signature.Version) ChangesetIn {
 	ev := ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: known}}}
-	for p, v := range listed {
+	for p, v := range versions {
 		ev.Changeset.Paths = append(ev.Changeset.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{v}})
 	}
 	return ev
@@ -48,7 +48,7 @@ func TestReceiveOnlyFolderComesBack(t *testing.T) {
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
 	link := signature.Signature{Type: signature.Symlink, Target: "one"}
 	c.Step(now, PeerUp{ID: other.Node})
-	fx := c.Step(now, cutOf(3, map[signature.Path]signature.Version{"d": othersVersion(1, folder), "d/e": othersVersion(2, folder), "d/e/l": othersVersion(3, link)}))
+	fx := c.Step(now, changesetOf(3, map[signature.Path]signature.Version{"d": othersVersion(1, folder), "d/e": othersVersion(2, folder), "d/e/l": othersVersion(3, link)}))
 	if did := carryOut(c, now, fx); len(did) != 3 {
 		t.Fatalf("applied %v", did)
 	}
@@ -67,7 +67,7 @@ func TestReceiveOnlyFolderComesBack(t *testing.T) {
 		t.Fatalf("changed here: %v", got)
 	}
 	link.Target = "two"
-	did := carryOut(c, now, c.Step(now, cutOf(4, map[signature.Path]signature.Version{"d/e/l": othersVersion(4, link)})))
+	did := carryOut(c, now, c.Step(now, changesetOf(4, map[signature.Path]signature.Version{"d/e/l": othersVersion(4, link)})))
 	if !did["d"] || !did["d/e"] || !did["d/e/l"] || c.State().Pending != 0 {
 		t.Errorf("applied %v, %d pending", did, c.State().Pending)
 	}
@@ -81,7 +81,7 @@ func TestIgnoredIsNotStuck(t *testing.T) {
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1},
 		Ignored: func(signature.Path, bool) bool { return ignored }}, index.NewMemory(), Start{})
 	c.Step(now, PeerUp{ID: other.Node})
-	fx := c.Step(now, cutOf(1, map[signature.Path]signature.Version{"l": othersVersion(1, signature.Signature{Type: signature.Symlink, Target: "x"})}))
+	fx := c.Step(now, changesetOf(1, map[signature.Path]signature.Version{"l": othersVersion(1, signature.Signature{Type: signature.Symlink, Target: "x"})}))
 	c.Step(now, Applied{Results: []ApplyResult{{Task: fx.Apply[0], Outcome: Blocked, Err: errors.New("immutable")}}})
 	fx = c.Step(now, Hinted{Paths: []signature.Path{"secret"}})
 	var ev Inspected
@@ -108,12 +108,12 @@ func TestCTimeAhead(t *testing.T) {
 		again bool
 	}{{-time.Second, false}, {-time.Millisecond, true}, {time.Second, true}, {time.Hour, false}} {
 		c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, index.NewMemory(), Start{})
-		at, looks := now, 0
+		at, inspections := now, 0
 		fx := c.Step(at, Hinted{Paths: []signature.Path{"l"}})
 		for range 20 {
 			var ev Inspected
 			for _, task := range fx.Inspect {
-				looks++
+				inspections++
 				m := signature.Stat{CTime: at.Add(tt.ctime).UnixNano(), Inspected: at.UnixNano(), Ino: 7, Links: 1}
 				ev.Results = append(ev.Results, InspectResult{Task: task, Found: signature.Inspection{Path: task.Path, Sig: signature.Signature{Type: signature.Symlink, Target: "x"}, Stat: m}})
 			}
@@ -123,8 +123,8 @@ func TestCTimeAhead(t *testing.T) {
 			at = at.Add(100 * time.Millisecond)
 			fx = c.Step(at, Tick{})
 		}
-		if looks > 1 != tt.again {
-			t.Errorf("ctime %s from the look: %d looks", tt.ctime, looks)
+		if inspections > 1 != tt.again {
+			t.Errorf("ctime %s from the look: %d looks", tt.ctime, inspections)
 		}
 	}
 }
@@ -136,7 +136,7 @@ func TestNeeds(t *testing.T) {
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
 	theirs := othersVersion(1, file("theirs", 0o644))
-	b.cut(1, map[signature.Path]signature.Version{"f": theirs})
+	b.receive(1, map[signature.Path]signature.Version{"f": theirs})
 	for _, c := range []struct {
 		p       signature.Path
 		content string
@@ -167,7 +167,7 @@ func TestMountIsNotStuck(t *testing.T) {
 	}
 	c = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, index.NewMemory(), Start{})
 	c.Step(now, PeerUp{ID: other.Node})
-	fx := c.Step(now, cutOf(1, map[signature.Path]signature.Version{"up": othersVersion(1, signature.Signature{Type: signature.Symlink, Target: "x"})}))
+	fx := c.Step(now, changesetOf(1, map[signature.Path]signature.Version{"up": othersVersion(1, signature.Signature{Type: signature.Symlink, Target: "x"})}))
 	c.Step(now, Applied{Results: []ApplyResult{{Task: fx.Apply[0], Outcome: Blocked, Err: mounted}}})
 	if got := c.Stuck(10); len(got) != 1 {
 		t.Errorf("stuck: %+v", got)

@@ -19,7 +19,7 @@ const (
 )
 
 // lookRest is how long it rests where a look has to tell first what is there.
-const lookRest = 50 * time.Millisecond
+const swapInspectWait = 50 * time.Millisecond
 
 // A SwapTask asks for a unit's folder to be replaced by one that is made ready beside it.
 type SwapTask struct {
@@ -27,11 +27,11 @@ type SwapTask struct {
 	// Tasks are all the paths that the unit shall have, its folder first, each behind
 	// its own folder. None: the unit shall be gone. Name is a path of the live tree, of
 	// FromLink one of an earlier task. Expect, Mark and Keep say nothing.
-	Tasks   []ApplyTask
-	Branch  signature.Dot
-	Verdict signature.Verdict
-	gone    []ApplyTask // what it shows now and shall not
-	point   PointID     // that Tasks are, if they are one
+	Tasks    []ApplyTask
+	Branch   signature.Dot
+	Verdict  signature.Verdict
+	removals []ApplyTask // what it shows now and shall not
+	point    PointID     // that Tasks are, if they are one
 }
 
 // Swapped answers an Effects.Swap.
@@ -49,72 +49,72 @@ type Swapped struct {
 func (Swapped) event() {}
 
 // planSwap makes a swap of what a unit's listing says, once all of its contents are here.
-func (c *Core) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) {
+func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) {
 	switch {
-	case u.swapping || len(c.applying) > 0:
+	case u.swapping || len(us.applier.active) > 0:
 		return
 	case u.retry.After(now):
 		wake.by(u.retry)
 		return
 	}
-	if c.bare(u.name) {
-		c.endSwap(u, fx)
+	if us.absent(u.name) {
+		us.endSwap(u, fx)
 		return
 	}
-	differs, facts := false, true
-	for p, d := range c.pending.all {
-		if name, ok := c.cfg.Unit(p); !ok || name != u.name {
+	differs, onlyMetadata := false, true
+	for p, d := range us.pending.all {
+		if name, ok := us.cfg.Unit(p); !ok || name != u.name {
 			continue
 		}
-		if c.untold(p) {
+		if us.echo.unresolved(p) {
 			return
 		}
 		differs = true
-		facts = facts && d.typ == signature.Folder && c.get(p).OnDisk.Type == signature.Folder
-		if d.content && !d.same && !c.isStaged(p, d) && !c.here(p, d) && len(c.linked[d.group]) == 0 && !c.serves(p, c.staged[p].of) {
+		onlyMetadata = onlyMetadata && d.typ == signature.Folder && us.get(p).OnDisk.Type == signature.Folder
+		if d.content && !d.same && !us.fetcher.isStaged(p, d) && !us.pending.hasLocalSource(p, d) && len(us.links.groups[d.group]) == 0 && !us.usableInSwap(p, us.fetcher.staged[p].target) {
 			return // it is being fetched
 		}
 	}
-	if !differs || facts { // folders' facts alone mix nothing: a crash may have left their times
-		c.endSwap(u, fx)
+	if !differs || onlyMetadata { // folders' facts alone mix nothing: a crash may have left their times
+		us.endSwap(u, fx)
 		return
 	}
-	follows := c.points.units[u.name]
-	if follows.swapsByPoint() && (follows.stays || !c.listsPoint(follows)) {
+	follows := us.points.all[u.name]
+	if follows.swapsByPoint() && (follows.paused || !us.points.indexAtPoint(follows)) {
 		return // the variant that stands here is of one moment, and so shall the next one be
 	}
-	task := SwapTask{Unit: u.name, Branch: u.line, Verdict: u.verdict}
+	task := SwapTask{Unit: u.name, Branch: u.branch, Verdict: u.verdict}
 	groups := map[signature.Dot]int{}
-	for _, r := range c.recordsOf(u.name) {
-		t, ok := c.targetOf(r)
-		if !ok || c.ignored(r) {
+	for _, r := range us.recordsOf(u.name) {
+		t, ok := us.targetOf(r)
+		if !ok || us.ignored(r) {
 			continue
 		}
 		a := ApplyTask{Path: r.Path, Version: t.Version, Form: t.Form, Target: t.Sig, Expect: r.OnDisk, Stat: r.Stat}
 		if !t.Sig.Exists() {
-			task.gone = append(task.gone, a)
+			task.removals = append(task.removals, a)
 			continue
 		}
-		if !c.swapContent(&a, r, t, task.Tasks, groups) {
-			s := c.staged[r.Path]
-			if !c.serves(r.Path, s.of) || t.Form != signature.Plain || t.Sig.Type != signature.File {
+		if !us.swapContent(&a, r, t, task.Tasks, groups) {
+			s := us.fetcher.staged[r.Path]
+			if !us.usableInSwap(r.Path, s.target) || t.Form != signature.Plain || t.Sig.Type != signature.File {
 				return
 			}
-			a.Version, a.Target, a.Source, a.Staged = s.of.Version, s.of.Sig, FromStaging, s.Staged
+			a.Version, a.Target, a.Source, a.Staged = s.target.Version, s.target.Sig, FromStaging, s.Staged
 		}
 		task.Tasks = append(task.Tasks, a)
 	}
-	for _, a := range slices.Concat(task.Tasks, task.gone) {
-		a.Keep = keeps(c.get(a.Path), target{a.Version, a.Form, a.Target})
+	for _, a := range slices.Concat(task.Tasks, task.removals) {
+		a.Keep = toKeep(us.get(a.Path), target{a.Version, a.Form, a.Target})
 		fx.Journal = append(fx.Journal, a.entry())
-		c.applying[a.Path] = true
+		us.applier.active[a.Path] = true
 		fx.Cleared = slices.DeleteFunc(fx.Cleared, func(p signature.Path) bool { return p == a.Path })
 	}
 	if parent, ok := unitFolder(u.name).Parent(); ok {
-		c.applying[parent] = true // its mtime moves by our hand
+		us.applier.active[parent] = true // its mtime moves by our hand
 	}
 	if follows.guarded() {
-		task.point = follows.moment()
+		task.point = follows.latest()
 	}
 	u.swapping, fx.Save = true, true
 	fx.Swap = append(fx.Swap, task)
@@ -122,42 +122,42 @@ func (c *Core) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) 
 
 // SwapsAgain tells whether a swap that has failed is about to be tried again. It needs a point for that.
 func (c *Core) SwapsAgain(now time.Time, name string) bool {
-	u := c.units[name]
+	u := c.units.splits[name]
 	return u != nil && u.swap && !u.hold && u.retry.Sub(now) <= swapAgain
 }
 
 // bare tells whether nothing of a unit stands on this disk: then no variant can be mixed
 // with another, and what is listed lands path by path.
-func (c *Core) bare(name string) bool {
-	return !c.unseen.is && !slices.ContainsFunc(c.recordsOf(name), func(r signature.Record) bool { return r.OnDisk.Exists() })
+func (us *unitSet) absent(name string) bool {
+	return !us.inspector.firstScan.running && !slices.ContainsFunc(us.recordsOf(name), func(r signature.Record) bool { return r.OnDisk.Exists() })
 }
 
 // An instant is what the winner showed at a path when its content was asked for. What runs
 // there may write without pause, and never would all of its latest be here at once: so the
 // unit is made of such instants, and goes on from them as any other does.
-type instant struct {
+type fetchedTarget struct {
 	target
-	line signature.Dot // that the unit was listed in
+	branch signature.Dot // that the unit was listed in
 }
 
 // instantOf says of which instant a content is to be, for a unit whose disk has to follow.
-func (c *Core) instantOf(it FetchItem) (m instant, ok bool) {
-	if !c.swaps(it.Path) {
+func (us *unitSet) targetToFetch(it FetchItem) (m fetchedTarget, ok bool) {
+	if !us.awaitsSwap(it.Path) {
 		return m, false
 	}
-	t, ok := c.targetOf(c.get(it.Path))
-	alone := t.Version.Sig.Group.IsZero() && len(c.linked[t.Version.Dot]) == 0
-	return instant{t, c.unitOf(it.Path).line}, ok && t.Version.Dot == it.Dot && t.Form == signature.Plain && t.Sig.Hash == it.Hash && alone
+	t, ok := us.targetOf(us.get(it.Path))
+	alone := t.Version.Sig.Group.IsZero() && len(us.links.groups[t.Version.Dot]) == 0
+	return fetchedTarget{t, us.at(it.Path).branch}, ok && t.Version.Dot == it.Dot && t.Form == signature.Plain && t.Sig.Hash == it.Hash && alone
 }
 
 // serves tells whether an instant may stand at p for want of a later one.
-func (c *Core) serves(p signature.Path, m instant) bool {
-	return !m.Version.Dot.IsZero() && c.swaps(p) && c.unitOf(p).line == m.line && !c.pointUnitOf(p).swapsByPoint()
+func (us *unitSet) usableInSwap(p signature.Path, m fetchedTarget) bool {
+	return !m.Version.Dot.IsZero() && us.awaitsSwap(p) && us.at(p).branch == m.branch && !us.points.at(p).swapsByPoint()
 }
 
 // swapContent finds where a path's content comes from, and says false while it must
 // still be fetched.
-func (c *Core) swapContent(a *ApplyTask, r signature.Record, t target, before []ApplyTask, groups map[signature.Dot]int) bool {
+func (us *unitSet) swapContent(a *ApplyTask, r signature.Record, t target, before []ApplyTask, groups map[signature.Dot]int) bool {
 	if !t.Sig.Linkable() {
 		return true
 	}
@@ -171,18 +171,18 @@ func (c *Core) swapContent(a *ApplyTask, r signature.Record, t target, before []
 	if t.Sig.Type != signature.File || t.Sig.Size == 0 {
 		return true
 	}
-	if s, ok := c.staged[r.Path]; ok && s.hash == t.Sig.Hash {
+	if s, ok := us.fetcher.staged[r.Path]; ok && s.hash == t.Sig.Hash {
 		a.Source, a.Staged = FromStaging, s.Staged
 		return true
 	}
-	if !c.noLocal[r.Path] && r.OnDisk.SameContent(t.Sig) {
+	if !us.pending.noLocalSource[r.Path] && r.OnDisk.SameContent(t.Sig) {
 		a.Source, a.Name = FromCopy, r.Path
 		return true
 	}
 	found := false
-	if !c.noLocal[r.Path] {
-		c.ix.ByHash(t.Sig.Hash, func(q signature.Path) bool {
-			if qr := c.get(q); q != r.Path && qr.OnDisk.Type == signature.File && qr.Applied.Form == signature.Plain {
+	if !us.pending.noLocalSource[r.Path] {
+		us.ix.ByHash(t.Sig.Hash, func(q signature.Path) bool {
+			if qr := us.get(q); q != r.Path && qr.OnDisk.Type == signature.File && qr.Applied.Form == signature.Plain {
 				a.Source, a.Name, found = FromCopy, q, true
 			}
 			return !found
@@ -192,29 +192,29 @@ func (c *Core) swapContent(a *ApplyTask, r signature.Record, t target, before []
 }
 
 // swapped takes in what became of a swap.
-func (c *Core) swapped(now time.Time, ev Swapped, fx *Effects) {
-	clear(c.applying)
-	c.gen++
-	u := c.unit(ev.Task.Unit)
-	before := u.held()
+func (us *unitSet) swapped(now time.Time, ev Swapped, fx *Effects) {
+	clear(us.applier.active)
+	us.echo.gen++
+	u := us.ensure(ev.Task.Unit)
+	before := u.whyBlocked()
 	u.swapping = false
-	c.headsDue, fx.Save = true, true
-	for _, t := range slices.Concat(ev.Task.Tasks, ev.Task.gone) {
+	us.headsDue, fx.Save = true, true
+	for _, t := range slices.Concat(ev.Task.Tasks, ev.Task.removals) {
 		fx.Cleared = append(fx.Cleared, t.Path)
-		c.touched[t.Path] = c.gen
+		us.echo.touched[t.Path] = us.echo.gen
 		if t.Source == FromStaging && ev.Done {
-			c.dropStaged(t.Path)
+			us.fetcher.dropStaged(t.Path)
 		}
 	}
 	for _, p := range slices.Concat(ev.Spent, ev.NoContent) {
-		c.dropStaged(p)
+		us.fetcher.dropStaged(p)
 	}
 	if parent, ok := unitFolder(u.name).Parent(); ok {
-		c.touched[parent] = c.gen
+		us.echo.touched[parent] = us.echo.gen
 	}
 	if !ev.Done {
 		u.rest = min(max(2*u.rest, swapAgain), swapAgainMost)
-		if ev.Task.Branch != u.line { // another has won meanwhile
+		if ev.Task.Branch != u.branch { // another has won meanwhile
 			u.rest = swapAgain
 		}
 		u.retry, u.why = now.Add(u.rest), "not done"
@@ -222,57 +222,57 @@ func (c *Core) swapped(now time.Time, ev Swapped, fx *Effects) {
 			u.why = ev.Err.Error()
 		}
 		for _, p := range ev.NoContent {
-			u.retry, u.why = now.Add(lookRest), ""
-			if r := c.get(p); r.OnDisk.Type == signature.File {
-				c.dirty.by(p, time.Time{}) // it may show something else by now
-				if t, ok := c.targetOf(r); ok && r.OnDisk.SameContent(t.Sig) {
+			u.retry, u.why = now.Add(swapInspectWait), ""
+			if r := us.get(p); r.OnDisk.Type == signature.File {
+				us.inspector.dirty.by(p, time.Time{}) // it may show something else by now
+				if t, ok := us.targetOf(r); ok && r.OnDisk.SameContent(t.Sig) {
 					continue
 				}
 			}
-			c.noLocal[p] = true
+			us.pending.noLocalSource[p] = true
 		}
 		for _, t := range ev.Task.Tasks {
-			c.pending.stir(t.Path)
+			us.pending.requeue(t.Path)
 		}
-		c.noticeHold(u, before, fx)
+		us.noticeBlocked(u, before, fx)
 		return
 	}
 	for i, t := range ev.Task.Tasks {
-		c.applied(now, ApplyResult{Task: t, Found: ev.Found[i], XattrsDropped: ev.Found[i].Sig.Xattrs != t.Target.Xattrs})
+		us.applier.taskDone(now, ApplyResult{Task: t, Found: ev.Found[i], XattrsDropped: ev.Found[i].Sig.Xattrs != t.Target.Xattrs})
 	}
-	for _, t := range ev.Task.gone {
-		c.applied(now, ApplyResult{Task: t, Found: signature.Inspection{Path: t.Path, Sig: signature.Signature{Type: signature.Absent}}})
+	for _, t := range ev.Task.removals {
+		us.applier.taskDone(now, ApplyResult{Task: t, Found: signature.Inspection{Path: t.Path, Sig: signature.Signature{Type: signature.Absent}}})
 	}
-	c.count.Swaps++
-	if follows := c.points.units[u.name]; follows != nil && follows.Follows {
-		c.reached(follows, ev.Task.point, fx)
+	us.count.Swaps++
+	if follows := us.points.all[u.name]; follows != nil && follows.Follows {
+		us.points.reached(follows, ev.Task.point, fx)
 	}
-	if ev.Task.Branch == u.line { // else another has won meanwhile
-		c.endSwap(u, fx)
+	if ev.Task.Branch == u.branch { // else another has won meanwhile
+		us.endSwap(u, fx)
 	}
 }
 
 // unversioned takes in what a user has made of a path whose unit is about to be replaced.
-func (c *Core) unversioned(r signature.Record, l signature.Inspection) {
-	c.leftInode(r.Path, r.Stat, l.Stat)
-	r.Applied, r.OnDisk, r.Stat = signature.Applied{Form: signature.Plain}, l.Sig, l.Stat
-	if !l.Sig.Exists() {
+func (rc *recorder) noteUnversioned(r signature.Record, found signature.Inspection) {
+	rc.links.leftInode(r.Path, r.Stat, found.Stat)
+	r.Applied, r.OnDisk, r.Stat = signature.Applied{Form: signature.Plain}, found.Sig, found.Stat
+	if !found.Sig.Exists() {
 		r.Applied, r.Stat = signature.Applied{}, signature.Stat{}
 	}
-	c.put(r)
+	rc.put(r)
 }
 
 // endSwap lets a unit go on whose disk has followed.
-func (c *Core) endSwap(u *splitUnit, fx *Effects) {
-	before := u.held()
+func (us *unitSet) endSwap(u *splitUnit, fx *Effects) {
+	before := u.whyBlocked()
 	u.swap, u.why, u.retry, u.rest = false, "", time.Time{}, 0
-	c.turn(u)
+	us.voidInspections(u)
 	fx.Save = true
-	c.noticeHold(u, before, fx)
-	c.scan(unitFolder(u.name)) // what came meanwhile could not be told
-	for p := range c.pending.all {
-		if name, ok := c.cfg.Unit(p); ok && name == u.name {
-			c.review(p)
+	us.noticeBlocked(u, before, fx)
+	us.inspector.scan(unitFolder(u.name)) // what came meanwhile could not be told
+	for p := range us.pending.all {
+		if name, ok := us.cfg.Unit(p); ok && name == u.name {
+			us.pending.review(p)
 		}
 	}
 }

@@ -14,7 +14,7 @@ func lost(t *testing.T) *bench {
 	t.Helper()
 	b := apart(t)
 	b.step(theirs(true))
-	ev := line(9)
+	ev := newBranch(9)
 	ev.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
 	b.fetch = nil
 	b.step(ev)
@@ -55,7 +55,7 @@ func (b *bench) refused(first SwapTask, d time.Duration, spent ...signature.Path
 				}
 			}
 			for _, task := range fx.Inspect {
-				then = append(then, Inspected{Results: []InspectResult{{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)}}})
+				then = append(then, Inspected{Results: []InspectResult{{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)}}})
 			}
 		}
 		b.now = b.now.Add(100 * time.Millisecond)
@@ -110,8 +110,8 @@ func TestSwapWithoutItsContent_I9(t *testing.T) {
 func TestWinnerWritesOn_I9(t *testing.T) {
 	b := lost(t)
 	first := *b.fetch
-	later := cutOf(11, map[signature.Path]signature.Version{"c/g": othersVersion(11, file("written on", 0o644))})
-	later.Changeset.Units = line(9).Changeset.Units
+	later := changesetOf(11, map[signature.Path]signature.Version{"c/g": othersVersion(11, file("written on", 0o644))})
+	later.Changeset.Units = newBranch(9).Changeset.Units
 	later.Changeset.Units[0].Whole = false
 	b.step(later)
 	fx := b.Step(b.now, Fetched{Batch: first.Batch, Items: []FetchedItem{{FetchItem: first.Items[0], Outcome: Got}}})
@@ -124,7 +124,7 @@ func TestWinnerWritesOn_I9(t *testing.T) {
 			t.Errorf("c/g is made as %+v", task)
 		}
 		b.put(task.Path, task.Target, 40, 1)
-		done.Found = append(done.Found, b.look(task.Path, signature.Signature{}, signature.Stat{}))
+		done.Found = append(done.Found, b.inspect(task.Path, signature.Signature{}, signature.Stat{}))
 	}
 	delete(b.disk, "c/f")
 	b.fetch = nil
@@ -166,7 +166,7 @@ func TestLookFromAnotherLine_I9(t *testing.T) {
 		b.put(late, file("of the line before", 0o644), 30, 1)
 		var found Inspected
 		for _, task := range b.Step(b.now, Hinted{Paths: []signature.Path{late}}).Inspect {
-			found.Results = append(found.Results, InspectResult{Task: task, Found: b.look(task.Path, task.OnDisk, task.Stat)})
+			found.Results = append(found.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)})
 		}
 		delete(b.disk, late)
 		b.Step(b.now, ev)
@@ -182,11 +182,11 @@ func TestLookFromAnotherLine_I9(t *testing.T) {
 	done := Swapped{Task: swap, Done: true}
 	for _, task := range swap.Tasks {
 		b.put(task.Path, task.Target, 40, 1)
-		done.Found = append(done.Found, b.look(task.Path, signature.Signature{}, signature.Stat{}))
+		done.Found = append(done.Found, b.inspect(task.Path, signature.Signature{}, signature.Stat{}))
 	}
 	during(b, "displaced", done)
 
-	again := line(12)
+	again := newBranch(12)
 	again.Changeset.Units[0].Verdict.Round = 2
 	again.Changeset.Known[signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}] = b.Seq()
 	during(b, "held already", again)

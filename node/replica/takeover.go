@@ -10,23 +10,23 @@ import (
 )
 
 // taking says what becomes of a unit's listings in a cut.
-type taking uint8
+type mergeMode uint8
 
 const (
-	merge taking = iota // both sides list the unit in one line
-	void                // they are of a line that is closed, or not ours to judge yet
-	adopt               // they are all of the line that counts
+	merge mergeMode = iota // both sides list the unit in one line
+	void                   // they are of a line that is closed, or not ours to judge yet
+	adopt                  // they are all of the line that counts
 )
 
 // A takeover is a cut's word on units, as it is being taken in.
-type takeover struct {
+type unitMerge struct {
 	c     *Core
-	how   map[string]taking
+	how   map[string]mergeMode
 	whole map[string]map[signature.Path][]signature.Version // of units to be adopted
 }
 
 // of says what becomes of a listing at p.
-func (t *takeover) of(p signature.Path) taking {
+func (t *unitMerge) of(p signature.Path) mergeMode {
 	if t.how == nil || withoutVoid {
 		return merge
 	}
@@ -37,31 +37,31 @@ func (t *takeover) of(p signature.Path) taking {
 	if how, told := t.how[name]; told {
 		return how
 	}
-	if u := t.c.units[name]; u != nil && !u.line.IsZero() {
+	if u := t.c.units.splits[name]; u != nil && !u.branch.IsZero() {
 		return void // the sender lists it in no line
 	}
 	return merge
 }
 
 // belied looks for what no correct node says of units.
-func (c *Core) belied(cut signature.Changeset) *Notice {
-	if len(cut.Units) == 0 {
+func (c *Core) checkUnits(cs signature.Changeset) *Notice {
+	if len(cs.Units) == 0 {
 		return nil
 	}
-	full := len(c.units)
-	for _, u := range c.units {
-		if u.light() {
+	full := len(c.units.splits)
+	for _, u := range c.units.splits {
+		if u.onlyDivergences() {
 			full--
 		}
 	}
-	for _, s := range cut.Units {
-		if !cut.Known.CoversAll(s.Dots()) {
+	for _, s := range cs.Units {
+		if !cs.Known.CoversAll(s.Dots()) {
 			return &Notice{Kind: NoticeAlarm, Path: unitFolder(s.Name), Text: "peer tells of a unit what it does not know; nothing of it is taken in"}
 		}
-		if u := c.units[s.Name]; !marksOnly(s) && (u == nil || u.light()) {
+		if u := c.units.splits[s.Name]; !onlyDivergences(s) && (u == nil || u.onlyDivergences()) {
 			full++
 		}
-		if !s.Branch.IsZero() && !s.Whole && !c.knowledge.Covers(s.Branch) {
+		if !s.Branch.IsZero() && !s.Whole && !c.known.Covers(s.Branch) {
 			return &Notice{Kind: NoticeAlarm, Path: unitFolder(s.Name), Text: "peer lists a unit in a line that is new here, and not all of it; nothing of it is taken in"}
 		}
 	}
@@ -72,70 +72,72 @@ func (c *Core) belied(cut signature.Changeset) *Notice {
 }
 
 // takeUnits takes in what a cut says of units, before its listings.
-func (c *Core) takeUnits(now time.Time, cut signature.Changeset, fx *Effects) takeover {
-	t := takeover{c: c}
-	if len(cut.Units)+len(c.units) == 0 {
+func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effects) unitMerge {
+	t := unitMerge{c: us.Core}
+	if len(cs.Units)+len(us.splits) == 0 {
 		return t
 	}
-	t.how, t.whole = map[string]taking{}, map[string]map[signature.Path][]signature.Version{}
-	for _, s := range cut.Units {
-		if name, ok := c.cfg.Unit(unitFolder(s.Name)); !ok || name != s.Name {
+	t.how, t.whole = map[string]mergeMode{}, map[string]map[signature.Path][]signature.Version{}
+	for _, s := range cs.Units {
+		if name, ok := us.cfg.Unit(unitFolder(s.Name)); !ok || name != s.Name {
 			continue // this node has other units
 		}
-		if !c.room(s, fx) {
+		if !us.makeRoom(s, fx) {
 			continue
 		}
-		u := c.unit(s.Name)
-		before := u.held()
-		c.joinVerdict(now, u, s.Verdict)
+		u := us.ensure(s.Name)
+		before := u.whyBlocked()
+		us.mergeVerdict(now, u, s.Verdict)
 		u.remember(s.Decisions...)
 		later := u.laterTerms(s)
 		switch {
-		case s.Branch == u.line:
+		case s.Branch == u.branch:
 			t.how[s.Name] = merge
-			c.joinSplit(now, u, s, cut.Known, fx)
+			us.detectSplit(now, u, s, cs.Known, fx)
 		case s.Branch == u.verdict.Branch && s.Whole:
 			t.how[s.Name] = adopt
 			t.whole[s.Name] = map[signature.Path][]signature.Version{}
-			clear(u.marks)
-			c.joinMarks(u, s)
-			u.line, u.swap, u.why = s.Branch, true, ""
+			clear(u.divergences)
+			us.mergeDivergences(u, s)
+			u.branch, u.swap, u.why = s.Branch, true, ""
 			u.split = signature.Split{}
-			c.takeSplit(now, u, s.Split)
+			us.mergeSplit(now, u, s.Split)
 		default:
 			t.how[s.Name] = void
 		}
-		c.overturn(now, u, later, fx)
-		c.noticeHold(u, before, fx)
+		us.overturn(now, u, later, fx)
+		us.noticeBlocked(u, before, fx)
 		fx.Save = true
 	}
 	return t
 }
 
 // light tells whether nothing but marks is known of the unit.
-func (u *splitUnit) light() bool { return !u.hold && u.split.Round == 0 && u.verdict.Round == 0 }
+func (u *splitUnit) onlyDivergences() bool {
+	return !u.hold && u.split.Round == 0 && u.verdict.Round == 0
+}
 
-func marksOnly(s signature.UnitState) bool { return s.Split.Round == 0 && s.Verdict.Round == 0 }
+func onlyDivergences(s signature.UnitState) bool { return s.Split.Round == 0 && s.Verdict.Round == 0 }
 
 // room makes room for what a cut says of a unit. Beyond the bound marks are not taken in,
 // and give way to splits and verdicts: what is changed apart in those units is an ordinary
 // conflict of each path then.
-func (c *Core) room(s signature.UnitState, fx *Effects) bool {
-	if c.units[s.Name] != nil || len(c.units) < maxUnits {
+func (us *unitSet) makeRoom(s signature.UnitState, fx *Effects) bool {
+	if us.splits[s.Name] != nil || len(us.splits) < maxUnits {
 		return true
 	}
-	if !c.crowded {
-		c.crowded = true
+	if !us.crowded {
+		us.crowded = true
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeTooManyUnits, Text: fmt.Sprintf("%d units are changed while nodes are lost: a split brain of any more is not seen, each path in them is decided by itself", maxUnits)})
 	}
-	return !marksOnly(s) && c.giveWay()
+	return !onlyDivergences(s) && us.evictOne()
 }
 
 // giveWay forgets the marks of one unit of which nothing else is known.
-func (c *Core) giveWay() bool {
-	for _, name := range slices.Sorted(maps.Keys(c.units)) {
-		if c.units[name].light() {
-			delete(c.units, name)
+func (us *unitSet) evictOne() bool {
+	for _, name := range slices.Sorted(maps.Keys(us.splits)) {
+		if us.splits[name].onlyDivergences() {
+			delete(us.splits, name)
 			return true
 		}
 	}
@@ -145,7 +147,7 @@ func (c *Core) giveWay() bool {
 // joinVerdict takes in a verdict that others know: the greatest counts. Each has a line of
 // its own, also two for one winner: a line that was left is never gone back to, for who
 // left it knows of it and would not be told it whole again.
-func (c *Core) joinVerdict(now time.Time, u *splitUnit, v signature.Verdict) {
+func (us *unitSet) mergeVerdict(now time.Time, u *splitUnit, v signature.Verdict) {
 	switch n := v.Compare(u.verdict); {
 	case n > 0 || n != 0 && withoutVerdictOrder:
 		u.asked, u.why, u.since, u.verdict = false, "", now, v
@@ -155,11 +157,11 @@ func (c *Core) joinVerdict(now time.Time, u *splitUnit, v signature.Verdict) {
 }
 
 // noticeHold says that a unit has come to be held, or no longer is.
-func (c *Core) noticeHold(u *splitUnit, before string, fx *Effects) {
-	if why := u.held(); why != before {
+func (us *unitSet) noticeBlocked(u *splitUnit, before string, fx *Effects) {
+	if why := u.whyBlocked(); why != before {
 		if why == "" {
 			why = "goes on"
-			c.unbar()
+			us.pending.requeueUnblocked()
 		}
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeUnit, Path: unitFolder(u.name), Text: why})
 	}
@@ -167,28 +169,28 @@ func (c *Core) noticeHold(u *splitUnit, before string, fx *Effects) {
 
 // joinSplit looks for a split between what is known here and what a cut brings, and
 // takes in what its sender knows of one.
-func (c *Core) joinSplit(now time.Time, u *splitUnit, s signature.UnitState, theirs signature.VersionVector, fx *Effects) {
-	c.takeSplit(now, u, s.Split)
+func (us *unitSet) detectSplit(now time.Time, u *splitUnit, s signature.UnitState, theirs signature.VersionVector, fx *Effects) {
+	us.mergeSplit(now, u, s.Split)
 	var parties []signature.Party
-	for k, m := range u.marks {
+	for k, m := range u.divergences {
 		if theirs[k.actor] >= m.seq {
 			continue
 		}
 		for _, o := range s.Divergences {
-			if k.lost == o.Actor.Node && o.Unreachable == k.actor.Node && c.knowledge[o.Actor] < o.Seq {
-				parties = append(parties, signature.Party{Actor: k.actor, Base: theirs[k.actor]}, signature.Party{Actor: o.Actor, Base: c.knowledge[o.Actor]})
+			if k.unreachable == o.Actor.Node && o.Unreachable == k.actor.Node && us.known[o.Actor] < o.Seq {
+				parties = append(parties, signature.Party{Actor: k.actor, Base: theirs[k.actor]}, signature.Party{Actor: o.Actor, Base: us.known[o.Actor]})
 			}
 		}
 	}
-	c.joinMarks(u, s)
-	if len(parties) == 0 || u.verdict.Round > 0 && (u.verdict.Branch.IsZero() || u.line != u.verdict.Branch) {
+	us.mergeDivergences(u, s)
+	if len(parties) == 0 || u.verdict.Round > 0 && (u.verdict.Branch.IsZero() || u.branch != u.verdict.Branch) {
 		return // where a verdict is not carried out yet it will do for these as well
 	}
-	c.findSplit(now, u, parties, fx)
+	us.recordSplit(now, u, parties, fx)
 }
 
 // findSplit records a split between such parties, after the verdict that counts, unless it is known.
-func (c *Core) findSplit(now time.Time, u *splitUnit, parties []signature.Party, fx *Effects) {
+func (us *unitSet) recordSplit(now time.Time, u *splitUnit, parties []signature.Party, fx *Effects) {
 	round := u.verdict.Round + 1
 	known := func(p signature.Party) bool {
 		return u.split.Round == round && slices.ContainsFunc(u.split.Parties, func(q signature.Party) bool { return q.Actor == p.Actor && q.Base <= p.Base })
@@ -196,12 +198,12 @@ func (c *Core) findSplit(now time.Time, u *splitUnit, parties []signature.Party,
 	if !slices.ContainsFunc(parties, func(p signature.Party) bool { return !known(p) }) {
 		return
 	}
-	c.takeSplit(now, u, signature.Split{Round: round, Parties: parties, Found: signature.VersionVector{c.cfg.Self: c.spend(fx)}})
-	c.count.Splits++
+	us.mergeSplit(now, u, signature.Split{Round: round, Parties: parties, Found: signature.VersionVector{us.cfg.Self: us.announceSeq(fx)}})
+	us.count.Splits++
 }
 
 // takeSplit joins what others have found of a split: of the latest round.
-func (c *Core) takeSplit(now time.Time, u *splitUnit, s signature.Split) {
+func (us *unitSet) mergeSplit(now time.Time, u *splitUnit, s signature.Split) {
 	if s.Round == 0 || s.Round < u.split.Round || s.Round <= u.verdict.Round {
 		return
 	}
@@ -227,33 +229,33 @@ func (c *Core) takeSplit(now time.Time, u *splitUnit, s signature.Split) {
 	}
 }
 
-func (c *Core) joinMarks(u *splitUnit, s signature.UnitState) {
+func (us *unitSet) mergeDivergences(u *splitUnit, s signature.UnitState) {
 	for _, m := range s.Divergences {
-		u.markAs(markKey{m.Actor, m.Unreachable}, markSeq{m.Seq, m.Announced, m.Epoch, m.Alone})
+		u.diverge(divergenceKey{m.Actor, m.Unreachable}, divergence{m.Seq, m.Announced, m.Epoch, m.Alone})
 	}
 }
 
 // markAs leaves a mark, or moves it on. More than can be told are not remembered: of a
 // change without one there is no split, but a conflict.
-func (u *splitUnit) markAs(k markKey, m markSeq) {
-	if was, ok := u.marks[k]; ok || len(u.marks) < signature.MaxDivergences {
-		m.told = max(m.told, was.told)
+func (u *splitUnit) diverge(k divergenceKey, m divergence) {
+	if was, ok := u.divergences[k]; ok || len(u.divergences) < signature.MaxDivergences {
+		m.announced = max(m.announced, was.announced)
 		if was.seq > m.seq {
 			m.seq, m.epoch = was.seq, was.epoch
 		}
 		m.alone = m.alone || was.alone
-		u.marks[k] = m
+		u.divergences[k] = m
 	}
 }
 
 // put notes a listing of a unit that is to be adopted.
-func (t *takeover) put(l signature.PathVersions) {
-	name, _ := t.c.cfg.Unit(l.Path)
-	t.whole[name][l.Path] = l.Versions
+func (t *unitMerge) put(pv signature.PathVersions) {
+	name, _ := t.c.cfg.Unit(pv.Path)
+	t.whole[name][pv.Path] = pv.Versions
 }
 
 // finish makes the listings of adopted units what the cut says.
-func (t *takeover) finish(fx *Effects) {
+func (t *unitMerge) finish(fx *Effects) {
 	for _, name := range slices.Sorted(maps.Keys(t.whole)) {
 		theirs := t.whole[name]
 		for _, r := range t.c.recordsOf(name) {
@@ -266,21 +268,21 @@ func (t *takeover) finish(fx *Effects) {
 			r.Versions = theirs[p]
 			t.c.put(r)
 		}
-		t.c.relink(name)
+		t.c.links.relink(name)
 		t.c.headsDue, fx.Save = true, true
 	}
 }
 
 // relink has names linked anew that hold what is listed for them, and were parted from
 // their links while something else was.
-func (c *Core) relink(name string) {
+func (li *linkTracker) relink(name string) {
 	if withoutRelink {
 		return
 	}
-	for _, r := range c.recordsOf(name) {
-		if t, ok := c.targetOf(r); ok && r.OnDisk.Linkable() && holds(r, t) && !c.linkedRight(r, t, r.Stat) {
-			r.Applied.Version = butForLinks(t.Version)
-			c.put(r)
+	for _, r := range li.recordsOf(name) {
+		if t, ok := li.targetOf(r); ok && r.OnDisk.Linkable() && isApplied(r, t) && !li.linkedRight(r, t, r.Stat) {
+			r.Applied.Version = partlyApplied(t.Version)
+			li.put(r)
 		}
 	}
 }
@@ -304,33 +306,33 @@ func (c *Core) recordsOf(name string) []signature.Record {
 
 // tellUnits adds to a cut what its receiver does not know of units, and the line of each
 // unit that it lists anything of.
-func (c *Core) tellUnits(cut *signature.Changeset, known signature.VersionVector) {
-	if len(c.units) == 0 {
+func (us *unitSet) addStates(cs *signature.Changeset, known signature.VersionVector) {
+	if len(us.splits) == 0 {
 		return
 	}
-	listed, there := map[string]bool{}, make(map[signature.Path]bool, len(cut.Paths))
-	for _, l := range cut.Paths {
-		there[l.Path] = true
-		if name, ok := c.cfg.Unit(l.Path); ok {
-			listed[name] = true
+	named, there := map[string]bool{}, make(map[signature.Path]bool, len(cs.Paths))
+	for _, pv := range cs.Paths {
+		there[pv.Path] = true
+		if name, ok := us.cfg.Unit(pv.Path); ok {
+			named[name] = true
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.units)) {
-		u := c.units[name]
+	for _, name := range slices.Sorted(maps.Keys(us.splits)) {
+		u := us.splits[name]
 		s := u.state()
 		if withoutTelling {
 			s.Split = signature.Split{}
 		}
-		if u.empty() || known.CoversAll(s.Dots()) && (s.Branch.IsZero() || !listed[name] && cut.Whole == nil) {
+		if u.empty() || known.CoversAll(s.Dots()) && (s.Branch.IsZero() || !named[name] && cs.Whole == nil) {
 			continue
 		}
 		if s.Whole = !s.Branch.IsZero() && !known.Covers(s.Branch); s.Whole {
-			for _, r := range c.recordsOf(name) {
+			for _, r := range us.recordsOf(name) {
 				if len(r.Versions) > 0 && !there[r.Path] {
-					cut.Paths = append(cut.Paths, signature.PathVersions{Path: r.Path, Versions: r.Versions})
+					cs.Paths = append(cs.Paths, signature.PathVersions{Path: r.Path, Versions: r.Versions})
 				}
 			}
 		}
-		cut.Units = append(cut.Units, s)
+		cs.Units = append(cs.Units, s)
 	}
 }

@@ -50,14 +50,14 @@ func (c *Core) targetOf(r signature.Record) (target, bool) {
 
 // tellsFacts tells whether what is listed for a path says what facts a folder has there: as
 // one, or by having replaced one.
-func tellsFacts(listed []signature.Version) bool {
-	return slices.ContainsFunc(listed, func(v signature.Version) bool {
+func hasFolderMetadata(versions []signature.Version) bool {
+	return slices.ContainsFunc(versions, func(v signature.Version) bool {
 		return v.Sig.Type == signature.Folder || v.Sig.FormerFolder.Set
 	})
 }
 
 // holds tells whether the record's disk shows the target, in its form.
-func holds(r signature.Record, t target) bool {
+func isApplied(r signature.Record, t target) bool {
 	if t.Version.Dot.IsZero() && t.Sig.Type == signature.Absent {
 		return !r.OnDisk.Exists()
 	}
@@ -66,65 +66,65 @@ func holds(r signature.Record, t target) bool {
 
 // review works out again whether a path is pending, in conflict, or changed here
 // on a receive-only node.
-func (c *Core) review(p signature.Path) {
-	r := c.get(p)
+func (pe *pendingSet) review(p signature.Path) {
+	r := pe.get(p)
 	pends := false
 	defer func() {
 		if !pends {
-			c.unpend(p)
+			pe.remove(p)
 		}
 	}()
-	delete(c.local, p)
-	if lacks(r) {
-		c.lacking[p] = true
+	delete(pe.local, p)
+	if lacksXattrs(r) {
+		pe.xattrsDropped[p] = true
 	} else {
-		delete(c.lacking, p)
+		delete(pe.xattrsDropped, p)
 	}
-	if c.ignored(r) {
-		delete(c.conflicts, p)
-		c.factless(p, false)
-		c.forget(p)
+	if pe.ignored(r) {
+		delete(pe.conflicts.open, p)
+		pe.comparer.setNeedsMetadata(p, false)
+		pe.forgetFailures(p)
 		return
 	}
-	t, ok := c.targetOf(r)
+	t, ok := pe.targetOf(r)
 	if contested(r.Versions) {
-		if c.conflicts[p] == nil {
-			c.conflicts[p] = &conflict{}
+		if pe.conflicts.open[p] == nil {
+			pe.conflicts.open[p] = &conflict{}
 		}
-		u, k := c.rule(r, t), c.conflicts[p]
-		k.merges, k.rests = u.merged, u.merged && u.sig.Bare() != t.Sig
+		u, k := pe.conflicts.rule(r, t), pe.conflicts.open[p]
+		k.merges, k.waitsForMerge = u.merged, u.merged && u.sig.Bare() != t.Sig
 	} else {
-		delete(c.conflicts, p)
+		delete(pe.conflicts.open, p)
 	}
-	c.factless(p, ok && t.Form == signature.Implied && t.Version.Dot.IsZero() && !c.orphaned(r))
+	pe.comparer.setNeedsMetadata(p, ok && t.Form == signature.Implied && t.Version.Dot.IsZero() && !pe.lostMetadata(r))
 	if r.Applied.Form == signature.Local {
-		if !ok || !spoiltAs(r, t) {
-			c.local[p] = true
+		if !ok || !isCorrupt(r, t) {
+			pe.local[p] = true
 		}
 		if !ok || r.Applied.Version.Dot == t.Version.Dot {
 			return
 		}
 	}
-	if !ok || holds(r, t) {
-		c.forget(p)
+	if !ok || isApplied(r, t) {
+		pe.forgetFailures(p)
 		return
 	}
 	pends = true
-	c.pend(p, r, t)
-	if c.orphaned(r) {
-		c.lookSoon(p)
-		c.pending.all[p].orphan = true
+	pe.add(p, r, t)
+	if pe.lostMetadata(r) {
+		pe.inspector.request(p)
+		pe.all[p].needsVersion = true
 	}
-	if k := c.conflicts[p]; k != nil && k.rests && !k.late {
-		c.pending.all[p].orphan = true
+	if k := pe.conflicts.open[p]; k != nil && k.waitsForMerge && !k.overdue {
+		pe.all[p].needsVersion = true
 	}
 }
 
 // forget forgets why a path could not land.
-func (c *Core) forget(p signature.Path) {
-	delete(c.retry, p)
-	delete(c.noLocal, p)
-	delete(c.notHere, p)
+func (pe *pendingSet) forgetFailures(p signature.Path) {
+	delete(pe.retry, p)
+	delete(pe.noLocalSource, p)
+	delete(pe.fetcher.refusals, p)
 }
 
 func (c *Core) ignored(r signature.Record) bool {
@@ -132,12 +132,12 @@ func (c *Core) ignored(r signature.Record) bool {
 	for _, v := range r.Versions {
 		folder = folder || v.Sig.Type == signature.Folder
 	}
-	return c.isUsed(r.Path) || c.cfg.Ignored(r.Path, folder)
+	return c.applier.isUsed(r.Path) || c.cfg.Ignored(r.Path, folder)
 }
 
 // leftOut tells whether a path need not be looked at. Patterns may hang on whether a
 // folder stands there: of what is not shown here yet, only a look tells.
-func (c *Core) leftOut(r signature.Record) bool {
+func (c *Core) skipsInspection(r signature.Record) bool {
 	if r.OnDisk.Exists() || c.live[r.Path] > 0 {
 		return c.ignored(r)
 	}
@@ -146,18 +146,18 @@ func (c *Core) leftOut(r signature.Record) bool {
 
 // wanted is what a look has found, as far as it is replicated: where a folder has come that
 // is ignored, nothing stands. What the rules have left out since it was shown stays as it is.
-func (c *Core) wanted(p signature.Path, l signature.Inspection) signature.Inspection {
-	if l.Err != nil || l.Unchanged || !l.Sig.Exists() || !c.cfg.Ignored(p, l.Sig.Type == signature.Folder) {
-		return l
+func (c *Core) hideIgnored(p signature.Path, found signature.Inspection) signature.Inspection {
+	if found.Err != nil || found.Unchanged || !found.Sig.Exists() || !c.cfg.Ignored(p, found.Sig.Type == signature.Folder) {
+		return found
 	}
 	if r := c.get(p); r.OnDisk.Exists() && c.ignored(r) {
-		return l
+		return found
 	}
 	return signature.Inspection{Path: p, Sig: signature.Signature{Type: signature.Absent}}
 }
 
 // lacks tells whether the disk shows a held version without some of its attributes.
-func lacks(r signature.Record) bool {
+func lacksXattrs(r signature.Record) bool {
 	return r.Applied.Form == signature.Plain && r.OnDisk.Exists() && !r.Applied.Version.Dot.IsZero() && r.OnDisk.Xattrs != r.Applied.Version.Sig.Xattrs
 }
 
@@ -168,36 +168,36 @@ func (c *Core) rulesChanged() {
 		return true
 	})
 	for _, p := range paths {
-		c.letBe(p)
-		c.review(p)
+		c.markIgnored(p)
+		c.pending.review(p)
 	}
-	c.scan("")
+	c.inspector.scan("")
 }
 
 // letBe gives what is left out to this node alone. Should it be replicated again, what was
 // changed here meanwhile is a change; what was removed is no deletion, and comes again:
 // nobody who clears a folder of his own means those of all.
-func (c *Core) letBe(p signature.Path) {
-	if r := c.get(p); heldHere(r) && !letBe(r) && c.ignored(r) {
-		r.Stat.CTime, r.Stat.Inspected = leftToUs, 0
+func (c *Core) markIgnored(p signature.Path) {
+	if r := c.get(p); appliedAndPresent(r) && !wasIgnored(r) && c.ignored(r) {
+		r.Stat.CTime, r.Stat.Inspected = ignoredCTime, 0
 		c.put(r)
 	}
 }
 
-func heldHere(r signature.Record) bool {
+func appliedAndPresent(r signature.Record) bool {
 	return r.OnDisk.Exists() && r.Stat.Ino != 0 && (r.Applied.Form == signature.Plain || r.Applied.Form == signature.Implied)
 }
 
 // leftToUs is the ctime of what has been left out since it was last looked at. No file
 // system gives it, and a snapshot has 0.
-const leftToUs = -1
+const ignoredCTime = -1
 
-func letBe(r signature.Record) bool { return heldHere(r) && r.Stat.CTime == leftToUs }
+func wasIgnored(r signature.Record) bool { return appliedAndPresent(r) && r.Stat.CTime == ignoredCTime }
 
 // comesAgain takes in that what was left out was removed here meanwhile, with all beneath.
-func (c *Core) comesAgain(r signature.Record, fx *Effects) {
+func (c *Core) restoreIgnored(r signature.Record, fx *Effects) {
 	c.ix.Ascend(r.Path, func(b signature.Record) bool {
-		c.dirty.by(b.Path, time.Time{})
+		c.inspector.dirty.by(b.Path, time.Time{})
 		return true
 	})
 	r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{}

@@ -12,13 +12,13 @@ func TestTarget(t *testing.T) {
 	version := func(seq uint64, s signature.Signature) signature.Version {
 		return signature.Version{Dot: signature.Dot{Actor: signature.Actor{Node: signature.NodeID{1}}, Seq: seq}, Stamp: int64(seq), Sig: s}
 	}
-	facts := signature.Metadata{Mode: 0o700, MTime: 7}
-	kept := signature.FormerFolder{Set: true, Metadata: facts}
+	onlyMetadata := signature.Metadata{Mode: 0o700, MTime: 7}
+	kept := signature.FormerFolder{Set: true, Metadata: onlyMetadata}
 	older := signature.FormerFolder{Set: true, Metadata: signature.Metadata{Mode: 0o711, MTime: 6}}
 	file := signature.Signature{Type: signature.File, Size: 1, Hash: hashOf("x")}
 	fileOver := file
 	fileOver.FormerFolder = kept
-	folder := signature.Signature{Type: signature.Folder, Metadata: facts}
+	folder := signature.Signature{Type: signature.Folder, Metadata: onlyMetadata}
 	gone := signature.Signature{Type: signature.Absent}
 	goneFolder := signature.Signature{Type: signature.Absent, FormerFolder: kept}
 	goneEarlier := signature.Signature{Type: signature.Absent, FormerFolder: older}

@@ -36,8 +36,8 @@ type term struct {
 }
 
 // termOf is the term that an event tells of, where there was another or none.
-func (c *Core) termOf(ev Authorities, was term, held bool) term {
-	switch u := c.units[ev.Unit]; {
+func (us *unitSet) termOf(ev Authorities, was term, held bool) term {
+	switch u := us.splits[ev.Unit]; {
 	case ev.Epoch > 0:
 		return term{ev.Epoch, ev.Epoch, ev.Alone}
 	case held:
@@ -50,49 +50,49 @@ func (c *Core) termOf(ev Authorities, was term, held bool) term {
 
 // Term tells whether a unit is held here, and by which epoch.
 func (c *Core) Term(unit string) (epoch uint64, held bool) {
-	t, held := c.terms[unit]
+	t, held := c.units.terms[unit]
 	return t.epoch, held
 }
 
-func (c *Core) termBegun(now time.Time, ev TermBegun, fx *Effects) {
-	c.setAuthority(now, Authorities{Unit: ev.Unit, Is: Author, Held: true, Epoch: ev.Epoch, Alone: ev.Alone}, fx)
+func (us *unitSet) termBegun(now time.Time, ev TermBegun, fx *Effects) {
+	us.setAuthority(now, Authorities{Unit: ev.Unit, Is: Author, Held: true, Epoch: ev.Epoch, Alone: ev.Alone}, fx)
 	if ev.Epoch == 0 {
-		c.beginTerm(ev.Unit, c.terms[ev.Unit], fx)
+		us.beginTerm(ev.Unit, us.terms[ev.Unit], fx)
 		if !ev.Own {
-			c.partUnlanded(now, ev.Unit, fx)
+			us.splitFromPending(now, ev.Unit, fx)
 		}
-		c.takeRun(now, ev.Unit, fx)
+		us.points.takeRun(now, ev.Unit, fx)
 	}
-	u := c.units[ev.Unit]
-	c.beginApart(now, u, ev, fx)
-	if !ev.Own || u == nil || u.held() != "" || !c.pendingIn(ev.Unit) {
+	u := us.splits[ev.Unit]
+	us.joinOpenSplit(now, u, ev, fx)
+	if !ev.Own || u == nil || u.whyBlocked() != "" || !us.pending.anyIn(ev.Unit) {
 		return
 	}
-	before := u.held()
-	c.takeSplit(now, u, signature.Split{Round: u.verdict.Round + 1, Parties: []signature.Party{{Actor: c.cfg.Self}}, Found: signature.VersionVector{c.cfg.Self: c.spend(fx)}})
-	c.decided(now, Decided{Unit: ev.Unit, Case: caseOfSplit(u), Winner: c.cfg.Self.Node, Why: "it was not taken over, and goes on here"}, fx)
-	c.noticeHold(u, before, fx)
+	before := u.whyBlocked()
+	us.mergeSplit(now, u, signature.Split{Round: u.verdict.Round + 1, Parties: []signature.Party{{Actor: us.cfg.Self}}, Found: signature.VersionVector{us.cfg.Self: us.announceSeq(fx)}})
+	us.decided(now, Decided{Unit: ev.Unit, Case: caseOfSplit(u), Winner: us.cfg.Self.Node, Why: "it was not taken over, and goes on here"}, fx)
+	us.noticeBlocked(u, before, fx)
 }
 
 // beginApart makes a term a side of a split that is not over as it begins: what has won, or
 // will, came too late to land here, and what this disk shows goes on. A term that goes on
 // after a restart is none that begins: it may be what has lost.
-func (c *Core) beginApart(now time.Time, u *splitUnit, ev TermBegun, fx *Effects) {
+func (us *unitSet) joinOpenSplit(now time.Time, u *splitUnit, ev TermBegun, fx *Effects) {
 	if u == nil || ev.Alone || ev.Epoch <= u.verdict.Epoch || ev.Epoch < u.latestTerm() || withoutOverturning {
 		return
 	}
-	if why, _ := c.SplitWaits(ev.Unit); why == "" {
+	if why, _ := us.SplitWaits(ev.Unit); why == "" {
 		return
 	}
-	before := u.held()
-	c.findSplit(now, u, []signature.Party{{Actor: c.cfg.Self, Base: c.seq - 1}}, fx)
-	c.noticeHold(u, before, fx)
+	before := u.whyBlocked()
+	us.recordSplit(now, u, []signature.Party{{Actor: us.cfg.Self, Base: us.seq - 1}}, fx)
+	us.noticeBlocked(u, before, fx)
 }
 
 // pendingIn tells whether anything is listed in a unit that has not landed.
-func (c *Core) pendingIn(name string) bool {
-	for p := range c.pending.all {
-		if c.inUnit(p, name) {
+func (pe *pendingSet) anyIn(name string) bool {
+	for p := range pe.all {
+		if pe.inUnit(p, name) {
 			return true
 		}
 	}
@@ -101,27 +101,27 @@ func (c *Core) pendingIn(name string) bool {
 
 // partUnlanded finds a split where something is known of a unit whose term begins, and has not
 // landed. Landing later, it would be mixed with what was made without it.
-func (c *Core) partUnlanded(now time.Time, name string, fx *Effects) {
-	u := c.units[name]
+func (us *unitSet) splitFromPending(now time.Time, name string, fx *Effects) {
+	u := us.splits[name]
 	if u == nil || withoutUnlanded {
 		return
 	}
 	authors := map[signature.Actor]bool{}
-	for p, d := range c.pending.all {
-		of, ok := c.cfg.Unit(p)
-		facts := d.typ == signature.Folder && c.get(p).OnDisk.Type == signature.Folder
-		if ok && of == name && !d.same && !facts && !c.stuck(p) {
+	for p, d := range us.pending.all {
+		of, ok := us.cfg.Unit(p)
+		onlyMetadata := d.typ == signature.Folder && us.get(p).OnDisk.Type == signature.Folder
+		if ok && of == name && !d.same && !onlyMetadata && !us.pending.diskRefuses(p) {
 			authors[d.dot.Actor] = true
 		}
 	}
-	c.apart(now, u, func(k markKey, _ markSeq) bool { return authors[k.actor] }, fx)
+	us.splitFrom(now, u, func(k divergenceKey, _ divergence) bool { return authors[k.actor] }, fx)
 }
 
 // stuck tells whether this disk does not take a path, or a folder above it: that may never
 // end. What else keeps a path from landing does, and then it lands.
-func (c *Core) stuck(p signature.Path) bool {
+func (pe *pendingSet) diskRefuses(p signature.Path) bool {
 	for more := true; more; p, more = p.Parent() {
-		if c.retry[p].kind == Blocked {
+		if pe.retry[p].kind == Blocked {
 			return true
 		}
 	}
@@ -129,19 +129,19 @@ func (c *Core) stuck(p signature.Path) bool {
 }
 
 // beginTerm leaves marks of the beginning of a term.
-func (c *Core) beginTerm(name string, t term, fx *Effects) {
-	if c.units[name] == nil && len(c.units) >= maxUnits || withoutBeginning {
+func (us *unitSet) beginTerm(name string, t term, fx *Effects) {
+	if us.splits[name] == nil && len(us.splits) >= maxUnits || withoutBeginning {
 		return
 	}
-	seq := c.spend(fx)
-	c.markAll(name, markSeq{seq, seq, t.epoch, t.alone})
+	seq := us.announceSeq(fx)
+	us.divergeFromAll(name, divergence{seq, seq, t.epoch, t.alone})
 }
 
 // begun tells whether a mark of this node tells of a term.
-func (c *Core) begun(name string, epoch uint64) bool {
-	if u := c.units[name]; u != nil {
-		for k, m := range u.marks {
-			if k.actor == c.cfg.Self && m.epoch == epoch {
+func (us *unitSet) begun(name string, epoch uint64) bool {
+	if u := us.splits[name]; u != nil {
+		for k, m := range u.divergences {
+			if k.actor == us.cfg.Self && m.epoch == epoch {
 				return true
 			}
 		}
@@ -150,16 +150,16 @@ func (c *Core) begun(name string, epoch uint64) bool {
 }
 
 // markAll leaves marks that name every other member.
-func (c *Core) markAll(name string, m markSeq) {
-	u := c.unit(name)
-	for id := range c.members {
-		u.markAs(markKey{c.cfg.Self, id}, m)
+func (us *unitSet) divergeFromAll(name string, m divergence) {
+	u := us.ensure(name)
+	for id := range us.peers.members {
+		u.diverge(divergenceKey{us.cfg.Self, id}, m)
 	}
-	for id := range c.peers { // whose head does not count yet
-		u.markAs(markKey{c.cfg.Self, id}, m)
+	for id := range us.peers.connected { // whose head does not count yet
+		u.diverge(divergenceKey{us.cfg.Self, id}, m)
 	}
-	for id := range c.lost { // perhaps never met
-		u.markAs(markKey{c.cfg.Self, id}, m)
+	for id := range us.peers.unreachable { // perhaps never met
+		u.diverge(divergenceKey{us.cfg.Self, id}, m)
 	}
 }
 
@@ -167,12 +167,12 @@ func (c *Core) markAll(name string, m markSeq) {
 // decided: it began without something that is known here, though nothing need have been changed
 // in it. Terms of heir do not count, to whom this node has handed the unit, with all that it had.
 func (c *Core) Overtaken(unit string, heir signature.NodeID) bool {
-	u := c.units[unit]
+	u := c.units.splits[unit]
 	if u == nil || !u.undecided() {
 		return false
 	}
 	var own, others uint64
-	for k, m := range u.marks {
+	for k, m := range u.divergences {
 		switch id := k.actor.Node; {
 		case id == c.cfg.Self.Node:
 			own = max(own, m.epoch)
@@ -186,8 +186,8 @@ func (c *Core) Overtaken(unit string, heir signature.NodeID) bool {
 // HeldAlone tells whether this node has changed a unit in a term that no majority granted, and
 // not every member has landed that.
 func (c *Core) HeldAlone(unit string) bool {
-	if u := c.units[unit]; u != nil {
-		for k, m := range u.marks {
+	if u := c.units.splits[unit]; u != nil {
+		for k, m := range u.divergences {
 			if k.actor.Node == c.cfg.Self.Node && m.alone {
 				return true
 			}
@@ -199,7 +199,7 @@ func (c *Core) HeldAlone(unit string) bool {
 // latestTerm is the greatest epoch that any mark tells of, or the verdict.
 func (u *splitUnit) latestTerm() (epoch uint64) {
 	epoch = u.verdict.Epoch
-	for _, m := range u.marks {
+	for _, m := range u.divergences {
 		epoch = max(epoch, m.epoch)
 	}
 	return epoch
@@ -210,8 +210,8 @@ func (u *splitUnit) latestTerm() (epoch uint64) {
 // was in no term, or two were in terms that no majority granted: their epochs say nothing
 // about which was later.
 func (u *splitUnit) lastHolder() (last signature.NodeID, epoch uint64, alone bool) {
-	latest, lone := map[signature.Actor]markSeq{}, map[signature.NodeID]bool{}
-	for k, m := range u.marks {
+	latest, lone := map[signature.Actor]divergence{}, map[signature.NodeID]bool{}
+	for k, m := range u.divergences {
 		if m.alone && u.party(k.actor.Node) {
 			lone[k.actor.Node] = true
 		}
@@ -238,26 +238,26 @@ func (u *splitUnit) lastHolder() (last signature.NodeID, epoch uint64, alone boo
 
 // overstayed finds a split where a change has just been made in a term that another node has
 // ended since: a look may tell of it only after that node's changes have come.
-func (c *Core) overstayed(now time.Time, p signature.Path, fx *Effects) {
-	if len(c.terms) == 0 || withoutOverstaying {
+func (us *unitSet) splitFromLaterTerm(now time.Time, p signature.Path, fx *Effects) {
+	if len(us.terms) == 0 || withoutOverstaying {
 		return
 	}
-	name, in := c.cfg.Unit(p)
-	t, held := c.terms[name]
-	if u := c.units[name]; in && held && u != nil {
-		c.apart(now, u, func(_ markKey, m markSeq) bool { return m.epoch > t.since }, fx)
+	name, in := us.cfg.Unit(p)
+	t, held := us.terms[name]
+	if u := us.splits[name]; in && held && u != nil {
+		us.splitFrom(now, u, func(_ divergenceKey, m divergence) bool { return m.epoch > t.since }, fx)
 	}
 }
 
 // apart finds a split between what has just been changed here and what others did that left
 // such marks.
-func (c *Core) apart(now time.Time, u *splitUnit, such func(markKey, markSeq) bool, fx *Effects) {
-	if u.undecided() || u.verdict.Round > 0 && (u.verdict.Branch.IsZero() || u.line != u.verdict.Branch) {
+func (us *unitSet) splitFrom(now time.Time, u *splitUnit, match func(divergenceKey, divergence) bool, fx *Effects) {
+	if u.undecided() || u.verdict.Round > 0 && (u.verdict.Branch.IsZero() || u.branch != u.verdict.Branch) {
 		return
 	}
 	base := map[signature.Actor]uint64{}
-	for k, m := range u.marks {
-		if k.actor.Node != c.cfg.Self.Node && such(k, m) {
+	for k, m := range u.divergences {
+		if k.actor.Node != us.cfg.Self.Node && match(k, m) {
 			if was, ok := base[k.actor]; !ok || m.seq <= was {
 				base[k.actor] = m.seq - 1
 			}
@@ -266,14 +266,14 @@ func (c *Core) apart(now time.Time, u *splitUnit, such func(markKey, markSeq) bo
 	if len(base) == 0 {
 		return
 	}
-	parties := []signature.Party{{Actor: c.cfg.Self, Base: c.seq - 1}}
+	parties := []signature.Party{{Actor: us.cfg.Self, Base: us.seq - 1}}
 	for a, seq := range base {
 		parties = append(parties, signature.Party{Actor: a, Base: seq})
 	}
-	before := u.held()
-	c.takeSplit(now, u, signature.Split{Round: u.verdict.Round + 1, Parties: parties, Found: signature.VersionVector{c.cfg.Self: c.spend(fx)}})
-	c.count.Splits++
-	c.noticeHold(u, before, fx)
+	before := u.whyBlocked()
+	us.mergeSplit(now, u, signature.Split{Round: u.verdict.Round + 1, Parties: parties, Found: signature.VersionVector{us.cfg.Self: us.announceSeq(fx)}})
+	us.count.Splits++
+	us.noticeBlocked(u, before, fx)
 }
 
 // laterTerms returns the marks, of those known here and those in a cut, of terms that the
@@ -281,7 +281,7 @@ func (c *Core) apart(now time.Time, u *splitUnit, such func(markKey, markSeq) bo
 // line, and were not in that. Of a term without a majority nobody can say that it was later.
 func (u *splitUnit) laterTerms(s signature.UnitState) (later []signature.Divergence) {
 	v := u.verdict
-	if v.Round == 0 || !v.Branch.IsZero() && u.line == v.Branch && s.Branch == v.Branch || withoutOverturning {
+	if v.Round == 0 || !v.Branch.IsZero() && u.branch == v.Branch && s.Branch == v.Branch || withoutOverturning {
 		return nil
 	}
 	epoch := v.Epoch
@@ -299,11 +299,11 @@ func (u *splitUnit) laterTerms(s signature.UnitState) (later []signature.Diverge
 
 // overturn finds a split where a verdict has left out such terms. The next one is for the
 // latest of them: so it rises from verdict to verdict, and this comes to an end.
-func (c *Core) overturn(now time.Time, u *splitUnit, later []signature.Divergence, fx *Effects) {
-	c.joinMarks(u, signature.UnitState{Divergences: later})
+func (us *unitSet) overturn(now time.Time, u *splitUnit, later []signature.Divergence, fx *Effects) {
+	us.mergeDivergences(u, signature.UnitState{Divergences: later})
 	var parties []signature.Party
 	for _, m := range later {
 		parties = append(parties, signature.Party{Actor: m.Actor, Base: m.Seq - 1})
 	}
-	c.findSplit(now, u, parties, fx)
+	us.recordSplit(now, u, parties, fx)
 }

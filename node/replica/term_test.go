@@ -17,7 +17,7 @@ func inTerm(t *testing.T, epoch uint64) *bench {
 	b.step(Authorities{Unit: "c1", Is: Author})
 	b.step(Hinted{Paths: []signature.Path{"c1"}})
 	b.wait(time.Second)
-	b.cut(2, map[signature.Path]signature.Version{})
+	b.receive(2, map[signature.Path]signature.Version{})
 	b.step(TermBegun{Unit: "c1", Epoch: epoch})
 	return b
 }
@@ -25,7 +25,7 @@ func inTerm(t *testing.T, epoch uint64) *bench {
 // lateOf is a cut of the other node, which has changed c1/late in a term of that epoch, and
 // knows so much of ours.
 func lateOf(b *bench, epoch, known uint64) ChangesetIn {
-	ev := cutOf(3, map[signature.Path]signature.Version{"c1/late": othersVersion(3, file("late", 0o644))})
+	ev := changesetOf(3, map[signature.Path]signature.Version{"c1/late": othersVersion(3, file("late", 0o644))})
 	if known > 0 {
 		ev.Changeset.Known[b.cfg.Self] = known
 	}
@@ -181,7 +181,7 @@ func TestFailedForNowIsApart_I9(t *testing.T) {
 		b.step(ev)
 		b.did(failed)
 		if failed == Blocked {
-			b.cut(4, map[signature.Path]signature.Version{"c1/dir/f": othersVersion(4, file("f", 0o644))})
+			b.receive(4, map[signature.Path]signature.Version{"c1/dir/f": othersVersion(4, file("f", 0o644))})
 		}
 		b.step(TermBegun{Unit: "c1", Epoch: 7})
 		if held := b.SplitBlocks("c1"); (held == "") != (failed == Blocked) {
@@ -223,7 +223,7 @@ func TestClaimedAloneWaitsForTheOther_I8(t *testing.T) {
 		b.step(lateOf(b, 6, b.Seq()))
 		b.step(PeerDown{ID: other.Node})
 		b.step(TermBegun{Unit: "c1", Epoch: 7, Alone: true})
-		if n := b.asksToDecide(2 * splitPatience); n > 0 || len(b.Decisions("c1")) > 0 {
+		if n := b.asksToDecide(2 * splitTimeout); n > 0 || len(b.Decisions("c1")) > 0 {
 			t.Errorf("%s: before it was heard %d asked, decided: %+v", tt.name, n, b.Decisions("c1"))
 		}
 		b.put("c1/own", file("own", 0o644), 7, 1)
@@ -233,9 +233,9 @@ func TestClaimedAloneWaitsForTheOther_I8(t *testing.T) {
 			t.Errorf("%s: what runs here makes no versions", tt.name)
 		}
 
-		back := cutOf(3, nil)
+		back := changesetOf(3, nil)
 		if tt.epoch > 0 {
-			back = cutOf(4, map[signature.Path]signature.Version{"c1/later": othersVersion(4, file("later", 0o644))})
+			back = changesetOf(4, map[signature.Path]signature.Version{"c1/later": othersVersion(4, file("later", 0o644))})
 			back.Changeset.Units = []signature.UnitState{{Name: "c1", Divergences: []signature.Divergence{{Actor: other, Unreachable: b.cfg.Self.Node, Seq: 4, Announced: 4, Epoch: tt.epoch, Alone: true}}}}
 		}
 		b.step(PeerUp{ID: other.Node, Known: back.Changeset.Known, Applied: back.Changeset.Known})
@@ -245,7 +245,7 @@ func TestClaimedAloneWaitsForTheOther_I8(t *testing.T) {
 		b.put("c1/own", file("more", 0o644), 7, 1)
 		b.step(Hinted{Paths: []signature.Path{"c1/own"}})
 		b.wait(time.Second)
-		b.units["c1"].asked = false // as after a restart
+		b.units.splits["c1"].asked = false // as after a restart
 		n += b.asksToDecide(time.Second)
 		ds := b.Decisions("c1")
 		if (n > 0) != (tt.asked > 0) || (len(ds) == 0) != (tt.asked > 0) || len(ds) > 0 && ds[0].Winner != b.cfg.Self.Node {
@@ -300,7 +300,7 @@ func TestHeldAloneIsNotForgotten_I8(t *testing.T) {
 // made that knew of terms up to that epoch.
 func wonBy(epoch uint64) ChangesetIn {
 	line := signature.Dot{Actor: other, Seq: 9}
-	ev := cutOf(9, map[signature.Path]signature.Version{"c1": othersVersion(4, folder()), "c1/theirs": othersVersion(5, file("theirs", 0o644))})
+	ev := changesetOf(9, map[signature.Path]signature.Version{"c1": othersVersion(4, folder()), "c1/theirs": othersVersion(5, file("theirs", 0o644))})
 	ev.Changeset.Units = []signature.UnitState{{Name: "c1", Branch: line, Whole: true, Verdict: signature.Verdict{
 		Round: 1, Dot: signature.Dot{Actor: other, Seq: 8}, Winner: other.Node, Branch: line, Epoch: epoch,
 	}}}
@@ -360,7 +360,7 @@ func TestLaterTermIsHeardOf_I9(t *testing.T) {
 func TestTermBegunInASplit_I9(t *testing.T) {
 	b := leasedBench(t)
 	third := signature.Actor{Node: signature.NodeID{3}, Incarnation: 1}
-	ev := cutOf(3, map[signature.Path]signature.Version{"c1": othersVersion(3, folder())})
+	ev := changesetOf(3, map[signature.Path]signature.Version{"c1": othersVersion(3, folder())})
 	ev.Changeset.Known[third] = 2
 	ev.Changeset.Units = []signature.UnitState{{
 		Name: "c1",

@@ -7,24 +7,24 @@ import (
 )
 
 // shut tells whether nothing may be applied at p now, and why.
-func (c *Core) shut(p signature.Path) (why string, shut bool) {
-	if len(c.gates)+len(c.units)+len(c.points.units) == 0 {
+func (us *unitSet) blocked(p signature.Path) (why string, blocked bool) {
+	if len(us.blockedByOwner)+len(us.splits)+len(us.points.all) == 0 {
 		return "", false
 	}
-	name, ok := c.cfg.Unit(p)
+	name, ok := us.cfg.Unit(p)
 	if !ok {
 		return "", false
 	}
-	u := c.points.units[name]
-	if why, shut = c.gates[name]; shut {
-		return why, shut
+	u := us.points.all[name]
+	if why, blocked = us.blockedByOwner[name]; blocked {
+		return why, blocked
 	}
 	if u != nil && u.Landing { // an operator's hold begins after it
-		why, _ = c.SplitWaits(name)
+		why, _ = us.SplitWaits(name)
 		return why, why != ""
 	}
-	if c.units[name] != nil && !withoutHold {
-		why = c.units[name].held()
+	if us.splits[name] != nil && !withoutHold {
+		why = us.splits[name].whyBlocked()
 	}
 	if why == "" && u.guarded() {
 		why = waitsForPoint
@@ -33,29 +33,29 @@ func (c *Core) shut(p signature.Path) (why string, shut bool) {
 }
 
 // setGates takes in which units are shut now; what waited for one goes on.
-func (c *Core) setGates(shut map[string]string) {
-	c.gates = shut
-	c.unbar()
+func (us *unitSet) setBlocked(reasons map[string]string) {
+	us.blockedByOwner = reasons
+	us.pending.requeueUnblocked()
 }
 
 // quiesce notes that nothing beneath a folder changes any more until told otherwise:
 // what waits for a look there is looked at now, however hot it was.
-func (c *Core) quiesce(ev Quiesce) {
+func (in *inspector) quiesce(ev Quiesce) {
 	if !ev.On {
-		delete(c.still, ev.Folder)
+		delete(in.quiesced, ev.Folder)
 		return
 	}
-	c.still[ev.Folder] = true
-	for p, at := range c.dirty.at {
-		if c.quiet(p) {
-			c.soil(p, at)
+	in.quiesced[ev.Folder] = true
+	for p, at := range in.dirty.at {
+		if in.isQuiesced(p) {
+			in.markDirty(p, at)
 		}
 	}
 }
 
 // quiet tells whether p lies in what was quiesced.
-func (c *Core) quiet(p signature.Path) bool {
-	for dir := range c.still {
+func (in *inspector) isQuiesced(p signature.Path) bool {
+	for dir := range in.quiesced {
 		if dir == "" || p == dir || p.In(dir) {
 			return true
 		}
@@ -80,67 +80,67 @@ type Progress struct {
 }
 
 // maxStuckPart bounds Part.Stuck.
-const maxStuckPart = 20
+const maxProgressStuck = 20
 
 // Progress says how much is under way at a folder and beneath it; "" is the root. Part.Behind
 // is counted for k.
 func (c *Core) Progress(dir signature.Path, k signature.VersionVector) Progress {
 	in := func(p signature.Path) bool { return dir == "" || p == dir || p.In(dir) }
-	part := Progress{Scans: c.scanned + len(c.scans)}
-	for p := range c.dirty.at {
+	sum := Progress{Scans: c.inspector.scanning + len(c.inspector.scans)}
+	for p := range c.inspector.dirty.at {
 		if in(p) {
-			part.Uninspected++
+			sum.Uninspected++
 		}
 	}
-	for p := range c.looking {
+	for p := range c.inspector.running {
 		if in(p) {
-			part.Uninspected++
+			sum.Uninspected++
 		}
 	}
-	for p := range c.gone {
+	for p := range c.inspector.vanished {
 		if in(p) {
-			part.Uninspected++
+			sum.Uninspected++
 		}
 	}
 	for p, d := range c.pending.all {
 		if in(p) {
-			part.Pending++
-			part.PendingBytes += d.size
-			if part.Since.IsZero() || d.since.Before(part.Since) {
-				part.Since = d.since
+			sum.Pending++
+			sum.PendingBytes += d.size
+			if sum.Since.IsZero() || d.since.Before(sum.Since) {
+				sum.Since = d.since
 			}
 			if k.Covers(d.dot) {
-				part.Behind++
-				if c.nobodyHas(p, d) {
-					part.Nowhere++
+				sum.Behind++
+				if c.fetcher.nobodyHas(p, d) {
+					sum.Nowhere++
 				}
 			}
-			if _, busy := c.fetching[p]; busy {
-				part.Fetching++
+			if _, busy := c.fetcher.running[p]; busy {
+				sum.Fetching++
 			}
 		}
 	}
-	for p := range c.conflicts {
+	for p := range c.conflicts.open {
 		if in(p) {
-			part.Conflicts++
+			sum.Conflicts++
 		}
 	}
-	for p := range c.unborn {
+	for p := range c.recorder.postponed {
 		if in(p) {
-			part.Waiting++
+			sum.Waiting++
 		}
 	}
-	for p := range c.local {
+	for p := range c.pending.local {
 		if in(p) {
-			part.Local++
+			sum.Local++
 		}
 	}
-	for p, s := range c.retry {
-		if in(p) && s.stuck() && len(part.Stuck) < maxStuckPart {
-			part.Stuck = append(part.Stuck, Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.look})
+	for p, s := range c.pending.retry {
+		if in(p) && s.stuck() && len(sum.Stuck) < maxProgressStuck {
+			sum.Stuck = append(sum.Stuck, Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.inspection})
 		}
 	}
-	return part
+	return sum
 }
 
 // nowhereTries is how often a peer has said that it does not have a content before that is
@@ -149,12 +149,12 @@ const nowhereTries = 4
 
 // nobodyHas tells whether the content that a pending path waits for is neither on this disk
 // nor to be had from anybody who is connected.
-func (c *Core) nobodyHas(p signature.Path, d *pend) bool {
-	if _, busy := c.fetching[p]; busy || !d.content || c.hasContent(p, d) {
+func (fe *fetcher) nobodyHas(p signature.Path, d *pendingPath) bool {
+	if _, busy := fe.running[p]; busy || !d.content || fe.hasContent(p, d) {
 		return false
 	}
-	for id, q := range c.peers {
-		if no := c.notHere[p][id]; q.known.Covers(d.dot) && (no.hash != d.hash || no.tries < nowhereTries) {
+	for id, q := range fe.peers.connected {
+		if no := fe.refusals[p][id]; q.known.Covers(d.dot) && (no.hash != d.hash || no.tries < nowhereTries) {
 			return false
 		}
 	}

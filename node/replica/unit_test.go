@@ -24,7 +24,7 @@ func TestGate(t *testing.T) {
 	file := signature.Signature{Type: signature.File, Size: 1, Hash: hashOf("x")}
 	c.Step(now, BlockUnits{Reasons: map[string]string{"a": "runs here"}})
 	c.Step(now, PeerUp{ID: other.Node, Applied: signature.VersionVector{other: 9}})
-	fx := c.Step(now, cutOf(5, map[signature.Path]signature.Version{
+	fx := c.Step(now, changesetOf(5, map[signature.Path]signature.Version{
 		"a": othersVersion(1, folder), "a/l": othersVersion(2, link), "a/f": othersVersion(3, file),
 		"b": othersVersion(4, folder), "b/l": othersVersion(5, link),
 	}))
@@ -51,14 +51,14 @@ func TestGate(t *testing.T) {
 func TestQuiesce(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Delay: time.Minute}, index.NewMemory(), Start{})
-	c.hot["a/hot"] = heat{last: now, delay: time.Hour}
+	c.inspector.hot["a/hot"] = heat{last: now, delay: time.Hour}
 	fx := c.Step(now, Hinted{Paths: []signature.Path{"a/x", "a/hot", "b/x"}})
 	if len(fx.Inspect) > 0 {
 		t.Fatalf("looked at once: %v", fx.Inspect)
 	}
-	looks := c.Step(now, Quiesce{Folder: "a", On: true}).Inspect
+	inspections := c.Step(now, Quiesce{Folder: "a", On: true}).Inspect
 	asked := map[signature.Path]bool{}
-	for _, task := range looks {
+	for _, task := range inspections {
 		asked[task.Path] = true
 		if !task.Quiet {
 			t.Errorf("%s is said to change", task.Path)
@@ -67,7 +67,7 @@ func TestQuiesce(t *testing.T) {
 	if !asked["a/x"] || !asked["a/hot"] || asked["b/x"] {
 		t.Errorf("looked at %v", asked)
 	}
-	if part := c.Progress("a", nil); part.Uninspected != len(looks) {
-		t.Errorf("%+v, of %d looks", part, len(looks))
+	if part := c.Progress("a", nil); part.Uninspected != len(inspections) {
+		t.Errorf("%+v, of %d looks", part, len(inspections))
 	}
 }

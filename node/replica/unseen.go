@@ -15,52 +15,54 @@ import (
 
 // unseenWait is how long nothing may come of the looks that are waited for: one that
 // hangs costs no more than contents that would not have had to travel.
-const unseenWait = 5 * time.Minute
+const firstScanTimeout = 5 * time.Minute
 
 // An unseen disk is one that was not looked through yet.
-type unseen struct {
-	is      bool
-	scanned bool                    // all of it, once
-	left    map[signature.Path]bool // what was to be looked at then, and was not since
-	moved   time.Time               // when the last of those was looked at
+type firstScan struct {
+	running  bool
+	scanned  bool                    // all of it, once
+	left     map[signature.Path]bool // what was to be looked at then, and was not since
+	advanced time.Time               // when the last of those was looked at
 }
 
 // Unscanned tells whether something may stand on the disk of which the index does not tell: a
 // later life must go on with that.
-func (c *Core) Unscanned() bool { return c.unseen.is || len(c.unborn) > 0 }
+func (c *Core) Unscanned() bool {
+	return c.inspector.firstScan.running || len(c.recorder.postponed) > 0
+}
 
 // scannedAll takes in that a scan of the whole tree has ended.
-func (c *Core) scannedAll(now time.Time) {
-	u := &c.unseen
-	if !u.is || u.scanned {
+func (in *inspector) scannedAll(now time.Time) {
+	u := &in.firstScan
+	if !u.running || u.scanned {
 		return
 	}
-	u.scanned, u.moved, u.left = true, now, map[signature.Path]bool{}
-	for p := range c.looking {
+	u.scanned, u.advanced, u.left = true, now, map[signature.Path]bool{}
+	for p := range in.running {
 		u.left[p] = true
 	}
-	for p := range c.dirty.at {
-		_, moves := c.moving[p]
-		_, hot := c.hot[p]
-		if !moves && !hot && !c.retry[p].look { // those have been looked at
+	for p := range in.dirty.at {
+		_, moves := in.changing[p]
+		_, hot := in.hot[p]
+		if !moves && !hot && !in.pending.retry[p].inspection { // those have been looked at
 			u.left[p] = true
 		}
 	}
 }
 
 // saw notes that a path was looked at, whatever came of it, or never will be.
-func (u *unseen) saw(now time.Time, p signature.Path) {
+func (u *firstScan) done(now time.Time, p signature.Path) {
 	if u.left[p] {
 		delete(u.left, p)
-		u.moved = now
+		u.advanced = now
 	}
 }
 
 // looksThrough tells whether the disk is still being looked through for the first time.
-func (c *Core) looksThrough(now time.Time, wake *wakeup) bool {
-	u := &c.unseen
-	switch due := u.moved.Add(unseenWait); {
-	case !u.is || withoutLookFirst:
+func (in *inspector) inFirstScan(now time.Time, wake *wakeup) bool {
+	u := &in.firstScan
+	switch due := u.advanced.Add(firstScanTimeout); {
+	case !u.running || withoutLookFirst:
 		return false
 	case !u.scanned:
 		return true
@@ -68,12 +70,12 @@ func (c *Core) looksThrough(now time.Time, wake *wakeup) bool {
 		wake.by(due)
 		return true
 	}
-	*u = unseen{}
+	*u = firstScan{}
 	return false
 }
 
 // unfound tells whether something may stand at a path of which the index knows nothing, as
 // the last look at it has failed.
-func (c *Core) unfound(p signature.Path) bool {
-	return !withoutFindFirst && c.retry[p].look && c.get(p).Applied.Form == signature.Nothing
+func (in *inspector) neverInspected(p signature.Path) bool {
+	return !withoutFindFirst && in.pending.retry[p].inspection && in.get(p).Applied.Form == signature.Nothing
 }

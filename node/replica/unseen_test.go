@@ -114,7 +114,7 @@ func TestUnseenDiskIsLookedThroughFirst(t *testing.T) {
 	b := newBlank(nil)
 	b.step(Scanned{Entries: []Entry{{Path: "wanted"}, {Path: "other"}}})
 	b.step(ScanDone{})
-	b.wait(unseenWait - time.Second)
+	b.wait(firstScanTimeout - time.Second)
 	if b.fetched {
 		t.Fatal("fetched while the disk is looked through")
 	}
@@ -196,7 +196,7 @@ func TestKilledBeforeTheDiskWasLookedThrough_I5(t *testing.T) {
 	b.put("a", file("old", 0o644), 7, 1)
 	theirs := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}})
 	theirs.Stamp = b.now.Add(time.Second).UnixNano()
-	b.cut(1, map[signature.Path]signature.Version{"a": theirs})
+	b.receive(1, map[signature.Path]signature.Version{"a": theirs})
 	b.restart()
 	b.step(Tick{})
 	b.restart()

@@ -20,11 +20,11 @@ func TestVerdictCarriesTheStampOfTheChosen(t *testing.T) {
 	b.wait(time.Second)
 	chosen := othersVersion(1, symlink("theirs"))
 	chosen.Stamp = b.now.UnixNano()
-	b.cut(1, map[signature.Path]signature.Version{"f": chosen})
+	b.receive(1, map[signature.Path]signature.Version{"f": chosen})
 	b.put("f", symlink("theirs"), 8, 1)
 	var results []ApplyResult
 	for _, task := range b.apply {
-		results = append(results, ApplyResult{Task: task, Outcome: Done, Kept: true, Found: b.look(task.Path, signature.Signature{}, signature.Stat{})})
+		results = append(results, ApplyResult{Task: task, Outcome: Done, Kept: true, Found: b.inspect(task.Path, signature.Signature{}, signature.Stat{})})
 	}
 	b.step(Applied{Results: results})
 	b.wait(time.Minute)
@@ -37,7 +37,7 @@ func TestVerdictCarriesTheStampOfTheChosen(t *testing.T) {
 	}
 	edit := othersVersion(2, symlink("edited"))
 	edit.Stamp = chosen.Stamp + 1
-	b.cut(2, map[signature.Path]signature.Version{"f": edit})
+	b.receive(2, map[signature.Path]signature.Version{"f": edit})
 	if r = b.get("f"); len(r.Versions) != 2 || r.Versions[0] != edit {
 		t.Errorf("shown first is %v of %d", r.Versions[0], len(r.Versions))
 	}
@@ -58,7 +58,7 @@ func TestFileBesideItsChildrenIsKept(t *testing.T) {
 	if len(b.asked) != 0 {
 		t.Fatalf("its author is asked first, and this node keeps %+v", b.asked)
 	}
-	b.wait(patience)
+	b.wait(electionTimeout)
 	for _, what := range []signature.Type{signature.File, signature.Symlink} {
 		b.made(0, "before all is kept")
 		if len(b.asked) != 1 || b.asked[0].Version.Sig.Type != what {
@@ -80,18 +80,18 @@ func TestFileBesideItsChildrenIsKept(t *testing.T) {
 func TestFolderShakenByACrash(t *testing.T) {
 	b := newBench(t)
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
-	b.cut(1, map[signature.Path]signature.Version{"d": othersVersion(1, folder)})
+	b.receive(1, map[signature.Path]signature.Version{"d": othersVersion(1, folder)})
 	b.put("d", folder, 7, 1)
 	b.did(Done)
 	b.wait(time.Second)
-	b.cut(2, map[signature.Path]signature.Version{"d/l": othersVersion(2, symlink("x"))})
+	b.receive(2, map[signature.Path]signature.Version{"d/l": othersVersion(2, symlink("x"))})
 	if len(b.apply) != 1 {
 		t.Fatalf("asked for %+v", b.apply)
 	}
 	b.put("d/l", symlink("x"), 8, 1)
-	stirred := folder
-	stirred.MTime = 2
-	b.put("d", stirred, 7, 1)
+	interrupted := folder
+	interrupted.MTime = 2
+	b.put("d", interrupted, 7, 1)
 	b.apply = nil
 	b.restart()
 	b.wait(time.Second)
@@ -113,12 +113,12 @@ func TestFolderMadeBeforeACrash(t *testing.T) {
 	for name, shows := range map[string]signature.Signature{"made": folder(0o755, 9), "old facts": folder(0o700, 9)} {
 		b := newBench(t)
 		if name == "old facts" {
-			b.cut(1, map[signature.Path]signature.Version{"d": othersVersion(1, folder(0o700, 1))})
+			b.receive(1, map[signature.Path]signature.Version{"d": othersVersion(1, folder(0o700, 1))})
 			b.put("d", folder(0o700, 1), 7, 1)
 			b.did(Done)
 			b.wait(time.Second)
 		}
-		b.cut(3, map[signature.Path]signature.Version{"d": othersVersion(2, folder(0o755, 2)), "d/l": othersVersion(3, symlink("x"))})
+		b.receive(3, map[signature.Path]signature.Version{"d": othersVersion(2, folder(0o755, 2)), "d/l": othersVersion(3, symlink("x"))})
 		if len(b.apply) != 2 {
 			t.Fatalf("asked for %+v", b.apply)
 		}
@@ -145,7 +145,7 @@ func TestFileInPlaceOfItsFolder(t *testing.T) {
 		b.ix.Put(signature.Record{Path: p, Versions: []signature.Version{w}, Applied: signature.Applied{Version: w, Form: signature.Plain}, OnDisk: w.Sig, Stat: b.disk[p].Stat})
 	}
 	b.restart()
-	b.cut(4, map[signature.Path]signature.Version{"d/e": othersVersion(3, signature.Signature{Type: signature.Absent}), "d": othersVersion(4, file("x", 0o644))})
+	b.receive(4, map[signature.Path]signature.Version{"d/e": othersVersion(3, signature.Signature{Type: signature.Absent}), "d": othersVersion(4, file("x", 0o644))})
 	if len(b.apply) != 1 || b.apply[0].Path != "d/e" {
 		t.Errorf("asked for %+v", b.apply)
 	}
@@ -163,7 +163,7 @@ func TestFolderMadeBeforeTheFileCouldBeKept(t *testing.T) {
 		b.wait(time.Second)
 		mine, theirs := b.get("d").Applied.Version, othersVersion(1, folder())
 		theirs.Stamp = b.now.UnixNano()
-		b.cut(2, map[signature.Path]signature.Version{"d": theirs, "d/l": othersVersion(2, symlink("x"))})
+		b.receive(2, map[signature.Path]signature.Version{"d": theirs, "d/l": othersVersion(2, symlink("x"))})
 		if len(b.apply) != 2 || b.apply[0].Keep == nil {
 			t.Fatalf("asked for %+v", b.apply)
 		}
