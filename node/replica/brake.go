@@ -2,7 +2,6 @@ package replica
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -101,23 +100,6 @@ const (
 	brakeRest   = 5 * time.Second // at most so long deletions near the rule rest
 )
 
-// A contentKey tells what a rename takes along.
-type contentKey struct {
-	typ    signature.Type
-	hash   signature.Hash
-	target string
-}
-
-func contentOf(s signature.Signature) contentKey {
-	return contentKey{s.Type, s.Hash, s.Target}
-}
-
-// A tally counts the names of one content that are to go, to come, and have come
-// without explaining yet where another has gone.
-type tally struct{ doomed, coming, came int }
-
-func (t tally) excess() int { return max(0, t.doomed-t.coming-t.came) }
-
 func newBrake(c *Core, s BrakeState) *brake {
 	return &brake{
 		Core:   c,
@@ -131,183 +113,6 @@ func newBrake(c *Core, s BrakeState) *brake {
 }
 
 func (b *brake) pulled() bool { return !b.state.Since.IsZero() }
-
-func (b *brake) updateTally(k contentKey, change func(*tally)) {
-	t := b.tally[k]
-	was := t.excess()
-	change(&t)
-	if t == (tally{}) {
-		delete(b.tally, k)
-	} else {
-		b.tally[k] = t
-	}
-	b.excess += t.excess() - was
-	b.grown = b.grown || t.excess() > was
-	b.freed = b.freed || was > 0 && t.excess() == 0 && t.doomed > 0
-}
-
-// pending takes in, by +1 or -1, that a path is wanted otherwise than it is shown.
-func (b *brake) countPending(p signature.Path, d *pendingPath, by int) {
-	switch {
-	case d.doomed:
-		b.withdraw(p)
-		b.updateTally(d.key, func(t *tally) { t.doomed += by })
-	case d.comes:
-		b.updateTally(d.key, func(t *tally) { t.coming += by })
-	}
-}
-
-// changed takes in what this disk shows.
-func (b *brake) changed(old, now signature.Record) {
-	if old.OnDisk.Exists() {
-		b.entries--
-		if !now.OnDisk.Exists() {
-			if b.braked[now.Path] && b.pulled() { // by a user's hand: it has not come back
-				b.state.Pulled.Gone++
-			}
-			delete(b.made[0], now.Path)
-			delete(b.made[1], now.Path)
-		}
-	}
-	if now.OnDisk.Exists() {
-		b.entries++
-	}
-	if k := contentOf(now.OnDisk); k != contentOf(old.OnDisk) && b.came[0][now.Path] != k && b.came[1][now.Path] != k {
-		b.withdraw(now.Path)
-	}
-}
-
-// withdraw forgets that a name has come: it goes itself, or shows something else.
-func (b *brake) withdraw(p signature.Path) {
-	for _, came := range b.came {
-		if k, ok := came[p]; ok {
-			delete(came, p)
-			b.forgetName(k)
-		}
-	}
-}
-
-func (b *brake) forgetName(k contentKey) {
-	switch n := b.spent[k]; n {
-	case 0:
-		b.updateTally(k, func(t *tally) { t.came-- })
-	case 1:
-		delete(b.spent, k)
-	default:
-		b.spent[k] = n - 1
-	}
-}
-
-// landed takes in what an apply has done to a path.
-func (b *brake) countApplied(t ApplyTask, released bool) {
-	switch {
-	case !t.Expect.Exists() && t.Target.Exists():
-		b.level++
-		b.high[0] = max(b.high[0], b.level)
-		for _, lost := range b.deleted {
-			if renamed, ok := lost[t.Path]; ok {
-				delete(lost, t.Path)
-				if b.pulled() && renamed.IsZero() {
-					b.state.Pulled.Gone = max(0, b.state.Pulled.Gone-1)
-				}
-			}
-		}
-		if len(b.came[0]) < maxCame {
-			b.withdraw(t.Path)
-			if b.came[0] == nil {
-				b.came[0] = map[signature.Path]contentKey{}
-			}
-			k := contentOf(t.Target)
-			b.came[0][t.Path] = k
-			b.updateTally(k, func(t *tally) { t.came++ })
-		}
-	case t.Expect.Exists() && !t.Target.Exists():
-		b.level--
-		since := b.age(t.Path)
-		var renamed time.Time
-		if b.cameFirst(contentOf(t.Expect)) || released {
-			since, renamed = 0, b.rolled // no loss: as if it had never been
-		}
-		if !released && len(b.deleted[0]) < maxCame {
-			if b.deleted[0] == nil {
-				b.deleted[0] = map[signature.Path]time.Time{}
-			}
-			b.deleted[0][t.Path] = renamed
-		}
-		for i := since; i < brakeSlots; i++ {
-			b.high[i]--
-		}
-	}
-}
-
-// makes takes in that a name was made here. A spool that is filled here and emptied
-// elsewhere loses nothing that it had.
-func (b *brake) countCreated(now time.Time, p signature.Path) {
-	b.roll(now)
-	if b.made[0] == nil {
-		b.made[0] = map[signature.Path]int{}
-	}
-	if len(b.made[0]) < maxCame {
-		b.made[0][p] = b.slots
-	}
-}
-
-// age is for how many slots a name has been there, as far as it was made here.
-func (b *brake) age(p signature.Path) int {
-	for _, made := range b.made {
-		if slot, ok := made[p]; ok {
-			return min(b.slots-slot, brakeSlots)
-		}
-	}
-	return brakeSlots
-}
-
-// cameFirst tells whether the content of a name that has gone had come under another
-// one before, and uses that up.
-func (b *brake) cameFirst(k contentKey) bool {
-	if b.tally[k].came == 0 {
-		return false
-	}
-	b.updateTally(k, func(t *tally) { t.came-- })
-	b.spent[k]++
-	return true
-}
-
-// roll lets time pass: what is older than the window or the memory is forgotten.
-func (b *brake) roll(now time.Time) {
-	const slot = brakeWindow / brakeSlots
-	if b.rolled.IsZero() || now.Before(b.rolled) {
-		b.rolled = now
-	}
-	for n := 0; now.Sub(b.rolled) >= slot; n++ {
-		if n == brakeSlots {
-			b.rolled = now
-			break
-		}
-		b.rolled = b.rolled.Add(slot)
-		copy(b.high[1:], b.high[:])
-		b.high[0] = b.level
-		if b.slots++; b.slots%brakeSlots == 0 {
-			b.made[0], b.made[1] = nil, b.made[0]
-		}
-	}
-	if b.renewed.IsZero() || now.Before(b.renewed) {
-		b.renewed = now
-	}
-	if now.Sub(b.renewed) >= brakeMemory {
-		b.renewed = now
-		for _, k := range b.came[1] {
-			b.forgetName(k)
-		}
-		b.came[0], b.came[1] = nil, b.came[0]
-		if !b.pulled() {
-			b.deleted[0], b.deleted[1] = nil, b.deleted[0]
-		}
-	}
-}
-
-// drop is how many entries the tree has lost within the window.
-func (b *brake) drop() int { return slices.Max(b.high[:]) - b.level }
 
 // holds tells whether a pending deletion must wait.
 func (b *brake) stops(d *pendingPath) bool {
@@ -451,14 +256,6 @@ func (b *brake) undo(now time.Time, fx *Effects) {
 	b.headsDue, fx.Save = true, true
 }
 
-// recount looks at all that is pending anew, after the brake has come to see some of
-// it otherwise.
-func (pe *pendingSet) reviewAll() {
-	for _, p := range slices.Collect(maps.Keys(pe.all)) {
-		pe.review(p)
-	}
-}
-
 // Brake is what of the brake must be durable. The caller must not change it.
 func (c *Core) Brake() BrakeState { return c.brake.state }
 
@@ -467,23 +264,6 @@ type Braked struct {
 	Since   time.Time // zero: it is not pulled
 	Paths   int       // deletions held back
 	Entries int       // that the tree has here
-}
-
-// RecentlyDeleted lists what went by deletions of others shortly before the brake was pulled, and
-// since; nil if that is not known any more.
-func (c *Core) RecentlyDeleted() map[signature.Path]bool {
-	if c.brake.forgot {
-		return nil
-	}
-	all := map[signature.Path]bool{}
-	for _, lost := range c.brake.deleted {
-		for p, renamed := range lost {
-			if renamed.IsZero() || c.brake.state.Since.Sub(renamed) < brakeWindow { // one too many is better than one too few
-				all[p] = true
-			}
-		}
-	}
-	return all
 }
 
 // Braked says what the brake holds back.
@@ -511,4 +291,21 @@ func (c *Core) BrakedPaths(max int) (paths []signature.Path, by map[signature.No
 	}
 	slices.Sort(paths)
 	return paths[:min(len(paths), max)], by
+}
+
+// RecentlyDeleted lists what went by deletions of others shortly before the brake was pulled, and
+// since; nil if that is not known any more.
+func (c *Core) RecentlyDeleted() map[signature.Path]bool {
+	if c.brake.forgot {
+		return nil
+	}
+	all := map[signature.Path]bool{}
+	for _, lost := range c.brake.deleted {
+		for p, renamed := range lost {
+			if renamed.IsZero() || c.brake.state.Since.Sub(renamed) < brakeWindow { // one too many is better than one too few
+				all[p] = true
+			}
+		}
+	}
+	return all
 }

@@ -1,13 +1,30 @@
 package replica
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/clsync/clsync/signature"
 )
+
+// The comparer finds the differences that changesets missed (anti-entropy). A head carries the
+// digest of its node's versions, and two nodes with the same version vector must have the same
+// digest. If they do not, or have not been seen to agree for compareEvery, one sends the sums of
+// its digest's leaves. Each then sends the differing leaves whole in its next changeset. That
+// changeset is a snapshot like any other, so it does not matter what has changed since the sums.
+type comparer struct {
+	*Core
+	sums         signature.Sums // per leaf
+	digest       signature.Sum  // their total
+	disputes     map[signature.Path]Dispute
+	needMetadata map[signature.Path]bool // see setNeedsMetadata
+	mustAsk      bool                    // a peer may not have been asked for those
+}
+
+func newComparer(c *Core) *comparer {
+	return &comparer{Core: c, disputes: map[signature.Path]Dispute{}, needMetadata: map[signature.Path]bool{}}
+}
 
 // Comparison makes right what cuts and heads make fast. A head carries the digest of
 // what its node lists. Two nodes that know the same must list the same; where they do
@@ -26,6 +43,8 @@ type Sums struct {
 	Sums *signature.Sums
 }
 
+func (Sums) event() {}
+
 // Differ answers our sums: the leaves in which the peer lists something else, and
 // those of them in which it lists nothing.
 type Differ struct {
@@ -33,11 +52,11 @@ type Differ struct {
 	Leaves, Empty signature.LeafSet
 }
 
+func (Differ) event() {}
+
 // Compare asks for a comparison with every peer, though nothing speaks for one.
 type Compare struct{}
 
-func (Sums) event()    {}
-func (Differ) event()  {}
 func (Compare) event() {}
 
 // SumsOut are our sums for one peer; Sums must not be changed.
@@ -192,6 +211,23 @@ func (m *comparison) sendWhole(some *signature.LeafSet) {
 	m.whole.Join(some)
 }
 
+// wholeListings adds to a cut the leaves that it must list whole.
+func (co *comparer) addWholeLeaves(cs *signature.Changeset, whole *signature.LeafSet) {
+	cs.Whole = whole
+	there := make(map[signature.Path]bool, len(cs.Paths))
+	for _, pv := range cs.Paths {
+		there[pv.Path] = true
+	}
+	for leaf := range whole.All {
+		co.ix.ByLeaf(leaf, func(p signature.Path) bool {
+			if !there[p] {
+				cs.Paths = append(cs.Paths, signature.PathVersions{Path: p, Versions: co.get(p).Versions})
+			}
+			return true
+		})
+	}
+}
+
 // factless notes whether a folder is implied of which nothing is listed, and was never held
 // here with facts of its own: its tombstone has gone, with those that it kept.
 func (co *comparer) setNeedsMetadata(p signature.Path, is bool) {
@@ -221,142 +257,4 @@ func (co *comparer) askForMetadata() {
 	for _, p := range co.peers.connected {
 		p.cmp.sendWhole(&leaves)
 	}
-}
-
-// wholeListings adds to a cut the leaves that it must list whole.
-func (co *comparer) addWholeLeaves(cs *signature.Changeset, whole *signature.LeafSet) {
-	cs.Whole = whole
-	there := make(map[signature.Path]bool, len(cs.Paths))
-	for _, pv := range cs.Paths {
-		there[pv.Path] = true
-	}
-	for leaf := range whole.All {
-		co.ix.ByLeaf(leaf, func(p signature.Path) bool {
-			if !there[p] {
-				cs.Paths = append(cs.Paths, signature.PathVersions{Path: p, Versions: co.get(p).Versions})
-			}
-			return true
-		})
-	}
-}
-
-// mergeWhole merges the leaves that a cut lists whole: what it does not name, its
-// sender does not list. What neither side can have superseded without the other's
-// knowing is not merged but disputed: a clone, a rollback or a bug.
-func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cs signature.Changeset, pruned signature.VersionVector, units *unitMerge, fx *Effects) {
-	theirs := map[signature.Path]signature.PathVersions{}
-	for _, pv := range cs.Paths {
-		if cs.Whole.Has(signature.LeafOf(pv.Path)) && units.of(pv.Path) == merge {
-			theirs[pv.Path] = pv
-		}
-	}
-	for leaf := range cs.Whole.All {
-		c.ix.ByLeaf(leaf, func(p signature.Path) bool {
-			if _, named := theirs[p]; !named && units.of(p) == merge {
-				theirs[p] = signature.PathVersions{Path: p}
-			}
-			return true
-		})
-	}
-	before := c.comparer.digest
-	for _, p := range slices.Sorted(maps.Keys(theirs)) {
-		pv := theirs[p]
-		if v, odd := c.comparer.disputed(pv, cs, pruned); odd && !c.units.splitBlocked(p) {
-			c.comparer.dispute(now, from, p, v, fx)
-			continue
-		}
-		delete(c.comparer.disputes, p)
-		c.mergePath(pv, cs.Known)
-	}
-	if c.comparer.digest != before {
-		c.headsDue, fx.Save = true, true
-	}
-}
-
-// disputed looks for a version that one side lists, and the other knows and does not
-// list, though it knows of the path nothing that the first does not know: neither a
-// version that it lists nor a tombstone that it has dropped.
-func (co *comparer) disputed(pv signature.PathVersions, cs signature.Changeset, pruned signature.VersionVector) (signature.Version, bool) {
-	r := co.get(pv.Path)
-	if withoutDisputes {
-		return signature.Version{}, false
-	}
-	if v, odd := droppedBy(r.Versions, pv.Versions, cs.Known, cs.Pruned); odd && coversVersions(co.known, pv.Versions) && co.known.CoversAll(cs.Pruned) {
-		return v, true
-	}
-	if v, odd := droppedBy(pv.Versions, r.Versions, co.known, pruned); odd && coversVersions(cs.Known, r.Versions) && cs.Known.CoversAll(pruned) {
-		return v, true
-	}
-	return signature.Version{}, false
-}
-
-// missing looks in ours for a version that they know and do not list. A tombstone that
-// their floor covers they may have dropped: not all who list it need have been members
-// then.
-func droppedBy(ours, theirs []signature.Version, k, pruned signature.VersionVector) (signature.Version, bool) {
-	for _, v := range ours {
-		if k.Covers(v.Dot) && !hasDot(theirs, v.Dot) && (v.Sig.Exists() || !pruned.Covers(v.Dot)) {
-			return v, true
-		}
-	}
-	return signature.Version{}, false
-}
-
-func hasDot(vs []signature.Version, d signature.Dot) bool {
-	return slices.ContainsFunc(vs, func(v signature.Version) bool { return v.Dot == d })
-}
-
-func coversVersions(k signature.VersionVector, vs []signature.Version) bool {
-	return !slices.ContainsFunc(vs, func(v signature.Version) bool { return !k.Covers(v.Dot) })
-}
-
-// A Dispute is a path of which two nodes list different versions though neither knows
-// anything that the other does not. It ends when somebody changes the path.
-type Dispute struct {
-	Path  signature.Path
-	Peer  signature.NodeID
-	Text  string
-	Since time.Time
-}
-
-// maxDisputes bounds what is remembered of them.
-const maxDisputes = 1000
-
-func (co *comparer) dispute(now time.Time, from signature.NodeID, p signature.Path, v signature.Version, fx *Effects) {
-	if _, known := co.disputes[p]; known || len(co.disputes) >= maxDisputes {
-		return
-	}
-	d := Dispute{Path: p, Peer: from, Since: now, Text: fmt.Sprintf(
-		"%v is listed on one side alone, though both know it: a restored or cloned node, or a bug; not merged. Change the path where its state is right", v.Dot)}
-	co.disputes[p] = d
-	fx.Notices = append(fx.Notices, Notice{Kind: NoticeAlarm, Path: p, Peer: from, Text: d.Text, Own: v.Dot.Actor == co.cfg.Self})
-}
-
-// Disputes lists the disputed paths, at most max of them.
-func (c *Core) Disputes(max int) []Dispute {
-	var all []Dispute
-	for _, p := range slices.Sorted(maps.Keys(c.comparer.disputes)) {
-		if len(all) < max {
-			all = append(all, c.comparer.disputes[p])
-		}
-	}
-	return all
-}
-
-// The comparer finds the differences that changesets missed (anti-entropy). A head carries the
-// digest of its node's versions, and two nodes with the same version vector must have the same
-// digest. If they do not, or have not been seen to agree for compareEvery, one sends the sums of
-// its digest's leaves. Each then sends the differing leaves whole in its next changeset. That
-// changeset is a snapshot like any other, so it does not matter what has changed since the sums.
-type comparer struct {
-	*Core
-	sums         signature.Sums // per leaf
-	digest       signature.Sum  // their total
-	disputes     map[signature.Path]Dispute
-	needMetadata map[signature.Path]bool // see setNeedsMetadata
-	mustAsk      bool                    // a peer may not have been asked for those
-}
-
-func newComparer(c *Core) *comparer {
-	return &comparer{Core: c, disputes: map[signature.Path]Dispute{}, needMetadata: map[signature.Path]bool{}}
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -10,6 +11,36 @@ import (
 
 	"github.com/clsync/clsync/signature"
 )
+
+// The resolver ends conflicts by verdicts.
+type resolver struct {
+	*Core
+	open        map[signature.Path]*conflict
+	preexisting map[signature.Path]bool // arrived in this step, and may be old copies
+	history     History
+	heads       map[signature.NodeID][]pastHead // the latest last
+	headAtStart map[signature.NodeID]pastHead   // what the members had applied when this Core was made
+}
+
+func newResolver(c *Core, s Start) *resolver {
+	re := &resolver{
+		Core:        c,
+		open:        map[signature.Path]*conflict{},
+		preexisting: map[signature.Path]bool{},
+		history:     s.History,
+		heads:       map[signature.NodeID][]pastHead{},
+		headAtStart: map[signature.NodeID]pastHead{},
+	}
+	if re.history == nil {
+		re.history = MemoryHistory{}
+	}
+	for id, applied := range s.Members {
+		if c.known.CoversAll(applied) { // so it knew nothing that replaces our versions
+			re.headAtStart[id] = pastHead{applied, applied}
+		}
+	}
+	return re
+}
 
 // A conflict is a path with more than one listed version. All nodes show the same
 // one first at once; one of them, elected, stores the contents of the others and
@@ -35,6 +66,22 @@ const mergeWait = time.Second
 
 // patience is how long each node that is to decide leaves the next one waiting.
 const electionTimeout = 10 * time.Second
+
+// contested tells whether what a path lists waits for a verdict: several contents, or one
+// with other owners, modes or attributes. Of two verdicts about the same the greater stands.
+func contested(versions []signature.Version) bool {
+	if len(distinct(versions)) > 1 {
+		return true
+	}
+	for _, v := range versions[min(1, len(versions)):] {
+		w := versions[0]
+		twice := isVerdict(v) && v.Case == w.Case
+		if !twice && w.Sig.SameContent(v.Sig) && !sameOwnerModeXattrs(v.Sig, w.Sig) && !withoutBases {
+			return true
+		}
+	}
+	return false
+}
 
 func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if len(re.open) == 0 {
@@ -167,6 +214,19 @@ func (re *resolver) settle(now time.Time, p signature.Path, r signature.Record, 
 	re.verdict(r, t, u, fx)
 }
 
+// losers are the contents that conflicts wait for, by path.
+func (re *resolver) wanted(now time.Time) (items []FetchItem) {
+	for p, k := range re.open {
+		if k.fetch.Path != "" && !re.applier.active[p] && (re.pending.all[p] == nil || k.waitsForMerge) {
+			if _, busy := re.fetcher.running[p]; !busy && !k.retry.After(now) {
+				items = append(items, k.fetch)
+			}
+		}
+	}
+	slices.SortFunc(items, func(a, b FetchItem) int { return cmp.Compare(a.Path, b.Path) })
+	return items
+}
+
 // linkKey names a symlink's target as a content.
 func linkKey(v signature.Version) signature.Hash {
 	return signature.Hash{Sum: sha256.Sum256([]byte(v.Sig.Target))}
@@ -207,19 +267,6 @@ func (re *resolver) verdict(r signature.Record, t target, u ruling, fx *Effects)
 	fx.Notices = append(fx.Notices, Notice{Kind: NoticeVerdict, Path: r.Path, Text: fmt.Sprintf(
 		"kept the newest of %d versions, %s of %s; the others are in the conflict store", n, v.Sig.Type,
 		time.Unix(0, v.Stamp).UTC().Format(time.RFC3339Nano))})
-}
-
-// keptBy are the folder facts that one must keep which replaces all these versions.
-func formerFolderOf(versions []signature.Version) signature.FormerFolder {
-	for _, w := range versions {
-		if w.Sig.FormerFolder.Set {
-			return w.Sig.FormerFolder
-		}
-		if w.Sig.Type == signature.Folder {
-			return signature.FormerFolder{Set: true, Metadata: w.Sig.Metadata}
-		}
-	}
-	return signature.FormerFolder{}
 }
 
 // caseOf names a decision: the digest of the dots it is about. One about a version for which
@@ -288,34 +335,4 @@ func (re *resolver) kept(p signature.Path, v signature.Version) {
 			k.note(v.Sig.Hash, true)
 		}
 	}
-}
-
-// The resolver ends conflicts by verdicts.
-type resolver struct {
-	*Core
-	open        map[signature.Path]*conflict
-	preexisting map[signature.Path]bool // arrived in this step, and may be old copies
-	history     History
-	heads       map[signature.NodeID][]pastHead // the latest last
-	headAtStart map[signature.NodeID]pastHead   // what the members had applied when this Core was made
-}
-
-func newResolver(c *Core, s Start) *resolver {
-	re := &resolver{
-		Core:        c,
-		open:        map[signature.Path]*conflict{},
-		preexisting: map[signature.Path]bool{},
-		history:     s.History,
-		heads:       map[signature.NodeID][]pastHead{},
-		headAtStart: map[signature.NodeID]pastHead{},
-	}
-	if re.history == nil {
-		re.history = MemoryHistory{}
-	}
-	for id, applied := range s.Members {
-		if c.known.CoversAll(applied) { // so it knew nothing that replaces our versions
-			re.headAtStart[id] = pastHead{applied, applied}
-		}
-	}
-	return re
 }

@@ -23,25 +23,6 @@ type Config struct {
 	Brake BrakeRule
 }
 
-// Bounds and paces. They are about memory and fairness, not about correctness.
-const (
-	inspectBatch  = 1024      // paths in one look request
-	maxInspecting = 4096      // looks asked for and not answered
-	applyBatch    = 8192      // paths in one apply
-	fetchFiles    = 4000      // files in one small fetch
-	fetchBytes    = 64 << 20  // and bytes
-	fetchNames    = 512 << 10 // and bytes of their paths: a want is one frame
-	fetchOpen     = 2         // small fetches under way per peer
-	largeFile     = 4 << 20   // bytes from which a file travels alone
-	relayWait     = 300 * time.Millisecond
-	vanishedMax   = 30 * time.Second      // what vanished rests at most so long,
-	vanishedMin   = 10 * time.Millisecond // and at least so long
-	longBacklog   = 128                   // paths to be looked at, above which a folder is being gone through
-	hotMax        = 2 * time.Second       // a path that keeps changing is looked at no less often
-	hotCalm       = 150 * time.Millisecond
-	hotHits       = 4
-)
-
 // Start is what a Core goes on from.
 type Start struct {
 	Seq       uint64 // the highest that may have been used
@@ -109,42 +90,6 @@ type Core struct {
 	firstMerge firstMerge
 }
 
-// An inode on one of the disks of a tree.
-type inode struct{ dev, ino uint64 }
-
-// A refusedContent is one that a peer has said it does not have: another content of
-// the same path may be asked of it at once.
-type refusal struct {
-	hash  signature.Hash
-	since time.Time     // zero: it has failed, and may have it
-	last  time.Time     // that it said so
-	every time.Duration // between the last two times
-	until time.Time     // zero: it may have come to have it
-	tries int
-}
-
-type heat struct {
-	last  time.Time // when it was minted
-	delay time.Duration
-	hits  int // times it was to be looked at since
-}
-
-type retryState struct {
-	why        string
-	since      time.Time
-	tries      int
-	at         time.Time
-	err        error
-	kind       Outcome
-	inspection bool // it was a look that failed, not an apply
-}
-
-type stagedContent struct {
-	Staged
-	hash   signature.Hash
-	target fetchedTarget
-}
-
 // New makes a Core over what ix holds. It reads ix once.
 func New(cfg Config, ix Index, s Start) *Core {
 	if cfg.Unit == nil {
@@ -175,50 +120,6 @@ func New(cfg Config, ix Index, s Start) *Core {
 	c.loadIndex()
 	c.points.load(s.Points)
 	return c
-}
-
-func setOf(ids []signature.NodeID) map[signature.NodeID]bool {
-	set := map[signature.NodeID]bool{}
-	for _, id := range ids {
-		set[id] = true
-	}
-	return set
-}
-
-// load takes over the journal after a restart, and has its paths and their folders inspected.
-func (ec *echoFilter) load(journal []signature.JournalEntry) {
-	for _, e := range journal {
-		ec.journal[e.Path] = e
-		ec.inspector.dirty.by(e.Path, time.Time{})
-		if parent, ok := e.Path.Parent(); ok {
-			ec.inspector.dirty.by(parent, time.Time{})
-			ec.interrupted[parent] = true
-		}
-	}
-}
-
-// loadIndex derives from all records what put keeps up to date afterwards.
-func (c *Core) loadIndex() {
-	var paths []signature.Path
-	c.ix.Ascend("", func(r signature.Record) bool {
-		c.countFirstMerge(signature.Record{}, r)
-		if isLive(r) {
-			c.liveUp(r.Path)
-		}
-		c.links.regroup(signature.Record{}, r)
-		c.comparer.updateDigest(signature.Record{}, r)
-		c.brake.changed(signature.Record{}, r)
-		if c.ignored(r) || r.Applied.Form == signature.Local || lacksXattrs(r) || len(r.Versions) != 1 || r.Applied.Version.Dot != r.Versions[0].Dot || r.Applied.Form != signature.Plain {
-			paths = append(paths, r.Path)
-		}
-		return true
-	})
-	for _, p := range paths {
-		c.markIgnored(p)
-		if !withoutReview {
-			c.pending.review(p)
-		}
-	}
 }
 
 // Seq is the highest seq that this actor has used.
@@ -402,83 +303,11 @@ func (w *wakeup) by(t time.Time) {
 	}
 }
 
-// get reads a record; one that is not there is empty.
-func (c *Core) get(p signature.Path) signature.Record {
-	r, _ := c.ix.Get(p)
-	r.Path = p
-	return r
-}
+// whether a content stands somewhere on this disk.
+type tristate uint8
 
-// put writes a record and keeps what is derived from it.
-func (c *Core) put(r signature.Record) {
-	old := c.get(r.Path)
-	was, is := isLive(old), isLive(r)
-	if len(r.Versions) == 0 && r.Applied.Form != signature.Local && !r.OnDisk.Exists() {
-		r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{} // all of it is over
-	}
-	c.ix.Put(r)
-	c.countFirstMerge(old, r)
-	c.conflicts.rememberReplaced(old, r)
-	c.links.regroup(old, r)
-	c.comparer.updateDigest(old, r)
-	c.brake.changed(old, r)
-	if old.OnDisk.Hash != r.OnDisk.Hash || old.Applied.Form != r.Applied.Form {
-		c.pending.sourceChanged(old.OnDisk.Hash)
-		c.pending.sourceChanged(r.OnDisk.Hash)
-	}
-	switch {
-	case c.live[r.Path] > 0: // what is beneath makes it count in any case
-	case !was && is:
-		c.liveUp(r.Path)
-	case was && !is:
-		c.liveDown(r.Path)
-	}
-	c.pending.review(r.Path)
-}
-
-func isLive(r signature.Record) bool {
-	for _, v := range r.Versions {
-		if v.Sig.Exists() {
-			return true
-		}
-	}
-	return false
-}
-
-// liveUp counts a name that came alive. A folder that comes alive by it makes its
-// own name count, up to the root.
-func (c *Core) liveUp(p signature.Path) {
-	for {
-		parent, ok := p.Parent()
-		c.live[parent]++
-		if !ok || c.live[parent] > 1 {
-			return
-		}
-		// The folder is implied from here on.
-		if r := c.get(parent); isLive(r) {
-			c.pending.review(parent)
-			return
-		}
-		c.pending.review(parent)
-		p = parent
-	}
-}
-
-func (c *Core) liveDown(p signature.Path) {
-	for {
-		parent, ok := p.Parent()
-		c.live[parent]--
-		if c.live[parent] > 0 {
-			return
-		}
-		delete(c.live, parent)
-		if !ok {
-			return
-		}
-		c.pending.review(parent)
-		if r := c.get(parent); isLive(r) {
-			return
-		}
-		p = parent
-	}
-}
+const (
+	unknown tristate = iota // to be asked of the index
+	no
+	yes
+)

@@ -1,13 +1,35 @@
 package replica
 
 import (
-	"cmp"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/clsync/clsync/signature"
 )
+
+// The fetcher decides which contents to ask of which peer, and tracks them in staging.
+type fetcher struct {
+	*Core
+	lastBatch uint64
+	batches   map[uint64]*fetch                 // in flight
+	running   map[signature.Path]time.Time      // their paths, and since when
+	byHash    map[signature.Hash]signature.Path // their contents
+	refusals  map[signature.Path]map[signature.NodeID]refusal
+	staged    map[signature.Path]stagedContent
+	batchUse  map[uint64]int // how many staged contents of a batch are still needed
+}
+
+func newFetcher(c *Core, s Start) *fetcher {
+	return &fetcher{
+		Core:      c,
+		lastBatch: s.Batch,
+		batches:   map[uint64]*fetch{},
+		running:   map[signature.Path]time.Time{},
+		byHash:    map[signature.Hash]signature.Path{},
+		refusals:  map[signature.Path]map[signature.NodeID]refusal{},
+		staged:    map[signature.Path]stagedContent{},
+		batchUse:  map[uint64]int{},
+	}
+}
 
 // A fetch is one request for contents that is under way.
 type fetch struct {
@@ -16,13 +38,6 @@ type fetch struct {
 	items   []FetchItem
 	targets map[signature.Path]fetchedTarget
 }
-
-// A peer that does not have a content may have it in a moment: it is displacing it,
-// or a look at it is due. It is asked again after notHereMin, then less and less often.
-const (
-	notHereMin = 50 * time.Millisecond
-	notHereMax = 5 * time.Second
-)
 
 // NotReceived is why a path is stuck whose content this disk does not take.
 const NotReceived = "cannot be received"
@@ -56,19 +71,6 @@ func (fe *fetcher) plan(now time.Time, fx *Effects, wake *wakeup) {
 	}
 }
 
-// losers are the contents that conflicts wait for, by path.
-func (re *resolver) wanted(now time.Time) (items []FetchItem) {
-	for p, k := range re.open {
-		if k.fetch.Path != "" && !re.applier.active[p] && (re.pending.all[p] == nil || k.waitsForMerge) {
-			if _, busy := re.fetcher.running[p]; !busy && !k.retry.After(now) {
-				items = append(items, k.fetch)
-			}
-		}
-	}
-	slices.SortFunc(items, func(a, b FetchItem) int { return cmp.Compare(a.Path, b.Path) })
-	return items
-}
-
 // eachWant yields what must be fetched now in a lane, by path from that one on, until yield
 // says no: whatever ends next brings us to the others. Of losers it yields all.
 func (fe *fetcher) eachWant(now time.Time, lane Lane, from signature.Path, losers []FetchItem, wake *wakeup, yield func(FetchItem) bool) {
@@ -99,117 +101,6 @@ func (fe *fetcher) eachWant(now time.Time, lane Lane, from signature.Path, loser
 	for _, p := range found {
 		fe.pending.lacking[lane].Delete(p)
 	}
-}
-
-// A booking hands out what is wanted in a lane to peers that may be asked for more. Each of
-// them is asked for what comes after the path that it was asked for last, and then for the
-// first again: else what nobody has would take every turn, and what comes after it none.
-type booking struct {
-	c     *Core
-	now   time.Time
-	wake  *wakeup
-	lane  Lane
-	peers []signature.NodeID
-	after map[signature.NodeID]signature.Path // of those that may be asked for more
-	until signature.Path                      // what comes after it was handed out already
-	tasks map[signature.NodeID]*bookedTask
-}
-
-type bookedTask struct {
-	FetchTask
-	bytes int64
-	names int // bytes of the paths
-}
-
-// takes tells whether there is room for one more.
-func (t *bookedTask) takes(it FetchItem) bool {
-	return len(t.Items) == 0 || t.Lane == Small && len(t.Items) < fetchFiles && t.bytes+it.Size <= fetchBytes && t.names+len(it.Path) <= fetchNames
-}
-
-func (fe *fetcher) book(now time.Time, lane Lane, wake *wakeup) *booking {
-	b := &booking{c: fe.Core, now: now, wake: wake, lane: lane, peers: sortedPeers(fe.peers.connected),
-		after: map[signature.NodeID]signature.Path{}, tasks: map[signature.NodeID]*bookedTask{}}
-	open := map[signature.NodeID]int{}
-	for _, f := range fe.batches {
-		if f.lane == lane {
-			open[f.from]++
-		}
-	}
-	for id, p := range fe.peers.connected {
-		if open[id] == 0 || lane == Small && open[id] < fetchOpen {
-			b.after[id] = p.asked[lane]
-		}
-	}
-	return b
-}
-
-// first is the path after which the first of them goes on.
-func (b *booking) first() signature.Path {
-	return slices.Min(slices.Collect(maps.Values(b.after)))
-}
-
-// anew lets those begin with the first path again that may still be asked for more.
-func (b *booking) wrapAround() bool {
-	for id, p := range b.after {
-		b.until = max(b.until, p)
-		b.after[id] = ""
-	}
-	return b.until != ""
-}
-
-func (b *booking) take(it FetchItem) (more bool) {
-	if b.until != "" && it.Path > b.until {
-		return false
-	}
-	if _, twice := b.c.fetcher.byHash[it.Hash]; twice && !it.Staged {
-		return true // once it is here, the others copy it
-	}
-	from, ok := b.c.fetcher.choosePeer(b.now, b.peers, it, b.wake)
-	after, free := b.after[from]
-	if !ok || !free || it.Path <= after {
-		return true
-	}
-	t := b.tasks[from]
-	if t == nil {
-		t = &bookedTask{FetchTask: FetchTask{From: from, Lane: b.lane}}
-		b.tasks[from] = t
-	}
-	if !t.takes(it) {
-		delete(b.after, from)
-		return len(b.after) > 0
-	}
-	t.Items, t.bytes, t.names = append(t.Items, it), t.bytes+it.Size, t.names+len(it.Path)
-	b.c.fetcher.byHash[it.Hash] = it.Path
-	return true
-}
-
-func sortedPeers[T any](m map[signature.NodeID]T) []signature.NodeID {
-	ids := make([]signature.NodeID, 0, len(m))
-	for id := range m {
-		ids = append(ids, id)
-	}
-	slices.SortFunc(ids, signature.NodeID.Compare)
-	return ids
-}
-
-func (fe *fetcher) ask(fx *Effects, t FetchTask) {
-	fe.lastBatch++
-	t.Batch = fe.lastBatch
-	f := &fetch{from: t.From, lane: t.Lane, items: t.Items}
-	fe.batches[t.Batch] = f
-	for _, it := range t.Items {
-		if m, ok := fe.units.targetToFetch(it); ok {
-			if f.targets == nil {
-				f.targets = map[signature.Path]fetchedTarget{}
-			}
-			f.targets[it.Path] = m
-		}
-		fe.running[it.Path] = fe.now
-		fe.byHash[it.Hash] = it.Path
-		fe.pending.lacking[t.Lane].Delete(it.Path)
-	}
-	fe.count.Fetches++
-	fx.Fetch = append(fx.Fetch, t)
 }
 
 // wants says which content a pending path must fetch now, if any, and whether it
@@ -245,6 +136,15 @@ func (fe *fetcher) hasContent(p signature.Path, d *pendingPath) bool {
 	return fe.isStaged(p, d) || fe.pending.hasLocalSource(p, d)
 }
 
+// copyOf names a path of this disk that shows a content, if any does.
+func (fe *fetcher) copyOf(h signature.Hash) (at signature.Path) {
+	fe.ix.ByHash(h, func(q signature.Path) bool {
+		at = q
+		return false
+	})
+	return at
+}
+
 // whom chooses the peer to ask: the author, else one that has landed the version,
 // else any that knows it; none that has just said it does not have it.
 func (fe *fetcher) choosePeer(now time.Time, peers []signature.NodeID, it FetchItem, wake *wakeup) (signature.NodeID, bool) {
@@ -272,13 +172,24 @@ func (fe *fetcher) choosePeer(now time.Time, peers []signature.NodeID, it FetchI
 	return best, rank > 0
 }
 
-// forgiveNotHere lets a peer be asked again at once: it has landed something.
-func (fe *fetcher) askAgain(id signature.NodeID) {
-	for _, m := range fe.refusals {
-		if no, is := m[id]; is {
-			m[id] = refusal{hash: no.hash, since: no.since, last: no.last, every: no.every}
+func (fe *fetcher) ask(fx *Effects, t FetchTask) {
+	fe.lastBatch++
+	t.Batch = fe.lastBatch
+	f := &fetch{from: t.From, lane: t.Lane, items: t.Items}
+	fe.batches[t.Batch] = f
+	for _, it := range t.Items {
+		if m, ok := fe.units.targetToFetch(it); ok {
+			if f.targets == nil {
+				f.targets = map[signature.Path]fetchedTarget{}
+			}
+			f.targets[it.Path] = m
 		}
+		fe.running[it.Path] = fe.now
+		fe.byHash[it.Hash] = it.Path
+		fe.pending.lacking[t.Lane].Delete(it.Path)
 	}
+	fe.count.Fetches++
+	fx.Fetch = append(fx.Fetch, t)
 }
 
 // fetched takes in what arrived in staging.
@@ -340,77 +251,5 @@ func (fe *fetcher) fetched(now time.Time, ev Fetched) {
 				}
 			}
 		}
-	}
-}
-
-// failedLast tells whether a peer may have a content that it could not be received from.
-func (fe *fetcher) failedLast(it FetchItem) bool {
-	for id := range fe.peers.connected {
-		if no, is := fe.refusals[it.Path][id]; is && no.hash == it.Hash && no.since.IsZero() {
-			return true
-		}
-	}
-	return false
-}
-
-// dropStaged forgets a staged content.
-func (fe *fetcher) dropStaged(p signature.Path) {
-	if s, ok := fe.staged[p]; ok {
-		delete(fe.staged, p)
-		fe.batchUse[s.Batch]--
-		fe.pending.requeue(p)
-	}
-}
-
-// releasable names the staging batches of which nothing is needed any more: also
-// contents that were superseded while they travelled.
-func (fe *fetcher) releasable(fx *Effects) []uint64 {
-	if len(fe.applier.active) > 0 {
-		return nil // a batch under way may be using them
-	}
-	for p, s := range fe.staged {
-		if k := fe.conflicts.open[p]; k != nil && k.fetch.Hash == s.hash {
-			continue
-		}
-		if d := fe.pending.all[p]; (d == nil || d.hash != s.hash) && !fe.units.usableInSwap(p, s.target) {
-			if fe.dropStaged(p); fe.points.stages(p) {
-				fx.Discard = append(fx.Discard, s.Staged)
-			}
-		}
-	}
-	slices.SortFunc(fx.Discard, func(a, b Staged) int { return cmp.Compare(a.Path, b.Path) })
-	var done []uint64
-	for b, n := range fe.batchUse {
-		if n == 0 {
-			done = append(done, b)
-			delete(fe.batchUse, b)
-		}
-	}
-	slices.Sort(done)
-	return done
-}
-
-// The fetcher decides which contents to ask of which peer, and tracks them in staging.
-type fetcher struct {
-	*Core
-	lastBatch uint64
-	batches   map[uint64]*fetch                 // in flight
-	running   map[signature.Path]time.Time      // their paths, and since when
-	byHash    map[signature.Hash]signature.Path // their contents
-	refusals  map[signature.Path]map[signature.NodeID]refusal
-	staged    map[signature.Path]stagedContent
-	batchUse  map[uint64]int // how many staged contents of a batch are still needed
-}
-
-func newFetcher(c *Core, s Start) *fetcher {
-	return &fetcher{
-		Core:      c,
-		lastBatch: s.Batch,
-		batches:   map[uint64]*fetch{},
-		running:   map[signature.Path]time.Time{},
-		byHash:    map[signature.Hash]signature.Path{},
-		refusals:  map[signature.Path]map[signature.NodeID]refusal{},
-		staged:    map[signature.Path]stagedContent{},
-		batchUse:  map[uint64]int{},
 	}
 }

@@ -1,13 +1,46 @@
 package replica
 
 import (
-	"container/heap"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/google/btree"
 
 	"github.com/clsync/clsync/signature"
 )
+
+// The pendingSet has the paths whose winning version is not on the disk yet.
+type pendingSet struct {
+	*Core
+	all     map[signature.Path]*pendingPath
+	ready   map[signature.Path]bool                    // for the applier to consider
+	lacking [2]*btree.BTreeG[signature.Path]           // for the fetcher to consider, per lane
+	blocked map[signature.Path]bool                    // waiting for their unit
+	wanted  map[signature.Hash]map[signature.Path]bool // by the content that they need
+	dots    map[signature.Actor]*awaited
+
+	retry         map[signature.Path]retryState // failed applies and inspections
+	noLocalSource map[signature.Path]bool       // a copy from elsewhere on this disk has failed
+	local         map[signature.Path]bool       // changed here without a version, as on a receive-only node
+	xattrsDropped map[signature.Path]bool       // applied, but the disk dropped some attributes
+}
+
+func newPendingSet(c *Core) *pendingSet {
+	return &pendingSet{
+		Core:          c,
+		all:           map[signature.Path]*pendingPath{},
+		ready:         map[signature.Path]bool{},
+		lacking:       [2]*btree.BTreeG[signature.Path]{Small: newPaths(), Large: newPaths()},
+		blocked:       map[signature.Path]bool{},
+		wanted:        map[signature.Hash]map[signature.Path]bool{},
+		dots:          map[signature.Actor]*awaited{},
+		retry:         map[signature.Path]retryState{},
+		noLocalSource: map[signature.Path]bool{},
+		local:         map[signature.Path]bool{},
+		xattrsDropped: map[signature.Path]bool{},
+	}
+}
 
 // A pend is what is asked of a pending path at every step, so that the index need
 // not be: it is as of the last review.
@@ -27,15 +60,6 @@ type pendingPath struct {
 	since        time.Time  // when the path was last as it should be
 }
 
-// whether a content stands somewhere on this disk.
-type tristate uint8
-
-const (
-	unknown tristate = iota // to be asked of the index
-	no
-	yes
-)
-
 func (d *pendingPath) lane() Lane { return laneOf(d.size) }
 
 func laneOf(size int64) Lane {
@@ -43,6 +67,67 @@ func laneOf(size int64) Lane {
 		return Large
 	}
 	return Small
+}
+
+// review works out again whether a path is pending, in conflict, or changed here
+// on a receive-only node.
+func (pe *pendingSet) review(p signature.Path) {
+	r := pe.get(p)
+	pends := false
+	defer func() {
+		if !pends {
+			pe.remove(p)
+		}
+	}()
+	delete(pe.local, p)
+	if lacksXattrs(r) {
+		pe.xattrsDropped[p] = true
+	} else {
+		delete(pe.xattrsDropped, p)
+	}
+	if pe.ignored(r) {
+		delete(pe.conflicts.open, p)
+		pe.comparer.setNeedsMetadata(p, false)
+		pe.forgetFailures(p)
+		return
+	}
+	t, ok := pe.targetOf(r)
+	if contested(r.Versions) {
+		if pe.conflicts.open[p] == nil {
+			pe.conflicts.open[p] = &conflict{}
+		}
+		u, k := pe.conflicts.rule(r, t), pe.conflicts.open[p]
+		k.merges, k.waitsForMerge = u.merged, u.merged && u.sig.Bare() != t.Sig
+	} else {
+		delete(pe.conflicts.open, p)
+	}
+	pe.comparer.setNeedsMetadata(p, ok && t.Form == signature.Implied && t.Version.Dot.IsZero() && !pe.lostMetadata(r))
+	if r.Applied.Form == signature.Local {
+		if !ok || !isCorrupt(r, t) {
+			pe.local[p] = true
+		}
+		if !ok || r.Applied.Version.Dot == t.Version.Dot {
+			return
+		}
+	}
+	if !ok || isApplied(r, t) {
+		pe.forgetFailures(p)
+		return
+	}
+	pends = true
+	pe.add(p, r, t)
+	if pe.lostMetadata(r) {
+		pe.inspector.request(p)
+		pe.all[p].needsVersion = true
+	}
+	if k := pe.conflicts.open[p]; k != nil && k.waitsForMerge && !k.overdue {
+		pe.all[p].needsVersion = true
+	}
+}
+
+// lacks tells whether the disk shows a held version without some of its attributes.
+func lacksXattrs(r signature.Record) bool {
+	return r.Applied.Form == signature.Plain && r.OnDisk.Exists() && !r.Applied.Version.Dot.IsZero() && r.OnDisk.Xattrs != r.Applied.Version.Sig.Xattrs
 }
 
 func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
@@ -112,11 +197,29 @@ func (pe *pendingSet) requeue(p signature.Path) {
 	}
 }
 
+// unbar lets go on what waited for a gate or a hold that is over.
+func (pe *pendingSet) requeueUnblocked() {
+	for p := range pe.blocked {
+		if _, blocked := pe.units.blocked(p); !blocked || pe.units.fetchesAhead(p) {
+			delete(pe.blocked, p)
+			pe.requeue(p)
+		}
+	}
+}
+
 // sourceMoved notes that a content has come to a path or gone from one.
 func (pe *pendingSet) sourceChanged(h signature.Hash) {
 	for p := range pe.wanted[h] {
 		pe.all[p].source = unknown
 		pe.requeue(p)
+	}
+}
+
+// recount looks at all that is pending anew, after the brake has come to see some of
+// it otherwise.
+func (pe *pendingSet) reviewAll() {
+	for _, p := range slices.Collect(maps.Keys(pe.all)) {
+		pe.review(p)
 	}
 }
 
@@ -135,106 +238,25 @@ func (pe *pendingSet) hasLocalSource(p signature.Path, d *pendingPath) bool {
 	return d.source == yes && !pe.noLocalSource[p]
 }
 
-// isStaged tells whether a pending path's content is in staging.
-func (fe *fetcher) isStaged(p signature.Path, d *pendingPath) bool {
-	s, ok := fe.staged[p]
-	return ok && s.hash == d.hash
-}
-
-// awaited are the dots of one actor that pending paths wait for, the least on top,
-// and among them such as none waits for any more.
-type awaited []awaits
-
-type awaits struct {
-	seq  uint64
-	path signature.Path
-}
-
-func (h awaited) Len() int           { return len(h) }
-func (h awaited) Less(i, j int) bool { return h[i].seq < h[j].seq }
-func (h awaited) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *awaited) Push(a any)        { *h = append(*h, a.(awaits)) }
-func (h *awaited) Pop() any {
-	last := (*h)[len(*h)-1]
-	*h = (*h)[:len(*h)-1]
-	return last
-}
-
-func (pe *pendingSet) await(p signature.Path, d signature.Dot) {
-	if d.IsZero() {
-		return
-	}
-	h := pe.dots[d.Actor]
-	if h == nil {
-		h = &awaited{}
-		pe.dots[d.Actor] = h
-	}
-	if len(*h) < 2*len(pe.all)+1000 {
-		heap.Push(h, awaits{d.Seq, p})
-		return
-	}
-	// One that is stuck on top keeps those under it from being cleared away.
-	*h = (*h)[:0]
-	for q, w := range pe.all {
-		if w.dot.Actor == d.Actor {
-			*h = append(*h, awaits{w.dot.Seq, q})
+func (pe *pendingSet) eachIn(name string, yield func(signature.Path, *pendingPath) bool) {
+	for p, d := range pe.all {
+		if pe.inUnit(p, name) && !yield(p, d) {
+			return
 		}
 	}
-	heap.Init(h)
 }
 
-func (pe *pendingSet) awaits(a signature.Actor, w awaits) bool {
-	d := pe.all[w.path]
-	return d != nil && d.dot == signature.Dot{Actor: a, Seq: w.seq}
-}
-
-// landed is the part of knowledge of which everything shown first is held.
-func (pe *pendingSet) applied() signature.VersionVector {
-	k := pe.known.Clone()
-	if withoutLanded {
-		return k
-	}
-	for a, h := range pe.dots {
-		for len(*h) > 0 && !pe.awaits(a, (*h)[0]) {
-			heap.Pop(h)
-		}
-		if len(*h) == 0 {
-			delete(pe.dots, a)
-		} else if seq := (*h)[0].seq; k[a] >= seq {
-			k[a] = seq - 1
+// pendingIn tells whether anything is listed in a unit that has not landed.
+func (pe *pendingSet) anyIn(name string) bool {
+	for p := range pe.all {
+		if pe.inUnit(p, name) {
+			return true
 		}
 	}
-	return k
+	return false
 }
 
-// The pendingSet has the paths whose winning version is not on the disk yet.
-type pendingSet struct {
-	*Core
-	all     map[signature.Path]*pendingPath
-	ready   map[signature.Path]bool                    // for the applier to consider
-	lacking [2]*btree.BTreeG[signature.Path]           // for the fetcher to consider, per lane
-	blocked map[signature.Path]bool                    // waiting for their unit
-	wanted  map[signature.Hash]map[signature.Path]bool // by the content that they need
-	dots    map[signature.Actor]*awaited
-
-	retry         map[signature.Path]retryState // failed applies and inspections
-	noLocalSource map[signature.Path]bool       // a copy from elsewhere on this disk has failed
-	local         map[signature.Path]bool       // changed here without a version, as on a receive-only node
-	xattrsDropped map[signature.Path]bool       // applied, but the disk dropped some attributes
-}
-
-func newPendingSet(c *Core) *pendingSet {
-	return &pendingSet{
-		Core:          c,
-		all:           map[signature.Path]*pendingPath{},
-		ready:         map[signature.Path]bool{},
-		lacking:       [2]*btree.BTreeG[signature.Path]{Small: newPaths(), Large: newPaths()},
-		blocked:       map[signature.Path]bool{},
-		wanted:        map[signature.Hash]map[signature.Path]bool{},
-		dots:          map[signature.Actor]*awaited{},
-		retry:         map[signature.Path]retryState{},
-		noLocalSource: map[signature.Path]bool{},
-		local:         map[signature.Path]bool{},
-		xattrsDropped: map[signature.Path]bool{},
-	}
+func (pe *pendingSet) countIn(name string) (n int) {
+	pe.eachIn(name, func(signature.Path, *pendingPath) bool { n++; return true })
+	return n
 }

@@ -72,6 +72,25 @@ type PointContent struct {
 	Hash signature.Hash
 }
 
+// The pointSet has all units with points.
+type pointSet struct {
+	*Core
+	all      map[string]*pointUnit
+	told     uint64                                   // counts the changes that peers must hear of
+	saved    uint64                                   // counts the changes that must be durable
+	deferred map[signature.NodeID]signature.Changeset // arrived while a point was being applied
+	rereads  map[signature.Path]bool                  // named by Reread, not inspected since
+}
+
+func newPointSet(c *Core) *pointSet {
+	return &pointSet{
+		Core:     c,
+		all:      map[string]*pointUnit{},
+		deferred: map[signature.NodeID]signature.Changeset{},
+		rereads:  map[signature.Path]bool{},
+	}
+}
+
 type pointUnit struct {
 	PointRecord
 	told     uint64 // points.told, as of the last change of Run
@@ -291,28 +310,4 @@ func (c *Core) Rereading(name string) bool {
 		}
 	}
 	return false
-}
-
-func (c *Core) inUnit(p signature.Path, name string) bool {
-	of, ok := c.cfg.Unit(p)
-	return ok && of == name
-}
-
-// The pointSet has all units with points.
-type pointSet struct {
-	*Core
-	all      map[string]*pointUnit
-	told     uint64                                   // counts the changes that peers must hear of
-	saved    uint64                                   // counts the changes that must be durable
-	deferred map[signature.NodeID]signature.Changeset // arrived while a point was being applied
-	rereads  map[signature.Path]bool                  // named by Reread, not inspected since
-}
-
-func newPointSet(c *Core) *pointSet {
-	return &pointSet{
-		Core:     c,
-		all:      map[string]*pointUnit{},
-		deferred: map[signature.NodeID]signature.Changeset{},
-		rereads:  map[signature.Path]bool{},
-	}
 }

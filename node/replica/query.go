@@ -1,16 +1,10 @@
 package replica
 
 import (
-	"cmp"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/clsync/clsync/signature"
 )
-
-// Applied is the part of knowledge of which everything shown first is held.
-func (c *Core) Applied() signature.VersionVector { return c.pending.applied() }
 
 // Counters returns what was counted since the Core was made.
 func (c *Core) Counters() Counters { return c.count }
@@ -40,67 +34,6 @@ func (c *Core) Needs(p signature.Path, sig signature.Signature) bool {
 	return false
 }
 
-// A Stuck path is one that cannot land, or not be read, and why.
-type Stuck struct {
-	Path       signature.Path
-	Why        string
-	Err        error
-	Since      time.Time
-	Busy       bool
-	Unreadable bool // it cannot be looked at; otherwise it cannot land
-}
-
-// Busy counts the paths that some program keeps writing, and says since when the first does.
-func (c *Core) Busy() (n int, since time.Time) {
-	for _, s := range c.pending.retry {
-		if s.kind == Busy && s.tries > 1 {
-			if n++; n == 1 || s.since.Before(since) {
-				since = s.since
-			}
-		}
-	}
-	return n, since
-}
-
-// own tells that a path cannot be looked at since it is this machine's own: something is
-// mounted there, or it is a read-only snapshot.
-func (s retryState) isMount() bool { return s.inspection && signature.IsMount(s.err) }
-
-func (s retryState) stuck() bool { return (s.tries > 1 || s.kind == Blocked) && !s.isMount() }
-
-// Stuck lists paths that failed at least twice, at most max of them: by path, the busy
-// ones last, since they get on by themselves.
-func (c *Core) Stuck(max int) []Stuck {
-	var all []Stuck
-	for p, s := range c.pending.retry {
-		if s.stuck() {
-			all = append(all, Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.inspection})
-		}
-	}
-	slices.SortFunc(all, func(a, b Stuck) int {
-		if a.Busy != b.Busy {
-			if b.Busy {
-				return -1
-			}
-			return 1
-		}
-		return cmp.Compare(a.Path, b.Path)
-	})
-	return all[:min(len(all), max)]
-}
-
-// Local lists what was changed here on a receive-only node, at most max paths.
-func (c *Core) Local(max int) []signature.Path {
-	all := slices.Sorted(maps.Keys(c.pending.local))
-	return all[:min(len(all), max)]
-}
-
-// XattrsDropped lists what this disk shows without some of its attributes, at most max.
-func (c *Core) XattrsDropped(max int) []signature.Path {
-	all := slices.Sorted(maps.Keys(c.pending.xattrsDropped))
-	return all[:min(len(all), max)]
-}
-
 // State is how much is under way.
 type State struct {
 	Dirty, Inspecting, Vanished, Pending, Applying, Fetching, Conflicts, Scans, Local, Stuck int
@@ -117,4 +50,84 @@ func (c *Core) State() State {
 		s.PendingBytes += d.size
 	}
 	return s
+}
+
+// A Progress is how much is under way beneath one folder.
+type Progress struct {
+	Uninspected  int // to be looked at, or being looked at
+	Scans        int // under way or asked for, anywhere: any may find something here
+	Pending      int // listed and not held
+	PendingBytes int64
+	Since        time.Time // the oldest of these has been pending
+	Behind       int       // pending, and what is to be shown is covered by the knowledge asked about
+	Nowhere      int       // of these: the content is not here, and nobody who is connected has it
+	Fetching     int
+	Conflicts    int
+	Waiting      int     // changed here, and not known whether this node may author there
+	Local        int     // changed here while another held the unit
+	Stuck        []Stuck // some of what cannot land or be looked at
+}
+
+// maxStuckPart bounds Part.Stuck.
+const maxProgressStuck = 20
+
+// Progress says how much is under way at a folder and beneath it; "" is the root. Part.Behind
+// is counted for k.
+func (c *Core) Progress(dir signature.Path, k signature.VersionVector) Progress {
+	in := func(p signature.Path) bool { return dir == "" || p == dir || p.In(dir) }
+	sum := Progress{Scans: c.inspector.scanning + len(c.inspector.scans)}
+	for p := range c.inspector.dirty.at {
+		if in(p) {
+			sum.Uninspected++
+		}
+	}
+	for p := range c.inspector.running {
+		if in(p) {
+			sum.Uninspected++
+		}
+	}
+	for p := range c.inspector.vanished {
+		if in(p) {
+			sum.Uninspected++
+		}
+	}
+	for p, d := range c.pending.all {
+		if in(p) {
+			sum.Pending++
+			sum.PendingBytes += d.size
+			if sum.Since.IsZero() || d.since.Before(sum.Since) {
+				sum.Since = d.since
+			}
+			if k.Covers(d.dot) {
+				sum.Behind++
+				if c.fetcher.nobodyHas(p, d) {
+					sum.Nowhere++
+				}
+			}
+			if _, busy := c.fetcher.running[p]; busy {
+				sum.Fetching++
+			}
+		}
+	}
+	for p := range c.conflicts.open {
+		if in(p) {
+			sum.Conflicts++
+		}
+	}
+	for p := range c.recorder.postponed {
+		if in(p) {
+			sum.Waiting++
+		}
+	}
+	for p := range c.pending.local {
+		if in(p) {
+			sum.Local++
+		}
+	}
+	for p, s := range c.pending.retry {
+		if in(p) && s.stuck() && len(sum.Stuck) < maxProgressStuck {
+			sum.Stuck = append(sum.Stuck, Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.inspection})
+		}
+	}
+	return sum
 }

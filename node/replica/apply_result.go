@@ -1,0 +1,157 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// appliedAll takes in what became of a batch.
+func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
+	clear(ap.active)
+	clear(ap.echo.inPlace)
+	ap.echo.gen++
+	applied := map[signature.Path]bool{}
+	for _, res := range ev.Results {
+		p := res.Task.Path
+		ap.echo.touched[p] = ap.echo.gen
+		if parent, ok := p.Parent(); ok {
+			ap.echo.touched[parent] = ap.echo.gen
+		}
+		if res.Task.Source == FromStaging && res.Outcome == Done {
+			ap.fetcher.dropStaged(p)
+		}
+		if res.Kept && res.Task.Keep != nil {
+			ap.conflicts.kept(p, *res.Task.Keep)
+		}
+		applied[p] = ap.taskDone(now, res)
+		if _, ok := ap.echo.sideEffects[p]; applied[p] || !ok {
+			fx.Cleared = append(fx.Cleared, p)
+		}
+	}
+	ap.echo.inspectOtherNames(applied)
+	ap.headsDue, fx.Save = true, true
+}
+
+// applied takes in what became of one path, and tells whether it has landed.
+func (ap *applier) taskDone(now time.Time, res ApplyResult) bool {
+	p, t := res.Task.Path, res.Task
+	r := ap.get(p)
+	if res.Outcome == Done && t.Keep != nil && !res.Kept && !withoutUserDelete {
+		// A user was first: what was to be kept had gone by the user's hand, and
+		// that is a change which replaces the version.
+		res.Outcome = Moved
+	} else if res.Outcome == Moved && t.Keep == nil && t.Target.Exists() && res.Found.Sig == t.Target {
+		res.Outcome = Done // by way of another name, or by a user's hand
+	}
+	if res.Outcome == Done && res.Found.Err == nil {
+		ap.brake.countApplied(t, ap.brake.released(r, t.Version.Dot) || ap.units.awaitsSwap(p))
+		delete(ap.pending.retry, p)
+		delete(ap.pending.noLocalSource, p)
+		ap.inspector.mismatch.prove(p)
+		delete(ap.echo.maybeOurs, p)
+		r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
+		r.OnDisk, r.Stat = res.Found.Sig, res.Found.Stat
+		want := t.Target
+		if res.XattrsDropped {
+			want.Metadata = want.Keeping(r.OnDisk.Xattrs)
+		}
+		if r.OnDisk != want && !coarser(r.OnDisk, want) && !withoutLookAfter {
+			// Somebody has changed it since our hand was off it. That is a local
+			// change, and the next look shall find it as one, but for what this disk
+			// makes of the time that we gave it.
+			kept := want
+			if kept.MTime = r.OnDisk.MTime; matches(r, signature.Inspection{Sig: kept, Stat: r.Stat}, want) {
+				want = kept
+			}
+			if r.OnDisk, r.Stat.Inspected = want, 0; !want.Exists() {
+				r.Stat = signature.Stat{} // what stands there is another inode
+			}
+			ap.inspector.dirty.by(p, time.Time{})
+		}
+		if r.OnDisk.Linkable() && !ap.links.linkedRight(r, target{t.Version, t.Form, t.Target}, r.Stat) {
+			// What it is to be linked with has come to be held meanwhile, or a user has put
+			// another file here, or nothing: no other name is to be judged by that inode.
+			r.Applied.Version = partlyApplied(t.Version)
+		}
+		ap.put(r)
+		// Our hand has moved what other names show, too.
+		for _, stat := range []signature.Stat{t.Stat, r.Stat} {
+			if stat.Ino != 0 {
+				ap.echo.touchedInodes[inode{stat.Dev, stat.Ino}] = ap.echo.gen
+			}
+		}
+		ap.links.leftInode(p, t.Stat, r.Stat)
+		anew := t.Stat.Ino != r.Stat.Ino || t.Stat.Dev != r.Stat.Dev
+		if anew && t.Expect.Type == signature.Folder && r.OnDisk.Type == signature.Folder && !withoutAnewScanned {
+			ap.inspector.scan(p) // it had come anew, as in found
+		}
+		if r.Stat.Links > 1 {
+			ap.links.inspectOthers(p, r.Stat)
+		}
+		return true
+	}
+	switch res.Outcome {
+	case InUse:
+		delete(ap.pending.retry, p)
+		ap.used(now, p)
+	case UnitBlocked: // the gate says when it goes on
+		delete(ap.pending.retry, p)
+	case Moved:
+		ap.inspector.dirty.by(p, time.Time{})
+		ap.pending.setRetry(now, p, Moved, "changed here meanwhile", res.Err, 50*time.Millisecond)
+	case NoSource:
+		ap.pending.noLocalSource[p] = true
+		if t.Name != "" {
+			ap.inspector.request(t.Name)
+		}
+		if t.Source == FromStaging {
+			ap.fetcher.dropStaged(p)
+		}
+		ap.pending.setRetry(now, p, NoSource, "content was not where it was", res.Err, 10*time.Millisecond)
+	case Busy:
+		ap.pending.setRetry(now, p, Busy, "open for writing here", res.Err, 0)
+	case NoParent, NotEmpty:
+		ap.inspector.dirty.by(p, time.Time{})
+		ap.inspector.scan(p)
+		ap.pending.setRetry(now, p, res.Outcome, res.Outcome.String(), res.Err, 0)
+	default:
+		ap.inspector.dirty.by(p, time.Time{})
+		ap.pending.setRetry(now, p, Blocked, "cannot be applied", res.Err, 0)
+	}
+	ap.pending.review(p) // perhaps it is not wanted any more
+	return false
+}
+
+// coarser tells whether shown is what a disk gives back that keeps times with less
+// than a nanosecond's resolution. Such a disk must not look changed for ever. One of every
+// other second, as FAT is, cannot be told from one of seconds on which a user was busy
+// (seeds 7000391, 7004665).
+func coarser(onDisk, want signature.Signature) bool { return tickOf(onDisk, want) > 0 }
+
+// shows tells whether a look found what is wanted, as far as the disk keeps times: its
+// ctime tells that it does not keep them better. What stood there before is an older time,
+// and not what such a disk makes of the wanted one. Nor need be what stands there now: where
+// it is not the very time, that is set once, and what the disk then shows is what it keeps.
+func matches(r signature.Record, found signature.Inspection, want signature.Signature) bool {
+	if found.Sig == want || found.Sig == r.OnDisk {
+		return found.Sig == want
+	}
+	tick := tickOf(found.Sig, want)
+	return tick > 0 && found.Stat.CTime%tick == 0 && !withoutCoarseCTime
+}
+
+// tickOf is the resolution in nanoseconds of a disk that makes shown of want; 0: none does.
+func tickOf(onDisk, want signature.Signature) int64 {
+	at := onDisk
+	at.MTime = want.MTime
+	if at != want || withoutCoarser {
+		return 0
+	}
+	for _, tick := range []time.Duration{100, time.Microsecond, time.Millisecond, 10 * time.Millisecond, time.Second} {
+		if onDisk.MTime%int64(tick) == 0 && want.MTime-onDisk.MTime >= 0 && want.MTime-onDisk.MTime < int64(tick) {
+			return int64(tick)
+		}
+	}
+	return 0
+}

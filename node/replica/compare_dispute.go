@@ -1,0 +1,72 @@
+package replica
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// A Dispute is a path of which two nodes list different versions though neither knows
+// anything that the other does not. It ends when somebody changes the path.
+type Dispute struct {
+	Path  signature.Path
+	Peer  signature.NodeID
+	Text  string
+	Since time.Time
+}
+
+// maxDisputes bounds what is remembered of them.
+const maxDisputes = 1000
+
+// disputed looks for a version that one side lists, and the other knows and does not
+// list, though it knows of the path nothing that the first does not know: neither a
+// version that it lists nor a tombstone that it has dropped.
+func (co *comparer) disputed(pv signature.PathVersions, cs signature.Changeset, pruned signature.VersionVector) (signature.Version, bool) {
+	r := co.get(pv.Path)
+	if withoutDisputes {
+		return signature.Version{}, false
+	}
+	if v, odd := droppedBy(r.Versions, pv.Versions, cs.Known, cs.Pruned); odd && coversVersions(co.known, pv.Versions) && co.known.CoversAll(cs.Pruned) {
+		return v, true
+	}
+	if v, odd := droppedBy(pv.Versions, r.Versions, co.known, pruned); odd && coversVersions(cs.Known, r.Versions) && cs.Known.CoversAll(pruned) {
+		return v, true
+	}
+	return signature.Version{}, false
+}
+
+// missing looks in ours for a version that they know and do not list. A tombstone that
+// their floor covers they may have dropped: not all who list it need have been members
+// then.
+func droppedBy(ours, theirs []signature.Version, k, pruned signature.VersionVector) (signature.Version, bool) {
+	for _, v := range ours {
+		if k.Covers(v.Dot) && !hasDot(theirs, v.Dot) && (v.Sig.Exists() || !pruned.Covers(v.Dot)) {
+			return v, true
+		}
+	}
+	return signature.Version{}, false
+}
+
+func (co *comparer) dispute(now time.Time, from signature.NodeID, p signature.Path, v signature.Version, fx *Effects) {
+	if _, known := co.disputes[p]; known || len(co.disputes) >= maxDisputes {
+		return
+	}
+	d := Dispute{Path: p, Peer: from, Since: now, Text: fmt.Sprintf(
+		"%v is listed on one side alone, though both know it: a restored or cloned node, or a bug; not merged. Change the path where its state is right", v.Dot)}
+	co.disputes[p] = d
+	fx.Notices = append(fx.Notices, Notice{Kind: NoticeAlarm, Path: p, Peer: from, Text: d.Text, Own: v.Dot.Actor == co.cfg.Self})
+}
+
+// Disputes lists the disputed paths, at most max of them.
+func (c *Core) Disputes(max int) []Dispute {
+	var all []Dispute
+	for _, p := range slices.Sorted(maps.Keys(c.comparer.disputes)) {
+		if len(all) < max {
+			all = append(all, c.comparer.disputes[p])
+		}
+	}
+	return all
+}

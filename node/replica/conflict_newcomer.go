@@ -1,0 +1,157 @@
+package replica
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// On the first merge of two trees no version is known that both had. Where their contents are
+// equal, the owners, modes and attributes are those of the tree that was started first: who
+// joins a cluster with a copy that was made by "cp -r" must not give all files to root.
+//
+// When an actor began can be read from its name. So all nodes judge alike, whatever they
+// remember, and the newcomer itself makes no version of what it only has to follow.
+
+// together is how close two beginnings are of which neither is the first: machines, or their
+// daemons, that were started at once. Then the older file is the original, and the other the copy.
+const startedTogether = 300 * time.Millisecond
+
+// elder tells whether v was there before the actor of w began, and is of an earlier one.
+func predates(v, w signature.Version) bool {
+	began, ok := w.Dot.Actor.Began()
+	if !ok || v.Stamp >= began || withoutElders {
+		return false
+	}
+	first, ok := v.Dot.Actor.Began()
+	if apart := time.Duration(began - first).Abs(); ok && apart < startedTogether && v.Stamp != w.Stamp {
+		return v.Stamp < w.Stamp
+	}
+	return !ok || first < began
+}
+
+// elder takes all facts from the eldest version, where all have the same content.
+func (u *ruling) preferOriginal(versions []signature.Version) {
+	for _, v := range versions {
+		if !v.Sig.SameContent(u.sig) {
+			return
+		}
+	}
+	for _, v := range versions {
+		if predates(v, u.of) {
+			u.of, u.sig = v, v.Sig
+		}
+	}
+}
+
+// follows tells whether what was found is a copy of what is listed, and no version is made of
+// it: this actor began later, and had nothing there. Its facts give way to those listed.
+func (re *resolver) followOriginal(at int64, r signature.Record, found signature.Inspection, fx *Effects) bool {
+	mine := signature.Version{Dot: signature.Dot{Actor: re.cfg.Self}, Stamp: stampOf(r, found.Sig, at)}
+	t, ok := re.targetOf(r)
+	if r.Applied.Form != signature.Nothing || !ok || t.Form != signature.Plain || !t.Sig.Exists() || !found.Sig.SameContent(t.Sig) || !predates(t.Version, mine) {
+		return false
+	}
+	if !sameOwnerModeXattrs(found.Sig, t.Sig) {
+		u := ruling{sig: t.Sig, lost: []signature.Version{{Sig: found.Sig, Stamp: mine.Stamp}}}
+		re.noticeLostMetadata(r.Path, u, fx)
+	}
+	r.Applied = signature.Applied{Form: signature.Plain} // of no version: to be applied
+	r.OnDisk, r.Stat = found.Sig, found.Stat
+	re.put(r)
+	fx.Save = true
+	return true
+}
+
+// Who joins a cluster with an old copy of its tree brings back what was deleted and replaced
+// since. A newcomer cannot know that; the others remember what stood at their paths. So its
+// versions say that they were brought, and who recognises one replaces it by what is listed
+// besides, or by a deletion. The case of that has the newcomer keep its copy.
+
+// relicsFor is how long after an actor began what it brings may be an old copy: its first
+// merge may take a while. Later the others have taken it for good.
+const oldCopyWindow = 24 * time.Hour
+
+// brought tells whether what was found had stood there before this actor began.
+func (re *resolver) isPreexisting(r signature.Record, found signature.Inspection) bool {
+	began, ok := re.cfg.Self.Began()
+	return ok && r.Applied.Form == signature.Nothing && found.Sig.Exists() && found.Stat.CTime < began && !withoutRelics
+}
+
+// mayBeOldCopy tells whether what a newcomer has brought would win over a change made in the
+// cluster. A verdict would make that final, so it waits for a node that may recognise the copy.
+func mayBeOldCopy(versions []signature.Version) bool {
+	return versions[0].Case == signature.Preexisting && slices.ContainsFunc(versions, func(v signature.Version) bool { return v.Case != signature.Preexisting })
+}
+
+// stood remembers that a content was listed, unless it still is. Of too many it forgets the
+// one that had stood for the shortest time: a copy is likelier of one that stood for long.
+func (f *PathHistory) addContent(s signature.Signature, r signature.Record, now int64) {
+	if s.Type != signature.File && s.Type != signature.Folder || slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Sig.SameContent(s) }) {
+		return
+	}
+	f.Contents = append(slices.DeleteFunc(slices.Clone(f.Contents), func(o OldContent) bool { return o.Hash == s.Hash }), OldContent{s.Hash, now})
+	if len(f.Contents) <= maxOldContents {
+		return
+	}
+	least := 1
+	for i := 1; i < len(f.Contents); i++ {
+		if f.Contents[i].Till-f.Contents[i-1].Till < f.Contents[least].Till-f.Contents[least-1].Till {
+			least = i
+		}
+	}
+	f.Contents = slices.Delete(f.Contents, least, least+1)
+}
+
+// refuseRelics replaces old copies that newcomers have brought, the deepest first: a folder
+// that was deleted goes with the last of them in it.
+func (re *resolver) refuseOldCopies(now time.Time, fx *Effects) {
+	for _, p := range slices.Backward(slices.Sorted(maps.Keys(re.preexisting))) {
+		if r := re.get(p); !withoutRelics && re.recorder.mayOverride(p) && !re.applier.active[p] && !re.echo.unresolved(p) {
+			re.refuseOldCopy(now, r, fx)
+		}
+	}
+	clear(re.preexisting)
+}
+
+func (re *resolver) refuseOldCopy(now time.Time, r signature.Record, fx *Effects) {
+	stood := re.history.Get(r.Path).Contents
+	old := func(v signature.Version) bool {
+		began, ok := v.Dot.Actor.Began()
+		return v.Case == signature.Preexisting && ok && now.UnixNano()-began < int64(oldCopyWindow) &&
+			(v.Sig.Type == signature.File || v.Sig.Type == signature.Folder && re.live[r.Path] == 0) &&
+			slices.ContainsFunc(stood, func(s OldContent) bool { return s.Hash == v.Sig.Hash })
+	}
+	i := slices.IndexFunc(r.Versions, old)
+	if i < 0 {
+		return
+	}
+	v := signature.Version{Sig: signature.Signature{Type: signature.Absent}, Stamp: r.Versions[i].Stamp + stampStep, Case: signature.Overriding}
+	stands := !r.OnDisk.Exists()
+	if rest := slices.DeleteFunc(slices.Clone(r.Versions), old); len(rest) > 0 {
+		if rest[0].Sig.SameContent(r.Versions[i].Sig) || len(distinct(rest)) > 1 {
+			return // it is what stands there, or there is a conflict in any case
+		}
+		v.Sig, v.Stamp = rest[0].Sig, rest[0].Stamp
+		if v.Sig.Linkable() {
+			v.Sig.Group = groupName(rest[0])
+		}
+		stands = r.Applied == signature.Applied{Version: rest[0], Form: signature.Plain}
+	}
+	if v.Sig.Type != signature.Folder && !v.Sig.FormerFolder.Set {
+		v.Sig.FormerFolder = formerFolderOf(r.Versions)
+	}
+	re.seq++
+	v.Dot = signature.Dot{Actor: re.cfg.Self, Seq: re.seq}
+	re.known[re.cfg.Self] = re.seq
+	re.units.noteDivergence(r.Path, re.seq)
+	if r.Versions = []signature.Version{v}; stands {
+		r.Applied = signature.Applied{Version: v, Form: signature.Plain}
+	}
+	re.put(r)
+	re.count.VersionsMade++
+	re.count.OldCopies++
+	re.headsDue, fx.Save = true, true
+}

@@ -1,0 +1,91 @@
+package replica
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// A booking hands out what is wanted in a lane to peers that may be asked for more. Each of
+// them is asked for what comes after the path that it was asked for last, and then for the
+// first again: else what nobody has would take every turn, and what comes after it none.
+type booking struct {
+	c     *Core
+	now   time.Time
+	wake  *wakeup
+	lane  Lane
+	peers []signature.NodeID
+	after map[signature.NodeID]signature.Path // of those that may be asked for more
+	until signature.Path                      // what comes after it was handed out already
+	tasks map[signature.NodeID]*bookedTask
+}
+
+type bookedTask struct {
+	FetchTask
+	bytes int64
+	names int // bytes of the paths
+}
+
+// takes tells whether there is room for one more.
+func (t *bookedTask) takes(it FetchItem) bool {
+	return len(t.Items) == 0 || t.Lane == Small && len(t.Items) < fetchFiles && t.bytes+it.Size <= fetchBytes && t.names+len(it.Path) <= fetchNames
+}
+
+func (fe *fetcher) book(now time.Time, lane Lane, wake *wakeup) *booking {
+	b := &booking{c: fe.Core, now: now, wake: wake, lane: lane, peers: sortedPeers(fe.peers.connected),
+		after: map[signature.NodeID]signature.Path{}, tasks: map[signature.NodeID]*bookedTask{}}
+	open := map[signature.NodeID]int{}
+	for _, f := range fe.batches {
+		if f.lane == lane {
+			open[f.from]++
+		}
+	}
+	for id, p := range fe.peers.connected {
+		if open[id] == 0 || lane == Small && open[id] < fetchOpen {
+			b.after[id] = p.asked[lane]
+		}
+	}
+	return b
+}
+
+// first is the path after which the first of them goes on.
+func (b *booking) first() signature.Path {
+	return slices.Min(slices.Collect(maps.Values(b.after)))
+}
+
+// anew lets those begin with the first path again that may still be asked for more.
+func (b *booking) wrapAround() bool {
+	for id, p := range b.after {
+		b.until = max(b.until, p)
+		b.after[id] = ""
+	}
+	return b.until != ""
+}
+
+func (b *booking) take(it FetchItem) (more bool) {
+	if b.until != "" && it.Path > b.until {
+		return false
+	}
+	if _, twice := b.c.fetcher.byHash[it.Hash]; twice && !it.Staged {
+		return true // once it is here, the others copy it
+	}
+	from, ok := b.c.fetcher.choosePeer(b.now, b.peers, it, b.wake)
+	after, free := b.after[from]
+	if !ok || !free || it.Path <= after {
+		return true
+	}
+	t := b.tasks[from]
+	if t == nil {
+		t = &bookedTask{FetchTask: FetchTask{From: from, Lane: b.lane}}
+		b.tasks[from] = t
+	}
+	if !t.takes(it) {
+		delete(b.after, from)
+		return len(b.after) > 0
+	}
+	t.Items, t.bytes, t.names = append(t.Items, it), t.bytes+it.Size, t.names+len(it.Path)
+	b.c.fetcher.byHash[it.Hash] = it.Path
+	return true
+}

@@ -1,0 +1,57 @@
+package replica
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/clsync/clsync/signature"
+)
+
+type stagedContent struct {
+	Staged
+	hash   signature.Hash
+	target fetchedTarget
+}
+
+// isStaged tells whether a pending path's content is in staging.
+func (fe *fetcher) isStaged(p signature.Path, d *pendingPath) bool {
+	s, ok := fe.staged[p]
+	return ok && s.hash == d.hash
+}
+
+// dropStaged forgets a staged content.
+func (fe *fetcher) dropStaged(p signature.Path) {
+	if s, ok := fe.staged[p]; ok {
+		delete(fe.staged, p)
+		fe.batchUse[s.Batch]--
+		fe.pending.requeue(p)
+	}
+}
+
+// releasable names the staging batches of which nothing is needed any more: also
+// contents that were superseded while they travelled.
+func (fe *fetcher) releasable(fx *Effects) []uint64 {
+	if len(fe.applier.active) > 0 {
+		return nil // a batch under way may be using them
+	}
+	for p, s := range fe.staged {
+		if k := fe.conflicts.open[p]; k != nil && k.fetch.Hash == s.hash {
+			continue
+		}
+		if d := fe.pending.all[p]; (d == nil || d.hash != s.hash) && !fe.units.usableInSwap(p, s.target) {
+			if fe.dropStaged(p); fe.points.stages(p) {
+				fx.Discard = append(fx.Discard, s.Staged)
+			}
+		}
+	}
+	slices.SortFunc(fx.Discard, func(a, b Staged) int { return cmp.Compare(a.Path, b.Path) })
+	var done []uint64
+	for b, n := range fe.batchUse {
+		if n == 0 {
+			done = append(done, b)
+			delete(fe.batchUse, b)
+		}
+	}
+	slices.Sort(done)
+	return done
+}

@@ -1,0 +1,249 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// looked takes in what looks found: what exists before what is gone, and a folder
+// only together with its own folder.
+func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
+	usable := make(map[signature.Path]signature.Inspection, len(ev.Results))
+	for i, s := range ev.Results {
+		s.Found = in.hideIgnored(s.Task.Path, s.Found)
+		s.bare = s.Found.Sig.Type == signature.Folder && in.live[s.Task.Path] == 0 && !in.hasVersionsBeneath(s.Task.Path)
+		ev.Results[i] = s
+		in.answered(s.Task.Path)
+		if in.echo.inPlace[inode{s.Found.Stat.Dev, s.Found.Stat.Ino}] && !withoutAmendedNames || in.echo.linksToActiveApply(s) {
+			// A user has linked it there since the apply was planned, which sets its facts as
+			// well: were it taken in before, they would pass for the user's after it.
+			in.applier.active[s.Task.Path] = true
+		}
+		in.pruner.pass.due = in.pruner.pass.due || in.pruner.pass.later[s.Task.Path]
+		if s.Later == 0 && s.Found.Err == nil && !in.echo.overtaken(s) {
+			usable[s.Task.Path] = s.Found
+			if s.Found.Unchanged {
+				in.mismatch.prove(s.Task.Path)
+			} else {
+				in.disprove(s.Task.Path, s.Found.Sig.Type)
+			}
+		}
+	}
+	var gone []InspectResult
+	for _, s := range ev.Results {
+		p, found := s.Task.Path, s.Found
+		if _, taken := usable[p]; taken && found.Sig.Type != signature.Absent {
+			in.recorder.forgetPostponed(p)
+		}
+		switch {
+		case in.echo.overtaken(s):
+			in.dirty.by(p, time.Time{})
+		case s.Later > 0:
+			in.stillChanging(now, s)
+		case found.Err != nil:
+			in.failed(now, p, Blocked, "cannot be read", found.Err, 0)
+		case found.Unchanged:
+			in.succeeded(p)
+			delete(in.echo.interrupted, p)
+			delete(in.hintedAt, p)
+			if r := in.get(p); in.lostMetadata(r) {
+				in.recorder.record(now, now.UnixNano(), r, signature.Inspection{Path: p, Sig: r.OnDisk, Stat: r.Stat}, r.OnDisk, fx)
+			}
+			if _, ok := in.echo.journal[p]; ok {
+				in.echo.clearEntry(p, fx) // not done
+			}
+		case found.Sig.Type == signature.Absent:
+			gone = append(gone, s)
+		default:
+			in.foundPresent(now, s, usable, fx)
+		}
+		if failed := in.pending.retry[p]; !in.echo.overtaken(s) && !(failed.inspection && failed.kind == NoParent) { // else nothing was taken in
+			in.firstScan.done(now, p)
+		}
+	}
+	for _, s := range gone {
+		in.foundAbsent(now, s, fx)
+	}
+	if len(in.running) == 0 {
+		clear(in.echo.touched)
+		clear(in.echo.touchedInodes)
+	}
+}
+
+// answeredLook takes a look out of those that are under way.
+func (in *inspector) answered(p signature.Path) {
+	delete(in.points.rereads, p)
+	if in.running[p]--; in.running[p] <= 0 || withoutCountedLooks {
+		delete(in.running, p)
+	}
+}
+
+// found takes in something that stands at a path.
+func (in *inspector) foundPresent(now time.Time, s InspectResult, usable map[signature.Path]signature.Inspection, fx *Effects) {
+	p, found := s.Task.Path, s.Found
+	r, at := in.get(p), in.changedAt(now, s)
+	delete(in.vanished, p)
+	delete(in.hintedAt, p)
+	if found.Sig.Type == signature.Folder && r.OnDisk.Type == signature.Folder && (in.vanishedFolders[p] || r.Stat.Ino != found.Stat.Ino || r.Stat.Dev != found.Stat.Dev) {
+		in.scan(p) // it has come anew: what was in the one before it went with that
+	}
+	delete(in.vanishedFolders, p)
+	stood, folder := folderOnDisk(r) && !r.Applied.Version.Dot.IsZero(), r.OnDisk.Type == signature.Folder
+	if in.echo.recognise(&r, found, fx) || in.rejectRolledBack(r, found, fx) {
+		in.succeeded(p)
+		if folder && found.Sig.Type != signature.Folder {
+			in.recordAbsentBeneath(now, at, p, s.Task.gen, fx)
+		}
+		if r = in.get(p); s.bare && !stood && r.Applied.Form == signature.Implied && !r.Applied.Version.Sig.Exists() {
+			// What was minted in it just now alone implies it. No peer need know its facts: the
+			// tombstone that keeps them here may be gone there. It is not while the folder it
+			// has replaced is held here.
+			in.recorder.record(now, at, r, found, found.Sig, fx)
+		}
+		return
+	}
+	_, may := in.units.authority(p)
+	if q, ok := p.Parent(); ok && in.recorder.mayAuthor() && may == Author && !in.folderIsReady(q, usable) {
+		// A new folder is minted with its first child. If ours vanished meanwhile,
+		// the next look at both will say so.
+		delete(in.changing, p)
+		in.failed(now, p, NoParent, "its folder could not be looked at", nil, signature.Tick)
+		in.markDirty(q, in.pending.retry[p].at)
+		return
+	}
+	in.succeeded(p)
+	sig := found.Sig
+	if found.Sig.Linkable() && found.Stat.Links > 1 {
+		sig.Group = in.links.groupOf(r, found)
+		in.links.inspectOthers(p, found.Stat)
+	}
+	if in.echo.sameAsOnDisk(r, found) && !in.links.regrouped(r, found, sig.Group) && !in.lostMetadata(r) {
+		in.links.leftInode(p, r.Stat, found.Stat)
+		r.Stat = found.Stat
+		in.ix.Put(r)
+		in.count.EchoesSuppressed++
+		in.recheckUnsettled(now, p, found.Stat)
+		return
+	}
+	if found.Sig.Type == signature.Folder && r.OnDisk.Type != signature.Folder {
+		in.scan(p) // all beneath came with it
+	}
+	if found.Sig.Type != signature.Folder && (r.OnDisk.Type == signature.Folder || in.live[p] > 0) {
+		in.recordAbsentBeneath(now, at, p, s.Task.gen, fx)
+	}
+	in.recorder.record(now, at, r, found, sig, fx)
+	in.recheckUnsettled(now, p, found.Stat)
+}
+
+// standing tells whether p is held and listed as a folder, or will be once the looks at hand
+// are taken in. Held alone is not enough: its removal may be under way, since others list
+// nothing there any more, and what is minted in it would be listed without it.
+func (in *inspector) folderIsReady(p signature.Path, usable map[signature.Path]signature.Inspection) bool {
+	for ok := !withoutParents; ok && !in.isRecordedFolder(p); p, ok = p.Parent() {
+		found, inspected := usable[p]
+		if !inspected || found.Sig.Type != signature.Folder && !(found.Unchanged && folderOnDisk(in.get(p))) {
+			return false
+		}
+	}
+	return true
+}
+
+// vanished takes in that nothing stands at a path.
+func (in *inspector) foundAbsent(now time.Time, s InspectResult, fx *Effects) {
+	p, at := s.Task.Path, in.changedAt(now, s)
+	in.succeeded(p)
+	r := in.get(p)
+	folder := r.OnDisk.Type == signature.Folder
+	if in.echo.recognise(&r, s.Found, fx) || !r.OnDisk.Exists() && in.live[p] == 0 {
+		delete(in.vanished, p)
+		delete(in.vanishedFolders, p)
+		delete(in.hintedAt, p)
+		in.recorder.forgetPostponed(p)
+		if folder {
+			in.recordAbsentBeneath(now, at, p, s.Task.gen, fx) // no scan comes there any more, and perhaps no apply
+		}
+		return
+	}
+	if !s.Task.Final && !in.movedAway(r) {
+		// Perhaps renamed: its new name first, so that its content is known
+		// to be there before its old name goes.
+		if _, ok := in.vanished[p]; !ok {
+			in.vanished[p] = now
+		}
+		if r.OnDisk.Type == signature.Folder {
+			in.vanishedFolders[p] = true
+		}
+		return
+	}
+	delete(in.vanished, p)
+	delete(in.vanishedFolders, p)
+	delete(in.hintedAt, p)
+	in.recorder.forgetPostponed(p) // not before: nothing may land where a user's removal is not taken in
+	in.recordAbsentBeneath(now, at, p, s.Task.gen, fx)
+	if r.OnDisk.Exists() {
+		in.recorder.record(now, at, r, s.Found, s.Found.Sig, fx)
+	}
+}
+
+// vanishBeneath takes in that p is no folder since a time, so that nothing can be beneath it.
+func (in *inspector) recordAbsentBeneath(now time.Time, at int64, p signature.Path, gen uint64, fx *Effects) {
+	var beneath []signature.Record
+	in.ix.Ascend(p, func(r signature.Record) bool {
+		if r.OnDisk.Exists() && !withoutBeneath {
+			beneath = append(beneath, r)
+		}
+		return true
+	})
+	for _, b := range slices.Backward(beneath) {
+		if in.applier.active[b.Path] || max(in.echo.touched[b.Path], in.units.switchedAt(b.Path)) > gen {
+			in.dirty.by(b.Path, time.Time{})
+			continue
+		}
+		found := signature.Inspection{Path: b.Path, Sig: signature.Signature{Type: signature.Absent}}
+		if !in.echo.recognise(&b, found, fx) {
+			in.recorder.record(now, at, b, found, found.Sig, fx)
+		}
+	}
+}
+
+// lookFailed notes why a path cannot be looked at.
+func (in *inspector) failed(now time.Time, p signature.Path, kind Outcome, why string, err error, wait time.Duration) {
+	in.pending.setRetry(now, p, kind, why, err, wait)
+	s := in.pending.retry[p]
+	s.inspection = true
+	in.pending.retry[p] = s
+	in.markDirty(p, s.at)
+	if in.firstScan.running && in.mismatch.Old != 0 {
+		in.mismatch.late[p] = true
+	}
+}
+
+// lookWorked forgets that a look failed; why an apply failed stays.
+func (in *inspector) succeeded(p signature.Path) {
+	delete(in.changing, p)
+	delete(in.mismatch.late, p)
+	if in.pending.retry[p].inspection {
+		delete(in.pending.retry, p)
+	}
+}
+
+// RenamedFrom returns the record of another name that had the file with mark m, of the same size
+// and mtime. It is the zero record if there is none.
+func (c *Core) RenamedFrom(p signature.Path, stat signature.Stat) (was signature.Record) {
+	c.links.sameInode(p, stat, func(q signature.Record) bool {
+		if q.OnDisk.Type == signature.File && stat.Links == 1 && q.Stat.Size == stat.Size && q.Stat.MTime == stat.MTime {
+			was = q
+		}
+		return was.Path == ""
+	})
+	return was
+}
+
+// movedAway tells whether a large file that has vanished was found under its new name already. Its
+// deletion need not wait then: in one cut with the new name, it lets the peers move their file
+// and not copy it. A small file waits in any case, since editors rename one and write it anew.
+func (in *inspector) movedAway(r signature.Record) bool {
+	return r.OnDisk.Size >= largeFile && in.RenamedFrom(r.Path, r.Stat).OnDisk.SameContent(r.OnDisk)
+}

@@ -1,0 +1,100 @@
+package replica
+
+import (
+	"fmt"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// contradicts looks for what no correct node sends: one dot with two signatures,
+// changes of ours that we never made, or a floor of what its sender does not know.
+func (c *Core) checkDots(cs signature.Changeset) *Notice {
+	if seq := cs.Known[c.cfg.Self]; seq > c.seq {
+		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf(
+			"peer knows change %d of this node, which has made %d: its index was restored or copied; nothing of the peer is taken in", seq, c.seq)}
+	}
+	if !cs.Known.CoversAll(cs.Pruned) {
+		return &Notice{Kind: NoticeAlarm, Text: "peer has dropped tombstones that it does not know; nothing of the peer is taken in"}
+	}
+	for _, pv := range cs.Paths {
+		r := c.get(pv.Path)
+		for _, v := range pv.Versions {
+			if !cs.Known.Covers(v.Dot) {
+				return &Notice{Kind: NoticeAlarm, Path: pv.Path, Text: fmt.Sprintf("peer lists %v and does not know it", v.Dot)}
+			}
+			if w, ok := r.Find(v.Dot); ok && w != v {
+				return &Notice{Kind: NoticeAlarm, Path: pv.Path, Own: v.Dot.Actor == c.cfg.Self, Text: fmt.Sprintf("two versions are named %v: a cloned or restored node", v.Dot)}
+			}
+		}
+	}
+	return nil
+}
+
+// maxListing bounds what is listed for a path, by weight. A page that ends with the
+// greatest, and one version made here on top of it, still fits into a frame.
+const maxPathWeight = 384 << 10
+
+// Weight is about what the versions of a path take in memory, and never less than
+// what they take on the wire.
+func Weight(vs []signature.Version) int {
+	n := 0
+	for _, v := range vs {
+		n += 384 + len(v.Sig.Xattrs) + len(v.Sig.FormerFolder.Xattrs) + len(v.Sig.Target)
+	}
+	return n
+}
+
+// overfull looks for what would make this node list or know more than it could tell
+// its peers: they would take it for the one that breaks the protocol.
+func (c *Core) checkLimits(cs signature.Changeset) *Notice {
+	actors := len(c.known)
+	if _, known := c.known[c.cfg.Self]; !known {
+		actors++ // what is made here must have room
+	}
+	for a := range cs.Known {
+		if _, known := c.known[a]; !known && a != c.cfg.Self {
+			actors++
+		}
+	}
+	if actors > signature.MaxActors {
+		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf(
+			"peer would make this node know %d actors, of %d that can be; nothing of it is taken in", actors, signature.MaxActors)}
+	}
+	for _, pv := range cs.Paths {
+		r := c.get(pv.Path)
+		versions, _ := c.merged(r, pv, cs.Known)
+		if len(versions) > 1 && (len(versions) > signature.MaxVersions || Weight(versions) > maxPathWeight) {
+			return &Notice{Kind: NoticeAlarm, Path: pv.Path, Text: fmt.Sprintf(
+				"peer would make this node list %d versions of %d bytes; nothing of it is taken in", len(versions), Weight(versions))}
+		}
+	}
+	return nil
+}
+
+// belied looks for what no correct node says of units.
+func (c *Core) checkUnits(cs signature.Changeset) *Notice {
+	if len(cs.Units) == 0 {
+		return nil
+	}
+	full := len(c.units.splits)
+	for _, u := range c.units.splits {
+		if u.onlyDivergences() {
+			full--
+		}
+	}
+	for _, s := range cs.Units {
+		if !cs.Known.CoversAll(s.Dots()) {
+			return &Notice{Kind: NoticeAlarm, Path: unitFolder(s.Name), Text: "peer tells of a unit what it does not know; nothing of it is taken in"}
+		}
+		if u := c.units.splits[s.Name]; !onlyDivergences(s) && (u == nil || u.onlyDivergences()) {
+			full++
+		}
+		if !s.Branch.IsZero() && !s.Whole && !c.known.Covers(s.Branch) {
+			return &Notice{Kind: NoticeAlarm, Path: unitFolder(s.Name), Text: "peer lists a unit in a line that is new here, and not all of it; nothing of it is taken in"}
+		}
+	}
+	if full > maxUnits {
+		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf("peer would make this node remember splits of more than %d units; nothing of it is taken in", maxUnits)}
+	}
+	return nil
+}

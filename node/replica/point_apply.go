@@ -1,0 +1,125 @@
+package replica
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// A point lands in three steps:
+//
+//  1. Its staged contents are synced. From here on cuts are put off, so that the index goes on
+//     listing the point.
+//  2. The list of these contents is made durable. From here on a crash loses nothing: the next
+//     life finishes the landing from its own disk.
+//  3. The paths are applied as any others. Then the cuts are taken in.
+
+// landingStuck is how long a landing may get no further before it is given up. It holds up the
+// cuts of the whole tree.
+const pointApplyTimeout = 10 * time.Second
+
+// Synced answers Effects.Sync.
+type Synced struct {
+	Unit string
+	OK   bool
+}
+
+func (Synced) event() {}
+
+// progress is how far a landing has got.
+type progress struct {
+	all, left int // paths; all is 0 where an earlier life has begun it
+	advanced  time.Time
+}
+
+func (pt *pointSet) beginApply(now time.Time, u *pointUnit, fx *Effects) {
+	n := pt.pending.countIn(u.Run.Unit)
+	u.progress = &progress{all: n, left: n, advanced: now}
+	fx.Sync, fx.Save = append(fx.Sync, u.Run.Unit), true
+}
+
+func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
+	u := pt.all[ev.Unit]
+	if u == nil || u.progress == nil || u.Landing {
+		return
+	}
+	for _, p := range slices.Sorted(maps.Keys(pt.fetcher.staged)) {
+		switch s := pt.fetcher.staged[p]; {
+		case !pt.inUnit(p, ev.Unit):
+		case ev.OK:
+			u.Staged = append(u.Staged, PointContent{s.Staged, s.hash})
+		default: // a later sync would not tell that it is not on the disk
+			pt.fetcher.dropStaged(p)
+		}
+	}
+	if !ev.OK {
+		u.progress, u.passed = nil, true
+		return
+	}
+	u.Landing, u.progress.advanced = true, now
+	pt.pending.requeueUnblocked()
+	pt.save(fx)
+}
+
+// resumeLanding goes on with a landing that a crash has cut short.
+func (pt *pointSet) resumeApply(u *pointUnit) {
+	u.progress = &progress{}
+	for _, s := range u.Staged {
+		pt.fetcher.staged[s.Path] = stagedContent{Staged: s.Staged, hash: s.Hash}
+		pt.fetcher.batchUse[s.Batch]++
+		pt.fetcher.lastBatch = max(pt.fetcher.lastBatch, s.Batch)
+	}
+}
+
+// landsPoint tells whether cuts must wait.
+func (pt *pointSet) applying() bool {
+	for _, u := range pt.all {
+		if u.progress != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// endLandings ends those that are done or stuck, and takes in the cuts that waited for them.
+func (pt *pointSet) endApplies(now time.Time, fx *Effects, wake *wakeup) {
+	for _, u := range pt.followed() {
+		if u.Landing && len(pt.applier.active) == 0 {
+			pt.endApply(now, u, fx, wake)
+		}
+	}
+	if len(pt.deferred) == 0 || pt.applying() {
+		return
+	}
+	for _, id := range sortedPeers(pt.deferred) {
+		pt.mergeChangeset(now, ChangesetIn{From: id, Changeset: pt.deferred[id]}, fx)
+	}
+	clear(pt.deferred)
+}
+
+func (pt *pointSet) endApply(now time.Time, u *pointUnit, fx *Effects, wake *wakeup) {
+	at, inspecting := u.progress, false
+	if left := pt.pending.countIn(u.Run.Unit); left != at.left || at.advanced.IsZero() {
+		at.left, at.advanced = left, now
+	}
+	for p := range pt.echo.journal { // after a crash, a look at a large file takes long
+		inspecting = inspecting || pt.inspector.running[p] > 0 && !pt.pending.retry[p].inspection
+	}
+	if inspecting {
+		at.advanced = now
+	}
+	if due := at.advanced.Add(pointApplyTimeout); at.left > 0 && due.After(now) {
+		wake.by(due)
+		return
+	}
+	u.Landing, u.Staged, u.progress = false, nil, nil
+	pt.save(fx)
+	switch at.left {
+	case 0:
+		pt.reached(u, u.latest(), fx)
+	case at.all: // the last point still stands
+		u.passed = true
+	default:
+		pt.unguard(u, "a point has landed in part", fx)
+	}
+}

@@ -1,0 +1,327 @@
+package replica
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// A node follows a unit that runs elsewhere with points. While its copy shows one moment,
+// changes wait in staging for the next point. A copy that shows none has nothing to protect:
+// changes land one by one until it has caught up with a point.
+
+// PointsOverdue is how long a copy waits for a point while the unit's node is connected. After
+// that a current copy is worth more than a consistent one.
+const PointsOverdue = 10 * time.Minute
+
+const waitsForPoint = "runs elsewhere, and this waits for its next point"
+
+// PausePoints: a unit is being claimed here, and no further point begins to land. Off ends that.
+type PausePoints struct {
+	Unit string
+	On   bool
+}
+
+func (PausePoints) event() {}
+
+// A SalvageTask asks to keep what had arrived beyond the point from which a unit goes on.
+type SalvageTask struct {
+	Unit  string
+	From  signature.NodeID
+	Files []StoreTask
+}
+
+// guarded tells whether changes land by points alone.
+func (u *pointUnit) guarded() bool { return u != nil && u.Follows && !u.Shown.At.IsZero() }
+
+// swapsByPoint tells whether a variant that has won takes the place of this one only as a point.
+func (u *pointUnit) swapsByPoint() bool { return u.guarded() && u.Run.Running }
+
+// takeRuns takes in what a cut says of points, before its listings.
+func (pt *pointSet) mergeRuns(now time.Time, runs []signature.Run, fx *Effects) {
+	for _, r := range runs {
+		u := pt.ensure(r.Unit, r.Running)
+		if u != nil && r.Round == 1 && u.Run.Replaces(r) {
+			pt.tellRun(u) // its node has forgotten the earlier rounds
+		}
+		if u == nil || !r.Replaces(u.Run) {
+			continue
+		}
+		own := u.Run.Node == pt.cfg.Self.Node
+		u.Run, u.At, u.passed = r, now.Add(-r.Age), false
+		// What had changed again before it could be fetched may be among the copies of the point.
+		maps.DeleteFunc(pt.fetcher.refusals, func(p signature.Path, _ map[signature.NodeID]refusal) bool { return pt.inUnit(p, r.Unit) })
+		pt.tellRun(u)
+		pt.save(fx)
+		switch {
+		case r.Node == pt.cfg.Self.Node, u.runsHere && !r.Running: // it is out of date
+			pt.announce(u, time.Time{}, r.Interval, fx)
+		case r.Running && !u.Follows:
+			u.Follows, u.Shown, u.waiting = true, pt.initialPoint(u, own), time.Time{}
+		}
+	}
+}
+
+// shownAtFirst says which moment a copy shows that begins to follow. own: the unit ran here last.
+func (pt *pointSet) initialPoint(u *pointUnit, own bool) PointID {
+	name := u.Run.Unit
+	split, _ := pt.SplitWaits(name)
+	whole := own && (u.runsHere || split != "") || (own || len(u.Run.Point) > 0) && !pt.pending.anyIn(name)
+	if !whole || pt.inspector.firstScan.running {
+		return PointID{}
+	}
+	// Had it heard of everything but the announcement, it shows the first point.
+	known := pt.known.Clone()
+	for a := range known {
+		if a.Node == u.Run.Node {
+			known[a]++
+		}
+	}
+	if len(u.Run.Point) > 0 && known.CoversAll(u.Run.Point) && split == "" {
+		return u.latest()
+	}
+	var m PointID
+	for _, r := range pt.recordsOf(name) {
+		if at := time.Unix(0, r.Stat.CTime); r.OnDisk.Exists() && at.After(m.At) {
+			m.At = at
+		}
+	}
+	return m
+}
+
+// reviewPoints notes which points a cut has made impossible, and has the contents of the others
+// asked for.
+func (pt *pointSet) review() {
+	for _, u := range pt.followed() {
+		if u.passed {
+			continue
+		}
+		if u.passed = pt.beyondPoint(u); !u.passed {
+			pt.pending.eachIn(u.Run.Unit, func(p signature.Path, _ *pendingPath) bool {
+				pt.pending.requeue(p) // it may have counted on a link that is none any more
+				return true
+			})
+		}
+	}
+}
+
+// beyondPoint tells whether the listing of a unit has gone on beyond its latest point.
+func (pt *pointSet) beyondPoint(u *pointUnit) (beyond bool) {
+	if len(u.Run.Point) == 0 || !u.Run.Point.Covers(pt.Branch(u.Run.Unit)) {
+		return true
+	}
+	pt.ix.Since(u.Run.Point, func(r signature.Record) bool {
+		beyond = pt.inUnit(r.Path, u.Run.Unit)
+		return !beyond
+	})
+	return beyond
+}
+
+// listsPoint tells whether the listing of a unit is that of its latest point.
+func (pt *pointSet) indexAtPoint(u *pointUnit) bool {
+	return !u.passed && pt.known.CoversAll(u.Run.Point)
+}
+
+// planFollowing lets each copy go on to the next point, or stop waiting for one.
+func (pt *pointSet) plan(now time.Time, fx *Effects, wake *wakeup) {
+	for _, u := range pt.followed() {
+		name := u.Run.Unit
+		if u.progress != nil {
+			continue
+		}
+		_, held := pt.units.terms[name]
+		open := !held && !u.runsHere && pt.units.blockedByOwner[name] == "" && pt.SplitBlocks(name) == ""
+		switch {
+		case pt.runIsOver(u):
+			pt.unfollow(u, fx)
+		case !pt.indexAtPoint(u) || pt.SplitBlocks(name) != "":
+		case !pt.pending.anyIn(name):
+			pt.reached(u, u.latest(), fx)
+		case open && u.guarded() && !u.paused && pt.complete(name):
+			pt.beginApply(now, u, fx)
+		}
+		if !u.guarded() || u.progress != nil || pt.peers.connected[u.Run.Node] == nil || !open && !pt.units.fetchesAhead(unitFolder(name)) {
+			u.waiting = time.Time{}
+			continue
+		}
+		if u.waiting.IsZero() {
+			u.waiting = now
+		}
+		if due := u.waiting.Add(max(PointsOverdue, 2*u.Run.Interval)); due.After(now) {
+			wake.by(due)
+		} else {
+			pt.unguard(u, "no point has been complete here for too long", fx)
+		}
+	}
+}
+
+// runIsOver tells whether no point is to come of a run: the unit was changed after it had
+// stopped, or it has gone to a node of a release without points.
+func (pt *pointSet) runIsOver(u *pointUnit) bool {
+	split, _ := pt.SplitWaits(u.Run.Unit)
+	if p := pt.peers.connected[u.Run.Node]; !u.Run.Running && u.passed && split == "" || p != nil && p.noPoints {
+		return true
+	}
+	s := pt.units.splits[u.Run.Unit]
+	if s == nil || s.latestTerm() <= u.Run.Epoch {
+		return false
+	}
+	for k, m := range s.divergences {
+		if k.actor.Node == u.Run.Node && m.epoch == s.latestTerm() {
+			return false
+		}
+	}
+	return true
+}
+
+// reached notes that the disk shows a point.
+func (pt *pointSet) reached(u *pointUnit, m PointID, fx *Effects) {
+	if u.Shown.RunOrder != m.RunOrder || u.Shown.At.IsZero() != m.At.IsZero() {
+		u.Shown, u.waiting = m, time.Time{}
+		pt.save(fx)
+	}
+	if !u.Run.Running && m.RunOrder == u.Run.RunOrder {
+		pt.unfollow(u, fx)
+	}
+}
+
+func (pt *pointSet) unfollow(u *pointUnit, fx *Effects) {
+	u.Follows, u.Shown = false, PointID{}
+	pt.pending.requeueUnblocked()
+	pt.save(fx)
+}
+
+// unguard has changes land one by one until the copy has caught up with a point.
+func (pt *pointSet) unguard(u *pointUnit, why string, fx *Effects) {
+	u.Shown = PointID{}
+	pt.pending.requeueUnblocked()
+	pt.save(fx)
+	fx.Notices = append(fx.Notices, Notice{Kind: NoticePoint, Path: unitFolder(u.Run.Unit), Text: why})
+}
+
+// stages tells whether the content of p is fetched to wait for a point.
+func (pt *pointSet) stages(p signature.Path) bool {
+	u := pt.at(p)
+	return u.guarded() && pt.units.blockedByOwner[u.Run.Unit] == "" && !pt.units.splitBlocked(p)
+}
+
+// provided tells whether a pending path of a point can land with no peer's help. A content that
+// stands elsewhere in the tree does not count: the same point may replace it there.
+func (pt *pointSet) provided(p signature.Path, d *pendingPath) bool {
+	if !d.content || pt.fetcher.isStaged(p, d) {
+		return true
+	}
+	linked := false
+	if len(pt.links.groups[d.group]) > 0 {
+		t, _ := pt.targetOf(pt.get(p))
+		pt.links.mates(p, t, func(q signature.Record) bool {
+			linked = winnerApplied(pt.Core, q) || q.Path < p && pt.pending.all[q.Path] != nil && pt.at(q.Path) == pt.at(p)
+			return !linked
+		})
+	}
+	return linked
+}
+
+// complete tells whether all that is pending in a unit can land now.
+func (pt *pointSet) complete(name string) bool {
+	all := true
+	pt.pending.eachIn(name, func(p signature.Path, d *pendingPath) bool {
+		all = pt.provided(p, d) && !pt.brake.stops(d)
+		return all
+	})
+	return all
+}
+
+// startFromPoint has a unit go on here from what the disk shows. What is known beyond that is
+// the other side of a split: landing later, it would be mixed with what is made without it.
+func (pt *pointSet) startFromPoint(now time.Time, u *pointUnit, fx *Effects) {
+	if !u.guarded() {
+		return
+	}
+	name := u.Run.Unit
+	task := SalvageTask{Unit: name, From: u.Run.Node}
+	base := map[signature.Actor]uint64{}
+	for _, p := range slices.Sorted(maps.Keys(pt.pending.all)) {
+		d := pt.pending.all[p]
+		if !pt.inUnit(p, name) || d.dot.Actor.Node != u.Run.Node {
+			continue
+		}
+		if was, ok := base[d.dot.Actor]; !ok || d.dot.Seq <= was {
+			base[d.dot.Actor] = d.dot.Seq - 1
+		}
+		if t, _ := pt.targetOf(pt.get(p)); pt.fetcher.isStaged(p, d) && !pt.applier.active[p] {
+			task.Files = append(task.Files, StoreTask{Path: p, Version: t.Version, Staged: pt.fetcher.staged[p].Staged})
+			pt.fetcher.dropStaged(p)
+		}
+	}
+	if len(task.Files) > 0 {
+		fx.Salvage = append(fx.Salvage, task)
+	}
+	if split, _ := pt.SplitWaits(name); len(base) == 0 && split == "" {
+		return
+	}
+	parties := []signature.Party{{Actor: pt.cfg.Self, Base: pt.seq}}
+	for a, seq := range base {
+		parties = append(parties, signature.Party{Actor: a, Base: seq})
+	}
+	s := pt.units.ensure(name)
+	before := s.whyBlocked()
+	pt.units.recordSplit(now, s, parties, fx)
+	pt.units.noticeBlocked(s, before, fx)
+}
+
+// Following is how a unit stands with its points.
+type Following struct {
+	Run      signature.Run // zero: none was ever announced
+	Follows  bool
+	OnDisk   PointID // of Follows; zero: the copy is not consistent
+	Applying bool
+	Passed   bool // the latest point cannot land here any more
+}
+
+// Guarded tells whether changes land by points alone.
+func (f Following) Guarded() bool { return f.Follows && !f.OnDisk.At.IsZero() }
+
+// Following says how a unit stands with its points.
+func (c *Core) Following(name string) Following {
+	u := c.points.all[name]
+	if u == nil {
+		return Following{}
+	}
+	return Following{Run: u.Run, Follows: u.Follows, OnDisk: u.Shown, Applying: u.progress != nil, Passed: u.passed}
+}
+
+// Unstaged says how far the contents of a unit are here that k covers: how many are still
+// coming, and how many were changed again before they could be fetched.
+func (c *Core) Unstaged(name string, k signature.VersionVector) (coming, missed int) {
+	c.pending.eachIn(name, func(p signature.Path, d *pendingPath) bool {
+		if !k.Covers(d.dot) || !d.content || c.fetcher.hasContent(p, d) || c.points.provided(p, d) {
+			return true
+		}
+		// One refusal may answer a question from before the point.
+		if no := c.fetcher.refusals[p][d.dot.Actor.Node]; no.hash == d.hash && no.last.After(no.since) {
+			missed++
+		} else {
+			coming++
+		}
+		return true
+	})
+	return coming, missed
+}
+
+// ToApply counts the paths of a unit that k covers and that a claim can still wait for. Of a unit
+// that lands by points that is all of one point, or nothing.
+func (c *Core) ToApply(name string, k signature.VersionVector) int {
+	sum, u := c.Progress(unitFolder(name), k), c.points.all[name]
+	switch {
+	case !u.guarded():
+		return sum.Behind - sum.Nowhere
+	case u.progress != nil:
+		return max(1, sum.Pending)
+	case u.passed || sum.Nowhere > 0:
+		return 0
+	}
+	return sum.Behind
+}

@@ -1,0 +1,237 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// The recorder makes versions of local changes, where this node may author.
+type recorder struct {
+	*Core
+	join      map[signature.NodeID]bool   // the nodes to learn from before anything is recorded
+	postponed map[signature.Path]targetID // changes not recorded yet, and the target they differed from
+}
+
+func newRecorder(c *Core, s Start) *recorder {
+	return &recorder{Core: c, join: setOf(s.Join), postponed: map[signature.Path]targetID{}}
+}
+
+// mint makes a version of what was found, and changed at a time. It replaces the held version and
+// nothing else: what else is listed stays, a conflict.
+func (rc *recorder) record(now time.Time, at int64, r signature.Record, found signature.Inspection, sig signature.Signature, fx *Effects) {
+	applied := r.Applied.Version
+	rc.inspector.warm(now, r.Path)
+	if rc.cfg.ReceiveOnly {
+		rc.keepLocal(r, found, fx)
+		return
+	}
+	if rc.units.awaitsSwap(r.Path) && !withoutSwapSilence {
+		rc.noteUnversioned(r, found) // it goes with the variant that is displaced
+		return
+	}
+	if !rc.mayRecord(r, found, fx) || rc.conflicts.followOriginal(at, r, found, fx) {
+		return
+	}
+	as, behind := rc.intendedSig(r, fx)
+	timeOnly := sig.Type == signature.Folder && r.OnDisk.Type == signature.Folder
+	if timeOnly {
+		same := sig
+		same.MTime = r.OnDisk.MTime
+		timeOnly = same == r.OnDisk // what is in it came or went
+	}
+	if there, late, ok := rc.restoreFromOtherName(r, sig, found); ok {
+		sig, behind = there, behind || late
+	} else if r.Applied.Form != signature.Nothing && sig.Type == r.OnDisk.Type && !withoutAsShown {
+		sig = restoreMetadata(sig, r.OnDisk, as)
+		if r.Stat.Ino != found.Stat.Ino || r.Stat.Dev != found.Stat.Dev {
+			sig.MTime = found.Sig.MTime // another file of the same second, on a disk that keeps no parts of them
+		}
+	}
+	switch {
+	case sig.Type == signature.Folder || withoutKept:
+	case applied.Sig.Type == signature.Folder:
+		sig.FormerFolder = signature.FormerFolder{Set: true, Metadata: applied.Sig.Metadata}
+	default:
+		sig.FormerFolder = formerFolderOfApplied(r)
+	}
+	v := signature.Version{Sig: sig, Stamp: stampOf(r, sig, at)}
+	asBefore := found.Sig == r.OnDisk && r.Stat.Ino == found.Stat.Ino && r.Stat.Dev == found.Stat.Dev
+	if asBefore && v.Sig == applied.Sig && r.Applied.Form == signature.Plain && !rc.lostMetadata(r) {
+		rc.count.Echoes++ // it says nothing that the held one does not, and nobody has changed anything
+	}
+	if was, ok := rc.echo.maybeOurs[r.Path]; ok {
+		for _, w := range r.Versions { // a verdict may have given it another name
+			if w.Sig.SameContent(was) {
+				v.Stamp = max(v.Stamp, w.Stamp+stampStep)
+			}
+		}
+	}
+	delete(rc.echo.maybeOurs, r.Path)
+	if rc.conflicts.isPreexisting(r, found) {
+		v.Case = signature.Preexisting
+	}
+	rc.seq++
+	v.Dot = signature.Dot{Actor: rc.cfg.Self, Seq: rc.seq}
+	rc.known[rc.cfg.Self] = rc.seq
+	rc.units.noteDivergence(r.Path, rc.seq)
+	rc.units.splitFromLaterTerm(now, r.Path, fx)
+
+	versions := []signature.Version{v}
+	for _, w := range r.Versions {
+		if !replaces(r.Applied, w) && !withoutHeldOnly {
+			versions = append(versions, w)
+		}
+	}
+	signature.SortVersions(versions)
+	r.Versions = versions
+	rc.links.leftInode(r.Path, r.Stat, found.Stat)
+	r.Applied = signature.Applied{Version: v, Form: signature.Plain}
+	if behind && v.Sig.Bare() != found.Sig {
+		r.Applied.Version = partlyApplied(v)
+	}
+	if !r.OnDisk.Exists() && found.Sig.Exists() {
+		rc.brake.countCreated(now, r.Path)
+	}
+	r.OnDisk, r.Stat = found.Sig, found.Stat
+	if found.Sig.Type == signature.Absent {
+		r.Stat = signature.Stat{}
+	}
+	rc.put(r)
+	if timeOnly {
+		rc.count.FolderVersionsMade++
+	} else {
+		rc.count.VersionsMade++
+	}
+	rc.headsDue, fx.Save = true, true
+}
+
+// mayAuthor tells whether versions may be made here.
+func (rc *recorder) mayAuthor() bool {
+	return !rc.cfg.ReceiveOnly && (len(rc.join) == 0 || withoutLearning)
+}
+
+// mayMint tells whether a version of what was found may be made now. If not, it has
+// done what is to be done instead.
+func (rc *recorder) mayRecord(r signature.Record, found signature.Inspection, fx *Effects) bool {
+	if !rc.mayAuthor() {
+		rc.postpone(r.Path)
+		return false
+	}
+	unit, is := rc.units.authority(r.Path)
+	switch is {
+	case Author:
+		return true
+	case Foreign:
+		rc.rejectForeign(r, found, fx)
+		return false
+	}
+	rc.postpone(r.Path)
+	rc.units.askAuthority(unit, fx)
+	return false
+}
+
+// mayAccept tells whether a version may be made at p for which nobody has changed anything.
+func (rc *recorder) mayOverride(p signature.Path) bool {
+	_, is := rc.units.authority(p)
+	return is == Author && rc.mayAuthor() && !rc.units.splitBlocked(p)
+}
+
+// keptOf are the folder facts that what replaces the held version must keep: its own, or
+// the greatest of what goes with it.
+func formerFolderOfApplied(r signature.Record) signature.FormerFolder {
+	if r.Applied.Version.Sig.FormerFolder.Set {
+		return r.Applied.Version.Sig.FormerFolder
+	}
+	for _, w := range r.Versions {
+		if w.Sig.FormerFolder.Set && replaces(r.Applied, w) {
+			return w.Sig.FormerFolder
+		}
+	}
+	return signature.FormerFolder{}
+}
+
+// asShown takes facts that are as they were shown from the held version: a disk
+// that cannot keep an attribute must not take it from the others.
+func restoreMetadata(sig, onDisk, applied signature.Signature) signature.Signature {
+	if applied.Type != sig.Type {
+		return sig
+	}
+	if sig.Mode == onDisk.Mode {
+		sig.Mode = applied.Mode
+	}
+	if sig.UID == onDisk.UID {
+		sig.UID = applied.UID
+	}
+	if sig.GID == onDisk.GID {
+		sig.GID = applied.GID
+	}
+	if sig.MTime == onDisk.MTime {
+		sig.MTime = applied.MTime
+	}
+	if sig.Xattrs == onDisk.Xattrs {
+		sig.Xattrs = applied.Xattrs
+	}
+	return sig
+}
+
+// asShownElsewhere does that for a new name of an inode: it may be linked with the others,
+// or one of them has been renamed to it. Where it is linked, the others may show what was
+// written through any of them only when they are looked at. A new file with the number of
+// one that has gone has a time of its own. late tells whether the other name does not show all
+// yet that a verdict has given it.
+func (rc *recorder) restoreFromOtherName(r signature.Record, sig signature.Signature, found signature.Inspection) (there signature.Signature, late, ok bool) {
+	if !sig.Linkable() || r.Stat.Ino == found.Stat.Ino && r.Stat.Dev == found.Stat.Dev || withoutAsElsewhere {
+		return sig, false, false
+	}
+	rc.links.sameInode(r.Path, found.Stat, func(q signature.Record) bool {
+		ok = q.Applied.Form == signature.Plain && (found.Stat.Links > 1 || q.OnDisk.SameContent(found.Sig)) && q.OnDisk.MTime == found.Sig.MTime
+		if ok {
+			there, late = restoreMetadata(sig, q.OnDisk, q.Applied.Version.Sig), isPartlyApplied(q.Applied.Version)
+		}
+		return !ok
+	})
+	return there, late, ok
+}
+
+// shallShow is what the disk is to show of what is held: with the access and attributes that
+// lesser versions of the same content have, which a change made now replaces as well. behind
+// tells whether it may not show that yet.
+func (rc *recorder) intendedSig(r signature.Record, fx *Effects) (s signature.Signature, behind bool) {
+	s = appliedSig(r.Applied)
+	v := r.Applied.Version
+	behind = isPartlyApplied(v)
+	if r.Applied.Form != signature.Plain || !v.Sig.Exists() || withoutBases {
+		return s, behind
+	}
+	with := signature.Record{Path: r.Path, Versions: []signature.Version{v}}
+	for _, w := range r.Versions {
+		if w.Dot != v.Dot && replaces(r.Applied, w) && w.Sig.SameContent(v.Sig) && !sameOwnerModeXattrs(w.Sig, v.Sig) {
+			with.Versions = append(with.Versions, w)
+		}
+	}
+	if len(with.Versions) == 1 {
+		return s, behind
+	}
+	u := rc.conflicts.rule(with, target{v, signature.Plain, v.Sig.Bare()})
+	rc.conflicts.noticeLostMetadata(r.Path, u, fx)
+	u.sig.MTime = s.MTime
+	return u.sig, true
+}
+
+// asStands is what stands here, as a version that others are to get: with what this disk does
+// not keep, and linked as it is: where a disk was put back, no version that is held here tells
+// with what, but one that was made of another name may.
+func (rc *recorder) currentSig(r signature.Record) signature.Signature {
+	if !r.OnDisk.Exists() {
+		return signature.Signature{Type: signature.Absent}
+	}
+	sig := r.OnDisk
+	if r.Applied.Form != signature.Nothing {
+		sig = restoreMetadata(sig, r.OnDisk, appliedSig(r.Applied))
+	}
+	if sig.Linkable() && r.Stat.Links > 1 {
+		sig.Group = rc.links.groupOf(r, signature.Inspection{Path: r.Path, Sig: r.OnDisk, Stat: r.Stat})
+	}
+	return sig
+}

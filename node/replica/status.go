@@ -1,0 +1,182 @@
+package replica
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// A PathStatus is how a path stands with what is listed for it.
+type PathStatus uint8
+
+// From InSync on they are worse and worse; what travels names them by these numbers.
+const (
+	InSync        PathStatus = iota // the disk shows what is shown first, as far as anybody has looked
+	InFlight                        // on its way, or about to be looked at
+	Ignored                         // by the rules of this node
+	LocalOnly                       // changed here, and kept: receive-only, or in a unit that another holds, or may
+	XattrsDropped                   // held, and the disk does not keep all of its attributes
+	Undecided                       // several versions are listed, and no verdict is made yet
+	Deferred                        // by the brake, or its unit runs here
+	CannotApply                     // blocked, busy, or nobody has its content
+	Unreadable                      // it cannot be looked at
+	Disputed                        // another node that knows the same lists something else
+	LastPathStatus
+)
+
+// StatusOf tells how a path stands, and for people why.
+func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
+	r := c.get(p)
+	if d, ok := c.comparer.disputes[p]; ok {
+		return Disputed, d.Text
+	}
+	if c.ignored(r) {
+		return Ignored, "ignored there"
+	}
+	if s, ok := c.pending.retry[p]; ok && (s.tries > 1 || s.kind == Blocked) {
+		why := s.why
+		if s.err != nil {
+			why += ": " + s.err.Error()
+		}
+		if s.isMount() {
+			return Ignored, why
+		}
+		if s.kind == Busy { // some program writes it: it gets on by itself
+			return InFlight, why
+		}
+		if s.inspection {
+			return Unreadable, why
+		}
+		return CannotApply, why
+	}
+	d := c.pending.all[p]
+	switch {
+	case d != nil && c.points.stages(p):
+		return InFlight, "its unit " + waitsForPoint
+	case d != nil && c.pending.blocked[p]:
+		why, _ := c.units.blocked(p)
+		return Deferred, "its unit " + why
+	case d != nil && c.brake.braked[p] && c.brake.pulled():
+		return Deferred, "a deletion, by the brake"
+	case len(distinct(r.Versions)) > 1:
+		return Undecided, ""
+	case d != nil:
+		if _, _, is := c.fetcher.missing(now, p); is { // not at once: what is written through a mapping there is listed only after a while
+			return CannotApply, "no connected node has its content"
+		}
+		return InFlight, "listed, and not landed yet"
+	case c.applier.active[p], c.inspector.running[p] > 0, c.inspector.dirty.has(p), c.inspector.unsettled(p):
+		return InFlight, "being looked at"
+	case c.pending.local[p]:
+		return LocalOnly, "changed there, where the tree is receive-only or another holds the unit"
+	case c.recorder.isPostponed(p):
+		return LocalOnly, "found there, and not known yet whether that node may change it"
+	case c.pending.xattrsDropped[p]:
+		return XattrsDropped, "the disk there does not keep all of its attributes"
+	}
+	return InSync, ""
+}
+
+// moves tells whether a path is gone or moving, which rests before it counts.
+func (in *inspector) unsettled(p signature.Path) bool {
+	_, gone := in.vanished[p]
+	_, moving := in.changing[p]
+	return gone || moving
+}
+
+// OutOfSync names paths that may stand otherwise than in order, at most max of them, those
+// that are on their way after all others, and asked again the same. Paths left out by the
+// rules are not among them. keep says which are of interest; the second result tells
+// whether there are more.
+func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signature.Path, more bool) {
+	some := map[signature.Path]bool{}
+	for _, all := range []iter.Seq[signature.Path]{
+		maps.Keys(c.comparer.disputes), maps.Keys(c.pending.retry), maps.Keys(c.conflicts.open), maps.Keys(c.pending.blocked), maps.Keys(c.brake.braked),
+		maps.Keys(c.pending.local), maps.Keys(c.pending.xattrsDropped), maps.Keys(c.recorder.postponed), maps.Keys(c.pending.all),
+	} {
+		first, left := firstOf(all, max-len(some), func(p signature.Path) bool { return !some[p] && keep(p) })
+		for _, p := range first {
+			some[p] = true
+		}
+		more = more || left
+	}
+	return slices.Sorted(maps.Keys(some)), more
+}
+
+// firstOf returns the first n, in order, of what keep keeps of all, and whether there are more.
+func firstOf(all iter.Seq[signature.Path], n int, keep func(signature.Path) bool) (first []signature.Path, more bool) {
+	trim := func() {
+		slices.Sort(first)
+		more = more || len(first) > n
+		first = first[:min(n, len(first))]
+	}
+	for p := range all {
+		if !keep(p) {
+			continue
+		}
+		if first = append(first, p); len(first) > 2*n {
+			trim()
+		}
+	}
+	trim()
+	return first, more
+}
+
+// A Stuck path is one that cannot land, or not be read, and why.
+type Stuck struct {
+	Path       signature.Path
+	Why        string
+	Err        error
+	Since      time.Time
+	Busy       bool
+	Unreadable bool // it cannot be looked at; otherwise it cannot land
+}
+
+// Stuck lists paths that failed at least twice, at most max of them: by path, the busy
+// ones last, since they get on by themselves.
+func (c *Core) Stuck(max int) []Stuck {
+	var all []Stuck
+	for p, s := range c.pending.retry {
+		if s.stuck() {
+			all = append(all, Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.inspection})
+		}
+	}
+	slices.SortFunc(all, func(a, b Stuck) int {
+		if a.Busy != b.Busy {
+			if b.Busy {
+				return -1
+			}
+			return 1
+		}
+		return cmp.Compare(a.Path, b.Path)
+	})
+	return all[:min(len(all), max)]
+}
+
+// Busy counts the paths that some program keeps writing, and says since when the first does.
+func (c *Core) Busy() (n int, since time.Time) {
+	for _, s := range c.pending.retry {
+		if s.kind == Busy && s.tries > 1 {
+			if n++; n == 1 || s.since.Before(since) {
+				since = s.since
+			}
+		}
+	}
+	return n, since
+}
+
+// Local lists what was changed here on a receive-only node, at most max paths.
+func (c *Core) Local(max int) []signature.Path {
+	all := slices.Sorted(maps.Keys(c.pending.local))
+	return all[:min(len(all), max)]
+}
+
+// XattrsDropped lists what this disk shows without some of its attributes, at most max.
+func (c *Core) XattrsDropped(max int) []signature.Path {
+	all := slices.Sorted(maps.Keys(c.pending.xattrsDropped))
+	return all[:min(len(all), max)]
+}

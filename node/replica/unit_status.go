@@ -1,0 +1,87 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// A SplitSide is one side of a split unit, as far as it is known here.
+type SplitSide struct {
+	Node    signature.NodeID   // that speaks for it: the lowest
+	Nodes   []signature.NodeID // that changed the unit, in order
+	Changes []SplitChange      // by path
+}
+
+// A SplitChange is what a side made of a path.
+type SplitChange struct {
+	Path    signature.Path
+	Version signature.Version
+}
+
+// SplitCase names what is to be decided about a unit, or was.
+func (c *Core) SplitCase(name string) signature.Case {
+	if u := c.units.splits[name]; u != nil {
+		return caseOfUnit(u)
+	}
+	return signature.Case{}
+}
+
+// Branch names the line in which a unit is listed; zero: the first.
+func (c *Core) Branch(name string) signature.Dot {
+	if u := c.units.splits[name]; u != nil {
+		return u.branch
+	}
+	return signature.Dot{}
+}
+
+// Undecided tells whether a unit waits for a verdict, or for the winner of one.
+func (c *Core) Undecided(name string) bool {
+	u := c.units.splits[name]
+	return u != nil && (u.undecided() || u.verdict.Round > 0 && u.verdict.Branch.IsZero())
+}
+
+// Decisions are the latest verdicts over a unit, in their order.
+func (c *Core) Decisions(name string) []signature.Decision {
+	if u := c.units.splits[name]; u != nil {
+		return slices.Clone(u.history)
+	}
+	return nil
+}
+
+// SplitSides are the sides of a split unit, the lowest first, with what each has changed
+// since it was parted from the others. Each party is a side of its own: what it has on
+// its disk is what it can win with.
+func (c *Core) SplitSides(name string) []SplitSide {
+	u := c.units.splits[name]
+	if u == nil {
+		return nil
+	}
+	of := map[signature.NodeID]int{}
+	var sides []SplitSide
+	for _, p := range u.split.Parties { // by node
+		if _, ok := of[p.Actor.Node]; !ok {
+			of[p.Actor.Node] = len(sides)
+			sides = append(sides, SplitSide{Node: p.Actor.Node, Nodes: []signature.NodeID{p.Actor.Node}})
+		}
+	}
+	base := map[signature.Actor]uint64{}
+	for _, p := range u.split.Parties {
+		base[p.Actor] = p.Base
+	}
+	for _, r := range c.recordsOf(name) {
+		for _, v := range r.Versions {
+			if b, ok := base[v.Dot.Actor]; ok && v.Dot.Seq > b {
+				s := &sides[of[v.Dot.Actor.Node]]
+				s.Changes = append(s.Changes, SplitChange{r.Path, v})
+			}
+		}
+	}
+	return slices.Clip(sides)
+}
+
+// HasLost tells whether the variant on this disk is to be replaced by one that has won.
+func (c *Core) HasLost(name string) bool {
+	u := c.units.splits[name]
+	return u != nil && u.swap && !u.hold && !u.undecided() && u.branch == u.verdict.Branch && c.pending.anyIn(name)
+}

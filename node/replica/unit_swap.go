@@ -1,0 +1,275 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// A unit whose listing has passed to another line is not applied path by path: what it is
+// to show is made ready beside it, complete, and the two folders change places. What this
+// disk showed until then is kept whole, with all that nobody had looked at.
+
+// swapAgain is how long a swap rests that could not be done: twice as long each time, as
+// each may begin by ending what runs there and builds a whole unit; swapAgainMost at most.
+const (
+	swapAgain     = 2 * time.Second
+	swapAgainMost = 2 * time.Minute
+)
+
+// lookRest is how long it rests where a look has to tell first what is there.
+const swapInspectWait = 50 * time.Millisecond
+
+// A SwapTask asks for a unit's folder to be replaced by one that is made ready beside it.
+type SwapTask struct {
+	Unit string
+	// Tasks are all the paths that the unit shall have, its folder first, each behind
+	// its own folder. None: the unit shall be gone. Name is a path of the live tree, of
+	// FromLink one of an earlier task. Expect, Mark and Keep say nothing.
+	Tasks    []ApplyTask
+	Branch   signature.Dot
+	Verdict  signature.Verdict
+	removals []ApplyTask // what it shows now and shall not
+	point    PointID     // that Tasks are, if they are one
+}
+
+// Swapped answers an Effects.Swap.
+type Swapped struct {
+	Task SwapTask
+	// Done: the folders have changed places. Looks has a look at each of the tasks since.
+	Done  bool
+	Found []signature.Inspection
+	// NoContent: whose contents were not where they should be. Spent: whose were taken out
+	// of staging, though nothing was exchanged.
+	NoContent, Spent []signature.Path
+	Err              error
+}
+
+func (Swapped) event() {}
+
+// swaps tells whether p lies in a unit whose disk has to follow another variant: nothing
+// new is authored there, whether or not an operator holds it as well.
+func (us *unitSet) awaitsSwap(p signature.Path) bool {
+	u := us.at(p)
+	return u != nil && u.swap
+}
+
+// planSwap makes a swap of what a unit's listing says, once all of its contents are here.
+func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) {
+	switch {
+	case u.swapping || len(us.applier.active) > 0:
+		return
+	case u.retry.After(now):
+		wake.by(u.retry)
+		return
+	}
+	if us.absent(u.name) {
+		us.endSwap(u, fx)
+		return
+	}
+	differs, onlyMetadata := false, true
+	for p, d := range us.pending.all {
+		if name, ok := us.cfg.Unit(p); !ok || name != u.name {
+			continue
+		}
+		if us.echo.unresolved(p) {
+			return
+		}
+		differs = true
+		onlyMetadata = onlyMetadata && d.typ == signature.Folder && us.get(p).OnDisk.Type == signature.Folder
+		if d.content && !d.same && !us.fetcher.isStaged(p, d) && !us.pending.hasLocalSource(p, d) && len(us.links.groups[d.group]) == 0 && !us.usableInSwap(p, us.fetcher.staged[p].target) {
+			return // it is being fetched
+		}
+	}
+	if !differs || onlyMetadata { // folders' facts alone mix nothing: a crash may have left their times
+		us.endSwap(u, fx)
+		return
+	}
+	follows := us.points.all[u.name]
+	if follows.swapsByPoint() && (follows.paused || !us.points.indexAtPoint(follows)) {
+		return // the variant that stands here is of one moment, and so shall the next one be
+	}
+	task := SwapTask{Unit: u.name, Branch: u.branch, Verdict: u.verdict}
+	groups := map[signature.Dot]int{}
+	for _, r := range us.recordsOf(u.name) {
+		t, ok := us.targetOf(r)
+		if !ok || us.ignored(r) {
+			continue
+		}
+		a := ApplyTask{Path: r.Path, Version: t.Version, Form: t.Form, Target: t.Sig, Expect: r.OnDisk, Stat: r.Stat}
+		if !t.Sig.Exists() {
+			task.removals = append(task.removals, a)
+			continue
+		}
+		if !us.swapContent(&a, r, t, task.Tasks, groups) {
+			s := us.fetcher.staged[r.Path]
+			if !us.usableInSwap(r.Path, s.target) || t.Form != signature.Plain || t.Sig.Type != signature.File {
+				return
+			}
+			a.Version, a.Target, a.Source, a.Staged = s.target.Version, s.target.Sig, FromStaging, s.Staged
+		}
+		task.Tasks = append(task.Tasks, a)
+	}
+	for _, a := range slices.Concat(task.Tasks, task.removals) {
+		a.Keep = toKeep(us.get(a.Path), target{a.Version, a.Form, a.Target})
+		fx.Journal = append(fx.Journal, a.entry())
+		us.applier.active[a.Path] = true
+		fx.Cleared = slices.DeleteFunc(fx.Cleared, func(p signature.Path) bool { return p == a.Path })
+	}
+	if parent, ok := unitFolder(u.name).Parent(); ok {
+		us.applier.active[parent] = true // its mtime moves by our hand
+	}
+	if follows.guarded() {
+		task.point = follows.latest()
+	}
+	u.swapping, fx.Save = true, true
+	fx.Swap = append(fx.Swap, task)
+}
+
+// SwapsAgain tells whether a swap that has failed is about to be tried again. It needs a point for that.
+func (c *Core) SwapsAgain(now time.Time, name string) bool {
+	u := c.units.splits[name]
+	return u != nil && u.swap && !u.hold && u.retry.Sub(now) <= swapAgain
+}
+
+// bare tells whether nothing of a unit stands on this disk: then no variant can be mixed
+// with another, and what is listed lands path by path.
+func (us *unitSet) absent(name string) bool {
+	return !us.inspector.firstScan.running && !slices.ContainsFunc(us.recordsOf(name), func(r signature.Record) bool { return r.OnDisk.Exists() })
+}
+
+// An instant is what the winner showed at a path when its content was asked for. What runs
+// there may write without pause, and never would all of its latest be here at once: so the
+// unit is made of such instants, and goes on from them as any other does.
+type fetchedTarget struct {
+	target
+	branch signature.Dot // that the unit was listed in
+}
+
+// instantOf says of which instant a content is to be, for a unit whose disk has to follow.
+func (us *unitSet) targetToFetch(it FetchItem) (m fetchedTarget, ok bool) {
+	if !us.awaitsSwap(it.Path) {
+		return m, false
+	}
+	t, ok := us.targetOf(us.get(it.Path))
+	alone := t.Version.Sig.Group.IsZero() && len(us.links.groups[t.Version.Dot]) == 0
+	return fetchedTarget{t, us.at(it.Path).branch}, ok && t.Version.Dot == it.Dot && t.Form == signature.Plain && t.Sig.Hash == it.Hash && alone
+}
+
+// serves tells whether an instant may stand at p for want of a later one.
+func (us *unitSet) usableInSwap(p signature.Path, m fetchedTarget) bool {
+	return !m.Version.Dot.IsZero() && us.awaitsSwap(p) && us.at(p).branch == m.branch && !us.points.at(p).swapsByPoint()
+}
+
+// swapContent finds where a path's content comes from, and says false while it must
+// still be fetched.
+func (us *unitSet) swapContent(a *ApplyTask, r signature.Record, t target, before []ApplyTask, groups map[signature.Dot]int) bool {
+	if !t.Sig.Linkable() {
+		return true
+	}
+	if group := groupName(t.Version); t.Form == signature.Plain {
+		if i, ok := groups[group]; ok && before[i].Target == t.Sig {
+			a.Source, a.Name = FromLink, before[i].Path
+			return true
+		}
+		groups[group] = len(before)
+	}
+	if t.Sig.Type != signature.File || t.Sig.Size == 0 {
+		return true
+	}
+	if s, ok := us.fetcher.staged[r.Path]; ok && s.hash == t.Sig.Hash {
+		a.Source, a.Staged = FromStaging, s.Staged
+		return true
+	}
+	if !us.pending.noLocalSource[r.Path] && r.OnDisk.SameContent(t.Sig) {
+		a.Source, a.Name = FromCopy, r.Path
+		return true
+	}
+	found := false
+	if !us.pending.noLocalSource[r.Path] {
+		us.ix.ByHash(t.Sig.Hash, func(q signature.Path) bool {
+			if qr := us.get(q); q != r.Path && qr.OnDisk.Type == signature.File && qr.Applied.Form == signature.Plain {
+				a.Source, a.Name, found = FromCopy, q, true
+			}
+			return !found
+		})
+	}
+	return found
+}
+
+// swapped takes in what became of a swap.
+func (us *unitSet) swapped(now time.Time, ev Swapped, fx *Effects) {
+	clear(us.applier.active)
+	us.echo.gen++
+	u := us.ensure(ev.Task.Unit)
+	before := u.whyBlocked()
+	u.swapping = false
+	us.headsDue, fx.Save = true, true
+	for _, t := range slices.Concat(ev.Task.Tasks, ev.Task.removals) {
+		fx.Cleared = append(fx.Cleared, t.Path)
+		us.echo.touched[t.Path] = us.echo.gen
+		if t.Source == FromStaging && ev.Done {
+			us.fetcher.dropStaged(t.Path)
+		}
+	}
+	for _, p := range slices.Concat(ev.Spent, ev.NoContent) {
+		us.fetcher.dropStaged(p)
+	}
+	if parent, ok := unitFolder(u.name).Parent(); ok {
+		us.echo.touched[parent] = us.echo.gen
+	}
+	if !ev.Done {
+		u.rest = min(max(2*u.rest, swapAgain), swapAgainMost)
+		if ev.Task.Branch != u.branch { // another has won meanwhile
+			u.rest = swapAgain
+		}
+		u.retry, u.why = now.Add(u.rest), "not done"
+		if ev.Err != nil {
+			u.why = ev.Err.Error()
+		}
+		for _, p := range ev.NoContent {
+			u.retry, u.why = now.Add(swapInspectWait), ""
+			if r := us.get(p); r.OnDisk.Type == signature.File {
+				us.inspector.dirty.by(p, time.Time{}) // it may show something else by now
+				if t, ok := us.targetOf(r); ok && r.OnDisk.SameContent(t.Sig) {
+					continue
+				}
+			}
+			us.pending.noLocalSource[p] = true
+		}
+		for _, t := range ev.Task.Tasks {
+			us.pending.requeue(t.Path)
+		}
+		us.noticeBlocked(u, before, fx)
+		return
+	}
+	for i, t := range ev.Task.Tasks {
+		us.applier.taskDone(now, ApplyResult{Task: t, Found: ev.Found[i], XattrsDropped: ev.Found[i].Sig.Xattrs != t.Target.Xattrs})
+	}
+	for _, t := range ev.Task.removals {
+		us.applier.taskDone(now, ApplyResult{Task: t, Found: signature.Inspection{Path: t.Path, Sig: signature.Signature{Type: signature.Absent}}})
+	}
+	us.count.Swaps++
+	if follows := us.points.all[u.name]; follows != nil && follows.Follows {
+		us.points.reached(follows, ev.Task.point, fx)
+	}
+	if ev.Task.Branch == u.branch { // else another has won meanwhile
+		us.endSwap(u, fx)
+	}
+}
+
+// endSwap lets a unit go on whose disk has followed.
+func (us *unitSet) endSwap(u *splitUnit, fx *Effects) {
+	before := u.whyBlocked()
+	u.swap, u.why, u.retry, u.rest = false, "", time.Time{}, 0
+	us.voidInspections(u)
+	fx.Save = true
+	us.noticeBlocked(u, before, fx)
+	us.inspector.scan(unitFolder(u.name)) // what came meanwhile could not be told
+	for p := range us.pending.all {
+		if name, ok := us.cfg.Unit(p); ok && name == u.name {
+			us.pending.review(p)
+		}
+	}
+}
