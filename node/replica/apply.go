@@ -18,9 +18,8 @@ func newApplier(c *Core) *applier {
 	return &applier{Core: c, active: map[signature.Path]bool{}, uses: map[signature.Path]use{}}
 }
 
-// planApply makes the next batch out of what is pending and can land now. Folders
-// come before what is in them, removals last and from the bottom up; what an
-// earlier entry of the batch makes possible may follow in the same batch.
+// plan makes the next batch from the pending paths that can be applied now. One batch runs at a
+// time.
 func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if len(ap.active) > 0 || len(ap.pending.ready) == 0 || ap.inspector.inFirstScan(now, wake) {
 		return
@@ -50,10 +49,10 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 			continue
 		}
 		if ap.inspector.neverInspected(p) {
-			continue // the look that is due comes first
+			continue // the inspection that is due comes first
 		}
 		if d.content && !d.same {
-			// The content must be somewhere, or that of a name to be linked with.
+			// The content must be staged, be on this disk, or come with a mate.
 			if !ap.fetcher.isStaged(p, d) && len(ap.links.groups[d.group]) == 0 && !ap.pending.hasLocalSource(p, d) {
 				delete(ap.pending.ready, p)
 				continue
@@ -63,7 +62,7 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 	}
 	slices.Sort(ready)
 	ready = slices.DeleteFunc(ready, func(p signature.Path) bool {
-		if ap.adopt(now, p, fx, wake) { // touches no disk: also where a gate is shut
+		if ap.adopt(now, p, fx, wake) { // touches no disk, so a blocked unit allows it
 			return true
 		}
 		if d := ap.pending.all[p]; d != nil && d.same && ap.echo.linkUnresolved(p) {
@@ -107,7 +106,7 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 	for _, task := range b.tasks {
 		ap.active[task.Path] = true
 		if parent, ok := task.Path.Parent(); ok {
-			ap.active[parent] = !withoutStirring // its mtime moves by our hand
+			ap.active[parent] = !withoutStirring // our apply changes its mtime
 		}
 	}
 	ap.echo.writeJournal(b.tasks, fx)
@@ -117,9 +116,8 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 	}
 }
 
-// adopts holds a version that the disk shows already, without touching the disk: a
-// verdict, or a tree that was here before it was joined. All of these come before
-// the first task: a name that is to be linked must find what it is linked with.
+// adopt marks the target as applied if the disk already has it, as after a verdict or when a node
+// joins with a copy. This happens before any task is planned, so that a new link finds its mates.
 func (ap *applier) adopt(now time.Time, p signature.Path, fx *Effects, wake *wakeup) bool {
 	if d := ap.pending.all[p]; d == nil || !d.same {
 		return false
@@ -130,7 +128,7 @@ func (ap *applier) adopt(now time.Time, p signature.Path, fx *Effects, wake *wak
 		return false
 	}
 	stat := r.Stat
-	stat.Links = max(stat.Links, 2) // our hand may have made a link since it was taken
+	stat.Links = max(stat.Links, 2) // our own apply may have made a link since the stat was taken
 	if t.Sig.Linkable() && !ap.links.linkedRight(r, t, stat) && !withoutLinkedAdoption {
 		return false
 	}
@@ -138,7 +136,7 @@ func (ap *applier) adopt(now time.Time, p signature.Path, fx *Effects, wake *wak
 	ap.put(r)
 	ap.headsDue, fx.Save = true, true
 	if ap.conflicts.open[p] != nil || ap.points.at(p) != nil {
-		wake.by(now) // it waited for this
+		wake.by(now) // the conflict or point waited for this
 	}
 	return true
 }

@@ -7,18 +7,18 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A batch collects tasks and what the disk will show once they are done.
+// A batch collects tasks, and tracks what the disk will have once they are done.
 type batch struct {
 	c         *Core
-	ready     []signature.Path // what may land now, in order
+	ready     []signature.Path // what may be applied now, sorted
 	tasks     []ApplyTask
 	made      map[signature.Path]signature.Type
 	moved     map[signature.Path]bool // sources of FromMove
 	groups    map[signature.Dot]int   // the task that makes the inode of a group
-	journaled map[contentKey]bool     // contents that the ledger names; made when asked for
+	journaled map[contentKey]bool     // contents that the journal names; made on demand
 }
 
-// folder tells whether p will be a folder when the batch comes to it.
+// folder reports whether p will be a folder when the batch comes to it.
 func (b *batch) folder(p signature.Path) bool {
 	if t, ok := b.made[p]; ok {
 		return t == signature.Folder
@@ -27,7 +27,7 @@ func (b *batch) folder(p signature.Path) bool {
 	return folderOnDisk(r)
 }
 
-// full tells whether anything the index knows of still stands beneath p.
+// full reports whether p will still have children that the index knows.
 func (b *batch) full(p signature.Path) bool {
 	full := false
 	b.c.ix.Children(p, func(r signature.Record) bool {
@@ -38,12 +38,13 @@ func (b *batch) full(p signature.Path) bool {
 	return full
 }
 
+// add adds a task that creates or changes a path, unless the path must wait.
 func (b *batch) add(r signature.Record, t target) {
 	if parent, ok := r.Path.Parent(); ok && !withoutParentFirst && !b.folder(parent) && !b.revive(parent) {
 		return
 	}
 	if r.OnDisk.Type == signature.Folder && t.Sig.Type != signature.Folder && b.full(r.Path) {
-		return // its removals come first, in a batch of their own
+		return // its children are removed first, in an earlier batch
 	}
 	task := ApplyTask{Path: r.Path, Version: t.Version, Form: t.Form, Target: t.Sig, Expect: r.OnDisk, Stat: r.Stat}
 	if t.Sig.Linkable() && !b.link(&task, r, t) && !b.content(&task, r, t) {
@@ -64,8 +65,8 @@ func (b *batch) add(r signature.Record, t target) {
 	}
 }
 
-// revive makes a folder again that was removed or replaced on a receive-only node:
-// what others change beneath it must land.
+// revive recreates a folder that was removed or replaced on a receive-only node, so that changes
+// beneath it can be applied.
 func (b *batch) revive(p signature.Path) bool {
 	r := b.c.get(p)
 	t, ok := b.c.targetOf(r)
@@ -76,7 +77,8 @@ func (b *batch) revive(p signature.Path) bool {
 	return b.folder(p)
 }
 
-// link finds a mate that is held already, or will be by then: it gives the inode.
+// link takes the inode from a mate that is applied, or will be by then. It returns false if there
+// is none.
 func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 	c := b.c
 	if len(c.links.groups[groupName(t.Version)]) == 0 {
@@ -87,7 +89,7 @@ func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 		if winnerApplied(c, q) && b.made[q.Path] == signature.Unknown {
 			linked = true
 			if r.OnDisk.Linkable() && r.Stat.Ino == q.Stat.Ino && r.Stat.Dev == q.Stat.Dev {
-				task.Source = NoContent // linked with it already; facts follow
+				task.Source = NoContent // linked already; only metadata is set
 			} else {
 				task.Source, task.Name, task.From, task.FromSig = FromLink, q.Path, q.Stat, q.OnDisk
 			}
@@ -100,7 +102,7 @@ func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 	}
 	if i, ok := b.groups[groupName(t.Version)]; ok && b.tasks[i].Target == t.Sig {
 		if q := b.tasks[i]; q.Source == NoContent && q.Expect == r.OnDisk && q.Stat.Ino == r.Stat.Ino && q.Stat.Dev == r.Stat.Dev {
-			return true // of one inode, and changed with it
+			return true // same inode: the earlier task changes both names
 		}
 		task.Source, task.Name, task.FromSig = FromLink, b.tasks[i].Path, t.Sig
 		return true
@@ -108,8 +110,8 @@ func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 	return false
 }
 
-// content finds where a content comes from, and says false while it must still be
-// fetched. An empty file, and what is no file, is made.
+// content finds the source of a content. It returns false if the content must still be fetched.
+// Empty files and other types need no source.
 func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 	c := b.c
 	if r.OnDisk.SameContent(t.Sig) {
@@ -139,7 +141,7 @@ func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 		}
 		task.Source, task.Name, task.From, task.FromSig, found = FromCopy, q, qr.Stat, qr.OnDisk, true
 		if qt, ok := c.targetOf(qr); ok && qt.Sig.Type == signature.Absent && qr.Stat.Links <= 1 && c.pending.retry[q].at.IsZero() && toKeep(qr, qt) == nil {
-			// Without its own delete in the batch, a look would take our move for a user's.
+			// Unless its deletion is in the batch, an inspection would take our move for a user's.
 			if _, goes := slices.BinarySearch(b.ready, q); goes {
 				task.Source = FromMove
 				b.moved[q] = true
@@ -150,8 +152,7 @@ func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 	return found
 }
 
-// perhapsLinked tells whether an apply of whose end no look has told yet may have given
-// the inode of r another name.
+// maybeLinked reports whether an unresolved apply may have given the inode of r another name.
 func (b *batch) maybeLinked(r signature.Record) bool {
 	if b.journaled == nil {
 		b.journaled = make(map[contentKey]bool, len(b.c.echo.journal))
@@ -162,13 +163,14 @@ func (b *batch) maybeLinked(r signature.Record) bool {
 	return b.journaled[contentOf(r.OnDisk)]
 }
 
+// remove adds a task that removes a path, unless the path must wait.
 func (b *batch) remove(r signature.Record, t target) {
 	c := b.c
 	if b.full(r.Path) {
 		return
 	}
-	// The content may be wanted under another name: that one first, or the
-	// content would have to come over the network again.
+	// If another name wants the content, that name goes first, or the content would have to be
+	// fetched.
 	if h := r.OnDisk.Hash; r.OnDisk.Type == signature.File && len(c.pending.wanted[h]) > 0 && !b.moved[r.Path] && b.neededAsSource(h, r.Path) {
 		return
 	}
@@ -177,8 +179,8 @@ func (b *batch) remove(r signature.Record, t target) {
 	b.made[r.Path] = signature.Absent
 }
 
-// waits tells whether a path that wants the content can still land by itself, and
-// is not served by this very batch: not one that waits for from itself to go.
+// neededAsSource reports whether a later batch can use the content at from for another path. A path
+// that itself waits for from to be removed does not count.
 func (b *batch) neededAsSource(h signature.Hash, from signature.Path) bool {
 	for p := range b.c.pending.wanted[h] {
 		if b.made[p] == signature.Unknown && !from.In(p) && b.c.pending.retry[p].at.IsZero() && !b.c.pending.noLocalSource[p] {
@@ -190,10 +192,9 @@ func (b *batch) neededAsSource(h signature.Hash, from signature.Path) bool {
 	return false
 }
 
-// keeps says whose content goes into the conflict store when the target takes its
-// place: a node that ceases to show the content of a listed version keeps it,
-// under whatever dot it shows it. What was changed here and is no version, as on a
-// receive-only node, is kept as well.
+// toKeep returns the version under which the content on the disk goes into the conflict store when
+// the target replaces it, or nil. A content is kept if a sibling has it, under whatever dot it was
+// applied; if it is a local change without a version; or if it is overridden.
 func toKeep(r signature.Record, t target) *signature.Version {
 	switch r.OnDisk.Type {
 	case signature.Absent, signature.Unknown, signature.Folder:
@@ -218,9 +219,9 @@ func toKeep(r signature.Record, t target) *signature.Version {
 	return &was
 }
 
-// rotated tells whether the content of a file that is to be emptied stands here under a longer
-// name as well, as that of a log does: then it need not be kept. While it is still to come to
-// stand there, that is unknown.
+// rotated reports whether the content of a file that is to be emptied also exists under a longer
+// name, like a rotated log. Then it need not be kept. While that name is pending, the answer is
+// unknown.
 func (b *batch) rotated(r signature.Record) tristate {
 	c, h := b.c, r.OnDisk.Hash
 	for p := range c.pending.wanted[h] {
@@ -243,13 +244,13 @@ func (b *batch) rotated(r signature.Record) tristate {
 	return there
 }
 
-// longer tells whether the name of q is that of p and something more.
+// longer reports whether the name of q is the name of p with a suffix.
 func longer(p, q signature.Path) bool {
 	name, other := p.Base(), q.Base()
 	return len(other) > len(name) && strings.HasPrefix(other, name)
 }
 
-// emptied tells whether an empty file stands in place of one with content.
+// emptied reports whether an empty file replaces one with content.
 func emptied(was, is signature.Signature) bool {
 	return was.Type == signature.File && was.Size > 0 && is.Type == signature.File && is.Size == 0
 }

@@ -6,11 +6,11 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// What a program here works with by its name (a socket that it listens on, a file that it has
-// locked) stays when others delete or replace it. Meanwhile the path is left out of
-// replication: nobody waits for it to land, and what happens to it here is no version.
+// A path that a local program uses by name, such as a listening socket or a locked file, stays when
+// peers delete or replace it. Meanwhile it is ignored: nobody waits for it to be applied, and local
+// changes to it are not recorded.
 
-// A use is when it is next tried whether it has ended.
+// A use says when a path that is in use is tried again.
 type use struct {
 	at    time.Time
 	tries int
@@ -23,14 +23,14 @@ const (
 
 func (ap *applier) isUsed(p signature.Path) bool { return !ap.uses[p].at.IsZero() }
 
-// used takes in that a path could not be applied since it is in use here.
+// used notes that p could not be applied because it is in use.
 func (ap *applier) used(now time.Time, p signature.Path) {
 	u := ap.uses[p]
 	ap.uses[p] = use{at: now.Add(min(useRest<<min(u.tries, 8), useMax)), tries: u.tries + 1}
 	ap.markIgnored(p)
 }
 
-// planUses has paths land again of which the use may have ended.
+// planUses makes paths pending again whose use may have ended.
 func (ap *applier) planUses(now time.Time, wake *wakeup) {
 	for p, u := range ap.uses {
 		switch {
@@ -39,7 +39,7 @@ func (ap *applier) planUses(now time.Time, wake *wakeup) {
 		case !u.at.IsZero():
 			ap.uses[p] = use{tries: u.tries}
 			ap.pending.review(p)
-		case ap.pending.all[p] == nil && !ap.active[p]: // it has landed
+		case ap.pending.all[p] == nil && !ap.active[p]: // it was applied
 			delete(ap.uses, p)
 		}
 	}

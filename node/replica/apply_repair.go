@@ -1,14 +1,11 @@
 package replica
 
-import (
-	"github.com/clsync/clsync/signature"
-)
+import "github.com/clsync/clsync/signature"
 
-// spoilt takes in that a disk has changed a content by itself, which a person has asked
-// to have mended: the record told of a content that is not there. The version is no
-// longer held under any name of the inode, so it is fetched like any other, verified by
-// its hash, and what stands there goes into the conflict store, for it may be what some
-// program wrote past all marks. No version is made: the recorded one was right all along.
+// repair restores a file that the disk has corrupted. Its version stops being applied under all
+// names of the inode, so it is fetched and verified like any other. The corrupt content goes into
+// the conflict store, since a program may have written it without changing the stat. No version is
+// made: the recorded one was right all along.
 func (ap *applier) repair(ev Repair, fx *Effects) {
 	p := ev.Found.Path
 	r := ap.get(p)
@@ -34,16 +31,16 @@ func (ap *applier) repair(ev Repair, fx *Effects) {
 	ap.headsDue, fx.Save = true, true
 }
 
-// spoiltAs tells whether a record shows what is to be shown but for the content: what a
-// disk has spoilt, and no user's change, from which times or size would differ.
+// isCorrupt reports whether the disk has the target but for its hash. A user's change would differ
+// in time or size too.
 func isCorrupt(r signature.Record, t target) bool {
 	but := r.OnDisk
 	but.Hash = t.Sig.Hash
 	return r.Applied.Form == signature.Local && r.Applied.Version.Dot.IsZero() && r.OnDisk.Type == signature.File && but == t.Sig && r.OnDisk.Hash != t.Sig.Hash
 }
 
-// mendable tells whether a record is of the file that was read, and holds what is shown
-// first.
+// repairable reports whether r still describes the file that was read, and its winning version is
+// applied.
 func (ap *applier) repairable(r signature.Record, ev Repair) bool {
 	t, ok := ap.targetOf(r)
 	return ok && r.OnDisk.Type == signature.File && r.OnDisk.Hash == ev.Hash && t.Sig.Hash == ev.Hash && ev.Found.Sig.Type == signature.File && ev.Found.Sig.Hash != ev.Hash &&

@@ -6,7 +6,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// appliedAll takes in what became of a batch.
+// batchDone handles the results of a batch.
 func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 	clear(ap.active)
 	clear(ap.echo.inPlace)
@@ -33,16 +33,16 @@ func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 	ap.headsDue, fx.Save = true, true
 }
 
-// applied takes in what became of one path, and tells whether it has landed.
+// taskDone handles the result for one path, and reports whether its target is now applied.
 func (ap *applier) taskDone(now time.Time, res ApplyResult) bool {
 	p, t := res.Task.Path, res.Task
 	r := ap.get(p)
 	if res.Outcome == Done && t.Keep != nil && !res.Kept && !withoutUserDelete {
-		// A user was first: what was to be kept had gone by the user's hand, and
-		// that is a change which replaces the version.
+		// A user removed the content before we could keep it. That is a local change, which
+		// replaces the version.
 		res.Outcome = Moved
 	} else if res.Outcome == Moved && t.Keep == nil && t.Target.Exists() && res.Found.Sig == t.Target {
-		res.Outcome = Done // by way of another name, or by a user's hand
+		res.Outcome = Done // through another link, or by a user
 	}
 	if res.Outcome == Done && res.Found.Err == nil {
 		ap.brake.countApplied(t, ap.brake.released(r, t.Version.Dot) || ap.units.awaitsSwap(p))
@@ -57,21 +57,20 @@ func (ap *applier) taskDone(now time.Time, res ApplyResult) bool {
 			want.Metadata = want.Keeping(r.OnDisk.Xattrs)
 		}
 		if r.OnDisk != want && !coarser(r.OnDisk, want) && !withoutLookAfter {
-			// Somebody has changed it since our hand was off it. That is a local
-			// change, and the next look shall find it as one, but for what this disk
-			// makes of the time that we gave it.
+			// A user changed the path right after our apply. Note what we wrote, with the time as
+			// this disk rounds it, so that the next inspection finds the change.
 			kept := want
 			if kept.MTime = r.OnDisk.MTime; matches(r, signature.Inspection{Sig: kept, Stat: r.Stat}, want) {
 				want = kept
 			}
 			if r.OnDisk, r.Stat.Inspected = want, 0; !want.Exists() {
-				r.Stat = signature.Stat{} // what stands there is another inode
+				r.Stat = signature.Stat{} // what is there now is another inode
 			}
 			ap.inspector.dirty.by(p, time.Time{})
 		}
 		if r.OnDisk.Linkable() && !ap.links.linkedRight(r, target{t.Version, t.Form, t.Target}, r.Stat) {
-			// What it is to be linked with has come to be held meanwhile, or a user has put
-			// another file here, or nothing: no other name is to be judged by that inode.
+			// A mate was applied meanwhile, or a user replaced or removed the file. Other names
+			// must not be linked to this inode.
 			r.Applied.Version = partlyApplied(t.Version)
 		}
 		ap.put(r)
@@ -84,7 +83,7 @@ func (ap *applier) taskDone(now time.Time, res ApplyResult) bool {
 		ap.links.leftInode(p, t.Stat, r.Stat)
 		anew := t.Stat.Ino != r.Stat.Ino || t.Stat.Dev != r.Stat.Dev
 		if anew && t.Expect.Type == signature.Folder && r.OnDisk.Type == signature.Folder && !withoutAnewScanned {
-			ap.inspector.scan(p) // it had come anew, as in found
+			ap.inspector.scan(p) // a user recreated the folder, as in foundPresent
 		}
 		if r.Stat.Links > 1 {
 			ap.links.inspectOthers(p, r.Stat)
@@ -95,7 +94,7 @@ func (ap *applier) taskDone(now time.Time, res ApplyResult) bool {
 	case InUse:
 		delete(ap.pending.retry, p)
 		ap.used(now, p)
-	case UnitBlocked: // the gate says when it goes on
+	case UnitBlocked: // BlockUnits will say when to go on
 		delete(ap.pending.retry, p)
 	case Moved:
 		ap.inspector.dirty.by(p, time.Time{})
@@ -123,16 +122,15 @@ func (ap *applier) taskDone(now time.Time, res ApplyResult) bool {
 	return false
 }
 
-// coarser tells whether shown is what a disk gives back that keeps times with less
-// than a nanosecond's resolution. Such a disk must not look changed for ever. One of every
-// other second, as FAT is, cannot be told from one of seconds on which a user was busy
-// (seeds 7000391, 7004665).
+// coarser reports whether onDisk is want with its time rounded by a coarse disk. Such a disk must
+// not look changed for ever. Two-second times, as on FAT, are not supported: they cannot be told
+// from a user's change on a disk with seconds (seeds 7000391, 7004665).
 func coarser(onDisk, want signature.Signature) bool { return tickOf(onDisk, want) > 0 }
 
-// shows tells whether a look found what is wanted, as far as the disk keeps times: its
-// ctime tells that it does not keep them better. What stood there before is an older time,
-// and not what such a disk makes of the wanted one. Nor need be what stands there now: where
-// it is not the very time, that is set once, and what the disk then shows is what it keeps.
+// matches reports whether an inspection found want, as exactly as the disk keeps times; ctime
+// proves that the disk is coarse. If it found what was there before, the time is an old one, not a
+// rounded one. Even a match may be chance, so callers apply an inexact time once more and trust the
+// result.
 func matches(r signature.Record, found signature.Inspection, want signature.Signature) bool {
 	if found.Sig == want || found.Sig == r.OnDisk {
 		return found.Sig == want
@@ -141,7 +139,7 @@ func matches(r signature.Record, found signature.Inspection, want signature.Sign
 	return tick > 0 && found.Stat.CTime%tick == 0 && !withoutCoarseCTime
 }
 
-// tickOf is the resolution in nanoseconds of a disk that makes shown of want; 0: none does.
+// tickOf returns the resolution, in nanoseconds, of a disk that rounds want to onDisk, or 0.
 func tickOf(onDisk, want signature.Signature) int64 {
 	at := onDisk
 	at.MTime = want.MTime

@@ -11,93 +11,90 @@ import (
 // A BrakeRule says how many deletions of others this disk follows without asking.
 type BrakeRule struct {
 	Percent int // of the tree's entries; from 100 on, or 0, there is no brake
-	Paths   int // and so many paths besides
+	Paths   int // and more than this many paths
 }
 
 func (r BrakeRule) off() bool { return r.Percent <= 0 || r.Percent >= 100 }
 
-// broken tells whether losing that many of so many entries is too much.
+// broken reports whether losing that many of so many entries is too much.
 func (r BrakeRule) broken(loss, entries int) bool {
 	return !r.off() && loss > r.Paths && loss*100 > entries*r.Percent
 }
 
-// near tells whether the loss may become too much if more of the same is on its way:
-// from a quarter of either on.
+// near reports whether the loss has reached a quarter of both limits.
 func (r BrakeRule) near(loss, entries int) bool {
 	return !r.off() && entries > r.Paths && loss*4 > r.Paths && loss*400 > entries*r.Percent
 }
 
-// A BrakeState is what of the brake outlives the process.
+// A BrakeState is the durable part of the brake.
 type BrakeState struct {
 	Since    time.Time               // when it was pulled; zero: it is not
-	Released signature.VersionVector // deletions that a person has let go
-	Pulled   Pulled                  // nothing, if that was lost
+	Released signature.VersionVector // deletions that were released
+	Pulled   Pulled                  // zero if unknown
 }
 
 // Pulled is what the tree was when its brake was pulled.
 type Pulled struct {
-	Entries int // with those that it had just lost
-	Gone    int // that it had just lost
+	Entries int // including Gone
+	Gone    int // entries that had just been deleted
 }
 
-// A brake watches what deletions of others would leave of the tree. What counts is
-// the whole tree: entries that have gone by deletions of others within brakeWindow,
-// and all that are listed to go, however many cuts they came in. A name whose content
-// comes, or has just come, under another name is renamed and does not count. While the
-// brake is pulled, every deletion that counts is known and not held; all else goes on.
+// The brake stops peers' deletions that would remove too much of the tree (I6). It counts those
+// applied within brakeWindow and all pending ones, over any number of changesets. A name whose
+// content arrives, or has just arrived, under another name was renamed and does not count. While
+// the brake is pulled, the deletions that count stay pending and everything else goes on.
 //
-// Deletions that stay below the rule in every window are followed as they come. Those
-// that come near it rest until no more arrive, so that a whole tree's deletion, which
-// comes bit by bit, is seen as one before the most of it has landed.
+// Deletions that come near the limit wait until no more arrive. So the deletion of a whole tree,
+// which arrives piece by piece, is recognised before most of it is applied.
 type brake struct {
 	*Core
 	rule     BrakeRule
 	state    BrakeState
-	stopping bool                    // in this step: pulled, or resting
-	braked   map[signature.Path]bool // what is held, to be tried again when it is let go
-	freed    bool                    // some of that may land after all: it is a rename
+	stopping bool                    // in this step: pulled, or waiting near the limit
+	braked   map[signature.Path]bool // requeued when the brake lets go
+	freed    bool                    // a braked deletion has turned out to be a rename
 
-	entries int // entries on this disk
+	entries int // on this disk
 	tally   map[contentKey]tally
-	excess  int // deletions pending that are not renames, of all contents
+	excess  int // pending deletions that are no renames
 	grown   bool
 	calm    time.Time // when excess last grew
-	flood   time.Time // when it came near
+	flood   time.Time // when the loss came near the limit
 
-	// level falls with each entry that is lost and rises with each that comes; high
-	// are its greatest values of late.
+	// level falls with each applied deletion and rises with each applied creation. high has its
+	// maximum in each slot of the window, the latest first.
 	level  int
 	high   [brakeSlots]int
 	rolled time.Time
 
-	// made are names that were made here of late, in this brakeWindow and the last, each
-	// with the slot: no level has counted them, so none lacks them that is older.
+	// made has the slots in which names were created here, in this brakeWindow and the last. No
+	// level counted them, so deleting them is no loss against older slots.
 	made  [2]map[signature.Path]int
 	slots int // that have gone by
 
-	// lost are names that went by deletions of others, in this brakeMemory and the last, or
-	// since shortly before the brake was pulled: a person may want them back. Those whose
-	// content stood under a newer name have the time: they may have been renamed.
+	// deleted has the names that peers deleted in this brakeMemory and the last, or since shortly
+	// before the brake was pulled: an operator may want them back. A name that may have been
+	// renamed has the time of that.
 	deleted [2]map[signature.Path]time.Time
-	forgot  bool      // it was pulled in an earlier life: lost has not all of them
-	most    int       // that were to go at once since the brake was pulled
-	left    int       // that are to go now,
-	less    time.Time // and when some of them came back
+	forgot  bool      // pulled before the restart, so deleted is incomplete
+	most    int       // the greatest loss since the brake was pulled
+	left    int       // the loss now
+	less    time.Time // when it last shrank
 
-	// came are names that have come, and still stand, in this brakeMemory and the
-	// last; spent says how many of them have explained a name of theirs that went.
+	// came has the names that arrived in this brakeMemory and the last, and still exist. spent
+	// counts those that have explained a deletion as a rename.
 	came    [2]map[signature.Path]contentKey
 	spent   map[contentKey]int
 	renewed time.Time
 }
 
 const (
-	brakeWindow = 60 * time.Second // within which deletions that landed count
+	brakeWindow = 60 * time.Second // how long an applied deletion counts
 	brakeSlots  = 12
-	brakeMemory = 5 * time.Minute // for which a name that came is remembered
-	maxCame     = 1 << 17         // names remembered of each kind; what comes above counts as no rename, or as old
+	brakeMemory = 5 * time.Minute // how long an arrival is remembered
+	maxCame     = 1 << 17         // names per map; further ones count as not renamed, or as old
 	brakeCalm   = 2 * time.Second
-	brakeRest   = 5 * time.Second // at most so long deletions near the rule rest
+	brakeRest   = 5 * time.Second // the longest that deletions near the limit wait
 )
 
 func newBrake(c *Core, s BrakeState) *brake {
@@ -114,12 +111,12 @@ func newBrake(c *Core, s BrakeState) *brake {
 
 func (b *brake) pulled() bool { return !b.state.Since.IsZero() }
 
-// holds tells whether a pending deletion must wait.
+// holds reports whether a pending deletion must wait.
 func (b *brake) stops(d *pendingPath) bool {
 	return b.stopping && d != nil && d.doomed && b.tally[d.key].excess() > 0
 }
 
-// planBrake decides whether deletions are held back in this step.
+// plan decides whether deletions are braked in this step.
 func (b *brake) plan(now time.Time, fx *Effects, wake *wakeup) {
 	b.roll(now)
 	held := b.stopping
@@ -170,9 +167,9 @@ func (b *brake) plan(now time.Time, fx *Effects, wake *wakeup) {
 	}
 }
 
-// cameBack tells whether so much of what was to go has come back that the rest is within
-// the rule, reckoned by the tree as it was when the brake was pulled. What is being made
-// anew is waited for: its old state stands until then.
+// cameBack reports whether so many deleted paths were recreated that the rest is within the rule,
+// measured against the tree when the brake was pulled. While paths are still being recreated it
+// waits, and their old state stays.
 func (b *brake) cameBack(now time.Time, wake *wakeup) bool {
 	was := b.state.Pulled
 	left := was.Gone + b.excess
@@ -190,8 +187,7 @@ func (b *brake) cameBack(now time.Time, wake *wakeup) bool {
 	return true
 }
 
-// release lets go what is held back, and what of it is still to land. What is deleted
-// elsewhere from now on counts anew.
+// release lets all known deletions through. Later ones count from zero.
 func (b *brake) release(fx *Effects) {
 	if !b.pulled() {
 		return
@@ -216,13 +212,11 @@ func (b *brake) release(fx *Effects) {
 	fx.Save, b.headsDue = true, true
 }
 
-// letGo is held where nothing is listed any more and a person has let go what is shown:
-// an absence of no version. A deletion whose tombstone was dropped elsewhere has no dot by
-// which it could be told from one that comes later.
+// releasedDeletion as Record.Applied says that the path's deletion was released. It is for
+// deletions whose tombstone was pruned elsewhere, which have no dot to tell them from later ones.
 var releasedDeletion = signature.Applied{Version: signature.Version{Sig: signature.Signature{Type: signature.Absent}}, Form: signature.Plain}
 
-// released tells whether a person has let the deletion of what is shown go, which d has
-// made.
+// released reports whether the deletion of r by the change d was released.
 func (b *brake) released(r signature.Record, d signature.Dot) bool {
 	if d.IsZero() {
 		return r.Applied == releasedDeletion
@@ -230,8 +224,8 @@ func (b *brake) released(r signature.Record, d signature.Dot) bool {
 	return b.state.Released.Covers(d)
 }
 
-// undo makes again what is to be deleted and held back, as it is here: as a change of
-// this node that replaces the deletions. What has several versions is left alone.
+// undo records each braked path as it is here, in a version that replaces its deletion. Paths in
+// conflict are left alone.
 func (b *brake) undo(now time.Time, fx *Effects) {
 	if !b.recorder.mayAuthor() {
 		return
@@ -244,7 +238,7 @@ func (b *brake) undo(now time.Time, fx *Effects) {
 		}
 		b.seq++
 		v := signature.Version{Dot: signature.Dot{Actor: b.cfg.Self, Seq: b.seq}, Sig: b.recorder.currentSig(r), Stamp: now.UnixNano()}
-		if len(r.Versions) > 0 { // otherwise its tombstone was dropped elsewhere
+		if len(r.Versions) > 0 { // otherwise its tombstone was pruned elsewhere
 			v.Stamp = max(v.Stamp, r.Versions[0].Stamp+1)
 		}
 		b.known[b.cfg.Self] = b.seq
@@ -256,17 +250,17 @@ func (b *brake) undo(now time.Time, fx *Effects) {
 	b.headsDue, fx.Save = true, true
 }
 
-// Brake is what of the brake must be durable. The caller must not change it.
+// Brake returns what must be saved for Start.Brake. The caller must not change it.
 func (c *Core) Brake() BrakeState { return c.brake.state }
 
-// Braked is what the brake holds back.
+// Braked summarises the braked deletions.
 type Braked struct {
 	Since   time.Time // zero: it is not pulled
-	Paths   int       // deletions held back
+	Paths   int       // braked deletions
 	Entries int       // that the tree has here
 }
 
-// Braked says what the brake holds back.
+// Braked returns the summary, which is zero unless the brake is pulled.
 func (c *Core) Braked() Braked {
 	if !c.brake.pulled() {
 		return Braked{}
@@ -274,8 +268,7 @@ func (c *Core) Braked() Braked {
 	return Braked{c.brake.state.Since, c.brake.excess, c.brake.entries}
 }
 
-// BrakedPaths lists deletions that are held back by path, at most max, and counts all
-// of them by the node that made them.
+// BrakedPaths lists at most max braked deletions in order, and counts all by their author.
 func (c *Core) BrakedPaths(max int) (paths []signature.Path, by map[signature.NodeID]int) {
 	by = map[signature.NodeID]int{}
 	if !c.brake.pulled() {
@@ -293,8 +286,8 @@ func (c *Core) BrakedPaths(max int) (paths []signature.Path, by map[signature.No
 	return paths[:min(len(paths), max)], by
 }
 
-// RecentlyDeleted lists what went by deletions of others shortly before the brake was pulled, and
-// since; nil if that is not known any more.
+// RecentlyDeleted lists what peers' deletions removed since shortly before the brake was pulled. It
+// is nil if a restart has lost that.
 func (c *Core) RecentlyDeleted() map[signature.Path]bool {
 	if c.brake.forgot {
 		return nil

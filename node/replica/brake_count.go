@@ -7,7 +7,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A contentKey tells what a rename takes along.
+// A contentKey is what stays the same when a path is renamed.
 type contentKey struct {
 	typ    signature.Type
 	hash   signature.Hash
@@ -18,8 +18,8 @@ func contentOf(s signature.Signature) contentKey {
 	return contentKey{s.Type, s.Hash, s.Target}
 }
 
-// A tally counts the names of one content that are to go, to come, and have come
-// without explaining yet where another has gone.
+// A tally counts the names of one content: pending deletions, pending arrivals, and recent arrivals
+// that have not explained a deletion yet.
 type tally struct{ doomed, coming, came int }
 
 func (t tally) excess() int { return max(0, t.doomed-t.coming-t.came) }
@@ -38,7 +38,7 @@ func (b *brake) updateTally(k contentKey, change func(*tally)) {
 	b.freed = b.freed || was > 0 && t.excess() == 0 && t.doomed > 0
 }
 
-// pending takes in, by +1 or -1, that a path is wanted otherwise than it is shown.
+// countPending adds (+1) or removes (-1) a pending path.
 func (b *brake) countPending(p signature.Path, d *pendingPath, by int) {
 	switch {
 	case d.doomed:
@@ -49,12 +49,12 @@ func (b *brake) countPending(p signature.Path, d *pendingPath, by int) {
 	}
 }
 
-// changed takes in what this disk shows.
+// changed follows a change of what a record says of the disk.
 func (b *brake) changed(old, now signature.Record) {
 	if old.OnDisk.Exists() {
 		b.entries--
 		if !now.OnDisk.Exists() {
-			if b.braked[now.Path] && b.pulled() { // by a user's hand: it has not come back
+			if b.braked[now.Path] && b.pulled() { // a user deleted it here, which does not shrink the loss
 				b.state.Pulled.Gone++
 			}
 			delete(b.made[0], now.Path)
@@ -69,7 +69,7 @@ func (b *brake) changed(old, now signature.Record) {
 	}
 }
 
-// withdraw forgets that a name has come: it goes itself, or shows something else.
+// withdraw forgets the arrival of p, because p is deleted or has another content.
 func (b *brake) withdraw(p signature.Path) {
 	for _, came := range b.came {
 		if k, ok := came[p]; ok {
@@ -90,7 +90,7 @@ func (b *brake) forgetName(k contentKey) {
 	}
 }
 
-// landed takes in what an apply has done to a path.
+// countApplied counts a path that an apply has created or removed.
 func (b *brake) countApplied(t ApplyTask, released bool) {
 	switch {
 	case !t.Expect.Exists() && t.Target.Exists():
@@ -118,7 +118,7 @@ func (b *brake) countApplied(t ApplyTask, released bool) {
 		since := b.age(t.Path)
 		var renamed time.Time
 		if b.cameFirst(contentOf(t.Expect)) || released {
-			since, renamed = 0, b.rolled // no loss: as if it had never been
+			since, renamed = 0, b.rolled // no loss: as if it had never existed
 		}
 		if !released && len(b.deleted[0]) < maxCame {
 			if b.deleted[0] == nil {
@@ -132,8 +132,8 @@ func (b *brake) countApplied(t ApplyTask, released bool) {
 	}
 }
 
-// makes takes in that a name was made here. A spool that is filled here and emptied
-// elsewhere loses nothing that it had.
+// countCreated notes that p was created here. A spool that is filled here and emptied elsewhere is
+// no loss.
 func (b *brake) countCreated(now time.Time, p signature.Path) {
 	b.roll(now)
 	if b.made[0] == nil {
@@ -144,7 +144,7 @@ func (b *brake) countCreated(now time.Time, p signature.Path) {
 	}
 }
 
-// age is for how many slots a name has been there, as far as it was made here.
+// age returns how many slots ago p was created here, or the whole window.
 func (b *brake) age(p signature.Path) int {
 	for _, made := range b.made {
 		if slot, ok := made[p]; ok {
@@ -154,8 +154,8 @@ func (b *brake) age(p signature.Path) int {
 	return brakeSlots
 }
 
-// cameFirst tells whether the content of a name that has gone had come under another
-// one before, and uses that up.
+// cameFirst reports whether a deleted content had arrived under another name before, and uses up
+// that arrival.
 func (b *brake) cameFirst(k contentKey) bool {
 	if b.tally[k].came == 0 {
 		return false

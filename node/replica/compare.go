@@ -26,12 +26,6 @@ func newComparer(c *Core) *comparer {
 	return &comparer{Core: c, disputes: map[signature.Path]Dispute{}, needMetadata: map[signature.Path]bool{}}
 }
 
-// Comparison makes right what cuts and heads make fast. A head carries the digest of
-// what its node lists. Two nodes that know the same must list the same; where they do
-// not, and where they have not been seen to for compareEvery, one sends the other the
-// sums of all leaves of its digest. Each then sends the other its listing of the
-// leaves that differ, whole, in its next cut. That cut is a snapshot like any other:
-// it does not matter which leaves are in it, nor what has changed since the sums.
 const (
 	compareEvery = 5 * time.Minute
 	compareAgain = time.Minute // after a comparison that has not helped
@@ -45,8 +39,8 @@ type Sums struct {
 
 func (Sums) event() {}
 
-// Differ answers our sums: the leaves in which the peer lists something else, and
-// those of them in which it lists nothing.
+// Differ answers our sums with the leaves in which the peer differs, and those of them that are
+// empty there.
 type Differ struct {
 	From          signature.NodeID
 	Leaves, Empty signature.LeafSet
@@ -54,7 +48,7 @@ type Differ struct {
 
 func (Differ) event() {}
 
-// Compare asks for a comparison with every peer, though nothing speaks for one.
+// Compare forces a comparison with every peer.
 type Compare struct{}
 
 func (Compare) event() {}
@@ -71,27 +65,28 @@ type DifferOut struct {
 	Leaves, Empty signature.LeafSet
 }
 
-// Digest is the digest of all that is listed.
+// Digest is the digest of all versions in the index.
 func (c *Core) Digest() signature.Sum { return c.comparer.digest }
 
-// Sums are the digests of all leaves of what is listed.
+// Sums are the digests of its leaves.
 func (c *Core) Sums() signature.Sums { return c.comparer.sums }
 
-// A comparison is how far this node has got with comparing itself to a peer.
+// comparison is the state of comparing with one peer.
 type comparison struct {
 	head         signature.Sum // the digest of its last head
-	differsSince time.Time     // since when no head has shown both to agree; zero: they do
+	differsSince time.Time     // zero: its last head agreed with us
 	last         time.Time     // when leaves were last compared
 	asked        time.Time     // when our sums went out; zero: no answer is due
-	// compared: in this session, with all of our floor; it may be given our knowledge.
+	// compared: it was compared in this session, since we last pruned anything that it does not
+	// know. So it may be sent changesets.
 	compared bool
 	since    signature.VersionVector // what it knew then, at least
 	forced   bool
-	whole    *signature.LeafSet // what the next cut to it must list whole
-	inFlight *signature.LeafSet // and the one under way
+	whole    *signature.LeafSet // leaves that the next changeset must carry whole
+	inFlight *signature.LeafSet // those in the changeset in flight
 }
 
-// relisted keeps the digest when what a path lists changes.
+// updateDigest follows a change of a path's versions, which also ends a dispute over the path.
 func (co *comparer) updateDigest(old, r signature.Record) {
 	if slices.Equal(old.Versions, r.Versions) {
 		return
@@ -104,12 +99,12 @@ func (co *comparer) updateDigest(old, r signature.Record) {
 	delete(co.disputes, r.Path)
 }
 
-// agrees tells whether a peer knows and lists the same, as far as its last head says.
+// agrees reports whether a peer's last head has our version vector and our digest.
 func (co *comparer) agrees(p *peer) bool {
 	return p.cmp.head == co.digest && p.headKnown.Equal(co.known)
 }
 
-// planCompare sends our sums to peers that a comparison is due with.
+// plan sends our sums to the peers with which a comparison is due.
 func (co *comparer) plan(now time.Time, fx *Effects, wake *wakeup) {
 	for _, id := range sortedPeers(co.peers.connected) {
 		p := co.peers.connected[id]
@@ -120,12 +115,12 @@ func (co *comparer) plan(now time.Time, fx *Effects, wake *wakeup) {
 		case p.cmp.differsSince.IsZero():
 			p.cmp.differsSince = now
 		}
-		// Whole leaves go out with the next cut, and nothing need be compared before.
-		// To one that our floor has outgrown meanwhile no cut goes without.
+		// While whole leaves are waiting to be sent, another comparison is needless, unless we have
+		// pruned more meanwhile: then no changeset goes out without one.
 		waits := p.cmp.inFlight != nil || p.cmp.whole != nil && co.pruner.covered(p)
 		if waits || !p.cmp.asked.IsZero() && now.Sub(p.cmp.asked) < compareAgain || !co.isDue(now, p) {
 			if !waits && !p.cmp.differsSince.IsZero() && p.headKnown.Equal(co.known) {
-				wake.by(p.cmp.last.Add(compareAgain)) // nothing else would bring us here
+				wake.by(p.cmp.last.Add(compareAgain)) // no event would trigger it
 			}
 			continue
 		}
@@ -144,7 +139,7 @@ func (co *comparer) isDue(now time.Time, p *peer) bool {
 		return true
 	case p.cmp.differsSince.IsZero():
 		return false
-	case p.headKnown.Equal(co.known): // and listing otherwise
+	case p.headKnown.Equal(co.known): // but the digests differ
 		return p.cmp.last.IsZero() || now.Sub(p.cmp.last) >= compareAgain
 	}
 	return now.Sub(p.cmp.differsSince) > compareEvery && now.Sub(p.cmp.last) > compareEvery
@@ -174,7 +169,7 @@ func (co *comparer) sumsIn(now time.Time, ev Sums, fx *Effects) {
 	co.compared(now, p, out.Leaves, some)
 }
 
-// differIn takes in the answer to our sums.
+// differIn handles the answer to our sums.
 func (co *comparer) differIn(now time.Time, ev Differ) {
 	p := co.peers.connected[ev.From]
 	if p == nil || p.cmp.asked.IsZero() {
@@ -188,10 +183,10 @@ func (co *comparer) differIn(now time.Time, ev Differ) {
 	co.compared(now, p, ev.Leaves, some)
 }
 
-// compared notes the leaves in which a peer lists something else, and those of them in
-// which it lists anything. Where it lists nothing, nothing can be there that we know to
-// be superseded, and an ordinary cut brings it the rest: unless it knows all that we
-// know, when both sides must hear what is the matter.
+// compared notes which leaves a peer must be sent whole. differ are the leaves that differ; some
+// are those of them that are not empty there. An empty leaf has nothing stale, so an ordinary
+// changeset fills it. But if the peer knows all that we know, it gets every differing leaf, so that
+// both sides see the dispute.
 func (co *comparer) compared(now time.Time, p *peer, differ, some signature.LeafSet) {
 	p.cmp.last, p.cmp.compared, p.cmp.since = now, true, p.known.Clone()
 	if differ == (signature.LeafSet{}) {
@@ -203,7 +198,7 @@ func (co *comparer) compared(now time.Time, p *peer, differ, some signature.Leaf
 	p.cmp.sendWhole(&some)
 }
 
-// owes has the next cut to a peer list some leaves whole.
+// sendWhole makes the next changeset carry these leaves whole.
 func (m *comparison) sendWhole(some *signature.LeafSet) {
 	if m.whole == nil {
 		m.whole = &signature.LeafSet{}
@@ -211,7 +206,7 @@ func (m *comparison) sendWhole(some *signature.LeafSet) {
 	m.whole.Join(some)
 }
 
-// wholeListings adds to a cut the leaves that it must list whole.
+// addWholeLeaves adds every path of these leaves to a changeset.
 func (co *comparer) addWholeLeaves(cs *signature.Changeset, whole *signature.LeafSet) {
 	cs.Whole = whole
 	there := make(map[signature.Path]bool, len(cs.Paths))
@@ -228,8 +223,8 @@ func (co *comparer) addWholeLeaves(cs *signature.Changeset, whole *signature.Lea
 	}
 }
 
-// factless notes whether a folder is implied of which nothing is listed, and was never held
-// here with facts of its own: its tombstone has gone, with those that it kept.
+// setNeedsMetadata notes whether a folder must exist for its children although we have no metadata
+// for it, because the tombstone that kept the metadata was pruned.
 func (co *comparer) setNeedsMetadata(p signature.Path, is bool) {
 	if !is {
 		delete(co.needMetadata, p)
@@ -238,10 +233,10 @@ func (co *comparer) setNeedsMetadata(p signature.Path, is bool) {
 	}
 }
 
-// askFacts has all peers hear that nothing is listed for such folders. Elsewhere the tombstone
-// may have waited for a machine that is no member here: no cut would tell of it, and who lists
-// it would show its facts for ever, and we made up ones. So it goes there as well, and the
-// folder is made anew.
+// askForMetadata shows all peers that we have no version of such folders. A peer may still have the
+// tombstone, waiting for a node that is no member here. No changeset would bring it, so that peer
+// would use its metadata for ever, and we a default. The whole leaf makes the peer drop the
+// tombstone and record the folder again.
 func (co *comparer) askForMetadata() {
 	if !co.mustAsk {
 		return

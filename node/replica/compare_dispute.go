@@ -9,8 +9,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A Dispute is a path of which two nodes list different versions though neither knows
-// anything that the other does not. It ends when somebody changes the path.
+// A Dispute is a path of which two nodes have different versions although neither knows more than
+// the other. The cause is a clone, a rollback or a bug. It ends when somebody changes the path.
 type Dispute struct {
 	Path  signature.Path
 	Peer  signature.NodeID
@@ -18,12 +18,11 @@ type Dispute struct {
 	Since time.Time
 }
 
-// maxDisputes bounds what is remembered of them.
+// maxDisputes bounds the disputes remembered.
 const maxDisputes = 1000
 
-// disputed looks for a version that one side lists, and the other knows and does not
-// list, though it knows of the path nothing that the first does not know: neither a
-// version that it lists nor a tombstone that it has dropped.
+// disputed looks for a version that one side has and the other has dropped without a cause: the
+// other side has neither a version nor a pruned tombstone that is new to the first.
 func (co *comparer) disputed(pv signature.PathVersions, cs signature.Changeset, pruned signature.VersionVector) (signature.Version, bool) {
 	r := co.get(pv.Path)
 	if withoutDisputes {
@@ -38,9 +37,8 @@ func (co *comparer) disputed(pv signature.PathVersions, cs signature.Changeset, 
 	return signature.Version{}, false
 }
 
-// missing looks in ours for a version that they know and do not list. A tombstone that
-// their floor covers they may have dropped: not all who list it need have been members
-// then.
+// droppedBy returns a version in ours that the other side knows and does not have. Tombstones that
+// it may have pruned do not count, since we need not have been a member then.
 func droppedBy(ours, theirs []signature.Version, k, pruned signature.VersionVector) (signature.Version, bool) {
 	for _, v := range ours {
 		if k.Covers(v.Dot) && !hasDot(theirs, v.Dot) && (v.Sig.Exists() || !pruned.Covers(v.Dot)) {
@@ -50,6 +48,7 @@ func droppedBy(ours, theirs []signature.Version, k, pruned signature.VersionVect
 	return signature.Version{}, false
 }
 
+// dispute remembers a dispute and raises an alarm, once per path.
 func (co *comparer) dispute(now time.Time, from signature.NodeID, p signature.Path, v signature.Version, fx *Effects) {
 	if _, known := co.disputes[p]; known || len(co.disputes) >= maxDisputes {
 		return

@@ -42,16 +42,16 @@ func newResolver(c *Core, s Start) *resolver {
 	return re
 }
 
-// A conflict is a path with more than one listed version. All nodes show the same
-// one first at once; one of them, elected, stores the contents of the others and
-// then mints the verdict, a version that replaces all it lists.
+// A conflict is a path with siblings that differ. Every node applies the winning version at once
+// (see targetOf). One elected node stores the losers' contents and then makes the verdict, a
+// version that replaces all the siblings.
 type conflict struct {
 	since         time.Time
 	noticed       bool
 	merges        bool                    // no content loses
-	waitsForMerge bool                    // and something else will be shown: nothing lands before the verdict,
-	overdue       bool                    // unless that does not come
-	have          map[signature.Hash]bool // stood in this node's conflict store; false: it did not
+	waitsForMerge bool                    // the merge differs from the winning version, so that is not applied
+	overdue       bool                    // mergeWait is over: it is applied after all
+	have          map[signature.Hash]bool // whether our conflict store has a content; no entry: not asked
 	storing       bool
 	fetch         FetchItem // of a loser's content
 	retry         time.Time
@@ -60,15 +60,15 @@ type conflict struct {
 // verdictWait lets a burst of writes to one path end before it is judged.
 const verdictWait = 100 * time.Millisecond
 
-// mergeWait is how long what can be merged waits for it before the greatest version lands:
-// who decides may be of an earlier release, and not know how.
+// mergeWait is how long mergeable siblings wait for their verdict before the greatest is applied.
+// The elected node may run an earlier release that cannot merge.
 const mergeWait = time.Second
 
-// patience is how long each node that is to decide leaves the next one waiting.
+// electionTimeout is how long a node waits for each one that ranks before it.
 const electionTimeout = 10 * time.Second
 
-// contested tells whether what a path lists waits for a verdict: several contents, or one
-// with other owners, modes or attributes. Of two verdicts about the same the greater stands.
+// contested reports whether the versions need a verdict: they differ in content, owner, mode or
+// attributes. Of two verdicts on the same case, the greater simply wins.
 func contested(versions []signature.Version) bool {
 	if len(distinct(versions)) > 1 {
 		return true
@@ -83,6 +83,7 @@ func contested(versions []signature.Version) bool {
 	return false
 }
 
+// plan reports new conflicts, and settles those for which it is our turn.
 func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if len(re.open) == 0 {
 		return
@@ -118,17 +119,16 @@ func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
 			wake.by(due)
 		}
 		if !ours || due.After(now) {
-			k.fetch = FetchItem{} // it may have been ours to decide: nobody would take what comes
+			k.fetch = FetchItem{} // it may have been our turn before; now nobody would use the content
 			continue
 		}
 		re.settle(now, p, r, k, fx, wake)
 	}
 }
 
-// before counts the nodes that are to decide before this one. Who does is read from
-// the versions, so that all who can reach each other agree without a word: the lowest
-// of the authors, then of the others who hold one. The next one takes over where the
-// first does not decide: it may be cut off from a content, or its path be blocked.
+// rank counts the nodes that may decide before this one: first the authors, then the others that
+// have applied a sibling, each by ID. Connected nodes agree on that without a message. The next
+// node takes over after a timeout, since the first may lack a content or be blocked.
 func (re *resolver) rank(r signature.Record) (n int) {
 	author := func(id signature.NodeID) bool {
 		return slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Dot.Actor.Node == id })
@@ -159,7 +159,8 @@ func (re *resolver) settle(now time.Time, p signature.Path, r signature.Record, 
 	u := re.rule(r, t)
 	if u.merged && !withoutLosers {
 		if s := re.fetcher.staged[p]; u.sig.Type == signature.File && u.sig.Size > 0 && !r.OnDisk.SameContent(u.sig) && s.hash != u.sig.Hash {
-			// Who has made it may replace it before it has heard of the verdict: then nobody had it.
+			// Fetch the content first. Its author may replace it before hearing of the verdict, and
+			// then no node would have it.
 			k.fetch = FetchItem{Path: p, Dot: u.of.Dot, Hash: u.sig.Hash, Size: u.sig.Size}
 			if k.retry.After(now) {
 				wake.by(k.retry)
@@ -173,7 +174,7 @@ func (re *resolver) settle(now time.Time, p signature.Path, r signature.Record, 
 		if withoutLosers {
 			break
 		}
-		// What is shown first loses, too, where only another side has changed the content.
+		// The winning version's content loses too if only another side changed the content.
 		onDisk := v.Dot == t.Version.Dot && t.Form == signature.Plain || v.Sig.SameContent(r.OnDisk)
 		if onDisk && (t.Form != signature.Plain || u.sig.SameContent(t.Sig)) || k.have[v.Sig.Hash] {
 			continue
@@ -232,9 +233,8 @@ func linkKey(v signature.Version) signature.Hash {
 	return signature.Hash{Sum: sha256.Sum256([]byte(v.Sig.Target))}
 }
 
-// verdict replaces all that is listed by what was ruled. It carries the stamp of
-// the version whose content it chose: with a stamp of its own it could show one that
-// an edit it met had already replaced.
+// verdict replaces all siblings by the ruling. It takes the stamp of the chosen version: with a new
+// stamp it could win over a concurrent edit that had already replaced that version.
 func (re *resolver) verdict(r signature.Record, t target, u ruling, fx *Effects) {
 	v := signature.Version{Sig: u.sig, Stamp: u.of.Stamp, Case: caseOf(r.Versions)}
 	if withoutVerdictStamp {
@@ -244,7 +244,7 @@ func (re *resolver) verdict(r signature.Record, t target, u ruling, fx *Effects)
 		v.Sig.FormerFolder = formerFolderOf(r.Versions)
 	}
 	if v.Sig.Linkable() && !withoutVerdictGroup {
-		v.Sig.Group = groupName(u.of) // whoever links with what was chosen means this
+		v.Sig.Group = groupName(u.of) // links to the chosen version stay valid
 	}
 	re.seq++
 	v.Dot = signature.Dot{Actor: re.cfg.Self, Seq: re.seq}
@@ -253,7 +253,7 @@ func (re *resolver) verdict(r signature.Record, t target, u ruling, fx *Effects)
 	if isApplied(r, t) && v.Sig.Bare() == t.Sig {
 		r.Applied = signature.Applied{Version: v, Form: signature.Plain}
 	} else if r.Applied.Form == signature.Plain && r.OnDisk.SameContent(v.Sig) {
-		r.Applied.Version = partlyApplied(v) // its facts are still to be applied
+		r.Applied.Version = partlyApplied(v) // its metadata is still to be applied
 	}
 	r.Versions = []signature.Version{v}
 	re.put(r)
@@ -269,8 +269,8 @@ func (re *resolver) verdict(r signature.Record, t target, u ruling, fx *Effects)
 		time.Unix(0, v.Stamp).UTC().Format(time.RFC3339Nano))})
 }
 
-// caseOf names a decision: the digest of the dots it is about. One about a version for which
-// others have forgone a content says so as well: whoever comes back with that has not heard of it.
+// caseOf names a verdict by the digest of the dots that it replaces. If one of them is overriding,
+// so is the verdict, because a node that returns with the overridden content must still keep it.
 func caseOf(versions []signature.Version) (id signature.Case) {
 	if anyOverriding(versions) {
 		return signature.Overriding
@@ -289,8 +289,7 @@ func caseOf(versions []signature.Version) (id signature.Case) {
 	return id
 }
 
-// stored takes in that a loser's content stands in the conflict store, or could
-// not be put there.
+// stored handles the result of a StoreTask.
 func (re *resolver) stored(now time.Time, ev Stored) {
 	if re.echo.storeAnswered(ev.Task, ev.OK) {
 		return

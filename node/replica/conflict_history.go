@@ -6,13 +6,12 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Two sides that changed a path while apart can be merged only against a version that both
-// had. The index forgets it with the change that replaces it, and no message tells of it. So
-// each node remembers what it listed, in a Past, and by the heads of the others what they had
-// landed before they made their changes.
+// A three-way merge needs a version that both sides had. The index forgets that base when it is
+// replaced, and no message carries it. So each node remembers replaced versions in a History, and
+// learns from heads what its peers had applied before they made their changes.
 
-// A History is what is remembered of the versions that paths listed and list no more. It may
-// forget anything at any time: then the greatest version wins with all its facts.
+// A History remembers replaced versions. It may forget anything at any time: then the greatest
+// version wins with all its metadata.
 type History interface {
 	Get(p signature.Path) PathHistory
 	Put(p signature.Path, f PathHistory)
@@ -24,31 +23,30 @@ type PathHistory struct {
 	Contents []OldContent // likewise
 }
 
-// A OldContent is a content that was replaced or deleted; of a folder, no hash.
+// An OldContent was replaced or deleted. That of a folder has no hash.
 type OldContent struct {
 	Hash signature.Hash
 	Till int64 // nanoseconds since 1970
 }
 
-// A Base is a version that was replaced, and may be what others still change.
+// A Base is a replaced version from which peers may still make changes.
 type Base struct {
 	Version signature.Version
 	By      signature.Dot // what has replaced it here
-	// Had are the nodes that held it then, and all the changes that each had made: what it
-	// makes beyond them is made from this version, or from one that has replaced it.
+	// Had has the nodes that had the version on their disks, with their own changes until then.
+	// Their later changes were made from this version or from a successor.
 	Had signature.VersionVector
 }
 
-// Bounds of what is remembered, and of what is remembered of others.
 const (
 	maxBases        = 8
 	maxOldContents  = 16
 	maxBase         = 4 << 10 // bytes of a version's attributes
 	maxPastHeads    = 32
-	maxHistoryPaths = 1 << 14 // paths, of those in memory alone
+	maxHistoryPaths = 1 << 14 // of a MemoryHistory
 )
 
-// MemoryHistory is a Past in memory.
+// MemoryHistory is a History in memory.
 type MemoryHistory map[signature.Path]PathHistory
 
 // Get returns what is remembered of a path.
@@ -62,16 +60,15 @@ func (m MemoryHistory) Put(p signature.Path, f PathHistory) {
 	m[p] = f
 }
 
-// A landing is what a head has said.
+// A pastHead is what a peer's head said.
 type pastHead struct{ known, applied signature.VersionVector }
 
-// holds tells whether a node showed a version then: it had landed that, and did not know of
-// what has replaced it.
+// hadOnDisk reports whether the node had applied v and did not know by, which replaced it.
 func (h pastHead) hadOnDisk(v, by signature.Dot) bool {
 	return h.applied.Covers(v) && !h.known.Covers(by)
 }
 
-// outlive remembers the versions that a path lists no more.
+// rememberReplaced adds the versions that a change of a record replaces to the history.
 func (re *resolver) rememberReplaced(old, r signature.Record) {
 	var by signature.Dot
 	for _, v := range r.Versions {
@@ -102,7 +99,7 @@ func (re *resolver) rememberReplaced(old, r signature.Record) {
 			}
 		}
 		for id := range re.peers.members {
-			// The first of them: it may have changed the path since, and said so by now.
+			// Take the earliest head: later ones may include the node's own change of the path.
 			for _, h := range append([]pastHead{re.headAtStart[id]}, re.heads[id]...) {
 				if h.hadOnDisk(v.Dot, by) {
 					b.had(id, h.known)
@@ -111,14 +108,14 @@ func (re *resolver) rememberReplaced(old, r signature.Record) {
 			}
 		}
 		if i > 0 {
-			b.Had = nil // who has landed it showed the first, and made its changes from that
+			b.Had = nil // a lesser sibling was on no disk, so no change was made from it
 		}
 		f.Bases = append(f.Bases, b)
 	}
 	if f.Bases == nil {
 		return
 	}
-	// What comes before a version that all have landed, this node included, is no base any more.
+	// Versions older than one that all nodes have applied cannot be a base any more.
 	for i := len(f.Bases) - 1; i > 0; i-- {
 		_, here := f.Bases[i].Had[signature.Actor{Node: re.cfg.Self.Node}]
 		if here && re.peers.allApplied(f.Bases[i].Version.Dot) {
@@ -126,14 +123,14 @@ func (re *resolver) rememberReplaced(old, r signature.Record) {
 			break
 		}
 	}
-	// A node that was away for long changes the oldest, and one that is here a late one.
+	// Keep the oldest for nodes that were long disconnected, and the latest for the others.
 	for len(f.Bases) > maxBases {
 		f.Bases = slices.Delete(f.Bases, 1, 2)
 	}
 	re.history.Put(r.Path, f)
 }
 
-// had notes that a node held the version when it knew that.
+// had notes that a node had the version on its disk when its version vector was known.
 func (b Base) had(id signature.NodeID, known signature.VersionVector) {
 	b.Had[signature.Actor{Node: id}] = 0
 	for a, seq := range known {
@@ -143,8 +140,8 @@ func (b Base) had(id signature.NodeID, known signature.VersionVector) {
 	}
 }
 
-// hadLanded notes what a node has landed, as its head says: the last before each of its own
-// changes tells what that was made from.
+// rememberHead keeps a node's last head before each of its own changes, which tells what the change
+// was made from.
 func (re *resolver) rememberHead(id signature.NodeID, known, applied signature.VersionVector) {
 	made := func(k signature.VersionVector) (n uint64) {
 		for a, seq := range k {
@@ -164,8 +161,8 @@ func (re *resolver) rememberHead(id signature.NodeID, known, applied signature.V
 	re.heads[id] = append(all, pastHead{known.Clone(), applied.Clone()})
 }
 
-// madeFrom tells whether v was made by who had b, or what replaced it. Where that is the first
-// that is heard of its actor it need not be so: its machine may have been copied, or put back.
+// madeFrom reports whether the author of v had b, or a successor of b. For an actor never heard of
+// before that is unknown: its machine may be a clone or rolled back.
 func (re *resolver) madeFrom(v signature.Version, b Base) tristate {
 	by := v.Dot.Actor
 	if _, had := b.Had[signature.Actor{Node: by.Node}]; had {
@@ -179,7 +176,7 @@ func (re *resolver) madeFrom(v signature.Version, b Base) tristate {
 	return no
 }
 
-// goesOn tells whether a change was made after its node knew that, by an actor that was known.
+// madeAfter reports whether d is beyond known. It is unknown if known lacks d's actor.
 func madeAfter(known signature.VersionVector, d signature.Dot) tristate {
 	if known.Covers(d) {
 		return no
@@ -190,8 +187,8 @@ func madeAfter(known signature.VersionVector, d signature.Dot) tristate {
 	return unknown
 }
 
-// baseOf finds the latest version from which all that a path lists were made, and tells
-// whether that is sure.
+// baseOf finds the latest version from which all siblings were made, and says whether that is
+// certain.
 func (re *resolver) baseOf(r signature.Record) (base signature.Signature, is tristate) {
 	bases := re.history.Get(r.Path).Bases
 	for _, b := range slices.Backward(bases) {
@@ -200,7 +197,7 @@ func (re *resolver) baseOf(r signature.Record) (base signature.Signature, is tri
 			continue
 		}
 		for _, v := range r.Versions {
-			// A change replaces what its author showed: that must have been made from b as well.
+			// The version that v replaced must have been made from b too.
 			for _, w := range bases {
 				if w.By == v.Dot && w.Version.Dot != b.Version.Dot && re.madeFrom(w.Version, b) == no {
 					is = no

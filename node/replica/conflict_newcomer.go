@@ -8,18 +8,18 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// On the first merge of two trees no version is known that both had. Where their contents are
-// equal, the owners, modes and attributes are those of the tree that was started first: who
-// joins a cluster with a copy that was made by "cp -r" must not give all files to root.
+// When two trees first merge, they have no common base. Where contents are equal, the metadata
+// comes from the tree that was started first: a node that joins with a copy made by "cp -r" must
+// not give all files to root.
 //
-// When an actor began can be read from its name. So all nodes judge alike, whatever they
-// remember, and the newcomer itself makes no version of what it only has to follow.
+// An actor's name tells when it began. So all nodes judge alike, whatever they remember, and the
+// newcomer makes no version where it only has to follow.
 
-// together is how close two beginnings are of which neither is the first: machines, or their
-// daemons, that were started at once. Then the older file is the original, and the other the copy.
+// startedTogether is the distance below which neither of two actors began first. Then the older
+// file is the original, and the other the copy.
 const startedTogether = 300 * time.Millisecond
 
-// elder tells whether v was there before the actor of w began, and is of an earlier one.
+// predates reports whether v is by an earlier actor than w, and existed before w's actor began.
 func predates(v, w signature.Version) bool {
 	began, ok := w.Dot.Actor.Began()
 	if !ok || v.Stamp >= began || withoutElders {
@@ -32,7 +32,8 @@ func predates(v, w signature.Version) bool {
 	return !ok || first < began
 }
 
-// elder takes all facts from the eldest version, where all have the same content.
+// preferOriginal takes all metadata from the version that predates the others, if all have the same
+// content.
 func (u *ruling) preferOriginal(versions []signature.Version) {
 	for _, v := range versions {
 		if !v.Sig.SameContent(u.sig) {
@@ -46,8 +47,8 @@ func (u *ruling) preferOriginal(versions []signature.Version) {
 	}
 }
 
-// follows tells whether what was found is a copy of what is listed, and no version is made of
-// it: this actor began later, and had nothing there. Its facts give way to those listed.
+// followOriginal reports whether what was found is a newcomer's copy of the winning version. If so,
+// no version is made, and the original's metadata will be applied.
 func (re *resolver) followOriginal(at int64, r signature.Record, found signature.Inspection, fx *Effects) bool {
 	mine := signature.Version{Dot: signature.Dot{Actor: re.cfg.Self}, Stamp: stampOf(r, found.Sig, at)}
 	t, ok := re.targetOf(r)
@@ -58,36 +59,36 @@ func (re *resolver) followOriginal(at int64, r signature.Record, found signature
 		u := ruling{sig: t.Sig, lost: []signature.Version{{Sig: found.Sig, Stamp: mine.Stamp}}}
 		re.noticeLostMetadata(r.Path, u, fx)
 	}
-	r.Applied = signature.Applied{Form: signature.Plain} // of no version: to be applied
+	r.Applied = signature.Applied{Form: signature.Plain} // no version, so the target is applied
 	r.OnDisk, r.Stat = found.Sig, found.Stat
 	re.put(r)
 	fx.Save = true
 	return true
 }
 
-// Who joins a cluster with an old copy of its tree brings back what was deleted and replaced
-// since. A newcomer cannot know that; the others remember what stood at their paths. So its
-// versions say that they were brought, and who recognises one replaces it by what is listed
-// besides, or by a deletion. The case of that has the newcomer keep its copy.
+// A node that joins with an old copy of the tree brings back what was deleted or replaced since. It
+// cannot know that, but the others remember their old contents. So it flags its versions as
+// preexisting, and a node that recognises one replaces it by its sibling or by a deletion. That
+// version is overriding, so the newcomer keeps its copy in the conflict store.
 
-// relicsFor is how long after an actor began what it brings may be an old copy: its first
-// merge may take a while. Later the others have taken it for good.
+// oldCopyWindow is how long after an actor began its versions may be refused as old copies. A first
+// merge may take a while; after that they are accepted for good.
 const oldCopyWindow = 24 * time.Hour
 
-// brought tells whether what was found had stood there before this actor began.
+// isPreexisting reports whether what was found existed before this actor began.
 func (re *resolver) isPreexisting(r signature.Record, found signature.Inspection) bool {
 	began, ok := re.cfg.Self.Began()
 	return ok && r.Applied.Form == signature.Nothing && found.Sig.Exists() && found.Stat.CTime < began && !withoutRelics
 }
 
-// mayBeOldCopy tells whether what a newcomer has brought would win over a change made in the
+// mayBeOldCopy reports whether what a newcomer has brought would win over a change made in the
 // cluster. A verdict would make that final, so it waits for a node that may recognise the copy.
 func mayBeOldCopy(versions []signature.Version) bool {
 	return versions[0].Case == signature.Preexisting && slices.ContainsFunc(versions, func(v signature.Version) bool { return v.Case != signature.Preexisting })
 }
 
-// stood remembers that a content was listed, unless it still is. Of too many it forgets the
-// one that had stood for the shortest time: a copy is likelier of one that stood for long.
+// addContent remembers a content unless r still has it. If there are too many, it forgets the
+// shortest-lived, which is the least likely to have been copied.
 func (f *PathHistory) addContent(s signature.Signature, r signature.Record, now int64) {
 	if s.Type != signature.File && s.Type != signature.Folder || slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Sig.SameContent(s) }) {
 		return
@@ -105,8 +106,8 @@ func (f *PathHistory) addContent(s signature.Signature, r signature.Record, now 
 	f.Contents = slices.Delete(f.Contents, least, least+1)
 }
 
-// refuseRelics replaces old copies that newcomers have brought, the deepest first: a folder
-// that was deleted goes with the last of them in it.
+// refuseOldCopies checks the preexisting versions that have just arrived, the deepest first, so
+// that a deleted folder goes with its last child.
 func (re *resolver) refuseOldCopies(now time.Time, fx *Effects) {
 	for _, p := range slices.Backward(slices.Sorted(maps.Keys(re.preexisting))) {
 		if r := re.get(p); !withoutRelics && re.recorder.mayOverride(p) && !re.applier.active[p] && !re.echo.unresolved(p) {
@@ -116,6 +117,7 @@ func (re *resolver) refuseOldCopies(now time.Time, fx *Effects) {
 	clear(re.preexisting)
 }
 
+// refuseOldCopy replaces the preexisting versions of r whose content the history knows.
 func (re *resolver) refuseOldCopy(now time.Time, r signature.Record, fx *Effects) {
 	stood := re.history.Get(r.Path).Contents
 	old := func(v signature.Version) bool {
@@ -132,7 +134,7 @@ func (re *resolver) refuseOldCopy(now time.Time, r signature.Record, fx *Effects
 	stands := !r.OnDisk.Exists()
 	if rest := slices.DeleteFunc(slices.Clone(r.Versions), old); len(rest) > 0 {
 		if rest[0].Sig.SameContent(r.Versions[i].Sig) || len(distinct(rest)) > 1 {
-			return // it is what stands there, or there is a conflict in any case
+			return // the copy is current, or there is a conflict anyway
 		}
 		v.Sig, v.Stamp = rest[0].Sig, rest[0].Stamp
 		if v.Sig.Linkable() {

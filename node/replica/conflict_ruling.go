@@ -8,21 +8,21 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A ruling is what a verdict makes of the versions of a path. Where it is known from what all
-// of them were made, whatever only one side has changed survives: the content, the access
-// (owner, group, mode, ACL and capabilities, as one), the time, and each attribute that users
-// gave it. Otherwise what is shown first wins with all its facts.
+// A ruling is what a verdict makes of siblings. If their common base is known, it is a three-way
+// merge of the content, the access (owner, group, mode, ACL and capabilities, as one), the mtime,
+// and each user attribute. Otherwise the winning version is taken with all its metadata.
 type ruling struct {
-	sig      signature.Signature // what is to be shown
-	of       signature.Version   // whose content, stamp and links that has
-	base     signature.Signature // what all were made from; zero: not known
+	sig      signature.Signature // the result
+	of       signature.Version   // gives it its content, stamp and links
+	base     signature.Signature // the common base; zero: unknown
 	merged   bool                // no content loses, so that none need be kept
-	lost     []signature.Version // whose access or attributes lose, and whose content is no other
+	lost     []signature.Version // have the same content, but their access or attributes lose
 	stripped bool                // of setuid bits or capabilities that were given to another content
 }
 
-const userXattrs = "user." // names of attributes that are merged one by one begin so
+const userXattrs = "user." // the prefix of attributes that are merged one by one
 
+// rule works out the ruling for the versions of r, whose target is t.
 func (re *resolver) rule(r signature.Record, t target) (u ruling) {
 	u.of, u.sig = t.Version, t.Version.Sig
 	if t.Form == signature.Implied && !withoutFolderVerdict {
@@ -34,7 +34,7 @@ func (re *resolver) rule(r signature.Record, t target) (u ruling) {
 	}
 	base, is := re.baseOf(r)
 	if is == unknown && slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return !v.Sig.SameContent(t.Sig) }) {
-		is = no // no content is dropped for that
+		is = no // an uncertain base must not decide between contents
 	}
 	if is != no && base.Type == t.Sig.Type && !withoutBases {
 		u.merge(base, r.Versions)
@@ -45,7 +45,7 @@ func (re *resolver) rule(r signature.Record, t target) (u ruling) {
 	for _, v := range r.Versions {
 		switch {
 		case !v.Sig.SameContent(u.sig):
-			others++ // its content is kept, with all its facts
+			others++ // it is kept, with all its metadata
 		case u.loses(v.Sig):
 			u.lost = append(u.lost, v)
 		}
@@ -54,7 +54,7 @@ func (re *resolver) rule(r signature.Record, t target) (u ruling) {
 	return u
 }
 
-// merge takes from the greatest version that has changed it whatever any has changed.
+// merge takes each part from the greatest version that changed it.
 func (u *ruling) merge(base signature.Signature, versions []signature.Version) {
 	changed := func(same func(signature.Signature) bool) signature.Version {
 		if i := slices.IndexFunc(versions, func(v signature.Version) bool { return !same(v.Sig) }); i >= 0 {
@@ -76,7 +76,8 @@ func (u *ruling) merge(base signature.Signature, versions []signature.Version) {
 
 	own, xs := xattrsOf(at, false), []signature.Xattr{}
 	if t := u.of.Sig; t.Type == signature.File && !t.SameContent(at) && !sameRights(t, at) {
-		// Who could replace this content did not give it rights, or not these.
+		// The privileges were granted to another content. Whoever wrote this one must not gain
+		// them.
 		u.stripped = at.Mode&0o6000 != 0 || slices.ContainsFunc(own, isCapability)
 		u.sig.Mode &^= 0o6000
 		own = slices.DeleteFunc(own, isCapability)
@@ -99,12 +100,11 @@ func (u *ruling) merge(base signature.Signature, versions []signature.Version) {
 		}
 	}
 	if u.sig.Xattrs = signature.EncodeXattrs(xs); len(u.sig.Xattrs) > signature.MaxXattrs {
-		u.sig.Xattrs = at.Xattrs // each fits by itself, and all of them may not
+		u.sig.Xattrs = at.Xattrs // each side's set fits, but their union does not
 	}
 }
 
-// loses tells whether s says anything of access or attributes that the ruling does not, and
-// that was not so before.
+// loses reports whether s changed access or attributes in a way that the ruling drops.
 func (u *ruling) loses(s signature.Signature) bool {
 	if u.base.Exists() {
 		if accessOf(s) != accessOf(u.sig) && accessOf(s) != accessOf(u.base) {
@@ -119,7 +119,6 @@ func (u *ruling) loses(s signature.Signature) bool {
 	return !sameOwnerModeXattrs(s, u.sig)
 }
 
-// sameFacts tells whether two signatures differ in content and time at the most.
 func sameOwnerModeXattrs(s, o signature.Signature) bool {
 	return s.Mode == o.Mode && s.UID == o.UID && s.GID == o.GID && s.Xattrs == o.Xattrs
 }
@@ -138,7 +137,7 @@ func accessOf(s signature.Signature) access {
 	return a
 }
 
-// sameRights tells whether who runs s gets the same rights by it as with o.
+// sameRights reports whether executing s grants the same privileges as executing o.
 func sameRights(s, o signature.Signature) bool {
 	x, _ := xattr(s, signature.Capability)
 	y, _ := xattr(o, signature.Capability)
@@ -155,11 +154,11 @@ func sigsOf(versions []signature.Version) (all []signature.Signature) {
 	return all
 }
 
-// xattrsOf are the attributes that users gave a path, or all others.
+// xattrsOf returns the user attributes of s, or all the others.
 func xattrsOf(s signature.Signature, users bool) []signature.Xattr {
 	all, err := signature.DecodeXattrs(s.Xattrs)
 	if err != nil {
-		return nil // none is listed that cannot be read
+		return nil // no version has attributes that cannot be decoded
 	}
 	return slices.DeleteFunc(all, func(x signature.Xattr) bool { return strings.HasPrefix(x.Name, userXattrs) != users })
 }
@@ -174,7 +173,7 @@ func xattr(s signature.Signature, name string) (value string, ok bool) {
 	return "", false
 }
 
-// tellLost tells of owners, modes and attributes that are no more.
+// noticeLostMetadata reports the owners, modes and attributes that a ruling drops.
 func (re *resolver) noticeLostMetadata(p signature.Path, u ruling, fx *Effects) {
 	for _, v := range u.lost {
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeMetadata, Path: p, Lost: v, Text: "changed at the same time elsewhere: " + differ(v.Sig, u.sig)})
@@ -185,7 +184,7 @@ func (re *resolver) noticeLostMetadata(p signature.Path, u ruling, fx *Effects) 
 	}
 }
 
-// differ says for people what of s is another in o.
+// differ describes for people how the metadata of s and o differ.
 func differ(s, o signature.Signature) string {
 	var all []string
 	if s.UID != o.UID || s.GID != o.GID {

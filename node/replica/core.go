@@ -11,36 +11,36 @@ type Config struct {
 	Self signature.Actor
 	// ReceiveOnly: local changes are kept and reported, never sent.
 	ReceiveOnly bool
-	// Ignored tells whether a path is left out. It must be a pure function.
+	// Ignored reports whether a path is not replicated. It must be a pure function.
 	Ignored func(p signature.Path, folder bool) bool
 	// Unit names the unit that a path lies in. It must be a pure function; nil is none.
 	Unit func(signature.Path) (string, bool)
-	// Delay is how long a change rests before it is looked at.
+	// Delay is how long after a hint a path is inspected.
 	Delay time.Duration
 	// Leased: versions are made in a unit only where Authorities says so.
 	Leased bool
-	// Brake: how many deletions of others are followed unasked. Zero: all.
+	// Brake limits the peers' deletions that are applied without asking. Zero: no limit.
 	Brake BrakeRule
 }
 
-// Start is what a Core goes on from.
+// Start is the durable state from which a Core continues.
 type Start struct {
 	Seq       uint64 // the highest that may have been used
 	Known     signature.VersionVector
-	Pruned    signature.VersionVector                      // as Core.Floor was
-	Members   map[signature.NodeID]signature.VersionVector // as Core.Members were, without those that left
+	Pruned    signature.VersionVector                      // from Core.Pruned
+	Members   map[signature.NodeID]signature.VersionVector // from Core.Members, without removed nodes
 	Others    []signature.NodeID                           // all that this node has ever met; each may have the tree
-	Removed   []signature.NodeID                           // that an operator has taken out
+	Removed   []signature.NodeID                           // by an operator
 	Journal   []signature.JournalEntry
 	Unscanned bool                    // the index knows nothing of the disk: it is scanned before anything is fetched or applied
-	Mismatch  signature.Mismatch      // what it says of the disk need not hold; likewise
-	Join      []signature.NodeID      // whom a node without memory must learn from before it may author
+	Mismatch  signature.Mismatch      // the index may be wrong about the disk; likewise
+	Join      []signature.NodeID      // after a lost index: the nodes to learn from before authoring
 	Batch     uint64                  // the latest that an earlier Core has asked for
-	Disowned  signature.VersionVector // earlier actors of this node whose dots beyond may have been used twice
+	Disowned  signature.VersionVector // dots of our earlier actors beyond this may have been used twice
 	Brake     BrakeState
-	Units     []signature.UnitRecord // as Core.Units were
-	Points    []PointRecord          // as Core.Points were
-	History   History                // nil: none
+	Units     []signature.UnitRecord // from Core.Units
+	Points    []PointRecord          // from Core.Points
+	History   History                // nil: an empty one in memory
 }
 
 // Counters count since the Core was made.
@@ -58,8 +58,10 @@ type Counters struct {
 	Splits, UnitVerdicts, Swaps                                    uint64 // of units: found, decided and carried out here
 }
 
-// Core decides for one tree. It is not safe for concurrent use: one goroutine
-// owns it.
+// Core decides for one tree. It owns the index and the version vector, and routes events to its
+// machines. Every machine embeds the Core to reach those and the other machines.
+//
+// A Core is not safe for concurrent use: one goroutine owns it.
 type Core struct {
 	cfg   Config
 	ix    Index
@@ -90,7 +92,7 @@ type Core struct {
 	firstMerge firstMerge
 }
 
-// New makes a Core over what ix holds. It reads ix once.
+// New makes a Core over the records in ix. It reads ix once.
 func New(cfg Config, ix Index, s Start) *Core {
 	if cfg.Unit == nil {
 		cfg.Unit = func(signature.Path) (string, bool) { return "", false }
@@ -125,13 +127,13 @@ func New(cfg Config, ix Index, s Start) *Core {
 // Seq is the highest seq that this actor has used.
 func (c *Core) Seq() uint64 { return c.seq }
 
-// Known is what was taken in. The caller must not change it.
+// Known covers the changes that are merged into the index. The caller must not change it.
 func (c *Core) Known() signature.VersionVector { return c.known }
 
-// Step takes in one event and says what shall be done.
+// Step handles one event and returns what the owner must do.
 func (c *Core) Step(now time.Time, ev Event) Effects {
 	var fx Effects
-	if c.now.IsZero() { // what was pending when this life began
+	if c.now.IsZero() { // the first step: New had no time for the paths that it found pending
 		for _, d := range c.pending.all {
 			d.since = now
 		}
@@ -263,7 +265,8 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 	return fx
 }
 
-// advance asks for whatever can be done now.
+// advance lets each machine ask for what can be done now. The order matters: a machine sees what
+// the earlier ones decided in this step.
 func (c *Core) advance(now time.Time, fx *Effects) {
 	wake := wakeup{}
 	c.inspector.endMismatch(now, fx, &wake)
@@ -303,11 +306,11 @@ func (w *wakeup) by(t time.Time) {
 	}
 }
 
-// whether a content stands somewhere on this disk.
+// A tristate is an answer that may not be known yet.
 type tristate uint8
 
 const (
-	unknown tristate = iota // to be asked of the index
+	unknown tristate = iota
 	no
 	yes
 )

@@ -7,6 +7,17 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
+// Is this our own work? Our applies cause the same events as a user's changes, and must not be
+// recorded (I3). An inspection passes three tests before it counts as a change:
+//
+//  1. overtaken: we applied to the path while it was being inspected. The result is void.
+//  2. recognise: it found the work of an apply whose result never arrived, or the winning version.
+//  3. sameAsOnDisk: it found what the disk had after the last apply or inspection.
+//
+// The journal makes test 2 work after a crash. An entry is durable before its apply begins. It is
+// cleared by the apply's result or, if that is lost, by the next inspection. Until then nothing
+// else is applied to the path.
+
 // The echoFilter tells our own applies from users' changes.
 type echoFilter struct {
 	*Core
@@ -53,28 +64,23 @@ func (ec *echoFilter) load(journal []signature.JournalEntry) {
 	}
 }
 
-// The ledger names what our hand is about to do, so that a look which finds it done
-// does not take it for a user's change. An entry goes when its apply has ended, or,
-// where nobody has heard of that end, when a look has told what stands there. Until
-// then nothing is applied to the path.
-
-// A displaced content is one that an apply was to put into the conflict store. If it
-// is not there, then it was not this apply that took it from its path.
+// A displaced content is one that an apply was to put into the conflict store. If the store lacks
+// it, that apply did not remove it from its path.
 type displaced struct {
 	hash signature.Hash
 	kept tristate
 }
 
-// overtaken tells whether our own hand was at a path since it was to be looked at, or
-// at its inode under another name, or its unit has gone on in another line.
+// overtaken reports whether, since an inspection was asked for, we applied to its path or its
+// inode, or its unit switched branches.
 func (ec *echoFilter) overtaken(s InspectResult) bool {
 	since := max(ec.touched[s.Task.Path], ec.touchedInodes[inode{s.Found.Stat.Dev, s.Found.Stat.Ino}])
 	return !withoutOvertaking && (ec.applier.active[s.Task.Path] || since > s.Task.gen) || ec.units.switchedAt(s.Task.Path) > s.Task.gen
 }
 
-// linksLanding tells whether a look may have found a user's link to a file that an apply has just
-// made. Until that has answered, the link would get the times as this disk rounds them, and the two
-// names would be linked nowhere else (seed 90119).
+// linksToActiveApply reports whether an inspection may have found a user's link to a file that the
+// running apply has just made. Recorded now, the link would get the time as this disk rounds it,
+// and no other node would link the two names (seed 90119).
 func (ec *echoFilter) linksToActiveApply(s InspectResult) bool {
 	if s.Found.Stat.Links <= 1 || len(ec.applier.active) == 0 || s.Found.Stat.Ino == s.Task.Stat.Ino {
 		return false
@@ -90,26 +96,27 @@ func (ec *echoFilter) linksToActiveApply(s InspectResult) bool {
 	return false
 }
 
+// sameAsOnDisk reports whether an inspection found what the index expects.
 func (ec *echoFilter) sameAsOnDisk(r signature.Record, found signature.Inspection) bool {
 	return !withoutShown && r.Applied.Form != signature.Nothing && r.OnDisk == found.Sig
 }
 
-// recognised tells whether what stands there is our own hand's work, or what is
-// listed first in any case, and takes it in as such.
+// recognise reports whether what was found is no local change although it may differ from the
+// record, and if so updates the record.
 func (ec *echoFilter) recognise(r *signature.Record, found signature.Inspection, fx *Effects) bool {
 	if e, ok := ec.journal[r.Path]; ok && !withoutLedger && ec.matchJournal(r, e, found, fx) {
 		return true
 	}
 	if ec.interrupted[r.Path] && !withoutShaken {
-		// An apply beneath moved the folder's mtime and was cut short before it
-		// was set back, or before the folder's own turn came. What a user did to the
-		// folder at the same time shows in what is in it.
+		// An apply in this folder changed its mtime, and a crash came before the time was set back
+		// or the folder itself was applied. If a user also added or removed names, the inspections
+		// of those names will find that.
 		delete(ec.interrupted, r.Path)
 		only := found.Sig
 		only.MTime = r.OnDisk.MTime
 		if only == r.OnDisk && found.Sig != r.OnDisk && found.Sig.Type == signature.Folder {
 			r.OnDisk, r.Stat = found.Sig, found.Stat
-			r.Applied = signature.Applied{Form: signature.Plain} // of no version: to be applied again
+			r.Applied = signature.Applied{Form: signature.Plain} // no version, so it is applied again
 			ec.put(*r)
 			return true
 		}
@@ -124,7 +131,7 @@ func (ec *echoFilter) recognise(r *signature.Record, found signature.Inspection,
 	}
 	for _, w := range r.Versions {
 		if !withoutUserFirst && replaces(r.Applied, w) && !w.Sig.SameContent(t.Sig) {
-			return false // a user has replaced it, by what others did to it as well
+			return false // a user replaced w, which is a change even if a peer did the same
 		}
 	}
 	r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
@@ -137,17 +144,17 @@ func (ec *echoFilter) recognise(r *signature.Record, found signature.Inspection,
 	return true
 }
 
-// inLedger takes in what a look tells of an apply of whose end nobody has heard. It
-// tells whether what stands there is that apply's work.
+// matchJournal reports whether what was found is the work, complete or not, of the apply that e
+// announced. It clears the entry unless the conflict store must be asked first.
 func (ec *echoFilter) matchJournal(r *signature.Record, e signature.JournalEntry, found signature.Inspection, fx *Effects) bool {
 	done := matches(*r, found, e.Target)
 	at := found.Sig
-	at.MTime = e.Target.MTime // a folder's comes last, and what lands in it moves it
+	at.MTime = e.Target.MTime // a folder's mtime is set last, and applies in it change it
 	interrupted := !done && !withoutShaken && ec.interrupted[r.Path] && found.Sig.Type == signature.Folder && (at == e.Target || betweenMetadata(at, r.OnDisk, e.Target))
 	if done || interrupted {
 		switch ec.wasKept(*r, e, fx) {
 		case unknown:
-			return true // the answer brings another look
+			return true // the answer causes another inspection
 		case no:
 			done, interrupted = false, false
 		}
@@ -160,9 +167,9 @@ func (ec *echoFilter) matchJournal(r *signature.Record, e signature.JournalEntry
 			r.Applied.Version = partlyApplied(e.Version)
 		}
 	case interrupted:
-		r.Applied = signature.Applied{Form: signature.Plain} // of no version: to be applied again
+		r.Applied = signature.Applied{Form: signature.Plain} // no version, so it is applied again
 	case found.Sig != e.Target && betweenMetadata(found.Sig, r.OnDisk, e.Target):
-		// Cut short between two attributes: neither a version nor done.
+		// Interrupted between two attributes: not done, but no local change either.
 	default:
 		if mayFollowApply(*r, e, found) && !withoutPerhapsReplaced {
 			ec.maybeOurs[r.Path] = e.Target
@@ -172,11 +179,12 @@ func (ec *echoFilter) matchJournal(r *signature.Record, e signature.JournalEntry
 	delete(ec.interrupted, r.Path)
 	r.OnDisk, r.Stat = found.Sig, found.Stat
 	ec.put(*r)
-	ec.headsDue = true // it has landed, and nobody was told before the crash
+	ec.headsDue = true // the peers were not told before the crash
 	return true
 }
 
-// betweenFacts tells whether s has the content of old and each fact of old or new.
+// betweenMetadata reports whether s is a state on the way from old to new: the content is the same,
+// and each attribute is the old or the new one.
 func betweenMetadata(s, old, new signature.Signature) bool {
 	if !s.SameContent(old) || !old.SameContent(new) {
 		return false
@@ -186,17 +194,17 @@ func betweenMetadata(s, old, new signature.Signature) bool {
 		(s.Xattrs == old.Xattrs || s.Xattrs == new.Xattrs)
 }
 
-// replacedPerhaps tells whether a user may have changed, or removed, what an apply had put
-// in place before a crash, and not what stood there before it. Then the user's version stands
-// beside the applied one, whose content is kept, and above it.
+// mayFollowApply reports whether a user may have changed or removed what an interrupted apply had
+// put in place, and not what was there before. The user's version then becomes a sibling of the
+// applied one and wins; the applied content is kept.
 func mayFollowApply(r signature.Record, e signature.JournalEntry, found signature.Inspection) bool {
 	before := found.Sig.Exists() && found.Stat.Ino == r.Stat.Ino && found.Stat.Dev == r.Stat.Dev && !e.Target.SameContent(r.OnDisk)
 	return !before && found.Sig != r.OnDisk
 }
 
-// wasKept tells whether the conflict store has what an apply was to displace: not what has
-// come to be listed since it was planned. If not, a user was first, who did the same: the
-// version is replaced, and its content is nowhere.
+// wasKept reports whether the conflict store has the content that an apply was planned to displace.
+// Versions that arrived after the planning do not count. If the store lacks it, a user made the
+// same change first: that replaces the version, whose content no longer exists.
 func (ec *echoFilter) wasKept(r signature.Record, e signature.JournalEntry, fx *Effects) tristate {
 	v := toKeep(r, target{e.Version, e.Form, e.Target})
 	if v == nil || v.Sig.Type != signature.File || e.KeepsNothing && !withoutSpare {
@@ -211,7 +219,8 @@ func (ec *echoFilter) wasKept(r signature.Record, e signature.JournalEntry, fx *
 	return d.kept
 }
 
-// answered takes in whether the conflict store has what an apply was to displace.
+// storeAnswered handles the answer to a question of wasKept. It returns false if t was no such
+// question.
 func (ec *echoFilter) storeAnswered(t StoreTask, ok bool) bool {
 	d := ec.displaced[t.Path]
 	if d == nil || !t.Asks() || d.hash != t.Version.Sig.Hash || d.kept != unknown {
@@ -225,13 +234,12 @@ func (ec *echoFilter) storeAnswered(t StoreTask, ok bool) bool {
 	return true
 }
 
-// entry is what the ledger says of a task.
+// entry returns the journal entry for a task.
 func (t ApplyTask) entry() signature.JournalEntry {
 	return signature.JournalEntry{Path: t.Path, Version: t.Version, Form: t.Form, Target: t.Target, KeepsNothing: t.Keep == nil}
 }
 
-// enter enters a batch into the ledger. A path that this very step has cleared stays
-// in it.
+// writeJournal adds a batch to the journal, including paths that this same step has cleared.
 func (ec *echoFilter) writeJournal(tasks []ApplyTask, fx *Effects) {
 	entered := make(map[signature.Path]bool, len(tasks))
 	fx.Journal = slices.Grow(fx.Journal, len(tasks))
@@ -249,9 +257,9 @@ func (ec *echoFilter) writeJournal(tasks []ApplyTask, fx *Effects) {
 	fx.Cleared = slices.DeleteFunc(fx.Cleared, func(p signature.Path) bool { return entered[p] })
 }
 
-// alongside notes the inodes whose facts a batch sets in place, and lists what that
-// changes besides its targets: their other names. They come to show their own targets by
-// it, and may be looked at when others are the targets.
+// otherNames notes the inodes whose metadata a batch sets in place, and returns journal entries for
+// their other names. Those names reach their targets as a side effect, and may be inspected only
+// after their targets have changed again.
 func (ec *echoFilter) otherNames(tasks []ApplyTask) []signature.JournalEntry {
 	var es []signature.JournalEntry
 	for i := range tasks {
@@ -268,15 +276,15 @@ func (ec *echoFilter) otherNames(tasks []ApplyTask) []signature.JournalEntry {
 			}
 			return true
 		})
-		if len(es) > n { // it comes along with them, should its own task fail
+		if len(es) > n { // if its own task fails, theirs may still change it
 			es = append(es, t.entry())
 		}
 	}
 	return es
 }
 
-// cameAlong has the names looked at that a batch may have changed besides its targets,
-// or whose own task has failed: what they show may be its work.
+// inspectOtherNames keeps the journal entries of names that a batch may have changed as a side
+// effect, unless their own task succeeded, and has them inspected.
 func (ec *echoFilter) inspectOtherNames(applied map[signature.Path]bool) {
 	for p, e := range ec.sideEffects {
 		if !applied[p] {
@@ -287,28 +295,28 @@ func (ec *echoFilter) inspectOtherNames(applied map[signature.Path]bool) {
 	clear(ec.sideEffects)
 }
 
-// strike takes an entry out of the ledger.
+// clearEntry removes p from the journal.
 func (ec *echoFilter) clearEntry(p signature.Path, fx *Effects) {
 	delete(ec.journal, p)
 	delete(ec.displaced, p)
 	fx.Cleared, fx.Save = append(fx.Cleared, p), true
 }
 
-// untold tells whether what stands at a path may be an apply's work of which no look
-// has told yet; it is asked for.
+// unresolved reports whether p has a journal entry that no inspection has resolved yet, and asks
+// for that inspection.
 func (ec *echoFilter) unresolved(p signature.Path) bool {
 	if _, ok := ec.journal[p]; !ok {
 		return false
 	}
-	if d := ec.displaced[p]; d == nil || d.kept != unknown { // else the answer brings it
+	if d := ec.displaced[p]; d == nil || d.kept != unknown { // otherwise storeAnswered asks
 		ec.inspector.request(p)
 	}
 	return true
 }
 
-// untoldBeside tells whether a look is still to tell of another name of a path's inode: what
-// an apply made of it, or whether it has gone. Where links alone are wrong, that may put them
-// right, and each further apply would overtake the look.
+// linkUnresolved reports whether another name of p's inode is unresolved or has vanished. If only
+// the links of p are wrong, that inspection may put them right, and every further apply would
+// overtake it.
 func (ec *echoFilter) linkUnresolved(p signature.Path) bool {
 	found := false
 	ec.links.sameInode(p, ec.get(p).Stat, func(q signature.Record) bool {

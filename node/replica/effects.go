@@ -6,12 +6,12 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Effects is what a step asks for. The owner carries it out from top to bottom;
-// if Save is set, the index, Ledger, Cleared, Core.Seq and Core.Knowledge are
-// durable before anything below it begins.
+// Effects is what a step asks for. The owner carries it out from top to bottom. If Save is set, the
+// index, Journal, Cleared, Core.Seq and Core.Known must be durable before anything below Save
+// begins.
 type Effects struct {
 	Journal []signature.JournalEntry
-	Cleared []signature.Path // entries of the ledger that are done with; none of Ledger's
+	Cleared []signature.Path // journal entries to remove; never a path of Journal
 	Save    bool
 
 	Notices       []Notice
@@ -19,8 +19,8 @@ type Effects struct {
 	Changesets    []ChangesetOut
 	Sums          []SumsOut
 	Differ        []DifferOut
-	Acks          []signature.NodeID // cuts taken in, to be told so
-	Heads         bool               // tell all peers what is known and landed
+	Acks          []signature.NodeID // peers whose changesets were merged
+	Heads         bool               // tell all peers what is known and applied
 	Inspect       []InspectTask
 	Scans         []signature.Path
 	Store         []StoreTask
@@ -30,28 +30,27 @@ type Effects struct {
 	Sync          []string // units whose staged contents are to be made durable
 	Salvage       []SalvageTask
 	Fetch         []FetchTask
-	FindAuthority []string // units of which Authorities is to be told
+	FindAuthority []string // units; answered by Authorities
 	Discard       []Staged // superseded while their batches wait for a point
 	Release       []uint64 // staging batches that nobody needs any more
 	Wake          time.Time
 }
 
-// A InspectTask asks for a look, given what was seen last.
+// An InspectTask asks to inspect a path. OnDisk and Stat are what the last inspection found.
 type InspectTask struct {
 	Path   signature.Path
 	OnDisk signature.Signature
 	Stat   signature.Stat
-	// Final: do not wait for other looks to explain an absence.
+	// Final: if the path is absent, it was deleted. Do not wait for a rename.
 	Final bool
-	// Changing is for how long looks here have failed because the path moved; from
-	// Restless on a moment of it may be shown instead.
+	// Changing is how long inspections have failed because the file kept changing. From MaxChanging
+	// on, a clone may be inspected instead.
 	Changing time.Duration
-	// Quiet: nobody changes it now; it need not rest.
+	// Quiet: nobody writes the path now, so there is no need to wait.
 	Quiet bool
-	// Truncated is for how long looks here have found a file that its writer has truncated
-	// and not closed since; see Rewritten.
+	// Truncated is how long the file has been found truncated and still open; see Rewritten.
 	Truncated time.Duration
-	// gen orders the look against applies: one that an apply overtook is void.
+	// gen orders the inspection against applies; see echoFilter.overtaken.
 	gen uint64
 }
 
@@ -59,7 +58,7 @@ type InspectTask struct {
 type Source uint8
 
 const (
-	NoContent Source = iota // facts alone, or nothing that has a content
+	NoContent Source = iota // only metadata changes, or there is no content
 	FromStaging
 	FromMove // rename Name, whose own delete is in the same batch
 	FromCopy // clone or copy Name
@@ -71,20 +70,18 @@ type ApplyTask struct {
 	Path    signature.Path
 	Version signature.Version
 	Form    signature.Form
-	Target  signature.Signature // bare: what the disk shall show
-	Expect  signature.Signature // what it should show now
+	Target  signature.Signature // what the disk shall have; bare
+	Expect  signature.Signature // what it must have now
 	Stat    signature.Stat
 	Source  Source
 	Name    signature.Path // of FromMove, FromCopy, FromLink
-	// From and FromSig: what Name shows now. From is zero where an earlier task of
-	// the batch makes it.
+	// From and FromSig describe Name. From is zero if an earlier task of the batch makes it.
 	From    signature.Stat
 	FromSig signature.Signature
 	Staged  Staged
-	// Keep: what is displaced is the content of a listed version, this one, and
-	// goes into the conflict store.
+	// Keep: the displaced content goes into the conflict store under this version.
 	Keep *signature.Version
-	// Emptied: Keep has lost no conflict. An empty file takes its place.
+	// Emptied: Keep lost no conflict, but is replaced by an empty file.
 	Emptied bool
 }
 
@@ -117,15 +114,15 @@ type FetchItem struct {
 	Hash  signature.Hash
 	Size  int64
 	Basis bool // the live file may serve as the basis of a delta
-	// Staged: it is to wait for a point. Other items may have the same content then, and Local
-	// may show it on this disk: it is copied from there.
+	// Staged: the content will wait for a point. Other items may then have the same content. If
+	// Local is set, that path has it, and it is copied from there.
 	Staged bool
 	Local  signature.Path
 }
 
-// A StoreTask asks for a loser's content to be put into the conflict store: what
-// was fetched for it, or a symlink, which its version describes. Of a file that is
-// neither staged nor live it asks whether the store has its content already.
+// A StoreTask asks to put a losing version into the conflict store: a staged or live file, or a
+// symlink, which its version describes fully. For a file that is neither staged nor live, it only
+// asks whether the store has the content.
 type StoreTask struct {
 	Path    signature.Path
 	Version signature.Version
@@ -133,12 +130,12 @@ type StoreTask struct {
 	Live    bool // it is copied from Path
 }
 
-// Asks tells whether the task is a question.
+// Asks reports whether the task is a question.
 func (t StoreTask) Asks() bool {
 	return t.Version.Sig.Type == signature.File && t.Staged == Staged{} && !t.Live
 }
 
-// A ChangesetOut is a cut for one peer. The owner answers with Acked.
+// A ChangesetOut is a changeset for one peer. The owner answers with Acked.
 type ChangesetOut struct {
 	To        signature.NodeID
 	Changeset signature.Changeset
@@ -148,15 +145,15 @@ type ChangesetOut struct {
 type NoticeKind uint8
 
 const (
-	NoticeConflict     NoticeKind = iota // several versions of a path are listed
+	NoticeConflict     NoticeKind = iota // a path has siblings
 	NoticeVerdict                        // this node chose one
 	NoticeAlarm                          // a promise is broken: a clone, a rollback or a bug
-	NoticeBlocked                        // a path cannot land
-	NoticeBrake                          // deletions of others are held back, or no longer
-	NoticeUnit                           // a unit is held, or no longer
-	NoticeTooManyUnits                   // more units are marked than are remembered
-	NoticeMetadata                       // owner, mode or attributes of Lost are no more
-	NoticePoint                          // the copy of a unit shows no one moment any more
+	NoticeBlocked                        // a path cannot be applied
+	NoticeBrake                          // the brake was pulled or released
+	NoticeUnit                           // a unit is blocked, or no longer
+	NoticeTooManyUnits                   // maxUnits is reached
+	NoticeMetadata                       // the owner, mode or attributes of Lost were dropped
+	NoticePoint                          // the copy of a unit is no longer consistent
 )
 
 // A Notice is something people should hear of.
@@ -166,6 +163,6 @@ type Notice struct {
 	Peer signature.NodeID
 	Text string
 	Lost signature.Version
-	// Own, of an alarm: a dot of this very actor is in doubt; it must not go on.
+	// Own: the alarm is about a dot of this actor, which must not be used any further.
 	Own bool
 }

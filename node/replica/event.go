@@ -14,46 +14,46 @@ type (
 	Hinted struct {
 		Paths []signature.Path
 		Deep  bool
-		Now   bool // the monitor tells of it; else they may have changed at any time
+		Now   bool // from the monitor; otherwise they may have changed at any time
 	}
-	// Scanned: what stands in one folder, all of it. Folder is "" for the root.
+	// Scanned has all entries of one folder. Folder is "" for the root.
 	Scanned struct {
 		Folder  signature.Path
 		Entries []Entry
 	}
-	// ScanDone ends the scan that an Effects.Scan asked for.
+	// ScanDone ends a scan of Effects.Scans.
 	ScanDone struct {
 		Path  signature.Path
 		Early bool // it did not get through; another will be asked for
 	}
-	// Looked answers Effects.Looks.
+	// Inspected answers Effects.Inspect.
 	Inspected struct{ Results []InspectResult }
-	// PeerUp: a session with a peer began. Its cuts in flight are forgotten.
+	// PeerUp: a session with a peer began. Changesets in flight are forgotten.
 	PeerUp struct {
 		ID             signature.NodeID
 		Known, Applied signature.VersionVector
-		Digest         signature.Sum // of what it lists
+		Digest         signature.Sum // of its versions
 		ReceiveOnly    bool          // it authors nothing, so it decides nothing
-		NoPoints       bool          // it is of a release that knows no points
+		NoPoints       bool          // its release does not support points
 	}
 	// PeerDown: the session ended, or one began in which the peer has not told of the tree
 	// yet, or it does not have it.
 	PeerDown struct {
 		ID   signature.NodeID
-		Left bool // it has no such tree: it is no member, and teaches nothing
+		Left bool // it does not have the tree, so it is no member
 	}
-	// HeadIn: what a peer knows and has landed now.
+	// HeadIn: what a peer knows and has applied now.
 	HeadIn struct {
 		ID             signature.NodeID
 		Known, Applied signature.VersionVector
 		Digest         signature.Sum
 	}
-	// ChangesetIn: a whole cut arrived.
+	// ChangesetIn: a complete changeset arrived.
 	ChangesetIn struct {
 		From      signature.NodeID
 		Changeset signature.Changeset
 	}
-	// Acked: the peer has taken in our cut, or it could not be sent.
+	// Acked: the peer has merged our changeset, or it could not be sent.
 	Acked struct {
 		ID signature.NodeID
 		OK bool
@@ -70,25 +70,25 @@ type (
 		Task StoreTask
 		OK   bool
 	}
-	// Rules: what is ignored, how long changes rest, or the brake's rule has changed.
+	// Rules: the ignore rules, the delay or the brake's rule have changed.
 	Rules struct {
 		Delay time.Duration
 		Brake BrakeRule
 	}
-	// Release: a person lets go the deletions that the brake holds back.
+	// Release: an operator lets the braked deletions through.
 	Release struct{}
-	// Undo: a person wants back on all nodes what is to be deleted and held back.
+	// Undo: an operator wants the braked paths restored on all nodes.
 	Undo struct{}
-	// Gates: into these units nothing may be applied now, and why; into all others it may.
+	// BlockUnits: nothing may be applied into these units, and why. It replaces the last one.
 	BlockUnits struct{ Reasons map[string]string }
-	// Quiesce: from now on nothing changes beneath Folder but by our hand, so that
-	// nothing there need rest before it is looked at. Off ends that.
+	// Quiesce: while On, only our applies change anything beneath Folder, so paths there are
+	// inspected without delay.
 	Quiesce struct {
 		Folder signature.Path // "" is the root
 		On     bool
 	}
-	// Repair: the disk shows another content at Look.Path than the one of this hash, which
-	// the record says, and nobody changed it. A person wants the recorded one back.
+	// Repair: the file at Found.Path does not have its recorded Hash, although nobody changed it.
+	// An operator wants the recorded content back.
 	Repair struct {
 		Found signature.Inspection
 		Hash  signature.Hash
@@ -123,17 +123,18 @@ type Entry struct {
 	Stat signature.Stat
 }
 
-// InspectResult is a look and the task that asked for it.
+// An InspectResult answers an InspectTask.
 type InspectResult struct {
 	Task  InspectTask
 	Found signature.Inspection
-	// Later: not looked at yet, since a big file must rest first, or one that moves.
+	// Later: the file was not inspected, because it is large and fresh or is being written. Try
+	// again after this time.
 	Later time.Duration
 	// Truncated, with Later: its writer has truncated it and not closed it yet.
 	Truncated bool
-	Changed   Span // what was found
+	Changed   Span // when
 
-	bare bool // a folder beneath which nothing was listed before this look
+	bare bool // a folder with no versions beneath it before this batch
 }
 
 // An Outcome is what became of an apply.
@@ -141,26 +142,26 @@ type Outcome uint8
 
 const (
 	Done        Outcome = iota
-	Moved               // the disk did not show what was expected: a local change nobody had seen
+	Moved               // the disk was not as expected: a local change not inspected yet
 	Busy                // somebody writes or maps the file
 	NoParent            // its folder is not there
-	NotEmpty            // the folder holds something
+	NotEmpty            // the folder has children
 	NoSource            // the content is not where it was
 	UnitBlocked         // its unit runs here
 	Blocked             // anything else: Err says what
-	InUse               // a program here works with it by its name
+	InUse               // a local program uses it by name
 )
 
 var outcomeNames = [...]string{"done", "moved", "busy", "no parent folder", "folder not empty", "content gone", "runs here", "blocked", "in use"}
 
 func (o Outcome) String() string { return outcomeNames[o] }
 
-// A ApplyResult is what became of one ApplyTask. Look was taken afterwards.
+// An ApplyResult answers an ApplyTask. Found is an inspection made after the apply.
 type ApplyResult struct {
 	Task          ApplyTask
 	Outcome       Outcome
 	Found         signature.Inspection
-	Kept          bool // what was displaced stands in the conflict store
+	Kept          bool // the displaced content is in the conflict store
 	XattrsDropped bool // the disk does not keep some of the attributes
 	Err           error
 }
@@ -170,7 +171,7 @@ type FetchOutcome uint8
 
 const (
 	Got     FetchOutcome = iota // staged and verified
-	NotHere                     // the peer does not have it, or it moved
+	NotHere                     // the peer does not have it, or it changed
 	Failed                      // the peer or the network failed: try again
 )
 

@@ -39,7 +39,7 @@ type fetch struct {
 	targets map[signature.Path]fetchedTarget
 }
 
-// NotReceived is why a path is stuck whose content this disk does not take.
+// NotReceived is Stuck.Why for a content that this disk refuses.
 const NotReceived = "cannot be received"
 
 // planFetch asks peers for contents that this disk has nowhere.
@@ -66,13 +66,13 @@ func (fe *fetcher) plan(now time.Time, fx *Effects, wake *wakeup) {
 			fe.peers.connected[id].asked[lane] = t.Items[len(t.Items)-1].Path
 		}
 		for id := range b.after {
-			fe.peers.connected[id].asked[lane] = "" // nothing else waits for it
+			fe.peers.connected[id].asked[lane] = "" // it had room to spare: start at the first path next time
 		}
 	}
 }
 
-// eachWant yields what must be fetched now in a lane, by path from that one on, until yield
-// says no: whatever ends next brings us to the others. Of losers it yields all.
+// eachWant yields the contents to fetch in a lane, in path order, until yield returns false. The
+// rest is planned when a fetch ends. Pending paths begin at from; losers are all yielded.
 func (fe *fetcher) eachWant(now time.Time, lane Lane, from signature.Path, losers []FetchItem, wake *wakeup, yield func(FetchItem) bool) {
 	more := true
 	lose := func(before signature.Path) {
@@ -103,17 +103,17 @@ func (fe *fetcher) eachWant(now time.Time, lane Lane, from signature.Path, loser
 	}
 }
 
-// wants says which content a pending path must fetch now, if any, and whether it
-// need not be asked again until something happens: it is on this disk already, say.
+// wants returns the content to fetch for a pending path now, if ok. With here, the path need not be
+// considered again until it is requeued.
 func (fe *fetcher) wants(now time.Time, p signature.Path, d *pendingPath, wake *wakeup) (it FetchItem, ok, here bool) {
 	if _, blocked := fe.units.blocked(p); blocked && !fe.units.fetchesAhead(p) {
 		fe.pending.blocked[p] = true
-		return it, false, true // nothing to be asked for until the gate opens
+		return it, false, true // until the unit is unblocked
 	}
 	if _, busy := fe.running[p]; busy || fe.applier.active[p] {
 		return it, false, false
 	}
-	// That a look fails keeps nothing away from a unit that is replaced whole.
+	// A failed inspection does not delay fetching for a unit that is replaced whole.
 	if s, waits := fe.pending.retry[p]; waits && s.at.After(now) && s.kind != NoSource && !(s.inspection && fe.units.fetchesAhead(p)) {
 		wake.by(s.at)
 		return it, false, false
@@ -128,7 +128,7 @@ func (fe *fetcher) wants(now time.Time, p signature.Path, d *pendingPath, wake *
 	return it, true, false
 }
 
-// hasContent tells whether nothing need be fetched for a pending path.
+// hasContent reports whether nothing need be fetched for a pending path.
 func (fe *fetcher) hasContent(p signature.Path, d *pendingPath) bool {
 	if fe.points.stages(p) {
 		return fe.points.provided(p, d)
@@ -136,7 +136,7 @@ func (fe *fetcher) hasContent(p signature.Path, d *pendingPath) bool {
 	return fe.isStaged(p, d) || fe.pending.hasLocalSource(p, d)
 }
 
-// copyOf names a path of this disk that shows a content, if any does.
+// copyOf returns a path that has the content on this disk, if any.
 func (fe *fetcher) copyOf(h signature.Hash) (at signature.Path) {
 	fe.ix.ByHash(h, func(q signature.Path) bool {
 		at = q
@@ -145,8 +145,8 @@ func (fe *fetcher) copyOf(h signature.Hash) (at signature.Path) {
 	return at
 }
 
-// whom chooses the peer to ask: the author, else one that has landed the version,
-// else any that knows it; none that has just said it does not have it.
+// choosePeer prefers the author, then a peer that has applied the version, then any that knows it.
+// It skips peers that have just refused the content.
 func (fe *fetcher) choosePeer(now time.Time, peers []signature.NodeID, it FetchItem, wake *wakeup) (signature.NodeID, bool) {
 	best, rank := signature.NodeID{}, 0
 	for _, id := range peers {
@@ -192,7 +192,7 @@ func (fe *fetcher) ask(fx *Effects, t FetchTask) {
 	fx.Fetch = append(fx.Fetch, t)
 }
 
-// fetched takes in what arrived in staging.
+// fetched handles the result of a fetch.
 func (fe *fetcher) fetched(now time.Time, ev Fetched) {
 	f := fe.batches[ev.Batch]
 	if f == nil {
@@ -237,13 +237,13 @@ func (fe *fetcher) fetched(now time.Time, ev Fetched) {
 			no.until = now.Add(min(notHereMin<<min(no.tries, 8), notHereMax))
 			m[f.from] = no
 			if k := fe.conflicts.open[it.Path]; k != nil && fe.pending.all[it.Path] == nil {
-				delete(k.have, it.Hash) // it may have come into the own store meanwhile
+				delete(k.have, it.Hash) // our own store may have got it meanwhile
 				if it.Size == 0 && it.Outcome == NotHere {
 					k.note(it.Hash, true) // no content is lost with an empty file, so it is not waited for
 				}
 			}
 			if s := fe.pending.retry[it.Path]; it.Outcome == NotHere && s.kind == Blocked && !s.inspection && !fe.failedLast(it.FetchItem) {
-				delete(fe.pending.retry, it.Path) // why it could not be received before is no news
+				delete(fe.pending.retry, it.Path) // the earlier failure to receive it is out of date
 			}
 			if it.Outcome == Failed {
 				if it.Err != nil && fe.pending.all[it.Path] != nil {

@@ -8,17 +8,17 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A booking hands out what is wanted in a lane to peers that may be asked for more. Each of
-// them is asked for what comes after the path that it was asked for last, and then for the
-// first again: else what nobody has would take every turn, and what comes after it none.
+// A booking shares out the wanted contents of a lane among the peers that have room. Each peer
+// continues after the path that it was last asked for, and then wraps around. Otherwise missing
+// contents would take every turn and starve the paths after them.
 type booking struct {
 	c     *Core
 	now   time.Time
 	wake  *wakeup
 	lane  Lane
 	peers []signature.NodeID
-	after map[signature.NodeID]signature.Path // of those that may be asked for more
-	until signature.Path                      // what comes after it was handed out already
+	after map[signature.NodeID]signature.Path // per peer that has room: where it continues
+	until signature.Path                      // after wrapping around: later paths were booked already
 	tasks map[signature.NodeID]*bookedTask
 }
 
@@ -28,7 +28,7 @@ type bookedTask struct {
 	names int // bytes of the paths
 }
 
-// takes tells whether there is room for one more.
+// takes reports whether there is room for one more.
 func (t *bookedTask) takes(it FetchItem) bool {
 	return len(t.Items) == 0 || t.Lane == Small && len(t.Items) < fetchFiles && t.bytes+it.Size <= fetchBytes && t.names+len(it.Path) <= fetchNames
 }
@@ -50,12 +50,13 @@ func (fe *fetcher) book(now time.Time, lane Lane, wake *wakeup) *booking {
 	return b
 }
 
-// first is the path after which the first of them goes on.
+// first returns the earliest path after which a peer continues.
 func (b *booking) first() signature.Path {
 	return slices.Min(slices.Collect(maps.Values(b.after)))
 }
 
-// anew lets those begin with the first path again that may still be asked for more.
+// wrapAround restarts the peers that still have room at the first path. It returns false if they
+// began there.
 func (b *booking) wrapAround() bool {
 	for id, p := range b.after {
 		b.until = max(b.until, p)
@@ -64,6 +65,7 @@ func (b *booking) wrapAround() bool {
 	return b.until != ""
 }
 
+// take books a content with the best peer, and reports whether to go on.
 func (b *booking) take(it FetchItem) (more bool) {
 	if b.until != "" && it.Path > b.until {
 		return false

@@ -7,35 +7,35 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A peer that does not have a content may have it in a moment: it is displacing it,
-// or a look at it is due. It is asked again after notHereMin, then less and less often.
+// A content is missing if this node needs it and every connected node keeps saying that it does not
+// have it: whoever had it has lost it or is disconnected. The path waits, and a conflict over it is
+// not decided. Only an operator can give the content up.
+
+// A peer that lacks a content may have it in a moment: it is displacing it, or about to inspect it.
+// It is asked again after notHereMin, then less and less often.
 const (
 	notHereMin = 50 * time.Millisecond
 	notHereMax = 5 * time.Second
 )
 
-// A content is missing if this node needs it, does not have it, and every connected node has
-// gone on saying that it does not either: whoever had it has lost it, or is away. It is waited
-// for, and a conflict over it is not decided. That it is gone for good a person must say.
-
 const (
-	missingAfter = 50 * time.Second // for so long each of them must have said so
-	missingComes = 2 * time.Second  // a question that has no answer after that may bring it
-	missingFresh = 10 * time.Second // and again within this time: each is asked every notHereMax, or, of very many, in its turn
+	missingAfter = 50 * time.Second // how long every peer must have refused it
+	missingComes = 2 * time.Second  // a fetch that runs longer may be delivering it
+	missingFresh = 10 * time.Second // the age limit of the last refusal, unless very many paths take turns
 )
 
-// A refusedContent is one that a peer has said it does not have: another content of
-// the same path may be asked of it at once.
+// A refusal says that a peer did not deliver a content. It may be asked for another content of the
+// same path at once.
 type refusal struct {
 	hash  signature.Hash
-	since time.Time     // zero: it has failed, and may have it
-	last  time.Time     // that it said so
-	every time.Duration // between the last two times
-	until time.Time     // zero: it may have come to have it
+	since time.Time     // its first NotHere; zero: the transfer failed, and it may have the content
+	last  time.Time     // its last NotHere
+	every time.Duration // between the last two
+	until time.Time     // when to ask again; zero: at once
 	tries int
 }
 
-// forgiveNotHere lets a peer be asked again at once: it has landed something.
+// askAgain ends the back-off for a peer, because it has applied something new.
 func (fe *fetcher) askAgain(id signature.NodeID) {
 	for _, m := range fe.refusals {
 		if no, is := m[id]; is {
@@ -44,7 +44,7 @@ func (fe *fetcher) askAgain(id signature.NodeID) {
 	}
 }
 
-// failedLast tells whether a peer may have a content that it could not be received from.
+// failedLast reports whether a peer may have the content, because its last transfer failed.
 func (fe *fetcher) failedLast(it FetchItem) bool {
 	for id := range fe.peers.connected {
 		if no, is := fe.refusals[it.Path][id]; is && no.hash == it.Hash && no.since.IsZero() {
@@ -54,12 +54,12 @@ func (fe *fetcher) failedLast(it FetchItem) bool {
 	return false
 }
 
-// nowhereTries is how often a peer has said that it does not have a content before that is
-// believed: it may be displacing it.
+// nowhereTries is how often a peer must refuse a content before we believe it: it may be displacing
+// it.
 const nowhereTries = 4
 
-// nobodyHas tells whether the content that a pending path waits for is neither on this disk
-// nor to be had from anybody who is connected.
+// nobodyHas reports whether neither this disk nor a connected peer has the content of a pending
+// path.
 func (fe *fetcher) nobodyHas(p signature.Path, d *pendingPath) bool {
 	if _, busy := fe.running[p]; busy || !d.content || fe.hasContent(p, d) {
 		return false
@@ -76,17 +76,17 @@ func (fe *fetcher) nobodyHas(p signature.Path, d *pendingPath) bool {
 type Missing struct {
 	Path    signature.Path
 	Version signature.Version // whose content it is
-	// Instead is what would take its place, were it gone for good: what stands here, or another
-	// listed version. It may be absent: the path would be deleted everywhere.
+	// Instead would replace it if it were given up: a sibling, or what is on this disk. If that is
+	// absent, the path would be deleted everywhere.
 	Instead signature.Signature
-	Sibling bool // Instead is another listed version, which need not be on this disk
-	Blocked bool // it lies in a unit that may not be changed here, or nothing may
+	Sibling bool // Instead is a sibling, which need not be on this disk
+	Blocked bool // this node may not make a version there
 	Since   time.Time
 }
 
-// missing tells which content p has waited for since when, if that is missing.
+// missing reports whether p waits for a missing content, for which, and since when.
 func (fe *fetcher) missing(now time.Time, p signature.Path) (h signature.Hash, since time.Time, is bool) {
-	// Each is asked again and again: while a question is under way, the last answers count.
+	// The peers are asked repeatedly. While a fetch is young, their last answers count.
 	if asked, busy := fe.running[p]; busy && now.Sub(asked) > missingComes {
 		return h, since, false
 	}
@@ -115,7 +115,7 @@ func (fe *fetcher) missing(now time.Time, p signature.Path) (h signature.Hash, s
 	return h, since, true
 }
 
-// part divides what is listed at a path into what has that content, and the rest.
+// splitByContent separates the versions that have content h from the rest.
 func splitByContent(versions []signature.Version, h signature.Hash) (gone, rest []signature.Version) {
 	for _, v := range versions {
 		if v.Sig.Type == signature.File && v.Sig.Hash == h {
@@ -130,7 +130,7 @@ func splitByContent(versions []signature.Version, h signature.Hash) (gone, rest 
 // Missing lists paths that wait for a missing content, in order, and at most max.
 func (c *Core) Missing(now time.Time, max int) (all []Missing) {
 	from := maps.Keys(c.fetcher.refusals)
-	if len(c.peers.connected) == 0 { // nobody says anything
+	if len(c.peers.connected) == 0 { // there are no refusals to go by
 		from = func(yield func(signature.Path) bool) {
 			for p := range c.pending.all {
 				if !yield(p) {
@@ -158,7 +158,7 @@ func (c *Core) Missing(now time.Time, max int) (all []Missing) {
 	return all
 }
 
-// instead is what takes the place of a missing content, where these are listed beside it.
+// instead returns what would replace a missing content, given its siblings.
 func (fe *fetcher) instead(r signature.Record, rest []signature.Version) signature.Signature {
 	if len(rest) > 0 {
 		return rest[0].Sig
@@ -166,21 +166,21 @@ func (fe *fetcher) instead(r signature.Record, rest []signature.Version) signatu
 	return fe.recorder.currentSig(r)
 }
 
-// Accept makes versions that replace those whose contents are missing: a person has said that
-// these are gone for good. What takes their place is Missing.Instead. Whoever shows another
-// content there keeps it, one that comes back with the missing one as well.
+// Accept: an operator gives up the missing contents of these paths. Each is replaced by a version
+// of Missing.Instead. A node that has another content there keeps it in its conflict store, also
+// one that returns with the missing content.
 //
-// WINDOW: but for one that comes back after somebody has changed the path again, or whose brake
-// has held back the deletion, by a tombstone that was gone, until a person let it go.
+// WINDOW: it is not kept if the node returns after the path was changed again, or if its brake
+// stopped the deletion by a pruned tombstone until an operator released it.
 type Accept struct {
 	Paths []signature.Path
-	Alone bool // though no peer is connected: it is known that none has them
+	Alone bool // accept even if no peer is connected
 	Asker any  // handed back with the answer
 }
 
 func (Accept) event() {}
 
-// Accepted says how many versions an Accept has made: what has come meanwhile is not replaced.
+// Accepted says how many versions an Accept made. A content that arrived meanwhile is not replaced.
 type Accepted struct {
 	Asker any
 	Made  int
@@ -197,9 +197,9 @@ func (fe *fetcher) accept(now time.Time, ev Accept, fx *Effects) {
 			continue
 		}
 		v := signature.Version{Sig: fe.instead(r, rest), Stamp: gone[0].Stamp + stampStep, Case: signature.Overriding}
-		stands := true // what v says
+		stands := true
 		if len(rest) > 0 {
-			// As a verdict does, which an edit that it meets must stand beside.
+			// Take the sibling's stamp and links, for the same reasons as a verdict.
 			if v.Stamp = rest[0].Stamp; v.Sig.Linkable() {
 				v.Sig.Group = groupName(rest[0])
 			}

@@ -13,7 +13,7 @@ type stagedContent struct {
 	target fetchedTarget
 }
 
-// isStaged tells whether a pending path's content is in staging.
+// isStaged reports whether a pending path's content is in staging.
 func (fe *fetcher) isStaged(p signature.Path, d *pendingPath) bool {
 	s, ok := fe.staged[p]
 	return ok && s.hash == d.hash
@@ -28,8 +28,8 @@ func (fe *fetcher) dropStaged(p signature.Path) {
 	}
 }
 
-// releasable names the staging batches of which nothing is needed any more: also
-// contents that were superseded while they travelled.
+// releasable drops staged contents that were superseded, and returns the batches of which nothing
+// is needed any more.
 func (fe *fetcher) releasable(fx *Effects) []uint64 {
 	if len(fe.applier.active) > 0 {
 		return nil // a batch under way may be using them

@@ -6,6 +6,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
+// ignored reports whether a path is not replicated here, because of the rules or because it is in
+// use.
 func (c *Core) ignored(r signature.Record) bool {
 	folder := c.live[r.Path] > 0 || r.OnDisk.Type == signature.Folder
 	for _, v := range r.Versions {
@@ -14,8 +16,8 @@ func (c *Core) ignored(r signature.Record) bool {
 	return c.applier.isUsed(r.Path) || c.cfg.Ignored(r.Path, folder)
 }
 
-// leftOut tells whether a path need not be looked at. Patterns may hang on whether a
-// folder stands there: of what is not shown here yet, only a look tells.
+// skipsInspection reports whether a path is surely ignored. Patterns may match folders only, so a
+// path of unknown type is skipped only if it is ignored either way.
 func (c *Core) skipsInspection(r signature.Record) bool {
 	if r.OnDisk.Exists() || c.live[r.Path] > 0 {
 		return c.ignored(r)
@@ -23,8 +25,8 @@ func (c *Core) skipsInspection(r signature.Record) bool {
 	return c.cfg.Ignored(r.Path, false) && c.cfg.Ignored(r.Path, true)
 }
 
-// wanted is what a look has found, as far as it is replicated: where a folder has come that
-// is ignored, nothing stands. What the rules have left out since it was shown stays as it is.
+// hideIgnored turns an inspection that found something new and ignored into one that found nothing.
+// A path that was on the disk before the rules ignored it is left as it is.
 func (c *Core) hideIgnored(p signature.Path, found signature.Inspection) signature.Inspection {
 	if found.Err != nil || found.Unchanged || !found.Sig.Exists() || !c.cfg.Ignored(p, found.Sig.Type == signature.Folder) {
 		return found
@@ -35,6 +37,7 @@ func (c *Core) hideIgnored(p signature.Path, found signature.Inspection) signatu
 	return signature.Inspection{Path: p, Sig: signature.Signature{Type: signature.Absent}}
 }
 
+// rulesChanged reviews every path under the new rules, and scans the tree.
 func (c *Core) rulesChanged() {
 	var paths []signature.Path
 	c.ix.Ascend("", func(r signature.Record) bool {
@@ -48,9 +51,9 @@ func (c *Core) rulesChanged() {
 	c.inspector.scan("")
 }
 
-// letBe gives what is left out to this node alone. Should it be replicated again, what was
-// changed here meanwhile is a change; what was removed is no deletion, and comes again:
-// nobody who clears a folder of his own means those of all.
+// markIgnored notes in the record of an ignored path that it is ignored. If it is replicated again
+// later, edits made meanwhile are sent and deletions are not: a user who clears a private folder
+// does not mean to clear it on all nodes.
 func (c *Core) markIgnored(p signature.Path) {
 	if r := c.get(p); appliedAndPresent(r) && !wasIgnored(r) && c.ignored(r) {
 		r.Stat.CTime, r.Stat.Inspected = ignoredCTime, 0
@@ -62,13 +65,14 @@ func appliedAndPresent(r signature.Record) bool {
 	return r.OnDisk.Exists() && r.Stat.Ino != 0 && (r.Applied.Form == signature.Plain || r.Applied.Form == signature.Implied)
 }
 
-// leftToUs is the ctime of what has been left out since it was last looked at. No file
-// system gives it, and a snapshot has 0.
+// ignoredCTime is the ctime in the record of a path that has been ignored since its last
+// inspection. No file system gives it, and a clone of a changing file has 0.
 const ignoredCTime = -1
 
 func wasIgnored(r signature.Record) bool { return appliedAndPresent(r) && r.Stat.CTime == ignoredCTime }
 
-// comesAgain takes in that what was left out was removed here meanwhile, with all beneath.
+// restoreIgnored handles a path that was deleted here while it was ignored: it is applied again,
+// with everything beneath it.
 func (c *Core) restoreIgnored(r signature.Record, fx *Effects) {
 	c.ix.Ascend(r.Path, func(b signature.Record) bool {
 		c.inspector.dirty.by(b.Path, time.Time{})

@@ -1,11 +1,9 @@
 package replica
 
-import (
-	"github.com/clsync/clsync/signature"
-)
+import "github.com/clsync/clsync/signature"
 
-// An Index is what is remembered of the paths of a tree. Only Core writes to it.
-// Its methods have no errors: a store that fails says so to its owner, who stops.
+// An Index stores the records of a tree. Only Core writes to it. Its methods return no errors: a
+// store that fails tells its owner, who stops.
 type Index interface {
 	Get(p signature.Path) (signature.Record, bool)
 	// Put replaces a record; an empty one is removed.
@@ -14,17 +12,17 @@ type Index interface {
 	Ascend(dir signature.Path, yield func(signature.Record) bool)
 	// Children yields the records directly beneath dir.
 	Children(dir signature.Path, yield func(signature.Record) bool)
-	// Since yields every record that lists a version not covered by k.
+	// Since yields every record with a version that k does not cover.
 	Since(k signature.VersionVector, yield func(signature.Record) bool)
-	// ByHash yields the paths whose disk shows a file with that content.
+	// ByHash yields the paths that have a file with that content on the disk.
 	ByHash(h signature.Hash, yield func(signature.Path) bool)
-	// ByDot yields the path that lists the version with that dot, if any does.
+	// ByDot yields the path that has the version with that dot, if any.
 	ByDot(d signature.Dot, yield func(signature.Path) bool)
-	// ByInode yields the paths whose disk shows that inode; folders are left out.
+	// ByInode yields the paths that have that inode on the disk, except folders.
 	ByInode(dev, ino uint64, yield func(signature.Path) bool)
-	// ByLeaf yields the paths of a leaf of the tree's digest that list anything.
+	// ByLeaf yields the paths that have versions and belong to a leaf of the digest.
 	ByLeaf(l signature.Leaf, yield func(signature.Path) bool)
-	// Tombstones yields the paths behind after that list tombstones alone, in byte order.
+	// Tombstones yields the paths beyond after that have only tombstones, in byte order.
 	Tombstones(after signature.Path, yield func(signature.Path) bool)
 }
 
@@ -59,12 +57,12 @@ func (c *Core) get(p signature.Path) signature.Record {
 	return r
 }
 
-// put writes a record and keeps what is derived from it.
+// put writes a record and updates everything that is derived from it.
 func (c *Core) put(r signature.Record) {
 	old := c.get(r.Path)
 	was, is := isLive(old), isLive(r)
 	if len(r.Versions) == 0 && r.Applied.Form != signature.Local && !r.OnDisk.Exists() {
-		r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{} // all of it is over
+		r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{} // removes the record
 	}
 	c.ix.Put(r)
 	c.countFirstMerge(old, r)
@@ -77,7 +75,7 @@ func (c *Core) put(r signature.Record) {
 		c.pending.sourceChanged(r.OnDisk.Hash)
 	}
 	switch {
-	case c.live[r.Path] > 0: // what is beneath makes it count in any case
+	case c.live[r.Path] > 0: // its children keep it live either way
 	case !was && is:
 		c.liveUp(r.Path)
 	case was && !is:
@@ -86,6 +84,7 @@ func (c *Core) put(r signature.Record) {
 	c.pending.review(r.Path)
 }
 
+// isLive reports whether a record has a version that is no tombstone.
 func isLive(r signature.Record) bool {
 	for _, v := range r.Versions {
 		if v.Sig.Exists() {
@@ -95,8 +94,8 @@ func isLive(r signature.Record) bool {
 	return false
 }
 
-// liveUp counts a name that came alive. A folder that comes alive by it makes its
-// own name count, up to the root.
+// liveUp counts p as live in its folder. If that makes the folder live, the folder is counted in
+// turn, up to the root.
 func (c *Core) liveUp(p signature.Path) {
 	for {
 		parent, ok := p.Parent()
@@ -114,6 +113,7 @@ func (c *Core) liveUp(p signature.Path) {
 	}
 }
 
+// liveDown undoes liveUp.
 func (c *Core) liveDown(p signature.Path) {
 	for {
 		parent, ok := p.Parent()
@@ -133,7 +133,7 @@ func (c *Core) liveDown(p signature.Path) {
 	}
 }
 
-// listsBeneath tells whether anything is listed beneath p, alive or not.
+// hasVersionsBeneath reports whether any path beneath p has a version, tombstones included.
 func (c *Core) hasVersionsBeneath(p signature.Path) bool {
 	found := false
 	c.ix.Ascend(p, func(r signature.Record) bool {
@@ -143,7 +143,7 @@ func (c *Core) hasVersionsBeneath(p signature.Path) bool {
 	return found
 }
 
-// recordsOf returns what the index has of a unit, its folder first.
+// recordsOf returns the records of a unit, its folder first.
 func (c *Core) recordsOf(name string) []signature.Record {
 	var all []signature.Record
 	folder := unitFolder(name)

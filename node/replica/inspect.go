@@ -46,10 +46,10 @@ func newInspector(c *Core, s Start) *inspector {
 	}
 }
 
-// Bounds and paces. They are about memory and fairness, not about correctness.
+// These limits are about memory and fairness, not about correctness.
 const (
-	inspectBatch  = 1024      // paths in one look request
-	maxInspecting = 4096      // looks asked for and not answered
+	inspectBatch  = 1024      // paths in one Effects.Inspect
+	maxInspecting = 4096      // inspections running
 	applyBatch    = 8192      // paths in one apply
 	fetchFiles    = 4000      // files in one small fetch
 	fetchBytes    = 64 << 20  // and bytes
@@ -57,15 +57,15 @@ const (
 	fetchOpen     = 2         // small fetches under way per peer
 	largeFile     = 4 << 20   // bytes from which a file travels alone
 	relayWait     = 300 * time.Millisecond
-	vanishedMax   = 30 * time.Second      // what vanished rests at most so long,
-	vanishedMin   = 10 * time.Millisecond // and at least so long
-	longBacklog   = 128                   // paths to be looked at, above which a folder is being gone through
-	hotMax        = 2 * time.Second       // a path that keeps changing is looked at no less often
+	vanishedMax   = 30 * time.Second      // the longest that a vanished path waits
+	vanishedMin   = 10 * time.Millisecond // and the shortest
+	longBacklog   = 128                   // a longer backlog means that a whole folder is being inspected
+	hotMax        = 2 * time.Second       // the longest delay for a path that keeps changing
 	hotCalm       = 150 * time.Millisecond
 	hotHits       = 4
 )
 
-// hinted notes what to look at. A deep hint also asks for a scan.
+// hinted marks paths dirty. A deep hint also asks for a scan.
 func (in *inspector) hinted(now time.Time, ev Hinted) {
 	for _, p := range ev.Paths {
 		if p != "" {
@@ -80,8 +80,7 @@ func (in *inspector) hinted(now time.Time, ev Hinted) {
 	}
 }
 
-// soil notes that p is to be looked at, no earlier than at. A path that keeps
-// changing is looked at less and less often.
+// markDirty schedules an inspection of p for at, or later if p keeps changing.
 func (in *inspector) markDirty(p signature.Path, at time.Time) {
 	if in.isQuiesced(p) {
 		at = time.Time{}
@@ -94,23 +93,23 @@ func (in *inspector) markDirty(p signature.Path, at time.Time) {
 			in.hot[p] = h
 		}
 		if m, ok := in.changing[p]; ok && m.until.After(at) {
-			at = m.until // whatever happens to it until then
+			at = m.until // further hints do not bring it forward
 		}
 	}
 	in.dirty.by(p, at)
 }
 
+// request schedules an inspection of p at once, unless one is scheduled or running.
 func (in *inspector) request(p signature.Path) {
 	if !in.dirty.has(p) && in.running[p] == 0 {
 		in.dirty.by(p, time.Time{})
 	}
 }
 
-// Backlog is how many paths wait for a look that is due: a scan pauses while it is long.
+// Backlog counts the inspections that are due or running. A scan pauses while there are many.
 func (c *Core) Backlog() int { return c.inspector.dirty.ready.Len() + len(c.inspector.running) }
 
-// planLooks hands out looks that are due: what changed, and after it the folders
-// that hold it, the deepest first, so that a batch makes one version of a folder.
+// plan asks for the inspections that are due.
 func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if len(in.running) < maxInspecting {
 		batch := make([]signature.Path, 0, min(in.dirty.len(), inspectBatch))
@@ -134,7 +133,7 @@ func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 			for q, ok := p.Parent(); ok; q, ok = q.Parent() {
 				parents[q] = true
 				if in.isRecordedFolder(q) {
-					break // else it is minted with what is in it
+					break // otherwise it is recorded with its child, and needs its own folder
 				}
 			}
 		}
@@ -144,7 +143,7 @@ func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 		for p := range parents {
 			h := in.hot[p]
 			if cool := h.last.Add(h.delay); cool.After(now) && in.isRecordedFolder(p) && !in.isQuiesced(p) {
-				in.markDirty(p, now) // things come and go in it all the time
+				in.markDirty(p, now) // a hot folder backs off like a hot file
 				wake.by(cool)
 				delete(parents, p)
 			}
@@ -155,9 +154,8 @@ func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 	in.planVanished(now, fx, wake)
 }
 
-// planGone looks once more at what was absent, once it has rested and nothing is
-// left that could tell where it went: fsnotify tells of the two names of a rename
-// one after the other.
+// planVanished inspects vanished paths a last time, once no rename is likely to explain them.
+// fsnotify reports the two names of a rename one after the other.
 func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 	var batch []signature.Path
 	for p, since := range in.vanished {
@@ -187,9 +185,8 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 	in.ask(now, slices.Collect(maps.Keys(with)), true, fx)
 }
 
-// goneFor says how long what vanished rests: for a moment, if no look or scan is
-// under way that could show it under its new name; a little longer under a steady
-// load, which always has some; and until it is over while a folder is gone through.
+// vanishedDelay returns how long a vanished path waits for its new name to turn up: briefly if
+// nothing is running, a little longer under steady load, and to the end of a scan.
 func (in *inspector) vanishedDelay() time.Duration {
 	switch {
 	case in.scanning > 0 || len(in.scans) > 0 || in.Backlog() > longBacklog:
@@ -200,8 +197,9 @@ func (in *inspector) vanishedDelay() time.Duration {
 	return vanishedMin
 }
 
+// ask turns a batch of paths into tasks.
 func (in *inspector) ask(now time.Time, batch []signature.Path, final bool, fx *Effects) {
-	// Deepest first puts every folder behind what is in it.
+	// Deepest first: a folder comes after its children, so a batch makes one version of it.
 	slices.SortFunc(batch, func(a, b signature.Path) int {
 		return cmp.Or(cmp.Compare(strings.Count(string(b), "/"), strings.Count(string(a), "/")), cmp.Compare(a, b))
 	})
@@ -222,7 +220,7 @@ func (in *inspector) ask(now time.Time, batch []signature.Path, final bool, fx *
 			continue
 		}
 		in.echo.gen++
-		in.running[p]++ // a folder may be asked for again with what is in it
+		in.running[p]++ // a folder may be asked for again with another child
 		task := InspectTask{Path: p, OnDisk: r.OnDisk, Stat: r.Stat, Final: final, Quiet: in.isQuiesced(p), gen: in.echo.gen}
 		if m, ok := in.changing[p]; ok {
 			task.Changing = now.Sub(m.since)

@@ -6,18 +6,19 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
+// heat is the back-off of a path that changes often.
 type heat struct {
-	last  time.Time // when it was minted
+	last  time.Time // when it was last recorded
 	delay time.Duration
-	hits  int // times it was to be looked at since
+	hits  int // how often it was marked dirty since
 }
 
-// warm makes a path that changes again and again wait longer for its next look.
+// warm notes a change of p. If p changes again and again, its next inspection waits longer.
 func (in *inspector) warm(now time.Time, p signature.Path) {
 	h := in.hot[p]
 	if !h.last.IsZero() && now.Sub(h.last) < 2*h.delay+100*time.Millisecond {
-		// Beyond hotCalm only for one that changed again and again meanwhile: not
-		// for somebody who waits for each change to arrive before the next.
+		// The delay grows beyond hotCalm only if the path changed several times meanwhile, not for
+		// a writer that waits for each change to arrive.
 		if h.delay < hotCalm || h.hits >= hotHits {
 			h.delay = min(max(2*h.delay, 10*time.Millisecond), hotMax)
 		}
@@ -35,17 +36,17 @@ func (in *inspector) warm(now time.Time, p signature.Path) {
 	}
 }
 
-// MaxChanging is how long a path may move before a moment of it is as good as any.
+// MaxChanging is how long a file may keep changing before a clone of any moment of it is recorded.
 const MaxChanging = 5 * time.Second
 
-// A motion is that of a path which no look finds at rest.
+// A changingFile is one that changes during every inspection.
 type changingFile struct {
 	since     time.Time
-	until     time.Time // no look before could find it at rest
-	truncated time.Time // since when its writer has it truncated and open; zero: he has not
+	until     time.Time // an earlier inspection would be in vain
+	truncated time.Time // since when it is truncated and open; zero: it is not
 }
 
-// stillMoves notes that a look did not find a path at rest.
+// stillChanging notes that an inspection was put off because the file is being written.
 func (in *inspector) stillChanging(now time.Time, s InspectResult) {
 	p, wait := s.Task.Path, s.Later
 	m, ok := in.changing[p]
@@ -70,25 +71,25 @@ func (in *inspector) stillChanging(now time.Time, s InspectResult) {
 	}
 }
 
-// ahead is how far a ctime lies in the future that a clock gave before it was put
-// back, and not a change while the look began.
+// clockSetBack is how far in the future a ctime must lie to mean that the clock was set back, and
+// not that the file changed as the inspection began.
 const clockSetBack = 2 * time.Second
 
-// lookAgain asks for another look at what was seen within a tick of its change: a
-// second change within the same tick would not show in ctime. Where ctime lies ahead,
-// any change shows, and no number of looks would settle it: scans do what is left.
+// recheckUnsettled inspects p again if it was inspected within a clock tick of its change: a second
+// change in the same tick would not alter ctime. If ctime lies in the future, any change alters it
+// and no inspection would settle it, so the path is left to scans.
 func (in *inspector) recheckUnsettled(now time.Time, p signature.Path, stat signature.Stat) {
 	if !withoutSecondLook && !stat.Settled() && stat.CTime < stat.Inspected+int64(clockSetBack) {
 		rest := 2 * stat.Tick()
 		if in.Backlog() > longBacklog {
-			rest = max(rest, time.Second) // what others wait for goes first
+			rest = max(rest, time.Second) // new changes go first
 		}
 		in.markDirty(p, now.Add(rest))
 	}
 }
 
-// quiesce notes that nothing beneath a folder changes any more until told otherwise:
-// what waits for a look there is looked at now, however hot it was.
+// quiesce notes whether a folder is free of writers. While it is, dirty paths beneath it are
+// inspected without delay.
 func (in *inspector) quiesce(ev Quiesce) {
 	if !ev.On {
 		delete(in.quiesced, ev.Folder)
@@ -102,7 +103,7 @@ func (in *inspector) quiesce(ev Quiesce) {
 	}
 }
 
-// quiet tells whether p lies in what was quiesced.
+// isQuiesced reports whether p lies in a quiesced folder.
 func (in *inspector) isQuiesced(p signature.Path) bool {
 	for dir := range in.quiesced {
 		if dir == "" || p == dir || p.In(dir) {
@@ -112,17 +113,17 @@ func (in *inspector) isQuiesced(p signature.Path) bool {
 	return false
 }
 
-// Most programs save by truncating the file and writing it anew. That moment is no change
-// yet: sent, it would take the old content from the peers before the new one is there, and
-// for good if that never comes.
+// Most programs save by truncating a file and writing it anew. The truncated state is no change
+// yet. If it were sent, the peers would lose the old content before the new one exists, and for
+// good if that never comes.
 
-// TruncatedFor is how long a file whose writer has truncated it, and keeps it open, shows
-// no change: a log that is rotated by copytruncate is never closed.
+// TruncatedFor is how long a file may be truncated and open before that counts as a change. A log
+// that is rotated by copytruncate is never closed.
 const TruncatedFor = 30 * time.Second
 
-// Rewritten tells whether a look may have met a file between its truncation and its close, so
-// that it counts only if nobody has the file open for writing. Before the look, when sig tells
-// nothing, it does so of a file that was found truncated before.
+// Rewritten reports whether the file may be between its truncation and its close. If so, the
+// inspection counts only if nobody has the file open for writing. With an empty sig, before the
+// inspection, it reports whether the file was found truncated earlier.
 func (t InspectTask) Rewritten(sig signature.Signature) bool {
 	if t.Quiet || t.Truncated >= TruncatedFor || withoutRewriting {
 		return false
@@ -130,7 +131,7 @@ func (t InspectTask) Rewritten(sig signature.Signature) bool {
 	return t.Truncated > 0 || t.OnDisk.Type == signature.File && sig.Type == signature.File && sig.Size < t.OnDisk.Size
 }
 
-// RewriteRest is how long to wait before another look: its close need make no event.
+// RewriteRest is how long to wait before the next inspection, since the close may cause no event.
 func (t InspectTask) RewriteRest() time.Duration {
 	return min(max(20*time.Millisecond, t.Truncated/8), time.Second, max(TruncatedFor-t.Truncated, 1))
 }

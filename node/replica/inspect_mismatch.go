@@ -6,27 +6,24 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// An index and a disk are adrift where one of them was put back to an earlier state
-// without the other. What the index says of the disk holds then for those paths alone
-// whose stat mark proves it; of all others it is forgotten. So nothing that is absent was
-// deleted here, and what stands there replaces nothing: it is held if it is what others
-// list, and otherwise a change of its own, in conflict with theirs.
+// Index and disk mismatch if one was rolled back without the other. The owner detects that and says
+// so in Start.Mismatch. What the index says of the disk then counts only where the stat proves it,
+// and is forgotten elsewhere. So an absent path is no deletion, and a present one replaces nothing:
+// it is applied if it equals the winning version, and otherwise a new sibling.
 //
-// On a disk that was put back, what is as old as that has lost already: it makes no
-// version, goes into the conflict store, and leaves its place to what is listed, if
-// anything is. That holds for what no look could find yet when all else was looked through
-// until one does.
+// If it is the disk that was rolled back, files from before the rollback have lost already. They
+// make no version, go into the conflict store, and give way to the winning version, if there is
+// one. That also holds for paths which could be inspected only after the first scan.
 
-// PutBack is how a disk that was put back to an earlier state stands with its index. That
-// state is no older than since, and the tree was last known to fit the index at when, both in
-// nanoseconds since 1970. What others made was dated by their clocks, which may be ahead:
-// whatever the index lists is no younger than what stands there.
+// PutBack returns the Mismatch for a disk that was rolled back to a state no older than since. The
+// disk was last known to fit the index at when. All times are nanoseconds since 1970. Peers' clocks
+// may be ahead, so when is raised to the latest stamp in the index.
 //
-// A stat mark proves that nothing has changed after it was taken. A state between two changes
-// within one tick has the same mark as that after both, so where the disk may be as it was
-// then, the mark is taken for one that has not settled.
+// A stat proves that nothing changed after it was taken, but the state between two changes within
+// one tick has the same stat as the state after both. Where the disk may be back at such a state,
+// PutBack makes the stat unsettled.
 //
-// WINDOW: a clock that was put back after since hides such a change.
+// WINDOW: a clock that was set back after since hides such a change.
 func PutBack(ix Index, since, when, now int64) signature.Mismatch {
 	var between []signature.Path
 	ix.Ascend("", func(r signature.Record) bool {
@@ -46,23 +43,23 @@ func PutBack(ix Index, since, when, now int64) signature.Mismatch {
 	return signature.Mismatch{Is: true, Old: when}
 }
 
-// A drift is that, and how far the disk was gone through: folders by a scan, and single
-// paths by looks and applies.
+// mismatch mismatch tracks how much of the disk has been checked: folders by the scan, single paths
+// by inspections and applies.
 type mismatch struct {
 	signature.Mismatch
 	folders, paths map[signature.Path]bool
-	late           map[signature.Path]bool // the last look there has failed, or none has answered
-	resumed        bool                    // an earlier life has looked all else through
+	late           map[signature.Path]bool // paths whose inspection failed or did not answer during the first scan
+	resumed        bool                    // the first scan was completed before the restart
 }
 
 func newMismatch(a signature.Mismatch) mismatch {
 	return mismatch{a, map[signature.Path]bool{}, map[signature.Path]bool{}, map[signature.Path]bool{}, !a.Is}
 }
 
-// Mismatch is what a later life must go on with.
+// Mismatch returns what must be saved for Start.Mismatch.
 func (c *Core) Mismatch() signature.Mismatch { return c.inspector.mismatch.Mismatch }
 
-// doubts tells whether what the index says of the disk at p is not proven yet.
+// unproven reports whether the index may still be wrong about the disk at p.
 func (d *mismatch) unproven(p signature.Path) bool {
 	if !d.Is || d.paths[p] || withoutDrift {
 		return false
@@ -71,7 +68,7 @@ func (d *mismatch) unproven(p signature.Path) bool {
 	return !d.folders[parent]
 }
 
-// proven notes that the index says what the disk shows at p.
+// prove notes that the index is right about the disk at p.
 func (d *mismatch) prove(p signature.Path) {
 	delete(d.late, p)
 	if d.Is {
@@ -79,8 +76,8 @@ func (d *mismatch) prove(p signature.Path) {
 	}
 }
 
-// sight takes in that the disk does not show at p what the index says, and where that is no
-// folder, that nothing is beneath.
+// disprove handles a path at which the disk differs from the index. Unless a folder is there,
+// everything beneath it is absent too.
 func (in *inspector) disprove(p signature.Path, is signature.Type) {
 	if !in.mismatch.Is {
 		return
@@ -102,6 +99,7 @@ func (in *inspector) disprove(p signature.Path, is signature.Type) {
 	}
 }
 
+// forgetOnDisk forgets what a record says of the disk.
 func (in *inspector) forgetOnDisk(r signature.Record) {
 	in.mismatch.paths[r.Path] = true
 	if r.Applied != (signature.Applied{}) || r.OnDisk.Exists() {
@@ -110,7 +108,7 @@ func (in *inspector) forgetOnDisk(r signature.Record) {
 	}
 }
 
-// passed takes in that a scan has gone through a folder.
+// proveFolder checks the records of a scanned folder against the disk.
 func (in *inspector) proveFolder(ev Scanned, present map[signature.Path]bool) {
 	if !in.mismatch.Is {
 		return
@@ -133,9 +131,9 @@ func (in *inspector) proveFolder(ev Scanned, present map[signature.Path]bool) {
 	in.mismatch.folders[ev.Folder] = true
 }
 
-// outdated takes in what stands on a disk that was put back, and is as old as that. A folder
-// of whose facts nothing listed tells is not, where something newer in it is: it is minted
-// with that.
+// rejectRolledBack reports whether what was found came back with a rolled-back disk, and if so
+// notes it without making a version. The exception is a folder that has a newer child and whose
+// metadata no version has: it is recorded with the child.
 func (in *inspector) rejectRolledBack(r signature.Record, found signature.Inspection, fx *Effects) bool {
 	if !in.isRolledBack(r.Path, found) || r.Applied != (signature.Applied{}) || withoutOutdated {
 		return false
@@ -148,10 +146,10 @@ func (in *inspector) rejectRolledBack(r signature.Record, found signature.Inspec
 	return true
 }
 
-// cameBack tells whether what a look has found at p came with a disk that was put back.
+// isRolledBack reports whether what was found at p came back with a rolled-back disk.
 //
-// WINDOW: in a later life, what was copied back file by file and no look could find before
-// passes for changed: nothing tells it from what was copied there between the two lives.
+// WINDOW: after a restart, a file that was copied back and could not be inspected before counts as
+// changed. Nothing tells it from a file that was copied there while the node was stopped.
 func (in *inspector) isRolledBack(p signature.Path, found signature.Inspection) bool {
 	d := &in.mismatch
 	switch {
@@ -163,20 +161,19 @@ func (in *inspector) isRolledBack(p signature.Path, found signature.Inspection) 
 	return d.late[p] && !withoutLate
 }
 
-// changedAfter tells whether what stands there was changed here after that. A write gives both
-// times by the clock of this node. An mtime beyond ctime was given by another, which may be
-// ahead, and came with an apply or with the disk; ctime alone is new where a disk was put back
-// file by file.
+// changedAfter reports whether what was found was written on this node after old. A write sets
+// mtime and ctime by our clock. An mtime beyond ctime is from another clock, and came with an apply
+// or with the disk. A new ctime alone means that the disk was restored file by file.
 //
-// WINDOW: there, what users elsewhere dated after that themselves passes for changed once the
-// clock has got further.
+// WINDOW: on such a disk, a file that a user elsewhere gave an mtime after old counts as changed
+// once our clock has passed that mtime.
 func changedAfter(found signature.Inspection, old int64) bool {
-	moving := found.Stat.CTime == 0 // and this is a moment of it
+	moving := found.Stat.CTime == 0 // a clone of a changing file has no ctime
 	return found.Sig.MTime > old && (moving || found.Sig.MTime <= found.Stat.CTime)
 }
 
-// driftEnds lets an index that was adrift count again, once the disk was looked through. What
-// came with a disk that was put back, and no look could find yet, is as old as before.
+// endMismatch trusts the index again once the first scan is complete. Paths that could not be
+// inspected yet are still suspected of being rolled back.
 func (in *inspector) endMismatch(now time.Time, fx *Effects, wake *wakeup) {
 	d, left := &in.mismatch, in.firstScan.left
 	if d.Mismatch == (signature.Mismatch{}) || in.inFirstScan(now, wake) {

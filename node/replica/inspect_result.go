@@ -7,8 +7,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// looked takes in what looks found: what exists before what is gone, and a folder
-// only together with its own folder.
+// inspected handles a batch of results. Paths that exist come before those that vanished, so that a
+// rename records its new name first.
 func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 	usable := make(map[signature.Path]signature.Inspection, len(ev.Results))
 	for i, s := range ev.Results {
@@ -59,7 +59,7 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 		default:
 			in.foundPresent(now, s, usable, fx)
 		}
-		if failed := in.pending.retry[p]; !in.echo.overtaken(s) && !(failed.inspection && failed.kind == NoParent) { // else nothing was taken in
+		if failed := in.pending.retry[p]; !in.echo.overtaken(s) && !(failed.inspection && failed.kind == NoParent) { // otherwise it does not count as inspected
 			in.firstScan.done(now, p)
 		}
 	}
@@ -72,7 +72,7 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 	}
 }
 
-// answeredLook takes a look out of those that are under way.
+// answered counts one inspection of p as no longer running.
 func (in *inspector) answered(p signature.Path) {
 	delete(in.points.rereads, p)
 	if in.running[p]--; in.running[p] <= 0 || withoutCountedLooks {
@@ -80,14 +80,15 @@ func (in *inspector) answered(p signature.Path) {
 	}
 }
 
-// found takes in something that stands at a path.
+// foundPresent handles a path at which something exists, and records a change unless it is an echo.
+// usable has the valid results of the same batch.
 func (in *inspector) foundPresent(now time.Time, s InspectResult, usable map[signature.Path]signature.Inspection, fx *Effects) {
 	p, found := s.Task.Path, s.Found
 	r, at := in.get(p), in.changedAt(now, s)
 	delete(in.vanished, p)
 	delete(in.hintedAt, p)
 	if found.Sig.Type == signature.Folder && r.OnDisk.Type == signature.Folder && (in.vanishedFolders[p] || r.Stat.Ino != found.Stat.Ino || r.Stat.Dev != found.Stat.Dev) {
-		in.scan(p) // it has come anew: what was in the one before it went with that
+		in.scan(p) // the folder was replaced, and its children with it
 	}
 	delete(in.vanishedFolders, p)
 	stood, folder := folderOnDisk(r) && !r.Applied.Version.Dot.IsZero(), r.OnDisk.Type == signature.Folder
@@ -97,17 +98,17 @@ func (in *inspector) foundPresent(now time.Time, s InspectResult, usable map[sig
 			in.recordAbsentBeneath(now, at, p, s.Task.gen, fx)
 		}
 		if r = in.get(p); s.bare && !stood && r.Applied.Form == signature.Implied && !r.Applied.Version.Sig.Exists() {
-			// What was minted in it just now alone implies it. No peer need know its facts: the
-			// tombstone that keeps them here may be gone there. It is not while the folder it
-			// has replaced is held here.
+			// Only the children recorded just now imply this folder. The peers may have pruned the
+			// tombstone that keeps its metadata, so record it. They cannot have while the folder
+			// that the tombstone replaced is still applied here.
 			in.recorder.record(now, at, r, found, found.Sig, fx)
 		}
 		return
 	}
 	_, may := in.units.authority(p)
 	if q, ok := p.Parent(); ok && in.recorder.mayAuthor() && may == Author && !in.folderIsReady(q, usable) {
-		// A new folder is minted with its first child. If ours vanished meanwhile,
-		// the next look at both will say so.
+		// A new folder is recorded with its first child. If it vanished meanwhile, the next
+		// inspection of both will find that.
 		delete(in.changing, p)
 		in.failed(now, p, NoParent, "its folder could not be looked at", nil, signature.Tick)
 		in.markDirty(q, in.pending.retry[p].at)
@@ -137,9 +138,9 @@ func (in *inspector) foundPresent(now time.Time, s InspectResult, usable map[sig
 	in.recheckUnsettled(now, p, found.Stat)
 }
 
-// standing tells whether p is held and listed as a folder, or will be once the looks at hand
-// are taken in. Held alone is not enough: its removal may be under way, since others list
-// nothing there any more, and what is minted in it would be listed without it.
+// folderIsReady reports whether p is a recorded folder, or will be after this batch. Being on the
+// disk is not enough: the folder may have no version left and be about to be removed, and a child
+// would then be recorded without it.
 func (in *inspector) folderIsReady(p signature.Path, usable map[signature.Path]signature.Inspection) bool {
 	for ok := !withoutParents; ok && !in.isRecordedFolder(p); p, ok = p.Parent() {
 		found, inspected := usable[p]
@@ -150,7 +151,8 @@ func (in *inspector) folderIsReady(p signature.Path, usable map[signature.Path]s
 	return true
 }
 
-// vanished takes in that nothing stands at a path.
+// foundAbsent handles a path at which nothing exists, and records a deletion unless it is an echo
+// or may be a rename.
 func (in *inspector) foundAbsent(now time.Time, s InspectResult, fx *Effects) {
 	p, at := s.Task.Path, in.changedAt(now, s)
 	in.succeeded(p)
@@ -162,13 +164,13 @@ func (in *inspector) foundAbsent(now time.Time, s InspectResult, fx *Effects) {
 		delete(in.hintedAt, p)
 		in.recorder.forgetPostponed(p)
 		if folder {
-			in.recordAbsentBeneath(now, at, p, s.Task.gen, fx) // no scan comes there any more, and perhaps no apply
+			in.recordAbsentBeneath(now, at, p, s.Task.gen, fx) // no scan will reach them, and perhaps no apply
 		}
 		return
 	}
 	if !s.Task.Final && !in.movedAway(r) {
-		// Perhaps renamed: its new name first, so that its content is known
-		// to be there before its old name goes.
+		// It may have been renamed. Record the new name first, so that the peers still have the
+		// content when they learn of it.
 		if _, ok := in.vanished[p]; !ok {
 			in.vanished[p] = now
 		}
@@ -187,7 +189,8 @@ func (in *inspector) foundAbsent(now time.Time, s InspectResult, fx *Effects) {
 	}
 }
 
-// vanishBeneath takes in that p is no folder since a time, so that nothing can be beneath it.
+// recordAbsentBeneath records the deletion of everything beneath p, which stopped being a folder at
+// the given time.
 func (in *inspector) recordAbsentBeneath(now time.Time, at int64, p signature.Path, gen uint64, fx *Effects) {
 	var beneath []signature.Record
 	in.ix.Ascend(p, func(r signature.Record) bool {
@@ -208,7 +211,7 @@ func (in *inspector) recordAbsentBeneath(now time.Time, at int64, p signature.Pa
 	}
 }
 
-// lookFailed notes why a path cannot be looked at.
+// failed notes why p cannot be inspected, and schedules another try.
 func (in *inspector) failed(now time.Time, p signature.Path, kind Outcome, why string, err error, wait time.Duration) {
 	in.pending.setRetry(now, p, kind, why, err, wait)
 	s := in.pending.retry[p]
@@ -220,7 +223,7 @@ func (in *inspector) failed(now time.Time, p signature.Path, kind Outcome, why s
 	}
 }
 
-// lookWorked forgets that a look failed; why an apply failed stays.
+// succeeded forgets a failed inspection of p. A failed apply is still remembered.
 func (in *inspector) succeeded(p signature.Path) {
 	delete(in.changing, p)
 	delete(in.mismatch.late, p)
@@ -229,8 +232,8 @@ func (in *inspector) succeeded(p signature.Path) {
 	}
 }
 
-// RenamedFrom returns the record of another name that had the file with mark m, of the same size
-// and mtime. It is the zero record if there is none.
+// RenamedFrom returns the record of another name that had the same inode, size and mtime, or the
+// zero record.
 func (c *Core) RenamedFrom(p signature.Path, stat signature.Stat) (was signature.Record) {
 	c.links.sameInode(p, stat, func(q signature.Record) bool {
 		if q.OnDisk.Type == signature.File && stat.Links == 1 && q.Stat.Size == stat.Size && q.Stat.MTime == stat.MTime {
@@ -241,9 +244,10 @@ func (c *Core) RenamedFrom(p signature.Path, stat signature.Stat) (was signature
 	return was
 }
 
-// movedAway tells whether a large file that has vanished was found under its new name already. Its
-// deletion need not wait then: in one cut with the new name, it lets the peers move their file
-// and not copy it. A small file waits in any case, since editors rename one and write it anew.
+// movedAway reports whether a large file that vanished was already found under its new name. Its
+// deletion need not wait then: in one changeset with the new name, it lets the peers move their
+// file instead of copying it. A small file always waits, since editors rename one and write it
+// anew.
 func (in *inspector) movedAway(r signature.Record) bool {
 	return r.OnDisk.Size >= largeFile && in.RenamedFrom(r.Path, r.Stat).OnDisk.SameContent(r.OnDisk)
 }

@@ -18,7 +18,8 @@ func (in *inspector) scan(p signature.Path) {
 	in.scans = append(in.scans, p)
 }
 
-// scannedFolder compares a folder's names with what is remembered of them.
+// scannedFolder marks the names of a folder dirty whose stat differs from the index, or that have
+// vanished.
 func (in *inspector) scannedFolder(now time.Time, ev Scanned) {
 	present := make(map[signature.Path]bool, len(ev.Entries))
 	for _, e := range ev.Entries {
@@ -39,32 +40,33 @@ func (in *inspector) scannedFolder(now time.Time, ev Scanned) {
 	})
 }
 
-// A node whose index knows nothing of its disk fetches nothing before the disk was
-// looked through: what is wanted may stand here already, under its own name. Nor does it
-// apply anything: were it killed meanwhile, what stood there all along would pass for
-// what a user made of that. What can never be looked at must not hold that up for ever: a
-// log that is always being written or a file that cannot be read has been looked at once
-// all the same, and holds up its own path alone.
+// If the index knows nothing of the disk, the node neither fetches nor applies before its first
+// scan is complete. A wanted content may be here already. And after a crash during an apply, a file
+// that was there all along would look like a user's change of what was applied.
+//
+// One attempt to inspect a path is enough: a file that is unreadable or always being written delays
+// its own path only.
 
-// unseenWait is how long nothing may come of the looks that are waited for: one that
-// hangs costs no more than contents that would not have had to travel.
+// firstScanTimeout ends the first scan if no inspection answers for so long. The only cost is that
+// some contents travel needlessly.
 const firstScanTimeout = 5 * time.Minute
 
-// An unseen disk is one that was not looked through yet.
+// firstScan is the progress of the first scan.
 type firstScan struct {
 	running  bool
-	scanned  bool                    // all of it, once
-	left     map[signature.Path]bool // what was to be looked at then, and was not since
-	advanced time.Time               // when the last of those was looked at
+	scanned  bool                    // all folders were read
+	left     map[signature.Path]bool // paths that were dirty then, and not inspected since
+	advanced time.Time               // when left last shrank
 }
 
-// Unscanned tells whether something may stand on the disk of which the index does not tell: a
-// later life must go on with that.
+// Unscanned reports whether the disk may have files that the index does not know. It must be saved
+// for Start.Unscanned.
 func (c *Core) Unscanned() bool {
 	return c.inspector.firstScan.running || len(c.recorder.postponed) > 0
 }
 
-// scannedAll takes in that a scan of the whole tree has ended.
+// scannedAll handles the end of a scan of the whole tree. The first scan still waits for the
+// inspections that it caused.
 func (in *inspector) scannedAll(now time.Time) {
 	u := &in.firstScan
 	if !u.running || u.scanned {
@@ -77,13 +79,13 @@ func (in *inspector) scannedAll(now time.Time) {
 	for p := range in.dirty.at {
 		_, moves := in.changing[p]
 		_, hot := in.hot[p]
-		if !moves && !hot && !in.pending.retry[p].inspection { // those have been looked at
+		if !moves && !hot && !in.pending.retry[p].inspection { // those were inspected once
 			u.left[p] = true
 		}
 	}
 }
 
-// saw notes that a path was looked at, whatever came of it, or never will be.
+// done notes that p was inspected, with whatever result, or never will be.
 func (u *firstScan) done(now time.Time, p signature.Path) {
 	if u.left[p] {
 		delete(u.left, p)
@@ -91,7 +93,7 @@ func (u *firstScan) done(now time.Time, p signature.Path) {
 	}
 }
 
-// looksThrough tells whether the disk is still being looked through for the first time.
+// inFirstScan reports whether the first scan is still running, and ends it when it is complete.
 func (in *inspector) inFirstScan(now time.Time, wake *wakeup) bool {
 	u := &in.firstScan
 	switch due := u.advanced.Add(firstScanTimeout); {
@@ -107,8 +109,8 @@ func (in *inspector) inFirstScan(now time.Time, wake *wakeup) bool {
 	return false
 }
 
-// unfound tells whether something may stand at a path of which the index knows nothing, as
-// the last look at it has failed.
+// neverInspected reports whether something unknown to the index may exist at p, because its last
+// inspection failed.
 func (in *inspector) neverInspected(p signature.Path) bool {
 	return !withoutFindFirst && in.pending.retry[p].inspection && in.get(p).Applied.Form == signature.Nothing
 }

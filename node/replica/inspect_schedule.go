@@ -9,13 +9,12 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A schedule is a set of paths, each of which is due at some time. A path only ever
-// moves to an earlier time. What is due is found in byte order, without the others
-// being gone through.
+// A schedule is a set of paths, each due at some time, which can only be brought forward. It yields
+// the due paths in byte order without visiting the others.
 type schedule struct {
 	at    map[signature.Path]time.Time
 	ready *btree.BTreeG[signature.Path] // found due
-	rest  deadlines                     // the others, and what at tells to be out of date
+	rest  deadlines                     // the others, and stale entries that differ from at
 }
 
 func newSchedule() *schedule {
@@ -51,8 +50,8 @@ func (s *schedule) drop(p signature.Path) {
 	}
 }
 
-// due yields what is due, and returns when the first of the others is; zero if none.
-// Nothing may be added or dropped meanwhile.
+// due yields the due paths, and returns when the next one is due, or zero. yield must not change
+// the schedule.
 func (s *schedule) due(now time.Time, yield func(signature.Path) bool) (next time.Time) {
 	for len(s.rest) > 0 {
 		m := s.rest[0]
@@ -74,7 +73,7 @@ type deadline struct {
 	path signature.Path
 }
 
-// moments are a heap, the earliest on top.
+// deadlines is a heap with the earliest on top.
 type deadlines []deadline
 
 func (h deadlines) Len() int           { return len(h) }

@@ -7,6 +7,10 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
+// Hard links. A version without a group forms its own, named by its dot. So a new link to a file is
+// a single version, which names the dot of the file's version. Two paths are mates, and must be
+// linked, if their winning versions have the same group and equal signatures.
+
 // The linkTracker knows which paths are, and which must be, links of one file.
 type linkTracker struct {
 	*Core
@@ -21,11 +25,6 @@ func newLinkTracker(c *Core) *linkTracker {
 
 // An inode on one of the disks of a tree.
 type inode struct{ dev, ino uint64 }
-
-// Hard links. A version without a group forms one of its own, named by its own
-// dot: so a further link of a file is one version, which names the dot of the
-// file's. Two paths are linked if what is shown first at both is of one group and
-// has equal facts.
 
 // groupName is the group that a version belongs to.
 func groupName(v signature.Version) signature.Dot {
@@ -42,8 +41,7 @@ func namedGroup(r signature.Record) signature.Dot {
 	return r.Versions[0].Sig.Group
 }
 
-// regroup notes which paths name a group. It is kept for those alone: most files
-// have one name.
+// regroup updates the groups when a record changes.
 func (li *linkTracker) regroup(was, is signature.Record) {
 	if g := namedGroup(was); !g.IsZero() {
 		if delete(li.groups[g], was.Path); len(li.groups[g]) == 0 {
@@ -62,7 +60,7 @@ func (li *linkTracker) regroup(was, is signature.Record) {
 	}
 }
 
-// sameInode yields the other paths that showed the inode of m at their last look.
+// sameInode yields the paths other than p that had this inode at their last inspection.
 func (li *linkTracker) sameInode(p signature.Path, stat signature.Stat, yield func(signature.Record) bool) {
 	li.ix.ByInode(stat.Dev, stat.Ino, func(q signature.Path) bool {
 		if q == p {
@@ -76,12 +74,12 @@ func (li *linkTracker) sameInode(p signature.Path, stat signature.Stat, yield fu
 	})
 }
 
-// inGroup yields the paths whose first version is of a group, but p: those that
-// name it, in order, and the one whose dot it is.
+// inGroup yields the paths other than p whose winning version belongs to a group: those that name
+// it, in order, then the one whose dot it is.
 func (li *linkTracker) inGroup(p signature.Path, group signature.Dot, yield func(signature.Record) bool) {
 	members := li.groups[group]
 	if len(members) == 0 {
-		return // whose dot it is stands alone
+		return // no path names the group
 	}
 	for _, q := range slices.Sorted(maps.Keys(members)) {
 		if q != p && !yield(li.get(q)) {
@@ -97,7 +95,7 @@ func (li *linkTracker) inGroup(p signature.Path, group signature.Dot, yield func
 	})
 }
 
-// mates yields the other paths that shall be linked with what is shown first at p.
+// mates yields the other paths that must be linked with the target of p.
 func (li *linkTracker) mates(p signature.Path, t target, yield func(signature.Record) bool) {
 	li.inGroup(p, groupName(t.Version), func(r signature.Record) bool {
 		qt, ok := li.targetOf(r)
@@ -108,7 +106,7 @@ func (li *linkTracker) mates(p signature.Path, t target, yield func(signature.Re
 	})
 }
 
-// hasMates tells whether another path lists that group first.
+// hasMates reports whether a group has a path other than p.
 func (li *linkTracker) hasMates(p signature.Path, group signature.Dot) bool {
 	found := false
 	li.inGroup(p, group, func(signature.Record) bool {
@@ -118,13 +116,13 @@ func (li *linkTracker) hasMates(p signature.Path, group signature.Dot) bool {
 	return found
 }
 
-// groupOf says which group a name of a file with several links belongs to. A name
-// still on the inode of its last look stays where it is, unless another name was
-// found there in this very state: two groups on one inode would be links on this
-// disk alone. A new name, or one moved to another inode, takes the group of the name
-// that was seen there last: one seen before it may have left unseen. None is of a group
-// of which another name shows the very same on an inode of its own: records would link
-// the two, and this disk does not.
+// groupOf returns the group for a name of a file with several links:
+//   - A name that kept its inode keeps its group, unless another name was inspected at the same
+//     ctime. Two groups on one inode would be linked on this disk only.
+//   - A name that is new on the inode takes the group of the name inspected last. Earlier ones may
+//     have left unnoticed.
+//   - If the group has an equal file on another inode, the name gets no group. The peers would link
+//     what this disk does not.
 func (li *linkTracker) groupOf(r signature.Record, found signature.Inspection) signature.Dot {
 	var group signature.Dot
 	stays := r.Applied.Form == signature.Plain && r.OnDisk.Type == found.Sig.Type && r.Stat.Ino == found.Stat.Ino && r.Stat.Dev == found.Stat.Dev
@@ -135,7 +133,7 @@ func (li *linkTracker) groupOf(r signature.Record, found signature.Inspection) s
 	li.sameInode(r.Path, found.Stat, func(q signature.Record) bool {
 		switch {
 		case q.Applied.Form != signature.Plain || q.Applied.Version.Dot.IsZero():
-		case stays && (q.Stat.CTime != found.Stat.CTime || li.pending.all[q.Path] != nil): // or it is about to leave
+		case stays && (q.Stat.CTime != found.Stat.CTime || li.pending.all[q.Path] != nil): // inspected at another time, or about to leave
 		case withoutJoining:
 		case last.Path == "" || q.Stat.CTime > last.Stat.CTime || q.Stat.CTime == last.Stat.CTime && q.Path < last.Path:
 			last, group = q, groupName(q.Applied.Version)
@@ -148,8 +146,7 @@ func (li *linkTracker) groupOf(r signature.Record, found signature.Inspection) s
 	return group
 }
 
-// matesElsewhere tells whether a path that would be linked with what was found at p, were
-// that of the group, stands on another inode.
+// matesElsewhere reports whether p, as part of the group, would have a mate on another inode.
 func (li *linkTracker) matesElsewhere(p signature.Path, group signature.Dot, l signature.Inspection) bool {
 	if group.IsZero() || withoutApart {
 		return false
@@ -158,7 +155,7 @@ func (li *linkTracker) matesElsewhere(p signature.Path, group signature.Dot, l s
 	apart := func(q signature.Path) bool {
 		r := li.get(q)
 		t, ok := li.targetOf(r)
-		// What a disk with coarse times shows alike is minted alike (asShown).
+		// Signatures that a coarse disk makes equal are recorded as equal (restoreMetadata).
 		found = q != p && ok && t.Form == signature.Plain && (t.Sig == l.Sig || r.OnDisk == l.Sig) && groupName(t.Version) == group && isApplied(r, t) &&
 			(r.Stat.Ino != l.Stat.Ino || r.Stat.Dev != l.Stat.Dev)
 		return !found
@@ -172,9 +169,9 @@ func (li *linkTracker) matesElsewhere(p signature.Path, group signature.Dot, l s
 	return found
 }
 
-// regrouped tells whether a name whose facts are as shown has joined or left a
-// group: it stands on another inode than at its last look, and one of the two has
-// or had other names; or a name of another group has come to its inode.
+// regrouped reports whether an otherwise unchanged name has joined or left a group. Either its
+// inode changed and the old or new one has other names, or a name of another group has come to its
+// inode.
 func (li *linkTracker) regrouped(r signature.Record, found signature.Inspection, group signature.Dot) bool {
 	if withoutRegrouping || !found.Sig.Linkable() {
 		return false
@@ -189,8 +186,8 @@ func (li *linkTracker) regrouped(r signature.Record, found signature.Inspection,
 	return group != was
 }
 
-// linkedRight tells whether what stands at p with mark m has the links that
-// the target asks for: those held on one inode with it, and no stranger on it.
+// linkedRight reports whether an inode has the links that the target asks for: all applied mates,
+// and no name of another group.
 func (li *linkTracker) linkedRight(r signature.Record, t target, stat signature.Stat) bool {
 	right := true
 	if withoutLinkedRight || stat.Links <= 1 && len(li.groups[groupName(t.Version)]) == 0 {
@@ -218,10 +215,9 @@ func (li *linkTracker) linkedRight(r signature.Record, t target, stat signature.
 	return right
 }
 
-// strangers tells whether a name shares its inode with one that is not to be
-// linked with it: then a change in place would change the other. That the other
-// is to follow is not enough: until its own version is here, a look would take
-// our change for a user's.
+// strangers reports whether a name shares its inode with one that is no mate, which a change in
+// place would change too. That the other name will follow later is not enough: until its version
+// arrives, an inspection would take our change for a user's.
 func (li *linkTracker) strangers(r signature.Record, t target) bool {
 	strange := false
 	li.sameInode(r.Path, r.Stat, func(q signature.Record) bool {
@@ -232,7 +228,7 @@ func (li *linkTracker) strangers(r signature.Record, t target) bool {
 	return strange
 }
 
-// reachesOutside tells whether a change in place would give other rights to a file that has names
+// reachesOutside reports whether a change in place would give other rights to a file that has names
 // which the index does not know. A user may have linked somebody else's file into the tree.
 func (li *linkTracker) reachesOutside(r signature.Record, t target) bool {
 	rights := t.Sig.Metadata
@@ -241,7 +237,7 @@ func (li *linkTracker) reachesOutside(r signature.Record, t target) bool {
 	}
 	known := uint32(1)
 	li.sameInode(r.Path, r.Stat, func(q signature.Record) bool {
-		if q.Stat.CTime == r.Stat.CTime { // else the two were not seen at one time, and may be one name
+		if q.Stat.CTime == r.Stat.CTime { // otherwise the two may be one name, before and after a rename
 			known++
 		}
 		return true
@@ -249,8 +245,8 @@ func (li *linkTracker) reachesOutside(r signature.Record, t target) bool {
 	return known < r.Stat.Links
 }
 
-// lookAtLinks asks for looks at the other names of an inode that changed: a write
-// through one name gives no event for the others.
+// inspectOthers has the other names of a changed inode inspected. A write through one name causes
+// no event for the others.
 func (li *linkTracker) inspectOthers(p signature.Path, stat signature.Stat) {
 	li.sameInode(p, stat, func(q signature.Record) bool {
 		if q.Stat.CTime != stat.CTime {
@@ -260,8 +256,8 @@ func (li *linkTracker) inspectOthers(p signature.Path, stat signature.Stat) {
 	})
 }
 
-// leftInode asks for looks at the other names of an inode that p no longer names:
-// its ctime has moved, and a mark that does not match serves nobody.
+// leftInode has the remaining names of an inode inspected after p left it. Their ctime has changed,
+// and a file with a stale stat cannot be served.
 func (li *linkTracker) leftInode(p signature.Path, was, is signature.Stat) {
 	if was.Ino == 0 || was.Ino == is.Ino && was.Dev == is.Dev {
 		return
@@ -272,8 +268,8 @@ func (li *linkTracker) leftInode(p signature.Path, was, is signature.Stat) {
 	})
 }
 
-// relink has names linked anew that hold what is listed for them, and were parted from
-// their links while something else was.
+// relink has those names of a unit applied again whose version is right, but whose links were
+// broken while another version was winning.
 func (li *linkTracker) relink(name string) {
 	if withoutRelink {
 		return

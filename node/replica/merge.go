@@ -8,7 +8,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// cutIn takes in a whole cut: its listings and, with them, its knowledge.
+// mergeChangeset merges a peer's versions and version vector into the index, all or nothing.
 func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	c.count.ChangesetsMerged++
 	c.count.RecordsReceived += uint64(len(ev.Changeset.Paths))
@@ -56,9 +56,8 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	}
 }
 
-// mergeOrdinary merges a path that a cut names for what is new there. It may replace what
-// is alive, and leave nothing in its place only where tombstones that are gone can have
-// replaced both sides' versions.
+// mergeOrdinary merges a path that was sent because it has a new version. If a live path would be
+// left with no version at all, pruned tombstones must explain that; otherwise the path is disputed.
 func (c *Core) mergeOrdinary(now time.Time, from signature.NodeID, pv signature.PathVersions, cs signature.Changeset, pruned signature.VersionVector, fx *Effects) {
 	if r := c.get(pv.Path); isLive(r) && !c.units.splitBlocked(pv.Path) {
 		if versions, _ := c.merged(r, pv, cs.Known); len(versions) == 0 {
@@ -71,8 +70,7 @@ func (c *Core) mergeOrdinary(now time.Time, from signature.NodeID, pv signature.
 	c.mergePath(pv, cs.Known)
 }
 
-// mergeListing merges one path: a version stays if both list it, or if the side
-// that lacks it does not know it.
+// mergePath merges the versions of one path and writes its record.
 func (c *Core) mergePath(pv signature.PathVersions, theirs signature.VersionVector) {
 	r := c.get(pv.Path)
 	versions, news := c.merged(r, pv, theirs)
@@ -90,8 +88,8 @@ func (c *Core) mergePath(pv signature.PathVersions, theirs signature.VersionVect
 	}
 }
 
-// merged is what is listed for a path once l is taken in, and whether l brings
-// anything new.
+// merged returns the versions of a path after a merge, and whether any is new here. A version stays
+// if both sides have it, or if the side that lacks it does not know its dot.
 func (c *Core) merged(r signature.Record, pv signature.PathVersions, theirs signature.VersionVector) (versions []signature.Version, news bool) {
 	versions = make([]signature.Version, 0, len(r.Versions)+len(pv.Versions))
 	for _, v := range r.Versions {
@@ -116,9 +114,8 @@ func (c *Core) merged(r signature.Record, pv signature.PathVersions, theirs sign
 	return versions, news
 }
 
-// mergeWhole merges the leaves that a cut lists whole: what it does not name, its
-// sender does not list. What neither side can have superseded without the other's
-// knowing is not merged but disputed: a clone, a rollback or a bug.
+// mergeWhole merges the leaves that a changeset carries whole: a path that it omits has no version
+// at the sender. Differences that no history explains are disputed, not merged.
 func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cs signature.Changeset, pruned signature.VersionVector, units *unitMerge, fx *Effects) {
 	theirs := map[signature.Path]signature.PathVersions{}
 	for _, pv := range cs.Paths {
@@ -149,9 +146,9 @@ func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cs signature.Cha
 	}
 }
 
-// dropUnnamed drops what the sender of a cut knows and does not list, where the cut would
-// name it: tombstones have replaced it that are gone there and were never here. A floor
-// that we know explains nothing, for we know then what its tombstones replaced.
+// dropOmitted drops the versions that the sender knows and would have sent if it still had them.
+// They were replaced by tombstones that it pruned before we got them. If we know all that it
+// pruned, there are no such versions.
 func (c *Core) dropOmitted(cs signature.Changeset, units *unitMerge) {
 	if c.known.CoversAll(cs.Pruned) || withoutUnnamed {
 		return
@@ -176,10 +173,10 @@ func (c *Core) dropOmitted(cs signature.Changeset, units *unitMerge) {
 	}
 }
 
-// keepsOwn has a content kept that this disk alone has, for all we know, and that a tombstone
-// has replaced which is gone: a person may have forgone it while this node was no member. The
-// floor came with the knowledge of that tombstone, before which no member's word of what it has
-// landed covers a content that it never had.
+// keepUnshared flags our own content for the conflict store if a pruned tombstone replaced it and
+// no member is known to have applied it. An operator may have given the content up while this node
+// was removed. The members' reports can be trusted for this: we learn of the tombstone only now,
+// and no earlier report covers a content that its node never had.
 func (c *Core) keepUnshared(r *signature.Record) {
 	d := r.Applied.Version.Dot
 	if len(r.Versions) > 0 || r.Applied.Form != signature.Plain || d.Actor.Node != c.cfg.Self.Node {

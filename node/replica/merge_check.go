@@ -6,8 +6,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// contradicts looks for what no correct node sends: one dot with two signatures,
-// changes of ours that we never made, or a floor of what its sender does not know.
+// checkDots looks for what no correct node sends: changes of ours that we never made, dots outside
+// the sender's own version vector, or one dot for two versions.
 func (c *Core) checkDots(cs signature.Changeset) *Notice {
 	if seq := cs.Known[c.cfg.Self]; seq > c.seq {
 		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf(
@@ -30,8 +30,8 @@ func (c *Core) checkDots(cs signature.Changeset) *Notice {
 	return nil
 }
 
-// maxListing bounds what is listed for a path, by weight. A page that ends with the
-// greatest, and one version made here on top of it, still fits into a frame.
+// maxPathWeight bounds the Weight of one path's versions. A page that ends with the heaviest path,
+// plus one version made here, still fits into a frame.
 const maxPathWeight = 384 << 10
 
 // Weight is about what the versions of a path take in memory, and never less than
@@ -44,12 +44,12 @@ func Weight(vs []signature.Version) int {
 	return n
 }
 
-// overfull looks for what would make this node list or know more than it could tell
-// its peers: they would take it for the one that breaks the protocol.
+// checkLimits looks for more actors or siblings than we could pass on. Our peers would blame us for
+// breaking the protocol.
 func (c *Core) checkLimits(cs signature.Changeset) *Notice {
 	actors := len(c.known)
 	if _, known := c.known[c.cfg.Self]; !known {
-		actors++ // what is made here must have room
+		actors++ // leave room for our own changes
 	}
 	for a := range cs.Known {
 		if _, known := c.known[a]; !known && a != c.cfg.Self {
@@ -71,7 +71,7 @@ func (c *Core) checkLimits(cs signature.Changeset) *Notice {
 	return nil
 }
 
-// belied looks for what no correct node says of units.
+// checkUnits looks for unit state that no correct node sends.
 func (c *Core) checkUnits(cs signature.Changeset) *Notice {
 	if len(cs.Units) == 0 {
 		return nil

@@ -33,44 +33,31 @@ func newPeerSet(c *Core, s Start) *peerSet {
 	}
 }
 
-// A peer is what is known of a node with which a session stands.
+// A peer is a connected node.
 type peer struct {
 	known, applied signature.VersionVector
 	headKnown      signature.VersionVector // what its last head says that it knows
 	knownAtStart   signature.VersionVector // what it knew when its session began
 	receiveOnly    bool
 	noPoints       bool
-	runs           uint64 // points.told, as of the last cut to it
+	runs           uint64 // pointSet.told as of its last changeset
 	cmp            comparison
-	reports        [2]*report              // the oldest that does not count yet, and the latest
-	sending        bool                    // a cut is under way
+	reports        [2]*report              // the oldest unconfirmed, and the latest
+	sending        bool                    // a changeset is in flight
 	sent           signature.VersionVector // what the peer will know once it is acked
 	asked          [2]signature.Path       // per lane: the content that it was asked for last, if more were waiting
-	behind         time.Time               // since when it lacks only what others should tell it
+	behind         time.Time               // since when it lacks only other nodes' changes
 }
 
-// A claim is what a head says its node has landed, knowing what. It counts once we
-// know as much: what else it lists beneath a tombstone, we list then too.
+// A report is what a head says that its node knows and has applied.
 type report struct{ known, applied signature.VersionVector }
 
-// A tombstone is kept until every member has landed it, and everything listed beneath
-// it is gone. Its dot then goes into the floor. Knowledge above a floor is only given
-// to who knows the floor too, or has been compared with: its stale listing would
-// otherwise stay for ever, covered by a knowledge that no record explains any more.
-//
-// Members are the nodes that have ever told of this tree. Who they are decides when a
-// tombstone goes, and nothing else: a node that is not among them, or has forgotten
-// what it had landed, does not cover the floor. While a node was met that has not said
-// whether it has the tree, or is known by its changes alone, as others have told of them,
-// none goes here.
-
-// NodeRemoved: a node is no member of this tree any more, by an operator's word.
+// NodeRemoved: an operator has removed a node from the cluster.
 type NodeRemoved struct{ ID signature.NodeID }
 
 func (NodeRemoved) event() {}
 
-// Members returns what each member is known to have landed. The caller must not
-// change it.
+// Members returns what each member is known to have applied. The caller must not change it.
 func (c *Core) Members() map[signature.NodeID]signature.VersionVector { return c.peers.members }
 
 func (ps *peerSet) headIn(ev HeadIn) {
@@ -82,7 +69,7 @@ func (ps *peerSet) headIn(ev HeadIn) {
 	ps.queueReport(p, ev.Known, ev.Applied)
 	ps.conflicts.rememberHead(ev.ID, ev.Known, ev.Applied)
 	p.known.Join(ev.Known)
-	if len(p.known) > signature.MaxActors { // it names others each time; what it says now counts
+	if len(p.known) > signature.MaxActors { // it names new actors each time: keep only the latest
 		p.known = ev.Known.Clone()
 	}
 	if len(p.applied) > signature.MaxActors {
@@ -93,7 +80,7 @@ func (ps *peerSet) headIn(ev HeadIn) {
 	}
 }
 
-// claims takes in a head's claim of what is landed.
+// queueReport keeps a head's report until confirmReports can use it.
 func (ps *peerSet) queueReport(p *peer, known, applied signature.VersionVector) {
 	p.reports[1] = &report{known.Clone(), applied.Clone()}
 	if p.reports[0] == nil {
@@ -101,16 +88,16 @@ func (ps *peerSet) queueReport(p *peer, known, applied signature.VersionVector) 
 	}
 }
 
-// believe takes over the claims that count by now.
+// confirmReports updates what the members have applied. A report counts only once we know all that
+// its node knew: then we also have whatever it has beneath a tombstone.
 func (ps *peerSet) confirmReports(now time.Time) {
 	for _, id := range sortedPeers(ps.connected) {
 		p := ps.connected[id]
 		for p.reports[0] != nil && (ps.known.CoversAll(p.reports[0].known) || withoutClaimOrder) {
 			ps.recorder.learned(now, id)
-			// The latest counts alone: what an earlier one says may be undone, by another
-			// life, or since what is beneath an implied folder has gone. Joined to nothing,
-			// since names of actors without a change do not count: what is kept of a
-			// member never names more actors than we know.
+			// Only the latest report counts. Applied can shrink, after a restart or when an implied
+			// folder loses its children. Join drops actors without a change, so a member's vector
+			// never has more actors than ours.
 			k := signature.VersionVector{}
 			k.Join(p.reports[0].applied)
 			if was, known := ps.members[id]; !known || !was.Equal(k) || withoutLatestClaim {
@@ -124,7 +111,7 @@ func (ps *peerSet) confirmReports(now time.Time) {
 	}
 }
 
-// leave takes a member out, and what it has claimed while it was one.
+// remove ends a node's membership and drops its unconfirmed reports.
 func (ps *peerSet) remove(id signature.NodeID) {
 	if p := ps.connected[id]; p != nil {
 		p.reports = [2]*report{}
@@ -138,14 +125,14 @@ func (ps *peerSet) remove(id signature.NodeID) {
 	}
 }
 
-// silent tells whether a node has said neither that it has the tree nor that it has not.
+// undeclared reports whether a node has not said yet whether it has the tree.
 func (ps *peerSet) undeclared(id signature.NodeID) bool {
 	_, member := ps.members[id]
 	return !member && !ps.removed[id]
 }
 
-// allTold tells whether no node was met that is silent. One that is has landed nothing, for
-// all we know.
+// allDeclared reports whether every node that we have met has said whether it has the tree. One
+// that has not may have applied nothing.
 func (ps *peerSet) allDeclared() bool {
 	for id := range ps.met {
 		if ps.undeclared(id) && !withoutAcquaintance {
@@ -155,8 +142,8 @@ func (ps *peerSet) allDeclared() bool {
 	return true
 }
 
-// hearsay tells whether a change is known of a node that has never told us of the tree
-// itself, nor left it: nobody can say what that has landed.
+// hasUndeclaredAuthor reports whether we know a change by an undeclared node. Nobody can say what
+// that node has applied.
 func (ps *peerSet) hasUndeclaredAuthor() bool {
 	for a := range ps.known {
 		if a.Node != ps.cfg.Self.Node && ps.undeclared(a.Node) && !withoutHearsay {
@@ -166,6 +153,7 @@ func (ps *peerSet) hasUndeclaredAuthor() bool {
 	return false
 }
 
+// allApplied reports whether every member has applied d.
 func (ps *peerSet) allApplied(d signature.Dot) bool {
 	for _, applied := range ps.members {
 		if !applied.Covers(d) {

@@ -11,26 +11,26 @@ import (
 // A Lag is how far another node that has the tree is behind this one.
 type Lag struct {
 	ID        signature.NodeID
-	Records   uint64 // paths listed here whose newest it has not landed; at most maxLag
+	Records   uint64 // paths with a version that it has not applied; at most maxLag
 	Bytes     int64  // contents of these
-	Untold    uint64 // of the records, those of which it does not know either
+	Untold    uint64 // those of them that it does not know yet
 	BytesOf   int64  // contents of these
 	Since     time.Time
 	Connected bool
 }
 
-// maxLag bounds how many records a question about a node's lag goes through.
+// maxLag bounds the records that are read to measure one lag.
 const maxLag = 10000
 
-// A lagMark is what was known here at a moment, while a node lacked some of it.
+// A lagSample is our version vector at a time when a node was behind.
 type lagSample struct {
 	at    time.Time
 	known signature.VersionVector
 }
 
-// noteLags keeps, of each node that lacks something, what was known here at some moments:
-// the first of which it does not have all tells how long it has lacked the oldest change, to
-// a fourth of that time. Marks lie further apart the longer that is, so they are few.
+// noteLags samples our version vector for each node that is behind. The first sample that the node
+// does not cover gives the age of its lag, to within a quarter. Samples grow further apart with
+// that age, so there are few.
 func (ps *peerSet) noteLags(now time.Time) {
 	for id := range ps.connected {
 		ps.noteLag(now, id)
@@ -53,7 +53,7 @@ func (ps *peerSet) noteLag(now time.Time, id signature.NodeID) {
 	ps.lags[id] = samples
 }
 
-// landedBy is what a node said last that it has landed.
+// appliedBy returns what a node last reported as applied.
 func (ps *peerSet) appliedBy(id signature.NodeID) signature.VersionVector {
 	if p := ps.connected[id]; p != nil {
 		return p.applied
@@ -61,7 +61,7 @@ func (ps *peerSet) appliedBy(id signature.NodeID) signature.VersionVector {
 	return ps.members[id]
 }
 
-// Lags lists all other nodes that have the tree, those that are away as well.
+// Lags lists all other nodes that have the tree, connected or not.
 func (c *Core) Lags() []Lag {
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(c.peers.members)), maps.Keys(c.peers.connected))
 	slices.SortFunc(ids, signature.NodeID.Compare)
@@ -82,8 +82,7 @@ func (c *Core) Lags() []Lag {
 	return lags
 }
 
-// lacks counts the paths that list a version beyond k, and the bytes of it, up to
-// maxLag paths.
+// countBeyond counts the paths with a version beyond k, up to maxLag, and their bytes.
 func (ps *peerSet) countBeyond(k signature.VersionVector) (records uint64, bytes int64) {
 	ps.ix.Since(k, func(r signature.Record) bool {
 		records++
@@ -93,8 +92,8 @@ func (ps *peerSet) countBeyond(k signature.VersionVector) (records uint64, bytes
 	return records, bytes
 }
 
-// Unshared says since when a write in a unit has been on one node alone: one that has not landed
-// here, one that has landed on no other node, or a file that is too busy to be read.
+// Unshared returns the time of the oldest write in a unit that is on one node only: not applied
+// here, applied on no other node, or in a file too busy to be read.
 func (c *Core) Unshared(name string) time.Time {
 	var oldest wakeup
 	c.pending.eachIn(name, func(_ signature.Path, d *pendingPath) bool {

@@ -6,23 +6,24 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// planCuts streams to each peer what it lacks, one cut at a time: under load, what
-// gathers while a cut is under way makes the next one.
+// planChangesets sends each peer what it lacks, one changeset at a time. Under load, what gathers
+// while one is in flight makes the next.
 func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
 	for _, id := range sortedPeers(ps.connected) {
 		p := ps.connected[id]
 		if !ps.pruner.covered(p) {
 			continue // to be compared first
 		}
-		// Its knowledge may have come through a node that passes no runs on.
+		// Runs are tracked apart from the version vector, which may have come through a node that
+		// does not relay them.
 		runs := !p.noPoints && p.runs != ps.points.told
 		if p.sending || !runs && p.cmp.whole == nil && p.known.CoversAll(ps.known) {
 			p.behind = time.Time{}
 			continue
 		}
 		if p.cmp.whole == nil && p.known.Covers(signature.Dot{Actor: ps.cfg.Self, Seq: ps.seq}) {
-			// Only relayed changes. Their authors stream them as well; a relay
-			// waits until it is clear that somebody must step in.
+			// It lacks only other nodes' changes. Their authors send them too, so wait before
+			// relaying.
 			if p.behind.IsZero() {
 				p.behind = now
 			}
@@ -51,9 +52,9 @@ func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
 	}
 }
 
-// knownTo is what a cut for a peer is made from: what it knows of what we know. One that
-// our floor has outgrown has been compared with, and what it came to know since then
-// may be what we know to be superseded by a tombstone that is gone: our next cut tells.
+// knownTo returns the version vector beyond which a peer is sent versions. If the peer does not
+// know all that we pruned, that is its vector at the last comparison: what it learned since may
+// have been replaced by a pruned tombstone, which dropOmitted then detects.
 func (ps *peerSet) knownTo(p *peer) signature.VersionVector {
 	known := p.known
 	if !known.CoversAll(ps.pruner.pruned) {
@@ -68,6 +69,7 @@ func (ps *peerSet) knownTo(p *peer) signature.VersionVector {
 	return since
 }
 
+// acked ends the changeset in flight. If it failed, its runs and whole leaves are sent again.
 func (p *peer) acked(ok bool) {
 	if ok && p.sending {
 		p.known.Join(p.sent)

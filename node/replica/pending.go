@@ -10,7 +10,9 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// The pendingSet has the paths whose winning version is not on the disk yet.
+// The pendingSet has the paths whose winning version is not on the disk yet. There may be very
+// many, so a path that waits for something leaves ready and lacking until requeue puts it back.
+// Core.StatusOf lists the reasons to wait.
 type pendingSet struct {
 	*Core
 	all     map[signature.Path]*pendingPath
@@ -42,22 +44,22 @@ func newPendingSet(c *Core) *pendingSet {
 	}
 }
 
-// A pend is what is asked of a pending path at every step, so that the index need
-// not be: it is as of the last review.
+// A pendingPath caches, as of the last review, what every step needs to know of a path, so that the
+// index is not read.
 type pendingPath struct {
 	dot, group   signature.Dot
 	typ          signature.Type
 	hash         signature.Hash
 	size         int64
-	content      bool // a content is needed that the path does not show
-	basis        bool // it shows a file, of which a delta can be made
-	same         bool // the disk shows the target already
-	source       tristate
-	key          contentKey // of what goes or comes
-	doomed       bool       // the name goes, and nobody has let that go yet
-	comes        bool       // the name comes, or another content to it
-	needsVersion bool       // a version is to be made of it first: nothing is made up for it, or lands half
-	since        time.Time  // when the path was last as it should be
+	content      bool       // it needs a content that the path does not have
+	basis        bool       // the path has a file that can be the basis of a delta
+	same         bool       // the disk already has the target's signature
+	source       tristate   // whether the content exists elsewhere on this disk; unknown: ask the index
+	key          contentKey // for the brake: the content that is deleted or arrives
+	doomed       bool       // a deletion that was not released
+	comes        bool       // a new name, or a new content
+	needsVersion bool       // it waits for a verdict, or for its folder metadata to be recorded
+	since        time.Time  // when it became pending
 }
 
 func (d *pendingPath) lane() Lane { return laneOf(d.size) }
@@ -69,8 +71,7 @@ func laneOf(size int64) Lane {
 	return Small
 }
 
-// review works out again whether a path is pending, in conflict, or changed here
-// on a receive-only node.
+// review works out again whether a path is pending, in conflict, or changed only here.
 func (pe *pendingSet) review(p signature.Path) {
 	r := pe.get(p)
 	pends := false
@@ -125,11 +126,12 @@ func (pe *pendingSet) review(p signature.Path) {
 	}
 }
 
-// lacks tells whether the disk shows a held version without some of its attributes.
+// lacksXattrs reports whether the disk dropped some extended attributes of the applied version.
 func lacksXattrs(r signature.Record) bool {
 	return r.Applied.Form == signature.Plain && r.OnDisk.Exists() && !r.Applied.Version.Dot.IsZero() && r.OnDisk.Xattrs != r.Applied.Version.Sig.Xattrs
 }
 
+// add makes p pending for the target, or updates it.
 func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 	file := r.OnDisk.Type == signature.File
 	d := &pendingPath{dot: t.Version.Dot, group: groupName(t.Version), typ: t.Sig.Type, hash: t.Sig.Hash, size: t.Sig.Size,
@@ -157,10 +159,10 @@ func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 		pe.wanted[d.hash][p] = true
 	}
 	if old != nil && old.dot != d.dot {
-		delete(pe.fetcher.refusals, p) // whoever made it has it
+		delete(pe.fetcher.refusals, p) // the author of the new version has its content
 	}
 	if !d.content && pe.retry[p].why == NotReceived && pe.points.stages(p) {
-		delete(pe.retry, p) // else it would look stuck until the next point, and so prevent that
+		delete(pe.retry, p) // or it would count as stuck until the next point, and so prevent that point
 	}
 	if old == nil || old.dot != d.dot {
 		pe.await(p, d.dot)
@@ -187,7 +189,7 @@ func (pe *pendingSet) unwant(p signature.Path, d *pendingPath) {
 	}
 }
 
-// stir is called when something has happened that a path may have waited for.
+// requeue is called when something has happened that p may have waited for.
 func (pe *pendingSet) requeue(p signature.Path) {
 	if d := pe.all[p]; d != nil {
 		pe.ready[p] = true
@@ -197,7 +199,7 @@ func (pe *pendingSet) requeue(p signature.Path) {
 	}
 }
 
-// unbar lets go on what waited for a gate or a hold that is over.
+// requeueUnblocked requeues the paths whose unit now allows applying or fetching.
 func (pe *pendingSet) requeueUnblocked() {
 	for p := range pe.blocked {
 		if _, blocked := pe.units.blocked(p); !blocked || pe.units.fetchesAhead(p) {
@@ -207,7 +209,7 @@ func (pe *pendingSet) requeueUnblocked() {
 	}
 }
 
-// sourceMoved notes that a content has come to a path or gone from one.
+// sourceChanged notes that a content has appeared at a path or left one.
 func (pe *pendingSet) sourceChanged(h signature.Hash) {
 	for p := range pe.wanted[h] {
 		pe.all[p].source = unknown
@@ -215,15 +217,14 @@ func (pe *pendingSet) sourceChanged(h signature.Hash) {
 	}
 }
 
-// recount looks at all that is pending anew, after the brake has come to see some of
-// it otherwise.
+// reviewAll reviews every pending path.
 func (pe *pendingSet) reviewAll() {
 	for _, p := range slices.Collect(maps.Keys(pe.all)) {
 		pe.review(p)
 	}
 }
 
-// here tells whether a pending path's content stands elsewhere on this disk.
+// hasLocalSource reports whether the content of a pending path exists elsewhere on this disk.
 func (pe *pendingSet) hasLocalSource(p signature.Path, d *pendingPath) bool {
 	if d.source == unknown {
 		d.source = no
@@ -238,6 +239,7 @@ func (pe *pendingSet) hasLocalSource(p signature.Path, d *pendingPath) bool {
 	return d.source == yes && !pe.noLocalSource[p]
 }
 
+// eachIn yields the pending paths of a unit, in no order.
 func (pe *pendingSet) eachIn(name string, yield func(signature.Path, *pendingPath) bool) {
 	for p, d := range pe.all {
 		if pe.inUnit(p, name) && !yield(p, d) {
@@ -246,7 +248,7 @@ func (pe *pendingSet) eachIn(name string, yield func(signature.Path, *pendingPat
 	}
 }
 
-// pendingIn tells whether anything is listed in a unit that has not landed.
+// anyIn reports whether a unit has a pending path.
 func (pe *pendingSet) anyIn(name string) bool {
 	for p := range pe.all {
 		if pe.inUnit(p, name) {

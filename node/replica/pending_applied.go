@@ -6,10 +6,10 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Applied is the part of knowledge of which everything shown first is held.
+// Applied is the part of Known whose winning versions are all on the disk.
 func (c *Core) Applied() signature.VersionVector { return c.pending.applied() }
 
-// landed is the part of knowledge of which everything shown first is held.
+// applied cuts the known vector off below each actor's first pending dot.
 func (pe *pendingSet) applied() signature.VersionVector {
 	k := pe.known.Clone()
 	if withoutLanded {
@@ -28,8 +28,8 @@ func (pe *pendingSet) applied() signature.VersionVector {
 	return k
 }
 
-// awaited are the dots of one actor that pending paths wait for, the least on top,
-// and among them such as none waits for any more.
+// awaited is a heap of one actor's pending dots, the least on top. Stale entries are dropped when
+// they reach the top.
 type awaited []awaits
 
 func (h awaited) Len() int           { return len(h) }
@@ -60,7 +60,7 @@ func (pe *pendingSet) await(p signature.Path, d signature.Dot) {
 		heap.Push(h, awaits{d.Seq, p})
 		return
 	}
-	// One that is stuck on top keeps those under it from being cleared away.
+	// A stuck entry on top has kept stale ones from being dropped: rebuild the heap.
 	*h = (*h)[:0]
 	for q, w := range pe.all {
 		if w.dot.Actor == d.Actor {

@@ -6,6 +6,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
+// A retryState says why a path failed and when it is tried again.
 type retryState struct {
 	why        string
 	since      time.Time
@@ -13,17 +14,17 @@ type retryState struct {
 	at         time.Time
 	err        error
 	kind       Outcome
-	inspection bool // it was a look that failed, not an apply
+	inspection bool // an inspection failed, not an apply
 }
 
-// own tells that a path cannot be looked at since it is this machine's own: something is
-// mounted there, or it is a read-only snapshot.
+// isMount reports whether a path cannot be inspected because it belongs to this machine: a mount
+// point or a read-only snapshot.
 func (s retryState) isMount() bool { return s.inspection && signature.IsMount(s.err) }
 
 func (s retryState) stuck() bool { return (s.tries > 1 || s.kind == Blocked) && !s.isMount() }
 
-// setRetry notes why a path cannot land and when it is tried again: after wait, or
-// after a time that doubles with every try.
+// setRetry notes why a path failed. It is tried again after wait, which doubles from the fourth try
+// on. If wait is 0, a default doubles with every try.
 func (pe *pendingSet) setRetry(now time.Time, p signature.Path, kind Outcome, why string, err error, wait time.Duration) {
 	s := pe.retry[p]
 	if s.kind != kind || s.since.IsZero() {
@@ -39,15 +40,15 @@ func (pe *pendingSet) setRetry(now time.Time, p signature.Path, kind Outcome, wh
 	pe.retry[p] = s
 }
 
-// forget forgets why a path could not land.
+// forgetFailures forgets why a path could not be fetched or applied.
 func (pe *pendingSet) forgetFailures(p signature.Path) {
 	delete(pe.retry, p)
 	delete(pe.noLocalSource, p)
 	delete(pe.fetcher.refusals, p)
 }
 
-// stuck tells whether this disk does not take a path, or a folder above it: that may never
-// end. What else keeps a path from landing does, and then it lands.
+// diskRefuses reports whether the disk refuses p or a folder above it. Unlike other delays, that
+// may never end.
 func (pe *pendingSet) diskRefuses(p signature.Path) bool {
 	for more := true; more; p, more = p.Parent() {
 		if pe.retry[p].kind == Blocked {

@@ -9,35 +9,35 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Points. A database survives a power cut because its disk shows one moment of its life. A copy
-// whose files land one by one does not. So the node where a unit runs now and then makes its
-// listing of the unit that of one moment, a point, and the others go from point to point:
+// Points. A database survives a power cut because its disk has the state of one moment. A copy
+// whose files are applied one by one does not. So the node that runs a unit regularly makes the
+// unit's versions those of one moment, a point, and the others go from point to point:
 //
-//  1. Before it lists the first change, that node announces that the unit runs there.
-//     Announcements (signature.Run) travel inside cuts, so no change can overtake one.
-//  2. The others fetch changes at once and keep them in staging (follow.go).
-//  3. The node announces a point by its knowledge, and lists nothing newer for a while.
-//  4. A node that has all contents of the point lands it (landing.go).
+//  1. Before it records the first change, the node announces that it runs the unit. Announcements
+//     (signature.Run) travel inside changesets, so no change can overtake one.
+//  2. The others fetch changes at once and keep them in staging (point_follow.go).
+//  3. The node announces a point as a version vector, and records nothing newer for a while.
+//  4. A node that has all contents of the point applies it (point_apply.go).
 //
-// This file is the side of the node where the unit runs.
+// This file is the side of the node that runs the unit.
 
 type (
-	// Started: a unit with points runs here. Fresh: it has listed no change since it was started,
-	// so that what is listed is its first point.
+	// Started: a unit with points runs here. Fresh: no change was recorded since it started, so its
+	// versions are its first point.
 	Started struct {
 		Unit     string
 		Fresh    bool
 		Interval time.Duration
 	}
-	// PointMade: what is listed of a unit that runs here is how it was Age ago.
+	// PointMade: the versions of a unit that runs here are its state of Age ago.
 	PointMade struct {
 		Unit          string
 		Age, Interval time.Duration
 	}
-	// Stopped: the unit has no points here any more. What is listed of it is its last one.
+	// Stopped: the unit makes no more points here. Its versions are its last one.
 	Stopped struct{ Unit string }
-	// Reread: the files of a unit whose ctime is not before Since are to be read again, whatever
-	// their stat marks say. A store through a shared map need not have moved those.
+	// Reread: read the files of a unit again whose ctime is not before Since, even if their stat is
+	// unchanged. A write through a shared mapping need not change the stat.
 	Reread struct {
 		Unit    string
 		Since   int64
@@ -56,23 +56,24 @@ type PointID struct {
 	At time.Time // by the clock of this node
 }
 
-// A PointRecord is what must be durable of a unit with points.
+// A PointRecord is the durable state of a unit with points. It is stored as JSON under these field
+// names.
 type PointRecord struct {
 	Run     signature.Run
 	At      time.Time // of Run.Point
-	Follows bool      // the unit runs elsewhere, or its last point has not landed
-	Shown   PointID   // of Follows: what this disk shows; zero: no one moment
-	Landing bool      // Run.Point is complete here, and may have landed in part
+	Follows bool      // the unit runs elsewhere, or its last point is not applied
+	Shown   PointID   // if Follows: the point on this disk; zero: the copy is inconsistent
+	Landing bool      // Run.Point is fully staged and being applied
 	Staged  []PointContent
 }
 
-// A PointContent is a staged content of a point that is landing.
+// A PointContent is a staged content of a point that is being applied.
 type PointContent struct {
 	Staged
 	Hash signature.Hash
 }
 
-// The pointSet has all units with points.
+// The pointSet announces the points of units that run here, and follows those of the others.
 type pointSet struct {
 	*Core
 	all      map[string]*pointUnit
@@ -93,18 +94,18 @@ func newPointSet(c *Core) *pointSet {
 
 type pointUnit struct {
 	PointRecord
-	told     uint64 // points.told, as of the last change of Run
+	told     uint64 // pointSet.told as of the last change of Run
 	runsHere bool
-	paused   bool      // no landing begins: the unit is being claimed
-	passed   bool      // something newer than the point is listed, so it cannot land any more
+	paused   bool      // see PausePoints
+	passed   bool      // the index is beyond the point, which cannot be applied any more
 	waiting  time.Time // since when a point could have come, and none did
-	progress *progress // of the landing, also while its contents are being synced
+	progress *progress // while a point is being synced or applied
 }
 
 func (u *pointUnit) latest() PointID { return PointID{u.Run.RunOrder, u.At} }
 
-// loadPoints goes on from the records of an earlier life. They are written before the index is,
-// and may be one commit ahead of it.
+// load continues from saved records. They are written before the index, and may be one commit ahead
+// of it.
 func (pt *pointSet) load(all []PointRecord) {
 	for _, r := range all {
 		u := pt.ensure(r.Run.Unit, r.Run.Running)
@@ -157,7 +158,7 @@ func (pt *pointSet) at(p signature.Path) *pointUnit {
 	return nil
 }
 
-// pointUnits returns all by name.
+// sorted returns all units by name.
 func (pt *pointSet) sorted() (all []*pointUnit) {
 	for _, name := range slices.Sorted(maps.Keys(pt.all)) {
 		all = append(all, pt.all[name])
@@ -165,7 +166,7 @@ func (pt *pointSet) sorted() (all []*pointUnit) {
 	return all
 }
 
-// followed returns those that follow, by name. It is asked at every step, and most do not.
+// followed returns the followed units by name. It runs at every step, so it sorts only those.
 func (pt *pointSet) followed() (all []*pointUnit) {
 	for _, u := range pt.all {
 		if u.Follows {
@@ -176,7 +177,7 @@ func (pt *pointSet) followed() (all []*pointUnit) {
 	return all
 }
 
-// Points is what must be durable of points before the index is.
+// Points returns what must be saved for Start.Points, before the index is.
 func (c *Core) Points() (all []PointRecord) {
 	for _, u := range c.points.sorted() {
 		all = append(all, u.PointRecord)
@@ -238,8 +239,8 @@ func (pt *pointSet) takeRun(now time.Time, name string, fx *Effects) {
 	pt.announce(u, now, u.Run.Interval, fx)
 }
 
-// announce tells the others whether a unit runs here. Unless at is zero, what is listed of it
-// now is a point of that time.
+// announce tells the peers whether a unit runs here. Unless at is zero, its current versions are a
+// point of that time.
 func (pt *pointSet) announce(u *pointUnit, at time.Time, interval time.Duration, fx *Effects) {
 	name := u.Run.Unit
 	if u.Run.Node != pt.cfg.Self.Node && !pt.mayTakeRun(u) {
@@ -258,7 +259,7 @@ func (pt *pointSet) announce(u *pointUnit, at time.Time, interval time.Duration,
 	pt.save(fx)
 }
 
-// mayTakeRun tells whether this node may replace the run of another one. In a tree with leases
+// mayTakeRun reports whether this node may replace the run of another one. In a tree with leases
 // that takes a term which is not known to be over.
 func (pt *pointSet) mayTakeRun(u *pointUnit) bool {
 	t, held := pt.units.terms[u.Run.Unit]
@@ -267,13 +268,13 @@ func (pt *pointSet) mayTakeRun(u *pointUnit) bool {
 	return !pt.cfg.Leased || held && (t.alone || t.since >= u.Run.Epoch || won)
 }
 
-// tellRun has the next cut to each peer carry the run of a unit.
+// tellRun makes the next changeset to each peer carry the run of a unit.
 func (pt *pointSet) tellRun(u *pointUnit) {
 	pt.told++
 	u.told = pt.told
 }
 
-// runs is what a cut says of points to a peer that was told of so many changes.
+// runs returns the runs that changed since pointSet.told had the given value.
 func (pt *pointSet) runs(now time.Time, told uint64) (all []signature.Run) {
 	for _, u := range pt.sorted() {
 		if r := u.Run; r.Round > 0 && u.told > told {
@@ -302,7 +303,7 @@ func (pt *pointSet) reread(ev Reread) {
 	}
 }
 
-// Rereading tells whether a file of a unit has not been looked at since a Reread named it.
+// Rereading reports whether a file of a unit still waits for the inspection that Reread asked for.
 func (c *Core) Rereading(name string) bool {
 	for p := range c.points.rereads {
 		if c.inUnit(p, name) && (c.inspector.dirty.has(p) || c.inspector.running[p] > 0) {

@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-// A point lands in three steps:
+// A point is applied in three steps:
 //
-//  1. Its staged contents are synced. From here on cuts are put off, so that the index goes on
-//     listing the point.
-//  2. The list of these contents is made durable. From here on a crash loses nothing: the next
-//     life finishes the landing from its own disk.
-//  3. The paths are applied as any others. Then the cuts are taken in.
+//  1. Its staged contents are synced. From here on changesets are deferred, so that the index stays
+//     at the point.
+//  2. The list of these contents is made durable. From here on a crash loses nothing: after the
+//     restart the node finishes from its own disk.
+//  3. The paths are applied like any others. Then the deferred changesets are merged.
 
-// landingStuck is how long a landing may get no further before it is given up. It holds up the
-// cuts of the whole tree.
+// pointApplyTimeout is how long a point may make no progress before it is given up. It delays the
+// changesets of the whole tree.
 const pointApplyTimeout = 10 * time.Second
 
 // Synced answers Effects.Sync.
@@ -26,9 +26,9 @@ type Synced struct {
 
 func (Synced) event() {}
 
-// progress is how far a landing has got.
+// progress is how much of a point is applied.
 type progress struct {
-	all, left int // paths; all is 0 where an earlier life has begun it
+	all, left int // paths; all is 0 if it began before the restart
 	advanced  time.Time
 }
 
@@ -48,7 +48,7 @@ func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
 		case !pt.inUnit(p, ev.Unit):
 		case ev.OK:
 			u.Staged = append(u.Staged, PointContent{s.Staged, s.hash})
-		default: // a later sync would not tell that it is not on the disk
+		default: // a later sync would succeed without having written it
 			pt.fetcher.dropStaged(p)
 		}
 	}
@@ -61,7 +61,7 @@ func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
 	pt.save(fx)
 }
 
-// resumeLanding goes on with a landing that a crash has cut short.
+// resumeApply continues with a point that a crash interrupted.
 func (pt *pointSet) resumeApply(u *pointUnit) {
 	u.progress = &progress{}
 	for _, s := range u.Staged {
@@ -71,7 +71,7 @@ func (pt *pointSet) resumeApply(u *pointUnit) {
 	}
 }
 
-// landsPoint tells whether cuts must wait.
+// applying reports whether a point is being applied, so that changesets must wait.
 func (pt *pointSet) applying() bool {
 	for _, u := range pt.all {
 		if u.progress != nil {
@@ -81,7 +81,8 @@ func (pt *pointSet) applying() bool {
 	return false
 }
 
-// endLandings ends those that are done or stuck, and takes in the cuts that waited for them.
+// endApplies ends the points that are applied or stuck, and merges the changesets that waited for
+// them.
 func (pt *pointSet) endApplies(now time.Time, fx *Effects, wake *wakeup) {
 	for _, u := range pt.followed() {
 		if u.Landing && len(pt.applier.active) == 0 {
@@ -102,7 +103,7 @@ func (pt *pointSet) endApply(now time.Time, u *pointUnit, fx *Effects, wake *wak
 	if left := pt.pending.countIn(u.Run.Unit); left != at.left || at.advanced.IsZero() {
 		at.left, at.advanced = left, now
 	}
-	for p := range pt.echo.journal { // after a crash, a look at a large file takes long
+	for p := range pt.echo.journal { // after a crash, inspecting a large file takes long
 		inspecting = inspecting || pt.inspector.running[p] > 0 && !pt.pending.retry[p].inspection
 	}
 	if inspecting {
@@ -117,7 +118,7 @@ func (pt *pointSet) endApply(now time.Time, u *pointUnit, fx *Effects, wake *wak
 	switch at.left {
 	case 0:
 		pt.reached(u, u.latest(), fx)
-	case at.all: // the last point still stands
+	case at.all: // the disk still has the previous point
 		u.passed = true
 	default:
 		pt.unguard(u, "a point has landed in part", fx)

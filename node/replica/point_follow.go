@@ -8,9 +8,9 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A node follows a unit that runs elsewhere with points. While its copy shows one moment,
-// changes wait in staging for the next point. A copy that shows none has nothing to protect:
-// changes land one by one until it has caught up with a point.
+// A node follows a unit that runs elsewhere with points. While its copy is consistent, changes wait
+// in staging for the next point. An inconsistent copy has nothing to protect, so changes are
+// applied one by one until it has caught up with a point.
 
 // PointsOverdue is how long a copy waits for a point while the unit's node is connected. After
 // that a current copy is worth more than a consistent one.
@@ -18,7 +18,7 @@ const PointsOverdue = 10 * time.Minute
 
 const waitsForPoint = "runs elsewhere, and this waits for its next point"
 
-// PausePoints: a unit is being claimed here, and no further point begins to land. Off ends that.
+// PausePoints: while On, a unit is being claimed here and no further point is applied.
 type PausePoints struct {
 	Unit string
 	On   bool
@@ -26,20 +26,20 @@ type PausePoints struct {
 
 func (PausePoints) event() {}
 
-// A SalvageTask asks to keep what had arrived beyond the point from which a unit goes on.
+// A SalvageTask asks to keep the staged contents beyond the point from which a unit is started.
 type SalvageTask struct {
 	Unit  string
 	From  signature.NodeID
 	Files []StoreTask
 }
 
-// guarded tells whether changes land by points alone.
+// guarded reports whether changes are applied only as whole points.
 func (u *pointUnit) guarded() bool { return u != nil && u.Follows && !u.Shown.At.IsZero() }
 
-// swapsByPoint tells whether a variant that has won takes the place of this one only as a point.
+// swapsByPoint reports whether a winning variant may be swapped in only as a point.
 func (u *pointUnit) swapsByPoint() bool { return u.guarded() && u.Run.Running }
 
-// takeRuns takes in what a cut says of points, before its listings.
+// mergeRuns merges the runs of a changeset. It runs before the paths are merged.
 func (pt *pointSet) mergeRuns(now time.Time, runs []signature.Run, fx *Effects) {
 	for _, r := range runs {
 		u := pt.ensure(r.Unit, r.Running)
@@ -51,7 +51,8 @@ func (pt *pointSet) mergeRuns(now time.Time, runs []signature.Run, fx *Effects) 
 		}
 		own := u.Run.Node == pt.cfg.Self.Node
 		u.Run, u.At, u.passed = r, now.Add(-r.Age), false
-		// What had changed again before it could be fetched may be among the copies of the point.
+		// A content that changed before it could be fetched may be among the point's copies: ask
+		// again.
 		maps.DeleteFunc(pt.fetcher.refusals, func(p signature.Path, _ map[signature.NodeID]refusal) bool { return pt.inUnit(p, r.Unit) })
 		pt.tellRun(u)
 		pt.save(fx)
@@ -64,7 +65,8 @@ func (pt *pointSet) mergeRuns(now time.Time, runs []signature.Run, fx *Effects) 
 	}
 }
 
-// shownAtFirst says which moment a copy shows that begins to follow. own: the unit ran here last.
+// initialPoint returns the moment that the disk has when following begins, or zero. own says that
+// the unit last ran here.
 func (pt *pointSet) initialPoint(u *pointUnit, own bool) PointID {
 	name := u.Run.Unit
 	split, _ := pt.SplitWaits(name)
@@ -72,7 +74,7 @@ func (pt *pointSet) initialPoint(u *pointUnit, own bool) PointID {
 	if !whole || pt.inspector.firstScan.running {
 		return PointID{}
 	}
-	// Had it heard of everything but the announcement, it shows the first point.
+	// If we knew everything but the announcement, the disk has the first point.
 	known := pt.known.Clone()
 	for a := range known {
 		if a.Node == u.Run.Node {
@@ -91,8 +93,8 @@ func (pt *pointSet) initialPoint(u *pointUnit, own bool) PointID {
 	return m
 }
 
-// reviewPoints notes which points a cut has made impossible, and has the contents of the others
-// asked for.
+// review notes which points a changeset has made unattainable, and requeues the paths of the
+// others.
 func (pt *pointSet) review() {
 	for _, u := range pt.followed() {
 		if u.passed {
@@ -100,14 +102,14 @@ func (pt *pointSet) review() {
 		}
 		if u.passed = pt.beyondPoint(u); !u.passed {
 			pt.pending.eachIn(u.Run.Unit, func(p signature.Path, _ *pendingPath) bool {
-				pt.pending.requeue(p) // it may have counted on a link that is none any more
+				pt.pending.requeue(p) // it may have relied on a mate that is none any more
 				return true
 			})
 		}
 	}
 }
 
-// beyondPoint tells whether the listing of a unit has gone on beyond its latest point.
+// beyondPoint reports whether a unit has versions that are newer than its latest point.
 func (pt *pointSet) beyondPoint(u *pointUnit) (beyond bool) {
 	if len(u.Run.Point) == 0 || !u.Run.Point.Covers(pt.Branch(u.Run.Unit)) {
 		return true
@@ -119,7 +121,7 @@ func (pt *pointSet) beyondPoint(u *pointUnit) (beyond bool) {
 	return beyond
 }
 
-// listsPoint tells whether the listing of a unit is that of its latest point.
+// indexAtPoint reports whether the versions of a unit are exactly its latest point.
 func (pt *pointSet) indexAtPoint(u *pointUnit) bool {
 	return !u.passed && pt.known.CoversAll(u.Run.Point)
 }
@@ -157,7 +159,7 @@ func (pt *pointSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 	}
 }
 
-// runIsOver tells whether no point is to come of a run: the unit was changed after it had
+// runIsOver reports whether no point is to come of a run: the unit was changed after it had
 // stopped, or it has gone to a node of a release without points.
 func (pt *pointSet) runIsOver(u *pointUnit) bool {
 	split, _ := pt.SplitWaits(u.Run.Unit)
@@ -176,7 +178,7 @@ func (pt *pointSet) runIsOver(u *pointUnit) bool {
 	return true
 }
 
-// reached notes that the disk shows a point.
+// reached notes that a point is on the disk.
 func (pt *pointSet) reached(u *pointUnit, m PointID, fx *Effects) {
 	if u.Shown.RunOrder != m.RunOrder || u.Shown.At.IsZero() != m.At.IsZero() {
 		u.Shown, u.waiting = m, time.Time{}
@@ -193,7 +195,7 @@ func (pt *pointSet) unfollow(u *pointUnit, fx *Effects) {
 	pt.save(fx)
 }
 
-// unguard has changes land one by one until the copy has caught up with a point.
+// unguard lets changes be applied one by one until the copy has caught up with a point.
 func (pt *pointSet) unguard(u *pointUnit, why string, fx *Effects) {
 	u.Shown = PointID{}
 	pt.pending.requeueUnblocked()
@@ -201,14 +203,14 @@ func (pt *pointSet) unguard(u *pointUnit, why string, fx *Effects) {
 	fx.Notices = append(fx.Notices, Notice{Kind: NoticePoint, Path: unitFolder(u.Run.Unit), Text: why})
 }
 
-// stages tells whether the content of p is fetched to wait for a point.
+// stages reports whether the content of p is fetched to wait for a point.
 func (pt *pointSet) stages(p signature.Path) bool {
 	u := pt.at(p)
 	return u.guarded() && pt.units.blockedByOwner[u.Run.Unit] == "" && !pt.units.splitBlocked(p)
 }
 
-// provided tells whether a pending path of a point can land with no peer's help. A content that
-// stands elsewhere in the tree does not count: the same point may replace it there.
+// provided reports whether a pending path of a point can be applied without a peer. A content
+// elsewhere in the tree does not count, since the same point may replace it.
 func (pt *pointSet) provided(p signature.Path, d *pendingPath) bool {
 	if !d.content || pt.fetcher.isStaged(p, d) {
 		return true
@@ -224,7 +226,7 @@ func (pt *pointSet) provided(p signature.Path, d *pendingPath) bool {
 	return linked
 }
 
-// complete tells whether all that is pending in a unit can land now.
+// complete reports whether every pending path of a unit can be applied now.
 func (pt *pointSet) complete(name string) bool {
 	all := true
 	pt.pending.eachIn(name, func(p signature.Path, d *pendingPath) bool {
@@ -234,8 +236,8 @@ func (pt *pointSet) complete(name string) bool {
 	return all
 }
 
-// startFromPoint has a unit go on here from what the disk shows. What is known beyond that is
-// the other side of a split: landing later, it would be mixed with what is made without it.
+// startFromPoint lets a unit run here from what the disk has. Pending changes become the other side
+// of a split: applied later, they would mix with changes made without them.
 func (pt *pointSet) startFromPoint(now time.Time, u *pointUnit, fx *Effects) {
 	if !u.guarded() {
 		return
@@ -272,19 +274,19 @@ func (pt *pointSet) startFromPoint(now time.Time, u *pointUnit, fx *Effects) {
 	pt.units.noticeBlocked(s, before, fx)
 }
 
-// Following is how a unit stands with its points.
+// Following is the state of a unit's points.
 type Following struct {
 	Run      signature.Run // zero: none was ever announced
 	Follows  bool
 	OnDisk   PointID // of Follows; zero: the copy is not consistent
 	Applying bool
-	Passed   bool // the latest point cannot land here any more
+	Passed   bool // the latest point cannot be applied here any more
 }
 
-// Guarded tells whether changes land by points alone.
+// Guarded reports whether changes are applied only as whole points.
 func (f Following) Guarded() bool { return f.Follows && !f.OnDisk.At.IsZero() }
 
-// Following says how a unit stands with its points.
+// Following returns the state of a unit's points.
 func (c *Core) Following(name string) Following {
 	u := c.points.all[name]
 	if u == nil {
@@ -293,8 +295,8 @@ func (c *Core) Following(name string) Following {
 	return Following{Run: u.Run, Follows: u.Follows, OnDisk: u.Shown, Applying: u.progress != nil, Passed: u.passed}
 }
 
-// Unstaged says how far the contents of a unit are here that k covers: how many are still
-// coming, and how many were changed again before they could be fetched.
+// Unstaged counts the contents of a unit that k covers and that are not here: those still coming,
+// and those that changed again before they could be fetched.
 func (c *Core) Unstaged(name string, k signature.VersionVector) (coming, missed int) {
 	c.pending.eachIn(name, func(p signature.Path, d *pendingPath) bool {
 		if !k.Covers(d.dot) || !d.content || c.fetcher.hasContent(p, d) || c.points.provided(p, d) {
@@ -311,8 +313,8 @@ func (c *Core) Unstaged(name string, k signature.VersionVector) (coming, missed 
 	return coming, missed
 }
 
-// ToApply counts the paths of a unit that k covers and that a claim can still wait for. Of a unit
-// that lands by points that is all of one point, or nothing.
+// ToApply counts the pending paths of a unit that k covers and that a claim can usefully wait for.
+// For a guarded unit that is a whole point or nothing.
 func (c *Core) ToApply(name string, k signature.VersionVector) int {
 	sum, u := c.Progress(unitFolder(name), k), c.points.all[name]
 	switch {

@@ -6,6 +6,15 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
+// A tombstone is pruned once every member has applied it and nothing beneath it has a version. Its
+// dot then goes into the pruned vector. A peer that does not cover that vector must be compared
+// before it gets our version vector. Otherwise it would keep deleted versions for ever, since no
+// record would tell it of the deletion.
+//
+// Membership decides only when a tombstone is pruned, not whether that is safe: a node that is no
+// member, or has forgotten what it applied, does not cover the pruned vector. Nothing is pruned
+// while a node that we have met, or whose changes we know, has not said whether it has the tree.
+
 // The pruner drops tombstones that nobody needs any more.
 type pruner struct {
 	*Core
@@ -18,33 +27,32 @@ func newPruner(c *Core, s Start) *pruner {
 }
 
 const (
-	pruneBatch    = 2000                   // tombstones looked at in one step
-	pruneRest     = 100 * time.Millisecond // between two passes at least,
-	prunePause    = 20 * time.Microsecond  // and for each that was looked at
-	pruneAllEvery = 10 * time.Minute       // between two over all of them, while anything moves
+	pruneBatch    = 2000                   // tombstones visited in one step
+	pruneRest     = 100 * time.Millisecond // the least pause between two passes
+	prunePause    = 20 * time.Microsecond  // the pause per record visited
+	pruneAllEvery = 10 * time.Minute       // between two whole passes, while anything changes
 )
 
-// A reaping is one pass over tombstones: over those that have come within the front since
-// the last one, and over all of them at the start, when a member has left, and now and
-// then for what none of that brings up.
+// A prunePass visits the tombstones that all members have applied since the last pass. It visits
+// all tombstones at the start, after a member was removed, and now and then to catch the rest.
 type prunePass struct {
-	due     bool // something has moved since the last pass began
-	all     bool // the next pass is over all
+	due     bool // something has changed since the last pass began
+	all     bool // the next pass is a whole one
 	running bool
-	whole   bool                    // this one is
-	at      signature.Path          // of a whole one: the last that was looked at
-	from    signature.VersionVector // of another: what the front was, and how far the pass has got
-	front   signature.VersionVector // what all have landed
+	whole   bool                    // this pass visits all tombstones
+	at      signature.Path          // how far a whole pass has got
+	from    signature.VersionVector // how far another has got, from the previous front
+	front   signature.VersionVector // what all members had applied when it began
 	later   map[signature.Path]bool
 	visited int
 	next    time.Time // when the next pass may begin
-	passed  time.Time // when the last one over all began
+	passed  time.Time // when the last whole pass began
 }
 
-// Pruned is what is dropped: the dots of tombstones. The caller must not change it.
+// Pruned covers the dots of pruned tombstones. The caller must not change it.
 func (c *Core) Pruned() signature.VersionVector { return c.pruner.pruned }
 
-// planReap drops the tombstones that all have landed.
+// plan prunes the next batch of tombstones.
 func (pr *pruner) plan(now time.Time, wake *wakeup) {
 	joins := len(pr.recorder.join) > 0
 	pr.peers.confirmReports(now)
@@ -52,7 +60,7 @@ func (pr *pruner) plan(now time.Time, wake *wakeup) {
 		wake.by(now) // what no version could be made of is looked at again
 	}
 	r := &pr.pass
-	r.due = r.due || pr.headsDue // what we have landed has moved
+	r.due = r.due || pr.headsDue // we may have applied more
 	if !r.running {
 		if !r.due {
 			return
@@ -89,7 +97,7 @@ func (pr *pruner) plan(now time.Time, wake *wakeup) {
 	}
 }
 
-// beginReap begins a pass, if any tombstone may go by it.
+// beginPass begins a pass if it could prune anything.
 func (pr *pruner) beginPass(now time.Time) bool {
 	r := &pr.pass
 	if pr.peers.hasUndeclaredAuthor() {
@@ -119,8 +127,8 @@ func (pr *pruner) beginPass(now time.Time) bool {
 	return true
 }
 
-// within goes through what has come within the front since the last pass, and what could
-// not go then, a batch at a time.
+// nextBatch returns the tombstones that were put off, and the next of those that the front has
+// passed since the last pass.
 func (pr *pruner) nextBatch() (batch []signature.Path, more bool) {
 	r := &pr.pass
 	for p := range r.later {
@@ -159,7 +167,7 @@ func (pr *pruner) nextBatch() (batch []signature.Path, more bool) {
 	return batch, more
 }
 
-// leastOf is the least seq beyond from under which an actor's versions are listed.
+// leastOf returns the least seq beyond from among an actor's versions in r.
 func leastOf(r signature.Record, a signature.Actor, from uint64) uint64 {
 	least := uint64(signature.MaxSeq)
 	for _, v := range r.Versions {
@@ -170,16 +178,16 @@ func leastOf(r signature.Record, a signature.Actor, from uint64) uint64 {
 	return least
 }
 
-// bury drops what a path lists if it lists nothing but tombstones that all have
-// landed. Its folder may follow.
+// prune drops the versions of p if they are all tombstones that every member has applied, then
+// tries the folders above p.
 func (pr *pruner) prune(p signature.Path) {
 	for more := true; more; p, more = p.Parent() {
 		r := pr.get(p)
 		if len(r.Versions) == 0 {
-			continue // what is above it may have waited for the same
+			continue // a folder above may have waited for the same tombstone
 		}
 		if isLive(r) || !pr.withinFront(r.Versions) || pr.hasVersionsBeneath(p) {
-			return // a change of the path, the front, or what goes beneath it brings it up again
+			return // visited again when the path or the front changes, or a child is pruned
 		}
 		if r.OnDisk.Exists() || pr.busyWith(p) || !pr.stillApplied(r.Versions) {
 			pr.putOff(p)
@@ -197,7 +205,7 @@ func (pr *pruner) prune(p signature.Path) {
 	}
 }
 
-// putOff has a tombstone looked at in the next pass.
+// putOff leaves a tombstone for the next pass.
 func (pr *pruner) putOff(p signature.Path) {
 	r := &pr.pass
 	if len(r.later) >= pruneBatch {
@@ -216,19 +224,19 @@ func (pr *pruner) busyWith(p signature.Path) bool {
 	return pr.pending.all[p] != nil || pr.applier.active[p] || pr.inspector.running[p] > 0 || pr.conflicts.open[p] != nil
 }
 
-// withinFront tells whether all had landed these versions when the pass began.
+// withinFront reports whether all members had applied these versions when the pass began.
 func (pr *pruner) withinFront(vs []signature.Version) bool {
 	return coversVersions(pr.pass.front, vs)
 }
 
-// allLanded tells whether all members still have.
+// stillApplied reports whether the latest reports of all members cover these versions.
 func (pr *pruner) stillApplied(vs []signature.Version) bool {
 	if !pr.peers.allDeclared() {
 		return false
 	}
 	for _, k := range pr.peers.members {
-		// What has gone into the floor they have landed, too: one whose word is older may
-		// show a folder for the sake of what has gone since.
+		// The report must cover what was pruned, too. If it is older, the member may still have a
+		// folder that a pruned child implied.
 		if !k.CoversAll(pr.pruned) && !withoutLatestClaim {
 			return false
 		}
@@ -241,12 +249,12 @@ func (pr *pruner) stillApplied(vs []signature.Version) bool {
 	return true
 }
 
-// covered tells whether a peer may be given our knowledge by an ordinary cut.
+// covered reports whether a peer may be sent a changeset without being compared first.
 func (pr *pruner) covered(p *peer) bool {
 	return p.cmp.compared || p.known.CoversAll(pr.pruned) || withoutFloor
 }
 
-// sink takes over a peer's floor, with its knowledge.
+// mergePruned merges the pruned vector of a changeset.
 func (pr *pruner) mergePruned(pruned signature.VersionVector) {
 	if !pr.pruned.Join(pruned) {
 		return

@@ -9,8 +9,7 @@ import (
 // Counters returns what was counted since the Core was made.
 func (c *Core) Counters() Counters { return c.count }
 
-// Serves tells whether this disk holds that content at that path, and the mark
-// under which it was seen.
+// Serves reports whether the disk has that content at p, and returns the stat that proves it.
 func (c *Core) Serves(p signature.Path, h signature.Hash) (signature.Stat, bool) {
 	r, ok := c.ix.Get(p)
 	if !ok || r.OnDisk.Type != signature.File || r.OnDisk.Hash != h || c.applier.active[p] {
@@ -19,8 +18,8 @@ func (c *Core) Serves(p signature.Path, h signature.Hash) (signature.Stat, bool)
 	return r.Stat, true
 }
 
-// Needs tells whether a kept state is one that a path still lists without showing it:
-// a conflict that is not decided, or a version that others may fetch from here.
+// Needs reports whether a kept content is still a version of p that is not on the disk: part of an
+// undecided conflict, or one that peers may fetch from here.
 func (c *Core) Needs(p signature.Path, sig signature.Signature) bool {
 	r, ok := c.ix.Get(p)
 	if !ok || r.OnDisk.SameContent(sig) {
@@ -54,25 +53,25 @@ func (c *Core) State() State {
 
 // A Progress is how much is under way beneath one folder.
 type Progress struct {
-	Uninspected  int // to be looked at, or being looked at
+	Uninspected  int // dirty, or being inspected
 	Scans        int // under way or asked for, anywhere: any may find something here
-	Pending      int // listed and not held
+	Pending      int // not applied yet
 	PendingBytes int64
 	Since        time.Time // the oldest of these has been pending
-	Behind       int       // pending, and what is to be shown is covered by the knowledge asked about
+	Behind       int       // pending, with a target that the given vector covers
 	Nowhere      int       // of these: the content is not here, and nobody who is connected has it
 	Fetching     int
 	Conflicts    int
 	Waiting      int     // changed here, and not known whether this node may author there
 	Local        int     // changed here while another held the unit
-	Stuck        []Stuck // some of what cannot land or be looked at
+	Stuck        []Stuck // some paths that cannot be applied or inspected
 }
 
-// maxStuckPart bounds Part.Stuck.
+// maxProgressStuck bounds Progress.Stuck.
 const maxProgressStuck = 20
 
-// Progress says how much is under way at a folder and beneath it; "" is the root. Part.Behind
-// is counted for k.
+// Progress says how much is under way at a folder and beneath it; "" is the root. Behind is counted
+// for k.
 func (c *Core) Progress(dir signature.Path, k signature.VersionVector) Progress {
 	in := func(p signature.Path) bool { return dir == "" || p == dir || p.In(dir) }
 	sum := Progress{Scans: c.inspector.scanning + len(c.inspector.scans)}

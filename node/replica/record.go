@@ -17,8 +17,8 @@ func newRecorder(c *Core, s Start) *recorder {
 	return &recorder{Core: c, join: setOf(s.Join), postponed: map[signature.Path]targetID{}}
 }
 
-// mint makes a version of what was found, and changed at a time. It replaces the held version and
-// nothing else: what else is listed stays, a conflict.
+// record makes a version of a local change that happened at the given time. The version replaces
+// the applied one only. Other versions stay as its siblings.
 func (rc *recorder) record(now time.Time, at int64, r signature.Record, found signature.Inspection, sig signature.Signature, fx *Effects) {
 	applied := r.Applied.Version
 	rc.inspector.warm(now, r.Path)
@@ -27,7 +27,7 @@ func (rc *recorder) record(now time.Time, at int64, r signature.Record, found si
 		return
 	}
 	if rc.units.awaitsSwap(r.Path) && !withoutSwapSilence {
-		rc.noteUnversioned(r, found) // it goes with the variant that is displaced
+		rc.noteUnversioned(r, found) // it is kept with the losing variant
 		return
 	}
 	if !rc.mayRecord(r, found, fx) || rc.conflicts.followOriginal(at, r, found, fx) {
@@ -45,7 +45,7 @@ func (rc *recorder) record(now time.Time, at int64, r signature.Record, found si
 	} else if r.Applied.Form != signature.Nothing && sig.Type == r.OnDisk.Type && !withoutAsShown {
 		sig = restoreMetadata(sig, r.OnDisk, as)
 		if r.Stat.Ino != found.Stat.Ino || r.Stat.Dev != found.Stat.Dev {
-			sig.MTime = found.Sig.MTime // another file of the same second, on a disk that keeps no parts of them
+			sig.MTime = found.Sig.MTime // another file of the same second, on a disk with whole seconds
 		}
 	}
 	switch {
@@ -58,10 +58,10 @@ func (rc *recorder) record(now time.Time, at int64, r signature.Record, found si
 	v := signature.Version{Sig: sig, Stamp: stampOf(r, sig, at)}
 	asBefore := found.Sig == r.OnDisk && r.Stat.Ino == found.Stat.Ino && r.Stat.Dev == found.Stat.Dev
 	if asBefore && v.Sig == applied.Sig && r.Applied.Form == signature.Plain && !rc.lostMetadata(r) {
-		rc.count.Echoes++ // it says nothing that the held one does not, and nobody has changed anything
+		rc.count.Echoes++ // a version although nothing has changed, against I3
 	}
 	if was, ok := rc.echo.maybeOurs[r.Path]; ok {
-		for _, w := range r.Versions { // a verdict may have given it another name
+		for _, w := range r.Versions { // by content, since a verdict may have given it another dot
 			if w.Sig.SameContent(was) {
 				v.Stamp = max(v.Stamp, w.Stamp+stampStep)
 			}
@@ -106,13 +106,13 @@ func (rc *recorder) record(now time.Time, at int64, r signature.Record, found si
 	rc.headsDue, fx.Save = true, true
 }
 
-// mayAuthor tells whether versions may be made here.
+// mayAuthor reports whether versions may be made here.
 func (rc *recorder) mayAuthor() bool {
 	return !rc.cfg.ReceiveOnly && (len(rc.join) == 0 || withoutLearning)
 }
 
-// mayMint tells whether a version of what was found may be made now. If not, it has
-// done what is to be done instead.
+// mayRecord reports whether a local change may become a version now. If not, the change is
+// postponed or has lost.
 func (rc *recorder) mayRecord(r signature.Record, found signature.Inspection, fx *Effects) bool {
 	if !rc.mayAuthor() {
 		rc.postpone(r.Path)
@@ -131,14 +131,14 @@ func (rc *recorder) mayRecord(r signature.Record, found signature.Inspection, fx
 	return false
 }
 
-// mayAccept tells whether a version may be made at p for which nobody has changed anything.
+// mayOverride reports whether a version may be made at p although nothing changed there.
 func (rc *recorder) mayOverride(p signature.Path) bool {
 	_, is := rc.units.authority(p)
 	return is == Author && rc.mayAuthor() && !rc.units.splitBlocked(p)
 }
 
-// keptOf are the folder facts that what replaces the held version must keep: its own, or
-// the greatest of what goes with it.
+// formerFolderOfApplied returns the folder metadata that a local change must keep: that of the
+// applied version, or else of the greatest sibling that it also replaces.
 func formerFolderOfApplied(r signature.Record) signature.FormerFolder {
 	if r.Applied.Version.Sig.FormerFolder.Set {
 		return r.Applied.Version.Sig.FormerFolder
@@ -151,8 +151,8 @@ func formerFolderOfApplied(r signature.Record) signature.FormerFolder {
 	return signature.FormerFolder{}
 }
 
-// asShown takes facts that are as they were shown from the held version: a disk
-// that cannot keep an attribute must not take it from the others.
+// restoreMetadata takes from the applied version each attribute that has not changed on the disk. A
+// disk that cannot store an attribute must not remove it from the other nodes.
 func restoreMetadata(sig, onDisk, applied signature.Signature) signature.Signature {
 	if applied.Type != sig.Type {
 		return sig
@@ -175,11 +175,10 @@ func restoreMetadata(sig, onDisk, applied signature.Signature) signature.Signatu
 	return sig
 }
 
-// asShownElsewhere does that for a new name of an inode: it may be linked with the others,
-// or one of them has been renamed to it. Where it is linked, the others may show what was
-// written through any of them only when they are looked at. A new file with the number of
-// one that has gone has a time of its own. late tells whether the other name does not show all
-// yet that a verdict has given it.
+// restoreFromOtherName is restoreMetadata for a new name of a known inode, made by a link or a
+// rename. The contents of links may differ in the index, since the other names may not have been
+// inspected after a write. A new file that reuses an inode number has another mtime. late reports
+// that the other name is only partly applied.
 func (rc *recorder) restoreFromOtherName(r signature.Record, sig signature.Signature, found signature.Inspection) (there signature.Signature, late, ok bool) {
 	if !sig.Linkable() || r.Stat.Ino == found.Stat.Ino && r.Stat.Dev == found.Stat.Dev || withoutAsElsewhere {
 		return sig, false, false
@@ -194,9 +193,9 @@ func (rc *recorder) restoreFromOtherName(r signature.Record, sig signature.Signa
 	return there, late, ok
 }
 
-// shallShow is what the disk is to show of what is held: with the access and attributes that
-// lesser versions of the same content have, which a change made now replaces as well. behind
-// tells whether it may not show that yet.
+// intendedSig returns the applied signature, merged with the access and attributes of lesser
+// siblings of the same content, because a local change replaces those too. behind reports that the
+// disk may not have that metadata yet.
 func (rc *recorder) intendedSig(r signature.Record, fx *Effects) (s signature.Signature, behind bool) {
 	s = appliedSig(r.Applied)
 	v := r.Applied.Version
@@ -219,9 +218,9 @@ func (rc *recorder) intendedSig(r signature.Record, fx *Effects) (s signature.Si
 	return u.sig, true
 }
 
-// asStands is what stands here, as a version that others are to get: with what this disk does
-// not keep, and linked as it is: where a disk was put back, no version that is held here tells
-// with what, but one that was made of another name may.
+// currentSig returns what is on the disk as a signature for the peers: with the metadata that this
+// disk cannot store, and with its link group. After a rollback only the version of another name may
+// know that group.
 func (rc *recorder) currentSig(r signature.Record) signature.Signature {
 	if !r.OnDisk.Exists() {
 		return signature.Signature{Type: signature.Absent}

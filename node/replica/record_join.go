@@ -8,18 +8,17 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A node whose memory is gone joins: it learns from every member before it may author.
-// Until then it takes in and lands what the others list, and holds what its disk shows
-// already of it; what else stands there is no version yet. A node that never knew of
-// another has nobody to learn from.
+// A node that has lost its index joins: it must learn what every member knows before it may make
+// versions. Until then it merges and applies as usual, and adopts what its disk already has.
+// Everything else on the disk is postponed. A node that never knew another has nobody to wait for.
 
 // JoinAlone: an operator lets a joining node author, though some members were not heard.
 type JoinAlone struct{}
 
 func (JoinAlone) event() {}
 
-// Anyone, in Start.Join, stands for the others where none is known: the registry was lost
-// as well. It is over once something was learned from each node that was there by then.
+// Anyone in Start.Join stands for unknown members, when the registry was lost too. The join then
+// ends once we have learned from every node that connected meanwhile.
 var Anyone signature.NodeID
 
 // Joining lists the nodes from which this one has still to learn, in order.
@@ -27,7 +26,7 @@ func (c *Core) Joining() []signature.NodeID {
 	return slices.SortedFunc(maps.Keys(c.recorder.join), signature.NodeID.Compare)
 }
 
-// learned takes in that all that a node knew is known here now, or need not be.
+// learned notes that we now know everything that a node knew.
 func (rc *recorder) learned(now time.Time, id signature.NodeID) {
 	if _, waits := rc.join[id]; !waits {
 		return
@@ -38,14 +37,14 @@ func (rc *recorder) learned(now time.Time, id signature.NodeID) {
 	}
 }
 
-// met has a node waited for that comes while it is not known who the others are.
+// met makes the join wait for a node that connects while the members are unknown.
 func (rc *recorder) met(id signature.NodeID) {
 	if rc.join[Anyone] {
 		rc.join[id] = true
 	}
 }
 
-// teachesNothing takes in that a node does not have the tree, or is no member any more.
+// stopWaitingFor is called for a node that does not have the tree or was removed.
 func (rc *recorder) stopWaitingFor(now time.Time, id signature.NodeID) {
 	if _, waits := rc.join[id]; !waits {
 		return
@@ -55,7 +54,7 @@ func (rc *recorder) stopWaitingFor(now time.Time, id signature.NodeID) {
 	}
 }
 
-// joined looks again at all that no version could be made of.
+// joined ends the join and inspects the postponed paths again.
 func (rc *recorder) joined(now time.Time) {
 	clear(rc.join)
 	for p := range rc.postponed {
@@ -63,9 +62,8 @@ func (rc *recorder) joined(now time.Time) {
 	}
 }
 
-// disown forgets what this node has made beyond what others are known to have had of it:
-// its index was put back, and other changes may bear these names. What the disk shows of
-// that is looked at, and made anew under other names.
+// disown forgets the versions of our earlier actors beyond upTo. The index was rolled back, so
+// their dots may name other changes elsewhere. The paths are inspected and recorded under new dots.
 func (rc *recorder) disown(upTo signature.VersionVector) {
 	for a, seq := range upTo {
 		since := rc.known.Clone()

@@ -8,15 +8,15 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A likeness is what was listed first for a path when a look found that something else
-// stands there.
+// Local changes that may not become versions, for now or for good.
+
+// A targetID identifies the target of a pending path.
 type targetID struct {
 	dot signature.Dot
 	typ signature.Type
 }
 
-// unlike notes that what stands at a path is not what is listed first, if anything is,
-// and that no version can be made of it before the join has ended.
+// postpone notes a local change at p that may not be recorded yet. Nothing is applied over it.
 func (rc *recorder) postpone(p signature.Path) {
 	var l targetID
 	if d := rc.pending.all[p]; d != nil {
@@ -25,14 +25,13 @@ func (rc *recorder) postpone(p signature.Path) {
 	rc.postponed[p] = l
 }
 
-// unbornAt tells whether something stands at p of which no version may be made yet.
 func (rc *recorder) isPostponed(p signature.Path) bool {
 	_, ok := rc.postponed[p]
 	return ok
 }
 
-// standsOther tells whether something else stands at a pending path, so that nothing can
-// land there. Where it was not compared with what is wanted now, a look is asked for.
+// blocksApply reports whether a postponed change is in the way of a pending path. If the target has
+// changed since, the path is inspected again, because it may equal the new one.
 func (rc *recorder) blocksApply(p signature.Path, d *pendingPath) bool {
 	was, other := rc.postponed[p]
 	if is := (targetID{d.dot, d.typ}); other && was != is {
@@ -42,7 +41,7 @@ func (rc *recorder) blocksApply(p signature.Path, d *pendingPath) bool {
 	return other
 }
 
-// seenAgain forgets what an earlier look found at a path.
+// forgetPostponed is called when a newer inspection of p takes over.
 func (rc *recorder) forgetPostponed(p signature.Path) {
 	if _, other := rc.postponed[p]; other {
 		delete(rc.postponed, p)
@@ -68,7 +67,8 @@ func (rc *recorder) keepLocal(r signature.Record, found signature.Inspection, fx
 	fx.Save = true
 }
 
-// loses notes a change in a unit that another holds.
+// rejectForeign notes a local change in a unit that another node holds. The winning version will be
+// applied over it.
 func (rc *recorder) rejectForeign(r signature.Record, found signature.Inspection, fx *Effects) {
 	r.OnDisk, r.Stat = found.Sig, found.Stat
 	t, ok := rc.targetOf(r)
@@ -78,13 +78,13 @@ func (rc *recorder) rejectForeign(r signature.Record, found signature.Inspection
 	case !ok && !found.Sig.Exists():
 		r.Applied = signature.Applied{}
 	default:
-		r.Applied = signature.Applied{Form: signature.Local} // of no version: what is listed lands on it
+		r.Applied = signature.Applied{Form: signature.Local} // no version, so the target is applied over it
 	}
 	rc.put(r)
 	fx.Save = true
 }
 
-// recast looks again at what was changed where no version could be made of it.
+// retryRejected inspects rejected changes again, now that they may be recorded.
 func (rc *recorder) retryRejected(now time.Time, in func(signature.Path) bool) {
 	for _, p := range slices.Sorted(maps.Keys(rc.pending.local)) {
 		r := rc.get(p)
@@ -98,7 +98,8 @@ func (rc *recorder) retryRejected(now time.Time, in func(signature.Path) bool) {
 	}
 }
 
-// unversioned takes in what a user has made of a path whose unit is about to be replaced.
+// noteUnversioned notes what was found without making a version of it, so that the next apply or
+// swap displaces it.
 func (rc *recorder) noteUnversioned(r signature.Record, found signature.Inspection) {
 	rc.links.leftInode(r.Path, r.Stat, found.Stat)
 	r.Applied, r.OnDisk, r.Stat = signature.Applied{Form: signature.Plain}, found.Sig, found.Stat

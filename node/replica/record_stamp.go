@@ -6,22 +6,22 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A change is dated by when it was made, not by when it was found: made while the node was
-// stopped, or where no event told of it, it must not win over what others have changed since.
-// The ctime of an inode is the latest moment at which its facts can have changed, and that of a
-// folder the latest at which a name can have gone from it. Neither can be set.
+// A change is stamped with when it was made, not when it was found. One that was made while the
+// node was stopped, or without an event, must not win over later changes elsewhere. An inode's
+// ctime is the latest time at which its metadata can have changed, and a folder's the latest at
+// which a name can have left it. Users can set neither.
 
-// lift is how far a change stands above what it replaces at least, in nanoseconds. Between
-// the two is room for versions that say no more than with what a name is linked: nobody has
-// changed the file, so an edit made elsewhere is newer, whatever its author's clock said.
+// stampStep is the least distance, in nanoseconds, between a stamp and the one it replaces. The gap
+// is for versions that change only links: nobody edited the file, so an edit elsewhere must win
+// whatever its author's clock said.
 const stampStep = 1000
 
-// emptyLag is by how much an empty file is dated earlier: a program that makes a log anew on
-// each node must not take from one what was written to it on the other just then.
+// emptyBackdate is how much earlier an empty file is stamped. A program that recreates its log on
+// every node must not wipe out what was just written on another.
 const emptyBackdate = 2 * time.Second
 
-// stampOf dates a version of what a look has found to be changed at a time. It stands above
-// the version that it replaces.
+// stampOf returns the stamp for a change made at the given time. A new content takes its mtime if
+// that is earlier. The stamp is always above that of the applied version.
 func stampOf(r signature.Record, sig signature.Signature, at int64) int64 {
 	if sig.Exists() && !(r.OnDisk.Exists() && sig.SameContent(r.OnDisk)) && (sig.MTime < at || withoutCutStamps) {
 		at = sig.MTime
@@ -38,7 +38,7 @@ func stampOf(r signature.Record, sig signature.Signature, at int64) int64 {
 	return at
 }
 
-// lagOf is by how much a version is dated earlier than it was made.
+// backdateOf returns how much earlier a version is stamped than it was made.
 func backdateOf(sig signature.Signature) int64 {
 	if sig.Type == signature.File && sig.Size == 0 {
 		return int64(emptyBackdate)
@@ -46,27 +46,27 @@ func backdateOf(sig signature.Signature) int64 {
 	return 0
 }
 
-// changed says when what a look has found was changed. Of a removal during an apply in the same
-// folder an event tells.
+// changedAt returns when the inspected path was changed. If it was removed while we applied in the
+// same folder, only the time of the hint tells.
 func (in *inspector) changedAt(now time.Time, s InspectResult) int64 {
 	at := s.Changed.From
 	if told, ok := in.hintedAt[s.Task.Path]; ok && s.Found.Sig.Type == signature.Absent {
 		at = max(at, min(told, s.Changed.Until))
 	}
-	if s.Changed.Until == 0 || withoutCTimes { // a moment of a file that moves has none
+	if s.Changed.Until == 0 || withoutCTimes { // a clone of a changing file has no ctime
 		return now.UnixNano()
 	}
 	return min(at, now.UnixNano())
 }
 
-// A Span is in which a change was made, in nanoseconds since 1970; 0: not known.
+// A Span bounds the time of a change, in nanoseconds since 1970. 0 is unknown.
 type Span struct {
-	From  int64 // when others than our own hand are known to have changed it last
+	From  int64 // the last known change that was not our own apply
 	Until int64 // its ctime
 }
 
-// OwnCTimes remember the folders whose ctimes our own hand has moved, and what these were before.
-// Whoever looks shares them with whoever applies. The zero value is ready.
+// OwnCTimes remembers the ctimes that folders had before our own applies changed them. The owner
+// shares it between inspecting and applying. The zero value is ready.
 type OwnCTimes struct{ folders map[signature.Path]ownCTime }
 
 type ownCTime struct {
@@ -74,12 +74,12 @@ type ownCTime struct {
 	busy    bool // an apply is under way there
 }
 
-// maxHands bounds how many folders are remembered: a removal in one that is forgotten, and of
-// which no event tells, is dated too late.
+// maxOwnCTimes bounds the folders remembered. In a forgotten folder, a removal without an event is
+// stamped too late.
 const maxOwnCTimes = 1 << 16
 
-// Begin notes that a batch is about to change folders, of which ctime tells the ctimes (0: none
-// stands there). The function returned notes that it has.
+// Begin notes that a batch is about to be applied; call end afterwards. ctime returns a folder's
+// ctime, or 0 if it does not exist.
 func (h *OwnCTimes) Begin(batch []ApplyTask, ctime func(signature.Path) int64) (end func()) {
 	if len(h.folders) > maxOwnCTimes || h.folders == nil {
 		h.folders = map[signature.Path]ownCTime{}
@@ -127,8 +127,8 @@ func (h *OwnCTimes) Changed(p signature.Path, ctime int64) Span {
 	return Span{ctime, ctime}
 }
 
-// Removed says when what stood at p was removed: before the nearest folder that still stands
-// above it was changed last.
+// Removed says when p was removed: no later than the last change of the nearest folder above it
+// that still exists.
 func (h *OwnCTimes) Removed(p signature.Path, ctime func(signature.Path) int64) Span {
 	for below := true; below; {
 		p, below = p.Parent()

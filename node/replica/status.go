@@ -10,25 +10,25 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A PathStatus is how a path stands with what is listed for it.
+// A PathStatus says whether a path is in sync, or why not.
 type PathStatus uint8
 
-// From InSync on they are worse and worse; what travels names them by these numbers.
+// The statuses, from best to worst. Their numbers go over the wire.
 const (
-	InSync        PathStatus = iota // the disk shows what is shown first, as far as anybody has looked
-	InFlight                        // on its way, or about to be looked at
+	InSync        PathStatus = iota // the winning version is on the disk, as of the last inspection
+	InFlight                        // on its way, or about to be inspected
 	Ignored                         // by the rules of this node
 	LocalOnly                       // changed here, and kept: receive-only, or in a unit that another holds, or may
-	XattrsDropped                   // held, and the disk does not keep all of its attributes
-	Undecided                       // several versions are listed, and no verdict is made yet
-	Deferred                        // by the brake, or its unit runs here
-	CannotApply                     // blocked, busy, or nobody has its content
-	Unreadable                      // it cannot be looked at
-	Disputed                        // another node that knows the same lists something else
+	XattrsDropped                   // applied, but the disk dropped some attributes
+	Undecided                       // siblings wait for a verdict
+	Deferred                        // braked, or its unit is blocked
+	CannotApply                     // refused by the disk, or its content is missing
+	Unreadable                      // it cannot be inspected
+	Disputed                        // see Dispute
 	LastPathStatus
 )
 
-// StatusOf tells how a path stands, and for people why.
+// StatusOf returns the status of a path, and the reason for people.
 func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 	r := c.get(p)
 	if d, ok := c.comparer.disputes[p]; ok {
@@ -45,7 +45,7 @@ func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 		if s.isMount() {
 			return Ignored, why
 		}
-		if s.kind == Busy { // some program writes it: it gets on by itself
+		if s.kind == Busy { // a program writes it, which needs no operator
 			return InFlight, why
 		}
 		if s.inspection {
@@ -65,7 +65,7 @@ func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 	case len(distinct(r.Versions)) > 1:
 		return Undecided, ""
 	case d != nil:
-		if _, _, is := c.fetcher.missing(now, p); is { // not at once: what is written through a mapping there is listed only after a while
+		if _, _, is := c.fetcher.missing(now, p); is { // not at the first refusal: the peer records a write through a mapping late
 			return CannotApply, "no connected node has its content"
 		}
 		return InFlight, "listed, and not landed yet"
@@ -81,17 +81,16 @@ func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 	return InSync, ""
 }
 
-// moves tells whether a path is gone or moving, which rests before it counts.
+// unsettled reports whether p has vanished or keeps changing, and waits before it is recorded.
 func (in *inspector) unsettled(p signature.Path) bool {
 	_, gone := in.vanished[p]
 	_, moving := in.changing[p]
 	return gone || moving
 }
 
-// OutOfSync names paths that may stand otherwise than in order, at most max of them, those
-// that are on their way after all others, and asked again the same. Paths left out by the
-// rules are not among them. keep says which are of interest; the second result tells
-// whether there are more.
+// OutOfSync returns at most max paths that pass keep and may not be in sync, and whether there are
+// more. Paths that are merely in flight are chosen last, ignored ones never. The choice is
+// repeatable.
 func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signature.Path, more bool) {
 	some := map[signature.Path]bool{}
 	for _, all := range []iter.Seq[signature.Path]{
@@ -107,7 +106,7 @@ func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signa
 	return slices.Sorted(maps.Keys(some)), more
 }
 
-// firstOf returns the first n, in order, of what keep keeps of all, and whether there are more.
+// firstOf returns the n least paths that pass keep, in order, and whether there are more.
 func firstOf(all iter.Seq[signature.Path], n int, keep func(signature.Path) bool) (first []signature.Path, more bool) {
 	trim := func() {
 		slices.Sort(first)
@@ -126,14 +125,14 @@ func firstOf(all iter.Seq[signature.Path], n int, keep func(signature.Path) bool
 	return first, more
 }
 
-// A Stuck path is one that cannot land, or not be read, and why.
+// A Stuck path cannot be applied or inspected.
 type Stuck struct {
 	Path       signature.Path
 	Why        string
 	Err        error
 	Since      time.Time
 	Busy       bool
-	Unreadable bool // it cannot be looked at; otherwise it cannot land
+	Unreadable bool // it cannot be inspected; otherwise it cannot be applied
 }
 
 // Stuck lists paths that failed at least twice, at most max of them: by path, the busy
@@ -175,7 +174,7 @@ func (c *Core) Local(max int) []signature.Path {
 	return all[:min(len(all), max)]
 }
 
-// XattrsDropped lists what this disk shows without some of its attributes, at most max.
+// XattrsDropped lists at most max paths of which this disk dropped some attributes.
 func (c *Core) XattrsDropped(max int) []signature.Path {
 	all := slices.Sorted(maps.Keys(c.pending.xattrsDropped))
 	return all[:min(len(all), max)]

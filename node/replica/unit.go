@@ -33,25 +33,13 @@ func newUnitSet(c *Core, s Start) *unitSet {
 	return us
 }
 
-// Split brain of a unit. A change made while a member is lost leaves a mark. A unit is
-// split where two nodes have marks that name each other and neither knew of the other's
-// change. Who is first to know both records the split, and the record goes wherever that
-// knowledge goes: so nobody who knows both sides' changes is without it.
-//
-// A split unit is held: its listing is merged as any other, and nothing of it is applied
-// anywhere, so that each side's variant stays what its disks show. The verdict names a
-// node. That node makes what its own disk holds the unit's listing, the first of a new
-// line. A node takes over a line whole, listing for listing, in one cut; what it has
-// listed until then, and whatever still arrives of another line, is void. Its disk follows
-// by one exchange of the unit's folder (swap.go), which keeps the variant it had.
-
 // wholeTree is the unit that is the tree itself.
 const wholeTree = "."
 
-// maxUnits bounds the units of which anything is remembered beside their listings.
+// maxUnits bounds the units with split state, and separately those with points.
 const maxUnits = 4096
 
-// A splitUnit is what is known of a unit beside its listing.
+// A splitUnit is the split-brain state of one unit.
 type splitUnit struct {
 	name        string
 	divergences map[divergenceKey]divergence
@@ -59,13 +47,13 @@ type splitUnit struct {
 	verdict     signature.Verdict
 	history     []signature.Decision
 	branch      signature.Dot
-	swap        bool   // listed in a new line, and the disk has not followed
+	swap        bool   // the index has a new branch, and the disk has not followed
 	hold        bool   // by an operator of this node
-	switchedAt  uint64 // looks that began before are of another line
+	switchedAt  uint64 // inspections of an earlier gen are of another branch
 
-	since    time.Time // when anything was last heard of its split
-	asked    bool      // the program was, about this split
-	why      string    // nothing came of it, or of the last swap
+	since    time.Time // when its case or verdict last changed
+	asked    bool      // the policy was asked about this case
+	why      string    // why the decision, the new branch or the last swap failed
 	swapping bool      // under way
 	retry    time.Time // of a swap that failed
 	rest     time.Duration
@@ -92,12 +80,12 @@ func (u *splitUnit) empty() bool {
 	return len(u.divergences) == 0 && u.split.Round == 0 && u.verdict.Round == 0 && !u.hold
 }
 
-// light tells whether nothing but marks is known of the unit.
+// onlyDivergences reports whether the unit has no split, verdict or hold.
 func (u *splitUnit) onlyDivergences() bool {
 	return !u.hold && u.split.Round == 0 && u.verdict.Round == 0
 }
 
-// undecided tells whether a split waits for its verdict.
+// undecided reports whether a split waits for its verdict.
 func (u *splitUnit) undecided() bool { return u.split.Round > u.verdict.Round }
 
 // unitFolder is the folder of a unit.
@@ -113,6 +101,7 @@ func (c *Core) inUnit(p signature.Path, name string) bool {
 	return ok && of == name
 }
 
+// ensure finds or makes the split state of a unit.
 func (us *unitSet) ensure(name string) *splitUnit {
 	u := us.splits[name]
 	if u == nil {
@@ -122,7 +111,7 @@ func (us *unitSet) ensure(name string) *splitUnit {
 	return u
 }
 
-// unitOf returns what is known of the unit that a path lies in, if anything is.
+// at returns the split state of the unit that p lies in, or nil.
 func (us *unitSet) at(p signature.Path) *splitUnit {
 	if len(us.splits) == 0 {
 		return nil
@@ -133,7 +122,7 @@ func (us *unitSet) at(p signature.Path) *splitUnit {
 	return nil
 }
 
-// giveWay forgets the marks of one unit of which nothing else is known.
+// evictOne forgets one unit that has only divergences.
 func (us *unitSet) evictOne() bool {
 	for _, name := range slices.Sorted(maps.Keys(us.splits)) {
 		if us.splits[name].onlyDivergences() {
@@ -144,7 +133,7 @@ func (us *unitSet) evictOne() bool {
 	return false
 }
 
-// Units is what must be durable of the units, by name.
+// Units returns what must be saved for Start.Units, sorted by name.
 func (c *Core) Units() []signature.UnitRecord {
 	var all []signature.UnitRecord
 	for _, name := range slices.Sorted(maps.Keys(c.units.splits)) {
@@ -155,10 +144,10 @@ func (c *Core) Units() []signature.UnitRecord {
 	return all
 }
 
-// disownUnit has what this node has said of a unit by such dots be said by new ones: it
-// was lost with nothing that the disk shows. A line is made anew from that.
+// disown repeats under new dots what actor a said of a unit beyond seq, since no inspection could
+// recover it. A disowned branch is made again from the verdict.
 func (us *unitSet) disown(u *splitUnit, a signature.Actor, seq uint64) {
-	var fx Effects // who tells the heads saves as well
+	var fx Effects // discarded: headsDue makes the first step save
 	twice := func(d signature.Dot) bool { return d.Actor == a && d.Seq > seq }
 	for k, m := range maps.Clone(u.divergences) {
 		if k.actor == a && m.announced > seq {

@@ -6,36 +6,35 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Where a tree has leases, what is changed in a unit becomes a version only on the node
-// that holds the unit, or while nobody does. Where that is not known the change waits:
-// nothing lands on it. Where another holds the unit the change has lost: it goes into
-// the conflict store as soon as what it differs from is there, and what nobody else
-// lists stays, and is a version once this node may author in the unit.
+// In a tree with leases, a change in a unit is recorded only on the node that holds the unit, or
+// while nobody does. If the holder is unknown, the change is postponed. If another node holds the
+// unit, the change has lost: it goes into the conflict store when the winning version is applied. A
+// path without any version stays, and is recorded once this node may author.
 
 // An Authority says whether versions may be made in a unit here.
 type Authority uint8
 
 const (
-	AuthorityUnknown Authority = iota // not known
-	Author                            // it is held here, or by nobody
-	Foreign                           // it is held by another
+	AuthorityUnknown Authority = iota
+	Author                     // it is held here, or by nobody
+	Foreign                    // it is held by another
 )
 
-// Authorities: so it is with a unit of a tree that has leases.
+// Authorities tells who holds a unit, in a tree with leases.
 type Authorities struct {
 	Unit string
 	Is   Authority
-	// Held, of Author: by this node, in the term of that epoch. 0: a term that no
+	// Held, with Author: this node holds the unit, in the term of Epoch. Epoch 0 is a term that no
 	// majority has granted.
 	Held  bool
 	Epoch uint64
-	// Alone: without a majority. Where Epoch is not 0, an operator's word stands for it.
+	// Alone: there was no majority. If Epoch is not 0, an operator stood in for it.
 	Alone bool
 }
 
 func (Authorities) event() {}
 
-// authority says whether versions may be made at p. All that lies in no unit is free.
+// authority says whether versions may be made at p. Outside of units they always may.
 func (us *unitSet) authority(p signature.Path) (unit string, is Authority) {
 	if !us.cfg.Leased {
 		return "", Author
@@ -55,14 +54,13 @@ func (us *unitSet) askAuthority(unit string, fx *Effects) {
 	}
 }
 
-// setAuthority takes in whether versions may be made in a unit, and looks again at what
-// waited for that.
+// setAuthority notes who holds a unit, and inspects the changes again that waited for that.
 func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 	us.authorities[ev.Unit] = ev.Is
 	was, held := us.terms[ev.Unit]
 	if delete(us.terms, ev.Unit); ev.Held {
 		us.terms[ev.Unit] = us.termOf(ev, was, held)
-		if ev.Epoch > 0 && (!held || was.epoch == 0) && !us.begun(ev.Unit, ev.Epoch) { // also where a crash has cut a claim short
+		if ev.Epoch > 0 && (!held || was.epoch == 0) && !us.begun(ev.Unit, ev.Epoch) { // also if a crash interrupted the claim
 			us.beginTerm(ev.Unit, us.terms[ev.Unit], fx)
 			us.splitFromPending(now, ev.Unit, fx)
 			us.points.takeRun(now, ev.Unit, fx)

@@ -7,7 +7,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// shut tells whether nothing may be applied at p now, and why.
+// blocked reports whether the unit of p allows no apply now, and why.
 func (us *unitSet) blocked(p signature.Path) (why string, blocked bool) {
 	if len(us.blockedByOwner)+len(us.splits)+len(us.points.all) == 0 {
 		return "", false
@@ -20,7 +20,7 @@ func (us *unitSet) blocked(p signature.Path) (why string, blocked bool) {
 	if why, blocked = us.blockedByOwner[name]; blocked {
 		return why, blocked
 	}
-	if u != nil && u.Landing { // an operator's hold begins after it
+	if u != nil && u.Landing { // a hold takes effect only after the point is applied
 		why, _ = us.SplitWaits(name)
 		return why, why != ""
 	}
@@ -33,7 +33,7 @@ func (us *unitSet) blocked(p signature.Path) (why string, blocked bool) {
 	return why, why != ""
 }
 
-// held says why nothing may be applied into the unit; empty: it may.
+// whyBlocked says why a split or a hold blocks the unit, or is empty.
 func (u *splitUnit) whyBlocked() string {
 	switch {
 	case u.hold:
@@ -56,25 +56,25 @@ func (u *splitUnit) whyBlocked() string {
 	return ""
 }
 
-// heldUnit tells whether p lies in a unit that is held. While it waits for a verdict or
-// its line, what it lists need not explain all that is known of it: the line will.
+// splitBlocked reports whether a split or a hold blocks the unit of p. Until the winning branch
+// arrives, the unit's versions need not explain all that is known of it.
 func (us *unitSet) splitBlocked(p signature.Path) bool {
 	u := us.at(p)
 	return u != nil && u.whyBlocked() != ""
 }
 
-// comes tells whether contents may come for p though nothing may be applied there.
+// fetchesAhead reports whether the content of p is fetched although its unit is blocked.
 func (us *unitSet) fetchesAhead(p signature.Path) bool {
 	return us.awaitsSwap(p) && !us.at(p).hold || us.points.stages(p)
 }
 
-// setGates takes in which units are shut now; what waited for one goes on.
+// setBlocked replaces the owner's reasons to block units.
 func (us *unitSet) setBlocked(reasons map[string]string) {
 	us.blockedByOwner = reasons
 	us.pending.requeueUnblocked()
 }
 
-// HoldUnit: an operator wants nothing to be applied into a unit here, or no longer.
+// HoldUnit: an operator blocks a unit on this node, or unblocks it.
 type HoldUnit struct {
 	Unit string
 	On   bool
@@ -82,7 +82,6 @@ type HoldUnit struct {
 
 func (HoldUnit) event() {}
 
-// holdUnit holds a unit by an operator's word, or lets it go on.
 func (us *unitSet) hold(ev HoldUnit, fx *Effects) {
 	if name, ok := us.cfg.Unit(unitFolder(ev.Unit)); !ok || name != ev.Unit {
 		return
@@ -94,12 +93,13 @@ func (us *unitSet) hold(ev HoldUnit, fx *Effects) {
 	u := us.ensure(ev.Unit)
 	before := u.whyBlocked()
 	u.hold, fx.Save = ev.On, true
-	us.pending.requeueUnblocked()    // also where it waits for another variant's contents
-	u.retry, u.rest = time.Time{}, 0 // who lets it go on wants it tried at once
+	us.pending.requeueUnblocked()    // a swap's contents may be fetched again
+	u.retry, u.rest = time.Time{}, 0 // the operator expects a try at once
 	us.noticeBlocked(u, before, fx)
 }
 
-// noticeHold says that a unit has come to be held, or no longer is.
+// noticeBlocked tells people if whyBlocked is no longer before, and requeues the paths of a unit
+// that is free again.
 func (us *unitSet) noticeBlocked(u *splitUnit, before string, fx *Effects) {
 	if why := u.whyBlocked(); why != before {
 		if why == "" {
@@ -110,8 +110,7 @@ func (us *unitSet) noticeBlocked(u *splitUnit, before string, fx *Effects) {
 	}
 }
 
-// SplitBlocks says why nothing is applied into a unit, where that is because of a split or
-// an operator's word; empty: it is not.
+// SplitBlocks says why a split or a hold blocks a unit, or is empty.
 func (c *Core) SplitBlocks(name string) string {
 	if u := c.units.splits[name]; u != nil {
 		return u.whyBlocked()
@@ -119,8 +118,8 @@ func (c *Core) SplitBlocks(name string) string {
 	return ""
 }
 
-// SplitWaits says what the split of a unit still waits for on this node, whatever an
-// operator holds; undecided: for a verdict.
+// SplitWaits is SplitBlocks without regard to a hold. undecided means that the split waits for a
+// verdict.
 func (c *Core) SplitWaits(name string) (why string, undecided bool) {
 	if u := c.units.splits[name]; u != nil {
 		s := *u
@@ -130,7 +129,7 @@ func (c *Core) SplitWaits(name string) (why string, undecided bool) {
 	return "", false
 }
 
-// Settles tells whether a split keeps a unit held, and nothing stands in the way of its end.
+// Settles reports whether a split blocks a unit and nothing prevents it from ending.
 func (c *Core) Settles(name string) bool {
 	u := c.units.splits[name]
 	return u != nil && !u.hold && u.why == "" && u.whyBlocked() != ""

@@ -7,6 +7,9 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
+// A divergence notes that an actor changed a unit while a member was unreachable, or during a term.
+// Two divergences that name each other's node, each unknown to the other, are a split.
+
 type divergenceKey struct {
 	actor       signature.Actor
 	unreachable signature.NodeID
@@ -17,13 +20,12 @@ type divergence struct {
 	alone                 bool
 }
 
-// Unreachable: nothing was heard of these nodes by any route for the bound; of all others
-// something was.
+// Unreachable: there has been no sign of exactly these nodes, by any route, for the timeout.
 type Unreachable struct{ IDs []signature.NodeID }
 
 func (Unreachable) event() {}
 
-// mark leaves the marks of a change made here with that seq.
+// noteDivergence notes the divergences of a change that was made here at p.
 func (us *unitSet) noteDivergence(p signature.Path, seq uint64) {
 	if len(us.peers.unreachable)+len(us.terms) == 0 {
 		return
@@ -42,7 +44,7 @@ func (us *unitSet) noteDivergence(p signature.Path, seq uint64) {
 	}
 }
 
-// markAll leaves marks that name every other member.
+// divergeFromAll notes a divergence from every other member.
 func (us *unitSet) divergeFromAll(name string, m divergence) {
 	u := us.ensure(name)
 	for id := range us.peers.members {
@@ -56,8 +58,8 @@ func (us *unitSet) divergeFromAll(name string, m divergence) {
 	}
 }
 
-// markAs leaves a mark, or moves it on. More than can be told are not remembered: of a
-// change without one there is no split, but a conflict.
+// diverge adds or advances a divergence. More than fit into a message are not kept: a change
+// without one causes a conflict instead of a split.
 func (u *splitUnit) diverge(k divergenceKey, m divergence) {
 	if was, ok := u.divergences[k]; ok || len(u.divergences) < signature.MaxDivergences {
 		m.announced = max(m.announced, was.announced)
@@ -75,8 +77,8 @@ func (us *unitSet) mergeDivergences(u *splitUnit, s signature.UnitState) {
 	}
 }
 
-// lose takes in who is lost. What was changed before that was noticed, and did not reach
-// the node, is marked now. Who had heard of it after all shows that by what it knows.
+// setUnreachable notes who is unreachable. Earlier changes that did not reach such a node get their
+// divergences now. If it has them after all, its version vector will show that.
 func (us *unitSet) setUnreachable(ev Unreachable, fx *Effects) {
 	was := us.peers.unreachable
 	us.peers.unreachable = map[signature.NodeID]bool{}
@@ -112,8 +114,8 @@ func (us *unitSet) setUnreachable(ev Unreachable, fx *Effects) {
 	}
 }
 
-// reapMarks forgets the marks of changes that every member has landed: nobody can be
-// apart from those any more. One never met may still come with its own.
+// pruneDivergences forgets the divergences of changes that every member has applied. Those from a
+// node never met stay, since it may still arrive with its own.
 func (us *unitSet) pruneDivergences(front signature.VersionVector) {
 	for name, u := range us.splits {
 		if u.undecided() {
@@ -121,13 +123,13 @@ func (us *unitSet) pruneDivergences(front signature.VersionVector) {
 		}
 		latest := u.latestTerm()
 		if latest > 0 && !isLive(us.get(unitFolder(name))) {
-			latest = 0 // the unit is gone
+			latest = 0 // the unit was deleted
 		}
 		for k, m := range u.divergences {
 			if _, met := us.peers.members[k.unreachable]; !met || front[k.actor] < m.announced || us.peers.unreachable[k.unreachable] {
 				continue
 			}
-			if latest > 0 && m.epoch == latest { // who held the unit before may come back with what no look has told
+			if latest > 0 && m.epoch == latest { // an earlier holder may return with changes that it has not inspected yet
 				m.alone = false
 				u.divergences[k] = m
 				continue
@@ -141,7 +143,7 @@ func (us *unitSet) pruneDivergences(front signature.VersionVector) {
 	}
 }
 
-// unmark forgets the marks that name a node which left for good.
+// forgetNode forgets the divergences from a removed node.
 func (us *unitSet) forgetNode(id signature.NodeID) {
 	for _, u := range us.splits {
 		maps.DeleteFunc(u.divergences, func(k divergenceKey, _ divergence) bool { return k.unreachable == id })

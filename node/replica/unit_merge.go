@@ -9,23 +9,23 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// taking says what becomes of a unit's listings in a cut.
+// A mergeMode says what to do with a unit's versions in a changeset.
 type mergeMode uint8
 
 const (
-	merge mergeMode = iota // both sides list the unit in one line
-	void                   // they are of a line that is closed, or not ours to judge yet
-	adopt                  // they are all of the line that counts
+	merge mergeMode = iota // both sides are on the same branch
+	void                   // their branch has lost, or cannot be judged yet
+	adopt                  // they are the whole winning branch
 )
 
-// A takeover is a cut's word on units, as it is being taken in.
+// A unitMerge has the modes of the units while one changeset is merged.
 type unitMerge struct {
 	c     *Core
 	how   map[string]mergeMode
 	whole map[string]map[signature.Path][]signature.Version // of units to be adopted
 }
 
-// of says what becomes of a listing at p.
+// of returns the mode for p.
 func (t *unitMerge) of(p signature.Path) mergeMode {
 	if t.how == nil || withoutVoid {
 		return merge
@@ -38,18 +38,18 @@ func (t *unitMerge) of(p signature.Path) mergeMode {
 		return how
 	}
 	if u := t.c.units.splits[name]; u != nil && !u.branch.IsZero() {
-		return void // the sender lists it in no line
+		return void // the sender is still on the first branch
 	}
 	return merge
 }
 
-// put notes a listing of a unit that is to be adopted.
+// put collects a path of a branch that is being adopted.
 func (t *unitMerge) put(pv signature.PathVersions) {
 	name, _ := t.c.cfg.Unit(pv.Path)
 	t.whole[name][pv.Path] = pv.Versions
 }
 
-// finish makes the listings of adopted units what the cut says.
+// finish replaces all versions of the adopted units by those collected.
 func (t *unitMerge) finish(fx *Effects) {
 	for _, name := range slices.Sorted(maps.Keys(t.whole)) {
 		theirs := t.whole[name]
@@ -68,7 +68,7 @@ func (t *unitMerge) finish(fx *Effects) {
 	}
 }
 
-// takeUnits takes in what a cut says of units, before its listings.
+// mergeStates merges the unit states of a changeset. It runs before the paths are merged.
 func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effects) unitMerge {
 	t := unitMerge{c: us.Core}
 	if len(cs.Units)+len(us.splits) == 0 {
@@ -111,9 +111,9 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 
 func onlyDivergences(s signature.UnitState) bool { return s.Split.Round == 0 && s.Verdict.Round == 0 }
 
-// room makes room for what a cut says of a unit. Beyond the bound marks are not taken in,
-// and give way to splits and verdicts: what is changed apart in those units is an ordinary
-// conflict of each path then.
+// makeRoom reports whether the state of a unit can be kept. Beyond maxUnits, divergences are
+// dropped in favour of splits and verdicts. Concurrent changes in such units become ordinary
+// conflicts.
 func (us *unitSet) makeRoom(s signature.UnitState, fx *Effects) bool {
 	if us.splits[s.Name] != nil || len(us.splits) < maxUnits {
 		return true
@@ -125,9 +125,9 @@ func (us *unitSet) makeRoom(s signature.UnitState, fx *Effects) bool {
 	return !onlyDivergences(s) && us.evictOne()
 }
 
-// joinVerdict takes in a verdict that others know: the greatest counts. Each has a line of
-// its own, also two for one winner: a line that was left is never gone back to, for who
-// left it knows of it and would not be told it whole again.
+// mergeVerdict keeps the greater verdict. Each verdict has its own branch, even for the same
+// winner. No branch is ever returned to, because a node that knows it would not be sent it whole
+// again.
 func (us *unitSet) mergeVerdict(now time.Time, u *splitUnit, v signature.Verdict) {
 	switch n := v.Compare(u.verdict); {
 	case n > 0 || n != 0 && withoutVerdictOrder:
@@ -137,8 +137,8 @@ func (us *unitSet) mergeVerdict(now time.Time, u *splitUnit, v signature.Verdict
 	}
 }
 
-// joinSplit looks for a split between what is known here and what a cut brings, and
-// takes in what its sender knows of one.
+// detectSplit merges the sender's split and divergences, and records a split if its divergences and
+// ours make one.
 func (us *unitSet) detectSplit(now time.Time, u *splitUnit, s signature.UnitState, theirs signature.VersionVector, fx *Effects) {
 	us.mergeSplit(now, u, s.Split)
 	var parties []signature.Party
@@ -154,12 +154,13 @@ func (us *unitSet) detectSplit(now time.Time, u *splitUnit, s signature.UnitStat
 	}
 	us.mergeDivergences(u, s)
 	if len(parties) == 0 || u.verdict.Round > 0 && (u.verdict.Branch.IsZero() || u.branch != u.verdict.Branch) {
-		return // where a verdict is not carried out yet it will do for these as well
+		return // a verdict that is not carried out yet covers these parties too
 	}
 	us.recordSplit(now, u, parties, fx)
 }
 
-// findSplit records a split between such parties, after the verdict that counts, unless it is known.
+// recordSplit records a split between the parties in the round after the verdict, unless it is
+// known.
 func (us *unitSet) recordSplit(now time.Time, u *splitUnit, parties []signature.Party, fx *Effects) {
 	round := u.verdict.Round + 1
 	known := func(p signature.Party) bool {
@@ -172,7 +173,7 @@ func (us *unitSet) recordSplit(now time.Time, u *splitUnit, parties []signature.
 	us.count.Splits++
 }
 
-// takeSplit joins what others have found of a split: of the latest round.
+// mergeSplit merges a report of a split. Only the latest round counts.
 func (us *unitSet) mergeSplit(now time.Time, u *splitUnit, s signature.Split) {
 	if s.Round == 0 || s.Round < u.split.Round || s.Round <= u.verdict.Round {
 		return
@@ -183,7 +184,7 @@ func (us *unitSet) mergeSplit(now time.Time, u *splitUnit, s signature.Split) {
 	was := caseOfSplit(u)
 	base := map[signature.Actor]uint64{}
 	for _, p := range slices.Concat(u.split.Parties, s.Parties) {
-		if b, ok := base[p.Actor]; !ok && len(base) < signature.MaxParties || ok && p.Base < b { // actors are never more
+		if b, ok := base[p.Actor]; !ok && len(base) < signature.MaxParties || ok && p.Base < b { // there are never more actors than that
 			base[p.Actor] = p.Base
 		}
 	}
@@ -199,8 +200,8 @@ func (us *unitSet) mergeSplit(now time.Time, u *splitUnit, s signature.Split) {
 	}
 }
 
-// tellUnits adds to a cut what its receiver does not know of units, and the line of each
-// unit that it lists anything of.
+// addStates adds to a changeset the unit states that the receiver does not know, and the branch of
+// each unit that has a path in it. A branch that is new to the receiver is sent whole.
 func (us *unitSet) addStates(cs *signature.Changeset, known signature.VersionVector) {
 	if len(us.splits) == 0 {
 		return

@@ -11,11 +11,21 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
+// Split brain of a unit (I8, I9):
+//
+//  1. The first node to know the divergences of both sides records the split (unit_merge.go). The
+//     record travels with the version vector, so every node that knows both sides has it.
+//  2. The unit is blocked. Its versions are merged as usual but not applied, so each side's variant
+//     stays on its disks.
+//  3. One node makes the verdict, which names the winner (planDecision).
+//  4. The winner makes what its disk has the start of a new branch (startBranch).
+//  5. The others adopt that branch whole, from one changeset. Versions of other branches are void.
+//  6. Their disks follow by one swap, which keeps the losing variant (unit_swap.go).
+
 // splitWait lets both sides' records come together before a split is decided.
 const splitWait = time.Second
 
-// splitPatience is how long it waits for what a peer knows that is connected and does not
-// tell it.
+// splitTimeout is how long a decision waits for a connected peer to send what it knows.
 const splitTimeout = 30 * time.Second
 
 // A DecideTask asks for a decision: whose variant a split unit becomes.
@@ -24,19 +34,18 @@ type DecideTask struct {
 	Case signature.Case
 }
 
-// Decided answers Effects.Decide: the node whose variant the unit becomes, or why none
-// is named; and it is what an operator's word says, of whom Why tells.
+// Decided answers Effects.Decide, or carries an operator's decision. Why gives the reason for the
+// winner, or for having none.
 type Decided struct {
 	Unit   string
 	Case   signature.Case
-	Winner signature.NodeID // zero: held on
+	Winner signature.NodeID // zero: the unit stays blocked
 	Why    string
 }
 
 func (Decided) event() {}
 
-// planSplits has splits decided, makes this node's variant the listing where it has won,
-// and has the disk follow where another has.
+// plan takes the next step of each split.
 func (us *unitSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 	for _, name := range slices.Sorted(maps.Keys(us.splits)) {
 		u := us.splits[name]
@@ -52,7 +61,7 @@ func (us *unitSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 	}
 }
 
-// appliesIn tells whether an apply is under way in a unit.
+// appliesIn reports whether an apply is under way in a unit.
 func (us *unitSet) appliesIn(u *splitUnit) bool {
 	for p := range us.applier.active {
 		if name, ok := us.cfg.Unit(p); ok && name == u.name {
@@ -62,15 +71,15 @@ func (us *unitSet) appliesIn(u *splitUnit) bool {
 	return false
 }
 
-// LeavesTo tells whether another node may decide a unit's split, as far as this one is
-// concerned: not if it goes after this one. Nothing can be decided before every party has
-// said so, and told what it knows: so there are never two at once who could.
+// LeavesTo reports whether this node lets another decide a split, which it does unless the other
+// ranks after it. A decision needs this consent and the changes of every party, so two nodes can
+// never decide at once.
 func (c *Core) LeavesTo(name string, id signature.NodeID) bool {
 	u, self := c.units.splits[name], c.cfg.Self.Node
 	return u == nil || !c.recorder.mayAuthor() || !u.party(self) || u.party(id) && id.Compare(self) < 0 || withoutLeaving
 }
 
-// Decides tells whether this node is the one that decides a unit's split.
+// Decides reports whether this node is the one that decides a unit's split.
 func (c *Core) Decides(name string) bool { return c.Decider(name) == c.cfg.Self.Node }
 
 // Decider returns the node that decides a unit's split: the first of those connected, parties
@@ -95,12 +104,13 @@ func (c *Core) Decider(name string) (first signature.NodeID) {
 	return first
 }
 
-// party tells whether a node is a party of the unit's split.
+// party reports whether a node is a party of the unit's split.
 func (u *splitUnit) party(id signature.NodeID) bool {
 	return slices.ContainsFunc(u.split.Parties, func(p signature.Party) bool { return p.Actor.Node == id })
 }
 
-// planDecision has one node decide, once: a late report of the same split is no other one.
+// planDecision decides a split by its terms or asks the policy, if this node is the decider. It
+// asks once per case, however many reports of the split arrive.
 func (us *unitSet) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) {
 	if u.asked || !us.Decides(u.name) {
 		return
@@ -127,8 +137,8 @@ func (us *unitSet) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *
 	fx.Decide = append(fx.Decide, DecideTask{Unit: u.name, Case: caseOfSplit(u)})
 }
 
-// heardAll tells whether all is known here that any peer knew when it came: it may bring
-// further parties of a split, which makes it another case.
+// heardAll reports whether we know all that each peer knew when it connected. A peer may bring
+// further parties, which makes the split another case.
 func (us *unitSet) heardAll() bool {
 	for _, p := range us.peers.connected {
 		if !us.known.CoversAll(p.knownAtStart) && !withoutHearing {
@@ -138,8 +148,8 @@ func (us *unitSet) heardAll() bool {
 	return true
 }
 
-// heardParties tells whether every party of a split is connected, and has told all that it
-// knew when it came.
+// heardParties reports whether every party is connected and we know all that it knew when it
+// connected.
 func (us *unitSet) heardParties(u *splitUnit) bool {
 	for _, party := range u.split.Parties {
 		id := party.Actor.Node
@@ -171,12 +181,11 @@ func caseOfUnit(u *splitUnit) signature.Case {
 	return u.verdict.Case
 }
 
-// decided makes the verdict. It may also be an operator's, over one that waits for a
-// winner who does not come.
+// decided makes the verdict. An operator may also overrule a verdict whose winner does not turn up.
 func (us *unitSet) decided(now time.Time, ev Decided, fx *Effects) {
 	u := us.splits[ev.Unit]
 	if u == nil || caseOfUnit(u) != ev.Case || !u.undecided() && !u.verdict.Branch.IsZero() {
-		return // it was decided meanwhile, or is another one by now
+		return // it was decided meanwhile, or is another case by now
 	}
 	before := u.whyBlocked()
 	if ev.Winner.IsZero() || !us.recorder.mayAuthor() {
@@ -195,8 +204,7 @@ func (us *unitSet) decided(now time.Time, ev Decided, fx *Effects) {
 	fx.Notices = append(fx.Notices, Notice{Kind: NoticeVerdict, Path: unitFolder(u.name), Peer: ev.Winner, Text: ev.Why})
 }
 
-// remember takes decisions into the unit's history: all nodes that know of the same ones
-// remember the same.
+// remember adds decisions to the unit's history, in an order that is the same on all nodes.
 func (u *splitUnit) remember(ds ...signature.Decision) {
 	for _, d := range ds {
 		i, known := slices.BinarySearchFunc(u.history, d, signature.Decision.Compare)
@@ -207,8 +215,8 @@ func (u *splitUnit) remember(ds ...signature.Decision) {
 	u.history = u.history[max(0, len(u.history)-signature.MaxDecisions):]
 }
 
-// enact makes what this disk holds of a unit its listing, the first of a new line. What
-// its rules leave out stays listed as it is.
+// startBranch runs on the winner. It makes what the disk has the only versions of the unit, in a
+// new branch. Ignored paths keep their versions.
 func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 	before := u.whyBlocked()
 	records := us.recordsOf(u.name)
@@ -224,7 +232,8 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 			r.Versions = nil
 		case r.Applied.Form == signature.Plain && !r.Applied.Version.Dot.IsZero():
 			if v := &r.Applied.Version; v.Case == signature.Overriding && !slices.Contains(r.Versions, *v) {
-				// Others may know it by its dot as it was before keepsOwn marked it.
+				// keepUnshared has altered this version, and peers may know the original under its
+				// dot.
 				if v.Sig.Linkable() {
 					v.Sig.Group = groupName(*v)
 				}
@@ -252,7 +261,7 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 	us.noticeBlocked(u, before, fx)
 }
 
-// unready says why it is not known yet what this disk shows.
+// unready says why the index may not describe the disk yet, or is empty.
 func (us *unitSet) unready(records []signature.Record) (why string) {
 	if us.inspector.firstScan.running {
 		return "its disk is being looked through"
@@ -265,14 +274,14 @@ func (us *unitSet) unready(records []signature.Record) (why string) {
 	return why
 }
 
-// turn has looks that are under way tell nothing of a unit that goes on in another line: what
-// they have found was displaced, or is of the time before.
+// voidInspections voids the running inspections of a unit that switches branches. What they find
+// was displaced or is out of date.
 func (us *unitSet) voidInspections(u *splitUnit) {
 	us.echo.gen++
 	u.switchedAt = us.echo.gen
 }
 
-// turned says which looks at p are of another line: those before that.
+// switchedAt returns the generation at which the unit of p last switched branches.
 func (us *unitSet) switchedAt(p signature.Path) uint64 {
 	if u := us.at(p); u != nil && !withoutTurning {
 		return u.switchedAt

@@ -27,7 +27,7 @@ func (c *Core) SplitCase(name string) signature.Case {
 	return signature.Case{}
 }
 
-// Branch names the line in which a unit is listed; zero: the first.
+// Branch returns the branch of a unit's versions. The first branch is zero.
 func (c *Core) Branch(name string) signature.Dot {
 	if u := c.units.splits[name]; u != nil {
 		return u.branch
@@ -35,7 +35,7 @@ func (c *Core) Branch(name string) signature.Dot {
 	return signature.Dot{}
 }
 
-// Undecided tells whether a unit waits for a verdict, or for the winner of one.
+// Undecided reports whether a unit waits for a verdict, or for the winner of one.
 func (c *Core) Undecided(name string) bool {
 	u := c.units.splits[name]
 	return u != nil && (u.undecided() || u.verdict.Round > 0 && u.verdict.Branch.IsZero())
@@ -49,9 +49,8 @@ func (c *Core) Decisions(name string) []signature.Decision {
 	return nil
 }
 
-// SplitSides are the sides of a split unit, the lowest first, with what each has changed
-// since it was parted from the others. Each party is a side of its own: what it has on
-// its disk is what it can win with.
+// SplitSides returns the sides of a split by node ID, with what each changed since it diverged.
+// Each party is a side of its own, since it can win only with what is on its disk.
 func (c *Core) SplitSides(name string) []SplitSide {
 	u := c.units.splits[name]
 	if u == nil {
@@ -80,7 +79,7 @@ func (c *Core) SplitSides(name string) []SplitSide {
 	return slices.Clip(sides)
 }
 
-// HasLost tells whether the variant on this disk is to be replaced by one that has won.
+// HasLost reports whether the variant on this disk is to be replaced by one that has won.
 func (c *Core) HasLost(name string) bool {
 	u := c.units.splits[name]
 	return u != nil && u.swap && !u.hold && !u.undecided() && u.branch == u.verdict.Branch && c.pending.anyIn(name)

@@ -7,55 +7,55 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A unit whose listing has passed to another line is not applied path by path: what it is
-// to show is made ready beside it, complete, and the two folders change places. What this
-// disk showed until then is kept whole, with all that nobody had looked at.
+// A unit that has adopted another branch is not applied path by path. The winning variant is built
+// beside it, and the two folders are exchanged. The losing variant is kept whole, including changes
+// that were never inspected.
 
-// swapAgain is how long a swap rests that could not be done: twice as long each time, as
-// each may begin by ending what runs there and builds a whole unit; swapAgainMost at most.
+// A failed swap is retried after swapAgain, doubling up to swapAgainMost, because each try may stop
+// the unit's programs and builds a whole unit.
 const (
 	swapAgain     = 2 * time.Second
 	swapAgainMost = 2 * time.Minute
 )
 
-// lookRest is how long it rests where a look has to tell first what is there.
+// swapInspectWait is the wait if the swap only needs an inspection first.
 const swapInspectWait = 50 * time.Millisecond
 
 // A SwapTask asks for a unit's folder to be replaced by one that is made ready beside it.
 type SwapTask struct {
 	Unit string
-	// Tasks are all the paths that the unit shall have, its folder first, each behind
-	// its own folder. None: the unit shall be gone. Name is a path of the live tree, of
-	// FromLink one of an earlier task. Expect, Mark and Keep say nothing.
+	// Tasks are all paths that the unit shall have, each after its folder. If there are none, the
+	// unit is removed. Name is a path of the live tree or, for FromLink, of an earlier task.
+	// Expect, Stat and Keep are unused.
 	Tasks    []ApplyTask
 	Branch   signature.Dot
 	Verdict  signature.Verdict
-	removals []ApplyTask // what it shows now and shall not
-	point    PointID     // that Tasks are, if they are one
+	removals []ApplyTask // paths that only the losing variant has
+	point    PointID     // the point that Tasks make up, if any
 }
 
 // Swapped answers an Effects.Swap.
 type Swapped struct {
 	Task SwapTask
-	// Done: the folders have changed places. Looks has a look at each of the tasks since.
+	// Done: the folders were exchanged. Found then has an inspection for each task.
 	Done  bool
 	Found []signature.Inspection
-	// NoContent: whose contents were not where they should be. Spent: whose were taken out
-	// of staging, though nothing was exchanged.
+	// NoContent are the paths whose source was not found. Spent are those whose staged content was
+	// used up although nothing was exchanged.
 	NoContent, Spent []signature.Path
 	Err              error
 }
 
 func (Swapped) event() {}
 
-// swaps tells whether p lies in a unit whose disk has to follow another variant: nothing
-// new is authored there, whether or not an operator holds it as well.
+// awaitsSwap reports whether p lies in a unit that must be swapped. No change is recorded there,
+// with or without a hold.
 func (us *unitSet) awaitsSwap(p signature.Path) bool {
 	u := us.at(p)
 	return u != nil && u.swap
 }
 
-// planSwap makes a swap of what a unit's listing says, once all of its contents are here.
+// planSwap asks for the swap once all contents are here, or ends it if none is needed.
 func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) {
 	switch {
 	case u.swapping || len(us.applier.active) > 0:
@@ -82,13 +82,13 @@ func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wake
 			return // it is being fetched
 		}
 	}
-	if !differs || onlyMetadata { // folders' facts alone mix nothing: a crash may have left their times
+	if !differs || onlyMetadata { // folder metadata alone mixes no variants; a crash may have left wrong times
 		us.endSwap(u, fx)
 		return
 	}
 	follows := us.points.all[u.name]
 	if follows.swapsByPoint() && (follows.paused || !us.points.indexAtPoint(follows)) {
-		return // the variant that stands here is of one moment, and so shall the next one be
+		return // a consistent copy is replaced only by a consistent one
 	}
 	task := SwapTask{Unit: u.name, Branch: u.branch, Verdict: u.verdict}
 	groups := map[signature.Dot]int{}
@@ -118,7 +118,7 @@ func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wake
 		fx.Cleared = slices.DeleteFunc(fx.Cleared, func(p signature.Path) bool { return p == a.Path })
 	}
 	if parent, ok := unitFolder(u.name).Parent(); ok {
-		us.applier.active[parent] = true // its mtime moves by our hand
+		us.applier.active[parent] = true // the swap changes its mtime
 	}
 	if follows.guarded() {
 		task.point = follows.latest()
@@ -127,27 +127,27 @@ func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wake
 	fx.Swap = append(fx.Swap, task)
 }
 
-// SwapsAgain tells whether a swap that has failed is about to be tried again. It needs a point for that.
+// SwapsAgain reports whether a swap that has failed is about to be tried again. It needs a point for that.
 func (c *Core) SwapsAgain(now time.Time, name string) bool {
 	u := c.units.splits[name]
 	return u != nil && u.swap && !u.hold && u.retry.Sub(now) <= swapAgain
 }
 
-// bare tells whether nothing of a unit stands on this disk: then no variant can be mixed
-// with another, and what is listed lands path by path.
+// absent reports whether nothing of a unit is on this disk. No variants can mix then, so it is
+// applied path by path.
 func (us *unitSet) absent(name string) bool {
 	return !us.inspector.firstScan.running && !slices.ContainsFunc(us.recordsOf(name), func(r signature.Record) bool { return r.OnDisk.Exists() })
 }
 
-// An instant is what the winner showed at a path when its content was asked for. What runs
-// there may write without pause, and never would all of its latest be here at once: so the
-// unit is made of such instants, and goes on from them as any other does.
+// A fetchedTarget is the target that a path had when its content was asked for. The winner may
+// write without pause, so that its latest contents are never all here at once. The swap then uses
+// these older targets, and ordinary applies catch up.
 type fetchedTarget struct {
 	target
-	branch signature.Dot // that the unit was listed in
+	branch signature.Dot // of the unit at that time
 }
 
-// instantOf says of which instant a content is to be, for a unit whose disk has to follow.
+// targetToFetch returns the target of a wanted content, if a swap could use it later.
 func (us *unitSet) targetToFetch(it FetchItem) (m fetchedTarget, ok bool) {
 	if !us.awaitsSwap(it.Path) {
 		return m, false
@@ -157,7 +157,7 @@ func (us *unitSet) targetToFetch(it FetchItem) (m fetchedTarget, ok bool) {
 	return fetchedTarget{t, us.at(it.Path).branch}, ok && t.Version.Dot == it.Dot && t.Form == signature.Plain && t.Sig.Hash == it.Hash && alone
 }
 
-// serves tells whether an instant may stand at p for want of a later one.
+// usableInSwap reports whether a swap may use an older target of p for want of the latest.
 func (us *unitSet) usableInSwap(p signature.Path, m fetchedTarget) bool {
 	return !m.Version.Dot.IsZero() && us.awaitsSwap(p) && us.at(p).branch == m.branch && !us.points.at(p).swapsByPoint()
 }
@@ -198,7 +198,7 @@ func (us *unitSet) swapContent(a *ApplyTask, r signature.Record, t target, befor
 	return found
 }
 
-// swapped takes in what became of a swap.
+// swapped handles the result of a swap.
 func (us *unitSet) swapped(now time.Time, ev Swapped, fx *Effects) {
 	clear(us.applier.active)
 	us.echo.gen++
@@ -231,7 +231,7 @@ func (us *unitSet) swapped(now time.Time, ev Swapped, fx *Effects) {
 		for _, p := range ev.NoContent {
 			u.retry, u.why = now.Add(swapInspectWait), ""
 			if r := us.get(p); r.OnDisk.Type == signature.File {
-				us.inspector.dirty.by(p, time.Time{}) // it may show something else by now
+				us.inspector.dirty.by(p, time.Time{}) // it may have changed
 				if t, ok := us.targetOf(r); ok && r.OnDisk.SameContent(t.Sig) {
 					continue
 				}
@@ -259,14 +259,14 @@ func (us *unitSet) swapped(now time.Time, ev Swapped, fx *Effects) {
 	}
 }
 
-// endSwap lets a unit go on whose disk has followed.
+// endSwap unblocks a unit whose disk has followed its branch.
 func (us *unitSet) endSwap(u *splitUnit, fx *Effects) {
 	before := u.whyBlocked()
 	u.swap, u.why, u.retry, u.rest = false, "", time.Time{}, 0
 	us.voidInspections(u)
 	fx.Save = true
 	us.noticeBlocked(u, before, fx)
-	us.inspector.scan(unitFolder(u.name)) // what came meanwhile could not be told
+	us.inspector.scan(unitFolder(u.name)) // changes made meanwhile were not recorded
 	for p := range us.pending.all {
 		if name, ok := us.cfg.Unit(p); ok && name == u.name {
 			us.pending.review(p)

@@ -7,20 +7,17 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Terms. Where a tree has leases, one node at a time holds a unit, in a term that an epoch
-// names. What it changes there counts as made apart from every other member, and so does
-// the beginning of the term itself. So a change of an earlier term that the new holder did
-// not know when it began is one side of a split brain, and the new term the other. The
-// later term has won, and no program is asked.
+// In a tree with leases, one node at a time holds a unit, in a term that an epoch names. The start
+// of the term and every change in it diverge from all other members. So a change of an earlier term
+// that the new holder did not know is one side of a split, and the new term is the other. The later
+// term wins, and the policy is not asked.
 
-// TermBegun: this node holds a unit from now on, in a term of that epoch, and has taken in
-// what others know of the unit.
+// TermBegun: this node now holds a unit, and has merged what the others know of it.
 type TermBegun struct {
 	Unit  string
 	Epoch uint64
-	Alone bool // as Authorities has it
-	// Own: what ran here goes on from what this disk shows. What others have made of the
-	// unit since, and has not landed, has lost.
+	Alone bool // as in Authorities
+	// Own: what ran here continues from this disk. Other nodes' pending changes have lost.
 	Own bool
 }
 
@@ -29,13 +26,13 @@ func (TermBegun) event() {}
 // A term of this node in a unit.
 type term struct {
 	epoch uint64
-	// since is the greatest epoch that it goes on from: its own, or, where no majority has
-	// granted it, the latest that was known when it began.
+	// since is the term's own epoch or, if no majority granted it, the latest one known when it
+	// began.
 	since uint64
-	alone bool // as Authorities has it
+	alone bool // as in Authorities
 }
 
-// termOf is the term that an event tells of, where there was another or none.
+// termOf returns the term that ev describes. If held, was is the term until now.
 func (us *unitSet) termOf(ev Authorities, was term, held bool) term {
 	switch u := us.splits[ev.Unit]; {
 	case ev.Epoch > 0:
@@ -48,7 +45,7 @@ func (us *unitSet) termOf(ev Authorities, was term, held bool) term {
 	return term{alone: ev.Alone}
 }
 
-// Term tells whether a unit is held here, and by which epoch.
+// Term reports whether a unit is held here, and by which epoch.
 func (c *Core) Term(unit string) (epoch uint64, held bool) {
 	t, held := c.units.terms[unit]
 	return t.epoch, held
@@ -74,9 +71,9 @@ func (us *unitSet) termBegun(now time.Time, ev TermBegun, fx *Effects) {
 	us.noticeBlocked(u, before, fx)
 }
 
-// beginApart makes a term a side of a split that is not over as it begins: what has won, or
-// will, came too late to land here, and what this disk shows goes on. A term that goes on
-// after a restart is none that begins: it may be what has lost.
+// joinOpenSplit makes a new term a party of a split that is not over. The winning variant came too
+// late to be applied here, and the unit runs from this disk. A term that continues after a restart
+// is not new: it may be the one that lost.
 func (us *unitSet) joinOpenSplit(now time.Time, u *splitUnit, ev TermBegun, fx *Effects) {
 	if u == nil || ev.Alone || ev.Epoch <= u.verdict.Epoch || ev.Epoch < u.latestTerm() || withoutOverturning {
 		return
@@ -89,8 +86,8 @@ func (us *unitSet) joinOpenSplit(now time.Time, u *splitUnit, ev TermBegun, fx *
 	us.noticeBlocked(u, before, fx)
 }
 
-// partUnlanded finds a split where something is known of a unit whose term begins, and has not
-// landed. Landing later, it would be mixed with what was made without it.
+// splitFromPending records a split if a unit has pending changes when its term begins. Applied
+// later, they would mix with changes made without them.
 func (us *unitSet) splitFromPending(now time.Time, name string, fx *Effects) {
 	u := us.splits[name]
 	if u == nil || withoutUnlanded {
@@ -107,7 +104,7 @@ func (us *unitSet) splitFromPending(now time.Time, name string, fx *Effects) {
 	us.splitFrom(now, u, func(k divergenceKey, _ divergence) bool { return authors[k.actor] }, fx)
 }
 
-// beginTerm leaves marks of the beginning of a term.
+// beginTerm notes the divergences of the start of a term.
 func (us *unitSet) beginTerm(name string, t term, fx *Effects) {
 	if us.splits[name] == nil && len(us.splits) >= maxUnits || withoutBeginning {
 		return
@@ -116,7 +113,7 @@ func (us *unitSet) beginTerm(name string, t term, fx *Effects) {
 	us.divergeFromAll(name, divergence{seq, seq, t.epoch, t.alone})
 }
 
-// begun tells whether a mark of this node tells of a term.
+// begun reports whether this actor has a divergence of that epoch.
 func (us *unitSet) begun(name string, epoch uint64) bool {
 	if u := us.splits[name]; u != nil {
 		for k, m := range u.divergences {
@@ -128,9 +125,9 @@ func (us *unitSet) begun(name string, epoch uint64) bool {
 	return false
 }
 
-// Overtaken tells whether a later term than any of this node is a side of a split that is not
-// decided: it began without something that is known here, though nothing need have been changed
-// in it. Terms of heir do not count, to whom this node has handed the unit, with all that it had.
+// Overtaken reports whether an undecided split has a party with a later term than any of ours. That
+// term began without something known here, even if it changed nothing. Terms of heir do not count:
+// we handed the unit over to it with all that we had.
 func (c *Core) Overtaken(unit string, heir signature.NodeID) bool {
 	u := c.units.splits[unit]
 	if u == nil || !u.undecided() {
@@ -148,8 +145,8 @@ func (c *Core) Overtaken(unit string, heir signature.NodeID) bool {
 	return others > own
 }
 
-// HeldAlone tells whether this node has changed a unit in a term that no majority granted, and
-// not every member has landed that.
+// HeldAlone reports whether this node changed a unit in a term without a majority, and not every
+// member has applied that.
 func (c *Core) HeldAlone(unit string) bool {
 	if u := c.units.splits[unit]; u != nil {
 		for k, m := range u.divergences {
@@ -161,7 +158,7 @@ func (c *Core) HeldAlone(unit string) bool {
 	return false
 }
 
-// latestTerm is the greatest epoch that any mark tells of, or the verdict.
+// latestTerm returns the greatest epoch of the divergences and the verdict.
 func (u *splitUnit) latestTerm() (epoch uint64) {
 	epoch = u.verdict.Epoch
 	for _, m := range u.divergences {
@@ -170,10 +167,9 @@ func (u *splitUnit) latestTerm() (epoch uint64) {
 	return epoch
 }
 
-// lastHolder returns the party of a split that changed the unit in the latest term, and
-// whether it did so without a majority. Epoch is 0 where that is not one alone, or a party
-// was in no term, or two were in terms that no majority granted: their epochs say nothing
-// about which was later.
+// lastHolder returns the party that changed the unit in the latest term, and whether it lacked a
+// majority. The epoch is 0 if epochs cannot decide: two parties share the latest, one had no term,
+// or two had terms without a majority.
 func (u *splitUnit) lastHolder() (last signature.NodeID, epoch uint64, alone bool) {
 	latest, lone := map[signature.Actor]divergence{}, map[signature.NodeID]bool{}
 	for k, m := range u.divergences {
@@ -201,8 +197,8 @@ func (u *splitUnit) lastHolder() (last signature.NodeID, epoch uint64, alone boo
 	return last, epoch, lone[last]
 }
 
-// overstayed finds a split where a change has just been made in a term that another node has
-// ended since: a look may tell of it only after that node's changes have come.
+// splitFromLaterTerm records a split if a change was just recorded in a term that another node has
+// ended. An inspection may find the change only after that node's changes have arrived.
 func (us *unitSet) splitFromLaterTerm(now time.Time, p signature.Path, fx *Effects) {
 	if len(us.terms) == 0 || withoutOverstaying {
 		return
@@ -214,8 +210,7 @@ func (us *unitSet) splitFromLaterTerm(now time.Time, p signature.Path, fx *Effec
 	}
 }
 
-// apart finds a split between what has just been changed here and what others did that left
-// such marks.
+// splitFrom records a split between our latest seq and the other nodes' divergences that match.
 func (us *unitSet) splitFrom(now time.Time, u *splitUnit, match func(divergenceKey, divergence) bool, fx *Effects) {
 	if u.undecided() || u.verdict.Round > 0 && (u.verdict.Branch.IsZero() || u.branch != u.verdict.Branch) {
 		return
@@ -241,9 +236,9 @@ func (us *unitSet) splitFrom(now time.Time, u *splitUnit, match func(divergenceK
 	us.noticeBlocked(u, before, fx)
 }
 
-// laterTerms returns the marks, of those known here and those in a cut, of terms that the
-// verdict has left out: they are later than all that its maker knew of and than all in its
-// line, and were not in that. Of a term without a majority nobody can say that it was later.
+// laterTerms returns the divergences, ours or in s, of terms that the verdict overlooked: outside
+// its branch, and later than all that its maker knew or its branch contains. Terms without a
+// majority cannot be ordered and do not count.
 func (u *splitUnit) laterTerms(s signature.UnitState) (later []signature.Divergence) {
 	v := u.verdict
 	if v.Round == 0 || !v.Branch.IsZero() && u.branch == v.Branch && s.Branch == v.Branch || withoutOverturning {
@@ -262,8 +257,8 @@ func (u *splitUnit) laterTerms(s signature.UnitState) (later []signature.Diverge
 	return slices.DeleteFunc(later, func(m signature.Divergence) bool { return m.Epoch <= epoch })
 }
 
-// overturn finds a split where a verdict has left out such terms. The next one is for the
-// latest of them: so it rises from verdict to verdict, and this comes to an end.
+// overturn records a new split for terms that a verdict overlooked. The next verdict goes to the
+// latest of them, so epochs rise with each round and the rounds end.
 func (us *unitSet) overturn(now time.Time, u *splitUnit, later []signature.Divergence, fx *Effects) {
 	us.mergeDivergences(u, signature.UnitState{Divergences: later})
 	var parties []signature.Party

@@ -6,7 +6,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// spend uses up a seq for what is no version.
+// announceSeq uses up a seq and has it saved and announced. Unit state travels under such seqs: a
+// node that knows the seq has heard of the state.
 func (c *Core) announceSeq(fx *Effects) uint64 {
 	c.seq++
 	c.known[c.cfg.Self] = c.seq
@@ -14,7 +15,7 @@ func (c *Core) announceSeq(fx *Effects) uint64 {
 	return c.seq
 }
 
-// keptBy are the folder facts that one must keep which replaces all these versions.
+// formerFolderOf returns the folder metadata that a version must keep if it replaces all of these.
 func formerFolderOf(versions []signature.Version) signature.FormerFolder {
 	for _, w := range versions {
 		if w.Sig.FormerFolder.Set {
@@ -27,10 +28,10 @@ func formerFolderOf(versions []signature.Version) signature.FormerFolder {
 	return signature.FormerFolder{}
 }
 
-// replaces tells whether a change of what is held here replaces w: the held version, and
-// a lesser one of the same content, whatever folder facts either keeps: it would stay
-// listed when its content is nowhere any more. A folder that is shown for its children's
-// sake does not show a file or link that is listed in its place.
+// replaces reports whether a local change of the applied version replaces w. It replaces the
+// applied version itself, and lesser siblings with the same content, whatever folder metadata they
+// keep: those would otherwise remain when no disk has their content. A change of an implied folder
+// does not replace the file or link that the folder hides.
 func replaces(applied signature.Applied, w signature.Version) bool {
 	if applied.Form == signature.Implied && w.Sig.Exists() {
 		return false
@@ -39,11 +40,12 @@ func replaces(applied signature.Applied, w signature.Version) bool {
 	return w.Dot == applied.Version.Dot || applied.Version == partlyApplied(w) || (same || subsumes(applied.Version, w)) && applied.Version.Compare(w) > 0
 }
 
-// distinct leaves out a version where a greater one says the same: what is left, if
-// more than one, is a conflict. It is a function of the listed versions alone, so
-// that all nodes judge alike. What is left out stays listed until a version replaces
-// it: were it dropped, then what it had replaced would stay where the greater one is
-// known already, because no cut would name the path again.
+// distinct leaves out each version that a greater one subsumes. If more than one is left, the path
+// is in conflict. It depends on the versions alone, so all nodes agree.
+//
+// A subsumed version stays in the record until it is replaced. If it were dropped, a peer that
+// already knows the greater one would get no changeset for the path, and would keep what the
+// dropped one had replaced.
 func distinct(versions []signature.Version) []signature.Version {
 	if len(versions) < 2 {
 		return versions
@@ -57,8 +59,8 @@ func distinct(versions []signature.Version) []signature.Version {
 	return kept
 }
 
-// says tells whether w, the greater, makes v needless: equal contents, and no
-// folder facts kept by v alone.
+// subsumes reports whether w, the greater version, makes v needless: the contents are equal, and v
+// keeps no folder metadata that w lacks.
 func subsumes(w, v signature.Version) bool {
 	return !withoutEquals && w.Sig.SameContent(v.Sig) && (!v.Sig.FormerFolder.Set || v.Sig.FormerFolder == w.Sig.FormerFolder)
 }
@@ -75,7 +77,8 @@ func isVerdict(v signature.Version) bool {
 	return v.Case != signature.Case{} && v.Case != signature.Preexisting
 }
 
-// forgone tells whether one of these has taken the place of a content that was gone for good.
+// anyOverriding reports whether one of the versions replaced a content that its author never had. A
+// node that has that content must keep it.
 func anyOverriding(versions []signature.Version) bool {
 	return slices.ContainsFunc(versions, func(v signature.Version) bool { return v.Case == signature.Overriding })
 }

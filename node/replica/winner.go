@@ -6,17 +6,20 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A target is what the disk shall show at a path.
+// A target is what the disk should have at a path.
 type target struct {
-	Version signature.Version // none for a folder that no record explains
+	Version signature.Version // zero if the path has no version
 	Form    signature.Form
 	Sig     signature.Signature // bare
 }
 
-// targetOf says what is shown first: the greatest version listed; a folder where
-// something beneath is alive. Where nothing is listed any more, what was held goes: its
-// tombstone was dropped elsewhere. The second result is false where nothing is listed,
-// nothing implied, and nothing there.
+// targetOf chooses the winning version of a path, which is the same on every node:
+//   - Normally it is the greatest by (stamp, actor, seq), which is r.Versions[0].
+//   - If something beneath the path is live, the path must be a folder. The greatest folder version
+//     wins; without one, the folder is implied.
+//   - If no version is left, its tombstone was pruned elsewhere, and what we applied is removed.
+//
+// The second result is false if there is no version, no implied folder and nothing to remove.
 func (c *Core) targetOf(r signature.Record) (target, bool) {
 	if c.live[r.Path] == 0 || withoutImplied {
 		if len(r.Versions) == 0 {
@@ -47,7 +50,7 @@ func (c *Core) targetOf(r signature.Record) (target, bool) {
 	return t, true
 }
 
-// holds tells whether the record's disk shows the target, in its form.
+// isApplied reports whether the target is on the disk, in its form.
 func isApplied(r signature.Record, t target) bool {
 	if t.Version.Dot.IsZero() && t.Sig.Type == signature.Absent {
 		return !r.OnDisk.Exists()
@@ -55,25 +58,27 @@ func isApplied(r signature.Record, t target) bool {
 	return (r.Applied.Form == t.Form || withoutForm && r.Applied.Form != signature.Nothing) && r.Applied.Version.Dot == t.Version.Dot
 }
 
+// winnerApplied reports whether the winning version of r is on the disk.
 func winnerApplied(c *Core, r signature.Record) bool {
 	t, ok := c.targetOf(r)
 	return ok && isApplied(r, t)
 }
 
-// butForLinks is what a name holds whose content and facts are those of v, and whose links,
-// or parts of whose time, may not be: v is still to be applied, and a user who changes the
-// name has replaced it.
+// partlyApplied returns v without its dot. As Record.Applied it says that the disk has the content
+// of v, but perhaps not its links or all of its metadata. So v is still to be applied, yet a local
+// change replaces it.
 func partlyApplied(v signature.Version) signature.Version {
 	v.Dot = signature.Dot{}
 	return v
 }
 
-// isBehind tells whether a held version is not shown with all its facts yet: see butForLinks.
+// isPartlyApplied recognises a result of partlyApplied.
 func isPartlyApplied(applied signature.Version) bool {
 	return applied.Dot.IsZero() && applied.Stamp != 0
 }
 
-// heldAs is what the disk was to show: a folder that is implied, with the facts that were kept.
+// appliedSig returns the signature that was applied. For an implied folder that is the former
+// folder's metadata.
 func appliedSig(h signature.Applied) signature.Signature {
 	if kept := h.Version.Sig.FormerFolder; h.Form == signature.Implied && kept.Set {
 		return signature.Signature{Type: signature.Folder, Metadata: kept.Metadata}
@@ -85,28 +90,28 @@ func folderOnDisk(r signature.Record) bool {
 	return r.Applied.Form != signature.Nothing && r.OnDisk.Type == signature.Folder
 }
 
-// tellsFacts tells whether what is listed for a path says what facts a folder has there: as
-// one, or by having replaced one.
+// hasFolderMetadata reports whether one of the versions is a folder or keeps the metadata of a
+// former folder.
 func hasFolderMetadata(versions []signature.Version) bool {
 	return slices.ContainsFunc(versions, func(v signature.Version) bool {
 		return v.Sig.Type == signature.Folder || v.Sig.FormerFolder.Set
 	})
 }
 
-// listsFolder tells whether p is held as a folder, of whose facts something listed tells.
+// isRecordedFolder reports whether p is a folder on the disk and a version has its metadata.
 func (c *Core) isRecordedFolder(p signature.Path) bool {
 	r := c.get(p)
 	return folderOnDisk(r) && hasFolderMetadata(r.Versions)
 }
 
-// orphaned tells whether a folder is held of whose facts nothing that is listed tells any
-// more, though something beneath it is: it is minted anew, or they would be nobody's. One
-// that is implied has had them from what replaced it.
+// lostMetadata reports whether a folder on the disk has live children, but no version has its
+// metadata any more. It must be recorded again, or no peer could learn its mode and owner. An
+// implied folder counts if it got its metadata from the version that replaced it.
 func (c *Core) lostMetadata(r signature.Record) bool {
 	told := r.Applied.Form == signature.Plain || r.Applied.Form == signature.Implied && r.Applied.Version.Sig.FormerFolder.Set && !withoutImpliedAnew
 	if hasFolderMetadata(r.Versions) || c.live[r.Path] == 0 || !folderOnDisk(r) || !told || c.cfg.ReceiveOnly {
 		return false
 	}
-	u := c.units.at(r.Path) // a listing that a verdict has closed may have holes; the new line has none
+	u := c.units.at(r.Path) // a branch that has lost may have gaps; the winning one has none
 	return u == nil || u.branch == u.verdict.Branch
 }
