@@ -7,6 +7,9 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
+// applyBatch bounds the paths in one apply. Removals may add as many again.
+const applyBatch = 8192
+
 // The applier turns pending paths into batches of changes to the disk, and handles their results.
 type applier struct {
 	*Core
@@ -24,57 +27,63 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if len(ap.active) > 0 || len(ap.pending.ready) == 0 || ap.inspector.inFirstScan(now, wake) {
 		return
 	}
+	tasks := ap.makeBatch(ap.readyPaths(now, fx, wake))
+	for _, task := range tasks {
+		ap.active[task.Path] = true
+		if parent, ok := task.Path.Parent(); ok {
+			ap.active[parent] = !withoutStirring // our apply changes its mtime
+		}
+	}
+	ap.echo.writeJournal(tasks, fx)
+	if len(tasks) > 0 {
+		fx.Apply, fx.Save = tasks, true
+		ap.count.Applies += uint64(len(tasks))
+	}
+}
+
+// readyPaths returns the pending paths that need a task and may have one now, sorted.
+func (ap *applier) readyPaths(now time.Time, fx *Effects, wake *wakeup) []signature.Path {
 	ready := make([]signature.Path, 0, len(ap.pending.ready))
 	for p := range ap.pending.ready {
-		if ap.echo.unresolved(p) {
-			continue
+		if !ap.mustWait(now, p, wake) {
+			ready = append(ready, p)
 		}
-		d := ap.pending.all[p]
-		if ap.brake.stops(d) {
-			delete(ap.pending.ready, p)
-			ap.brake.braked[p] = true
-			continue
-		}
-		if d.needsVersion || ap.recorder.blocksApply(p, d) {
-			delete(ap.pending.ready, p)
-			continue
-		}
-		if _, blocked := ap.units.blocked(p); blocked && !d.same {
-			delete(ap.pending.ready, p)
-			ap.pending.blocked[p] = true
-			continue
-		}
-		if s, waits := ap.pending.retry[p]; waits && s.at.After(now) {
-			wake.by(s.at)
-			continue
-		}
-		if ap.inspector.neverInspected(p) {
-			continue // the inspection that is due comes first
-		}
-		if d.content && !d.same {
-			// The content must be staged, be on this disk, or come with a mate.
-			if !ap.fetcher.isStaged(p, d) && len(ap.links.groups[d.group]) == 0 && !ap.pending.hasLocalSource(p, d) {
-				delete(ap.pending.ready, p)
-				continue
-			}
-		}
-		ready = append(ready, p)
 	}
 	slices.Sort(ready)
-	ready = slices.DeleteFunc(ready, func(p signature.Path) bool {
+	return slices.DeleteFunc(ready, func(p signature.Path) bool {
 		if ap.adopt(now, p, fx, wake) { // touches no disk, so a blocked unit allows it
 			return true
 		}
 		if d := ap.pending.all[p]; d != nil && d.same && ap.echo.linkUnresolved(p) {
 			return true
 		}
-		_, blocked := ap.units.blocked(p)
-		if blocked {
-			delete(ap.pending.ready, p)
-			ap.pending.blocked[p] = true
-		}
-		return blocked
+		return ap.pending.parkIfBlocked(p)
 	})
+}
+
+// mustWait goes through the reasons why a pending path cannot be applied yet. A path that is
+// parked here is requeued by the machine that it waits for.
+func (ap *applier) mustWait(now time.Time, p signature.Path, wake *wakeup) bool {
+	switch d := ap.pending.all[p]; {
+	case ap.echo.unresolved(p): // an inspection comes first
+	case ap.brake.stops(d):
+		ap.brake.park(p)
+	case d.needsVersion || ap.recorder.blocksApply(p, d):
+		ap.pending.park(p)
+	case !d.same && ap.pending.parkIfBlocked(p):
+	case ap.pending.backsOff(now, p, wake):
+	case ap.inspector.neverInspected(p): // an inspection comes first
+	case d.content && !d.same && !ap.fetcher.isStaged(p, d) && len(ap.links.groups[d.group]) == 0 && !ap.pending.hasLocalSource(p, d):
+		ap.pending.park(p) // the content must be fetched
+	default:
+		return false
+	}
+	return true
+}
+
+// makeBatch orders the tasks: folders before their children, removals last and from the bottom up.
+// A task may depend on an earlier one of the batch.
+func (ap *applier) makeBatch(ready []signature.Path) []ApplyTask {
 	b := batch{c: ap.Core, ready: ready, tasks: make([]ApplyTask, 0, min(len(ready), applyBatch)), made: map[signature.Path]signature.Type{}, moved: map[signature.Path]bool{}, groups: map[signature.Dot]int{}}
 	var removals []signature.Path
 	for _, p := range ready {
@@ -103,17 +112,16 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 			b.remove(r, t)
 		}
 	}
-	for _, task := range b.tasks {
-		ap.active[task.Path] = true
-		if parent, ok := task.Path.Parent(); ok {
-			ap.active[parent] = !withoutStirring // our apply changes its mtime
-		}
-	}
-	ap.echo.writeJournal(b.tasks, fx)
-	if len(b.tasks) > 0 {
-		fx.Apply, fx.Save = b.tasks, true
-		ap.count.Applies += uint64(len(b.tasks))
-	}
+	return b.tasks
+}
+
+// reserve keeps p from being inspected or served until the running batch or swap has finished.
+func (ap *applier) reserve(p signature.Path) { ap.active[p] = true }
+
+// finish ends the running batch or swap.
+func (ap *applier) finish() {
+	clear(ap.active)
+	ap.echo.nextGen()
 }
 
 // adopt marks the target as applied if the disk already has it, as after a verdict or when a node

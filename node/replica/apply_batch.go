@@ -23,8 +23,7 @@ func (b *batch) folder(p signature.Path) bool {
 	if t, ok := b.made[p]; ok {
 		return t == signature.Folder
 	}
-	r := b.c.get(p)
-	return folderOnDisk(r)
+	return folderOnDisk(b.c.get(p))
 }
 
 // full reports whether p will still have children that the index knows.
@@ -86,9 +85,9 @@ func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 	}
 	linked := false
 	c.links.mates(r.Path, t, func(q signature.Record) bool {
-		if winnerApplied(c, q) && b.made[q.Path] == signature.Unknown {
+		if c.winnerApplied(q) && b.made[q.Path] == signature.Unknown {
 			linked = true
-			if r.OnDisk.Linkable() && r.Stat.Ino == q.Stat.Ino && r.Stat.Dev == q.Stat.Dev {
+			if r.OnDisk.Linkable() && inodeOf(r.Stat) == inodeOf(q.Stat) {
 				task.Source = NoContent // linked already; only metadata is set
 			} else {
 				task.Source, task.Name, task.From, task.FromSig = FromLink, q.Path, q.Stat, q.OnDisk
@@ -101,7 +100,7 @@ func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 		return true
 	}
 	if i, ok := b.groups[groupName(t.Version)]; ok && b.tasks[i].Target == t.Sig {
-		if q := b.tasks[i]; q.Source == NoContent && q.Expect == r.OnDisk && q.Stat.Ino == r.Stat.Ino && q.Stat.Dev == r.Stat.Dev {
+		if q := b.tasks[i]; q.Source == NoContent && q.Expect == r.OnDisk && inodeOf(q.Stat) == inodeOf(r.Stat) {
 			return true // same inode: the earlier task changes both names
 		}
 		task.Source, task.Name, task.FromSig = FromLink, b.tasks[i].Path, t.Sig

@@ -85,7 +85,7 @@ func TestSpoilt(t *testing.T) {
 		if task.Expect.Hash != bad.Hash || task.Keep == nil || task.Target.Hash != good.Hash {
 			t.Errorf("%s: %+v", p, task)
 		}
-		if r := c.get(p); !winnerApplied(c, r) || r.OnDisk.Hash != good.Hash {
+		if r := c.get(p); !c.winnerApplied(r) || r.OnDisk.Hash != good.Hash {
 			t.Errorf("%s: %+v", p, r)
 		}
 	}

@@ -8,15 +8,13 @@ import (
 
 // batchDone handles the results of a batch.
 func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
-	clear(ap.active)
-	clear(ap.echo.inPlace)
-	ap.echo.gen++
+	ap.finish()
 	applied := map[signature.Path]bool{}
 	for _, res := range ev.Results {
 		p := res.Task.Path
-		ap.echo.touched[p] = ap.echo.gen
+		ap.echo.touch(p)
 		if parent, ok := p.Parent(); ok {
-			ap.echo.touched[parent] = ap.echo.gen
+			ap.echo.touch(parent)
 		}
 		if res.Task.Source == FromStaging && res.Outcome == Done {
 			ap.fetcher.dropStaged(p)
@@ -29,14 +27,13 @@ func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 			fx.Cleared = append(fx.Cleared, p)
 		}
 	}
-	ap.echo.inspectOtherNames(applied)
+	ap.echo.batchDone(applied)
 	ap.headsDue, fx.Save = true, true
 }
 
 // taskDone handles the result for one path, and reports whether its target is now applied.
 func (ap *applier) taskDone(now time.Time, res ApplyResult) bool {
-	p, t := res.Task.Path, res.Task
-	r := ap.get(p)
+	t := res.Task
 	if res.Outcome == Done && t.Keep != nil && !res.Kept && !withoutUserDelete {
 		// A user removed the content before we could keep it. That is a local change, which
 		// replaces the version.
@@ -44,63 +41,70 @@ func (ap *applier) taskDone(now time.Time, res ApplyResult) bool {
 	} else if res.Outcome == Moved && t.Keep == nil && t.Target.Exists() && res.Found.Sig == t.Target {
 		res.Outcome = Done // through another link, or by a user
 	}
-	if res.Outcome == Done && res.Found.Err == nil {
-		ap.brake.countApplied(t, ap.brake.released(r, t.Version.Dot) || ap.units.awaitsSwap(p))
-		delete(ap.pending.retry, p)
-		delete(ap.pending.noLocalSource, p)
-		ap.inspector.mismatch.prove(p)
-		delete(ap.echo.maybeOurs, p)
-		r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
-		r.OnDisk, r.Stat = res.Found.Sig, res.Found.Stat
-		want := t.Target
-		if res.XattrsDropped {
-			want.Metadata = want.Keeping(r.OnDisk.Xattrs)
-		}
-		if r.OnDisk != want && !coarser(r.OnDisk, want) && !withoutLookAfter {
-			// A user changed the path right after our apply. Note what we wrote, with the time as
-			// this disk rounds it, so that the next inspection finds the change.
-			kept := want
-			if kept.MTime = r.OnDisk.MTime; matches(r, signature.Inspection{Sig: kept, Stat: r.Stat}, want) {
-				want = kept
-			}
-			if r.OnDisk, r.Stat.Inspected = want, 0; !want.Exists() {
-				r.Stat = signature.Stat{} // what is there now is another inode
-			}
-			ap.inspector.dirty.by(p, time.Time{})
-		}
-		if r.OnDisk.Linkable() && !ap.links.linkedRight(r, target{t.Version, t.Form, t.Target}, r.Stat) {
-			// A mate was applied meanwhile, or a user replaced or removed the file. Other names
-			// must not be linked to this inode.
-			r.Applied.Version = partlyApplied(t.Version)
-		}
-		ap.put(r)
-		// Our hand has moved what other names show, too.
-		for _, stat := range []signature.Stat{t.Stat, r.Stat} {
-			if stat.Ino != 0 {
-				ap.echo.touchedInodes[inode{stat.Dev, stat.Ino}] = ap.echo.gen
-			}
-		}
-		ap.links.leftInode(p, t.Stat, r.Stat)
-		anew := t.Stat.Ino != r.Stat.Ino || t.Stat.Dev != r.Stat.Dev
-		if anew && t.Expect.Type == signature.Folder && r.OnDisk.Type == signature.Folder && !withoutAnewScanned {
-			ap.inspector.scan(p) // a user recreated the folder, as in foundPresent
-		}
-		if r.Stat.Links > 1 {
-			ap.links.inspectOthers(p, r.Stat)
-		}
-		return true
+	if res.Outcome != Done || res.Found.Err != nil {
+		ap.failed(now, res)
+		return false
 	}
+	ap.succeeded(res)
+	return true
+}
+
+// succeeded notes in the record what an apply has put on the disk.
+func (ap *applier) succeeded(res ApplyResult) {
+	p, t := res.Task.Path, res.Task
+	r := ap.get(p)
+	ap.brake.countApplied(t, ap.brake.released(r, t.Version.Dot) || ap.units.awaitsSwap(p))
+	ap.pending.forgetApplyFailures(p)
+	ap.inspector.mismatch.prove(p)
+	r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
+	r.OnDisk, r.Stat = res.Found.Sig, res.Found.Stat
+	want := t.Target
+	if res.XattrsDropped {
+		want.Metadata = want.Keeping(r.OnDisk.Xattrs)
+	}
+	if r.OnDisk != want && !coarser(r.OnDisk, want) && !withoutLookAfter {
+		// A user changed the path right after our apply. Note what we wrote, with the time as
+		// this disk rounds it, so that the next inspection finds the change.
+		kept := want
+		if kept.MTime = r.OnDisk.MTime; matches(r, signature.Inspection{Sig: kept, Stat: r.Stat}, want) {
+			want = kept
+		}
+		if r.OnDisk, r.Stat.Inspected = want, 0; !want.Exists() {
+			r.Stat = signature.Stat{} // what is there now is another inode
+		}
+		ap.inspector.markDirtyNow(p)
+	}
+	if r.OnDisk.Linkable() && !ap.links.linkedRight(r, target{t.Version, t.Form, t.Target}, r.Stat) {
+		// A mate was applied meanwhile, or a user replaced or removed the file. Other names
+		// must not be linked to this inode.
+		r.Applied.Version = partlyApplied(t.Version)
+	}
+	ap.put(r)
+	ap.echo.taskDone(p, t.Stat, r.Stat)
+	ap.links.leftInode(p, t.Stat, r.Stat)
+	anew := inodeOf(t.Stat) != inodeOf(r.Stat)
+	if anew && t.Expect.Type == signature.Folder && r.OnDisk.Type == signature.Folder && !withoutAnewScanned {
+		ap.inspector.scan(p) // a user recreated the folder, as in foundPresent
+	}
+	if r.Stat.Links > 1 {
+		ap.links.inspectOthers(p, r.Stat)
+	}
+}
+
+// failed decides when a path is tried again, and what is inspected before.
+func (ap *applier) failed(now time.Time, res ApplyResult) {
+	p, t := res.Task.Path, res.Task
 	switch res.Outcome {
 	case InUse:
-		delete(ap.pending.retry, p)
+		ap.pending.clearRetry(p)
 		ap.used(now, p)
 	case UnitBlocked: // BlockUnits will say when to go on
-		delete(ap.pending.retry, p)
+		ap.pending.clearRetry(p)
 	case Moved:
-		ap.inspector.dirty.by(p, time.Time{})
+		ap.inspector.markDirtyNow(p)
 		ap.pending.setRetry(now, p, Moved, "changed here meanwhile", res.Err, 50*time.Millisecond)
 	case NoSource:
-		ap.pending.noLocalSource[p] = true
+		ap.pending.mustFetch(p)
 		if t.Name != "" {
 			ap.inspector.request(t.Name)
 		}
@@ -111,15 +115,14 @@ func (ap *applier) taskDone(now time.Time, res ApplyResult) bool {
 	case Busy:
 		ap.pending.setRetry(now, p, Busy, "open for writing here", res.Err, 0)
 	case NoParent, NotEmpty:
-		ap.inspector.dirty.by(p, time.Time{})
+		ap.inspector.markDirtyNow(p)
 		ap.inspector.scan(p)
 		ap.pending.setRetry(now, p, res.Outcome, res.Outcome.String(), res.Err, 0)
 	default:
-		ap.inspector.dirty.by(p, time.Time{})
+		ap.inspector.markDirtyNow(p)
 		ap.pending.setRetry(now, p, Blocked, "cannot be applied", res.Err, 0)
 	}
 	ap.pending.review(p) // perhaps it is not wanted any more
-	return false
 }
 
 // coarser reports whether onDisk is want with its time rounded by a coarse disk. Such a disk must

@@ -116,23 +116,32 @@ func (b *brake) stops(d *pendingPath) bool {
 	return b.stopping && d != nil && d.doomed && b.tally[d.key].excess() > 0
 }
 
+// park sets a deletion aside until the brake lets go.
+func (b *brake) park(p signature.Path) {
+	b.pending.park(p)
+	b.braked[p] = true
+}
+
 // plan decides whether deletions are braked in this step.
 func (b *brake) plan(now time.Time, fx *Effects, wake *wakeup) {
 	b.roll(now)
-	held := b.stopping
-	defer func() {
-		if b.freed || held && !b.stopping {
-			for p := range b.braked {
-				b.pending.requeue(p)
-			}
-			clear(b.braked)
-		}
-		b.freed = false
-	}()
 	if b.grown {
 		b.calm, b.grown = now, false
 	}
 	loss, entries := b.drop()+b.excess, b.entries+b.drop()
+	wasStopping := b.stopping
+	b.pullOrRelease(now, loss, entries, fx, wake)
+	b.stopping = b.waitsForMore(now, loss, entries, wake) || b.pulled()
+	if b.freed || wasStopping && !b.stopping {
+		for p := range b.braked {
+			b.pending.requeue(p)
+		}
+		clear(b.braked)
+	}
+	b.freed = false
+}
+
+func (b *brake) pullOrRelease(now time.Time, loss, entries int, fx *Effects, wake *wakeup) {
 	switch {
 	case b.pulled() && (b.excess == 0 || b.rule.off()):
 		b.state.Since, b.state.Pulled = time.Time{}, Pulled{}
@@ -149,10 +158,13 @@ func (b *brake) plan(now time.Time, fx *Effects, wake *wakeup) {
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeBrake, Text: fmt.Sprintf(
 			"pulled: deletions made elsewhere would take %d of %d paths; %d of them are held back", loss, entries, b.excess)})
 	}
-	b.stopping = b.pulled()
-	if b.stopping || b.excess == 0 || !b.rule.near(loss, entries) {
+}
+
+// waitsForMore reports whether deletions near the limit wait to see if more arrive.
+func (b *brake) waitsForMore(now time.Time, loss, entries int, wake *wakeup) bool {
+	if b.pulled() || b.excess == 0 || !b.rule.near(loss, entries) {
 		b.flood = time.Time{}
-		return
+		return false
 	}
 	if b.flood.IsZero() {
 		b.flood = now
@@ -162,9 +174,10 @@ func (b *brake) plan(now time.Time, fx *Effects, wake *wakeup) {
 		due = last
 	}
 	if due.After(now) && !b.flood.After(now) {
-		b.stopping = true
 		wake.by(due)
+		return true
 	}
+	return false
 }
 
 // cameBack reports whether so many deleted paths were recreated that the rest is within the rule,
@@ -204,7 +217,6 @@ func (b *brake) release(fx *Effects) {
 			b.ix.Put(r)
 		}
 	}
-	b.high = [brakeSlots]int{}
 	for i := range b.high {
 		b.high[i] = b.level
 	}
@@ -236,16 +248,11 @@ func (b *brake) undo(now time.Time, fx *Effects) {
 		if len(distinct(r.Versions)) > 1 || b.applier.active[p] {
 			continue
 		}
-		b.seq++
-		v := signature.Version{Dot: signature.Dot{Actor: b.cfg.Self, Seq: b.seq}, Sig: b.recorder.currentSig(r), Stamp: now.UnixNano()}
+		v := signature.Version{Sig: b.recorder.currentSig(r), Stamp: now.UnixNano()}
 		if len(r.Versions) > 0 { // otherwise its tombstone was pruned elsewhere
 			v.Stamp = max(v.Stamp, r.Versions[0].Stamp+1)
 		}
-		b.known[b.cfg.Self] = b.seq
-		b.units.noteDivergence(p, b.seq)
-		r.Versions, r.Applied = []signature.Version{v}, signature.Applied{Version: v, Form: signature.Plain}
-		b.put(r)
-		b.count.VersionsMade++
+		b.override(r, v, nil, true, fx)
 	}
 	b.headsDue, fx.Save = true, true
 }
@@ -293,8 +300,8 @@ func (c *Core) RecentlyDeleted() map[signature.Path]bool {
 		return nil
 	}
 	all := map[signature.Path]bool{}
-	for _, lost := range c.brake.deleted {
-		for p, renamed := range lost {
+	for _, deleted := range c.brake.deleted {
+		for p, renamed := range deleted {
 			if renamed.IsZero() || c.brake.state.Since.Sub(renamed) < brakeWindow { // one too many is better than one too few
 				all[p] = true
 			}

@@ -96,9 +96,9 @@ func (b *brake) countApplied(t ApplyTask, released bool) {
 	case !t.Expect.Exists() && t.Target.Exists():
 		b.level++
 		b.high[0] = max(b.high[0], b.level)
-		for _, lost := range b.deleted {
-			if renamed, ok := lost[t.Path]; ok {
-				delete(lost, t.Path)
+		for _, deleted := range b.deleted {
+			if renamed, ok := deleted[t.Path]; ok {
+				delete(deleted, t.Path)
 				if b.pulled() && renamed.IsZero() {
 					b.state.Pulled.Gone = max(0, b.state.Pulled.Gone-1)
 				}

@@ -131,6 +131,20 @@ func (co *comparer) plan(now time.Time, fx *Effects, wake *wakeup) {
 	}
 }
 
+// force makes a comparison with every peer due.
+func (co *comparer) force() {
+	for _, p := range co.peers.connected {
+		p.cmp.forced = true
+	}
+}
+
+// expire is called after pruning. A peer that does not know all that was pruned must be compared again.
+func (co *comparer) expire(pruned signature.VersionVector) {
+	for _, p := range co.peers.connected {
+		p.cmp.compared = p.cmp.compared && p.known.CoversAll(pruned)
+	}
+}
+
 func (co *comparer) isDue(now time.Time, p *peer) bool {
 	switch {
 	case withoutComparison:

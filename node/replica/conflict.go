@@ -83,6 +83,21 @@ func contested(versions []signature.Version) bool {
 	return false
 }
 
+// review opens, updates or closes the conflict of a record whose target is t.
+func (re *resolver) review(r signature.Record, t target) {
+	if !contested(r.Versions) {
+		re.close(r.Path)
+		return
+	}
+	if re.open[r.Path] == nil {
+		re.open[r.Path] = &conflict{}
+	}
+	u, k := re.rule(r, t), re.open[r.Path]
+	k.merges, k.waitsForMerge = u.merged, u.merged && u.sig.Bare() != t.Sig
+}
+
+func (re *resolver) close(p signature.Path) { delete(re.open, p) }
+
 // plan reports new conflicts, and settles those for which it is our turn.
 func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if len(re.open) == 0 {
@@ -122,7 +137,7 @@ func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
 			k.fetch = FetchItem{} // it may have been our turn before; now nobody would use the content
 			continue
 		}
-		re.settle(now, p, r, k, fx, wake)
+		re.settle(now, r, k, fx, wake)
 	}
 }
 
@@ -150,69 +165,59 @@ func (re *resolver) rank(r signature.Record) (n int) {
 
 // settle brings the losers' contents into the conflict store, one after the other,
 // and then decides.
-func (re *resolver) settle(now time.Time, p signature.Path, r signature.Record, k *conflict, fx *Effects, wake *wakeup) {
+func (re *resolver) settle(now time.Time, r signature.Record, k *conflict, fx *Effects, wake *wakeup) {
 	t, ok := re.targetOf(r)
 	if !ok {
 		return
 	}
 	k.fetch = FetchItem{}
 	u := re.rule(r, t)
-	if u.merged && !withoutLosers {
-		if s := re.fetcher.staged[p]; u.sig.Type == signature.File && u.sig.Size > 0 && !r.OnDisk.SameContent(u.sig) && s.hash != u.sig.Hash {
+	if withoutLosers || re.secureContents(r, t, u, k, fx) {
+		re.verdict(r, t, u, fx)
+	} else if !k.storing && k.retry.After(now) {
+		wake.by(k.retry)
+	}
+}
+
+// secureContents reports whether this node has every content that the verdict needs. If not, it
+// asks for the next one to be stored, or leaves it in k.fetch for the fetcher.
+func (re *resolver) secureContents(r signature.Record, t target, u ruling, k *conflict, fx *Effects) bool {
+	p := r.Path
+	s, staged := re.fetcher.staged[p]
+	if u.merged {
+		if u.sig.Type == signature.File && u.sig.Size > 0 && !r.OnDisk.SameContent(u.sig) && s.hash != u.sig.Hash {
 			// Fetch the content first. Its author may replace it before hearing of the verdict, and
 			// then no node would have it.
 			k.fetch = FetchItem{Path: p, Dot: u.of.Dot, Hash: u.sig.Hash, Size: u.sig.Size}
-			if k.retry.After(now) {
-				wake.by(k.retry)
-			}
-			return
+			return false
 		}
-		re.verdict(r, t, u, fx)
-		return
+		return true
 	}
 	for _, v := range distinct(r.Versions) {
-		if withoutLosers {
-			break
-		}
 		// The winning version's content loses too if only another side changed the content.
 		onDisk := v.Dot == t.Version.Dot && t.Form == signature.Plain || v.Sig.SameContent(r.OnDisk)
 		if onDisk && (t.Form != signature.Plain || u.sig.SameContent(t.Sig)) || k.have[v.Sig.Hash] {
 			continue
 		}
-		switch v.Sig.Type {
-		case signature.Symlink:
-			if key := linkKey(v); !k.have[key] {
-				k.storing = true
-				fx.Store = append(fx.Store, StoreTask{Path: p, Version: v})
-				return
-			}
-			continue
-		case signature.File:
+		task := StoreTask{Path: p, Version: v}
+		switch _, asked := k.have[v.Sig.Hash]; {
+		case v.Sig.Type == signature.Symlink && !k.have[storeKey(v)]:
+		case v.Sig.Type != signature.File:
+			continue // a folder, a tombstone or a special file has no content to keep
+		case staged && s.hash == v.Sig.Hash:
+			task.Staged = s.Staged
+		case !asked: // the task asks whether the store has it
+		case onDisk:
+			task.Live = true
 		default:
-			continue // a folder, a tombstone or a special file is all in its record
+			k.fetch = FetchItem{Path: p, Dot: v.Dot, Hash: v.Sig.Hash, Size: v.Sig.Size}
+			return false
 		}
-		if s, ok := re.fetcher.staged[p]; ok && s.hash == v.Sig.Hash {
-			k.storing = true
-			fx.Store = append(fx.Store, StoreTask{Path: p, Version: v, Staged: s.Staged})
-			return
-		}
-		if _, asked := k.have[v.Sig.Hash]; !asked {
-			k.storing = true
-			fx.Store = append(fx.Store, StoreTask{Path: p, Version: v})
-			return
-		}
-		if onDisk {
-			k.storing = true
-			fx.Store = append(fx.Store, StoreTask{Path: p, Version: v, Live: true})
-			return
-		}
-		k.fetch = FetchItem{Path: p, Dot: v.Dot, Hash: v.Sig.Hash, Size: v.Sig.Size}
-		if k.retry.After(now) {
-			wake.by(k.retry)
-		}
-		return // planFetch asks for it
+		k.storing = true
+		fx.Store = append(fx.Store, task)
+		return false
 	}
-	re.verdict(r, t, u, fx)
+	return true
 }
 
 // losers are the contents that conflicts wait for, by path.
@@ -228,9 +233,22 @@ func (re *resolver) wanted(now time.Time) (items []FetchItem) {
 	return items
 }
 
-// linkKey names a symlink's target as a content.
-func linkKey(v signature.Version) signature.Hash {
-	return signature.Hash{Sum: sha256.Sum256([]byte(v.Sig.Target))}
+// notFetched notes that a peer did not deliver a content that a conflict may wait for.
+func (re *resolver) notFetched(it FetchedItem) {
+	if k := re.open[it.Path]; k != nil && re.pending.all[it.Path] == nil {
+		delete(k.have, it.Hash) // our own store may have got it meanwhile
+		if it.Size == 0 && it.Outcome == NotHere {
+			k.note(it.Hash, true) // no content is lost with an empty file, so it is not waited for
+		}
+	}
+}
+
+// storeKey names the content of a version. That of a symlink is its target.
+func storeKey(v signature.Version) signature.Hash {
+	if v.Sig.Type == signature.Symlink {
+		return signature.Hash{Sum: sha256.Sum256([]byte(v.Sig.Target))}
+	}
+	return v.Sig.Hash
 }
 
 // verdict replaces all siblings by the ruling. It takes the stamp of the chosen version: with a new
@@ -240,15 +258,11 @@ func (re *resolver) verdict(r signature.Record, t target, u ruling, fx *Effects)
 	if withoutVerdictStamp {
 		v.Stamp = r.Versions[0].Stamp + int64(verdictWait)
 	}
-	if v.Sig.Type != signature.Folder && !v.Sig.FormerFolder.Set {
-		v.Sig.FormerFolder = formerFolderOf(r.Versions)
-	}
+	keepFormerFolder(&v.Sig, r.Versions)
 	if v.Sig.Linkable() && !withoutVerdictGroup {
 		v.Sig.Group = groupName(u.of) // links to the chosen version stay valid
 	}
-	re.seq++
-	v.Dot = signature.Dot{Actor: re.cfg.Self, Seq: re.seq}
-	re.known[re.cfg.Self] = re.seq
+	v.Dot = re.newDot(fx)
 	n := len(distinct(r.Versions))
 	if isApplied(r, t) && v.Sig.Bare() == t.Sig {
 		r.Applied = signature.Applied{Version: v, Form: signature.Plain}
@@ -259,7 +273,6 @@ func (re *resolver) verdict(r signature.Record, t target, u ruling, fx *Effects)
 	re.put(r)
 	re.count.VersionsMade++
 	re.count.Verdicts++
-	re.headsDue, fx.Save = true, true
 	re.noticeLostMetadata(r.Path, u, fx)
 	if u.merged {
 		return
@@ -311,11 +324,7 @@ func (re *resolver) stored(now time.Time, ev Stored) {
 		k.since = k.retry // settle again then
 		return
 	}
-	if ev.Task.Version.Sig.Type == signature.Symlink {
-		k.note(linkKey(ev.Task.Version), true)
-	} else {
-		k.note(ev.Task.Version.Sig.Hash, true)
-	}
+	k.note(storeKey(ev.Task.Version), true)
 }
 
 func (k *conflict) note(h signature.Hash, have bool) {
@@ -328,10 +337,6 @@ func (k *conflict) note(h signature.Hash, have bool) {
 // kept notes that an apply put a displaced content into the conflict store.
 func (re *resolver) kept(p signature.Path, v signature.Version) {
 	if k := re.open[p]; k != nil {
-		if v.Sig.Type == signature.Symlink {
-			k.note(linkKey(v), true)
-		} else {
-			k.note(v.Sig.Hash, true)
-		}
+		k.note(storeKey(v), true)
 	}
 }

@@ -90,23 +90,7 @@ func (re *resolver) rememberReplaced(old, r signature.Record) {
 			f.Bases = slices.Clone(f.Bases)
 		}
 		f.addContent(v.Sig, r, re.now.UnixNano())
-		b := Base{Version: v, By: by, Had: signature.VersionVector{}}
-		if by.Actor == re.cfg.Self || old.Applied.Version.Dot == v.Dot {
-			b.had(re.cfg.Self.Node, re.known)
-			b.Had[re.cfg.Self] = re.seq
-			if by.Actor == re.cfg.Self {
-				b.Had[re.cfg.Self] = by.Seq - 1
-			}
-		}
-		for id := range re.peers.members {
-			// Take the earliest head: later ones may include the node's own change of the path.
-			for _, h := range append([]pastHead{re.headAtStart[id]}, re.heads[id]...) {
-				if h.hadOnDisk(v.Dot, by) {
-					b.had(id, h.known)
-					break
-				}
-			}
-		}
+		b := re.newBase(v, by, old.Applied.Version.Dot == v.Dot)
 		if i > 0 {
 			b.Had = nil // a lesser sibling was on no disk, so no change was made from it
 		}
@@ -128,6 +112,28 @@ func (re *resolver) rememberReplaced(old, r signature.Record) {
 		f.Bases = slices.Delete(f.Bases, 1, 2)
 	}
 	re.history.Put(r.Path, f)
+}
+
+// newBase works out which nodes had v on their disks when by replaced it.
+func (re *resolver) newBase(v signature.Version, by signature.Dot, appliedHere bool) Base {
+	b := Base{Version: v, By: by, Had: signature.VersionVector{}}
+	if by.Actor == re.cfg.Self || appliedHere {
+		b.had(re.cfg.Self.Node, re.known)
+		b.Had[re.cfg.Self] = re.seq
+		if by.Actor == re.cfg.Self {
+			b.Had[re.cfg.Self] = by.Seq - 1
+		}
+	}
+	for id := range re.peers.members {
+		// Take the earliest head: later ones may include the node's own change of the path.
+		for _, h := range append([]pastHead{re.headAtStart[id]}, re.heads[id]...) {
+			if h.hadOnDisk(v.Dot, by) {
+				b.had(id, h.known)
+				break
+			}
+		}
+	}
+	return b
 }
 
 // had notes that a node had the version on its disk when its version vector was known.

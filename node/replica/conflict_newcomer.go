@@ -119,19 +119,19 @@ func (re *resolver) refuseOldCopies(now time.Time, fx *Effects) {
 
 // refuseOldCopy replaces the preexisting versions of r whose content the history knows.
 func (re *resolver) refuseOldCopy(now time.Time, r signature.Record, fx *Effects) {
-	stood := re.history.Get(r.Path).Contents
+	contents := re.history.Get(r.Path).Contents
 	old := func(v signature.Version) bool {
 		began, ok := v.Dot.Actor.Began()
 		return v.Case == signature.Preexisting && ok && now.UnixNano()-began < int64(oldCopyWindow) &&
 			(v.Sig.Type == signature.File || v.Sig.Type == signature.Folder && re.live[r.Path] == 0) &&
-			slices.ContainsFunc(stood, func(s OldContent) bool { return s.Hash == v.Sig.Hash })
+			slices.ContainsFunc(contents, func(s OldContent) bool { return s.Hash == v.Sig.Hash })
 	}
 	i := slices.IndexFunc(r.Versions, old)
 	if i < 0 {
 		return
 	}
 	v := signature.Version{Sig: signature.Signature{Type: signature.Absent}, Stamp: r.Versions[i].Stamp + stampStep, Case: signature.Overriding}
-	stands := !r.OnDisk.Exists()
+	onDisk := !r.OnDisk.Exists()
 	if rest := slices.DeleteFunc(slices.Clone(r.Versions), old); len(rest) > 0 {
 		if rest[0].Sig.SameContent(r.Versions[i].Sig) || len(distinct(rest)) > 1 {
 			return // the copy is current, or there is a conflict anyway
@@ -140,20 +140,9 @@ func (re *resolver) refuseOldCopy(now time.Time, r signature.Record, fx *Effects
 		if v.Sig.Linkable() {
 			v.Sig.Group = groupName(rest[0])
 		}
-		stands = r.Applied == signature.Applied{Version: rest[0], Form: signature.Plain}
+		onDisk = r.Applied == signature.Applied{Version: rest[0], Form: signature.Plain}
 	}
-	if v.Sig.Type != signature.Folder && !v.Sig.FormerFolder.Set {
-		v.Sig.FormerFolder = formerFolderOf(r.Versions)
-	}
-	re.seq++
-	v.Dot = signature.Dot{Actor: re.cfg.Self, Seq: re.seq}
-	re.known[re.cfg.Self] = re.seq
-	re.units.noteDivergence(r.Path, re.seq)
-	if r.Versions = []signature.Version{v}; stands {
-		r.Applied = signature.Applied{Version: v, Form: signature.Plain}
-	}
-	re.put(r)
-	re.count.VersionsMade++
+	keepFormerFolder(&v.Sig, r.Versions)
+	re.override(r, v, nil, onDisk, fx)
 	re.count.OldCopies++
-	re.headsDue, fx.Save = true, true
 }

@@ -139,130 +139,94 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 		}
 	}
 	c.now = now
+	c.handle(now, ev, &fx)
+	c.advance(now, &fx)
+	if withoutSaving {
+		fx.Save = false
+	}
+	return fx
+}
+
+// handle routes an event to its machine.
+func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 	switch ev := ev.(type) {
 	case Hinted:
 		c.inspector.hinted(now, ev)
 	case Scanned:
 		c.inspector.scannedFolder(now, ev)
 	case ScanDone:
-		c.inspector.scanning--
-		if ev.Path == "" && !(ev.Early && c.inspector.mismatch.Is) {
-			c.inspector.scannedAll(now)
-		}
+		c.inspector.scanDone(now, ev)
 	case Inspected:
-		c.inspector.inspected(now, ev, &fx)
+		c.inspector.inspected(now, ev, fx)
 	case PeerUp:
-		if p := c.peers.connected[ev.ID]; withoutNewSession && p != nil {
-			break
-		}
-		p := &peer{known: ev.Known.Clone(), headKnown: ev.Known.Clone(), knownAtStart: ev.Known.Clone(), applied: ev.Applied.Clone(), receiveOnly: ev.ReceiveOnly, noPoints: ev.NoPoints}
-		delete(c.points.deferred, ev.ID)
-		p.cmp.head = ev.Digest
-		c.peers.queueReport(p, ev.Known, ev.Applied)
-		c.conflicts.rememberHead(ev.ID, ev.Known, ev.Applied)
-		c.peers.connected[ev.ID] = p
-		c.comparer.mustAsk = true
-		for _, m := range c.fetcher.refusals {
-			delete(m, ev.ID)
-		}
-		if _, member := c.peers.members[ev.ID]; !member && !withoutMeeting {
-			c.peers.members[ev.ID], fx.Save = signature.VersionVector{}, true // until what it says counts, it has landed nothing
-		}
-		delete(c.peers.removed, ev.ID)
-		c.recorder.met(ev.ID)
+		c.peers.up(ev, fx)
 	case PeerDown:
-		delete(c.points.deferred, ev.ID)
-		if p := c.peers.connected[ev.ID]; p != nil {
-			c.peers.lastKnown[ev.ID] = p.known
-		} else {
-			c.peers.met[ev.ID] = true
-		}
-		if !withoutNewSession {
-			delete(c.peers.connected, ev.ID)
-		}
-		if ev.Left {
-			c.peers.remove(ev.ID)
-			c.recorder.stopWaitingFor(now, ev.ID)
-		}
+		c.peers.down(now, ev)
 	case HeadIn:
 		c.peers.headIn(ev)
 	case ChangesetIn:
-		if c.points.applying() {
-			c.points.deferred[ev.From] = ev.Changeset
-		} else {
-			c.mergeChangeset(now, ev, &fx)
+		if !c.points.defers(ev) {
+			c.mergeChangeset(now, ev, fx)
 		}
 	case Acked:
-		if p := c.peers.connected[ev.ID]; p != nil {
-			p.acked(ev.OK)
-		}
+		c.peers.acked(ev)
 	case Fetched:
 		c.fetcher.fetched(now, ev)
 	case Applied:
-		c.applier.batchDone(now, ev, &fx)
+		c.applier.batchDone(now, ev, fx)
 	case Stored:
 		c.conflicts.stored(now, ev)
 	case Sums:
-		c.comparer.sumsIn(now, ev, &fx)
+		c.comparer.sumsIn(now, ev, fx)
 	case Differ:
 		c.comparer.differIn(now, ev)
 	case NodeRemoved:
-		c.peers.remove(ev.ID)
-		c.recorder.stopWaitingFor(now, ev.ID)
+		c.peers.remove(now, ev.ID)
 	case JoinAlone:
 		c.recorder.joined(now)
 	case Compare:
-		for _, p := range c.peers.connected {
-			p.cmp.forced = true
-		}
+		c.comparer.force()
 	case Rules:
 		c.cfg.Delay, c.brake.rule = ev.Delay, ev.Brake
 		c.rulesChanged()
 	case Release:
-		c.brake.release(&fx)
+		c.brake.release(fx)
 	case Undo:
-		c.brake.undo(now, &fx)
+		c.brake.undo(now, fx)
 	case Accept:
-		c.fetcher.accept(now, ev, &fx)
+		c.fetcher.accept(now, ev, fx)
 	case BlockUnits:
 		c.units.setBlocked(ev.Reasons)
 	case Authorities:
-		c.units.setAuthority(now, ev, &fx)
+		c.units.setAuthority(now, ev, fx)
 	case TermBegun:
-		c.units.termBegun(now, ev, &fx)
+		c.units.termBegun(now, ev, fx)
 	case Quiesce:
 		c.inspector.quiesce(ev)
 	case Repair:
-		c.applier.repair(ev, &fx)
+		c.applier.repair(ev, fx)
 	case Unreachable:
-		c.units.setUnreachable(ev, &fx)
+		c.peers.setUnreachable(ev, fx)
 	case Decided:
-		c.units.decided(now, ev, &fx)
+		c.units.decided(now, ev, fx)
 	case HoldUnit:
-		c.units.hold(ev, &fx)
+		c.units.hold(ev, fx)
 	case Swapped:
-		c.units.swapped(now, ev, &fx)
+		c.units.swapped(now, ev, fx)
 	case Started:
-		c.points.started(now, ev, &fx)
+		c.points.started(now, ev, fx)
 	case PointMade:
-		c.points.made(now, ev, &fx)
+		c.points.made(now, ev, fx)
 	case Stopped:
-		c.points.stopped(now, ev, &fx)
+		c.points.stopped(now, ev, fx)
 	case Reread:
 		c.points.reread(ev)
 	case PausePoints:
-		if u := c.points.all[ev.Unit]; u != nil {
-			u.paused = ev.On
-		}
+		c.points.pause(ev)
 	case Synced:
-		c.points.synced(now, ev, &fx)
+		c.points.synced(now, ev, fx)
 	case Tick:
 	}
-	c.advance(now, &fx)
-	if withoutSaving {
-		fx.Save = false
-	}
-	return fx
 }
 
 // advance lets each machine ask for what can be done now. The order matters: a machine sees what
@@ -280,16 +244,13 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.applier.plan(now, fx, &wake)
 	c.fetcher.plan(now, fx, &wake)
 	c.inspector.plan(now, fx, &wake)
+	c.peers.confirmReports(now, &wake)
 	c.pruner.plan(now, &wake)
 	c.comparer.plan(now, fx, &wake)
 	c.comparer.askForMetadata()
 	c.peers.planChangesets(now, fx, &wake)
 	c.peers.noteLags(now)
-	if c.inspector.scanning == 0 && len(c.inspector.scans) > 0 {
-		fx.Scans = append(fx.Scans, c.inspector.scans[0])
-		c.inspector.scans = c.inspector.scans[1:]
-		c.inspector.scanning++
-	}
+	c.inspector.planScan(fx)
 	if c.headsDue {
 		fx.Heads, fx.Save, c.headsDue = true, true, false
 	}

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"slices"
-	"time"
 
 	"github.com/clsync/clsync/signature"
 )
@@ -56,9 +55,9 @@ func newEchoFilter(c *Core) *echoFilter {
 func (ec *echoFilter) load(journal []signature.JournalEntry) {
 	for _, e := range journal {
 		ec.journal[e.Path] = e
-		ec.inspector.dirty.by(e.Path, time.Time{})
+		ec.inspector.markDirtyNow(e.Path)
 		if parent, ok := e.Path.Parent(); ok {
-			ec.inspector.dirty.by(parent, time.Time{})
+			ec.inspector.markDirtyNow(parent)
 			ec.interrupted[parent] = true
 		}
 	}
@@ -71,11 +70,49 @@ type displaced struct {
 	kept tristate
 }
 
+func (ec *echoFilter) nextGen() uint64 {
+	ec.gen++
+	return ec.gen
+}
+
+// touch voids the running inspections of a path that we have just applied to.
+func (ec *echoFilter) touch(p signature.Path) { ec.touched[p] = ec.gen }
+
+// taskDone notes a successful apply to p. It has also changed the other names of the old and the
+// new inode.
+func (ec *echoFilter) taskDone(p signature.Path, was, is signature.Stat) {
+	delete(ec.maybeOurs, p)
+	for _, stat := range []signature.Stat{was, is} {
+		if stat.Ino != 0 {
+			ec.touchedInodes[inodeOf(stat)] = ec.gen
+		}
+	}
+}
+
+// forgetTouches is called when no inspection is running that an apply could have overtaken.
+func (ec *echoFilter) forgetTouches() {
+	clear(ec.touched)
+	clear(ec.touchedInodes)
+}
+
 // overtaken reports whether, since an inspection was asked for, we applied to its path or its
 // inode, or its unit switched branches.
 func (ec *echoFilter) overtaken(s InspectResult) bool {
-	since := max(ec.touched[s.Task.Path], ec.touchedInodes[inode{s.Found.Stat.Dev, s.Found.Stat.Ino}])
+	since := max(ec.touched[s.Task.Path], ec.touchedInodes[inodeOf(s.Found.Stat)])
 	return !withoutOvertaking && (ec.applier.active[s.Task.Path] || since > s.Task.gen) || ec.units.switchedAt(s.Task.Path) > s.Task.gen
+}
+
+// overtakenSince is overtaken for a path whose absence follows from an inspection of its folder.
+func (ec *echoFilter) overtakenSince(p signature.Path, gen uint64) bool {
+	return ec.applier.active[p] || max(ec.touched[p], ec.units.switchedAt(p)) > gen
+}
+
+// catchNewLink voids an inspection that found a user's new link to a file of the running apply.
+// If the link were recorded now, the metadata that we set would later pass for the user's.
+func (ec *echoFilter) catchNewLink(s InspectResult) {
+	if ec.inPlace[inodeOf(s.Found.Stat)] && !withoutAmendedNames || ec.linksToActiveApply(s) {
+		ec.applier.reserve(s.Task.Path)
+	}
 }
 
 // linksToActiveApply reports whether an inspection may have found a user's link to a file that the
@@ -125,6 +162,11 @@ func (ec *echoFilter) recognise(r *signature.Record, found signature.Inspection,
 		ec.restoreIgnored(*r, fx)
 		return true
 	}
+	return ec.matchTarget(r, found, fx)
+}
+
+// matchTarget reports whether what was found is the pending target, and if so notes it as applied.
+func (ec *echoFilter) matchTarget(r *signature.Record, found signature.Inspection, fx *Effects) bool {
 	t, ok := ec.targetOf(*r)
 	if !ok || isApplied(*r, t) || !matches(*r, found, t.Sig) || withoutAdoption {
 		return false
@@ -134,10 +176,7 @@ func (ec *echoFilter) recognise(r *signature.Record, found signature.Inspection,
 			return false // a user replaced w, which is a change even if a peer did the same
 		}
 	}
-	r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
-	if found.Sig != t.Sig || found.Sig.Linkable() && !ec.links.linkedRight(*r, t, found.Stat) {
-		r.Applied.Version = partlyApplied(t.Version)
-	}
+	r.Applied = ec.asApplied(*r, t, found)
 	r.OnDisk, r.Stat = found.Sig, found.Stat
 	ec.put(*r)
 	ec.headsDue, fx.Save = true, true
@@ -162,10 +201,7 @@ func (ec *echoFilter) matchJournal(r *signature.Record, e signature.JournalEntry
 	ec.clearEntry(r.Path, fx)
 	switch {
 	case done:
-		r.Applied = signature.Applied{Version: e.Version, Form: e.Form}
-		if found.Sig != e.Target || found.Sig.Linkable() && !ec.links.linkedRight(*r, target{e.Version, e.Form, e.Target}, found.Stat) {
-			r.Applied.Version = partlyApplied(e.Version)
-		}
+		r.Applied = ec.asApplied(*r, target{e.Version, e.Form, e.Target}, found)
 	case interrupted:
 		r.Applied = signature.Applied{Form: signature.Plain} // no version, so it is applied again
 	case found.Sig != e.Target && betweenMetadata(found.Sig, r.OnDisk, e.Target):
@@ -183,6 +219,23 @@ func (ec *echoFilter) matchJournal(r *signature.Record, e signature.JournalEntry
 	return true
 }
 
+// asApplied returns Record.Applied for a target that was found on the disk. If its time is inexact
+// or its links are wrong, it is only partly applied.
+func (ec *echoFilter) asApplied(r signature.Record, t target, found signature.Inspection) signature.Applied {
+	if found.Sig != t.Sig || found.Sig.Linkable() && !ec.links.linkedRight(r, t, found.Stat) {
+		t.Version = partlyApplied(t.Version)
+	}
+	return signature.Applied{Version: t.Version, Form: t.Form}
+}
+
+// unchanged notes that p is as recorded, so an interrupted apply did not get to it.
+func (ec *echoFilter) unchanged(p signature.Path, fx *Effects) {
+	delete(ec.interrupted, p)
+	if _, ok := ec.journal[p]; ok {
+		ec.clearEntry(p, fx)
+	}
+}
+
 // betweenMetadata reports whether s is a state on the way from old to new: the content is the same,
 // and each attribute is the old or the new one.
 func betweenMetadata(s, old, new signature.Signature) bool {
@@ -198,8 +251,21 @@ func betweenMetadata(s, old, new signature.Signature) bool {
 // put in place, and not what was there before. The user's version then becomes a sibling of the
 // applied one and wins; the applied content is kept.
 func mayFollowApply(r signature.Record, e signature.JournalEntry, found signature.Inspection) bool {
-	before := found.Sig.Exists() && found.Stat.Ino == r.Stat.Ino && found.Stat.Dev == r.Stat.Dev && !e.Target.SameContent(r.OnDisk)
+	before := found.Sig.Exists() && inodeOf(found.Stat) == inodeOf(r.Stat) && !e.Target.SameContent(r.OnDisk)
 	return !before && found.Sig != r.OnDisk
+}
+
+// stampAboveOurs raises the stamp of such a change above the version that we may have applied.
+func (ec *echoFilter) stampAboveOurs(r signature.Record, stamp int64) int64 {
+	if was, ok := ec.maybeOurs[r.Path]; ok {
+		for _, w := range r.Versions { // by content, since a verdict may have given it another dot
+			if w.Sig.SameContent(was) {
+				stamp = max(stamp, w.Stamp+stampStep)
+			}
+		}
+		delete(ec.maybeOurs, r.Path)
+	}
+	return stamp
 }
 
 // wasKept reports whether the conflict store has the content that an apply was planned to displace.
@@ -248,7 +314,8 @@ func (ec *echoFilter) writeJournal(tasks []ApplyTask, fx *Effects) {
 		fx.Journal = append(fx.Journal, t.entry())
 	}
 	for _, e := range ec.otherNames(tasks) {
-		ec.applier.active[e.Path], ec.sideEffects[e.Path] = true, e
+		ec.applier.reserve(e.Path)
+		ec.sideEffects[e.Path] = e
 		if !entered[e.Path] {
 			entered[e.Path] = true
 			fx.Journal = append(fx.Journal, e)
@@ -264,7 +331,7 @@ func (ec *echoFilter) otherNames(tasks []ApplyTask) []signature.JournalEntry {
 	var es []signature.JournalEntry
 	for i := range tasks {
 		t := &tasks[i]
-		at := inode{t.Stat.Dev, t.Stat.Ino}
+		at := inodeOf(t.Stat)
 		if t.Source != NoContent || !t.Target.Linkable() || !t.Target.SameContent(t.Expect) || ec.inPlace[at] {
 			continue
 		}
@@ -283,16 +350,17 @@ func (ec *echoFilter) otherNames(tasks []ApplyTask) []signature.JournalEntry {
 	return es
 }
 
-// inspectOtherNames keeps the journal entries of names that a batch may have changed as a side
+// batchDone keeps the journal entries of names that a batch may have changed as a side
 // effect, unless their own task succeeded, and has them inspected.
-func (ec *echoFilter) inspectOtherNames(applied map[signature.Path]bool) {
+func (ec *echoFilter) batchDone(applied map[signature.Path]bool) {
 	for p, e := range ec.sideEffects {
 		if !applied[p] {
 			ec.journal[p], ec.touched[p] = e, ec.gen
-			ec.inspector.dirty.by(p, time.Time{})
+			ec.inspector.markDirtyNow(p)
 		}
 	}
 	clear(ec.sideEffects)
+	clear(ec.inPlace)
 }
 
 // clearEntry removes p from the journal.
@@ -320,8 +388,8 @@ func (ec *echoFilter) unresolved(p signature.Path) bool {
 func (ec *echoFilter) linkUnresolved(p signature.Path) bool {
 	found := false
 	ec.links.sameInode(p, ec.get(p).Stat, func(q signature.Record) bool {
-		_, gone := ec.inspector.vanished[q.Path]
-		found = gone || ec.unresolved(q.Path)
+		_, vanished := ec.inspector.vanished[q.Path]
+		found = vanished || ec.unresolved(q.Path)
 		return !found
 	})
 	return found && !withoutBesideFirst

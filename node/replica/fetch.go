@@ -6,6 +6,15 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
+// These limits are about memory and fairness, not about correctness.
+const (
+	fetchFiles = 4000      // files in one small fetch
+	fetchBytes = 64 << 20  // and bytes
+	fetchNames = 512 << 10 // and bytes of their paths: a want is one frame
+	fetchOpen  = 2         // small fetches under way per peer
+	largeFile  = 4 << 20   // bytes from which a file travels alone
+)
+
 // The fetcher decides which contents to ask of which peer, and tracks them in staging.
 type fetcher struct {
 	*Core
@@ -75,7 +84,7 @@ func (fe *fetcher) plan(now time.Time, fx *Effects, wake *wakeup) {
 // rest is planned when a fetch ends. Pending paths begin at from; losers are all yielded.
 func (fe *fetcher) eachWant(now time.Time, lane Lane, from signature.Path, losers []FetchItem, wake *wakeup, yield func(FetchItem) bool) {
 	more := true
-	lose := func(before signature.Path) {
+	yieldLosers := func(before signature.Path) {
 		for ; more && len(losers) > 0 && (before == "" || losers[0].Path < before); losers = losers[1:] {
 			if laneOf(losers[0].Size) == lane {
 				more = yield(losers[0])
@@ -84,7 +93,7 @@ func (fe *fetcher) eachWant(now time.Time, lane Lane, from signature.Path, loser
 	}
 	var found []signature.Path
 	fe.pending.lacking[lane].AscendGreaterOrEqual(from, func(p signature.Path) bool {
-		if lose(p); !more {
+		if yieldLosers(p); !more {
 			return false
 		}
 		d := fe.pending.all[p]
@@ -97,7 +106,7 @@ func (fe *fetcher) eachWant(now time.Time, lane Lane, from signature.Path, loser
 		}
 		return more
 	})
-	lose("")
+	yieldLosers("")
 	for _, p := range found {
 		fe.pending.lacking[lane].Delete(p)
 	}
@@ -151,8 +160,8 @@ func (fe *fetcher) choosePeer(now time.Time, peers []signature.NodeID, it FetchI
 	best, rank := signature.NodeID{}, 0
 	for _, id := range peers {
 		p := fe.peers.connected[id]
-		if no := fe.refusals[it.Path][id]; no.hash == it.Hash && no.until.After(now) {
-			wake.by(no.until)
+		if ref := fe.refusals[it.Path][id]; ref.hash == it.Hash && ref.until.After(now) {
+			wake.by(ref.until)
 			continue
 		}
 		n := 0
@@ -208,48 +217,44 @@ func (fe *fetcher) fetched(now time.Time, ev Fetched) {
 	}
 	fe.batchUse[ev.Batch] += 0 // an empty one is released as well
 	for _, it := range ev.Items {
-		switch it.Outcome {
-		case Got:
-			fe.count.ContentsReceived++
-			fe.count.BytesReceived += uint64(it.Size)
-			fe.dropStaged(it.Path)
-			fe.staged[it.Path] = stagedContent{Staged{ev.Batch, it.Path}, it.Hash, f.targets[it.Path]}
-			fe.batchUse[ev.Batch]++
-			delete(fe.refusals, it.Path)
-			if s := fe.pending.retry[it.Path]; s.kind == NoSource || s.why == NotReceived && it.Staged {
-				delete(fe.pending.retry, it.Path)
-			}
-		default:
-			m := fe.refusals[it.Path]
-			if m == nil {
-				m = map[signature.NodeID]refusal{}
-				fe.refusals[it.Path] = m
-			}
-			no, was := refusal{hash: it.Hash}, m[f.from]
-			if was.hash == it.Hash && !was.until.IsZero() {
-				no.tries = was.tries + 1
-			}
-			if it.Outcome == NotHere {
-				if no.since, no.last = now, now; was.hash == it.Hash && !was.since.IsZero() {
-					no.since, no.every = was.since, now.Sub(was.last)
-				}
-			}
-			no.until = now.Add(min(notHereMin<<min(no.tries, 8), notHereMax))
-			m[f.from] = no
-			if k := fe.conflicts.open[it.Path]; k != nil && fe.pending.all[it.Path] == nil {
-				delete(k.have, it.Hash) // our own store may have got it meanwhile
-				if it.Size == 0 && it.Outcome == NotHere {
-					k.note(it.Hash, true) // no content is lost with an empty file, so it is not waited for
-				}
-			}
-			if s := fe.pending.retry[it.Path]; it.Outcome == NotHere && s.kind == Blocked && !s.inspection && !fe.failedLast(it.FetchItem) {
-				delete(fe.pending.retry, it.Path) // the earlier failure to receive it is out of date
-			}
-			if it.Outcome == Failed {
-				if it.Err != nil && fe.pending.all[it.Path] != nil {
-					fe.pending.setRetry(now, it.Path, Blocked, NotReceived, it.Err, 0)
-				}
-			}
+		if it.Outcome != Got {
+			fe.notDelivered(now, f.from, it)
+			continue
 		}
+		fe.count.ContentsReceived++
+		fe.count.BytesReceived += uint64(it.Size)
+		fe.dropStaged(it.Path)
+		fe.stage(stagedContent{Staged{ev.Batch, it.Path}, it.Hash, f.targets[it.Path]})
+		delete(fe.refusals, it.Path)
+		if s := fe.pending.retry[it.Path]; s.kind == NoSource || s.why == NotReceived && it.Staged {
+			fe.pending.clearRetry(it.Path)
+		}
+	}
+}
+
+// notDelivered notes a peer's refusal, or why a content could not be received.
+func (fe *fetcher) notDelivered(now time.Time, from signature.NodeID, it FetchedItem) {
+	m := fe.refusals[it.Path]
+	if m == nil {
+		m = map[signature.NodeID]refusal{}
+		fe.refusals[it.Path] = m
+	}
+	ref, was := refusal{hash: it.Hash}, m[from]
+	if was.hash == it.Hash && !was.until.IsZero() {
+		ref.tries = was.tries + 1
+	}
+	if it.Outcome == NotHere {
+		if ref.since, ref.last = now, now; was.hash == it.Hash && !was.since.IsZero() {
+			ref.since, ref.every = was.since, now.Sub(was.last)
+		}
+	}
+	ref.until = now.Add(min(notHereMin<<min(ref.tries, 8), notHereMax))
+	m[from] = ref
+	fe.conflicts.notFetched(it)
+	if s := fe.pending.retry[it.Path]; it.Outcome == NotHere && s.kind == Blocked && !s.inspection && !fe.failedLast(it.FetchItem) {
+		fe.pending.clearRetry(it.Path) // the earlier failure to receive it is out of date
+	}
+	if it.Outcome == Failed && it.Err != nil && fe.pending.all[it.Path] != nil {
+		fe.pending.setRetry(now, it.Path, Blocked, NotReceived, it.Err, 0)
 	}
 }

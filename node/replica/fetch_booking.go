@@ -12,7 +12,7 @@ import (
 // continues after the path that it was last asked for, and then wraps around. Otherwise missing
 // contents would take every turn and starve the paths after them.
 type booking struct {
-	c     *Core
+	fe    *fetcher
 	now   time.Time
 	wake  *wakeup
 	lane  Lane
@@ -34,7 +34,7 @@ func (t *bookedTask) takes(it FetchItem) bool {
 }
 
 func (fe *fetcher) book(now time.Time, lane Lane, wake *wakeup) *booking {
-	b := &booking{c: fe.Core, now: now, wake: wake, lane: lane, peers: sortedPeers(fe.peers.connected),
+	b := &booking{fe: fe, now: now, wake: wake, lane: lane, peers: sortedPeers(fe.peers.connected),
 		after: map[signature.NodeID]signature.Path{}, tasks: map[signature.NodeID]*bookedTask{}}
 	open := map[signature.NodeID]int{}
 	for _, f := range fe.batches {
@@ -70,10 +70,10 @@ func (b *booking) take(it FetchItem) (more bool) {
 	if b.until != "" && it.Path > b.until {
 		return false
 	}
-	if _, twice := b.c.fetcher.byHash[it.Hash]; twice && !it.Staged {
+	if _, twice := b.fe.byHash[it.Hash]; twice && !it.Staged {
 		return true // once it is here, the others copy it
 	}
-	from, ok := b.c.fetcher.choosePeer(b.now, b.peers, it, b.wake)
+	from, ok := b.fe.choosePeer(b.now, b.peers, it, b.wake)
 	after, free := b.after[from]
 	if !ok || !free || it.Path <= after {
 		return true
@@ -88,6 +88,6 @@ func (b *booking) take(it FetchItem) (more bool) {
 		return len(b.after) > 0
 	}
 	t.Items, t.bytes, t.names = append(t.Items, it), t.bytes+it.Size, t.names+len(it.Path)
-	b.c.fetcher.byHash[it.Hash] = it.Path
+	b.fe.byHash[it.Hash] = it.Path
 	return true
 }

@@ -38,16 +38,28 @@ type refusal struct {
 // askAgain ends the back-off for a peer, because it has applied something new.
 func (fe *fetcher) askAgain(id signature.NodeID) {
 	for _, m := range fe.refusals {
-		if no, is := m[id]; is {
-			m[id] = refusal{hash: no.hash, since: no.since, last: no.last, every: no.every}
+		if ref, is := m[id]; is {
+			m[id] = refusal{hash: ref.hash, since: ref.since, last: ref.last, every: ref.every}
 		}
 	}
+}
+
+func (fe *fetcher) forgetRefusals(p signature.Path) { delete(fe.refusals, p) }
+
+func (fe *fetcher) forgetRefusalsBy(id signature.NodeID) {
+	for _, m := range fe.refusals {
+		delete(m, id)
+	}
+}
+
+func (fe *fetcher) forgetRefusalsIn(unit string) {
+	maps.DeleteFunc(fe.refusals, func(p signature.Path, _ map[signature.NodeID]refusal) bool { return fe.inUnit(p, unit) })
 }
 
 // failedLast reports whether a peer may have the content, because its last transfer failed.
 func (fe *fetcher) failedLast(it FetchItem) bool {
 	for id := range fe.peers.connected {
-		if no, is := fe.refusals[it.Path][id]; is && no.hash == it.Hash && no.since.IsZero() {
+		if ref, is := fe.refusals[it.Path][id]; is && ref.hash == it.Hash && ref.since.IsZero() {
 			return true
 		}
 	}
@@ -65,7 +77,7 @@ func (fe *fetcher) nobodyHas(p signature.Path, d *pendingPath) bool {
 		return false
 	}
 	for id, q := range fe.peers.connected {
-		if no := fe.refusals[p][id]; q.known.Covers(d.dot) && (no.hash != d.hash || no.tries < nowhereTries) {
+		if ref := fe.refusals[p][id]; q.known.Covers(d.dot) && (ref.hash != d.hash || ref.tries < nowhereTries) {
 			return false
 		}
 	}
@@ -108,7 +120,7 @@ func (fe *fetcher) missing(now time.Time, p signature.Path) (h signature.Hash, s
 		return h, since, false
 	}
 	for id := range fe.peers.connected {
-		if no := fe.refusals[p][id]; no.hash != h || no.since.IsZero() || now.Sub(no.since) < missingAfter || now.Sub(no.last) > max(missingFresh, 2*no.every) {
+		if ref := fe.refusals[p][id]; ref.hash != h || ref.since.IsZero() || now.Sub(ref.since) < missingAfter || now.Sub(ref.last) > max(missingFresh, 2*ref.every) {
 			return h, since, false
 		}
 	}
@@ -116,15 +128,15 @@ func (fe *fetcher) missing(now time.Time, p signature.Path) (h signature.Hash, s
 }
 
 // splitByContent separates the versions that have content h from the rest.
-func splitByContent(versions []signature.Version, h signature.Hash) (gone, rest []signature.Version) {
+func splitByContent(versions []signature.Version, h signature.Hash) (missing, rest []signature.Version) {
 	for _, v := range versions {
 		if v.Sig.Type == signature.File && v.Sig.Hash == h {
-			gone = append(gone, v)
+			missing = append(missing, v)
 		} else {
 			rest = append(rest, v)
 		}
 	}
-	return gone, rest
+	return missing, rest
 }
 
 // Missing lists paths that wait for a missing content, in order, and at most max.
@@ -151,8 +163,8 @@ func (c *Core) Missing(now time.Time, max int) (all []Missing) {
 	for _, p := range paths {
 		r := c.get(p)
 		h, since, _ := c.fetcher.missing(now, p)
-		if gone, rest := splitByContent(r.Versions, h); len(gone) > 0 {
-			all = append(all, Missing{p, gone[0], c.fetcher.instead(r, rest), len(rest) > 0, !c.recorder.mayOverride(p), since})
+		if missing, rest := splitByContent(r.Versions, h); len(missing) > 0 {
+			all = append(all, Missing{p, missing[0], c.fetcher.instead(r, rest), len(rest) > 0, !c.recorder.mayOverride(p), since})
 		}
 	}
 	return all
@@ -192,34 +204,22 @@ func (fe *fetcher) accept(now time.Time, ev Accept, fx *Effects) {
 		h, _, is := fe.missing(now, p)
 		is = is && (ev.Alone || len(fe.peers.connected) > 0)
 		r := fe.get(p)
-		gone, rest := splitByContent(r.Versions, h)
-		if !is || len(gone) == 0 || !fe.recorder.mayOverride(p) || fe.applier.active[p] {
+		missing, rest := splitByContent(r.Versions, h)
+		if !is || len(missing) == 0 || !fe.recorder.mayOverride(p) || fe.applier.active[p] {
 			continue
 		}
-		v := signature.Version{Sig: fe.instead(r, rest), Stamp: gone[0].Stamp + stampStep, Case: signature.Overriding}
-		stands := true
+		v := signature.Version{Sig: fe.instead(r, rest), Stamp: missing[0].Stamp + stampStep, Case: signature.Overriding}
+		onDisk := true
 		if len(rest) > 0 {
 			// Take the sibling's stamp and links, for the same reasons as a verdict.
 			if v.Stamp = rest[0].Stamp; v.Sig.Linkable() {
 				v.Sig.Group = groupName(rest[0])
 			}
-			stands, rest = r.Applied == signature.Applied{Version: rest[0], Form: signature.Plain}, rest[1:]
+			onDisk, rest = r.Applied == signature.Applied{Version: rest[0], Form: signature.Plain}, rest[1:]
 		}
-		if v.Sig.Type != signature.Folder && !v.Sig.FormerFolder.Set {
-			v.Sig.FormerFolder = formerFolderOf(r.Versions)
-		}
-		fe.seq++
-		v.Dot = signature.Dot{Actor: fe.cfg.Self, Seq: fe.seq}
-		fe.known[fe.cfg.Self] = fe.seq
-		fe.units.noteDivergence(p, fe.seq)
-		if r.Versions = append([]signature.Version{v}, rest...); stands {
-			r.Applied = signature.Applied{Version: v, Form: signature.Plain}
-		}
-		signature.SortVersions(r.Versions)
+		keepFormerFolder(&v.Sig, r.Versions)
 		fe.pending.forgetFailures(p)
-		fe.put(r)
-		fe.count.VersionsMade++
-		fe.headsDue, fx.Save = true, true
+		fe.override(r, v, rest, onDisk, fx)
 		made++
 	}
 	fx.Accepted = append(fx.Accepted, Accepted{ev.Asker, made})

@@ -13,6 +13,13 @@ type stagedContent struct {
 	target fetchedTarget
 }
 
+// stage notes a verified content in staging. Its batch may be from before the restart.
+func (fe *fetcher) stage(s stagedContent) {
+	fe.staged[s.Path] = s
+	fe.batchUse[s.Batch]++
+	fe.lastBatch = max(fe.lastBatch, s.Batch)
+}
+
 // isStaged reports whether a pending path's content is in staging.
 func (fe *fetcher) isStaged(p signature.Path, d *pendingPath) bool {
 	s, ok := fe.staged[p]

@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"time"
-
 	"github.com/clsync/clsync/signature"
 )
 
@@ -75,7 +73,7 @@ func wasIgnored(r signature.Record) bool { return appliedAndPresent(r) && r.Stat
 // with everything beneath it.
 func (c *Core) restoreIgnored(r signature.Record, fx *Effects) {
 	c.ix.Ascend(r.Path, func(b signature.Record) bool {
-		c.inspector.dirty.by(b.Path, time.Time{})
+		c.inspector.markDirtyNow(b.Path)
 		return true
 	})
 	r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{}

@@ -103,12 +103,10 @@ func (c *Core) liveUp(p signature.Path) {
 		if !ok || c.live[parent] > 1 {
 			return
 		}
-		// The folder is implied from here on.
-		if r := c.get(parent); isLive(r) {
-			c.pending.review(parent)
+		c.pending.review(parent) // the folder is implied from here on
+		if isLive(c.get(parent)) {
 			return
 		}
-		c.pending.review(parent)
 		p = parent
 	}
 }

@@ -48,15 +48,8 @@ func newInspector(c *Core, s Start) *inspector {
 
 // These limits are about memory and fairness, not about correctness.
 const (
-	inspectBatch  = 1024      // paths in one Effects.Inspect
-	maxInspecting = 4096      // inspections running
-	applyBatch    = 8192      // paths in one apply
-	fetchFiles    = 4000      // files in one small fetch
-	fetchBytes    = 64 << 20  // and bytes
-	fetchNames    = 512 << 10 // and bytes of their paths: a want is one frame
-	fetchOpen     = 2         // small fetches under way per peer
-	largeFile     = 4 << 20   // bytes from which a file travels alone
-	relayWait     = 300 * time.Millisecond
+	inspectBatch  = 1024                  // paths in one Effects.Inspect
+	maxInspecting = 4096                  // inspections running
 	vanishedMax   = 30 * time.Second      // the longest that a vanished path waits
 	vanishedMin   = 10 * time.Millisecond // and the shortest
 	longBacklog   = 128                   // a longer backlog means that a whole folder is being inspected
@@ -99,10 +92,13 @@ func (in *inspector) markDirty(p signature.Path, at time.Time) {
 	in.dirty.by(p, at)
 }
 
+// markDirtyNow schedules an inspection of p at once, however often p changes.
+func (in *inspector) markDirtyNow(p signature.Path) { in.dirty.by(p, time.Time{}) }
+
 // request schedules an inspection of p at once, unless one is scheduled or running.
 func (in *inspector) request(p signature.Path) {
 	if !in.dirty.has(p) && in.running[p] == 0 {
-		in.dirty.by(p, time.Time{})
+		in.markDirtyNow(p)
 	}
 }
 
@@ -112,46 +108,57 @@ func (c *Core) Backlog() int { return c.inspector.dirty.ready.Len() + len(c.insp
 // plan asks for the inspections that are due.
 func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if len(in.running) < maxInspecting {
-		batch := make([]signature.Path, 0, min(in.dirty.len(), inspectBatch))
-		next := in.dirty.due(now, func(p signature.Path) bool {
-			switch {
-			case in.running[p] > 0 || in.applier.active[p]:
-			case len(batch) == inspectBatch:
-				wake.by(now)
-				return false
-			default:
-				batch = append(batch, p)
-			}
-			return true
-		})
-		if !next.IsZero() {
-			wake.by(next)
-		}
-		parents := map[signature.Path]bool{}
-		for _, p := range batch {
-			in.dirty.drop(p)
-			for q, ok := p.Parent(); ok; q, ok = q.Parent() {
-				parents[q] = true
-				if in.isRecordedFolder(q) {
-					break // otherwise it is recorded with its child, and needs its own folder
-				}
-			}
-		}
-		for _, p := range batch {
-			delete(parents, p)
-		}
-		for p := range parents {
-			h := in.hot[p]
-			if cool := h.last.Add(h.delay); cool.After(now) && in.isRecordedFolder(p) && !in.isQuiesced(p) {
-				in.markDirty(p, now) // a hot folder backs off like a hot file
-				wake.by(cool)
-				delete(parents, p)
-			}
-		}
-		batch = append(batch, slices.Collect(maps.Keys(parents))...)
-		in.ask(now, batch, false, fx)
+		in.ask(now, in.withFolders(now, in.takeDue(now, wake), wake), false, fx)
 	}
 	in.planVanished(now, fx, wake)
+}
+
+// takeDue takes a batch of due paths off the schedule.
+func (in *inspector) takeDue(now time.Time, wake *wakeup) []signature.Path {
+	batch := make([]signature.Path, 0, min(in.dirty.len(), inspectBatch))
+	next := in.dirty.due(now, func(p signature.Path) bool {
+		switch {
+		case in.running[p] > 0 || in.applier.active[p]:
+		case len(batch) == inspectBatch:
+			wake.by(now)
+			return false
+		default:
+			batch = append(batch, p)
+		}
+		return true
+	})
+	if !next.IsZero() {
+		wake.by(next)
+	}
+	for _, p := range batch {
+		in.dirty.drop(p)
+	}
+	return batch
+}
+
+// withFolders adds to a batch the folders of its paths, whose mtimes may have changed too.
+func (in *inspector) withFolders(now time.Time, batch []signature.Path, wake *wakeup) []signature.Path {
+	parents := map[signature.Path]bool{}
+	for _, p := range batch {
+		for q, ok := p.Parent(); ok; q, ok = q.Parent() {
+			parents[q] = true
+			if in.isRecordedFolder(q) {
+				break // otherwise it is recorded with its child, and needs its own folder
+			}
+		}
+	}
+	for _, p := range batch {
+		delete(parents, p)
+	}
+	for p := range parents {
+		h := in.hot[p]
+		if cool := h.last.Add(h.delay); cool.After(now) && in.isRecordedFolder(p) && !in.isQuiesced(p) {
+			in.markDirty(p, now) // a hot folder backs off like a hot file
+			wake.by(cool)
+			delete(parents, p)
+		}
+	}
+	return append(batch, slices.Collect(maps.Keys(parents))...)
 }
 
 // planVanished inspects vanished paths a last time, once no rename is likely to explain them.
@@ -171,12 +178,10 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 	if len(batch) == 0 {
 		return
 	}
+	with := map[signature.Path]bool{}
 	for _, p := range batch {
 		delete(in.vanished, p)
 		in.dirty.drop(p)
-	}
-	with := map[signature.Path]bool{}
-	for _, p := range batch {
 		with[p] = true
 		if q, ok := p.Parent(); ok && in.running[q] == 0 {
 			with[q] = true
@@ -206,7 +211,7 @@ func (in *inspector) ask(now time.Time, batch []signature.Path, final bool, fx *
 	fx.Inspect = slices.Grow(fx.Inspect, len(batch))
 	for _, p := range batch {
 		if in.applier.active[p] {
-			in.dirty.by(p, time.Time{})
+			in.markDirtyNow(p)
 			continue
 		}
 		r := in.get(p)
@@ -219,9 +224,8 @@ func (in *inspector) ask(now time.Time, batch []signature.Path, final bool, fx *
 			in.firstScan.done(now, p)
 			continue
 		}
-		in.echo.gen++
 		in.running[p]++ // a folder may be asked for again with another child
-		task := InspectTask{Path: p, OnDisk: r.OnDisk, Stat: r.Stat, Final: final, Quiet: in.isQuiesced(p), gen: in.echo.gen}
+		task := InspectTask{Path: p, OnDisk: r.OnDisk, Stat: r.Stat, Final: final, Quiet: in.isQuiesced(p), gen: in.echo.nextGen()}
 		if m, ok := in.changing[p]; ok {
 			task.Changing = now.Sub(m.since)
 			if !m.truncated.IsZero() {

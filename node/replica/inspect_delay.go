@@ -106,7 +106,7 @@ func (in *inspector) quiesce(ev Quiesce) {
 // isQuiesced reports whether p lies in a quiesced folder.
 func (in *inspector) isQuiesced(p signature.Path) bool {
 	for dir := range in.quiesced {
-		if dir == "" || p == dir || p.In(dir) {
+		if within(p, dir) {
 			return true
 		}
 	}

@@ -118,14 +118,14 @@ func (in *inspector) proveFolder(ev Scanned, present map[signature.Path]bool) {
 			in.forgetOnDisk(r)
 		}
 	}
-	var gone []signature.Path
+	var absent []signature.Path
 	in.ix.Children(ev.Folder, func(r signature.Record) bool {
 		if !present[r.Path] && r.OnDisk.Exists() {
-			gone = append(gone, r.Path)
+			absent = append(absent, r.Path)
 		}
 		return true
 	})
-	for _, p := range gone {
+	for _, p := range absent {
 		in.disprove(p, signature.Absent)
 	}
 	in.mismatch.folders[ev.Folder] = true
@@ -168,8 +168,8 @@ func (in *inspector) isRolledBack(p signature.Path, found signature.Inspection) 
 // WINDOW: on such a disk, a file that a user elsewhere gave an mtime after old counts as changed
 // once our clock has passed that mtime.
 func changedAfter(found signature.Inspection, old int64) bool {
-	moving := found.Stat.CTime == 0 // a clone of a changing file has no ctime
-	return found.Sig.MTime > old && (moving || found.Sig.MTime <= found.Stat.CTime)
+	clone := found.Stat.CTime == 0 // a clone of a changing file has no ctime
+	return found.Sig.MTime > old && (clone || found.Sig.MTime <= found.Stat.CTime)
 }
 
 // endMismatch trusts the index again once the first scan is complete. Paths that could not be

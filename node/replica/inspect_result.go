@@ -10,18 +10,53 @@ import (
 // inspected handles a batch of results. Paths that exist come before those that vanished, so that a
 // rename records its new name first.
 func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
-	usable := make(map[signature.Path]signature.Inspection, len(ev.Results))
-	for i, s := range ev.Results {
+	usable := in.screen(ev.Results)
+	var absent []InspectResult
+	for _, s := range ev.Results {
+		p, found := s.Task.Path, s.Found
+		if _, taken := usable[p]; taken && found.Sig.Type != signature.Absent {
+			in.recorder.forgetPostponed(p)
+		}
+		switch {
+		case in.echo.overtaken(s):
+			in.markDirtyNow(p)
+		case s.Later > 0:
+			in.stillChanging(now, s)
+		case found.Err != nil:
+			in.failed(now, p, Blocked, "cannot be read", found.Err, 0)
+		case found.Unchanged:
+			in.succeeded(p)
+			delete(in.hintedAt, p)
+			if r := in.get(p); in.lostMetadata(r) {
+				in.recorder.record(now, now.UnixNano(), r, signature.Inspection{Path: p, Sig: r.OnDisk, Stat: r.Stat}, r.OnDisk, fx)
+			}
+			in.echo.unchanged(p, fx)
+		case found.Sig.Type == signature.Absent:
+			absent = append(absent, s)
+		default:
+			in.foundPresent(now, s, usable, fx)
+		}
+		if failed := in.pending.retry[p]; !in.echo.overtaken(s) && !(failed.inspection && failed.kind == NoParent) { // otherwise it does not count as inspected
+			in.firstScan.done(now, p)
+		}
+	}
+	for _, s := range absent {
+		in.foundAbsent(now, s, fx)
+	}
+	if len(in.running) == 0 {
+		in.echo.forgetTouches()
+	}
+}
+
+// screen prepares the results before any is recorded, and returns those that describe the disk.
+func (in *inspector) screen(results []InspectResult) map[signature.Path]signature.Inspection {
+	usable := make(map[signature.Path]signature.Inspection, len(results))
+	for i, s := range results {
 		s.Found = in.hideIgnored(s.Task.Path, s.Found)
 		s.bare = s.Found.Sig.Type == signature.Folder && in.live[s.Task.Path] == 0 && !in.hasVersionsBeneath(s.Task.Path)
-		ev.Results[i] = s
+		results[i] = s
 		in.answered(s.Task.Path)
-		if in.echo.inPlace[inode{s.Found.Stat.Dev, s.Found.Stat.Ino}] && !withoutAmendedNames || in.echo.linksToActiveApply(s) {
-			// A user has linked it there since the apply was planned, which sets its facts as
-			// well: were it taken in before, they would pass for the user's after it.
-			in.applier.active[s.Task.Path] = true
-		}
-		in.pruner.pass.due = in.pruner.pass.due || in.pruner.pass.later[s.Task.Path]
+		in.echo.catchNewLink(s)
 		if s.Later == 0 && s.Found.Err == nil && !in.echo.overtaken(s) {
 			usable[s.Task.Path] = s.Found
 			if s.Found.Unchanged {
@@ -31,50 +66,13 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 			}
 		}
 	}
-	var gone []InspectResult
-	for _, s := range ev.Results {
-		p, found := s.Task.Path, s.Found
-		if _, taken := usable[p]; taken && found.Sig.Type != signature.Absent {
-			in.recorder.forgetPostponed(p)
-		}
-		switch {
-		case in.echo.overtaken(s):
-			in.dirty.by(p, time.Time{})
-		case s.Later > 0:
-			in.stillChanging(now, s)
-		case found.Err != nil:
-			in.failed(now, p, Blocked, "cannot be read", found.Err, 0)
-		case found.Unchanged:
-			in.succeeded(p)
-			delete(in.echo.interrupted, p)
-			delete(in.hintedAt, p)
-			if r := in.get(p); in.lostMetadata(r) {
-				in.recorder.record(now, now.UnixNano(), r, signature.Inspection{Path: p, Sig: r.OnDisk, Stat: r.Stat}, r.OnDisk, fx)
-			}
-			if _, ok := in.echo.journal[p]; ok {
-				in.echo.clearEntry(p, fx) // not done
-			}
-		case found.Sig.Type == signature.Absent:
-			gone = append(gone, s)
-		default:
-			in.foundPresent(now, s, usable, fx)
-		}
-		if failed := in.pending.retry[p]; !in.echo.overtaken(s) && !(failed.inspection && failed.kind == NoParent) { // otherwise it does not count as inspected
-			in.firstScan.done(now, p)
-		}
-	}
-	for _, s := range gone {
-		in.foundAbsent(now, s, fx)
-	}
-	if len(in.running) == 0 {
-		clear(in.echo.touched)
-		clear(in.echo.touchedInodes)
-	}
+	return usable
 }
 
 // answered counts one inspection of p as no longer running.
 func (in *inspector) answered(p signature.Path) {
-	delete(in.points.rereads, p)
+	in.points.inspected(p)
+	in.pruner.inspected(p)
 	if in.running[p]--; in.running[p] <= 0 || withoutCountedLooks {
 		delete(in.running, p)
 	}
@@ -87,17 +85,17 @@ func (in *inspector) foundPresent(now time.Time, s InspectResult, usable map[sig
 	r, at := in.get(p), in.changedAt(now, s)
 	delete(in.vanished, p)
 	delete(in.hintedAt, p)
-	if found.Sig.Type == signature.Folder && r.OnDisk.Type == signature.Folder && (in.vanishedFolders[p] || r.Stat.Ino != found.Stat.Ino || r.Stat.Dev != found.Stat.Dev) {
+	if found.Sig.Type == signature.Folder && r.OnDisk.Type == signature.Folder && (in.vanishedFolders[p] || inodeOf(r.Stat) != inodeOf(found.Stat)) {
 		in.scan(p) // the folder was replaced, and its children with it
 	}
 	delete(in.vanishedFolders, p)
-	stood, folder := folderOnDisk(r) && !r.Applied.Version.Dot.IsZero(), r.OnDisk.Type == signature.Folder
+	wasApplied, folder := folderOnDisk(r) && !r.Applied.Version.Dot.IsZero(), r.OnDisk.Type == signature.Folder
 	if in.echo.recognise(&r, found, fx) || in.rejectRolledBack(r, found, fx) {
 		in.succeeded(p)
 		if folder && found.Sig.Type != signature.Folder {
 			in.recordAbsentBeneath(now, at, p, s.Task.gen, fx)
 		}
-		if r = in.get(p); s.bare && !stood && r.Applied.Form == signature.Implied && !r.Applied.Version.Sig.Exists() {
+		if r = in.get(p); s.bare && !wasApplied && r.Applied.Form == signature.Implied && !r.Applied.Version.Sig.Exists() {
 			// Only the children recorded just now imply this folder. The peers may have pruned the
 			// tombstone that keeps its metadata, so record it. They cannot have while the folder
 			// that the tombstone replaced is still applied here.
@@ -115,6 +113,12 @@ func (in *inspector) foundPresent(now time.Time, s InspectResult, usable map[sig
 		return
 	}
 	in.succeeded(p)
+	in.recordIfChanged(now, at, r, s, fx)
+}
+
+// recordIfChanged records what was found, unless only its stat differs from the record.
+func (in *inspector) recordIfChanged(now time.Time, at int64, r signature.Record, s InspectResult, fx *Effects) {
+	p, found := s.Task.Path, s.Found
 	sig := found.Sig
 	if found.Sig.Linkable() && found.Stat.Links > 1 {
 		sig.Group = in.links.groupOf(r, found)
@@ -159,10 +163,7 @@ func (in *inspector) foundAbsent(now time.Time, s InspectResult, fx *Effects) {
 	r := in.get(p)
 	folder := r.OnDisk.Type == signature.Folder
 	if in.echo.recognise(&r, s.Found, fx) || !r.OnDisk.Exists() && in.live[p] == 0 {
-		delete(in.vanished, p)
-		delete(in.vanishedFolders, p)
-		delete(in.hintedAt, p)
-		in.recorder.forgetPostponed(p)
+		in.confirmAbsent(p)
 		if folder {
 			in.recordAbsentBeneath(now, at, p, s.Task.gen, fx) // no scan will reach them, and perhaps no apply
 		}
@@ -179,14 +180,20 @@ func (in *inspector) foundAbsent(now time.Time, s InspectResult, fx *Effects) {
 		}
 		return
 	}
-	delete(in.vanished, p)
-	delete(in.vanishedFolders, p)
-	delete(in.hintedAt, p)
-	in.recorder.forgetPostponed(p) // not before: nothing may land where a user's removal is not taken in
+	in.confirmAbsent(p)
 	in.recordAbsentBeneath(now, at, p, s.Task.gen, fx)
 	if r.OnDisk.Exists() {
 		in.recorder.record(now, at, r, s.Found, s.Found.Sig, fx)
 	}
+}
+
+// confirmAbsent stops waiting for a rename of p. A postponed change is forgotten only now, because
+// nothing may be applied where a user's deletion is still open.
+func (in *inspector) confirmAbsent(p signature.Path) {
+	delete(in.vanished, p)
+	delete(in.vanishedFolders, p)
+	delete(in.hintedAt, p)
+	in.recorder.forgetPostponed(p)
 }
 
 // recordAbsentBeneath records the deletion of everything beneath p, which stopped being a folder at
@@ -200,8 +207,8 @@ func (in *inspector) recordAbsentBeneath(now time.Time, at int64, p signature.Pa
 		return true
 	})
 	for _, b := range slices.Backward(beneath) {
-		if in.applier.active[b.Path] || max(in.echo.touched[b.Path], in.units.switchedAt(b.Path)) > gen {
-			in.dirty.by(b.Path, time.Time{})
+		if in.echo.overtakenSince(b.Path, gen) {
+			in.markDirtyNow(b.Path)
 			continue
 		}
 		found := signature.Inspection{Path: b.Path, Sig: signature.Signature{Type: signature.Absent}}
@@ -213,11 +220,7 @@ func (in *inspector) recordAbsentBeneath(now time.Time, at int64, p signature.Pa
 
 // failed notes why p cannot be inspected, and schedules another try.
 func (in *inspector) failed(now time.Time, p signature.Path, kind Outcome, why string, err error, wait time.Duration) {
-	in.pending.setRetry(now, p, kind, why, err, wait)
-	s := in.pending.retry[p]
-	s.inspection = true
-	in.pending.retry[p] = s
-	in.markDirty(p, s.at)
+	in.markDirty(p, in.pending.setInspectRetry(now, p, kind, why, err, wait))
 	if in.firstScan.running && in.mismatch.Old != 0 {
 		in.mismatch.late[p] = true
 	}
@@ -228,7 +231,7 @@ func (in *inspector) succeeded(p signature.Path) {
 	delete(in.changing, p)
 	delete(in.mismatch.late, p)
 	if in.pending.retry[p].inspection {
-		delete(in.pending.retry, p)
+		in.pending.clearRetry(p)
 	}
 }
 

@@ -18,6 +18,22 @@ func (in *inspector) scan(p signature.Path) {
 	in.scans = append(in.scans, p)
 }
 
+// planScan asks for the next scan. One runs at a time.
+func (in *inspector) planScan(fx *Effects) {
+	if in.scanning == 0 && len(in.scans) > 0 {
+		fx.Scans = append(fx.Scans, in.scans[0])
+		in.scans = in.scans[1:]
+		in.scanning++
+	}
+}
+
+func (in *inspector) scanDone(now time.Time, ev ScanDone) {
+	in.scanning--
+	if ev.Path == "" && !(ev.Early && in.mismatch.Is) {
+		in.scannedAll(now)
+	}
+}
+
 // scannedFolder marks the names of a folder dirty whose stat differs from the index, or that have
 // vanished.
 func (in *inspector) scannedFolder(now time.Time, ev Scanned) {
@@ -77,9 +93,9 @@ func (in *inspector) scannedAll(now time.Time) {
 		u.left[p] = true
 	}
 	for p := range in.dirty.at {
-		_, moves := in.changing[p]
+		_, changing := in.changing[p]
 		_, hot := in.hot[p]
-		if !moves && !hot && !in.pending.retry[p].inspection { // those were inspected once
+		if !changing && !hot && !in.pending.retry[p].inspection { // those were inspected once
 			u.left[p] = true
 		}
 	}

@@ -26,6 +26,8 @@ func newLinkTracker(c *Core) *linkTracker {
 // An inode on one of the disks of a tree.
 type inode struct{ dev, ino uint64 }
 
+func inodeOf(s signature.Stat) inode { return inode{dev: s.Dev, ino: s.Ino} }
+
 // groupName is the group that a version belongs to.
 func groupName(v signature.Version) signature.Dot {
 	if !v.Sig.Group.IsZero() {
@@ -67,10 +69,7 @@ func (li *linkTracker) sameInode(p signature.Path, stat signature.Stat, yield fu
 			return true
 		}
 		r, ok := li.ix.Get(q)
-		if !ok || !r.OnDisk.Linkable() {
-			return true
-		}
-		return yield(r)
+		return !ok || !r.OnDisk.Linkable() || yield(r)
 	})
 }
 
@@ -125,7 +124,7 @@ func (li *linkTracker) hasMates(p signature.Path, group signature.Dot) bool {
 //     what this disk does not.
 func (li *linkTracker) groupOf(r signature.Record, found signature.Inspection) signature.Dot {
 	var group signature.Dot
-	stays := r.Applied.Form == signature.Plain && r.OnDisk.Type == found.Sig.Type && r.Stat.Ino == found.Stat.Ino && r.Stat.Dev == found.Stat.Dev
+	stays := r.Applied.Form == signature.Plain && r.OnDisk.Type == found.Sig.Type && inodeOf(r.Stat) == inodeOf(found.Stat)
 	if stays && !r.Applied.Version.Dot.IsZero() {
 		group = groupName(r.Applied.Version)
 	}
@@ -147,7 +146,7 @@ func (li *linkTracker) groupOf(r signature.Record, found signature.Inspection) s
 }
 
 // matesElsewhere reports whether p, as part of the group, would have a mate on another inode.
-func (li *linkTracker) matesElsewhere(p signature.Path, group signature.Dot, l signature.Inspection) bool {
+func (li *linkTracker) matesElsewhere(p signature.Path, group signature.Dot, is signature.Inspection) bool {
 	if group.IsZero() || withoutApart {
 		return false
 	}
@@ -156,8 +155,8 @@ func (li *linkTracker) matesElsewhere(p signature.Path, group signature.Dot, l s
 		r := li.get(q)
 		t, ok := li.targetOf(r)
 		// Signatures that a coarse disk makes equal are recorded as equal (restoreMetadata).
-		found = q != p && ok && t.Form == signature.Plain && (t.Sig == l.Sig || r.OnDisk == l.Sig) && groupName(t.Version) == group && isApplied(r, t) &&
-			(r.Stat.Ino != l.Stat.Ino || r.Stat.Dev != l.Stat.Dev)
+		found = q != p && ok && t.Form == signature.Plain && (t.Sig == is.Sig || r.OnDisk == is.Sig) && groupName(t.Version) == group && isApplied(r, t) &&
+			inodeOf(r.Stat) != inodeOf(is.Stat)
 		return !found
 	}
 	for q := range li.groups[group] {
@@ -177,7 +176,7 @@ func (li *linkTracker) regrouped(r signature.Record, found signature.Inspection,
 		return false
 	}
 	was := groupName(r.Applied.Version)
-	if r.Stat.Ino == found.Stat.Ino && r.Stat.Dev == found.Stat.Dev {
+	if inodeOf(r.Stat) == inodeOf(found.Stat) {
 		return !group.IsZero() && group != was && !r.Applied.Version.Dot.IsZero() && li.pending.all[r.Path] == nil
 	}
 	if group.IsZero() {
@@ -196,7 +195,7 @@ func (li *linkTracker) linkedRight(r signature.Record, t target, stat signature.
 	mates := map[signature.Path]bool{}
 	li.mates(r.Path, t, func(q signature.Record) bool {
 		mates[q.Path] = true
-		if winnerApplied(li.Core, q) && (q.Stat.Ino != stat.Ino || q.Stat.Dev != stat.Dev) {
+		if li.winnerApplied(q) && inodeOf(q.Stat) != inodeOf(stat) {
 			right = false
 		}
 		return right
@@ -259,7 +258,7 @@ func (li *linkTracker) inspectOthers(p signature.Path, stat signature.Stat) {
 // leftInode has the remaining names of an inode inspected after p left it. Their ctime has changed,
 // and a file with a stale stat cannot be served.
 func (li *linkTracker) leftInode(p signature.Path, was, is signature.Stat) {
-	if was.Ino == 0 || was.Ino == is.Ino && was.Dev == is.Dev {
+	if was.Ino == 0 || inodeOf(was) == inodeOf(is) {
 		return
 	}
 	li.sameInode(p, was, func(q signature.Record) bool {

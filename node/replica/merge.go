@@ -12,14 +12,7 @@ import (
 func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	c.count.ChangesetsMerged++
 	c.count.RecordsReceived += uint64(len(ev.Changeset.Paths))
-	alarm := c.checkDots(ev.Changeset)
-	if alarm == nil {
-		alarm = c.checkLimits(ev.Changeset)
-	}
-	if alarm == nil {
-		alarm = c.checkUnits(ev.Changeset)
-	}
-	if alarm != nil {
+	if alarm := c.checkChangeset(ev.Changeset); alarm != nil {
 		alarm.Peer = ev.From
 		fx.Notices = append(fx.Notices, *alarm)
 		return
@@ -93,7 +86,7 @@ func (c *Core) mergePath(pv signature.PathVersions, theirs signature.VersionVect
 func (c *Core) merged(r signature.Record, pv signature.PathVersions, theirs signature.VersionVector) (versions []signature.Version, news bool) {
 	versions = make([]signature.Version, 0, len(r.Versions)+len(pv.Versions))
 	for _, v := range r.Versions {
-		if withoutSuperseding || !theirs.Covers(v.Dot) || slices.ContainsFunc(pv.Versions, func(w signature.Version) bool { return w.Dot == v.Dot }) {
+		if withoutSuperseding || !theirs.Covers(v.Dot) || hasDot(pv.Versions, v.Dot) {
 			versions = append(versions, v)
 		}
 	}
@@ -157,17 +150,17 @@ func (c *Core) dropOmitted(cs signature.Changeset, units *unitMerge) {
 	for _, pv := range cs.Paths {
 		named[pv.Path] = true
 	}
-	gone := func(v signature.Version) bool { return cs.Known.Covers(v.Dot) && !cs.Since.Covers(v.Dot) }
+	omitted := func(v signature.Version) bool { return cs.Known.Covers(v.Dot) && !cs.Since.Covers(v.Dot) }
 	var stale []signature.Record
 	c.ix.Since(cs.Since, func(r signature.Record) bool {
 		whole := cs.Whole != nil && cs.Whole.Has(signature.LeafOf(r.Path))
-		if !named[r.Path] && !whole && units.of(r.Path) == merge && slices.ContainsFunc(r.Versions, gone) {
+		if !named[r.Path] && !whole && units.of(r.Path) == merge && slices.ContainsFunc(r.Versions, omitted) {
 			stale = append(stale, r)
 		}
 		return true
 	})
 	for _, r := range stale {
-		r.Versions = slices.DeleteFunc(slices.Clone(r.Versions), gone)
+		r.Versions = slices.DeleteFunc(slices.Clone(r.Versions), omitted)
 		c.keepUnshared(&r)
 		c.put(r)
 	}

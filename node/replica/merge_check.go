@@ -6,6 +6,18 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
+// checkChangeset returns an alarm if a changeset must be refused. Nothing of it is merged then, and
+// it is not acknowledged. Records that are malformed in themselves fail earlier, when decoded.
+func (c *Core) checkChangeset(cs signature.Changeset) *Notice {
+	if alarm := c.checkDots(cs); alarm != nil {
+		return alarm
+	}
+	if alarm := c.checkLimits(cs); alarm != nil {
+		return alarm
+	}
+	return c.checkUnits(cs)
+}
+
 // checkDots looks for what no correct node sends: changes of ours that we never made, dots outside
 // the sender's own version vector, or one dot for two versions.
 func (c *Core) checkDots(cs signature.Changeset) *Notice {

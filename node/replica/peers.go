@@ -60,6 +60,55 @@ func (NodeRemoved) event() {}
 // Members returns what each member is known to have applied. The caller must not change it.
 func (c *Core) Members() map[signature.NodeID]signature.VersionVector { return c.peers.members }
 
+// up begins a session. Whatever was in flight in an earlier one is forgotten.
+func (ps *peerSet) up(ev PeerUp, fx *Effects) {
+	if withoutNewSession && ps.connected[ev.ID] != nil {
+		return
+	}
+	p := &peer{known: ev.Known.Clone(), headKnown: ev.Known.Clone(), knownAtStart: ev.Known.Clone(), applied: ev.Applied.Clone(), receiveOnly: ev.ReceiveOnly, noPoints: ev.NoPoints}
+	p.cmp.head = ev.Digest
+	ps.connected[ev.ID] = p
+	ps.queueReport(p, ev.Known, ev.Applied)
+	if _, member := ps.members[ev.ID]; !member && !withoutMeeting {
+		ps.members[ev.ID], fx.Save = signature.VersionVector{}, true // nothing applied, until a report is confirmed
+	}
+	delete(ps.removed, ev.ID)
+	ps.points.dropDeferred(ev.ID)
+	ps.conflicts.rememberHead(ev.ID, ev.Known, ev.Applied)
+	ps.comparer.mustAsk = true
+	ps.fetcher.forgetRefusalsBy(ev.ID)
+	ps.recorder.met(ev.ID)
+}
+
+func (ps *peerSet) down(now time.Time, ev PeerDown) {
+	ps.points.dropDeferred(ev.ID)
+	if p := ps.connected[ev.ID]; p != nil {
+		ps.lastKnown[ev.ID] = p.known
+	} else {
+		ps.met[ev.ID] = true
+	}
+	if !withoutNewSession {
+		delete(ps.connected, ev.ID)
+	}
+	if ev.Left {
+		ps.remove(now, ev.ID)
+	}
+}
+
+func (ps *peerSet) setUnreachable(ev Unreachable, fx *Effects) {
+	was := ps.unreachable
+	ps.unreachable = setOf(ev.IDs)
+	for _, id := range ev.IDs {
+		known, met := ps.lastKnown[id]
+		if !met {
+			known, met = ps.members[id]
+		}
+		if met && !was[id] && !ps.cfg.ReceiveOnly {
+			ps.units.divergeSince(id, known, fx)
+		}
+	}
+}
+
 func (ps *peerSet) headIn(ev HeadIn) {
 	p := ps.connected[ev.ID]
 	if p == nil {
@@ -90,11 +139,11 @@ func (ps *peerSet) queueReport(p *peer, known, applied signature.VersionVector) 
 
 // confirmReports updates what the members have applied. A report counts only once we know all that
 // its node knew: then we also have whatever it has beneath a tombstone.
-func (ps *peerSet) confirmReports(now time.Time) {
+func (ps *peerSet) confirmReports(now time.Time, wake *wakeup) {
 	for _, id := range sortedPeers(ps.connected) {
 		p := ps.connected[id]
 		for p.reports[0] != nil && (ps.known.CoversAll(p.reports[0].known) || withoutClaimOrder) {
-			ps.recorder.learned(now, id)
+			ps.recorder.learned(now, id, wake)
 			// Only the latest report counts. Applied can shrink, after a restart or when an implied
 			// folder loses its children. Join drops actors without a change, so a member's vector
 			// never has more actors than ours.
@@ -104,7 +153,8 @@ func (ps *peerSet) confirmReports(now time.Time) {
 				if withoutLatestClaim {
 					k.Join(was)
 				}
-				ps.members[id], ps.pruner.pass.due = k, true
+				ps.members[id] = k
+				ps.pruner.request(false)
 			}
 			p.reports[0], p.reports[1] = p.reports[1], nil
 		}
@@ -112,17 +162,17 @@ func (ps *peerSet) confirmReports(now time.Time) {
 }
 
 // remove ends a node's membership and drops its unconfirmed reports.
-func (ps *peerSet) remove(id signature.NodeID) {
+func (ps *peerSet) remove(now time.Time, id signature.NodeID) {
 	if p := ps.connected[id]; p != nil {
 		p.reports = [2]*report{}
 	}
 	ps.units.forgetNode(id)
 	delete(ps.lags, id)
-	ps.removed[id], ps.pruner.pass.due = true, true
-	if _, was := ps.members[id]; was {
-		delete(ps.members, id)
-		ps.pruner.pass.due, ps.pruner.pass.all = true, true
-	}
+	_, wasMember := ps.members[id]
+	delete(ps.members, id)
+	ps.removed[id] = true
+	ps.pruner.request(wasMember)
+	ps.recorder.stopWaitingFor(now, id)
 }
 
 // undeclared reports whether a node has not said yet whether it has the tree.

@@ -6,6 +6,9 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
+// relayWait is how long the author of a change has to send it to a peer before we do.
+const relayWait = 300 * time.Millisecond
+
 // planChangesets sends each peer what it lacks, one changeset at a time. Under load, what gathers
 // while one is in flight makes the next.
 func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
@@ -32,16 +35,7 @@ func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
 				continue
 			}
 		}
-		cs := signature.Changeset{Known: ps.known.Clone(), Pruned: ps.pruner.pruned.Clone(), Since: ps.knownTo(p)}
-		ps.ix.Since(cs.Since, func(r signature.Record) bool {
-			cs.Paths = append(cs.Paths, signature.PathVersions{Path: r.Path, Versions: r.Versions})
-			return true
-		})
-		if p.cmp.whole != nil {
-			ps.comparer.addWholeLeaves(&cs, p.cmp.whole)
-			p.cmp.whole, p.cmp.inFlight = nil, p.cmp.whole
-		}
-		ps.units.addStates(&cs, cs.Since)
+		cs := ps.changesetFor(p)
 		if runs {
 			cs.Runs, p.runs = ps.points.runs(now, p.runs), ps.points.told
 		}
@@ -50,6 +44,21 @@ func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
 		ps.count.ChangesetsSent++
 		ps.count.RecordsSent += uint64(len(cs.Paths))
 	}
+}
+
+// changesetFor collects the versions, whole leaves and unit states that a peer lacks.
+func (ps *peerSet) changesetFor(p *peer) signature.Changeset {
+	cs := signature.Changeset{Known: ps.known.Clone(), Pruned: ps.pruner.pruned.Clone(), Since: ps.knownTo(p)}
+	ps.ix.Since(cs.Since, func(r signature.Record) bool {
+		cs.Paths = append(cs.Paths, signature.PathVersions{Path: r.Path, Versions: r.Versions})
+		return true
+	})
+	if p.cmp.whole != nil {
+		ps.comparer.addWholeLeaves(&cs, p.cmp.whole)
+		p.cmp.whole, p.cmp.inFlight = nil, p.cmp.whole
+	}
+	ps.units.addStates(&cs, cs.Since)
+	return cs
 }
 
 // knownTo returns the version vector beyond which a peer is sent versions. If the peer does not
@@ -70,7 +79,11 @@ func (ps *peerSet) knownTo(p *peer) signature.VersionVector {
 }
 
 // acked ends the changeset in flight. If it failed, its runs and whole leaves are sent again.
-func (p *peer) acked(ok bool) {
+func (ps *peerSet) acked(ev Acked) {
+	p, ok := ps.connected[ev.ID], ev.OK
+	if p == nil {
+		return
+	}
 	if ok && p.sending {
 		p.known.Join(p.sent)
 	}

@@ -74,12 +74,6 @@ func laneOf(size int64) Lane {
 // review works out again whether a path is pending, in conflict, or changed only here.
 func (pe *pendingSet) review(p signature.Path) {
 	r := pe.get(p)
-	pends := false
-	defer func() {
-		if !pends {
-			pe.remove(p)
-		}
-	}()
 	delete(pe.local, p)
 	if lacksXattrs(r) {
 		pe.xattrsDropped[p] = true
@@ -87,35 +81,29 @@ func (pe *pendingSet) review(p signature.Path) {
 		delete(pe.xattrsDropped, p)
 	}
 	if pe.ignored(r) {
-		delete(pe.conflicts.open, p)
+		pe.conflicts.close(p)
 		pe.comparer.setNeedsMetadata(p, false)
 		pe.forgetFailures(p)
+		pe.remove(p)
 		return
 	}
 	t, ok := pe.targetOf(r)
-	if contested(r.Versions) {
-		if pe.conflicts.open[p] == nil {
-			pe.conflicts.open[p] = &conflict{}
-		}
-		u, k := pe.conflicts.rule(r, t), pe.conflicts.open[p]
-		k.merges, k.waitsForMerge = u.merged, u.merged && u.sig.Bare() != t.Sig
-	} else {
-		delete(pe.conflicts.open, p)
-	}
+	pe.conflicts.review(r, t)
 	pe.comparer.setNeedsMetadata(p, ok && t.Form == signature.Implied && t.Version.Dot.IsZero() && !pe.lostMetadata(r))
 	if r.Applied.Form == signature.Local {
 		if !ok || !isCorrupt(r, t) {
 			pe.local[p] = true
 		}
 		if !ok || r.Applied.Version.Dot == t.Version.Dot {
+			pe.remove(p)
 			return
 		}
 	}
 	if !ok || isApplied(r, t) {
 		pe.forgetFailures(p)
+		pe.remove(p)
 		return
 	}
-	pends = true
 	pe.add(p, r, t)
 	if pe.lostMetadata(r) {
 		pe.inspector.request(p)
@@ -159,7 +147,7 @@ func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 		pe.wanted[d.hash][p] = true
 	}
 	if old != nil && old.dot != d.dot {
-		delete(pe.fetcher.refusals, p) // the author of the new version has its content
+		pe.fetcher.forgetRefusals(p) // the author of the new version has its content
 	}
 	if !d.content && pe.retry[p].why == NotReceived && pe.points.stages(p) {
 		delete(pe.retry, p) // or it would count as stuck until the next point, and so prevent that point
@@ -187,6 +175,19 @@ func (pe *pendingSet) unwant(p signature.Path, d *pendingPath) {
 	if delete(pe.wanted[d.hash], p); len(pe.wanted[d.hash]) == 0 {
 		delete(pe.wanted, d.hash)
 	}
+}
+
+// park hides p from the applier until it is requeued.
+func (pe *pendingSet) park(p signature.Path) { delete(pe.ready, p) }
+
+// parkIfBlocked reports whether the unit of p is blocked, and if so parks p until that ends.
+func (pe *pendingSet) parkIfBlocked(p signature.Path) bool {
+	_, blocked := pe.units.blocked(p)
+	if blocked {
+		pe.park(p)
+		pe.blocked[p] = true
+	}
+	return blocked
 }
 
 // requeue is called when something has happened that p may have waited for.

@@ -40,11 +40,38 @@ func (pe *pendingSet) setRetry(now time.Time, p signature.Path, kind Outcome, wh
 	pe.retry[p] = s
 }
 
-// forgetFailures forgets why a path could not be fetched or applied.
-func (pe *pendingSet) forgetFailures(p signature.Path) {
+// setInspectRetry is setRetry for a failed inspection. It returns the time of the next try.
+func (pe *pendingSet) setInspectRetry(now time.Time, p signature.Path, kind Outcome, why string, err error, wait time.Duration) time.Time {
+	pe.setRetry(now, p, kind, why, err, wait)
+	s := pe.retry[p]
+	s.inspection = true
+	pe.retry[p] = s
+	return s.at
+}
+
+// backsOff reports whether it is too early to try p again.
+func (pe *pendingSet) backsOff(now time.Time, p signature.Path, wake *wakeup) bool {
+	if s, ok := pe.retry[p]; ok && s.at.After(now) {
+		wake.by(s.at)
+		return true
+	}
+	return false
+}
+
+func (pe *pendingSet) clearRetry(p signature.Path) { delete(pe.retry, p) }
+
+// mustFetch stops taking the content of p from elsewhere on this disk, where it was not found.
+func (pe *pendingSet) mustFetch(p signature.Path) { pe.noLocalSource[p] = true }
+
+func (pe *pendingSet) forgetApplyFailures(p signature.Path) {
 	delete(pe.retry, p)
 	delete(pe.noLocalSource, p)
-	delete(pe.fetcher.refusals, p)
+}
+
+// forgetFailures forgets why a path could not be fetched or applied.
+func (pe *pendingSet) forgetFailures(p signature.Path) {
+	pe.forgetApplyFailures(p)
+	pe.fetcher.forgetRefusals(p)
 }
 
 // diskRefuses reports whether the disk refuses p or a folder above it. Unlike other delays, that

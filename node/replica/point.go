@@ -247,8 +247,8 @@ func (pt *pointSet) announce(u *pointUnit, at time.Time, interval time.Duration,
 		return
 	}
 	// A node that knows this seq has heard the announcement.
-	pt.announceSeq(fx)
-	order := signature.RunOrder{Epoch: max(u.Run.Epoch, pt.units.terms[name].since), Round: min(u.Run.Round+1, signature.MaxSeq)}
+	pt.newDot(fx)
+	order := signature.RunOrder{Epoch: max(u.Run.Epoch, pt.units.leases[name].term.since), Round: min(u.Run.Round+1, signature.MaxSeq)}
 	run := signature.Run{Unit: name, Node: pt.cfg.Self.Node, RunOrder: order, Running: u.runsHere, Interval: interval}
 	if split, _ := pt.SplitWaits(name); !at.IsZero() && split == "" {
 		run.Point = pt.known.Clone()
@@ -262,7 +262,7 @@ func (pt *pointSet) announce(u *pointUnit, at time.Time, interval time.Duration,
 // mayTakeRun reports whether this node may replace the run of another one. In a tree with leases
 // that takes a term which is not known to be over.
 func (pt *pointSet) mayTakeRun(u *pointUnit) bool {
-	t, held := pt.units.terms[u.Run.Unit]
+	t, held := pt.units.heldTerm(u.Run.Unit)
 	s := pt.units.splits[u.Run.Unit]
 	won := s != nil && s.verdict.Winner == pt.cfg.Self.Node && s.verdict.Epoch >= u.Run.Epoch
 	return !pt.cfg.Leased || held && (t.alone || t.since >= u.Run.Epoch || won)
@@ -298,10 +298,12 @@ func (pt *pointSet) reread(ev Reread) {
 	for _, r := range files {
 		r.Stat.Inspected = 0
 		pt.ix.Put(r)
-		pt.inspector.dirty.by(r.Path, time.Time{})
+		pt.inspector.markDirtyNow(r.Path)
 		pt.rereads[r.Path] = true
 	}
 }
+
+func (pt *pointSet) inspected(p signature.Path) { delete(pt.rereads, p) }
 
 // Rereading reports whether a file of a unit still waits for the inspection that Reread asked for.
 func (c *Core) Rereading(name string) bool {

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // A point is applied in three steps:
@@ -65,9 +67,7 @@ func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
 func (pt *pointSet) resumeApply(u *pointUnit) {
 	u.progress = &progress{}
 	for _, s := range u.Staged {
-		pt.fetcher.staged[s.Path] = stagedContent{Staged: s.Staged, hash: s.Hash}
-		pt.fetcher.batchUse[s.Batch]++
-		pt.fetcher.lastBatch = max(pt.fetcher.lastBatch, s.Batch)
+		pt.fetcher.stage(stagedContent{Staged: s.Staged, hash: s.Hash})
 	}
 }
 
@@ -80,6 +80,17 @@ func (pt *pointSet) applying() bool {
 	}
 	return false
 }
+
+// defers reports whether a changeset must wait for a point, and if so keeps it.
+func (pt *pointSet) defers(ev ChangesetIn) bool {
+	if !pt.applying() {
+		return false
+	}
+	pt.deferred[ev.From] = ev.Changeset
+	return true
+}
+
+func (pt *pointSet) dropDeferred(id signature.NodeID) { delete(pt.deferred, id) }
 
 // endApplies ends the points that are applied or stuck, and merges the changesets that waited for
 // them.

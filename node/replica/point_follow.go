@@ -26,6 +26,12 @@ type PausePoints struct {
 
 func (PausePoints) event() {}
 
+func (pt *pointSet) pause(ev PausePoints) {
+	if u := pt.all[ev.Unit]; u != nil {
+		u.paused = ev.On
+	}
+}
+
 // A SalvageTask asks to keep the staged contents beyond the point from which a unit is started.
 type SalvageTask struct {
 	Unit  string
@@ -53,7 +59,7 @@ func (pt *pointSet) mergeRuns(now time.Time, runs []signature.Run, fx *Effects) 
 		u.Run, u.At, u.passed = r, now.Add(-r.Age), false
 		// A content that changed before it could be fetched may be among the point's copies: ask
 		// again.
-		maps.DeleteFunc(pt.fetcher.refusals, func(p signature.Path, _ map[signature.NodeID]refusal) bool { return pt.inUnit(p, r.Unit) })
+		pt.fetcher.forgetRefusalsIn(r.Unit)
 		pt.tellRun(u)
 		pt.save(fx)
 		switch {
@@ -133,7 +139,7 @@ func (pt *pointSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 		if u.progress != nil {
 			continue
 		}
-		_, held := pt.units.terms[name]
+		_, held := pt.units.heldTerm(name)
 		open := !held && !u.runsHere && pt.units.blockedByOwner[name] == "" && pt.SplitBlocks(name) == ""
 		switch {
 		case pt.runIsOver(u):
@@ -219,7 +225,7 @@ func (pt *pointSet) provided(p signature.Path, d *pendingPath) bool {
 	if len(pt.links.groups[d.group]) > 0 {
 		t, _ := pt.targetOf(pt.get(p))
 		pt.links.mates(p, t, func(q signature.Record) bool {
-			linked = winnerApplied(pt.Core, q) || q.Path < p && pt.pending.all[q.Path] != nil && pt.at(q.Path) == pt.at(p)
+			linked = pt.winnerApplied(q) || q.Path < p && pt.pending.all[q.Path] != nil && pt.at(q.Path) == pt.at(p)
 			return !linked
 		})
 	}

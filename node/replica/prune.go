@@ -52,13 +52,14 @@ type prunePass struct {
 // Pruned covers the dots of pruned tombstones. The caller must not change it.
 func (c *Core) Pruned() signature.VersionVector { return c.pruner.pruned }
 
+// request makes a pass due, over all tombstones if whole.
+func (pr *pruner) request(whole bool) { pr.pass.due, pr.pass.all = true, pr.pass.all || whole }
+
+// inspected makes a pass due if p was put off, perhaps for this inspection.
+func (pr *pruner) inspected(p signature.Path) { pr.pass.due = pr.pass.due || pr.pass.later[p] }
+
 // plan prunes the next batch of tombstones.
 func (pr *pruner) plan(now time.Time, wake *wakeup) {
-	joins := len(pr.recorder.join) > 0
-	pr.peers.confirmReports(now)
-	if joins && len(pr.recorder.join) == 0 {
-		wake.by(now) // what no version could be made of is looked at again
-	}
 	r := &pr.pass
 	r.due = r.due || pr.headsDue // we may have applied more
 	if !r.running {
@@ -186,7 +187,7 @@ func (pr *pruner) prune(p signature.Path) {
 		if len(r.Versions) == 0 {
 			continue // a folder above may have waited for the same tombstone
 		}
-		if isLive(r) || !pr.withinFront(r.Versions) || pr.hasVersionsBeneath(p) {
+		if isLive(r) || !coversVersions(pr.pass.front, r.Versions) || pr.hasVersionsBeneath(p) {
 			return // visited again when the path or the front changes, or a child is pruned
 		}
 		if r.OnDisk.Exists() || pr.busyWith(p) || !pr.stillApplied(r.Versions) {
@@ -199,9 +200,7 @@ func (pr *pruner) prune(p signature.Path) {
 		r.Versions = nil
 		pr.put(r)
 		pr.count.TombstonesDropped++
-		for _, q := range pr.peers.connected {
-			q.cmp.compared = q.cmp.compared && q.known.CoversAll(pr.pruned)
-		}
+		pr.comparer.expire(pr.pruned)
 	}
 }
 
@@ -224,11 +223,6 @@ func (pr *pruner) busyWith(p signature.Path) bool {
 	return pr.pending.all[p] != nil || pr.applier.active[p] || pr.inspector.running[p] > 0 || pr.conflicts.open[p] != nil
 }
 
-// withinFront reports whether all members had applied these versions when the pass began.
-func (pr *pruner) withinFront(vs []signature.Version) bool {
-	return coversVersions(pr.pass.front, vs)
-}
-
 // stillApplied reports whether the latest reports of all members cover these versions.
 func (pr *pruner) stillApplied(vs []signature.Version) bool {
 	if !pr.peers.allDeclared() {
@@ -240,10 +234,8 @@ func (pr *pruner) stillApplied(vs []signature.Version) bool {
 		if !k.CoversAll(pr.pruned) && !withoutLatestClaim {
 			return false
 		}
-		for _, v := range vs {
-			if !k.Covers(v.Dot) && !withoutMembers {
-				return false
-			}
+		if !coversVersions(k, vs) && !withoutMembers {
+			return false
 		}
 	}
 	return true
@@ -256,10 +248,7 @@ func (pr *pruner) covered(p *peer) bool {
 
 // mergePruned merges the pruned vector of a changeset.
 func (pr *pruner) mergePruned(pruned signature.VersionVector) {
-	if !pr.pruned.Join(pruned) {
-		return
-	}
-	for _, p := range pr.peers.connected {
-		p.cmp.compared = p.cmp.compared && p.known.CoversAll(pr.pruned)
+	if pr.pruned.Join(pruned) {
+		pr.comparer.expire(pr.pruned)
 	}
 }

@@ -73,25 +73,15 @@ const maxProgressStuck = 20
 // Progress says how much is under way at a folder and beneath it; "" is the root. Behind is counted
 // for k.
 func (c *Core) Progress(dir signature.Path, k signature.VersionVector) Progress {
-	in := func(p signature.Path) bool { return dir == "" || p == dir || p.In(dir) }
-	sum := Progress{Scans: c.inspector.scanning + len(c.inspector.scans)}
-	for p := range c.inspector.dirty.at {
-		if in(p) {
-			sum.Uninspected++
-		}
-	}
-	for p := range c.inspector.running {
-		if in(p) {
-			sum.Uninspected++
-		}
-	}
-	for p := range c.inspector.vanished {
-		if in(p) {
-			sum.Uninspected++
-		}
+	sum := Progress{
+		Scans:       c.inspector.scanning + len(c.inspector.scans),
+		Uninspected: countWithin(c.inspector.dirty.at, dir) + countWithin(c.inspector.running, dir) + countWithin(c.inspector.vanished, dir),
+		Conflicts:   countWithin(c.conflicts.open, dir),
+		Waiting:     countWithin(c.recorder.postponed, dir),
+		Local:       countWithin(c.pending.local, dir),
 	}
 	for p, d := range c.pending.all {
-		if in(p) {
+		if within(p, dir) {
 			sum.Pending++
 			sum.PendingBytes += d.size
 			if sum.Since.IsZero() || d.since.Before(sum.Since) {
@@ -108,25 +98,22 @@ func (c *Core) Progress(dir signature.Path, k signature.VersionVector) Progress 
 			}
 		}
 	}
-	for p := range c.conflicts.open {
-		if in(p) {
-			sum.Conflicts++
-		}
-	}
-	for p := range c.recorder.postponed {
-		if in(p) {
-			sum.Waiting++
-		}
-	}
-	for p := range c.pending.local {
-		if in(p) {
-			sum.Local++
-		}
-	}
 	for p, s := range c.pending.retry {
-		if in(p) && s.stuck() && len(sum.Stuck) < maxProgressStuck {
+		if within(p, dir) && s.stuck() && len(sum.Stuck) < maxProgressStuck {
 			sum.Stuck = append(sum.Stuck, Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.inspection})
 		}
 	}
 	return sum
+}
+
+// within reports whether p is dir or lies beneath it; "" is the root.
+func within(p, dir signature.Path) bool { return dir == "" || p == dir || p.In(dir) }
+
+func countWithin[T any](paths map[signature.Path]T, dir signature.Path) (n int) {
+	for p := range paths {
+		if within(p, dir) {
+			n++
+		}
+	}
+	return n
 }

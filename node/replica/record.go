@@ -20,7 +20,6 @@ func newRecorder(c *Core, s Start) *recorder {
 // record makes a version of a local change that happened at the given time. The version replaces
 // the applied one only. Other versions stay as its siblings.
 func (rc *recorder) record(now time.Time, at int64, r signature.Record, found signature.Inspection, sig signature.Signature, fx *Effects) {
-	applied := r.Applied.Version
 	rc.inspector.warm(now, r.Path)
 	if rc.cfg.ReceiveOnly {
 		rc.keepLocal(r, found, fx)
@@ -33,48 +32,13 @@ func (rc *recorder) record(now time.Time, at int64, r signature.Record, found si
 	if !rc.mayRecord(r, found, fx) || rc.conflicts.followOriginal(at, r, found, fx) {
 		return
 	}
-	as, behind := rc.intendedSig(r, fx)
-	timeOnly := sig.Type == signature.Folder && r.OnDisk.Type == signature.Folder
-	if timeOnly {
-		same := sig
-		same.MTime = r.OnDisk.MTime
-		timeOnly = same == r.OnDisk // what is in it came or went
-	}
-	if there, late, ok := rc.restoreFromOtherName(r, sig, found); ok {
-		sig, behind = there, behind || late
-	} else if r.Applied.Form != signature.Nothing && sig.Type == r.OnDisk.Type && !withoutAsShown {
-		sig = restoreMetadata(sig, r.OnDisk, as)
-		if r.Stat.Ino != found.Stat.Ino || r.Stat.Dev != found.Stat.Dev {
-			sig.MTime = found.Sig.MTime // another file of the same second, on a disk with whole seconds
-		}
-	}
-	switch {
-	case sig.Type == signature.Folder || withoutKept:
-	case applied.Sig.Type == signature.Folder:
-		sig.FormerFolder = signature.FormerFolder{Set: true, Metadata: applied.Sig.Metadata}
-	default:
-		sig.FormerFolder = formerFolderOfApplied(r)
-	}
-	v := signature.Version{Sig: sig, Stamp: stampOf(r, sig, at)}
-	asBefore := found.Sig == r.OnDisk && r.Stat.Ino == found.Stat.Ino && r.Stat.Dev == found.Stat.Dev
-	if asBefore && v.Sig == applied.Sig && r.Applied.Form == signature.Plain && !rc.lostMetadata(r) {
-		rc.count.Echoes++ // a version although nothing has changed, against I3
-	}
-	if was, ok := rc.echo.maybeOurs[r.Path]; ok {
-		for _, w := range r.Versions { // by content, since a verdict may have given it another dot
-			if w.Sig.SameContent(was) {
-				v.Stamp = max(v.Stamp, w.Stamp+stampStep)
-			}
-		}
-	}
-	delete(rc.echo.maybeOurs, r.Path)
+	recorded, behind := rc.sigToRecord(r, found, sig, fx)
+	rc.countChange(r, found, sig, recorded)
+	v := signature.Version{Sig: recorded, Stamp: rc.echo.stampAboveOurs(r, stampOf(r, recorded, at))}
 	if rc.conflicts.isPreexisting(r, found) {
 		v.Case = signature.Preexisting
 	}
-	rc.seq++
-	v.Dot = signature.Dot{Actor: rc.cfg.Self, Seq: rc.seq}
-	rc.known[rc.cfg.Self] = rc.seq
-	rc.units.noteDivergence(r.Path, rc.seq)
+	v.Dot = rc.newChangeDot(r.Path, fx)
 	rc.units.splitFromLaterTerm(now, r.Path, fx)
 
 	versions := []signature.Version{v}
@@ -98,12 +62,41 @@ func (rc *recorder) record(now time.Time, at int64, r signature.Record, found si
 		r.Stat = signature.Stat{}
 	}
 	rc.put(r)
-	if timeOnly {
+}
+
+// sigToRecord adds to sig what the disk cannot tell: metadata that it does not store, and that of a
+// folder which the change replaces. behind reports that the disk may still lack some of it.
+func (rc *recorder) sigToRecord(r signature.Record, found signature.Inspection, sig signature.Signature, fx *Effects) (_ signature.Signature, behind bool) {
+	intended, behind := rc.intendedSig(r, fx)
+	if there, late, ok := rc.restoreFromOtherName(r, sig, found); ok {
+		sig, behind = there, behind || late
+	} else if r.Applied.Form != signature.Nothing && sig.Type == r.OnDisk.Type && !withoutAsShown {
+		sig = restoreMetadata(sig, r.OnDisk, intended)
+		if inodeOf(r.Stat) != inodeOf(found.Stat) {
+			sig.MTime = found.Sig.MTime // another file of the same second, on a disk with whole seconds
+		}
+	}
+	switch applied := r.Applied.Version; {
+	case sig.Type == signature.Folder || withoutKept:
+	case applied.Sig.Type == signature.Folder:
+		sig.FormerFolder = signature.FormerFolder{Set: true, Metadata: applied.Sig.Metadata}
+	default:
+		sig.FormerFolder = formerFolderOfApplied(r)
+	}
+	return sig, behind
+}
+
+// countChange updates the counters for a change that was found as sig.
+func (rc *recorder) countChange(r signature.Record, found signature.Inspection, sig, recorded signature.Signature) {
+	asBefore := found.Sig == r.OnDisk && inodeOf(r.Stat) == inodeOf(found.Stat)
+	if asBefore && recorded == r.Applied.Version.Sig && r.Applied.Form == signature.Plain && !rc.lostMetadata(r) {
+		rc.count.Echoes++ // a version although nothing has changed, against I3
+	}
+	if sig.MTime = r.OnDisk.MTime; sig.Type == signature.Folder && sig == r.OnDisk {
 		rc.count.FolderVersionsMade++
 	} else {
 		rc.count.VersionsMade++
 	}
-	rc.headsDue, fx.Save = true, true
 }
 
 // mayAuthor reports whether versions may be made here.
@@ -180,7 +173,7 @@ func restoreMetadata(sig, onDisk, applied signature.Signature) signature.Signatu
 // inspected after a write. A new file that reuses an inode number has another mtime. late reports
 // that the other name is only partly applied.
 func (rc *recorder) restoreFromOtherName(r signature.Record, sig signature.Signature, found signature.Inspection) (there signature.Signature, late, ok bool) {
-	if !sig.Linkable() || r.Stat.Ino == found.Stat.Ino && r.Stat.Dev == found.Stat.Dev || withoutAsElsewhere {
+	if !sig.Linkable() || inodeOf(r.Stat) == inodeOf(found.Stat) || withoutAsElsewhere {
 		return sig, false, false
 	}
 	rc.links.sameInode(r.Path, found.Stat, func(q signature.Record) bool {

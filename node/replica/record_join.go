@@ -27,13 +27,14 @@ func (c *Core) Joining() []signature.NodeID {
 }
 
 // learned notes that we now know everything that a node knew.
-func (rc *recorder) learned(now time.Time, id signature.NodeID) {
+func (rc *recorder) learned(now time.Time, id signature.NodeID, wake *wakeup) {
 	if _, waits := rc.join[id]; !waits {
 		return
 	}
 	delete(rc.join, id)
 	if delete(rc.join, Anyone); len(rc.join) == 0 {
 		rc.joined(now)
+		wake.by(now) // the inspector has had its turn in this step
 	}
 }
 
@@ -79,7 +80,7 @@ func (rc *recorder) disown(upTo signature.VersionVector) {
 				r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{}
 			}
 			rc.ix.Put(r)
-			rc.inspector.dirty.by(r.Path, time.Time{})
+			rc.inspector.markDirtyNow(r.Path)
 		}
 		rc.known[a] = min(seq, rc.known[a])
 		if rc.pruner.pruned[a] > seq {

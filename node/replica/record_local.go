@@ -85,10 +85,10 @@ func (rc *recorder) rejectForeign(r signature.Record, found signature.Inspection
 }
 
 // retryRejected inspects rejected changes again, now that they may be recorded.
-func (rc *recorder) retryRejected(now time.Time, in func(signature.Path) bool) {
+func (rc *recorder) retryRejected(now time.Time, unit string) {
 	for _, p := range slices.Sorted(maps.Keys(rc.pending.local)) {
 		r := rc.get(p)
-		if r.Applied.Form != signature.Local || !r.Applied.Version.Dot.IsZero() || !in(p) || rc.applier.active[p] {
+		if r.Applied.Form != signature.Local || !r.Applied.Version.Dot.IsZero() || !rc.inUnit(p, unit) || rc.applier.active[p] {
 			continue
 		}
 		r.Applied = signature.Applied{}

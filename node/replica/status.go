@@ -83,9 +83,9 @@ func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 
 // unsettled reports whether p has vanished or keeps changing, and waits before it is recorded.
 func (in *inspector) unsettled(p signature.Path) bool {
-	_, gone := in.vanished[p]
-	_, moving := in.changing[p]
-	return gone || moving
+	_, vanished := in.vanished[p]
+	_, changing := in.changing[p]
+	return vanished || changing
 }
 
 // OutOfSync returns at most max paths that pass keep and may not be in sync, and whether there are

@@ -13,20 +13,12 @@ type unitSet struct {
 	*Core
 	splits         map[string]*splitUnit // durable, shared with the peers, at most maxUnits
 	crowded        bool                  // maxUnits was reached, and that was reported
-	authorities    map[string]Authority
-	doubts         map[string]bool
-	terms          map[string]term
-	blockedByOwner map[string]string // the reasons of the last BlockUnits
+	leases         map[string]unitLease  // as the owner has told; not durable
+	blockedByOwner map[string]string     // the reasons of the last BlockUnits
 }
 
 func newUnitSet(c *Core, s Start) *unitSet {
-	us := &unitSet{
-		Core:        c,
-		splits:      map[string]*splitUnit{},
-		authorities: map[string]Authority{},
-		doubts:      map[string]bool{},
-		terms:       map[string]term{},
-	}
+	us := &unitSet{Core: c, splits: map[string]*splitUnit{}, leases: map[string]unitLease{}}
 	for _, r := range s.Units {
 		us.ensure(r.Name).load(r)
 	}
@@ -76,9 +68,7 @@ func (u *splitUnit) state() signature.UnitState {
 	return s.Clone()
 }
 
-func (u *splitUnit) empty() bool {
-	return len(u.divergences) == 0 && u.split.Round == 0 && u.verdict.Round == 0 && !u.hold
-}
+func (u *splitUnit) empty() bool { return len(u.divergences) == 0 && u.onlyDivergences() }
 
 // onlyDivergences reports whether the unit has no split, verdict or hold.
 func (u *splitUnit) onlyDivergences() bool {
@@ -87,6 +77,11 @@ func (u *splitUnit) onlyDivergences() bool {
 
 // undecided reports whether a split waits for its verdict.
 func (u *splitUnit) undecided() bool { return u.split.Round > u.verdict.Round }
+
+// awaitsBranch reports whether there is a verdict whose branch is not in the index yet.
+func (u *splitUnit) awaitsBranch() bool {
+	return u.verdict.Round > 0 && (u.verdict.Branch.IsZero() || u.branch != u.verdict.Branch)
+}
 
 // unitFolder is the folder of a unit.
 func unitFolder(name string) signature.Path {
@@ -122,6 +117,11 @@ func (us *unitSet) at(p signature.Path) *splitUnit {
 	return nil
 }
 
+// noRoomFor reports whether split state for this unit would exceed maxUnits.
+func (us *unitSet) noRoomFor(unit string) bool {
+	return len(us.splits) >= maxUnits && us.splits[unit] == nil
+}
+
 // evictOne forgets one unit that has only divergences.
 func (us *unitSet) evictOne() bool {
 	for _, name := range slices.Sorted(maps.Keys(us.splits)) {
@@ -152,13 +152,13 @@ func (us *unitSet) disown(u *splitUnit, a signature.Actor, seq uint64) {
 	for k, m := range maps.Clone(u.divergences) {
 		if k.actor == a && m.announced > seq {
 			delete(u.divergences, k)
-			anew := us.announceSeq(&fx)
+			anew := us.newDot(&fx).Seq
 			u.diverge(divergenceKey{us.cfg.Self, k.unreachable}, divergence{anew, anew, m.epoch, m.alone})
 		}
 	}
 	if found := u.split.Found; found[a] > seq {
 		delete(found, a)
-		found[us.cfg.Self] = us.announceSeq(&fx)
+		found[us.cfg.Self] = us.newDot(&fx).Seq
 	}
 	for i, p := range u.split.Parties {
 		if p.Actor == a {
@@ -172,7 +172,7 @@ func (us *unitSet) disown(u *splitUnit, a signature.Actor, seq uint64) {
 	said := u.history
 	u.history = slices.DeleteFunc(slices.Clone(said), func(d signature.Decision) bool { return twice(d.Dot) })
 	if was := u.verdict.Dot; twice(was) {
-		u.verdict.Dot = signature.Dot{Actor: us.cfg.Self, Seq: us.announceSeq(&fx)}
+		u.verdict.Dot = us.newDot(&fx)
 		for _, d := range said {
 			if d.Dot == was {
 				d.Dot = u.verdict.Dot

@@ -34,6 +34,20 @@ type Authorities struct {
 
 func (Authorities) event() {}
 
+// A unitLease is what the core knows of the lease of one unit.
+type unitLease struct {
+	authority Authority
+	asked     bool // Effects.FindAuthority is not answered yet
+	held      bool // by this node
+	term      term // zero unless held
+}
+
+// heldTerm returns the term in which this node holds a unit, if it does.
+func (us *unitSet) heldTerm(unit string) (t term, held bool) {
+	l := us.leases[unit]
+	return l.term, l.held
+}
+
 // authority says whether versions may be made at p. Outside of units they always may.
 func (us *unitSet) authority(p signature.Path) (unit string, is Authority) {
 	if !us.cfg.Leased {
@@ -43,37 +57,34 @@ func (us *unitSet) authority(p signature.Path) (unit string, is Authority) {
 	if !ok {
 		return "", Author
 	}
-	return unit, us.authorities[unit]
+	return unit, us.leases[unit].authority
 }
 
 // doubt asks whether versions may be made in a unit; Authorities answers.
 func (us *unitSet) askAuthority(unit string, fx *Effects) {
-	if !us.doubts[unit] {
-		us.doubts[unit] = true
+	if l := us.leases[unit]; !l.asked {
+		l.asked = true
+		us.leases[unit] = l
 		fx.FindAuthority = append(fx.FindAuthority, unit)
 	}
 }
 
 // setAuthority notes who holds a unit, and inspects the changes again that waited for that.
 func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
-	us.authorities[ev.Unit] = ev.Is
-	was, held := us.terms[ev.Unit]
-	if delete(us.terms, ev.Unit); ev.Held {
-		us.terms[ev.Unit] = us.termOf(ev, was, held)
-		if ev.Epoch > 0 && (!held || was.epoch == 0) && !us.begun(ev.Unit, ev.Epoch) { // also if a crash interrupted the claim
-			us.beginTerm(ev.Unit, us.terms[ev.Unit], fx)
-			us.splitFromPending(now, ev.Unit, fx)
-			us.points.takeRun(now, ev.Unit, fx)
-		}
+	was, held := us.heldTerm(ev.Unit)
+	l := unitLease{authority: ev.Is, held: ev.Held}
+	if ev.Held {
+		l.term = us.termOf(ev, was, held)
 	}
-	delete(us.doubts, ev.Unit)
-	in := func(p signature.Path) bool {
-		u, ok := us.cfg.Unit(p)
-		return ok && u == ev.Unit
+	us.leases[ev.Unit] = l
+	if ev.Held && ev.Epoch > 0 && (!held || was.epoch == 0) && !us.begun(ev.Unit, ev.Epoch) { // also if a crash interrupted the claim
+		us.beginTerm(ev.Unit, l.term, fx)
+		us.splitFromPending(now, ev.Unit, fx)
+		us.points.takeRun(now, ev.Unit, fx)
 	}
 	for p := range us.recorder.postponed {
 		switch {
-		case !in(p):
+		case !us.inUnit(p, ev.Unit):
 		case ev.Is == AuthorityUnknown:
 			us.askAuthority(ev.Unit, fx)
 			return
@@ -82,6 +93,6 @@ func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 		}
 	}
 	if ev.Is == Author {
-		us.recorder.retryRejected(now, in)
+		us.recorder.retryRejected(now, ev.Unit)
 	}
 }

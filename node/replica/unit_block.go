@@ -83,10 +83,10 @@ type HoldUnit struct {
 func (HoldUnit) event() {}
 
 func (us *unitSet) hold(ev HoldUnit, fx *Effects) {
-	if name, ok := us.cfg.Unit(unitFolder(ev.Unit)); !ok || name != ev.Unit {
+	if !us.inUnit(unitFolder(ev.Unit), ev.Unit) {
 		return
 	}
-	if us.splits[ev.Unit] == nil && len(us.splits) >= maxUnits && !us.evictOne() {
+	if us.noRoomFor(ev.Unit) && !us.evictOne() {
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeTooManyUnits, Text: fmt.Sprintf("%q is not held: %d units are split or held already", ev.Unit, maxUnits)})
 		return
 	}

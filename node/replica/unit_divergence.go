@@ -27,14 +27,14 @@ func (Unreachable) event() {}
 
 // noteDivergence notes the divergences of a change that was made here at p.
 func (us *unitSet) noteDivergence(p signature.Path, seq uint64) {
-	if len(us.peers.unreachable)+len(us.terms) == 0 {
+	if len(us.peers.unreachable)+len(us.leases) == 0 {
 		return
 	}
 	name, ok := us.cfg.Unit(p)
-	if !ok || us.splits[name] == nil && len(us.splits) >= maxUnits {
+	if !ok || us.noRoomFor(name) {
 		return
 	}
-	if t, held := us.terms[name]; held {
+	if t, held := us.heldTerm(name); held {
 		us.divergeFromAll(name, divergence{seq, seq, t.epoch, t.alone})
 		return
 	}
@@ -71,46 +71,33 @@ func (u *splitUnit) diverge(k divergenceKey, m divergence) {
 	}
 }
 
-func (us *unitSet) mergeDivergences(u *splitUnit, s signature.UnitState) {
-	for _, m := range s.Divergences {
+func (u *splitUnit) mergeDivergences(all []signature.Divergence) {
+	for _, m := range all {
 		u.diverge(divergenceKey{m.Actor, m.Unreachable}, divergence{m.Seq, m.Announced, m.Epoch, m.Alone})
 	}
 }
 
-// setUnreachable notes who is unreachable. Earlier changes that did not reach such a node get their
-// divergences now. If it has them after all, its version vector will show that.
-func (us *unitSet) setUnreachable(ev Unreachable, fx *Effects) {
-	was := us.peers.unreachable
-	us.peers.unreachable = map[signature.NodeID]bool{}
-	for _, id := range ev.IDs {
-		if us.peers.unreachable[id] = true; was[id] || us.cfg.ReceiveOnly {
-			continue
-		}
-		k, met := us.peers.lastKnown[id]
-		if !met {
-			if k, met = us.peers.members[id]; !met {
-				continue
-			}
-		}
-		last := map[string]uint64{}
-		us.ix.Since(k, func(r signature.Record) bool {
-			if name, ok := us.cfg.Unit(r.Path); ok {
-				for _, v := range r.Versions {
-					if v.Dot.Actor == us.cfg.Self && !k.Covers(v.Dot) {
-						last[name] = max(last[name], v.Dot.Seq)
-					}
+// divergeSince notes divergences for our changes beyond k, which is what a node knew before it became
+// unreachable. If it has them after all, its version vector will show that.
+func (us *unitSet) divergeSince(id signature.NodeID, k signature.VersionVector, fx *Effects) {
+	last := map[string]uint64{}
+	us.ix.Since(k, func(r signature.Record) bool {
+		if name, ok := us.cfg.Unit(r.Path); ok {
+			for _, v := range r.Versions {
+				if v.Dot.Actor == us.cfg.Self && !k.Covers(v.Dot) {
+					last[name] = max(last[name], v.Dot.Seq)
 				}
 			}
-			return true
-		})
-		for _, name := range slices.Sorted(maps.Keys(last)) {
-			seq := last[name]
-			key := divergenceKey{us.cfg.Self, id}
-			if us.splits[name] == nil && len(us.splits) >= maxUnits || us.ensure(name).divergences[key].seq >= seq {
-				continue
-			}
-			us.ensure(name).diverge(key, divergence{seq: seq, announced: us.announceSeq(fx), epoch: us.ensure(name).latestTerm()})
 		}
+		return true
+	})
+	for _, name := range slices.Sorted(maps.Keys(last)) {
+		seq := last[name]
+		key := divergenceKey{us.cfg.Self, id}
+		if us.noRoomFor(name) || us.ensure(name).divergences[key].seq >= seq {
+			continue
+		}
+		us.ensure(name).diverge(key, divergence{seq: seq, announced: us.newDot(fx).Seq, epoch: us.ensure(name).latestTerm()})
 	}
 }
 

@@ -76,7 +76,7 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 	}
 	t.how, t.whole = map[string]mergeMode{}, map[string]map[signature.Path][]signature.Version{}
 	for _, s := range cs.Units {
-		if name, ok := us.cfg.Unit(unitFolder(s.Name)); !ok || name != s.Name {
+		if !us.inUnit(unitFolder(s.Name), s.Name) {
 			continue // this node has other units
 		}
 		if !us.makeRoom(s, fx) {
@@ -84,7 +84,7 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 		}
 		u := us.ensure(s.Name)
 		before := u.whyBlocked()
-		us.mergeVerdict(now, u, s.Verdict)
+		u.mergeVerdict(now, s.Verdict)
 		u.remember(s.Decisions...)
 		later := u.laterTerms(s)
 		switch {
@@ -95,10 +95,10 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 			t.how[s.Name] = adopt
 			t.whole[s.Name] = map[signature.Path][]signature.Version{}
 			clear(u.divergences)
-			us.mergeDivergences(u, s)
+			u.mergeDivergences(s.Divergences)
 			u.branch, u.swap, u.why = s.Branch, true, ""
 			u.split = signature.Split{}
-			us.mergeSplit(now, u, s.Split)
+			u.mergeSplit(now, s.Split)
 		default:
 			t.how[s.Name] = void
 		}
@@ -115,7 +115,7 @@ func onlyDivergences(s signature.UnitState) bool { return s.Split.Round == 0 && 
 // dropped in favour of splits and verdicts. Concurrent changes in such units become ordinary
 // conflicts.
 func (us *unitSet) makeRoom(s signature.UnitState, fx *Effects) bool {
-	if us.splits[s.Name] != nil || len(us.splits) < maxUnits {
+	if !us.noRoomFor(s.Name) {
 		return true
 	}
 	if !us.crowded {
@@ -128,7 +128,7 @@ func (us *unitSet) makeRoom(s signature.UnitState, fx *Effects) bool {
 // mergeVerdict keeps the greater verdict. Each verdict has its own branch, even for the same
 // winner. No branch is ever returned to, because a node that knows it would not be sent it whole
 // again.
-func (us *unitSet) mergeVerdict(now time.Time, u *splitUnit, v signature.Verdict) {
+func (u *splitUnit) mergeVerdict(now time.Time, v signature.Verdict) {
 	switch n := v.Compare(u.verdict); {
 	case n > 0 || n != 0 && withoutVerdictOrder:
 		u.asked, u.why, u.since, u.verdict = false, "", now, v
@@ -140,7 +140,7 @@ func (us *unitSet) mergeVerdict(now time.Time, u *splitUnit, v signature.Verdict
 // detectSplit merges the sender's split and divergences, and records a split if its divergences and
 // ours make one.
 func (us *unitSet) detectSplit(now time.Time, u *splitUnit, s signature.UnitState, theirs signature.VersionVector, fx *Effects) {
-	us.mergeSplit(now, u, s.Split)
+	u.mergeSplit(now, s.Split)
 	var parties []signature.Party
 	for k, m := range u.divergences {
 		if theirs[k.actor] >= m.seq {
@@ -152,8 +152,8 @@ func (us *unitSet) detectSplit(now time.Time, u *splitUnit, s signature.UnitStat
 			}
 		}
 	}
-	us.mergeDivergences(u, s)
-	if len(parties) == 0 || u.verdict.Round > 0 && (u.verdict.Branch.IsZero() || u.branch != u.verdict.Branch) {
+	u.mergeDivergences(s.Divergences)
+	if len(parties) == 0 || u.awaitsBranch() {
 		return // a verdict that is not carried out yet covers these parties too
 	}
 	us.recordSplit(now, u, parties, fx)
@@ -169,12 +169,12 @@ func (us *unitSet) recordSplit(now time.Time, u *splitUnit, parties []signature.
 	if !slices.ContainsFunc(parties, func(p signature.Party) bool { return !known(p) }) {
 		return
 	}
-	us.mergeSplit(now, u, signature.Split{Round: round, Parties: parties, Found: signature.VersionVector{us.cfg.Self: us.announceSeq(fx)}})
+	u.mergeSplit(now, signature.Split{Round: round, Parties: parties, Found: signature.VersionVector{us.cfg.Self: us.newDot(fx).Seq}})
 	us.count.Splits++
 }
 
 // mergeSplit merges a report of a split. Only the latest round counts.
-func (us *unitSet) mergeSplit(now time.Time, u *splitUnit, s signature.Split) {
+func (u *splitUnit) mergeSplit(now time.Time, s signature.Split) {
 	if s.Round == 0 || s.Round < u.split.Round || s.Round <= u.verdict.Round {
 		return
 	}

@@ -64,7 +64,7 @@ func (us *unitSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 // appliesIn reports whether an apply is under way in a unit.
 func (us *unitSet) appliesIn(u *splitUnit) bool {
 	for p := range us.applier.active {
-		if name, ok := us.cfg.Unit(p); ok && name == u.name {
+		if us.inUnit(p, u.name) {
 			return true
 		}
 	}
@@ -197,7 +197,7 @@ func (us *unitSet) decided(now time.Time, ev Decided, fx *Effects) {
 	if !u.undecided() {
 		round = u.verdict.Round + 1
 	}
-	u.verdict = signature.Verdict{Round: round, Winner: ev.Winner, Case: ev.Case, Dot: signature.Dot{Actor: us.cfg.Self, Seq: us.announceSeq(fx)}, Epoch: u.latestTerm()}
+	u.verdict = signature.Verdict{Round: round, Winner: ev.Winner, Case: ev.Case, Dot: us.newDot(fx), Epoch: u.latestTerm()}
 	u.why, u.asked = "", false
 	u.remember(signature.Decision{Round: round, Dot: u.verdict.Dot, Winner: ev.Winner, Case: ev.Case, When: now.UnixNano(), Why: ev.Why[:min(len(ev.Why), signature.MaxWhy)]})
 	us.count.UnitVerdicts++
@@ -237,23 +237,23 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 				if v.Sig.Linkable() {
 					v.Sig.Group = groupName(*v)
 				}
-				v.Dot = signature.Dot{Actor: us.cfg.Self, Seq: us.announceSeq(fx)}
+				v.Dot = us.newDot(fx)
 				us.count.VersionsMade++
 			}
 			r.Versions = []signature.Version{r.Applied.Version}
 		default:
-			v := signature.Version{Sig: r.OnDisk, Stamp: now.UnixNano(), Dot: signature.Dot{Actor: us.cfg.Self, Seq: us.announceSeq(fx)}}
+			v := signature.Version{Sig: r.OnDisk, Stamp: now.UnixNano(), Dot: us.newDot(fx)}
 			r.Versions, r.Applied = []signature.Version{v}, signature.Applied{Version: v, Form: signature.Plain}
 			us.count.VersionsMade++
 		}
 		us.put(r)
 	}
-	u.branch = signature.Dot{Actor: us.cfg.Self, Seq: us.announceSeq(fx)}
+	u.branch = us.newDot(fx)
 	u.verdict.Branch, u.swap, u.why = u.branch, false, ""
 	us.voidInspections(u)
 	u.split = signature.Split{}
 	clear(u.divergences)
-	if t, held := us.terms[u.name]; held {
+	if t, held := us.heldTerm(u.name); held {
 		us.beginTerm(u.name, t, fx)
 	}
 	us.links.relink(u.name)
@@ -276,10 +276,7 @@ func (us *unitSet) unready(records []signature.Record) (why string) {
 
 // voidInspections voids the running inspections of a unit that switches branches. What they find
 // was displaced or is out of date.
-func (us *unitSet) voidInspections(u *splitUnit) {
-	us.echo.gen++
-	u.switchedAt = us.echo.gen
-}
+func (us *unitSet) voidInspections(u *splitUnit) { u.switchedAt = us.echo.nextGen() }
 
 // switchedAt returns the generation at which the unit of p last switched branches.
 func (us *unitSet) switchedAt(p signature.Path) uint64 {

@@ -189,7 +189,7 @@ func TestWinnerWithoutMemory_I8_I12(t *testing.T) {
 	ev.Changeset.Units = []signature.UnitState{{Name: "c", Split: signature.Split{Round: 1, Found: signature.VersionVector{other: 5}, Parties: []signature.Party{{Actor: was}, {Actor: other}}},
 		Verdict: signature.Verdict{Round: 1, Dot: signature.Dot{Actor: other, Seq: 8}, Winner: was.Node}}}
 	b.step(ev)
-	b.recorder.learned(b.now, other.Node)
+	b.recorder.learned(b.now, other.Node, &wakeup{})
 	b.step(Tick{})
 	if u := b.units.splits["c"]; !u.verdict.Branch.IsZero() || u.why == "" {
 		t.Fatalf("begins a line with its disk unseen: held %q", b.SplitBlocks("c"))

@@ -68,21 +68,20 @@ func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wake
 		us.endSwap(u, fx)
 		return
 	}
-	differs, onlyMetadata := false, true
+	onlyMetadata := true
 	for p, d := range us.pending.all {
-		if name, ok := us.cfg.Unit(p); !ok || name != u.name {
+		if !us.inUnit(p, u.name) {
 			continue
 		}
 		if us.echo.unresolved(p) {
 			return
 		}
-		differs = true
 		onlyMetadata = onlyMetadata && d.typ == signature.Folder && us.get(p).OnDisk.Type == signature.Folder
 		if d.content && !d.same && !us.fetcher.isStaged(p, d) && !us.pending.hasLocalSource(p, d) && len(us.links.groups[d.group]) == 0 && !us.usableInSwap(p, us.fetcher.staged[p].target) {
 			return // it is being fetched
 		}
 	}
-	if !differs || onlyMetadata { // folder metadata alone mixes no variants; a crash may have left wrong times
+	if onlyMetadata { // folder metadata alone mixes no variants; a crash may have left wrong times
 		us.endSwap(u, fx)
 		return
 	}
@@ -90,6 +89,16 @@ func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wake
 	if follows.swapsByPoint() && (follows.paused || !us.points.indexAtPoint(follows)) {
 		return // a consistent copy is replaced only by a consistent one
 	}
+	if task, ok := us.swapTask(u); ok {
+		if follows.guarded() {
+			task.point = follows.latest()
+		}
+		us.beginSwap(u, task, fx)
+	}
+}
+
+// swapTask lists the paths of the winning variant. It returns false if a content is not here yet.
+func (us *unitSet) swapTask(u *splitUnit) (SwapTask, bool) {
 	task := SwapTask{Unit: u.name, Branch: u.branch, Verdict: u.verdict}
 	groups := map[signature.Dot]int{}
 	for _, r := range us.recordsOf(u.name) {
@@ -105,23 +114,25 @@ func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wake
 		if !us.swapContent(&a, r, t, task.Tasks, groups) {
 			s := us.fetcher.staged[r.Path]
 			if !us.usableInSwap(r.Path, s.target) || t.Form != signature.Plain || t.Sig.Type != signature.File {
-				return
+				return task, false
 			}
 			a.Version, a.Target, a.Source, a.Staged = s.target.Version, s.target.Sig, FromStaging, s.Staged
 		}
 		task.Tasks = append(task.Tasks, a)
 	}
+	return task, true
+}
+
+// beginSwap writes the journal for a swap and asks for it.
+func (us *unitSet) beginSwap(u *splitUnit, task SwapTask, fx *Effects) {
 	for _, a := range slices.Concat(task.Tasks, task.removals) {
 		a.Keep = toKeep(us.get(a.Path), target{a.Version, a.Form, a.Target})
 		fx.Journal = append(fx.Journal, a.entry())
-		us.applier.active[a.Path] = true
+		us.applier.reserve(a.Path)
 		fx.Cleared = slices.DeleteFunc(fx.Cleared, func(p signature.Path) bool { return p == a.Path })
 	}
 	if parent, ok := unitFolder(u.name).Parent(); ok {
-		us.applier.active[parent] = true // the swap changes its mtime
-	}
-	if follows.guarded() {
-		task.point = follows.latest()
+		us.applier.reserve(parent) // the swap changes its mtime
 	}
 	u.swapping, fx.Save = true, true
 	fx.Swap = append(fx.Swap, task)
@@ -200,15 +211,13 @@ func (us *unitSet) swapContent(a *ApplyTask, r signature.Record, t target, befor
 
 // swapped handles the result of a swap.
 func (us *unitSet) swapped(now time.Time, ev Swapped, fx *Effects) {
-	clear(us.applier.active)
-	us.echo.gen++
+	us.applier.finish()
 	u := us.ensure(ev.Task.Unit)
-	before := u.whyBlocked()
 	u.swapping = false
 	us.headsDue, fx.Save = true, true
 	for _, t := range slices.Concat(ev.Task.Tasks, ev.Task.removals) {
 		fx.Cleared = append(fx.Cleared, t.Path)
-		us.echo.touched[t.Path] = us.echo.gen
+		us.echo.touch(t.Path)
 		if t.Source == FromStaging && ev.Done {
 			us.fetcher.dropStaged(t.Path)
 		}
@@ -217,31 +226,10 @@ func (us *unitSet) swapped(now time.Time, ev Swapped, fx *Effects) {
 		us.fetcher.dropStaged(p)
 	}
 	if parent, ok := unitFolder(u.name).Parent(); ok {
-		us.echo.touched[parent] = us.echo.gen
+		us.echo.touch(parent)
 	}
 	if !ev.Done {
-		u.rest = min(max(2*u.rest, swapAgain), swapAgainMost)
-		if ev.Task.Branch != u.branch { // another has won meanwhile
-			u.rest = swapAgain
-		}
-		u.retry, u.why = now.Add(u.rest), "not done"
-		if ev.Err != nil {
-			u.why = ev.Err.Error()
-		}
-		for _, p := range ev.NoContent {
-			u.retry, u.why = now.Add(swapInspectWait), ""
-			if r := us.get(p); r.OnDisk.Type == signature.File {
-				us.inspector.dirty.by(p, time.Time{}) // it may have changed
-				if t, ok := us.targetOf(r); ok && r.OnDisk.SameContent(t.Sig) {
-					continue
-				}
-			}
-			us.pending.noLocalSource[p] = true
-		}
-		for _, t := range ev.Task.Tasks {
-			us.pending.requeue(t.Path)
-		}
-		us.noticeBlocked(u, before, fx)
+		us.swapFailed(now, u, ev, fx)
 		return
 	}
 	for i, t := range ev.Task.Tasks {
@@ -259,6 +247,33 @@ func (us *unitSet) swapped(now time.Time, ev Swapped, fx *Effects) {
 	}
 }
 
+// swapFailed notes why a swap failed and when it is tried again.
+func (us *unitSet) swapFailed(now time.Time, u *splitUnit, ev Swapped, fx *Effects) {
+	before := u.whyBlocked()
+	u.rest = min(max(2*u.rest, swapAgain), swapAgainMost)
+	if ev.Task.Branch != u.branch { // another has won meanwhile
+		u.rest = swapAgain
+	}
+	u.retry, u.why = now.Add(u.rest), "not done"
+	if ev.Err != nil {
+		u.why = ev.Err.Error()
+	}
+	for _, p := range ev.NoContent {
+		u.retry, u.why = now.Add(swapInspectWait), ""
+		if r := us.get(p); r.OnDisk.Type == signature.File {
+			us.inspector.markDirtyNow(p) // it may have changed
+			if t, ok := us.targetOf(r); ok && r.OnDisk.SameContent(t.Sig) {
+				continue
+			}
+		}
+		us.pending.mustFetch(p)
+	}
+	for _, t := range ev.Task.Tasks {
+		us.pending.requeue(t.Path)
+	}
+	us.noticeBlocked(u, before, fx)
+}
+
 // endSwap unblocks a unit whose disk has followed its branch.
 func (us *unitSet) endSwap(u *splitUnit, fx *Effects) {
 	before := u.whyBlocked()
@@ -268,7 +283,7 @@ func (us *unitSet) endSwap(u *splitUnit, fx *Effects) {
 	us.noticeBlocked(u, before, fx)
 	us.inspector.scan(unitFolder(u.name)) // changes made meanwhile were not recorded
 	for p := range us.pending.all {
-		if name, ok := us.cfg.Unit(p); ok && name == u.name {
+		if us.inUnit(p, u.name) {
 			us.pending.review(p)
 		}
 	}

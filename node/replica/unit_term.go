@@ -47,14 +47,14 @@ func (us *unitSet) termOf(ev Authorities, was term, held bool) term {
 
 // Term reports whether a unit is held here, and by which epoch.
 func (c *Core) Term(unit string) (epoch uint64, held bool) {
-	t, held := c.units.terms[unit]
+	t, held := c.units.heldTerm(unit)
 	return t.epoch, held
 }
 
 func (us *unitSet) termBegun(now time.Time, ev TermBegun, fx *Effects) {
 	us.setAuthority(now, Authorities{Unit: ev.Unit, Is: Author, Held: true, Epoch: ev.Epoch, Alone: ev.Alone}, fx)
 	if ev.Epoch == 0 {
-		us.beginTerm(ev.Unit, us.terms[ev.Unit], fx)
+		us.beginTerm(ev.Unit, us.leases[ev.Unit].term, fx)
 		if !ev.Own {
 			us.splitFromPending(now, ev.Unit, fx)
 		}
@@ -66,7 +66,7 @@ func (us *unitSet) termBegun(now time.Time, ev TermBegun, fx *Effects) {
 		return
 	}
 	before := u.whyBlocked()
-	us.mergeSplit(now, u, signature.Split{Round: u.verdict.Round + 1, Parties: []signature.Party{{Actor: us.cfg.Self}}, Found: signature.VersionVector{us.cfg.Self: us.announceSeq(fx)}})
+	u.mergeSplit(now, signature.Split{Round: u.verdict.Round + 1, Parties: []signature.Party{{Actor: us.cfg.Self}}, Found: signature.VersionVector{us.cfg.Self: us.newDot(fx).Seq}})
 	us.decided(now, Decided{Unit: ev.Unit, Case: caseOfSplit(u), Winner: us.cfg.Self.Node, Why: "it was not taken over, and goes on here"}, fx)
 	us.noticeBlocked(u, before, fx)
 }
@@ -95,9 +95,8 @@ func (us *unitSet) splitFromPending(now time.Time, name string, fx *Effects) {
 	}
 	authors := map[signature.Actor]bool{}
 	for p, d := range us.pending.all {
-		of, ok := us.cfg.Unit(p)
 		onlyMetadata := d.typ == signature.Folder && us.get(p).OnDisk.Type == signature.Folder
-		if ok && of == name && !d.same && !onlyMetadata && !us.pending.diskRefuses(p) {
+		if us.inUnit(p, name) && !d.same && !onlyMetadata && !us.pending.diskRefuses(p) {
 			authors[d.dot.Actor] = true
 		}
 	}
@@ -106,10 +105,10 @@ func (us *unitSet) splitFromPending(now time.Time, name string, fx *Effects) {
 
 // beginTerm notes the divergences of the start of a term.
 func (us *unitSet) beginTerm(name string, t term, fx *Effects) {
-	if us.splits[name] == nil && len(us.splits) >= maxUnits || withoutBeginning {
+	if us.noRoomFor(name) || withoutBeginning {
 		return
 	}
-	seq := us.announceSeq(fx)
+	seq := us.newDot(fx).Seq
 	us.divergeFromAll(name, divergence{seq, seq, t.epoch, t.alone})
 }
 
@@ -200,11 +199,11 @@ func (u *splitUnit) lastHolder() (last signature.NodeID, epoch uint64, alone boo
 // splitFromLaterTerm records a split if a change was just recorded in a term that another node has
 // ended. An inspection may find the change only after that node's changes have arrived.
 func (us *unitSet) splitFromLaterTerm(now time.Time, p signature.Path, fx *Effects) {
-	if len(us.terms) == 0 || withoutOverstaying {
+	if len(us.leases) == 0 || withoutOverstaying {
 		return
 	}
 	name, in := us.cfg.Unit(p)
-	t, held := us.terms[name]
+	t, held := us.heldTerm(name)
 	if u := us.splits[name]; in && held && u != nil {
 		us.splitFrom(now, u, func(_ divergenceKey, m divergence) bool { return m.epoch > t.since }, fx)
 	}
@@ -212,7 +211,7 @@ func (us *unitSet) splitFromLaterTerm(now time.Time, p signature.Path, fx *Effec
 
 // splitFrom records a split between our latest seq and the other nodes' divergences that match.
 func (us *unitSet) splitFrom(now time.Time, u *splitUnit, match func(divergenceKey, divergence) bool, fx *Effects) {
-	if u.undecided() || u.verdict.Round > 0 && (u.verdict.Branch.IsZero() || u.branch != u.verdict.Branch) {
+	if u.undecided() || u.awaitsBranch() {
 		return
 	}
 	base := map[signature.Actor]uint64{}
@@ -231,7 +230,7 @@ func (us *unitSet) splitFrom(now time.Time, u *splitUnit, match func(divergenceK
 		parties = append(parties, signature.Party{Actor: a, Base: seq})
 	}
 	before := u.whyBlocked()
-	us.mergeSplit(now, u, signature.Split{Round: u.verdict.Round + 1, Parties: parties, Found: signature.VersionVector{us.cfg.Self: us.announceSeq(fx)}})
+	u.mergeSplit(now, signature.Split{Round: u.verdict.Round + 1, Parties: parties, Found: signature.VersionVector{us.cfg.Self: us.newDot(fx).Seq}})
 	us.count.Splits++
 	us.noticeBlocked(u, before, fx)
 }
@@ -260,7 +259,7 @@ func (u *splitUnit) laterTerms(s signature.UnitState) (later []signature.Diverge
 // overturn records a new split for terms that a verdict overlooked. The next verdict goes to the
 // latest of them, so epochs rise with each round and the rounds end.
 func (us *unitSet) overturn(now time.Time, u *splitUnit, later []signature.Divergence, fx *Effects) {
-	us.mergeDivergences(u, signature.UnitState{Divergences: later})
+	u.mergeDivergences(later)
 	var parties []signature.Party
 	for _, m := range later {
 		parties = append(parties, signature.Party{Actor: m.Actor, Base: m.Seq - 1})

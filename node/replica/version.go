@@ -6,26 +6,57 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// announceSeq uses up a seq and has it saved and announced. Unit state travels under such seqs: a
-// node that knows the seq has heard of the state.
-func (c *Core) announceSeq(fx *Effects) uint64 {
+// newDot returns this actor's next dot, and has it saved and announced. All dots are made here.
+// Unit state uses them too: a node that knows the dot has heard of the state.
+func (c *Core) newDot(fx *Effects) signature.Dot {
 	c.seq++
 	c.known[c.cfg.Self] = c.seq
 	c.headsDue, fx.Save = true, true
-	return c.seq
+	return signature.Dot{Actor: c.cfg.Self, Seq: c.seq}
 }
 
-// formerFolderOf returns the folder metadata that a version must keep if it replaces all of these.
-func formerFolderOf(versions []signature.Version) signature.FormerFolder {
-	for _, w := range versions {
+// newChangeDot is newDot for a version that changes p, and so may make its unit diverge from an
+// unreachable node: a local change or an override.
+//
+// Two kinds of version use newDot and note no divergence. A verdict only chooses among changes that
+// have noted their own. The versions of a new branch end a split, which clears all divergences.
+func (c *Core) newChangeDot(p signature.Path, fx *Effects) signature.Dot {
+	dot := c.newDot(fx)
+	c.units.noteDivergence(p, dot.Seq)
+	return dot
+}
+
+// override makes v a version of r although nothing changed on the disk: to undo a deletion, give up
+// a missing content or refuse an old copy. It replaces all versions but siblings. onDisk says that
+// the disk has v already.
+func (c *Core) override(r signature.Record, v signature.Version, siblings []signature.Version, onDisk bool, fx *Effects) {
+	v.Dot = c.newChangeDot(r.Path, fx)
+	r.Versions = append([]signature.Version{v}, siblings...)
+	signature.SortVersions(r.Versions)
+	if onDisk {
+		r.Applied = signature.Applied{Version: v, Form: signature.Plain}
+	}
+	c.put(r)
+	c.count.VersionsMade++
+}
+
+// keepFormerFolder gives sig the folder metadata of the greatest replaced version that has any, unless
+// sig has its own. A child that arrives later may imply the folder again.
+func keepFormerFolder(sig *signature.Signature, replaced []signature.Version) {
+	if sig.Type == signature.Folder || sig.FormerFolder.Set {
+		return
+	}
+	sig.FormerFolder = signature.FormerFolder{}
+	for _, w := range replaced {
 		if w.Sig.FormerFolder.Set {
-			return w.Sig.FormerFolder
+			sig.FormerFolder = w.Sig.FormerFolder
+			return
 		}
 		if w.Sig.Type == signature.Folder {
-			return signature.FormerFolder{Set: true, Metadata: w.Sig.Metadata}
+			sig.FormerFolder = signature.FormerFolder{Set: true, Metadata: w.Sig.Metadata}
+			return
 		}
 	}
-	return signature.FormerFolder{}
 }
 
 // replaces reports whether a local change of the applied version replaces w. It replaces the

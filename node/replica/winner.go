@@ -59,7 +59,7 @@ func isApplied(r signature.Record, t target) bool {
 }
 
 // winnerApplied reports whether the winning version of r is on the disk.
-func winnerApplied(c *Core, r signature.Record) bool {
+func (c *Core) winnerApplied(r signature.Record) bool {
 	t, ok := c.targetOf(r)
 	return ok && isApplied(r, t)
 }
@@ -108,8 +108,8 @@ func (c *Core) isRecordedFolder(p signature.Path) bool {
 // metadata any more. It must be recorded again, or no peer could learn its mode and owner. An
 // implied folder counts if it got its metadata from the version that replaced it.
 func (c *Core) lostMetadata(r signature.Record) bool {
-	told := r.Applied.Form == signature.Plain || r.Applied.Form == signature.Implied && r.Applied.Version.Sig.FormerFolder.Set && !withoutImpliedAnew
-	if hasFolderMetadata(r.Versions) || c.live[r.Path] == 0 || !folderOnDisk(r) || !told || c.cfg.ReceiveOnly {
+	hadMetadata := r.Applied.Form == signature.Plain || r.Applied.Form == signature.Implied && r.Applied.Version.Sig.FormerFolder.Set && !withoutImpliedAnew
+	if hasFolderMetadata(r.Versions) || c.live[r.Path] == 0 || !folderOnDisk(r) || !hadMetadata || c.cfg.ReceiveOnly {
 		return false
 	}
 	u := c.units.at(r.Path) // a branch that has lost may have gaps; the winning one has none
