@@ -70,11 +70,11 @@ unit:
 # Histories of a cluster that is made up, on all cores: the fixed ones and some that
 # nobody has seen; for longer, make sim SEEDS=n. One that fails is named with the
 # command that plays it again; how many there were is printed. There is one goroutine per
-# history: no race to be found.
+# history: no race to be found. Then each rule is taken out in turn, and must break something.
 .PHONY: simulation
 simulation:
-	CGO_ENABLED=0 go test -v -timeout 15m ./test/sim
-	CGO_ENABLED=0 go test -tags mutate -timeout 15m -run TestMutations ./test/sim
+	CGO_ENABLED=0 go test -v -timeout 15m -skip TestMutations ./test/sim
+	CGO_ENABLED=0 go test -timeout 15m -run TestMutations ./test/sim
 
 # The first SEEDS histories of each kind, which are the same for everybody; FROM=0 draws fresh ones.
 HISTORIES = -sim.seeds=$(or $(SEEDS),100000) -sim.from=$(or $(FROM),1) -sim.all -sim.for=24h

@@ -31,7 +31,7 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 	for _, task := range tasks {
 		ap.active[task.Path] = true
 		if parent, ok := task.Path.Parent(); ok {
-			ap.active[parent] = !withoutStirring // our apply changes its mtime
+			ap.active[parent] = true // our apply changes its mtime
 		}
 	}
 	ap.echo.writeJournal(tasks, fx)
@@ -137,7 +137,7 @@ func (ap *applier) adopt(now time.Time, p signature.Path, fx *Effects, wake *wak
 	}
 	stat := r.Stat
 	stat.Links = max(stat.Links, 2) // our own apply may have made a link since the stat was taken
-	if t.Sig.Linkable() && !ap.links.linkedRight(r, t, stat) && !withoutLinkedAdoption {
+	if t.Sig.Linkable() && !ap.links.linkedRight(r, t, stat) {
 		return false
 	}
 	r.Applied = signature.Applied{Version: t.Version, Form: t.Form}

@@ -31,7 +31,7 @@ func (b *batch) full(p signature.Path) bool {
 	full := false
 	b.c.ix.Children(p, func(r signature.Record) bool {
 		t, made := b.made[r.Path]
-		full = !withoutEmptying && r.OnDisk.Exists() && !b.moved[r.Path] && (!made || t != signature.Absent)
+		full = r.OnDisk.Exists() && !b.moved[r.Path] && (!made || t != signature.Absent)
 		return !full
 	})
 	return full
@@ -39,7 +39,7 @@ func (b *batch) full(p signature.Path) bool {
 
 // add adds a task that creates or changes a path, unless the path must wait.
 func (b *batch) add(r signature.Record, t target) {
-	if parent, ok := r.Path.Parent(); ok && !withoutParentFirst && !b.folder(parent) && !b.revive(parent) {
+	if parent, ok := r.Path.Parent(); ok && !b.folder(parent) && !b.revive(parent) {
 		return
 	}
 	if r.OnDisk.Type == signature.Folder && t.Sig.Type != signature.Folder && b.full(r.Path) {
@@ -49,7 +49,7 @@ func (b *batch) add(r signature.Record, t target) {
 	if t.Sig.Linkable() && !b.link(&task, r, t) && !b.content(&task, r, t) {
 		return
 	}
-	if task.Keep = toKeep(r, t); task.Keep == nil && emptied(r.OnDisk, t.Sig) && !withoutOldContent {
+	if task.Keep = toKeep(r, t); task.Keep == nil && emptied(r.OnDisk, t.Sig) {
 		switch b.rotated(r) {
 		case unknown:
 			return
@@ -114,7 +114,7 @@ func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 	c := b.c
 	if r.OnDisk.SameContent(t.Sig) {
-		if !withoutStrangers && (c.links.strangers(r, t) || b.maybeLinked(r) || c.links.reachesOutside(r, t)) {
+		if c.links.strangers(r, t) || b.maybeLinked(r) || c.links.reachesOutside(r, t) {
 			task.Source, task.Name, task.From, task.FromSig = FromCopy, r.Path, r.Stat, r.OnDisk
 		}
 		return true
@@ -156,7 +156,7 @@ func (b *batch) maybeLinked(r signature.Record) bool {
 	if b.journaled == nil {
 		b.journaled = make(map[contentKey]bool, len(b.c.echo.journal))
 		for _, e := range b.c.echo.journal {
-			b.journaled[contentOf(e.Target)] = !withoutPerhapsLinked
+			b.journaled[contentOf(e.Target)] = true
 		}
 	}
 	return b.journaled[contentOf(r.OnDisk)]
@@ -203,7 +203,7 @@ func toKeep(r signature.Record, t target) *signature.Version {
 		return nil
 	}
 	for _, v := range r.Versions { // also where v is the target, and children imply a folder
-		if v.Sig.SameContent(r.OnDisk) && !withoutKeeping {
+		if v.Sig.SameContent(r.OnDisk) {
 			return &v
 		}
 	}

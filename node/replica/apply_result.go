@@ -34,7 +34,7 @@ func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 // taskDone handles the result for one path, and reports whether its target is now applied.
 func (ap *applier) taskDone(now time.Time, res ApplyResult) bool {
 	t := res.Task
-	if res.Outcome == Done && t.Keep != nil && !res.Kept && !withoutUserDelete {
+	if res.Outcome == Done && t.Keep != nil && !res.Kept {
 		// A user removed the content before we could keep it. That is a local change, which
 		// replaces the version.
 		res.Outcome = Moved
@@ -62,7 +62,7 @@ func (ap *applier) succeeded(res ApplyResult) {
 	if res.XattrsDropped {
 		want.Metadata = want.Keeping(r.OnDisk.Xattrs)
 	}
-	if r.OnDisk != want && !coarser(r.OnDisk, want) && !withoutLookAfter {
+	if r.OnDisk != want && !coarser(r.OnDisk, want) {
 		// A user changed the path right after our apply. Note what we wrote, with the time as
 		// this disk rounds it, so that the next inspection finds the change.
 		kept := want
@@ -83,7 +83,7 @@ func (ap *applier) succeeded(res ApplyResult) {
 	ap.echo.taskDone(p, t.Stat, r.Stat)
 	ap.links.leftInode(p, t.Stat, r.Stat)
 	anew := inodeOf(t.Stat) != inodeOf(r.Stat)
-	if anew && t.Expect.Type == signature.Folder && r.OnDisk.Type == signature.Folder && !withoutAnewScanned {
+	if anew && t.Expect.Type == signature.Folder && r.OnDisk.Type == signature.Folder {
 		ap.inspector.scan(p) // a user recreated the folder, as in foundPresent
 	}
 	if r.Stat.Links > 1 {
@@ -139,14 +139,14 @@ func matches(r signature.Record, found signature.Inspection, want signature.Sign
 		return found.Sig == want
 	}
 	tick := tickOf(found.Sig, want)
-	return tick > 0 && found.Stat.CTime%tick == 0 && !withoutCoarseCTime
+	return tick > 0 && found.Stat.CTime%tick == 0
 }
 
 // tickOf returns the resolution, in nanoseconds, of a disk that rounds want to onDisk, or 0.
 func tickOf(onDisk, want signature.Signature) int64 {
 	at := onDisk
 	at.MTime = want.MTime
-	if at != want || withoutCoarser {
+	if at != want {
 		return 0
 	}
 	for _, tick := range []time.Duration{100, time.Microsecond, time.Millisecond, 10 * time.Millisecond, time.Second} {

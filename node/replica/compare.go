@@ -147,8 +147,6 @@ func (co *comparer) expire(pruned signature.VersionVector) {
 
 func (co *comparer) isDue(now time.Time, p *peer) bool {
 	switch {
-	case withoutComparison:
-		return false
 	case p.cmp.forced, !co.pruner.covered(p):
 		return true
 	case p.cmp.differsSince.IsZero():
@@ -260,7 +258,7 @@ func (co *comparer) askForMetadata() {
 	for d := range co.needMetadata {
 		leaves.Put(signature.LeafOf(d))
 	}
-	if leaves == (signature.LeafSet{}) || withoutAsking {
+	if leaves == (signature.LeafSet{}) {
 		return
 	}
 	for _, p := range co.peers.connected {

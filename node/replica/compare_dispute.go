@@ -25,9 +25,6 @@ const maxDisputes = 1000
 // other side has neither a version nor a pruned tombstone that is new to the first.
 func (co *comparer) disputed(pv signature.PathVersions, cs signature.Changeset, pruned signature.VersionVector) (signature.Version, bool) {
 	r := co.get(pv.Path)
-	if withoutDisputes {
-		return signature.Version{}, false
-	}
 	if v, odd := droppedBy(r.Versions, pv.Versions, cs.Known, cs.Pruned); odd && coversVersions(co.known, pv.Versions) && co.known.CoversAll(cs.Pruned) {
 		return v, true
 	}

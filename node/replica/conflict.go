@@ -76,7 +76,7 @@ func contested(versions []signature.Version) bool {
 	for _, v := range versions[min(1, len(versions)):] {
 		w := versions[0]
 		twice := isVerdict(v) && v.Case == w.Case
-		if !twice && w.Sig.SameContent(v.Sig) && !sameOwnerModeXattrs(v.Sig, w.Sig) && !withoutBases {
+		if !twice && w.Sig.SameContent(v.Sig) && !sameOwnerModeXattrs(v.Sig, w.Sig) {
 			return true
 		}
 	}
@@ -152,7 +152,7 @@ func (re *resolver) rank(r signature.Record) (n int) {
 	mine := author(self)
 	for id, p := range re.peers.connected {
 		switch theirs := author(id); {
-		case p.receiveOnly || withoutElection:
+		case p.receiveOnly:
 		case theirs != mine && mine:
 		case theirs && (!mine || id.Compare(self) < 0):
 			n++
@@ -172,7 +172,7 @@ func (re *resolver) settle(now time.Time, r signature.Record, k *conflict, fx *E
 	}
 	k.fetch = FetchItem{}
 	u := re.rule(r, t)
-	if withoutLosers || re.secureContents(r, t, u, k, fx) {
+	if re.secureContents(r, t, u, k, fx) {
 		re.verdict(r, t, u, fx)
 	} else if !k.storing && k.retry.After(now) {
 		wake.by(k.retry)
@@ -255,11 +255,8 @@ func storeKey(v signature.Version) signature.Hash {
 // stamp it could win over a concurrent edit that had already replaced that version.
 func (re *resolver) verdict(r signature.Record, t target, u ruling, fx *Effects) {
 	v := signature.Version{Sig: u.sig, Stamp: u.of.Stamp, Case: caseOf(r.Versions)}
-	if withoutVerdictStamp {
-		v.Stamp = r.Versions[0].Stamp + int64(verdictWait)
-	}
 	keepFormerFolder(&v.Sig, r.Versions)
-	if v.Sig.Linkable() && !withoutVerdictGroup {
+	if v.Sig.Linkable() {
 		v.Sig.Group = groupName(u.of) // links to the chosen version stay valid
 	}
 	v.Dot = re.newDot(fx)

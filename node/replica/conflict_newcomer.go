@@ -22,7 +22,7 @@ const startedTogether = 300 * time.Millisecond
 // predates reports whether v is by an earlier actor than w, and existed before w's actor began.
 func predates(v, w signature.Version) bool {
 	began, ok := w.Dot.Actor.Began()
-	if !ok || v.Stamp >= began || withoutElders {
+	if !ok || v.Stamp >= began {
 		return false
 	}
 	first, ok := v.Dot.Actor.Began()
@@ -78,7 +78,7 @@ const oldCopyWindow = 24 * time.Hour
 // isPreexisting reports whether what was found existed before this actor began.
 func (re *resolver) isPreexisting(r signature.Record, found signature.Inspection) bool {
 	began, ok := re.cfg.Self.Began()
-	return ok && r.Applied.Form == signature.Nothing && found.Sig.Exists() && found.Stat.CTime < began && !withoutRelics
+	return ok && r.Applied.Form == signature.Nothing && found.Sig.Exists() && found.Stat.CTime < began
 }
 
 // mayBeOldCopy reports whether what a newcomer has brought would win over a change made in the
@@ -110,7 +110,7 @@ func (f *PathHistory) addContent(s signature.Signature, r signature.Record, now 
 // that a deleted folder goes with its last child.
 func (re *resolver) refuseOldCopies(now time.Time, fx *Effects) {
 	for _, p := range slices.Backward(slices.Sorted(maps.Keys(re.preexisting))) {
-		if r := re.get(p); !withoutRelics && re.recorder.mayOverride(p) && !re.applier.active[p] && !re.echo.unresolved(p) {
+		if r := re.get(p); re.recorder.mayOverride(p) && !re.applier.active[p] && !re.echo.unresolved(p) {
 			re.refuseOldCopy(now, r, fx)
 		}
 	}

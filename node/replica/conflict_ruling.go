@@ -25,7 +25,7 @@ const userXattrs = "user." // the prefix of attributes that are merged one by on
 // rule works out the ruling for the versions of r, whose target is t.
 func (re *resolver) rule(r signature.Record, t target) (u ruling) {
 	u.of, u.sig = t.Version, t.Version.Sig
-	if t.Form == signature.Implied && !withoutFolderVerdict {
+	if t.Form == signature.Implied {
 		u.sig = t.Sig
 	}
 	alike := !slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Sig.Type != t.Sig.Type })
@@ -36,7 +36,7 @@ func (re *resolver) rule(r signature.Record, t target) (u ruling) {
 	if is == unknown && slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return !v.Sig.SameContent(t.Sig) }) {
 		is = no // an uncertain base must not decide between contents
 	}
-	if is != no && base.Type == t.Sig.Type && !withoutBases {
+	if is != no && base.Type == t.Sig.Type {
 		u.merge(base, r.Versions)
 	} else {
 		u.preferOriginal(r.Versions)

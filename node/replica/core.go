@@ -141,9 +141,6 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 	c.now = now
 	c.handle(now, ev, &fx)
 	c.advance(now, &fx)
-	if withoutSaving {
-		fx.Save = false
-	}
 	return fx
 }
 

@@ -99,7 +99,7 @@ func (ec *echoFilter) forgetTouches() {
 // inode, or its unit switched branches.
 func (ec *echoFilter) overtaken(s InspectResult) bool {
 	since := max(ec.touched[s.Task.Path], ec.touchedInodes[inodeOf(s.Found.Stat)])
-	return !withoutOvertaking && (ec.applier.active[s.Task.Path] || since > s.Task.gen) || ec.units.switchedAt(s.Task.Path) > s.Task.gen
+	return ec.applier.active[s.Task.Path] || since > s.Task.gen || ec.units.switchedAt(s.Task.Path) > s.Task.gen
 }
 
 // overtakenSince is overtaken for a path whose absence follows from an inspection of its folder.
@@ -110,7 +110,7 @@ func (ec *echoFilter) overtakenSince(p signature.Path, gen uint64) bool {
 // catchNewLink voids an inspection that found a user's new link to a file of the running apply.
 // If the link were recorded now, the metadata that we set would later pass for the user's.
 func (ec *echoFilter) catchNewLink(s InspectResult) {
-	if ec.inPlace[inodeOf(s.Found.Stat)] && !withoutAmendedNames || ec.linksToActiveApply(s) {
+	if ec.inPlace[inodeOf(s.Found.Stat)] || ec.linksToActiveApply(s) {
 		ec.applier.reserve(s.Task.Path)
 	}
 }
@@ -135,16 +135,16 @@ func (ec *echoFilter) linksToActiveApply(s InspectResult) bool {
 
 // sameAsOnDisk reports whether an inspection found what the index expects.
 func (ec *echoFilter) sameAsOnDisk(r signature.Record, found signature.Inspection) bool {
-	return !withoutShown && r.Applied.Form != signature.Nothing && r.OnDisk == found.Sig
+	return r.Applied.Form != signature.Nothing && r.OnDisk == found.Sig
 }
 
 // recognise reports whether what was found is no local change although it may differ from the
 // record, and if so updates the record.
 func (ec *echoFilter) recognise(r *signature.Record, found signature.Inspection, fx *Effects) bool {
-	if e, ok := ec.journal[r.Path]; ok && !withoutLedger && ec.matchJournal(r, e, found, fx) {
+	if e, ok := ec.journal[r.Path]; ok && ec.matchJournal(r, e, found, fx) {
 		return true
 	}
-	if ec.interrupted[r.Path] && !withoutShaken {
+	if ec.interrupted[r.Path] {
 		// An apply in this folder changed its mtime, and a crash came before the time was set back
 		// or the folder itself was applied. If a user also added or removed names, the inspections
 		// of those names will find that.
@@ -168,11 +168,11 @@ func (ec *echoFilter) recognise(r *signature.Record, found signature.Inspection,
 // matchTarget reports whether what was found is the pending target, and if so notes it as applied.
 func (ec *echoFilter) matchTarget(r *signature.Record, found signature.Inspection, fx *Effects) bool {
 	t, ok := ec.targetOf(*r)
-	if !ok || isApplied(*r, t) || !matches(*r, found, t.Sig) || withoutAdoption {
+	if !ok || isApplied(*r, t) || !matches(*r, found, t.Sig) {
 		return false
 	}
 	for _, w := range r.Versions {
-		if !withoutUserFirst && replaces(r.Applied, w) && !w.Sig.SameContent(t.Sig) {
+		if replaces(r.Applied, w) && !w.Sig.SameContent(t.Sig) {
 			return false // a user replaced w, which is a change even if a peer did the same
 		}
 	}
@@ -189,7 +189,7 @@ func (ec *echoFilter) matchJournal(r *signature.Record, e signature.JournalEntry
 	done := matches(*r, found, e.Target)
 	at := found.Sig
 	at.MTime = e.Target.MTime // a folder's mtime is set last, and applies in it change it
-	interrupted := !done && !withoutShaken && ec.interrupted[r.Path] && found.Sig.Type == signature.Folder && (at == e.Target || betweenMetadata(at, r.OnDisk, e.Target))
+	interrupted := !done && ec.interrupted[r.Path] && found.Sig.Type == signature.Folder && (at == e.Target || betweenMetadata(at, r.OnDisk, e.Target))
 	if done || interrupted {
 		switch ec.wasKept(*r, e, fx) {
 		case unknown:
@@ -207,7 +207,7 @@ func (ec *echoFilter) matchJournal(r *signature.Record, e signature.JournalEntry
 	case found.Sig != e.Target && betweenMetadata(found.Sig, r.OnDisk, e.Target):
 		// Interrupted between two attributes: not done, but no local change either.
 	default:
-		if mayFollowApply(*r, e, found) && !withoutPerhapsReplaced {
+		if mayFollowApply(*r, e, found) {
 			ec.maybeOurs[r.Path] = e.Target
 		}
 		return false
@@ -273,7 +273,7 @@ func (ec *echoFilter) stampAboveOurs(r signature.Record, stamp int64) int64 {
 // same change first: that replaces the version, whose content no longer exists.
 func (ec *echoFilter) wasKept(r signature.Record, e signature.JournalEntry, fx *Effects) tristate {
 	v := toKeep(r, target{e.Version, e.Form, e.Target})
-	if v == nil || v.Sig.Type != signature.File || e.KeepsNothing && !withoutSpare {
+	if v == nil || v.Sig.Type != signature.File || e.KeepsNothing {
 		return yes
 	}
 	d := ec.displaced[r.Path]
@@ -392,5 +392,5 @@ func (ec *echoFilter) linkUnresolved(p signature.Path) bool {
 		found = vanished || ec.unresolved(q.Path)
 		return !found
 	})
-	return found && !withoutBesideFirst
+	return found
 }

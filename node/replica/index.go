@@ -44,9 +44,7 @@ func (c *Core) loadIndex() {
 	})
 	for _, p := range paths {
 		c.markIgnored(p)
-		if !withoutReview {
-			c.pending.review(p)
-		}
+		c.pending.review(p)
 	}
 }
 
@@ -135,7 +133,7 @@ func (c *Core) liveDown(p signature.Path) {
 func (c *Core) hasVersionsBeneath(p signature.Path) bool {
 	found := false
 	c.ix.Ascend(p, func(r signature.Record) bool {
-		found = len(r.Versions) > 0 && !withoutOutliving
+		found = len(r.Versions) > 0
 		return !found
 	})
 	return found

@@ -79,7 +79,7 @@ const clockSetBack = 2 * time.Second
 // change in the same tick would not alter ctime. If ctime lies in the future, any change alters it
 // and no inspection would settle it, so the path is left to scans.
 func (in *inspector) recheckUnsettled(now time.Time, p signature.Path, stat signature.Stat) {
-	if !withoutSecondLook && !stat.Settled() && stat.CTime < stat.Inspected+int64(clockSetBack) {
+	if !stat.Settled() && stat.CTime < stat.Inspected+int64(clockSetBack) {
 		rest := 2 * stat.Tick()
 		if in.Backlog() > longBacklog {
 			rest = max(rest, time.Second) // new changes go first
@@ -125,7 +125,7 @@ const TruncatedFor = 30 * time.Second
 // inspection counts only if nobody has the file open for writing. With an empty sig, before the
 // inspection, it reports whether the file was found truncated earlier.
 func (t InspectTask) Rewritten(sig signature.Signature) bool {
-	if t.Quiet || t.Truncated >= TruncatedFor || withoutRewriting {
+	if t.Quiet || t.Truncated >= TruncatedFor {
 		return false
 	}
 	return t.Truncated > 0 || t.OnDisk.Type == signature.File && sig.Type == signature.File && sig.Size < t.OnDisk.Size

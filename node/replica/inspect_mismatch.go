@@ -61,7 +61,7 @@ func (c *Core) Mismatch() signature.Mismatch { return c.inspector.mismatch.Misma
 
 // unproven reports whether the index may still be wrong about the disk at p.
 func (d *mismatch) unproven(p signature.Path) bool {
-	if !d.Is || d.paths[p] || withoutDrift {
+	if !d.Is || d.paths[p] {
 		return false
 	}
 	parent, _ := p.Parent()
@@ -135,7 +135,7 @@ func (in *inspector) proveFolder(ev Scanned, present map[signature.Path]bool) {
 // notes it without making a version. The exception is a folder that has a newer child and whose
 // metadata no version has: it is recorded with the child.
 func (in *inspector) rejectRolledBack(r signature.Record, found signature.Inspection, fx *Effects) bool {
-	if !in.isRolledBack(r.Path, found) || r.Applied != (signature.Applied{}) || withoutOutdated {
+	if !in.isRolledBack(r.Path, found) || r.Applied != (signature.Applied{}) {
 		return false
 	}
 	if found.Sig.Type == signature.Folder && !hasFolderMetadata(r.Versions) && in.live[r.Path] > 0 {
@@ -158,7 +158,7 @@ func (in *inspector) isRolledBack(p signature.Path, found signature.Inspection) 
 	case in.firstScan.running:
 		return true
 	}
-	return d.late[p] && !withoutLate
+	return d.late[p]
 }
 
 // changedAfter reports whether what was found was written on this node after old. A write sets

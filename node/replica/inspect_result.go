@@ -73,7 +73,7 @@ func (in *inspector) screen(results []InspectResult) map[signature.Path]signatur
 func (in *inspector) answered(p signature.Path) {
 	in.points.inspected(p)
 	in.pruner.inspected(p)
-	if in.running[p]--; in.running[p] <= 0 || withoutCountedLooks {
+	if in.running[p]--; in.running[p] <= 0 {
 		delete(in.running, p)
 	}
 }
@@ -146,7 +146,7 @@ func (in *inspector) recordIfChanged(now time.Time, at int64, r signature.Record
 // disk is not enough: the folder may have no version left and be about to be removed, and a child
 // would then be recorded without it.
 func (in *inspector) folderIsReady(p signature.Path, usable map[signature.Path]signature.Inspection) bool {
-	for ok := !withoutParents; ok && !in.isRecordedFolder(p); p, ok = p.Parent() {
+	for ok := true; ok && !in.isRecordedFolder(p); p, ok = p.Parent() {
 		found, inspected := usable[p]
 		if !inspected || found.Sig.Type != signature.Folder && !(found.Unchanged && folderOnDisk(in.get(p))) {
 			return false
@@ -201,7 +201,7 @@ func (in *inspector) confirmAbsent(p signature.Path) {
 func (in *inspector) recordAbsentBeneath(now time.Time, at int64, p signature.Path, gen uint64, fx *Effects) {
 	var beneath []signature.Record
 	in.ix.Ascend(p, func(r signature.Record) bool {
-		if r.OnDisk.Exists() && !withoutBeneath {
+		if r.OnDisk.Exists() {
 			beneath = append(beneath, r)
 		}
 		return true

@@ -113,7 +113,7 @@ func (u *firstScan) done(now time.Time, p signature.Path) {
 func (in *inspector) inFirstScan(now time.Time, wake *wakeup) bool {
 	u := &in.firstScan
 	switch due := u.advanced.Add(firstScanTimeout); {
-	case !u.running || withoutLookFirst:
+	case !u.running:
 		return false
 	case !u.scanned:
 		return true
@@ -128,5 +128,5 @@ func (in *inspector) inFirstScan(now time.Time, wake *wakeup) bool {
 // neverInspected reports whether something unknown to the index may exist at p, because its last
 // inspection failed.
 func (in *inspector) neverInspected(p signature.Path) bool {
-	return !withoutFindFirst && in.pending.retry[p].inspection && in.get(p).Applied.Form == signature.Nothing
+	return in.pending.retry[p].inspection && in.get(p).Applied.Form == signature.Nothing
 }

@@ -133,7 +133,6 @@ func (li *linkTracker) groupOf(r signature.Record, found signature.Inspection) s
 		switch {
 		case q.Applied.Form != signature.Plain || q.Applied.Version.Dot.IsZero():
 		case stays && (q.Stat.CTime != found.Stat.CTime || li.pending.all[q.Path] != nil): // inspected at another time, or about to leave
-		case withoutJoining:
 		case last.Path == "" || q.Stat.CTime > last.Stat.CTime || q.Stat.CTime == last.Stat.CTime && q.Path < last.Path:
 			last, group = q, groupName(q.Applied.Version)
 		}
@@ -147,7 +146,7 @@ func (li *linkTracker) groupOf(r signature.Record, found signature.Inspection) s
 
 // matesElsewhere reports whether p, as part of the group, would have a mate on another inode.
 func (li *linkTracker) matesElsewhere(p signature.Path, group signature.Dot, is signature.Inspection) bool {
-	if group.IsZero() || withoutApart {
+	if group.IsZero() {
 		return false
 	}
 	found := false
@@ -172,7 +171,7 @@ func (li *linkTracker) matesElsewhere(p signature.Path, group signature.Dot, is 
 // inode changed and the old or new one has other names, or a name of another group has come to its
 // inode.
 func (li *linkTracker) regrouped(r signature.Record, found signature.Inspection, group signature.Dot) bool {
-	if withoutRegrouping || !found.Sig.Linkable() {
+	if !found.Sig.Linkable() {
 		return false
 	}
 	was := groupName(r.Applied.Version)
@@ -189,7 +188,7 @@ func (li *linkTracker) regrouped(r signature.Record, found signature.Inspection,
 // and no name of another group.
 func (li *linkTracker) linkedRight(r signature.Record, t target, stat signature.Stat) bool {
 	right := true
-	if withoutLinkedRight || stat.Links <= 1 && len(li.groups[groupName(t.Version)]) == 0 {
+	if stat.Links <= 1 && len(li.groups[groupName(t.Version)]) == 0 {
 		return right
 	}
 	mates := map[signature.Path]bool{}
@@ -270,9 +269,6 @@ func (li *linkTracker) leftInode(p signature.Path, was, is signature.Stat) {
 // relink has those names of a unit applied again whose version is right, but whose links were
 // broken while another version was winning.
 func (li *linkTracker) relink(name string) {
-	if withoutRelink {
-		return
-	}
 	for _, r := range li.recordsOf(name) {
 		if t, ok := li.targetOf(r); ok && r.OnDisk.Linkable() && isApplied(r, t) && !li.linkedRight(r, t, r.Stat) {
 			r.Applied.Version = partlyApplied(t.Version)

@@ -86,24 +86,19 @@ func (c *Core) mergePath(pv signature.PathVersions, theirs signature.VersionVect
 func (c *Core) merged(r signature.Record, pv signature.PathVersions, theirs signature.VersionVector) (versions []signature.Version, news bool) {
 	versions = make([]signature.Version, 0, len(r.Versions)+len(pv.Versions))
 	for _, v := range r.Versions {
-		if withoutSuperseding || !theirs.Covers(v.Dot) || hasDot(pv.Versions, v.Dot) {
+		if !theirs.Covers(v.Dot) || hasDot(pv.Versions, v.Dot) {
 			versions = append(versions, v)
 		}
 	}
 	for _, v := range pv.Versions {
-		if _, both := r.Find(v.Dot); !both && (withoutRefusal || !c.known.Covers(v.Dot)) {
-			if withoutFixedStamps {
-				v.Stamp = v.Sig.MTime
-			}
+		if _, both := r.Find(v.Dot); !both && !c.known.Covers(v.Dot) {
 			versions, news = append(versions, v), true
 		}
 	}
 	if !news && len(versions) == len(r.Versions) {
 		return r.Versions, false
 	}
-	if !withoutOrder {
-		signature.SortVersions(versions)
-	}
+	signature.SortVersions(versions)
 	return versions, news
 }
 
@@ -143,7 +138,7 @@ func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cs signature.Cha
 // They were replaced by tombstones that it pruned before we got them. If we know all that it
 // pruned, there are no such versions.
 func (c *Core) dropOmitted(cs signature.Changeset, units *unitMerge) {
-	if c.known.CoversAll(cs.Pruned) || withoutUnnamed {
+	if c.known.CoversAll(cs.Pruned) {
 		return
 	}
 	named := make(map[signature.Path]bool, len(cs.Paths))

@@ -62,14 +62,11 @@ func (c *Core) Members() map[signature.NodeID]signature.VersionVector { return c
 
 // up begins a session. Whatever was in flight in an earlier one is forgotten.
 func (ps *peerSet) up(ev PeerUp, fx *Effects) {
-	if withoutNewSession && ps.connected[ev.ID] != nil {
-		return
-	}
 	p := &peer{known: ev.Known.Clone(), headKnown: ev.Known.Clone(), knownAtStart: ev.Known.Clone(), applied: ev.Applied.Clone(), receiveOnly: ev.ReceiveOnly, noPoints: ev.NoPoints}
 	p.cmp.head = ev.Digest
 	ps.connected[ev.ID] = p
 	ps.queueReport(p, ev.Known, ev.Applied)
-	if _, member := ps.members[ev.ID]; !member && !withoutMeeting {
+	if _, member := ps.members[ev.ID]; !member {
 		ps.members[ev.ID], fx.Save = signature.VersionVector{}, true // nothing applied, until a report is confirmed
 	}
 	delete(ps.removed, ev.ID)
@@ -87,9 +84,7 @@ func (ps *peerSet) down(now time.Time, ev PeerDown) {
 	} else {
 		ps.met[ev.ID] = true
 	}
-	if !withoutNewSession {
-		delete(ps.connected, ev.ID)
-	}
+	delete(ps.connected, ev.ID)
 	if ev.Left {
 		ps.remove(now, ev.ID)
 	}
@@ -142,17 +137,14 @@ func (ps *peerSet) queueReport(p *peer, known, applied signature.VersionVector) 
 func (ps *peerSet) confirmReports(now time.Time, wake *wakeup) {
 	for _, id := range sortedPeers(ps.connected) {
 		p := ps.connected[id]
-		for p.reports[0] != nil && (ps.known.CoversAll(p.reports[0].known) || withoutClaimOrder) {
+		for p.reports[0] != nil && ps.known.CoversAll(p.reports[0].known) {
 			ps.recorder.learned(now, id, wake)
 			// Only the latest report counts. Applied can shrink, after a restart or when an implied
 			// folder loses its children. Join drops actors without a change, so a member's vector
 			// never has more actors than ours.
 			k := signature.VersionVector{}
 			k.Join(p.reports[0].applied)
-			if was, known := ps.members[id]; !known || !was.Equal(k) || withoutLatestClaim {
-				if withoutLatestClaim {
-					k.Join(was)
-				}
+			if was, known := ps.members[id]; !known || !was.Equal(k) {
 				ps.members[id] = k
 				ps.pruner.request(false)
 			}
@@ -185,7 +177,7 @@ func (ps *peerSet) undeclared(id signature.NodeID) bool {
 // that has not may have applied nothing.
 func (ps *peerSet) allDeclared() bool {
 	for id := range ps.met {
-		if ps.undeclared(id) && !withoutAcquaintance {
+		if ps.undeclared(id) {
 			return false
 		}
 	}
@@ -196,7 +188,7 @@ func (ps *peerSet) allDeclared() bool {
 // that node has applied.
 func (ps *peerSet) hasUndeclaredAuthor() bool {
 	for a := range ps.known {
-		if a.Node != ps.cfg.Self.Node && ps.undeclared(a.Node) && !withoutHearsay {
+		if a.Node != ps.cfg.Self.Node && ps.undeclared(a.Node) {
 			return true
 		}
 	}

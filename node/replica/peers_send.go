@@ -30,7 +30,7 @@ func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
 			if p.behind.IsZero() {
 				p.behind = now
 			}
-			if due := p.behind.Add(relayWait); withoutRelays || due.After(now) {
+			if due := p.behind.Add(relayWait); due.After(now) {
 				wake.by(due)
 				continue
 			}

@@ -110,9 +110,7 @@ func (pr *pruner) beginPass(now time.Time) bool {
 	}
 	for _, k := range pr.peers.members {
 		for a, seq := range front {
-			if !withoutMembers {
-				front[a] = min(seq, k[a])
-			}
+			front[a] = min(seq, k[a])
 		}
 	}
 	pr.units.pruneDivergences(front)
@@ -231,10 +229,10 @@ func (pr *pruner) stillApplied(vs []signature.Version) bool {
 	for _, k := range pr.peers.members {
 		// The report must cover what was pruned, too. If it is older, the member may still have a
 		// folder that a pruned child implied.
-		if !k.CoversAll(pr.pruned) && !withoutLatestClaim {
+		if !k.CoversAll(pr.pruned) {
 			return false
 		}
-		if !coversVersions(k, vs) && !withoutMembers {
+		if !coversVersions(k, vs) {
 			return false
 		}
 	}
@@ -243,7 +241,7 @@ func (pr *pruner) stillApplied(vs []signature.Version) bool {
 
 // covered reports whether a peer may be sent a changeset without being compared first.
 func (pr *pruner) covered(p *peer) bool {
-	return p.cmp.compared || p.known.CoversAll(pr.pruned) || withoutFloor
+	return p.cmp.compared || p.known.CoversAll(pr.pruned)
 }
 
 // mergePruned merges the pruned vector of a changeset.

@@ -25,7 +25,7 @@ func (rc *recorder) record(now time.Time, at int64, r signature.Record, found si
 		rc.keepLocal(r, found, fx)
 		return
 	}
-	if rc.units.awaitsSwap(r.Path) && !withoutSwapSilence {
+	if rc.units.awaitsSwap(r.Path) {
 		rc.noteUnversioned(r, found) // it is kept with the losing variant
 		return
 	}
@@ -43,7 +43,7 @@ func (rc *recorder) record(now time.Time, at int64, r signature.Record, found si
 
 	versions := []signature.Version{v}
 	for _, w := range r.Versions {
-		if !replaces(r.Applied, w) && !withoutHeldOnly {
+		if !replaces(r.Applied, w) {
 			versions = append(versions, w)
 		}
 	}
@@ -70,14 +70,14 @@ func (rc *recorder) sigToRecord(r signature.Record, found signature.Inspection, 
 	intended, behind := rc.intendedSig(r, fx)
 	if there, late, ok := rc.restoreFromOtherName(r, sig, found); ok {
 		sig, behind = there, behind || late
-	} else if r.Applied.Form != signature.Nothing && sig.Type == r.OnDisk.Type && !withoutAsShown {
+	} else if r.Applied.Form != signature.Nothing && sig.Type == r.OnDisk.Type {
 		sig = restoreMetadata(sig, r.OnDisk, intended)
 		if inodeOf(r.Stat) != inodeOf(found.Stat) {
 			sig.MTime = found.Sig.MTime // another file of the same second, on a disk with whole seconds
 		}
 	}
 	switch applied := r.Applied.Version; {
-	case sig.Type == signature.Folder || withoutKept:
+	case sig.Type == signature.Folder:
 	case applied.Sig.Type == signature.Folder:
 		sig.FormerFolder = signature.FormerFolder{Set: true, Metadata: applied.Sig.Metadata}
 	default:
@@ -101,7 +101,7 @@ func (rc *recorder) countChange(r signature.Record, found signature.Inspection, 
 
 // mayAuthor reports whether versions may be made here.
 func (rc *recorder) mayAuthor() bool {
-	return !rc.cfg.ReceiveOnly && (len(rc.join) == 0 || withoutLearning)
+	return !rc.cfg.ReceiveOnly && len(rc.join) == 0
 }
 
 // mayRecord reports whether a local change may become a version now. If not, the change is
@@ -173,7 +173,7 @@ func restoreMetadata(sig, onDisk, applied signature.Signature) signature.Signatu
 // inspected after a write. A new file that reuses an inode number has another mtime. late reports
 // that the other name is only partly applied.
 func (rc *recorder) restoreFromOtherName(r signature.Record, sig signature.Signature, found signature.Inspection) (there signature.Signature, late, ok bool) {
-	if !sig.Linkable() || inodeOf(r.Stat) == inodeOf(found.Stat) || withoutAsElsewhere {
+	if !sig.Linkable() || inodeOf(r.Stat) == inodeOf(found.Stat) {
 		return sig, false, false
 	}
 	rc.links.sameInode(r.Path, found.Stat, func(q signature.Record) bool {
@@ -193,7 +193,7 @@ func (rc *recorder) intendedSig(r signature.Record, fx *Effects) (s signature.Si
 	s = appliedSig(r.Applied)
 	v := r.Applied.Version
 	behind = isPartlyApplied(v)
-	if r.Applied.Form != signature.Plain || !v.Sig.Exists() || withoutBases {
+	if r.Applied.Form != signature.Plain || !v.Sig.Exists() {
 		return s, behind
 	}
 	with := signature.Record{Path: r.Path, Versions: []signature.Version{v}}

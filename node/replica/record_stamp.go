@@ -23,16 +23,16 @@ const emptyBackdate = 2 * time.Second
 // stampOf returns the stamp for a change made at the given time. A new content takes its mtime if
 // that is earlier. The stamp is always above that of the applied version.
 func stampOf(r signature.Record, sig signature.Signature, at int64) int64 {
-	if sig.Exists() && !(r.OnDisk.Exists() && sig.SameContent(r.OnDisk)) && (sig.MTime < at || withoutCutStamps) {
+	if sig.Exists() && !(r.OnDisk.Exists() && sig.SameContent(r.OnDisk)) && sig.MTime < at {
 		at = sig.MTime
 	}
 	at -= backdateOf(sig)
 	applied := r.Applied.Version
 	switch {
 	case applied.Dot.IsZero() && applied.Stamp == 0:
-	case r.Applied.Form == signature.Plain && sig.Linkable() && sig.Bare() == applied.Sig.Bare() && !withoutLinkStamps:
+	case r.Applied.Form == signature.Plain && sig.Linkable() && sig.Bare() == applied.Sig.Bare():
 		at = applied.Stamp + 1
-	case at < applied.Stamp+stampStep && !withoutRaisedStamps:
+	case at < applied.Stamp+stampStep:
 		at = applied.Stamp + stampStep
 	}
 	return at
@@ -53,7 +53,7 @@ func (in *inspector) changedAt(now time.Time, s InspectResult) int64 {
 	if hinted, ok := in.hintedAt[s.Task.Path]; ok && s.Found.Sig.Type == signature.Absent {
 		at = max(at, min(hinted, s.Changed.Until))
 	}
-	if s.Changed.Until == 0 || withoutCTimes { // a clone of a changing file has no ctime
+	if s.Changed.Until == 0 { // a clone of a changing file has no ctime
 		return now.UnixNano()
 	}
 	return min(at, now.UnixNano())

@@ -24,7 +24,7 @@ func (us *unitSet) blocked(p signature.Path) (why string, blocked bool) {
 		why, _ = us.SplitWaits(name)
 		return why, why != ""
 	}
-	if us.splits[name] != nil && !withoutHold {
+	if us.splits[name] != nil {
 		why = us.splits[name].whyBlocked()
 	}
 	if why == "" && u.guarded() {

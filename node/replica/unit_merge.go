@@ -27,7 +27,7 @@ type unitMerge struct {
 
 // of returns the mode for p.
 func (t *unitMerge) of(p signature.Path) mergeMode {
-	if t.how == nil || withoutVoid {
+	if t.how == nil {
 		return merge
 	}
 	name, ok := t.c.cfg.Unit(p)
@@ -54,7 +54,7 @@ func (t *unitMerge) finish(fx *Effects) {
 	for _, name := range slices.Sorted(maps.Keys(t.whole)) {
 		theirs := t.whole[name]
 		for _, r := range t.c.recordsOf(name) {
-			if _, named := theirs[r.Path]; !named && !withoutWholeLine {
+			if _, named := theirs[r.Path]; !named {
 				theirs[r.Path] = nil
 			}
 		}
@@ -130,7 +130,7 @@ func (us *unitSet) makeRoom(s signature.UnitState, fx *Effects) bool {
 // again.
 func (u *splitUnit) mergeVerdict(now time.Time, v signature.Verdict) {
 	switch n := v.Compare(u.verdict); {
-	case n > 0 || n != 0 && withoutVerdictOrder:
+	case n > 0:
 		u.asked, u.why, u.since, u.verdict = false, "", now, v
 	case n == 0 && u.verdict.Branch.IsZero():
 		u.verdict.Branch = v.Branch
@@ -194,8 +194,8 @@ func (u *splitUnit) mergeSplit(now time.Time, s signature.Split) {
 	}
 	slices.SortFunc(u.split.Parties, func(a, b signature.Party) int { return a.Actor.Compare(b.Actor) })
 	u.split.Found = u.split.Found.Clone()
-	news := u.split.Found.Join(s.Found)
-	if caseOfSplit(u) != was || news && withoutSameCase {
+	u.split.Found.Join(s.Found)
+	if caseOfSplit(u) != was {
 		u.since, u.asked, u.why = now, false, ""
 	}
 }
@@ -216,9 +216,6 @@ func (us *unitSet) addStates(cs *signature.Changeset, known signature.VersionVec
 	for _, name := range slices.Sorted(maps.Keys(us.splits)) {
 		u := us.splits[name]
 		s := u.state()
-		if withoutTelling {
-			s.Split = signature.Split{}
-		}
 		if u.empty() || known.CoversAll(s.Dots()) && (s.Branch.IsZero() || !named[name] && cs.Whole == nil) {
 			continue
 		}

@@ -76,7 +76,7 @@ func (us *unitSet) appliesIn(u *splitUnit) bool {
 // never decide at once.
 func (c *Core) LeavesTo(name string, id signature.NodeID) bool {
 	u, self := c.units.splits[name], c.cfg.Self.Node
-	return u == nil || !c.recorder.mayAuthor() || !u.party(self) || u.party(id) && id.Compare(self) < 0 || withoutLeaving
+	return u == nil || !c.recorder.mayAuthor() || !u.party(self) || u.party(id) && id.Compare(self) < 0
 }
 
 // Decides reports whether this node is the one that decides a unit's split.
@@ -94,7 +94,7 @@ func (c *Core) Decider(name string) (first signature.NodeID) {
 	}
 	for id, p := range c.peers.connected {
 		theirs, ahead := u.party(id), id.Compare(first) < 0
-		if theirs != u.party(first) && !withoutParties {
+		if theirs != u.party(first) {
 			ahead = theirs
 		}
 		if !p.receiveOnly && (first.IsZero() || ahead) {
@@ -123,8 +123,8 @@ func (us *unitSet) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *
 		wake.by(due)
 		return
 	}
-	if winner, epoch, alone := u.lastHolder(); epoch > 0 && !withoutTerms {
-		if alone && !us.heardParties(u) && !withoutOtherSide { // another may have held it alone too
+	if winner, epoch, alone := u.lastHolder(); epoch > 0 {
+		if alone && !us.heardParties(u) { // another may have held it alone too
 			before := u.whyBlocked()
 			u.why = "the lease was claimed without a majority, and another side has not been heard since"
 			us.noticeBlocked(u, before, fx)
@@ -141,7 +141,7 @@ func (us *unitSet) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *
 // further parties, which makes the split another case.
 func (us *unitSet) heardAll() bool {
 	for _, p := range us.peers.connected {
-		if !us.known.CoversAll(p.knownAtStart) && !withoutHearing {
+		if !us.known.CoversAll(p.knownAtStart) {
 			return false
 		}
 	}
@@ -280,7 +280,7 @@ func (us *unitSet) voidInspections(u *splitUnit) { u.switchedAt = us.echo.nextGe
 
 // switchedAt returns the generation at which the unit of p last switched branches.
 func (us *unitSet) switchedAt(p signature.Path) uint64 {
-	if u := us.at(p); u != nil && !withoutTurning {
+	if u := us.at(p); u != nil {
 		return u.switchedAt
 	}
 	return 0

@@ -75,7 +75,7 @@ func (us *unitSet) termBegun(now time.Time, ev TermBegun, fx *Effects) {
 // late to be applied here, and the unit runs from this disk. A term that continues after a restart
 // is not new: it may be the one that lost.
 func (us *unitSet) joinOpenSplit(now time.Time, u *splitUnit, ev TermBegun, fx *Effects) {
-	if u == nil || ev.Alone || ev.Epoch <= u.verdict.Epoch || ev.Epoch < u.latestTerm() || withoutOverturning {
+	if u == nil || ev.Alone || ev.Epoch <= u.verdict.Epoch || ev.Epoch < u.latestTerm() {
 		return
 	}
 	if why, _ := us.SplitWaits(ev.Unit); why == "" {
@@ -90,7 +90,7 @@ func (us *unitSet) joinOpenSplit(now time.Time, u *splitUnit, ev TermBegun, fx *
 // later, they would mix with changes made without them.
 func (us *unitSet) splitFromPending(now time.Time, name string, fx *Effects) {
 	u := us.splits[name]
-	if u == nil || withoutUnlanded {
+	if u == nil {
 		return
 	}
 	authors := map[signature.Actor]bool{}
@@ -105,7 +105,7 @@ func (us *unitSet) splitFromPending(now time.Time, name string, fx *Effects) {
 
 // beginTerm notes the divergences of the start of a term.
 func (us *unitSet) beginTerm(name string, t term, fx *Effects) {
-	if us.noRoomFor(name) || withoutBeginning {
+	if us.noRoomFor(name) {
 		return
 	}
 	seq := us.newDot(fx).Seq
@@ -199,7 +199,7 @@ func (u *splitUnit) lastHolder() (last signature.NodeID, epoch uint64, alone boo
 // splitFromLaterTerm records a split if a change was just recorded in a term that another node has
 // ended. An inspection may find the change only after that node's changes have arrived.
 func (us *unitSet) splitFromLaterTerm(now time.Time, p signature.Path, fx *Effects) {
-	if len(us.leases) == 0 || withoutOverstaying {
+	if len(us.leases) == 0 {
 		return
 	}
 	name, in := us.cfg.Unit(p)
@@ -240,7 +240,7 @@ func (us *unitSet) splitFrom(now time.Time, u *splitUnit, match func(divergenceK
 // majority cannot be ordered and do not count.
 func (u *splitUnit) laterTerms(s signature.UnitState) (later []signature.Divergence) {
 	v := u.verdict
-	if v.Round == 0 || !v.Branch.IsZero() && u.branch == v.Branch && s.Branch == v.Branch || withoutOverturning {
+	if v.Round == 0 || !v.Branch.IsZero() && u.branch == v.Branch && s.Branch == v.Branch {
 		return nil
 	}
 	epoch := v.Epoch

@@ -67,7 +67,7 @@ func replaces(applied signature.Applied, w signature.Version) bool {
 	if applied.Form == signature.Implied && w.Sig.Exists() {
 		return false
 	}
-	same := applied.Version.Sig.SameContent(w.Sig) && !withoutLesser
+	same := applied.Version.Sig.SameContent(w.Sig)
 	return w.Dot == applied.Version.Dot || applied.Version == partlyApplied(w) || (same || subsumes(applied.Version, w)) && applied.Version.Compare(w) > 0
 }
 
@@ -93,7 +93,7 @@ func distinct(versions []signature.Version) []signature.Version {
 // subsumes reports whether w, the greater version, makes v needless: the contents are equal, and v
 // keeps no folder metadata that w lacks.
 func subsumes(w, v signature.Version) bool {
-	return !withoutEquals && w.Sig.SameContent(v.Sig) && (!v.Sig.FormerFolder.Set || v.Sig.FormerFolder == w.Sig.FormerFolder)
+	return w.Sig.SameContent(v.Sig) && (!v.Sig.FormerFolder.Set || v.Sig.FormerFolder == w.Sig.FormerFolder)
 }
 
 func hasDot(vs []signature.Version, d signature.Dot) bool {

@@ -21,7 +21,7 @@ type target struct {
 //
 // The second result is false if there is no version, no implied folder and nothing to remove.
 func (c *Core) targetOf(r signature.Record) (target, bool) {
-	if c.live[r.Path] == 0 || withoutImplied {
+	if c.live[r.Path] == 0 {
 		if len(r.Versions) == 0 {
 			if r.Applied.Form != signature.Plain && r.Applied.Form != signature.Implied || !r.OnDisk.Exists() {
 				return target{}, false
@@ -42,7 +42,7 @@ func (c *Core) targetOf(r signature.Record) (target, bool) {
 		t.Version = r.Versions[0]
 	}
 	for _, v := range r.Versions {
-		if v.Sig.FormerFolder.Set && !withoutImpliedFacts {
+		if v.Sig.FormerFolder.Set {
 			t.Version, t.Sig.Metadata = v, v.Sig.FormerFolder.Metadata
 			break
 		}
@@ -55,7 +55,7 @@ func isApplied(r signature.Record, t target) bool {
 	if t.Version.Dot.IsZero() && t.Sig.Type == signature.Absent {
 		return !r.OnDisk.Exists()
 	}
-	return (r.Applied.Form == t.Form || withoutForm && r.Applied.Form != signature.Nothing) && r.Applied.Version.Dot == t.Version.Dot
+	return r.Applied.Form == t.Form && r.Applied.Version.Dot == t.Version.Dot
 }
 
 // winnerApplied reports whether the winning version of r is on the disk.
@@ -108,7 +108,7 @@ func (c *Core) isRecordedFolder(p signature.Path) bool {
 // metadata any more. It must be recorded again, or no peer could learn its mode and owner. An
 // implied folder counts if it got its metadata from the version that replaced it.
 func (c *Core) lostMetadata(r signature.Record) bool {
-	hadMetadata := r.Applied.Form == signature.Plain || r.Applied.Form == signature.Implied && r.Applied.Version.Sig.FormerFolder.Set && !withoutImpliedAnew
+	hadMetadata := r.Applied.Form == signature.Plain || r.Applied.Form == signature.Implied && r.Applied.Version.Sig.FormerFolder.Set
 	if hasFolderMetadata(r.Versions) || c.live[r.Path] == 0 || !folderOnDisk(r) || !hadMetadata || c.cfg.ReceiveOnly {
 		return false
 	}

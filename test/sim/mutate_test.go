@@ -1,37 +1,15 @@
-//go:build mutate
-
 package sim
 
 import (
+	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/clsync/clsync/node/replica"
 )
-
-var shellMutations = []replica.Mutation{
-	{Name: "a cut is taken in whole, or not at all", Off: &without.wholeCuts},
-	{Name: "what was staged is hashed", Off: &without.hashes},
-	{Name: "a sender looks at its sources again", Off: &without.seal},
-	{Name: "the ledger is written before the apply", Off: &without.ledger},
-	{Name: "an apply compares and swaps", Off: &without.compare},
-	{Name: "a source on this disk is compared, too", Off: &without.sources},
-	{Name: "another file is not changed in place where it has other names", Off: &without.others},
-	{Name: "what is new replaces nothing", Off: &without.noReplace},
-	{Name: "what is displaced is stored before it goes", Off: &without.displaced},
-	{Name: "who goes on from another index is another actor", Off: &without.incarnation},
-	{Name: "what looks have found is durable before it is told", Off: &without.harden},
-	{Name: "what is to be kept is copied before others write to it", Off: &without.copies},
-	{Name: "our hand sets a folder's time back", Off: &without.folderTimes},
-	{Name: "what stands frozen goes on only as it was", Off: &without.goneOn},
-	{Name: "a point is announced only once all of it is listed", Off: &without.listing},
-	{Name: "the contents of a point that lands outlive a crash", Off: &without.restaging},
-}
 
 // A row of the table in README.md: the rule breaks within so many histories that have
 // any of some faults, or by so many schedules of a story, or in a test of the core.
@@ -59,51 +37,162 @@ func table(t *testing.T) (rows []row) {
 	return rows
 }
 
-// TestMutations leaves out one rule after the other, and sees what README.md says it
-// breaks. Each rule has a row there.
-func TestMutations(t *testing.T) {
-	coreTests = filepath.Join(t.TempDir(), "core.test")
-	if out, err := exec.Command("go", "test", "-c", "-tags", "mutate", "-o", coreTests, core).CombinedOutput(); err != nil {
-		t.Fatalf("build the tests of the core: %v\n%s", err, out)
+const (
+	core = "../../node/replica"
+	// ruleVariable names the rule that a process of the mutated build runs without.
+	ruleVariable = "CLSYNC_TEST_WITHOUT"
+	// brokenPrefix begins the line in which TestWithoutRule says what broke.
+	brokenPrefix = "broken: "
+)
+
+// mutatedCore returns the source files of the core with all mutations applied, by absolute path.
+func mutatedCore(t *testing.T) map[string]string {
+	t.Helper()
+	dir, err := filepath.Abs(core)
+	if err != nil {
+		t.Fatal(err)
 	}
-	rows := map[string]row{}
-	for _, r := range table(t) {
-		if _, twice := rows[r.rule]; twice {
-			t.Errorf("README.md says twice what breaks without: %s", r.rule)
+	names, _ := filepath.Glob(filepath.Join(dir, "*.go"))
+	files := map[string]string{}
+	for _, name := range names {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
 		}
-		rows[r.rule] = r
+		if !strings.HasSuffix(name, "_test.go") {
+			files[name] = string(text)
+		}
 	}
-	for _, m := range append(replica.Mutations, shellMutations...) {
-		r, ok := rows[m.Name]
-		if !ok {
-			t.Errorf("README.md does not say what breaks without: %s", m.Name)
+	switches := "package replica\n\nimport \"os\"\n\n"
+	for i, m := range coreMutations {
+		off := fmt.Sprint("off", i)
+		switches += fmt.Sprintf("var %s = os.Getenv(%q) == %q\n", off, ruleVariable, m.rule)
+		replacement, n := strings.NewReplacer("OFF", off, "$0", m.snippet).Replace(m.replacement), 0
+		for name, text := range files {
+			n += strings.Count(text, m.snippet)
+			files[name] = strings.ReplaceAll(text, m.snippet, replacement)
+		}
+		if n != 1 {
+			t.Errorf("rule %q: its snippet occurs %d times in node/replica, want once; update mutate_table_test.go:\n%s", m.rule, n, m.snippet)
+		}
+	}
+	if t.Failed() {
+		t.FailNow()
+	}
+	files[filepath.Join(dir, "mutation_switches.go")] = switches
+	return files
+}
+
+// TestSnippetsMatch checks the table against the core's source without building anything.
+func TestSnippetsMatch(t *testing.T) { mutatedCore(t) }
+
+// A mutatedBuild is a folder with the test programs of this package and of the mutated core.
+type mutatedBuild string
+
+func buildMutated(t *testing.T) mutatedBuild {
+	t.Helper()
+	dir := t.TempDir()
+	write := func(name string, text []byte) string {
+		name = filepath.Join(dir, name)
+		if err := os.WriteFile(name, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return name
+	}
+	replace := map[string]string{}
+	for name, text := range mutatedCore(t) {
+		replace[name] = write(filepath.Base(name), []byte(text))
+	}
+	overlay, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay", write("overlay.json", overlay), "-o", dir, ".", core).CombinedOutput(); err != nil {
+		t.Fatalf("build with the replacements of mutate_table_test.go: %v\n%s", err, out)
+	}
+	return mutatedBuild(dir)
+}
+
+// run runs one test of a package without a rule, or with all rules if that is empty.
+func (b mutatedBuild) run(pkg, test, rule string, args ...string) (string, error) {
+	cmd := exec.Command(filepath.Join(string(b), filepath.Base(pkg)+".test"), append(args, "-test.timeout=10m", "-test.run=^"+test+"$")...)
+	cmd.Dir, cmd.Env = pkg, append(os.Environ(), ruleVariable+"="+rule)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// breaks says in few words what breaks without the rule of a row, or nothing.
+func (b mutatedBuild) breaks(t *testing.T, r row) string {
+	t.Helper()
+	if strings.HasPrefix(r.with, "Test") {
+		if out, err := b.run(core, r.with, r.rule); err != nil && strings.Contains(out, "--- FAIL: "+r.with) {
+			return r.with
+		}
+		return ""
+	}
+	out, err := b.run("../sim", "TestWithoutRule", r.rule)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	_, what, _ := strings.Cut(out, brokenPrefix)
+	what, _, _ = strings.Cut(what, "\n")
+	return what
+}
+
+// TestMutations takes out one rule after the other, and checks that it breaks what README.md says.
+// Each rule has a row there.
+func TestMutations(t *testing.T) {
+	build := buildMutated(t)
+	if out, err := build.run("../sim", "TestDigests", "", "-sim.digests=16"); err != nil {
+		t.Fatalf("the replacements break histories although no rule is taken out: %v\n%s", err, out)
+	}
+	untried := map[string]bool{}
+	for _, m := range coreMutations {
+		untried[m.rule] = true
+	}
+	for rule := range shellRules {
+		untried[rule] = true
+	}
+	for _, r := range table(t) {
+		if !untried[r.rule] {
+			t.Errorf("README.md has a rule twice, or one that does not exist: %s", r.rule)
 			continue
 		}
-		delete(rows, m.Name)
-		t.Run(m.Name, func(t *testing.T) {
-			start := time.Now()
-			*m.Off = true
-			what := r.breaks(t)
-			*m.Off = false
+		delete(untried, r.rule)
+		t.Run(r.rule, func(t *testing.T) {
+			what := build.breaks(t, r)
 			if what == "" {
-				t.Errorf("nothing breaks without: %s", m.Name)
+				t.Errorf("nothing breaks without: %s", r.rule)
 			}
-			t.Logf("%s (%v)", what, time.Since(start).Round(time.Millisecond))
+			t.Log(what)
 		})
 	}
-	for rule := range rows {
-		t.Errorf("README.md tells of a rule that is not there: %s", rule)
+	for rule := range untried {
+		t.Errorf("README.md does not say what breaks without: %s", rule)
 	}
 }
 
-// breaks says what does, in few words; nothing if all is well.
-func (r row) breaks(t *testing.T) string {
+// TestWithoutRule is the part of TestMutations that runs in the mutated build.
+func TestWithoutRule(t *testing.T) {
+	rule := os.Getenv(ruleVariable)
+	if rule == "" {
+		t.Skip("run by TestMutations")
+	}
+	if off := shellRules[rule]; off != nil {
+		*off = true
+	}
+	for _, r := range table(t) {
+		if r.rule == rule {
+			fmt.Println(brokenPrefix + r.play(t))
+		}
+	}
+}
+
+// play plays the story or the histories of a row, and says what fails, or nothing.
+func (r row) play(t *testing.T) string {
 	t.Helper()
-	switch {
-	case strings.HasSuffix(r.with, ".txt"):
+	if strings.HasSuffix(r.with, ".txt") {
 		return brokenStory(t, r.with, r.within)
-	case strings.HasPrefix(r.with, "Test"):
-		return brokenTest(t, r)
 	}
 	among := clean
 	if r.with == "units" || r.with == "leases" {
@@ -147,19 +236,3 @@ func brokenStory(t *testing.T, file string, within uint64) string {
 	}
 	return ""
 }
-
-// brokenTest says whether a test of the core fails without the rule.
-func brokenTest(t *testing.T, r row) string {
-	t.Helper()
-	cmd := exec.Command(coreTests, "-test.run", "^"+r.with+"$")
-	cmd.Dir, cmd.Env = core, append(os.Environ(), "CLSYNC_TEST_WITHOUT="+r.rule)
-	if out, err := cmd.CombinedOutput(); err != nil && strings.Contains(string(out), "--- FAIL: "+r.with) {
-		return r.with
-	}
-	return ""
-}
-
-const core = "../../node/replica"
-
-// coreTests is the program of its tests, built once for all rules.
-var coreTests string
