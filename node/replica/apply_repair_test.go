@@ -8,9 +8,8 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// A content that a disk has changed by itself is fetched again, for all names of the
-// file, and replaces what stands there, which is kept; no version is made. What has
-// changed since it was read is left alone.
+// A corrupt content is fetched again for all names of the file, and kept when it is replaced. No
+// version is made. A file that changed since it was read is left alone.
 func TestSpoilt(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, index.NewMemory(), Start{})

@@ -9,9 +9,9 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A node is killed as it is about to delete f, and no look has told yet whether it has. Then b
-// comes with that content: were f moved there, it would be missing without an apply of its own,
-// and be taken for deleted by a user once something else is listed there (seed 9951176573643592311).
+// A node is killed as it is about to delete f, which is not inspected yet. Then b arrives with that
+// content. If f were moved there, it would vanish without an apply of its own, and pass for a
+// user's deletion once it has another version (seed 9951176573643592311).
 func TestNoMoveFromWhereACrashCutShort_I3(t *testing.T) {
 	b := newBench(t)
 	one := othersVersion(1, file("one", 0o644))

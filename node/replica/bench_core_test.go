@@ -9,8 +9,7 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// A bench is a core with an index and a disk: what looks find there, which the test
-// changes as a user or an apply would.
+// A bench is a core with an index and a disk, which the test changes as a user or an apply would.
 type bench struct {
 	*Core
 	t       *testing.T
@@ -21,11 +20,11 @@ type bench struct {
 	apply   []ApplyTask                               // asked for last
 	asked   []StoreTask
 	fetch   *FetchTask              // asked for last
-	told    signature.VersionVector // landed, as peers were told last
+	told    signature.VersionVector // applied, as peers were told last
 	scans   []signature.Path
-	adrift  signature.Mismatch // of the next life
+	adrift  signature.Mismatch // for the next restart
 	unseen  bool               // its index tells nothing of its disk
-	changed Span               // what looks find
+	changed Span               // what inspections find
 }
 
 func newBench(t *testing.T) *bench {
@@ -34,7 +33,7 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-// restart begins a life from what is durable: all of it was.
+// restart makes a new core from the state, all of which is durable.
 func (b *bench) restart() {
 	start := Start{Journal: nil, Known: signature.VersionVector{}, Mismatch: b.adrift, Unscanned: b.unseen}
 	if b.Core != nil {
@@ -48,7 +47,7 @@ func (b *bench) restart() {
 	b.step(PeerUp{ID: other.Node, Known: signature.VersionVector{}, Applied: signature.VersionVector{}})
 }
 
-// step plays an event, and every look that is asked for after it.
+// step plays an event, and every inspection that is asked for after it.
 func (b *bench) step(ev Event) {
 	b.t.Helper()
 	for range 100 {
@@ -103,7 +102,7 @@ func (b *bench) wait(d time.Duration) {
 	}
 }
 
-// put lets something stand at a path.
+// put puts something on the disk.
 func (b *bench) put(p signature.Path, s signature.Signature, ino uint64, links uint32) {
 	b.disk[p] = signature.Inspection{Sig: s, Stat: signature.Stat{Ino: ino, CTime: b.now.UnixNano(), Links: links}}
 }

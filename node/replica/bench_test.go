@@ -27,8 +27,8 @@ func benchVersion(seq int, kind signature.Type) signature.Version {
 	return v
 }
 
-// benchTree fills an index with n files in folders, all held, and returns the cut
-// that deletes all of them and creates as many others.
+// benchTree fills an index with n applied files in folders, and returns the changeset that deletes
+// them all and creates as many others.
 func benchTree(store *index.Store, n int) (cs signature.Changeset) {
 	seq := 0
 	list := func(p signature.Path, kind signature.Type) {
@@ -86,7 +86,7 @@ func perfect(fx Effects, now time.Time, ino *uint64) (events []Event) {
 	return events
 }
 
-// benchmarkCut takes in a cut of n creates and n deletes and lets it land.
+// benchmarkChangeset merges and applies n creations and n deletions.
 func benchmarkChangeset(b *testing.B, n int) {
 	for b.Loop() {
 		b.StopTimer()

@@ -9,7 +9,7 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// A follower is a core that lands at once whatever it may, of one peer's symlinks.
+// A follower is a core that applies one peer's symlinks as soon as it may.
 type follower struct {
 	t     *testing.T
 	now   time.Time
@@ -40,7 +40,7 @@ func (f *follower) restart(rule BrakeRule) {
 	f.start(rule, Start{Seq: f.core.Seq(), Known: f.core.Known(), Brake: f.core.Brake()})
 }
 
-// step takes in an event and lands what the core asks for, until it asks for nothing.
+// step plays an event and applies what the core asks for, until it asks for nothing.
 func (f *follower) step(ev Event) {
 	for ev != nil {
 		fx := f.core.Step(f.now, ev)
@@ -68,7 +68,7 @@ func (f *follower) wait(d time.Duration) {
 	}
 }
 
-// cut sends one cut with all these paths: there with that target, or gone for "".
+// receive plays one changeset with these paths: links to that target, or deleted for "".
 func (f *follower) receive(change func(put func(p, target string))) {
 	var cs signature.Changeset
 	change(func(p, target string) {
@@ -146,7 +146,7 @@ func (f *follower) onDisk() (n int) {
 	return n
 }
 
-// want checks how many paths are shown, and how many deletions are held back.
+// want checks how many paths are on the disk, and how many deletions are braked.
 func (f *follower) want(onDisk, braked int) {
 	f.t.Helper()
 	if got := f.onDisk(); got != onDisk || f.core.Braked().Paths != braked {
@@ -435,8 +435,8 @@ func TestBrake_I6(t *testing.T) {
 	}
 }
 
-// A whole tree's deletion that comes bit by bit is held from a quarter of the rule on, not
-// only when all that the rule lets go has landed; one that stays below goes on by itself.
+// The deletion of a whole tree that arrives piece by piece waits from a quarter of the rule on, not
+// only once the limit is applied. One that stays below the rule goes on by itself.
 func TestBrakeHoldsWhatComesBitByBit_I6(t *testing.T) {
 	rule := BrakeRule{Percent: 50, Paths: 100}
 	f := newFollower(t, rule)

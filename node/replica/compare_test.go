@@ -34,7 +34,7 @@ func duoVersion(d signature.Dot, text string) signature.Version {
 	return signature.Version{Dot: d, Sig: s, Stamp: int64(d.Seq)}
 }
 
-// side makes one of the cores over what it lists. Its disk shows nothing.
+// side makes one of the cores with these versions and an empty disk.
 func (d *duo) side(i int, a signature.Actor, k signature.VersionVector, versions map[signature.Path]signature.Version) {
 	d.ix[i] = index.NewMemory()
 	for p, v := range versions {
@@ -52,7 +52,7 @@ func (d *duo) up() {
 	d.run()
 }
 
-// step takes in an event, and then all that comes of it, in order.
+// step plays an event, and then all that comes of it, in order.
 func (d *duo) step(i int, ev Event) {
 	d.send(i, ev)
 	d.run()
@@ -116,15 +116,15 @@ func (d *duo) wantSame(p signature.Path, want signature.Dot) {
 	}
 }
 
-// What a bug kept from a peer reaches it by comparison, and nothing but the leaves
-// that differ is listed whole.
+// What a bug kept from a peer reaches it by comparison, and only the differing leaves are sent
+// whole.
 func TestComparisonFindsWhatWasNotSent(t *testing.T) {
 	dot := func(seq uint64) signature.Dot { return signature.Dot{Actor: duoA, Seq: seq} }
 	d := &duo{t: t, now: epoch}
 	same := duoVersion(dot(1), "same")
 	d.side(0, duoA, signature.VersionVector{duoA: 3}, map[signature.Path]signature.Version{"same": same, "p": duoVersion(dot(3), "new")})
 	d.side(1, duoB, signature.VersionVector{duoA: 2}, map[signature.Path]signature.Version{"same": same, "p": duoVersion(dot(2), "old")})
-	// A is told of more than B knows, so that it sends no cut.
+	// A is told of more than B knows, so that it sends no changeset.
 	d.step(0, PeerUp{ID: duoB.Node, Known: signature.VersionVector{duoA: 3}})
 	d.step(0, HeadIn{ID: duoB.Node, Known: signature.VersionVector{duoA: 2}, Digest: d.core[1].Digest()})
 	d.step(1, PeerUp{ID: duoA.Node, Known: signature.VersionVector{duoA: 3}, Digest: d.core[0].Digest()})
@@ -154,7 +154,7 @@ func TestComparisonEveryFewMinutes(t *testing.T) {
 	if n := d.core[0].Counters().Comparisons + d.core[1].Counters().Comparisons; n != 0 {
 		t.Errorf("%d comparisons of two that agree", n)
 	}
-	// B says that it knows less, and takes no cut.
+	// B says that it knows less, and takes no changeset.
 	d.core[0].Step(d.now, HeadIn{ID: duoB.Node, Digest: signature.Sum{1}})
 	d.tick(compareEvery - time.Second)
 	if n := d.core[0].Counters().Comparisons; n != 0 {
@@ -166,8 +166,8 @@ func TestComparisonEveryFewMinutes(t *testing.T) {
 	}
 }
 
-// Equal knowledge with different listings is a clone, a rollback or a bug. Neither
-// side takes over the other's, nothing is dropped, both say so; a change ends it.
+// Equal version vectors with different versions mean a clone, a rollback or a bug. Nothing is
+// merged or dropped, and both sides say so; a change ends it.
 func TestEqualKnowledgeDifferentListings_I2_I11(t *testing.T) {
 	dot := func(seq uint64) signature.Dot { return signature.Dot{Actor: duoA, Seq: seq} }
 	d := &duo{t: t, now: epoch}
@@ -213,9 +213,9 @@ func TestEqualKnowledgeDifferentListings_I2_I11(t *testing.T) {
 	}
 }
 
-// A peer's sums arrive while a cut to it is under way, and then a third node's cut makes
-// our floor grow: the peer is compared anew and gets its cut, whether the one under way
-// was taken in or not.
+// A peer's sums arrive while a changeset to it is in flight, and then a third node makes our pruned
+// vector grow. The peer is compared again and gets its changeset, whether or not it merged the
+// first.
 func TestFloorGrowsDuringComparison_I1(t *testing.T) {
 	for _, taken := range []bool{true, false} {
 		ix := index.NewMemory()
@@ -256,7 +256,7 @@ func TestFloorGrowsDuringComparison_I1(t *testing.T) {
 	}
 }
 
-// The same where whole leaves are under way, and are not taken in.
+// The same where whole leaves are in flight and are not merged.
 func TestFloorGrowsDuringWholeCut_I1(t *testing.T) {
 	ix := index.NewMemory()
 	v := duoVersion(signature.Dot{Actor: duoA, Seq: 1}, "x")

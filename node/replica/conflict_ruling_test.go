@@ -101,7 +101,7 @@ func TestContentMeetsNoRightsOfAnother(t *testing.T) {
 	}
 }
 
-// A copy that a newcomer has brought takes the facts of what is listed, and is no version.
+// A newcomer's copy takes the metadata of the winning version, and is no version itself.
 func TestNewcomerFollows(t *testing.T) {
 	began := func(s int64) signature.Actor {
 		return signature.Actor{Node: signature.NodeID{1}, Incarnation: signature.NewIncarnation(epoch.Add(time.Duration(s)*time.Second), 5)}
@@ -195,8 +195,8 @@ func TestNoVerdictWithoutItsContent(t *testing.T) {
 	}
 }
 
-// A node that has landed all that a path lists shows the first: what it makes then is not made
-// from another, whose content it never had.
+// A node that has applied a path with siblings has the winning version. Its next change is not made
+// from a sibling, whose content it never had.
 func TestWhatIsNotShownFirstIsNoBase(t *testing.T) {
 	b := newBench(t)
 	one := file("one", 0o644)
@@ -209,7 +209,7 @@ func TestWhatIsNotShownFirstIsNoBase(t *testing.T) {
 	b.receive(1, map[signature.Path]signature.Version{"f": theirs})
 	both := signature.VersionVector{other: 1, mine.Dot.Actor: mine.Dot.Seq}
 	b.step(HeadIn{ID: other.Node, Known: both, Applied: both})
-	b.put("f", but(one, func(s *signature.Signature) { s.MTime++ }), 7, 1) // before theirs lands here
+	b.put("f", but(one, func(s *signature.Signature) { s.MTime++ }), 7, 1) // before theirs is applied here
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	edited := othersVersion(2, file("three", 0o644))
 	edited.Stamp = theirs.Stamp + 1

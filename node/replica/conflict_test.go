@@ -11,8 +11,7 @@ func symlink(to string) signature.Signature {
 	return signature.Signature{Type: signature.Symlink, Metadata: signature.Metadata{MTime: epoch.UnixNano()}, Target: to}
 }
 
-// A verdict says what the version it chose has said, and no more: an edit of that
-// version, made while the verdict was, is shown before it.
+// A verdict says no more than the version it chose: a concurrent edit of that version wins over it.
 func TestVerdictCarriesTheStampOfTheChosen(t *testing.T) {
 	b := newBench(t)
 	b.put("f", symlink("mine"), 7, 1)
@@ -43,8 +42,8 @@ func TestVerdictCarriesTheStampOfTheChosen(t *testing.T) {
 	}
 }
 
-// A file that is shown first but for its children is shown as a folder: its content is
-// a loser's, and is kept before the verdict.
+// If children imply a folder where a file would win, the file's content is a loser's, and is kept
+// before the verdict.
 func TestFileBesideItsChildrenIsKept(t *testing.T) {
 	b := newBench(t)
 	loser, link, child := othersVersion(3, file("loser", 0o644)), othersVersion(2, symlink("x")), othersVersion(1, symlink("y"))
@@ -104,8 +103,8 @@ func TestFolderShakenByACrash(t *testing.T) {
 	}
 }
 
-// The same of a folder that was made, or was to get other facts, in the apply that the
-// crash cut short (seed 3000004107).
+// The same for a folder that the interrupted apply made, or whose metadata it was to set (seed
+// 3000004107).
 func TestFolderMadeBeforeACrash(t *testing.T) {
 	folder := func(mode uint32, mtime int64) signature.Signature {
 		return signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: mode, MTime: mtime}}
@@ -151,10 +150,10 @@ func TestFileInPlaceOfItsFolder(t *testing.T) {
 	}
 }
 
-// A user puts a folder in a file's place, as others have. Before a look tells of it, theirs is
-// to be applied, and the node is killed. Only its time tells the user's folder from one that the
-// apply has made: so does the conflict store, which does not have the file. A conflict with that
-// could never be decided, for its content is nowhere (seed 16052437589847786730).
+// A user replaces a file by a folder, as a peer has. Before it is inspected, the peer's folder is
+// to be applied, and the node is killed. Besides its time, only the conflict store tells the user's
+// folder from ours: it lacks the file. A conflict with that file could never be decided, since its
+// content is missing (seed 16052437589847786730).
 func TestFolderMadeBeforeTheFileCouldBeKept(t *testing.T) {
 	for _, byUser := range []bool{true, false} {
 		b := newBench(t)

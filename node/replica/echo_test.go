@@ -10,9 +10,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Facts that are set in place through one name show under the other, too. If that one's
-// own apply has failed and another version has come for it meanwhile, what it shows is
-// no user's change (seed 722778), also when a crash comes in between.
+// Metadata set in place through one name changes the other too. If that name's own apply failed and
+// it has another version by now, this is still no user's change (seed 722778), even across a crash.
 func TestAmendShowsUnderAnotherName(t *testing.T) {
 	for _, crash := range []bool{false, true} {
 		b, group := linkedPair(t)
@@ -39,9 +38,9 @@ func TestAmendShowsUnderAnotherName(t *testing.T) {
 	}
 }
 
-// An apply has linked b with a when the node is killed. Before a look has told so, new facts
-// come for a: set in place they would show at b as well, and if another version has come
-// for b meanwhile, would be taken for a user's there (seed 322803027).
+// An apply has linked b with a when the node is killed. Before that is inspected, new metadata
+// arrives for a. Set in place it would change b too, and pass for a user's change if b has another
+// version by then (seed 322803027).
 func TestAmendBesideAnUntoldLink_I3(t *testing.T) {
 	b := newBench(t)
 	one := othersVersion(1, file("one", 0o644))
@@ -87,8 +86,8 @@ func TestAmendOfTwoNamesFailsAtOne(t *testing.T) {
 	b.made(0, "after the apply")
 }
 
-// A user links b with a while our hand sets new facts of a: b shows first the old ones, then
-// the new ones. The link is the only thing that a user did (seed 6351903161477612859).
+// A user links b with a while we set new metadata on a, so b has first the old and then the new.
+// The link is the user's only change (seed 6351903161477612859).
 func TestLinkedWhileAmended_I3(t *testing.T) {
 	b := newBench(t)
 	one := othersVersion(1, file("one", 0o644))
@@ -114,8 +113,7 @@ func TestLinkedWhileAmended_I3(t *testing.T) {
 	}
 }
 
-// A path that is applied again in the very step in which it is cleared stays in the
-// ledger (seed 1200054898).
+// A path that is applied again in the step that clears it stays in the journal (seed 1200054898).
 func TestClearedAndEnteredAtOnce(t *testing.T) {
 	b := newBench(t)
 	link := func(seq uint64, to string) map[signature.Path]signature.Version {
@@ -138,9 +136,9 @@ func TestClearedAndEnteredAtOnce(t *testing.T) {
 	b.made(0, "after the crash")
 }
 
-// An apply puts a version in place whose author's clock is ahead, and the node is killed. A
-// user who changes or removes that before anybody has looked has replaced it, though nothing
-// tells that from a change of what stood there before: the version must not win, nor be lost.
+// We apply a version whose author's clock is ahead, and the node is killed. A user who changes or
+// removes it before any inspection has replaced it, although that looks like a change of the
+// previous file. The version must neither win nor be lost.
 func TestChangedAfterACrash_I5_I2(t *testing.T) {
 	link := func(to string) signature.Signature { return signature.Signature{Type: signature.Symlink, Target: to} }
 	for _, deleted := range []bool{false, true} {
@@ -162,7 +160,7 @@ func TestChangedAfterACrash_I5_I2(t *testing.T) {
 		}
 		b.restart()
 		b.wait(time.Second)
-		for len(b.apply) > 0 { // on what stood there before
+		for len(b.apply) > 0 { // on the previous file
 			b.did(Moved)
 			b.wait(time.Second)
 		}
@@ -279,7 +277,7 @@ func TestNotElectedAnyMore(t *testing.T) {
 	}
 }
 
-// What a crash cut short before it began is done then.
+// An apply that a crash prevented is done after the restart.
 func TestCutShortBeforeItBegan(t *testing.T) {
 	b := newBench(t)
 	link := signature.Signature{Type: signature.Symlink, Target: "one"}
@@ -301,9 +299,8 @@ func TestCutShortBeforeItBegan(t *testing.T) {
 	}
 }
 
-// What a user did passes for a part of an apply that was cut short. Where the user takes it back,
-// that is a change, and no echo of ours, though the file is then as the version held says
-// (seed 1922096568406959021).
+// A user's change passes for part of an interrupted apply. If the user reverts it, that is a change
+// and no echo, although the file then equals the applied version (seed 1922096568406959021).
 func TestTakenBackIsNoEcho_I3(t *testing.T) {
 	b := newBench(t)
 	one := othersVersion(1, file("one", 0o644))
@@ -349,7 +346,7 @@ func TestFolderOfWhatNeverBegan(t *testing.T) {
 // A folder that is to go with all that is in it is still there after a crash, and its
 // time was moved by what went: that is no user's change, and it must not come back.
 func TestFolderCutShortWhileItWasEmptied(t *testing.T) {
-	for _, amend := range []bool{false, true} { // its facts were to be set, not it to go
+	for _, amend := range []bool{false, true} { // its metadata was to be set; it was not to be removed
 		b := newBench(t)
 		folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
 		b.put("d", folder, 7, 1)
@@ -390,8 +387,8 @@ func TestFolderCutShortWhileItWasEmptied(t *testing.T) {
 	}
 }
 
-// What landed before a crash, and was found to have after it, is told: a peer would wait
-// for it for ever.
+// What was applied before a crash and recognised after it is reported, or a peer would wait for
+// ever.
 func TestLandedBeforeACrashIsTold(t *testing.T) {
 	b := newBench(t)
 	link := signature.Signature{Type: signature.Symlink, Target: "x"}
@@ -426,7 +423,7 @@ func TestMadeBeforeACrashAndNotLinked(t *testing.T) {
 	}
 }
 
-// Nothing is minted beneath a folder that could not be looked at.
+// Nothing is recorded beneath a folder that could not be inspected.
 func TestNothingBeneathWhatCannotBeRead(t *testing.T) {
 	b := newBench(t)
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o700, MTime: 1}}
@@ -450,8 +447,7 @@ func TestNothingBeneathWhatCannotBeRead(t *testing.T) {
 	}
 }
 
-// What is held beneath a folder of which nothing is known goes with it (seed
-// 1795353499300842136).
+// What is applied beneath an unknown folder goes with it (seed 1795353499300842136).
 func TestHeldBeneathWhatWasNeverShown(t *testing.T) {
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
 	for _, is := range []string{"a file", "gone"} { // and cannot be made
@@ -473,8 +469,8 @@ func TestHeldBeneathWhatWasNeverShown(t *testing.T) {
 	}
 }
 
-// A folder that was removed with all that was in it and made anew, before anybody looked
-// at what was in it, is scanned (seed 8000015582): also where it got the same inode.
+// A folder that was removed and recreated before its children were inspected is scanned, even if it
+// got the same inode (seed 8000015582).
 func TestFolderMadeAnew(t *testing.T) {
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
 	for _, tt := range []struct {
@@ -501,9 +497,9 @@ func TestFolderMadeAnew(t *testing.T) {
 	}
 }
 
-// A user makes a folder anew before others' facts are applied to it: an apply goes by a
-// folder's facts, and nothing else tells that what was in the old one has gone
-// (seed 13843082535075735270).
+// A user recreates a folder before a peer's metadata is applied to it. An apply compares only a
+// folder's metadata, and nothing else tells that the old children are gone (seed
+// 13843082535075735270).
 func TestFolderMadeAnewBeforeAnApply_I1(t *testing.T) {
 	b := newBench(t)
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}

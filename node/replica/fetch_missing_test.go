@@ -35,12 +35,12 @@ func (b *bench) refuses(d time.Duration) {
 	}
 }
 
-// A content that was lost with its author's disk is waited for until a person says that it is
-// gone for good: then what stands here takes its place, and a conflict over it can be decided.
+// A content that was lost with its author's disk is waited for until an operator gives it up. Then
+// what is on this disk takes its place, and a conflict over it can be decided.
 func TestMissingContent_I1(t *testing.T) {
 	old, lost := file("old", 0o644), file("lost", 0o644)
 	for name, tt := range map[string]struct {
-		here   *signature.Signature // what stands there
+		here   *signature.Signature // what is on the disk
 		listed []signature.Version  // beside the lost one
 		loses  bool                 // the lost one is older than what was made here at the same time
 		want   signature.Signature
@@ -100,9 +100,8 @@ func TestMissingContent_I1(t *testing.T) {
 	}
 }
 
-// Two names of one file on a disk that was put back hold no version that tells with what they
-// are linked: what takes the place of their missing contents does. Simulated with seed
-// 16299810095894849528.
+// Two links on a rolled-back disk have no applied version that names their group. The versions that
+// replace their missing contents do. Simulated with seed 16299810095894849528.
 func TestMissingContentOfLinks(t *testing.T) {
 	b := newBench(t)
 	lost := othersVersion(1, file("lost", 0o644))
@@ -115,7 +114,7 @@ func TestMissingContentOfLinks(t *testing.T) {
 	b.adrift = signature.Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
 	b.restart()
 	b.scanned()
-	b.fetch = nil // that of the life before
+	b.fetch = nil // from before the restart
 	b.receive(2, versions)
 	b.refuses(2 * time.Minute)
 	b.step(Accept{Paths: []signature.Path{"f", "g"}})
@@ -125,9 +124,8 @@ func TestMissingContentOfLinks(t *testing.T) {
 	}
 }
 
-// Who comes back with what the others have gone on without keeps it, and so does one that has
-// another older state: also where a version that was made at the same time stands beside, and
-// where there was a verdict over both.
+// A node that returns with a content that was given up keeps it, and so does one with another older
+// state: also if there is a sibling, or a verdict over both.
 func TestAcceptedElsewhereIsKept_I2(t *testing.T) {
 	accepted := othersVersion(1, signature.Signature{Type: signature.Absent})
 	accepted.Case = signature.Overriding
@@ -152,8 +150,8 @@ func TestAcceptedElsewhereIsKept_I2(t *testing.T) {
 	}
 }
 
-// The tombstone by which the others have forgone a content may be gone when its node has the tree
-// again. What they had landed before is deleted like anything else.
+// The tombstone that gave up a content may be pruned before its node has the tree again. What the
+// others had applied before is deleted like anything else.
 func TestForgoneBelowTheFloorIsKept_I2(t *testing.T) {
 	for _, applied := range []bool{false, true} {
 		b := newBench(t)
@@ -199,8 +197,8 @@ func TestFailedIsNotMissing(t *testing.T) {
 	}
 }
 
-// What may be coming just now is not missing: it is being sent, or its author has listed it anew.
-// And a node that is connected to nobody goes on without it only if it is told that nobody has it.
+// A content that is being sent, or that its author has recorded again, is not missing. A node
+// without peers gives it up only if it is told that nobody has it.
 func TestMissingMayCome_I1(t *testing.T) {
 	for name, tt := range map[string]struct {
 		then func(b *bench)

@@ -11,7 +11,7 @@ import (
 	"github.com/clsync/clsync/signature/rules"
 )
 
-// What a pattern says may hang on whether a folder stands there, which no hint tells.
+// A pattern may depend on whether a path is a folder, which no hint tells.
 func TestPatternsForFolders(t *testing.T) {
 	folder, link := signature.Signature{Type: signature.Folder}, signature.Signature{Type: signature.Symlink, Target: "x"}
 	type disk map[signature.Path]signature.Signature
@@ -84,8 +84,8 @@ func TestPatternsForFolders(t *testing.T) {
 	}
 }
 
-// What is left out is each node's own. Where it was removed meanwhile, that is no deletion:
-// it is merged as at the first start.
+// An ignored path is each node's own. Removing it meanwhile is no deletion: it is merged as at the
+// first start.
 func TestNoLongerIgnored_I2(t *testing.T) {
 	link := signature.Signature{Type: signature.Symlink, Target: "x"}
 	for _, restart := range []bool{false, true} {

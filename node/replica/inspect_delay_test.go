@@ -69,8 +69,8 @@ func TestTruncatedFileIsNoChangeYet_I2(t *testing.T) {
 	about("frozen", b.saved("p", ""), 0)
 }
 
-// Where an empty file takes the place of one with content, that is kept, unless it was rotated
-// away: then it is not emptied before it stands under its other name.
+// A content that an empty file replaces is kept, unless it was rotated: then the file is not
+// emptied before its other name exists.
 func TestEmptiedContentIsKept_I2(t *testing.T) {
 	b := holding(t, map[signature.Path]string{"p": "one", "q": "one", "app.log": "lines"})
 	q := b.get("q").Versions[0]

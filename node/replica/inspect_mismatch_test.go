@@ -31,7 +31,7 @@ func settled(t *testing.T) *bench {
 	return b
 }
 
-// scanned lets the core come across all that stands on the disk.
+// scanned plays a scan of the whole disk.
 func (b *bench) scanned() {
 	b.t.Helper()
 	for _, dir := range []signature.Path{"d", ""} {
@@ -71,10 +71,9 @@ func (b *bench) carriesOut() map[signature.Path]ApplyTask {
 	return all
 }
 
-// A disk was put back to an earlier state, the index was not: what is old there makes no
-// version, is kept, and makes room for what is listed or, if nothing is, for nothing. So is
-// what seems newer by its mtime alone, which another node gave. Simulated with seed
-// 9951176573643585558.
+// The disk was rolled back, the index was not. An old file makes no version, is kept, and gives way
+// to the winning version or is removed. So is one that seems newer only by an mtime from another
+// node. Simulated with seed 9951176573643585558.
 func TestTreePutBack_I5(t *testing.T) {
 	b := settled(t)
 	old := file("old p", 0o644)
@@ -119,9 +118,9 @@ func TestTreePutBack_I5(t *testing.T) {
 	}
 }
 
-// What no look could find on such a disk until all else was looked through is as old as before,
-// also to the next life. What is copied there since is not, however old it is.
-// Simulated with seed 14004685083278148023.
+// A file on such a disk that can be inspected only after the first scan is still old, also after a
+// restart. One that was copied there since is not, whatever its mtime. Simulated with seed
+// 14004685083278148023.
 func TestTreePutBackAndFoundLate_I5(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		b := newBench(t)
@@ -159,7 +158,7 @@ func TestTreePutBackWithOthersAhead_I5(t *testing.T) {
 	b.receive(1, map[signature.Path]signature.Version{"f": gone})
 	theirs := file("made where the clock is ahead", 0o644)
 	theirs.MTime = gone.Stamp - 1
-	b.now = epoch.Add(2 * time.Hour) // when the disk was put back, file by file
+	b.now = epoch.Add(2 * time.Hour) // when the disk was restored, file by file
 	b.put("f", theirs, 9, 1)
 	b.adrift = PutBack(b.ix, epoch.UnixNano(), epoch.Add(time.Minute).UnixNano(), b.now.UnixNano())
 	b.restart()
@@ -167,11 +166,11 @@ func TestTreePutBackWithOthersAhead_I5(t *testing.T) {
 	b.made(0, "of what others have deleted since")
 }
 
-// Such a disk may be as it was between two changes within one tick, which have one stat mark.
+// Such a disk may be as it was between two changes within one tick, which have the same stat.
 // Simulated with seed 9362998616004510032.
 func TestTreePutBackBetweenTwoChanges_I1(t *testing.T) {
 	b := settled(t)
-	b.step(Hinted{Paths: []signature.Path{"p", "q"}}) // late enough for marks to prove something
+	b.step(Hinted{Paths: []signature.Path{"p", "q"}}) // late enough for stats to settle
 	b.wait(time.Second)
 	between := b.disk["p"]
 	between.Sig = file("old p", 0o644)
@@ -192,9 +191,9 @@ func TestTreePutBackBetweenTwoChanges_I1(t *testing.T) {
 	}
 }
 
-// What a user makes in an old folder of such a disk is listed together with that folder, also
-// where the folder was come across before: whoever hears of the one hears of the other.
-// Simulated with seed 399176459809127599.
+// A user's new file in an old folder of such a disk is recorded together with the folder, even if
+// that was inspected before: a peer hears of both or neither. Simulated with seed
+// 399176459809127599.
 func TestOldFolderWithSomethingNewer_I1(t *testing.T) {
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}}
 	for _, before := range []bool{false, true} {
@@ -221,9 +220,8 @@ func TestOldFolderWithSomethingNewer_I1(t *testing.T) {
 	}
 }
 
-// Where others list a file in its place that replaced no folder, such a folder keeps its own
-// facts as well: that file tells of none.
-// Simulated with seed 9951176573643636285.
+// Such a folder also keeps its metadata if the peers have a file in its place that replaced no
+// folder. Simulated with seed 9951176573643636285.
 func TestOldFolderBesideAFile_I1(t *testing.T) {
 	b := newBench(t)
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}}
@@ -242,9 +240,9 @@ func TestOldFolderBesideAFile_I1(t *testing.T) {
 	}
 }
 
-// An index was put back, the disk was not: nothing that is absent was deleted here, also
-// where a hint comes before the scan, and no facts are newer than their file. What stands
-// there alone is a change, whatever its mtime.
+// The index was rolled back, the disk was not. Nothing absent counts as deleted, even if a hint
+// comes before the scan, and no metadata is newer than its file. What only the disk has is a
+// change, whatever its mtime.
 func TestIndexPutBack_I11(t *testing.T) {
 	for _, hinted := range []bool{false, true} {
 		b := settled(t)

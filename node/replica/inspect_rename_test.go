@@ -8,8 +8,8 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// Where more files are renamed than one batch makes, each that is moved goes with its own
-// delete: without that, a look would take our move for a user's delete.
+// If more files are renamed than fit into a batch, each move goes with its own deletion. Otherwise
+// an inspection would take our move for a user's deletion.
 func TestLargeRename_I2(t *testing.T) {
 	store, err := index.Open(t.TempDir(), index.Proof{BootID: "boot", Mount: 1}) // that finds contents among many
 	if err != nil {

@@ -9,14 +9,13 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// A blank is a core whose index knows nothing of its disk, to which a peer offers a
-// file that stands nowhere here.
+// A blank is a core whose index knows nothing of its disk, and to which a peer offers a new file.
 type blank struct {
 	*Core
 	now     time.Time
 	fetched bool
 	applies []ApplyTask
-	answer  func(InspectTask) InspectResult // nil: the look hangs
+	answer  func(InspectTask) InspectResult // nil: the inspection hangs
 }
 
 func newBlank(answer func(InspectTask) InspectResult) *blank {
@@ -52,8 +51,8 @@ func (b *blank) wait(d time.Duration) {
 	}
 }
 
-// The first scan finds one file that never comes to rest, cannot be read, or changes
-// at each look. It does not keep the node from fetching what it lacks.
+// The first scan finds a file that never rests, cannot be read, or changes at each inspection. That
+// does not keep the node from fetching.
 func TestOneRestlessFileHoldsUpNoFetch_I1(t *testing.T) {
 	changes := int64(0)
 	for name, answer := range map[string]func(InspectTask) InspectResult{
@@ -93,9 +92,9 @@ func TestOneRestlessFileHoldsUpNoFetch_I1(t *testing.T) {
 	}
 }
 
-// A file that never comes to rest holds up no others, but nothing is applied to its own path:
-// were the node killed then, what stood there all along would pass for a user's change of what
-// was applied, and win over it (seed 18036752606740734592).
+// A file that never rests delays no others, but nothing is applied to its own path. If the node
+// were killed then, the file would pass for a user's change of what was applied, and win (seed
+// 18036752606740734592).
 func TestNothingIsAppliedToWhatNoLookHasFound_I5(t *testing.T) {
 	b := newBlank(func(t InspectTask) InspectResult { return InspectResult{Task: t, Later: 500 * time.Millisecond} })
 	gone := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 2}, Sig: signature.Signature{Type: signature.Absent}, Stamp: 1}
@@ -108,8 +107,7 @@ func TestNothingIsAppliedToWhatNoLookHasFound_I5(t *testing.T) {
 	}
 }
 
-// What the scan has found is looked at first; a look that hangs is not waited for
-// without end.
+// What the scan found is inspected first; an inspection that hangs is not waited for for ever.
 func TestUnseenDiskIsLookedThroughFirst(t *testing.T) {
 	b := newBlank(nil)
 	b.step(Scanned{Entries: []Entry{{Path: "wanted"}, {Path: "other"}}})
@@ -124,8 +122,8 @@ func TestUnseenDiskIsLookedThroughFirst(t *testing.T) {
 	}
 }
 
-// What was looked at before a peer listed it is compared with what the peer lists: a
-// node that joins, and may make no version yet, fetches none of it.
+// A path that was inspected before its version arrived is compared with that version: a joining
+// node, which may record nothing yet, does not fetch it.
 func TestAJoiningNodeFetchesNothingItsDiskShows_I11(t *testing.T) {
 	for _, at := range []string{"listed before the look", "listed after it"} {
 		stands := duoVersion(signature.Dot{Actor: duoB, Seq: 1}, "it stands here")
@@ -185,9 +183,8 @@ func TestAJoiningNodeFetchesNothingItsDiskShows_I11(t *testing.T) {
 	}
 }
 
-// A node without memory is killed, twice, before it has looked its disk through. What stood
-// there all along is not what a user has made of the others' folder, and does not win over it
-// (seed 4201368581689649647).
+// A node without memory is killed twice before its first scan is complete. What was there all along
+// is no user's change of the peers' folder, and does not win (seed 4201368581689649647).
 func TestKilledBeforeTheDiskWasLookedThrough_I5(t *testing.T) {
 	b := newBench(t)
 	b.unseen = true

@@ -8,9 +8,9 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A folder may be looked at twice at a time: by itself, and with what is in it. The answer
-// to one look does not end what an apply that overtakes the others is remembered for: its
-// time has moved by our hand, and that is no change (I3).
+// A folder may have two inspections running: its own, and one with a child. After the first has
+// answered, an apply still overtakes the second. Our apply changed its time, which is no change
+// (I3).
 func TestEachLookIsOvertaken_I3(t *testing.T) {
 	b := newBench(t)
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: epoch.UnixNano()}}
@@ -49,7 +49,7 @@ func TestEachLookIsOvertaken_I3(t *testing.T) {
 	step(Applied{Results: []ApplyResult{{Task: fx.Apply[0], Found: b.inspect("d/y", signature.Signature{}, signature.Stat{})}}})
 	moved := folder
 	moved.MTime++
-	b.put("d", moved, 7, 1) // while the others looked; our hand has set it back since
+	b.put("d", moved, 7, 1) // during the other inspections; our apply has set it back since
 	for n := len(asked); n > 0; n-- {
 		answer()
 	}
@@ -58,8 +58,7 @@ func TestEachLookIsOvertaken_I3(t *testing.T) {
 	}
 }
 
-// A source on this disk that is not what its record says is looked at: nothing else may
-// ever tell of it.
+// A local source that differs from its record is inspected, since nothing else may ever report it.
 func TestSourceThatMovedIsLookedAt(t *testing.T) {
 	b := newBench(t)
 	v := othersVersion(1, file("one", 0o644))
@@ -78,9 +77,8 @@ func TestSourceThatMovedIsLookedAt(t *testing.T) {
 	}
 }
 
-// An apply that a crash cut short, of a content that nobody listed any more, did not keep
-// it: that it comes to be listed again, by somebody who changed its mode meanwhile, does
-// not make the apply a user's change (seed 1795372967337255920).
+// An interrupted apply did not keep a content that no version had. If a peer's chmod brings that
+// content back, the apply is still no user's change (seed 1795372967337255920).
 func TestListedAfterTheCrash(t *testing.T) {
 	b := newBench(t)
 	one, two := othersVersion(1, file("one", 0o644)), othersVersion(2, symlink("two"))
@@ -91,7 +89,7 @@ func TestListedAfterTheCrash(t *testing.T) {
 	if len(b.apply) != 1 || b.apply[0].Keep != nil {
 		t.Fatalf("applies %+v", b.apply)
 	}
-	b.disk["a"] = signature.Inspection{Err: errors.New("not now")} // so that the cut is first
+	b.disk["a"] = signature.Inspection{Err: errors.New("not now")} // so that the changeset is first
 	b.restart()
 	b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 3}, Paths: []signature.PathVersions{
 		{Path: "a", Versions: []signature.Version{othersVersion(3, file("one", 0o600)), two}}}}})
@@ -147,8 +145,8 @@ func sameSecond(t *testing.T, p signature.Path) (b *bench, two signature.Signatu
 	return b, two
 }
 
-// On a disk that keeps whole seconds, an edit within one may leave the time as it was shown,
-// and the others keep its parts; another file of that second has none (seed 20201467).
+// On a disk with whole seconds, an edit may leave the time unchanged, and the peers keep its
+// fraction. Another file of that second has none (seed 20201467).
 func TestAnotherFileOfTheSameSecond(t *testing.T) {
 	for _, ino := range []uint64{7, 8} {
 		b, two := sameSecond(t, "p")
@@ -165,10 +163,9 @@ func TestAnotherFileOfTheSameSecond(t *testing.T) {
 	}
 }
 
-// A user puts a folder in place of a file, with the facts that the file has kept of the one
-// before it, and something in it, which is taken in first. The folder is the user's and
-// replaces the file: it would stay listed when its content is nowhere any more. Simulated
-// with seed 13937 and all faults.
+// A user replaces a file by a folder with the former folder's metadata, and adds a child, which is
+// recorded first. The folder is the user's and replaces the file, whose version would otherwise
+// outlive its content. Simulated with seed 13937 and all faults.
 func TestFolderLikeAnImpliedOneIsTheUsers_I1(t *testing.T) {
 	b := newBench(t)
 	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: epoch.UnixNano()}}
@@ -189,10 +186,9 @@ func TestFolderLikeAnImpliedOneIsTheUsers_I1(t *testing.T) {
 	}
 }
 
-// A write through one of two linked names gives them what a third of their group shows on an
-// inode of its own. Where the disk keeps whole seconds they get its very facts, too, and would
-// have to be linked with it everywhere but here. Simulated with seed 6374113702160188840 and
-// all faults.
+// A write gives two links the content that a third name of their group has on its own inode. On a
+// disk with whole seconds they get its metadata too, and would be linked with it everywhere but
+// here. Simulated with seed 6374113702160188840 and all faults.
 func TestAlikeOnACoarseDiskIsNotLinked(t *testing.T) {
 	b := newBench(t)
 	b.now = epoch.Truncate(time.Second)
@@ -228,9 +224,8 @@ func TestAlikeOnACoarseDiskIsNotLinked(t *testing.T) {
 	}
 }
 
-// A file is written within the second that its disk shows of it, and linked. The new name is
-// looked at first and has the file's time all the same, or they would be linked here alone
-// (seed 4201368581689653206).
+// A file is written within the second of its mtime, and linked. The new name is inspected first and
+// still gets the file's time, or the two would be linked only here (seed 4201368581689653206).
 func TestWrittenAndLinkedWithinASecond_I1(t *testing.T) {
 	b, two := sameSecond(t, "d")
 	b.put("a", two, 7, 2)
@@ -243,9 +238,9 @@ func TestWrittenAndLinkedWithinASecond_I1(t *testing.T) {
 	}
 }
 
-// A file is written between an apply and the look after it, within the second that the apply
-// has given it. It has the others' time then, like any edit of that second, or two names of one
-// inode would have two (seed 1922096568407014467). A disk that keeps more shows the user's time.
+// A file is written between an apply and its inspection, within the second that the apply gave it.
+// It keeps the peers' time, like any edit of that second, or two names of one inode would differ
+// (seed 1922096568407014467). A finer disk has the user's time.
 func TestWrittenWithinTheSecondOfAnApply_I1(t *testing.T) {
 	for _, ctime := range []time.Duration{0, 300 * time.Millisecond} {
 		b, two := sameSecond(t, "p")
@@ -283,7 +278,7 @@ func TestOlderTimeOnACoarseDisk_I1(t *testing.T) {
 		if b.State().Pending > 0 {
 			t.Fatal("a disk that keeps milliseconds looks changed")
 		}
-		if !crash { // else it is cut short before it began
+		if !crash { // otherwise it is interrupted before it began
 			b.receive(2, map[signature.Path]signature.Version{"l": othersVersion(2, symlink("x"))})
 		}
 		b.receive(3, map[signature.Path]signature.Version{"d": two})

@@ -12,7 +12,7 @@ import (
 func TestGroupOfOneInodeAlone(t *testing.T) {
 	b, group := linkedPair(t)
 	r := b.get("a")
-	r.Stat.Ino = 9 // our hand has copied it, for b had another content then
+	r.Stat.Ino = 9 // our apply copied it, since b had another content then
 	b.put("a", r.OnDisk, 9, 1)
 	r.Stat = b.inspect("a", signature.Signature{}, signature.Stat{}).Stat
 	b.ix.Put(r)
@@ -84,9 +84,8 @@ func TestCopyInPlaceOfANameJustLinked_I1(t *testing.T) {
 	}
 }
 
-// What replaces a content replaces all lesser versions that are listed with it: one of
-// them that keeps the facts of a folder would stay listed when nobody has its content
-// any more, and no verdict could be made (seed 3002480).
+// A change replaces all lesser siblings of its content. One that keeps folder metadata would
+// otherwise outlive its content, and no verdict could be made (seed 3002480).
 func TestChangeReplacesLesserOnesOfItsContent(t *testing.T) {
 	b := newBench(t)
 	lesser, greater := othersVersion(1, symlink("x")), othersVersion(2, symlink("x"))
@@ -125,7 +124,7 @@ func TestNewNameKeepsWhatTheDiskDoesNot(t *testing.T) {
 	if v := b.get("b").Versions[0]; v.Sig.MTime != exact.Sig.MTime || v.Sig.Group != exact.Dot {
 		t.Errorf("the new name has %v, of a file with %v", v, exact)
 	}
-	// Also over a file that stood there (seed 369800650).
+	// Also over an existing file (seed 369800650).
 	b.put("c", file("other", 0o644), 8, 1)
 	b.step(Hinted{Paths: []signature.Path{"c"}})
 	b.put("c", onDisk, 7, 3)
@@ -148,8 +147,8 @@ func TestNewNameKeepsWhatTheDiskDoesNot(t *testing.T) {
 	}
 }
 
-// A version of its own group is not held by a name that shows it on an inode with another
-// name, though no look has told of that link yet (seed 125137945).
+// A version of its own group is not adopted on an inode with another name, even if that link was
+// not inspected yet (seed 125137945).
 func TestLinkedSinceTheLookIsNotAdopted(t *testing.T) {
 	b, _ := linkedPair(t)
 	r := b.get("b")
@@ -161,9 +160,8 @@ func TestLinkedSinceTheLookIsNotAdopted(t *testing.T) {
 	}
 }
 
-// A name is linked with another file of the same facts, while that file is edited elsewhere
-// by a clock that is behind. The edit is newer: what only says how names are linked is no
-// newer than what it replaces (seed 10777683329391906245).
+// A name is linked with an equal file, which a node with a slow clock edits meanwhile. The edit
+// wins: a change of links alone is no newer than what it replaces (seed 10777683329391906245).
 func TestLinkIsNoNewerThanItsFile_I5(t *testing.T) {
 	one := file("one", 0o644)
 	held := func() *bench {
@@ -196,8 +194,8 @@ func stamped(seq uint64, s signature.Signature, at time.Time) signature.Version 
 	return v
 }
 
-// To the index a, b and c are names of one inode, and c does not belong there. But a user has
-// removed it: the look that would tell so must not be overtaken by applies to b for ever.
+// The index has a, b and c on one inode, where c does not belong. But a user has removed c, and
+// applies to b must not overtake that inspection for ever.
 func TestLinkBesideARemovedName_I1(t *testing.T) {
 	b := newBench(t)
 	one := othersVersion(1, file("x", 0o644))
@@ -266,7 +264,7 @@ func TestGroupsOfOneInode(t *testing.T) {
 		groups(b, "d", "f")
 		b.made(4, "a, f, d, and that a is gone")
 	})
-	// A name that stays where it is joins none that has left unseen.
+	// A name that stays where it is joins none that has left unnoticed.
 	t.Run("not of one that has left", func(t *testing.T) {
 		b := newBench(t)
 		b.put("a", file("x", 0o644), 7, 1)
@@ -285,7 +283,7 @@ func TestGroupsOfOneInode(t *testing.T) {
 			t.Errorf("f was %v and is %v", mine, now)
 		}
 	})
-	// Nor one that is about to leave its group, by a version that could not land yet.
+	// Nor one that is about to leave its group by a pending version.
 	t.Run("not of one that is about to change", func(t *testing.T) {
 		b, group := linkedPair(t)
 		b.put("a", file("one", 0o644), 7, 2)

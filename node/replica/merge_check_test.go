@@ -9,8 +9,8 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// A cut that would make a node list or know more than a peer takes from it is not
-// taken in, and nothing of it is: its peers would break with it.
+// A changeset with more siblings or actors than we could pass on is refused whole, or our peers
+// would break with us.
 func TestOverfullCutsAreNotTakenIn(t *testing.T) {
 	self := signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}
 	rogue := signature.NodeID{9}
@@ -23,7 +23,7 @@ func TestOverfullCutsAreNotTakenIn(t *testing.T) {
 		}
 		return v
 	}
-	// cut lists versions n to m-1, greatest first, and knows their actors.
+	// cs has versions n to m-1, greatest first, and knows their actors.
 	cs := func(n, m uint64, xattrs int) ChangesetIn {
 		l := signature.PathVersions{Path: "p"}
 		k := signature.VersionVector{}

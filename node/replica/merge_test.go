@@ -11,8 +11,8 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// A world is a set of changes of one path that a cluster could have made: each
-// replaces some of those that its author listed.
+// A world is a set of changes of one path that a cluster could have made: each replaces some of the
+// versions that its author had.
 type world struct {
 	rng   *rand.Rand
 	nodes []*mergeNode
@@ -66,7 +66,7 @@ func (w *world) signature() signature.Signature {
 	return s
 }
 
-// merged lets a core that is as n take in a whole cut of o.
+// merged lets a core like n merge a whole changeset of o.
 func merged(n, o *mergeNode) ([]signature.Version, signature.VersionVector) {
 	ix := index.NewMemory()
 	if len(n.listed) > 0 {
@@ -82,7 +82,7 @@ func with(n *mergeNode, versions []signature.Version, k signature.VersionVector)
 	return &mergeNode{actor: n.actor, seq: n.seq, listed: versions, knowledge: k}
 }
 
-// Cuts may come in any order and more than once.
+// Changesets may come in any order and more than once.
 func TestMergeLaws(t *testing.T) {
 	for seed := range uint64(2000) {
 		w := newWorld(seed)
@@ -113,7 +113,7 @@ func TestMergeLaws(t *testing.T) {
 	}
 }
 
-// What is a conflict depends on what is listed and on nothing else.
+// What is a conflict depends on the versions and on nothing else.
 func TestDistinct(t *testing.T) {
 	for seed := range uint64(2000) {
 		w := newWorld(seed)
@@ -143,9 +143,8 @@ func TestDistinct(t *testing.T) {
 	}
 }
 
-// An ordinary cut that names our paths with versions we know to be superseded, and
-// knows all that we list, leaves nothing listed. Nothing of that is merged; what else
-// the cut brings is.
+// An ordinary changeset that knows all our versions, and has only superseded ones for our paths,
+// would leave them with none. Those paths are not merged; the others are.
 func TestOrdinaryCutEmptiesNothing_I6(t *testing.T) {
 	f := newFollower(t, BrakeRule{})
 	f.make("a", 0, 100)

@@ -12,7 +12,7 @@ import (
 
 var other = signature.Actor{Node: signature.NodeID{2}, Incarnation: 1}
 
-// cutOf is a cut of another node's versions: those of the map, in order of their seq.
+// changesetOf is a changeset of another node's versions, in order of their seq.
 func changesetOf(known uint64, versions map[signature.Path]signature.Version) ChangesetIn {
 	ev := ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: known}}}
 	for p, v := range versions {
@@ -53,7 +53,7 @@ func TestReceiveOnlyFolderComesBack(t *testing.T) {
 		t.Fatalf("applied %v", did)
 	}
 	fx = c.Step(now, Hinted{Paths: []signature.Path{"d"}})
-	for range 10 { // until the look that counts
+	for range 10 { // until the inspection that counts
 		var ev Inspected
 		for _, task := range fx.Inspect {
 			ev.Results = append(ev.Results, InspectResult{Task: task, Found: signature.Inspection{Path: task.Path, Sig: signature.Signature{Type: signature.Absent}}})
@@ -73,8 +73,8 @@ func TestReceiveOnlyFolderComesBack(t *testing.T) {
 	}
 }
 
-// A path that is ignored from now on is blocked no longer, whether it could not land
-// or not be read.
+// A path that is ignored from now on is no longer stuck, whether its apply or its inspection
+// failed.
 func TestIgnoredIsNotStuck(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	ignored := false
@@ -100,7 +100,7 @@ func TestIgnoredIsNotStuck(t *testing.T) {
 	}
 }
 
-// A file whose ctime lies ahead, since the clock was put back, is not read over and over.
+// A file whose ctime lies ahead, since the clock was set back, is not read over and over.
 func TestCTimeAhead(t *testing.T) {
 	now := time.Unix(1e9, 7) // not in whole seconds: that would be another disk
 	for _, tt := range []struct {
@@ -129,7 +129,7 @@ func TestCTimeAhead(t *testing.T) {
 	}
 }
 
-// What a path lists and does not show is needed; what it has replaced is not.
+// A version that is not on the disk is needed; a replaced one is not.
 func TestNeeds(t *testing.T) {
 	b := newBench(t)
 	b.put("f", file("mine", 0o644), 7, 1)
@@ -148,8 +148,8 @@ func TestNeeds(t *testing.T) {
 	}
 }
 
-// What is mounted beneath a tree is this machine's own, and nothing that anybody must mend. That
-// what others change there cannot land is.
+// A mount beneath a tree is this machine's own and no problem. A peer's change that cannot be
+// applied there is one.
 func TestMountIsNotStuck(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, index.NewMemory(), Start{})

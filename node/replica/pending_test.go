@@ -11,8 +11,8 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// setAside fails where a pending path is set aside that could go on, or where landed
-// is not what going through all that is pending says.
+// setAside fails if a parked path could go on, or if the applied vector does not fit the pending
+// paths.
 func setAside(t *testing.T, c *Core) {
 	t.Helper()
 	applied := c.known.Clone()
@@ -39,8 +39,8 @@ func setAside(t *testing.T, c *Core) {
 	}
 }
 
-// Cuts land while fetches fail, files vanish from staging and the same contents come
-// and go: nothing that could go on is left aside.
+// Changesets are applied while fetches fail, files vanish from staging and the same contents come
+// and go. Nothing that could go on stays parked.
 func TestNothingIsLeftAside(t *testing.T) {
 	for seed := range uint64(40) {
 		luck := rand.New(rand.NewPCG(seed, seed))
@@ -50,7 +50,7 @@ func TestNothingIsLeftAside(t *testing.T) {
 			v := benchVersion(i, signature.File)
 			v.Sig.Size, v.Sig.Hash = int64(1+i%3*largeFile/2), hashOf(fmt.Sprint(i%30))
 			cs := &changesets[0]
-			if i > 40 { // links of the last ten of the first cut, and others
+			if i > 40 { // links of the last ten of the first changeset, and others
 				cs = &changesets[1]
 				if i <= 50 {
 					first := benchVersion(i-10, signature.File)

@@ -128,7 +128,7 @@ func TestStartedBesideWhatHasNotLanded_I9(t *testing.T) {
 	}
 }
 
-// A file may change again before it is fetched, and yet be in the next point as it was listed.
+// A file may change again before it is fetched, and yet be in the next point as it was recorded.
 func TestRefusalFromBeforeAPointDoesNotCount(t *testing.T) {
 	f := newIdleCopy()
 	f.refuses = true

@@ -9,7 +9,7 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// A yard is a core with tombstones, and members that say what they have landed.
+// A yard is a core with tombstones, and members that say what they have applied.
 type yard struct {
 	t   *testing.T
 	c   *Core
@@ -40,7 +40,7 @@ func (y *yard) step(ev Event) {
 	y.c.Step(y.now, ev)
 }
 
-// says lets a member tell what it knows and has landed.
+// says lets a member tell what it knows and has applied.
 func (y *yard) says(id signature.NodeID, known, applied signature.VersionVector) {
 	if y.c.peers.connected[id] == nil {
 		y.step(PeerUp{ID: id, Known: known, Applied: applied})
@@ -57,8 +57,8 @@ func (y *yard) want(stays bool, p signature.Path) {
 	}
 }
 
-// A tombstone goes when every member has landed it, and not before; its dot is in the
-// floor then, and no record is left.
+// A tombstone is pruned when every member has applied it, and not before. The pruned vector then
+// covers it, and no record is left.
 func TestTombstoneGoesWhenAllHaveLanded_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 3})
 	all := signature.VersionVector{duoA: 3}
@@ -112,9 +112,9 @@ func TestMemberKnownByHearsay_I5(t *testing.T) {
 	y.want(false, "p")
 }
 
-// A node was met, and went before it told of the tree: others know what it has of it, and keep
-// tombstones for it. Were one gone here, what that deletes would stand again once the node
-// comes back without its index. Simulated with seed 979 and all faults.
+// A node disconnected before it said whether it has the tree; others keep tombstones for it. If one
+// were pruned here, its file would return when the node comes back without its index. Simulated
+// with seed 979 and all faults.
 func TestMemberMetInPassing_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 3})
 	passing, all := signature.NodeID{4}, signature.VersionVector{duoA: 3}
@@ -145,8 +145,8 @@ func TestMembersLeaveByWord_I5(t *testing.T) {
 	y.want(false, "p")
 }
 
-// What a head says is landed counts once we know all that its node knew then: beneath
-// the folder that has gone here something may be listed there.
+// A head's applied vector counts once we know all that its node knew: it may have versions beneath
+// the folder that is deleted here.
 func TestLandedCountsOnceWeKnowAsMuch_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"d": 3})
 	all, more := signature.VersionVector{duoA: 3}, signature.VersionVector{duoA: 3, duoB: 1}
@@ -158,8 +158,8 @@ func TestLandedCountsOnceWeKnowAsMuch_I5(t *testing.T) {
 	y.want(true, "d")
 }
 
-// A member that shows a folder for the sake of what is beneath has landed its tombstone,
-// until that is gone: then the folder must go there first.
+// A member has applied the tombstone of an implied folder only while the children exist. Then it
+// must remove the folder first.
 func TestLandedIsTakenBack_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"d": 3})
 	all := signature.VersionVector{duoA: 3}
@@ -170,8 +170,8 @@ func TestLandedIsTakenBack_I5(t *testing.T) {
 	y.says(yardB, all, all)
 	y.want(false, "d")
 
-	// A third one has heard that what was beneath has landed everywhere; B's word that
-	// is known here is older.
+	// A third node has heard that the child's deletion is applied everywhere; our report from B is
+	// older.
 	y = newYard(t, map[signature.Path]uint64{"d": 3})
 	more := signature.VersionVector{duoA: 3, duoB: 1}
 	y.says(yardB, all, all)
@@ -196,8 +196,8 @@ func TestFolderTombstoneOutlivesThoseBeneath_I5(t *testing.T) {
 	y.want(false, "d")
 }
 
-// A peer that says in a new session that it has landed less is believed: its memory was
-// lost or restored.
+// A peer that says in a new session that it has applied less is believed: its index was lost or
+// restored.
 func TestLandedOfAnEarlierLifeIsForgotten_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 3})
 	all := signature.VersionVector{duoA: 3}
@@ -208,8 +208,8 @@ func TestLandedOfAnEarlierLifeIsForgotten_I5(t *testing.T) {
 	y.want(true, "p")
 }
 
-// Who does not cover the floor gets no knowledge before it was compared with; then what
-// it lists of what was deleted goes, and what it made itself stays.
+// A peer that does not cover the pruned vector gets no changeset before it is compared. Then its
+// deleted versions go, and its own changes stay.
 func TestFloor_I5(t *testing.T) {
 	dot := func(seq uint64) signature.Dot { return signature.Dot{Actor: duoA, Seq: seq} }
 	old := func(d *duo) {
@@ -238,8 +238,7 @@ func TestFloor_I5(t *testing.T) {
 	}
 }
 
-// What is not listed any more is removed from the disk where it was shown, unless a
-// user has changed it there.
+// A path with no version left is removed from the disk, unless a user has changed it there.
 func TestUnlistedIsRemoved_I5_I2(t *testing.T) {
 	dot := signature.Dot{Actor: duoB, Seq: 1}
 	v := duoVersion(dot, "x")
@@ -275,8 +274,7 @@ func TestUnlistedIsRemoved_I5_I2(t *testing.T) {
 	}
 }
 
-// Deletions whose tombstones are gone are held back by the brake like any others, and
-// can be let go, or undone.
+// Deletions whose tombstones are pruned are braked like any others, and can be released or undone.
 func TestBrakeHoldsWhatIsUnlisted_I6(t *testing.T) {
 	for _, undone := range []bool{false, true} {
 		f := newFollower(t, brakeRule)
@@ -301,12 +299,11 @@ func TestBrakeHoldsWhatIsUnlisted_I6(t *testing.T) {
 	}
 }
 
-// A deletion without a dot is let go by itself and by nothing else: with no floor at all
-// it is held, what was let go stays so when the floor grows and over a restart, and what
-// comes after that is held anew.
+// A deletion without a dot is released only by name. It is braked even if nothing is pruned, a
+// release survives pruning and a restart, and later deletions are braked again.
 func TestBrakeLetsGoWhatIsUnlistedByName_I6(t *testing.T) {
 	f := newFollower(t, brakeRule)
-	// lose makes a core of whose paths nothing is listed any more, as a bug would.
+	// lose makes a core whose paths have no versions any more, as a bug would.
 	lose := func(pruned uint64) {
 		for p := range f.links {
 			r, ok := f.ix.Get(p)
@@ -320,7 +317,7 @@ func TestBrakeLetsGoWhatIsUnlistedByName_I6(t *testing.T) {
 	f.make("a", 0, 100)
 	lose(0)
 	f.want(100, 100)
-	f.core.Step(f.now, Release{}) // nothing of it lands before the restart
+	f.core.Step(f.now, Release{}) // none of it is applied before the restart
 	if f.core.Braked().Paths != 0 {
 		t.Fatalf("let go, and %+v", f.core.Braked())
 	}
@@ -331,8 +328,8 @@ func TestBrakeLetsGoWhatIsUnlistedByName_I6(t *testing.T) {
 	f.want(100, 100)
 }
 
-// A floor of what its cut does not know is refused, and nothing of the cut is taken in;
-// what is kept of a member names no more actors than we know.
+// A changeset that has pruned more than it knows is refused whole. A member's vector names no more
+// actors than we know.
 func TestFloorAndMembersStayWithinKnowledge_I12(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 3})
 	rogue := signature.NodeID{9}
@@ -368,10 +365,9 @@ func TestClaimsLeaveWithTheirNode_I5(t *testing.T) {
 	}
 }
 
-// Between a comparison and the cut that follows it, a third node that is behind tells the
-// peer of what was deleted long ago. The cut does not name it: what its sender knows, and
-// did not know the peer to know when it compared, goes by the merge rule (I5), though no
-// tombstone says so. It does not stay on one side for ever, disputed.
+// Between a comparison and its changeset, a stale third node sends the peer something deleted long
+// ago. The changeset omits it. Its sender knows it, and the peer did not when compared, so it is
+// dropped without a tombstone (I5) and not disputed for ever.
 func TestAStaleThirdNodeBetweenComparisonAndCut_I5(t *testing.T) {
 	for name, late := range map[string]bool{"while the cut is on its way": false, "before it is made": true} {
 		dot := func(seq uint64) signature.Dot { return signature.Dot{Actor: duoA, Seq: seq} }
@@ -400,7 +396,7 @@ func TestAStaleThirdNodeBetweenComparisonAndCut_I5(t *testing.T) {
 			f()
 			p := d.core[0].peers.connected[duoB.Node]
 			if late && p != nil && p.cmp.asked.IsZero() == false && !p.sending {
-				p.sending, p.sent = true, signature.VersionVector{} // another cut is under way meanwhile
+				p.sending, p.sent = true, signature.VersionVector{} // another changeset is in flight meanwhile
 			}
 			if !told && p != nil && p.cmp.compared && (late || p.sending) {
 				told = true
@@ -432,8 +428,8 @@ func TestAStaleThirdNodeBetweenComparisonAndCut_I5(t *testing.T) {
 	}
 }
 
-// Who knows a sender's floor knows what its tombstones replaced: there a version that no
-// cut explains is a bug's, and is disputed, not dropped.
+// If we know all that a sender pruned, a version that no changeset explains is a bug. It is
+// disputed, not dropped.
 func TestWhatNoFloorExplainsIsNotDropped_I2(t *testing.T) {
 	ix := index.NewMemory()
 	v := duoVersion(signature.Dot{Actor: duoB, Seq: 2}, "alive")
@@ -449,8 +445,8 @@ func TestWhatNoFloorExplainsIsNotDropped_I2(t *testing.T) {
 	}
 }
 
-// A pass goes over what has come within the front since the last one, not over all that
-// there is: with thousands of tombstones that a folder's keeps, a change looks at one.
+// A pass visits only what the front has passed since the last one: among thousands of waiting
+// tombstones, a change visits one.
 func TestReapGoesOverWhatIsNew_I12(t *testing.T) {
 	seqs := map[signature.Path]uint64{}
 	for i := range 3000 {
@@ -489,7 +485,7 @@ func (c *countedIndex) Get(p signature.Path) (signature.Record, bool) {
 	return c.Index.Get(p)
 }
 
-// A tombstone whose path is busy when all have landed it goes once it is not.
+// A tombstone whose path is busy when all have applied it is pruned once the path is free.
 func TestABusyTombstoneGoesLater_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 1, "q": 2})
 	y.step(Tick{})

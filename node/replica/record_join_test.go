@@ -22,7 +22,7 @@ func newNewcomer(join ...signature.NodeID) *newcomer {
 	return n
 }
 
-// look lets the core take in that its disk shows the file at p.
+// inspect lets the core find the file at p.
 func (n *newcomer) inspect(p signature.Path) {
 	n.now = n.now.Add(time.Second)
 	fx := n.c.Step(n.now, Hinted{Paths: []signature.Path{p}})
@@ -40,8 +40,8 @@ func (n *newcomer) answer(fx Effects) {
 	}
 }
 
-// A node without memory makes no version before it has learned from every member; what
-// the members list is then held as it stands on the disk, and only the rest is minted.
+// A node without memory makes no version before it has learned from every member. Their versions
+// are then adopted from the disk, and only the rest is recorded.
 func TestJoinBeforeAuthoring_I11(t *testing.T) {
 	n := newNewcomer(yardB, yardC)
 	n.inspect("listed")
@@ -82,8 +82,7 @@ func TestJoinLearnsBeforeItAuthors_I11(t *testing.T) {
 	}
 }
 
-// The last thing to be learned ends the join, and nothing else need happen for what it held
-// back to become a version.
+// The last report ends the join, and the postponed changes become versions without another event.
 func TestJoinEndsByItself_I1(t *testing.T) {
 	n := newNewcomer(yardB)
 	n.c.Step(n.now, PeerUp{ID: yardB, Known: signature.VersionVector{duoB: 4}})
@@ -109,9 +108,8 @@ func TestJoinAlone_I11(t *testing.T) {
 	}
 }
 
-// A user removes what a joining node holds, and others change it. Nothing lands in its place
-// for as long as no version can tell of the removal, however often the path is looked at
-// (seed 1069836248836420960).
+// A user removes a path on a joining node, and a peer changes it. Nothing is applied there while
+// the removal cannot be recorded, however often it is inspected (seed 1069836248836420960).
 func TestRemovedBeforeAuthoring_I1(t *testing.T) {
 	b := newBench(t)
 	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 2}}, b.ix, Start{Join: []signature.NodeID{other.Node, yardC}})
@@ -196,8 +194,8 @@ func TestJoinWithoutRegistry_I11(t *testing.T) {
 	}
 }
 
-// What a disk shows that keeps no parts of a second is what is listed, to a node that has
-// lost its memory; to one whose disk keeps them it is another file.
+// After a lost index, a file with a rounded time matches its version if the disk keeps whole
+// seconds. On a finer disk it is another file.
 func TestCoarseCopyIsAdopted(t *testing.T) {
 	for coarse, made := range map[bool]uint64{true: 0, false: 1} {
 		b := newBench(t)
@@ -219,8 +217,8 @@ func TestCoarseCopyIsAdopted(t *testing.T) {
 	}
 }
 
-// An index was put back, and changes were made on it under names that others know by other
-// changes. What others are not known to have had is made anew, under other names.
+// An index was rolled back, and has reused dots. The changes that the peers are not known to have
+// are recorded again under new dots.
 func TestDisownedChangesAreMadeAnew_I11_I2(t *testing.T) {
 	ix := index.NewMemory()
 	old, self := duoA, signature.Actor{Node: duoA.Node, Incarnation: 2}

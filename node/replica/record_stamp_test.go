@@ -15,9 +15,9 @@ func TestDatedByWhenItWasChanged_I5(t *testing.T) {
 	for name, c := range map[string]struct {
 		is    signature.Signature
 		event bool          // told of it
-		asked bool          // a scan or check has asked for a look, and no event told
-		apply bool          // our hand has changed the folder since
-		ahead time.Duration // of ctime: the clock was put back
+		asked bool          // a scan or check asked for the inspection, not an event
+		apply bool          // our own apply has changed the folder since
+		ahead time.Duration // of ctime: the clock was set back
 		want  func(change, now time.Time) int64
 	}{
 		"metadata":                {is: chmodded, want: ofChange},
@@ -78,7 +78,7 @@ func TestDatedByWhenItWasChanged_I5(t *testing.T) {
 	}
 }
 
-// What our own hand does in a folder does not change when others have changed it last.
+// Our own applies in a folder do not change when others last changed it.
 func TestHands(t *testing.T) {
 	var h OwnCTimes
 	at := map[signature.Path]int64{"": 1, "d": 2}

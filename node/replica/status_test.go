@@ -10,8 +10,7 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// How a path stands is told with the reason, and all that do not stand in order are
-// among those that are named as odd.
+// A path's status comes with its reason, and OutOfSync names every path that is not in sync.
 func TestStanding(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName,

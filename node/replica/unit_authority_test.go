@@ -80,9 +80,8 @@ func TestDoubtfulChangeWaits(t *testing.T) {
 	b.made(3, "in doubt again")
 }
 
-// What is changed in a unit that another holds has lost: what is listed takes its place,
-// and it goes into the conflict store. What nobody lists stays, and becomes a version
-// when this node may author there.
+// A change in a unit that another node holds has lost: the winning version displaces it into the
+// conflict store. A path without a version stays, and is recorded when this node may author there.
 func TestForeignChangeLoses_I2(t *testing.T) {
 	b := leasedBench(t)
 	one := othersVersion(1, file("theirs", 0o644))

@@ -18,7 +18,7 @@ func (b *bench) asksToDecide(d time.Duration, first ...Event) (n int) {
 	return n
 }
 
-// reported is a cut of a node that has found the split of c as well, between these nodes.
+// reported is a changeset of a node that has found the split of c as well, between these nodes.
 func reported(by signature.Actor, parties ...signature.Actor) ChangesetIn {
 	s := signature.Split{Round: 1, Found: signature.VersionVector{by: 9}}
 	k := signature.VersionVector{by: 9}

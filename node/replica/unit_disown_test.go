@@ -39,8 +39,8 @@ func (b *bench) nextChangeset() signature.Changeset {
 	return signature.Changeset{}
 }
 
-// A node that disowns its changes says their marks by its new name: peers take that in,
-// and the split is seen as if nothing had been.
+// A node that disowns its changes repeats their divergences as its new actor, so the peers still
+// find the split.
 func TestDisownedMarksAreMadeAnew_I9(t *testing.T) {
 	b := apart(t)
 	b.disowned(signature.VersionVector{})
@@ -62,7 +62,7 @@ func TestDisownedMarksAreMadeAnew_I9(t *testing.T) {
 	}
 }
 
-// A split it had found stays one, and a line of its own is made anew of what its disk shows.
+// A split that it had found stays one, and its own branch is made again from its disk.
 func TestDisownedLineIsMadeAnew_I8_I9(t *testing.T) {
 	for _, decided := range []bool{false, true} {
 		b := apart(t)

@@ -11,8 +11,8 @@ import (
 	"github.com/clsync/clsync/signature/wire"
 )
 
-// Two nodes that have each changed many units while a third was lost go on taking in what
-// the other has: marks beyond the bound are left out, and make room for a split.
+// Two nodes that each changed many units while a third was unreachable keep merging. Divergences
+// beyond the bound are dropped, and make room for a split.
 func TestManyMarkedUnits_I1_I9(t *testing.T) {
 	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]signature.JournalEntry{}}
 	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, b.ix, Start{Known: signature.VersionVector{}})
@@ -81,8 +81,7 @@ func TestManyMarkedUnits_I1_I9(t *testing.T) {
 	}
 }
 
-// However many marks and parties a peer makes up, what is remembered of a unit can be told
-// and read back.
+// However many divergences and parties a peer makes up, a unit's state can be sent and read back.
 func TestRogueMarksCanBeTold_I2_I9(t *testing.T) {
 	b := apart(t)
 	for n := range 3 {
@@ -97,7 +96,7 @@ func TestRogueMarksCanBeTold_I2_I9(t *testing.T) {
 		ev.Changeset.Units = []signature.UnitState{u}
 		b.step(ev)
 	}
-	b.step(theirs(true)) // a mark and a party more
+	b.step(theirs(true)) // one more divergence and party
 	b.step(Unreachable{IDs: []signature.NodeID{third.Node}})
 	b.put("c/f", file("ours again", 0o644), 2, 2)
 	b.step(Hinted{Paths: []signature.Path{"c/f"}})

@@ -27,7 +27,8 @@ func apart(t *testing.T) *bench {
 	return b
 }
 
-// theirs is a cut of the other node, which has changed c/g; marked: while it had lost us.
+// theirs is a changeset of the other node, which has changed c/g; marked: while we were
+// unreachable.
 func theirs(marked bool) ChangesetIn {
 	ev := changesetOf(2, map[signature.Path]signature.Version{
 		"c": othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}), "c/g": othersVersion(2, file("theirs", 0o644)),
@@ -40,8 +41,8 @@ func theirs(marked bool) ChangesetIn {
 	return ev
 }
 
-// Both have marks that name each other: a split. Where one has none, different paths are
-// changed as ever.
+// Divergences that name each other are a split. If one side has none, different paths merge as
+// usual.
 func TestSplitIsWhatMarksSay_I9(t *testing.T) {
 	for _, marked := range []bool{true, false} {
 		b := apart(t)
@@ -55,8 +56,8 @@ func TestSplitIsWhatMarksSay_I9(t *testing.T) {
 	}
 }
 
-// A third node that hears of both by way of others holds the unit as well: the record
-// comes with the knowledge.
+// A third node that hears of both sides indirectly blocks the unit too: the split travels with the
+// version vector.
 func TestSplitIsTold_I9(t *testing.T) {
 	b := apart(t)
 	b.step(PeerUp{ID: third.Node, Known: signature.VersionVector{}})
@@ -78,7 +79,7 @@ func (b *bench) decidedFor(winner signature.NodeID) Effects {
 	return b.Step(b.now, Decided{Unit: "c", Case: b.SplitCase("c"), Winner: winner, Why: "test"})
 }
 
-// The lowest node is asked once; the winner lists what it holds, and nothing else.
+// The lowest node is asked once; the winner's branch has what is on its disk, and nothing else.
 func TestWinnerListsItsDisk_I8_I9(t *testing.T) {
 	b := apart(t)
 	b.step(theirs(true))
@@ -116,8 +117,8 @@ func TestWinnerListsItsDisk_I8_I9(t *testing.T) {
 	}
 }
 
-// What the winner still shows of a file that a floor has removed is a new version: others may
-// know the old one by its dot, and a dot names one version.
+// A file that the winner still has after a pruned deletion becomes a new version: peers may know
+// the old one by its dot, and a dot names one version.
 func TestWinnerListsWhatAFloorRemoved_I9(t *testing.T) {
 	b := apart(t)
 	was := b.get("c/f").Versions[0]
@@ -133,9 +134,8 @@ func TestWinnerListsWhatAFloorRemoved_I9(t *testing.T) {
 	}
 }
 
-// A user removes a folder that others have deleted, or puts in its place what they have, while
-// nothing is applied to its unit: nothing is beneath it any more, also where no look at that
-// comes. Simulated with seed 5351790567163218313.
+// In a blocked unit a user removes or replaces a folder, as the peers have. Its children are absent
+// then, even if they are never inspected. Simulated with seed 5351790567163218313.
 func TestNothingIsBeneathWhatOthersRemoved_I8_I9(t *testing.T) {
 	for _, now := range []signature.Signature{{Type: signature.Absent}, file("instead", 0o644)} {
 		b := newBench(t)
@@ -175,8 +175,8 @@ func TestNothingIsBeneathWhatOthersRemoved_I8_I9(t *testing.T) {
 	}
 }
 
-// A winner that knows nothing of its disk looks it through before it says what its variant
-// is; what its rules leave out stays listed.
+// A winner that knows nothing of its disk scans it before it starts the branch. Ignored paths keep
+// their versions.
 func TestWinnerWithoutMemory_I8_I12(t *testing.T) {
 	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]signature.JournalEntry{}}
 	was := signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}
@@ -209,7 +209,7 @@ func TestWinnerWithoutMemory_I8_I12(t *testing.T) {
 	}
 }
 
-// line is a cut by which the other node, the winner, tells of its line.
+// newBranch is a changeset with the branch of the other node, the winner.
 func newBranch(known uint64) ChangesetIn {
 	ev := theirs(false)
 	dot := signature.Dot{Actor: other, Seq: known}
@@ -220,12 +220,12 @@ func newBranch(known uint64) ChangesetIn {
 	return ev
 }
 
-// The loser lists what the winner does, makes nothing more, and asks for one exchange
-// once all contents are there.
+// The loser adopts the winner's versions, records nothing more, and asks for one swap once all
+// contents are there.
 func TestLoserSwaps_I9(t *testing.T) {
 	b := apart(t)
 	b.step(theirs(true))
-	for range 8 { // so that our own seqs are as far as line says
+	for range 8 { // so that our own seqs are as far as newBranch says
 		b.now = b.now.Add(100 * time.Millisecond)
 		b.step(Tick{})
 	}
@@ -271,8 +271,8 @@ func TestLoserSwaps_I9(t *testing.T) {
 	}
 }
 
-// What is written into a unit that another variant has won goes with the variant that is
-// displaced, also while an operator holds it: it is never written into the winner's line.
+// A write into a variant that has lost is displaced with it, also during a hold. It never enters
+// the winner's branch.
 func TestHeldLoserMakesNothing_I9(t *testing.T) {
 	b := apart(t)
 	b.step(theirs(true))
@@ -311,8 +311,7 @@ func TestHoldByHand(t *testing.T) {
 	}
 }
 
-// No correct node tells of a unit what it does not know, or begins a line with less than
-// all of it.
+// No correct node sends unit state that it does not know, or only part of a new branch.
 func TestBelied(t *testing.T) {
 	for name, change := range map[string]func(*signature.Changeset){
 		"unknown mark": func(c *signature.Changeset) {
@@ -376,8 +375,8 @@ func TestSwapIsRecognised_I9_I10(t *testing.T) {
 	}
 }
 
-// Two names of one group that hold what is listed, each on an inode of its own, were
-// parted while something else was listed for one of them: they are linked anew.
+// Two applied names of one group were unlinked while one had another version. They are linked
+// again.
 func TestRelinked_I9(t *testing.T) {
 	b := apart(t)
 	first := othersVersion(3, file("linked", 0o644))

@@ -46,8 +46,7 @@ func TestDisownedDecision_I8(t *testing.T) {
 	}
 }
 
-// A unit is behind since the first change that has not landed came, whatever came to the
-// same path later.
+// A unit is behind since its first pending change arrived, whatever came to the same path later.
 func TestUnitIsBehindSince(t *testing.T) {
 	b := apart(t)
 	if since := b.Progress("c", nil).Since; !since.IsZero() {

@@ -156,11 +156,11 @@ func TestLoserWritesOn_I9(t *testing.T) {
 	}
 }
 
-// A look that began before a unit went on in another line tells nothing of that: neither of
-// the variant that was displaced, nor, where the disk held the new one already or has won, of
-// what a user has undone since. Simulated with seed 14431021621603501965.
+// An inspection from before a switch of branches is void. It may have found the displaced variant
+// or, without a swap, something that a user has undone since. Simulated with seed
+// 14431021621603501965.
 func TestLookFromAnotherLine_I9(t *testing.T) {
-	// during plays an event while a look is under way that has found what then goes.
+	// during plays an event while an inspection is running whose finding then vanishes.
 	during := func(b *bench, when string, ev Event) {
 		const late = "c/late"
 		b.put(late, file("of the line before", 0o644), 30, 1)

@@ -22,7 +22,7 @@ func inTerm(t *testing.T, epoch uint64) *bench {
 	return b
 }
 
-// lateOf is a cut of the other node, which has changed c1/late in a term of that epoch, and
+// lateOf is a changeset of the other node, which has changed c1/late in a term of that epoch, and
 // knows so much of ours.
 func lateOf(b *bench, epoch, known uint64) ChangesetIn {
 	ev := changesetOf(3, map[signature.Path]signature.Version{"c1/late": othersVersion(3, file("late", 0o644))})
@@ -77,8 +77,8 @@ func TestHandedOnIsNoSplit(t *testing.T) {
 	}
 }
 
-// A former holder's disk may show what no look had told of when it was cut off. It is found
-// after the new holder's changes have come, and is apart from them all the same.
+// A former holder may have uninspected changes when it is cut off. They are found after the new
+// holder's changes have arrived, and still split from them.
 func TestFoundAfterTheTerm_I9(t *testing.T) {
 	b := inTerm(t, 7)
 	ev := lateOf(b, 8, b.Seq())
@@ -124,8 +124,8 @@ func TestAloneGoesOnFromWhatWasKnown(t *testing.T) {
 	}
 }
 
-// Who held a unit last is known until its split is decided, though all have landed what was
-// changed there.
+// A unit's last holder is remembered until its split is decided, even if all have applied its
+// changes.
 func TestTermOfASplitIsNotForgotten_I8(t *testing.T) {
 	b := inTerm(t, 5)
 	ev := lateOf(b, 7, 0)
@@ -143,8 +143,7 @@ func TestTermOfASplitIsNotForgotten_I8(t *testing.T) {
 	}
 }
 
-// A term begins also where a crash has cut its claim short: the core hears of it as of one
-// that is held.
+// A term also begins if a crash interrupted its claim, and the core only hears that it is held.
 func TestTermHeldBegins_I9(t *testing.T) {
 	b := leasedBench(t)
 	b.step(Authorities{Unit: "c1", Is: Author, Held: true, Epoch: 7})
@@ -154,8 +153,8 @@ func TestTermHeldBegins_I9(t *testing.T) {
 	}
 }
 
-// What is known of a former holder when a term begins, and has not landed, would be mixed
-// later with what is made without it.
+// A former holder's changes that are pending when a term begins would later mix with changes made
+// without them.
 func TestNotLandedIsApart_I9(t *testing.T) {
 	b := inTerm(t, 5)
 	b.step(Authorities{Unit: "c1", Is: Foreign})
@@ -169,9 +168,9 @@ func TestNotLandedIsApart_I9(t *testing.T) {
 	}
 }
 
-// So would what could not be applied just then: it was open here, say. What this disk does not
-// take stays listed, and with a folder what is in it: else each term that begins here would
-// take it from all nodes. Simulated with seed 3134539974410712546.
+// So would a change that failed just then, say because the file was open. What this disk refuses
+// keeps its version, a folder with its children: otherwise each term here would remove it from all
+// nodes. Simulated with seed 3134539974410712546.
 func TestFailedForNowIsApart_I9(t *testing.T) {
 	for _, failed := range []Outcome{Moved, Busy, NoParent, Blocked} {
 		b := inTerm(t, 5)
@@ -205,9 +204,9 @@ func TestBrokenOffIsApart_I9(t *testing.T) {
 	}
 }
 
-// What an operator has one node claim alone, another may have claimed so too. So what has not
-// landed then is decided once that one has been heard, by its epoch if it did not; else it is
-// asked whose variant stays, whatever the epochs are and also once one of them has a majority.
+// If an operator lets one node claim alone, another may have done so too. So pending changes are
+// decided only once that node is heard: by epoch if it did not, otherwise by the policy, whatever
+// the epochs and even after one side has a majority.
 func TestClaimedAloneWaitsForTheOther_I8(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
@@ -254,8 +253,8 @@ func TestClaimedAloneWaitsForTheOther_I8(t *testing.T) {
 	}
 }
 
-// What stood frozen goes on, and what a node made of it that did not take it over has lost:
-// also without a majority's word nobody is asked.
+// A frozen unit continues, and the changes of a node that did not take it over have lost. Nobody is
+// asked, even without a majority.
 func TestNotTakenOverGoesOn_I8(t *testing.T) {
 	for _, epoch := range []uint64{0, 7} {
 		b := inTerm(t, 5)
@@ -273,8 +272,8 @@ func TestNotTakenOverGoesOn_I8(t *testing.T) {
 	}
 }
 
-// That a node held a unit alone counts also once it has let it go, until all have landed what
-// it did: who is asked then whose variant stays must not take the other for the only holder.
+// A term without a majority counts after its release, until all have applied its changes. The
+// policy must not take the other side for the only holder.
 func TestHeldAloneIsNotForgotten_I8(t *testing.T) {
 	for _, epoch := range []uint64{0, 7} {
 		b := inTerm(t, 5)
@@ -296,8 +295,8 @@ func TestHeldAloneIsNotForgotten_I8(t *testing.T) {
 	}
 }
 
-// wonBy is a cut of the other node, which lists c1 in the line of a verdict for itself. Who
-// made that knew of terms up to that epoch.
+// wonBy is a changeset of the other node with the branch of c1 that it won. The verdict's maker
+// knew terms up to that epoch.
 func wonBy(epoch uint64) ChangesetIn {
 	line := signature.Dot{Actor: other, Seq: 9}
 	ev := changesetOf(9, map[signature.Path]signature.Version{"c1": othersVersion(4, folder()), "c1/theirs": othersVersion(5, file("theirs", 0o644))})
@@ -307,8 +306,8 @@ func wonBy(epoch uint64) ChangesetIn {
 	return ev
 }
 
-// A verdict stands for the terms that its maker knew of. One that began without it, and later,
-// is not undone by it: who held the unit last has won, whichever is heard of first.
+// A verdict covers the terms that its maker knew. It does not undo a later term that began without
+// it: the last holder wins, whichever is heard of first.
 func TestVerdictWithoutTheLatestTerm_I9(t *testing.T) {
 	begins := TermBegun{Unit: "c1", Epoch: 7}
 	for name, tt := range map[string]struct {
@@ -338,8 +337,8 @@ func TestVerdictWithoutTheLatestTerm_I9(t *testing.T) {
 	}
 }
 
-// Who is in the line of a verdict and hears of a later term takes nothing of it in, and knows
-// that the unit is split: it might be the next to hold it.
+// A node on a verdict's branch that hears of a later term merges none of it, and knows that the
+// unit is split: it might be the next holder.
 func TestLaterTermIsHeardOf_I9(t *testing.T) {
 	b := leasedBench(t)
 	b.step(wonBy(5))
@@ -378,9 +377,9 @@ func TestTermBegunInASplit_I9(t *testing.T) {
 	}
 }
 
-// What stands frozen since a handover is older than what has been held since by a node that did
-// not know all of it, though that has changed nothing. It is not where the node that it was
-// handed to was last, nor where the other term was before. Simulated with seed 11404611461883817075.
+// A unit frozen since a handover is overtaken by a later holder that did not know all of it, even
+// if that changed nothing. Not so if the heir was last, or the other term was earlier. Simulated
+// with seed 11404611461883817075.
 func TestOvertakenWhileItStoodFrozen_I9(t *testing.T) {
 	for _, tt := range []struct {
 		name  string

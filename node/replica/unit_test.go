@@ -14,8 +14,8 @@ func firstName(p signature.Path) (string, bool) {
 	return name, true
 }
 
-// Into a unit whose gate is shut nothing is applied, and nothing is fetched for it or
-// taken out of it; all else goes on, and so does the unit once its gate is open.
+// Nothing is applied into a blocked unit, fetched for it or moved out of it. All else goes on, and
+// so does the unit once it is unblocked.
 func TestGate(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, index.NewMemory(), Start{})

@@ -9,10 +9,9 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// A folder's tombstone has gone with the facts that it kept; a node that was away returns
-// with a file made in that folder. The folder stays as its disk shows it, and is made
-// anew with these facts at once: no disk gets made up ones. So it is where the tombstone is
-// still listed, and the folder stands for the sake of the file.
+// A folder's tombstone was pruned with its metadata, and a node returns with a new file in that
+// folder. The folder is recorded again at once as that disk has it, so no disk gets default
+// metadata. The same holds if the tombstone remains and the file implies the folder.
 func TestAnOrphanedFolderKeepsItsFacts_I1_I2(t *testing.T) {
 	onlyMetadata := signature.Metadata{Mode: 0o750, UID: 7, MTime: 5, Xattrs: "the disk keeps none"}
 	folder := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 1}, Stamp: 1, Sig: signature.Signature{Type: signature.Folder, Metadata: onlyMetadata}}
@@ -55,9 +54,8 @@ func TestAnOrphanedFolderKeepsItsFacts_I1_I2(t *testing.T) {
 	}
 }
 
-// So it is where others list a file in its place by then, which has replaced no folder: that
-// tells of no facts either. What a user has changed in the folder brings this about, and it is
-// no echo. Simulated with seed 9362998616004442236.
+// The same if the peers have a file in its place that replaced no folder. A user's change in the
+// folder causes this, so it is no echo. Simulated with seed 9362998616004442236.
 func TestAnOrphanedFolderBesideAFileIsNoEcho_I3(t *testing.T) {
 	b := newBench(t)
 	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}})
@@ -81,9 +79,9 @@ func TestAnOrphanedFolderBesideAFileIsNoEcho_I3(t *testing.T) {
 	}
 }
 
-// A folder that a node without memory finds is listed with the first thing in it, also where a
-// tombstone keeps the very facts that it has: that may be gone elsewhere. So is one that looks
-// as if nobody had made it. Simulated with seed 9362998616004440123.
+// A node without memory records a folder with its first child, even if a tombstone keeps the same
+// metadata, since that may be pruned elsewhere. So it does if the folder has default metadata.
+// Simulated with seed 9362998616004440123.
 func TestFolderOfATombstoneIsMadeAnew_I1(t *testing.T) {
 	onlyMetadata := signature.Metadata{Mode: 0o750, MTime: 1}
 	for name, d := range map[string]struct {
@@ -113,10 +111,9 @@ func TestFolderOfATombstoneIsMadeAnew_I1(t *testing.T) {
 	}
 }
 
-// A folder that is held when others have deleted it, and when something is found in it, is no
-// version again: its tombstone, which keeps its facts, waits for this node. It may be gone where
-// the folder has landed as deleted and a user has put it back. Simulated with seed
-// 14004685083278169168.
+// A folder that the peers deleted is not recorded again for a new child while it is still applied:
+// its tombstone waits for this node. The tombstone may be pruned if the deletion was applied and a
+// user restored the folder. Simulated with seed 14004685083278169168.
 func TestHeldFolderOfATombstoneIsNoEcho_I3(t *testing.T) {
 	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}})
 	gone := othersVersion(2, signature.Signature{Type: signature.Absent, FormerFolder: signature.FormerFolder{Set: true, Metadata: folder.Sig.Metadata}})
@@ -140,9 +137,8 @@ func TestHeldFolderOfATombstoneIsNoEcho_I3(t *testing.T) {
 	}
 }
 
-// Others list nothing for a folder any more, and it is being removed here when a user puts
-// something in it: that is listed together with the folder, and not before. Simulated with
-// seed 33099.
+// A folder has no version left and is being removed here when a user adds a child. The child is
+// recorded with the folder, and not before. Simulated with seed 33099.
 func TestFoundWhileItsFolderIsRemoved_I1(t *testing.T) {
 	b := newBench(t)
 	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}})
@@ -167,11 +163,11 @@ func TestFoundWhileItsFolderIsRemoved_I1(t *testing.T) {
 	}
 }
 
-// A node that was taken out here is let in by a third one, which keeps a folder's tombstone
-// for it, and tells of what it has changed in that folder. Nothing tells the folder's facts
-// here any more, and no cut would: so the third one hears of it, also in a later session, and
-// nobody does where something is listed for the folder. Simulated with seed 93000010717 and a
-// removal: one node showed other facts than all others for ever.
+// A node that was removed here is let in by a third, which keeps a folder's tombstone for it and
+// relays its change in that folder. We have no metadata for the folder, and no changeset would
+// bring it. So we ask the third node, also in a later session, but only if the folder has no
+// version. Simulated with seed 93000010717 and a removal: one node had other metadata than the rest
+// for ever.
 func TestWhoKeptAFoldersFactsIsAsked_I1(t *testing.T) {
 	file := duoVersion(signature.Dot{Actor: duoB, Seq: 1}, "changed")
 	folder := signature.Version{Dot: signature.Dot{Actor: duoB, Seq: 2}, Sig: signature.Signature{Type: signature.Folder}}

@@ -8,8 +8,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A fakeRun carries out one batch on a fakeDisk by the rules of transfer/disk:
-// compare and swap per path, the times of folders last, then the looks.
+// A fakeRun carries out one batch on a fakeDisk by the rules of transfer/disk: compare and swap per
+// path, the times of folders last, then the inspections.
 type fakeRun struct {
 	d       *fakeDisk
 	staged  func(replica.Staged) (content string, ok bool)
@@ -37,7 +37,7 @@ type touchedFolder struct {
 }
 
 type knownInode struct {
-	mark signature.Stat
+	stat signature.Stat
 	sig  signature.Signature
 }
 
@@ -83,7 +83,7 @@ func (r *fakeRun) run(tasks []replica.ApplyTask) ([]replica.ApplyResult, bool) {
 	}
 	r.between()
 	for i, t := range tasks {
-		results[i].Found = r.d.look(t.Path, signature.Signature{}, signature.Stat{})
+		results[i].Found = r.d.inspect(t.Path, signature.Signature{}, signature.Stat{})
 	}
 	return results, true
 }
@@ -110,8 +110,7 @@ func (r *fakeRun) prepare(i int, t replica.ApplyTask) replica.Outcome {
 	return replica.Done
 }
 
-// touch notes that our hand will move a folder's time; the function returned, that
-// it has.
+// touch notes that our apply will change a folder's time. Call the result once it has.
 func (r *fakeRun) touch(p signature.Path) func() {
 	up, ok := p.Parent()
 	if !ok {
@@ -130,18 +129,18 @@ func (r *fakeRun) touch(p signature.Path) func() {
 }
 
 // verify tells whether the inode is what was expected.
-func (r *fakeRun) verify(n *inode, expect signature.Signature, mark signature.Stat) bool {
+func (r *fakeRun) verify(n *inode, expect signature.Signature, stat signature.Stat) bool {
 	if without.compare {
 		return true
 	}
-	now := r.d.mark(n)
+	now := r.d.stat(n)
 	if n.kind != expect.Type {
 		return false
 	}
-	if now.Same(mark) && mark.Settled() {
+	if now.Same(stat) && stat.Settled() {
 		return true
 	}
-	if k, ok := r.known[n.ino]; ok && k.mark.Same(now) && k.sig == expect.Bare() {
+	if k, ok := r.known[n.ino]; ok && k.stat.Same(now) && k.sig == expect.Bare() {
 		return true
 	}
 	s := r.d.signature(n)
@@ -201,7 +200,7 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 		over := r.touch(t.Path)
 		d.put(t.Path, fresh)
 		over()
-		r.landed(t, fresh)
+		r.applied(t, fresh)
 		return replica.Done, false
 	case t.Source == replica.NoContent && t.Target.SameContent(t.Expect):
 		return r.amend(t, n), false
@@ -227,15 +226,15 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 	n.ctime = d.stamp()
 	d.put(t.Path, fresh)
 	over()
-	r.landed(t, fresh)
+	r.applied(t, fresh)
 	return replica.Done, kept
 }
 
-func (r *fakeRun) landed(t replica.ApplyTask, n *inode) {
+func (r *fakeRun) applied(t replica.ApplyTask, n *inode) {
 	if n.kind == signature.Folder {
 		r.folders[t.Path] = t.Target.MTime
 	}
-	r.known[n.ino] = knownInode{r.d.mark(n), t.Target.Bare()}
+	r.known[n.ino] = knownInode{r.d.stat(n), t.Target.Bare()}
 	r.d.syncInode(n) // before it had its name
 }
 
@@ -256,8 +255,8 @@ func (r *fakeRun) amend(t replica.ApplyTask, n *inode) replica.Outcome {
 	if n == nil {
 		return replica.Moved
 	}
-	now := r.d.mark(n)
-	if k, ok := r.known[n.ino]; ok && k.mark.Same(now) && k.sig == t.Target.Bare() {
+	now := r.d.stat(n)
+	if k, ok := r.known[n.ino]; ok && k.stat.Same(now) && k.sig == t.Target.Bare() {
 		return replica.Done
 	}
 	if !r.verify(n, t.Expect, t.Stat) {
@@ -278,7 +277,7 @@ func (r *fakeRun) amend(t replica.ApplyTask, n *inode) replica.Outcome {
 	case signature.Folder:
 		r.folders[t.Path] = t.Target.MTime
 	case signature.File:
-		r.known[n.ino] = knownInode{r.d.mark(n), t.Target.Bare()}
+		r.known[n.ino] = knownInode{r.d.stat(n), t.Target.Bare()}
 	}
 	return replica.Done
 }

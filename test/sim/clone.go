@@ -6,10 +6,9 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A machine that was copied runs twice as one node, as two incarnations of it. Who has a
-// session with one of them refuses the other; so where the others are parted, or come and
-// go, each tells some of them what it knows. In the end somebody gives the copy a key of
-// its own.
+// A cloned machine runs as two incarnations of one node. A peer that has a session with one refuses
+// the other. So if the peers are partitioned, or come and go, each incarnation reaches some of
+// them. In the end an operator gives the clone its own key.
 
 // clone starts a copy of a node that is down.
 func (s *sim) clone(n *simNode) {
@@ -20,7 +19,7 @@ func (s *sim) clone(n *simNode) {
 	m.node, m.actor = n.node, signature.Actor{Node: n.node, Incarnation: n.actor.Incarnation + 1<<16}
 	m.clock, m.store, m.vague = n.clock, maps.Clone(n.store), n.vague
 	m.disk.names, m.disk.last, m.disk.coarse, m.disk.top = im.disk.names, im.disk.last, im.disk.coarse, im.disk.top
-	m.ix.Memory, m.edits, m.ousted = im.ix, im.unseen, im.ousted
+	m.ix.Memory, m.edits, m.ousted = im.ix, im.unrecorded, im.ousted
 	if n.disk.lazy {
 		m.disk.sync()
 		m.disk.lazy = true

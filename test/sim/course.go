@@ -31,14 +31,14 @@ type waiter func(most time.Duration, until func() bool) bool
 // forever is for how long a course waits for what comes as long as its daemon lives.
 const forever time.Duration = -1
 
-// cutShort ends a course whose daemon has died.
-type cutShort struct{}
+// interrupted ends a course whose daemon has died.
+type interrupted struct{}
 
 // begin has a node's shell begin something. It goes on by steps of the simulation.
 func (n *simNode) begin(f func(waiter)) {
 	next, stop := iter.Pull(func(yield func(pause) bool) {
 		defer func() {
-			if r := recover(); r != nil && r != any(cutShort{}) {
+			if r := recover(); r != nil && r != any(interrupted{}) {
 				panic(r)
 			}
 		}()
@@ -48,7 +48,7 @@ func (n *simNode) begin(f func(waiter)) {
 				p.by = n.s.now.Add(most)
 			}
 			if !yield(p) {
-				panic(cutShort{})
+				panic(interrupted{})
 			}
 			return until != nil && until()
 		})

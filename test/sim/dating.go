@@ -11,16 +11,16 @@ type dated struct {
 	told bool  // an event has told of it
 }
 
-// A sighting is what users had done at a path when it was looked at: they go on before the
-// look is taken in.
-type sighting struct {
+// An inspectedState is what users had done at a path when it was inspected. They go on before the
+// result reaches the core.
+type inspectedState struct {
 	at    int64 // as dated.at, of the path or a folder above
-	saved bool  // somebody was saving the file, and its unit did not stand still
+	saved bool  // somebody was saving the file, and its unit was not frozen
 }
 
-// date notes that a user changes what stands at p, or a name in it. Where the clock was put
-// back the later time counts: a removal in the same tick as an apply shows in no ctime, and is
-// dated by the change before it.
+// date notes that a user changes p, or a name in it. If the clock was set back, the later time
+// counts: a removal in the same tick as an apply shows in no ctime, and is dated by the change
+// before it.
 func (s *sim) date(n *simNode, p signature.Path) {
 	n.changed[p] = dated{at: max(n.changed[p].at, n.time().UnixNano())}
 }
@@ -39,20 +39,20 @@ func (n *simNode) heardOf(ev replica.Event) {
 	}
 }
 
-// dates says when what a look has found was changed.
+// dates says when an inspected path was changed.
 func (n *simNode) dates(l signature.Inspection) replica.Span {
 	switch l.Sig.Type {
 	case signature.Absent:
-		return n.hands.Removed(l.Path, n.disk.ctime)
+		return n.ownCTimes.Removed(l.Path, n.disk.ctime)
 	case signature.Folder:
-		return n.hands.Changed(l.Path, l.Stat.CTime)
+		return n.ownCTimes.Changed(l.Path, l.Stat.CTime)
 	}
 	return replica.Span{From: l.Stat.CTime, Until: l.Stat.CTime}
 }
 
-// relink notes whose ctimes a batch moves: where it takes or gives a file one of several names,
-// the others show it. A change of facts is dated by the ctime as it is: that our own hand has
-// not moved it is promised of folders alone.
+// relink notes whose ctimes a batch changes: adding or removing a link changes that of the other
+// names. A metadata change is dated by the current ctime; only for folders are our own applies left
+// aside.
 func (n *simNode) relink(tasks []replica.ApplyTask) (end func()) {
 	moved := map[*inode]bool{}
 	note := func() {
@@ -72,7 +72,7 @@ func (n *simNode) relink(tasks []replica.ApplyTask) (end func()) {
 	}
 }
 
-// latest says when users have changed what stands at p, or a name in a folder above.
+// latest says when users last changed p, or a name in a folder above.
 func (n *simNode) latest(p signature.Path) int64 {
 	at := n.changed[p].at
 	for up, below := p.Parent(); ; up, below = up.Parent() {
@@ -92,17 +92,17 @@ func (n *simNode) toldOf(p signature.Path) bool {
 	return told
 }
 
-// judgeDate: what no event told of is not dated later than users have changed it, or a name in
-// a folder above. What was changed before a crash may be dated up to that: what our hand had
-// done in its folder is not known any more.
+// judgeDate: a change without an event is not dated later than users changed the path, or a name in
+// a folder above. A change from before a crash may be dated up to the crash, since our own applies
+// in its folder are forgotten.
 func (n *simNode) judgeDate(p signature.Path, v signature.Version, was signature.Record) {
 	if _, ok := n.changed[p]; !ok || n.toldOf(p) || n.vague || n.lost || n.s.unit.has(p) || was.Applied.Form == signature.Nothing || v.Stamp <= was.Applied.Version.Stamp+1000 {
 		return
 	}
-	// The clock may have been put back between what the look has found and what came after it.
-	latest := max(n.latest(p), n.died, n.sighted[p].at)
+	// The clock may have been set back between the inspected change and a later one.
+	latest := max(n.latest(p), n.died, n.inspected[p].at)
 	for up, below := p.Parent(); below; up, below = up.Parent() {
-		latest = max(latest, n.sighted[up].at)
+		latest = max(latest, n.inspected[up].at)
 	}
 	if v.Stamp > latest && !n.s.said(func(w signature.Version) bool { return v.Stamp == w.Stamp+1000 }) {
 		n.s.fail("late: node %d dated %s of %s %d ns after anybody has changed it", n.id, showVersion(v), p, v.Stamp-latest)

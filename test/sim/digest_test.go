@@ -20,7 +20,7 @@ func TestDigests(t *testing.T) {
 			if s.failure != "" {
 				t.Fatalf("kind %d, seed %d: %s", kind, seed, s.failure)
 			}
-			fmt.Printf("%d %d %x %x\n", kind, seed, s.mark(), s.nodes[0].core.Digest())
+			fmt.Printf("%d %d %x %x\n", kind, seed, s.fingerprint(), s.nodes[0].core.Digest())
 		}
 	}
 }

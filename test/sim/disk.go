@@ -104,8 +104,8 @@ func (d *fakeDisk) hasParent(p signature.Path) bool {
 	return d.folder(up)
 }
 
-// stir is what the kernel does to a folder whose names change.
-func (d *fakeDisk) stir(p signature.Path) {
+// touchFolder is what the kernel does to a folder whose names change.
+func (d *fakeDisk) touchFolder(p signature.Path) {
 	if up, ok := p.Parent(); !ok {
 		d.top = d.stamp()
 	} else if d.names[up] != nil {
@@ -113,7 +113,7 @@ func (d *fakeDisk) stir(p signature.Path) {
 	}
 }
 
-// ctime tells that of a folder, 0 where none stands.
+// ctime returns that of a folder, or 0 if there is none.
 func (d *fakeDisk) ctime(p signature.Path) int64 {
 	switch n := d.names[p]; {
 	case p == "":
@@ -128,14 +128,14 @@ func (d *fakeDisk) ctime(p signature.Path) int64 {
 func (d *fakeDisk) put(p signature.Path, n *inode) {
 	d.names[p] = n
 	n.ctime = d.stamp()
-	d.stir(p)
+	d.touchFolder(p)
 }
 
 func (d *fakeDisk) remove(p signature.Path) {
 	n := d.names[p]
 	delete(d.names, p)
 	n.ctime = d.stamp()
-	d.stir(p)
+	d.touchFolder(p)
 }
 
 func (d *fakeDisk) signature(n *inode) signature.Signature {
@@ -149,7 +149,7 @@ func (d *fakeDisk) signature(n *inode) signature.Signature {
 	return s
 }
 
-func (d *fakeDisk) mark(n *inode) signature.Stat {
+func (d *fakeDisk) stat(n *inode) signature.Stat {
 	m := signature.Stat{CTime: n.ctime, MTime: n.mtime, Ino: n.ino, Dev: 1, Mode: uint32(n.kind)<<12 | n.mode, Links: 1, Inspected: d.now()}
 	if n.kind != signature.Folder {
 		m.Links = uint32(len(d.links(n)))
@@ -160,14 +160,14 @@ func (d *fakeDisk) mark(n *inode) signature.Stat {
 	return m
 }
 
-// look is what inspect.Root.Look does.
-func (d *fakeDisk) look(p signature.Path, shown signature.Signature, mark signature.Stat) signature.Inspection {
+// inspect is what inspect.Root.Inspect does.
+func (d *fakeDisk) inspect(p signature.Path, onDisk signature.Signature, stat signature.Stat) signature.Inspection {
 	n := d.names[p]
 	if n == nil {
 		return signature.Inspection{Path: p, Sig: signature.Signature{Type: signature.Absent}}
 	}
-	fresh := d.mark(n)
-	if shown.Exists() && mark.Settled() && fresh.Same(mark) {
+	fresh := d.stat(n)
+	if onDisk.Exists() && stat.Settled() && fresh.Same(stat) {
 		return signature.Inspection{Path: p, Stat: fresh, Unchanged: true}
 	}
 	return signature.Inspection{Path: p, Sig: d.signature(n), Stat: fresh}

@@ -3,6 +3,5 @@
 // and in virtual time. Every choice is drawn from the history's seed, so that a
 // history that fails is played again, and made smaller, at will.
 //
-// What is held against each history stands in oracle.go; what may happen in it, in
-// history.go.
+// oracle.go has the checks for each history, and history.go what may happen in it.
 package sim

@@ -19,7 +19,7 @@ const (
 	power                         // and the disk loses or reorders what was not synced
 	partitions                    // any grouping of the nodes
 	stalls                        // one way of a session carries nothing more
-	repeats                       // heads and cuts come twice, heads also late
+	repeats                       // heads and changesets come twice, heads also late
 	clocks                        // years away, put forward and back, frozen
 	coarseDisks                   // that keep times of microseconds, or of milliseconds
 	writers                       // descriptors held open

@@ -130,9 +130,9 @@ func play(h history, trace *strings.Builder) (s *sim) {
 	return s
 }
 
-// mark tells a run from one that has gone another way, however briefly: it would have drawn
-// otherwise.
-func (s *sim) mark() [3]uint64 {
+// fingerprint tells a run from one that went another way, however briefly: it would have drawn
+// other random numbers.
+func (s *sim) fingerprint() [3]uint64 {
 	return [3]uint64{uint64(s.steps), uint64(s.now.UnixNano()), s.rng.Uint64()}
 }
 

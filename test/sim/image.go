@@ -12,10 +12,10 @@ import (
 
 // An image is what a backup of a node holds: its disk, its index, or both.
 type image struct {
-	disk   *fakeDisk
-	ix     *index.Memory
-	unseen map[signature.Path]int      // edits of which no version was made
-	ousted map[signature.Path][]string // and what they have replaced
+	disk       *fakeDisk
+	ix         *index.Memory
+	unrecorded map[signature.Path]int      // edits of which no version was made
+	ousted     map[signature.Path][]string // and what they have replaced
 }
 
 // imageOf copies a node's disk and what is durable of its index.
@@ -30,11 +30,11 @@ func imageOf(n *simNode) image {
 		}
 		disk.names[p] = copied[at]
 	}
-	unseen := map[signature.Path]int{}
+	unrecorded := map[signature.Path]int{}
 	for p, edits := range n.edits {
-		unseen[p] = edits - n.minted[p]
+		unrecorded[p] = edits - n.recorded[p]
 	}
-	return image{disk, copyOf(n.ix.Memory), unseen, maps.Clone(n.ousted)}
+	return image{disk, copyOf(n.ix.Memory), unrecorded, maps.Clone(n.ousted)}
 }
 
 func copyOf(ix *index.Memory) *index.Memory {
@@ -49,9 +49,9 @@ func copyOf(ix *index.Memory) *index.Memory {
 	return m
 }
 
-// putBack gives a node that is down what an image holds; what it leaves out stays.
+// restoreImage gives a node that is down what an image holds; what it leaves out stays.
 // The conflict store stays in any case: what was kept counts as kept.
-func (n *simNode) putBack(im image) {
+func (n *simNode) restoreImage(im image) {
 	if im.disk != nil {
 		n.disk.names, n.disk.last = maps.Clone(im.disk.names), im.disk.last
 	}
@@ -60,8 +60,8 @@ func (n *simNode) putBack(im image) {
 	}
 }
 
-// forget puts another index in place of a node's: an earlier one, or none. It must learn
-// from all others first, and its next life is another incarnation.
+// forget replaces a node's index by an earlier one, or none. The node restarts as another
+// incarnation, and must learn from all others first.
 func (n *simNode) forget(ix *index.Memory) {
 	n.s.say("n%d has lost its index, has an earlier one: %v", n.id, ix != nil)
 	meta := index.Meta{}
@@ -74,7 +74,7 @@ func (n *simNode) forget(ix *index.Memory) {
 	}
 	meta.Join = slices.DeleteFunc(n.others(), func(id signature.NodeID) bool { return slices.Contains(n.out(), id) })
 	n.ix.Memory = ix
-	n.adrift(meta)
+	n.mismatch(meta)
 	if !without.incarnation {
 		n.actor.Incarnation++
 	}
@@ -88,8 +88,8 @@ func (n *simNode) raise() {
 	n.told, n.disk.told = max(n.told, n.time().UnixNano()), n.disk.stamp()
 }
 
-// rollBack puts a node's disk back to an earlier state, and leaves it its index. What had
-// come to stand there alone is gone, by the hand of whoever did that.
+// rollBack rolls a node's disk back and leaves its index. Contents that only this disk had are
+// lost, through no fault of the protocol.
 func (n *simNode) rollBack(old *fakeDisk, rng *rand.Rand) {
 	n.s.say("n%d has an earlier disk", n.id)
 	was := n.disk.names
@@ -104,11 +104,10 @@ func (n *simNode) rollBack(old *fakeDisk, rng *rand.Rand) {
 	clear(n.ousted)
 	meta := n.ix.Meta()
 	meta.Mismatch = signature.Mismatch(replica.PutBack(n.ix, old.told, n.told, n.time().UnixNano()))
-	n.adrift(meta)
+	n.mismatch(meta)
 }
 
-// goneWith lets go of what had come to stand on a disk alone that was put back, by the hand of
-// whoever did that.
+// goneWith stops expecting the contents that only a rolled-back disk had.
 func (n *simNode) goneWith(was map[signature.Path]*inode) {
 	for p, at := range was {
 		there := slices.ContainsFunc(n.s.nodes, func(o *simNode) bool {
@@ -136,7 +135,7 @@ func (n *simNode) restore(im image) {
 		n.actor.Incarnation++
 	}
 	for p := range n.edits {
-		n.edits[p] = n.minted[p] + im.unseen[p]
+		n.edits[p] = n.recorded[p] + im.unrecorded[p]
 	}
 	n.ousted = maps.Clone(im.ousted)
 	n.goneWith(was)
@@ -154,9 +153,9 @@ func (n *simNode) findsAnew() {
 	}
 }
 
-// adrift has a node go on with an index and a disk of different times. Each path may be
-// minted again.
-func (n *simNode) adrift(meta index.Meta) {
+// mismatch lets a node go on with an index and a disk of different times. Each path may be recorded
+// again.
+func (n *simNode) mismatch(meta index.Meta) {
 	n.vague = true
 	var begun []signature.Path
 	n.ix.Journal(func(e signature.JournalEntry) bool { begun = append(begun, e.Path); return true })

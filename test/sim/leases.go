@@ -22,7 +22,7 @@ const (
 	leaseStop  = leaseTTL * 2 / 5
 	leaseAgain = leaseTTL / 8
 	freeFor    = leaseTTL / 10
-	enterLook  = 5 * time.Millisecond
+	enterPoll  = 5 * time.Millisecond
 	stillMost  = leaseTTL // how long a claim waits for what does not come
 	gatherMost = leaseTTL
 	greetMost  = leaseTTL / 8 // how long one waits for the first head of a session
@@ -55,28 +55,28 @@ type tenancy struct {
 	note         heldNote
 	handing      handingNote
 	runs, frozen bool // what is in the unit, whatever becomes of the daemon
-	tenancyOfLife
+	tenancyInMemory
 }
 
-// A tenancyOfLife ends with the daemon.
-type tenancyOfLife struct {
-	holds           bool
-	epoch           uint64
-	lone            bool
-	until           time.Time
-	entering, shut  bool // the claim is granted, and what others know still lands; no more
-	losing, leaving bool
-	turn            int // how often it was claimed here or let go
-	told            replica.Authorities
-	inTerm          bool // as the core has it
-	term            uint64
-	heard           map[int]int // who has said what it knows, to a claim, in which session
-	gate            bool        // the core was told that it is shut
-	is              replica.Authority
-	isUntil         time.Time
-	asking          bool
-	busy            bool // with what an operator wants
-	goneOn          bool // what stands frozen here was changed elsewhere, a claim has found
+// A tenancyInMemory ends with the daemon.
+type tenancyInMemory struct {
+	holds             bool
+	epoch             uint64
+	lone              bool
+	until             time.Time
+	entering, blocked bool // the claim is granted, and peers' changes are still applied; no longer
+	losing, leaving   bool
+	turn              int // how often it was claimed here or let go
+	told              replica.Authorities
+	inTerm            bool // as the core has it
+	term              uint64
+	heard             map[int]int // who has said what it knows, to a claim, in which session
+	toldBlocked       bool        // the core was told that the unit is blocked
+	is                replica.Authority
+	isUntil           time.Time
+	asking            bool
+	busy              bool // with what an operator wants
+	goneOn            bool // a claim found that the unit frozen here was changed elsewhere
 }
 
 type heldNote struct {
@@ -196,7 +196,7 @@ func (n *simNode) due() time.Time {
 	}
 }
 
-// publish notes what is held, and tells the core of its own term and of its gate.
+// publish notes what is held, and tells the core of its term and whether the unit is blocked.
 func (n *simNode) publish() {
 	h := &n.lease
 	if h.holds && !h.entering && !h.leaving && h.note.epoch > 0 {
@@ -205,8 +205,8 @@ func (n *simNode) publish() {
 	if a := n.authority(); a.Held && a != h.told {
 		n.tell()
 	}
-	if h.gate && !n.closed() {
-		n.gate(false)
+	if h.toldBlocked && !n.closed() {
+		n.setBlocked(false)
 	}
 }
 
@@ -231,7 +231,7 @@ func (n *simNode) tell() {
 // closed tells whether nothing may be applied into the unit.
 func (n *simNode) closed() bool {
 	switch h := &n.lease; {
-	case h.losing, h.holds && (!h.entering || h.shut), h.note.epoch > 0 && !h.holds:
+	case h.losing, h.holds && (!h.entering || h.blocked), h.note.epoch > 0 && !h.holds:
 		return true
 	case h.entering:
 		return false // by the word of who claims it nothing runs yet
@@ -240,10 +240,10 @@ func (n *simNode) closed() bool {
 	}
 }
 
-func (n *simNode) gate(shut bool) {
-	n.lease.gate = shut
+func (n *simNode) setBlocked(blocked bool) {
+	n.lease.toldBlocked = blocked
 	ev := replica.BlockUnits{Reasons: map[string]string{}}
-	if shut {
+	if blocked {
 		ev.Reasons[n.s.unit.name] = "its lease is held here"
 	}
 	n.inbox = append(n.inbox, ev)
@@ -261,8 +261,8 @@ func (n *simNode) admit(tasks []replica.ApplyTask) (open []replica.ApplyTask, re
 			open = append(open, t)
 		}
 	}
-	if len(refused) > 0 && !n.lease.gate {
-		n.gate(true)
+	if len(refused) > 0 && !n.lease.toldBlocked {
+		n.setBlocked(true)
 	}
 	return open, refused
 }

@@ -5,8 +5,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// forgo has a person let a node go on without a content that nobody has, as soon as one says so.
-// What stands there again may have been replaced before.
+// forgo has an operator give up a missing content as soon as a node reports it. What takes its
+// place may have been replaced before.
 func (s *sim) forgo() {
 	for _, n := range s.nodes {
 		for _, m := range n.core.Missing(n.time(), 1) {

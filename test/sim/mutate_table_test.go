@@ -118,10 +118,10 @@ var coreMutations = []mutation{
 
 // shellRules are the switches of the simulated shell, by rule.
 var shellRules = map[string]*bool{
-	"a changeset is merged whole, or not at all":                    &without.wholeCuts,
+	"a changeset is merged whole, or not at all":                    &without.wholeChangesets,
 	"what was staged is hashed":                                     &without.hashes,
 	"a sender inspects its sources again":                           &without.seal,
-	"the journal is written before the apply":                       &without.ledger,
+	"the journal is written before the apply":                       &without.journal,
 	"an apply compares and swaps":                                   &without.compare,
 	"a source on this disk is compared, too":                        &without.sources,
 	"another file is not changed in place where it has other names": &without.others,
@@ -132,6 +132,6 @@ var shellRules = map[string]*bool{
 	"what is to be kept is copied before others write to it":        &without.copies,
 	"an apply sets a folder's time back":                            &without.folderTimes,
 	"a frozen unit goes on only as it was":                          &without.goneOn,
-	"a point is announced only once all of it is recorded":          &without.listing,
+	"a point is announced only once all of it is recorded":          &without.recording,
 	"the contents of a point being applied outlive a crash":         &without.restaging,
 }

@@ -11,7 +11,7 @@ type messageKind uint8
 
 const (
 	headMessage messageKind = iota
-	cutMessage
+	changesetMessage
 	ackMessage
 	wantMessage
 	doneMessage
@@ -20,30 +20,30 @@ const (
 )
 
 type message struct {
-	kind          messageKind
-	begin         bool
-	known, landed signature.VersionVector
-	digest        signature.Sum
-	cut           signature.Changeset
-	sums          *signature.Sums
-	differ        replica.Differ
-	id            int // of a cut
-	want          replica.FetchTask
-	got           []string
+	kind           messageKind
+	begin          bool
+	known, applied signature.VersionVector
+	digest         signature.Sum
+	changeset      signature.Changeset
+	sums           *signature.Sums
+	differ         replica.Differ
+	id             int // of a changeset
+	want           replica.FetchTask
+	got            []string
 }
 
 // A link is the session between two nodes, one ordered stream each way. What is
 // under way when it ends is lost.
 type link struct {
-	up      bool
-	cut     bool // by a partition
-	session int
-	way     [2][]message
-	open    [2]bool // has had the other's first head
-	cuts    [2]int
-	sending [2]int
-	acks    [2]int
-	stalled [2]bool // carries nothing more
+	up         bool
+	cut        bool // by a partition
+	session    int
+	way        [2][]message
+	open       [2]bool // has had the other's first head
+	changesets [2]int
+	sending    [2]int
+	acks       [2]int
+	stalled    [2]bool // carries nothing more
 }
 
 // link returns the link between two nodes, and which side a is.
@@ -84,7 +84,7 @@ func (s *sim) disconnect(a, b int) {
 	*l = link{session: l.session, cut: l.cut}
 	for _, at := range []int{a, b} {
 		n, other := s.nodes[at], s.nodes[a+b-at]
-		n.parted++
+		n.disconnects++
 		if n.down {
 			continue
 		}
@@ -104,9 +104,9 @@ func (s *sim) send(from, to int, m message) bool {
 		return false
 	}
 	switch m.kind {
-	case cutMessage:
-		l.cuts[side]++
-		m.id = l.cuts[side]
+	case changesetMessage:
+		l.changesets[side]++
+		m.id = l.changesets[side]
 		l.sending[side] = m.id
 	case ackMessage:
 		m.id = l.acks[side]
@@ -131,7 +131,7 @@ func (s *sim) deliver(from, to int, rng *rand.Rand) {
 	l.way[side] = l.way[side][1:]
 	n, id := s.nodes[to], s.nodes[from].node
 	mine := 1 - side
-	if s.has(repeats) && rng.IntN(4) == 0 && (m.kind == headMessage || m.kind == cutMessage) && len(l.way[side]) == 0 {
+	if s.has(repeats) && rng.IntN(4) == 0 && (m.kind == headMessage || m.kind == changesetMessage) && len(l.way[side]) == 0 {
 		l.way[side] = append(l.way[side], m)
 	}
 	if m.kind != headMessage && !l.open[mine] {
@@ -141,13 +141,13 @@ func (s *sim) deliver(from, to int, rng *rand.Rand) {
 	case headMessage:
 		if !l.open[mine] {
 			l.open[mine] = true
-			n.step(replica.PeerUp{ID: id, Known: m.known, Applied: m.landed, Digest: m.digest}, rng)
+			n.step(replica.PeerUp{ID: id, Known: m.known, Applied: m.applied, Digest: m.digest}, rng)
 		} else {
-			n.step(replica.HeadIn{ID: id, Known: m.known, Applied: m.landed, Digest: m.digest}, rng)
+			n.step(replica.HeadIn{ID: id, Known: m.known, Applied: m.applied, Digest: m.digest}, rng)
 		}
-	case cutMessage:
+	case changesetMessage:
 		l.acks[mine] = m.id
-		for _, page := range pages(m.cut) {
+		for _, page := range pages(m.changeset) {
 			n.step(replica.ChangesetIn{From: id, Changeset: page}, rng)
 		}
 	case ackMessage:
@@ -166,9 +166,9 @@ func (s *sim) deliver(from, to int, rng *rand.Rand) {
 	}
 }
 
-// pages is a cut as it is taken in: as one.
+// pages returns the parts in which a changeset is merged: one, unless that rule is taken out.
 func pages(c signature.Changeset) []signature.Changeset {
-	if !without.wholeCuts || len(c.Paths) < 2 {
+	if !without.wholeChangesets || len(c.Paths) < 2 {
 		return []signature.Changeset{c}
 	}
 	k := len(c.Paths) / 2

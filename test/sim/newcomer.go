@@ -45,24 +45,24 @@ func (s *sim) bringCopy(rng *rand.Rand) {
 	}
 }
 
-// outdated lists the files of the copy that the cluster must recognise: it had them, and
-// users have replaced them. A node whose memory was lost or put back need not, nor one whose
-// clock is so wrong that the newcomer seems to have joined long ago.
+// outdated lists the files of the copy that the cluster must recognise: it had them, and users have
+// replaced them. A node whose index was lost or rolled back need not, nor one whose clock is so
+// wrong that the newcomer seems to have joined long ago.
 func (s *sim) outdated() (all []pair) {
-	if s.has(clocks|lostMemory|oldMemory|oldTree|oldMachine) || slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.life >= pastLives }) {
+	if s.has(clocks|lostMemory|oldMemory|oldTree|oldMachine) || slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.starts >= historyStarts }) {
 		return nil
 	}
 	for _, p := range s.oldCopy.all() {
 		was, is := s.oldCopy.names[p], s.nodes[0].disk.names[p]
-		if was.kind == signature.File && s.listed[listedContent{p, hashOf(was.content)}] && (is == nil || is.content != was.content) {
+		if was.kind == signature.File && s.versions[versionContent{p, hashOf(was.content)}] && (is == nil || is.content != was.content) {
 			all = append(all, pair{p, was.content})
 		}
 	}
 	return all
 }
 
-// A listedContent is one that a version has named at a path.
-type listedContent struct {
+// A versionContent is one that a version has named at a path.
+type versionContent struct {
 	path signature.Path
 	hash signature.Hash
 }

@@ -13,66 +13,66 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// A simNode is a core and a shell around it that does what node's tree does: it
-// looks, scans, applies, stores and fetches, each in its own time.
+// A simNode is a core with a shell that does what the daemon does: it inspects, scans, applies,
+// stores and fetches, each in its own time.
 type simNode struct {
 	s      *sim
 	id     int
 	node   signature.NodeID
 	clock  clock
 	actor  signature.Actor
-	ix     *seenIndex
+	ix     *tracedIndex
 	core   *replica.Core
 	disk   *fakeDisk
 	store  map[string]bool // the conflict store: contents
 	staged map[replica.Staged]string
 	moment map[signature.Path]string // snapshots of what did not come to rest
 
-	down  bool
-	life  int
-	wake  time.Time
-	inbox []replica.Event
-	looks [][]replica.InspectTask
-	jobs  []func(*rand.Rand) // one after the other
-	scan  []scanStep
-	hints []signature.Path
-	deaf  bool // hints are lost
-	serve []serveJob
+	down        bool
+	starts      int
+	wake        time.Time
+	inbox       []replica.Event
+	inspections [][]replica.InspectTask
+	jobs        []func(*rand.Rand) // one after the other
+	scan        []scanStep
+	hints       []signature.Path
+	deaf        bool // hints are lost
+	serve       []serveJob
 
 	unserved bool // every content that it is asked for fails
 
-	decides []replica.DecideTask // splits to be decided here
-	parted  int                  // sessions that have ended
+	decides     []replica.DecideTask // splits to be decided here
+	disconnects int                  // sessions that have ended
 
-	blocked map[signature.Path]bool // can be neither applied nor read
-	open    []*inode                // by a user who writes
-	saving  []saving
-	changed map[signature.Path]dated
-	sighted map[signature.Path]sighting
-	died    int64 // when the last life ended
-	hands   replica.OwnCTimes
-	pool    []resting
-	full    bool
-	lost    bool           // the machine went down, not the daemon alone
-	forgoes signature.Path // whose missing content a person has just given up
-	vague   bool           // it has gone on with an index that did not tell of its disk
-	passed  bool           // tombstones may go that it has not landed
-	backup  image          // of the machine, from an earlier moment
-	told    int64          // when the tree was last told how far its index has got
-	fetches map[uint64]replica.FetchTask
-	past    replica.MemoryHistory // what the core remembers of replaced versions; may be lost
+	blocked   map[signature.Path]bool // can be neither applied nor read
+	open      []*inode                // by a user who writes
+	saving    []saving
+	changed   map[signature.Path]dated
+	inspected map[signature.Path]inspectedState
+	died      int64 // when the daemon last ended
+	ownCTimes replica.OwnCTimes
+	pool      []resting
+	full      bool
+	lost      bool           // the machine went down, not the daemon alone
+	forgoes   signature.Path // whose missing content a person has just given up
+	vague     bool           // it has gone on with an index that did not tell of its disk
+	passed    bool           // tombstones that it has not applied may be pruned
+	backup    image          // of the machine, from an earlier moment
+	told      int64          // when the tree was last told how far its index has got
+	fetches   map[uint64]replica.FetchTask
+	past      replica.MemoryHistory // what the core remembers of replaced versions; may be lost
 
-	edits   map[signature.Path]int      // by users
-	ousted  map[signature.Path][]string // contents they have replaced, of which no version was made yet
-	minted  map[signature.Path]int      // versions, as far as saved
-	unsaved []signature.Path
-	made    []change // versions not yet saved
-	dying   bool     // dies at the next point at which it may
+	edits    map[signature.Path]int      // by users
+	ousted   map[signature.Path][]string // contents they have replaced, of which no version was made yet
+	recorded map[signature.Path]int      // versions, as far as saved
+	unsaved  []signature.Path
+	made     []change // versions not yet saved
+	dying    bool     // dies at the next point at which it may
 
-	line      signature.Dot // of the unit, as the disk shows it
-	heard     map[int]time.Time
-	lostNodes []signature.NodeID
-	marking   []markedChange // not yet saved
+	branch      signature.Dot // of the unit, as the disk shows it
+	heard       map[int]time.Time
+	unreachable []signature.NodeID
+	diverging   []divergentChange // not yet saved
 
 	points []replica.PointRecord     // durable
 	synced map[replica.Staged]string // what a crash leaves in staging
@@ -86,7 +86,7 @@ type serveJob struct {
 	session int
 	got     []string // read and to be sealed
 	task    replica.FetchTask
-	marks   []signature.Stat
+	stats   []signature.Stat
 	here    []bool
 }
 
@@ -99,14 +99,14 @@ type scanStep struct {
 	from    signature.Path
 }
 
-// A seenIndex remembers what stood there before a step wrote to it, and what it wrote.
-type seenIndex struct {
+// A tracedIndex remembers the records that a step wrote, and what they were before.
+type tracedIndex struct {
 	*index.Memory
 	puts    map[signature.Path][]signature.Record
 	unsaved map[signature.Path]bool // written since the last commit
 }
 
-func (ix *seenIndex) Put(r signature.Record) {
+func (ix *tracedIndex) Put(r signature.Record) {
 	if ix.puts[r.Path] == nil {
 		old, _ := ix.Get(r.Path)
 		ix.puts[r.Path] = append(ix.puts[r.Path], old)
@@ -118,8 +118,8 @@ func (ix *seenIndex) Put(r signature.Record) {
 
 func (s *sim) newNode(id int) *simNode {
 	n := &simNode{
-		s: s, id: id, node: signature.NodeID{byte(id + 1)}, ix: &seenIndex{Memory: index.NewMemory(), puts: map[signature.Path][]signature.Record{}, unsaved: map[signature.Path]bool{}}, store: map[string]bool{},
-		past: replica.MemoryHistory{}, changed: map[signature.Path]dated{}, edits: map[signature.Path]int{}, ousted: map[signature.Path][]string{}, minted: map[signature.Path]int{}, blocked: map[signature.Path]bool{},
+		s: s, id: id, node: signature.NodeID{byte(id + 1)}, ix: &tracedIndex{Memory: index.NewMemory(), puts: map[signature.Path][]signature.Record{}, unsaved: map[signature.Path]bool{}}, store: map[string]bool{},
+		past: replica.MemoryHistory{}, changed: map[signature.Path]dated{}, edits: map[signature.Path]int{}, ousted: map[signature.Path][]string{}, recorded: map[signature.Path]int{}, blocked: map[signature.Path]bool{},
 	}
 	n.disk = newDisk(func() int64 { return n.time().UnixNano() })
 	n.actor = signature.Actor{Node: n.node, Incarnation: 1}
@@ -128,37 +128,37 @@ func (s *sim) newNode(id int) *simNode {
 
 func (n *simNode) time() time.Time { return moment(n.clock.wall(n.s.now), n.s.now.Sub(epoch)) }
 
-// pastLives is after how many starts a node has lost what it remembers of replaced versions.
-const pastLives = 4
+// historyStarts is after how many starts a node has lost what it remembers of replaced versions.
+const historyStarts = 4
 
-// start begins a life from what is durable.
+// start starts the daemon from what is durable.
 func (n *simNode) start() {
-	n.down, n.life = false, n.life+1
-	n.inbox, n.looks, n.jobs, n.scan, n.hints, n.serve, n.decides = nil, nil, nil, nil, nil, nil, nil
+	n.down, n.starts = false, n.starts+1
+	n.inbox, n.inspections, n.jobs, n.scan, n.hints, n.serve, n.decides = nil, nil, nil, nil, nil, nil, nil
 	n.fetches, n.staged, n.unsaved = map[uint64]replica.FetchTask{}, map[replica.Staged]string{}, nil
 	n.recoverStaged()
-	n.moment, n.sighted, n.hands = map[signature.Path]string{}, map[signature.Path]sighting{}, replica.OwnCTimes{}
+	n.moment, n.inspected, n.ownCTimes = map[signature.Path]string{}, map[signature.Path]inspectedState{}, replica.OwnCTimes{}
 	n.ix.Discard()
 	meta := n.ix.Meta()
 	if meta.Actor != n.actor {
 		meta.Reserved, meta.Known = 1, meta.Known.Clone() // as node/tree.go
 		meta.Known[n.actor] = 1
 	}
-	var ledger []signature.JournalEntry
+	var journal []signature.JournalEntry
 	n.ix.Journal(func(e signature.JournalEntry) bool {
-		ledger = append(ledger, signature.JournalEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing})
+		journal = append(journal, signature.JournalEntry{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing})
 		return true
 	})
 	for _, id := range n.out() {
 		delete(meta.Peers, id)
 	}
-	if n.life%pastLives == 0 {
+	if n.starts%historyStarts == 0 {
 		n.past = replica.MemoryHistory{}
 	}
 	n.core = replica.New(replica.Config{Self: n.actor, Delay: n.s.delay, Unit: n.s.unitOf(), Leased: n.s.leases.is}, n.ix, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
-		Members: meta.Peers, Others: n.others(), Removed: n.out(), Journal: ledger, Unscanned: meta.Unscanned || len(meta.Join) > 0, Mismatch: signature.Mismatch(meta.Mismatch), Join: meta.Join, Units: unitsOf(meta), Points: n.points, History: n.past})
+		Members: meta.Peers, Others: n.others(), Removed: n.out(), Journal: journal, Unscanned: meta.Unscanned || len(meta.Join) > 0, Mismatch: signature.Mismatch(meta.Mismatch), Join: meta.Join, Units: unitsOf(meta), Points: n.points, History: n.past})
 	n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
-	n.lostNodes, n.heard = nil, map[int]time.Time{}
+	n.unreachable, n.heard = nil, map[int]time.Time{}
 	for o := range n.s.nodes {
 		n.heard[o] = n.s.now
 	}
@@ -188,12 +188,12 @@ func (n *simNode) crash() {
 	n.ix.Discard()
 	clear(n.ix.unsaved)
 	for _, p := range n.unsaved {
-		n.minted[p]--
+		n.recorded[p]--
 	}
 	for _, c := range slices.Backward(n.made) {
 		n.ousted[c.path] = append(c.ousted, n.ousted[c.path]...)
 	}
-	n.unsaved, n.made, n.marking = nil, nil, nil
+	n.unsaved, n.made, n.diverging = nil, nil, nil
 	n.abandon()
 	for o := range n.s.nodes {
 		if o != n.id {
@@ -214,11 +214,11 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 	if n.s.trace != nil {
 		n.s.say("n%d > %s", n.id, show(fx))
 	}
-	n.spent(before, n.enacts(was))
+	n.spent(before, n.startsBranch(was))
 	n.judgeEffects(fx)
 	n.followUnit(was)
 	for _, e := range fx.Journal {
-		if without.ledger {
+		if without.journal {
 			break
 		}
 		n.ix.PutJournal([]signature.JournalEntry{{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing}})
@@ -250,14 +250,14 @@ func (n *simNode) commit() {
 	if err := n.ix.Commit(meta); err != nil {
 		n.s.fail("commit: %v", err)
 	}
-	n.s.unit.marked = append(n.s.unit.marked, n.marking...)
-	n.unsaved, n.marking = nil, nil
+	n.s.unit.diverged = append(n.s.unit.diverged, n.diverging...)
+	n.unsaved, n.diverging = nil, nil
 	n.s.saved(n)
 }
 
-// spent follows the versions that a step made, several of a path perhaps: each must
-// stand for something that a user did here. But for those in the unit, where the step has
-// enacted a verdict: what a look has just found elsewhere is as ever.
+// spent checks the versions that a step made, perhaps several of one path: each must come from
+// something that a user did here. If the step started a branch, the versions in the unit are
+// exempt.
 func (n *simNode) spent(seq uint64, enacted bool) {
 	for _, p := range slices.Sorted(maps.Keys(n.ix.puts)) {
 		if enacted && n.s.unit.has(p) {
@@ -314,20 +314,20 @@ func (n *simNode) spentOne(p signature.Path, v signature.Version, was, r signatu
 		}
 	}
 	n.made = append(n.made, change{p, v.Dot, n.s.of(was.Applied.Version.Dot), ousted})
-	n.mark(p, v.Dot)
+	n.diverge(p, v.Dot)
 	n.judgeStamp(p, v, was)
 	n.judgeDate(p, v, was)
 	n.judgeSaved(p, v, was)
-	n.judgeFacts(p, v, was, r)
+	n.judgeMetadata(p, v, was, r)
 	if n.core.Counters().Echoes > 0 {
 		n.s.fail("echo: node %d counts one by itself: %s of %s", n.id, showVersion(v), showRecord(was))
 	}
-	n.minted[p]++
+	n.recorded[p]++
 	if n.s.madeAnew(was, r) {
 		n.edits[p]++
 	}
 	n.unsaved = append(n.unsaved, p)
-	if n.minted[p] > n.edits[p] {
+	if n.recorded[p] > n.edits[p] {
 		n.s.fail("echo: node %d made version %v of %s, which nobody touched; held %v", n.id, v.Dot, p, was.Applied.Version.Dot)
 	}
 }
@@ -352,7 +352,7 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 		return
 	}
 	for _, c := range fx.Changesets {
-		n.s.send(n.id, n.peer(c.To), message{kind: cutMessage, cut: c.Changeset})
+		n.s.send(n.id, n.peer(c.To), message{kind: changesetMessage, changeset: c.Changeset})
 	}
 	if die() {
 		return
@@ -403,7 +403,7 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 		})
 	}
 	if len(fx.Inspect) > 0 {
-		n.looks = append(n.looks, fx.Inspect)
+		n.inspections = append(n.inspections, fx.Inspect)
 	}
 	for _, p := range fx.Scans {
 		if len(n.scan) > 0 {
@@ -417,8 +417,8 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 }
 
 func (n *simNode) head(begin bool) message {
-	m := message{kind: headMessage, begin: begin, known: n.core.Known().Clone(), landed: n.core.Applied(), digest: n.core.Digest()}
-	n.judgeLanded(m.landed)
+	m := message{kind: headMessage, begin: begin, known: n.core.Known().Clone(), applied: n.core.Applied(), digest: n.core.Digest()}
+	n.judgeApplied(m.applied)
 	return m
 }
 
@@ -443,29 +443,29 @@ func source(ev replica.Event) string {
 	return fmt.Sprintf("%T", ev)
 }
 
-// lookStep looks at what was asked for, perhaps at half of it.
-func (n *simNode) lookStep(rng *rand.Rand) {
-	tasks := n.looks[0]
-	n.looks = n.looks[1:]
+// inspectStep inspects what was asked for, perhaps only half of it.
+func (n *simNode) inspectStep(rng *rand.Rand) {
+	tasks := n.inspections[0]
+	n.inspections = n.inspections[1:]
 	ev := replica.Inspected{}
 	for _, t := range tasks {
-		seen := replica.InspectResult{Task: t, Found: n.disk.look(t.Path, t.OnDisk, t.Stat)}
-		seen.Changed = n.dates(seen.Found)
-		n.sighted[t.Path] = sighting{n.latest(t.Path), n.writes(n.disk.names[t.Path]) && !t.Quiet}
+		result := replica.InspectResult{Task: t, Found: n.disk.inspect(t.Path, t.OnDisk, t.Stat)}
+		result.Changed = n.dates(result.Found)
+		n.inspected[t.Path] = inspectedState{n.latest(t.Path), n.writes(n.disk.names[t.Path]) && !t.Quiet}
 		switch {
-		case t.Rewritten(seen.Found.Sig) && n.writes(n.disk.names[t.Path]):
-			seen.Found, seen.Later, seen.Truncated = signature.Inspection{Path: t.Path}, t.RewriteRest(), true
+		case t.Rewritten(result.Found.Sig) && n.writes(n.disk.names[t.Path]):
+			result.Found, result.Later, result.Truncated = signature.Inspection{Path: t.Path}, t.RewriteRest(), true
 		case n.blocked[t.Path]:
-			seen.Found = signature.Inspection{Path: t.Path, Err: fmt.Errorf("not now")}
-		case t.Changing > 0 && seen.Found.Sig.Type == signature.File && seen.Found.Stat.Links == 1 && rng.IntN(2) == 0:
+			result.Found = signature.Inspection{Path: t.Path, Err: fmt.Errorf("not now")}
+		case t.Changing > 0 && result.Found.Sig.Type == signature.File && result.Found.Stat.Links == 1 && rng.IntN(2) == 0:
 			n.moment[t.Path] = n.disk.names[t.Path].content
-			seen.Found.Stat.CTime, seen.Found.Stat.Inspected = 0, 0
+			result.Found.Stat.CTime, result.Found.Stat.Inspected = 0, 0
 		case rng.IntN(50) == 0:
-			seen.Found, seen.Later = signature.Inspection{Path: t.Path}, 30*time.Millisecond
+			result.Found, result.Later = signature.Inspection{Path: t.Path}, 30*time.Millisecond
 		default:
 			delete(n.moment, t.Path)
 		}
-		ev.Results = append(ev.Results, seen)
+		ev.Results = append(ev.Results, result)
 		if rng.IntN(60) == 0 && !n.s.still && !n.s.asTold {
 			n.s.use(n, rng) // in the middle of a batch
 		}
@@ -489,7 +489,7 @@ func (n *simNode) scanOne() {
 			var inner []scanStep
 			for _, p := range n.disk.children(at.folder) {
 				m := n.disk.names[p]
-				n.scan[len(n.scan)-1].entries = append(n.scan[len(n.scan)-1].entries, replica.Entry{Path: p, Stat: n.disk.mark(m)})
+				n.scan[len(n.scan)-1].entries = append(n.scan[len(n.scan)-1].entries, replica.Entry{Path: p, Stat: n.disk.stat(m)})
 				if m.kind == signature.Folder {
 					inner = append(inner, scanStep{folder: p})
 				}
@@ -524,8 +524,8 @@ func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 			return replica.Done, false
 		},
 		between: func() {
-			if n.s.faults != 0 && len(n.looks) > 0 && rng.IntN(4) == 0 {
-				n.lookStep(rng)
+			if n.s.faults != 0 && len(n.inspections) > 0 && rng.IntN(4) == 0 {
+				n.inspectStep(rng)
 			}
 			if !n.s.calm && !n.lost && rng.IntN(40) == 0 {
 				n.s.use(n, rng)
@@ -539,7 +539,7 @@ func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 	if n.lost || n.dying && rng.IntN(2) == 0 {
 		r.stop, r.half = rng.IntN(len(tasks)+1), rng.IntN(2) == 0
 	}
-	over, emptied := n.hands.Begin(tasks, n.disk.ctime), n.emptied(tasks)
+	over, emptied := n.ownCTimes.Begin(tasks, n.disk.ctime), n.emptied(tasks)
 	relinked := n.relink(tasks)
 	results, whole := r.run(tasks)
 	over()

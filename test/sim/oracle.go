@@ -39,9 +39,9 @@ func (s *sim) busy() string {
 	return text
 }
 
-// resting tells whether nothing is under way but questions for contents that nobody has,
-// since a user has replaced what an index that was lost had told of: they cannot land, no
-// verdict can be made without them, and status says so.
+// resting reports whether nothing is under way but fetches of missing contents, which a user
+// replaced after a lost index had announced them. They cannot be applied, no verdict can be made
+// without them, and status says so.
 func (s *sim) resting() bool {
 	if !s.has(lostMemory | oldMemory | oldTree | oldMachine) {
 		return false
@@ -56,7 +56,7 @@ func (s *sim) resting() bool {
 		a := s.nodes[0].core
 		gone := st.Conflicts+st.Pending > 0 && n.core.Digest() == a.Digest() && n.core.Known().Equal(a.Known())
 		st.Conflicts, st.Fetching, st.Local, st.Pending, st.Stuck, st.PendingBytes = 0, 0, 0, 0, 0, 0
-		if st != (replica.State{}) || len(n.inbox)+len(n.looks)+len(n.jobs)+len(n.scan)+len(n.hints)+len(n.serve) > 0 {
+		if st != (replica.State{}) || len(n.inbox)+len(n.inspections)+len(n.jobs)+len(n.scan)+len(n.hints)+len(n.serve) > 0 {
 			return false
 		}
 		n.ix.Ascend("", func(r signature.Record) bool {
@@ -70,8 +70,8 @@ func (s *sim) resting() bool {
 	return true
 }
 
-// late tells whether a node is yet to show what it shall, and will: it tries again, however
-// long after a full disk, say, whatever else is listed there.
+// late reports whether a node has yet to apply a target and will: it tries again, however long
+// after a full disk, and whatever siblings there are.
 func (s *sim) late(n *simNode, r signature.Record) bool {
 	if len(r.Versions) == 0 {
 		return false
@@ -87,9 +87,8 @@ func (s *sim) late(n *simNode, r signature.Record) bool {
 	return r.Applied.Version.Dot != want.Dot && !s.nowhere(r.Path, want)
 }
 
-// undecided tells whether a path waits for a verdict: it lists a version of which no greater
-// one has the content, and the folder's facts that it keeps, if any; or what is shown first has
-// its content and another mode.
+// undecided reports whether a path waits for a verdict: no greater version has a sibling's content
+// and folder metadata, or the winning version has its content with another mode.
 func undecided(r signature.Record) bool {
 	for i, v := range r.Versions {
 		first := r.Versions[0]
@@ -105,9 +104,9 @@ func undecided(r signature.Record) bool {
 	return false
 }
 
-// nowhere tells whether users have replaced the content of one of these versions of a path
-// wherever it was shown there: a copy of it elsewhere serves nobody.
-func (s *sim) nowhere(p signature.Path, listed ...signature.Version) bool {
+// nowhere reports whether users have replaced the content of one of these versions on every disk
+// that had it at this path. A copy at another path serves nobody.
+func (s *sim) nowhere(p signature.Path, versions ...signature.Version) bool {
 	here := map[signature.Hash]bool{}
 	for _, n := range s.nodes {
 		if at := n.disk.names[p]; at != nil {
@@ -119,7 +118,7 @@ func (s *sim) nowhere(p signature.Path, listed ...signature.Version) bool {
 	}
 	for was := range s.replaced {
 		h := hashOf(was.content)
-		if was.path == p && !here[h] && slices.ContainsFunc(listed, func(v signature.Version) bool { return v.Sig.Hash == h }) {
+		if was.path == p && !here[h] && slices.ContainsFunc(versions, func(v signature.Version) bool { return v.Sig.Hash == h }) {
 			return true
 		}
 	}
@@ -244,8 +243,8 @@ func (s *sim) superseded(d signature.Dot) bool {
 	}
 }
 
-// contentsSeen are all that stand on any disk or in a conflict store.
-func (s *sim) contentsSeen() map[string]bool {
+// allContents are those on any disk or in a conflict store.
+func (s *sim) allContents() map[string]bool {
 	seen := map[string]bool{}
 	for _, n := range s.nodes {
 		for _, m := range n.disk.names {
@@ -260,7 +259,7 @@ func (s *sim) contentsSeen() map[string]bool {
 
 // judgeContents: nothing is lost, and nothing that was replaced is visible.
 func (s *sim) judgeContents() {
-	seen := s.contentsSeen()
+	seen := s.allContents()
 	var lost []string
 	for p := range s.written {
 		if !s.replaced[p] && !seen[p.content] {
@@ -271,7 +270,7 @@ func (s *sim) judgeContents() {
 		s.fail("lost: %v\n%s", lost, s.records())
 	}
 	s.nodes[0].ix.Ascend("", func(r signature.Record) bool {
-		// A folder stands for what is in it, whoever replaced it.
+		// Children imply their folder, whoever replaced it.
 		if len(r.Versions) > 0 && r.Versions[0].Sig.Type != signature.Folder && s.superseded(s.of(r.Versions[0].Dot)) && !s.unwarned(r.Path) {
 			s.fail("superseded: %s shows %v, which was replaced where it was shown\n%s", r.Path, r.Versions[0].Dot, s.records())
 		}

@@ -47,16 +47,16 @@ func refusedOnce(schedule uint64) (s *sim) {
 	return s
 }
 
-// A lesser version is judged only if it has a content, or keeps a folder's facts, that no greater
-// one has: no verdict comes where all that is left says the same (seed 9362998616004471625).
+// A lesser version needs a verdict only if it has a content or folder metadata that no greater one
+// has (seed 9362998616004471625).
 func TestUndecided(t *testing.T) {
 	version := func(content string, mode uint32) signature.Version {
 		return signature.Version{Sig: signature.Signature{Type: signature.File, Hash: hashOf(content),
 			FormerFolder: signature.FormerFolder{Set: mode != 0, Metadata: signature.Metadata{Mode: mode}}}}
 	}
 	for _, tt := range []struct {
-		listed []signature.Version // the greatest first
-		want   bool
+		versions []signature.Version // the greatest first
+		want     bool
 	}{
 		{nil, false},
 		{[]signature.Version{version("x", 0o755)}, false},
@@ -66,8 +66,8 @@ func TestUndecided(t *testing.T) {
 		{[]signature.Version{version("x", 0o755), version("x", 0o700)}, true},
 		{[]signature.Version{version("x", 0), version("y", 0)}, true},
 	} {
-		if got := undecided(signature.Record{Path: "a", Versions: tt.listed}); got != tt.want {
-			t.Errorf("of %d versions, %v: undecided %v", len(tt.listed), tt.listed, got)
+		if got := undecided(signature.Record{Path: "a", Versions: tt.versions}); got != tt.want {
+			t.Errorf("of %d versions, %v: undecided %v", len(tt.versions), tt.versions, got)
 		}
 	}
 }

@@ -6,9 +6,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// What users have replaced is followed by what the disks showed, not by what the cores say
-// that they held. A content is followed for as long as it was put at a path once: one that
-// users bring back may stand there again.
+// Replaced contents are tracked by what the disks had, not by what the cores say they applied. A
+// content is tracked only while it was put at a path once: users may bring it back.
 
 // oust notes that a user of n has replaced a content, or removed it, and that no version
 // has been made of that yet.
@@ -26,8 +25,8 @@ func (s *sim) put(n *simNode, p signature.Path, content string) {
 	s.noted(n, p, content)
 }
 
-// written notes that an apply links p with a file to which a user has just written by another
-// name: that content stands at p by the user's hand, in place of the one that was to come.
+// written notes that an apply links p to a file that a user has just written through another name.
+// So the user, not the apply, has put that content at p.
 func (n *simNode) written(p signature.Path, was signature.Hash, content string) {
 	n.edits[p]++
 	for w := range n.s.written {
@@ -38,16 +37,16 @@ func (n *simNode) written(p signature.Path, was signature.Hash, content string) 
 	n.s.put(n, p, content)
 }
 
-// confirmed notes that a user has given an inode other facts: that is a change of its own,
-// which may win over one that replaces the content elsewhere.
+// confirmed notes that a user changed an inode's metadata. That is a change of its own, which may
+// win over one that replaces the content elsewhere.
 func (s *sim) confirmed(n *simNode, at *inode) {
 	for _, p := range n.disk.links(at) {
 		s.puts[pair{p, at.content}]++
 	}
 }
 
-// takeOusted returns what a version replaces that was just made of what a look has found:
-// not what was replaced since that look.
+// takeOusted returns the contents that a new version replaces, without those replaced after its
+// inspection.
 func (n *simNode) takeOusted(p signature.Path, found signature.Signature) (was []string) {
 	was = n.ousted[p]
 	if i := slices.IndexFunc(was, func(c string) bool { return hashOf(c) == found.Hash || c == found.Target }); i >= 0 && found.Exists() {
@@ -58,8 +57,8 @@ func (n *simNode) takeOusted(p signature.Path, found signature.Signature) (was [
 	return was
 }
 
-// back notes that a content which a user had replaced stands there again by no user's hand:
-// it was never replaced, nor was what came after it.
+// back notes that a replaced content has returned without a user's doing. It counts as never
+// replaced, and so do those after it.
 func (n *simNode) back() {
 	for p, was := range n.ousted {
 		if at := n.disk.names[p]; at != nil {
@@ -70,9 +69,9 @@ func (n *simNode) back() {
 	}
 }
 
-// judgePast: a content that a user has replaced is shown nowhere, unless what replaced it
-// counts no more. In a unit that was split that is sure of what the winner's users did alone:
-// what others replaced may have been replaced by a verdict since, on a side that is closed.
+// judgePast: a content that a user replaced is on no disk, unless its replacement no longer counts.
+// In a unit that was split, that is certain only for the winner's users: on a losing side a verdict
+// may have replaced it since.
 func (s *sim) judgePast() {
 	verdict := unitRecord(s.nodes[0].core).Verdict
 	for p, at := range s.nodes[0].disk.names {

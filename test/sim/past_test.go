@@ -54,9 +54,9 @@ func TestDeletedAndFoundByOneTakenOut(t *testing.T) {
 	dot := func(seq uint64) signature.Dot { return signature.Dot{Actor: s.nodes[1].actor, Seq: seq} }
 	s.past[c], s.origin[dot(2)] = dot(1), dot(1) // by a verdict
 	for _, tt := range []struct {
-		passed bool
-		listed signature.Version
-		want   bool
+		passed   bool
+		versions signature.Version
+		want     bool
 	}{
 		{true, signature.Version{Dot: dot(1), Sig: signature.Signature{Type: signature.Absent}}, true},
 		{true, signature.Version{Dot: dot(2), Sig: signature.Signature{Type: signature.Absent}}, true},
@@ -64,15 +64,15 @@ func TestDeletedAndFoundByOneTakenOut(t *testing.T) {
 		{true, signature.Version{Dot: dot(1), Sig: signature.Signature{Type: signature.File}}, false},
 		{false, signature.Version{Dot: dot(1), Sig: signature.Signature{Type: signature.Absent}}, false},
 	} {
-		if n.passed = tt.passed; n.unaware(c, []signature.Version{tt.listed}) != tt.want {
-			t.Errorf("taken out %v, beside %s: not %v", tt.passed, showVersion(tt.listed), tt.want)
+		if n.passed = tt.passed; n.unaware(c, []signature.Version{tt.versions}) != tt.want {
+			t.Errorf("taken out %v, beside %s: not %v", tt.passed, showVersion(tt.versions), tt.want)
 		}
 	}
 }
 
-// So may what was replaced by something else that was then deleted, once the tombstone has gone,
-// be it that of a verdict (seed 16299810095894788885). While only the change that replaced it has
-// gone into the floor, it may not.
+// So may a content whose replacement was deleted, once the tombstone is pruned, even that of a
+// verdict (seed 16299810095894788885). While the pruned vector covers only the replacement, it may
+// not.
 func TestDeletedLaterAndFoundByACopy(t *testing.T) {
 	s := newSim(history{nodes: 3}, rand.New(rand.NewPCG(1, 1)), nil)
 	n, c := s.nodes[0], pair{"d", "c003"}
@@ -94,9 +94,8 @@ func TestDeletedLaterAndFoundByACopy(t *testing.T) {
 	}
 }
 
-// And so may what two have replaced, where one of these changes was deleted and a verdict chose
-// that deletion over the other change. While it has not, the other still stands there
-// (seed 4865535380207925469).
+// And so may a content that two changes replaced, if one was deleted and a verdict chose that
+// deletion over the other. Until then the other change remains (seed 4865535380207925469).
 func TestReplacedTwiceAndDeletedOnce(t *testing.T) {
 	s := newSim(history{nodes: 3}, rand.New(rand.NewPCG(1, 1)), nil)
 	n, c := s.nodes[0], pair{"b", "c003"}
@@ -121,10 +120,10 @@ func TestReplacedTwiceAndDeletedOnce(t *testing.T) {
 	}
 }
 
-// A user renames a file and gives it other facts. A power cut takes the new name back and leaves
-// the facts, as a disk may that writes names and inodes each by itself: then a user has changed
-// what stands under the old name, and that may win over what has replaced it elsewhere. Not so
-// where the facts went, too (seed 46590).
+// A user renames a file and changes its metadata. A power cut undoes the rename and keeps the
+// metadata, as it may if names and inodes are written separately. Then the user has changed the old
+// name, which may win over its replacement elsewhere. Not so if the metadata was undone too (seed
+// 46590).
 func TestChangedUnderANameThatWentWithThePower(t *testing.T) {
 	seen := map[bool]bool{}
 	for seed := range uint64(20) {
@@ -152,8 +151,8 @@ func TestChangedUnderANameThatWentWithThePower(t *testing.T) {
 	}
 }
 
-// A copied machine makes a merge take the content that is shown first for one that the other
-// side had replaced. It must be kept all the same.
+// A cloned machine makes a merge take the winning content for one that the other side had replaced.
+// It must be kept all the same.
 func TestMergeKeepsWhatWasShownFirst_I2(t *testing.T) {
 	if s := play(draw(9834, oldMachine|clones|unserved), nil); s.failure != "" {
 		t.Error(s.failure)

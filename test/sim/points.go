@@ -10,9 +10,9 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// What a node's shell does about points, as node/points.go does, and the rule that they are
-// for: a copy that is called consistent shows the whole unit as it once stood where it ran.
-// Every rule that a program has between its log, pages and control file holds in such a copy.
+// What the daemon does about points, and the promise that they keep: a copy that is called
+// consistent is the whole unit as it once was where it ran. Every invariant between a program's
+// log, pages and control file holds in such a copy.
 
 // point has a point made where the unit runs.
 func (s *sim) point() {
@@ -26,18 +26,18 @@ func (s *sim) point() {
 func (n *simNode) makePoint(wait waiter) {
 	n.s.say("n%d freezes what runs, for a point", n.id)
 	n.lease.frozen = n.lease.runs
-	k := n.listPoint(wait)
+	k := n.recordPoint(wait)
 	for _, o := range n.s.nodes {
 		if o != n {
-			n.landed(wait, o, k, leaseTTL/8)
+			n.awaitApplied(wait, o, k, leaseTTL/8)
 		}
 	}
 	n.lease.frozen = false
 }
 
-// listPoint lists a unit that stands frozen, and announces that as a point if it has points.
-func (n *simNode) listPoint(wait waiter) signature.VersionVector {
-	k := n.settle(wait, !without.listing)
+// recordPoint records a frozen unit, and announces that as a point if the unit has points.
+func (n *simNode) recordPoint(wait waiter) signature.VersionVector {
+	k := n.settle(wait, !without.recording)
 	if !n.s.leases.points || !n.lease.frozen {
 		return k
 	}
@@ -67,8 +67,8 @@ func (n *simNode) lastPoint(wait waiter) {
 	}
 }
 
-// stay has no further point land, and waits for the one that is landing.
-func (n *simNode) stay(wait waiter, on bool) {
+// pausePoints stops further points from being applied, and waits for the current one.
+func (n *simNode) pausePoints(wait waiter, on bool) {
 	if !n.s.leases.points {
 		return
 	}
@@ -77,7 +77,7 @@ func (n *simNode) stay(wait waiter, on bool) {
 	}
 }
 
-// resumePoints thaws what a point had frozen when the last life ended.
+// resumePoints thaws what a point had frozen when the daemon ended.
 func (n *simNode) resumePoints() {
 	switch h := &n.lease; {
 	case !n.s.leases.points:
@@ -90,7 +90,7 @@ func (n *simNode) resumePoints() {
 	}
 }
 
-// recoverStaged keeps the contents of a point that was landing, as far as they were synced.
+// recoverStaged keeps the synced contents of a point that was being applied.
 func (n *simNode) recoverStaged() {
 	for _, r := range n.points {
 		for _, c := range r.Staged {
@@ -105,7 +105,7 @@ func (n *simNode) performPoints(fx replica.Effects) {
 	for _, name := range fx.Sync {
 		n.jobs = append(n.jobs, func(rng *rand.Rand) {
 			n.synced = maps.Clone(n.staged)
-			n.dying = n.dying || n.s.leases.dying && !n.s.calm && rng.IntN(2) == 0 // while the point lands
+			n.dying = n.dying || n.s.leases.dying && !n.s.calm && rng.IntN(2) == 0 // while the point is being applied
 			n.inbox = append(n.inbox, replica.Synced{Unit: name, OK: true})
 		})
 	}
@@ -144,8 +144,8 @@ func (n *simNode) judgePoint(fx replica.Effects) {
 			n.s.fail("incomplete: node %d needs a peer to finish a point: %v", n.id, t.Items)
 		}
 	}
-	shown := n.unitContents()
-	if f.Guarded() && !f.Applying && !slices.ContainsFunc(n.s.moments, func(m map[signature.Path]string) bool { return maps.Equal(m, shown) }) {
-		n.s.fail("no moment: node %d shows %v, which the unit never was\n%s", n.id, shown, n.s.records())
+	onDisk := n.unitContents()
+	if f.Guarded() && !f.Applying && !slices.ContainsFunc(n.s.moments, func(m map[signature.Path]string) bool { return maps.Equal(m, onDisk) }) {
+		n.s.fail("no moment: node %d shows %v, which the unit never was\n%s", n.id, onDisk, n.s.records())
 	}
 }

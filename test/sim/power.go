@@ -81,8 +81,7 @@ func (d *fakeDisk) syncName(p signature.Path) {
 	}
 }
 
-// harden is what the node does with what looks have found: it is durable before a version is
-// made of it.
+// harden makes what inspections found durable before it is recorded, as the daemon does.
 func (d *fakeDisk) harden(seen []replica.InspectResult) {
 	if !d.lazy || without.harden {
 		return
@@ -171,7 +170,7 @@ func (d *fakeDisk) losePower(rng *rand.Rand) {
 	}
 }
 
-// amended tells whether a durable inode has been given other facts since it was synced.
+// amended reports whether a durable inode's metadata has changed since it was synced.
 func (d *fakeDisk) amended(n *inode) bool {
 	was, durable := d.safe.inodes[n]
 	return durable && (n.mode != was.mode || n.mtime != was.mtime)
@@ -194,7 +193,7 @@ func (n *simNode) losePower(rng *rand.Rand) {
 				n.s.put(n, p, c) // written under a name that has gone with the power
 			}
 			if at != before[p] && d.amended(at) {
-				n.s.puts[pair{p, at.content}]++ // its facts, too: p is back, and that is a change of it (see confirmed)
+				n.s.puts[pair{p, at.content}]++ // its metadata too: p is back, and that is a change of it (see confirmed)
 			}
 		}
 		n.forgive(stood)

@@ -43,20 +43,20 @@ func (n *simNode) out() (ids []signature.NodeID) {
 	return ids
 }
 
-// forgets tells whether tombstones may go that a machine has not landed: one that was taken
-// out, or that runs twice as one node.
+// forgets reports whether tombstones may be pruned that a machine has not applied, because it was
+// removed or cloned.
 func (s *sim) forgets() bool { return s.cloned || s.removed != [2]int{} }
 
-// madeAnew tells whether a version was made of a folder that nobody has changed, for its facts
-// alone: the tombstone that kept them has gone, and what a user has made or changed in the folder
-// is listed. A file that others list in its place by then tells of none.
+// madeAnew reports whether an unchanged folder was recorded only for its metadata: the tombstone
+// that kept it was pruned, and a user's change in the folder is live. A file that peers have in its
+// place keeps no such metadata.
 func (s *sim) madeAnew(was, is signature.Record) bool {
 	tells := func(v signature.Version) bool { return v.Sig.Type == signature.Folder || v.Sig.FormerFolder.Set }
 	return s.forgets() && was.OnDisk.Type == signature.Folder && is.OnDisk == was.OnDisk && !slices.ContainsFunc(was.Versions, tells)
 }
 
-// unwarned tells whether a verdict shows at p what was deleted without its author's knowledge,
-// and the tombstone is gone. See PROTOCOL.md, section 10, Floor.
+// unwarned reports whether a verdict restores at p something whose deletion its author did not
+// know, and the tombstone is pruned. See PROTOCOL.md on pruning.
 func (s *sim) unwarned(p signature.Path) bool {
 	r, _ := s.nodes[0].ix.Get(p)
 	if !s.forgets() || len(r.Versions) == 0 || r.Versions[0].Case == (signature.Case{}) {
@@ -73,32 +73,31 @@ func (s *sim) unwarned(p signature.Path) bool {
 	return false
 }
 
-// dropped tells whether a tombstone has gone into a floor, or that of a verdict which chose it.
-func (s *sim) dropped(tombstone signature.Dot, floor signature.VersionVector) bool {
-	if floor.Covers(tombstone) {
+// dropped reports whether a tombstone, or a verdict that chose it, was pruned.
+func (s *sim) dropped(tombstone signature.Dot, pruned signature.VersionVector) bool {
+	if pruned.Covers(tombstone) {
 		return true
 	}
 	for verdict := range s.origin {
-		if s.of(verdict) == tombstone && floor.Covers(verdict) {
+		if s.of(verdict) == tombstone && pruned.Covers(verdict) {
 			return true
 		}
 	}
 	return false
 }
 
-// unaware tells whether n, whose memory is gone, shows what was deleted, maybe after it was
-// replaced by something else, and nothing tells of that any more, or soon nothing will: the
-// tombstone, or that of a verdict which chose it, does not wait for n. See PROTOCOL.md,
-// section 10, Floor. Where several have replaced it, one is followed: it may have lost to the
-// deletion of another by a verdict.
-func (n *simNode) unaware(c pair, listed []signature.Version) bool {
+// unaware reports whether n, which lost its index, has something that was deleted, perhaps after
+// being replaced, while the tombstone or the verdict that chose it does not wait for n. See
+// PROTOCOL.md on pruning. Of several replacements one is followed: a verdict may have chosen the
+// deletion of another over it.
+func (n *simNode) unaware(c pair, versions []signature.Version) bool {
 	by, replaced := n.s.past[c]
 	for ; replaced && n.passed; by, replaced = n.s.after(by) {
 		switch {
 		case n.s.told[by].Sig.Exists():
-		case len(listed) == 0 && n.s.dropped(by, n.core.Pruned()):
+		case len(versions) == 0 && n.s.dropped(by, n.core.Pruned()):
 			return true
-		case len(listed) > 0 && !listed[0].Sig.Exists() && n.s.of(listed[0].Dot) == by:
+		case len(versions) > 0 && !versions[0].Sig.Exists() && n.s.of(versions[0].Dot) == by:
 			return true
 		}
 	}

@@ -56,7 +56,7 @@ func back(seed uint64, w way, trace *strings.Builder) (s *sim) {
 	if !w.index {
 		im.ix = nil
 	}
-	n.putBack(im)
+	n.restoreImage(im)
 	if rng.IntN(2) == 0 {
 		busy(10) // while it is away; also on its own disk
 		for o := range s.nodes {

@@ -19,8 +19,8 @@ type change struct {
 	ousted   []string      // the contents that it did show
 }
 
-// saved takes in what a node's commit made durable: from now on a dot has one
-// meaning, for ever, and what was replaced is dead.
+// saved notes what a node's commit made durable: from now on a dot has one meaning, for ever, and
+// what was replaced is dead.
 func (s *sim) saved(n *simNode) {
 	for _, c := range n.made {
 		s.dead[c.replaced] = c.dot
@@ -42,7 +42,8 @@ func (s *sim) saved(n *simNode) {
 		dropped := func(v signature.Version) bool {
 			return !v.Sig.Exists() && (n.core.Pruned().Covers(v.Dot) || s.forgets())
 		}
-		// Where a tombstone has not waited for the author, the folder is made anew by whoever has its facts.
+		// If a tombstone did not wait for the author, whoever has the folder's metadata records it
+		// again.
 		awaited := !s.forgets() || len(n.core.Pruned()) == 0
 		if up, ok := p.Parent(); ok && awaited && slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return !dropped(v) }) {
 			if q, _ := n.ix.Get(up); len(q.Versions) == 0 {
@@ -53,7 +54,7 @@ func (s *sim) saved(n *simNode) {
 			if w, ok := s.told[v.Dot]; ok && w != v {
 				s.fail("one dot, two signatures: %s is %s, and was %s", p, showVersion(v), showVersion(w))
 			}
-			s.told[v.Dot], s.listed[listedContent{p, v.Sig.Hash}] = v, true
+			s.told[v.Dot], s.versions[versionContent{p, v.Sig.Hash}] = v, true
 		}
 	}
 	clear(n.ix.unsaved)
@@ -80,8 +81,7 @@ func (s *sim) forgotten() {
 	}
 }
 
-// judgeAlone: a lone edit or delete stands. Where several changes met, the dead are
-// looked for elsewhere.
+// judgeAlone: a lone edit or delete wins. Concurrent changes are checked elsewhere.
 func (s *sim) judgeAlone() {
 	for p, dots := range s.alone {
 		if len(dots) != 1 {
@@ -93,7 +93,7 @@ func (s *sim) judgeAlone() {
 				continue
 			}
 			if len(r.Versions) == 0 && !s.told[d].Sig.Exists() {
-				continue // a tombstone that all have landed, and dropped
+				continue // a tombstone that all have applied and pruned
 			}
 			if len(r.Versions) == 0 || s.of(r.Versions[0].Dot) != d && !isFolder(r) && !s.overruled[d] {
 				s.fail("lone: %s shows not %s, which nobody has replaced\n%s", p, showDot(d), s.records())
@@ -117,29 +117,29 @@ func (n *simNode) judgeVerdict(p signature.Path, v signature.Version, was signat
 	}
 }
 
-// judgeFacts: what a user has not touched is as the author had it, whatever this disk
+// judgeMetadata: what a user has not touched is as the author had it, whatever this disk
 // makes of it. A file that replaces another has its own.
-func (n *simNode) judgeFacts(p signature.Path, v signature.Version, was, is signature.Record) {
-	held := was.Applied.Version
-	if held.Dot.IsZero() || was.Applied.Form != signature.Plain || held.Sig.Type != v.Sig.Type || was.Stat.Ino != is.Stat.Ino {
+func (n *simNode) judgeMetadata(p signature.Path, v signature.Version, was, is signature.Record) {
+	applied := was.Applied.Version
+	if applied.Dot.IsZero() || was.Applied.Form != signature.Plain || applied.Sig.Type != v.Sig.Type || was.Stat.Ino != is.Stat.Ino {
 		return
 	}
-	if was.OnDisk.MTime == is.OnDisk.MTime && v.Sig.MTime != held.Sig.MTime {
-		n.s.fail("facts: node %d gave %s of %s a time that is its disk's alone, not %s's", n.id, showVersion(v), p, showVersion(held))
+	if was.OnDisk.MTime == is.OnDisk.MTime && v.Sig.MTime != applied.Sig.MTime {
+		n.s.fail("facts: node %d gave %s of %s a time that is its disk's alone, not %s's", n.id, showVersion(v), p, showVersion(applied))
 	}
 }
 
-// judgeStamp: a stamp is not ahead of its author's clock, but for what it replaces, or may
-// have, and above that: by a microsecond, or by the least where links alone have changed. What
-// it replaces may be listed no more: a crash has cut short its apply.
+// judgeStamp: a stamp is ahead of its author's clock only to be above what it replaces, or may
+// have: by a microsecond, or by the least if only links changed. The replaced version may have left
+// the record, if a crash interrupted its apply.
 func (n *simNode) judgeStamp(p signature.Path, v signature.Version, was signature.Record) {
-	held := was.Applied.Version
+	applied := was.Applied.Version
 	above := func(w signature.Version) bool { return v.Stamp == w.Stamp+1 || v.Stamp == w.Stamp+1000 }
-	if v.Stamp > n.time().UnixNano() && !(above(held) && !held.Dot.IsZero()) && !n.s.said(above) {
+	if v.Stamp > n.time().UnixNano() && !(above(applied) && !applied.Dot.IsZero()) && !n.s.said(above) {
 		n.s.fail("stamp: node %d gave %s of %s one that lies ahead", n.id, showVersion(v), p)
 	}
-	if !held.Dot.IsZero() && v.Stamp <= held.Stamp {
-		n.s.fail("stamp: node %d gave %s of %s one that is not above that of %s", n.id, showVersion(v), p, showVersion(held))
+	if !applied.Dot.IsZero() && v.Stamp <= applied.Stamp {
+		n.s.fail("stamp: node %d gave %s of %s one that is not above that of %s", n.id, showVersion(v), p, showVersion(applied))
 	}
 }
 
@@ -153,11 +153,10 @@ func (s *sim) said(such func(signature.Version) bool) bool {
 	return false
 }
 
-// judgeLanded: what is told to have landed is on the disk, as far as the core knows
-// its disk.
-func (n *simNode) judgeLanded(landed signature.VersionVector) {
+// judgeApplied: what is reported as applied is on the disk, as far as the core knows its disk.
+func (n *simNode) judgeApplied(applied signature.VersionVector) {
 	n.ix.Ascend("", func(r signature.Record) bool {
-		if v, ok := n.shows(r); ok && landed.Covers(v.Dot) && r.Applied.Version.Dot != v.Dot {
+		if v, ok := n.shows(r); ok && applied.Covers(v.Dot) && r.Applied.Version.Dot != v.Dot {
 			n.s.fail("landed: node %d tells that %s has, and holds %s", n.id, showVersion(v), showRecord(r))
 		}
 		return true
@@ -198,21 +197,20 @@ func (n *simNode) judgeEffects(fx replica.Effects) {
 	}
 }
 
-// judgeRecords: the disk shows what the records say, and no folder has facts that
-// nobody gave it.
+// judgeRecords: the disk has what the records say, and no folder has metadata that nobody gave it.
 func (s *sim) judgeRecords(n *simNode) {
-	listed := map[signature.Path]bool{}
+	versions := map[signature.Path]bool{}
 	n.ix.Ascend("", func(r signature.Record) bool {
 		at := n.disk.names[r.Path]
 		v, plain := n.shows(r)
 		switch {
 		case !plain && len(r.Versions) > 0:
-			listed[r.Path] = true
+			versions[r.Path] = true
 			if at == nil || at.kind != signature.Folder {
 				s.fail("records: node %d: %s is no folder\n%s", n.id, showRecord(r), s.records())
 			}
 		case plain && v.Sig.Exists():
-			listed[r.Path] = true
+			versions[r.Path] = true
 			want := v.Sig.Bare()
 			want.MTime = n.disk.keeps(want.MTime)
 			if at == nil || n.disk.signature(at) != want {
@@ -225,7 +223,7 @@ func (s *sim) judgeRecords(n *simNode) {
 		if at.kind == signature.Folder && at.mtime == 0 {
 			s.fail("made up: node %d: the facts of folder %s\n%s", n.id, p, s.records())
 		}
-		if !listed[p] {
+		if !versions[p] {
 			s.fail("records: node %d: nothing is listed for %s\n%s", n.id, p, s.records())
 		}
 	}

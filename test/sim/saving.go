@@ -53,10 +53,10 @@ func (n *simNode) writes(at *inode) bool {
 	return slices.ContainsFunc(n.saving, func(w saving) bool { return w.at == at })
 }
 
-// judgeSaved: a file that had content and is being saved is not told to be empty. It may have
-// been empty before, and closed, when it was looked at.
+// judgeSaved: a file that had content and is being saved is not recorded as empty, unless it was
+// empty and closed when it was inspected.
 func (n *simNode) judgeSaved(p signature.Path, v signature.Version, was signature.Record) {
-	if was.OnDisk.Size == 0 || !n.sighted[p].saved {
+	if was.OnDisk.Size == 0 || !n.inspected[p].saved {
 		return
 	}
 	for _, w := range n.saving {

@@ -12,7 +12,7 @@ func (n *simNode) wanted(from, session int, t replica.FetchTask) {
 	j := serveJob{to: from, session: session, task: t}
 	for _, it := range t.Items {
 		m, ok := n.core.Serves(it.Path, it.Hash)
-		j.marks, j.here = append(j.marks, m), append(j.here, ok)
+		j.stats, j.here = append(j.stats, m), append(j.here, ok)
 	}
 	n.serve = append(n.serve, j)
 }
@@ -38,12 +38,12 @@ func (n *simNode) serveStep(rng *rand.Rand) {
 			got[i] = "failed"
 			continue
 		}
-		if j.here[i] && at != nil && (without.seal || n.disk.mark(at).Same(j.marks[i])) && at.kind == signature.File {
+		if j.here[i] && at != nil && (without.seal || n.disk.stat(at).Same(j.stats[i])) && at.kind == signature.File {
 			got[i] = "=" + at.content
 			if j.got != nil {
 				got[i] = "=" + j.got[i] + at.content[min(len(j.got[i]), len(at.content)):]
 			}
-			if hashOf(got[i][1:]) != it.Hash && at.ctime != j.marks[i].CTime {
+			if hashOf(got[i][1:]) != it.Hash && at.ctime != j.stats[i].CTime {
 				n.s.fail("seal: node %d sends for %s what has moved", n.id, it.Path)
 			}
 			continue
@@ -62,7 +62,7 @@ func (n *simNode) serveStep(rng *rand.Rand) {
 	n.s.sendIn(n.id, j.to, j.session, message{kind: doneMessage, want: j.task, got: got})
 }
 
-// fetched takes in what a peer has sent; nil if its session has ended.
+// fetched handles what a peer has sent; nil if its session has ended.
 func (n *simNode) fetched(t replica.FetchTask, got []string) {
 	if _, ok := n.fetches[t.Batch]; !ok {
 		return

@@ -47,10 +47,10 @@ func showRecord(r signature.Record) string {
 	for _, v := range r.Versions {
 		t += " " + showVersion(v)
 	}
-	return fmt.Sprintf("%s; held %s %s; shown %s; ino %d links %d", t, showDot(r.Applied.Version.Dot), formNames[r.Applied.Form], showSig(r.OnDisk), r.Stat.Ino, r.Stat.Links)
+	return fmt.Sprintf("%s; applied %s %s; on disk %s; ino %d links %d", t, showDot(r.Applied.Version.Dot), formNames[r.Applied.Form], showSig(r.OnDisk), r.Stat.Ino, r.Stat.Links)
 }
 
-func showKnowledge(k signature.VersionVector) string {
+func showVector(k signature.VersionVector) string {
 	t := ""
 	for _, a := range k.Actors() {
 		t += " " + showDot(signature.Dot{Actor: a, Seq: k[a]})
@@ -83,13 +83,13 @@ func show(x any) string {
 		}
 		return t
 	case replica.PeerUp:
-		return fmt.Sprintf("up n%d %s %s", x.ID[0]-1, showKnowledge(x.Known), showKnowledge(x.Applied))
+		return fmt.Sprintf("up n%d %s %s", x.ID[0]-1, showVector(x.Known), showVector(x.Applied))
 	case replica.PeerDown:
 		return fmt.Sprintf("down n%d", x.ID[0]-1)
 	case replica.HeadIn:
-		return fmt.Sprintf("head n%d %s %s", x.ID[0]-1, showKnowledge(x.Known), showKnowledge(x.Applied))
+		return fmt.Sprintf("head n%d %s %s", x.ID[0]-1, showVector(x.Known), showVector(x.Applied))
 	case replica.ChangesetIn:
-		return fmt.Sprintf("cut n%d %s", x.From[0]-1, showCut(x.Changeset))
+		return fmt.Sprintf("changeset n%d %s", x.From[0]-1, showChangeset(x.Changeset))
 	case replica.Applied:
 		t := "applied"
 		for _, r := range x.Results {
@@ -105,7 +105,7 @@ func show(x any) string {
 	case replica.Stored:
 		return fmt.Sprintf("stored %s %s %v", x.Task.Path, showVersion(x.Task.Version), x.OK)
 	case replica.Unreachable:
-		t := "lost"
+		t := "unreachable"
 		for _, id := range x.IDs {
 			t += fmt.Sprintf(" n%d", id[0]-1)
 		}
@@ -120,8 +120,8 @@ func show(x any) string {
 	return fmt.Sprintf("%T", x)
 }
 
-func showCut(c signature.Changeset) string {
-	t := showKnowledge(c.Known)
+func showChangeset(c signature.Changeset) string {
+	t := showVector(c.Known)
 	for _, l := range c.Paths {
 		t += "; " + string(l.Path)
 		for _, v := range l.Versions {
@@ -135,18 +135,18 @@ func showCut(c signature.Changeset) string {
 }
 
 func showUnit(u signature.UnitState) string {
-	t := fmt.Sprintf("unit %s line %s whole %v", u.Name, showDot(u.Branch), u.Whole)
+	t := fmt.Sprintf("unit %s branch %s whole %v", u.Name, showDot(u.Branch), u.Whole)
 	for _, m := range u.Divergences {
-		t += fmt.Sprintf(" mark %s lost n%d told %d term %d", showDot(signature.Dot{Actor: m.Actor, Seq: m.Seq}), m.Unreachable[0]-1, m.Announced, m.Epoch)
+		t += fmt.Sprintf(" divergence %s from n%d announced %d term %d", showDot(signature.Dot{Actor: m.Actor, Seq: m.Seq}), m.Unreachable[0]-1, m.Announced, m.Epoch)
 	}
 	if u.Split.Round > 0 {
-		t += fmt.Sprintf(" split %d found %s", u.Split.Round, showKnowledge(u.Split.Found))
+		t += fmt.Sprintf(" split %d found %s", u.Split.Round, showVector(u.Split.Found))
 		for _, p := range u.Split.Parties {
 			t += " by " + showDot(signature.Dot{Actor: p.Actor, Seq: p.Base})
 		}
 	}
 	if v := u.Verdict; v.Round > 0 {
-		t += fmt.Sprintf(" verdict %d %s for n%d line %s term %d", v.Round, showDot(v.Dot), v.Winner[0]-1, showDot(v.Branch), v.Epoch)
+		t += fmt.Sprintf(" verdict %d %s for n%d branch %s term %d", v.Round, showDot(v.Dot), v.Winner[0]-1, showDot(v.Branch), v.Epoch)
 	}
 	return t
 }
@@ -164,7 +164,7 @@ func showEffects(fx replica.Effects) string {
 		add("notice %d %s %s", n.Kind, n.Path, n.Text)
 	}
 	for _, c := range fx.Changesets {
-		add("cut to n%d %s", c.To[0]-1, showCut(c.Changeset))
+		add("changeset to n%d %s", c.To[0]-1, showChangeset(c.Changeset))
 	}
 	for _, id := range fx.Acks {
 		add("ack n%d", id[0]-1)
@@ -183,7 +183,7 @@ func showEffects(fx replica.Effects) string {
 		add("swap %s%s", t.Unit, w)
 	}
 	for _, l := range fx.Inspect {
-		add("look %s final %v", l.Path, l.Final)
+		add("inspect %s final %v", l.Path, l.Final)
 	}
 	if len(fx.Scans) > 0 {
 		add("scan %q", fx.Scans)

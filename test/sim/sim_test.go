@@ -127,7 +127,7 @@ func (r run) search() (played uint64, bad []history, failures []string) {
 				}
 				s := play(h, nil)
 				f := s.failure
-				if f == "" && h.seed%again == 0 && play(h, nil).mark() != s.mark() {
+				if f == "" && h.seed%again == 0 && play(h, nil).fingerprint() != s.fingerprint() {
 					f = "repeats: not the same when played again"
 				}
 				if f != "" {

@@ -105,7 +105,7 @@ func (s *sim) act(words []string, rng *rand.Rand) {
 		}
 		s.nodes[number(1)].clock.step(d)
 		return
-	case "copy": // as it stands on the first node, to the second, by other means
+	case "copy": // from the first node to the second, by other means
 		from, to, p := s.nodes[number(1)], s.nodes[number(2)], signature.Path(words[3])
 		if at := from.disk.names[p]; at != nil && to.disk.names[p] == nil && to.disk.hasParent(p) {
 			m := to.disk.make(at.kind, at.mode, at.content)

@@ -22,8 +22,8 @@ func (n *simNode) unitFolder() signature.Path {
 // claim has a node hold the unit, and tells whether it does.
 func (n *simNode) claim(wait waiter) bool { return n.claimAs(wait, false, nil) }
 
-// claimAs does that. frozen: what stands still here is to go on, and nothing may land before;
-// undone is what another node made of it before it said that it did not take it over.
+// claimAs claims the unit. With frozen, the frozen unit is to continue here, and nothing may be
+// applied before; undone is what another node made of it before it said that it did not take over.
 func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.VersionVector) bool {
 	h := &n.lease
 	h.goneOn = false
@@ -45,7 +45,7 @@ func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.VersionVect
 	if granted, _ := n.ask(0); !granted {
 		return false
 	}
-	h.entering, h.shut = true, frozen
+	h.entering, h.blocked = true, frozen
 	in := n.takeIn(wait, frozen)
 	if in && frozen {
 		split, undecided := n.core.SplitWaits(n.s.unit.name)
@@ -58,15 +58,15 @@ func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.VersionVect
 		in = !h.goneOn
 	}
 	if in {
-		n.stay(wait, true)
-		h.shut = true
+		n.pausePoints(wait, true)
+		h.blocked = true
 		drained := false
 		n.jobs = append(n.jobs, func(*rand.Rand) { drained = true })
 		wait(forever, func() bool { return drained })
 	}
-	h.entering, h.shut = false, false
+	h.entering, h.blocked = false, false
 	if !in || !h.holds {
-		n.stay(wait, false)
+		n.pausePoints(wait, false)
 		n.yield(nil)
 		return false
 	}
@@ -75,7 +75,7 @@ func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.VersionVect
 	n.publish()
 	a := n.authority()
 	n.inbox = append(n.inbox, replica.TermBegun{Unit: a.Unit, Epoch: a.Epoch, Alone: a.Alone, Own: frozen})
-	n.stay(wait, false)
+	n.pausePoints(wait, false)
 	return n.hasBegun(wait)
 }
 
@@ -89,7 +89,7 @@ func (n *simNode) hasBegun(wait waiter) bool {
 
 // takeIn brings the unit up to date.
 func (n *simNode) takeIn(wait waiter, frozen bool) bool {
-	k, line := signature.VersionVector{}, n.core.Branch(n.s.unit.name)
+	k, branch := signature.VersionVector{}, n.core.Branch(n.s.unit.name)
 	n.lease.heard = map[int]int{}
 	for _, o := range n.s.nodes {
 		l, mine := n.s.link(n.id, o.id)
@@ -113,22 +113,22 @@ func (n *simNode) takeIn(wait waiter, frozen bool) bool {
 		}
 	}
 	k.Join(n.core.Known())
-	type landing struct {
-		known    bool
-		left     int
-		fetching int
-		cuts     uint64
-		split    string
+	type progress struct {
+		known      bool
+		left       int
+		fetching   int
+		changesets uint64
+		split      string
 	}
-	var last landing
-	for moved := n.s.now; ; wait(enterLook, nil) {
-		if is := n.core.Branch(n.s.unit.name); is != line {
-			line = is
+	var last progress
+	for moved := n.s.now; ; wait(enterPoll, nil) {
+		if is := n.core.Branch(n.s.unit.name); is != branch {
+			branch = is
 			k.Join(n.core.Known())
 		}
 		part := n.core.Progress(n.unitFolder(), k)
 		split, undecided := n.core.SplitWaits(n.s.unit.name)
-		now := landing{n.core.Known().CoversAll(k), n.core.ToApply(n.s.unit.name, k), part.Fetching, n.core.Counters().ChangesetsMerged, split}
+		now := progress{n.core.Known().CoversAll(k), n.core.ToApply(n.s.unit.name, k), part.Fetching, n.core.Counters().ChangesetsMerged, split}
 		switch {
 		case now.known && (frozen || now.left == 0 && split == ""):
 			return true
@@ -229,7 +229,7 @@ func (n *simNode) run() {
 	}
 }
 
-// again goes on with what the last life of a daemon held.
+// again goes on with what the daemon held before its restart.
 func (n *simNode) again(wait waiter) {
 	h := &n.lease
 	if n.s.leases.hooked && !h.runs {
@@ -238,7 +238,7 @@ func (n *simNode) again(wait waiter) {
 	}
 	for end := n.s.now.Add(2 * leaseStop); ; wait(leaseAgain, nil) {
 		if h.turn > 0 {
-			return // somebody has let it go in this life
+			return // somebody has released it since the restart
 		}
 		granted, passed := n.ask(h.note.epoch)
 		if granted {
@@ -253,14 +253,14 @@ func (n *simNode) again(wait waiter) {
 	n.lose(wait, time.Duration(h.note.epoch%3)*leaseStop)
 }
 
-// A handingNote stands on disk while a handover is under way.
+// A handingNote is on the disk while a handover is under way.
 type handingNote struct {
 	to     *simNode // nil: there is none
 	handed bool     // it was told to start what runs
 }
 
-// landed waits until another node shows all that k covers of the unit.
-func (n *simNode) landed(wait waiter, o *simNode, k signature.VersionVector, most time.Duration) bool {
+// awaitApplied waits until another node has applied all of the unit that k covers.
+func (n *simNode) awaitApplied(wait waiter, o *simNode, k signature.VersionVector, most time.Duration) bool {
 	l, _ := n.s.link(n.id, o.id)
 	session := l.session
 	there := func() bool { return l.up && l.session == session }
@@ -277,12 +277,12 @@ func (n *simNode) handOver(wait waiter, o *simNode) {
 	if !n.s.leases.hooked || !h.runs || !h.holds || h.losing || o.lease.runs {
 		return
 	}
-	if !n.s.leases.points && !n.landed(wait, o, n.settle(wait, false), 4*leaseTTL) || !h.runs {
+	if !n.s.leases.points && !n.awaitApplied(wait, o, n.settle(wait, false), 4*leaseTTL) || !h.runs {
 		return
 	}
 	n.s.say("n%d freezes what runs, for n%d", n.id, o.id)
 	h.handing, h.frozen = handingNote{to: o}, true
-	if !n.landed(wait, o, n.listPoint(wait), leaseTTL) || !h.runs {
+	if !n.awaitApplied(wait, o, n.recordPoint(wait), leaseTTL) || !h.runs {
 		n.thaw()
 		return
 	}
@@ -405,7 +405,7 @@ func (n *simNode) thaw() {
 	n.s.runs(n)
 }
 
-// resume ends what a handover left that the daemon's end cut short.
+// resume finishes a handover that the daemon's end interrupted.
 func (n *simNode) resume(wait waiter) {
 	if n.lease.handing.handed && n.resolve(wait) {
 		n.handedOver()
@@ -414,10 +414,10 @@ func (n *simNode) resume(wait waiter) {
 	n.claimBack(wait, nil)
 }
 
-// resumeLease goes on with what the last life of the daemon held.
+// resumeLease goes on with what the daemon held before its restart.
 func (n *simNode) resumeLease() {
 	h := &n.lease
-	h.tenancyOfLife = tenancyOfLife{}
+	h.tenancyInMemory = tenancyInMemory{}
 	h.told = n.authority()
 	n.resumePoints()
 	if h.note.epoch > 0 {

@@ -19,7 +19,7 @@ type termOracle struct {
 	short  bool                      // somebody has begun without what nobody could give
 }
 
-// shown is what the unit is.
+// latest is the current content of the unit.
 func (s *sim) latest() map[signature.Path]string {
 	if s.terms.shows != nil {
 		return s.terms.shows
@@ -27,12 +27,12 @@ func (s *sim) latest() map[signature.Path]string {
 	return s.nodes[s.terms.holder].unitContents()
 }
 
-func (s *sim) isLatest(shown map[signature.Path]string) bool {
+func (s *sim) isLatest(onDisk map[signature.Path]string) bool {
 	t := &s.terms
-	return maps.Equal(shown, s.latest()) || t.undone != nil && maps.Equal(shown, t.undone)
+	return maps.Equal(onDisk, s.latest()) || t.undone != nil && maps.Equal(onDisk, t.undone)
 }
 
-// followTerm takes in what a step has made of a node's term.
+// followTerm notes what a step has made of a node's term.
 func (n *simNode) followTerm() {
 	epoch, held := n.core.Term(n.s.unit.name)
 	if h := &n.lease; held != h.inTerm || epoch != h.term {

@@ -19,7 +19,7 @@ const (
 	wholeUnit  = "."
 )
 
-// lossBound is how long nothing must be heard of a node before it is lost.
+// lossBound is how long there must be no sign of a node before it is unreachable.
 const lossBound = 200 * time.Millisecond
 
 func (o *unitOracle) has(p signature.Path) bool {
@@ -65,61 +65,61 @@ func drawUnits(seed uint64) history {
 	return h
 }
 
-// unitOracle follows which contents belong to which line of the unit (I9).
+// unitOracle follows which contents belong to which branch of the unit (I9).
 type unitOracle struct {
-	name   string                            // empty: there is no unit
-	valid  map[signature.Dot]map[string]bool // by line: what users wrote on disks of it
-	voided map[signature.Dot]bool            // listed on a side that was closed
-	marked []markedChange
-	splits int
-	runs   map[signature.Case]programRun
+	name     string                            // empty: there is no unit
+	valid    map[signature.Dot]map[string]bool // by branch: what users wrote on its disks
+	voided   map[signature.Dot]bool            // versions of a side that has lost
+	diverged []divergentChange
+	splits   int
+	runs     map[signature.Case]programRun
 }
 
 // A programRun is the last one about a case.
-type programRun struct{ node, life, parted int }
+type programRun struct{ node, starts, disconnects int }
 
-// A markedChange was made in the unit while nodes were lost.
-type markedChange struct {
-	dot   signature.Dot
-	lost  []signature.NodeID
-	known signature.VersionVector
+// A divergentChange was made in the unit while nodes were lost.
+type divergentChange struct {
+	dot         signature.Dot
+	unreachable []signature.NodeID
+	known       signature.VersionVector
 }
 
 func newUnitOracle(name string) unitOracle {
 	return unitOracle{name: name, runs: map[signature.Case]programRun{}, valid: map[signature.Dot]map[string]bool{}, voided: map[signature.Dot]bool{}}
 }
 
-func (o *unitOracle) note(line signature.Dot, content string) {
-	if o.valid[line] == nil {
-		o.valid[line] = map[string]bool{}
+func (o *unitOracle) note(branch signature.Dot, content string) {
+	if o.valid[branch] == nil {
+		o.valid[branch] = map[string]bool{}
 	}
-	o.valid[line][content] = true
+	o.valid[branch][content] = true
 }
 
 // noted says that a user has put a content at a path of a node.
 func (s *sim) noted(n *simNode, p signature.Path, content string) {
 	if s.unit.has(p) {
-		s.unit.note(n.line, content)
+		s.unit.note(n.branch, content)
 	}
 }
 
 // unitContents are what a node's disk shows in the unit, by path.
 func (n *simNode) unitContents() map[signature.Path]string {
-	shown := map[signature.Path]string{}
+	onDisk := map[signature.Path]string{}
 	for p, at := range n.disk.names {
 		if n.s.unit.has(p) && at.kind != signature.Folder {
-			shown[p] = at.content
+			onDisk[p] = at.content
 		}
 	}
-	return shown
+	return onDisk
 }
 
 // judgeUnit: a disk shows nothing in the unit but what belongs to one variant (I9). Where there
 // is no unit, the folder that would be one shows nothing but what users have put there.
 func (n *simNode) judgeUnit() {
 	for p, c := range n.unitContents() {
-		if !n.s.unit.valid[n.line][c] {
-			n.s.fail("mixture: node %d, in line %s, shows %q at %s\n%s", n.id, showDot(n.line), c, p, n.s.records())
+		if !n.s.unit.valid[n.branch][c] {
+			n.s.fail("mixture: node %d, in branch %s, shows %q at %s\n%s", n.id, showDot(n.branch), c, p, n.s.records())
 		}
 	}
 }
@@ -131,11 +131,11 @@ func unitRecord(c *replica.Core) (u signature.UnitRecord) {
 	return u
 }
 
-// followUnit takes in what a step has made of the unit: was is what it was before.
+// followUnit notes what a step has made of the unit, whose state before is was.
 func (n *simNode) followUnit(was signature.UnitRecord) {
 	u := unitRecord(n.core)
 	if u.Branch != was.Branch {
-		// What was listed and no longer is counts no more.
+		// Versions that have left the index no longer count.
 		for _, p := range slices.Sorted(maps.Keys(n.ix.puts)) {
 			if !n.s.unit.has(p) {
 				continue
@@ -163,33 +163,33 @@ func (n *simNode) followUnit(was signature.UnitRecord) {
 			}
 			return true
 		})
-		// A user may have changed again what is listed, and nobody has looked yet.
+		// A user may have changed the path again since its last inspection.
 		for at := range n.s.written {
 			if r, ok := n.ix.Get(at.path); ok && n.s.unit.has(at.path) && len(r.Versions) > 0 && (r.Versions[0].Sig.Target == at.content || r.Versions[0].Sig.Hash == hashOf(at.content)) {
 				n.s.unit.note(u.Branch, at.content)
 			}
 		}
 	}
-	if !u.Swap && u.Branch != n.line {
-		n.s.say("n%d goes on in line %s", n.id, showDot(u.Branch))
-		n.line = u.Branch
+	if !u.Swap && u.Branch != n.branch {
+		n.s.say("n%d goes on in branch %s", n.id, showDot(u.Branch))
+		n.branch = u.Branch
 		for _, c := range n.unitContents() {
-			n.s.unit.note(u.Branch, c) // it held that variant already; what else users made of it is new
+			n.s.unit.note(u.Branch, c) // it had that variant already; users' other changes are new
 		}
 	}
 	n.judgeUnit()
 }
 
-// enacts tells whether a step has made this node's variant the unit's listing.
-func (n *simNode) enacts(was signature.UnitRecord) bool {
+// startsBranch reports whether a step has made this node's variant a new branch.
+func (n *simNode) startsBranch(was signature.UnitRecord) bool {
 	u := unitRecord(n.core)
 	return u.Branch != was.Branch && u.Branch.Actor == n.actor && was.Verdict.Branch != u.Branch
 }
 
-// mark notes a change made while others were lost.
-func (n *simNode) mark(p signature.Path, d signature.Dot) {
-	if len(n.lostNodes) > 0 && n.s.unit.has(p) {
-		n.marking = append(n.marking, markedChange{d, slices.Clone(n.lostNodes), n.core.Known().Clone()})
+// diverge notes a change made while others were unreachable.
+func (n *simNode) diverge(p signature.Path, d signature.Dot) {
+	if len(n.unreachable) > 0 && n.s.unit.has(p) {
+		n.diverging = append(n.diverging, divergentChange{d, slices.Clone(n.unreachable), n.core.Known().Clone()})
 	}
 }
 
@@ -214,17 +214,17 @@ func (s *sim) listen(rng *rand.Rand) {
 				}
 			}
 		}
-		var lost []signature.NodeID
+		var unreachable []signature.NodeID
 		for o := range s.nodes {
 			if reach[o] {
 				n.heard[o] = s.now
 			} else if s.now.Sub(n.heard[o]) >= lossBound {
-				lost = append(lost, s.nodes[o].node)
+				unreachable = append(unreachable, s.nodes[o].node)
 			}
 		}
-		if !slices.Equal(lost, n.lostNodes) {
-			n.lostNodes = lost
-			n.step(replica.Unreachable{IDs: lost}, rng)
+		if !slices.Equal(unreachable, n.unreachable) {
+			n.unreachable = unreachable
+			n.step(replica.Unreachable{IDs: unreachable}, rng)
 		}
 		if s.leases.is {
 			n.tend(rng)
@@ -258,11 +258,11 @@ func (n *simNode) decide(rng *rand.Rand) {
 		return
 	}
 	if last, ran := n.s.unit.runs[t.Case]; ran {
-		if by := n.s.nodes[last.node]; by.life == last.life && !by.down && by.parted == last.parted {
+		if by := n.s.nodes[last.node]; by.starts == last.starts && !by.down && by.disconnects == last.disconnects {
 			n.s.fail("twice: the program was run about case %x on node %d, and is on node %d", t.Case, last.node, n.id)
 		}
 	}
-	n.s.unit.runs[t.Case] = programRun{n.id, n.life, n.parted}
+	n.s.unit.runs[t.Case] = programRun{n.id, n.starts, n.disconnects}
 	n.s.say("n%d runs the program about case %x", n.id, t.Case)
 	ev := replica.Decided{Unit: t.Unit, Case: t.Case, Winner: u.Split.Parties[rng.IntN(len(u.Split.Parties))].Actor.Node, Why: "drawn"}
 	if !n.s.calm && rng.IntN(5) == 0 {
@@ -328,15 +328,15 @@ func (n *simNode) swap(t replica.SwapTask, rng *rand.Rand) {
 	for p, at := range fresh {
 		n.disk.names[p] = at
 	}
-	n.line = t.Branch
-	n.s.say("n%d exchanges the unit: line %s\n%s", n.id, showDot(n.line), n.disk)
+	n.branch = t.Branch
+	n.s.say("n%d exchanges the unit: branch %s\n%s", n.id, showDot(n.branch), n.disk)
 	n.judgeUnit()
 	if n.dying {
 		n.crash()
 		return
 	}
 	for _, a := range t.Tasks {
-		ev.Found = append(ev.Found, n.disk.look(a.Path, signature.Signature{}, signature.Stat{}))
+		ev.Found = append(ev.Found, n.disk.inspect(a.Path, signature.Signature{}, signature.Stat{}))
 		n.hints = append(n.hints, a.Path)
 	}
 	ev.Done = true
@@ -359,11 +359,11 @@ func (s *sim) judgeUnits() {
 	if s.healthy && !s.leases.failing && s.unit.splits > 0 {
 		s.fail("false alarm: a split in a cluster of which nobody was lost")
 	}
-	for i, x := range s.unit.marked {
-		for _, y := range s.unit.marked[:i] {
+	for i, x := range s.unit.diverged {
+		for _, y := range s.unit.diverged[:i] {
 			_, xs := s.told[x.dot]
 			_, ys := s.told[y.dot]
-			apart := slices.Contains(x.lost, y.dot.Actor.Node) && slices.Contains(y.lost, x.dot.Actor.Node) && !x.known.Covers(y.dot) && !y.known.Covers(x.dot)
+			apart := slices.Contains(x.unreachable, y.dot.Actor.Node) && slices.Contains(y.unreachable, x.dot.Actor.Node) && !x.known.Covers(y.dot) && !y.known.Covers(x.dot)
 			if xs && ys && apart && first.Verdict.Round == 0 {
 				s.fail("missed: %s and %s were made apart, and merged\n%s", showDot(x.dot), showDot(y.dot), s.records())
 			}

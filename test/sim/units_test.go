@@ -19,8 +19,8 @@ func TestSimLeases_I8_I9(t *testing.T) {
 	must(t, run{from: 1, count: 500, leases: true})
 }
 
-// A look finds what a user has changed beside the unit, and that step makes the winner's variant
-// its listing: the change counts as any other. Simulated with seed 16291289338164850166.
+// An inspection finds a user's change outside the unit in the step that starts the winner's branch.
+// The change counts like any other. Simulated with seed 16291289338164850166.
 func TestChangedBesideAnEnactedUnit(t *testing.T) {
 	s := newSim(history{nodes: 1, unit: folderUnit}, rand.New(rand.NewPCG(1, 1)), nil)
 	defer func() {

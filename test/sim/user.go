@@ -188,7 +188,7 @@ func (s *sim) place(n *simNode, p signature.Path, at *inode) {
 	s.say("n%d place %s %s %q ino=%d links=%v", n.id, p, at.kind, at.content, at.ino, n.disk.links(at))
 }
 
-// vacate removes what stands at p, with all beneath.
+// vacate removes p, with all beneath.
 func (s *sim) vacate(n *simNode, p signature.Path) {
 	d := n.disk
 	if d.names[p] == nil {
@@ -240,8 +240,8 @@ func (s *sim) rename(n *simNode, p, q signature.Path) {
 	if at.kind == signature.Folder {
 		d.syncAllNames() // as file systems do with folders
 	}
-	d.stir(p)
-	d.stir(q)
+	d.touchFolder(p)
+	d.touchFolder(q)
 	s.touchedAbove(n, p)
 	s.touchedAbove(n, q)
 	s.say("n%d rename %s to %s", n.id, p, q)
@@ -257,8 +257,8 @@ func (s *sim) touched(n *simNode, ps ...signature.Path) {
 	}
 }
 
-// linked says that an inode has a new name. Where it is one of several, facts that our hand
-// is just giving the inode by another one may come to it after its first version.
+// linked notes that an inode has a new name. Metadata that we are just applying through another
+// name may reach it after its first version.
 func (s *sim) linked(n *simNode, p signature.Path, at *inode) {
 	if len(n.disk.links(at)) > 1 {
 		n.edits[p]++

@@ -47,14 +47,14 @@ type sim struct {
 	puts      map[pair]int           // how often users have put it there
 	past      map[pair]signature.Dot // and by which version, as far as saved
 	origin    map[signature.Dot]signature.Dot
-	dead      map[signature.Dot]signature.Dot // replaced by that change, on a node that held it
+	dead      map[signature.Dot]signature.Dot // replaced by that change, on a node that had applied it
 	overruled map[signature.Dot]bool          // dropped by a verdict that chose a lesser one
 	outdone   map[signature.Dot]signature.Dot // dropped by a verdict that chose that newer one
 	verdicts  int
 	judges    map[signature.Case]int // who decided
 	healthy   bool                   // no session has ended, and nobody was down
 	told      map[signature.Dot]signature.Version
-	listed    map[listedContent]bool
+	versions  map[versionContent]bool
 	alone     map[signature.Path]map[signature.Dot]bool // changes that nobody has replaced
 	failure   string
 }
@@ -92,7 +92,7 @@ func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 		leases: h.leases,
 		faults: h.faults, names: simNames, habits: habits[0],
 		links: map[[2]int]*link{}, now: epoch, trace: trace, written: map[pair]bool{}, replaced: map[pair]bool{}, puts: map[pair]int{}, past: map[pair]signature.Dot{},
-		judges: map[signature.Case]int{}, healthy: true, listed: map[listedContent]bool{},
+		judges: map[signature.Case]int{}, healthy: true, versions: map[versionContent]bool{},
 		told: map[signature.Dot]signature.Version{}, alone: map[signature.Path]map[signature.Dot]bool{},
 		origin: map[signature.Dot]signature.Dot{}, dead: map[signature.Dot]signature.Dot{}, overruled: map[signature.Dot]bool{}, outdone: map[signature.Dot]signature.Dot{}, rng: rng,
 	}
@@ -192,8 +192,8 @@ func (s *sim) one(rng *rand.Rand) bool {
 				n.step(n.next(rng), rng)
 			})
 		}
-		if len(n.looks) > 0 {
-			can = append(can, func() { n.lookStep(rng) })
+		if len(n.inspections) > 0 {
+			can = append(can, func() { n.inspectStep(rng) })
 		}
 		if len(n.jobs) > 0 {
 			can = append(can, func() {
