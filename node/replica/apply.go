@@ -21,8 +21,7 @@ func newApplier(c *Core) *applier {
 	return &applier{Core: c, active: map[signature.Path]bool{}, uses: map[signature.Path]use{}}
 }
 
-// plan makes the next batch from the pending paths that can be applied now. One batch runs at a
-// time.
+// plan makes the next batch from the pending paths that can be applied now. One batch runs at a time.
 func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if len(ap.active) > 0 || len(ap.pending.ready) == 0 || ap.inspector.inFirstScan(now, wake) {
 		return

@@ -76,8 +76,7 @@ func (b *batch) revive(p signature.Path) bool {
 	return b.folder(p)
 }
 
-// link takes the inode from a mate that is applied, or will be by then. It returns false if there
-// is none.
+// link takes the inode from a mate that is applied, or will be by then. It returns false if there is none.
 func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 	c := b.c
 	if len(c.links.groups[groupName(t.Version)]) == 0 {
@@ -168,8 +167,7 @@ func (b *batch) remove(r signature.Record, t target) {
 	if b.full(r.Path) {
 		return
 	}
-	// If another name wants the content, that name goes first, or the content would have to be
-	// fetched.
+	// If another name wants the content, that name goes first, or the content would have to be fetched.
 	if h := r.OnDisk.Hash; r.OnDisk.Type == signature.File && len(c.pending.wanted[h]) > 0 && !b.moved[r.Path] && b.neededAsSource(h, r.Path) {
 		return
 	}
@@ -218,9 +216,8 @@ func toKeep(r signature.Record, t target) *signature.Version {
 	return &was
 }
 
-// rotated reports whether the content of a file that is to be emptied also exists under a longer
-// name, like a rotated log. Then it need not be kept. While that name is pending, the answer is
-// unknown.
+// rotated reports whether the content of a file that is to be emptied also exists under a longer name, like a
+// rotated log. Then it need not be kept. While that name is pending, the answer is unknown.
 func (b *batch) rotated(r signature.Record) tristate {
 	c, h := b.c, r.OnDisk.Hash
 	for p := range c.pending.wanted[h] {

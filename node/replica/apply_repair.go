@@ -39,8 +39,7 @@ func isCorrupt(r signature.Record, t target) bool {
 	return r.Applied.Form == signature.Local && r.Applied.Version.Dot.IsZero() && r.OnDisk.Type == signature.File && but == t.Sig && r.OnDisk.Hash != t.Sig.Hash
 }
 
-// repairable reports whether r still describes the file that was read, and its winning version is
-// applied.
+// repairable reports whether r still describes the file that was read, and its winning version is applied.
 func (ap *applier) repairable(r signature.Record, ev Repair) bool {
 	t, ok := ap.targetOf(r)
 	return ok && r.OnDisk.Type == signature.File && r.OnDisk.Hash == ev.Hash && t.Sig.Hash == ev.Hash && ev.Found.Sig.Type == signature.File && ev.Found.Sig.Hash != ev.Hash &&

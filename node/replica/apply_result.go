@@ -130,10 +130,9 @@ func (ap *applier) failed(now time.Time, res ApplyResult) {
 // from a user's change on a disk with seconds (seeds 7000391, 7004665).
 func coarser(onDisk, want signature.Signature) bool { return tickOf(onDisk, want) > 0 }
 
-// matches reports whether an inspection found want, as exactly as the disk keeps times; ctime
-// proves that the disk is coarse. If it found what was there before, the time is an old one, not a
-// rounded one. Even a match may be chance, so callers apply an inexact time once more and trust the
-// result.
+// matches reports whether an inspection found want, as exactly as the disk keeps times; ctime proves that the
+// disk is coarse. If it found what was there before, the time is an old one, not a rounded one. Even a match
+// may be chance, so callers apply an inexact time once more and trust the result.
 func matches(r signature.Record, found signature.Inspection, want signature.Signature) bool {
 	if found.Sig == want || found.Sig == r.OnDisk {
 		return found.Sig == want

@@ -132,8 +132,7 @@ func (b *brake) countApplied(t ApplyTask, released bool) {
 	}
 }
 
-// countCreated notes that p was created here. A spool that is filled here and emptied elsewhere is
-// no loss.
+// countCreated notes that p was created here. A spool that is filled here and emptied elsewhere is no loss.
 func (b *brake) countCreated(now time.Time, p signature.Path) {
 	b.roll(now)
 	if b.made[0] == nil {

@@ -39,8 +39,7 @@ type Sums struct {
 
 func (Sums) event() {}
 
-// Differ answers our sums with the leaves in which the peer differs, and those of them that are
-// empty there.
+// Differ answers our sums with the leaves in which the peer differs, and those of them that are empty there.
 type Differ struct {
 	From          signature.NodeID
 	Leaves, Empty signature.LeafSet
@@ -195,10 +194,9 @@ func (co *comparer) differIn(now time.Time, ev Differ) {
 	co.compared(now, p, ev.Leaves, some)
 }
 
-// compared notes which leaves a peer must be sent whole. differ are the leaves that differ; some
-// are those of them that are not empty there. An empty leaf has nothing stale, so an ordinary
-// changeset fills it. But if the peer knows all that we know, it gets every differing leaf, so that
-// both sides see the dispute.
+// compared notes which leaves a peer must be sent whole. differ are the leaves that differ; some are those of
+// them that are not empty there. An empty leaf has nothing stale, so an ordinary changeset fills it. But if
+// the peer knows all that we know, it gets every differing leaf, so that both sides see the dispute.
 func (co *comparer) compared(now time.Time, p *peer, differ, some signature.LeafSet) {
 	p.cmp.last, p.cmp.compared, p.cmp.since = now, true, p.known.Clone()
 	if differ == (signature.LeafSet{}) {

@@ -163,8 +163,7 @@ func (re *resolver) rank(r signature.Record) (n int) {
 	return n
 }
 
-// settle brings the losers' contents into the conflict store, one after the other,
-// and then decides.
+// settle brings the losers' contents into the conflict store, one after the other, and then decides.
 func (re *resolver) settle(now time.Time, r signature.Record, k *conflict, fx *Effects, wake *wakeup) {
 	t, ok := re.targetOf(r)
 	if !ok {

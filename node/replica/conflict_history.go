@@ -193,8 +193,7 @@ func madeAfter(known signature.VersionVector, d signature.Dot) tristate {
 	return unknown
 }
 
-// baseOf finds the latest version from which all siblings were made, and says whether that is
-// certain.
+// baseOf finds the latest version from which all siblings were made, and says whether that is certain.
 func (re *resolver) baseOf(r signature.Record) (base signature.Signature, is tristate) {
 	bases := re.history.Get(r.Path).Bases
 	for _, b := range slices.Backward(bases) {

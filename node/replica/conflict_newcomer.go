@@ -8,9 +8,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// When two trees first merge, they have no common base. Where contents are equal, the metadata
-// comes from the tree that was started first: a node that joins with a copy made by "cp -r" must
-// not give all files to root.
+// When two trees first merge, they have no common base. Where contents are equal, the metadata comes from the
+// tree that was started first: a node that joins with a copy made by "cp -r" must not give all files to root.
 //
 // An actor's name tells when it began. So all nodes judge alike, whatever they remember, and the
 // newcomer makes no version where it only has to follow.
@@ -32,8 +31,7 @@ func predates(v, w signature.Version) bool {
 	return !ok || first < began
 }
 
-// preferOriginal takes all metadata from the version that predates the others, if all have the same
-// content.
+// preferOriginal takes all metadata from the version that predates the others, if all have the same content.
 func (u *ruling) preferOriginal(versions []signature.Version) {
 	for _, v := range versions {
 		if !v.Sig.SameContent(u.sig) {

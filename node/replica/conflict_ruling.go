@@ -76,16 +76,15 @@ func (u *ruling) merge(base signature.Signature, versions []signature.Version) {
 
 	own, xs := xattrsOf(at, false), []signature.Xattr{}
 	if t := u.of.Sig; t.Type == signature.File && !t.SameContent(at) && !sameRights(t, at) {
-		// The privileges were granted to another content. Whoever wrote this one must not gain
-		// them.
+		// The privileges were granted to another content. Whoever wrote this one must not gain them.
 		u.stripped = at.Mode&0o6000 != 0 || slices.ContainsFunc(own, isCapability)
 		u.sig.Mode &^= 0o6000
 		own = slices.DeleteFunc(own, isCapability)
 	}
 	xs = append(xs, own...)
 	names := map[string]bool{}
-	for _, s := range append([]signature.Signature{base}, sigsOf(versions)...) {
-		for _, x := range xattrsOf(s, true) {
+	for _, v := range append([]signature.Version{{Sig: base}}, versions...) {
+		for _, x := range xattrsOf(v.Sig, true) {
 			names[x.Name] = true
 		}
 	}
@@ -146,13 +145,6 @@ func sameRights(s, o signature.Signature) bool {
 }
 
 func isCapability(x signature.Xattr) bool { return x.Name == signature.Capability }
-
-func sigsOf(versions []signature.Version) (all []signature.Signature) {
-	for _, v := range versions {
-		all = append(all, v.Sig)
-	}
-	return all
-}
 
 // xattrsOf returns the user attributes of s, or all the others.
 func xattrsOf(s signature.Signature, users bool) []signature.Xattr {

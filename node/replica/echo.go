@@ -78,8 +78,7 @@ func (ec *echoFilter) nextGen() uint64 {
 // touch voids the running inspections of a path that we have just applied to.
 func (ec *echoFilter) touch(p signature.Path) { ec.touched[p] = ec.gen }
 
-// taskDone notes a successful apply to p. It has also changed the other names of the old and the
-// new inode.
+// taskDone notes a successful apply to p. It has also changed the other names of the old and the new inode.
 func (ec *echoFilter) taskDone(p signature.Path, was, is signature.Stat) {
 	delete(ec.maybeOurs, p)
 	for _, stat := range []signature.Stat{was, is} {
@@ -285,8 +284,7 @@ func (ec *echoFilter) wasKept(r signature.Record, e signature.JournalEntry, fx *
 	return d.kept
 }
 
-// storeAnswered handles the answer to a question of wasKept. It returns false if t was no such
-// question.
+// storeAnswered handles the answer to a question of wasKept. It returns false if t was no such question.
 func (ec *echoFilter) storeAnswered(t StoreTask, ok bool) bool {
 	d := ec.displaced[t.Path]
 	if d == nil || !t.Asks() || d.hash != t.Version.Sig.Hash || d.kept != unknown {
@@ -382,9 +380,8 @@ func (ec *echoFilter) unresolved(p signature.Path) bool {
 	return true
 }
 
-// linkUnresolved reports whether another name of p's inode is unresolved or has vanished. If only
-// the links of p are wrong, that inspection may put them right, and every further apply would
-// overtake it.
+// linkUnresolved reports whether another name of p's inode is unresolved or has vanished. If only the links
+// of p are wrong, that inspection may put them right, and every further apply would overtake it.
 func (ec *echoFilter) linkUnresolved(p signature.Path) bool {
 	found := false
 	ec.links.sameInode(p, ec.get(p).Stat, func(q signature.Record) bool {

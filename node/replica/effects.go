@@ -6,9 +6,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Effects is what a step asks for. The owner carries it out from top to bottom. If Save is set, the
-// index, Journal, Cleared, Core.Seq and Core.Known must be durable before anything below Save
-// begins.
+// Effects is what a step asks for. The owner carries it out from top to bottom. If Save is set, the index,
+// Journal, Cleared, Core.Seq and Core.Known must be durable before anything below Save begins.
 type Effects struct {
 	Journal []signature.JournalEntry
 	Cleared []signature.Path // journal entries to remove; never a path of Journal

@@ -55,8 +55,7 @@ func (b *booking) first() signature.Path {
 	return slices.Min(slices.Collect(maps.Values(b.after)))
 }
 
-// wrapAround restarts the peers that still have room at the first path. It returns false if they
-// began there.
+// wrapAround restarts the peers that still have room at the first path. It returns false if they began there.
 func (b *booking) wrapAround() bool {
 	for id, p := range b.after {
 		b.until = max(b.until, p)

@@ -66,12 +66,10 @@ func (fe *fetcher) failedLast(it FetchItem) bool {
 	return false
 }
 
-// nowhereTries is how often a peer must refuse a content before we believe it: it may be displacing
-// it.
+// nowhereTries is how often a peer must refuse a content before we believe it: it may be displacing it.
 const nowhereTries = 4
 
-// nobodyHas reports whether neither this disk nor a connected peer has the content of a pending
-// path.
+// nobodyHas reports whether neither this disk nor a connected peer has the content of a pending path.
 func (fe *fetcher) nobodyHas(p signature.Path, d *pendingPath) bool {
 	if _, busy := fe.running[p]; busy || !d.content || fe.hasContent(p, d) {
 		return false

@@ -4,8 +4,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// ignored reports whether a path is not replicated here, because of the rules or because it is in
-// use.
+// ignored reports whether a path is not replicated here, because of the rules or because it is in use.
 func (c *Core) ignored(r signature.Record) bool {
 	folder := c.live[r.Path] > 0 || r.OnDisk.Type == signature.Folder
 	for _, v := range r.Versions {

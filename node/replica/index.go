@@ -139,6 +139,17 @@ func (c *Core) hasVersionsBeneath(p signature.Path) bool {
 	return found
 }
 
+// recordsBeneath returns the records beneath dir that match, so that the caller may change them.
+func (c *Core) recordsBeneath(dir signature.Path, match func(signature.Record) bool) (all []signature.Record) {
+	c.ix.Ascend(dir, func(r signature.Record) bool {
+		if match(r) {
+			all = append(all, r)
+		}
+		return true
+	})
+	return all
+}
+
 // recordsOf returns the records of a unit, its folder first.
 func (c *Core) recordsOf(name string) []signature.Record {
 	var all []signature.Record

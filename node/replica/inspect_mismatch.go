@@ -83,13 +83,7 @@ func (in *inspector) disprove(p signature.Path, is signature.Type) {
 		return
 	}
 	if is != signature.Folder {
-		var beneath []signature.Record
-		in.ix.Ascend(p, func(r signature.Record) bool {
-			if in.mismatch.unproven(r.Path) {
-				beneath = append(beneath, r)
-			}
-			return true
-		})
+		beneath := in.recordsBeneath(p, func(r signature.Record) bool { return in.mismatch.unproven(r.Path) })
 		for _, r := range beneath {
 			in.forgetOnDisk(r)
 		}

@@ -199,13 +199,7 @@ func (in *inspector) confirmAbsent(p signature.Path) {
 // recordAbsentBeneath records the deletion of everything beneath p, which stopped being a folder at
 // the given time.
 func (in *inspector) recordAbsentBeneath(now time.Time, at int64, p signature.Path, gen uint64, fx *Effects) {
-	var beneath []signature.Record
-	in.ix.Ascend(p, func(r signature.Record) bool {
-		if r.OnDisk.Exists() {
-			beneath = append(beneath, r)
-		}
-		return true
-	})
+	beneath := in.recordsBeneath(p, func(r signature.Record) bool { return r.OnDisk.Exists() })
 	for _, b := range slices.Backward(beneath) {
 		if in.echo.overtakenSince(b.Path, gen) {
 			in.markDirtyNow(b.Path)
@@ -235,8 +229,7 @@ func (in *inspector) succeeded(p signature.Path) {
 	}
 }
 
-// RenamedFrom returns the record of another name that had the same inode, size and mtime, or the
-// zero record.
+// RenamedFrom returns the record of another name that had the same inode, size and mtime, or the zero record.
 func (c *Core) RenamedFrom(p signature.Path, stat signature.Stat) (was signature.Record) {
 	c.links.sameInode(p, stat, func(q signature.Record) bool {
 		if q.OnDisk.Type == signature.File && stat.Links == 1 && q.Stat.Size == stat.Size && q.Stat.MTime == stat.MTime {
@@ -247,10 +240,9 @@ func (c *Core) RenamedFrom(p signature.Path, stat signature.Stat) (was signature
 	return was
 }
 
-// movedAway reports whether a large file that vanished was already found under its new name. Its
-// deletion need not wait then: in one changeset with the new name, it lets the peers move their
-// file instead of copying it. A small file always waits, since editors rename one and write it
-// anew.
+// movedAway reports whether a large file that vanished was already found under its new name. Its deletion
+// need not wait then: in one changeset with the new name, it lets the peers move their file instead of
+// copying it. A small file always waits, since editors rename one and write it anew.
 func (in *inspector) movedAway(r signature.Record) bool {
 	return r.OnDisk.Size >= largeFile && in.RenamedFrom(r.Path, r.Stat).OnDisk.SameContent(r.OnDisk)
 }

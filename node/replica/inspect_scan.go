@@ -34,8 +34,7 @@ func (in *inspector) scanDone(now time.Time, ev ScanDone) {
 	}
 }
 
-// scannedFolder marks the names of a folder dirty whose stat differs from the index, or that have
-// vanished.
+// scannedFolder marks the names of a folder dirty whose stat differs from the index, or that have vanished.
 func (in *inspector) scannedFolder(now time.Time, ev Scanned) {
 	present := make(map[signature.Path]bool, len(ev.Entries))
 	for _, e := range ev.Entries {

@@ -14,8 +14,7 @@ import (
 // The linkTracker knows which paths are, and which must be, links of one file.
 type linkTracker struct {
 	*Core
-	// groups has the paths whose greatest version names a group. Most files have one name and
-	// are not in it.
+	// groups has the paths whose greatest version names a group. Most files have one name and are not in it.
 	groups map[signature.Dot]map[signature.Path]bool
 }
 
@@ -98,10 +97,7 @@ func (li *linkTracker) inGroup(p signature.Path, group signature.Dot, yield func
 func (li *linkTracker) mates(p signature.Path, t target, yield func(signature.Record) bool) {
 	li.inGroup(p, groupName(t.Version), func(r signature.Record) bool {
 		qt, ok := li.targetOf(r)
-		if !ok || qt.Form != signature.Plain || qt.Sig != t.Sig {
-			return true
-		}
-		return yield(r)
+		return !ok || qt.Form != signature.Plain || qt.Sig != t.Sig || yield(r)
 	})
 }
 
@@ -167,9 +163,8 @@ func (li *linkTracker) matesElsewhere(p signature.Path, group signature.Dot, is 
 	return found
 }
 
-// regrouped reports whether an otherwise unchanged name has joined or left a group. Either its
-// inode changed and the old or new one has other names, or a name of another group has come to its
-// inode.
+// regrouped reports whether an otherwise unchanged name has joined or left a group. Either its inode changed
+// and the old or new one has other names, or a name of another group has come to its inode.
 func (li *linkTracker) regrouped(r signature.Record, found signature.Inspection, group signature.Dot) bool {
 	if !found.Sig.Linkable() {
 		return false

@@ -46,8 +46,7 @@ func (c *Core) checkDots(cs signature.Changeset) *Notice {
 // plus one version made here, still fits into a frame.
 const maxPathWeight = 384 << 10
 
-// Weight is about what the versions of a path take in memory, and never less than
-// what they take on the wire.
+// Weight is about what the versions of a path take in memory, and never less than what they take on the wire.
 func Weight(vs []signature.Version) int {
 	n := 0
 	for _, v := range vs {

@@ -25,8 +25,7 @@ func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
 			continue
 		}
 		if p.cmp.whole == nil && p.known.Covers(signature.Dot{Actor: ps.cfg.Self, Seq: ps.seq}) {
-			// It lacks only other nodes' changes. Their authors send them too, so wait before
-			// relaying.
+			// It lacks only other nodes' changes. Their authors send them too, so wait before relaying.
 			if p.behind.IsZero() {
 				p.behind = now
 			}

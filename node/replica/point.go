@@ -56,8 +56,7 @@ type PointID struct {
 	At time.Time // by the clock of this node
 }
 
-// A PointRecord is the durable state of a unit with points. It is stored as JSON under these field
-// names.
+// A PointRecord is the durable state of a unit with points. It is stored as JSON under these field names.
 type PointRecord struct {
 	Run     signature.Run
 	At      time.Time // of Run.Point
@@ -104,8 +103,7 @@ type pointUnit struct {
 
 func (u *pointUnit) latest() PointID { return PointID{u.Run.RunOrder, u.At} }
 
-// load continues from saved records. They are written before the index, and may be one commit ahead
-// of it.
+// load continues from saved records. They are written before the index, and may be one commit ahead of it.
 func (pt *pointSet) load(all []PointRecord) {
 	for _, r := range all {
 		u := pt.ensure(r.Run.Unit, r.Run.Running)
@@ -288,12 +286,8 @@ func (pt *pointSet) runs(now time.Time, told uint64) (all []signature.Run) {
 }
 
 func (pt *pointSet) reread(ev Reread) {
-	var files []signature.Record
-	pt.ix.Ascend(unitFolder(ev.Unit), func(r signature.Record) bool {
-		if r.OnDisk.Type == signature.File && r.Stat.CTime >= ev.Since && !pt.skipsInspection(r) && (ev.Trusted == nil || !ev.Trusted(r.Stat)) {
-			files = append(files, r)
-		}
-		return true
+	files := pt.recordsBeneath(unitFolder(ev.Unit), func(r signature.Record) bool {
+		return r.OnDisk.Type == signature.File && r.Stat.CTime >= ev.Since && !pt.skipsInspection(r) && (ev.Trusted == nil || !ev.Trusted(r.Stat))
 	})
 	for _, r := range files {
 		r.Stat.Inspected = 0

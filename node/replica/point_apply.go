@@ -92,8 +92,7 @@ func (pt *pointSet) defers(ev ChangesetIn) bool {
 
 func (pt *pointSet) dropDeferred(id signature.NodeID) { delete(pt.deferred, id) }
 
-// endApplies ends the points that are applied or stuck, and merges the changesets that waited for
-// them.
+// endApplies ends the points that are applied or stuck, and merges the changesets that waited for them.
 func (pt *pointSet) endApplies(now time.Time, fx *Effects, wake *wakeup) {
 	for _, u := range pt.followed() {
 		if u.Landing && len(pt.applier.active) == 0 {

@@ -57,8 +57,7 @@ func (pt *pointSet) mergeRuns(now time.Time, runs []signature.Run, fx *Effects) 
 		}
 		own := u.Run.Node == pt.cfg.Self.Node
 		u.Run, u.At, u.passed = r, now.Add(-r.Age), false
-		// A content that changed before it could be fetched may be among the point's copies: ask
-		// again.
+		// A content that changed before it could be fetched may be among the point's copies: ask again.
 		pt.fetcher.forgetRefusalsIn(r.Unit)
 		pt.tellRun(u)
 		pt.save(fx)
@@ -99,8 +98,7 @@ func (pt *pointSet) initialPoint(u *pointUnit, own bool) PointID {
 	return m
 }
 
-// review notes which points a changeset has made unattainable, and requeues the paths of the
-// others.
+// review notes which points a changeset has made unattainable, and requeues the paths of the others.
 func (pt *pointSet) review() {
 	for _, u := range pt.followed() {
 		if u.passed {

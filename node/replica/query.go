@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"time"
 
 	"github.com/clsync/clsync/signature"
@@ -25,12 +26,7 @@ func (c *Core) Needs(p signature.Path, sig signature.Signature) bool {
 	if !ok || r.OnDisk.SameContent(sig) {
 		return false
 	}
-	for _, v := range r.Versions {
-		if v.Sig.Exists() && v.Sig.SameContent(sig) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Sig.Exists() && v.Sig.SameContent(sig) })
 }
 
 // State is how much is under way.
@@ -70,8 +66,7 @@ type Progress struct {
 // maxProgressStuck bounds Progress.Stuck.
 const maxProgressStuck = 20
 
-// Progress says how much is under way at a folder and beneath it; "" is the root. Behind is counted
-// for k.
+// Progress says how much is under way at a folder and beneath it; "" is the root. Behind is counted for k.
 func (c *Core) Progress(dir signature.Path, k signature.VersionVector) Progress {
 	sum := Progress{
 		Scans:       c.inspector.scanning + len(c.inspector.scans),

@@ -116,7 +116,7 @@ func (rc *recorder) mayRecord(r signature.Record, found signature.Inspection, fx
 	case Author:
 		return true
 	case Foreign:
-		rc.rejectForeign(r, found, fx)
+		rc.keepLocal(r, found, fx)
 		return false
 	}
 	rc.postpone(r.Path)

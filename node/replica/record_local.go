@@ -49,7 +49,8 @@ func (rc *recorder) forgetPostponed(p signature.Path) {
 	}
 }
 
-// keepLocal notes a local change on a receive-only node: kept, reported, not sent.
+// keepLocal notes a local change that is not sent. On a receive-only node it stays until the path has
+// a new version. In a unit that another node holds, the winning version is applied over it.
 func (rc *recorder) keepLocal(r signature.Record, found signature.Inspection, fx *Effects) {
 	r.OnDisk, r.Stat = found.Sig, found.Stat
 	t, ok := rc.targetOf(r)
@@ -58,7 +59,7 @@ func (rc *recorder) keepLocal(r signature.Record, found signature.Inspection, fx
 		r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
 	case !ok && !found.Sig.Exists():
 		r.Applied = signature.Applied{}
-	case ok:
+	case ok && rc.cfg.ReceiveOnly:
 		r.Applied = signature.Applied{Version: t.Version, Form: signature.Local}
 	default:
 		r.Applied = signature.Applied{Form: signature.Local}
@@ -67,24 +68,7 @@ func (rc *recorder) keepLocal(r signature.Record, found signature.Inspection, fx
 	fx.Save = true
 }
 
-// rejectForeign notes a local change in a unit that another node holds. The winning version will be
-// applied over it.
-func (rc *recorder) rejectForeign(r signature.Record, found signature.Inspection, fx *Effects) {
-	r.OnDisk, r.Stat = found.Sig, found.Stat
-	t, ok := rc.targetOf(r)
-	switch {
-	case ok && t.Sig == found.Sig:
-		r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
-	case !ok && !found.Sig.Exists():
-		r.Applied = signature.Applied{}
-	default:
-		r.Applied = signature.Applied{Form: signature.Local} // no version, so the target is applied over it
-	}
-	rc.put(r)
-	fx.Save = true
-}
-
-// retryRejected inspects rejected changes again, now that they may be recorded.
+// retryRejected inspects the changes again that were made while another node held the unit.
 func (rc *recorder) retryRejected(now time.Time, unit string) {
 	for _, p := range slices.Sorted(maps.Keys(rc.pending.local)) {
 		r := rc.get(p)

@@ -88,9 +88,8 @@ func (in *inspector) unsettled(p signature.Path) bool {
 	return vanished || changing
 }
 
-// OutOfSync returns at most max paths that pass keep and may not be in sync, and whether there are
-// more. Paths that are merely in flight are chosen last, ignored ones never. The choice is
-// repeatable.
+// OutOfSync returns at most max paths that pass keep and may not be in sync, and whether there are more.
+// Paths that are merely in flight are chosen last, ignored ones never. The choice is repeatable.
 func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signature.Path, more bool) {
 	some := map[signature.Path]bool{}
 	for _, all := range []iter.Seq[signature.Path]{

@@ -118,8 +118,7 @@ func (c *Core) SplitBlocks(name string) string {
 	return ""
 }
 
-// SplitWaits is SplitBlocks without regard to a hold. undecided means that the split waits for a
-// verdict.
+// SplitWaits is SplitBlocks without regard to a hold. undecided means that the split waits for a verdict.
 func (c *Core) SplitWaits(name string) (why string, undecided bool) {
 	if u := c.units.splits[name]; u != nil {
 		s := *u

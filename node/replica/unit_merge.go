@@ -111,23 +111,21 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 
 func onlyDivergences(s signature.UnitState) bool { return s.Split.Round == 0 && s.Verdict.Round == 0 }
 
-// makeRoom reports whether the state of a unit can be kept. Beyond maxUnits, divergences are
-// dropped in favour of splits and verdicts. Concurrent changes in such units become ordinary
-// conflicts.
+// makeRoom reports whether the state of a unit can be kept. Beyond maxUnits, divergences are dropped in
+// favour of splits and verdicts. Concurrent changes in such units become ordinary conflicts.
 func (us *unitSet) makeRoom(s signature.UnitState, fx *Effects) bool {
 	if !us.noRoomFor(s.Name) {
 		return true
 	}
 	if !us.crowded {
 		us.crowded = true
-		fx.Notices = append(fx.Notices, Notice{Kind: NoticeTooManyUnits, Text: fmt.Sprintf("%d units are changed while nodes are lost: a split brain of any more is not seen, each path in them is decided by itself", maxUnits)})
+		fx.Notices = append(fx.Notices, Notice{Kind: NoticeTooManyUnits, Text: fmt.Sprintf("%d units are changed while nodes are unreachable: a split brain of any more is not seen, each path in them is decided by itself", maxUnits)})
 	}
 	return !onlyDivergences(s) && us.evictOne()
 }
 
-// mergeVerdict keeps the greater verdict. Each verdict has its own branch, even for the same
-// winner. No branch is ever returned to, because a node that knows it would not be sent it whole
-// again.
+// mergeVerdict keeps the greater verdict. Each verdict has its own branch, even for the same winner. No
+// branch is ever returned to, because a node that knows it would not be sent it whole again.
 func (u *splitUnit) mergeVerdict(now time.Time, v signature.Verdict) {
 	switch n := v.Compare(u.verdict); {
 	case n > 0:
@@ -159,8 +157,7 @@ func (us *unitSet) detectSplit(now time.Time, u *splitUnit, s signature.UnitStat
 	us.recordSplit(now, u, parties, fx)
 }
 
-// recordSplit records a split between the parties in the round after the verdict, unless it is
-// known.
+// recordSplit records a split between the parties in the round after the verdict, unless it is known.
 func (us *unitSet) recordSplit(now time.Time, u *splitUnit, parties []signature.Party, fx *Effects) {
 	round := u.verdict.Round + 1
 	known := func(p signature.Party) bool {

@@ -71,9 +71,8 @@ func (us *unitSet) appliesIn(u *splitUnit) bool {
 	return false
 }
 
-// LeavesTo reports whether this node lets another decide a split, which it does unless the other
-// ranks after it. A decision needs this consent and the changes of every party, so two nodes can
-// never decide at once.
+// LeavesTo reports whether this node lets another decide a split, which it does unless the other ranks after
+// it. A decision needs this consent and the changes of every party, so two nodes can never decide at once.
 func (c *Core) LeavesTo(name string, id signature.NodeID) bool {
 	u, self := c.units.splits[name], c.cfg.Self.Node
 	return u == nil || !c.recorder.mayAuthor() || !u.party(self) || u.party(id) && id.Compare(self) < 0
@@ -148,8 +147,7 @@ func (us *unitSet) heardAll() bool {
 	return true
 }
 
-// heardParties reports whether every party is connected and we know all that it knew when it
-// connected.
+// heardParties reports whether every party is connected and we know all that it knew when it connected.
 func (us *unitSet) heardParties(u *splitUnit) bool {
 	for _, party := range u.split.Parties {
 		id := party.Actor.Node
@@ -232,8 +230,7 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 			r.Versions = nil
 		case r.Applied.Form == signature.Plain && !r.Applied.Version.Dot.IsZero():
 			if v := &r.Applied.Version; v.Case == signature.Overriding && !slices.Contains(r.Versions, *v) {
-				// keepUnshared has altered this version, and peers may know the original under its
-				// dot.
+				// keepUnshared has altered this version, and peers may know the original under its dot.
 				if v.Sig.Linkable() {
 					v.Sig.Group = groupName(*v)
 				}
@@ -268,7 +265,7 @@ func (us *unitSet) unready(records []signature.Record) (why string) {
 	}
 	for _, r := range records {
 		if us.echo.unresolved(r.Path) {
-			why = "a look has to tell what an apply has done"
+			why = "an interrupted apply has yet to be inspected"
 		}
 	}
 	return why

@@ -173,8 +173,7 @@ func (us *unitSet) usableInSwap(p signature.Path, m fetchedTarget) bool {
 	return !m.Version.Dot.IsZero() && us.awaitsSwap(p) && us.at(p).branch == m.branch && !us.points.at(p).swapsByPoint()
 }
 
-// swapContent finds where a path's content comes from, and says false while it must
-// still be fetched.
+// swapContent finds where a path's content comes from, and says false while it must still be fetched.
 func (us *unitSet) swapContent(a *ApplyTask, r signature.Record, t target, before []ApplyTask, groups map[signature.Dot]int) bool {
 	if !t.Sig.Linkable() {
 		return true

@@ -26,8 +26,7 @@ func (TermBegun) event() {}
 // A term of this node in a unit.
 type term struct {
 	epoch uint64
-	// since is the term's own epoch or, if no majority granted it, the latest one known when it
-	// began.
+	// since is the term's own epoch or, if no majority granted it, the latest one known when it began.
 	since uint64
 	alone bool // as in Authorities
 }

@@ -74,9 +74,8 @@ func replaces(applied signature.Applied, w signature.Version) bool {
 // distinct leaves out each version that a greater one subsumes. If more than one is left, the path
 // is in conflict. It depends on the versions alone, so all nodes agree.
 //
-// A subsumed version stays in the record until it is replaced. If it were dropped, a peer that
-// already knows the greater one would get no changeset for the path, and would keep what the
-// dropped one had replaced.
+// A subsumed version stays in the record until it is replaced. If it were dropped, a peer that already knows
+// the greater one would get no changeset for the path, and would keep what the dropped one had replaced.
 func distinct(versions []signature.Version) []signature.Version {
 	if len(versions) < 2 {
 		return versions

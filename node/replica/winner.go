@@ -64,9 +64,8 @@ func (c *Core) winnerApplied(r signature.Record) bool {
 	return ok && isApplied(r, t)
 }
 
-// partlyApplied returns v without its dot. As Record.Applied it says that the disk has the content
-// of v, but perhaps not its links or all of its metadata. So v is still to be applied, yet a local
-// change replaces it.
+// partlyApplied returns v without its dot. As Record.Applied it says that the disk has the content of v, but
+// perhaps not its links or all of its metadata. So v is still to be applied, yet a local change replaces it.
 func partlyApplied(v signature.Version) signature.Version {
 	v.Dot = signature.Dot{}
 	return v
@@ -90,8 +89,7 @@ func folderOnDisk(r signature.Record) bool {
 	return r.Applied.Form != signature.Nothing && r.OnDisk.Type == signature.Folder
 }
 
-// hasFolderMetadata reports whether one of the versions is a folder or keeps the metadata of a
-// former folder.
+// hasFolderMetadata reports whether one of the versions is a folder or keeps the metadata of a former folder.
 func hasFolderMetadata(versions []signature.Version) bool {
 	return slices.ContainsFunc(versions, func(v signature.Version) bool {
 		return v.Sig.Type == signature.Folder || v.Sig.FormerFolder.Set
