@@ -108,7 +108,7 @@ func (in *inspector) foundPresent(now time.Time, s InspectResult, usable map[sig
 		// A new folder is recorded with its first child. If it vanished meanwhile, the next
 		// inspection of both will find that.
 		delete(in.changing, p)
-		in.failed(now, p, NoParent, "its folder could not be looked at", nil, signature.Tick)
+		in.failed(now, p, NoParent, "its folder could not be inspected", nil, signature.Tick)
 		in.markDirty(q, in.pending.retry[p].at)
 		return
 	}

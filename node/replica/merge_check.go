@@ -23,16 +23,16 @@ func (c *Core) checkChangeset(cs signature.Changeset) *Notice {
 func (c *Core) checkDots(cs signature.Changeset) *Notice {
 	if seq := cs.Known[c.cfg.Self]; seq > c.seq {
 		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf(
-			"peer knows change %d of this node, which has made %d: its index was restored or copied; nothing of the peer is taken in", seq, c.seq)}
+			"peer knows change %d of this node, which has made %d: its index was restored or copied; its changes are refused", seq, c.seq)}
 	}
 	if !cs.Known.CoversAll(cs.Pruned) {
-		return &Notice{Kind: NoticeAlarm, Text: "peer has dropped tombstones that it does not know; nothing of the peer is taken in"}
+		return &Notice{Kind: NoticeAlarm, Text: "peer has dropped tombstones that it does not know; its changes are refused"}
 	}
 	for _, pv := range cs.Paths {
 		r := c.get(pv.Path)
 		for _, v := range pv.Versions {
 			if !cs.Known.Covers(v.Dot) {
-				return &Notice{Kind: NoticeAlarm, Path: pv.Path, Text: fmt.Sprintf("peer lists %v and does not know it", v.Dot)}
+				return &Notice{Kind: NoticeAlarm, Path: pv.Path, Text: fmt.Sprintf("peer sent version %v, which its own version vector does not cover", v.Dot)}
 			}
 			if w, ok := r.Find(v.Dot); ok && w != v {
 				return &Notice{Kind: NoticeAlarm, Path: pv.Path, Own: v.Dot.Actor == c.cfg.Self, Text: fmt.Sprintf("two versions are named %v: a cloned or restored node", v.Dot)}
@@ -69,14 +69,14 @@ func (c *Core) checkLimits(cs signature.Changeset) *Notice {
 	}
 	if actors > signature.MaxActors {
 		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf(
-			"peer would make this node know %d actors, of %d that can be; nothing of it is taken in", actors, signature.MaxActors)}
+			"peer sent too many actors (%d, limit %d); its changes are refused", actors, signature.MaxActors)}
 	}
 	for _, pv := range cs.Paths {
 		r := c.get(pv.Path)
 		versions, _ := c.merged(r, pv, cs.Known)
 		if len(versions) > 1 && (len(versions) > signature.MaxVersions || Weight(versions) > maxPathWeight) {
 			return &Notice{Kind: NoticeAlarm, Path: pv.Path, Text: fmt.Sprintf(
-				"peer would make this node list %d versions of %d bytes; nothing of it is taken in", len(versions), Weight(versions))}
+				"peer sent too much for one path (%d versions of %d bytes); its changes are refused", len(versions), Weight(versions))}
 		}
 	}
 	return nil
@@ -95,17 +95,17 @@ func (c *Core) checkUnits(cs signature.Changeset) *Notice {
 	}
 	for _, s := range cs.Units {
 		if !cs.Known.CoversAll(s.Dots()) {
-			return &Notice{Kind: NoticeAlarm, Path: unitFolder(s.Name), Text: "peer tells of a unit what it does not know; nothing of it is taken in"}
+			return &Notice{Kind: NoticeAlarm, Path: unitFolder(s.Name), Text: "peer sent unit state that its own version vector does not cover; its changes are refused"}
 		}
 		if u := c.units.splits[s.Name]; !onlyDivergences(s) && (u == nil || u.onlyDivergences()) {
 			full++
 		}
 		if !s.Branch.IsZero() && !s.Whole && !c.known.Covers(s.Branch) {
-			return &Notice{Kind: NoticeAlarm, Path: unitFolder(s.Name), Text: "peer lists a unit in a line that is new here, and not all of it; nothing of it is taken in"}
+			return &Notice{Kind: NoticeAlarm, Path: unitFolder(s.Name), Text: "peer sent only part of a new branch of a unit; its changes are refused"}
 		}
 	}
 	if full > maxUnits {
-		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf("peer would make this node remember splits of more than %d units; nothing of it is taken in", maxUnits)}
+		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf("peer would make this node remember splits of more than %d units; its changes are refused", maxUnits)}
 	}
 	return nil
 }

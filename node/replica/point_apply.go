@@ -131,6 +131,6 @@ func (pt *pointSet) endApply(now time.Time, u *pointUnit, fx *Effects, wake *wak
 	case at.all: // the disk still has the previous point
 		u.passed = true
 	default:
-		pt.unguard(u, "a point has landed in part", fx)
+		pt.unguard(u, "a point was applied only in part", fx)
 	}
 }

@@ -41,7 +41,7 @@ func TestStanding(t *testing.T) {
 		why      string
 	}{
 		"here": {InSync, ""}, "shut": {Deferred, "runs here"}, "left": {Ignored, "ignored"}, "comes": {InFlight, "not landed"},
-		"nowhere": {InFlight, "not landed"}, "new": {InFlight, "looked at"}, "never heard of": {InSync, ""},
+		"nowhere": {InFlight, "not landed"}, "new": {InFlight, "inspected"}, "never heard of": {InSync, ""},
 	} {
 		got, why := c.StatusOf(now, p)
 		if got != want.standing || !strings.Contains(why, want.why) {

@@ -261,7 +261,7 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 // unready says why the index may not describe the disk yet, or is empty.
 func (us *unitSet) unready(records []signature.Record) (why string) {
 	if us.inspector.firstScan.running {
-		return "its disk is being looked through"
+		return "its disk is being scanned"
 	}
 	for _, r := range records {
 		if us.echo.unresolved(r.Path) {

@@ -70,7 +70,7 @@ func show(x any) string {
 		}
 		return t
 	case replica.Inspected:
-		t := "looked"
+		t := "inspected"
 		for _, l := range x.Results {
 			what := showSig(l.Found.Sig)
 			if l.Found.Unchanged {
