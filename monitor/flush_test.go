@@ -20,7 +20,7 @@ func TestFlush(t *testing.T) {
 		t.Skip("needs Linux: elsewhere events have no order")
 	}
 	root, marks := t.TempDir(), t.TempDir()
-	m, err := Open(Config{Root: root, Backend: Fsnotify, Mark: marks})
+	m, err := Open(Config{Root: root, Backend: Fsnotify, FlushDir: marks})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestFlush(t *testing.T) {
 		t.Error(err)
 	}
 	for _, dir := range []string{"", root, filepath.Join(root, "d0"), filepath.Dir(root)} {
-		m, err := Open(Config{Root: root, Backend: Fsnotify, Mark: dir})
+		m, err := Open(Config{Root: root, Backend: Fsnotify, FlushDir: dir})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -60,8 +60,8 @@ type Config struct {
 	// whole tree. 0 is 10 s. A reader whose scan takes longer finds just one hint waiting.
 	PollUnwatched time.Duration
 
-	// Mark is a private folder outside Root, in which Flush creates its sentinels. "" is none.
-	Mark string
+	// FlushDir is a private folder outside Root, in which Flush creates its sentinels. "" is none.
+	FlushDir string
 
 	// Pending is how many hints may wait for a slow reader before they are
 	// collapsed into deep hints on the folders above. 0 is 64 Ki.

@@ -50,7 +50,7 @@ type recursive struct {
 func openRecursive(cfg Config, s *sink, c *counters) (backend, error) {
 	b := &recursive{
 		root: cfg.Root, pace: cfg.PollUnwatched, log: cfg.Logger, sink: s, counters: c,
-		broken: make(chan error, 1), inbox: newInbox(cfg.Pending), flusher: flusher{dir: cfg.Mark}, folder: newFolders(), polled: make(map[*folder]struct{}),
+		broken: make(chan error, 1), inbox: newInbox(cfg.Pending), flusher: flusher{dir: cfg.FlushDir}, folder: newFolders(), polled: make(map[*folder]struct{}),
 	}
 	if err := b.open(); err != nil {
 		return nil, fmt.Errorf("watch folders: %w", err)

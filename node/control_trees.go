@@ -75,7 +75,7 @@ func (n *Node) Brakes(ctx context.Context, tree string) ([]control.Brake, error)
 	}
 	for i := range all {
 		if t := n.tree(all[i].Tree); all[i].Self && t != nil {
-			all[i].Gone = t.Kept.CountSpared(ctx)
+			all[i].Applied = t.Kept.CountSpared(ctx)
 		}
 	}
 	slices.SortFunc(all, func(a, b control.Brake) int {

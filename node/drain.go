@@ -80,7 +80,7 @@ func (n *Node) RecallUnit(ctx context.Context, tree, name string) (from string, 
 	}
 	if !id.IsZero() {
 		from = n.KnownName(id)
-		if _, err := t.Request(ctx, id, message.Ask{Verb: message.HandBack, Unit: name, Patience: message.MaxPatience}); err != nil {
+		if _, err := t.Request(ctx, id, message.Ask{Verb: message.HandBack, Unit: name, Timeout: message.MaxTimeout}); err != nil {
 			return "", shell.Refused(fmt.Errorf("%w. On %s: clsync units handover %s %s", err, from, signature.ShellWord(name), n.name))
 		}
 	}

@@ -33,7 +33,7 @@ func readHello(p session.Peer) (*peerState, error) {
 	s := &peerState{name: p.Name, addr: p.Addr, protocol: p.Protocol, observer: p.Observer, release: h.Release}
 	s.votes = message.Common(message.LeaseVersions, h.Leases) != 0
 	if message.Common(message.Versions, h.Versions) == 0 {
-		s.incompatible = h.Apart()
+		s.incompatible = h.Incompatible()
 	}
 	return s, nil
 }
@@ -62,7 +62,7 @@ func (n *Node) introduce(to ...session.Peer) {
 		if p.Protocol == trust.FirstALPN {
 			continue
 		}
-		if err := n.hub.Send(p.ID, message.TypeAbout, frame); err != nil && !errors.Is(err, session.ErrGone) {
+		if err := n.hub.Send(p.ID, message.TypeAbout, frame); err != nil && !errors.Is(err, session.ErrDisconnected) {
 			n.log.Debug("peer not told about this node", "peer", p.Name, "err", err)
 		}
 	}

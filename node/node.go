@@ -205,7 +205,7 @@ func (n *Node) Reload(ctx context.Context, c *config.Config) error {
 	for _, s := range removed {
 		for _, p := range n.hub.Peers() {
 			err := n.hub.Send(p.ID, message.TypeClose, message.Close{Tree: s.cfg.Name}.Encode())
-			if err != nil && !errors.Is(err, session.ErrGone) {
+			if err != nil && !errors.Is(err, session.ErrDisconnected) {
 				n.hub.Drop(p.ID, fmt.Errorf("tell of a tree taken out: %w", err))
 			}
 		}

@@ -142,7 +142,7 @@ func (n *Node) refuseTree(tree string, ev session.Frame) {
 		return
 	}
 	err = n.hub.Send(ev.From, message.TypeClose, message.Close{Tree: tree}.Encode())
-	if err != nil && !errors.Is(err, session.ErrGone) {
+	if err != nil && !errors.Is(err, session.ErrDisconnected) {
 		n.hub.Drop(ev.From, fmt.Errorf("tell of a tree that is not here: %w", err))
 	}
 }

@@ -43,11 +43,11 @@ func (n *Node) Status(ctx context.Context) (control.Status, error) {
 		if p.incompatible != nil {
 			peer.Apart = p.incompatible.Error()
 		}
-		if at, err := n.hub.Shut(id); err != nil {
-			peer.Shut, peer.ShutAddr = err.Error(), at
+		if at, err := n.hub.DataConnError(id); err != nil {
+			peer.SendError, peer.SendAddr = err.Error(), at
 		}
 		if since := p.notPushing; !since.IsZero() {
-			peer.Silent = &since
+			peer.NoContentSince = &since
 		}
 		if p.err != nil && !p.connected {
 			peer.LastError = p.err.Error()

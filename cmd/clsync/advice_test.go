@@ -20,9 +20,9 @@ func TestAdviceIsSafeToPaste(t *testing.T) {
 		units := []control.PathNote{{Path: name, Reason: "odd\x01"}}
 		s := control.Status{
 			Quorum: &control.Quorum{Majority: true, Twice: []string{name}},
-			Trees:  []control.Tree{{Name: "t", Held: units, Frozen: units, Unleased: units}},
+			Trees:  []control.Tree{{Name: "t", BlockedUnits: units, Frozen: units, Unleased: units}},
 		}
-		s.Judge(time.Now())
+		s.FindProblems(time.Now())
 		s.Escape()
 		advised := regexp.MustCompile(`clsync\s+units\s+\w+\s+(\S+?)\.?\s`).FindAllStringSubmatch(statusText(s), -1)
 		if len(advised) != 6 {

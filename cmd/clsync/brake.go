@@ -84,8 +84,8 @@ func brakesText(now time.Time, all []control.Brake) string {
 		if rest := k.Paths - int64(min(maxPrinted, len(k.Sample))); rest > 0 {
 			fmt.Fprintf(&b, "    and %d more\n", rest)
 		}
-		if k.Gone > 0 {
-			fmt.Fprintf(&b, "  %d more were applied before; they are kept, and undone as well\n", k.Gone)
+		if k.Applied > 0 {
+			fmt.Fprintf(&b, "  %d more were applied before; they are kept, and undone as well\n", k.Applied)
 		}
 		fmt.Fprintf(&b, "  They are meant:       clsync brake release %s\n  They are a mistake:   clsync brake undo %s\n", k.Tree, k.Tree)
 	}
@@ -122,7 +122,7 @@ func brakeRelease(a *app, undo bool, c *cobra.Command) *cobra.Command {
 			if undo {
 				undone = 1
 			}
-			return fmt.Sprintf("%s: %d deletions in tree %s\n", what, b.Paths+b.Gone*undone, b.Tree)
+			return fmt.Sprintf("%s: %d deletions in tree %s\n", what, b.Paths+b.Applied*undone, b.Tree)
 		},
 	})
 }

@@ -21,14 +21,14 @@ func TestStatusText(t *testing.T) {
 	well.Quorum = &control.Quorum{Voters: []string{"a", "b", "c"}, Present: []string{"a", "b"}, Need: 2, Majority: true, Votes: true, Observer: true}
 	well.Trees[0].Blocked, well.Trees[0].Peers, well.Trees[0].Conflicts = nil, well.Trees[0].Peers[:1], 0
 	sick := controltest.Sample(now)
-	sick.Trees[0].Held = []control.PathNote{{Path: "c1", Reason: "split brain, not decided yet"}}
+	sick.Trees[0].BlockedUnits = []control.PathNote{{Path: "c1", Reason: "split brain, not decided yet"}}
 	sick.Trees[0].Unleased = []control.PathNote{{Path: "c2", Reason: "its lease is not held here", Since: now.Add(-time.Minute)}, {Path: "c3", Since: now}}
 	for file, s := range map[string]control.Status{
 		"testdata/sick.golden":  sick,
 		"testdata/well.golden":  well,
 		"testdata/alone.golden": {Node: control.Self{Name: "a", Cluster: "c", Version: "v"}},
 	} {
-		s.Judge(now)
+		s.FindProblems(now)
 		s.Escape()
 		got := statusText(s)
 		if *update {

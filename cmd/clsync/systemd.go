@@ -64,7 +64,7 @@ func (d *daemon) heartbeat(ctx context.Context, every time.Duration, dog bool) {
 		state = "WATCHDOG=1\n"
 	}
 	if s, err := d.engine.Status(ask); err == nil {
-		s.Judge(time.Now())
+		s.FindProblems(time.Now())
 		connected := 0
 		for _, p := range s.Peers {
 			if p.Connected {

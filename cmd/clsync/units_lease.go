@@ -123,10 +123,10 @@ func yieldedText(y control.Yielded) string {
 		return y.Unit + " is not held here.\n"
 	case y.DryRun:
 		return y.Unit + " would be let go.\n"
-	case y.Landed == "":
+	case y.AppliedOn == "":
 		return y.Unit + " is let go. NOT ALL OF IT is on another node: keep this one up until it is.\n"
 	}
-	return fmt.Sprintf("%s is let go; all of it is on %s.\n", y.Unit, y.Landed)
+	return fmt.Sprintf("%s is let go; all of it is on %s.\n", y.Unit, y.AppliedOn)
 }
 
 // leaseText formats a unit's holder for a table cell.

@@ -36,7 +36,7 @@ func (ck *Checker) Answer(ctx context.Context, q message.Ask) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if a.Odd {
+		if a.OutOfSync {
 			return ck.outOfSync(ctx, in)
 		}
 		return ck.states(ctx, a, in)

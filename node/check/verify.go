@@ -161,7 +161,7 @@ func (v *verifier) gather(ctx context.Context, out *control.Verification) error 
 
 // ask puts a question to a node, or to ourselves.
 func (v *verifier) ask(ctx context.Context, n *participant, verb message.Verb, body []byte, wait time.Duration) ([]byte, error) {
-	q := message.Ask{Verb: verb, Unit: v.path, Body: body, Patience: wait}
+	q := message.Ask{Verb: verb, Unit: v.path, Body: body, Timeout: wait}
 	if n.id == v.ck.tree.Node.ID() {
 		return v.ck.Answer(ctx, q)
 	}
@@ -204,7 +204,7 @@ func (v *verifier) compare(ctx context.Context, found []difference) ([]differenc
 			return err
 		}
 		n.Known, n.Rules, n.Sums, n.paths = d.Known, d.Rules, d.Sums, int64(d.Paths)
-		b, err = v.ask(ctx, n, message.States, message.StatesAsk{Odd: true}.Encode(), answerTimeout)
+		b, err = v.ask(ctx, n, message.States, message.StatesAsk{OutOfSync: true}.Encode(), answerTimeout)
 		if err != nil {
 			return err
 		}

@@ -92,7 +92,7 @@ func (w *watcher) arm(c *Config) error {
 // including the handler's writes to a copy on it, which triples the cost. fanotify is preferred if the
 // writer must be known, or if there are too many folders for fsnotify.
 func (w *watcher) open(c *Config) (*monitor.Monitor, error) {
-	cfg := monitor.Config{Root: c.Watch, Mark: w.p.lists, Backend: c.Monitor, Logger: w.p.log, Ignored: w.inspector.hiddenBy(w.rules), Self: w.p.handlers.self()}
+	cfg := monitor.Config{Root: c.Watch, FlushDir: w.p.lists, Backend: c.Monitor, Logger: w.p.log, Ignored: w.inspector.hiddenBy(w.rules), Self: w.p.handlers.self()}
 	switch {
 	case c.Monitor == "inotify", c.Monitor == "kqueue":
 		cfg.Backend = monitor.Fsnotify

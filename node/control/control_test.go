@@ -119,7 +119,7 @@ func TestStatus(t *testing.T) {
 func TestPeerWithoutAddress(t *testing.T) {
 	now := time.Now()
 	s := control.Status{Node: control.Self{UptimeSeconds: 60}, Peers: []control.Peer{{Name: "b", Since: now.Add(-12 * time.Minute)}}}
-	s.Judge(now)
+	s.FindProblems(now)
 	want := "Node b has not been connected for 12 min. Look whether clsync runs there and whether it can be reached from here. If it is gone for good: clsync nodes remove b"
 	if len(s.Problems) != 1 || s.Problems[0] != want {
 		t.Errorf("%q", s.Problems)

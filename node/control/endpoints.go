@@ -19,7 +19,7 @@ func (s *Server) status(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	st.Judge(clock.Now())
+	st.FindProblems(clock.Now())
 	st.Escape()
 	return st, nil
 }

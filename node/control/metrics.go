@@ -75,7 +75,7 @@ var (
 		{desc("rsync_runs_total", "Times rsync was started.", "tree"), func(c Counters) int64 { return c.RsyncRuns }},
 		{desc("echoes_total", "Versions made of our own applies; must stay 0.", "tree"), func(c Counters) int64 { return c.Echoes }},
 		{desc("echoes_suppressed_total", "Events of our own applies that made no version.", "tree"), func(c Counters) int64 { return c.EchoesSuppressed }},
-		{desc("looks_total", "Looks at single paths.", "tree"), func(c Counters) int64 { return c.Looks }},
+		{desc("looks_total", "Looks at single paths.", "tree"), func(c Counters) int64 { return c.Inspections }},
 		{desc("applies_total", "Paths changed on disk by clsync.", "tree"), func(c Counters) int64 { return c.Applies }},
 		{desc("conflicts_made_total", "Conflicts found.", "tree"), func(c Counters) int64 { return c.ConflictsMade }},
 		{desc("overflows_total", "Times events were lost and a scan was made instead.", "tree"), func(c Counters) int64 { return c.Overflows }},
@@ -115,7 +115,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		gauge(descUp, 0)
 		return
 	}
-	s.Judge(clock.Now())
+	s.FindProblems(clock.Now())
 	s.Escape() // a label must be UTF-8
 	gauge(descUp, 1)
 	gauge(descInfo, 1, s.Node.Version)

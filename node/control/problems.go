@@ -12,9 +12,9 @@ import (
 // started, may last before it is a problem.
 const problemAfter = 15 * time.Second
 
-// Judge derives problems and notices from s, adds them to the engine's own, and sets Healthy. Every
+// FindProblems derives problems and notices from s, adds them to the engine's own, and sets Healthy. Every
 // problem is a sentence that says what to do. Kept conflicts are not urgent, so they are not problems.
-func (s *Status) Judge(now time.Time) {
+func (s *Status) FindProblems(now time.Time) {
 	s.Schema = Schema
 	s.Time = now.UTC().Truncate(time.Millisecond)
 	for _, t := range s.Trees {

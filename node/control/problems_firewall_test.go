@@ -14,13 +14,13 @@ func TestOneWay(t *testing.T) {
 		peer Peer
 		want string
 	}{
-		"shut":            {Peer{Name: "b", Connected: true, Shut: "i/o timeout", ShutAddr: "192.0.2.2:7370"}, "TCP 192.0.2.2:7370 cannot be reached (i/o timeout)"},
-		"silent":          {Peer{Name: "b", Connected: true, Silent: &long}, "open TCP port 7370 here"},
-		"silent a moment": {Peer{Name: "b", Connected: true, Silent: &just}, ""},
+		"shut":            {Peer{Name: "b", Connected: true, SendError: "i/o timeout", SendAddr: "192.0.2.2:7370"}, "TCP 192.0.2.2:7370 cannot be reached (i/o timeout)"},
+		"silent":          {Peer{Name: "b", Connected: true, NoContentSince: &long}, "open TCP port 7370 here"},
+		"silent a moment": {Peer{Name: "b", Connected: true, NoContentSince: &just}, ""},
 		"well":            {Peer{Name: "b", Connected: true}, ""},
 	} {
 		s := Status{Node: Self{Listen: "[::]:7370"}, Peers: []Peer{tt.peer}}
-		s.Judge(now)
+		s.FindProblems(now)
 		if got := strings.Join(s.Problems, "\n"); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
 			t.Errorf("%s: %q", name, got)
 		}

@@ -243,17 +243,17 @@ func (p Peer) oneWay(now time.Time, listen string) (ps []string) {
 		return nil
 	}
 	name := Escape(p.Name)
-	if p.Shut != "" {
+	if p.SendError != "" {
 		ps = append(ps, fmt.Sprintf("Node %s is connected, and gets no contents from here: TCP %s cannot be reached (%s). Open that port there for this node, or upgrade clsync there: then one way is enough",
-			name, p.ShutAddr, Escape(p.Shut)))
+			name, p.SendAddr, Escape(p.SendError)))
 	}
-	if p.Silent != nil && now.Sub(*p.Silent) >= problemAfter {
+	if p.NoContentSince != nil && now.Sub(*p.NoContentSince) >= problemAfter {
 		_, port, err := net.SplitHostPort(listen)
 		if err != nil {
 			port = listen
 		}
 		ps = append(ps, fmt.Sprintf("Node %s is connected, and has sent no contents%s though this node asks for them. If it cannot reach this node: open TCP port %s here for it, or upgrade clsync there: then one way is enough",
-			name, lasting(now, *p.Silent), port))
+			name, lasting(now, *p.NoContentSince), port))
 	}
 	return ps
 }

@@ -60,7 +60,7 @@ func TestLoneNodes(t *testing.T) {
 	} {
 		s := tt.status
 		s.Node.UptimeSeconds = 60
-		s.Judge(now)
+		s.FindProblems(now)
 		if all := strings.Join(s.Problems, "\n"); len(tt.want) == 0 && !s.Healthy || len(tt.want) > 0 && len(s.Problems) != 1 {
 			t.Errorf("%s: %d problems:\n%s", name, len(s.Problems), all)
 		}

@@ -34,7 +34,7 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 	if t.KeptLost > 0 {
 		say("has lost %s kept from conflicts: somebody has deleted the folder .clsync with all that was in it. Other nodes may have kept them too, there: clsync conflicts list %s. This is reported for one day", count(int(t.KeptLost), "state"), t.Name)
 	}
-	for _, u := range t.Held {
+	for _, u := range t.BlockedUnits {
 		unit := Escape(u.Path)
 		if strings.Contains(u.Reason, "the winner's variant") { // there is nothing left to decide
 			say("does not apply anything into unit %s: %s. It goes on by itself as soon as it can. Look: clsync units show %s", unit, u.Reason, in(u.Path))
@@ -75,8 +75,8 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 	if n := len(t.Unreadable); n > 0 {
 		say("has %s that cannot be read, so that changes there are not sent, the first %s: %s", count(n, "path"), Escape(t.Unreadable[0].Path), t.Unreadable[0].Reason)
 	}
-	if n := len(t.Lacking); n > 0 {
-		say("has %s whose attributes the file system of %s does not keep, the first %s. The others keep them; use ext4, xfs or btrfs here", count(n, "path"), Escape(t.Path), Escape(t.Lacking[0].Path))
+	if n := len(t.XattrsDropped); n > 0 {
+		say("has %s whose attributes the file system of %s does not keep, the first %s. The others keep them; use ext4, xfs or btrfs here", count(n, "path"), Escape(t.Path), Escape(t.XattrsDropped[0].Path))
 	}
 	if n := len(t.Disputed); n > 0 {
 		say("has %s on which two nodes disagree although neither has newer data, the first %s: %s. A node was cloned or restored, or this is a bug: please report it", count(n, "path"), Escape(t.Disputed[0].Path), t.Disputed[0].Reason)

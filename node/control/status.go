@@ -79,9 +79,9 @@ type Peer struct {
 	FirstSeen   *time.Time `json:"first_seen,omitempty"`   // when it was let in here
 	ObserverKey bool       `json:"observer_key,omitempty"` // it has no cluster key
 
-	Shut     string     `json:"shut,omitempty"`      // why no content can be sent to it, though it is connected
-	ShutAddr string     `json:"shut_addr,omitempty"` // the address that could not be reached
-	Silent   *time.Time `json:"silent,omitempty"`    // since when it has not sent the contents asked for
+	SendError      string     `json:"shut,omitempty"`      // why no content can be sent to it, though it is connected
+	SendAddr       string     `json:"shut_addr,omitempty"` // the address that could not be reached
+	NoContentSince *time.Time `json:"silent,omitempty"`    // since when it has not sent the contents asked for
 }
 
 // A Seed is an address where this node looks for others.
@@ -140,14 +140,14 @@ type Tree struct {
 	Undecided     int64       `json:"undecided"`           // paths with several versions, no verdict yet
 	Local         int64       `json:"local"`               // changed here on a receive-only tree
 	LocalPaths    []PathNote  `json:"local_paths,omitempty"`
-	Lacking       []PathNote  `json:"lacking,omitempty"`      // applied without attributes that this disk cannot keep
+	XattrsDropped []PathNote  `json:"lacking,omitempty"`      // applied without attributes that this disk cannot keep
 	IndexDamage   string      `json:"index_damage,omitempty"` // why the index was rebuilt; set until IndexAside is removed
 	IndexAside    string      `json:"index_aside,omitempty"`  // the damaged file
 	Flagged       []PathNote  `json:"flagged,omitempty"`      // immutable or append-only here; these flags are not replicated
 	Joining       []string    `json:"joining,omitempty"`      // nodes to be heard before anything is sent; the index was lost
 	Disputed      []PathNote  `json:"disputed,omitempty"`     // a peer with the same version vector has other versions
 	Resting       int64       `json:"resting"`                // replaced files in the grace pool: a program still has them open
-	Held          []PathNote  `json:"held,omitempty"`         // units into which nothing is applied, and why
+	BlockedUnits  []PathNote  `json:"held,omitempty"`         // units into which nothing is applied, and why
 	Frozen        []PathNote  `json:"frozen,omitempty"`       // units left frozen here by a handover, and why
 	Unleased      []PathNote  `json:"unleased,omitempty"`     // units that run here without their lease while other nodes change them
 	Behind        []Behind    `json:"behind,omitempty"`       // units that run
@@ -196,7 +196,7 @@ type Brake struct {
 	Self    bool        `json:"self"` // this node; of another one only Paths is known
 	Since   *time.Time  `json:"since,omitempty"`
 	Paths   int64       `json:"paths"`             // braked deletions
-	Gone    int64       `json:"gone,omitempty"`    // deletions applied before the brake engaged; undo restores them too
+	Applied int64       `json:"gone,omitempty"`    // deletions applied before the brake engaged; undo restores them too
 	Entries int64       `json:"entries,omitempty"` // of the tree
 	By      []BrakedBy  `json:"by,omitempty"`      // who deleted
 	Sample  []BrakePath `json:"sample,omitempty"`  // some of them, in the order of the paths
@@ -228,7 +228,7 @@ type Counters struct {
 	RsyncRuns          int64 `json:"rsync_runs"`
 	Echoes             int64 `json:"echoes"`
 	EchoesSuppressed   int64 `json:"echoes_suppressed"`
-	Looks              int64 `json:"looks"`
+	Inspections        int64 `json:"looks"`
 	Applies            int64 `json:"applies"`
 	ConflictsMade      int64 `json:"conflicts_made"`
 	Overflows          int64 `json:"overflows"`

@@ -76,12 +76,12 @@ type Absence struct {
 
 // Yielded is the result of releasing a unit's lease.
 type Yielded struct {
-	Schema string `json:"schema"`
-	Tree   string `json:"tree"`
-	Unit   string `json:"unit"`
-	DryRun bool   `json:"dry_run"`          // nothing was released
-	Held   bool   `json:"held"`             // it was held here before
-	Landed string `json:"landed,omitempty"` // a node that has applied all of the unit
+	Schema    string `json:"schema"`
+	Tree      string `json:"tree"`
+	Unit      string `json:"unit"`
+	DryRun    bool   `json:"dry_run"`          // nothing was released
+	Held      bool   `json:"held"`             // it was held here before
+	AppliedOn string `json:"landed,omitempty"` // a node that has applied all of the unit
 }
 
 // A UnitSide is one side of a split unit.
@@ -233,7 +233,7 @@ func (s *Server) yieldUnit(r *http.Request) (any, error) {
 	if !y.DryRun {
 		s.audit(r, "yielded unit", err, "tree", v.Tree, "unit", Escape(v.Unit))
 	}
-	y.Schema, y.Unit, y.Landed = "clsync/unit-yield/1", Escape(y.Unit), Escape(y.Landed)
+	y.Schema, y.Unit, y.AppliedOn = "clsync/unit-yield/1", Escape(y.Unit), Escape(y.AppliedOn)
 	return y, err
 }
 

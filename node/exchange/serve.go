@@ -53,7 +53,7 @@ func (x *Exchange) Serve(ctx context.Context, from signature.NodeID, w message.W
 		fail.Point(fail.Pushed)
 		done := message.Done{Tree: x.tree.Name, Batch: w.Batch, Answers: answers}.Encode()
 		err := x.tree.Send(ctx, from, message.TypeDone, done)
-		if err != nil && !errors.Is(err, session.ErrGone) && ctx.Err() == nil {
+		if err != nil && !errors.Is(err, session.ErrDisconnected) && ctx.Err() == nil {
 			x.node.Hub().Drop(from, fmt.Errorf("answer a want: %w", err))
 		}
 		fail.Point(fail.Sealed)
@@ -157,7 +157,7 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w message.
 		switch {
 		case err == nil:
 			x.tree.Log.Debug("pushed", "peer", x.node.PeerName(to), "paths", len(sent), "took", time.Since(began))
-		case errors.Is(err, session.ErrShut): // the hub has logged it
+		case errors.Is(err, session.ErrNoDataConn): // the hub has logged it
 		case !errors.Is(ctx.Err(), context.Canceled):
 			x.tree.Log.Warn("push failed; the peer asks again", "peer", x.node.PeerName(to), "paths", len(tried), "err", err)
 		}

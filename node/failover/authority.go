@@ -82,7 +82,7 @@ func (p *poll) result(members []string) lease.Result {
 	for _, m := range members {
 		switch a, ok := p.answers[m]; {
 		case !ok:
-			r.Silent = append(r.Silent, m)
+			r.Unanswered = append(r.Unanswered, m)
 		case a.Yes:
 			yes++
 		default:

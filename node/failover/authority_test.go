@@ -36,7 +36,7 @@ func TestQueryWithoutVoter(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r := p.result(l.voters); r.OK || len(r.Silent) != 1 || !p.answers["a"].Yes {
+		if r := p.result(l.voters); r.OK || len(r.Unanswered) != 1 || !p.answers["a"].Yes {
 			t.Errorf("came to %+v of %+v", r, p.answers)
 		}
 		if took := time.Since(began); took > 0 {

@@ -247,7 +247,7 @@ func (us *Units) gather(ctx context.Context, u unit.Name) (signature.VersionVect
 // askUntil repeats a question until the peer says yes or most has passed.
 func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.Ask, most time.Duration) (r message.Reply, err error) {
 	for end := clock.SinceBoot() + most; ; {
-		q.Patience = max(0, min(shell.AskTimeout, end-clock.SinceBoot()))
+		q.Timeout = max(0, min(shell.AskTimeout, end-clock.SinceBoot()))
 		err := shell.WithSlot(ctx, us.tree.AskSlots, func() (err error) {
 			r, err = us.tree.Ask(ctx, id, q)
 			return err

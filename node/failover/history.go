@@ -71,7 +71,7 @@ func (us *Units) History(ctx context.Context, u unit.Name) (h control.History, e
 	for _, id := range peers {
 		var r message.Reply
 		unanswered := shell.WithSlot(ctx, us.tree.AskSlots, func() (err error) {
-			r, err = us.tree.Request(ctx, id, message.Ask{Verb: message.Moves, Unit: string(u), Patience: shell.AskTimeout})
+			r, err = us.tree.Request(ctx, id, message.Ask{Verb: message.Moves, Unit: string(u), Timeout: shell.AskTimeout})
 			return err
 		})
 		if moves, err := message.DecodeMoves(r.Body); unanswered == nil && err == nil {

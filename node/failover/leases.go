@@ -372,7 +372,7 @@ func (l *Leases) Status(ctx context.Context, tree string, u unit.Name) (s *contr
 		s = &control.Lease{}
 		if h := l.unit(key).holder; h != nil && h.Holds(now) {
 			epoch, _ := h.Note()
-			s.Here, s.Holder, s.Epoch, s.Alone = true, l.node.Name(), epoch, h.Lone()
+			s.Here, s.Holder, s.Epoch, s.Alone = true, l.node.Name(), epoch, h.Alone()
 			s.Losing = h.Phase() == lease.Losing
 			if !s.Alone {
 				s.Seconds = h.Left(now).Seconds()

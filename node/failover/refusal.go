@@ -72,14 +72,14 @@ func (l *Leases) refused(tree string, u unit.Name, r lease.Result) error {
 	}
 	need := lease.Majority(len(l.voters))
 	err := fmt.Errorf("%w: %s of tree %s is not held here: %s", control.ErrRefused, u.Quote(), tree, l.whyNoMajority(r))
-	if others || len(r.Silent) == 0 || len(l.voters)-len(r.Silent) >= need {
+	if others || len(r.Unanswered) == 0 || len(l.voters)-len(r.Unanswered) >= need {
 		return err
 	}
 	off := "is off for certain, or what it runs"
-	if len(r.Silent) > 1 {
+	if len(r.Unanswered) > 1 {
 		off = "are off for certain, or what they run"
 	}
-	err = fmt.Errorf("%w. Only if %s %s is wanted twice: clsync units claim %s --alone", err, strings.Join(r.Silent, " and "), off, u.ShellWord())
+	err = fmt.Errorf("%w. Only if %s %s is wanted twice: clsync units claim %s --alone", err, strings.Join(r.Unanswered, " and "), off, u.ShellWord())
 	if len(l.voters) == 2 {
 		err = fmt.Errorf("%w; alone = \"claim\" does so by itself; a third voter, also one without trees (observer = true), makes both unnecessary", err)
 	}
@@ -113,8 +113,8 @@ func (l *Leases) whyNoMajority(r lease.Result) string {
 	if len(changing) > 0 {
 		why = append(why, fmt.Sprintf("there is a new list of voters on %s: nothing is granted to another node until %s after a majority of the old list has it too", strings.Join(changing, " and "), l.ttl))
 	}
-	if len(r.Silent) > 0 {
-		why = append(why, "no answer from "+strings.Join(r.Silent, ", "))
+	if len(r.Unanswered) > 0 {
+		why = append(why, "no answer from "+strings.Join(r.Unanswered, ", "))
 	}
 	return fmt.Sprintf("it takes %d of the %d voters (%s); %s", lease.Majority(len(l.voters)), len(l.voters), strings.Join(l.voters, ", "),
 		cmp.Or(strings.Join(why, "; "), "what ran in it is being stopped: its lease was lost"))

@@ -132,7 +132,7 @@ func (l *Leases) saveTerms(must bool) error {
 	for u, h := range l.holders {
 		s := l.units[u]
 		epoch, holds := h.Note()
-		now := savedTerm{epoch, h.Lone()}
+		now := savedTerm{epoch, h.Alone()}
 		if holds && now != s.term && s.entering == nil {
 			s.saved, s.term, changed = true, now, true
 		}
@@ -171,7 +171,7 @@ func (l *Leases) writeExpiries(now time.Duration) {
 		}
 		end, alone := s.oldExpiry, s.term.alone
 		if h := s.holder; h != nil && h.Holds(now) {
-			end, alone = now+h.Left(now), h.Lone()
+			end, alone = now+h.Left(now), h.Alone()
 			if alone {
 				end = now + l.ttl
 			}

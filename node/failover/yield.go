@@ -42,7 +42,7 @@ func (us *Units) Yield(ctx context.Context, u unit.Name, a control.YieldAsk) (co
 			rival, err = us.Leases.contested(ctx, key)
 		}
 		if err == nil && !rival {
-			y.Landed, err = us.awaitAppliedElsewhere(ctx, u, k)
+			y.AppliedOn, err = us.awaitAppliedElsewhere(ctx, u, k)
 		}
 		if err != nil {
 			return y, err
@@ -50,7 +50,7 @@ func (us *Units) Yield(ctx context.Context, u unit.Name, a control.YieldAsk) (co
 	}
 	if y.Held, err = us.Leases.release(ctx, us.tree.Name, u, signature.NodeID{}, turn); err == nil && y.Held {
 		us.NoteMove(u, "stopped and let go")
-		us.tree.Log.Info("lease is let go", "unit", signature.Quote(string(u)), "landed", y.Landed)
+		us.tree.Log.Info("lease is let go", "unit", signature.Quote(string(u)), "landed", y.AppliedOn)
 	} else if err == nil && us.Leases.authority(key).Held {
 		err = fmt.Errorf("%w: %s was claimed here again meanwhile, and stays held", control.ErrRefused, u.Quote())
 	}

@@ -77,12 +77,12 @@ type Out struct {
 
 // A Result is how a claim ended.
 type Result struct {
-	OK      bool
-	Alone   bool // held without a majority
-	Passed  bool // Resume failed: another node has held the unit meanwhile
-	Epoch   uint64
-	Silent  []string          // who did not answer in time
-	Refused map[string]Answer // who said no
+	OK         bool
+	Alone      bool // held without a majority
+	Passed     bool // Resume failed: another node has held the unit meanwhile
+	Epoch      uint64
+	Unanswered []string          // who did not answer in time
+	Refused    map[string]Answer // who said no
 }
 
 // Effects are what is to be done, in this order.
@@ -107,8 +107,8 @@ func (h *Holder) Note() (epoch uint64, ok bool) {
 // Phase returns the holder's state.
 func (h *Holder) Phase() Phase { return h.phase }
 
-// Lone tells whether the unit is held without a majority.
-func (h *Holder) Lone() bool { return h.alone && (h.phase == Holding || h.phase == Losing) }
+// Alone tells whether the unit is held without a majority.
+func (h *Holder) Alone() bool { return h.alone && (h.phase == Holding || h.phase == Losing) }
 
 // Rival returns who else is said to hold the unit, if anybody is.
 func (h *Holder) Rival() (Rival, bool) { return h.rival, h.rival.Epoch > 0 }
@@ -268,7 +268,7 @@ func (h *Holder) fail(r *round, fx *Effects) {
 	for _, m := range h.cfg.Members {
 		switch a, ok := r.answers[m]; {
 		case !ok:
-			res.Silent = append(res.Silent, m)
+			res.Unanswered = append(res.Unanswered, m)
 		case !a.Yes:
 			res.Refused[m] = a
 		}

@@ -29,10 +29,10 @@ func encodeFile(all []replica.PointRecord) []byte {
 		signature.WriteRun(w, p.Run)
 		w.Int(p.At.UnixMilli())
 		w.Bool(p.Follows)
-		w.Uint(p.Shown.Epoch)
-		w.Uint(p.Shown.Round)
-		w.Int(p.Shown.At.UnixMilli())
-		w.Bool(p.Landing)
+		w.Uint(p.OnDisk.Epoch)
+		w.Uint(p.OnDisk.Round)
+		w.Int(p.OnDisk.At.UnixMilli())
+		w.Bool(p.Applying)
 		w.Array(len(p.Staged))
 		for _, c := range p.Staged {
 			w.Array(3)
@@ -60,8 +60,8 @@ func decode(b []byte) (all []replica.PointRecord, err error) {
 	for n := r.Array(len(b)); n > 0 && r.Err() == nil; n-- {
 		r.Tuple(8)
 		p := replica.PointRecord{Run: signature.ReadRun(r), At: time.UnixMilli(r.Int()), Follows: r.Bool()}
-		p.Shown.Epoch, p.Shown.Round, p.Shown.At = r.Uint(math.MaxUint64), r.Uint(signature.MaxSeq), time.UnixMilli(r.Int())
-		p.Landing = r.Bool()
+		p.OnDisk.Epoch, p.OnDisk.Round, p.OnDisk.At = r.Uint(math.MaxUint64), r.Uint(signature.MaxSeq), time.UnixMilli(r.Int())
+		p.Applying = r.Bool()
 		for m := r.Array(len(b)); m > 0 && r.Err() == nil; m-- {
 			r.Tuple(3)
 			c := replica.PointContent{Hash: signature.Hash{Algorithm: signature.SHA256}}

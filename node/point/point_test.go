@@ -67,14 +67,14 @@ func TestTrusts(t *testing.T) {
 
 var records = []replica.PointRecord{{
 	Run: signature.Run{Unit: "c\xff", Running: true, Point: signature.VersionVector{{Incarnation: 1}: 2}, Interval: time.Minute},
-	At:  time.UnixMilli(5), Follows: true, Landing: true,
+	At:  time.UnixMilli(5), Follows: true, Applying: true,
 	Staged: []replica.PointContent{{Staged: replica.Staged{Batch: 3, Path: "c\xff/f"}, Hash: signature.EmptyHash}},
 }}
 
 func TestFile(t *testing.T) {
 	b := encodeFile(records)
 	got, err := decodeFile(b)
-	if diff := cmp.Diff(records, got); err != nil || diff != "" || !got[0].Shown.At.IsZero() {
+	if diff := cmp.Diff(records, got); err != nil || diff != "" || !got[0].OnDisk.At.IsZero() {
 		t.Fatal(err, diff)
 	}
 	for i := range b {

@@ -37,8 +37,8 @@ func (ap *applier) taskDone(now time.Time, res ApplyResult) bool {
 	if res.Outcome == Done && t.Keep != nil && !res.Kept {
 		// A user removed the content before we could keep it. That is a local change, which
 		// replaces the version.
-		res.Outcome = Moved
-	} else if res.Outcome == Moved && t.Keep == nil && t.Target.Exists() && res.Found.Sig == t.Target {
+		res.Outcome = Changed
+	} else if res.Outcome == Changed && t.Keep == nil && t.Target.Exists() && res.Found.Sig == t.Target {
 		res.Outcome = Done // through another link, or by a user
 	}
 	if res.Outcome != Done || res.Found.Err != nil {
@@ -100,9 +100,9 @@ func (ap *applier) failed(now time.Time, res ApplyResult) {
 		ap.used(now, p)
 	case UnitBlocked: // BlockUnits will say when to go on
 		ap.pending.clearRetry(p)
-	case Moved:
+	case Changed:
 		ap.inspector.markDirtyNow(p)
-		ap.pending.setRetry(now, p, Moved, "changed here meanwhile", res.Err, 50*time.Millisecond)
+		ap.pending.setRetry(now, p, Changed, "changed here meanwhile", res.Err, 50*time.Millisecond)
 	case NoSource:
 		ap.pending.mustFetch(p)
 		if t.Name != "" {

@@ -161,7 +161,7 @@ func TestChangedAfterACrash_I5_I2(t *testing.T) {
 		b.restart()
 		b.wait(time.Second)
 		for len(b.apply) > 0 { // on the previous file
-			b.did(Moved)
+			b.did(Changed)
 			b.wait(time.Second)
 		}
 		b.made(1, "after the crash")
@@ -316,7 +316,7 @@ func TestTakenBackIsNoEcho_I3(t *testing.T) {
 	b.wait(time.Second)
 	b.made(0, "of what the apply may have done")
 	b.put("p", one.Sig, 7, 1)
-	b.did(Moved)
+	b.did(Changed)
 	b.wait(time.Second)
 	b.made(1+b.Counters().Verdicts, "of what the user took back")
 	if n := b.Counters().Echoes; n > 0 {
@@ -459,7 +459,7 @@ func TestHeldBeneathWhatWasNeverShown(t *testing.T) {
 		outcome := Blocked
 		if is == "a file" {
 			b.put("d", file("x", 0o644), 10, 1)
-			outcome = Moved
+			outcome = Changed
 		}
 		b.did(outcome)
 		b.wait(time.Second)

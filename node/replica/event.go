@@ -39,8 +39,8 @@ type (
 	// PeerDown: the session ended, or one began in which the peer has not told of the tree
 	// yet, or it does not have it.
 	PeerDown struct {
-		ID   signature.NodeID
-		Left bool // it does not have the tree, so it is no member
+		ID     signature.NodeID
+		NoTree bool // it does not have the tree, so it is no member
 	}
 	// HeadIn: what a peer knows and has applied now.
 	HeadIn struct {
@@ -142,7 +142,7 @@ type Outcome uint8
 
 const (
 	Done        Outcome = iota
-	Moved               // the disk was not as expected: a local change not inspected yet
+	Changed             // the disk was not as expected: a local change not inspected yet
 	Busy                // somebody writes or maps the file
 	NoParent            // its folder is not there
 	NotEmpty            // the folder has children

@@ -112,7 +112,7 @@ func TestNoLongerIgnored_I2(t *testing.T) {
 				}
 				var done Applied
 				for _, task := range fx.Apply {
-					r := ApplyResult{Task: task, Outcome: Moved}
+					r := ApplyResult{Task: task, Outcome: Changed}
 					if there := look(task.Path).Sig; there.Exists() == task.Expect.Exists() {
 						r.Outcome, disk[task.Path] = Done, task.Target
 					}

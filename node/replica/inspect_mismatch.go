@@ -15,16 +15,16 @@ import (
 // make no version, go into the conflict store, and give way to the winning version, if there is
 // one. That also holds for paths which could be inspected only after the first scan.
 
-// PutBack returns the Mismatch for a disk that was rolled back to a state no older than since. The
+// RolledBack returns the Mismatch for a disk that was rolled back to a state no older than since. The
 // disk was last known to fit the index at when. All times are nanoseconds since 1970. Peers' clocks
 // may be ahead, so when is raised to the latest stamp in the index.
 //
 // A stat proves that nothing changed after it was taken, but the state between two changes within
 // one tick has the same stat as the state after both. Where the disk may be back at such a state,
-// PutBack makes the stat unsettled.
+// RolledBack makes the stat unsettled.
 //
 // WINDOW: a clock that was set back after since hides such a change.
-func PutBack(ix Index, since, when, now int64) signature.Mismatch {
+func RolledBack(ix Index, since, when, now int64) signature.Mismatch {
 	var between []signature.Path
 	ix.Ascend("", func(r signature.Record) bool {
 		for _, v := range r.Versions {

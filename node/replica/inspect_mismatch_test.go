@@ -160,7 +160,7 @@ func TestTreePutBackWithOthersAhead_I5(t *testing.T) {
 	theirs.MTime = gone.Stamp - 1
 	b.now = epoch.Add(2 * time.Hour) // when the disk was restored, file by file
 	b.put("f", theirs, 9, 1)
-	b.adrift = PutBack(b.ix, epoch.UnixNano(), epoch.Add(time.Minute).UnixNano(), b.now.UnixNano())
+	b.adrift = RolledBack(b.ix, epoch.UnixNano(), epoch.Add(time.Minute).UnixNano(), b.now.UnixNano())
 	b.restart()
 	b.scanned()
 	b.made(0, "of what others have deleted since")
@@ -176,10 +176,10 @@ func TestTreePutBackBetweenTwoChanges_I1(t *testing.T) {
 	between.Sig = file("old p", 0o644)
 	b.disk["p"] = between
 	tick := between.Stat.CTime + int64(between.Stat.Tick())
-	if PutBack(b.ix, tick+1, b.now.UnixNano(), b.now.UnixNano()); !b.get("p").Stat.Settled() {
+	if RolledBack(b.ix, tick+1, b.now.UnixNano(), b.now.UnixNano()); !b.get("p").Stat.Settled() {
 		t.Error("a mark of long before proves nothing")
 	}
-	b.adrift = PutBack(b.ix, tick, b.now.UnixNano(), b.now.UnixNano())
+	b.adrift = RolledBack(b.ix, tick, b.now.UnixNano(), b.now.UnixNano())
 	b.restart()
 	b.scanned()
 	b.made(0, "of what had been replaced")

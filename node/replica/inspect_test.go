@@ -324,7 +324,7 @@ func TestNearlyTheOthersTime_I1(t *testing.T) {
 				b.apply = nil
 				b.restart()
 			} else {
-				b.did(Moved)
+				b.did(Changed)
 			}
 			b.wait(time.Second)
 			if len(b.apply) != 1 || b.apply[0].Version != theirs {

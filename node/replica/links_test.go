@@ -216,7 +216,7 @@ func TestLinkBesideARemovedName_I1(t *testing.T) {
 		for _, task := range b.apply {
 			r := ApplyResult{Task: task, Outcome: Done, Found: b.inspect(task.Path, signature.Signature{}, signature.Stat{})}
 			if task.Path == "c" {
-				r.Outcome = Moved
+				r.Outcome = Changed
 			}
 			ev.Results = append(ev.Results, r)
 		}

@@ -85,7 +85,7 @@ func (ps *peerSet) down(now time.Time, ev PeerDown) {
 		ps.met[ev.ID] = true
 	}
 	delete(ps.connected, ev.ID)
-	if ev.Left {
+	if ev.NoTree {
 		ps.remove(now, ev.ID)
 	}
 }

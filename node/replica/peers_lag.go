@@ -10,13 +10,13 @@ import (
 
 // A Lag is how far another node that has the tree is behind this one.
 type Lag struct {
-	ID        signature.NodeID
-	Records   uint64 // paths with a version that it has not applied; at most maxLag
-	Bytes     int64  // contents of these
-	Untold    uint64 // those of them that it does not know yet
-	BytesOf   int64  // contents of these
-	Since     time.Time
-	Connected bool
+	ID           signature.NodeID
+	Records      uint64 // paths with a version that it has not applied; at most maxLag
+	Bytes        int64  // contents of these
+	Unknown      uint64 // those of them that it does not know yet
+	UnknownBytes int64  // contents of these
+	Since        time.Time
+	Connected    bool
 }
 
 // maxLag bounds the records that are read to measure one lag.
@@ -71,7 +71,7 @@ func (c *Core) Lags() []Lag {
 		if !applied.CoversAll(c.known) {
 			l.Records, l.Bytes = c.peers.countBeyond(applied)
 			if p := c.peers.connected[id]; p != nil && !p.headKnown.CoversAll(c.known) {
-				l.Untold, l.BytesOf = c.peers.countBeyond(p.headKnown)
+				l.Unknown, l.UnknownBytes = c.peers.countBeyond(p.headKnown)
 			}
 		}
 		if samples := c.peers.lags[id]; l.Records > 0 && len(samples) > 0 {

@@ -58,12 +58,12 @@ type PointID struct {
 
 // A PointRecord is the durable state of a unit with points. It is stored as JSON under these field names.
 type PointRecord struct {
-	Run     signature.Run
-	At      time.Time // of Run.Point
-	Follows bool      // the unit runs elsewhere, or its last point is not applied
-	Shown   PointID   // if Follows: the point on this disk; zero: the copy is inconsistent
-	Landing bool      // Run.Point is fully staged and being applied
-	Staged  []PointContent
+	Run      signature.Run
+	At       time.Time // of Run.Point
+	Follows  bool      // the unit runs elsewhere, or its last point is not applied
+	OnDisk   PointID   // if Follows: the point on this disk; zero: the copy is inconsistent
+	Applying bool      // Run.Point is fully staged and being applied
+	Staged   []PointContent
 }
 
 // A PointContent is a staged content of a point that is being applied.
@@ -118,7 +118,7 @@ func (pt *pointSet) load(all []PointRecord) {
 			u.runsHere = u.Run.Running
 		}
 		u.passed = pt.beyondPoint(u)
-		if r.Landing {
+		if r.Applying {
 			pt.resumeApply(u)
 		}
 		pt.tellRun(u)

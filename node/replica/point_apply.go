@@ -42,7 +42,7 @@ func (pt *pointSet) beginApply(now time.Time, u *pointUnit, fx *Effects) {
 
 func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
 	u := pt.all[ev.Unit]
-	if u == nil || u.progress == nil || u.Landing {
+	if u == nil || u.progress == nil || u.Applying {
 		return
 	}
 	for _, p := range slices.Sorted(maps.Keys(pt.fetcher.staged)) {
@@ -58,7 +58,7 @@ func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
 		u.progress, u.passed = nil, true
 		return
 	}
-	u.Landing, u.progress.advanced = true, now
+	u.Applying, u.progress.advanced = true, now
 	pt.pending.requeueUnblocked()
 	pt.save(fx)
 }
@@ -95,7 +95,7 @@ func (pt *pointSet) dropDeferred(id signature.NodeID) { delete(pt.deferred, id) 
 // endApplies ends the points that are applied or stuck, and merges the changesets that waited for them.
 func (pt *pointSet) endApplies(now time.Time, fx *Effects, wake *wakeup) {
 	for _, u := range pt.followed() {
-		if u.Landing && len(pt.applier.active) == 0 {
+		if u.Applying && len(pt.applier.active) == 0 {
 			pt.endApply(now, u, fx, wake)
 		}
 	}
@@ -123,7 +123,7 @@ func (pt *pointSet) endApply(now time.Time, u *pointUnit, fx *Effects, wake *wak
 		wake.by(due)
 		return
 	}
-	u.Landing, u.Staged, u.progress = false, nil, nil
+	u.Applying, u.Staged, u.progress = false, nil, nil
 	pt.save(fx)
 	switch at.left {
 	case 0:

@@ -40,7 +40,7 @@ type SalvageTask struct {
 }
 
 // guarded reports whether changes are applied only as whole points.
-func (u *pointUnit) guarded() bool { return u != nil && u.Follows && !u.Shown.At.IsZero() }
+func (u *pointUnit) guarded() bool { return u != nil && u.Follows && !u.OnDisk.At.IsZero() }
 
 // swapsByPoint reports whether a winning variant may be swapped in only as a point.
 func (u *pointUnit) swapsByPoint() bool { return u.guarded() && u.Run.Running }
@@ -65,7 +65,7 @@ func (pt *pointSet) mergeRuns(now time.Time, runs []signature.Run, fx *Effects) 
 		case r.Node == pt.cfg.Self.Node, u.runsHere && !r.Running: // it is out of date
 			pt.announce(u, time.Time{}, r.Interval, fx)
 		case r.Running && !u.Follows:
-			u.Follows, u.Shown, u.waiting = true, pt.initialPoint(u, own), time.Time{}
+			u.Follows, u.OnDisk, u.waiting = true, pt.initialPoint(u, own), time.Time{}
 		}
 	}
 }
@@ -184,8 +184,8 @@ func (pt *pointSet) runIsOver(u *pointUnit) bool {
 
 // reached notes that a point is on the disk.
 func (pt *pointSet) reached(u *pointUnit, m PointID, fx *Effects) {
-	if u.Shown.RunOrder != m.RunOrder || u.Shown.At.IsZero() != m.At.IsZero() {
-		u.Shown, u.waiting = m, time.Time{}
+	if u.OnDisk.RunOrder != m.RunOrder || u.OnDisk.At.IsZero() != m.At.IsZero() {
+		u.OnDisk, u.waiting = m, time.Time{}
 		pt.save(fx)
 	}
 	if !u.Run.Running && m.RunOrder == u.Run.RunOrder {
@@ -194,14 +194,14 @@ func (pt *pointSet) reached(u *pointUnit, m PointID, fx *Effects) {
 }
 
 func (pt *pointSet) unfollow(u *pointUnit, fx *Effects) {
-	u.Follows, u.Shown = false, PointID{}
+	u.Follows, u.OnDisk = false, PointID{}
 	pt.pending.requeueUnblocked()
 	pt.save(fx)
 }
 
 // unguard lets changes be applied one by one until the copy has caught up with a point.
 func (pt *pointSet) unguard(u *pointUnit, why string, fx *Effects) {
-	u.Shown = PointID{}
+	u.OnDisk = PointID{}
 	pt.pending.requeueUnblocked()
 	pt.save(fx)
 	fx.Notices = append(fx.Notices, Notice{Kind: NoticePoint, Path: unitFolder(u.Run.Unit), Text: why})
@@ -296,7 +296,7 @@ func (c *Core) Following(name string) Following {
 	if u == nil {
 		return Following{}
 	}
-	return Following{Run: u.Run, Follows: u.Follows, OnDisk: u.Shown, Applying: u.progress != nil, Passed: u.passed}
+	return Following{Run: u.Run, Follows: u.Follows, OnDisk: u.OnDisk, Applying: u.progress != nil, Passed: u.passed}
 }
 
 // Unstaged counts the contents of a unit that k covers and that are not here: those still coming,

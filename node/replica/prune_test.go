@@ -122,7 +122,7 @@ func TestMemberMetInPassing_I5(t *testing.T) {
 	y.says(yardB, all, all)
 	y.says(yardC, all, all)
 	y.want(true, "p")
-	y.step(PeerDown{ID: passing, Left: true}) // it does not have the tree
+	y.step(PeerDown{ID: passing, NoTree: true}) // it does not have the tree
 	y.want(false, "p")
 }
 
@@ -141,7 +141,7 @@ func TestMembersLeaveByWord_I5(t *testing.T) {
 	y.says(yardB, all, all)
 	y.says(yardC, nil, nil)
 	y.want(true, "p")
-	y.step(PeerDown{ID: yardC, Left: true}) // it has taken the tree out
+	y.step(PeerDown{ID: yardC, NoTree: true}) // it has taken the tree out
 	y.want(false, "p")
 }
 
@@ -253,7 +253,7 @@ func TestUnlistedIsRemoved_I5_I2(t *testing.T) {
 	}
 	task := fx.Apply[0]
 	edited := duoVersion(dot, "edited").Sig
-	fx = c.Step(epoch, Applied{Results: []ApplyResult{{Task: task, Outcome: Moved, Found: signature.Inspection{Path: "p", Sig: edited}}}})
+	fx = c.Step(epoch, Applied{Results: []ApplyResult{{Task: task, Outcome: Changed, Found: signature.Inspection{Path: "p", Sig: edited}}}})
 	if len(fx.Inspect) != 1 {
 		t.Fatalf("looks %+v", fx.Inspect)
 	}

@@ -96,7 +96,7 @@ func TestJoinEndsByItself_I1(t *testing.T) {
 // An operator lets a lone survivor author; a node without the tree teaches nothing; one
 // that was removed is waited for no longer.
 func TestJoinAlone_I11(t *testing.T) {
-	for name, ev := range map[string]Event{"alone": JoinAlone{}, "without the tree": PeerDown{ID: yardB, Left: true}, "gone": NodeRemoved{ID: yardB}} {
+	for name, ev := range map[string]Event{"alone": JoinAlone{}, "without the tree": PeerDown{ID: yardB, NoTree: true}, "gone": NodeRemoved{ID: yardB}} {
 		n := newNewcomer(yardB)
 		n.inspect("p")
 		n.answer(n.c.Step(n.now, ev))
@@ -117,7 +117,7 @@ func TestRemovedBeforeAuthoring_I1(t *testing.T) {
 	b.put("a", symlink("x"), 7, 1)
 	b.receive(1, map[signature.Path]signature.Version{"a": othersVersion(1, symlink("x"))})
 	b.step(Hinted{Paths: []signature.Path{"a"}})
-	b.did(Moved)
+	b.did(Changed)
 	if r := b.get("a"); r.Applied.Version != r.Versions[0] {
 		t.Fatalf("not held: %+v", r)
 	}
@@ -187,7 +187,7 @@ func TestJoinWithoutRegistry_I11(t *testing.T) {
 	// Who does not have the tree teaches nothing.
 	n = newNewcomer(Anyone)
 	n.inspect("own")
-	n.answer(n.c.Step(n.now, PeerDown{ID: yardB, Left: true}))
+	n.answer(n.c.Step(n.now, PeerDown{ID: yardB, NoTree: true}))
 	tick()
 	if n.c.Seq() != 0 || len(n.c.Joining()) != 1 {
 		t.Errorf("%d versions made, waiting for %v", n.c.Seq(), n.c.Joining())

@@ -20,7 +20,7 @@ func (us *unitSet) blocked(p signature.Path) (why string, blocked bool) {
 	if why, blocked = us.blockedByOwner[name]; blocked {
 		return why, blocked
 	}
-	if u != nil && u.Landing { // a hold takes effect only after the point is applied
+	if u != nil && u.Applying { // a hold takes effect only after the point is applied
 		why, _ = us.SplitWaits(name)
 		return why, why != ""
 	}

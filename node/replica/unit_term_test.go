@@ -172,7 +172,7 @@ func TestNotLandedIsApart_I9(t *testing.T) {
 // keeps its version, a folder with its children: otherwise each term here would remove it from all
 // nodes. Simulated with seed 3134539974410712546.
 func TestFailedForNowIsApart_I9(t *testing.T) {
-	for _, failed := range []Outcome{Moved, Busy, NoParent, Blocked} {
+	for _, failed := range []Outcome{Changed, Busy, NoParent, Blocked} {
 		b := inTerm(t, 5)
 		b.step(Authorities{Unit: "c1", Is: Foreign})
 		ev := lateOf(b, 6, b.Seq())

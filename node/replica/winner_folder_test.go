@@ -69,7 +69,7 @@ func TestAnOrphanedFolderBesideAFileIsNoEcho_I3(t *testing.T) {
 	b.put("d/x", file("inner", 0o600), 6, 1)
 	gone := othersVersion(3, signature.Signature{Type: signature.Absent})
 	b.receive(4, map[signature.Path]signature.Version{"d": othersVersion(4, file("new", 0o644)), "d/x": gone})
-	b.did(Moved)
+	b.did(Changed)
 	b.made(2, "of what was changed, and its folder")
 	if r := b.get("d"); len(r.Versions) != 2 || r.Applied.Version.Sig != folder.Sig {
 		t.Errorf("d is %+v", r)

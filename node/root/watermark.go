@@ -117,7 +117,7 @@ func (dk *Disk) DetectRollback(found index.Found, meta index.Meta, at Found) (mi
 		mismatch, older = signature.Mismatch{Is: true}, true
 	case at.watermark.Generation < stored.Generation:
 		dk.tree.Log.Warn("the tree was put back to an earlier state, the index was not: newer states of other nodes replace what stands there, which goes into the conflict store", "index", stored.Generation, "tree", at.watermark.Generation, "since", time.Unix(0, stored.When))
-		mismatch = replica.PutBack(dk.tree.Index(), at.watermark.When, max(stored.When, mismatch.Old), time.Now().UnixNano())
+		mismatch = replica.RolledBack(dk.tree.Index(), at.watermark.When, max(stored.When, mismatch.Old), time.Now().UnixNano())
 	}
 	if mismatch.Is && mismatch != meta.Mismatch {
 		var begun []signature.Path // these applies were begun on another state of the disk

@@ -156,7 +156,7 @@ func (sb *Resolver) pinAll(ctx context.Context, c splitCase) error {
 				continue
 			}
 			err := shell.WithSlot(ctx, sb.askSlots, func() error {
-				_, err := sb.tree.AskYes(ctx, id, message.Ask{Verb: message.Pin, Unit: string(c.unit), Patience: askTimeout, Body: c.id[:]})
+				_, err := sb.tree.AskYes(ctx, id, message.Ask{Verb: message.Pin, Unit: string(c.unit), Timeout: askTimeout, Body: c.id[:]})
 				return err
 			})
 			if err != nil {

@@ -54,7 +54,7 @@ func (sb *Resolver) askNode(ctx context.Context, u unit.Name, id signature.NodeI
 		a.clock.Now = clock.Now().UTC()
 		return a, err
 	}
-	r, err := sb.tree.AskYes(ctx, id, message.Ask{Verb: message.Side, Unit: string(u), Patience: askTimeout, Body: ask.Encode()})
+	r, err := sb.tree.AskYes(ctx, id, message.Ask{Verb: message.Side, Unit: string(u), Timeout: askTimeout, Body: ask.Encode()})
 	if err == nil {
 		a.side, err = message.DecodeSideReply(r.Body)
 	}
@@ -70,7 +70,7 @@ func (sb *Resolver) askNode(ctx context.Context, u unit.Name, id signature.NodeI
 // askClock measures a peer's clock.
 func (sb *Resolver) askClock(ctx context.Context, peer signature.NodeID) (verdict.Clock, error) {
 	sent := clock.Now()
-	r, err := sb.tree.AskYes(ctx, peer, message.Ask{Verb: message.Clock, Unit: string(unit.Whole), Patience: askTimeout})
+	r, err := sb.tree.AskYes(ctx, peer, message.Ask{Verb: message.Clock, Unit: string(unit.Whole), Timeout: askTimeout})
 	half := time.Since(sent) / 2
 	if err == nil && len(r.Body) != 8 {
 		err = fmt.Errorf("a time of %d bytes", len(r.Body))

@@ -65,8 +65,8 @@ func (sb *Resolver) Swap(ctx context.Context, task replica.SwapTask) {
 		}
 		defer d.Close()
 		out, err := d.Swap(ctx, s)
-		ev.Err, ev.NoContent, ev.Spent = err, out.Lost, out.Spent
-		if ev.Done = err == nil && len(out.Lost) == 0 || out.Kept != ""; !ev.Done {
+		ev.Err, ev.NoContent, ev.Spent = err, out.NoContent, out.Spent
+		if ev.Done = err == nil && len(out.NoContent) == 0 || out.Kept != ""; !ev.Done {
 			return
 		}
 		if out.Kept != "" {

@@ -21,17 +21,17 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 	}
 	batch := make([]disk.Apply, 0, len(tasks))
 	for _, a := range tasks {
-		d := disk.Apply{Path: a.Path, Target: a.Target, Expect: a.Expect, Mark: a.Stat}
+		d := disk.Apply{Path: a.Path, Target: a.Target, Expect: a.Expect, Stat: a.Stat}
 		switch a.Source {
 		case replica.FromStaging:
 			d.Content.Batch, d.Content.Staged = root.BatchName(a.Staged.Batch), string(a.Staged.Path)
 		case replica.FromMove:
-			d.Content.MoveFrom, d.Content.Mark = a.Name, a.From
+			d.Content.MoveFrom, d.Content.Stat = a.Name, a.From
 			d.Content.Sig = a.FromSig
 		case replica.FromCopy:
 			d.Content.CopyFrom = a.Name
 		case replica.FromLink:
-			d.Content.LinkTo, d.Content.Mark = a.Name, a.From
+			d.Content.LinkTo, d.Content.Stat = a.Name, a.From
 			d.Content.Sig = a.FromSig
 		}
 		if a.Keep != nil {
@@ -61,7 +61,7 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 		}
 		for j, res := range applied {
 			i := at[j]
-			results[i] = replica.ApplyResult{Task: tasks[i], Outcome: outcome(res), Found: res.Look, Kept: res.Kept != "", XattrsDropped: res.Unkept != nil, Err: res.Err}
+			results[i] = replica.ApplyResult{Task: tasks[i], Outcome: outcome(res), Found: res.Found, Kept: res.Kept != "", XattrsDropped: res.XattrsDropped != nil, Err: res.Err}
 			results[i].Found.Path = tasks[i].Path
 			if res.Kept != "" {
 				t.Kept.Add(res.Kept, tasks[i].Expect.Hash)
@@ -88,8 +88,8 @@ func outcome(res disk.Applied) replica.Outcome {
 	switch res.Outcome {
 	case disk.Done:
 		return replica.Done
-	case disk.Moved:
-		return replica.Moved
+	case disk.Changed:
+		return replica.Changed
 	case disk.Busy:
 		return replica.Busy
 	case disk.NoParent:

@@ -91,7 +91,7 @@ func (t *Tree) Ask(ctx context.Context, to signature.NodeID, q message.Ask) (mes
 	if err := t.Send(ctx, to, message.TypeAsk, q.Encode()); err != nil {
 		return message.Reply{}, fmt.Errorf("ask %s: %w", t.node.PeerName(to), err)
 	}
-	late := time.NewTimer(q.Patience + shell.PeerTimeout)
+	late := time.NewTimer(q.Timeout + shell.PeerTimeout)
 	defer late.Stop()
 	select {
 	case r := <-waits.reply:
@@ -121,7 +121,7 @@ func (t *Tree) asked(ctx context.Context, from signature.NodeID, q message.Ask, 
 	*s.answering++
 	t.Go(func() error {
 		ended := ctx
-		ctx, cancel := context.WithTimeout(ctx, q.Patience)
+		ctx, cancel := context.WithTimeout(ctx, q.Timeout)
 		defer cancel()
 		body, err := t.answer(ctx, from, q)
 		if err != nil {

@@ -112,7 +112,7 @@ func (t *Tree) ReleaseBrake(ctx context.Context, undo bool) (control.Brake, erro
 	if i < 0 {
 		return control.Brake{}, fmt.Errorf("%w: nothing is held back in tree %s on this node", control.ErrNotFound, t.Name)
 	}
-	brakes[i].Gone = t.Kept.CountSpared(ctx)
+	brakes[i].Applied = t.Kept.CountSpared(ctx)
 	if undo {
 		t.Post(ctx, replica.Undo{})
 		t.QueueJob(func(ctx context.Context) { t.Kept.Undelete(ctx, deleted) })

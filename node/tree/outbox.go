@@ -47,7 +47,7 @@ func (o *outbox) flush(now time.Time, send func(typ byte, payload []byte) error)
 		case err == nil:
 			o.frames, o.since = o.frames[1:], time.Time{}
 			continue
-		case errors.Is(err, session.ErrGone):
+		case errors.Is(err, session.ErrDisconnected):
 			o.frames = nil
 			return nil
 		case errors.Is(err, session.ErrFull) && o.since.IsZero():

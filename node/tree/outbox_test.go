@@ -52,7 +52,7 @@ func TestOutbox(t *testing.T) {
 	if err := flush(&o, 2*time.Hour); !errors.Is(err, session.ErrFull) {
 		t.Error(err)
 	}
-	refuse = session.ErrGone
+	refuse = session.ErrDisconnected
 	o.put(message.TypeAck, nil)
 	if err := flush(&o, 0); err != nil || len(o.frames) != 0 {
 		t.Errorf("%d frames, %v", len(o.frames), err)

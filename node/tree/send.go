@@ -60,7 +60,7 @@ func (t *Tree) flush(id signature.NodeID, s *peerSession) {
 // it. If the queue is full the peer is dropped, and catches up in its next session.
 func (t *Tree) sendFirstHead(id signature.NodeID, typ byte, payload []byte) {
 	switch err := t.node.Hub().Send(id, typ, payload); {
-	case err == nil, errors.Is(err, session.ErrGone):
+	case err == nil, errors.Is(err, session.ErrDisconnected):
 	default:
 		t.node.Hub().Drop(id, fmt.Errorf("send to peer: %w", err))
 	}
@@ -89,7 +89,7 @@ func (t *Tree) sendChangeset(ctx context.Context, c replica.ChangesetOut) {
 			}
 			return err
 		})
-		if err == nil && late == nil || errors.Is(err, session.ErrGone) {
+		if err == nil && late == nil || errors.Is(err, session.ErrDisconnected) {
 			return
 		}
 	}
@@ -108,7 +108,7 @@ func (t *Tree) sendChangeset(ctx context.Context, c replica.ChangesetOut) {
 		})
 		// The peer discards a partial changeset, and the next session begins with a new one. A session that
 		// has ended already needs no drop.
-		if err != nil && !errors.Is(err, session.ErrGone) && ctx.Err() == nil {
+		if err != nil && !errors.Is(err, session.ErrDisconnected) && ctx.Err() == nil {
 			t.node.Hub().Drop(c.To, fmt.Errorf("changeset %d of tree %s could not be sent: %w", id, t.Name, err))
 		}
 		return nil
@@ -132,7 +132,7 @@ func (s *changesetStream) send(page func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopped {
-		return session.ErrGone
+		return session.ErrDisconnected
 	}
 	return page()
 }

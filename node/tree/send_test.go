@@ -16,7 +16,7 @@ func TestStoppedChangesetSendsNothing(t *testing.T) {
 		t.Fatalf("%d pages, %v", pages, err)
 	}
 	s.stop()
-	if err := s.send(page); !errors.Is(err, session.ErrGone) || pages != 1 {
+	if err := s.send(page); !errors.Is(err, session.ErrDisconnected) || pages != 1 {
 		t.Errorf("%d pages, %v", pages, err)
 	}
 }

@@ -127,7 +127,7 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 		}
 		t.endSession(in.from)
 		t.sessions[in.from] = &peerSession{begins: s.begins, serving: s.serving, answering: s.answering}
-		return replica.PeerDown{ID: in.from, Left: true}, nil
+		return replica.PeerDown{ID: in.from, NoTree: true}, nil
 	case message.TypeAck:
 		a, err := message.DecodeAck(in.payload)
 		if err == nil && a.Changeset > s.lastSent {

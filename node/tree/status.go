@@ -61,7 +61,7 @@ func (t *Tree) loopStatus() control.Tree {
 			RecordsApplied: int64(c.RecordsApplied), RecordsSent: int64(c.RecordsSent), RecordsReceived: int64(c.RecordsReceived),
 			ContentsSent: t.Exchange.ContentsSent.Load(), ContentsReceived: int64(c.ContentsReceived),
 			BytesSent: t.Exchange.BytesSent.Load(), BytesReceived: int64(c.BytesReceived), RsyncRuns: t.Exchange.RsyncRuns.Load(),
-			Echoes: int64(c.Echoes), EchoesSuppressed: int64(c.EchoesSuppressed), Looks: int64(c.Inspections), Applies: int64(c.Applies),
+			Echoes: int64(c.Echoes), EchoesSuppressed: int64(c.EchoesSuppressed), Inspections: int64(c.Inspections), Applies: int64(c.Applies),
 			ConflictsMade: int64(c.Conflicts), Overflows: t.Scanner.Overflows.Load(), Scans: t.Scanner.ScanCount.Load(),
 			Comparisons: int64(c.Comparisons), TombstonesDropped: int64(c.TombstonesDropped),
 		},
@@ -80,8 +80,8 @@ func (t *Tree) loopStatus() control.Tree {
 		s.Braked, s.BrakedSince = int64(b.Paths), &b.Since
 	}
 	for _, u := range t.core.Units() {
-		if why := t.Splits.WhyBlocked(u.Name); why != "" && len(s.Held) < shell.MaxListed {
-			s.Held = append(s.Held, control.PathNote{Path: u.Name, Reason: why})
+		if why := t.Splits.WhyBlocked(u.Name); why != "" && len(s.BlockedUnits) < shell.MaxListed {
+			s.BlockedUnits = append(s.BlockedUnits, control.PathNote{Path: u.Name, Reason: why})
 		}
 	}
 	s.Frozen, s.Unleased = t.Operations.Frozen(), t.Operations.Unleased()
@@ -127,7 +127,7 @@ func (t *Tree) loopStatus() control.Tree {
 		s.LocalPaths = append(s.LocalPaths, control.PathNote{Path: string(p), Reason: why})
 	}
 	for _, p := range t.core.XattrsDropped(shell.MaxListed) {
-		s.Lacking = append(s.Lacking, control.PathNote{Path: string(p), Reason: "the file system here does not keep all of its attributes"})
+		s.XattrsDropped = append(s.XattrsDropped, control.PathNote{Path: string(p), Reason: "the file system here does not keep all of its attributes"})
 	}
 	for _, id := range t.core.Joining() {
 		if id == replica.Anyone {
@@ -157,7 +157,7 @@ func (t *Tree) lag(now time.Time, l replica.Lag) control.Lag {
 	out := control.Lag{ID: l.ID.String(), Name: t.node.KnownName(l.ID), Records: int64(l.Records), Bytes: l.Bytes, Connected: l.Connected}
 	if s := t.sessions[l.ID]; s != nil {
 		if out.Braked = int64(s.braked); out.Braked > 0 { // changes applied since the brake was pulled do not count
-			out.Records, out.Bytes = min(out.Records, out.Braked+int64(l.Untold)), l.BytesOf
+			out.Records, out.Bytes = min(out.Records, out.Braked+int64(l.Unknown)), l.UnknownBytes
 		}
 	}
 	if !l.Since.IsZero() {

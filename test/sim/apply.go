@@ -158,7 +158,7 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 	switch {
 	case t.Target.Type == signature.Absent && !t.Expect.Exists():
 		if n != nil {
-			return replica.Moved, false
+			return replica.Changed, false
 		}
 		return replica.Done, false
 	case t.Target.Type == signature.Absent && n == nil:
@@ -166,7 +166,7 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 	case t.Target.Type == signature.Absent && t.Expect.Type == signature.Folder:
 		switch {
 		case n.kind != signature.Folder:
-			return replica.Moved, false
+			return replica.Changed, false
 		case len(d.children(t.Path)) > 0:
 			return replica.NotEmpty, false
 		}
@@ -176,10 +176,10 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 		return replica.Done, false
 	case t.Target.Type == signature.Absent:
 		if r.took[t.Path] {
-			return replica.Moved, false
+			return replica.Changed, false
 		}
 		if !r.verify(n, t.Expect, t.Stat) {
-			return replica.Moved, false
+			return replica.Changed, false
 		}
 		over := r.touch(t.Path)
 		kept := r.displace(t, n)
@@ -191,7 +191,7 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 			return replica.NoParent, false
 		}
 		if n != nil && !without.noReplace {
-			return replica.Moved, false
+			return replica.Changed, false
 		}
 		fresh, o := r.build(i, t)
 		if o != replica.Done {
@@ -209,7 +209,7 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 		return replica.NoParent, false
 	}
 	if n == nil || !r.verify(n, t.Expect, t.Stat) {
-		return replica.Moved, false
+		return replica.Changed, false
 	}
 	if n.kind == signature.Folder && len(d.children(t.Path)) > 0 {
 		return replica.NotEmpty, false
@@ -253,17 +253,17 @@ func (r *fakeRun) displace(t replica.ApplyTask, n *inode) bool {
 
 func (r *fakeRun) amend(t replica.ApplyTask, n *inode) replica.Outcome {
 	if n == nil {
-		return replica.Moved
+		return replica.Changed
 	}
 	now := r.d.stat(n)
 	if k, ok := r.known[n.ino]; ok && k.stat.Same(now) && k.sig == t.Target.Bare() {
 		return replica.Done
 	}
 	if !r.verify(n, t.Expect, t.Stat) {
-		return replica.Moved
+		return replica.Changed
 	}
 	if !without.others && now.Links > 1 && n.kind != signature.Folder && (now.Ino != t.Stat.Ino || now.Dev != t.Stat.Dev) {
-		return replica.Moved
+		return replica.Changed
 	}
 	if n.kind != signature.Symlink {
 		n.mode = t.Target.Mode

@@ -103,7 +103,7 @@ func (n *simNode) rollBack(old *fakeDisk, rng *rand.Rand) {
 	n.goneWith(was)
 	clear(n.ousted)
 	meta := n.ix.Meta()
-	meta.Mismatch = signature.Mismatch(replica.PutBack(n.ix, old.told, n.told, n.time().UnixNano()))
+	meta.Mismatch = signature.Mismatch(replica.RolledBack(n.ix, old.told, n.told, n.time().UnixNano()))
 	n.mismatch(meta)
 }
 

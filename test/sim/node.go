@@ -141,7 +141,7 @@ func (n *simNode) start() {
 	n.ix.Discard()
 	meta := n.ix.Meta()
 	if meta.Actor != n.actor {
-		meta.Reserved, meta.Known = 1, meta.Known.Clone() // as node/tree.go
+		meta.Reserved, meta.Known = 1, meta.Known.Clone() // as node/tree/open.go
 		meta.Known[n.actor] = 1
 	}
 	var journal []signature.JournalEntry

@@ -35,11 +35,11 @@ func (r *run) amend(ctx context.Context, it *item) error {
 		return leaseError(err)
 	}
 	defer l.release()
-	before, err := r.verify(ctx, pin, it.Expect, it.Mark)
+	before, err := r.verify(ctx, pin, it.Expect, it.Stat)
 	if err != nil {
 		return err
 	}
-	if before.Links > 1 && it.Expect.Type != signature.Folder && (inode{before.Dev, before.Ino} != inode{it.Mark.Dev, it.Mark.Ino}) {
+	if before.Links > 1 && it.Expect.Type != signature.Folder && (inode{before.Dev, before.Ino} != inode{it.Stat.Dev, it.Stat.Ino}) {
 		// Somebody has linked another file here since. Its other names would change with
 		// it, and inspections would take that for a user's change.
 		return unexpected("another file, which has other names")
@@ -47,7 +47,7 @@ func (r *run) amend(ctx context.Context, it *item) error {
 	failpoint("amend", it.Path)
 	fail.Point(fail.Amend)
 	d, err := setMetadata(r.t.root, pin, it.Target.Metadata)
-	it.out.Unkept = d.dropped
+	it.out.XattrsDropped = d.dropped
 	if err != nil {
 		return errors.Join(err, r.unamend(pin, it, before))
 	}

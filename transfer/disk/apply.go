@@ -34,7 +34,7 @@ func outcomeOf(err error) Outcome {
 	case errors.Is(err, errNoParent):
 		return NoParent
 	case errors.Is(err, ErrUnexpected):
-		return Moved
+		return Changed
 	}
 	return Blocked
 }
@@ -174,7 +174,7 @@ func (t *Tree) begin(batch []Apply, mode SyncMode) (*run, error) {
 func (t *Tree) refuse(batch []Apply, err error) []Applied {
 	out := make([]Applied, len(batch))
 	for i, a := range batch {
-		out[i] = Applied{Path: a.Path, Outcome: Blocked, Err: err, Look: signature.Inspection{Path: a.Path, Err: err}}
+		out[i] = Applied{Path: a.Path, Outcome: Blocked, Err: err, Found: signature.Inspection{Path: a.Path, Err: err}}
 	}
 	return out
 }
@@ -277,7 +277,7 @@ func (r *run) prepareStaged(it *item) error {
 }
 
 func (r *run) markReady(it *item, pin *os.File, d metadataResult) error {
-	it.out.Unkept, it.ready, it.exact = d.dropped, d.stat, d.exact
+	it.out.XattrsDropped, it.ready, it.exact = d.dropped, d.stat, d.exact
 	if r.whole {
 		return nil
 	}
@@ -336,7 +336,7 @@ func (r *run) inspectResult(ctx context.Context, it *item) {
 	if it.out.Err == nil {
 		ctx = context.WithoutCancel(ctx)
 	}
-	it.out.Look = r.t.root.InspectKnowing(ctx, it.Path, func(fresh signature.Stat) inspect.Known {
+	it.out.Found = r.t.root.InspectKnowing(ctx, it.Path, func(fresh signature.Stat) inspect.Known {
 		if k, ok := r.known[inode{fresh.Dev, fresh.Ino}]; ok && k.stat.Same(fresh) {
 			return inspect.Known{Hash: k.sig.Hash, Xattrs: k.sig.Xattrs, Attributes: k.exact}
 		}

@@ -225,11 +225,11 @@ func (b *bench) want(r Applied, want Outcome, a Apply) {
 	if r.Outcome != want || (r.Err == nil) != (want == Done) {
 		b.t.Fatalf("%s: %s, %v; want %s", a.Path.Quote(), r.Outcome, r.Err, want)
 	}
-	if want == Done && (r.Look.Err != nil || r.Look.Sig != a.Target.Bare()) {
-		b.t.Fatalf("%s shows %+v, %v; want %+v", a.Path.Quote(), r.Look.Sig, r.Look.Err, a.Target)
+	if want == Done && (r.Found.Err != nil || r.Found.Sig != a.Target.Bare()) {
+		b.t.Fatalf("%s shows %+v, %v; want %+v", a.Path.Quote(), r.Found.Sig, r.Found.Err, a.Target)
 	}
-	if l := b.inspectPath(string(a.Path)); l.Sig != r.Look.Sig || !l.Stat.Same(r.Look.Stat) {
-		b.t.Fatalf("%s shows %+v, then %+v", a.Path.Quote(), r.Look, l)
+	if l := b.inspectPath(string(a.Path)); l.Sig != r.Found.Sig || !l.Stat.Same(r.Found.Stat) {
+		b.t.Fatalf("%s shows %+v, then %+v", a.Path.Quote(), r.Found, l)
 	}
 }
 

@@ -117,7 +117,7 @@ func (r *run) copyReady(ctx context.Context, it *item, from *os.File, name strin
 	if err != nil {
 		return err
 	}
-	it.out.Unkept, it.ready, it.exact = d.dropped, d.stat, d.exact
+	it.out.XattrsDropped, it.ready, it.exact = d.dropped, d.stat, d.exact
 	if ordered {
 		return nil
 	}

@@ -43,7 +43,7 @@ func TestLateWriter(t *testing.T) {
 				opened <- w
 			}()
 		}
-		r := b.apply(Apply{Path: "f", Target: file("new"), Expect: l.Sig, Mark: l.Stat, Content: b.stage("x", "new"), Keep: "case"})[0]
+		r := b.apply(Apply{Path: "f", Target: file("new"), Expect: l.Sig, Stat: l.Stat, Content: b.stage("x", "new"), Keep: "case"})[0]
 		w := <-opened
 		_, err := w.WriteString(" and a late line")
 		must(t, err)
@@ -86,11 +86,11 @@ func TestBlocked(t *testing.T) {
 		}
 		defer exec.Command("chattr", "-i", b.at("f")).Run()
 		l = b.inspectPath("f")
-		r := b.one(Blocked, Apply{Path: "f", Target: file("new"), Expect: l.Sig, Mark: l.Stat, Content: b.stage("x", "new")})
+		r := b.one(Blocked, Apply{Path: "f", Target: file("new"), Expect: l.Sig, Stat: l.Stat, Content: b.stage("x", "new")})
 		if !errors.Is(r.Err, unix.EPERM) {
 			t.Errorf("%v", r.Err)
 		}
-		b.one(Blocked, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Stat})
+		b.one(Blocked, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Stat: l.Stat})
 		if got := b.read(".clsync/staging/b1/x"); got != "new" {
 			t.Errorf("staged: %s", got)
 		}
@@ -129,13 +129,13 @@ func TestWithoutLeases(t *testing.T) {
 				r := b.one(Done, Apply{Path: "f", Target: file("one"), Content: b.stage("x", "one")})
 				w, err := os.OpenFile(b.at("f"), os.O_WRONLY, 0)
 				must(t, err)
-				a := Apply{Path: "f", Target: file("two"), Expect: r.Look.Sig, Mark: r.Look.Stat, Content: b.stage("x", "two")}
+				a := Apply{Path: "f", Target: file("two"), Expect: r.Found.Sig, Stat: r.Found.Stat, Content: b.stage("x", "two")}
 				if len(caps) == 1 {
 					b.one(Busy, a)
 				}
 				must(t, w.Close())
 				r = b.one(Done, a)
-				b.one(Done, Apply{Path: "f", Target: gone, Expect: r.Look.Sig, Mark: r.Look.Stat})
+				b.one(Done, Apply{Path: "f", Target: gone, Expect: r.Found.Sig, Stat: r.Found.Stat})
 			}, caps...)
 		}
 		b.clean()

@@ -18,11 +18,11 @@ func TestKeepDisplaced(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		note := Note{Version: "abc/0001:7", Stamp: 42, Why: "lost to abc", Node: "n1", When: testTime}
 		r := b.one(Done, Apply{Path: "f", Target: file("one"), Content: b.stage("x", "one")})
-		first := r.Look.Sig
-		r = b.one(Done, Apply{Path: "f", Target: file("two"), Expect: r.Look.Sig, Mark: r.Look.Stat, Content: b.stage("x", "two"), Keep: "c1", Note: note})
-		second := r.Look.Sig
+		first := r.Found.Sig
+		r = b.one(Done, Apply{Path: "f", Target: file("two"), Expect: r.Found.Sig, Stat: r.Found.Stat, Content: b.stage("x", "two"), Keep: "c1", Note: note})
+		second := r.Found.Sig
 		kept1 := r.Kept
-		r = b.one(Done, Apply{Path: "f", Target: gone, Expect: r.Look.Sig, Mark: r.Look.Stat, Keep: "c1", Note: note})
+		r = b.one(Done, Apply{Path: "f", Target: gone, Expect: r.Found.Sig, Stat: r.Found.Stat, Keep: "c1", Note: note})
 		for _, c := range b.kept() { // somebody changes all that is in the tree
 			must(t, os.Lchown(c.File, 33, 33))
 			must(t, os.Chmod(c.File, 0o666))
@@ -64,7 +64,7 @@ func TestKeepDisplaced(t *testing.T) {
 		b.write("a", "linked")
 		must(t, os.Link(b.at("a"), b.at("b")))
 		l := b.inspectPath("a")
-		r = b.one(Done, Apply{Path: "a", Target: gone, Expect: l.Sig, Mark: l.Stat, Keep: "c2", Note: note})
+		r = b.one(Done, Apply{Path: "a", Target: gone, Expect: l.Sig, Stat: l.Stat, Keep: "c2", Note: note})
 		b.write("b", "edited")
 		if got := b.read(".clsync/conflicts/" + r.Kept + "/content"); got != "linked" {
 			t.Errorf("kept %s", got)
@@ -147,11 +147,11 @@ func TestCrash(t *testing.T) {
 			{name: "after it", step: "exchanged", live: "new"},
 			{name: "after it, to be kept", step: "exchanged", live: "new", kept: "held", keep: "c"},
 			{name: "after it, an unseen edit", step: "exchanged", live: "new", kept: "mine", edit: true},
-			{name: "with a moved content", step: "exchange", live: "held", kept: "moved", content: Content{MoveFrom: "m", Sig: m.Sig, Mark: m.Stat}},
+			{name: "with a moved content", step: "exchange", live: "held", kept: "moved", content: Content{MoveFrom: "m", Sig: m.Sig, Stat: m.Stat}},
 		} {
 			b.write("f", "held")
 			l := b.inspectPath("f")
-			a := Apply{Path: "f", Target: file("new"), Expect: l.Sig, Mark: l.Stat, Content: tt.content, Keep: tt.keep}
+			a := Apply{Path: "f", Target: file("new"), Expect: l.Sig, Stat: l.Stat, Content: tt.content, Keep: tt.keep}
 			if tt.content.none() {
 				a.Content = b.stage("x", "new")
 			} else {
@@ -164,8 +164,8 @@ func TestCrash(t *testing.T) {
 				must(t, os.Rename(b.at("g"), b.at("f")))
 				l2 := b.inspectPath("f")
 				// The manifest says what was expected; the displaced file is not that.
-				a.Mark = l2.Stat
-				a.Mark.Inspected = a.Mark.CTime + int64(time.Hour)
+				a.Stat = l2.Stat
+				a.Stat.Inspected = a.Stat.CTime + int64(time.Hour)
 			}
 			b.crash(tt.step, a)
 			failpoint = old

@@ -21,8 +21,8 @@ func TestMoveFrom(t *testing.T) {
 		for _, deleteFirst := range []bool{false, true} {
 			b.write("a", "content")
 			l := b.inspectPath("a")
-			move := Apply{Path: "b", Target: file("content"), Content: Content{MoveFrom: "a", Sig: l.Sig, Mark: l.Stat}}
-			del := Apply{Path: "a", Target: gone, Expect: l.Sig, Mark: l.Stat}
+			move := Apply{Path: "b", Target: file("content"), Content: Content{MoveFrom: "a", Sig: l.Sig, Stat: l.Stat}}
+			del := Apply{Path: "a", Target: gone, Expect: l.Sig, Stat: l.Stat}
 			var r Applied
 			if deleteFirst {
 				out := b.apply(del, move)
@@ -35,17 +35,17 @@ func TestMoveFrom(t *testing.T) {
 				b.want(out[1], Done, del)
 				r = out[0]
 			}
-			if r.Look.Stat.Ino != l.Stat.Ino {
+			if r.Found.Stat.Ino != l.Stat.Ino {
 				t.Error("moved to another inode")
 			}
-			b.one(Done, Apply{Path: "b", Target: gone, Expect: r.Look.Sig, Mark: r.Look.Stat})
+			b.one(Done, Apply{Path: "b", Target: gone, Expect: r.Found.Sig, Stat: r.Found.Stat})
 		}
 		// The name is taken: the file goes back, as it was.
 		b.write("a", "content")
 		b.write("b", "taken")
 		l := b.inspectPath("a")
-		move := Apply{Path: "b", Target: file("content"), Content: Content{MoveFrom: "a", Sig: l.Sig, Mark: l.Stat}}
-		b.one(Moved, move)
+		move := Apply{Path: "b", Target: file("content"), Content: Content{MoveFrom: "a", Sig: l.Sig, Stat: l.Stat}}
+		b.one(Changed, move)
 		if got := b.inspectPath("a"); got.Sig != l.Sig || got.Stat.Ino != l.Stat.Ino {
 			t.Errorf("given back as %+v, was %+v", got, l)
 		}
@@ -60,8 +60,8 @@ func TestMoveFrom(t *testing.T) {
 		b.write("a", "content")
 		must(t, os.Link(b.at("a"), b.at("a2")))
 		l = b.inspectPath("a")
-		move.Content.Sig, move.Content.Mark = l.Sig, l.Stat
-		out := b.apply(move, Apply{Path: "a", Target: gone, Expect: l.Sig, Mark: l.Stat})
+		move.Content.Sig, move.Content.Stat = l.Sig, l.Stat
+		out := b.apply(move, Apply{Path: "a", Target: gone, Expect: l.Sig, Stat: l.Stat})
 		b.want(out[0], Done, move)
 		if got := b.inspectPath("a2"); out[1].Outcome != Done || got.Sig != l.Sig || got.Stat.Links != 1 {
 			t.Errorf("%+v, a2: %+v", out[1], got)
@@ -120,23 +120,23 @@ func TestHardLinks(t *testing.T) {
 			out := b.apply(group...)
 			for i, r := range out {
 				b.want(r, Done, group[i])
-				if r.Look.Stat.Links != want || r.Look.Stat.Ino != out[0].Look.Stat.Ino {
-					t.Fatalf("%s: %d links, inode %d", r.Path, r.Look.Stat.Links, r.Look.Stat.Ino)
+				if r.Found.Stat.Links != want || r.Found.Stat.Ino != out[0].Found.Stat.Ino {
+					t.Fatalf("%s: %d links, inode %d", r.Path, r.Found.Stat.Links, r.Found.Stat.Ino)
 				}
-				group[i].Expect, group[i].Mark = r.Look.Sig, r.Look.Stat
+				group[i].Expect, group[i].Stat = r.Found.Sig, r.Found.Stat
 			}
 		}
 		step(3)
 		group[0].Target, group[0].Content = file("two"), b.stage("x", "two")
 		group[1].Target, group[2].Target = file("two"), file("two")
 		step(3)
-		step0 := group[0].Mark.Ino
+		step0 := group[0].Stat.Ino
 		// Metadata of a group: every name is in the batch, one inode is set.
 		for i := range group {
 			group[i].Target.Mode, group[i].Content = 0o4755, Content{}
 		}
 		step(3)
-		if group[0].Mark.Ino != step0 {
+		if group[0].Stat.Ino != step0 {
 			t.Error("other facts, other inode")
 		}
 		// Already linked as it should be.
@@ -161,12 +161,12 @@ func TestHardLinks(t *testing.T) {
 		onDisk := b.inspectPath("a")
 		target := onDisk.Sig
 		target.MTime += 7
-		r = b.apply(Apply{Path: "b", Target: target, Content: Content{LinkTo: "a", Sig: onDisk.Sig, Mark: onDisk.Stat}})[0]
-		if r.Outcome != Done || r.Look.Stat.Ino != onDisk.Stat.Ino || r.Look.Sig != onDisk.Sig {
-			t.Errorf("%v %v: inode %d shows %v", r.Outcome, r.Err, r.Look.Stat.Ino, r.Look.Sig)
+		r = b.apply(Apply{Path: "b", Target: target, Content: Content{LinkTo: "a", Sig: onDisk.Sig, Stat: onDisk.Stat}})[0]
+		if r.Outcome != Done || r.Found.Stat.Ino != onDisk.Stat.Ino || r.Found.Sig != onDisk.Sig {
+			t.Errorf("%v %v: inode %d shows %v", r.Outcome, r.Err, r.Found.Stat.Ino, r.Found.Sig)
 		}
 		target.Mode ^= 0o111
-		r = b.one(Blocked, Apply{Path: "c", Target: target, Content: Content{LinkTo: "a", Sig: onDisk.Sig, Mark: onDisk.Stat}})
+		r = b.one(Blocked, Apply{Path: "c", Target: target, Content: Content{LinkTo: "a", Sig: onDisk.Sig, Stat: onDisk.Stat}})
 		if !errors.Is(r.Err, ErrSource) {
 			t.Error(r.Err)
 		}
@@ -184,12 +184,12 @@ func TestLinkedToItsEqual_I3(t *testing.T) {
 		must(t, os.Link(b.at("a"), b.at("b")))
 		target := was.Sig
 		target.Mode = 0o600
-		b.one(Moved, Apply{Path: "b", Target: target, Expect: was.Sig, Mark: was.Stat})
+		b.one(Changed, Apply{Path: "b", Target: target, Expect: was.Sig, Stat: was.Stat})
 		if got := b.inspectPath("a"); got.Sig != before.Sig {
 			t.Errorf("a shows %+v, was %+v", got.Sig, before.Sig)
 		}
 		linked := b.inspectPath("b")
-		b.one(Done, Apply{Path: "b", Target: target, Expect: linked.Sig, Mark: linked.Stat}) // it is known now
+		b.one(Done, Apply{Path: "b", Target: target, Expect: linked.Sig, Stat: linked.Stat}) // it is known now
 	})
 }
 
@@ -214,14 +214,14 @@ func TestMetadata(t *testing.T) {
 			func(s *signature.Signature) { *s = rich },
 			func(s *signature.Signature) { s.MTime = -1_000_000_001 },
 		} {
-			a := Apply{Path: "f", Target: r.Look.Sig, Expect: r.Look.Sig, Mark: r.Look.Stat}
+			a := Apply{Path: "f", Target: r.Found.Sig, Expect: r.Found.Sig, Stat: r.Found.Stat}
 			change(&a.Target)
-			ino := r.Look.Stat.Ino
-			if r = b.one(Done, a); r.Look.Stat.Ino != ino {
+			ino := r.Found.Stat.Ino
+			if r = b.one(Done, a); r.Found.Stat.Ino != ino {
 				t.Error("other facts, other inode")
 			}
 		}
-		r = b.one(Done, Apply{Path: "f", Target: func() signature.Signature { s := rich; n := file("two"); s.Size, s.Hash = n.Size, n.Hash; return s }(), Expect: r.Look.Sig, Mark: r.Look.Stat, Content: b.stage("x", "two")})
+		r = b.one(Done, Apply{Path: "f", Target: func() signature.Signature { s := rich; n := file("two"); s.Size, s.Hash = n.Size, n.Hash; return s }(), Expect: r.Found.Sig, Stat: r.Found.Stat, Content: b.stage("x", "two")})
 		// A symlink's and a device's metadata.
 		for _, k := range []signature.Type{signature.Symlink, signature.BlockDevice, signature.Fifo, signature.Folder} {
 			p := signature.Path(k.String())
@@ -232,8 +232,8 @@ func TestMetadata(t *testing.T) {
 			if k == signature.Folder {
 				s.Mode = 0o2775
 			}
-			ino := r.Look.Stat.Ino
-			if r = b.one(Done, Apply{Path: p, Target: s, Expect: r.Look.Sig, Mark: r.Look.Stat}); r.Look.Stat.Ino != ino {
+			ino := r.Found.Stat.Ino
+			if r = b.one(Done, Apply{Path: p, Target: s, Expect: r.Found.Sig, Stat: r.Found.Stat}); r.Found.Stat.Ino != ino {
 				t.Errorf("%s has another inode", k)
 			}
 		}
@@ -265,19 +265,19 @@ func TestAttributesWithoutRoom(t *testing.T) {
 		if r.Outcome != Done {
 			t.Fatalf("%s: %v", r.Outcome, r.Err)
 		}
-		if r.Look.Sig.Xattrs == want.Xattrs { // xfs, btrfs
+		if r.Found.Sig.Xattrs == want.Xattrs { // xfs, btrfs
 			return
 		}
 		onDisk := file("one")
 		onDisk.Mode = 0o640
 		onDisk.Xattrs = signature.EncodeXattrs([]signature.Xattr{{Name: "trusted.t", Value: "kept"}})
-		if r.Unkept == nil || r.Look.Sig != onDisk {
-			t.Errorf("shows %o and %d bytes of attributes, unkept: %v", r.Look.Sig.Mode, len(r.Look.Sig.Xattrs), r.Unkept)
+		if r.XattrsDropped == nil || r.Found.Sig != onDisk {
+			t.Errorf("shows %o and %d bytes of attributes, unkept: %v", r.Found.Sig.Mode, len(r.Found.Sig.Xattrs), r.XattrsDropped)
 		}
 		// So does a second name of it.
-		l := b.apply(Apply{Path: "g", Target: want, Content: Content{LinkTo: "f", Sig: r.Look.Sig, Mark: r.Look.Stat}})[0]
-		if l.Outcome != Done || l.Look.Stat.Ino != r.Look.Stat.Ino || l.Unkept == nil {
-			t.Errorf("linked: %s, %v, unkept: %v", l.Outcome, l.Err, l.Unkept)
+		l := b.apply(Apply{Path: "g", Target: want, Content: Content{LinkTo: "f", Sig: r.Found.Sig, Stat: r.Found.Stat}})[0]
+		if l.Outcome != Done || l.Found.Stat.Ino != r.Found.Stat.Ino || l.XattrsDropped == nil {
+			t.Errorf("linked: %s, %v, unkept: %v", l.Outcome, l.Err, l.XattrsDropped)
 		}
 		b.clean()
 	})
@@ -313,8 +313,8 @@ func TestFolderTimes(t *testing.T) {
 		s := sub
 		s.MTime = testTime + 7
 		as = []Apply{
-			{Path: "new/f", Target: gone, Expect: out[1].Look.Sig, Mark: out[1].Look.Stat},
-			{Path: "new", Target: s, Expect: out[0].Look.Sig, Mark: out[0].Look.Stat},
+			{Path: "new/f", Target: gone, Expect: out[1].Found.Sig, Stat: out[1].Found.Stat},
+			{Path: "new", Target: s, Expect: out[0].Found.Sig, Stat: out[0].Found.Stat},
 		}
 		for i, r := range b.apply(as...) {
 			b.want(r, Done, as[i])
@@ -339,13 +339,13 @@ func TestHostileNames(t *testing.T) {
 		for _, n := range []string{"-rf", "a\nb", "\xff\xfe", "'\"$(x)`*?[", strings.Repeat("n", 255), ".clsync2", " ", "..."} {
 			p := signature.Path(n)
 			r := b.one(Done, Apply{Path: p, Target: file("one"), Content: b.stage("x", "one")})
-			r = b.one(Done, Apply{Path: p, Target: file("two"), Expect: r.Look.Sig, Mark: r.Look.Stat, Content: b.stage("x", "two"), Keep: "case", Note: Note{Why: n}})
+			r = b.one(Done, Apply{Path: p, Target: file("two"), Expect: r.Found.Sig, Stat: r.Found.Stat, Content: b.stage("x", "two"), Keep: "case", Note: Note{Why: n}})
 			c, err := b.tree.Conflict(r.Kept)
 			must(t, err)
 			if c.Path != p {
 				t.Errorf("kept as %q, was %q", c.Path, p)
 			}
-			b.one(Done, Apply{Path: p, Target: gone, Expect: r.Look.Sig, Mark: r.Look.Stat})
+			b.one(Done, Apply{Path: p, Target: gone, Expect: r.Found.Sig, Stat: r.Found.Stat})
 		}
 		b.clean()
 	})
@@ -369,7 +369,7 @@ func TestLongPath(t *testing.T) {
 			b.want(r, Done, as[i])
 		}
 		for i := len(as) - 1; i >= 0; i-- { // children first
-			a := Apply{Path: as[i].Path, Target: gone, Expect: out[i].Look.Sig, Mark: out[i].Look.Stat}
+			a := Apply{Path: as[i].Path, Target: gone, Expect: out[i].Found.Sig, Stat: out[i].Found.Stat}
 			b.one(Done, a)
 		}
 		// Staged as deep as it will stand.
@@ -451,7 +451,7 @@ func TestHalfAmendedIsSetBack(t *testing.T) {
 		target.Xattrs = signature.EncodeXattrs([]signature.Xattr{
 			{Name: "trusted.a", Value: "set"}, {Name: "trusted.b", Value: strings.Repeat("x", 65<<10)}, // no file system takes that
 		})
-		b.one(Blocked, Apply{Path: "f", Target: target, Expect: before.Sig, Mark: before.Stat})
+		b.one(Blocked, Apply{Path: "f", Target: target, Expect: before.Sig, Stat: before.Stat})
 		if got := b.inspectPath("f"); got.Sig != before.Sig {
 			t.Errorf("shows %+v, was %+v", got.Sig, before.Sig)
 		}
@@ -464,7 +464,7 @@ func TestUnsyncedContentIsNotUsedAgain(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		b.write("f", "old")
 		l := b.inspectPath("f")
-		a := Apply{Path: "f", Target: file("new"), Expect: l.Sig, Mark: l.Stat, Content: b.stage("x", "new")}
+		a := Apply{Path: "f", Target: file("new"), Expect: l.Sig, Stat: l.Stat, Content: b.stage("x", "new")}
 		one, all := fsync, syncfs
 		defer func() { fsync, syncfs = one, all }()
 		fail := func(*os.File) error {

@@ -12,14 +12,14 @@ import (
 func TestCreateReplaceDelete(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		r := b.one(Done, Apply{Path: "f", Target: file("one"), Content: b.stage("x", "one")})
-		ino := r.Look.Stat.Ino
-		r = b.one(Done, Apply{Path: "f", Target: file("two"), Expect: r.Look.Sig, Mark: r.Look.Stat, Content: b.stage("x", "two")})
-		if r.Look.Stat.Ino == ino {
+		ino := r.Found.Stat.Ino
+		r = b.one(Done, Apply{Path: "f", Target: file("two"), Expect: r.Found.Sig, Stat: r.Found.Stat, Content: b.stage("x", "two")})
+		if r.Found.Stat.Ino == ino {
 			t.Error("a replaced file kept its inode")
 		}
-		r = b.one(Done, Apply{Path: "f", Target: file(""), Expect: r.Look.Sig, Mark: r.Look.Stat})
-		b.one(Done, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: r.Look.Sig, Mark: r.Look.Stat})
-		b.one(Done, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: r.Look.Sig, Mark: r.Look.Stat})
+		r = b.one(Done, Apply{Path: "f", Target: file(""), Expect: r.Found.Sig, Stat: r.Found.Stat})
+		b.one(Done, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: r.Found.Sig, Stat: r.Found.Stat})
+		b.one(Done, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: r.Found.Sig, Stat: r.Found.Stat})
 		b.one(Blocked, Apply{Path: "f", Target: file("x")})
 		b.clean()
 		if k := b.kept(); len(k) != 0 {
@@ -39,7 +39,7 @@ func TestEveryFlip(t *testing.T) {
 		for _, from := range kinds {
 			for _, to := range kinds {
 				for _, k := range []signature.Type{from, to} {
-					a := Apply{Path: "p", Target: kind(k), Expect: onDisk.Sig, Mark: onDisk.Stat}
+					a := Apply{Path: "p", Target: kind(k), Expect: onDisk.Sig, Stat: onDisk.Stat}
 					switch k {
 					case signature.Absent:
 						a.Target = signature.Signature{Type: k}
@@ -49,7 +49,7 @@ func TestEveryFlip(t *testing.T) {
 							a.Content = b.stage("x", "content")
 						}
 					}
-					onDisk = b.one(Done, a).Look
+					onDisk = b.one(Done, a).Found
 				}
 			}
 		}
@@ -65,13 +65,13 @@ func TestFolderNotEmpty(t *testing.T) {
 		b.one(Done, Apply{Path: "d", Target: kind(signature.Folder)})
 		b.write("d/f", "x")
 		l := b.inspectPath("d")
-		b.one(NotEmpty, Apply{Path: "d", Target: file(""), Expect: l.Sig, Mark: l.Stat})
-		b.one(NotEmpty, Apply{Path: "d", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Stat})
+		b.one(NotEmpty, Apply{Path: "d", Target: file(""), Expect: l.Sig, Stat: l.Stat})
+		b.one(NotEmpty, Apply{Path: "d", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Stat: l.Stat})
 		must(t, os.Rename(b.at("d/f"), b.at("d/f.cache"))) // ignored, were it a folder
-		b.one(NotEmpty, Apply{Path: "d", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Stat})
+		b.one(NotEmpty, Apply{Path: "d", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Stat: l.Stat})
 		must(t, os.Rename(b.at("d/f.cache"), b.at("d/f.tmp")))
 		must(t, os.Mkdir(b.at("d/g.cache"), 0o755))
-		b.one(Done, Apply{Path: "d", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Stat})
+		b.one(Done, Apply{Path: "d", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Stat: l.Stat})
 		k := b.kept()
 		if len(k) != 1 || k[0].Path != "d" || k[0].Sig.Type != signature.Folder {
 			t.Fatalf("kept %+v", k)
@@ -87,7 +87,7 @@ func TestFolderNotEmpty(t *testing.T) {
 				b.write("e/late", "y")
 			}
 		}
-		b.one(NotEmpty, Apply{Path: "e", Target: file(""), Expect: l.Sig, Mark: l.Stat})
+		b.one(NotEmpty, Apply{Path: "e", Target: file(""), Expect: l.Sig, Stat: l.Stat})
 		if got := b.read("e/late"); got != "y" {
 			t.Errorf("e/late: %s", got)
 		}
@@ -123,8 +123,8 @@ func TestUnseenEdit(t *testing.T) {
 					{Path: "f", Target: signature.Signature{Type: signature.Absent}},
 					{Path: "f", Target: signature.Signature{Type: signature.File, Metadata: signature.Metadata{Mode: 0o600}, Size: 4, Hash: l.Sig.Hash}},
 				} {
-					a.Expect, a.Mark = l.Sig, l.Stat
-					b.one(Moved, a)
+					a.Expect, a.Stat = l.Sig, l.Stat
+					b.one(Changed, a)
 					if got := b.read("f"); got != "mine" {
 						b.t.Errorf("the local change is gone: %s", got)
 					}
@@ -133,7 +133,7 @@ func TestUnseenEdit(t *testing.T) {
 				if got := b.read(".clsync/staging/b1/x"); got != "new" {
 					b.t.Errorf("staged: %s", got)
 				}
-				b.one(Moved, Apply{Path: "f", Target: file("new"), Content: Content{Batch: "b1", Staged: "x"}})
+				b.one(Changed, Apply{Path: "f", Target: file("new"), Content: Content{Batch: "b1", Staged: "x"}})
 				b.clean()
 			})
 		})
@@ -169,11 +169,11 @@ func TestUnseenEditInBetween(t *testing.T) {
 					save(fmt.Sprintf("mine %d", n))
 				}
 			}
-			a := Apply{Path: "f", Target: tt.target, Expect: l.Sig, Mark: l.Stat}
+			a := Apply{Path: "f", Target: tt.target, Expect: l.Sig, Stat: l.Stat}
 			if tt.target.Exists() {
 				a.Content = b.stage("x", "new")
 			}
-			r := b.one(Moved, a)
+			r := b.one(Changed, a)
 			if got := b.read("f"); got != tt.live {
 				t.Errorf("%s: live %s, want %s", name, got, tt.live)
 			}
@@ -197,21 +197,21 @@ func TestBusy(t *testing.T) {
 		l := b.inspectPath("f")
 		w, err := os.OpenFile(b.at("f"), os.O_WRONLY|os.O_APPEND, 0)
 		must(t, err)
-		a := Apply{Path: "f", Target: file("new"), Expect: l.Sig, Mark: l.Stat, Content: b.stage("x", "new")}
+		a := Apply{Path: "f", Target: file("new"), Expect: l.Sig, Stat: l.Stat, Content: b.stage("x", "new")}
 		b.one(Busy, a)
-		b.one(Busy, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Mark: l.Stat})
+		b.one(Busy, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Stat: l.Stat})
 		if got := b.read("f"); got != "held" {
 			t.Errorf("f: %s", got)
 		}
 		// Only metadata is set, and the inode stays.
 		chmod := l.Sig
 		chmod.Mode, chmod.MTime = 0o604, testTime
-		r := b.one(Done, Apply{Path: "f", Target: chmod, Expect: l.Sig, Mark: l.Stat})
-		if r.Look.Stat.Ino != l.Stat.Ino {
+		r := b.one(Done, Apply{Path: "f", Target: chmod, Expect: l.Sig, Stat: l.Stat})
+		if r.Found.Stat.Ino != l.Stat.Ino {
 			t.Error("an open file was replaced")
 		}
 		w.Close()
-		a.Expect, a.Mark = r.Look.Sig, r.Look.Stat
+		a.Expect, a.Stat = r.Found.Sig, r.Found.Stat
 		b.one(Done, a)
 		b.clean()
 	})

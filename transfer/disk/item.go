@@ -22,7 +22,7 @@ type Apply struct {
 	Path   signature.Path
 	Target signature.Signature
 	Expect signature.Signature // what should be on disk now; Absent or zero: nothing
-	Mark   signature.Stat      // of Expect
+	Stat   signature.Stat      // of Expect
 	// Content is the source of a file, or a name to link to. If it is zero and Target has
 	// the content of Expect, only the metadata is set, on the same inode. Folders,
 	// symlinks, devices and empty files need no Content.
@@ -43,7 +43,7 @@ type Content struct {
 	// Sig and its stat say what should be on disk at MoveFrom or LinkTo. For LinkTo that is
 	// the target, except for times and attributes that the disk does not keep.
 	Sig  signature.Signature
-	Mark signature.Stat
+	Stat signature.Stat
 }
 
 func (c Content) none() bool {
@@ -56,7 +56,7 @@ type Outcome uint8
 const (
 	Blocked  Outcome = iota // anything else, Err says what: immutable, full, read-only, no attributes
 	Done                    // the target was applied; the inspection has the result
-	Moved                   // an unrecorded local change was found; it is still there, or in Kept
+	Changed                 // an unrecorded local change was found; it is still there, or in Kept
 	Busy                    // somebody has it open for writing; nothing was done
 	NoParent                // the folder above is not there
 	NotEmpty                // the folder to be removed or replaced has entries
@@ -74,13 +74,13 @@ func (o Outcome) String() string {
 
 // Applied is the result of an Apply.
 type Applied struct {
-	Path    signature.Path
-	Outcome Outcome
-	Look    signature.Inspection // of the path after the run, whatever the outcome
-	Kept    string               // the entry made in the conflict store
-	Resting bool                 // what was displaced rests in the grace pool: somebody may still write to it
-	Err     error                // why the outcome is not Done
-	Unkept  error                // attributes that the file system dropped; the inspection has the others
+	Path          signature.Path
+	Outcome       Outcome
+	Found         signature.Inspection // of the path after the run, whatever the outcome
+	Kept          string               // the entry made in the conflict store
+	Resting       bool                 // what was displaced rests in the grace pool: somebody may still write to it
+	Err           error                // why the outcome is not Done
+	XattrsDropped error                // attributes that the file system dropped; the inspection has the others
 }
 
 // SyncMode says how an apply is made durable.

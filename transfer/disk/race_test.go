@@ -71,7 +71,7 @@ func TestFlipper(t *testing.T) {
 	stat := signature.Stat{}
 	for end := time.Now().Add(2 * time.Second); time.Now().Before(end); {
 		out, err := b.tree.Apply(context.Background(), []Apply{
-			{Path: "a/sub/f", Target: file("one"), Content: b.stage("x", "one"), Expect: expect, Mark: stat},
+			{Path: "a/sub/f", Target: file("one"), Content: b.stage("x", "one"), Expect: expect, Stat: stat},
 			{Path: "a/sub/d", Target: kind(signature.Folder)},
 			{Path: "a/sub/d", Target: gone, Expect: kind(signature.Folder)},
 			{Path: "a/sub/f", Target: gone, Expect: file("one")},
@@ -123,7 +123,7 @@ func TestUserAtWork(t *testing.T) {
 	wg.Go(func() { saves, replaced = saveAgainAndAgain(ctx, t, b) })
 	outcomes := map[Outcome]int{}
 	for displaced := false; ctx.Err() == nil; {
-		if time.Since(begin) > 2*time.Second && displaced && outcomes[Moved] > 0 && outcomes[Done] > 0 {
+		if time.Since(begin) > 2*time.Second && displaced && outcomes[Changed] > 0 && outcomes[Done] > 0 {
 			cancel()
 			break
 		}
@@ -131,7 +131,7 @@ func TestUserAtWork(t *testing.T) {
 		if l.Err != nil {
 			continue
 		}
-		a := Apply{Path: "f", Target: file("peer"), Expect: l.Sig, Mark: l.Stat, Content: b.stage("x", "peer"), Keep: "c"}
+		a := Apply{Path: "f", Target: file("peer"), Expect: l.Sig, Stat: l.Stat, Content: b.stage("x", "peer"), Keep: "c"}
 		out, err := b.tree.Apply(context.Background(), []Apply{a}, SyncEach)
 		must(t, err)
 		if outcomes[out[0].Outcome]++; out[0].Outcome == Blocked {
@@ -160,7 +160,7 @@ func TestUserAtWork(t *testing.T) {
 		}
 	}
 	t.Logf("%d saves, %d met by an apply, outcomes %v", len(saves), met, outcomes)
-	if met == 0 || outcomes[Moved] == 0 || outcomes[Done] == 0 {
+	if met == 0 || outcomes[Changed] == 0 || outcomes[Done] == 0 {
 		t.Error("no race")
 	}
 	b.clean()
@@ -274,10 +274,10 @@ func TestFull(t *testing.T) {
 		Apply{Path: "copy", Target: l.Sig, Content: Content{CopyFrom: "big"}},
 		Apply{Path: "small", Target: small, Content: b.stage("x", "small")},
 	)
-	if out[0].Outcome != Blocked || !errors.Is(out[0].Err, unix.ENOSPC) || out[0].Look.Sig.Type != signature.Absent {
+	if out[0].Outcome != Blocked || !errors.Is(out[0].Err, unix.ENOSPC) || out[0].Found.Sig.Type != signature.Absent {
 		t.Errorf("%+v", out[0])
 	}
-	if out[1].Outcome != Done || out[1].Look.Sig != small {
+	if out[1].Outcome != Done || out[1].Found.Sig != small {
 		t.Errorf("%+v", out[1])
 	}
 	b.clean()
@@ -285,7 +285,7 @@ func TestFull(t *testing.T) {
 	if err := unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""); err != nil {
 		t.Skipf("needs to remount: %v", err)
 	}
-	r, err := b.tree.Apply(context.Background(), []Apply{{Path: "small", Target: gone, Expect: small, Mark: out[1].Look.Stat}}, SyncEach)
+	r, err := b.tree.Apply(context.Background(), []Apply{{Path: "small", Target: gone, Expect: small, Stat: out[1].Found.Stat}}, SyncEach)
 	if !errors.Is(err, unix.EROFS) || r[0].Outcome != Blocked || b.read("small") != "small" {
 		t.Errorf("%v, %+v", err, r)
 	}

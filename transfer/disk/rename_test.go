@@ -34,28 +34,28 @@ func TestWithoutFlags(t *testing.T) {
 					continue
 				}
 				for _, k := range []signature.Type{from, to} {
-					a := Apply{Path: "p", Target: kind(k), Expect: onDisk.Sig, Mark: onDisk.Stat, Keep: "c"}
+					a := Apply{Path: "p", Target: kind(k), Expect: onDisk.Sig, Stat: onDisk.Stat, Keep: "c"}
 					if k == signature.Absent {
 						a.Target = gone
 					} else if k == signature.File {
 						a.Target, a.Content = file("content"), b.stage("x", "content")
 					}
-					onDisk = b.one(Done, a).Look
+					onDisk = b.one(Done, a).Found
 				}
 			}
 		}
 		d := b.one(Done, Apply{Path: "d", Target: kind(signature.Folder)})
-		a := Apply{Path: "d", Target: file("one"), Expect: d.Look.Sig, Mark: d.Look.Stat, Content: b.stage("x", "one")}
+		a := Apply{Path: "d", Target: file("one"), Expect: d.Found.Sig, Stat: d.Found.Stat, Content: b.stage("x", "one")}
 		if r := b.one(Blocked, a); !errors.Is(r.Err, errNoExchange) {
 			t.Errorf("a folder becomes a file: %v", r.Err)
 		}
 		f := b.one(Done, Apply{Path: "d/f", Target: file("one"), Content: b.stage("y", "one")})
-		a = Apply{Path: "d/f", Target: kind(signature.Folder), Expect: f.Look.Sig, Mark: f.Look.Stat}
+		a = Apply{Path: "d/f", Target: kind(signature.Folder), Expect: f.Found.Sig, Stat: f.Found.Stat}
 		if r := b.one(Blocked, a); !errors.Is(r.Err, errNoExchange) {
 			t.Errorf("a file becomes a folder: %v", r.Err)
 		}
-		b.one(Done, Apply{Path: "d/f", Target: gone, Expect: f.Look.Sig, Mark: f.Look.Stat})
-		b.one(Done, Apply{Path: "d", Target: gone, Expect: d.Look.Sig, Mark: d.Look.Stat})
+		b.one(Done, Apply{Path: "d/f", Target: gone, Expect: f.Found.Sig, Stat: f.Found.Stat})
+		b.one(Done, Apply{Path: "d", Target: gone, Expect: d.Found.Sig, Stat: d.Found.Stat})
 		b.clean()
 	})
 }
@@ -71,8 +71,8 @@ func TestUserWithoutFlags(t *testing.T) {
 				must(t, os.Rename(b.at("user"), b.at("f")))
 			}
 		}
-		r = b.apply(Apply{Path: "f", Target: file("two"), Expect: r.Look.Sig, Mark: r.Look.Stat, Content: b.stage("x", "two")})[0]
-		if r.Outcome != Moved || b.read("f") != "a user's" {
+		r = b.apply(Apply{Path: "f", Target: file("two"), Expect: r.Found.Sig, Stat: r.Found.Stat, Content: b.stage("x", "two")})[0]
+		if r.Outcome != Changed || b.read("f") != "a user's" {
 			t.Errorf("%s, %v; shows %s", r.Outcome, r.Err, b.read("f"))
 		}
 		b.clean()

@@ -44,7 +44,7 @@ func (r *run) link(ctx context.Context, it *item, parent *os.File) error {
 		return err
 	}
 	defer pin.Close()
-	expect, stat := it.Content.Sig.Bare(), it.Content.Mark
+	expect, stat := it.Content.Sig.Bare(), it.Content.Stat
 	kept := it.Target.Bare()
 	kept.Metadata = kept.Keeping(expect.Xattrs)
 	kept.MTime = expect.MTime
@@ -52,7 +52,7 @@ func (r *run) link(ctx context.Context, it *item, parent *os.File) error {
 		expect, stat = it.Target, signature.Stat{}
 	}
 	if expect.Xattrs != it.Target.Xattrs {
-		it.out.Unkept = signature.ErrXattrsDropped
+		it.out.XattrsDropped = signature.ErrXattrsDropped
 	}
 	if _, err := r.verify(ctx, pin, expect, stat); err != nil {
 		return err
@@ -109,7 +109,7 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 		return leaseError(err)
 	}
 	defer l.release()
-	before, err := r.verify(ctx, pin, c.Sig, c.Mark)
+	before, err := r.verify(ctx, pin, c.Sig, c.Stat)
 	if err != nil {
 		return err
 	}

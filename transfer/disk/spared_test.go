@@ -28,7 +28,7 @@ func TestUndelete(t *testing.T) {
 		remove := func(names ...signature.Path) {
 			var batch []Apply
 			for _, p := range names {
-				batch = append(batch, Apply{Path: p, Target: gone, Expect: was[p].Sig, Mark: b.inspectPath(string(p)).Stat})
+				batch = append(batch, Apply{Path: p, Target: gone, Expect: was[p].Sig, Stat: b.inspectPath(string(p)).Stat})
 			}
 			for _, r := range b.apply(batch...) {
 				if r.Outcome != Done {
@@ -69,7 +69,7 @@ func TestUndelete(t *testing.T) {
 
 		// What was made again stays.
 		l := b.inspectPath("d/f")
-		b.one(Done, Apply{Path: "d/f", Target: gone, Expect: l.Sig, Mark: l.Stat})
+		b.one(Done, Apply{Path: "d/f", Target: gone, Expect: l.Sig, Stat: l.Stat})
 		b.write("d/f", "newer")
 		back, err = b.tree.Undelete(context.Background(), func(signature.Path) bool { return true })
 		if k := b.kept(); err != nil || len(back) > 0 || b.read("d/f") != "newer" || len(k) != 1 || k[0].Path != "d/f" || k[0].Sig != l.Sig.Bare() {

@@ -38,10 +38,10 @@ type SwapItem struct {
 
 // Swapped is the result of a Swap.
 type Swapped struct {
-	Kept   string           // the conflict store's entry for the displaced folder; empty: there was none
-	Lost   []signature.Path // items whose content was not where it was said to be
-	Spent  []signature.Path // items whose content may have been taken out of staging
-	Unkept []signature.Path // items of which this disk does not keep some attributes
+	Kept          string           // the conflict store's entry for the displaced folder; empty: there was none
+	NoContent     []signature.Path // items whose content was not where it was said to be
+	Spent         []signature.Path // items whose content may have been taken out of staging
+	XattrsDropped []signature.Path // items of which this disk does not keep some attributes
 }
 
 // Names in an entry of the conflict store during a swap. The new folder is made as
@@ -93,7 +93,7 @@ func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 	}()
 	name := ""
 	if len(s.Items) > 0 {
-		if err := t.buildAll(ctx, e.dir, s, &out); err != nil || len(out.Lost) > 0 {
+		if err := t.buildAll(ctx, e.dir, s, &out); err != nil || len(out.NoContent) > 0 {
 			return out, err
 		}
 		pin, err := pinAt(e.dir, building)
@@ -274,7 +274,7 @@ func (t *Tree) buildAll(ctx context.Context, dir *os.File, s Swap, out *Swapped)
 			if pin, err = t.makeBare(ctx, in, name, it.Target, Content{}, staged); err == nil {
 				err = pin.Close()
 			}
-		case it.LinkTo != "" && len(out.Lost) > 0: // it may link to the item without a content
+		case it.LinkTo != "" && len(out.NoContent) > 0: // it may link to the item without a content
 		case it.LinkTo != "":
 			err = linkBuilt(dir, s.Path, it.LinkTo, in, name)
 		default:
@@ -289,10 +289,10 @@ func (t *Tree) buildAll(ctx context.Context, dir *os.File, s Swap, out *Swapped)
 				err = errors.Join(pin.Close(), rename(dir, making, in, name, unix.RENAME_NOREPLACE))
 			}
 			if d.dropped != nil {
-				out.Unkept = append(out.Unkept, it.Path)
+				out.XattrsDropped = append(out.XattrsDropped, it.Path)
 			}
 			if errors.Is(err, ErrContent) || errors.Is(err, ErrSource) {
-				out.Lost, err = append(out.Lost, it.Path), nil
+				out.NoContent, err = append(out.NoContent, it.Path), nil
 			}
 		}
 		in.Close()
@@ -300,7 +300,7 @@ func (t *Tree) buildAll(ctx context.Context, dir *os.File, s Swap, out *Swapped)
 			return fmt.Errorf("make %s: %w", it.Path.Quote(), err)
 		}
 	}
-	if len(out.Lost) > 0 {
+	if len(out.NoContent) > 0 {
 		return nil
 	}
 	for _, it := range slices.Backward(folders) {
@@ -324,7 +324,7 @@ func (t *Tree) finishFolder(dir *os.File, top signature.Path, it SwapItem, out *
 	defer pin.Close()
 	d, err := setMetadata(t.root, pin, it.Target.Metadata)
 	if d.dropped != nil {
-		out.Unkept = append(out.Unkept, it.Path)
+		out.XattrsDropped = append(out.XattrsDropped, it.Path)
 	}
 	return err
 }

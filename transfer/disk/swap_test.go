@@ -121,7 +121,7 @@ func TestSwapOfALostContent_I9(t *testing.T) {
 			SwapItem{Path: "c/g", Target: file("as it was"), LinkTo: "c/f"},
 			SwapItem{Path: "c/h", Target: file("staged"), Content: b.stage("h", "staged")}))
 		must(t, err)
-		if len(out.Lost) != 1 || out.Lost[0] != "c/f" || len(out.Spent) != 1 || out.Spent[0] != "c/h" || out.Kept != "" {
+		if len(out.NoContent) != 1 || out.NoContent[0] != "c/f" || len(out.Spent) != 1 || out.Spent[0] != "c/h" || out.Kept != "" {
 			t.Errorf("%+v", out)
 		}
 		if got := b.read("c/f"); got != "changed meanwhile" {
@@ -318,7 +318,7 @@ func TestSwapRoot_I9_I10(t *testing.T) {
 				t.Errorf("%d steps, to be stopped at %d", step, stop)
 			}
 			if stop%2 == 0 && stop <= 6 { // it has failed, and is tried again
-				if _, err := b.tree.Swap(t.Context(), s); !errors.Is(err, ErrGoesOn) {
+				if _, err := b.tree.Swap(t.Context(), s); !errors.Is(err, ErrSwapResumed) {
 					t.Errorf("stopped at %d, and tried again: %v", stop, err)
 				}
 			} else {

@@ -26,14 +26,14 @@ const (
 	newOnes = "new" // lists the inodes of the new entries, one per line
 )
 
-// ErrGoesOn is returned by a Swap of the root that finished an interrupted swap instead.
+// ErrSwapResumed is returned by a Swap of the root that finished an interrupted swap instead.
 // The caller must scan the tree before it tries again.
-var ErrGoesOn = errors.New("another exchange had to be brought to its end")
+var ErrSwapResumed = errors.New("another exchange had to be brought to its end")
 
 // swapRoot is Swap for the whole tree.
 func (t *Tree) swapRoot(ctx context.Context, s Swap) (out Swapped, err error) {
 	if ended, err := t.endSwaps(placing); ended || err != nil {
-		return out, errors.Join(ErrGoesOn, err)
+		return out, errors.Join(ErrSwapResumed, err)
 	}
 	stat, st, err := inspect.FstatRaw(t.root.Handle())
 	if err != nil {
@@ -56,7 +56,7 @@ func (t *Tree) swapRoot(ctx context.Context, s Swap) (out Swapped, err error) {
 		return out, err
 	}
 	defer made.Close()
-	if err := t.buildAll(ctx, e.dir, s, &out); err != nil || len(out.Lost) > 0 {
+	if err := t.buildAll(ctx, e.dir, s, &out); err != nil || len(out.NoContent) > 0 {
 		return out, err
 	}
 	if err := writeNewOnes(e.dir, made); err != nil {

@@ -118,7 +118,7 @@ func (r *run) replace(ctx context.Context, it *item) error {
 		return leaseError(err)
 	}
 	defer func() { it.broken = r.endLease(ctx, it, l) }()
-	before, err := r.verify(ctx, old, it.Expect, it.Mark)
+	before, err := r.verify(ctx, old, it.Expect, it.Stat)
 	if err != nil {
 		return err
 	}
@@ -220,7 +220,7 @@ func (r *run) remove(ctx context.Context, it *item) error {
 		return leaseError(err)
 	}
 	defer func() { it.broken = r.endLease(ctx, it, l) }()
-	before, err := r.verify(ctx, old, it.Expect, it.Mark)
+	before, err := r.verify(ctx, old, it.Expect, it.Stat)
 	if err != nil {
 		return err
 	}

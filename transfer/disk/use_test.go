@@ -46,11 +46,11 @@ func TestInUse(t *testing.T) {
 		paths := []string{"run/sub/sock", "run/sub", "run/log", "run/fifo", "run/flock", "run/posix", "run"}
 		for _, p := range paths {
 			l := b.inspectPath(p)
-			b.one(InUse, Apply{Path: signature.Path(p), Target: gone, Expect: l.Sig, Mark: l.Stat})
+			b.one(InUse, Apply{Path: signature.Path(p), Target: gone, Expect: l.Sig, Stat: l.Stat})
 			if l.Sig.Type == signature.Folder {
 				continue
 			}
-			b.one(InUse, Apply{Path: signature.Path(p), Target: file("two"), Expect: l.Sig, Mark: l.Stat, Content: b.stage("x", "two")})
+			b.one(InUse, Apply{Path: signature.Path(p), Target: file("two"), Expect: l.Sig, Stat: l.Stat, Content: b.stage("x", "two")})
 		}
 		if out, err := exec.Command("flock", "-n", "run/flock", "true").CombinedOutput(); err == nil {
 			t.Errorf("the lock excludes nobody any more: %s", out)
@@ -60,7 +60,7 @@ func TestInUse(t *testing.T) {
 		}
 		for _, p := range paths {
 			l := b.inspectPath(p)
-			b.one(Done, Apply{Path: signature.Path(p), Target: gone, Expect: l.Sig, Mark: l.Stat})
+			b.one(Done, Apply{Path: signature.Path(p), Target: gone, Expect: l.Sig, Stat: l.Stat})
 		}
 		b.clean()
 	})

@@ -54,8 +54,8 @@ func (t *Tree) KeepStaged(ctx context.Context, top signature.Path, items []SwapI
 }
 
 func (s Swapped) lost() error {
-	if len(s.Lost) > 0 {
-		return fmt.Errorf("%w: %s", ErrContent, s.Lost[0].Quote())
+	if len(s.NoContent) > 0 {
+		return fmt.Errorf("%w: %s", ErrContent, s.NoContent[0].Quote())
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func FuzzDiffer(f *testing.F) {
 
 func FuzzAsk(f *testing.F) {
 	_, k := documented()
-	f.Add(message.Ask{Tree: "www", ID: 1, Verb: message.Applied, Unit: "c1", Patience: time.Minute, Known: k}.Encode())
+	f.Add(message.Ask{Tree: "www", ID: 1, Verb: message.Applied, Unit: "c1", Timeout: time.Minute, Known: k}.Encode())
 	f.Add(message.Ask{Tree: "www", ID: 2, Verb: message.Start, Unit: "."}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) { again(t, b, message.DecodeAsk, message.Ask.Encode) })
 }
@@ -103,7 +103,7 @@ func FuzzDigestsReply(f *testing.F) {
 }
 
 func FuzzStatesAsk(f *testing.F) {
-	f.Add(message.StatesAsk{Odd: true}.Encode())
+	f.Add(message.StatesAsk{OutOfSync: true}.Encode())
 	f.Add(message.StatesAsk{From: message.Cursor{Leaf: 5, Path: "a"}, Leaves: &signature.LeafSet{7: 3}}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) { again(t, b, message.DecodeStatesAsk, message.StatesAsk.Encode) })
 }

@@ -99,8 +99,8 @@ func Common(a, b []uint64) (v uint64) {
 	return v
 }
 
-// Apart returns the error for a node that sent h and has no version in common with this one.
-func (h Hello) Apart() error {
+// Incompatible returns the error for a node that sent h and has no version in common with this one.
+func (h Hello) Incompatible() error {
 	return fmt.Errorf("it speaks version %s of the protocol, this node %s: upgrade the older of the two, one release at a time", List(h.Versions), List(Versions))
 }
 

@@ -54,7 +54,7 @@ func TestHelloOfALaterRelease(t *testing.T) {
 	if got, err := message.DecodeHello(ours().Encode()); err != nil || !reflect.DeepEqual(got, ours()) {
 		t.Errorf("%+v, %v", got, err)
 	}
-	if err := (message.Hello{Versions: []uint64{9, 10}}).Apart(); !strings.Contains(err.Error(), "9, 10") || !strings.Contains(err.Error(), "this node 7") {
+	if err := (message.Hello{Versions: []uint64{9, 10}}).Incompatible(); !strings.Contains(err.Error(), "9, 10") || !strings.Contains(err.Error(), "this node 7") {
 		t.Errorf("%v", err)
 	}
 	for _, b := range [][]byte{{0x91, 7}, {0x92, 0x90, 0x90}, {0x90}, {0x93, 0x90, 0x90, 1}} {

@@ -146,7 +146,7 @@ func TestRoundTrips(t *testing.T) {
 		if _, err := message.DecodeDiffer(df.Encode()); !errors.Is(err, wire.ErrFrame) {
 			t.Fatalf("a leaf that is empty and does not differ: %v", err)
 		}
-		q := message.Ask{Tree: tree, ID: batch, Verb: message.Applied, Unit: string(drawPath(t)), Patience: time.Second, Known: drawKnowledge(t)}
+		q := message.Ask{Tree: tree, ID: batch, Verb: message.Applied, Unit: string(drawPath(t)), Timeout: time.Second, Known: drawKnowledge(t)}
 		q2, err := message.DecodeAsk(q.Encode())
 		same(q, q2, err)
 		r := message.Reply{Tree: tree, ID: batch, Yes: rapid.Bool().Draw(t, "yes"), Text: "because"}

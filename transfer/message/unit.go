@@ -40,22 +40,22 @@ const (
 
 // Bounds of a question and of its answer.
 const (
-	MaxPatience = time.Hour
-	MaxReply    = 1 << 10 // bytes of text
-	MaxAskBody  = 8 << 10
-	MaxBody     = 768 << 10 // of a reply
-	maxUnit     = signature.MaxPath
+	MaxTimeout = time.Hour
+	MaxReply   = 1 << 10 // bytes of text
+	MaxAskBody = 8 << 10
+	MaxBody    = 768 << 10 // of a reply
+	maxUnit    = signature.MaxPath
 )
 
 // Ask is a question about a unit.
 type Ask struct {
-	Tree     string
-	ID       uint64 // of the asker's choice; the reply carries it
-	Verb     Verb
-	Unit     string // its folder, or "." for the whole tree
-	Patience time.Duration
-	Known    signature.VersionVector // for Applied: the asker's known vector
-	Body     []byte                  // of States and Reread
+	Tree    string
+	ID      uint64 // of the asker's choice; the reply carries it
+	Verb    Verb
+	Unit    string // its folder, or "." for the whole tree
+	Timeout time.Duration
+	Known   signature.VersionVector // for Applied: the asker's known vector
+	Body    []byte                  // of States and Reread
 }
 
 // Reply answers an Ask. Text says for people why not.
@@ -75,7 +75,7 @@ func (a Ask) Encode() []byte {
 	w.Uint(a.ID)
 	w.Uint(uint64(a.Verb))
 	w.String(a.Unit)
-	w.Uint(uint64(a.Patience / time.Millisecond))
+	w.Uint(uint64(a.Timeout / time.Millisecond))
 	signature.WriteVersionVector(w, a.Known)
 	w.Bytes(a.Body)
 	return w.Frame()
@@ -90,7 +90,7 @@ func DecodeAsk(b []byte) (Ask, error) {
 	a.ID = r.Uint(math.MaxUint64)
 	a.Verb = Verb(r.Uint(uint64(lastVerb) - 1))
 	a.Unit = r.String(maxUnit)
-	a.Patience = time.Duration(r.Uint(uint64(MaxPatience/time.Millisecond))) * time.Millisecond
+	a.Timeout = time.Duration(r.Uint(uint64(MaxTimeout/time.Millisecond))) * time.Millisecond
 	a.Known = signature.ReadVersionVector(r)
 	a.Body = r.Bytes(MaxAskBody)
 	if r.Err() == nil && a.Verb == 0 {

@@ -35,9 +35,9 @@ func (c Cursor) End() bool { return c.Leaf >= signature.Leaves }
 // StatesAsk asks for the status of paths. With Leaves it asks for every path in them. With Odd it
 // asks for the paths that the node knows to be out of sync without walking the leaves.
 type StatesAsk struct {
-	From   Cursor
-	Leaves *signature.LeafSet
-	Odd    bool
+	From      Cursor
+	Leaves    *signature.LeafSet
+	OutOfSync bool
 }
 
 // A PathState is the status of a path on one node.
@@ -113,7 +113,7 @@ func (a StatesAsk) Encode() []byte {
 	w.Array(3)
 	writeCursor(w, a.From)
 	writeLeaves(w, a.Leaves)
-	w.Bool(a.Odd)
+	w.Bool(a.OutOfSync)
 	return w.Frame()
 }
 
@@ -124,8 +124,8 @@ func DecodeStatesAsk(b []byte) (StatesAsk, error) {
 	r.Tuple(3)
 	a.From = readCursor(r)
 	a.Leaves = readLeaves(r)
-	a.Odd = r.Bool()
-	if r.Err() == nil && a.Odd == (a.Leaves != nil) {
+	a.OutOfSync = r.Bool()
+	if r.Err() == nil && a.OutOfSync == (a.Leaves != nil) {
 		r.Fail("leaves, or what is odd: one of both")
 	}
 	return a, r.Err()

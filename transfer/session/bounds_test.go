@@ -272,7 +272,7 @@ func TestQueue(t *testing.T) {
 		t.Errorf("one large frame goes through an empty queue: %v", err)
 	}
 	q.close()
-	if err := q.put(one); !errors.Is(err, ErrGone) {
+	if err := q.put(one); !errors.Is(err, ErrDisconnected) {
 		t.Errorf("closed: %v", err)
 	}
 }

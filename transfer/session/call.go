@@ -24,8 +24,8 @@ const (
 	maxRetryPause = time.Minute
 )
 
-// ErrShut is why no stream can be opened to a peer that has a session.
-var ErrShut = errors.New("no connection for contents can be made")
+// ErrNoDataConn is why no stream can be opened to a peer that has a session.
+var ErrNoDataConn = errors.New("no connection for contents can be made")
 
 // dialState remembers how data connections to a peer are made. streams.mu guards it.
 type dialState struct {
@@ -78,14 +78,14 @@ func (h *Hub) openDataConn(ctx context.Context, s *session) (*dataConn, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.dialState.fails++
-	t.dialState.err = fmt.Errorf("%w: %w", ErrShut, why)
+	t.dialState.err = fmt.Errorf("%w: %w", ErrNoDataConn, why)
 	t.dialState.until = clock.Now().Add(min(maxRetryPause, 10*took+time.Second<<min(t.dialState.fails, 6)))
 	return nil, t.dialState.err
 }
 
-// Shut returns the address of a connected peer and the error, if a recent attempt to make a
+// DataConnError returns the address of a connected peer and the error, if a recent attempt to make a
 // data connection to it failed.
-func (h *Hub) Shut(id signature.NodeID) (addr string, err error) {
+func (h *Hub) DataConnError(id signature.NodeID) (addr string, err error) {
 	s := h.session(id)
 	if s == nil {
 		return "", nil
@@ -118,7 +118,7 @@ func (h *Hub) callDataConn(ctx context.Context, s *session) (*dataConn, error) {
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		case <-s.ctx.Done():
-			err = fmt.Errorf("%w: %w", ErrGone, context.Cause(s.ctx))
+			err = fmt.Errorf("%w: %w", ErrDisconnected, context.Cause(s.ctx))
 		}
 	}
 	t.mu.Lock()
@@ -141,7 +141,7 @@ func (h *Hub) callDataConn(ctx context.Context, s *session) (*dataConn, error) {
 func (h *Hub) acceptLent(c *tls.Conn, wire *conn, p Peer) error {
 	s := h.session(p.ID)
 	if s == nil {
-		return ErrGone
+		return ErrDisconnected
 	}
 	if err := c.SetDeadline(time.Time{}); err != nil {
 		return err

@@ -67,7 +67,7 @@ func TestStreamOneWay(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			if _, err := a.Shut(b.id.ID()); err != nil {
+			if _, err := a.DataConnError(b.id.ID()); err != nil {
 				t.Error(err)
 			}
 			until(t, "the line free again", func() bool { return free(a.session(b.id.ID())) == 1 })
@@ -93,11 +93,11 @@ func TestStreamShut(t *testing.T) {
 	a, b := oneWay(t, netip.MustParseAddrPort("127.0.0.1:1"))
 	a.session(b.id.ID()).peer.Protocol = trust.FirstALPN
 	for range 2 {
-		if err := roundTrip(a, b, nil); !errors.Is(err, ErrShut) || !errors.Is(err, unix.ECONNREFUSED) {
+		if err := roundTrip(a, b, nil); !errors.Is(err, ErrNoDataConn) || !errors.Is(err, unix.ECONNREFUSED) {
 			t.Errorf("%v", err)
 		}
 	}
-	if addr, err := a.Shut(b.id.ID()); !errors.Is(err, ErrShut) || addr != "127.0.0.1:1" {
+	if addr, err := a.DataConnError(b.id.ID()); !errors.Is(err, ErrNoDataConn) || addr != "127.0.0.1:1" {
 		t.Errorf("%s: %v", addr, err)
 	}
 	if err := roundTrip(b, a, nil); err != nil {

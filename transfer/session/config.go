@@ -19,8 +19,8 @@ const (
 var (
 	// ErrFull is returned by Send when the peer does not take what is queued.
 	ErrFull = errors.New("queue to the peer is full")
-	// ErrGone is returned where the peer has no session, or no longer.
-	ErrGone = errors.New("peer is gone")
+	// ErrDisconnected is returned where the peer has no session, or no longer.
+	ErrDisconnected = errors.New("peer is gone")
 	// ErrDead ends a session on which nothing was received for DeadAfter.
 	ErrDead = errors.New("nothing heard from the peer")
 	// ErrFrame is returned for bytes that are not of the protocol.

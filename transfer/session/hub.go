@@ -152,7 +152,7 @@ func (h *Hub) emit(ev Event) {
 }
 
 // Send queues a frame of a type below 0xf0 for a peer. It never waits: ErrFull
-// says that the peer does not keep up, ErrGone that it has no session. The payload
+// says that the peer does not keep up, ErrDisconnected that it has no session. The payload
 // must not be changed afterwards. A nil error does not say that it arrives.
 func (h *Hub) Send(to signature.NodeID, typ byte, payload []byte) error {
 	if typ >= firstOwnType || len(payload) > MaxPayload {
@@ -160,7 +160,7 @@ func (h *Hub) Send(to signature.NodeID, typ byte, payload []byte) error {
 	}
 	s := h.session(to)
 	if s == nil {
-		return ErrGone
+		return ErrDisconnected
 	}
 	return s.queue.put(frame{typ, payload})
 }

@@ -41,7 +41,7 @@ func TestFramesBothWays(t *testing.T) {
 			t.Errorf("sent %d bytes of type %#x: %v", len(payload), typ, err)
 		}
 	}
-	if err := a.Send(signature.NodeID{1}, 1, nil); !errors.Is(err, ErrGone) {
+	if err := a.Send(signature.NodeID{1}, 1, nil); !errors.Is(err, ErrDisconnected) {
 		t.Errorf("sent to nobody: %v", err)
 	}
 }
@@ -458,7 +458,7 @@ func TestStalledPeer(t *testing.T) {
 			time.Sleep(20 * time.Millisecond)
 		}
 	})
-	until(t, "the end", func() bool { return errors.Is(a.Send(id.ID(), 1, make([]byte, MaxPayload)), ErrGone) })
+	until(t, "the end", func() bool { return errors.Is(a.Send(id.ID(), 1, make([]byte, MaxPayload)), ErrDisconnected) })
 	down := find(a, "down", func(Down) bool { return true })
 	if errors.Is(down.Err, ErrDead) || !strings.Contains(down.Err.Error(), "write to peer") {
 		t.Errorf("ended by %v", down.Err)

@@ -24,7 +24,7 @@ func (h *Hub) OpenStream(ctx context.Context, to signature.NodeID, header []byte
 func (h *Hub) openStream(ctx context.Context, to signature.NodeID, header []byte) (*Stream, error) {
 	s := h.session(to)
 	if s == nil {
-		return nil, ErrGone
+		return nil, ErrDisconnected
 	}
 	if len(header) > MaxHeader {
 		return nil, fmt.Errorf("%w: header of %d bytes", ErrFrame, len(header))
@@ -55,7 +55,7 @@ func (h *Hub) tryStream(ctx context.Context, s *session, header []byte) (st *Str
 	case <-ctx.Done():
 		return nil, false, context.Cause(ctx)
 	case <-s.ctx.Done():
-		return nil, false, fmt.Errorf("%w: %w", ErrGone, context.Cause(s.ctx))
+		return nil, false, fmt.Errorf("%w: %w", ErrDisconnected, context.Cause(s.ctx))
 	}
 	l := t.take()
 	if fresh = l == nil; fresh {
@@ -72,7 +72,7 @@ func (h *Hub) tryStream(ctx context.Context, s *session, header []byte) (st *Str
 func (h *Hub) dialDataConn(ctx context.Context, s *session) (*dataConn, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stop := context.AfterFunc(s.ctx, func() { cancel(fmt.Errorf("%w: %w", ErrGone, context.Cause(s.ctx))) })
+	stop := context.AfterFunc(s.ctx, func() { cancel(fmt.Errorf("%w: %w", ErrDisconnected, context.Cause(s.ctx))) })
 	defer stop()
 	var within time.Duration
 	if s.peer.Protocol != trust.FirstALPN {

@@ -24,7 +24,7 @@ func (q *queue) put(f frame) error {
 	defer q.mu.Unlock()
 	switch {
 	case q.closed:
-		return ErrGone
+		return ErrDisconnected
 	case q.frames >= q.maxFrames, q.frames > 0 && q.bytes+f.size() > q.maxBytes:
 		return ErrFull
 	}

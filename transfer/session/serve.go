@@ -57,15 +57,15 @@ func (h *Hub) await(id signature.NodeID) (*session, error) {
 			case <-s.up:
 				return s, nil
 			case <-s.done:
-				return nil, ErrGone
+				return nil, ErrDisconnected
 			case <-timer.C:
-				return nil, ErrGone
+				return nil, ErrDisconnected
 			}
 		}
 		select {
 		case <-changed:
 		case <-timer.C:
-			return nil, ErrGone
+			return nil, ErrDisconnected
 		case <-h.ctx.Done():
 			return nil, errStopped
 		}

@@ -107,7 +107,7 @@ func (s *session) run() {
 		h.strike(clock.Now(), s.peer.ID, why)
 	}
 	h.mu.Unlock()
-	s.streams.end(fmt.Errorf("%w: %w", ErrGone, why))
+	s.streams.end(fmt.Errorf("%w: %w", ErrDisconnected, why))
 	wg.Wait()
 	hangUp(s.c)
 	if told {

@@ -102,7 +102,7 @@ func (op *operation) handOver(ctx context.Context) (err error) {
 		if notStarted = ops.units.ReleaseTo(ctx, op.unit, op.peer); notStarted != nil {
 			return notStarted
 		}
-		r, err := ops.tree.Ask(ctx, op.peer, message.Ask{Verb: message.Start, Unit: string(op.unit), Patience: startTimeout})
+		r, err := ops.tree.Ask(ctx, op.peer, message.Ask{Verb: message.Start, Unit: string(op.unit), Timeout: startTimeout})
 		if err == nil && !r.Yes {
 			notStarted = errors.New(r.Text)
 			if len(r.Body) > 0 { // empty if the peer did not get as far as trying
@@ -168,7 +168,7 @@ func (op *operation) mayHandOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = ops.tree.Request(ctx, op.peer, message.Ask{Verb: message.Ready, Unit: string(op.unit), Patience: time.Minute})
+	_, err = ops.tree.Request(ctx, op.peer, message.Ask{Verb: message.Ready, Unit: string(op.unit), Timeout: time.Minute})
 	return err
 }
 
@@ -210,7 +210,7 @@ func (op *operation) pass(ctx context.Context, peers []signature.NodeID, bound t
 				answers <- ops.points.AwaitStep(ctx, id, op.unit, message.PointStaged, k)
 				return
 			}
-			_, err := ops.tree.Request(ctx, id, message.Ask{Verb: message.Applied, Unit: string(op.unit), Patience: bound, Known: k})
+			_, err := ops.tree.Request(ctx, id, message.Ask{Verb: message.Applied, Unit: string(op.unit), Timeout: bound, Known: k})
 			answers <- err
 		}()
 	}

@@ -189,7 +189,7 @@ func (op *operation) claimBack(ctx context.Context, undone signature.VersionVect
 // runsThere reports whether the peer says that it runs the unit: it may have started it after it was
 // last asked.
 func (op *operation) runsThere(ctx context.Context) bool {
-	r, err := op.ops.tree.Ask(ctx, op.peer, message.Ask{Verb: message.Runs, Unit: string(op.unit), Patience: shell.AskTimeout})
+	r, err := op.ops.tree.Ask(ctx, op.peer, message.Ask{Verb: message.Runs, Unit: string(op.unit), Timeout: shell.AskTimeout})
 	return err == nil && r.Yes
 }
 
@@ -201,7 +201,7 @@ func (op *operation) askWhetherStarted(ctx context.Context) (notStarted, err err
 	ops.tree.Log.Error("not known whether the peer has started the unit; it stays frozen here until the peer says", "unit", op.unit.Quote(), "peer", ops.tree.Node.KnownName(op.peer))
 	err = op.phase(phaseAsk, func() error {
 		for {
-			r, err := ops.tree.Ask(ctx, op.peer, message.Ask{Verb: message.Runs, Unit: string(op.unit), Patience: time.Minute})
+			r, err := ops.tree.Ask(ctx, op.peer, message.Ask{Verb: message.Runs, Unit: string(op.unit), Timeout: time.Minute})
 			if err == nil && (r.Yes || r.Text == failover.ErrNotRunning.Error()) {
 				if !r.Yes {
 					notStarted = failover.ErrNotRunning

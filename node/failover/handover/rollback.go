@@ -86,7 +86,7 @@ func (ops *Operations) ReviveOn(ctx context.Context, id signature.NodeID, u unit
 	if peers, _, err := ops.points.Peers(ctx, u); err != nil || !slices.Contains(peers, id) {
 		return errors.Join(err, fmt.Errorf("%s is not split, or decided already. To go back to the variant of %s, that must be connected, and of this release", u.Quote(), ops.tree.Node.KnownName(id)))
 	}
-	q := message.Ask{Verb: message.Revive, Unit: string(u), Patience: message.MaxPatience}
+	q := message.Ask{Verb: message.Revive, Unit: string(u), Timeout: message.MaxTimeout}
 	if dry {
 		q.Body = []byte{1}
 	}
@@ -164,7 +164,7 @@ func (op *operation) replace(ctx context.Context, k disk.Conflict, restart bool)
 	held := ops.units.LeaseHeld(op.unit)
 	if err := op.phase(phaseEnd, func() (err error) {
 		if !there.IsZero() {
-			_, err = ops.tree.Request(ctx, there, message.Ask{Verb: message.Cede, Unit: string(op.unit), Patience: startTimeout})
+			_, err = ops.tree.Request(ctx, there, message.Ask{Verb: message.Cede, Unit: string(op.unit), Timeout: startTimeout})
 		} else if ran {
 			_, err = ops.units.EndUnit(ctx, op.unit)
 		}
@@ -217,7 +217,7 @@ func (ops *Operations) Cede(ctx context.Context, u unit.Name, to signature.NodeI
 				return err
 			}
 			ops.units.NoteMove(u, "stopped: %s puts an earlier state back", ops.tree.Node.KnownName(to))
-			_, err = ops.tree.Request(ctx, to, message.Ask{Verb: message.Applied, Unit: string(u), Known: k, Patience: startTimeout})
+			_, err = ops.tree.Request(ctx, to, message.Ask{Verb: message.Applied, Unit: string(u), Known: k, Timeout: startTimeout})
 			return errors.Join(err, ops.units.ReleaseTo(ctx, u, to))
 		})
 	})
