@@ -11,6 +11,9 @@ import (
 
 // Each rule is needed: without it some history breaks a promise.
 func TestEachRuleIsNeeded(t *testing.T) {
+	if rerunMutated(t) {
+		return
+	}
 	for _, tt := range []struct {
 		name, world string
 		breach      breach
@@ -79,7 +82,7 @@ func newScene(broken breach, members ...string) *scene {
 func (s *scene) boot(now time.Duration, m string, mem Memory) {
 	s.voters[m] = NewVoter(now, VoterConfig{Self: s.ids[m], Name: m, Members: s.members, TTL: simTTL}, mem)
 	s.holders[m] = NewHolder(Config{Self: s.ids[m], Name: m, Members: s.members, TTL: simTTL}, simUnit)
-	s.voters[m].broken, s.holders[m].broken = s.broken, s.broken
+	s.broken.apply(s.voters[m], s.holders[m])
 }
 
 // put delivers a holder's requests to these voters, and returns their answers.
@@ -103,6 +106,9 @@ func (s *scene) back(now time.Duration, who string, answers []letter) (outs []Ou
 
 // A holder counts from before it asked: the voter's term began then.
 func TestCountsFromTheQuestion(t *testing.T) {
+	if rerunMutated(t) {
+		return
+	}
 	for _, broken := range []breach{0, fromAnswer} {
 		s := newScene(broken, "a", "b", "c")
 		query := s.holders["a"].Claim(0, false).Asks
@@ -155,6 +161,9 @@ func TestListIsAMajoritysFirst(t *testing.T) {
 // A holder counts the term less the margin: its clock may be the slowest that is allowed,
 // and the voters' the fastest.
 func TestTheMargin(t *testing.T) {
+	if rerunMutated(t) {
+		return
+	}
 	for _, broken := range []breach{0, fullTerm} {
 		s := newScene(broken, "a", "b", "c")
 		query := s.holders["a"].Claim(0, false).Asks
@@ -178,6 +187,9 @@ func TestTheMargin(t *testing.T) {
 // A voter that has lost its memory learns only after its grants have run out. Until then, the others
 // may not know of a claim that used one of them.
 func TestLearnsAfterATerm(t *testing.T) {
+	if rerunMutated(t) {
+		return
+	}
 	for _, broken := range []breach{0, learnsEarly} {
 		s := newScene(broken, "a", "b", "c", "d", "e")
 		query := s.holders["a"].Claim(0, false).Asks

@@ -46,7 +46,6 @@ type Holder struct {
 	renewed    time.Duration
 	rival      Rival
 	resumed    uint64 // the epoch given to Resume; 0 for a plain claim
-	broken     breach
 }
 
 // A Rival is another node that a voter says holds the unit too.
@@ -204,12 +203,7 @@ func (r *round) yes() (n int) {
 	return n
 }
 
-func (h *Holder) majority(r *round) int {
-	if h.broken&ofAnswering != 0 {
-		return Majority(len(r.answers))
-	}
-	return Majority(len(h.cfg.Members))
-}
+func (h *Holder) hasMajority(r *round) bool { return r.yes() >= Majority(len(h.cfg.Members)) }
 
 // roundOver tells whether all members have answered or the round has timed out.
 func (h *Holder) roundOver(now time.Duration, r *round) bool {
@@ -226,7 +220,7 @@ func (h *Holder) tallyQuery(now time.Duration, r *round, fx *Effects) {
 	case passed:
 		h.fail(r, fx)
 		fx.Result.Passed = true
-	case r.yes() >= h.majority(r) && (h.broken&ofAnswering == 0 || h.roundOver(now, r)), h.roundOver(now, r) && h.mayHoldAlone(r):
+	case h.hasMajority(r), h.roundOver(now, r) && h.mayHoldAlone(r):
 		h.phase, h.want = Claiming, top+1
 		h.current = h.ask(now, Claim, h.want, fx)
 	case h.roundOver(now, r):
@@ -242,14 +236,11 @@ func (h *Holder) mayHoldAlone(r *round) bool {
 
 func (h *Holder) tallyClaim(now time.Duration, r *round, fx *Effects) {
 	for m, a := range r.answers {
-		if at := r.at; a.Yes {
-			if h.broken&fromAnswer != 0 {
-				at = now
-			}
-			h.acks[m] = ack{r.epoch, at}
+		if a.Yes {
+			h.acks[m] = ack{r.epoch, r.at}
 		}
 	}
-	whole := r.yes() >= h.majority(r) && (h.broken&ofAnswering == 0 || h.roundOver(now, r))
+	whole := h.hasMajority(r)
 	switch {
 	case whole && now < r.at+h.usable(), h.roundOver(now, r) && h.mayHoldAlone(r):
 		h.phase, h.epoch, h.alone = Holding, r.epoch, !whole
@@ -278,9 +269,6 @@ func (h *Holder) fail(r *round, fx *Effects) {
 }
 
 func (h *Holder) usable() time.Duration {
-	if h.broken&fullTerm != 0 {
-		return h.cfg.TTL
-	}
 	return Usable(h.cfg.TTL)
 }
 
@@ -321,12 +309,8 @@ func (h *Holder) tallyRenewal(now time.Duration, from string, r *round, a Answer
 	if r.epoch != h.want || !h.Holds(now) {
 		return
 	}
-	at := r.at
-	if h.broken&fromAnswer != 0 {
-		at = now
-	}
-	if old := h.acks[from]; old.epoch != r.epoch || old.asked < at {
-		h.acks[from] = ack{r.epoch, at}
+	if old := h.acks[from]; old.epoch != r.epoch || old.asked < r.at {
+		h.acks[from] = ack{r.epoch, r.at}
 	}
 	if !h.extend() {
 		return

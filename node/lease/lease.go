@@ -127,19 +127,3 @@ func near(a, b []string) bool {
 	}
 	return diff <= 1
 }
-
-// A breach turns a rule off, for the tests that show what it is for.
-type breach uint16
-
-const (
-	anyEpoch    breach = 1 << iota // a voter grants lower and equal epochs
-	anyHolder                      // a voter grants to another node before the last grant has run out
-	noRestWait                     // a voter grants at once after a restart
-	noLearning                     // a voter grants after losing its Memory
-	learnsSelf                     // a voter counts itself among those it learns from
-	learnsEarly                    // a voter learns before its forgotten grants have run out
-	fullTerm                       // a holder counts the whole term
-	fromAnswer                     // a holder counts from the answer instead of the request
-	ofAnswering                    // a majority of those that answer is enough
-	noWrite                        // a grant is not written
-)

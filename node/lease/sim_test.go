@@ -123,7 +123,7 @@ func (w *world) boot(n *simNode) {
 	m.Grants = maps.Clone(n.disk.Grants)
 	n.voter = NewVoter(w.local(n), VoterConfig{Self: n.id, Name: n.name, Members: w.lists[n.list], TTL: simTTL}, m)
 	n.holder = NewHolder(Config{Self: n.id, Name: n.name, Members: w.lists[n.list], TTL: simTTL}, simUnit)
-	n.voter.broken, n.holder.broken = n.broken, n.broken
+	n.broken.apply(n.voter, n.holder)
 	n.save()
 	if n.broken&noRestWait != 0 {
 		clear(n.voter.until)

@@ -33,7 +33,6 @@ type Voter struct {
 	until  map[Unit]time.Duration // when each grant runs out; absent: long ago
 	heard  map[string]heard       // answers to Learn that count
 	agreed time.Duration          // since when a majority is known to have the new list
-	broken breach
 }
 
 type heard struct {
@@ -125,7 +124,7 @@ func (v *Voter) Answer(now time.Duration, from signature.NodeID, a Ask) (ans Ans
 	v.mem.Grants[a.Unit] = Grant{Epoch: a.Epoch, Holder: from, TTL: a.TTL}
 	v.until[a.Unit] = now + a.TTL
 	ans.Epoch, ans.Holder, ans.Left = a.Epoch, from, a.TTL
-	return ans, save && v.broken&noWrite == 0
+	return ans, save
 }
 
 func (v *Voter) refuses(now time.Duration, a Ask, g Grant, left time.Duration, had, same bool) Why {
@@ -135,7 +134,7 @@ func (v *Voter) refuses(now time.Duration, a Ask, g Grant, left time.Duration, h
 	case a.TTL > v.cfg.TTL:
 		return TooLong
 	case !v.mem.Known && a.Alone && now-v.began >= v.cfg.TTL:
-	case !v.mem.Known && v.broken&noLearning == 0:
+	case !v.mem.Known:
 		return NoMemory
 	}
 	switch {
@@ -149,9 +148,9 @@ func (v *Voter) refuses(now time.Duration, a Ask, g Grant, left time.Duration, h
 	switch {
 	case !had && len(v.mem.Grants) >= MaxGrants:
 		return Full
-	case v.broken&anyHolder == 0 && had && !same && left > 0:
+	case had && !same && left > 0:
 		return Held
-	case v.broken&anyEpoch != 0 || same && !g.Kept && a.Epoch == g.Epoch: // a renewal
+	case same && !g.Kept && a.Epoch == g.Epoch: // a renewal
 	case a.Epoch <= max(g.Epoch, v.mem.Floor):
 		return Older
 	}
@@ -168,7 +167,7 @@ func (v *Voter) highestEpoch() uint64 {
 
 // Learning returns the members to ask with Learn. The caller repeats that until there are none.
 func (v *Voter) Learning(now time.Duration) (ask []string) {
-	if !v.Votes() || v.Leaps() || v.mem.Known && !v.changing() || v.broken&noLearning != 0 {
+	if !v.Votes() || v.Leaps() || v.mem.Known && !v.changing() {
 		return nil
 	}
 	for _, m := range union(v.cfg.Members, v.mem.Members) {
@@ -187,7 +186,7 @@ func (v *Voter) Learned(now time.Duration, from string, asked time.Duration, a A
 	}
 	// A grant that this voter has forgotten may be part of a claim still under way. The others are
 	// sure to know of that claim only after one term, so earlier answers do not count.
-	if !v.mem.Known && asked < v.began+v.cfg.TTL && v.broken&learnsEarly == 0 {
+	if !v.mem.Known && asked < v.began+v.cfg.TTL {
 		return false
 	}
 	v.heard[from] = heard{a.Known, a.Epoch, a.Adopted, a.Configured}
@@ -240,9 +239,6 @@ func (v *Voter) learnedEnough() bool {
 		if h.known && slices.Equal(h.adopted, v.cfg.Members) {
 			known++
 		}
-	}
-	if v.broken&learnsSelf != 0 {
-		known++
 	}
 	return known >= Majority(len(v.cfg.Members)) || all == len(v.cfg.Members)-1
 }

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -9,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/clsync/clsync/test/mutate"
 )
 
 // A row of the table in README.md: the rule breaks within so many histories that have
@@ -45,42 +46,17 @@ const (
 	brokenPrefix = "broken: "
 )
 
-// mutatedCore returns the source files of the core with all mutations applied, by absolute path.
-func mutatedCore(t *testing.T) map[string]string {
+// mutatedCore returns the overlay that applies all mutations to the core.
+func mutatedCore(t *testing.T) string {
 	t.Helper()
-	dir, err := filepath.Abs(core)
-	if err != nil {
-		t.Fatal(err)
-	}
-	names, _ := filepath.Glob(filepath.Join(dir, "*.go"))
-	files := map[string]string{}
-	for _, name := range names {
-		text, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !strings.HasSuffix(name, "_test.go") {
-			files[name] = string(text)
-		}
-	}
 	switches := "package replica\n\nimport \"os\"\n\n"
+	var changes [][2]string
 	for i, m := range coreMutations {
 		off := fmt.Sprint("off", i)
 		switches += fmt.Sprintf("var %s = os.Getenv(%q) == %q\n", off, ruleVariable, m.rule)
-		replacement, n := strings.NewReplacer("OFF", off, "$0", m.snippet).Replace(m.replacement), 0
-		for name, text := range files {
-			n += strings.Count(text, m.snippet)
-			files[name] = strings.ReplaceAll(text, m.snippet, replacement)
-		}
-		if n != 1 {
-			t.Errorf("rule %q: its snippet occurs %d times in node/replica, want once; update mutate_table_test.go:\n%s", m.rule, n, m.snippet)
-		}
+		changes = append(changes, [2]string{m.snippet, strings.ReplaceAll(m.replacement, "OFF", off)})
 	}
-	if t.Failed() {
-		t.FailNow()
-	}
-	files[filepath.Join(dir, "mutation_switches.go")] = switches
-	return files
+	return mutate.Overlay(t, core, changes, switches)
 }
 
 // TestSnippetsMatch checks the table against the core's source without building anything.
@@ -92,22 +68,7 @@ type mutatedBuild string
 func buildMutated(t *testing.T) mutatedBuild {
 	t.Helper()
 	dir := t.TempDir()
-	write := func(name string, text []byte) string {
-		name = filepath.Join(dir, name)
-		if err := os.WriteFile(name, text, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return name
-	}
-	replace := map[string]string{}
-	for name, text := range mutatedCore(t) {
-		replace[name] = write(filepath.Base(name), []byte(text))
-	}
-	overlay, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay", write("overlay.json", overlay), "-o", dir, ".", core).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay", mutatedCore(t), "-o", dir, ".", core).CombinedOutput(); err != nil {
 		t.Fatalf("build with the replacements of mutate_table_test.go: %v\n%s", err, out)
 	}
 	return mutatedBuild(dir)

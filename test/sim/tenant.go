@@ -9,8 +9,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// What a node's shell does to hold the unit and to let it go: as node/leases_claim.go,
-// leases_enter.go, leases_lose.go and handover.go do.
+// What a node's shell does to hold the unit and to let it go, as in node/failover.
 
 func (n *simNode) unitFolder() signature.Path {
 	if n.s.unit.name == wholeUnit {
