@@ -94,6 +94,9 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 		case s.Branch == u.verdict.Branch && s.Whole:
 			t.how[s.Name] = adopt
 			t.whole[s.Name] = map[signature.Path][]signature.Version{}
+			for k, d := range u.divergences {
+				u.lostTerm = u.lostTerm || k.actor.Node == us.cfg.Self.Node && d.epoch > 0 && d.epoch < u.verdict.Epoch
+			}
 			clear(u.divergences)
 			u.mergeDivergences(s.Divergences)
 			u.branch, u.swap, u.why = s.Branch, true, ""

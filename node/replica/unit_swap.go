@@ -81,7 +81,9 @@ func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wake
 			return // it is being fetched
 		}
 	}
-	if onlyMetadata { // folder metadata alone mixes no variants; a crash may have left wrong times
+	// Folder metadata alone mixes no variants; a crash may have left wrong times. But a former holder's
+	// programs may have written more than its index says.
+	if onlyMetadata && !u.lostTerm {
 		us.endSwap(u, fx)
 		return
 	}
@@ -277,6 +279,7 @@ func (us *unitSet) swapFailed(now time.Time, u *splitUnit, ev Swapped, fx *Effec
 func (us *unitSet) endSwap(u *splitUnit, fx *Effects) {
 	before := u.whyBlocked()
 	u.swap, u.why, u.retry, u.rest = false, "", time.Time{}, 0
+	u.lostTerm = false
 	us.voidInspections(u)
 	fx.Save = true
 	us.noticeBlocked(u, before, fx)

@@ -5,9 +5,11 @@ import "testing"
 // These histories once failed, in an order of events that no transcript can force.
 func TestHistoriesThatFailed(t *testing.T) {
 	for name, h := range map[string]history{
-		"crossing verdicts":              drawUnits(18290629335660781036),
-		"an empty loser that nobody has": draw(4286955413218936348, allFaults),
-		"an empty loser before another":  draw(3869370140701233447, allFaults),
+		"crossing verdicts":                            drawUnits(18290629335660781036),
+		"an empty loser that nobody has":               draw(4286955413218936348, allFaults),
+		"an empty loser before another":                draw(3869370140701233447, allFaults),
+		"writes of a lost term that no scan had found": drawLeases(4068901529599423957),
+		"an empty file in the winning variant":         drawLeases(4068901529599379740),
 	} {
 		if s := play(h, nil); s.failure != "" {
 			t.Errorf("%s: %s", name, s.failure)

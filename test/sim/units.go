@@ -164,7 +164,7 @@ func (n *simNode) followUnit(was signature.UnitRecord) {
 			return true
 		})
 		// A user may have changed the path again since its last inspection.
-		for at := range n.s.written {
+		for at := range n.s.puts {
 			if r, ok := n.ix.Get(at.path); ok && n.s.unit.has(at.path) && len(r.Versions) > 0 && (r.Versions[0].Sig.Target == at.content || r.Versions[0].Sig.Hash == hashOf(at.content)) {
 				n.s.unit.note(u.Branch, at.content)
 			}
