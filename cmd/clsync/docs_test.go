@@ -33,6 +33,11 @@ func TestDocs(t *testing.T) {
 				}
 			}
 		}
+		for _, m := range regexp.MustCompile("`((?:cmd|node|monitor|signature|transfer|test)/[\\w/.]+)`").FindAllStringSubmatch(string(text), -1) {
+			if _, err := os.Stat("../../" + m[1]); err != nil {
+				t.Errorf("%s: %v", page, err)
+			}
+		}
 		for _, m := range link.FindAllStringSubmatch(string(text), -1) {
 			target, err := os.ReadFile(filepath.Join(filepath.Dir(page), m[1]))
 			anchors := strings.NewReplacer(" ", "-", ".", "").Replace(strings.ToLower(string(target)))
