@@ -261,7 +261,7 @@ func (m *Monitor) deliver(ctx context.Context, cancel func(), hints chan<- []Hin
 }
 
 // Flush returns a channel that is closed once Run's reader has received the hints for all
-// earlier changes. That needs fsnotify on Linux and Config.Mark; ok tells whether the flush
+// earlier changes. That needs fsnotify on Linux and Config.FlushDir; ok tells whether the flush
 // was started. If events are lost the channel may never close, so wait with a timeout.
 func (m *Monitor) Flush() (flushed <-chan struct{}, ok bool) {
 	b, can := m.backend.(*recursive)

@@ -130,9 +130,9 @@ func surplus(kept []disk.Conflict, ran, age time.Duration, size int64) (old []di
 	}
 	for _, k := range kept {
 		age := staysFor(k, age)
-		late := crowd[k.ID] || age > 0 && k.Note.Ran > 0 && ran-k.Note.Ran > age
-		much := size > 0 && sum > size && !young(k)
-		if !late && !much {
+		expired := crowd[k.ID] || age > 0 && k.Note.Ran > 0 && ran-k.Note.Ran > age
+		overSize := size > 0 && sum > size && !young(k)
+		if !expired && !overSize {
 			continue
 		}
 		if old = append(old, k); !young(k) {

@@ -54,12 +54,12 @@ type brake struct {
 	braked   map[signature.Path]bool // requeued when the brake lets go
 	freed    bool                    // a braked deletion has turned out to be a rename
 
-	entries int // on this disk
-	tally   map[contentKey]tally
-	excess  int // pending deletions that are no renames
-	grown   bool
-	calm    time.Time // when excess last grew
-	flood   time.Time // when the loss came near the limit
+	entries        int // on this disk
+	tally          map[contentKey]tally
+	excess         int // pending deletions that are no renames
+	grown          bool
+	lastGrew       time.Time // when excess last grew
+	nearLimitSince time.Time // when the loss came near the limit
 
 	// level falls with each applied deletion and rises with each applied creation. high has its
 	// maximum in each slot of the window, the latest first.
@@ -75,11 +75,11 @@ type brake struct {
 	// deleted has the names that peers deleted in this brakeMemory and the last, or since shortly
 	// before the brake was pulled: an operator may want them back. A name that may have been
 	// renamed has the time of that.
-	deleted [2]map[signature.Path]time.Time
-	forgot  bool      // pulled before the restart, so deleted is incomplete
-	most    int       // the greatest loss since the brake was pulled
-	left    int       // the loss now
-	less    time.Time // when it last shrank
+	deleted     [2]map[signature.Path]time.Time
+	forgot      bool      // pulled before the restart, so deleted is incomplete
+	peakLoss    int       // the greatest loss since the brake was pulled
+	currentLoss int       // the loss now
+	lastShrank  time.Time // when it last shrank
 
 	// came has the names that arrived in this brakeMemory and the last, and still exist. spent
 	// counts those that have explained a deletion as a rename.
@@ -111,7 +111,7 @@ func newBrake(c *Core, s BrakeState) *brake {
 
 func (b *brake) pulled() bool { return !b.state.Since.IsZero() }
 
-// holds reports whether a pending deletion must wait.
+// stops reports whether a pending deletion must wait.
 func (b *brake) stops(d *pendingPath) bool {
 	return b.stopping && d != nil && d.doomed && b.tally[d.key].excess() > 0
 }
@@ -126,9 +126,9 @@ func (b *brake) park(p signature.Path) {
 func (b *brake) plan(now time.Time, fx *Effects, wake *wakeup) {
 	b.roll(now)
 	if b.grown {
-		b.calm, b.grown = now, false
+		b.lastGrew, b.grown = now, false
 	}
-	loss, entries := b.drop()+b.excess, b.entries+b.drop()
+	loss, entries := b.recentLoss()+b.excess, b.entries+b.recentLoss()
 	wasStopping := b.stopping
 	b.pullOrRelease(now, loss, entries, fx, wake)
 	b.stopping = b.waitsForMore(now, loss, entries, wake) || b.pulled()
@@ -152,8 +152,8 @@ func (b *brake) pullOrRelease(now time.Time, loss, entries int, fx *Effects, wak
 			"let go: most of what was deleted elsewhere is back; %d deletions are followed", b.excess)})
 		b.release(fx)
 	case !b.pulled() && b.excess > 0 && b.rule.broken(loss, entries):
-		b.state.Since, b.state.Pulled = now, Pulled{Entries: entries, Gone: b.drop()}
-		b.most, b.left, b.forgot = 0, 0, false
+		b.state.Since, b.state.Pulled = now, Pulled{Entries: entries, Gone: b.recentLoss()}
+		b.peakLoss, b.currentLoss, b.forgot = 0, 0, false
 		fx.Save, b.headsDue = true, true
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeBrake, Text: fmt.Sprintf(
 			"pulled: deletions made elsewhere would take %d of %d paths; %d of them are held back", loss, entries, b.excess)})
@@ -163,17 +163,17 @@ func (b *brake) pullOrRelease(now time.Time, loss, entries int, fx *Effects, wak
 // waitsForMore reports whether deletions near the limit wait to see if more arrive.
 func (b *brake) waitsForMore(now time.Time, loss, entries int, wake *wakeup) bool {
 	if b.pulled() || b.excess == 0 || !b.rule.near(loss, entries) {
-		b.flood = time.Time{}
+		b.nearLimitSince = time.Time{}
 		return false
 	}
-	if b.flood.IsZero() {
-		b.flood = now
+	if b.nearLimitSince.IsZero() {
+		b.nearLimitSince = now
 	}
-	due := b.calm.Add(brakeCalm)
-	if last := b.flood.Add(brakeRest); last.Before(due) {
+	due := b.lastGrew.Add(brakeCalm)
+	if last := b.nearLimitSince.Add(brakeRest); last.Before(due) {
 		due = last
 	}
-	if due.After(now) && !b.flood.After(now) {
+	if due.After(now) && !b.nearLimitSince.After(now) {
 		wake.by(due)
 		return true
 	}
@@ -186,14 +186,14 @@ func (b *brake) waitsForMore(now time.Time, loss, entries int, wake *wakeup) boo
 func (b *brake) cameBack(now time.Time, wake *wakeup) bool {
 	was := b.state.Pulled
 	left := was.Gone + b.excess
-	if left < b.left {
-		b.less = now
+	if left < b.currentLoss {
+		b.lastShrank = now
 	}
-	b.left, b.most = left, max(b.most, left)
-	if left == b.most || was.Entries == 0 || b.rule.broken(left, was.Entries) {
+	b.currentLoss, b.peakLoss = left, max(b.peakLoss, left)
+	if left == b.peakLoss || was.Entries == 0 || b.rule.broken(left, was.Entries) {
 		return false
 	}
-	if due := b.less.Add(brakeCalm); due.After(now) && !b.less.After(now) {
+	if due := b.lastShrank.Add(brakeCalm); due.After(now) && !b.lastShrank.After(now) {
 		wake.by(due)
 		return false
 	}

@@ -197,5 +197,5 @@ func (b *brake) roll(now time.Time) {
 	}
 }
 
-// drop is how many entries the tree has lost within the window.
-func (b *brake) drop() int { return slices.Max(b.high[:]) - b.level }
+// recentLoss is how many entries the tree has lost within the window.
+func (b *brake) recentLoss() int { return slices.Max(b.high[:]) - b.level }

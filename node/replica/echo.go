@@ -28,7 +28,7 @@ type echoFilter struct {
 
 	// Of the running apply:
 	inPlace     map[inode]bool                            // inodes whose metadata it sets
-	sideEffects map[signature.Path]signature.JournalEntry // the names of those that have several
+	sideEffects map[signature.Path]signature.JournalEntry // journal entries for the hard links of those inodes
 
 	// Of applies whose result is unknown:
 	journal     map[signature.Path]signature.JournalEntry
@@ -186,22 +186,23 @@ func (ec *echoFilter) matchTarget(r *signature.Record, found signature.Inspectio
 // announced. It clears the entry unless the conflict store must be asked first.
 func (ec *echoFilter) matchJournal(r *signature.Record, e signature.JournalEntry, found signature.Inspection, fx *Effects) bool {
 	done := matches(*r, found, e.Target)
-	at := found.Sig
-	at.MTime = e.Target.MTime // a folder's mtime is set last, and applies in it change it
-	interrupted := !done && ec.interrupted[r.Path] && found.Sig.Type == signature.Folder && (at == e.Target || betweenMetadata(at, r.OnDisk, e.Target))
-	if done || interrupted {
+	butForTime := found.Sig
+	butForTime.MTime = e.Target.MTime // a folder's mtime is set last, and applies in it change it
+	unfinishedFolder := !done && ec.interrupted[r.Path] && found.Sig.Type == signature.Folder && (butForTime == e.Target || betweenMetadata(butForTime, r.OnDisk, e.Target))
+	if done || unfinishedFolder {
+		// Our apply would have kept what it displaced. If that was not kept, a user made this state.
 		switch ec.wasKept(*r, e, fx) {
 		case unknown:
 			return true // the answer causes another inspection
 		case no:
-			done, interrupted = false, false
+			done, unfinishedFolder = false, false
 		}
 	}
 	ec.clearEntry(r.Path, fx)
 	switch {
 	case done:
 		r.Applied = ec.asApplied(*r, target{e.Version, e.Form, e.Target}, found)
-	case interrupted:
+	case unfinishedFolder:
 		r.Applied = signature.Applied{Form: signature.Plain} // no version, so it is applied again
 	case found.Sig != e.Target && betweenMetadata(found.Sig, r.OnDisk, e.Target):
 		// Interrupted between two attributes: not done, but no local change either.

@@ -51,7 +51,7 @@ type fetch struct {
 // NotReceived is Stuck.Why for a content that this disk refuses.
 const NotReceived = "cannot be received"
 
-// planFetch asks peers for contents that this disk has nowhere.
+// plan asks peers for contents that this disk has nowhere.
 func (fe *fetcher) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if fe.inspector.inFirstScan(now, wake) {
 		return

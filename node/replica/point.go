@@ -125,7 +125,7 @@ func (pt *pointSet) load(all []PointRecord) {
 	}
 }
 
-// pointUnit finds or makes the state of a unit. It is nil for a name that is no unit here, and
+// ensure finds or makes the state of a unit. It is nil for a name that is no unit here, and
 // where too many are remembered. One that has stopped gives way to one that is running.
 func (pt *pointSet) ensure(name string, running bool) *pointUnit {
 	u := pt.all[name]
@@ -145,7 +145,7 @@ func (pt *pointSet) ensure(name string, running bool) *pointUnit {
 	return u
 }
 
-// pointUnitOf returns the state of the unit that p lies in, if there is one.
+// at returns the state of the unit that p lies in, if there is one.
 func (pt *pointSet) at(p signature.Path) *pointUnit {
 	if len(pt.all) == 0 {
 		return nil

@@ -50,7 +50,7 @@ func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
 		case !pt.inUnit(p, ev.Unit):
 		case ev.OK:
 			u.Staged = append(u.Staged, PointContent{s.Staged, s.hash})
-		default: // a later sync would succeed without having written it
+		default: // the sync failed and a retry could falsely succeed, so fetch it again
 			pt.fetcher.dropStaged(p)
 		}
 	}
@@ -131,6 +131,6 @@ func (pt *pointSet) endApply(now time.Time, u *pointUnit, fx *Effects, wake *wak
 	case at.all: // the disk still has the previous point
 		u.passed = true
 	default:
-		pt.unguard(u, "a point was applied only in part", fx)
+		pt.stopWaitingForPoints(u, "a point was applied only in part", fx)
 	}
 }

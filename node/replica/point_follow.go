@@ -130,7 +130,7 @@ func (pt *pointSet) indexAtPoint(u *pointUnit) bool {
 	return !u.passed && pt.known.CoversAll(u.Run.Point)
 }
 
-// planFollowing lets each copy go on to the next point, or stop waiting for one.
+// plan lets each copy go on to the next point, or stop waiting for one.
 func (pt *pointSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 	for _, u := range pt.followed() {
 		name := u.Run.Unit
@@ -158,7 +158,7 @@ func (pt *pointSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 		if due := u.waiting.Add(max(PointsOverdue, 2*u.Run.Interval)); due.After(now) {
 			wake.by(due)
 		} else {
-			pt.unguard(u, "no point has been complete here for too long", fx)
+			pt.stopWaitingForPoints(u, "no point has been complete here for too long", fx)
 		}
 	}
 }
@@ -199,8 +199,8 @@ func (pt *pointSet) unfollow(u *pointUnit, fx *Effects) {
 	pt.save(fx)
 }
 
-// unguard lets changes be applied one by one until the copy has caught up with a point.
-func (pt *pointSet) unguard(u *pointUnit, why string, fx *Effects) {
+// stopWaitingForPoints lets changes be applied one by one until the copy has caught up with a point.
+func (pt *pointSet) stopWaitingForPoints(u *pointUnit, why string, fx *Effects) {
 	u.OnDisk = PointID{}
 	pt.pending.requeueUnblocked()
 	pt.save(fx)

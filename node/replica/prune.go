@@ -41,7 +41,7 @@ type prunePass struct {
 	running bool
 	whole   bool                    // this pass visits all tombstones
 	at      signature.Path          // how far a whole pass has got
-	from    signature.VersionVector // how far another has got, from the previous front
+	from    signature.VersionVector // progress of an incremental pass; starts at the last pass's front
 	front   signature.VersionVector // what all members had applied when it began
 	later   map[signature.Path]bool
 	visited int

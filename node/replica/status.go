@@ -18,7 +18,7 @@ const (
 	InSync        PathStatus = iota // the winning version is on the disk, as of the last inspection
 	InFlight                        // on its way, or about to be inspected
 	Ignored                         // by the rules of this node
-	LocalOnly                       // changed here, and kept: receive-only, or in a unit that another holds, or may
+	LocalOnly                       // changed here, and kept: receive-only, or in a unit whose lease another node holds or may hold
 	XattrsDropped                   // applied, but the disk dropped some attributes
 	Undecided                       // siblings wait for a verdict
 	Deferred                        // braked, or its unit is blocked

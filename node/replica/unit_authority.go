@@ -60,7 +60,7 @@ func (us *unitSet) authority(p signature.Path) (unit string, is Authority) {
 	return unit, us.leases[unit].authority
 }
 
-// doubt asks whether versions may be made in a unit; Authorities answers.
+// askAuthority asks whether versions may be made in a unit; Authorities answers.
 func (us *unitSet) askAuthority(unit string, fx *Effects) {
 	if l := us.leases[unit]; !l.asked {
 		l.asked = true

@@ -164,7 +164,7 @@ func (dk *Disk) commitWatermark(w index.Watermark, err error) {
 	}
 	if err != nil {
 		if !dk.watermark.failed {
-			dk.tree.Log.Warn("the tree does not say how far its index has got: should one of them be put back to an earlier state, that may not be noticed", "err", err)
+			dk.tree.Log.Warn("the watermark cannot be saved: should one of them be put back to an earlier state, that may not be noticed", "err", err)
 		}
 		dk.watermark.failed = true
 		return

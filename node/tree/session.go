@@ -131,7 +131,7 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 	case message.TypeAck:
 		a, err := message.DecodeAck(in.payload)
 		if err == nil && a.Changeset > s.lastSent {
-			err = fmt.Errorf("%w: ack of cut %d, of %d sent", shell.ErrProtocol, a.Changeset, s.lastSent)
+			err = fmt.Errorf("%w: ack of changeset %d, of %d sent", shell.ErrProtocol, a.Changeset, s.lastSent)
 		}
 		if err != nil || a.Changeset != s.sending || s.sending == 0 {
 			return nil, err // a late ack of an abandoned changeset is ignored

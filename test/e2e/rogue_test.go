@@ -444,7 +444,7 @@ func TestRogueFrames_I7(t *testing.T) {
 			r.send(message.TypeChangeset, r.page(1, 0, false, knows(r.dot(1)), listing(escape, folder(r.dot(1), 1))))
 		}},
 		{"empty-page", "before the last page", func(r *rogue) { r.send(message.TypeChangeset, r.page(1, 0, false, nil)) }},
-		{"ack", "ack of cut", func(r *rogue) { r.send(message.TypeAck, message.Ack{Tree: "data", Changeset: 1 << 40}.Encode()) }},
+		{"ack", "ack of changeset", func(r *rogue) { r.send(message.TypeAck, message.Ack{Tree: "data", Changeset: 1 << 40}.Encode()) }},
 		{"frame-type", "frame type 99", func(r *rogue) { r.send(99, message.Ack{Tree: "data", Changeset: 1}.Encode()) }},
 		{"own-frame-type", "malformed", func(r *rogue) { r.send(0xf9, nil) }},
 		{"checksum", "checksum", func(r *rogue) {

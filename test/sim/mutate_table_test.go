@@ -39,7 +39,7 @@ var coreMutations = []mutation{
 	{"an interrupted apply need not have kept a version that arrived later", `e.KeepsNothing`, `$0 && !OFF`},
 	{"a user's change after an interrupted apply wins over it", `mayFollowApply(*r, e, found)`, `$0 && !OFF`},
 	{"a folder time that an interrupted apply changed is no local change", `ec.interrupted[r.Path] {`, `ec.interrupted[r.Path] && !OFF {`},
-	{"a folder time that an interrupted apply changed is no local change", `interrupted := !done`, `$0 && !OFF`},
+	{"a folder time that an interrupted apply changed is no local change", `unfinishedFolder := !done`, `$0 && !OFF`},
 	{"what was pending before a restart is pending after it", "c.pending.review(p)\n\t}\n}", "if !OFF { c.pending.review(p) }\n\t}\n}"},
 	{"a path waits until its folder is on the disk", `ok && !b.folder(parent)`, `ok && !OFF && !b.folder(parent)`},
 	{"a folder's removal waits until it is empty", `full = r.OnDisk.Exists()`, `full = !OFF && r.OnDisk.Exists()`},

@@ -474,7 +474,7 @@ func (n *simNode) inspectStep(rng *rand.Rand) {
 	n.inbox = append(n.inbox, ev)
 }
 
-// scanStep reads a folder, or hands on what was read; a folder is handed on after
+// scanOne reads a folder, or hands on what was read; a folder is handed on after
 // those in it.
 func (n *simNode) scanOne() {
 	at := n.scan[len(n.scan)-1]
