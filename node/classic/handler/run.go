@@ -53,7 +53,7 @@ func (r Runner) Run(ctx context.Context, c Command) (code int, err error) {
 			c = plain
 			continue
 		}
-		if err == nil || !f.ours || ctx.Err() != nil {
+		if err == nil || !f.ours || code == CodeTimeout && ctx.Err() != nil {
 			return code, err
 		}
 		// The signal that ended a handler in our group may be on its way to us, too.
