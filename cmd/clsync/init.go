@@ -115,8 +115,8 @@ func (in *initOptions) text(ctx context.Context, file string) (string, *config.C
 	}
 	c, err := config.Parse(file, config.Template(set, trees...))
 	if err != nil {
-		if in.from != "" {
-			err = fmt.Errorf("%w\nvoters and the trees' rules are those of %s: to change them, edit its clsync.toml and invite again", err, in.invitation.From)
+		if in.from != "" && strings.Contains(err.Error(), "voters") {
+			err = fmt.Errorf("%w\nthe voters are those of %s: add this node to them on all nodes, and invite again", err, in.invitation.From)
 		}
 		return "", nil, fmt.Errorf("the file would be wrong:\n%w", err)
 	}

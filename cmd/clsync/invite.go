@@ -2,8 +2,10 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"net"
 	"net/netip"
@@ -29,6 +31,9 @@ func inviteCommand(a *app) *cobra.Command {
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := config.Load(a.file())
+			if errors.Is(err, fs.ErrNotExist) {
+				err = fmt.Errorf("%w; only a node can invite. To make this machine the first: clsync init --new-cluster", err)
+			}
 			if err != nil {
 				return exitError{exitConfig, err.Error()}
 			}

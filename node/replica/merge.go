@@ -17,7 +17,7 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 		fx.Notices = append(fx.Notices, *alarm)
 		return
 	}
-	c.firstMerge.met(now)
+	c.firstMerge.met(now, c.cfg.Self, ev.Changeset.Known)
 	c.points.mergeRuns(now, ev.Changeset.Runs, fx)
 	pruned := c.pruner.pruned.Clone()
 	c.pruner.mergePruned(ev.Changeset.Pruned)

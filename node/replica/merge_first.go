@@ -26,9 +26,18 @@ type firstMerge struct {
 // FirstMerge returns the numbers so far.
 func (c *Core) FirstMerge() FirstMerge { return c.firstMerge.FirstMerge }
 
-// met notes that a peer has sent its changes.
-func (f *firstMerge) met(now time.Time) {
-	if f.counting && f.Met.IsZero() {
+// met notes that a peer has sent its changes. Only the node that was started later goes on counting:
+// it makes no versions of its equal files, so the earlier one would take them for absent.
+func (f *firstMerge) met(now time.Time, self signature.Actor, theirs signature.VersionVector) {
+	if !f.counting || !f.Met.IsZero() {
+		return
+	}
+	ours, _ := self.Began()
+	f.counting = slices.ContainsFunc(theirs.Actors(), func(a signature.Actor) bool {
+		began, known := a.Began()
+		return a.Node != self.Node && (!known || began <= ours)
+	})
+	if f.counting {
 		f.Met, f.last = now, now
 	}
 }

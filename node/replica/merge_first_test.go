@@ -28,3 +28,14 @@ func TestFirstMergeIsCountedInEitherOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstMergeIsCountedByTheNewcomer(t *testing.T) {
+	first := signature.Actor{Node: signature.NodeID{1}, Incarnation: signature.NewIncarnation(epoch, 0)}
+	newcomer := signature.Actor{Node: signature.NodeID{2}, Incarnation: signature.NewIncarnation(epoch.Add(time.Minute), 0)}
+	for _, self := range []signature.Actor{first, newcomer} {
+		f := firstMerge{counting: true}
+		if f.met(epoch, self, signature.VersionVector{first: 1, newcomer: 1}); f.Met.IsZero() != (self == first) {
+			t.Errorf("%v: %+v", self, f)
+		}
+	}
+}
