@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // big is large enough for a lane of its own, with a delta.
@@ -77,16 +79,11 @@ func (w *world) conflict() {
 	defer w.a.Cont()
 	defer w.b.Cont()
 	// The later one is shown, so that b has to put its own away.
-	now := time.Now()
-	for i, h := range []*hand{w.hands[1], w.hands[0]} {
+	for _, h := range []*hand{w.hands[1], w.hands[0]} {
+		time.Sleep(signature.Tick) // a stamp is never later than the ctime, and within a tick both get the same
 		b := h.content(500)
 		if err := os.WriteFile(h.abs(p), b, 0o644); err != nil {
 			return // the power is gone
-		}
-		// The kernel's own times may be the same for both.
-		at := now.Add(time.Duration(i) * time.Second)
-		if err := os.Chtimes(h.abs(p), at, at); err != nil {
-			return
 		}
 		if err := syncPath(h.abs(p)); err != nil {
 			return
