@@ -2,6 +2,7 @@ package bench
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -28,23 +29,7 @@ var onXFS = place{"xfs", func(b *testing.B) string {
 	return dir
 }}
 
-// BenchmarkBigFile: a big file that comes in whole, then a change in its middle,
-// then its new name.
-func BenchmarkBigFile(b *testing.B) {
-	for _, at := range []place{onTmpfs, onDisk, onXFS} {
-		b.Run(at.name, func(b *testing.B) {
-			var table report
-			for range b.N {
-				on := at.make(b)
-				for _, contender := range contenders(options{gossip: "fast = true", tree: "big_delay = \"0s\"\n"}) {
-					bigFile(b, contender(b, on), &table)
-				}
-			}
-			table.print("one big file, " + at.name)
-		})
-	}
-}
-
+// bigFile brings a big file in whole, changes its middle, appends to it, and renames it.
 func bigFile(b *testing.B, p pair, table *report) {
 	s := sized()
 	x, y := p.trees()
@@ -60,7 +45,7 @@ func bigFile(b *testing.B, p pair, table *report) {
 	cross := crossed(p)
 	begin := time.Now()
 	must(b, os.Rename(made, filepath.Join(x, "big")))
-	table.add("new", "s", p.name(), seconds(arrived(b, p, begin, "big")))
+	table.add("big file new", "s", p.name(), seconds(arrived(b, p, begin, "big")))
 	p.rest()
 	cross.note(table, "new: bytes on the wire")
 
@@ -77,16 +62,20 @@ func bigFile(b *testing.B, p pair, table *report) {
 	table.add("changed in its middle", "s", p.name(), seconds(arrived(b, p, begin, "big")))
 	p.rest()
 	cross.note(table, "changed: bytes on the wire")
-	equal(b, p)
+
+	begin = time.Now()
+	g, err = os.OpenFile(filepath.Join(x, "big"), os.O_WRONLY|os.O_APPEND, 0)
+	must(b, err)
+	_, err = g.Write(change)
+	must(b, errors.Join(err, g.Close()))
+	table.add("appended to", "s", p.name(), seconds(arrived(b, p, begin, "big")))
+	p.rest()
 
 	begin = time.Now()
 	must(b, os.Rename(filepath.Join(x, "big"), filepath.Join(x, "great")))
 	until(b, begin, "new name", func() bool { return gone(filepath.Join(y, "big")) })
-	table.add("renamed", "s", p.name(), seconds(arrived(b, p, begin, "great")))
+	table.add("big file renamed", "s", p.name(), seconds(arrived(b, p, begin, "great")))
 	equal(b, p)
-	p.close()
-	must(b, os.RemoveAll(x))
-	must(b, os.RemoveAll(y))
 }
 
 // arrived waits until a file has size and time as on the first side.
@@ -97,7 +86,7 @@ func arrived(b *testing.B, p pair, begin time.Time, name string) time.Duration {
 	must(b, err)
 	return until(b, begin, p.name()+" "+name, func() bool {
 		got, err := os.Lstat(filepath.Join(y, name))
-		return err == nil && got.Size() == want.Size() && got.ModTime().Equal(want.ModTime())
+		return err == nil && got.Size() == want.Size() && got.ModTime().Unix() == want.ModTime().Unix()
 	})
 }
 

@@ -40,7 +40,7 @@ func oldProgram(b *testing.B) string {
 func BenchmarkClassic(b *testing.B) {
 	for _, at := range []place{onTmpfs, onDisk} {
 		b.Run(at.name, func(b *testing.B) {
-			table := report{floors: []string{old}}
+			table := report{others: []string{old}}
 			for range b.N {
 				programs := []classicProgram{{"clsync", program(b)}}
 				if path := oldProgram(b); path != "" {
@@ -150,7 +150,7 @@ func classic(b *testing.B, who, path, on string, table *report) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = patience
+	cmd.WaitDelay = patience(b)
 	must(b, cmd.Start())
 	begin := time.Now()
 	// It watches once a change arrives.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -18,16 +19,16 @@ import (
 
 // options are how daemons are set up, where it is not the plain way.
 type options struct {
-	tree   string // lines for the tree's configuration
-	gossip string // and for gossip
+	tree  string // lines for the tree's configuration
+	nodes int    // at least 2
 }
 
-// daemons are two of ours.
+// daemons are ours. The first two make the pair.
 type daemons struct {
 	layout
 	b      *testing.B
 	wire   *wire
-	nodes  [2]*daemon
+	nodes  []*daemon
 	closed bool
 }
 
@@ -35,6 +36,7 @@ type daemon struct {
 	dir    string
 	client *control.Client
 	cmd    *exec.Cmd
+	pid    atomic.Int64
 	done   chan struct{} // closed when it has ended
 }
 
@@ -84,18 +86,20 @@ func prepareDaemons(b *testing.B, on string, o options) *daemons {
 	d := &daemons{layout: newLayout(b, on), b: b, wire: newWire(b)}
 	key, err := exec.Command(program(b), "keygen").Output()
 	must(b, err)
-	ports := freePorts(b, 4)
-	for i, name := range []string{"a", "b"} {
+	d.nodes = make([]*daemon, max(2, o.nodes))
+	ports := freePorts(b, 2*len(d.nodes))
+	for i := range d.nodes {
+		name := string(rune('a' + i))
 		dir := filepath.Join(d.dir, name)
 		n := &daemon{dir: dir, client: control.NewClient(filepath.Join(dir, "run", "control.sock"))}
 		d.nodes[i] = n
-		for _, sub := range []string{"state", "run"} {
+		for _, sub := range []string{"state", "run", "tree"} {
 			must(b, os.MkdirAll(filepath.Join(dir, sub), 0o700))
 		}
 		must(b, os.WriteFile(filepath.Join(dir, "cluster.key"), key, 0o600))
 		config := fmt.Sprintf("name = %q\ncluster = \"bench\"\nkey_file = %q\nstate_dir = %q\nrun_dir = %q\nlisten = \"127.0.0.1:%d\"\n",
 			name, dir+"/cluster.key", dir+"/state", dir+"/run", ports[2*i])
-		config += fmt.Sprintf("[gossip]\nlisten = \"127.0.0.1:%d\"\nseeds = [\"127.0.0.1:%d\"]\n%s\n[multicast]\nenabled = false\n", ports[2*i+1], ports[3-2*i], o.gossip)
+		config += fmt.Sprintf("[gossip]\nlisten = \"127.0.0.1:%d\"\nseeds = [\"127.0.0.1:%d\"]\n[multicast]\nenabled = false\n", ports[2*i+1], ports[3-2*min(i, 1)])
 		config += fmt.Sprintf("[[tree]]\nname = \"data\"\npath = %q\n%s", dir+"/tree", o.tree)
 		must(b, os.WriteFile(dir+"/clsync.toml", []byte(config), 0o600))
 	}
@@ -118,21 +122,26 @@ func freePorts(b *testing.B, n int) (ports []int) {
 func (d *daemons) start() {
 	d.b.Helper()
 	for _, n := range d.nodes {
-		log, err := os.OpenFile(filepath.Join(n.dir, "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-		must(d.b, err)
-		n.cmd = exec.Command(program(d.b), "node", "--config", filepath.Join(n.dir, "clsync.toml"))
-		n.cmd.Stdout, n.cmd.Stderr = log, log
-		n.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-		err = d.wire.do(n.cmd.Start)
-		log.Close()
-		must(d.b, err)
-		n.done = make(chan struct{})
-		go func(cmd *exec.Cmd, done chan struct{}) { // stop waits for it
-			_ = cmd.Wait() // it was told to end; one that ends by itself shows in status
-			close(done)
-		}(n.cmd, n.done)
+		d.launch(n)
 	}
 	d.rest()
+}
+
+func (d *daemons) launch(n *daemon) {
+	log, err := os.OpenFile(filepath.Join(n.dir, "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	must(d.b, err)
+	n.cmd = exec.Command(program(d.b), "node", "--config", filepath.Join(n.dir, "clsync.toml"))
+	n.cmd.Stdout, n.cmd.Stderr = log, log
+	n.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	err = d.wire.do(n.cmd.Start)
+	log.Close()
+	must(d.b, err)
+	n.pid.Store(int64(n.cmd.Process.Pid))
+	n.done = make(chan struct{})
+	go func(cmd *exec.Cmd, done chan struct{}) { // stop waits for it
+		_ = cmd.Wait() // it was told to end; one that ends by itself shows in status
+		close(done)
+	}(n.cmd, n.done)
 }
 
 // stop ends both and returns when they are gone.
@@ -174,6 +183,8 @@ func (d *daemons) close() {
 func (d *daemons) name() string { return "clsync" }
 func (d *daemons) exact() bool  { return true }
 
+func (d *daemons) carryBack(string) bool { return true }
+
 func (n *daemon) status() (control.Status, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -184,7 +195,7 @@ func (n *daemon) status() (control.Status, error) {
 func (d *daemons) rest() {
 	d.b.Helper()
 	var why string
-	for begin := time.Now(); time.Since(begin) < patience; time.Sleep(10 * time.Millisecond) {
+	for begin := time.Now(); time.Since(begin) < patience(d.b); time.Sleep(10 * time.Millisecond) {
 		if why = d.busy(); why == "" {
 			return
 		}
@@ -202,9 +213,9 @@ func (d *daemons) busy() string {
 		switch {
 		case t.State != control.Running:
 			return fmt.Sprintf("%d is %s (%s)", i, t.State, t.Reason)
-		case len(s.Peers) == 0 || !s.Peers[0].Connected:
+		case len(t.Peers) < len(d.nodes)-1 || !s.Peers[0].Connected:
 			return fmt.Sprintf("%d is not connected", i)
-		case t.Pending > 0 || t.Busy > 0 || t.Queue > 0 || len(t.Peers) == 0 || t.Peers[0].Records > 0:
+		case t.Pending > 0 || t.Busy > 0 || t.Queue > 0 || t.Peers[0].Records > 0:
 			return fmt.Sprintf("%d: pending %d, busy %d, queue %d, peers %+v", i, t.Pending, t.Busy, t.Queue, t.Peers)
 		}
 	}

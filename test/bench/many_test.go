@@ -1,80 +1,51 @@
 package bench
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/clsync/clsync/test/cluster"
 )
 
-// BenchmarkManyFiles: a batch of small files written at once, and then the folder
-// that they are in renamed.
-func BenchmarkManyFiles(b *testing.B) {
-	for _, at := range []place{onTmpfs, onDisk} {
-		b.Run(at.name, func(b *testing.B) {
-			var table report
-			for range b.N {
-				on := at.make(b)
-				for _, contender := range contenders(options{gossip: "fast = true"}) {
-					manyFiles(b, contender(b, on), &table)
-				}
-				bareRun(b, on, &table)
-			}
-			table.target("files, to one rsync of all", "at most 1.5x")
-			table.target("rename: content bytes sent", "0")
-			table.print("many files of 1 KiB at once, then their folder renamed, " + at.name)
-		})
-	}
-}
-
+// manyFiles writes small files at once, renames their folder, and deletes a quarter of them.
 func manyFiles(b *testing.B, p pair, table *report) {
-	s := sized()
 	x, y := p.trees()
-	must(b, os.Mkdir(filepath.Join(x, "many"), 0o755))
-	until(b, time.Now(), "folder", func() bool { return names(y) == 1 })
+	must(b, os.Mkdir(x+"/many", 0o755))
+	same(b, p, time.Now())
 	p.rest()
-
-	before := used(b, p)
-	begin := time.Now()
-	fill(b, filepath.Join(x, "many"), s.files)
-	took := same(b, p, begin)
-	table.add("files", "s", p.name(), seconds(took))
-	table.add("files, to one rsync of all", "s", p.name(), seconds(took))
-	p.rest()
-	if d, ok := p.(*daemons); ok {
-		table.add("files: CPU of both daemons", "s", p.name(), seconds(used(b, p)-before))
-		table.add("files: rsync runs", "", p.name(), float64(d.counters().RsyncRuns))
+	measure := func(what string, change func()) {
+		before, begin := used(b), time.Now()
+		change()
+		table.add(what, "s", p.name(), seconds(same(b, p, begin)))
+		p.rest()
+		table.add(what+": CPU", "s", p.name(), seconds(used(b)-before))
 	}
-
+	measure("many files", func() { fill(b, x+"/many", sized().files) })
 	sent := contentBytes(b, p)
-	begin = time.Now()
-	must(b, os.Rename(filepath.Join(x, "many"), filepath.Join(x, "moved")))
-	until(b, begin, "renamed folder", func() bool { return gone(filepath.Join(y, "many")) })
-	table.add("folder renamed", "s", p.name(), seconds(same(b, p, begin)))
-	p.rest()
-	if _, ok := p.(*daemons); ok {
-		rose := contentBytes(b, p) - sent
-		table.add("rename: content bytes sent", "B", p.name(), float64(rose))
-		if rose > 0 {
-			b.Errorf("a renamed folder made %d bytes of content travel", rose)
-		}
+	measure("their folder renamed", func() {
+		must(b, os.Rename(x+"/many", x+"/moved"))
+		until(b, time.Now(), "renamed folder", func() bool { return gone(y + "/many") })
+	})
+	if rose := contentBytes(b, p) - sent; rose > 0 {
+		b.Errorf("a renamed folder made %d bytes of content travel", rose)
 	}
-	p.close()
+	measure("a quarter of them deleted", func() {
+		for i := 0; i < sized().files; i += 4 {
+			must(b, os.Remove(fmt.Sprintf("%s/moved/d%d/f%d", x, i/100, i)))
+		}
+	})
 }
 
-// bareRun is the least that anything built on rsync can take: the files written,
-// then one run over all of them.
-func bareRun(b *testing.B, on string, table *report) {
-	dir := filepath.Join(on, "bare")
-	x, y := filepath.Join(dir, "a"), filepath.Join(dir, "b")
-	must(b, os.MkdirAll(x, 0o755))
+// rootFileSystem moves a minimal Debian into the tree, without the devices, which some rivals skip.
+func rootFileSystem(b *testing.B, p pair, table *report) {
+	x, _ := p.trees()
+	must(b, run(exec.Command("rsync", "-aHAX", "--no-D", cluster.Debian(b)+"/", p.beside()+"/root")))
 	begin := time.Now()
-	fill(b, x, sized().files)
-	wrote := time.Since(begin)
-	must(b, run(exec.Command("rsync", "-aHAX", x+"/", y+"/")))
-	table.add("files, to one rsync of all", "s", "rsync", seconds(time.Since(begin)))
-	table.add("writing them alone", "s", "rsync", seconds(wrote))
+	must(b, os.Rename(p.beside()+"/root", x+"/root"))
+	table.add("root file system", "s", p.name(), seconds(same(b, p, begin)))
 }
 
 // contentBytes is what the first node says it has sent.
@@ -84,14 +55,4 @@ func contentBytes(b *testing.B, p pair) int64 {
 		return d.counters().BytesSent
 	}
 	return 0
-}
-
-func used(b *testing.B, p pair) (sum time.Duration) {
-	b.Helper()
-	if d, ok := p.(*daemons); ok {
-		for _, n := range d.nodes {
-			sum += cpu(b, n.cmd.Process.Pid)
-		}
-	}
-	return sum
 }

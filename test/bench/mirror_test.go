@@ -7,10 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
-
-	"golang.org/x/sys/unix"
 )
 
 // A mirror is a floor: it watches the first tree and carries what changed to the
@@ -18,52 +19,62 @@ import (
 type mirror struct {
 	layout
 	kind  string
+	b     *testing.B
 	carry func(from, to string, paths []string) error
-	w     *watcher
-
-	err  error
-	done chan struct{}
+	back  atomic.Pointer[string] // the folder that goes the other way
+	busy  sync.RWMutex           // read-locked while a batch is carried
 }
 
-func newMirror(b *testing.B, on, kind string, carry func(from, to string, paths []string) error) *mirror {
-	b.Helper()
-	m := &mirror{layout: newLayout(b, on), kind: kind, carry: carry, done: make(chan struct{})}
-	from, to := m.trees()
-	var err error
-	m.w, err = newWatcher(from)
-	must(b, err)
-	go func() { // close waits for it
-		defer close(m.done)
+func newMirror(b *testing.B, l layout, kind string, carry func(from, to string, paths []string) error) *mirror {
+	m := &mirror{layout: l, kind: kind, b: b, carry: carry}
+	m.follow(m.trees())
+	return m
+}
+
+// follow carries changes until the benchmark ends.
+func (m *mirror) follow(from, to string) {
+	w, err := newWatcher(from)
+	must(m.b, err)
+	done := make(chan error, 1)
+	go func() {
 		for {
-			paths, err := m.w.drain()
-			if errors.Is(err, os.ErrClosed) {
-				return
+			paths, err := w.drain()
+			if back := m.back.Load(); back != nil {
+				paths = slices.DeleteFunc(paths, func(p string) bool { return strings.HasPrefix(p, *back) })
 			}
-			if err == nil {
+			if len(paths) > 0 {
+				m.busy.RLock()
 				err = m.carry(from, to, paths)
+				m.busy.RUnlock()
 			}
 			if err != nil {
-				m.err = err
+				done <- err
 				return
 			}
 		}
 	}()
-	b.Cleanup(func() {
-		m.close()
-		if m.err != nil {
-			b.Errorf("%s: %v", kind, m.err)
+	m.b.Cleanup(func() {
+		w.file.Close()
+		if err := <-done; !errors.Is(err, os.ErrClosed) && !isRival(m.b) {
+			m.b.Errorf("%s: %v", m.kind, err)
 		}
 	})
-	return m
 }
 
 func (m *mirror) name() string { return m.kind }
-func (m *mirror) rest()        {} // what is awaited is all there is
 func (m *mirror) exact() bool  { return false }
+func (m *mirror) close()       {}
 
-func (m *mirror) close() {
-	m.w.file.Close()
-	<-m.done
+func (m *mirror) rest() {
+	m.busy.Lock()
+	defer m.busy.Unlock()
+}
+
+func (m *mirror) carryBack(folder string) bool {
+	x, y := m.trees()
+	m.back.Store(&folder)
+	m.follow(filepath.Join(y, folder), filepath.Join(x, folder))
+	return true
 }
 
 // rsyncBatch is one bare rsync for all of them. Without -I it would miss the second
@@ -72,38 +83,6 @@ func rsyncBatch(from, to string, paths []string) error {
 	cmd := exec.Command("rsync", "-raHAXI", "-0", "--files-from=-", "--delete-missing-args", "--force", from+"/", to+"/")
 	cmd.Stdin = strings.NewReader(strings.Join(paths, "\x00") + "\x00")
 	return run(cmd, 24)
-}
-
-// copyBatch is one cp for all that is there, and one rm for all that is not.
-func copyBatch(from, to string, paths []string) error {
-	var there, gone bytes.Buffer
-	for _, p := range paths {
-		var st unix.Stat_t
-		if err := unix.Lstat(filepath.Join(from, p), &st); err == nil {
-			there.WriteString("./" + p + "\x00")
-		} else {
-			gone.WriteString("./" + p + "\x00")
-		}
-	}
-	if there.Len() > 0 {
-		cmd := exec.Command("cp", "-a", "--reflink=never", "--parents", "-t", to)
-		if there.Len() > 1<<16 {
-			cmd = exec.Command("xargs", "-0", "cp", "-a", "--reflink=never", "--parents", "-t", to)
-			cmd.Stdin = &there
-		} else {
-			cmd.Args = append(cmd.Args, strings.Split(strings.TrimSuffix(there.String(), "\x00"), "\x00")...)
-		}
-		cmd.Dir = from
-		if err := run(cmd, 1, 123); err != nil { // something may have gone meanwhile
-			return err
-		}
-	}
-	if gone.Len() > 0 {
-		cmd := exec.Command("xargs", "-0", "rm", "-rf")
-		cmd.Stdin, cmd.Dir = &gone, to
-		return run(cmd)
-	}
-	return nil
 }
 
 // run runs a program, of which some exit codes are no error.

@@ -17,6 +17,8 @@ type pair interface {
 	rest()
 	// exact tells whether folders' times are carried as well.
 	exact() bool
+	// carryBack has changes beneath a folder of the second tree carried to the first, if that can be done.
+	carryBack(folder string) bool
 	close()
 }
 
@@ -71,13 +73,4 @@ func scratch(b *testing.B, on string) string {
 		}
 	})
 	return dir
-}
-
-// contenders are the makers of all pairs, the floors first.
-func contenders(o options) []func(b *testing.B, on string) pair {
-	return []func(b *testing.B, on string) pair{
-		func(b *testing.B, on string) pair { return newMirror(b, on, "cp", copyBatch) },
-		func(b *testing.B, on string) pair { return newMirror(b, on, "rsync", rsyncBatch) },
-		func(b *testing.B, on string) pair { return newDaemons(b, on, o) },
-	}
 }

@@ -18,10 +18,12 @@ import (
 func until(b *testing.B, begin time.Time, what string, yes func() bool) time.Duration {
 	b.Helper()
 	for !yes() {
-		if time.Since(begin) > patience {
-			b.Fatalf("%s: not in %v", what, patience)
+		if time.Since(begin) > patience(b) {
+			giveUp(b, "%s: not in %v", what, patience(b))
 		}
-		time.Sleep(200 * time.Microsecond)
+		// time.Sleep would round up to a millisecond.
+		pause := unix.NsecToTimespec(int64(50*time.Microsecond + min(time.Since(begin)/100, 10*time.Millisecond)))
+		_ = unix.Nanosleep(&pause, nil) // a signal only makes it shorter
 	}
 	return time.Since(begin)
 }
@@ -101,15 +103,14 @@ func same(b *testing.B, p pair, begin time.Time) time.Duration {
 	must(b, err)
 	for {
 		took := time.Since(begin)
-		got, err := compare.Scan(y, compare.Facts)
-		must(b, err)
+		got, err := compare.Scan(y, compare.Facts) // fails if a name goes meanwhile
 		left := differences(p, want, got)
-		if len(left) == 0 {
+		if err == nil && len(left) == 0 {
 			equal(b, p)
 			return took
 		}
-		if took > patience {
-			b.Fatalf("%s: after %v %v differs, and %d more", p.name(), took, left[0], len(left)-1)
+		if took > patience(b) {
+			giveUp(b, "%s: after %v %v differs, and %d more", p.name(), took, left[0], len(left)-1)
 		}
 		time.Sleep(2 * time.Millisecond)
 	}
@@ -126,6 +127,9 @@ func differences(p pair, a, b compare.Tree) []compare.Difference {
 		if e := a[d.Path]; d.Kind == compare.MTime && e != nil && e.Type == unix.S_IFDIR {
 			continue
 		}
+		if _, other := p.(*rival); other && (a[d.Path] != nil && b[d.Path] != nil && d.Kind != compare.Size && d.Kind != compare.Content || d.Path == ".stfolder") {
+			continue // only names and contents are asked of them
+		}
 		if d.Kind != compare.Holes {
 			kept = append(kept, d)
 		}
@@ -137,12 +141,17 @@ func differences(p pair, a, b compare.Tree) []compare.Difference {
 func equal(b *testing.B, p pair) {
 	b.Helper()
 	x, y := p.trees()
+	equalTrees(b, p, x, y)
+}
+
+func equalTrees(b *testing.B, p pair, x, y string) {
+	b.Helper()
 	want, err := compare.Scan(x, compare.Contents)
 	must(b, err)
 	got, err := compare.Scan(y, compare.Contents)
 	must(b, err)
 	if left := differences(p, want, got); len(left) > 0 {
-		b.Fatalf("%s: %v differs in the end, and %d more", p.name(), left[0], len(left)-1)
+		giveUp(b, "%s: %v differs in the end, and %d more", p.name(), left[0], len(left)-1)
 	}
 }
 

@@ -18,13 +18,35 @@ import (
 func cpu(b *testing.B, pid int) time.Duration {
 	b.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	must(b, err)
+	if err != nil {
+		return 0 // it has ended, and counts for its parent
+	}
 	f := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
 	var sum time.Duration
 	for _, s := range f[11:15] {
 		n, err := strconv.ParseInt(s, 10, 64)
 		must(b, err)
 		sum += time.Duration(n) * 10 * time.Millisecond
+	}
+	return sum
+}
+
+// used is the processor time of all processes that the benchmarks have started.
+func used(b *testing.B) time.Duration {
+	var ended unix.Rusage
+	must(b, unix.Getrusage(unix.RUSAGE_CHILDREN, &ended))
+	sum := time.Duration(ended.Utime.Nano() + ended.Stime.Nano())
+	for parents := []int{os.Getpid()}; len(parents) > 0; parents = parents[1:] {
+		lists, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", parents[0]))
+		must(b, err)
+		for _, list := range lists {
+			text, _ := os.ReadFile(list) // a thread that has ended has none
+			for child := range strings.FieldsSeq(string(text)) {
+				pid, err := strconv.Atoi(child)
+				must(b, err)
+				sum, parents = sum+cpu(b, pid), append(parents, pid)
+			}
+		}
 	}
 	return sum
 }

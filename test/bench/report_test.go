@@ -10,9 +10,9 @@ import (
 )
 
 // A report is the table of one benchmark: a row for each thing measured, a column
-// for each that was measured, the floors' in the same run.
+// for each that was measured, all in the same run.
 type report struct {
-	floors []string // nil: rsync and cp
+	others []string
 	rows   []*row
 }
 
@@ -34,10 +34,16 @@ func (r *report) add(what, unit, who string, value float64) {
 	r.rows = append(r.rows, &row{what: what, unit: unit, of: map[string]float64{who: value}})
 }
 
+// ours adds a row that only the daemons have.
+func (r *report) ours(what, unit string, value float64, target string) {
+	r.add(what, unit, "clsync", value)
+	r.target(what, target)
+}
+
 // took notes times, as their middle and their tail.
 func (r *report) took(what, who string, all []time.Duration) {
 	slices.Sort(all)
-	for _, p := range []int{50, 95, 99} {
+	for _, p := range []int{50, 95} {
 		at := min(len(all)-1, len(all)*p/100)
 		r.add(fmt.Sprintf("%s p%d", what, p), "ms", who, ms(all[at]))
 	}
@@ -56,25 +62,18 @@ func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond)
 
 func seconds(d time.Duration) float64 { return d.Seconds() }
 
-// print writes the table: ours, its ratios to the floors, and the floors themselves.
+// print writes the table: our value, then each other's, with ours divided by it in brackets.
 func (r *report) print(title string) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s (%s)\n", title, machine())
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	floors := r.floors
-	if floors == nil {
-		floors = []string{"rsync", "cp"}
-	}
-	fmt.Fprintf(w, "what\tclsync\tto %s\t%s\tunit\ttarget\n", strings.Join(floors, "\tto "), strings.Join(floors, "\t"))
+	fmt.Fprintf(w, "what\tunit\ttarget\tclsync\t%s\n", strings.Join(r.others, "\t"))
 	for _, x := range r.rows {
-		fmt.Fprintf(w, "%s\t%s\t", x.what, x.value("clsync"))
-		for _, f := range floors {
-			fmt.Fprintf(w, "%s\t", x.ratio(f))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s", x.what, x.unit, x.target, x.value("clsync"))
+		for _, who := range r.others {
+			fmt.Fprintf(w, "\t%s%s", x.value(who), x.ratio(who))
 		}
-		for _, f := range floors {
-			fmt.Fprintf(w, "%s\t", x.value(f))
-		}
-		fmt.Fprintf(w, "%s\t%s\n", x.unit, x.target)
+		fmt.Fprintln(w)
 	}
 	w.Flush()
 	fmt.Fprintln(os.Stdout, b.String())
@@ -95,7 +94,7 @@ func (x *row) ratio(to string) string {
 	ours, ok := x.of["clsync"]
 	floor, is := x.of[to]
 	if !ok || !is || floor == 0 {
-		return "-"
+		return ""
 	}
-	return fmt.Sprintf("%.1fx", ours/floor)
+	return fmt.Sprintf(" (%.2gx)", ours/floor)
 }

@@ -11,36 +11,24 @@ import (
 	"time"
 )
 
-// BenchmarkSmallChange: from a system call on one side until its effect shows on
-// the other, after a pause in which everything has come to rest.
-func BenchmarkSmallChange(b *testing.B) {
-	for _, at := range []place{onTmpfs, onDisk} {
-		b.Run(at.name, func(b *testing.B) {
-			var table report
-			for range b.N {
-				on := at.make(b)
-				for _, contender := range contenders(options{gossip: "fast = true"}) {
-					smallChanges(b, contender(b, on), &table)
-				}
-			}
-			table.target("create p50", "under 80 ms")
-			table.print("one small change, " + at.name)
-		})
-	}
-}
-
+// smallChanges measures from a system call on one side until its effect shows on the other, after a
+// pause in which everything has come to rest.
 func smallChanges(b *testing.B, p pair, table *report) {
 	s := sized()
+	if isRival(b) { // most take a second for each
+		s.creates, s.others = 5, 3
+	}
 	x, y := p.trees()
 	for _, t := range []string{"sub", "sub/deep"} {
 		must(b, os.Mkdir(filepath.Join(x, t), 0o755))
 	}
-	until(b, time.Now(), "folders", func() bool { return names(y) == 2 })
+	until(b, time.Now(), "folders", func() bool { return !gone(y + "/sub/deep") })
 	p.rest()
 
 	random := rand.New(rand.NewPCG(1, 2)) // the same pauses for all
 	each := func(what string, n int, change func(i int) error, shows func(i int) bool) {
 		var took []time.Duration
+		before := used(b)
 		for i := range n {
 			time.Sleep(30*time.Millisecond + time.Duration(random.Int64N(int64(40*time.Millisecond))))
 			begin := time.Now()
@@ -49,6 +37,7 @@ func smallChanges(b *testing.B, p pair, table *report) {
 		}
 		table.took(what, p.name(), took)
 		p.rest()
+		table.add(what+": CPU", "ms", p.name(), ms(used(b)-before)/float64(n))
 	}
 	path := func(tree, kind string, i int) string {
 		return filepath.Join(tree, "sub", "deep", fmt.Sprintf("%s-%d", kind, i))
@@ -56,16 +45,10 @@ func smallChanges(b *testing.B, p pair, table *report) {
 	content := func(i int) string { return fmt.Sprintf("content %d of a small file\n", i) }
 	each("create", s.creates,
 		func(i int) error { return os.WriteFile(path(x, "f", i), []byte(content(i)), 0o644) },
-		func(i int) bool {
-			got, err := os.ReadFile(path(y, "f", i))
-			return err == nil && string(got) == content(i)
-		})
+		func(i int) bool { return has(path(y, "f", i), content(i)) })
 	each("overwrite", s.others,
-		func(i int) error { return os.WriteFile(path(x, "f", i%s.others), []byte(content(i+1000)), 0o644) },
-		func(i int) bool {
-			got, err := os.ReadFile(path(y, "f", i%s.others))
-			return err == nil && string(got) == content(i+1000)
-		})
+		func(i int) error { return os.WriteFile(path(x, "f", i), []byte(content(i+1000)), 0o644) },
+		func(i int) bool { return has(path(y, "f", i), content(i+1000)) })
 	each("chmod", s.others,
 		func(i int) error { return os.Chmod(path(x, "f", i), 0o600) },
 		func(i int) bool { st, err := os.Lstat(path(y, "f", i)); return err == nil && st.Mode().Perm() == 0o600 })
@@ -76,10 +59,37 @@ func smallChanges(b *testing.B, p pair, table *report) {
 		func(i int) error { return os.Remove(path(x, "g", i)) },
 		func(i int) bool { return gone(path(y, "g", i)) })
 	same(b, p, time.Now())
-	p.close()
 }
 
 func gone(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
+}
+
+func has(path, content string) bool {
+	got, err := os.ReadFile(path)
+	return err == nil && string(got) == content
+}
+
+// steadyChanges is a quiet web server on each side.
+func steadyChanges(b *testing.B, p pair, table *report) {
+	x, y := p.trees()
+	must(b, errors.Join(os.Mkdir(x+"/here", 0o755), os.Mkdir(x+"/there", 0o755)))
+	same(b, p, time.Now())
+	p.rest()
+	if !p.carryBack("there") {
+		return
+	}
+	before, n := used(b), 0
+	for begin := time.Now(); time.Since(begin) < sized().steady; n++ {
+		time.Sleep(time.Until(begin.Add(time.Duration(n) * 10 * time.Millisecond)))
+		dir := []string{x + "/here", y + "/there"}[n%2]
+		must(b, os.WriteFile(fmt.Sprintf("%s/f%d", dir, n%400), fmt.Appendf(nil, "%1000d", n), 0o644))
+	}
+	for i := max(0, n-400); i < n; i++ {
+		dir := []string{y + "/here", x + "/there"}[i%2]
+		until(b, time.Now(), "last changes", func() bool { return has(fmt.Sprintf("%s/f%d", dir, i%400), fmt.Sprintf("%1000d", i)) })
+	}
+	p.rest()
+	table.add("50 changes/s on both: CPU", "s", p.name(), seconds(used(b)-before))
 }
