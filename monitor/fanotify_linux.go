@@ -225,6 +225,9 @@ func (b *fanotify) handleEvent(l *lookup, ev *event) {
 	if ev.mask&(unix.FAN_RENAME|moves) != 0 {
 		m |= moved
 	}
+	if ev.mask&unix.FAN_DELETE != 0 {
+		m |= unlinked
+	}
 	for n := range ev.infos {
 		i := &ev.infos[n]
 		if i.kind != unix.FAN_EVENT_INFO_TYPE_FID {

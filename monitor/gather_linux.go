@@ -3,6 +3,8 @@ package monitor
 import (
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/clsync/clsync/signature/clock"
 )
 
@@ -31,4 +33,14 @@ func (g *gathering) read(read func([]byte) (int, error), buf []byte) (int, error
 		g.busy = 0
 	}
 	return n, err
+}
+
+// settleFor is how long the first hint waits for the rest of its change: the content of a new file, the
+// other name of a rename, the new file where one was unlinked. Each would otherwise be a change of its own.
+const settleFor = 100 * time.Microsecond
+
+// settle does not use time.Sleep, which rounds up to a millisecond.
+func settle() {
+	pause := unix.NsecToTimespec(int64(settleFor))
+	_ = unix.Nanosleep(&pause, nil) // a signal only makes it shorter
 }

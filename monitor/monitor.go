@@ -33,6 +33,7 @@ type Hint struct {
 	Deep     bool           // scan everything beneath it too, including paths that only have a record
 	Overflow bool           // events were lost: why the hint is deep
 	Moved    bool           // it is the source or target of a rename, if the system reports that
+	Unlinked bool           // it was deleted and not renamed, likewise
 }
 
 // Names of the backends.
@@ -239,6 +240,7 @@ func (m *Monitor) deliver(ctx context.Context, cancel func(), hints chan<- []Hin
 			return <-done
 		case <-m.sink.pending.wake:
 		}
+		settle()
 		batch, flushed := m.sink.pending.take()
 		if len(batch) == 0 {
 			closeAll(flushed)

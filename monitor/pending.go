@@ -27,6 +27,7 @@ const (
 	deep hintFlags = 1 << iota
 	overflow
 	moved
+	unlinked
 )
 
 func newPending(limit int) *pending {
@@ -67,7 +68,7 @@ func (q *pending) take() ([]Hint, []chan struct{}) {
 	dropCovered(flags)
 	hints := make([]Hint, 0, len(flags))
 	for p, m := range flags {
-		hints = append(hints, Hint{Path: p, Deep: m&deep != 0, Overflow: m&overflow != 0, Moved: m&moved != 0})
+		hints = append(hints, Hint{Path: p, Deep: m&deep != 0, Overflow: m&overflow != 0, Moved: m&moved != 0, Unlinked: m&(unlinked|moved|deep) == unlinked})
 	}
 	slices.SortFunc(hints, func(a, b Hint) int { return cmp.Compare(a.Path, b.Path) })
 	return hints, flushes

@@ -131,6 +131,8 @@ func (w *watcher) handleEvent(b *recursive, wd int32, mask uint32, name string) 
 		b.named(f.path(), true, 0)
 	case mask&(unix.IN_MOVED_FROM|unix.IN_MOVED_TO) != 0:
 		b.named(join(f.path(), name), mask&unix.IN_ISDIR != 0, moved)
+	case mask&unix.IN_DELETE != 0:
+		b.named(join(f.path(), name), mask&unix.IN_ISDIR != 0, unlinked)
 	case mask&names != 0:
 		b.named(join(f.path(), name), mask&unix.IN_ISDIR != 0, 0)
 	default:

@@ -77,3 +77,6 @@ func (w *watcher) read(b *recursive) error {
 }
 
 func (w *watcher) close() error { return w.notify.Close() }
+
+// settle waits for nothing on these systems.
+func settle() {}

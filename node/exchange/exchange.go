@@ -3,6 +3,8 @@
 //  1. The receiver sends a want (fetch.go).
 //  2. The sender pushes the contents, inline or by rsync, and then sends Done (serve.go).
 //  3. The receiver stages them (receive.go) and verifies their hashes (fetch.go).
+//
+// A small content usually comes before it is wanted (offer.go).
 package exchange
 
 import (
@@ -40,6 +42,8 @@ type Exchange struct {
 	kept    *keep.Store
 	scanner *scan.Scanner
 	points  *point.Points
+
+	made, offered recent // contents of our own changes, and from the peers
 
 	Batches                            Batches
 	ContentsSent, BytesSent, RsyncRuns atomic.Int64

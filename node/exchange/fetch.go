@@ -23,11 +23,14 @@ import (
 func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 	r := &receiving{from: task.From, runs: map[uint8]int{}, done: make(chan message.Done, 1), disconnected: make(chan struct{})}
 	x.Batches.add(task.Batch, r)
+	offered := x.offeredOf(task)
 	x.tree.Go(func() error {
 		defer x.Batches.remove(task.Batch)
 		fit, rest, done := x.root.Allot(ctx, task.Items)
 		defer done()
-		if task.Items = fit; len(fit) > 0 {
+		task.Items = fit
+		got, lacking := x.stageOffered(ctx, task, offered)
+		if task.Items, rest = lacking, append(rest, got...); len(lacking) > 0 {
 			rest = append(rest, x.stage(ctx, task, r)...)
 		}
 		x.tree.Post(ctx, replica.Fetched{Batch: task.Batch, Items: rest})

@@ -102,7 +102,7 @@ func (l *Leases) asked(from signature.NodeID, a message.LeaseAsk) {
 }
 
 func (l *Leases) reply(to signature.NodeID, a message.LeaseAnswer) {
-	if err := l.node.Hub().Send(to, message.TypeLeaseAnswer, a.Encode()); err != nil {
+	if err := l.node.Hub().SendUrgent(to, message.TypeLeaseAnswer, a.Encode()); err != nil {
 		l.log.Debug("lease not answered", "peer", l.node.PeerName(to), "err", err) // it asks again
 	}
 }
@@ -156,7 +156,7 @@ func (l *Leases) sendAs(to string, a lease.Ask, w leaseWait) bool {
 	l.lastAsk++
 	w.to, w.name, w.at = id, to, now
 	l.waits[l.lastAsk] = w
-	err := l.node.Hub().Send(id, message.TypeLeaseAsk, message.LeaseAsk{
+	err := l.node.Hub().SendUrgent(id, message.TypeLeaseAsk, message.LeaseAsk{
 		Tree: w.unit.Tree, ID: l.lastAsk, Verb: uint8(a.Verb), Unit: w.unit.Name, Epoch: a.Epoch, TTL: a.TTL, Members: a.Members, Heir: a.Heir,
 	}.Encode())
 	if err != nil {

@@ -83,7 +83,8 @@ func (ap *applier) mustWait(now time.Time, p signature.Path, wake *wakeup) bool 
 // makeBatch orders the tasks: folders before their children, removals last and from the bottom up.
 // A task may depend on an earlier one of the batch.
 func (ap *applier) makeBatch(ready []signature.Path) []ApplyTask {
-	b := batch{c: ap.Core, ready: ready, tasks: make([]ApplyTask, 0, min(len(ready), applyBatch)), made: map[signature.Path]signature.Type{}, moved: map[signature.Path]bool{}, groups: map[signature.Dot]int{}}
+	b := batch{c: ap.Core, ready: ready, tasks: make([]ApplyTask, 0, min(len(ready), applyBatch)), made: map[signature.Path]signature.Type{}, moved: map[signature.Path]bool{}, groups: map[signature.Dot]int{},
+		sources: map[signature.Hash][]signature.Path{}, satisfied: map[signature.Hash]bool{}}
 	var removals []signature.Path
 	for _, p := range ready {
 		if len(b.tasks) >= applyBatch {

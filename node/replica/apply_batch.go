@@ -16,6 +16,9 @@ type batch struct {
 	moved     map[signature.Path]bool // sources of FromMove
 	groups    map[signature.Dot]int   // the task that makes the inode of a group
 	journaled map[contentKey]bool     // contents that the journal names; made on demand
+	// With many equal files, these keep each from going through all the others.
+	sources   map[signature.Hash][]signature.Path // the next paths that have a content
+	satisfied map[signature.Hash]bool             // all paths that want it have a task
 }
 
 // folder reports whether p will be a folder when the batch comes to it.
@@ -128,26 +131,41 @@ func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 	if c.pending.noLocalSource[r.Path] {
 		return false
 	}
-	found := false
-	c.ix.ByHash(t.Sig.Hash, func(q signature.Path) bool {
-		if q == r.Path || b.made[q] != signature.Unknown || b.moved[q] || c.applier.active[q] {
-			return true
-		}
-		qr := c.get(q)
-		if qr.OnDisk.Type != signature.File || qr.Applied.Form != signature.Plain {
-			return true
-		}
-		task.Source, task.Name, task.From, task.FromSig, found = FromCopy, q, qr.Stat, qr.OnDisk, true
-		if qt, ok := c.targetOf(qr); ok && qt.Sig.Type == signature.Absent && qr.Stat.Links <= 1 && c.pending.retry[q].at.IsZero() && toKeep(qr, qt) == nil {
-			// Unless its deletion is in the batch, an inspection would take our move for a user's.
-			if _, goes := slices.BinarySearch(b.ready, q); goes {
-				task.Source = FromMove
-				b.moved[q] = true
-			}
-		}
+	q, ok := b.source(t.Sig.Hash)
+	if !ok {
 		return false
-	})
-	return found
+	}
+	qr := c.get(q)
+	task.Source, task.Name, task.From, task.FromSig = FromCopy, q, qr.Stat, qr.OnDisk
+	if qt, ok := c.targetOf(qr); ok && qt.Sig.Type == signature.Absent && qr.Stat.Links <= 1 && c.pending.retry[q].at.IsZero() && toKeep(qr, qt) == nil {
+		// Unless its deletion is in the batch, an inspection would take our move for a user's.
+		if _, goes := slices.BinarySearch(b.ready, q); goes {
+			task.Source = FromMove
+			b.moved[q] = true
+		}
+	}
+	return true
+}
+
+// source returns the first path that will still have a content when the batch comes to it.
+func (b *batch) source(h signature.Hash) (signature.Path, bool) {
+	usable := func(q signature.Path) bool { return b.made[q] == signature.Unknown && !b.moved[q] }
+	next := b.sources[h]
+	for len(next) > 0 && !usable(next[0]) {
+		next = next[1:]
+	}
+	if len(next) == 0 {
+		b.c.ix.ByHash(h, func(q signature.Path) bool {
+			if usable(q) {
+				next = append(next, q)
+			}
+			return len(next) < max(1, len(b.c.pending.wanted[h]))
+		})
+	}
+	if b.sources[h] = next; len(next) == 0 {
+		return "", false
+	}
+	return next[0], true
 }
 
 // maybeLinked reports whether an unresolved apply may have given the inode of r another name.
@@ -179,13 +197,19 @@ func (b *batch) remove(r signature.Record, t target) {
 // neededAsSource reports whether a later batch can use the content at from for another path. A path
 // that itself waits for from to be removed does not count.
 func (b *batch) neededAsSource(h signature.Hash, from signature.Path) bool {
+	if b.satisfied[h] {
+		return false
+	}
+	all := true
 	for p := range b.c.pending.wanted[h] {
+		all = all && b.made[p] != signature.Unknown
 		if b.made[p] == signature.Unknown && !from.In(p) && b.c.pending.retry[p].at.IsZero() && !b.c.pending.noLocalSource[p] {
 			if parent, ok := p.Parent(); !ok || b.folder(parent) {
 				return true
 			}
 		}
 	}
+	b.satisfied[h] = all
 	return false
 }
 

@@ -219,14 +219,10 @@ func (m *comparison) sendWhole(some *signature.LeafSet) {
 // addWholeLeaves adds every path of these leaves to a changeset.
 func (co *comparer) addWholeLeaves(cs *signature.Changeset, whole *signature.LeafSet) {
 	cs.Whole = whole
-	there := make(map[signature.Path]bool, len(cs.Paths))
-	for _, pv := range cs.Paths {
-		there[pv.Path] = true
-	}
 	for leaf := range whole.All {
 		co.ix.ByLeaf(leaf, func(p signature.Path) bool {
-			if !there[p] {
-				cs.Paths = append(cs.Paths, signature.PathVersions{Path: p, Versions: co.get(p).Versions})
+			if r := co.get(p); coversVersions(cs.Since, r.Versions) { // otherwise it is there already
+				cs.Add(signature.PathVersions{Path: p, Versions: r.Versions})
 			}
 			return true
 		})

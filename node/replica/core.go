@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/clsync/clsync/signature"
@@ -21,6 +22,9 @@ type Config struct {
 	Leased bool
 	// Brake limits the peers' deletions that are applied without asking. Zero: no limit.
 	Brake BrakeRule
+	// Window is how many paths are pending before new files are shelved, and Crowd how many names of a file
+	// are a crowd. Both trade memory and time, and change no outcome. 0 is the default.
+	Window, Crowd int
 }
 
 // Start is the durable state from which a Core continues.
@@ -100,6 +104,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 	if cfg.Ignored == nil {
 		cfg.Ignored = func(signature.Path, bool) bool { return false }
 	}
+	cfg.Window, cfg.Crowd = cmp.Or(cfg.Window, defaultWindow), cmp.Or(cfg.Crowd, defaultCrowd)
 	c := &Core{cfg: cfg, ix: ix, seq: s.Seq, known: s.Known.Clone(), live: map[signature.Path]int{}}
 	c.inspector = newInspector(c, s)
 	c.echo = newEchoFilter(c)
@@ -139,6 +144,7 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 		}
 	}
 	c.now = now
+	clear(c.pending.requeued)
 	c.handle(now, ev, &fx)
 	c.advance(now, &fx)
 	return fx
@@ -240,6 +246,8 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.points.plan(now, fx, &wake)
 	c.applier.plan(now, fx, &wake)
 	c.fetcher.plan(now, fx, &wake)
+	c.pending.refill(now, &wake)
+	c.links.dissolveCrowds(now)
 	c.inspector.plan(now, fx, &wake)
 	c.peers.confirmReports(now, &wake)
 	c.pruner.plan(now, &wake)

@@ -384,6 +384,9 @@ func (ec *echoFilter) unresolved(p signature.Path) bool {
 // linkUnresolved reports whether another name of p's inode is unresolved or has vanished. If only the links
 // of p are wrong, that inspection may put them right, and every further apply would overtake it.
 func (ec *echoFilter) linkUnresolved(p signature.Path) bool {
+	if len(ec.inspector.vanished)+len(ec.journal) == 0 {
+		return false
+	}
 	found := false
 	ec.links.sameInode(p, ec.get(p).Stat, func(q signature.Record) bool {
 		_, vanished := ec.inspector.vanished[q.Path]

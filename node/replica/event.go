@@ -15,6 +15,8 @@ type (
 		Paths []signature.Path
 		Deep  bool
 		Now   bool // from the monitor; otherwise they may have changed at any time
+		// Unlinked are those of Paths that are known to have been deleted, and not renamed.
+		Unlinked []signature.Path
 	}
 	// Scanned has all entries of one folder. Folder is "" for the root.
 	Scanned struct {

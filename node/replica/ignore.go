@@ -41,6 +41,7 @@ func (c *Core) rulesChanged() {
 		paths = append(paths, r.Path)
 		return true
 	})
+	defer c.pending.inBulk()()
 	for _, p := range paths {
 		c.markIgnored(p)
 		c.pending.review(p)

@@ -42,6 +42,7 @@ func (c *Core) loadIndex() {
 		}
 		return true
 	})
+	defer c.pending.inBulk()()
 	for _, p := range paths {
 		c.markIgnored(p)
 		c.pending.review(p)
@@ -62,6 +63,8 @@ func (c *Core) put(r signature.Record) {
 	if len(r.Versions) == 0 && r.Applied.Form != signature.Local && !r.OnDisk.Exists() {
 		r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{} // removes the record
 	}
+	c.pending.shelf.remove(old)
+	c.links.leaveCrowds(old)
 	c.ix.Put(r)
 	c.countFirstMerge(old, r)
 	c.conflicts.rememberReplaced(old, r)

@@ -14,13 +14,16 @@ import (
 // was found through the echoFilter to the recorder.
 type inspector struct {
 	*Core
-	dirty           *schedule                    // to be inspected
-	running         map[signature.Path]int       // inspections asked for and not answered
-	hintedAt        map[signature.Path]int64     // the time of the last event since the last inspection
-	vanished        map[signature.Path]time.Time // found absent; waits in case it was renamed
-	vanishedFolders map[signature.Path]bool      // the folders among them, also during their last inspection
+	dirty           *schedule                         // to be inspected
+	running         map[signature.Path]int            // inspections asked for and not answered
+	hintedAt        map[signature.Path]int64          // the time of the last event since the last inspection
+	vanished        map[signature.Path]time.Time      // found absent; waits in case it was renamed
+	vanishedFolders map[signature.Path]bool           // the folders among them, also during their last inspection
+	unlinked        map[signature.Path]bool           // by the last event, which was no rename
+	formerName      map[signature.Path]signature.Path // of dirty paths that a scan found with a known inode
 
 	hot      map[signature.Path]heat
+	hotKept  int // how many stayed when the cold ones were last dropped
 	changing map[signature.Path]changingFile
 	quiesced map[signature.Path]bool // folders beneath which nobody writes now
 
@@ -38,6 +41,8 @@ func newInspector(c *Core, s Start) *inspector {
 		hintedAt:        map[signature.Path]int64{},
 		vanished:        map[signature.Path]time.Time{},
 		vanishedFolders: map[signature.Path]bool{},
+		unlinked:        map[signature.Path]bool{},
+		formerName:      map[signature.Path]signature.Path{},
 		hot:             map[signature.Path]heat{},
 		changing:        map[signature.Path]changingFile{},
 		quiesced:        map[signature.Path]bool{},
@@ -48,12 +53,10 @@ func newInspector(c *Core, s Start) *inspector {
 
 // These limits are about memory and fairness, not about correctness.
 const (
-	inspectBatch  = 1024                  // paths in one Effects.Inspect
-	maxInspecting = 4096                  // inspections running
-	vanishedMax   = 30 * time.Second      // the longest that a vanished path waits
-	vanishedMin   = 10 * time.Millisecond // and the shortest
-	longBacklog   = 128                   // a longer backlog means that a whole folder is being inspected
-	hotMax        = 2 * time.Second       // the longest delay for a path that keeps changing
+	inspectBatch  = 1024            // paths in one Effects.Inspect
+	maxInspecting = 4096            // inspections running
+	longBacklog   = 128             // a longer backlog means that a whole folder is being inspected
+	hotMax        = 2 * time.Second // the longest delay for a path that keeps changing
 	hotCalm       = 150 * time.Millisecond
 	hotHits       = 4
 )
@@ -65,12 +68,22 @@ func (in *inspector) hinted(now time.Time, ev Hinted) {
 			in.markDirty(p, now.Add(in.cfg.Delay))
 			if ev.Now {
 				in.hintedAt[p] = now.UnixNano()
+				delete(in.unlinked, p)
 			}
 		}
 		if ev.Deep {
 			in.scan(p)
 		}
 	}
+	for _, p := range ev.Unlinked {
+		in.unlinked[p] = true
+	}
+}
+
+// forgetHint is called when an inspection has dealt with the events of p.
+func (in *inspector) forgetHint(p signature.Path) {
+	delete(in.hintedAt, p)
+	delete(in.unlinked, p)
 }
 
 // markDirty schedules an inspection of p for at, or later if p keeps changing.
@@ -108,7 +121,7 @@ func (c *Core) Backlog() int { return c.inspector.dirty.ready.Len() + len(c.insp
 // plan asks for the inspections that are due.
 func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if len(in.running) < maxInspecting {
-		in.ask(now, in.withFolders(now, in.takeDue(now, wake), wake), false, fx)
+		in.ask(now, in.withFolders(now, in.withFormerNames(in.takeDue(now, wake)), wake), false, fx)
 	}
 	in.planVanished(now, fx, wake)
 }
@@ -161,47 +174,6 @@ func (in *inspector) withFolders(now time.Time, batch []signature.Path, wake *wa
 	return append(batch, slices.Collect(maps.Keys(parents))...)
 }
 
-// planVanished inspects vanished paths a last time, once no rename is likely to explain them.
-// fsnotify reports the two names of a rename one after the other.
-func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
-	var batch []signature.Path
-	for p, since := range in.vanished {
-		due := since.Add(in.vanishedDelay())
-		switch {
-		case in.running[p] > 0 || in.applier.active[p]:
-		case !due.After(now):
-			batch = append(batch, p)
-		default:
-			wake.by(due)
-		}
-	}
-	if len(batch) == 0 {
-		return
-	}
-	with := map[signature.Path]bool{}
-	for _, p := range batch {
-		delete(in.vanished, p)
-		in.dirty.drop(p)
-		with[p] = true
-		if q, ok := p.Parent(); ok && in.running[q] == 0 {
-			with[q] = true
-		}
-	}
-	in.ask(now, slices.Collect(maps.Keys(with)), true, fx)
-}
-
-// vanishedDelay returns how long a vanished path waits for its new name to turn up: briefly if
-// nothing is running, a little longer under steady load, and to the end of a scan.
-func (in *inspector) vanishedDelay() time.Duration {
-	switch {
-	case in.scanning > 0 || len(in.scans) > 0 || in.Backlog() > longBacklog:
-		return vanishedMax
-	case len(in.running) > 0:
-		return 10 * vanishedMin
-	}
-	return vanishedMin
-}
-
 // ask turns a batch of paths into tasks.
 func (in *inspector) ask(now time.Time, batch []signature.Path, final bool, fx *Effects) {
 	// Deepest first: a folder comes after its children, so a batch makes one version of it.
@@ -219,7 +191,7 @@ func (in *inspector) ask(now time.Time, batch []signature.Path, final bool, fx *
 			in.pending.forgetFailures(p)
 			delete(in.changing, p)
 			delete(in.recorder.postponed, p)
-			delete(in.hintedAt, p)
+			in.forgetHint(p)
 			delete(in.mismatch.late, p)
 			in.firstScan.done(now, p)
 			continue

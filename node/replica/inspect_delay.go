@@ -27,12 +27,13 @@ func (in *inspector) warm(now time.Time, p signature.Path) {
 	}
 	h.last, h.hits = now, 0
 	in.hot[p] = h
-	if len(in.hot) > 1<<14 {
+	if len(in.hot) > max(1<<14, 2*in.hotKept) {
 		for q, h := range in.hot {
 			if now.Sub(h.last) > 2*h.delay+100*time.Millisecond {
 				delete(in.hot, q)
 			}
 		}
+		in.hotKept = len(in.hot)
 	}
 }
 

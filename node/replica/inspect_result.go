@@ -26,7 +26,7 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 			in.failed(now, p, Blocked, "cannot be read", found.Err, 0)
 		case found.Unchanged:
 			in.succeeded(p)
-			delete(in.hintedAt, p)
+			in.forgetHint(p)
 			if r := in.get(p); in.lostMetadata(r) {
 				in.recorder.record(now, now.UnixNano(), r, signature.Inspection{Path: p, Sig: r.OnDisk, Stat: r.Stat}, r.OnDisk, fx)
 			}
@@ -84,7 +84,7 @@ func (in *inspector) foundPresent(now time.Time, s InspectResult, usable map[sig
 	p, found := s.Task.Path, s.Found
 	r, at := in.get(p), in.changedAt(now, s)
 	delete(in.vanished, p)
-	delete(in.hintedAt, p)
+	in.forgetHint(p)
 	if found.Sig.Type == signature.Folder && r.OnDisk.Type == signature.Folder && (in.vanishedFolders[p] || inodeOf(r.Stat) != inodeOf(found.Stat)) {
 		in.scan(p) // the folder was replaced, and its children with it
 	}
@@ -126,8 +126,10 @@ func (in *inspector) recordIfChanged(now time.Time, at int64, r signature.Record
 	}
 	if in.echo.sameAsOnDisk(r, found) && !in.links.regrouped(r, found, sig.Group) && !in.lostMetadata(r) {
 		in.links.leftInode(p, r.Stat, found.Stat)
+		in.links.leaveCrowds(r)
 		r.Stat = found.Stat
 		in.ix.Put(r)
+		in.links.classify(r)
 		in.count.EchoesSuppressed++
 		in.recheckUnsettled(now, p, found.Stat)
 		return
@@ -169,9 +171,7 @@ func (in *inspector) foundAbsent(now time.Time, s InspectResult, fx *Effects) {
 		}
 		return
 	}
-	if !s.Task.Final && !in.movedAway(r) {
-		// It may have been renamed. Record the new name first, so that the peers still have the
-		// content when they learn of it.
+	if !s.Task.Final && in.mustAwaitRename(r) {
 		if _, ok := in.vanished[p]; !ok {
 			in.vanished[p] = now
 		}
@@ -192,7 +192,7 @@ func (in *inspector) foundAbsent(now time.Time, s InspectResult, fx *Effects) {
 func (in *inspector) confirmAbsent(p signature.Path) {
 	delete(in.vanished, p)
 	delete(in.vanishedFolders, p)
-	delete(in.hintedAt, p)
+	in.forgetHint(p)
 	in.recorder.forgetPostponed(p)
 }
 
@@ -227,22 +227,4 @@ func (in *inspector) succeeded(p signature.Path) {
 	if in.pending.retry[p].inspection {
 		in.pending.clearRetry(p)
 	}
-}
-
-// RenamedFrom returns the record of another name that had the same inode, size and mtime, or the zero record.
-func (c *Core) RenamedFrom(p signature.Path, stat signature.Stat) (was signature.Record) {
-	c.links.sameInode(p, stat, func(q signature.Record) bool {
-		if q.OnDisk.Type == signature.File && stat.Links == 1 && q.Stat.Size == stat.Size && q.Stat.MTime == stat.MTime {
-			was = q
-		}
-		return was.Path == ""
-	})
-	return was
-}
-
-// movedAway reports whether a large file that vanished was already found under its new name. Its deletion
-// need not wait then: in one changeset with the new name, it lets the peers move their file instead of
-// copying it. A small file always waits, since editors rename one and write it anew.
-func (in *inspector) movedAway(r signature.Record) bool {
-	return r.OnDisk.Size >= largeFile && in.RenamedFrom(r.Path, r.Stat).OnDisk.SameContent(r.OnDisk)
 }

@@ -46,6 +46,11 @@ func (in *inspector) scannedFolder(now time.Time, ev Scanned) {
 		if !ok || r.Applied.Form == signature.Nothing || !r.Stat.Settled() || !r.Stat.Same(e.Stat) {
 			in.markDirty(e.Path, now)
 		}
+		if !r.OnDisk.Exists() && !in.firstScan.running {
+			if was := in.RenamedFrom(e.Path, e.Stat); was.Path != "" {
+				in.formerName[e.Path] = was.Path
+			}
+		}
 	}
 	in.ix.Children(ev.Folder, func(r signature.Record) bool {
 		if !present[r.Path] && r.OnDisk.Exists() {

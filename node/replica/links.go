@@ -2,6 +2,7 @@ package replica
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/clsync/clsync/signature"
@@ -16,10 +17,11 @@ type linkTracker struct {
 	*Core
 	// groups has the paths whose greatest version names a group. Most files have one name and are not in it.
 	groups map[signature.Dot]map[signature.Path]bool
+	crowds map[crowdKey]*crowd
 }
 
 func newLinkTracker(c *Core) *linkTracker {
-	return &linkTracker{Core: c, groups: map[signature.Dot]map[signature.Path]bool{}}
+	return &linkTracker{Core: c, groups: map[signature.Dot]map[signature.Path]bool{}, crowds: map[crowdKey]*crowd{}}
 }
 
 // An inode on one of the disks of a tree.
@@ -72,30 +74,35 @@ func (li *linkTracker) sameInode(p signature.Path, stat signature.Stat, yield fu
 	})
 }
 
-// inGroup yields the paths other than p whose winning version belongs to a group: those that name
-// it, in order, then the one whose dot it is.
-func (li *linkTracker) inGroup(p signature.Path, group signature.Dot, yield func(signature.Record) bool) {
+// inGroup returns the paths whose winning version belongs to a group: those that name it, in order,
+// then the one whose dot it is.
+func (li *linkTracker) inGroup(group signature.Dot) []signature.Path {
 	members := li.groups[group]
-	if len(members) == 0 {
-		return // no path names the group
-	}
-	for _, q := range slices.Sorted(maps.Keys(members)) {
-		if q != p && !yield(li.get(q)) {
-			return
-		}
-	}
+	paths := slices.Sorted(maps.Keys(members))
 	li.ix.ByDot(group, func(q signature.Path) bool {
-		r := li.get(q)
-		if q != p && !members[q] && groupName(r.Versions[0]) == group {
-			return yield(r)
+		if !members[q] && groupName(li.get(q).Versions[0]) == group {
+			paths = append(paths, q)
 		}
 		return true
 	})
+	return paths
 }
 
-// mates yields the other paths that must be linked with the target of p.
+// onInode is sameInode, but yields only one of the names that are alike in a crowd.
+func (li *linkTracker) onInode(p signature.Path, stat signature.Stat, yield func(signature.Record) bool) {
+	li.eachKind(p, crowdKey{inode: inodeOf(stat)}, yield)
+}
+
+// ofGroup likewise yields the paths other than p of a group that some path names.
+func (li *linkTracker) ofGroup(p signature.Path, group signature.Dot, yield func(signature.Record) bool) {
+	if len(li.groups[group]) > 0 {
+		li.eachKind(p, crowdKey{group: group}, yield)
+	}
+}
+
+// mates likewise yields the other paths that must be linked with the target of p.
 func (li *linkTracker) mates(p signature.Path, t target, yield func(signature.Record) bool) {
-	li.inGroup(p, groupName(t.Version), func(r signature.Record) bool {
+	li.ofGroup(p, groupName(t.Version), func(r signature.Record) bool {
 		qt, ok := li.targetOf(r)
 		return !ok || qt.Form != signature.Plain || qt.Sig != t.Sig || yield(r)
 	})
@@ -104,7 +111,7 @@ func (li *linkTracker) mates(p signature.Path, t target, yield func(signature.Re
 // hasMates reports whether a group has a path other than p.
 func (li *linkTracker) hasMates(p signature.Path, group signature.Dot) bool {
 	found := false
-	li.inGroup(p, group, func(signature.Record) bool {
+	li.ofGroup(p, group, func(signature.Record) bool {
 		found = true
 		return false
 	})
@@ -125,7 +132,7 @@ func (li *linkTracker) groupOf(r signature.Record, found signature.Inspection) s
 		group = groupName(r.Applied.Version)
 	}
 	var last signature.Record
-	li.sameInode(r.Path, found.Stat, func(q signature.Record) bool {
+	li.onInode(r.Path, found.Stat, func(q signature.Record) bool {
 		switch {
 		case q.Applied.Form != signature.Plain || q.Applied.Version.Dot.IsZero():
 		case stays && (q.Stat.CTime != found.Stat.CTime || li.pending.all[q.Path] != nil): // inspected at another time, or about to leave
@@ -146,20 +153,13 @@ func (li *linkTracker) matesElsewhere(p signature.Path, group signature.Dot, is 
 		return false
 	}
 	found := false
-	apart := func(q signature.Path) bool {
-		r := li.get(q)
+	li.eachKind(p, crowdKey{group: group}, func(r signature.Record) bool {
 		t, ok := li.targetOf(r)
 		// Signatures that a coarse disk makes equal are recorded as equal (restoreMetadata).
-		found = q != p && ok && t.Form == signature.Plain && (t.Sig == is.Sig || r.OnDisk == is.Sig) && groupName(t.Version) == group && isApplied(r, t) &&
+		found = ok && t.Form == signature.Plain && (t.Sig == is.Sig || r.OnDisk == is.Sig) && groupName(t.Version) == group && isApplied(r, t) &&
 			inodeOf(r.Stat) != inodeOf(is.Stat)
 		return !found
-	}
-	for q := range li.groups[group] {
-		if !apart(q) {
-			return true
-		}
-	}
-	li.ix.ByDot(group, apart)
+	})
 	return found
 }
 
@@ -186,9 +186,7 @@ func (li *linkTracker) linkedRight(r signature.Record, t target, stat signature.
 	if stat.Links <= 1 && len(li.groups[groupName(t.Version)]) == 0 {
 		return right
 	}
-	mates := map[signature.Path]bool{}
 	li.mates(r.Path, t, func(q signature.Record) bool {
-		mates[q.Path] = true
 		if li.winnerApplied(q) && inodeOf(q.Stat) != inodeOf(stat) {
 			right = false
 		}
@@ -197,11 +195,9 @@ func (li *linkTracker) linkedRight(r signature.Record, t target, stat signature.
 	if !right || stat.Links <= 1 {
 		return right
 	}
-	li.sameInode(r.Path, stat, func(q signature.Record) bool {
-		if !mates[q.Path] {
-			if qt, ok := li.targetOf(q); ok && groupName(qt.Version) != groupName(t.Version) {
-				right = false
-			}
+	li.onInode(r.Path, stat, func(q signature.Record) bool {
+		if qt, ok := li.targetOf(q); ok && groupName(qt.Version) != groupName(t.Version) {
+			right = false
 		}
 		return right
 	})
@@ -213,7 +209,7 @@ func (li *linkTracker) linkedRight(r signature.Record, t target, stat signature.
 // arrives, an inspection would take our change for a user's.
 func (li *linkTracker) strangers(r signature.Record, t target) bool {
 	strange := false
-	li.sameInode(r.Path, r.Stat, func(q signature.Record) bool {
+	li.onInode(r.Path, r.Stat, func(q signature.Record) bool {
 		qt, ok := li.targetOf(q)
 		strange = !ok || qt.Sig != t.Sig || groupName(qt.Version) != groupName(t.Version)
 		return !strange
@@ -241,13 +237,22 @@ func (li *linkTracker) reachesOutside(r signature.Record, t target) bool {
 // inspectOthers has the other names of a changed inode inspected. A write through one name causes
 // no event for the others.
 func (li *linkTracker) inspectOthers(p signature.Path, stat signature.Stat) {
-	li.sameInode(p, stat, func(q signature.Record) bool {
-		if q.Stat.CTime != stat.CTime {
-			li.inspector.request(q.Path)
+	names, cr := li.namesOf(crowdKey{inode: inodeOf(stat)})
+	if cr != nil {
+		if cr.changed && cr.ctime != stat.CTime {
+			stat.CTime = noCTime
 		}
-		return true
-	})
+		cr.changed, cr.ctime = true, stat.CTime
+	}
+	for _, q := range names {
+		if q != p && li.get(q).Stat.CTime != stat.CTime {
+			li.inspector.request(q)
+		}
+	}
 }
+
+// noCTime equals the ctime of no record.
+const noCTime = math.MinInt64
 
 // leftInode has the remaining names of an inode inspected after p left it. Their ctime has changed,
 // and a file with a stale stat cannot be served.
@@ -255,10 +260,8 @@ func (li *linkTracker) leftInode(p signature.Path, was, is signature.Stat) {
 	if was.Ino == 0 || inodeOf(was) == inodeOf(is) {
 		return
 	}
-	li.sameInode(p, was, func(q signature.Record) bool {
-		li.inspector.request(q.Path)
-		return true
-	})
+	was.CTime = noCTime
+	li.inspectOthers(p, was)
 }
 
 // relink has those names of a unit applied again whose version is right, but whose links were

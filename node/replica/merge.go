@@ -11,7 +11,7 @@ import (
 // mergeChangeset merges a peer's versions and version vector into the index, all or nothing.
 func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	c.count.ChangesetsMerged++
-	c.count.RecordsReceived += uint64(len(ev.Changeset.Paths))
+	c.count.RecordsReceived += uint64(ev.Changeset.Len())
 	if alarm := c.checkChangeset(ev.Changeset); alarm != nil {
 		alarm.Peer = ev.From
 		fx.Notices = append(fx.Notices, *alarm)
@@ -22,7 +22,12 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	pruned := c.pruner.pruned.Clone()
 	c.pruner.mergePruned(ev.Changeset.Pruned)
 	units := c.units.mergeStates(now, ev.Changeset, fx)
-	for _, pv := range ev.Changeset.Paths {
+	if ev.Changeset.Len() > c.cfg.Window/4 { // a few new changes do not queue behind the shelf
+		defer c.pending.inBulk()()
+	}
+	omitted := c.expectedIn(ev.Changeset)
+	for pv := range ev.Changeset.All {
+		delete(omitted, pv.Path)
 		switch units.of(pv.Path) {
 		case adopt:
 			units.put(pv)
@@ -36,7 +41,7 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	if ev.Changeset.Whole != nil {
 		c.mergeWhole(now, ev.From, ev.Changeset, pruned, &units, fx)
 	}
-	c.dropOmitted(ev.Changeset, &units)
+	c.dropOmitted(ev.Changeset, omitted, &units)
 	units.finish(fx)
 	news := c.known.Join(ev.Changeset.Known)
 	if p := c.peers.connected[ev.From]; p != nil {
@@ -76,7 +81,7 @@ func (c *Core) mergePath(pv signature.PathVersions, theirs signature.VersionVect
 	r.Versions = versions
 	c.keepUnshared(&r)
 	c.put(r)
-	if news && slices.ContainsFunc(pv.Versions, func(v signature.Version) bool { return v.Case == signature.Preexisting }) {
+	if news && slices.ContainsFunc(pv.Versions, func(v signature.Version) bool { return v.Case == signature.Preexisting }) && len(c.conflicts.history.Get(r.Path).Contents) > 0 {
 		c.conflicts.preexisting[r.Path] = true
 	}
 }
@@ -106,7 +111,7 @@ func (c *Core) merged(r signature.Record, pv signature.PathVersions, theirs sign
 // at the sender. Differences that no history explains are disputed, not merged.
 func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cs signature.Changeset, pruned signature.VersionVector, units *unitMerge, fx *Effects) {
 	theirs := map[signature.Path]signature.PathVersions{}
-	for _, pv := range cs.Paths {
+	for pv := range cs.All {
 		if cs.Whole.Has(signature.LeafOf(pv.Path)) && units.of(pv.Path) == merge {
 			theirs[pv.Path] = pv
 		}
@@ -134,28 +139,36 @@ func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cs signature.Cha
 	}
 }
 
-// dropOmitted drops the versions that the sender knows and would have sent if it still had them.
-// They were replaced by tombstones that it pruned before we got them. If we know all that it
-// pruned, there are no such versions.
-func (c *Core) dropOmitted(cs signature.Changeset, units *unitMerge) {
+// wouldCarry returns a test for the versions that the sender knows, and would have sent if it still had them.
+func wouldCarry(cs signature.Changeset) func(signature.Version) bool {
+	return func(v signature.Version) bool { return cs.Known.Covers(v.Dot) && !cs.Since.Covers(v.Dot) }
+}
+
+// expectedIn returns our paths with such a version. If we know all that the sender pruned, it omits
+// none of them, and they need not be looked for.
+func (c *Core) expectedIn(cs signature.Changeset) map[signature.Path]bool {
 	if c.known.CoversAll(cs.Pruned) {
-		return
+		return nil
 	}
-	named := make(map[signature.Path]bool, len(cs.Paths))
-	for _, pv := range cs.Paths {
-		named[pv.Path] = true
-	}
-	omitted := func(v signature.Version) bool { return cs.Known.Covers(v.Dot) && !cs.Since.Covers(v.Dot) }
-	var stale []signature.Record
+	paths := map[signature.Path]bool{}
 	c.ix.Since(cs.Since, func(r signature.Record) bool {
-		whole := cs.Whole != nil && cs.Whole.Has(signature.LeafOf(r.Path))
-		if !named[r.Path] && !whole && units.of(r.Path) == merge && slices.ContainsFunc(r.Versions, omitted) {
-			stale = append(stale, r)
+		if slices.ContainsFunc(r.Versions, wouldCarry(cs)) {
+			paths[r.Path] = true
 		}
 		return true
 	})
-	for _, r := range stale {
-		r.Versions = slices.DeleteFunc(slices.Clone(r.Versions), omitted)
+	return paths
+}
+
+// dropOmitted drops those versions from the expected paths that the changeset did not have. They were
+// replaced by tombstones that the sender pruned before we got them.
+func (c *Core) dropOmitted(cs signature.Changeset, omitted map[signature.Path]bool, units *unitMerge) {
+	for _, p := range slices.Sorted(maps.Keys(omitted)) {
+		if cs.Whole != nil && cs.Whole.Has(signature.LeafOf(p)) || units.of(p) != merge {
+			continue
+		}
+		r := c.get(p)
+		r.Versions = slices.DeleteFunc(slices.Clone(r.Versions), wouldCarry(cs))
 		c.keepUnshared(&r)
 		c.put(r)
 	}

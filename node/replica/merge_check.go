@@ -28,7 +28,7 @@ func (c *Core) checkDots(cs signature.Changeset) *Notice {
 	if !cs.Known.CoversAll(cs.Pruned) {
 		return &Notice{Kind: NoticeAlarm, Text: "peer has dropped tombstones that it does not know; its changes are refused"}
 	}
-	for _, pv := range cs.Paths {
+	for pv := range cs.All {
 		r := c.get(pv.Path)
 		for _, v := range pv.Versions {
 			if !cs.Known.Covers(v.Dot) {
@@ -71,7 +71,7 @@ func (c *Core) checkLimits(cs signature.Changeset) *Notice {
 		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf(
 			"peer sent too many actors (%d, limit %d); its changes are refused", actors, signature.MaxActors)}
 	}
-	for _, pv := range cs.Paths {
+	for pv := range cs.All {
 		r := c.get(pv.Path)
 		versions, _ := c.merged(r, pv, cs.Known)
 		if len(versions) > 1 && (len(versions) > signature.MaxVersions || Weight(versions) > maxPathWeight) {

@@ -41,7 +41,7 @@ func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
 		p.sending, p.sent, p.behind = true, cs.Known, time.Time{}
 		fx.Changesets = append(fx.Changesets, ChangesetOut{To: id, Changeset: cs})
 		ps.count.ChangesetsSent++
-		ps.count.RecordsSent += uint64(len(cs.Paths))
+		ps.count.RecordsSent += uint64(cs.Len())
 	}
 }
 
@@ -49,7 +49,7 @@ func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
 func (ps *peerSet) changesetFor(p *peer) signature.Changeset {
 	cs := signature.Changeset{Known: ps.known.Clone(), Pruned: ps.pruner.pruned.Clone(), Since: ps.knownTo(p)}
 	ps.ix.Since(cs.Since, func(r signature.Record) bool {
-		cs.Paths = append(cs.Paths, signature.PathVersions{Path: r.Path, Versions: r.Versions})
+		cs.Add(signature.PathVersions{Path: r.Path, Versions: r.Versions})
 		return true
 	})
 	if p.cmp.whole != nil {

@@ -21,6 +21,9 @@ type pendingSet struct {
 	blocked map[signature.Path]bool                    // waiting for their unit
 	wanted  map[signature.Hash]map[signature.Path]bool // by the content that they need
 	dots    map[signature.Actor]*awaited
+	shelf   shelf // further pending paths, which are not in all
+	// requeued has the contents whose paths were all requeued, with nothing asked of them since.
+	requeued map[signature.Hash]bool
 
 	retry         map[signature.Path]retryState // failed applies and inspections
 	noLocalSource map[signature.Path]bool       // a copy from elsewhere on this disk has failed
@@ -37,6 +40,8 @@ func newPendingSet(c *Core) *pendingSet {
 		blocked:       map[signature.Path]bool{},
 		wanted:        map[signature.Hash]map[signature.Path]bool{},
 		dots:          map[signature.Actor]*awaited{},
+		shelf:         newShelf(),
+		requeued:      map[signature.Hash]bool{},
 		retry:         map[signature.Path]retryState{},
 		noLocalSource: map[signature.Path]bool{},
 		local:         map[signature.Path]bool{},
@@ -74,6 +79,8 @@ func laneOf(size int64) Lane {
 // review works out again whether a path is pending, in conflict, or changed only here.
 func (pe *pendingSet) review(p signature.Path) {
 	r := pe.get(p)
+	defer pe.links.classify(r)
+	pe.shelf.remove(r)
 	delete(pe.local, p)
 	if lacksXattrs(r) {
 		pe.xattrsDropped[p] = true
@@ -102,6 +109,9 @@ func (pe *pendingSet) review(p signature.Path) {
 	if !ok || isApplied(r, t) {
 		pe.forgetFailures(p)
 		pe.remove(p)
+		return
+	}
+	if pe.shelve(r, t) {
 		return
 	}
 	pe.add(p, r, t)
@@ -212,6 +222,12 @@ func (pe *pendingSet) requeueUnblocked() {
 
 // sourceChanged notes that a content has appeared at a path or left one.
 func (pe *pendingSet) sourceChanged(h signature.Hash) {
+	if pe.requeued[h] {
+		return // or a thousand equal files would requeue each other a million times
+	}
+	if len(pe.wanted[h]) > 1 {
+		pe.requeued[h] = true
+	}
 	for p := range pe.wanted[h] {
 		pe.all[p].source = unknown
 		pe.requeue(p)
@@ -228,6 +244,7 @@ func (pe *pendingSet) reviewAll() {
 // hasLocalSource reports whether the content of a pending path exists elsewhere on this disk.
 func (pe *pendingSet) hasLocalSource(p signature.Path, d *pendingPath) bool {
 	if d.source == unknown {
+		delete(pe.requeued, d.hash)
 		d.source = no
 		pe.ix.ByHash(d.hash, func(q signature.Path) bool {
 			r := pe.get(q)

@@ -12,6 +12,7 @@ func (c *Core) Applied() signature.VersionVector { return c.pending.applied() }
 // applied cuts the known vector off below each actor's first pending dot.
 func (pe *pendingSet) applied() signature.VersionVector {
 	k := pe.known.Clone()
+	pe.shelf.cutOff(k)
 	for a, h := range pe.dots {
 		for len(*h) > 0 && !pe.awaits(a, (*h)[0]) {
 			heap.Pop(h)

@@ -7,6 +7,6 @@ import (
 )
 
 func TestPurity(t *testing.T) {
-	pure.Check(t, 8, "cmp", "container/heap", "crypto/sha256", "encoding/binary", "fmt", "iter", "maps", "slices", "strings", "time",
+	pure.Check(t, 8, "cmp", "container/heap", "crypto/sha256", "encoding/binary", "fmt", "iter", "maps", "math", "math/bits", "slices", "strings", "time",
 		"github.com/clsync/clsync/signature", "github.com/google/btree")
 }

@@ -19,6 +19,33 @@ func (c *Core) Serves(p signature.Path, h signature.Hash) (signature.Stat, bool)
 	return r.Stat, true
 }
 
+// HasContent reports whether any path has that content on the disk.
+func (c *Core) HasContent(h signature.Hash) bool { return c.fetcher.copyOf(h) != "" }
+
+// Work estimates for how many paths a step with this event may have work.
+func (c *Core) Work(ev Event) int {
+	n := len(c.pending.ready) + c.Backlog()
+	lacks := func(k signature.VersionVector) {
+		for a, seq := range c.known {
+			n += int(min(seq-min(seq, k[a]), uint64(c.brake.entries)))
+		}
+	}
+	switch ev := ev.(type) {
+	case ChangesetIn:
+		n += ev.Changeset.Len()
+	case Fetched:
+		n += len(ev.Items)
+	case PeerUp:
+		lacks(ev.Known)
+	}
+	for _, p := range c.peers.connected {
+		if !p.sending {
+			lacks(p.known)
+		}
+	}
+	return n
+}
+
 // Needs reports whether a kept content is still a version of p that is not on the disk: part of an
 // undecided conflict, or one that peers may fetch from here.
 func (c *Core) Needs(p signature.Path, sig signature.Signature) bool {
@@ -38,8 +65,9 @@ type State struct {
 // State says how much is under way.
 func (c *Core) State() State {
 	s := State{
-		Dirty: c.inspector.dirty.len(), Inspecting: len(c.inspector.running), Vanished: len(c.inspector.vanished), Pending: len(c.pending.all), Applying: len(c.applier.active),
+		Dirty: c.inspector.dirty.len(), Inspecting: len(c.inspector.running), Vanished: len(c.inspector.vanished), Pending: len(c.pending.all) + c.pending.shelf.count, Applying: len(c.applier.active),
 		Fetching: len(c.fetcher.running), Conflicts: len(c.conflicts.open), Scans: c.inspector.scanning + len(c.inspector.scans), Local: len(c.pending.local), Stuck: len(c.pending.retry),
+		PendingBytes: c.pending.shelf.bytes,
 	}
 	for _, d := range c.pending.all {
 		s.PendingBytes += d.size
@@ -66,7 +94,7 @@ type Progress struct {
 // maxProgressStuck bounds Progress.Stuck.
 const maxProgressStuck = 20
 
-// Progress says how much is under way at a folder and beneath it; "" is the root. Behind is counted for k.
+// Progress says how much is under way at a unit's folder and beneath it; "" is the root. Behind is counted for k.
 func (c *Core) Progress(dir signature.Path, k signature.VersionVector) Progress {
 	sum := Progress{
 		Scans:       c.inspector.scanning + len(c.inspector.scans),

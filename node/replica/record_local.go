@@ -19,6 +19,7 @@ type targetID struct {
 // postpone notes a local change at p that may not be recorded yet. Nothing is applied over it.
 func (rc *recorder) postpone(p signature.Path) {
 	var l targetID
+	rc.pending.unshelve(p)
 	if d := rc.pending.all[p]; d != nil {
 		l = targetID{d.dot, d.typ}
 	}

@@ -64,7 +64,7 @@ func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 		return Deferred, "a deletion, by the brake"
 	case len(distinct(r.Versions)) > 1:
 		return Undecided, ""
-	case d != nil:
+	case d != nil, c.pending.shelf.has(r):
 		if _, _, is := c.fetcher.missing(now, p); is { // not at the first refusal: the peer records a write through a mapping late
 			return CannotApply, "no connected node has its content"
 		}
@@ -102,7 +102,7 @@ func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signa
 		}
 		more = more || left
 	}
-	return slices.Sorted(maps.Keys(some)), more
+	return slices.Sorted(maps.Keys(some)), more || c.pending.shelf.count > 0
 }
 
 // firstOf returns the n least paths that pass keep, in order, and whether there are more.

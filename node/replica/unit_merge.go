@@ -206,9 +206,8 @@ func (us *unitSet) addStates(cs *signature.Changeset, known signature.VersionVec
 	if len(us.splits) == 0 {
 		return
 	}
-	named, there := map[string]bool{}, make(map[signature.Path]bool, len(cs.Paths))
-	for _, pv := range cs.Paths {
-		there[pv.Path] = true
+	named := map[string]bool{}
+	for pv := range cs.All {
 		if name, ok := us.cfg.Unit(pv.Path); ok {
 			named[name] = true
 		}
@@ -221,8 +220,9 @@ func (us *unitSet) addStates(cs *signature.Changeset, known signature.VersionVec
 		}
 		if s.Whole = !s.Branch.IsZero() && !known.Covers(s.Branch); s.Whole {
 			for _, r := range us.recordsOf(name) {
-				if len(r.Versions) > 0 && !there[r.Path] {
-					cs.Paths = append(cs.Paths, signature.PathVersions{Path: r.Path, Versions: r.Versions})
+				there := !coversVersions(cs.Since, r.Versions) || cs.Whole != nil && cs.Whole.Has(signature.LeafOf(r.Path))
+				if len(r.Versions) > 0 && !there {
+					cs.Add(signature.PathVersions{Path: r.Path, Versions: r.Versions})
 				}
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -38,6 +39,7 @@ type guard struct {
 
 	checking  sync.Mutex // locked during a check
 	reclaimer reclaimer  // guarded by checking
+	proven    atomic.Pointer[provenRoot]
 
 	mu      sync.Mutex
 	want    string               // the expected marker; "" until a root was accepted
@@ -296,23 +298,43 @@ func (g *guard) With(ctx context.Context, f func(*inspect.Root)) bool {
 
 func (g *guard) once(f func(*inspect.Root)) bool {
 	g.mu.Lock()
-	want := g.current
+	want := provenRoot{id: g.current}
 	g.mu.Unlock()
 	r, err := inspect.OpenRoot(g.dir, g.config)
 	if err == nil {
 		defer r.Close()
-		var id inspect.RootIdentity
-		if id, err = r.Identity(); err == nil && id != want {
-			err = inspect.ErrRootChanged
-		}
+		want.print = r.Fingerprint()
+		err = g.prove(r, want)
 	}
 	if err == nil {
-		f(r)
-		err = r.StillThere(want)
+		if f(r); want.print == (inspect.Fingerprint{}) || r.FingerprintAtPath() != want.print {
+			err = r.StillThere(want.id)
+		}
 	}
 	if err == nil {
 		return true
 	}
 	_ = g.Check() // notes the reason, or accepts another root of the same tree
 	return false
+}
+
+// A provenRoot is a fingerprint with the identity that was read after it.
+type provenRoot struct {
+	print inspect.Fingerprint
+	id    inspect.RootIdentity
+}
+
+// prove fails unless r has the wanted identity. It reads the marker only if the fingerprint is new.
+func (g *guard) prove(r *inspect.Root, want provenRoot) error {
+	if last := g.proven.Load(); last != nil && *last == want {
+		return nil
+	}
+	id, err := r.Identity()
+	if err == nil && id != want.id {
+		return inspect.ErrRootChanged
+	}
+	if err == nil && want.print != (inspect.Fingerprint{}) {
+		g.proven.Store(&want)
+	}
+	return err
 }

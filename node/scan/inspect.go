@@ -28,6 +28,7 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 		}
 		var results []replica.InspectResult
 		var large []largeTask
+		var contents map[signature.Hash][]byte
 		ok := sc.root.With(ctx, func(r *inspect.Root) {
 			results, large = make([]replica.InspectResult, 0, len(tasks)), large[:0]
 			for _, task := range tasks {
@@ -39,6 +40,7 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 				}
 			}
 			sc.makeDurable(r, results)
+			contents = sc.readContents(r, results)
 		})
 		if !ok {
 			return
@@ -52,7 +54,7 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 		}
 		if len(results) > 0 {
 			sc.points.NoticeStarts(ctx, results)
-			sc.tree.Post(ctx, replica.Inspected{Results: results})
+			sc.tree.Post(ctx, WithContents{replica.Inspected{Results: results}, contents})
 		}
 	})
 }

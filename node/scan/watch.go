@@ -115,6 +115,9 @@ func (sc *Scanner) hint(ctx context.Context, batch []monitor.Hint) {
 			sc.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{h.Path}, Deep: true})
 		} else if h.Path != "" {
 			flat.Paths = append(flat.Paths, h.Path)
+			if h.Unlinked {
+				flat.Unlinked = append(flat.Unlinked, h.Path)
+			}
 		}
 	}
 	if len(flat.Paths) > 0 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/scan"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 )
@@ -78,6 +79,7 @@ func (t *Tree) loop(ctx context.Context) error {
 		for id, s := range t.sessions {
 			t.flush(id, s)
 		}
+		t.idle()
 		timer.Reset(t.idleTime(clock.Now(), wake))
 	}
 }
@@ -206,6 +208,11 @@ func (t *Tree) decide(now time.Time, ev replica.Event) replica.Effects {
 		ev = s.Event
 		defer func() { s.known <- t.core.Known().Clone() }()
 	}
+	if s, ok := ev.(scan.WithContents); ok {
+		ev = s.Inspected
+		t.Exchange.NoteContents(s.Contents)
+	}
+	t.noteBusy(now, ev)
 	fx := t.core.Step(now, ev)
 	t.Scanner.SetBacklog(t.core.Backlog())
 	if len(fx.Journal) > 0 {

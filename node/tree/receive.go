@@ -19,7 +19,7 @@ type incomingChangeset struct {
 	signature.Changeset
 	id, nextPage uint64
 	dots         signature.VersionVector // the greatest seq among its versions, per actor
-	weight       int                     // approximate bytes in memory
+	weight       int                     // approximate bytes in memory, if nothing can be packed
 	completed    time.Time               // when the last page came
 	reported     bool                    // as unconfirmed
 }
@@ -62,6 +62,7 @@ func (t *Tree) receivePage(in inbound, s *peerSession) (replica.Event, error) {
 			}
 			c.dots[v.Dot.Actor] = max(c.dots[v.Dot.Actor], v.Dot.Seq)
 		}
+		c.Add(l)
 		c.weight += 64 + len(l.Path) + replica.Weight(l.Versions)
 	}
 	for _, u := range p.Units {
@@ -74,7 +75,6 @@ func (t *Tree) receivePage(in inbound, s *peerSession) (replica.Event, error) {
 	if len(c.dots) > signature.MaxActors {
 		return nil, fmt.Errorf("%w: a changeset of more than %d actors", shell.ErrProtocol, signature.MaxActors)
 	}
-	c.Paths = append(c.Paths, p.Paths...)
 	c.nextPage++
 	if !p.Last {
 		return nil, t.makeRoom(in.from, s)
@@ -110,7 +110,7 @@ func (t *Tree) makeRoom(from signature.NodeID, s *peerSession) error {
 	if sum <= maxIncomingBytes() {
 		return nil
 	}
-	err := fmt.Errorf("%w: a changeset of %d paths and no end, too big for this node", shell.ErrProtocol, len(most.receiving.Paths))
+	err := fmt.Errorf("%w: a changeset of %d paths and no end, too big for this node", shell.ErrProtocol, most.receiving.Len())
 	if most == s {
 		return err
 	}

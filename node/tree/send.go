@@ -22,7 +22,8 @@ func (t *Tree) head() message.Head {
 
 func (t *Tree) ack(id signature.NodeID) {
 	if s := t.sessions[id]; s != nil {
-		t.sendSoon(id, s, message.TypeAck, message.Ack{Tree: t.Name, Changeset: s.toAck}.Encode())
+		s.granted = t.Exchange.Budget(id)
+		t.sendSoon(id, s, message.TypeAck, message.Ack{Tree: t.Name, Changeset: s.toAck, Budget: s.granted}.Encode())
 	}
 }
 
@@ -75,9 +76,10 @@ func (t *Tree) sendChangeset(ctx context.Context, c replica.ChangesetOut) {
 	s.lastSent++
 	id := s.lastSent
 	s.sending = id
+	t.Exchange.Offer(t.actor, c, s.budget)
 	// The loop sends a small changeset itself, as far as there is room. A goroutine does the rest.
 	var late []byte
-	if len(c.Changeset.Paths) < smallChangeset {
+	if c.Changeset.Len() < smallChangeset {
 		err := message.Pages(t.Name, id, c.Changeset, func(b []byte) error {
 			if late != nil {
 				return session.ErrFull // a second page, after one that must wait

@@ -22,6 +22,8 @@ type peerSession struct {
 	receiving   *incomingChangeset
 	unconfirmed *incomingChangeset
 	toAck       uint64 // ID of the peer's changeset that is acked next
+	budget      int64  // bytes that we may offer with the next changeset
+	granted     int64  // and that the peer may
 	serving     *int   // wants being served; kept when the peer begins the tree anew
 	answering   *int   // questions that are worked on; likewise
 	outbox      outbox
@@ -136,8 +138,15 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 		if err != nil || a.Changeset != s.sending || s.sending == 0 {
 			return nil, err // a late ack of an abandoned changeset is ignored
 		}
-		s.sending = 0
+		s.sending, s.budget = 0, a.Budget
 		return replica.Acked{ID: in.from, OK: true}, nil
+	case message.TypeOffer:
+		o, err := message.DecodeOffer(in.payload)
+		if err == nil && s.granted > 0 && o.Bytes() <= s.granted {
+			t.Exchange.Offered(o)
+		}
+		s.granted = 0
+		return nil, err
 	case message.TypeWant:
 		w, err := message.DecodeWant(in.payload)
 		if err != nil {

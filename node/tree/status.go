@@ -30,8 +30,8 @@ const maxWriters = 3
 func (t *Tree) Status(ctx context.Context, s control.Tree) control.Tree {
 	ctx, cancel := context.WithTimeout(ctx, answerIn)
 	defer cancel()
-	var core control.Tree
-	if err := t.Call(ctx, func() { core = t.loopStatus() }); err != nil {
+	core, ok := t.askStatus(ctx)
+	if !ok {
 		s.State, s.Reason = control.Stopped, "does not answer: its disk may hang"
 		if last := t.counters.Load(); last != nil { // metrics must not fall back to zero
 			s.Counters = *last
@@ -39,6 +39,7 @@ func (t *Tree) Status(ctx context.Context, s control.Tree) control.Tree {
 		return s
 	}
 	t.counters.Store(&core.Counters)
+	core.Open = slices.Clone(core.Open)
 	for i := range core.Open { // outside the loop, since it is slow
 		p := &core.Open[i]
 		if i < maxWriters {

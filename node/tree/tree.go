@@ -70,6 +70,7 @@ type Tree struct {
 	asks               asks
 	writeProblem       atomic.Pointer[string]           // why the index cannot be written
 	counters           atomic.Pointer[control.Counters] // as last reported
+	busy               atomic.Pointer[busyStatus]       // nil unless a long step runs
 
 	// Owned by the loop: the replica.
 	core        *replica.Core
@@ -82,6 +83,7 @@ type Tree struct {
 	lazySince   time.Time // since when uncommitted writes wait
 	nextCompact time.Time
 	lastScan    time.Time
+	lastBusy    busyStatus
 
 	// Owned by the loop: the peers.
 	sessions     map[signature.NodeID]*peerSession

@@ -45,7 +45,7 @@ func (s *Store) Compact() error {
 	switch {
 	case s.err != nil:
 		return s.err
-	case s.pending() > 0:
+	case s.Waiting():
 		return fmt.Errorf("compact index: %d entries wait for a commit", s.pending())
 	}
 	s.release()

@@ -2,7 +2,7 @@
 // dot, content or inode, plus the journal and the tree-wide Meta.
 //
 // Memory keeps it in maps, for tests and the simulator. Store keeps it in a file. Both
-// answer alike. What was put since the last Commit is in memory and visible to every read.
+// answer alike. What was put since the last Commit is visible to every read.
 // Commit makes it durable in one transaction; Discard forgets it.
 //
 // The methods that read and put return no error. A Store remembers its first error (Err),

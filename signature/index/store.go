@@ -28,6 +28,9 @@ type Store struct {
 	tally  tally             // including uncommitted changes
 	count  uint64            // of commits, as last committed
 	recent map[signature.Path]recent
+
+	original  *original // nil unless entries have spilled
+	unspilled int       // how many entries could not spill at the last try
 }
 
 // A tally sums up all entries except the one that stores it.
@@ -146,6 +149,7 @@ func (s *Store) Put(r signature.Record) {
 			s.tally.sum += p.weight()
 		}
 	}
+	s.spillIfLarge()
 }
 
 func one(is bool) uint64 {
@@ -184,7 +188,7 @@ func (s *Store) Generation() uint64 { return s.count }
 func (s *Store) Reach(n uint64) { s.count = max(s.count, n) }
 
 // Waiting tells whether anything was put since the last Commit.
-func (s *Store) Waiting() bool { return s.pending() > 0 }
+func (s *Store) Waiting() bool { return s.pending() > 0 || s.original != nil }
 
 // Commit makes what was put durable, with meta, in one transaction. If it fails and Err is nil,
 // everything is still pending and a later Commit may succeed: a full disk is no reason to stop.
@@ -210,13 +214,16 @@ func (s *Store) Commit(meta Meta) error {
 	for name, b := range fields {
 		s.setField(name, b)
 	}
-	if s.pending() == 0 {
+	if !s.Waiting() {
 		return nil
 	}
 	s.setField(fieldClean, []byte{0})
 	s.setField(fieldCount, binary.BigEndian.AppendUint64(nil, s.count+1))
 	s.setField(fieldSum, s.tally.encode())
 	if err := s.commit(); err != nil {
+		return err
+	}
+	if err := s.adoptCopy(); err != nil {
 		return err
 	}
 	s.meta, s.wrote = meta.clone(), true
@@ -253,6 +260,7 @@ func (s *Store) setField(name string, b []byte) {
 // Discard forgets what was put since the last Commit.
 func (s *Store) Discard() {
 	s.clear()
+	s.dropCopy()
 	clear(s.recent)
 	if s.err == nil {
 		s.readFields()

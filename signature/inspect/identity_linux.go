@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -83,4 +84,34 @@ func (r *Root) WriteMarker(id string) error {
 		return fmt.Errorf("mark tree: %w", err)
 	}
 	return nil
+}
+
+// A Fingerprint stays the same for as long as a root's identity does, and costs two system calls. The
+// zero Fingerprint proves nothing.
+type Fingerprint [2]struct {
+	dev, ino, mount uint64
+	changed         int64
+}
+
+// Fingerprint returns that of the opened root.
+func (r *Root) Fingerprint() Fingerprint { return fingerprint(int(r.f.Fd()), ".") }
+
+// FingerprintAtPath returns that of the folder which the tree's path leads to now.
+func (r *Root) FingerprintAtPath() Fingerprint { return fingerprint(unix.AT_FDCWD, r.dir+"/.") }
+
+func fingerprint(at int, dir string) (f Fingerprint) {
+	const mask = unix.STATX_INO | unix.STATX_CTIME | unix.STATX_MNT_ID | unix.STATX_MNT_ID_UNIQUE
+	marker := signature.Stat{Inspected: time.Now().UnixNano()}
+	var st unix.Statx_t
+	for i, path := range []string{dir, dir + "/" + signature.Private + "/" + markerName} {
+		if unix.Statx(at, path, unix.AT_SYMLINK_NOFOLLOW, mask, &st) != nil {
+			return Fingerprint{}
+		}
+		f[i].dev, f[i].ino, f[i].mount = unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino, st.Mnt_id
+	}
+	if marker.CTime = nanoseconds(st.Ctime.Sec, int64(st.Ctime.Nsec)); !marker.Settled() {
+		return Fingerprint{}
+	}
+	f[1].changed = marker.CTime
+	return f
 }

@@ -2,7 +2,6 @@ package inspect
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -342,7 +341,7 @@ func hashSmall(fd, size int) (signature.Hash, error) {
 	if err := readExactly(fd, (*buf)[:size+1], size); err != nil {
 		return signature.Hash{}, err
 	}
-	return signature.Hash{Algorithm: signature.SHA256, Sum: sha256.Sum256((*buf)[:size])}, nil
+	return signature.HashOf((*buf)[:size]), nil
 }
 
 func readlink(fd int) (string, error) {

@@ -20,6 +20,8 @@ type sim struct {
 	links   map[[2]int]*link
 	now     time.Time
 	delay   time.Duration
+	tight   int        // 1: the cores shelve paths and see crowds as they would in a large tree
+	unlinks bool       // the monitors call every event a deletion, which may cost a transfer but no data
 	rng     *rand.Rand // of the move at hand
 	faults  fault
 	names   []signature.Path // that users work on
@@ -95,6 +97,9 @@ func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 		judges: map[signature.Case]int{}, healthy: true, versions: map[versionContent]bool{},
 		told: map[signature.Dot]signature.Version{}, alone: map[signature.Path]map[signature.Dot]bool{},
 		origin: map[signature.Dot]signature.Dot{}, dead: map[signature.Dot]signature.Dot{}, overruled: map[signature.Dot]bool{}, outdone: map[signature.Dot]signature.Dot{}, rng: rng,
+	}
+	if s.unlinks = h.seed%5 == 4; h.seed%3 == 2 {
+		s.tight = 1
 	}
 	if rng.IntN(2) == 0 {
 		s.delay = 10 * time.Millisecond
@@ -272,6 +277,9 @@ func (s *sim) sleep() bool {
 func (n *simNode) hint(rng *rand.Rand) {
 	k := 1 + rng.IntN(len(n.hints))
 	ev := replica.Hinted{Paths: slices.Clone(n.hints[:k]), Now: true}
+	if n.s.unlinks {
+		ev.Unlinked = ev.Paths
+	}
 	n.hints = n.hints[k:]
 	n.inbox = append(n.inbox, ev)
 }

@@ -73,7 +73,10 @@ func Open(root *inspect.Root, cfg Config) (*Tree, error) {
 	}
 	t := &Tree{root: root, cfg: cfg, private: private, dirs: map[string]*os.File{}}
 	for _, name := range []string{staging, grace, conflicts} {
-		d, err := makeFolder(private, name)
+		d, err := openFolder(private, name)
+		if err != nil {
+			d, err = makeFolder(private, name)
+		}
 		if err != nil {
 			t.Close()
 			return nil, fmt.Errorf("open tree %s: %w", signature.Quote(root.Dir()), err)

@@ -7,6 +7,7 @@ package message
 
 import (
 	"fmt"
+	"iter"
 	"math"
 
 	"github.com/clsync/clsync/signature"
@@ -64,6 +65,8 @@ type ChangesetPage struct {
 type Ack struct {
 	Tree      string
 	Changeset uint64
+	// Budget is how many bytes may be offered with the next changeset. Not for a node of the first release.
+	Budget int64
 }
 
 // Want asks for contents, to be pushed into the batch's staging.
@@ -189,21 +192,24 @@ const lastBytes = 1 << 20
 // Pages splits a changeset into pages that fit into frames, and sends them in order. If the
 // version vectors do not fit after the last path, they get a page of their own.
 func Pages(tree string, id uint64, c signature.Changeset, send func([]byte) error) error {
-	paths, units, runs := c.Paths, c.Units, c.Runs
+	paths, units, runs := c.Len(), c.Units, c.Runs
+	nextPath, stop := iter.Pull(c.All)
+	defer stop()
 	end, none := wire.NewWriter(), wire.NewWriter()
 	writeEnd(end, c)
 	writeEnd(none, signature.Changeset{})
 	for page := uint64(0); ; page++ {
 		body := wire.NewWriter()
 		n := 0
-		for n < len(paths) && n < MaxPagePaths && body.Len() < PageBytes {
-			signature.WritePathVersions(body, paths[n])
+		for n < paths && n < MaxPagePaths && body.Len() < PageBytes {
+			pv, _ := nextPath()
+			signature.WritePathVersions(body, pv)
 			n++
 		}
-		paths = paths[n:]
+		paths -= n
 		some := wire.NewWriter()
 		m := 0
-		for len(paths) == 0 && m < len(units) && m < MaxUnits && body.Len()+some.Len() < PageBytes {
+		for paths == 0 && m < len(units) && m < MaxUnits && body.Len()+some.Len() < PageBytes {
 			signature.WriteUnitState(some, units[m])
 			m++
 		}
@@ -216,7 +222,7 @@ func Pages(tree string, id uint64, c signature.Changeset, send func([]byte) erro
 		}
 		runs = runs[k:]
 		last, tail := false, none
-		if len(paths)+len(units)+len(runs) == 0 && (n+m+k == 0 || pageHead+body.Len()+some.Len()+more.Len()+end.Len() <= lastBytes) {
+		if paths+len(units)+len(runs) == 0 && (n+m+k == 0 || pageHead+body.Len()+some.Len()+more.Len()+end.Len() <= lastBytes) {
 			last, tail = true, end
 		}
 		w := wire.NewWriter()
@@ -315,9 +321,12 @@ func DecodeChangesetPage(b []byte) (ChangesetPage, error) {
 // Encode writes an ack.
 func (a Ack) Encode() []byte {
 	w := wire.NewWriter()
-	w.Array(2)
+	w.Array(2 + int(min(a.Budget, 1)))
 	writeTree(w, a.Tree)
 	w.Uint(a.Changeset)
+	if a.Budget > 0 {
+		w.Uint(uint64(a.Budget))
+	}
 	return w.Frame()
 }
 
@@ -325,9 +334,14 @@ func (a Ack) Encode() []byte {
 func DecodeAck(b []byte) (Ack, error) {
 	r := wire.NewReader(b)
 	var a Ack
-	r.Tuple(2)
+	fields := r.Array(3)
 	a.Tree = readTree(r)
 	a.Changeset = r.Uint(math.MaxUint64)
+	if fields == 3 {
+		if a.Budget = int64(r.Uint(MaxOfferBytes)); a.Budget == 0 {
+			r.Fail("ack with a budget of 0")
+		}
+	}
 	return a, r.Err()
 }
 

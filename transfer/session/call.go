@@ -106,7 +106,7 @@ func (h *Hub) callDataConn(ctx context.Context, s *session) (*dataConn, error) {
 	t.mu.Lock()
 	t.calls = append(t.calls, wait)
 	t.mu.Unlock()
-	err := s.queue.put(frame{typ: typeCall})
+	err := s.queue.put(frame{typ: typeCall}, false)
 	if err == nil {
 		timer := time.NewTimer(2 * h.cfg.HandshakeTimeout)
 		defer timer.Stop()

@@ -155,6 +155,15 @@ func (h *Hub) emit(ev Event) {
 // says that the peer does not keep up, ErrDisconnected that it has no session. The payload
 // must not be changed afterwards. A nil error does not say that it arrives.
 func (h *Hub) Send(to signature.NodeID, typ byte, payload []byte) error {
+	return h.send(to, typ, payload, false)
+}
+
+// SendUrgent is Send for a frame that overtakes those of Send which still wait.
+func (h *Hub) SendUrgent(to signature.NodeID, typ byte, payload []byte) error {
+	return h.send(to, typ, payload, true)
+}
+
+func (h *Hub) send(to signature.NodeID, typ byte, payload []byte, urgent bool) error {
 	if typ >= firstOwnType || len(payload) > MaxPayload {
 		return fmt.Errorf("send %d bytes of type %#02x: %w", len(payload), typ, ErrFrame)
 	}
@@ -162,7 +171,7 @@ func (h *Hub) Send(to signature.NodeID, typ byte, payload []byte) error {
 	if s == nil {
 		return ErrDisconnected
 	}
-	return s.queue.put(frame{typ, payload})
+	return s.queue.put(frame{typ, payload}, urgent)
 }
 
 func (h *Hub) session(id signature.NodeID) *session {

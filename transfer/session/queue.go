@@ -1,6 +1,9 @@
 package session
 
-import "sync"
+import (
+	"slices"
+	"sync"
+)
 
 // A queue holds what is to be sent to one peer. It is bounded in frames and
 // bytes; full, it takes nothing more.
@@ -10,6 +13,7 @@ type queue struct {
 
 	mu      sync.Mutex
 	waiting []frame
+	urgent  int // how many at the front of waiting
 	frames  int // waiting, and taken but not written
 	bytes   int
 	closed  bool
@@ -19,7 +23,8 @@ func newQueue(frames, bytes int) *queue {
 	return &queue{maxFrames: frames, maxBytes: bytes, wake: make(chan struct{}, 1)}
 }
 
-func (q *queue) put(f frame) error {
+// put adds a frame. An urgent one goes before all that are not.
+func (q *queue) put(f frame, urgent bool) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
@@ -28,7 +33,12 @@ func (q *queue) put(f frame) error {
 	case q.frames >= q.maxFrames, q.frames > 0 && q.bytes+f.size() > q.maxBytes:
 		return ErrFull
 	}
-	q.waiting = append(q.waiting, f)
+	at := len(q.waiting)
+	if urgent {
+		at = q.urgent
+		q.urgent++
+	}
+	q.waiting = slices.Insert(q.waiting, at, f)
 	q.frames++
 	q.bytes += f.size()
 	select {
@@ -38,13 +48,16 @@ func (q *queue) put(f frame) error {
 	return nil
 }
 
-// take returns all that waits. It still counts until wrote is called for it.
-func (q *queue) take() []frame {
+// take returns the next frame. It still counts until wrote is called for it.
+func (q *queue) take() (f frame, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	fs := q.waiting
-	q.waiting = nil
-	return fs
+	if len(q.waiting) == 0 {
+		return f, false
+	}
+	f, q.waiting[0] = q.waiting[0], frame{}
+	q.waiting, q.urgent = q.waiting[1:], max(0, q.urgent-1)
+	return f, true
 }
 
 func (q *queue) wrote(f frame) {

@@ -235,7 +235,7 @@ func (s *session) write() error {
 	wrote := clock.Now()
 	ping := time.After(s.pingAt(wrote).Sub(wrote))
 	for {
-		for _, f := range s.queue.take() {
+		for f, ok := s.queue.take(); ok; f, ok = s.queue.take() {
 			if err := writeFrame(bw, f); err != nil {
 				return fmt.Errorf("write to peer: %w", err)
 			}

@@ -1,0 +1,106 @@
+package replica
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// A path that is found absent may have been renamed. Its new name must be recorded first, so that the
+// peers still have the content when they learn of it. So the deletion waits, unless the new name is
+// known or the monitor has said that there is none.
+
+const (
+	vanishedMax = 30 * time.Second      // the longest that a vanished path waits
+	unlinkedMax = time.Second           // the same for one that was not renamed, but may have been copied
+	vanishedMin = 10 * time.Millisecond // the shortest
+)
+
+// mustAwaitRename reports whether the deletion of a path that was just found absent has to wait. A
+// large file that was unlinked waits too: if it is being replaced, the peers need it for a delta.
+func (in *inspector) mustAwaitRename(r signature.Record) bool {
+	idle := in.Backlog() == 0 && in.scanning+len(in.scans) == 0
+	if in.unlinked[r.Path] && idle && r.OnDisk.Linkable() && r.OnDisk.Size < largeFile {
+		return false
+	}
+	// In one changeset with the new name, the deletion lets the peers move their file instead of copying
+	// it. But an editor gives a file a suffix only to write it anew.
+	to := in.RenamedFrom(r.Path, r.Stat)
+	return to.Path == "" || !to.OnDisk.SameContent(r.OnDisk) || r.OnDisk.Size < largeFile && longer(r.Path, to.Path)
+}
+
+// RenamedFrom returns the record of another name that had the same inode, size and mtime, or the zero record.
+func (c *Core) RenamedFrom(p signature.Path, stat signature.Stat) (was signature.Record) {
+	if stat.Links != 1 {
+		return was
+	}
+	c.links.sameInode(p, stat, func(q signature.Record) bool {
+		if q.OnDisk.Type == signature.File && q.Stat.Size == stat.Size && q.Stat.MTime == stat.MTime {
+			was = q
+		}
+		return was.Path == ""
+	})
+	return was
+}
+
+// withFormerNames adds to a batch the names that its files had before their folder was renamed.
+func (in *inspector) withFormerNames(batch []signature.Path) []signature.Path {
+	if len(in.formerName) == 0 {
+		return batch
+	}
+	for _, p := range batch {
+		if q, ok := in.formerName[p]; ok && in.running[q] == 0 {
+			batch = append(batch, q)
+		}
+		delete(in.formerName, p)
+	}
+	slices.Sort(batch)
+	return slices.Compact(batch)
+}
+
+// planVanished inspects vanished paths a last time, once no rename is likely to explain them.
+// fsnotify reports the two names of a rename one after the other.
+func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
+	var batch []signature.Path
+	for p, since := range in.vanished {
+		wait := in.vanishedDelay()
+		if len(in.vanished) <= longBacklog && in.unlinked[p] { // many would pull the brake before their copies arrive
+			wait = min(wait, unlinkedMax)
+		}
+		due := since.Add(wait)
+		switch {
+		case in.running[p] > 0 || in.applier.active[p]:
+		case !due.After(now):
+			batch = append(batch, p)
+		default:
+			wake.by(due)
+		}
+	}
+	if len(batch) == 0 {
+		return
+	}
+	with := map[signature.Path]bool{}
+	for _, p := range batch {
+		delete(in.vanished, p)
+		in.dirty.drop(p)
+		with[p] = true
+		if q, ok := p.Parent(); ok && in.running[q] == 0 {
+			with[q] = true
+		}
+	}
+	in.ask(now, slices.Collect(maps.Keys(with)), true, fx)
+}
+
+// vanishedDelay returns how long a vanished path waits for its new name to turn up: briefly if
+// nothing is running, a little longer under steady load, and to the end of a scan.
+func (in *inspector) vanishedDelay() time.Duration {
+	switch {
+	case in.scanning > 0 || len(in.scans) > 0 || in.Backlog() > longBacklog:
+		return vanishedMax
+	case len(in.running) > 0:
+		return 10 * vanishedMin
+	}
+	return vanishedMin
+}
