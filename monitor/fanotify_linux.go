@@ -186,16 +186,21 @@ func (b *fanotify) run(ctx context.Context) error {
 func (b *fanotify) read() error {
 	buf := make([]byte, 256<<10)
 	var pace gathering
+	var l *lookup
+	var of *[]place
 	for {
 		n, err := pace.read(b.file.Read, buf)
 		if err != nil {
 			return fmt.Errorf("read fanotify: %w", err)
 		}
-		l := newLookup(*b.places.Load())
+		if places := b.places.Load(); places != of {
+			l, of = newLookup(*places), places
+		}
 		err = parseEvents(buf[:n], func(ev *event) { b.handleEvent(l, ev) })
 		l.close()
 		if err != nil { // the rest of the batch is lost with it
 			b.log.Error("events lost", "err", err)
+			l.forget()
 			b.overflow()
 		}
 	}
@@ -210,10 +215,14 @@ func (b *fanotify) overflow() {
 func (b *fanotify) handleEvent(l *lookup, ev *event) {
 	b.counters.events.Add(1)
 	if ev.mask&unix.FAN_Q_OVERFLOW != 0 {
+		l.forget()
 		b.overflow()
 		return
 	}
 	folder := ev.mask&unix.FAN_ONDIR != 0
+	if folder && ev.mask&(unix.FAN_RENAME|moves) != 0 {
+		l.forget()
+	}
 	// pid is 0 for a writer outside our pid namespace: never us.
 	if ev.pid != 0 && b.self(ev.pid) && !(folder && ev.mask&leaving != 0 && !b.fromPrivate(l, ev)) {
 		return

@@ -17,17 +17,18 @@ type place struct {
 	fsid [2]int32
 }
 
-// lookup turns handles into paths during one batch of events. It keeps a descriptor per place only
-// for that long: a descriptor keeps a file system mounted, a fanotify mark does not.
+// lookup turns handles into paths. It keeps a descriptor per place only during one batch
+// of events: a descriptor keeps a file system mounted, a fanotify mark does not.
 //
 // WINDOW: umount says "busy" if it comes during a batch.
 //
-// Answers are cached within the batch. If a folder is renamed meanwhile they are out of
-// date, but the rename's own event follows and gives deep hints for both names.
+// Answers are cached until an event says that a folder was renamed, or the mounts change. Until that event is
+// read they may be out of date, but it gives deep hints for both names.
 type lookup struct {
 	places []place
 	open   []opened
 	known  map[string]answer
+	unsure bool // an answer holds for this batch only
 }
 
 type opened struct {
@@ -56,13 +57,23 @@ func newLookup(places []place) *lookup {
 	return &lookup{places: places, open: make([]opened, len(places)), known: make(map[string]answer)}
 }
 
+// maxKnown bounds the answers that are kept from one batch to the next.
+const maxKnown = 1024
+
+// close ends a batch.
 func (l *lookup) close() {
+	defer clear(l.open)
+	if len(l.known) > maxKnown || l.unsure {
+		l.forget()
+	}
 	for _, o := range l.open {
 		if o.tried && o.fd >= 0 {
 			_ = unix.Close(o.fd) // of a folder opened for reading: nothing to lose
 		}
 	}
 }
+
+func (l *lookup) forget() { l.known, l.unsure = map[string]answer{}, false }
 
 // folder resolves the folder of i.
 func (l *lookup) folder(i *info) answer {
@@ -71,7 +82,7 @@ func (l *lookup) folder(i *info) answer {
 		return a
 	}
 	a := l.resolve(i, fdPath)
-	l.known[key] = a
+	l.known[key], l.unsure = a, l.unsure || a.state == lost
 	return a
 }
 
@@ -103,6 +114,7 @@ func (l *lookup) resolve(i *info, path pathOf) (a answer) {
 func (l *lookup) resolveIn(n int, i *info, path pathOf, a *answer) {
 	o := l.at(n)
 	if o.fd < 0 {
+		l.unsure = true
 		if a.state == stale {
 			a.state = lost
 		}

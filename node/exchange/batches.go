@@ -26,8 +26,17 @@ type receiving struct {
 	done         chan message.Done // the peer's answer; capacity 1
 	disconnected chan struct{}     // closed when the session ends
 
-	turn   sync.Mutex // locked by the stream that writes into staging; guards inline
-	inline *inlineReader
+	turn     sync.Mutex // locked by the stream that writes into staging; guards the rest
+	inline   *inlineReader
+	appended signature.Hash // of the file that was made by appending
+}
+
+// reopen prepares a batch whose streams have ended for another want.
+func (r *receiving) reopen() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ctx, r.ended, r.broken, r.err = nil, false, false, nil
+	clear(r.runs)
 }
 
 // wait waits for the peer's Done. After it returns, no new stream of the batch is accepted.

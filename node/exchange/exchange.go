@@ -44,6 +44,7 @@ type Exchange struct {
 	points  *point.Points
 
 	made, offered recent // contents of our own changes, and from the peers
+	patched       patchedFiles
 
 	Batches                            Batches
 	ContentsSent, BytesSent, RsyncRuns atomic.Int64

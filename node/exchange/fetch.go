@@ -94,8 +94,12 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	ctx, cancel := context.WithCancel(run) // until the session ends
 	defer cancel()
 	var lane rsync.Lane
+	var from int64
 	var err error
-	ok := x.root.With(ctx, func(top *inspect.Root) { lane, err = x.prepare(ctx, top, task) })
+	ok := x.root.With(ctx, func(top *inspect.Root) {
+		lane, err = x.prepare(ctx, top, task)
+		from = x.appendFrom(top, task)
+	})
 	if !ok {
 		return items
 	}
@@ -105,6 +109,9 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	}
 	fail.Point(fail.Staging)
 	w := message.Want{Tree: x.tree.Name, Batch: task.Batch, Lane: uint8(lane), Inline: x.inlineLimit(task)}
+	if w.Inline > 0 {
+		w.From = from
+	}
 	for _, it := range task.Items {
 		w.Items = append(w.Items, message.Item{Path: it.Path, Dot: it.Dot, Hash: it.Hash, Size: it.Size})
 	}
@@ -135,6 +142,9 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	}
 	// Verify the staged contents even if the session has ended.
 	fail.Point(fail.Received)
+	if w.From > 0 && r.inline.got[0] && d.Answers[0] == message.Sealed {
+		return x.endAppend(run, task, r)
+	}
 	x.root.With(run, func(top *inspect.Root) { x.verifyStaged(run, top, task, d.Answers, items) })
 	fail.Point(fail.Verified)
 	return items

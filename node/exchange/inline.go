@@ -28,7 +28,7 @@ import (
 // inlineLimit returns the size up to which the contents of a batch may come inline; 0: none may.
 func (x *Exchange) inlineLimit(task replica.FetchTask) int64 {
 	c := x.tree.Config()
-	if task.Lane != replica.Small || len(task.Items) > c.InlineFiles || x.node.IsFirstRelease(task.From) {
+	if len(task.Items) > c.InlineFiles || x.node.IsFirstRelease(task.From) {
 		return 0
 	}
 	return int64(c.InlineMax)
@@ -44,12 +44,12 @@ func (x *Exchange) pushInline(ctx context.Context, to signature.NodeID, w messag
 	defer s.Close()
 	var largest, all int64
 	for _, i := range which {
-		largest, all = max(largest, w.Items[i].Size), all+w.Items[i].Size+4
+		largest, all = max(largest, w.InlineSize(i)), all+w.InlineSize(i)+4
 	}
 	out, buf := bufio.NewWriterSize(s, int(min(all, 60<<10))), make([]byte, largest)
 	for _, i := range which {
-		content := buf[:w.Items[i].Size]
-		if m, err := inspect.ReadAt(dir, string(w.Items[i].Path), content); err != nil || stats != nil && !m.Same(stats[i]) {
+		content := buf[:w.InlineSize(i)]
+		if m, err := inspect.ReadEnd(dir, string(w.Items[i].Path), w.From, content); err != nil || stats != nil && !m.Same(stats[i]) {
 			continue
 		}
 		if err := writeInline(out, i, content); err != nil {
@@ -74,7 +74,11 @@ func (x *Exchange) receiveInline(ctx context.Context, r *receiving, s *session.S
 		staged := d.Staging()
 		defer staged.Close()
 		return r.inline.read(s, func(it message.Item, content []byte) error {
-			refused = staged.Write(root.BatchName(r.want.Batch), it.Path, content)
+			if batch := root.BatchName(r.want.Batch); r.want.From > 0 {
+				r.appended, refused = staged.Append(ctx, batch, it.Path, r.want.From, content)
+			} else {
+				refused = staged.Write(batch, it.Path, content)
+			}
 			return refused
 		})
 	})
@@ -124,14 +128,14 @@ func (r *inlineReader) read(stream io.Reader, take func(message.Item, []byte) er
 			return fmt.Errorf("%w: item %d", errUnasked, i)
 		}
 		r.got[i] = true
-		it := r.want.Items[i]
-		if int64(len(r.buf)) < it.Size {
-			r.buf = make([]byte, it.Size)
+		it, size := r.want.Items[i], r.want.InlineSize(int(i))
+		if int64(len(r.buf)) < size {
+			r.buf = make([]byte, size)
 		}
-		if _, err := io.ReadFull(in, r.buf[:it.Size]); err != nil {
+		if _, err := io.ReadFull(in, r.buf[:size]); err != nil {
 			return fmt.Errorf("content of %s: %w", it.Path.Quote(), err)
 		}
-		if err := take(it, r.buf[:it.Size]); err != nil {
+		if err := take(it, r.buf[:size]); err != nil {
 			return err
 		}
 	}

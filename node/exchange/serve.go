@@ -78,7 +78,11 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w message.Want
 		for i, a := range answers {
 			if a == message.Sealed {
 				x.ContentsSent.Add(1)
-				x.BytesSent.Add(w.Items[i].Size)
+				size := w.Items[i].Size
+				if w.Inlines(i) {
+					size = w.InlineSize(i)
+				}
+				x.BytesSent.Add(size)
 			}
 		}
 	}()

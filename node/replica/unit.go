@@ -20,7 +20,9 @@ type unitSet struct {
 func newUnitSet(c *Core, s Start) *unitSet {
 	us := &unitSet{Core: c, splits: map[string]*splitUnit{}, leases: map[string]unitLease{}}
 	for _, r := range s.Units {
-		us.ensure(r.Name).load(r)
+		u := us.ensure(r.Name)
+		u.load(r)
+		u.lostTerm = r.Swap && c.cfg.Leased && len(s.Journal) == 0 // not stored; a journal says that the swap had begun
 	}
 	return us
 }

@@ -172,7 +172,9 @@ func (us *unitSet) targetToFetch(it FetchItem) (m fetchedTarget, ok bool) {
 
 // usableInSwap reports whether a swap may use an older target of p for want of the latest.
 func (us *unitSet) usableInSwap(p signature.Path, m fetchedTarget) bool {
-	return !m.Version.Dot.IsZero() && us.awaitsSwap(p) && us.at(p).branch == m.branch && !us.points.at(p).swapsByPoint()
+	follows := us.points.at(p)
+	exact := follows.swapsByPoint() || follows.guarded() && !follows.passed // a run that has stopped ends in a point too
+	return !m.Version.Dot.IsZero() && us.awaitsSwap(p) && us.at(p).branch == m.branch && !exact
 }
 
 // swapContent finds where a path's content comes from, and says false while it must still be fetched.

@@ -205,6 +205,7 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 		}
 	}
 	if !done {
+		r.AwaitSettled(task.Path) // or it would have to be read twice
 		found = r.Inspect(ctx, task.Path, task.OnDisk, task.Stat)
 	}
 	if s.Found = found; !found.Unchanged && found.Err == nil {

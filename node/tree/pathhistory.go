@@ -5,9 +5,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -117,15 +119,13 @@ func (s *historyStore) Put(p signature.Path, f replica.PathHistory) {
 
 // Run writes and expires entries in the background. When ctx ends it writes the rest and closes the file.
 func (s *historyStore) Run(ctx context.Context) error {
-	write := time.NewTicker(writeHistoryEvery)
-	defer write.Stop()
 	var at []byte // where the sweep is
 	age, kept, next := historyFor, 0, clock.Now()
 	for {
 		select {
 		case <-ctx.Done():
 			return errors.Join(s.write(), s.Close())
-		case <-write.C:
+		case <-time.After(clock.OnBeat(writeHistoryEvery)):
 		}
 		if err := s.write(); err != nil {
 			return errors.Join(err, s.Close())
@@ -178,8 +178,8 @@ func (s *historyStore) write() error {
 	err := catchPanic(func() error {
 		return db.Update(func(tx *bbolt.Tx) error {
 			b := tx.Bucket(historyBucket)
-			for p, f := range last {
-				if err := b.Put([]byte(p), encodeHistory(f, now)); err != nil {
+			for _, p := range slices.Sorted(maps.Keys(last)) { // in any other order bbolt takes quadratic time
+				if err := b.Put([]byte(p), encodeHistory(last[p], now)); err != nil {
 					return err
 				}
 			}

@@ -50,6 +50,13 @@ func (r *Root) Stat(p signature.Path) (signature.Stat, error) {
 	return m, err
 }
 
+// AwaitSettled waits a tick at most, until a stat of p would be settled.
+func (r *Root) AwaitSettled(p signature.Path) {
+	if m, err := r.Stat(p); err == nil && !m.Settled() {
+		time.Sleep(min(signature.Tick, time.Duration(m.CTime-m.Inspected)+signature.Tick))
+	}
+}
+
 // BornBy tells whether the inode at p is known to have been made no later than a time.
 func (r *Root) BornBy(p signature.Path, nanos int64) bool {
 	fd, err := r.pin(p)
@@ -291,6 +298,11 @@ func HashAt(ctx context.Context, dir *os.File, name string) (signature.Hash, int
 // ReadAt fills content from a regular file in dir, which must have exactly that size, and
 // returns the stat after reading. Any other type is ErrKind, and is not opened.
 func ReadAt(dir *os.File, name string, content []byte) (signature.Stat, error) {
+	return ReadEnd(dir, name, 0, content)
+}
+
+// ReadEnd is ReadAt for what follows the first bytes of a file.
+func ReadEnd(dir *os.File, name string, from int64, content []byte) (signature.Stat, error) {
 	pin, err := Openat2(dir, name, unix.O_PATH)
 	if err != nil {
 		return signature.Stat{}, fmt.Errorf("open: %w", err)
@@ -306,21 +318,21 @@ func ReadAt(dir *os.File, name string, content []byte) (signature.Stat, error) {
 		return signature.Stat{}, fmt.Errorf("open: %w", err)
 	}
 	defer unix.Close(fd)
-	if err := readExactly(fd, content, len(content)); err != nil {
+	if err := readExactly(fd, from, content, len(content)); err != nil {
 		return signature.Stat{}, err
 	}
 	m, _, err := statFd(fd)
-	if err == nil && m.Size != int64(len(content)) {
+	if err == nil && m.Size != from+int64(len(content)) {
 		err = ErrChanging
 	}
 	return m, err
 }
 
 // readExactly reads size bytes. If buf is longer, it also notices a file that has grown.
-func readExactly(fd int, buf []byte, size int) error {
+func readExactly(fd int, from int64, buf []byte, size int) error {
 	n := 0
 	for n < size {
-		got, err := retry(func() (int, error) { return unix.Read(fd, buf[n:]) })
+		got, err := retry(func() (int, error) { return unix.Pread(fd, buf[n:], from+int64(n)) })
 		if err != nil {
 			return fmt.Errorf("read: %w", err)
 		}
@@ -338,7 +350,7 @@ func readExactly(fd int, buf []byte, size int) error {
 func hashSmall(fd, size int) (signature.Hash, error) {
 	buf := chunks.Get().(*[]byte)
 	defer chunks.Put(buf)
-	if err := readExactly(fd, (*buf)[:size+1], size); err != nil {
+	if err := readExactly(fd, 0, (*buf)[:size+1], size); err != nil {
 		return signature.Hash{}, err
 	}
 	return signature.HashOf((*buf)[:size]), nil

@@ -10,6 +10,8 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"an empty loser before another":                draw(3869370140701233447, allFaults),
 		"writes of a lost term that no scan had found": drawLeases(4068901529599423957),
 		"an empty file in the winning variant":         drawLeases(4068901529599379740),
+		"a gap in a branch that has lost":              drawLeases(15938293669091752048),
+		"a swap after the winner has stopped":          drawLeases(15938293669091787924),
 	} {
 		if s := play(h, nil); s.failure != "" {
 			t.Errorf("%s: %s", name, s.failure)

@@ -46,7 +46,7 @@ func (s *sim) saved(n *simNode) {
 		// again.
 		awaited := !s.forgets() || len(n.core.Pruned()) == 0
 		if up, ok := p.Parent(); ok && awaited && slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return !dropped(v) }) {
-			if q, _ := n.ix.Get(up); len(q.Versions) == 0 {
+			if q, _ := n.ix.Get(up); len(q.Versions) == 0 && !n.onLostBranch(p) {
 				s.fail("orphan: node %d lists %s and nothing for its folder", n.id, showRecord(r))
 			}
 		}
@@ -227,4 +227,12 @@ func (s *sim) judgeRecords(n *simNode) {
 			s.fail("records: node %d: nothing is listed for %s\n%s", n.id, p, s.records())
 		}
 	}
+}
+
+// onLostBranch reports whether p lies in a unit that waits for the winning branch. Its versions may have
+// gaps where changes of another branch were void. Nothing of them is applied, and all are replaced.
+func (n *simNode) onLostBranch(p signature.Path) bool {
+	return n.s.unit.has(p) && slices.ContainsFunc(n.core.Units(), func(u signature.UnitRecord) bool {
+		return u.Verdict.Round > 0 && (u.Verdict.Branch.IsZero() || u.Verdict.Branch != u.Branch)
+	})
 }

@@ -329,12 +329,18 @@ func (r *run) undo(ctx context.Context, it *item) error {
 	return removeAll(it.dir, it.name)
 }
 
+// settleFrom is the size from which reading a file again takes longer than waiting for a settled stat.
+const settleFrom = 32 << 20
+
 // inspectResult inspects a path after the apply. If the inode's stat has not changed since its content
 // was verified or its attributes were read, they are not read again. If somebody sets an attribute within
 // the tick of our rename, that causes an event, and the stat is too young to be trusted.
 func (r *run) inspectResult(ctx context.Context, it *item) {
 	if it.out.Err == nil {
 		ctx = context.WithoutCancel(ctx)
+		if it.Target.Size >= settleFrom {
+			r.t.root.AwaitSettled(it.Path)
+		}
 	}
 	it.out.Found = r.t.root.InspectKnowing(ctx, it.Path, func(fresh signature.Stat) inspect.Known {
 		if k, ok := r.known[inode{fresh.Dev, fresh.Ino}]; ok && k.stat.Same(fresh) {

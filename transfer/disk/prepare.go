@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/signature/inspect"
 )
 
 // build makes the target, with its metadata, as dir/name in a private folder, and pins it.
@@ -103,9 +101,9 @@ func copyVerified(ctx context.Context, src, dir *os.File, name string, target si
 		return err
 	}
 	defer dst.Close()
-	_, err = copyContent(ctx, dst, src, target.Size)
-	if err == nil {
-		err = verifyCopy(ctx, dst, target)
+	h, err := copyHashed(ctx, dst, src, target.Size, nil)
+	if err == nil && h != target.Hash {
+		err = fmt.Errorf("%w: it has another content", ErrSource)
 	}
 	if err == nil {
 		err = rename(dir, name+part, dir, name, unix.RENAME_NOREPLACE)
@@ -118,59 +116,3 @@ func copyVerified(ctx context.Context, src, dir *os.File, name string, target si
 
 // part is the suffix of an unfinished copy, which is always safe to delete.
 const part = ".part"
-
-func verifyCopy(ctx context.Context, f *os.File, target signature.Signature) error {
-	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return err
-	}
-	h, n, err := inspect.HashContent(ctx, f)
-	if err == nil && (h != target.Hash || n != target.Size) {
-		err = fmt.Errorf("%w: it has another content", ErrSource)
-	}
-	return err
-}
-
-// copyContent clones src if the file system can, and otherwise copies it, preserving holes.
-func copyContent(ctx context.Context, dst, src *os.File, size int64) (cloned bool, err error) {
-	if unix.IoctlFileClone(int(dst.Fd()), int(src.Fd())) == nil {
-		return true, nil // the hash will show whether it is right
-	}
-	return false, copyData(ctx, dst, src, size)
-}
-
-func copyData(ctx context.Context, dst, src *os.File, size int64) error {
-	if err := dst.Truncate(size); err != nil {
-		return err
-	}
-	for pos := int64(0); pos < size; {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		start, err := unix.Seek(int(src.Fd()), pos, unix.SEEK_DATA)
-		if err == unix.ENXIO { // nothing but a hole is left
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("seek data: %w", err)
-		}
-		end, err := unix.Seek(int(src.Fd()), start, unix.SEEK_HOLE)
-		if err != nil {
-			return fmt.Errorf("seek hole: %w", err)
-		}
-		end = min(end, size, start+64<<20) // check ctx now and then
-		for _, f := range []*os.File{src, dst} {
-			if _, err := f.Seek(start, io.SeekStart); err != nil {
-				return err
-			}
-		}
-		// From file to file the kernel copies by itself.
-		if _, err := io.Copy(dst, io.LimitReader(src, end-start)); err != nil {
-			return err
-		}
-		if end <= start {
-			return nil // truncated meanwhile; the hash will show that
-		}
-		pos = end
-	}
-	return nil
-}

@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -65,29 +64,38 @@ func (s *Staging) Write(batch string, p signature.Path, content []byte) error {
 	if err != nil {
 		return fmt.Errorf("stage %s: %w", p.Quote(), err)
 	}
-	if err := errors.Join(writeSparse(f, content), f.Close()); err != nil {
+	_, err = (&sparseWriter{f: f}).Write(content)
+	if err := errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("stage %s: %w", p.Quote(), errors.Join(err, unlink(dir, base)))
 	}
 	return nil
 }
 
-// writeSparse fills an empty file, and leaves holes for blocks of zeros as rsync --sparse does.
-func writeSparse(f *os.File, content []byte) error {
-	var zeros [4096]byte
-	from := 0 // what comes before is written
-	for at := 0; at+len(zeros) <= len(content); at += len(zeros) {
-		if bytes.HasPrefix(content[at:], zeros[:]) {
-			if _, err := f.WriteAt(content[from:at], int64(from)); err != nil {
-				return err
-			}
-			from = at + len(zeros)
-		}
+// Append stages the first size bytes of the live file at p, followed by tail, in place of a seed. It
+// returns the hash of that, or the zero hash if there is no such file any more.
+func (s *Staging) Append(ctx context.Context, batch string, p signature.Path, size int64, tail []byte) (h signature.Hash, err error) {
+	src, err := s.t.root.OpenBeneath(p, unix.O_RDONLY)
+	if err != nil {
+		return h, nil
 	}
-	if rest := content[from:]; !bytes.HasPrefix(zeros[:], rest) {
-		_, err := f.WriteAt(rest, int64(from))
-		return err
+	defer src.Close()
+	dir, err := s.t.stagedFolder(batch, p)
+	if err == nil {
+		defer dir.Close()
+		err = unlink(dir, p.Base())
 	}
-	return f.Truncate(int64(len(content)))
+	var dst *os.File
+	if err == nil {
+		dst, err = create(dir, p.Base())
+	}
+	if err == nil {
+		h, err = copyHashed(ctx, dst, src, size, tail)
+		err = errors.Join(err, dst.Close())
+	}
+	if err != nil {
+		return signature.Hash{}, fmt.Errorf("stage %s: %w", p.Quote(), err)
+	}
+	return h, nil
 }
 
 // parent opens the folder of a staged path. The path may be as long as any, so it is

@@ -78,13 +78,18 @@ type Want struct {
 	// Inline is the size up to which a content may come without rsync; 0: none may. Not for a
 	// node of the first release.
 	Inline int64
+	// From, in a want of one item, is how many of its first bytes are left out if it comes inline.
+	From int64
 }
 
 // InlineLane is the lane of a push without rsync.
 const InlineLane = MaxLane + 1
 
 // Inlines tells whether item i may come without rsync.
-func (m Want) Inlines(i int) bool { return m.Inline > 0 && m.Items[i].Size <= m.Inline }
+func (m Want) Inlines(i int) bool { return m.Inline > 0 && m.InlineSize(i) <= m.Inline }
+
+// InlineSize is how many bytes of item i come inline.
+func (m Want) InlineSize(i int) int64 { return m.Items[i].Size - m.From }
 
 // Item is one wanted content.
 type Item struct {
@@ -348,11 +353,7 @@ func DecodeAck(b []byte) (Ack, error) {
 // Encode writes a want.
 func (m Want) Encode() []byte {
 	w := wire.NewWriter()
-	if m.Inline > 0 {
-		w.Array(5)
-	} else {
-		w.Array(4)
-	}
+	w.Array(4 + int(min(m.Inline, 1)+min(m.From, 1)))
 	writeTree(w, m.Tree)
 	w.Uint(m.Batch)
 	w.Uint(uint64(m.Lane))
@@ -367,6 +368,9 @@ func (m Want) Encode() []byte {
 	if m.Inline > 0 {
 		w.Uint(uint64(m.Inline))
 	}
+	if m.From > 0 {
+		w.Int(m.From)
+	}
 	return w.Frame()
 }
 
@@ -374,7 +378,7 @@ func (m Want) Encode() []byte {
 func DecodeWant(b []byte) (Want, error) {
 	r := wire.NewReader(b)
 	var m Want
-	fields := r.Array(5)
+	fields := r.Array(6)
 	if r.Err() == nil && fields < 4 {
 		r.Fail("a want of %d fields", fields)
 	}
@@ -400,9 +404,14 @@ func DecodeWant(b []byte) (Want, error) {
 	if n == 0 {
 		r.Fail("want of nothing")
 	}
-	if fields == 5 {
+	if fields >= 5 {
 		if m.Inline = int64(r.Uint(MaxInline)); m.Inline == 0 {
 			r.Fail("want with an inline size of 0")
+		}
+	}
+	if fields == 6 {
+		if m.From = r.Int(); len(m.Items) != 1 || m.From <= 0 || m.From >= m.Items[0].Size {
+			r.Fail("want of %d items from byte %d", n, m.From)
 		}
 	}
 	return m, r.Err()
