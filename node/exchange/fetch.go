@@ -116,7 +116,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 		w.Items = append(w.Items, message.Item{Path: it.Path, Dot: it.Dot, Hash: it.Hash, Size: it.Size})
 	}
 	r.mu.Lock()
-	r.ctx, r.want, r.inline = ctx, w, newInlineReader(w)
+	r.ctx, r.want, r.inline, r.hashes = ctx, w, newInlineReader(w), map[signature.Path]signature.Hash{}
 	r.mu.Unlock()
 	if err := x.tree.Send(ctx, task.From, message.TypeWant, w.Encode()); err != nil {
 		return items
@@ -145,7 +145,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	if w.From > 0 && r.inline.got[0] && d.Answers[0] == message.Sealed {
 		return x.endAppend(run, task, r)
 	}
-	x.root.With(run, func(top *inspect.Root) { x.verifyStaged(run, top, task, d.Answers, items) })
+	x.root.With(run, func(top *inspect.Root) { x.verifyStaged(run, top, task, d.Answers, r.hashes, items) })
 	fail.Point(fail.Verified)
 	return items
 }
@@ -184,8 +184,9 @@ func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.
 	}
 }
 
-// verifyStaged compares what was staged with the hashes that were asked for.
-func (x *Exchange) verifyStaged(ctx context.Context, top *inspect.Root, task replica.FetchTask, answers []message.Answer, items []replica.FetchedItem) {
+// verifyStaged compares what was staged with the hashes that were asked for. It reads only what was
+// not hashed on its way.
+func (x *Exchange) verifyStaged(ctx context.Context, top *inspect.Root, task replica.FetchTask, answers []message.Answer, hashed map[signature.Path]signature.Hash, items []replica.FetchedItem) {
 	d, err := x.root.Open(top)
 	if err != nil {
 		x.tree.Log.Warn("cannot verify; fetched again", "err", err)
@@ -201,6 +202,10 @@ func (x *Exchange) verifyStaged(ctx context.Context, top *inspect.Root, task rep
 			it.Outcome = replica.NotHere
 			continue
 		case message.Failed:
+			continue
+		}
+		if hashed[it.Path] == it.Hash {
+			it.Outcome = replica.Got
 			continue
 		}
 		h, size, err := staged.Hash(ctx, root.BatchName(task.Batch), it.Path)

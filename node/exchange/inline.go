@@ -75,9 +75,9 @@ func (x *Exchange) receiveInline(ctx context.Context, r *receiving, s *session.S
 		defer staged.Close()
 		return r.inline.read(s, func(it message.Item, content []byte) error {
 			if batch := root.BatchName(r.want.Batch); r.want.From > 0 {
-				r.appended, refused = staged.Append(ctx, batch, it.Path, r.want.From, content)
-			} else {
-				refused = staged.Write(batch, it.Path, content)
+				r.hashes[it.Path], refused = staged.Append(ctx, batch, it.Path, r.want.From, content)
+			} else if refused = staged.Write(batch, it.Path, content); refused == nil {
+				r.hashes[it.Path] = signature.HashOf(content)
 			}
 			return refused
 		})

@@ -60,6 +60,7 @@ func (x *Exchange) AcceptPush(from signature.NodeID, p message.Push, s *session.
 		if inlined {
 			whole, err = x.receiveInline(ctx, r, s)
 		} else {
+			clear(r.hashes)
 			err = x.runReceiver(ctx, from, p, r.want, s)
 		}
 		r.mu.Lock()

@@ -8,7 +8,7 @@ import (
 )
 
 // applyBatch bounds the paths in one apply. Removals may add as many again.
-const applyBatch = 8192
+const applyBatch = 2048
 
 // The applier turns pending paths into batches of changes to the disk, and handles their results.
 type applier struct {
@@ -103,6 +103,7 @@ func (ap *applier) makeBatch(ready []signature.Path) []ApplyTask {
 			b.add(r, t)
 		}
 	}
+	b.cutShort = len(b.tasks) >= applyBatch
 	for _, p := range slices.Backward(removals) {
 		if len(b.tasks) >= 2*applyBatch && !b.moved[p] {
 			continue

@@ -16,6 +16,7 @@ type batch struct {
 	moved     map[signature.Path]bool // sources of FromMove
 	groups    map[signature.Dot]int   // the task that makes the inode of a group
 	journaled map[contentKey]bool     // contents that the journal names; made on demand
+	cutShort  bool                    // ready paths were left for the next batch, perhaps folders
 	// With many equal files, these keep each from going through all the others.
 	sources   map[signature.Hash][]signature.Path // the next paths that have a content
 	satisfied map[signature.Hash]bool             // all paths that want it have a task
@@ -204,7 +205,7 @@ func (b *batch) neededAsSource(h signature.Hash, from signature.Path) bool {
 	for p := range b.c.pending.wanted[h] {
 		all = all && b.made[p] != signature.Unknown
 		if b.made[p] == signature.Unknown && !from.In(p) && b.c.pending.retry[p].at.IsZero() && !b.c.pending.noLocalSource[p] {
-			if parent, ok := p.Parent(); !ok || b.folder(parent) {
+			if parent, ok := p.Parent(); !ok || b.cutShort || b.folder(parent) {
 				return true
 			}
 		}

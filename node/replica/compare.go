@@ -200,6 +200,9 @@ func (co *comparer) differIn(now time.Time, ev Differ) {
 func (co *comparer) compared(now time.Time, p *peer, differ, some signature.LeafSet) {
 	p.cmp.last, p.cmp.compared, p.cmp.since = now, true, p.known.Clone()
 	if differ == (signature.LeafSet{}) {
+		if p.headKnown.Equal(co.known) {
+			p.cmp.head = co.digest // its head was out of date, and would have us compare for ever
+		}
 		return
 	}
 	if p.headKnown.Equal(co.known) {

@@ -19,7 +19,7 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	}
 	c.firstMerge.met(now, c.cfg.Self, ev.Changeset.Known)
 	c.points.mergeRuns(now, ev.Changeset.Runs, fx)
-	pruned := c.pruner.pruned.Clone()
+	pruned, digest := c.pruner.pruned.Clone(), c.comparer.digest
 	c.pruner.mergePruned(ev.Changeset.Pruned)
 	units := c.units.mergeStates(now, ev.Changeset, fx)
 	if ev.Changeset.Len() > c.cfg.Window/4 { // a few new changes do not queue behind the shelf
@@ -49,7 +49,7 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	}
 	c.points.review()
 	fx.Acks = append(fx.Acks, ev.From)
-	if news {
+	if news || c.comparer.digest != digest { // a pruned sibling goes without any news
 		c.headsDue, fx.Save = true, true
 	}
 }
@@ -124,7 +124,6 @@ func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cs signature.Cha
 			return true
 		})
 	}
-	before := c.comparer.digest
 	for _, p := range slices.Sorted(maps.Keys(theirs)) {
 		pv := theirs[p]
 		if v, odd := c.comparer.disputed(pv, cs, pruned); odd && !c.units.splitBlocked(p) {
@@ -133,9 +132,6 @@ func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cs signature.Cha
 		}
 		delete(c.comparer.disputes, p)
 		c.mergePath(pv, cs.Known)
-	}
-	if c.comparer.digest != before {
-		c.headsDue, fx.Save = true, true
 	}
 }
 

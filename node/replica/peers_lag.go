@@ -36,7 +36,9 @@ func (ps *peerSet) noteLags(now time.Time) {
 		ps.noteLag(now, id)
 	}
 	for id := range ps.members {
-		ps.noteLag(now, id)
+		if ps.connected[id] == nil {
+			ps.noteLag(now, id)
+		}
 	}
 }
 

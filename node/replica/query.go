@@ -39,7 +39,7 @@ func (c *Core) Work(ev Event) int {
 		lacks(ev.Known)
 	}
 	for _, p := range c.peers.connected {
-		if !p.sending {
+		if !p.sending && c.brake.entries > applyBatch {
 			lacks(p.known)
 		}
 	}

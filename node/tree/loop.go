@@ -76,6 +76,9 @@ func (t *Tree) loop(ctx context.Context) error {
 		}
 		t.Root.RaiseWatermark(now)
 		t.notifyDisconnected(now)
+		if !now.Before(t.deferred.due) {
+			t.sendDeferredHead()
+		}
 		for id, s := range t.sessions {
 			t.flush(id, s)
 		}
@@ -97,6 +100,9 @@ func (t *Tree) idleTime(now, wake time.Time) time.Duration {
 		if s.unconfirmed != nil || len(s.outbox.frames) > 0 {
 			d = min(d, time.Second)
 		}
+	}
+	if t.deferred.head != nil {
+		d = min(d, t.deferred.due.Sub(now))
 	}
 	if !wake.IsZero() {
 		d = min(d, wake.Sub(now))

@@ -15,26 +15,11 @@ import (
 	"github.com/clsync/clsync/transfer/session"
 )
 
-func (t *Tree) head() message.Head {
-	return message.Head{Tree: t.Name, Known: t.core.Known(), Applied: t.core.Applied(), Digest: t.core.Digest(), ReceiveOnly: t.Config().ReceiveOnly,
-		Braked: uint64(t.core.Braked().Paths)}
-}
-
 func (t *Tree) ack(id signature.NodeID) {
 	if s := t.sessions[id]; s != nil {
 		s.granted = t.Exchange.Budget(id)
 		t.sendSoon(id, s, message.TypeAck, message.Ack{Tree: t.Name, Changeset: s.toAck, Budget: s.granted}.Encode())
 	}
-}
-
-// sendHeads sends the known and applied vectors to all peers, and gossips their digest.
-func (t *Tree) sendHeads() {
-	h := t.head()
-	frame := h.Encode()
-	for id, s := range t.sessions {
-		t.sendSoon(id, s, message.TypeHead, frame)
-	}
-	t.node.Announce(t.Name, h)
 }
 
 // sendTo sends a small frame to a peer, if it has a session.
@@ -73,6 +58,7 @@ func (t *Tree) sendChangeset(ctx context.Context, c replica.ChangesetOut) {
 	if s == nil {
 		return // the core is about to get PeerDown
 	}
+	t.sendDeferredHead()
 	s.lastSent++
 	id := s.lastSent
 	s.sending = id

@@ -89,6 +89,7 @@ func (t *Tree) endSession(id signature.NodeID) {
 		t.Exchange.Batches.Abandon(id)
 		t.asks.abandon(id)
 	}
+	t.sendDeferredHead() // a new session with that peer begins with a newer one
 }
 
 // handleFrame decodes a frame and dispatches it. An error means that the peer broke the protocol.

@@ -87,6 +87,7 @@ type Tree struct {
 
 	// Owned by the loop: the peers.
 	sessions     map[signature.NodeID]*peerSession
+	deferred     deferredHead
 	reach        reachability
 	disconnected map[signature.NodeID]time.Time // when each peer's session last ended
 	unannounced  map[signature.NodeID]time.Time // the same, until the peer returns or on-peer-lost is queued

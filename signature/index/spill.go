@@ -15,7 +15,7 @@ import (
 // Commit renames that over the index. After a crash Open removes the copy.
 
 // spillFrom is the number of uncommitted entries from which they spill. Tests lower it.
-var spillFrom = 150_000
+var spillFrom = 100_000
 
 // copyPerEntry is how many bytes of the file are worth copying for each uncommitted entry.
 const copyPerEntry = 4096

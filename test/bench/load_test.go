@@ -77,7 +77,7 @@ func sixteenNodes(b *testing.B, on string, table *report) {
 	d := newDaemons(b, on, options{nodes: 16})
 	var took []time.Duration
 	for i := range sized().others {
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(300 * time.Millisecond)
 		name, begin := "/tree/f"+strconv.Itoa(i), time.Now()
 		must(b, os.WriteFile(d.nodes[i%len(d.nodes)].dir+name, []byte(name), 0o644))
 		for _, n := range d.nodes {

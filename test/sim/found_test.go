@@ -12,6 +12,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"an empty file in the winning variant":         drawLeases(4068901529599379740),
 		"a gap in a branch that has lost":              drawLeases(15938293669091752048),
 		"a swap after the winner has stopped":          drawLeases(15938293669091787924),
+		"a late head with an old digest":               draw(3603115415159717997, allFaults),
 	} {
 		if s := play(h, nil); s.failure != "" {
 			t.Errorf("%s: %s", name, s.failure)
