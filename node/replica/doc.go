@@ -39,7 +39,7 @@
 //	links     hard links
 //	peers     sessions, members, changesets to send, lag
 //	compare   anti-entropy by digests; disputes
-//	pending   paths that are not applied yet; retries
+//	pending   paths that are not applied yet; retries; the shelf for very many
 //	fetch     contents, staging, missing contents
 //	apply     batches and their results; paths in use; repair
 //	brake     mass deletions

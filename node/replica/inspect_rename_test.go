@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/index"
@@ -47,5 +48,58 @@ func TestLargeRename_I2(t *testing.T) {
 	}
 	if moves != applyBatch {
 		t.Errorf("%d are moved, not %d", moves, applyBatch)
+	}
+}
+
+// The new folders of renamed files may not fit into the first batch. The old names wait for them.
+func TestLargeRenameFetchesNothing(t *testing.T) {
+	const n = applyBatch + 10
+	c, fx := joining(n)
+	runOut(c, fx, func(Event) {})
+	is := map[signature.Path]signature.Version{"z": othersVersion(3*n+1, signature.Signature{Type: signature.Folder})}
+	for seq := uint64(1); seq <= n; seq++ {
+		from := fmt.Sprintf("f%03d", seq)
+		to := "g" + from
+		if seq == n {
+			to = "z/" + from
+		}
+		is[signature.Path(to)] = othersVersion(n+seq, file(from, 0o644))
+		is[signature.Path(from)] = othersVersion(2*n+seq, signature.Signature{Type: signature.Absent})
+	}
+	before := c.Counters().Fetches
+	runOut(c, c.Step(epoch, changesetOf(3*n+1, is)), func(Event) {})
+	if more := c.Counters().Fetches - before; more > 0 || c.State().Pending > 0 {
+		t.Errorf("%d fetches, %+v", more, c.State())
+	}
+}
+
+func TestWhenADeletionWaits(t *testing.T) {
+	f := []signature.Path{"f"}
+	for name, c := range map[string]struct {
+		to    signature.Path
+		event Event
+		waits time.Duration
+	}{
+		"unlinked":               {"", Hinted{Paths: f, Unlinked: f, Now: true}, 0},
+		"unlinked during a scan": {"", Hinted{Paths: f, Unlinked: f, Deep: true}, unlinkedMax},
+		"gone, who knows how":    {"", Hinted{Paths: f, Now: true}, vanishedMin},
+		"renamed":                {"g", Hinted{Paths: []signature.Path{"f", "g"}, Now: true}, 0},
+		"an editor's backup":     {"f~", Hinted{Paths: []signature.Path{"f", "f~"}, Now: true}, vanishedMin},
+		"found by a scan":        {"d/f", Scanned{Folder: "d", Entries: []Entry{{"d/f", signature.Stat{Ino: 7, Links: 1}}}}, 0},
+	} {
+		b := newBench(t)
+		b.put("f", file("text", 0o644), 7, 1)
+		b.step(Hinted{Paths: f})
+		b.wait(time.Second)
+		b.put("d", signature.Signature{Type: signature.Folder}, 8, 2)
+		b.disk[c.to] = b.disk["f"]
+		delete(b.disk, "f")
+		began := b.now
+		for b.step(c.event); b.get("f").OnDisk.Exists() && b.now.Sub(began) < time.Minute; {
+			b.wait(1)
+		}
+		if took := b.now.Sub(began); took != c.waits {
+			t.Errorf("%s: recorded after %v, not %v", name, took, c.waits)
+		}
 	}
 }

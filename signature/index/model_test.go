@@ -200,7 +200,10 @@ func dump(x Index, k signature.VersionVector) []string {
 // Whatever is done to both, Memory and Store answer alike, across commits, crashes
 // and restarts; and what a Store wrote always passes its own check.
 func TestStoreAnswersAsMemoryDoes(t *testing.T) {
+	usual := spillFrom
+	defer func() { spillFrom = usual }()
 	rapid.Check(t, func(t *rapid.T) {
+		spillFrom = rapid.SampledFrom([]int{usual, 16}).Draw(t, "spillFrom")
 		dir, err := os.MkdirTemp(fast, "index")
 		if err != nil {
 			t.Fatal(err)

@@ -78,3 +78,55 @@ func TestLargeFileIsRenamed_I1(t *testing.T) {
 	a.Cont()
 	c.WaitIdentical(wait)
 }
+
+// Of a large file that was appended to, only the end travels. One that has also changed before its
+// end arrives all the same, and nobody is blamed.
+func TestLargeFileGrows_I1(t *testing.T) {
+	t.Parallel()
+	for _, fs := range []cluster.FS{cluster.Ext4, cluster.XFS} {
+		t.Run(string(fs), func(t *testing.T) {
+			c := connected(t, cluster.Options{Nodes: 2, FS: fs, TreeConfig: "inline_max = \"1MiB\"\n"})
+			a, b := c.Nodes[0], c.Nodes[1]
+			content := noiseOf(5<<20 + 1)
+			grow := func() (runs, sent int64) {
+				before := c.Counters()
+				content = append(content, noiseOf(1000)...)
+				must(t, os.WriteFile(a.Beside()+"/log", content, 0o644))
+				must(t, os.Rename(a.Beside()+"/log", a.Path("log")))
+				c.WaitIdentical(wait)
+				more := cluster.Since(before, c.Counters())
+				return cluster.Sum(more, "rsync_runs"), cluster.Sum(more, "bytes_sent")
+			}
+			grow()
+			if runs, sent := grow(); runs > 0 || sent != 1000 {
+				t.Errorf("an append took %d runs of rsync and %d bytes", runs, sent)
+			}
+			content[77]++
+			if runs, _ := grow(); runs != 2 {
+				t.Errorf("a patch took %d runs of rsync", runs)
+			}
+			if problems := b.Status().Problems; len(problems) > 0 {
+				t.Error(problems)
+			}
+			c.AssertNoStaging()
+		})
+	}
+}
+
+// A small change needs no stream. The sender would die at the first want.
+func TestSmallContentComesUnasked(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{Nodes: 2, FailPoints: true, TreeConfig: "inline_max = \"1MiB\"\n"})
+	a := c.Nodes[0]
+	a.Kill9()
+	a.Env = []string{"CLSYNC_FAIL=pushing:1:kill"}
+	a.Start()
+	must(t, os.Mkdir(a.Path("d"), 0o755)) // its ack brings the first budget
+	c.WaitIdentical(wait)
+	for _, size := range []int{1, 64 << 10} {
+		must(t, os.WriteFile(a.Beside()+"/f", noiseOf(size), 0o644))
+		must(t, os.Rename(a.Beside()+"/f", a.Path("d", "f")))
+		c.WaitIdentical(wait)
+	}
+	c.AssertNoStaging()
+}

@@ -247,32 +247,57 @@ func TestLimiterRate(t *testing.T) {
 	}
 }
 
+func takeAll(q *queue) (fs []frame) {
+	for f, ok := q.take(); ok; f, ok = q.take() {
+		fs = append(fs, f)
+	}
+	return fs
+}
+
+func TestUrgentFramesGoFirst(t *testing.T) {
+	q := newQueue(10, 1000)
+	var order []byte
+	for _, round := range []string{"aBcD", "eF"} {
+		for _, typ := range []byte(round) {
+			if err := q.put(frame{typ: typ}, typ < 'a'); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, f := range takeAll(q) {
+			order = append(order, f.typ)
+		}
+	}
+	if string(order) != "BDacFe" {
+		t.Errorf("sent as %s", order)
+	}
+}
+
 func TestQueue(t *testing.T) {
 	q := newQueue(3, 100)
 	one := frame{1, make([]byte, 20)}
 	for range 3 {
-		if err := q.put(one); err != nil {
+		if err := q.put(one, false); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := q.put(one); !errors.Is(err, ErrFull) {
+	if err := q.put(one, false); !errors.Is(err, ErrFull) {
 		t.Errorf("the fourth frame: %v", err)
 	}
-	fs := q.take()
-	if err := q.put(one); len(fs) != 3 || !errors.Is(err, ErrFull) {
+	fs := takeAll(q)
+	if err := q.put(one, false); len(fs) != 3 || !errors.Is(err, ErrFull) {
 		t.Errorf("what is taken and not written counts: %d, %v", len(fs), err)
 	}
 	q.wrote(fs[0])
-	if err := q.put(frame{1, make([]byte, 50)}); !errors.Is(err, ErrFull) {
+	if err := q.put(frame{1, make([]byte, 50)}, false); !errors.Is(err, ErrFull) {
 		t.Errorf("too many bytes: %v", err)
 	}
 	q.wrote(fs[1])
 	q.wrote(fs[2])
-	if err := q.put(frame{1, make([]byte, 1000)}); err != nil {
+	if err := q.put(frame{1, make([]byte, 1000)}, false); err != nil {
 		t.Errorf("one large frame goes through an empty queue: %v", err)
 	}
 	q.close()
-	if err := q.put(one); !errors.Is(err, ErrDisconnected) {
+	if err := q.put(one, false); !errors.Is(err, ErrDisconnected) {
 		t.Errorf("closed: %v", err)
 	}
 }

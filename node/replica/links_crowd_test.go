@@ -1,0 +1,49 @@
+package replica
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/index"
+)
+
+type countedIndex struct {
+	Index
+	reads int
+}
+
+func (x *countedIndex) Get(p signature.Path) (signature.Record, bool) {
+	x.reads++
+	return x.Index.Get(p)
+}
+
+// The work for one name does not grow with the number of names, where they are made and where they arrive.
+func TestManyLinksOfOneFile_I12(t *testing.T) {
+	const n, readsPerName = 1000, 100
+	b := newBench(t)
+	here, there := &countedIndex{Index: b.ix}, &countedIndex{Index: index.NewMemory()}
+	b.Core.ix = here
+	var hint Hinted
+	for i := range n {
+		hint.Paths = append(hint.Paths, signature.Path(fmt.Sprint(i)))
+		b.put(hint.Paths[i], file("", 0o644), 7, n)
+	}
+	b.step(hint)
+	b.wait(time.Second)
+	b.made(n, "links")
+
+	c := New(Config{Self: other}, there, Start{})
+	var done Applied
+	links := 0
+	for _, task := range c.Step(b.now, ChangesetIn{From: b.cfg.Self.Node, Changeset: b.peers.changesetFor(&peer{})}).Apply {
+		if done.Results = append(done.Results, ApplyResult{Task: task, Found: b.disk[task.Path]}); task.Source == FromLink {
+			links++
+		}
+	}
+	c.Step(b.now, done)
+	if links != n-1 || c.State().Pending > 0 || max(here.reads, there.reads) > n*readsPerName {
+		t.Errorf("%d links made, %d pending; %d and %d records read", links, c.State().Pending, here.reads, there.reads)
+	}
+}
