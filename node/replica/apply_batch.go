@@ -103,7 +103,7 @@ func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 		return true
 	}
 	if i, ok := b.groups[groupName(t.Version)]; ok && b.tasks[i].Target == t.Sig {
-		if q := b.tasks[i]; q.Source == NoContent && q.Expect == r.OnDisk && inodeOf(q.Stat) == inodeOf(r.Stat) {
+		if q := b.tasks[i]; q.Source == NoContent && r.OnDisk.SameContent(t.Sig) && q.Expect == r.OnDisk && inodeOf(q.Stat) == inodeOf(r.Stat) {
 			return true // same inode: the earlier task changes both names
 		}
 		task.Source, task.Name, task.FromSig = FromLink, b.tasks[i].Path, t.Sig

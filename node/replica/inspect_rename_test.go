@@ -68,7 +68,7 @@ func TestLargeRenameFetchesNothing(t *testing.T) {
 	}
 	before := c.Counters().Fetches
 	runOut(c, c.Step(epoch, changesetOf(3*n+1, is)), func(Event) {})
-	if more := c.Counters().Fetches - before; more > 0 || c.State().Pending > 0 {
+	if more := c.Counters().Fetches - before; before == 0 || more > 0 || c.State().Pending > 0 {
 		t.Errorf("%d fetches, %+v", more, c.State())
 	}
 }

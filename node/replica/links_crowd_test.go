@@ -9,16 +9,6 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-type countedIndex struct {
-	Index
-	reads int
-}
-
-func (x *countedIndex) Get(p signature.Path) (signature.Record, bool) {
-	x.reads++
-	return x.Index.Get(p)
-}
-
 // The work for one name does not grow with the number of names, where they are made and where they arrive.
 func TestManyLinksOfOneFile_I12(t *testing.T) {
 	const n, readsPerName = 1000, 100

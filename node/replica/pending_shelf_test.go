@@ -12,7 +12,7 @@ const testWindow = 8
 
 // joining returns a core that has just learned of n new files, named in the order of their dots.
 func joining(n uint64) (*Core, Effects) {
-	c := New(Config{Self: benchSelf, Window: testWindow}, index.NewMemory(), Start{})
+	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Window: testWindow}, index.NewMemory(), Start{})
 	c.Step(epoch, PeerUp{ID: other.Node})
 	ev := changesetOf(n, nil)
 	for seq := uint64(1); seq <= n; seq++ {

@@ -68,8 +68,15 @@ func TestObserverKeyOpensLeasesOnly_I7(t *testing.T) {
 	observer.Stop()
 	file := filepath.Join(observer.Dir, "cluster.key")
 	must(t, os.WriteFile(file, []byte(key), 0o600))
+	const connects = `"peer connected" peer=c`
+	before := strings.Count(a.Log(), connects)
 	observer.Start()
-	l.WaitConnected(wait)
+	l.Until("the observer is back", wait, func() string {
+		if log := a.Log(); strings.Count(log, connects) == before {
+			return log
+		}
+		return ""
+	})
 	if s := a.Status(); strings.Contains(fmt.Sprint(s.Notices), "keygen") || len(s.Refused) > 0 {
 		t.Errorf("with an observer key: %+v", s)
 	}
