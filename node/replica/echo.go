@@ -387,11 +387,20 @@ func (ec *echoFilter) linkUnresolved(p signature.Path) bool {
 	if len(ec.inspector.vanished)+len(ec.journal) == 0 {
 		return false
 	}
-	found := false
-	ec.links.sameInode(p, ec.get(p).Stat, func(q signature.Record) bool {
-		_, vanished := ec.inspector.vanished[q.Path]
-		found = vanished || ec.unresolved(q.Path)
-		return !found
+	stat := ec.get(p).Stat
+	_, cr := ec.links.namesOf(crowdKey{inode: inodeOf(stat)})
+	if cr != nil && cr.unresolved != unknown {
+		return cr.unresolved == yes
+	}
+	found := no
+	ec.links.sameInode(p, stat, func(q signature.Record) bool {
+		if _, vanished := ec.inspector.vanished[q.Path]; vanished || ec.unresolved(q.Path) {
+			found = yes
+		}
+		return found == no
 	})
-	return found
+	if _, vanished := ec.inspector.vanished[p]; cr != nil && !vanished { // for the others, p would count too
+		cr.unresolved = found
+	}
+	return found == yes
 }

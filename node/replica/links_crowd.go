@@ -25,10 +25,11 @@ type crowdKey struct {
 }
 
 type crowd struct {
-	classes map[likeness]*btree.BTreeG[crowdName]
-	names   map[signature.Path]crowdName
-	changed bool  // a name has changed the inode, so the stats of the others are stale
-	ctime   int64 // except those with this ctime
+	classes    map[likeness]*btree.BTreeG[crowdName]
+	names      map[signature.Path]crowdName
+	changed    bool     // a name has changed the inode, so the stats of the others are stale
+	ctime      int64    // except those with this ctime
+	unresolved tristate // see linkUnresolved
 }
 
 // A likeness is all that the rules ask about a name, except its ctime.
