@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -113,11 +114,13 @@ func startCsync2(r *rival) {
 	port := fmt.Sprint(freePorts(r.b, 1)[0])
 	r.serve("-ii", "-D", r.dir, "-p", port, "-N", "127.0.0.2")
 	newMirror(r.b, r.layout, r.kind, func(from, _ string, paths []string) error {
-		args := []string{"-x", "-D", r.dir, "-p", port, "-N", "127.0.0.1"}
-		if len(paths) == 1 {
-			args = append(args, "-r", filepath.Join(from, paths[0]))
+		call := func(args ...string) error {
+			return run(r.command(append([]string{"-D", r.dir, "-p", port, "-N", "127.0.0.1"}, args...)...), 1)
 		}
-		return r.wire.do(func() error { return run(r.command(args...), 1) })
+		if len(paths) == 1 {
+			from = filepath.Join(from, paths[0])
+		}
+		return r.wire.do(func() error { return errors.Join(call("-cr", from), call("-u")) })
 	})
 }
 

@@ -17,9 +17,7 @@ func BenchmarkAtRest(b *testing.B) {
 		b.Run(at.name, func(b *testing.B) {
 			var table report
 			for range b.N {
-				for _, files := range []int{s.files, s.many} {
-					atRest(b, at.make(b), files, &table)
-				}
+				atRest(b, at.make(b), s.many, &table)
 			}
 			table.print("at rest, " + at.name)
 		})
@@ -27,8 +25,7 @@ func BenchmarkAtRest(b *testing.B) {
 }
 
 func atRest(b *testing.B, on string, files int, table *report) {
-	// Gossip as it comes: the fast one is for tests.
-	d := prepareDaemons(b, on, options{})
+	d := prepareDaemons(b, on, options{tree: "scrub_rate = 0\n"}) // as between two scrubs
 	x, y := d.trees()
 	fill(b, x, files)
 	must(b, run(exec.Command("rsync", "-a", x+"/", y+"/")))
@@ -76,8 +73,29 @@ func atRest(b *testing.B, on string, files int, table *report) {
 		share := (ran(b, n.cmd.Process.Pid) - before[i]).Seconds() / sized().idle.Seconds()
 		what := fmt.Sprintf("idle CPU of %c", 'a'+i)
 		row(what, "% of a core", 100*share)
-		table.target(fmt.Sprintf("%d files: %s", files, what), "under 0.1")
+		table.target(fmt.Sprintf("%d files: %s", files, what), "0.05")
 	}
+	d.stop()
+	row("a scan every 10 minutes adds", "% of a core", 100*seconds(scanCost(b, d))/600)
 	equal(b, d)
 	d.close()
+}
+
+// scanCost starts the first node alone with frequent scans, and returns the processor time of one.
+func scanCost(b *testing.B, d *daemons) time.Duration {
+	n := d.nodes[0]
+	text, err := os.ReadFile(n.dir + "/clsync.toml")
+	must(b, err)
+	must(b, os.WriteFile(n.dir+"/clsync.toml", append(text, "scan_interval = \"3s\"\n"...), 0o600))
+	d.launch(n)
+	atScan := func(number int64) time.Duration {
+		until(b, time.Now(), "scan", func() bool {
+			time.Sleep(100 * time.Millisecond)
+			s, err := n.status()
+			return err == nil && s.Trees[0].Counters.Scans >= number
+		})
+		return cpu(b, n.cmd.Process.Pid)
+	}
+	before := atScan(2)
+	return (atScan(4) - before) / 2
 }
