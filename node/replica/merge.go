@@ -22,7 +22,7 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	pruned, digest := c.pruner.pruned.Clone(), c.comparer.digest
 	c.pruner.mergePruned(ev.Changeset.Pruned)
 	units := c.units.mergeStates(now, ev.Changeset, fx)
-	if ev.Changeset.Len() > c.cfg.Window/4 { // a few new changes do not queue behind the shelf
+	if ev.Changeset.Len() > c.cfg.Window/4 {
 		defer c.pending.inBulk()()
 	}
 	omitted := c.expectedIn(ev.Changeset)

@@ -123,6 +123,11 @@ func (us *unitSet) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *
 		return
 	}
 	if winner, epoch, alone := u.lastHolder(); epoch > 0 {
+		if later := u.termsOutside(epoch); len(later) > 0 && !alone {
+			us.overturn(now, u, later, fx)
+			wake.by(now.Add(splitWait))
+			return
+		}
 		if alone && !us.heardParties(u) { // another may have held it alone too
 			before := u.whyBlocked()
 			u.why = "the lease was claimed without a majority, and another side has not been heard since"

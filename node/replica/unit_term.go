@@ -195,6 +195,17 @@ func (u *splitUnit) lastHolder() (last signature.NodeID, epoch uint64, alone boo
 	return last, epoch, lone[last]
 }
 
+// termsOutside returns the divergences of terms after an epoch whose actors are no party. A node that
+// returns may split from an earlier holder only, because the present one had not changed anything yet.
+func (u *splitUnit) termsOutside(epoch uint64) []signature.Divergence {
+	if len(u.split.Parties) == signature.MaxParties {
+		return nil
+	}
+	return slices.DeleteFunc(u.state().Divergences, func(m signature.Divergence) bool {
+		return m.Alone || m.Epoch <= epoch || slices.ContainsFunc(u.split.Parties, func(p signature.Party) bool { return p.Actor == m.Actor })
+	})
+}
+
 // splitFromLaterTerm records a split if a change was just recorded in a term that another node has
 // ended. An inspection may find the change only after that node's changes have arrived.
 func (us *unitSet) splitFromLaterTerm(now time.Time, p signature.Path, fx *Effects) {
@@ -255,7 +266,7 @@ func (u *splitUnit) laterTerms(s signature.UnitState) (later []signature.Diverge
 	return slices.DeleteFunc(later, func(m signature.Divergence) bool { return m.Epoch <= epoch })
 }
 
-// overturn records a new split for terms that a verdict overlooked. The next verdict goes to the
+// overturn records a new split for terms that a verdict overlooked, or would. The next verdict goes to the
 // latest of them, so epochs rise with each round and the rounds end.
 func (us *unitSet) overturn(now time.Time, u *splitUnit, later []signature.Divergence, fx *Effects) {
 	u.mergeDivergences(later)

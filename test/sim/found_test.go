@@ -13,6 +13,8 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"a gap in a branch that has lost":              drawLeases(15938293669091752048),
 		"a swap after the winner has stopped":          drawLeases(15938293669091787924),
 		"a late head with an old digest":               draw(3603115415159717997, allFaults),
+		"the present holder is no party":               drawLeases(2391483552935485150),
+		"a claim that cannot wait for an open file":    drawLeases(2391483552935510662),
 	} {
 		if s := play(h, nil); s.failure != "" {
 			t.Errorf("%s: %s", name, s.failure)

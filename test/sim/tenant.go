@@ -3,6 +3,7 @@ package sim
 import (
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
@@ -136,6 +137,7 @@ func (n *simNode) takeIn(wait waiter, frozen bool) bool {
 		case n.s.now.Sub(moved) > stillMost:
 			n.s.say("n%d begins without %d paths; split: %s", n.id, now.left, split)
 			n.s.terms.short = true
+			n.s.terms.busy = n.s.terms.busy || slices.ContainsFunc(part.Stuck, func(s replica.Stuck) bool { return s.Busy })
 			return split == "" || undecided || n.core.Following(n.s.unit.name).Guarded()
 		}
 	}

@@ -17,6 +17,7 @@ type termOracle struct {
 	undone map[signature.Path]string // what it did before it began in vain: that may go on elsewhere
 	alone  bool                      // somebody has held the unit without a majority
 	short  bool                      // somebody has begun without what nobody could give
+	busy   bool                      // that was because a program kept a file open there; a split is right then
 }
 
 // latest is the current content of the unit.
