@@ -108,9 +108,9 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 		return failed(items, err)
 	}
 	fail.Point(fail.Staging)
-	w := message.Want{Tree: x.tree.Name, Batch: task.Batch, Lane: uint8(lane), Inline: x.inlineLimit(task)}
-	if w.Inline > 0 {
-		w.From = from
+	w := message.Want{Tree: x.tree.Name, Batch: task.Batch, Lane: uint8(lane)}
+	if limit := x.inlineLimit(task); limit > 0 && (task.Lane == replica.Small || from > 0) {
+		w.Inline, w.From = limit, from
 	}
 	for _, it := range task.Items {
 		w.Items = append(w.Items, message.Item{Path: it.Path, Dot: it.Dot, Hash: it.Hash, Size: it.Size})

@@ -61,7 +61,7 @@ func (x *Exchange) NoteContents(contents map[signature.Hash][]byte) {
 
 // Budget is how many bytes a peer may offer with its next changeset.
 func (x *Exchange) Budget(from signature.NodeID) int64 {
-	if x.node.IsFirstRelease(from) {
+	if x.node.IsFirstRelease(from) || x.tree.Config().InlineFiles == 0 {
 		return 0
 	}
 	return min(message.MaxOfferBytes, int64(x.tree.Config().InlineMax))

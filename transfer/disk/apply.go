@@ -330,6 +330,9 @@ func (r *run) undo(ctx context.Context, it *item) error {
 }
 
 // settleFrom is the size from which reading a file again takes longer than waiting for a settled stat.
+//
+// WINDOW: a write within the tick of our rename that also restores size and mtime is found only by the
+// scrub, as in any batch that takes longer than a tick.
 const settleFrom = 32 << 20
 
 // inspectResult inspects a path after the apply. If the inode's stat has not changed since its content
