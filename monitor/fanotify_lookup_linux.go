@@ -28,7 +28,8 @@ type lookup struct {
 	places []place
 	open   []opened
 	known  map[string]answer
-	unsure bool // an answer holds for this batch only
+	unsure bool     // an answer holds for this batch only
+	stale  []string // keys that do too: a folder that is just being made can look deleted
 }
 
 type opened struct {
@@ -66,6 +67,10 @@ func (l *lookup) close() {
 	if len(l.known) > maxKnown || l.unsure {
 		l.forget()
 	}
+	for _, key := range l.stale {
+		delete(l.known, key)
+	}
+	l.stale = nil
 	for _, o := range l.open {
 		if o.tried && o.fd >= 0 {
 			_ = unix.Close(o.fd) // of a folder opened for reading: nothing to lose
@@ -83,6 +88,9 @@ func (l *lookup) folder(i *info) answer {
 	}
 	a := l.resolve(i, fdPath)
 	l.known[key], l.unsure = a, l.unsure || a.state == lost
+	if a.state == stale {
+		l.stale = append(l.stale, key)
+	}
 	return a
 }
 

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -97,7 +98,12 @@ func (r Runner) once(ctx context.Context, c Command, f *processTree) (code int, 
 	if err := r.start(cmd); err != nil {
 		return startCode(err), fmt.Errorf("start %s: %w", c.Program, err)
 	}
+	var waking sync.WaitGroup
+	running, ended := context.WithCancel(ctx)
+	waking.Go(func() { wakeRsync(running, cmd.Process.Pid) })
 	err = cmd.Wait()
+	ended()
+	waking.Wait()
 	if ctx.Err() != nil {
 		// The handler's children may outlive it. Killing its group is safe: the leader has only just
 		// been waited for, and the ID cannot be reused while the group has members.
