@@ -47,6 +47,8 @@ func newResolver(c *Core, s Start) *resolver {
 // version that replaces all the siblings.
 type conflict struct {
 	since         time.Time
+	siblings      signature.Case // names them, as of the last review
+	changed       time.Time      // when they last changed
 	noticed       bool
 	merges        bool                    // no content loses
 	waitsForMerge bool                    // the merge differs from the winning version, so that is not applied
@@ -93,6 +95,9 @@ func (re *resolver) review(r signature.Record, t target) {
 		re.open[r.Path] = &conflict{}
 	}
 	u, k := re.rule(r, t), re.open[r.Path]
+	if siblings := caseOf(r.Versions); siblings != k.siblings {
+		k.siblings, k.changed = siblings, re.now
+	}
 	k.merges, k.waitsForMerge = u.merged, u.merged && u.sig.Bare() != t.Sig
 }
 
@@ -128,6 +133,10 @@ func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
 		due := k.since.Add(verdictWait + time.Duration(re.rank(r))*electionTimeout)
 		if !k.merges && mayBeOldCopy(r.Versions) {
 			due = due.Add(electionTimeout)
+		}
+		// The first node may be able to decide new siblings although it could not the old ones.
+		if turn := k.changed.Add(electionTimeout / 2); turn.After(due) && re.rank(r) > 0 {
+			due = turn
 		}
 		ours := re.recorder.mayAuthor() && !re.echo.unresolved(p) && (re.pending.all[p] == nil || k.waitsForMerge) && !re.applier.active[p] && !k.storing
 		if ours && due.After(now) {

@@ -15,6 +15,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"a late head with an old digest":               draw(3603115415159717997, allFaults),
 		"the present holder is no party":               drawLeases(2391483552935485150),
 		"a claim that cannot wait for an open file":    drawLeases(2391483552935510662),
+		"new siblings after an election has timed out": drawUnits(8037731878408080091),
 	} {
 		if s := play(h, nil); s.failure != "" {
 			t.Errorf("%s: %s", name, s.failure)
