@@ -1,11 +1,12 @@
 // Package bench measures two daemons on one machine against what anybody could
 // write in an afternoon, in the same run: inotify with one bare local rsync per
-// drained batch, and inotify with one cp per drained batch. Ratios travel from
+// drained batch, in the direction of the change. unison, lsyncd, csync2 and Syncthing
+// get the same work where they are installed. Ratios travel from
 // machine to machine, times do not.
 //
 //	make bench
 //	CLSYNC_BENCH=small make bench                   # to see that it works
-//	go test -run '^$' -bench Small -benchtime 1x ./test/bench
+//	go test -run '^$' -bench Table/tmpfs/small -benchtime 1x ./test/bench
 //
 // The daemons are built as they are shipped and talk over the loopback device of a
 // network namespace of their own, so that the bytes on the wire can be counted;
