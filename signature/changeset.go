@@ -3,6 +3,7 @@ package signature
 import (
 	"bytes"
 	"compress/flate"
+	"errors"
 
 	"github.com/clsync/clsync/signature/wire"
 )
@@ -23,7 +24,7 @@ type Changeset struct {
 	Runs  []Run       // those that the receiver may lack
 }
 
-// packPaths is how many paths are packed together. Packed, they take an eighth of the memory.
+// packPaths is how many paths are packed together. Packed, they take a fraction of the memory.
 const packPaths = 8192
 
 // Add appends a path. Its versions must be valid, as those from an index or a decoder are.
@@ -38,9 +39,11 @@ func (c *Changeset) Add(pv PathVersions) {
 		writeVersions(w, pv.Versions)
 	}
 	var b bytes.Buffer
-	z, _ := flate.NewWriter(&b, flate.BestSpeed) // the level is valid, and memory takes every write
-	_, _ = z.Write(w.Frame())
-	_ = z.Close()
+	z, _ := flate.NewWriter(&b, flate.BestSpeed) // the level is valid
+	_, err := z.Write(w.Frame())
+	if err = errors.Join(err, z.Close()); err != nil {
+		panic("pack a changeset into memory: " + err.Error())
+	}
 	c.packed, c.Paths = append(c.packed, bytes.Clone(b.Bytes())), nil
 }
 
@@ -52,7 +55,9 @@ func (c Changeset) All(yield func(PathVersions) bool) {
 	var plain bytes.Buffer
 	for _, b := range c.packed {
 		plain.Reset()
-		_, _ = plain.ReadFrom(flate.NewReader(bytes.NewReader(b))) // the reader below refuses a part
+		if _, err := plain.ReadFrom(flate.NewReader(bytes.NewReader(b))); err != nil {
+			panic("unpack a changeset: " + err.Error())
+		}
 		r := wire.NewReader(plain.Bytes())
 		r.Tuple(2 * packPaths)
 		for range packPaths {

@@ -61,7 +61,7 @@ func stress(b *testing.B, on string, table *report) {
 	must(b, <-done)
 	must(b, <-done)
 	took := until(b, time.Now(), "equal trees", func() bool {
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(100 * time.Millisecond) // each comparison takes processor time from the daemons
 		if names(x) != names(y) {
 			return false
 		}
@@ -77,7 +77,7 @@ func sixteenNodes(b *testing.B, on string, table *report) {
 	d := newDaemons(b, on, options{nodes: 16})
 	var took []time.Duration
 	for i := range sized().others {
-		time.Sleep(300 * time.Millisecond)
+		time.Sleep(300 * time.Millisecond) // the heads of the last change are not to be measured
 		name, begin := "/tree/f"+strconv.Itoa(i), time.Now()
 		must(b, os.WriteFile(d.nodes[i%len(d.nodes)].dir+name, []byte(name), 0o644))
 		for _, n := range d.nodes {

@@ -58,7 +58,7 @@ type rival struct {
 
 func (r *rival) name() string          { return r.kind }
 func (r *rival) exact() bool           { return false }
-func (r *rival) rest()                 { time.Sleep(time.Second) }
+func (r *rival) rest()                 { time.Sleep(time.Second) } // not all can be asked whether they are done
 func (r *rival) close()                {}
 func (r *rival) carryBack(string) bool { return r.twoWay }
 

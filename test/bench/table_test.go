@@ -24,7 +24,7 @@ var targets = map[string]string{
 	"their folder renamed": "0.1x", "big file new": "1.5x", "changed in its middle": "0.7x", "big file renamed": "0.03x",
 }
 
-// BenchmarkTable gives each contender the same work. Its parts are named place/work/contender.
+// BenchmarkTable gives each contender the same work. Its parts are named like tmpfs/small/rsync.
 func BenchmarkTable(b *testing.B) {
 	works := []work{{"small", smallChanges}, {"steady", steadyChanges}, {"many", manyFiles}, {"rootfs", rootFileSystem}, {"big", bigFile}}
 	for _, at := range []place{onTmpfs, onDisk} {
