@@ -28,10 +28,20 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 		defer x.Batches.remove(task.Batch)
 		fit, rest, done := x.root.Allot(ctx, task.Items)
 		defer done()
-		task.Items = fit
-		got, lacking := x.stageOffered(ctx, task, offered)
-		if task.Items, rest = lacking, append(rest, got...); len(lacking) > 0 {
+		var here []replica.FetchItem
+		task.Items = nil
+		for _, it := range fit {
+			if offered[it.Hash] != nil {
+				here = append(here, it)
+			} else {
+				task.Items = append(task.Items, it)
+			}
+		}
+		if len(task.Items) > 0 {
 			rest = append(rest, x.stage(ctx, task, r)...)
+		}
+		if len(here) > 0 { // last, because the peer's rsync can replace any file of the batch
+			rest = append(rest, x.stageOffered(ctx, task.Batch, here, offered)...)
 		}
 		x.tree.Post(ctx, replica.Fetched{Batch: task.Batch, Items: rest})
 		return nil

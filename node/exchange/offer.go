@@ -1,6 +1,7 @@
 package exchange
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -113,26 +114,27 @@ func (x *Exchange) offeredOf(task replica.FetchTask) map[signature.Hash][]byte {
 	return have
 }
 
-// stageOffered stages the items whose contents are in memory, and returns the others.
-func (x *Exchange) stageOffered(ctx context.Context, task replica.FetchTask, have map[signature.Hash][]byte) (got []replica.FetchedItem, rest []replica.FetchItem) {
-	if len(have) == 0 {
-		return nil, task.Items
-	}
+// stageOffered stages items whose contents are in memory.
+func (x *Exchange) stageOffered(ctx context.Context, batch uint64, items []replica.FetchItem, have map[signature.Hash][]byte) []replica.FetchedItem {
+	refused := make([]error, len(items))
 	err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 		staged := d.Staging()
 		defer staged.Close()
-		for _, it := range task.Items {
-			if data, ok := have[it.Hash]; ok && staged.Write(root.BatchName(task.Batch), it.Path, data) == nil {
-				got = append(got, replica.FetchedItem{FetchItem: it, Outcome: replica.Got})
-			} else {
-				rest = append(rest, it) // the want meets the same error, and reports it
-			}
+		for i, it := range items {
+			refused[i] = staged.Write(root.BatchName(batch), it.Path, have[it.Hash])
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, task.Items
+	results := make([]replica.FetchedItem, len(items))
+	for i, it := range items {
+		results[i] = replica.FetchedItem{FetchItem: it, Outcome: replica.Got, Err: cmp.Or(refused[i], err)}
+		if results[i].Err != nil {
+			results[i].Outcome = replica.Failed
+		}
+	}
+	if why := cmp.Or(cmp.Or(refused...), err); why != nil && ctx.Err() == nil {
+		x.tree.Log.Warn("cannot receive; tried again", "err", why)
 	}
 	fail.Point(fail.Verified)
-	return got, rest
+	return results
 }
