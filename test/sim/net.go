@@ -46,18 +46,15 @@ type link struct {
 	stalled    [2]bool // carries nothing more
 }
 
+// maxNodes bounds the nodes of a history, with its clones and newcomers.
+const maxNodes = 8
+
 // link returns the link between two nodes, and which side a is.
 func (s *sim) link(a, b int) (*link, int) {
-	k, side := [2]int{a, b}, 0
 	if a > b {
-		k, side = [2]int{b, a}, 1
+		return &s.links[b*maxNodes+a], 1
 	}
-	l := s.links[k]
-	if l == nil {
-		l = &link{}
-		s.links[k] = l
-	}
-	return l, side
+	return &s.links[a*maxNodes+b], 0
 }
 
 func (s *sim) connect(a, b int) {

@@ -70,7 +70,7 @@ type simNode struct {
 	dying    bool     // dies at the next point at which it may
 
 	branch      signature.Dot // of the unit, as the disk shows it
-	heard       map[int]time.Time
+	heard       [maxNodes]time.Time
 	unreachable []signature.NodeID
 	diverging   []divergentChange // not yet saved
 
@@ -159,7 +159,7 @@ func (n *simNode) start() {
 		Window: n.s.tight, Crowd: 2 * n.s.tight}, n.ix, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
 		Members: meta.Peers, Others: n.others(), Removed: n.out(), Journal: journal, Unscanned: meta.Unscanned || len(meta.Join) > 0, Mismatch: signature.Mismatch(meta.Mismatch), Join: meta.Join, Units: unitsOf(meta), Points: n.points, History: n.past})
 	n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
-	n.unreachable, n.heard = nil, map[int]time.Time{}
+	n.unreachable, n.heard = nil, [maxNodes]time.Time{}
 	for o := range n.s.nodes {
 		n.heard[o] = n.s.now
 	}
@@ -215,9 +215,10 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 	if n.s.trace != nil {
 		n.s.say("n%d > %s", n.id, show(fx))
 	}
-	n.spent(before, n.startsBranch(was))
+	is := unitRecord(n.core)
+	n.spent(before, n.startsBranch(was, is))
 	n.judgeEffects(fx)
-	n.followUnit(was)
+	n.followUnit(was, is)
 	for _, e := range fx.Journal {
 		if without.journal {
 			break

@@ -132,8 +132,7 @@ func unitRecord(c *replica.Core) (u signature.UnitRecord) {
 }
 
 // followUnit notes what a step has made of the unit, whose state before is was.
-func (n *simNode) followUnit(was signature.UnitRecord) {
-	u := unitRecord(n.core)
+func (n *simNode) followUnit(was, u signature.UnitRecord) {
 	if u.Branch != was.Branch {
 		// Versions that have left the index no longer count.
 		for _, p := range slices.Sorted(maps.Keys(n.ix.puts)) {
@@ -181,8 +180,7 @@ func (n *simNode) followUnit(was signature.UnitRecord) {
 }
 
 // startsBranch reports whether a step has made this node's variant a new branch.
-func (n *simNode) startsBranch(was signature.UnitRecord) bool {
-	u := unitRecord(n.core)
+func (n *simNode) startsBranch(was, u signature.UnitRecord) bool {
 	return u.Branch != was.Branch && u.Branch.Actor == n.actor && was.Verdict.Branch != u.Branch
 }
 
@@ -202,8 +200,9 @@ func (s *sim) listen(rng *rand.Rand) {
 		if n.down {
 			continue
 		}
-		reach := map[int]bool{n.id: true}
-		for queue := []int{n.id}; len(queue) > 0; queue = queue[1:] {
+		var reach [maxNodes]bool
+		reach[n.id] = true
+		for queue := append(make([]int, 0, maxNodes), n.id); len(queue) > 0; queue = queue[1:] {
 			for o := range s.nodes {
 				if o == queue[0] || reach[o] || s.nodes[o].down {
 					continue

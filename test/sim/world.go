@@ -1,9 +1,7 @@
 package sim
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -17,7 +15,7 @@ import (
 // goroutine and in virtual time. Everything is drawn from the history's seeds.
 type sim struct {
 	nodes   []*simNode
-	links   map[[2]int]*link
+	links   [maxNodes * maxNodes]link
 	now     time.Time
 	delay   time.Duration
 	tight   int        // 1: the cores shelve paths and see crowds as they would in a large tree
@@ -93,7 +91,7 @@ func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 		unit:   newUnitOracle(h.unit),
 		leases: h.leases,
 		faults: h.faults, names: simNames, habits: habits[0],
-		links: map[[2]int]*link{}, now: epoch, trace: trace, written: map[pair]bool{}, replaced: map[pair]bool{}, puts: map[pair]int{}, past: map[pair]signature.Dot{},
+		now: epoch, trace: trace, written: map[pair]bool{}, replaced: map[pair]bool{}, puts: map[pair]int{}, past: map[pair]signature.Dot{},
 		judges: map[signature.Case]int{}, healthy: true, versions: map[versionContent]bool{},
 		told: map[signature.Dot]signature.Version{}, alone: map[signature.Path]map[signature.Dot]bool{},
 		origin: map[signature.Dot]signature.Dot{}, dead: map[signature.Dot]signature.Dot{}, overruled: map[signature.Dot]bool{}, outdone: map[signature.Dot]signature.Dot{}, rng: rng,
@@ -184,7 +182,7 @@ func (s *sim) one(rng *rand.Rand) bool {
 	s.rng = rng
 	s.steps++
 	s.listen(rng)
-	var can []func()
+	can := make([]func(), 0, 32)
 	for _, n := range s.nodes {
 		if len(n.saving) > 0 && !s.still && !n.lease.frozen {
 			can = append(can, func() { s.save(n) })
@@ -231,12 +229,13 @@ func (s *sim) one(rng *rand.Rand) bool {
 			can = append(can, func() { n.step(replica.Tick{}, rng) })
 		}
 	}
-	for _, k := range slices.SortedFunc(maps.Keys(s.links), func(a, b [2]int) int {
-		return cmp.Or(a[0]-b[0], a[1]-b[1])
-	}) {
-		for side, w := range s.links[k].way {
-			if len(w) > 0 && !s.links[k].stalled[side] {
-				can = append(can, func() { s.deliver(k[side], k[1-side], rng) })
+	for a := range s.nodes {
+		for b := a + 1; b < len(s.nodes); b++ {
+			l, _ := s.link(a, b)
+			for side, w := range l.way {
+				if ends := [2]int{a, b}; len(w) > 0 && !l.stalled[side] {
+					can = append(can, func() { s.deliver(ends[side], ends[1-side], rng) })
+				}
 			}
 		}
 	}
