@@ -46,7 +46,8 @@ func (in *inspector) scannedFolder(now time.Time, ev Scanned) {
 		if !ok || r.Applied.Form == signature.Nothing || !r.Stat.Settled() || !r.Stat.Same(e.Stat) {
 			in.markDirty(e.Path, now)
 		}
-		if !r.OnDisk.Exists() && !in.firstScan.running {
+		// A new folder is scanned twice: for its hint, and when it is recorded.
+		if again := in.running[e.Path] > 0 || in.formerName[e.Path] != ""; !again && !r.OnDisk.Exists() && !in.firstScan.running {
 			if was := in.RenamedFrom(e.Path, e.Stat); was.Path != "" {
 				in.formerName[e.Path] = was.Path
 			}
