@@ -47,14 +47,19 @@ type link struct {
 }
 
 // maxNodes bounds the nodes of a history, with its clones and newcomers.
-const maxNodes = 8
+const maxNodes = 64
 
 // link returns the link between two nodes, and which side a is.
 func (s *sim) link(a, b int) (*link, int) {
+	side := 0
 	if a > b {
-		return &s.links[b*maxNodes+a], 1
+		a, b, side = b, a, 1
 	}
-	return &s.links[a*maxNodes+b], 0
+	at := b*(b+1)/2 + a
+	for len(s.links) <= at {
+		s.links = append(s.links, &link{})
+	}
+	return s.links[at], side
 }
 
 func (s *sim) connect(a, b int) {

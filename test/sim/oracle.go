@@ -46,7 +46,7 @@ func (s *sim) resting() bool {
 	if !s.has(lostMemory | oldMemory | oldTree | oldMachine) {
 		return false
 	}
-	for _, l := range &s.links {
+	for _, l := range s.links {
 		if len(l.way[0])+len(l.way[1]) > 0 {
 			return false
 		}

@@ -202,7 +202,7 @@ func (s *sim) listen(rng *rand.Rand) {
 		}
 		var reach [maxNodes]bool
 		reach[n.id] = true
-		for queue := append(make([]int, 0, maxNodes), n.id); len(queue) > 0; queue = queue[1:] {
+		for queue := append(make([]int, 0, 8), n.id); len(queue) > 0; queue = queue[1:] {
 			for o := range s.nodes {
 				if o == queue[0] || reach[o] || s.nodes[o].down {
 					continue

@@ -15,7 +15,7 @@ import (
 // goroutine and in virtual time. Everything is drawn from the history's seeds.
 type sim struct {
 	nodes   []*simNode
-	links   [maxNodes * maxNodes]link
+	links   []*link // see link
 	now     time.Time
 	delay   time.Duration
 	tight   int        // 1: the cores shelve paths and see crowds as they would in a large tree
