@@ -39,6 +39,7 @@ type fanotify struct {
 	places atomic.Pointer[[]place] // written by followMounts, read by read
 	polled []string                // mounts that cannot be marked
 	lost   atomic.Bool             // an event could not be resolved since the last tick
+	muting muting
 }
 
 // A placeID tells one root from another that took its path.
@@ -123,13 +124,17 @@ func openRoot(root string) (fd int, id placeID, err error) {
 	return fd, placeID{fsid, st.Ino}, nil
 }
 
-func (b *fanotify) markFileSystem(fd int) (err error) {
+func (b *fanotify) markFileSystem(fd int) error {
+	return b.mark(unix.FAN_MARK_ADD|unix.FAN_MARK_FILESYSTEM, b.mask, fd, "")
+}
+
+func (b *fanotify) mark(flags uint, mask uint64, fd int, name string) (err error) {
 	conn, err := b.file.SyscallConn()
 	if err != nil {
 		return err
 	}
 	cerr := conn.Control(func(group uintptr) {
-		err = unix.FanotifyMark(int(group), unix.FAN_MARK_ADD|unix.FAN_MARK_FILESYSTEM, b.mask, fd, "")
+		err = unix.FanotifyMark(int(group), flags, mask, fd, name)
 	})
 	return errors.Join(cerr, err)
 }
@@ -200,7 +205,7 @@ func (b *fanotify) read() error {
 		l.close()
 		if err != nil { // the rest of the batch is lost with it
 			b.log.Error("events lost", "err", err)
-			l.forget()
+			b.forgetPaths(l)
 			b.overflow()
 		}
 	}
@@ -215,14 +220,15 @@ func (b *fanotify) overflow() {
 func (b *fanotify) handleEvent(l *lookup, ev *event) {
 	b.counters.events.Add(1)
 	if ev.mask&unix.FAN_Q_OVERFLOW != 0 {
-		l.forget()
+		b.forgetPaths(l)
 		b.overflow()
 		return
 	}
 	folder := ev.mask&unix.FAN_ONDIR != 0
 	if folder && ev.mask&(unix.FAN_RENAME|moves) != 0 {
-		l.forget()
+		b.forgetPaths(l)
 	}
+	b.muteIfBusy(l, ev)
 	// pid is 0 for a writer outside our pid namespace: never us.
 	if ev.pid != 0 && b.self(ev.pid) && !(folder && ev.mask&leaving != 0 && !b.fromPrivate(l, ev)) {
 		return

@@ -88,6 +88,7 @@ func (b *fanotify) survey() {
 	b.counters.watches.Store(uint64(len(marked)))
 	b.counters.unwatched.Store(uint64(len(b.polled)))
 	b.places.Store(&places)
+	b.unmute()
 }
 
 // markRoot marks the root's file system, unless something else has taken its path:

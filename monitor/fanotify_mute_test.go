@@ -1,0 +1,63 @@
+//go:build linux
+
+package monitor
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// A busy folder outside the tree stops waking us, until it comes into the tree.
+func TestBusyNeighbourIsMuted(t *testing.T) {
+	needRoot(t, "for fanotify")
+	for name, enter := range map[string]func(t *testing.T, from, to string){
+		"renamed": func(t *testing.T, from, to string) { must(t, unix.Rename(from, to)) },
+		"mounted": func(t *testing.T, from, to string) { mountAt(t, from, "", to, unix.MS_BIND, "") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			top := fileSystem(t)
+			root, logs := mkdir(t, top, "root"), mkdir(t, top, "var/log")
+			mkdir(t, root, "in")
+			r := start(t, Config{Root: root, Backend: "fanotify"})
+			events := func(dirs ...string) uint64 {
+				before := r.m.Stats().Events
+				for _, dir := range dirs {
+					for i := range 100 {
+						put(t, fmt.Sprint(dir, "/", i), "x")
+					}
+				}
+				r.fence()
+				return r.m.Stats().Events - before
+			}
+			events(logs, top, root)
+			if n := events(logs, top); n >= 100 && canMute(t, logs) {
+				t.Errorf("%d events", n)
+			}
+			must(t, os.Rename(logs+"/1", root+"/file"))
+			must(t, os.Link(logs+"/2", root+"/link"))
+			r.awaitHint("file")
+			r.awaitHint("link")
+			r.fence()
+			r.forget()
+			must(t, os.Rename(root+"/file", logs+"/1"))
+			r.awaitHint("file")
+
+			enter(t, top+"/var", root+"/in")
+			r.awaitDeep("in")
+			events(root + "/in/log")
+			r.forget()
+			put(t, root+"/in/log/late", "x")
+			r.awaitHint("in/log/late")
+		})
+	}
+}
+
+func canMute(t *testing.T, dir string) bool {
+	fd, err := unix.FanotifyInit(unix.FAN_REPORT_DFID_NAME|unix.FAN_CLOEXEC, unix.O_RDONLY)
+	must(t, err)
+	defer unix.Close(fd)
+	return unix.FanotifyMark(fd, unix.FAN_MARK_ADD|unix.FAN_MARK_IGNORE_SURV, unix.FAN_MODIFY, unix.AT_FDCWD, dir) == nil
+}
