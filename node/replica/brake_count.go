@@ -7,22 +7,24 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A contentKey is what stays the same when a path is renamed.
+// A contentKey is what stays the same when a path is renamed. It is short, since very many are remembered.
 type contentKey struct {
-	typ    signature.Type
-	hash   signature.Hash
-	target string
+	typ signature.Type
+	sum [15]byte // of a file's content or a symlink's target
 }
 
 func contentOf(s signature.Signature) contentKey {
-	return contentKey{s.Type, s.Hash, s.Target}
+	if s.Type == signature.Symlink {
+		s.Hash = signature.HashOf([]byte(s.Target))
+	}
+	return contentKey{s.Type, [15]byte(s.Hash.Sum[:])}
 }
 
 // A tally counts the names of one content: pending deletions, pending arrivals, and recent arrivals
 // that have not explained a deletion yet.
-type tally struct{ doomed, coming, came int }
+type tally struct{ doomed, coming, came int32 }
 
-func (t tally) excess() int { return max(0, t.doomed-t.coming-t.came) }
+func (t tally) excess() int { return int(max(0, t.doomed-t.coming-t.came)) }
 
 func (b *brake) updateTally(k contentKey, change func(*tally)) {
 	t := b.tally[k]
@@ -39,7 +41,7 @@ func (b *brake) updateTally(k contentKey, change func(*tally)) {
 }
 
 // countPending adds (+1) or removes (-1) a pending path.
-func (b *brake) countPending(p signature.Path, d *pendingPath, by int) {
+func (b *brake) countPending(p signature.Path, d *pendingPath, by int32) {
 	switch {
 	case d.doomed:
 		b.withdraw(p)

@@ -88,10 +88,12 @@ func (ec *echoFilter) taskDone(p signature.Path, was, is signature.Stat) {
 	}
 }
 
-// forgetTouches is called when no inspection is running that an apply could have overtaken.
+// forgetTouches forgets our applies, unless an inspection is running that they may have overtaken.
 func (ec *echoFilter) forgetTouches() {
-	clear(ec.touched)
-	clear(ec.touchedInodes)
+	if len(ec.inspector.running) == 0 {
+		clear(ec.touched)
+		clear(ec.touchedInodes)
+	}
 }
 
 // overtaken reports whether, since an inspection was asked for, we applied to its path or its
@@ -360,6 +362,7 @@ func (ec *echoFilter) batchDone(applied map[signature.Path]bool) {
 	}
 	clear(ec.sideEffects)
 	clear(ec.inPlace)
+	ec.forgetTouches()
 }
 
 // clearEntry removes p from the journal.

@@ -43,9 +43,7 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 	for _, s := range absent {
 		in.foundAbsent(now, s, fx)
 	}
-	if len(in.running) == 0 {
-		in.echo.forgetTouches()
-	}
+	in.echo.forgetTouches()
 }
 
 // screen prepares the results before any is recorded, and returns those that describe the disk.

@@ -72,7 +72,9 @@ func (c *Core) Lags() []Lag {
 		l, applied := Lag{ID: id, Connected: c.peers.connected[id] != nil}, c.peers.appliedBy(id)
 		if !applied.CoversAll(c.known) {
 			l.Records, l.Bytes = c.peers.countBeyond(applied)
-			if p := c.peers.connected[id]; p != nil && !p.headKnown.CoversAll(c.known) {
+			if p := c.peers.connected[id]; p != nil && p.headKnown.Equal(applied) {
+				l.Unknown, l.UnknownBytes = l.Records, l.Bytes
+			} else if p != nil && !p.headKnown.CoversAll(c.known) {
 				l.Unknown, l.UnknownBytes = c.peers.countBeyond(p.headKnown)
 			}
 		}
