@@ -103,6 +103,11 @@ func (x *Exchange) Offered(o message.Offer) {
 	}
 }
 
+// IsOffered reports whether a task needs nothing from a peer. It runs in the loop.
+func (x *Exchange) IsOffered(task replica.FetchTask) bool {
+	return len(task.Items) <= message.MaxOfferContents && len(x.offeredOf(task)) == len(task.Items)
+}
+
 // offeredOf returns the offered contents that a task wants. It runs in the loop.
 func (x *Exchange) offeredOf(task replica.FetchTask) map[signature.Hash][]byte {
 	have := map[signature.Hash][]byte{}

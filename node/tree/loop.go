@@ -167,6 +167,9 @@ const (
 	groupFor    = 50 * time.Millisecond
 )
 
+// stageWait is how long a commit waits for offered contents to be staged.
+const stageWait = 5 * time.Millisecond
+
 // step passes an event to the core, commits if the core demands it, and only then performs the
 // effects. So a change is durable before any peer hears of it, and a journal entry before its apply.
 // If a commit is needed, queued events share it. step returns when the core wants its next tick.
@@ -183,12 +186,11 @@ func (t *Tree) step(ctx context.Context, ev replica.Event) (time.Time, error) {
 				group[i].Heads = false
 			}
 		}
+		staging := must && t.stageOffered(ctx, &fx)
 		group = append(group, fx)
 		if must && len(group) < groupEvents && now.Sub(began) < groupFor {
-			select {
-			case ev = <-t.events:
+			if ev = t.nextEvent(staging); ev != nil {
 				continue
-			default:
 			}
 		}
 		if err := t.save(ctx, now, must); err != nil {
@@ -199,6 +201,35 @@ func (t *Tree) step(ctx context.Context, ev replica.Event) (time.Time, error) {
 		}
 		return fx.Wake, nil
 	}
+}
+
+// stageOffered begins the fetches that need no peer, and takes them out of fx. They write only into
+// staging, so they need no commit, and a small changeset can share one with the journal of its apply.
+func (t *Tree) stageOffered(ctx context.Context, fx *replica.Effects) (begun bool) {
+	fx.Fetch = slices.DeleteFunc(fx.Fetch, func(f replica.FetchTask) bool {
+		offered := t.Exchange.IsOffered(f)
+		if offered {
+			t.Exchange.Fetch(ctx, f)
+			begun = true
+		}
+		return offered
+	})
+	return begun
+}
+
+// nextEvent returns a queued event, or nil. If one is expected, it waits a little.
+func (t *Tree) nextEvent(expected bool) replica.Event {
+	if len(t.events) > 0 { // nobody else receives
+		return <-t.events
+	}
+	if expected {
+		select {
+		case ev := <-t.events:
+			return ev
+		case <-time.After(stageWait):
+		}
+	}
+	return nil
 }
 
 // decide steps the core and updates the journal. It turns a tick into a scan when one is due.

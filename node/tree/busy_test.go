@@ -1,0 +1,32 @@
+package tree
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/signature/clock"
+)
+
+// A loop in a long step answers with the status that it has left. One that hangs must not seem well.
+func TestStatusOfABusyLoop(t *testing.T) {
+	var tree Tree // no loop takes its calls
+	ask := func(patience time.Duration) (control.Tree, bool) {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		return tree.askStatus(ctx)
+	}
+	tree.busy.Store(&busyStatus{Tree: control.Tree{Queue: 7}, expires: clock.Now().Add(time.Hour)})
+	if s, ok := ask(time.Minute); !ok || s.Queue != 7 {
+		t.Errorf("during the step: %+v, %v", s, ok)
+	}
+	tree.idle()
+	if _, ok := ask(3 * busyAnswer); ok {
+		t.Error("the status outlives its step")
+	}
+	tree.busy.Store(&busyStatus{expires: clock.Now()})
+	if _, ok := ask(3 * busyAnswer); ok {
+		t.Error("a step that hangs is answered for")
+	}
+}
