@@ -66,6 +66,9 @@ func (x *Exchange) stage(ctx context.Context, task replica.FetchTask, r *receivi
 		return got
 	}
 	received := x.request(ctx, task, r)
+	if len(got) > 0 && r.rsyncRan { // it can replace any file of the batch
+		x.verifyAgain(ctx, task, got)
+	}
 	copied, rest := x.copyStaged(ctx, task.Batch, twice, func(it replica.FetchItem) (c disk.Content) {
 		if f := received[first[it.Hash]]; f.Outcome == replica.Got {
 			c.Batch, c.Staged = root.BatchName(task.Batch), string(f.Path)
@@ -76,6 +79,15 @@ func (x *Exchange) stage(ctx context.Context, task replica.FetchTask, r *receivi
 		got = append(got, replica.FetchedItem{FetchItem: it, Outcome: replica.Failed})
 	}
 	return append(append(got, received...), copied...)
+}
+
+// verifyAgain fails the staged items that no longer have their contents.
+func (x *Exchange) verifyAgain(ctx context.Context, task replica.FetchTask, items []replica.FetchedItem) {
+	for i := range items {
+		items[i].Outcome = replica.Failed
+	}
+	sealed := slices.Repeat([]message.Answer{message.Sealed}, len(items))
+	x.root.With(ctx, func(top *inspect.Root) { x.verifyStaged(ctx, top, task, sealed, nil, items) })
 }
 
 // copyStaged stages the items for which from names a source on this disk, and returns the others.
