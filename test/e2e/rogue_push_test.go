@@ -276,6 +276,38 @@ func TestRoguePush_I7(t *testing.T) {
 	})
 }
 
+// One content of a batch is offered. The member's rsync, asked for the other, writes under both names.
+func TestRoguePushOverAnOffer_I7(t *testing.T) {
+	t.Parallel()
+	c, a, _ := rogueCluster(t)
+	r := newRogue(t, c, a, "rogue")
+	r.connect()
+	r.list(signature.VersionVector{})
+	ack, err := message.DecodeAck(r.await(message.TypeAck))
+	if must(t, err); ack.Budget == 0 {
+		t.Skip("the inline lane is off")
+	}
+	r.send(message.TypeOffer, message.Offer{Tree: "data", Contents: [][]byte{[]byte("right")}}.Encode())
+	r.list(knows(r.dot(2)), listing("asked", file(r.dot(1), "asked")), listing("offered", file(r.dot(2), "right")))
+	w, err := message.DecodeWant(r.await(message.TypeWant))
+	if must(t, err); len(w.Items) != 1 {
+		t.Fatalf("%+v", w)
+	}
+	src := t.TempDir()
+	write(t, src+"/asked", "asked")
+	write(t, src+"/offered", "wrong")
+	must(t, r.push(w, src, nil, "asked", "offered"))
+	r.done(w, message.Sealed)
+	c.Until("both there", wait, func() string {
+		asked, _ := os.ReadFile(a.Path("asked"))
+		offered, _ := os.ReadFile(a.Path("offered"))
+		if got := string(asked) + " " + string(offered); got != "asked right" {
+			return got
+		}
+		return ""
+	})
+}
+
 // TestRogueFlood_I12 has a member send cuts that never end, and actors that nobody
 // ever was. Memory stays bounded, and what the others keep is told to all as before.
 func TestRogueFlood_I12(t *testing.T) {
