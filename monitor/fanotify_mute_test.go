@@ -32,10 +32,9 @@ func TestBusyNeighbourIsMuted(t *testing.T) {
 				r.fence()
 				return r.m.Stats().Events - before
 			}
-			events(logs, top, root)
-			if n := events(logs, top); n >= 100 && canMute(t, logs) {
-				t.Errorf("%d events", n)
-			}
+			events(root)
+			// Any mount on this machine unmutes, so it may take more than two rounds.
+			r.await("muted", func() bool { return events(logs, top) < 100 || !canMute(t, logs) })
 			must(t, os.Rename(logs+"/1", root+"/file"))
 			must(t, os.Link(logs+"/2", root+"/link"))
 			r.awaitHint("file")
