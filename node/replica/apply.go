@@ -26,7 +26,11 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if len(ap.active) > 0 || len(ap.pending.ready) == 0 || ap.inspector.inFirstScan(now, wake) {
 		return
 	}
-	tasks := ap.makeBatch(ap.readyPaths(now, fx, wake))
+	ready := ap.readyPaths(now, fx, wake)
+	if ap.awaitsContent(now, ready, wake) {
+		return
+	}
+	tasks := ap.makeBatch(ready)
 	for _, task := range tasks {
 		ap.active[task.Path] = true
 		if parent, ok := task.Path.Parent(); ok {
@@ -38,6 +42,27 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 		fx.Apply, fx.Save = tasks, true
 		ap.count.Applies += uint64(len(tasks))
 	}
+}
+
+// contentWait is enough to stage a content that came with its changeset.
+const contentWait = 5 * time.Millisecond
+
+// awaitsContent reports whether a batch would only have folders, while small contents are about to arrive.
+// A new file changes its folder too, and would otherwise wait for that batch and cost a second one.
+func (ap *applier) awaitsContent(now time.Time, ready []signature.Path, wake *wakeup) bool {
+	if len(ready) == 0 || ap.pending.lacking[Small].Len()+len(ap.fetcher.running) == 0 {
+		return false
+	}
+	var due wakeup
+	for _, p := range ready {
+		d := ap.pending.all[p]
+		if d == nil || d.typ != signature.Folder || d.since.After(now) || now.Sub(d.since) >= contentWait {
+			return false
+		}
+		due.by(d.since.Add(contentWait))
+	}
+	wake.by(due.at)
+	return true
 }
 
 // readyPaths returns the pending paths that need a task and may have one now, sorted.

@@ -30,3 +30,24 @@ func TestNoMoveFromWhereACrashCutShort_I3(t *testing.T) {
 		t.Errorf("asked for %+v", fx.Apply)
 	}
 }
+
+// A new file and its folder make one batch, but the folder does not wait long for it.
+func TestFolderWaitsForItsFile(t *testing.T) {
+	for _, arrives := range []bool{true, false} {
+		c, _ := joining(0)
+		ev := changesetOf(2, nil)
+		ev.Changeset.Add(signature.PathVersions{Path: "d", Versions: []signature.Version{othersVersion(1, signature.Signature{Type: signature.Folder})}})
+		ev.Changeset.Add(signature.PathVersions{Path: "d/f", Versions: []signature.Version{othersVersion(2, file("x", 0o644))}})
+		fx := c.Step(epoch, ev)
+		if len(fx.Apply) > 0 || !fx.Wake.Equal(epoch.Add(contentWait)) {
+			t.Fatalf("at first: %+v", fx)
+		}
+		at, next, want := fx.Wake, Event(Tick{}), 1
+		if arrives {
+			at, next, want = epoch, perfect(fx, epoch, new(uint64))[0], 2
+		}
+		if fx = c.Step(at, next); len(fx.Apply) != want {
+			t.Errorf("after %T: %+v", next, fx.Apply)
+		}
+	}
+}

@@ -21,6 +21,7 @@ func settled(t *testing.T) *bench {
 		b.put(p, versions[p].Sig, ino, 1)
 	}
 	b.receive(4, versions)
+	b.wait(contentWait)
 	b.did(Done)
 	b.step(Hinted{Paths: []signature.Path{"d", "p", "q", "d/r"}})
 	b.wait(time.Second)

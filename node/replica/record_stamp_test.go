@@ -38,6 +38,7 @@ func TestDatedByWhenItWasChanged_I5(t *testing.T) {
 			b.put("d", folder, 6, 1)
 			b.put(p, one.Sig, 7, 1)
 			b.receive(2, map[signature.Path]signature.Version{"d": othersVersion(1, folder), p: one})
+			b.wait(contentWait)
 			b.did(Done)
 			b.step(Hinted{Paths: []signature.Path{p}})
 			b.wait(time.Minute)

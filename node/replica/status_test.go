@@ -25,7 +25,8 @@ func TestStanding(t *testing.T) {
 		"here": othersVersion(1, folder), "shut": othersVersion(2, folder), "left": othersVersion(3, file("left")),
 		"comes": othersVersion(4, file("comes")), "nowhere": othersVersion(5, file("nowhere")),
 	}))
-	if did := carryOut(c, now, fx); len(did) != 1 || !did["here"] {
+	now = now.Add(contentWait)
+	if did := carryOut(c, now, c.Step(now, Tick{})); len(did) != 1 || !did["here"] {
 		t.Fatalf("applied %v", did)
 	}
 	for _, f := range fx.Fetch {

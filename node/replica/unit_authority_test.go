@@ -87,6 +87,7 @@ func TestForeignChangeLoses_I2(t *testing.T) {
 	one := othersVersion(1, file("theirs", 0o644))
 	b.put("c1", folder(), 1, 2)
 	b.receive(2, map[signature.Path]signature.Version{"c1": othersVersion(2, folder()), "c1/f": one})
+	b.wait(contentWait)
 	b.did(Done)
 	fetched := func() {
 		t.Helper()

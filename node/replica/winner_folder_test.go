@@ -63,6 +63,7 @@ func TestAnOrphanedFolderBesideAFileIsNoEcho_I3(t *testing.T) {
 	b.put("d", folder.Sig, 5, 1)
 	b.put("d/x", inner.Sig, 6, 1)
 	b.receive(2, map[signature.Path]signature.Version{"d": folder, "d/x": inner})
+	b.wait(contentWait)
 	b.did(Done)
 	b.step(Hinted{Paths: []signature.Path{"d/x"}})
 	b.wait(time.Second)
