@@ -7,8 +7,12 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// applyBatch bounds the paths in one apply. Removals may add as many again.
-const applyBatch = 2048
+// applyBatch bounds the paths in one apply. Removals may add as many again, and so may paths that
+// were passed over: batches go by name, and a late one would otherwise wait for the end of a join.
+const (
+	applyBatch    = 2048
+	maxPassedOver = 3
+)
 
 // The applier turns pending paths into batches of changes to the disk, and handles their results.
 type applier struct {
@@ -110,13 +114,13 @@ func (ap *applier) mustWait(now time.Time, p signature.Path, wake *wakeup) bool 
 func (ap *applier) makeBatch(ready []signature.Path) []ApplyTask {
 	b := batch{c: ap.Core, ready: ready, tasks: make([]ApplyTask, 0, min(len(ready), applyBatch)), made: map[signature.Path]signature.Type{}, moved: map[signature.Path]bool{}, groups: map[signature.Dot]int{},
 		sources: map[signature.Hash][]signature.Path{}, satisfied: map[signature.Hash]bool{}}
-	var removals []signature.Path
+	var removals, left []signature.Path
 	for _, p := range ready {
-		if len(b.tasks) >= applyBatch {
-			if b.moved[p] { // its delete goes with the move
-				removals = append(removals, p)
+		if d := ap.pending.all[p]; d != nil && len(b.tasks) >= applyBatch {
+			if d.passedOver++; d.passedOver <= maxPassedOver || len(b.tasks) >= 2*applyBatch {
+				left = append(left, p)
+				continue
 			}
-			continue
 		}
 		r := ap.get(p)
 		t, ok := ap.targetOf(r)
@@ -128,6 +132,8 @@ func (ap *applier) makeBatch(ready []signature.Path) []ApplyTask {
 			b.add(r, t)
 		}
 	}
+	removals = append(removals, slices.DeleteFunc(left, func(p signature.Path) bool { return !b.moved[p] })...) // a delete goes with its move
+	slices.Sort(removals)
 	b.cutShort = len(b.tasks) >= applyBatch
 	for _, p := range slices.Backward(removals) {
 		if len(b.tasks) >= 2*applyBatch && !b.moved[p] {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"testing"
@@ -49,5 +50,30 @@ func TestFolderWaitsForItsFile(t *testing.T) {
 		if fx = c.Step(at, next); len(fx.Apply) != want {
 			t.Errorf("after %T: %+v", next, fx.Apply)
 		}
+	}
+}
+
+// Each apply is followed by a full batch of new paths with earlier names.
+func TestLateNameDoesNotStarve_I12(t *testing.T) {
+	c, _ := joining(0)
+	var seq, ino uint64
+	flood := func(names ...signature.Path) Effects {
+		versions := map[signature.Path]signature.Version{}
+		for i := range uint64(applyBatch) {
+			names = append(names, signature.Path(fmt.Sprint(seq+i)))
+		}
+		for _, p := range names {
+			seq++
+			versions[p] = othersVersion(seq, signature.Signature{Type: signature.Folder})
+		}
+		return c.Step(epoch, changesetOf(seq, versions))
+	}
+	fx := flood("z")
+	for range maxPassedOver + 1 {
+		flood()
+		fx = c.Step(epoch, perfect(fx, epoch, &ino)[0])
+	}
+	if !c.get("z").OnDisk.Exists() {
+		t.Error("it still waits")
 	}
 }

@@ -65,6 +65,7 @@ type pendingPath struct {
 	comes        bool       // a new name, or a new content
 	needsVersion bool       // it waits for a verdict, or for its folder metadata to be recorded
 	since        time.Time  // when it became pending
+	passedOver   int        // by full batches
 }
 
 func (d *pendingPath) lane() Lane { return laneOf(d.size) }
