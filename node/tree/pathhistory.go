@@ -18,6 +18,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/index"
 	"github.com/clsync/clsync/signature/wire"
 )
 
@@ -62,7 +63,11 @@ func openHistory(dir string) (*historyStore, error) {
 }
 
 func (s *historyStore) open() error {
-	return catchPanic(func() (err error) {
+	// bbolt reads all pages in a goroutine of its own, where a panic would end the daemon.
+	if err := index.VerifyPages(s.path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("open %s: %w", s.path, err)
+	}
+	return index.Guarded(func() (err error) {
 		s.db, err = bbolt.Open(s.path, 0o600, &bbolt.Options{Timeout: time.Second, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType})
 		if err != nil {
 			return fmt.Errorf("open %s: %w", s.path, err)
@@ -72,16 +77,6 @@ func (s *historyStore) open() error {
 			return err
 		})
 	})
-}
-
-// catchPanic turns a panic, which is how bbolt reports a damaged file, into an error.
-func catchPanic(f func() error) (err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			err = fmt.Errorf("damaged: %v", r)
-		}
-	}()
-	return f()
 }
 
 // Get returns what is remembered of a path.
@@ -94,7 +89,7 @@ func (s *historyStore) Get(p signature.Path) (f replica.PathHistory) {
 	if f, ok := s.last[p]; ok || s.db == nil {
 		return f
 	}
-	err := catchPanic(func() error {
+	err := index.Guarded(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
 			if b := tx.Bucket(historyBucket).Get([]byte(p)); b != nil {
 				f = decodeHistory(b)
@@ -160,7 +155,7 @@ func (s *historyStore) Close() error {
 	if db == nil {
 		return nil
 	}
-	return catchPanic(db.Close)
+	return index.Guarded(db.Close)
 }
 
 // write makes the waiting entries durable. Meanwhile Get finds them in last.
@@ -175,7 +170,7 @@ func (s *historyStore) write() error {
 	last := s.last
 	s.mu.Unlock()
 	now := clock.Now().UnixNano()
-	err := catchPanic(func() error {
+	err := index.Guarded(func() error {
 		return db.Update(func(tx *bbolt.Tx) error {
 			b := tx.Bucket(historyBucket)
 			for _, p := range slices.Sorted(maps.Keys(last)) { // in any other order bbolt takes quadratic time
@@ -203,7 +198,7 @@ func (s *historyStore) sweep(at *[]byte, before int64) (kept int, end bool, err 
 	if db == nil {
 		return 0, true, nil
 	}
-	err = catchPanic(func() error {
+	err = index.Guarded(func() error {
 		return db.Update(func(tx *bbolt.Tx) error {
 			c := tx.Bucket(historyBucket).Cursor()
 			var old [][]byte

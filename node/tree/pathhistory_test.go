@@ -1,10 +1,13 @@
 package tree
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
+	"strconv"
 	"testing"
 	"time"
 
@@ -92,4 +95,41 @@ func TestOldIsForgotten(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 	run(t, s)
+}
+
+// Whichever page is damaged or cut off, the daemon lives, and the file is replaced.
+func TestDamagedPageOfTheHistory(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, historyFile)
+	start := func() (found int) {
+		s, _ := openHistory(dir)
+		for i := range 200 {
+			p := signature.Path(strconv.Itoa(i))
+			found += len(s.Get(p).Bases)
+			s.Put(p, sampleHistory())
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		_ = s.Run(ctx) // it may report the damage
+		return found
+	}
+	start()
+	whole, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const page = 4096
+	for at := 2 * page; at < len(whole); at += page {
+		zeroed, garbled := bytes.Clone(whole), bytes.Clone(whole)
+		clear(zeroed[at : at+page])
+		clear(garbled[at+page/8 : at+page])
+		for _, damaged := range [][]byte{garbled, zeroed, whole[:at]} {
+			if err := errors.Join(os.Remove(file), os.WriteFile(file, damaged, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+			if start(); start() != 200 {
+				t.Fatalf("damage at %d stays", at)
+			}
+		}
+	}
 }

@@ -80,6 +80,12 @@ func guard(f func() error) (torn bool, err error) {
 	return false, f()
 }
 
+// Guarded does the same for another file of bbolt.
+func Guarded(f func() error) error {
+	_, err := guard(f)
+	return err
+}
+
 func (l *layers) read(f func(*bbolt.Tx) error) bool {
 	if l.err != nil {
 		return false

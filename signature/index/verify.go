@@ -89,26 +89,26 @@ type meta struct {
 	page                     uint32
 }
 
-// run reads both meta pages. bbolt would go on with the older one if the newer is
+// top reads the meta pages and the headers of the buckets. bbolt would go on with the older page if the newer is
 // broken, and so take back a commit that was acknowledged: here both must be sound.
-func (v *verifier) run() error {
+func (v *verifier) top() (meta, map[string][]byte, error) {
 	a, err := v.meta(0)
 	if err != nil {
-		return err
+		return a, nil, err
 	}
 	v.page = int64(a.page)
 	b, err := v.meta(1)
 	if err != nil {
-		return err
+		return a, nil, err
 	}
 	if a.tx < b.tx {
 		a, b = b, a
 	}
 	if a.page != b.page || a.tx != b.tx+1 {
-		return damage("meta pages of transactions %d and %d", a.tx, b.tx)
+		return a, nil, damage("meta pages of transactions %d and %d", a.tx, b.tx)
 	}
 	if a.high < 4 || a.high > uint64(v.size/v.page) {
-		return damage("%d pages in a file of %d bytes", a.high, v.size)
+		return a, nil, damage("%d pages in a file of %d bytes", a.high, v.size)
 	}
 	v.high = a.high
 	v.seen = make([]uint64, a.high/64+1)
@@ -122,6 +122,38 @@ func (v *verifier) run() error {
 		roots[string(k)] = bytes.Clone(val)
 		return nil
 	}); err != nil {
+		return a, nil, err
+	}
+	return a, roots, nil
+}
+
+// VerifyPages checks only the structure of a file of bbolt, which need not be an index. It must keep no free list.
+func VerifyPages(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	st, err := f.Stat()
+	if err != nil || st.Size() == 0 { // bbolt initialises an empty file
+		return err
+	}
+	v := &verifier{r: f, size: st.Size()}
+	_, roots, err := v.top()
+	for _, header := range roots {
+		err = errors.Join(err, v.bucket(header, func(k, _ []byte, flags uint32) error {
+			if flags != 0 {
+				return damage("a bucket at %q", k)
+			}
+			return nil
+		}))
+	}
+	return err
+}
+
+func (v *verifier) run() error {
+	a, roots, err := v.top()
+	if err != nil {
 		return err
 	}
 	for i, b := range slices.Backward(layoutOf(len(roots))) {
@@ -130,7 +162,7 @@ func (v *verifier) run() error {
 			return damage("no bucket %s", bucketNames[b])
 		}
 		v.name, v.number = b, bucket(i)
-		if err := v.bucket(root); err != nil {
+		if err := v.bucket(root, v.entry); err != nil {
 			return err
 		}
 		if b == metas {
@@ -216,14 +248,14 @@ func (v *verifier) grow(depth int, n int64) []byte {
 	return v.bufs[depth]
 }
 
-// bucket walks one bucket and adds up what is in it.
-func (v *verifier) bucket(header []byte) error {
+// bucket walks one bucket.
+func (v *verifier) bucket(header []byte, f visit) error {
 	root := native.Uint64(header)
 	v.first = true
 	if root == 0 { // small: the page is in the parent
-		return v.leaf(header[headerLen:], nil, nil, v.entry)
+		return v.leaf(header[headerLen:], nil, nil, f)
 	}
-	return v.tree(root, nil, nil, 0, v.entry)
+	return v.tree(root, nil, nil, 0, f)
 }
 
 func (v *verifier) entry(k, val []byte, flags uint32) error {
