@@ -80,13 +80,14 @@ func ReadNodeKey(path string) (ed25519.PrivateKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read node key: %w", err)
 	}
+	const mend = `restore it from a backup, or move the whole state_dir away and run "clsync nodes remove" with this node's name on the others`
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != nodeKeyBlock {
-		return nil, fmt.Errorf("read node key: %w: %s has no block %q", ErrKeyFile, path, nodeKeyBlock)
+		return nil, fmt.Errorf("read node key: %w: %s has no block %q; %s", ErrKeyFile, path, nodeKeyBlock, mend)
 	}
 	any, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {
-		return nil, fmt.Errorf("read node key: %w: %s: %w", ErrKeyFile, path, err)
+		return nil, fmt.Errorf("read node key: %w: %s: %w; %s", ErrKeyFile, path, err, mend)
 	}
 	key, ok := any.(ed25519.PrivateKey)
 	if !ok {

@@ -80,9 +80,12 @@ func OpenNodes(path string) (*Nodes, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open known nodes: %w", err)
 	}
+	damaged := func(err error) error {
+		return fmt.Errorf("open known nodes %s: %w; restore it from a backup, or delete it and repeat each \"clsync nodes remove\" here", path, err)
+	}
 	var file nodeFile
 	if err := json.Unmarshal(text, &file); err != nil {
-		return nil, fmt.Errorf("open known nodes %s: %w", path, err)
+		return nil, damaged(err)
 	}
 	if file.Version != 1 {
 		return nil, fmt.Errorf("open known nodes %s: version %d, want 1", path, file.Version)
@@ -96,7 +99,7 @@ func OpenNodes(path string) (*Nodes, error) {
 			err = fmt.Errorf("%s stands in it twice", l.Name)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("open known nodes %s: %w", path, err)
+			return nil, damaged(err)
 		}
 		n.put(&Node{Name: l.Name, ID: id, FirstSeen: l.FirstSeen, LastSeen: l.LastSeen, Removed: l.Removed})
 	}
