@@ -7,7 +7,8 @@ import (
 )
 
 // Effects is what a step asks for. The owner carries it out from top to bottom. If Save is set, the index,
-// Journal, Cleared, Core.Seq and Core.Known must be durable before anything below Save begins.
+// Journal, Cleared, Core.Seq and Core.Known must be durable before anything below Save begins, except
+// a Fetch that asks no peer.
 type Effects struct {
 	Journal []signature.JournalEntry
 	Cleared []signature.Path // journal entries to remove; never a path of Journal
