@@ -54,7 +54,7 @@ const contentWait = 5 * time.Millisecond
 // awaitsContent reports whether a batch would only have folders, while small contents are about to arrive.
 // A new file changes its folder too, and would otherwise wait for that batch and cost a second one.
 func (ap *applier) awaitsContent(now time.Time, ready []signature.Path, wake *wakeup) bool {
-	if len(ready) == 0 || ap.pending.lacking[Small].Len()+len(ap.fetcher.running) == 0 {
+	if ap.cfg.Eager || len(ready) == 0 || ap.pending.lacking[Small].Len()+len(ap.fetcher.running) == 0 {
 		return false
 	}
 	var due wakeup

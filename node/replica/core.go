@@ -25,6 +25,8 @@ type Config struct {
 	// Window is how many paths are pending before new files are shelved, and Crowd how many names of a file
 	// are a crowd. Both trade memory and time, and change no outcome. 0 is the default.
 	Window, Crowd int
+	// Eager: no folder waits for the contents in it. That changes the order of events only.
+	Eager bool
 }
 
 // Start is the durable state from which a Core continues.

@@ -16,9 +16,12 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"the present holder is no party":               drawLeases(2391483552935485150),
 		"a claim that cannot wait for an open file":    drawLeases(2391483552935510662),
 		"new siblings after an election has timed out": drawUnits(8037731878408080091),
+		"an old copy that is linked before its scan":   draw(67619, allFaults),
 	} {
-		if s := play(h, nil); s.failure != "" {
-			t.Errorf("%s: %s", name, s.failure)
+		for _, h.eager = range []bool{true, false} {
+			if s := play(h, nil); s.failure != "" {
+				t.Errorf("%s: %s", name, s.failure)
+			}
 		}
 	}
 }

@@ -51,6 +51,7 @@ const (
 var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point"}
 
 type history struct {
+	eager  bool // see replica.Config
 	seed   uint64
 	nodes  int
 	faults fault

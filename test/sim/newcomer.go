@@ -37,9 +37,17 @@ func (s *sim) bringCopy(rng *rand.Rand) {
 	n.start()
 	puts := maps.Clone(s.puts)
 	s.settle(rng)
+	// A user who touches the copy after the join makes an ordinary edit of it. A new link changes its ctime too.
+	touched := func(content string, at *inode) bool {
+		for p, same := range n.disk.names {
+			if c := (pair{p, content}); same == at && s.puts[c] != puts[c] {
+				return true
+			}
+		}
+		return false
+	}
 	for _, c := range outdated {
-		// A user who touches the copy after the join makes an ordinary edit of it.
-		if at := n.disk.names[c.path]; at != nil && at.content == c.content && s.puts[c] == puts[c] {
+		if at := n.disk.names[c.path]; at != nil && at.content == c.content && !touched(c.content, at) {
 			s.fail("old copy: %q is back at %s\n%s", c.content, c.path, s.records())
 		}
 	}

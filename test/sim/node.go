@@ -155,7 +155,7 @@ func (n *simNode) start() {
 	if n.starts%historyStarts == 0 {
 		n.past = replica.MemoryHistory{}
 	}
-	n.core = replica.New(replica.Config{Self: n.actor, Delay: n.s.delay, Unit: n.s.unitOf(), Leased: n.s.leases.is,
+	n.core = replica.New(replica.Config{Self: n.actor, Delay: n.s.delay, Eager: n.s.eager, Unit: n.s.unitOf(), Leased: n.s.leases.is,
 		Window: n.s.tight, Crowd: 2 * n.s.tight}, n.ix, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
 		Members: meta.Peers, Others: n.others(), Removed: n.out(), Journal: journal, Unscanned: meta.Unscanned || len(meta.Join) > 0, Mismatch: signature.Mismatch(meta.Mismatch), Join: meta.Join, Units: unitsOf(meta), Points: n.points, History: n.past})
 	n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{""}, Deep: true})

@@ -16,6 +16,7 @@ import (
 type sim struct {
 	nodes   []*simNode
 	links   []*link // see link
+	eager   bool
 	now     time.Time
 	delay   time.Duration
 	tight   int        // 1: the cores shelve paths and see crowds as they would in a large tree
@@ -89,7 +90,7 @@ func (s *sim) say(format string, args ...any) {
 func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 	s := &sim{
 		unit:   newUnitOracle(h.unit),
-		leases: h.leases,
+		leases: h.leases, eager: h.eager,
 		faults: h.faults, names: simNames, habits: habits[0],
 		now: epoch, trace: trace, written: map[pair]bool{}, replaced: map[pair]bool{}, puts: map[pair]int{}, past: map[pair]signature.Dot{},
 		judges: map[signature.Case]int{}, healthy: true, versions: map[versionContent]bool{},
