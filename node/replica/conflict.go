@@ -57,6 +57,7 @@ type conflict struct {
 	storing       bool
 	fetch         FetchItem // of a loser's content
 	retry         time.Time
+	failures      int // of storing
 }
 
 // verdictWait lets a burst of writes to one path end before it is judged.
@@ -68,6 +69,13 @@ const mergeWait = time.Second
 
 // electionTimeout is how long a node waits for each one that ranks before it.
 const electionTimeout = 10 * time.Second
+
+// After a loser could not be stored, it is tried again after storeRetryMin, then less and less often. The
+// first tries are quick, so that a passing failure ends before the next node's turn begins.
+const (
+	storeRetryMin = 100 * time.Millisecond
+	storeRetryMax = 7 * time.Second
+)
 
 // contested reports whether the versions need a verdict: they differ in content, owner, mode or
 // attributes. Of two verdicts on the same case, the greater simply wins.
@@ -325,7 +333,8 @@ func (re *resolver) stored(now time.Time, ev Stored) {
 		return
 	}
 	if !ev.OK {
-		k.retry = now.Add(5 * time.Second)
+		k.retry = now.Add(min(storeRetryMin<<min(k.failures, 8), storeRetryMax))
+		k.failures++
 		k.since = k.retry // settle again then
 		return
 	}

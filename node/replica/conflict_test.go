@@ -74,6 +74,27 @@ func TestFileBesideItsChildrenIsKept(t *testing.T) {
 	}
 }
 
+// If storing a loser fails twice, the elected node still decides long before the next one's turn.
+func TestPassingFailureOfTheStore_I8(t *testing.T) {
+	b := newBench(t)
+	b.put("f", symlink("mine"), 7, 1)
+	b.step(Hinted{Paths: []signature.Path{"f"}})
+	b.wait(time.Second)
+	loser := othersVersion(1, symlink("theirs"))
+	loser.Stamp = 1
+	b.receive(1, map[signature.Path]signature.Version{"f": loser})
+	for _, ok := range []bool{false, false, true} {
+		b.asked = nil
+		if b.wait(electionTimeout / 20); len(b.asked) != 1 {
+			t.Fatalf("to be kept: %+v", b.asked)
+		}
+		b.step(Stored{Task: b.asked[0], OK: ok})
+	}
+	if r := b.get("f"); len(r.Versions) != 1 || !isVerdict(r.Versions[0]) {
+		t.Errorf("listed %v", r.Versions)
+	}
+}
+
 // The time of a folder that an apply has moved, and could not set back before the power
 // went, was moved by no user. It is set back.
 func TestFolderShakenByACrash(t *testing.T) {
