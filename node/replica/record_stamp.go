@@ -122,7 +122,7 @@ func (h *OwnCTimes) Begin(batch []ApplyTask, ctime func(signature.Path) int64) (
 // Changed says when a folder with that ctime was changed.
 func (h *OwnCTimes) Changed(p signature.Path, ctime int64) Span {
 	if f, ok := h.folders[p]; ok && (f.busy || f.is == ctime) {
-		return Span{f.was, ctime}
+		return Span{min(f.was, ctime), ctime} // the clock may have been set back
 	}
 	return Span{ctime, ctime}
 }

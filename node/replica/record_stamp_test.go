@@ -100,7 +100,11 @@ func TestHands(t *testing.T) {
 	}
 	at["d"] = 9
 	say("changed by a user", Span{9, 9})
-	end := h.Begin([]ApplyTask{{Path: "d", Expect: signature.Signature{Type: signature.Folder}}}, ctime)
+	end := h.Begin([]ApplyTask{{Path: "d/x"}}, ctime)
+	at["d"] = 5
+	end()
+	say("after the clock was set back", Span{5, 5})
+	end = h.Begin([]ApplyTask{{Path: "d", Expect: signature.Signature{Type: signature.Folder}}}, ctime)
 	delete(at, "d")
 	end()
 	say("removed", Span{1, 1})
