@@ -38,9 +38,12 @@ type Base struct {
 	Had signature.VersionVector
 }
 
+// MaxOldContents bounds the former contents of one path. That is enough for a file that is replaced daily,
+// for as long as a History keeps it.
+const MaxOldContents = 48
+
 const (
 	maxBases        = 8
-	maxOldContents  = 16
 	maxBase         = 4 << 10 // bytes of a version's attributes
 	maxPastHeads    = 32
 	maxHistoryPaths = 1 << 14 // of a MemoryHistory

@@ -92,7 +92,7 @@ func (f *PathHistory) addContent(s signature.Signature, r signature.Record, now 
 		return
 	}
 	f.Contents = append(slices.DeleteFunc(slices.Clone(f.Contents), func(o OldContent) bool { return o.Hash == s.Hash }), OldContent{s.Hash, now})
-	if len(f.Contents) <= maxOldContents {
+	if len(f.Contents) <= MaxOldContents {
 		return
 	}
 	least := 1

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -44,5 +46,26 @@ func TestOldCopyIsRefused(t *testing.T) {
 				t.Errorf("%s (deleted: %v): lists %v", tt.name, deleted, r.Versions)
 			}
 		}
+	}
+}
+
+// A file that is replaced every day is known in each of its states for more than 30 days. Beyond the
+// limit, those that lasted only a moment are forgotten.
+func TestOldContentsOfAMonth(t *testing.T) {
+	const day = int64(24 * time.Hour)
+	var f PathHistory
+	for d := range int64(31) {
+		f.addContent(file(fmt.Sprint("day ", d), 0o644), signature.Record{}, d*day)
+		for i := range int64(5) {
+			f.addContent(file(fmt.Sprint("moment ", d, i), 0o644), signature.Record{}, d*day+i+1)
+		}
+	}
+	for d := range 31 {
+		if h := file(fmt.Sprint("day ", d), 0o644).Hash; !slices.ContainsFunc(f.Contents, func(c OldContent) bool { return c.Hash == h }) {
+			t.Errorf("day %d is forgotten", d)
+		}
+	}
+	if len(f.Contents) != MaxOldContents {
+		t.Errorf("%d contents are remembered", len(f.Contents))
 	}
 }

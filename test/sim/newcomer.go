@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 )
 
@@ -55,14 +56,18 @@ func (s *sim) bringCopy(rng *rand.Rand) {
 
 // outdated lists the files of the copy that the cluster must recognise: it had them, and users have
 // replaced them. A node whose index was lost or rolled back need not, nor one whose clock is so
-// wrong that the newcomer seems to have joined long ago.
+// wrong that the newcomer seems to have joined long ago, nor any node at a path with too many contents.
 func (s *sim) outdated() (all []pair) {
 	if s.has(clocks|lostMemory|oldMemory|oldTree|oldMachine) || slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.starts >= historyStarts }) {
 		return nil
 	}
+	contents := map[signature.Path]int{}
+	for v := range s.versions {
+		contents[v.path]++
+	}
 	for _, p := range s.oldCopy.all() {
 		was, is := s.oldCopy.names[p], s.nodes[0].disk.names[p]
-		if was.kind == signature.File && s.versions[versionContent{p, hashOf(was.content)}] && (is == nil || is.content != was.content) {
+		if was.kind == signature.File && contents[p] <= replica.MaxOldContents && s.versions[versionContent{p, hashOf(was.content)}] && (is == nil || is.content != was.content) {
 			all = append(all, pair{p, was.content})
 		}
 	}
