@@ -31,6 +31,7 @@ func moment(wall time.Time, monotonic time.Duration) time.Time {
 type clock struct {
 	skew   time.Duration
 	frozen time.Time // it stands still there, unless zero
+	steps  int64     // how often it was set
 }
 
 func (c *clock) wall(now time.Time) time.Time {
@@ -43,6 +44,7 @@ func (c *clock) wall(now time.Time) time.Time {
 // step puts the clock forward or back.
 func (c *clock) step(d time.Duration) {
 	c.skew += d
+	c.steps++
 	if !c.frozen.IsZero() {
 		c.frozen = c.frozen.Add(d)
 	}

@@ -17,6 +17,7 @@ type fakeDisk struct {
 	last   uint64
 	top    int64 // ctime of the root
 	now    func() int64
+	clock  *clock
 	coarse int64 // it keeps times in multiples of so many nanoseconds
 	told   int64 // when its watermark was written
 	safe   shelf // what a power cut leaves
@@ -31,8 +32,8 @@ type inode struct {
 	content      string // a link's target, too
 }
 
-func newDisk(now func() int64) *fakeDisk {
-	return &fakeDisk{names: map[signature.Path]*inode{}, now: now, coarse: 1}
+func newDisk(n *simNode) *fakeDisk {
+	return &fakeDisk{names: map[signature.Path]*inode{}, now: func() int64 { return n.time().UnixNano() }, clock: &n.clock, coarse: 1}
 }
 
 func hashOf(content string) signature.Hash {
@@ -40,10 +41,13 @@ func hashOf(content string) signature.Hash {
 }
 
 // grain is how coarse the kernel's clock is. It stands on no whole microsecond, as
-// the times of a disk do that keeps no nanoseconds.
+// the times of a disk do that keeps no nanoseconds. Setting the clock shifts its ticks, so a clock
+// that passes a moment again gives another ctime.
 const grain = 4e6
 
-func (d *fakeDisk) stamp() int64 { return d.keeps(d.now()/grain*grain - 1_234_567) }
+func (d *fakeDisk) stamp() int64 {
+	return d.keeps(d.now()/grain*grain - 1_234_567 - d.clock.steps*1001)
+}
 
 // keeps is what the disk makes of a time.
 func (d *fakeDisk) keeps(t int64) int64 { return t - (t%d.coarse+d.coarse)%d.coarse }

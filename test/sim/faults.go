@@ -187,8 +187,7 @@ func (s *sim) fault(kind moveKind, n *simNode, rng *rand.Rand) {
 	}
 }
 
-// misset puts a clock wrong: never by so much that it shows a moment again, in which a
-// change would leave the same ctime as one long before.
+// misset puts a clock wrong, but never so that a change would leave the same ctime as one long before.
 func (s *sim) misset(n *simNode, rng *rand.Rand) {
 	const year = 365 * 24 * time.Hour
 	odd := time.Duration(rng.Int64N(int64(5 * time.Second)))
@@ -196,7 +195,7 @@ func (s *sim) misset(n *simNode, rng *rand.Rand) {
 	case 0:
 		n.clock.step(time.Duration(rng.IntN(21)-10)*year + odd)
 	case 1:
-		if n.disk.coarse == 1e9 { // which would show its seconds again
+		if n.disk.coarse >= 1e6 { // which would show its times again
 			odd += year
 		}
 		n.clock.step(-odd)

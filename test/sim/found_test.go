@@ -17,6 +17,10 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"a claim that cannot wait for an open file":    drawLeases(2391483552935510662),
 		"new siblings after an election has timed out": drawUnits(8037731878408080091),
 		"an old copy that is linked before its scan":   draw(67619, allFaults),
+		"the elected node cannot store, twice":         draw(8129, 0),
+		"an old copy of a file with many contents":     draw(7013723258538492887, allFaults),
+		"a clock passes the moment of a write again":   draw(1798222705519213126, clean),
+		"a removal after the clock was set back":       draw(1798222705519309468, clean),
 	} {
 		for _, h.eager = range []bool{true, false} {
 			if s := play(h, nil); s.failure != "" {

@@ -20,7 +20,7 @@ type image struct {
 
 // imageOf copies a node's disk and what is durable of its index.
 func imageOf(n *simNode) image {
-	disk := newDisk(n.disk.now)
+	disk := newDisk(n)
 	disk.last, disk.coarse, disk.told, disk.top = n.disk.last, n.disk.coarse, n.disk.told, n.disk.top
 	copied := map[*inode]*inode{}
 	for p, at := range n.disk.names {

@@ -121,7 +121,7 @@ func (s *sim) newNode(id int) *simNode {
 		s: s, id: id, node: signature.NodeID{byte(id + 1)}, ix: &tracedIndex{Memory: index.NewMemory(), puts: map[signature.Path][]signature.Record{}, unsaved: map[signature.Path]bool{}}, store: map[string]bool{},
 		past: replica.MemoryHistory{}, changed: map[signature.Path]dated{}, edits: map[signature.Path]int{}, ousted: map[signature.Path][]string{}, recorded: map[signature.Path]int{}, blocked: map[signature.Path]bool{},
 	}
-	n.disk = newDisk(func() int64 { return n.time().UnixNano() })
+	n.disk = newDisk(n)
 	n.actor = signature.Actor{Node: n.node, Incarnation: 1}
 	return n
 }
