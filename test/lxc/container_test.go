@@ -187,6 +187,19 @@ func state(t testing.TB, n *cluster.Node, name string) string {
 	return strings.TrimSpace(run(t, n, "lxc-info", "-P", at, "-n", name, "-sH"))
 }
 
+// running fails the test unless a container runs. A point may freeze it at any moment, and the first is
+// made as soon as it has started, so only a freeze that ends is waited for.
+func running(t testing.TB, n *cluster.Node, name string) {
+	t.Helper()
+	within(t, name+" on "+n.Name+" is thawed", func() bool {
+		s := state(t, n, name)
+		if s != "RUNNING" && s != "FREEZING" && s != "FROZEN" {
+			t.Fatalf("%s on %s is %s", name, n.Name, s)
+		}
+		return s == "RUNNING"
+	})
+}
+
 // pid is the first process of a container that runs.
 func pid(t testing.TB, n *cluster.Node, name string) string {
 	t.Helper()

@@ -47,9 +47,7 @@ func TestHandover(t *testing.T) {
 			if s := state(t, from, "c1"); s != "STOPPED" {
 				t.Fatalf("c1 on %s is %s", from.Name, s)
 			}
-			if s := state(t, to, "c1"); s != "RUNNING" {
-				t.Fatalf("c1 on %s is %s", to.Name, s)
-			}
+			running(t, to, "c1")
 			// What it wrote there is all that it ever wrote there: it has ended.
 			before := lines(t, from, "c1")
 			grows(t, to, "c1")
@@ -83,9 +81,7 @@ func TestHandoverRefused(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "no such luck") || !strings.Contains(out, "thaw") {
 		t.Errorf("printed %q, error %v", out, err)
 	}
-	if s := state(t, a, "c1"); s != "RUNNING" {
-		t.Errorf("c1 on a is %s", s)
-	}
+	running(t, a, "c1")
 	grows(t, a, "c1")
 	whole(t, a, "c1", "")
 	run(t, a, "lxc-stop", "-P", at, "-n", "c1", "-k")
@@ -104,9 +100,7 @@ func TestFrozenTooLong(t *testing.T) {
 	if err == nil {
 		t.Error("handed over to a server that is not reachable")
 	}
-	if s := state(t, a, "c1"); s != "RUNNING" {
-		t.Errorf("c1 on a is %s", s)
-	}
+	running(t, a, "c1")
 	grows(t, a, "c1")
 	run(t, a, "lxc-stop", "-P", at, "-n", "c1", "-k")
 	c.Heal()
