@@ -68,6 +68,9 @@ type Config struct {
 	// collapsed into deep hints on the folders above. 0 is 64 Ki.
 	Pending int
 
+	// Gather is how long hints wait for more while changes come in a stream. 0: they never do.
+	Gather time.Duration
+
 	Logger *slog.Logger // nil is slog.Default
 
 	smallQueue bool // tests: the kernel's queue is bounded
@@ -104,6 +107,7 @@ type Monitor struct {
 	backend      backend
 	sink         *sink
 	counters     *counters
+	gather       time.Duration
 	running      sync.Mutex
 	closing      sync.Once
 	closed       chan struct{}
@@ -120,7 +124,7 @@ func Open(cfg Config) (*Monitor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open monitor: %w", err)
 	}
-	m := &Monitor{counters: new(counters), closed: make(chan struct{})}
+	m := &Monitor{counters: new(counters), gather: cfg.Gather, closed: make(chan struct{})}
 	m.sink = newSink(cfg)
 	if cfg.Backend == Poll {
 		m.name, m.backend = Poll, openPoll(cfg, m.sink, m.counters)
@@ -201,10 +205,10 @@ func (m *Monitor) Stats() Stats {
 }
 
 // Run sends hints until ctx ends or Close is called, and then returns nil. The
-// first hint goes at once; what gathers while the receiver is busy makes the next
-// batch. A batch is the receiver's to keep: sorted by path, no path twice, nothing
-// in it beneath a deep hint. Run does not close hints, and may be called again
-// after it returned; what was not sent is sent then.
+// first hint after a pause goes at once; what gathers while the receiver is busy, or
+// for Config.Gather, makes the next batch. A batch is the receiver's to keep: sorted
+// by path, no path twice, nothing in it beneath a deep hint. Run does not close hints,
+// and may be called again after it returned; what was not sent is sent then.
 func (m *Monitor) Run(ctx context.Context, hints chan<- []Hint) error {
 	m.running.Lock()
 	defer m.running.Unlock()
@@ -240,7 +244,7 @@ func (m *Monitor) deliver(ctx context.Context, cancel func(), hints chan<- []Hin
 			return <-done
 		case <-m.sink.pending.wake:
 		}
-		settle()
+		m.awaitMore(ctx)
 		batch, flushed := m.sink.pending.take()
 		if len(batch) == 0 {
 			closeAll(flushed)
@@ -259,6 +263,20 @@ func (m *Monitor) deliver(ctx context.Context, cancel func(), hints chan<- []Hin
 			cancel()
 			return <-done
 		}
+	}
+}
+
+// awaitMore lets hints gather: for the rest of a single change, or for Config.Gather during a stream.
+func (m *Monitor) awaitMore(ctx context.Context) {
+	if m.gather == 0 || !m.sink.pending.beginGathering() {
+		settle()
+		return
+	}
+	defer m.sink.pending.endGathering()
+	select {
+	case <-time.After(m.gather):
+	case <-ctx.Done():
+	case <-m.closed:
 	}
 }
 

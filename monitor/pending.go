@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
 )
 
 // pending is the set of hints that wait for the reader. Adding never blocks. When it is
@@ -19,6 +20,7 @@ type pending struct {
 	flags     map[signature.Path]hintFlags
 	flushes   []chan struct{} // to be closed when all that waits is taken
 	collapsed uint64
+	pace      pace
 }
 
 type hintFlags uint8
@@ -37,6 +39,7 @@ func newPending(limit int) *pending {
 func (q *pending) add(p signature.Path, m hintFlags) {
 	q.mu.Lock()
 	q.flags[p] |= m
+	q.pace.note(clock.Now())
 	if len(q.flags) > q.limit {
 		q.collapse()
 	}
@@ -57,6 +60,19 @@ func (q *pending) flush(c chan struct{}) {
 	q.flushes = append(q.flushes, c)
 	q.mu.Unlock()
 	q.signal()
+}
+
+// beginGathering reports whether hints wait that are part of a stream of changes. If so, endGathering follows.
+func (q *pending) beginGathering() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.flags) > 0 && q.pace.begin()
+}
+
+func (q *pending) endGathering() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.pace.end()
 }
 
 // take removes and returns all hints, and the channels to close once they are delivered.

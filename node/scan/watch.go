@@ -11,6 +11,10 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
+// gatherFor is how long changes are gathered while they come in a stream. A batch costs both nodes commits,
+// syncs and wakeups, which are most of the cost of a single change.
+const gatherFor = 200 * time.Millisecond
+
 type monitorState struct{ backend, reason string }
 
 // Backend names the monitor in use, and why it was chosen.
@@ -50,7 +54,7 @@ func (sc *Scanner) watch(ctx context.Context) error {
 
 func (sc *Scanner) watchRoot(ctx context.Context, epoch int) error {
 	m, err := monitor.Open(monitor.Config{
-		Root: sc.tree.Config().Path, Backend: string(sc.tree.Config().Monitor), Logger: sc.tree.Log,
+		Root: sc.tree.Config().Path, Backend: string(sc.tree.Config().Monitor), Logger: sc.tree.Log, Gather: gatherFor,
 		Ignored: func(p signature.Path) bool { return sc.tree.Ignored(p, true) && sc.tree.Ignored(p, false) },
 	})
 	if err != nil {
