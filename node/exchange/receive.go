@@ -102,7 +102,8 @@ func (x *Exchange) runReceiver(ctx context.Context, from signature.NodeID, p mes
 		Binary: x.node.Rsync().Path, Unconfined: !x.node.Rsync().Confines(),
 		Lane: lane, Limits: rsync.Limits{FileSize: uint64(q.file)},
 		StagingDir: dir + "/" + signature.Private + "/staging/" + batch, TreeRoot: dir,
-		CompareDest: compareDest(lane), Build: rsync.Build(p.Argv), Jail: x.node.Rsync().Jail, Logger: x.tree.Log,
+		CompareDest: compareDest(lane), Build: rsync.Build(p.Argv), Dense: rsync.Dense(p.Argv),
+		Jail: x.node.Rsync().Jail, Logger: x.tree.Log,
 	}, &serverConn{s, q.stream})
 	if why := context.Cause(ctx); errors.Is(why, root.ErrReserve) {
 		return why

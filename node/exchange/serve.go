@@ -175,6 +175,9 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w message.
 	}
 }
 
+// denseFrom is the size from which it pays to find out that a file has no holes.
+const denseFrom = 16 << 20
+
 // runSender runs our rsync for items of a want.
 func (x *Exchange) runSender(ctx context.Context, to signature.NodeID, w message.Want, dir *os.File, which []int) error {
 	names := make([]signature.Path, 0, len(which))
@@ -182,11 +185,12 @@ func (x *Exchange) runSender(ctx context.Context, to signature.NodeID, w message
 		names = append(names, w.Items[i].Path)
 	}
 	lane := rsync.Lane(w.Lane)
+	dense := len(which) == 1 && w.Items[which[0]].Size >= denseFrom && !x.node.IsFirstRelease(to) && disk.IsDense(dir, names[0])
 	x.RsyncRuns.Add(1)
 	_, err := rsync.Send(ctx, rsync.SendSpec{
 		Binary: x.node.Rsync().Path, Unconfined: !x.node.Rsync().Confines(),
 		Helper: x.node.Helper("rsh"), Dir: dir, Lane: lane, Batch: root.BatchName(w.Batch),
-		Names: names, CompareDest: compareDest(lane), Jail: x.node.Rsync().Jail, Logger: x.tree.Log,
+		Names: names, Dense: dense, CompareDest: compareDest(lane), Jail: x.node.Rsync().Jail, Logger: x.tree.Log,
 	}, &pushConn{ctx: ctx, hub: x.node.Hub(), to: to, push: message.Push{Tree: x.tree.Name, Batch: w.Batch, Lane: w.Lane}})
 	return err
 }

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -37,6 +38,28 @@ func TestLanes(t *testing.T) {
 			}
 			c.AssertNoStaging()
 		})
+	}
+}
+
+// A large file keeps its holes, and gets none where it has zeros, both when it is new and when it changes.
+func TestHolesOfLargeFiles(t *testing.T) {
+	t.Parallel()
+	const size = 20 << 20
+	c := connected(t, cluster.Options{Nodes: 2, FS: cluster.Ext4})
+	a, b := c.Nodes[0], c.Nodes[1]
+	for _, end := range []string{"one", "two"} {
+		must(t, os.WriteFile(a.Beside()+"/dense", append(make([]byte, size), end...), 0o644))
+		f, err := os.Create(a.Beside() + "/sparse")
+		must(t, err)
+		_, err = f.WriteAt([]byte(end+" after a hole"), size)
+		must(t, errors.Join(err, f.Close()))
+		for _, name := range []string{"dense", "sparse"} {
+			must(t, os.Rename(a.Beside()+"/"+name, a.Path(name)))
+		}
+		c.WaitIdenticalBut(wait, compare.Holes)
+		if dense, sparse := statOf(t, b.Path("dense")).Blocks, statOf(t, b.Path("sparse")).Blocks; dense < size/512 || sparse > 64 {
+			t.Errorf("%s: they take %d and %d blocks", end, dense, sparse)
+		}
 	}
 }
 

@@ -28,11 +28,34 @@ func copyHashed(ctx context.Context, dst, src *os.File, size int64, tail []byte)
 		return h, err
 	}
 	var to io.Writer = dst
-	if hole, err := unix.Seek(int(src.Fd()), 0, unix.SEEK_HOLE); err == nil && hole < size {
+	if hasHole(src, size) {
 		to = &sparseWriter{f: dst}
 	}
 	h, n, err := inspect.HashContent(ctx, io.TeeReader(io.MultiReader(io.NewSectionReader(src, 0, size), bytes.NewReader(tail)), to))
 	return h, errors.Join(err, dst.Truncate(n))
+}
+
+// hasHole reports whether the file system knows of a hole in the first size bytes of f.
+func hasHole(f *os.File, size int64) bool {
+	hole, err := unix.Seek(int(f.Fd()), 0, unix.SEEK_HOLE)
+	return err == nil && hole < size
+}
+
+// IsDense reports whether the file at p beneath dir is known to have no holes. Not every file system
+// can seek them, so it must also take as much space as it is long.
+func IsDense(dir *os.File, p signature.Path) bool {
+	pin, err := pinAt(dir, string(p))
+	if err != nil {
+		return false
+	}
+	defer pin.Close()
+	f, err := inspect.Reopen(pin, unix.O_RDONLY)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	_, st, err := inspect.FstatRaw(f)
+	return err == nil && st.Blocks*512 >= st.Size && !hasHole(f, st.Size)
 }
 
 // A sparseWriter fills an empty file, and leaves holes for blocks of zeros as rsync --sparse does.

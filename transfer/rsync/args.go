@@ -68,9 +68,12 @@ func sendArgs(spec SendSpec, root string) []string {
 	case LargeReflink:
 		argv = append(argv, "--no-whole-file", "--inplace")
 	case LargeCompare:
-		argv = append(argv, "--no-whole-file", "-S", "--compare-dest="+spec.CompareDest)
+		argv = append(argv, "--no-whole-file", "--compare-dest="+spec.CompareDest)
 	default:
-		argv = append(argv, "-W", "-S")
+		argv = append(argv, "-W")
+	}
+	if spec.Lane != LargeReflink && !spec.Dense {
+		argv = append(argv, "-S")
 	}
 	return append(argv, "-e", shellWords(spec.Helper), "./", destination(spec.Batch))
 }
@@ -94,6 +97,15 @@ func Build(argv []string) string {
 	return build
 }
 
+// Dense reports whether the peer's rsync was run with SendSpec.Dense, from arguments that CheckPeerArgs accepts.
+func Dense(argv []string) bool {
+	if len(argv) <= flagsAt {
+		return false
+	}
+	flags, _, _ := strings.Cut(argv[flagsAt], "e")
+	return !strings.HasSuffix(flags, "S")
+}
+
 // flagsAt is the position of the flags in a peer's arguments.
 const flagsAt = 3
 
@@ -103,16 +115,19 @@ func plain(build string) bool {
 }
 
 // serverOptions is the part of the server's command line that follows from lane,
-// compareDest and the sender's build alone. rsync composes it from sendArgs.
-func serverOptions(lane Lane, compareDest, build string) []string {
-	flags, more := "-lWHogtpAXIRSe", []string(nil)
+// compareDest, dense and the sender's build alone. rsync composes it from sendArgs.
+func serverOptions(lane Lane, compareDest, build string, dense bool) []string {
+	flags, more := "-lWHogtpAXIR", []string(nil)
 	switch lane {
 	case LargeReflink:
-		flags, more = "-lHogtpAXIRe", []string{"--inplace"}
+		flags, more = "-lHogtpAXIR", []string{"--inplace"}
 	case LargeCompare:
-		flags, more = "-lHogtpAXIRSe", []string{"--compare-dest", compareDest}
+		flags, more = "-lHogtpAXIR", []string{"--compare-dest", compareDest}
 	}
-	argv := append([]string{"--server", flags + build}, shared...)
+	if lane != LargeReflink && !dense {
+		flags += "S"
+	}
+	argv := append([]string{"--server", flags + "e" + build}, shared...)
 	argv = append(argv, "--numeric-ids")
 	argv = append(argv, more...)
 	return append(argv, "--no-implied-dirs")
@@ -126,7 +141,7 @@ func ServerArgs(spec ReceiveSpec) []string {
 		// Distributions have patched old versions so that they read no basis through "..".
 		spec.CompareDest = filepath.Join(spec.StagingDir, spec.CompareDest)
 	}
-	argv := serverOptions(spec.Lane, spec.CompareDest, cmp.Or(spec.Build, usualBuild))
+	argv := serverOptions(spec.Lane, spec.CompareDest, cmp.Or(spec.Build, usualBuild), spec.Dense)
 	if !spec.Unconfined {
 		argv = append(argv, "--confine-root="+spec.TreeRoot)
 	}
@@ -134,7 +149,7 @@ func ServerArgs(spec ReceiveSpec) []string {
 }
 
 // CheckPeerArgs compares the argument vector that the peer's rsync composed for
-// its -e program with the only one that we accept for this lane and batch.
+// its -e program with the only ones that we accept for this lane and batch.
 func CheckPeerArgs(lane Lane, batch, compareDest string, argv []string) error {
 	if err := checkLane(lane, batch, compareDest); err != nil {
 		return fmt.Errorf("%w: %w", ErrArgs, err)
@@ -143,7 +158,7 @@ func CheckPeerArgs(lane Lane, batch, compareDest string, argv []string) error {
 	if !plain(build) {
 		build = usualBuild
 	}
-	want := append([]string{host, "rsync"}, serverOptions(lane, compareDest, build)...)
+	want := append([]string{host, "rsync"}, serverOptions(lane, compareDest, build, Dense(argv))...)
 	want = append(want, ".", batch+"/")
 	for i := range max(len(want), len(argv)) {
 		switch {

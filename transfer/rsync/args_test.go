@@ -44,6 +44,11 @@ func TestOnlyOurArgumentsAreAccepted(t *testing.T) {
 			}
 		}
 		refuse("nothing", nil)
+		dense := slices.Clone(good)
+		dense[3] = strings.Replace(dense[3], "RSe", "Re", 1)
+		if err := CheckPeerArgs(lane, "b17", basisOf(lane), dense); err != nil || !Dense(dense) || Dense(good) != (lane == LargeReflink) {
+			t.Errorf("%s: without holes: %v", lane, err)
+		}
 		for _, build := range []string{"", ".LfxCIvu", "33.1LsfxCIvuN"} { // of other builds
 			argv := slices.Clone(good)
 			argv[3] = strings.Replace(argv[3], ".LsfxCIvu", build, 1)

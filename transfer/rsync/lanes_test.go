@@ -346,3 +346,24 @@ func TestNonsenseIsRefusedBeforeAnythingRuns(t *testing.T) {
 		}
 	}
 }
+
+// Zeros become holes unless the sender says that the file has none.
+func TestDenseFileIsNotSearchedForZeros(t *testing.T) {
+	const size = 2 << 20
+	for _, lane := range []Lane{Small, LargeCompare} {
+		for _, dense := range []bool{false, true} {
+			r := newRun(t, lane)
+			r.send.Dense, r.recv.Dense = dense, dense
+			r.write("zeros", string(make([]byte, size))+"end")
+			write(t, filepath.Join(r.tree, "zeros"), "old")
+			r.must()
+			var st unix.Stat_t
+			if err := unix.Stat(filepath.Join(r.staging, "zeros"), &st); err != nil {
+				t.Fatal(err)
+			}
+			if full := st.Blocks*512 >= size; full != dense || read(t, r.staging+"/zeros") != read(t, r.src+"/zeros") {
+				t.Errorf("%s, dense %v: %d bytes in %d blocks", lane, dense, st.Size, st.Blocks)
+			}
+		}
+	}
+}

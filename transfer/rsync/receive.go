@@ -28,12 +28,16 @@ type ReceiveSpec struct {
 	TreeRoot    string
 	CompareDest string // as in SendSpec
 	Build       string // of the peer's rsync, as Build says; empty: the usual one
+	Dense       bool   // likewise, as Dense says
 	Jail        JailMode
 	Unconfined  bool // Binary is older than ConfinedVersion
 	Limits      Limits
 	Timeout     time.Duration // without a byte; DefaultTimeout if 0
 	Logger      *slog.Logger
 }
+
+// pipeSize lets the network go on while rsync writes. It is the most that Linux allows by default.
+const pipeSize = 1 << 20
 
 // Limits bound an rsync. Zero is the default.
 type Limits struct {
@@ -170,6 +174,7 @@ func startReceiver(spec ReceiveSpec) (r *receiver, err error) {
 		return nil, fmt.Errorf("open pipe: %w", err)
 	}
 	defer in.Close()
+	_, _ = unix.FcntlInt(in.Fd(), unix.F_SETPIPE_SZ, pipeSize) // if the kernel refuses, it is only slower
 	from, out, err := os.Pipe()
 	if err != nil {
 		to.Close()

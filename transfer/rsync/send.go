@@ -35,10 +35,13 @@ type SendSpec struct {
 	// folder to the folder that Names are relative to: ../.. and so on. Both ends
 	// compose it by the same rule, and the receiver compares.
 	CompareDest string
-	Jail        JailMode
-	Unconfined  bool          // Binary is older than ConfinedVersion
-	Timeout     time.Duration // without a byte; DefaultTimeout if 0
-	Logger      *slog.Logger
+	// Dense says that the files have no holes. The receiver then does not search them for zeros, which
+	// takes about as long as hashing them. A node of the first release refuses that.
+	Dense      bool
+	Jail       JailMode
+	Unconfined bool          // Binary is older than ConfinedVersion
+	Timeout    time.Duration // without a byte; DefaultTimeout if 0
+	Logger     *slog.Logger
 }
 
 // MaxList bounds the names of one batch, in bytes.
