@@ -27,34 +27,42 @@ func (t *Tree) head() message.Head {
 		Braked: uint64(t.core.Braked().Paths)}
 }
 
-// sendHeads sends the known and applied vectors to all peers, now or soon.
-func (t *Tree) sendHeads() {
-	h, d := t.head(), &t.deferred
-	if len(t.sessions) < deferHeadsFrom || d.seq != t.core.Seq() {
-		t.sendDeferredHead()
-		t.broadcast(h)
-		d.seq = t.core.Seq()
-		return
+// put returns the heads to send now, when h has become ours. seq is that of our latest change.
+func (d *deferredHead) put(now time.Time, h message.Head, seq uint64, sessions int) []message.Head {
+	if sessions < deferHeadsFrom || d.seq != seq {
+		d.seq = seq
+		return append(d.take(), h)
 	}
 	if d.head == nil {
-		d.due = clock.Now().Add(deferHeadsFor)
+		d.due = now.Add(deferHeadsFor)
 	}
 	d.head = &h
+	return nil
+}
+
+// take returns the head that waits, if any.
+func (d *deferredHead) take() (heads []message.Head) {
+	if d.head != nil {
+		heads, d.head = append(heads, *d.head), nil
+	}
+	return heads
+}
+
+// sendHeads sends the known and applied vectors to all peers, now or soon.
+func (t *Tree) sendHeads() {
+	t.broadcast(t.deferred.put(clock.Now(), t.head(), t.core.Seq(), len(t.sessions)))
 }
 
 // sendDeferredHead must also precede a later head, and our own changes: it tells what they are based on.
-func (t *Tree) sendDeferredHead() {
-	if h := t.deferred.head; h != nil {
-		t.deferred.head = nil
-		t.broadcast(*h)
-	}
-}
+func (t *Tree) sendDeferredHead() { t.broadcast(t.deferred.take()) }
 
-// broadcast sends a head to all peers, and gossips its digest.
-func (t *Tree) broadcast(h message.Head) {
-	frame := h.Encode()
-	for id, s := range t.sessions {
-		t.sendSoon(id, s, message.TypeHead, frame)
+// broadcast sends heads to all peers, and gossips their digests.
+func (t *Tree) broadcast(heads []message.Head) {
+	for _, h := range heads {
+		frame := h.Encode()
+		for id, s := range t.sessions {
+			t.sendSoon(id, s, message.TypeHead, frame)
+		}
+		t.node.Announce(t.Name, h)
 	}
-	t.node.Announce(t.Name, h)
 }
