@@ -174,9 +174,18 @@ func (li *linkTracker) regrouped(r signature.Record, found signature.Inspection,
 		return !group.IsZero() && group != was && !r.Applied.Version.Dot.IsZero() && li.pending.all[r.Path] == nil
 	}
 	if group.IsZero() {
-		return r.Stat.Links > 1 && li.hasMates(r.Path, was)
+		return (r.Stat.Links > 1 || li.linkedSince(r)) && li.hasMates(r.Path, was)
 	}
 	return group != was
+}
+
+// linkedSince reports whether a mate has come to the inode of r after its stat was taken.
+func (li *linkTracker) linkedSince(r signature.Record) (linked bool) {
+	li.onInode(r.Path, r.Stat, func(q signature.Record) bool {
+		linked = !q.Applied.Version.Dot.IsZero() && groupName(q.Applied.Version) == groupName(r.Applied.Version)
+		return !linked
+	})
+	return linked
 }
 
 // linkedRight reports whether an inode has the links that the target asks for: all applied mates,

@@ -316,3 +316,23 @@ func TestGroupsOfOneInode(t *testing.T) {
 		b.made(3, "a, b, and one of them once more")
 	})
 }
+
+// The same for the name that it was linked to, whose stat still shows a single link.
+func TestCopyInPlaceOfANameJustLinkedTo_I1(t *testing.T) {
+	b := newBench(t)
+	one := othersVersion(1, file("one", 0o644))
+	b.put("d", one.Sig, 7, 1)
+	b.receive(1, map[signature.Path]signature.Version{"d": one})
+	b.step(Hinted{Paths: []signature.Path{"d"}})
+	b.wait(time.Second)
+	b.receive(2, map[signature.Path]signature.Version{"a": grouped(2, one.Sig, one.Dot)})
+	b.put("a", one.Sig, 7, 2)
+	b.put("d", one.Sig, 9, 1)
+	b.did(Done)
+	b.step(Hinted{Paths: []signature.Path{"d"}})
+	b.wait(time.Second)
+	b.made(1, "after the copy")
+	if groupName(b.get("d").Versions[0]) == one.Dot {
+		t.Error("d is still a link of a")
+	}
+}
