@@ -29,6 +29,7 @@ type echoFilter struct {
 	// Of the running apply:
 	inPlace     map[inode]bool                            // inodes whose metadata it sets
 	sideEffects map[signature.Path]signature.JournalEntry // journal entries for the hard links of those inodes
+	mtimes      []int64                                   // of the files that it makes, in order
 
 	// Of applies whose result is unknown:
 	journal     map[signature.Path]signature.JournalEntry
@@ -118,20 +119,19 @@ func (ec *echoFilter) catchNewLink(s InspectResult) {
 
 // linksToActiveApply reports whether an inspection may have found a user's link to a file that the
 // running apply has just made. Recorded now, the link would get the time as this disk rounds it,
-// and no other node would link the two names (seed 90119).
+// and no other node would link the two names (seed 90119). Only the time tells: the user may have
+// written to the file within the same tick.
 func (ec *echoFilter) linksToActiveApply(s InspectResult) bool {
-	if s.Found.Stat.Links <= 1 || len(ec.applier.active) == 0 || s.Found.Stat.Ino == s.Task.Stat.Ino {
+	if s.Found.Stat.Links <= 1 || !s.Found.Sig.Linkable() || s.Found.Stat.Ino == s.Task.Stat.Ino {
 		return false
 	}
-	for p := range ec.pending.wanted[s.Found.Sig.Hash] {
-		if !ec.applier.active[p] {
-			continue
-		}
-		if t, ok := ec.targetOf(ec.get(p)); ok && t.Sig != s.Found.Sig && coarser(s.Found.Sig, t.Sig) {
-			return true
-		}
+	i, _ := slices.BinarySearch(ec.mtimes, s.Found.Sig.MTime+1)
+	if i == len(ec.mtimes) {
+		return false
 	}
-	return false
+	exact := s.Found.Sig
+	exact.MTime = ec.mtimes[i]
+	return coarser(s.Found.Sig, exact)
 }
 
 // sameAsOnDisk reports whether an inspection found what the index expects.
@@ -313,7 +313,11 @@ func (ec *echoFilter) writeJournal(tasks []ApplyTask, fx *Effects) {
 	for _, t := range tasks {
 		entered[t.Path] = true
 		fx.Journal = append(fx.Journal, t.entry())
+		if t.Target.Linkable() {
+			ec.mtimes = append(ec.mtimes, t.Target.MTime)
+		}
 	}
+	slices.Sort(ec.mtimes)
 	for _, e := range ec.otherNames(tasks) {
 		ec.applier.reserve(e.Path)
 		ec.sideEffects[e.Path] = e
@@ -362,6 +366,7 @@ func (ec *echoFilter) batchDone(applied map[signature.Path]bool) {
 	}
 	clear(ec.sideEffects)
 	clear(ec.inPlace)
+	ec.mtimes = nil
 	ec.forgetTouches()
 }
 

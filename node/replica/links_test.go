@@ -336,3 +336,29 @@ func TestCopyInPlaceOfANameJustLinkedTo_I1(t *testing.T) {
 		t.Error("d is still a link of a")
 	}
 }
+
+// On a disk with whole seconds, a user links a file before the result of its apply has come, and perhaps
+// writes to it. Both names must get one signature, or the peers would not link them.
+func TestLinkedWhileItIsApplied_I1(t *testing.T) {
+	for _, content := range []string{"one", "two"} {
+		b := newBench(t)
+		second := epoch.Truncate(time.Second).UnixNano()
+		one := othersVersion(1, file("one", 0o644))
+		one.Sig.MTime = second + 646_765_433
+		b.receive(1, map[signature.Path]signature.Version{"d": one})
+		b.step(Fetched{Batch: b.fetch.Batch, Items: []FetchedItem{{FetchItem: b.fetch.Items[0], Outcome: Got}}})
+		placed, written := file("one", 0o644), file(content, 0o644)
+		placed.MTime, written.MTime = second, second
+		b.put("d", placed, 7, 1)
+		result := ApplyResult{Task: b.apply[0], Outcome: Done, Found: b.inspect("d", signature.Signature{}, signature.Stat{})}
+		b.put("d", written, 7, 2)
+		b.put("b", written, 7, 2)
+		b.step(Hinted{Paths: []signature.Path{"b"}})
+		b.step(Applied{Results: []ApplyResult{result}})
+		b.step(Hinted{Paths: []signature.Path{"d"}})
+		b.wait(time.Second)
+		if x, y := b.get("b").Versions[0], b.get("d").Versions[0]; x.Sig.Bare() != y.Sig.Bare() || groupName(x) != groupName(y) {
+			t.Errorf("%s: b is %+v, d is %+v", content, x, y)
+		}
+	}
+}
