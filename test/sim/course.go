@@ -12,6 +12,9 @@ type course struct {
 	next func() (pause, bool)
 	stop func()
 	at   pause
+	// A course that is running cannot be stopped. If its daemon dies of what it does, it is abandoned, and
+	// ends at its next pause.
+	running, abandoned bool
 }
 
 // A pause ends when until says so, or the time has come.
@@ -36,7 +39,8 @@ type interrupted struct{}
 
 // begin has a node's shell begin something. It goes on by steps of the simulation.
 func (n *simNode) begin(f func(waiter)) {
-	next, stop := iter.Pull(func(yield func(pause) bool) {
+	c := &course{at: pause{by: n.s.now}}
+	c.next, c.stop = iter.Pull(func(yield func(pause) bool) {
 		defer func() {
 			if r := recover(); r != nil && r != any(interrupted{}) {
 				panic(r)
@@ -47,17 +51,19 @@ func (n *simNode) begin(f func(waiter)) {
 			if most != forever {
 				p.by = n.s.now.Add(most)
 			}
-			if !yield(p) {
+			if c.abandoned || !yield(p) {
 				panic(interrupted{})
 			}
 			return until != nil && until()
 		})
 	})
-	n.courses = append(n.courses, &course{next: next, stop: stop, at: pause{by: n.s.now}})
+	n.courses = append(n.courses, c)
 }
 
 func (n *simNode) goOn(c *course) {
+	c.running = true
 	at, more := c.next()
+	c.running = false
 	if c.at = at; !more {
 		n.courses = slices.DeleteFunc(n.courses, func(o *course) bool { return o == c })
 	}
@@ -66,7 +72,9 @@ func (n *simNode) goOn(c *course) {
 // abandon ends all courses of a node.
 func (n *simNode) abandon() {
 	for _, c := range n.courses {
-		c.stop()
+		if c.abandoned = true; !c.running {
+			c.stop()
+		}
 	}
 	n.courses = nil
 }
