@@ -50,8 +50,9 @@ func report(t *testing.T, h history, among fault) {
 	if h.leases.is {
 		which = "-sim.leases"
 	}
-	t.Errorf("seed %d: %s\nreplay: go test ./test/sim -run TestSimOne -sim.seed=%d %s -sim.trace\nshrunk to %s\n%s%s",
-		h.seed, kindOf(s.failure), h.seed, which, small, text, s.failure)
+	// The seed comes last, since a log may show only the end.
+	t.Errorf("shrunk to %s\n%s%s\nseed %d: %s\nreplay: go test ./test/sim -run TestSimOne -sim.seed=%d %s -sim.trace",
+		small, text, s.failure, h.seed, kindOf(s.failure), h.seed, which)
 }
 
 // said is a trace without the events and effects of the cores.
