@@ -196,7 +196,7 @@ func (us *unitSet) swapContent(a *ApplyTask, r signature.Record, t target, befor
 		a.Source, a.Staged = FromStaging, s.Staged
 		return true
 	}
-	if !us.pending.noLocalSource[r.Path] && r.OnDisk.SameContent(t.Sig) {
+	if r.OnDisk.SameContent(t.Sig) { // such a content is never fetched, whatever source has failed before
 		a.Source, a.Name = FromCopy, r.Path
 		return true
 	}
