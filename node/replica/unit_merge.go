@@ -104,6 +104,10 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 			u.mergeSplit(now, s.Split)
 		default:
 			t.how[s.Name] = void
+			if u.undecided() && u.verdict.Branch.IsZero() && s.Split.Round == u.split.Round {
+				// No branch will bring the two together. With other parties, each would wait for another decider.
+				u.mergeSplit(now, s.Split)
+			}
 		}
 		us.overturn(now, u, later, fx)
 		us.noticeBlocked(u, before, fx)

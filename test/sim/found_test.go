@@ -21,6 +21,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"an old copy of a file with many contents":       draw(7013723258538492887, allFaults),
 		"a clock passes the moment of a write again":     draw(1798222705519213126, clean),
 		"a removal after the clock was set back":         draw(1798222705519309468, clean),
+		"one split with other parties on two branches":   drawLeases(15698888505885735610),
 		"a swap of a file whose move had failed":         drawUnits(3731995542627194940),
 		"both ends of a handover die":                    drawLeases(5466779922355356942),
 		"linked and written while a coarse disk gets it": draw(4637019503159134241, allFaults),
