@@ -73,7 +73,7 @@ func TestOnlyAStreamIsGathered(t *testing.T) {
 	}{
 		{"20 a second", gather, every(200, 50*time.Millisecond), 200, 200, 0},
 		{"a short burst", gather, every(paceBurst, 3*time.Millisecond), paceBurst, paceBurst, 0},
-		{"50 a second", gather, every(500, 20*time.Millisecond), 500, 100, 500},
+		{"50 a second", gather, every(500, 21*time.Millisecond), 500, 85, 500}, // no hint falls on the end of a gathering
 		{"not asked for", 0, every(500, 20*time.Millisecond), 500, 500, 0},
 		{"a writer that waits for each", gather, func(hint func(), arrived <-chan bool) {
 			for range 170 {
