@@ -32,7 +32,7 @@ type fanotify struct {
 	sink     *sink
 	counters *counters
 
-	file   *os.File
+	queue  *eventQueue
 	mask   uint64
 	id     placeID
 	mounts *mounts
@@ -75,7 +75,9 @@ func (b *fanotify) open(smallQueue bool) (err error) {
 	if err != nil {
 		return fmt.Errorf("init: %w", err)
 	}
-	b.file = os.NewFile(uintptr(fd), "fanotify")
+	if b.queue, err = newEventQueue(fd); err != nil {
+		return err
+	}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, b.close())
@@ -128,15 +130,8 @@ func (b *fanotify) markFileSystem(fd int) error {
 	return b.mark(unix.FAN_MARK_ADD|unix.FAN_MARK_FILESYSTEM, b.mask, fd, "")
 }
 
-func (b *fanotify) mark(flags uint, mask uint64, fd int, name string) (err error) {
-	conn, err := b.file.SyscallConn()
-	if err != nil {
-		return err
-	}
-	cerr := conn.Control(func(group uintptr) {
-		err = unix.FanotifyMark(int(group), flags, mask, fd, name)
-	})
-	return errors.Join(cerr, err)
+func (b *fanotify) mark(flags uint, mask uint64, fd int, name string) error {
+	return b.queue.control(func(group int) error { return unix.FanotifyMark(group, flags, mask, fd, name) })
 }
 
 // check proves that this process may resolve handles: that takes a privilege of
@@ -165,7 +160,7 @@ func (b *fanotify) check() error {
 
 // run reads events and follows mounts until ctx ends.
 func (b *fanotify) run(ctx context.Context) error {
-	if err := b.file.SetReadDeadline(time.Time{}); err != nil {
+	if err := b.queue.setDeadline(time.Time{}); err != nil {
 		return fmt.Errorf("read fanotify: %w", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -173,7 +168,7 @@ func (b *fanotify) run(ctx context.Context) error {
 	var mountErr error
 	wg.Go(func() {
 		<-ctx.Done()
-		_ = b.file.SetReadDeadline(time.Unix(1, 0)) // fails only on a closed file, which ends the read as well
+		_ = b.queue.setDeadline(time.Unix(1, 0)) // fails only on a closed file, which ends the read as well
 	})
 	wg.Go(func() {
 		mountErr = b.followMounts(ctx)
@@ -190,11 +185,10 @@ func (b *fanotify) run(ctx context.Context) error {
 
 func (b *fanotify) read() error {
 	buf := make([]byte, 256<<10)
-	var pace gathering
 	var l *lookup
 	var of *[]place
 	for {
-		n, err := pace.read(b.file.Read, buf)
+		n, err := b.queue.read(buf)
 		if err != nil {
 			return fmt.Errorf("read fanotify: %w", err)
 		}
@@ -301,7 +295,7 @@ func (b *fanotify) unresolved() {
 }
 
 func (b *fanotify) close() error {
-	err := b.file.Close()
+	err := b.queue.close()
 	if b.mounts != nil {
 		err = errors.Join(err, b.mounts.close())
 	}

@@ -17,11 +17,9 @@ import (
 // A write through a shared memory map or by asynchronous I/O makes no event of its own: that a
 // file was written to is also told when its last writer closes it.
 type watcher struct {
-	file *os.File
+	queue *eventQueue
 
 	mu         sync.Mutex
-	fd         int // of file, until it is closed
-	closed     bool
 	folders    map[int32]*folder // by watch descriptor
 	flushWatch int32             // the watch descriptor of the flusher's folder; 0: none
 }
@@ -39,7 +37,11 @@ func openWatcher() (*watcher, error) {
 	if err != nil {
 		return nil, fmt.Errorf("inotify: %w", err)
 	}
-	return &watcher{file: os.NewFile(uintptr(fd), "inotify"), fd: fd, folders: make(map[int32]*folder)}, nil
+	queue, err := newEventQueue(fd)
+	if err != nil {
+		return nil, fmt.Errorf("inotify: %w", err)
+	}
+	return &watcher{queue: queue, folders: make(map[int32]*folder)}, nil
 }
 
 // add watches the opened folder as f. If it does so already nothing changes, and no event is
@@ -51,11 +53,8 @@ func (w *watcher) add(f *folder, dir openedFolder, _ string) error {
 	}
 	w.mu.Lock() // an event may come before the number is known
 	defer w.mu.Unlock()
-	if w.closed {
-		return os.ErrClosed
-	}
 	// By its descriptor: whatever has taken its path meanwhile is another folder.
-	wd, err := unix.InotifyAddWatch(w.fd, "/proc/self/fd/"+strconv.Itoa(dir.fd), mask)
+	wd, err := w.addWatch("/proc/self/fd/"+strconv.Itoa(dir.fd), mask)
 	if err != nil {
 		return fmt.Errorf("watch folder: %w", err)
 	}
@@ -67,22 +66,33 @@ func (w *watcher) add(f *folder, dir openedFolder, _ string) error {
 	return nil
 }
 
+func (w *watcher) addWatch(path string, mask uint32) (wd int, err error) {
+	err = w.queue.control(func(fd int) (err error) {
+		wd, err = unix.InotifyAddWatch(fd, path, mask)
+		return err
+	})
+	return wd, err
+}
+
 // remove takes off the watch of f.
 func (w *watcher) remove(f *folder, _ string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.closed || w.folders[f.wd] != f {
+	if w.folders[f.wd] != f {
 		return // the kernel took it off, with the folder
 	}
 	delete(w.folders, f.wd)
-	_, _ = unix.InotifyRmWatch(w.fd, uint32(f.wd)) // fails if the kernel has just removed the watch itself
+	_ = w.queue.control(func(fd int) error { // fails if the kernel has just removed the watch itself
+		_, err := unix.InotifyRmWatch(fd, uint32(f.wd))
+		return err
+	})
 }
 
 // watchFlushDir watches dir for the flusher's sentinels.
 func (w *watcher) watchFlushDir(dir string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	wd, err := unix.InotifyAddWatch(w.fd, dir, unix.IN_CREATE|unix.IN_ONLYDIR)
+	wd, err := w.addWatch(dir, unix.IN_CREATE|unix.IN_ONLYDIR)
 	w.flushWatch = int32(wd)
 	return err
 }
@@ -90,9 +100,8 @@ func (w *watcher) watchFlushDir(dir string) error {
 // read hands what happens to b until the watcher is closed.
 func (w *watcher) read(b *recursive) error {
 	buf := make([]byte, 64<<10)
-	var pace gathering
 	for {
-		n, err := pace.read(w.file.Read, buf)
+		n, err := w.queue.read(buf)
 		if errors.Is(err, os.ErrClosed) {
 			return nil
 		}
@@ -141,9 +150,4 @@ func (w *watcher) handleEvent(b *recursive, wd int32, mask uint32, name string) 
 }
 
 // close ends read and takes off all watches.
-func (w *watcher) close() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.closed = true
-	return w.file.Close()
-}
+func (w *watcher) close() error { return w.queue.close() }
