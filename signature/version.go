@@ -177,7 +177,7 @@ type Applied struct {
 // A Record is what the index keeps of a path.
 type Record struct {
 	Path     Path
-	Versions []Version // greatest first; superseded by nothing known; never shared
+	Versions []Version // greatest first; superseded by nothing known; shared with the index, so never changed in place
 	Applied  Applied
 	OnDisk   Signature // as read back right after the apply, or by the inspection
 	Stat     Stat      // of OnDisk

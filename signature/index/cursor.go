@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/google/btree"
 	"go.etcd.io/bbolt"
 )
 
@@ -58,16 +57,16 @@ func (c *cursor) next() bool {
 
 // seekFile moves the lower layer to the first key from key on.
 func (c *cursor) seekFile(key string) bool {
-	return c.l.read(func(tx *bbolt.Tx) error {
+	return c.l.read(c.b, func(in *bbolt.Bucket) error {
 		if c.at == nil || c.age != c.l.age {
-			c.at, c.age = tx.Bucket([]byte(bucketNames[c.b])).Cursor(), c.l.age
+			c.at, c.age = in.Cursor(), c.l.age
 		}
-		return c.set(c.at.Seek([]byte(key)))
+		return c.set(c.at.Seek(bytesOf(key)))
 	})
 }
 
 func (c *cursor) step() bool {
-	return c.l.read(func(*bbolt.Tx) error {
+	return c.l.read(c.b, func(*bbolt.Bucket) error {
 		return c.set(c.at.Next())
 	})
 }
@@ -87,40 +86,29 @@ func (c *cursor) set(k, v []byte) error {
 
 // merge moves to the lesser key of the two layers. If the keys are equal, the upper layer wins.
 func (c *cursor) merge(from string) bool {
-	for {
-		high, ok := first(c.l.over[c.b], from)
-		if !ok || !c.eof && c.low.key < high.key {
-			if c.eof {
-				return false
-			}
-			c.key, c.sealed = c.low.key, c.low.sealed
-			if _, right := unseal(bytesOf(c.key), c.sealed); !right {
-				c.l.damaged(c.b, c.key, "checksum")
-				return false
-			}
-			return true
-		}
-		if !c.eof && c.low.key == high.key && !c.step() {
+	var high pair
+	past := false
+	c.l.over[c.b].AscendGreaterOrEqual(pair{key: from}, func(p pair) bool {
+		if !c.eof && (c.low.key < p.key || c.low.key == p.key && !c.step()) {
 			return false
 		}
-		if high.sealed != nil {
-			c.key, c.sealed = high.key, high.sealed
-			return true
-		}
-		if !strings.HasPrefix(high.key, c.within) {
-			return false // or every seek after a mass removal would walk all removed keys
-		}
-		from = high.key + "\x00"
-	}
-}
-
-func first(t *btree.BTreeG[pair], from string) (p pair, ok bool) {
-	if t.Len() == 0 {
-		return p, false
-	}
-	t.AscendGreaterOrEqual(pair{key: from}, func(q pair) bool {
-		p, ok = q, true
-		return false
+		high = p
+		past = p.sealed == nil && !strings.HasPrefix(p.key, c.within) // or every seek after a mass removal would walk all removed keys
+		return p.sealed == nil && !past
 	})
-	return p, ok
+	switch {
+	case c.l.err != nil || past:
+		return false
+	case high.sealed != nil:
+		c.key, c.sealed = high.key, high.sealed
+		return true
+	case c.eof:
+		return false
+	}
+	c.key, c.sealed = c.low.key, c.low.sealed
+	if _, right := unseal(bytesOf(c.key), c.sealed); !right {
+		c.l.damaged(c.b, c.key, "checksum")
+		return false
+	}
+	return true
 }

@@ -30,6 +30,7 @@ func (p pair) before(q pair) bool { return p.key < q.key }
 type layers struct {
 	db   *bbolt.DB
 	tx   *bbolt.Tx
+	in   [buckets]*bbolt.Bucket // of tx, as far as they were opened
 	over [buckets]*btree.BTreeG[pair]
 	age  uint64 // counts the transactions, so that a cursor sees that its own is over
 	err  error
@@ -86,7 +87,8 @@ func Guarded(f func() error) error {
 	return err
 }
 
-func (l *layers) read(f func(*bbolt.Tx) error) bool {
+// read calls f with a bucket of the file.
+func (l *layers) read(b bucket, f func(*bbolt.Bucket) error) bool {
 	if l.err != nil {
 		return false
 	}
@@ -97,8 +99,12 @@ func (l *layers) read(f func(*bbolt.Tx) error) bool {
 				return fmt.Errorf("begin read: %w", err)
 			}
 			l.tx = tx
+			clear(l.in[:])
 		}
-		return f(l.tx)
+		if l.in[b] == nil {
+			l.in[b] = l.tx.Bucket([]byte(bucketNames[b]))
+		}
+		return f(l.in[b])
 	})
 	l.torn = l.torn || torn
 	if err != nil {
@@ -129,8 +135,8 @@ func (l *layers) get(b bucket, key string) (sealed []byte, ok bool) {
 	if p, ok := l.over[b].Get(pair{key: key}); ok {
 		return p.sealed, p.sealed != nil
 	}
-	if !l.read(func(tx *bbolt.Tx) error {
-		v := tx.Bucket([]byte(bucketNames[b])).Get([]byte(key))
+	if !l.read(b, func(in *bbolt.Bucket) error {
+		v := in.Get(bytesOf(key))
 		if len(v) > maxValue {
 			return fmt.Errorf("%w: %d bytes", ErrDamaged, len(v))
 		}
@@ -155,7 +161,7 @@ func (l *layers) put(b bucket, key string, sealed []byte) {
 func (l *layers) drop(b bucket, key string) { l.over[b].ReplaceOrInsert(pair{key: key}) }
 
 // commit writes everything in one transaction, in order. On an error all of it
-// still waits. A batch of at least bulk records fills its pages well.
+// still waits. A batch of at least bulk entries fills its pages well.
 func (l *layers) commit() error {
 	if l.err != nil {
 		return l.err
@@ -204,14 +210,14 @@ func (l *layers) write() error {
 			continue
 		}
 		to := tx.Bucket([]byte(bucketNames[b]))
-		if l.over[records].Len() >= bulk {
+		if over.Len() >= bulk {
 			to.FillPercent = 0.9
 		}
 		over.Ascend(func(p pair) bool {
 			if p.sealed == nil {
-				err = to.Delete([]byte(p.key))
+				err = to.Delete(bytesOf(p.key))
 			} else {
-				err = to.Put([]byte(p.key), p.sealed)
+				err = to.Put(bytesOf(p.key), p.sealed)
 			}
 			return err == nil
 		})

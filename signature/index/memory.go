@@ -33,15 +33,10 @@ func NewMemory() *Memory {
 	}
 }
 
-func unshared(r signature.Record) signature.Record {
-	r.Versions = append([]signature.Version(nil), r.Versions...)
-	return r
-}
-
 // Get returns the record of p.
 func (m *Memory) Get(p signature.Path) (signature.Record, bool) {
 	r, ok := m.records[p]
-	return unshared(r), ok
+	return r, ok
 }
 
 // Put replaces the record of r.Path. An empty record is removed.
@@ -65,7 +60,8 @@ func (m *Memory) set(r signature.Record, had, lived bool) {
 		m.paths = slices.Delete(m.paths, at, at+1)
 	case r.Empty():
 	default:
-		m.records[r.Path] = unshared(r)
+		r.Versions = append([]signature.Version(nil), r.Versions...) // the caller keeps its own
+		m.records[r.Path] = r
 		if !had {
 			m.paths = slices.Insert(m.paths, at, r.Path)
 		}
@@ -88,7 +84,7 @@ func (m *Memory) Ascend(dir signature.Path, yield func(signature.Record) bool) {
 			return
 		}
 		p := m.paths[at]
-		if !yield(unshared(m.records[p])) {
+		if !yield(m.records[p]) {
 			return
 		}
 		from = string(p) + "\x00"

@@ -237,7 +237,7 @@ func replace(dir, from, to string) error {
 // start opens a sound file with bbolt, keeping its handle: if bbolt panics all the
 // same, closing the handle frees its lock.
 func start(path string, proof Proof) (*Store, error) {
-	s := &Store{recent: map[signature.Path]recent{}}
+	s := &Store{}
 	db, file, err := openBolt(path, bbolt.Options{})
 	if err != nil {
 		return nil, err

@@ -128,9 +128,9 @@ func (s *Store) Tombstones(after signature.Path, yield func(signature.Path) bool
 
 // recordFor returns the record that a derived key points to. If there is none, the index is damaged.
 func (s *Store) recordFor(from bucket, key string, p signature.Path) (signature.Record, bool) {
-	r, ok := s.load(p)
+	r, ok := s.Get(p)
 	if !ok {
 		s.damaged(from, key, "leads to no record")
 	}
-	return unshared(r.record), ok
+	return r, ok
 }

@@ -17,6 +17,9 @@ import (
 // spillFrom is the number of uncommitted entries from which they spill. Tests lower it.
 var spillFrom = 100_000
 
+// spillParts is about how many transactions they take.
+const spillParts = 40
+
 // copyPerEntry is how many bytes of the file are worth copying for each uncommitted entry.
 const copyPerEntry = 4096
 
@@ -40,9 +43,34 @@ func (s *Store) spillIfLarge() {
 			return
 		}
 	}
-	if s.commit() == nil {
+	if s.spill() == nil {
 		s.unspilled = 0
 	}
+}
+
+// spill writes the upper layer into the copy in many transactions, since each holds all the pages that
+// it touches in memory. On an error the rest still waits.
+func (s *Store) spill() error {
+	rest := s.over
+	defer func() { s.over = rest }()
+	for b, over := range rest {
+		for over.Len() > 0 {
+			s.clear()
+			part := s.over[b]
+			for part.Len() <= spillFrom/spillParts && over.Len() > 0 {
+				p, _ := over.DeleteMin()
+				part.ReplaceOrInsert(p)
+			}
+			if err := s.commit(); err != nil {
+				part.Ascend(func(p pair) bool {
+					over.ReplaceOrInsert(p)
+					return true
+				})
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (s *Store) beginCopy(size int64) (err error) {

@@ -27,7 +27,7 @@ type Store struct {
 	fields map[string][]byte // sealed, including uncommitted changes
 	tally  tally             // including uncommitted changes
 	count  uint64            // of commits, as last committed
-	recent map[signature.Path]recent
+	cache  cache
 
 	original  *original // nil unless entries have spilled
 	unspilled int       // how many entries could not spill at the last try
@@ -51,47 +51,29 @@ func decodeTally(b []byte) (t tally, ok bool) {
 	return tally{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}, true
 }
 
-// A recent is a cached record, or its absence, so that repeated passes over a batch read
-// the file once. The cache is cleared when it has maxRecent entries.
-type recent struct {
-	record signature.Record
-	weight uint64
-	none   bool
-}
-
-const maxRecent = 16384
-
 // Get returns the record of p.
 func (s *Store) Get(p signature.Path) (signature.Record, bool) {
-	r, ok := s.load(p)
-	if s.err == nil {
-		r.none = !ok
-		s.remember(p, r)
-	}
-	return unshared(r.record), ok
+	c := s.load(p)
+	return c.record, c != noRecord
 }
 
-func (s *Store) remember(p signature.Path, r recent) {
-	if len(s.recent) >= maxRecent {
-		clear(s.recent)
-	}
-	s.recent[p] = r
-}
-
-func (s *Store) load(p signature.Path) (r recent, ok bool) {
+// load returns noRecord if p has none, or the Store has failed.
+func (s *Store) load(p signature.Path) *cached {
 	if s.err != nil {
-		return r, false
+		return noRecord
 	}
-	if r, ok = s.recent[p]; ok {
-		return r, !r.none
+	c := s.cache.get(p)
+	if c != nil {
+		return c
 	}
-	sealed, ok := s.get(records, string(p))
-	if !ok {
-		return r, false
+	c = noRecord
+	if sealed, ok := s.get(records, string(p)); ok {
+		if r, ok := s.decode(p, sealed); ok {
+			c = &cached{r, weigh(records, sealed)}
+		}
 	}
-	r.weight = weigh(records, sealed)
-	r.record, ok = s.decode(p, sealed)
-	return r, ok
+	s.cache.put(p, c)
+	return c
 }
 
 // decode reads a value whose checksum is right.
@@ -107,7 +89,8 @@ func (s *Store) decode(p signature.Path, sealed []byte) (signature.Record, bool)
 // Put replaces the record of r.Path. An empty record is removed. A record that could not be
 // decoded again sets Err.
 func (s *Store) Put(r signature.Record) {
-	old, had := s.load(r.Path)
+	old := s.load(r.Path)
+	had := old != noRecord
 	if s.err != nil || !had && r.Empty() {
 		return
 	}
@@ -123,10 +106,10 @@ func (s *Store) Put(r signature.Record) {
 		s.tally.sum += weight
 		s.tally.live += one(live(r))
 		s.put(records, string(r.Path), sealed)
-		s.remember(r.Path, recent{record: back, weight: weight})
+		s.cache.put(r.Path, &cached{back, weight})
 	} else {
 		s.drop(records, string(r.Path))
-		delete(s.recent, r.Path)
+		s.cache.put(r.Path, noRecord)
 	}
 	var was, now []derivedKey
 	if had {
@@ -217,6 +200,11 @@ func (s *Store) Commit(meta Meta) error {
 	if !s.Waiting() {
 		return nil
 	}
+	if s.original != nil {
+		if err := s.spill(); err != nil {
+			return err
+		}
+	}
 	s.setField(fieldClean, []byte{0})
 	s.setField(fieldCount, binary.BigEndian.AppendUint64(nil, s.count+1))
 	s.setField(fieldSum, s.tally.encode())
@@ -259,9 +247,10 @@ func (s *Store) setField(name string, b []byte) {
 
 // Discard forgets what was put since the last Commit.
 func (s *Store) Discard() {
+	s.release()
 	s.clear()
 	s.dropCopy()
-	clear(s.recent)
+	s.cache = cache{}
 	if s.err == nil {
 		s.readFields()
 	}
