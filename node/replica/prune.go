@@ -30,6 +30,7 @@ const (
 	pruneBatch    = 2000                   // tombstones visited in one step
 	pruneRest     = 100 * time.Millisecond // the least pause between two passes
 	prunePause    = 20 * time.Microsecond  // the pause per record visited
+	pruneYield    = 5 * time.Second        // how long a pass waits for a large batch of changes
 	pruneAllEvery = 10 * time.Minute       // between two whole passes, while anything changes
 )
 
@@ -46,6 +47,7 @@ type prunePass struct {
 	later   map[signature.Path]bool
 	visited int
 	next    time.Time // when the next pass may begin
+	yields  time.Time // until when it waits for other work
 	passed  time.Time // when the last whole pass began
 }
 
@@ -70,6 +72,9 @@ func (pr *pruner) plan(now time.Time, wake *wakeup) {
 			wake.by(r.next)
 			return
 		}
+		if pr.yields(now, wake) {
+			return
+		}
 		if r.due = false; !pr.beginPass(now) {
 			return
 		}
@@ -84,9 +89,9 @@ func (pr *pruner) plan(now time.Time, wake *wakeup) {
 	} else {
 		batch, r.running = pr.nextBatch()
 	}
-	for _, p := range batch {
+	for i, p := range batch {
 		r.at = p
-		pr.prune(p)
+		pr.prune(p, batch[min(i+1, len(batch)-1)])
 	}
 	if r.running {
 		wake.by(now)
@@ -96,6 +101,20 @@ func (pr *pruner) plan(now time.Time, wake *wakeup) {
 	if r.due {
 		wake.by(r.next)
 	}
+}
+
+// yields reports whether a pass waits because many changes are being inspected or applied.
+func (pr *pruner) yields(now time.Time, wake *wakeup) bool {
+	r := &pr.pass
+	if r.yields.IsZero() {
+		r.yields = now.Add(pruneYield)
+	}
+	if left := r.yields.Sub(now); pr.Backlog()+len(pr.applier.active) > longBacklog && left > 0 && left <= pruneYield {
+		wake.by(r.yields)
+		return true
+	}
+	r.yields = time.Time{}
+	return false
 }
 
 // beginPass begins a pass if it could prune anything.
@@ -178,9 +197,13 @@ func leastOf(r signature.Record, a signature.Actor, from uint64) uint64 {
 }
 
 // prune drops the versions of p if they are all tombstones that every member has applied, then
-// tries the folders above p.
-func (pr *pruner) prune(p signature.Path) {
+// tries the folders above p. A folder that has a version at next is not searched for one: with each
+// child that goes, the search would pass over all that went before.
+func (pr *pruner) prune(p, next signature.Path) {
 	for more := true; more; p, more = p.Parent() {
+		if next.In(p) && len(pr.get(next).Versions) > 0 {
+			return
+		}
 		r := pr.get(p)
 		if len(r.Versions) == 0 {
 			continue // a folder above may have waited for the same tombstone

@@ -477,7 +477,12 @@ func TestReapGoesOverWhatIsNew_I12(t *testing.T) {
 // A countedIndex counts what is read.
 type countedIndex struct {
 	Index
-	reads int
+	reads, searches int
+}
+
+func (c *countedIndex) Ascend(dir signature.Path, yield func(signature.Record) bool) {
+	c.searches++
+	c.Index.Ascend(dir, yield)
 }
 
 func (c *countedIndex) Get(p signature.Path) (signature.Record, bool) {
@@ -500,5 +505,39 @@ func TestABusyTombstoneGoesLater_I5(t *testing.T) {
 	y.want(true, "p")
 	y.step(Inspected{[]InspectResult{{Task: fx.Inspect[0], Found: signature.Inspection{Path: "p", Sig: signature.Signature{Type: signature.Absent}}}}})
 	y.step(HeadIn{ID: yardB, Known: all, Applied: all})
+	y.want(false, "p")
+}
+
+func TestFolderIsNotSearchedForEachPrunedChild_I12(t *testing.T) {
+	const children = 500
+	seqs := map[signature.Path]uint64{"d": children + 1}
+	for i := range children {
+		seqs[signature.Path(fmt.Sprintf("d/f%04d", i))] = uint64(i) + 1
+	}
+	y := newYard(t, seqs)
+	counted := &countedIndex{Index: y.c.ix}
+	y.c.ix = counted
+	all := signature.VersionVector{duoA: children + 1}
+	y.says(yardB, all, all)
+	y.says(yardC, all, all)
+	y.want(false, "d")
+	if counted.searches > children+10 { // one beneath each child
+		t.Errorf("%d searches for %d tombstones", counted.searches, len(seqs))
+	}
+}
+
+func TestPruningYieldsToManyChangesButNotForEver(t *testing.T) {
+	y := newYard(t, map[signature.Path]uint64{"p": 1})
+	y.step(Tick{})
+	var many Hinted
+	for i := range 2 * longBacklog {
+		many.Paths = append(many.Paths, signature.Path(fmt.Sprint("f", i)))
+	}
+	y.step(many)
+	all := signature.VersionVector{duoA: 1}
+	y.says(yardB, all, all)
+	y.says(yardC, all, all)
+	y.want(true, "p")
+	y.now = y.now.Add(pruneYield)
 	y.want(false, "p")
 }
