@@ -60,6 +60,7 @@ type brake struct {
 	grown          bool
 	lastGrew       time.Time // when excess last grew
 	nearLimitSince time.Time // when the loss came near the limit
+	waitingSince   time.Time // when deletions began to wait for more
 
 	// level falls with each applied deletion and rises with each applied creation. high has its
 	// maximum in each slot of the window, the latest first.
@@ -94,7 +95,8 @@ const (
 	brakeMemory = 5 * time.Minute // how long an arrival is remembered
 	maxCame     = 1 << 17         // names per map; further ones count as not renamed, or as old
 	brakeCalm   = 2 * time.Second
-	brakeRest   = 5 * time.Second // the longest that deletions near the limit wait
+	brakePause  = 300 * time.Millisecond // longer than a sender gathers a stream of changes
+	brakeRest   = 5 * time.Second        // the longest that deletions near the limit wait
 )
 
 func newBrake(c *Core, s BrakeState) *brake {
@@ -160,20 +162,28 @@ func (b *brake) pullOrRelease(now time.Time, loss, entries int, fx *Effects, wak
 	}
 }
 
-// waitsForMore reports whether deletions near the limit wait to see if more arrive.
+// waitsForMore reports whether deletions near the limit wait to see if more arrive. The longer they
+// have been arriving, the longer the pause that counts as their end.
 func (b *brake) waitsForMore(now time.Time, loss, entries int, wake *wakeup) bool {
-	if b.pulled() || b.excess == 0 || !b.rule.near(loss, entries) {
+	near := !b.pulled() && b.rule.near(loss, entries)
+	if !near {
 		b.nearLimitSince = time.Time{}
-		return false
-	}
-	if b.nearLimitSince.IsZero() {
+	} else if b.nearLimitSince.IsZero() {
 		b.nearLimitSince = now
 	}
-	due := b.lastGrew.Add(brakeCalm)
-	if last := b.nearLimitSince.Add(brakeRest); last.Before(due) {
+	if !near || b.excess == 0 {
+		b.waitingSince = time.Time{}
+		return false
+	}
+	if b.waitingSince.IsZero() {
+		b.waitingSince = now
+	}
+	arriving := min(brakeCalm, max(0, b.lastGrew.Sub(b.nearLimitSince)))
+	due := b.lastGrew.Add(min(brakeCalm, brakePause+2*arriving))
+	if last := b.waitingSince.Add(brakeRest); last.Before(due) {
 		due = last
 	}
-	if due.After(now) && !b.nearLimitSince.After(now) {
+	if due.After(now) && !b.waitingSince.After(now) {
 		wake.by(due)
 		return true
 	}

@@ -461,3 +461,19 @@ func TestBrakeHoldsWhatComesBitByBit_I6(t *testing.T) {
 	f.wait(10 * time.Second)
 	f.want(120, 0)
 }
+
+func TestBrakeWaitsLongerTheLongerDeletionsCome_I6(t *testing.T) {
+	f := newFollower(t, BrakeRule{Percent: 50, Paths: 100})
+	f.make("a", 0, 200)
+	f.remove("a", 0, 40)
+	f.wait(250 * time.Millisecond)
+	f.want(200, 0)
+	f.wait(250 * time.Millisecond)
+	f.want(160, 0) // nothing has followed
+	for i := 40; i < 200; i += 40 {
+		f.wait(time.Second)
+		f.remove("a", i, i+40)
+	}
+	f.wait(10 * time.Second)
+	f.want(160, 160)
+}
