@@ -34,9 +34,11 @@ func (st *Store) onSpared(ctx context.Context, f func(*inspect.Root, *disk.Tree,
 	})
 }
 
-// dropSpared removes the spared deletions that have expired, unless the brake is pulled.
-func (st *Store) dropSpared(ctx context.Context) {
+// ExpireSpared removes the spared deletions that have expired, unless the brake is pulled. It reports
+// whether any are left.
+func (st *Store) ExpireSpared(ctx context.Context) (left bool) {
 	st.onSpared(ctx, func(r *inspect.Root, d *disk.Tree, all []disk.Spared) error {
+		left = true
 		pulled := false
 		if err := st.tree.Call(ctx, func() { pulled = st.tree.Core().Braked().Paths > 0 }); err != nil || pulled {
 			return nil // at shutdown, the next run does it
@@ -53,8 +55,10 @@ func (st *Store) dropSpared(ctx context.Context) {
 				return err
 			}
 		}
+		left = false
 		return nil
 	})
+	return left
 }
 
 // ForgetSpared removes all spared deletions, after an operator has confirmed them.

@@ -102,7 +102,7 @@ func (st *Store) answerHas(ctx context.Context, task replica.StoreTask) {
 }
 
 // SweepGrace removes the files of the grace pool that nobody writes to any more, or moves them into
-// the conflict store. It also drops expired spared deletions.
+// the conflict store.
 func (st *Store) SweepGrace(ctx context.Context) {
 	st.root.With(ctx, func(r *inspect.Root) {
 		d, err := st.root.Open(r)
@@ -121,7 +121,6 @@ func (st *Store) SweepGrace(ctx context.Context) {
 		}
 		st.Resting.Store(int64(swept.Resting))
 	})
-	st.dropSpared(ctx)
 }
 
 // Salvage keeps the files that had arrived after the point from which a unit was started here.

@@ -8,7 +8,8 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// The grace pool and the file snapshots are swept every sweepEvery, or every sweepRest while they are empty.
+// The grace pool and the file snapshots are swept every sweepEvery, or every sweepRest while they are
+// empty. Spared deletions expire with a sweep.
 const (
 	sweepEvery = 2 * time.Second
 	sweepRest  = 20 * time.Second
@@ -20,6 +21,7 @@ func (t *Tree) doJobs(ctx context.Context) error {
 	t.recoverDisk(ctx)
 	retain := time.NewTimer(t.Kept.Retain(ctx))
 	defer retain.Stop()
+	spared := t.Kept.ExpireSpared(ctx) // there may be spared deletions; otherwise a sweep does not touch the disk for them
 	for swept := clock.Now(); ; {
 		every := sweepRest
 		if t.Kept.Resting.Load() > 0 || len(t.Scanner.Snapshots.Paths()) > 0 {
@@ -32,6 +34,7 @@ func (t *Tree) doJobs(ctx context.Context) error {
 		case <-t.jobs.Ready():
 			if f, ok := t.jobs.Pop(); ok {
 				f(ctx)
+				spared = true
 			}
 		case <-retain.C:
 			retain.Reset(t.Kept.Retain(ctx))
@@ -39,6 +42,7 @@ func (t *Tree) doJobs(ctx context.Context) error {
 			if t.Kept.Resting.Load() > 0 {
 				t.Kept.SweepGrace(ctx)
 			}
+			spared = spared && t.Kept.ExpireSpared(ctx)
 			t.Scanner.SweepSnapshots(ctx)
 			t.Kept.SummarizeLostMetadata()
 			swept = clock.Now()

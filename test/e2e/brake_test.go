@@ -178,3 +178,35 @@ func TestGreatRename_I6(t *testing.T) {
 		}
 	}
 }
+
+// What a peer deleted is kept for an undo, and frees its room when that time is over.
+func TestSparedDeletionsExpire_I12(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{Nodes: 2})
+	a, b := c.Nodes[0], c.Nodes[1]
+	write(t, a.Path("old"), "deleted long ago\n")
+	write(t, a.Path("new"), "deleted just now\n")
+	c.WaitIdentical(wait)
+	spared := func() []string {
+		runs, err := filepath.Glob(b.Path(".clsync", "deleted", "*"))
+		must(t, err)
+		return runs
+	}
+	for _, name := range []string{"old", "new"} {
+		must(t, os.Remove(a.Path(name)))
+		c.WaitIdentical(wait)
+		c.WaitQuiet(wait)
+	}
+	runs := spared()
+	if len(runs) != 2 {
+		t.Fatalf("kept for an undo: %q", runs)
+	}
+	_, rest, _ := strings.Cut(filepath.Base(runs[0]), ".") // its name begins with its time
+	must(t, os.Rename(runs[0], fmt.Sprintf("%s/%019d.%s", filepath.Dir(runs[0]), time.Now().Add(-time.Hour).UnixNano(), rest)))
+	c.Until("only the recent deletion is kept", longWait, func() string {
+		if left := spared(); len(left) != 1 || left[0] != runs[1] {
+			return fmt.Sprintf("kept: %q", left)
+		}
+		return ""
+	})
+}
