@@ -14,7 +14,7 @@ import (
 
 // sparedFor is how long files that peers deleted stay in the private folder. If the brake is pulled
 // meanwhile, they may be part of the same mistake, and an operator can restore them with the rest.
-// They go sooner if the file system reaches its reserve.
+// They go sooner if the file system reaches its reserve, or has no room for what waits.
 const sparedFor = 5 * time.Minute
 
 // onSpared runs f on the spared deletions, oldest first, if there are any.
@@ -39,16 +39,22 @@ func (st *Store) onSpared(ctx context.Context, f func(*inspect.Root, *disk.Tree,
 func (st *Store) ExpireSpared(ctx context.Context) (left bool) {
 	st.onSpared(ctx, func(r *inspect.Root, d *disk.Tree, all []disk.Spared) error {
 		left = true
-		pulled := false
-		if err := st.tree.Call(ctx, func() { pulled = st.tree.Core().Braked().Paths > 0 }); err != nil || pulled {
+		pulled, needed := false, int64(0)
+		err := st.tree.Call(ctx, func() {
+			core := st.tree.Core()
+			if pulled = core.Braked().Paths > 0; len(core.Stuck(1)) > 0 {
+				needed = core.State().PendingBytes
+			}
+		})
+		if err != nil || pulled {
 			return nil // at shutdown, the next run does it
 		}
 		for _, s := range all {
-			room, _, err := st.root.Room(r, false)
+			room, _, err := st.root.Room(r, needed > 0)
 			if err != nil {
 				return err
 			}
-			if age := time.Since(s.When); age >= 0 && age < sparedFor && room > 0 {
+			if age := time.Since(s.When); age >= 0 && age < sparedFor && room > needed {
 				return nil
 			}
 			if err := d.DropSpared(s); err != nil {

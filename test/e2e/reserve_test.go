@@ -72,3 +72,21 @@ func TestReserve_I12(t *testing.T) {
 	c.WaitIdentical(longWait)
 	c.AssertNoStaging()
 }
+
+// A large file is deleted to make room for another. On the peer the first is kept for an undo.
+func TestSparedDeletionsMakeRoom_I12(t *testing.T) {
+	t.Parallel()
+	for _, reserve := range []string{"0", `"1MiB"`} {
+		t.Run(reserve, func(t *testing.T) {
+			t.Parallel()
+			c := connected(t, cluster.Options{Nodes: 2, FS: cluster.Tmpfs, DiskSize: 64 << 20, TreeConfig: "reserve = " + reserve + "\n"})
+			a := c.Nodes[0]
+			must(t, put(a, "old", strings.Repeat("o", 18<<20)))
+			c.WaitIdentical(wait)
+			must(t, os.Remove(a.Path("old")))
+			c.WaitIdentical(wait)
+			must(t, put(a, "new", strings.Repeat("n", 50<<20)))
+			c.WaitIdentical(longWait)
+		})
+	}
+}
