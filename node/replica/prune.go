@@ -153,6 +153,9 @@ func (pr *pruner) nextBatch() (batch []signature.Path, more bool) {
 		batch = append(batch, p)
 	}
 	r.later = nil
+	if !pr.hasTombstones() { // as in a join, where a million records would be read for nothing
+		return batch, false
+	}
 	n := 0
 	for _, a := range r.front.Actors() {
 		if r.from[a] >= r.front[a] {
@@ -183,6 +186,14 @@ func (pr *pruner) nextBatch() (batch []signature.Path, more bool) {
 	}
 	r.visited += n
 	return batch, more
+}
+
+func (pr *pruner) hasTombstones() (has bool) {
+	pr.ix.Tombstones("", func(signature.Path) bool {
+		has = true
+		return false
+	})
+	return has
 }
 
 // leastOf returns the least seq beyond from among an actor's versions in r.
