@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/clsync/clsync/signature"
 )
@@ -213,6 +214,26 @@ func TestBusy(t *testing.T) {
 		w.Close()
 		a.Expect, a.Stat = r.Found.Sig, r.Found.Stat
 		b.one(Done, a)
+		b.clean()
+	})
+}
+
+// One run replaces a name of a file and then sets the time of its other name. Nobody has written late.
+func TestDisplacedLinkOfAnAmendedFileIsNotKept_I3(t *testing.T) {
+	eachFS(t, func(t *testing.T, b *bench) {
+		b.write("f", "same")
+		must(t, os.Link(b.at("f"), b.at("g")))
+		f, g := b.inspectPath("f"), b.inspectPath("g")
+		touched := g.Sig
+		touched.MTime += int64(time.Hour)
+		for _, r := range b.apply(
+			Apply{Path: "f", Target: file("new"), Expect: f.Sig, Stat: f.Stat, Content: b.stage("x", "new")},
+			Apply{Path: "g", Target: touched, Expect: g.Sig, Stat: g.Stat},
+		) {
+			if r.Outcome != Done || r.Kept != "" {
+				t.Errorf("%s: %v, kept as %q: %v", r.Path, r.Outcome, r.Kept, r.Err)
+			}
+		}
 		b.clean()
 	})
 }

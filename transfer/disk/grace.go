@@ -137,7 +137,8 @@ func (t *Tree) dispose(ctx context.Context, dir *os.File, name string, a Apply, 
 		if err != nil {
 			return "", err
 		}
-		late = sig != a.Expect.Bare()
+		// Metadata that was set through another name, as by a later item of the run, stays with that name.
+		late = sig != a.Expect.Bare() && (now.Links == 1 || !sig.SameContent(a.Expect))
 	}
 	switch {
 	case late:
