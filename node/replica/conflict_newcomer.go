@@ -73,10 +73,11 @@ func (re *resolver) followOriginal(at int64, r signature.Record, found signature
 // merge may take a while; after that they are accepted for good.
 const oldCopyWindow = 24 * time.Hour
 
-// isPreexisting reports whether what was found existed before this actor began.
+// isPreexisting reports whether what was found existed before this actor began. A file snapshot has no
+// ctime, and is of a file that somebody is writing now.
 func (re *resolver) isPreexisting(r signature.Record, found signature.Inspection) bool {
 	began, ok := re.cfg.Self.Began()
-	return ok && r.Applied.Form == signature.Nothing && found.Sig.Exists() && found.Stat.CTime < began
+	return ok && r.Applied.Form == signature.Nothing && found.Sig.Exists() && found.Stat.CTime != 0 && found.Stat.CTime < began
 }
 
 // mayBeOldCopy reports whether what a newcomer has brought would win over a change made in the
