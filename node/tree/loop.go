@@ -14,8 +14,9 @@ import (
 )
 
 // loop owns the core and the index. It turns frames, results of features and the timer into steps.
-func (t *Tree) loop(ctx context.Context) error {
+func (t *Tree) loop(ctx context.Context) (err error) {
 	defer close(t.loopDone)
+	defer t.survivePanicOfFailedIndex(&err)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	epoch := 0
@@ -84,6 +85,14 @@ func (t *Tree) loop(ctx context.Context) error {
 		}
 		t.idle()
 		timer.Reset(t.idleTime(clock.Now(), wake))
+	}
+}
+
+// survivePanicOfFailedIndex is deferred. An index that fails in a step has no records for the rest of it,
+// which breaks the core's invariants. That ends this tree like any failure of its index, not the daemon.
+func (t *Tree) survivePanicOfFailedIndex(err *error) {
+	if t.index.Err() != nil && recover() != nil {
+		*err = t.index.Err()
 	}
 }
 
