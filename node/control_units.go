@@ -15,6 +15,7 @@ import (
 
 // Units returns the units of a tree, or of all.
 func (n *Node) Units(ctx context.Context, tree string) ([]control.Unit, error) {
+	n.awaitStarted(ctx)
 	all := []control.Unit{}
 	found := false
 	for _, t := range n.running() {
@@ -54,6 +55,7 @@ func (n *Node) LastRun(ctx context.Context, tree, name string) (*control.UnitRun
 
 // treeOfUnit finds the tree that has a unit. If name is empty, exactly one tree must have it.
 func (n *Node) treeOfUnit(ctx context.Context, name string, u unit.Name) (*tree.Tree, error) {
+	n.awaitStarted(ctx)
 	var have []*tree.Tree
 	for _, t := range n.running() {
 		if name != "" && t.Name != name || !t.Opened.Load() || !t.Config().Units.Names(u) {

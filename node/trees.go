@@ -102,6 +102,30 @@ func (n *Node) runningLocked() []*tree.Tree {
 	return all
 }
 
+// startWait is how long a command waits for trees that are opening their index.
+const startWait = 5 * time.Second
+
+// awaitStarted keeps a command that follows a restart from taking a tree's units for absent. It does not
+// wait for a tree that has failed.
+func (n *Node) awaitStarted(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, startWait)
+	defer cancel()
+	for n.anyStarting() && ctx.Err() == nil {
+		shell.Sleep(ctx, 10*time.Millisecond)
+	}
+}
+
+func (n *Node) anyStarting() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, c := range n.cfg.Trees {
+		if s := n.trees[c.Name]; s == nil || s.err == nil && (s.tree == nil || !s.tree.Opened.Load()) {
+			return true
+		}
+	}
+	return false
+}
+
 // stoppedTrees says why trees of this node are stopped.
 func (n *Node) stoppedTrees() map[string]string {
 	all := map[string]string{}
