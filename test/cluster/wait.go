@@ -82,6 +82,19 @@ func (c *Cluster) WaitQuiet(within time.Duration) {
 	c.Until("quiet", within, c.busy)
 }
 
+// WaitDecided waits until no node has an open conflict.
+func (c *Cluster) WaitDecided(within time.Duration) {
+	c.t.Helper()
+	c.Until("decided", within, func() string {
+		for _, n := range c.replicas() {
+			if u := n.TreeStatus().Undecided; u > 0 {
+				return fmt.Sprintf("%s has %d undecided", n.Name, u)
+			}
+		}
+		return ""
+	})
+}
+
 // busy says who still has something to do.
 func (c *Cluster) busy() string {
 	var all []string

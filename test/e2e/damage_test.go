@@ -94,6 +94,8 @@ func TestIndexIsDamagedBeneathADaemon_I2_I5_I11(t *testing.T) {
 	if len(seen) <= begun() {
 		t.Errorf("b was %d actors, after %d damages", len(seen), begun())
 	}
+	c.WaitDecided(wait) // a verdict over what a new actor has found waits 10 s
+	c.WaitIdentical(wait)
 	verification(t, a, 0, "--deep")
 }
 

@@ -25,14 +25,7 @@ func TestOneDecision_I8(t *testing.T) {
 				must(t, put(n, "p", fmt.Sprintf("round %d of %s\n", round, n.Name)))
 			}
 			c.WaitIdentical(wait)
-			c.Until("decided", wait, func() string {
-				for _, n := range c.Nodes {
-					if u := n.TreeStatus().Undecided; u > 0 {
-						return fmt.Sprintf("%s has %d undecided", n.Name, u)
-					}
-				}
-				return ""
-			})
+			c.WaitDecided(wait)
 			c.WaitIdentical(wait)
 		}
 		conflicts, decisions := 0, 0
