@@ -54,6 +54,13 @@ func (s *sim) bringCopy(rng *rand.Rand) {
 	}
 }
 
+// brought tells whether a file was there before a newcomer began, and has not changed since. Such a file is
+// at rest, so no daemon takes a snapshot of it.
+func (n *simNode) brought(stat signature.Stat) bool {
+	began, ok := n.actor.Began()
+	return ok && stat.CTime < began
+}
+
 // outdated lists the files of the copy that the cluster must recognise: it had them, and users have
 // replaced them. A node whose index was lost or rolled back need not, nor one whose clock is so
 // wrong that the newcomer seems to have joined long ago, nor any node at a path with too many contents.

@@ -459,7 +459,7 @@ func (n *simNode) inspectStep(rng *rand.Rand) {
 			result.Found, result.Later, result.Truncated = signature.Inspection{Path: t.Path}, t.RewriteRest(), true
 		case n.blocked[t.Path]:
 			result.Found = signature.Inspection{Path: t.Path, Err: fmt.Errorf("not now")}
-		case t.Changing > 0 && result.Found.Sig.Type == signature.File && result.Found.Stat.Links == 1 && rng.IntN(2) == 0:
+		case t.Changing > 0 && result.Found.Sig.Type == signature.File && result.Found.Stat.Links == 1 && rng.IntN(2) == 0 && !n.brought(result.Found.Stat):
 			n.moment[t.Path] = n.disk.names[t.Path].content
 			result.Found.Stat.CTime, result.Found.Stat.Inspected = 0, 0
 		case rng.IntN(50) == 0:
