@@ -169,12 +169,14 @@ func (b *batch) source(h signature.Hash) (signature.Path, bool) {
 	return next[0], true
 }
 
-// maybeLinked reports whether an unresolved apply may have given the inode of r another name.
+// maybeLinked reports whether an unresolved apply may have given the inode of r another name, or taken one.
+// A change in place would then replace the journal entry of that name.
 func (b *batch) maybeLinked(r signature.Record) bool {
 	if b.journaled == nil {
 		b.journaled = make(map[contentKey]bool, len(b.c.echo.journal))
 		for _, e := range b.c.echo.journal {
 			b.journaled[contentOf(e.Target)] = true
+			b.journaled[contentOf(b.c.get(e.Path).OnDisk)] = true
 		}
 	}
 	return b.journaled[contentOf(r.OnDisk)]
