@@ -60,6 +60,22 @@ func TestAmendBesideAnUntoldLink_I3(t *testing.T) {
 	}
 }
 
+// The same, where the apply has replaced b, and then both names get the same new metadata.
+func TestAmendBesideAnUntoldReplacement_I3(t *testing.T) {
+	b, group := linkedPair(t)
+	b.receive(3, map[signature.Path]signature.Version{"b": othersVersion(3, file("", 0o644))})
+	if len(b.apply) != 1 || b.apply[0].Path != "b" {
+		t.Fatalf("asked for %+v", b.apply)
+	}
+	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, b.ix,
+		Start{Known: b.Known(), Journal: slices.Collect(maps.Values(b.ledger))})
+	both := map[signature.Path]signature.Version{"a": grouped(4, file("one", 0o755), group), "b": grouped(5, file("one", 0o755), group)}
+	fx := c.Step(b.now, changesetOf(5, both))
+	if len(fx.Apply) != 1 || len(fx.Journal) != 1 || fx.Journal[0].Path != "a" {
+		t.Errorf("asked for %+v, with the journal %+v", fx.Apply, fx.Journal)
+	}
+}
+
 // The same, where both names were to be changed and one of them failed.
 func TestAmendOfTwoNamesFailsAtOne(t *testing.T) {
 	b, group := linkedPair(t)
