@@ -1,6 +1,7 @@
 package signature
 
 import (
+	"hash/crc32"
 	"math"
 	"slices"
 
@@ -305,9 +306,12 @@ const (
 	appliedFull = MaxVersions + 1 // written in full
 )
 
-// EncodeRecord writes a record for the index; the path is its key and not in it.
+// EncodeRecord writes a record for the index; the path is its key and not in it. There is room to append a checksum.
 func EncodeRecord(rec Record) []byte {
-	w := wire.NewWriter()
+	return wire.Encode(crc32.Size, func(w *wire.Writer) { writeRecord(w, rec) })
+}
+
+func writeRecord(w *wire.Writer, rec Record) {
 	w.Array(6)
 	writeVersions(w, rec.Versions)
 	w.Uint(uint64(rec.Applied.Form))
@@ -340,7 +344,6 @@ func EncodeRecord(rec Record) []byte {
 	w.Uint(uint64(m.Mode))
 	w.Uint(uint64(m.Links))
 	w.Int(m.Inspected)
-	return w.Frame()
 }
 
 // DecodeRecord reads what EncodeRecord wrote.

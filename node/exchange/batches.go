@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/transfer/message"
@@ -17,6 +18,7 @@ type receiving struct {
 	mu           sync.Mutex
 	ctx          context.Context // nil until it was asked for
 	want         message.Want
+	items        []replica.FetchItem // of the want
 	streams      sync.WaitGroup
 	open         int           // streams
 	runs         map[uint8]int // by lane

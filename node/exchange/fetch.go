@@ -138,7 +138,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 		w.Items = append(w.Items, message.Item{Path: it.Path, Dot: it.Dot, Hash: it.Hash, Size: it.Size})
 	}
 	r.mu.Lock()
-	r.ctx, r.want, r.inline, r.hashes = ctx, w, newInlineReader(w), map[signature.Path]signature.Hash{}
+	r.ctx, r.want, r.items, r.inline, r.hashes = ctx, w, task.Items, newInlineReader(w), map[signature.Path]signature.Hash{}
 	r.mu.Unlock()
 	if err := x.tree.Send(ctx, task.From, message.TypeWant, w.Encode()); err != nil {
 		return items

@@ -73,10 +73,11 @@ func (x *Exchange) receiveInline(ctx context.Context, r *receiving, s *session.S
 	err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 		staged := d.Staging()
 		defer staged.Close()
-		return r.inline.read(s, func(it message.Item, content []byte) error {
+		return r.inline.read(s, func(i int, content []byte) error {
+			it := r.items[i]
 			if batch := root.BatchName(r.want.Batch); r.want.From > 0 {
 				r.hashes[it.Path], refused = staged.Append(ctx, batch, it.Path, r.want.From, content)
-			} else if refused = staged.Write(batch, it.Path, content); refused == nil {
+			} else if refused = staged.Write(batch, it.Path, content, it.Mode, it.MTime); refused == nil {
 				r.hashes[it.Path] = signature.HashOf(content)
 			}
 			return refused
@@ -113,8 +114,8 @@ func newInlineReader(w message.Want) *inlineReader {
 	return &inlineReader{want: w, got: make([]bool, len(w.Items))}
 }
 
-// read hands each content of a stream to take, which must not keep the bytes.
-func (r *inlineReader) read(stream io.Reader, take func(message.Item, []byte) error) error {
+// read hands each content of a stream to take, with its index in the want. take must not keep the bytes.
+func (r *inlineReader) read(stream io.Reader, take func(int, []byte) error) error {
 	in := bufio.NewReader(stream)
 	for {
 		var head [4]byte
@@ -135,7 +136,7 @@ func (r *inlineReader) read(stream io.Reader, take func(message.Item, []byte) er
 		if _, err := io.ReadFull(in, r.buf[:size]); err != nil {
 			return fmt.Errorf("content of %s: %w", it.Path.Quote(), err)
 		}
-		if err := take(it, r.buf[:size]); err != nil {
+		if err := take(int(i), r.buf[:size]); err != nil {
 			return err
 		}
 	}

@@ -40,8 +40,8 @@ func TestReadInline(t *testing.T) {
 		r, got := newInlineReader(want), contents{}
 		var err error
 		for _, s := range c.streams {
-			err = r.read(strings.NewReader(s), func(it message.Item, b []byte) error {
-				got[it.Path] = string(b)
+			err = r.read(strings.NewReader(s), func(i int, b []byte) error {
+				got[want.Items[i].Path] = string(b)
 				return nil
 			})
 		}
@@ -56,7 +56,8 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte(stream(f, 2, "cccc") + stream(f, 0, "aaa")))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		left := map[signature.Path]int{"a": 3, "c": 4}
-		_ = newInlineReader(want).read(bytes.NewReader(b), func(it message.Item, content []byte) error {
+		_ = newInlineReader(want).read(bytes.NewReader(b), func(i int, content []byte) error {
+			it := want.Items[i]
 			if size, ok := left[it.Path]; !ok || size != len(content) {
 				t.Fatalf("%d bytes for %s", len(content), it.Path)
 			}

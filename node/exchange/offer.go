@@ -126,7 +126,7 @@ func (x *Exchange) stageOffered(ctx context.Context, batch uint64, items []repli
 		staged := d.Staging()
 		defer staged.Close()
 		for i, it := range items {
-			refused[i] = staged.Write(root.BatchName(batch), it.Path, have[it.Hash])
+			refused[i] = staged.Write(root.BatchName(batch), it.Path, have[it.Hash], it.Mode, it.MTime)
 		}
 		return nil
 	})

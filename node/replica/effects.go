@@ -114,6 +114,9 @@ type FetchItem struct {
 	Hash  signature.Hash
 	Size  int64
 	Basis bool // the live file may serve as the basis of a delta
+	// Mode and MTime are those that the file will probably get; 0: unknown.
+	Mode  uint32
+	MTime int64
 	// Staged: the content will wait for a point. Other items may then have the same content. If
 	// Local is set, that path has it, and it is copied from there.
 	Staged bool

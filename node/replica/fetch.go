@@ -130,7 +130,7 @@ func (fe *fetcher) wants(now time.Time, p signature.Path, d *pendingPath, wake *
 	if fe.recorder.blocksApply(p, d) || fe.hasContent(p, d) {
 		return it, false, true
 	}
-	it = FetchItem{Path: p, Dot: d.dot, Hash: d.hash, Size: d.size, Basis: d.basis, Staged: fe.points.stages(p)}
+	it = FetchItem{Path: p, Dot: d.dot, Hash: d.hash, Size: d.size, Basis: d.basis, Mode: d.mode, MTime: d.mtime, Staged: fe.points.stages(p)}
 	if it.Staged {
 		it.Local = fe.copyOf(d.hash)
 	}

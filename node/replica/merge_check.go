@@ -9,18 +9,20 @@ import (
 // checkChangeset returns an alarm if a changeset must be refused. Nothing of it is merged then, and
 // it is not acknowledged. Records that are malformed in themselves fail earlier, when decoded.
 func (c *Core) checkChangeset(cs signature.Changeset) *Notice {
-	if alarm := c.checkDots(cs); alarm != nil {
+	if alarm := c.checkVectors(cs); alarm != nil {
 		return alarm
 	}
-	if alarm := c.checkLimits(cs); alarm != nil {
-		return alarm
+	for pv := range cs.All {
+		if alarm := c.checkPath(pv, cs.Known); alarm != nil {
+			return alarm
+		}
 	}
 	return c.checkUnits(cs)
 }
 
-// checkDots looks for what no correct node sends: changes of ours that we never made, dots outside
-// the sender's own version vector, or one dot for two versions.
-func (c *Core) checkDots(cs signature.Changeset) *Notice {
+// checkVectors looks for what no correct node sends, such as changes of ours that we never made, and for
+// more actors than we could pass on. Our peers would blame us for breaking the protocol.
+func (c *Core) checkVectors(cs signature.Changeset) *Notice {
 	if seq := cs.Known[c.cfg.Self]; seq > c.seq {
 		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf(
 			"peer knows change %d of this node, which has made %d: its index was restored or copied; its changes are refused", seq, c.seq)}
@@ -28,16 +30,40 @@ func (c *Core) checkDots(cs signature.Changeset) *Notice {
 	if !cs.Known.CoversAll(cs.Pruned) {
 		return &Notice{Kind: NoticeAlarm, Text: "peer has dropped tombstones that it does not know; its changes are refused"}
 	}
-	for pv := range cs.All {
-		r := c.get(pv.Path)
-		for _, v := range pv.Versions {
-			if !cs.Known.Covers(v.Dot) {
-				return &Notice{Kind: NoticeAlarm, Path: pv.Path, Text: fmt.Sprintf("peer sent version %v, which its own version vector does not cover", v.Dot)}
-			}
-			if w, ok := r.Find(v.Dot); ok && w != v {
-				return &Notice{Kind: NoticeAlarm, Path: pv.Path, Own: v.Dot.Actor == c.cfg.Self, Text: fmt.Sprintf("two versions are named %v: a cloned or restored node", v.Dot)}
-			}
+	actors := len(c.known)
+	if _, known := c.known[c.cfg.Self]; !known {
+		actors++ // leave room for our own changes
+	}
+	for a := range cs.Known {
+		if _, known := c.known[a]; !known && a != c.cfg.Self {
+			actors++
 		}
+	}
+	if actors > signature.MaxActors {
+		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf(
+			"peer sent too many actors (%d, limit %d); its changes are refused", actors, signature.MaxActors)}
+	}
+	return nil
+}
+
+// checkPath looks for dots outside the sender's own version vector, one dot for two versions, and more
+// siblings than we could pass on.
+func (c *Core) checkPath(pv signature.PathVersions, theirs signature.VersionVector) *Notice {
+	r := c.get(pv.Path)
+	for _, v := range pv.Versions {
+		if !theirs.Covers(v.Dot) {
+			return &Notice{Kind: NoticeAlarm, Path: pv.Path, Text: fmt.Sprintf("peer sent version %v, which its own version vector does not cover", v.Dot)}
+		}
+		if w, ok := r.Find(v.Dot); ok && w != v {
+			return &Notice{Kind: NoticeAlarm, Path: pv.Path, Own: v.Dot.Actor == c.cfg.Self, Text: fmt.Sprintf("two versions are named %v: a cloned or restored node", v.Dot)}
+		}
+	}
+	if len(r.Versions)+len(pv.Versions) <= 1 {
+		return nil
+	}
+	if versions, _ := c.merged(r, pv, theirs); len(versions) > 1 && (len(versions) > signature.MaxVersions || Weight(versions) > maxPathWeight) {
+		return &Notice{Kind: NoticeAlarm, Path: pv.Path, Text: fmt.Sprintf(
+			"peer sent too much for one path (%d versions of %d bytes); its changes are refused", len(versions), Weight(versions))}
 	}
 	return nil
 }
@@ -53,33 +79,6 @@ func Weight(vs []signature.Version) int {
 		n += 384 + len(v.Sig.Xattrs) + len(v.Sig.FormerFolder.Xattrs) + len(v.Sig.Target)
 	}
 	return n
-}
-
-// checkLimits looks for more actors or siblings than we could pass on. Our peers would blame us for
-// breaking the protocol.
-func (c *Core) checkLimits(cs signature.Changeset) *Notice {
-	actors := len(c.known)
-	if _, known := c.known[c.cfg.Self]; !known {
-		actors++ // leave room for our own changes
-	}
-	for a := range cs.Known {
-		if _, known := c.known[a]; !known && a != c.cfg.Self {
-			actors++
-		}
-	}
-	if actors > signature.MaxActors {
-		return &Notice{Kind: NoticeAlarm, Text: fmt.Sprintf(
-			"peer sent too many actors (%d, limit %d); its changes are refused", actors, signature.MaxActors)}
-	}
-	for pv := range cs.All {
-		r := c.get(pv.Path)
-		versions, _ := c.merged(r, pv, cs.Known)
-		if len(versions) > 1 && (len(versions) > signature.MaxVersions || Weight(versions) > maxPathWeight) {
-			return &Notice{Kind: NoticeAlarm, Path: pv.Path, Text: fmt.Sprintf(
-				"peer sent too much for one path (%d versions of %d bytes); its changes are refused", len(versions), Weight(versions))}
-		}
-	}
-	return nil
 }
 
 // checkUnits looks for unit state that no correct node sends.

@@ -55,7 +55,8 @@ type pendingPath struct {
 	dot, group   signature.Dot
 	typ          signature.Type
 	hash         signature.Hash
-	size         int64
+	size, mtime  int64
+	mode         uint32
 	content      bool       // it needs a content that the path does not have
 	basis        bool       // the path has a file that can be the basis of a delta
 	same         bool       // the disk already has the target's signature
@@ -133,7 +134,7 @@ func lacksXattrs(r signature.Record) bool {
 // add makes p pending for the target, or updates it.
 func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 	file := r.OnDisk.Type == signature.File
-	d := &pendingPath{dot: t.Version.Dot, group: groupName(t.Version), typ: t.Sig.Type, hash: t.Sig.Hash, size: t.Sig.Size,
+	d := &pendingPath{dot: t.Version.Dot, group: groupName(t.Version), typ: t.Sig.Type, hash: t.Sig.Hash, size: t.Sig.Size, mtime: t.Sig.MTime, mode: t.Sig.Mode,
 		content: t.Sig.Type == signature.File && t.Sig.Size > 0 && !(file && r.OnDisk.SameContent(t.Sig)),
 		basis:   file && r.OnDisk.Size > 0,
 		same:    r.Applied.Form != signature.Nothing && r.Applied.Form != signature.Local && r.OnDisk == t.Sig}

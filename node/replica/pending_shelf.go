@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"math/bits"
 	"time"
 
@@ -19,49 +18,46 @@ const defaultWindow = fetchOpen*fetchFiles + applyBatch
 
 // A shelf is a set of pending dots.
 type shelf struct {
-	open  bool // paths may be shelved now
-	words *btree.BTreeG[shelfWord]
-	count int
-	bytes int64
-}
-
-// A shelfWord has 64 consecutive dots.
-type shelfWord struct {
-	first signature.Dot
-	has   uint64
+	open   bool                         // paths may be shelved now
+	words  map[signature.Dot]uint64     // a bit for each of 64 consecutive dots, by the first
+	firsts *btree.BTreeG[signature.Dot] // the keys of words
+	count  int
+	bytes  int64
 }
 
 func newShelf() shelf {
-	return shelf{words: btree.NewG(32, func(a, b shelfWord) bool { return a.first.Compare(b.first) < 0 })}
+	return shelf{words: map[signature.Dot]uint64{}, firsts: btree.NewG(32, func(a, b signature.Dot) bool { return a.Compare(b) < 0 })}
 }
 
-func (w shelfWord) least() signature.Dot {
-	w.first.Seq += uint64(bits.TrailingZeros64(w.has))
-	return w.first
+// wordOf returns the key of a dot's word, and its bit there.
+func wordOf(d signature.Dot) (first signature.Dot, bit uint64) {
+	return signature.Dot{Actor: d.Actor, Seq: d.Seq &^ 63}, 1 << (d.Seq & 63)
 }
 
-// word returns the word of a dot, and its bit there.
-func (s *shelf) word(d signature.Dot) (shelfWord, uint64) {
-	key := shelfWord{first: signature.Dot{Actor: d.Actor, Seq: d.Seq &^ 63}}
-	w, _ := s.words.Get(key)
-	return cmp.Or(w, key), 1 << (d.Seq & 63)
+// least returns the least dot of a word.
+func (s *shelf) least(first signature.Dot) signature.Dot {
+	first.Seq += uint64(bits.TrailingZeros64(s.words[first]))
+	return first
 }
 
 func (s *shelf) has(r signature.Record) bool {
 	if s.count == 0 || len(r.Versions) != 1 {
 		return false
 	}
-	w, bit := s.word(r.Versions[0].Dot)
-	return w.has&bit != 0
+	first, bit := wordOf(r.Versions[0].Dot)
+	return s.words[first]&bit != 0
 }
 
 // toggle adds (+1) a version that is not on the shelf, or removes (-1) one that is.
 func (s *shelf) toggle(v signature.Version, by int) {
-	w, bit := s.word(v.Dot)
-	if w.has ^= bit; w.has == 0 {
-		s.words.Delete(w)
-	} else {
-		s.words.ReplaceOrInsert(w)
+	first, bit := wordOf(v.Dot)
+	s.words[first] ^= bit
+	switch word := s.words[first]; {
+	case word == 0:
+		delete(s.words, first)
+		s.firsts.Delete(first)
+	case word == bit:
+		s.firsts.ReplaceOrInsert(first)
 	}
 	s.count, s.bytes = s.count+by, s.bytes+int64(by)*v.Sig.Size
 }
@@ -75,9 +71,9 @@ func (s *shelf) remove(r signature.Record) {
 // cutOff lowers k below each actor's first shelved dot.
 func (s *shelf) cutOff(k signature.VersionVector) {
 	for a := range k {
-		s.words.AscendGreaterOrEqual(shelfWord{first: signature.Dot{Actor: a}}, func(w shelfWord) bool {
-			if w.first.Actor == a {
-				k[a] = min(k[a], w.least().Seq-1)
+		s.firsts.AscendGreaterOrEqual(signature.Dot{Actor: a}, func(first signature.Dot) bool {
+			if first.Actor == a {
+				k[a] = min(k[a], s.least(first).Seq-1)
 			}
 			return false
 		})
@@ -120,8 +116,8 @@ func (pe *pendingSet) refill(now time.Time, wake *wakeup) {
 		return
 	}
 	for ; some > 0 && pe.shelf.count > 0; some-- {
-		w, _ := pe.shelf.words.Min()
-		pe.ix.ByDot(w.least(), func(p signature.Path) bool {
+		first, _ := pe.shelf.firsts.Min()
+		pe.ix.ByDot(pe.shelf.least(first), func(p signature.Path) bool {
 			pe.review(p)
 			return true
 		})

@@ -10,6 +10,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/vmihailenco/msgpack/v5"
 )
@@ -319,6 +320,18 @@ func NewWriter() *Writer {
 	w.e = msgpack.NewEncoder(&w.buf)
 	w.e.UseCompactInts(true)
 	return w
+}
+
+var writers = sync.Pool{New: func() any { return NewWriter() }}
+
+// Encode returns a frame that write fills, with room for spare more bytes. It is for small frames that are made in
+// great numbers: it allocates nothing else.
+func Encode(spare int, write func(*Writer)) []byte {
+	w := writers.Get().(*Writer)
+	defer writers.Put(w)
+	w.buf.Reset()
+	write(w)
+	return append(make([]byte, 0, w.Len()+spare), w.Frame()...)
 }
 
 // The methods of Writer write what the Reader's read. A buffer in memory takes

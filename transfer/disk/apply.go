@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
+	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/fail"
@@ -107,14 +110,7 @@ func (t *Tree) Apply(ctx context.Context, batch []Apply, mode SyncMode) ([]Appli
 	defer r.dir.Close()
 	defer r.staged.Close()
 	fail.Point(fail.RunOpened)
-	for _, it := range r.items {
-		if it.out.Err == nil {
-			it.out.Err = t.checkSpecial(it.Target)
-		}
-		if it.out.Err == nil {
-			it.out.Err = r.prepare(ctx, it)
-		}
-	}
+	inParts(r.items, func(part []*item) { r.prepareAll(ctx, part) })
 	fail.Point(fail.RunReady)
 	if r.whole {
 		if err := syncWhole(r.dir); err != nil {
@@ -143,10 +139,32 @@ func (t *Tree) Apply(ctx context.Context, batch []Apply, mode SyncMode) ([]Appli
 	fail.Point(fail.RunEnded)
 	err = errors.Join(err, r.sync())
 	fail.Point(fail.RunDone)
-	for _, it := range r.items {
-		r.inspectResult(ctx, it)
-	}
+	inParts(r.items, func(part []*item) {
+		for _, it := range part {
+			r.inspectResult(ctx, it)
+		}
+	})
 	return r.results(), err
+}
+
+// A large batch is shared among up to maxParts goroutines, each with at least minPart items.
+const (
+	minPart  = 128
+	maxParts = 4
+)
+
+// inParts calls f side by side for parts of the items, and waits. f must change nothing but its own items.
+func inParts(items []*item, f func([]*item)) {
+	n := min(len(items)/minPart, maxParts, runtime.GOMAXPROCS(0))
+	if n <= 1 {
+		f(items)
+		return
+	}
+	var parts sync.WaitGroup
+	for part := range slices.Chunk(items, (len(items)+n-1)/n) {
+		parts.Go(func() { f(part) })
+	}
+	parts.Wait()
 }
 
 func (t *Tree) begin(batch []Apply, mode SyncMode) (*run, error) {
@@ -229,8 +247,21 @@ func plan(a Apply) (step, error) {
 	return stepReplace, nil
 }
 
+func (r *run) prepareAll(ctx context.Context, items []*item) {
+	staged := r.t.Staging()
+	defer staged.Close()
+	for _, it := range items {
+		if it.out.Err == nil {
+			it.out.Err = r.t.checkSpecial(it.Target)
+		}
+		if it.out.Err == nil {
+			it.out.Err = r.prepare(ctx, it, staged)
+		}
+	}
+}
+
 // prepare builds an item's new object, unless that depends on earlier items; see prepareLate.
-func (r *run) prepare(ctx context.Context, it *item) error {
+func (r *run) prepare(ctx context.Context, it *item, staged *Staging) error {
 	if it.step != stepCreate && it.step != stepReplace || it.Content.MoveFrom != "" || it.Content.LinkTo != "" {
 		return nil
 	}
@@ -238,10 +269,10 @@ func (r *run) prepare(ctx context.Context, it *item) error {
 		return err
 	}
 	if it.step == stepCreate && it.Content.Staged != "" {
-		return r.prepareStaged(it)
+		return r.prepareStaged(it, staged)
 	}
 	it.slot = slotPrepared // also if it fails halfway
-	pin, d, err := r.t.build(ctx, r.dir, it.name, it.Target, it.Content, r.staged)
+	pin, d, err := r.t.build(ctx, r.dir, it.name, it.Target, it.Content, staged)
 	if err != nil {
 		return err
 	}
@@ -251,8 +282,8 @@ func (r *run) prepare(ctx context.Context, it *item) error {
 
 // prepareStaged prepares a file in staging. It will displace nothing, so it can be renamed
 // from there directly to its path.
-func (r *run) prepareStaged(it *item) error {
-	dir, base, err := r.staged.parent(it.Content)
+func (r *run) prepareStaged(it *item, staged *Staging) error {
+	dir, base, err := staged.parent(it.Content)
 	if err != nil {
 		return notStaged(err)
 	}

@@ -48,8 +48,9 @@ func (s *Staging) Hash(ctx context.Context, batch string, p signature.Path) (sig
 	return h, size, nil
 }
 
-// Write stages a content. Nothing of it stays if that fails.
-func (s *Staging) Write(batch string, p signature.Path, content []byte) error {
+// Write stages a content. Nothing of it stays if that fails. Unless mode is 0, the file gets its permissions and
+// mtime at once, as from rsync. That costs less while it is open, and shortens the apply, which checks both.
+func (s *Staging) Write(batch string, p signature.Path, content []byte, mode uint32, mtime int64) error {
 	dir, base, err := s.parent(Content{Batch: batch, Staged: string(p)})
 	if inspect.IsAbsent(err) {
 		if dir, err = s.t.stagedFolder(batch, p); err == nil {
@@ -65,6 +66,10 @@ func (s *Staging) Write(batch string, p signature.Path, content []byte) error {
 		return fmt.Errorf("stage %s: %w", p.Quote(), err)
 	}
 	_, err = (&sparseWriter{f: f}).Write(content)
+	if err == nil && mode != 0 { // if these fail, the apply tries again and reports it
+		_ = unix.Fchmod(int(f.Fd()), mode&0o777|0o400)
+		_ = setTime(f, mtime)
+	}
 	if err := errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("stage %s: %w", p.Quote(), errors.Join(err, unlink(dir, base)))
 	}
