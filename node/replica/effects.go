@@ -50,8 +50,17 @@ type InspectTask struct {
 	Quiet bool
 	// Truncated is how long the file has been found truncated and still open; see Rewritten.
 	Truncated time.Duration
+	// Former is set for a file that the index has under its name from before a folder was renamed.
+	Former *Former
 	// gen orders the inspection against applies; see echoFilter.overtaken.
 	gen uint64
+}
+
+// A Former is what the last inspection of a file found under another name. Its stat is settled, so a
+// file that still has it need not be read.
+type Former struct {
+	OnDisk signature.Signature
+	Stat   signature.Stat
 }
 
 // A Source says where the content of an apply comes from.

@@ -182,6 +182,7 @@ func (in *inspector) ask(now time.Time, batch []signature.Path, final bool, fx *
 	})
 	fx.Inspect = slices.Grow(fx.Inspect, len(batch))
 	for _, p := range batch {
+		former := in.takeFormer(p)
 		if in.applier.active[p] {
 			in.markDirtyNow(p)
 			continue
@@ -197,7 +198,7 @@ func (in *inspector) ask(now time.Time, batch []signature.Path, final bool, fx *
 			continue
 		}
 		in.running[p]++ // a folder may be asked for again with another child
-		task := InspectTask{Path: p, OnDisk: r.OnDisk, Stat: r.Stat, Final: final, Quiet: in.isQuiesced(p), gen: in.echo.nextGen()}
+		task := InspectTask{Path: p, OnDisk: r.OnDisk, Stat: r.Stat, Final: final, Quiet: in.isQuiesced(p), Former: former, gen: in.echo.nextGen()}
 		if m, ok := in.changing[p]; ok {
 			task.Changing = now.Sub(m.since)
 			if !m.truncated.IsZero() {

@@ -73,6 +73,24 @@ func TestLargeRenameFetchesNothing(t *testing.T) {
 	}
 }
 
+func TestFormerNameIsPassedOnIfItsStatIsSettled(t *testing.T) {
+	for inspected, settled := range map[int64]bool{1: false, int64(time.Hour): true} {
+		b := newBench(t)
+		stat := signature.Stat{Ino: 7, Links: 1, CTime: 1, Inspected: inspected}
+		was := signature.Record{Path: "old/f", Applied: signature.Applied{Form: signature.Local}, OnDisk: file("text", 0o644), Stat: stat}
+		b.ix.Put(was)
+		var former *Former
+		for _, task := range b.Step(b.now, Scanned{Folder: "new", Entries: []Entry{{"new/f", stat}}}).Inspect {
+			if task.Path == "new/f" {
+				former = task.Former
+			}
+		}
+		if (former != nil) != settled || settled && *former != (Former{was.OnDisk, stat}) {
+			t.Errorf("settled is %v, and the task has %+v", settled, former)
+		}
+	}
+}
+
 func TestWhenADeletionWaits(t *testing.T) {
 	f := []signature.Path{"f"}
 	for name, c := range map[string]struct {

@@ -54,10 +54,22 @@ func (in *inspector) withFormerNames(batch []signature.Path) []signature.Path {
 		if q, ok := in.formerName[p]; ok && in.running[q] == 0 {
 			batch = append(batch, q)
 		}
-		delete(in.formerName, p)
 	}
 	slices.Sort(batch)
 	return slices.Compact(batch)
+}
+
+// takeFormer forgets the former name of p, and returns what is known under it, or nil.
+func (in *inspector) takeFormer(p signature.Path) *Former {
+	q, ok := in.formerName[p]
+	if !ok {
+		return nil
+	}
+	delete(in.formerName, p)
+	if was := in.get(q); was.OnDisk.Type == signature.File && was.Stat.Settled() {
+		return &Former{was.OnDisk, was.Stat}
+	}
+	return nil
 }
 
 // planVanished inspects vanished paths a last time, once no rename is likely to explain them.

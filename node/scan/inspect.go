@@ -146,7 +146,7 @@ func (sc *Scanner) isWritten(r *inspect.Root, p signature.Path, stat signature.S
 
 // readOrDefer reads a path, or sets s.Later to say when to try again. The cases, in order:
 //
-//   - A big file that was only renamed is not read.
+//   - A file whose folder was renamed is not read, nor is a big file that was only renamed itself.
 //   - A hot file is deferred until it has been quiet for hotQuiet.
 //   - A big file is deferred for big_delay, and read only if large is set (see inspectPath).
 //   - A file that changes while it is read is deferred briefly.
@@ -155,6 +155,10 @@ func (sc *Scanner) isWritten(r *inspect.Root, p signature.Path, stat signature.S
 func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
 	s.Task = task
 	sc.Snapshots.indexed(task.Path, task.OnDisk.Hash)
+	if found, ok := inspectMoved(ctx, r, task); ok {
+		s.Found = found
+		return s, 0
+	}
 	var stat signature.Stat
 	var hotFor time.Duration
 	hot := false
@@ -245,6 +249,19 @@ func delayLeft(stat signature.Stat, delay time.Duration) time.Duration {
 		return 0
 	}
 	return max(rest, 10*time.Millisecond)
+}
+
+// inspectMoved inspects a file by its stat alone, if that proves it unchanged since it had its former name.
+// The rename of a folder does not change the ctimes in it.
+func inspectMoved(ctx context.Context, r *inspect.Root, task replica.InspectTask) (signature.Inspection, bool) {
+	was := task.Former
+	if was == nil {
+		return signature.Inspection{}, false
+	}
+	found := r.InspectKnowing(ctx, task.Path, func(signature.Stat) inspect.Known {
+		return inspect.Known{Hash: was.OnDisk.Hash, Xattrs: was.OnDisk.Xattrs, Attributes: true}
+	})
+	return found, found.Err == nil && found.Stat.Same(was.Stat)
 }
 
 // inspectRenamed inspects, without reading it, a large file whose inode the index has under another

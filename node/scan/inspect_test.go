@@ -65,3 +65,38 @@ func TestBigFiles(t *testing.T) {
 		}
 	}
 }
+
+// The hash under the former name is a false one here, which shows whether the file was read.
+func TestFileInRenamedFolderIsReadOnlyIfChanged(t *testing.T) {
+	dir := t.TempDir()
+	if err := errors.Join(os.Mkdir(dir+"/old", 0o700), os.WriteFile(dir+"/old/f", []byte("text"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	r, err := inspect.OpenRoot(dir, inspect.RootConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	r.AwaitSettled("old/f")
+	was := r.Inspect(t.Context(), "old/f", signature.Signature{}, signature.Stat{})
+	was.Sig.Hash = signature.HashOf([]byte("as recorded"))
+	if err := errors.Join(was.Err, os.Rename(dir+"/old", dir+"/new")); err != nil {
+		t.Fatal(err)
+	}
+	tr := new(shelltest.Loop).Tree(&config.Tree{BigSize: bigFile})
+	found := func() signature.Signature {
+		task := replica.InspectTask{Path: "new/f", Former: &replica.Former{OnDisk: was.Sig, Stat: was.Stat}}
+		s, _ := New(tr, nil, point.New(tr, nil, nil, nil)).inspectPath(t.Context(), r, task, false)
+		return s.Found.Sig
+	}
+	if got := found(); got != was.Sig {
+		t.Errorf("unchanged, and found as %+v", got)
+	}
+	mtime := time.Unix(0, was.Sig.MTime)
+	if err := errors.Join(os.WriteFile(dir+"/new/f", []byte("more"), 0o600), os.Chtimes(dir+"/new/f", mtime, mtime)); err != nil {
+		t.Fatal(err)
+	}
+	if got := found(); got.Hash != signature.HashOf([]byte("more")) {
+		t.Errorf("changed behind its size and time, and found as %+v", got)
+	}
+}
