@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 func TestCreateReplaceDelete(t *testing.T) {
@@ -25,6 +27,43 @@ func TestCreateReplaceDelete(t *testing.T) {
 		b.clean()
 		if k := b.kept(); len(k) != 0 {
 			t.Errorf("kept %+v", k)
+		}
+	})
+}
+
+// A batch that is prepared in parts has each file staged with the right mode and time, with wrong ones, or not at all.
+func TestLargeBatch(t *testing.T) {
+	eachFS(t, func(t *testing.T, b *bench) {
+		staged := b.tree.Staging()
+		defer staged.Close()
+		var batch []Apply
+		for i := range 2*minPart + 1 {
+			name := strconv.Itoa(i)
+			a := Apply{Path: signature.Path(name), Target: file(name), Content: Content{Batch: "b1", Staged: name}}
+			switch i % 3 {
+			case 0:
+				must(t, staged.Write("b1", a.Path, []byte(name), a.Target.Mode, a.Target.MTime))
+			case 1:
+				must(t, staged.Write("b1", a.Path, []byte(name), 0o777, 1))
+			}
+			batch = append(batch, a)
+		}
+		for i, r := range b.apply(batch...) {
+			b.want(r, []Outcome{Done, Done, Blocked}[i%3], batch[i])
+		}
+		b.clean()
+	})
+}
+
+// Until its apply a file is ours, so it must stay readable and carry no rights.
+func TestStagedModeAndTime(t *testing.T) {
+	eachFS(t, func(t *testing.T, b *bench) {
+		staged := b.tree.Staging()
+		defer staged.Close()
+		must(t, staged.Write("b1", "f", []byte("text"), 0o6051, testTime))
+		m, err := inspect.StatAt(b.tree.dirs[staging], "b1/f")
+		if err != nil || m.Mode&0o7777 != 0o451 || m.MTime != testTime {
+			t.Errorf("mode %o, time %d, %v", m.Mode, m.MTime, err)
 		}
 	})
 }
