@@ -50,11 +50,17 @@ var levels = []struct {
 	{"[ERROR] ", slog.LevelWarn},
 }
 
+// afterRestart is what memberlist warns of when the others still remember a node's last run.
+var afterRestart = regexp.MustCompile(`^Refuting (an alive|a dead) message`)
+
 func parseLine(b []byte) (slog.Level, string) {
 	b = bytes.TrimSpace(b)
 	for _, l := range levels {
 		if rest, ok := bytes.CutPrefix(b, []byte(l.prefix)); ok {
 			rest, _ = bytes.CutPrefix(rest, []byte("memberlist: "))
+			if afterRestart.Match(rest) {
+				return slog.LevelInfo, string(rest)
+			}
 			return l.level, string(rest)
 		}
 	}

@@ -385,6 +385,8 @@ func TestLogBridge(t *testing.T) {
 		"[DEBUG] memberlist: Stream connection\n": {slog.LevelDebug, "Stream connection"},
 		"[INFO] memberlist: x":                    {slog.LevelInfo, "x"},
 		"[WARN] memberlist: y":                    {slog.LevelWarn, "y"},
+		"[WARN] Refuting a dead message":          {slog.LevelInfo, "Refuting a dead message"},
+		"[WARN] Refuting a suspect message":       {slog.LevelWarn, "Refuting a suspect message"},
 		"[ERR] Failed to shutdown":                {slog.LevelWarn, "Failed to shutdown"},
 		"Err: no prefix":                          {slog.LevelWarn, "Err: no prefix"},
 	} {
