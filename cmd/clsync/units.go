@@ -116,6 +116,10 @@ func findUnit(c *cobra.Command, client *control.Client, tree, name string) (cont
 	case 1:
 		return found[0], nil
 	case 0:
+		// The list leaves out the trees that do not run. A request for one unit names them.
+		if _, err := client.LastRun(c.Context(), tree, name); errors.Is(err, control.ErrRefused) {
+			return control.Unit{}, err
+		}
 		return control.Unit{}, fmt.Errorf("no unit %s; see: clsync units list", terminal(name))
 	}
 	return control.Unit{}, fmt.Errorf("%d trees have a unit %s; say which with --tree", len(found), terminal(name))
