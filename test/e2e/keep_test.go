@@ -31,17 +31,13 @@ func TestKeptIsDropped(t *testing.T) {
 		}
 		return all
 	}
-	c.Until("decided and kept", wait, func() string {
-		for _, n := range c.Nodes {
-			if u := n.TreeStatus().Undecided; u > 0 {
-				return fmt.Sprintf("%s has %d undecided", n.Name, u)
-			}
-		}
+	c.Until("kept", wait, func() string {
 		if n := len(kept()); n < 2 {
 			return fmt.Sprintf("%d kept", n)
 		}
 		return ""
 	})
+	c.WaitDecided(wait)
 	before := kept()
 	id := strings.TrimPrefix(filepath.Dir(before[0]), filepath.Dir(filepath.Dir(filepath.Dir(before[0])))+"/")
 	var of *cluster.Node

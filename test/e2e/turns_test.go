@@ -22,7 +22,7 @@ func TestOneWriterAtATime_I1_I3(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(20, 27))
 		for turn := range 20 {
 			writer, idle := c.Nodes[turn/5%2], c.Nodes[1-turn/5%2]
-			before := idle.TreeStatus().Counters["versions_made"]
+			before, written := idle.TreeStatus().Counters["versions_made"], writer.TreeStatus().Counters["versions_made"]
 			for range 300 {
 				for range rnd.IntN(20) {
 					_ = tangle(rnd, writer) // most names are taken, or lead nowhere
@@ -31,6 +31,9 @@ func TestOneWriterAtATime_I1_I3(t *testing.T) {
 			}
 			c.WaitIdentical(longWait)
 			c.WaitQuiet(longWait)
+			if writer.TreeStatus().Counters["versions_made"] == written {
+				t.Fatalf("turn %d: %s changed nothing", turn, writer.Name)
+			}
 			if made := idle.TreeStatus().Counters["versions_made"] - before; made != 0 {
 				t.Fatalf("turn %d: %s made %d versions while only %s wrote", turn, idle.Name, made, writer.Name)
 			}
