@@ -139,6 +139,7 @@ func (t *Tree) Apply(ctx context.Context, batch []Apply, mode SyncMode) ([]Appli
 	fail.Point(fail.RunEnded)
 	err = errors.Join(err, r.sync())
 	fail.Point(fail.RunDone)
+	r.awaitSettled()
 	inParts(r.items, func(part []*item) {
 		for _, it := range part {
 			r.inspectResult(ctx, it)
@@ -360,11 +361,25 @@ func (r *run) undo(ctx context.Context, it *item) error {
 	return removeAll(it.dir, it.name)
 }
 
-// settleFrom is the size from which reading a file again takes longer than waiting for a settled stat.
+// settleFrom is the size from which reading a batch again takes longer than waiting for settled stats.
+const settleFrom = 32 << 20
+
+// awaitSettled spares the files of a large batch from being read by the next scan, or before they are moved.
 //
 // WINDOW: a write within the tick of our rename that also restores size and mtime is found only by the
 // scrub, as in any batch that takes longer than a tick.
-const settleFrom = 32 << 20
+func (r *run) awaitSettled() {
+	var size int64
+	var last signature.Path
+	for _, it := range r.items {
+		if it.out.Err == nil && it.Target.Size > 0 {
+			size, last = size+it.Target.Size, it.Path
+		}
+	}
+	if size >= settleFrom {
+		r.t.root.AwaitSettled(last)
+	}
+}
 
 // inspectResult inspects a path after the apply. If the inode's stat has not changed since its content
 // was verified or its attributes were read, they are not read again. If somebody sets an attribute within
@@ -372,9 +387,6 @@ const settleFrom = 32 << 20
 func (r *run) inspectResult(ctx context.Context, it *item) {
 	if it.out.Err == nil {
 		ctx = context.WithoutCancel(ctx)
-		if it.Target.Size >= settleFrom {
-			r.t.root.AwaitSettled(it.Path)
-		}
 	}
 	it.out.Found = r.t.root.InspectKnowing(ctx, it.Path, func(fresh signature.Stat) inspect.Known {
 		if k, ok := r.known[inode{fresh.Dev, fresh.Ino}]; ok && k.stat.Same(fresh) {

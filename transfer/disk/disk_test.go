@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,6 +54,22 @@ func TestLargeBatch(t *testing.T) {
 		}
 		b.clean()
 	})
+}
+
+func TestStatsOfALargeBatchAreSettled(t *testing.T) {
+	b := newBench(t, t.TempDir(), SyncAuto)
+	content := strings.Repeat("x", settleFrom/4)
+	target := file(content)
+	target.UID, target.GID = uint32(os.Getuid()), uint32(os.Getgid())
+	var batch []Apply
+	for _, name := range []string{"a", "b", "c", "d"} {
+		batch = append(batch, Apply{Path: signature.Path(name), Target: target, Content: b.stage(name, content)})
+	}
+	for _, r := range b.apply(batch...) {
+		if r.Err != nil || !r.Found.Stat.Settled() {
+			t.Errorf("%s: %+v, %v", r.Path, r.Found.Stat, r.Err)
+		}
+	}
 }
 
 // Until its apply a file is ours, so it must stay readable and carry no rights.
