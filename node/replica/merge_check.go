@@ -48,10 +48,10 @@ func (c *Core) checkVectors(cs signature.Changeset) *Notice {
 
 // checkPath looks for dots outside the sender's own version vector, one dot for two versions, and more
 // siblings than we could pass on.
-func (c *Core) checkPath(pv signature.PathVersions, theirs signature.VersionVector) *Notice {
+func (c *Core) checkPath(pv signature.PathVersions, known signature.VersionVector) *Notice {
 	r := c.get(pv.Path)
 	for _, v := range pv.Versions {
-		if !theirs.Covers(v.Dot) {
+		if !known.Covers(v.Dot) {
 			return &Notice{Kind: NoticeAlarm, Path: pv.Path, Text: fmt.Sprintf("peer sent version %v, which its own version vector does not cover", v.Dot)}
 		}
 		if w, ok := r.Find(v.Dot); ok && w != v {
@@ -61,7 +61,7 @@ func (c *Core) checkPath(pv signature.PathVersions, theirs signature.VersionVect
 	if len(r.Versions)+len(pv.Versions) <= 1 {
 		return nil
 	}
-	if versions, _ := c.merged(r, pv, theirs); len(versions) > 1 && (len(versions) > signature.MaxVersions || Weight(versions) > maxPathWeight) {
+	if versions, _ := c.merged(r, pv, known); len(versions) > 1 && (len(versions) > signature.MaxVersions || Weight(versions) > maxPathWeight) {
 		return &Notice{Kind: NoticeAlarm, Path: pv.Path, Text: fmt.Sprintf(
 			"peer sent too much for one path (%d versions of %d bytes); its changes are refused", len(versions), Weight(versions))}
 	}
