@@ -12,7 +12,6 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/fail"
-	"github.com/clsync/clsync/signature/inspect"
 )
 
 // failpoint is called between the steps of a switch, so that tests can play a local user
@@ -23,24 +22,6 @@ var (
 	errNoParent = errors.New("the folder above is missing")
 	errNotEmpty = errors.New("the folder is not empty")
 )
-
-func outcomeOf(err error) Outcome {
-	switch {
-	case err == nil:
-		return Done
-	case errors.Is(err, errBusy):
-		return Busy
-	case errors.Is(err, errInUse):
-		return InUse
-	case errors.Is(err, errNotEmpty):
-		return NotEmpty
-	case errors.Is(err, errNoParent):
-		return NoParent
-	case errors.Is(err, ErrUnexpected):
-		return Changed
-	}
-	return Blocked
-}
 
 // slotState says what is under an item's name in the run's folder.
 type slotState uint8
@@ -189,27 +170,6 @@ func (t *Tree) begin(batch []Apply, mode SyncMode) (*run, error) {
 	return r, nil
 }
 
-// refuse returns the results of a batch that could not be started.
-func (t *Tree) refuse(batch []Apply, err error) []Applied {
-	out := make([]Applied, len(batch))
-	for i, a := range batch {
-		out[i] = Applied{Path: a.Path, Outcome: Blocked, Err: err, Found: signature.Inspection{Path: a.Path, Err: err}}
-	}
-	return out
-}
-
-func (r *run) results() []Applied {
-	out := make([]Applied, len(r.items))
-	for i, it := range r.items {
-		it.out.Outcome = outcomeOf(it.out.Err)
-		if it.out.Err != nil {
-			it.out.Err = fmt.Errorf("apply %s: %w", it.Path.Quote(), it.out.Err)
-		}
-		out[i] = it.out
-	}
-	return out
-}
-
 // step is the operation that an Apply needs.
 type step uint8
 
@@ -246,74 +206,6 @@ func plan(a Apply) (step, error) {
 		return stepAmend, nil
 	}
 	return stepReplace, nil
-}
-
-func (r *run) prepareAll(ctx context.Context, items []*item) {
-	staged := r.t.Staging()
-	defer staged.Close()
-	for _, it := range items {
-		if it.out.Err == nil {
-			it.out.Err = r.t.checkSpecial(it.Target)
-		}
-		if it.out.Err == nil {
-			it.out.Err = r.prepare(ctx, it, staged)
-		}
-	}
-}
-
-// prepare builds an item's new object, unless that depends on earlier items; see prepareLate.
-func (r *run) prepare(ctx context.Context, it *item, staged *Staging) error {
-	if it.step != stepCreate && it.step != stepReplace || it.Content.MoveFrom != "" || it.Content.LinkTo != "" {
-		return nil
-	}
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	if it.step == stepCreate && it.Content.Staged != "" {
-		return r.prepareStaged(it, staged)
-	}
-	it.slot = slotPrepared // also if it fails halfway
-	pin, d, err := r.t.build(ctx, r.dir, it.name, it.Target, it.Content, staged)
-	if err != nil {
-		return err
-	}
-	defer pin.Close()
-	return r.markReady(it, pin, d)
-}
-
-// prepareStaged prepares a file in staging. It will displace nothing, so it can be renamed
-// from there directly to its path.
-func (r *run) prepareStaged(it *item, staged *Staging) error {
-	dir, base, err := staged.parent(it.Content)
-	if err != nil {
-		return notStaged(err)
-	}
-	pin, err := pinAt(dir, base)
-	if err != nil {
-		return notStaged(err)
-	}
-	defer pin.Close()
-	m, err := inspect.Fstat(pin)
-	if err != nil {
-		return err
-	}
-	if err := checkStaged(m, it.Target); err != nil {
-		return err
-	}
-	d, err := setMetadata(r.t.root, pin, it.Target.Metadata)
-	if err != nil {
-		return err
-	}
-	it.inStaging = true
-	return r.markReady(it, pin, d)
-}
-
-func (r *run) markReady(it *item, pin *os.File, d metadataResult) error {
-	it.out.XattrsDropped, it.ready, it.exact = d.dropped, d.stat, d.exact
-	if r.whole {
-		return nil
-	}
-	return syncPin(pin)
 }
 
 func (r *run) apply(ctx context.Context, it *item) error {
@@ -359,39 +251,4 @@ func (r *run) undo(ctx context.Context, it *item) error {
 		}
 	}
 	return removeAll(it.dir, it.name)
-}
-
-// settleFrom is the size from which reading a batch again takes longer than waiting for settled stats.
-const settleFrom = 32 << 20
-
-// awaitSettled spares the files of a large batch from being read by the next scan, or before they are moved.
-//
-// WINDOW: a write within the tick of our rename that also restores size and mtime is found only by the
-// scrub, as in any batch that takes longer than a tick.
-func (r *run) awaitSettled() {
-	var size int64
-	var last signature.Path
-	for _, it := range r.items {
-		if it.out.Err == nil && it.Target.Size > 0 {
-			size, last = size+it.Target.Size, it.Path
-		}
-	}
-	if size >= settleFrom {
-		r.t.root.AwaitSettled(last)
-	}
-}
-
-// inspectResult inspects a path after the apply. If the inode's stat has not changed since its content
-// was verified or its attributes were read, they are not read again. If somebody sets an attribute within
-// the tick of our rename, that causes an event, and the stat is too young to be trusted.
-func (r *run) inspectResult(ctx context.Context, it *item) {
-	if it.out.Err == nil {
-		ctx = context.WithoutCancel(ctx)
-	}
-	it.out.Found = r.t.root.InspectKnowing(ctx, it.Path, func(fresh signature.Stat) inspect.Known {
-		if k, ok := r.known[inode{fresh.Dev, fresh.Ino}]; ok && k.stat.Same(fresh) {
-			return inspect.Known{Hash: k.sig.Hash, Xattrs: k.sig.Xattrs, Attributes: k.exact}
-		}
-		return inspect.Known{}
-	})
 }

@@ -9,7 +9,76 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
+
+func (r *run) prepareAll(ctx context.Context, items []*item) {
+	staged := r.t.Staging()
+	defer staged.Close()
+	for _, it := range items {
+		if it.out.Err == nil {
+			it.out.Err = r.t.checkSpecial(it.Target)
+		}
+		if it.out.Err == nil {
+			it.out.Err = r.prepare(ctx, it, staged)
+		}
+	}
+}
+
+// prepare builds an item's new object, unless that depends on earlier items; see prepareLate.
+func (r *run) prepare(ctx context.Context, it *item, staged *Staging) error {
+	if it.step != stepCreate && it.step != stepReplace || it.Content.MoveFrom != "" || it.Content.LinkTo != "" {
+		return nil
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if it.step == stepCreate && it.Content.Staged != "" {
+		return r.prepareStaged(it, staged)
+	}
+	it.slot = slotPrepared // also if it fails halfway
+	pin, d, err := r.t.build(ctx, r.dir, it.name, it.Target, it.Content, staged)
+	if err != nil {
+		return err
+	}
+	defer pin.Close()
+	return r.markReady(it, pin, d)
+}
+
+// prepareStaged prepares a file in staging. It will displace nothing, so it can be renamed
+// from there directly to its path.
+func (r *run) prepareStaged(it *item, staged *Staging) error {
+	dir, base, err := staged.parent(it.Content)
+	if err != nil {
+		return notStaged(err)
+	}
+	pin, err := pinAt(dir, base)
+	if err != nil {
+		return notStaged(err)
+	}
+	defer pin.Close()
+	m, err := inspect.Fstat(pin)
+	if err != nil {
+		return err
+	}
+	if err := checkStaged(m, it.Target); err != nil {
+		return err
+	}
+	d, err := setMetadata(r.t.root, pin, it.Target.Metadata)
+	if err != nil {
+		return err
+	}
+	it.inStaging = true
+	return r.markReady(it, pin, d)
+}
+
+func (r *run) markReady(it *item, pin *os.File, d metadataResult) error {
+	it.out.XattrsDropped, it.ready, it.exact = d.dropped, d.stat, d.exact
+	if r.whole {
+		return nil
+	}
+	return syncPin(pin)
+}
 
 // build makes the target, with its metadata, as dir/name in a private folder, and pins it.
 // It does not handle MoveFrom or LinkTo. Dropped attributes are reported in d.
