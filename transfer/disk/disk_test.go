@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/inspect"
 )
@@ -72,16 +74,33 @@ func TestStatsOfALargeBatchAreSettled(t *testing.T) {
 	}
 }
 
-// Until its apply a file is ours, so it must stay readable and carry no rights.
+// Until its apply a file is ours, so it must stay readable and writable, and carry no rights.
 func TestStagedModeAndTime(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		staged := b.tree.Staging()
 		defer staged.Close()
 		must(t, staged.Write("b1", "f", []byte("text"), 0o6051, testTime))
 		m, err := inspect.StatAt(b.tree.dirs[staging], "b1/f")
-		if err != nil || m.Mode&0o7777 != 0o451 || m.MTime != testTime {
+		if err != nil || m.Mode&0o7777 != 0o651 || m.MTime != testTime {
 			t.Errorf("mode %o, time %d, %v", m.Mode, m.MTime, err)
 		}
+	})
+}
+
+// Without privileges, only a writable file takes attributes.
+func TestReadOnlyFileGetsItsAttributes(t *testing.T) {
+	onEach(t, false, func(t *testing.T, b *bench) {
+		a := Apply{Path: "f", Target: file("text"), Content: Content{Batch: "b1", Staged: "f"}}
+		a.Target.UID, a.Target.GID, a.Target.Mode = 0, 0, 0o444
+		a.Target.Xattrs = signature.EncodeXattrs([]signature.Xattr{{Name: "user.a", Value: "b"}})
+		staged := b.tree.Staging()
+		defer staged.Close()
+		must(t, staged.Write("b1", a.Path, []byte("text"), a.Target.Mode, a.Target.MTime))
+		withoutCaps(t, func() {
+			if r := b.apply(a)[0]; r.Err != nil {
+				t.Error(r.Err)
+			}
+		}, unix.CAP_DAC_OVERRIDE)
 	})
 }
 

@@ -67,7 +67,7 @@ func (s *Staging) Write(batch string, p signature.Path, content []byte, mode uin
 	}
 	_, err = (&sparseWriter{f: f}).Write(content)
 	if err == nil && mode != 0 { // if these fail, the apply tries again and reports it
-		_ = unix.Fchmod(int(f.Fd()), mode&0o777|0o400)
+		_ = unix.Fchmod(int(f.Fd()), mode&0o777|0o600) // only root could set attributes of a read-only file
 		_ = setTime(f, mtime)
 	}
 	if err := errors.Join(err, f.Close()); err != nil {
