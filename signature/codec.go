@@ -167,7 +167,10 @@ func (s Signature) check(r *wire.Reader) {
 			r.Fail("NUL in a link target")
 		}
 	}
-	for _, x := range []Xattrs{s.Xattrs, s.FormerFolder.Xattrs} {
+	for _, x := range [...]Xattrs{s.Xattrs, s.FormerFolder.Xattrs} {
+		if x == "" {
+			continue
+		}
 		if _, err := DecodeXattrs(x); err != nil {
 			r.Fail("%v", err)
 		}
@@ -348,7 +351,8 @@ func writeRecord(w *wire.Writer, rec Record) {
 
 // DecodeRecord reads what EncodeRecord wrote.
 func DecodeRecord(p Path, b []byte) (Record, error) {
-	r := wire.NewReader(b)
+	own := wire.NewOwnReader(b)
+	r := &own
 	rec := Record{Path: p}
 	r.Tuple(6)
 	rec.Versions = readVersions(r)
@@ -367,7 +371,7 @@ func DecodeRecord(p Path, b []byte) (Record, error) {
 	m.Mode = uint32(r.Uint(math.MaxUint32))
 	m.Links = uint32(r.Uint(math.MaxUint32))
 	m.Inspected = r.Int()
-	if r.Err() != nil {
+	if r.End(); r.Err() != nil {
 		return Record{}, r.Err()
 	}
 	return rec, nil

@@ -42,9 +42,7 @@ func SumOf(l PathVersions) Sum {
 	if !alive {
 		return Sum{}
 	}
-	w := wire.NewWriter()
-	WritePathVersions(w, l)
-	sum := sha256.Sum256(w.Frame())
+	sum := sha256.Sum256(wire.Encode(0, func(w *wire.Writer) { WritePathVersions(w, l) }))
 	return Sum{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}
 }
 

@@ -18,7 +18,7 @@ type (
 		// Unlinked are those of Paths that are known to have been deleted, and not renamed.
 		Unlinked []signature.Path
 	}
-	// Scanned has all entries of one folder. Folder is "" for the root.
+	// Scanned has all entries of one folder, in byte order. Folder is "" for the root.
 	Scanned struct {
 		Folder  signature.Path
 		Entries []Entry

@@ -27,8 +27,10 @@ type inspector struct {
 	changing map[signature.Path]changingFile
 	quiesced map[signature.Path]bool // folders beneath which nobody writes now
 
-	scans     []signature.Path // to be asked for
-	scanning  int              // scans running
+	scans     []signature.Path        // to be asked for
+	scanning  int                     // scans running
+	listed    map[signature.Path]bool // new folders that a scan has read, until they are inspected
+	unlisted  map[signature.Path]bool // new folders that are recorded, and that the running scan has not read yet
 	firstScan firstScan
 	mismatch  mismatch
 }
@@ -46,6 +48,8 @@ func newInspector(c *Core, s Start) *inspector {
 		hot:             map[signature.Path]heat{},
 		changing:        map[signature.Path]changingFile{},
 		quiesced:        map[signature.Path]bool{},
+		listed:          map[signature.Path]bool{},
+		unlisted:        map[signature.Path]bool{},
 		firstScan:       firstScan{running: s.Unscanned || s.Mismatch != (signature.Mismatch{})},
 		mismatch:        newMismatch(s.Mismatch),
 	}

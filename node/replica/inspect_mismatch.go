@@ -103,11 +103,13 @@ func (in *inspector) forgetOnDisk(r signature.Record) {
 }
 
 // proveFolder checks the records of a scanned folder against the disk.
-func (in *inspector) proveFolder(ev Scanned, present map[signature.Path]bool) {
+func (in *inspector) proveFolder(ev Scanned) {
 	if !in.mismatch.Is {
 		return
 	}
+	present := make(map[signature.Path]bool, len(ev.Entries))
 	for _, e := range ev.Entries {
+		present[e.Path] = true
 		if r, ok := in.ix.Get(e.Path); ok && !(r.Stat.Settled() && r.Stat.Same(e.Stat)) && in.mismatch.unproven(e.Path) {
 			in.forgetOnDisk(r)
 		}

@@ -36,6 +36,7 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 		default:
 			in.foundPresent(now, s, usable, fx)
 		}
+		delete(in.listed, p)
 		if failed := in.pending.retry[p]; !in.echo.overtaken(s) && !(failed.inspection && failed.kind == NoParent) { // otherwise it does not count as inspected
 			in.firstScan.done(now, p)
 		}
@@ -133,7 +134,7 @@ func (in *inspector) recordIfChanged(now time.Time, at int64, r signature.Record
 		return
 	}
 	if found.Sig.Type == signature.Folder && r.OnDisk.Type != signature.Folder {
-		in.scan(p) // all beneath came with it
+		in.scanNew(p)
 	}
 	if found.Sig.Type != signature.Folder && (r.OnDisk.Type == signature.Folder || in.live[p] > 0) {
 		in.recordAbsentBeneath(now, at, p, s.Task.gen, fx)

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -18,6 +19,18 @@ func (in *inspector) scan(p signature.Path) {
 	in.scans = append(in.scans, p)
 }
 
+// scanNew makes sure that a folder is read which is recorded as new: all beneath came with it. Mostly a scan
+// has found the folder, and reads it anyway. Another would have all its names inspected twice.
+func (in *inspector) scanNew(p signature.Path) {
+	switch {
+	case in.listed[p]:
+	case in.scanning > 0:
+		in.unlisted[p] = true
+	default:
+		in.scan(p)
+	}
+}
+
 // planScan asks for the next scan. One runs at a time.
 func (in *inspector) planScan(fx *Effects) {
 	if in.scanning == 0 && len(in.scans) > 0 {
@@ -29,36 +42,51 @@ func (in *inspector) planScan(fx *Effects) {
 
 func (in *inspector) scanDone(now time.Time, ev ScanDone) {
 	in.scanning--
+	for _, p := range slices.Sorted(maps.Keys(in.unlisted)) {
+		in.scan(p)
+	}
+	clear(in.unlisted)
 	if ev.Path == "" && !(ev.Early && in.mismatch.Is) {
 		in.scannedAll(now)
 	}
 }
 
 // scannedFolder marks the names of a folder dirty whose stat differs from the index, or that have vanished.
+// Both lists are in order, so each record is read once.
 func (in *inspector) scannedFolder(now time.Time, ev Scanned) {
-	present := make(map[signature.Path]bool, len(ev.Entries))
-	for _, e := range ev.Entries {
-		present[e.Path] = true
+	in.proveFolder(ev)
+	delete(in.unlisted, ev.Folder)
+	if ev.Folder != "" && in.get(ev.Folder).OnDisk.Type != signature.Folder {
+		in.listed[ev.Folder] = true
 	}
-	in.proveFolder(ev, present)
-	for _, e := range ev.Entries {
-		r, ok := in.ix.Get(e.Path)
-		if !ok || r.Applied.Form == signature.Nothing || !r.Stat.Settled() || !r.Stat.Same(e.Stat) {
-			in.markDirty(e.Path, now)
-		}
-		// A new folder is scanned twice: for its hint, and when it is recorded.
-		if again := in.running[e.Path] > 0 || in.formerName[e.Path] != ""; !again && !r.OnDisk.Exists() && !in.firstScan.running {
-			if was := in.RenamedFrom(e.Path, e.Stat); was.Path != "" {
-				in.formerName[e.Path] = was.Path
-			}
-		}
-	}
+	rest := ev.Entries
 	in.ix.Children(ev.Folder, func(r signature.Record) bool {
-		if !present[r.Path] && r.OnDisk.Exists() {
+		for ; len(rest) > 0 && rest[0].Path < r.Path; rest = rest[1:] {
+			in.scannedEntry(now, rest[0], &signature.Record{})
+		}
+		if len(rest) > 0 && rest[0].Path == r.Path {
+			in.scannedEntry(now, rest[0], &r)
+			rest = rest[1:]
+		} else if r.OnDisk.Exists() {
 			in.markDirty(r.Path, now)
 		}
 		return true
 	})
+	for _, e := range rest {
+		in.scannedEntry(now, e, &signature.Record{})
+	}
+}
+
+// scannedEntry compares a name with its record, which may be empty.
+func (in *inspector) scannedEntry(now time.Time, e Entry, r *signature.Record) {
+	if r.Applied.Form == signature.Nothing || !r.Stat.Settled() || !r.Stat.Same(e.Stat) {
+		in.markDirty(e.Path, now)
+	}
+	if !r.OnDisk.Exists() && !in.firstScan.running && in.running[e.Path] == 0 && in.formerName[e.Path] == "" {
+		if was := in.RenamedFrom(e.Path, e.Stat); was.Path != "" {
+			in.formerName[e.Path] = was.Path
+		}
+	}
 }
 
 // If the index knows nothing of the disk, the node neither fetches nor applies before its first

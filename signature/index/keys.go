@@ -1,6 +1,7 @@
 package index
 
 import (
+	"bytes"
 	"encoding/binary"
 	"hash/crc32"
 	"unsafe"
@@ -127,33 +128,26 @@ func inodePrefix(dev, ino uint64) string {
 
 func leafPrefix(l signature.Leaf) string { return string([]byte{byte(l >> 8), byte(l)}) }
 
-// A derivedKey is a key in a secondary index. It has no value and points to a record.
-type derivedKey struct {
-	bucket bucket
-	key    string
-}
-
-func (p derivedKey) weight() uint64 { return weight(p.bucket, checksum(bytesOf(p.key), nil)) }
-
-// derivedKeys returns all keys that point to r.
-func derivedKeys(r signature.Record) []derivedKey {
-	ps := make([]derivedKey, 0, len(r.Versions)+4)
-	for _, v := range r.Versions {
-		ps = append(ps, derivedKey{dots, dotKey(v.Dot, r.Path)})
-	}
-	if hasContent(r) {
-		ps = append(ps, derivedKey{hashes, hashPrefix(r.OnDisk.Hash) + string(r.Path)})
-	}
-	if linked(r) {
-		ps = append(ps, derivedKey{inodes, inodePrefix(r.Stat.Dev, r.Stat.Ino) + string(r.Path)})
-	}
-	if len(r.Versions) > 0 {
-		ps = append(ps, derivedKey{leaves, leafPrefix(signature.LeafOf(r.Path)) + string(r.Path)})
-		if !live(r) {
-			ps = append(ps, derivedKey{tombstones, string(r.Path)})
+// derivedKeys yields the keys of the secondary indexes that point to r, except those that another record of the
+// same path has too. These keys have no values.
+func derivedKeys(r, other *signature.Record, yield func(bucket, string)) {
+	for i := range r.Versions {
+		if _, both := other.Find(r.Versions[i].Dot); !both {
+			yield(dots, dotKey(r.Versions[i].Dot, r.Path))
 		}
 	}
-	return ps
+	if sum := r.OnDisk.Hash.Sum[:sumLen]; hasContent(*r) && !(hasContent(*other) && bytes.Equal(sum, other.OnDisk.Hash.Sum[:sumLen])) {
+		yield(hashes, string(sum)+string(r.Path))
+	}
+	if linked(*r) && !(linked(*other) && r.Stat.Dev == other.Stat.Dev && r.Stat.Ino == other.Stat.Ino) {
+		yield(inodes, inodePrefix(r.Stat.Dev, r.Stat.Ino)+string(r.Path))
+	}
+	if len(r.Versions) > 0 && len(other.Versions) == 0 {
+		yield(leaves, leafPrefix(signature.LeafOf(r.Path))+string(r.Path))
+	}
+	if len(r.Versions) > 0 && !live(*r) && (len(other.Versions) == 0 || live(*other)) {
+		yield(tombstones, string(r.Path))
+	}
 }
 
 // hasContent tells whether r's path has a content on disk that another path could be copied from.

@@ -3,6 +3,7 @@ package index
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"runtime/debug"
 
 	"github.com/google/btree"
@@ -38,6 +39,9 @@ type layers struct {
 	torn bool
 }
 
+// noFreeList spares each new tree a list of its own.
+var noFreeList = btree.NewFreeListG[pair](0)
+
 func newLayers(db *bbolt.DB) *layers {
 	l := &layers{db: db}
 	l.clear()
@@ -46,7 +50,9 @@ func newLayers(db *bbolt.DB) *layers {
 
 func (l *layers) clear() {
 	for b := range l.over {
-		l.over[b] = btree.NewG(32, pair.before)
+		if l.over[b] == nil || l.over[b].Len() > 0 {
+			l.over[b] = btree.NewWithFreeListG(32, pair.before, noFreeList)
+		}
 	}
 }
 
@@ -160,9 +166,24 @@ func (l *layers) put(b bucket, key string, sealed []byte) {
 
 func (l *layers) drop(b bucket, key string) { l.over[b].ReplaceOrInsert(pair{key: key}) }
 
-// commit writes everything in one transaction, in order. On an error all of it
-// still waits. A batch of at least bulk entries fills its pages well.
+// commit writes everything in one transaction, in order. On an error all of it still waits.
 func (l *layers) commit() error {
+	err := l.update(func(tx *bbolt.Tx) error {
+		for b, over := range l.over {
+			if err := write(tx, bucket(b), over.Len(), func(yield func(pair) bool) { over.Ascend(yield) }); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		l.clear()
+	}
+	return err
+}
+
+// update changes the file in one transaction.
+func (l *layers) update(change func(*bbolt.Tx) error) error {
 	if l.err != nil {
 		return l.err
 	}
@@ -172,11 +193,10 @@ func (l *layers) commit() error {
 		return l.err
 	}
 	fail.Point(fail.IndexCommit)
-	torn, err := guard(l.write)
+	torn, err := guard(func() error { return l.transact(change) })
 	if err == nil {
 		fail.Point(fail.IndexCommitted)
 		l.age++
-		l.clear()
 		return nil
 	}
 	err = fmt.Errorf("commit index: %w", err)
@@ -192,42 +212,42 @@ func (l *layers) commit() error {
 	return err
 }
 
-const bulk = 1000
-
-func (l *layers) write() error {
+// transact is bbolt's Update, except that after a panic it does not read the damaged file again.
+func (l *layers) transact(change func(*bbolt.Tx) error) error {
 	tx, err := l.db.Begin(true)
 	if err != nil {
 		return err
 	}
-	done := false
-	defer func() {
-		if !done {
-			tx.Rollback() // its only error is that Commit has done it already
+	defer tx.Rollback() // its only error is that Commit has ended the transaction already
+	if err := change(tx); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// bulk is the number of entries from which a transaction fills its pages well.
+const bulk = 1000
+
+// write puts n entries into a bucket, or deletes them.
+func write(tx *bbolt.Tx, b bucket, n int, entries iter.Seq[pair]) (err error) {
+	if n == 0 {
+		return nil
+	}
+	to := tx.Bucket([]byte(bucketNames[b]))
+	if n >= bulk {
+		to.FillPercent = 0.9
+	}
+	for p := range entries {
+		if p.sealed == nil {
+			err = to.Delete(bytesOf(p.key))
+		} else {
+			err = to.Put(bytesOf(p.key), p.sealed)
 		}
-	}()
-	for b, over := range l.over {
-		if over.Len() == 0 {
-			continue
-		}
-		to := tx.Bucket([]byte(bucketNames[b]))
-		if over.Len() >= bulk {
-			to.FillPercent = 0.9
-		}
-		over.Ascend(func(p pair) bool {
-			if p.sealed == nil {
-				err = to.Delete(bytesOf(p.key))
-			} else {
-				err = to.Put(bytesOf(p.key), p.sealed)
-			}
-			return err == nil
-		})
 		if err != nil {
 			return err
 		}
 	}
-	err = tx.Commit()
-	done = err == nil
-	return err
+	return nil
 }
 
 // version returns the ID of the file's latest transaction.

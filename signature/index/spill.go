@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"go.etcd.io/bbolt"
 )
@@ -49,27 +50,23 @@ func (s *Store) spillIfLarge() {
 }
 
 // spill writes the upper layer into the copy in many transactions, since each holds all the pages that
-// it touches in memory. On an error the rest still waits.
-func (s *Store) spill() error {
-	rest := s.over
-	defer func() { s.over = rest }()
-	for b, over := range rest {
-		for over.Len() > 0 {
-			s.clear()
-			part := s.over[b]
-			for part.Len() <= spillFrom/spillParts && over.Len() > 0 {
-				p, _ := over.DeleteMin()
-				part.ReplaceOrInsert(p)
+// it touches in memory. On an error all of it still waits: to write an entry again changes nothing.
+func (s *Store) spill() (err error) {
+	part := make([]pair, 0, spillFrom/spillParts+1)
+	for b, over := range s.over {
+		left := over.Len()
+		over.Ascend(func(p pair) bool {
+			if part, left = append(part, p), left-1; len(part) == cap(part) || left == 0 {
+				err = s.update(func(tx *bbolt.Tx) error { return write(tx, bucket(b), len(part), slices.Values(part)) })
+				part = part[:0]
 			}
-			if err := s.commit(); err != nil {
-				part.Ascend(func(p pair) bool {
-					over.ReplaceOrInsert(p)
-					return true
-				})
-				return err
-			}
+			return err == nil
+		})
+		if err != nil {
+			return err
 		}
 	}
+	s.clear()
 	return nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"os"
-	"slices"
 
 	"go.etcd.io/bbolt"
 
@@ -89,12 +88,13 @@ func (s *Store) decode(p signature.Path, sealed []byte) (signature.Record, bool)
 // Put replaces the record of r.Path. An empty record is removed. A record that could not be
 // decoded again sets Err.
 func (s *Store) Put(r signature.Record) {
-	old := s.load(r.Path)
-	had := old != noRecord
-	if s.err != nil || !had && r.Empty() {
+	old, now := s.load(r.Path), noRecord
+	if s.err != nil || old == noRecord && r.Empty() {
 		return
 	}
-	if !r.Empty() {
+	if r.Empty() {
+		s.drop(records, string(r.Path))
+	} else {
 		b := signature.EncodeRecord(r)
 		back, err := signature.DecodeRecord(r.Path, b)
 		if err != nil || len(r.Path) > signature.MaxPath {
@@ -102,36 +102,21 @@ func (s *Store) Put(r signature.Record) {
 			return
 		}
 		sealed := seal(string(r.Path), b)
-		weight := weigh(records, sealed)
-		s.tally.sum += weight
-		s.tally.live += one(live(r))
 		s.put(records, string(r.Path), sealed)
-		s.cache.put(r.Path, &cached{back, weight})
-	} else {
-		s.drop(records, string(r.Path))
-		s.cache.put(r.Path, noRecord)
+		now = &cached{back, weigh(records, sealed)}
 	}
-	var was, now []derivedKey
-	if had {
-		s.tally.sum -= old.weight
-		s.tally.live -= one(live(old.record))
-		was = derivedKeys(old.record)
-	}
-	if !r.Empty() {
-		now = derivedKeys(r)
-	}
-	for _, p := range was {
-		if !slices.Contains(now, p) {
-			s.drop(p.bucket, p.key)
-			s.tally.sum -= p.weight()
-		}
-	}
-	for _, p := range now {
-		if !slices.Contains(was, p) {
-			s.put(p.bucket, p.key, seal(p.key, nil))
-			s.tally.sum += p.weight()
-		}
-	}
+	s.cache.put(r.Path, now)
+	s.tally.sum += now.weight - old.weight
+	s.tally.live += one(live(now.record)) - one(live(old.record))
+	derivedKeys(&old.record, &now.record, func(b bucket, key string) {
+		s.drop(b, key)
+		s.tally.sum -= weight(b, checksum(bytesOf(key), nil))
+	})
+	derivedKeys(&now.record, &old.record, func(b bucket, key string) {
+		sealed := seal(key, nil)
+		s.put(b, key, sealed)
+		s.tally.sum += weigh(b, sealed)
+	})
 	s.spillIfLarge()
 }
 

@@ -119,6 +119,17 @@ type Reader struct {
 // a Reader that has failed already. b must not be changed meanwhile.
 func NewReader(b []byte) *Reader { return &Reader{b: b, err: Check(b)} }
 
+// NewOwnReader is NewReader for a frame that this program wrote, and whose checksum is right. It does not walk b
+// first. Every read is still bounded, and End finds what is left over.
+func NewOwnReader(b []byte) Reader { return Reader{b: b} }
+
+// End fails unless all was read.
+func (r *Reader) End() {
+	if r.pos != len(r.b) {
+		r.Fail("%d bytes too many", len(r.b)-r.pos)
+	}
+}
+
 // Err returns the first error.
 func (r *Reader) Err() error { return r.err }
 
@@ -135,7 +146,7 @@ func (r *Reader) next(n int) []byte {
 		return nil
 	}
 	if n > len(r.b)-r.pos {
-		r.Fail("ends early")
+		r.endsEarly()
 		return nil
 	}
 	b := r.b[r.pos : r.pos+n]
@@ -145,15 +156,23 @@ func (r *Reader) next(n int) []byte {
 
 // code takes the type byte of what comes next; 0 after an error.
 func (r *Reader) code() byte {
-	if b := r.next(1); b != nil {
-		return b[0]
+	if r.err == nil && r.pos < len(r.b) {
+		r.pos++
+		return r.b[r.pos-1]
 	}
+	r.endsEarly()
 	return 0
 }
 
+func (r *Reader) endsEarly() { r.Fail("ends early") }
+
 // number takes a number of n bytes.
 func (r *Reader) number(n int) (v uint64) {
-	for _, c := range r.next(n) {
+	b := r.next(n)
+	if len(b) == 8 {
+		return binary.BigEndian.Uint64(b)
+	}
+	for _, c := range b {
 		v = v<<8 | uint64(c)
 	}
 	return v
