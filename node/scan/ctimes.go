@@ -27,17 +27,31 @@ func (h *CTimes) BeginApply(r *inspect.Root, batch []replica.ApplyTask) func() {
 	}
 }
 
-// changed returns the span in which an inspected path was changed.
-func (h *CTimes) changed(r *inspect.Root, found signature.Inspection) replica.Span {
+// changed returns the span in which an existing path was changed. See dateRemovals for the others.
+func (h *CTimes) changed(found signature.Inspection) replica.Span {
+	if found.Sig.Type != signature.Folder {
+		return replica.Span{From: found.Stat.CTime, Until: found.Stat.CTime}
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	switch found.Sig.Type {
-	case signature.Absent:
-		return h.of.Removed(found.Path, ctimes(r))
-	case signature.Folder:
-		return h.of.Changed(found.Path, found.Stat.CTime)
+	return h.of.Changed(found.Path, found.Stat.CTime)
+}
+
+// dateRemovals dates the paths that were found absent. It follows all inspections of a batch, so that it
+// need read each folder's ctime only once.
+func (h *CTimes) dateRemovals(r *inspect.Root, results []replica.InspectResult) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	byFolder := map[signature.Path]replica.Span{}
+	for i := range results {
+		if s := &results[i]; s.Found.Sig.Type == signature.Absent {
+			up, _ := s.Task.Path.Parent()
+			if _, ok := byFolder[up]; !ok {
+				byFolder[up] = h.of.Removed(s.Task.Path, ctimes(r))
+			}
+			s.Changed = byFolder[up]
+		}
 	}
-	return replica.Span{From: found.Stat.CTime, Until: found.Stat.CTime}
 }
 
 // ctimes returns a function that reads a folder's ctime, or 0 if there is no such folder.

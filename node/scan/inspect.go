@@ -39,6 +39,7 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 					results = append(results, s)
 				}
 			}
+			sc.CTimes.dateRemovals(r, results)
 			sc.makeDurable(r, results)
 			contents = sc.readContents(r, results)
 		})
@@ -74,6 +75,7 @@ func (sc *Scanner) inspectOneLarge(ctx context.Context, task replica.InspectTask
 	results := make([]replica.InspectResult, 1)
 	if sc.root.With(ctx, func(r *inspect.Root) {
 		results[0], _ = sc.inspectPath(ctx, r, task, true)
+		sc.CTimes.dateRemovals(r, results)
 		sc.makeDurable(r, results)
 	}) {
 		sc.points.NoticeStarts(ctx, results)
@@ -99,7 +101,7 @@ func (sc *Scanner) inspectPath(ctx context.Context, r *inspect.Root, task replic
 		}
 		found := v.Inspect(task.Path, func(name string) (signature.Hash, error) { return sc.hashStaged(ctx, r, v.Batch, name) })
 		if v.Postpone(task.Path, false) { // the change behind this task may be newer than the view
-			return replica.InspectResult{Task: task, Found: found, Changed: sc.CTimes.changed(r, found)}, 0
+			return replica.InspectResult{Task: task, Found: found, Changed: sc.CTimes.changed(found)}, 0
 		}
 	}
 }
@@ -127,7 +129,7 @@ func (sc *Scanner) inspectLive(ctx context.Context, r *inspect.Root, task replic
 		return later, 0
 	}
 	if left == 0 && s.Later == 0 && s.Found.Err == nil {
-		s.Changed = sc.CTimes.changed(r, s.Found)
+		s.Changed = sc.CTimes.changed(s.Found)
 	}
 	return s, left
 }

@@ -17,9 +17,7 @@ var ErrLocked = errors.New("the folder is encrypted and its key is not there: un
 
 // lockedFd returns ErrLocked if the open folder is encrypted and locked.
 func lockedFd(fd int) error {
-	var st unix.Statx_t
-	err := unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_TYPE, &st)
-	if err != nil || st.Attributes&unix.STATX_ATTR_ENCRYPTED == 0 || hasKey(fd) {
+	if !isEncrypted(fd) || hasKey(fd) {
 		return nil
 	}
 	// hasKey knows only the file system's keys. A key may also belong to a session, and a
@@ -31,6 +29,11 @@ func lockedFd(fd int) error {
 		return unix.Close(tmp)
 	}
 	return ErrLocked
+}
+
+func isEncrypted(fd int) bool {
+	var st unix.Statx_t
+	return unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_TYPE, &st) == nil && st.Attributes&unix.STATX_ATTR_ENCRYPTED != 0
 }
 
 func hasKey(fd int) bool {
@@ -53,15 +56,27 @@ func ioctl(fd int, request uint, arg unsafe.Pointer) unix.Errno {
 }
 
 // lockedAbove returns ErrLocked if the nearest existing folder above the absent path p is locked.
+// Absent paths come folder by folder, so the last folder that has nothing to do with encryption is remembered.
 func (r *Root) lockedAbove(p signature.Path) error {
+	up, _ := p.Parent()
+	if last := r.plain.Load(); last != nil && *last == up {
+		return nil
+	}
+	check := func(fd int) error {
+		if isEncrypted(fd) {
+			return lockedFd(fd)
+		}
+		r.plain.Store(&up)
+		return nil
+	}
 	for dir := string(p); ; {
 		i := strings.LastIndexByte(dir, '/')
 		if dir = dir[:max(i, 0)]; dir == "" {
-			return lockedFd(int(r.f.Fd()))
+			return check(int(r.f.Fd()))
 		}
 		fd, err := r.openFolder(dir, true)
 		if err == nil {
-			err = lockedFd(fd)
+			err = check(fd)
 			return errors.Join(err, os.NewSyscallError("close", unix.Close(fd)))
 		}
 		if !IsAbsent(err) {

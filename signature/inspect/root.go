@@ -6,6 +6,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -47,6 +48,8 @@ type Root struct {
 	f   *os.File
 	cfg RootConfig
 	own system
+
+	plain atomic.Pointer[signature.Path] // see lockedAbove
 }
 
 // OpenRoot opens dir, an absolute path as the operator wrote it: symlinks on the
