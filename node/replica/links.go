@@ -269,6 +269,15 @@ func (li *linkTracker) leftInode(p signature.Path, was, is signature.Stat) {
 	if was.Ino == 0 || inodeOf(was) == inodeOf(is) {
 		return
 	}
+	if names, cr := li.namesOf(crowdKey{inode: inodeOf(was)}); cr == nil && was.Links == 1 {
+		stale := func(q signature.Path) bool {
+			now := li.get(q).Stat
+			return q != p && (now.Links != 1 || now.CTime < was.CTime)
+		}
+		if !slices.ContainsFunc(names, stale) {
+			return // it was renamed, and the new name was inspected afterwards
+		}
+	}
 	was.CTime = noCTime
 	li.inspectOthers(p, was)
 }

@@ -30,12 +30,25 @@ func checkUse(pin *os.File) error {
 	case signature.Fifo:
 		used = isOpen(m)
 	case signature.File:
-		used = mayBeLocked(pin) && isLocked(pin, m)
+		used = isUsedFile(pin, nil, m)
 	}
 	if used {
 		return errInUse
 	}
 	return nil
+}
+
+// isUsedFile tells whether a regular file is locked. If we have a lease on it, it is open already.
+func isUsedFile(pin *os.File, l *lease, m signature.Stat) bool {
+	if l != nil {
+		return mayBeLocked(l.f) && isLocked(pin, m)
+	}
+	f, err := inspect.Reopen(pin, unix.O_RDONLY)
+	if err != nil {
+		return isLocked(pin, m)
+	}
+	defer f.Close()
+	return mayBeLocked(f) && isLocked(pin, m)
 }
 
 // isBound connects a datagram socket, which sends nothing. A bound socket of another type
@@ -103,12 +116,7 @@ func isPath(info string) bool {
 //
 // WINDOW: a flock can only be tested by taking it, so a non-blocking flock by another program between the
 // two calls fails. The file is about to be replaced, so that lock would have protected nothing.
-func mayBeLocked(pin *os.File) bool {
-	f, err := inspect.Reopen(pin, unix.O_RDONLY)
-	if err != nil {
-		return true
-	}
-	defer f.Close()
+func mayBeLocked(f *os.File) bool {
 	fd, lock := f.Fd(), unix.Flock_t{Type: unix.F_WRLCK}
 	return unix.FcntlFlock(fd, unix.F_OFD_GETLK, &lock) != nil || lock.Type != unix.F_UNLCK ||
 		unix.Flock(int(fd), unix.LOCK_EX|unix.LOCK_NB) != nil || unix.Flock(int(fd), unix.LOCK_UN) != nil
