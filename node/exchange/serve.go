@@ -166,12 +166,12 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w message.
 			x.tree.Log.Warn("push failed; the peer asks again", "peer", x.node.PeerName(to), "paths", len(tried), "err", err)
 		}
 	}
+	if len(large) > 0 { // first, because the receiver must hash again whatever it has staged before an rsync
+		answer(large, large, x.runSender(ctx, to, w, dir, large))
+	}
 	if len(small) > 0 {
 		sent, err := x.pushInline(ctx, to, w, dir, small, stats)
 		answer(small, sent, err)
-	}
-	if len(large) > 0 {
-		answer(large, large, x.runSender(ctx, to, w, dir, large))
 	}
 }
 
