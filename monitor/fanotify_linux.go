@@ -174,7 +174,7 @@ func (b *fanotify) run(ctx context.Context) error {
 		mountErr = b.followMounts(ctx)
 		cancel()
 	})
-	err := b.read()
+	err := b.read(ctx)
 	cancel()
 	wg.Wait()
 	if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -183,11 +183,12 @@ func (b *fanotify) run(ctx context.Context) error {
 	return errors.Join(err, mountErr)
 }
 
-func (b *fanotify) read() error {
+func (b *fanotify) read(ctx context.Context) error {
 	buf := make([]byte, 256<<10)
 	var l *lookup
 	var of *[]place
 	for {
+		b.sink.pending.rest(func(d time.Duration) { b.queue.sleep(ctx, d) }) // unlike inotify's, this queue has no limit
 		n, err := b.queue.read(buf)
 		if err != nil {
 			return fmt.Errorf("read fanotify: %w", err)

@@ -8,6 +8,7 @@ const (
 	paceRate  = 40 * time.Millisecond // changes that are this far apart on average are no stream
 	paceBurst = 16                    // how many may come faster
 	oneChange = 2 * time.Millisecond  // events this close together count as one change
+	catchUp   = 10 * time.Millisecond // a reader that rests wakes so long before the gathering ends
 )
 
 // A pace tells whether changes come in a stream. It is a leaky bucket.
@@ -15,6 +16,7 @@ type pace struct {
 	last     time.Time     // of the last change
 	level    time.Duration // paceRate for each change, less the time that has passed
 	gathered int           // changes since begin
+	until    time.Time     // when the gathering ends
 }
 
 // note counts an event.
@@ -28,11 +30,27 @@ func (p *pace) note(now time.Time) {
 	p.gathered++
 }
 
-// begin reports whether hints are to be gathered now.
-func (p *pace) begin() bool {
-	p.gathered = 0
-	return p.level > paceBurst*paceRate
+// begin reports whether hints are to be gathered, from now until the given time.
+func (p *pace) begin(until time.Time) bool {
+	stream := p.level > paceBurst*paceRate
+	if p.gathered = 0; stream {
+		p.until = until
+	}
+	return stream
 }
+
+// rest returns for how long events need not be read, because their hints would wait anyway. To be woken by each
+// costs more than all else. The first changes of a gathering are heard as they come, and tell the rate.
+func (p *pace) rest(now time.Time) time.Duration {
+	wake := p.until.Add(-catchUp)
+	if p.gathered == 0 || !wake.After(now) {
+		return 0
+	}
+	return wake.Sub(now)
+}
+
+// rested stops the bucket for the time of a rest: the events that are read now tell nothing of the rate.
+func (p *pace) rested(now time.Time) { p.last = now }
 
 // end follows the gathering. If that gained nothing, the stream is over, or its writer waits for each
 // change to arrive elsewhere and would only be slowed down.

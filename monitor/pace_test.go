@@ -3,6 +3,7 @@ package monitor
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,19 @@ import (
 // paced delivers what write hints, in virtual time. arrived has a value for each batch. It returns how
 // late each hint was.
 func paced(t *testing.T, gather time.Duration, write func(hint func(), arrived <-chan bool)) (batches int, late []time.Duration) {
+	return pacedBy(t, gather, func(q *pending, arrived <-chan bool) {
+		n := 0
+		write(func() {
+			n++
+			q.add(stamped(n), 0)
+		}, arrived)
+	})
+}
+
+// stamped returns a path that tells when it was changed.
+func stamped(n int) signature.Path { return signature.Path(fmt.Sprint(time.Now().UnixNano(), "-", n)) }
+
+func pacedBy(t *testing.T, gather time.Duration, write func(q *pending, arrived <-chan bool)) (batches int, late []time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &Monitor{sink: newSink(Config{Pending: 1 << 10}), closed: make(chan struct{}), gather: gather}
 		hints, done, arrived := make(chan []Hint), make(chan error, 1), make(chan bool, 1000)
@@ -22,11 +36,7 @@ func paced(t *testing.T, gather time.Duration, write func(hint func(), arrived <
 			close(hints)
 		}()
 		go func() {
-			n := 0
-			write(func() {
-				n++
-				m.sink.pending.add(signature.Path(fmt.Sprint(time.Now().UnixNano(), "-", n)), 0)
-			}, arrived)
+			write(m.sink.pending, arrived)
 			time.Sleep(time.Second)
 			cancel()
 		}()
@@ -109,5 +119,40 @@ func TestChangeAfterAStreamGoesAtOnce(t *testing.T) {
 	})
 	if d := late[len(late)-1]; d != 0 {
 		t.Errorf("it is %v late", d)
+	}
+}
+
+// heard plays a reader that rests. It returns how often that was woken, and how late the latest hint was.
+func heard(t *testing.T, gather time.Duration, changes int, pause time.Duration) (woken int, latest time.Duration) {
+	_, late := pacedBy(t, gather, func(q *pending, _ <-chan bool) {
+		kernel := make(chan signature.Path, changes)
+		go func() {
+			defer close(kernel)
+			for n := range changes {
+				kernel <- stamped(n)
+				time.Sleep(pause)
+			}
+		}()
+		for p := range kernel {
+			woken++
+			for q.add(p, 0); len(kernel) > 0; {
+				q.add(<-kernel, 0)
+			}
+			q.rest(time.Sleep)
+		}
+	})
+	if len(late) != changes {
+		t.Errorf("%d hints for %d changes", len(late), changes)
+	}
+	return woken, slices.Max(late)
+}
+
+func TestReaderRestsOnlyInAStream(t *testing.T) {
+	const gather = 200 * time.Millisecond
+	if woken, late := heard(t, gather, 2000, 7*time.Millisecond); woken > 400 || late > gather {
+		t.Errorf("a stream woke it %d times, and a hint was %v late", woken, late)
+	}
+	if woken, late := heard(t, gather, 100, 50*time.Millisecond); woken != 100 || late > 0 {
+		t.Errorf("100 single changes woke it %d times, and a hint was %v late", woken, late)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
@@ -63,16 +64,29 @@ func (q *pending) flush(c chan struct{}) {
 }
 
 // beginGathering reports whether hints wait that are part of a stream of changes. If so, endGathering follows.
-func (q *pending) beginGathering() bool {
+func (q *pending) beginGathering(d time.Duration) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.flags) > 0 && q.pace.begin()
+	return len(q.flags) > 0 && q.pace.begin(clock.Now().Add(d))
 }
 
 func (q *pending) endGathering() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.pace.end()
+}
+
+// rest is called by a backend that can leave its events with the kernel. It calls sleep if hints are being gathered.
+func (q *pending) rest(sleep func(time.Duration)) {
+	q.mu.Lock()
+	d := q.pace.rest(clock.Now())
+	q.mu.Unlock()
+	if d > 0 {
+		sleep(d)
+		q.mu.Lock()
+		q.pace.rested(clock.Now())
+		q.mu.Unlock()
+	}
 }
 
 // take removes and returns all hints, and the channels to close once they are delivered.

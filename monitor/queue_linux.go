@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -57,7 +58,7 @@ func newEventQueue(fd int) (*eventQueue, error) {
 // closed it returns os.ErrClosed.
 func (q *eventQueue) read(buf []byte) (n int, err error) {
 	if q.busy > gatherAfter {
-		_ = q.conn.Control(func(ep uintptr) { _ = q.setPolled(ep, false) }) // if it fails, the sleep only saves less
+		q.unpoll()
 		time.Sleep(gatherFor)
 	}
 	asked := clock.Now()
@@ -79,6 +80,19 @@ func (q *eventQueue) read(buf []byte) (n int, err error) {
 	}
 	return max(n, 0), errors.Join(waitErr, err)
 }
+
+// sleep lets events pile up for a time, or until ctx ends.
+func (q *eventQueue) sleep(ctx context.Context, d time.Duration) {
+	q.unpoll()
+	q.busy = 0
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}
+
+// unpoll comes before a sleep. If it fails, that only saves less.
+func (q *eventQueue) unpoll() { _ = q.conn.Control(func(ep uintptr) { _ = q.setPolled(ep, false) }) }
 
 func (q *eventQueue) setPolled(ep uintptr, polled bool) error {
 	if q.polled == polled {
