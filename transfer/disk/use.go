@@ -17,8 +17,8 @@ import (
 var errInUse = errors.New("in use here")
 
 // checkUse returns errInUse for a socket that is bound, a fifo that is open and a file that
-// is locked.
-func checkUse(pin *os.File) error {
+// is locked. l is our lease on it, or nil.
+func checkUse(pin *os.File, l *lease) error {
 	m, err := inspect.Fstat(pin)
 	if err != nil {
 		return err
@@ -30,12 +30,22 @@ func checkUse(pin *os.File) error {
 	case signature.Fifo:
 		used = isOpen(m)
 	case signature.File:
-		used = isUsedFile(pin, nil, m)
+		used = isUsedFile(pin, l, m)
 	}
 	if used {
 		return errInUse
 	}
 	return nil
+}
+
+// leaseUnused is leaseIfFile for an object that is to be displaced. errInUse comes before any other error.
+func leaseUnused(pin *os.File, t signature.Type) (*lease, error) {
+	l, refused := leaseIfFile(pin, t)
+	if err := checkUse(pin, l); err != nil {
+		l.release()
+		return nil, err
+	}
+	return l, leaseError(refused)
 }
 
 // isUsedFile tells whether a regular file is locked. If we have a lease on it, it is open already.
@@ -185,7 +195,7 @@ func (t *Tree) checkUsedWithin(pin *os.File, p signature.Path) error {
 		if err != nil {
 			return err
 		}
-		if err = checkUse(in); err == nil {
+		if err = checkUse(in, nil); err == nil {
 			if err = t.checkUsedWithin(in, at); err == nil || errors.Is(err, unix.ENOTDIR) {
 				err = errNotEmpty
 			}
