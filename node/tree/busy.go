@@ -16,7 +16,7 @@ const (
 	busyFrom    = 2000                   // paths in a step
 	busyPerPath = 200 * time.Microsecond // a step that takes longer hangs
 	busyFresh   = time.Second            // for how long one status serves further steps
-	busyAnswer  = 30 * time.Millisecond  // how long Status waits for a fresh one
+	busyAnswer  = 10 * time.Millisecond  // how long Status waits for a fresh one
 )
 
 // A busyStatus is the status from before a long step.
