@@ -62,6 +62,12 @@ func TestRoundTrips(t *testing.T) {
 			if d := cmp.Diff(r, got); d != "" || err != nil {
 				t.Fatalf("%v\n%s", err, d)
 			}
+			b := EncodeRecord(r)
+			for _, bad := range [][]byte{b[:rapid.IntRange(0, len(b)-1).Draw(t, "cut")], append(b, 0)} {
+				if _, err := DecodeRecord(r.Path, bad); err == nil {
+					t.Fatalf("%d bytes of %d were taken", len(bad), len(b))
+				}
+			}
 		})
 	})
 }

@@ -121,3 +121,29 @@ func TestWhenADeletionWaits(t *testing.T) {
 		}
 	}
 }
+
+// When a name leaves an inode, another name has a stale stat unless it was inspected afterwards.
+func TestNewNameIsInspectedAgainOnlyIfItWasALink(t *testing.T) {
+	for links, again := range map[uint32]bool{1: false, 2: true} {
+		b := newBench(t)
+		b.put("f", file("text", 0o644), 7, 1)
+		b.wait(time.Second)
+		b.step(Hinted{Paths: []signature.Path{"f"}})
+		b.put("g", file("text", 0o644), 7, links)
+		if b.disk["f"] = b.disk["g"]; links == 1 {
+			delete(b.disk, "f")
+		}
+		b.wait(time.Second)
+		b.step(Hinted{Paths: []signature.Path{"g"}})
+		b.wait(time.Second)
+		if links > 1 {
+			delete(b.disk, "f")
+			b.put("g", file("text", 0o644), 7, 1)
+		}
+		before := b.get("g").Stat
+		b.step(Hinted{Paths: []signature.Path{"f"}, Unlinked: []signature.Path{"f"}})
+		if inspected := b.Counters().Inspections; b.get("f").OnDisk.Exists() || (b.get("g").Stat != before) != again || !again && inspected != 3 {
+			t.Errorf("%d links: %d inspections, and the stat went from %+v to %+v", links, inspected, before, b.get("g").Stat)
+		}
+	}
+}

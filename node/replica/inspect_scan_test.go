@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -205,5 +206,46 @@ func TestKilledBeforeTheDiskWasLookedThrough_I5(t *testing.T) {
 	}
 	if b.made(1, "of what stood there"); b.Unscanned() {
 		t.Error("it is looked through for ever")
+	}
+}
+
+func TestNewFolderIsScannedOnce(t *testing.T) {
+	root, found, listed := Hinted{Paths: []signature.Path{""}, Deep: true}, Hinted{Paths: []signature.Path{"d"}}, Scanned{Folder: "d"}
+	for name, c := range map[string]struct {
+		events []Event
+		scans  []signature.Path
+	}{
+		"no scan runs":              {[]Event{found}, []signature.Path{"d"}},
+		"read, then recorded":       {[]Event{root, listed, found, ScanDone{}}, []signature.Path{""}},
+		"recorded, then read":       {[]Event{root, found, listed, ScanDone{}}, []signature.Path{""}},
+		"the scan has passed it by": {[]Event{root, found, ScanDone{}}, []signature.Path{"", "d"}},
+	} {
+		b := newBench(t)
+		b.put("d", signature.Signature{Type: signature.Folder}, 8, 2)
+		for _, ev := range c.events {
+			b.step(ev)
+		}
+		if !slices.Equal(b.scans, c.scans) || len(b.inspector.listed)+len(b.inspector.unlisted) > 0 {
+			t.Errorf("%s: scans %q, not %q; left %v %v", name, b.scans, c.scans, b.inspector.listed, b.inspector.unlisted)
+		}
+	}
+}
+
+func TestScanFindsWhatDiffers(t *testing.T) {
+	b := newBench(t)
+	for i, p := range []signature.Path{"b-gone", "d-same", "e-changed", "g-gone"} {
+		b.put(p, file(string(p), 0o644), uint64(10+i), 1)
+		b.wait(time.Second)
+		b.step(Hinted{Paths: []signature.Path{p}})
+	}
+	changed := b.disk["e-changed"].Stat
+	changed.CTime++
+	var asked []signature.Path
+	for _, task := range b.Step(b.now, Scanned{Entries: []Entry{{Path: "a-new"}, {Path: "c-new"}, {"d-same", b.disk["d-same"].Stat},
+		{"e-changed", changed}, {Path: "h-new"}}}).Inspect {
+		asked = append(asked, task.Path)
+	}
+	if want := []signature.Path{"a-new", "b-gone", "c-new", "e-changed", "g-gone", "h-new"}; !slices.Equal(asked, want) {
+		t.Errorf("inspects %q, not %q", asked, want)
 	}
 }

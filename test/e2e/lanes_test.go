@@ -153,3 +153,35 @@ func TestSmallContentComesUnasked(t *testing.T) {
 	}
 	c.AssertNoStaging()
 }
+
+// bytesRead returns how much a daemon has read, from files and sockets.
+func bytesRead(t *testing.T, n *cluster.Node) (bytes int) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", n.PID()))
+	must(t, err)
+	_, err = fmt.Sscanf(string(text), "rchar: %d", &bytes)
+	must(t, err)
+	return bytes
+}
+
+func TestRenamedFolderIsNotRead(t *testing.T) {
+	t.Parallel()
+	const files, size = 40, 1 << 20
+	c := connected(t, cluster.Options{Nodes: 2, TreeConfig: "scrub_rate = 0\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	must(t, os.MkdirAll(a.Path("old", "sub"), 0o755))
+	for i := range files {
+		must(t, os.WriteFile(a.Path("old", "sub", name(i)), append(noiseOf(size), byte(i)), 0o644))
+	}
+	c.WaitIdentical(wait)
+	b.Stop() // its next scan settles the stats of what it has applied
+	b.Start()
+	c.WaitQuiet(wait)
+	before := []int{bytesRead(t, a), bytesRead(t, b)}
+	must(t, os.Rename(a.Path("old"), a.Path("new")))
+	c.WaitIdentical(wait)
+	for i, n := range c.Nodes {
+		if read := bytesRead(t, n) - before[i]; read > files*size/4 {
+			t.Errorf("%s has read %d bytes for files of %d", n.Name, read, files*size)
+		}
+	}
+}
