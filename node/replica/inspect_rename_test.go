@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -130,20 +131,15 @@ func TestNewNameIsInspectedAgainOnlyIfItWasALink(t *testing.T) {
 		b.wait(time.Second)
 		b.step(Hinted{Paths: []signature.Path{"f"}})
 		b.put("g", file("text", 0o644), 7, links)
-		if b.disk["f"] = b.disk["g"]; links == 1 {
-			delete(b.disk, "f")
-		}
+		delete(b.disk, "f")
 		b.wait(time.Second)
-		b.step(Hinted{Paths: []signature.Path{"g"}})
-		b.wait(time.Second)
-		if links > 1 {
-			delete(b.disk, "f")
-			b.put("g", file("text", 0o644), 7, 1)
+		var seen Inspected
+		for _, task := range b.Step(b.now, Hinted{Paths: []signature.Path{"f", "g"}}).Inspect {
+			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)})
 		}
-		before := b.get("g").Stat
-		b.step(Hinted{Paths: []signature.Path{"f"}, Unlinked: []signature.Path{"f"}})
-		if inspected := b.Counters().Inspections; b.get("f").OnDisk.Exists() || (b.get("g").Stat != before) != again || !again && inspected != 3 {
-			t.Errorf("%d links: %d inspections, and the stat went from %+v to %+v", links, inspected, before, b.get("g").Stat)
+		next := b.Step(b.now, seen).Inspect
+		if b.get("f").OnDisk.Exists() || slices.ContainsFunc(next, func(t InspectTask) bool { return t.Path == "g" }) != again {
+			t.Errorf("g was seen with %d links; then come %+v", links, next)
 		}
 	}
 }
