@@ -1,7 +1,6 @@
 package index
 
 import (
-	"bytes"
 	"fmt"
 	"strings"
 
@@ -74,7 +73,7 @@ func (c *cursor) step() bool {
 
 // set copies the entry, because the mapped file is valid only during the transaction.
 func (c *cursor) set(k, v []byte) error {
-	c.eof = k == nil || !bytes.HasPrefix(k, bytesOf(c.within))
+	c.eof = k == nil
 	c.low = pair{}
 	if len(k) > maxKey || len(v) > maxValue {
 		return fmt.Errorf("%w: key and value of %d and %d bytes", ErrDamaged, len(k), len(v))
