@@ -113,7 +113,7 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 	if err != nil {
 		return err
 	}
-	if before.Links > 1 || checkUse(pin, l) != nil { // its other names must not change
+	if before.Links > 1 || checkUse(pin) != nil { // its other names must not change
 		return r.copyPin(ctx, it, pin)
 	}
 	failpoint("move", c.MoveFrom)

@@ -110,9 +110,12 @@ func (r *run) replace(ctx context.Context, it *item) error {
 		return err
 	}
 	defer old.Close()
-	l, err := leaseUnused(old, it.Expect.Type)
-	if err != nil {
+	if err := checkUse(old); err != nil {
 		return err
+	}
+	l, err := leaseIfFile(old, it.Expect.Type)
+	if err != nil {
+		return leaseError(err)
 	}
 	defer func() { it.broken = r.endLease(ctx, it, l) }()
 	before, err := r.verify(ctx, old, it.Expect, it.Stat)
@@ -209,9 +212,12 @@ func (r *run) remove(ctx context.Context, it *item) error {
 		return err
 	}
 	defer old.Close()
-	l, err := leaseUnused(old, it.Expect.Type)
-	if err != nil {
+	if err := checkUse(old); err != nil {
 		return err
+	}
+	l, err := leaseIfFile(old, it.Expect.Type)
+	if err != nil {
+		return leaseError(err)
 	}
 	defer func() { it.broken = r.endLease(ctx, it, l) }()
 	before, err := r.verify(ctx, old, it.Expect, it.Stat)

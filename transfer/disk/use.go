@@ -17,8 +17,8 @@ import (
 var errInUse = errors.New("in use here")
 
 // checkUse returns errInUse for a socket that is bound, a fifo that is open and a file that
-// is locked. l is our lease on it, or nil.
-func checkUse(pin *os.File, l *lease) error {
+// is locked.
+func checkUse(pin *os.File) error {
 	m, err := inspect.Fstat(pin)
 	if err != nil {
 		return err
@@ -30,35 +30,12 @@ func checkUse(pin *os.File, l *lease) error {
 	case signature.Fifo:
 		used = isOpen(m)
 	case signature.File:
-		used = isUsedFile(pin, l, m)
+		used = mayBeLocked(pin) && isLocked(pin, m)
 	}
 	if used {
 		return errInUse
 	}
 	return nil
-}
-
-// leaseUnused is leaseIfFile for an object that is to be displaced. errInUse comes before any other error.
-func leaseUnused(pin *os.File, t signature.Type) (*lease, error) {
-	l, refused := leaseIfFile(pin, t)
-	if err := checkUse(pin, l); err != nil {
-		l.release()
-		return nil, err
-	}
-	return l, leaseError(refused)
-}
-
-// isUsedFile tells whether a regular file is locked. If we have a lease on it, it is open already.
-func isUsedFile(pin *os.File, l *lease, m signature.Stat) bool {
-	if l != nil {
-		return mayBeLocked(l.f) && isLocked(pin, m)
-	}
-	f, err := inspect.Reopen(pin, unix.O_RDONLY)
-	if err != nil {
-		return isLocked(pin, m)
-	}
-	defer f.Close()
-	return mayBeLocked(f) && isLocked(pin, m)
 }
 
 // isBound connects a datagram socket, which sends nothing. A bound socket of another type
@@ -126,7 +103,12 @@ func isPath(info string) bool {
 //
 // WINDOW: a flock can only be tested by taking it, so a non-blocking flock by another program between the
 // two calls fails. The file is about to be replaced, so that lock would have protected nothing.
-func mayBeLocked(f *os.File) bool {
+func mayBeLocked(pin *os.File) bool {
+	f, err := inspect.Reopen(pin, unix.O_RDONLY)
+	if err != nil {
+		return true
+	}
+	defer f.Close()
 	fd, lock := f.Fd(), unix.Flock_t{Type: unix.F_WRLCK}
 	return unix.FcntlFlock(fd, unix.F_OFD_GETLK, &lock) != nil || lock.Type != unix.F_UNLCK ||
 		unix.Flock(int(fd), unix.LOCK_EX|unix.LOCK_NB) != nil || unix.Flock(int(fd), unix.LOCK_UN) != nil
@@ -195,7 +177,7 @@ func (t *Tree) checkUsedWithin(pin *os.File, p signature.Path) error {
 		if err != nil {
 			return err
 		}
-		if err = checkUse(in, nil); err == nil {
+		if err = checkUse(in); err == nil {
 			if err = t.checkUsedWithin(in, at); err == nil || errors.Is(err, unix.ENOTDIR) {
 				err = errNotEmpty
 			}
