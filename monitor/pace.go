@@ -39,8 +39,8 @@ func (p *pace) begin(until time.Time) bool {
 	return stream
 }
 
-// rest returns for how long events need not be read, because their hints would wait anyway. To be woken by each
-// costs more than all else. The first changes of a gathering are heard as they come, and tell the rate.
+// rest returns for how long events need not be read, because their hints would wait anyway. Each wakeup
+// costs processor time. The first changes of a gathering are heard as they come, and tell the rate.
 func (p *pace) rest(now time.Time) time.Duration {
 	wake := p.until.Add(-catchUp)
 	if p.gathered == 0 || !wake.After(now) {

@@ -122,7 +122,7 @@ func TestChangeAfterAStreamGoesAtOnce(t *testing.T) {
 	}
 }
 
-// heard plays a reader that rests. It returns how often that was woken, and how late the latest hint was.
+// heard plays a reader that rests, in virtual time. It returns how often that was woken, and how late the latest hint was.
 func heard(t *testing.T, gather time.Duration, changes int, pause time.Duration) (woken int, latest time.Duration) {
 	_, late := pacedBy(t, gather, func(q *pending, _ <-chan bool) {
 		kernel := make(chan signature.Path, changes)

@@ -107,7 +107,7 @@ func Check(b []byte) error {
 	}
 }
 
-// A Reader decodes one frame that has passed Check. It decodes by hand, because records are
+// A Reader decodes one frame. It decodes by hand, because records are
 // most of a node's work and a decoder over an io.Reader takes several times as long.
 type Reader struct {
 	b   []byte
