@@ -17,7 +17,8 @@ const (
 // The applier turns pending paths into batches of changes to the disk, and handles their results.
 type applier struct {
 	*Core
-	active map[signature.Path]bool // what the running batch or swap may change, with the folders
+	pipeline
+	active map[signature.Path]bool // what the batches under way, or the swap, may change, with the folders
 	uses   map[signature.Path]use
 }
 
@@ -25,27 +26,29 @@ func newApplier(c *Core) *applier {
 	return &applier{Core: c, active: map[signature.Path]bool{}, uses: map[signature.Path]use{}}
 }
 
-// plan makes the next batch from the pending paths that can be applied now. One batch runs at a time.
+// plan makes the next batch from the pending paths that can be applied now.
 func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
-	if len(ap.active) > 0 || len(ap.pending.ready) == 0 || ap.inspector.inFirstScan(now, wake) {
+	if len(ap.active) > 0 && !ap.mayFollow() || len(ap.pending.ready) == 0 || ap.inspector.inFirstScan(now, wake) {
 		return
 	}
-	ready := ap.readyPaths(now, fx, wake)
-	if ap.awaitsContent(now, ready, wake) {
+	b := newBatch(ap.Core, ap.lead)
+	b.ready = ap.readyPaths(now, b, fx, wake)
+	if ap.awaitsContent(now, b.ready, wake) {
 		return
 	}
-	tasks := ap.makeBatch(ready)
-	for _, task := range tasks {
-		ap.active[task.Path] = true
-		if parent, ok := task.Path.Parent(); ok {
-			ap.active[parent] = true // our apply changes its mtime
+	tasks := ap.makeBatch(b)
+	if len(tasks) == 0 || !ap.enqueue(tasks) {
+		return
+	}
+	for i := range tasks {
+		ap.reserve(tasks[i].Path)
+		if parent, ok := tasks[i].Path.Parent(); ok {
+			ap.reserve(parent) // our apply changes its mtime
 		}
 	}
 	ap.echo.writeJournal(tasks, fx)
-	if len(tasks) > 0 {
-		fx.Apply, fx.Save = tasks, true
-		ap.count.Applies += uint64(len(tasks))
-	}
+	fx.Apply, fx.Save = tasks, true
+	ap.count.Applies += uint64(len(tasks))
 }
 
 // contentWait is enough to stage a content that came with its changeset.
@@ -70,10 +73,10 @@ func (ap *applier) awaitsContent(now time.Time, ready []signature.Path, wake *wa
 }
 
 // readyPaths returns the pending paths that need a task and may have one now, sorted.
-func (ap *applier) readyPaths(now time.Time, fx *Effects, wake *wakeup) []signature.Path {
+func (ap *applier) readyPaths(now time.Time, b *batch, fx *Effects, wake *wakeup) []signature.Path {
 	ready := make([]signature.Path, 0, len(ap.pending.ready))
 	for p := range ap.pending.ready {
-		if !ap.mustWait(now, p, wake) {
+		if b.made[p] == signature.Unknown && !ap.mustWait(now, p, wake) {
 			ready = append(ready, p)
 		}
 	}
@@ -111,11 +114,10 @@ func (ap *applier) mustWait(now time.Time, p signature.Path, wake *wakeup) bool 
 
 // makeBatch orders the tasks: folders before their children, removals last and from the bottom up.
 // A task may depend on an earlier one of the batch.
-func (ap *applier) makeBatch(ready []signature.Path) []ApplyTask {
-	b := batch{c: ap.Core, ready: ready, tasks: make([]ApplyTask, 0, min(len(ready), applyBatch)), made: map[signature.Path]signature.Type{}, moved: map[signature.Path]bool{}, groups: map[signature.Dot]int{},
-		sources: map[signature.Hash][]signature.Path{}, satisfied: map[signature.Hash]bool{}}
+func (ap *applier) makeBatch(b *batch) []ApplyTask {
+	b.tasks = make([]ApplyTask, 0, min(len(b.ready), applyBatch))
 	var removals, left []signature.Path
-	for _, p := range ready {
+	for _, p := range b.ready {
 		if d := ap.pending.all[p]; d != nil && len(b.tasks) >= applyBatch {
 			if d.passedOver++; d.passedOver <= maxPassedOver || len(b.tasks) >= 2*applyBatch {
 				left = append(left, p)
@@ -145,15 +147,6 @@ func (ap *applier) makeBatch(ready []signature.Path) []ApplyTask {
 		}
 	}
 	return b.tasks
-}
-
-// reserve keeps p from being inspected or served until the running batch or swap has finished.
-func (ap *applier) reserve(p signature.Path) { ap.active[p] = true }
-
-// finish ends the running batch or swap.
-func (ap *applier) finish() {
-	clear(ap.active)
-	ap.echo.nextGen()
 }
 
 // adopt marks the target as applied if the disk already has it, as after a verdict or when a node

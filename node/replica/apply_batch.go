@@ -22,6 +22,19 @@ type batch struct {
 	satisfied map[signature.Hash]bool             // all paths that want it have a task
 }
 
+// newBatch begins a batch that goes on from where lead, which may be empty, leaves the disk.
+func newBatch(c *Core, lead []ApplyTask) *batch {
+	b := &batch{c: c, made: make(map[signature.Path]signature.Type, 2*len(lead)), moved: map[signature.Path]bool{}, groups: map[signature.Dot]int{},
+		sources: map[signature.Hash][]signature.Path{}, satisfied: map[signature.Hash]bool{}}
+	for i := range lead {
+		b.made[lead[i].Path] = lead[i].Target.Type
+		if lead[i].Source == FromMove {
+			b.moved[lead[i].Name] = true
+		}
+	}
+	return b
+}
+
 // folder reports whether p will be a folder when the batch comes to it.
 func (b *batch) folder(p signature.Path) bool {
 	if t, ok := b.made[p]; ok {
@@ -35,7 +48,7 @@ func (b *batch) full(p signature.Path) bool {
 	full := false
 	b.c.ix.Children(p, func(r signature.Record) bool {
 		t, made := b.made[r.Path]
-		full = r.OnDisk.Exists() && !b.moved[r.Path] && (!made || t != signature.Absent)
+		full = r.OnDisk.Exists() && !made && !b.moved[r.Path] || made && t != signature.Absent
 		return !full
 	})
 	return full

@@ -29,7 +29,8 @@ type echoFilter struct {
 	// Of the running apply:
 	inPlace     map[inode]bool                            // inodes whose metadata it sets
 	sideEffects map[signature.Path]signature.JournalEntry // journal entries for the hard links of those inodes
-	mtimes      []int64                                   // of the files that it makes, in order
+
+	mtimes [][]int64 // for each batch under way: of the files that it makes, in order
 
 	// Of applies whose result is unknown:
 	journal     map[signature.Path]signature.JournalEntry
@@ -125,13 +126,15 @@ func (ec *echoFilter) linksToActiveApply(s InspectResult) bool {
 	if s.Found.Stat.Links <= 1 || !s.Found.Sig.Linkable() || s.Found.Stat.Ino == s.Task.Stat.Ino {
 		return false
 	}
-	i, _ := slices.BinarySearch(ec.mtimes, s.Found.Sig.MTime+1)
-	if i == len(ec.mtimes) {
-		return false
-	}
-	exact := s.Found.Sig
-	exact.MTime = ec.mtimes[i]
-	return coarser(s.Found.Sig, exact)
+	return slices.ContainsFunc(ec.mtimes, func(mtimes []int64) bool {
+		i, _ := slices.BinarySearch(mtimes, s.Found.Sig.MTime+1)
+		if i == len(mtimes) {
+			return false
+		}
+		exact := s.Found.Sig
+		exact.MTime = mtimes[i]
+		return coarser(s.Found.Sig, exact)
+	})
 }
 
 // sameAsOnDisk reports whether an inspection found what the index expects.
@@ -310,14 +313,16 @@ func (t ApplyTask) entry() signature.JournalEntry {
 func (ec *echoFilter) writeJournal(tasks []ApplyTask, fx *Effects) {
 	entered := make(map[signature.Path]bool, len(tasks))
 	fx.Journal = slices.Grow(fx.Journal, len(tasks))
+	var mtimes []int64
 	for _, t := range tasks {
 		entered[t.Path] = true
 		fx.Journal = append(fx.Journal, t.entry())
 		if t.Target.Linkable() {
-			ec.mtimes = append(ec.mtimes, t.Target.MTime)
+			mtimes = append(mtimes, t.Target.MTime)
 		}
 	}
-	slices.Sort(ec.mtimes)
+	slices.Sort(mtimes)
+	ec.mtimes = append(ec.mtimes, mtimes)
 	for _, e := range ec.otherNames(tasks) {
 		ec.applier.reserve(e.Path)
 		ec.sideEffects[e.Path] = e
@@ -366,7 +371,7 @@ func (ec *echoFilter) batchDone(applied map[signature.Path]bool) {
 	}
 	clear(ec.sideEffects)
 	clear(ec.inPlace)
-	ec.mtimes = nil
+	ec.mtimes = slices.Delete(ec.mtimes, 0, min(1, len(ec.mtimes)))
 	ec.forgetTouches()
 }
 

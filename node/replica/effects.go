@@ -24,7 +24,7 @@ type Effects struct {
 	Inspect       []InspectTask
 	Scans         []signature.Path
 	Store         []StoreTask
-	Apply         []ApplyTask // one batch, in this order
+	Apply         []ApplyTask // one batch, in this order, and after any earlier one
 	Decide        []DecideTask
 	Swap          []SwapTask
 	Sync          []string // units whose staged contents are to be made durable

@@ -13,8 +13,8 @@ import (
 // bytes. So beyond a window, new files are shelved: the index has their records, and memory only a bit
 // for each dot. They come back in the order of their dots, or as soon as anything happens to their path.
 
-// defaultWindow is enough for the fetches and the apply that can run at one time.
-const defaultWindow = fetchOpen*fetchFiles + applyBatch
+// defaultWindow is enough for the fetches and the batches that can be under way at one time.
+const defaultWindow = fetchOpen*fetchFiles + 2*applyBatch
 
 // A shelf is a set of pending dots.
 type shelf struct {

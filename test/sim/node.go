@@ -33,7 +33,8 @@ type simNode struct {
 	wake        time.Time
 	inbox       []replica.Event
 	inspections [][]replica.InspectTask
-	jobs        []func(*rand.Rand) // one after the other
+	jobs        []func(*rand.Rand)    // one after the other
+	applying    [][]replica.ApplyTask // the batches whose results the core has not got
 	scan        []scanStep
 	hints       []signature.Path
 	deaf        bool // hints are lost
@@ -135,6 +136,7 @@ const historyStarts = 4
 func (n *simNode) start() {
 	n.down, n.starts = false, n.starts+1
 	n.inbox, n.inspections, n.jobs, n.scan, n.hints, n.serve, n.decides = nil, nil, nil, nil, nil, nil, nil
+	n.applying = nil
 	n.fetches, n.staged, n.unsaved = map[uint64]replica.FetchTask{}, map[replica.Staged]string{}, nil
 	n.recoverStaged()
 	n.moment, n.inspected, n.ownCTimes = map[signature.Path]string{}, map[signature.Path]inspectedState{}, replica.OwnCTimes{}
@@ -208,6 +210,9 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 	before, was := n.core.Seq(), unitRecord(n.core)
 	clear(n.ix.puts)
 	n.heardOf(ev)
+	if _, ok := ev.(replica.Applied); ok {
+		n.applying = n.applying[1:]
+	}
 	if n.s.trace != nil {
 		n.s.say("n%d < %s", n.id, show(ev))
 	}

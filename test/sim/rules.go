@@ -177,7 +177,22 @@ func (n *simNode) judgeEffects(fx replica.Effects) {
 		r, _ := n.ix.Get(p)
 		return r.OnDisk.Type
 	}
+	leave := func(t replica.ApplyTask) {
+		shows[t.Path] = t.Target.Type
+		if t.Source == replica.FromMove {
+			shows[t.Name] = signature.Absent
+		}
+	}
+	for _, t := range slices.Concat(n.applying...) {
+		leave(t)
+	}
+	if len(fx.Apply) > 0 {
+		n.applying = append(n.applying, fx.Apply)
+	}
 	for _, t := range fx.Apply {
+		if slices.ContainsFunc(n.applying[0], func(o replica.ApplyTask) bool { return o.Path == t.Path }) && len(n.applying) > 1 {
+			n.s.fail("plan: node %d applies %s twice at a time", n.id, t.Path)
+		}
 		up, below := t.Path.Parent()
 		if below && t.Target.Exists() && kind(up) != signature.Folder {
 			n.s.fail("plan: node %d applies %s before its folder", n.id, t.Path)
@@ -190,10 +205,7 @@ func (n *simNode) judgeEffects(fx replica.Effects) {
 				return true
 			})
 		}
-		shows[t.Path] = t.Target.Type
-		if t.Source == replica.FromMove {
-			shows[t.Name] = signature.Absent
-		}
+		leave(t)
 	}
 }
 
