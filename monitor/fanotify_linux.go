@@ -196,8 +196,12 @@ func (b *fanotify) read(ctx context.Context) error {
 		if places := b.places.Load(); places != of {
 			l, of = newLookup(*places), places
 		}
+		before := b.sink.pending.added.Load()
 		err = parseEvents(buf[:n], func(ev *event) { b.handleEvent(l, ev) })
 		l.close()
+		if b.sink.pending.added.Load() == before {
+			b.queue.inVain()
+		}
 		if err != nil { // the rest of the batch is lost with it
 			b.log.Error("events lost", "err", err)
 			b.forgetPaths(l)

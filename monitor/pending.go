@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/clsync/clsync/signature"
@@ -16,6 +17,7 @@ import (
 type pending struct {
 	wake  chan struct{} // filled when there is something to take
 	limit int
+	added atomic.Uint64
 
 	mu        sync.Mutex
 	flags     map[signature.Path]hintFlags
@@ -38,6 +40,7 @@ func newPending(limit int) *pending {
 }
 
 func (q *pending) add(p signature.Path, m hintFlags) {
+	q.added.Add(1)
 	q.mu.Lock()
 	q.flags[p] |= m
 	q.pace.note(clock.Now())
@@ -94,6 +97,10 @@ func (q *pending) take() ([]Hint, []chan struct{}) {
 	q.mu.Lock()
 	flags, flushes := q.flags, q.flushes
 	q.flags, q.flushes = make(map[signature.Path]hintFlags), nil
+	select {
+	case <-q.wake: // it stands for hints that are taken now
+	default:
+	}
 	q.mu.Unlock()
 	dropCovered(flags)
 	hints := make([]Hint, 0, len(flags))

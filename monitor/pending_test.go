@@ -132,3 +132,17 @@ func TestBeneath(t *testing.T) {
 		}
 	}
 }
+
+// A wakeup that is left over would make the monitor wait for the rest of a change that it has delivered.
+func TestTakenHintsWakeNobody(t *testing.T) {
+	q := newPending(20)
+	q.add("a", 0)
+	<-q.wake
+	q.add("b", 0)
+	if got, _ := q.take(); len(got) != 2 || len(q.wake) > 0 {
+		t.Errorf("took %v, and %d wakeups are left", got, len(q.wake))
+	}
+	if q.add("c", 0); len(q.wake) == 0 {
+		t.Error("a later hint wakes nobody")
+	}
+}

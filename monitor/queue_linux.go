@@ -16,7 +16,7 @@ import (
 
 // Under a steady stream of events, reads are delayed a little: a read costs as much as a
 // hundred events, and the kernel merges equal ones. The first reads after a pause, which
-// cover a single change, are not delayed.
+// cover a single change, are not delayed, unless the last one was in vain.
 const (
 	gatherAfter = 16 // reads
 	gatherFor   = 3 * time.Millisecond
@@ -35,6 +35,7 @@ type eventQueue struct {
 
 	polled bool // fd is in epoll
 	busy   int  // reads without a pause
+	vain   bool // see inVain
 }
 
 // newEventQueue takes over fd, which must not block.
@@ -57,7 +58,8 @@ func newEventQueue(fd int) (*eventQueue, error) {
 // read waits for events, after a short sleep if they have been coming without a pause. Once the queue is
 // closed it returns os.ErrClosed.
 func (q *eventQueue) read(buf []byte) (n int, err error) {
-	if q.busy > gatherAfter {
+	if q.busy > gatherAfter || q.vain {
+		q.vain = false
 		q.unpoll()
 		time.Sleep(gatherFor)
 	}
@@ -81,10 +83,14 @@ func (q *eventQueue) read(buf []byte) (n int, err error) {
 	return max(n, 0), errors.Join(waitErr, err)
 }
 
+// inVain says that the last read had nothing of interest. More of the kind is likely to follow: our own
+// apply, or work outside the tree.
+func (q *eventQueue) inVain() { q.vain = true }
+
 // sleep lets events pile up for a time, or until ctx ends.
 func (q *eventQueue) sleep(ctx context.Context, d time.Duration) {
 	q.unpoll()
-	q.busy = 0
+	q.busy, q.vain = 0, false
 	select {
 	case <-time.After(d):
 	case <-ctx.Done():
@@ -130,7 +136,8 @@ func (q *eventQueue) close() error {
 
 // settleFor is how long the first hint waits for the rest of its change: the content of a new file, the
 // other name of a rename, the new file where one was unlinked. Each would otherwise be a change of its own.
-const settleFor = 100 * time.Microsecond
+// The kernel adds as much again, which is its default timer slack.
+const settleFor = 50 * time.Microsecond
 
 // settle does not use time.Sleep, which rounds up to a millisecond.
 func settle() {
