@@ -28,7 +28,7 @@ const (
 	Pushing                       // contents are about to be sent
 	Pushed                        // they are sent, not sealed
 	Sealed                        // the answer to the want is sent
-	RunOpened                     // an apply's folder and manifest are written
+	RunOpened                     // an apply's folder and manifest are written, if it needs them
 	RunReady                      // all new objects are prepared
 	RunSynced                     // they are durable
 	Create                        // per path: before and after each switch

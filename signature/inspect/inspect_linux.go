@@ -264,14 +264,9 @@ func hashFile(ctx context.Context, pin int, size int64) (signature.Hash, error) 
 
 // openContent opens the file behind an O_PATH descriptor for reading.
 func openContent(pin, flags int) (int, error) {
-	open := func(more int) (int, error) {
-		return retry(func() (int, error) {
-			return unix.Open(procPath(pin), unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC|flags|more, 0)
-		})
-	}
-	fd, err := open(unix.O_NOATIME)
+	fd, err := reopen(pin, unix.O_RDONLY|unix.O_NOATIME|flags)
 	if err == unix.EPERM || err == unix.EACCES { // only the owner may leave the access time alone
-		fd, err = open(0)
+		fd, err = reopen(pin, unix.O_RDONLY|flags)
 	}
 	return fd, err
 }

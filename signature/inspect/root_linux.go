@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -73,13 +74,26 @@ func Reopen(pin *os.File, flags int) (*os.File, error) {
 	if t := signature.TypeOf(st.Mode); t != signature.File && t != signature.Folder {
 		return nil, &os.PathError{Op: "open", Path: pin.Name(), Err: fmt.Errorf("%w but a %s", ErrKind, t)}
 	}
-	fd, err := retry(func() (int, error) {
-		return unix.Open(ProcPath(pin), flags|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
-	})
+	fd, err := reopen(int(pin.Fd()), flags)
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: pin.Name(), Err: err}
 	}
 	return os.NewFile(uintptr(fd), pin.Name()), nil
+}
+
+// descriptors is /proc/self/fd. It stays open, because resolving that path takes longer than the rest of an open.
+var descriptors = sync.OnceValues(func() (int, error) {
+	return unix.Open("/proc/self/fd", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+})
+
+// reopen opens the inode of a descriptor anew. It never waits for a lease.
+func reopen(pin, flags int) (int, error) {
+	dir, err := descriptors()
+	name := strconv.Itoa(pin)
+	if err != nil {
+		dir, name = unix.AT_FDCWD, procPath(pin)
+	}
+	return retry(func() (int, error) { return unix.Openat(dir, name, flags|unix.O_NONBLOCK|unix.O_CLOEXEC, 0) })
 }
 
 // ProcPath names the inode that a descriptor holds, for calls that take no

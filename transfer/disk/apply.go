@@ -65,7 +65,7 @@ type knownInode struct {
 type run struct {
 	t       *Tree
 	staged  *Staging
-	dir     *os.File // grace/<id>, locked
+	dir     *os.File // grace/<id>, locked; nil unless an item needs a slot
 	id      string
 	whole   bool // syncfs rather than fsync
 	resync  bool // something changed that has no descriptor to sync
@@ -88,13 +88,12 @@ func (t *Tree) Apply(ctx context.Context, batch []Apply, mode SyncMode) ([]Appli
 	if err != nil {
 		return t.refuse(batch, err), err
 	}
-	defer r.dir.Close()
-	defer r.staged.Close()
+	defer r.close()
 	fail.Point(fail.RunOpened)
 	inParts(r.items, func(part []*item) { r.prepareAll(ctx, part) })
 	fail.Point(fail.RunReady)
 	if r.whole {
-		if err := syncWhole(r.dir); err != nil {
+		if err := syncWhole(t.private); err != nil {
 			for _, it := range r.items {
 				it.out.Err = errors.Join(it.out.Err, err)
 			}
@@ -161,13 +160,18 @@ func (t *Tree) begin(batch []Apply, mode SyncMode) (*run, error) {
 		it.step, it.out.Err = plan(a)
 		r.items = append(r.items, it)
 	}
+	if !slices.ContainsFunc(r.items, (*item).needsSlot) {
+		return r, nil
+	}
 	if err := r.open(); err != nil {
 		return nil, fmt.Errorf("apply %d paths: %w", len(batch), err)
 	}
-	for _, it := range r.items {
-		it.dir = r.dir
-	}
 	return r, nil
+}
+
+// needsSlot reports whether anything is built or displaced for an item.
+func (it *item) needsSlot() bool {
+	return it.step != stepVacant && it.step != stepAmend && (it.step != stepCreate || it.Content.Staged == "")
 }
 
 // step is the operation that an Apply needs.

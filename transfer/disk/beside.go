@@ -32,6 +32,9 @@ func (r *run) besideDir(up signature.Path, parent *os.File) (*besideDir, error) 
 	if s := r.besides[up]; s != nil {
 		return s, nil
 	}
+	if err := r.open(); err != nil {
+		return nil, err
+	}
 	s := &besideDir{up: up, note: besideNote + strconv.Itoa(r.made)}
 	r.made++
 	to := string(up)

@@ -312,3 +312,24 @@ func TestDisplacedLinkOfAnAmendedFileIsNotKept_I3(t *testing.T) {
 		b.clean()
 	})
 }
+
+// The run's folder and its manifest cost more than a new file does.
+func TestRunHasAFolderOnlyIfItDisplaces(t *testing.T) {
+	eachFS(t, func(t *testing.T, b *bench) {
+		var runs []string
+		failpoint = func(string, signature.Path) {
+			var err error
+			runs, err = list(b.tree.dirs[grace])
+			must(t, err)
+		}
+		r := b.one(Done, Apply{Path: "f", Target: file("new"), Content: b.stage("f", "new")})
+		if len(runs) > 0 {
+			t.Errorf("a new file has the runs %v", runs)
+		}
+		b.one(Done, Apply{Path: "f", Target: gone, Expect: r.Found.Sig, Stat: r.Found.Stat})
+		if len(runs) != 1 {
+			t.Errorf("a removal has the runs %v", runs)
+		}
+		b.clean()
+	})
+}

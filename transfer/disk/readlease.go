@@ -31,7 +31,12 @@ func takeLease(pin *os.File) (*lease, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK)
+	return leaseOpen(f)
+}
+
+// leaseOpen takes a lease on a file that is open for reading, or else closes it.
+func leaseOpen(f *os.File) (*lease, error) {
+	_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK)
 	if err == unix.EACCES {
 		err = leaseAsOwner(f)
 	}

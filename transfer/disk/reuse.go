@@ -104,7 +104,11 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 		return err
 	}
 	defer pin.Close()
-	l, err := leaseIfFile(pin, c.Sig.Type)
+	l, err := leaseUnused(pin, c.Sig.Type)
+	used := errors.Is(err, errInUse)
+	if used {
+		l, err = leaseIfFile(pin, c.Sig.Type)
+	}
 	if err != nil {
 		return leaseError(err)
 	}
@@ -113,7 +117,7 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 	if err != nil {
 		return err
 	}
-	if before.Links > 1 || checkUse(pin) != nil { // its other names must not change
+	if before.Links > 1 || used { // its other names must not change
 		return r.copyPin(ctx, it, pin)
 	}
 	failpoint("move", c.MoveFrom)

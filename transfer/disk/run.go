@@ -30,8 +30,11 @@ func randomName() string {
 	return hex.EncodeToString(b[:])
 }
 
-// open makes the run's folder and locks it, so that SweepGrace leaves it alone.
+// open makes the run's folder, unless it has one, and locks it, so that SweepGrace leaves it alone.
 func (r *run) open() error {
+	if r.dir != nil {
+		return nil
+	}
 	r.id = randomName()
 	dir, err := makeFolder(r.t.dirs[grace], r.id)
 	if err != nil {
@@ -43,9 +46,20 @@ func (r *run) open() error {
 		err = r.writeManifest()
 	}
 	if err != nil {
+		r.dir = nil
 		return errors.Join(err, dir.Close(), removeAll(r.t.dirs[grace], r.id))
 	}
+	for _, it := range r.items {
+		it.dir = dir
+	}
 	return nil
+}
+
+func (r *run) close() {
+	if r.dir != nil {
+		r.dir.Close()
+	}
+	r.staged.Close()
 }
 
 func (r *run) writeManifest() error {
@@ -98,6 +112,9 @@ func readManifest(dir *os.File) []Apply {
 
 // end removes the run's folder unless something rests in it.
 func (r *run) end() error {
+	if r.dir == nil {
+		return nil
+	}
 	rests := len(r.besides) > 0 || slices.ContainsFunc(r.items, func(it *item) bool { return it.slot != slotEmpty })
 	if r.anySpared() {
 		if err := r.spareAll(rests); err != nil {

@@ -110,10 +110,7 @@ func (r *run) replace(ctx context.Context, it *item) error {
 		return err
 	}
 	defer old.Close()
-	if err := checkUse(old); err != nil {
-		return err
-	}
-	l, err := leaseIfFile(old, it.Expect.Type)
+	l, err := leaseUnused(old, it.Expect.Type)
 	if err != nil {
 		return leaseError(err)
 	}
@@ -212,10 +209,7 @@ func (r *run) remove(ctx context.Context, it *item) error {
 		return err
 	}
 	defer old.Close()
-	if err := checkUse(old); err != nil {
-		return err
-	}
-	l, err := leaseIfFile(old, it.Expect.Type)
+	l, err := leaseUnused(old, it.Expect.Type)
 	if err != nil {
 		return leaseError(err)
 	}

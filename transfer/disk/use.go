@@ -38,6 +38,22 @@ func checkUse(pin *os.File) error {
 	return nil
 }
 
+// leaseUnused is checkUse and then leaseIfFile, in this order, so that no lease delays the users of a lock file.
+// An ordinary file is opened only once for both.
+func leaseUnused(pin *os.File, t signature.Type) (*lease, error) {
+	if t == signature.File {
+		if f, err := inspect.Reopen(pin, unix.O_RDONLY); err == nil && mayBeLockedOpen(f) {
+			f.Close()
+		} else if err == nil {
+			return ifLeasable(leaseOpen(f))
+		}
+	}
+	if err := checkUse(pin); err != nil {
+		return nil, err
+	}
+	return leaseIfFile(pin, t)
+}
+
 // isBound connects a datagram socket, which sends nothing. A bound socket of another type
 // gives a different error than an unbound one. Unlike the kernel's list of sockets, this
 // works across network namespaces.
@@ -109,6 +125,10 @@ func mayBeLocked(pin *os.File) bool {
 		return true
 	}
 	defer f.Close()
+	return mayBeLockedOpen(f)
+}
+
+func mayBeLockedOpen(f *os.File) bool {
 	fd, lock := f.Fd(), unix.Flock_t{Type: unix.F_WRLCK}
 	return unix.FcntlFlock(fd, unix.F_OFD_GETLK, &lock) != nil || lock.Type != unix.F_UNLCK ||
 		unix.Flock(int(fd), unix.LOCK_EX|unix.LOCK_NB) != nil || unix.Flock(int(fd), unix.LOCK_UN) != nil

@@ -55,7 +55,10 @@ func leaseIfFile(pin *os.File, t signature.Type) (*lease, error) {
 	if t != signature.File {
 		return nil, nil
 	}
-	l, err := takeLease(pin)
+	return ifLeasable(takeLease(pin))
+}
+
+func ifLeasable(l *lease, err error) (*lease, error) {
 	if errors.Is(err, errNoLease) {
 		return nil, nil
 	}
