@@ -188,12 +188,17 @@ func (l *layers) update(change func(*bbolt.Tx) error) error {
 		return l.err
 	}
 	l.release()
-	before := l.version()
 	if l.err != nil {
 		return l.err
 	}
 	fail.Point(fail.IndexCommit)
-	torn, err := guard(func() error { return l.transact(change) })
+	var id int // of this transaction, once it has begun
+	torn, err := guard(func() error {
+		return l.transact(func(tx *bbolt.Tx) error {
+			id = tx.ID()
+			return change(tx)
+		})
+	})
 	if err == nil {
 		fail.Point(fail.IndexCommitted)
 		l.age++
@@ -204,7 +209,7 @@ func (l *layers) update(change func(*bbolt.Tx) error) error {
 	case torn:
 		l.torn = true
 		l.fail(err)
-	case l.version() != before:
+	case l.version() == id:
 		// The new state is in the page cache but could not be synced. The state on disk is
 		// unknown, and a second sync would falsely report success.
 		l.fail(err)

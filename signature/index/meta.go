@@ -134,11 +134,7 @@ const (
 	fieldPeer      = "peer:"
 )
 
-func frame(write func(*wire.Writer)) []byte {
-	w := wire.NewWriter()
-	write(w)
-	return w.Frame()
-}
+func frame(write func(*wire.Writer)) []byte { return wire.Encode(crcLen, write) }
 
 // fields encodes m, each field by itself.
 func (m Meta) fields() map[string][]byte {
