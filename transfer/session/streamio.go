@@ -23,7 +23,8 @@ func (s *Stream) Read(p []byte) (int, error) {
 		}
 		s.next()
 	}
-	n, err := s.l.r.Read(p[:min(len(p), s.rest)])
+	// The peer sends a chunk at once. TLS gives it in pieces, and each would wake whoever gets them next.
+	n, err := io.ReadFull(s.l.r, p[:min(len(p), s.rest)])
 	s.rest -= n
 	if err != nil {
 		s.broken(err)
