@@ -18,14 +18,16 @@ type inspector struct {
 	running         map[signature.Path]int            // inspections asked for and not answered
 	hintedAt        map[signature.Path]int64          // the time of the last event since the last inspection
 	vanished        map[signature.Path]time.Time      // found absent; waits in case it was renamed
+	firstVanished   time.Time                         // none of them is older
 	vanishedFolders map[signature.Path]bool           // the folders among them, also during their last inspection
 	unlinked        map[signature.Path]bool           // by the last event, which was no rename
 	formerName      map[signature.Path]signature.Path // of dirty paths that a scan found with a known inode
 
-	hot      map[signature.Path]heat
-	hotKept  int // how many stayed when the cold ones were last dropped
-	changing map[signature.Path]changingFile
-	quiesced map[signature.Path]bool // folders beneath which nobody writes now
+	hot       map[signature.Path]heat
+	hotKept   int // how many stayed when the cold ones were last dropped
+	changing  map[signature.Path]changingFile
+	quiesced  map[signature.Path]bool // folders beneath which nobody writes now
+	recheckAt time.Time               // of the latest round; see recheckUnsettled
 
 	scans     []signature.Path        // to be asked for
 	scanning  int                     // scans running

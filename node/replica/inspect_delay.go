@@ -85,8 +85,23 @@ func (in *inspector) recheckUnsettled(now time.Time, p signature.Path, stat sign
 		if in.Backlog() > longBacklog {
 			rest = max(rest, time.Second) // new changes go first
 		}
-		in.markDirty(p, now.Add(rest))
+		in.markDirty(p, in.nextRecheck(now.Add(rest)))
 	}
+}
+
+// recheckEvery is the least time between two rounds of such inspections. They seldom find anything, since a
+// second change makes an event, and waking up for one costs more than it does.
+const recheckEvery = 500 * time.Millisecond
+
+// nextRecheck returns the time of the first round from a time on.
+func (in *inspector) nextRecheck(from time.Time) time.Time {
+	switch ahead := in.recheckAt.Sub(from); {
+	case ahead < -recheckEvery || ahead > recheckEvery:
+		in.recheckAt = from
+	case ahead < 0:
+		in.recheckAt = in.recheckAt.Add(recheckEvery)
+	}
+	return in.recheckAt
 }
 
 // quiesce notes whether a folder is free of writers. While it is, dirty paths beneath it are

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -340,4 +341,54 @@ func TestNearlyTheOthersTime_I1(t *testing.T) {
 			b.made(0, "of what others have")
 		}
 	}
+}
+
+// Each new file is inspected within a tick, and so once more.
+func TestFrequentChangesShareTheirSecondInspections(t *testing.T) {
+	const n, every = 40, 50 * time.Millisecond
+	b := newBench(t)
+	var wakes []time.Time
+	wait := func(d time.Duration) {
+		for end := b.now.Add(d); b.now.Before(end); {
+			before := b.Counters().Inspections
+			if b.wait(10 * time.Millisecond); b.Counters().Inspections > before {
+				wakes = append(wakes, b.now)
+			}
+		}
+	}
+	for i := range uint64(n) {
+		p := signature.Path(fmt.Sprint(i))
+		b.put(p, file(string(p), 0o644), i+1, 1)
+		b.step(Hinted{Paths: []signature.Path{p}})
+		wait(every)
+	}
+	wait(recheckEvery)
+	if len(wakes) == 0 || wakes[0].Sub(epoch) > every || len(wakes) > int(n*every/recheckEvery)+1 {
+		t.Errorf("inspected again at %v", wakes)
+	}
+	for p, r := range b.records() {
+		if !r.Stat.Settled() {
+			t.Errorf("%s is not settled", p)
+		}
+	}
+}
+
+// Many vanished paths wait for the end of a scan, and no longer.
+func TestManyVanishedPathsAreDeletedAfterTheScan(t *testing.T) {
+	const n = 2 * longBacklog
+	b := newBench(t)
+	var hint Hinted
+	for i := range uint64(n) {
+		hint.Paths = append(hint.Paths, signature.Path(fmt.Sprint(i)))
+		b.put(hint.Paths[i], file(fmt.Sprint(i), 0o644), i+1, 1)
+	}
+	b.step(hint)
+	b.wait(time.Second)
+	clear(b.disk)
+	b.step(Hinted{Paths: []signature.Path{""}, Deep: true})
+	b.step(hint)
+	b.wait(time.Second)
+	b.made(n, "during the scan")
+	b.step(ScanDone{})
+	b.made(2*n, "after it")
 }

@@ -75,8 +75,16 @@ func (in *inspector) takeFormer(p signature.Path) *Former {
 // planVanished inspects vanished paths a last time, once no rename is likely to explain them.
 // fsnotify reports the two names of a rename one after the other.
 func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
+	if due := in.firstVanished.Add(in.vanishedDelay()); len(in.vanished) > longBacklog && due.After(now) {
+		wake.by(due)
+		return // or each step of a large scan would go through them all
+	}
 	var batch []signature.Path
+	in.firstVanished = now
 	for p, since := range in.vanished {
+		if since.Before(in.firstVanished) {
+			in.firstVanished = since
+		}
 		wait := in.vanishedDelay()
 		if len(in.vanished) <= longBacklog && in.unlinked[p] { // many would pull the brake before their copies arrive
 			wait = min(wait, unlinkedMax)
