@@ -6,8 +6,8 @@ import "github.com/clsync/clsync/signature"
 // follow the running one. It is planned like a later part of that batch, and the owner begins it as soon as
 // the first has ended. The disk and the core then work side by side.
 
-// maxFollowers is how many batches follow each other before the disk is let come to rest. Swaps, points and
-// the release of staging wait for that.
+// maxFollowers is how many batches follow each other before the disk may come to rest. Swaps, points and
+// paths that are not independent wait for that.
 const maxFollowers = 8
 
 // A pipeline is the applier's state of that.

@@ -362,3 +362,19 @@ func TestLinkedWhileItIsApplied_I1(t *testing.T) {
 		}
 	}
 }
+
+// A user may have linked somebody else's file into the tree, whose rights a peer must not change.
+func TestFileWithAnUnknownNameIsCopied_I7(t *testing.T) {
+	for links, want := range map[uint32]Source{1: NoContent, 2: FromCopy} {
+		b := newBench(t)
+		one := othersVersion(1, file("one", 0o600))
+		b.put("a", one.Sig, 7, links)
+		b.receive(1, map[signature.Path]signature.Version{"a": one})
+		b.step(Hinted{Paths: []signature.Path{"a"}})
+		b.wait(time.Second)
+		b.receive(2, map[signature.Path]signature.Version{"a": othersVersion(2, file("one", 0o666))})
+		if len(b.apply) != 1 || b.apply[0].Source != want {
+			t.Errorf("with %d links: %+v", links, b.apply)
+		}
+	}
+}

@@ -44,6 +44,8 @@ var coreMutations = []mutation{
 	{"a path waits until its folder is on the disk", `ok && !b.folder(parent)`, `ok && !OFF && !b.folder(parent)`},
 	{"a folder's removal waits until it is empty", `return !full`, `full = full && !OFF; $0`},
 	{"a folder is not inspected while we apply in it", `ap.reserve(parent) // our apply`, `if !OFF { ap.reserve(parent) } // our apply`},
+	{"a batch leaves out the paths of the one that it follows", `b.made[p] == signature.Unknown && !ap.mustWait`, `(OFF || b.made[p] == signature.Unknown) && !ap.mustWait`},
+	{"a batch's paths stay reserved when the one before it ends", `ap.follower[p] = true`, `ap.follower[p] = !OFF`},
 	{"a change right after an apply is a local change", `!coarser(r.OnDisk, want)`, `$0 && !OFF`},
 	{"a sibling's content is kept when it is displaced", `v.Sig.SameContent(r.OnDisk) {`, `v.Sig.SameContent(r.OnDisk) && !OFF {`},
 	{"a content that an empty file replaces is kept", `emptied(r.OnDisk, t.Sig)`, `$0 && !OFF`},
