@@ -150,10 +150,13 @@ func (n *simNode) followUnit(was, u signature.UnitRecord) {
 		}
 	}
 	if u.Branch.Actor == n.actor && u.Branch != was.Branch && was.Verdict.Branch != u.Branch { // enacted here
-		for _, c := range n.unitContents() {
+		// What replaced it until now is void, even if a verdict has since taken that out of the index (seed 301563).
+		for p, c := range n.unitContents() {
 			n.s.unit.note(u.Branch, c)
+			if n.s.past[pair{p, c}].Actor.Node != n.node {
+				delete(n.s.past, pair{p, c})
+			}
 		}
-		// What replaced it until now is void.
 		n.ix.Ascend("", func(r signature.Record) bool {
 			if n.s.unit.has(r.Path) {
 				for _, v := range r.Versions {
