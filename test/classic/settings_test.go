@@ -170,7 +170,10 @@ func TestMessages(t *testing.T) {
 	} {
 		before := w.syslog.String()
 		code, r := w.run(line + options)
-		w.eventually("syslog", 3*time.Second, func() bool { return (w.syslog.String() != before) == want.syslog })
+		w.eventually("syslog", 3*time.Second, func() bool { // its lines are read one by one, and this is the last
+			got := strings.TrimPrefix(w.syslog.String(), before)
+			return want.syslog && strings.Contains(got, "handler failed") || !want.syslog && got == ""
+		})
 		said := r.out.String() + r.errout.String() + strings.TrimPrefix(w.syslog.String(), before)
 		if code != 1 || (r.out.String() != "") != want.out || (r.errout.String() != "") != want.errout ||
 			strings.Contains(said, "folder for lists made") != want.info || strings.Contains(said, "watching") && !want.debug || strings.Contains(said, "msg=run ") != want.debug {

@@ -456,11 +456,14 @@ func TestRogueFrames_I7(t *testing.T) {
 		{"long-array", "malformed", func(r *rogue) { r.send(message.TypeChangeset, []byte{0xdd, 0x7f, 0xff, 0xff, 0xff}) }},
 		{"begins", "begun", func(r *rogue) {
 			for r.try(encodeFrame(message.TypeHead, message.Head{Tree: "data", Known: r.known, Begin: true}.Encode())) {
-				select {
-				case <-r.frames:
-				case <-r.gone:
-					return
-				default:
+				// It takes the answers first, or the victim might drop it for a full queue instead.
+				for answered := false; !answered || len(r.frames) > 0; {
+					select {
+					case f := <-r.frames:
+						answered = answered || f.typ == message.TypeHead
+					case <-r.gone:
+						return
+					}
 				}
 			}
 		}},
