@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -262,7 +263,8 @@ func (n *Node) Reload() { n.signal(syscall.SIGHUP) }
 func (n *Node) signal(s syscall.Signal) {
 	n.c.t.Helper()
 	if p := n.process(); p != nil {
-		if err := p.signal(s); err != nil && !p.over() {
+		// It may have been killed just now, which p.over shows only a moment later.
+		if err := p.signal(s); err != nil && !errors.Is(err, os.ErrProcessDone) && !errors.Is(err, syscall.ESRCH) {
 			n.c.t.Errorf("signal %v to node %s: %v", s, n.Name, err)
 		}
 	}
