@@ -73,7 +73,9 @@ func (q *Queue[T]) Pop() (v T, ok bool) {
 	if len(q.items) == 0 {
 		return v, false
 	}
-	v, q.items = q.items[0], q.items[1:]
+	v = q.items[0]
+	clear(q.items[:1]) // or the array would keep it alive
+	q.items = q.items[1:]
 	if len(q.items) > 0 {
 		Wake(q.some)
 	}
