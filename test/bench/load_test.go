@@ -49,7 +49,7 @@ func stress(b *testing.B, on string, table *report) {
 	if _, err := exec.LookPath("stress-ng"); err != nil {
 		b.Skip("needs stress-ng")
 	}
-	d := newDaemons(b, on, options{})
+	d := newDaemons(b, on, options{tree: "brake_percent = 99\n"}) // it may delete more than half of the tree at once
 	x, y := d.trees()
 	done := make(chan error, 2)
 	for _, dir := range []string{x + "/s", y + "/t"} {
