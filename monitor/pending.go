@@ -17,7 +17,7 @@ import (
 type pending struct {
 	wake  chan struct{} // filled when there is something to take
 	limit int
-	added atomic.Uint64
+	added atomic.Uint64 // counts the calls of add
 
 	mu        sync.Mutex
 	flags     map[signature.Path]hintFlags

@@ -16,7 +16,7 @@ import (
 
 // Under a steady stream of events, reads are delayed a little: a read costs as much as a
 // hundred events, and the kernel merges equal ones. The first reads after a pause, which
-// cover a single change, are not delayed, unless the last one was in vain.
+// cover a single change, are not delayed, unless the last read gave no hint (see inVain).
 const (
 	gatherAfter = 16 // reads
 	gatherFor   = 3 * time.Millisecond
@@ -136,7 +136,7 @@ func (q *eventQueue) close() error {
 
 // settleFor is how long the first hint waits for the rest of its change: the content of a new file, the
 // other name of a rename, the new file where one was unlinked. Each would otherwise be a change of its own.
-// The kernel adds as much again, which is its default timer slack.
+// The kernel's timer slack adds up to 50 µs.
 const settleFor = 50 * time.Microsecond
 
 // settle does not use time.Sleep, which rounds up to a millisecond.

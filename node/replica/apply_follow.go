@@ -10,7 +10,11 @@ import "github.com/clsync/clsync/signature"
 // paths that are not independent wait for that.
 const maxFollowers = 8
 
-// A pipeline is the applier's state of that.
+// A second batch needs more ready paths than the window divided by followShare, which is about 500. Tests
+// with a small window thus have small batches follow each other.
+const followShare = 24
+
+// A pipeline tracks the running batch and the one that follows it.
 type pipeline struct {
 	lead      []ApplyTask             // the latest batch, if another may follow it
 	follower  map[signature.Path]bool // the part of active that the second batch needs; nil: there is none
@@ -19,7 +23,7 @@ type pipeline struct {
 
 // mayFollow reports whether a second batch may be planned now, and enough paths are ready for it to pay.
 func (ap *applier) mayFollow() bool {
-	return ap.lead != nil && ap.follower == nil && ap.followers < maxFollowers && len(ap.pending.ready)-len(ap.lead) > ap.cfg.Window/24
+	return ap.lead != nil && ap.follower == nil && ap.followers < maxFollowers && len(ap.pending.ready)-len(ap.lead) > ap.cfg.Window/followShare
 }
 
 // independent reports whether a task changes no name but its own and that of its source. What is done to a hard

@@ -128,6 +128,7 @@ func mayBeLocked(pin *os.File) bool {
 	return mayBeLockedOpen(f)
 }
 
+// mayBeLockedOpen is mayBeLocked for a file that is open for reading.
 func mayBeLockedOpen(f *os.File) bool {
 	fd, lock := f.Fd(), unix.Flock_t{Type: unix.F_WRLCK}
 	return unix.FcntlFlock(fd, unix.F_OFD_GETLK, &lock) != nil || lock.Type != unix.F_UNLCK ||

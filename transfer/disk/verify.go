@@ -58,6 +58,7 @@ func leaseIfFile(pin *os.File, t signature.Type) (*lease, error) {
 	return ifLeasable(takeLease(pin))
 }
 
+// ifLeasable turns errNoLease into no lease and no error.
 func ifLeasable(l *lease, err error) (*lease, error) {
 	if errors.Is(err, errNoLease) {
 		return nil, nil
