@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/clsync/clsync/test/compare"
 )
 
 // I9: a checkpoint makes one state of a container on the other server, as of one instant:
@@ -20,11 +22,18 @@ func TestCheckpoint(t *testing.T) {
 	must(t, err)
 	c := servers(t, 2, map[string]string{
 		"thaw": strings.Replace(string(thaw), "exec ", fmt.Sprintf("touch %s\nuntil [ -e %s ]; do sleep 0.02; done\nexec ", landed, seen), 1),
-	}, "")
+	}, `point_interval = "1h"`)
 	a, b := c.Nodes[0], c.Nodes[1]
 	create(t, a, "c1")
 	c.WaitIdentical(wait)
+	// The first point calls the hook, too. It is let through, and no other follows.
+	thawing := func() bool { _, err := os.Stat(landed); return err == nil }
+	must(t, os.WriteFile(seen, nil, 0o600))
 	start(t, a, "c1")
+	within(t, "the first point is made", thawing)
+	running(t, a, "c1")
+	must(t, os.Remove(landed))
+	must(t, os.Remove(seen))
 	was := pid(t, a, "c1")
 	for i := range 3 {
 		wrote := lines(t, a, "c1")
@@ -34,17 +43,18 @@ func TestCheckpoint(t *testing.T) {
 			t.Log(strings.Join(strings.Fields(out), " "))
 			done <- err
 		}()
-		within(t, "all has landed", func() bool { _, err := os.Stat(landed); return err == nil })
+		within(t, "all has landed", thawing)
 		shown := filepath.Join(dir, fmt.Sprint(i))
 		must(t, exec.Command("cp", "-a", data(b, "c1"), shown).Run())
-		all := lines(t, a, "c1")
+		differences, err := compare.Trees(data(a, "c1"), data(b, "c1"))
+		must(t, err)
 		must(t, os.Remove(landed))
 		must(t, os.WriteFile(seen, nil, 0o600))
 		must(t, <-done)
 		must(t, os.Remove(seen))
 		sound(t, "what b has", shown, wrote)
-		if has, err := os.ReadFile(filepath.Join(shown, "lines")); err != nil || string(has) != all {
-			t.Errorf("b has %d bytes of lines, not the %d of the frozen container: %v", len(has), len(all), err)
+		if len(differences) > 0 {
+			t.Errorf("b has not what the frozen container has: %v", differences)
 		}
 		grows(t, a, "c1")
 	}

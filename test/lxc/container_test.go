@@ -139,14 +139,15 @@ lxc.mount.entry = /lib64 lib64 none ro,bind,optional 0 0
 	must(t, err)
 	must(t, exec.Command("cp", sqlite, filepath.Join(dir, "rootfs", "usr", "bin", "sqlite3")).Run())
 	must(t, os.MkdirAll(filepath.Join(dir, "rootfs", "data"), 0o755))
+	// The database has a row before the first line is written, which is what start waits for.
 	const rc = `#!/bin/sh
 /bin/mount -a
+sqlite3 /data/db 'create table if not exists t(n integer primary key, s text); insert or ignore into t values(1, null)'
 /writer /data/lines &
 /load &
 `
 	must(t, os.WriteFile(filepath.Join(dir, "rootfs", "etc", "init.d", "rcS"), []byte(rc), 0o755))
 	const load = `#!/bin/sh
-sqlite3 /data/db 'create table if not exists t(n integer primary key, s text)'
 while sleep 0.1; do
 	echo 'insert into t(s) values(hex(randomblob(200)));'
 done | sqlite3 /data/db
@@ -218,7 +219,7 @@ func lines(t testing.TB, n *cluster.Node, name string) string {
 	return string(b)
 }
 
-// grows waits until a container has written more lines than now.
+// grows waits until a container has written a few more lines.
 func grows(t testing.TB, n *cluster.Node, name string) {
 	t.Helper()
 	was := len(lines(t, n, name))
