@@ -8,7 +8,8 @@ import (
 	"sync"
 )
 
-const connBuffer = 128 << 10
+// connBuffer takes the 128 KiB that are relayed for rsync at a time, with the heads of their chunks and records.
+const connBuffer = 132 << 10
 
 // A conn lies between TLS and TCP. TLS seals 16 KiB at a time; gathering these
 // saves three of four system calls on a stream.

@@ -202,3 +202,6 @@ func (h *Hub) sweep(now time.Time) time.Duration {
 	}
 	return next
 }
+
+// arrived reports whether more has come than was read, as far as that is known without asking the kernel.
+func (l *dataConn) arrived() bool { return l.r.Buffered() > 0 || l.wire.r.Buffered() > 0 }

@@ -413,3 +413,33 @@ func BenchmarkOpenReused(b *testing.B) {
 		}
 	}
 }
+
+// Read returns what was sent without waiting for more, however large the buffer, and the end after it.
+func TestStreamReadDoesNotWaitForMore(t *testing.T) {
+	a, b := pair(t)
+	b.serve = echo
+	s, err := a.OpenStream(t.Context(), b.id.ID(), []byte("echo"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = s.Close() }()
+	if err := s.SetDeadline(time.Now().Add(time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	buf := make([]byte, 4*maxChunk)
+	for _, size := range []int{1, maxData, maxData + 1, 2*maxData + 8} {
+		sent := bytes.Repeat([]byte{byte(size)}, size)
+		if _, err := s.Write(sent); err != nil {
+			t.Fatal(err)
+		}
+		if n, err := io.ReadAtLeast(s, buf, size); err != nil || !bytes.Equal(buf[:n], sent) {
+			t.Fatalf("%d bytes came back of %d: %v", n, size, err)
+		}
+	}
+	if err := s.CloseWrite(); err != nil {
+		t.Fatal(err)
+	}
+	if n, err := s.Read(buf); n != 0 || err != io.EOF {
+		t.Errorf("at the end: %d bytes, %v", n, err)
+	}
+}

@@ -12,46 +12,32 @@ func (s *Stream) Read(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	for s.rest == 0 {
-		switch {
-		case s.rerr != nil:
-			return 0, s.rerr
-		case s.eof:
-			return 0, io.EOF
-		case s.fin:
-			return 0, ErrAborted
+	// Each return wakes whoever gets the data next. So a chunk is read whole, although TLS gives it in
+	// pieces, and those that have arrived behind it are read too.
+	n := 0
+	for n < len(p) && s.rerr == nil && (n == 0 || s.rest > 0 || s.l.arrived()) {
+		if s.rest == 0 {
+			if s.eof || s.fin {
+				break
+			}
+			s.next()
+			continue
 		}
-		s.next()
-	}
-	// The peer sends a chunk at once. TLS gives it in pieces, and each would wake whoever gets them next.
-	n, err := io.ReadFull(s.l.r, p[:min(len(p), s.rest)])
-	s.rest -= n
-	if err != nil {
-		s.broken(err)
-		if n == 0 {
-			return 0, s.rerr
-		}
-	}
-	return n, nil
-}
-
-// WriteTo copies the peer's data to w, a whole chunk at a time.
-func (s *Stream) WriteTo(w io.Writer) (n int64, err error) {
-	buf := make([]byte, maxData)
-	for {
-		k, err := s.Read(buf)
-		if err == io.EOF {
-			return n, nil
-		}
+		k, err := io.ReadFull(s.l.r, p[n:min(len(p), n+s.rest)])
+		n, s.rest = n+k, s.rest-k
 		if err != nil {
-			return n, err
-		}
-		k, err = w.Write(buf[:k])
-		n += int64(k)
-		if err != nil {
-			return n, err
+			s.broken(err)
 		}
 	}
+	switch {
+	case n > 0:
+		return n, nil
+	case s.rerr != nil:
+		return 0, s.rerr
+	case s.eof:
+		return 0, io.EOF
+	}
+	return 0, ErrAborted
 }
 
 // broken notes why nothing more can be read. s.rmu is held.
@@ -143,29 +129,29 @@ func (s *Stream) Stderr() []byte {
 	return append([]byte(nil), s.stderr...)
 }
 
-// send writes one chunk that fits into the buffer. s.wmu is held.
+// send writes one chunk at once. s.wmu is held.
 func (s *Stream) send(kind byte, body []byte) error {
-	s.buf = append(append(s.buf[:0], make([]byte, chunkHead)...), body...) // no larger than the stream needs
-	return s.sendBuffer(s.buf, kind)
-}
-
-func (s *Stream) buffer() []byte {
-	if cap(s.buf) < maxChunk {
-		s.buf = make([]byte, maxChunk)
+	if err := s.put(kind, body); err != nil {
+		return err
 	}
-	return s.buf[:maxChunk]
+	return s.flush()
 }
 
-// sendBuffer writes a chunk. b has room for the head, followed by the body.
-func (s *Stream) sendBuffer(b []byte, kind byte) error {
+// put writes one chunk, which may wait for flush. s.wmu is held.
+func (s *Stream) put(kind byte, body []byte) error {
 	if s.werr != nil {
 		return s.werr
 	}
-	putHead(b, kind, len(b)-chunkHead)
-	_, err := s.l.c.Write(b)
-	if err == nil {
-		err = s.l.wire.flush()
-	}
+	s.buf = append(append(s.buf[:0], make([]byte, chunkHead)...), body...) // no larger than the stream needs
+	putHead(s.buf, kind, len(body))
+	_, err := s.l.c.Write(s.buf)
+	return s.wrote(err)
+}
+
+func (s *Stream) flush() error { return s.wrote(s.l.wire.flush()) }
+
+// wrote notes why nothing more can be written, if err is an error. s.wmu is held.
+func (s *Stream) wrote(err error) error {
 	if err != nil {
 		s.werr = fmt.Errorf("write to stream: %w", s.l.cause(err))
 	}
@@ -191,12 +177,12 @@ func (s *Stream) write(kind byte, p []byte) (n int, err error) {
 	}
 	for len(p) > 0 {
 		k := min(len(p), maxData)
-		if err := s.send(kind, p[:k]); err != nil {
+		if err := s.put(kind, p[:k]); err != nil {
 			return n, err
 		}
 		n, p = n+k, p[k:]
 	}
-	return n, nil
+	return n, s.flush()
 }
 
 // Write sends data. It waits while the peer does not take it.
@@ -204,31 +190,6 @@ func (s *Stream) Write(p []byte) (int, error) { return s.write(kindData, p) }
 
 // WriteStderr sends text beside the data; after CloseWrite too.
 func (s *Stream) WriteStderr(p []byte) (int, error) { return s.write(kindStderr, p) }
-
-// ReadFrom sends all of r, in chunks as it gives them.
-func (s *Stream) ReadFrom(r io.Reader) (n int64, err error) {
-	s.wmu.Lock()
-	defer s.wmu.Unlock()
-	if err := s.writable(true); err != nil {
-		return 0, err
-	}
-	for {
-		b := s.buffer()
-		k, err := r.Read(b[chunkHead:])
-		if k > 0 {
-			if err := s.sendBuffer(b[:chunkHead+k], kindData); err != nil {
-				return n, err
-			}
-			n += int64(k)
-		}
-		if err == io.EOF {
-			return n, nil
-		}
-		if err != nil {
-			return n, err
-		}
-	}
-}
 
 // CloseWrite says that all data was sent.
 func (s *Stream) CloseWrite() error {
