@@ -197,10 +197,13 @@ func (b *fanotify) read(ctx context.Context) error {
 			l, of = newLookup(*places), places
 		}
 		before := b.sink.pending.added.Load()
-		err = parseEvents(buf[:n], func(ev *event) { b.handleEvent(l, ev) })
+		var last uint64
+		err = parseEvents(buf[:n], func(ev *event) { last = ev.mask; b.handleEvent(l, ev) })
 		l.close()
 		if b.sink.pending.added.Load() == before {
 			b.queue.inVain()
+		} else {
+			b.sink.pending.ended.Store(last&(unix.FAN_CLOSE_WRITE|unix.FAN_RENAME) != 0)
 		}
 		if err != nil { // the rest of the batch is lost with it
 			b.log.Error("events lost", "err", err)

@@ -269,7 +269,9 @@ func (m *Monitor) deliver(ctx context.Context, cancel func(), hints chan<- []Hin
 // awaitMore lets hints gather: for the rest of a single change, or for Config.Gather during a stream.
 func (m *Monitor) awaitMore(ctx context.Context) {
 	if m.gather == 0 || !m.sink.pending.beginGathering(m.gather) {
-		settle()
+		if !m.sink.pending.ended.Load() {
+			settle()
+		}
 		return
 	}
 	defer m.sink.pending.endGathering()

@@ -18,6 +18,7 @@ type pending struct {
 	wake  chan struct{} // filled when there is something to take
 	limit int
 	added atomic.Uint64 // counts the calls of add
+	ended atomic.Bool   // the latest event ends a change, so no more of it need be waited for
 
 	mu        sync.Mutex
 	flags     map[signature.Path]hintFlags
@@ -41,6 +42,7 @@ func newPending(limit int) *pending {
 
 func (q *pending) add(p signature.Path, m hintFlags) {
 	q.added.Add(1)
+	q.ended.Store(false)
 	q.mu.Lock()
 	q.flags[p] |= m
 	q.pace.note(clock.Now())

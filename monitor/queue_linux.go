@@ -136,6 +136,7 @@ func (q *eventQueue) close() error {
 
 // settleFor is how long the first hint waits for the rest of its change: the content of a new file, the
 // other name of a rename, the new file where one was unlinked. Each would otherwise be a change of its own.
+// It does not wait once fanotify has reported the close of a written file, or both names of a rename.
 // The kernel's timer slack adds up to 50 µs.
 const settleFor = 50 * time.Microsecond
 
