@@ -16,7 +16,7 @@ const (
 	busyFrom    = 2000                   // paths in a step
 	busyPerPath = 200 * time.Microsecond // a step that takes longer hangs
 	busyFresh   = time.Second            // for how long one status serves further steps
-	busyAnswer  = 10 * time.Millisecond  // how long Status waits for a fresh one
+	busyAnswer  = 10 * time.Millisecond  // how often Status checks whether a long step has begun
 )
 
 // A busyStatus is the status from before a long step.
@@ -49,17 +49,26 @@ func (t *Tree) idle() { t.busy.Store(nil) }
 // askStatus returns the loop's status, or the one that it has left before a long step.
 func (t *Tree) askStatus(ctx context.Context) (control.Tree, bool) {
 	answer, calls := make(chan control.Tree, 1), t.calls
+	ask := func() { answer <- t.loopStatus(); t.lastBusy.taken = time.Time{} } // no later answer may be older
+	select {
+	case calls <- ask:
+		calls = nil
+	default: // while all cores are busy, even a short wait costs a turn behind the other goroutines
+		if s, ok := t.leftStatus(); ok {
+			return s, true
+		}
+	}
 	again := time.NewTicker(busyAnswer)
 	defer again.Stop()
 	for {
 		select {
-		case calls <- func() { answer <- t.loopStatus(); t.lastBusy.taken = time.Time{} }: // no later answer may be older
+		case calls <- ask:
 			calls = nil
 		case s := <-answer:
 			return s, true
 		case <-again.C:
-			if s := t.busy.Load(); s != nil && clock.Now().Before(s.expires) {
-				return s.Tree, true
+			if s, ok := t.leftStatus(); ok {
+				return s, true
 			}
 		case <-t.loopDone:
 			return control.Tree{}, false
@@ -67,4 +76,12 @@ func (t *Tree) askStatus(ctx context.Context) (control.Tree, bool) {
 			return control.Tree{}, false
 		}
 	}
+}
+
+// leftStatus returns the status from before the long step that the loop is in, if any.
+func (t *Tree) leftStatus() (control.Tree, bool) {
+	if s := t.busy.Load(); s != nil && clock.Now().Before(s.expires) {
+		return s.Tree, true
+	}
+	return control.Tree{}, false
 }
