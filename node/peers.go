@@ -24,20 +24,11 @@ type peerState struct {
 	notPushing   time.Time      // since when it fails to begin the pushes that it is asked for; zero: it does not
 }
 
-func (n *Node) connected() []signature.NodeID {
-	return n.peersWhere(func(p *peerState) bool { return p.connected })
-}
-
-// Partners returns the nodes with which trees are replicated now.
-func (n *Node) Partners() []signature.NodeID {
-	return n.peersWhere(func(p *peerState) bool { return p.connected && p.incompatible == nil })
-}
-
-func (n *Node) peersWhere(ok func(*peerState) bool) (ids []signature.NodeID) {
+func (n *Node) connected() (ids []signature.NodeID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id, p := range n.peers {
-		if ok(p) {
+		if p.connected {
 			ids = append(ids, id)
 		}
 	}

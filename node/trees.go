@@ -42,16 +42,12 @@ func (n *Node) startTree(ctx context.Context, c *config.Tree, wg *sync.WaitGroup
 			t := tree.New(n, n.leases, s.cfg, n.log)
 			t.Exchange.Batches.ContinueFrom(n.batches[c.Name])
 			s.tree = t
-			var here []signature.NodeID
-			for id, p := range n.peers {
+			for id, p := range n.peers { // Node.up reports the peers that connect from now on
 				if p.connected && p.incompatible == nil {
-					here = append(here, id)
+					t.PeerPresent(id)
 				}
 			}
 			n.mu.Unlock()
-			for _, id := range here { // Node.up reports the peers that connect from now on
-				t.PeerUp(id)
-			}
 			running, ended := context.WithCancel(ctx)
 			wg.Go(func() { n.announceStops(running, t) })
 			err := t.Run(ctx)

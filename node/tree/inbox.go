@@ -13,6 +13,7 @@ import (
 type inbound struct {
 	from    signature.NodeID
 	up      bool
+	midway  bool // with up: the session is older, and frames of it were lost
 	down    bool
 	typ     byte
 	payload []byte
@@ -20,6 +21,11 @@ type inbound struct {
 
 // PeerUp tells the tree that a session has begun.
 func (t *Tree) PeerUp(id signature.NodeID) { t.frames.push(inbound{from: id, up: true}) }
+
+// PeerPresent tells the tree of a session that began before it. It does not wait.
+func (t *Tree) PeerPresent(id signature.NodeID) {
+	t.frames.push(inbound{from: id, up: true, midway: true})
+}
 
 // PeerDown tells the tree that a session has ended.
 func (t *Tree) PeerDown(id signature.NodeID) { t.frames.push(inbound{from: id, down: true}) }
@@ -56,7 +62,7 @@ func newFrameQueue() *frameQueue {
 	return &frameQueue{Queue: shell.NewQueue[inbound](), took: make(chan struct{}, 1), dropping: map[signature.NodeID]bool{}}
 }
 
-// push is called by one goroutine, the router.
+// push may wait with a frame, and only the router has those.
 func (q *frameQueue) push(in inbound) {
 	q.mu.Lock()
 	if in.up || in.down {
@@ -72,7 +78,7 @@ func (q *frameQueue) push(in inbound) {
 		q.mu.Lock()
 		if !taken {
 			q.dropping[in.from] = true
-			in = inbound{from: in.from, up: true}
+			in = inbound{from: in.from, up: true, midway: true}
 		}
 	}
 	if q.dropping[in.from] && !in.up {

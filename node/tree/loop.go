@@ -21,10 +21,6 @@ func (t *Tree) loop(ctx context.Context) (err error) {
 	defer timer.Stop()
 	epoch := 0
 	_, changed, reason := t.Root.State()
-	// Begin with the peers that are connected already. The router reports later ones.
-	for _, id := range t.node.Partners() {
-		t.handleInbound(ctx, inbound{from: id, up: true})
-	}
 	for {
 		var ev replica.Event
 		select {

@@ -41,12 +41,18 @@ func (t *Tree) receivePage(in inbound, s *peerSession) (replica.Event, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The answer to our begin looks like any head. So the head that opened the tree may be an older one, and
+	// be followed by pages of a changeset that the peer gives up when it answers.
+	if p.Page > 0 && s.midway {
+		return nil, nil
+	}
 	if p.Page == 0 {
-		if s.receiving != nil || s.unconfirmed != nil {
+		if (s.receiving != nil || s.unconfirmed != nil) && !s.headLast {
 			return nil, fmt.Errorf("%w: changeset %d begins before the last one has ended", shell.ErrProtocol, p.ID)
 		}
-		s.receiving = &incomingChangeset{id: p.ID, dots: signature.VersionVector{}}
+		s.receiving, s.unconfirmed = &incomingChangeset{id: p.ID, dots: signature.VersionVector{}}, nil
 	}
+	s.midway, s.headLast = false, false
 	c := s.receiving
 	if c == nil || c.id != p.ID || c.nextPage != p.Page {
 		return nil, fmt.Errorf("%w: page %d of changeset %d out of order", shell.ErrProtocol, p.Page, p.ID)

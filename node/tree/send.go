@@ -59,8 +59,8 @@ func (t *Tree) sendChangeset(ctx context.Context, c replica.ChangesetOut) {
 		return // the core is about to get PeerDown
 	}
 	t.sendDeferredHead()
-	s.lastSent++
-	id := s.lastSent
+	t.lastSent++
+	id := t.lastSent
 	s.sending = id
 	t.Exchange.Offer(t.actor, c, s.budget)
 	// The loop sends a small changeset itself, as far as there is room. A goroutine does the rest.

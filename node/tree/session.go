@@ -13,8 +13,9 @@ import (
 
 // A peerSession is the loop's state of a session.
 type peerSession struct {
-	open        bool // the peer has sent its head: it has the tree
-	lastSent    uint64
+	open        bool                    // the peer has sent its head: it has the tree
+	midway      bool                    // we began in the middle of the session, and no first page has come since
+	headLast    bool                    // a head has come since the latest page
 	sending     uint64                  // ID of the changeset that awaits its ack; 0: none
 	stream      *changesetStream        // the last changeset sent in the background
 	known       signature.VersionVector // as the peer's last head says
@@ -49,7 +50,7 @@ func (t *Tree) Peers() map[signature.NodeID]shell.Peer {
 func (t *Tree) handleInbound(ctx context.Context, in inbound) replica.Event {
 	switch {
 	case in.up:
-		old, next := t.sessions[in.from], &peerSession{serving: new(int), answering: new(int)}
+		old, next := t.sessions[in.from], &peerSession{midway: in.midway, serving: new(int), answering: new(int)}
 		if old != nil {
 			next.serving, next.answering = old.serving, old.answering
 		}
@@ -120,7 +121,7 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 			s.open, s.known, s.braked = true, h.Known, h.Braked
 			return replica.PeerUp{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly, NoPoints: t.node.IsFirstRelease(in.from)}, nil
 		}
-		s.known, s.braked = h.Known, h.Braked
+		s.known, s.braked, s.headLast = h.Known, h.Braked, true
 		return replica.HeadIn{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest}, nil
 	case message.TypeChangeset:
 		return t.receivePage(in, s)
@@ -133,8 +134,8 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 		return replica.PeerDown{ID: in.from, NoTree: true}, nil
 	case message.TypeAck:
 		a, err := message.DecodeAck(in.payload)
-		if err == nil && a.Changeset > s.lastSent {
-			err = fmt.Errorf("%w: ack of changeset %d, of %d sent", shell.ErrProtocol, a.Changeset, s.lastSent)
+		if err == nil && a.Changeset > t.lastSent {
+			err = fmt.Errorf("%w: ack of changeset %d, of %d sent", shell.ErrProtocol, a.Changeset, t.lastSent)
 		}
 		if err != nil || a.Changeset != s.sending || s.sending == 0 {
 			return nil, err // a late ack of an abandoned changeset is ignored

@@ -37,7 +37,6 @@ import (
 type Node interface {
 	exchange.Node
 	Started() time.Time
-	Partners() []signature.NodeID
 	Alive() map[signature.NodeID]bool
 	Announce(tree string, h message.Head)
 	Disown(t *Tree, seq uint64) bool
@@ -87,6 +86,7 @@ type Tree struct {
 
 	// Owned by the loop: the peers.
 	sessions     map[signature.NodeID]*peerSession
+	lastSent     uint64 // ID of the latest changeset. None is used twice, so a late ack fits no other.
 	deferred     deferredHead
 	reach        reachability
 	disconnected map[signature.NodeID]time.Time // when each peer's session last ended
