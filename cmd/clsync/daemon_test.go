@@ -236,3 +236,21 @@ func TestLimitMemory(t *testing.T) {
 		t.Errorf("GOMEMLIMIT is set and was overruled: %d", got)
 	}
 }
+
+func TestMemoryIsReleasedOnceAfterMuchWork(t *testing.T) {
+	var b burst
+	var total uint64
+	for i, step := range []struct {
+		allocated uint64
+		release   bool
+	}{
+		{0, false}, {releaseCalm, false}, {0, false}, // little work
+		{releaseFrom / 2, false}, {releaseFrom / 2, false}, {releaseCalm, false}, {releaseCalm - 1, true}, {0, false},
+		{releaseFrom - 1, false}, {0, false},
+	} {
+		total += step.allocated
+		if got := b.over(total); got != step.release {
+			t.Errorf("step %d: released is %v", i, got)
+		}
+	}
+}

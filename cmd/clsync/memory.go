@@ -1,12 +1,17 @@
 package main
 
 import (
+	"context"
 	"math"
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"runtime/metrics"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/clsync/clsync/signature/clock"
 )
 
 // limitMemory tells Go how much memory the cgroup leaves it, so that it collects
@@ -51,6 +56,46 @@ func lowestLimit(top, group, file string) int64 {
 		}
 		if dir == "/" {
 			return least
+		}
+	}
+}
+
+// Go collects garbage only while it allocates, or every two minutes. So a node that comes to rest after a join would
+// keep its largest heap for about five minutes.
+const (
+	releaseEvery = 10 * time.Second
+	releaseCalm  = 16 << 20  // bytes allocated in that time, below which the work is over
+	releaseFrom  = 256 << 20 // bytes that the work must have allocated
+)
+
+// A burst sums up the allocations of a period of work.
+type burst struct{ total, sum uint64 }
+
+// over takes the bytes allocated since the start, and reports whether much work has just ended.
+func (b *burst) over(total uint64) bool {
+	since := total - b.total
+	b.total = total
+	if since >= releaseCalm {
+		b.sum += since
+		return false
+	}
+	much := b.sum >= releaseFrom
+	b.sum = 0
+	return much
+}
+
+// releaseMemory returns free memory to the system after each burst, until ctx ends.
+func releaseMemory(ctx context.Context) {
+	var b burst
+	allocated := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(clock.OnBeat(releaseEvery)):
+		}
+		if metrics.Read(allocated); b.over(allocated[0].Value.Uint64()) {
+			debug.FreeOSMemory()
 		}
 	}
 }

@@ -102,6 +102,7 @@ func (d *daemon) run(start starter) error {
 	g.Go(func() error { return d.engine.Run(ctx) })
 	g.Go(func() error { return server.Serve(ctx) })
 	g.Go(func() error { return d.watchdog(ctx) })
+	g.Go(func() error { releaseMemory(ctx); return nil })
 	ended := make(chan error, 1)
 	go func() { ended <- g.Wait() }()
 
