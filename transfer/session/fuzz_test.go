@@ -82,6 +82,7 @@ func FuzzStream(f *testing.F) {
 	}, nil)
 	f.Add(whole)
 	f.Add(whole[:len(whole)-6])
+	f.Add(chunk(kindData, "abc"))
 	f.Add(chunk(kindFin, ""))
 	f.Add(append(chunk(kindEOF, ""), chunk(kindData, "late")...))
 	f.Add(append(chunk(kindExit, "\xff\xff\xff\xff"), chunk(kindExit, "\x00\x00\x00\x00")...))
@@ -89,7 +90,7 @@ func FuzzStream(f *testing.F) {
 	f.Add([]byte{kindData, 0xff, 0xff, 0xff})
 	f.Add([]byte{kindOpen, 0, 0, 1, 'x'})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		l := &dataConn{r: bufio.NewReader(bytes.NewReader(b)), of: &streams{}, dead: make(chan struct{})}
+		l := &dataConn{wire: newConn(nil), r: bufio.NewReader(bytes.NewReader(b)), of: &streams{}, dead: make(chan struct{})}
 		s := newStream(nil, l, signature.NodeID{}, nil, func() {})
 		s.hearing = true
 		data, err := io.ReadAll(s)

@@ -288,7 +288,11 @@ func (s deadlineWriter) Write(p []byte) (int, error) {
 
 func (s *session) bye(bw *bufio.Writer) error {
 	why := context.Cause(s.ctx)
-	if err := writeFrame(bw, frame{typeBye, []byte(truncate(why.Error()))}); err == nil {
+	text := why.Error()
+	if why == context.Canceled { // the peer's operator reads it
+		text = "its daemon stops"
+	}
+	if err := writeFrame(bw, frame{typeBye, []byte(truncate(text))}); err == nil {
 		_ = bw.Flush() // the peer finds out anyway
 	}
 	return why
