@@ -33,7 +33,7 @@ func (m *Maker) make(ctx context.Context) error {
 		return err
 	}
 	m.locked(func() { m.asked, m.branch = peers, branch })
-	view := NewView(m.unit.Folder(), ps.root.ScratchBatch())
+	view := NewView(m.unit.Folder(), ps.root.ScratchBatch(ctx))
 	defer m.closeView(view)
 	synced, k, err := m.prepare(ctx, view)
 	if err != nil {

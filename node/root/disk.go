@@ -29,12 +29,13 @@ type Disk struct {
 	arriving  atomic.Int64             // bytes that were asked for and are not here yet
 	keptSize  atomic.Pointer[keptSize] // as of the last reading of the conflict store
 	scratch   atomic.Uint64            // the number of the latest scratch batch
+	cleared   chan struct{}            // closed when ClearStaging has ended
 }
 
 // New returns the Disk of a tree. It is unusable until Check has accepted the root.
 func New(t *shell.Tree, commit func() error) *Disk {
 	c := t.Config()
-	return &Disk{guard: newGuard(c.Path, inspect.RootConfig{SELinux: c.SELinux}), tree: t, commit: commit}
+	return &Disk{guard: newGuard(c.Path, inspect.RootConfig{SELinux: c.SELinux}), tree: t, commit: commit, cleared: make(chan struct{})}
 }
 
 // Open opens the private folder of a root for one piece of work.

@@ -75,6 +75,7 @@ func (dk *Disk) RoomForCopy(r *inspect.Root, size int64) error {
 // Allot sets space aside for the wanted contents that fit, and returns the rest as failed. The caller
 // calls done when the transfer has ended.
 func (dk *Disk) Allot(ctx context.Context, items []replica.FetchItem) (fit []replica.FetchItem, rest []replica.FetchedItem, done func()) {
+	dk.awaitCleared(ctx)
 	var room int64
 	var err error
 	if !dk.With(ctx, func(r *inspect.Root) { room, _, err = dk.Room(r, false) }) {

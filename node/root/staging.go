@@ -13,7 +13,18 @@ import (
 )
 
 // ScratchBatch names a new staging folder for copies of local files.
-func (dk *Disk) ScratchBatch() string { return "s" + strconv.FormatUint(dk.scratch.Add(1), 10) }
+func (dk *Disk) ScratchBatch(ctx context.Context) string {
+	dk.awaitCleared(ctx)
+	return "s" + strconv.FormatUint(dk.scratch.Add(1), 10)
+}
+
+// awaitCleared precedes each new batch, which ClearStaging would take for one from before the restart.
+func (dk *Disk) awaitCleared(ctx context.Context) {
+	select {
+	case <-dk.cleared:
+	case <-ctx.Done():
+	}
+}
 
 // BatchName names the staging folder of a fetch.
 func BatchName(b uint64) string { return "b" + strconv.FormatUint(b, 10) }
@@ -33,8 +44,9 @@ func (dk *Disk) RemoveBatch(ctx context.Context, batch string) {
 	})
 }
 
-// ClearStaging empties staging after a restart, except for the contents of interrupted points.
+// ClearStaging empties staging after a restart, except for the contents of interrupted points. It is called once.
 func (dk *Disk) ClearStaging(ctx context.Context, staged []disk.StagedFile) {
+	defer close(dk.cleared)
 	dk.With(ctx, func(r *inspect.Root) {
 		d, err := dk.Open(r)
 		if err != nil {

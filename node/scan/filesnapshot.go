@@ -41,7 +41,8 @@ func (sc *Scanner) snapshotFile(ctx context.Context, r *inspect.Root, task repli
 		return signature.Inspection{}, false
 	}
 	defer d.Close()
-	began, id := clock.Now(), sc.root.ScratchBatch()
+	id := sc.root.ScratchBatch(ctx)
+	began := clock.Now()
 	found, err := d.Snapshot(ctx, id, task.Path)
 	if err != nil {
 		sc.Snapshots.failed(task.Path, task.Changing)

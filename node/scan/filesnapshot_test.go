@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
-	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/signature"
 )
 
@@ -63,15 +62,16 @@ func snapshotsDue(t *testing.T) {
 }
 
 func TestSnapshotsAreFew(t *testing.T) {
-	var dk root.Disk
+	batches := 0
+	batch := func() string { batches++; return fmt.Sprint("s", batches) }
 	var s FileSnapshots
 	hash := func(i int) signature.Hash {
 		return signature.Hash{Algorithm: signature.SHA256, Sum: [32]byte{byte(i), 1}}
 	}
 	add := func(p string, i int) string {
-		return s.add(signature.Path(p), snapshot{id: dk.ScratchBatch(), hash: hash(i)})
+		return s.add(signature.Path(p), snapshot{id: batch(), hash: hash(i)})
 	}
-	first := dk.ScratchBatch()
+	first := batch()
 	s.add("p0", snapshot{id: first, hash: hash(0)})
 	for i := 1; i < maxSnapshots; i++ {
 		if old := add(fmt.Sprintf("p%d", i), i); old != "" {

@@ -2,6 +2,9 @@ package e2e
 
 import (
 	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -75,5 +78,35 @@ func TestStopAndStart_I10(t *testing.T) {
 		if n := cluster.Sum(now, k); n != 0 {
 			t.Errorf("a restart at rest: %s is %d, want 0", k, n)
 		}
+	}
+}
+
+// TestLeftoversInStaging_I10 restarts a node that has much to clear from staging. What it fetches first is not
+// cleared with that.
+func TestLeftoversInStaging_I10(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{Nodes: 2})
+	a, b := c.Nodes[0], c.Nodes[1]
+	c.WaitIdentical(wait)
+	b.Kill9()
+	c.Until("a offers b nothing", wait, func() string {
+		if p := a.TreeStatus().Peers; len(p) > 0 && p[0].Connected {
+			return "connected"
+		}
+		return ""
+	})
+	left := b.Path(".clsync", "staging", "b1")
+	must(t, os.MkdirAll(left, 0o700))
+	write(t, filepath.Join(left, "new"), "half")
+	for i := range 5000 {
+		must(t, os.Mkdir(filepath.Join(left, name(i)), 0o700))
+	}
+	write(t, a.Path("new"), "whole")
+	b.Start()
+	c.WaitConnected(wait)
+	c.WaitIdentical(wait)
+	c.AssertNoStaging()
+	if sent := a.TreeStatus().Counters["contents_sent"]; sent != 1 || strings.Contains(b.Log(), "cannot receive") {
+		t.Errorf("the content was sent %d times:\n%s", sent, b.LogTail(5))
 	}
 }

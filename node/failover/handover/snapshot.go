@@ -39,7 +39,7 @@ func (ops *Operations) Snapshot(ctx context.Context, u unit.Name, snapshot strin
 // into the conflict store.
 func (op *operation) snapshot(ctx context.Context, name string) error {
 	ops, m := op.ops, op.ops.points.Maker(op.unit)
-	view := point.NewView(op.unit.Folder(), ops.root.ScratchBatch())
+	view := point.NewView(op.unit.Folder(), ops.root.ScratchBatch(ctx))
 	defer ops.tree.QueueJob(func(ctx context.Context) { ops.root.RemoveBatch(ctx, view.Batch) })
 	copyChanged := func(ctx context.Context, copy func(*inspect.Root, *disk.Tree) error) error {
 		return ops.root.Use(ctx, func(r *inspect.Root, d *disk.Tree) error {
