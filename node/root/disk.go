@@ -26,6 +26,7 @@ type Disk struct {
 	commit func() error // commits the index; runs in the loop
 
 	watermark watermarkState
+	spared    disk.SparedSize
 	arriving  atomic.Int64             // bytes that were asked for and are not here yet
 	keptSize  atomic.Pointer[keptSize] // as of the last reading of the conflict store
 	scratch   atomic.Uint64            // the number of the latest scratch batch
@@ -42,7 +43,7 @@ func New(t *shell.Tree, commit func() error) *Disk {
 func (dk *Disk) Open(r *inspect.Root) (*disk.Tree, error) {
 	c := dk.tree.Config()
 	spare := c.BrakePercent < 100 && !c.ReceiveOnly // keep what peers delete, in case the brake is pulled
-	cfg := disk.Config{Ignored: dk.tree.Ignored, Node: dk.tree.Node.Name(), Spare: spare, RefuseSpecial: c.Special == config.SpecialRefuse}
+	cfg := disk.Config{Ignored: dk.tree.Ignored, Node: dk.tree.Node.Name(), Spare: spare, SparedSize: &dk.spared, RefuseSpecial: c.Special == config.SpecialRefuse}
 	d, err := disk.Open(r, cfg)
 	if errors.Is(err, inspect.ErrPrivate) && dk.Check() == nil { // Check has repaired the private folder
 		return disk.Open(r, cfg)

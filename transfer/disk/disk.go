@@ -42,6 +42,8 @@ type Config struct {
 	Node    string // for the notes of what is kept
 	// Spare keeps deleted objects until DropSpared, so that Undelete can restore them.
 	Spare bool
+	// SparedSize is kept from one opening of the tree to the next. May be nil.
+	SparedSize *SparedSize
 	// RefuseSpecial refuses to apply anything that grants privileges; see Signature.CarriesRights.
 	RefuseSpecial bool
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -32,6 +33,35 @@ type Spared struct {
 	name  string
 }
 
+// A SparedSize is an upper bound of the bytes that are spared. It saves listing thousands of runs for each
+// new one. Its zero value knows nothing yet.
+type SparedSize struct {
+	mu    sync.Mutex
+	known bool
+	bytes int64
+}
+
+// add adds n bytes, unless the sum would exceed the limit. Before it refuses, it counts what is left.
+func (s *SparedSize) add(n, limit int64, list func() ([]Spared, error)) (bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.known || s.bytes+n > limit {
+		all, err := list()
+		if err != nil {
+			return false, err
+		}
+		s.known, s.bytes = true, 0
+		for _, run := range all {
+			s.bytes += run.Bytes
+		}
+	}
+	if s.bytes+n > limit {
+		return false, nil
+	}
+	s.bytes += n
+	return true, nil
+}
+
 // spareAll keeps what the run has deleted, unless all spared objects together would exceed
 // half of the free space.
 func (r *run) spareAll(rests bool) error {
@@ -45,22 +75,14 @@ func (r *run) spareAll(rests bool) error {
 	if s.Files == 0 {
 		return nil
 	}
-	all, err := r.t.Spared()
-	if err != nil {
-		return err
-	}
 	room, err := freeSpace(r.dir)
 	if err != nil {
 		return err
 	}
-	for total, i := s.Bytes, len(all)-1; ; i-- {
-		if total > room/2 {
-			return r.spareNothing()
-		}
-		if i < 0 {
-			break
-		}
-		total += all[i].Bytes
+	if fits, err := cmp.Or(r.t.cfg.SparedSize, new(SparedSize)).add(s.Bytes, room/2, r.t.Spared); err != nil {
+		return err
+	} else if !fits {
+		return r.spareNothing()
 	}
 	top, err := makeFolder(r.t.private, spared)
 	if err != nil {

@@ -77,3 +77,26 @@ func TestUndelete(t *testing.T) {
 		}
 	})
 }
+
+func TestSparedSizeListsOnlyWhenItMust(t *testing.T) {
+	var s SparedSize
+	for i, step := range []struct {
+		left, add    int64 // on the disk; of the new run
+		fits, listed bool
+	}{
+		{60, 30, true, true},
+		{90, 10, true, false},
+		{100, 1, false, true},
+		{20, 70, true, true}, // most has expired
+		{90, 10, true, false},
+	} {
+		listed := false
+		fits, err := s.add(step.add, 100, func() ([]Spared, error) {
+			listed = true
+			return []Spared{{Bytes: step.left - 1}, {Bytes: 1}}, nil
+		})
+		if err != nil || fits != step.fits || listed != step.listed {
+			t.Errorf("step %d: fits %v, listed %v, %v", i, fits, listed, err)
+		}
+	}
+}
