@@ -57,7 +57,7 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 		batch, at := t.withRoom(r, tasks, batch, results)
 		applied, err := d.Apply(ctx, batch, disk.SyncAuto)
 		if err != nil {
-			t.Log.Error("apply", "err", err)
+			t.applyErrors.Do(func() { t.Log.Error("apply", "err", err) })
 		}
 		for j, res := range applied {
 			i := at[j]

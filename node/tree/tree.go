@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
 
 	"github.com/clsync/clsync/node/check"
 	"github.com/clsync/clsync/node/config"
@@ -70,6 +71,7 @@ type Tree struct {
 	writeProblem       atomic.Pointer[string]           // why the index cannot be written
 	counters           atomic.Pointer[control.Counters] // as last reported
 	busy               atomic.Pointer[busyStatus]       // nil unless a long step runs
+	applyErrors        rate.Sometimes                   // a full disk fails every batch
 
 	// Owned by the loop: the replica.
 	core        *replica.Core
@@ -99,6 +101,7 @@ func New(n Node, leases *failover.Leases, c *config.Tree, log *slog.Logger) *Tre
 		node:         n,
 		events:       make(chan replica.Event, 256),
 		frames:       newFrameQueue(),
+		applyErrors:  rate.Sometimes{Interval: 10 * time.Second},
 		calls:        make(chan func()),
 		jobs:         shell.NewQueue[func(context.Context)](),
 		jobsDone:     make(chan struct{}),
