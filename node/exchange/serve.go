@@ -27,7 +27,10 @@ const maxServing = 8
 // Serve answers a want in the background: it pushes the contents, then sends Done with each item's
 // outcome. serving counts the peer's wants in progress. If Serve refuses the want, it returns the Done
 // frame for the caller to send. It runs in the loop.
-func (x *Exchange) Serve(ctx context.Context, from signature.NodeID, w message.Want, serving *int) (refusal []byte) {
+//
+// The answer ends with asked, the session that brought the want. The next session may be with a restarted
+// peer, which would take it for a violation, or for the answer to a new batch of that number.
+func (x *Exchange) Serve(ctx, asked context.Context, from signature.NodeID, w message.Want, serving *int) (refusal []byte) {
 	answers := make([]message.Answer, len(w.Items))
 	stats := make([]signature.Stat, len(w.Items))
 	for i, it := range w.Items {
@@ -48,12 +51,15 @@ func (x *Exchange) Serve(ctx context.Context, from signature.NodeID, w message.W
 	*serving++
 	w.Inline = min(w.Inline, int64(x.tree.Config().InlineMax))
 	x.tree.Go(func() error {
+		asked, cancel := context.WithCancel(asked)
+		defer cancel()
+		defer context.AfterFunc(ctx, cancel)()
 		fail.Point(fail.Pushing)
-		x.push(ctx, from, w, answers, stats)
+		x.push(asked, from, w, answers, stats)
 		fail.Point(fail.Pushed)
 		done := message.Done{Tree: x.tree.Name, Batch: w.Batch, Answers: answers}.Encode()
-		err := x.tree.Send(ctx, from, message.TypeDone, done)
-		if err != nil && !errors.Is(err, session.ErrDisconnected) && ctx.Err() == nil {
+		err := x.tree.Send(asked, from, message.TypeDone, done)
+		if err != nil && !errors.Is(err, session.ErrDisconnected) && asked.Err() == nil {
 			x.node.Hub().Drop(from, fmt.Errorf("answer a want: %w", err))
 		}
 		fail.Point(fail.Sealed)
@@ -71,12 +77,13 @@ func (x *Exchange) Serve(ctx context.Context, from signature.NodeID, w message.W
 // from a copy if there is one; otherwise the peer gets it with its next version.
 func (x *Exchange) push(ctx context.Context, to signature.NodeID, w message.Want, answers []message.Answer, stats []signature.Stat) {
 	var changed []signature.Path // since their inspection, perhaps without an event
+	begun := false
 	defer func() {
 		if len(changed) > 0 {
 			x.tree.Post(ctx, replica.Hinted{Paths: changed})
 		}
 		for i, a := range answers {
-			if a == message.Sealed {
+			if begun && a == message.Sealed {
 				x.ContentsSent.Add(1)
 				size := w.Items[i].Size
 				if w.Inlines(i) {
@@ -86,12 +93,11 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w message.Want
 			}
 		}
 	}()
-	again := false
 	x.root.With(ctx, func(top *inspect.Root) {
-		if again { // the root was replaced meanwhile; the peer verifies what it has got
+		if begun { // the root was replaced meanwhile; the peer verifies what it has got
 			return
 		}
-		again = true
+		begun = true
 		var live, kept []int
 		small := rsync.Lane(w.Lane) == rsync.Small
 		unchanged := func(i int) bool {

@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -17,6 +18,7 @@ type inbound struct {
 	down    bool
 	typ     byte
 	payload []byte
+	session context.Context // of a frame
 }
 
 // PeerUp tells the tree that a session has begun.
@@ -32,7 +34,7 @@ func (t *Tree) PeerDown(id signature.NodeID) { t.frames.push(inbound{from: id, d
 
 // Receive queues a frame for the loop. Only the node's router calls it.
 func (t *Tree) Receive(f session.Frame) {
-	t.frames.push(inbound{from: f.From, typ: f.Type, payload: f.Payload})
+	t.frames.push(inbound{from: f.From, typ: f.Type, payload: f.Payload, session: f.Session})
 }
 
 // maxFrames bounds the bytes of frames that wait for a tree, and frameWait how long

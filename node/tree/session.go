@@ -154,7 +154,7 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 		if err != nil {
 			return nil, err
 		}
-		if refusal := t.Exchange.Serve(ctx, in.from, w, s.serving); refusal != nil {
+		if refusal := t.Exchange.Serve(ctx, in.session, in.from, w, s.serving); refusal != nil {
 			t.sendSoon(in.from, s, message.TypeDone, refusal)
 		}
 		return nil, nil

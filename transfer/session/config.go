@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"time"
@@ -144,6 +145,7 @@ type Frame struct {
 	From    signature.NodeID
 	Type    byte
 	Payload []byte
+	Session context.Context // ends with the session, before another with that peer begins
 }
 
 // Incoming is a stream that a peer opens. It must be accepted or rejected.

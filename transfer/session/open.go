@@ -26,6 +26,9 @@ func (h *Hub) openStream(ctx context.Context, to signature.NodeID, header []byte
 	if s == nil {
 		return nil, ErrDisconnected
 	}
+	if ctx.Err() != nil { // it may be that of an earlier session
+		return nil, context.Cause(ctx)
+	}
 	if len(header) > MaxHeader {
 		return nil, fmt.Errorf("%w: header of %d bytes", ErrFrame, len(header))
 	}

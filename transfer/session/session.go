@@ -193,7 +193,7 @@ func (s *session) read() error {
 				return context.Cause(s.ctx)
 			}
 			select {
-			case s.hub.events <- Frame{s.peer.ID, f.typ, f.payload}:
+			case s.hub.events <- Frame{s.peer.ID, f.typ, f.payload, s.ctx}:
 			case <-s.ctx.Done():
 				return context.Cause(s.ctx)
 			}

@@ -443,3 +443,24 @@ func TestStreamReadDoesNotWaitForMore(t *testing.T) {
 		t.Errorf("at the end: %d bytes, %v", n, err)
 	}
 }
+
+// What answers a frame under the frame's context cannot reach the peer's next session.
+func TestAnswerEndsWithItsSession(t *testing.T) {
+	a, b := pair(t, func(c *Config) { c.Quarantine = time.Millisecond })
+	b.serve = echo
+	if err := b.Send(a.id.ID(), 1, nil); err != nil {
+		t.Fatal(err)
+	}
+	f := find(a, "the frame", func(Frame) bool { return true })
+	if f.Session.Err() != nil {
+		t.Fatal("the session has ended already")
+	}
+	b.Drop(a.id.ID(), errors.New("once more"))
+	until(t, "the next session", func() bool { return count[Up](a) == 2 && count[Up](b) == 2 })
+	if _, err := a.OpenStream(f.Session, b.id.ID(), []byte("echo")); err == nil {
+		t.Error("a stream was opened")
+	}
+	if err := roundTrip(a, b, nil); err != nil || a.Counts().Streams != 1 {
+		t.Errorf("%d streams, %v", a.Counts().Streams, err)
+	}
+}
