@@ -27,10 +27,7 @@ func (sc *Scanner) scanAll(ctx context.Context) error {
 			return nil
 		}
 		sc.tree.Post(ctx, replica.ScanDone{Path: from, Early: err != nil})
-		switch {
-		case err == nil && from == "":
-			sc.tree.Scanned.Store(true)
-		case err != nil && ctx.Err() == nil:
+		if err != nil && ctx.Err() == nil {
 			sc.tree.Log.Warn("scan ended early; it is tried again", "path", from.Quote(), "err", err)
 			shell.Sleep(ctx, scanRetry)
 			sc.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{from}, Deep: true})

@@ -239,9 +239,6 @@ func (t *Tree) nextEvent(expected bool) replica.Event {
 
 // decide steps the core and updates the journal. It turns a tick into a scan when one is due.
 func (t *Tree) decide(now time.Time, ev replica.Event) replica.Effects {
-	if t.Scanned.Load() && t.lastScan.IsZero() {
-		t.lastScan = now // the first scan has just ended
-	}
 	if _, ok := ev.(replica.Tick); ok && t.Scanned.Load() && now.Sub(t.lastScan) > time.Duration(t.Config().ScanInterval) {
 		t.lastScan = now
 		ev = replica.Hinted{Paths: []signature.Path{""}, Deep: true}
@@ -256,6 +253,10 @@ func (t *Tree) decide(now time.Time, ev replica.Event) replica.Effects {
 	}
 	t.noteBusy(now, ev)
 	fx := t.core.Step(now, ev)
+	// The first scan ends when the core has what it found. Before that, status would show a tree with nothing to do.
+	if done, ok := ev.(replica.ScanDone); ok && done.Path == "" && !done.Early && !t.Scanned.Swap(true) {
+		t.lastScan = now
+	}
 	t.Scanner.SetBacklog(t.core.Backlog())
 	if len(fx.Journal) > 0 {
 		t.index.PutJournal(fx.Journal)
