@@ -100,7 +100,16 @@ func TestHooksAreTold(t *testing.T) {
 	}
 	write(t, a.Path("loose"), "by a\n")
 	write(t, b.Path("loose"), "by b\n")
+	// If a and b heard of each other's version through the third node first, both would decide.
+	c.Nodes[2].Pause()
 	c.Heal()
+	c.Until("b has a's version", longWait, func() string {
+		if len(told(t, out, b, "on-conflict")) == 0 {
+			return "no conflict"
+		}
+		return ""
+	})
+	c.Nodes[2].Cont()
 	c.WaitConnected(longWait)
 	c.WaitIdentical(longWait)
 	until(b, "on-conflict", occasion{Path: "loose", What: "2 versions"})
