@@ -64,7 +64,7 @@ func newFrameQueue() *frameQueue {
 	return &frameQueue{Queue: shell.NewQueue[inbound](), took: make(chan struct{}, 1), dropping: map[signature.NodeID]bool{}}
 }
 
-// push may wait with a frame, and only the router has those.
+// push may block for a frame, but never for the start or end of a session. Only the router pushes frames.
 func (q *frameQueue) push(in inbound) {
 	q.mu.Lock()
 	if in.up || in.down {

@@ -457,10 +457,13 @@ func TestAnswerEndsWithItsSession(t *testing.T) {
 	}
 	b.Drop(a.id.ID(), errors.New("once more"))
 	until(t, "the next session", func() bool { return count[Up](a) == 2 && count[Up](b) == 2 })
-	if _, err := a.OpenStream(f.Session, b.id.ID(), []byte("echo")); err == nil {
-		t.Error("a stream was opened")
+	// On an idle connection the header would go out before the context could stop it.
+	if err := roundTrip(a, b, nil); err != nil {
+		t.Fatal(err)
 	}
-	if err := roundTrip(a, b, nil); err != nil || a.Counts().Streams != 1 {
-		t.Errorf("%d streams, %v", a.Counts().Streams, err)
+	next := a.session(b.id.ID())
+	until(t, "an idle connection", func() bool { return free(next) == 1 })
+	if _, err := a.OpenStream(f.Session, b.id.ID(), []byte("echo")); err == nil || free(next) != 1 {
+		t.Errorf("%d connections are idle: %v", free(next), err)
 	}
 }
