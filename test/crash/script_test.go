@@ -73,6 +73,13 @@ func (w *world) step(h *hand, step int) {
 // conflict writes to one path on both nodes while neither looks.
 func (w *world) conflict() {
 	w.t.Helper()
+	// A btrfs that has lost its power still takes writes, and they are gone with it. Nor
+	// may b be let go on while a cut has stopped it.
+	w.hands[1].gate.Lock()
+	defer w.hands[1].gate.Unlock()
+	if w.hands[1].err != nil {
+		return
+	}
 	p := fmt.Sprintf("c%d", w.round)
 	w.b.Pause()
 	w.a.Pause()
