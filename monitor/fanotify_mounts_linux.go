@@ -57,9 +57,12 @@ func (b *fanotify) remount() {
 func (b *fanotify) survey() {
 	places := []place{{path: b.root, fsid: b.id.fsid}}
 	marked := map[[2]int32]bool{}
+	logged := b.polled // any mount on the machine leads here again
 	b.polled = nil
 	if err := b.markRoot(); err != nil {
-		b.log.Error("root not watched, polling", "err", err)
+		if !slices.Contains(logged, "") {
+			b.log.Error("root not watched, polling", "err", err)
+		}
 		b.polled = append(b.polled, "")
 	} else {
 		marked[b.id.fsid] = true
@@ -81,7 +84,9 @@ func (b *fanotify) survey() {
 			marked[p.fsid] = true
 		case errors.Is(err, unix.ENOENT): // gone again; the next signal comes
 		default:
-			b.log.Warn("mount not watched, polling", "path", rel, "err", err)
+			if !slices.Contains(logged, rel) {
+				b.log.Warn("mount not watched, polling", "path", rel, "err", err)
+			}
 			b.polled = append(b.polled, rel)
 		}
 	}

@@ -40,7 +40,9 @@ func open(t *testing.T, cfg Config) *Monitor {
 	if cfg.Self == nil {
 		cfg.Self = anybody
 	}
-	cfg.Logger = slog.New(slog.DiscardHandler)
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
 	m, err := Open(cfg)
 	if err != nil {
 		t.Fatal(err)

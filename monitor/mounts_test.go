@@ -3,6 +3,7 @@
 package monitor
 
 import (
+	"log/slog"
 	"maps"
 	"os"
 	"os/exec"
@@ -105,6 +106,27 @@ func TestOthersMountedInPlace(t *testing.T) {
 		put(t, cfg.Root+"/f", "x")
 		r.awaitHint("f")
 	})
+}
+
+// On a container host mounts come and go all day, and each makes the monitor try again what it cannot watch.
+func TestUnwatchedIsLoggedOnce(t *testing.T) {
+	needRoot(t, "to mount")
+	root := t.TempDir()
+	var log strings.Builder
+	r := start(t, Config{Root: root, Backend: Fanotify, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	mountAt(t, "tmpfs", "tmpfs", root, 0, "size=1m")
+	r.awaitDeep("")
+	for _, name := range []string{"a", "b", "c"} {
+		r.forget()
+		mountAt(t, "proc", "proc", mkdir(t, root, name), 0, "") // has no handles, so it cannot be marked
+		r.awaitDeep(signature.Path(name))
+	}
+	r.stop()
+	for _, line := range []string{"root not watched", `not watched, polling" path=a`} {
+		if n := strings.Count(log.String(), line); n != 1 {
+			t.Errorf("%q is logged %d times:\n%s", line, n, log.String())
+		}
+	}
 }
 
 // Another file system beneath the root is part of the tree, from the moment it is

@@ -3,10 +3,13 @@ package tree
 import (
 	"context"
 	"errors"
+	"syscall"
+	"time"
 
 	"github.com/clsync/clsync/node/keep"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/fail"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
@@ -56,8 +59,8 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 		defer t.Scanner.CTimes.BeginApply(r, tasks)()
 		batch, at := t.withRoom(r, tasks, batch, results)
 		applied, err := d.Apply(ctx, batch, disk.SyncAuto)
-		if err != nil {
-			t.applyErrors.Do(func() { t.Log.Error("apply", "err", err) })
+		if err != nil && t.applyErrors.isNew(clock.Now(), err) {
+			t.Log.Error("apply", "err", err)
 		}
 		for j, res := range applied {
 			i := at[j]
@@ -82,6 +85,23 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 	if ok {
 		t.Deliver(replica.Applied{Results: append(results, refused...)})
 	}
+}
+
+// repeatErrorAfter is how often one cause is logged. A full disk fails every batch.
+const repeatErrorAfter = 10 * time.Second
+
+// recentErrors has the time at which each cause was last logged. Errors without an errno count as one cause.
+type recentErrors map[syscall.Errno]time.Time
+
+// isNew tells whether err should be logged, and if so records it.
+func (r recentErrors) isNew(now time.Time, err error) bool {
+	var cause syscall.Errno
+	errors.As(err, &cause)
+	if at, ok := r[cause]; ok && now.Sub(at).Abs() < repeatErrorAfter {
+		return false
+	}
+	r[cause] = now
+	return true
 }
 
 func outcome(res disk.Applied) replica.Outcome {

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/time/rate"
 
 	"github.com/clsync/clsync/node/check"
 	"github.com/clsync/clsync/node/config"
@@ -71,7 +70,9 @@ type Tree struct {
 	writeProblem       atomic.Pointer[string]           // why the index cannot be written
 	counters           atomic.Pointer[control.Counters] // as last reported
 	busy               atomic.Pointer[busyStatus]       // nil unless a long step runs
-	applyErrors        rate.Sometimes                   // a full disk fails every batch
+
+	// Owned by the job goroutine.
+	applyErrors recentErrors
 
 	// Owned by the loop: the replica.
 	core        *replica.Core
@@ -101,7 +102,7 @@ func New(n Node, leases *failover.Leases, c *config.Tree, log *slog.Logger) *Tre
 		node:         n,
 		events:       make(chan replica.Event, 256),
 		frames:       newFrameQueue(),
-		applyErrors:  rate.Sometimes{Interval: 10 * time.Second},
+		applyErrors:  recentErrors{},
 		calls:        make(chan func()),
 		jobs:         shell.NewQueue[func(context.Context)](),
 		jobsDone:     make(chan struct{}),
