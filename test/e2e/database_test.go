@@ -179,15 +179,38 @@ func (l *leased) committed(n *cluster.Node) (count int) {
 // passes waits until a node has more than so many transactions, and returns how many.
 func (l *leased) passes(n *cluster.Node, least int) (count int) {
 	l.t.Helper()
-	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+	l.Until(fmt.Sprintf("more than %d transactions on %s", least, n.Name), wait, func() string {
 		var err error
-		if count, err = transactions(n.Path("c1", "db")); err == nil && count > least {
-			return count
+		if count, err = transactions(n.Path("c1", "db")); err != nil || count <= least {
+			return fmt.Sprint(count, err)
 		}
-		if took := time.Since(began); took > wait && took > wait+l.pause() {
-			l.t.Fatalf("%s has %d transactions after %v, not more than %d: %v %v", n.Name, count, took, least, err, l.problems())
+		return ""
+	})
+	return count
+}
+
+// maxPauses bounds the pauses that Until waits out, since points that fail bring one after another.
+const maxPauses = 3 * time.Minute
+
+// Until is that of the cluster, but does not count the pauses between points. On a busy machine a
+// freeze can take half a second, and the pause after it 25 s.
+func (l *leased) Until(what string, within time.Duration, missing func() string) {
+	l.t.Helper()
+	began := time.Now()
+	var last, pauses time.Duration
+	l.Cluster.Until(what, within+maxPauses, func() string {
+		why, took := missing(), time.Since(began)
+		if why == "" || took < within/4 { // most waits end before this, and are not disturbed
+			return why
 		}
-	}
+		if p := l.pause(); p != last {
+			last, pauses = p, pauses+p
+		}
+		if took > within+pauses {
+			l.t.Fatalf("not %s within %v and %v of pauses:\n%s\n%q", what, within, pauses, why, l.problems())
+		}
+		return why
+	})
 }
 
 // pause is how long no point may follow the last one: a unit is frozen for 2 % of the time at most.
