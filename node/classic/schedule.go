@@ -31,7 +31,7 @@ func (p *Program) advance(ctx context.Context, now time.Time) time.Duration {
 	}
 	c := p.cfg.Load()
 	if p.blocked(c) {
-		if p.phase == flushing {
+		if p.phase == flushing && !p.awaitsEvents() { // or the last changes would be left without a word
 			p.abandon(0)
 			return 0
 		}
@@ -108,11 +108,7 @@ func (p *Program) whenIdle(c *Config) time.Duration {
 	if !c.ExitOnNoEvents && !c.OnlyInitial && p.phase == goingOn {
 		return p.pollDestination()
 	}
-	if p.watcher.armed() && p.settled != p.iteration {
-		if p.asked != p.iteration { // events from the last handler's run may still be on their way
-			p.asked = p.iteration
-			p.watcher.settle()
-		}
+	if p.awaitsEvents() {
 		return idle
 	}
 	if c.PreExitHook != "" && (c.ExitOnNoEvents && p.phase == goingOn || p.phase == flushing && !p.terminated) {
@@ -121,6 +117,19 @@ func (p *Program) whenIdle(c *Config) time.Duration {
 	}
 	p.end(p.flushCode)
 	return 0
+}
+
+// awaitsEvents tells whether events from before the last handler's end may still be on their way. If so,
+// the watcher wakes the loop when they have come.
+func (p *Program) awaitsEvents() bool {
+	if !p.watcher.armed() || p.settled == p.iteration {
+		return false
+	}
+	if p.asked != p.iteration {
+		p.asked = p.iteration
+		p.watcher.settle()
+	}
+	return true
 }
 
 // pollDestination checks that the destination is still the same folder, and returns the time until the next check.
