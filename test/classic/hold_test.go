@@ -71,6 +71,26 @@ func TestEndWhileHeld(t *testing.T) {
 	}
 }
 
+// TestLastChangeWhileHeld: a change that comes together with the signal to end is not left without a word.
+func TestLastChangeWhileHeld(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.mkdir("a")
+	for i := range 6 {
+		w.check(os.RemoveAll(w.path("run/standby")))
+		r := w.start(`exec clsync -w0 -t0 -Mdirect -Strue -W/a --status-file /run/status --standby-file /run/standby`)
+		w.eventually("the first pass", 10*time.Second, func() bool { return w.read("run/status") == "running" })
+		w.write("run/standby", "")
+		w.check(r.cmd.Process.Signal(syscall.SIGSTOP))
+		w.write(fmt.Sprint("a/", i), "")
+		w.check(r.cmd.Process.Signal(syscall.SIGTERM))
+		r.stop(syscall.SIGCONT)
+		if !strings.Contains(r.errout.String(), "not handed over at the end") {
+			t.Fatal("it is not said that something was left")
+		}
+	}
+}
+
 // TestMountBeneath: what was copied of a file system beneath the source stays when
 // that is unmounted, and is kept the same again once it is back.
 func TestMountBeneath(t *testing.T) {
@@ -95,8 +115,8 @@ func TestMountBeneath(t *testing.T) {
 			w.eventually("word of it", 15*time.Second, func() bool { return strings.Contains(r.errout.String(), "unmounted") })
 			w.write("a/sub/h", "1")
 			w.eventually("a change beside it", 10*time.Second, func() bool { return w.exists("b/sub/h") })
-			w.check(r.cmd.Process.Signal(syscall.SIGUSR2))
 			w.write("b/extra", "1")
+			w.check(r.cmd.Process.Signal(syscall.SIGUSR2))
 			w.eventually("a full pass", 10*time.Second, func() bool { return !w.exists("b/extra") })
 			if !w.exists("b/sub/mnt/in/f") {
 				t.Error("the copy of what was mounted is gone")

@@ -83,9 +83,8 @@ func newWorld(t testing.TB) *world {
 		}
 	}
 	w.listenSyslog()
-	b, err := os.ReadFile(program)
-	w.check(err)
-	w.check(writeFile(w.path("our/clsync"), b, 0o755))
+	// Not by this process, for the reason that script gives. Its lock would hold up all tests for this long.
+	w.check(exec.Command("install", program, w.path("our/clsync")).Run())
 	return w
 }
 
@@ -138,15 +137,7 @@ func (w *world) path(p string) string { return filepath.Join(w.root, p) }
 func (w *world) write(p, text string) {
 	w.t.Helper()
 	w.check(os.MkdirAll(filepath.Dir(w.path(p)), 0o755))
-	w.check(writeFile(w.path(p), []byte(text), 0o644))
-}
-
-// writeFile lets no process be started meanwhile: until it execs it would have the
-// file open for writing, too, and no program that is can be run.
-func writeFile(name string, b []byte, mode os.FileMode) error {
-	syscall.ForkLock.RLock()
-	defer syscall.ForkLock.RUnlock()
-	return os.WriteFile(name, b, mode)
+	w.check(os.WriteFile(w.path(p), []byte(text), 0o644))
 }
 
 func (w *world) mkdir(ps ...string) {
@@ -156,9 +147,12 @@ func (w *world) mkdir(ps ...string) {
 	}
 }
 
-// script makes a program.
+// script makes a program. No process is started meanwhile: until it execs it would have the
+// file open for writing, too, and no program that is can be run.
 func (w *world) script(p, text string) {
 	w.t.Helper()
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	w.write(p, "#!/bin/sh\n"+text+"\n")
 	w.check(os.Chmod(w.path(p), 0o755))
 }
@@ -274,8 +268,8 @@ func (r *running) stop(s syscall.Signal) int {
 func (w *world) eventually(what string, limit time.Duration, ok func() bool) time.Duration {
 	w.t.Helper()
 	start := time.Now()
-	for !ok() {
-		if time.Since(start) > limit {
+	for late := false; !ok(); late = time.Since(start) > limit {
+		if late { // a look that began in time may be out of date when it ends
 			w.t.Fatalf("not within %s: %s", limit, what)
 		}
 		time.Sleep(10 * time.Millisecond) // between two looks, for no other end
@@ -308,11 +302,12 @@ func (w *world) become(a, b string, limit time.Duration, compare func(a, b strin
 	w.t.Helper()
 	deadline := time.Now().Add(limit)
 	for {
+		late := time.Now().After(deadline) // before the look, which may take long
 		diff := compare(a, b)
 		if diff == "" {
 			return
 		}
-		if time.Now().After(deadline) {
+		if late {
 			w.t.Fatalf("%s and %s differ after %s:\n%s", a, b, limit, diff)
 		}
 		time.Sleep(20 * time.Millisecond) // between two looks, for no other end

@@ -17,12 +17,12 @@ func (c *Cluster) Until(what string, within time.Duration, missing func() string
 	begin := time.Now()
 	pause := 5 * time.Millisecond
 	for {
+		late := time.Since(begin) > within // before the look, which may take long
 		why := missing()
-		took := time.Since(begin)
 		if why == "" {
-			return took
+			return time.Since(begin)
 		}
-		if took > within {
+		if late {
 			c.t.Fatalf("not %s within %v:\n%s", what, within, why)
 		}
 		time.Sleep(pause)

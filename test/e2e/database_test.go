@@ -199,7 +199,8 @@ func (l *leased) Until(what string, within time.Duration, missing func() string)
 	began := time.Now()
 	var last, pauses time.Duration
 	l.Cluster.Until(what, within+maxPauses, func() string {
-		why, took := missing(), time.Since(began)
+		took := time.Since(began)
+		why := missing()
 		if why == "" || took < within/4 { // most waits end before this, and are not disturbed
 			return why
 		}
