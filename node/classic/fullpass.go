@@ -63,7 +63,7 @@ func (l *inspector) listAll(ctx context.Context) inspection {
 	l.guard.refreshMounts()
 	before := l.table
 	l.table = newTable()
-	l.mounts = nil
+	l.mounts, l.early = nil, nil
 	x := exclusion{needed: map[string]bool{}}
 	out.err = l.walk(ctx, root, "", func(p string, t pathState, err error) error { return l.list(root, p, t, err, &out, &x) })
 	out.strict = l.rules.Len() > 0 && !l.full

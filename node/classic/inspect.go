@@ -32,9 +32,10 @@ type inspector struct {
 	numbers     bool     // the handler gets inotify's event numbers
 	mounts      []string // the mount points ignored by the last listing
 	rules       *rules.Rules
-	table       *table      // nil if the earlier state of paths does not matter
-	warned      bool        // the full table has been logged
-	sent        *sent.Table // nil: every event is a change
+	table       *table          // nil if the earlier state of paths does not matter
+	early       map[string]bool // see seed; true until the path has been reported
+	warned      bool            // the full table has been logged
+	sent        *sent.Table     // nil: every event is a change
 	groups      map[inode]*group
 	multi       map[inode]signature.Stat // hard-linked files found by the current inspection
 	mtimes      map[string]int64         // without a table: mtimes of the files inspected since the last scan
@@ -192,6 +193,9 @@ func (l *inspector) changed(root *inspect.Root, p string, t pathState, err error
 		if p != "" && !l.rules.Hidden(p) {
 			mask = l.table.set(p, t)
 		}
+		if l.takeEarly(p, t, everything) && mask == 0 {
+			mask = created(t)
+		}
 		if p == "" {
 			mask = 0 // the root's times change with its entries
 		}
@@ -266,10 +270,10 @@ func (l *inspector) vanished(p string, out *[]found) {
 	})
 }
 
-// remembers tells whether the table can be trusted about p. A full table may lack p. So may any table
-// if p was created and deleted between two inspections, and rsync may have copied it meanwhile.
+// remembers tells whether the table can be trusted about p. A full or seeded table may lack p. So may any
+// table if p was created and deleted between two inspections, and rsync may have copied it meanwhile.
 func (l *inspector) remembers(p string) bool {
-	if l.table == nil || !l.table.full && !l.rsync {
+	if l.table == nil || !l.table.full && !l.rsync && !l.seedMayLack(p) {
 		return l.table != nil
 	}
 	_, known := l.table.get(p)

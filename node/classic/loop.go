@@ -21,7 +21,7 @@ func (p *Program) loop(ctx context.Context) {
 			return
 		}
 	}
-	p.watcher.start(ctx)
+	p.watcher.start(ctx, !p.full)
 	defer p.watcher.stop()
 	var partner <-chan time.Time
 	if p.pair != nil {
@@ -38,7 +38,6 @@ func (p *Program) loop(ctx context.Context) {
 	p.status.set(stateInitial)
 	if !p.full {
 		p.status.set(stateRunning)
-		p.watcher.seed()
 	}
 	for {
 		wake := p.advance(ctx, time.Now())

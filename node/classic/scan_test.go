@@ -54,7 +54,7 @@ func TestScan(t *testing.T) {
 			w := newWatcher(&Program{log: log}, l)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			w.start(ctx)
+			w.start(ctx, false)
 			w.watched.Go(func() { w.scan(ctx, time.Millisecond, nil, since) })
 			select {
 			case got := <-w.results:

@@ -23,19 +23,13 @@ type inspection struct {
 	err      error
 }
 
-// A listRequest asks for a listing under the given rules. A quiet one only fills the table.
-type listRequest struct {
-	rules *rules.Rules
-	quiet bool
-}
-
 // A watcher owns the monitor and the inspector's goroutine.
 type watcher struct {
 	p         *Program
 	inspector *inspector
 	results   chan inspection
 	hints     chan []monitor.Hint
-	lists     chan listRequest
+	lists     chan *rules.Rules // requests for a listing under these rules
 	scans     chan recentFiles
 	settles   chan struct{} // requests from settle
 	rules     *rules.Rules  // owned by the loop; for the next listing and the monitor
@@ -48,6 +42,7 @@ type watcher struct {
 	sent []map[string]sent.Stat // synced paths that the inspector has not recorded yet
 
 	monitor *monitor.Monitor // nil if nothing is watched
+	armedAt time.Time
 	halt    context.CancelFunc
 	watched sync.WaitGroup
 }
@@ -55,7 +50,7 @@ type watcher struct {
 func newWatcher(p *Program, l *inspector) *watcher {
 	w := &watcher{
 		p: p, inspector: l, results: make(chan inspection), hints: make(chan []monitor.Hint),
-		lists: make(chan listRequest, 1), scans: make(chan recentFiles), settles: make(chan struct{}), rules: l.rules,
+		lists: make(chan *rules.Rules, 1), scans: make(chan recentFiles), settles: make(chan struct{}), rules: l.rules,
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	p.undo = append(p.undo, w.disarm)
@@ -73,7 +68,7 @@ func (w *watcher) arm(c *Config) error {
 		return err
 	}
 	w.p.log.Debug("watching", "backend", m.Backend(), "why", m.Reason())
-	w.monitor = m
+	w.monitor, w.armedAt = m, since
 	ctx, halt := context.WithCancel(w.ctx)
 	w.halt = halt
 	w.watched.Go(func() {
@@ -124,34 +119,32 @@ func (w *watcher) disarm() error {
 func (w *watcher) armed() bool { return w.monitor != nil }
 
 // list requests a listing of all paths. At most one request may be outstanding.
-func (w *watcher) list() { w.lists <- listRequest{rules: w.rules} }
-
-// seed fills the inspector's table without syncing anything.
-func (w *watcher) seed() {
-	if w.inspector.table != nil {
-		w.lists <- listRequest{rules: w.rules, quiet: true}
-	}
-}
+func (w *watcher) list() { w.lists <- w.rules }
 
 // setRules sets new rules. The caller must request a listing next, which passes them to the inspector.
 func (w *watcher) setRules(r *rules.Rules) {
 	w.rules = r
 }
 
-func (w *watcher) start(ctx context.Context) {
+// start runs the inspector. With seed it first fills its table, without syncing anything.
+func (w *watcher) start(ctx context.Context, seed bool) {
+	rs, armedAt := w.rules, w.armedAt
 	w.running.Go(func() {
+		if seed && w.inspector.table != nil {
+			w.inspector.setRules(rs)
+			if l := w.inspector.seed(w.ctx, armedAt); l.err != nil {
+				w.report(l)
+			}
+		}
 		for {
 			select {
 			case <-w.ctx.Done():
 				return
 			case <-ctx.Done():
 				return
-			case ask := <-w.lists:
-				w.inspector.setRules(ask.rules)
-				l := w.inspector.listAll(w.ctx)
-				if !ask.quiet || l.err != nil {
-					w.report(l)
-				}
+			case rs := <-w.lists:
+				w.inspector.setRules(rs)
+				w.report(w.inspector.listAll(w.ctx))
 			case hints := <-w.hints:
 				w.report(w.inspect(hints))
 			case recent := <-w.scans:

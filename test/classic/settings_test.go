@@ -280,6 +280,31 @@ func TestSkipInitial(t *testing.T) {
 	}
 }
 
+// TestChangesWhileSkipping: without an initial sync the tree is still read once. What changes meanwhile is told.
+func TestChangesWhileSkipping(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	for i := range 20000 { // the reading takes a while, and comes to z last
+		w.write(fmt.Sprintf("a/d%d/%d", i/500, i), "")
+	}
+	w.write("a/z/edited", "1")
+	w.write("a/z/deleted", "1")
+	w.write("outside/in", "1")
+	w.script("our/h", `printf '%s\n' "$@" >> /run/told`)
+	w.start(`exec clsync -w0 -t0 -Mdirect -Sh -W/a --skip-initialsync --status-file /run/status -- %INCLUDE-LIST%`)
+	w.eventually("idle", 10*time.Second, func() bool { return w.read("run/status") == "running" })
+	w.write("a/z/edited", "2")
+	w.write("a/z/new", "1")
+	w.check(os.Remove(w.path("a/z/deleted")))
+	w.check(os.Rename(w.path("outside"), w.path("a/z/moved")))
+	for _, p := range []string{"z/edited", "z/new", "z/deleted", "z/moved/in"} {
+		w.eventually("word of "+p, 30*time.Second, func() bool { return strings.Contains(w.read("run/told"), p+"\n") })
+	}
+	if told := w.read("run/told"); strings.Contains(told, "d0") {
+		t.Errorf("there was an initial sync: %.100q", told)
+	}
+}
+
 // TestRecursiveSync: a new folder is one "initialsync", with its absolute path.
 func TestRecursiveSync(t *testing.T) {
 	t.Parallel()
