@@ -202,7 +202,7 @@ func TestPairAside(t *testing.T) {
 	close(stop)
 	<-stopped
 	w.equal("a", "b", 10*time.Second)
-	one.stop(syscall.SIGTERM)
+	one.stop(syscall.SIGQUIT) // TERM would kill a run that is still under way, whose folder then waits for the next start
 	var all []string
 	walk(w, "b/.clsync/aside", func(p string, fi os.FileInfo) { all = append(all, w.read(p)) })
 	slices.Sort(all)
@@ -251,7 +251,7 @@ func TestPairAgain(t *testing.T) {
 	}
 	w.check(os.Remove(w.path("run/fail")))
 	w.eventually("success", 5*time.Second, func() bool { return w.read("run/status") == "running" })
-	one.stop(syscall.SIGTERM)
+	one.stop(syscall.SIGQUIT) // TERM would kill a run that is still under way, whose folder then waits for the next start
 	var all []string
 	walk(w, "b/.clsync/aside", func(p string, fi os.FileInfo) { all = append(all, w.read(p)) })
 	if !slices.Equal(all, []string{"own"}) {

@@ -192,6 +192,9 @@ func readRaw(br *bufio.Reader) (f rawFrame, err error) {
 func (r *rogue) try(b []byte) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.conn.SetDeadline(time.Now().Add(time.Minute)) != nil { // a flood may take longer than that in all
+		return false
+	}
 	_, err := r.conn.Write(b)
 	return err == nil
 }
