@@ -56,10 +56,7 @@ func (s *server) enter() []string {
 }
 
 // off ends everything on the server at once, as a power cut does.
-func (s *server) off() {
-	_ = s.cmd.Process.Kill() // it may have ended already
-	_ = s.cmd.Wait()         // killed, which is no news
-}
+func (s *server) off() { KillNamespace(s.cmd) }
 
 // child returns the only child of a process: nsenter forks to enter a process namespace.
 func child(pid int) (int, error) {

@@ -63,7 +63,7 @@ ignore = ["/*/*.log", "/*/partial"]
 `, hooks(t, other), more)
 	c := cluster.New(t, o)
 	c.WaitConnected(wait)
-	t.Cleanup(func() { // before the servers go: what is frozen cannot be killed
+	t.Cleanup(func() { // before the servers go, so that LXC removes the cgroups
 		for _, n := range c.Nodes {
 			all, err := os.ReadDir(n.Tree())
 			if err != nil {

@@ -266,4 +266,6 @@ func TestSnapshotOfAContainer(t *testing.T) {
 		run(t, a, "lxc-freeze", "-P", at, "-n", "c1") // again, if a point was under way
 		return strings.Contains(clsync("units", "show", "c1"), "somebody else has frozen it")
 	})
+	a.PowerOff() // which must not wait for a thaw
+	a.PowerOn()
 }

@@ -107,10 +107,7 @@ while :; do sleep 1; done` // waiting for its sleep, the shell reaps whatever ha
 }
 
 // off takes the power away.
-func (m *machine) off() {
-	_ = m.cmd.Process.Kill() // it may be off already
-	_ = m.cmd.Wait()         // killed, which is no news
-}
+func (m *machine) off() { cluster.KillNamespace(m.cmd) }
 
 // sh runs lines of shell, as root does who is logged in.
 func (m *machine) sh(lines string) (string, error) {
