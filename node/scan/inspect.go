@@ -206,7 +206,7 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 			}
 			return s, 0
 		}
-		if !large {
+		if !large && stat.Size > 0 { // a hot file may be empty, and nothing left means that s is the result
 			return s, stat.Size
 		}
 	}

@@ -100,3 +100,23 @@ func TestFileInRenamedFolderIsReadOnlyIfChanged(t *testing.T) {
 		t.Errorf("changed behind its size and time, and found as %+v", got)
 	}
 }
+
+// A database empties its journal. If that was hot and has calmed down, it is read like any other file.
+func TestHotFileThatIsEmpty(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/journal", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r, err := inspect.OpenRoot(dir, inspect.RootConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	tr := new(shelltest.Loop).Tree(&config.Tree{BigSize: bigFile})
+	sc := New(tr, nil, point.New(tr, nil, nil, nil))
+	sc.Hot.of = map[signature.Path]hotFile{"journal": {hot: true}}
+	s, left := sc.inspectPath(t.Context(), r, replica.InspectTask{Path: "journal", Quiet: true}, false)
+	if left != 0 || s.Later != 0 || s.Found.Sig.Type != signature.File || s.Found.Sig.Hash != signature.EmptyHash {
+		t.Errorf("%d bytes are left, and found is %+v", left, s)
+	}
+}
