@@ -128,7 +128,7 @@ func TestEditOfNeverAtRest_I2(t *testing.T) {
 	})
 	longer := func(what string) {
 		t.Helper()
-		c.Until(what, wait, func() string {
+		c.Until(what, longWait, func() string { // a snapshot may wait a minute for its fetch before the next is taken
 			st, err := os.Stat(b.Path("log"))
 			switch {
 			case err != nil:
