@@ -263,8 +263,17 @@ func TestSnapshotOfAContainer(t *testing.T) {
 	start(t, a, "c1-old")
 
 	within(t, "a leaves c1 frozen", func() bool {
-		run(t, a, "lxc-freeze", "-P", at, "-n", "c1") // again, if a point was under way
-		return strings.Contains(clsync("units", "show", "c1"), "somebody else has frozen it")
+		run(t, a, "lxc-freeze", "-P", at, "-n", "c1")
+		for end := time.Now().Add(8 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+			if strings.Contains(clsync("units", "show", "c1"), "somebody else has frozen it") {
+				return true
+			}
+		}
+		// A point was under way, and has thawed it or still tries to: with cgroups of version 1
+		// lxc-unfreeze looks once a second until it sees the container run.
+		run(t, a, "lxc-unfreeze", "-P", at, "-n", "c1")
+		time.Sleep(1500 * time.Millisecond)
+		return false
 	})
 	a.PowerOff() // which must not wait for a thaw
 	a.PowerOn()
