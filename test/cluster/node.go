@@ -330,6 +330,10 @@ func (n *Node) examine() {
 		n.c.t.Errorf("node %s ended by itself: %v", n.Name, n.run.err)
 	}
 	lines := strings.Split(n.Log(), "\n")
+	// The tree starts anew after this, and a test would pass all the same.
+	if i := slices.IndexFunc(lines, func(l string) bool { return strings.Contains(l, `err="put record `) }); i >= 0 {
+		n.c.t.Errorf("node %s made a record that its index refuses: %s", n.Name, lines[i])
+	}
 	for _, bad := range []string{"WARNING: DATA RACE", "panic: ", "fatal error: "} {
 		if i := slices.IndexFunc(lines, func(l string) bool { return strings.HasPrefix(l, bad) }); i >= 0 {
 			n.c.t.Errorf("node %s: %s", n.Name, strings.Join(lines[i:min(i+40, len(lines))], "\n"))
