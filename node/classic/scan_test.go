@@ -27,15 +27,7 @@ func TestScan(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			c, log := &Config{Watch: dir, Mode: mode}, slog.New(slog.DiscardHandler)
-			g, err := newGuard(c, log)
-			if err != nil {
-				t.Fatal(err)
-			}
-			l, err := newInspector(c, nil, g, log)
-			if err != nil {
-				t.Fatal(err)
-			}
+			l := inspectorOf(t, dir, mode)
 			if _, _, err := l.inspectHints(t.Context(), hints("d/f", "d/g")); err != nil { // as after their events
 				t.Fatal(err)
 			}
@@ -51,7 +43,7 @@ func TestScan(t *testing.T) {
 			defer unix.Munmap(b)
 			b[0] = 'X'
 
-			w := newWatcher(&Program{log: log}, l)
+			w := newWatcher(&Program{log: l.log}, l)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			w.start(ctx, false)
@@ -80,4 +72,18 @@ func hints(paths ...string) (hs []monitor.Hint) {
 		hs = append(hs, monitor.Hint{Path: signature.Path(p)})
 	}
 	return hs
+}
+
+func inspectorOf(t *testing.T, dir string, mode Mode) *inspector {
+	t.Helper()
+	c, log := &Config{Watch: dir, Mode: mode}, slog.New(slog.DiscardHandler)
+	g, err := newGuard(c, log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := newInspector(c, nil, g, log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
 }

@@ -1,8 +1,9 @@
+//go:build linux
+
 package classic
 
 import (
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,15 +28,7 @@ func TestSeed(t *testing.T) {
 	}
 	time.Sleep(2 * signature.Tick) // a stat that is not settled would count as a change anyway
 
-	c, log := &Config{Watch: dir, Mode: Simple}, slog.New(slog.DiscardHandler)
-	g, err := newGuard(c, log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, err := newInspector(c, nil, g, log)
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := inspectorOf(t, dir, Simple)
 	if err := l.seed(t.Context(), armed).err; err != nil {
 		t.Fatal(err)
 	}

@@ -83,7 +83,7 @@ func newWorld(t testing.TB) *world {
 		}
 	}
 	w.listenSyslog()
-	// Not by this process, for the reason that script gives. Its lock would hold up all tests for this long.
+	// Another process copies it. Ours would have to keep all tests from forking meanwhile: see script.
 	w.check(exec.Command("install", program, w.path("our/clsync")).Run())
 	return w
 }

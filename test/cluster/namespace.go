@@ -51,6 +51,6 @@ func thawBeneath(ancestor int) {
 func parent(pid int) (ppid int) {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	_, rest, _ := strings.Cut(string(status), "\nPPid:")
-	_, _ = fmt.Sscan(rest, &ppid)
+	_, _ = fmt.Sscan(rest, &ppid) // a process that has ended has no status
 	return ppid
 }

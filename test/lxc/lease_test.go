@@ -272,7 +272,7 @@ func TestSnapshotOfAContainer(t *testing.T) {
 		// A point was under way, and has thawed it or still tries to: with cgroups of version 1
 		// lxc-unfreeze looks once a second until it sees the container run.
 		run(t, a, "lxc-unfreeze", "-P", at, "-n", "c1")
-		time.Sleep(1500 * time.Millisecond)
+		time.Sleep(1500 * time.Millisecond) // longer than between two of its looks
 		return false
 	})
 	a.PowerOff() // which must not wait for a thaw
