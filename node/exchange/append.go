@@ -54,7 +54,7 @@ func (x *Exchange) appendFrom(top *inspect.Root, task replica.FetchTask) int64 {
 // endAppend accepts the file that was made by appending, or else asks for the content again.
 func (x *Exchange) endAppend(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
 	it := task.Items[0]
-	if r.hashes[it.Path] == it.Hash {
+	if r.written[0].hash == it.Hash {
 		return []replica.FetchedItem{{FetchItem: it, Outcome: replica.Got}}
 	}
 	x.patched.add(it.Path)

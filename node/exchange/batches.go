@@ -28,10 +28,15 @@ type receiving struct {
 	done         chan message.Done // the peer's answer; capacity 1
 	disconnected chan struct{}     // closed when the session ends
 
-	turn     sync.Mutex // locked by the stream that writes into staging; guards the rest
-	rsyncRan bool
-	inline   *inlineReader
-	hashes   map[signature.Path]signature.Hash // of what was staged inline; void once an rsync has run in the folder
+	turn    sync.Mutex // locked by the stream that writes into staging; guards the rest
+	inline  *inlineReader
+	written []written // for each item
+}
+
+// A written is a content that was staged inline; zero if none was.
+type written struct {
+	hash signature.Hash
+	stat signature.Stat
 }
 
 // reopen prepares a batch whose streams have ended for another want.

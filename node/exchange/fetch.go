@@ -29,7 +29,7 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 		fit, rest, done := x.root.Allot(ctx, task.Items)
 		defer done()
 		var here []replica.FetchItem
-		task.Items = nil
+		task.Items = fit[:0]
 		for _, it := range fit {
 			if offered[it.Hash] != nil {
 				here = append(here, it)
@@ -38,9 +38,9 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 			}
 		}
 		if len(task.Items) > 0 {
-			rest = append(rest, x.stage(ctx, task, r)...)
+			rest = append(x.stage(ctx, task, r), rest...)
 		}
-		if len(here) > 0 { // last, because the peer's rsync can replace any file of the batch
+		if len(here) > 0 {
 			rest = append(rest, x.stageOffered(ctx, task.Batch, here, offered)...)
 		}
 		x.tree.Post(ctx, replica.Fetched{Batch: task.Batch, Items: rest})
@@ -53,8 +53,8 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 func (x *Exchange) stage(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
 	got, rest := x.copyStaged(ctx, task.Batch, task.Items, func(it replica.FetchItem) disk.Content { return disk.Content{CopyFrom: it.Local} })
 	var twice []replica.FetchItem
-	first := map[signature.Hash]int{}
-	task.Items = nil
+	first := make(map[signature.Hash]int, len(rest))
+	task.Items = rest[:0]
 	for _, it := range rest {
 		if _, asked := first[it.Hash]; asked {
 			twice = append(twice, it)
@@ -66,9 +66,6 @@ func (x *Exchange) stage(ctx context.Context, task replica.FetchTask, r *receivi
 		return got
 	}
 	received := x.request(ctx, task, r)
-	if len(got) > 0 && r.rsyncRan { // it can replace any file of the batch
-		x.verifyAgain(ctx, task, got)
-	}
 	copied, rest := x.copyStaged(ctx, task.Batch, twice, func(it replica.FetchItem) (c disk.Content) {
 		if f := received[first[it.Hash]]; f.Outcome == replica.Got {
 			c.Batch, c.Staged = root.BatchName(task.Batch), string(f.Path)
@@ -78,20 +75,12 @@ func (x *Exchange) stage(ctx context.Context, task replica.FetchTask, r *receivi
 	for _, it := range rest {
 		got = append(got, replica.FetchedItem{FetchItem: it, Outcome: replica.Failed})
 	}
-	return append(append(got, received...), copied...)
-}
-
-// verifyAgain fails the staged items that no longer have their contents.
-func (x *Exchange) verifyAgain(ctx context.Context, task replica.FetchTask, items []replica.FetchedItem) {
-	for i := range items {
-		items[i].Outcome = replica.Failed
-	}
-	sealed := slices.Repeat([]message.Answer{message.Sealed}, len(items))
-	x.root.With(ctx, func(top *inspect.Root) { x.verifyStaged(ctx, top, task, sealed, nil, items) })
+	return append(append(received, got...), copied...)
 }
 
 // copyStaged stages the items for which from names a source on this disk, and returns the others.
 func (x *Exchange) copyStaged(ctx context.Context, batch uint64, items []replica.FetchItem, from func(replica.FetchItem) disk.Content) (got []replica.FetchedItem, rest []replica.FetchItem) {
+	rest = make([]replica.FetchItem, 0, len(items))
 	for _, it := range items {
 		if c := from(it); c != (disk.Content{}) && x.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 			staged := d.Staging()
@@ -130,7 +119,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 		return failed(items, err)
 	}
 	fail.Point(fail.Staging)
-	w := message.Want{Tree: x.tree.Name, Batch: task.Batch, Lane: uint8(lane)}
+	w := message.Want{Tree: x.tree.Name, Batch: task.Batch, Lane: uint8(lane), Items: make([]message.Item, 0, len(items))}
 	if limit := x.inlineLimit(task); limit > 0 && (task.Lane == replica.Small || from > 0) {
 		w.Inline, w.From = limit, from
 	}
@@ -138,7 +127,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 		w.Items = append(w.Items, message.Item{Path: it.Path, Dot: it.Dot, Hash: it.Hash, Size: it.Size})
 	}
 	r.mu.Lock()
-	r.ctx, r.want, r.items, r.inline, r.hashes = ctx, w, task.Items, newInlineReader(w), map[signature.Path]signature.Hash{}
+	r.ctx, r.want, r.items, r.inline, r.written = ctx, w, task.Items, newInlineReader(w), make([]written, len(items))
 	r.mu.Unlock()
 	if err := x.tree.Send(ctx, task.From, message.TypeWant, w.Encode()); err != nil {
 		return items
@@ -167,7 +156,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	if w.From > 0 && r.inline.got[0] && d.Answers[0] == message.Sealed {
 		return x.endAppend(run, task, r)
 	}
-	x.root.With(run, func(top *inspect.Root) { x.verifyStaged(run, top, task, d.Answers, r.hashes, items) })
+	x.root.With(run, func(top *inspect.Root) { x.verifyStaged(run, top, task, d.Answers, r.written, items) })
 	fail.Point(fail.Verified)
 	return items
 }
@@ -206,9 +195,8 @@ func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.
 	}
 }
 
-// verifyStaged compares what was staged with the hashes that were asked for. It reads only what was
-// not hashed on its way.
-func (x *Exchange) verifyStaged(ctx context.Context, top *inspect.Root, task replica.FetchTask, answers []message.Answer, hashed map[signature.Path]signature.Hash, items []replica.FetchedItem) {
+// verifyStaged compares what has come with the hashes that were asked for. What came inline was hashed on its way.
+func (x *Exchange) verifyStaged(ctx context.Context, top *inspect.Root, task replica.FetchTask, answers []message.Answer, inline []written, items []replica.FetchedItem) {
 	d, err := x.root.Open(top)
 	if err != nil {
 		x.tree.Log.Warn("cannot verify; fetched again", "err", err)
@@ -226,14 +214,14 @@ func (x *Exchange) verifyStaged(ctx context.Context, top *inspect.Root, task rep
 		case message.Failed:
 			continue
 		}
-		if hashed[it.Path] == it.Hash {
-			it.Outcome = replica.Got
-			continue
+		h, size := inline[i].hash, it.Size
+		var err error
+		if h == (signature.Hash{}) {
+			h, size, err = staged.Collect(ctx, root.BatchName(task.Batch), it.Path)
 		}
-		h, size, err := staged.Hash(ctx, root.BatchName(task.Batch), it.Path)
 		switch {
 		case err == nil && h == it.Hash && size == it.Size:
-			it.Outcome = replica.Got
+			it.Outcome, it.Stat = replica.Got, inline[i].stat
 		case err == nil:
 			// The file changed while rsync read it, the peer's disk is corrupt, or the peer lies.
 			x.node.Distrust(task.From, fmt.Errorf("tree %s: content of %s is not what version %v names: a program writes it there through a mapping, its disk rots, or it lies", x.tree.Name, it.Path.Quote(), it.Dot))
@@ -244,7 +232,8 @@ func (x *Exchange) verifyStaged(ctx context.Context, top *inspect.Root, task rep
 			x.node.Distrust(task.From, fmt.Errorf("tree %s: what came for %s is no file", x.tree.Name, it.Path.Quote()))
 			it.Outcome = replica.NotHere
 		default:
-			x.tree.Log.Warn("staged content cannot be read", "path", it.Path.Quote(), "err", err)
+			x.tree.Log.Warn("content cannot be staged; fetched again", "path", it.Path.Quote(), "err", err)
+			it.Err = err
 		}
 	}
 }

@@ -71,14 +71,13 @@ func (x *Exchange) receiveInline(ctx context.Context, r *receiving, s *session.S
 		return false, nil
 	}
 	err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
-		staged := d.Staging()
+		staged, batch := d.Staging(), root.BatchName(r.want.Batch)
 		defer staged.Close()
 		return r.inline.read(s, func(i int, content []byte) error {
-			it := r.items[i]
-			if batch := root.BatchName(r.want.Batch); r.want.From > 0 {
-				r.hashes[it.Path], refused = staged.Append(ctx, batch, it.Path, r.want.From, content)
-			} else if refused = staged.Write(batch, it.Path, content, it.Mode, it.MTime); refused == nil {
-				r.hashes[it.Path] = signature.HashOf(content)
+			if it, w := &r.items[i], &r.written[i]; r.want.From > 0 {
+				w.hash, refused = staged.Append(ctx, batch, it.Path, r.want.From, content)
+			} else if w.stat, refused = staged.Write(batch, it.Path, content, it.Likely); refused == nil {
+				w.hash = signature.HashOf(content)
 			}
 			return refused
 		})

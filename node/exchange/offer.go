@@ -121,18 +121,18 @@ func (x *Exchange) offeredOf(task replica.FetchTask) map[signature.Hash][]byte {
 
 // stageOffered stages items whose contents are in memory.
 func (x *Exchange) stageOffered(ctx context.Context, batch uint64, items []replica.FetchItem, have map[signature.Hash][]byte) []replica.FetchedItem {
-	refused := make([]error, len(items))
+	refused, stats := make([]error, len(items)), make([]signature.Stat, len(items))
 	err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 		staged := d.Staging()
 		defer staged.Close()
 		for i, it := range items {
-			refused[i] = staged.Write(root.BatchName(batch), it.Path, have[it.Hash], it.Mode, it.MTime)
+			stats[i], refused[i] = staged.Write(root.BatchName(batch), it.Path, have[it.Hash], it.Likely)
 		}
 		return nil
 	})
 	results := make([]replica.FetchedItem, len(items))
 	for i, it := range items {
-		results[i] = replica.FetchedItem{FetchItem: it, Outcome: replica.Got, Err: cmp.Or(refused[i], err)}
+		results[i] = replica.FetchedItem{FetchItem: it, Outcome: replica.Got, Err: cmp.Or(refused[i], err), Stat: stats[i]}
 		if results[i].Err != nil {
 			results[i].Outcome = replica.Failed
 		}

@@ -60,8 +60,6 @@ func (x *Exchange) AcceptPush(from signature.NodeID, p message.Push, s *session.
 		if inlined {
 			whole, err = x.receiveInline(ctx, r, s)
 		} else {
-			clear(r.hashes)
-			r.rsyncRan = true
 			err = x.runReceiver(ctx, from, p, r.want, s)
 		}
 		r.mu.Lock()

@@ -172,7 +172,7 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w message.
 			x.tree.Log.Warn("push failed; the peer asks again", "peer", x.node.PeerName(to), "paths", len(tried), "err", err)
 		}
 	}
-	if len(large) > 0 { // first, because the receiver must hash again whatever it has staged before an rsync
+	if len(large) > 0 {
 		answer(large, large, x.runSender(ctx, to, w, dir, large))
 	}
 	if len(small) > 0 {

@@ -71,7 +71,7 @@ func (b *batch) add(r signature.Record, t target) {
 		case unknown:
 			return
 		case no:
-			task.Keep, task.Emptied = &r.Applied.Version, true
+			task.Keep, task.Emptied = new(r.Applied.Version), true
 		}
 	}
 	b.tasks = append(b.tasks, task)
@@ -139,7 +139,7 @@ func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 		return true
 	}
 	if s, ok := c.fetcher.staged[r.Path]; ok && s.hash == t.Sig.Hash {
-		task.Source, task.Staged = FromStaging, s.Staged
+		task.Source, task.Staged, task.From = FromStaging, s.Staged, s.stat
 		return true
 	}
 	if c.pending.noLocalSource[r.Path] {
@@ -242,7 +242,7 @@ func toKeep(r signature.Record, t target) *signature.Version {
 	}
 	for _, v := range r.Versions { // also where v is the target, and children imply a folder
 		if v.Sig.SameContent(r.OnDisk) {
-			return &v
+			return new(v)
 		}
 	}
 	was := signature.Version{Sig: r.OnDisk, Stamp: r.OnDisk.MTime}
@@ -253,7 +253,7 @@ func toKeep(r signature.Record, t target) *signature.Version {
 	default:
 		return nil
 	}
-	return &was
+	return new(was)
 }
 
 // rotated reports whether the content of a file that is to be emptied also exists under a longer name, like a

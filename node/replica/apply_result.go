@@ -9,20 +9,20 @@ import (
 // batchDone handles the results of a batch.
 func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 	ap.finish()
-	applied := map[signature.Path]bool{}
+	applied := make(map[signature.Path]bool, len(ev.Results))
 	for _, res := range ev.Results {
 		p := res.Task.Path
 		ap.echo.touch(p)
 		if parent, ok := p.Parent(); ok {
 			ap.echo.touch(parent)
 		}
-		if res.Task.Source == FromStaging && res.Outcome == Done {
-			ap.fetcher.dropStaged(p)
-		}
 		if res.Kept && res.Task.Keep != nil {
 			ap.conflicts.kept(p, *res.Task.Keep)
 		}
 		applied[p] = ap.taskDone(now, res)
+		if res.Task.Source == FromStaging && res.Outcome == Done {
+			ap.fetcher.dropStaged(p)
+		}
 		if _, ok := ap.echo.sideEffects[p]; applied[p] || !ok {
 			fx.Cleared = append(fx.Cleared, p)
 		}
@@ -94,6 +94,7 @@ func (ap *applier) succeeded(res ApplyResult) {
 // failed decides when a path is tried again, and what is inspected before.
 func (ap *applier) failed(now time.Time, res ApplyResult) {
 	p, t := res.Task.Path, res.Task
+	ap.fetcher.tried(p)
 	switch res.Outcome {
 	case InUse:
 		ap.pending.clearRetry(p)

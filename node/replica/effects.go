@@ -85,6 +85,7 @@ type ApplyTask struct {
 	Source  Source
 	Name    signature.Path // of FromMove, FromCopy, FromLink
 	// From and FromSig describe Name. From is zero if an earlier task of the batch makes it.
+	// Of FromStaging, From is FetchedItem.Stat, the first time.
 	From    signature.Stat
 	FromSig signature.Signature
 	Staged  Staged
@@ -123,9 +124,8 @@ type FetchItem struct {
 	Hash  signature.Hash
 	Size  int64
 	Basis bool // the live file may serve as the basis of a delta
-	// Mode and MTime are those that the file will probably get; 0: unknown.
-	Mode  uint32
-	MTime int64
+	// Likely is what the file will probably get, but for its attributes; zero: unknown.
+	Likely signature.Metadata
 	// Staged: the content will wait for a point. Other items may then have the same content. If
 	// Local is set, that path has it, and it is copied from there.
 	Staged bool

@@ -181,5 +181,6 @@ const (
 type FetchedItem struct {
 	FetchItem
 	Outcome FetchOutcome
-	Err     error // of Failed: why this disk does not take it; nil if the transfer broke off
+	Err     error          // of Failed: why this disk does not take it; nil if the transfer broke off
+	Stat    signature.Stat // of Got: of the staged file, if that shortens its apply
 }

@@ -45,7 +45,7 @@ type fetch struct {
 	from    signature.NodeID
 	lane    Lane
 	items   []FetchItem
-	targets map[signature.Path]fetchedTarget
+	targets map[signature.Path]*fetchedTarget
 }
 
 // NotReceived is Stuck.Why for a content that this disk refuses.
@@ -130,7 +130,7 @@ func (fe *fetcher) wants(now time.Time, p signature.Path, d *pendingPath, wake *
 	if fe.recorder.blocksApply(p, d) || fe.hasContent(p, d) {
 		return it, false, true
 	}
-	it = FetchItem{Path: p, Dot: d.dot, Hash: d.hash, Size: d.size, Basis: d.basis, Mode: d.mode, MTime: d.mtime, Staged: fe.points.stages(p)}
+	it = FetchItem{Path: p, Dot: d.dot, Hash: d.hash, Size: d.size, Basis: d.basis, Likely: d.likely, Staged: fe.points.stages(p)}
 	if it.Staged {
 		it.Local = fe.copyOf(d.hash)
 	}
@@ -187,9 +187,9 @@ func (fe *fetcher) ask(fx *Effects, t FetchTask) {
 	f := &fetch{from: t.From, lane: t.Lane, items: t.Items}
 	fe.batches[t.Batch] = f
 	for _, it := range t.Items {
-		if m, ok := fe.units.targetToFetch(it); ok {
+		if m := fe.units.targetToFetch(it); m != nil {
 			if f.targets == nil {
-				f.targets = map[signature.Path]fetchedTarget{}
+				f.targets = map[signature.Path]*fetchedTarget{}
 			}
 			f.targets[it.Path] = m
 		}
@@ -224,7 +224,7 @@ func (fe *fetcher) fetched(now time.Time, ev Fetched) {
 		fe.count.ContentsReceived++
 		fe.count.BytesReceived += uint64(it.Size)
 		fe.dropStaged(it.Path)
-		fe.stage(stagedContent{Staged{ev.Batch, it.Path}, it.Hash, f.targets[it.Path]})
+		fe.stage(stagedContent{Staged{ev.Batch, it.Path}, it.Hash, it.Stat, f.targets[it.Path]})
 		delete(fe.refusals, it.Path)
 		if s := fe.pending.retry[it.Path]; s.kind == NoSource || s.why == NotReceived && it.Staged {
 			fe.pending.clearRetry(it.Path)

@@ -10,7 +10,8 @@ import (
 type stagedContent struct {
 	Staged
 	hash   signature.Hash
-	target fetchedTarget
+	stat   signature.Stat // zero once an apply may have changed its metadata
+	target *fetchedTarget
 }
 
 // stage notes a verified content in staging. Its batch may be from before the restart.
@@ -32,6 +33,14 @@ func (fe *fetcher) dropStaged(p signature.Path) {
 		delete(fe.staged, p)
 		fe.batchUse[s.Batch]--
 		fe.pending.requeue(p)
+	}
+}
+
+// tried notes that an apply has failed, which may have left a staged file with other metadata.
+func (fe *fetcher) tried(p signature.Path) {
+	if s, ok := fe.staged[p]; ok {
+		s.stat = signature.Stat{}
+		fe.staged[p] = s
 	}
 }
 

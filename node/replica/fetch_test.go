@@ -106,3 +106,21 @@ func TestWhyItCannotBeReceivedStays_I12(t *testing.T) {
 		t.Errorf("nobody has it, and it is stuck: %+v", all)
 	}
 }
+
+// A failed apply may have set attributes within the tick of the stat, which would then hide them from the next one.
+func TestStatOfAStagedFileServesOneApply(t *testing.T) {
+	b := newBench(t)
+	b.receive(1, map[signature.Path]signature.Version{"f": othersVersion(1, file("text", 0o644))})
+	stat := signature.Stat{Ino: 7, CTime: 1}
+	b.step(Fetched{Batch: b.fetch.Batch, Items: []FetchedItem{{FetchItem: b.fetch.Items[0], Outcome: Got, Stat: stat}}})
+	if len(b.apply) != 1 || b.apply[0].From != stat {
+		t.Fatalf("at first: %+v", b.apply)
+	}
+	task := b.apply[0]
+	b.apply = nil
+	b.step(Applied{Results: []ApplyResult{{Task: task, Outcome: Blocked, Err: errors.New("no space")}}})
+	b.wait(time.Minute)
+	if len(b.apply) != 1 || b.apply[0].Source != FromStaging || b.apply[0].From != (signature.Stat{}) {
+		t.Errorf("then: %+v", b.apply)
+	}
+}

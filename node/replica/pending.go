@@ -55,18 +55,18 @@ type pendingPath struct {
 	dot, group   signature.Dot
 	typ          signature.Type
 	hash         signature.Hash
-	size, mtime  int64
-	mode         uint32
-	content      bool       // it needs a content that the path does not have
-	basis        bool       // the path has a file that can be the basis of a delta
-	same         bool       // the disk already has the target's signature
-	source       tristate   // whether the content exists elsewhere on this disk; unknown: ask the index
-	key          contentKey // for the brake: the content that is deleted or arrives
-	doomed       bool       // a deletion that was not released
-	comes        bool       // a new name, or a new content
-	needsVersion bool       // it waits for a verdict, or for its folder metadata to be recorded
-	since        time.Time  // when it became pending
-	passedOver   int        // by full batches
+	size         int64
+	likely       signature.Metadata // see FetchItem
+	content      bool               // it needs a content that the path does not have
+	basis        bool               // the path has a file that can be the basis of a delta
+	same         bool               // the disk already has the target's signature
+	source       tristate           // whether the content exists elsewhere on this disk; unknown: ask the index
+	key          contentKey         // for the brake: the content that is deleted or arrives
+	doomed       bool               // a deletion that was not released
+	comes        bool               // a new name, or a new content
+	needsVersion bool               // it waits for a verdict, or for its folder metadata to be recorded
+	since        time.Time          // when it became pending
+	passedOver   int                // by full batches
 }
 
 func (d *pendingPath) lane() Lane { return laneOf(d.size) }
@@ -134,7 +134,8 @@ func lacksXattrs(r signature.Record) bool {
 // add makes p pending for the target, or updates it.
 func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 	file := r.OnDisk.Type == signature.File
-	d := &pendingPath{dot: t.Version.Dot, group: groupName(t.Version), typ: t.Sig.Type, hash: t.Sig.Hash, size: t.Sig.Size, mtime: t.Sig.MTime, mode: t.Sig.Mode,
+	d := &pendingPath{dot: t.Version.Dot, group: groupName(t.Version), typ: t.Sig.Type, hash: t.Sig.Hash, size: t.Sig.Size,
+		likely:  signature.Metadata{Mode: t.Sig.Mode, UID: t.Sig.UID, GID: t.Sig.GID, MTime: t.Sig.MTime},
 		content: t.Sig.Type == signature.File && t.Sig.Size > 0 && !(file && r.OnDisk.SameContent(t.Sig)),
 		basis:   file && r.OnDisk.Size > 0,
 		same:    r.Applied.Form != signature.Nothing && r.Applied.Form != signature.Local && r.OnDisk == t.Sig}

@@ -160,21 +160,24 @@ type fetchedTarget struct {
 	branch signature.Dot // of the unit at that time
 }
 
-// targetToFetch returns the target of a wanted content, if a swap could use it later.
-func (us *unitSet) targetToFetch(it FetchItem) (m fetchedTarget, ok bool) {
+// targetToFetch returns the target of a wanted content, or nil unless a swap could use it later.
+func (us *unitSet) targetToFetch(it FetchItem) *fetchedTarget {
 	if !us.awaitsSwap(it.Path) {
-		return m, false
+		return nil
 	}
 	t, ok := us.targetOf(us.get(it.Path))
 	alone := t.Version.Sig.Group.IsZero() && len(us.links.groups[t.Version.Dot]) == 0
-	return fetchedTarget{t, us.at(it.Path).branch}, ok && t.Version.Dot == it.Dot && t.Form == signature.Plain && t.Sig.Hash == it.Hash && alone
+	if ok && t.Version.Dot == it.Dot && t.Form == signature.Plain && t.Sig.Hash == it.Hash && alone {
+		return &fetchedTarget{t, us.at(it.Path).branch}
+	}
+	return nil
 }
 
 // usableInSwap reports whether a swap may use an older target of p for want of the latest.
-func (us *unitSet) usableInSwap(p signature.Path, m fetchedTarget) bool {
+func (us *unitSet) usableInSwap(p signature.Path, m *fetchedTarget) bool {
 	follows := us.points.at(p)
 	exact := follows.swapsByPoint() || follows.guarded() && !follows.passed // a run that has stopped ends in a point too
-	return !m.Version.Dot.IsZero() && us.awaitsSwap(p) && us.at(p).branch == m.branch && !exact
+	return m != nil && !m.Version.Dot.IsZero() && us.awaitsSwap(p) && us.at(p).branch == m.branch && !exact
 }
 
 // swapContent finds where a path's content comes from, and says false while it must still be fetched.

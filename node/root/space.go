@@ -82,6 +82,7 @@ func (dk *Disk) Allot(ctx context.Context, items []replica.FetchItem) (fit []rep
 		err = ctx.Err()
 	}
 	var taken int64
+	fit = make([]replica.FetchItem, 0, len(items))
 	for _, it := range items {
 		why := err
 		// Contents that other fetches are receiving are not on the disk yet.

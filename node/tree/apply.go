@@ -27,7 +27,7 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 		d := disk.Apply{Path: a.Path, Target: a.Target, Expect: a.Expect, Stat: a.Stat}
 		switch a.Source {
 		case replica.FromStaging:
-			d.Content.Batch, d.Content.Staged = root.BatchName(a.Staged.Batch), string(a.Staged.Path)
+			d.Content.Batch, d.Content.Staged, d.Content.Stat = root.BatchName(a.Staged.Batch), string(a.Staged.Path), a.From
 		case replica.FromMove:
 			d.Content.MoveFrom, d.Content.Stat = a.Name, a.From
 			d.Content.Sig = a.FromSig
@@ -129,7 +129,7 @@ func outcome(res disk.Applied) replica.Outcome {
 // index in tasks of each.
 func (t *Tree) withRoom(r *inspect.Root, tasks []replica.ApplyTask, batch []disk.Apply, results []replica.ApplyResult) (left []disk.Apply, at []int) {
 	room, reflinks, err := t.Root.Room(r, false)
-	left, at = make([]disk.Apply, 0, len(batch)), make([]int, 0, len(batch))
+	at = make([]int, 0, len(batch))
 	for i := range tasks {
 		a := &tasks[i]
 		if a.Source == replica.FromCopy && (err != nil || !reflinks && a.Target.Size > room) {
@@ -143,7 +143,13 @@ func (t *Tree) withRoom(r *inspect.Root, tasks []replica.ApplyTask, batch []disk
 		if a.Source == replica.FromCopy && !reflinks {
 			room -= a.Target.Size
 		}
-		left, at = append(left, batch[i]), append(at, i)
+		at = append(at, i)
+	}
+	if len(at) == len(batch) {
+		return batch, at
+	}
+	for _, i := range at {
+		left = append(left, batch[i])
 	}
 	return left, at
 }

@@ -32,6 +32,7 @@ type layers struct {
 	db   *bbolt.DB
 	tx   *bbolt.Tx
 	in   [buckets]*bbolt.Bucket // of tx, as far as they were opened
+	find [buckets]*bbolt.Cursor // of in, for get: Bucket.Get would make one for each key
 	over [buckets]*btree.BTreeG[pair]
 	age  uint64 // counts the transactions, so that a cursor sees that its own is over
 	err  error
@@ -109,6 +110,7 @@ func (l *layers) read(b bucket, f func(*bbolt.Bucket) error) bool {
 		}
 		if l.in[b] == nil {
 			l.in[b] = l.tx.Bucket([]byte(bucketNames[b]))
+			l.find[b] = l.in[b].Cursor()
 		}
 		return f(l.in[b])
 	})
@@ -141,8 +143,11 @@ func (l *layers) get(b bucket, key string) (sealed []byte, ok bool) {
 	if p, ok := l.over[b].Get(pair{key: key}); ok {
 		return p.sealed, p.sealed != nil
 	}
-	if !l.read(b, func(in *bbolt.Bucket) error {
-		v := in.Get(bytesOf(key))
+	if !l.read(b, func(*bbolt.Bucket) error {
+		k, v := l.find[b].Seek(bytesOf(key))
+		if string(k) != key {
+			return nil
+		}
 		if len(v) > maxValue {
 			return fmt.Errorf("%w: %d bytes", ErrDamaged, len(v))
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
@@ -71,12 +72,18 @@ func (r *Root) BornBy(p signature.Path, nanos int64) bool {
 
 // StatAt returns the stat of a name in dir. It does not follow a symlink.
 func StatAt(dir *os.File, name string) (signature.Stat, error) {
+	m, _, err := StatAtRaw(dir, name)
+	return m, err
+}
+
+// StatAtRaw is StatAt, and also returns the system's stat.
+func StatAtRaw(dir *os.File, name string) (signature.Stat, unix.Stat_t, error) {
 	began := time.Now().UnixNano()
 	var st unix.Stat_t
 	if err := unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-		return signature.Stat{}, &os.PathError{Op: "stat", Path: signature.Quote(name), Err: err}
+		return signature.Stat{}, st, &os.PathError{Op: "stat", Path: signature.Quote(name), Err: err}
 	}
-	return statOf(st, began), nil
+	return statOf(st, began), st, nil
 }
 
 func statOf(st unix.Stat_t, began int64) signature.Stat {
@@ -118,9 +125,9 @@ func (r *Root) InspectKnowing(ctx context.Context, p signature.Path, know func(s
 	return r.inspect(ctx, p, hashFile, func(fresh signature.Stat) (Known, bool) { return know(fresh), false })
 }
 
-// A hasher hashes the regular file behind an O_PATH descriptor. If the file no longer has
+// A hasher hashes a regular file that is open for reading and not empty. If the file no longer has
 // the given size, it returns ErrChanging.
-type hasher func(ctx context.Context, pin int, size int64) (signature.Hash, error)
+type hasher func(ctx context.Context, fd int, size int64) (signature.Hash, error)
 
 // inspect reads p. It calls know with the fresh stat, to learn which parts need not be read
 // and whether the whole path is unchanged.
@@ -216,23 +223,24 @@ func (r *Root) readSignature(ctx context.Context, fd int, stat signature.Stat, s
 	if s.Type != signature.Symlink {
 		s.Mode = st.Mode & 0o7777
 	}
-	if s.Xattrs = known.Xattrs; !known.Attributes {
-		if s.Xattrs, err = r.xattrs(fd); err != nil {
-			return signature.Signature{}, err
-		}
-	}
 	switch s.Type {
 	case signature.Unknown:
 		return signature.Signature{}, fmt.Errorf("mode %o names no type", st.Mode)
 	case signature.File:
 		s.Size, s.Hash = st.Size, known.Hash
 		if s.Hash.Algorithm == signature.NoHash {
-			s.Hash, err = hash(ctx, fd, st.Size)
+			s.Hash, err = hashPinned(fd, st.Size, func(content int) (signature.Hash, error) {
+				known.Attributes = known.Attributes || r.bare(content)
+				return hash(ctx, content, st.Size)
+			})
 		}
 	case signature.Symlink:
 		s.Target, err = readlink(fd)
 	case signature.CharDevice, signature.BlockDevice:
 		s.Rdev = uint64(st.Rdev)
+	}
+	if s.Xattrs = known.Xattrs; err == nil && !known.Attributes {
+		s.Xattrs, err = r.xattrs(fd)
 	}
 	if err != nil {
 		return signature.Signature{}, err
@@ -240,33 +248,47 @@ func (r *Root) readSignature(ctx context.Context, fd int, stat signature.Stat, s
 	return s, nil
 }
 
-// hashFile is the usual hasher. It reads through the page cache.
-func hashFile(ctx context.Context, pin int, size int64) (signature.Hash, error) {
+// hashPinned opens the regular file behind an O_PATH descriptor for hash, unless it is empty.
+func hashPinned(pin int, size int64, hash func(fd int) (signature.Hash, error)) (signature.Hash, error) {
 	if size == 0 {
 		return signature.EmptyHash, nil
 	}
-	fd, err := openContent(pin, 0)
+	fd, err := openContent(pin)
 	if err != nil {
 		return signature.Hash{}, fmt.Errorf("open: %w", err)
 	}
+	defer unix.Close(fd)
+	return hash(fd)
+}
+
+// hashFile is the usual hasher. It reads through the page cache.
+func hashFile(ctx context.Context, fd int, size int64) (signature.Hash, error) {
 	if size < chunk {
-		defer unix.Close(fd)
 		return hashSmall(fd, int(size))
 	}
-	f := os.NewFile(uintptr(fd), "content")
-	defer f.Close()
-	h, n, err := HashContent(ctx, f)
+	h, n, err := HashContent(ctx, descriptor(fd))
 	if err == nil && n != size {
 		err = ErrChanging
 	}
 	return h, err
 }
 
+// A descriptor reads an open file that somebody else closes.
+type descriptor int
+
+func (fd descriptor) Read(b []byte) (int, error) {
+	n, err := retry(func() (int, error) { return unix.Read(int(fd), b) })
+	if n == 0 && err == nil {
+		err = io.EOF
+	}
+	return max(n, 0), err
+}
+
 // openContent opens the file behind an O_PATH descriptor for reading.
-func openContent(pin, flags int) (int, error) {
-	fd, err := reopen(pin, unix.O_RDONLY|unix.O_NOATIME|flags)
+func openContent(pin int) (int, error) {
+	fd, err := reopen(pin, unix.O_RDONLY|unix.O_NOATIME)
 	if err == unix.EPERM || err == unix.EACCES { // only the owner may leave the access time alone
-		fd, err = reopen(pin, unix.O_RDONLY|flags)
+		fd, err = reopen(pin, unix.O_RDONLY)
 	}
 	return fd, err
 }
@@ -286,7 +308,7 @@ func HashAt(ctx context.Context, dir *os.File, name string) (signature.Hash, int
 	if t := signature.TypeOf(st.Mode); t != signature.File {
 		return signature.Hash{}, 0, fmt.Errorf("%w but a %s", ErrKind, t)
 	}
-	h, err := hashFile(ctx, fd, stat.Size)
+	h, err := hashPinned(fd, stat.Size, func(content int) (signature.Hash, error) { return hashFile(ctx, content, stat.Size) })
 	return h, stat.Size, err
 }
 
@@ -308,7 +330,7 @@ func ReadEnd(dir *os.File, name string, from int64, content []byte) (signature.S
 	} else if t := signature.TypeOf(m.Mode); t != signature.File {
 		return m, fmt.Errorf("%w but a %s", ErrKind, t)
 	}
-	fd, err := openContent(pin, 0)
+	fd, err := openContent(pin)
 	if err != nil {
 		return signature.Stat{}, fmt.Errorf("open: %w", err)
 	}

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"unsafe"
 
@@ -29,19 +28,10 @@ var directs = sync.Pool{New: func() any {
 // if the file system allows. pace is called with the size of each chunk before it is read,
 // and may wait. An error from pace ends the inspection.
 func (r *Root) Reread(ctx context.Context, p signature.Path, pace func(context.Context, int) error) signature.Inspection {
-	hash := func(ctx context.Context, pin int, size int64) (signature.Hash, error) {
-		if size == 0 {
-			return signature.EmptyHash, nil
+	hash := func(ctx context.Context, fd int, size int64) (signature.Hash, error) {
+		if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0); err == nil {
+			_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFL, flags|unix.O_DIRECT) // not every file system has direct reads
 		}
-		fd, err := openContent(pin, unix.O_DIRECT)
-		if err == unix.EINVAL { // the file system has no direct reads
-			fd, err = openContent(pin, 0)
-		}
-		if err != nil {
-			return signature.Hash{}, fmt.Errorf("open: %w", err)
-		}
-		f := os.NewFile(uintptr(fd), "content")
-		defer f.Close()
 		return rehash(ctx, fd, size, pace)
 	}
 	return r.inspect(ctx, p, hash, func(signature.Stat) (Known, bool) { return Known{}, false })

@@ -40,6 +40,24 @@ func (r *Root) Xattrs(pin *os.File) (signature.Xattrs, error) {
 	return xs, err
 }
 
+// Bare reports whether a file that is open for reading or writing is known to have no replicated
+// attribute. That takes a fraction of the time of Xattrs, which must go through /proc.
+func (r *Root) Bare(f *os.File) bool { return r.bare(int(f.Fd())) }
+
+func (r *Root) bare(fd int) bool {
+	var names [128]byte
+	n, err := unix.Flistxattr(fd, names[:])
+	if err != nil {
+		return err == unix.ENOTSUP
+	}
+	for name := range bytes.SplitSeq(names[:n], []byte{0}) {
+		if r.cfg.replicates(string(name)) {
+			return false
+		}
+	}
+	return true
+}
+
 func (r *Root) xattrs(fd int) (signature.Xattrs, error) {
 	path := procPath(fd)
 	names, err := grow(256, func(b []byte) (int, error) { return unix.Listxattr(path, b) })

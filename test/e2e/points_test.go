@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,7 +27,7 @@ func TestFailoverStartsFromAPoint_I9(t *testing.T) {
 	write(t, a.Path("c1", "late"), "after the point\n")
 	l.passes(a, point+10)
 	write(t, l.note(a, "frozen"), "") // so that b can catch up
-	l.Until("b has staged it", wait, func() string { return lacksStaged(t, b, "c1/late") })
+	l.Until("b has staged it", wait, func() string { return lacksStaged(t, b, "after the point\n") })
 	if u := l.unit(b); u.Behind.Points != control.PointsFollowed || u.Behind.Seconds < 0.4 || u.Behind.IntervalSeconds != 3600 {
 		t.Errorf("b says: %+v", u.Behind)
 	}
@@ -251,13 +252,17 @@ func TestLoserIsStopped_I8(t *testing.T) {
 	}
 }
 
-// lacksStaged says so until a path waits in staging, and the node has taken that in.
-func lacksStaged(t *testing.T, n *cluster.Node, path string) string {
+// lacksStaged says so until a content waits in staging, and the node has taken that in.
+func lacksStaged(t *testing.T, n *cluster.Node, content string) string {
 	t.Helper()
-	found, err := filepath.Glob(n.Path(".clsync", "staging", "*", path))
+	staged, err := filepath.Glob(n.Path(".clsync", "staging", "*.contents", "*"))
 	must(t, err)
-	if len(found) == 0 || n.TreeStatus().Queue > 0 {
-		return path + " is on its way"
+	found := slices.ContainsFunc(staged, func(name string) bool {
+		b, _ := os.ReadFile(name) // it may go meanwhile
+		return string(b) == content
+	})
+	if !found || n.TreeStatus().Queue > 0 {
+		return "it is on its way"
 	}
 	return ""
 }

@@ -34,7 +34,7 @@ const (
 
 // An item is one path of a run.
 type item struct {
-	Apply
+	*Apply
 	n         int
 	dir       *os.File // the run's folder, or a besideDir
 	name      string   // of the item's slot in dir
@@ -151,13 +151,13 @@ func inParts(items []*item, f func([]*item)) {
 func (t *Tree) begin(batch []Apply, mode SyncMode) (*run, error) {
 	r := &run{
 		t: t, staged: t.Staging(), whole: mode == SyncWhole || mode == SyncAuto && len(batch) >= wholeFrom,
-		known: map[inode]knownInode{}, touched: map[signature.Path]*touched{}, folders: map[signature.Path]*item{},
+		items: make([]*item, 0, len(batch)), known: make(map[inode]knownInode, len(batch)), touched: map[signature.Path]*touched{}, folders: map[signature.Path]*item{},
 		took: map[signature.Path]bool{}, removed: map[signature.Path]*item{},
 		besides: map[signature.Path]*besideDir{},
 	}
-	for n, a := range batch {
-		it := &item{Apply: a, n: n, name: strconv.Itoa(n), out: Applied{Path: a.Path}}
-		it.step, it.out.Err = plan(a)
+	for n := range batch {
+		it := &item{Apply: &batch[n], n: n, name: strconv.Itoa(n), out: Applied{Path: batch[n].Path}}
+		it.step, it.out.Err = plan(it.Apply)
 		r.items = append(r.items, it)
 	}
 	if !slices.ContainsFunc(r.items, (*item).needsSlot) {
@@ -186,7 +186,7 @@ const (
 	stepReplace
 )
 
-func plan(a Apply) (step, error) {
+func plan(a *Apply) (step, error) {
 	if _, err := signature.ParsePath(string(a.Path)); err != nil {
 		return 0, err
 	}

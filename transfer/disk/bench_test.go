@@ -177,7 +177,21 @@ func (b *bench) stage(name, content string) Content {
 	dir, err := b.tree.Batch("b1")
 	must(b.t, err)
 	must(b.t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
+	return b.collect(name)
+}
+
+// collect takes what is in the folder of rsync.
+func (b *bench) collect(name string) Content {
+	b.t.Helper()
+	staged := b.tree.Staging()
+	defer staged.Close()
+	must(b.t, staged.collect("b1", signature.Path(name)))
 	return Content{Batch: "b1", Staged: name}
+}
+
+// stagedAt is where a content of the batch b1 waits, beneath the root.
+func stagedAt(name string) string {
+	return ".clsync/staging/b1" + contentsSuffix + "/" + stagedName(name)
 }
 
 const testTime = 1_600_000_000_123_456_789

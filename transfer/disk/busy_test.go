@@ -91,7 +91,7 @@ func TestBlocked(t *testing.T) {
 			t.Errorf("%v", r.Err)
 		}
 		b.one(Blocked, Apply{Path: "f", Target: signature.Signature{Type: signature.Absent}, Expect: l.Sig, Stat: l.Stat})
-		if got := b.read(".clsync/staging/b1/x"); got != "new" {
+		if got := b.read(stagedAt("x")); got != "new" {
 			t.Errorf("staged: %s", got)
 		}
 		for _, p := range []signature.Path{"../f", ".clsync/x", "/f", ""} {

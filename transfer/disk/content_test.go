@@ -389,7 +389,7 @@ func TestLongPath(t *testing.T) {
 		must(t, err)
 		unix.Close(f)
 		unix.Close(fd)
-		b.one(Done, Apply{Path: "f", Target: file(""), Content: Content{Batch: "b1", Staged: p}})
+		b.one(Done, Apply{Path: "f", Target: file(""), Content: b.collect(p)})
 		must(t, b.tree.RemoveBatch("b1"))
 		b.clean()
 	})

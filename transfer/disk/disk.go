@@ -18,6 +18,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -97,8 +98,7 @@ func (t *Tree) Close() error {
 	return errors.Join(errs...)
 }
 
-// Batch makes the staging folder of a batch, or finds it, and returns its absolute
-// path, for rsync.
+// Batch makes the folder that a batch has for rsync, or finds it, and returns its absolute path.
 func (t *Tree) Batch(id string) (string, error) {
 	if err := checkName(id); err != nil {
 		return "", fmt.Errorf("stage batch: %w", err)
@@ -115,7 +115,7 @@ func (t *Tree) RemoveBatch(id string) error {
 	if err := checkName(id); err != nil {
 		return fmt.Errorf("remove batch: %w", err)
 	}
-	if err := removeAll(t.dirs[staging], id); err != nil {
+	if err := errors.Join(removeAll(t.dirs[staging], id), removeAll(t.dirs[staging], id+contentsSuffix)); err != nil {
 		return fmt.Errorf("remove batch %s: %w", id, err)
 	}
 	return nil
@@ -129,7 +129,7 @@ func (t *Tree) Sweep(keep func(id string) bool) error {
 	}
 	var errs []error
 	for _, name := range names {
-		if !keep(name) {
+		if !keep(strings.TrimSuffix(name, contentsSuffix)) {
 			errs = append(errs, removeAll(t.dirs[staging], name))
 		}
 	}

@@ -4,15 +4,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/signature/inspect"
 )
 
 func TestCreateReplaceDelete(t *testing.T) {
@@ -34,30 +30,6 @@ func TestCreateReplaceDelete(t *testing.T) {
 	})
 }
 
-// A batch that is prepared in parts has each file staged with the right mode and time, with wrong ones, or not at all.
-func TestLargeBatch(t *testing.T) {
-	eachFS(t, func(t *testing.T, b *bench) {
-		staged := b.tree.Staging()
-		defer staged.Close()
-		var batch []Apply
-		for i := range 2*minPart + 1 {
-			name := strconv.Itoa(i)
-			a := Apply{Path: signature.Path(name), Target: file(name), Content: Content{Batch: "b1", Staged: name}}
-			switch i % 3 {
-			case 0:
-				must(t, staged.Write("b1", a.Path, []byte(name), a.Target.Mode, a.Target.MTime))
-			case 1:
-				must(t, staged.Write("b1", a.Path, []byte(name), 0o777, 1))
-			}
-			batch = append(batch, a)
-		}
-		for i, r := range b.apply(batch...) {
-			b.want(r, []Outcome{Done, Done, Blocked}[i%3], batch[i])
-		}
-		b.clean()
-	})
-}
-
 func TestStatsOfALargeBatchAreSettled(t *testing.T) {
 	b := newBench(t, t.TempDir(), SyncAuto)
 	content := strings.Repeat("x", settleFrom/4)
@@ -72,36 +44,6 @@ func TestStatsOfALargeBatchAreSettled(t *testing.T) {
 			t.Errorf("%s: %+v, %v", r.Path, r.Found.Stat, r.Err)
 		}
 	}
-}
-
-// Until its apply a file is ours, so it must stay readable and writable, and carry no rights.
-func TestStagedModeAndTime(t *testing.T) {
-	eachFS(t, func(t *testing.T, b *bench) {
-		staged := b.tree.Staging()
-		defer staged.Close()
-		must(t, staged.Write("b1", "f", []byte("text"), 0o6051, testTime))
-		m, err := inspect.StatAt(b.tree.dirs[staging], "b1/f")
-		if err != nil || m.Mode&0o7777 != 0o651 || m.MTime != testTime {
-			t.Errorf("mode %o, time %d, %v", m.Mode, m.MTime, err)
-		}
-	})
-}
-
-// Without privileges, only a writable file takes attributes.
-func TestReadOnlyFileGetsItsAttributes(t *testing.T) {
-	onEach(t, false, func(t *testing.T, b *bench) {
-		a := Apply{Path: "f", Target: file("text"), Content: Content{Batch: "b1", Staged: "f"}}
-		a.Target.UID, a.Target.GID, a.Target.Mode = 0, 0, 0o444
-		a.Target.Xattrs = signature.EncodeXattrs([]signature.Xattr{{Name: "user.a", Value: "b"}})
-		staged := b.tree.Staging()
-		defer staged.Close()
-		must(t, staged.Write("b1", a.Path, []byte("text"), a.Target.Mode, a.Target.MTime))
-		withoutCaps(t, func() {
-			if r := b.apply(a)[0]; r.Err != nil {
-				t.Error(r.Err)
-			}
-		}, unix.CAP_DAC_OVERRIDE)
-	})
 }
 
 var kinds = []signature.Type{
@@ -206,7 +148,7 @@ func TestUnseenEdit(t *testing.T) {
 					}
 				}
 				// What was staged is there for another attempt.
-				if got := b.read(".clsync/staging/b1/x"); got != "new" {
+				if got := b.read(stagedAt("x")); got != "new" {
 					b.t.Errorf("staged: %s", got)
 				}
 				b.one(Changed, Apply{Path: "f", Target: file("new"), Content: Content{Batch: "b1", Staged: "x"}})

@@ -38,7 +38,7 @@ func (r *run) disposeDisplaced(ctx context.Context, it *item) {
 		it.out.Err = errors.Join(it.out.Err, it.keepErr)
 		return
 	}
-	kept, err := r.t.dispose(ctx, it.dir, it.name, it.Apply, it.displaced, r.whole, r.spares(it))
+	kept, err := r.t.dispose(ctx, it.dir, it.name, *it.Apply, it.displaced, r.whole, r.spares(it))
 	switch {
 	case errors.Is(err, errBusy):
 		it.out.Resting = true

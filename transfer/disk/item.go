@@ -36,12 +36,13 @@ type Apply struct {
 // Content says where a content is. At most one of Staged, MoveFrom, CopyFrom and
 // LinkTo is set.
 type Content struct {
-	Batch, Staged string         // a path below the batch's staging folder; its content was verified
+	Batch, Staged string         // a batch in staging, and the path for which it has a verified content
 	MoveFrom      signature.Path // a live file whose own delete is in the same apply
 	CopyFrom      signature.Path // a live file with the same content; cloned or copied, then verified
 	LinkTo        signature.Path // a live name that is to be linked with
 	// Sig and its stat say what should be on disk at MoveFrom or LinkTo. For LinkTo that is
-	// the target, except for times and attributes that the disk does not keep.
+	// the target, except for times and attributes that the disk does not keep. For Staged, Stat is what
+	// Staging.Write returned, unless an apply has been tried since.
 	Sig  signature.Signature
 	Stat signature.Stat
 }

@@ -34,7 +34,7 @@ func TestPlantedFilesAreNotRead(t *testing.T) {
 
 // FuzzPlanted reads the same bytes as each of the files of the private folder.
 func FuzzPlanted(f *testing.F) {
-	r := run{dir: plantable(f), items: []*item{{Apply: Apply{Path: "a/b", Expect: signature.Signature{Type: signature.Absent}, Target: signature.Signature{Type: signature.Folder}}}}}
+	r := run{dir: plantable(f), items: []*item{{Apply: &Apply{Path: "a/b", Expect: signature.Signature{Type: signature.Absent}, Target: signature.Signature{Type: signature.Folder}}}}}
 	file := filepath.Join(r.dir.Name(), manifest)
 	err := errors.Join(r.writeManifest(), os.Link(file, filepath.Join(r.dir.Name(), metaName)), os.Link(file, filepath.Join(r.dir.Name(), newOnes)))
 	seed, unread := os.ReadFile(file)

@@ -14,7 +14,7 @@ import (
 
 // Staging for the points of a unit, on the node that runs it and on those that follow it.
 
-// CopyFrozen clones or copies a file of a frozen unit to staging/<batch>/<name>. The inspection
+// CopyFrozen clones or copies a file of a frozen unit into a batch, under a name. The inspection
 // that it returns has no hash: the caller hashes the copy once the unit runs again.
 func (t *Tree) CopyFrozen(ctx context.Context, p signature.Path, batch, name string) (signature.Inspection, error) {
 	src, err := t.root.OpenBeneath(p, unix.O_RDONLY)
@@ -30,7 +30,9 @@ func (t *Tree) CopyFrozen(ctx context.Context, p signature.Path, batch, name str
 		return l, inspect.ErrChanging
 	}
 	l.Path, l.Sig.Size = p, l.Stat.Size
-	if err := t.copyInto(ctx, src, l.Stat.Size, batch, signature.Path(name)); err != nil {
+	staged := t.Staging()
+	defer staged.Close()
+	if err := staged.copyInto(ctx, src, l.Stat.Size, batch, signature.Path(name)); err != nil {
 		return l, err
 	}
 	after, err := inspect.Fstat(src)
@@ -41,13 +43,12 @@ func (t *Tree) CopyFrozen(ctx context.Context, p signature.Path, batch, name str
 }
 
 // copyInto clones or copies src into a batch. It leaves nothing behind if it fails.
-func (t *Tree) copyInto(ctx context.Context, src *os.File, size int64, batch string, p signature.Path) error {
-	dir, err := t.stagedFolder(batch, p)
+func (s *Staging) copyInto(ctx context.Context, src *os.File, size int64, batch string, p signature.Path) error {
+	dir, base, err := s.place(batch, p)
 	if err != nil {
 		return err
 	}
-	defer dir.Close()
-	dst, err := create(dir, p.Base())
+	dst, err := create(dir, base)
 	if err != nil {
 		return err
 	}
@@ -56,7 +57,7 @@ func (t *Tree) copyInto(ctx context.Context, src *os.File, size int64, batch str
 		err = copyData(ctx, dst, src, size)
 	}
 	if err != nil {
-		return errors.Join(err, unlink(dir, p.Base()))
+		return errors.Join(err, unlink(dir, base))
 	}
 	return nil
 }
@@ -77,7 +78,7 @@ func (s *Staging) Copy(ctx context.Context, from Content, to StagedFile, size in
 		return err
 	}
 	defer src.Close()
-	if err := s.t.copyInto(ctx, src, size, to.Batch, to.Path); err != nil {
+	if err := s.copyInto(ctx, src, size, to.Batch, to.Path); err != nil {
 		return err
 	}
 	if h, _, err := s.Hash(ctx, to.Batch, to.Path); err != nil || h != to.Hash {

@@ -52,6 +52,10 @@ func (r *run) prepareStaged(it *item, staged *Staging) error {
 	if err != nil {
 		return notStaged(err)
 	}
+	if r.whole && isTarget(dir, base, it.Content.Stat, it.Target) { // it need not be opened
+		it.inStaging, it.ready, it.exact = true, it.Content.Stat, true
+		return nil
+	}
 	pin, err := pinAt(dir, base)
 	if err != nil {
 		return notStaged(err)
@@ -70,6 +74,15 @@ func (r *run) prepareStaged(it *item, staged *Staging) error {
 	}
 	it.inStaging = true
 	return r.markReady(it, pin, d)
+}
+
+// isTarget reports whether a staged file still has the stat at which it had no attributes, and so the target's metadata.
+func isTarget(dir *os.File, name string, bare signature.Stat, target signature.Signature) bool {
+	if target.Xattrs != "" || bare.Mode != unix.S_IFREG|target.Mode || bare.MTime != target.MTime || bare.Size != target.Size {
+		return false
+	}
+	m, st, err := inspect.StatAtRaw(dir, name)
+	return err == nil && m.Same(bare) && st.Uid == target.UID && st.Gid == target.GID
 }
 
 func (r *run) markReady(it *item, pin *os.File, d metadataResult) error {
@@ -138,8 +151,10 @@ func makeEmpty(dir *os.File, name string) error {
 	return f.Close()
 }
 
-func create(dir *os.File, name string) (*os.File, error) {
-	fd, err := unix.Openat(int(dir.Fd()), name, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
+func create(dir *os.File, name string) (*os.File, error) { return createMode(dir, name, 0o600) }
+
+func createMode(dir *os.File, name string, mode uint32) (*os.File, error) {
+	fd, err := unix.Openat(int(dir.Fd()), name, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
 	if err != nil {
 		return nil, &os.PathError{Op: "create", Path: name, Err: err}
 	}

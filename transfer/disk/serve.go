@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,7 +40,7 @@ func (t *Tree) Seed(ctx context.Context, batch string, p signature.Path) error {
 	return fmt.Errorf("seed %s: %w", p.Quote(), errors.Join(err, unlink(dir, p.Base())))
 }
 
-// stagedFolder makes the folders above p in a batch, and opens the last.
+// stagedFolder makes the folders above p in the folder that a batch has for rsync, and opens the last.
 func (t *Tree) stagedFolder(batch string, p signature.Path) (*os.File, error) {
 	if err := checkName(batch); err != nil {
 		return nil, err
@@ -116,7 +115,10 @@ func (t *Tree) linkFrom(id string, p signature.Path, from Source) error {
 		return err
 	}
 	defer dir.Close()
-	name := cmp.Or(from.Name, content)
+	name := content
+	if from.Name != "" {
+		name = stagedName(from.Name)
+	}
 	if err := unix.Linkat(int(entry.Fd()), name, int(dir.Fd()), p.Base(), 0); err != nil {
 		return &os.LinkError{Op: "link", Old: filepath.Join(entry.Name(), name), New: p.Quote(), Err: err}
 	}
@@ -129,6 +131,9 @@ func (t *Tree) openSource(from Source) (*os.File, error) {
 	}
 	if err := checkName(from.Snapshot); err != nil {
 		return nil, err
+	}
+	if from.Name != "" {
+		return openFolder(t.dirs[staging], from.Snapshot+contentsSuffix)
 	}
 	return openFolder(t.dirs[staging], from.Snapshot)
 }

@@ -1,7 +1,10 @@
 package disk
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
@@ -12,12 +15,24 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// A Staging reaches staged files. Most come folder by folder, so the last folder stays
-// open until Close. It is for one goroutine.
+// A batch has two folders in staging. rsync writes into the one with the batch's name, each file at its path.
+// Contents wait for their apply in the other one, which has this suffix and no subfolders. That keeps them out of
+// rsync's reach, spares making and removing folders, and lets fanotify mute them all at once.
+const contentsSuffix = ".contents"
+
+// stagedName is the name of a path's content among those of its batch.
+func stagedName(p string) string {
+	sum := sha256.Sum256([]byte(p))
+	return hex.EncodeToString(sum[:stagedNameLen/2])
+}
+
+// stagedNameLen is enough to rule out collisions, even by design.
+const stagedNameLen = 48
+
+// A Staging reaches staged contents. The folder of the last batch stays open until Close. It is for one goroutine.
 type Staging struct {
 	t     *Tree
 	batch string
-	path  signature.Path // of dir beneath the batch's folder
 	dir   *os.File
 }
 
@@ -34,6 +49,56 @@ func (s *Staging) Close() error {
 	return dir.Close()
 }
 
+// parent returns the folder and the name of a staged content.
+func (s *Staging) parent(c Content) (*os.File, string, error) {
+	err := s.enter(c.Batch, openFolder)
+	return s.dir, stagedName(c.Staged), err
+}
+
+// place is parent for a content that is about to be staged.
+func (s *Staging) place(batch string, p signature.Path) (*os.File, string, error) {
+	err := s.enter(batch, makeFolder)
+	return s.dir, stagedName(string(p)), err
+}
+
+func (s *Staging) enter(batch string, open func(*os.File, string) (*os.File, error)) (err error) {
+	if s.dir != nil && s.batch == batch {
+		return nil
+	}
+	if err := cmp.Or(checkName(batch), s.Close()); err != nil {
+		return err
+	}
+	s.batch = batch
+	s.dir, err = open(s.t.dirs[staging], batch+contentsSuffix)
+	return err
+}
+
+// Collect stages what rsync has put at p, whatever that is, and returns its hash and size. It is called after
+// rsync has ended.
+func (s *Staging) Collect(ctx context.Context, batch string, p signature.Path) (signature.Hash, int64, error) {
+	if err := s.collect(batch, p); err != nil {
+		return signature.Hash{}, 0, fmt.Errorf("stage %s: %w", p.Quote(), err)
+	}
+	return s.Hash(ctx, batch, p)
+}
+
+func (s *Staging) collect(batch string, p signature.Path) error {
+	to, name, err := s.place(batch, p)
+	if err != nil {
+		return err
+	}
+	from, err := openFolder(s.t.dirs[staging], batch)
+	if up, ok := p.Parent(); ok && err == nil { // the path may be as long as any, so it is resolved from there
+		defer from.Close()
+		from, err = openFolder(from, string(up))
+	}
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	return rename(from, p.Base(), to, name, 0)
+}
+
 // Hash reads a staged file and returns its hash and size.
 func (s *Staging) Hash(ctx context.Context, batch string, p signature.Path) (signature.Hash, int64, error) {
 	dir, base, err := s.parent(Content{Batch: batch, Staged: string(p)})
@@ -48,50 +113,63 @@ func (s *Staging) Hash(ctx context.Context, batch string, p signature.Path) (sig
 	return h, size, nil
 }
 
-// Write stages a content. Nothing of it stays if that fails. Unless mode is 0, the file gets its permissions and
-// mtime at once, as from rsync. That costs less while it is open, and shortens the apply, which checks both.
-func (s *Staging) Write(batch string, p signature.Path, content []byte, mode uint32, mtime int64) error {
-	dir, base, err := s.parent(Content{Batch: batch, Staged: string(p)})
-	if inspect.IsAbsent(err) {
-		if dir, err = s.t.stagedFolder(batch, p); err == nil {
-			defer dir.Close()
-			base = p.Base()
-		}
-	}
+// Write stages a content. Nothing of it stays if that fails. It returns a stat for Content.Stat, or zero.
+//
+// Unless likely.Mode is 0, the file gets that owner, mtime and permissions at once, as from rsync. That costs
+// less while it is open, and shortens the apply, which checks all three.
+func (s *Staging) Write(batch string, p signature.Path, content []byte, likely signature.Metadata) (bare signature.Stat, err error) {
+	dir, base, err := s.place(batch, p)
+	mode := likely.Mode&0o777 | 0o600 // only root could set attributes of a read-only file
 	var f *os.File
 	if err == nil {
-		f, err = create(dir, base)
+		f, err = createMode(dir, base, mode)
 	}
 	if err != nil {
-		return fmt.Errorf("stage %s: %w", p.Quote(), err)
+		return bare, fmt.Errorf("stage %s: %w", p.Quote(), err)
 	}
 	_, err = (&sparseWriter{f: f}).Write(content)
-	if err == nil && mode != 0 { // if these fail, the apply tries again and reports it
-		_ = unix.Fchmod(int(f.Fd()), mode&0o777|0o600) // only root could set attributes of a read-only file
-		_ = setTime(f, mtime)
+	if err == nil && likely.Mode != 0 {
+		likely.Mode = mode
+		bare = s.presetMetadata(f, likely)
 	}
 	if err := errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("stage %s: %w", p.Quote(), errors.Join(err, unlink(dir, base)))
+		return signature.Stat{}, fmt.Errorf("stage %s: %w", p.Quote(), errors.Join(err, unlink(dir, base)))
 	}
-	return nil
+	return bare, nil
 }
 
-// Append stages the first size bytes of the live file at p, followed by tail, in place of a seed. It
-// returns the hash of that, or the zero hash if there is no such file any more.
+// presetMetadata returns the file's stat if it has no attributes. What fails here, the apply tries again and reports.
+func (s *Staging) presetMetadata(f *os.File, want signature.Metadata) signature.Stat {
+	_ = setTime(f, want.MTime)
+	m, st, err := inspect.FstatRaw(f)
+	owned, moded := st.Uid != want.UID || st.Gid != want.GID, st.Mode&0o7777 != want.Mode
+	if moded { // by the umask
+		_ = unix.Fchmod(int(f.Fd()), want.Mode)
+	}
+	if owned {
+		_ = unix.Fchown(int(f.Fd()), int(want.UID), int(want.GID))
+	}
+	if owned || moded {
+		m, err = inspect.Fstat(f)
+	}
+	if err != nil || !s.t.root.Bare(f) {
+		return signature.Stat{}
+	}
+	return m
+}
+
+// Append stages the first size bytes of the live file at p, followed by tail. It returns the hash of
+// that, or the zero hash if there is no such file any more.
 func (s *Staging) Append(ctx context.Context, batch string, p signature.Path, size int64, tail []byte) (h signature.Hash, err error) {
 	src, err := s.t.root.OpenBeneath(p, unix.O_RDONLY)
 	if err != nil {
 		return h, nil
 	}
 	defer src.Close()
-	dir, err := s.t.stagedFolder(batch, p)
-	if err == nil {
-		defer dir.Close()
-		err = unlink(dir, p.Base())
-	}
+	dir, base, err := s.place(batch, p)
 	var dst *os.File
 	if err == nil {
-		dst, err = create(dir, p.Base())
+		dst, err = create(dir, base)
 	}
 	if err == nil {
 		h, err = copyHashed(ctx, dst, src, size, tail)
@@ -101,39 +179,6 @@ func (s *Staging) Append(ctx context.Context, batch string, p signature.Path, si
 		return signature.Hash{}, fmt.Errorf("stage %s: %w", p.Quote(), err)
 	}
 	return h, nil
-}
-
-// parent opens the folder of a staged path. The path may be as long as any, so it is
-// resolved from the batch's folder.
-func (s *Staging) parent(c Content) (*os.File, string, error) {
-	if err := checkName(c.Batch); err != nil {
-		return nil, "", err
-	}
-	p, err := signature.ParsePath(c.Staged)
-	if err != nil {
-		return nil, "", err
-	}
-	up, _ := p.Parent()
-	if s.dir != nil && s.batch == c.Batch && s.path == up {
-		return s.dir, p.Base(), nil
-	}
-	dir, err := openFolder(s.t.dirs[staging], c.Batch)
-	if err != nil {
-		return nil, "", err
-	}
-	if up != "" {
-		batch := dir
-		defer batch.Close()
-		if dir, err = openFolder(batch, string(up)); err != nil {
-			return nil, "", err
-		}
-	}
-	if err := s.Close(); err != nil {
-		dir.Close()
-		return nil, "", err
-	}
-	s.batch, s.path, s.dir = c.Batch, up, dir
-	return dir, p.Base(), nil
 }
 
 // move moves a staged file to dir/name. The caller has verified its content; type and size are
