@@ -24,6 +24,9 @@ func BenchmarkAtRest(b *testing.B) {
 	}
 }
 
+// releasedAfter is the time by which a node has returned the memory of its start. It does that once, not at rest.
+const releasedAfter = 22 * time.Second
+
 func atRest(b *testing.B, on string, files int, table *report) {
 	d := prepareDaemons(b, on, options{tree: "scrub_rate = 0\n"}) // as between two scrubs
 	x, y := d.trees()
@@ -63,6 +66,7 @@ func atRest(b *testing.B, on string, files int, table *report) {
 	}
 	table.took(fmt.Sprintf("%d files: create", files), d.name(), took)
 	d.rest()
+	time.Sleep(releasedAfter)
 
 	before := [2]time.Duration{}
 	for i, n := range d.nodes {
