@@ -242,7 +242,7 @@ func toKeep(r signature.Record, t target) *signature.Version {
 	}
 	for _, v := range r.Versions { // also where v is the target, and children imply a folder
 		if v.Sig.SameContent(r.OnDisk) {
-			return new(v)
+			return new(v) // &v would put every version on the heap
 		}
 	}
 	was := signature.Version{Sig: r.OnDisk, Stamp: r.OnDisk.MTime}

@@ -85,7 +85,7 @@ type ApplyTask struct {
 	Source  Source
 	Name    signature.Path // of FromMove, FromCopy, FromLink
 	// From and FromSig describe Name. From is zero if an earlier task of the batch makes it.
-	// Of FromStaging, From is FetchedItem.Stat, the first time.
+	// With FromStaging, From is the stat of the staged file, or zero if an apply of it has failed before.
 	From    signature.Stat
 	FromSig signature.Signature
 	Staged  Staged

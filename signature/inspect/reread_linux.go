@@ -29,8 +29,12 @@ var directs = sync.Pool{New: func() any {
 // and may wait. An error from pace ends the inspection.
 func (r *Root) Reread(ctx context.Context, p signature.Path, pace func(context.Context, int) error) signature.Inspection {
 	hash := func(ctx context.Context, fd int, size int64) (signature.Hash, error) {
-		if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0); err == nil {
-			_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFL, flags|unix.O_DIRECT) // not every file system has direct reads
+		flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
+		if err == nil {
+			_, err = unix.FcntlInt(uintptr(fd), unix.F_SETFL, flags|unix.O_DIRECT)
+		}
+		if err != nil && err != unix.EINVAL { // EINVAL: the file system has no direct reads
+			return signature.Hash{}, fmt.Errorf("bypass the page cache: %w", err)
 		}
 		return rehash(ctx, fd, size, pace)
 	}

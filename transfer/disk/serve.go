@@ -16,7 +16,7 @@ import (
 // ErrNoReflink is returned where the file system cannot clone a file.
 var ErrNoReflink = errors.New("file system cannot clone files")
 
-// Seed clones the live file at p into a batch's staging folder, at the same path,
+// Seed clones the live file at p into the folder that a batch has for rsync, at the same path,
 // to be patched in place.
 func (t *Tree) Seed(ctx context.Context, batch string, p signature.Path) error {
 	src, err := t.root.OpenBeneath(p, unix.O_RDONLY)
