@@ -77,6 +77,9 @@ func (p Path) Quote() string { return Quote(string(p)) }
 
 // Quote does for any bytes what Path.Quote does for a path.
 func Quote(s string) string {
+	if !strings.ContainsFunc(s, func(c rune) bool { return c <= ' ' || c > '~' || c == '"' || c == '\\' }) {
+		return s // most names, and each opened file gets one
+	}
 	q := strconv.Quote(s)
 	if q == `"`+s+`"` && !strings.ContainsAny(s, " ") {
 		return s

@@ -124,6 +124,9 @@ func TestQuote(t *testing.T) {
 		{"a\nb", `"a\nb"`},
 		{"\xff", `"\xff"`},
 		{`a"b`, `"a\"b"`},
+		{`a\b`, `"a\\b"`},
+		{"!~", "!~"},
+		{"\x7f", `"\x7f"`},
 		{"\x1b[31m", `"\x1b[31m"`},
 	} {
 		if got := tt.p.Quote(); got != tt.want {

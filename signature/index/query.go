@@ -86,7 +86,7 @@ func (s *Store) ByHash(h signature.Hash, yield func(signature.Path) bool) {
 // ByDot yields the path that has the version with dot d.
 func (s *Store) ByDot(d signature.Dot, yield func(signature.Path) bool) {
 	prefix := dotPrefix(d)
-	c := s.cursor(dots)
+	c := s.cursorWithin(dots, prefix)
 	for ok := c.seek(prefix); ok && strings.HasPrefix(c.key, prefix); ok = c.next() {
 		if !yield(signature.Path(c.key[len(prefix):])) {
 			return

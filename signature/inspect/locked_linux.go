@@ -1,9 +1,10 @@
 package inspect
 
 import (
+	"cmp"
 	"errors"
 	"os"
-	"strings"
+	"sort"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -62,25 +63,39 @@ func (r *Root) lockedAbove(p signature.Path) error {
 	if last := r.plain.Load(); last != nil && *last == up {
 		return nil
 	}
-	check := func(fd int) error {
-		if isEncrypted(fd) {
-			return lockedFd(fd)
-		}
-		r.plain.Store(&up)
-		return nil
+	fd, err := r.openNearest(up)
+	if err != nil {
+		return nil // the caller's own inspection meets the same error
 	}
-	for dir := string(p); ; {
-		i := strings.LastIndexByte(dir, '/')
-		if dir = dir[:max(i, 0)]; dir == "" {
-			return check(int(r.f.Fd()))
+	if isEncrypted(fd) {
+		err = lockedFd(fd)
+	} else {
+		r.plain.Store(&up)
+	}
+	return errors.Join(err, os.NewSyscallError("close", unix.Close(fd)))
+}
+
+// openNearest opens dir, or else the nearest folder above it that exists. Each try resolves a whole path,
+// so it bisects: name by name, a deleted tree would take the square of its depth for each path.
+func (r *Root) openNearest(dir signature.Path) (int, error) {
+	chain := []signature.Path{dir}
+	for dir != "" {
+		dir, _ = dir.Parent()
+		chain = append(chain, dir)
+	}
+	open := func(i int) (int, error) { return r.openFolder(cmp.Or(string(chain[i]), "."), true) }
+	for {
+		fd, err := open(0)
+		if !IsAbsent(err) || len(chain) == 1 {
+			return fd, err
 		}
-		fd, err := r.openFolder(dir, true)
-		if err == nil {
-			err = check(fd)
-			return errors.Join(err, os.NewSyscallError("close", unix.Close(fd)))
-		}
-		if !IsAbsent(err) {
-			return nil // the caller's own inspection meets the same error
-		}
+		chain = chain[1:]
+		chain = chain[sort.Search(len(chain)-1, func(i int) bool {
+			fd, err := open(i)
+			if err == nil {
+				unix.Close(fd)
+			}
+			return !IsAbsent(err)
+		}):]
 	}
 }

@@ -87,7 +87,7 @@ func TestLocked(t *testing.T) {
 		t.Errorf("nothing, with the key: %+v", l)
 	}
 	lock()
-	for _, p := range []signature.Path{"home/a/gone/f", "home/a/b/f", "home/a/b", "home/a", "home/never"} {
+	for _, p := range []signature.Path{"home/a/gone/f", "home/a/1/2/3/4/5/6/f", "home/a/b/f", "home/a/b", "home/a", "home/never"} {
 		if l := inspectPath(p); !errors.Is(l.Err, ErrLocked) {
 			t.Errorf("%s without the key: %+v", p, l)
 		}
