@@ -57,6 +57,7 @@ func (b *batch) full(p signature.Path) bool {
 // add adds a task that creates or changes a path, unless the path must wait.
 func (b *batch) add(r signature.Record, t target) {
 	if parent, ok := r.Path.Parent(); ok && !b.folder(parent) && !b.revive(parent) {
+		b.c.pending.parkIfFolderPending(r.Path, parent)
 		return
 	}
 	if r.OnDisk.Type == signature.Folder && t.Sig.Type != signature.Folder && b.full(r.Path) {

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -16,6 +15,8 @@ import (
 type resolver struct {
 	*Core
 	open        map[signature.Path]*conflict
+	pace        pace
+	losers      []FetchItem             // the contents that conflicts wait for, by path; nil in a step without a pass
 	preexisting map[signature.Path]bool // arrived in this step, and may be old copies
 	history     History
 	heads       map[signature.NodeID][]pastHead // the latest last
@@ -113,7 +114,7 @@ func (re *resolver) close(p signature.Path) { delete(re.open, p) }
 
 // plan reports new conflicts, and settles those for which it is our turn.
 func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
-	if len(re.open) == 0 {
+	if re.losers = nil; len(re.open) == 0 || !re.mayPass(&re.pace, len(re.open), wake) {
 		return
 	}
 	for _, p := range slices.Sorted(maps.Keys(re.open)) {
@@ -154,7 +155,9 @@ func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
 			k.fetch = FetchItem{} // it may have been our turn before; now nobody would use the content
 			continue
 		}
-		re.settle(now, r, k, fx, wake)
+		if re.settle(now, r, k, fx, wake); k.fetch.Path != "" && !k.retry.After(now) {
+			re.losers = append(re.losers, k.fetch)
+		}
 	}
 }
 
@@ -236,17 +239,12 @@ func (re *resolver) secureContents(r signature.Record, t target, u ruling, k *co
 	return true
 }
 
-// losers are the contents that conflicts wait for, by path.
-func (re *resolver) wanted(now time.Time) (items []FetchItem) {
-	for p, k := range re.open {
-		if k.fetch.Path != "" && !re.applier.active[p] && (re.pending.all[p] == nil || k.waitsForMerge) {
-			if _, busy := re.fetcher.running[p]; !busy && !k.retry.After(now) {
-				items = append(items, k.fetch)
-			}
-		}
-	}
-	slices.SortFunc(items, func(a, b FetchItem) int { return cmp.Compare(a.Path, b.Path) })
-	return items
+// wanted returns the losers that may be fetched now.
+func (re *resolver) wanted() []FetchItem {
+	return slices.DeleteFunc(re.losers, func(it FetchItem) bool {
+		_, busy := re.fetcher.running[it.Path]
+		return busy || re.applier.active[it.Path]
+	})
 }
 
 // notFetched notes that a peer did not deliver a content that a conflict may wait for.

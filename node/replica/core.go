@@ -245,6 +245,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.conflicts.plan(now, fx, &wake)
 	c.units.plan(now, fx, &wake)
 	c.applier.planUses(now, &wake)
+	c.pending.endRests(now, &wake)
 	c.points.plan(now, fx, &wake)
 	c.applier.plan(now, fx, &wake)
 	c.fetcher.plan(now, fx, &wake)
@@ -261,7 +262,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	if c.headsDue {
 		fx.Heads, fx.Save, c.headsDue = true, true, false
 	}
-	fx.Release = append(fx.Release, c.fetcher.releasable(fx)...)
+	fx.Release = append(fx.Release, c.fetcher.releasable(fx, &wake)...)
 	fx.Wake = wake.at
 }
 

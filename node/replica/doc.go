@@ -51,6 +51,9 @@
 // event.go and effects.go are the interface to the owner, status.go and query.go answer its
 // questions, and ignore.go handles paths that are not replicated.
 //
+// A step must not go through a set that may be large, since there are steps for each change. What
+// waits is parked until its cause ends (pending.go), or visited only now and then (pace.go).
+//
 // test/sim removes each rule from this source in turn, to show that it is needed. If you edit a line
 // that its table quotes, a test there says so. docs/architecture.md has the glossary and the
 // promises I1 to I12.

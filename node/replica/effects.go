@@ -22,7 +22,7 @@ type Effects struct {
 	Acks          []signature.NodeID // peers whose changesets were merged
 	Heads         bool               // tell all peers what is known and applied
 	Inspect       []InspectTask
-	Scans         []signature.Path
+	Scans         []signature.Path // one scan, beneath each of these; the root comes alone
 	Store         []StoreTask
 	Apply         []ApplyTask // one batch, in this order, and after any earlier one
 	Decide        []DecideTask

@@ -23,10 +23,10 @@ type (
 		Folder  signature.Path
 		Entries []Entry
 	}
-	// ScanDone ends a scan of Effects.Scans.
+	// ScanDone answers Effects.Scans.
 	ScanDone struct {
-		Path  signature.Path
-		Early bool // it did not get through; another will be asked for
+		Path  signature.Path // the first of them
+		Early bool           // it did not get through; another will be asked for
 	}
 	// Inspected answers Effects.Inspect.
 	Inspected struct{ Results []InspectResult }

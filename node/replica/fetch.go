@@ -24,7 +24,9 @@ type fetcher struct {
 	byHash    map[signature.Hash]signature.Path // their contents
 	refusals  map[signature.Path]map[signature.NodeID]refusal
 	staged    map[signature.Path]stagedContent
-	batchUse  map[uint64]int // how many staged contents of a batch are still needed
+	stagedFor map[signature.Hash]signature.Path // the latest path for which a content was staged
+	sweep     pace                              // through staged
+	batchUse  map[uint64]int                    // how many staged contents of a batch are still needed
 }
 
 func newFetcher(c *Core, s Start) *fetcher {
@@ -36,6 +38,7 @@ func newFetcher(c *Core, s Start) *fetcher {
 		byHash:    map[signature.Hash]signature.Path{},
 		refusals:  map[signature.Path]map[signature.NodeID]refusal{},
 		staged:    map[signature.Path]stagedContent{},
+		stagedFor: map[signature.Hash]signature.Path{},
 		batchUse:  map[uint64]int{},
 	}
 }
@@ -59,7 +62,7 @@ func (fe *fetcher) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if len(fe.pending.all) == 0 && len(fe.conflicts.open) == 0 || len(fe.peers.connected) == 0 {
 		return
 	}
-	losers := fe.conflicts.wanted(now)
+	losers := fe.conflicts.wanted()
 	for _, lane := range []Lane{Large, Small} {
 		b := fe.book(now, lane, wake)
 		if len(b.after) == 0 {
@@ -124,10 +127,14 @@ func (fe *fetcher) wants(now time.Time, p signature.Path, d *pendingPath, wake *
 	}
 	// A failed inspection does not delay fetching for a unit that is replaced whole.
 	if s, waits := fe.pending.retry[p]; waits && s.at.After(now) && s.kind != NoSource && !(s.inspection && fe.units.fetchesAhead(p)) {
-		wake.by(s.at)
-		return it, false, false
+		fe.pending.rest(p, s.at, wake)
+		return it, false, true
 	}
 	if fe.recorder.blocksApply(p, d) || fe.hasContent(p, d) {
+		return it, false, true
+	}
+	if until := fe.refusedUntil(p, d.hash); until.After(now) {
+		fe.pending.rest(p, until, wake)
 		return it, false, true
 	}
 	it = FetchItem{Path: p, Dot: d.dot, Hash: d.hash, Size: d.size, Basis: d.basis, Likely: d.likely, Staged: fe.points.stages(p)}
@@ -224,7 +231,7 @@ func (fe *fetcher) fetched(now time.Time, ev Fetched) {
 		fe.count.ContentsReceived++
 		fe.count.BytesReceived += uint64(it.Size)
 		fe.dropStaged(it.Path)
-		fe.stage(stagedContent{Staged{ev.Batch, it.Path}, it.Hash, it.Stat, f.targets[it.Path]})
+		fe.stage(stagedContent{Staged{ev.Batch, it.Path}, it.Hash, it.Stat, f.targets[it.Path], now})
 		delete(fe.refusals, it.Path)
 		if s := fe.pending.retry[it.Path]; s.kind == NoSource || s.why == NotReceived && it.Staged {
 			fe.pending.clearRetry(it.Path)

@@ -69,7 +69,7 @@ func (b *booking) take(it FetchItem) (more bool) {
 	if b.until != "" && it.Path > b.until {
 		return false
 	}
-	if _, twice := b.fe.byHash[it.Hash]; twice && !it.Staged {
+	if !it.Staged && b.fe.isComing(b.now, it.Hash) {
 		return true // once it is here, the others copy it
 	}
 	from, ok := b.fe.choosePeer(b.now, b.peers, it, b.wake)

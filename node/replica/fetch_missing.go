@@ -35,25 +35,55 @@ type refusal struct {
 	tries int
 }
 
-// askAgain ends the back-off for a peer, because it has applied something new.
+// refusedUntil returns when the first connected peer may be asked again for a content of p.
+func (fe *fetcher) refusedUntil(p signature.Path, h signature.Hash) time.Time {
+	refusals := fe.refusals[p]
+	if refusals == nil {
+		return time.Time{}
+	}
+	var first wakeup
+	for id := range fe.peers.connected {
+		ref := refusals[id]
+		if ref.hash != h || ref.until.IsZero() {
+			return time.Time{}
+		}
+		first.by(ref.until)
+	}
+	return first.at
+}
+
+// askAgain ends the back-off for a peer, because it has applied something new. Many refusals wait for their
+// time instead, or each small change would have them all repeated.
 func (fe *fetcher) askAgain(id signature.NodeID) {
-	for _, m := range fe.refusals {
+	if fe.isLarge(len(fe.refusals)) {
+		return
+	}
+	for p, m := range fe.refusals {
 		if ref, is := m[id]; is {
 			m[id] = refusal{hash: ref.hash, since: ref.since, last: ref.last, every: ref.every}
+			fe.pending.endRest(p)
 		}
 	}
 }
 
-func (fe *fetcher) forgetRefusals(p signature.Path) { delete(fe.refusals, p) }
+func (fe *fetcher) forgetRefusals(p signature.Path) {
+	delete(fe.refusals, p)
+	fe.pending.endRest(p)
+}
 
 func (fe *fetcher) forgetRefusalsBy(id signature.NodeID) {
-	for _, m := range fe.refusals {
+	for p, m := range fe.refusals {
 		delete(m, id)
+		fe.pending.endRest(p)
 	}
 }
 
 func (fe *fetcher) forgetRefusalsIn(unit string) {
-	maps.DeleteFunc(fe.refusals, func(p signature.Path, _ map[signature.NodeID]refusal) bool { return fe.inUnit(p, unit) })
+	for p := range fe.refusals {
+		if fe.inUnit(p, unit) {
+			fe.forgetRefusals(p)
+		}
+	}
 }
 
 // failedLast reports whether a peer may have the content, because its last transfer failed.

@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/clsync/clsync/signature"
 )
@@ -12,11 +13,12 @@ type stagedContent struct {
 	hash   signature.Hash
 	stat   signature.Stat // zero once an apply may have changed its metadata
 	target *fetchedTarget
+	since  time.Time
 }
 
 // stage notes a verified content in staging. Its batch may be from before the restart.
 func (fe *fetcher) stage(s stagedContent) {
-	fe.staged[s.Path] = s
+	fe.staged[s.Path], fe.stagedFor[s.hash] = s, s.Path
 	fe.batchUse[s.Batch]++
 	fe.lastBatch = max(fe.lastBatch, s.Batch)
 }
@@ -27,10 +29,28 @@ func (fe *fetcher) isStaged(p signature.Path, d *pendingPath) bool {
 	return ok && s.hash == d.hash
 }
 
+// turnWait is how long a staged content counts as waiting for its turn. After that its path may be stuck.
+const turnWait = 10 * time.Second
+
+// isComing reports whether a content is being fetched, or is staged and about to be applied.
+func (fe *fetcher) isComing(now time.Time, h signature.Hash) bool {
+	if _, running := fe.byHash[h]; running {
+		return true
+	}
+	p, staged := fe.stagedFor[h]
+	if !staged || len(fe.applier.active) == 0 {
+		return false
+	}
+	return fe.applier.active[p] || fe.pending.ready[p] && now.Sub(fe.staged[p].since) < turnWait
+}
+
 // dropStaged forgets a staged content.
 func (fe *fetcher) dropStaged(p signature.Path) {
 	if s, ok := fe.staged[p]; ok {
 		delete(fe.staged, p)
+		if fe.stagedFor[s.hash] == p {
+			delete(fe.stagedFor, s.hash)
+		}
 		fe.batchUse[s.Batch]--
 		fe.pending.requeue(p)
 	}
@@ -46,10 +66,26 @@ func (fe *fetcher) tried(p signature.Path) {
 
 // releasable drops staged contents that were superseded, and returns the batches of which nothing
 // is needed any more.
-func (fe *fetcher) releasable(fx *Effects) []uint64 {
+func (fe *fetcher) releasable(fx *Effects, wake *wakeup) []uint64 {
 	if len(fe.applier.active) > 0 {
 		return nil // a batch under way may be using them
 	}
+	if fe.mayPass(&fe.sweep, len(fe.staged), wake) {
+		fe.dropSuperseded(fx)
+	}
+	var done []uint64
+	for b, n := range fe.batchUse {
+		if n == 0 {
+			done = append(done, b)
+			delete(fe.batchUse, b)
+		}
+	}
+	slices.Sort(done)
+	return done
+}
+
+// dropSuperseded forgets the staged contents that nothing waits for.
+func (fe *fetcher) dropSuperseded(fx *Effects) {
 	for p, s := range fe.staged {
 		if k := fe.conflicts.open[p]; k != nil && k.fetch.Hash == s.hash {
 			continue
@@ -61,13 +97,4 @@ func (fe *fetcher) releasable(fx *Effects) []uint64 {
 		}
 	}
 	slices.SortFunc(fx.Discard, func(a, b Staged) int { return cmp.Compare(a.Path, b.Path) })
-	var done []uint64
-	for b, n := range fe.batchUse {
-		if n == 0 {
-			done = append(done, b)
-			delete(fe.batchUse, b)
-		}
-	}
-	slices.Sort(done)
-	return done
 }

@@ -124,3 +124,40 @@ func TestStatOfAStagedFileServesOneApply(t *testing.T) {
 		t.Errorf("then: %+v", b.apply)
 	}
 }
+
+func TestEqualContentsAreFetchedOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		files, contents int
+		size            int64
+	}{
+		"large":               {3, 1, largeFile},
+		"more than one batch": {3 * applyBatch, 3 * applyBatch / 2, 8},
+	} {
+		g := newRig(t)
+		g.receive(c.files, func(i int, v *signature.Version) { v.Sig.Size, v.Sig.Hash = c.size, hashOf(fmt.Sprint(i%c.contents)) })
+		if g.wait(time.Second); g.fetched != c.contents || len(g.pending.all) > 0 {
+			t.Errorf("%s: %d fetches of %d contents; %+v", name, g.fetched, c.contents, g.State())
+		}
+	}
+}
+
+// A staged content spares a second fetch for as long as it is being applied. One that waits behind others
+// may be stuck, and does so only for a while.
+func TestStagedContentIsAwaitedWithinLimits(t *testing.T) {
+	for name, behind := range map[string]bool{"being applied": false, "behind another": true} {
+		b := newBench(t)
+		versions := map[signature.Path]signature.Version{"a": othersVersion(1, file("text", 0o644)), "b": othersVersion(2, file("text", 0o644))}
+		if behind {
+			versions["empty"] = othersVersion(3, file("", 0o644))
+		}
+		b.receive(3, versions)
+		first := b.fetch
+		b.step(Fetched{Batch: first.Batch, Items: []FetchedItem{{FetchItem: first.Items[0], Outcome: Got}}})
+		if b.wait(turnWait - time.Second); b.fetch != first {
+			t.Errorf("%s: fetched again at once", name)
+		}
+		if b.wait(2 * time.Second); (b.fetch != first) != behind {
+			t.Errorf("%s: then the last fetch is %+v", name, b.fetch)
+		}
+	}
+}

@@ -51,8 +51,8 @@ func TestPatternsForFolders(t *testing.T) {
 				next := []Event{Hinted{Paths: slices.Collect(maps.Keys(touched))}}
 				for range 50 {
 					fx := c.Step(now, next[0])
-					for _, p := range fx.Scans { // the hints have named all
-						next = append(next, ScanDone{Path: p})
+					if len(fx.Scans) > 0 { // the hints have named all
+						next = append(next, ScanDone{Path: fx.Scans[0]})
 					}
 					if len(fx.Inspect) > 0 {
 						var ev Inspected
@@ -103,7 +103,7 @@ func TestNoLongerIgnored_I2(t *testing.T) {
 			for range 30 {
 				now = now.Add(time.Second)
 				fx := c.Step(now, next[0])
-				for range fx.Scans {
+				if len(fx.Scans) > 0 {
 					next = append(next, Hinted{Paths: []signature.Path{"gone", "stays"}}, ScanDone{})
 				}
 				var seen Inspected

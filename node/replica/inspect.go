@@ -29,7 +29,7 @@ type inspector struct {
 	quiesced  map[signature.Path]bool // folders beneath which nobody writes now
 	recheckAt time.Time               // of the latest round; see recheckUnsettled
 
-	scans     []signature.Path        // to be asked for
+	scans     scanQueue               // to be asked for
 	scanning  int                     // scans running
 	listed    map[signature.Path]bool // new folders that a scan has read, until they are inspected
 	unlisted  map[signature.Path]bool // new folders that are recorded, and that the running scan has not read yet
@@ -50,6 +50,7 @@ func newInspector(c *Core, s Start) *inspector {
 		hot:             map[signature.Path]heat{},
 		changing:        map[signature.Path]changingFile{},
 		quiesced:        map[signature.Path]bool{},
+		scans:           scanQueue{has: map[signature.Path]bool{}},
 		listed:          map[signature.Path]bool{},
 		unlisted:        map[signature.Path]bool{},
 		firstScan:       firstScan{running: s.Unscanned || s.Mismatch != (signature.Mismatch{})},
@@ -159,9 +160,9 @@ func (in *inspector) takeDue(now time.Time, wake *wakeup) []signature.Path {
 func (in *inspector) withFolders(now time.Time, batch []signature.Path, wake *wakeup) []signature.Path {
 	parents := map[signature.Path]bool{}
 	for _, p := range batch {
-		for q, ok := p.Parent(); ok; q, ok = q.Parent() {
+		for q, ok := p.Parent(); ok && !parents[q]; q, ok = q.Parent() {
 			parents[q] = true
-			if in.isRecordedFolder(q) {
+			if in.isRecordedFolder(q) || in.running[q] > 0 {
 				break // otherwise it is recorded with its child, and needs its own folder
 			}
 		}

@@ -8,16 +8,46 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// scan asks for a scan beneath p, unless one that covers it is already asked for.
-func (in *inspector) scan(p signature.Path) {
-	for _, q := range in.scans {
-		if q == "" || q == p || p.In(q) {
-			return
+// scanBatch bounds the folders in one Effects.Scans.
+const scanBatch = 1024
+
+// A scanQueue has the folders that are to be scanned, the oldest first.
+type scanQueue struct {
+	order []signature.Path
+	has   map[signature.Path]bool
+}
+
+func (q *scanQueue) len() int { return len(q.order) }
+
+// hasAbove reports whether the scan of a folder above p covers it.
+func (q *scanQueue) hasAbove(p signature.Path) bool {
+	for p != "" {
+		if p, _ = p.Parent(); q.has[p] {
+			return true
 		}
 	}
-	in.scans = slices.DeleteFunc(in.scans, func(q signature.Path) bool { return p == "" || q.In(p) })
-	in.scans = append(in.scans, p)
+	return false
 }
+
+func (q *scanQueue) add(p signature.Path) {
+	if !q.has[p] && !q.hasAbove(p) {
+		q.has[p], q.order = true, append(q.order, p)
+	}
+}
+
+// take returns the oldest folders. It drops those for which a folder above was added later.
+func (q *scanQueue) take() (batch []signature.Path) {
+	for ; len(q.order) > 0 && len(batch) < scanBatch; q.order = q.order[1:] {
+		p := q.order[0]
+		if delete(q.has, p); !q.hasAbove(p) {
+			batch = append(batch, p)
+		}
+	}
+	return batch
+}
+
+// scan asks for a scan beneath p, unless one that covers it is already asked for.
+func (in *inspector) scan(p signature.Path) { in.scans.add(p) }
 
 // scanNew makes sure that a folder is read which is recorded as new: all beneath came with it. Mostly a scan
 // has found the folder, and reads it anyway. Another would have all its names inspected twice.
@@ -31,11 +61,11 @@ func (in *inspector) scanNew(p signature.Path) {
 	}
 }
 
-// planScan asks for the next scan. One runs at a time.
+// planScan asks for the next scan. One runs at a time, but it may begin at many folders: an archive that is
+// unpacked makes thousands, and each scan takes its own turn through the loop.
 func (in *inspector) planScan(fx *Effects) {
-	if in.scanning == 0 && len(in.scans) > 0 {
-		fx.Scans = append(fx.Scans, in.scans[0])
-		in.scans = in.scans[1:]
+	if in.scanning == 0 && in.scans.len() > 0 {
+		fx.Scans = in.scans.take()
 		in.scanning++
 	}
 }

@@ -2,7 +2,9 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -228,6 +230,45 @@ func TestNewFolderIsScannedOnce(t *testing.T) {
 		if !slices.Equal(b.scans, c.scans) || len(b.inspector.listed)+len(b.inspector.unlisted) > 0 {
 			t.Errorf("%s: scans %q, not %q; left %v %v", name, b.scans, c.scans, b.inspector.listed, b.inspector.unlisted)
 		}
+	}
+}
+
+// Folders that wait are scanned together, and none that a scan above it covers.
+func TestWaitingFoldersShareAScan(t *testing.T) {
+	b := newBench(t)
+	deep := func(ps ...signature.Path) { b.step(Hinted{Paths: ps, Deep: true}) }
+	next := func(want ...signature.Path) {
+		t.Helper()
+		b.scans = nil
+		if b.step(ScanDone{Path: "first"}); !slices.Equal(b.scans, want) {
+			t.Errorf("scans %q, not %q", b.scans, want)
+		}
+	}
+	deep("first")
+	deep("b/c", "a", "a/x/y", "a-1", "b", "a", "first")
+	next("a", "a-1", "b", "first")
+	deep("a", "", "b")
+	next("")
+	var many []signature.Path
+	for i := range scanBatch + 1 {
+		many = append(many, signature.Path(fmt.Sprint(i)))
+	}
+	deep(many...)
+	next(many[:scanBatch]...)
+	next(many[scanBatch])
+	next()
+}
+
+// A scan reports the deepest folder first. The new folders above are not inspected anew with each one.
+func TestFoldersAboveAreInspectedOnce(t *testing.T) {
+	const depth = 100
+	b := newBench(t)
+	for n := depth; n > 0; n-- {
+		dir := signature.Path(strings.Repeat("d/", n)[:2*n-1])
+		b.Step(b.now, Scanned{Folder: dir, Entries: []Entry{{Path: dir + "/f"}}})
+	}
+	if n := b.count.Inspections; n < 2*depth || n > 3*depth {
+		t.Errorf("%d inspections of %d paths", n, 2*depth)
 	}
 }
 

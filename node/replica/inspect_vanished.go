@@ -21,7 +21,7 @@ const (
 // mustAwaitRename reports whether the deletion of a path that was just found absent has to wait. A
 // large file that was unlinked waits too: if it is being replaced, the peers need it for a delta.
 func (in *inspector) mustAwaitRename(r signature.Record) bool {
-	idle := in.Backlog() == 0 && in.scanning+len(in.scans) == 0
+	idle := in.Backlog() == 0 && in.scanning+in.scans.len() == 0
 	if in.unlinked[r.Path] && idle && r.OnDisk.Linkable() && r.OnDisk.Size < largeFile {
 		return false
 	}
@@ -117,7 +117,7 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 // nothing is running, a little longer under steady load, and to the end of a scan.
 func (in *inspector) vanishedDelay() time.Duration {
 	switch {
-	case in.scanning > 0 || len(in.scans) > 0 || in.Backlog() > longBacklog:
+	case in.scanning > 0 || in.scans.len() > 0 || in.Backlog() > longBacklog:
 		return vanishedMax
 	case len(in.running) > 0:
 		return 10 * vanishedMin

@@ -19,6 +19,8 @@ type pendingSet struct {
 	ready   map[signature.Path]bool                    // for the applier to consider
 	lacking [2]*btree.BTreeG[signature.Path]           // for the fetcher to consider, per lane
 	blocked map[signature.Path]bool                    // waiting for their unit
+	resting *schedule                                  // waiting for a time
+	unmade  map[signature.Path]bool                    // pending folders whose children are parked until the folder is reviewed
 	wanted  map[signature.Hash]map[signature.Path]bool // by the content that they need
 	dots    map[signature.Actor]*awaited
 	shelf   shelf // further pending paths, which are not in all
@@ -38,6 +40,8 @@ func newPendingSet(c *Core) *pendingSet {
 		ready:         map[signature.Path]bool{},
 		lacking:       [2]*btree.BTreeG[signature.Path]{Small: newPaths(), Large: newPaths()},
 		blocked:       map[signature.Path]bool{},
+		resting:       newSchedule(),
+		unmade:        map[signature.Path]bool{},
 		wanted:        map[signature.Hash]map[signature.Path]bool{},
 		dots:          map[signature.Actor]*awaited{},
 		shelf:         newShelf(),
@@ -83,6 +87,7 @@ func (pe *pendingSet) review(p signature.Path) {
 	r := pe.get(p)
 	defer pe.links.classify(r)
 	pe.shelf.remove(r)
+	pe.requeueChildren(p)
 	delete(pe.local, p)
 	if lacksXattrs(r) {
 		pe.xattrsDropped[p] = true
@@ -177,6 +182,7 @@ func (pe *pendingSet) remove(p signature.Path) {
 		pe.brake.countPending(p, d, -1)
 		delete(pe.all, p)
 		delete(pe.ready, p)
+		pe.resting.drop(p)
 	}
 }
 
@@ -201,6 +207,26 @@ func (pe *pendingSet) parkIfBlocked(p signature.Path) bool {
 		pe.blocked[p] = true
 	}
 	return blocked
+}
+
+// parkIfFolderPending parks a path whose folder is not on the disk, if that is because the folder is pending.
+func (pe *pendingSet) parkIfFolderPending(p, folder signature.Path) {
+	if pe.all[p] != nil && pe.all[folder] != nil && pe.get(folder).Applied.Form != signature.Local {
+		pe.park(p)
+		pe.unmade[folder] = true
+	}
+}
+
+// requeueChildren undoes parkIfFolderPending.
+func (pe *pendingSet) requeueChildren(folder signature.Path) {
+	if !pe.unmade[folder] {
+		return
+	}
+	delete(pe.unmade, folder)
+	pe.ix.Children(folder, func(r signature.Record) bool {
+		pe.requeue(r.Path)
+		return true
+	})
 }
 
 // requeue is called when something has happened that p may have waited for.

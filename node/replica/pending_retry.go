@@ -38,6 +38,7 @@ func (pe *pendingSet) setRetry(now time.Time, p signature.Path, kind Outcome, wh
 	}
 	s.why, s.err, s.kind, s.at, s.inspection = why, err, kind, now.Add(wait), false
 	pe.retry[p] = s
+	pe.endRest(p)
 }
 
 // setInspectRetry is setRetry for a failed inspection. It returns the time of the next try.
@@ -49,22 +50,55 @@ func (pe *pendingSet) setInspectRetry(now time.Time, p signature.Path, kind Outc
 	return s.at
 }
 
-// backsOff reports whether it is too early to try p again.
+// backsOff reports whether it is too early to try p again, and if so parks it until then.
 func (pe *pendingSet) backsOff(now time.Time, p signature.Path, wake *wakeup) bool {
 	if s, ok := pe.retry[p]; ok && s.at.After(now) {
-		wake.by(s.at)
+		pe.park(p)
+		pe.rest(p, s.at, wake)
 		return true
 	}
 	return false
 }
 
-func (pe *pendingSet) clearRetry(p signature.Path) { delete(pe.retry, p) }
+// rest has a pending path requeued at a time. A disk may refuse thousands, which must not burden each step.
+func (pe *pendingSet) rest(p signature.Path, until time.Time, wake *wakeup) {
+	pe.resting.by(p, until)
+	wake.by(until)
+}
+
+// endRest requeues p if it rests, because the reason has changed.
+func (pe *pendingSet) endRest(p signature.Path) {
+	if pe.resting.has(p) {
+		pe.resting.drop(p)
+		pe.requeue(p)
+	}
+}
+
+// endRests requeues the paths whose rest is over.
+func (pe *pendingSet) endRests(now time.Time, wake *wakeup) {
+	var over []signature.Path
+	next := pe.resting.due(now, func(p signature.Path) bool {
+		over = append(over, p)
+		return true
+	})
+	for _, p := range over {
+		pe.endRest(p)
+	}
+	if !next.IsZero() {
+		wake.by(next)
+	}
+}
+
+func (pe *pendingSet) clearRetry(p signature.Path) {
+	delete(pe.retry, p)
+	pe.endRest(p)
+}
 
 // mustFetch stops taking the content of p from elsewhere on this disk, where it was not found.
 func (pe *pendingSet) mustFetch(p signature.Path) { pe.noLocalSource[p] = true }
 
 func (pe *pendingSet) forgetApplyFailures(p signature.Path) {
-	delete(pe.retry, p)
+	pe.clearRetry(p)
 	delete(pe.noLocalSource, p)
 }
 

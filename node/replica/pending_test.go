@@ -20,6 +20,9 @@ func setAside(t *testing.T, c *Core) {
 		if k := d.dot.Actor; !d.dot.IsZero() && applied[k] >= d.dot.Seq {
 			applied[k] = d.dot.Seq - 1
 		}
+		if at, rests := c.pending.resting.at[p]; rests && (!at.After(c.pending.retry[p].at) || !at.After(c.fetcher.refusedUntil(p, d.hash))) {
+			continue
+		}
 		_, fetching := c.fetcher.running[p]
 		found := c.fetcher.isStaged(p, d) || c.pending.hasLocalSource(p, d)
 		if !c.pending.ready[p] && (!d.content || d.same || found || len(c.links.groups[d.group]) > 0) {

@@ -66,7 +66,7 @@ type State struct {
 func (c *Core) State() State {
 	s := State{
 		Dirty: c.inspector.dirty.len(), Inspecting: len(c.inspector.running), Vanished: len(c.inspector.vanished), Pending: len(c.pending.all) + c.pending.shelf.count, Applying: len(c.applier.active),
-		Fetching: len(c.fetcher.running), Conflicts: len(c.conflicts.open), Scans: c.inspector.scanning + len(c.inspector.scans), Local: len(c.pending.local), Stuck: len(c.pending.retry),
+		Fetching: len(c.fetcher.running), Conflicts: len(c.conflicts.open), Scans: c.inspector.scanning + c.inspector.scans.len(), Local: len(c.pending.local), Stuck: len(c.pending.retry),
 		PendingBytes: c.pending.shelf.bytes,
 	}
 	for _, d := range c.pending.all {
@@ -97,7 +97,7 @@ const maxProgressStuck = 20
 // Progress says how much is under way at a unit's folder and beneath it; "" is the root. Behind is counted for k.
 func (c *Core) Progress(dir signature.Path, k signature.VersionVector) Progress {
 	sum := Progress{
-		Scans:       c.inspector.scanning + len(c.inspector.scans),
+		Scans:       c.inspector.scanning + c.inspector.scans.len(),
 		Uninspected: countWithin(c.inspector.dirty.at, dir) + countWithin(c.inspector.running, dir) + countWithin(c.inspector.vanished, dir),
 		Conflicts:   countWithin(c.conflicts.open, dir),
 		Waiting:     countWithin(c.recorder.postponed, dir),

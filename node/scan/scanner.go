@@ -23,7 +23,7 @@ type Scanner struct {
 	root   *root.Disk
 	points *point.Points
 
-	scans     chan signature.Path
+	scans     chan []signature.Path
 	small     *shell.Queue[[]replica.InspectTask] // every task begins here
 	big, huge *shell.Queue[replica.InspectTask]
 	backlog   atomic.Int64
@@ -41,7 +41,7 @@ type Scanner struct {
 // New returns the Scanner of a tree.
 func New(t *shell.Tree, dk *root.Disk, points *point.Points) *Scanner {
 	return &Scanner{
-		tree: t, root: dk, points: points, scans: make(chan signature.Path, 1),
+		tree: t, root: dk, points: points, scans: make(chan []signature.Path, 1),
 		small: shell.NewQueue[[]replica.InspectTask](), big: shell.NewQueue[replica.InspectTask](), huge: shell.NewQueue[replica.InspectTask](),
 	}
 }
@@ -68,10 +68,10 @@ func (sc *Scanner) Start(ctx context.Context, g *errgroup.Group) {
 // QueueInspect has paths inspected. It never waits.
 func (sc *Scanner) QueueInspect(tasks []replica.InspectTask) { sc.small.Push(tasks) }
 
-// QueueScan has p and all beneath it scanned.
-func (sc *Scanner) QueueScan(ctx context.Context, p signature.Path) {
+// QueueScan has folders and all beneath them scanned.
+func (sc *Scanner) QueueScan(ctx context.Context, from []signature.Path) {
 	select {
-	case sc.scans <- p:
+	case sc.scans <- from:
 	case <-ctx.Done():
 	}
 }

@@ -14,23 +14,24 @@ import (
 // scanAll runs the scans that the core asks for, one at a time.
 func (sc *Scanner) scanAll(ctx context.Context) error {
 	for {
-		var from signature.Path
+		var from []signature.Path
 		select {
 		case <-ctx.Done():
 			return nil
 		case from = <-sc.scans:
 		}
-		sc.ScanCount.Add(1)
+		sc.ScanCount.Add(int64(len(from)))
+		var left []signature.Path
 		var err error
-		ok := sc.root.With(ctx, func(r *inspect.Root) { err = sc.scan(ctx, r, from) })
+		ok := sc.root.With(ctx, func(r *inspect.Root) { left, err = sc.scanEach(ctx, r, from) })
 		if !ok {
 			return nil
 		}
-		sc.tree.Post(ctx, replica.ScanDone{Path: from, Early: err != nil})
+		sc.tree.Post(ctx, replica.ScanDone{Path: from[0], Early: err != nil})
 		if err != nil && ctx.Err() == nil {
-			sc.tree.Log.Warn("scan ended early; it is tried again", "path", from.Quote(), "err", err)
+			sc.tree.Log.Warn("scan ended early; it is tried again", "path", left[0].Quote(), "err", err)
 			shell.Sleep(ctx, scanRetry)
-			sc.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{from}, Deep: true})
+			sc.tree.Post(ctx, replica.Hinted{Paths: left, Deep: true})
 		}
 	}
 }
@@ -38,13 +39,24 @@ func (sc *Scanner) scanAll(ctx context.Context) error {
 // scanRetry is the pause after a scan has failed, for example for lack of descriptors.
 const scanRetry = 5 * time.Second
 
+// scanEach scans beneath each folder. After an error it returns those that it did not get through.
+func (sc *Scanner) scanEach(ctx context.Context, r *inspect.Root, from []signature.Path) ([]signature.Path, error) {
+	if from[0] != "" {
+		sc.tree.Post(ctx, replica.Hinted{Paths: from})
+	}
+	for i, p := range from {
+		if err := sc.scan(ctx, r, p); err != nil {
+			return from[i:], err
+		}
+	}
+	return nil, nil
+}
+
 func (sc *Scanner) scan(ctx context.Context, r *inspect.Root, from signature.Path) error {
 	s := walker{sc: sc, ctx: ctx}
 	if from == "" {
 		sc.noteTopMode(r)
 		s.open("")
-	} else {
-		sc.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{from}})
 	}
 	err := r.Walk(ctx, from, s.visit)
 	for len(s.folders) > 0 {

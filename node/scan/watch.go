@@ -110,19 +110,22 @@ func (sc *Scanner) noteStats(m *monitor.Monitor, last monitor.Stats) monitor.Sta
 }
 
 func (sc *Scanner) hint(ctx context.Context, batch []monitor.Hint) {
-	flat := replica.Hinted{Now: true}
+	flat, deep := replica.Hinted{Now: true}, replica.Hinted{Deep: true}
 	for _, h := range batch {
 		if v := sc.points.ViewOf(h.Path); v != nil && v.Postpone(h.Path, h.Deep) {
 			continue
 		}
 		if h.Deep {
-			sc.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{h.Path}, Deep: true})
+			deep.Paths = append(deep.Paths, h.Path)
 		} else if h.Path != "" {
 			flat.Paths = append(flat.Paths, h.Path)
 			if h.Unlinked {
 				flat.Unlinked = append(flat.Unlinked, h.Path)
 			}
 		}
+	}
+	if len(deep.Paths) > 0 {
+		sc.tree.Post(ctx, deep)
 	}
 	if len(flat.Paths) > 0 {
 		sc.tree.Post(ctx, flat)

@@ -80,8 +80,8 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 	if len(fx.Inspect) > 0 {
 		t.Scanner.QueueInspect(fx.Inspect)
 	}
-	for _, p := range fx.Scans {
-		t.Scanner.QueueScan(ctx, p)
+	if len(fx.Scans) > 0 {
+		t.Scanner.QueueScan(ctx, fx.Scans)
 	}
 }
 

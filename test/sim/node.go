@@ -36,6 +36,7 @@ type simNode struct {
 	jobs        []func(*rand.Rand)    // one after the other
 	applying    [][]replica.ApplyTask // the batches whose results the core has not got
 	scan        []scanStep
+	scanFrom    signature.Path // the first folder of that scan
 	hints       []signature.Path
 	deaf        bool // hints are lost
 	serve       []serveJob
@@ -96,8 +97,6 @@ type scanStep struct {
 	folder  signature.Path
 	entries []replica.Entry
 	read    bool
-	last    bool
-	from    signature.Path
 }
 
 // A tracedIndex remembers the records that a step wrote, and what they were before.
@@ -412,14 +411,16 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 	if len(fx.Inspect) > 0 {
 		n.inspections = append(n.inspections, fx.Inspect)
 	}
-	for _, p := range fx.Scans {
+	if len(fx.Scans) > 0 {
 		if len(n.scan) > 0 {
 			n.s.fail("node %d: two scans at a time", n.id)
 		}
-		if p != "" {
-			n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{p}})
+		if n.scanFrom = fx.Scans[0]; n.scanFrom != "" {
+			n.inbox = append(n.inbox, replica.Hinted{Paths: fx.Scans})
 		}
-		n.scan = []scanStep{{folder: p, from: p, last: true}}
+		for _, p := range slices.Backward(fx.Scans) {
+			n.scan = append(n.scan, scanStep{folder: p})
+		}
 	}
 }
 
@@ -506,7 +507,7 @@ func (n *simNode) scanOne() {
 		}
 	}
 	if len(n.scan) == 0 {
-		n.inbox = append(n.inbox, replica.ScanDone{Path: at.from})
+		n.inbox = append(n.inbox, replica.ScanDone{Path: n.scanFrom})
 	}
 }
 

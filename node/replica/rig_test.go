@@ -1,0 +1,84 @@
+package replica
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/index"
+)
+
+// A countingIndex counts how often the core reads a record.
+type countingIndex struct {
+	Index
+	gets int
+}
+
+func (ix *countingIndex) Get(p signature.Path) (signature.Record, bool) {
+	ix.gets++
+	return ix.Index.Get(p)
+}
+
+// A rig plays a core against a disk and a peer that do at once what it asks for, unless fail changes their answers.
+type rig struct {
+	*Core
+	ix      *countingIndex
+	now     time.Time
+	wake    time.Time
+	ino     uint64
+	fail    func(Event)
+	fetched int // contents that were asked for
+}
+
+func newRig(t *testing.T) *rig {
+	store, err := index.Open(t.TempDir(), index.Proof{BootID: "boot", Mount: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { store.Close() })
+	g := &rig{ix: &countingIndex{Index: store}, now: epoch, fail: func(Event) {}}
+	g.Core = New(Config{Self: benchSelf, Eager: true}, g.ix, Start{})
+	g.play(PeerUp{ID: benchPeer.Node})
+	return g
+}
+
+// play steps the core with an event and with all that follows from it.
+func (g *rig) play(ev Event) {
+	for events := []Event{ev}; len(events) > 0; events = events[1:] {
+		g.fail(events[0])
+		fx := g.Step(g.now, events[0])
+		g.wake, events = fx.Wake, append(events, perfect(fx, g.now, &g.ino)...)
+		for _, f := range fx.Fetch {
+			g.fetched += len(f.Items)
+		}
+		for _, t := range fx.Store {
+			events = append(events, Stored{Task: t, OK: !t.Asks()})
+		}
+	}
+}
+
+// wait lets time pass. Like the loop, it gives a tick only when the core has asked for one.
+func (g *rig) wait(d time.Duration) {
+	end := g.now.Add(d)
+	for !g.wake.IsZero() && g.wake.Before(end) {
+		if g.wake.After(g.now) {
+			g.now = g.wake
+		}
+		g.play(Tick{})
+	}
+	g.now = end
+}
+
+// receive plays a changeset with the folder d and n files in it. change may alter each file's version.
+func (g *rig) receive(n int, change func(i int, v *signature.Version)) {
+	cs := signature.Changeset{Known: signature.VersionVector{benchPeer: uint64(n + 1)}}
+	cs.Paths = append(cs.Paths, signature.PathVersions{Path: "d", Versions: []signature.Version{benchVersion(n+1, signature.Folder)}})
+	for i := range n {
+		v := benchVersion(i+1, signature.File)
+		change(i, &v)
+		cs.Paths = append(cs.Paths, signature.PathVersions{Path: signature.Path(fmt.Sprintf("d/%05d", i)), Versions: []signature.Version{v}})
+	}
+	g.play(HeadIn{ID: benchPeer.Node, Known: cs.Known, Applied: cs.Known})
+	g.play(ChangesetIn{From: benchPeer.Node, Changeset: cs})
+}
