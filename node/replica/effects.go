@@ -106,7 +106,7 @@ type Lane uint8
 
 const (
 	Small Lane = iota // many files, whole
-	Large             // one file, as a delta where there is a basis
+	Large             // one file as a delta, or some that have no basis
 )
 
 // A FetchTask asks one peer for contents.

@@ -8,11 +8,11 @@ import (
 
 // These limits are about memory and fairness, not about correctness.
 const (
-	fetchFiles = 4000      // files in one small fetch
+	fetchFiles = 4000      // files in one fetch
 	fetchBytes = 64 << 20  // and bytes
 	fetchNames = 512 << 10 // and bytes of their paths: a want is one frame
 	fetchOpen  = 2         // small fetches under way per peer
-	largeFile  = 4 << 20   // bytes from which a file travels alone
+	largeFile  = 4 << 20   // bytes from which a file takes the large lane
 )
 
 // The fetcher decides which contents to ask of which peer, and tracks them in staging.

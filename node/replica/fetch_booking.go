@@ -28,9 +28,13 @@ type bookedTask struct {
 	names int // bytes of the paths
 }
 
-// takes reports whether there is room for one more.
+// takes reports whether there is room for one more. A delta is made of one file at a time.
 func (t *bookedTask) takes(it FetchItem) bool {
-	return len(t.Items) == 0 || t.Lane == Small && len(t.Items) < fetchFiles && t.bytes+it.Size <= fetchBytes && t.names+len(it.Path) <= fetchNames
+	if len(t.Items) == 0 {
+		return true
+	}
+	delta := t.Lane == Large && (it.Basis || t.Items[0].Basis)
+	return !delta && len(t.Items) < fetchFiles && t.bytes+it.Size <= fetchBytes && t.names+len(it.Path) <= fetchNames
 }
 
 func (fe *fetcher) book(now time.Time, lane Lane, wake *wakeup) *booking {

@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -159,5 +160,28 @@ func TestStagedContentIsAwaitedWithinLimits(t *testing.T) {
 		if b.wait(2 * time.Second); (b.fetch != first) != behind {
 			t.Errorf("%s: then the last fetch is %+v", name, b.fetch)
 		}
+	}
+}
+
+// Starting rsync costs as much as some MiB do. But a delta is made of one file at a time.
+func TestLargeFilesShareAFetchUnlessTheyHaveABasis(t *testing.T) {
+	g := newRig(t)
+	var sizes []int
+	g.fail = func(ev Event) {
+		if fetched, ok := ev.(Fetched); ok {
+			sizes = append(sizes, len(fetched.Items))
+		}
+	}
+	const fit = fetchBytes / largeFile
+	g.receive(fit+2, func(_ int, v *signature.Version) { v.Sig.Size = largeFile })
+	cs := signature.Changeset{Known: signature.VersionVector{benchPeer: 200}}
+	for i, p := range []signature.Path{"a", "d/00000", "d/00001", "e", "f"} {
+		v := benchVersion(100+i, signature.File)
+		v.Sig.Size = largeFile
+		cs.Paths = append(cs.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{v}})
+	}
+	g.play(ChangesetIn{From: benchPeer.Node, Changeset: cs})
+	if want := []int{fit, 2, 1, 1, 1, 2}; !slices.Equal(sizes, want) {
+		t.Errorf("fetches of %v files, not %v", sizes, want)
 	}
 }

@@ -71,6 +71,7 @@ func (c *Core) put(r signature.Record) {
 	c.links.regroup(old, r)
 	c.comparer.updateDigest(old, r)
 	c.brake.changed(old, r)
+	c.points.raiseBound(r)
 	if old.OnDisk.Hash != r.OnDisk.Hash || old.Applied.Form != r.Applied.Form {
 		c.pending.sourceChanged(old.OnDisk.Hash)
 		c.pending.sourceChanged(r.OnDisk.Hash)

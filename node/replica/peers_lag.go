@@ -100,10 +100,9 @@ func (ps *peerSet) countBeyond(k signature.VersionVector) (records uint64, bytes
 // here, applied on no other node, or in a file too busy to be read.
 func (c *Core) Unshared(name string) time.Time {
 	var oldest wakeup
-	c.pending.eachIn(name, func(_ signature.Path, d *pendingPath) bool {
+	for _, d := range c.pending.byUnit[name] {
 		oldest.by(d.since)
-		return true
-	})
+	}
 	for p, m := range c.inspector.changing {
 		if c.inUnit(p, name) {
 			oldest.by(m.since)

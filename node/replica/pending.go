@@ -16,6 +16,7 @@ import (
 type pendingSet struct {
 	*Core
 	all     map[signature.Path]*pendingPath
+	byUnit  map[string]map[signature.Path]*pendingPath // those of all that lie in a unit
 	ready   map[signature.Path]bool                    // for the applier to consider
 	lacking [2]*btree.BTreeG[signature.Path]           // for the fetcher to consider, per lane
 	blocked map[signature.Path]bool                    // waiting for their unit
@@ -37,6 +38,7 @@ func newPendingSet(c *Core) *pendingSet {
 	return &pendingSet{
 		Core:          c,
 		all:           map[signature.Path]*pendingPath{},
+		byUnit:        map[string]map[signature.Path]*pendingPath{},
 		ready:         map[signature.Path]bool{},
 		lacking:       [2]*btree.BTreeG[signature.Path]{Small: newPaths(), Large: newPaths()},
 		blocked:       map[signature.Path]bool{},
@@ -158,6 +160,12 @@ func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 	}
 	pe.brake.countPending(p, d, 1)
 	pe.all[p] = d
+	if name, ok := pe.cfg.Unit(p); ok {
+		if pe.byUnit[name] == nil {
+			pe.byUnit[name] = map[signature.Path]*pendingPath{}
+		}
+		pe.byUnit[name][p] = d
+	}
 	if d.content {
 		if pe.wanted[d.hash] == nil {
 			pe.wanted[d.hash] = map[signature.Path]bool{}
@@ -183,6 +191,11 @@ func (pe *pendingSet) remove(p signature.Path) {
 		delete(pe.all, p)
 		delete(pe.ready, p)
 		pe.resting.drop(p)
+		if name, ok := pe.cfg.Unit(p); ok {
+			if delete(pe.byUnit[name], p); len(pe.byUnit[name]) == 0 {
+				delete(pe.byUnit, name)
+			}
+		}
 	}
 }
 
@@ -286,26 +299,5 @@ func (pe *pendingSet) hasLocalSource(p signature.Path, d *pendingPath) bool {
 	return d.source == yes && !pe.noLocalSource[p]
 }
 
-// eachIn yields the pending paths of a unit, in no order.
-func (pe *pendingSet) eachIn(name string, yield func(signature.Path, *pendingPath) bool) {
-	for p, d := range pe.all {
-		if pe.inUnit(p, name) && !yield(p, d) {
-			return
-		}
-	}
-}
-
 // anyIn reports whether a unit has a pending path.
-func (pe *pendingSet) anyIn(name string) bool {
-	for p := range pe.all {
-		if pe.inUnit(p, name) {
-			return true
-		}
-	}
-	return false
-}
-
-func (pe *pendingSet) countIn(name string) (n int) {
-	pe.eachIn(name, func(signature.Path, *pendingPath) bool { n++; return true })
-	return n
-}
+func (pe *pendingSet) anyIn(name string) bool { return len(pe.byUnit[name]) > 0 }

@@ -99,6 +99,10 @@ type pointUnit struct {
 	passed   bool      // the index is beyond the point, which cannot be applied any more
 	waiting  time.Time // since when a point could have come, and none did
 	progress *progress // while a point is being synced or applied
+
+	// These spare beyondPoint a search through the changes of all other units.
+	bound   signature.VersionVector // covers all versions in the unit; nil: not known
+	changed signature.Path          // the last path that raised it
 }
 
 func (u *pointUnit) latest() PointID { return PointID{u.Run.RunOrder, u.At} }

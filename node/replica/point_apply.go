@@ -35,7 +35,7 @@ type progress struct {
 }
 
 func (pt *pointSet) beginApply(now time.Time, u *pointUnit, fx *Effects) {
-	n := pt.pending.countIn(u.Run.Unit)
+	n := len(pt.pending.byUnit[u.Run.Unit])
 	u.progress = &progress{all: n, left: n, advanced: now}
 	fx.Sync, fx.Save = append(fx.Sync, u.Run.Unit), true
 }
@@ -110,7 +110,7 @@ func (pt *pointSet) endApplies(now time.Time, fx *Effects, wake *wakeup) {
 
 func (pt *pointSet) endApply(now time.Time, u *pointUnit, fx *Effects, wake *wakeup) {
 	at, inspecting := u.progress, false
-	if left := pt.pending.countIn(u.Run.Unit); left != at.left || at.advanced.IsZero() {
+	if left := len(pt.pending.byUnit[u.Run.Unit]); left != at.left || at.advanced.IsZero() {
 		at.left, at.advanced = left, now
 	}
 	for p := range pt.echo.journal { // after a crash, inspecting a large file takes long

@@ -105,10 +105,9 @@ func (pt *pointSet) review() {
 			continue
 		}
 		if u.passed = pt.beyondPoint(u); !u.passed {
-			pt.pending.eachIn(u.Run.Unit, func(p signature.Path, _ *pendingPath) bool {
+			for p := range pt.pending.byUnit[u.Run.Unit] {
 				pt.pending.requeue(p) // it may have relied on a mate that is none any more
-				return true
-			})
+			}
 		}
 	}
 }
@@ -118,11 +117,33 @@ func (pt *pointSet) beyondPoint(u *pointUnit) (beyond bool) {
 	if len(u.Run.Point) == 0 || !u.Run.Point.Covers(pt.Branch(u.Run.Unit)) {
 		return true
 	}
+	if u.bound != nil && u.Run.Point.CoversAll(u.bound) {
+		return false
+	}
+	if u.changed != "" && !coversVersions(u.Run.Point, pt.get(u.changed).Versions) {
+		return true
+	}
 	pt.ix.Since(u.Run.Point, func(r signature.Record) bool {
 		beyond = pt.inUnit(r.Path, u.Run.Unit)
 		return !beyond
 	})
+	if !beyond {
+		u.bound = u.Run.Point.Clone()
+	}
 	return beyond
+}
+
+// raiseBound is called for each record that is written.
+func (pt *pointSet) raiseBound(r signature.Record) {
+	u := pt.at(r.Path)
+	if u == nil || u.bound == nil {
+		return
+	}
+	for _, v := range r.Versions {
+		if !u.bound.Covers(v.Dot) {
+			u.bound[v.Dot.Actor], u.changed = v.Dot.Seq, r.Path
+		}
+	}
 }
 
 // indexAtPoint reports whether the versions of a unit are exactly its latest point.
@@ -232,12 +253,12 @@ func (pt *pointSet) provided(p signature.Path, d *pendingPath) bool {
 
 // complete reports whether every pending path of a unit can be applied now.
 func (pt *pointSet) complete(name string) bool {
-	all := true
-	pt.pending.eachIn(name, func(p signature.Path, d *pendingPath) bool {
-		all = pt.provided(p, d) && !pt.brake.stops(d)
-		return all
-	})
-	return all
+	for p, d := range pt.pending.byUnit[name] {
+		if !pt.provided(p, d) || pt.brake.stops(d) {
+			return false
+		}
+	}
+	return true
 }
 
 // startFromPoint lets a unit run here from what the disk has. Pending changes become the other side
@@ -249,9 +270,9 @@ func (pt *pointSet) startFromPoint(now time.Time, u *pointUnit, fx *Effects) {
 	name := u.Run.Unit
 	task := SalvageTask{Unit: name, From: u.Run.Node}
 	base := map[signature.Actor]uint64{}
-	for _, p := range slices.Sorted(maps.Keys(pt.pending.all)) {
+	for _, p := range slices.Sorted(maps.Keys(pt.pending.byUnit[name])) {
 		d := pt.pending.all[p]
-		if !pt.inUnit(p, name) || d.dot.Actor.Node != u.Run.Node {
+		if d.dot.Actor.Node != u.Run.Node {
 			continue
 		}
 		if was, ok := base[d.dot.Actor]; !ok || d.dot.Seq <= was {
@@ -302,9 +323,9 @@ func (c *Core) Following(name string) Following {
 // Unstaged counts the contents of a unit that k covers and that are not here: those still coming,
 // and those that changed again before they could be fetched.
 func (c *Core) Unstaged(name string, k signature.VersionVector) (coming, missed int) {
-	c.pending.eachIn(name, func(p signature.Path, d *pendingPath) bool {
+	for p, d := range c.pending.byUnit[name] {
 		if !k.Covers(d.dot) || !d.content || c.fetcher.hasContent(p, d) || c.points.provided(p, d) {
-			return true
+			continue
 		}
 		// One refusal may answer a question from before the point.
 		if no := c.fetcher.refusals[p][d.dot.Actor.Node]; no.hash == d.hash && no.last.After(no.since) {
@@ -312,8 +333,7 @@ func (c *Core) Unstaged(name string, k signature.VersionVector) (coming, missed 
 		} else {
 			coming++
 		}
-		return true
-	})
+	}
 	return coming, missed
 }
 

@@ -1,7 +1,9 @@
 package replica
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -144,4 +146,60 @@ func TestRefusalFromBeforeAPointDoesNotCount(t *testing.T) {
 	f.refuses = false
 	f.wait(time.Second)
 	f.is(t, "afterwards", true, 0)
+}
+
+// Many idle containers are followed while another gets many files. Each must not look through those.
+func TestFollowedUnitsDoNotMultiplyWork_I12(t *testing.T) {
+	const files = 3000
+	work := func(idle int) int {
+		g, matches := newRig(t), 0
+		g.cfg.Unit = func(p signature.Path) (string, bool) {
+			matches++
+			name, _, _ := strings.Cut(string(p), "/")
+			return name, true
+		}
+		seq := 0
+		send := func(paths []signature.Path, kind signature.Type, points ...signature.Path) {
+			var cs signature.Changeset
+			for _, p := range paths {
+				seq++
+				cs.Paths = append(cs.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{benchVersion(seq, kind)}})
+			}
+			seq++
+			cs.Known = signature.VersionVector{benchPeer: uint64(seq)}
+			for _, u := range points {
+				cs.Runs = append(cs.Runs, signature.Run{Unit: string(u), Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: uint64(seq)}, Running: true, Point: cs.Known})
+			}
+			g.play(ChangesetIn{From: benchPeer.Node, Changeset: cs})
+		}
+		units := []signature.Path{"busy"}
+		for i := range idle {
+			units = append(units, signature.Path(fmt.Sprint("idle", i)))
+		}
+		send(units, signature.Folder)
+		send(nil, signature.File, units...)
+		g.ix.gets, matches = 0, 0
+		var many []signature.Path
+		for i := range files {
+			many = append(many, signature.Path(fmt.Sprintf("busy/%04d", i)))
+		}
+		send(many, signature.File)
+		for _, u := range units[1:] {
+			send([]signature.Path{u + "/f"}, signature.File)
+		}
+		for _, u := range units {
+			if is := g.Following(string(u)); !is.Passed || !is.Guarded() {
+				t.Errorf("%s after its change: %+v", u, is)
+			}
+		}
+		done := g.ix.gets + matches
+		if send(nil, signature.File, units...); len(g.pending.all)+len(g.pending.byUnit) > 0 {
+			t.Errorf("after the next point: %+v", g.State())
+		}
+		return done
+	}
+	// A step may cost something for each unit, but not for each unit and file.
+	if few, many := work(1), work(21); many-few > 5*files {
+		t.Errorf("records read and paths matched: %d beside one idle unit, %d beside 21", few, many)
+	}
 }

@@ -15,6 +15,13 @@ type countingIndex struct {
 	gets int
 }
 
+func (ix *countingIndex) Since(k signature.VersionVector, yield func(signature.Record) bool) {
+	ix.Index.Since(k, func(r signature.Record) bool {
+		ix.gets++
+		return yield(r)
+	})
+}
+
 func (ix *countingIndex) Get(p signature.Path) (signature.Record, bool) {
 	ix.gets++
 	return ix.Index.Get(p)
@@ -51,6 +58,9 @@ func (g *rig) play(ev Event) {
 		g.wake, events = fx.Wake, append(events, perfect(fx, g.now, &g.ino)...)
 		for _, f := range fx.Fetch {
 			g.fetched += len(f.Items)
+		}
+		for _, u := range fx.Sync {
+			events = append(events, Synced{Unit: u, OK: true})
 		}
 		for _, t := range fx.Store {
 			events = append(events, Stored{Task: t, OK: !t.Asks()})

@@ -69,10 +69,7 @@ func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wake
 		return
 	}
 	onlyMetadata := true
-	for p, d := range us.pending.all {
-		if !us.inUnit(p, u.name) {
-			continue
-		}
+	for p, d := range us.pending.byUnit[u.name] {
 		if us.echo.unresolved(p) {
 			return
 		}
@@ -149,7 +146,15 @@ func (c *Core) SwapsAgain(now time.Time, name string) bool {
 // absent reports whether nothing of a unit is on this disk. No variants can mix then, so it is
 // applied path by path.
 func (us *unitSet) absent(name string) bool {
-	return !us.inspector.firstScan.running && !slices.ContainsFunc(us.recordsOf(name), func(r signature.Record) bool { return r.OnDisk.Exists() })
+	folder := unitFolder(name)
+	found := folder != "" && us.get(folder).OnDisk.Exists()
+	if !found {
+		us.ix.Ascend(folder, func(r signature.Record) bool {
+			found = r.OnDisk.Exists()
+			return !found
+		})
+	}
+	return !us.inspector.firstScan.running && !found
 }
 
 // A fetchedTarget is the target that a path had when its content was asked for. The winner may
@@ -289,9 +294,7 @@ func (us *unitSet) endSwap(u *splitUnit, fx *Effects) {
 	fx.Save = true
 	us.noticeBlocked(u, before, fx)
 	us.inspector.scan(unitFolder(u.name)) // changes made meanwhile were not recorded
-	for p := range us.pending.all {
-		if us.inUnit(p, u.name) {
-			us.pending.review(p)
-		}
+	for p := range us.pending.byUnit[u.name] {
+		us.pending.review(p)
 	}
 }

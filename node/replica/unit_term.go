@@ -93,9 +93,9 @@ func (us *unitSet) splitFromPending(now time.Time, name string, fx *Effects) {
 		return
 	}
 	authors := map[signature.Actor]bool{}
-	for p, d := range us.pending.all {
+	for p, d := range us.pending.byUnit[name] {
 		onlyMetadata := d.typ == signature.Folder && us.get(p).OnDisk.Type == signature.Folder
-		if us.inUnit(p, name) && !d.same && !onlyMetadata && !us.pending.diskRefuses(p) {
+		if !d.same && !onlyMetadata && !us.pending.diskRefuses(p) {
 			authors[d.dot.Actor] = true
 		}
 	}
