@@ -90,7 +90,7 @@ func TestManyConflictsTakeLinearWork_I12(t *testing.T) {
 		if g.wait(time.Minute); g.count.Verdicts != uint64(n) || len(g.fetcher.staged) > 0 {
 			t.Errorf("%d verdicts on %d conflicts; %d contents stay staged", g.count.Verdicts, n, len(g.fetcher.staged))
 		}
-		return g.ix.gets
+		return g.ix.reads
 	}
 	if few, many := work(250), work(1000); many > 5*few {
 		t.Errorf("%d records are read for 250 conflicts, and %d for 1000", few, many)

@@ -178,7 +178,7 @@ func TestFollowedUnitsDoNotMultiplyWork_I12(t *testing.T) {
 		}
 		send(units, signature.Folder)
 		send(nil, signature.File, units...)
-		g.ix.gets, matches = 0, 0
+		g.ix.reads, matches = 0, 0
 		var many []signature.Path
 		for i := range files {
 			many = append(many, signature.Path(fmt.Sprintf("busy/%04d", i)))
@@ -192,7 +192,7 @@ func TestFollowedUnitsDoNotMultiplyWork_I12(t *testing.T) {
 				t.Errorf("%s after its change: %+v", u, is)
 			}
 		}
-		done := g.ix.gets + matches
+		done := g.ix.reads + matches
 		if send(nil, signature.File, units...); len(g.pending.all)+len(g.pending.byUnit) > 0 {
 			t.Errorf("after the next point: %+v", g.State())
 		}

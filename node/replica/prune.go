@@ -85,14 +85,13 @@ func (pr *pruner) plan(now time.Time, wake *wakeup) {
 			batch = append(batch, p)
 			return len(batch) < pruneBatch
 		})
-		r.running = len(batch) == pruneBatch
+		if r.running = len(batch) == pruneBatch; r.running {
+			r.at = batch[len(batch)-1]
+		}
 	} else {
 		batch, r.running = pr.nextBatch()
 	}
-	for i, p := range batch {
-		r.at = p
-		pr.prune(p, batch[min(i+1, len(batch)-1)])
-	}
+	pr.pruneAll(batch)
 	if r.running {
 		wake.by(now)
 		return
@@ -207,33 +206,42 @@ func leastOf(r signature.Record, a signature.Actor, from uint64) uint64 {
 	return least
 }
 
-// prune drops the versions of p if they are all tombstones that every member has applied, then
-// tries the folders above p. A folder that has a version at next is not searched for one: with each
-// child that goes, the search would pass over all that went before.
-func (pr *pruner) prune(p, next signature.Path) {
-	for more := true; more; p, more = p.Parent() {
-		if next.In(p) && len(pr.get(next).Versions) > 0 {
-			return
-		}
-		r := pr.get(p)
-		if len(r.Versions) == 0 {
-			continue // a folder above may have waited for the same tombstone
-		}
-		if isLive(r) || !coversVersions(pr.pass.front, r.Versions) || pr.hasVersionsBeneath(p) {
-			return // visited again when the path or the front changes, or a child is pruned
-		}
-		if r.OnDisk.Exists() || pr.busyWith(p) || !pr.stillApplied(r.Versions) {
-			pr.putOff(p)
-			return
-		}
-		for _, v := range r.Versions {
-			pr.pruned[v.Dot.Actor] = max(pr.pruned[v.Dot.Actor], v.Dot.Seq)
-		}
-		r.Versions = nil
-		pr.put(r)
-		pr.count.TombstonesDropped++
-		pr.comparer.expire(pr.pruned)
+// pruneAll tries a batch of paths, and the folders above those that have no version afterwards. A folder
+// is tried once, after all beneath it: its search for a version passes over all that has just gone.
+func (pr *pruner) pruneAll(batch []signature.Path) {
+	left := newPaths()
+	for _, p := range batch {
+		left.ReplaceOrInsert(p)
 	}
+	for p, more := left.DeleteMax(); more; p, more = left.DeleteMax() {
+		if folder, ok := p.Parent(); pr.prune(p) && ok {
+			left.ReplaceOrInsert(folder)
+		}
+	}
+}
+
+// prune drops the versions of p if they are all tombstones that every member has applied. It reports
+// whether p has none left.
+func (pr *pruner) prune(p signature.Path) bool {
+	r := pr.get(p)
+	if len(r.Versions) == 0 {
+		return true // a folder above may have waited for the same tombstone
+	}
+	if isLive(r) || !coversVersions(pr.pass.front, r.Versions) || pr.hasVersionsBeneath(p) {
+		return false // visited again when the path or the front changes, or a child is pruned
+	}
+	if r.OnDisk.Exists() || pr.busyWith(p) || !pr.stillApplied(r.Versions) {
+		pr.putOff(p)
+		return false
+	}
+	for _, v := range r.Versions {
+		pr.pruned[v.Dot.Actor] = max(pr.pruned[v.Dot.Actor], v.Dot.Seq)
+	}
+	r.Versions = nil
+	pr.put(r)
+	pr.count.TombstonesDropped++
+	pr.comparer.expire(pr.pruned)
+	return true
 }
 
 // putOff leaves a tombstone for the next pass.

@@ -474,22 +474,6 @@ func TestReapGoesOverWhatIsNew_I12(t *testing.T) {
 	}
 }
 
-// A countedIndex counts what is read.
-type countedIndex struct {
-	Index
-	reads, searches int
-}
-
-func (c *countedIndex) Ascend(dir signature.Path, yield func(signature.Record) bool) {
-	c.searches++
-	c.Index.Ascend(dir, yield)
-}
-
-func (c *countedIndex) Get(p signature.Path) (signature.Record, bool) {
-	c.reads++
-	return c.Index.Get(p)
-}
-
 // A tombstone whose path is busy when all have applied it is pruned once the path is free.
 func TestABusyTombstoneGoesLater_I5(t *testing.T) {
 	y := newYard(t, map[signature.Path]uint64{"p": 1, "q": 2})
@@ -511,8 +495,9 @@ func TestABusyTombstoneGoesLater_I5(t *testing.T) {
 func TestFolderIsNotSearchedForEachPrunedChild_I12(t *testing.T) {
 	const children = 500
 	seqs := map[signature.Path]uint64{"d": children + 1}
-	for i := range children {
-		seqs[signature.Path(fmt.Sprintf("d/f%04d", i))] = uint64(i) + 1
+	for i := uint64(0); i < children; i += 2 { // in the order of rm -r
+		folder := signature.Path(fmt.Sprintf("d/%04d", i))
+		seqs[folder+"/f"], seqs[folder] = i+1, i+2
 	}
 	y := newYard(t, seqs)
 	counted := &countedIndex{Index: y.c.ix}

@@ -9,28 +9,33 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// A countingIndex counts how often the core reads a record.
-type countingIndex struct {
+// A countedIndex counts what is read.
+type countedIndex struct {
 	Index
-	gets int
+	reads, searches int
 }
 
-func (ix *countingIndex) Since(k signature.VersionVector, yield func(signature.Record) bool) {
-	ix.Index.Since(k, func(r signature.Record) bool {
-		ix.gets++
+func (c *countedIndex) Ascend(dir signature.Path, yield func(signature.Record) bool) {
+	c.searches++
+	c.Index.Ascend(dir, yield)
+}
+
+func (c *countedIndex) Get(p signature.Path) (signature.Record, bool) {
+	c.reads++
+	return c.Index.Get(p)
+}
+
+func (c *countedIndex) Since(k signature.VersionVector, yield func(signature.Record) bool) {
+	c.Index.Since(k, func(r signature.Record) bool {
+		c.reads++
 		return yield(r)
 	})
-}
-
-func (ix *countingIndex) Get(p signature.Path) (signature.Record, bool) {
-	ix.gets++
-	return ix.Index.Get(p)
 }
 
 // A rig plays a core against a disk and a peer that do at once what it asks for, unless fail changes their answers.
 type rig struct {
 	*Core
-	ix      *countingIndex
+	ix      *countedIndex
 	now     time.Time
 	wake    time.Time
 	ino     uint64
@@ -44,7 +49,7 @@ func newRig(t *testing.T) *rig {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { store.Close() })
-	g := &rig{ix: &countingIndex{Index: store}, now: epoch, fail: func(Event) {}}
+	g := &rig{ix: &countedIndex{Index: store}, now: epoch, fail: func(Event) {}}
 	g.Core = New(Config{Self: benchSelf, Eager: true}, g.ix, Start{})
 	g.play(PeerUp{ID: benchPeer.Node})
 	return g

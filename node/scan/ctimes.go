@@ -42,14 +42,16 @@ func (h *CTimes) changed(found signature.Inspection) replica.Span {
 func (h *CTimes) dateRemovals(r *inspect.Root, results []replica.InspectResult) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	byFolder := map[signature.Path]replica.Span{}
+	read, known := ctimes(r), map[signature.Path]int64{}
+	once := func(folder signature.Path) int64 {
+		if _, ok := known[folder]; !ok {
+			known[folder] = read(folder)
+		}
+		return known[folder]
+	}
 	for i := range results {
 		if s := &results[i]; s.Found.Sig.Type == signature.Absent {
-			up, _ := s.Task.Path.Parent()
-			if _, ok := byFolder[up]; !ok {
-				byFolder[up] = h.of.Removed(s.Task.Path, ctimes(r))
-			}
-			s.Changed = byFolder[up]
+			s.Changed = h.of.Removed(s.Task.Path, once)
 		}
 	}
 }
