@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
@@ -43,7 +44,7 @@ func (st *Store) ExpireSpared(ctx context.Context) (left bool) {
 		err := st.tree.Call(ctx, func() {
 			core := st.tree.Core()
 			if pulled = core.Braked().Paths > 0; len(core.Stuck(1)) > 0 {
-				needed = core.State().PendingBytes
+				needed = root.Space(core.State().PendingBytes)
 			}
 		})
 		if err != nil || pulled {

@@ -40,13 +40,19 @@ func (dk *Disk) Room(r *inspect.Root, always bool) (room int64, reflinks bool, e
 	if err := unix.Fstatfs(int(r.Handle().Fd()), &st); err != nil {
 		return 0, false, fmt.Errorf("ask for free space: %w", err)
 	}
-	block := int64(st.Bsize)
-	reserve := dk.tree.Config().Reserve.Of(int64(st.Blocks) * block)
-	if room = int64(st.Bavail)*block - reserve; st.Blocks == 0 || reserve == 0 && !always {
+	unit := int64(st.Bsize)
+	reserve := dk.tree.Config().Reserve.Of(int64(st.Blocks) * unit)
+	if room = int64(st.Bavail)*unit - reserve; st.Blocks == 0 || reserve == 0 && !always {
 		room = math.MaxInt64
 	}
 	return room, st.Type == unix.BTRFS_SUPER_MAGIC || st.Type == unix.XFS_SUPER_MAGIC, nil
 }
+
+// Space returns what a file of a size takes on common file systems: whole blocks of 4 KiB. Counted by their
+// bytes, a batch of small files would eat up the reserve.
+func Space(size int64) int64 { return (min(size, math.MaxInt64-block) + block - 1) / block * block }
+
+const block = 4096
 
 // RoomNow returns the free bytes above the reserve, or 0 on an error.
 func (dk *Disk) RoomNow(ctx context.Context) (room int64) {
@@ -86,14 +92,14 @@ func (dk *Disk) Allot(ctx context.Context, items []replica.FetchItem) (fit []rep
 	for _, it := range items {
 		why := err
 		// Contents that other fetches are receiving are not on the disk yet.
-		if on := dk.arriving.Load() + taken; why == nil && it.Size > room-on {
+		if on := dk.arriving.Load() + taken; why == nil && Space(it.Size) > room-on {
 			why = dk.NoRoom(it.Size, room-on)
 		}
 		if why != nil {
 			rest = append(rest, replica.FetchedItem{FetchItem: it, Outcome: replica.Failed, Err: why})
 			continue
 		}
-		taken += it.Size
+		taken += Space(it.Size)
 		fit = append(fit, it)
 	}
 	dk.arriving.Add(taken)

@@ -132,7 +132,7 @@ func (t *Tree) withRoom(r *inspect.Root, tasks []replica.ApplyTask, batch []disk
 	at = make([]int, 0, len(batch))
 	for i := range tasks {
 		a := &tasks[i]
-		if a.Source == replica.FromCopy && (err != nil || !reflinks && a.Target.Size > room) {
+		if a.Source == replica.FromCopy && (err != nil || !reflinks && root.Space(a.Target.Size) > room) {
 			why := err
 			if why == nil {
 				why = t.Root.NoRoom(a.Target.Size, room)
@@ -141,7 +141,7 @@ func (t *Tree) withRoom(r *inspect.Root, tasks []replica.ApplyTask, batch []disk
 			continue
 		}
 		if a.Source == replica.FromCopy && !reflinks {
-			room -= a.Target.Size
+			room -= root.Space(a.Target.Size)
 		}
 		at = append(at, i)
 	}

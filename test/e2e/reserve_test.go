@@ -73,6 +73,40 @@ func TestReserve_I12(t *testing.T) {
 	c.AssertNoStaging()
 }
 
+// A small file takes a whole block, whether it is fetched or copied.
+func TestSmallFilesLeaveTheReserve_I12(t *testing.T) {
+	t.Parallel()
+	const size, reserve, files = 16 << 20, 4 << 20, 1000
+	for name, distinct := range map[string]int{"fetched": files, "copied": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := connected(t, cluster.Options{Nodes: 2, FS: cluster.Tmpfs, DiskSize: size, TreeConfig: `reserve = "4MiB"` + "\n"})
+			a, b := c.Nodes[0], c.Nodes[1]
+			ballast := b.Beside() + "/ballast"
+			must(t, os.WriteFile(ballast, make([]byte, size-reserve-2<<20), 0o600))
+			must(t, os.Mkdir(a.Beside()+"/many", 0o755))
+			for i := range files {
+				write(t, fmt.Sprintf("%s/many/%d", a.Beside(), i), fmt.Sprint(i%distinct))
+			}
+			must(t, os.Rename(a.Beside()+"/many", a.Path("many")))
+			c.Until("some have landed, and the rest waits", wait, func() string {
+				landed, _ := os.ReadDir(b.Path("many"))
+				if blocked := b.TreeStatus().Blocked; len(landed) < 10 || len(blocked) == 0 || !strings.Contains(blocked[0].Reason, "reserve") {
+					return fmt.Sprintf("%d have landed; blocked %q", len(landed), blocked)
+				}
+				return ""
+			})
+			var st unix.Statfs_t
+			must(t, unix.Statfs(b.Tree(), &st))
+			if free := int64(st.Bavail) * int64(st.Bsize); free < reserve*7/8 { // the batch's own notes take a little
+				t.Errorf("%d bytes are free, of %d in reserve", free, reserve)
+			}
+			must(t, os.Remove(ballast))
+			c.WaitIdentical(longWait)
+		})
+	}
+}
+
 // A large file is deleted to make room for another. On the peer the first is kept for an undo.
 func TestSparedDeletionsMakeRoom_I12(t *testing.T) {
 	t.Parallel()
