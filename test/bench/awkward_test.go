@@ -1,0 +1,130 @@
+package bench
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/node/control"
+)
+
+// BenchmarkAwkward has work whose cost would grow with the square of its size if each step went through all that waits.
+func BenchmarkAwkward(b *testing.B) {
+	var table report
+	b.Run("stuck", func(b *testing.B) { besideStuck(b, onTmpfs.make(b), &table) })
+	b.Run("units", func(b *testing.B) { besideUnits(b, onTmpfs.make(b), &table) })
+	b.Run("conflicts", func(b *testing.B) { manyConflicts(b, onTmpfs.make(b), &table) })
+	b.Run("folders", func(b *testing.B) { manyFolders(b, onTmpfs.make(b), &table) })
+	b.Run("photos", func(b *testing.B) { photos(b, onTmpfs.make(b), &table) })
+	table.print("awkward work, " + onTmpfs.name)
+}
+
+// besideStuck measures a small change while the peer has no room for many files.
+func besideStuck(b *testing.B, on string, table *report) {
+	d := newDaemons(b, on, options{tree: "reserve = \"1000TiB\"\n"})
+	x, y := d.trees()
+	files := 2 * sized().files
+	fill(b, x, files)
+	until(b, time.Now(), "all wait", func() bool {
+		time.Sleep(time.Second)
+		s, err := d.nodes[1].status()
+		return err == nil && s.Trees[0].Pending == int64(files)
+	})
+	var took []time.Duration
+	before := used(b)
+	for i := range sized().others {
+		time.Sleep(50 * time.Millisecond)
+		name, begin := "/empty"+strconv.Itoa(i), time.Now()
+		must(b, os.WriteFile(x+name, nil, 0o644))
+		took = append(took, until(b, begin, name, func() bool { return !gone(y + name) }))
+	}
+	what := fmt.Sprintf("an empty file beside %d that wait for room", files)
+	table.took(what, d.name(), took)
+	table.ours(what+": CPU", "ms", ms(used(b)-before)/float64(len(took)), "")
+}
+
+// besideUnits makes many files in one unit, while the peer follows the points of others.
+func besideUnits(b *testing.B, on string, table *report) {
+	const units = 40
+	hooks := filepath.Join(on, "hooks")
+	must(b, os.Mkdir(hooks, 0o755))
+	for name, text := range map[string]string{"running": `[ "$CLSYNC_NODE" = a ] && [ -e "$CLSYNC_PATH/on" ]`, "freeze": "", "thaw": ""} {
+		must(b, os.WriteFile(filepath.Join(hooks, name), []byte("#!/bin/sh\n"+text+"\n"), 0o755))
+	}
+	d := newDaemons(b, on, options{tree: fmt.Sprintf("unit = \"*\"\nhooks = %q\n", hooks)})
+	x, _ := d.trees()
+	for i := range units {
+		must(b, os.Mkdir(fmt.Sprintf("%s/c%d", x, i), 0o755))
+		must(b, os.WriteFile(fmt.Sprintf("%s/c%d/on", x, i), nil, 0o644))
+	}
+	until(b, time.Now(), "all are followed", func() bool {
+		time.Sleep(time.Second)
+		all, err := d.nodes[1].client.Units(b.Context(), "data")
+		followed := 0
+		for _, u := range all {
+			if u.Behind.Points == control.PointsFollowed {
+				followed++
+			}
+		}
+		return err == nil && followed == units
+	})
+	begin, files := time.Now(), 2*sized().files
+	fill(b, x+"/new", files)
+	table.ours(fmt.Sprintf("%d files beside %d running units", files, units), "s", seconds(same(b, d, begin)), "")
+}
+
+// manyConflicts edits all files on both nodes while the daemons are stopped. Each node has half of the losers.
+func manyConflicts(b *testing.B, on string, table *report) {
+	d := newDaemons(b, on, options{})
+	x, y := d.trees()
+	files := 2 * sized().files
+	fill(b, x, files)
+	same(b, d, time.Now())
+	d.rest()
+	d.stop()
+	for i := range files {
+		for k, tree := range []string{x, y} {
+			name := fmt.Sprintf("%s/d%d/f%d", tree, i/100, i)
+			must(b, os.WriteFile(name, []byte(name), 0o644))
+			must(b, os.Chtimes(name, time.Time{}, time.Now().Add(-time.Duration((i+k)%2)*time.Second)))
+		}
+	}
+	begin := time.Now()
+	for _, n := range d.nodes {
+		d.launch(n)
+	}
+	until(b, begin, "conflicts", func() bool {
+		time.Sleep(200 * time.Millisecond)
+		s, err := d.nodes[0].status()
+		return err == nil && s.Trees[0].Counters.ConflictsMade == int64(files) && s.Trees[0].Undecided == 0 && d.busy() == ""
+	})
+	table.ours(fmt.Sprintf("%d conflicts are decided", files), "s", seconds(time.Since(begin)), "")
+	same(b, d, time.Now())
+}
+
+func manyFolders(b *testing.B, on string, table *report) {
+	d := newDaemons(b, on, options{})
+	x, _ := d.trees()
+	begin, folders := time.Now(), 2*sized().files
+	for i := range folders {
+		must(b, os.Mkdir(x+"/d"+strconv.Itoa(i), 0o755))
+	}
+	table.ours(fmt.Sprintf("%d new folders", folders), "s", seconds(same(b, d, begin)), "")
+}
+
+func photos(b *testing.B, on string, table *report) {
+	d := newDaemons(b, on, options{})
+	x, _ := d.trees()
+	content, random, files := make([]byte, 5<<20), rand.NewChaCha8([32]byte{}), sized().files/125
+	for i := range files {
+		_, _ = random.Read(content) // it never fails
+		must(b, os.WriteFile(d.beside()+"/"+strconv.Itoa(i), content, 0o644))
+	}
+	begin := time.Now()
+	must(b, os.Rename(d.beside(), x+"/photos"))
+	table.ours(fmt.Sprintf("%d new files of 5 MiB", files), "s", seconds(same(b, d, begin)), "")
+}
