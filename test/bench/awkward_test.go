@@ -55,7 +55,7 @@ func besideUnits(b *testing.B, on string, table *report) {
 	for name, text := range map[string]string{"running": `[ "$CLSYNC_NODE" = a ] && [ -e "$CLSYNC_PATH/on" ]`, "freeze": "", "thaw": ""} {
 		must(b, os.WriteFile(filepath.Join(hooks, name), []byte("#!/bin/sh\n"+text+"\n"), 0o755))
 	}
-	d := newDaemons(b, on, options{tree: fmt.Sprintf("unit = \"*\"\nhooks = %q\n", hooks)})
+	d := newDaemons(b, on, options{tree: fmt.Sprintf("unit = \"*\"\nhooks = %q\npoint_interval = \"10s\"\n", hooks)})
 	x, _ := d.trees()
 	for i := range units {
 		must(b, os.Mkdir(fmt.Sprintf("%s/c%d", x, i), 0o755))
@@ -66,12 +66,13 @@ func besideUnits(b *testing.B, on string, table *report) {
 		all, err := d.nodes[1].client.Units(b.Context(), "data")
 		followed := 0
 		for _, u := range all {
-			if u.Behind.Points == control.PointsFollowed {
+			if u.Behind.Points == control.PointsFollowed && u.Pending == 0 {
 				followed++
 			}
 		}
 		return err == nil && followed == units
 	})
+	d.rest()
 	begin, files := time.Now(), 2*sized().files
 	fill(b, x+"/new", files)
 	table.ours(fmt.Sprintf("%d files beside %d running units", files, units), "s", seconds(same(b, d, begin)), "")
