@@ -152,10 +152,17 @@ func (l *leased) claim(n *cluster.Node, args ...string) {
 // refuses claims c1, which must be refused in these words.
 func (l *leased) refuses(n *cluster.Node, words ...string) {
 	l.t.Helper()
-	_, err := n.Clsync("units", "claim", "c1")
-	if err == nil {
-		l.t.Fatalf("%s was granted to %s", "c1", n.Name)
-	}
+	var err error
+	// A node that has lost the unit asks no voter until its stop has ended, which is after the hook's note.
+	l.Until("the stop has ended", wait, func() string {
+		if _, err = n.Clsync("units", "claim", "c1"); err == nil {
+			l.t.Fatalf("%s was granted to %s", "c1", n.Name)
+		}
+		if strings.Contains(err.Error(), "is being stopped") {
+			return err.Error()
+		}
+		return ""
+	})
 	for _, w := range words {
 		if !strings.Contains(err.Error(), w) {
 			l.t.Errorf("refused without %q: %v", w, err)
@@ -248,9 +255,6 @@ func TestLeaseOfThree(t *testing.T) {
 	l.Until("a has stopped what it ran", wait, func() string {
 		if l.noted(a, "ended").IsZero() || !l.noted(a, "runs").IsZero() {
 			return "it runs"
-		}
-		if _, err := a.Clsync("units", "claim", "c1"); err != nil && strings.Contains(err.Error(), "is being stopped") {
-			return err.Error()
 		}
 		return ""
 	})
