@@ -12,7 +12,7 @@ import (
 	"github.com/clsync/clsync/node/control"
 )
 
-// BenchmarkAwkward has work whose cost would grow with the square of its size if each step went through all that waits.
+// BenchmarkAwkward has work that the table lacks: changes beside much that waits, and batches of other shapes.
 func BenchmarkAwkward(b *testing.B) {
 	var table report
 	b.Run("stuck", func(b *testing.B) { besideStuck(b, onTmpfs.make(b), &table) })
@@ -30,14 +30,14 @@ func besideStuck(b *testing.B, on string, table *report) {
 	files := 2 * sized().files
 	fill(b, x, files)
 	until(b, time.Now(), "all wait", func() bool {
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // each status goes through all pending paths
 		s, err := d.nodes[1].status()
 		return err == nil && s.Trees[0].Pending == int64(files)
 	})
 	var took []time.Duration
 	before := used(b)
 	for i := range sized().others {
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond) // or the changes would be gathered as a stream
 		name, begin := "/empty"+strconv.Itoa(i), time.Now()
 		must(b, os.WriteFile(x+name, nil, 0o644))
 		took = append(took, until(b, begin, name, func() bool { return !gone(y + name) }))
@@ -62,7 +62,7 @@ func besideUnits(b *testing.B, on string, table *report) {
 		must(b, os.WriteFile(fmt.Sprintf("%s/c%d/on", x, i), nil, 0o644))
 	}
 	until(b, time.Now(), "all are followed", func() bool {
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // each list runs a hook for each unit
 		all, err := d.nodes[1].client.Units(b.Context(), "data")
 		followed := 0
 		for _, u := range all {
@@ -99,7 +99,7 @@ func manyConflicts(b *testing.B, on string, table *report) {
 		d.launch(n)
 	}
 	until(b, begin, "conflicts", func() bool {
-		time.Sleep(200 * time.Millisecond)
+		time.Sleep(200 * time.Millisecond) // each status takes processor time from the daemons
 		s, err := d.nodes[0].status()
 		return err == nil && s.Trees[0].Counters.ConflictsMade == int64(files) && s.Trees[0].Undecided == 0 && d.busy() == ""
 	})
@@ -122,7 +122,8 @@ func photos(b *testing.B, on string, table *report) {
 	x, _ := d.trees()
 	content, random, files := make([]byte, 5<<20), rand.NewChaCha8([32]byte{}), sized().files/125
 	for i := range files {
-		_, _ = random.Read(content) // it never fails
+		_, err := random.Read(content)
+		must(b, err)
 		must(b, os.WriteFile(d.beside()+"/"+strconv.Itoa(i), content, 0o644))
 	}
 	begin := time.Now()
