@@ -31,7 +31,7 @@ func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (si
 	us.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{u.Folder()}, Deep: true})
 	var k signature.VersionVector
 	err := us.tree.Until(ctx, func() string {
-		part := us.tree.Core().Progress(u.Folder(), nil)
+		part := us.tree.Core().Progress(string(u), nil)
 		if us.tree.QueuedEvents() > 0 || part.Scans > 0 || part.Uninspected > maxHotBacklog || quiet && part.Uninspected > 0 {
 			return fmt.Sprintf("%d inspections and %d scans on %s", part.Uninspected, part.Scans, us.tree.Node.Name())
 		}
@@ -53,7 +53,7 @@ func (us *Units) AwaitApplied(ctx context.Context, u unit.Name, k signature.Vers
 		if !us.tree.Core().Known().CoversAll(k) {
 			return "records on their way to " + us.tree.Node.Name()
 		}
-		part := us.tree.Core().Progress(u.Folder(), k)
+		part := us.tree.Core().Progress(string(u), k)
 		if part.Behind == 0 {
 			return ""
 		}

@@ -103,7 +103,7 @@ func (us *Units) checkNotOvertaken(ctx context.Context, u unit.Name, a claimOpti
 	overtaken := false
 	err := us.tree.Call(ctx, func() {
 		split, undecided := us.tree.Core().SplitWaits(string(u))
-		part := us.tree.Core().Progress(u.Folder(), a.undone)
+		part := us.tree.Core().Progress(string(u), a.undone)
 		overtaken = split != "" && !undecided || us.tree.Core().Overtaken(string(u), a.heir) || part.Pending > part.Behind
 	})
 	if err == nil && overtaken {
@@ -134,7 +134,7 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, frozen bool) error {
 		if err != nil || now.done() || frozen && now.known {
 			return err
 		}
-		if now != last || now.fetching > 0 {
+		if now != last || now.working {
 			last, advanced = now, clock.Now()
 		} else if time.Since(advanced) > stallTimeout {
 			return now.mayStartStalled(us, u)
@@ -153,8 +153,9 @@ type progress struct {
 	known      bool // all records are here
 	left       int  // paths to apply whose content is available
 	bytes      int64
-	fetching   int
+	working    bool // they are being fetched, or wait for their turn
 	changesets uint64
+	pages      uint64 // of changesets that are arriving
 	branch     signature.Dot
 	split      string // what a split brain of it waits for
 	undecided  bool
@@ -176,8 +177,12 @@ func (l progress) mayStartStalled(us *Units, u unit.Name) error {
 
 func (us *Units) progress(ctx context.Context, u unit.Name, k signature.VersionVector) (l progress, err error) {
 	err = us.tree.Call(ctx, func() {
-		part := us.tree.Core().Progress(u.Folder(), k)
-		l = progress{known: us.tree.Core().Known().CoversAll(k), left: us.tree.Core().ToApply(string(u), k), bytes: part.PendingBytes, fetching: part.Fetching, changesets: us.tree.Core().Counters().ChangesetsMerged}
+		part := us.tree.Core().Progress(string(u), k)
+		l = progress{known: us.tree.Core().Known().CoversAll(k), left: us.tree.Core().ToApply(string(u), k), bytes: part.PendingBytes, working: part.Fetching > 0 || part.Queued}
+		l.changesets = us.tree.Core().Counters().ChangesetsMerged
+		for _, p := range us.tree.Peers() {
+			l.pages += p.Pages
+		}
 		l.branch, l.guarded = us.tree.Core().Branch(string(u)), us.tree.Core().Following(string(u)).Guarded()
 		l.split, l.undecided = us.tree.Core().SplitWaits(string(u))
 	})

@@ -50,7 +50,7 @@ func (us *Units) Claim(ctx context.Context, u unit.Name, a control.ClaimAsk) (co
 	}
 	c := control.Claimed{Tree: us.tree.Name, Unit: string(u), DryRun: a.DryRun, Epoch: r.Epoch, Alone: r.Alone, Point: r.start, Absent: []control.Absence{}}
 	err = us.tree.Call(ctx, func() {
-		part := us.tree.Core().Progress(u.Folder(), nil)
+		part := us.tree.Core().Progress(string(u), nil)
 		c.Pending, c.PendingBytes = int64(part.Pending), part.PendingBytes
 		c.Absent = us.tree.Absent()
 	})

@@ -214,7 +214,7 @@ func (m *Maker) recordView(ctx context.Context, view *View, at time.Time) (signa
 		var differ []signature.Path
 		var unread error
 		if err := ps.tree.Until(ctx, func() string {
-			part := ps.tree.Core().Progress(view.Folder, nil)
+			part := ps.tree.Core().Progress(string(m.unit), nil)
 			if i := slices.IndexFunc(part.Stuck, func(s replica.Stuck) bool { return s.Unreadable && s.Err != nil && s.Since.After(at) }); i >= 0 {
 				unread = part.Stuck[i].Err
 			} else if part.Uninspected > 0 && round > 0 {

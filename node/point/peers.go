@@ -138,7 +138,7 @@ func (ps *Points) stepWaitsFor(u unit.Name, step message.PointStep, k signature.
 	if !ps.tree.Core().Known().CoversAll(k) {
 		return "records on their way", nil
 	}
-	part, f := ps.tree.Core().Progress(u.Folder(), k), ps.tree.Core().Following(name)
+	part, f := ps.tree.Core().Progress(string(u), k), ps.tree.Core().Following(name)
 	coming, missed := ps.tree.Core().Unstaged(name, k)
 	if step == message.PointStaged && coming == 0 {
 		return "", nil

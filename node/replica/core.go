@@ -141,9 +141,7 @@ func (c *Core) Known() signature.VersionVector { return c.known }
 func (c *Core) Step(now time.Time, ev Event) Effects {
 	var fx Effects
 	if c.now.IsZero() { // the first step: New had no time for the paths that it found pending
-		for _, d := range c.pending.all {
-			d.since = now
-		}
+		c.pending.allSince(now)
 	}
 	c.now = now
 	clear(c.pending.requeued)

@@ -229,3 +229,14 @@ func setOf(ids []signature.NodeID) map[signature.NodeID]bool {
 	}
 	return set
 }
+
+// knownByAny returns the part of k that some connected peer knows.
+func (ps *peerSet) knownByAny(k signature.VersionVector) signature.VersionVector {
+	some := signature.VersionVector{}
+	for a, seq := range k {
+		for _, p := range ps.connected {
+			some[a] = max(some[a], min(seq, p.known[a]))
+		}
+	}
+	return some
+}

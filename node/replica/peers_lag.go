@@ -99,7 +99,7 @@ func (ps *peerSet) countBeyond(k signature.VersionVector) (records uint64, bytes
 // Unshared returns the time of the oldest write in a unit that is on one node only: not applied
 // here, applied on no other node, or in a file too busy to be read.
 func (c *Core) Unshared(name string) time.Time {
-	var oldest wakeup
+	oldest := wakeup{c.pending.shelf.byUnit[name].since}
 	for _, d := range c.pending.byUnit[name] {
 		oldest.by(d.since)
 	}

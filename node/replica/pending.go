@@ -16,7 +16,7 @@ import (
 type pendingSet struct {
 	*Core
 	all     map[signature.Path]*pendingPath
-	byUnit  map[string]map[signature.Path]*pendingPath // those of all that lie in a unit
+	byUnit  map[string]map[signature.Path]*pendingPath // those of all that lie in a unit; see allIn
 	ready   map[signature.Path]bool                    // for the applier to consider
 	lacking [2]*btree.BTreeG[signature.Path]           // for the fetcher to consider, per lane
 	blocked map[signature.Path]bool                    // waiting for their unit
@@ -88,7 +88,7 @@ func laneOf(size int64) Lane {
 func (pe *pendingSet) review(p signature.Path) {
 	r := pe.get(p)
 	defer pe.links.classify(r)
-	pe.shelf.remove(r)
+	pe.removeShelved(r)
 	pe.requeueChildren(p)
 	delete(pe.local, p)
 	if lacksXattrs(r) {
@@ -299,5 +299,28 @@ func (pe *pendingSet) hasLocalSource(p signature.Path, d *pendingPath) bool {
 	return d.source == yes && !pe.noLocalSource[p]
 }
 
-// anyIn reports whether a unit has a pending path.
-func (pe *pendingSet) anyIn(name string) bool { return len(pe.byUnit[name]) > 0 }
+// isQueued reports whether a pending path waits for its turn: for the first scan, a batch or a fetch.
+func (pe *pendingSet) isQueued(p signature.Path, d *pendingPath) bool {
+	if pe.ready[p] && (len(pe.applier.active) > 0 || pe.inspector.firstScan.running) {
+		return true
+	}
+	return d.content && len(pe.fetcher.batches) > 0 && pe.lacking[d.lane()].Has(p)
+}
+
+// countIn counts the pending paths of a unit.
+func (pe *pendingSet) countIn(name string) int {
+	return len(pe.byUnit[name]) + pe.shelf.byUnit[name].count
+}
+
+func (pe *pendingSet) anyIn(name string) bool { return pe.countIn(name) > 0 }
+
+// allSince sets the time since which all paths are pending.
+func (pe *pendingSet) allSince(now time.Time) {
+	for _, d := range pe.all {
+		d.since = now
+	}
+	for name, u := range pe.shelf.byUnit {
+		u.since = now
+		pe.shelf.byUnit[name] = u
+	}
+}

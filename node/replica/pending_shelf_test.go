@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/index"
@@ -66,5 +67,63 @@ func TestMissingContentsDoNotHoldUpTheShelf_I12(t *testing.T) {
 	})
 	if s := c.State(); s.Pending != 3*testWindow {
 		t.Errorf("%+v", s)
+	}
+}
+
+// joiningUnits is joining for the units a and b, each of n files. The files of b have the later dots.
+func joiningUnits(n uint64) (*Core, Effects) {
+	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Window: testWindow, Unit: firstName}, index.NewMemory(), Start{})
+	c.Step(epoch, PeerUp{ID: other.Node})
+	ev := changesetOf(2*n+2, nil)
+	for i, unit := range []signature.Path{"a", "b"} {
+		folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
+		ev.Changeset.Add(signature.PathVersions{Path: unit, Versions: []signature.Version{othersVersion(2*n+1+uint64(i), folder)}})
+		for seq := uint64(i)*n + 1; seq <= uint64(i+1)*n; seq++ {
+			name := fmt.Sprintf("f%03d", seq)
+			ev.Changeset.Add(signature.PathVersions{Path: unit + "/" + signature.Path(name), Versions: []signature.Version{othersVersion(seq, file(name, 0o644))}})
+		}
+	}
+	return c, c.Step(epoch, ev)
+}
+
+func TestShelvedFilesCountInTheirUnit_I12(t *testing.T) {
+	const n = 200
+	c, fx := joiningUnits(n)
+	for covered := range n + 1 {
+		k := signature.VersionVector{other: uint64(n + covered)}
+		coming, _ := c.Unstaged("b", k)
+		if b := c.Progress("b", k); b.Pending != n+1 || b.PendingBytes != 4*n || b.Behind != covered || b.Nowhere != 0 || b.Queued != (covered > 0) || coming != covered {
+			t.Fatalf("%d are covered: %d are coming, %+v", covered, coming, b)
+		}
+	}
+	later := epoch.Add(time.Minute)
+	restarted := New(c.cfg, c.ix, Start{Known: c.Known()})
+	restarted.Step(later, Tick{})
+	if b := restarted.Progress("b", c.Known()); b.Behind != n+1 || b.Nowhere != n || !b.Since.Equal(later) || !restarted.pending.shelf.byUnit["b"].since.Equal(later) {
+		t.Errorf("restarted without a peer: %+v", b)
+	}
+	runOut(c, fx, func(Event) {
+		a, b := c.Progress("a", nil), c.Progress("b", nil)
+		if in := len(c.pending.all); in > testWindow+1 || a.Pending+b.Pending != c.State().Pending || b.Pending > 0 && c.Unshared("b").IsZero() {
+			t.Fatalf("%d in memory, %+v, %+v", in, a, b)
+		}
+	})
+	if s := c.State(); s != (State{}) || len(c.pending.shelf.byUnit) > 0 {
+		t.Errorf("in the end: %+v, %+v", s, c.pending.shelf)
+	}
+}
+
+func TestAllInTakesAUnitOffTheShelf(t *testing.T) {
+	const n = 50
+	c, _ := joiningUnits(n)
+	c.now = epoch.Add(time.Minute)
+	all := c.pending.allIn("b")
+	for p, d := range all {
+		if !d.since.Equal(epoch) {
+			t.Errorf("%s is pending since %v", p, d.since)
+		}
+	}
+	if a := c.pending.shelf.byUnit["a"].count; len(all) != n+1 || a == 0 || a != c.pending.shelf.count {
+		t.Errorf("%d paths of b; of %d shelved, %d are of a", len(all), c.pending.shelf.count, a)
 	}
 }

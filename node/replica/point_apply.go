@@ -35,7 +35,7 @@ type progress struct {
 }
 
 func (pt *pointSet) beginApply(now time.Time, u *pointUnit, fx *Effects) {
-	n := len(pt.pending.byUnit[u.Run.Unit])
+	n := pt.pending.countIn(u.Run.Unit)
 	u.progress = &progress{all: n, left: n, advanced: now}
 	fx.Sync, fx.Save = append(fx.Sync, u.Run.Unit), true
 }
@@ -66,6 +66,7 @@ func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
 // resumeApply continues with a point that a crash interrupted.
 func (pt *pointSet) resumeApply(u *pointUnit) {
 	u.progress = &progress{}
+	pt.pending.allIn(u.Run.Unit) // the staged content of a shelved path would be dropped
 	for _, s := range u.Staged {
 		pt.fetcher.stage(stagedContent{Staged: s.Staged, hash: s.Hash})
 	}
@@ -110,7 +111,7 @@ func (pt *pointSet) endApplies(now time.Time, fx *Effects, wake *wakeup) {
 
 func (pt *pointSet) endApply(now time.Time, u *pointUnit, fx *Effects, wake *wakeup) {
 	at, inspecting := u.progress, false
-	if left := len(pt.pending.byUnit[u.Run.Unit]); left != at.left || at.advanced.IsZero() {
+	if left := pt.pending.countIn(u.Run.Unit); left != at.left || at.advanced.IsZero() {
 		at.left, at.advanced = left, now
 	}
 	for p := range pt.echo.journal { // after a crash, inspecting a large file takes long

@@ -253,7 +253,7 @@ func (pt *pointSet) provided(p signature.Path, d *pendingPath) bool {
 
 // complete reports whether every pending path of a unit can be applied now.
 func (pt *pointSet) complete(name string) bool {
-	for p, d := range pt.pending.byUnit[name] {
+	for p, d := range pt.pending.allIn(name) {
 		if !pt.provided(p, d) || pt.brake.stops(d) {
 			return false
 		}
@@ -270,7 +270,7 @@ func (pt *pointSet) startFromPoint(now time.Time, u *pointUnit, fx *Effects) {
 	name := u.Run.Unit
 	task := SalvageTask{Unit: name, From: u.Run.Node}
 	base := map[signature.Actor]uint64{}
-	for _, p := range slices.Sorted(maps.Keys(pt.pending.byUnit[name])) {
+	for _, p := range slices.Sorted(maps.Keys(pt.pending.allIn(name))) {
 		d := pt.pending.all[p]
 		if d.dot.Actor.Node != u.Run.Node {
 			continue
@@ -323,6 +323,7 @@ func (c *Core) Following(name string) Following {
 // Unstaged counts the contents of a unit that k covers and that are not here: those still coming,
 // and those that changed again before they could be fetched.
 func (c *Core) Unstaged(name string, k signature.VersionVector) (coming, missed int) {
+	coming = c.pending.shelf.byUnit[name].dots.covered(k)
 	for p, d := range c.pending.byUnit[name] {
 		if !k.Covers(d.dot) || !d.content || c.fetcher.hasContent(p, d) || c.points.provided(p, d) {
 			continue
@@ -340,7 +341,7 @@ func (c *Core) Unstaged(name string, k signature.VersionVector) (coming, missed 
 // ToApply counts the pending paths of a unit that k covers and that a claim can usefully wait for.
 // For a guarded unit that is a whole point or nothing.
 func (c *Core) ToApply(name string, k signature.VersionVector) int {
-	sum, u := c.Progress(unitFolder(name), k), c.points.all[name]
+	sum, u := c.Progress(name, k), c.points.all[name]
 	switch {
 	case !u.guarded():
 		return sum.Behind - sum.Nowhere

@@ -75,7 +75,7 @@ func (c *Core) State() State {
 	return s
 }
 
-// A Progress is how much is under way beneath one folder.
+// A Progress is how much is under way in one unit.
 type Progress struct {
 	Uninspected  int // dirty, or being inspected
 	Scans        int // under way or asked for, anywhere: any may find something here
@@ -84,6 +84,7 @@ type Progress struct {
 	Since        time.Time // the oldest of these has been pending
 	Behind       int       // pending, with a target that the given vector covers
 	Nowhere      int       // of these: the content is not here, and nobody who is connected has it
+	Queued       bool      // some of Behind wait for work on other paths
 	Fetching     int
 	Conflicts    int
 	Waiting      int     // changed here, and not known whether this node may author there
@@ -94,31 +95,38 @@ type Progress struct {
 // maxProgressStuck bounds Progress.Stuck.
 const maxProgressStuck = 20
 
-// Progress says how much is under way at a unit's folder and beneath it; "" is the root. Behind is counted for k.
-func (c *Core) Progress(dir signature.Path, k signature.VersionVector) Progress {
+// Progress says how much is under way in a unit. Behind is counted for k.
+func (c *Core) Progress(name string, k signature.VersionVector) Progress {
+	dir, shelved := unitFolder(name), c.pending.shelf.byUnit[name]
 	sum := Progress{
-		Scans:       c.inspector.scanning + c.inspector.scans.len(),
-		Uninspected: countWithin(c.inspector.dirty.at, dir) + countWithin(c.inspector.running, dir) + countWithin(c.inspector.vanished, dir),
-		Conflicts:   countWithin(c.conflicts.open, dir),
-		Waiting:     countWithin(c.recorder.postponed, dir),
-		Local:       countWithin(c.pending.local, dir),
+		Scans:        c.inspector.scanning + c.inspector.scans.len(),
+		Uninspected:  countWithin(c.inspector.dirty.at, dir) + countWithin(c.inspector.running, dir) + countWithin(c.inspector.vanished, dir),
+		Pending:      c.pending.countIn(name),
+		PendingBytes: shelved.bytes,
+		Since:        shelved.since,
+		Conflicts:    countWithin(c.conflicts.open, dir),
+		Waiting:      countWithin(c.recorder.postponed, dir),
+		Local:        countWithin(c.pending.local, dir),
 	}
-	for p, d := range c.pending.all {
-		if within(p, dir) {
-			sum.Pending++
-			sum.PendingBytes += d.size
-			if sum.Since.IsZero() || d.since.Before(sum.Since) {
-				sum.Since = d.since
+	if sum.Behind = shelved.dots.covered(k); sum.Behind > 0 {
+		sum.Nowhere = sum.Behind - shelved.dots.covered(c.peers.knownByAny(k))
+		sum.Queued = sum.Nowhere < sum.Behind
+	}
+	for p, d := range c.pending.byUnit[name] {
+		sum.PendingBytes += d.size
+		if sum.Since.IsZero() || d.since.Before(sum.Since) {
+			sum.Since = d.since
+		}
+		if k.Covers(d.dot) {
+			sum.Behind++
+			if c.fetcher.nobodyHas(p, d) {
+				sum.Nowhere++
+			} else {
+				sum.Queued = sum.Queued || c.pending.isQueued(p, d)
 			}
-			if k.Covers(d.dot) {
-				sum.Behind++
-				if c.fetcher.nobodyHas(p, d) {
-					sum.Nowhere++
-				}
-			}
-			if _, busy := c.fetcher.running[p]; busy {
-				sum.Fetching++
-			}
+		}
+		if _, busy := c.fetcher.running[p]; busy {
+			sum.Fetching++
 		}
 	}
 	for p, s := range c.pending.retry {

@@ -69,7 +69,7 @@ func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wake
 		return
 	}
 	onlyMetadata := true
-	for p, d := range us.pending.byUnit[u.name] {
+	for p, d := range us.pending.allIn(u.name) {
 		if us.echo.unresolved(p) {
 			return
 		}

@@ -93,7 +93,7 @@ func (us *unitSet) splitFromPending(now time.Time, name string, fx *Effects) {
 		return
 	}
 	authors := map[signature.Actor]bool{}
-	for p, d := range us.pending.byUnit[name] {
+	for p, d := range us.pending.allIn(name) {
 		onlyMetadata := d.typ == signature.Folder && us.get(p).OnDisk.Type == signature.Folder
 		if !d.same && !onlyMetadata && !us.pending.diskRefuses(p) {
 			authors[d.dot.Actor] = true

@@ -50,7 +50,7 @@ func TestGate(t *testing.T) {
 // what was hot.
 func TestQuiesce(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Delay: time.Minute}, index.NewMemory(), Start{})
+	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Delay: time.Minute, Unit: firstName}, index.NewMemory(), Start{})
 	c.inspector.hot["a/hot"] = heat{last: now, delay: time.Hour}
 	fx := c.Step(now, Hinted{Paths: []signature.Path{"a/x", "a/hot", "b/x"}})
 	if len(fx.Inspect) > 0 {

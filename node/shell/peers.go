@@ -53,6 +53,7 @@ type Peer struct {
 	Connected    bool
 	Open         bool      // it has sent its head, so it has the tree
 	Disconnected time.Time // when a session last ended; zero: never
+	Pages        uint64    // received of a changeset that is not complete yet
 }
 
 // OpenPeers returns the peers that have the tree and are connected.

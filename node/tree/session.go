@@ -39,7 +39,11 @@ func (t *Tree) Peers() map[signature.NodeID]shell.Peer {
 		all[id] = shell.Peer{Disconnected: at}
 	}
 	for id, s := range t.sessions {
-		all[id] = shell.Peer{Connected: true, Open: s.open, Disconnected: t.disconnected[id]}
+		p := shell.Peer{Connected: true, Open: s.open, Disconnected: t.disconnected[id]}
+		if s.receiving != nil {
+			p.Pages = s.receiving.nextPage
+		}
+		all[id] = p
 	}
 	return all
 }

@@ -208,7 +208,7 @@ func (t *Tree) UnitStatus(ctx context.Context, u unit.Name) (control.Unit, error
 			s.Decisions = append(s.Decisions, control.Decision{When: time.Unix(0, d.When).UTC(), Case: hex.EncodeToString(d.Case[:]),
 				By: t.node.KnownName(d.Dot.Actor.Node), Winner: t.node.KnownName(d.Winner), Why: d.Why})
 		}
-		part := t.core.Progress(u.Folder(), nil)
+		part := t.core.Progress(string(u), nil)
 		if !part.Since.IsZero() {
 			s.Seconds = max(0, clock.Now().Sub(part.Since).Seconds())
 		}

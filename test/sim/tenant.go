@@ -49,7 +49,7 @@ func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.VersionVect
 	in := n.takeIn(wait, frozen)
 	if in && frozen {
 		split, undecided := n.core.SplitWaits(n.s.unit.name)
-		part := n.core.Progress(n.unitFolder(), undone)
+		part := n.core.Progress(n.s.unit.name, undone)
 		var heir signature.NodeID
 		if h.handing.to != nil {
 			heir = h.handing.to.node
@@ -116,7 +116,7 @@ func (n *simNode) takeIn(wait waiter, frozen bool) bool {
 	type progress struct {
 		known      bool
 		left       int
-		fetching   int
+		working    bool
 		changesets uint64
 		split      string
 	}
@@ -126,13 +126,13 @@ func (n *simNode) takeIn(wait waiter, frozen bool) bool {
 			branch = is
 			k.Join(n.core.Known())
 		}
-		part := n.core.Progress(n.unitFolder(), k)
+		part := n.core.Progress(n.s.unit.name, k)
 		split, undecided := n.core.SplitWaits(n.s.unit.name)
-		now := progress{n.core.Known().CoversAll(k), n.core.ToApply(n.s.unit.name, k), part.Fetching, n.core.Counters().ChangesetsMerged, split}
+		now := progress{n.core.Known().CoversAll(k), n.core.ToApply(n.s.unit.name, k), part.Fetching > 0 || part.Queued, n.core.Counters().ChangesetsMerged, split}
 		switch {
 		case now.known && (frozen || now.left == 0 && split == ""):
 			return true
-		case now != last || now.fetching > 0:
+		case now != last || now.working:
 			last, moved = now, n.s.now
 		case n.s.now.Sub(moved) > stillMost:
 			n.s.say("n%d begins without %d paths; split: %s", n.id, now.left, split)
@@ -152,7 +152,7 @@ func (n *simNode) settle(wait waiter, quiet bool) signature.VersionVector {
 	}
 	n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{n.unitFolder()}, Deep: true})
 	wait(forever, func() bool {
-		part := n.core.Progress(n.unitFolder(), nil)
+		part := n.core.Progress(n.s.unit.name, nil)
 		return len(n.inbox) == 0 && part.Scans == 0 && (part.Uninspected == 0 || !quiet)
 	})
 	if quiet {
@@ -266,7 +266,7 @@ func (n *simNode) awaitApplied(wait waiter, o *simNode, k signature.VersionVecto
 	session := l.session
 	there := func() bool { return l.up && l.session == session }
 	has := func() bool {
-		return there() && o.core.Known().CoversAll(k) && o.core.Progress(n.unitFolder(), k).Behind == 0
+		return there() && o.core.Known().CoversAll(k) && o.core.Progress(n.s.unit.name, k).Behind == 0
 	}
 	return there() && !o.closed() && wait(most, func() bool { return !there() || has() }) && has()
 }
