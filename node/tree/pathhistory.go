@@ -46,7 +46,7 @@ type historyStore struct {
 
 	mu            sync.Mutex
 	db            *bbolt.DB // nil: the file is unusable, and only waiting is known
-	waiting, last map[signature.Path]replica.PathHistory
+	waiting, last map[signature.Path][]byte // encoded, which takes a sixth of the memory
 }
 
 var _ replica.History = (*historyStore)(nil)
@@ -54,7 +54,7 @@ var _ replica.History = (*historyStore)(nil)
 // openHistory opens or creates the file in dir. The store works even if there is an error, which says
 // why the file was replaced or is unusable.
 func openHistory(dir string) (*historyStore, error) {
-	s := &historyStore{path: filepath.Join(dir, historyFile), waiting: map[signature.Path]replica.PathHistory{}}
+	s := &historyStore{path: filepath.Join(dir, historyFile), waiting: map[signature.Path][]byte{}}
 	err := s.open()
 	if err == nil || errors.Is(err, os.ErrPermission) {
 		return s, err
@@ -83,11 +83,11 @@ func (s *historyStore) open() error {
 func (s *historyStore) Get(p signature.Path) (f replica.PathHistory) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f, ok := s.waiting[p]; ok {
-		return f
+	if b, ok := s.waiting[p]; ok {
+		return decodeHistory(b)
 	}
-	if f, ok := s.last[p]; ok || s.db == nil {
-		return f
+	if b, ok := s.last[p]; ok || s.db == nil {
+		return decodeHistory(b)
 	}
 	err := index.Guarded(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
@@ -108,7 +108,7 @@ func (s *historyStore) Put(p signature.Path, f replica.PathHistory) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, ok := s.waiting[p]; ok || len(s.waiting) < maxHistoryWaiting {
-		s.waiting[p] = f
+		s.waiting[p] = encodeHistory(f, clock.Now().UnixNano())
 	}
 }
 
@@ -166,15 +166,14 @@ func (s *historyStore) write() error {
 		s.mu.Unlock()
 		return nil
 	}
-	s.last, s.waiting = s.waiting, map[signature.Path]replica.PathHistory{}
+	s.last, s.waiting = s.waiting, map[signature.Path][]byte{}
 	last := s.last
 	s.mu.Unlock()
-	now := clock.Now().UnixNano()
 	err := index.Guarded(func() error {
 		return db.Update(func(tx *bbolt.Tx) error {
 			b := tx.Bucket(historyBucket)
 			for _, p := range slices.Sorted(maps.Keys(last)) { // in any other order bbolt takes quadratic time
-				if err := b.Put([]byte(p), encodeHistory(last[p], now)); err != nil {
+				if err := b.Put([]byte(p), last[p]); err != nil {
 					return err
 				}
 			}
@@ -226,7 +225,7 @@ func (s *historyStore) sweep(at *[]byte, before int64) (kept int, end bool, err 
 	return kept, end, nil
 }
 
-// encodeHistory encodes the time of writing, then the history.
+// encodeHistory encodes the time of its last change, then the history.
 func encodeHistory(f replica.PathHistory, when int64) []byte {
 	w := wire.NewWriter()
 	w.Array(2)
