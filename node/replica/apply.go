@@ -18,17 +18,21 @@ const (
 type applier struct {
 	*Core
 	pipeline
-	active map[signature.Path]bool // what the batches under way, or the swap, may change, with the folders
-	uses   map[signature.Path]use
+	active   map[signature.Path]bool // what the batches under way, or the swap, may change, with the folders
+	uses     map[signature.Path]use
+	overflow overflow
 }
 
 func newApplier(c *Core) *applier {
 	return &applier{Core: c, active: map[signature.Path]bool{}, uses: map[signature.Path]use{}}
 }
 
+// batchSize is applyBatch, or less in tests with a small window.
+func (ap *applier) batchSize() int { return min(applyBatch, 2*ap.cfg.Window) }
+
 // plan makes the next batch from the pending paths that can be applied now.
 func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
-	if len(ap.active) > 0 && !ap.mayFollow() || len(ap.pending.ready) == 0 || ap.inspector.inFirstScan(now, wake) {
+	if len(ap.active) > 0 && !ap.mayFollow() || len(ap.pending.ready)+ap.overflow.len() == 0 || ap.inspector.inFirstScan(now, wake) {
 		return
 	}
 	b := newBatch(ap.Core, ap.lead)
@@ -36,10 +40,16 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if ap.awaitsContent(now, b.ready, wake) {
 		return
 	}
+	b.admit = func(p signature.Path) bool { return ap.pending.overflows(p) && !ap.mustWait(now, p, wake) }
 	tasks := ap.makeBatch(b)
+	if len(tasks) == 0 && len(ap.active) == 0 && ap.overflow.len() > 0 {
+		ap.requeueOverflow(ap.overflow.len()) // the ready paths may wait for any of it
+		wake.by(now)
+	}
 	if len(tasks) == 0 || !ap.enqueue(tasks) {
 		return
 	}
+	ap.prepareNext(b)
 	for i := range tasks {
 		ap.reserve(tasks[i].Path)
 		if parent, ok := tasks[i].Path.Parent(); ok {
@@ -115,30 +125,34 @@ func (ap *applier) mustWait(now time.Time, p signature.Path, wake *wakeup) bool 
 // makeBatch orders the tasks: folders before their children, removals last and from the bottom up.
 // A task may depend on an earlier one of the batch.
 func (ap *applier) makeBatch(b *batch) []ApplyTask {
-	b.tasks = make([]ApplyTask, 0, min(len(b.ready), applyBatch))
-	var removals, left []signature.Path
+	size := ap.batchSize()
+	b.tasks = make([]ApplyTask, 0, min(len(b.ready), size))
+	var removals []signature.Path
 	for _, p := range b.ready {
-		if d := ap.pending.all[p]; d != nil && len(b.tasks) >= applyBatch {
-			if d.passedOver++; d.passedOver <= maxPassedOver || len(b.tasks) >= 2*applyBatch {
-				left = append(left, p)
+		d := ap.pending.all[p]
+		if d != nil && len(b.tasks) >= size {
+			if d.passedOver++; d.passedOver <= maxPassedOver || len(b.tasks) >= 2*size {
 				continue
 			}
 		}
-		r := ap.get(p)
-		t, ok := ap.targetOf(r)
-		switch {
-		case !ok:
-		case t.Sig.Type == signature.Absent:
+		if d != nil && d.typ == signature.Absent {
 			removals = append(removals, p)
-		default:
+			continue
+		}
+		r := ap.get(p)
+		if t, ok := ap.targetOf(r); ok && t.Sig.Exists() {
 			b.add(r, t)
 		}
 	}
-	removals = append(removals, slices.DeleteFunc(left, func(p signature.Path) bool { return !b.moved[p] })...) // a delete goes with its move
+	for _, t := range b.tasks { // a delete goes with its move
+		if t.Source == FromMove {
+			removals = append(removals, t.Name)
+		}
+	}
 	slices.Sort(removals)
-	b.cutShort = len(b.tasks) >= applyBatch
-	for _, p := range slices.Backward(removals) {
-		if len(b.tasks) >= 2*applyBatch && !b.moved[p] {
+	b.cutShort = len(b.tasks) >= size || len(ap.overflow.changes) > 0
+	for _, p := range slices.Backward(slices.Compact(removals)) {
+		if len(b.tasks) >= 2*size && !b.moved[p] {
 			continue
 		}
 		r := ap.get(p)

@@ -10,7 +10,8 @@ import (
 // A batch collects tasks, and tracks what the disk will have once they are done.
 type batch struct {
 	c         *Core
-	ready     []signature.Path // what may be applied now, sorted
+	ready     []signature.Path          // what may be applied now, sorted
+	admit     func(signature.Path) bool // whether a path of the overflow may be applied now too
 	tasks     []ApplyTask
 	made      map[signature.Path]signature.Type
 	moved     map[signature.Path]bool // sources of FromMove
@@ -154,7 +155,7 @@ func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 	task.Source, task.Name, task.From, task.FromSig = FromCopy, q, qr.Stat, qr.OnDisk
 	if qt, ok := c.targetOf(qr); ok && qt.Sig.Type == signature.Absent && qr.Stat.Links <= 1 && c.pending.retry[q].at.IsZero() && toKeep(qr, qt) == nil {
 		// Unless its deletion is in the batch, an inspection would take our move for a user's.
-		if _, goes := slices.BinarySearch(b.ready, q); goes {
+		if _, goes := slices.BinarySearch(b.ready, q); goes || b.admit(q) {
 			task.Source = FromMove
 			b.moved[q] = true
 		}

@@ -11,7 +11,7 @@ import (
 // manyInFolder returns a core that has planned the first batch of a new folder with n fifos. They are links of
 // one, if linked.
 func manyInFolder(n uint64, linked bool) (*Core, Effects) {
-	c, _ := joining(0)
+	c := connectedCore(0)
 	is := map[signature.Path]signature.Version{"d": othersVersion(1, signature.Signature{Type: signature.Folder})}
 	for i := range n {
 		sig := signature.Signature{Type: signature.Fifo}

@@ -55,7 +55,7 @@ func TestFolderWaitsForItsFile(t *testing.T) {
 
 // Each apply is followed by a full batch of new paths with earlier names.
 func TestLateNameDoesNotStarve_I12(t *testing.T) {
-	c, _ := joining(0)
+	c := connectedCore(0)
 	var seq, ino uint64
 	flood := func(names ...signature.Path) Effects {
 		versions := map[signature.Path]signature.Version{}
@@ -68,10 +68,10 @@ func TestLateNameDoesNotStarve_I12(t *testing.T) {
 		}
 		return c.Step(epoch, changesetOf(seq, versions))
 	}
-	fx := flood("z")
+	underWay := perfect(flood("z"), epoch, &ino)
 	for range maxPassedOver + 1 {
-		flood()
-		fx = c.Step(epoch, perfect(fx, epoch, &ino)[0])
+		underWay = append(underWay, perfect(flood(), epoch, &ino)...)
+		underWay = append(underWay[1:], perfect(c.Step(epoch, underWay[0]), epoch, &ino)...)
 	}
 	if !c.get("z").OnDisk.Exists() {
 		t.Error("it still waits")

@@ -41,7 +41,7 @@
 //	compare   anti-entropy by digests; disputes
 //	pending   paths that are not applied yet; retries; the shelf for very many
 //	fetch     contents, staging, missing contents
-//	apply     batches and their results; paths in use; repair
+//	apply     batches and their results; the overflow for very many; paths in use; repair
 //	brake     mass deletions
 //	conflict  verdicts, three-way merges, what newcomers bring
 //	prune     tombstones

@@ -72,6 +72,7 @@ type pendingPath struct {
 	comes        bool               // a new name, or a new content
 	needsVersion bool               // it waits for a verdict, or for its folder metadata to be recorded
 	since        time.Time          // when it became pending
+	overflows    bool               // it is ready, but parked behind very many others
 	passedOver   int                // by full batches
 }
 
@@ -245,7 +246,7 @@ func (pe *pendingSet) requeueChildren(folder signature.Path) {
 // requeue is called when something has happened that p may have waited for.
 func (pe *pendingSet) requeue(p signature.Path) {
 	if d := pe.all[p]; d != nil {
-		pe.ready[p] = true
+		pe.ready[p], d.overflows = true, false
 		if d.content {
 			pe.lacking[d.lane()].ReplaceOrInsert(p)
 		}
@@ -301,7 +302,7 @@ func (pe *pendingSet) hasLocalSource(p signature.Path, d *pendingPath) bool {
 
 // isQueued reports whether a pending path waits for its turn: for the first scan, a batch or a fetch.
 func (pe *pendingSet) isQueued(p signature.Path, d *pendingPath) bool {
-	if pe.ready[p] && (len(pe.applier.active) > 0 || pe.inspector.firstScan.running) {
+	if (pe.ready[p] || d.overflows) && (len(pe.applier.active) > 0 || pe.inspector.firstScan.running) {
 		return true
 	}
 	return d.content && len(pe.fetcher.batches) > 0 && pe.lacking[d.lane()].Has(p)

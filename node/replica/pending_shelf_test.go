@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -11,10 +12,15 @@ import (
 
 const testWindow = 8
 
+func connectedCore(window int) *Core {
+	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Window: window}, index.NewMemory(), Start{})
+	c.Step(epoch, PeerUp{ID: other.Node})
+	return c
+}
+
 // joining returns a core that has just learned of n new files, named in the order of their dots.
 func joining(n uint64) (*Core, Effects) {
-	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Window: testWindow}, index.NewMemory(), Start{})
-	c.Step(epoch, PeerUp{ID: other.Node})
+	c := connectedCore(testWindow)
 	ev := changesetOf(n, nil)
 	for seq := uint64(1); seq <= n; seq++ {
 		name := fmt.Sprintf("f%03d", seq)
@@ -26,7 +32,7 @@ func joining(n uint64) (*Core, Effects) {
 // runOut does all that a core asks for without time passing. before may change each event.
 func runOut(c *Core, fx Effects, before func(Event)) {
 	ino := uint64(1 << 20)
-	for events := perfect(fx, epoch, &ino); len(events) > 0; {
+	for events := append(perfect(fx, epoch, &ino), Tick{}); len(events) > 0; {
 		before(events[0])
 		fx = c.Step(epoch, events[0])
 		if events = append(events[1:], perfect(fx, epoch, &ino)...); fx.Wake.Equal(epoch) {
@@ -72,8 +78,8 @@ func TestMissingContentsDoNotHoldUpTheShelf_I12(t *testing.T) {
 
 // joiningUnits is joining for the units a and b, each of n files. The files of b have the later dots.
 func joiningUnits(n uint64) (*Core, Effects) {
-	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Window: testWindow, Unit: firstName}, index.NewMemory(), Start{})
-	c.Step(epoch, PeerUp{ID: other.Node})
+	c := connectedCore(testWindow)
+	c.cfg.Unit = firstName
 	ev := changesetOf(2*n+2, nil)
 	for i, unit := range []signature.Path{"a", "b"} {
 		folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
@@ -125,5 +131,37 @@ func TestAllInTakesAUnitOffTheShelf(t *testing.T) {
 	}
 	if a := c.pending.shelf.byUnit["a"].count; len(all) != n+1 || a == 0 || a != c.pending.shelf.count {
 		t.Errorf("%d paths of b; of %d shelved, %d are of a", len(all), c.pending.shelf.count, a)
+	}
+}
+
+// shelving has the new files of a changeset shelved, and lets them stay there: the window is full and the peer is gone.
+func (b *bench) shelving(ev ChangesetIn) {
+	b.cfg.Window = 1
+	b.step(PeerDown{ID: other.Node})
+	ev.Changeset.Known[other]++
+	first := signature.PathVersions{Path: "a", Versions: []signature.Version{othersVersion(ev.Changeset.Known[other], file("a", 0o644))}}
+	ev.Changeset.Paths = slices.Insert(ev.Changeset.Paths, 0, first)
+	b.step(ev)
+}
+
+func TestShelvedChangesAreApartFromANewTerm_I9(t *testing.T) {
+	b := inTerm(t, 5)
+	b.step(Authorities{Unit: "c1", Is: Foreign})
+	if b.shelving(lateOf(b, 6, b.Seq())); b.pending.shelf.count != 1 {
+		t.Fatalf("%d are shelved", b.pending.shelf.count)
+	}
+	if b.step(TermBegun{Unit: "c1", Epoch: 7}); b.Counters().Splits != 1 {
+		t.Errorf("no split: %+v", b.Counters())
+	}
+}
+
+// The winner differs by one new file.
+func TestSwapWaitsForShelvedFiles_I9(t *testing.T) {
+	b := apart(t)
+	ev := newBranch(9)
+	ev.Changeset.Known[b.cfg.Self] = b.Seq()
+	ev.Changeset.Paths = slices.Insert(ev.Changeset.Paths, 1, signature.PathVersions{Path: "c/f", Versions: b.get("c/f").Versions})
+	if b.shelving(ev); !b.HasLost("c") {
+		t.Errorf("it goes on without a swap: %q", b.SplitBlocks("c"))
 	}
 }

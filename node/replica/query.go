@@ -24,7 +24,7 @@ func (c *Core) HasContent(h signature.Hash) bool { return c.fetcher.copyOf(h) !=
 
 // Work estimates for how many paths a step with this event may have work.
 func (c *Core) Work(ev Event) int {
-	n := len(c.pending.ready) + c.Backlog()
+	n := len(c.pending.ready) + c.applier.overflow.len() + c.Backlog()
 	lacks := func(k signature.VersionVector) {
 		for a, seq := range c.known {
 			n += int(min(seq-min(seq, k[a]), uint64(c.brake.entries)))
