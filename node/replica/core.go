@@ -22,7 +22,7 @@ type Config struct {
 	Leased bool
 	// Brake limits the peers' deletions that are applied without asking. Zero: no limit.
 	Brake BrakeRule
-	// Window is how many paths are pending before new files are shelved, and Crowd how many names of a file
+	// Window is how many paths are pending before files are shelved, and Crowd how many names of a file
 	// are a crowd. Both trade memory and time, and change no outcome. 0 is the default.
 	Window, Crowd int
 	// Eager: no folder waits for the contents in it. That changes the order of events only.

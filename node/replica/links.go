@@ -135,7 +135,7 @@ func (li *linkTracker) groupOf(r signature.Record, found signature.Inspection) s
 	li.onInode(r.Path, found.Stat, func(q signature.Record) bool {
 		switch {
 		case q.Applied.Form != signature.Plain || q.Applied.Version.Dot.IsZero():
-		case stays && (q.Stat.CTime != found.Stat.CTime || li.pending.all[q.Path] != nil): // inspected at another time, or about to leave
+		case stays && (q.Stat.CTime != found.Stat.CTime || li.pending.has(q)): // inspected at another time, or about to leave
 		case last.Path == "" || q.Stat.CTime > last.Stat.CTime || q.Stat.CTime == last.Stat.CTime && q.Path < last.Path:
 			last, group = q, groupName(q.Applied.Version)
 		}
@@ -171,7 +171,7 @@ func (li *linkTracker) regrouped(r signature.Record, found signature.Inspection,
 	}
 	was := groupName(r.Applied.Version)
 	if inodeOf(r.Stat) == inodeOf(found.Stat) {
-		return !group.IsZero() && group != was && !r.Applied.Version.Dot.IsZero() && li.pending.all[r.Path] == nil
+		return !group.IsZero() && group != was && !r.Applied.Version.Dot.IsZero() && !li.pending.has(r)
 	}
 	if group.IsZero() {
 		return (r.Stat.Links > 1 || li.linkedSince(r)) && li.hasMates(r.Path, was)

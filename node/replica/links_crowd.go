@@ -100,7 +100,7 @@ func (li *linkTracker) enter(cr *crowd, r signature.Record) {
 	t, ok := li.targetOf(r)
 	v := r.Applied.Version
 	like := likeness{inodeOf(r.Stat), r.OnDisk, v.Sig, t.Sig, r.Applied.Form, t.Form, groupName(v), groupName(t.Version),
-		v.Dot.IsZero(), isPartlyApplied(v), ok && isApplied(r, t), li.pending.all[r.Path] != nil}
+		v.Dot.IsZero(), isPartlyApplied(v), ok && isApplied(r, t), li.pending.has(r)}
 	if !t.Sig.Linkable() {
 		like.targetGroup = signature.Dot{} // each tombstone has its own, which no file shares
 	}

@@ -308,6 +308,9 @@ func (pe *pendingSet) isQueued(p signature.Path, d *pendingPath) bool {
 	return d.content && len(pe.fetcher.batches) > 0 && pe.lacking[d.lane()].Has(p)
 }
 
+// has reports whether the path of r is pending, on the shelf or not.
+func (pe *pendingSet) has(r signature.Record) bool { return pe.all[r.Path] != nil || pe.shelf.has(r) }
+
 // countIn counts the pending paths of a unit.
 func (pe *pendingSet) countIn(name string) int {
 	return len(pe.byUnit[name]) + pe.shelf.byUnit[name].count

@@ -9,8 +9,8 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A node that joins may learn of millions of files at once, and a pendingPath takes some hundred
-// bytes. So beyond a window, new files are shelved: the index has their records, and memory only a bit
+// A node may learn of millions of new or changed files at once, and a pendingPath takes some hundred
+// bytes. So beyond a window, such files are shelved: the index has their records, and memory only a bit
 // for each dot. They come back in the order of their dots, or as soon as anything happens to their path.
 
 // defaultWindow is enough for the fetches and the batches that can be under way at one time.
@@ -129,13 +129,13 @@ func (pe *pendingSet) inBulk() (end func()) {
 }
 
 // shelve shelves a pending path unless another machine may need to see it. The brake must see the
-// new name of a content that is here.
+// new name of a content that is here, and a version that the disk has already is adopted at once.
 func (pe *pendingSet) shelve(r signature.Record, t target) bool {
 	if !pe.shelf.open || len(pe.all) < pe.cfg.Window || pe.all[r.Path] != nil {
 		return false
 	}
-	plain := len(r.Versions) == 1 && r.Applied.Form == signature.Nothing && t.Sig.Type == signature.File
-	if !plain || pe.recorder.isPostponed(r.Path) || pe.HasContent(t.Sig.Hash) {
+	plain := len(r.Versions) == 1 && r.Applied.Form != signature.Local && t.Sig.Type == signature.File && t.Sig != r.OnDisk
+	if !plain || pe.recorder.isPostponed(r.Path) || !r.OnDisk.SameContent(t.Sig) && pe.HasContent(t.Sig.Hash) {
 		return false
 	}
 	pe.toggleShelved(r, 1)

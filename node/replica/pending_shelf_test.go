@@ -165,3 +165,24 @@ func TestSwapWaitsForShelvedFiles_I9(t *testing.T) {
 		t.Errorf("it goes on without a swap: %q", b.SplitBlocks("c"))
 	}
 }
+
+func TestChangedFilesAreShelved_I12(t *testing.T) {
+	const n = 200
+	c, fx := joining(n)
+	runOut(c, fx, func(Event) {})
+	for round, prefix := range []string{"", "edited "} { // first only the mode changes
+		is, base := map[signature.Path]signature.Version{}, uint64(round+1)*n
+		for seq := uint64(1); seq <= n; seq++ {
+			name := fmt.Sprintf("f%03d", seq)
+			is[signature.Path(name)] = othersVersion(base+seq, file(prefix+name, 0o600))
+		}
+		runOut(c, c.Step(epoch, changesetOf(base+n, is)), func(Event) {
+			if in, left := len(c.pending.all), c.State().Pending; in > testWindow || c.Applied()[other] > base+n-uint64(left) {
+				t.Fatalf("round %d: %d in memory, %d pending, applied %v", round, in, left, c.Applied())
+			}
+		})
+		if got := c.get("f200").OnDisk; c.State() != (State{}) || got != is["f200"].Sig {
+			t.Errorf("round %d: %+v, %+v", round, c.State(), got)
+		}
+	}
+}

@@ -64,7 +64,7 @@ func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 		return Deferred, "a deletion, by the brake"
 	case len(distinct(r.Versions)) > 1:
 		return Undecided, ""
-	case d != nil, c.pending.shelf.has(r):
+	case c.pending.has(r):
 		if _, _, is := c.fetcher.missing(now, p); is { // not at the first refusal: the peer records a write through a mapping late
 			return CannotApply, "no connected node has its content"
 		}
