@@ -234,10 +234,12 @@ func (r *reader) crossCheck(c *Config) {
 	if c.Observer && !slices.Contains(c.Voters, c.Name) {
 		r.fail("observer", "observer: %q is not among the voters, and does nothing else: voters = [...] must name it", c.Name)
 	}
+	tops := make([]string, len(c.Trees)) // resolved once: each is compared with all the others
 	for i := range c.Trees {
 		t := &c.Trees[i]
 		key := treeKey(i)
 		path := resolveLinks(t.Path)
+		tops[i] = path
 		r.checkLeases(c, t, key)
 		compiled, err := rules.Compile(t.Ignore, t.Only)
 		if err != nil {
@@ -246,11 +248,11 @@ func (r *reader) crossCheck(c *Config) {
 		}
 		t.Rules = compiled
 		r.findIdlePatterns(c, t, key)
-		for _, o := range c.Trees[:i] {
+		for j, o := range c.Trees[:i] {
 			if t.Name != "" && t.Name == o.Name {
 				r.fail(key+".name", "name: there are two trees %q", t.Name)
 			}
-			if there := resolveLinks(o.Path); within(path, there) || within(there, path) {
+			if within(path, tops[j]) || within(tops[j], path) {
 				r.fail(key+".path", "path: %q and %q of tree %q lie within each other", t.Path, o.Path, o.Name)
 			}
 		}
@@ -263,7 +265,7 @@ func (r *reader) crossCheck(c *Config) {
 			}
 		}
 	}
-	c.Replaceable = c.findReplaceable()
+	c.Replaceable = c.findReplaceable(tops)
 }
 
 // findIdlePatterns finds patterns that begin with the tree's own path, as in ignore =

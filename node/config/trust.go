@@ -38,10 +38,12 @@ func checkNodeIDs(ids []string) error {
 	return nil
 }
 
-func (c *Config) findReplaceable() (found []string) {
+// findReplaceable finds what peers could replace. tops has the paths of the trees without symlinks.
+func (c *Config) findReplaceable(tops []string) (found []string) {
 	check := func(what, path string, folder bool) {
-		for _, t := range c.Trees {
-			if top, there := resolveLinks(t.Path), resolveLinks(path); filepath.IsAbs(path) && within(there, top) && !ignored(t.Rules, top, there, folder) {
+		there := resolveLinks(path)
+		for i, t := range c.Trees {
+			if top := tops[i]; filepath.IsAbs(path) && within(there, top) && !ignored(t.Rules, top, there, folder) {
 				found = append(found, fmt.Sprintf("%s (%q) lies in tree %s, so every member can run programs on this machine: move it, or ignore it", what, path, t.Name))
 			}
 		}
