@@ -187,19 +187,44 @@ func (c *Cluster) Run(ctx context.Context, events chan<- Event) error {
 // leave tells every member directly, then lets memberlist spread it.
 func (c *Cluster) leave(list *memberlist.Memberlist) error {
 	bye := farewell{node: c.cfg.ID}.encode()
+	left := make(chan struct{})
+	var pings sync.WaitGroup
 	for id, addr := range c.addresses() {
 		a := memberlist.Address{Name: id.String(), Addr: addr.String()}
 		if err := list.SendToAddress(a, bye); err != nil {
 			c.log.Debug("say goodbye", "peer", id.String(), "err", err)
 		}
+		pings.Go(func() { c.pingUntil(left, list, id, addr) })
 	}
 	if err := list.Leave(c.pace.leave); err != nil {
 		c.log.Debug("leave", "err", err) // the others will notice
 	}
+	close(left)
+	pings.Wait()
 	if err := list.Shutdown(); err != nil {
 		return fmt.Errorf("stop memberlist: %w", err)
 	}
 	return nil
+}
+
+// leavePing is the pause before each ping of a node that leaves. A message is repeated only so often, and
+// without the pause the quickest member would get all repetitions.
+const leavePing = 10 * time.Millisecond
+
+// pingUntil pings a member until done is closed or it does not answer. Pings carry memberlist's leave
+// message, which would otherwise wait for a tick that this node does not live to see.
+func (c *Cluster) pingUntil(done <-chan struct{}, list *memberlist.Memberlist, id signature.NodeID, addr netip.AddrPort) {
+	for {
+		select {
+		case <-done:
+			return
+		case <-time.After(leavePing):
+		}
+		if _, err := list.Ping(id.String(), net.UDPAddrFromAddrPort(addr)); err != nil {
+			c.log.Debug("say goodbye", "peer", id.String(), "err", err)
+			return
+		}
+	}
 }
 
 func (c *Cluster) listConfig(t memberlist.Transport) *memberlist.Config {

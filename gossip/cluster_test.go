@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 )
 
 func TestThreeNodesBySeeds(t *testing.T) {
@@ -60,6 +62,34 @@ func TestThreeNodesBySeeds(t *testing.T) {
 	}
 	a.until("b has left", a.saw(left))
 	c.until("b has left", c.saw(left))
+}
+
+// No node gossips or probes here. They exchange their states, but one that leaves takes no part in that.
+func TestLeaveNeedsNoTick(t *testing.T) {
+	var all []*running
+	for b := range byte(4) {
+		cfg := config(b + 1)
+		cfg.Seeds = seeds(all...)
+		c, err := New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.pace.list = func() *memberlist.Config {
+			m := lanList()
+			m.GossipInterval, m.ProbeInterval, m.PushPullInterval = time.Hour, time.Hour, 100*time.Millisecond
+			return m
+		}
+		all = append(all, run(t, c))
+	}
+	for _, r := range all {
+		r.until("all are members", r.members(3))
+	}
+	if err := all[3].stop(); err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range all[:3] {
+		r.until("the last has left", r.saw(func(ev Event) bool { e, ok := ev.(Gone); return ok && e.ID == nodeID(4) && e.Left }))
+	}
 }
 
 func TestDeadIsNotLeft(t *testing.T) {

@@ -173,7 +173,7 @@ type sighting struct{ first, last, told time.Time }
 
 // conflict reports a second address of a node, unless it did so recently. A node that restarted at
 // a new address looks like a clone until memberlist gives up the old one, so the report is delayed.
-// Its leave message often does not arrive, because it exits before the next tick.
+// It may have died, or its leave message may have been lost.
 func (c *Cluster) conflict(id signature.NodeID, addr string) bool {
 	key := hintKey{kind: hintConflict, id: id, about: addr}
 	now := clock.Now()
