@@ -20,6 +20,7 @@ func BenchmarkAwkward(b *testing.B) {
 	b.Run("conflicts", func(b *testing.B) { manyConflicts(b, onTmpfs.make(b), &table) })
 	b.Run("folders", func(b *testing.B) { manyFolders(b, onTmpfs.make(b), &table) })
 	b.Run("photos", func(b *testing.B) { photos(b, onTmpfs.make(b), &table) })
+	b.Run("mass", func(b *testing.B) { massChanges(b, onTmpfs.make(b), &table) })
 	table.print("awkward work, " + onTmpfs.name)
 }
 
@@ -129,4 +130,44 @@ func photos(b *testing.B, on string, table *report) {
 	begin := time.Now()
 	must(b, os.Rename(d.beside(), x+"/photos"))
 	table.ours(fmt.Sprintf("%d new files of 5 MiB", files), "s", seconds(same(b, d, begin)), "")
+}
+
+// massChanges has one node learn of very many changes at once: they are made while it is stopped. All lie in one unit.
+func massChanges(b *testing.B, on string, table *report) {
+	d := newDaemons(b, on, options{tree: "unit = \"*\"\nbrake_percent = 100\n"})
+	x, y := d.trees()
+	files := 20 * sized().files
+	for _, step := range []struct {
+		what   string
+		change func()
+		done   func() bool
+	}{
+		{"made", func() { fill(b, x+"/unit/old", files) }, func() bool { return !gone(y + "/unit/old") }},
+		{"renamed", func() { must(b, os.Rename(x+"/unit/old", x+"/unit/new")) }, func() bool { return gone(y + "/unit/old") }},
+		{"deleted", func() { must(b, os.RemoveAll(x+"/unit/new")) }, func() bool { return gone(y + "/unit/new") }},
+	} {
+		d.stop()
+		step.change()
+		d.launch(d.nodes[0])
+		calm := 0
+		until(b, time.Now(), "all is recorded", func() bool {
+			time.Sleep(time.Second) // between two phases of a scan the queue may be empty for a moment
+			s, err := d.nodes[0].status()
+			if calm++; err != nil || s.Trees[0].State != "running" || s.Trees[0].Queue > 0 {
+				calm = 0
+			}
+			return calm > 1
+		})
+		begin := time.Now()
+		d.launch(d.nodes[1])
+		peak := d.watchPeaks()
+		took := until(b, begin, step.what, func() bool {
+			time.Sleep(200 * time.Millisecond) // each status takes processor time from the daemons
+			return step.done() && d.busy() == ""
+		})
+		what := fmt.Sprintf("%d files were %s during an absence", files, step.what)
+		table.ours(what, "s", seconds(took), "")
+		table.ours(what+": most anonymous memory", "MiB", peak().memory, "")
+		same(b, d, time.Now())
+	}
 }
