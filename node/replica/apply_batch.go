@@ -175,7 +175,7 @@ func (b *batch) source(h signature.Hash) (signature.Path, bool) {
 			if usable(q) {
 				next = append(next, q)
 			}
-			return len(next) < max(1, len(b.c.pending.wanted[h]))
+			return len(next) < max(1, b.c.pending.wanted[h].len())
 		})
 	}
 	if b.sources[h] = next; len(next) == 0 {
@@ -204,7 +204,7 @@ func (b *batch) remove(r signature.Record, t target) {
 		return
 	}
 	// If another name wants the content, that name goes first, or the content would have to be fetched.
-	if h := r.OnDisk.Hash; r.OnDisk.Type == signature.File && len(c.pending.wanted[h]) > 0 && !b.moved[r.Path] && b.neededAsSource(h, r.Path) {
+	if h := r.OnDisk.Hash; r.OnDisk.Type == signature.File && c.pending.wanted[h].len() > 0 && !b.moved[r.Path] && b.neededAsSource(h, r.Path) {
 		return
 	}
 	b.tasks = append(b.tasks, ApplyTask{Path: r.Path, Version: t.Version, Form: t.Form, Target: t.Sig,
@@ -219,7 +219,7 @@ func (b *batch) neededAsSource(h signature.Hash, from signature.Path) bool {
 		return false
 	}
 	all := true
-	for p := range b.c.pending.wanted[h] {
+	for p := range b.c.pending.wanted[h].all {
 		all = all && b.made[p] != signature.Unknown
 		if b.made[p] == signature.Unknown && !from.In(p) && b.c.pending.retry[p].at.IsZero() && !b.c.pending.noLocalSource[p] {
 			if parent, ok := p.Parent(); !ok || b.cutShort || b.folder(parent) {
@@ -262,7 +262,7 @@ func toKeep(r signature.Record, t target) *signature.Version {
 // rotated log. Then it need not be kept. While that name is pending, the answer is unknown.
 func (b *batch) rotated(r signature.Record) tristate {
 	c, h := b.c, r.OnDisk.Hash
-	for p := range c.pending.wanted[h] {
+	for p := range c.pending.wanted[h].all {
 		if longer(r.Path, p) && c.pending.retry[p].at.IsZero() && !c.pending.noLocalSource[p] {
 			if up, ok := p.Parent(); !ok || b.made[p] != signature.Unknown || b.folder(up) {
 				return unknown

@@ -22,7 +22,7 @@ type pendingSet struct {
 	blocked map[signature.Path]bool                    // waiting for their unit
 	resting *schedule                                  // waiting for a time
 	unmade  map[signature.Path]bool                    // pending folders whose children are parked until the folder is reviewed
-	wanted  map[signature.Hash]map[signature.Path]bool // by the content that they need
+	wanted  map[signature.Hash]pathSet                 // by the content that they need
 	dots    map[signature.Actor]*awaited
 	shelf   shelf // further pending paths, which are not in all
 	// requeued has the contents whose paths were all requeued, with nothing asked of them since.
@@ -44,7 +44,7 @@ func newPendingSet(c *Core) *pendingSet {
 		blocked:       map[signature.Path]bool{},
 		resting:       newSchedule(),
 		unmade:        map[signature.Path]bool{},
-		wanted:        map[signature.Hash]map[signature.Path]bool{},
+		wanted:        map[signature.Hash]pathSet{},
 		dots:          map[signature.Actor]*awaited{},
 		shelf:         newShelf(),
 		requeued:      map[signature.Hash]bool{},
@@ -168,10 +168,7 @@ func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 		pe.byUnit[name][p] = d
 	}
 	if d.content {
-		if pe.wanted[d.hash] == nil {
-			pe.wanted[d.hash] = map[signature.Path]bool{}
-		}
-		pe.wanted[d.hash][p] = true
+		pe.wanted[d.hash] = pe.wanted[d.hash].with(p)
 	}
 	if old != nil && old.dot != d.dot {
 		pe.fetcher.forgetRefusals(p) // the author of the new version has its content
@@ -205,7 +202,9 @@ func (pe *pendingSet) unwant(p signature.Path, d *pendingPath) {
 		return
 	}
 	pe.lacking[d.lane()].Delete(p)
-	if delete(pe.wanted[d.hash], p); len(pe.wanted[d.hash]) == 0 {
+	if left := pe.wanted[d.hash].without(p); left.len() > 0 {
+		pe.wanted[d.hash] = left
+	} else {
 		delete(pe.wanted, d.hash)
 	}
 }
@@ -268,10 +267,10 @@ func (pe *pendingSet) sourceChanged(h signature.Hash) {
 	if pe.requeued[h] {
 		return // or a thousand equal files would requeue each other a million times
 	}
-	if len(pe.wanted[h]) > 1 {
+	if pe.wanted[h].len() > 1 {
 		pe.requeued[h] = true
 	}
-	for p := range pe.wanted[h] {
+	for p := range pe.wanted[h].all {
 		pe.all[p].source = unknown
 		pe.requeue(p)
 	}
