@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -94,5 +95,25 @@ func TestManyConflictsTakeLinearWork_I12(t *testing.T) {
 	}
 	if few, many := work(250), work(1000); many > 5*few {
 		t.Errorf("%d records are read for 250 conflicts, and %d for 1000", few, many)
+	}
+}
+
+// A claim waits for what is queued, so it would never give up a path that counted as queued at each try.
+func TestFailedPathIsNotQueued(t *testing.T) {
+	g := newRig(t)
+	g.cfg.Unit = firstName
+	var queued []bool
+	g.fail = func(ev Event) {
+		applied, _ := ev.(Applied)
+		for i, res := range applied.Results {
+			if res.Task.Target.Type == signature.File {
+				queued = append(queued, g.Progress("d", g.known).Queued)
+				applied.Results[i] = ApplyResult{Task: res.Task, Outcome: Blocked, Err: errors.New("read-only")}
+			}
+		}
+	}
+	g.receive(1, func(int, *signature.Version) {})
+	if g.wait(time.Minute); len(queued) < 3 || !queued[0] || slices.Contains(queued[1:], true) {
+		t.Errorf("queued at each try: %v", queued)
 	}
 }

@@ -300,7 +300,11 @@ func (pe *pendingSet) hasLocalSource(p signature.Path, d *pendingPath) bool {
 }
 
 // isQueued reports whether a pending path waits for its turn: for the first scan, a batch or a fetch.
+// One that has failed has had its turn, and its retries would count for ever.
 func (pe *pendingSet) isQueued(p signature.Path, d *pendingPath) bool {
+	if pe.retry[p].tries > 0 {
+		return false
+	}
 	if (pe.ready[p] || d.overflows) && (len(pe.applier.active) > 0 || pe.inspector.firstScan.running) {
 		return true
 	}
