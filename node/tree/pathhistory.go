@@ -45,7 +45,7 @@ type historyStore struct {
 	path string
 
 	mu            sync.Mutex
-	db            *bbolt.DB // nil: the file is unusable, and only waiting is known
+	db            *bbolt.DB                 // nil: the file is unusable, and only waiting is known
 	waiting, last map[signature.Path][]byte // encoded, which takes a sixth of the memory
 }
 
