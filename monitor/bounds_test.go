@@ -88,7 +88,9 @@ func TestSlowReader(t *testing.T) {
 func TestPrivateAndIgnored(t *testing.T) {
 	backends(t, func(t *testing.T, cfg Config) {
 		mkdir(t, cfg.Root, "ignored/a")
-		cfg.Ignored = func(p signature.Path) bool { return p == "ignored" || strings.HasSuffix(string(p), ".tmp") }
+		cfg.Ignored = func(p signature.Path) bool {
+			return strings.HasPrefix(string(p)+"/", "ignored/") || strings.Contains(string(p)+"/", ".tmp/")
+		}
 		private := filepath.Join(cfg.Root, signature.Private)
 		mkdir(t, private, "staging")
 		r := start(t, cfg)

@@ -49,8 +49,9 @@ type Config struct {
 	Root    string
 	Backend string // "" is Auto
 
-	// Ignored tells whether a path and everything beneath it is of no interest. It is called from
-	// several goroutines and must not block, or the kernel's events pile up. May be nil.
+	// Ignored tells whether a path and everything beneath it is of no interest; so it must say the same
+	// of those paths. It is called from several goroutines and must not block, or the kernel's events
+	// pile up. May be nil.
 	Ignored func(signature.Path) bool
 
 	// Self tells whether a process (thread group) ID is this daemon, whose own changes need

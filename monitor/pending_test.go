@@ -98,7 +98,7 @@ func TestSink(t *testing.T) {
 		{"a/" + strings.Repeat("n", 256) + "/b", false, []Hint{{Path: "a", Deep: true}}},
 	}
 	for _, tt := range tests {
-		s := newSink(Config{Pending: 10, Ignored: func(p signature.Path) bool { return p == "ignored" }})
+		s := newSink(Config{Pending: 10, Ignored: func(p signature.Path) bool { return strings.HasPrefix(string(p)+"/", "ignored/") }})
 		if tt.named {
 			s.named(tt.rel, 0)
 		} else {

@@ -52,12 +52,10 @@ func (s *sink) skip(rel string) bool {
 	if s.ignored == nil {
 		return false
 	}
-	for i := range len(rel) {
-		if rel[i] == '/' && i <= signature.MaxPath && s.ignored(signature.Path(rel[:i])) {
-			return true
-		}
+	for len(rel) > signature.MaxPath {
+		rel = parent(rel)
 	}
-	return rel != "" && len(rel) <= signature.MaxPath && s.ignored(signature.Path(rel))
+	return rel != "" && s.ignored(signature.Path(rel))
 }
 
 func private(rel string) bool {

@@ -149,6 +149,9 @@ func parseClass(s string) (t token, n int, err error) {
 	return token{kind: class, set: set}, i + 1, nil
 }
 
+// isLiteral tells whether the glob matches prefix and nothing else.
+func (g *glob) isLiteral() bool { return g.simple && !g.star }
+
 func (g *glob) match(name string) bool {
 	switch {
 	case g.span:

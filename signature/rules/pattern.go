@@ -69,11 +69,11 @@ func parsePattern(s string) (p pattern, err error) {
 }
 
 func (p *pattern) match(path, base string, dir bool) bool {
-	if p.dirOnly && !dir {
+	if p.dirOnly && !dir || !p.names[len(p.names)-1].match(base) {
 		return false
 	}
 	if !p.anchored {
-		return p.names[0].match(base)
+		return true
 	}
 	// A later "**" takes what an earlier one could, so only the last is retried.
 	i, pos := 0, 0

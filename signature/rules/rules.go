@@ -23,19 +23,18 @@ import (
 // Rules are what Compile made. They are never changed; the zero value and a nil
 // pointer ignore nothing.
 type Rules struct {
-	ignore []pattern
-	only   []pattern
+	ignore, only list
 }
 
 // Compile reads the patterns of one tree.
 func Compile(ignore, only []string) (*Rules, error) {
-	r := &Rules{}
+	var ignored, wanted []pattern
 	for _, s := range ignore {
 		p, err := parse(s)
 		if err != nil {
 			return nil, fmt.Errorf("ignore: %w", err)
 		}
-		r.ignore = append(r.ignore, p)
+		ignored = append(ignored, p)
 	}
 	for _, s := range only {
 		p, err := parse(s)
@@ -46,9 +45,9 @@ func Compile(ignore, only []string) (*Rules, error) {
 			return nil, fmt.Errorf("only: pattern %q: an exception belongs in ignore", s)
 		}
 		p.anchored = true
-		r.only = append(r.only, p)
+		wanted = append(wanted, p)
 	}
-	return r, nil
+	return &Rules{newList(ignored), newList(wanted)}, nil
 }
 
 // Ignored tells whether p is excluded from replication. isDir says whether p is a folder
@@ -57,24 +56,27 @@ func (r *Rules) Ignored(p signature.Path, isDir bool) bool {
 	if isOwn(string(p)) {
 		return true
 	}
-	if r == nil || len(r.ignore) == 0 && len(r.only) == 0 {
+	if r == nil || len(r.ignore.patterns) == 0 && len(r.only.patterns) == 0 {
 		return false
 	}
 	s := string(p)
-	wanted := len(r.only) == 0
+	wanted := len(r.only.patterns) == 0
+	ignoreAbove, onlyAbove := make([][]int, 0, 8), make([][]int, 0, 8) // on the stack
 	for start := 0; ; {
 		end := len(s)
 		if i := strings.IndexByte(s[start:], '/'); i >= 0 {
 			end = start + i
 		}
 		dir := isDir || end < len(s) // what has something beneath it is a folder
-		if r.excluded(s[:end], s[start:end], dir) {
+		name := s[start:end]
+		if m := r.ignore.lastMatch(ignoreAbove, s[:end], name, dir); m != nil && !m.not {
 			return true
 		}
-		wanted = wanted || r.included(s[:end], dir)
+		wanted = wanted || r.only.lastMatch(onlyAbove, s[:end], name, dir) != nil
 		if end == len(s) {
 			break
 		}
+		ignoreAbove, onlyAbove = r.ignore.enter(ignoreAbove, name), r.only.enter(onlyAbove, name)
 		start = end + 1
 	}
 	return !wanted && !(isDir && r.leads(s))
@@ -90,29 +92,10 @@ func isOwn(p string) bool {
 
 const lostFound = "lost+found"
 
-// excluded tells what the ignore patterns say of one path by itself.
-func (r *Rules) excluded(path, base string, dir bool) bool {
-	for i := len(r.ignore) - 1; i >= 0; i-- {
-		if p := &r.ignore[i]; p.match(path, base, dir) {
-			return !p.not
-		}
-	}
-	return false
-}
-
-func (r *Rules) included(path string, dir bool) bool {
-	for i := range r.only {
-		if r.only[i].match(path, "", dir) {
-			return true
-		}
-	}
-	return false
-}
-
 // leads tells whether something beneath the folder could be wanted.
 func (r *Rules) leads(path string) bool {
-	for i := range r.only {
-		if r.only[i].leads(path) {
+	for i := range r.only.patterns {
+		if r.only.patterns[i].leads(path) {
 			return true
 		}
 	}
