@@ -13,7 +13,7 @@ import (
 // rsync links two names at the destination only if one run includes both. So a batch with one hard
 // link of a file gets all the others too.
 
-// maxGroups is how many files with several names are remembered.
+// maxGroups is how many files with several names are remembered from one inspection to the next.
 const maxGroups = 4096
 
 type inode struct{ dev, ino uint64 }
@@ -41,7 +41,7 @@ func (l *inspector) noteLink(p string, m signature.Stat) {
 func (l *inspector) group(key inode) *group {
 	g := l.groups[key]
 	if g == nil {
-		if l.groups == nil || len(l.groups) >= maxGroups {
+		if l.groups == nil {
 			l.groups = map[inode]*group{}
 		}
 		g = new(group)
@@ -92,7 +92,9 @@ func (l *inspector) completeGroups(ctx context.Context, root *inspect.Root, fs *
 			}
 		}
 	}
-	l.multi = nil
+	if l.multi = nil; len(l.groups) > maxGroups {
+		l.groups = nil
+	}
 	return nil
 }
 
