@@ -50,6 +50,9 @@ func (p *Program) run(ctx context.Context, j *job) result {
 	}
 	defer pinned.Close()
 	batch := withoutUnmounted(j.batch, p.guard.unmounted(), c.Mode.Rsync())
+	if c.Mode.Rsync() {
+		batch = p.watcher.inspector.own.spare(batch)
+	}
 	res.left = batch.Changes
 	if len(batch.Changes) == 0 {
 		return res

@@ -180,6 +180,23 @@ func TestDestinationInside(t *testing.T) {
 	}
 }
 
+// TestDestinationInsideDeepChange: a folder that is copied as a whole does not take the destination along.
+func TestDestinationInsideDeepChange(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.mkdir("a/d/copy")
+	w.write("a/f", "1")
+	w.start(`exec clsync -w0 -t1 -Mrsyncdirect -W/a -D/a/d/copy --status-file /run/status`)
+	w.eventually("the first copy", 5*time.Second, func() bool { return w.exists("a/d/copy/f") && w.read("run/status") == "running" })
+	w.check(os.Rename(w.path("a/d"), w.path("a/away")))
+	w.write("a/away/new", "1")
+	w.check(os.Rename(w.path("a/away"), w.path("a/d")))
+	w.eventually("the folder", 15*time.Second, func() bool { return w.exists("a/d/copy/d/new") && w.read("run/status") == "running" })
+	if w.exists("a/d/copy/d/copy") {
+		t.Error("the copy holds itself")
+	}
+}
+
 // TestSignature: deleted and made again is another thing, whatever the fields.
 func TestSignature(t *testing.T) {
 	t.Parallel()
