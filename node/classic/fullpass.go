@@ -65,6 +65,7 @@ func (l *inspector) listAll(ctx context.Context) inspection {
 	l.table = newTable()
 	l.mounts, l.early = nil, nil
 	x := exclusion{needed: map[string]bool{}}
+	out.sourceOnly = map[string]bool{}
 	out.err = l.walk(ctx, root, "", func(p string, t pathState, err error) error { return l.list(root, p, t, err, &out, &x) })
 	out.strict = l.rules.Len() > 0 && !l.full
 	l.full = false
@@ -119,11 +120,22 @@ func (l *inspector) list(root *inspect.Root, p string, t pathState, err error, o
 		stat, _ := l.signatureChanged(root, p) // a full pass includes unchanged paths
 		out.found = append(out.found, found{Change: handler.Change{Path: p, Mask: mask, Folder: t.folder(), Linked: !t.folder() && t.stat.Links > 1}, stat: stat})
 	}
-	x.add(p, t, v)
+	if x.add(p, t, v); !v.Sync && !t.folder() && l.destinationLacks(p) {
+		out.sourceOnly[handler.Pattern(p, "")] = true
+	}
 	if t.folder() && !v.Walk {
 		return fs.SkipDir
 	}
 	return nil
+}
+
+// destinationLacks tells whether the destination is known to have nothing at p.
+func (l *inspector) destinationLacks(p string) bool {
+	if l.destination == "" {
+		return false
+	}
+	_, err := os.Lstat(filepath.Join(l.destination, p))
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // protect excludes ignored paths that exist only at the destination. rsync would delete them otherwise.

@@ -326,6 +326,9 @@ func (l *inspector) walkIn(ctx context.Context, root *inspect.Root, at, p string
 			return ignoreSkipDir(fn(q, t, nil))
 		}
 		fi, err := os.Lstat(filepath.Join(l.watch, q))
+		if errors.Is(err, fs.ErrNotExist) {
+			return fs.SkipDir
+		}
 		if err != nil {
 			return ignoreSkipDir(fn(q, pathState{}, err))
 		}

@@ -247,7 +247,7 @@ func (p *Program) mayStart(c *Config) bool {
 // startFull starts a full pass from the inspector's listing.
 func (p *Program) startFull(l inspection) {
 	c := p.cfg.Load()
-	b := handler.Batch{Initial: true, Exclude: l.exclude}
+	b := handler.Batch{Initial: true, Exclude: l.exclude, SourceOnly: l.sourceOnly}
 	whole := handler.Change{Path: "", Mask: handler.Create | handler.Folder, Folder: true, Deep: true}
 	switch {
 	case c.Mode.Rsync() && !c.PreferInclude, c.RecursiveSync:

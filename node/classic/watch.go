@@ -21,6 +21,8 @@ type inspection struct {
 	settled  bool // the answer to settle: all earlier events have been reported
 	strict   bool // rules apply, so only the paths in found may be copied
 	err      error
+
+	sourceOnly map[string]bool // see handler.Batch
 }
 
 // A watcher owns the monitor and the inspector's goroutine.

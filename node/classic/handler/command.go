@@ -161,9 +161,15 @@ func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 		case b.Initial && b.Admitted != nil:
 			return s.admitted(b)
 		case !b.Initial:
-			var paths []Change
-			paths, changes = splitByMethod(changes)
+			// A run that recurses spares nothing, and would enter a mount that it is named.
+			mayRecurse := !s.HasRules && !s.OneFileSystem && len(b.Exclude) == 0
+			var paths, subtrees []Change
+			paths, subtrees, changes = splitByMethod(changes, mayRecurse)
 			if cmds, err = s.filesFrom(paths, nil); err != nil {
+				return cmds, err
+			}
+			deep, err := s.subtrees(subtrees)
+			if cmds = append(cmds, deep...); err != nil {
 				return cmds, err
 			}
 		}
@@ -344,6 +350,9 @@ func (t template) rsyncArgs() []string {
 	args := []string{"-aH"}
 	if t.from != "" {
 		args = append(args, "--force", "--delete-missing-args")
+		if t.spec.subtree {
+			args = append(args, "--recursive", "--delete")
+		}
 	} else if t.spec.Aside == "" || t.spec.Mirror || !t.initial {
 		args = append(args, "--delete")
 	}

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +20,7 @@ func TestListed(t *testing.T) {
 	linked := Change{Path: "l", Linked: true}
 	const list, patterns = "-aH --force --delete-missing-args --modify-window=-1 --confine-root=W --from0 --files-from=L0 W/ /none/d/",
 		"-aH --delete --modify-window=-1 --exclude-from L1 --include-from L0 --exclude=* W/ /none/d/"
+	recursive := strings.Replace(list, "-args", "-args --recursive --delete", 1)
 	for _, tt := range []struct {
 		name  string
 		in    []Change
@@ -29,8 +31,9 @@ func TestListed(t *testing.T) {
 		{"the folder itself goes with any path", []Change{{Folder: true}, a}, []string{"./#a|"}, []string{list}},
 		{"what was beneath a link, and beneath nothing", []Change{{Path: "link/x/y"}, {Path: "none/x", Deleted: true}, {Path: "none/y"}}, []string{"./link|./none|"}, []string{list}},
 		{"the folder itself, alone", []Change{{Folder: true}}, []string{"\n"}, []string{patterns}},
-		{"a new folder", []Change{a, deep}, []string{"./#a|", "/n\n/n/***\n"}, []string{list, patterns}},
-		{"names that may belong together", []Change{a, linked, deep}, []string{"./#a|", "/l\n/n\n/n/***\n"}, []string{list, patterns}},
+		{"a new folder", []Change{a, deep}, []string{"./#a|", "./n|"}, []string{list, recursive}},
+		{"a new folder at the top", []Change{{Folder: true}, deep}, []string{"./n|"}, []string{recursive}},
+		{"names that may belong together", []Change{a, linked, deep}, []string{"./#a|", "./l|./n|"}, []string{list, recursive}},
 		{"names that have no new folder beside them", []Change{a, linked}, []string{"./l|./#a|"}, []string{list}},
 		{"everything", []Change{{Folder: true, Deep: true}}, []string{"/***\n"}, []string{patterns}},
 	} {
@@ -90,6 +93,33 @@ func TestListed(t *testing.T) {
 	}
 }
 
+// TestDeepFolders: one run has them all, and it has patterns where something must be left out.
+func TestDeepFolders(t *testing.T) {
+	for name, tt := range map[string]struct {
+		rules, oneFileSystem bool
+		exclude              []string
+		inclimit             int
+		want                 string
+	}{
+		"beyond the limit": {inclimit: 1, want: "--recursive"},
+		"rules":            {rules: true, want: "--include-from"},
+		"one file system":  {oneFileSystem: true, want: "--include-from"},
+		"an exclusion":     {exclude: []string{"/n/mount"}, want: "--include-from"},
+	} {
+		s := spec(t, RsyncDirect)
+		s.FilesFrom, s.HasRules, s.OneFileSystem, s.Inclimit = true, tt.rules, tt.oneFileSystem, tt.inclimit
+		cmds, err := Compose(s, Batch{Exclude: tt.exclude, Changes: []Change{
+			{Path: "l", Linked: true}, {Path: "m", Folder: true, Deep: true}, {Path: "n", Folder: true, Deep: true},
+		}})
+		if err != nil || len(cmds) != 1 || !slices.Contains(cmds[0].Args, tt.want) {
+			t.Fatalf("%s: %+v, %v; want one run with %s", name, cmds, err, tt.want)
+		}
+		if err := cmds[0].Remove(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 // TestListedLikePatterns: --files-from and patterns give the same destination from any state.
 func TestListedLikePatterns(t *testing.T) {
 	if out, err := exec.Command("rsync", "--version").Output(); err != nil || !strings.Contains(string(out), "version 3.") {
@@ -112,7 +142,11 @@ func TestListedLikePatterns(t *testing.T) {
 			}
 			text := fmt.Sprint(seed, i)
 			for _, side := range []string{"d1", "d2"} { // the destination's state
-				put(t, path(side, p), int(seed+uint64(i))%5, "old "+text)
+				kind := int(seed+uint64(i)) % 5
+				if put(t, path(side, p), kind, "old "+text); kind == 3 && i%2 == 1 {
+					put(t, path(side, p+"/old"), 3, text) // a deep change deletes it
+				}
+				put(t, path(side, p+" beside"), 1, text) // no change deletes it
 			}
 			c := Change{Path: p, Mask: Modify}
 			switch kind := random.IntN(5); kind {
@@ -122,7 +156,7 @@ func TestListedLikePatterns(t *testing.T) {
 			default:
 				put(t, path("w", p), kind, text)
 				c.Folder = kind == 3
-				c.Deep = kind == 3 && i%8 == 3
+				c.Deep = kind == 3 && i%8 != 0
 			}
 			cs = append(cs, c)
 		}
@@ -184,7 +218,7 @@ func put(t *testing.T, p string, kind int, text string) {
 func TestAdmitted(t *testing.T) {
 	s := spec(t, RsyncDirect)
 	s.FilesFrom, s.Inclimit = true, 2
-	whole := Batch{Initial: true, Changes: []Change{{Folder: true, Deep: true}}, Exclude: []string{"/secret"}}
+	whole := Batch{Initial: true, Changes: []Change{{Folder: true, Deep: true}}, Exclude: []string{"/secret", "/a.o"}, SourceOnly: map[string]bool{"/a.o": true}}
 	b := whole
 	b.Admitted = []Change{{Folder: true}, {Path: "a"}, {Path: "b", Linked: true}, {Path: "c", Linked: true}, {Path: "d", Linked: true}}
 	tell := func(s Spec, b Batch) (got []string) {
@@ -221,7 +255,7 @@ func TestAdmitted(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 	s.FilesFrom = false
-	if got, want := tell(s, b), []string{"-aH --delete --exclude-from /secret| --include-from /***| --exclude=* /w/ /none/d/"}; !reflect.DeepEqual(got, want) {
+	if got, want := tell(s, b), []string{"-aH --delete --exclude-from /secret|/a.o| --include-from /***| --exclude=* /w/ /none/d/"}; !reflect.DeepEqual(got, want) {
 		t.Errorf("without lists of paths: %q, want %q", got, want)
 	}
 }

@@ -38,6 +38,8 @@ type Batch struct {
 	Changes []Change // sorted by path, no path twice
 	// Exclude are rsync patterns of the ignored paths.
 	Exclude []string
+	// SourceOnly are those of them that name a file which the destination is known to lack.
+	SourceOnly map[string]bool
 	// Admitted, if not nil, are the only paths that may be copied. Exclude covers only known paths, so
 	// it would let through an ignored file that appears during the run.
 	Admitted []Change
@@ -144,4 +146,6 @@ type Spec struct {
 
 	// Value gives the value of an option for a macro like %label%.
 	Value func(option string) (string, bool)
+
+	subtree bool // a folder in --files-from stands for all in it
 }

@@ -82,23 +82,26 @@ func coalesce(cs []Change, replacesFolder func(Change) bool) []Change {
 }
 
 // splitByMethod separates the changes that can go into --files-from from those that need patterns.
-// Deep folders need patterns. If there is one, so do all hard-linked files: their other links may lie
-// in it, and rsync links names only within one run.
-func splitByMethod(cs []Change) (paths, rest []Change) {
+// Deep folders need a run of their own: one that recurses if that may be, else one with patterns. All
+// hard-linked files go with them: their other links may lie in one, and rsync links names only within one run.
+func splitByMethod(cs []Change, mayRecurse bool) (paths, subtrees, rest []Change) {
 	deep := slices.ContainsFunc(cs, func(c Change) bool { return c.Deep && !c.Deleted })
 	for _, c := range cs {
+		switch withDeep := deep && (c.Deep || c.Linked); {
 		// The root is synced with any path, but naming it would sync all its content. A deletion that
 		// must spare something excluded needs patterns, too.
-		if c.Path == "" || c.Deep && c.Deleted || deep && (c.Deep && !c.Deleted || c.Linked) {
+		case c.Path == "" || c.Deep && c.Deleted || withDeep && !mayRecurse:
 			rest = append(rest, c)
-		} else {
+		case withDeep:
+			subtrees = append(subtrees, c)
+		default:
 			paths = append(paths, c)
 		}
 	}
-	if len(paths) > 0 && len(rest) == 1 && rest[0].Path == "" && !rest[0].Deep {
+	if len(paths)+len(subtrees) > 0 && len(rest) == 1 && rest[0].Path == "" && !rest[0].Deep {
 		rest = nil
 	}
-	return paths, rest
+	return paths, subtrees, rest
 }
 
 // splitDeleted separates the deletions from the other changes.
@@ -157,8 +160,16 @@ func (s Spec) admitted(b Batch) (cmds []Command, err error) {
 	if err != nil || s.Aside != "" { // with Aside, deletions are queued separately
 		return cmds, err
 	}
-	mirror, err := s.deletions(b)
+	// rsync tries each pattern on every name, so it gets none for what it cannot delete anyway.
+	spared := slices.DeleteFunc(slices.Clone(b.Exclude), func(p string) bool { return b.SourceOnly[p] })
+	mirror, err := s.deletions(Batch{Initial: true, Changes: b.Changes, Exclude: spared})
 	return append(cmds, mirror...), err
+}
+
+// subtrees composes one run with --files-from that syncs the named folders with all in them.
+func (s Spec) subtrees(cs []Change) ([]Command, error) {
+	s.subtree, s.Inclimit = true, 0 // hard links may lead from any of them to any other
+	return s.filesFrom(cs, nil)
 }
 
 // filesFrom composes runs with --files-from. These visit only the named paths, whereas rsync tries
