@@ -50,9 +50,6 @@ func (p *Program) run(ctx context.Context, j *job) result {
 	}
 	defer pinned.Close()
 	batch := withoutUnmounted(j.batch, p.guard.unmounted(), c.Mode.Rsync())
-	if c.Mode.Rsync() {
-		batch = p.watcher.inspector.own.spare(batch)
-	}
 	res.left = batch.Changes
 	if len(batch.Changes) == 0 {
 		return res
@@ -278,6 +275,7 @@ func (p *Program) spec(c *Config, whole bool) handler.Spec {
 		Program: c.Handler, Args: c.Args, InitialArgs: c.InitialArgs, Label: c.Label, Watch: c.Watch, Destination: c.Destination,
 		ListsDir: p.lists, Inclimit: c.Inclimit, PreferInclude: c.PreferInclude, Recursive: c.RecursiveSync,
 		Simplify: c.SimplifyLists, Nul: c.NulLists, OneFileSystem: c.OneFileSystem || c.ExcludeMounts, Coalesce: c.RulesFile == "" && p.aside == "", HasRules: c.RulesFile != "", Remote: c.Remote, Retried: c.Remote && filepath.Base(c.Handler) == "rsync" && (c.Retries == 0 || c.IgnoreFailures), MustExist: c.Remote && !whole && c.Mode == RsyncDirect && filepath.Base(c.Handler) == "rsync", Aside: aside, Mirror: p.mirror.Load() != mirrorPartial, Chown: c.ownList,
+		Own:   p.watcher.inspector.own.patterns(),
 		Value: func(name string) (string, bool) { v, ok := c.Values[name]; return v, ok },
 	}
 }

@@ -2,7 +2,6 @@ package classic
 
 import (
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/clsync/clsync/node/classic/handler"
@@ -75,17 +74,6 @@ func digits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == 
 
 // within tells whether path is dir or lies in it.
 func within(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
-
-// spare makes rsync leave these paths out where a deep change of b covers them.
-func (o ownPaths) spare(b handler.Batch) handler.Batch {
-	covers := func(c handler.Change) bool {
-		return c.Deep && (c.Path == "" || within(o.copy, c.Path) || within(o.status, c.Path) || o.lists && within(o.dir, c.Path))
-	}
-	if !b.Initial && slices.ContainsFunc(b.Changes, covers) { // a full pass has them already
-		b.Exclude = slices.Concat(b.Exclude, o.patterns())
-	}
-	return b
-}
 
 // patterns returns rsync's exclude patterns for these paths.
 func (o ownPaths) patterns() (ps []string) {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // A Command is one run of a handler.
@@ -162,7 +164,7 @@ func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 			return s.admitted(b)
 		case !b.Initial:
 			// A run that recurses spares nothing, and would enter a mount that it is named.
-			mayRecurse := !s.HasRules && !s.OneFileSystem && len(b.Exclude) == 0
+			mayRecurse := !s.HasRules && !s.OneFileSystem && len(b.Exclude)+len(s.Own) == 0
 			var paths, subtrees []Change
 			paths, subtrees, changes = splitByMethod(changes, mayRecurse)
 			if cmds, err = s.filesFrom(paths, nil); err != nil {
@@ -189,6 +191,9 @@ func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 	}
 	if s.Coalesce {
 		changes = coalesce(changes, s.replacesFolder)
+	}
+	if !b.Initial { // a full pass has them already
+		b.Exclude = slices.Concat(b.Exclude, s.ownWithin(changes))
 	}
 	for _, lines := range includes(changes, s.Inclimit, s.inTheWay) {
 		t := template{spec: s, initial: b.Initial, kind: "rsynclist"}
@@ -218,6 +223,18 @@ func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 		}
 	}
 	return cmds, nil
+}
+
+// ownWithin returns patterns for the program's own paths, if the wildcards of these changes may take them in.
+func (s Spec) ownWithin(cs []Change) []string {
+	wild := func(c Change) bool { return c.Deep || c.children }
+	switch {
+	case slices.ContainsFunc(cs, func(c Change) bool { return c.Path == "" && wild(c) }):
+		return append([]string{Pattern(signature.Private, "")}, s.Own...)
+	case slices.ContainsFunc(cs, wild):
+		return s.Own
+	}
+	return nil
 }
 
 // deletions composes runs that only delete. Their patterns must cover the whole subtree of a deleted

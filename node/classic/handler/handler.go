@@ -124,6 +124,8 @@ type Spec struct {
 	// Coalesce allows one wildcard in place of many names of a folder. That is faster, because rsync
 	// tries every pattern on every name.
 	Coalesce bool
+	// Own are rsync patterns of the program's own paths in the watched folder.
+	Own []string
 	// HasRules means that a rules file may exclude paths.
 	HasRules bool
 	// Aside is a folder to which rsync moves what it would overwrite or delete; then

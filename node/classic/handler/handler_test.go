@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -159,6 +160,39 @@ func TestLoosen(t *testing.T) {
 	}
 	if got := coalesce(Sort(cs), func(Change) bool { return false }); len(got) != 2 || !got[1].Deep || got[1].Path != "many" {
 		t.Errorf("much gone: %+v", got)
+	}
+	cs = nil
+	for i := range coalesceDeepFrom {
+		cs = append(cs, Change{Path: "many/" + strconv.Itoa(i), Folder: true, Deep: true})
+	}
+	if got := coalesce(Sort(cs), func(Change) bool { return false }); len(got) != 1 || !got[0].Deep || got[0].Path != "many" {
+		t.Errorf("many new folders: %d changes", len(got))
+	}
+}
+
+// TestOwnPaths: no wildcard takes in the program's own paths, nor the private folder of a tree.
+func TestOwnPaths(t *testing.T) {
+	var deleted []Change
+	for i := range coalesceFrom {
+		deleted = append(deleted, Change{Path: strconv.Itoa(i), Deleted: true})
+	}
+	for want, cs := range map[string][]Change{
+		"":                    {{Path: "d/f"}},
+		"/d/copy\n":           {{Path: "d", Folder: true, Deep: true}},
+		"/.clsync\n/d/copy\n": Sort(deleted),
+	} {
+		s := spec(t, RsyncDirect)
+		s.Coalesce, s.Own = true, []string{"/d/copy"}
+		cmds, err := Compose(s, Batch{Changes: cs})
+		if err != nil || len(cmds) != 1 {
+			t.Fatalf("%+v, %v", cmds, err)
+		}
+		if got, err := os.ReadFile(cmds[0].Lists[1]); err != nil || string(got) != want {
+			t.Errorf("%q is left out, %v; want %q", got, err, want)
+		}
+		if err := cmds[0].Remove(); err != nil {
+			t.Error(err)
+		}
 	}
 }
 

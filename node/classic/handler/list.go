@@ -42,11 +42,15 @@ func (s Spec) synclist(cs []Change) (text string, warnings []string) {
 // coalesceFrom is the number of changes in one folder from which a wildcard replaces their names.
 const coalesceFrom = 100
 
+// coalesceDeepFrom is the number of deep changes in one folder from which its whole subtree replaces them.
+// With fewer, their patterns cost less than that subtree may.
+const coalesceDeepFrom = 1000
+
 // coalesce replaces many changes in one folder by a single change that covers its children, or its
-// whole subtree if many are deletions. A path that replaces a folder at the destination is still
+// whole subtree if many are deletions or deep. A path that replaces a folder at the destination is still
 // named.
 func coalesce(cs []Change, replacesFolder func(Change) bool) []Change {
-	type counts struct{ all, deleted int }
+	type counts struct{ all, deleted, deep int }
 	in := map[string]*counts{}
 	for _, c := range cs {
 		if c.Path == "" {
@@ -60,6 +64,8 @@ func coalesce(cs []Change, replacesFolder func(Change) bool) []Change {
 		n.all++
 		if c.Deleted {
 			n.deleted++
+		} else if c.Deep {
+			n.deep++
 		}
 	}
 	out := make([]Change, 0, len(cs))
@@ -75,7 +81,8 @@ func coalesce(cs []Change, replacesFolder func(Change) bool) []Change {
 		}
 		if dir := parent(c.Path); !added[dir] {
 			added[dir] = true
-			out = append(out, Change{Path: dir, Folder: true, Deep: n.deleted >= coalesceFrom, children: n.deleted < coalesceFrom})
+			deep := n.deleted >= coalesceFrom || n.deep >= coalesceDeepFrom
+			out = append(out, Change{Path: dir, Folder: true, Deep: deep, children: !deep})
 		}
 	}
 	return Sort(out)
