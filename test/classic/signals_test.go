@@ -3,6 +3,7 @@ package classic
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -32,7 +33,9 @@ func TestCustomSignals(t *testing.T) {
 	w.write("home/2", strings.Repeat("x", 20)) // and never small, as a file is that is just made
 	w.check(os.Rename(w.path("home/2"), w.path("a/2")))
 	w.write("a/3", "x")
-	w.eventually("a small file", 5*time.Second, func() bool { return strings.HasSuffix(w.read("run/calls"), "\n3\n") })
+	w.eventually("a small file", 5*time.Second, func() bool { // a late event of the first may share its run
+		return slices.Contains(strings.Fields(w.read("run/calls")), "3")
+	})
 	if calls := w.read("run/calls"); strings.Contains(calls, "2") {
 		t.Errorf("threshold-bigfile has not changed: %q", calls)
 	}
