@@ -15,8 +15,8 @@ func errNoTree(name string) error { return fmt.Errorf("%w: tree %s", control.Err
 
 var _ control.Engine = (*Node)(nil)
 
-// Conflicts returns what the conflict stores keep, newest first.
-func (n *Node) Conflicts(ctx context.Context, tree string) ([]control.Conflict, error) {
+// Conflicts returns what the conflict stores keep under IDs that begin with prefix, newest first.
+func (n *Node) Conflicts(ctx context.Context, tree, prefix string) ([]control.Conflict, error) {
 	var all []control.Conflict
 	found := false
 	for _, t := range n.running() {
@@ -24,7 +24,7 @@ func (n *Node) Conflicts(ctx context.Context, tree string) ([]control.Conflict, 
 			continue
 		}
 		found = true
-		kept, err := t.Kept.List(ctx)
+		kept, err := t.Kept.List(ctx, prefix)
 		if err != nil {
 			return nil, fmt.Errorf("tree %s: %w", t.Name, err)
 		}

@@ -32,7 +32,7 @@ func otherNodes(ctx context.Context, client *control.Client) (names []string, er
 }
 
 func keptStates(ctx context.Context, client *control.Client) (ids []string, err error) {
-	kept, err := client.Conflicts(ctx, "")
+	kept, err := client.Conflicts(ctx, "", "")
 	for _, k := range kept {
 		ids = append(ids, k.ID)
 	}

@@ -34,7 +34,7 @@ func conflictsList(a *app) *cobra.Command {
 		Args:  usageArgs(cobra.MaximumNArgs(1)),
 	}, answer[[]control.Conflict]{
 		ask: func(c *cobra.Command, client *control.Client, args []string) ([]control.Conflict, error) {
-			return client.Conflicts(c.Context(), strings.Join(args, ""))
+			return client.Conflicts(c.Context(), strings.Join(args, ""), "")
 		},
 		json: func(all []control.Conflict) any {
 			return struct {
@@ -65,7 +65,7 @@ func conflictsText(all []control.Conflict) string {
 
 // findConflict returns the one kept state whose ID is id or begins with it.
 func findConflict(ctx context.Context, client *control.Client, id string) (k control.Conflict, err error) {
-	all, err := client.Conflicts(ctx, "")
+	all, err := client.Conflicts(ctx, "", id)
 	if err != nil {
 		return k, err
 	}
@@ -74,7 +74,7 @@ func findConflict(ctx context.Context, client *control.Client, id string) (k con
 		if k.ID == id {
 			return k, nil
 		}
-		if id != "" && strings.HasPrefix(k.ID, id) {
+		if id != "" {
 			found = append(found, k)
 		}
 	}

@@ -136,7 +136,7 @@ func findSnapshots(c *cobra.Command, client *control.Client, tree, name string) 
 	if err != nil {
 		return l, err
 	}
-	kept, err := client.Conflicts(c.Context(), u.Tree)
+	kept, err := client.Conflicts(c.Context(), u.Tree, control.SnapshotCase)
 	for _, k := range kept {
 		caseID, _, _ := strings.Cut(k.ID, "/")
 		if name, ok := strings.CutPrefix(caseID, control.SnapshotCase); ok && k.Path == u.Unit {

@@ -11,6 +11,8 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -54,11 +56,12 @@ func (c *Client) Nodes(ctx context.Context) ([]Node, error) {
 	return l.Nodes, err
 }
 
-// Conflicts asks for the kept states of a tree, or of all.
-func (c *Client) Conflicts(ctx context.Context, tree string) ([]Conflict, error) {
+// Conflicts asks for the kept states of a tree, or of all, whose IDs begin with prefix.
+func (c *Client) Conflicts(ctx context.Context, tree, prefix string) ([]Conflict, error) {
 	var l conflictList
-	err := c.ask(ctx, http.MethodGet, "/v1/conflicts?"+url.Values{"tree": {tree}}.Encode(), nil, &l)
-	return l.Conflicts, err
+	plain, _, _ := strings.Cut(prefix, `\`) // the daemon has its IDs unescaped, and an older one sends all
+	err := c.ask(ctx, http.MethodGet, "/v1/conflicts?"+url.Values{"tree": {tree}, "prefix": {plain}}.Encode(), nil, &l)
+	return slices.DeleteFunc(l.Conflicts, func(k Conflict) bool { return !strings.HasPrefix(k.ID, prefix) }), err
 }
 
 // Brakes asks for the braked deletions of a tree, or of all trees.

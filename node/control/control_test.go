@@ -154,7 +154,7 @@ func TestLists(t *testing.T) {
 func TestConflictsAndNodes(t *testing.T) {
 	e := sample()
 	cl := client(t, serve(t, e, nil))
-	all, err := cl.Conflicts(t.Context(), "")
+	all, err := cl.Conflicts(t.Context(), "", "")
 	if err != nil || len(all) != 2 {
 		t.Fatalf("%v, %v", all, err)
 	}
@@ -163,7 +163,10 @@ func TestConflictsAndNodes(t *testing.T) {
 	if err != nil || err2 != nil || path != "caf\xe9\n/x" || object != "/srv/www/.clsync/kept/\xff" {
 		t.Errorf("%q %q %v %v", path, object, err, err2)
 	}
-	if one, err := cl.Conflicts(t.Context(), "etc"); err != nil || len(one) != 1 || one[0].ID != "80" {
+	if one, err := cl.Conflicts(t.Context(), "", "7"); err != nil || len(one) != 1 || one[0].ID != "7f" { // this engine sends all
+		t.Errorf("%v, %v", one, err)
+	}
+	if one, err := cl.Conflicts(t.Context(), "etc", ""); err != nil || len(one) != 1 || one[0].ID != "80" {
 		t.Errorf("%v, %v", one, err)
 	}
 	if err := cl.Restore(t.Context(), "www", "7f", "new\xff\nname"); err != nil {

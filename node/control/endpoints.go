@@ -31,7 +31,7 @@ func (s *Server) nodes(r *http.Request) (any, error) {
 }
 
 func (s *Server) conflicts(r *http.Request) (any, error) {
-	all, err := s.engine.Conflicts(r.Context(), r.URL.Query().Get("tree"))
+	all, err := s.engine.Conflicts(r.Context(), r.URL.Query().Get("tree"), r.URL.Query().Get("prefix"))
 	each(&all, (*Conflict).escape)
 	return conflictList{all}, err
 }

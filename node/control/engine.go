@@ -20,9 +20,9 @@ type Engine interface {
 	// RemoveNode takes a node out of the cluster for good. name is its name or a prefix of its key. A
 	// node named by its key may have been removed already.
 	RemoveNode(ctx context.Context, name string) error
-	// Conflicts returns what the conflict stores keep, newest first; of all trees
-	// if tree is empty.
-	Conflicts(ctx context.Context, tree string) ([]Conflict, error)
+	// Conflicts returns what the conflict stores keep under IDs that begin with prefix, newest first; of all
+	// trees if tree is empty.
+	Conflicts(ctx context.Context, tree, prefix string) ([]Conflict, error)
 	// RestoreConflict puts a kept state back as a user's edit: at its own path if
 	// to is empty, else at the path to of the same tree.
 	RestoreConflict(ctx context.Context, tree, id, to string) error

@@ -13,11 +13,17 @@ import (
 // A catalog lists the conflict store in memory, so that a content can be found by its hash.
 type catalog struct {
 	mu      sync.Mutex
-	states  map[string]bool
-	files   map[signature.Hash]string
+	states  map[string]signature.Hash // by ID
+	files   map[signature.Hash]holders
+	changes uint64    // counts the entries that came or went
 	wiped   int64     // entries that were deleted with the private folder,
 	wipedAt time.Time // and when
+}
 
+// holders are the entries with one content.
+type holders struct {
+	count int
+	one   string // the ID of any; "" if it must be searched for
 }
 
 // wipedFor is for how long status says that kept states were deleted.
@@ -51,16 +57,21 @@ func (st *Store) Recount(ctx context.Context) {
 	st.wiped, st.wipedAt = lost, clock.Now()
 }
 
-// Add notes a new entry.
+// Add notes an entry, if it is new.
 func (k *catalog) Add(id string, h signature.Hash) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.states == nil {
-		k.states, k.files = map[string]bool{}, map[signature.Hash]string{}
+		k.states, k.files = map[string]signature.Hash{}, map[signature.Hash]holders{}
 	}
-	k.states[id] = true
+	if was, known := k.states[id]; known && was == h {
+		return
+	}
+	k.forget(id)
+	k.states[id] = h
+	k.changes++
 	if h.Algorithm != signature.NoHash {
-		k.files[h] = id
+		k.files[h] = holders{k.files[h].count + 1, id}
 	}
 }
 
@@ -68,18 +79,50 @@ func (k *catalog) Add(id string, h signature.Hash) {
 func (k *catalog) Find(h signature.Hash) (id string, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	id, ok = k.files[h]
-	return id, ok
+	all, ok := k.files[h]
+	if ok && all.one == "" {
+		for id, has := range k.states {
+			if has == h {
+				all.one = id
+				break
+			}
+		}
+		k.files[h] = all
+	}
+	return all.one, ok
 }
 
 // remove forgets an entry.
-func (k *catalog) remove(id string, h signature.Hash) {
+func (k *catalog) remove(id string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.forget(id)
+}
+
+// forget is remove for a caller that holds the lock.
+func (k *catalog) forget(id string) {
+	h, known := k.states[id]
+	if !known {
+		return
+	}
 	delete(k.states, id)
-	if k.files[h] == id {
+	k.changes++
+	all := k.files[h]
+	if all.one == id {
+		all.one = ""
+	}
+	if all.count--; all.count > 0 {
+		k.files[h] = all
+	} else {
 		delete(k.files, h)
 	}
+}
+
+// changeCount grows whenever an entry comes or goes.
+func (k *catalog) changeCount() uint64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.changes
 }
 
 // Count returns the number of entries.
@@ -97,7 +140,7 @@ func (st *Store) ReadCatalog(ctx context.Context) {
 			return // ClearStaging has logged it
 		}
 		defer d.Close()
-		kept, err := d.Conflicts()
+		kept, err := d.Conflicts("")
 		if err != nil {
 			st.tree.Log.Warn("conflict store cannot be read", "err", err)
 			return

@@ -6,61 +6,105 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// Retain runs when the next entry expires, within these bounds.
+// The conflict store is reviewed when its next entry expires, within these bounds. A large one takes
+// long to read, so while no entry comes or goes the upper bound is retainRest.
 const (
 	retainSoonest = time.Second
 	retainLatest  = 10 * time.Minute
+	retainRest    = 24 * time.Hour
 )
 
-// Retain drops the entries older than keep_for and then, oldest first, those beyond keep_size. It
+// retainInputs are what a review depends on, apart from the time.
+type retainInputs struct {
+	changes uint64
+	age     time.Duration
+	size    int64
+}
+
+// Retain keeps the conflict store within its limits, until ctx ends. It reads beside the job goroutine,
+// so that no change waits for it.
+func (st *Store) Retain(ctx context.Context) error {
+	// The first job runs after the recovery from a crash.
+	if st.tree.RunJob(ctx, func(context.Context) error { return nil }) != nil {
+		return nil // the tree has ended
+	}
+	var last retainInputs
+	var next time.Duration // in run time
+	for {
+		cfg := st.tree.Config()
+		if now := (retainInputs{st.changeCount(), time.Duration(cfg.KeepFor), int64(cfg.KeepSize)}); now != last || st.RunTime() >= next {
+			wait := st.review(ctx, now.age, now.size)
+			last, next = now, st.RunTime()+wait
+		}
+		if !shell.Sleep(ctx, clock.OnBeat(min(next-st.RunTime(), retainLatest))) {
+			return nil
+		}
+	}
+}
+
+// review drops the entries older than keep_for and then, oldest first, those beyond keep_size. It
 // spares snapshots, pinned variants, entries that an undecided conflict needs, and entries whose age
-// is unknown because their note is lost. It runs in the job goroutine, and returns when to run next.
-func (st *Store) Retain(ctx context.Context) time.Duration {
-	cfg := st.tree.Config()
-	kept, err := st.Entries(ctx)
+// is unknown because their note is lost. It returns when the next review is due.
+func (st *Store) review(ctx context.Context, age time.Duration, size int64) time.Duration {
+	all, err := st.Entries(ctx, "")
 	if err != nil {
 		st.tree.Log.Warn("conflict store cannot be read", "err", err)
 		return retainLatest
 	}
-	if kept, err = st.unpinned(slices.DeleteFunc(kept, isSnapshot)); err != nil {
+	kept, err := st.unpinned(slices.DeleteFunc(slices.Clone(all), isSnapshot))
+	if err != nil {
 		st.tree.Log.Warn("nothing is dropped from the conflict store", "err", err)
 		return retainLatest
 	}
-	old := surplus(kept, st.RunTime(), time.Duration(cfg.KeepFor), int64(cfg.KeepSize))
-	dropped := 0
-	for _, k := range old {
-		switch err := st.dropEntry(ctx, k); {
+	ran, dropped := st.RunTime(), map[string]bool{}
+	next := due(kept, ran, age)
+	for _, k := range surplus(kept, ran, age, size) {
+		err := st.tree.RunJob(ctx, func(ctx context.Context) error { return st.dropEntry(ctx, k) })
+		switch {
 		case err == nil:
-			dropped++
-		case ctx.Err() != nil:
+			dropped[k.ID] = true
+			continue
+		case ctx.Err() != nil || errors.Is(err, shell.ErrTreeEnded):
 			return retainLatest
-		case !errors.Is(err, control.ErrRefused):
+		case !errors.Is(err, control.ErrRefused) && !errors.Is(err, disk.ErrNoConflict):
 			st.tree.Log.Warn("not dropped from the conflict store", "path", k.Path.Quote(), "id", k.ID, "err", err)
 		}
+		next = min(next, retainLatest)
 	}
-	if dropped > 0 {
-		st.tree.Log.Info("dropped from the conflict store", "entries", dropped, "keep_for", cfg.KeepFor.String(), "keep_size", cfg.KeepSize.String())
-		st.ReadCatalog(ctx) // another entry may have a content that was dropped
+	if len(dropped) > 0 {
+		cfg := st.tree.Config()
+		st.tree.Log.Info("dropped from the conflict store", "entries", len(dropped), "keep_for", cfg.KeepFor.String(), "keep_size", cfg.KeepSize.String())
+		st.root.NoteKept(slices.DeleteFunc(all, func(k disk.Conflict) bool { return dropped[k.ID] }))
 	}
-	return due(kept, st.RunTime(), time.Duration(cfg.KeepFor))
+	return next
 }
 
-// due returns the time until the next entry expires. An expired entry that is still needed is tried
-// again after retainLatest.
+// due returns the time until surplus may judge one of the entries differently.
 func due(kept []disk.Conflict, ran, age time.Duration) time.Duration {
-	next := retainLatest
+	next := retainRest
 	for _, k := range kept {
-		age := staysFor(k, age)
-		if left := age - (ran - k.Note.Ran); age > 0 && k.Note.Ran > 0 && left >= 0 {
-			next = min(next, max(left, retainSoonest))
+		after := func(age time.Duration) {
+			if left := age - (ran - k.Note.Ran); age > 0 && k.Note.Ran > 0 && left >= 0 {
+				next = min(next, max(left, retainSoonest))
+			}
+		}
+		after(staysFor(k, age))
+		if k.Sig.Type == signature.Folder {
+			after(variantStays)
+		}
+		if k.Case == EmptiedCase && ran-k.Note.Ran < emptiedEvery {
+			next = min(next, retainLatest) // there may be one for each second, and thinning is not urgent
 		}
 	}
 	return next
@@ -145,7 +189,7 @@ func surplus(kept []disk.Conflict, ran, age time.Duration, size int64) (old []di
 // space is about what an entry takes: its content, and a few blocks for the rest.
 func space(k disk.Conflict) int64 { return k.Size + 8<<10 }
 
-// dropEntry removes one entry for good.
+// dropEntry removes one entry for good. It runs in the job goroutine, which alone changes the store.
 func (st *Store) dropEntry(ctx context.Context, k disk.Conflict) error {
 	needed, split := false, false
 	u, inUnit := st.tree.UnitOf(k.Path)
@@ -159,38 +203,31 @@ func (st *Store) dropEntry(ctx context.Context, k disk.Conflict) error {
 	if needed {
 		return fmt.Errorf("%w: the conflict about %s is not decided yet, and this is one of its states", control.ErrRefused, k.Path.Quote())
 	}
-	ok, err := st.root.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) error { return d.RemoveConflict(k.ID) })
-	if !ok {
-		return ctx.Err()
-	}
+	err = st.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error { return d.RemoveConflict(k.ID) })
 	if err == nil {
-		st.remove(k.ID, k.Sig.Hash)
+		st.remove(k.ID)
 	}
 	return err
 }
 
 // Drop removes an entry for good, at an operator's request.
 func (st *Store) Drop(ctx context.Context, id string) error {
-	kept, err := st.Entries(ctx)
+	k, err := st.Entry(ctx, id)
 	if err != nil {
 		return err
 	}
-	for _, k := range kept {
-		if k.ID != id {
-			continue
-		}
-		// Only the job goroutine changes the store.
-		return st.tree.RunJob(ctx, func(ctx context.Context) error {
-			err := st.dropEntry(ctx, k)
-			if err == nil {
-				st.ReadCatalog(ctx)
-				var left []disk.Conflict
-				if left, err = st.Entries(ctx); err == nil && ctx.Err() == nil {
-					err = st.unpin(k.Case, left)
-				}
-			}
+	err = st.tree.RunJob(ctx, func(ctx context.Context) error {
+		if err := st.dropEntry(ctx, k); err != nil || !strings.HasPrefix(k.Case, variantCase) { // only variants are pinned
 			return err
-		})
+		}
+		left, err := st.Entries(ctx, k.Case+"/")
+		if err != nil || ctx.Err() != nil {
+			return err
+		}
+		return st.unpin(k.Case, left)
+	})
+	if err == nil && st.root.NoteDropped(k) {
+		st.ReadCatalog(ctx) // which entry is the largest now
 	}
-	return fmt.Errorf("%w: conflict %s of tree %s", control.ErrNotFound, id, st.tree.Name)
+	return err
 }

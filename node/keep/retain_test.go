@@ -1,7 +1,9 @@
 package keep
 
 import (
+	"math/rand/v2"
 	"os"
+	"strconv"
 	"testing"
 	"time"
 
@@ -100,8 +102,8 @@ func TestSurplusEmptied(t *testing.T) {
 func TestDue(t *testing.T) {
 	kept := []disk.Conflict{{Note: disk.Note{Ran: time.Hour}}, {Note: disk.Note{Ran: 2 * time.Hour}}, {}}
 	for _, c := range []struct{ ran, age, want time.Duration }{
-		{2 * time.Hour, 0, retainLatest},
-		{2 * time.Hour, 24 * time.Hour, retainLatest},
+		{2 * time.Hour, 0, retainRest},
+		{2 * time.Hour, 24 * time.Hour, 23 * time.Hour},
 		{2 * time.Hour, time.Hour + 5*time.Minute, 5 * time.Minute},
 		{2 * time.Hour, time.Hour, retainSoonest},
 		{2 * time.Hour, time.Minute, time.Minute}, // the older one is needed, and stays
@@ -109,6 +111,33 @@ func TestDue(t *testing.T) {
 		if got := due(kept, c.ran, c.age); got != c.want {
 			t.Errorf("after %v, kept for %v: due in %v, want %v", c.ran, c.age, got, c.want)
 		}
+	}
+}
+
+// Until the time that due names, a review would drop nothing. Emptied files may wait for retainLatest.
+func TestNothingIsSurplusBeforeDue(t *testing.T) {
+	random, changed := rand.New(rand.NewPCG(1, 2)), 0
+	hours := func(n int) time.Duration { return time.Duration(random.Int64N(int64(n) * int64(time.Hour))) }
+	for range 5000 {
+		ran, age, size := 200*time.Hour, hours(3)*time.Duration(random.IntN(100)), random.Int64N(4)<<20
+		var kept []disk.Conflict
+		for i := range 1 + random.IntN(4) {
+			k := disk.Conflict{ID: strconv.Itoa(i), Case: []string{"c", EmptiedCase}[random.IntN(2)], Size: random.Int64N(2 << 20)}
+			k.Note.Ran = ran - hours([]int{2, 30, 190}[random.IntN(3)])
+			k.Note.When, k.Sig.Type = int64(k.Note.Ran), []signature.Type{signature.File, signature.Folder}[random.IntN(2)]
+			kept = append(kept, k)
+		}
+		next := due(kept, ran, age)
+		if len(surplus(kept, ran, age, size)) > 0 || next <= retainLatest {
+			continue
+		}
+		if early := surplus(kept, ran+next-time.Second, age, size); len(early) > 0 {
+			t.Fatalf("%+v is surplus before %v", early, next)
+		}
+		changed += len(surplus(kept, ran+next+time.Second, age, size))
+	}
+	if changed < 100 {
+		t.Errorf("only %d entries became surplus", changed)
 	}
 }
 

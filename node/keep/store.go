@@ -6,6 +6,7 @@ package keep
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -94,9 +95,7 @@ func (st *Store) answerHas(ctx context.Context, task replica.StoreTask) {
 			st.tree.Log.Warn("conflict store cannot be read; its content is fetched", "path", task.Path.Quote(), "err", err)
 			break
 		}
-		// An operator has taken it away; another entry may have the same content.
-		st.remove(id, task.Version.Sig.Hash)
-		st.ReadCatalog(ctx)
+		st.remove(id) // an operator has taken it away; another entry may have the same content
 	}
 	st.tree.Post(ctx, replica.Stored{Task: task, OK: found})
 }
@@ -144,11 +143,11 @@ func (st *Store) Salvage(ctx context.Context, task replica.SalvageTask) {
 	}
 }
 
-// Entries lists the conflict store, newest first.
-func (st *Store) Entries(ctx context.Context) ([]disk.Conflict, error) {
+// Entries lists the entries whose IDs begin with prefix, newest first.
+func (st *Store) Entries(ctx context.Context, prefix string) ([]disk.Conflict, error) {
 	var kept []disk.Conflict
 	_, err := st.root.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
-		if kept, err = d.Conflicts(); err == nil {
+		if kept, err = d.Conflicts(prefix); err == nil && prefix == "" {
 			st.root.NoteKept(kept)
 		}
 		return err
@@ -157,9 +156,21 @@ func (st *Store) Entries(ctx context.Context) ([]disk.Conflict, error) {
 	return kept, err
 }
 
-// List describes the entries of the conflict store for the control socket.
-func (st *Store) List(ctx context.Context) (all []control.Conflict, err error) {
-	kept, err := st.Entries(ctx)
+// Entry returns the entry that an operator has named.
+func (st *Store) Entry(ctx context.Context, id string) (disk.Conflict, error) {
+	kept, err := st.Entries(ctx, id)
+	if err != nil {
+		return disk.Conflict{}, err
+	}
+	if i := slices.IndexFunc(kept, func(k disk.Conflict) bool { return k.ID == id }); i >= 0 {
+		return kept[i], nil
+	}
+	return disk.Conflict{}, fmt.Errorf("%w: conflict %s of tree %s", control.ErrNotFound, id, st.tree.Name)
+}
+
+// List describes Entries for the control socket.
+func (st *Store) List(ctx context.Context, prefix string) (all []control.Conflict, err error) {
+	kept, err := st.Entries(ctx, prefix)
 	if err != nil {
 		return nil, err
 	}

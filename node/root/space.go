@@ -33,6 +33,16 @@ func (dk *Disk) NoteKept(all []disk.Conflict) {
 	dk.keptSize.Store(s)
 }
 
+// NoteDropped takes an entry out of that size. It reports whether it was the largest, so that NoteKept is due.
+func (dk *Disk) NoteDropped(c disk.Conflict) (largest bool) {
+	was := dk.keptSize.Load()
+	if was == nil {
+		return false
+	}
+	dk.keptSize.CompareAndSwap(was, &keptSize{was.bytes - c.Size, was.id}) // a newer count is as good
+	return was.id == c.ID
+}
+
 // Room returns the free bytes above the reserve, and whether the file system can clone files. If no
 // reserve is configured the room is unlimited, unless always is set.
 func (dk *Disk) Room(r *inspect.Root, always bool) (room int64, reflinks bool, err error) {

@@ -26,21 +26,15 @@ func (t *Tree) JoinAlone(ctx context.Context) error {
 
 // RestoreConflict restores an entry of the conflict store to its own path, or to another.
 func (t *Tree) RestoreConflict(ctx context.Context, id, to string) error {
-	kept, err := t.Kept.Entries(ctx)
+	k, err := t.Kept.Entry(ctx, id)
 	if err != nil {
 		return err
 	}
-	for _, k := range kept {
-		if k.ID != id {
-			continue
-		}
-		if to == "" {
-			to = string(k.Path)
-		}
-		if u := unit.Name(k.Path); to == string(k.Path) && keep.IsWholeUnit(k) && t.Config().Units.Names(u) && (u == unit.Whole || t.Root.HasFolder(ctx, u)) {
-			return t.Operations.RestoreUnit(ctx, u, k)
-		}
-		return t.Kept.Restore(ctx, k, to)
+	if to == "" {
+		to = string(k.Path)
 	}
-	return fmt.Errorf("%w: conflict %s of tree %s", control.ErrNotFound, id, t.Name)
+	if u := unit.Name(k.Path); to == string(k.Path) && keep.IsWholeUnit(k) && t.Config().Units.Names(u) && (u == unit.Whole || t.Root.HasFolder(ctx, u)) {
+		return t.Operations.RestoreUnit(ctx, u, k)
+	}
+	return t.Kept.Restore(ctx, k, to)
 }

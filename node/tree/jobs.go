@@ -19,8 +19,6 @@ const (
 func (t *Tree) doJobs(ctx context.Context) error {
 	defer close(t.jobsDone)
 	t.recoverDisk(ctx)
-	retain := time.NewTimer(t.Kept.Retain(ctx))
-	defer retain.Stop()
 	spared := t.Kept.ExpireSpared(ctx) // there may be spared deletions; otherwise a sweep does not touch the disk for them
 	for swept := clock.Now(); ; {
 		every := sweepRest
@@ -36,8 +34,6 @@ func (t *Tree) doJobs(ctx context.Context) error {
 				f(ctx)
 				spared = true
 			}
-		case <-retain.C:
-			retain.Reset(t.Kept.Retain(ctx))
 		case <-sweep.C:
 			if t.Kept.Resting.Load() > 0 {
 				t.Kept.SweepGrace(ctx)

@@ -148,6 +148,7 @@ func (t *Tree) Run(ctx context.Context) (err error) {
 	g.Go(func() error { return t.Root.Run(ctx) })
 	t.Scanner.Start(ctx, g)
 	g.Go(func() error { return t.doJobs(ctx) })
+	g.Go(func() error { return t.Kept.Retain(ctx) })
 	g.Go(func() error { return t.Units.RecheckBlocked(ctx) })
 	g.Go(func() error { return t.Operations.Run(ctx) })
 	t.Notifier.Start(ctx, g)

@@ -215,7 +215,7 @@ func keeps(t testing.TB, n *cluster.Node, path, want string) bool {
 	t.Helper()
 	client := control.NewClient(n.Socket())
 	defer client.Close()
-	all, err := client.Conflicts(t.Context(), "")
+	all, err := client.Conflicts(t.Context(), "", "")
 	must(t, err)
 	for _, k := range all {
 		if k.Path != "c1" {

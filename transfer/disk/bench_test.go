@@ -272,7 +272,7 @@ func rest(t *testing.T, d time.Duration) {
 
 func (b *bench) kept() []Conflict {
 	b.t.Helper()
-	cs, err := b.tree.Conflicts()
+	cs, err := b.tree.Conflicts("")
 	must(b.t, err)
 	return cs
 }

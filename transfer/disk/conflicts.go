@@ -146,17 +146,20 @@ func (t *Tree) KeepCopy(ctx context.Context, p signature.Path, sig signature.Sig
 	return t.Conflict(e.id)
 }
 
-// Conflicts lists what is kept, by case. An entry whose description was lost
-// in a crash has no path.
-func (t *Tree) Conflicts() ([]Conflict, error) {
+// Conflicts lists the entries whose IDs begin with prefix, by case. Only these are read. An entry whose
+// description was lost in a crash has no path.
+func (t *Tree) Conflicts(prefix string) ([]Conflict, error) {
 	cases, err := list(t.dirs[conflicts])
 	if err != nil {
 		return nil, fmt.Errorf("list conflicts: %w", err)
 	}
+	cases = slices.DeleteFunc(cases, func(kase string) bool {
+		return !strings.HasPrefix(kase, prefix) && !strings.HasPrefix(prefix, kase+"/")
+	})
 	slices.Sort(cases)
 	var out []Conflict
 	for _, kase := range cases {
-		of, err := t.conflictsOf(kase)
+		of, err := t.conflictsOf(kase, prefix)
 		if err != nil {
 			return nil, err
 		}
@@ -165,8 +168,8 @@ func (t *Tree) Conflicts() ([]Conflict, error) {
 	return out, nil
 }
 
-// conflictsOf lists the entries of one case.
-func (t *Tree) conflictsOf(kase string) (out []Conflict, err error) {
+// conflictsOf is Conflicts for one case.
+func (t *Tree) conflictsOf(kase, prefix string) (out []Conflict, err error) {
 	dir, err := openFolder(t.dirs[conflicts], kase)
 	if inspect.IsAbsent(err) {
 		return nil, nil
@@ -181,7 +184,10 @@ func (t *Tree) conflictsOf(kase string) (out []Conflict, err error) {
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
-		c, err := t.Conflict(kase + "/" + id)
+		if id = kase + "/" + id; !strings.HasPrefix(id, prefix) {
+			continue
+		}
+		c, err := t.Conflict(id)
 		if errors.Is(err, ErrNoConflict) {
 			continue // being made, or left empty by a crash
 		}

@@ -213,3 +213,19 @@ func TestDescriptionLost(t *testing.T) {
 		}
 	})
 }
+
+func TestConflictsByPrefix(t *testing.T) {
+	eachFS(t, func(t *testing.T, b *bench) {
+		var last Conflict
+		for _, kase := range []string{"ab", "b", "a", "a"} {
+			var err error
+			last, err = b.tree.KeepCopy(t.Context(), "p", file(""), Content{}, kase, Note{})
+			must(t, err)
+		}
+		for prefix, want := range map[string]int{"": 4, "a": 3, "a/": 2, "ab/": 1, last.ID: 1, last.ID + "0": 0, "c": 0, "../": 0} {
+			if got, err := b.tree.Conflicts(prefix); err != nil || len(got) != want {
+				t.Errorf("%q: %d entries, %v; want %d", prefix, len(got), err, want)
+			}
+		}
+	})
+}

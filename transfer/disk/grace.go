@@ -293,7 +293,7 @@ func (t *Tree) sweepEntry(ctx context.Context, dir *os.File, name string, a Appl
 		return "", removeAll(dir, name)
 	}
 	if a.Keep != "" {
-		kept, err := t.conflictsOf(a.Keep)
+		kept, err := t.conflictsOf(a.Keep, "")
 		if err != nil {
 			return "", err
 		}

@@ -127,7 +127,7 @@ func TestSwapOfALostContent_I9(t *testing.T) {
 		if got := b.read("c/f"); got != "changed meanwhile" {
 			t.Errorf("reads %q", got)
 		}
-		if all, err := b.tree.Conflicts(); err != nil || len(all) > 0 {
+		if all, err := b.tree.Conflicts(""); err != nil || len(all) > 0 {
 			t.Errorf("kept %+v, %v", all, err)
 		}
 	})
@@ -327,7 +327,7 @@ func TestSwapRoot_I9_I10(t *testing.T) {
 			if got := read(t, b.at("")); !maps.Equal(got, theirs) {
 				t.Errorf("stopped at %d: the root has %q", stop, got)
 			}
-			kept, err := b.tree.Conflicts()
+			kept, err := b.tree.Conflicts("")
 			must(t, err)
 			if len(kept) != 1 || !maps.Equal(read(t, kept[0].File), ours) {
 				t.Errorf("stopped at %d: kept %+v", stop, kept)

@@ -189,7 +189,7 @@ func (e *Engine) RemoveNode(_ context.Context, name string) error {
 	return nil
 }
 
-func (e *Engine) Conflicts(_ context.Context, tree string) ([]control.Conflict, error) {
+func (e *Engine) Conflicts(_ context.Context, tree, _ string) ([]control.Conflict, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	var out []control.Conflict

@@ -39,7 +39,7 @@ func (ops *Operations) BeingReplaced(u unit.Name) error {
 
 // findKept returns the newest entry of a case whose path is the unit.
 func (ops *Operations) findKept(ctx context.Context, u unit.Name, kase string) (disk.Conflict, error) {
-	kept, err := ops.kept.Entries(ctx)
+	kept, err := ops.kept.Entries(ctx, kase+"/")
 	if err != nil {
 		return disk.Conflict{}, err
 	}
