@@ -43,12 +43,36 @@ func (st *Store) StartClock(before time.Duration) { st.began, st.ranBefore = clo
 // RunTime returns how long the tree has run in total since its index was created.
 func (st *Store) RunTime() time.Duration { return st.ranBefore + time.Since(st.began) }
 
-// Keep puts a loser's content into the conflict store, or says whether it is there.
-func (st *Store) Keep(ctx context.Context, task replica.StoreTask) {
-	if task.Asks() {
-		st.answerHas(ctx, task)
-		return
+// Each answer costs the core a step, and after a partition there may be very many. So they are gathered
+// for answerEvery, but none waits behind the copy of a file above slowCopy.
+const (
+	answerEvery = 50 * time.Millisecond
+	slowCopy    = 1 << 20
+)
+
+// Keep puts losers' contents into the conflict store, or says whether they are there.
+func (st *Store) Keep(ctx context.Context, tasks []replica.StoreTask) {
+	var results []replica.StoreResult
+	answered := time.Now()
+	for i, task := range tasks {
+		do := st.keep
+		if task.Asks() {
+			do = st.has
+		}
+		ok := do(ctx, task)
+		if ctx.Err() != nil {
+			return
+		}
+		results = append(results, replica.StoreResult{Task: task, OK: ok})
+		if rest := tasks[i+1:]; len(rest) == 0 || !rest[0].Asks() && rest[0].Version.Sig.Size > slowCopy || time.Since(answered) > answerEvery {
+			st.tree.Post(ctx, replica.Stored{Results: results})
+			results, answered = nil, time.Now()
+		}
 	}
+}
+
+// keep puts a loser's content into the conflict store, and reports whether that worked.
+func (st *Store) keep(ctx context.Context, task replica.StoreTask) bool {
 	var c disk.Content
 	if task.Live {
 		c.CopyFrom = task.Path
@@ -56,13 +80,10 @@ func (st *Store) Keep(ctx context.Context, task replica.StoreTask) {
 		c.Batch, c.Staged = root.BatchName(task.Staged.Batch), string(task.Staged.Path)
 	}
 	ok, err := st.keepCopy(ctx, task.Path, task.Version, c, st.Note(task.Version))
-	if !ok {
-		return
-	}
-	if err != nil {
+	if ok && err != nil {
 		st.tree.Log.Warn("conflict cannot be decided: its contents cannot be kept; tried again", "path", task.Path.Quote(), "err", err)
 	}
-	st.tree.Post(ctx, replica.Stored{Task: task, OK: err == nil})
+	return ok && err == nil
 }
 
 // keepCopy adds a version of p with content c to the conflict store. ok is false if ctx has ended.
@@ -76,28 +97,24 @@ func (st *Store) keepCopy(ctx context.Context, p signature.Path, v signature.Ver
 	})
 }
 
-// answerHas tells the core whether the conflict store has a content. It uses the catalog and checks
+// has reports whether the conflict store has a content. It uses the catalog and checks
 // only that entry on the disk, since after a partition there are as many questions as entries.
-func (st *Store) answerHas(ctx context.Context, task replica.StoreTask) {
-	found := false
+func (st *Store) has(ctx context.Context, task replica.StoreTask) bool {
 	for id, ok := st.Find(task.Version.Sig.Hash); ok; id, ok = st.Find(task.Version.Sig.Hash) {
 		usable, err := st.root.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
 			_, err = d.Conflict(id)
 			return err
 		})
-		if !usable {
-			return
-		}
-		if found = err == nil; found {
-			break
+		if !usable || err == nil {
+			return usable
 		}
 		if !errors.Is(err, disk.ErrNoConflict) {
 			st.tree.Log.Warn("conflict store cannot be read; its content is fetched", "path", task.Path.Quote(), "err", err)
-			break
+			return false
 		}
 		st.remove(id) // an operator has taken it away; another entry may have the same content
 	}
-	st.tree.Post(ctx, replica.Stored{Task: task, OK: found})
+	return false
 }
 
 // SweepGrace removes the files of the grace pool that nobody writes to any more, or moves them into

@@ -166,3 +166,5 @@ func grouped(seq uint64, s signature.Signature, group signature.Dot) signature.V
 	v.Sig.Group = group
 	return v
 }
+
+func storedOne(task StoreTask, ok bool) Stored { return Stored{Results: []StoreResult{{task, ok}}} }

@@ -18,6 +18,7 @@ type resolver struct {
 	pace        pace
 	losers      []FetchItem             // the contents that conflicts wait for, by path; nil in a step without a pass
 	preexisting map[signature.Path]bool // arrived in this step, and may be old copies
+	backlog     backlog
 	history     History
 	heads       map[signature.NodeID][]pastHead // the latest last
 	headAtStart map[signature.NodeID]pastHead   // what the members had applied when this Core was made
@@ -61,6 +62,12 @@ type conflict struct {
 	failures      int // of storing
 }
 
+// A backlog is the last sign that another node is still working through old conflicts: a verdict that came late.
+type backlog struct {
+	at    time.Time // when it came
+	since time.Time // of its conflict
+}
+
 // verdictWait lets a burst of writes to one path end before it is judged.
 const verdictWait = 100 * time.Millisecond
 
@@ -97,6 +104,7 @@ func contested(versions []signature.Version) bool {
 // review opens, updates or closes the conflict of a record whose target is t.
 func (re *resolver) review(r signature.Record, t target) {
 	if !contested(r.Versions) {
+		re.noteBacklog(r)
 		re.close(r.Path)
 		return
 	}
@@ -108,6 +116,28 @@ func (re *resolver) review(r signature.Record, t target) {
 		k.siblings, k.changed = siblings, re.now
 	}
 	k.merges, k.waitsForMerge = u.merged, u.merged && u.sig.Bare() != t.Sig
+}
+
+// noteBacklog is called for a record that needs no verdict any more.
+func (re *resolver) noteBacklog(r signature.Record) {
+	k := re.open[r.Path]
+	if k == nil || k.since.IsZero() || re.now.Sub(k.since) <= electionTimeout/2 || len(r.Versions) == 0 {
+		return
+	}
+	if v := r.Versions[0]; isVerdict(v) && v.Dot.Actor != re.cfg.Self {
+		re.backlog = backlog{re.now, k.since}
+	}
+}
+
+// earliestTakeover returns until when another node may still be about to decide a conflict. It may be able to
+// decide new siblings although it could not the old ones. Or it has just decided a conflict of about the
+// same age. Verdicts on other conflicts do not count, or they could put this one off for ever.
+func (re *resolver) earliestTakeover(k *conflict) time.Time {
+	at := k.changed.Add(electionTimeout / 2)
+	if b := re.backlog; b.at.Add(electionTimeout).After(at) && b.since.Sub(k.since).Abs() <= electionTimeout/2 {
+		return b.at.Add(electionTimeout)
+	}
+	return at
 }
 
 func (re *resolver) close(p signature.Path) { delete(re.open, p) }
@@ -143,8 +173,7 @@ func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
 		if !k.merges && mayBeOldCopy(r.Versions) {
 			due = due.Add(electionTimeout)
 		}
-		// The first node may be able to decide new siblings although it could not the old ones.
-		if turn := k.changed.Add(electionTimeout / 2); turn.After(due) && re.rank(r) > 0 {
+		if turn := re.earliestTakeover(k); turn.After(due) && re.rank(r) > 0 {
 			due = turn
 		}
 		ours := re.recorder.mayAuthor() && !re.echo.unresolved(p) && (re.pending.all[p] == nil || k.waitsForMerge) && !re.applier.active[p] && !k.storing
@@ -314,7 +343,7 @@ func caseOf(versions []signature.Version) (id signature.Case) {
 }
 
 // stored handles the result of a StoreTask.
-func (re *resolver) stored(now time.Time, ev Stored) {
+func (re *resolver) stored(now time.Time, ev StoreResult) {
 	if re.echo.storeAnswered(ev.Task, ev.OK) {
 		return
 	}

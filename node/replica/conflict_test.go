@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -65,12 +66,50 @@ func TestFileBesideItsChildrenIsKept(t *testing.T) {
 		}
 		task := b.asked[0]
 		b.asked = nil
-		b.step(Stored{Task: task, OK: true})
+		b.step(storedOne(task, true))
 		b.wait(time.Second)
 	}
 	b.made(1, "when all is")
 	if r := b.get("d"); len(r.Versions) != 1 || r.Versions[0].Sig.Type != signature.Folder {
 		t.Errorf("the verdict is %v", r.Versions)
+	}
+}
+
+// While the elected node works through many conflicts, the next one leaves them to it. It takes over
+// when verdicts on those stop coming, whatever comes for later ones.
+func TestBacklogIsLeftToTheElectedNode_I8(t *testing.T) {
+	b := newBench(t)
+	seq := uint64(0)
+	conflicts := func(paths ...signature.Path) {
+		var cs signature.Changeset
+		for _, p := range paths {
+			seq += 2
+			cs.Paths = append(cs.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{othersVersion(seq, symlink("x")), othersVersion(seq-1, symlink("y"))}})
+			b.put(p, symlink("x"), 100+seq, 1)
+		}
+		cs.Known = signature.VersionVector{other: seq}
+		b.step(ChangesetIn{From: other.Node, Changeset: cs})
+		b.did(Done)
+	}
+	decide := func(p signature.Path) {
+		seq++
+		v := othersVersion(seq, symlink("x"))
+		v.Case = caseOf(b.get(p).Versions)
+		b.receive(seq, map[signature.Path]signature.Version{p: v})
+	}
+	conflicts("a", "b", "c", "stuck")
+	b.wait(6 * time.Second)
+	conflicts("later")
+	for _, p := range []signature.Path{"a", "b", "c"} {
+		decide(p)
+		if b.wait(4 * time.Second); slices.ContainsFunc(b.asked, func(s StoreTask) bool { return s.Path != "later" }) {
+			t.Fatalf("after the verdict on %s this node keeps %+v", p, b.asked)
+		}
+	}
+	b.asked = nil
+	decide("later")
+	if b.wait(7 * time.Second); len(b.asked) != 1 || b.asked[0].Path != "stuck" {
+		t.Errorf("to be kept: %+v", b.asked)
 	}
 }
 
@@ -88,7 +127,7 @@ func TestPassingFailureOfTheStore_I8(t *testing.T) {
 		if b.wait(electionTimeout / 20); len(b.asked) != 1 {
 			t.Fatalf("to be kept: %+v", b.asked)
 		}
-		b.step(Stored{Task: b.asked[0], OK: ok})
+		b.step(storedOne(b.asked[0], ok))
 	}
 	if r := b.get("f"); len(r.Versions) != 1 || !isVerdict(r.Versions[0]) {
 		t.Errorf("listed %v", r.Versions)
@@ -195,7 +234,7 @@ func TestFolderMadeBeforeTheFileCouldBeKept(t *testing.T) {
 		if len(b.asked) != 1 || !b.asked[0].Asks() || b.asked[0].Version != mine {
 			t.Fatalf("asked the store for %+v", b.asked)
 		}
-		b.step(Stored{Task: b.asked[0], OK: !byUser})
+		b.step(storedOne(b.asked[0], !byUser))
 		b.wait(time.Second)
 		if _, stays := b.get("d").Find(mine.Dot); stays == byUser {
 			t.Errorf("by a user %v: listed %+v", byUser, b.get("d").Versions)

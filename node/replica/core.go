@@ -178,7 +178,9 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 	case Applied:
 		c.applier.batchDone(now, ev, fx)
 	case Stored:
-		c.conflicts.stored(now, ev)
+		for _, res := range ev.Results {
+			c.conflicts.stored(now, res)
+		}
 	case Sums:
 		c.comparer.sumsIn(now, ev, fx)
 	case Differ:

@@ -210,7 +210,7 @@ func TestDeletedBeforeItCouldBeKept(t *testing.T) {
 		if len(b.asked) != 1 || !b.asked[0].Asks() || b.asked[0].Version.Sig.Hash != mine.Sig.Hash {
 			t.Fatalf("asked the store for %+v", b.asked)
 		}
-		b.step(Stored{Task: b.asked[0], OK: !byUser})
+		b.step(storedOne(b.asked[0], !byUser))
 		if byUser { // it is still wanted; there is nothing to be displaced
 			b.did(Done)
 		}
@@ -245,7 +245,7 @@ func TestOwnStoreIsAskedAgain(t *testing.T) {
 		}
 		task := b.asked[0]
 		b.asked = nil
-		b.step(Stored{Task: task})
+		b.step(storedOne(task, false))
 		if b.fetch == nil {
 			t.Fatal("asked no peer")
 		}
@@ -255,7 +255,7 @@ func TestOwnStoreIsAskedAgain(t *testing.T) {
 		b.wait(10 * time.Second)
 	}
 	b.made(1, "while it is nowhere")
-	b.step(Stored{Task: b.asked[0], OK: true})
+	b.step(storedOne(b.asked[0], true))
 	b.wait(time.Second)
 	b.made(2, "with the verdict")
 }
@@ -270,7 +270,7 @@ func TestNotElectedAnyMore(t *testing.T) {
 	loser := othersVersion(1, file("loser", 0o644))
 	b.receive(1, map[signature.Path]signature.Version{"f": loser})
 	b.wait(time.Second)
-	b.step(Stored{Task: b.asked[0]})
+	b.step(storedOne(b.asked[0], false))
 	if b.fetch == nil {
 		t.Fatal("asked no peer")
 	}

@@ -67,10 +67,9 @@ type (
 	}
 	// Applied answers Effects.Apply.
 	Applied struct{ Results []ApplyResult }
-	// Stored answers an Effects.Store.
+	// Stored answers some tasks of Effects.Store.
 	Stored struct {
-		Task StoreTask
-		OK   bool
+		Results []StoreResult
 	}
 	// Rules: the ignore rules, the delay or the brake's rule have changed.
 	Rules struct {
@@ -183,4 +182,10 @@ type FetchedItem struct {
 	Outcome FetchOutcome
 	Err     error          // of Failed: why this disk does not take it; nil if the transfer broke off
 	Stat    signature.Stat // of Got: of the staged file, if that shortens its apply
+}
+
+// A StoreResult says whether the conflict store has the content of a task.
+type StoreResult struct {
+	Task StoreTask
+	OK   bool
 }

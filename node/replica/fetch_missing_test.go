@@ -20,7 +20,7 @@ func (b *bench) refuses(d time.Duration) {
 			next = append(next, ev)
 		}
 		for _, task := range fx.Store {
-			next = append(next, Stored{Task: task, OK: !task.Asks()})
+			next = append(next, storedOne(task, !task.Asks()))
 		}
 		return next
 	}

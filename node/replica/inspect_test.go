@@ -98,7 +98,7 @@ func TestListedAfterTheCrash(t *testing.T) {
 	for range 20 {
 		b.wait(time.Second)
 		for _, task := range b.asked {
-			b.step(Stored{Task: task}) // the store does not have it
+			b.step(storedOne(task, false)) // the store does not have it
 		}
 		b.asked = nil
 	}

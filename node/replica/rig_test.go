@@ -68,7 +68,7 @@ func (g *rig) play(ev Event) {
 			events = append(events, Synced{Unit: u, OK: true})
 		}
 		for _, t := range fx.Store {
-			events = append(events, Stored{Task: t, OK: !t.Asks()})
+			events = append(events, storedOne(t, !t.Asks()))
 		}
 	}
 }

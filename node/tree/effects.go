@@ -59,8 +59,8 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 	for _, s := range fx.Swap {
 		t.QueueJob(func(ctx context.Context) { t.Splits.Swap(ctx, s) })
 	}
-	for _, s := range fx.Store {
-		t.QueueJob(func(ctx context.Context) { t.Kept.Keep(ctx, s) })
+	if tasks := fx.Store; len(tasks) > 0 {
+		t.QueueJob(func(ctx context.Context) { t.Kept.Keep(ctx, tasks) })
 	}
 	for _, u := range fx.Sync {
 		t.QueueJob(func(ctx context.Context) { t.Root.SyncStaged(ctx, u) })

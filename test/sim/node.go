@@ -596,5 +596,5 @@ func (n *simNode) storeTask(t replica.StoreTask, rng *rand.Rand) {
 	if ok {
 		n.store[c] = true
 	}
-	n.inbox = append(n.inbox, replica.Stored{Task: t, OK: ok})
+	n.inbox = append(n.inbox, replica.Stored{Results: []replica.StoreResult{{Task: t, OK: ok}}})
 }

@@ -103,7 +103,11 @@ func show(x any) string {
 		}
 		return t
 	case replica.Stored:
-		return fmt.Sprintf("stored %s %s %v", x.Task.Path, showVersion(x.Task.Version), x.OK)
+		t := "stored"
+		for _, res := range x.Results {
+			t += fmt.Sprintf(" %s %s %v", res.Task.Path, showVersion(res.Task.Version), res.OK)
+		}
+		return t
 	case replica.Unreachable:
 		t := "unreachable"
 		for _, id := range x.IDs {
