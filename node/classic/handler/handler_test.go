@@ -170,6 +170,20 @@ func TestLoosen(t *testing.T) {
 	}
 }
 
+func TestCoalesceLinked(t *testing.T) {
+	cs := []Change{{Path: "a/b/plain"}, {Path: "new", Folder: true, Deep: true}}
+	for i := range coalesceLinkedFrom - 1 {
+		cs = append(cs, Change{Path: "a/b/" + strconv.Itoa(i) + "/f", Linked: true})
+	}
+	if got := coalesceLinked(Sort(cs)); len(got) != len(cs) {
+		t.Errorf("%d of %d changes are left below the limit", len(got), len(cs))
+	}
+	want := []Change{{Path: "a", Folder: true, Deep: true, Linked: true}, {Path: "new", Folder: true, Deep: true}}
+	if got := coalesceLinked(Sort(append(cs, Change{Path: "a/bc", Linked: true}))); !reflect.DeepEqual(got, want) {
+		t.Errorf("%d changes, the first %+v; want %+v", len(got), got[0], want)
+	}
+}
+
 // TestOwnPaths: no wildcard takes in the program's own paths, nor the private folder of a tree.
 func TestOwnPaths(t *testing.T) {
 	var deleted []Change

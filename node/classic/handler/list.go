@@ -88,6 +88,31 @@ func coalesce(cs []Change, replacesFolder func(Change) bool) []Change {
 	return Sort(out)
 }
 
+// coalesceLinkedFrom is the number of hard-linked files from which one folder replaces their names.
+const coalesceLinkedFrom = 5000
+
+// coalesceLinked replaces very many hard-linked files by the subtree that has them all. They cannot be
+// split into several runs, and the time of one run grows with the square of its patterns.
+func coalesceLinked(cs []Change) []Change {
+	top, linked := "", 0
+	for _, c := range cs {
+		if !c.Linked {
+			continue
+		}
+		if linked++; linked == 1 {
+			top = parent(c.Path)
+		}
+		for top != "" && !strings.HasPrefix(c.Path, top+"/") {
+			top = parent(top)
+		}
+	}
+	if linked < coalesceLinkedFrom {
+		return cs
+	}
+	// It counts as linked, so that it shares its run with the other deep folders.
+	return Sort(append(slices.Clone(cs), Change{Path: top, Folder: true, Deep: true, Linked: true}))
+}
+
 // splitByMethod separates the changes that can go into --files-from from those that need patterns.
 // Deep folders need a run of their own: one that recurses if that may be, else one with patterns. All
 // hard-linked files go with them: their other links may lie in one, and rsync links names only within one run.
