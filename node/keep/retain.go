@@ -227,7 +227,9 @@ func (st *Store) Drop(ctx context.Context, id string) error {
 		return st.unpin(k.Case, left)
 	})
 	if err == nil && st.root.NoteDropped(k) {
-		st.ReadCatalog(ctx) // which entry is the largest now
+		if _, err := st.Entries(ctx, ""); err != nil { // it notes which entry is the largest now
+			st.tree.Log.Warn("conflict store cannot be read", "err", err)
+		}
 	}
 	return err
 }
