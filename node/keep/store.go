@@ -53,7 +53,7 @@ const (
 // Keep puts losers' contents into the conflict store, or says whether they are there.
 func (st *Store) Keep(ctx context.Context, tasks []replica.StoreTask) {
 	var results []replica.StoreResult
-	answered := time.Now()
+	answered := clock.Now()
 	for i, task := range tasks {
 		do := st.keep
 		if task.Asks() {
@@ -66,7 +66,7 @@ func (st *Store) Keep(ctx context.Context, tasks []replica.StoreTask) {
 		results = append(results, replica.StoreResult{Task: task, OK: ok})
 		if rest := tasks[i+1:]; len(rest) == 0 || !rest[0].Asks() && rest[0].Version.Sig.Size > slowCopy || time.Since(answered) > answerEvery {
 			st.tree.Post(ctx, replica.Stored{Results: results})
-			results, answered = nil, time.Now()
+			results, answered = nil, clock.Now()
 		}
 	}
 }
