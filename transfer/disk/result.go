@@ -75,10 +75,22 @@ func (r *run) inspectResult(ctx context.Context, it *item) {
 	if it.out.Err == nil {
 		ctx = context.WithoutCancel(ctx)
 	}
-	it.out.Found = r.t.root.InspectKnowing(ctx, it.Path, func(fresh signature.Stat) inspect.Known {
+	know := func(fresh signature.Stat) inspect.Known {
+		failpoint("inspect", it.Path)
 		if k, ok := r.known[inode{fresh.Dev, fresh.Ino}]; ok && k.stat.Same(fresh) {
 			return inspect.Known{Hash: k.sig.Hash, Xattrs: k.sig.Xattrs, Attributes: k.exact}
 		}
 		return inspect.Known{}
-	})
+	}
+	for range resultTries {
+		if it.out.Found = r.t.root.InspectKnowing(ctx, it.Path, know); !errors.Is(it.out.Found.Err, inspect.ErrChanging) {
+			return
+		}
+	}
 }
+
+// resultTries is how often a result is inspected while a user changes it. Without a result the apply
+// counts as failed and is repeated, which would bring back what the user has just removed.
+//
+// WINDOW: that can still happen to a path that changes during every try, and is removed before the next inspection.
+const resultTries = 3
