@@ -229,7 +229,8 @@ func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 func (s Spec) ownWithin(cs []Change) []string {
 	wild := func(c Change) bool { return c.Deep || c.children }
 	switch {
-	case slices.ContainsFunc(cs, func(c Change) bool { return c.Path == "" && wild(c) }):
+	// The handlers of PreferInclude expect no exclude list, so they get none for a folder that seldom exists.
+	case !s.PreferInclude && slices.ContainsFunc(cs, func(c Change) bool { return c.Path == "" && wild(c) }):
 		return append([]string{Pattern(signature.Private, "")}, s.Own...)
 	case slices.ContainsFunc(cs, wild):
 		return s.Own

@@ -208,6 +208,15 @@ func TestOwnPaths(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	s := spec(t, RsyncShell)
+	s.Coalesce, s.PreferInclude = true, true
+	cmds, err := Compose(s, Batch{Changes: deleted})
+	if err != nil || len(cmds) != 1 || len(cmds[0].Lists) != 1 {
+		t.Fatalf("a handler that prefers includes gets %+v, %v", cmds, err)
+	}
+	if err := cmds[0].Remove(); err != nil {
+		t.Error(err)
+	}
 }
 
 // FuzzPattern: a pattern has no line ends, begins at the top, and leaves what is
