@@ -157,7 +157,8 @@ var outcomeNames = [...]string{"done", "moved", "busy", "no parent folder", "fol
 
 func (o Outcome) String() string { return outcomeNames[o] }
 
-// An ApplyResult answers an ApplyTask. Found is an inspection made after the apply.
+// An ApplyResult answers an ApplyTask. Found is an inspection made after the apply. If a user was changing
+// the path meanwhile, its type is Unknown and it has no error.
 type ApplyResult struct {
 	Task          ApplyTask
 	Outcome       Outcome

@@ -552,6 +552,11 @@ func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 	results, whole := r.run(tasks)
 	over()
 	relinked()
+	for i := range results { // an inspection fails if as little as the ctime changes under it
+		if found := &results[i].Found; n.s.has(writers) && found.Sig.Exists() && (found.Stat.Ino+uint64(len(n.hints)))%4 == 0 {
+			found.Sig = signature.Signature{Metadata: signature.Metadata{MTime: found.Sig.MTime}}
+		}
+	}
 	for i, t := range tasks { // the monitor sees what we do, too; nothing where nothing was
 		if i < len(results) && results[i].Outcome == replica.Done || n.disk.names[t.Path] != nil {
 			n.hints = append(n.hints, t.Path)

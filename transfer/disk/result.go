@@ -75,22 +75,32 @@ func (r *run) inspectResult(ctx context.Context, it *item) {
 	if it.out.Err == nil {
 		ctx = context.WithoutCancel(ctx)
 	}
-	know := func(fresh signature.Stat) inspect.Known {
+	var seen signature.Stat
+	it.out.Found = r.t.root.InspectKnowing(ctx, it.Path, func(fresh signature.Stat) inspect.Known {
+		seen = fresh
 		failpoint("inspect", it.Path)
 		if k, ok := r.known[inode{fresh.Dev, fresh.Ino}]; ok && k.stat.Same(fresh) {
 			return inspect.Known{Hash: k.sig.Hash, Xattrs: k.sig.Xattrs, Attributes: k.exact}
 		}
 		return inspect.Known{}
-	}
-	for range resultTries {
-		if it.out.Found = r.t.root.InspectKnowing(ctx, it.Path, know); !errors.Is(it.out.Found.Err, inspect.ErrChanging) {
-			return
-		}
+	})
+	if errors.Is(it.out.Found.Err, inspect.ErrChanging) {
+		it.out.Found = r.changing(it, seen)
 	}
 }
 
-// resultTries is how often a result is inspected while a user changes it. Without a result the apply
-// counts as failed and is repeated, which would bring back what the user has just removed.
-//
-// WINDOW: that can still happen to a path that changes during every try, and is removed before the next inspection.
-const resultTries = 3
+// changing is the result for a path that a user is changing already. It is no error: that would have the
+// apply repeated, which brings back what the user has just removed. Its type is unknown. Time and attributes
+// tell what this disk keeps of the target's.
+func (r *run) changing(it *item, seen signature.Stat) signature.Inspection {
+	found := signature.Inspection{Path: it.Path, Stat: seen}
+	found.Sig.MTime = seen.MTime
+	if it.out.XattrsDropped == nil {
+		return found
+	}
+	if pin, err := r.t.root.OpenBeneath(it.Path, oPath); err == nil {
+		defer pin.Close()
+		found.Sig.Xattrs, found.Err = r.t.root.Xattrs(pin)
+	}
+	return found
+}
