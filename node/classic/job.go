@@ -86,7 +86,7 @@ func (p *Program) run(ctx context.Context, j *job) result {
 		run = p.withAside(c, run, dir, batch.Changes)
 	}
 	spec.Nanoseconds = j.iteration > 1 || filepath.Base(c.Handler) == "rsync"
-	spec.FilesFrom = (!j.whole || batch.Admitted != nil) && c.Mode == RsyncDirect && c.Args == nil && p.filesFrom.supports(ctx, c.Handler)
+	spec.FilesFrom = (!j.whole || batch.Admitted != nil) && c.Mode == RsyncDirect && p.filesFrom.supports(ctx, c.Handler)
 	cmds, err := handler.Compose(spec, batch)
 	if err != nil {
 		res.err, res.code = fmt.Errorf("write list files: %w", err), errnoOf(err)

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/clsync/clsync/node/classic"
+	"github.com/clsync/clsync/node/classic/rsyncargs"
 	"github.com/clsync/clsync/node/classic/sent"
 )
 
@@ -202,7 +203,7 @@ func checkWords(d *draft, _ values) error {
 		return nil
 	}
 	for _, args := range [][]string{c.Args, c.InitialArgs} {
-		if places := operands(args); len(args) > 0 && len(places) < 2 {
+		if places := rsyncargs.Operands(args); len(args) > 0 && len(places) < 2 {
 			return wrong(codeUsage, "the arguments for rsync name %d folders, and it wants a source and a destination: end them with %%watch-dir%%/ %%destination-dir%%/, or give -D and no arguments", len(places))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/clsync/clsync/node/classic"
 	"github.com/clsync/clsync/node/classic/handler"
+	"github.com/clsync/clsync/node/classic/rsyncargs"
 )
 
 // checkDestination normalises and validates the destination.
@@ -72,7 +73,7 @@ func checkArguments(d *draft, _ values) error {
 				return err
 			}
 		}
-		if places := operands(args); rsync && len(places) > 1 {
+		if places := rsyncargs.Operands(args); rsync && len(places) > 1 {
 			to, _ := handler.Expand(places[len(places)-1], value)
 			if err := checkTarget(c, to); err != nil {
 				return err

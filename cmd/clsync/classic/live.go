@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/clsync/clsync/cmd/clsync/classic/getopt"
+	"github.com/clsync/clsync/node/classic/rsyncargs"
 )
 
 // Live turns "clsync live [OPTION]... SOURCE DESTINATION" into the classic command
@@ -85,5 +86,5 @@ func owner(arg string) (mine, needs bool) {
 			return true, Options[i].Arg == getopt.Required && !glued
 		}
 	}
-	return false, takesNext(arg)
+	return false, rsyncargs.TakesNext(arg)
 }

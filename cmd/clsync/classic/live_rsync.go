@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/clsync/clsync/node/classic/rsyncargs"
 )
 
 // filterNames are the options of rsync that say what is copied.
@@ -49,21 +51,21 @@ func (r *rsyncWords) add(word string, value []string) {
 // sorted returns the filter options, which go before ours, and the other options, which go after ours.
 // Among filters rsync takes the first match; among other options, the last.
 func (r *rsyncWords) sorted() (filters, others []string) {
-	given := rsyncOptions(r.others)
+	given := rsyncargs.Options(r.others)
 	value := func(names ...string) (string, bool) {
 		for _, o := range slices.Backward(given) {
-			if slices.Contains(names, o.name) {
-				return o.value, true
+			if slices.Contains(names, o.Name) {
+				return o.Value, true
 			}
 		}
 		return "", false
 	}
 	filters = r.filters
-	if o := rsyncOptions(filters); slices.ContainsFunc(o, func(o rsyncOption) bool { return o.name == "0" || o.name == "from0" }) {
+	if o := rsyncargs.Options(filters); slices.ContainsFunc(o, func(o rsyncargs.Option) bool { return o.Name == "0" || o.Name == "from0" }) {
 		filters = append(filters, "--no-from0") // our own lists are separated by newlines
 	}
 	// rsync appends the filters of -C and --backup after ours, which match everything. So spell them out here.
-	if slices.ContainsFunc(rsyncOptions(filters), func(o rsyncOption) bool { return o.name == "C" || o.name == "cvs-exclude" }) {
+	if slices.ContainsFunc(rsyncargs.Options(filters), func(o rsyncargs.Option) bool { return o.Name == "C" || o.Name == "cvs-exclude" }) {
 		filters = append(filters, "--filter=:C", "--filter=-C")
 	}
 	_, backup := value("b", "backup")
@@ -107,7 +109,7 @@ func absoluteFile(option, value string) string {
 func splitLetters(word string) (filters, others string) {
 	for i := 1; i < len(word); i++ {
 		one := word[i : i+1]
-		if strings.Contains(rsyncLetters, one) {
+		if strings.Contains(rsyncargs.Letters, one) {
 			one = word[i:]
 			i = len(word)
 		}

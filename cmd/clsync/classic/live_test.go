@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/clsync/clsync/node/classic/rsyncargs"
 	"github.com/clsync/clsync/signature"
 )
 
@@ -65,7 +66,7 @@ func TestRsyncOptions(t *testing.T) {
 	}
 	for _, m := range rows {
 		for _, name := range []string{string(m[1]), string(m[3]), string(m[4]), string(m[5])} {
-			if want := len(m[2]) > 0; name != "" && takesNext(name) != want {
+			if want := len(m[2]) > 0; name != "" && rsyncargs.TakesNext(name) != want {
 				t.Errorf("%s takes a value: %v, and we think %v", name, want, !want)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/clsync/clsync/node/classic"
+	"github.com/clsync/clsync/node/classic/rsyncargs"
 )
 
 // unsafeOptions are rsync options that suit only a single full run. Later runs get patterns that
@@ -27,27 +28,27 @@ var sourceDeleting = []string{"remove-source-files", "remove-sent-files"}
 // checkOptions refuses options for rsync that would destroy the copy or the source, or
 // after which no change arrives. args are as they were given, with macros.
 func checkOptions(c *classic.Config, args []string) error {
-	given := rsyncOptions(args)
+	given := rsyncargs.Options(args)
 	ours := slices.Contains(args, "%RSYNC-ARGS%")
 	batch := ours || c.Mode.Rsync() && slices.ContainsFunc(args, func(a string) bool { return strings.Contains(a, "%INCLUDE-LIST") })
-	deletes := ours || slices.ContainsFunc(given, func(o rsyncOption) bool { return strings.HasPrefix(o.name, "del") })
+	deletes := ours || slices.ContainsFunc(given, func(o rsyncargs.Option) bool { return strings.HasPrefix(o.Name, "del") })
 	for _, o := range given {
-		if deletes && slices.Contains(sourceDeleting, o.name) {
+		if deletes && slices.Contains(sourceDeleting, o.Name) {
 			return wrong(codeUsage, "%s does not go with a mirror: what rsync removes here would be deleted at the destination, too; to move files away, run rsync without --delete", o)
 		}
 		if !batch {
 			continue
 		}
 		for _, u := range unsafeOptions {
-			if slices.Contains(strings.Fields(u.names), o.name) {
+			if slices.Contains(strings.Fields(u.names), o.Name) {
 				return wrong(codeUsage, "%s does not go with a mirror: %s", o, u.why)
 			}
 		}
 		switch {
-		case (o.name == "filter" || o.name == "f") && isRiskRule(o.value):
-			return wrong(codeUsage, "the filter rule %q does not go with a mirror: a later run would delete at the destination what it names and has not changed", o.value)
-		case o.name == "log-file" && within(c.Watch, o.value):
-			return wrong(codeUsage, "the log file %q lies in the watched folder: each run would be a reason for the next", o.value)
+		case (o.Name == "filter" || o.Name == "f") && isRiskRule(o.Value):
+			return wrong(codeUsage, "the filter rule %q does not go with a mirror: a later run would delete at the destination what it names and has not changed", o.Value)
+		case o.Name == "log-file" && within(c.Watch, o.Value):
+			return wrong(codeUsage, "the log file %q lies in the watched folder: each run would be a reason for the next", o.Value)
 		}
 	}
 	return nil
@@ -82,12 +83,12 @@ func shadowedFilters(args []string) (idle []string) {
 	if at < 0 {
 		return nil
 	}
-	before, after := rsyncOptions(args[:at]), rsyncOptions(args[at+1:])
+	before, after := rsyncargs.Options(args[:at]), rsyncargs.Options(args[at+1:])
 	// The rules of -C come last, whatever its position.
-	heard := slices.ContainsFunc(before, func(o rsyncOption) bool { return (o.name == "filter" || o.name == "f") && o.value == "-C" })
+	heard := slices.ContainsFunc(before, func(o rsyncargs.Option) bool { return (o.Name == "filter" || o.Name == "f") && o.Value == "-C" })
 	for i, o := range append(before, after...) {
-		cvs := o.name == "C" || o.name == "cvs-exclude"
-		if cvs && !heard || !cvs && i >= len(before) && slices.Contains(filterNames, o.name) {
+		cvs := o.Name == "C" || o.Name == "cvs-exclude"
+		if cvs && !heard || !cvs && i >= len(before) && slices.Contains(filterNames, o.Name) {
 			idle = append(idle, o.String())
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/clsync/clsync/node/classic/rsyncargs"
 	"github.com/clsync/clsync/signature"
 )
 
@@ -158,7 +159,7 @@ func (s Spec) shell(b Batch) (cmds []Command, err error) {
 // with include and exclude lists.
 func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 	changes := b.Changes
-	if s.FilesFrom && s.Style == RsyncDirect && s.Args == nil {
+	if s.FilesFrom && s.Style == RsyncDirect && (template{spec: s, initial: b.Initial}).plain() {
 		switch {
 		case b.Initial && b.Admitted != nil:
 			return s.admitted(b)
@@ -306,10 +307,20 @@ func (t template) arguments(own []string) []string {
 	return own
 }
 
+// plain tells whether the configured arguments, if any, go with --files-from.
+func (t template) plain() bool {
+	args := t.arguments(nil)
+	return args == nil || rsyncargs.Plain(args)
+}
+
 // command expands the arguments.
 func (t template) command(own ...string) Command {
 	c := Command{Program: t.spec.Program, Lists: t.files, Args: []string{}}
-	for _, a := range t.arguments(own) {
+	args := t.arguments(own)
+	if t.from != "" && !t.spec.subtree && t.arguments(nil) != nil {
+		args = rsyncargs.Shallow(args)
+	}
+	for _, a := range args {
 		switch a {
 		case "%INCLUDE-LIST%":
 			c.Args = append(c.Args, t.list...)

@@ -120,7 +120,43 @@ func TestDeepFolders(t *testing.T) {
 	}
 }
 
-// TestListedLikePatterns: --files-from and patterns give the same destination from any state.
+// TestOwnArguments: the arguments of the run at hand decide whether it has --files-from.
+func TestOwnArguments(t *testing.T) {
+	plain := []string{"%RSYNC-ARGS%", "-z", "%watch-dir%/", "h:d"}
+	other := []string{"--exclude=.git", "%RSYNC-ARGS%", "%watch-dir%/", "h:d"}
+	edit := Batch{Changes: []Change{{Path: "a"}}}
+	full := Batch{Initial: true, Changes: []Change{{Folder: true, Deep: true}}, Admitted: edit.Changes}
+	for i, tt := range []struct {
+		args, initial []string
+		edit, full    bool
+	}{
+		{plain, nil, true, true},
+		{other, nil, false, false},
+		{nil, other, true, false},
+		{other, plain, false, true},
+	} {
+		s := spec(t, RsyncDirect)
+		s.FilesFrom, s.Args, s.InitialArgs = true, tt.args, tt.initial
+		listed := func(b Batch) bool {
+			cmds, err := Compose(s, b)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, c := range cmds {
+				if err := c.Remove(); err != nil {
+					t.Error(err)
+				}
+			}
+			return slices.Contains(cmds[0].Args, "--from0")
+		}
+		if e, f := listed(edit), listed(full); e != tt.edit || f != tt.full {
+			t.Errorf("%d: --files-from for an edit: %v, for a full pass: %v", i, e, f)
+		}
+	}
+}
+
+// TestListedLikePatterns: --files-from and patterns give the same destination from any state, also with
+// options that would recurse and delete.
 func TestListedLikePatterns(t *testing.T) {
 	if out, err := exec.Command("rsync", "--version").Output(); err != nil || !strings.Contains(string(out), "version 3.") {
 		t.Skip("needs rsync 3.5.0 or later")
@@ -162,6 +198,9 @@ func TestListedLikePatterns(t *testing.T) {
 		}
 		for side, listed := range map[string]bool{"d1": false, "d2": true} {
 			s := Spec{Style: RsyncDirect, Program: "rsync", Watch: path("w", ""), Destination: path(side, ""), ListsDir: dir, FilesFrom: listed}
+			if seed%2 == 1 {
+				s.Args = []string{"%RSYNC-ARGS%", "-rlptz", "--delete", "--bwlimit", "5000", "%watch-dir%/", "%destination-dir%/"}
+			}
 			cmds, err := Compose(s, Batch{Changes: Sort(append([]Change(nil), cs...))})
 			if err != nil {
 				t.Fatal(err)
