@@ -47,11 +47,17 @@ func (st *Store) Retain(ctx context.Context) error {
 			wait := st.review(ctx, now.age, now.size)
 			last, next = now, st.RunTime()+wait
 		}
-		if !shell.Sleep(ctx, clock.OnBeat(min(next-st.RunTime(), retainLatest))) {
+		select {
+		case <-ctx.Done():
 			return nil
+		case <-st.reloaded:
+		case <-time.After(clock.OnBeat(min(next-st.RunTime(), retainLatest))):
 		}
 	}
 }
+
+// Reloaded applies new limits at once: whoever lowers them may need the room now.
+func (st *Store) Reloaded() { shell.Wake(st.reloaded) }
 
 // review drops the entries older than keep_for and then, oldest first, those beyond keep_size. It
 // spares snapshots, pinned variants, entries that an undecided conflict needs, and entries whose age

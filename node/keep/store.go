@@ -30,12 +30,15 @@ type Store struct {
 	catalog
 	Resting   atomic.Int64 // files in the grace pool
 	lost      lostMetadata
+	reloaded  chan struct{} // wakes Retain
 	began     time.Time     // when the index was opened
 	ranBefore time.Duration // the tree's run time until then
 }
 
 // New returns the Store of a tree.
-func New(t *shell.Tree, dk *root.Disk) *Store { return &Store{tree: t, root: dk} }
+func New(t *shell.Tree, dk *root.Disk) *Store {
+	return &Store{tree: t, root: dk, reloaded: make(chan struct{}, 1)}
+}
 
 // StartClock goes on counting the run time from what the index has stored.
 func (st *Store) StartClock(before time.Duration) { st.began, st.ranBefore = clock.Now(), before }

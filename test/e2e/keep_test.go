@@ -10,11 +10,12 @@ import (
 	"github.com/clsync/clsync/test/cluster"
 )
 
-// TestKeptIsDropped makes conflicts and throws away what lost: by hand, and by age.
+// TestKeptIsDropped makes conflicts and throws away what lost: by hand, by a reload that lowers
+// keep_size, and by age at a start.
 func TestKeptIsDropped(t *testing.T) {
 	t.Parallel()
 	c := connected(t, cluster.Options{})
-	for i := range 2 {
+	conflict := func(i int) {
 		c.Partition([]int{0}, []int{1})
 		for _, n := range c.Nodes {
 			must(t, put(n, name(i), "of "+n.Name+"\n"))
@@ -23,6 +24,8 @@ func TestKeptIsDropped(t *testing.T) {
 		c.WaitConnected(longWait)
 		c.WaitIdentical(longWait)
 	}
+	conflict(0)
+	conflict(1)
 	kept := func() (all []string) {
 		for _, n := range c.Nodes {
 			found, err := filepath.Glob(filepath.Join(n.Store(), "*", "*", "content"))
@@ -57,6 +60,20 @@ func TestKeptIsDropped(t *testing.T) {
 		t.Errorf("dropped once more: %q", out)
 	}
 
+	const tight = "keep_size = \"1KiB\"\n"
+	for _, n := range c.Nodes {
+		reload(t, c, n, "clsync.toml", func(text string) string { return text + tight })
+	}
+	c.Until("without what is too much", wait, func() string { return strings.Join(kept(), "\n") })
+	for _, n := range c.Nodes {
+		reload(t, c, n, "clsync.toml", func(text string) string { return strings.TrimSuffix(text, tight) })
+	}
+
+	conflict(2)
+	c.WaitDecided(wait)
+	if len(kept()) == 0 {
+		t.Error("nothing is kept of the last conflict")
+	}
 	for _, n := range c.Nodes {
 		n.Stop()
 		file := filepath.Join(n.Dir, "clsync.toml")
