@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,8 +13,9 @@ import (
 
 // KillNamespace kills the first process of a process namespace, and waits until all in it have ended.
 // With cgroups of version 1 a frozen process does not die until it is thawed, and a point may have frozen a
-// container just now.
+// container just now. LXC dies too, so its cgroups are removed here.
 func KillNamespace(first *exec.Cmd) {
+	groups := cgroupsBeneath(first.Process.Pid)
 	_ = first.Process.Kill() // it may have ended already
 	ended := make(chan struct{})
 	go func() {
@@ -23,18 +25,25 @@ func KillNamespace(first *exec.Cmd) {
 	for {
 		select {
 		case <-ended:
+			for _, dir := range groups {
+				_ = os.Remove(dir) // refused if it is in use
+			}
 			return
 		case <-time.After(100 * time.Millisecond):
-			thawBeneath(first.Process.Pid)
+			for _, dir := range cgroupsBeneath(first.Process.Pid) {
+				_ = os.WriteFile(filepath.Join(dir, "freezer.state"), []byte("THAWED"), 0) // only the freezer has it
+			}
 		}
 	}
 }
 
-// thawBeneath thaws the containers that descend from a process. What ends meanwhile needs no thaw, so
-// errors are ignored.
-func thawBeneath(ancestor int) {
-	groups, _ := filepath.Glob("/sys/fs/cgroup/freezer/lxc.payload.*")
-	for _, dir := range groups {
+// cgroupsBeneath returns the cgroups of the containers that descend from a process, of either version. What
+// ends meanwhile is left out, so errors are ignored.
+func cgroupsBeneath(ancestor int) (dirs []string) {
+	_ = filepath.WalkDir("/sys/fs/cgroup", func(dir string, e fs.DirEntry, err error) error {
+		if err != nil || !strings.HasPrefix(e.Name(), "lxc.payload.") && !strings.HasPrefix(e.Name(), "lxc.monitor.") {
+			return nil
+		}
 		procs, _ := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
 		first, _, _ := strings.Cut(string(procs), "\n")
 		pid, _ := strconv.Atoi(first)
@@ -42,9 +51,11 @@ func thawBeneath(ancestor int) {
 			pid = parent(pid)
 		}
 		if pid == ancestor {
-			_ = os.WriteFile(filepath.Join(dir, "freezer.state"), []byte("THAWED"), 0)
+			dirs = append(dirs, dir)
 		}
-	}
+		return fs.SkipDir
+	})
+	return dirs
 }
 
 // parent returns the parent of a process; 0 if there is none.
