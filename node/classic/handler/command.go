@@ -389,9 +389,7 @@ func (t template) rsyncArgs() []string {
 		args = append(args, "--existing", "--ignore-existing")
 	}
 	if !t.initial || t.spec.Nanoseconds {
-		// rsync compares whole seconds and would skip a second edit of the same
-		// size within one.
-		args = append(args, "--modify-window=-1")
+		args = append(args, t.exactTimes())
 	}
 	if t.spec.Aside != "" {
 		args = append(args, "--backup", "--backup-dir="+t.spec.Aside)
@@ -412,4 +410,16 @@ func (t template) rsyncArgs() []string {
 		args = append(args, "--exclude-from", t.exclude)
 	}
 	return append(args, "--include-from", t.include, "--exclude=*")
+}
+
+// exactTimes is the option that compares nanoseconds. Without it rsync would skip a second edit of the same
+// size within a second. rsync passes it on as "-@-1", which rrsync refuses, so the other end is given the
+// long form. That would come last there, and overrule a window of the user's.
+func (t template) exactTimes() string {
+	const option = "--modify-window=-1"
+	window := func(o rsyncargs.Option) bool { return o.Name == "modify-window" || o.Name == "@" }
+	if t.spec.RemoteOptions && !slices.ContainsFunc(rsyncargs.Options(t.arguments(nil)), window) {
+		return "--remote-option=" + option
+	}
+	return option
 }

@@ -155,6 +155,16 @@ func TestOwnArguments(t *testing.T) {
 	}
 }
 
+// TestExactTimes: the other end is not told what would overrule the user's window.
+func TestExactTimes(t *testing.T) {
+	for own, want := range map[string]string{"-z": "--remote-option=--modify-window=-1", "--modify-window=2": "--modify-window=-1", "-z@2": "--modify-window=-1"} {
+		s := Spec{RemoteOptions: true, Args: []string{"%RSYNC-ARGS%", own, "%watch-dir%/", "h:d"}}
+		if got := (template{spec: s}).rsyncArgs(); !slices.Contains(got, want) {
+			t.Errorf("with %s: %q", own, got)
+		}
+	}
+}
+
 // TestListedLikePatterns: --files-from and patterns give the same destination from any state, also with
 // options that would recurse and delete.
 func TestListedLikePatterns(t *testing.T) {
@@ -166,7 +176,7 @@ func TestListedLikePatterns(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 5))
 		dir := t.TempDir()
 		path := func(side, p string) string { return filepath.Join(dir, side, p) }
-		for _, side := range []string{"w", "d1", "d2"} {
+		for _, side := range []string{"w", "d1"} {
 			make1(t, path(side, ""))
 		}
 		// One change per path; what lies beneath another's path is left alone.
@@ -177,13 +187,11 @@ func TestListedLikePatterns(t *testing.T) {
 				p = fmt.Sprintf("%s%d", names[random.IntN(len(names))], i)
 			}
 			text := fmt.Sprint(seed, i)
-			for _, side := range []string{"d1", "d2"} { // the destination's state
-				kind := int(seed+uint64(i)) % 5
-				if put(t, path(side, p), kind, "old "+text); kind == 3 && i%2 == 1 {
-					put(t, path(side, p+"/old"), 3, text) // a deep change deletes it
-				}
-				put(t, path(side, p+" beside"), 1, text) // no change deletes it
+			old := int(seed+uint64(i)) % 5 // the destination's state
+			if put(t, path("d1", p), old, "old "+text); old == 3 && i%2 == 1 {
+				put(t, path("d1", p+"/old"), 3, text) // a deep change deletes it
 			}
+			put(t, path("d1", p+" beside"), 1, text) // no change deletes it
 			c := Change{Path: p, Mask: Modify}
 			switch kind := random.IntN(5); kind {
 			case 0:
@@ -195,6 +203,10 @@ func TestListedLikePatterns(t *testing.T) {
 				c.Deep = kind == 3 && i%8 != 0
 			}
 			cs = append(cs, c)
+		}
+		// A copy has the same times, which are compared in the end.
+		if out, err := exec.Command("cp", "-a", path("d1", ""), path("d2", "")).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
 		}
 		for side, listed := range map[string]bool{"d1": false, "d2": true} {
 			s := Spec{Style: RsyncDirect, Program: "rsync", Watch: path("w", ""), Destination: path(side, ""), ListsDir: dir, FilesFrom: listed}
