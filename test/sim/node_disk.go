@@ -1,0 +1,166 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+)
+
+// What a node's shell does on its disk: inspections, scans, applies and the conflict store.
+
+// inspectStep inspects what was asked for, perhaps only half of it.
+func (n *simNode) inspectStep(rng *rand.Rand) {
+	tasks := n.inspections[0]
+	n.inspections = n.inspections[1:]
+	ev := replica.Inspected{}
+	for _, t := range tasks {
+		result := replica.InspectResult{Task: t, Found: n.disk.inspect(t.Path, t.OnDisk, t.Stat)}
+		result.Changed = n.dates(result.Found)
+		n.inspected[t.Path] = inspectedState{n.latest(t.Path), n.writes(n.disk.names[t.Path]) && !t.Quiet}
+		switch {
+		case t.Rewritten(result.Found.Sig) && n.writes(n.disk.names[t.Path]):
+			result.Found, result.Later, result.Truncated = signature.Inspection{Path: t.Path}, t.RewriteRest(), true
+		case n.blocked[t.Path]:
+			result.Found = signature.Inspection{Path: t.Path, Err: fmt.Errorf("not now")}
+		case t.Changing > 0 && result.Found.Sig.Type == signature.File && result.Found.Stat.Links == 1 && rng.IntN(2) == 0 && !n.brought(result.Found.Stat):
+			n.moment[t.Path] = n.disk.names[t.Path].content
+			result.Found.Stat.CTime, result.Found.Stat.Inspected = 0, 0
+		case rng.IntN(50) == 0:
+			result.Found, result.Later = signature.Inspection{Path: t.Path}, 30*time.Millisecond
+		default:
+			delete(n.moment, t.Path)
+		}
+		ev.Results = append(ev.Results, result)
+		if rng.IntN(60) == 0 && !n.s.still && !n.s.asTold {
+			n.s.use(n, rng) // in the middle of a batch
+		}
+	}
+	n.disk.harden(ev.Results)
+	n.inbox = append(n.inbox, ev)
+}
+
+// scanOne reads a folder, or hands on what was read; a folder is handed on after
+// those in it.
+func (n *simNode) scanOne() {
+	at := n.scan[len(n.scan)-1]
+	if at.read {
+		n.scan = n.scan[:len(n.scan)-1]
+		n.inbox = append(n.inbox, replica.Scanned{Folder: at.folder, Entries: at.entries})
+	} else {
+		n.scan[len(n.scan)-1].read = true
+		if !n.disk.folder(at.folder) {
+			n.scan = n.scan[:len(n.scan)-1]
+		} else {
+			var inner []scanStep
+			for _, p := range n.disk.children(at.folder) {
+				m := n.disk.names[p]
+				n.scan[len(n.scan)-1].entries = append(n.scan[len(n.scan)-1].entries, replica.Entry{Path: p, Stat: n.disk.stat(m)})
+				if m.kind == signature.Folder {
+					inner = append(inner, scanStep{folder: p})
+				}
+			}
+			slices.Reverse(inner)
+			n.scan = append(n.scan, inner...)
+		}
+	}
+	if len(n.scan) == 0 {
+		n.inbox = append(n.inbox, replica.ScanDone{Path: n.scanFrom})
+	}
+}
+
+func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
+	tasks, refused := n.admit(tasks)
+	r := &fakeRun{
+		d: n.disk, stop: -1, full: n.full,
+		staged:  func(st replica.Staged) (string, bool) { c, ok := n.staged[st]; return c, ok },
+		written: n.written,
+		used:    func(st replica.Staged) { delete(n.staged, st) },
+		keep:    func(_ signature.Path, c string) { n.store[c] = true },
+		rests:   func(p signature.Path, at *inode) bool { return n.rests(p, at, rng) },
+		refuse: func(p signature.Path) (replica.Outcome, bool) {
+			switch {
+			case n.blocked[p]:
+				return replica.Blocked, true
+			case n.disk.names[p] != nil && (slices.Contains(n.open, n.disk.names[p]) || n.writes(n.disk.names[p])):
+				return replica.Busy, true
+			case !n.s.calm && rng.IntN(30) == 0:
+				return replica.Busy, true
+			}
+			return replica.Done, false
+		},
+		between: func() {
+			if n.s.faults != 0 && len(n.inspections) > 0 && rng.IntN(4) == 0 {
+				n.inspectStep(rng)
+			}
+			if !n.s.calm && !n.lost && rng.IntN(40) == 0 {
+				n.s.use(n, rng)
+			}
+		},
+	}
+	n.lost = n.dying && n.s.has(power) && rng.IntN(2) == 0
+	if !n.disk.lazy {
+		n.disk.sync()
+	}
+	if n.lost || n.dying && rng.IntN(2) == 0 {
+		r.stop, r.half = rng.IntN(len(tasks)+1), rng.IntN(2) == 0
+	}
+	over, emptied := n.ownCTimes.Begin(tasks, n.disk.ctime), n.emptied(tasks)
+	relinked := n.relink(tasks)
+	results, whole := r.run(tasks)
+	over()
+	relinked()
+	for i := range results { // some results are unknown, as when a user changes the ctime during the inspection
+		if found := &results[i].Found; n.s.has(writers) && found.Sig.Exists() && (found.Stat.Ino+uint64(len(n.hints)))%4 == 0 {
+			found.Sig = signature.Signature{Metadata: signature.Metadata{MTime: found.Sig.MTime}}
+		}
+	}
+	for i, t := range tasks { // the monitor sees what we do, too; nothing where nothing was
+		if i < len(results) && results[i].Outcome == replica.Done || n.disk.names[t.Path] != nil {
+			n.hints = append(n.hints, t.Path)
+		}
+		if up, ok := t.Path.Parent(); ok && n.disk.names[up] != nil {
+			n.hints = append(n.hints, up)
+		}
+	}
+	if n.s.trace != nil {
+		n.s.say("n%d applied %v\n%s", n.id, whole, n.disk)
+	}
+	if !whole {
+		if n.lost {
+			n.losePower(rng)
+		}
+		n.crash()
+		return
+	}
+	n.judgeEmptied(emptied, results)
+	n.disk.hardenApplied(results)
+	n.inbox = append(n.inbox, replica.Applied{Results: append(results, refused...)})
+}
+
+func (n *simNode) storeTask(t replica.StoreTask, rng *rand.Rand) {
+	c, ok := t.Version.Sig.Target, true
+	if t.Version.Sig.Type == signature.File {
+		c, ok = n.staged[t.Staged]
+	}
+	if at := n.disk.names[t.Path]; t.Live && at != nil {
+		c, ok = at.content, hashOf(at.content) == t.Version.Sig.Hash
+	}
+	if n.full || !n.s.calm && rng.IntN(10) == 0 {
+		ok = false
+	}
+	if t.Asks() {
+		for k := range n.store {
+			if hashOf(k) == t.Version.Sig.Hash {
+				c, ok = k, true
+			}
+		}
+	}
+	if ok {
+		n.store[c] = true
+	}
+	n.inbox = append(n.inbox, replica.Stored{Results: []replica.StoreResult{{Task: t, OK: ok}}})
+}
