@@ -15,6 +15,7 @@ type batch struct {
 	tasks     []ApplyTask
 	made      map[signature.Path]signature.Type
 	moved     map[signature.Path]bool // sources of FromMove
+	replaced  map[signature.Path]bool // by this batch, which makes all its copies before that
 	groups    map[signature.Dot]int   // the task that makes the inode of a group
 	journaled map[contentKey]bool     // contents that the journal names; made on demand
 	cutShort  bool                    // ready paths were left for the next batch, perhaps folders
@@ -26,7 +27,7 @@ type batch struct {
 // newBatch begins a batch that goes on from where lead, which may be empty, leaves the disk.
 func newBatch(c *Core, lead []ApplyTask) *batch {
 	b := &batch{c: c, made: make(map[signature.Path]signature.Type, 2*len(lead)), moved: map[signature.Path]bool{}, groups: map[signature.Dot]int{},
-		sources: map[signature.Hash][]signature.Path{}, satisfied: map[signature.Hash]bool{}}
+		replaced: map[signature.Path]bool{}, sources: map[signature.Hash][]signature.Path{}, satisfied: map[signature.Hash]bool{}}
 	for i := range lead {
 		b.made[lead[i].Path] = lead[i].Target.Type
 		if lead[i].Source == FromMove {
@@ -78,6 +79,9 @@ func (b *batch) add(r signature.Record, t target) {
 	}
 	b.tasks = append(b.tasks, task)
 	b.made[r.Path] = t.Sig.Type
+	if r.OnDisk.Type == signature.File {
+		b.replaced[r.Path] = true
+	}
 	if t.Sig.Linkable() && t.Form == signature.Plain {
 		b.groups[groupName(t.Version)] = len(b.tasks) - 1
 	}
@@ -163,9 +167,10 @@ func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 	return true
 }
 
-// source returns the first path that will still have a content when the batch comes to it.
+// source returns the first path that will still have a content when the batch needs it. One that the batch
+// replaces counts too: rotated logs each take the content of the one before.
 func (b *batch) source(h signature.Hash) (signature.Path, bool) {
-	usable := func(q signature.Path) bool { return b.made[q] == signature.Unknown && !b.moved[q] }
+	usable := func(q signature.Path) bool { return (b.made[q] == signature.Unknown || b.replaced[q]) && !b.moved[q] }
 	next := b.sources[h]
 	for len(next) > 0 && !usable(next[0]) {
 		next = next[1:]

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -141,5 +142,21 @@ func TestNewNameIsInspectedAgainOnlyIfItWasALink(t *testing.T) {
 		if b.get("f").OnDisk.Exists() || slices.ContainsFunc(next, func(t InspectTask) bool { return t.Path == "g" }) != again {
 			t.Errorf("g was seen with %d links; then come %+v", links, next)
 		}
+	}
+}
+
+// Each of a row of rotated logs takes the content of one that the same batch replaces.
+func TestRotationFetchesNothing(t *testing.T) {
+	b := holding(t, map[signature.Path]string{"log.1": "one", "log.2": "two", "log.3": "three"})
+	b.receive(23, map[signature.Path]signature.Version{"log.1": othersVersion(20, file("two", 0o644)), "log.2": othersVersion(21, file("one", 0o644)),
+		"log.3": othersVersion(22, file("two", 0o644)), "log.4": othersVersion(23, file("three", 0o644))})
+	from := map[signature.Path]signature.Path{}
+	for _, task := range b.apply {
+		if task.Source == FromCopy {
+			from[task.Path] = task.Name
+		}
+	}
+	if !maps.Equal(from, map[signature.Path]signature.Path{"log.1": "log.2", "log.2": "log.1", "log.3": "log.2", "log.4": "log.3"}) {
+		t.Errorf("copied are %v", from)
 	}
 }
