@@ -60,5 +60,5 @@ func (x *Exchange) endAppend(ctx context.Context, task replica.FetchTask, r *rec
 	x.patched.add(it.Path)
 	x.root.RemoveBatch(ctx, root.BatchName(task.Batch))
 	r.reopen()
-	return x.request(ctx, task, r)
+	return x.request(ctx, task, r, false)
 }

@@ -13,7 +13,9 @@ import (
 
 // A receiving is a batch that this node has asked for.
 type receiving struct {
-	from signature.NodeID
+	from       signature.NodeID
+	candidates map[signature.Path][]signature.Path // for each item, the paths that may have a similar file
+	answered   bool                                // the peer has sent Done for the latest want
 
 	mu           sync.Mutex
 	ctx          context.Context // nil until it was asked for
@@ -43,19 +45,19 @@ type written struct {
 func (r *receiving) reopen() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ctx, r.ended, r.broken, r.err = nil, false, false, nil
+	r.ctx, r.ended, r.answered, r.broken, r.err = nil, false, false, false, nil
 	clear(r.runs)
 }
 
 // wait waits for the peer's Done. After it returns, no new stream of the batch is accepted.
-func (r *receiving) wait(ctx context.Context, cancel func()) (d message.Done, answered bool) {
+func (r *receiving) wait(ctx context.Context, cancel func()) (d message.Done) {
 	late := time.NewTicker(shell.PeerTimeout / 2)
 	defer late.Stop()
 	quiet := 0
 	for {
 		select {
 		case d = <-r.done:
-			answered = true
+			r.answered = true
 		case <-r.disconnected:
 			cancel()
 		case <-ctx.Done():
@@ -72,7 +74,7 @@ func (r *receiving) wait(ctx context.Context, cancel func()) (d message.Done, an
 		r.mu.Lock()
 		r.ended = true
 		r.mu.Unlock()
-		return d, answered
+		return d
 	}
 }
 

@@ -4,7 +4,8 @@
 //  2. The sender pushes the contents, inline or by rsync, and then sends Done (serve.go).
 //  3. The receiver stages them (receive.go) and verifies their hashes (fetch.go).
 //
-// A small content usually comes before it is wanted (offer.go).
+// A small content usually comes before it is wanted (offer.go). A large one may be made from a file that is
+// here already (append.go, similar.go).
 package exchange
 
 import (
@@ -45,6 +46,7 @@ type Exchange struct {
 
 	made, offered recent // contents of our own changes, and from the peers
 	patched       patchedFiles
+	large         largeFiles
 
 	Batches                            Batches
 	ContentsSent, BytesSent, RsyncRuns atomic.Int64

@@ -24,6 +24,7 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 	r := &receiving{from: task.From, runs: map[uint8]int{}, done: make(chan message.Done, 1), disconnected: make(chan struct{})}
 	x.Batches.add(task.Batch, r)
 	offered := x.offeredOf(task)
+	r.candidates = x.candidatesOf(task)
 	x.tree.Go(func() error {
 		defer x.Batches.remove(task.Batch)
 		fit, rest, done := x.root.Allot(ctx, task.Items)
@@ -65,17 +66,14 @@ func (x *Exchange) stage(ctx context.Context, task replica.FetchTask, r *receivi
 	if len(task.Items) == 0 {
 		return got
 	}
-	received := x.request(ctx, task, r)
+	received := x.requestAll(ctx, task, r)
 	copied, rest := x.copyStaged(ctx, task.Batch, twice, func(it replica.FetchItem) (c disk.Content) {
 		if f := received[first[it.Hash]]; f.Outcome == replica.Got {
 			c.Batch, c.Staged = root.BatchName(task.Batch), string(f.Path)
 		}
 		return c
 	})
-	for _, it := range rest {
-		got = append(got, replica.FetchedItem{FetchItem: it, Outcome: replica.Failed})
-	}
-	return append(append(received, got...), copied...)
+	return slices.Concat(received, got, undelivered(rest), copied)
 }
 
 // copyStaged stages the items for which from names a source on this disk, and returns the others.
@@ -95,19 +93,47 @@ func (x *Exchange) copyStaged(ctx context.Context, batch uint64, items []replica
 	return got, rest
 }
 
-// request sends a want, waits for the peer's push and Done, and verifies the staged contents.
-func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
-	items := make([]replica.FetchedItem, len(task.Items))
-	for i, it := range task.Items {
-		items[i] = replica.FetchedItem{FetchItem: it, Outcome: replica.Failed}
+// requestAll returns the outcome for each item. One that is made from a similar file has a want of its own.
+func (x *Exchange) requestAll(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
+	if len(r.candidates) == 0 {
+		return x.request(ctx, task, r, false)
 	}
+	all := task.Items
+	results, rest := undelivered(all), make([]int, 0, len(all))
+	for i, it := range all {
+		if !x.seedSimilar(ctx, task, it, r.candidates[it.Path]) {
+			rest = append(rest, i)
+			continue
+		}
+		task.Items = all[i : i+1]
+		if results[i] = x.request(ctx, task, r, true)[0]; !r.answered {
+			return results // a late answer would be taken for that of the next want
+		}
+		r.reopen()
+	}
+	if task.Items = nil; len(rest) == 0 {
+		return results
+	}
+	for _, i := range rest {
+		task.Items = append(task.Items, all[i])
+	}
+	for j, got := range x.request(ctx, task, r, false) {
+		results[rest[j]] = got
+	}
+	return results
+}
+
+// request sends a want, waits for the peer's push and Done, and verifies the staged contents. With seeded,
+// staging has a file for rsync to patch.
+func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *receiving, seeded bool) []replica.FetchedItem {
+	items := undelivered(task.Items)
 	run := ctx
 	ctx, cancel := context.WithCancel(run) // until the session ends
 	defer cancel()
-	var lane rsync.Lane
+	lane := rsync.LargeReflink
 	var from int64
 	var err error
-	ok := x.root.With(ctx, func(top *inspect.Root) {
+	ok := seeded || x.root.With(ctx, func(top *inspect.Root) {
 		lane, err = x.prepare(ctx, top, task)
 		from = x.appendFrom(top, task)
 	})
@@ -133,9 +159,9 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 		return items
 	}
 	fail.Point(fail.Wanted)
-	d, answered := r.wait(ctx, cancel)
+	d := r.wait(ctx, cancel)
 	r.streams.Wait()
-	if !answered {
+	if !r.answered {
 		return items // an error of our rsync may just be a consequence
 	}
 	if r.err != nil {
@@ -159,6 +185,15 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	x.root.With(run, func(top *inspect.Root) { x.verifyStaged(run, top, task, d.Answers, r.written, items) })
 	fail.Point(fail.Verified)
 	return items
+}
+
+// undelivered returns the items as failed.
+func undelivered(items []replica.FetchItem) []replica.FetchedItem {
+	all := make([]replica.FetchedItem, len(items))
+	for i, it := range items {
+		all[i] = replica.FetchedItem{FetchItem: it, Outcome: replica.Failed}
+	}
+	return all
 }
 
 // failed sets err on all items.

@@ -58,7 +58,9 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 		defer d.Close()
 		defer t.Scanner.CTimes.BeginApply(r, tasks)()
 		batch, at := t.withRoom(r, tasks, batch, results)
+		done := t.Exchange.BeginApply(batch)
 		applied, err := d.Apply(ctx, batch, disk.SyncAuto)
+		done(applied)
 		if err != nil && t.applyErrors.isNew(clock.Now(), err) {
 			t.Log.Error("apply", "err", err)
 		}

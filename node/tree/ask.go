@@ -143,6 +143,8 @@ func (t *Tree) answer(ctx context.Context, from signature.NodeID, q message.Ask)
 	switch q.Verb {
 	case message.Digests, message.States, message.Reread:
 		return t.Checker.Answer(ctx, q)
+	case message.Sample:
+		return t.Exchange.AnswerSample(ctx, q)
 	case message.Clock:
 		return binary.BigEndian.AppendUint64(nil, uint64(clock.Now().UnixNano())), nil
 	}

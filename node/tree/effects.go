@@ -51,6 +51,7 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 		t.sendTo(d.To, message.TypeDiffer, message.Differ{Tree: t.Name, Leaves: d.Leaves, Empty: d.Empty}.Encode())
 	}
 	if len(fx.Apply) > 0 {
+		t.Exchange.NoteApply(fx.Apply)
 		t.QueueJob(func(ctx context.Context) { t.apply(ctx, fx.Apply) })
 	}
 	for _, d := range fx.Decide {

@@ -47,7 +47,7 @@ type item struct {
 	exact     bool           // the prepared object's attributes were read, and equal the target's
 	verified  bool           // the displaced object is the expected one
 	broken    bool           // a writer broke our lease on the displaced file
-	spared    bool           // the deleted object stays in the run's folder
+	spared    bool           // the displaced object stays in the run's folder
 	keepErr   error          // why the displaced file could not be copied before that writer continued
 	out       Applied
 }

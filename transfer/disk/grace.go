@@ -51,9 +51,11 @@ func (r *run) disposeDisplaced(ctx context.Context, it *item) {
 	}
 }
 
-// spares tells whether the object that an item deletes is kept for Undelete.
+// spares tells whether the object that an item displaces stays for a while: a deleted one for Undelete, and a
+// large file that gives way to a much smaller one as a basis. That may be a log that was rotated.
 func (r *run) spares(it *item) bool {
-	return r.t.cfg.Spare && it.step == stepRemove && it.dir == r.dir
+	shrinks := it.step == stepReplace && it.Expect.Size >= LeastBasis && it.Target.Size < it.Expect.Size/2 && it.displaced.Links == 1
+	return r.t.cfg.Spare && (it.step == stepRemove || shrinks) && it.dir == r.dir
 }
 
 // endLease releases the lease on the file that an item may have displaced, and tells whether a

@@ -82,6 +82,7 @@ type Applied struct {
 	Resting       bool                 // what was displaced rests in the grace pool: somebody may still write to it
 	Err           error                // why the outcome is not Done
 	XattrsDropped error                // attributes that the file system dropped; the inspection has the others
+	spared        string               // see Displaced
 }
 
 // SyncMode says how an apply is made durable.

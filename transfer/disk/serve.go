@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -15,30 +14,6 @@ import (
 
 // ErrNoReflink is returned where the file system cannot clone a file.
 var ErrNoReflink = errors.New("file system cannot clone files")
-
-// Seed clones the live file at p into the folder that a batch has for rsync, at the same path,
-// to be patched in place.
-func (t *Tree) Seed(ctx context.Context, batch string, p signature.Path) error {
-	src, err := t.root.OpenBeneath(p, unix.O_RDONLY)
-	if err != nil {
-		return fmt.Errorf("seed %s: %w", p.Quote(), err)
-	}
-	defer src.Close()
-	dir, err := t.stagedFolder(batch, p)
-	if err != nil {
-		return fmt.Errorf("seed %s: %w", p.Quote(), err)
-	}
-	defer dir.Close()
-	dst, err := create(dir, p.Base())
-	if err != nil {
-		return fmt.Errorf("seed %s: %w", p.Quote(), err)
-	}
-	defer dst.Close()
-	if err = clone(dst, src); err == nil {
-		return nil
-	}
-	return fmt.Errorf("seed %s: %w", p.Quote(), errors.Join(err, unlink(dir, p.Base())))
-}
 
 // stagedFolder makes the folders above p in the folder that a batch has for rsync, and opens the last.
 func (t *Tree) stagedFolder(batch string, p signature.Path) (*os.File, error) {

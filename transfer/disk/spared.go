@@ -28,7 +28,7 @@ const spared = "deleted"
 // A Spared is what one run has deleted.
 type Spared struct {
 	When  time.Time
-	Files int
+	Files int // that can be restored
 	Bytes int64
 	name  string
 }
@@ -68,12 +68,11 @@ func (r *run) spareAll(rests bool) error {
 	s := Spared{When: clock.Now()}
 	for _, it := range r.items {
 		if it.spared {
-			s.Files++
 			s.Bytes += it.Expect.Size
 		}
-	}
-	if s.Files == 0 {
-		return nil
+		if it.spared && !it.Target.Exists() {
+			s.Files++
+		}
 	}
 	room, err := freeSpace(r.dir)
 	if err != nil {
@@ -90,6 +89,11 @@ func (r *run) spareAll(rests bool) error {
 	}
 	defer top.Close()
 	s.name = fmt.Sprintf("%019d.%d.%d.%s", s.When.UnixNano(), s.Files, s.Bytes, r.id)
+	for _, it := range r.items {
+		if it.spared && it.Expect.Size >= LeastBasis {
+			it.out.spared = spared + "/" + s.name + "/" + it.name
+		}
+	}
 	if !rests {
 		return rename(r.t.dirs[grace], r.id, top, s.name, unix.RENAME_NOREPLACE)
 	}
@@ -190,7 +194,7 @@ func (t *Tree) Undelete(ctx context.Context, want func(signature.Path) bool) (ba
 			if ctx.Err() != nil {
 				break
 			}
-			if !want(a.Path) {
+			if a.Target.Exists() || !want(a.Path) {
 				continue
 			}
 			done, err := t.undelete(ctx, dir, strconv.Itoa(n), a)
@@ -218,7 +222,7 @@ func (t *Tree) Undelete(ctx context.Context, want func(signature.Path) bool) (ba
 func (t *Tree) undelete(ctx context.Context, dir *os.File, name string, a Apply) (bool, error) {
 	pin, err := pinAt(dir, name)
 	if inspect.IsAbsent(err) {
-		return false, nil // that was no deletion, or it is back already
+		return false, nil // it was not spared, or it is back already
 	}
 	if err != nil {
 		return false, err

@@ -15,7 +15,7 @@ const (
 )
 
 // A Verb is what a node asks of another about a unit, or, from Digests to Reread, about a
-// path and all beneath it.
+// path and all beneath it. Sample is about a file.
 type Verb uint8
 
 const (
@@ -35,6 +35,7 @@ const (
 	Revive   // restore your variant that lost last; with a body, only say whether you could
 	HandBack // hand the unit over to me
 	Moves    // when and why did the unit come to your node and leave it? See DecodeMoves
+	Sample   // what is the hash of the sample of the file in Unit? The body has the hash of its whole content
 	lastVerb
 )
 

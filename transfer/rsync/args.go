@@ -17,9 +17,8 @@ type Lane uint8
 const (
 	// Small is many files in one run, whole. It keeps holes.
 	Small Lane = iota + 1
-	// LargeReflink patches in place a clone of the live file that the caller put
-	// into staging. Only for files whose basis was cloned: a new or sparse file
-	// would lose its holes (8 blocks became 10 248).
+	// LargeReflink patches in place what the caller put into staging: a clone of the
+	// live file, or a copy of a similar one. It makes no holes, so it is not for new files.
 	LargeReflink
 	// LargeCompare reads the live file as the basis and writes a new one.
 	LargeCompare

@@ -1,0 +1,241 @@
+package exchange
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// A large file is often written to just before it is renamed: a log that is rotated, or a download that ends. Then
+// no file here has its hash, but one has nearly all of its content. So the receiver asks for a sample, compares it with a
+// few candidates, and has rsync patch a copy of the one that matches. A wrong match costs only time.
+
+// similarFrom is the size from which a similar file is looked for. That must have half of it.
+const similarFrom = 2 * disk.LeastBasis
+
+// maxLarge is how many paths a largeFiles remembers.
+const maxLarge = 64
+
+// largeFiles are the paths at which large files were last applied, replaced or deleted.
+type largeFiles struct {
+	// moving is locked while an apply may displace one, which is then neither at its path nor listed.
+	moving sync.Mutex
+
+	mu        sync.Mutex
+	paths     []signature.Path          // the latest last
+	displaced map[signature.Path]string // see disk.Applied.Displaced
+}
+
+func (l *largeFiles) add(p signature.Path) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.paths = append(slices.DeleteFunc(l.paths, func(q signature.Path) bool { return q == p }), p)
+	if len(l.paths) > maxLarge {
+		delete(l.displaced, l.paths[0])
+		l.paths = slices.Delete(l.paths, 0, 1)
+	}
+}
+
+func (l *largeFiles) latestFirst() []signature.Path {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	paths := slices.Clone(l.paths)
+	slices.Reverse(paths)
+	return paths
+}
+
+func (l *largeFiles) setDisplaced(p signature.Path, at string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.displaced == nil {
+		l.displaced = map[signature.Path]string{}
+	}
+	if slices.Contains(l.paths, p) {
+		l.displaced[p] = at
+	}
+}
+
+func (l *largeFiles) displacedFrom(p signature.Path) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.displaced[p]
+}
+
+// NoteApply remembers the large files of a batch that is about to be applied. It runs in the loop.
+func (x *Exchange) NoteApply(tasks []replica.ApplyTask) {
+	for i := range tasks {
+		if max(tasks[i].Expect.Size, tasks[i].Target.Size) >= disk.LeastBasis {
+			x.large.add(tasks[i].Path)
+		}
+	}
+}
+
+// BeginApply is called before a batch is applied, and done with its results.
+func (x *Exchange) BeginApply(batch []disk.Apply) (done func([]disk.Applied)) {
+	if !slices.ContainsFunc(batch, func(a disk.Apply) bool { return a.Expect.Size >= disk.LeastBasis }) {
+		return func([]disk.Applied) {}
+	}
+	x.large.moving.Lock()
+	return func(results []disk.Applied) {
+		defer x.large.moving.Unlock()
+		for i, res := range results {
+			if at := res.Displaced(); at != "" && batch[i].Expect.Size >= disk.LeastBasis {
+				x.large.setDisplaced(res.Path, at)
+			}
+		}
+	}
+}
+
+// candidatesOf returns, for the large items of a task, the other paths at which a similar file may be or may
+// have been. It runs in the loop.
+func (x *Exchange) candidatesOf(task replica.FetchTask) map[signature.Path][]signature.Path {
+	if task.Lane != replica.Large || x.node.IsFirstRelease(task.From) {
+		return nil
+	}
+	all := map[signature.Path][]signature.Path{}
+	for _, it := range task.Items {
+		if it.Size < similarFrom {
+			continue
+		}
+		for _, p := range slices.Concat(relatedPaths(it.Path), x.large.latestFirst()) {
+			r, _ := x.tree.Index().Get(p)
+			if p != it.Path && r.OnDisk.Size >= it.Size/2 || x.large.displacedFrom(p) != "" {
+				all[it.Path] = append(all[it.Path], p)
+			}
+		}
+	}
+	return all
+}
+
+// relatedPaths returns the paths in the same folder from whose names programs derive that of p: app.log for
+// app.log.1, .app.log.tmp and app-20260101.log.
+func relatedPaths(p signature.Path) (paths []signature.Path) {
+	folder, name := path.Split(string(p))
+	add := func(other string) {
+		if q, err := signature.ParsePath(folder + other); err == nil && q != p && !slices.Contains(paths, q) {
+			paths = append(paths, q)
+		}
+	}
+	for _, name := range []string{name, strings.TrimPrefix(name, ".")} {
+		for end := len(name); end > 0; end = strings.LastIndexAny(name[:end], ".-_~@ ") {
+			add(name[:end])
+			if ext := path.Ext(name[end:]); ext != "" {
+				add(name[:end] + ext)
+			}
+		}
+	}
+	return paths
+}
+
+// seedSimilar puts a copy of a similar file where rsync will patch it. It returns false if there is none, or
+// if the file at the item's own path is one.
+func (x *Exchange) seedSimilar(ctx context.Context, task replica.FetchTask, it replica.FetchItem, candidates []signature.Path) (seeded bool) {
+	if len(candidates) == 0 {
+		return false
+	}
+	var reply message.Reply
+	if shell.WithSlot(ctx, x.tree.AskSlots, func() (err error) {
+		reply, err = x.tree.Request(ctx, task.From, message.Ask{Verb: message.Sample, Unit: string(it.Path), Timeout: shell.AskTimeout, Body: it.Hash.Sum[:]})
+		return err
+	}) != nil {
+		return false // the want will find out what is wrong
+	}
+	// matching closes a file unless it has that sample.
+	matching := func(f *os.File, err error) *os.File {
+		if err != nil {
+			return nil
+		}
+		if h, err := disk.Sample(f, it.Size); err == nil && bytes.Equal(h.Sum[:], reply.Body) {
+			return f
+		}
+		f.Close()
+		return nil
+	}
+	err := x.root.UseOnce(ctx, func(top *inspect.Root, d *disk.Tree) error {
+		if it.Basis {
+			if own := matching(top.OpenBeneath(it.Path, unix.O_RDONLY)); own != nil {
+				return own.Close()
+			}
+		}
+		f := x.large.open(top, d, candidates, matching)
+		if f == nil {
+			return nil
+		}
+		defer f.Close()
+		err := d.SeedFrom(ctx, root.BatchName(task.Batch), it.Path, f, it.Size)
+		seeded = err == nil
+		return err
+	})
+	if err != nil {
+		x.tree.Log.Debug("a similar file cannot be copied; all is fetched", "path", it.Path.Quote(), "err", err)
+	}
+	return seeded && err == nil
+}
+
+// open returns the first matching file that is at one of the paths or was displaced from there, or nil.
+func (l *largeFiles) open(top *inspect.Root, d *disk.Tree, paths []signature.Path, matching func(*os.File, error) *os.File) *os.File {
+	l.moving.Lock()
+	defer l.moving.Unlock()
+	for _, p := range paths {
+		f := matching(top.OpenBeneath(p, unix.O_RDONLY))
+		if at := l.displacedFrom(p); f == nil && at != "" {
+			f = matching(d.OpenDisplaced(at))
+		}
+		if f != nil {
+			return f
+		}
+	}
+	return nil
+}
+
+var errNotServed = errors.New("that content is not at that path")
+
+// AnswerSample answers a peer's question for a sample. It tells only of contents that a want would get.
+func (x *Exchange) AnswerSample(ctx context.Context, q message.Ask) ([]byte, error) {
+	p, h := signature.Path(q.Unit), signature.Hash{Algorithm: signature.SHA256}
+	if copy(h.Sum[:], q.Body); len(q.Body) != len(h.Sum) {
+		return nil, errNotServed
+	}
+	served := make(chan int64, 1)
+	if err := x.tree.Call(ctx, func() {
+		if _, ok := x.tree.Core().Serves(p, h); ok {
+			r, _ := x.tree.Index().Get(p)
+			served <- r.OnDisk.Size
+		}
+		close(served)
+	}); err != nil {
+		return nil, err
+	}
+	size, ok := <-served
+	if !ok {
+		return nil, errNotServed
+	}
+	err := x.root.UseOnce(ctx, func(top *inspect.Root, _ *disk.Tree) error {
+		f, err := top.OpenBeneath(p, unix.O_RDONLY)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		h, err = disk.Sample(f, size)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return h.Sum[:], nil
+}

@@ -1,0 +1,99 @@
+package disk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
+)
+
+// A basis is a file that rsync turns into a wanted content, so that only the difference travels.
+
+// LeastBasis is the size from which a file is worth considering as the basis for another path.
+const LeastBasis = 8 << 20
+
+// sampleSize is fixed by the protocol.
+const sampleSize = 4096
+
+// ErrBlank says that a sample has only zeros, as unrelated files have too.
+var ErrBlank = errors.New("the sample has only zeros")
+
+// Sample hashes the bytes of f that come before the middle of a content of that size. If they equal those
+// of the content, then probably so does its first half.
+func Sample(f *os.File, size int64) (signature.Hash, error) {
+	var b [sampleSize]byte
+	if _, err := f.ReadAt(b[:], max(0, size/2-sampleSize)); err != nil {
+		return signature.Hash{}, err
+	}
+	if b == [sampleSize]byte{} {
+		return signature.Hash{}, ErrBlank
+	}
+	return signature.HashOf(b[:]), nil
+}
+
+// Displaced tells OpenDisplaced where the object is that was at the path. It is empty if that is gone, and
+// may be for one below LeastBasis.
+func (a Applied) Displaced() string {
+	if a.Kept != "" {
+		return conflicts + "/" + a.Kept + "/" + content
+	}
+	return a.spared
+}
+
+// OpenDisplaced opens a displaced file for reading, unless it has expired.
+func (t *Tree) OpenDisplaced(at string) (*os.File, error) {
+	pin, err := pinAt(t.private, at)
+	if err != nil {
+		return nil, err
+	}
+	defer pin.Close()
+	return inspect.Reopen(pin, unix.O_RDONLY)
+}
+
+// Seed clones the live file at p into the folder that a batch has for rsync, at the same path,
+// to be patched in place.
+func (t *Tree) Seed(ctx context.Context, batch string, p signature.Path) error {
+	src, err := t.root.OpenBeneath(p, unix.O_RDONLY)
+	if err != nil {
+		return fmt.Errorf("seed %s: %w", p.Quote(), err)
+	}
+	defer src.Close()
+	return t.seed(batch, p, func(dst *os.File) error { return clone(dst, src) })
+}
+
+// SeedFrom is Seed with a clone or copy of any file. That is cut or extended to the size of the wanted
+// content, so that a hole at its end stays one.
+func (t *Tree) SeedFrom(ctx context.Context, batch string, p signature.Path, src *os.File, size int64) error {
+	return t.seed(batch, p, func(dst *os.File) error {
+		m, err := inspect.Fstat(src)
+		if err == nil {
+			_, err = copyContent(ctx, dst, src, min(size, m.Size))
+		}
+		if err != nil {
+			return err
+		}
+		return dst.Truncate(size)
+	})
+}
+
+func (t *Tree) seed(batch string, p signature.Path, fill func(*os.File) error) error {
+	dir, err := t.stagedFolder(batch, p)
+	if err != nil {
+		return fmt.Errorf("seed %s: %w", p.Quote(), err)
+	}
+	defer dir.Close()
+	dst, err := create(dir, p.Base())
+	if err != nil {
+		return fmt.Errorf("seed %s: %w", p.Quote(), err)
+	}
+	defer dst.Close()
+	if err = fill(dst); err == nil {
+		return nil
+	}
+	return fmt.Errorf("seed %s: %w", p.Quote(), errors.Join(err, unlink(dir, p.Base())))
+}
