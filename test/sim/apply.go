@@ -27,6 +27,7 @@ type fakeRun struct {
 	folders map[signature.Path]int64
 	took    map[signature.Path]bool
 	copies  map[int]string
+	left    map[signature.Path]*inode // replaced files that nobody needs; see handOn in transfer/disk
 	known   map[uint64]knownInode
 }
 
@@ -44,6 +45,7 @@ type knownInode struct {
 func (r *fakeRun) run(tasks []replica.ApplyTask) ([]replica.ApplyResult, bool) {
 	r.touched, r.folders = map[signature.Path]*touchedFolder{}, map[signature.Path]int64{}
 	r.took, r.copies, r.known = map[signature.Path]bool{}, map[int]string{}, map[uint64]knownInode{}
+	r.left = map[signature.Path]*inode{}
 	results := make([]replica.ApplyResult, len(tasks))
 	for i, t := range tasks {
 		results[i] = replica.ApplyResult{Task: t}
@@ -239,10 +241,14 @@ func (r *fakeRun) applied(t replica.ApplyTask, n *inode) {
 }
 
 func (r *fakeRun) displace(t replica.ApplyTask, n *inode) bool {
-	if r.rests(t.Path, n) && without.copies {
+	rests := r.rests(t.Path, n)
+	if rests && without.copies {
 		return t.Keep != nil
 	}
 	if t.Keep == nil {
+		if !rests && n.kind == signature.File && n.ino%2 == 0 { // every second one counts as large
+			r.left[t.Path] = n
+		}
 		return false
 	}
 	if !without.displaced {
@@ -311,6 +317,12 @@ func (r *fakeRun) build(i int, t replica.ApplyTask) (*inode, replica.Outcome) {
 		d.renamed(t.Name, t.Path)
 		n.mode, n.mtime = t.Target.Mode, d.keeps(t.Target.MTime)
 		return n, replica.Done
+	case replica.FromCopy:
+		if n := r.left[t.Name]; n != nil && len(d.links(n)) == 0 && hashOf(n.content) == t.Target.Hash {
+			delete(r.left, t.Name)
+			n.mode, n.mtime, n.ctime = t.Target.Mode, d.keeps(t.Target.MTime), d.stamp()
+			return n, replica.Done
+		}
 	case replica.FromStaging:
 		if !r.full {
 			r.used(t.Staged)

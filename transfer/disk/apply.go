@@ -40,6 +40,7 @@ type item struct {
 	name      string   // of the item's slot in dir
 	step      step
 	slot      slotState
+	from      *item          // an earlier item that displaces the content which this one would copy
 	taken     bool           // the prepared object was moved here from Content.MoveFrom
 	ready     signature.Stat // of the prepared object
 	displaced signature.Stat // of the displaced object, after it was verified
@@ -160,6 +161,7 @@ func (t *Tree) begin(batch []Apply, mode SyncMode) (*run, error) {
 		it.step, it.out.Err = plan(it.Apply)
 		r.items = append(r.items, it)
 	}
+	handOn(r.items)
 	if !slices.ContainsFunc(r.items, (*item).needsSlot) {
 		return r, nil
 	}

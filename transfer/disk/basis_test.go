@@ -67,3 +67,39 @@ func TestSampleOfZerosProvesNothing(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// Large files that each take the name of the next keep their inodes. One that cannot be replaced is copied.
+func TestRotationRenames(t *testing.T) {
+	onEach(t, false, func(t *testing.T, b *bench) {
+		b.write("new", "x")
+		was := map[signature.Path]signature.Inspection{"new": b.inspectPath("new")}
+		for _, name := range []string{"a", "b", "c", "d"} {
+			b.write(name, name)
+			must(t, os.Truncate(b.at(name), LeastBasis))
+			was[signature.Path(name)] = b.inspectPath(name)
+		}
+		writer, err := os.OpenFile(b.at("c"), os.O_WRONLY, 0)
+		must(t, err)
+		defer writer.Close()
+		steps := []struct {
+			path, from signature.Path
+			moved      bool
+		}{{"a", "new", false}, {"b", "a", true}, {"c", "b", false}, {"d", "c", false}, {"e", "d", true}, {"f", "d", false}}
+		var batch []Apply
+		for _, s := range steps {
+			target := was[s.from].Sig
+			target.Mode = 0o640
+			batch = append(batch, Apply{Path: s.path, Target: target, Expect: was[s.path].Sig, Stat: was[s.path].Stat, Content: Content{CopyFrom: s.from}})
+		}
+		for i, res := range b.apply(batch...) {
+			want := batch[i].Target
+			if res.Path == "c" {
+				want = was["c"].Sig
+			}
+			if found := b.inspectPath(string(res.Path)); found.Sig != want || (found.Stat.Ino == was[steps[i].from].Stat.Ino) != steps[i].moved {
+				t.Errorf("%s is %+v: %v", res.Path, found, res.Err)
+			}
+		}
+		b.clean()
+	})
+}

@@ -27,7 +27,7 @@ func (r *run) prepareAll(ctx context.Context, items []*item) {
 
 // prepare builds an item's new object, unless that depends on earlier items; see prepareLate.
 func (r *run) prepare(ctx context.Context, it *item, staged *Staging) error {
-	if it.step != stepCreate && it.step != stepReplace || it.Content.MoveFrom != "" || it.Content.LinkTo != "" {
+	if it.step != stepCreate && it.step != stepReplace || it.Content.MoveFrom != "" || it.Content.LinkTo != "" || it.from != nil {
 		return nil
 	}
 	if err := ctx.Err(); err != nil {

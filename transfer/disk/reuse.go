@@ -14,7 +14,7 @@ import (
 )
 
 // prepareLate prepares an object that depends on earlier items: a link to a name that was
-// just put in place, or a content whose old path this run deletes.
+// just put in place, or a content whose old path this run deletes or replaces.
 func (r *run) prepareLate(ctx context.Context, it *item, parent *os.File) error {
 	var err error
 	switch {
@@ -22,6 +22,8 @@ func (r *run) prepareLate(ctx context.Context, it *item, parent *os.File) error 
 		err = r.link(ctx, it, parent)
 	case it.Content.MoveFrom != "":
 		err = r.moveLive(ctx, it, parent)
+	case it.from != nil:
+		err = r.takeOver(ctx, it, parent)
 	default:
 		return nil
 	}
@@ -31,7 +33,7 @@ func (r *run) prepareLate(ctx context.Context, it *item, parent *os.File) error 
 	return err
 }
 
-func (c Content) source() signature.Path { return c.LinkTo + c.MoveFrom }
+func (c Content) source() signature.Path { return c.LinkTo + c.MoveFrom + c.CopyFrom }
 
 // link makes a hard link to a live name. That name must match the target, except for times
 // and attributes that the disk does not keep.
@@ -92,7 +94,7 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 		return unexpected("another content")
 	}
 	if gone := r.removed[c.MoveFrom]; gone != nil && gone.slot == slotDisplaced {
-		return r.moveRemoved(ctx, it, gone, to)
+		return r.moveDisplaced(ctx, it, gone, to)
 	}
 	parent, base, done, err := r.parent(c.MoveFrom)
 	if err != nil {
@@ -143,8 +145,36 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 	return r.finishPrepared(it, pin)
 }
 
-// moveRemoved reuses a file that an earlier item of this run deleted.
-func (r *run) moveRemoved(ctx context.Context, it, gone *item, to *os.File) error {
+// handOn finds the large files that need not be copied, because an earlier item displaces them. So a row of
+// rotated logs is only renamed.
+func handOn(items []*item) {
+	displacing := map[signature.Path]*item{}
+	for _, it := range items {
+		if from := displacing[it.Content.CopyFrom]; from != nil && from.Expect.SameContent(it.Target) {
+			it.from = from
+			delete(displacing, from.Path)
+		}
+		if it.step == stepReplace && it.Expect.Size >= LeastBasis && it.Keep == "" && it.Stat.Links == 1 {
+			displacing[it.Path] = it
+		}
+	}
+}
+
+// takeOver reuses the file that it.from has displaced. If that has failed, the file is still at its path.
+func (r *run) takeOver(ctx context.Context, it *item, to *os.File) error {
+	if it.from.slot == slotDisplaced {
+		return r.moveDisplaced(ctx, it, it.from, to)
+	}
+	pin, err := r.t.root.OpenBeneath(it.from.Path, oPath)
+	if err != nil {
+		return err
+	}
+	defer pin.Close()
+	return r.copyPin(ctx, it, pin)
+}
+
+// moveDisplaced reuses a file that an earlier item of this run deleted or replaced.
+func (r *run) moveDisplaced(ctx context.Context, it, gone *item, to *os.File) error {
 	pin, err := pinAt(gone.dir, gone.name)
 	if err != nil {
 		return err
@@ -159,7 +189,7 @@ func (r *run) moveRemoved(ctx context.Context, it, gone *item, to *os.File) erro
 	if err != nil {
 		return err
 	}
-	if now.Links > 1 || gone.Keep != "" {
+	if now.Links > 1 || gone.Keep != "" || gone.broken {
 		return r.copyPin(ctx, it, pin)
 	}
 	err = r.take(it, gone.dir, gone.name, to)
@@ -189,7 +219,10 @@ func (r *run) copyPin(ctx context.Context, it *item, pin *os.File) error {
 		return err
 	}
 	defer made.Close()
-	return r.finishPrepared(it, made)
+	if err := r.finishPrepared(it, made); err != nil || !r.whole {
+		return err
+	}
+	return syncPin(made) // the file system was synced before this copy was made
 }
 
 func (r *run) finishPrepared(it *item, pin *os.File) error {
