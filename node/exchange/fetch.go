@@ -39,7 +39,7 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 			}
 		}
 		if len(task.Items) > 0 {
-			rest = append(x.stage(ctx, task, r), rest...)
+			rest = append(x.syncLarge(ctx, task.Batch, x.stage(ctx, task, r)), rest...)
 		}
 		if len(here) > 0 {
 			rest = append(rest, x.stageOffered(ctx, task.Batch, here, offered)...)
@@ -49,10 +49,35 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 	})
 }
 
+// syncFrom is the size from which a staged file is synced at once. Its apply would do it, but all other changes
+// would wait for that.
+const syncFrom = 16 << 20
+
+// syncLarge syncs the large staged files, and fails those for which that does not work.
+func (x *Exchange) syncLarge(ctx context.Context, batch uint64, items []replica.FetchedItem) []replica.FetchedItem {
+	for i := range items {
+		it := &items[i]
+		if it.Outcome != replica.Got || it.Size < syncFrom {
+			continue
+		}
+		if err := x.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+			staged := d.Staging()
+			defer staged.Close()
+			return staged.Sync(ctx, root.BatchName(batch), it.Path, it.Size)
+		}); err != nil {
+			it.Outcome, it.Err = replica.Failed, err
+		}
+	}
+	return items
+}
+
 // stage stages one file for each item, as a point needs. Contents that this disk has, or that occur
 // twice in the batch, are copied locally. The others are requested from the peer.
 func (x *Exchange) stage(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
 	got, rest := x.copyStaged(ctx, task.Batch, task.Items, func(it replica.FetchItem) disk.Content { return disk.Content{CopyFrom: it.Local} })
+	if task.From.IsZero() {
+		return append(got, undelivered(rest)...)
+	}
 	var twice []replica.FetchItem
 	first := make(map[signature.Hash]int, len(rest))
 	task.Items = rest[:0]

@@ -104,7 +104,7 @@ func (x *Exchange) BeginApply(batch []disk.Apply) (done func([]disk.Applied)) {
 // candidatesOf returns, for the large items of a task, the other paths at which a similar file may be or may
 // have been. It runs in the loop.
 func (x *Exchange) candidatesOf(task replica.FetchTask) map[signature.Path][]signature.Path {
-	if task.Lane != replica.Large || x.node.IsFirstRelease(task.From) {
+	if task.Lane != replica.Large || task.From.IsZero() || x.node.IsFirstRelease(task.From) {
 		return nil
 	}
 	all := map[signature.Path][]signature.Path{}

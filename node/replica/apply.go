@@ -42,6 +42,7 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 	}
 	b.admit = func(p signature.Path) bool { return ap.pending.overflows(p) && !ap.mustWait(now, p, wake) }
 	tasks := ap.makeBatch(b)
+	ap.fetcher.copyBeside(b.copies, fx)
 	if len(tasks) == 0 && len(ap.active) == 0 && ap.overflow.len() > 0 {
 		ap.requeueOverflow(ap.overflow.len()) // the ready paths may wait for any of it
 		wake.by(now)

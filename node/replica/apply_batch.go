@@ -18,6 +18,8 @@ type batch struct {
 	replaced  map[signature.Path]bool // by this batch, which makes all its copies before that
 	groups    map[signature.Dot]int   // the task that makes the inode of a group
 	journaled map[contentKey]bool     // contents that the journal names; made on demand
+	copies    []FetchItem             // to be made beside the batch
+	copying   map[signature.Path]bool // paths that wait for such a copy
 	cutShort  bool                    // ready paths were left for the next batch, perhaps folders
 	// With many equal files, these keep each from going through all the others.
 	sources   map[signature.Hash][]signature.Path // the next paths that have a content
@@ -27,7 +29,7 @@ type batch struct {
 // newBatch begins a batch that goes on from where lead, which may be empty, leaves the disk.
 func newBatch(c *Core, lead []ApplyTask) *batch {
 	b := &batch{c: c, made: make(map[signature.Path]signature.Type, 2*len(lead)), moved: map[signature.Path]bool{}, groups: map[signature.Dot]int{},
-		replaced: map[signature.Path]bool{}, sources: map[signature.Hash][]signature.Path{}, satisfied: map[signature.Hash]bool{}}
+		replaced: map[signature.Path]bool{}, copying: map[signature.Path]bool{}, sources: map[signature.Hash][]signature.Path{}, satisfied: map[signature.Hash]bool{}}
 	for i := range lead {
 		b.made[lead[i].Path] = lead[i].Target.Type
 		if lead[i].Source == FromMove {
@@ -162,9 +164,10 @@ func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 		if _, goes := slices.BinarySearch(b.ready, q); goes || b.admit(q) {
 			task.Source = FromMove
 			b.moved[q] = true
+			return true
 		}
 	}
-	return true
+	return !b.awaitsCopy(task)
 }
 
 // source returns the first path that will still have a content when the batch needs it. One that the batch

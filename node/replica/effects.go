@@ -112,7 +112,7 @@ const (
 // A FetchTask asks one peer for contents.
 type FetchTask struct {
 	Batch uint64
-	From  signature.NodeID
+	From  signature.NodeID // zero: the items are only copied from Local
 	Lane  Lane
 	Items []FetchItem
 }
@@ -126,10 +126,9 @@ type FetchItem struct {
 	Basis bool // the live file may serve as the basis of a delta
 	// Likely is what the file will probably get, but for its attributes; zero: unknown.
 	Likely signature.Metadata
-	// Staged: the content will wait for a point. Other items may then have the same content. If
-	// Local is set, that path has it, and it is copied from there.
+	// Staged: the content will wait for a point. Other items may then have the same content.
 	Staged bool
-	Local  signature.Path
+	Local  signature.Path // has the content, which is copied from there
 }
 
 // A StoreTask asks to put a losing version into the conflict store: a staged or live file, or a

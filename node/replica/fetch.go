@@ -11,7 +11,7 @@ const (
 	fetchFiles = 4000      // files in one fetch
 	fetchBytes = 64 << 20  // and bytes
 	fetchNames = 512 << 10 // and bytes of their paths: a want is one frame
-	fetchOpen  = 2         // small fetches under way per peer
+	fetchOpen  = 2         // fetches under way per peer and lane: one travels while the other is verified
 	largeFile  = 4 << 20   // bytes from which a file takes the large lane
 )
 
@@ -224,12 +224,17 @@ func (fe *fetcher) fetched(now time.Time, ev Fetched) {
 	}
 	fe.batchUse[ev.Batch] += 0 // an empty one is released as well
 	for _, it := range ev.Items {
-		if it.Outcome != Got {
+		switch {
+		case it.Outcome != Got && f.from.IsZero():
+			fe.notCopied(now, it)
+			continue
+		case it.Outcome != Got:
 			fe.notDelivered(now, f.from, it)
 			continue
+		case !f.from.IsZero():
+			fe.count.ContentsReceived++
+			fe.count.BytesReceived += uint64(it.Size)
 		}
-		fe.count.ContentsReceived++
-		fe.count.BytesReceived += uint64(it.Size)
 		fe.dropStaged(it.Path)
 		fe.stage(stagedContent{Staged{ev.Batch, it.Path}, it.Hash, it.Stat, f.targets[it.Path], now})
 		delete(fe.refusals, it.Path)

@@ -47,7 +47,7 @@ func (fe *fetcher) book(now time.Time, lane Lane, wake *wakeup) *booking {
 		}
 	}
 	for id, p := range fe.peers.connected {
-		if open[id] == 0 || lane == Small && open[id] < fetchOpen {
+		if open[id] < fetchOpen {
 			b.after[id] = p.asked[lane]
 		}
 	}

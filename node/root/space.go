@@ -93,13 +93,18 @@ func (dk *Disk) RoomForCopy(r *inspect.Root, size int64) error {
 func (dk *Disk) Allot(ctx context.Context, items []replica.FetchItem) (fit []replica.FetchItem, rest []replica.FetchedItem, done func()) {
 	dk.awaitCleared(ctx)
 	var room int64
+	var reflinks bool
 	var err error
-	if !dk.With(ctx, func(r *inspect.Root) { room, _, err = dk.Room(r, false) }) {
+	if !dk.With(ctx, func(r *inspect.Root) { room, reflinks, err = dk.Room(r, false) }) {
 		err = ctx.Err()
 	}
 	var taken int64
 	fit = make([]replica.FetchItem, 0, len(items))
 	for _, it := range items {
+		if it.Local != "" && !it.Staged && reflinks { // it is cloned or fails, and is never sent
+			fit = append(fit, it)
+			continue
+		}
 		why := err
 		// Contents that other fetches are receiving are not on the disk yet.
 		if on := dk.arriving.Load() + taken; why == nil && Space(it.Size) > room-on {

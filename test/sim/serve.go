@@ -62,6 +62,17 @@ func (n *simNode) serveStep(rng *rand.Rand) {
 	n.s.sendIn(n.id, j.to, j.session, message{kind: doneMessage, want: j.task, got: got})
 }
 
+// copyBeside stages contents from the node's own disk.
+func (n *simNode) copyBeside(t replica.FetchTask) {
+	got := make([]string, len(t.Items))
+	for i, it := range t.Items {
+		if at := n.disk.names[it.Local]; at != nil && at.kind == signature.File {
+			got[i] = "=" + at.content
+		}
+	}
+	n.fetched(t, got)
+}
+
 // fetched handles what a peer has sent; nil if its session has ended.
 func (n *simNode) fetched(t replica.FetchTask, got []string) {
 	if _, ok := n.fetches[t.Batch]; !ok {

@@ -78,10 +78,7 @@ func (s *Staging) Copy(ctx context.Context, from Content, to StagedFile, size in
 		return err
 	}
 	defer src.Close()
-	if err := s.copyInto(ctx, src, size, to.Batch, to.Path); err != nil {
-		return err
-	}
-	if h, _, err := s.Hash(ctx, to.Batch, to.Path); err != nil || h != to.Hash {
+	if h, err := s.copyAndHash(ctx, to.Batch, to.Path, src, size, nil); err != nil || h != to.Hash {
 		return errors.Join(ErrSource, err, s.Remove(to))
 	}
 	return nil

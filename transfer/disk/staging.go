@@ -113,6 +113,33 @@ func (s *Staging) Hash(ctx context.Context, batch string, p signature.Path) (sig
 	return h, size, nil
 }
 
+// syncPiece is how much of a large file is given to the disk at once. Other syncs wait for no more than that.
+const syncPiece = 8 << 20
+
+// Sync makes the content of a staged file of that size durable. If that fails, the file must not be used.
+func (s *Staging) Sync(ctx context.Context, batch string, p signature.Path, size int64) error {
+	dir, base, err := s.parent(Content{Batch: batch, Staged: string(p)})
+	if err != nil {
+		return err
+	}
+	pin, err := pinAt(dir, base)
+	if err != nil {
+		return err
+	}
+	defer pin.Close()
+	f, err := inspect.Reopen(pin, unix.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for at := int64(0); at < size; at += syncPiece {
+		if err := cmp.Or(ctx.Err(), unix.SyncFileRange(int(f.Fd()), at, syncPiece, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)); err != nil {
+			return fmt.Errorf("sync: %w", err)
+		}
+	}
+	return fsync(f)
+}
+
 // Write stages a content. Nothing of it stays if that fails. It returns a stat for Content.Stat, or zero.
 //
 // Unless likely.Mode is 0, the file gets that owner, mtime and permissions at once, as from rsync. That costs
@@ -166,6 +193,11 @@ func (s *Staging) Append(ctx context.Context, batch string, p signature.Path, si
 		return h, nil
 	}
 	defer src.Close()
+	return s.copyAndHash(ctx, batch, p, src, size, tail)
+}
+
+// copyAndHash stages the first size bytes of src, followed by tail, and returns the hash of that.
+func (s *Staging) copyAndHash(ctx context.Context, batch string, p signature.Path, src *os.File, size int64, tail []byte) (h signature.Hash, err error) {
 	dir, base, err := s.place(batch, p)
 	var dst *os.File
 	if err == nil {
