@@ -191,7 +191,7 @@ func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 		}()
 	}
 	if s.Coalesce {
-		changes = coalesce(coalesceLinked(changes), s.replacesFolder)
+		changes = coalesce(coalesceWide(coalesceLinked(changes)), s.replacesFolder)
 	}
 	if !b.Initial { // a full pass has them already
 		b.Exclude = slices.Concat(b.Exclude, s.ownWithin(changes))

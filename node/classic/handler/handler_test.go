@@ -184,6 +184,20 @@ func TestCoalesceLinked(t *testing.T) {
 	}
 }
 
+func TestCoalesceWide(t *testing.T) {
+	cs := []Change{{Path: "other/f"}, {Path: "a/plain"}}
+	for i := range coalesceDeepFrom - 1 {
+		cs = append(cs, Change{Path: "a/" + strconv.Itoa(i) + "/new/f"}, Change{Path: "a/" + strconv.Itoa(i) + "/g", Deleted: true})
+	}
+	if got := coalesceWide(Sort(cs)); len(got) != len(cs) {
+		t.Errorf("%d of %d changes are left below the limit", len(got), len(cs))
+	}
+	want := []Change{{Path: "a", Folder: true, Deep: true}, {Path: "other/f"}}
+	if got := coalesceWide(Sort(append(cs, Change{Path: "a/last/f"}))); !reflect.DeepEqual(got, want) {
+		t.Errorf("%d changes, the first %+v; want %+v", len(got), got[0], want)
+	}
+}
+
 // TestOwnPaths: no wildcard takes in the program's own paths, nor the private folder of a tree.
 func TestOwnPaths(t *testing.T) {
 	var deleted []Change

@@ -42,8 +42,8 @@ func (s Spec) synclist(cs []Change) (text string, warnings []string) {
 // coalesceFrom is the number of changes in one folder from which a wildcard replaces their names.
 const coalesceFrom = 100
 
-// coalesceDeepFrom is the number of deep changes in one folder from which its whole subtree replaces them.
-// With fewer, their patterns cost less than that subtree may.
+// coalesceDeepFrom is the number of deep changes in one folder, or of subfolders with changes, from which its
+// whole subtree replaces them. With fewer, their patterns cost less than that subtree may.
 const coalesceDeepFrom = 1000
 
 // coalesce replaces many changes in one folder by a single change that covers its children, or its
@@ -86,6 +86,25 @@ func coalesce(cs []Change, replacesFolder func(Change) bool) []Change {
 		}
 	}
 	return Sort(out)
+}
+
+// coalesceWide replaces changes that are spread over very many subfolders of one folder by its subtree. Each
+// subfolder needs a pattern, and rsync tries them all on each of the others, however the list is split.
+func coalesceWide(cs []Change) []Change {
+	seen, subfolders := map[string]bool{}, map[string]int{}
+	var wide []Change
+	for _, c := range cs {
+		for dir := parent(c.Path); dir != "" && !seen[dir]; dir = parent(dir) {
+			seen[dir] = true
+			if subfolders[parent(dir)]++; subfolders[parent(dir)] == coalesceDeepFrom {
+				wide = append(wide, Change{Path: parent(dir), Folder: true, Deep: true})
+			}
+		}
+	}
+	if wide == nil {
+		return cs
+	}
+	return Sort(slices.Concat(cs, wide))
 }
 
 // coalesceLinkedFrom is the number of hard-linked files from which one folder replaces their names.
