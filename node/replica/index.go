@@ -1,6 +1,10 @@
 package replica
 
-import "github.com/clsync/clsync/signature"
+import (
+	"iter"
+
+	"github.com/clsync/clsync/signature"
+)
 
 // An Index stores the records of a tree. Only Core writes to it. Its methods return no errors: a
 // store that fails tells its owner, who stops.
@@ -143,30 +147,27 @@ func (c *Core) hasVersionsBeneath(p signature.Path) bool {
 	return found
 }
 
-// recordsBeneath returns the records beneath dir that match, so that the caller may change them.
-func (c *Core) recordsBeneath(dir signature.Path, match func(signature.Record) bool) (all []signature.Record) {
+// pathsBeneath returns the paths beneath dir whose records match, so that the caller may change them. There
+// may be millions, and a record takes ten times the memory of its path.
+func (c *Core) pathsBeneath(dir signature.Path, match func(signature.Record) bool) (all []signature.Path) {
 	c.ix.Ascend(dir, func(r signature.Record) bool {
 		if match(r) {
-			all = append(all, r)
+			all = append(all, r.Path)
 		}
 		return true
 	})
 	return all
 }
 
-// recordsOf returns the records of a unit, its folder first.
-func (c *Core) recordsOf(name string) []signature.Record {
-	var all []signature.Record
-	folder := unitFolder(name)
-	if r, ok := c.ix.Get(folder); ok && folder != "" {
-		r.Path = folder
-		all = append(all, r)
-	}
-	c.ix.Ascend(folder, func(r signature.Record) bool {
-		if r.Path != folder {
-			all = append(all, r)
+// recordsOf yields the records of a unit, its folder first. The caller may change the record that it has got.
+func (c *Core) recordsOf(name string) iter.Seq[signature.Record] {
+	return func(yield func(signature.Record) bool) {
+		folder := unitFolder(name)
+		if r, ok := c.ix.Get(folder); ok && folder != "" {
+			if r.Path = folder; !yield(r) {
+				return
+			}
 		}
-		return true
-	})
-	return all
+		c.ix.Ascend(folder, yield)
+	}
 }

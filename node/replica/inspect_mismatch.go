@@ -83,9 +83,8 @@ func (in *inspector) disprove(p signature.Path, is signature.Type) {
 		return
 	}
 	if is != signature.Folder {
-		beneath := in.recordsBeneath(p, func(r signature.Record) bool { return in.mismatch.unproven(r.Path) })
-		for _, r := range beneath {
-			in.forgetOnDisk(r)
+		for _, q := range in.pathsBeneath(p, func(r signature.Record) bool { return in.mismatch.unproven(r.Path) }) {
+			in.forgetOnDisk(in.get(q))
 		}
 	}
 	if in.mismatch.unproven(p) {

@@ -198,8 +198,9 @@ func (in *inspector) confirmAbsent(p signature.Path) {
 // recordAbsentBeneath records the deletion of everything beneath p, which stopped being a folder at
 // the given time.
 func (in *inspector) recordAbsentBeneath(now time.Time, at int64, p signature.Path, gen uint64, fx *Effects) {
-	beneath := in.recordsBeneath(p, func(r signature.Record) bool { return r.OnDisk.Exists() })
-	for _, b := range slices.Backward(beneath) {
+	beneath := in.pathsBeneath(p, func(r signature.Record) bool { return r.OnDisk.Exists() })
+	for _, q := range slices.Backward(beneath) {
+		b := in.get(q)
 		if in.echo.overtakenSince(b.Path, gen) {
 			in.markDirtyNow(b.Path)
 			continue

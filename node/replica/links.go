@@ -285,7 +285,7 @@ func (li *linkTracker) leftInode(p signature.Path, was, is signature.Stat) {
 // relink has those names of a unit applied again whose version is right, but whose links were
 // broken while another version was winning.
 func (li *linkTracker) relink(name string) {
-	for _, r := range li.recordsOf(name) {
+	for r := range li.recordsOf(name) {
 		if t, ok := li.targetOf(r); ok && r.OnDisk.Linkable() && isApplied(r, t) && !li.linkedRight(r, t, r.Stat) {
 			r.Applied.Version = partlyApplied(t.Version)
 			li.put(r)

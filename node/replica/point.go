@@ -290,10 +290,11 @@ func (pt *pointSet) runs(now time.Time, told uint64) (all []signature.Run) {
 }
 
 func (pt *pointSet) reread(ev Reread) {
-	files := pt.recordsBeneath(unitFolder(ev.Unit), func(r signature.Record) bool {
+	files := pt.pathsBeneath(unitFolder(ev.Unit), func(r signature.Record) bool {
 		return r.OnDisk.Type == signature.File && r.Stat.CTime >= ev.Since && !pt.skipsInspection(r) && (ev.Trusted == nil || !ev.Trusted(r.Stat))
 	})
-	for _, r := range files {
+	for _, p := range files {
+		r := pt.get(p)
 		r.Stat.Inspected = 0
 		pt.ix.Put(r)
 		pt.inspector.markDirtyNow(r.Path)

@@ -90,7 +90,7 @@ func (pt *pointSet) initialPoint(u *pointUnit, own bool) PointID {
 		return u.latest()
 	}
 	var m PointID
-	for _, r := range pt.recordsOf(name) {
+	for r := range pt.recordsOf(name) {
 		if at := time.Unix(0, r.Stat.CTime); r.OnDisk.Exists() && at.After(m.At) {
 			m.At = at
 		}

@@ -53,7 +53,7 @@ func (t *unitMerge) put(pv signature.PathVersions) {
 func (t *unitMerge) finish(fx *Effects) {
 	for _, name := range slices.Sorted(maps.Keys(t.whole)) {
 		theirs := t.whole[name]
-		for _, r := range t.c.recordsOf(name) {
+		for r := range t.c.recordsOf(name) {
 			if _, named := theirs[r.Path]; !named {
 				theirs[r.Path] = nil
 			}
@@ -223,7 +223,7 @@ func (us *unitSet) addStates(cs *signature.Changeset, known signature.VersionVec
 			continue
 		}
 		if s.Whole = !s.Branch.IsZero() && !known.Covers(s.Branch); s.Whole {
-			for _, r := range us.recordsOf(name) {
+			for r := range us.recordsOf(name) {
 				there := !coversVersions(cs.Since, r.Versions) || cs.Whole != nil && cs.Whole.Has(signature.LeafOf(r.Path))
 				if len(r.Versions) > 0 && !there {
 					cs.Add(signature.PathVersions{Path: r.Path, Versions: r.Versions})

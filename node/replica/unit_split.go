@@ -222,7 +222,7 @@ func (u *splitUnit) remember(ds ...signature.Decision) {
 // new branch. Ignored paths keep their versions.
 func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 	before := u.whyBlocked()
-	records := us.recordsOf(u.name)
+	records := slices.Collect(us.recordsOf(u.name))
 	if u.why = us.unready(records); u.why != "" {
 		us.noticeBlocked(u, before, fx)
 		return

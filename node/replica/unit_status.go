@@ -68,7 +68,7 @@ func (c *Core) SplitSides(name string) []SplitSide {
 	for _, p := range u.split.Parties {
 		base[p.Actor] = p.Base
 	}
-	for _, r := range c.recordsOf(name) {
+	for r := range c.recordsOf(name) {
 		for _, v := range r.Versions {
 			if b, ok := base[v.Dot.Actor]; ok && v.Dot.Seq > b {
 				s := &sides[of[v.Dot.Actor.Node]]

@@ -100,7 +100,7 @@ func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wake
 func (us *unitSet) swapTask(u *splitUnit) (SwapTask, bool) {
 	task := SwapTask{Unit: u.name, Branch: u.branch, Verdict: u.verdict}
 	groups := map[signature.Dot]int{}
-	for _, r := range us.recordsOf(u.name) {
+	for r := range us.recordsOf(u.name) {
 		t, ok := us.targetOf(r)
 		if !ok || us.ignored(r) {
 			continue
