@@ -5,60 +5,71 @@ import (
 	"sync"
 
 	"github.com/clsync/clsync/node/replica"
-	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
 )
 
-// A large file that has grown a little was probably appended to. So the receiver asks only for its
-// end, and puts that behind a copy of the live file. rsync would read the old content three times to
-// find the same. The hash tells whether the guess was right.
+// A file that has grown a little was probably appended to. So the receiver asks only for its end, and puts that
+// behind a copy of the live file. The hash tells whether the guess was right. Otherwise a small log would travel
+// whole for each line, and rsync would read a large one three times.
 
-// maxPatched bounds a patchedFiles. Forgetting costs one more wrong guess for each file.
-const maxPatched = 4096
+// leastAppended is the size below which a whole file costs less than a wrong guess.
+const leastAppended = 16 << 10
 
-// patchedFiles have grown and changed elsewhere too, like a database. They go through rsync at once.
+const (
+	// maxPatched bounds a patchedFiles. Forgetting costs one more wrong guess for each file.
+	maxPatched = 4096
+	// patchedFor is how many guesses are left out after a wrong one. A log that was rotated looks patched too, but only once.
+	patchedFor = 8
+)
+
+// patchedFiles have grown and changed elsewhere too, like a database.
 type patchedFiles struct {
-	mu    sync.Mutex
-	paths map[signature.Path]bool
+	mu   sync.Mutex
+	left map[signature.Path]int // guesses to leave out
 }
 
-func (f *patchedFiles) has(p signature.Path) bool {
+// skips reports whether this guess is left out, and counts it.
+func (f *patchedFiles) skips(p signature.Path) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.paths[p]
+	n := f.left[p]
+	if n > 1 {
+		f.left[p]--
+	} else {
+		delete(f.left, p)
+	}
+	return n > 0
 }
 
 func (f *patchedFiles) add(p signature.Path) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.paths == nil || len(f.paths) == maxPatched {
-		f.paths = map[signature.Path]bool{}
+	if f.left == nil || len(f.left) == maxPatched {
+		f.left = map[signature.Path]int{}
 	}
-	f.paths[p] = true
+	f.left[p] = patchedFor
 }
 
-// appendFrom returns the size of the live file if only the rest is to be asked for, or 0.
-func (x *Exchange) appendFrom(top *inspect.Root, task replica.FetchTask) int64 {
-	it := task.Items[0]
-	if task.Lane != replica.Large || !it.Basis || x.patched.has(it.Path) {
+// appendFrom returns the size of the live file if only the rest is to be asked for, or 0. That rest must be within limit.
+func (x *Exchange) appendFrom(top *inspect.Root, it replica.FetchItem, limit int64) int64 {
+	if !it.Basis || it.Size <= leastAppended {
 		return 0
 	}
 	live, err := top.Stat(it.Path)
-	if grown := it.Size - live.Size; err != nil || grown <= 0 || grown > x.inlineLimit(task) {
+	if grown := it.Size - live.Size; err != nil || live.Size < leastAppended || grown <= 0 || grown > limit || x.patched.skips(it.Path) {
 		return 0
 	}
 	return live.Size
 }
 
-// endAppend accepts the file that was made by appending, or else asks for the content again.
-func (x *Exchange) endAppend(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
-	it := task.Items[0]
-	if r.written[0].hash == it.Hash {
-		return []replica.FetchedItem{{FetchItem: it, Outcome: replica.Got}}
+// stageAppended stages the live file with a new end, unless that is not the wanted content.
+func (x *Exchange) stageAppended(ctx context.Context, staged *disk.Staging, batch string, it replica.FetchItem, end []byte) (written, error) {
+	h, err := staged.Append(ctx, batch, it.Path, it.Size-int64(len(end)), end)
+	if err != nil || h == it.Hash {
+		return written{hash: h}, err
 	}
 	x.patched.add(it.Path)
-	x.root.RemoveBatch(ctx, root.BatchName(task.Batch))
-	r.reopen()
-	return x.request(ctx, task, r, false)
+	return written{patched: true}, staged.Remove(disk.StagedFile{Batch: batch, Path: it.Path})
 }

@@ -37,8 +37,9 @@ type receiving struct {
 
 // A written is a content that was staged inline; zero if none was.
 type written struct {
-	hash signature.Hash
-	stat signature.Stat
+	hash    signature.Hash
+	stat    signature.Stat
+	patched bool // its end has come, but does not fit the live file; nothing is staged
 }
 
 // reopen prepares a batch whose streams have ended for another want.

@@ -1,10 +1,10 @@
 // Package exchange fetches contents from peers into staging, and serves ours:
 //
-//  1. The receiver sends a want (fetch.go).
+//  1. The receiver sends a want (fetch.go, want.go).
 //  2. The sender pushes the contents, inline or by rsync, and then sends Done (serve.go).
-//  3. The receiver stages them (receive.go) and verifies their hashes (fetch.go).
+//  3. The receiver stages them (receive.go) and verifies their hashes (want.go).
 //
-// A small content usually comes before it is wanted (offer.go). A large one may be made from a file that is
+// A small content usually comes before it is wanted (offer.go). Others may be made from a file that is
 // here already (append.go, similar.go).
 package exchange
 

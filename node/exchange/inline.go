@@ -49,7 +49,7 @@ func (x *Exchange) pushInline(ctx context.Context, to signature.NodeID, w messag
 	out, buf := bufio.NewWriterSize(s, int(min(all, 60<<10))), make([]byte, largest)
 	for _, i := range which {
 		content := buf[:w.InlineSize(i)]
-		if m, err := inspect.ReadEnd(dir, string(w.Items[i].Path), w.From, content); err != nil || stats != nil && !m.Same(stats[i]) {
+		if m, err := inspect.ReadEnd(dir, string(w.Items[i].Path), w.Items[i].From, content); err != nil || stats != nil && !m.Same(stats[i]) {
 			continue
 		}
 		if err := writeInline(out, i, content); err != nil {
@@ -74,8 +74,8 @@ func (x *Exchange) receiveInline(ctx context.Context, r *receiving, s *session.S
 		staged, batch := d.Staging(), root.BatchName(r.want.Batch)
 		defer staged.Close()
 		return r.inline.read(s, func(i int, content []byte) error {
-			if it, w := &r.items[i], &r.written[i]; r.want.From > 0 {
-				w.hash, refused = staged.Append(ctx, batch, it.Path, r.want.From, content)
+			if it, w := &r.items[i], &r.written[i]; r.want.Items[i].From > 0 {
+				*w, refused = x.stageAppended(ctx, staged, batch, *it, content)
 			} else if w.stat, refused = staged.Write(batch, it.Path, content, it.Likely); refused == nil {
 				w.hash = signature.HashOf(content)
 			}

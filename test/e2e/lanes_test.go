@@ -136,6 +136,40 @@ func TestLargeFileGrows_I1(t *testing.T) {
 	}
 }
 
+// Of small logs too only the ends travel. A file of their batch that has grown in another way comes whole.
+func TestSmallFilesGrow_I1(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{Nodes: 2, TreeConfig: "inline_max = \"1MiB\"\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	contents := map[string][]byte{"log": noiseOf(100 << 10), "long log": noiseOf(3 << 20), "page": noiseOf(200 << 10)}
+	grow := func() (runs, sent int64) {
+		before := c.Counters()
+		a.Pause()
+		for name := range contents {
+			contents[name] = append(contents[name], noiseOf(1000)...)
+			must(t, os.WriteFile(a.Path(name), contents[name], 0o644))
+		}
+		a.Cont()
+		c.WaitIdentical(wait)
+		more := cluster.Since(before, c.Counters())
+		return cluster.Sum(more, "rsync_runs"), cluster.Sum(more, "bytes_sent")
+	}
+	grow()
+	if runs, sent := grow(); runs > 0 || sent != 3000 {
+		t.Errorf("three appends took %d runs of rsync and %d bytes", runs, sent)
+	}
+	for _, guessed := range []int{3000, 2000} { // a wrong guess is not repeated at once
+		contents["page"][77]++
+		if runs, sent := grow(); runs > 0 || int(sent) != guessed+len(contents["page"]) {
+			t.Errorf("two appends and a patch took %d runs of rsync and %d bytes", runs, sent)
+		}
+	}
+	if problems := b.Status().Problems; len(problems) > 0 {
+		t.Error(problems)
+	}
+	c.AssertNoStaging()
+}
+
 // A small change needs no stream. The sender would die at the first want.
 func TestSmallContentComesUnasked(t *testing.T) {
 	t.Parallel()

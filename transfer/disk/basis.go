@@ -87,7 +87,10 @@ func (t *Tree) seed(batch string, p signature.Path, fill func(*os.File) error) e
 		return fmt.Errorf("seed %s: %w", p.Quote(), err)
 	}
 	defer dir.Close()
-	dst, err := create(dir, p.Base())
+	var dst *os.File
+	if err = unlink(dir, p.Base()); err == nil { // an earlier want of the batch may have left one
+		dst, err = create(dir, p.Base())
+	}
 	if err != nil {
 		return fmt.Errorf("seed %s: %w", p.Quote(), err)
 	}

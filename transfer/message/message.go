@@ -78,8 +78,6 @@ type Want struct {
 	// Inline is the size up to which a content may come without rsync; 0: none may. Not for a
 	// node of the first release.
 	Inline int64
-	// From, in a want of one item, is how many of its first bytes are left out if it comes inline.
-	From int64
 }
 
 // InlineLane is the lane of a push without rsync.
@@ -89,7 +87,7 @@ const InlineLane = MaxLane + 1
 func (m Want) Inlines(i int) bool { return m.Inline > 0 && m.InlineSize(i) <= m.Inline }
 
 // InlineSize is how many bytes of item i come inline.
-func (m Want) InlineSize(i int) int64 { return m.Items[i].Size - m.From }
+func (m Want) InlineSize(i int) int64 { return m.Items[i].Size - m.Items[i].From }
 
 // Item is one wanted content.
 type Item struct {
@@ -97,6 +95,7 @@ type Item struct {
 	Dot  signature.Dot
 	Hash signature.Hash
 	Size int64
+	From int64 // how many of its first bytes are left out if it comes inline
 }
 
 // Answer is what became of an item, at its sender.
@@ -353,23 +352,23 @@ func DecodeAck(b []byte) (Ack, error) {
 // Encode writes a want.
 func (m Want) Encode() []byte {
 	w := wire.NewWriter()
-	w.Array(4 + int(min(m.Inline, 1)+min(m.From, 1)))
+	w.Array(4 + int(min(m.Inline, 1)))
 	writeTree(w, m.Tree)
 	w.Uint(m.Batch)
 	w.Uint(uint64(m.Lane))
 	w.Array(len(m.Items))
 	for _, it := range m.Items {
-		w.Array(4)
+		w.Array(4 + int(min(it.From, 1)))
 		w.String(string(it.Path))
 		signature.WriteDot(w, it.Dot)
 		w.Bytes(it.Hash.Sum[:])
 		w.Int(it.Size)
+		if it.From > 0 {
+			w.Int(it.From)
+		}
 	}
 	if m.Inline > 0 {
 		w.Uint(uint64(m.Inline))
-	}
-	if m.From > 0 {
-		w.Int(m.From)
 	}
 	return w.Frame()
 }
@@ -378,7 +377,7 @@ func (m Want) Encode() []byte {
 func DecodeWant(b []byte) (Want, error) {
 	r := wire.NewReader(b)
 	var m Want
-	fields := r.Array(6)
+	fields := r.Array(5)
 	if r.Err() == nil && fields < 4 {
 		r.Fail("a want of %d fields", fields)
 	}
@@ -388,11 +387,8 @@ func DecodeWant(b []byte) (Want, error) {
 	n := r.Array(MaxItems)
 	seen := make(map[signature.Path]bool, n)
 	for range n {
-		r.Tuple(4)
-		it := Item{Path: signature.ReadPath(r), Dot: signature.ReadDot(r), Hash: signature.Hash{Algorithm: signature.SHA256}}
-		r.Fixed(it.Hash.Sum[:])
-		it.Size = r.Int()
-		if r.Err() == nil && (it.Size < 0 || seen[it.Path]) {
+		it := readItem(r)
+		if r.Err() == nil && (it.Size < 0 || seen[it.Path] || it.From > 0 && fields < 5) {
 			r.Fail("item %s", it.Path.Quote())
 		}
 		if r.Err() != nil {
@@ -404,17 +400,28 @@ func DecodeWant(b []byte) (Want, error) {
 	if n == 0 {
 		r.Fail("want of nothing")
 	}
-	if fields >= 5 {
+	if fields == 5 {
 		if m.Inline = int64(r.Uint(MaxInline)); m.Inline == 0 {
 			r.Fail("want with an inline size of 0")
 		}
 	}
-	if fields == 6 {
-		if m.From = r.Int(); len(m.Items) != 1 || m.From <= 0 || m.From >= m.Items[0].Size {
-			r.Fail("want of %d items from byte %d", n, m.From)
+	return m, r.Err()
+}
+
+func readItem(r *wire.Reader) Item {
+	fields := r.Array(5)
+	if r.Err() == nil && fields < 4 {
+		r.Fail("an item of %d fields", fields)
+	}
+	it := Item{Path: signature.ReadPath(r), Dot: signature.ReadDot(r), Hash: signature.Hash{Algorithm: signature.SHA256}}
+	r.Fixed(it.Hash.Sum[:])
+	it.Size = r.Int()
+	if fields == 5 {
+		if it.From = r.Int(); r.Err() == nil && (it.From <= 0 || it.From >= it.Size) {
+			r.Fail("item %s from byte %d", it.Path.Quote(), it.From)
 		}
 	}
-	return m, r.Err()
+	return it
 }
 
 // Encode writes the answers to a want.

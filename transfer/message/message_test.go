@@ -126,6 +126,9 @@ func TestRoundTrips(t *testing.T) {
 		for i := range rapid.IntRange(1, 5).Draw(t, "items") {
 			it := message.Item{Path: drawPath(t) + signature.Path(fmt.Sprint(i)), Dot: drawDot(t), Size: rapid.Int64Min(0).Draw(t, "size")}
 			it.Hash = signature.Hash{Algorithm: signature.SHA256, Sum: [32]byte{byte(i)}}
+			if w.Inline > 0 {
+				it.From = rapid.Int64Range(0, max(0, it.Size-1)).Draw(t, "from")
+			}
 			w.Items = append(w.Items, it)
 		}
 		w2, err := message.DecodeWant(w.Encode())
