@@ -99,7 +99,7 @@ func (in *inspector) markDirty(p signature.Path, at time.Time) {
 		at = time.Time{}
 	} else {
 		if h, ok := in.hot[p]; ok {
-			if cool := h.last.Add(h.delay); cool.After(at) {
+			if cool := h.coolsAt(); cool.After(at) {
 				at = cool
 			}
 			h.hits++
@@ -172,7 +172,7 @@ func (in *inspector) withFolders(now time.Time, batch []signature.Path, wake *wa
 	}
 	for p := range parents {
 		h := in.hot[p]
-		if cool := h.last.Add(h.delay); cool.After(now) && in.isRecordedFolder(p) && !in.isQuiesced(p) {
+		if cool := h.coolsAt(); cool.After(now) && in.isRecordedFolder(p) && !in.isQuiesced(p) {
 			in.markDirty(p, now) // a hot folder backs off like a hot file
 			wake.by(cool)
 			delete(parents, p)

@@ -10,13 +10,43 @@ import (
 type heat struct {
 	last  time.Time // when it was last recorded
 	delay time.Duration
-	hits  int // how often it was marked dirty since
+	hits  int           // how often it was marked dirty since
+	cost  time.Duration // of its last version, at steadyRate
+	row   int           // how many versions before that one came in close succession, by their costs
+}
+
+// Each version of a file is read whole on all nodes, and written whole on most. A large log that gets a few lines a second
+// would keep their disks busy. So after freeVersions in a row, a file makes no more than steadyRate bytes of versions a
+// second. It never waits longer than MaxChanging for that.
+const (
+	freeVersions = 4
+	steadyRate   = 16 << 20
+)
+
+// coolsAt returns the earliest time for the next inspection.
+func (h heat) coolsAt() time.Time {
+	if h.row+1 >= freeVersions {
+		return h.last.Add(max(h.delay, h.cost))
+	}
+	return h.last.Add(h.delay)
+}
+
+// soon reports whether a change comes soon after the last one, compared with a delay.
+func (h heat) soon(now time.Time, delay time.Duration) bool {
+	return !h.last.IsZero() && now.Sub(h.last) < 2*delay+100*time.Millisecond
 }
 
 // warm notes a change of p. If p changes again and again, its next inspection waits longer.
-func (in *inspector) warm(now time.Time, p signature.Path) {
+func (in *inspector) warm(now time.Time, p signature.Path, found signature.Inspection) {
 	h := in.hot[p]
-	if !h.last.IsZero() && now.Sub(h.last) < 2*h.delay+100*time.Millisecond {
+	if h.row++; !h.soon(now, h.cost) {
+		h.row = 0
+	}
+	h.cost = time.Duration(min(float64(MaxChanging), float64(found.Sig.Size)/steadyRate*float64(time.Second)))
+	if found.Stat.CTime == 0 {
+		h.cost = 0 // a file snapshot, which has waited already
+	}
+	if h.soon(now, h.delay) {
 		// The delay grows beyond hotCalm only if the path changed several times meanwhile, not for
 		// a writer that waits for each change to arrive.
 		if h.delay < hotCalm || h.hits >= hotHits {
@@ -29,7 +59,7 @@ func (in *inspector) warm(now time.Time, p signature.Path) {
 	in.hot[p] = h
 	if len(in.hot) > max(1<<14, 2*in.hotKept) {
 		for q, h := range in.hot {
-			if now.Sub(h.last) > 2*h.delay+100*time.Millisecond {
+			if !h.soon(now, max(h.delay, h.cost)) {
 				delete(in.hot, q)
 			}
 		}

@@ -92,3 +92,28 @@ func TestEmptiedContentIsKept_I2(t *testing.T) {
 		t.Errorf("what is applied is kept: %v", kept)
 	}
 }
+
+// A large file that keeps changing makes fewer versions, the larger it is. Its first changes go at once, also after a pause.
+func TestLargeFileBacksOff_I12(t *testing.T) {
+	for size, every := range map[int64]time.Duration{1000: time.Second, 32 << 20: 2 * time.Second, 1 << 40: MaxChanging} {
+		b := newBench(t)
+		for range 2 {
+			var versions []time.Duration
+			began := b.now
+			for i := range 30 {
+				sig, made := file(b.now.String(), 0o644), b.Seq()
+				sig.Size = size
+				b.put("log", sig, 7, 1)
+				if b.step(Hinted{Paths: []signature.Path{"log"}}); b.Seq() > made {
+					versions = append(versions, b.now.Sub(began))
+				}
+				b.now = began.Add(time.Duration(i+1) * time.Second)
+			}
+			if n := len(versions); n < 2*freeVersions || versions[freeVersions-1] != (freeVersions-1)*time.Second || versions[n-1]-versions[n-2] != every {
+				t.Errorf("a file of %d bytes has versions at %v", size, versions)
+			}
+			b.wait(time.Minute)
+			b.now = b.now.Add(time.Minute)
+		}
+	}
+}

@@ -20,7 +20,7 @@ func newRecorder(c *Core, s Start) *recorder {
 // record makes a version of a local change that happened at the given time. The version replaces
 // the applied one only. Other versions stay as its siblings.
 func (rc *recorder) record(now time.Time, at int64, r signature.Record, found signature.Inspection, sig signature.Signature, fx *Effects) {
-	rc.inspector.warm(now, r.Path)
+	rc.inspector.warm(now, r.Path, found)
 	if rc.cfg.ReceiveOnly {
 		rc.keepLocal(r, found, fx)
 		return
