@@ -266,18 +266,29 @@ func hashFile(ctx context.Context, fd int, size int64) (signature.Hash, error) {
 	if size < chunk {
 		return hashSmall(fd, int(size))
 	}
-	h, n, err := HashContent(ctx, descriptor(fd))
+	before, _, err := statFd(fd)
+	if err != nil {
+		return signature.Hash{}, fmt.Errorf("stat: %w", err)
+	}
+	h, n, err := HashContent(ctx, unwritten{fd, before})
 	if err == nil && n != size {
 		err = ErrChanging
 	}
 	return h, err
 }
 
-// A descriptor reads an open file that somebody else closes.
-type descriptor int
+// An unwritten reads an open file that somebody else closes. It gives up with ErrChanging as soon as the
+// file is written to, since the rest would be read in vain.
+type unwritten struct {
+	fd     int
+	before signature.Stat
+}
 
-func (fd descriptor) Read(b []byte) (int, error) {
-	n, err := retry(func() (int, error) { return unix.Read(int(fd), b) })
+func (f unwritten) Read(b []byte) (int, error) {
+	if now, _, err := statFd(f.fd); err == nil && (now.Size != f.before.Size || now.MTime != f.before.MTime) {
+		return 0, ErrChanging
+	}
+	n, err := retry(func() (int, error) { return unix.Read(f.fd, b) })
 	if n == 0 && err == nil {
 		err = io.EOF
 	}

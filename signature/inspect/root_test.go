@@ -396,3 +396,18 @@ func TestPrivateFolder(t *testing.T) {
 	must(t, err)
 	f.Close()
 }
+
+func TestReadingEndsAtAWrite(t *testing.T) {
+	f, err := os.Create(t.TempDir() + "/log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	before, err := Fstat(f)
+	if err := errors.Join(err, f.Truncate(4*chunk)); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := HashContent(context.Background(), unwritten{int(f.Fd()), before}); !errors.Is(err, ErrChanging) {
+		t.Error(err)
+	}
+}
