@@ -20,6 +20,7 @@ func BenchmarkAwkward(b *testing.B) {
 	b.Run("conflicts", func(b *testing.B) { manyConflicts(b, onTmpfs.make(b), &table) })
 	b.Run("folders", func(b *testing.B) { manyFolders(b, onTmpfs.make(b), &table) })
 	b.Run("photos", func(b *testing.B) { photos(b, onTmpfs.make(b), &table) })
+	b.Run("logs", func(b *testing.B) { busyLogs(b, onTmpfs.make(b), &table) })
 	b.Run("mass", func(b *testing.B) { massChanges(b, onTmpfs.make(b), &table) })
 	table.print("awkward work, " + onTmpfs.name)
 }

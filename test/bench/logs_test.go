@@ -1,0 +1,54 @@
+package bench
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"testing"
+	"time"
+)
+
+// busyLogs appends lines to small logs and to a large one, which is then rotated.
+func busyLogs(b *testing.B, on string, table *report) {
+	d := newDaemons(b, on, options{})
+	x, _ := d.trees()
+	random := rand.NewChaCha8([32]byte{})
+	add := func(name string, size int) {
+		content := make([]byte, size)
+		_, _ = random.Read(content) // never fails
+		f, err := os.OpenFile(x+"/"+name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+		must(b, err)
+		_, err = f.Write(content)
+		must(b, errors.Join(err, f.Close()))
+	}
+	measure := func(what string, work func()) {
+		same(b, d, time.Now())
+		d.rest()
+		cross, before := crossed(d), used(b)
+		work()
+		d.rest()
+		same(b, d, time.Now())
+		cross.note(table, what+": bytes on the wire")
+		table.ours(what+": CPU", "s", seconds(used(b)-before), "")
+	}
+	lines := func(logs int, every time.Duration) func() {
+		return func() {
+			for n, begin := 0, time.Now(); time.Since(begin) < sized().steady; n++ {
+				add(fmt.Sprint("log-", n%logs), 200)
+				time.Sleep(time.Until(begin.Add(time.Duration(n+1) * every)))
+			}
+		}
+	}
+	for i := range 20 {
+		add(fmt.Sprint("log-", i), 3<<20)
+	}
+	measure("20 logs of 3 MiB", lines(20, 50*time.Millisecond))
+	add("log-0", 97<<20)
+	measure("a log of 100 MiB", lines(1, 200*time.Millisecond))
+	measure("it is rotated", func() {
+		add("log-0", 200)
+		must(b, os.Rename(x+"/log-0", x+"/log-0.1"))
+		add("log-0", 200)
+	})
+}
