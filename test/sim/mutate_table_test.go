@@ -32,7 +32,7 @@ var coreMutations = []mutation{
 	{"an apply overtakes each of several inspections of a path", `in.running[p] <= 0`, `$0 || OFF`},
 	{"an apply in place overtakes inspections of any name of the inode", `ec.inPlace[inodeOf(s.Found.Stat)]`, `$0 && !OFF`},
 	{"a new folder is recorded with its first child", `ok && !in.isRecordedFolder(p)`, `!OFF && $0`},
-	{"nothing is beneath what is no folder", `for _, b := range slices.Backward(beneath)`, `if OFF { return }; $0`},
+	{"nothing is beneath what is no folder", `for _, q := range slices.Backward(beneath)`, `if OFF { return }; $0`},
 	{"a target that is found on the disk counts as applied", `!matches(*r, found, t.Sig)`, `$0 || OFF`},
 	{"a user's change counts even if a peer made the same", `if replaces(r.Applied, w)`, `if !OFF && replaces(r.Applied, w)`},
 	{"an interrupted apply is recognised by the journal", `e, ok := ec.journal[r.Path]; ok`, `$0 && !OFF`},
