@@ -263,7 +263,8 @@ func TestSnapshotOfAContainer(t *testing.T) {
 	start(t, a, "c1-old")
 
 	within(t, "a leaves c1 frozen", func() bool {
-		run(t, a, "lxc-freeze", "-P", at, "-n", "c1")
+		// With cgroups of version 1 lxc-freeze would go on looking for minutes if a point thaws it before it has looked.
+		run(t, a, "sh", "-c", `timeout 2 lxc-freeze -P "$0" -n c1 || [ $? = 124 ]`, at)
 		for end := time.Now().Add(8 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 			if strings.Contains(clsync("units", "show", "c1"), "somebody else has frozen it") {
 				return true
