@@ -109,7 +109,7 @@ const (
 	Large             // one file as a delta, or some that have no basis
 )
 
-// A FetchTask asks one peer for contents.
+// A FetchTask asks one peer for contents, or stages them from this disk.
 type FetchTask struct {
 	Batch uint64
 	From  signature.NodeID // zero: the items are only copied from Local

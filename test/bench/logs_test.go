@@ -16,7 +16,8 @@ func busyLogs(b *testing.B, on string, table *report) {
 	random := rand.NewChaCha8([32]byte{})
 	add := func(name string, size int) {
 		content := make([]byte, size)
-		_, _ = random.Read(content) // never fails
+		_, err := random.Read(content)
+		must(b, err)
 		f, err := os.OpenFile(x+"/"+name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 		must(b, err)
 		_, err = f.Write(content)
@@ -36,7 +37,7 @@ func busyLogs(b *testing.B, on string, table *report) {
 		return func() {
 			for n, begin := 0, time.Now(); time.Since(begin) < sized().steady; n++ {
 				add(fmt.Sprint("log-", n%logs), 200)
-				time.Sleep(time.Until(begin.Add(time.Duration(n+1) * every)))
+				time.Sleep(time.Until(begin.Add(time.Duration(n+1) * every))) // sets the writer's pace; nothing is awaited
 			}
 		}
 	}

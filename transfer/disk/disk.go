@@ -41,7 +41,8 @@ type Config struct {
 	// only ignored names can be removed: it goes whole into the conflict store.
 	Ignored func(p signature.Path, folder bool) bool
 	Node    string // for the notes of what is kept
-	// Spare keeps deleted objects until DropSpared, so that Undelete can restore them.
+	// Spare keeps deleted objects until DropSpared, so that Undelete can restore them. It also keeps
+	// a large file that a much smaller one replaces, as a basis.
 	Spare bool
 	// SparedSize is kept from one opening of the tree to the next. May be nil.
 	SparedSize *SparedSize

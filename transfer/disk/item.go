@@ -38,7 +38,7 @@ type Apply struct {
 type Content struct {
 	Batch, Staged string         // a batch in staging, and the path for which it has a verified content
 	MoveFrom      signature.Path // a live file whose own delete is in the same apply
-	CopyFrom      signature.Path // a live file with the same content; cloned or copied, then verified; but see handOn
+	CopyFrom      signature.Path // a live file with the same content; cloned or copied and verified, or moved if the apply replaces it
 	LinkTo        signature.Path // a live name that is to be linked with
 	// Sig and its stat say what should be on disk at MoveFrom or LinkTo. For LinkTo that is
 	// the target, except for times and attributes that the disk does not keep. For Staged, Stat is what
