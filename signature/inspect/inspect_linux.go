@@ -97,7 +97,7 @@ func statOf(st unix.Stat_t, began int64) signature.Stat {
 // matches, nothing more is read. If p or a folder on the way to it does not exist, the
 // signature is Absent. If p cannot be read, it is Unknown, with the error.
 func (r *Root) Inspect(ctx context.Context, p signature.Path, onDisk signature.Signature, stat signature.Stat) signature.Inspection {
-	return r.inspect(ctx, p, hashFile, func(fresh signature.Stat) (Known, bool) {
+	return r.inspect(ctx, p, hashLive, func(fresh signature.Stat) (Known, bool) {
 		return Known{}, onDisk.Type > signature.Absent && stat.Settled() && fresh.Same(stat)
 	})
 }
@@ -106,7 +106,7 @@ func (r *Root) Inspect(ctx context.Context, p signature.Path, onDisk signature.S
 // nothing more is read and done is false.
 func (r *Root) InspectUnless(ctx context.Context, p signature.Path, onDisk signature.Signature, stat signature.Stat, skip func(signature.Stat) bool) (l signature.Inspection, done bool) {
 	done = true
-	l = r.inspect(ctx, p, hashFile, func(fresh signature.Stat) (Known, bool) {
+	l = r.inspect(ctx, p, hashLive, func(fresh signature.Stat) (Known, bool) {
 		done = !skip(fresh)
 		return Known{}, !done || onDisk.Type > signature.Absent && stat.Settled() && fresh.Same(stat)
 	})
@@ -122,7 +122,7 @@ type Known struct {
 
 // InspectKnowing inspects p, but does not read what know returns for the fresh stat.
 func (r *Root) InspectKnowing(ctx context.Context, p signature.Path, know func(signature.Stat) Known) signature.Inspection {
-	return r.inspect(ctx, p, hashFile, func(fresh signature.Stat) (Known, bool) { return know(fresh), false })
+	return r.inspect(ctx, p, hashLive, func(fresh signature.Stat) (Known, bool) { return know(fresh), false })
 }
 
 // A hasher hashes a regular file that is open for reading and not empty. If the file no longer has
