@@ -143,7 +143,10 @@ func failed(items []replica.FetchedItem, err error) []replica.FetchedItem {
 	return items
 }
 
-// prepare makes the batch's staging folder and chooses the lane. A clone of the live
+// deltaFrom is the size from which a changed file is worth a delta, if rsync carries it.
+const deltaFrom = 64 << 10
+
+// prepare makes the batch's staging folder and chooses the lane. A clone of a large live
 // file can be patched in place: only what changed is written.
 func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.FetchTask) (rsync.Lane, error) {
 	d, err := x.root.Open(top)
@@ -154,8 +157,11 @@ func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.
 	if _, err := d.Batch(root.BatchName(task.Batch)); err != nil {
 		return 0, err
 	}
-	if task.Lane != replica.Large || !task.Items[0].Basis {
+	if !slices.ContainsFunc(task.Items, func(it replica.FetchItem) bool { return it.Basis && it.Size >= deltaFrom }) {
 		return rsync.Small, nil
+	}
+	if task.Lane != replica.Large {
+		return rsync.LargeCompare, nil
 	}
 	switch err := d.Seed(ctx, root.BatchName(task.Batch), task.Items[0].Path); {
 	case err == nil:

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// busyLogs appends lines to small logs and to a large one, which is then rotated.
+// busyLogs appends lines to small logs and to a large one, which is then rotated. Then it changes pages of a database.
 func busyLogs(b *testing.B, on string, table *report) {
 	d := newDaemons(b, on, options{})
 	x, _ := d.trees()
@@ -33,13 +33,16 @@ func busyLogs(b *testing.B, on string, table *report) {
 		cross.note(table, what+": bytes on the wire")
 		table.ours(what+": CPU", "s", seconds(used(b)-before), "")
 	}
-	lines := func(logs int, every time.Duration) func() {
+	steadily := func(every time.Duration, change func(n int)) func() {
 		return func() {
 			for n, begin := 0, time.Now(); time.Since(begin) < sized().steady; n++ {
-				add(fmt.Sprint("log-", n%logs), 200)
+				change(n)
 				time.Sleep(time.Until(begin.Add(time.Duration(n+1) * every))) // sets the writer's pace; nothing is awaited
 			}
 		}
+	}
+	lines := func(logs int, every time.Duration) func() {
+		return steadily(every, func(n int) { add(fmt.Sprint("log-", n%logs), 200) })
 	}
 	for i := range 20 {
 		add(fmt.Sprint("log-", i), 3<<20)
@@ -52,4 +55,14 @@ func busyLogs(b *testing.B, on string, table *report) {
 		must(b, os.Rename(x+"/log-0", x+"/log-0.1"))
 		add("log-0", 200)
 	})
+	add("db", 3<<20)
+	measure("a database of 3 MiB", steadily(200*time.Millisecond, func(n int) {
+		page := make([]byte, 4096)
+		_, err := random.Read(page)
+		must(b, err)
+		f, err := os.OpenFile(x+"/db", os.O_WRONLY, 0)
+		must(b, err)
+		_, err = f.WriteAt(page, int64(n*len(page)%(3<<20)))
+		must(b, errors.Join(err, f.Close()))
+	}))
 }

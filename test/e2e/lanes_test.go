@@ -170,6 +170,46 @@ func TestSmallFilesGrow_I1(t *testing.T) {
 	c.AssertNoStaging()
 }
 
+// Of a database that is too large to travel inline, only the changed pages travel. Other files
+// of its batch arrive too, whatever had their names before.
+func TestSmallFileIsPatched_I1(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{Nodes: 2, TreeConfig: "inline_max = 0\n"})
+	a := c.Nodes[0]
+	db := noiseOf(3 << 20)
+	must(t, os.WriteFile(a.Path("db"), db, 0o600))
+	must(t, os.WriteFile(a.Path("same stat"), []byte("one"), 0o644))
+	must(t, os.Mkdir(a.Path("was a folder"), 0o755))
+	must(t, os.Symlink("db", a.Path("was a link")))
+	must(t, os.Symlink("..", a.Path("led out")))
+	c.WaitIdentical(wait)
+	was, err := os.Stat(a.Path("same stat"))
+	must(t, err)
+	_, before := ioOf(t, a)
+
+	a.Pause()
+	db[1<<20]++
+	must(t, os.WriteFile(a.Path("db"), db, 0o600))
+	must(t, os.WriteFile(a.Path("same stat"), []byte("two"), 0o644))
+	must(t, os.Chtimes(a.Path("same stat"), was.ModTime(), was.ModTime()))
+	for _, name := range []string{"was a folder", "was a link", "led out"} {
+		must(t, os.Remove(a.Path(name)))
+	}
+	must(t, os.Mkdir(a.Path("led out"), 0o755))
+	for _, name := range []string{"new", "was a folder", "was a link", "led out/db"} {
+		must(t, os.WriteFile(a.Path(name), noiseOf(1000), 0o644))
+	}
+	a.Cont()
+	c.WaitIdentical(wait)
+	if _, written := ioOf(t, a); written-before > len(db)/2 {
+		t.Errorf("the sender has written %d bytes for one that changed", written-before)
+	}
+	if problems := c.Nodes[1].Status().Problems; len(problems) > 0 {
+		t.Error(problems)
+	}
+	c.AssertNoStaging()
+}
+
 // A small change needs no stream. The sender would die at the first want.
 func TestSmallContentComesUnasked(t *testing.T) {
 	t.Parallel()
@@ -188,13 +228,13 @@ func TestSmallContentComesUnasked(t *testing.T) {
 	c.AssertNoStaging()
 }
 
-// bytesRead returns how much a daemon has read, from files and sockets.
-func bytesRead(t *testing.T, n *cluster.Node) (bytes int) {
+// ioOf returns how much a daemon has read and written, in files and sockets.
+func ioOf(t *testing.T, n *cluster.Node) (read, written int) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", n.PID()))
 	must(t, err)
-	_, err = fmt.Sscanf(string(text), "rchar: %d", &bytes)
+	_, err = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written)
 	must(t, err)
-	return bytes
+	return read, written
 }
 
 func TestRenamedFolderIsNotRead(t *testing.T) {
@@ -210,12 +250,15 @@ func TestRenamedFolderIsNotRead(t *testing.T) {
 	b.Stop() // its next scan settles the stats of what it has applied
 	b.Start()
 	c.WaitQuiet(wait)
-	before := []int{bytesRead(t, a), bytesRead(t, b)}
+	before := make([]int, len(c.Nodes))
+	for i, n := range c.Nodes {
+		before[i], _ = ioOf(t, n)
+	}
 	must(t, os.Rename(a.Path("old"), a.Path("new")))
 	c.WaitIdentical(wait)
 	for i, n := range c.Nodes {
-		if read := bytesRead(t, n) - before[i]; read > files*size/4 {
-			t.Errorf("%s has read %d bytes for files of %d", n.Name, read, files*size)
+		if read, _ := ioOf(t, n); read-before[i] > files*size/4 {
+			t.Errorf("%s has read %d bytes for files of %d", n.Name, read-before[i], files*size)
 		}
 	}
 }
