@@ -112,7 +112,7 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w message.Want
 		for i := range answers {
 			switch answers[i] {
 			case message.Sealed:
-				// Small files are not checked first: a changed one only wastes its transfer.
+				// Files of the small lane are not checked first: a changed one only wastes its transfer.
 				if small || unchanged(i) {
 					live = append(live, i)
 				} else {
