@@ -100,3 +100,27 @@ func TestLimits(t *testing.T) {
 		}
 	})
 }
+
+// A file with a second name is copied instead of moved. That shows only after a large batch has synced
+// its file system, and a power cut must not leave the new name without its content.
+func TestLateCopyIsSyncedBeforeItHasItsName(t *testing.T) {
+	eachFS(t, func(t *testing.T, b *bench) {
+		b.write("a", "content")
+		must(t, os.Link(b.at("a"), b.at("mate")))
+		l := b.inspectPath("a")
+		synced := false // any copy will do: across a quota folder, b is a clone of it
+		old := fsync
+		defer func() { fsync = old }()
+		fsync = func(f *os.File) error {
+			var st unix.Stat_t
+			must(t, unix.Fstat(int(f.Fd()), &st))
+			isCopy := st.Mode&unix.S_IFMT == unix.S_IFREG && st.Size == l.Sig.Size && st.Ino != l.Stat.Ino
+			synced = synced || isCopy && unix.Access(b.at("b"), unix.F_OK) != nil
+			return old(f)
+		}
+		b.one(Done, Apply{Path: "b", Target: file("content"), Content: Content{MoveFrom: "a", Sig: l.Sig, Stat: l.Stat}})
+		if !synced {
+			t.Error("the copy got its name before it was synced")
+		}
+	})
+}
