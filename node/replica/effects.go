@@ -105,7 +105,7 @@ type Staged struct {
 type Lane uint8
 
 const (
-	Small Lane = iota // many files, whole
+	Small Lane = iota // many files, whole or as deltas
 	Large             // one file as a delta, or some that have no basis
 )
 
