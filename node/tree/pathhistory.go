@@ -29,6 +29,7 @@ const (
 	historyFor        = 45 * 24 * time.Hour
 	maxHistoryPaths   = 2_000_000 // in the file; beyond them the oldest go sooner
 	maxHistoryWaiting = 100_000   // unwritten paths; further ones are dropped
+	writeHistoryFrom  = 20_000    // unwritten paths that do not wait for the time
 	writeHistoryEvery = 5 * time.Second
 	sweepHistoryEvery = time.Hour
 	sweepHistoryBatch = 10_000
@@ -43,6 +44,7 @@ var historyBucket = []byte("past 1")
 // background, earlier releases ignore it, and a damaged one is replaced.
 type historyStore struct {
 	path string
+	many chan struct{} // tells Run that many paths wait
 
 	mu            sync.Mutex
 	db            *bbolt.DB                 // nil: the file is unusable, and only waiting is known
@@ -54,7 +56,7 @@ var _ replica.History = (*historyStore)(nil)
 // openHistory opens or creates the file in dir. The store works even if there is an error, which says
 // why the file was replaced or is unusable.
 func openHistory(dir string) (*historyStore, error) {
-	s := &historyStore{path: filepath.Join(dir, historyFile), waiting: map[signature.Path][]byte{}}
+	s := &historyStore{path: filepath.Join(dir, historyFile), many: make(chan struct{}, 1), waiting: map[signature.Path][]byte{}}
 	err := s.open()
 	if err == nil || errors.Is(err, os.ErrPermission) {
 		return s, err
@@ -110,6 +112,12 @@ func (s *historyStore) Put(p signature.Path, f replica.PathHistory) {
 	if _, ok := s.waiting[p]; ok || len(s.waiting) < maxHistoryWaiting {
 		s.waiting[p] = encodeHistory(f, clock.Now().UnixNano())
 	}
+	if len(s.waiting) == writeHistoryFrom {
+		select {
+		case s.many <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // Run writes and expires entries in the background. When ctx ends it writes the rest and closes the file.
@@ -120,6 +128,7 @@ func (s *historyStore) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return errors.Join(s.write(), s.Close())
+		case <-s.many:
 		case <-time.After(clock.OnBeat(writeHistoryEvery)):
 		}
 		if err := s.write(); err != nil {
