@@ -40,7 +40,9 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if ap.awaitsContent(now, b.ready, wake) {
 		return
 	}
-	b.admit = func(p signature.Path) bool { return ap.pending.overflows(p) && !ap.mustWait(now, p, wake) }
+	b.admit = func(p signature.Path) bool {
+		return (ap.pending.overflows(p) || ap.pending.unshelve(p) && ap.pending.all[p] != nil) && !ap.mustWait(now, p, wake)
+	}
 	tasks := ap.makeBatch(b)
 	ap.fetcher.copyBeside(b.copies, fx)
 	if len(tasks) == 0 && len(ap.active) == 0 && ap.overflow.len() > 0 {
@@ -108,7 +110,7 @@ func (ap *applier) readyPaths(now time.Time, b *batch, fx *Effects, wake *wakeup
 func (ap *applier) mustWait(now time.Time, p signature.Path, wake *wakeup) bool {
 	switch d := ap.pending.all[p]; {
 	case ap.echo.unresolved(p): // an inspection comes first
-	case ap.brake.stops(d):
+	case ap.brake.stops(d.stake):
 		ap.brake.park(p)
 	case d.needsVersion || ap.recorder.blocksApply(p, d):
 		ap.pending.park(p)

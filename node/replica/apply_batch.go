@@ -11,7 +11,7 @@ import (
 type batch struct {
 	c         *Core
 	ready     []signature.Path          // what may be applied now, sorted
-	admit     func(signature.Path) bool // whether a path of the overflow may be applied now too
+	admit     func(signature.Path) bool // whether a path of the overflow or the shelf may be applied now too
 	tasks     []ApplyTask
 	made      map[signature.Path]signature.Type
 	moved     map[signature.Path]bool // sources of FromMove
@@ -47,12 +47,16 @@ func (b *batch) folder(p signature.Path) bool {
 	return folderOnDisk(b.c.get(p))
 }
 
-// full reports whether p will still have children that the index knows.
-func (b *batch) full(p signature.Path) bool {
+// awaitsChildren reports whether p will still have children that the index knows. If one that is in
+// the way is shelved, p is parked until a child leaves the shelf.
+func (b *batch) awaitsChildren(p signature.Path) bool {
 	full := false
 	b.c.ix.Children(p, func(r signature.Record) bool {
 		t, made := b.made[r.Path]
 		full = r.OnDisk.Exists() && !made && !b.moved[r.Path] || made && t != signature.Absent
+		if full && b.c.pending.shelf.has(r) {
+			b.c.pending.park(p)
+		}
 		return !full
 	})
 	return full
@@ -64,7 +68,7 @@ func (b *batch) add(r signature.Record, t target) {
 		b.c.pending.parkIfFolderPending(r.Path, parent)
 		return
 	}
-	if r.OnDisk.Type == signature.Folder && t.Sig.Type != signature.Folder && b.full(r.Path) {
+	if r.OnDisk.Type == signature.Folder && t.Sig.Type != signature.Folder && b.awaitsChildren(r.Path) {
 		return // its children are removed first, in an earlier batch
 	}
 	task := ApplyTask{Path: r.Path, Version: t.Version, Form: t.Form, Target: t.Sig, Expect: r.OnDisk, Stat: r.Stat}
@@ -208,11 +212,12 @@ func (b *batch) maybeLinked(r signature.Record) bool {
 // remove adds a task that removes a path, unless the path must wait.
 func (b *batch) remove(r signature.Record, t target) {
 	c := b.c
-	if b.full(r.Path) {
+	if b.awaitsChildren(r.Path) {
 		return
 	}
 	// If another name wants the content, that name goes first, or the content would have to be fetched.
-	if h := r.OnDisk.Hash; r.OnDisk.Type == signature.File && c.pending.wanted[h].len() > 0 && !b.moved[r.Path] && b.neededAsSource(h, r.Path) {
+	if h := r.OnDisk.Hash; r.OnDisk.Type == signature.File && !b.moved[r.Path] &&
+		(c.pending.wantedOnShelf(r.OnDisk) || c.pending.wanted[h].len() > 0 && b.neededAsSource(h, r.Path)) {
 		return
 	}
 	b.tasks = append(b.tasks, ApplyTask{Path: r.Path, Version: t.Version, Form: t.Form, Target: t.Sig,
@@ -270,6 +275,9 @@ func toKeep(r signature.Record, t target) *signature.Version {
 // rotated log. Then it need not be kept. While that name is pending, the answer is unknown.
 func (b *batch) rotated(r signature.Record) tristate {
 	c, h := b.c, r.OnDisk.Hash
+	if c.pending.wantedOnShelf(r.OnDisk) {
+		return unknown
+	}
 	for p := range c.pending.wanted[h].all {
 		if longer(r.Path, p) && c.pending.retry[p].at.IsZero() && !c.pending.noLocalSource[p] {
 			if up, ok := p.Parent(); !ok || b.made[p] != signature.Unknown || b.folder(up) {

@@ -29,11 +29,11 @@ func (ap *applier) prepareNext(b *batch) {
 	if len(b.ready)-len(b.tasks) > ap.cfg.Window {
 		o := &ap.overflow
 		for _, p := range b.ready {
-			d := ap.pending.all[p]
-			if d == nil || b.made[p] != signature.Unknown {
+			if !ap.pending.ready[p] || b.made[p] != signature.Unknown { // one that the batch has parked waits for something else
 				continue
 			}
 			ap.pending.park(p)
+			d := ap.pending.all[p]
 			if d.overflows = true; d.typ == signature.Absent {
 				o.removals = append(o.removals, p)
 			} else {

@@ -52,12 +52,11 @@ type brake struct {
 	state    BrakeState
 	stopping bool                    // in this step: pulled, or waiting near the limit
 	braked   map[signature.Path]bool // requeued when the brake lets go
-	freed    bool                    // a braked deletion has turned out to be a rename
+	news     brakeNews
 
 	entries        int // on this disk
 	tally          map[contentKey]tally
-	excess         int // pending deletions that are no renames
-	grown          bool
+	excess         int       // pending deletions that are no renames
 	lastGrew       time.Time // when excess last grew
 	nearLimitSince time.Time // when the loss came near the limit
 	waitingSince   time.Time // when deletions began to wait for more
@@ -89,6 +88,12 @@ type brake struct {
 	renewed time.Time
 }
 
+// brakeNews is what has happened to the tally since the brake last decided.
+type brakeNews struct {
+	grown bool // there are further deletions that are no renames
+	freed bool // a braked deletion has turned out to be a rename
+}
+
 const (
 	brakeWindow = 60 * time.Second // how long an applied deletion counts
 	brakeSlots  = 12
@@ -114,8 +119,13 @@ func newBrake(c *Core, s BrakeState) *brake {
 func (b *brake) pulled() bool { return !b.state.Since.IsZero() }
 
 // stops reports whether a pending deletion must wait.
-func (b *brake) stops(d *pendingPath) bool {
-	return b.stopping && d != nil && d.doomed && b.tally[d.key].excess() > 0
+func (b *brake) stops(d stake) bool {
+	return b.stopping && d.doomed && b.tally[d.key].excess() > 0
+}
+
+// holds reports whether the deletion of r waits for an operator, on the shelf or not.
+func (b *brake) holds(r signature.Record) bool {
+	return b.pulled() && (b.braked[r.Path] || b.stops(b.pending.shelf.stakeOf(r)))
 }
 
 // park sets a deletion aside until the brake lets go.
@@ -127,20 +137,21 @@ func (b *brake) park(p signature.Path) {
 // plan decides whether deletions are braked in this step.
 func (b *brake) plan(now time.Time, fx *Effects, wake *wakeup) {
 	b.roll(now)
-	if b.grown {
-		b.lastGrew, b.grown = now, false
+	if b.news.grown {
+		b.lastGrew = now
 	}
 	loss, entries := b.recentLoss()+b.excess, b.entries+b.recentLoss()
 	wasStopping := b.stopping
 	b.pullOrRelease(now, loss, entries, fx, wake)
 	b.stopping = b.waitsForMore(now, loss, entries, wake) || b.pulled()
-	if b.freed || wasStopping && !b.stopping {
+	if b.news.freed || wasStopping && !b.stopping {
 		for p := range b.braked {
 			b.pending.requeue(p)
 		}
 		clear(b.braked)
+		b.pending.shelf.queues[toDelete].drain(b.pending.shelf.queues[atBrake])
 	}
-	b.freed = false
+	b.news = brakeNews{}
 }
 
 func (b *brake) pullOrRelease(now time.Time, loss, entries int, fx *Effects, wake *wakeup) {
@@ -231,7 +242,25 @@ func (b *brake) release(fx *Effects) {
 		b.high[i] = b.level
 	}
 	b.pending.reviewAll()
+	b.releaseShelved()
 	fx.Save, b.headsDue = true, true
+}
+
+// releaseShelved stops counting the deletions on the shelf. That does not know their contents, so those in memory are counted anew.
+func (b *brake) releaseShelved() {
+	if len(b.pending.shelf.doomed) == 0 {
+		return
+	}
+	clear(b.pending.shelf.doomed)
+	for k := range b.tally {
+		b.updateTally(k, func(t *tally) { t.doomed = 0 })
+	}
+	for p, d := range b.pending.all {
+		if d.doomed {
+			b.countPending(p, d.stake, 1)
+		}
+	}
+	b.news.freed = true
 }
 
 // releasedDeletion as Record.Applied says that the path's deletion was released. It is for
@@ -252,7 +281,7 @@ func (b *brake) undo(now time.Time, fx *Effects) {
 	if !b.recorder.mayAuthor() {
 		return
 	}
-	paths, _ := b.BrakedPaths(len(b.pending.all))
+	paths, _ := b.BrakedPaths(len(b.pending.all) + b.pending.shelf.count)
 	for _, p := range paths {
 		r := b.get(p)
 		if len(distinct(r.Versions)) > 1 || b.applier.active[p] {
@@ -292,12 +321,21 @@ func (c *Core) BrakedPaths(max int) (paths []signature.Path, by map[signature.No
 		return nil, by
 	}
 	for p, d := range c.pending.all {
-		if c.brake.stops(d) {
+		if c.brake.stops(d.stake) {
 			paths = append(paths, p)
 			if !d.dot.IsZero() {
 				by[d.dot.Actor.Node]++
 			}
 		}
+	}
+	if shelf, left := &c.pending.shelf, max; len(shelf.doomed) > 0 {
+		shelf.doomed.countBy(by) // with the old names of renamed files, until refill has passed them
+		c.ix.Tombstones("", func(p signature.Path) bool {
+			if c.brake.stops(shelf.stakeOf(c.get(p))) {
+				paths, left = append(paths, p), left-1
+			}
+			return left > 0
+		})
 	}
 	slices.Sort(paths)
 	return paths[:min(len(paths), max)], by

@@ -36,12 +36,30 @@ func (b *brake) updateTally(k contentKey, change func(*tally)) {
 		b.tally[k] = t
 	}
 	b.excess += t.excess() - was
-	b.grown = b.grown || t.excess() > was
-	b.freed = b.freed || was > 0 && t.excess() == 0 && t.doomed > 0
+	b.news.grown = b.news.grown || t.excess() > was
+	b.news.freed = b.news.freed || was > 0 && t.excess() == 0 && t.doomed > 0
+}
+
+// A stake is what the brake counts for a pending path. Zero is nothing.
+type stake struct {
+	key    contentKey // the content that is deleted or arrives
+	doomed bool       // a deletion that was not released
+	comes  bool       // a new name, or a new content
+}
+
+// stakeOf works out what applying the target would mean for the brake.
+func (c *Core) stakeOf(r signature.Record, t target) stake {
+	switch {
+	case t.Sig.Exists() && contentOf(t.Sig) != contentOf(r.OnDisk):
+		return stake{key: contentOf(t.Sig), comes: true}
+	case !t.Sig.Exists() && r.OnDisk.Exists() && !c.brake.released(r, t.Version.Dot) && !c.units.awaitsSwap(r.Path):
+		return stake{key: contentOf(r.OnDisk), doomed: true}
+	}
+	return stake{}
 }
 
 // countPending adds (+1) or removes (-1) a pending path.
-func (b *brake) countPending(p signature.Path, d *pendingPath, by int32) {
+func (b *brake) countPending(p signature.Path, d stake, by int32) {
 	switch {
 	case d.doomed:
 		b.withdraw(p)
@@ -51,14 +69,18 @@ func (b *brake) countPending(p signature.Path, d *pendingPath, by int32) {
 	}
 }
 
+// changing is called before a record changes. If a user has deleted a braked path here, that does not shrink the loss.
+func (b *brake) changing(old, now signature.Record) {
+	if old.OnDisk.Exists() && !now.OnDisk.Exists() && b.holds(old) {
+		b.state.Pulled.Gone++
+	}
+}
+
 // changed follows a change of what a record says of the disk.
 func (b *brake) changed(old, now signature.Record) {
 	if old.OnDisk.Exists() {
 		b.entries--
 		if !now.OnDisk.Exists() {
-			if b.braked[now.Path] && b.pulled() { // a user deleted it here, which does not shrink the loss
-				b.state.Pulled.Gone++
-			}
 			delete(b.made[0], now.Path)
 			delete(b.made[1], now.Path)
 		}

@@ -11,14 +11,15 @@ import (
 
 // A follower is a core that applies one peer's symlinks as soon as it may.
 type follower struct {
-	t     *testing.T
-	now   time.Time
-	core  *Core
-	ix    *index.Memory
-	peer  signature.Actor
-	seq   uint64
-	links map[signature.Path]signature.Version
-	said  []Notice
+	t      *testing.T
+	now    time.Time
+	core   *Core
+	ix     *index.Memory
+	peer   signature.Actor
+	seq    uint64
+	links  map[signature.Path]signature.Version
+	said   []Notice
+	window int
 }
 
 var brakeRule = BrakeRule{Percent: 50, Paths: 10}
@@ -31,7 +32,7 @@ func newFollower(t *testing.T, rule BrakeRule) *follower {
 }
 
 func (f *follower) start(rule BrakeRule, s Start) {
-	f.core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Brake: rule}, f.ix, s)
+	f.core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Brake: rule, Window: f.window}, f.ix, s)
 	f.step(PeerUp{ID: f.peer.Node})
 }
 
@@ -56,6 +57,8 @@ func (f *follower) step(ev Event) {
 				done.Results = append(done.Results, r)
 			}
 			ev = done
+		} else if fx.Wake.Equal(f.now) {
+			ev = Tick{}
 		}
 	}
 }
@@ -432,6 +435,11 @@ func TestBrake_I6(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) { tt.play(newFollower(t, brakeRule)) })
+		t.Run("shelved: "+tt.name, func(t *testing.T) {
+			f := newFollower(t, brakeRule)
+			f.window, f.core.cfg.Window = testWindow, testWindow
+			tt.play(f)
+		})
 	}
 }
 

@@ -252,7 +252,9 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.points.plan(now, fx, &wake)
 	c.applier.plan(now, fx, &wake)
 	c.fetcher.plan(now, fx, &wake)
-	c.pending.refill(now, &wake)
+	if c.pending.refill() {
+		wake.by(now)
+	}
 	c.links.dissolveCrowds(now)
 	c.inspector.plan(now, fx, &wake)
 	c.peers.confirmReports(now, &wake)

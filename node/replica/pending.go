@@ -67,9 +67,7 @@ type pendingPath struct {
 	basis        bool               // the path has a file that can be the basis of a delta
 	same         bool               // the disk already has the target's signature
 	source       tristate           // whether the content exists elsewhere on this disk; unknown: ask the index
-	key          contentKey         // for the brake: the content that is deleted or arrives
-	doomed       bool               // a deletion that was not released
-	comes        bool               // a new name, or a new content
+	stake                           // what the brake counts
 	needsVersion bool               // it waits for a verdict, or for its folder metadata to be recorded
 	since        time.Time          // when it became pending
 	overflows    bool               // it is ready, but parked behind very many others
@@ -147,19 +145,14 @@ func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 		content: t.Sig.Type == signature.File && t.Sig.Size > 0 && !(file && r.OnDisk.SameContent(t.Sig)),
 		basis:   file && r.OnDisk.Size > 0,
 		same:    r.Applied.Form != signature.Nothing && r.Applied.Form != signature.Local && r.OnDisk == t.Sig}
-	switch {
-	case t.Sig.Exists():
-		d.key, d.comes = contentOf(t.Sig), contentOf(t.Sig) != contentOf(r.OnDisk)
-	case r.OnDisk.Exists():
-		d.key, d.doomed = contentOf(r.OnDisk), !pe.brake.released(r, d.dot) && !pe.units.awaitsSwap(p)
-	}
+	d.stake = pe.stakeOf(r, t)
 	old := pe.all[p]
 	if d.since = pe.now; old != nil {
 		d.since = old.since
 		pe.unwant(p, old)
-		pe.brake.countPending(p, old, -1)
+		pe.brake.countPending(p, old.stake, -1)
 	}
-	pe.brake.countPending(p, d, 1)
+	pe.brake.countPending(p, d.stake, 1)
 	pe.all[p] = d
 	if name, ok := pe.cfg.Unit(p); ok {
 		if pe.byUnit[name] == nil {
@@ -185,7 +178,7 @@ func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 func (pe *pendingSet) remove(p signature.Path) {
 	if d := pe.all[p]; d != nil {
 		pe.unwant(p, d)
-		pe.brake.countPending(p, d, -1)
+		pe.brake.countPending(p, d.stake, -1)
 		delete(pe.all, p)
 		delete(pe.ready, p)
 		pe.resting.drop(p)

@@ -186,3 +186,62 @@ func TestChangedFilesAreShelved_I12(t *testing.T) {
 		}
 	}
 }
+
+// renameAll has the peer give n files a prefix, or delete them if that is empty. The old names have the earlier dots.
+func renameAll(c *Core, n uint64, prefix string) Effects {
+	is := map[signature.Path]signature.Version{}
+	for seq := uint64(1); seq <= n; seq++ {
+		name := fmt.Sprintf("f%03d", seq)
+		is[signature.Path(name)] = othersVersion(n+seq, signature.Signature{Type: signature.Absent})
+		if prefix != "" {
+			is[signature.Path(prefix+name)] = othersVersion(3*n+1-seq, file(name, 0o644))
+		}
+	}
+	return c.Step(epoch, changesetOf(3*n, is))
+}
+
+func TestRenamesAndDeletionsAreShelved_I12(t *testing.T) {
+	const n = 200
+	for prefix, want := range map[string]int{"": 0, "a": n, "z": n} {
+		c, fx := joining(n)
+		runOut(c, fx, func(Event) {})
+		fetches, moves := c.Counters().Fetches, 0
+		runOut(c, renameAll(c, n, prefix), func(ev Event) {
+			applied, _ := ev.(Applied)
+			for _, res := range applied.Results {
+				if res.Task.Source == FromMove {
+					moves++
+				}
+			}
+			if in := len(c.pending.all); in > 3*testWindow || c.State().Pending > 0 && c.Applied()[other] == 3*n {
+				t.Fatalf("%q: %d in memory, %+v, applied %v", prefix, in, c.State(), c.Applied())
+			}
+		})
+		if c.State() != (State{}) || moves != want || c.Counters().Fetches > fetches || c.get("f001").OnDisk.Exists() {
+			t.Errorf("%q: %d moves, %d fetches, %+v", prefix, moves, c.Counters().Fetches-fetches, c.State())
+		}
+	}
+}
+
+func TestBrakedDeletionsStayOnTheShelf_I6(t *testing.T) {
+	f := newFollower(t, brakeRule)
+	f.window, f.core.cfg.Window = testWindow, testWindow
+	f.make("a", 0, 200)
+	f.remove("a", 0, 200)
+	for range 2 {
+		f.wait(time.Minute)
+		f.want(200, 200)
+		paths, by := f.core.BrakedPaths(2)
+		status, _ := f.core.StatusOf(f.now, "a100")
+		named, _ := f.core.OutOfSync(10, func(signature.Path) bool { return true })
+		if in := len(f.core.pending.all); in > testWindow || !slices.Equal(paths, []signature.Path{"a000", "a001"}) || by[f.peer.Node] != 200 || status != Deferred || len(named) == 0 {
+			t.Errorf("%d in memory; listed are %q and %q, %v; status %v", in, paths, named, by, status)
+		}
+		f.restart(brakeRule)
+	}
+	f.step(Undo{})
+	if f.wait(time.Minute); f.core.State().Pending > 0 {
+		t.Errorf("after undo: %+v", f.core.State())
+	}
+	f.want(200, 0)
+}

@@ -254,7 +254,7 @@ func (pt *pointSet) provided(p signature.Path, d *pendingPath) bool {
 // complete reports whether every pending path of a unit can be applied now.
 func (pt *pointSet) complete(name string) bool {
 	for p, d := range pt.pending.allIn(name) {
-		if !pt.provided(p, d) || pt.brake.stops(d) {
+		if !pt.provided(p, d) || pt.brake.stops(d.stake) {
 			return false
 		}
 	}
@@ -323,7 +323,7 @@ func (c *Core) Following(name string) Following {
 // Unstaged counts the contents of a unit that k covers and that are not here: those still coming,
 // and those that changed again before they could be fetched.
 func (c *Core) Unstaged(name string, k signature.VersionVector) (coming, missed int) {
-	coming = c.pending.shelf.byUnit[name].dots.covered(k)
+	coming = c.pending.shelf.byUnit[name].toFetch.covered(k)
 	for p, d := range c.pending.byUnit[name] {
 		if !k.Covers(d.dot) || !d.content || c.fetcher.hasContent(p, d) || c.points.provided(p, d) {
 			continue

@@ -37,6 +37,8 @@ func (c *Core) Work(ev Event) int {
 		n += len(ev.Items)
 	case PeerUp:
 		lacks(ev.Known)
+	case Undo:
+		n += c.brake.excess
 	}
 	for _, p := range c.peers.connected {
 		if !p.sending && c.brake.entries > applyBatch {
@@ -109,8 +111,8 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 		Local:        countWithin(c.pending.local, dir),
 	}
 	if sum.Behind = shelved.dots.covered(k); sum.Behind > 0 {
-		sum.Nowhere = sum.Behind - shelved.dots.covered(c.peers.knownByAny(k))
-		sum.Queued = sum.Nowhere < sum.Behind
+		sum.Nowhere = shelved.toFetch.covered(k) - shelved.toFetch.covered(c.peers.knownByAny(k))
+		sum.Queued = sum.Nowhere+shelved.dots.intersect(c.pending.shelf.queues[atBrake].dots).covered(k) < sum.Behind
 	}
 	for p, d := range c.pending.byUnit[name] {
 		sum.PendingBytes += d.size

@@ -60,7 +60,7 @@ func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 	case d != nil && c.pending.blocked[p]:
 		why, _ := c.units.blocked(p)
 		return Deferred, "its unit " + why
-	case d != nil && c.brake.braked[p] && c.brake.pulled():
+	case c.pending.has(r) && c.brake.holds(r):
 		return Deferred, "a deletion, by the brake"
 	case len(distinct(r.Versions)) > 1:
 		return Undecided, ""
