@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
@@ -54,6 +55,29 @@ func TestStoreOutlivesARestart(t *testing.T) {
 		}
 		run(t, s)
 	}
+}
+
+// No time passes, so only their number has the entries written.
+func TestManyEntriesAreWrittenAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, err := openHistory(t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- s.Run(ctx) }()
+		for i := range writeHistoryFrom {
+			s.Put(signature.Path(strconv.Itoa(i)), sampleHistory())
+		}
+		if synctest.Wait(); len(s.waiting) > 0 || len(s.Get("0").Bases) != 1 {
+			t.Errorf("%d entries wait; the first is %+v", len(s.waiting), s.Get("0"))
+		}
+		cancel()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestDamagedStoreIsBegunAnew(t *testing.T) {
