@@ -22,7 +22,7 @@ type Config struct {
 	Leased bool
 	// Brake limits the peers' deletions that are applied without asking. Zero: no limit.
 	Brake BrakeRule
-	// Window is how many paths are pending before files are shelved, and Crowd how many names of a file
+	// Window is how many paths are pending before further ones are shelved, and Crowd how many names of a file
 	// are a crowd. Both trade memory and time, and change no outcome. 0 is the default.
 	Window, Crowd int
 	// SlowCopy is the size from which a file is copied beside the batches. 0 is the default.

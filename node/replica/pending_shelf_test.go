@@ -245,3 +245,22 @@ func TestBrakedDeletionsStayOnTheShelf_I6(t *testing.T) {
 	}
 	f.want(200, 0)
 }
+
+// The new names come in bulk. The old name of the last one is deleted in a small changeset of its own.
+func TestDeletionWaitsForShelvedNewName(t *testing.T) {
+	const n = 200
+	c, fx := joining(n)
+	runOut(c, fx, func(Event) {})
+	is, fetches := map[signature.Path]signature.Version{}, c.Counters().Fetches
+	for seq := uint64(1); seq <= n; seq++ {
+		name := fmt.Sprintf("f%03d", seq)
+		is[signature.Path("z"+name)] = othersVersion(n+seq, file(name, 0o644))
+	}
+	first := c.Step(epoch, changesetOf(2*n, is))
+	deletion := map[signature.Path]signature.Version{"f200": othersVersion(2*n+1, signature.Signature{Type: signature.Absent})}
+	runOut(c, c.Step(epoch, changesetOf(2*n+1, deletion)), func(Event) {})
+	runOut(c, first, func(Event) {})
+	if c.State() != (State{}) || c.Counters().Fetches > fetches || c.get("f200").OnDisk.Exists() || !c.get("zf200").OnDisk.Exists() {
+		t.Errorf("%d fetches, %+v", c.Counters().Fetches-fetches, c.State())
+	}
+}
