@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ func changesetOf(known uint64, versions map[signature.Path]signature.Version) Ch
 	for p, v := range versions {
 		ev.Changeset.Paths = append(ev.Changeset.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{v}})
 	}
+	slices.SortFunc(ev.Changeset.Paths, func(a, b signature.PathVersions) int { return a.Versions[0].Dot.Compare(b.Versions[0].Dot) })
 	return ev
 }
 

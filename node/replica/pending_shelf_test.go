@@ -257,6 +257,9 @@ func TestDeletionWaitsForShelvedNewName(t *testing.T) {
 		is[signature.Path("z"+name)] = othersVersion(n+seq, file(name, 0o644))
 	}
 	first := c.Step(epoch, changesetOf(2*n, is))
+	if !c.pending.shelf.has(c.get("zf200")) {
+		t.Fatal("the last new name is not shelved")
+	}
 	deletion := map[signature.Path]signature.Version{"f200": othersVersion(2*n+1, signature.Signature{Type: signature.Absent})}
 	runOut(c, c.Step(epoch, changesetOf(2*n+1, deletion)), func(Event) {})
 	runOut(c, first, func(Event) {})
