@@ -8,6 +8,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/transfer/message"
 )
 
@@ -15,6 +16,7 @@ import (
 type receiving struct {
 	from       signature.NodeID
 	candidates map[signature.Path][]signature.Path // for each item, the paths that may have a similar file
+	bases      map[signature.Path]blocks.ID        // for some items, what a patch may be made for
 	answered   bool                                // the peer has sent Done for the latest want
 
 	mu           sync.Mutex
@@ -37,9 +39,9 @@ type receiving struct {
 
 // A written is a content that was staged inline; zero if none was.
 type written struct {
-	hash    signature.Hash
-	stat    signature.Stat
-	patched bool // its end has come, but does not fit the live file; nothing is staged
+	hash   signature.Hash
+	stat   signature.Stat
+	misfit bool // a patch has come, but does not fit the live file; nothing is staged
 }
 
 // reopen prepares a batch whose streams have ended for another want.

@@ -5,7 +5,7 @@
 //  3. The receiver stages them (receive.go) and verifies their hashes (want.go).
 //
 // A small content usually comes before it is wanted (offer.go). Others may be made from a file that is
-// here already (append.go, similar.go).
+// here already (patch.go, similar.go).
 package exchange
 
 import (
@@ -45,7 +45,6 @@ type Exchange struct {
 	points  *point.Points
 
 	made, offered recent // contents of our own changes, and from the peers
-	patched       patchedFiles
 	large         largeFiles
 
 	Batches                            Batches

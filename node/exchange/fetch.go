@@ -17,7 +17,7 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 	r := &receiving{from: task.From, runs: map[uint8]int{}, done: make(chan message.Done, 1), disconnected: make(chan struct{})}
 	x.Batches.add(task.Batch, r)
 	offered := x.offeredOf(task)
-	r.candidates = x.candidatesOf(task)
+	r.candidates, r.bases = x.candidatesOf(task), x.basesOf(task)
 	x.tree.Go(func() error {
 		defer x.Batches.remove(task.Batch)
 		fit, rest, done := x.root.Allot(ctx, task.Items)

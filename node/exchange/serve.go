@@ -11,6 +11,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/fail"
 	"github.com/clsync/clsync/signature/inspect"
@@ -55,7 +56,7 @@ func (x *Exchange) Serve(ctx, asked context.Context, from signature.NodeID, w me
 		defer cancel()
 		defer context.AfterFunc(ctx, cancel)()
 		fail.Point(fail.Pushing)
-		x.push(asked, from, w, answers, stats)
+		x.push(asked, from, plan{w, make([]*blocks.Patch, len(w.Items))}, answers, stats)
 		fail.Point(fail.Pushed)
 		done := message.Done{Tree: x.tree.Name, Batch: w.Batch, Answers: answers}.Encode()
 		err := x.tree.Send(asked, from, message.TypeDone, done)
@@ -73,9 +74,27 @@ func (x *Exchange) Serve(ctx, asked context.Context, from signature.NodeID, w me
 	return nil
 }
 
+// A plan is a want, and how its items travel.
+type plan struct {
+	message.Want
+	inline []*blocks.Patch // for each item, what is sent inline, without the data; nil: rsync sends it
+}
+
+// bytes is how much counts as sent for item i.
+func (w plan) bytes(i int) int64 {
+	if w.inline[i] != nil {
+		return w.inline[i].Extents.Bytes()
+	}
+	return w.Items[i].Size
+}
+
+// takesLong reports whether the peer needs much longer to apply a patch for item i than to receive it. The push then
+// lasts until it has. Otherwise nobody would notice a file that always changes again meanwhile; see scan.HotFiles.
+func (w plan) takesLong(i int) bool { return w.Items[i].Size >= disk.LeastBasis }
+
 // push sends the contents, then checks each file's stat again. A file that changed meanwhile is served
 // from a copy if there is one; otherwise the peer gets it with its next version.
-func (x *Exchange) push(ctx context.Context, to signature.NodeID, w message.Want, answers []message.Answer, stats []signature.Stat) {
+func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answers []message.Answer, stats []signature.Stat) {
 	var changed []signature.Path // since their inspection, perhaps without an event
 	begun := false
 	defer func() {
@@ -85,11 +104,7 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w message.Want
 		for i, a := range answers {
 			if begun && a == message.Sealed {
 				x.ContentsSent.Add(1)
-				size := w.Items[i].Size
-				if w.Inlines(i) {
-					size = w.InlineSize(i)
-				}
-				x.BytesSent.Add(size)
+				x.BytesSent.Add(w.bytes(i))
 			}
 		}
 	}()
@@ -126,9 +141,12 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w message.Want
 		x.pushFrom(ctx, to, w, top.Handle(), live, stats, answers)
 		for _, i := range live {
 			sent := answers[i] == message.Sealed
-			if checked := sent && w.Inlines(i); !checked && !unchanged(i) {
+			switch checked := sent && w.inline[i] != nil; {
+			case !checked && !unchanged(i):
 				hasChanged(i)
-			} else if sent {
+			case checked && w.takesLong(i) && !unchanged(i): // the peer has it, but its next version may come first
+				x.scanner.Hot.Missed(w.Items[i].Path)
+			case sent:
 				x.scanner.Hot.Pushed(w.Items[i].Path, time.Since(began))
 			}
 		}
@@ -144,16 +162,19 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w message.Want
 }
 
 // pushFrom sends items of a want from beneath dir, each in its lane, and sets their answers.
-func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w message.Want, dir *os.File, which []int, stats []signature.Stat, answers []message.Answer) {
+func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w plan, dir *os.File, which []int, stats []signature.Stat, answers []message.Answer) {
 	var small, large []int
 	for _, i := range which {
-		if answers[i] = message.NotHere; w.Inlines(i) {
+		if w.inline[i] = planPatch(x.root.Blocks(), w.Want, i, dir); w.inline[i] == nil && w.Inlines(i) {
+			w.inline[i] = wholeOf(w.Items[i].Size)
+		}
+		if answers[i] = message.NotHere; w.inline[i] != nil {
 			small = append(small, i)
 		} else {
 			large = append(large, i)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, transferTime(w))
+	ctx, cancel := context.WithTimeout(ctx, transferTime(w.Want))
 	defer cancel()
 	began := clock.Now()
 	answer := func(tried, sent []int, err error) {
@@ -173,7 +194,7 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w message.
 		}
 	}
 	if len(large) > 0 {
-		answer(large, large, x.runSender(ctx, to, w, dir, large))
+		answer(large, large, x.runSender(ctx, to, w.Want, dir, large))
 	}
 	if len(small) > 0 {
 		sent, err := x.pushInline(ctx, to, w, dir, small, stats)
@@ -203,7 +224,7 @@ func (x *Exchange) runSender(ctx context.Context, to signature.NodeID, w message
 
 // pushKept serves contents that only the conflict store, a file snapshot or a view has. It sends them
 // from a temporary folder in which they have the requested names.
-func (x *Exchange) pushKept(ctx context.Context, to signature.NodeID, w message.Want, top *inspect.Root, which []int, answers []message.Answer) {
+func (x *Exchange) pushKept(ctx context.Context, to signature.NodeID, w plan, top *inspect.Root, which []int, answers []message.Answer) {
 	want := map[signature.Path]disk.Source{}
 	for _, i := range which {
 		if from, ok := x.points.SourceOf(w.Items[i]); ok {

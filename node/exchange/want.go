@@ -23,9 +23,9 @@ import (
 type basis uint8
 
 const (
-	anyBasis     basis = iota // the live file, which may have been appended to
-	patchedBasis              // the live file, which was not only appended to
-	seededBasis               // a similar file that is in staging
+	anyBasis    basis = iota // the live file, with a patch or by rsync
+	misfitBasis              // the live file, which a patch did not fit
+	seededBasis              // a similar file that is in staging
 )
 
 // requestAll returns the outcome for each item. One that is made from a similar file has a want of its own.
@@ -62,15 +62,15 @@ func (x *Exchange) requestSome(ctx context.Context, task replica.FetchTask, r *r
 }
 
 // want composes the want for a task, and prepares staging for it.
-func (x *Exchange) want(ctx context.Context, top *inspect.Root, task replica.FetchTask, from basis) (message.Want, error) {
+func (x *Exchange) want(ctx context.Context, top *inspect.Root, task replica.FetchTask, r *receiving, from basis) (message.Want, error) {
 	w := message.Want{Tree: x.tree.Name, Batch: task.Batch, Lane: uint8(rsync.LargeReflink), Items: make([]message.Item, len(task.Items))}
 	limit := x.inlineLimit(task)
 	for i, it := range task.Items {
 		w.Items[i] = message.Item{Path: it.Path, Dot: it.Dot, Hash: it.Hash, Size: it.Size}
-		if from == anyBasis {
-			w.Items[i].From = x.appendFrom(top, it, limit)
+		if from == anyBasis && limit > 0 {
+			w.Items[i].Basis = r.bases[it.Path]
 		}
-		if task.Lane == replica.Small || w.Items[i].From > 0 {
+		if task.Lane == replica.Small || w.Items[i].Basis.Size > 0 {
 			w.Inline = limit
 		}
 	}
@@ -90,7 +90,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	defer cancel()
 	var w message.Want
 	var err error
-	if !x.root.With(ctx, func(top *inspect.Root) { w, err = x.want(ctx, top, task, from) }) {
+	if !x.root.With(ctx, func(top *inspect.Root) { w, err = x.want(ctx, top, task, r, from) }) {
 		return items
 	}
 	if err != nil {
@@ -120,10 +120,10 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	}
 	var again []int
 	for i, a := range d.Answers {
-		if a == message.Sealed && r.written[i].patched {
+		if a == message.Sealed && r.written[i].misfit {
 			again = append(again, i)
 		}
-		if a == message.Sealed && (r.written[i].patched || r.broken && w.Inlines(i)) {
+		if a == message.Sealed && (r.written[i].misfit || r.broken && (w.Inlines(i) || w.PatchLimit(i) > 0)) {
 			d.Answers[i] = message.Failed
 		}
 	}
@@ -131,7 +131,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	fail.Point(fail.Received)
 	x.root.With(run, func(top *inspect.Root) { x.verifyStaged(run, top, task, d.Answers, r.written, items) })
 	fail.Point(fail.Verified)
-	x.requestSome(run, task, r, patchedBasis, again, items)
+	x.requestSome(run, task, r, misfitBasis, again, items)
 	return items
 }
 

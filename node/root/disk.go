@@ -15,6 +15,7 @@ import (
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
@@ -36,8 +37,11 @@ type Disk struct {
 // New returns the Disk of a tree. It is unusable until Check has accepted the root.
 func New(t *shell.Tree, commit func() error) *Disk {
 	c := t.Config()
-	return &Disk{guard: newGuard(c.Path, inspect.RootConfig{SELinux: c.SELinux}), tree: t, commit: commit, cleared: make(chan struct{})}
+	return &Disk{guard: newGuard(c.Path, inspect.RootConfig{SELinux: c.SELinux, Blocks: new(blocks.Cache)}), tree: t, commit: commit, cleared: make(chan struct{})}
 }
+
+// Blocks has the block sums of the contents that were last hashed on this disk.
+func (dk *Disk) Blocks() *blocks.Cache { return dk.config.Blocks }
 
 // Open opens the private folder of a root for one piece of work.
 func (dk *Disk) Open(r *inspect.Root) (*disk.Tree, error) {

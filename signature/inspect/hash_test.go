@@ -17,11 +17,11 @@ func TestHashContent(t *testing.T) {
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(all) // never fails
 	broken := errors.New("broken")
 	for _, size := range []int{0, 1, chunk - 1, chunk, chunk + 1, 2 * chunk, len(all)} {
-		h, n, err := HashContent(t.Context(), iotest.HalfReader(bytes.NewReader(all[:size])))
+		h, n, err := hashContent(t.Context(), iotest.HalfReader(bytes.NewReader(all[:size])))
 		if err != nil || n != int64(size) || h != signature.HashOf(all[:size]) {
 			t.Errorf("%d bytes: %v of %d, %v", size, h, n, err)
 		}
-		if _, _, err := HashContent(t.Context(), io.MultiReader(bytes.NewReader(all[:size]), iotest.ErrReader(broken))); !errors.Is(err, broken) {
+		if _, _, err := hashContent(t.Context(), io.MultiReader(bytes.NewReader(all[:size]), iotest.ErrReader(broken))); !errors.Is(err, broken) {
 			t.Errorf("an error after %d bytes: %v", size, err)
 		}
 	}
@@ -37,7 +37,7 @@ func (c cancelling) Read(b []byte) (int, error) {
 
 func TestHashContentEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	if _, _, err := HashContent(ctx, cancelling(cancel)); !errors.Is(err, context.Canceled) {
+	if _, _, err := hashContent(ctx, cancelling(cancel)); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"time"
 
@@ -97,7 +96,7 @@ func statOf(st unix.Stat_t, began int64) signature.Stat {
 // matches, nothing more is read. If p or a folder on the way to it does not exist, the
 // signature is Absent. If p cannot be read, it is Unknown, with the error.
 func (r *Root) Inspect(ctx context.Context, p signature.Path, onDisk signature.Signature, stat signature.Stat) signature.Inspection {
-	return r.inspect(ctx, p, hashLive, func(fresh signature.Stat) (Known, bool) {
+	return r.inspect(ctx, p, r.hashLive, func(fresh signature.Stat) (Known, bool) {
 		return Known{}, onDisk.Type > signature.Absent && stat.Settled() && fresh.Same(stat)
 	})
 }
@@ -106,7 +105,7 @@ func (r *Root) Inspect(ctx context.Context, p signature.Path, onDisk signature.S
 // nothing more is read and done is false.
 func (r *Root) InspectUnless(ctx context.Context, p signature.Path, onDisk signature.Signature, stat signature.Stat, skip func(signature.Stat) bool) (l signature.Inspection, done bool) {
 	done = true
-	l = r.inspect(ctx, p, hashLive, func(fresh signature.Stat) (Known, bool) {
+	l = r.inspect(ctx, p, r.hashLive, func(fresh signature.Stat) (Known, bool) {
 		done = !skip(fresh)
 		return Known{}, !done || onDisk.Type > signature.Absent && stat.Settled() && fresh.Same(stat)
 	})
@@ -122,7 +121,7 @@ type Known struct {
 
 // InspectKnowing inspects p, but does not read what know returns for the fresh stat.
 func (r *Root) InspectKnowing(ctx context.Context, p signature.Path, know func(signature.Stat) Known) signature.Inspection {
-	return r.inspect(ctx, p, hashLive, func(fresh signature.Stat) (Known, bool) { return know(fresh), false })
+	return r.inspect(ctx, p, r.hashLive, func(fresh signature.Stat) (Known, bool) { return know(fresh), false })
 }
 
 // A hasher hashes a regular file that is open for reading and not empty. If the file no longer has
@@ -201,7 +200,7 @@ func (r *Root) Read(ctx context.Context, pin *os.File) (signature.Signature, sig
 	if err != nil {
 		return signature.Signature{}, before, err
 	}
-	s, err := r.readSignature(ctx, int(pin.Fd()), before, st, hashFile, Known{})
+	s, err := r.readSignature(ctx, int(pin.Fd()), before, st, r.hashFile, Known{})
 	if err != nil {
 		return signature.Signature{}, before, &os.PathError{Op: "read", Path: pin.Name(), Err: err}
 	}
@@ -246,142 +245,6 @@ func (r *Root) readSignature(ctx context.Context, fd int, stat signature.Stat, s
 		return signature.Signature{}, err
 	}
 	return s, nil
-}
-
-// hashPinned opens the regular file behind an O_PATH descriptor for hash, unless it is empty.
-func hashPinned(pin int, size int64, hash func(fd int) (signature.Hash, error)) (signature.Hash, error) {
-	if size == 0 {
-		return signature.EmptyHash, nil
-	}
-	fd, err := openContent(pin)
-	if err != nil {
-		return signature.Hash{}, fmt.Errorf("open: %w", err)
-	}
-	defer unix.Close(fd)
-	return hash(fd)
-}
-
-// hashFile is the usual hasher. It reads through the page cache.
-func hashFile(ctx context.Context, fd int, size int64) (signature.Hash, error) {
-	if size < chunk {
-		return hashSmall(fd, int(size))
-	}
-	before, _, err := statFd(fd)
-	if err != nil {
-		return signature.Hash{}, fmt.Errorf("stat: %w", err)
-	}
-	h, n, err := HashContent(ctx, unwritten{fd, before})
-	if err == nil && n != size {
-		err = ErrChanging
-	}
-	return h, err
-}
-
-// An unwritten reads an open file that somebody else closes. It gives up with ErrChanging as soon as the
-// file is written to, since the rest would be read in vain.
-type unwritten struct {
-	fd     int
-	before signature.Stat
-}
-
-func (f unwritten) Read(b []byte) (int, error) {
-	if now, _, err := statFd(f.fd); err == nil && (now.Size != f.before.Size || now.MTime != f.before.MTime) {
-		return 0, ErrChanging
-	}
-	n, err := retry(func() (int, error) { return unix.Read(f.fd, b) })
-	if n == 0 && err == nil {
-		err = io.EOF
-	}
-	return max(n, 0), err
-}
-
-// openContent opens the file behind an O_PATH descriptor for reading.
-func openContent(pin int) (int, error) {
-	fd, err := reopen(pin, unix.O_RDONLY|unix.O_NOATIME)
-	if err == unix.EPERM || err == unix.EACCES { // only the owner may leave the access time alone
-		fd, err = reopen(pin, unix.O_RDONLY)
-	}
-	return fd, err
-}
-
-// HashAt returns the hash and size of a regular file in dir. Any other type is ErrKind, and
-// is not opened.
-func HashAt(ctx context.Context, dir *os.File, name string) (signature.Hash, int64, error) {
-	fd, err := Openat2(dir, name, unix.O_PATH)
-	if err != nil {
-		return signature.Hash{}, 0, fmt.Errorf("open: %w", err)
-	}
-	defer unix.Close(fd)
-	stat, st, err := statFd(fd)
-	if err != nil {
-		return signature.Hash{}, 0, fmt.Errorf("stat: %w", err)
-	}
-	if t := signature.TypeOf(st.Mode); t != signature.File {
-		return signature.Hash{}, 0, fmt.Errorf("%w but a %s", ErrKind, t)
-	}
-	h, err := hashPinned(fd, stat.Size, func(content int) (signature.Hash, error) { return hashFile(ctx, content, stat.Size) })
-	return h, stat.Size, err
-}
-
-// ReadAt fills content from a regular file in dir, which must have exactly that size, and
-// returns the stat after reading. Any other type is ErrKind, and is not opened.
-func ReadAt(dir *os.File, name string, content []byte) (signature.Stat, error) {
-	return ReadEnd(dir, name, 0, content)
-}
-
-// ReadEnd is ReadAt for what follows the first bytes of a file.
-func ReadEnd(dir *os.File, name string, from int64, content []byte) (signature.Stat, error) {
-	pin, err := Openat2(dir, name, unix.O_PATH)
-	if err != nil {
-		return signature.Stat{}, fmt.Errorf("open: %w", err)
-	}
-	defer unix.Close(pin)
-	if m, _, err := statFd(pin); err != nil {
-		return m, fmt.Errorf("stat: %w", err)
-	} else if t := signature.TypeOf(m.Mode); t != signature.File {
-		return m, fmt.Errorf("%w but a %s", ErrKind, t)
-	}
-	fd, err := openContent(pin)
-	if err != nil {
-		return signature.Stat{}, fmt.Errorf("open: %w", err)
-	}
-	defer unix.Close(fd)
-	if err := readExactly(fd, from, content, len(content)); err != nil {
-		return signature.Stat{}, err
-	}
-	m, _, err := statFd(fd)
-	if err == nil && m.Size != from+int64(len(content)) {
-		err = ErrChanging
-	}
-	return m, err
-}
-
-// readExactly reads size bytes. If buf is longer, it also notices a file that has grown.
-func readExactly(fd int, from int64, buf []byte, size int) error {
-	n := 0
-	for n < size {
-		got, err := retry(func() (int, error) { return unix.Pread(fd, buf[n:], from+int64(n)) })
-		if err != nil {
-			return fmt.Errorf("read: %w", err)
-		}
-		if got == 0 {
-			break
-		}
-		n += got
-	}
-	if n != size {
-		return ErrChanging
-	}
-	return nil
-}
-
-func hashSmall(fd, size int) (signature.Hash, error) {
-	buf := chunks.Get().(*[]byte)
-	defer chunks.Put(buf)
-	if err := readExactly(fd, 0, (*buf)[:size+1], size); err != nil {
-		return signature.Hash{}, err
-	}
-	return signature.HashOf((*buf)[:size]), nil
 }
 
 func readlink(fd int) (string, error) {

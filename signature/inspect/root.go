@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
 )
 
 var (
@@ -30,9 +31,10 @@ type asMount string
 func (e asMount) Error() string { return string(e) }
 func (asMount) Unwrap() error   { return signature.ErrMount }
 
-// RootConfig says which optional metadata is replicated.
+// RootConfig says how a tree is read.
 type RootConfig struct {
-	SELinux bool // security.selinux is replicated
+	SELinux bool          // security.selinux is replicated
+	Blocks  *blocks.Cache // gets the block sums of what is hashed; may be nil
 }
 
 // A Root is the opened root of a tree: everything beneath it is reached through

@@ -153,7 +153,7 @@ func TestInspectChanging(t *testing.T) {
 	name := filepath.Join(dir, "f")
 	must(t, os.WriteFile(name, []byte("one"), 0o600))
 	calls := 0
-	l := r.inspect(context.Background(), "f", hashFile, func(signature.Stat) (Known, bool) {
+	l := r.inspect(context.Background(), "f", r.hashFile, func(signature.Stat) (Known, bool) {
 		calls++
 		must(t, os.WriteFile(name, []byte("longer"), 0o600))
 		return Known{}, false
@@ -161,7 +161,7 @@ func TestInspectChanging(t *testing.T) {
 	if calls != 1 || !errors.Is(l.Err, ErrChanging) || l.Sig.Type != signature.Unknown {
 		t.Errorf("written to during the look: %+v", l)
 	}
-	l = r.inspect(context.Background(), "f", hashFile, func(signature.Stat) (Known, bool) {
+	l = r.inspect(context.Background(), "f", r.hashFile, func(signature.Stat) (Known, bool) {
 		must(t, os.WriteFile(name+".new", []byte("other"), 0o600))
 		must(t, os.Rename(name+".new", name))
 		return Known{}, false
@@ -407,7 +407,7 @@ func TestReadingEndsAtAWrite(t *testing.T) {
 	if err := errors.Join(err, f.Truncate(4*chunk)); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := HashContent(context.Background(), unwritten{int(f.Fd()), before}); !errors.Is(err, ErrChanging) {
+	if _, _, err := hashContent(context.Background(), unwritten{int(f.Fd()), before}); !errors.Is(err, ErrChanging) {
 		t.Error(err)
 	}
 }

@@ -17,14 +17,14 @@ import (
 // hashLive is hashFile for a file that programs may be writing. The caller has taken its stat before.
 //
 // WINDOW: tmpfs never protects a mapped page again, and nothing here waits for a direct write.
-func hashLive(ctx context.Context, fd int, size int64) (signature.Hash, error) {
+func (r *Root) hashLive(ctx context.Context, fd int, size int64) (signature.Hash, error) {
 	// The search waits for the inode's lock, which a write holds. It finds nothing, so its error says nothing.
 	_, _ = unix.Seek(fd, math.MaxInt64, unix.SEEK_DATA)
 
 	// Writing a page out protects it, so that the next store sets the times again. The disk is not waited for.
 	switch err := unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE); err {
 	case nil, unix.ENOSYS:
-		return hashFile(ctx, fd, size)
+		return r.hashFile(ctx, fd, size)
 	default: // the kernel tells of a failed write only once, so a later sync would succeed
 		return signature.Hash{}, fmt.Errorf("write out: %w", err)
 	}

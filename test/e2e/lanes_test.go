@@ -102,77 +102,9 @@ func TestLargeFileIsRenamed_I1(t *testing.T) {
 	c.WaitIdentical(wait)
 }
 
-// Of a large file that was appended to, only the end travels. One that has also changed before its
-// end arrives all the same, and nobody is blamed.
-func TestLargeFileGrows_I1(t *testing.T) {
-	t.Parallel()
-	for _, fs := range []cluster.FS{cluster.Ext4, cluster.XFS} {
-		t.Run(string(fs), func(t *testing.T) {
-			c := connected(t, cluster.Options{Nodes: 2, FS: fs, TreeConfig: "inline_max = \"1MiB\"\n"})
-			a, b := c.Nodes[0], c.Nodes[1]
-			content := noiseOf(5<<20 + 1)
-			grow := func() (runs, sent int64) {
-				before := c.Counters()
-				content = append(content, noiseOf(1000)...)
-				must(t, os.WriteFile(a.Beside()+"/log", content, 0o644))
-				must(t, os.Rename(a.Beside()+"/log", a.Path("log")))
-				c.WaitIdentical(wait)
-				more := cluster.Since(before, c.Counters())
-				return cluster.Sum(more, "rsync_runs"), cluster.Sum(more, "bytes_sent")
-			}
-			grow()
-			if runs, sent := grow(); runs > 0 || sent != 1000 {
-				t.Errorf("an append took %d runs of rsync and %d bytes", runs, sent)
-			}
-			content[77]++
-			if runs, _ := grow(); runs != 2 {
-				t.Errorf("a patch took %d runs of rsync", runs)
-			}
-			if problems := b.Status().Problems; len(problems) > 0 {
-				t.Error(problems)
-			}
-			c.AssertNoStaging()
-		})
-	}
-}
-
-// Of small logs too only the ends travel. A file of their batch that has grown in another way comes whole.
-func TestSmallFilesGrow_I1(t *testing.T) {
-	t.Parallel()
-	c := connected(t, cluster.Options{Nodes: 2, TreeConfig: "inline_max = \"1MiB\"\n"})
-	a, b := c.Nodes[0], c.Nodes[1]
-	contents := map[string][]byte{"log": noiseOf(100 << 10), "long log": noiseOf(3 << 20), "page": noiseOf(200 << 10)}
-	grow := func() (runs, sent int64) {
-		before := c.Counters()
-		a.Pause()
-		for name := range contents {
-			contents[name] = append(contents[name], noiseOf(1000)...)
-			must(t, os.WriteFile(a.Path(name), contents[name], 0o644))
-		}
-		a.Cont()
-		c.WaitIdentical(wait)
-		more := cluster.Since(before, c.Counters())
-		return cluster.Sum(more, "rsync_runs"), cluster.Sum(more, "bytes_sent")
-	}
-	grow()
-	if runs, sent := grow(); runs > 0 || sent != 3000 {
-		t.Errorf("three appends took %d runs of rsync and %d bytes", runs, sent)
-	}
-	for _, guessed := range []int{3000, 2000} { // a wrong guess is not repeated at once
-		contents["page"][77]++
-		if runs, sent := grow(); runs > 0 || int(sent) != guessed+len(contents["page"]) {
-			t.Errorf("two appends and a patch took %d runs of rsync and %d bytes", runs, sent)
-		}
-	}
-	if problems := b.Status().Problems; len(problems) > 0 {
-		t.Error(problems)
-	}
-	c.AssertNoStaging()
-}
-
 // Of a database that is too large to travel inline, only the changed pages travel. Other files
 // of its batch arrive too, whatever had their names before.
-func TestSmallFileIsPatched_I1(t *testing.T) {
+func TestRsyncSendsADeltaOfASmallFile_I1(t *testing.T) {
 	t.Parallel()
 	c := connected(t, cluster.Options{Nodes: 2, TreeConfig: "inline_max = 0\n"})
 	a := c.Nodes[0]

@@ -80,7 +80,7 @@ func (t *Tree) keepCopy(ctx context.Context, e *entry, pin *os.File, sig signatu
 		return err
 	}
 	defer src.Close()
-	if err := copyVerified(ctx, src, e.dir, content, sig); err != nil {
+	if err := t.copyVerified(ctx, src, e.dir, content, sig); err != nil {
 		return err
 	}
 	made, err := pinAt(e.dir, content)

@@ -11,28 +11,66 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// copyHashed fills an empty file with the first size bytes of src and then tail, and returns the hash
+// copyHashed fills an empty file with src as a patch changes it, and returns the hash
 // of what it has then. It reads the content once, whether the file system can clone it or not.
-func copyHashed(ctx context.Context, dst, src *os.File, size int64, tail []byte) (signature.Hash, error) {
+func (t *Tree) copyHashed(ctx context.Context, dst, src *os.File, p blocks.Patch) (signature.Hash, error) {
 	if clone(dst, src) == nil {
-		if err := dst.Truncate(size); err != nil {
+		if err := patchInPlace(dst, p); err != nil {
 			return signature.Hash{}, err
 		}
-		if _, err := dst.WriteAt(tail, size); err != nil {
-			return signature.Hash{}, err
-		}
-		h, _, err := inspect.HashContent(ctx, dst)
+		h, _, err := t.root.HashContent(ctx, dst, p.Size)
 		return h, err
 	}
 	var to io.Writer = dst
-	if hasHole(src, size) {
+	if p.Sparse {
 		to = &sparseWriter{f: dst}
 	}
-	h, n, err := inspect.HashContent(ctx, io.TeeReader(io.MultiReader(io.NewSectionReader(src, 0, size), bytes.NewReader(tail)), to))
+	h, n, err := t.root.HashContent(ctx, io.TeeReader(fullReader{p.Over(src)}, to), p.Size)
 	return h, errors.Join(err, dst.Truncate(n))
+}
+
+// unpatched returns the patch that leaves the first size bytes of src as they are.
+func unpatched(src *os.File, size int64) blocks.Patch {
+	return blocks.Patch{Size: size, Sparse: hasHole(src, size)}
+}
+
+// A fullReader fills each buffer, so that what is written from it begins with a block of the disk.
+type fullReader struct{ r io.Reader }
+
+func (f fullReader) Read(b []byte) (int, error) {
+	n, err := io.ReadFull(f.r, b)
+	if err == io.ErrUnexpectedEOF {
+		err = nil
+	}
+	return n, err
+}
+
+// zeros is a block of the disk that may be a hole.
+var zeros [4096]byte
+
+func patchInPlace(f *os.File, p blocks.Patch) error {
+	const block = int64(len(zeros))
+	if err := f.Truncate(p.Size); err != nil {
+		return err
+	}
+	for at, data := range p.Pieces {
+		if _, err := f.WriteAt(data, at); err != nil {
+			return err
+		}
+		for i := (block - at%block) % block; p.Sparse && i < int64(len(data)); i += block {
+			if !bytes.HasPrefix(data[i:], zeros[:]) {
+				continue
+			}
+			if err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at+i, block); err != nil && err != unix.EOPNOTSUPP {
+				return fmt.Errorf("punch a hole: %w", err)
+			}
+		}
+	}
+	return nil
 }
 
 // hasHole reports whether the file system knows of a hole in the first size bytes of f.
@@ -44,12 +82,7 @@ func hasHole(f *os.File, size int64) bool {
 // IsDense reports whether the file at p beneath dir is known to have no holes. Not every file system
 // can seek them, so it must also take as much space as it is long.
 func IsDense(dir *os.File, p signature.Path) bool {
-	pin, err := pinAt(dir, string(p))
-	if err != nil {
-		return false
-	}
-	defer pin.Close()
-	f, err := inspect.Reopen(pin, unix.O_RDONLY)
+	f, err := inspect.OpenFileAt(dir, string(p))
 	if err != nil {
 		return false
 	}
@@ -65,7 +98,6 @@ type sparseWriter struct {
 }
 
 func (w *sparseWriter) Write(b []byte) (int, error) {
-	var zeros [4096]byte
 	from := 0 // what comes before is written
 	for at := 0; at+len(zeros) <= len(b); at += len(zeros) {
 		if bytes.HasPrefix(b[at:], zeros[:]) {

@@ -78,7 +78,7 @@ func (s *Staging) Copy(ctx context.Context, from Content, to StagedFile, size in
 		return err
 	}
 	defer src.Close()
-	if h, err := s.copyAndHash(ctx, to.Batch, to.Path, src, size, nil); err != nil || h != to.Hash {
+	if h, err := s.copyAndHash(ctx, to.Batch, to.Path, src, unpatched(src, size)); err != nil || h != to.Hash {
 		return errors.Join(ErrSource, err, s.Remove(to))
 	}
 	return nil
@@ -143,7 +143,7 @@ func (s *Staging) takeBack(ctx context.Context, run string, lacking map[signatur
 	defer dir.Close()
 	names, err := list(dir)
 	for _, name := range names {
-		h, size, hashErr := inspect.HashAt(ctx, dir, name)
+		h, size, hashErr := s.t.root.HashAt(ctx, dir, name)
 		m, statErr := inspect.StatAt(dir, name)
 		// A file with other names was displaced, and is still part of the live tree.
 		if hashErr != nil || statErr != nil || m.Links > 1 || len(lacking[h]) == 0 {

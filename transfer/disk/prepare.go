@@ -169,10 +169,10 @@ func (t *Tree) copyLive(ctx context.Context, dir *os.File, name string, target s
 		return fmt.Errorf("%w: %w", ErrSource, err)
 	}
 	defer src.Close()
-	return copyVerified(ctx, src, dir, name, target)
+	return t.copyVerified(ctx, src, dir, name, target)
 }
 
-func copyVerified(ctx context.Context, src, dir *os.File, name string, target signature.Signature) error {
+func (t *Tree) copyVerified(ctx context.Context, src, dir *os.File, name string, target signature.Signature) error {
 	st, err := src.Stat()
 	if err != nil {
 		return err
@@ -185,7 +185,7 @@ func copyVerified(ctx context.Context, src, dir *os.File, name string, target si
 		return err
 	}
 	defer dst.Close()
-	h, err := copyHashed(ctx, dst, src, target.Size, nil)
+	h, err := t.copyHashed(ctx, dst, src, unpatched(src, target.Size))
 	if err == nil && h != target.Hash {
 		err = fmt.Errorf("%w: it has another content", ErrSource)
 	}

@@ -211,7 +211,7 @@ func (r *run) copyPin(ctx context.Context, it *item, pin *os.File) error {
 	}
 	defer src.Close()
 	it.slot = slotPrepared
-	if err := copyVerified(ctx, src, it.dir, it.name, it.Target); err != nil {
+	if err := r.t.copyVerified(ctx, src, it.dir, it.name, it.Target); err != nil {
 		return err
 	}
 	made, err := pinAt(it.dir, it.name)

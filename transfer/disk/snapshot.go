@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/inspect"
 )
 
@@ -89,7 +90,7 @@ func (t *Tree) snapshot(ctx context.Context, pin, dir *os.File) (signature.Inspe
 	l, err = t.cloneAndHash(ctx, pin, src, dst)
 	if errors.Is(err, ErrNoReflink) {
 		l.Sig.Size = l.Stat.Size
-		l.Sig.Hash, err = copyPrefix(ctx, src, dst, l.Stat.Size)
+		l.Sig.Hash, err = copyPrefix(ctx, src, dst, l.Stat.Size, t.root.Config().Blocks)
 	}
 	return l, err
 }
@@ -131,7 +132,11 @@ func (t *Tree) cloneAndHash(ctx context.Context, pin, src, dst *os.File) (l sign
 			break
 		}
 	}
-	l.Sig.Hash, l.Sig.Size, err = inspect.HashContent(ctx, dst)
+	cloned, err := inspect.Fstat(dst)
+	if err != nil {
+		return l, err
+	}
+	l.Sig.Hash, l.Sig.Size, err = t.root.HashContent(ctx, dst, cloned.Size)
 	return l, err
 }
 
@@ -188,7 +193,7 @@ const piece = 1 << 20
 //
 // WINDOW: a byte that is changed after the first pass and changed back before the second
 // appears unchanged. A file that only grows never does that.
-func copyPrefix(ctx context.Context, src, dst *os.File, size int64) (signature.Hash, error) {
+func copyPrefix(ctx context.Context, src, dst *os.File, size int64, known *blocks.Cache) (signature.Hash, error) {
 	seed := maphash.MakeSeed()
 	var sums []uint64
 	err := pieces(ctx, src, size, func(_ int64, b []byte) error {
@@ -201,12 +206,13 @@ func copyPrefix(ctx context.Context, src, dst *os.File, size int64) (signature.H
 	if err := dst.Truncate(size); err != nil {
 		return signature.Hash{}, err
 	}
-	sum, zeros := sha256.New(), make([]byte, piece)
+	sum, blockSums, zeros := sha256.New(), blocks.NewSums(size), make([]byte, piece)
 	err = pieces(ctx, src, size, func(at int64, b []byte) error {
 		if maphash.Bytes(seed, b) != sums[at/piece] {
 			return inspect.ErrChanging
 		}
 		sum.Write(b)
+		blockSums.Write(b)
 		if bytes.Equal(b, zeros[:len(b)]) { // it may be a hole: leave one in the copy
 			return nil
 		}
@@ -215,6 +221,7 @@ func copyPrefix(ctx context.Context, src, dst *os.File, size int64) (signature.H
 	})
 	h := signature.Hash{Algorithm: signature.SHA256}
 	sum.Sum(h.Sum[:0])
+	known.Add(h, blockSums)
 	return h, err
 }
 

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/inspect"
 )
 
@@ -105,7 +106,7 @@ func (s *Staging) Hash(ctx context.Context, batch string, p signature.Path) (sig
 	var h signature.Hash
 	var size int64
 	if err == nil {
-		h, size, err = inspect.HashAt(ctx, dir, base)
+		h, size, err = s.t.root.HashAt(ctx, dir, base)
 	}
 	if err != nil {
 		return signature.Hash{}, 0, fmt.Errorf("read staged %s: %w", p.Quote(), err)
@@ -185,26 +186,26 @@ func (s *Staging) presetMetadata(f *os.File, want signature.Metadata) signature.
 	return m
 }
 
-// Append stages the first size bytes of the live file at p, followed by tail. It returns the hash of
+// Patch stages the live file at p as a patch changes it. It returns the hash of
 // that, or the zero hash if there is no such file any more.
-func (s *Staging) Append(ctx context.Context, batch string, p signature.Path, size int64, tail []byte) (h signature.Hash, err error) {
+func (s *Staging) Patch(ctx context.Context, batch string, p signature.Path, patch blocks.Patch) (h signature.Hash, err error) {
 	src, err := s.t.root.OpenBeneath(p, unix.O_RDONLY)
 	if err != nil {
 		return h, nil
 	}
 	defer src.Close()
-	return s.copyAndHash(ctx, batch, p, src, size, tail)
+	return s.copyAndHash(ctx, batch, p, src, patch)
 }
 
-// copyAndHash stages the first size bytes of src, followed by tail, and returns the hash of that.
-func (s *Staging) copyAndHash(ctx context.Context, batch string, p signature.Path, src *os.File, size int64, tail []byte) (h signature.Hash, err error) {
+// copyAndHash stages src as a patch changes it, and returns the hash of that.
+func (s *Staging) copyAndHash(ctx context.Context, batch string, p signature.Path, src *os.File, patch blocks.Patch) (h signature.Hash, err error) {
 	dir, base, err := s.place(batch, p)
 	var dst *os.File
 	if err == nil {
 		dst, err = create(dir, base)
 	}
 	if err == nil {
-		h, err = copyHashed(ctx, dst, src, size, tail)
+		h, err = s.t.copyHashed(ctx, dst, src, patch)
 		err = errors.Join(err, dst.Close())
 	}
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"math"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/wire"
 )
 
@@ -83,11 +84,20 @@ type Want struct {
 // InlineLane is the lane of a push without rsync.
 const InlineLane = MaxLane + 1
 
-// Inlines tells whether item i may come without rsync.
-func (m Want) Inlines(i int) bool { return m.Inline > 0 && m.InlineSize(i) <= m.Inline }
+// Inlines tells whether item i may come whole without rsync.
+func (m Want) Inlines(i int) bool { return m.Inline > 0 && m.Items[i].Size <= m.Inline }
 
-// InlineSize is how many bytes of item i come inline.
-func (m Want) InlineSize(i int) int64 { return m.Items[i].Size - m.Items[i].From }
+// PatchLimit is how many bytes a patch for item i may have; 0: there may be none. A large file gets
+// more, because rsync would read all of it three times.
+func (m Want) PatchLimit(i int) int64 {
+	switch it := m.Items[i]; {
+	case it.Basis.Size == 0:
+		return 0
+	case it.Size >= 64<<20:
+		return 4 * m.Inline
+	}
+	return m.Inline
+}
 
 // Item is one wanted content.
 type Item struct {
@@ -95,7 +105,8 @@ type Item struct {
 	Dot  signature.Dot
 	Hash signature.Hash
 	Size int64
-	From int64 // how many of its first bytes are left out if it comes inline
+	// Basis is what the receiver has at the path, if it takes a patch for that. It needs Want.Inline.
+	Basis blocks.ID
 }
 
 // Answer is what became of an item, at its sender.
@@ -358,13 +369,14 @@ func (m Want) Encode() []byte {
 	w.Uint(uint64(m.Lane))
 	w.Array(len(m.Items))
 	for _, it := range m.Items {
-		w.Array(4 + int(min(it.From, 1)))
+		w.Array(4 + 2*int(min(it.Basis.Size, 1)))
 		w.String(string(it.Path))
 		signature.WriteDot(w, it.Dot)
 		w.Bytes(it.Hash.Sum[:])
 		w.Int(it.Size)
-		if it.From > 0 {
-			w.Int(it.From)
+		if it.Basis.Size > 0 {
+			w.Uint(it.Basis.Prefix)
+			w.Int(it.Basis.Size)
 		}
 	}
 	if m.Inline > 0 {
@@ -388,7 +400,7 @@ func DecodeWant(b []byte) (Want, error) {
 	seen := make(map[signature.Path]bool, n)
 	for range n {
 		it := readItem(r)
-		if r.Err() == nil && (it.Size < 0 || seen[it.Path] || it.From > 0 && fields < 5) {
+		if r.Err() == nil && (it.Size < 0 || seen[it.Path] || it.Basis.Size > 0 && fields < 5) {
 			r.Fail("item %s", it.Path.Quote())
 		}
 		if r.Err() != nil {
@@ -409,16 +421,16 @@ func DecodeWant(b []byte) (Want, error) {
 }
 
 func readItem(r *wire.Reader) Item {
-	fields := r.Array(5)
-	if r.Err() == nil && fields < 4 {
+	fields := r.Array(6)
+	if r.Err() == nil && fields != 4 && fields != 6 {
 		r.Fail("an item of %d fields", fields)
 	}
 	it := Item{Path: signature.ReadPath(r), Dot: signature.ReadDot(r), Hash: signature.Hash{Algorithm: signature.SHA256}}
 	r.Fixed(it.Hash.Sum[:])
 	it.Size = r.Int()
-	if fields == 5 {
-		if it.From = r.Int(); r.Err() == nil && (it.From <= 0 || it.From >= it.Size) {
-			r.Fail("item %s from byte %d", it.Path.Quote(), it.From)
+	if fields == 6 {
+		if it.Basis = (blocks.ID{Prefix: r.Uint(math.MaxUint64), Size: r.Int()}); r.Err() == nil && it.Basis.Size <= 0 {
+			r.Fail("item %s with a basis of %d bytes", it.Path.Quote(), it.Basis.Size)
 		}
 	}
 	return it

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/wire"
 	"github.com/clsync/clsync/transfer/message"
 )
@@ -126,8 +127,8 @@ func TestRoundTrips(t *testing.T) {
 		for i := range rapid.IntRange(1, 5).Draw(t, "items") {
 			it := message.Item{Path: drawPath(t) + signature.Path(fmt.Sprint(i)), Dot: drawDot(t), Size: rapid.Int64Min(0).Draw(t, "size")}
 			it.Hash = signature.Hash{Algorithm: signature.SHA256, Sum: [32]byte{byte(i)}}
-			if w.Inline > 0 {
-				it.From = rapid.Int64Range(0, max(0, it.Size-1)).Draw(t, "from")
+			if w.Inline > 0 && rapid.Bool().Draw(t, "basis") {
+				it.Basis = blocks.ID{Prefix: rapid.Uint64().Draw(t, "prefix"), Size: rapid.Int64Min(1).Draw(t, "its size")}
 			}
 			w.Items = append(w.Items, it)
 		}

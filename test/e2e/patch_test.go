@@ -1,0 +1,122 @@
+package e2e
+
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// traffic makes a change, and returns the runs of rsync and the bytes of content that it takes.
+func traffic(c *cluster.Cluster, n *cluster.Node, change func()) (runs, sent int64) {
+	before := c.Counters()
+	n.Pause()
+	change()
+	n.Cont()
+	c.WaitIdentical(wait)
+	more := cluster.Since(before, c.Counters())
+	return cluster.Sum(more, "rsync_runs"), cluster.Sum(more, "bytes_sent")
+}
+
+// Of a large file only the changed blocks travel, whichever node has changed it. rsync carries the other changes.
+func TestLargeFileIsPatched_I1(t *testing.T) {
+	t.Parallel()
+	for _, fs := range []cluster.FS{cluster.Ext4, cluster.XFS} {
+		t.Run(string(fs), func(t *testing.T) {
+			const byRsync = -1
+			c := connected(t, cluster.Options{Nodes: 2, FS: fs, TreeConfig: "inline_max = \"1MiB\"\nscrub_rate = 0\n"})
+			a, b := c.Nodes[0], c.Nodes[1]
+			content := noiseOf(9<<20 + 1)
+			grow := func() { content = append(content, noiseOf(1000)...) }
+			restart := func() { a.Stop(); a.Start(); c.WaitIdentical(wait) }
+			for _, step := range []struct {
+				name   string
+				on     *cluster.Node
+				change func()
+				sent   int64
+			}{
+				{"new", a, func() {}, byRsync},
+				{"edited where rsync brought it", b, func() { content[5<<20]++ }, 4096},
+				{"edited where a patch brought it", a, func() { content[0]++; content[1<<20]++ }, 8192},
+				{"appended to", a, grow, 1000},
+				{"edited and appended to", a, func() { content[77]++; grow() }, 4096 + 1000},
+				{"cut", a, func() { content = content[:8<<20+5] }, 5},
+				{"shifted", a, func() { content = content[1:] }, byRsync},
+				{"a right guess", a, func() { restart(); grow() }, 1000},
+				{"a wrong guess", a, func() { restart(); content[77]++; grow() }, byRsync},
+			} {
+				step.change()
+				runs, sent := traffic(c, step.on, func() { must(t, os.WriteFile(step.on.Path("db"), content, 0o644)) })
+				if step.sent == byRsync && runs != 2 || step.sent != byRsync && (runs > 0 || sent != step.sent) {
+					t.Errorf("%s: %d runs of rsync and %d bytes", step.name, runs, sent)
+				}
+			}
+			if problems := b.Status().Problems; len(problems) > 0 {
+				t.Error(problems)
+			}
+			c.AssertNoStaging()
+		})
+	}
+}
+
+// Patches and whole files share a batch.
+func TestSmallFilesArePatched_I1(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{Nodes: 2, TreeConfig: "inline_max = \"1MiB\"\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	contents := map[string][]byte{"log": noiseOf(100 << 10), "long log": noiseOf(3 << 20), "page": noiseOf(200 << 10)}
+	grow := func() {
+		for name := range contents {
+			contents[name] = append(contents[name], noiseOf(1000)...)
+			must(t, os.WriteFile(a.Path(name), contents[name], 0o644))
+		}
+	}
+	traffic(c, a, grow)
+	if runs, sent := traffic(c, a, grow); runs > 0 || sent != 3000 {
+		t.Errorf("three appends took %d runs of rsync and %d bytes", runs, sent)
+	}
+	contents["long log"][77]++
+	contents["page"] = contents["page"][1:]
+	if runs, sent := traffic(c, a, grow); runs > 0 || int(sent) != 2000+4096+len(contents["page"]) {
+		t.Errorf("an append, an edit and a shift took %d runs of rsync and %d bytes", runs, sent)
+	}
+	if problems := b.Status().Problems; len(problems) > 0 {
+		t.Error(problems)
+	}
+	c.AssertNoStaging()
+}
+
+// Zeros that are written take room, as in a preallocated log. A hole that is punched takes none.
+func TestPatchKeepsHoles(t *testing.T) {
+	t.Parallel()
+	for _, fs := range []cluster.FS{cluster.Ext4, cluster.XFS} {
+		t.Run(string(fs), func(t *testing.T) {
+			const size, part = 5 << 20, 512 << 10
+			c := connected(t, cluster.Options{Nodes: 2, FS: fs, TreeConfig: "inline_max = \"1MiB\"\n"})
+			a, b := c.Nodes[0], c.Nodes[1]
+			traffic(c, a, func() {
+				must(t, errors.Join(os.WriteFile(a.Path("zeroed"), noiseOf(size), 0o644), os.WriteFile(a.Path("punched"), noiseOf(size), 0o644)))
+			})
+			runs, _ := traffic(c, a, func() {
+				f, err := os.OpenFile(a.Path("zeroed"), os.O_WRONLY, 0)
+				must(t, err)
+				_, err = f.WriteAt(make([]byte, part), part)
+				must(t, errors.Join(err, f.Close()))
+				f, err = os.OpenFile(a.Path("punched"), os.O_WRONLY, 0)
+				must(t, err)
+				must(t, errors.Join(unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, part, part), f.Close()))
+			})
+			for name, want := range map[string]int64{"zeroed": size, "punched": part} {
+				f, err := os.Open(b.Path(name))
+				must(t, err)
+				hole, err := f.Seek(0, unix.SEEK_HOLE)
+				if must(t, errors.Join(err, f.Close())); hole != want || runs > 0 {
+					t.Errorf("%s has its first hole at %d, after %d runs of rsync", name, hole, runs)
+				}
+			}
+		})
+	}
+}
