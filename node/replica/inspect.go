@@ -19,6 +19,7 @@ type inspector struct {
 	hintedAt        map[signature.Path]int64          // the time of the last event since the last inspection
 	vanished        map[signature.Path]time.Time      // found absent; waits in case it was renamed
 	firstVanished   time.Time                         // none of them is older
+	renaming        time.Time                         // when the new name of an old one of them was last found
 	vanishedFolders map[signature.Path]bool           // the folders among them, also during their last inspection
 	unlinked        map[signature.Path]bool           // by the last event, which was no rename
 	formerName      map[signature.Path]signature.Path // of dirty paths that a scan found with a known inode

@@ -124,6 +124,39 @@ func TestWhenADeletionWaits(t *testing.T) {
 	}
 }
 
+// The old name of a folder waits for as long as a slow scan finds its files under the new one, but not for other work.
+func TestSlowRenameIsNoDeletion(t *testing.T) {
+	const files, each = 20, 5 * time.Second
+	b, folder := newBench(t), signature.Signature{Type: signature.Folder}
+	name := func(dir string, i uint64) signature.Path { return signature.Path(fmt.Sprintf("%s/f%d", dir, i)) }
+	b.put("old", folder, 1, 2)
+	for i := range uint64(files + 1) {
+		b.put(name("old", i), file(fmt.Sprint(i), 0o644), 10+i, 1)
+		b.step(Hinted{Paths: []signature.Path{name("old", i)}})
+	}
+	b.wait(time.Second)
+	clear(b.disk)
+	b.put("new", folder, 1, 2)
+	b.step(Hinted{Paths: []signature.Path{"old", "new"}, Deep: true})
+	find := func(i uint64) {
+		p := name("new", i)
+		b.put(p, file(fmt.Sprint(i), 0o644), 10+i, 1)
+		b.step(Hinted{Paths: []signature.Path{p}})
+		b.wait(each)
+	}
+	for i := range uint64(files) {
+		if find(i); !b.get(name("old", files)).OnDisk.Exists() {
+			t.Fatalf("the rest is deleted after %d files", i+1)
+		}
+	}
+	for i := range uint64(vanishedMax / each) {
+		find(100 + i)
+	}
+	if b.get("old").OnDisk.Exists() {
+		t.Error("the deletion waits for new files")
+	}
+}
+
 // When a name leaves an inode, another name has a stale stat unless it was inspected afterwards.
 func TestNewNameIsInspectedAgainOnlyIfItWasALink(t *testing.T) {
 	for links, again := range map[uint32]bool{1: false, 2: true} {

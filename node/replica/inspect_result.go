@@ -112,6 +112,9 @@ func (in *inspector) foundPresent(now time.Time, s InspectResult, usable map[sig
 		return
 	}
 	in.succeeded(p)
+	if !r.OnDisk.Exists() {
+		in.noteNewName(now, p, found.Stat)
+	}
 	in.recordIfChanged(now, at, r, s, fx)
 }
 

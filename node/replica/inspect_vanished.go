@@ -14,6 +14,7 @@ import (
 
 const (
 	vanishedMax = 30 * time.Second      // the longest that a vanished path waits
+	renamingMax = time.Hour             // the same while new names of those that wait keep turning up
 	unlinkedMax = time.Second           // the same for one that was not renamed, but may have been copied
 	vanishedMin = 10 * time.Millisecond // the shortest
 )
@@ -72,10 +73,26 @@ func (in *inspector) takeFormer(p signature.Path) *Former {
 	return nil
 }
 
+// noteNewName notes whether a new name belongs to a path that has long been waiting, or to a file beneath one. The
+// scan of a large folder that was renamed takes longer than vanishedMax. If the old name were deleted meanwhile,
+// the peers would pull their brakes, or delete the rest and fetch it again.
+func (in *inspector) noteNewName(now time.Time, p signature.Path, stat signature.Stat) {
+	long := now.Add(-vanishedMax / 2)
+	if len(in.vanished) == 0 || in.firstVanished.After(long) || now.Sub(in.renaming).Abs() < time.Second {
+		return
+	}
+	for q := in.RenamedFrom(p, stat).Path; q != ""; q, _ = q.Parent() {
+		if since, ok := in.vanished[q]; ok && !since.After(long) {
+			in.renaming = now
+		}
+	}
+}
+
 // planVanished inspects vanished paths a last time, once no rename is likely to explain them.
 // fsnotify reports the two names of a rename one after the other.
 func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
-	if due := in.firstVanished.Add(in.vanishedDelay()); len(in.vanished) > longBacklog && due.After(now) {
+	delay := in.vanishedDelay(now, wake)
+	if due := in.firstVanished.Add(delay); len(in.vanished) > longBacklog && due.After(now) {
 		wake.by(due)
 		return // or each step of a large scan would go through them all
 	}
@@ -85,7 +102,7 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 		if since.Before(in.firstVanished) {
 			in.firstVanished = since
 		}
-		wait := in.vanishedDelay()
+		wait := delay
 		if len(in.vanished) <= longBacklog && in.unlinked[p] { // many would pull the brake before their copies arrive
 			wait = min(wait, unlinkedMax)
 		}
@@ -115,9 +132,13 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 
 // vanishedDelay returns how long a vanished path waits for its new name to turn up: briefly if
 // nothing is running, a little longer under steady load, and to the end of a scan.
-func (in *inspector) vanishedDelay() time.Duration {
+func (in *inspector) vanishedDelay(now time.Time, wake *wakeup) time.Duration {
 	switch {
 	case in.scanning > 0 || in.scans.len() > 0 || in.Backlog() > longBacklog:
+		if now.Sub(in.renaming).Abs() < vanishedMax {
+			wake.by(in.renaming.Add(vanishedMax))
+			return renamingMax
+		}
 		return vanishedMax
 	case len(in.running) > 0:
 		return 10 * vanishedMin
