@@ -36,7 +36,7 @@ type BrakeState struct {
 // Pulled is what the tree was when its brake was pulled.
 type Pulled struct {
 	Entries int // including Gone
-	Gone    int // entries that had just been deleted
+	Gone    int // entries that had just been deleted, or that counted and have gone since
 }
 
 // The brake stops peers' deletions that would remove too much of the tree (I6). It counts those
@@ -125,7 +125,10 @@ func (b *brake) stops(d stake) bool {
 
 // holds reports whether the deletion of r waits for an operator, on the shelf or not.
 func (b *brake) holds(r signature.Record) bool {
-	return b.pulled() && (b.braked[r.Path] || b.stops(b.pending.shelf.stakeOf(r)))
+	if d := b.pending.all[r.Path]; d != nil {
+		return b.pulled() && b.stops(d.stake)
+	}
+	return b.pulled() && b.stops(b.pending.shelf.stakeOf(r))
 }
 
 // park sets a deletion aside until the brake lets go.

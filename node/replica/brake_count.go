@@ -69,7 +69,8 @@ func (b *brake) countPending(p signature.Path, d stake, by int32) {
 	}
 }
 
-// changing is called before a record changes. If a user has deleted a braked path here, that does not shrink the loss.
+// changing is called before a record changes. A braked path may go all the same: a user deletes it here, or its
+// batch was under way when the brake was pulled. That does not shrink the loss.
 func (b *brake) changing(old, now signature.Record) {
 	if old.OnDisk.Exists() && !now.OnDisk.Exists() && b.holds(old) {
 		b.state.Pulled.Gone++
@@ -142,7 +143,11 @@ func (b *brake) countApplied(t ApplyTask, released bool) {
 		since := b.age(t.Path)
 		var renamed time.Time
 		if b.cameFirst(contentOf(t.Expect)) || released {
-			since, renamed = 0, b.rolled // no loss: as if it had never existed
+			since, renamed = 0, b.rolled                          // no loss: as if it had never existed
+			if d := b.pending.all[t.Path]; d != nil && d.doomed { // or it would count, now that its new name is used up
+				b.countPending(t.Path, d.stake, -1)
+				d.stake = stake{}
+			}
 		}
 		if !released && len(b.deleted[0]) < maxCame {
 			if b.deleted[0] == nil {

@@ -20,6 +20,9 @@ type follower struct {
 	links  map[signature.Path]signature.Version
 	said   []Notice
 	window int
+
+	slow     bool // the result of a batch is left in underWay
+	underWay Applied
 }
 
 var brakeRule = BrakeRule{Percent: 50, Paths: 10}
@@ -55,6 +58,10 @@ func (f *follower) step(ev Event) {
 					r.Found.Stat = signature.Stat{Ino: uint64(len(task.Path)), CTime: 1, Inspected: int64(time.Hour)}
 				}
 				done.Results = append(done.Results, r)
+			}
+			if f.slow {
+				f.underWay = done
+				return
 			}
 			ev = done
 		} else if fx.Wake.Equal(f.now) {
@@ -155,6 +162,19 @@ func (f *follower) want(onDisk, braked int) {
 	if got := f.onDisk(); got != onDisk || f.core.Braked().Paths != braked {
 		f.t.Errorf("%d paths are shown and %+v, want %d and %d", got, f.core.Braked(), onDisk, braked)
 	}
+}
+
+// pullDuringABatch deletes 51 of 100 paths, and returns the result for the first two, which the core has not got yet.
+func (f *follower) pullDuringABatch() Applied {
+	f.make("a", 0, 100)
+	f.wait(2 * time.Minute)
+	f.slow = true
+	f.remove("a", 0, 2)
+	f.slow = false
+	f.remove("a", 2, 51)
+	f.wait(time.Second)
+	f.want(100, 51)
+	return f.underWay
 }
 
 func TestBrake_I6(t *testing.T) {
@@ -399,6 +419,30 @@ func TestBrake_I6(t *testing.T) {
 			f.userRemoves("a", 0, 20)
 			f.wait(time.Minute)
 			f.want(1080, 40)
+		}},
+		{"a batch is under way as it is pulled: still held", func(f *follower) {
+			batch := f.pullDuringABatch()
+			f.step(batch)
+			f.wait(time.Minute)
+			f.want(98, 49)
+		}},
+		{"that batch is found done after a crash: still held", func(f *follower) {
+			var journal []signature.JournalEntry
+			for _, res := range f.pullDuringABatch().Results {
+				journal = append(journal, f.core.echo.journal[res.Task.Path])
+			}
+			f.core = New(f.core.cfg, f.ix, Start{Known: f.core.Known(), Brake: f.core.Brake(), Journal: journal})
+			f.userRemoves("a", 0, 2)
+			f.wait(time.Minute)
+			f.want(98, 49)
+		}},
+		{"half of what is held back turns out to be renamed: lets go by itself", func(f *follower) {
+			f.make("a", 0, 100)
+			f.remove("a", 0, 80)
+			f.wait(10 * time.Second)
+			f.make("b", 0, 40)
+			f.wait(10 * time.Second)
+			f.want(60, 0)
 		}},
 		{"taken back: made again as it is here", func(f *follower) {
 			f.make("a", 0, 100)

@@ -56,14 +56,15 @@ func (t *Tree) brakeState(b index.Brake) replica.BrakeState {
 	return s
 }
 
-// brakeMeta returns the brake's state for a commit. If the brake was pulled since was, it writes brake.json.
-func (t *Tree) brakeMeta(s replica.BrakeState, was index.Brake) index.Brake {
+// brakeMeta returns the brake's state for a commit. While the brake is pulled, it keeps brake.json up to date.
+func (t *Tree) brakeMeta(s replica.BrakeState) index.Brake {
 	b := index.Brake{Released: s.Released}
 	if !s.Since.IsZero() {
 		b.Since = s.Since.UnixNano()
 	}
-	if b.Since != 0 && b.Since != was.Since {
-		text, err := json.Marshal(brakePulled{b.Since, s.Pulled})
+	if now := (brakePulled{b.Since, s.Pulled}); b.Since != 0 && now != t.brakeSaved {
+		t.brakeSaved = now
+		text, err := json.Marshal(now)
 		if err == nil {
 			err = renameio.WriteFile(t.brakeFile(), text, 0o600)
 		}

@@ -70,7 +70,7 @@ func (t *Tree) commit() error {
 	meta.Actor, meta.Reserved, meta.Known = t.actor, t.core.Seq(), t.core.Known()
 	meta.Pruned, meta.Peers, meta.Join = t.core.Pruned(), t.core.Members(), t.core.Joining()
 	meta.TreeID, _ = t.Root.Marker()
-	meta.Brake = t.brakeMeta(t.core.Brake(), meta.Brake)
+	meta.Brake = t.brakeMeta(t.core.Brake())
 	meta.Units = t.core.Units()
 	meta.Ran = t.Kept.RunTime().Truncate(ranStep)
 	meta.Watermark, meta.Mismatch, meta.Unscanned = t.Root.Watermark(), t.core.Mismatch(), t.core.Unscanned()

@@ -85,6 +85,7 @@ type Tree struct {
 	lazySince   time.Time // since when uncommitted writes wait
 	nextCompact time.Time
 	lastScan    time.Time
+	brakeSaved  brakePulled
 	lastBusy    busyStatus
 
 	// Owned by the loop: the peers.
