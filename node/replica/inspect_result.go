@@ -212,6 +212,9 @@ func (in *inspector) recordAbsentBeneath(now time.Time, at int64, p signature.Pa
 		if !in.echo.recognise(&b, found, fx) {
 			in.recorder.record(now, at, b, found, found.Sig, fx)
 		}
+		if len(beneath) > maxInspecting {
+			delete(in.hot, q) // no time passes in a step, so none of them would be dropped as cold
+		}
 	}
 }
 

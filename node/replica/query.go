@@ -35,6 +35,8 @@ func (c *Core) Work(ev Event) int {
 		n += ev.Changeset.Len()
 	case Fetched:
 		n += len(ev.Items)
+	case Inspected:
+		n += c.goneWith(ev.Results)
 	case PeerUp:
 		lacks(ev.Known)
 	case Undo:
@@ -43,6 +45,23 @@ func (c *Core) Work(ev Event) int {
 	for _, p := range c.peers.connected {
 		if !p.sending && c.brake.entries > applyBatch {
 			lacks(p.known)
+		}
+	}
+	return n
+}
+
+// goneWith estimates how many paths are deleted with the folders among the results. Beyond a batch it
+// does not count on, and takes the whole tree.
+func (c *Core) goneWith(results []InspectResult) (n int) {
+	for i := range results {
+		if s := &results[i]; s.Task.Final && s.Task.OnDisk.Type == signature.Folder && s.Found.Sig.Type == signature.Absent {
+			c.ix.Ascend(s.Task.Path, func(signature.Record) bool {
+				n++
+				return n < applyBatch
+			})
+		}
+		if n >= applyBatch {
+			return max(n, c.brake.entries)
 		}
 	}
 	return n
