@@ -122,13 +122,13 @@ func (n *Node) treeStatus(ctx context.Context, sl *slot) control.Tree {
 	return t.Status(ctx, s)
 }
 
-// Health returns nil as long as every tree's loop answers.
+// Health returns nil as long as every tree's loop answers or works.
 func (n *Node) Health(ctx context.Context) error {
 	for _, t := range n.running() {
 		if !t.Opened.Load() {
 			continue // still opening its index
 		}
-		if err := t.Call(ctx, func() {}); err != nil {
+		if err := t.Alive(ctx); err != nil {
 			return fmt.Errorf("tree %s does not answer: %w", t.Name, err)
 		}
 	}

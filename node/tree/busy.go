@@ -44,7 +44,10 @@ func (t *Tree) noteBusy(now time.Time, ev replica.Event) {
 	t.busy.Store(&s)
 }
 
-func (t *Tree) idle() { t.busy.Store(nil) }
+func (t *Tree) idle() {
+	t.busy.Store(nil)
+	t.silent.Store(nil)
+}
 
 // askStatus returns the loop's status, or the one that it has left before a long step.
 func (t *Tree) askStatus(ctx context.Context) (control.Tree, bool) {

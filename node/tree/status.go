@@ -30,15 +30,19 @@ const maxWriters = 3
 func (t *Tree) Status(ctx context.Context, s control.Tree) control.Tree {
 	ctx, cancel := context.WithTimeout(ctx, answerIn)
 	defer cancel()
+	before := t.index.Operations()
 	core, ok := t.askStatus(ctx)
-	if !ok {
+	switch last := cmp.Or(t.lastStatus.Load(), &s); {
+	case ok:
+		t.lastStatus.Store(new(core))
+	case t.worksSince(before):
+		core = *last
+		core.Queue = max(core.Queue, 1) // it must not pass for a tree at rest
+	default:
 		s.State, s.Reason = control.Stopped, "does not answer: its disk may hang"
-		if last := t.counters.Load(); last != nil { // metrics must not fall back to zero
-			s.Counters = *last
-		}
+		s.Counters = last.Counters // metrics must not fall back to zero
 		return s
 	}
-	t.counters.Store(&core.Counters)
 	core.Open = slices.Clone(core.Open)
 	for i := range core.Open { // outside the loop, since it is slow
 		p := &core.Open[i]

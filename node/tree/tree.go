@@ -67,9 +67,10 @@ type Tree struct {
 	jobsDone, loopDone chan struct{}  // closed when those goroutines have ended
 	background         errgroup.Group // all of them end with the context of Run
 	asks               asks
-	writeProblem       atomic.Pointer[string]           // why the index cannot be written
-	counters           atomic.Pointer[control.Counters] // as last reported
-	busy               atomic.Pointer[busyStatus]       // nil unless a long step runs
+	writeProblem       atomic.Pointer[string]       // why the index cannot be written
+	lastStatus         atomic.Pointer[control.Tree] // as last reported
+	silent             atomic.Pointer[time.Time]    // since when the loop was found not to answer; nil once it has ended a step
+	busy               atomic.Pointer[busyStatus]   // nil unless a long step runs
 
 	// Owned by the job goroutine.
 	applyErrors recentErrors

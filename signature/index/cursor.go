@@ -55,19 +55,30 @@ func (c *cursor) next() bool {
 	return c.merge(from)
 }
 
+// errOrder ends a walk through damaged pages that refer to one another. That would pass for work; see Operations.
+var errOrder = fmt.Errorf("%w: keys out of order", ErrDamaged)
+
 // seekFile moves the lower layer to the first key from key on.
 func (c *cursor) seekFile(key string) bool {
 	return c.l.read(c.b, func(in *bbolt.Bucket) error {
 		if c.at == nil || c.age != c.l.age {
 			c.at, c.age = in.Cursor(), c.l.age
 		}
-		return c.set(c.at.Seek(bytesOf(key)))
+		k, v := c.at.Seek(bytesOf(key))
+		if k != nil && string(k) < key {
+			return errOrder
+		}
+		return c.set(k, v)
 	})
 }
 
 func (c *cursor) step() bool {
 	return c.l.read(c.b, func(*bbolt.Bucket) error {
-		return c.set(c.at.Next())
+		k, v := c.at.Next()
+		if k != nil && string(k) <= c.low.key {
+			return errOrder
+		}
+		return c.set(k, v)
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"runtime/debug"
+	"sync/atomic"
 
 	"github.com/google/btree"
 	"go.etcd.io/bbolt"
@@ -38,7 +39,12 @@ type layers struct {
 	err  error
 	// torn: something panicked inside bbolt, whose locks cannot be trusted any more.
 	torn bool
+
+	operations atomic.Uint64
 }
+
+// Operations grows while the file is read or written. Any goroutine may call it.
+func (l *layers) Operations() uint64 { return l.operations.Load() }
 
 // noFreeList spares each new tree a list of its own.
 var noFreeList = btree.NewFreeListG[pair](0)
@@ -99,6 +105,7 @@ func (l *layers) read(b bucket, f func(*bbolt.Bucket) error) bool {
 	if l.err != nil {
 		return false
 	}
+	l.operations.Add(1)
 	torn, err := guard(func() error {
 		if l.tx == nil {
 			tx, err := l.db.Begin(false)
@@ -175,7 +182,7 @@ func (l *layers) drop(b bucket, key string) { l.over[b].ReplaceOrInsert(pair{key
 func (l *layers) commit() error {
 	err := l.update(func(tx *bbolt.Tx) error {
 		for b, over := range l.over {
-			if err := write(tx, bucket(b), over.Len(), func(yield func(pair) bool) { over.Ascend(yield) }); err != nil {
+			if err := l.write(tx, bucket(b), over.Len(), func(yield func(pair) bool) { over.Ascend(yield) }); err != nil {
 				return err
 			}
 		}
@@ -239,7 +246,7 @@ func (l *layers) transact(change func(*bbolt.Tx) error) error {
 const bulk = 1000
 
 // write puts n entries into a bucket, or deletes them.
-func write(tx *bbolt.Tx, b bucket, n int, entries iter.Seq[pair]) (err error) {
+func (l *layers) write(tx *bbolt.Tx, b bucket, n int, entries iter.Seq[pair]) (err error) {
 	if n == 0 {
 		return nil
 	}
@@ -248,6 +255,7 @@ func write(tx *bbolt.Tx, b bucket, n int, entries iter.Seq[pair]) (err error) {
 		to.FillPercent = 0.9
 	}
 	for p := range entries {
+		l.operations.Add(1)
 		if p.sealed == nil {
 			err = to.Delete(bytesOf(p.key))
 		} else {

@@ -57,7 +57,7 @@ func (s *Store) spill() (err error) {
 		left := over.Len()
 		over.Ascend(func(p pair) bool {
 			if part, left = append(part, p), left-1; len(part) == cap(part) || left == 0 {
-				err = s.update(func(tx *bbolt.Tx) error { return write(tx, bucket(b), len(part), slices.Values(part)) })
+				err = s.update(func(tx *bbolt.Tx) error { return s.write(tx, bucket(b), len(part), slices.Values(part)) })
 				part = part[:0]
 			}
 			return err == nil
