@@ -145,6 +145,9 @@ func (h *Hub) spawn(f func()) bool {
 }
 
 func (h *Hub) emit(ev Event) {
+	if h.ctx.Err() != nil {
+		return // select would choose by chance, and might deliver a Down whose Up it has dropped
+	}
 	select {
 	case h.events <- ev:
 	case <-h.ctx.Done():

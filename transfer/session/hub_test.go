@@ -2,6 +2,7 @@ package session
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -464,4 +465,17 @@ func TestStalledPeer(t *testing.T) {
 		t.Errorf("ended by %v", down.Err)
 	}
 	hangUp(c)
+}
+
+func TestStoppedHubEmitsNothing(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	events := make(chan Event, 64)
+	h := &Hub{ctx: ctx, events: events}
+	for range cap(events) {
+		h.emit(Down{})
+	}
+	if len(events) > 0 {
+		t.Errorf("%d events", len(events))
+	}
 }
