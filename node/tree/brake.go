@@ -69,6 +69,7 @@ func (t *Tree) brakeMeta(s replica.BrakeState) index.Brake {
 			err = renameio.WriteFile(t.brakeFile(), text, 0o600)
 		}
 		if err != nil {
+			_ = os.Remove(t.brakeFile()) // its count is too low now; there may be none
 			t.Log.Warn("after a restart the brake will let go only once all is back that was deleted", "err", err)
 		}
 	}
