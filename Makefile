@@ -12,8 +12,9 @@ BIN := bin
 # cgo is for the race detector of tests only. Programs with it would rest for a second as they end.
 RACE := $(if $(shell command -v gcc),-race,)
 export GORACE := atexit_sleep_ms=0
-# lint looks at all of it once.
-export GOFLAGS := $(GOFLAGS) -vet=off
+# All steps compile alike, so that they share Go's cache. Each other way compiles the standard library again. Only lint runs vet.
+export CGO_ENABLED := 0
+export GOFLAGS := $(GOFLAGS) -trimpath -vet=off
 # What decides has no goroutine, and so no race: without the detector it is tested faster.
 PURE := ./node/replica ./node/lease ./signature/index ./transfer/message
 E2E := ./test/e2e ./test/cluster
@@ -22,12 +23,12 @@ lint unit simulation sim fuzz: export GOGC := 1000
 
 .PHONY: build
 build:
-	CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o $(BIN)/clsync ./cmd/clsync
+	go build -ldflags '-s -w' -o $(BIN)/clsync ./cmd/clsync
 
 # The systems on which the classic mode runs.
 .PHONY: build-all
 build-all:
-	for os in linux freebsd darwin; do CGO_ENABLED=0 GOOS=$$os go build -trimpath -o /dev/null ./cmd/clsync; done
+	for os in linux freebsd darwin; do GOOS=$$os go build -o /dev/null ./cmd/clsync; done
 
 .PHONY: package
 package:
@@ -58,14 +59,14 @@ lint: build-all
 .PHONY: vuln
 vuln:
 	db=$$(cd / && go mod download -json golang.org/x/vulndb@latest | sed -n 's/.*"Dir": "\(.*\)".*/\1/p'); \
-	CGO_ENABLED=0 go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -db "file://$$db/data/osv" ./cmd/clsync
+	go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -db "file://$$db/data/osv" ./cmd/clsync
 
 # The packages by themselves.
 .PHONY: unit
 unit:
-	CGO_ENABLED=0 go test -timeout 15m $(PURE)
+	go test -timeout 15m $(PURE)
 	CGO_ENABLED=$(if $(RACE),1,0) go test $(RACE) -timeout 15m $$(go list ./... | grep -v -e /test/e2e -e /test/cluster -e /test/classic -e /test/crash -e /test/lxc -e /test/install -e /test/sim $(PURE:.%=-e %$$))
-	CGO_ENABLED=0 go test -tags clocktest ./signature/clock
+	go test -tags clocktest ./signature/clock
 
 # Histories of a cluster that is made up, on all cores: the fixed ones and some that
 # nobody has seen; for longer, make sim SEEDS=n. One that fails is named with the
@@ -73,51 +74,51 @@ unit:
 # history: no race to be found. Then each rule is taken out in turn, and must break something.
 .PHONY: simulation
 simulation:
-	CGO_ENABLED=0 go test -v -timeout 15m -skip TestMutations ./test/sim
-	CGO_ENABLED=0 go test -timeout 15m -run TestMutations ./test/sim
+	go test -v -timeout 15m -skip TestMutations ./test/sim
+	go test -timeout 15m -run TestMutations ./test/sim
 
 # The first SEEDS histories of each kind, which are the same for everybody; FROM=0 draws fresh ones.
 HISTORIES = -sim.seeds=$(or $(SEEDS),100000) -sim.from=$(or $(FROM),1) -sim.all -sim.for=24h
 .PHONY: sim
 sim:
-	CGO_ENABLED=0 go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES)
-	CGO_ENABLED=0 go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all
-	CGO_ENABLED=0 go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.units
-	CGO_ENABLED=0 go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.leases
-	CGO_ENABLED=0 go test -v -timeout 0 -run TestSmall ./test/sim -sim.changes=3
+	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES)
+	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all
+	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.units
+	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.leases
+	go test -v -timeout 0 -run TestSmall ./test/sim -sim.changes=3
 
 # Every decoder and matcher, with new inputs beside the kept ones.
 .PHONY: fuzz
 fuzz:
-	CGO_ENABLED=0 tools/fuzz
+	tools/fuzz
 
 # Real daemons in namespaces. They are built by the tests, so results are never cached.
 .PHONY: e2e
 e2e:
-	CGO_ENABLED=0 go test -count=1 -parallel $(or $(E2E_PARALLEL),6) -timeout 40m $(E2E)
+	go test -count=1 -parallel $(or $(E2E_PARALLEL),6) -timeout 40m $(E2E)
 
 # The same with the race detector in every daemon but those under attack; some have it
 # in any case.
 .PHONY: race
 race:
 	tools/install-deps test
-	CLSYNC_TEST_RACE=1 CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 go test -count=1 -parallel 4 -timeout 60m ./test/e2e
+	CLSYNC_TEST_RACE=1 CLSYNC_TEST_REQUIRE=1 go test -count=1 -parallel 4 -timeout 60m ./test/e2e
 
 # The classic program as its users call it; then beside the C program, where Debian's
 # package clsync is installed. That comparison is printed and decides nothing.
 .PHONY: classic
 classic:
-	CGO_ENABLED=0 go test -count=1 -parallel 12 -timeout 5m -skip TestBeside ./test/classic
-	CGO_ENABLED=0 go test -count=1 -parallel 8 -timeout 2m -v -run TestBeside ./test/classic | sed '/^ *\(===\|---\)/d'
+	go test -count=1 -parallel 12 -timeout 5m -skip TestBeside ./test/classic
+	go test -count=1 -parallel 8 -timeout 2m -v -run TestBeside ./test/classic | sed '/^ *\(===\|---\)/d'
 
 # Daemons that die at every point of their work, and file systems that lose what was
 # not synced. crash-all takes an hour and goes through every point in every way.
 .PHONY: crash crash-all
 crash:
-	CGO_ENABLED=0 go test -count=1 -parallel $(or $(E2E_PARALLEL),4) -timeout 15m ./test/crash
+	go test -count=1 -parallel $(or $(E2E_PARALLEL),4) -timeout 15m ./test/crash
 
 crash-all:
-	CLSYNC_CRASH_LONG=1 CGO_ENABLED=0 go test -count=1 -v -parallel $(or $(E2E_PARALLEL),4) -timeout 120m ./test/crash
+	CLSYNC_CRASH_LONG=1 go test -count=1 -v -parallel $(or $(E2E_PARALLEL),4) -timeout 120m ./test/crash
 
 # Real daemons for a long time, under everything that may happen to them; then the two
 # regression scenarios again and again, and PostgreSQL in a container whose server dies.
@@ -127,27 +128,27 @@ crash-all:
 .PHONY: soak
 soak:
 	tools/install-deps soak
-	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 CLSYNC_TEST_INLINE=1KiB go test -count=1 -tags soak -v -run TestSoak -timeout 4h ./test/soak -args -soak.time=$(or $(SOAK),10m) $(SOAK_FLAGS)
-	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 go test -count=$(or $(SOAK_RUNS),20) -parallel 4 -timeout 4h -run 'TestAppendedLines|TestLinesByOpenDescriptor' ./test/e2e
-	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=$(or $(SOAK_RUNS),20) -timeout 4h -run TestIndexIsDamaged ./test/e2e
-	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 CLSYNC_TEST_INLINE=0 go test -count=1 -parallel 4 -timeout 4h ./test/e2e
-	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=1 -timeout 4h ./test/lxc
-	CGO_ENABLED=0 CLSYNC_TEST_REQUIRE=1 go test -count=1 -tags soak -v -run TestPostgres -timeout 4h ./test/lxc
+	CLSYNC_TEST_REQUIRE=1 CLSYNC_TEST_INLINE=1KiB go test -count=1 -tags soak -v -run TestSoak -timeout 4h ./test/soak -args -soak.time=$(or $(SOAK),10m) $(SOAK_FLAGS)
+	CLSYNC_TEST_REQUIRE=1 go test -count=$(or $(SOAK_RUNS),20) -parallel 4 -timeout 4h -run 'TestAppendedLines|TestLinesByOpenDescriptor' ./test/e2e
+	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=$(or $(SOAK_RUNS),20) -timeout 4h -run TestIndexIsDamaged ./test/e2e
+	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 CLSYNC_TEST_INLINE=0 go test -count=1 -parallel 4 -timeout 4h ./test/e2e
+	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=1 -timeout 4h ./test/lxc
+	CLSYNC_TEST_REQUIRE=1 go test -count=1 -tags soak -v -run TestPostgres -timeout 4h ./test/lxc
 
 # Real containers, handed over.
 .PHONY: lxc
 lxc:
-	CGO_ENABLED=0 go test -count=1 -parallel $(or $(E2E_PARALLEL),4) -timeout 10m ./test/lxc
+	go test -count=1 -parallel $(or $(E2E_PARALLEL),4) -timeout 10m ./test/lxc
 
 # The packages and the manual's commands, on clean Debian systems with systemd.
 .PHONY: installed
 installed:
-	CGO_ENABLED=0 go test -count=1 -parallel 8 -timeout 15m ./test/install
+	go test -count=1 -parallel 8 -timeout 15m ./test/install
 
 .PHONY: bench
 bench:
 	tools/install-deps test
-	CGO_ENABLED=0 go test -p 1 -run '^$$' -bench . -benchtime 1x -timeout 2h ./test/bench ./test/lxc
+	go test -p 1 -run '^$$' -bench . -benchtime 1x -timeout 2h ./test/bench ./test/lxc
 
 .PHONY: clean
 clean:

@@ -14,7 +14,7 @@ import (
 var built struct {
 	sync.Mutex
 	dir  string
-	path map[kind]string
+	path map[kind]func() (string, error)
 }
 
 // A kind is a way to build the daemon; the zero kind is the one that is shipped. One with
@@ -50,27 +50,32 @@ func binary(t testing.TB, k kind) string {
 	if _, err := exec.LookPath("gcc"); err != nil {
 		k.race = false
 	}
-	built.Lock()
-	defer built.Unlock()
-	if path, ok := built.path[k]; ok {
-		return path
-	}
-	path, err := build(k)
+	path, err := builder(t, k)()
 	if err != nil {
 		t.Fatal(err)
 	}
-	built.path[k] = path
 	return path
 }
 
-func build(k kind) (string, error) {
+// builder returns the function that builds a kind once. Tests that need another kind do not wait for it.
+func builder(t testing.TB, k kind) func() (string, error) {
+	t.Helper()
+	built.Lock()
+	defer built.Unlock()
 	if built.path == nil {
 		dir, err := os.MkdirTemp("", prefix+"bin-")
 		if err != nil {
-			return "", err
+			t.Fatal(err)
 		}
-		built.dir, built.path = dir, map[kind]string{}
+		built.dir, built.path = dir, map[kind]func() (string, error){}
 	}
+	if built.path[k] == nil {
+		built.path[k] = sync.OnceValues(func() (string, error) { return build(k) })
+	}
+	return built.path[k]
+}
+
+func build(k kind) (string, error) {
 	mod, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
 		return "", fmt.Errorf("find the module: %w", err)
