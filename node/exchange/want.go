@@ -131,6 +131,13 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	fail.Point(fail.Received)
 	x.root.With(run, func(top *inspect.Root) { x.verifyStaged(run, top, task, d.Answers, r.written, items) })
 	fail.Point(fail.Verified)
+	if r.err != nil {
+		smaller := x.clearRefused(run, task.Batch, items)
+		again = slices.DeleteFunc(again, func(i int) bool { return slices.Contains(smaller, i) })
+		if x.requestSome(run, task, r, from, smaller, items); !r.answered {
+			return items
+		}
+	}
 	x.requestSome(run, task, r, misfitBasis, again, items)
 	return items
 }

@@ -68,3 +68,46 @@ func TestDiskFull_I2_I4_I12(t *testing.T) {
 		})
 	}
 }
+
+// A changed file does not fit, even as a patch, since that is made in a copy. It stays whole, and the others of its batch arrive.
+func TestRefusedContentSparesItsBatch_I4_I12(t *testing.T) {
+	t.Parallel()
+	for lane, limit := range map[string]string{"inline": "1MiB", "rsync": "0"} {
+		t.Run(lane, func(t *testing.T) {
+			t.Parallel()
+			c := connected(t, cluster.Options{DiskSize: 16 << 20, TreeConfig: fmt.Sprintf("inline_max = %q\nreserve = 0\n", limit)})
+			a, b := c.Nodes[0], c.Nodes[1]
+			old := string(noiseOf(3 << 20))
+			traffic(c, a, func() { write(t, a.Path("log"), old) })
+			ballast := b.Beside() + "/ballast"
+			must(t, os.WriteFile(ballast, noiseOf(11<<20), 0o600))
+			others := []string{"before", "next"}
+			a.Pause()
+			write(t, a.Path("log"), old+"a line\n")
+			for _, name := range others {
+				write(t, a.Path(name), string(noiseOf(200<<10))+name)
+			}
+			a.Cont()
+			c.Until("only the log is blocked", wait, func() string {
+				if all := b.TreeStatus().Blocked; len(all) != 1 || all[0].Path != "log" || !strings.Contains(all[0].Reason, "space") {
+					return fmt.Sprintf("blocked: %q", all)
+				}
+				for _, name := range others {
+					if _, err := os.Lstat(b.Path(name)); err != nil {
+						return err.Error()
+					}
+				}
+				return ""
+			})
+			if read(t, b.Path("log")) != old {
+				t.Error("the old log has changed")
+			}
+			must(t, os.Remove(ballast))
+			c.WaitIdentical(longWait)
+			if read(t, b.Path("log")) != old+"a line\n" {
+				t.Error("the line is lost")
+			}
+			c.AssertNoStaging()
+		})
+	}
+}

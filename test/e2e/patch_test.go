@@ -2,9 +2,7 @@ package e2e
 
 import (
 	"errors"
-	"fmt"
 	"os"
-	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -121,42 +119,4 @@ func TestPatchKeepsHoles(t *testing.T) {
 			}
 		})
 	}
-}
-
-// A patch is small, but the copy that it is made in is not. Without room for that, the old file stays whole and other changes go on.
-func TestPatchOnAFullDisk_I4_I12(t *testing.T) {
-	t.Parallel()
-	c := connected(t, cluster.Options{DiskSize: 32 << 20, TreeConfig: "inline_max = \"1MiB\"\nreserve = 0\n"})
-	a, b := c.Nodes[0], c.Nodes[1]
-	content := noiseOf(9 << 20)
-	old := string(content)
-	traffic(c, a, func() { write(t, a.Path("db"), old) })
-	ballast := b.Beside() + "/ballast"
-	must(t, os.WriteFile(ballast, noiseOf(18<<20), 0o600))
-	content[5<<20]++
-	a.Pause()
-	write(t, a.Path("db"), string(content))
-	a.Cont()
-	c.Until("reported as blocked", wait, func() string {
-		if all := b.TreeStatus().Blocked; len(all) != 1 || all[0].Path != "db" || !strings.Contains(all[0].Reason, "space") {
-			return fmt.Sprintf("blocked: %q", all)
-		}
-		return ""
-	})
-	write(t, a.Path("small"), "fits\n")
-	c.Until("a small file passes", wait, func() string {
-		if _, err := os.Lstat(b.Path("small")); err != nil {
-			return err.Error()
-		}
-		return ""
-	})
-	if read(t, b.Path("db")) != old {
-		t.Error("the old file has changed")
-	}
-	must(t, os.Remove(ballast))
-	c.WaitIdentical(longWait)
-	if read(t, b.Path("db")) != string(content) {
-		t.Error("the change is lost")
-	}
-	c.AssertNoStaging()
 }

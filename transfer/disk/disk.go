@@ -122,6 +122,14 @@ func (t *Tree) RemoveBatch(id string) error {
 	return nil
 }
 
+// RemoveUncollected removes what rsync has left in a batch. Its staged contents stay.
+func (t *Tree) RemoveUncollected(id string) error {
+	if err := checkName(id); err != nil {
+		return err
+	}
+	return removeAll(t.dirs[staging], id)
+}
+
 // Sweep removes the batches left from before a restart, except those that keep accepts.
 func (t *Tree) Sweep(keep func(id string) bool) error {
 	names, err := list(t.dirs[staging])
