@@ -45,7 +45,7 @@ demo:
 	exec $(BIN)/clsync demo --seconds $(or $(DEMO_SECONDS),0)
 
 .PHONY: test
-test: install-deps build lint unit simulation fuzz e2e classic crash lxc installed
+test: install-deps lint build unit simulation fuzz e2e classic crash lxc installed
 
 .PHONY: lint
 lint: build-all
