@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -69,11 +70,19 @@ func (t *Tree) brakeMeta(s replica.BrakeState) index.Brake {
 			err = renameio.WriteFile(t.brakeFile(), text, 0o600)
 		}
 		if err != nil {
-			_ = os.Remove(t.brakeFile()) // its count is too low now; there may be none
-			t.Log.Warn("after a restart the brake will let go only once all is back that was deleted", "err", err)
+			t.dropBrakeFile(err)
 		}
 	}
 	return b
+}
+
+// dropBrakeFile removes a file that could not be replaced, since its count may be too low.
+func (t *Tree) dropBrakeFile(why error) {
+	if err := os.Remove(t.brakeFile()); err != nil && !errors.Is(err, os.ErrNotExist) {
+		t.Log.Error("after a restart the brake may let go too soon; mend the disk and remove this file first", "file", t.brakeFile(), "err", errors.Join(why, err))
+		return
+	}
+	t.Log.Warn("after a restart the brake will let go only once all is back that was deleted", "err", why)
 }
 
 // Brakes lists the braked deletions here and on the connected peers. It runs in the loop.
