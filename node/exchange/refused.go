@@ -16,7 +16,7 @@ import (
 
 // clearRefused frees the space that a refused transfer has taken. It returns the positions of the items to ask for at once.
 func (x *Exchange) clearRefused(ctx context.Context, batch uint64, items []replica.FetchedItem) []int {
-	if x.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+	err := x.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 		staged, name := d.Staging(), root.BatchName(batch)
 		defer staged.Close()
 		err := d.RemoveUncollected(name)
@@ -26,8 +26,12 @@ func (x *Exchange) clearRefused(ctx context.Context, batch uint64, items []repli
 			}
 		}
 		return err
-	}) != nil {
-		return nil // the items have their error, and the batch is removed later
+	})
+	if err != nil {
+		if ctx.Err() == nil {
+			x.tree.Log.Warn("staging cannot be cleared; the whole batch is tried again", "err", err)
+		}
+		return nil
 	}
 	return smallerFailed(items)
 }
