@@ -382,6 +382,14 @@ func (l *Leases) Status(ctx context.Context, tree string, u unit.Name) (s *contr
 			}
 			return
 		}
+		if old := l.unit(key); old.saved && now < old.oldExpiry { // a restart does not end a lease
+			s.Here, s.Holder, s.Epoch, s.Alone = true, l.node.Name(), old.term.epoch, old.term.alone
+			s.Losing = old.losing
+			if !s.Alone {
+				s.Seconds = (old.oldExpiry - now).Seconds()
+			}
+			return
+		}
 		if g, left, ok := l.voter.Grant(now, key); ok {
 			s.Epoch = g.Epoch
 			if left > 0 && g.Holder != l.node.ID() {

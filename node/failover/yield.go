@@ -120,7 +120,7 @@ func (l *Leases) release(ctx context.Context, tree string, u unit.Name, heir sig
 func (l *Leases) yield(ctx context.Context, key lease.Unit, heir signature.NodeID) bool {
 	s, h := l.unit(key), l.holder(key)
 	noted := s.saved
-	s.saved, s.term = false, savedTerm{}
+	s.saved, s.term, s.oldExpiry = false, savedTerm{}, 0
 	s.turn++
 	held := h.Phase() >= lease.Holding
 	now := clock.SinceBoot()

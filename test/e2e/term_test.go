@@ -165,7 +165,7 @@ func TestRestartWhileCutOff(t *testing.T) {
 }
 
 // A daemon that is started anew while its node is cut off tries to have the lease again that it
-// held. What an operator has let go meanwhile, and runs there alone, it does not stop.
+// held, and shows it as held until then. What an operator has let go meanwhile, and runs there alone, it does not stop.
 func TestClaimedAloneAfterARestart(t *testing.T) {
 	t.Parallel()
 	const ttl = 20 * time.Second
@@ -176,11 +176,18 @@ func TestClaimedAloneAfterARestart(t *testing.T) {
 	l.claim(a, "--wait", "60s")
 	l.Partition([]int{0}, []int{1, 2})
 	cut := time.Now()
+	before := l.lease(a)
 	a.Stop()
 	a.Start()
+	if s := l.lease(a); !s.Here || s.Holder != "a" || s.Epoch != before.Epoch || s.Left <= 0 || s.Left >= ttl.Seconds() {
+		t.Errorf("the lease was %+v before the restart, and is %+v", before, s)
+	}
 	must(t, os.Remove(l.note(a, "runs")))
 	_, err := a.Clsync("units", "yield", "c1")
 	must(t, err)
+	if s := l.lease(a); s.Here {
+		t.Errorf("after the yield: %+v", s)
+	}
 	l.claim(a, "--alone")
 	l.Until("the lease that a held has run out", wait, func() string {
 		if since := time.Since(cut); since < ttl {
