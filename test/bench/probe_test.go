@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -99,11 +100,12 @@ func same(b *testing.B, p pair, begin time.Time) time.Duration {
 	for _, f := range folders(b, x, "") {
 		until(b, begin, p.name()+" has "+f.path, func() bool { return f.arrived(y, p.exact()) })
 	}
-	want, err := compare.Scan(x, compare.Facts)
-	must(b, err)
+	first := sync.OnceValues(func() (compare.Tree, error) { return compare.Scan(x, compare.Facts) })
 	for {
 		took := time.Since(begin)
 		got, err := compare.Scan(y, compare.Facts) // fails if a name goes meanwhile
+		want, unread := first()                    // only now, or its time would be measured too
+		must(b, unread)
 		left := differences(p, want, got)
 		if err == nil && len(left) == 0 {
 			equal(b, p)
