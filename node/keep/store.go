@@ -51,27 +51,40 @@ func (st *Store) RunTime() time.Duration { return st.ranBefore + time.Since(st.b
 const (
 	answerEvery = 50 * time.Millisecond
 	slowCopy    = 1 << 20
+	maxGroup    = 64
 )
 
 // Keep puts losers' contents into the conflict store, or says whether they are there.
 func (st *Store) Keep(ctx context.Context, tasks []replica.StoreTask) {
 	var results []replica.StoreResult
 	answered := clock.Now()
-	for i, task := range tasks {
-		do := st.keep
-		if task.Asks() {
-			do = st.has
-		}
-		ok := do(ctx, task)
+	for len(tasks) > 0 {
+		group := nextGroup(tasks)
+		results = append(results, disk.Overlap(group, func(task replica.StoreTask) replica.StoreResult {
+			if task.Asks() {
+				return replica.StoreResult{Task: task, OK: st.has(ctx, task)}
+			}
+			return replica.StoreResult{Task: task, OK: st.keep(ctx, task)}
+		})...)
 		if ctx.Err() != nil {
 			return
 		}
-		results = append(results, replica.StoreResult{Task: task, OK: ok})
-		if rest := tasks[i+1:]; len(rest) == 0 || !rest[0].Asks() && rest[0].Version.Sig.Size > slowCopy || time.Since(answered) > answerEvery {
+		if tasks = tasks[len(group):]; len(tasks) == 0 || isSlow(tasks[0]) || time.Since(answered) > answerEvery {
 			st.tree.Post(ctx, replica.Stored{Results: results})
 			results, answered = nil, clock.Now()
 		}
 	}
+}
+
+func isSlow(task replica.StoreTask) bool { return !task.Asks() && task.Version.Sig.Size > slowCopy }
+
+// nextGroup returns the first tasks that are done side by side, so that they share their syncs. A slow one is done alone.
+func nextGroup(tasks []replica.StoreTask) []replica.StoreTask {
+	group := tasks[:min(len(tasks), maxGroup)]
+	if slow := slices.IndexFunc(group, isSlow); slow >= 0 {
+		return group[:max(slow, 1)]
+	}
+	return group
 }
 
 // keep puts a loser's content into the conflict store, and reports whether that worked.

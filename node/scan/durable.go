@@ -3,6 +3,8 @@ package scan
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
 )
 
 // syncfsFrom is the number of fsyncs from which one syncfs costs less.
@@ -22,13 +25,13 @@ const syncfsFrom = 65
 // program had not synced would look like a change: an empty or absent file would replace the good one
 // on the peers. A lost block that does not show in the stat would differ for ever.
 func (sc *Scanner) makeDurable(r *inspect.Root, results []replica.InspectResult) {
-	h := syncSet{root: r, files: map[signature.Path][]int{}, folders: map[signature.Path][]int{}}
+	h := syncSet{paths: map[signature.Path][]int{}}
 	for i, s := range results {
 		h.add(i, s)
 	}
 	switch {
-	case len(h.files)+len(h.folders) == 0:
-	case h.whole || len(h.files)+len(h.folders) >= syncfsFrom:
+	case len(h.paths) == 0:
+	case h.whole || len(h.paths) >= syncfsFrom:
 		if err := root.SyncFS(r); err != nil {
 			for i := range results {
 				if changed(results[i]) {
@@ -37,20 +40,17 @@ func (sc *Scanner) makeDurable(r *inspect.Root, results []replica.InspectResult)
 			}
 		}
 	default:
-		for p, of := range h.files {
-			h.sync(results, p, of)
-		}
-		for p, of := range h.folders {
-			h.sync(results, p, of)
+		paths := slices.Collect(maps.Keys(h.paths))
+		for i, err := range disk.Overlap(paths, func(p signature.Path) error { return syncPath(r, p) }) {
+			h.synced(results, paths[i], err)
 		}
 	}
 }
 
 // A syncSet collects the paths to sync, each with the indexes of the results that depend on it.
 type syncSet struct {
-	root           *inspect.Root
-	files, folders map[signature.Path][]int
-	whole          bool // something changed that has no descriptor to sync
+	paths map[signature.Path][]int
+	whole bool // something changed that has no descriptor to sync
 }
 
 // changed reports whether an inspection differs from the index.
@@ -66,10 +66,8 @@ func (h *syncSet) add(i int, s replica.InspectResult) {
 	p, was, is := s.Task.Path, s.Task.OnDisk, s.Found.Sig
 	renamed := was.Type != is.Type || s.Task.Stat.Ino != s.Found.Stat.Ino || s.Task.Stat.Dev != s.Found.Stat.Dev
 	switch is.Type {
-	case signature.File:
-		h.files[p] = append(h.files[p], i)
-	case signature.Folder:
-		h.folders[p] = append(h.folders[p], i)
+	case signature.File, signature.Folder:
+		h.paths[p] = append(h.paths[p], i)
 	case signature.Absent:
 		renamed = was.Exists()
 	default: // a new name is synced with its folder
@@ -77,16 +75,15 @@ func (h *syncSet) add(i int, s replica.InspectResult) {
 	}
 	if renamed {
 		parent, _ := p.Parent()
-		h.folders[parent] = append(h.folders[parent], i)
+		h.paths[parent] = append(h.paths[parent], i)
 	}
 }
 
-func (h *syncSet) sync(results []replica.InspectResult, p signature.Path, of []int) {
-	err := syncPath(h.root, p)
+func (h *syncSet) synced(results []replica.InspectResult, p signature.Path, err error) {
 	if err == nil || inspect.IsAbsent(err) || errors.Is(err, inspect.ErrKind) {
 		return // synced, or changed again, which the next inspection finds
 	}
-	for _, i := range of {
+	for _, i := range h.paths[p] {
 		h.fail(results, i, err)
 	}
 }

@@ -17,7 +17,7 @@ func BenchmarkAwkward(b *testing.B) {
 	var table report
 	b.Run("stuck", func(b *testing.B) { besideStuck(b, onTmpfs.make(b), &table) })
 	b.Run("units", func(b *testing.B) { besideUnits(b, onTmpfs.make(b), &table) })
-	b.Run("conflicts", func(b *testing.B) { manyConflicts(b, onTmpfs.make(b), &table) })
+	b.Run("conflicts", func(b *testing.B) { manyConflicts(b, onTmpfs.make(b), 2*sized().files, &table) })
 	b.Run("folders", func(b *testing.B) { manyFolders(b, onTmpfs.make(b), &table) })
 	b.Run("photos", func(b *testing.B) { photos(b, onTmpfs.make(b), &table) })
 	b.Run("logs", func(b *testing.B) { busyLogs(b, onTmpfs.make(b), &table) })
@@ -81,10 +81,9 @@ func besideUnits(b *testing.B, on string, table *report) {
 }
 
 // manyConflicts edits all files on both nodes while the daemons are stopped. Each node has half of the losers.
-func manyConflicts(b *testing.B, on string, table *report) {
+func manyConflicts(b *testing.B, on string, files int, table *report) {
 	d := newDaemons(b, on, options{})
 	x, y := d.trees()
-	files := 2 * sized().files
 	fill(b, x, files)
 	same(b, d, time.Now())
 	d.rest()

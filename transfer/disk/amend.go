@@ -54,7 +54,8 @@ func (r *run) amend(ctx context.Context, it *item) error {
 	fail.Point(fail.Amended)
 	switch it.Expect.Type {
 	case signature.Folder:
-		r.folders[it.Path] = it
+		r.folders[it.Path] = it // syncFolders will sync it
+		return nil
 	case signature.File:
 		if l != nil && l.unbroken() {
 			if now, err = inspect.Fstat(pin); err != nil {
@@ -68,10 +69,7 @@ func (r *run) amend(ctx context.Context, it *item) error {
 		r.resync = true
 		return nil
 	}
-	if r.whole {
-		return nil
-	}
-	return syncPin(pin)
+	return r.syncLater(it, pin)
 }
 
 // unamend restores the old metadata after only a part of the new could be set. An

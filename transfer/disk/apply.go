@@ -44,6 +44,7 @@ type item struct {
 	taken     bool           // the prepared object was moved here from Content.MoveFrom
 	ready     signature.Stat // of the prepared object
 	displaced signature.Stat // of the displaced object, after it was verified
+	unsynced  *os.File       // the prepared or amended object, until syncItems
 	inStaging bool           // the prepared object is still in staging
 	exact     bool           // the prepared object's attributes were read, and equal the target's
 	verified  bool           // the displaced object is the expected one
@@ -93,11 +94,11 @@ func (t *Tree) Apply(ctx context.Context, batch []Apply, mode SyncMode) ([]Appli
 	fail.Point(fail.RunOpened)
 	inParts(r.items, func(part []*item) { r.prepareAll(ctx, part) })
 	fail.Point(fail.RunReady)
-	if r.whole {
-		if err := syncWhole(t.private); err != nil {
-			for _, it := range r.items {
-				it.out.Err = errors.Join(it.out.Err, err)
-			}
+	if !r.whole {
+		r.syncItems()
+	} else if err := syncWhole(t.private); err != nil {
+		for _, it := range r.items {
+			it.out.Err = errors.Join(it.out.Err, err)
 		}
 	}
 	fail.Point(fail.RunSynced)
@@ -113,9 +114,15 @@ func (t *Tree) Apply(ctx context.Context, batch []Apply, mode SyncMode) ([]Appli
 	for _, it := range r.items {
 		r.disposeDisplaced(after, it)
 	}
+	if !r.whole {
+		r.syncKept()
+		r.syncItems()
+	}
 	r.closeBesides()
 	fail.Point(fail.FolderTimes)
-	r.setFolderTimes()
+	if r.setFolderTimes(); !r.whole {
+		r.syncFolders()
+	}
 	err = r.end()
 	fail.Point(fail.RunEnded)
 	err = errors.Join(err, r.sync())

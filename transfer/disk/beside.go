@@ -120,7 +120,7 @@ func (r *run) copyReady(ctx context.Context, it *item, from *os.File, name strin
 	if err != nil {
 		return err
 	}
-	it.out.XattrsDropped, it.ready, it.exact = d.dropped, d.stat, d.exact
+	it.markReady(d)
 	if ordered {
 		return nil
 	}

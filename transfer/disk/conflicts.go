@@ -32,8 +32,8 @@ var ErrNoConflict = errors.New("no such entry in the conflict store")
 
 // keep moves an object out of a private folder into the conflict store. A file that has
 // other names is copied instead, because it could be written to through them. If sig is
-// zero, the signature is read from the object.
-func (t *Tree) keep(ctx context.Context, dir *os.File, name string, sig signature.Signature, kase string, p signature.Path, note Note, whole bool) (string, error) {
+// zero, the signature is read from the object. The caller must sync the entry.
+func (t *Tree) keep(ctx context.Context, dir *os.File, name string, sig signature.Signature, kase string, p signature.Path, note Note) (string, error) {
 	pin, err := pinAt(dir, name)
 	if err != nil {
 		return "", fmt.Errorf("keep: %w", err)
@@ -64,10 +64,6 @@ func (t *Tree) keep(ctx context.Context, dir *os.File, name string, sig signatur
 		err = t.moveAll(ctx, dir, name, e.dir, content)
 	}
 	fail.Point(fail.KeepHeld)
-	if err == nil && !whole {
-		err = e.sync(t)
-	}
-	fail.Point(fail.KeepDone)
 	if err != nil {
 		return "", errors.Join(fmt.Errorf("keep: %w", err), e.dropEmpty(t))
 	}
@@ -93,30 +89,13 @@ func (t *Tree) keepCopy(ctx context.Context, e *entry, pin *os.File, sig signatu
 	return errors.Join(err, syncPin(made))
 }
 
-// KeepLive moves the object at p, of any type, into the conflict store.
-func (t *Tree) KeepLive(ctx context.Context, p signature.Path, kase string, note Note) (Conflict, error) {
-	fail := func(err error) (Conflict, error) {
-		return Conflict{}, fmt.Errorf("keep %s: %w", p.Quote(), err)
-	}
-	parent, base, err := t.root.OpenParent(p)
-	if err != nil {
-		return fail(err)
-	}
-	defer parent.Close()
-	id, err := t.keep(ctx, parent, base, signature.Signature{}, kase, p, note, false)
-	if err != nil {
-		return fail(err)
-	}
-	if err := syncPin(parent); err != nil {
-		return fail(err)
-	}
-	return t.Conflict(id)
-}
-
 // KeepReplaced moves dir/name into the conflict store. It is the object that was at p
 // before a kept state was restored there.
 func (t *Tree) KeepReplaced(ctx context.Context, dir *os.File, name string, p signature.Path, note Note) (Conflict, error) {
-	id, err := t.keep(ctx, dir, name, signature.Signature{}, Replaced, p, note, false)
+	id, err := t.keep(ctx, dir, name, signature.Signature{}, Replaced, p, note)
+	if err == nil {
+		err = t.syncEntry(id)
+	}
 	if err != nil {
 		return Conflict{}, fmt.Errorf("keep %s: %w", p.Quote(), err)
 	}

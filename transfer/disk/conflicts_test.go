@@ -73,12 +73,12 @@ func TestKeepDisplaced(t *testing.T) {
 	})
 }
 
-func TestKeepLiveAndCopy(t *testing.T) {
+func TestKeepReplacedAndCopy(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		ctx := context.Background()
 		must(t, os.MkdirAll(b.at("d/sub"), 0o755))
 		b.write("d/sub/f", "deep")
-		c, err := b.tree.KeepLive(ctx, "d", "split", Note{Why: "lost"})
+		c, err := b.tree.KeepReplaced(ctx, b.root.Handle(), "d", "d", Note{Why: "lost"})
 		must(t, err)
 		if got, err := os.ReadFile(filepath.Join(c.File, "sub/f")); err != nil || string(got) != "deep" || b.inspectPath("d").Sig.Exists() {
 			t.Errorf("kept %q, %v", got, err)
@@ -97,7 +97,7 @@ func TestKeepLiveAndCopy(t *testing.T) {
 		if _, err := b.tree.KeepCopy(ctx, "p", file("two"), Content{CopyFrom: "live"}, "case", Note{}); !errors.Is(err, ErrSource) {
 			t.Errorf("kept another content: %v", err)
 		}
-		if _, err := b.tree.KeepLive(ctx, "none", "case", Note{}); err == nil {
+		if _, err := b.tree.KeepReplaced(ctx, b.root.Handle(), "none", "none", Note{}); err == nil {
 			t.Error("kept nothing")
 		}
 		for _, kase := range []string{"", "..", "a/b", "\n"} {

@@ -229,6 +229,9 @@ func removeAll(dir *os.File, name string) error {
 	if err != unix.EISDIR && err != unix.EPERM {
 		return &os.PathError{Op: "unlink", Path: signature.Quote(name), Err: err}
 	}
+	if unix.Unlinkat(int(dir.Fd()), name, unix.AT_REMOVEDIR) == nil { // most batches are empty by now
+		return nil
+	}
 	return walk(dir, name, func(dir *os.File, name string, st *unix.Stat_t) error {
 		if st.Mode&unix.S_IFMT == unix.S_IFDIR {
 			return ignoreAbsent(rmdir(dir, name))

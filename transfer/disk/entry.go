@@ -13,6 +13,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/fail"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/signature/wire"
 )
@@ -168,7 +169,22 @@ func (e *entry) sync(t *Tree) error {
 		return err
 	}
 	defer top.Close()
-	return errors.Join(f.Sync(), e.dir.Sync(), top.Sync(), t.dirs[conflicts].Sync())
+	return errors.Join(fsync(f), fsync(e.dir), fsync(top), fsync(t.dirs[conflicts]))
+}
+
+// syncEntry is sync by ID.
+func (t *Tree) syncEntry(id string) (err error) {
+	e := entry{id: id}
+	if e.dir, err = t.openEntry(id); errors.Is(err, ErrNoConflict) {
+		return nil // an operator has removed it already
+	} else if err != nil {
+		return err
+	}
+	defer e.dir.Close()
+	e.kase, e.name, _ = strings.Cut(id, "/")
+	err = e.sync(t)
+	fail.Point(fail.KeepDone)
+	return err
 }
 
 // dropEmpty removes an entry that holds no object; one that does stays.

@@ -47,7 +47,7 @@ func (r *run) touch(p signature.Path, dir *os.File) (func(), error) {
 }
 
 // setFolderTimes gives the folders among the targets their time, and all others
-// that were touched the time they had, and makes them durable.
+// that were touched the time they had.
 func (r *run) setFolderTimes() {
 	for p, it := range r.folders {
 		if it.out.Err == nil {
@@ -69,27 +69,26 @@ func (r *run) setFolderTimes() {
 
 // setFolderTime gives a folder the time that choose names, if it names one.
 func (r *run) setFolderTime(p signature.Path, choose func(signature.Stat) (int64, bool)) error {
+	return r.withFolder(p, func(pin *os.File) error {
+		m, err := inspect.Fstat(pin)
+		if mtime, ok := choose(m); err == nil && ok && mtime != m.MTime {
+			return setTime(pin, mtime)
+		}
+		return err
+	})
+}
+
+// withFolder calls f with the folder at p, unless this run or somebody else has removed or replaced it.
+func (r *run) withFolder(p signature.Path, f func(pin *os.File) error) error {
 	pin, err := r.pinFolder(p)
 	if inspect.IsAbsent(err) || errors.Is(err, inspect.ErrKind) {
-		return nil // removed or replaced in this run or by somebody else
+		return nil
 	}
 	if err != nil {
 		return err
 	}
 	defer pin.Close()
-	m, err := inspect.Fstat(pin)
-	if err != nil {
-		return err
-	}
-	if mtime, ok := choose(m); ok && mtime != m.MTime {
-		if err := setTime(pin, mtime); err != nil {
-			return err
-		}
-	}
-	if r.whole {
-		return nil
-	}
-	return syncPin(pin)
+	return f(pin)
 }
 
 // pinFolder opens the folder at p, the root for the empty path.

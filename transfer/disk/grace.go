@@ -38,7 +38,7 @@ func (r *run) disposeDisplaced(ctx context.Context, it *item) {
 		it.out.Err = errors.Join(it.out.Err, it.keepErr)
 		return
 	}
-	kept, err := r.t.dispose(ctx, it.dir, it.name, *it.Apply, it.displaced, r.whole, r.spares(it))
+	kept, err := r.t.dispose(ctx, it.dir, it.name, *it.Apply, it.displaced, r.spares(it))
 	switch {
 	case errors.Is(err, errBusy):
 		it.out.Resting = true
@@ -102,7 +102,7 @@ func (r *run) keepNow(ctx context.Context, it *item) error {
 func (r *run) keepUnrecorded(ctx context.Context, it *item, why string) error {
 	note := it.Note
 	note.Version, note.Why = "", why
-	kept, err := r.t.keep(ctx, it.dir, it.name, signature.Signature{}, unrecorded, it.Path, note, r.whole)
+	kept, err := r.t.keep(ctx, it.dir, it.name, signature.Signature{}, unrecorded, it.Path, note)
 	if err != nil {
 		it.slot, it.verified = slotDisplaced, false
 		return err
@@ -114,7 +114,7 @@ func (r *run) keepUnrecorded(ctx context.Context, it *item, why string) error {
 // dispose deletes a displaced object or moves it into the conflict store. It returns
 // errBusy if a writer still has it open. If stat still matches, the object is unchanged;
 // otherwise it is read. With spare, an object that would be deleted stays where it is.
-func (t *Tree) dispose(ctx context.Context, dir *os.File, name string, a Apply, stat signature.Stat, whole, spare bool) (string, error) {
+func (t *Tree) dispose(ctx context.Context, dir *os.File, name string, a Apply, stat signature.Stat, spare bool) (string, error) {
 	pin, err := pinAt(dir, name)
 	if err != nil {
 		return "", err
@@ -146,9 +146,9 @@ func (t *Tree) dispose(ctx context.Context, dir *os.File, name string, a Apply, 
 	case late:
 		note := a.Note
 		note.Version, note.Why = "", "written to after it was replaced"
-		return t.keep(ctx, dir, name, signature.Signature{}, unrecorded, a.Path, note, whole)
+		return t.keep(ctx, dir, name, signature.Signature{}, unrecorded, a.Path, note)
 	case a.Keep != "" && kind != signature.Folder:
-		return t.keep(ctx, dir, name, a.Expect.Bare(), a.Keep, a.Path, a.Note, whole)
+		return t.keep(ctx, dir, name, a.Expect.Bare(), a.Keep, a.Path, a.Note)
 	case kind == signature.Folder:
 		err := rmdir(dir, name)
 		if errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EEXIST) { // it contains ignored names
@@ -157,7 +157,7 @@ func (t *Tree) dispose(ctx context.Context, dir *os.File, name string, a Apply, 
 			if a.Expect.Type != signature.Folder {
 				kase, note.Why = unrecorded, "a local change came in between"
 			}
-			return t.keep(ctx, dir, name, signature.Signature{}, kase, a.Path, note, whole)
+			return t.keep(ctx, dir, name, signature.Signature{}, kase, a.Path, note)
 		}
 		return "", err
 	case spare:
@@ -265,7 +265,7 @@ func (t *Tree) sweepAll(ctx context.Context, dir *os.File, names []string, items
 			errs = append(errs, err)
 		case kept != "":
 			c, err := t.Conflict(kept)
-			errs = append(errs, err)
+			errs = append(errs, err, t.syncEntry(kept))
 			out.Kept = append(out.Kept, c)
 		}
 	}
@@ -303,5 +303,5 @@ func (t *Tree) sweepEntry(ctx context.Context, dir *os.File, name string, a Appl
 			a.Keep = "" // keepNow has copied it already
 		}
 	}
-	return t.dispose(ctx, dir, name, a, signature.Stat{}, false, false)
+	return t.dispose(ctx, dir, name, a, signature.Stat{}, false)
 }

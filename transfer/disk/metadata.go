@@ -51,8 +51,7 @@ func setMetadata(root *inspect.Root, pin *os.File, want signature.Metadata) (d m
 			return d, fmt.Errorf("set mode %o: %w", want.Mode, err)
 		}
 	}
-	timed := owned || !d.exact || moded || m.MTime != want.MTime
-	if timed {
+	if d.changed = owned || !d.exact || moded || m.MTime != want.MTime; d.changed {
 		if err := setTime(pin, want.MTime); err != nil {
 			return d, err
 		}
@@ -66,6 +65,7 @@ func setMetadata(root *inspect.Root, pin *os.File, want signature.Metadata) (d m
 type metadataResult struct {
 	dropped error          // attributes that the file system does not keep
 	exact   bool           // the attributes were read, and were already right
+	changed bool           // anything was set
 	stat    signature.Stat // after the change
 }
 
@@ -73,44 +73,6 @@ func setTime(pin *os.File, mtime int64) error {
 	ts := []unix.Timespec{{Nsec: unix.UTIME_OMIT}, unix.NsecToTimespec(mtime)}
 	if err := unix.UtimesNanoAt(int(pin.Fd()), "", ts, unix.AT_EMPTY_PATH); err != nil {
 		return fmt.Errorf("set time: %w", err)
-	}
-	return nil
-}
-
-// syncPin makes a file or folder durable. Other types cannot be opened for a sync, and
-// become durable with their folder.
-func syncPin(pin *os.File) error {
-	m, err := inspect.Fstat(pin)
-	if err != nil {
-		return err
-	}
-	if t := signature.TypeOf(m.Mode); t != signature.File && t != signature.Folder {
-		return nil
-	}
-	f, err := inspect.Reopen(pin, unix.O_RDONLY)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	if err := fsync(f); err != nil {
-		return fmt.Errorf("%w: %w", errUnsynced, err)
-	}
-	return nil
-}
-
-// errUnsynced says that a sync failed. The content must be discarded: the kernel now treats
-// its pages as clean, and the next sync would falsely report success.
-var errUnsynced = errors.New("sync")
-
-// fsync and syncfs are replaced by tests: no disk can be asked to fail once.
-var (
-	fsync  = (*os.File).Sync
-	syncfs = func(f *os.File) error { return unix.Syncfs(int(f.Fd())) }
-)
-
-func syncWhole(f *os.File) error {
-	if err := syncfs(f); err != nil {
-		return fmt.Errorf("%w file system: %w", errUnsynced, err)
 	}
 	return nil
 }

@@ -42,7 +42,8 @@ func (r *run) prepare(ctx context.Context, it *item, staged *Staging) error {
 		return err
 	}
 	defer pin.Close()
-	return r.markReady(it, pin, d)
+	it.markReady(d)
+	return r.syncLater(it, pin)
 }
 
 // prepareStaged prepares a file in staging. It will displace nothing, so it can be renamed
@@ -73,7 +74,8 @@ func (r *run) prepareStaged(it *item, staged *Staging) error {
 		return err
 	}
 	it.inStaging = true
-	return r.markReady(it, pin, d)
+	it.markReady(d)
+	return r.syncLater(it, pin)
 }
 
 // isTarget reports whether a staged file still has the stat at which it had no attributes, and so the target's metadata.
@@ -85,12 +87,8 @@ func isTarget(dir *os.File, name string, bare signature.Stat, target signature.S
 	return err == nil && m.Same(bare) && st.Uid == target.UID && st.Gid == target.GID
 }
 
-func (r *run) markReady(it *item, pin *os.File, d metadataResult) error {
+func (it *item) markReady(d metadataResult) {
 	it.out.XattrsDropped, it.ready, it.exact = d.dropped, d.stat, d.exact
-	if r.whole {
-		return nil
-	}
-	return syncPin(pin)
 }
 
 // build makes the target, with its metadata, as dir/name in a private folder, and pins it.

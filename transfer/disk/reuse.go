@@ -142,7 +142,7 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 		return errors.Join(unexpected("another file"), r.restore(ctx, it, parent, base))
 	}
 	r.took[c.MoveFrom] = true
-	return r.finishPrepared(it, pin)
+	return r.finishPrepared(it, pin, before.Same(c.Stat))
 }
 
 // handOn finds the large files that need not be copied, because an earlier item displaces them. So a row of
@@ -201,7 +201,7 @@ func (r *run) moveDisplaced(ctx context.Context, it, gone *item, to *os.File) er
 	}
 	// If this item fails, the file is simply deleted, as the earlier item wanted.
 	it.slot, gone.slot = slotPrepared, slotEmpty
-	return r.finishPrepared(it, pin)
+	return r.finishPrepared(it, pin, false)
 }
 
 func (r *run) copyPin(ctx context.Context, it *item, pin *os.File) error {
@@ -219,18 +219,23 @@ func (r *run) copyPin(ctx context.Context, it *item, pin *os.File) error {
 		return err
 	}
 	defer made.Close()
-	if err := r.finishPrepared(it, made); err != nil || !r.whole {
+	if err := r.finishPrepared(it, made, false); err != nil || !r.whole {
 		return err
 	}
 	return syncPin(made) // the file system was synced before this copy was made
 }
 
-func (r *run) finishPrepared(it *item, pin *os.File) error {
+// finishPrepared gives an object of prepareLate its metadata, and syncs it. One that is still as it was recorded
+// was synced then.
+func (r *run) finishPrepared(it *item, pin *os.File, recorded bool) error {
 	d, err := setMetadata(r.t.root, pin, it.Target.Metadata)
 	if err != nil {
 		return err
 	}
-	return r.markReady(it, pin, d)
+	if it.markReady(d); r.whole || recorded && !d.changed {
+		return nil
+	}
+	return syncPin(pin)
 }
 
 // giveBack undoes moveLive.

@@ -137,7 +137,7 @@ func dropRun(grace, dir *os.File, id string) error {
 	return nil
 }
 
-// sync makes the run durable. Folders were synced with their times.
+// sync makes the run durable. Unless the whole file system is synced, that is done by now.
 func (r *run) sync() error {
 	errs := r.errs
 	if r.whole || r.resync {

@@ -253,7 +253,7 @@ func (t *Tree) undelete(ctx context.Context, dir *os.File, name string, a Apply)
 		return false, nil
 	}
 	note := Note{Why: "deleted elsewhere, and taken back when something else stood there"}
-	_, err = t.keep(ctx, dir, name, a.Expect.Bare(), unrecorded, a.Path, note, true)
+	_, err = t.keep(ctx, dir, name, a.Expect.Bare(), unrecorded, a.Path, note)
 	return false, err
 }
 
