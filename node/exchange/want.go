@@ -167,7 +167,7 @@ func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.
 	if !slices.ContainsFunc(task.Items, func(it replica.FetchItem) bool { return it.Basis && it.Size >= deltaFrom }) {
 		return rsync.Small, nil
 	}
-	if task.Lane != replica.Large {
+	if task.Lane != replica.Large || len(task.Items) > 1 {
 		return rsync.LargeCompare, nil
 	}
 	switch err := d.Seed(ctx, root.BatchName(task.Batch), task.Items[0].Path); {

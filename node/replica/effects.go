@@ -106,7 +106,7 @@ type Lane uint8
 
 const (
 	Small Lane = iota // many files, whole or as deltas
-	Large             // one file as a delta, or some that have no basis
+	Large             // a few files, or one; see goesAlone
 )
 
 // A FetchTask asks one peer for contents, or stages them from this disk.

@@ -28,13 +28,18 @@ type bookedTask struct {
 	names int // bytes of the paths
 }
 
-// takes reports whether there is room for one more. A delta is made of one file at a time.
+// aloneFrom is the size from which a changed file has a fetch of its own, so that rsync can patch a clone of it. For a
+// smaller one, starting rsync and its round trips cost more than that saves.
+const aloneFrom = 16 << 20
+
+func goesAlone(it FetchItem) bool { return it.Basis && it.Size >= aloneFrom }
+
+// takes reports whether there is room for one more.
 func (t *bookedTask) takes(it FetchItem) bool {
 	if len(t.Items) == 0 {
 		return true
 	}
-	delta := t.Lane == Large && (it.Basis || t.Items[0].Basis)
-	return !delta && len(t.Items) < fetchFiles && t.bytes+it.Size <= fetchBytes && t.names+len(it.Path) <= fetchNames
+	return !goesAlone(it) && !goesAlone(t.Items[0]) && len(t.Items) < fetchFiles && t.bytes+it.Size <= fetchBytes && t.names+len(it.Path) <= fetchNames
 }
 
 func (fe *fetcher) book(now time.Time, lane Lane, wake *wakeup) *booking {

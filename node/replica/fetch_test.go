@@ -163,8 +163,8 @@ func TestStagedContentIsAwaitedWithinLimits(t *testing.T) {
 	}
 }
 
-// Starting rsync costs as much as some MiB do. But a delta is made of one file at a time.
-func TestLargeFilesShareAFetchUnlessTheyHaveABasis(t *testing.T) {
+// Starting rsync costs as much as some MiB do. But a clone is patched for one file at a time.
+func TestLargeFilesShareAFetchUnlessACloneIsWorthIt(t *testing.T) {
 	g := newRig(t)
 	var sizes []int
 	g.fail = func(ev Event) {
@@ -175,13 +175,15 @@ func TestLargeFilesShareAFetchUnlessTheyHaveABasis(t *testing.T) {
 	const fit = fetchBytes / largeFile
 	g.receive(fit+2, func(_ int, v *signature.Version) { v.Sig.Size = largeFile })
 	cs := signature.Changeset{Known: signature.VersionVector{benchPeer: 200}}
-	for i, p := range []signature.Path{"a", "d/00000", "d/00001", "e", "f"} {
+	for i, p := range []signature.Path{"a", "d/00000", "d/00001", "d/00002", "d/00003", "e"} {
 		v := benchVersion(100+i, signature.File)
-		v.Sig.Size = largeFile
+		if v.Sig.Size = aloneFrom; p == "d/00002" || p == "d/00003" {
+			v.Sig.Size--
+		}
 		cs.Paths = append(cs.Paths, signature.PathVersions{Path: p, Versions: []signature.Version{v}})
 	}
 	g.play(ChangesetIn{From: benchPeer.Node, Changeset: cs})
-	if want := []int{fit, 2, 1, 1, 1, 2}; !slices.Equal(sizes, want) {
+	if want := []int{fit, 2, 1, 1, 1, 3}; !slices.Equal(sizes, want) {
 		t.Errorf("fetches of %v files, not %v", sizes, want)
 	}
 }

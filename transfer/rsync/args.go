@@ -20,8 +20,8 @@ const (
 	// LargeReflink patches in place what the caller put into staging: a clone of the
 	// live file, or a copy of a similar one. It makes no holes, so it is not for new files.
 	LargeReflink
-	// LargeCompare reads each live file as the basis and writes a new one. It is for one
-	// large file, or for many small ones of which some are worth a delta.
+	// LargeCompare reads each live file as the basis and writes a new one. It is for
+	// any files of which some are worth a delta.
 	LargeCompare
 )
 
