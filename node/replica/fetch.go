@@ -25,6 +25,7 @@ type fetcher struct {
 	refusals  map[signature.Path]map[signature.NodeID]refusal
 	staged    map[signature.Path]stagedContent
 	stagedFor map[signature.Hash]signature.Path // the latest path for which a content was staged
+	recent    []signature.Path                  // see noteRecent
 	sweep     pace                              // through staged
 	batchUse  map[uint64]int                    // how many staged contents of a batch are still needed
 }
@@ -47,6 +48,7 @@ func newFetcher(c *Core, s Start) *fetcher {
 type fetch struct {
 	from    signature.NodeID
 	lane    Lane
+	express bool
 	items   []FetchItem
 	targets map[signature.Path]*fetchedTarget
 }
@@ -64,7 +66,7 @@ func (fe *fetcher) plan(now time.Time, fx *Effects, wake *wakeup) {
 	}
 	losers := fe.conflicts.wanted()
 	for _, lane := range []Lane{Large, Small} {
-		b := fe.book(now, lane, wake)
+		b := fe.book(now, lane, false, wake)
 		if len(b.after) == 0 {
 			continue
 		}
@@ -81,6 +83,7 @@ func (fe *fetcher) plan(now time.Time, fx *Effects, wake *wakeup) {
 			fe.peers.connected[id].asked[lane] = "" // it had room to spare: start at the first path next time
 		}
 	}
+	fe.planExpress(now, fx, wake)
 }
 
 // eachWant yields the contents to fetch in a lane, in path order, until yield returns false. The
@@ -188,7 +191,7 @@ func (fe *fetcher) choosePeer(now time.Time, peers []signature.NodeID, it FetchI
 	return best, rank > 0
 }
 
-func (fe *fetcher) ask(fx *Effects, t FetchTask) {
+func (fe *fetcher) ask(fx *Effects, t FetchTask) *fetch {
 	fe.lastBatch++
 	t.Batch = fe.lastBatch
 	f := &fetch{from: t.From, lane: t.Lane, items: t.Items}
@@ -206,6 +209,7 @@ func (fe *fetcher) ask(fx *Effects, t FetchTask) {
 	}
 	fe.count.Fetches++
 	fx.Fetch = append(fx.Fetch, t)
+	return f
 }
 
 // fetched handles the result of a fetch.

@@ -16,6 +16,7 @@ type booking struct {
 	now   time.Time
 	wake  *wakeup
 	lane  Lane
+	room  int64 // bytes in one fetch
 	peers []signature.NodeID
 	after map[signature.NodeID]signature.Path // per peer that has room: where it continues
 	until signature.Path                      // after wrapping around: later paths were booked already
@@ -35,24 +36,27 @@ const aloneFrom = 16 << 20
 func goesAlone(it FetchItem) bool { return it.Basis && it.Size >= aloneFrom }
 
 // takes reports whether there is room for one more.
-func (t *bookedTask) takes(it FetchItem) bool {
+func (t *bookedTask) takes(it FetchItem, room int64) bool {
 	if len(t.Items) == 0 {
 		return true
 	}
-	return !goesAlone(it) && !goesAlone(t.Items[0]) && len(t.Items) < fetchFiles && t.bytes+it.Size <= fetchBytes && t.names+len(it.Path) <= fetchNames
+	return !goesAlone(it) && !goesAlone(t.Items[0]) && len(t.Items) < fetchFiles && t.bytes+it.Size <= room && t.names+len(it.Path) <= fetchNames
 }
 
-func (fe *fetcher) book(now time.Time, lane Lane, wake *wakeup) *booking {
-	b := &booking{fe: fe, now: now, wake: wake, lane: lane, peers: sortedPeers(fe.peers.connected),
+func (fe *fetcher) book(now time.Time, lane Lane, express bool, wake *wakeup) *booking {
+	b := &booking{fe: fe, now: now, wake: wake, lane: lane, room: fetchBytes, peers: sortedPeers(fe.peers.connected),
 		after: map[signature.NodeID]signature.Path{}, tasks: map[signature.NodeID]*bookedTask{}}
 	open := map[signature.NodeID]int{}
 	for _, f := range fe.batches {
-		if f.lane == lane {
+		if f.lane == lane && f.express == express {
 			open[f.from]++
 		}
 	}
 	for id, p := range fe.peers.connected {
-		if open[id] < fetchOpen {
+		switch {
+		case express && open[id] == 0:
+			b.after[id], b.room = "", expressBytes
+		case !express && open[id] < fetchOpen:
 			b.after[id] = p.asked[lane]
 		}
 	}
@@ -91,7 +95,7 @@ func (b *booking) take(it FetchItem) (more bool) {
 		t = &bookedTask{FetchTask: FetchTask{From: from, Lane: b.lane}}
 		b.tasks[from] = t
 	}
-	if !t.takes(it) {
+	if !t.takes(it, b.room) {
 		delete(b.after, from)
 		return len(b.after) > 0
 	}

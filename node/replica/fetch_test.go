@@ -187,3 +187,42 @@ func TestLargeFilesShareAFetchUnlessACloneIsWorthIt(t *testing.T) {
 		t.Errorf("fetches of %v files, not %v", sizes, want)
 	}
 }
+
+// No fetch of the backlog ever ends here.
+func TestSmallChangePassesABacklog_I12(t *testing.T) {
+	b := newBench(t)
+	var seq uint64
+	receive := func(sizes map[signature.Path]int64) []FetchTask {
+		versions := map[signature.Path]signature.Version{}
+		for p, size := range sizes {
+			seq++
+			v := othersVersion(seq, file(string(p), 0o644))
+			v.Sig.Size = size
+			versions[p] = v
+		}
+		return append(b.Step(b.now, changesetOf(seq, versions)).Fetch, b.Step(b.now, Tick{}).Fetch...)
+	}
+	only := func(asked []FetchTask, p signature.Path) Fetched {
+		t.Helper()
+		if len(asked) != 1 || len(asked[0].Items) != 1 || asked[0].Items[0].Path != p {
+			t.Fatalf("asked for %+v, not for %s", asked, p)
+		}
+		return Fetched{Batch: asked[0].Batch, Items: []FetchedItem{{FetchItem: asked[0].Items[0], Outcome: Got}}}
+	}
+	backlog := map[signature.Path]int64{}
+	for i := range 1000 {
+		backlog[signature.Path(fmt.Sprint("photo", i))] = expressBytes / 2
+	}
+	if asked := receive(backlog); len(asked) != fetchOpen {
+		t.Fatalf("%d fetches for the backlog", len(asked))
+	}
+	done := only(receive(map[signature.Path]int64{"first": 10}), "first")
+	if asked := receive(map[signature.Path]int64{"large": expressBytes + 1, "medium": expressBytes, "small": 10}); len(asked) > 0 {
+		t.Errorf("a second express fetch: %+v", asked)
+	}
+	done = only(b.Step(b.now, done).Fetch, "small")
+	done = only(b.Step(b.now, done).Fetch, "medium")
+	if asked := b.Step(b.now, done).Fetch; len(asked) > 0 {
+		t.Errorf("in the end: %+v", asked)
+	}
+}

@@ -48,6 +48,7 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 		p.known.Join(ev.Changeset.Known)
 	}
 	c.points.review()
+	c.fetcher.noteRecent(ev.Changeset)
 	fx.Acks = append(fx.Acks, ev.From)
 	if news || c.comparer.digest != digest { // a pruned sibling goes without any news
 		c.headsDue, fx.Save = true, true
