@@ -32,9 +32,10 @@ type receiving struct {
 	done         chan message.Done // the peer's answer; capacity 1
 	disconnected chan struct{}     // closed when the session ends
 
-	turn    sync.Mutex // locked by the stream that writes into staging; guards the rest
-	inline  *inlineReader
-	written []written // for each item
+	turn       sync.Mutex // locked by the stream that writes into staging; guards the rest
+	inline     *inlineReader
+	written    []written // for each item
+	rsyncBytes int64     // that rsync has received
 }
 
 // A written is a content that was staged inline; zero if none was.
@@ -49,6 +50,7 @@ func (r *receiving) reopen() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.ctx, r.ended, r.answered, r.broken, r.err = nil, false, false, false, nil
+	r.rsyncBytes = 0
 	clear(r.runs)
 }
 
@@ -74,11 +76,16 @@ func (r *receiving) wait(ctx context.Context, cancel func()) (d message.Done) {
 				continue
 			}
 		}
-		r.mu.Lock()
-		r.ended = true
-		r.mu.Unlock()
+		r.end()
 		return d
 	}
+}
+
+// end has new streams of the batch rejected.
+func (r *receiving) end() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ended = true
 }
 
 // begun reports whether the peer has begun to push.

@@ -5,7 +5,7 @@
 //  3. The receiver stages them (receive.go) and verifies their hashes (want.go).
 //
 // A small content usually comes before it is wanted (offer.go). Others may be made from a file that is
-// here already (patch.go, similar.go).
+// here already (patch.go, similar.go), or from what a failed transfer has left (resume.go).
 package exchange
 
 import (
@@ -46,6 +46,7 @@ type Exchange struct {
 
 	made, offered recent // contents of our own changes, and from the peers
 	large         largeFiles
+	partials      partials
 
 	Batches                            Batches
 	ContentsSent, BytesSent, RsyncRuns atomic.Int64

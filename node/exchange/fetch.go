@@ -22,6 +22,9 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 		defer x.Batches.remove(task.Batch)
 		fit, rest, done := x.root.Allot(ctx, task.Items)
 		defer done()
+		if len(rest) > 0 { // they may fit the next time
+			x.dropPartials(ctx, x.partials.list())
+		}
 		var here []replica.FetchItem
 		task.Items = fit[:0]
 		for _, it := range fit {

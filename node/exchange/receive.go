@@ -60,7 +60,7 @@ func (x *Exchange) AcceptPush(from signature.NodeID, p message.Push, s *session.
 		if inlined {
 			whole, err = x.receiveInline(ctx, r, s)
 		} else {
-			err = x.runReceiver(ctx, from, p, r.want, s)
+			err = x.runReceiver(ctx, from, p, r, s)
 		}
 		r.mu.Lock()
 		r.broken = r.broken || !whole
@@ -76,8 +76,8 @@ func (x *Exchange) AcceptPush(from signature.NodeID, p message.Push, s *session.
 //
 // An error means that this disk cannot take the contents. Status shows it, and such paths are no part
 // of a split (see replica.TermBegun). So a broken transfer is no error: another peer may serve them.
-func (x *Exchange) runReceiver(ctx context.Context, from signature.NodeID, p message.Push, w message.Want, s *session.Stream) error {
-	batch, lane := root.BatchName(p.Batch), rsync.Lane(w.Lane)
+func (x *Exchange) runReceiver(ctx context.Context, from signature.NodeID, p message.Push, r *receiving, s *session.Stream) error {
+	batch, lane := root.BatchName(p.Batch), rsync.Lane(r.want.Lane)
 	if err := rsync.CheckPeerArgs(lane, batch, compareDest(lane), p.Argv); err != nil {
 		// Other arguments are no protocol error: the peer may have another build of rsync.
 		x.node.Reject(s, err.Error())
@@ -90,7 +90,7 @@ func (x *Exchange) runReceiver(ctx context.Context, from signature.NodeID, p mes
 	x.RsyncRuns.Add(1)
 	dir := x.tree.Config().Path
 	room := x.root.RoomNow(ctx)
-	q := quotaOf(w, room-x.root.Arriving())
+	q := quotaOf(r.want, room-x.root.Arriving())
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watch sync.WaitGroup
 	defer watch.Wait()
@@ -103,6 +103,7 @@ func (x *Exchange) runReceiver(ctx context.Context, from signature.NodeID, p mes
 		CompareDest: compareDest(lane), Build: rsync.Build(p.Argv), Dense: rsync.Dense(p.Argv),
 		Jail: x.node.Rsync().Jail, Logger: x.tree.Log,
 	}, &serverConn{s, q.stream})
+	r.rsyncBytes += res.In
 	if why := context.Cause(ctx); errors.Is(why, root.ErrReserve) {
 		return why
 	} else if err == nil || why != nil {

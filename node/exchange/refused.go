@@ -16,6 +16,7 @@ import (
 
 // clearRefused frees the space that a refused transfer has taken. It returns the positions of the items to ask for at once.
 func (x *Exchange) clearRefused(ctx context.Context, batch uint64, items []replica.FetchedItem) []int {
+	x.dropPartials(ctx, x.partials.list())
 	err := x.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 		staged, name := d.Staging(), root.BatchName(batch)
 		defer staged.Close()

@@ -25,18 +25,18 @@ type basis uint8
 const (
 	anyBasis    basis = iota // the live file, with a patch or by rsync
 	misfitBasis              // the live file, which a patch did not fit
-	seededBasis              // a similar file that is in staging
+	seededBasis              // a similar or partial file that is in staging
 )
 
-// requestAll returns the outcome for each item. One that is made from a similar file has a want of its own.
+// requestAll returns the outcome for each item. One that is made from a similar or partial file has a want of its own.
 func (x *Exchange) requestAll(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
-	if len(r.candidates) == 0 {
+	if len(r.candidates) == 0 && !x.HasPartials() {
 		return x.request(ctx, task, r, anyBasis)
 	}
 	results := undelivered(task.Items)
 	var rest []int
 	for i, it := range task.Items {
-		if !x.seedSimilar(ctx, task, it, r.candidates[it.Path]) {
+		if !x.seedPartial(ctx, task.Batch, it) && !x.seedSimilar(ctx, task, it, r.candidates[it.Path]) {
 			rest = append(rest, i)
 		} else if x.requestSome(ctx, task, r, seededBasis, []int{i}, results); !r.answered {
 			return results // a late answer would be taken for that of the next want
@@ -101,13 +101,16 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	r.mu.Lock()
 	r.ctx, r.want, r.items, r.inline, r.written = ctx, w, task.Items, newInlineReader(w), make([]written, len(items))
 	r.mu.Unlock()
-	if err := x.tree.Send(ctx, task.From, message.TypeWant, w.Encode()); err != nil {
-		return items
+	var d message.Done
+	if x.tree.Send(ctx, task.From, message.TypeWant, w.Encode()) == nil {
+		fail.Point(fail.Wanted)
+		d = r.wait(ctx, cancel)
+	} else {
+		r.end()
 	}
-	fail.Point(fail.Wanted)
-	d := r.wait(ctx, cancel)
 	r.streams.Wait()
 	if !r.answered {
+		x.salvage(run, r, from, items, nil)
 		return items // an error of our rsync may just be a consequence
 	}
 	if r.err != nil {
@@ -130,6 +133,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	// Verify the staged contents even if the session has ended.
 	fail.Point(fail.Received)
 	x.root.With(run, func(top *inspect.Root) { x.verifyStaged(run, top, task, d.Answers, r.written, items) })
+	x.salvage(run, r, from, items, d.Answers)
 	fail.Point(fail.Verified)
 	if r.err != nil {
 		smaller := x.clearRefused(run, task.Batch, items)

@@ -22,6 +22,12 @@ func (c *Core) Serves(p signature.Path, h signature.Hash) (signature.Stat, bool)
 // HasContent reports whether any path has that content on the disk.
 func (c *Core) HasContent(h signature.Hash) bool { return c.fetcher.copyOf(h) != "" }
 
+// LacksContent reports whether p is pending for a content that it does not have.
+func (c *Core) LacksContent(p signature.Path) bool {
+	d := c.pending.all[p]
+	return d != nil && d.content
+}
+
 // Work estimates for how many paths a step with this event may have work.
 func (c *Core) Work(ev Event) int {
 	n := len(c.pending.ready) + c.applier.overflow.len() + c.Backlog()

@@ -8,7 +8,7 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// The grace pool and the file snapshots are swept every sweepEvery, or every sweepRest while they are
+// The grace pool, the file snapshots and the partial files are swept every sweepEvery, or every sweepRest while they are
 // empty. Spared deletions expire with a sweep.
 const (
 	sweepEvery = 2 * time.Second
@@ -22,7 +22,7 @@ func (t *Tree) doJobs(ctx context.Context) error {
 	spared := t.Kept.ExpireSpared(ctx) // there may be spared deletions; otherwise a sweep does not touch the disk for them
 	for swept := clock.Now(); ; {
 		every := sweepRest
-		if t.Kept.Resting.Load() > 0 || len(t.Scanner.Snapshots.Paths()) > 0 {
+		if t.Kept.Resting.Load() > 0 || len(t.Scanner.Snapshots.Paths()) > 0 || t.Exchange.HasPartials() {
 			every = sweepEvery
 		}
 		sweep := time.NewTimer(clock.OnBeat(time.Until(swept.Add(every))))
@@ -40,6 +40,7 @@ func (t *Tree) doJobs(ctx context.Context) error {
 			}
 			spared = spared && t.Kept.ExpireSpared(ctx)
 			t.Scanner.SweepSnapshots(ctx)
+			t.Exchange.SweepPartials(ctx)
 			t.Kept.SummarizeLostMetadata()
 			swept = clock.Now()
 		}

@@ -44,7 +44,7 @@ func TestClaimWaitsBehindOtherUnits_I2(t *testing.T) {
 				}
 				return ""
 			})
-			command(t, "nsenter", "--net="+l.Net.Namespace(0), "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", rate, "burst", "256kbit", "latency", "50ms")
+			throttle(t, l.Cluster, rate)
 			b.Start()
 			l.claim(b, "--wait", "120s")
 			if got, err := os.ReadFile(b.Path("c1", "file")); err != nil || string(got) != latest {

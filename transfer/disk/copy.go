@@ -125,14 +125,15 @@ func copyContent(ctx context.Context, dst, src *os.File, size int64) (cloned boo
 	if unix.IoctlFileClone(int(dst.Fd()), int(src.Fd())) == nil {
 		return true, nil // the hash will show whether it is right
 	}
-	return false, copyData(ctx, dst, src, size)
+	return false, copyData(ctx, dst, src, 0, size)
 }
 
-func copyData(ctx context.Context, dst, src *os.File, size int64) error {
+// copyData gives dst that size, and copies the data of src from an offset on.
+func copyData(ctx context.Context, dst, src *os.File, from, size int64) error {
 	if err := dst.Truncate(size); err != nil {
 		return err
 	}
-	for pos := int64(0); pos < size; {
+	for pos := from; pos < size; {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

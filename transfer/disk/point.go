@@ -54,7 +54,7 @@ func (s *Staging) copyInto(ctx context.Context, src *os.File, size int64, batch 
 	}
 	defer dst.Close()
 	if err = clone(dst, src); errors.Is(err, ErrNoReflink) {
-		err = copyData(ctx, dst, src, size)
+		err = copyData(ctx, dst, src, 0, size)
 	}
 	if err != nil {
 		return errors.Join(err, unlink(dir, base))

@@ -88,16 +88,22 @@ func (s *Staging) collect(batch string, p signature.Path) error {
 	if err != nil {
 		return err
 	}
-	from, err := openFolder(s.t.dirs[staging], batch)
-	if up, ok := p.Parent(); ok && err == nil { // the path may be as long as any, so it is resolved from there
-		defer from.Close()
-		from, err = openFolder(from, string(up))
-	}
+	from, err := s.rsyncFolder(batch, p)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
 	return rename(from, p.Base(), to, name, 0)
+}
+
+// rsyncFolder opens the folder into which rsync puts p.
+func (s *Staging) rsyncFolder(batch string, p signature.Path) (*os.File, error) {
+	top, err := openFolder(s.t.dirs[staging], batch)
+	if up, ok := p.Parent(); ok && err == nil { // the path may be as long as any, so it is resolved from there
+		defer top.Close()
+		return openFolder(top, string(up))
+	}
+	return top, err
 }
 
 // Hash reads a staged file and returns its hash and size.

@@ -142,6 +142,7 @@ func ServerArgs(spec ReceiveSpec) []string {
 		spec.CompareDest = filepath.Join(spec.StagingDir, spec.CompareDest)
 	}
 	argv := serverOptions(spec.Lane, spec.CompareDest, cmp.Or(spec.Build, usualBuild), spec.Dense)
+	argv = append(argv, "--partial") // an unfinished file may be the next basis
 	if !spec.Unconfined {
 		argv = append(argv, "--confine-root="+spec.TreeRoot)
 	}

@@ -85,7 +85,7 @@ func TestRefusalNamesTheDifference(t *testing.T) {
 func TestServerArgs(t *testing.T) {
 	for lane, line := range composed {
 		want := strings.Fields(line)[2:]
-		want = append(want[:len(want)-2], "--confine-root=/srv/a b", ".", "./")
+		want = append(want[:len(want)-2], "--partial", "--confine-root=/srv/a b", ".", "./")
 		got := ServerArgs(ReceiveSpec{Lane: lane, TreeRoot: "/srv/a b", StagingDir: "/srv/a b/.clsync/staging/b17", CompareDest: basisOf(lane)})
 		if !slices.Equal(got, want) {
 			t.Errorf("%s:\n got %q\nwant %q", lane, got, want)

@@ -334,8 +334,12 @@ func TestFileSizeLimit(t *testing.T) {
 		if e.gotErr == nil || e.sendErr == nil || e.got.Early {
 			t.Errorf("receive: %v, %+v", e.gotErr, e.got)
 		}
-		if _, err := os.Stat(r.staging + "/big"); err == nil {
-			t.Error("staged beyond the limit")
+		left, err := os.ReadDir(r.staging) // the unfinished file, under either name
+		if err != nil || len(left) != 1 {
+			t.Fatalf("staging has %v, %v", left, err)
+		}
+		if st, err := left[0].Info(); err != nil || st.Size() != 1<<20 {
+			t.Errorf("not staged up to the limit: %+v, %v", st, err)
 		}
 		r.nobodyIsLeft()
 	})

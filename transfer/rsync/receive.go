@@ -218,7 +218,7 @@ func (r *receiver) run() error {
 		}
 		switch {
 		case in.read != nil:
-			r.p.kill() // a broken stream: nothing of it will be used
+			r.p.kill() // a broken stream: no more will come
 		case in.write == nil && writerGone(r.to):
 			early.Store(true)
 			r.p.kill()

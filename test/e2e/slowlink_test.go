@@ -1,0 +1,73 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"testing"
+
+	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
+)
+
+// throttle limits what the first node sends.
+func throttle(t *testing.T, c *cluster.Cluster, rate string) {
+	command(t, "nsenter", "--net="+c.Net.Namespace(0), "tc", "qdisc", "replace", "dev", "eth0", "root", "tbf", "rate", rate, "burst", "256kbit", "latency", "50ms")
+}
+
+// writeAtOnce writes files of that many random bytes, which the node finds together.
+func writeAtOnce(t *testing.T, n *cluster.Node, files, size int) {
+	n.Pause()
+	defer n.Cont()
+	for i := range files {
+		must(t, os.WriteFile(n.Path("f"+strconv.Itoa(i)), noiseOf(size), 0o444))
+	}
+}
+
+func awaitBytes(t *testing.T, c *cluster.Cluster, bytes int) {
+	c.Until("under way", wait, func() string {
+		if got := bytesReceived(t, c.Nodes[1]); got < bytes {
+			return fmt.Sprint(got, " bytes of ", bytes)
+		}
+		return ""
+	})
+}
+
+// What has arrived of a transfer that fails does not travel again. Each step goes on from the one before.
+func TestFailedTransferIsResumed_I1(t *testing.T) {
+	t.Parallel()
+	const size = 24 << 20
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	throttle(t, c, "80mbit")
+	kill := func() { a.Kill9(); a.Start() }
+	for _, step := range []struct {
+		name  string
+		files int
+		fail  func()
+	}{
+		{"a new file, and its sender stops", 1, func() { a.Stop(); a.Start() }},
+		{"a changed file, and its sender dies", 1, kill},
+		{"a file that grows meanwhile", 1, func() { must(t, os.Truncate(a.Path("f0"), size+1)) }},
+		{"a batch through rsync", 12, kill},
+		{"a batch inline", 48, kill},
+	} {
+		before := bytesReceived(t, b)
+		writeAtOnce(t, a, step.files, size/step.files)
+		awaitBytes(t, c, before+size*2/3)
+		step.fail()
+		c.WaitIdenticalBut(wait, compare.Holes)
+		if got := bytesReceived(t, b) - before; got > size*3/2 {
+			t.Errorf("%s: %d bytes have travelled for %d", step.name, got, size)
+		}
+	}
+
+	before := bytesReceived(t, b)
+	writeAtOnce(t, a, 1, size)
+	awaitBytes(t, c, before+size/4)
+	a.Kill9()
+	must(t, os.Remove(a.Path("f0")))
+	a.Start()
+	c.WaitIdentical(wait)
+	c.AssertNoStaging()
+}
