@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -109,7 +110,7 @@ func (s *historyStore) Get(p signature.Path) (f replica.PathHistory) {
 func (s *historyStore) Put(p signature.Path, f replica.PathHistory) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, ok := s.waiting[p]; ok || len(s.waiting) < maxHistoryWaiting {
+	if s.hasRoomFor(p) {
 		s.waiting[p] = encodeHistory(f, clock.Now().UnixNano())
 	}
 	if len(s.waiting) == writeHistoryFrom {
@@ -118,6 +119,10 @@ func (s *historyStore) Put(p signature.Path, f replica.PathHistory) {
 		default:
 		}
 	}
+}
+
+func (s *historyStore) hasRoomFor(p signature.Path) bool {
+	return len(s.waiting) < maxHistoryWaiting || s.waiting[p] != nil
 }
 
 // Run writes and expires entries in the background. When ctx ends it writes the rest and closes the file.
@@ -131,14 +136,13 @@ func (s *historyStore) Run(ctx context.Context) error {
 		case <-s.many:
 		case <-time.After(clock.OnBeat(writeHistoryEvery)):
 		}
-		if err := s.write(); err != nil {
-			return errors.Join(err, s.Close())
+		n, end, err := 0, false, s.write()
+		if err == nil && !clock.Now().Before(next) {
+			n, end, err = s.sweep(&at, clock.Now().Add(-age).UnixNano())
 		}
-		if clock.Now().Before(next) {
-			continue
-		}
-		n, end, err := s.sweep(&at, clock.Now().Add(-age).UnixNano())
-		if err != nil {
+		if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+			continue // the entries wait for room; the index reports a full disk
+		} else if err != nil {
 			return errors.Join(err, s.Close())
 		}
 		if kept += n; end {
@@ -167,7 +171,7 @@ func (s *historyStore) Close() error {
 	return index.Guarded(db.Close)
 }
 
-// write makes the waiting entries durable. Meanwhile Get finds them in last.
+// write makes the waiting entries durable. Meanwhile Get finds them in last. If it fails, they wait again.
 func (s *historyStore) write() error {
 	s.mu.Lock()
 	db := s.db
@@ -190,9 +194,15 @@ func (s *historyStore) write() error {
 		})
 	})
 	s.mu.Lock()
-	s.last = nil
-	s.mu.Unlock()
-	if err != nil {
+	defer s.mu.Unlock()
+	if s.last = nil; err != nil {
+		newer := s.waiting
+		s.waiting = last
+		for p, b := range newer {
+			if s.hasRoomFor(p) {
+				s.waiting[p] = b
+			}
+		}
 		return fmt.Errorf("write %s: %w", s.path, err)
 	}
 	return nil

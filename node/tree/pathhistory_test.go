@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
@@ -77,6 +79,38 @@ func TestManyEntriesAreWrittenAtOnce(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+// A full disk does not end the history, nor lose what waited for it.
+func TestHistoryOutlivesAFullDisk_I12(t *testing.T) {
+	dir := t.TempDir()
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"); err != nil {
+		t.Skip("needs to mount a tmpfs: ", err)
+	}
+	defer unix.Unmount(dir, unix.MNT_DETACH)
+	synctest.Test(t, func(t *testing.T) {
+		s, err := openHistory(dir)
+		if full := os.WriteFile(dir+"/ballast", make([]byte, 1<<20), 0o600); err != nil || !errors.Is(full, unix.ENOSPC) {
+			t.Fatal(err, full)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- s.Run(ctx) }()
+		for i := range 1000 {
+			s.Put(signature.Path(strconv.Itoa(i)), sampleHistory())
+		}
+		time.Sleep(3 * writeHistoryEvery)
+		synctest.Wait()
+		err = os.Remove(dir + "/ballast")
+		cancel()
+		if err = errors.Join(err, <-done); err != nil {
+			t.Fatal(err)
+		}
+		if s, err = openHistory(dir); err != nil || !reflect.DeepEqual(s.Get("999"), sampleHistory()) {
+			t.Errorf("after a restart: %+v, %v", s.Get("999"), err)
+		}
+		run(t, s)
 	})
 }
 
