@@ -147,7 +147,7 @@ installed:
 
 .PHONY: bench
 bench:
-	tools/install-deps test
+	tools/install-deps bench
 	go test -p 1 -run '^$$' -bench . -benchtime 1x -timeout 2h ./test/bench ./test/lxc
 
 .PHONY: clean
