@@ -143,7 +143,8 @@ func (w *world) leadTo(id fail.ID) {
 		}
 	case fail.Move, fail.Moved: // a rename of which both names are heard of at once
 		before := w.a.TreeStatus().Counters["versions_made"]
-		w.hands[0].rename(fmt.Sprintf("base/%d", w.round), fmt.Sprintf("base/%d-%v", w.round, id))
+		w.hands[0].rename(fmt.Sprintf("base/%d", w.renamed), fmt.Sprintf("base/%d-%v", w.renamed, id))
+		w.renamed++
 		w.c.Until("seen the rename", 10*time.Second, func() string {
 			if made := w.a.TreeStatus().Counters["versions_made"] - before; made < 2 {
 				return fmt.Sprintf("%d versions", made)

@@ -26,6 +26,7 @@ type world struct {
 	a, b      *cluster.Node
 	hands     [2]*hand // of a and b
 	round     int
+	renamed   int      // files of base, by leadTo
 	what      string   // what happens in this round, for messages
 	unindexed bool     // b's index was taken away in this round
 	both      []string // paths that were written on both nodes at once
