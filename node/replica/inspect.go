@@ -86,6 +86,23 @@ func (in *inspector) hinted(now time.Time, ev Hinted) {
 	for _, p := range ev.Unlinked {
 		in.unlinked[p] = true
 	}
+	if ev.Deep {
+		in.repeatRunning(now, ev.Paths)
+	}
+}
+
+// repeatRunning schedules the inspections again that are running beneath these folders. They may have seen a folder
+// that is replaced by now. Its scan cannot correct that if it ends before their results are in the index.
+func (in *inspector) repeatRunning(now time.Time, paths []signature.Path) {
+	folders := setOf(paths)
+	for p := range in.running {
+		for up := p; up != ""; {
+			if up, _ = up.Parent(); folders[up] {
+				in.markDirty(p, now.Add(in.cfg.Delay))
+				break
+			}
+		}
+	}
 }
 
 // forgetHint is called when an inspection has dealt with the events of p.

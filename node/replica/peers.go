@@ -222,10 +222,10 @@ func cloneMembers(m map[signature.NodeID]signature.VersionVector) map[signature.
 	return out
 }
 
-func setOf(ids []signature.NodeID) map[signature.NodeID]bool {
-	set := map[signature.NodeID]bool{}
-	for _, id := range ids {
-		set[id] = true
+func setOf[T comparable](all []T) map[T]bool {
+	set := map[T]bool{}
+	for _, e := range all {
+		set[e] = true
 	}
 	return set
 }
