@@ -36,6 +36,9 @@ type world struct {
 func newWorld(t testing.TB, fs cluster.FS, o cluster.Options) *world {
 	t.Helper()
 	o.Nodes, o.FS, o.DiskSize = 2, fs, 320<<20
+	if long {
+		o.DiskSize = 2 << 30 // the files of a round that a crash interrupts are never removed
+	}
 	c := cluster.New(t, o)
 	w := &world{t: t, c: c, a: c.Nodes[0], b: c.Nodes[1]}
 	w.hands[0], w.hands[1] = newHand(w.a.Tree(), "a"), newHand(w.b.Tree(), "b")
