@@ -91,8 +91,8 @@ func (in *inspector) hinted(now time.Time, ev Hinted) {
 	}
 }
 
-// repeatRunning schedules the inspections again that are running beneath these folders. They may have seen a folder
-// that is replaced by now. Its scan cannot correct that if it ends before their results are in the index.
+// repeatRunning schedules a second inspection for those running beneath these folders. They may have seen a folder
+// that has since been replaced. Its scan cannot correct that if it ends before their results are in the index.
 func (in *inspector) repeatRunning(now time.Time, paths []signature.Path) {
 	folders := setOf(paths)
 	for p := range in.running {
