@@ -9,6 +9,8 @@ import (
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
 	"github.com/clsync/clsync/transfer/rsync"
 	"github.com/clsync/clsync/transfer/session"
@@ -96,6 +98,7 @@ func (x *Exchange) runReceiver(ctx context.Context, from signature.NodeID, p mes
 	defer watch.Wait()
 	defer cancel(nil)
 	watch.Go(func() { cancel(x.watchQuota(ctx, q, room)) })
+	watch.Go(func() { x.hashAhead(ctx, r.want) })
 	res, err := rsync.Receive(ctx, rsync.ReceiveSpec{
 		Binary: x.node.Rsync().Path, Unconfined: !x.node.Rsync().Confines(),
 		Lane: lane, Limits: rsync.Limits{FileSize: uint64(q.file)},
@@ -114,4 +117,21 @@ func (x *Exchange) runReceiver(ctx context.Context, from signature.NodeID, p mes
 		return nil
 	}
 	return err
+}
+
+// aheadFrom is the size from which a file is hashed while rsync writes it.
+const aheadFrom = 16 << 20
+
+// hashAhead does that until ctx ends. A file that is patched in place does not show how far rsync has got.
+func (x *Exchange) hashAhead(ctx context.Context, w message.Want) {
+	if len(w.Items) != 1 || w.Items[0].Size < aheadFrom || rsync.Lane(w.Lane) == rsync.LargeReflink {
+		return
+	}
+	if err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+		staged := d.Staging()
+		defer staged.Close()
+		return staged.HashAhead(ctx, root.BatchName(w.Batch), w.Items[0].Path, w.Items[0].Size)
+	}); err != nil && ctx.Err() == nil {
+		x.tree.Log.Debug("hashed only after the transfer", "path", w.Items[0].Path.Quote(), "err", err)
+	}
 }

@@ -109,7 +109,7 @@ func TestCacheIsBounded_I12(t *testing.T) {
 			t.Fatalf("one that is in use was forgotten after %d others", i)
 		}
 	}
-	if n := len(c.young) + len(c.old); n*4*len(s.sums) > 2*generationBytes {
+	if n := len(c.sums.young) + len(c.sums.old); n*4*len(s.sums) > 2*generationBytes {
 		t.Errorf("%d are kept", n)
 	}
 }

@@ -1,7 +1,8 @@
-// Package blocks tells which parts of a file differ from an earlier content, without having that content.
+// Package blocks remembers enough of the contents that were hashed to make a later change of them cheap.
 //
-// While a file is hashed, a short sum of each of its blocks is taken on the way and kept in memory. The sums are
-// only a hint: two blocks may have the same, so whoever applies a Patch must check the hash of the result.
+// While a file is hashed, a short sum of each of its blocks is taken on the way and kept in memory. The sums tell which
+// parts of a file differ from an earlier content, without having that content. They are only a hint: two blocks may have
+// the same, so whoever applies a Patch must check the hash of the result. A Digest skips the unchanged beginning of a file.
 package blocks
 
 import (

@@ -3,7 +3,6 @@ package inspect
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -14,7 +13,7 @@ import (
 )
 
 // chunk is how much is read between two checks of the context.
-const chunk = 1 << 20
+const chunk = blocks.Chunk
 
 var chunks = sync.Pool{New: func() any { b := make([]byte, chunk); return &b }}
 
@@ -26,49 +25,63 @@ func (r *Root) HashBytes(content []byte) signature.Hash {
 	return h
 }
 
-// HashContent reads a content to its end and returns the hash and the number of bytes. If that is the
-// expected size, it remembers the block sums.
-func (r *Root) HashContent(ctx context.Context, content io.Reader, size int64) (signature.Hash, int64, error) {
-	sums := blocks.NewSums(size)
-	h, n, err := hashContent(ctx, io.TeeReader(content, sums))
-	if err == nil {
-		r.cfg.Blocks.Add(h, sums)
-	}
-	return h, n, err
-}
-
-// readAhead is how many chunks may wait to be hashed. With fewer, reading and hashing wait for each other.
+// readAhead is how many chunks may wait for each stage of HashContent. With fewer, the stages wait for each other.
 const readAhead = 4
 
-// hashContent reads r to its end and returns the hash and the number of bytes. Another goroutine
-// hashes meanwhile, which hides the time of reading, or of a copy that r makes on the way.
-func hashContent(ctx context.Context, r io.Reader) (h signature.Hash, size int64, err error) {
-	sum, full := sha256.New(), make(chan *[]byte, readAhead)
-	var hashing sync.WaitGroup
+// A taggedChunk is on its way through those stages.
+type taggedChunk struct {
+	buf *[]byte
+	tag blocks.Tag
+}
+
+// HashContent reads a content to its end, blocks.Chunk bytes at a time, and returns the hash and the number of bytes.
+// If that is the expected size, it remembers the block sums.
+//
+// One goroutine takes sums and tags, and another hashes. That hides the time of reading, or of a copy that
+// content makes on the way.
+func (r *Root) HashContent(ctx context.Context, content io.Reader, size int64) (h signature.Hash, read int64, err error) {
+	sums, digest := blocks.NewSums(size), r.cfg.Blocks.NewDigest()
+	full, tagged := make(chan *[]byte, readAhead), make(chan taggedChunk, readAhead)
+	var stages sync.WaitGroup
 	buf, n := chunks.Get().(*[]byte), 0
 	for err = ctx.Err(); err == nil; err = cmp.Or(ctx.Err(), err) {
-		if n, err = io.ReadFull(r, *buf); err != nil {
+		if n, err = io.ReadFull(content, *buf); err != nil {
 			continue
 		}
-		if size == 0 {
-			hashing.Go(func() {
-				for buf := range full {
-					sum.Write(*buf)
-					chunks.Put(buf)
+		if read == 0 {
+			stages.Go(func() { r.tagChunks(full, sums, tagged) })
+			stages.Go(func() {
+				for c := range tagged {
+					digest.Write(*c.buf, c.tag)
+					chunks.Put(c.buf)
 				}
 			})
 		}
 		full <- buf
-		buf, size = chunks.Get().(*[]byte), size+chunk
+		buf, read = chunks.Get().(*[]byte), read+chunk
 	}
 	defer chunks.Put(buf)
 	close(full)
-	hashing.Wait()
+	stages.Wait()
 	if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return h, 0, fmt.Errorf("hash: %w", err)
 	}
-	sum.Write((*buf)[:n])
-	h.Algorithm = signature.SHA256
-	sum.Sum(h.Sum[:0])
-	return h, size + int64(n), nil
+	sums.Write((*buf)[:n])
+	digest.Write((*buf)[:n], blocks.Tag{})
+	h = digest.Sum()
+	r.cfg.Blocks.Add(h, sums)
+	return h, read + int64(n), nil
+}
+
+func (r *Root) tagChunks(full <-chan *[]byte, sums *blocks.Sums, tagged chan<- taggedChunk) {
+	defer close(tagged)
+	var at int64
+	for buf := range full {
+		sums.Write(*buf)
+		c := taggedChunk{buf: buf}
+		if at += chunk; r.cfg.Blocks != nil && at <= blocks.Tagged() {
+			c.tag = blocks.TagOf(*buf)
+		}
+		tagged <- c
+	}
 }

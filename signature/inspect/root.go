@@ -34,7 +34,7 @@ func (asMount) Unwrap() error   { return signature.ErrMount }
 // RootConfig says how a tree is read.
 type RootConfig struct {
 	SELinux bool          // security.selinux is replicated
-	Blocks  *blocks.Cache // gets the block sums of what is hashed; may be nil
+	Blocks  *blocks.Cache // remembers what is hashed; may be nil
 }
 
 // A Root is the opened root of a tree: everything beneath it is reached through

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -38,24 +39,33 @@ func (s *Staging) KeepPartial(batch string, p signature.Path, limit int64) (bool
 
 // collectUnfinished is collect for a file that may still have its temporary name.
 func (s *Staging) collectUnfinished(batch string, p signature.Path) error {
-	if err := s.collect(batch, p); !inspect.IsAbsent(err) {
-		return err
-	}
-	from, err := s.rsyncFolder(batch, p)
+	from, unfinished, err := s.findUnfinished(batch, p)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
-	names, err := list(from)
-	i := slices.IndexFunc(names, func(name string) bool { return isTemporary(name, p.Base()) })
-	if i < 0 {
-		return err
-	}
 	to, name, err := s.place(batch, p)
 	if err != nil {
 		return err
 	}
-	return rename(from, names[i], to, name, 0)
+	return rename(from, unfinished, to, name, 0)
+}
+
+// findUnfinished opens the folder in which rsync writes p, and returns the name that the file has now.
+func (s *Staging) findUnfinished(batch string, p signature.Path) (*os.File, string, error) {
+	dir, err := s.rsyncFolder(batch, p)
+	if err != nil {
+		return nil, "", err
+	}
+	names, err := list(dir)
+	i := slices.Index(names, p.Base())
+	if i < 0 {
+		i = slices.IndexFunc(names, func(name string) bool { return isTemporary(name, p.Base()) })
+	}
+	if i < 0 {
+		return nil, "", errors.Join(cmp.Or(err, error(unix.ENOENT)), dir.Close())
+	}
+	return dir, names[i], nil
 }
 
 // isTemporary reports whether rsync may give that name to a file while it writes it. It puts a dot in front unless

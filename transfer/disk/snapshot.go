@@ -1,9 +1,8 @@
 package disk
 
 import (
-	"bytes"
+	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -90,7 +89,7 @@ func (t *Tree) snapshot(ctx context.Context, pin, dir *os.File) (signature.Inspe
 	l, err = t.cloneAndHash(ctx, pin, src, dst)
 	if errors.Is(err, ErrNoReflink) {
 		l.Sig.Size = l.Stat.Size
-		l.Sig.Hash, err = copyPrefix(ctx, src, dst, l.Stat.Size, t.root.Config().Blocks)
+		l.Sig.Hash, err = t.copyPrefix(ctx, src, dst, l.Stat.Size)
 	}
 	return l, err
 }
@@ -185,62 +184,41 @@ func (t *Tree) roomFor(size int64) error {
 	return nil
 }
 
-// piece is how much copyPrefix compares at a time.
-const piece = 1 << 20
-
 // copyPrefix copies the first size bytes of src, provided that they do not change. It reads
 // them twice. If both passes agree, the file had exactly these bytes between the passes.
 //
 // WINDOW: a byte that is changed after the first pass and changed back before the second
 // appears unchanged. A file that only grows never does that.
-func copyPrefix(ctx context.Context, src, dst *os.File, size int64, known *blocks.Cache) (signature.Hash, error) {
-	seed := maphash.MakeSeed()
-	var sums []uint64
-	err := pieces(ctx, src, size, func(_ int64, b []byte) error {
-		sums = append(sums, maphash.Bytes(seed, b))
-		return nil
-	})
-	if err != nil {
-		return signature.Hash{}, err
-	}
-	if err := dst.Truncate(size); err != nil {
-		return signature.Hash{}, err
-	}
-	sum, blockSums, zeros := sha256.New(), blocks.NewSums(size), make([]byte, piece)
-	err = pieces(ctx, src, size, func(at int64, b []byte) error {
-		if maphash.Bytes(seed, b) != sums[at/piece] {
-			return inspect.ErrChanging
+func (t *Tree) copyPrefix(ctx context.Context, src, dst *os.File, size int64) (signature.Hash, error) {
+	second := &secondPass{seed: maphash.MakeSeed(), to: &sparseWriter{f: dst}}
+	buf := make([]byte, min(size, blocks.Chunk))
+	for at := int64(0); at < size; at += blocks.Chunk {
+		b := buf[:min(size-at, blocks.Chunk)]
+		if _, err := src.ReadAt(b, at); errors.Is(err, io.EOF) {
+			return signature.Hash{}, inspect.ErrChanging // it has shrunk
+		} else if err := cmp.Or(err, ctx.Err()); err != nil {
+			return signature.Hash{}, err
 		}
-		sum.Write(b)
-		blockSums.Write(b)
-		if bytes.Equal(b, zeros[:len(b)]) { // it may be a hole: leave one in the copy
-			return nil
-		}
-		_, err := dst.WriteAt(b, at)
-		return err
-	})
-	h := signature.Hash{Algorithm: signature.SHA256}
-	sum.Sum(h.Sum[:0])
-	known.Add(h, blockSums)
+		second.sums = append(second.sums, maphash.Bytes(second.seed, b))
+	}
+	h, n, err := t.root.HashContent(ctx, io.TeeReader(io.NewSectionReader(src, 0, size), second), size)
+	if err == nil && n != size {
+		err = inspect.ErrChanging
+	}
 	return h, err
 }
 
-// pieces reads the first size bytes piece by piece.
-func pieces(ctx context.Context, src *os.File, size int64, fn func(at int64, b []byte) error) error {
-	buf := make([]byte, min(size, piece))
-	for at := int64(0); at < size; at += piece {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		b := buf[:min(size-at, piece)]
-		if _, err := src.ReadAt(b, at); errors.Is(err, io.EOF) {
-			return inspect.ErrChanging // it has shrunk
-		} else if err != nil {
-			return err
-		}
-		if err := fn(at, b); err != nil {
-			return err
-		}
+// A secondPass writes each chunk on, unless the first pass has read another.
+type secondPass struct {
+	seed maphash.Seed
+	sums []uint64 // of the chunks that are still to come
+	to   io.Writer
+}
+
+func (p *secondPass) Write(chunk []byte) (int, error) {
+	if len(p.sums) == 0 || maphash.Bytes(p.seed, chunk) != p.sums[0] {
+		return 0, inspect.ErrChanging
 	}
-	return nil
+	p.sums = p.sums[1:]
+	return p.to.Write(chunk)
 }

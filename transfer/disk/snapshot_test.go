@@ -205,10 +205,10 @@ func TestNoSnapshot(t *testing.T) {
 		dst, err := os.Create(b.at("dst.tmp"))
 		must(t, err)
 		defer dst.Close()
-		if _, err := copyPrefix(t.Context(), src, dst, 6, nil); !errors.Is(err, inspect.ErrChanging) {
+		if _, err := b.tree.copyPrefix(t.Context(), src, dst, 6); !errors.Is(err, inspect.ErrChanging) {
 			t.Error(err)
 		}
-		if h, err := copyPrefix(t.Context(), src, dst, 5, nil); err != nil || h.Sum != sha256.Sum256([]byte("short")) {
+		if h, err := b.tree.copyPrefix(t.Context(), src, dst, 5); err != nil || h.Sum != sha256.Sum256([]byte("short")) {
 			t.Error(h, err)
 		}
 	})
