@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// busyLogs appends lines to small logs and to a large one, which is then rotated. Then it changes pages of a database.
+// busyLogs appends lines to small logs and to a large one, which is then rotated. Then it changes pages of a database, and makes a disk image.
 func busyLogs(b *testing.B, on string, table *report) {
 	d := newDaemons(b, on, options{})
 	x, _ := d.trees()
@@ -65,4 +65,8 @@ func busyLogs(b *testing.B, on string, table *report) {
 		_, err = f.WriteAt(page, int64(n*len(page)%(3<<20)))
 		must(b, errors.Join(err, f.Close()))
 	}))
+	measure("a sparse file with 1 MiB of data", func() {
+		add("../beside/image", 1<<20)
+		must(b, errors.Join(os.Truncate(d.beside()+"/image", sized().big), os.Rename(d.beside()+"/image", x+"/image")))
+	})
 }

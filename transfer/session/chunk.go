@@ -2,6 +2,7 @@ package session
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ const (
 	kindExit   = 6 // the code (4 bytes), the reason
 	kindEOF    = 7 // no more data
 	kindFin    = 8 // no more chunks
+	kindZeros  = 9 // stands for as many zeros of data as its length says; no bytes follow
 )
 
 const (
@@ -48,7 +50,7 @@ func readHead(r *bufio.Reader) (kind byte, n int, err error) {
 		most = MaxHeader
 	case kindReject:
 		most = MaxReason
-	case kindData, kindStderr:
+	case kindData, kindStderr, kindZeros:
 		least, most = 1, maxData
 	case kindExit:
 		least, most = 4, 4+MaxReason
@@ -60,6 +62,24 @@ func readHead(r *bufio.Reader) (kind byte, n int, err error) {
 		return 0, 0, fmt.Errorf("%w: chunk of kind %d with %d bytes", ErrFrame, kind, n)
 	}
 	return kind, n, nil
+}
+
+// leastZeros is the shortest run of zeros that gets a chunk of its own. rsync sends the holes of a file as zeros.
+var leastZeros [512]byte
+
+// nextZeros returns the bounds of the next such run in p, or an empty one at the end of p. It searches in steps
+// of leastZeros, so it may miss a run of less than twice that length.
+func nextZeros(p []byte) (from, to int) {
+	for from < len(p) && !bytes.HasPrefix(p[from:], leastZeros[:]) {
+		from += len(leastZeros)
+	}
+	if from >= len(p) {
+		return len(p), len(p)
+	}
+	for to = from; bytes.HasPrefix(p[to:], leastZeros[:]); {
+		to += len(leastZeros)
+	}
+	return len(bytes.TrimRight(p[:from], "\x00")), len(p) - len(bytes.TrimLeft(p[to:], "\x00"))
 }
 
 // An exit is how a program at the other end ended.

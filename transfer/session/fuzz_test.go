@@ -6,8 +6,6 @@ import (
 	"io"
 	"net/netip"
 	"testing"
-
-	"github.com/clsync/clsync/signature"
 )
 
 func FuzzFrame(f *testing.F) {
@@ -89,12 +87,14 @@ func FuzzStream(f *testing.F) {
 	f.Add([]byte{kindData, 0, 0, 0})
 	f.Add([]byte{kindData, 0xff, 0xff, 0xff})
 	f.Add([]byte{kindOpen, 0, 0, 1, 'x'})
+	f.Add([]byte{kindZeros, 0, 0xff, 0, kindZeros, 0xff, 0xff, 0xff})
+	f.Add([]byte{kindZeros, 0, 0, 9, kindEOF, 0, 0, 0, kindZeros, 0, 0, 1})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		l := &dataConn{wire: newConn(nil), r: bufio.NewReader(bytes.NewReader(b)), of: &streams{}, dead: make(chan struct{})}
-		s := newStream(nil, l, signature.NodeID{}, nil, func() {})
+		s := newStream(nil, l, Peer{}, nil, func() {})
 		s.hearing = true
 		data, err := io.ReadAll(s)
-		if len(data) > len(b) {
+		if len(data) > len(b)+maxData*bytes.Count(b, []byte{kindZeros}) {
 			t.Fatalf("%d bytes out of %d", len(data), len(b))
 		}
 		if err == nil && !bytes.Contains(b, []byte{kindEOF, 0, 0, 0}) {

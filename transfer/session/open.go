@@ -67,7 +67,7 @@ func (h *Hub) tryStream(ctx context.Context, s *session, header []byte) (st *Str
 			return nil, fresh, err
 		}
 	}
-	st = newStream(h, l, s.peer.ID, header, func() { <-t.out })
+	st = newStream(h, l, s.peer, header, func() { <-t.out })
 	return st, fresh, st.open(ctx, header)
 }
 

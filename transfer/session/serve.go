@@ -93,7 +93,7 @@ func (h *Hub) serveOne(s *session, l *dataConn, wait time.Duration) (bool, error
 		return false, err
 	}
 	h.counts.served.Add(1)
-	st := newStream(h, l, s.peer.ID, header, func() {})
+	st := newStream(h, l, s.peer, header, func() {})
 	select {
 	case h.events <- Incoming{From: s.peer.ID, Header: header, Stream: st}:
 	case <-l.dead:

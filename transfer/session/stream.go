@@ -39,7 +39,7 @@ const maxStderr = 64 << 10
 type Stream struct {
 	hub     *Hub
 	l       *dataConn
-	peer    signature.NodeID
+	peer    Peer
 	header  []byte
 	release func()
 	over    chan struct{} // closed when the connection is idle or dead
@@ -49,7 +49,8 @@ type Stream struct {
 	detach func() bool // from ctx
 
 	rmu     sync.Mutex
-	rest    int // of the data chunk being read
+	rest    int  // of the data chunk being read
+	inZeros bool // that is of kindZeros
 	eof     bool
 	fin     bool
 	rerr    error
@@ -67,7 +68,7 @@ type Stream struct {
 	ending sync.Once
 }
 
-func newStream(h *Hub, l *dataConn, peer signature.NodeID, header []byte, release func()) *Stream {
+func newStream(h *Hub, l *dataConn, peer Peer, header []byte, release func()) *Stream {
 	return &Stream{
 		hub: h, l: l, peer: peer, header: header, release: release,
 		over: make(chan struct{}), detach: func() bool { return true },
@@ -75,7 +76,7 @@ func newStream(h *Hub, l *dataConn, peer signature.NodeID, header []byte, releas
 }
 
 // Peer returns who is at the other end.
-func (s *Stream) Peer() signature.NodeID { return s.peer }
+func (s *Stream) Peer() signature.NodeID { return s.peer.ID }
 
 // Header returns what the stream was opened with.
 func (s *Stream) Header() []byte { return s.header }

@@ -1,8 +1,12 @@
 package session
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"slices"
+
+	"github.com/clsync/clsync/transfer/trust"
 )
 
 // Read reads the peer's data. io.EOF says that the peer sent all it had.
@@ -23,7 +27,7 @@ func (s *Stream) Read(p []byte) (int, error) {
 			s.next()
 			continue
 		}
-		k, err := io.ReadFull(s.l.r, p[n:min(len(p), n+s.rest)])
+		k, err := s.readRest(p[n:min(len(p), n+s.rest)])
 		n, s.rest = n+k, s.rest-k
 		if err != nil {
 			s.broken(err)
@@ -38,6 +42,15 @@ func (s *Stream) Read(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	return 0, ErrAborted
+}
+
+// readRest fills p from the chunk that is being read. s.rmu is held.
+func (s *Stream) readRest(p []byte) (int, error) {
+	if s.inZeros {
+		clear(p)
+		return len(p), nil
+	}
+	return io.ReadFull(s.l.r, p)
 }
 
 // broken notes why nothing more can be read. s.rmu is held.
@@ -60,8 +73,8 @@ func (s *Stream) next() {
 		s.broken(err)
 		return
 	}
-	if kind == kindData && !s.eof {
-		s.rest = n
+	if (kind == kindData || kind == kindZeros) && !s.eof {
+		s.rest, s.inZeros = n, kind == kindZeros
 		return
 	}
 	var body []byte
@@ -92,7 +105,7 @@ func (s *Stream) next() {
 
 // skip reads on and drops data. s.rmu is held.
 func (s *Stream) skip() {
-	if s.rest > 0 {
+	if s.rest > 0 && !s.inZeros {
 		n, err := s.l.r.Discard(s.rest)
 		s.rest -= n
 		if err != nil {
@@ -100,6 +113,7 @@ func (s *Stream) skip() {
 		}
 		return
 	}
+	s.rest = 0
 	s.next()
 }
 
@@ -142,8 +156,10 @@ func (s *Stream) put(kind byte, body []byte) error {
 	if s.werr != nil {
 		return s.werr
 	}
-	s.buf = append(append(s.buf[:0], make([]byte, chunkHead)...), body...) // no larger than the stream needs
-	putHead(s.buf, kind, len(body))
+	s.buf = append(s.buf[:0], make([]byte, chunkHead)...)
+	if putHead(s.buf, kind, len(body)); kind != kindZeros {
+		s.buf = append(s.buf, body...) // no larger than the stream needs
+	}
 	_, err := s.l.c.Write(s.buf)
 	return s.wrote(err)
 }
@@ -175,14 +191,27 @@ func (s *Stream) write(kind byte, p []byte) (n int, err error) {
 	if err := s.writable(kind == kindData); err != nil {
 		return 0, err
 	}
-	for len(p) > 0 {
-		k := min(len(p), maxData)
-		if err := s.put(kind, p[:k]); err != nil {
+	for n < len(p) {
+		from, to := len(p)-n, len(p)-n
+		if kind == kindData && s.peer.Protocol != trust.FirstALPN {
+			from, to = nextZeros(p[n:])
+		}
+		if err := cmp.Or(s.putAll(kind, p[n:n+from]), s.putAll(kindZeros, p[n+from:n+to])); err != nil {
 			return n, err
 		}
-		n, p = n+k, p[k:]
+		n += to
 	}
 	return n, s.flush()
+}
+
+// putAll writes p in as many chunks as it needs. s.wmu is held.
+func (s *Stream) putAll(kind byte, p []byte) error {
+	for body := range slices.Chunk(p, maxData) {
+		if err := s.put(kind, body); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Write sends data. It waits while the peer does not take it.
