@@ -15,7 +15,8 @@ import (
 const (
 	busyFrom    = 2000                   // paths in a step
 	busyPerPath = 200 * time.Microsecond // a step that takes longer hangs
-	busyFresh   = time.Second            // for how long one status serves further steps
+	busyFresh   = time.Second            // for how long one status serves further steps, at least
+	busyShare   = 20                     // and how many times as long as it took: it reads many records for each peer that lags
 	busyAnswer  = 10 * time.Millisecond  // how often Status checks whether a long step has begun
 )
 
@@ -23,6 +24,7 @@ const (
 type busyStatus struct {
 	control.Tree
 	taken, expires time.Time
+	took           time.Duration
 }
 
 // noteBusy is called before each step. Several steps may share one commit, so only the loop's next
@@ -32,16 +34,25 @@ func (t *Tree) noteBusy(now time.Time, ev replica.Event) {
 	if work < busyFrom {
 		return
 	}
-	s := t.lastBusy
-	if now.Sub(s.taken).Abs() > busyFresh {
-		s.Tree, s.taken = t.loopStatus(), now
+	if now.Sub(t.lastBusy.taken).Abs() > max(busyFresh, busyShare*t.lastBusy.took) {
+		t.takeStatus()
 	}
+	s := t.lastBusy
 	s.Queue = max(s.Queue, int64(work)) // it must not pass for a tree at rest
 	if due := now.Add(answerIn + time.Duration(work)*busyPerPath); t.busy.Load() == nil || due.After(s.expires) {
 		s.expires = due
 	}
 	t.lastBusy = s
 	t.busy.Store(&s)
+}
+
+// takeStatus returns the loop's status, and keeps it for long steps. So no later answer is older.
+func (t *Tree) takeStatus() control.Tree {
+	s := &t.lastBusy
+	s.taken = clock.Now()
+	s.Tree = t.loopStatus()
+	s.took = clock.Now().Sub(s.taken)
+	return s.Tree
 }
 
 func (t *Tree) idle() {
@@ -52,7 +63,7 @@ func (t *Tree) idle() {
 // askStatus returns the loop's status, or the one that it has left before a long step.
 func (t *Tree) askStatus(ctx context.Context) (control.Tree, bool) {
 	answer, calls := make(chan control.Tree, 1), t.calls
-	ask := func() { answer <- t.loopStatus(); t.lastBusy.taken = time.Time{} } // no later answer may be older
+	ask := func() { answer <- t.takeStatus() }
 	select {
 	case calls <- ask:
 		calls = nil
