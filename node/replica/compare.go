@@ -222,13 +222,10 @@ func (m *comparison) sendWhole(some *signature.LeafSet) {
 // addWholeLeaves adds every path of these leaves to a changeset.
 func (co *comparer) addWholeLeaves(cs *signature.Changeset, whole *signature.LeafSet) {
 	cs.Whole = whole
-	for leaf := range whole.All {
-		co.ix.ByLeaf(leaf, func(p signature.Path) bool {
-			if r := co.get(p); coversVersions(cs.Since, r.Versions) { // otherwise it is there already
-				cs.Add(signature.PathVersions{Path: p, Versions: r.Versions})
-			}
-			return true
-		})
+	for p := range co.pathsIn(whole) {
+		if r := co.get(p); coversVersions(cs.Since, r.Versions) { // otherwise it is there already
+			cs.Add(signature.PathVersions{Path: p, Versions: r.Versions})
+		}
 	}
 }
 

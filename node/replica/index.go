@@ -148,6 +148,22 @@ func (c *Core) hasVersionsBeneath(p signature.Path) bool {
 	return found
 }
 
+// hasVersionIn reports whether any path has a version that k covers.
+func (c *Core) hasVersionIn(k signature.VersionVector) (found bool) {
+	since := c.known.Clone()
+	for _, a := range k.Actors() {
+		since[a] = 0
+		c.ix.Since(since, func(r signature.Record) bool {
+			found = leastOf(r, a, 0) <= k[a]
+			return false // the others have later ones
+		})
+		if since[a] = c.known[a]; found {
+			break
+		}
+	}
+	return found
+}
+
 // pathsBeneath returns the paths beneath dir whose records match, so that the caller may change them. There
 // may be millions, and a record takes ten times the memory of its path.
 func (c *Core) pathsBeneath(dir signature.Path, match func(signature.Record) bool) (all []signature.Path) {
@@ -158,6 +174,18 @@ func (c *Core) pathsBeneath(dir signature.Path, match func(signature.Record) boo
 		return true
 	})
 	return all
+}
+
+// pathsIn yields the paths that have versions in these leaves. The caller may change the record of the one that it has got.
+func (c *Core) pathsIn(leaves *signature.LeafSet) iter.Seq[signature.Path] {
+	return func(yield func(signature.Path) bool) {
+		more := true
+		for leaf := range leaves.All {
+			if c.ix.ByLeaf(leaf, func(p signature.Path) bool { more = yield(p); return more }); !more {
+				return
+			}
+		}
+	}
 }
 
 // recordsOf yields the records of a unit, its folder first. The caller may change the record that it has got.

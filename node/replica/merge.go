@@ -25,21 +25,28 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	if ev.Changeset.Len() > c.cfg.Window/4 {
 		defer c.pending.inBulk()()
 	}
-	omitted := c.expectedIn(ev.Changeset)
+	omitted, named := c.expectedIn(ev.Changeset), map[signature.Path]bool{}
+	mayDrop := ev.Changeset.Whole != nil && c.hasVersionIn(ev.Changeset.Known) // a new node sends all leaves whole, but knows none of ours
 	for pv := range ev.Changeset.All {
 		delete(omitted, pv.Path)
-		switch units.of(pv.Path) {
-		case adopt:
+		switch how := units.of(pv.Path); {
+		case how == adopt:
 			units.put(pv)
-		case void:
-		case merge:
-			if ev.Changeset.Whole == nil || !ev.Changeset.Whole.Has(signature.LeafOf(pv.Path)) {
-				c.mergeOrdinary(now, ev.From, pv, ev.Changeset, pruned, fx)
+		case how == void:
+		case ev.Changeset.Whole == nil || !ev.Changeset.Whole.Has(signature.LeafOf(pv.Path)):
+			c.mergeOrdinary(now, ev.From, pv, ev.Changeset, pruned, fx)
+		default:
+			if c.mergeWhole(now, ev.From, pv, ev.Changeset, pruned, fx); mayDrop {
+				named[pv.Path] = true
 			}
 		}
 	}
-	if ev.Changeset.Whole != nil {
-		c.mergeWhole(now, ev.From, ev.Changeset, pruned, &units, fx)
+	if mayDrop {
+		for p := range c.pathsIn(ev.Changeset.Whole) {
+			if !named[p] && units.of(p) == merge {
+				c.mergeWhole(now, ev.From, signature.PathVersions{Path: p}, ev.Changeset, pruned, fx)
+			}
+		}
 	}
 	c.dropOmitted(ev.Changeset, omitted, &units)
 	units.finish(fx)
@@ -108,32 +115,15 @@ func (c *Core) merged(r signature.Record, pv signature.PathVersions, theirs sign
 	return versions, news
 }
 
-// mergeWhole merges the leaves that a changeset carries whole: a path that it omits has no version
-// at the sender. Differences that no history explains are disputed, not merged.
-func (c *Core) mergeWhole(now time.Time, from signature.NodeID, cs signature.Changeset, pruned signature.VersionVector, units *unitMerge, fx *Effects) {
-	theirs := map[signature.Path]signature.PathVersions{}
-	for pv := range cs.All {
-		if cs.Whole.Has(signature.LeafOf(pv.Path)) && units.of(pv.Path) == merge {
-			theirs[pv.Path] = pv
-		}
+// mergeWhole merges a path of a leaf that the changeset carries whole. One that it omits has no version
+// at the sender. A difference that no history explains is disputed, not merged.
+func (c *Core) mergeWhole(now time.Time, from signature.NodeID, pv signature.PathVersions, cs signature.Changeset, pruned signature.VersionVector, fx *Effects) {
+	if v, odd := c.comparer.disputed(pv, cs, pruned); odd && !c.units.splitBlocked(pv.Path) {
+		c.comparer.dispute(now, from, pv.Path, v, fx)
+		return
 	}
-	for leaf := range cs.Whole.All {
-		c.ix.ByLeaf(leaf, func(p signature.Path) bool {
-			if _, named := theirs[p]; !named && units.of(p) == merge {
-				theirs[p] = signature.PathVersions{Path: p}
-			}
-			return true
-		})
-	}
-	for _, p := range slices.Sorted(maps.Keys(theirs)) {
-		pv := theirs[p]
-		if v, odd := c.comparer.disputed(pv, cs, pruned); odd && !c.units.splitBlocked(p) {
-			c.comparer.dispute(now, from, p, v, fx)
-			continue
-		}
-		delete(c.comparer.disputes, p)
-		c.mergePath(pv, cs.Known)
-	}
+	delete(c.comparer.disputes, pv.Path)
+	c.mergePath(pv, cs.Known)
 }
 
 // wouldCarry returns a test for the versions that the sender knows, and would have sent if it still had them.

@@ -169,3 +169,26 @@ func TestOrdinaryCutEmptiesNothing_I6(t *testing.T) {
 		t.Errorf("%d disputes, %d notices", len(ds), len(f.said))
 	}
 }
+
+// Once anything was pruned, a new node is compared first, and then sends all leaves whole.
+func TestWholeLeavesOfANewNodeAreNotRead_I12(t *testing.T) {
+	g := newRig(t)
+	g.receive(2000, func(int, *signature.Version) {})
+	newcomer, all := signature.Actor{Node: signature.NodeID{9}, Incarnation: 1}, new(signature.LeafSet)
+	for l := range signature.Leaf(signature.Leaves) {
+		all.Put(l)
+	}
+	empty := ChangesetIn{From: newcomer.Node, Changeset: signature.Changeset{Known: signature.VersionVector{newcomer: 1}, Whole: all}}
+	g.play(empty)
+	before := g.ix.reads
+	if g.play(empty); g.ix.reads > before+10 {
+		t.Errorf("%d records were read", g.ix.reads-before)
+	}
+
+	// It knows the first version, and has pruned the tombstone that replaced it.
+	empty.Changeset.Known = signature.VersionVector{newcomer: 2, benchPeer: 1}
+	empty.Changeset.Since, empty.Changeset.Pruned = signature.VersionVector{benchPeer: 1}, signature.VersionVector{newcomer: 2}
+	if g.play(empty); len(g.get("d/00000").Versions) != 0 || len(g.get("d/00001").Versions) != 1 {
+		t.Errorf("left are %v and %v", g.get("d/00000").Versions, g.get("d/00001").Versions)
+	}
+}
