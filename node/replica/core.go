@@ -176,6 +176,8 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 		}
 	case Acked:
 		c.peers.acked(ev)
+	case RelayAsked:
+		c.peers.relayAsked(ev)
 	case Fetched:
 		c.fetcher.fetched(now, ev)
 	case Applied:
@@ -262,6 +264,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.comparer.plan(now, fx, &wake)
 	c.comparer.askForMetadata()
 	c.peers.planChangesets(now, fx, &wake)
+	c.peers.planRelayRequest(now, fx, &wake)
 	c.peers.noteLags(now)
 	c.inspector.planScan(fx)
 	if c.headsDue {

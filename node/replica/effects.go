@@ -21,6 +21,7 @@ type Effects struct {
 	Differ        []DifferOut
 	Acks          []signature.NodeID // peers whose changesets were merged
 	Heads         bool               // tell all peers what is known and applied
+	AskRelay      []signature.NodeID // peers that are to send their next changeset now
 	Inspect       []InspectTask
 	Scans         []signature.Path // one scan, beneath each of these; the root comes alone
 	Store         []StoreTask

@@ -36,7 +36,7 @@ type (
 		Known, Applied signature.VersionVector
 		Digest         signature.Sum // of its versions
 		ReceiveOnly    bool          // it authors nothing, so it decides nothing
-		NoPoints       bool          // its release does not support points
+		FirstRelease   bool          // it knows neither points nor requests for a relay
 	}
 	// PeerDown: the session ended, or one began in which the peer has not told of the tree
 	// yet, or it does not have it.

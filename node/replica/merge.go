@@ -54,6 +54,7 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	if p := c.peers.connected[ev.From]; p != nil {
 		p.known.Join(ev.Changeset.Known)
 	}
+	c.peers.endRelayRequest(ev.From)
 	c.points.review()
 	c.fetcher.noteRecent(ev.Changeset)
 	fx.Acks = append(fx.Acks, ev.From)

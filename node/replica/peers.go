@@ -18,6 +18,7 @@ type peerSet struct {
 	unreachable map[signature.NodeID]bool
 	lastKnown   map[signature.NodeID]signature.VersionVector // what a node knew when it disconnected
 	lags        map[signature.NodeID][]lagSample
+	request     relayRequest
 }
 
 func newPeerSet(c *Core, s Start) *peerSet {
@@ -39,14 +40,14 @@ type peer struct {
 	headKnown      signature.VersionVector // what its last head says that it knows
 	knownAtStart   signature.VersionVector // what it knew when its session began
 	receiveOnly    bool
-	noPoints       bool
+	firstRelease   bool
 	runs           uint64 // pointSet.told as of its last changeset
 	cmp            comparison
 	reports        [2]*report              // the oldest unconfirmed, and the latest
 	sending        bool                    // a changeset is in flight
 	sent           signature.VersionVector // what the peer will know once it is acked
 	asked          [2]signature.Path       // per lane: the content that it was asked for last, if more were waiting
-	behind         time.Time               // since when it lacks only other nodes' changes
+	relay          relay
 }
 
 // A report is what a head says that its node knows and has applied.
@@ -62,8 +63,9 @@ func (c *Core) Members() map[signature.NodeID]signature.VersionVector { return c
 
 // up begins a session. Whatever was in flight in an earlier one is forgotten.
 func (ps *peerSet) up(ev PeerUp, fx *Effects) {
-	p := &peer{known: ev.Known.Clone(), headKnown: ev.Known.Clone(), knownAtStart: ev.Known.Clone(), applied: ev.Applied.Clone(), receiveOnly: ev.ReceiveOnly, noPoints: ev.NoPoints}
+	p := &peer{known: ev.Known.Clone(), headKnown: ev.Known.Clone(), knownAtStart: ev.Known.Clone(), applied: ev.Applied.Clone(), receiveOnly: ev.ReceiveOnly, firstRelease: ev.FirstRelease}
 	p.cmp.head = ev.Digest
+	ps.endRelayRequest(ev.ID)
 	ps.connected[ev.ID] = p
 	ps.queueReport(p, ev.Known, ev.Applied)
 	if _, member := ps.members[ev.ID]; !member {
@@ -79,6 +81,7 @@ func (ps *peerSet) up(ev PeerUp, fx *Effects) {
 
 func (ps *peerSet) down(now time.Time, ev PeerDown) {
 	ps.points.dropDeferred(ev.ID)
+	ps.endRelayRequest(ev.ID)
 	if p := ps.connected[ev.ID]; p != nil {
 		ps.lastKnown[ev.ID] = p.known
 	} else {

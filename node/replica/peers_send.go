@@ -6,9 +6,6 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// relayWait is how long the author of a change has to send it to a peer before we do.
-const relayWait = 300 * time.Millisecond
-
 // planChangesets sends each peer what it lacks, one changeset at a time. Under load, what gathers
 // while one is in flight makes the next.
 func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
@@ -19,26 +16,20 @@ func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
 		}
 		// Runs are tracked apart from the version vector, which may have come through a node that
 		// does not relay them.
-		runs := !p.noPoints && p.runs != ps.points.told
+		runs := !p.firstRelease && p.runs != ps.points.told
 		if p.sending || !runs && p.cmp.whole == nil && p.known.CoversAll(ps.known) {
-			p.behind = time.Time{}
+			p.relay = relay{}
 			continue
 		}
-		if p.cmp.whole == nil && p.known.Covers(signature.Dot{Actor: ps.cfg.Self, Seq: ps.seq}) {
-			// It lacks only other nodes' changes. Their authors send them too, so wait before relaying.
-			if p.behind.IsZero() {
-				p.behind = now
-			}
-			if due := p.behind.Add(relayWait); due.After(now) {
-				wake.by(due)
-				continue
-			}
+		if ps.leavesToAuthors(now, p, runs, wake) {
+			continue
 		}
+		p.relay = relay{}
 		cs := ps.changesetFor(p)
 		if runs {
 			cs.Runs, p.runs = ps.points.runs(now, p.runs), ps.points.told
 		}
-		p.sending, p.sent, p.behind = true, cs.Known, time.Time{}
+		p.sending, p.sent = true, cs.Known
 		fx.Changesets = append(fx.Changesets, ChangesetOut{To: id, Changeset: cs})
 		ps.count.ChangesetsSent++
 		ps.count.RecordsSent += uint64(cs.Len())

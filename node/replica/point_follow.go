@@ -188,7 +188,7 @@ func (pt *pointSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 // stopped, or it has gone to a node of a release without points.
 func (pt *pointSet) runIsOver(u *pointUnit) bool {
 	split, _ := pt.SplitWaits(u.Run.Unit)
-	if p := pt.peers.connected[u.Run.Node]; !u.Run.Running && u.passed && split == "" || p != nil && p.noPoints {
+	if p := pt.peers.connected[u.Run.Node]; !u.Run.Running && u.passed && split == "" || p != nil && p.firstRelease {
 		return true
 	}
 	s := pt.units.splits[u.Run.Unit]

@@ -117,7 +117,7 @@ func TestStuckLandingHoldsUpNoCuts_I12(t *testing.T) {
 func TestNodeGoesBackToAReleaseWithoutPoints(t *testing.T) {
 	f := newIdleCopy()
 	f.change("a")
-	f.do(PeerUp{ID: benchPeer.Node, NoPoints: true})
+	f.do(PeerUp{ID: benchPeer.Node, FirstRelease: true})
 	f.is(t, "afterwards", false, 0)
 }
 

@@ -40,6 +40,7 @@ type rig struct {
 	wake    time.Time
 	ino     uint64
 	fail    func(Event)
+	seen    func(Effects)
 	fetched int // contents that were asked for
 }
 
@@ -49,7 +50,7 @@ func newRig(t *testing.T) *rig {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { store.Close() })
-	g := &rig{ix: &countedIndex{Index: store}, now: epoch, fail: func(Event) {}}
+	g := &rig{ix: &countedIndex{Index: store}, now: epoch, fail: func(Event) {}, seen: func(Effects) {}}
 	g.Core = New(Config{Self: benchSelf, Eager: true}, g.ix, Start{})
 	g.play(PeerUp{ID: benchPeer.Node})
 	return g
@@ -60,6 +61,7 @@ func (g *rig) play(ev Event) {
 	for events := []Event{ev}; len(events) > 0; events = events[1:] {
 		g.fail(events[0])
 		fx := g.Step(g.now, events[0])
+		g.seen(fx)
 		g.wake, events = fx.Wake, append(events, perfect(fx, g.now, &g.ino)...)
 		for _, f := range fx.Fetch {
 			g.fetched += len(f.Items)

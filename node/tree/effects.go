@@ -44,6 +44,9 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 		fail.Point(fail.HeadsDue)
 		t.sendHeads()
 	}
+	for _, id := range fx.AskRelay {
+		t.sendTo(id, message.TypeRelay, message.Relay{Tree: t.Name}.Encode())
+	}
 	for _, s := range fx.Sums {
 		t.sendTo(s.To, message.TypeSums, message.Sums{Tree: t.Name, Sums: s.Sums}.Encode())
 	}

@@ -123,7 +123,7 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 				t.sendFirstHead(in.from, message.TypeHead, t.head().Encode())
 			}
 			s.open, s.known, s.braked = true, h.Known, h.Braked
-			return replica.PeerUp{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly, NoPoints: t.node.IsFirstRelease(in.from)}, nil
+			return replica.PeerUp{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly, FirstRelease: t.node.IsFirstRelease(in.from)}, nil
 		}
 		s.known, s.braked, s.headLast = h.Known, h.Braked, true
 		return replica.HeadIn{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest}, nil
@@ -162,6 +162,11 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 			t.sendSoon(in.from, s, message.TypeDone, refusal)
 		}
 		return nil, nil
+	case message.TypeRelay:
+		if _, err := message.DecodeRelay(in.payload); err != nil {
+			return nil, err
+		}
+		return replica.RelayAsked{ID: in.from}, nil
 	case message.TypeSums:
 		m, err := message.DecodeSums(in.payload)
 		if err != nil {

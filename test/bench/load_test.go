@@ -20,6 +20,7 @@ func BenchmarkLoad(b *testing.B) {
 			b.Run("flood", func(b *testing.B) { flood(b, at.make(b), &table) })
 			b.Run("stress", func(b *testing.B) { stress(b, at.make(b), &table) })
 			b.Run("sixteen", func(b *testing.B) { sixteenNodes(b, at.make(b), &table) })
+			b.Run("eight", func(b *testing.B) { eightNodes(b, at.make(b), &table) })
 			b.Run("join", func(b *testing.B) { join(b, at.make(b), &table) })
 			table.print("under load, " + at.name)
 		})
@@ -87,6 +88,31 @@ func sixteenNodes(b *testing.B, on string, table *report) {
 	}
 	table.took("16 nodes: everywhere", d.name(), took)
 	table.target("16 nodes: everywhere p50", "60")
+}
+
+// eightNodes writes many files on one node. Each other node should get each record once.
+func eightNodes(b *testing.B, on string, table *report) {
+	d := newDaemons(b, on, options{nodes: 8})
+	x, _ := d.trees()
+	before := used(b)
+	count := fill(b, x, sized().files)
+	var received int64
+	for _, n := range d.nodes[1:] {
+		until(b, time.Now(), n.dir, func() bool {
+			time.Sleep(250 * time.Millisecond) // each answer takes processor time from the daemon
+			s, err := n.status()
+			return err == nil && s.Trees[0].Files == int64(count) && s.Trees[0].Pending == 0
+		})
+	}
+	d.rest()
+	table.ours("8 nodes, many files: CPU", "s", seconds(used(b)-before), "")
+	for _, n := range d.nodes[1:] {
+		s, err := n.status()
+		must(b, err)
+		received += s.Trees[0].Counters.RecordsReceived
+		equalTrees(b, d, x, n.dir+"/tree")
+	}
+	table.ours("8 nodes, many files: times that a node gets a record", "", float64(received)/float64(count*len(d.nodes[1:])), "")
 }
 
 // join starts an empty node beside one with a large tree.

@@ -19,7 +19,7 @@ var coreMutations = []mutation{
 	{"a change replaces the applied version, not its siblings", `!replaces(r.Applied, w)`, `$0 && !OFF`},
 	{"a change replaces lesser siblings of the same content", `same := applied.Version.Sig.SameContent(w.Sig)`, `$0 && !OFF`},
 	{"what is recorded or merged is durable before anyone hears of it", `c.advance(now, &fx)`, `$0; if OFF { fx.Save = false }`},
-	{"other nodes' changes are relayed", `due := p.behind.Add(relayWait); due.After(now)`, `due := p.behind.Add(relayWait); OFF || due.After(now)`},
+	{"other nodes' changes are relayed", `ps.leavesToAuthors(now, p, runs, wake)`, `$0 || OFF && p.cmp.whole == nil && p.known.Covers(signature.Dot{Actor: ps.cfg.Self, Seq: ps.seq})`},
 	{"a new session forgets what was in flight", `delete(ps.connected, ev.ID)`, `if !OFF { $0 }`},
 	{"a new session forgets what was in flight", `up(ev PeerUp, fx *Effects) {`, `$0 if OFF && ps.connected[ev.ID] != nil { return }`},
 	{"an inspection that finds what the index expects makes no version", `r.Applied.Form != signature.Nothing && r.OnDisk == found.Sig`, `!OFF && $0`},

@@ -17,6 +17,7 @@ const (
 	doneMessage
 	sumsMessage
 	differMessage
+	relayMessage
 )
 
 type message struct {
@@ -161,6 +162,8 @@ func (s *sim) deliver(from, to int, rng *rand.Rand) {
 		n.step(replica.Sums{From: id, Sums: m.sums}, rng)
 	case differMessage:
 		n.step(m.differ, rng)
+	case relayMessage:
+		n.step(replica.RelayAsked{ID: id}, rng)
 	case wantMessage:
 		n.wanted(from, l.session, m.want)
 	case doneMessage:

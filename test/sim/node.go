@@ -370,6 +370,9 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 			}
 		}
 	}
+	for _, id := range fx.AskRelay {
+		n.s.send(n.id, n.peer(id), message{kind: relayMessage})
+	}
 	for _, m := range fx.Sums {
 		n.s.send(n.id, n.peer(m.To), message{kind: sumsMessage, sums: m.Sums})
 	}
