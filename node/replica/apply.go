@@ -190,3 +190,20 @@ func (ap *applier) adopt(now time.Time, p signature.Path, fx *Effects, wake *wak
 	}
 	return true
 }
+
+// adoptEarly is adopt in the middle of a large merge, once the window is full. Two trees that were filled alike before
+// they met would otherwise have all their paths pending at once. It leaves alone what the rest of the step may
+// have a say in: folders, hard links, conflicts, and units that have a state.
+func (ap *applier) adoptEarly(now time.Time, p signature.Path, fx *Effects) {
+	if !ap.pending.shelf.open || len(ap.pending.all) <= ap.cfg.Window || ap.inspector.firstScan.running {
+		return
+	}
+	d := ap.pending.all[p]
+	if d == nil || !d.same || d.typ == signature.Folder || d.group != d.dot || ap.get(p).Stat.Links != 1 {
+		return
+	}
+	var wake wakeup // the applier's own turn follows in this step
+	if !ap.active[p] && ap.conflicts.open[p] == nil && ap.units.at(p) == nil && ap.points.at(p) == nil && !ap.mustWait(now, p, &wake) {
+		ap.adopt(now, p, fx, &wake)
+	}
+}

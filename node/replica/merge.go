@@ -40,6 +40,7 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 				named[pv.Path] = true
 			}
 		}
+		c.applier.adoptEarly(now, pv.Path, fx)
 	}
 	if mayDrop {
 		for p := range c.pathsIn(ev.Changeset.Whole) {

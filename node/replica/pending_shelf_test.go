@@ -267,3 +267,34 @@ func TestDeletionWaitsForShelvedNewName(t *testing.T) {
 		t.Errorf("%d fetches, %+v", c.Counters().Fetches-fetches, c.State())
 	}
 }
+
+// A peakIndex calls put before each write.
+type peakIndex struct {
+	Index
+	put func()
+}
+
+func (x peakIndex) Put(r signature.Record) {
+	x.put()
+	x.Index.Put(r)
+}
+
+func TestEqualTreesMeet_I12(t *testing.T) {
+	const n = 200
+	c, ev, found := connectedCore(testWindow), changesetOf(n, nil), Inspected{}
+	for seq := uint64(1); seq <= n; seq++ {
+		p := signature.Path(fmt.Sprintf("f%03d", seq))
+		v := othersVersion(seq, file(string(p), 0o644))
+		v.Stamp = epoch.Add(time.Hour).UnixNano() // it wins
+		ev.Changeset.Add(signature.PathVersions{Path: p, Versions: []signature.Version{v}})
+		stat := signature.Stat{Ino: seq, Links: 1, CTime: 1, Inspected: epoch.UnixNano()}
+		found.Results = append(found.Results, InspectResult{Task: InspectTask{Path: p}, Found: signature.Inspection{Path: p, Sig: v.Sig, Stat: stat}})
+	}
+	c.Step(epoch, found)
+	most := 0
+	c.ix = peakIndex{c.ix, func() { most = max(most, len(c.pending.all)) }}
+	fx := c.Step(epoch, ev)
+	if most > testWindow+1 || len(fx.Apply)+len(fx.Fetch) > 0 || c.Applied()[other] != n || c.get("f200").Applied.Version.Dot.Actor != other {
+		t.Errorf("up to %d in memory; %d applies, %d fetches; applied %v", most, len(fx.Apply), len(fx.Fetch), c.Applied())
+	}
+}
