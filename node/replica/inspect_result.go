@@ -10,6 +10,9 @@ import (
 // inspected handles a batch of results. Paths that exist come before those that vanished, so that a
 // rename records its new name first.
 func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
+	if in.firstScan.running && len(in.pending.all) >= in.cfg.Window {
+		defer in.pending.inBulk()() // nothing is applied yet, and each file of a copy may lack its metadata
+	}
 	usable := in.screen(ev.Results)
 	var absent []InspectResult
 	for _, s := range ev.Results {

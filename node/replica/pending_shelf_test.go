@@ -298,3 +298,32 @@ func TestEqualTreesMeet_I12(t *testing.T) {
 		t.Errorf("up to %d in memory; %d applies, %d fetches; applied %v", most, len(fx.Apply), len(fx.Fetch), c.Applied())
 	}
 }
+
+// A node joins with a copy that has other mtimes. Nothing is applied before its first scan has ended.
+func TestCopyIsShelvedDuringTheFirstScan_I12(t *testing.T) {
+	const n = 200
+	self := signature.Actor{Node: signature.NodeID{1}, Incarnation: signature.NewIncarnation(epoch, 1)}
+	c := New(Config{Self: self, Window: testWindow}, index.NewMemory(), Start{Unscanned: true})
+	c.Step(epoch, PeerUp{ID: other.Node})
+	ev, copies := changesetOf(n, nil), []InspectResult{}
+	for seq := uint64(1); seq <= n; seq++ {
+		p := signature.Path(fmt.Sprintf("f%03d", seq))
+		v := othersVersion(seq, file(string(p), 0o644))
+		v.Stamp = epoch.Add(-time.Hour).UnixNano()
+		ev.Changeset.Add(signature.PathVersions{Path: p, Versions: []signature.Version{v}})
+		found := signature.Inspection{Path: p, Sig: v.Sig, Stat: signature.Stat{Ino: seq, Links: 1, CTime: 1, Inspected: epoch.UnixNano()}}
+		found.Sig.MTime++
+		copies = append(copies, InspectResult{Task: InspectTask{Path: p}, Found: found})
+	}
+	c.Step(epoch, Hinted{Paths: []signature.Path{""}, Deep: true})
+	c.Step(epoch, ev)
+	for some := range slices.Chunk(copies, testWindow) {
+		if c.Step(epoch, Inspected{some}); len(c.pending.all) > 2*testWindow || c.State().Pending != n {
+			t.Fatalf("%d in memory; %+v", len(c.pending.all), c.State())
+		}
+	}
+	runOut(c, c.Step(epoch, ScanDone{}), func(Event) {})
+	if did := c.Counters(); c.State() != (State{}) || did.Applies != n || did.VersionsMade+did.Fetches > 0 {
+		t.Errorf("in the end: %+v, %+v", c.State(), did)
+	}
+}
