@@ -221,7 +221,9 @@ func (m *comparison) sendWhole(some *signature.LeafSet) {
 
 // addWholeLeaves adds every path of these leaves to a changeset.
 func (co *comparer) addWholeLeaves(cs *signature.Changeset, whole *signature.LeafSet) {
-	cs.Whole = whole
+	if cs.Whole = whole; !co.hasVersionIn(cs.Since) {
+		return // it has all paths already, as for a new node
+	}
 	for p := range co.pathsIn(whole) {
 		if r := co.get(p); coversVersions(cs.Since, r.Versions) { // otherwise it is there already
 			cs.Add(signature.PathVersions{Path: p, Versions: r.Versions})

@@ -184,6 +184,13 @@ func TestWholeLeavesOfANewNodeAreNotRead_I12(t *testing.T) {
 	if g.play(empty); g.ix.reads > before+10 {
 		t.Errorf("%d records were read", g.ix.reads-before)
 	}
+	g.play(PeerUp{ID: newcomer.Node, Known: g.Known().Clone(), Digest: g.Digest()})
+	p := g.peers.connected[newcomer.Node]
+	p.known, p.cmp.whole, before = empty.Changeset.Known, all, g.ix.reads
+	if cs := g.peers.changesetFor(p); cs.Len() != 2001 || cs.Whole != all || g.ix.reads > before+2010 {
+		t.Errorf("%d records were read for its changeset of %d", g.ix.reads-before, cs.Len())
+	}
+	g.play(PeerDown{ID: newcomer.Node})
 
 	// It knows the first version, and has pruned the tombstone that replaced it.
 	empty.Changeset.Known = signature.VersionVector{newcomer: 2, benchPeer: 1}
