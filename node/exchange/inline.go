@@ -87,7 +87,7 @@ func (x *Exchange) receiveInline(ctx context.Context, r *receiving, s *session.S
 	})
 	if errors.Is(err, errUnasked) {
 		x.node.Expel(r.from, fmt.Errorf("tree %s: %w: %w", x.tree.Name, shell.ErrProtocol, err))
-	} else if refused != nil {
+	} else if refused != nil && !errors.Is(refused, context.Canceled) {
 		x.tree.Log.Warn("cannot receive; tried again", "peer", x.node.PeerName(r.from), "err", refused)
 	}
 	return err == nil, refused
