@@ -112,6 +112,9 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 			t.disownActor()
 			return nil, err
 		}
+		if !s.open && !h.Begin && !s.midway {
+			return nil, nil // a busy peer has not noticed yet that its last session has ended; it will begin the tree
+		}
 		if !s.open || h.Begin {
 			if h.Begin {
 				if s.begins++; s.begins > maxBegins {

@@ -60,6 +60,15 @@ func TestFramesCrossABegin(t *testing.T) {
 		r.send(message.TypeAck, message.Ack{Tree: "data", Changeset: last}.Encode())
 		begins(r)
 	})
+	t.Run("frames for the session before", func(t *testing.T) {
+		r := newRogue(t, c, a, "busy")
+		r.greet()
+		r.send(message.TypeHead, head(false))
+		r.send(message.TypeAck, message.Ack{Tree: "data", Changeset: 1 << 30}.Encode())
+		unfinished(r, 3)
+		r.send(message.TypeHead, head(true))
+		begins(r)
+	})
 	t.Run("the tree restarts", func(t *testing.T) {
 		r, liar := newRogue(t, c, a, "stays"), newRogue(t, c, a, "liar")
 		r.connect()
