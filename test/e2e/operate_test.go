@@ -209,13 +209,8 @@ func TestLoserIsRestored_I2(t *testing.T) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	arrives(t, c, a, "p")
 	c.Partition([]int{0}, []int{1})
-	write(t, a.Path("p"), "the loser\n")
-	c.Until("noticed", wait, func() string {
-		if s := a.TreeStatus(); s.Queue > 0 || s.Counters["versions_made"] < 2 {
-			return "not yet"
-		}
-		return ""
-	})
+	noticed(t, c, a, func() { write(t, a.Path("p"), "the loser\n") })
+	later(c) // within one tick both get the same time, and the nodes' ids decide
 	write(t, b.Path("p"), "the winner\n")
 	c.Heal()
 	c.WaitConnected(wait)
