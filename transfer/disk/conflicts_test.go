@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -138,7 +139,7 @@ func TestCrash(t *testing.T) {
 		for _, tt := range []struct {
 			name, step string
 			live       string
-			kept       string
+			kept, why  string
 			content    Content
 			edit       bool
 			keep       string
@@ -146,8 +147,8 @@ func TestCrash(t *testing.T) {
 			{name: "before the exchange", step: "exchange", live: "held"},
 			{name: "after it", step: "exchanged", live: "new"},
 			{name: "after it, to be kept", step: "exchanged", live: "new", kept: "held", keep: "c"},
-			{name: "after it, an unseen edit", step: "exchanged", live: "new", kept: "mine", edit: true},
-			{name: "with a moved content", step: "exchange", live: "held", kept: "moved", content: Content{MoveFrom: "m", Sig: m.Sig, Stat: m.Stat}},
+			{name: "after it, an unseen edit", step: "exchanged", live: "new", kept: "mine", why: "written to", edit: true},
+			{name: "with a moved content", step: "exchange", live: "held", kept: "moved", why: "interrupted its rename", content: Content{MoveFrom: "m", Sig: m.Sig, Stat: m.Stat}},
 		} {
 			b.write("f", "held")
 			l := b.inspectPath("f")
@@ -178,7 +179,7 @@ func TestCrash(t *testing.T) {
 			case s.Resting != 0 || len(s.Kept) > 1 || (len(s.Kept) == 1) != (tt.kept != ""):
 				t.Errorf("%s: swept %+v", tt.name, s)
 			case tt.kept != "":
-				if got := b.read(".clsync/conflicts/" + s.Kept[0].ID + "/content"); got != tt.kept || s.Kept[0].Path != "f" {
+				if got := b.read(".clsync/conflicts/" + s.Kept[0].ID + "/content"); got != tt.kept || s.Kept[0].Path != "f" || !strings.Contains(s.Kept[0].Note.Why, tt.why) {
 					t.Errorf("%s: kept %s as %+v, want %s", tt.name, got, s.Kept[0], tt.kept)
 				}
 			}
@@ -193,7 +194,7 @@ func TestCrash(t *testing.T) {
 		b.write(".clsync/grace/lost/1.part", "half a co")
 		s, err := b.tree.SweepGrace(context.Background())
 		must(t, err)
-		if len(s.Kept) != 1 || s.Kept[0].Path != "" || b.read(".clsync/conflicts/"+s.Kept[0].ID+"/content") != "whose?" {
+		if len(s.Kept) != 1 || s.Kept[0].Path != "" || !strings.Contains(s.Kept[0].Note.Why, "after a crash") || b.read(".clsync/conflicts/"+s.Kept[0].ID+"/content") != "whose?" {
 			t.Errorf("swept %+v", s)
 		}
 		b.clean()

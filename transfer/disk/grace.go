@@ -130,7 +130,7 @@ func (t *Tree) dispose(ctx context.Context, dir *os.File, name string, a Apply, 
 		return "", err
 	}
 	defer l.release()
-	late := false
+	late := ""
 	if now, err = inspect.Fstat(pin); err != nil {
 		return "", err
 	}
@@ -140,12 +140,14 @@ func (t *Tree) dispose(ctx context.Context, dir *os.File, name string, a Apply, 
 			return "", err
 		}
 		// Metadata that was set through another name, as by a later item of the run, stays with that name.
-		late = sig != a.Expect.Bare() && (now.Links == 1 || !sig.SameContent(a.Expect))
+		if sig != a.Expect.Bare() && (now.Links == 1 || !sig.SameContent(a.Expect)) {
+			late = whyUnexpected(a, sig)
+		}
 	}
 	switch {
-	case late:
+	case late != "":
 		note := a.Note
-		note.Version, note.Why = "", "written to after it was replaced"
+		note.Version, note.Why = "", late
 		return t.keep(ctx, dir, name, signature.Signature{}, unrecorded, a.Path, note)
 	case a.Keep != "" && kind != signature.Folder:
 		return t.keep(ctx, dir, name, a.Expect.Bare(), a.Keep, a.Path, a.Note)
@@ -164,6 +166,17 @@ func (t *Tree) dispose(ctx context.Context, dir *os.File, name string, a Apply, 
 		return "", nil
 	}
 	return "", unlink(dir, name)
+}
+
+// whyUnexpected tells the operator why an object is kept that is not what its item displaced.
+func whyUnexpected(a Apply, found signature.Signature) string {
+	switch {
+	case a.Path == "":
+		return "found after a crash, without its path"
+	case a.Content.MoveFrom != "" && found.SameContent(a.Target):
+		return "a crash interrupted its rename; nobody had changed it"
+	}
+	return "written to after it was replaced"
 }
 
 // restFor is the least time that a displaced file rests, so that a writer whom our lease
