@@ -202,8 +202,10 @@ func (r *run) closeBeside(s *besideDir) error {
 			return fmt.Errorf("%w: what was replaced in it is still open", errNotEmpty)
 		}
 	}
-	parent, err := r.pinFolder(s.up)
+	// Not by its path: a user may have moved the folder, and the besideDir must not stay in it.
+	fd, err := unix.Openat(int(s.dir.Fd()), "..", unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err == nil {
+		parent := os.NewFile(uintptr(fd), s.up.Quote())
 		defer parent.Close()
 		var over func()
 		if over, err = r.touch(s.up, parent); err == nil {

@@ -101,6 +101,69 @@ func TestFlipper(t *testing.T) {
 	}
 }
 
+// TestFolderLeavesDuringAnApply_I2_I7 moves a folder away while a file is verified, which takes seconds for a
+// large one. The run still has the folder open, and must leave it as the user took it.
+func TestFolderLeavesDuringAnApply_I2_I7(t *testing.T) {
+	eachFS(t, func(t *testing.T, b *bench) {
+		defer func(was func(string, signature.Path)) { failpoint = was }(failpoint)
+		for name, change := range map[string]func(in, out signature.Inspection) Apply{
+			"remove": func(in, _ signature.Inspection) Apply {
+				return Apply{Path: "d/f", Target: gone, Expect: in.Sig, Stat: in.Stat}
+			},
+			"replace": func(in, _ signature.Inspection) Apply {
+				return Apply{Path: "d/f", Target: file("new"), Expect: in.Sig, Stat: in.Stat, Content: b.stage("x", "new")}
+			},
+			"amend": func(in, _ signature.Inspection) Apply {
+				return Apply{Path: "d/f", Target: file("in"), Expect: in.Sig, Stat: in.Stat}
+			},
+			"move out of it": func(in, _ signature.Inspection) Apply {
+				return Apply{Path: "h", Target: file("in"), Content: Content{MoveFrom: "d/f", Sig: in.Sig, Stat: in.Stat}}
+			},
+			"move within it": func(in, _ signature.Inspection) Apply {
+				return Apply{Path: "d/h", Target: file("in"), Content: Content{MoveFrom: "d/f", Sig: in.Sig, Stat: in.Stat}}
+			},
+			"move into it": func(_, out signature.Inspection) Apply {
+				return Apply{Path: "d/h", Target: file("out"), Content: Content{MoveFrom: "g", Sig: out.Sig, Stat: out.Stat}}
+			},
+			"link into it": func(_, out signature.Inspection) Apply {
+				return Apply{Path: "d/h", Target: out.Sig, Content: Content{LinkTo: "g", Sig: out.Sig, Stat: out.Stat}}
+			},
+		} {
+			for _, anew := range []bool{false, true} { // whether another folder takes its name
+				must(t, os.Mkdir(b.at("d"), 0o755))
+				b.write("d/f", "in")
+				b.write("g", "out")
+				in, out := b.inspectPath("d/f"), b.inspectPath("g")
+				leave := sync.OnceFunc(func() {
+					must(t, os.Rename(b.at("d"), b.at("away")))
+					if anew {
+						must(t, os.Mkdir(b.at("d"), 0o755))
+					}
+				})
+				failpoint = func(step string, _ signature.Path) {
+					if step == "verify" {
+						leave()
+					}
+				}
+				r := b.apply(change(in, out))[0]
+				names, err := os.ReadDir(b.at("away"))
+				must(t, err)
+				if r.Outcome == Done || len(names) != 1 || b.inspectPath("away/f").Sig != in.Sig || b.inspectPath("g").Sig != out.Sig {
+					t.Errorf("%s, anew %v: %v, %v; the folder has %v", name, anew, r.Outcome, r.Err, names)
+				}
+				if kept := b.kept(); len(kept) > 0 {
+					t.Errorf("%s: kept %+v", name, kept)
+				}
+				for _, p := range []string{"d", "away", "g", "h"} {
+					must(t, os.RemoveAll(b.at(p)))
+				}
+				must(t, b.tree.RemoveBatch("b1"))
+			}
+		}
+		b.clean()
+	})
+}
+
 // TestUserAtWork lets a local user save while peers' versions are applied. Every
 // content that he has settled on is live, or kept, or he himself has replaced it:
 // he saves by exchange, and so knows what he replaces.

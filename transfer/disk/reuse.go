@@ -14,7 +14,8 @@ import (
 )
 
 // prepareLate prepares an object that depends on earlier items: a link to a name that was
-// just put in place, or a content whose old path this run deletes or replaces.
+// just put in place, or a content whose old path this run deletes or replaces. It is the last
+// step that can take long, so it ends with a check that parent is still in its place.
 func (r *run) prepareLate(ctx context.Context, it *item, parent *os.File) error {
 	var err error
 	switch {
@@ -24,13 +25,16 @@ func (r *run) prepareLate(ctx context.Context, it *item, parent *os.File) error 
 		err = r.moveLive(ctx, it, parent)
 	case it.from != nil:
 		err = r.takeOver(ctx, it, parent)
-	default:
+	case it.step == stepCreate: // parent has only just been opened
 		return nil
 	}
 	if errors.Is(err, ErrUnexpected) || inspect.IsAbsent(err) { // of the source, not of the path
 		err = fmt.Errorf("%w: %s: %v", ErrSource, it.Content.source().Quote(), err)
 	}
-	return err
+	if err != nil || it.taken { // moveLive has checked while it could still return the file
+		return err
+	}
+	return r.checkParent(parent, it.Path)
 }
 
 func (c Content) source() signature.Path { return c.LinkTo + c.MoveFrom + c.CopyFrom }
@@ -138,8 +142,11 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 		return err
 	}
 	if !sameButCTime(now, before) {
+		err = unexpected("another file")
+	}
+	if err := errors.Join(err, r.checkParent(parent, c.MoveFrom), r.checkParent(to, it.Path)); err != nil {
 		it.slot, it.taken = slotDisplaced, false
-		return errors.Join(unexpected("another file"), r.restore(ctx, it, parent, base))
+		return errors.Join(err, r.restore(ctx, it, parent, base))
 	}
 	r.took[c.MoveFrom] = true
 	return r.finishPrepared(it, pin, before.Same(c.Stat))

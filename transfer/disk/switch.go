@@ -230,6 +230,9 @@ func (r *run) remove(ctx context.Context, it *item) error {
 	it.slot = slotDisplaced
 	failpoint("removed", it.Path)
 	fail.Point(fail.Removed)
+	if err := r.checkParent(parent, it.Path); err != nil {
+		return errors.Join(err, r.restore(ctx, it, parent, base))
+	}
 	pin, err := pinAt(it.dir, it.name)
 	if err != nil {
 		return err

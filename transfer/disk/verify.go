@@ -17,6 +17,7 @@ func unexpected(format string, args ...any) error {
 // verify returns ErrUnexpected unless the inode matches expect. A settled stat that still matches
 // proves that; otherwise the inode is read. It returns the stat at which the inode matched.
 func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signature, stat signature.Stat) (signature.Stat, error) {
+	failpoint("verify", "")
 	now, err := inspect.Fstat(pin)
 	if err != nil {
 		return now, err
@@ -47,6 +48,39 @@ func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signatu
 		return now, unexpected("other metadata or content")
 	}
 	return now, nil
+}
+
+// checkAt returns ErrUnexpected unless f is still what stands at p. A descriptor follows its folder when a user
+// moves that, even out of the tree, and verifying a large file takes seconds.
+//
+// WINDOW: an exchange, a link or an amendment is checked just before it is made, and a folder that is moved
+// in between takes it along. Undoing it afterwards would bring back an old state that a user has seen replaced.
+func (r *run) checkAt(f *os.File, p signature.Path) error {
+	was, err := inspect.Fstat(f)
+	if err != nil {
+		return err
+	}
+	pin, err := r.t.root.OpenBeneath(p, oPath)
+	if inspect.IsAbsent(err) {
+		return unexpected("nothing at %s any more", p.Quote())
+	}
+	if err != nil {
+		return err
+	}
+	defer pin.Close()
+	now, err := inspect.Fstat(pin)
+	if err == nil && (inode{now.Dev, now.Ino} != inode{was.Dev, was.Ino}) {
+		return unexpected("something else at %s", p.Quote())
+	}
+	return err
+}
+
+// checkParent is checkAt for the folder above p.
+func (r *run) checkParent(dir *os.File, p signature.Path) error {
+	if up, ok := p.Parent(); ok {
+		return r.checkAt(dir, up)
+	}
+	return nil
 }
 
 // leaseIfFile takes a read lease on a regular file. It returns nil for other types, and if
