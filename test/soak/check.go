@@ -36,7 +36,7 @@ func Check(record []Line) []string {
 type checker struct {
 	put      map[State]bool
 	taken    map[State]string // by whom
-	replaced map[State]bool   // taken, and not to put it elsewhere
+	replaced map[State]bool   // taken, with another content put in its place
 	from     map[State]State  // of what was moved
 	wrong    []string
 }
@@ -48,7 +48,7 @@ func (c *checker) say(format string, args ...any) {
 func (c *checker) did(node string, op Op) {
 	for _, s := range op.Took {
 		c.taken[s] = node
-		if !op.Move {
+		if !op.Move && len(op.Puts) > 0 {
 			c.replaced[s] = true
 		}
 	}
@@ -90,7 +90,7 @@ func (c *checker) judge(views []Line) {
 
 // overtaken tells whether what was moved had been replaced, by somebody who had it,
 // where it came from: a change that was landing in a folder goes along with the folder
-// when that is renamed at this moment, and replaces it there.
+// when that is renamed at this moment, and replaces it there. A deletion or a move does not.
 func (c *checker) overtaken(s State) bool {
 	for from, ok := c.from[s]; ok; from, ok = c.from[from] {
 		if c.replaced[from] {

@@ -60,6 +60,7 @@ func TestCheck(t *testing.T) {
 		{"moved and lost", []Line{put("a", "p", "1"), move("b", "p", "q", "1"), view("a", ""), view("b", "")}, []string{`I2: "1", put at "q"`}},
 		{"moved on two nodes", []Line{put("a", "p", "1"), move("a", "p", "x", "1"), move("b", "p", "y", "1"), view("a", "x=1 y=1"), view("b", "x=1 y=1")}, nil},
 		{"moved here and deleted there", []Line{put("a", "p", "1"), move("a", "p", "q", "1"), remove("b", "p", "1"), view("a", "q=1"), view("b", "q=1")}, nil},
+		{"moved here and deleted there, and gone", []Line{put("a", "p", "1"), move("a", "p", "q", "1"), remove("b", "p", "1"), view("a", ""), view("b", "")}, []string{`I2: "1", put at "q"`}},
 		{"moved here and edited there, landing while it was moved", []Line{put("a", "p", "1"), replace("b", "p", "1", "2"), move("a", "p", "q", "1"), view("a", "q=2"), view("b", "q=2")}, nil},
 		{"moved, edited there, and the edit is lost", []Line{put("a", "p", "1"), move("a", "p", "q", "1"), replace("b", "q", "1", "2"), view("a", ""), view("b", "")}, []string{`I2: "2"`}},
 		{"well at the second rest, not at the first", []Line{put("a", "p", "1"), view("a", "p=1"), view("b", ""), remove("a", "p", "1"), view("a", ""), view("b", "")}, []string{"I1:"}},
