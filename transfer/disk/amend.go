@@ -44,7 +44,7 @@ func (r *run) amend(ctx context.Context, it *item) error {
 		// it, and inspections would take that for a user's change.
 		return unexpected("another file, which has other names")
 	}
-	if err := r.checkAt(pin, it.Path); err != nil {
+	if err := r.t.checkAt(pin, it.Path); err != nil {
 		return err
 	}
 	failpoint("amend", it.Path)

@@ -34,7 +34,7 @@ func (r *run) prepareLate(ctx context.Context, it *item, parent *os.File) error 
 	if err != nil || it.taken { // moveLive has checked while it could still return the file
 		return err
 	}
-	return r.checkParent(parent, it.Path)
+	return r.t.checkParent(parent, it.Path)
 }
 
 func (c Content) source() signature.Path { return c.LinkTo + c.MoveFrom + c.CopyFrom }
@@ -144,7 +144,7 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 	if !sameButCTime(now, before) {
 		err = unexpected("another file")
 	}
-	if err := errors.Join(err, r.checkParent(parent, c.MoveFrom), r.checkParent(to, it.Path)); err != nil {
+	if err := errors.Join(err, r.t.checkParent(parent, c.MoveFrom), r.t.checkParent(to, it.Path)); err != nil {
 		it.slot, it.taken = slotDisplaced, false
 		return errors.Join(err, r.restore(ctx, it, parent, base))
 	}

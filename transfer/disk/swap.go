@@ -113,7 +113,11 @@ func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 	if err := errors.Join(e.sync(t), syncWhole(e.dir)); err != nil {
 		return out, err
 	}
+	failpoint("swap", s.Path)
 	fail.Point(fail.SwapReady)
+	if err := t.checkParent(parent, s.Path); err != nil {
+		return out, err
+	}
 	before, err := inspect.Fstat(parent)
 	if err != nil {
 		return out, err

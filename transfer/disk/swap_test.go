@@ -358,3 +358,21 @@ func TestSwapInASubvolume_I9(t *testing.T) {
 		t.Errorf("shows %s, kept %+v", got, b.kept())
 	}
 }
+
+// Building a unit may take minutes, in which a user can move the folder above it anywhere.
+func TestSwapInAFolderThatLeft_I7(t *testing.T) {
+	onEach(t, false, func(t *testing.T, b *bench) {
+		defer func(was func(string, signature.Path)) { failpoint = was }(failpoint)
+		must(t, os.MkdirAll(b.at("up/c"), 0o755))
+		b.write("up/c/ours", "ours")
+		failpoint = func(step string, _ signature.Path) {
+			if step == "swap" {
+				must(t, os.Rename(b.at("up"), b.at("away")))
+			}
+		}
+		out, err := b.tree.Swap(t.Context(), Swap{Path: "up/c", Items: []SwapItem{folderOf("up/c")}, Keep: "unit-1"})
+		if !errors.Is(err, ErrUnexpected) || out.Kept != "" || len(b.kept()) > 0 || b.read("away/c/ours") != "ours" {
+			t.Errorf("%+v, %v; kept %+v", out, err, b.kept())
+		}
+	})
+}

@@ -230,7 +230,7 @@ func (r *run) remove(ctx context.Context, it *item) error {
 	it.slot = slotDisplaced
 	failpoint("removed", it.Path)
 	fail.Point(fail.Removed)
-	if err := r.checkParent(parent, it.Path); err != nil {
+	if err := r.t.checkParent(parent, it.Path); err != nil {
 		return errors.Join(err, r.restore(ctx, it, parent, base))
 	}
 	pin, err := pinAt(it.dir, it.name)

@@ -55,12 +55,12 @@ func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signatu
 //
 // WINDOW: an exchange, a link or an amendment is checked just before it is made, and a folder that is moved
 // in between takes it along. Undoing it afterwards would bring back an old state that a user has seen replaced.
-func (r *run) checkAt(f *os.File, p signature.Path) error {
+func (t *Tree) checkAt(f *os.File, p signature.Path) error {
 	was, err := inspect.Fstat(f)
 	if err != nil {
 		return err
 	}
-	pin, err := r.t.root.OpenBeneath(p, oPath)
+	pin, err := t.root.OpenBeneath(p, oPath)
 	if inspect.IsAbsent(err) {
 		return unexpected("nothing at %s any more", p.Quote())
 	}
@@ -76,9 +76,9 @@ func (r *run) checkAt(f *os.File, p signature.Path) error {
 }
 
 // checkParent is checkAt for the folder above p.
-func (r *run) checkParent(dir *os.File, p signature.Path) error {
+func (t *Tree) checkParent(dir *os.File, p signature.Path) error {
 	if up, ok := p.Parent(); ok {
-		return r.checkAt(dir, up)
+		return t.checkAt(dir, up)
 	}
 	return nil
 }
