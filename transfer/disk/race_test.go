@@ -134,15 +134,15 @@ func TestFolderLeavesDuringAnApply_I2_I7(t *testing.T) {
 				b.write("d/f", "in")
 				b.write("g", "out")
 				in, out := b.inspectPath("d/f"), b.inspectPath("g")
-				leave := sync.OnceFunc(func() {
-					must(t, os.Rename(b.at("d"), b.at("away")))
-					if anew {
-						must(t, os.Mkdir(b.at("d"), 0o755))
+				leave := sync.OnceValue(func() error {
+					if err := os.Rename(b.at("d"), b.at("away")); err != nil || !anew {
+						return err
 					}
+					return os.Mkdir(b.at("d"), 0o755)
 				})
 				failpoint = func(step string, _ signature.Path) {
 					if step == "verify" {
-						leave()
+						must(t, leave())
 					}
 				}
 				r := b.apply(change(in, out))[0]
@@ -161,6 +161,45 @@ func TestFolderLeavesDuringAnApply_I2_I7(t *testing.T) {
 			}
 		}
 		b.clean()
+	})
+}
+
+// TestFolderChangesDuringARemoval_I7: a file stays in a folder that was moved, however its old path leads there now.
+// But a folder that a user removes as well, as by rm -r on two nodes, makes no conflict.
+func TestFolderChangesDuringARemoval_I7(t *testing.T) {
+	eachFS(t, func(t *testing.T, b *bench) {
+		defer func(was func(string, signature.Path)) { failpoint = was }(failpoint)
+		for _, tt := range []struct {
+			name, step string
+			user       func() error
+			want       Outcome
+		}{
+			{"a folder further up is moved", "verify", func() error { return os.Rename(b.at("up"), b.at("away")) }, Changed},
+			{"and a symlink leads to it", "verify", func() error {
+				return errors.Join(os.Rename(b.at("up"), b.at("away")), os.Symlink("away", b.at("up")))
+			}, Changed},
+			{"the folder is removed", "removed", func() error {
+				if err := os.Remove(b.at("up/d")); !errors.Is(err, unix.ENOTEMPTY) { // a besideDir may be in it
+					return err
+				}
+				return nil
+			}, Done},
+		} {
+			must(t, os.MkdirAll(b.at("up/d"), 0o755))
+			b.write("up/d/f", "in")
+			l := b.inspectPath("up/d/f")
+			user := sync.OnceValue(tt.user)
+			failpoint = func(step string, _ signature.Path) {
+				if step == tt.step {
+					must(t, user())
+				}
+			}
+			r := b.apply(Apply{Path: "up/d/f", Target: gone, Expect: l.Sig, Stat: l.Stat})[0]
+			if r.Outcome != tt.want || len(b.kept()) > 0 || tt.want == Changed && b.read("away/d/f") != "in" {
+				t.Errorf("%s: %v, %v; kept %+v", tt.name, r.Outcome, r.Err, b.kept())
+			}
+			must(t, errors.Join(os.RemoveAll(b.at("up")), os.RemoveAll(b.at("away"))))
+		}
 	})
 }
 

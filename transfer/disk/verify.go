@@ -50,27 +50,24 @@ func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signatu
 	return now, nil
 }
 
-// checkAt returns ErrUnexpected unless f is still what stands at p. A descriptor follows its folder when a user
-// moves that, even out of the tree, and verifying a large file takes seconds.
+// checkAt returns ErrUnexpected if f has left p. A descriptor follows its folder when a user moves that,
+// even out of the tree, and verifying a large file takes seconds. What was removed has nothing to protect.
 //
 // WINDOW: an exchange, a link or an amendment is checked just before it is made, and a folder that is moved
 // in between takes it along. Undoing it afterwards would bring back an old state that a user has seen replaced.
 func (t *Tree) checkAt(f *os.File, p signature.Path) error {
-	was, err := inspect.Fstat(f)
-	if err != nil {
-		return err
-	}
+	var there signature.Stat
 	pin, err := t.root.OpenBeneath(p, oPath)
-	if inspect.IsAbsent(err) {
-		return unexpected("nothing at %s any more", p.Quote())
+	if err == nil {
+		there, err = inspect.Fstat(pin)
+		pin.Close()
 	}
-	if err != nil {
+	if err != nil && !inspect.IsAbsent(err) {
 		return err
 	}
-	defer pin.Close()
-	now, err := inspect.Fstat(pin)
-	if err == nil && (inode{now.Dev, now.Ino} != inode{was.Dev, was.Ino}) {
-		return unexpected("something else at %s", p.Quote())
+	ours, err := inspect.Fstat(f) // after the lookup, so that a removal before it shows
+	if err == nil && ours.Links > 0 && (inode{there.Dev, there.Ino} != inode{ours.Dev, ours.Ino}) {
+		return unexpected("%s was moved", p.Quote())
 	}
 	return err
 }
