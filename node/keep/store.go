@@ -155,6 +155,22 @@ func (st *Store) SweepGrace(ctx context.Context) {
 	})
 }
 
+// AdoptBeside has a temporary folder that a scan has found swept with the grace pool. It waits its turn among
+// the jobs, since the apply that uses the folder may still be running.
+func (st *Store) AdoptBeside(p signature.Path) {
+	st.tree.QueueJob(func(ctx context.Context) {
+		if err := st.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+			adopted, err := d.AdoptBeside(p)
+			if adopted {
+				st.Resting.Add(1)
+			}
+			return err
+		}); err != nil && ctx.Err() == nil {
+			st.tree.Log.Warn("cannot clean up replaced files; the next scan tries again", "err", err)
+		}
+	})
+}
+
 // Salvage keeps the files that had arrived after the point from which a unit was started here.
 func (st *Store) Salvage(ctx context.Context, task replica.SalvageTask) {
 	var files []disk.SwapItem

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/clsync/clsync/node/keep"
 	"github.com/clsync/clsync/node/point"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
@@ -22,6 +23,7 @@ type Scanner struct {
 	tree   *shell.Tree
 	root   *root.Disk
 	points *point.Points
+	kept   *keep.Store
 
 	scans     chan []signature.Path
 	small     *shell.Queue[[]replica.InspectTask] // every task begins here
@@ -39,9 +41,9 @@ type Scanner struct {
 }
 
 // New returns the Scanner of a tree.
-func New(t *shell.Tree, dk *root.Disk, points *point.Points) *Scanner {
+func New(t *shell.Tree, dk *root.Disk, points *point.Points, kept *keep.Store) *Scanner {
 	return &Scanner{
-		tree: t, root: dk, points: points, scans: make(chan []signature.Path, 1),
+		tree: t, root: dk, points: points, kept: kept, scans: make(chan []signature.Path, 1),
 		small: shell.NewQueue[[]replica.InspectTask](), big: shell.NewQueue[replica.InspectTask](), huge: shell.NewQueue[replica.InspectTask](),
 	}
 }

@@ -3,6 +3,7 @@ package scan
 import (
 	"context"
 	"io/fs"
+	"strings"
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
@@ -109,10 +110,13 @@ func (s *walker) visit(e inspect.Entry) error {
 		return nil
 	}
 	if s.sc.tree.Ignored(e.Path, e.Type == signature.Folder) {
-		if e.Type == signature.Folder {
-			return fs.SkipDir
+		if e.Type != signature.Folder {
+			return nil
 		}
-		return nil
+		if strings.HasPrefix(e.Path.Base(), signature.Beside) {
+			s.sc.kept.AdoptBeside(e.Path)
+		}
+		return fs.SkipDir
 	}
 	s.sc.Flags.note(e.Path, e.Flags)
 	if len(s.folders) > 0 {

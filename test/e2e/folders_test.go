@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -74,6 +75,34 @@ func TestFoldersOfOneMachine(t *testing.T) {
 		}
 		return ""
 	})
+}
+
+// TestStrayTemporaryFolders_I2: a temporary folder that was moved or copied with the folder around it is emptied into the
+// conflict store. Until then it does not keep that folder from being deleted.
+func TestStrayTemporaryFolders_I2(t *testing.T) {
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	const stray = ".clsync-beside-0123456789abcdef01234567"
+	for folder, age := range map[string]time.Duration{"old": 2 * time.Hour, "young": 0} {
+		made := filepath.Join(b.Beside(), folder)
+		must(t, os.MkdirAll(filepath.Join(made, stray), 0o700))
+		write(t, filepath.Join(made, "f"), folder)
+		write(t, filepath.Join(made, stray, "0"), "rested in "+folder)
+		must(t, os.Chtimes(filepath.Join(made, stray), time.Time{}, time.Now().Add(-age)))
+		must(t, os.Rename(made, b.Path(folder)))
+	}
+	c.Until("the folder is on a", wait, func() string { return missingAt(a.Path("young/f")) })
+	must(t, os.RemoveAll(a.Path("young")))
+	c.Until("b has neither", wait, func() string {
+		if missingAt(b.Path("young")) == "" || missingAt(b.Path("old", stray)) == "" {
+			return "one is there"
+		}
+		return ""
+	})
+	c.WaitIdentical(wait)
+	for _, content := range []string{"rested in old", "rested in young"} {
+		command(t, "grep", "-rq", content, b.Store())
+	}
 }
 
 func missingAt(path string) string {

@@ -37,29 +37,24 @@ func (r *run) besideDir(up signature.Path, parent *os.File) (*besideDir, error) 
 	}
 	s := &besideDir{up: up, note: besideNote + strconv.Itoa(r.made)}
 	r.made++
-	to := string(up)
-	if to == "" {
-		to = "."
-	}
-	err := unix.Symlinkat(to, int(r.dir.Fd()), s.note)
-	if err == unix.ENAMETOOLONG { // from 1024 bytes on, on xfs
-		err = writeNote(r.dir, s.note, to)
-	}
+	err := writeNote(r.dir, s.note, up)
 	if err != nil {
-		return nil, &os.PathError{Op: "create", Path: s.note, Err: err}
+		return nil, err
 	}
 	if s.dir, err = makeFolder(parent, signature.Beside+r.id); err != nil {
 		return nil, errors.Join(err, unlink(r.dir, s.note))
 	}
 	r.besides[up] = s
-	var st unix.Stat_t
-	if err := unix.Fstat(int(s.dir.Fd()), &st); err != nil {
-		return nil, &os.PathError{Op: "stat", Path: s.dir.Name(), Err: err}
+	return s, checkPrivate(s.dir)
+}
+
+// checkPrivate returns inspect.ErrPrivate unless a besideDir is ours alone. The owner of the folder above may have planted it.
+func checkPrivate(dir *os.File) error {
+	_, st, err := inspect.FstatRaw(dir)
+	if err == nil && (int(st.Uid) != os.Geteuid() || st.Mode&0o077 != 0) {
+		err = fmt.Errorf("%s: %w", dir.Name(), inspect.ErrPrivate)
 	}
-	if int(st.Uid) != os.Geteuid() || st.Mode&0o077 != 0 { // the owner of the folder above may have planted it
-		return nil, fmt.Errorf("%s: %w", s.dir.Name(), inspect.ErrPrivate)
-	}
-	return s, nil
+	return err
 }
 
 // put renames the prepared object to its place in parent. If no rename reaches there, it
@@ -218,71 +213,6 @@ func (r *run) closeBeside(s *besideDir) error {
 	}
 	delete(r.besides, s.up)
 	return errors.Join(s.dir.Close(), unlink(r.dir, s.note))
-}
-
-func writeNote(dir *os.File, note, up string) error {
-	f, err := create(dir, note)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(up)
-	return errors.Join(err, f.Sync(), f.Close())
-}
-
-func readNote(dir *os.File, note string) (up string, err error) {
-	b := make([]byte, signature.MaxPath+1)
-	n, err := unix.Readlinkat(int(dir.Fd()), note, b)
-	if err == unix.EINVAL { // no symlink
-		var fd int
-		if fd, err = inspect.Openat2(dir, note, unix.O_RDONLY); err == nil {
-			n, err = unix.Read(fd, b)
-			err = errors.Join(err, unix.Close(fd))
-		}
-	}
-	if err != nil {
-		return "", &os.PathError{Op: "read", Path: note, Err: err}
-	}
-	return string(b[:n]), nil
-}
-
-// sweepBeside disposes of what rests in a besideDir of the run id, and tells whether that
-// folder is removed.
-func (t *Tree) sweepBeside(ctx context.Context, dir *os.File, note, id string, items []Apply, out *Swept) (bool, error) {
-	up, err := readNote(dir, note)
-	if err != nil {
-		return false, err
-	}
-	parent, err := openFolder(t.root.Handle(), up)
-	if inspect.IsAbsent(err) {
-		return true, unlink(dir, note)
-	}
-	if err != nil {
-		return false, err
-	}
-	defer parent.Close()
-	in, err := openFolder(parent, signature.Beside+id)
-	if inspect.IsAbsent(err) {
-		return true, unlink(dir, note)
-	}
-	if err != nil {
-		return false, err
-	}
-	defer in.Close()
-	names, err := list(in)
-	if err != nil {
-		return false, err
-	}
-	if left, err := t.sweepAll(ctx, in, names, items, out); left > 0 || err != nil {
-		return false, err
-	}
-	before, err := inspect.Fstat(parent)
-	if err != nil {
-		return false, err
-	}
-	if err := rmdir(parent, signature.Beside+id); err != nil {
-		return false, err
-	}
-	return true, errors.Join(setTime(parent, before.MTime), unlink(dir, note))
 }
 
 // moveAll renames from/name to to/as. If no rename reaches there, it copies and deletes.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -113,10 +112,7 @@ func (r *run) checkEntries(pin *os.File, p signature.Path) error {
 		return err
 	}
 	for _, n := range names {
-		if strings.HasPrefix(n, signature.Beside) { // left by a run that could not finish yet
-			return errNotEmpty
-		}
-		if !r.t.ignored(pin, n, p+"/"+signature.Path(n)) {
+		if r.t.willSweep(n) || !r.t.ignored(pin, n, p+"/"+signature.Path(n)) {
 			return errNotEmpty
 		}
 	}

@@ -25,9 +25,16 @@ const (
 
 // randomName returns a unique name for a run or an entry.
 func randomName() string {
-	var b [12]byte
+	var b [randomBytes]byte
 	rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])
+}
+
+const randomBytes = 12
+
+func isRandomName(s string) bool {
+	b, err := hex.DecodeString(s)
+	return err == nil && len(b) == randomBytes
 }
 
 // open makes the run's folder, unless it has one, and locks it, so that SweepGrace leaves it alone.
