@@ -1,5 +1,5 @@
 # make demo    a cluster of three nodes on this machine, to look at
-# make test    everything that is tested, linters first
+# make test    the linters and everything that is tested
 #
 # Both install what they need (Debian, Ubuntu). The others: build, package, build-all, unit, simulation, sim, fuzz, e2e,
 # crash, crash-all, lint, vuln, bench, install-deps, clean.
@@ -12,14 +12,14 @@ BIN := bin
 # cgo is for the race detector of tests only. Programs with it would rest for a second as they end.
 RACE := $(if $(shell command -v gcc),-race,)
 export GORACE := atexit_sleep_ms=0
-# All steps compile alike, so that they share Go's cache. Each other way compiles the standard library again. Only lint runs vet.
+# All steps compile alike, so that they share Go's cache. Each other way compiles the standard library again. Only the step vet runs vet.
 export CGO_ENABLED := 0
 export GOFLAGS := $(GOFLAGS) -trimpath -vet=off
 # What decides has no goroutine, and so no race: without the detector it is tested faster.
 PURE := ./node/replica ./node/lease ./signature/index ./transfer/message
 E2E := ./test/e2e ./test/cluster
 # There is memory enough for a collection every now and then: histories play twice as fast.
-lint unit simulation sim fuzz: export GOGC := 1000
+build-all vet staticcheck unit simulation sim fuzz: export GOGC := 1000
 
 .PHONY: build
 build:
@@ -44,14 +44,22 @@ demo:
 	$(MAKE) --no-print-directory build
 	exec $(BIN)/clsync demo --seconds $(or $(DEMO_SECONDS),0)
 
+# The last tests wait much of their time. The slow linters get the processor only then.
 .PHONY: test
-test: install-deps lint build unit simulation fuzz e2e classic crash lxc installed
+test: install-deps vet build unit simulation fuzz e2e
+	nice -n 19 $(MAKE) --no-print-directory staticcheck build-all & linters=$$!; \
+	tests=0; $(MAKE) --no-print-directory classic crash lxc installed || tests=$$?; \
+	wait $$linters && exit $$tests
 
-.PHONY: lint
-lint: build-all
+.PHONY: lint vet staticcheck
+lint: vet staticcheck build-all
+
+vet:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
 	go vet ./...
 	go vet -tags soak,clocktest ./test/soak ./test/lxc ./signature/clock
+
+staticcheck:
 	go tool -modfile=tools/lint/go.mod staticcheck ./...
 
 # Known holes in Go and the modules, as far as the program calls them. The list comes through the
