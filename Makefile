@@ -132,7 +132,7 @@ crash-all:
 # regression scenarios again and again, and PostgreSQL in a container whose server dies.
 # CLSYNC_TEST_INLINE sets inline_max, so that rsync carries small files too.
 # SOAK is how long, SOAK_RUNS how often, SOAK_FLAGS
-# as in: -soak.seed=N -soak.monitor=fsnotify
+# as in: -soak.seed=N -soak.monitor=fsnotify -soak.subvolume
 .PHONY: soak
 soak:
 	tools/install-deps soak

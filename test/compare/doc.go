@@ -7,6 +7,6 @@
 // link target, device number, every extended attribute but security.selinux,
 // which names are hard links of one another, and where files have holes.
 //
-// The facts of the root itself are not compared, nor is .clsync at the top, nor
+// The facts of the root itself are not compared, nor are the daemon's own folders, nor
 // what only a disk knows: inode numbers, change times, sizes of folders.
 package compare

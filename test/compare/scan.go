@@ -15,6 +15,9 @@ import (
 // Private is the folder at a tree's top that is not compared.
 const Private = ".clsync"
 
+// Beside begins the names of the daemon's temporary folders, which are not compared either.
+const Beside = ".clsync-beside-"
+
 // A Tree is all that stands beneath a root, by path.
 type Tree map[string]*Entry
 
@@ -57,7 +60,7 @@ func (s *scanner) folder(fd int, prefix string) error {
 		return fmt.Errorf("read folder %q: %w", prefix, err)
 	}
 	for _, name := range names {
-		if prefix == "" && name == Private {
+		if prefix == "" && name == Private || strings.HasPrefix(name, Beside) {
 			continue
 		}
 		path := prefix + name

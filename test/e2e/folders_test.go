@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
 )
 
 // TestFoldersOfOneMachine: what others change lands in a subvolume; what is mounted in a
@@ -37,6 +38,7 @@ func TestFoldersOfOneMachine(t *testing.T) {
 	must(t, os.RemoveAll(a.Path("sub/moved")))
 	c.WaitIdentical(wait)
 	c.AssertNoStaging()
+	c.Until("without temporary folders", wait, func() string { return command(t, "find", b.Path("sub"), "-name", compare.Beside+"*") })
 
 	must(t, os.Mkdir(a.Path("lost+found"), 0o700))
 	write(t, a.Path("lost+found/#12"), "found")
@@ -82,7 +84,7 @@ func TestFoldersOfOneMachine(t *testing.T) {
 func TestStrayTemporaryFolders_I2(t *testing.T) {
 	c := connected(t, cluster.Options{})
 	a, b := c.Nodes[0], c.Nodes[1]
-	const stray = ".clsync-beside-0123456789abcdef01234567"
+	const stray = compare.Beside + "0123456789abcdef01234567"
 	for folder, age := range map[string]time.Duration{"old": 2 * time.Hour, "young": 0} {
 		made := filepath.Join(b.Beside(), folder)
 		must(t, os.MkdirAll(filepath.Join(made, stray), 0o700))

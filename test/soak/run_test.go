@@ -6,10 +6,12 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -28,6 +30,7 @@ var (
 	during  = flag.Duration("soak.time", 10*time.Minute, "how long users and faults go on, the rests between them apart")
 	seed    = flag.Uint64("soak.seed", 0, "of the faults and of the users; 0: drawn")
 	monitor = flag.String("soak.monitor", "", "how changes are noticed; empty: the daemon chooses")
+	apart   = flag.Bool("soak.subvolume", false, "use btrfs, with a subvolume's boundary between .clsync and all that is replicated")
 	judge   = flag.String("soak.record", "", "judge this record instead, and run nothing")
 )
 
@@ -99,7 +102,7 @@ func TestSoak_I1_I2_I3_I5_I10_I12(t *testing.T) {
 	rec, err := newRecorder(path)
 	must(t, err)
 	defer rec.file.Close()
-	c := cluster.New(t, cluster.Options{Nodes: nodes, Clock: true, Monitor: *monitor, DiskSize: diskSize, TreeConfig: `scan_interval = "30s"` + "\n"})
+	c := cluster.New(t, options())
 	c.WaitConnected(restIn)
 	must(t, os.MkdirAll(c.Nodes[0].Path("shared", "d0"), 0o755))
 	c.WaitIdentical(restIn)
@@ -140,6 +143,18 @@ func TestSoak_I1_I2_I3_I5_I10_I12(t *testing.T) {
 	if !t.Failed() {
 		must(t, os.Remove(path))
 	}
+}
+
+func options() cluster.Options {
+	o := cluster.Options{Nodes: nodes, Clock: true, Monitor: *monitor, DiskSize: diskSize, TreeConfig: `scan_interval = "30s"` + "\n"}
+	if *apart {
+		o.FS, o.DiskSize = cluster.Btrfs, 2*diskSize
+		o.Prepare = func(n *cluster.Node) error {
+			private := n.Path(compare.Private)
+			return errors.Join(exec.Command("btrfs", "-q", "subvolume", "create", private).Run(), os.Chmod(private, 0o700))
+		}
+	}
+	return o
 }
 
 // rest waits until all is at rest, and records what it is like then.

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
 )
 
 // A user changes, on their own node, what the users of the other nodes change at the
@@ -77,6 +78,8 @@ func (u *user) list() (folders, files []string, err error) {
 		}
 		rel := strings.TrimPrefix(path, u.node.Tree()+"/")
 		switch {
+		case isBeside(e):
+			return fs.SkipDir
 		case e.IsDir() && rel != "shared":
 			folders = append(folders, rel)
 		case e.Type().IsRegular():
@@ -86,6 +89,9 @@ func (u *user) list() (folders, files []string, err error) {
 	})
 	return folders, files, err
 }
+
+// isBeside reports whether e is a temporary folder of the daemon, which users leave alone.
+func isBeside(e fs.DirEntry) bool { return e.IsDir() && strings.HasPrefix(e.Name(), compare.Beside) }
 
 func (u *user) out() string { return fmt.Sprintf("%s/out/%d", u.node.Beside(), u.n) }
 
@@ -159,6 +165,9 @@ func (u *user) moveFolder(from string) error {
 	}
 	op := Op{Move: true}
 	err := filepath.WalkDir(u.node.Path(to), func(path string, e fs.DirEntry, err error) error {
+		if err == nil && isBeside(e) {
+			return fs.SkipDir
+		}
 		if err != nil || !e.Type().IsRegular() {
 			return err
 		}
