@@ -67,33 +67,63 @@ func (ps *peerSet) appliedBy(id signature.NodeID) signature.VersionVector {
 func (c *Core) Lags() []Lag {
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(c.peers.members)), maps.Keys(c.peers.connected))
 	slices.SortFunc(ids, signature.NodeID.Compare)
-	var lags []Lag
-	for _, id := range slices.Compact(ids) {
-		l, applied := Lag{ID: id, Connected: c.peers.connected[id] != nil}, c.peers.appliedBy(id)
-		if !applied.CoversAll(c.known) {
-			l.Records, l.Bytes = c.peers.countBeyond(applied)
-			if p := c.peers.connected[id]; p != nil && p.headKnown.Equal(applied) {
-				l.Unknown, l.UnknownBytes = l.Records, l.Bytes
-			} else if p != nil && !p.headKnown.CoversAll(c.known) {
-				l.Unknown, l.UnknownBytes = c.peers.countBeyond(p.headKnown)
-			}
+	ids = slices.Compact(ids)
+	lags := make([]Lag, len(ids))
+	var counts []lagCount
+	for i, id := range ids {
+		l, p, applied := &lags[i], c.peers.connected[id], c.peers.appliedBy(id)
+		if l.ID, l.Connected = id, p != nil; applied.CoversAll(c.known) {
+			continue
 		}
-		if samples := c.peers.lags[id]; l.Records > 0 && len(samples) > 0 {
-			l.Since = samples[0].at
+		counts = append(counts, lagCount{applied, &l.Records, &l.Bytes})
+		if p != nil && !p.headKnown.CoversAll(c.known) {
+			counts = append(counts, lagCount{p.headKnown, &l.Unknown, &l.UnknownBytes})
 		}
-		lags = append(lags, l)
+	}
+	for len(counts) > 0 {
+		counts = c.peers.countTogether(counts)
+	}
+	for i, l := range lags {
+		if samples := c.peers.lags[l.ID]; l.Records > 0 && len(samples) > 0 {
+			lags[i].Since = samples[0].at
+		}
 	}
 	return lags
 }
 
-// countBeyond counts the paths with a version beyond k, up to maxLag, and their bytes.
-func (ps *peerSet) countBeyond(k signature.VersionVector) (records uint64, bytes int64) {
-	ps.ix.Since(k, func(r signature.Record) bool {
-		records++
-		bytes += r.Versions[0].Sig.Size
-		return records < maxLag
+// A lagCount counts the paths with a version beyond a vector, up to maxLag, and their bytes.
+type lagCount struct {
+	beyond  signature.VersionVector
+	records *uint64
+	bytes   *int64
+}
+
+func (n lagCount) full() bool { return *n.records == maxLag }
+
+// countTogether reads each record once for all counts, since nodes mostly lack the same. It stops at a record
+// that only full counts lack, of which there may be millions, and returns the counts that are not complete then.
+func (ps *peerSet) countTogether(counts []lagCount) (left []lagCount) {
+	least := counts[0].beyond.Clone()
+	for _, n := range counts {
+		*n.records, *n.bytes = 0, 0
+		for a, seq := range least {
+			least[a] = min(seq, n.beyond[a])
+		}
+	}
+	counted := true
+	ps.ix.Since(least, func(r signature.Record) bool {
+		counted = false
+		for _, n := range counts {
+			if !n.full() && !coversVersions(n.beyond, r.Versions) {
+				*n.records, *n.bytes, counted = *n.records+1, *n.bytes+r.Versions[0].Sig.Size, true
+			}
+		}
+		return counted
 	})
-	return records, bytes
+	if counted {
+		return nil
+	}
+	return slices.DeleteFunc(counts, lagCount.full)
 }
 
 // Unshared returns the time of the oldest write in a unit that is on one node only: not applied

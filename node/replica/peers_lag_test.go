@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/index"
 )
 
 // A node that is always a little behind a steady writer has lacked nothing for long; one
@@ -55,5 +56,54 @@ func TestLag(t *testing.T) {
 	}
 	if n := len(b.peers.lags[other.Node]); n > 30 {
 		t.Errorf("%d marks", n)
+	}
+}
+
+// readCounter counts the records that Since yields.
+type readCounter struct {
+	Index
+	read int
+}
+
+func (ix *readCounter) Since(k signature.VersionVector, yield func(signature.Record) bool) {
+	ix.Index.Since(k, func(r signature.Record) bool {
+		ix.read++
+		return yield(r)
+	})
+}
+
+// Status is answered by the loop. However many nodes are behind by the same changes, those are read once.
+func TestLagsOfManyNodes(t *testing.T) {
+	const made = 3 * maxLag
+	ix := &readCounter{Index: index.NewMemory()}
+	for n := range uint64(made) {
+		v := signature.Version{Dot: signature.Dot{Actor: other, Seq: n + 1}, Sig: file("1234", 0o644)}
+		ix.Put(signature.Record{Path: signature.Path(fmt.Sprintf("f%06d", n)), Versions: []signature.Version{v}})
+	}
+	c := New(Config{}, index.NewMemory(), Start{Known: signature.VersionVector{other: made}})
+	c.ix = ix
+	for _, tt := range []struct {
+		applied []uint64 // by each node; it knows a hundred more
+		read    int
+	}{
+		{[]uint64{0, 1, 2, 3, 4, 5, 6, 7}, maxLag + 200},
+		{[]uint64{made, made - 1, made - 50, made - 500, made - 500}, 500},
+		{[]uint64{0, made - 300, 15_000, 0, made}, 2*maxLag + 600},
+	} {
+		clear(c.peers.connected)
+		for i, seq := range tt.applied {
+			c.peers.connected[signature.NodeID{byte(i)}] = &peer{headKnown: signature.VersionVector{other: min(made, seq+100)}, applied: signature.VersionVector{other: seq}}
+		}
+		ix.read = 0
+		lags := c.Lags()
+		if len(lags) != len(tt.applied) || ix.read > tt.read {
+			t.Fatalf("%v: %d lags, %d records read", tt.applied, len(lags), ix.read)
+		}
+		for i, l := range lags {
+			records, unknown := min(maxLag, made-tt.applied[i]), min(maxLag, made-min(made, tt.applied[i]+100))
+			if l.Records != records || l.Bytes != 4*int64(records) || l.Unknown != unknown || l.UnknownBytes != 4*int64(unknown) {
+				t.Errorf("%v: %+v", tt.applied, l)
+			}
+		}
 	}
 }

@@ -16,7 +16,7 @@ const (
 	busyFrom    = 2000                   // paths in a step
 	busyPerPath = 200 * time.Microsecond // a step that takes longer hangs
 	busyFresh   = time.Second            // for how long one status serves further steps, at least
-	busyShare   = 20                     // and how many times as long as it took: it reads many records for each peer that lags
+	busyShare   = 20                     // and how many times as long as it took: it reads many records while peers lag
 	busyAnswer  = 10 * time.Millisecond  // how often Status checks whether a long step has begun
 )
 
