@@ -34,6 +34,7 @@ type scrub struct {
 	mu    sync.Mutex
 	state scrubState
 	pacer *rate.Limiter // used only by Scrub
+	anew  bool          // see ScrubAtStart
 }
 
 // scrubState is the content of scrub.json.
@@ -66,6 +67,9 @@ const (
 )
 
 func (ck *Checker) scrubPath() string { return ck.tree.StatePath("scrub.json") }
+
+// ScrubAtStart has Scrub, which must not be running yet, begin with a whole round.
+func (ck *Checker) ScrubAtStart() { ck.scrub.anew = true }
 
 // Scrub reads the tree again and again until ctx ends.
 func (ck *Checker) Scrub(ctx context.Context) error {
@@ -111,9 +115,13 @@ func (s *scrub) due(now time.Time, every time.Duration) time.Duration {
 	if wait := s.state.Next.Sub(now); wait > 0 {
 		return wait
 	}
-	ended, found := s.state.Ended, s.state.Rotten
-	s.state = scrubState{Began: now, Ended: ended, Rotten: found}
+	s.state = s.state.begun(now)
 	return 0
+}
+
+// begun returns the state at the start of a round.
+func (st scrubState) begun(now time.Time) scrubState {
+	return scrubState{Began: now, Ended: st.Ended, Rotten: st.Rotten}
 }
 
 // scrubRound continues a round to its end. It opens the root for each file, so that the disk can be
@@ -307,10 +315,13 @@ func (ck *Checker) loadScrub() {
 		}
 		st = scrubState{Next: clock.Now().Add(firstScrub)}
 	}
+	if s.anew {
+		st = st.begun(clock.Now())
+	}
 	s.mu.Lock()
 	s.state = st
 	s.mu.Unlock()
-	if err != nil {
+	if err != nil || s.anew {
 		ck.saveScrub()
 	}
 }

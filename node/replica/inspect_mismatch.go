@@ -35,11 +35,7 @@ func RolledBack(ix Index, since, when, now int64) signature.Mismatch {
 		}
 		return true
 	})
-	for _, p := range between {
-		r, _ := ix.Get(p)
-		r.Stat.Inspected = 0
-		ix.Put(r)
-	}
+	unsettle(ix, between)
 	return signature.Mismatch{Is: true, Old: when}
 }
 

@@ -50,6 +50,11 @@ func (t *Tree) openIndex() error {
 		t.Log.Info("index of an earlier program rebuilt", "format", found.Upgraded)
 	}
 	mismatch, older := t.Root.DetectRollback(found, meta, at)
+	if found.State == index.Continued && !found.Clean && !continuous && !mismatch.Is {
+		n := replica.AfterPowerCut(t.index, t.node.ID(), meta.Watermark.When)
+		t.Log.Info("the power may have been cut; the files last written here are read again, and a scrub begins", "files", n)
+		t.Checker.ScrubAtStart()
+	}
 	t.Root.Expect(meta.TreeID, filepath.Join(dir, index.FileName))
 	t.actor = meta.Actor
 	disowned := t.node.TakeDisowned(t.Name, t.actor)
