@@ -29,6 +29,7 @@ type Store struct {
 
 	catalog
 	Resting   atomic.Int64 // files in the grace pool
+	adopting  atomic.Int64 // queued jobs of AdoptBeside
 	lost      lostMetadata
 	reloaded  chan struct{} // wakes Retain
 	began     time.Time     // when the index was opened
@@ -155,10 +156,18 @@ func (st *Store) SweepGrace(ctx context.Context) {
 	})
 }
 
-// AdoptBeside has a temporary folder that a scan has found swept with the grace pool. It waits its turn among
-// the jobs, since the apply that uses the folder may still be running.
+// maxAdopting bounds the queued jobs of AdoptBeside. Later scans find the other folders again.
+const maxAdopting = 1024
+
+// AdoptBeside makes the sweep of the grace pool clean up a temporary folder that a scan has found. That is
+// queued as a job, since the apply that uses the folder may still be running.
 func (st *Store) AdoptBeside(p signature.Path) {
+	if st.adopting.Add(1) > maxAdopting {
+		st.adopting.Add(-1)
+		return
+	}
 	st.tree.QueueJob(func(ctx context.Context) {
+		defer st.adopting.Add(-1)
 		if err := st.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 			adopted, err := d.AdoptBeside(p)
 			if adopted {

@@ -14,12 +14,12 @@ import (
 //
 // WINDOW: any other file stays different from its copies until an operator acts on the scrub's report.
 
-// writtenLately is how long before the last known change such a file was last written. Databases flush their
-// pages about every five minutes.
+// A file counts as being written if it changed within writtenLately of the tree's last change. Databases flush
+// their pages about every five minutes.
 const writtenLately = 10 * time.Minute
 
-// AfterPowerCut has the next scan read the files again that this node changed shortly before a time, in
-// nanoseconds since 1970, or after it. It returns how many they are.
+// AfterPowerCut marks the files that this node was writing, so that the next scan reads them, and returns their
+// number. lastChange is about when the tree last changed, in nanoseconds since 1970.
 func AfterPowerCut(ix Index, self signature.NodeID, lastChange int64) int {
 	var lately []signature.Path
 	ix.Ascend("", func(r signature.Record) bool {

@@ -8,7 +8,7 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// A large tree is not read whole after a power cut, and a content that came from a peer never passes for a change.
+// Only what this node has changed lately is read again. In any other file rot would pass for a change.
 func TestAfterPowerCut(t *testing.T) {
 	self, ix := signature.NodeID{1}, index.NewMemory()
 	cases := map[signature.Path]struct {

@@ -72,7 +72,8 @@ func (c *Core) Lags() []Lag {
 	var counts []lagCount
 	for i, id := range ids {
 		l, p, applied := &lags[i], c.peers.connected[id], c.peers.appliedBy(id)
-		if l.ID, l.Connected = id, p != nil; applied.CoversAll(c.known) {
+		l.ID, l.Connected = id, p != nil
+		if applied.CoversAll(c.known) {
 			continue
 		}
 		counts = append(counts, lagCount{applied, &l.Records, &l.Bytes})

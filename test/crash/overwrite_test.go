@@ -31,7 +31,8 @@ func TestOverwriteOutlivesItsTimes_I1_I10(t *testing.T) {
 			w.b.Start()
 			w.c.Until("the page is on a, and the other file is reported", convergeIn, func() string {
 				status, _ := w.b.Clsync("status", "--json") // its exit status tells health
-				if look(w.a.Path(own)) != look(w.b.Path(own)) || !strings.Contains(status, "the first "+received) {
+				written := look(w.b.Path(own))
+				if look(w.a.Path(own)) != written || look(w.a.Path(own+".link")) != written || !strings.Contains(status, "the first "+received) {
 					return status
 				}
 				return ""
@@ -47,8 +48,11 @@ func TestOverwriteOutlivesItsTimes_I1_I10(t *testing.T) {
 func (w *world) overwriteAndCut(own, received string) bool {
 	w.t.Helper()
 	w.hands[1].replace(own, 64<<10)
+	w.hands[1].link(own, own+".link")
 	w.c.WaitIdentical(convergeIn)
-	time.Sleep(2 * signature.Tick) // the scan of the next start settles the stats
+	// A stat is trusted only if it was taken a tick after the change. The scan of the next start takes those.
+	// A slower machine only adds to the wait.
+	time.Sleep(2 * signature.Tick)
 	w.b.Stop()
 	w.b.Start()
 	w.c.WaitConnected(connectIn)

@@ -82,6 +82,7 @@ func TestFoldersOfOneMachine(t *testing.T) {
 // TestStrayTemporaryFolders_I2: a temporary folder that was moved or copied with the folder around it is emptied into the
 // conflict store. Until then it does not keep that folder from being deleted.
 func TestStrayTemporaryFolders_I2(t *testing.T) {
+	t.Parallel()
 	c := connected(t, cluster.Options{})
 	a, b := c.Nodes[0], c.Nodes[1]
 	const stray = compare.Beside + "0123456789abcdef01234567"
@@ -90,6 +91,10 @@ func TestStrayTemporaryFolders_I2(t *testing.T) {
 		must(t, os.MkdirAll(filepath.Join(made, stray), 0o700))
 		write(t, filepath.Join(made, "f"), folder)
 		write(t, filepath.Join(made, stray, "0"), "rested in "+folder)
+		must(t, os.Mkdir(filepath.Join(made, stray, "1"), 0o755))
+		write(t, filepath.Join(made, stray, "1", "f"), "deep in "+folder)
+		must(t, os.Symlink(b.Beside(), filepath.Join(made, stray, "2")))
+		must(t, unix.Mkfifo(filepath.Join(made, stray, "3"), 0o600))
 		must(t, os.Chtimes(filepath.Join(made, stray), time.Time{}, time.Now().Add(-age)))
 		must(t, os.Rename(made, b.Path(folder)))
 	}
@@ -102,7 +107,7 @@ func TestStrayTemporaryFolders_I2(t *testing.T) {
 		return ""
 	})
 	c.WaitIdentical(wait)
-	for _, content := range []string{"rested in old", "rested in young"} {
+	for _, content := range []string{"rested in old", "rested in young", "deep in old", "deep in young"} {
 		command(t, "grep", "-rq", content, b.Store())
 	}
 }

@@ -19,6 +19,9 @@ func TestBesideDirOfAMovedFolder_I2(t *testing.T) {
 		b.crash("exchanged", Apply{Path: "d/f", Target: file("new"), Expect: l.Sig, Stat: l.Stat, Content: b.stage("x", "new")})
 		resting, err := filepath.Glob(b.at("d/" + signature.Beside + "*/0"))
 		if must(t, err); len(resting) == 0 {
+			if inPool, _ := filepath.Glob(b.at(".clsync/grace/*/0")); len(inPool) == 0 {
+				t.Fatal("the displaced file is nowhere")
+			}
 			return // this tree has no boundary
 		}
 		name := signature.Path(filepath.Base(filepath.Dir(resting[0])))
