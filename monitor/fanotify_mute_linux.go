@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"slices"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -11,6 +12,8 @@ import (
 //
 // Only the rename of a folder, or a mount, can bring such a folder into the tree. Neither is muted. Both
 // unmute all folders first and give a deep hint then, which finds what was dropped in between.
+//
+// Our own scratch folders are muted too. Other private ones are not: if we move one into the tree, no hint is given.
 
 // muteAfter is the number of events from which a folder is busy.
 const muteAfter = 16
@@ -23,7 +26,7 @@ type muting struct {
 	muted int
 }
 
-// muteIfBusy counts the event of a file, and mutes its folder if that is busy and outside the tree.
+// muteIfBusy counts the event of a file, and mutes its folder if that is busy and of no interest.
 func (b *fanotify) muteIfBusy(l *lookup, ev *event) {
 	m := &b.muting
 	if ev.mask&^changes != 0 || len(ev.infos) == 0 || ev.infos[0].kind != unix.FAN_EVENT_INFO_TYPE_DFID_NAME {
@@ -36,7 +39,7 @@ func (b *fanotify) muteIfBusy(l *lookup, ev *event) {
 	if m.heard[i.handle]++; m.heard[i.handle]%muteAfter != 0 {
 		return
 	}
-	if a := l.folder(i); a.state != found || len(a.rels) > 0 || a.truncated || l.unsure {
+	if a := l.folder(i); a.state != found || slices.ContainsFunc(a.rels, b.mustHear) || a.truncated || l.unsure {
 		return
 	}
 	m.mu.Lock()
@@ -45,6 +48,8 @@ func (b *fanotify) muteIfBusy(l *lookup, ev *event) {
 		m.muted++
 	}
 }
+
+func (b *fanotify) mustHear(folder string) bool { return b.scratch == nil || !b.scratch(folder) }
 
 // mute marks a folder on the root's file system. The kernel frees the mark when it evicts the inode.
 func (b *fanotify) mute(l *lookup, folder *info) error {

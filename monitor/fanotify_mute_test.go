@@ -22,19 +22,9 @@ func TestBusyNeighbourIsMuted(t *testing.T) {
 			root, logs := mkdir(t, top, "root"), mkdir(t, top, "var/log")
 			mkdir(t, root, "in")
 			r := start(t, Config{Root: root, Backend: "fanotify"})
-			events := func(dirs ...string) uint64 {
-				before := r.m.Stats().Events
-				for _, dir := range dirs {
-					for i := range 100 {
-						put(t, fmt.Sprint(dir, "/", i), "x")
-					}
-				}
-				r.fence()
-				return r.m.Stats().Events - before
-			}
-			events(root)
+			r.eventsIn(root)
 			// Any mount on this machine unmutes, so it may take more than two rounds.
-			r.await("muted", func() bool { return events(logs, top) < 100 || !canMute(t, logs) })
+			r.await("muted", func() bool { return r.eventsIn(logs, top) < busyFiles || !canMute(t, logs) })
 			must(t, os.Rename(logs+"/1", root+"/file"))
 			must(t, os.Link(logs+"/2", root+"/link"))
 			r.awaitHint("file")
@@ -46,7 +36,7 @@ func TestBusyNeighbourIsMuted(t *testing.T) {
 
 			enter(t, top+"/var", root+"/in")
 			r.awaitDeep("in")
-			events(root + "/in/log")
+			r.eventsIn(root + "/in/log")
 			r.forget()
 			put(t, root+"/in/log/late", "x")
 			r.awaitHint("in/log/late")
@@ -59,4 +49,35 @@ func canMute(t *testing.T, dir string) bool {
 	must(t, err)
 	defer unix.Close(fd)
 	return unix.FanotifyMark(fd, unix.FAN_MARK_ADD|unix.FAN_MARK_IGNORE_SURV, unix.FAN_MODIFY, unix.AT_FDCWD, dir) == nil
+}
+
+// Our own scratch folders stop waking us too. Another private folder must not: we may move it into the tree.
+func TestScratchIsMuted(t *testing.T) {
+	needRoot(t, "for fanotify")
+	root := mkdir(t, fileSystem(t), "root")
+	scratch, built := mkdir(t, root, ".clsync/scratch"), mkdir(t, root, ".clsync/built")
+	if !canMute(t, scratch) {
+		t.Skip("needs Linux 6.0")
+	}
+	r := start(t, Config{Root: root, Backend: "fanotify", Scratch: func(folder string) bool { return folder == ".clsync/scratch" }})
+	r.await("muted", func() bool {
+		if n := r.eventsIn(built); n < busyFiles {
+			t.Fatalf("%d events for %d files in a folder that is no scratch", n, busyFiles)
+		}
+		return r.eventsIn(scratch) < busyFiles
+	})
+}
+
+const busyFiles = 100
+
+// eventsIn writes busyFiles files into each folder, and returns the number of events that were read for that.
+func (r *reader) eventsIn(dirs ...string) uint64 {
+	before := r.m.Stats().Events
+	for _, dir := range dirs {
+		for i := range busyFiles {
+			put(r.t, fmt.Sprint(dir, "/", i), "x")
+		}
+	}
+	r.fence()
+	return r.m.Stats().Events - before
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/disk"
 )
 
 // gatherFor is how long changes are gathered while they come in a stream. A batch costs both nodes commits,
@@ -54,7 +55,7 @@ func (sc *Scanner) watch(ctx context.Context) error {
 
 func (sc *Scanner) watchRoot(ctx context.Context, epoch int) error {
 	m, err := monitor.Open(monitor.Config{
-		Root: sc.tree.Config().Path, Backend: string(sc.tree.Config().Monitor), Logger: sc.tree.Log, Gather: gatherFor,
+		Root: sc.tree.Config().Path, Backend: string(sc.tree.Config().Monitor), Logger: sc.tree.Log, Gather: gatherFor, Scratch: disk.IsScratch,
 		Ignored: func(p signature.Path) bool { return sc.tree.Ignored(p, true) && sc.tree.Ignored(p, false) },
 	})
 	if err != nil {

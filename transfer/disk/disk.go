@@ -32,6 +32,13 @@ const (
 	conflicts = "conflicts"
 )
 
+// IsScratch tells whether a folder, given by its path from the root, is one that never gets into the tree:
+// anything in staging, and the folder of a run. The folders in a run's do.
+func IsScratch(folder string) bool {
+	run, isRun := strings.CutPrefix(folder, signature.Private+"/"+grace+"/")
+	return isRun && !strings.Contains(run, "/") || strings.HasPrefix(folder, signature.Private+"/"+staging+"/")
+}
+
 // ErrName is returned for a batch or case name that is not a plain file name.
 var ErrName = errors.New("not a plain name")
 

@@ -129,3 +129,20 @@ func TestContentsAreBeyondTheFolderOfRsync(t *testing.T) {
 		}
 	}
 }
+
+func TestIsScratch(t *testing.T) {
+	for folder, want := range map[string]bool{
+		".clsync/staging/7.contents": true,
+		".clsync/staging/7/var/log":  true,
+		".clsync/grace/run":          true,
+		".clsync/grace/run/3":        false, // a new folder on its way into the tree
+		".clsync/conflicts/case":     false,
+		".clsync":                    false,
+		"a/.clsync/staging/7":        false,
+		"":                           false,
+	} {
+		if got := IsScratch(folder); got != want {
+			t.Errorf("IsScratch(%q) = %v", folder, got)
+		}
+	}
+}
