@@ -145,6 +145,12 @@ func (m Stat) Same(o Stat) bool {
 	return m == o
 }
 
+// SameButDevice is Same for a disk that may have been mounted again in between.
+func (m Stat) SameButDevice(o Stat) bool {
+	m.Dev = o.Dev
+	return m.Same(o)
+}
+
 // Settled tells whether m was taken so long after the last change that a later
 // one must show in ctime.
 func (m Stat) Settled() bool { return m.CTime != 0 && m.Inspected-m.CTime > int64(m.Tick()) }

@@ -227,7 +227,7 @@ func (ck *Checker) noteCorrupted(r signature.Record, why string) {
 
 // matches reports whether the finding is still valid for a record.
 func (f corruptedFile) matches(r signature.Record) bool {
-	return r.Stat.Same(f.Stat) && string(r.OnDisk.Hash.Sum[:]) == string(f.Hash)
+	return r.Stat.SameButDevice(f.Stat) && string(r.OnDisk.Hash.Sum[:]) == string(f.Hash)
 }
 
 // Corrupted lists the corrupted files, and forgets those that have changed since. It runs in the loop.

@@ -1,6 +1,6 @@
 // Package root guards a tree's folder. It checks that the folder is the right one (guard.go,
 // reclaim.go), and that neither the disk nor the index was rolled back (watermark.go, continuity.go).
-// All work on the disk goes through it, and it accounts for free space.
+// It finds new device numbers (renumber.go). All work on the disk goes through it, and it accounts for free space.
 package root
 
 import (
@@ -26,12 +26,13 @@ type Disk struct {
 	tree   *shell.Tree
 	commit func() error // commits the index; runs in the loop
 
-	watermark watermarkState
-	spared    disk.SparedSize
-	arriving  atomic.Int64             // bytes that were asked for and are not here yet
-	keptSize  atomic.Pointer[keptSize] // as of the last reading of the conflict store
-	scratch   atomic.Uint64            // the number of the latest scratch batch
-	cleared   chan struct{}            // closed when ClearStaging has ended
+	watermark  watermarkState
+	numberedAt int // the epoch that Renumbering has looked at; the loop owns it
+	spared     disk.SparedSize
+	arriving   atomic.Int64             // bytes that were asked for and are not here yet
+	keptSize   atomic.Pointer[keptSize] // as of the last reading of the conflict store
+	scratch    atomic.Uint64            // the number of the latest scratch batch
+	cleared    chan struct{}            // closed when ClearStaging has ended
 }
 
 // New returns the Disk of a tree. It is unusable until Check has accepted the root.

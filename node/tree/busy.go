@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/node/control"
-	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature/clock"
 )
 
@@ -27,10 +26,9 @@ type busyStatus struct {
 	took           time.Duration
 }
 
-// noteBusy is called before each step. Several steps may share one commit, so only the loop's next
-// turn takes the status back: see idle.
-func (t *Tree) noteBusy(now time.Time, ev replica.Event) {
-	work := t.core.Work(ev)
+// noteBusy is called before each step, with its number of paths. Several steps may share one commit, so only the
+// loop's next turn takes the status back: see idle.
+func (t *Tree) noteBusy(now time.Time, work int) {
 	if work < busyFrom {
 		return
 	}

@@ -251,7 +251,12 @@ func (t *Tree) decide(now time.Time, ev replica.Event) replica.Effects {
 		ev = s.Inspected
 		t.Exchange.NoteContents(s.Contents)
 	}
-	t.noteBusy(now, ev)
+	if n := t.Root.Renumbering(); n.Len() > 0 {
+		t.Log.Info("devices or hard links have other numbers than before; the index follows", "count", n.Len())
+		t.noteBusy(now, t.index.Len())
+		t.core.Renumber(n)
+	}
+	t.noteBusy(now, t.core.Work(ev))
 	fx := t.core.Step(now, ev)
 	// The first scan ends when the core has what it found. Before that, status would show a tree with nothing to do.
 	if done, ok := ev.(replica.ScanDone); ok && done.Path == "" && !done.Early && !t.Scanned.Swap(true) {

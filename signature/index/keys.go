@@ -29,13 +29,14 @@ const (
 var bucketNames = [buckets]string{"records", "dots", "hashes", "inodes", "leaves", "tombstones", "ledger", "meta"}
 
 const (
-	actorLen = 16 + 8
-	dotLen   = actorLen + 8
-	sumLen   = 12 // enough to find by; the record has the rest
-	inodeLen = 16
-	leafLen  = 2
-	crcLen   = 4
-	maxKey   = dotLen + signature.MaxPath
+	actorLen  = 16 + 8
+	dotLen    = actorLen + 8
+	sumLen    = 12 // enough to find by; the record has the rest
+	deviceLen = 8
+	inodeLen  = deviceLen + 8
+	leafLen   = 2
+	crcLen    = 4
+	maxKey    = dotLen + signature.MaxPath
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -120,6 +121,8 @@ func pastPrefix(prefix string) (string, bool) {
 }
 
 func hashPrefix(h signature.Hash) string { return string(h.Sum[:sumLen]) }
+
+func devicePrefix(dev uint64) string { return inodePrefix(dev, 0)[:deviceLen] }
 
 func inodePrefix(dev, ino uint64) string {
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, inodeLen), dev)

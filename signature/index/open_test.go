@@ -2,8 +2,10 @@ package index
 
 import (
 	"errors"
+	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -317,6 +319,28 @@ func TestCommitWritesWhatChanged(t *testing.T) {
 		return nil
 	}); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestDevices(t *testing.T) {
+	s := mustOpen(t, t.TempDir(), here)
+	defer s.Close()
+	for i, dev := range []uint64{256, math.MaxUint64, 255, 256, 7} {
+		r := sample(i)
+		r.Stat.Dev = dev
+		if s.Put(r); i == 2 { // both layers have some
+			if err := s.Commit(Meta{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	s.Put(signature.Record{Path: samplePath(4)})
+	if got := slices.Collect(s.Devices); !slices.Equal(got, []uint64{255, 256, math.MaxUint64}) {
+		t.Errorf("devices %v", got)
+	}
+	got := slices.Collect(func(yield func(signature.Path) bool) { s.ByDevice(256, yield) })
+	if !slices.Equal(got, []signature.Path{samplePath(0), samplePath(3)}) {
+		t.Errorf("on one of them: %v", got)
 	}
 }
 

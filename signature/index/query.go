@@ -1,6 +1,7 @@
 package index
 
 import (
+	"encoding/binary"
 	"strings"
 
 	"github.com/clsync/clsync/signature"
@@ -96,7 +97,29 @@ func (s *Store) ByDot(d signature.Dot, yield func(signature.Path) bool) {
 
 // ByInode yields the paths that named the inode when last inspected, in order.
 func (s *Store) ByInode(dev, ino uint64, yield func(signature.Path) bool) {
-	prefix := inodePrefix(dev, ino)
+	s.byInodePrefix(inodePrefix(dev, ino), yield)
+}
+
+// ByDevice yields what ByInode does for all inodes of a device, in their order.
+func (s *Store) ByDevice(dev uint64, yield func(signature.Path) bool) {
+	s.byInodePrefix(devicePrefix(dev), yield)
+}
+
+// Devices yields the devices for which ByDevice has any path, in order.
+func (s *Store) Devices(yield func(uint64) bool) {
+	c := s.cursor(inodes)
+	for from, more := "", true; more && c.seek(from); from, more = pastPrefix(c.key[:deviceLen]) {
+		if len(c.key) <= inodeLen {
+			s.damaged(inodes, c.key, "length")
+			return
+		}
+		if !yield(binary.BigEndian.Uint64(bytesOf(c.key))) {
+			return
+		}
+	}
+}
+
+func (s *Store) byInodePrefix(prefix string, yield func(signature.Path) bool) {
 	c := s.cursorWithin(inodes, prefix)
 	for ok := c.seek(prefix); ok && strings.HasPrefix(c.key, prefix); ok = c.next() {
 		if !yield(signature.Path(c.key[inodeLen:])) {

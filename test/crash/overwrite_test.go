@@ -21,7 +21,7 @@ func TestOverwriteOutlivesItsTimes_I1_I10(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, fs, cluster.Options{Shipped: true})
 			const own, received = "database", "base/0"
-			// The stats do change if a timer commits the journal in between, or the disk returns as another loop device.
+			// The stats do change if a timer commits the journal in between.
 			for try := 1; !w.overwriteAndCut(own, received); try++ {
 				if try == 10 {
 					t.Fatal("the stats change each time")
@@ -60,11 +60,11 @@ func (w *world) overwriteAndCut(own, received string) bool {
 	w.hands[0].write("since", 10) // b commits those stats with it
 	w.c.WaitIdentical(convergeIn)
 	w.b.Pause()
-	stats := func() (all [2]signature.Stat) {
+	stats := func() (all [2]int64) {
 		for i, p := range []string{own, received} {
 			var st unix.Stat_t
 			w.must(unix.Lstat(w.b.Path(p), &st))
-			all[i] = signature.Stat{Dev: st.Dev, CTime: st.Ctim.Nano()}
+			all[i] = st.Ctim.Nano()
 		}
 		return all
 	}

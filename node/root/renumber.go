@@ -1,0 +1,91 @@
+package root
+
+import (
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/index"
+	"github.com/clsync/clsync/signature/inspect"
+)
+
+// The index knows a file by the numbers of its device and inode. But the kernel numbers devices as they appear, and
+// each subvolume of btrfs is one. And a tree that was moved to another disk has other inodes. With the old numbers each
+// hard link would look newly made and become a version (I3), and after a mere reboot every file would be read again.
+
+// maxSamples is how many files of a device are tried, until one is found unchanged.
+const maxSamples = 1024
+
+// Renumbering returns what has other numbers than the index says. It looks once for each accepted root. It runs
+// in the loop before each step, so no stat from a new mount meets an old number.
+func (dk *Disk) Renumbering() (n replica.Renumbering) {
+	epoch, _, reason := dk.State()
+	if epoch == dk.numberedAt || reason != nil {
+		return n
+	}
+	if !dk.once(func(r *inspect.Root) { n = findRenumbering(dk.tree.Index(), r.Stat) }) {
+		return replica.Renumbering{}
+	}
+	dk.numberedAt = epoch
+	return n
+}
+
+type statFunc func(signature.Path) (signature.Stat, error)
+
+func findRenumbering(ix *index.Store, stat statFunc) (n replica.Renumbering) {
+	for was := range ix.Devices {
+		if is, ok := findDevice(ix, stat, was); !ok {
+			followLinks(ix, stat, was, &n)
+		} else if is != was {
+			n.MoveDevice(was, is)
+		}
+	}
+	return n
+}
+
+// findDevice returns the present number of a device, by one of its files that is unchanged. A copy has none.
+func findDevice(ix *index.Store, stat statFunc, was uint64) (is uint64, found bool) {
+	tries := 0
+	ix.ByDevice(was, func(p signature.Path) bool {
+		r, _ := ix.Get(p)
+		now, err := stat(p)
+		is, found = now.Dev, err == nil && now.SameButDevice(r.Stat)
+		tries++
+		return !found && tries < maxSamples
+	})
+	return is, found
+}
+
+// followLinks finds the copies of those files of a device whose several names all lead to one inode again.
+// Their ctimes are new, so they are still read.
+func followLinks(ix *index.Store, stat statFunc, dev uint64, n *replica.Renumbering) {
+	var was signature.Stat
+	var names []signature.Path
+	follow := func() {
+		if is, ok := sharedInode(stat, names); ok && (is.Dev != was.Dev || is.Ino != was.Ino) {
+			n.MoveInode(was, is)
+		}
+	}
+	ix.ByDevice(dev, func(p signature.Path) bool {
+		if r, _ := ix.Get(p); r.Stat.Ino != was.Ino {
+			follow()
+			was, names = r.Stat, names[:0]
+		}
+		names = append(names, p)
+		return true
+	})
+	follow()
+}
+
+// sharedInode returns the stat of the one file to which all of several names lead.
+func sharedInode(stat statFunc, names []signature.Path) (shared signature.Stat, ok bool) {
+	if len(names) < 2 {
+		return shared, false
+	}
+	for i, p := range names {
+		m, err := stat(p)
+		if err != nil || i > 0 && !m.Same(shared) {
+			return shared, false
+		}
+		shared = m
+	}
+	return shared, true
+}
