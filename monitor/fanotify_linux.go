@@ -27,7 +27,7 @@ import (
 type fanotify struct {
 	root     string
 	self     func(pid int) bool
-	scratch  func(folder string) bool
+	mayMute  func(folder string) bool
 	pace     time.Duration
 	log      *slog.Logger
 	sink     *sink
@@ -57,7 +57,7 @@ const (
 )
 
 func openFanotify(cfg Config, s *sink, c *counters) (backend, error) {
-	b := &fanotify{root: cfg.Root, self: cfg.Self, scratch: cfg.Scratch, pace: cfg.PollUnwatched, log: cfg.Logger, sink: s, counters: c}
+	b := &fanotify{root: cfg.Root, self: cfg.Self, mayMute: cfg.MayMute, pace: cfg.PollUnwatched, log: cfg.Logger, sink: s, counters: c}
 	if err := b.open(cfg.smallQueue); err != nil {
 		return nil, fmt.Errorf("fanotify: %w", err)
 	}

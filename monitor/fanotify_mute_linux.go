@@ -7,13 +7,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A mark on a file system reports all of it: logs, databases, our own index. So a busy folder outside
-// the tree is muted, by a mark that makes the kernel drop the events of its files (Linux 6.0).
+// A mark on a file system reports all of it: logs, databases, our own index. So a busy folder is muted if it is outside
+// the tree, or Config.MayMute allows it. That is a mark which makes the kernel drop the events of its files (Linux 6.0).
 //
-// Only the rename of a folder, or a mount, can bring such a folder into the tree. Neither is muted. Both
+// Only the rename of a folder, or a mount, can make such a folder of interest. Neither is muted. Both
 // unmute all folders first and give a deep hint then, which finds what was dropped in between.
-//
-// Our own scratch folders are muted too. Other private ones are not: if we move one into the tree, no hint is given.
 
 // muteAfter is the number of events from which a folder is busy.
 const muteAfter = 16
@@ -49,7 +47,7 @@ func (b *fanotify) muteIfBusy(l *lookup, ev *event) {
 	}
 }
 
-func (b *fanotify) mustHear(folder string) bool { return b.scratch == nil || !b.scratch(folder) }
+func (b *fanotify) mustHear(folder string) bool { return b.mayMute == nil || !b.mayMute(folder) }
 
 // mute marks a folder on the root's file system. The kernel frees the mark when it evicts the inode.
 func (b *fanotify) mute(l *lookup, folder *info) error {

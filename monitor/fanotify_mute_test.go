@@ -51,21 +51,26 @@ func canMute(t *testing.T, dir string) bool {
 	return unix.FanotifyMark(fd, unix.FAN_MARK_ADD|unix.FAN_MARK_IGNORE_SURV, unix.FAN_MODIFY, unix.AT_FDCWD, dir) == nil
 }
 
-// Our own scratch folders stop waking us too. Another private folder must not: we may move it into the tree.
-func TestScratchIsMuted(t *testing.T) {
+// A folder in the tree is muted only with the owner's leave, and until it gets another name.
+func TestFolderInTheTreeIsMuted(t *testing.T) {
 	needRoot(t, "for fanotify")
 	root := mkdir(t, fileSystem(t), "root")
-	scratch, built := mkdir(t, root, ".clsync/scratch"), mkdir(t, root, ".clsync/built")
-	if !canMute(t, scratch) {
+	cache, private := mkdir(t, root, "cache"), mkdir(t, root, ".clsync/built")
+	if !canMute(t, cache) {
 		t.Skip("needs Linux 6.0")
 	}
-	r := start(t, Config{Root: root, Backend: "fanotify", Scratch: func(folder string) bool { return folder == ".clsync/scratch" }})
-	r.await("muted", func() bool {
-		if n := r.eventsIn(built); n < busyFiles {
-			t.Fatalf("%d events for %d files in a folder that is no scratch", n, busyFiles)
+	r := start(t, Config{Root: root, Backend: "fanotify", MayMute: func(folder string) bool { return folder == "cache" }})
+	r.await("muted", func() bool { return r.eventsIn(cache) < busyFiles })
+	for range 2 {
+		if n := r.eventsIn(private); n < busyFiles {
+			t.Errorf("%d events for %d files in another folder", n, busyFiles)
 		}
-		return r.eventsIn(scratch) < busyFiles
-	})
+	}
+	must(t, os.Rename(cache, root+"/data"))
+	r.awaitDeep("data")
+	r.forget()
+	put(t, root+"/data/late", "x")
+	r.awaitHint("data/late")
 }
 
 const busyFiles = 100

@@ -54,9 +54,10 @@ type Config struct {
 	// pile up. May be nil.
 	Ignored func(signature.Path) bool
 
-	// Scratch tells whether the daemon never moves a folder of its private folder into the tree, by itself
-	// or with a folder above it. Then fanotify may mute it. May be nil.
-	Scratch func(folder string) bool
+	// MayMute tells whether the files of a folder in Root are of no interest, so that fanotify need not report
+	// them. Its answers must not change. It must refuse a private folder that the daemon may move into the
+	// tree, since no hint is given for that. May be nil.
+	MayMute func(folder string) bool
 
 	// Self tells whether a process (thread group) ID is this daemon, whose own changes need
 	// no inspection. nil compares with os.Getpid. Only fanotify reports the process.

@@ -213,6 +213,7 @@ func (n *Node) Reload(ctx context.Context, c *config.Config) error {
 	for _, t := range changed {
 		t.Post(ctx, replica.Rules{Delay: time.Duration(t.Config().Delay), Brake: tree.BrakeRule(t.Config())})
 		t.Kept.Reloaded()
+		t.Scanner.Reloaded()
 	}
 	return nil
 }

@@ -30,6 +30,7 @@ type Scanner struct {
 	big, huge *shell.Queue[replica.InspectTask]
 	backlog   atomic.Int64
 	monitor   atomic.Pointer[monitorState]
+	reloaded  chan struct{}
 
 	Snapshots FileSnapshots
 	Hot       HotFiles
@@ -43,7 +44,7 @@ type Scanner struct {
 // New returns the Scanner of a tree.
 func New(t *shell.Tree, dk *root.Disk, points *point.Points, kept *keep.Store) *Scanner {
 	return &Scanner{
-		tree: t, root: dk, points: points, kept: kept, scans: make(chan []signature.Path, 1),
+		tree: t, root: dk, points: points, kept: kept, scans: make(chan []signature.Path, 1), reloaded: make(chan struct{}, 1),
 		small: shell.NewQueue[[]replica.InspectTask](), big: shell.NewQueue[replica.InspectTask](), huge: shell.NewQueue[replica.InspectTask](),
 	}
 }

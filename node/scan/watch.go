@@ -3,12 +3,15 @@ package scan
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/clsync/clsync/monitor"
 	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/rules"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -27,7 +30,8 @@ func (sc *Scanner) Backend() (name, reason string) {
 }
 
 // watch arms the monitor, then asks for a scan: whatever happens after the arming
-// gives a hint, whatever happened before is found. It starts over for each root.
+// gives a hint, whatever happened before is found. It starts over for each root, and for new
+// patterns: what the old ones ignored is not watched.
 func (sc *Scanner) watch(ctx context.Context) error {
 	for ctx.Err() == nil {
 		epoch, changed, reason := sc.root.State()
@@ -54,9 +58,11 @@ func (sc *Scanner) watch(ctx context.Context) error {
 }
 
 func (sc *Scanner) watchRoot(ctx context.Context, epoch int) error {
+	c := sc.tree.Config()
 	m, err := monitor.Open(monitor.Config{
-		Root: sc.tree.Config().Path, Backend: string(sc.tree.Config().Monitor), Logger: sc.tree.Log, Gather: gatherFor, Scratch: disk.IsScratch,
-		Ignored: func(p signature.Path) bool { return sc.tree.Ignored(p, true) && sc.tree.Ignored(p, false) },
+		Root: c.Path, Backend: string(c.Monitor), Logger: sc.tree.Log, Gather: gatherFor,
+		Ignored: func(p signature.Path) bool { return c.Rules.Ignored(p, true) && c.Rules.Ignored(p, false) },
+		MayMute: func(folder string) bool { return mayMute(c.Rules, folder) },
 	})
 	if err != nil {
 		return err
@@ -77,13 +83,14 @@ func (sc *Scanner) watchRoot(ctx context.Context, epoch int) error {
 	for {
 		last = sc.noteStats(m, last)
 		now, changed, _ := sc.root.State()
-		if now != epoch {
+		if is := sc.tree.Config(); now != epoch || !slices.Equal(is.Ignore, c.Ignore) || !slices.Equal(is.Only, c.Only) {
 			cancel()
 		}
 		select {
 		case batch := <-hints:
 			sc.hint(ctx, batch)
 		case <-changed:
+		case <-sc.reloaded:
 		case <-stats.C:
 			stats.Reset(clock.OnBeat(statsEvery))
 		case err := <-done:
@@ -92,6 +99,15 @@ func (sc *Scanner) watchRoot(ctx context.Context, epoch int) error {
 		}
 	}
 }
+
+// mayMute tells whether a folder is ignored, or one of our own that stays out of the tree.
+func mayMute(r *rules.Rules, folder string) bool {
+	p, err := signature.ParsePath(folder)
+	return err == nil && r.Ignored(p, true) || disk.IsScratch(folder)
+}
+
+// Reloaded has the monitor follow new patterns.
+func (sc *Scanner) Reloaded() { shell.Wake(sc.reloaded) }
 
 // noteStats reports new overflows and changes of the watch limit.
 func (sc *Scanner) noteStats(m *monitor.Monitor, last monitor.Stats) monitor.Stats {

@@ -39,6 +39,26 @@ func arrives(t *testing.T, c *cluster.Cluster, on *cluster.Node, path string) {
 	}
 }
 
+// TestNoLongerIgnored: an ignored folder has no watch of inotify, and a busy one is muted by fanotify. After a
+// reload its changes must not wait for the next scan.
+func TestNoLongerIgnored(t *testing.T) {
+	backends(t, func(t *testing.T, monitor string) {
+		c := connected(t, cluster.Options{Nodes: 2, Monitor: monitor, TreeConfig: "ignore = [\"/log\"]\n"})
+		a := c.Nodes[0]
+		must(t, os.MkdirAll(a.Path("log", "app"), 0o755))
+		for i := range 100 {
+			write(t, a.Path("log", "app", name(i)), "busy\n")
+		}
+		write(t, a.Path("after"), "those events\n")
+		c.Until("they are read", wait, func() string { return missingAt(c.Nodes[1].Path("after")) })
+		for _, n := range c.Nodes {
+			reload(t, c, n, "clsync.toml", func(s string) string { return strings.Replace(s, `"/log"`, "", 1) })
+		}
+		c.WaitIdentical(wait)
+		arrives(t, c, a, "log/app/new")
+	})
+}
+
 // TestSinceWhenANodeIsAway: also a node that was restarted meanwhile says since when another
 // one is not connected: since that has gone, not since it had come.
 func TestSinceWhenANodeIsAway(t *testing.T) {
