@@ -42,9 +42,12 @@ func findRenumbering(ix *index.Store, stat statFunc) (n replica.Renumbering) {
 }
 
 // findDevice returns the present number of a device, by one of its files that is unchanged. A copy has none.
+//
+// WINDOW: a subvolume that gave way to a snapshot of it meanwhile passes for the same. If a file was written in both
+// within one tick, to the same size, only the scrub finds the difference.
 func findDevice(ix *index.Store, stat statFunc, was uint64) (is uint64, found bool) {
 	tries := 0
-	ix.ByDevice(was, func(p signature.Path) bool {
+	ix.ByDevice(was, func(_ uint64, p signature.Path) bool {
 		r, _ := ix.Get(p)
 		now, err := stat(p)
 		is, found = now.Dev, err == nil && now.SameButDevice(r.Stat)
@@ -57,17 +60,17 @@ func findDevice(ix *index.Store, stat statFunc, was uint64) (is uint64, found bo
 // followLinks finds the copies of those files of a device whose several names all lead to one inode again.
 // Their ctimes are new, so they are still read.
 func followLinks(ix *index.Store, stat statFunc, dev uint64, n *replica.Renumbering) {
-	var was signature.Stat
+	was := signature.Stat{Dev: dev}
 	var names []signature.Path
 	follow := func() {
 		if is, ok := sharedInode(stat, names); ok && (is.Dev != was.Dev || is.Ino != was.Ino) {
 			n.MoveInode(was, is)
 		}
 	}
-	ix.ByDevice(dev, func(p signature.Path) bool {
-		if r, _ := ix.Get(p); r.Stat.Ino != was.Ino {
+	ix.ByDevice(dev, func(ino uint64, p signature.Path) bool {
+		if ino != was.Ino {
 			follow()
-			was, names = r.Stat, names[:0]
+			was.Ino, names = ino, names[:0]
 		}
 		names = append(names, p)
 		return true

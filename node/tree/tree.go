@@ -2,7 +2,8 @@
 //
 // Events come from peers (session.go) and from the features. The loop steps the core (loop.go),
 // commits the index (commit.go), and then performs the effects (effects.go). It waits for nothing but
-// the index's disk: other goroutines inspect, scan, fetch and apply, and post their results.
+// the index's disk, and for some stats when a root appears. Other goroutines inspect, scan, fetch and
+// apply, and post their results.
 package tree
 
 import (

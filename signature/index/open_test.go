@@ -338,8 +338,9 @@ func TestDevices(t *testing.T) {
 	if got := slices.Collect(s.Devices); !slices.Equal(got, []uint64{255, 256, math.MaxUint64}) {
 		t.Errorf("devices %v", got)
 	}
-	got := slices.Collect(func(yield func(signature.Path) bool) { s.ByDevice(256, yield) })
-	if !slices.Equal(got, []signature.Path{samplePath(0), samplePath(3)}) {
+	got := map[uint64]signature.Path{}
+	s.ByDevice(256, func(ino uint64, p signature.Path) bool { got[ino] = p; return true })
+	if len(got) != 2 || got[sample(0).Stat.Ino] != samplePath(0) || got[sample(3).Stat.Ino] != samplePath(3) {
 		t.Errorf("on one of them: %v", got)
 	}
 }

@@ -97,11 +97,11 @@ func (s *Store) ByDot(d signature.Dot, yield func(signature.Path) bool) {
 
 // ByInode yields the paths that named the inode when last inspected, in order.
 func (s *Store) ByInode(dev, ino uint64, yield func(signature.Path) bool) {
-	s.byInodePrefix(inodePrefix(dev, ino), yield)
+	s.byInodePrefix(inodePrefix(dev, ino), func(_ uint64, p signature.Path) bool { return yield(p) })
 }
 
-// ByDevice yields what ByInode does for all inodes of a device, in their order.
-func (s *Store) ByDevice(dev uint64, yield func(signature.Path) bool) {
+// ByDevice yields the inodes of a device in order, each with every path that ByInode has for it.
+func (s *Store) ByDevice(dev uint64, yield func(ino uint64, p signature.Path) bool) {
 	s.byInodePrefix(devicePrefix(dev), yield)
 }
 
@@ -119,10 +119,14 @@ func (s *Store) Devices(yield func(uint64) bool) {
 	}
 }
 
-func (s *Store) byInodePrefix(prefix string, yield func(signature.Path) bool) {
+func (s *Store) byInodePrefix(prefix string, yield func(uint64, signature.Path) bool) {
 	c := s.cursorWithin(inodes, prefix)
 	for ok := c.seek(prefix); ok && strings.HasPrefix(c.key, prefix); ok = c.next() {
-		if !yield(signature.Path(c.key[inodeLen:])) {
+		if len(c.key) <= inodeLen {
+			s.damaged(inodes, c.key, "length")
+			return
+		}
+		if !yield(binary.BigEndian.Uint64(bytesOf(c.key[deviceLen:])), signature.Path(c.key[inodeLen:])) {
 			return
 		}
 	}
