@@ -237,7 +237,8 @@ func (t *Tree) nextEvent(expected bool) replica.Event {
 	return nil
 }
 
-// decide steps the core and updates the journal. It turns a tick into a scan when one is due.
+// decide steps the core and updates the journal. It turns a tick into a scan when one is due. Before the
+// first step on a new root it gives the index that root's device and inode numbers.
 func (t *Tree) decide(now time.Time, ev replica.Event) replica.Effects {
 	if _, ok := ev.(replica.Tick); ok && t.Scanned.Load() && now.Sub(t.lastScan) > time.Duration(t.Config().ScanInterval) {
 		t.lastScan = now
@@ -252,7 +253,7 @@ func (t *Tree) decide(now time.Time, ev replica.Event) replica.Effects {
 		t.Exchange.NoteContents(s.Contents)
 	}
 	if n := t.Root.Renumbering(); n.Len() > 0 {
-		t.Log.Info("devices or hard links have other numbers than before; the index follows", "count", n.Len())
+		t.Log.Info("device or inode numbers have changed, as after a reboot or a move of the tree; the index is updated", "count", n.Len())
 		t.noteBusy(now, t.index.Len())
 		t.core.Renumber(n)
 	}

@@ -13,8 +13,9 @@ import (
 
 // TestOtherNumbers_I3: a disk that returns under other device numbers is not read again. Neither that nor a move
 // of the tree makes versions of its hard links, which in a unit would be a split brain.
+//
+// It runs alone: the mount namespace of another test would keep the disk mounted, and so keep its number.
 func TestOtherNumbers_I3(t *testing.T) {
-	t.Parallel()
 	const files, size = 20, 256 << 10
 	c := connected(t, cluster.Options{Nodes: 2, FS: cluster.Btrfs, DiskSize: 256 << 20, TreeConfig: "scrub_rate = 0\n"})
 	a, b := c.Nodes[0], c.Nodes[1]
@@ -27,11 +28,19 @@ func TestOtherNumbers_I3(t *testing.T) {
 	c.WaitIdentical(wait)
 	scanned := func() {
 		t.Helper()
+		before := b.TreeStatus().Counters["scans"]
 		_, err := b.Clsync("resync")
 		must(t, err)
+		c.Until("a scan has begun", wait, func() string {
+			if b.TreeStatus().Counters["scans"] == before {
+				return "none"
+			}
+			return ""
+		})
 		c.WaitIdentical(wait)
 	}
-	time.Sleep(2 * signature.Tick) // only a later stat is trusted
+	// A stat is trusted only if it was taken a tick after the change. A slower machine only adds to the wait.
+	time.Sleep(2 * signature.Tick)
 	scanned()
 	// check is given what b had read and made before.
 	check := func(what string, read int, made int64, most int) {
@@ -50,11 +59,11 @@ func TestOtherNumbers_I3(t *testing.T) {
 
 	read, _ := ioOf(t, b)
 	made := c.Counters()[b.Name]["versions_made"]
-	remountRenumbered(t, b)
+	remountRenumbered(t, c, b)
 	check("mounted again", read, made, files*size/2)
 
 	b.Stop()
-	remountRenumbered(t, b)
+	remountRenumbered(t, c, b)
 	b.Start()
 	check("rebooted", 0, 0, files*size/2)
 
@@ -66,17 +75,22 @@ func TestOtherNumbers_I3(t *testing.T) {
 }
 
 // remountRenumbered mounts a node's disk again, under another device number. Each tmpfs takes the least that is free.
-func remountRenumbered(t *testing.T, n *cluster.Node) {
+func remountRenumbered(t *testing.T, c *cluster.Cluster, n *cluster.Node) {
 	t.Helper()
 	device := func() uint64 {
 		var st unix.Stat_t
 		must(t, unix.Stat(n.Tree(), &st))
 		return st.Dev
 	}
-	for was := device(); device() == was; n.Mount() {
+	was := device()
+	c.Until("on another device", wait, func() string {
 		n.Unmount()
 		dir := t.TempDir()
 		must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"))
 		t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
-	}
+		if n.Mount(); device() == was {
+			return "the disk is still mounted elsewhere, or a lesser number was free"
+		}
+		return ""
+	})
 }
