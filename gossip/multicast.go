@@ -24,8 +24,7 @@ type multicast struct {
 	names  []string   // of interfaces; empty: all that are suitable
 	src    netip.Addr // to send from; invalid: the interface's own
 	log    *slog.Logger
-	joined map[int]string // interface by index
-	active []int          // those that are up; the speaking goroutine's own, like joined
+	joined map[int]string // interface by index; the speaking goroutine's own
 }
 
 // openMulticast opens the socket. It is bound to the group, so that nothing but
@@ -93,13 +92,13 @@ func (m *multicast) send(next func() []byte) (int, error) {
 	dst := net.UDPAddrFromAddrPort(m.group)
 	sent := 0
 	var errs error
-	for _, index := range m.active {
+	for index, name := range m.joined {
 		cm := &ipv4.ControlMessage{IfIndex: index}
 		if m.src.IsValid() {
 			cm.Src = m.src.AsSlice()
 		}
 		if _, err := m.conn.WriteTo(next(), cm, dst); err != nil {
-			errs = errors.Join(errs, fmt.Errorf("%s: %w", m.joined[index], err))
+			errs = errors.Join(errs, fmt.Errorf("%s: %w", name, err))
 			continue
 		}
 		sent++
@@ -107,43 +106,39 @@ func (m *multicast) send(next func() []byte) (int, error) {
 	return sent, errs
 }
 
-// refresh joins the group on new interfaces. The kernel itself forgets those that were removed.
-func (m *multicast) refresh() (bool, error) {
+// refresh joins the group on new interfaces, and reports whether there are any. It leaves it on those that
+// are down or gone: the kernel counts even a removed one towards maxInterfaces.
+func (m *multicast) refresh() (fresh bool, errs error) {
 	all, err := net.Interfaces()
 	if err != nil {
 		return false, err
 	}
-	fresh := false
-	was := m.active
-	m.active = nil
-	here := map[int]bool{}
-	var errs error
-	for i := range all {
-		ifi := &all[i]
-		here[ifi.Index] = true
-		if !m.wanted(ifi) {
+	wanted := slices.DeleteFunc(all, func(ifi net.Interface) bool { return !m.wanted(&ifi) })
+	group := net.UDPAddrFromAddrPort(m.group)
+	for index, name := range m.joined {
+		if slices.ContainsFunc(wanted, func(ifi net.Interface) bool { return ifi.Index == index }) {
 			continue
 		}
+		if err := m.conn.LeaveGroup(&net.Interface{Index: index}, group); err != nil {
+			errs = errors.Join(errs, fmt.Errorf("%s: %w", name, err))
+		}
+		delete(m.joined, index)
+	}
+	for _, ifi := range wanted {
 		if _, ok := m.joined[ifi.Index]; !ok {
 			if len(m.joined) >= maxInterfaces {
 				errs = errors.Join(errs, fmt.Errorf("%s: more than %d interfaces: name those that count", ifi.Name, maxInterfaces))
 				continue
 			}
-			err := m.conn.JoinGroup(ifi, net.UDPAddrFromAddrPort(m.group))
+			err := m.conn.JoinGroup(&ifi, group)
 			if err != nil && !errors.Is(err, unix.EADDRINUSE) { // in use: joined already
 				errs = errors.Join(errs, fmt.Errorf("%s: %w", ifi.Name, err))
 				continue
 			}
 			m.log.Debug("multicast joined", "interface", ifi.Name)
+			fresh = true
 		}
 		m.joined[ifi.Index] = ifi.Name
-		m.active = append(m.active, ifi.Index)
-		fresh = fresh || !slices.Contains(was, ifi.Index)
-	}
-	for index := range m.joined {
-		if !here[index] {
-			delete(m.joined, index)
-		}
 	}
 	return fresh, errs
 }

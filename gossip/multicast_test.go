@@ -9,9 +9,12 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // group returns a group with a port that nobody uses now.
@@ -343,6 +346,38 @@ func TestNamespaces(t *testing.T) {
 		})
 		if r.Stats.BadHMAC+r.Stats.Replayed+r.Stats.BadDatagrams+r.Stats.SendErrors != 0 {
 			t.Errorf("node %d: %+v", i+1, r.Stats)
+		}
+	}
+}
+
+// Docker and libvirt make and remove bridges all the time. Each must give its membership back.
+func TestInterfacesComeAndGo(t *testing.T) {
+	if _, err := exec.LookPath("ip"); err != nil {
+		t.Skipf("needs ip: %v", err)
+	}
+	runtime.LockOSThread() // never unlocked: the thread ends with the test, and its namespace too
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		t.Skipf("needs a network namespace: %v", err)
+	}
+	m, err := openMulticast(MulticastConfig{}, netip.Addr{}, config(1).Logger)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	for i := range 2*maxInterfaces + 2 {
+		commands := fmt.Sprintf("link add br%d up type bridge\naddr add 10.73.%[1]d.1/24 dev br%[1]d\n", i)
+		if i%2 == 1 {
+			commands += fmt.Sprintf("link del br%d\n", i-1)
+		} else if i > 0 {
+			commands += fmt.Sprintf("link set br%d down\n", i-1)
+		}
+		ip := exec.Command("ip", "-batch", "-")
+		ip.Stdin = strings.NewReader(commands)
+		if out, err := ip.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", commands, err, out)
+		}
+		if fresh, err := m.refresh(); err != nil || !fresh || len(m.joined) != 1 {
+			t.Fatalf("with bridge %d: fresh %v, on interfaces %v: %v", i, fresh, m.joined, err)
 		}
 	}
 }
