@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -55,7 +57,19 @@ func (dk *Disk) Room(r *inspect.Root, always bool) (room int64, reflinks bool, e
 	if room = int64(st.Bavail)*unit - reserve; st.Blocks == 0 || reserve == 0 && !always {
 		room = math.MaxInt64
 	}
-	return room, st.Type == unix.BTRFS_SUPER_MAGIC || st.Type == unix.XFS_SUPER_MAGIC, nil
+	return room, st.Type == unix.BTRFS_SUPER_MAGIC || st.Type == unix.XFS_SUPER_MAGIC && hasReflinks(r.Handle()), nil
+}
+
+// hasReflinks reports whether an XFS was made with reflink=1. That is the default only since xfsprogs 5.1.
+func hasReflinks(dir *os.File) bool {
+	const getGeometry, reflink = 0x8070587c, 1 << 20 // XFS_IOC_FSGEOMETRY_V4, XFS_FSOP_GEOM_FLAGS_REFLINK
+	var geometry struct {
+		_     [92]byte
+		flags uint32
+		_     [16]byte
+	}
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, dir.Fd(), getGeometry, uintptr(unsafe.Pointer(&geometry)))
+	return errno == 0 && geometry.flags&reflink != 0
 }
 
 // Space returns what a file of a size takes on common file systems: whole blocks of 4 KiB. Counted by their

@@ -15,6 +15,8 @@ const (
 	Ext4  FS = "ext4" // in a loop image, as xfs
 	XFS   FS = "xfs"
 	Btrfs FS = "btrfs" // its image lies on an xfs of its own, where it can be cloned
+
+	OldXFS FS = "xfs without reflinks"
 )
 
 // A Disk is a file system of a node's own.
@@ -34,6 +36,10 @@ func NewDisk(kind FS, path string, size int64) (*Disk, error) {
 	if err := os.MkdirAll(path, 0o755); err != nil {
 		return nil, err
 	}
+	mkfs := []string{"mkfs." + string(kind), "-q"}
+	if kind == OldXFS {
+		d.kind, mkfs = XFS, []string{"mkfs.xfs", "-q", "-m", "reflink=0"}
+	}
 	if kind == Btrfs {
 		var err error
 		if d.under, err = NewDisk(XFS, path+".images", 2*size); err != nil {
@@ -51,7 +57,7 @@ func NewDisk(kind FS, path string, size int64) (*Disk, error) {
 		if err := os.Truncate(d.image, size); err != nil {
 			return nil, err
 		}
-		if err := run("", "mkfs."+string(kind), "-q", d.image); err != nil {
+		if err := run("", append(mkfs, d.image)...); err != nil {
 			return nil, err
 		}
 	}
@@ -97,6 +103,8 @@ func (d *Disk) Close() error {
 // tools is what NewDisk needs beside mount.
 func (k FS) tools() []string {
 	switch k {
+	case OldXFS:
+		return XFS.tools()
 	case Ext4, XFS:
 		return []string{"mkfs." + string(k)}
 	case Btrfs:

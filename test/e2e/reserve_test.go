@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -121,6 +122,37 @@ func TestSparedDeletionsMakeRoom_I12(t *testing.T) {
 			c.WaitIdentical(wait)
 			must(t, put(a, "new", strings.Repeat("n", 50<<20)))
 			c.WaitIdentical(longWait)
+		})
+	}
+}
+
+// A copy takes no room where it is a clone. Not every XFS can clone.
+func TestCopiesLeaveTheReserve_I12(t *testing.T) {
+	t.Parallel()
+	const file = 8 << 20
+	for fs, copies := range map[cluster.FS]int{cluster.XFS: 4, cluster.OldXFS: 1} {
+		t.Run(string(fs), func(t *testing.T) {
+			t.Parallel()
+			c := connected(t, cluster.Options{Nodes: 2, FS: fs, DiskSize: 320 << 20})
+			a, b := c.Nodes[0], c.Nodes[1]
+			content := strings.Repeat("copy", file/4)
+			must(t, put(a, "original", content))
+			c.WaitIdentical(wait)
+			var st unix.Statfs_t
+			must(t, unix.Statfs(b.Tree(), &st))
+			reserve := int64(st.Bavail)*st.Bsize - file*3/2
+			reload(t, c, b, "clsync.toml", func(s string) string { return s + fmt.Sprintf("reserve = %d\n", reserve) })
+			for i := range 4 {
+				must(t, put(a, fmt.Sprint("copy", i), content))
+			}
+			c.Until("the copies that fit are there, and the others wait", wait, func() string {
+				landed, err := filepath.Glob(b.Path("copy*"))
+				must(t, err)
+				if blocked := b.TreeStatus().Blocked; len(landed) != copies || len(blocked) != 4-copies {
+					return fmt.Sprintf("there are %q, and %q wait", landed, blocked)
+				}
+				return ""
+			})
 		})
 	}
 }

@@ -122,7 +122,7 @@ func (w *sparseWriter) Write(b []byte) (int, error) {
 
 // copyContent clones src if the file system can, and otherwise copies it, preserving holes.
 func copyContent(ctx context.Context, dst, src *os.File, size int64) (cloned bool, err error) {
-	if unix.IoctlFileClone(int(dst.Fd()), int(src.Fd())) == nil {
+	if clone(dst, src) == nil {
 		return true, nil // the hash will show whether it is right
 	}
 	return false, copyData(ctx, dst, src, 0, size)
