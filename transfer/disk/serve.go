@@ -12,9 +12,6 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// ErrNoReflink is returned where the file system cannot clone a file.
-var ErrNoReflink = errors.New("file system cannot clone files")
-
 // stagedFolder makes the folders above p in the folder that a batch has for rsync, and opens the last.
 func (t *Tree) stagedFolder(batch string, p signature.Path) (*os.File, error) {
 	if err := checkName(batch); err != nil {

@@ -139,37 +139,6 @@ func (t *Tree) cloneAndHash(ctx context.Context, pin, src, dst *os.File) (l sign
 	return l, err
 }
 
-// clone makes dst, which is empty, share all of src.
-func clone(dst, src *os.File) error {
-	err := unix.IoctlFileClone(int(dst.Fd()), int(src.Fd()))
-	if err == unix.EINVAL && likeNoCow(dst, src) == nil {
-		err = unix.IoctlFileClone(int(dst.Fd()), int(src.Fd()))
-	}
-	switch err {
-	case nil:
-		return nil
-	case unix.EOPNOTSUPP, unix.ENOTTY, unix.EXDEV, unix.EINVAL:
-		return ErrNoReflink
-	default:
-		return fmt.Errorf("clone: %w", err)
-	}
-}
-
-// likeNoCow gives dst, which is empty, the flag of chattr +C if src has it, else takes it away:
-// btrfs clones only where both agree.
-func likeNoCow(dst, src *os.File) error {
-	const noCow = 0x800000 // FS_NOCOW_FL
-	want, err := unix.IoctlGetUint32(int(src.Fd()), unix.FS_IOC_GETFLAGS)
-	if err != nil {
-		return err
-	}
-	have, err := unix.IoctlGetUint32(int(dst.Fd()), unix.FS_IOC_GETFLAGS)
-	if err != nil {
-		return err
-	}
-	return unix.IoctlSetPointerInt(int(dst.Fd()), unix.FS_IOC_SETFLAGS, int(have&^noCow|want&noCow))
-}
-
 // roomFor checks that, after size more bytes, a tenth of the file system and at least size bytes
 // stay free. A clone takes no room at first, but its full size once the live file is rewritten.
 func (t *Tree) roomFor(size int64) error {

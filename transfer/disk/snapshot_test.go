@@ -243,18 +243,3 @@ func TestServeSnapshot(t *testing.T) {
 		}
 	})
 }
-
-// TestCloneWithoutCow: btrfs clones a file of chattr +C as well.
-func TestCloneWithoutCow(t *testing.T) {
-	at := mounts["btrfs"]
-	if at == "" {
-		t.Skip("needs root and btrfs")
-	}
-	dir, err := os.MkdirTemp(at, "tree")
-	must(t, err)
-	b := newBench(t, dir, SyncEach)
-	b.write("image", "")
-	tool(t, "chattr", "+C", b.at("image"))
-	b.write("image", strings.Repeat("x", 1<<16))
-	must(t, b.tree.Seed(t.Context(), "b1", "image"))
-}
