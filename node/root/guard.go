@@ -47,6 +47,7 @@ type guard struct {
 	low     uint64               // the watermark lies between low and high,
 	high    uint64               // unless the index or the tree was rolled back
 	current inspect.RootIdentity // of the accepted root
+	folding inspect.Folding      // of its file system
 	reason  error                // why the root is unusable; nil: it is usable
 	epoch   int                  // counts the accepted roots
 	changed chan struct{}        // closed when reason or epoch changes
@@ -95,8 +96,12 @@ func (g *guard) Check() error {
 func (g *guard) checkLocked() error {
 	g.mu.Lock()
 	low := g.low // it may be raised while we read
+	usable, current, folding := g.reason == nil, g.current, g.folding
 	g.mu.Unlock()
 	id, trace, watermark, err := g.identify()
+	if err == nil && (!usable || id != current) {
+		folding, err = g.probeFolding()
+	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.EROFS) {
 		// The service's sandbox may hide a folder that the operator sees and can write.
 		if why := config.Sandboxed(g.dir); why != "" && os.Getenv("INVOCATION_ID") != "" {
@@ -124,7 +129,7 @@ func (g *guard) checkLocked() error {
 			g.signal()
 		}
 	case g.reason != nil || id != g.current:
-		g.reason, g.current, g.want = nil, id, id.Marker
+		g.reason, g.current, g.want, g.folding = nil, id, id.Marker, folding
 		g.epoch++
 		g.signal()
 		taken = true
@@ -182,6 +187,15 @@ func (g *guard) identify() (id inspect.RootIdentity, trace inspect.RootTrace, wa
 		stored.Generation, err = low, writeWatermark(r, low)
 	}
 	return id, trace, stored.Generation, err
+}
+
+func (g *guard) probeFolding() (inspect.Folding, error) {
+	r, err := inspect.OpenRoot(g.dir, g.config)
+	if err != nil {
+		return 0, err
+	}
+	defer r.Close()
+	return r.ProbeFolding(), nil
 }
 
 func markNew(r *inspect.Root) error {
@@ -298,9 +312,10 @@ func (g *guard) With(ctx context.Context, f func(*inspect.Root)) bool {
 
 func (g *guard) once(f func(*inspect.Root)) bool {
 	g.mu.Lock()
-	want := provenRoot{id: g.current}
+	want, cfg := provenRoot{id: g.current}, g.config
+	cfg.Folding = g.folding
 	g.mu.Unlock()
-	r, err := inspect.OpenRoot(g.dir, g.config)
+	r, err := inspect.OpenRoot(g.dir, cfg)
 	if err == nil {
 		defer r.Close()
 		want.print = r.Fingerprint()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/clsync/clsync/monitor"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
@@ -29,6 +30,7 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 		var results []replica.InspectResult
 		var large []largeTask
 		var contents map[signature.Hash][]byte
+		var meant []monitor.Hint
 		ok := sc.root.With(ctx, func(r *inspect.Root) {
 			results, large = make([]replica.InspectResult, 0, len(tasks)), large[:0]
 			for _, task := range tasks {
@@ -41,11 +43,12 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 			}
 			sc.CTimes.dateRemovals(r, results)
 			sc.makeDurable(r, results)
-			contents = sc.readContents(r, results)
+			contents, meant = sc.readContents(r, results), respelled(r, results)
 		})
 		if !ok {
 			return
 		}
+		sc.hint(ctx, meant)
 		for _, task := range large {
 			if task.size >= hugeFile {
 				sc.huge.Push(task.InspectTask)
@@ -58,6 +61,18 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 			sc.tree.Post(ctx, WithContents{replica.Inspected{Results: results}, contents})
 		}
 	})
+}
+
+// respelled returns hints for the entries that a program has reached by another spelling, in a folder that ignores case.
+func respelled(r *inspect.Root, results []replica.InspectResult) (hints []monitor.Hint) {
+	for i := range results {
+		if res := &results[i]; res.Found.Sig.Type == signature.Absent && !res.Task.OnDisk.Exists() {
+			if p, ok := r.Respell(res.Task.Path); ok {
+				hints = append(hints, monitor.Hint{Path: p})
+			}
+		}
+	}
+	return hints
 }
 
 // A largeTask is passed on to a goroutine for large files.

@@ -34,8 +34,12 @@ func (asMount) Unwrap() error   { return signature.ErrMount }
 // RootConfig says how a tree is read.
 type RootConfig struct {
 	SELinux bool          // security.selinux is replicated
+	Folding Folding       // what ProbeFolding has found. With it, a path exists only as its folder spells it
 	Blocks  *blocks.Cache // remembers what is hashed; may be nil
 }
+
+// Folding says which names a file system finds by other spellings too. The zero value is none.
+type Folding uint8
 
 // A Root is the opened root of a tree: everything beneath it is reached through
 // it, through no symlink and across no mount: by openat2 on Linux, name by name
@@ -94,6 +98,10 @@ func (r *Root) OpenParent(p signature.Path) (*os.File, string, error) {
 	}
 	fd, err := r.openFolder(string(dir), false)
 	if err != nil {
+		return nil, "", &os.PathError{Op: "open folder of", Path: p.Quote(), Err: err}
+	}
+	if err := r.CheckSpelling(dir); err != nil {
+		_ = unix.Close(fd)
 		return nil, "", &os.PathError{Op: "open folder of", Path: p.Quote(), Err: err}
 	}
 	return os.NewFile(uintptr(fd), dir.Quote()), p.Base(), nil

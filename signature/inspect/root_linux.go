@@ -11,10 +11,10 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// system is the platform's part of a Root. Linux needs none.
-type system struct{}
+// system is the platform's part of a Root.
+type system = *listings
 
-func systemOf(*os.File) (system, error) { return system{}, nil }
+func systemOf(*os.File) (system, error) { return new(listings), nil }
 
 // OpenBeneath opens the file or folder at p. Anything else is refused with
 // ErrKind before it is opened: opening a device may already do something, and
@@ -34,7 +34,17 @@ func (r *Root) OpenBeneath(p signature.Path, flags int) (*os.File, error) {
 }
 
 // pin opens p with O_PATH, which refers to the inode without opening its content.
-func (r *Root) pin(p signature.Path) (int, error) { return r.openat2(string(p), unix.O_PATH) }
+func (r *Root) pin(p signature.Path) (int, error) {
+	fd, err := r.openat2(string(p), unix.O_PATH)
+	if err != nil {
+		return -1, err
+	}
+	if err := r.CheckSpelling(p); err != nil {
+		_ = unix.Close(fd)
+		return -1, err
+	}
+	return fd, nil
+}
 
 func (r *Root) openat2(p string, flags uint64) (int, error) {
 	return Openat2(r.f, p, flags)

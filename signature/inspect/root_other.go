@@ -25,6 +25,9 @@ func (r *Root) statAt(dir *os.File, name string) (signature.Stat, signature.Flag
 	return m, 0, err
 }
 
+// CheckSpelling never fails here: only a node probes for Folding.
+func (*Root) CheckSpelling(signature.Path) error { return nil }
+
 // lockedFd never fails here: only Linux has fscrypt.
 func lockedFd(int) error { return nil }
 

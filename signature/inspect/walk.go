@@ -74,13 +74,16 @@ func (w *walk) close() {
 // start visits the path at which a walk begins.
 func (w *walk) start(from signature.Path) error {
 	dir, name, err := w.r.OpenParent(from)
+	if err == nil {
+		defer dir.Close()
+		err = w.r.CheckSpelling(from)
+	}
 	if IsAbsent(err) {
 		return nil
 	}
 	if err != nil {
 		return w.fn(Entry{Path: from, Err: err})
 	}
-	defer dir.Close()
 	return w.visit(dir, from, name)
 }
 
@@ -105,11 +108,15 @@ func (w *walk) step() error {
 	}
 	name := l.names[0]
 	l.names = l.names[1:]
-	p := signature.Path(name)
-	if l.path != "" {
-		p = l.path + "/" + p
+	return w.visit(w.open, within(l.path, name), name)
+}
+
+// within returns the path of a name in a folder, which may be the root.
+func within(dir signature.Path, name string) signature.Path {
+	if dir == "" {
+		return signature.Path(name)
 	}
-	return w.visit(w.open, p, name)
+	return dir + "/" + signature.Path(name)
 }
 
 // visit calls fn for p and enters it if it is a folder.

@@ -109,6 +109,7 @@ func (t *Tree) Apply(ctx context.Context, batch []Apply, mode SyncMode) ([]Appli
 		if it.out.Err != nil {
 			it.out.Err = errors.Join(it.out.Err, r.undo(ctx, it))
 		}
+		r.noteEntries(it)
 	}
 	after := context.WithoutCancel(ctx) // finish what was begun
 	for _, it := range r.items {

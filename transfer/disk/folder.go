@@ -149,6 +149,9 @@ func (r *run) removeFolder(ctx context.Context, it *item) error {
 		return err
 	}
 	defer done()
+	if err := r.t.root.CheckSpelling(it.Path); err != nil {
+		return ignoreAbsent(err)
+	}
 	if err := r.clearBeside(ctx, it.Path); err != nil {
 		return err
 	}

@@ -105,7 +105,7 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 		return err
 	}
 	defer done()
-	pin, err := pinAt(parent, base)
+	pin, err := r.t.pinLive(parent, c.MoveFrom)
 	if err != nil {
 		return err
 	}

@@ -59,6 +59,7 @@ const (
 // swap of the root may be partly done, and the next Swap finishes it.
 func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 	defer func() {
+		t.root.NoteEntry(s.Path, false)
 		if err != nil {
 			err = fmt.Errorf("exchange %s: %w", s.Path.Quote(), err)
 		}

@@ -59,6 +59,8 @@ func (r *run) create(ctx context.Context, it *item) error {
 	fail.Point(fail.Create)
 	err = r.put(ctx, it, parent, base, unix.RENAME_NOREPLACE)
 	switch {
+	case errors.Is(err, unix.EEXIST) && r.t.isAlias(parent, it.Path):
+		return errAlias
 	case errors.Is(err, unix.EEXIST):
 		return unexpected("something where nothing was")
 	case errors.Is(err, unix.ENOENT): // the folder has been removed since it was opened
@@ -102,7 +104,7 @@ func (r *run) replace(ctx context.Context, it *item) error {
 		return err
 	}
 	defer done()
-	old, err := pinAt(parent, base)
+	old, err := r.t.pinLive(parent, it.Path)
 	if inspect.IsAbsent(err) {
 		return unexpected("nothing")
 	}
@@ -201,7 +203,7 @@ func (r *run) remove(ctx context.Context, it *item) error {
 		return err
 	}
 	defer done()
-	old, err := pinAt(parent, base)
+	old, err := r.t.pinLive(parent, it.Path)
 	if inspect.IsAbsent(err) {
 		return nil
 	}
