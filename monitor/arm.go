@@ -34,7 +34,7 @@ func (b *recursive) armOne(f *folder, stack []*folder) []*folder {
 	// The folder may be replaced between two steps. An event is then on its way, but try
 	// again to be sure of the watch.
 	for range 3 {
-		dir, err := openFolder(b.root, rel)
+		dir, err := openFolder(b.root, rel, b.oneFS)
 		if err != nil {
 			return b.armFailed(f, err, stack)
 		}
@@ -56,7 +56,7 @@ func (b *recursive) armOne(f *folder, stack []*folder) []*folder {
 
 // armFailed handles a folder that could not be watched and listed. If it still exists, it is polled.
 func (b *recursive) armFailed(f *folder, err error, stack []*folder) []*folder {
-	gone := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP)
+	gone := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP) || errors.Is(err, syscall.EXDEV)
 	switch {
 	case gone && f.up != nil:
 		b.drop(f)

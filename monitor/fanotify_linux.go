@@ -58,15 +58,15 @@ const (
 
 func openFanotify(cfg Config, s *sink, c *counters) (backend, error) {
 	b := &fanotify{root: cfg.Root, self: cfg.Self, mayMute: cfg.MayMute, pace: cfg.PollUnwatched, log: cfg.Logger, sink: s, counters: c}
-	if err := b.open(cfg.smallQueue); err != nil {
+	if err := b.open(cfg); err != nil {
 		return nil, fmt.Errorf("fanotify: %w", err)
 	}
 	return b, nil
 }
 
-func (b *fanotify) open(smallQueue bool) (err error) {
+func (b *fanotify) open(cfg Config) (err error) {
 	flags := uint(unix.FAN_CLASS_NOTIF | unix.FAN_CLOEXEC | unix.FAN_NONBLOCK | unix.FAN_UNLIMITED_MARKS)
-	if !smallQueue {
+	if !cfg.smallQueue {
 		flags |= unix.FAN_UNLIMITED_QUEUE
 	}
 	fd, err := unix.FanotifyInit(flags|unix.FAN_REPORT_DFID_NAME_TARGET, unix.O_RDONLY)
@@ -87,7 +87,7 @@ func (b *fanotify) open(smallQueue bool) (err error) {
 	if b.id, err = b.chooseMask(); err != nil {
 		return err
 	}
-	if b.mounts, err = openMounts(b.root); err != nil {
+	if b.mounts, err = openMounts(b.root, cfg.OneFileSystem); err != nil {
 		return err
 	}
 	b.survey()

@@ -49,6 +49,9 @@ type Config struct {
 	Root    string
 	Backend string // "" is Auto
 
+	// OneFileSystem says that what is mounted beneath Root need not be watched. Mounts that come or go are still hinted.
+	OneFileSystem bool
+
 	// Ignored tells whether a path and everything beneath it is of no interest; so it must say the same
 	// of those paths. It is called from several goroutines and must not block, or the kernel's events
 	// pile up. May be nil.

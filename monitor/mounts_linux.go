@@ -16,7 +16,8 @@ import (
 
 // mounts tracks what is mounted at and beneath the root. A mount changes paths without any file event.
 type mounts struct {
-	root string
+	root      string
+	unwatched bool // Config.OneFileSystem
 	mountSignal
 	seen map[mount]string // what was there at the last survey -> relative path
 }
@@ -60,12 +61,12 @@ func (m mount) numbered() mount {
 	return m
 }
 
-func openMounts(root string) (*mounts, error) {
+func openMounts(root string, unwatched bool) (*mounts, error) {
 	signal, err := openMountSignal()
 	if err != nil {
 		return nil, err
 	}
-	m := &mounts{root: root, mountSignal: signal}
+	m := &mounts{root: root, unwatched: unwatched, mountSignal: signal}
 	if _, err := m.survey(); err != nil {
 		return nil, errors.Join(err, m.close())
 	}
@@ -97,11 +98,11 @@ func (m *mounts) survey() (changed []string, err error) {
 	return changed, nil
 }
 
-// points returns where something is mounted beneath the root, the root excluded.
+// points returns the mounts beneath the root that are to be watched.
 func (m *mounts) points() []mount {
 	var list []mount
 	for mnt, rel := range m.seen {
-		if rel != "" {
+		if rel != "" && !m.unwatched {
 			list = append(list, mnt)
 		}
 	}
@@ -127,9 +128,9 @@ func MountsBeneath(root string) ([]string, error) {
 // files returns the paths beneath the root at which a file is mounted. Changes to such a
 // file make events only in its source folder.
 func (m *mounts) files() (rels []string) {
-	for mnt, rel := range m.seen {
-		if fi, err := os.Lstat(mnt.point); rel != "" && err == nil && !fi.IsDir() {
-			rels = append(rels, rel)
+	for _, mnt := range m.points() {
+		if fi, err := os.Lstat(mnt.point); err == nil && !fi.IsDir() {
+			rels = append(rels, m.seen[mnt])
 		}
 	}
 	return rels

@@ -10,7 +10,7 @@ import (
 // mounts is a stub here: only the caller's scan finds what was mounted.
 type mounts struct{}
 
-func openMounts(string) (*mounts, error) { return &mounts{}, nil }
+func openMounts(string, bool) (*mounts, error) { return &mounts{}, nil }
 
 func (*mounts) survey() ([]string, error) { return nil, nil }
 

@@ -153,6 +153,31 @@ func TestMountBeneath(t *testing.T) {
 	})
 }
 
+// With OneFileSystem a mount costs no watch and no event, but what it has hidden is hinted and watched when it goes.
+func TestOneFileSystem(t *testing.T) {
+	needRoot(t, "to mount")
+	backends(t, func(t *testing.T, cfg Config) {
+		cfg.OneFileSystem = true
+		early, late := mkdir(t, cfg.Root, "early"), mkdir(t, cfg.Root, "late")
+		mountAt(t, "tmpfs", "tmpfs", early, 0, "size=1m")
+		r := start(t, cfg)
+		mountAt(t, "tmpfs", "tmpfs", late, 0, "size=1m")
+		r.awaitDeep("late")
+		r.fence()
+		r.forget()
+		put(t, early+"/f", "x")
+		put(t, late+"/f", "x")
+		r.fence()
+		if r.covers("early/f") || r.covers("late/f") {
+			t.Error("a change in a mount was hinted")
+		}
+		r.await("plain umount", func() bool { return unix.Unmount(early, 0) == nil })
+		r.awaitDeep("early")
+		put(t, early+"/g", "x")
+		r.awaitHint("early/g")
+	})
+}
+
 // While a watch is set, a folder that is watched under another name takes the
 // place. Both are watched once it has gone again.
 func TestTakenWhileAdding(t *testing.T) {
@@ -163,7 +188,7 @@ func TestTakenWhileAdding(t *testing.T) {
 	m := open(t, Config{Root: root, Backend: Fsnotify})
 	b := m.backend.(*recursive)
 	f := b.folder.find("b")
-	dir, err := openFolder(root, "b")
+	dir, err := openFolder(root, "b", false)
 	must(t, err)
 	mountAt(t, root+"/a", "", root+"/b", unix.MS_BIND, "") // without an event
 	must(t, b.watch(f, dir, "b"))
@@ -346,7 +371,7 @@ func TestSurveyTellsMountsApart(t *testing.T) {
 	needRoot(t, "to mount")
 	root := t.TempDir()
 	mountAt(t, "tmpfs", "tmpfs", root, 0, "size=1m")
-	m, err := openMounts(root)
+	m, err := openMounts(root, false)
 	must(t, err)
 	t.Cleanup(func() { must(t, m.close()) })
 	for range 20 {

@@ -25,14 +25,21 @@ func (f openedFolder) links() uint64 {
 }
 
 // openFolder opens the folder at rel, through no symlink beneath the root. The root is looked
-// up anew each time: a descriptor of it would keep its file system mounted.
-func openFolder(root, rel string) (openedFolder, error) {
+// up anew each time: a descriptor of it would keep its file system mounted. With oneFS, a mount
+// on the way gives EXDEV.
+func openFolder(root, rel string, oneFS bool) (openedFolder, error) {
 	how := unix.OpenHow{
 		Flags:   unix.O_RDONLY | unix.O_DIRECTORY | unix.O_CLOEXEC,
 		Resolve: unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_MAGICLINKS,
 	}
-	fd, err := unix.Openat2(unix.AT_FDCWD, absolute(root, rel), &how)
-	if errors.Is(err, unix.ELOOP) { // perhaps on the way to the root, where links are fine
+	var fd int
+	var err error
+	if oneFS {
+		how.Resolve |= unix.RESOLVE_NO_XDEV
+	} else {
+		fd, err = unix.Openat2(unix.AT_FDCWD, absolute(root, rel), &how)
+	}
+	if oneFS || errors.Is(err, unix.ELOOP) { // on the way to the root, links and mounts are fine
 		fd, err = openBeneath(root, rel, how)
 	}
 	if err != nil {

@@ -21,7 +21,7 @@ func (f openedFolder) close() error { return f.Close() }
 func (openedFolder) links() uint64 { return 0 }
 
 // openFolder opens the folder at rel, beneath the root.
-func openFolder(root, rel string) (openedFolder, error) {
+func openFolder(root, rel string, _ bool) (openedFolder, error) {
 	at, err := os.OpenRoot(root)
 	if err != nil {
 		return openedFolder{}, fmt.Errorf("open root: %w", err)

@@ -24,6 +24,7 @@ import (
 // Once all beneath is watched, a deep hint covers whatever happened before.
 type recursive struct {
 	root     string
+	oneFS    bool
 	pace     time.Duration
 	log      *slog.Logger
 	sink     *sink
@@ -49,7 +50,7 @@ type recursive struct {
 
 func openRecursive(cfg Config, s *sink, c *counters) (backend, error) {
 	b := &recursive{
-		root: cfg.Root, pace: cfg.PollUnwatched, log: cfg.Logger, sink: s, counters: c,
+		root: cfg.Root, oneFS: cfg.OneFileSystem, pace: cfg.PollUnwatched, log: cfg.Logger, sink: s, counters: c,
 		broken: make(chan error, 1), inbox: newInbox(cfg.Pending), flusher: flusher{dir: cfg.FlushDir}, folder: newFolders(), polled: make(map[*folder]struct{}),
 	}
 	if err := b.open(); err != nil {
@@ -78,7 +79,7 @@ func (b *recursive) open() (err error) {
 			}
 		})
 	}
-	if b.mounts, err = openMounts(b.root); err != nil {
+	if b.mounts, err = openMounts(b.root, b.oneFS); err != nil {
 		return errors.Join(err, b.close())
 	}
 	b.files = b.mounts.files()

@@ -18,7 +18,7 @@ func TestFolderMadeBeforeTheWatch(t *testing.T) {
 	m := open(t, Config{Root: root, Backend: Fsnotify})
 	b := m.backend.(*recursive)
 	mkdir(t, root, "new")
-	dir, err := openFolder(root, "new")
+	dir, err := openFolder(root, "new", false)
 	must(t, err)
 	mkdir(t, root, "new/in")
 	f := b.folder.root.kid("new")

@@ -25,6 +25,9 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 			in.markDirtyNow(p)
 		case s.Later > 0:
 			in.stillChanging(now, s)
+		case signature.IsMount(found.Err) && !in.isIndexed(p): // nothing waits for it, and a scan finds what the mount hides
+			in.succeeded(p)
+			in.forgetHint(p)
 		case found.Err != nil:
 			in.failed(now, p, Blocked, "cannot be read", found.Err, 0)
 		case found.Unchanged:
@@ -48,6 +51,11 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 		in.foundAbsent(now, s, fx)
 	}
 	in.echo.forgetTouches()
+}
+
+func (in *inspector) isIndexed(p signature.Path) bool {
+	_, ok := in.ix.Get(p)
+	return ok
 }
 
 // screen prepares the results before any is recorded, and returns those that describe the disk.
@@ -223,7 +231,11 @@ func (in *inspector) recordAbsentBeneath(now time.Time, at int64, p signature.Pa
 
 // failed notes why p cannot be inspected, and schedules another try.
 func (in *inspector) failed(now time.Time, p signature.Path, kind Outcome, why string, err error, wait time.Duration) {
-	in.markDirty(p, in.pending.setInspectRetry(now, p, kind, why, err, wait))
+	if at := in.pending.setInspectRetry(now, p, kind, why, err, wait); signature.IsMount(err) {
+		in.dirty.by(p, at) // no sooner in a quiesced folder, which would then never come to rest
+	} else {
+		in.markDirty(p, at)
+	}
 	if in.firstScan.running && in.mismatch.Old != 0 {
 		in.mismatch.late[p] = true
 	}

@@ -92,7 +92,7 @@ type State struct {
 // State says how much is under way.
 func (c *Core) State() State {
 	s := State{
-		Dirty: c.inspector.dirty.len(), Inspecting: len(c.inspector.running), Vanished: len(c.inspector.vanished), Pending: len(c.pending.all) + c.pending.shelf.count, Applying: len(c.applier.active),
+		Dirty: c.inspector.dirty.len() - c.dirtyMounts(""), Inspecting: len(c.inspector.running), Vanished: len(c.inspector.vanished), Pending: len(c.pending.all) + c.pending.shelf.count, Applying: len(c.applier.active),
 		Fetching: len(c.fetcher.running), Conflicts: len(c.conflicts.open), Scans: c.inspector.scanning + c.inspector.scans.len(), Local: len(c.pending.local), Stuck: len(c.pending.retry),
 		PendingBytes: c.pending.shelf.bytes,
 	}
@@ -127,7 +127,7 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 	dir, shelved := unitFolder(name), c.pending.shelf.byUnit[name]
 	sum := Progress{
 		Scans:        c.inspector.scanning + c.inspector.scans.len(),
-		Uninspected:  countWithin(c.inspector.dirty.at, dir) + countWithin(c.inspector.running, dir) + countWithin(c.inspector.vanished, dir),
+		Uninspected:  countWithin(c.inspector.dirty.at, dir) - c.dirtyMounts(dir) + countWithin(c.inspector.running, dir) + countWithin(c.inspector.vanished, dir),
 		Pending:      c.pending.countIn(name),
 		PendingBytes: shelved.bytes,
 		Since:        shelved.since,
@@ -162,6 +162,16 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 		}
 	}
 	return sum
+}
+
+// dirtyMounts counts the paths within dir that are dirty only because a mount hides them. Nobody should wait for those.
+func (c *Core) dirtyMounts(dir signature.Path) (n int) {
+	for p, s := range c.pending.retry {
+		if s.isMount() && within(p, dir) && c.inspector.dirty.at[p].Equal(s.at) {
+			n++
+		}
+	}
+	return n
 }
 
 // within reports whether p is dir or lies beneath it; "" is the root.

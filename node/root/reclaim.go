@@ -1,6 +1,7 @@
 package root
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -157,16 +158,23 @@ func (o *reclaimer) reclaim(r *inspect.Root, same bool, marker, index string, lo
 	return nil
 }
 
-// hasEntries reports whether the root contains any replicated name.
-func (o *reclaimer) hasEntries(r *inspect.Root) (bool, error) {
-	entries, err := os.ReadDir(inspect.ProcPath(r.Handle()))
+// hasEntries reports whether the root contains any replicated name. Mount points and snapshots are none: they outlast rm -r.
+func (o *reclaimer) hasEntries(r *inspect.Root) (found bool, err error) {
+	err = r.Walk(context.Background(), "", func(e inspect.Entry) error {
+		folder := e.Type == signature.Folder
+		switch {
+		case !errors.Is(e.Err, signature.ErrMount) && e.Path != "lost+found" && !o.ignored(e.Path, folder):
+			return fs.SkipAll
+		case folder:
+			return fs.SkipDir
+		}
+		return nil
+	})
+	if errors.Is(err, fs.SkipAll) {
+		return true, nil
+	}
 	if err != nil {
 		return false, fmt.Errorf("list tree %s: %w", signature.Quote(r.Dir()), err)
-	}
-	for _, e := range entries {
-		if e.Name() != signature.Private && e.Name() != "lost+found" && !o.ignored(signature.Path(e.Name()), e.IsDir()) {
-			return true, nil
-		}
 	}
 	return false, nil
 }

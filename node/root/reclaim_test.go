@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/inspect"
 )
@@ -104,6 +106,23 @@ func TestReclaim_I6(t *testing.T) {
 	ours()
 	if err := g.Accept(); err == nil {
 		t.Error("a tree that runs was accepted")
+	}
+}
+
+// rm -r leaves a mount point standing, and the root is emptied all the same.
+func TestEmptiedAroundAMount_I6(t *testing.T) {
+	g, dir := marked(t)
+	do(t, os.Mkdir(dir+"/mounted", 0o755))
+	if err := unix.Mount("tmpfs", dir+"/mounted", "tmpfs", 0, "size=1m"); err != nil {
+		t.Skipf("needs to mount: %v", err)
+	}
+	defer func() { do(t, unix.Unmount(dir+"/mounted", unix.MNT_DETACH)) }()
+	do(t, os.RemoveAll(filepath.Join(dir, signature.Private)), os.Remove(dir+"/index.html"))
+	for range 2 {
+		if err := g.Check(); !errors.Is(err, errUnmarked) || !strings.Contains(err.Error(), "it was emptied") {
+			t.Errorf("got %v", err)
+		}
+		long(g, reclaimAfter)
 	}
 }
 

@@ -79,7 +79,6 @@ type walker struct {
 type walkedFolder struct {
 	path    signature.Path
 	entries []replica.Entry
-	broken  bool // not all of its names could be read
 }
 
 func (s *walker) open(p signature.Path) { s.folders = append(s.folders, walkedFolder{path: p}) }
@@ -87,7 +86,7 @@ func (s *walker) open(p signature.Path) { s.folders = append(s.folders, walkedFo
 func (s *walker) closeLast(whole bool) {
 	f := s.folders[len(s.folders)-1]
 	s.folders = s.folders[:len(s.folders)-1]
-	if f.broken || !whole {
+	if !whole {
 		return
 	}
 	s.sc.tree.Post(s.ctx, replica.Scanned{Folder: f.path, Entries: f.entries})
@@ -102,10 +101,7 @@ func (s *walker) visit(e inspect.Entry) error {
 		s.closeLast(true)
 	}
 	if e.Err != nil {
-		// The folder's list is incomplete, so the core must not infer deletions from it.
-		if len(s.folders) > 0 {
-			s.folders[len(s.folders)-1].broken = true
-		}
+		// The names beside it still count. The core inspects what a list lacks, and takes nothing for deleted before that.
 		s.sc.tree.Post(s.ctx, replica.Hinted{Paths: []signature.Path{e.Path}})
 		return nil
 	}

@@ -60,7 +60,7 @@ func (sc *Scanner) watch(ctx context.Context) error {
 func (sc *Scanner) watchRoot(ctx context.Context, epoch int) error {
 	c := sc.tree.Config()
 	m, err := monitor.Open(monitor.Config{
-		Root: c.Path, Backend: string(c.Monitor), Logger: sc.tree.Log, Gather: gatherFor,
+		Root: c.Path, Backend: string(c.Monitor), Logger: sc.tree.Log, Gather: gatherFor, OneFileSystem: true,
 		Ignored: func(p signature.Path) bool { return c.Rules.Ignored(p, true) && c.Rules.Ignored(p, false) },
 		MayMute: func(folder string) bool { return mayMute(c.Rules, folder) },
 	})

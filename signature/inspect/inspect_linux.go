@@ -152,7 +152,7 @@ func (r *Root) inspect(ctx context.Context, p signature.Path, hash hasher, know 
 	if err != nil {
 		return fail(fmt.Errorf("stat: %w", err))
 	}
-	if fresh.Ino == subvolume && signature.TypeOf(fresh.Mode) == signature.Folder {
+	if (fresh.Ino == subvolume || mayBeZFSControl(fresh.Ino)) && signature.TypeOf(fresh.Mode) == signature.Folder {
 		if _, _, err := r.statBeneath(p); errors.Is(err, ErrSnapshot) {
 			return fail(err)
 		}

@@ -1,0 +1,64 @@
+package e2e
+
+import (
+	"os"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// mountOn covers a folder with a tmpfs that has a file.
+func mountOn(t *testing.T, dir string) {
+	t.Helper()
+	must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"))
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) }) // the test may have done that
+	write(t, dir+"/own", "one machine's own")
+}
+
+// A scan finds the files beside a mount point, and the tree comes to rest.
+func TestFilesBesideAMount_I1(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	write(t, a.Path("old"), "to be deleted")
+	c.WaitIdentical(wait)
+	a.Stop()
+	must(t, os.Mkdir(a.Path("mounted"), 0o755))
+	write(t, a.Path("mounted", "hidden"), "beneath the mount")
+	mountOn(t, a.Path("mounted"))
+	write(t, a.Path("new"), "made while the node was stopped")
+	must(t, os.Remove(a.Path("old")))
+	a.Start()
+	c.Until("both changes are on b", wait, func() string {
+		if missingAt(b.Path("old")) == "" {
+			return "old is there"
+		}
+		return missingAt(b.Path("new"))
+	})
+	c.WaitQuiet(wait)
+	must(t, unix.Unmount(a.Path("mounted"), unix.MNT_DETACH))
+	c.WaitIdentical(wait)
+}
+
+func TestHandoverWithAMount(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 0, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	must(t, os.Mkdir(a.Path("c1", "data"), 0o755))
+	l.WaitIdentical(wait)
+	for _, n := range []*cluster.Node{a, b} {
+		mountOn(t, n.Path("c1", "data"))
+	}
+	write(t, a.Path("c1", "beside"), "the mount\n")
+	l.appears(b, "beside", "the mount\n")
+	for _, from := range [][2]*cluster.Node{{a, b}, {b, a}} {
+		_, err := from[0].Clsync("units", "handover", "c1", from[1].Name)
+		must(t, err)
+		if !l.lease(from[1]).Here {
+			t.Fatalf("%s does not hold it", from[1].Name)
+		}
+	}
+}
