@@ -76,7 +76,7 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 		say("has %s that cannot be read, so that changes there are not sent, the first %s: %s", count(n, "path"), Escape(t.Unreadable[0].Path), t.Unreadable[0].Reason)
 	}
 	if n := len(t.XattrsDropped); n > 0 {
-		say("has %s whose attributes the file system of %s does not keep, the first %s. The others keep them; use ext4, xfs or btrfs here", count(n, "path"), Escape(t.Path), Escape(t.XattrsDropped[0].Path))
+		say("has %s whose attributes the file system of %s does not keep, the first %s. The others keep them; use ext4, xfs or btrfs here, or on ZFS set acltype=posix and xattr=sa", count(n, "path"), Escape(t.Path), Escape(t.XattrsDropped[0].Path))
 	}
 	if n := len(t.Disputed); n > 0 {
 		say("has %s on which two nodes disagree although neither has newer data, the first %s: %s. A node was cloned or restored, or this is a bug: please report it", count(n, "path"), Escape(t.Disputed[0].Path), t.Disputed[0].Reason)

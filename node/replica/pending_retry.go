@@ -21,7 +21,15 @@ type retryState struct {
 // point or a read-only snapshot.
 func (s retryState) isMount() bool { return s.inspection && signature.IsMount(s.err) }
 
-func (s retryState) stuck() bool { return (s.tries > 1 || s.kind == Blocked) && !s.isMount() }
+// stuck reports whether p has failed in a way that an operator should hear of. A mount is no failure unless a
+// peer's change waits for it.
+func (pe *pendingSet) stuck(p signature.Path) (Stuck, bool) {
+	s := pe.retry[p]
+	if s.isMount() {
+		return Stuck{Path: p, Why: "cannot be applied; unmount what hides it, or ignore it", Err: s.err, Since: s.since}, pe.all[p] != nil
+	}
+	return Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.inspection}, s.tries > 1 || s.kind == Blocked
+}
 
 // setRetry notes why a path failed. It is tried again after wait, which doubles from the fourth try
 // on. If wait is 0, a default doubles with every try.

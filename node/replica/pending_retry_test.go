@@ -153,25 +153,44 @@ func TestNeeds(t *testing.T) {
 // A mount beneath a tree is this machine's own and no problem. A peer's change that cannot be
 // applied there is one.
 func TestMountIsNotStuck(t *testing.T) {
-	now := time.Unix(1e9, 0)
-	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, index.NewMemory(), Start{})
 	mounted := fmt.Errorf("look at up: %w", signature.ErrMount)
-	for range 3 {
-		fx := c.Step(now, Hinted{Paths: []signature.Path{"up"}})
-		c.Step(now, Inspected{Results: []InspectResult{{Task: fx.Inspect[0], Found: signature.Inspection{Path: "up", Err: mounted}}}})
-		now = now.Add(time.Minute)
-	}
-	if got := c.Stuck(10); len(got) != 0 {
-		t.Errorf("stuck: %+v", got)
-	}
-	if s, _ := c.StatusOf(now, "up"); s != Ignored {
-		t.Errorf("standing %d", s)
-	}
-	c = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, index.NewMemory(), Start{})
-	c.Step(now, PeerUp{ID: other.Node})
-	fx := c.Step(now, changesetOf(1, map[signature.Path]signature.Version{"up": othersVersion(1, signature.Signature{Type: signature.Symlink, Target: "x"})}))
-	c.Step(now, Applied{Results: []ApplyResult{{Task: fx.Apply[0], Outcome: Blocked, Err: mounted}}})
-	if got := c.Stuck(10); len(got) != 1 {
-		t.Errorf("stuck: %+v", got)
+	link := signature.Signature{Type: signature.Symlink, Target: "x"}
+	for hidden, want := range map[string]PathStatus{"nothing known": InSync, "an applied change": Ignored, "a pending change": CannotApply} {
+		now := time.Unix(1e9, 0)
+		c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, index.NewMemory(), Start{})
+		// step answers all that follows from an event.
+		step := func(ev Event) {
+			for events, n := []Event{ev}, 0; len(events) > 0; events, n = events[1:], n+1 {
+				if n > 20 {
+					t.Fatalf("over %s the mount is tried without pause", hidden)
+				}
+				fx := c.Step(now, events[0])
+				for _, task := range fx.Inspect {
+					events = append(events, Inspected{Results: []InspectResult{{Task: task, Found: signature.Inspection{Path: "up", Err: mounted}}}})
+				}
+				for _, task := range fx.Apply {
+					res := ApplyResult{Task: task, Outcome: Done, Found: signature.Inspection{Path: "up", Sig: link}}
+					if want == CannotApply {
+						res = ApplyResult{Task: task, Outcome: Blocked, Err: mounted}
+					}
+					events = append(events, Applied{Results: []ApplyResult{res}})
+				}
+			}
+		}
+		if want != InSync {
+			step(PeerUp{ID: other.Node})
+			step(changesetOf(1, map[signature.Path]signature.Version{"up": othersVersion(1, link)}))
+		}
+		step(Quiesce{On: true})
+		for range 3 {
+			now = now.Add(time.Minute)
+			step(Hinted{Paths: []signature.Path{"up"}})
+		}
+		if got, _ := c.StatusOf(now, "up"); got != want || len(c.Stuck(10)) > 0 != (want == CannotApply) {
+			t.Errorf("over %s: status %d, stuck %+v", hidden, got, c.Stuck(10))
+		}
+		if s := c.State(); s.Dirty+s.Inspecting > 0 {
+			t.Errorf("over %s the mount is waited for: %+v", hidden, s)
+		}
 	}
 }

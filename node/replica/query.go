@@ -156,9 +156,12 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 			sum.Fetching++
 		}
 	}
-	for p, s := range c.pending.retry {
-		if within(p, dir) && s.stuck() && len(sum.Stuck) < maxProgressStuck {
-			sum.Stuck = append(sum.Stuck, Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.inspection})
+	for p := range c.pending.retry {
+		if !within(p, dir) || len(sum.Stuck) == maxProgressStuck {
+			continue
+		}
+		if s, ok := c.pending.stuck(p); ok {
+			sum.Stuck = append(sum.Stuck, s)
 		}
 	}
 	return sum

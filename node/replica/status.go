@@ -37,21 +37,21 @@ func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 	if c.ignored(r) {
 		return Ignored, "ignored there"
 	}
-	if s, ok := c.pending.retry[p]; ok && (s.tries > 1 || s.kind == Blocked) {
-		why := s.why
-		if s.err != nil {
-			why += ": " + s.err.Error()
+	if s, ok := c.pending.stuck(p); ok {
+		why := s.Why
+		if s.Err != nil {
+			why += ": " + s.Err.Error()
 		}
-		if s.isMount() {
-			return Ignored, why
-		}
-		if s.kind == Busy { // a program writes it, which needs no operator
+		if s.Busy { // a program writes it, which needs no operator
 			return InFlight, why
 		}
-		if s.inspection {
+		if s.Unreadable {
 			return Unreadable, why
 		}
 		return CannotApply, why
+	}
+	if s := c.pending.retry[p]; s.isMount() {
+		return Ignored, s.why + ": " + s.err.Error()
 	}
 	d := c.pending.all[p]
 	switch {
@@ -138,9 +138,9 @@ type Stuck struct {
 // ones last, since they get on by themselves.
 func (c *Core) Stuck(max int) []Stuck {
 	var all []Stuck
-	for p, s := range c.pending.retry {
-		if s.stuck() {
-			all = append(all, Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.inspection})
+	for p := range c.pending.retry {
+		if s, ok := c.pending.stuck(p); ok {
+			all = append(all, s)
 		}
 	}
 	slices.SortFunc(all, func(a, b Stuck) int {
