@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"unsafe"
 
@@ -78,6 +79,9 @@ func rehash(ctx context.Context, fd int, size int64, pace func(context.Context, 
 // through a mapping may not change the stat until they are flushed. It returns false if p
 // is not a file, or the file system cannot tell.
 func (r *Root) Written(p signature.Path) bool {
+	if !r.Leasable() {
+		return false
+	}
 	f, err := r.OpenBeneath(p, unix.O_RDONLY|unix.O_NONBLOCK)
 	if err != nil {
 		return errors.Is(err, unix.EAGAIN) // somebody's write lease
@@ -85,4 +89,16 @@ func (r *Root) Written(p signature.Path) bool {
 	defer f.Close() // gives the lease back
 	_, err = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK)
 	return err == unix.EAGAIN
+}
+
+// Leasable is IsLeasable for the tree's file system.
+func (r *Root) Leasable() bool { return r.own.leasable() }
+
+// IsLeasable reports whether the kernel's leases on the file system of dir tell of writers. On NFS and SMB they
+// depend on the server's delegations. Without one, a file that nobody has open is refused. With one, our own
+// rename waits 45 s for our own lease.
+func IsLeasable(dir *os.File) bool {
+	var st unix.Statfs_t
+	err := unix.Fstatfs(int(dir.Fd()), &st)
+	return err != nil || st.Type != unix.NFS_SUPER_MAGIC && st.Type != unix.CIFS_SUPER_MAGIC && st.Type != unix.SMB2_SUPER_MAGIC
 }

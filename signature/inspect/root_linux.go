@@ -12,9 +12,14 @@ import (
 )
 
 // system is the platform's part of a Root.
-type system = *listings
+type system struct {
+	*listings
+	leasable func() bool
+}
 
-func systemOf(*os.File) (system, error) { return new(listings), nil }
+func systemOf(f *os.File) (system, error) {
+	return system{new(listings), sync.OnceValue(func() bool { return IsLeasable(f) })}, nil
+}
 
 // OpenBeneath opens the file or folder at p. Anything else is refused with
 // ErrKind before it is opened: opening a device may already do something, and

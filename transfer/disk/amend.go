@@ -30,7 +30,7 @@ func (r *run) amend(ctx context.Context, it *item) error {
 	}
 	// A file that is open for writing, such as a log, is amended too. But only a lease
 	// proves that nothing was written between verifying the file and setting its time.
-	l, err := leaseIfFile(pin, it.Expect.Type)
+	l, err := r.t.leaseIfFile(pin, it.Expect.Type)
 	if err != nil && !errors.Is(err, errBusy) {
 		return leaseError(err)
 	}

@@ -125,7 +125,7 @@ func (t *Tree) dispose(ctx context.Context, dir *os.File, name string, a Apply, 
 		return "", err
 	}
 	kind := signature.TypeOf(now.Mode)
-	l, err := leaseIfFile(pin, kind)
+	l, err := t.leaseIfFile(pin, kind)
 	if err != nil {
 		return "", err
 	}

@@ -54,10 +54,9 @@ func Limits(dir *os.File) (limits []string, err error) {
 	if unix.Chown(file, 1, 1) == unix.EPERM {
 		limits = append(limits, "files of other owners cannot land: run clsync as root")
 	}
-	if l, err := takeLease(pin); l == nil || err != nil {
+	l, err := takeLease(pin)
+	if l.release(); err != nil || !inspect.IsLeasable(dir) {
 		fs("cannot tell whether a program has a file open, so that what it still writes when others have replaced the file is lost")
-	} else {
-		l.release()
 	}
 	return limits, nil
 }

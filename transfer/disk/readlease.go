@@ -76,6 +76,9 @@ func leaseAsOwner(f *os.File) error {
 // Written tells whether somebody has the file at p open for writing. If not, it returns a
 // stat that was taken while nobody had.
 func Written(root *inspect.Root, p signature.Path) (signature.Stat, bool, error) {
+	if !root.Leasable() {
+		return signature.Stat{}, false, errNoLease
+	}
 	pin, err := root.OpenBeneath(p, oPath)
 	if err != nil {
 		return signature.Stat{}, false, err

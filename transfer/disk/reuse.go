@@ -110,10 +110,10 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 		return err
 	}
 	defer pin.Close()
-	l, err := leaseUnused(pin, c.Sig.Type)
+	l, err := r.t.leaseUnused(pin, c.Sig.Type)
 	used := errors.Is(err, errInUse)
 	if used {
-		l, err = leaseIfFile(pin, c.Sig.Type)
+		l, err = r.t.leaseIfFile(pin, c.Sig.Type)
 	}
 	if err != nil {
 		return leaseError(err)
@@ -187,7 +187,7 @@ func (r *run) moveDisplaced(ctx context.Context, it, gone *item, to *os.File) er
 		return err
 	}
 	defer pin.Close()
-	l, err := leaseIfFile(pin, signature.File)
+	l, err := r.t.leaseIfFile(pin, signature.File)
 	if err != nil {
 		return err
 	}

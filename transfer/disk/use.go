@@ -40,8 +40,8 @@ func checkUse(pin *os.File) error {
 
 // leaseUnused is checkUse and then leaseIfFile, in this order, so that no lease delays the users of a lock file.
 // An ordinary file is opened only once for both.
-func leaseUnused(pin *os.File, t signature.Type) (*lease, error) {
-	if t == signature.File {
+func (t *Tree) leaseUnused(pin *os.File, kind signature.Type) (*lease, error) {
+	if kind == signature.File && t.root.Leasable() {
 		if f, err := inspect.Reopen(pin, unix.O_RDONLY); err == nil && mayBeLockedOpen(f) {
 			f.Close()
 		} else if err == nil {
@@ -51,7 +51,7 @@ func leaseUnused(pin *os.File, t signature.Type) (*lease, error) {
 	if err := checkUse(pin); err != nil {
 		return nil, err
 	}
-	return leaseIfFile(pin, t)
+	return t.leaseIfFile(pin, kind)
 }
 
 // isBound connects a datagram socket, which sends nothing. A bound socket of another type

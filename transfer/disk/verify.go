@@ -82,8 +82,8 @@ func (t *Tree) checkParent(dir *os.File, p signature.Path) error {
 
 // leaseIfFile takes a read lease on a regular file. It returns nil for other types, and if
 // leases are unavailable; the displaced object is verified again in any case.
-func leaseIfFile(pin *os.File, t signature.Type) (*lease, error) {
-	if t != signature.File {
+func (t *Tree) leaseIfFile(pin *os.File, kind signature.Type) (*lease, error) {
+	if kind != signature.File || !t.root.Leasable() {
 		return nil, nil
 	}
 	return ifLeasable(takeLease(pin))
