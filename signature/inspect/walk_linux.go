@@ -23,7 +23,7 @@ func (*Root) statAt(dir *os.File, name string) (signature.Stat, signature.Flags,
 	if st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
 		return signature.Stat{}, 0, signature.ErrMount
 	}
-	if mayBeZFSControl(st.Ino) && isZFS(dir) {
+	if IsZFSControl(dir, st.Ino) {
 		return signature.Stat{}, 0, ErrSnapshot
 	}
 	if st.Ino == subvolume && st.Mode&unix.S_IFMT == unix.S_IFDIR {
@@ -44,14 +44,16 @@ func (*Root) statAt(dir *os.File, name string) (signature.Stat, signature.Flags,
 // subvolume is the inode of the top of each btrfs subvolume.
 const subvolume = 256
 
-// mayBeZFSControl reports whether ZFS would give that inode to .zfs or a folder in it. They have a dataset's
-// snapshots, and are listed with snapdir=visible.
-func mayBeZFSControl(ino uint64) bool { return ino>>32 == 0xffff }
-
-func isZFS(f *os.File) bool {
+// IsZFSControl reports whether the entry of dir with that inode is .zfs or a folder in it. They have a
+// dataset's snapshots, and are listed with snapdir=visible.
+func IsZFSControl(dir *os.File, ino uint64) bool {
+	const zfs = 0x2fc12fc1
 	var st unix.Statfs_t
-	return unix.Fstatfs(int(f.Fd()), &st) == nil && st.Type == 0x2fc12fc1
+	return mayBeZFSControl(ino) && unix.Fstatfs(int(dir.Fd()), &st) == nil && st.Type == zfs
 }
+
+// mayBeZFSControl is true of the inodes that ZFS counts down from 1<<48.
+func mayBeZFSControl(ino uint64) bool { return ino>>32 == 0xffff }
 
 // isSnapshot tells whether an open subvolume is a read-only btrfs snapshot. These are not
 // replicated: peers would store full copies of what costs nothing here, and could not change it.

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/inspect"
 )
 
@@ -67,5 +68,8 @@ func spaceOf(dir *os.File, name string, seen map[[2]uint64]bool) (sum int64, err
 		sum += st.Blocks * 512
 		return nil
 	})
+	if signature.IsMount(err) { // it came with a folder of ignored names, and takes no room here
+		err = nil
+	}
 	return sum, err
 }

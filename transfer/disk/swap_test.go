@@ -376,3 +376,32 @@ func TestSwapInAFolderThatLeft_I7(t *testing.T) {
 		}
 	})
 }
+
+// A mount is not carried into the conflict store. If one has got there, the store can still be read.
+func TestSwapAroundAMount_I9(t *testing.T) {
+	b := newBench(t, t.TempDir(), SyncEach)
+	mount := func(p string) {
+		t.Helper()
+		must(t, os.MkdirAll(b.at(p), 0o755))
+		if err := unix.Mount("tmpfs", b.at(p), "tmpfs", 0, "size=1m"); err != nil {
+			t.Skipf("needs to mount: %v", err)
+		}
+		t.Cleanup(func() { _ = unix.Unmount(b.at(p), unix.MNT_DETACH) }) // the test may have done that
+		b.write(p+"/own", "own")
+	}
+	mount("c/sub/data")
+	mount("c/of.cache/data")
+	if _, err := b.tree.Swap(t.Context(), b.swapOf(folderOf("c"))); err == nil || !strings.Contains(err.Error(), "mounted on c/sub/data") || b.read("c/sub/data/own") != "own" {
+		t.Fatalf("%v; the mount has %q", err, b.read("c/sub/data/own"))
+	}
+	must(t, unix.Unmount(b.at("c/sub/data"), unix.MNT_DETACH))
+	out, err := b.tree.Swap(t.Context(), b.swapOf(folderOf("c")))
+	if must(t, err); b.read("c/of.cache/data/own") != "own" {
+		t.Errorf("the mount in an ignored folder has %q", b.read("c/of.cache/data/own"))
+	}
+	entry := filepath.Join(signature.Private, conflicts, out.Kept)
+	mount(filepath.Join(entry, content, "sub/data"))
+	if kept := b.kept(); len(kept) != 1 {
+		t.Errorf("kept: %+v", kept)
+	}
+}

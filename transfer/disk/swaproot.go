@@ -125,7 +125,7 @@ func occupants(dir *os.File, isNew map[uint64]bool) (map[string]occupant, error)
 		case errors.Is(err, unix.ENOENT):
 		case err != nil:
 			return nil, &os.PathError{Op: "stat", Path: n, Err: err}
-		case st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0:
+		case st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0, inspect.IsZFSControl(dir, st.Ino):
 			all[n] = mounted
 		case isNew[st.Ino]:
 			all[n] = fresh
