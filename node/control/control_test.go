@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -362,6 +363,26 @@ func TestMetrics(t *testing.T) {
 		if resp.StatusCode != http.StatusNotFound {
 			t.Errorf("%s over TCP: %s", path, resp.Status)
 		}
+	}
+}
+
+func TestEveryListOfPathsIsEscaped(t *testing.T) {
+	s := control.Status{Trees: make([]control.Tree, 1)}
+	lists := map[string]int{}
+	for field := range reflect.TypeFor[control.Tree]().Fields() {
+		if field.Type == reflect.TypeFor[[]control.PathNote]() {
+			lists[field.Name] = field.Index[0]
+			reflect.ValueOf(&s.Trees[0]).Elem().Field(field.Index[0]).Set(reflect.ValueOf([]control.PathNote{{Path: "a\nb"}}))
+		}
+	}
+	s.Escape()
+	for name, i := range lists {
+		if got := reflect.ValueOf(s.Trees[0]).Field(i).Interface().([]control.PathNote)[0].Path; got != `a\nb` {
+			t.Errorf("%s has %q", name, got)
+		}
+	}
+	if len(lists) == 0 {
+		t.Error("there is no list")
 	}
 }
 

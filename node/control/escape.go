@@ -58,6 +58,7 @@ func (s *Status) Escape() {
 		each(&t.Unleased, (*PathNote).escape)
 		each(&t.Behind, (*Behind).escape)
 		each(&t.Flagged, (*PathNote).escape)
+		each(&t.Mounts, (*PathNote).escape)
 		each(&t.Disputed, (*PathNote).escape)
 		each(&t.Rotten, (*PathNote).escape)
 		each(&t.Peers, func(l *Lag) { l.Name = Escape(l.Name) })

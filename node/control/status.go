@@ -144,6 +144,7 @@ type Tree struct {
 	IndexDamage   string      `json:"index_damage,omitempty"` // why the index was rebuilt; set until IndexAside is removed
 	IndexAside    string      `json:"index_aside,omitempty"`  // the damaged file
 	Flagged       []PathNote  `json:"flagged,omitempty"`      // immutable or append-only here; these flags are not replicated
+	Mounts        []PathNote  `json:"mounts,omitempty"`       // mount points and read-only snapshots, which are not replicated
 	Joining       []string    `json:"joining,omitempty"`      // nodes to be heard before anything is sent; the index was lost
 	Disputed      []PathNote  `json:"disputed,omitempty"`     // a peer with the same version vector has other versions
 	Resting       int64       `json:"resting"`                // replaced files in the grace pool: a program still has them open

@@ -36,6 +36,7 @@ type Scanner struct {
 	Hot       HotFiles
 	CTimes    CTimes
 	Flags     Flags
+	Mounts    Mounts
 
 	ScanCount, Overflows atomic.Int64
 	TopMode              atomic.Uint32 // of the top folder, as of the last scan

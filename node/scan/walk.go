@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
@@ -63,6 +64,7 @@ func (sc *Scanner) scan(ctx context.Context, r *inspect.Root, from signature.Pat
 	for len(s.folders) > 0 {
 		s.closeLast(err == nil)
 	}
+	sc.Mounts.replace(from, s.mounts)
 	if inspect.IsAbsent(err) {
 		return nil // the inspection of from reports that
 	}
@@ -74,6 +76,7 @@ type walker struct {
 	sc      *Scanner
 	ctx     context.Context
 	folders []walkedFolder
+	mounts  []control.PathNote
 }
 
 type walkedFolder struct {
@@ -99,6 +102,9 @@ func (s *walker) visit(e inspect.Entry) error {
 	parent, _ := e.Path.Parent()
 	for len(s.folders) > 0 && s.folders[len(s.folders)-1].path != parent {
 		s.closeLast(true)
+	}
+	if signature.IsMount(e.Err) && len(s.mounts) < shell.MaxListed && !s.sc.tree.Ignored(e.Path, true) {
+		s.mounts = append(s.mounts, control.PathNote{Path: string(e.Path), Reason: e.Err.Error()})
 	}
 	if e.Err != nil {
 		// The names beside it still count. The core inspects what a list lacks, and takes nothing for deleted before that.

@@ -145,6 +145,7 @@ func (t *Tree) loopStatus() control.Tree {
 		s.Disputed = append(s.Disputed, control.PathNote{Path: string(d.Path), Reason: "by " + t.node.PeerName(d.Peer) + ": " + d.Text, Since: d.Since})
 	}
 	s.Flagged = t.Scanner.Flags.List(shell.MaxListed)
+	s.Mounts = t.Scanner.Mounts.List()
 	s.Rotten = t.Checker.Corrupted(shell.MaxListed)
 	s.Scrub = t.Checker.ScrubStatus()
 	if found := t.index.Found(); found.State == index.Damaged {

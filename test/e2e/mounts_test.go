@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -38,8 +40,19 @@ func TestFilesBesideAMount_I1(t *testing.T) {
 		return missingAt(b.Path("new"))
 	})
 	c.WaitQuiet(wait)
+	listed := func(want bool) {
+		t.Helper()
+		c.Until(fmt.Sprint("status lists the mount: ", want), wait, func() string {
+			if out, _ := a.Clsync("status"); strings.Contains(out, "not replicated:\n  mounted\n") != want {
+				return "it says " + out
+			}
+			return ""
+		})
+	}
+	listed(true)
 	must(t, unix.Unmount(a.Path("mounted"), unix.MNT_DETACH))
 	c.WaitIdentical(wait)
+	listed(false)
 }
 
 func TestHandoverWithAMount(t *testing.T) {
