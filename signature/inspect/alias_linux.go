@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"time"
 	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
@@ -57,8 +58,9 @@ func (r *Root) ProbeFolding() Folding {
 // A listing is what a Root has learned of a folder.
 type listing struct {
 	folds bool
-	names map[string]bool // nil until they are needed
-	stat  signature.Stat  // of the folder while names has all of them
+	names map[string]bool // nil until they are needed; false for an entry that we may have changed since
+	lacks error           // what is said of other names,
+	until time.Time       // and for how long
 }
 
 // maxListed bounds the names and folders that a Root remembers, beside the folders above the latest path.
@@ -161,7 +163,7 @@ func (r *Root) NoteEntry(p signature.Path, made bool) {
 	}
 	dir, _ := p.Parent()
 	if l := r.own.folders[dir]; l != nil && l.names != nil {
-		l.names[p.Base()], l.stat = made, signature.Stat{}
+		l.names[p.Base()] = made
 	}
 }
 
@@ -191,8 +193,13 @@ func (r *Root) hasCasefoldFlag(dir signature.Path) bool {
 	return err == nil && flags&casefold != 0
 }
 
-// find looks for a name that l lacks. It lists the folder again if that may have changed.
+// find looks for a name that l lacks. Thousands may be aliases, so listing takes a tenth of the time at most.
+// What a user makes meanwhile counts as absent, as if it had been inspected just before; its event follows.
 func (r *Root) find(dir signature.Path, l *listing, name string) error {
+	began := time.Now()
+	if _, changed := l.names[name]; !changed && began.Before(l.until) {
+		return l.lacks
+	}
 	fd, err := r.openFolder(cmp.Or(string(dir), "."), true)
 	if err != nil {
 		return err
@@ -203,23 +210,20 @@ func (r *Root) find(dir signature.Path, l *listing, name string) error {
 	if err != nil {
 		return err
 	}
-	if l.stat.Settled() && before.Same(l.stat) {
-		return unix.ENOENT
-	}
 	names, err := f.Readdirnames(-1)
 	if err != nil {
 		return err
 	}
 	r.own.added += max(0, len(names)-len(l.names))
-	l.names, l.stat = make(map[string]bool, len(names)), before
+	l.names, l.lacks = make(map[string]bool, len(names)), unix.ENOENT
 	for _, n := range names {
 		l.names[n] = true
 	}
-	if l.names[name] {
+	if after, err := Fstat(f); err != nil || !after.Same(before) { // a listing may miss an entry that is being replaced
+		l.lacks = ErrChanging
+	}
+	if l.until = began.Add(10 * time.Since(began)); l.names[name] {
 		return nil
 	}
-	if after, err := Fstat(f); err != nil || !after.Same(before) { // a listing may miss an entry that is being replaced
-		return ErrChanging
-	}
-	return unix.ENOENT
+	return l.lacks
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/inspect"
@@ -66,8 +67,10 @@ func TestAliasIsAbsent_I2(t *testing.T) {
 		}
 	}
 	b.write("New", "made after the folder was listed")
-	if !b.inspectPath("New").Sig.Exists() {
-		t.Error("a new file is absent")
+	for end := time.Now().Add(time.Minute); !b.inspectPath("New").Sig.Exists(); time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("a new file stays absent")
+		}
 	}
 }
 

@@ -243,6 +243,7 @@ func (t *Tree) undelete(ctx context.Context, dir *os.File, name string, a Apply)
 			err = rename(dir, name, parent, base, unix.RENAME_NOREPLACE)
 		}
 		if err == nil {
+			t.root.NoteEntry(a.Path, true)
 			return true, nil
 		}
 	}
