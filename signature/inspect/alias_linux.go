@@ -61,6 +61,9 @@ type listing struct {
 	names map[string]bool // nil until they are needed; false for an entry that we may have changed since
 	lacks error           // what is said of other names,
 	until time.Time       // and for how long
+
+	byLower map[string]string // the names, for Respell; nil until needed
+	byInode map[uint64]string // likewise
 }
 
 // maxListed bounds the names and folders that a Root remembers, beside the folders above the latest path.
@@ -96,55 +99,6 @@ func (r *Root) CheckSpelling(p signature.Path) error {
 
 func isASCII(name string) bool {
 	return !strings.ContainsFunc(name, func(r rune) bool { return r >= utf8.RuneSelf })
-}
-
-// Respell returns the path of which p is an alias, if it is one. Events name a path as the program spelled it.
-func (r *Root) Respell(p signature.Path) (spelled signature.Path, ok bool) {
-	if r.cfg.Folding == foldsNone || !r.finds(p) {
-		return "", false
-	}
-	for name := range p.Names() {
-		next := within(spelled, name)
-		if r.CheckSpelling(next) != nil {
-			if next, ok = r.entryOf(next); !ok {
-				return "", false
-			}
-		}
-		spelled = next
-	}
-	return spelled, ok
-}
-
-// finds reports whether the file system finds p, by whichever spelling.
-func (r *Root) finds(p signature.Path) bool {
-	fd, err := r.openat2(string(p), unix.O_PATH)
-	return err == nil && unix.Close(fd) == nil
-}
-
-// entryOf returns the entry that an alias leads to, among those that its folder was found to have.
-func (r *Root) entryOf(alias signature.Path) (signature.Path, bool) {
-	dir, name, err := r.OpenParent(alias)
-	if err != nil {
-		return "", false
-	}
-	defer dir.Close()
-	found, err := StatAt(dir, name)
-	if err != nil {
-		return "", false
-	}
-	up, _ := alias.Parent()
-	r.own.mu.Lock()
-	defer r.own.mu.Unlock()
-	for n, there := range r.listingOf(up).names {
-		if !there || isASCII(n) && isASCII(name) && !strings.EqualFold(n, name) {
-			continue
-		}
-		// FUSE may give each spelling an inode number of its own.
-		if m, err := StatAt(dir, n); err == nil && (m.Ino == found.Ino || r.cfg.Folding != foldsNonASCII && strings.EqualFold(n, name)) {
-			return within(up, n), true
-		}
-	}
-	return "", false
 }
 
 // NoteEntry is called after an attempt to change the entry at p. If made is set, it now exists with that spelling.
@@ -215,7 +169,7 @@ func (r *Root) find(dir signature.Path, l *listing, name string) error {
 		return err
 	}
 	r.own.added += max(0, len(names)-len(l.names))
-	l.names, l.lacks = make(map[string]bool, len(names)), unix.ENOENT
+	*l = listing{folds: true, names: make(map[string]bool, len(names)), lacks: unix.ENOENT}
 	for _, n := range names {
 		l.names[n] = true
 	}
