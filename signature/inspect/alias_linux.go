@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
 )
 
 // Some folders find an entry by other spellings too: in another case, or in another Unicode form. Such a spelling is an
@@ -150,7 +151,7 @@ func (r *Root) hasCasefoldFlag(dir signature.Path) bool {
 // find looks for a name that l lacks. Thousands may be aliases, so listing takes a tenth of the time at most.
 // What a user makes meanwhile counts as absent, as if it had been inspected just before; its event follows.
 func (r *Root) find(dir signature.Path, l *listing, name string) error {
-	began := time.Now()
+	began := clock.Now()
 	if _, changed := l.names[name]; !changed && began.Before(l.until) {
 		return l.lacks
 	}
@@ -176,7 +177,7 @@ func (r *Root) find(dir signature.Path, l *listing, name string) error {
 	if after, err := Fstat(f); err != nil || !after.Same(before) { // a listing may miss an entry that is being replaced
 		l.lacks = ErrChanging
 	}
-	if l.until = began.Add(10 * time.Since(began)); l.names[name] {
+	if l.until = began.Add(10 * clock.Now().Sub(began)); l.names[name] {
 		return nil
 	}
 	return l.lacks
