@@ -163,18 +163,23 @@ func TestOneFileSystem(t *testing.T) {
 		r := start(t, cfg)
 		mountAt(t, "tmpfs", "tmpfs", late, 0, "size=1m")
 		r.awaitDeep("late")
-		r.fence()
-		r.forget()
+		named := func(p signature.Path) bool {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			return r.plain[p]
+		}
 		put(t, early+"/f", "x")
 		put(t, late+"/f", "x")
 		r.fence()
-		if r.covers("early/f") || r.covers("late/f") {
+		if named("early/f") || named("late/f") {
 			t.Error("a change in a mount was hinted")
 		}
 		r.await("plain umount", func() bool { return unix.Unmount(early, 0) == nil })
 		r.awaitDeep("early")
-		put(t, early+"/g", "x")
-		r.awaitHint("early/g")
+		r.await("a hint for a file that the mount had hidden", func() bool {
+			put(t, early+"/g", "x") // again and again: another deep hint may stand for it
+			return named("early/g")
+		})
 	})
 }
 

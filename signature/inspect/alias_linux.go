@@ -18,7 +18,7 @@ import (
 
 // Some folders find an entry by other spellings too: in another case, or in another Unicode form. Such a spelling is an
 // alias. A peer may have both as two files. If an alias counted as existing, a change or deletion of one would be
-// recorded for the other. Only a listing tells how an entry is spelled, so these folders are listed once for each Root.
+// recorded for the other. Only a listing tells how an entry is spelled, so each Root lists these folders and remembers the names.
 //
 // WINDOW: a user who respells a name while a batch is applied may have it replaced or deleted as under its old spelling.
 
@@ -50,7 +50,8 @@ func (r *Root) ProbeFolding() Folding {
 	if err != nil {
 		return foldsNone
 	}
-	if err := unix.IoctlSetPointerInt(fd, unix.FS_IOC_SETFLAGS, int(flags|casefold)); err == nil || err == unix.EOPNOTSUPP {
+	err = unix.IoctlSetPointerInt(fd, unix.FS_IOC_SETFLAGS, int(flags|casefold))
+	if flags&casefold == 0 && (err == nil || err == unix.EOPNOTSUPP) { // some drop an unknown flag silently
 		return foldsNone
 	}
 	return foldsByFlag

@@ -94,11 +94,10 @@ func (r *Root) Written(p signature.Path) bool {
 // Leasable is IsLeasable for the tree's file system.
 func (r *Root) Leasable() bool { return r.own.leasable() }
 
-// IsLeasable reports whether the kernel's leases on the file system of dir tell of writers. On NFS and SMB they
-// depend on the server's delegations. Without one, a file that nobody has open is refused. With one, our own
-// rename waits 45 s for our own lease.
+// IsLeasable reports whether the kernel's leases on the file system of dir tell of writers. On NFS they
+// depend on the server's delegations, and our own rename waits 45 s for our own lease.
 func IsLeasable(dir *os.File) bool {
 	var st unix.Statfs_t
 	err := unix.Fstatfs(int(dir.Fd()), &st)
-	return err != nil || st.Type != unix.NFS_SUPER_MAGIC && st.Type != unix.CIFS_SUPER_MAGIC && st.Type != unix.SMB2_SUPER_MAGIC
+	return err != nil || st.Type != unix.NFS_SUPER_MAGIC
 }
