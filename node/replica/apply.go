@@ -109,6 +109,9 @@ func (ap *applier) readyPaths(now time.Time, b *batch, fx *Effects, wake *wakeup
 // parked here is requeued by the machine that it waits for.
 func (ap *applier) mustWait(now time.Time, p signature.Path, wake *wakeup) bool {
 	switch d := ap.pending.all[p]; {
+	case len(ap.pending.retry) > 0 && ap.isMountPoint(p, ap.pending.retry[p].err):
+		ap.used(now, p)
+		ap.pending.review(p)
 	case ap.echo.unresolved(p): // an inspection comes first
 	case ap.brake.stops(d.stake):
 		ap.brake.park(p)

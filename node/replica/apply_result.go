@@ -95,6 +95,9 @@ func (ap *applier) succeeded(res ApplyResult) {
 func (ap *applier) failed(now time.Time, res ApplyResult) {
 	p, t := res.Task.Path, res.Task
 	ap.fetcher.tried(p)
+	if ap.isMountPoint(p, res.Found.Err) {
+		res.Outcome = InUse
+	}
 	switch res.Outcome {
 	case InUse:
 		ap.pending.clearRetry(p)

@@ -154,8 +154,17 @@ func TestNeeds(t *testing.T) {
 // applied there is one.
 func TestMountIsNotStuck(t *testing.T) {
 	mounted := fmt.Errorf("look at up: %w", signature.ErrMount)
-	link := signature.Signature{Type: signature.Symlink, Target: "x"}
-	for hidden, want := range map[string]PathStatus{"nothing known": InSync, "an applied change": Ignored, "a pending change": CannotApply} {
+	link, folder := signature.Signature{Type: signature.Symlink, Target: "x"}, signature.Signature{Type: signature.Folder}
+	for hidden, of := range map[string]struct {
+		peer    signature.Signature
+		applied bool
+		want    PathStatus
+	}{
+		"nothing known":     {want: InSync},
+		"an applied change": {link, true, Ignored},
+		"a pending folder":  {folder, false, Ignored},
+		"a pending change":  {link, false, CannotApply},
+	} {
 		now := time.Unix(1e9, 0)
 		c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}}, index.NewMemory(), Start{})
 		// step answers all that follows from an event.
@@ -170,26 +179,26 @@ func TestMountIsNotStuck(t *testing.T) {
 				}
 				for _, task := range fx.Apply {
 					res := ApplyResult{Task: task, Outcome: Done, Found: signature.Inspection{Path: "up", Sig: link}}
-					if want == CannotApply {
-						res = ApplyResult{Task: task, Outcome: Blocked, Err: mounted}
+					if !of.applied {
+						res = ApplyResult{Task: task, Outcome: Blocked, Err: mounted, Found: signature.Inspection{Path: "up", Err: mounted}}
 					}
 					events = append(events, Applied{Results: []ApplyResult{res}})
 				}
 			}
 		}
-		if want != InSync {
+		if of.peer.Exists() {
 			step(PeerUp{ID: other.Node})
-			step(changesetOf(1, map[signature.Path]signature.Version{"up": othersVersion(1, link)}))
+			step(changesetOf(1, map[signature.Path]signature.Version{"up": othersVersion(1, of.peer)}))
 		}
 		step(Quiesce{On: true})
 		for range 3 {
 			now = now.Add(time.Minute)
 			step(Hinted{Paths: []signature.Path{"up"}})
 		}
-		if got, _ := c.StatusOf(now, "up"); got != want || len(c.Stuck(10)) > 0 != (want == CannotApply) {
+		if got, _ := c.StatusOf(now, "up"); got != of.want || len(c.Stuck(10)) > 0 != (of.want == CannotApply) {
 			t.Errorf("over %s: status %d, stuck %+v", hidden, got, c.Stuck(10))
 		}
-		if s := c.State(); s.Dirty+s.Inspecting > 0 {
+		if s := c.State(); s.Dirty+s.Inspecting > 0 || s.Pending > 0 != (of.want == CannotApply) {
 			t.Errorf("over %s the mount is waited for: %+v", hidden, s)
 		}
 	}

@@ -62,9 +62,15 @@ func TestHandoverWithAMount(t *testing.T) {
 	l.claim(a, "--wait", "60s")
 	must(t, os.Mkdir(a.Path("c1", "data"), 0o755))
 	l.WaitIdentical(wait)
-	for _, n := range []*cluster.Node{a, b} {
-		mountOn(t, n.Path("c1", "data"))
-	}
+	mountOn(t, b.Path("c1", "data"))
+	must(t, os.Chmod(a.Path("c1", "data"), 0o750)) // b cannot apply that, and need not
+	l.Until("c has the new mode", wait, func() string {
+		if st, err := os.Stat(l.Nodes[2].Path("c1", "data")); err != nil || st.Mode().Perm() != 0o750 {
+			return fmt.Sprint(st, err)
+		}
+		return ""
+	})
+	mountOn(t, a.Path("c1", "data"))
 	write(t, a.Path("c1", "beside"), "the mount\n")
 	l.appears(b, "beside", "the mount\n")
 	for _, from := range [][2]*cluster.Node{{a, b}, {b, a}} {
@@ -73,5 +79,8 @@ func TestHandoverWithAMount(t *testing.T) {
 		if !l.lease(from[1]).Here {
 			t.Fatalf("%s does not hold it", from[1].Name)
 		}
+	}
+	if strings.Contains(b.Log(), "applied only in part") {
+		t.Error("the mount has spoilt a point")
 	}
 }
