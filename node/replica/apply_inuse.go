@@ -23,8 +23,8 @@ const (
 
 func (ap *applier) isUsed(p signature.Path) bool { return !ap.uses[p].at.IsZero() }
 
-// isMountPoint reports whether err says that a mount stands on p, where peers have only an empty folder.
-// The mount uses that name, and nothing is missing here.
+// isMountPoint reports whether err says that a mount stands on p or above, where peers have only an empty folder.
+// The mount then uses that name, and no file is missing here.
 func (ap *applier) isMountPoint(p signature.Path, err error) bool {
 	d := ap.pending.all[p]
 	return signature.IsMount(err) && d != nil && d.typ == signature.Folder && ap.live[p] == 0

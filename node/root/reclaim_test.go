@@ -109,6 +109,22 @@ func TestReclaim_I6(t *testing.T) {
 	}
 }
 
+// Work on the disk is told if the file system ignores case. Here the probe takes a second folder for that.
+func TestWorkIsToldOfFolding_I2(t *testing.T) {
+	for _, folds := range []bool{false, true} {
+		dir := t.TempDir()
+		if folds {
+			do(t, os.Mkdir(filepath.Join(dir, strings.ToUpper(signature.Private)), 0o700))
+		}
+		g := newGuard(dir, inspect.RootConfig{})
+		do(t, g.Check(), g.Check()) // the second does not probe
+		var told, probed inspect.Folding
+		if !g.once(func(r *inspect.Root) { told, probed = r.Config().Folding, r.ProbeFolding() }) || told != probed || folds && told == 0 {
+			t.Errorf("work is told %d, and the probe says %d", told, probed)
+		}
+	}
+}
+
 // rm -r leaves a mount point standing, and the root is emptied all the same.
 func TestEmptiedAroundAMount_I6(t *testing.T) {
 	g, dir := marked(t)
