@@ -135,12 +135,15 @@ func (dk *Disk) LogLimits(r *inspect.Root) {
 	}
 }
 
-// FinishSwaps completes the swaps of units that a crash has interrupted.
-func (dk *Disk) FinishSwaps(ctx context.Context) {
+// FinishInterrupted completes what a crash has interrupted: swaps of units, and changes in read-only folders.
+func (dk *Disk) FinishInterrupted(ctx context.Context) {
 	dk.With(ctx, func(r *inspect.Root) {
 		d, err := dk.Open(r)
 		if err == nil {
 			defer d.Close()
+			if err := d.RestoreModes(); err != nil {
+				dk.tree.Log.Error("a crash may have left a read-only folder writable for its owner", "err", err)
+			}
 			err = d.EndSwaps()
 		}
 		if err != nil {

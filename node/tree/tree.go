@@ -144,7 +144,7 @@ func (t *Tree) Run(ctx context.Context) (err error) {
 	} else if err != nil {
 		t.Log.Warn("stopped: nothing is replicated until the root is back", "err", err)
 	} else {
-		t.Root.FinishSwaps(ctx) // before the first inspection
+		t.Root.FinishInterrupted(ctx) // before the first inspection
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	t.Units.Points.Resume(ctx)

@@ -33,7 +33,7 @@ func FstatRaw(f *os.File) (signature.Stat, unix.Stat_t, error) {
 func statFd(fd int) (signature.Stat, unix.Stat_t, error) {
 	began := time.Now().UnixNano()
 	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
+	if err := fstat(fd, &st); err != nil {
 		return signature.Stat{}, st, err
 	}
 	return statOf(st, began), st, nil

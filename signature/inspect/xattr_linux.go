@@ -90,7 +90,7 @@ func (r *Root) xattrs(fd int) (signature.Xattrs, error) {
 }
 
 // SetXattrs makes the replicated attributes of the inode behind an O_PATH descriptor equal
-// to want. Other attributes are left alone, and refused if want has them.
+// to want. Other attributes are left alone, and refused if want has them. The mode may change, so set it afterwards.
 func (r *Root) SetXattrs(pin *os.File, want signature.Xattrs) error {
 	var dropped []string
 	have, err := r.Xattrs(pin)
@@ -119,7 +119,7 @@ func (r *Root) SetXattrs(pin *os.File, want signature.Xattrs) error {
 		if ok && v == x.Value {
 			continue
 		}
-		err := unix.Setxattr(path, x.Name, []byte(x.Value), 0)
+		err := asWriter(pin, func() error { return unix.Setxattr(path, x.Name, []byte(x.Value), 0) })
 		if cannotKeep(pin, x.Name, err) {
 			dropped = append(dropped, signature.Quote(x.Name))
 			continue
@@ -129,7 +129,7 @@ func (r *Root) SetXattrs(pin *os.File, want signature.Xattrs) error {
 		}
 	}
 	for name := range current {
-		if err := unix.Removexattr(path, name); err != nil && !errors.Is(err, unix.ENODATA) {
+		if err := asWriter(pin, func() error { return unix.Removexattr(path, name) }); err != nil && !errors.Is(err, unix.ENODATA) {
 			return &os.PathError{Op: "remove attribute " + signature.Quote(name) + " of", Path: pin.Name(), Err: err}
 		}
 	}
@@ -152,6 +152,19 @@ func cannotKeep(pin *os.File, name string, err error) bool {
 		return !strings.HasPrefix(name, "user.") && flagsFd(int(pin.Fd())) == 0
 	}
 	return false
+}
+
+// asWriter calls change. Without root, the user's attributes of a read-only inode cannot be changed: then
+// it gives the owner the permission to write, and calls it again.
+func asWriter(pin *os.File, change func() error) error {
+	err := change()
+	if err != unix.EACCES {
+		return err
+	}
+	if m, serr := Fstat(pin); serr != nil || m.Mode&unix.S_IWUSR != 0 || SetMode(pin, m.Mode&0o7777|unix.S_IWUSR) != nil {
+		return err
+	}
+	return change()
 }
 
 // grow calls read with a larger buffer until what is there fits in.

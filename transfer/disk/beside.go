@@ -41,7 +41,11 @@ func (r *run) besideDir(up signature.Path, parent *os.File) (*besideDir, error) 
 	if err != nil {
 		return nil, err
 	}
-	if s.dir, err = makeFolder(parent, signature.Beside+r.id); err != nil {
+	err = r.t.whileWritable(func() (err error) {
+		s.dir, err = makeFolder(parent, signature.Beside+r.id)
+		return err
+	}, spot{parent, "."})
+	if err != nil {
 		return nil, errors.Join(err, unlink(r.dir, s.note))
 	}
 	r.besides[up] = s
@@ -67,7 +71,7 @@ func (r *run) put(ctx context.Context, it *item, parent *os.File, base string, f
 			return err
 		}
 	}
-	err := rename(from, name, parent, base, flags)
+	err := r.t.move(from, name, parent, base, flags)
 	if !errors.Is(err, unix.EXDEV) {
 		return err
 	}
@@ -80,7 +84,7 @@ func (r *run) put(ctx context.Context, it *item, parent *os.File, base string, f
 		return err
 	}
 	if err = r.copyReady(ctx, it, from, name, s.dir); err == nil {
-		err = rename(s.dir, it.name, parent, base, flags)
+		err = r.t.move(s.dir, it.name, parent, base, flags)
 	}
 	if err != nil {
 		return errors.Join(err, removeAll(s.dir, it.name)) // the prepared object stays for another attempt
@@ -152,7 +156,7 @@ func copyPrivate(ctx context.Context, from *os.File, name string, to *os.File, a
 // take renames from/name into the item's slot: in the run's folder, or else in the
 // besideDir of parent, the item's folder.
 func (r *run) take(it *item, from *os.File, name string, parent *os.File) error {
-	err := rename(from, name, it.dir, it.name, unix.RENAME_NOREPLACE)
+	err := r.t.move(from, name, it.dir, it.name, unix.RENAME_NOREPLACE)
 	if !errors.Is(err, unix.EXDEV) {
 		return err
 	}
@@ -161,7 +165,7 @@ func (r *run) take(it *item, from *os.File, name string, parent *os.File) error 
 	if err != nil {
 		return err
 	}
-	if err := rename(from, name, s.dir, it.name, unix.RENAME_NOREPLACE); err != nil {
+	if err := r.t.move(from, name, s.dir, it.name, unix.RENAME_NOREPLACE); err != nil {
 		return err
 	}
 	it.dir = s.dir
@@ -204,7 +208,7 @@ func (r *run) closeBeside(s *besideDir) error {
 		defer parent.Close()
 		var over func()
 		if over, err = r.touch(s.up, parent); err == nil {
-			err = rmdir(parent, signature.Beside+r.id)
+			err = r.t.removeEmpty(parent, signature.Beside+r.id)
 			over()
 		}
 	}
@@ -217,7 +221,7 @@ func (r *run) closeBeside(s *besideDir) error {
 
 // moveAll renames from/name to to/as. If no rename reaches there, it copies and deletes.
 func (t *Tree) moveAll(ctx context.Context, from *os.File, name string, to *os.File, as string) error {
-	err := rename(from, name, to, as, unix.RENAME_NOREPLACE)
+	err := t.move(from, name, to, as, unix.RENAME_NOREPLACE)
 	if !errors.Is(err, unix.EXDEV) {
 		return err
 	}

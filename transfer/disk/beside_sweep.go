@@ -83,7 +83,7 @@ func (t *Tree) sweepBeside(ctx context.Context, dir *os.File, note, id string, i
 	if err != nil {
 		return false, err
 	}
-	if err := rmdir(parent, signature.Beside+id); err != nil {
+	if err := t.removeEmpty(parent, signature.Beside+id); err != nil {
 		return false, err
 	}
 	return true, errors.Join(setTime(parent, before.MTime), unlink(dir, note))

@@ -10,7 +10,8 @@
 // "lease" in this package is the kernel's read lease on a file.
 //
 // The private folder <root>/.clsync has staging/ (contents being received, by batch), grace/
-// (prepared and displaced objects, by run), conflicts/ and deleted/ (recent deletions, by run).
+// (prepared and displaced objects, by run), conflicts/, deleted/ (recent deletions, by run) and
+// writable/ (notes of read-only folders that are being changed).
 package disk
 
 import (
@@ -228,22 +229,27 @@ func list(dir *os.File) ([]string, error) {
 
 // removeAll removes name and everything beneath it, following no link. Nothing
 // there is no error.
-func removeAll(dir *os.File, name string) error {
-	err := unix.Unlinkat(int(dir.Fd()), name, 0)
+func removeAll(top *os.File, name string) error {
+	err := unix.Unlinkat(int(top.Fd()), name, 0)
 	if err == nil || err == unix.ENOENT {
 		return nil
 	}
 	if err != unix.EISDIR && err != unix.EPERM {
 		return &os.PathError{Op: "unlink", Path: signature.Quote(name), Err: err}
 	}
-	if unix.Unlinkat(int(dir.Fd()), name, unix.AT_REMOVEDIR) == nil { // most batches are empty by now
+	if unix.Unlinkat(int(top.Fd()), name, unix.AT_REMOVEDIR) == nil { // most batches are empty by now
 		return nil
 	}
-	return walk(dir, name, func(dir *os.File, name string, st *unix.Stat_t) error {
+	return walk(top, name, func(dir *os.File, name string, st *unix.Stat_t) error {
+		remove := unlink
 		if st.Mode&unix.S_IFMT == unix.S_IFDIR {
-			return ignoreAbsent(rmdir(dir, name))
+			remove = rmdir
 		}
-		return unlink(dir, name)
+		err := remove(dir, name)
+		if errors.Is(err, unix.EACCES) && dir != top && inspect.SetMode(dir, 0o700) == nil { // a read-only folder, without root
+			err = remove(dir, name)
+		}
+		return ignoreAbsent(err)
 	})
 }
 

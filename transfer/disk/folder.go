@@ -157,19 +157,18 @@ func (r *run) removeFolder(ctx context.Context, it *item) error {
 	}
 	failpoint("rmdir", it.Path)
 	fail.Point(fail.RemoveFolder)
-	err = unix.Unlinkat(int(parent.Fd()), base, unix.AT_REMOVEDIR)
-	switch err {
-	case nil, unix.ENOENT:
+	err = r.t.removeEmpty(parent, base)
+	switch {
+	case err == nil, errors.Is(err, unix.ENOENT):
 		fail.Point(fail.RemovedFolder)
 		if err == nil && r.t.cfg.Spare { // an empty folder represents it
 			it.spared = unix.Mkdirat(int(r.dir.Fd()), it.name, 0o700) == nil
 		}
 		return nil
-	case unix.ENOTDIR:
+	case errors.Is(err, unix.ENOTDIR):
 		return unexpected("no folder")
-	case unix.ENOTEMPTY, unix.EEXIST:
-	default:
-		return rmdirError(base, err)
+	case !errors.Is(err, unix.ENOTEMPTY) && !errors.Is(err, unix.EEXIST):
+		return err
 	}
 	pin, err := pinAt(parent, base)
 	if inspect.IsAbsent(err) {
@@ -206,8 +205,4 @@ func (r *run) removeFolder(ctx context.Context, it *item) error {
 	}
 	it.verified = true
 	return nil
-}
-
-func rmdirError(name string, err error) error {
-	return &os.PathError{Op: "rmdir", Path: signature.Quote(name), Err: err}
 }

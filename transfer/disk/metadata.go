@@ -47,7 +47,7 @@ func setMetadata(root *inspect.Root, pin *os.File, want signature.Metadata) (d m
 	link := signature.TypeOf(st.Mode) == signature.Symlink
 	moded := !link && (owned || !d.exact || st.Mode&0o7777 != want.Mode)
 	if moded {
-		if err := unix.Chmod(inspect.ProcPath(pin), want.Mode); err != nil {
+		if err := inspect.SetMode(pin, want.Mode); err != nil {
 			return d, fmt.Errorf("set mode %o: %w", want.Mode, err)
 		}
 	}

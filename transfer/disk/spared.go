@@ -238,9 +238,9 @@ func (t *Tree) undelete(ctx context.Context, dir *os.File, name string, a Apply)
 	if err == nil {
 		defer parent.Close()
 		if a.Expect.Type == signature.Folder { // a rename may not reach there
-			err = unix.Mkdirat(int(parent.Fd()), base, 0o700)
+			err = t.whileWritable(func() error { return unix.Mkdirat(int(parent.Fd()), base, 0o700) }, spot{parent, "."})
 		} else {
-			err = rename(dir, name, parent, base, unix.RENAME_NOREPLACE)
+			err = t.move(dir, name, parent, base, unix.RENAME_NOREPLACE)
 		}
 		if err == nil {
 			t.root.NoteEntry(a.Path, true)

@@ -130,12 +130,12 @@ func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 	case !live.Exists() && name == "":
 		return out, nil
 	case !live.Exists():
-		err = rename(e.dir, name, parent, base, unix.RENAME_NOREPLACE)
+		err = t.move(e.dir, name, parent, base, unix.RENAME_NOREPLACE)
 	case name == "":
-		err = rename(parent, base, e.dir, content, unix.RENAME_NOREPLACE)
+		err = t.move(parent, base, e.dir, content, unix.RENAME_NOREPLACE)
 		exchanged = err == nil
 	default:
-		err = rename(e.dir, name, parent, base, unix.RENAME_EXCHANGE)
+		err = t.move(e.dir, name, parent, base, unix.RENAME_EXCHANGE)
 		exchanged = err == nil
 	}
 	if errors.Is(err, unix.EXDEV) {
@@ -225,7 +225,7 @@ func (t *Tree) moveIgnored(from, to *os.File, p signature.Path) error {
 		}
 		if t.ignored(from, n, at) {
 			// If a program has created it again, the old one stays in the conflict store.
-			if err := rename(from, n, to, n, unix.RENAME_NOREPLACE); err != nil && !errors.Is(err, unix.EEXIST) {
+			if err := t.move(from, n, to, n, unix.RENAME_NOREPLACE); err != nil && !errors.Is(err, unix.EEXIST) {
 				errs = append(errs, err)
 			}
 			moved = true

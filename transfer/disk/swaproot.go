@@ -174,14 +174,14 @@ func (t *Tree) placeAll(entry *os.File) error {
 		switch {
 		case here[n] == mounted: // what is mounted in a tree is no part of it
 		case there[n] == fresh && here[n] == nothing:
-			err = rename(aside, n, root, n, unix.RENAME_NOREPLACE)
+			err = t.move(aside, n, root, n, unix.RENAME_NOREPLACE)
 			if errors.Is(err, unix.EEXIST) { // a user has just created the name
-				err = rename(aside, n, root, n, unix.RENAME_EXCHANGE)
+				err = t.move(aside, n, root, n, unix.RENAME_EXCHANGE)
 			}
 		case there[n] == fresh:
-			err = rename(aside, n, root, n, unix.RENAME_EXCHANGE)
+			err = t.move(aside, n, root, n, unix.RENAME_EXCHANGE)
 		case there[n] == nothing && here[n] == old:
-			err = rename(root, n, aside, n, unix.RENAME_NOREPLACE)
+			err = t.move(root, n, aside, n, unix.RENAME_NOREPLACE)
 		default:
 			continue // done already, or made again by a user since
 		}

@@ -179,7 +179,7 @@ func (r *run) exchangeBack(ctx context.Context, it *item, parent *os.File, base 
 			break
 		}
 		failpoint("put back", it.Path)
-		if err := rename(it.dir, it.name, parent, base, unix.RENAME_EXCHANGE); err != nil {
+		if err := r.t.move(it.dir, it.name, parent, base, unix.RENAME_EXCHANGE); err != nil {
 			break
 		}
 		if m, err = inspect.StatAt(it.dir, it.name); err == nil && m.Ino == it.ready.Ino && m.Dev == it.ready.Dev {
@@ -250,7 +250,7 @@ func (r *run) remove(ctx context.Context, it *item) error {
 // restore returns an object that should not have been moved away. If its name was taken
 // meanwhile, it goes into the conflict store.
 func (r *run) restore(ctx context.Context, it *item, parent *os.File, base string) error {
-	if rename(it.dir, it.name, parent, base, unix.RENAME_NOREPLACE) == nil {
+	if r.t.move(it.dir, it.name, parent, base, unix.RENAME_NOREPLACE) == nil {
 		it.slot = slotEmpty
 		return nil
 	}

@@ -1,0 +1,42 @@
+package inspect
+
+import (
+	"os"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+)
+
+// modes is locked while a folder has a mode that is not its own. It is the process's, because
+// a Root lasts for one piece of work only.
+var modes struct {
+	sync.RWMutex
+	used atomic.Bool // as root it never is, and no stat pays for it
+}
+
+// HideModes calls f, which may change the modes of folders if it changes them back. No inspection
+// sees them meanwhile, and SetMode waits. f must not call this package's Fstat or SetMode.
+func HideModes(f func() error) error {
+	modes.used.Store(true)
+	modes.Lock()
+	defer modes.Unlock()
+	return f()
+}
+
+// SetMode sets the mode of a pinned inode.
+func SetMode(pin *os.File, mode uint32) error {
+	modes.RLock()
+	defer modes.RUnlock()
+	return unix.Chmod(ProcPath(pin), mode)
+}
+
+// fstat is the system's, but returns no mode that HideModes hides.
+func fstat(fd int, st *unix.Stat_t) error {
+	if err := unix.Fstat(fd, st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFDIR || !modes.used.Load() {
+		return err
+	}
+	modes.RLock()
+	defer modes.RUnlock()
+	return unix.Fstat(fd, st)
+}
