@@ -12,17 +12,15 @@ import (
 
 // readsItself are the files that may ask package time what time it is, and why.
 var readsItself = map[string]string{
-	"signature/clock/clock.go":            "it is the clock",
-	"signature/clock/beat.go":             "its beats are no times of day",
-	"signature/clock/boot_other.go":       "it is the clock",
-	"signature/inspect/identity_linux.go": "compares with the kernel's ctime",
-	"signature/inspect/inspect_linux.go":  "compares with the kernel's ctime",
-	"signature/inspect/steps.go":          "compares with the kernel's ctime",
-	"signature/inspect/walk_linux.go":     "compares with the kernel's ctime",
-	"signature/index/open.go":             "waits for a lock",
-	"node/point/view.go":                  "compares with the kernel's ctime",
-	"node/scan/inspect.go":                "compares with the kernel's ctime",
-	"node/root/watermark.go":              "is compared with the times of files",
+	"signature/clock/clock.go":       "it is the clock",
+	"signature/clock/beat.go":        "its beats are no times of day",
+	"signature/clock/boot_other.go":  "it is the clock",
+	"signature/inspect/now_linux.go": "compares with the kernel's ctime",
+	"signature/inspect/steps.go":     "compares with the kernel's ctime",
+	"signature/index/open.go":        "waits for a lock",
+	"node/point/view.go":             "compares with the kernel's ctime",
+	"node/scan/inspect.go":           "compares with the kernel's ctime",
+	"node/root/watermark.go":         "is compared with the times of files",
 }
 
 // TestNobodyElseReadsTheClock parses the shells.

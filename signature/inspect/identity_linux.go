@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -101,7 +100,7 @@ func (r *Root) FingerprintAtPath() Fingerprint { return fingerprint(unix.AT_FDCW
 
 func fingerprint(at int, dir string) (f Fingerprint) {
 	const mask = unix.STATX_INO | unix.STATX_CTIME | unix.STATX_MNT_ID | unix.STATX_MNT_ID_UNIQUE
-	marker := signature.Stat{Inspected: time.Now().UnixNano()}
+	marker := signature.Stat{Inspected: inspectedNow()}
 	var st unix.Statx_t
 	for i, path := range []string{dir, dir + "/" + signature.Private + "/" + markerName} {
 		if unix.Statx(at, path, unix.AT_SYMLINK_NOFOLLOW, mask, &st) != nil {

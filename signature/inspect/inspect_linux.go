@@ -31,7 +31,7 @@ func FstatRaw(f *os.File) (signature.Stat, unix.Stat_t, error) {
 // statFd takes a bare descriptor, like the other functions that run for each path: an
 // os.File would double their cost.
 func statFd(fd int) (signature.Stat, unix.Stat_t, error) {
-	began := time.Now().UnixNano()
+	began := inspectedNow()
 	var st unix.Stat_t
 	if err := fstat(fd, &st); err != nil {
 		return signature.Stat{}, st, err
@@ -77,7 +77,7 @@ func StatAt(dir *os.File, name string) (signature.Stat, error) {
 
 // StatAtRaw is StatAt, and also returns the system's stat.
 func StatAtRaw(dir *os.File, name string) (signature.Stat, unix.Stat_t, error) {
-	began := time.Now().UnixNano()
+	began := inspectedNow()
 	var st unix.Stat_t
 	if err := unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return signature.Stat{}, st, &os.PathError{Op: "stat", Path: signature.Quote(name), Err: err}

@@ -3,7 +3,6 @@ package inspect
 import (
 	"errors"
 	"os"
-	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -14,7 +13,7 @@ import (
 // statAt returns the stat and the flags of a name, or signature.ErrMount for a mount point
 // or a read-only snapshot.
 func (*Root) statAt(dir *os.File, name string) (signature.Stat, signature.Flags, error) {
-	began := time.Now().UnixNano()
+	began := inspectedNow()
 	var st unix.Statx_t
 	err := unix.Statx(int(dir.Fd()), name, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT, unix.STATX_BASIC_STATS, &st)
 	if err != nil {
