@@ -257,7 +257,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	if c.pending.refill() {
 		wake.by(now)
 	}
-	c.links.dissolveCrowds(now)
+	c.links.endStep(now, &wake)
 	c.inspector.plan(now, fx, &wake)
 	c.peers.confirmReports(now, &wake)
 	c.pruner.plan(now, &wake)

@@ -31,6 +31,7 @@ func (n Renumbering) Len() int { return len(n.devices) + len(n.inodes) }
 // Renumber changes the stats in the index. It is called between two steps. One device or inode may get the former
 // number of another, so all are changed in one pass.
 func (c *Core) Renumber(n Renumbering) {
+	clear(c.links.crowds)
 	c.ix.Ascend("", func(r signature.Record) bool {
 		if dev, ok := n.devices[r.Stat.Dev]; ok {
 			r.Stat.Dev = dev

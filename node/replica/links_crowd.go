@@ -2,6 +2,7 @@ package replica
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,8 +13,8 @@ import (
 
 // The rules for hard links ask, for each name, about all other names of its inode or group. With
 // thousands of names that would take quadratic time. But most names are alike in all that the rules
-// ask about. So within a step, the names of a crowd are read once and sorted into classes, and one
-// name answers for its class.
+// ask about. So the names of a crowd are read once and sorted into classes, and one name answers
+// for its class. A crowd lasts for one step, and the largest ones for as long as they are asked about.
 
 // defaultCrowd is the number of names from which an inode or a group is a crowd.
 const defaultCrowd = 16
@@ -27,9 +28,10 @@ type crowdKey struct {
 type crowd struct {
 	classes    map[likeness]*btree.BTreeG[crowdName]
 	names      map[signature.Path]crowdName
-	changed    bool     // a name has changed the inode, so the stats of the others are stale
-	ctime      int64    // except those with this ctime
-	unresolved tristate // see linkUnresolved
+	asked      time.Time // last
+	changed    bool      // in this step a name has changed the inode, so the stats of the others are stale
+	ctime      int64     // except those with this ctime
+	unresolved tristate  // see linkUnresolved
 }
 
 // A likeness is all that the rules ask about a name, except its ctime.
@@ -75,6 +77,7 @@ func (li *linkTracker) eachKind(p signature.Path, key crowdKey, yield func(signa
 // namesOf returns the names of an inode or group if they are few, and their crowd otherwise.
 func (li *linkTracker) namesOf(key crowdKey) (names []signature.Path, cr *crowd) {
 	if cr = li.crowds[key]; cr != nil {
+		cr.asked = li.now
 		return nil, cr
 	}
 	if key.group.IsZero() {
@@ -88,7 +91,7 @@ func (li *linkTracker) namesOf(key crowdKey) (names []signature.Path, cr *crowd)
 	if len(names) < li.cfg.Crowd {
 		return names, nil
 	}
-	cr = &crowd{classes: map[likeness]*btree.BTreeG[crowdName]{}, names: make(map[signature.Path]crowdName, len(names))}
+	cr = &crowd{classes: map[likeness]*btree.BTreeG[crowdName]{}, names: make(map[signature.Path]crowdName, len(names)), asked: li.now}
 	li.crowds[key] = cr
 	for _, p := range names {
 		li.enter(cr, li.get(p))
@@ -112,7 +115,7 @@ func (li *linkTracker) enter(cr *crowd, r signature.Record) {
 	cr.names[r.Path] = n
 }
 
-// crowdsOf returns the crowds that a record belongs to, of those that this step has made.
+// crowdsOf returns the crowds that a record belongs to, of those that exist.
 func (li *linkTracker) crowdsOf(r signature.Record) (all []*crowd) {
 	if len(li.crowds) == 0 {
 		return nil
@@ -150,14 +153,38 @@ func (li *linkTracker) classify(r signature.Record) {
 // that keeps adding links then takes only a part of our time.
 const crowdRest = 100 * time.Microsecond
 
-// dissolveCrowds forgets the crowds of this step, and has the names of changed inodes inspected.
-func (li *linkTracker) dissolveCrowds(now time.Time) {
-	for _, cr := range li.crowds {
-		for p, n := range cr.names {
-			if cr.changed && n.ctime != cr.ctime && li.inspector.running[p] == 0 {
-				li.inspector.markDirty(p, now.Add(time.Duration(len(cr.names))*crowdRest))
-			}
+// So many crowds outlast a step, if they were asked about within crowdStays.
+const (
+	stayingCrowds = 8
+	crowdStays    = 2 * time.Second
+)
+
+// endStep has the names of changed inodes inspected, and forgets all crowds but the largest.
+func (li *linkTracker) endStep(now time.Time, wake *wakeup) {
+	for key, cr := range li.crowds {
+		if cr.changed {
+			li.inspectStale(now, cr)
+		}
+		cr.changed, cr.unresolved = false, unknown
+		if len(cr.names) < li.cfg.Crowd || now.Sub(cr.asked) >= crowdStays {
+			delete(li.crowds, key)
 		}
 	}
-	clear(li.crowds)
+	largest := slices.SortedFunc(maps.Keys(li.crowds), func(a, b crowdKey) int { return len(li.crowds[b].names) - len(li.crowds[a].names) })
+	for i, key := range largest {
+		if i >= stayingCrowds {
+			delete(li.crowds, key)
+		}
+	}
+	if len(li.crowds) > 0 {
+		wake.by(now.Add(crowdStays))
+	}
+}
+
+func (li *linkTracker) inspectStale(now time.Time, cr *crowd) {
+	for p, n := range cr.names {
+		if n.ctime != cr.ctime && li.inspector.running[p] == 0 {
+			li.inspector.markDirty(p, now.Add(time.Duration(len(cr.names))*crowdRest))
+		}
+	}
 }

@@ -37,3 +37,27 @@ func TestManyLinksOfOneFile_I12(t *testing.T) {
 		t.Errorf("%d links made, %d pending; %d and %d records read", links, c.State().Pending, here.reads, there.reads)
 	}
 }
+
+// Nor does it grow with the number of steps in which the names come.
+func TestLinksOfOneFileInManySteps_I12(t *testing.T) {
+	const steps, each, readsPerName = 100, 10, 40
+	b := newBench(t)
+	ix := &countedIndex{Index: b.ix}
+	b.Core.ix = ix
+	for s := range steps {
+		var hint Hinted
+		for i := range each {
+			hint.Paths = append(hint.Paths, signature.Path(fmt.Sprint(s, "-", i)))
+			b.put(hint.Paths[i], file("", 0o644), 7, steps*each)
+		}
+		b.step(hint)
+	}
+	b.wait(time.Second)
+	b.made(steps*each, "links")
+	if ix.reads > steps*each*readsPerName {
+		t.Errorf("%d records read", ix.reads)
+	}
+	if b.wait(2 * crowdStays); len(b.links.crowds) > 0 {
+		t.Errorf("%d crowds stay in memory at rest", len(b.links.crowds))
+	}
+}

@@ -76,10 +76,12 @@ func (rc *recorder) disown(upTo signature.VersionVector) {
 			return true
 		})
 		for _, r := range rs {
+			rc.links.leaveCrowds(r)
 			if r.Versions = slices.DeleteFunc(slices.Clone(r.Versions), twice); twice(r.Applied.Version) {
 				r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{}
 			}
 			rc.ix.Put(r)
+			rc.links.classify(r)
 			rc.inspector.markDirtyNow(r.Path)
 		}
 		rc.known[a] = min(seq, rc.known[a])
