@@ -79,7 +79,8 @@ type run struct {
 	removed map[signature.Path]*item      // deleted in this run
 	besides map[signature.Path]*besideDir // by the folder they are in
 	made    int                           // number of besideDirs made so far
-	errs    []error                       // of folders that are not targets
+	fifos   openFifos
+	errs    []error // of folders that are not targets
 }
 
 // Apply makes each path match its target, in the given order, and returns the result for each. All

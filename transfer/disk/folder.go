@@ -185,7 +185,7 @@ func (r *run) removeFolder(ctx context.Context, it *item) error {
 		if err == nil { // emptied since
 			err = errNotEmpty
 		}
-		if used := r.t.checkUsedWithin(pin, it.Path); errors.Is(used, errInUse) {
+		if used := r.checkUsedWithin(pin, it.Path); errors.Is(used, errInUse) {
 			err = used
 		}
 		return err

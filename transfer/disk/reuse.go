@@ -110,7 +110,7 @@ func (r *run) moveLive(ctx context.Context, it *item, to *os.File) error {
 		return err
 	}
 	defer pin.Close()
-	l, err := r.t.leaseUnused(pin, c.Sig.Type)
+	l, err := r.leaseUnused(pin, c.Sig.Type)
 	used := errors.Is(err, errInUse)
 	if used {
 		l, err = r.t.leaseIfFile(pin, c.Sig.Type)

@@ -112,7 +112,7 @@ func (r *run) replace(ctx context.Context, it *item) error {
 		return err
 	}
 	defer old.Close()
-	l, err := r.t.leaseUnused(old, it.Expect.Type)
+	l, err := r.leaseUnused(old, it.Expect.Type)
 	if err != nil {
 		return leaseError(err)
 	}
@@ -211,7 +211,7 @@ func (r *run) remove(ctx context.Context, it *item) error {
 		return err
 	}
 	defer old.Close()
-	l, err := r.t.leaseUnused(old, it.Expect.Type)
+	l, err := r.leaseUnused(old, it.Expect.Type)
 	if err != nil {
 		return leaseError(err)
 	}

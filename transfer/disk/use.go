@@ -18,7 +18,7 @@ var errInUse = errors.New("in use here")
 
 // checkUse returns errInUse for a socket that is bound, a fifo that is open and a file that
 // is locked.
-func checkUse(pin *os.File) error {
+func (r *run) checkUse(pin *os.File) error {
 	m, err := inspect.Fstat(pin)
 	if err != nil {
 		return err
@@ -28,7 +28,7 @@ func checkUse(pin *os.File) error {
 	case signature.Socket:
 		used = isBound(pin)
 	case signature.Fifo:
-		used = isOpen(m)
+		used = r.fifos.has(m)
 	case signature.File:
 		used = mayBeLocked(pin) && isLocked(pin, m)
 	}
@@ -40,18 +40,18 @@ func checkUse(pin *os.File) error {
 
 // leaseUnused is checkUse and then leaseIfFile, in this order, so that no lease delays the users of a lock file.
 // An ordinary file is opened only once for both.
-func (t *Tree) leaseUnused(pin *os.File, kind signature.Type) (*lease, error) {
-	if kind == signature.File && t.root.Leasable() {
+func (r *run) leaseUnused(pin *os.File, kind signature.Type) (*lease, error) {
+	if kind == signature.File && r.t.root.Leasable() {
 		if f, err := inspect.Reopen(pin, unix.O_RDONLY); err == nil && mayBeLockedOpen(f) {
 			f.Close()
 		} else if err == nil {
 			return ifLeasable(leaseOpen(f))
 		}
 	}
-	if err := checkUse(pin); err != nil {
+	if err := r.checkUse(pin); err != nil {
 		return nil, err
 	}
-	return t.leaseIfFile(pin, kind)
+	return r.t.leaseIfFile(pin, kind)
 }
 
 // isBound connects a datagram socket, which sends nothing. A bound socket of another type
@@ -65,53 +65,6 @@ func isBound(pin *os.File) bool {
 	defer unix.Close(fd)
 	err = unix.Connect(fd, &unix.SockaddrUnix{Name: inspect.ProcPath(pin)})
 	return err == nil || err == unix.EPROTOTYPE || err == unix.EPERM // EPERM: it is connected to another socket
-}
-
-// isOpen tells whether some process has the inode open.
-func isOpen(m signature.Stat) bool {
-	processes, err := os.ReadDir("/proc")
-	if err != nil {
-		return false
-	}
-	for _, p := range processes {
-		if p.Name()[0] < '1' || p.Name()[0] > '9' {
-			continue
-		}
-		if isOpenIn(p.Name(), m) {
-			return true
-		}
-	}
-	return false
-}
-
-func isOpenIn(pid string, m signature.Stat) bool {
-	dir := "/proc/" + pid
-	files, err := os.ReadDir(dir + "/fd")
-	if err != nil { // ended, or not ours to see
-		return false
-	}
-	for _, f := range files {
-		// Use cached attributes only: a network file system without its server would hang.
-		var st unix.Statx_t
-		const flags = unix.AT_NO_AUTOMOUNT | unix.AT_STATX_DONT_SYNC
-		err := unix.Statx(unix.AT_FDCWD, dir+"/fd/"+f.Name(), flags, unix.STATX_TYPE|unix.STATX_INO, &st)
-		if err == nil && st.Ino == m.Ino && unix.Mkdev(st.Dev_major, st.Dev_minor) == m.Dev && !isPath(dir+"/fdinfo/"+f.Name()) {
-			return true
-		}
-	}
-	return false
-}
-
-// isPath tells whether a descriptor was opened with O_PATH, as ours are.
-func isPath(info string) bool {
-	b, err := os.ReadFile(info)
-	if err != nil {
-		return true // closed by now
-	}
-	var pos int64
-	var flags int
-	_, err = fmt.Sscanf(string(b), "pos:\t%d\nflags:\t%o", &pos, &flags)
-	return err == nil && flags&unix.O_PATH != 0
 }
 
 // mayBeLocked is a cheap test that avoids /proc/locks for most files. Reading that takes
@@ -183,7 +136,7 @@ func mountOf(f *os.File) (m mount) {
 
 // checkUsedWithin returns errInUse if a folder contains paths that are in use, and
 // otherwise only ignored ones.
-func (t *Tree) checkUsedWithin(pin *os.File, p signature.Path) error {
+func (r *run) checkUsedWithin(pin *os.File, p signature.Path) error {
 	names, err := list(pin)
 	if err != nil {
 		return err
@@ -191,15 +144,15 @@ func (t *Tree) checkUsedWithin(pin *os.File, p signature.Path) error {
 	var found error
 	for _, n := range names {
 		at := p + "/" + signature.Path(n)
-		if t.ignored(pin, n, at) {
+		if r.t.ignored(pin, n, at) {
 			continue
 		}
 		in, err := pinAt(pin, n)
 		if err != nil {
 			return err
 		}
-		if err = checkUse(in); err == nil {
-			if err = t.checkUsedWithin(in, at); err == nil || errors.Is(err, unix.ENOTDIR) {
+		if err = r.checkUse(in); err == nil {
+			if err = r.checkUsedWithin(in, at); err == nil || errors.Is(err, unix.ENOTDIR) {
 				err = errNotEmpty
 			}
 		}

@@ -4,7 +4,9 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"strconv"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -64,4 +66,36 @@ func TestInUse(t *testing.T) {
 		}
 		b.clean()
 	})
+}
+
+// The machine's descriptors are not gone through for each of many fifos.
+func TestManyFifos_I12(t *testing.T) {
+	const n = 200
+	b := newBench(t, t.TempDir(), SyncWhole)
+	var batch []Apply
+	for i := range n {
+		p := strconv.Itoa(i)
+		must(t, unix.Mkfifo(b.at(p), 0o600))
+		l := b.inspectPath(p)
+		batch = append(batch, Apply{Path: l.Path, Target: gone, Expect: l.Sig, Stat: l.Stat})
+	}
+	used, err := os.OpenFile(b.at(strconv.Itoa(n-1)), os.O_RDWR, 0)
+	must(t, err)
+	defer used.Close()
+	list, listings := listOpenFifos, 0
+	defer func() { listOpenFifos = list }()
+	listOpenFifos = func() map[inode]bool {
+		if listings++; listings == 1 {
+			time.Sleep(100 * time.Millisecond) // as on a busy server
+		}
+		return list()
+	}
+	for i, r := range b.apply(batch...) {
+		if (r.Outcome == InUse) != (i == n-1) || (r.Outcome == Done) == (i == n-1) {
+			t.Errorf("%s: %s, %v", r.Path, r.Outcome, r.Err)
+		}
+	}
+	if listings >= n {
+		t.Errorf("%d listings for %d fifos", listings, n)
+	}
 }
