@@ -1,6 +1,7 @@
 package blocks
 
 import (
+	"bytes"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
@@ -58,7 +59,17 @@ func newMAC() cipher.AEAD {
 }
 
 // TagOf returns the tag of a chunk. A nonce would protect only a tag that others get to see.
-func TagOf(chunk []byte) (t Tag) {
+func TagOf(chunk []byte) Tag {
+	if len(chunk) == Chunk && chunk[0] == 0 && bytes.Equal(chunk[1:], chunk[:Chunk-1]) {
+		return tagOfZeros()
+	}
+	return seal(chunk)
+}
+
+// tagOfZeros is that of most chunks of a sparse file.
+var tagOfZeros = sync.OnceValue(func() Tag { return seal(make([]byte, Chunk)) })
+
+func seal(chunk []byte) (t Tag) {
 	if m := mac(); m != nil {
 		m.Seal(t[:0], make([]byte, m.NonceSize()), nil, chunk)
 	}

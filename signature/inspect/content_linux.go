@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -34,7 +35,7 @@ func (r *Root) hashFile(ctx context.Context, fd int, size int64) (signature.Hash
 	if err != nil {
 		return signature.Hash{}, fmt.Errorf("stat: %w", err)
 	}
-	h, n, err := r.HashContent(ctx, unwritten{fd, before}, size)
+	h, n, err := r.HashContent(ctx, unwritten{fd, before, io.NewSectionReader(SkipHoles(fd), 0, math.MaxInt64)}, size)
 	if err == nil && n != size {
 		err = ErrChanging
 	}
@@ -44,19 +45,16 @@ func (r *Root) hashFile(ctx context.Context, fd int, size int64) (signature.Hash
 // An unwritten reads an open file that somebody else closes. It gives up with ErrChanging as soon as the
 // file is written to, since the rest would be read in vain.
 type unwritten struct {
-	fd     int
-	before signature.Stat
+	fd      int
+	before  signature.Stat
+	content io.Reader
 }
 
 func (f unwritten) Read(b []byte) (int, error) {
 	if now, _, err := statFd(f.fd); err == nil && (now.Size != f.before.Size || now.MTime != f.before.MTime) {
 		return 0, ErrChanging
 	}
-	n, err := retry(func() (int, error) { return unix.Read(f.fd, b) })
-	if n == 0 && err == nil {
-		err = io.EOF
-	}
-	return max(n, 0), err
+	return f.content.Read(b)
 }
 
 // openContent opens the file behind an O_PATH descriptor for reading.

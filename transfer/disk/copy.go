@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -22,15 +23,20 @@ func (t *Tree) copyHashed(ctx context.Context, dst, src *os.File, p blocks.Patch
 		if err := patchInPlace(dst, p); err != nil {
 			return signature.Hash{}, err
 		}
-		h, _, err := t.root.HashContent(ctx, dst, p.Size)
+		h, _, err := t.root.HashContent(ctx, contentOf(dst), p.Size)
 		return h, err
 	}
 	var to io.Writer = dst
 	if p.Sparse {
 		to = &sparseWriter{f: dst}
 	}
-	h, n, err := t.root.HashContent(ctx, io.TeeReader(fullReader{p.Over(src)}, to), p.Size)
+	h, n, err := t.root.HashContent(ctx, io.TeeReader(fullReader{p.Over(contentOf(src))}, to), p.Size)
 	return h, errors.Join(err, dst.Truncate(n))
+}
+
+// contentOf returns a reader of a file from its beginning, which does not read holes.
+func contentOf(f *os.File) *io.SectionReader {
+	return io.NewSectionReader(inspect.SkipHoles(int(f.Fd())), 0, math.MaxInt64)
 }
 
 // unpatched returns the patch that leaves the first size bytes of src as they are.

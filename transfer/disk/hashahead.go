@@ -29,7 +29,7 @@ func (s *Staging) HashAhead(ctx context.Context, batch string, p signature.Path,
 		return err
 	}
 	defer f.Close()
-	_, _, err = s.t.root.HashContent(ctx, io.LimitReader(growingFile{ctx, f}, min(size, blocks.Tagged())), 0)
+	_, _, err = s.t.root.HashContent(ctx, io.LimitReader(growingFile{ctx, contentOf(f)}, min(size, blocks.Tagged())), 0)
 	return err
 }
 
@@ -45,7 +45,7 @@ func (s *Staging) openUnfinished(batch string, p signature.Path) (*os.File, erro
 // A growingFile waits for more at its end.
 type growingFile struct {
 	ctx context.Context
-	f   *os.File
+	f   io.Reader
 }
 
 func (g growingFile) Read(b []byte) (int, error) {

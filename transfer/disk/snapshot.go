@@ -135,7 +135,7 @@ func (t *Tree) cloneAndHash(ctx context.Context, pin, src, dst *os.File) (l sign
 	if err != nil {
 		return l, err
 	}
-	l.Sig.Hash, l.Sig.Size, err = t.root.HashContent(ctx, dst, cloned.Size)
+	l.Sig.Hash, l.Sig.Size, err = t.root.HashContent(ctx, contentOf(dst), cloned.Size)
 	return l, err
 }
 
