@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/blocks"
@@ -17,6 +18,7 @@ type receiving struct {
 	from       signature.NodeID
 	candidates map[signature.Path][]signature.Path // for each item, the paths that may have a similar file
 	bases      map[signature.Path]blocks.ID        // for some items, what a patch may be made for
+	data       root.DataSizes                      // of the items that were allotted less than their size
 	answered   bool                                // the peer has sent Done for the latest want
 
 	mu           sync.Mutex

@@ -20,7 +20,8 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 	r.candidates, r.bases = x.candidatesOf(task), x.basesOf(task)
 	x.tree.Go(func() error {
 		defer x.Batches.remove(task.Batch)
-		fit, rest, done := x.root.Allot(ctx, task.Items)
+		r.data = x.dataSizes(ctx, task)
+		fit, rest, done := x.root.Allot(ctx, task.Items, r.data)
 		defer done()
 		if len(rest) > 0 { // they may fit the next time
 			x.dropPartials(ctx, x.partials.list())

@@ -34,18 +34,19 @@ type quota struct {
 }
 
 // quotaOf returns the quota of a want. spare is the room that nothing has been asked for yet.
-func quotaOf(w message.Want, spare int64) quota {
+func quotaOf(w message.Want, data root.DataSizes, spare int64) quota {
 	const most = math.MaxInt64 / 8 // sizes come from a peer and must not overflow
-	var largest, all int64
+	var largest, all, stored int64
 	for _, it := range w.Items {
 		size := min(it.Size, most)
 		largest, all = max(largest, size), min(all+size, most)
+		stored = min(stored+data.Of(it.Path, size), most)
 	}
 	growth, items := max(leastGrowth, min(spare/2, usualGrowth+all)), int64(len(w.Items))
 	return quota{
 		file:   largest + growth,
 		stream: all + all/100 + items*itemOverhead + growth,
-		disk:   2*all + items*itemBlocks + leastGrowth, // XFS allocates ahead
+		disk:   2*stored + items*itemBlocks + leastGrowth, // XFS allocates ahead
 	}
 }
 

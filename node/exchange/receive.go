@@ -92,7 +92,7 @@ func (x *Exchange) runReceiver(ctx context.Context, from signature.NodeID, p mes
 	x.RsyncRuns.Add(1)
 	dir := x.tree.Config().Path
 	room := x.root.RoomNow(ctx)
-	q := quotaOf(r.want, room-x.root.Arriving())
+	q := quotaOf(r.want, r.data, room-x.root.Arriving())
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watch sync.WaitGroup
 	defer watch.Wait()

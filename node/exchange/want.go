@@ -36,7 +36,8 @@ func (x *Exchange) requestAll(ctx context.Context, task replica.FetchTask, r *re
 	results := undelivered(task.Items)
 	var rest []int
 	for i, it := range task.Items {
-		if !x.seedPartial(ctx, task.Batch, it) && !x.seedSimilar(ctx, task, it, r.candidates[it.Path]) {
+		_, tight := r.data[it.Path] // the copy of a similar file might take more room than it was allotted
+		if !x.seedPartial(ctx, task.Batch, it) && (tight || !x.seedSimilar(ctx, task, it, r.candidates[it.Path])) {
 			rest = append(rest, i)
 		} else if x.requestSome(ctx, task, r, seededBasis, []int{i}, results); !r.answered {
 			return results // a late answer would be taken for that of the next want
@@ -174,7 +175,7 @@ func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.
 	if task.Lane != replica.Large || len(task.Items) > 1 {
 		return rsync.LargeCompare, nil
 	}
-	switch err := d.Seed(ctx, root.BatchName(task.Batch), task.Items[0].Path); {
+	switch err := d.Seed(ctx, root.BatchName(task.Batch), task.Items[0].Path, task.Items[0].Size); {
 	case err == nil:
 		return rsync.LargeReflink, nil
 	case errors.Is(err, disk.ErrNoReflink):

@@ -94,7 +94,7 @@ func (v *View) Walk(ctx context.Context, root *inspect.Root, ignored func(signat
 			known.walked = true
 		default:
 			if v.changed = append(v.changed, e); e.Type == signature.File {
-				v.Bytes += e.Stat.Size
+				v.Bytes += disk.CopySize(ctx, root, e.Path, e.Stat.Size)
 			}
 		}
 		return nil

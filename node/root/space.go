@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
@@ -102,9 +103,29 @@ func (dk *Disk) RoomForCopy(r *inspect.Root, size int64) error {
 	return err
 }
 
+// DataSizes has, for some wanted contents, how many of their bytes are no holes.
+type DataSizes map[signature.Path]int64
+
+// Of returns the size that counts for the content of a path.
+func (d DataSizes) Of(p signature.Path, size int64) int64 {
+	if data, ok := d[p]; ok {
+		return data
+	}
+	return size
+}
+
+// Fits reports whether Allot would find room for a content of that size now.
+func (dk *Disk) Fits(ctx context.Context, size int64) (fits bool) {
+	dk.With(ctx, func(r *inspect.Root) {
+		room, _, err := dk.Room(r, false)
+		fits = err == nil && Space(size) <= room-dk.arriving.Load()
+	})
+	return fits
+}
+
 // Allot sets space aside for the wanted contents that fit, and returns the rest as failed. The caller
 // calls done when the transfer has ended.
-func (dk *Disk) Allot(ctx context.Context, items []replica.FetchItem) (fit []replica.FetchItem, rest []replica.FetchedItem, done func()) {
+func (dk *Disk) Allot(ctx context.Context, items []replica.FetchItem, data DataSizes) (fit []replica.FetchItem, rest []replica.FetchedItem, done func()) {
 	dk.awaitCleared(ctx)
 	var room int64
 	var reflinks bool
@@ -119,16 +140,16 @@ func (dk *Disk) Allot(ctx context.Context, items []replica.FetchItem) (fit []rep
 			fit = append(fit, it)
 			continue
 		}
-		why := err
+		why, size := err, data.Of(it.Path, it.Size)
 		// Contents that other fetches are receiving are not on the disk yet.
-		if on := dk.arriving.Load() + taken; why == nil && Space(it.Size) > room-on {
-			why = dk.NoRoom(it.Size, room-on)
+		if on := dk.arriving.Load() + taken; why == nil && Space(size) > room-on {
+			why = dk.NoRoom(size, room-on)
 		}
 		if why != nil {
 			rest = append(rest, replica.FetchedItem{FetchItem: it, Outcome: replica.Failed, Err: why})
 			continue
 		}
-		taken += Space(it.Size)
+		taken += Space(size)
 		fit = append(fit, it)
 	}
 	dk.arriving.Add(taken)

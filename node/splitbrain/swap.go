@@ -23,13 +23,15 @@ import (
 func (sb *Resolver) Swap(ctx context.Context, task replica.SwapTask) {
 	u := unit.Name(task.Unit)
 	ev := replica.Swapped{Task: task}
-	var copied int64
-	for _, a := range task.Tasks {
-		if a.Source == replica.FromCopy {
-			copied += a.Target.Size
+	err := sb.root.Use(ctx, func(r *inspect.Root, _ *disk.Tree) error {
+		var copied int64
+		for _, a := range task.Tasks {
+			if a.Source == replica.FromCopy {
+				copied += disk.CopySize(ctx, r, a.Name, a.Target.Size)
+			}
 		}
-	}
-	err := sb.root.Use(ctx, func(r *inspect.Root, _ *disk.Tree) error { return sb.root.RoomForCopy(r, copied) })
+		return sb.root.RoomForCopy(r, copied)
+	})
 	if err == nil {
 		err = sb.ensureStopped(ctx, u)
 	}

@@ -57,7 +57,7 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 		}
 		defer d.Close()
 		defer t.Scanner.CTimes.BeginApply(r, tasks)()
-		batch, at := t.withRoom(r, tasks, batch, results)
+		batch, at := t.withRoom(ctx, r, tasks, batch, results)
 		done := t.Exchange.BeginApply(batch)
 		applied, err := d.Apply(ctx, batch, disk.SyncAuto)
 		done(applied)
@@ -129,22 +129,24 @@ func outcome(res disk.Applied) replica.Outcome {
 
 // withRoom fails the copies that do not fit on the disk. It returns the rest of the batch, and the
 // index in tasks of each.
-func (t *Tree) withRoom(r *inspect.Root, tasks []replica.ApplyTask, batch []disk.Apply, results []replica.ApplyResult) (left []disk.Apply, at []int) {
+func (t *Tree) withRoom(ctx context.Context, r *inspect.Root, tasks []replica.ApplyTask, batch []disk.Apply, results []replica.ApplyResult) (left []disk.Apply, at []int) {
 	room, reflinks, err := t.Root.Room(r, false)
 	at = make([]int, 0, len(batch))
 	for i := range tasks {
 		a := &tasks[i]
-		if a.Source == replica.FromCopy && (err != nil || !reflinks && root.Space(a.Target.Size) > room) {
+		var size int64
+		if a.Source == replica.FromCopy && !reflinks {
+			size = disk.CopySize(ctx, r, a.Name, a.Target.Size)
+		}
+		if a.Source == replica.FromCopy && (err != nil || !reflinks && root.Space(size) > room) {
 			why := err
 			if why == nil {
-				why = t.Root.NoRoom(a.Target.Size, room)
+				why = t.Root.NoRoom(size, room)
 			}
 			results[i] = replica.ApplyResult{Task: *a, Outcome: replica.Blocked, Err: why}
 			continue
 		}
-		if a.Source == replica.FromCopy && !reflinks {
-			room -= root.Space(a.Target.Size)
-		}
+		room -= root.Space(size)
 		at = append(at, i)
 	}
 	if len(at) == len(batch) {

@@ -407,7 +407,7 @@ func TestReadingEndsAtAWrite(t *testing.T) {
 	if err := errors.Join(err, f.Truncate(4*chunk)); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := new(Root).HashContent(context.Background(), unwritten{int(f.Fd()), before}, 0); !errors.Is(err, ErrChanging) {
+	if _, _, err := new(Root).HashContent(context.Background(), unwritten{int(f.Fd()), before, f}, 0); !errors.Is(err, ErrChanging) {
 		t.Error(err)
 	}
 }

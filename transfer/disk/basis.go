@@ -57,13 +57,23 @@ func (t *Tree) OpenDisplaced(at string) (*os.File, error) {
 
 // Seed clones the live file at p into the folder that a batch has for rsync, at the same path,
 // to be patched in place.
-func (t *Tree) Seed(ctx context.Context, batch string, p signature.Path) error {
+// A clone that is shorter than the wanted size is extended by a hole, or rsync would write the zeros of a file that has grown by one.
+func (t *Tree) Seed(ctx context.Context, batch string, p signature.Path, size int64) error {
 	src, err := t.root.OpenBeneath(p, unix.O_RDONLY)
 	if err != nil {
 		return fmt.Errorf("seed %s: %w", p.Quote(), err)
 	}
 	defer src.Close()
-	return t.seed(batch, p, func(dst *os.File) error { return clone(dst, src) })
+	return t.seed(batch, p, func(dst *os.File) error {
+		if err := clone(dst, src); err != nil {
+			return err
+		}
+		m, err := inspect.Fstat(dst)
+		if err != nil || m.Size >= size {
+			return err
+		}
+		return dst.Truncate(size)
+	})
 }
 
 // SeedFrom is Seed with a clone or copy of any file. That is cut or extended to the size of the wanted

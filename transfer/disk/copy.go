@@ -79,24 +79,6 @@ func patchInPlace(f *os.File, p blocks.Patch) error {
 	return nil
 }
 
-// hasHole reports whether the file system knows of a hole in the first size bytes of f.
-func hasHole(f *os.File, size int64) bool {
-	hole, err := unix.Seek(int(f.Fd()), 0, unix.SEEK_HOLE)
-	return err == nil && hole < size
-}
-
-// IsDense reports whether the file at p beneath dir is known to have no holes. Not every file system
-// can seek them, so it must also take as much space as it is long.
-func IsDense(dir *os.File, p signature.Path) bool {
-	f, err := inspect.OpenFileAt(dir, string(p))
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	_, st, err := inspect.FstatRaw(f)
-	return err == nil && st.Blocks*512 >= st.Size && !hasHole(f, st.Size)
-}
-
 // A sparseWriter fills an empty file, and leaves holes for blocks of zeros as rsync --sparse does.
 type sparseWriter struct {
 	f    *os.File
@@ -139,35 +121,14 @@ func copyData(ctx context.Context, dst, src *os.File, from, size int64) error {
 	if err := dst.Truncate(size); err != nil {
 		return err
 	}
-	for pos := from; pos < size; {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		start, err := unix.Seek(int(src.Fd()), pos, unix.SEEK_DATA)
-		if err == unix.ENXIO { // nothing but a hole is left
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("seek data: %w", err)
-		}
-		end, err := unix.Seek(int(src.Fd()), start, unix.SEEK_HOLE)
-		if err != nil {
-			return fmt.Errorf("seek hole: %w", err)
-		}
-		end = min(end, size, start+64<<20) // check ctx now and then
+	return eachData(ctx, src, from, size, func(start, end int64) error {
 		for _, f := range []*os.File{src, dst} {
 			if _, err := f.Seek(start, io.SeekStart); err != nil {
 				return err
 			}
 		}
 		// From file to file the kernel copies by itself.
-		if _, err := io.Copy(dst, io.LimitReader(src, end-start)); err != nil {
-			return err
-		}
-		if end <= start {
-			return nil // truncated meanwhile; the hash will show that
-		}
-		pos = end
-	}
-	return nil
+		_, err := io.Copy(dst, io.LimitReader(src, end-start))
+		return err
+	})
 }

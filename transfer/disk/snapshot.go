@@ -160,17 +160,17 @@ func (t *Tree) roomFor(size int64) error {
 // appears unchanged. A file that only grows never does that.
 func (t *Tree) copyPrefix(ctx context.Context, src, dst *os.File, size int64) (signature.Hash, error) {
 	second := &secondPass{seed: maphash.MakeSeed(), to: &sparseWriter{f: dst}}
-	buf := make([]byte, min(size, blocks.Chunk))
+	first, buf := contentOf(src), make([]byte, min(size, blocks.Chunk))
 	for at := int64(0); at < size; at += blocks.Chunk {
 		b := buf[:min(size-at, blocks.Chunk)]
-		if _, err := src.ReadAt(b, at); errors.Is(err, io.EOF) {
+		if _, err := first.ReadAt(b, at); errors.Is(err, io.EOF) {
 			return signature.Hash{}, inspect.ErrChanging // it has shrunk
 		} else if err := cmp.Or(err, ctx.Err()); err != nil {
 			return signature.Hash{}, err
 		}
 		second.sums = append(second.sums, maphash.Bytes(second.seed, b))
 	}
-	h, n, err := t.root.HashContent(ctx, io.TeeReader(io.NewSectionReader(src, 0, size), second), size)
+	h, n, err := t.root.HashContent(ctx, io.TeeReader(io.LimitReader(contentOf(src), size), second), size)
 	if err == nil && n != size {
 		err = inspect.ErrChanging
 	}

@@ -1,0 +1,54 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
+)
+
+// A thin disk image is longer than the room on any node. It is made, written to, grown and copied, and only its data takes space.
+// What does not fit even without its holes waits.
+func TestSparseFilesLargerThanTheRoom_I12(t *testing.T) {
+	t.Parallel()
+	const size, data, left = 100 << 20, 6 << 20, 60 << 20
+	for _, fs := range []cluster.FS{cluster.Ext4, cluster.XFS} {
+		t.Run(string(fs), func(t *testing.T) {
+			t.Parallel()
+			c := connected(t, cluster.Options{FS: fs, DiskSize: 400 << 20, TreeConfig: "big_delay = \"0s\"\n"})
+			a, b := c.Nodes[0], c.Nodes[1]
+			command(t, "sh", "-ec", fmt.Sprintf(`fallocate -l $(($(stat -f -c '%%a*%%S' "$0") - %d)) "$0/ballast"`, left), b.Beside())
+			writeAt := func(name string, n int, at int64) {
+				f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o644)
+				must(t, err)
+				_, err = f.WriteAt(noiseOf(n), at)
+				must(t, errors.Join(err, f.Close()))
+			}
+			image := a.Path("image")
+			for _, change := range []func(){
+				func() { writeAt(image, data, size) },
+				func() { writeAt(image, data, size/2) },
+				func() { must(t, os.Truncate(image, 2*size)) },
+				func() { command(t, "cp", "--sparse=always", image, a.Path("copy")) },
+			} {
+				change()
+				c.WaitIdenticalBut(wait, compare.Holes)
+				if took := statOf(t, b.Path("image")).Blocks * 512; took > 3*data {
+					t.Fatalf("the image takes %d MiB", took>>20)
+				}
+			}
+			writeAt(a.Beside()+"/full", left, size)
+			must(t, os.Rename(a.Beside()+"/full", a.Path("full")))
+			c.Until("reported as waiting", wait, func() string {
+				if s := b.TreeStatus().Blocked; len(s) != 1 || s[0].Path != "full" || !strings.Contains(s[0].Reason, "it has 60 MiB") {
+					return fmt.Sprintf("blocked %q", s)
+				}
+				return ""
+			})
+		})
+	}
+}
