@@ -193,7 +193,7 @@ func surplus(kept []disk.Conflict, ran, age time.Duration, size int64) (old []di
 }
 
 // space is about what an entry takes: its content, and a few blocks for the rest.
-func space(k disk.Conflict) int64 { return k.Size + 8<<10 }
+func space(k disk.Conflict) int64 { return k.Space() + 8<<10 }
 
 // dropEntry removes one entry for good. It runs in the job goroutine, which alone changes the store.
 func (st *Store) dropEntry(ctx context.Context, k disk.Conflict) error {

@@ -29,8 +29,8 @@ type keptSize struct {
 func (dk *Disk) NoteKept(all []disk.Conflict) {
 	s, most := &keptSize{}, int64(0)
 	for _, c := range all {
-		if s.bytes += c.Size; c.Size > most {
-			s.id, most = c.ID, c.Size
+		if s.bytes += c.Space(); c.Space() > most {
+			s.id, most = c.ID, c.Space()
 		}
 	}
 	dk.keptSize.Store(s)
@@ -42,7 +42,7 @@ func (dk *Disk) NoteDropped(c disk.Conflict) (largest bool) {
 	if was == nil {
 		return false
 	}
-	dk.keptSize.CompareAndSwap(was, &keptSize{was.bytes - c.Size, was.id}) // a newer count is as good
+	dk.keptSize.CompareAndSwap(was, &keptSize{was.bytes - c.Space(), was.id}) // a newer count is as good
 	return was.id == c.ID
 }
 

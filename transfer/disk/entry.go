@@ -43,9 +43,14 @@ type Conflict struct {
 	Path signature.Path // its original path; empty if its description was lost
 	Sig  signature.Signature
 	Size int64 // of its content; for a folder, the disk space of everything in it
-	Note Note
-	File string // the kept object itself, with all its metadata
+	// Holes is how much of Size takes no disk space, for a file of SparseFrom or more.
+	Holes int64
+	Note  Note
+	File  string // the kept object itself, with all its metadata
 }
+
+// Space returns how much of the disk the kept object takes.
+func (c Conflict) Space() int64 { return c.Size - c.Holes }
 
 // meta is the description that is stored beside the object. The metadata fields are for
 // people; the program reads them from Signature.

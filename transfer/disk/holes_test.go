@@ -79,3 +79,15 @@ func cachedBytes(t *testing.T, name string, size int) int {
 	}
 	return bytes.Count(pages, []byte{1}) * os.Getpagesize()
 }
+
+// Otherwise one thin image would push all else out of the conflict store.
+func TestKeptFileCountsWithoutItsHoles_I2(t *testing.T) {
+	onEach(t, false, func(t *testing.T, b *bench) {
+		b.write("image", "data")
+		must(t, os.Truncate(b.at("image"), SparseFrom))
+		k, err := b.tree.KeepCopy(t.Context(), "image", b.inspectPath("image").Sig, Content{CopyFrom: "image"}, "case", Note{})
+		if err != nil || k.Size != SparseFrom || k.Space() > 1<<20 {
+			t.Errorf("%d bytes take %d: %v", k.Size, k.Space(), err)
+		}
+	})
+}
