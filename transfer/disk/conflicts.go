@@ -199,11 +199,9 @@ func (t *Tree) Conflict(id string) (Conflict, error) {
 	if err := readMeta(dir, &c); err != nil {
 		return Conflict{}, fmt.Errorf("conflict %s: %w", signature.Quote(id), err)
 	}
-	if m, st, err := inspect.FstatRaw(pin); err == nil && signature.TypeOf(m.Mode) == c.Sig.Type {
+	if m, err := inspect.Fstat(pin); err == nil && signature.TypeOf(m.Mode) == c.Sig.Type {
 		_, _ = setMetadata(t.root, pin, c.Sig.Metadata) // what cannot be set is in the description
-		if c.Sig.Size >= SparseFrom {
-			c.Holes = max(0, c.Sig.Size-st.Blocks*512)
-		}
+		c.Holes = holesOf(dir, content, c.Sig.Size)
 	}
 	if c.Size = c.Sig.Size; c.Sig.Type == signature.Folder {
 		if c.Size, err = sizeOf(dir); err != nil {

@@ -44,6 +44,16 @@ func CopySize(ctx context.Context, root *inspect.Root, p signature.Path, size in
 	return size
 }
 
+// holesOf returns how much of the size of dir/name takes no disk space.
+func holesOf(dir *os.File, name string, size int64) int64 {
+	if size >= SparseFrom {
+		if _, st, err := inspect.StatAtRaw(dir, name); err == nil {
+			return max(0, size-st.Blocks*512)
+		}
+	}
+	return 0
+}
+
 // DataSize returns how many bytes of the file at p are no holes. Its blocks would not tell on a disk that compresses.
 func DataSize(ctx context.Context, root *inspect.Root, p signature.Path) (size int64, err error) {
 	f, err := inspect.OpenFileAt(root.Handle(), string(p))

@@ -68,7 +68,7 @@ func (r *run) spareAll(rests bool) error {
 	s := Spared{When: clock.Now()}
 	for _, it := range r.items {
 		if it.spared {
-			s.Bytes += it.Expect.Size
+			s.Bytes += it.Expect.Size - holesOf(it.dir, it.name, it.Expect.Size)
 		}
 		if it.spared && !it.Target.Exists() {
 			s.Files++
