@@ -36,6 +36,13 @@ func (x *Exchange) dataSizes(ctx context.Context, task replica.FetchTask) (sizes
 	return sizes
 }
 
+// isTight reports whether a content has room only for its data. Then no other content is patched in place to
+// make it: where that has data and this has a hole, rsync would write zeros.
+func (r *receiving) isTight(p signature.Path) bool {
+	_, tight := r.data[p]
+	return tight
+}
+
 func (x *Exchange) dataSize(ctx context.Context, from signature.NodeID, it replica.FetchItem) (int64, error) {
 	if it.Local != "" {
 		return x.ownDataSize(ctx, it.Local)

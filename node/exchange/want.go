@@ -36,8 +36,7 @@ func (x *Exchange) requestAll(ctx context.Context, task replica.FetchTask, r *re
 	results := undelivered(task.Items)
 	var rest []int
 	for i, it := range task.Items {
-		_, tight := r.data[it.Path] // the copy of a similar file might take more room than it was allotted
-		if !x.seedPartial(ctx, task.Batch, it) && (tight || !x.seedSimilar(ctx, task, it, r.candidates[it.Path])) {
+		if !x.seed(ctx, task, it, r) {
 			rest = append(rest, i)
 		} else if x.requestSome(ctx, task, r, seededBasis, []int{i}, results); !r.answered {
 			return results // a late answer would be taken for that of the next want
@@ -45,6 +44,14 @@ func (x *Exchange) requestAll(ctx context.Context, task replica.FetchTask, r *re
 	}
 	x.requestSome(ctx, task, r, anyBasis, rest, results)
 	return results
+}
+
+// seed puts a partial or similar file where rsync will patch it, and reports whether there is one.
+func (x *Exchange) seed(ctx context.Context, task replica.FetchTask, it replica.FetchItem, r *receiving) bool {
+	if r.isTight(it.Path) {
+		return !it.Basis && x.seedPartial(ctx, task.Batch, it) // else it would be filled up from the live file
+	}
+	return x.seedPartial(ctx, task.Batch, it) || x.seedSimilar(ctx, task, it, r.candidates[it.Path])
 }
 
 // requestSome sends a further want of a batch, for the items at those positions, and sets their results.
@@ -78,7 +85,7 @@ func (x *Exchange) want(ctx context.Context, top *inspect.Root, task replica.Fet
 	if from == seededBasis {
 		return w, nil
 	}
-	lane, err := x.prepare(ctx, top, task)
+	lane, err := x.prepare(ctx, top, task, r)
 	w.Lane = uint8(lane)
 	return w, err
 }
@@ -160,7 +167,7 @@ const deltaFrom = 64 << 10
 
 // prepare makes the batch's staging folder and chooses the lane. A clone of a large live
 // file can be patched in place: only what changed is written.
-func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.FetchTask) (rsync.Lane, error) {
+func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.FetchTask, r *receiving) (rsync.Lane, error) {
 	d, err := x.root.Open(top)
 	if err != nil {
 		return 0, err
@@ -172,7 +179,7 @@ func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.
 	if !slices.ContainsFunc(task.Items, func(it replica.FetchItem) bool { return it.Basis && it.Size >= deltaFrom }) {
 		return rsync.Small, nil
 	}
-	if task.Lane != replica.Large || len(task.Items) > 1 {
+	if task.Lane != replica.Large || len(task.Items) > 1 || r.isTight(task.Items[0].Path) {
 		return rsync.LargeCompare, nil
 	}
 	switch err := d.Seed(ctx, root.BatchName(task.Batch), task.Items[0].Path, task.Items[0].Size); {

@@ -11,7 +11,7 @@ import (
 	"github.com/clsync/clsync/test/compare"
 )
 
-// A thin disk image is longer than the room on any node. It is made, written to, grown and copied, and only its data takes space.
+// A thin disk image is longer than the room on any node. It is made, written to, grown, trimmed and copied, and only its data takes space.
 // What does not fit even without its holes waits.
 func TestSparseFilesLargerThanTheRoom_I12(t *testing.T) {
 	t.Parallel()
@@ -33,11 +33,12 @@ func TestSparseFilesLargerThanTheRoom_I12(t *testing.T) {
 				func() { writeAt(image, data, size) },
 				func() { writeAt(image, data, size/2) },
 				func() { must(t, os.Truncate(image, 2*size)) },
+				func() { command(t, "fallocate", "--punch-hole", "-o", fmt.Sprint(size), "-l", fmt.Sprint(data), image) },
 				func() { command(t, "cp", "--sparse=always", image, a.Path("copy")) },
 			} {
 				change()
 				c.WaitIdenticalBut(wait, compare.Holes)
-				if took := statOf(t, b.Path("image")).Blocks * 512; took > 3*data {
+				if took := statOf(t, b.Path("image")).Blocks * 512; took > statOf(t, image).Blocks*512*7/4 { // XFS allocates ahead
 					t.Fatalf("the image takes %d MiB", took>>20)
 				}
 			}
@@ -50,5 +51,20 @@ func TestSparseFilesLargerThanTheRoom_I12(t *testing.T) {
 				return ""
 			})
 		})
+	}
+}
+
+// rsync patches a clone in place, and makes no holes there.
+func TestCloneGrowsByAHole(t *testing.T) {
+	t.Parallel()
+	const data = 6 << 20
+	c := connected(t, cluster.Options{FS: cluster.XFS, DiskSize: 400 << 20})
+	a, b := c.Nodes[0], c.Nodes[1]
+	write(t, a.Path("image"), string(noiseOf(data)))
+	c.WaitIdentical(wait)
+	must(t, os.Truncate(a.Path("image"), 10*data))
+	c.WaitIdenticalBut(wait, compare.Holes)
+	if took := statOf(t, b.Path("image")).Blocks * 512; took > 2*data {
+		t.Errorf("the image takes %d MiB", took>>20)
 	}
 }
