@@ -17,10 +17,13 @@ import (
 // A thin disk image may be longer than any disk, and a version tells only its length. So before a large
 // content is refused for lack of room, its source is asked how much of it is data.
 
-// dataSizes returns that for the items of a task that fit only without their holes, if at all.
+// maxSparse is the size above which a file counts with its holes. Anybody can make one of many TiB, and rsync would take days for it.
+const maxSparse = 1 << 40
+
+// dataSizes returns the data sizes of the items of a task that fit only without their holes, if at all.
 func (x *Exchange) dataSizes(ctx context.Context, task replica.FetchTask) (sizes root.DataSizes) {
 	for _, it := range task.Items {
-		if it.Size < disk.SparseFrom || x.root.Fits(ctx, it.Size) {
+		if it.Size < disk.SparseFrom || it.Size > maxSparse || x.root.Fits(ctx, it.Size) {
 			continue
 		}
 		size, err := x.dataSize(ctx, task.From, it)

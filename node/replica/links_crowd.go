@@ -28,7 +28,7 @@ type crowdKey struct {
 type crowd struct {
 	classes    map[likeness]*btree.BTreeG[crowdName]
 	names      map[signature.Path]crowdName
-	asked      time.Time // last
+	asked      time.Time // when namesOf last returned it
 	changed    bool      // in this step a name has changed the inode, so the stats of the others are stale
 	ctime      int64     // except those with this ctime
 	unresolved tristate  // see linkUnresolved
@@ -170,14 +170,13 @@ func (li *linkTracker) endStep(now time.Time, wake *wakeup) {
 			delete(li.crowds, key)
 		}
 	}
-	largest := slices.SortedFunc(maps.Keys(li.crowds), func(a, b crowdKey) int { return len(li.crowds[b].names) - len(li.crowds[a].names) })
-	for i, key := range largest {
-		if i >= stayingCrowds {
-			delete(li.crowds, key)
-		}
+	if len(li.crowds) == 0 {
+		return
 	}
-	if len(li.crowds) > 0 {
-		wake.by(now.Add(crowdStays))
+	wake.by(now.Add(crowdStays))
+	largest := slices.SortedFunc(maps.Keys(li.crowds), func(a, b crowdKey) int { return len(li.crowds[b].names) - len(li.crowds[a].names) })
+	for _, key := range largest[min(len(largest), stayingCrowds):] {
+		delete(li.crowds, key)
 	}
 }
 

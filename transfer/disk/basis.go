@@ -56,8 +56,7 @@ func (t *Tree) OpenDisplaced(at string) (*os.File, error) {
 }
 
 // Seed clones the live file at p into the folder that a batch has for rsync, at the same path,
-// to be patched in place.
-// A clone that is shorter than the wanted size is extended by a hole, or rsync would write the zeros of a file that has grown by one.
+// to be patched in place. Up to the wanted size it is extended by a hole, since rsync makes none there.
 func (t *Tree) Seed(ctx context.Context, batch string, p signature.Path, size int64) error {
 	src, err := t.root.OpenBeneath(p, unix.O_RDONLY)
 	if err != nil {

@@ -37,11 +37,8 @@ func readNote(dir *os.File, note string) (up string, err error) {
 	b := make([]byte, signature.MaxPath+1)
 	n, err := unix.Readlinkat(int(dir.Fd()), note, b)
 	if err == unix.EINVAL { // no symlink
-		var fd int
-		if fd, err = inspect.Openat2(dir, note, unix.O_RDONLY); err == nil {
-			n, err = unix.Read(fd, b)
-			err = errors.Join(err, unix.Close(fd))
-		}
+		b, err = readFile(dir, note, signature.MaxPath)
+		return string(b), err
 	}
 	if err != nil {
 		return "", &os.PathError{Op: "read", Path: note, Err: err}

@@ -22,6 +22,7 @@ func Mend(root *inspect.Root) (bool, error) {
 			return err
 		}
 		return errors.Join(
+			ownFolders(dir, writable, 1, own),
 			ownFolders(dir, spared, 2, own),    // of the runs
 			ownFolders(dir, grace, 2, own),     // of the runs
 			ownFolders(dir, conflicts, 3, own), // of the cases, and of their entries

@@ -29,6 +29,9 @@ func TestPlantedFilesAreNotRead(t *testing.T) {
 		if _, err := readFile(dir, name, maxManifest); !errors.Is(err, errNotOurs) {
 			t.Errorf("%s: %v", name, err)
 		}
+		if _, err := readNote(dir, name); !errors.Is(err, errNotOurs) {
+			t.Errorf("%s as a note: %v", name, err)
+		}
 	}
 }
 
