@@ -27,6 +27,8 @@ var lastCoarse atomic.Int64
 // coarseNow is replaced by tests.
 var coarseNow = func() int64 {
 	var ts unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &ts) // if it fails, no stat is settled
+	if unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &ts) != nil { // a sandbox may refuse it; then only the tick counts
+		return time.Now().UnixNano()
+	}
 	return ts.Nano()
 }

@@ -23,7 +23,7 @@ func TestNoStatIsSettledWhileTheKernelsClockStands_I1(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(2 * first.Tick())
+	time.Sleep(2 * first.Tick()) // by the exact clock alone the stat would now be settled
 	defer func(was func() int64) { coarseNow = was }(coarseNow)
 	for _, passed := range []int64{0, int64(first.Tick())} {
 		coarseNow = func() int64 { return first.CTime + passed }

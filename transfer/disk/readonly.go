@@ -39,7 +39,7 @@ func (t *Tree) removeEmpty(dir *os.File, name string) error {
 }
 
 // whileWritable calls change. If permission is denied, it calls it again while those of the spots
-// that are read-only folders of ours are writable.
+// that are read-only folders of ours are writable. An error always means that the change was not made.
 func (t *Tree) whileWritable(change func() error, spots ...spot) error {
 	denied := change()
 	if !errors.Is(denied, unix.EACCES) {
@@ -49,7 +49,11 @@ func (t *Tree) whileWritable(change func() error, spots ...spot) error {
 		var opened []*readOnlyFolder
 		defer func() {
 			for _, f := range opened {
-				err = errors.Join(err, f.restore())
+				// Callers undo what has failed, which would destroy an object that was exchanged after all.
+				// If a folder cannot be restored, its note stays for the next start.
+				if unrestored := f.restore(); err != nil {
+					err = errors.Join(err, unrestored)
+				}
 			}
 		}()
 		for _, s := range spots {

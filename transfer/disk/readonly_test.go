@@ -120,11 +120,32 @@ func TestNoInspectionSeesAFolderWritable_I3(t *testing.T) {
 	failpoint = func(step string, _ signature.Path) {
 		if step == "writable" {
 			go func() { seen <- b.root.Inspect(t.Context(), "d", signature.Signature{}, signature.Stat{}) }()
-			time.Sleep(100 * time.Millisecond) // its chance to look too early
+			time.Sleep(100 * time.Millisecond) // time to look too early; a slow machine can only miss the fault
 		}
 	}
 	asOwner(t, func() { b.change("d/f", readOnly(file("")), Content{}) })
 	if l := <-seen; l.Err == nil && l.Sig.Mode != 0o555 {
 		t.Errorf("the inspection has found mode %o", l.Sig.Mode)
 	}
+}
+
+// If an exchange that was made counted as failed, the displaced file would be deleted as the prepared one.
+func TestExchangeCountsThoughItsNoteStays_I2(t *testing.T) {
+	onEach(t, false, func(t *testing.T, b *bench) {
+		b.change("d", readOnly(kind(signature.Folder)), Content{})
+		b.change("d/f", readOnly(file("one")), b.stage("x", "one"))
+		notes := b.at(filepath.Join(signature.Private, writable))
+		failpoint = func(step string, _ signature.Path) {
+			if step == "written" {
+				must(t, os.Chmod(notes, 0o500))
+			}
+		}
+		l := b.inspectPath("d/f")
+		a := Apply{Path: "d/f", Target: readOnly(file("two")), Expect: l.Sig, Stat: l.Stat, Content: b.stage("x", "two"), Keep: "case"}
+		asOwner(t, func() { b.one(Done, a) })
+		if k := b.kept(); len(k) != 1 || k[0].Sig.Hash != l.Sig.Hash {
+			t.Errorf("kept %+v", k)
+		}
+		b.wantMode("d", 0o555)
+	})
 }

@@ -86,7 +86,7 @@ func TestManyFifos_I12(t *testing.T) {
 	defer func() { listOpenFifos = list }()
 	listOpenFifos = func() map[inode]bool {
 		if listings++; listings == 1 {
-			time.Sleep(100 * time.Millisecond) // as on a busy server
+			time.Sleep(100 * time.Millisecond) // a listing is used in proportion to how long it took
 		}
 		return list()
 	}
