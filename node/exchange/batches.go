@@ -18,7 +18,8 @@ type receiving struct {
 	from       signature.NodeID
 	candidates map[signature.Path][]signature.Path // for each item, the paths that may have a similar file
 	bases      map[signature.Path]blocks.ID        // for some items, what a patch may be made for
-	data       root.DataSizes                      // of the items that were allotted less than their size
+	data       root.DataSizes                      // of the items that have room only without their holes
+	allotted   root.DataSizes                      // of those, and of the items that have a partial file
 	answered   bool                                // the peer has sent Done for the latest want
 
 	mu           sync.Mutex

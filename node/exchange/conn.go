@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/transfer/message"
@@ -79,12 +80,13 @@ func (c *pushConn) Close() error {
 // A serverConn carries the receiving rsync's stream.
 type serverConn struct {
 	*session.Stream
-	left int64 // of its quota
+	quota    int64
+	received atomic.Int64
 }
 
 func (c *serverConn) Read(p []byte) (int, error) {
 	n, err := c.Stream.Read(p)
-	if c.left -= int64(n); c.left < 0 {
+	if c.received.Add(int64(n)) > c.quota {
 		c.Abort(errQuota)
 		return 0, errQuota
 	}

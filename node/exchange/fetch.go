@@ -20,8 +20,10 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 	r.candidates, r.bases = x.candidatesOf(task), x.basesOf(task)
 	x.tree.Go(func() error {
 		defer x.Batches.remove(task.Batch)
+		x.root.AwaitCleared(ctx)
 		r.data = x.dataSizes(ctx, task)
-		fit, rest, done := x.root.Allot(ctx, task.Items, r.data)
+		r.allotted = x.lessPartials(ctx, task.Items, r)
+		fit, rest, done := x.root.Allot(ctx, task.Items, r.allotted)
 		defer done()
 		if len(rest) > 0 { // they may fit the next time
 			x.dropPartials(ctx, x.partials.list())

@@ -92,20 +92,22 @@ func (x *Exchange) runReceiver(ctx context.Context, from signature.NodeID, p mes
 	x.RsyncRuns.Add(1)
 	dir := x.tree.Config().Path
 	room := x.root.RoomNow(ctx)
-	q := quotaOf(r.want, r.data, room-x.root.Arriving())
+	q := quotaOf(r.want, r.allotted, room-x.root.Arriving())
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	defer cancel(nil)
 	watch.Go(func() { cancel(x.watchQuota(ctx, q, room)) })
 	watch.Go(func() { x.hashAhead(ctx, r.want) })
+	conn := &serverConn{Stream: s, quota: q.stream}
+	watch.Go(func() { x.noteResumable(ctx, r.want, conn) })
 	res, err := rsync.Receive(ctx, rsync.ReceiveSpec{
 		Binary: x.node.Rsync().Path, Unconfined: !x.node.Rsync().Confines(),
 		Lane: lane, Limits: rsync.Limits{FileSize: uint64(q.file)},
 		StagingDir: dir + "/" + signature.Private + "/staging/" + batch, TreeRoot: dir,
 		CompareDest: compareDest(lane), Build: rsync.Build(p.Argv), Dense: rsync.Dense(p.Argv),
 		Jail: x.node.Rsync().Jail, Logger: x.tree.Log,
-	}, &serverConn{s, q.stream})
+	}, conn)
 	r.rsyncBytes += res.In
 	if why := context.Cause(ctx); errors.Is(why, root.ErrReserve) {
 		return why

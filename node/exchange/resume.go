@@ -3,12 +3,14 @@ package exchange
 import (
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"slices"
 	"sync"
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
@@ -18,7 +20,7 @@ import (
 
 // A transfer fails when the link breaks, or when the sender's file changes meanwhile. If all began anew, a link that
 // breaks more often than a batch takes would deliver nothing (I1). So the contents that have the right hash are
-// taken, whatever the sender answers. What has come of a large one is the basis of the next attempt.
+// taken, whatever the sender answers. What has come of a large one is the basis of the next attempt, after a restart too.
 
 const (
 	partialFrom = 16 << 20 // the least size of a content for which a partial file is kept
@@ -31,10 +33,12 @@ type partials struct {
 	paths []signature.Path
 }
 
-func (ps *partials) add(p signature.Path) {
+// AddPartial notes that p has a partial file.
+func (x *Exchange) AddPartial(p signature.Path) {
+	ps := &x.partials
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	ps.paths = append(ps.paths, p)
+	ps.paths = append(slices.DeleteFunc(ps.paths, func(q signature.Path) bool { return q == p }), p)
 }
 
 func (ps *partials) list() []signature.Path {
@@ -78,6 +82,10 @@ func (x *Exchange) salvage(ctx context.Context, r *receiving, from basis, items 
 	if err != nil && ctx.Err() == nil {
 		x.tree.Log.Warn("what a failed transfer has brought cannot be kept; fetched again", "err", err)
 	}
+	x.dropOldPartials(ctx)
+}
+
+func (x *Exchange) dropOldPartials(ctx context.Context) {
 	all := x.partials.list()
 	x.dropPartials(ctx, all[:max(0, len(all)-maxPartials)])
 }
@@ -96,7 +104,7 @@ func (x *Exchange) salvageFromRsync(ctx context.Context, staged *disk.Staging, r
 		if kept, err := staged.KeepPartial(batch, it.Path, limit); err != nil {
 			return err
 		} else if kept {
-			x.partials.add(it.Path)
+			x.AddPartial(it.Path)
 		}
 	}
 	return staged.Remove(disk.StagedFile{Batch: batch, Path: it.Path})
@@ -106,7 +114,7 @@ func (x *Exchange) salvageFromRsync(ctx context.Context, staged *disk.Staging, r
 func partialLimit(size, received int64, lane rsync.Lane, from basis) int64 {
 	switch {
 	case from == seededBasis: // it may have the bytes of earlier attempts
-	case size < partialFrom || received < min(size/16, 256<<20): // the search of a basis costs more
+	case !worthResuming(size, received):
 		return 0
 	case lane == rsync.LargeCompare:
 		return 2 * received // otherwise the live file has given most of it, and is the better basis if blocks have moved
@@ -114,9 +122,68 @@ func partialLimit(size, received int64, lane rsync.Lane, from basis) int64 {
 	return math.MaxInt64
 }
 
+// worthResuming reports whether so much of a content has come that it outweighs the search of a basis.
+func worthResuming(size, received int64) bool {
+	return size >= partialFrom && received >= min(size/16, 256<<20)
+}
+
+// noteResumable notes each item of a want as soon as it is worth resuming, since a daemon that stops salvages nothing.
+// It returns when ctx ends, or sooner.
+func (x *Exchange) noteResumable(ctx context.Context, w message.Want, conn *serverConn) {
+	var left []message.Item
+	for _, it := range w.Items {
+		if it.Size >= partialFrom {
+			left = append(left, it)
+		}
+	}
+	for len(left) > 0 && shell.Sleep(ctx, quotaEvery) {
+		left = slices.DeleteFunc(left, func(it message.Item) bool {
+			if !worthResuming(it.Size, conn.received.Load()) {
+				return false
+			}
+			if err := x.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+				staged := d.Staging()
+				defer staged.Close()
+				return staged.NoteResumable(root.BatchName(w.Batch), it.Path)
+			}); err != nil && ctx.Err() == nil {
+				x.tree.Log.Debug("a restart would not resume this transfer", "path", it.Path.Quote(), "err", err)
+			}
+			return true
+		})
+	}
+}
+
+// mayResume reports whether an item would be made from a partial file. That is filled up from the live file, for
+// which there may be no room.
+func (r *receiving) mayResume(it replica.FetchItem) bool {
+	return it.Size >= partialFrom && !(it.Basis && r.isTight(it.Path))
+}
+
+// lessPartials returns r.data, less the space that partial files have taken already. Otherwise a file
+// that needs most of the free space would lose its partial file at each attempt.
+func (x *Exchange) lessPartials(ctx context.Context, items []replica.FetchItem, r *receiving) root.DataSizes {
+	partial := x.partials.list()
+	if len(partial) == 0 {
+		return r.data
+	}
+	sizes := root.DataSizes{}
+	maps.Copy(sizes, r.data)
+	_ = x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error { // after an error they count in full
+		staged := d.Staging()
+		defer staged.Close()
+		for _, it := range items {
+			if it.Local == "" && r.mayResume(it) && slices.Contains(partial, it.Path) {
+				sizes[it.Path] = max(0, r.data.Of(it.Path, it.Size)-staged.PartialSpace(it.Path))
+			}
+		}
+		return nil
+	})
+	return sizes
+}
+
 // seedPartial puts the partial file of an item where rsync will complete it. It returns false if there is none.
 func (x *Exchange) seedPartial(ctx context.Context, batch uint64, it replica.FetchItem) bool {
-	if it.Size < partialFrom || !x.partials.take(it.Path) {
+	if !x.partials.take(it.Path) {
 		return false
 	}
 	err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
@@ -137,6 +204,7 @@ func (x *Exchange) SweepPartials(ctx context.Context) {
 	if len(paths) > 0 && x.tree.Call(ctx, func() { paths = slices.DeleteFunc(paths, x.tree.Core().LacksContent) }) == nil {
 		x.dropPartials(ctx, paths)
 	}
+	x.dropOldPartials(ctx)
 }
 
 func (x *Exchange) dropPartials(ctx context.Context, paths []signature.Path) {

@@ -48,10 +48,8 @@ func (x *Exchange) requestAll(ctx context.Context, task replica.FetchTask, r *re
 
 // seed puts a partial or similar file where rsync will patch it, and reports whether there is one.
 func (x *Exchange) seed(ctx context.Context, task replica.FetchTask, it replica.FetchItem, r *receiving) bool {
-	if r.isTight(it.Path) {
-		return !it.Basis && x.seedPartial(ctx, task.Batch, it) // else it would be filled up from the live file
-	}
-	return x.seedPartial(ctx, task.Batch, it) || x.seedSimilar(ctx, task, it, r.candidates[it.Path])
+	return r.mayResume(it) && x.seedPartial(ctx, task.Batch, it) ||
+		!r.isTight(it.Path) && x.seedSimilar(ctx, task, it, r.candidates[it.Path])
 }
 
 // requestSome sends a further want of a batch, for the items at those positions, and sets their results.

@@ -50,6 +50,9 @@ func TestShelvedFilesArePending_I12(t *testing.T) {
 		if s := c.State(); s.Pending != n || s.PendingBytes != 4*n || status != InFlight || len(c.pending.all) > testWindow {
 			t.Fatalf("%+v, status %v, %d in memory", s, status, len(c.pending.all))
 		}
+		if !c.LacksContent("f001") || !c.LacksContent("f200") || c.LacksContent("f201") {
+			t.Error("the wrong paths lack a content")
+		}
 	}
 	runOut(c, fx, func(Event) {
 		if in, left := len(c.pending.all), c.State().Pending; in > testWindow || int(c.Applied()[other]) > n-left {

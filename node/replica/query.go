@@ -24,8 +24,11 @@ func (c *Core) HasContent(h signature.Hash) bool { return c.fetcher.copyOf(h) !=
 
 // LacksContent reports whether p is pending for a content that it does not have.
 func (c *Core) LacksContent(p signature.Path) bool {
-	d := c.pending.all[p]
-	return d != nil && d.content
+	if d := c.pending.all[p]; d != nil {
+		return d.content
+	}
+	kind, shelved := c.pending.shelf.kindOf(c.get(p))
+	return shelved && kind == toFetch
 }
 
 // Work estimates for how many paths a step with this event may have work.

@@ -103,7 +103,7 @@ func (dk *Disk) RoomForCopy(r *inspect.Root, size int64) error {
 	return err
 }
 
-// DataSizes has, for some wanted contents, how many of their bytes are no holes.
+// DataSizes has the bytes that count for some wanted contents: those that are no holes, say.
 type DataSizes map[signature.Path]int64
 
 // Of returns the size that counts for the content of a path.
@@ -126,7 +126,6 @@ func (dk *Disk) Fits(ctx context.Context, size int64) (fits bool) {
 // Allot sets space aside for the wanted contents that fit, and returns the rest as failed. The caller
 // calls done when the transfer has ended.
 func (dk *Disk) Allot(ctx context.Context, items []replica.FetchItem, data DataSizes) (fit []replica.FetchItem, rest []replica.FetchedItem, done func()) {
-	dk.awaitCleared(ctx)
 	var room int64
 	var reflinks bool
 	var err error

@@ -14,12 +14,12 @@ import (
 
 // ScratchBatch names a new staging folder for copies of local files.
 func (dk *Disk) ScratchBatch(ctx context.Context) string {
-	dk.awaitCleared(ctx)
+	dk.AwaitCleared(ctx)
 	return "s" + strconv.FormatUint(dk.scratch.Add(1), 10)
 }
 
-// awaitCleared precedes each new batch, which ClearStaging would take for one from before the restart.
-func (dk *Disk) awaitCleared(ctx context.Context) {
+// AwaitCleared precedes each new batch, which ClearStaging would take for one from before the restart.
+func (dk *Disk) AwaitCleared(ctx context.Context) {
 	select {
 	case <-dk.cleared:
 	case <-ctx.Done():
@@ -44,8 +44,9 @@ func (dk *Disk) RemoveBatch(ctx context.Context, batch string) {
 	})
 }
 
-// ClearStaging empties staging after a restart, except for the contents of interrupted points. It is called once.
-func (dk *Disk) ClearStaging(ctx context.Context, staged []disk.StagedFile) {
+// ClearStaging empties staging after a restart, except for the contents of interrupted points and for partial
+// files. It hands each of those to adopt before any new batch begins. It is called once.
+func (dk *Disk) ClearStaging(ctx context.Context, staged []disk.StagedFile, adopt func(signature.Path)) {
 	defer close(dk.cleared)
 	dk.With(ctx, func(r *inspect.Root) {
 		d, err := dk.Open(r)
@@ -62,7 +63,16 @@ func (dk *Disk) ClearStaging(ctx context.Context, staged []disk.StagedFile) {
 		for _, f := range staged {
 			needed[f.Batch] = true
 		}
-		if err := d.Sweep(func(batch string) bool { return needed[batch] }); err != nil {
+		isNeeded := func(batch string) bool { return needed[batch] }
+		partials, err := d.RecoverPartials(isNeeded)
+		if err != nil {
+			dk.tree.Log.Warn("a transfer cannot be resumed; all is fetched", "err", err)
+		}
+		for _, p := range partials {
+			needed[disk.PartialBatch(p)] = true
+			adopt(p)
+		}
+		if err := d.Sweep(isNeeded); err != nil {
 			dk.tree.Log.Warn("staging cannot be cleared", "err", err)
 		}
 	})

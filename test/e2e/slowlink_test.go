@@ -48,6 +48,8 @@ func TestFailedTransferIsResumed_I1(t *testing.T) {
 	}{
 		{"a new file, and its sender stops", 1, func() { a.Stop(); a.Start() }},
 		{"a changed file, and its sender dies", 1, kill},
+		{"a changed file, and its receiver stops", 1, func() { b.Stop(); b.Start() }},
+		{"a changed file, and its receiver dies", 1, func() { b.Kill9(); b.Start() }},
 		{"a file that grows meanwhile", 1, func() { must(t, os.Truncate(a.Path("f0"), size+1)) }},
 		{"a batch through rsync", 12, kill},
 		{"a batch inline", 48, kill},
@@ -66,8 +68,29 @@ func TestFailedTransferIsResumed_I1(t *testing.T) {
 	writeAtOnce(t, a, 1, size)
 	awaitBytes(t, c, before+size/4)
 	a.Kill9()
+	b.Kill9()
 	must(t, os.Remove(a.Path("f0")))
+	b.Start()
 	a.Start()
 	c.WaitIdentical(wait)
 	c.AssertNoStaging()
+}
+
+// The disk has no room for the whole file beside the part that has arrived.
+func TestTransferIsResumedOnATightDisk_I1(t *testing.T) {
+	t.Parallel()
+	const size = 32 << 20
+	c := connected(t, cluster.Options{FS: cluster.Ext4, DiskSize: 200 << 20, TreeConfig: "reserve = \"10MiB\"\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	leaveFree(t, b, 10<<20+size*5/4)
+	throttle(t, c, "80mbit")
+	before := bytesReceived(t, b)
+	writeAtOnce(t, a, 1, size)
+	awaitBytes(t, c, before+size*2/3)
+	b.Kill9()
+	b.Start()
+	c.WaitIdenticalBut(wait, compare.Holes)
+	if got := bytesReceived(t, b) - before; got > size*3/2 {
+		t.Errorf("%d bytes have travelled for %d", got, size)
+	}
 }

@@ -11,6 +11,11 @@ import (
 	"github.com/clsync/clsync/test/compare"
 )
 
+// leaveFree fills a node's disk up to so many bytes before its end.
+func leaveFree(t *testing.T, n *cluster.Node, bytes int) {
+	command(t, "sh", "-ec", fmt.Sprintf(`fallocate -l $(($(stat -f -c '%%a*%%S' "$0") - %d)) "$0/ballast"`, bytes), n.Beside())
+}
+
 // A thin disk image is longer than the room on any node. It is made, written to, grown, trimmed and copied, and only its data takes space.
 // What does not fit even without its holes waits.
 func TestSparseFilesLargerThanTheRoom_I12(t *testing.T) {
@@ -21,7 +26,7 @@ func TestSparseFilesLargerThanTheRoom_I12(t *testing.T) {
 			t.Parallel()
 			c := connected(t, cluster.Options{FS: fs, DiskSize: 400 << 20, TreeConfig: "big_delay = \"0s\"\n"})
 			a, b := c.Nodes[0], c.Nodes[1]
-			command(t, "sh", "-ec", fmt.Sprintf(`fallocate -l $(($(stat -f -c '%%a*%%S' "$0") - %d)) "$0/ballast"`, left), b.Beside())
+			leaveFree(t, b, left)
 			writeAt := func(name string, n int, at int64) {
 				f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o644)
 				must(t, err)

@@ -15,7 +15,7 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// writeNote leads the sweep of a run to its besideDir in the folder up.
+// writeNote stores a path under a name in one of our folders. One leads the sweep of a run to its besideDir.
 func writeNote(dir *os.File, note string, up signature.Path) error {
 	to := cmp.Or(string(up), ".")
 	switch err := unix.Symlinkat(to, int(dir.Fd()), note); err {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -14,10 +15,29 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// A partial file is what rsync had written of a large content when its transfer failed. It waits beside the batches,
+// A partial file is what rsync had written of a large content when its transfer failed. It waits in a batch of its own,
 // and is the basis of the next transfer for its path. Nothing is assumed about its bytes.
+//
+// Names in staging are hashes. So a note beside such a content has its path, by which it is found after a restart.
 
-func partialName(p signature.Path) string { return "partial-" + stagedName(string(p)) }
+const pathNote = ".path"
+
+// PartialBatch names the batch that has the partial file of p.
+func PartialBatch(p signature.Path) string { return "partial-" + stagedName(string(p)) }
+
+func partialOf(p signature.Path) Content { return Content{Batch: PartialBatch(p), Staged: string(p)} }
+
+// NoteResumable has RecoverPartials keep what a batch has for p by then.
+func (s *Staging) NoteResumable(batch string, p signature.Path) error {
+	dir, name, err := s.place(batch, p)
+	if err == nil {
+		err = writeNote(dir, name+pathNote, p)
+	}
+	if errors.Is(err, unix.EEXIST) {
+		return nil
+	}
+	return err
+}
 
 // KeepPartial makes what a batch has for p a partial file, unless it is larger than limit. It reports whether it did.
 func (s *Staging) KeepPartial(batch string, p signature.Path, limit int64) (bool, error) {
@@ -33,8 +53,57 @@ func (s *Staging) KeepPartial(batch string, p signature.Path, limit int64) (bool
 	if err != nil || signature.TypeOf(m.Mode) != signature.File || m.Links != 1 || m.Size > limit {
 		return false, ignoreAbsent(err)
 	}
-	err = rename(dir, name, s.t.dirs[staging], partialName(p), 0)
-	return err == nil, err
+	partial := s.t.Staging()
+	defer partial.Close()
+	if err = partial.NoteResumable(PartialBatch(p), p); err == nil {
+		err = rename(dir, name, partial.dir, name, 0)
+	}
+	if err != nil {
+		return false, errors.Join(err, s.t.RemovePartial(p))
+	}
+	return true, nil
+}
+
+// RecoverPartials makes partial files of the noted contents from before a restart, and returns the paths of all
+// partial files. It leaves the batches alone that are in use. Call it before Sweep.
+func (t *Tree) RecoverPartials(inUse func(batch string) bool) ([]signature.Path, error) {
+	names, err := list(t.dirs[staging])
+	errs, staged := []error{err}, t.Staging()
+	defer staged.Close()
+	var all []signature.Path
+	for _, name := range names {
+		batch, ok := strings.CutSuffix(name, contentsSuffix)
+		if !ok || inUse(batch) {
+			continue
+		}
+		noted, err := staged.resumable(batch)
+		errs = append(errs, err)
+		for _, p := range noted {
+			kept, err := staged.KeepPartial(batch, p, math.MaxInt64)
+			if errs = append(errs, err); kept {
+				all = append(all, p)
+			}
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all), errors.Join(errs...)
+}
+
+// resumable returns the noted paths of a batch. It skips a note that a power cut has damaged.
+func (s *Staging) resumable(batch string) (paths []signature.Path, err error) {
+	if err := s.enter(batch, openFolder); err != nil {
+		return nil, err
+	}
+	names, err := list(s.dir)
+	for _, name := range names {
+		if of, ok := strings.CutSuffix(name, pathNote); ok {
+			text, _ := readNote(s.dir, name)
+			if p, err := signature.ParsePath(text); err == nil && stagedName(text) == of {
+				paths = append(paths, p)
+			}
+		}
+	}
+	return paths, err
 }
 
 // collectUnfinished is collect for a file that may still have its temporary name.
@@ -76,38 +145,79 @@ func isTemporary(name, of string) bool {
 	return end > 0 && name[end] == '.' && (name[:end] == hidden || end >= longFrom && strings.HasPrefix(hidden, name[:end]))
 }
 
+// PartialSpace returns the disk space that the partial file of p takes, or 0.
+func (s *Staging) PartialSpace(p signature.Path) int64 {
+	if dir, name, err := s.parent(partialOf(p)); err == nil {
+		if _, st, err := inspect.StatAtRaw(dir, name); err == nil {
+			return min(st.Size, st.Blocks*512) // XFS allocates beyond the end, and takes that back
+		}
+	}
+	return 0
+}
+
 // SeedPartial is Seed with the partial file of p, which is gone afterwards. Up to the wanted size it is filled up
 // from the live file, or else with a hole.
 func (t *Tree) SeedPartial(ctx context.Context, batch string, p signature.Path, size int64) error {
-	dir, err := t.stagedFolder(batch, p)
-	if err == nil {
-		defer dir.Close()
-		err = t.extendPartial(ctx, p, size)
-	}
-	if err == nil {
-		err = rename(t.dirs[staging], partialName(p), dir, p.Base(), 0)
+	err := t.seedPartial(ctx, batch, p, size)
+	if err != nil && ctx.Err() != nil {
+		return err // the next start finds it
 	}
 	return errors.Join(err, t.RemovePartial(p))
 }
 
-func (t *Tree) extendPartial(ctx context.Context, p signature.Path, size int64) error {
-	pin, err := pinAt(t.dirs[staging], partialName(p))
+func (t *Tree) seedPartial(ctx context.Context, batch string, p signature.Path, size int64) error {
+	to, err := t.stagedFolder(batch, p)
 	if err != nil {
 		return err
 	}
-	defer pin.Close()
-	m, err := inspect.Fstat(pin)
-	if err != nil || signature.TypeOf(m.Mode) != signature.File || m.Links != 1 {
-		return errors.Join(err, errNotOurs)
+	defer to.Close()
+	staged := t.Staging()
+	defer staged.Close()
+	if err := staged.NoteResumable(batch, p); err != nil {
+		return err
 	}
-	var dst *os.File
-	if err = unix.Chmod(inspect.ProcPath(pin), 0o600); err == nil { // it may have the mode of a read-only file
-		dst, err = inspect.Reopen(pin, unix.O_WRONLY)
+	from, name, err := staged.parent(partialOf(p))
+	if err != nil {
+		return err
 	}
+	dst, err := t.openPartial(from, name)
 	if err != nil {
 		return err
 	}
 	defer dst.Close()
+	if err := t.extendPartial(ctx, dst, p, size); err != nil {
+		return err
+	}
+	return rename(from, name, to, p.Base(), 0)
+}
+
+// openPartial opens a partial file for writing, unless somebody else could write to it.
+func (t *Tree) openPartial(dir *os.File, name string) (*os.File, error) {
+	pin, err := pinAt(dir, name)
+	if err != nil {
+		return nil, err
+	}
+	defer pin.Close()
+	if m, err := inspect.Fstat(pin); err != nil || signature.TypeOf(m.Mode) != signature.File || m.Links != 1 {
+		return nil, errors.Join(err, errNotOurs)
+	}
+	if err := unix.Chmod(inspect.ProcPath(pin), 0o600); err != nil { // it may have the mode of a read-only file
+		return nil, err
+	}
+	if t.root.Leasable() { // an rsync without a jail may outlive its daemon
+		l, err := takeLease(pin)
+		if l.release(); errors.Is(err, errBusy) {
+			return nil, err
+		}
+	}
+	return inspect.Reopen(pin, unix.O_WRONLY)
+}
+
+func (t *Tree) extendPartial(ctx context.Context, dst *os.File, p signature.Path, size int64) error {
+	m, err := inspect.Fstat(dst)
+	if err != nil {
+		return err
+	}
 	live, err := t.root.OpenBeneath(p, unix.O_RDONLY)
 	if err != nil {
 		return dst.Truncate(size)
@@ -116,8 +226,11 @@ func (t *Tree) extendPartial(ctx context.Context, p signature.Path, size int64) 
 	if is, err := live.Stat(); err != nil || is.IsDir() {
 		return dst.Truncate(size)
 	}
-	return copyData(ctx, dst, live, m.Size, size)
+	if err := copyData(ctx, dst, live, m.Size, size); err != nil {
+		return errors.Join(err, dst.Truncate(m.Size)) // so that a later attempt fills it up
+	}
+	return nil
 }
 
 // RemovePartial removes the partial file of p, if there is one.
-func (t *Tree) RemovePartial(p signature.Path) error { return unlink(t.dirs[staging], partialName(p)) }
+func (t *Tree) RemovePartial(p signature.Path) error { return t.RemoveBatch(PartialBatch(p)) }

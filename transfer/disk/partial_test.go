@@ -1,8 +1,11 @@
 package disk
 
 import (
+	"errors"
+	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,5 +54,76 @@ func TestPartialFile_I7(t *testing.T) {
 				t.Error("the live file has changed")
 			}
 		})
+	}
+}
+
+// Only what was noted outlasts a restart, wherever the restart has caught it.
+func TestPartialFilesAfterARestart(t *testing.T) {
+	b := newBench(t, t.TempDir(), SyncAuto)
+	staged := b.tree.Staging()
+	defer staged.Close()
+	deep := signature.Path(strings.Repeat(strings.Repeat("d", 200)+"/", 15) + "odd\n\xff")
+	receive := func(batch string, p signature.Path, name string) {
+		dir, err := b.tree.stagedFolder(batch, p)
+		must(t, err)
+		defer dir.Close()
+		f, err := create(dir, name)
+		must(t, err)
+		_, err = f.WriteString(p.Base())
+		must(t, errors.Join(err, f.Close(), staged.NoteResumable(batch, p)))
+	}
+	keep := func(batch string, p signature.Path) {
+		_, err := staged.KeepPartial(batch, p, math.MaxInt64)
+		must(t, err)
+	}
+	receive("b1", "running", ".running.Ab3dEf")
+	receive("b1", deep, deep.Base())
+	receive("b1", "complete", "complete")
+	must(t, staged.collect("b1", "complete"))
+	receive("b1", "kept", "kept")
+	keep("b1", "kept")
+	receive("b1", "seeded", "seeded")
+	keep("b1", "seeded")
+	must(t, b.tree.SeedPartial(t.Context(), "b2", "seeded", 6))
+	receive("b1", "damaged", "damaged")
+	note := b.at(".clsync/staging/b1" + contentsSuffix + "/" + stagedName("damaged") + pathNote)
+	must(t, errors.Join(os.Remove(note), os.Symlink("../../x", note)))
+	must(t, staged.NoteResumable("b1", "applied"))
+	receive("b3", "point", "point")
+
+	want := []signature.Path{"complete", deep, "kept", "running", "seeded"}
+	for range 2 {
+		got, err := b.tree.RecoverPartials(func(batch string) bool { return batch == "b3" })
+		if err != nil || !slices.Equal(got, want) {
+			t.Fatalf("recovered %q: %v", got, err)
+		}
+		must(t, errors.Join(b.tree.RemoveBatch("b1"), b.tree.RemoveBatch("b2")))
+	}
+	for _, p := range want {
+		must(t, b.tree.SeedPartial(t.Context(), "b4", p, int64(len(p.Base()))))
+		if h, _, err := staged.Collect(t.Context(), "b4", p); err != nil || h != signature.HashOf([]byte(p.Base())) {
+			t.Errorf("%s has another content: %v", p.Quote(), err)
+		}
+	}
+	if b.read(".clsync/staging/b3/point") != "point" {
+		t.Error("a batch in use has changed")
+	}
+}
+
+// An rsync from before the restart could change the file after it was verified.
+func TestPartialFileWithAWriterIsNoSeed_I4(t *testing.T) {
+	b := newBench(t, t.TempDir(), SyncAuto)
+	dir, err := b.tree.stagedFolder("b1", "f")
+	must(t, err)
+	defer dir.Close()
+	writer, err := create(dir, "f")
+	must(t, err)
+	defer writer.Close()
+	staged := b.tree.Staging()
+	defer staged.Close()
+	_, err = staged.KeepPartial("b1", "f", 1)
+	must(t, err)
+	if err := b.tree.SeedPartial(t.Context(), "b2", "f", 5); !errors.Is(err, errBusy) {
+		t.Errorf("seeded: %v", err)
 	}
 }
