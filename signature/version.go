@@ -220,6 +220,8 @@ type Inspection struct {
 	Stat Stat      // zero if the path is absent
 	// Flags are read with the extended attributes, and are zero if the caller supplied those.
 	Flags Flags
+	// Dropped is that of the file system. It is zero unless Sig has metadata.
+	Dropped Dropped
 	// Unchanged means that the given stat was settled and still matches. Sig is then not filled in.
 	Unchanged bool
 	Err       error

@@ -58,7 +58,7 @@ func (ap *applier) succeeded(res ApplyResult) {
 	ap.inspector.mismatch.prove(p)
 	r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
 	r.OnDisk, r.Stat = res.Found.Sig, res.Found.Stat
-	want := t.Target
+	want := res.Found.Stored(t.Target)
 	if res.XattrsDropped {
 		want.Metadata = want.Keeping(r.OnDisk.Xattrs)
 	}
@@ -130,16 +130,19 @@ func (ap *applier) failed(now time.Time, res ApplyResult) {
 }
 
 // coarser reports whether onDisk is want with its time rounded by a coarse disk. Such a disk must
-// not look changed for ever. Two-second times, as on FAT, are not supported: they cannot be told
+// not look changed for ever. Two-second times, as on FAT, count as dropped instead: they cannot be told
 // from a user's change on a disk with seconds (seeds 7000391, 7004665).
 func coarser(onDisk, want signature.Signature) bool { return tickOf(onDisk, want) > 0 }
 
-// matches reports whether an inspection found want, as exactly as the disk keeps times; ctime proves that the
-// disk is coarse. If it found what was there before, the time is an old one, not a rounded one. Even a match
+// matches reports whether an inspection found want, as exactly as the disk keeps metadata; ctime proves that
+// its times are coarse. If it found what was there before, the time is an old one, not a rounded one. Even a match
 // may be chance, so callers apply an inexact time once more and trust the result.
 func matches(r signature.Record, found signature.Inspection, want signature.Signature) bool {
 	if found.Sig == want || found.Sig == r.OnDisk {
 		return found.Sig == want
+	}
+	if want = found.Stored(want); found.Sig == want {
+		return true
 	}
 	tick := tickOf(found.Sig, want)
 	return tick > 0 && found.Stat.CTime%tick == 0

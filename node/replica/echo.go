@@ -191,9 +191,9 @@ func (ec *echoFilter) matchTarget(r *signature.Record, found signature.Inspectio
 // announced. It clears the entry unless the conflict store must be asked first.
 func (ec *echoFilter) matchJournal(r *signature.Record, e signature.JournalEntry, found signature.Inspection, fx *Effects) bool {
 	done := matches(*r, found, e.Target)
-	butForTime := found.Sig
-	butForTime.MTime = e.Target.MTime // a folder's mtime is set last, and applies in it change it
-	unfinishedFolder := !done && ec.interrupted[r.Path] && found.Sig.Type == signature.Folder && (butForTime == e.Target || betweenMetadata(butForTime, r.OnDisk, e.Target))
+	butForTime, stored := found.Sig, found.Stored(e.Target)
+	butForTime.MTime = stored.MTime // a folder's mtime is set last, and applies in it change it
+	unfinishedFolder := !done && ec.interrupted[r.Path] && found.Sig.Type == signature.Folder && (butForTime == stored || betweenMetadata(butForTime, r.OnDisk, stored))
 	if done || unfinishedFolder {
 		// Our apply would have kept what it displaced. If that was not kept, a user made this state.
 		switch ec.wasKept(*r, e, fx) {

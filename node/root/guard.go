@@ -21,6 +21,7 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/index"
 	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
 )
 
 // How often the root is checked while it is unusable, and while it is usable. It is also checked at
@@ -47,10 +48,16 @@ type guard struct {
 	low     uint64               // the watermark lies between low and high,
 	high    uint64               // unless the index or the tree was rolled back
 	current inspect.RootIdentity // of the accepted root
-	folding inspect.Folding      // of its file system
+	traits  traits               // of its file system
 	reason  error                // why the root is unusable; nil: it is usable
 	epoch   int                  // counts the accepted roots
 	changed chan struct{}        // closed when reason or epoch changes
+}
+
+// traits are found out whenever a root is accepted.
+type traits struct {
+	folding inspect.Folding
+	dropped signature.Dropped
 }
 
 func newGuard(dir string, cfg inspect.RootConfig) *guard {
@@ -96,11 +103,11 @@ func (g *guard) Check() error {
 func (g *guard) checkLocked() error {
 	g.mu.Lock()
 	low := g.low // it may be raised while we read
-	usable, current, folding := g.reason == nil, g.current, g.folding
+	usable, current, found := g.reason == nil, g.current, g.traits
 	g.mu.Unlock()
 	id, trace, watermark, err := g.identify()
 	if err == nil && (!usable || id != current) {
-		folding, err = g.probeFolding()
+		found, err = g.probe()
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.EROFS) {
 		// The service's sandbox may hide a folder that the operator sees and can write.
@@ -129,7 +136,7 @@ func (g *guard) checkLocked() error {
 			g.signal()
 		}
 	case g.reason != nil || id != g.current:
-		g.reason, g.current, g.want, g.folding = nil, id, id.Marker, folding
+		g.reason, g.current, g.want, g.traits = nil, id, id.Marker, found
 		g.epoch++
 		g.signal()
 		taken = true
@@ -189,13 +196,13 @@ func (g *guard) identify() (id inspect.RootIdentity, trace inspect.RootTrace, wa
 	return id, trace, stored.Generation, err
 }
 
-func (g *guard) probeFolding() (inspect.Folding, error) {
+func (g *guard) probe() (traits, error) {
 	r, err := inspect.OpenRoot(g.dir, g.config)
 	if err != nil {
-		return 0, err
+		return traits{}, err
 	}
 	defer r.Close()
-	return r.ProbeFolding(), nil
+	return traits{r.ProbeFolding(), disk.ProbeDropped(r)}, nil
 }
 
 func markNew(r *inspect.Root) error {
@@ -313,7 +320,7 @@ func (g *guard) With(ctx context.Context, f func(*inspect.Root)) bool {
 func (g *guard) once(f func(*inspect.Root)) bool {
 	g.mu.Lock()
 	want, cfg := provenRoot{id: g.current}, g.config
-	cfg.Folding = g.folding
+	cfg.Folding, cfg.Dropped = g.traits.folding, g.traits.dropped
 	g.mu.Unlock()
 	r, err := inspect.OpenRoot(g.dir, cfg)
 	if err == nil {

@@ -165,7 +165,7 @@ func (r *Root) inspect(ctx context.Context, p signature.Path, hash hasher, know 
 	if err != nil {
 		return fail(err)
 	}
-	l := signature.Inspection{Path: p, Sig: sig, Stat: fresh}
+	l := signature.Inspection{Path: p, Sig: sig, Stat: fresh, Dropped: r.cfg.Dropped}
 	if sig.Type == signature.File && known.Attributes && known.Hash.Algorithm != signature.NoHash {
 		return l // a single stat gave all the rest, so it is consistent
 	}

@@ -35,6 +35,9 @@ func (r *Root) OpenPrivate() (*os.File, error) {
 	uid, mode, err := owned(f)
 	if err == nil && (uid != os.Geteuid() || mode != 0o700) {
 		err = fmt.Errorf("%w: %s has owner %d and mode %o, want %d and 700", ErrPrivate, signature.Private, uid, mode, os.Geteuid())
+		if made {
+			err = fmt.Errorf("%w; this file system keeps no owners or modes: mount it so that folders have those, or use ext4, xfs or btrfs", err)
+		}
 	}
 	if err != nil {
 		f.Close()

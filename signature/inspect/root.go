@@ -33,10 +33,14 @@ func (asMount) Unwrap() error   { return signature.ErrMount }
 
 // RootConfig says how a tree is read.
 type RootConfig struct {
-	SELinux bool          // security.selinux is replicated
-	Folding Folding       // what ProbeFolding has found. With it, a path exists only as its folder spells it
-	Blocks  *blocks.Cache // remembers what is hashed; may be nil
+	SELinux bool              // security.selinux is replicated
+	Folding Folding           // what ProbeFolding has found. With it, a path exists only as its folder spells it
+	Dropped signature.Dropped // of the file system; inspections pass it on
+	Blocks  *blocks.Cache     // remembers what is hashed; may be nil
 }
+
+// Dropped is that of the RootConfig.
+func (r *Root) Dropped() signature.Dropped { return r.cfg.Dropped }
 
 // Folding says which names a file system finds by other spellings too. The zero value is none.
 type Folding uint8

@@ -41,7 +41,7 @@ type Content struct {
 	CopyFrom      signature.Path // a live file with the same content; cloned or copied and verified, or moved if the apply replaces it
 	LinkTo        signature.Path // a live name that is to be linked with
 	// Sig and its stat say what should be on disk at MoveFrom or LinkTo. For LinkTo that is
-	// the target, except for times and attributes that the disk does not keep. For Staged, Stat is what
+	// the target, except for metadata that the disk does not keep. For Staged, Stat is what
 	// Staging.Write returned, unless an apply has been tried since.
 	Sig  signature.Signature
 	Stat signature.Stat

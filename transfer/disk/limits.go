@@ -54,6 +54,19 @@ func Limits(dir *os.File) (limits []string, err error) {
 	if unix.Chown(file, 1, 1) == unix.EPERM {
 		limits = append(limits, "files of other owners cannot land: run clsync as root")
 	}
+	dropped, err := tryMetadata(in)
+	if err != nil {
+		return nil, fmt.Errorf("try the file system: %w", err)
+	}
+	if dropped&signature.DroppedMode != 0 {
+		fs("does not keep modes, so that files may be open to more users here than on other nodes")
+	}
+	if dropped&signature.DroppedOwner != 0 {
+		fs("does not keep owners")
+	}
+	if dropped&signature.DroppedTime != 0 {
+		fs("does not keep times to the second")
+	}
 	l, err := takeLease(pin)
 	if l.release(); err != nil || !inspect.IsLeasable(dir) {
 		fs("cannot tell whether a program has a file open, so that what it still writes when others have replaced the file is lost")

@@ -52,7 +52,7 @@ func setMetadata(root *inspect.Root, pin *os.File, want signature.Metadata) (d m
 		}
 	}
 	if d.changed = owned || !d.exact || moded || m.MTime != want.MTime; d.changed {
-		if err := setTime(pin, want.MTime); err != nil {
+		if err := setTimes(pin, st.Atim, want.MTime); err != nil {
 			return d, err
 		}
 		m, err = inspect.Fstat(pin)
@@ -69,9 +69,17 @@ type metadataResult struct {
 	stat    signature.Stat // after the change
 }
 
+// setTime sets the mtime and keeps the atime. It names both, since libfuse 2 ignores a call that leaves one out.
 func setTime(pin *os.File, mtime int64) error {
-	ts := []unix.Timespec{{Nsec: unix.UTIME_OMIT}, unix.NsecToTimespec(mtime)}
-	if err := unix.UtimesNanoAt(int(pin.Fd()), "", ts, unix.AT_EMPTY_PATH); err != nil {
+	_, st, err := inspect.FstatRaw(pin)
+	if err != nil {
+		return err
+	}
+	return setTimes(pin, st.Atim, mtime)
+}
+
+func setTimes(pin *os.File, atime unix.Timespec, mtime int64) error {
+	if err := unix.UtimesNanoAt(int(pin.Fd()), "", []unix.Timespec{atime, unix.NsecToTimespec(mtime)}, unix.AT_EMPTY_PATH); err != nil {
 		return fmt.Errorf("set time: %w", err)
 	}
 	return nil

@@ -90,17 +90,19 @@ func (r *run) inspectResult(ctx context.Context, it *item) {
 }
 
 // changing is the result for a path that a user is changing already. It is no error: that would have the
-// apply repeated, which brings back what the user has just removed. Its type is unknown. Time and attributes
-// tell what this disk keeps of the target's.
+// apply repeated, which brings back what the user has just removed. Its type is unknown. Its metadata
+// tells what this disk keeps of the target's.
 func (r *run) changing(it *item, seen signature.Stat) signature.Inspection {
 	found := signature.Inspection{Path: it.Path, Stat: seen}
 	found.Sig.MTime = seen.MTime
-	if it.out.XattrsDropped == nil {
+	if it.out.XattrsDropped == nil && r.t.root.Dropped() == 0 {
 		return found
 	}
 	if pin, err := r.t.root.OpenBeneath(it.Path, oPath); err == nil {
 		defer pin.Close()
-		found.Sig.Xattrs, found.Err = r.t.root.Xattrs(pin)
+		l, err := r.t.readMetadata(pin)
+		found.Sig.Metadata, found.Dropped, found.Err = l.Sig.Metadata, r.t.root.Dropped(), err
+		found.Sig.MTime = seen.MTime
 	}
 	return found
 }

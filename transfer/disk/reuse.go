@@ -39,8 +39,8 @@ func (r *run) prepareLate(ctx context.Context, it *item, parent *os.File) error 
 
 func (c Content) source() signature.Path { return c.LinkTo + c.MoveFrom + c.CopyFrom }
 
-// link makes a hard link to a live name. That name must match the target, except for times
-// and attributes that the disk does not keep.
+// link makes a hard link to a live name. That name must match the target, except for
+// metadata that the disk does not keep.
 func (r *run) link(ctx context.Context, it *item, parent *os.File) error {
 	if it.Target.Type == signature.Folder {
 		return fmt.Errorf("%w: no folder is linked", ErrSource)
@@ -51,7 +51,7 @@ func (r *run) link(ctx context.Context, it *item, parent *os.File) error {
 	}
 	defer pin.Close()
 	expect, stat := it.Content.Sig.Bare(), it.Content.Stat
-	kept := it.Target.Bare()
+	kept := signature.Inspection{Sig: expect, Dropped: r.t.root.Dropped()}.Stored(it.Target.Bare())
 	kept.Metadata = kept.Keeping(expect.Xattrs)
 	kept.MTime = expect.MTime
 	if kept != expect {

@@ -174,7 +174,7 @@ func (s *Staging) Write(batch string, p signature.Path, content []byte, likely s
 
 // presetMetadata returns the file's stat if it has no attributes. What fails here, the apply tries again and reports.
 func (s *Staging) presetMetadata(f *os.File, want signature.Metadata) signature.Stat {
-	_ = setTime(f, want.MTime)
+	_ = setTimes(f, unix.Timespec{Nsec: unix.UTIME_NOW}, want.MTime)
 	m, st, err := inspect.FstatRaw(f)
 	owned, moded := st.Uid != want.UID || st.Gid != want.GID, st.Mode&0o7777 != want.Mode
 	if moded { // by the umask

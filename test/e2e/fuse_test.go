@@ -1,0 +1,65 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"slices"
+	"testing"
+
+	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
+)
+
+// onFUSE shows the trees of those nodes through bindfs. Like NFS, and ZFS before 2.2, that has no flags for a rename.
+func onFUSE(t *testing.T, nodes []string, options ...string) cluster.Options {
+	cluster.Need(t, "bindfs")
+	return cluster.Options{Prepare: func(n *cluster.Node) error {
+		if !slices.Contains(nodes, n.Name) {
+			return nil
+		}
+		return exec.Command("bindfs", slices.Concat(options, []string{n.Tree(), n.Tree()})...).Run()
+	}}
+}
+
+// A file system that ignores chmod and chown must not give its own modes and owners to the other nodes.
+// Each step goes on from the one before.
+func TestDroppedModesAndOwnersStayElsewhere_I3(t *testing.T) {
+	t.Parallel()
+	o := onFUSE(t, []string{"b"}, "--chmod-ignore", "--chown-ignore", "--chgrp-ignore")
+	o.FailPoints = true
+	c := connected(t, o)
+	a, b := c.Nodes[0], c.Nodes[1]
+	on := func(n *cluster.Node, script string) { command(t, "env", "-C", n.Tree(), "sh", "-ec", script) }
+	check := func(want string, names ...string) {
+		t.Helper()
+		c.WaitIdenticalBut(wait, compare.Mode, compare.Owner, compare.Group)
+		for _, name := range names {
+			if got := command(t, "stat", "--printf", "%a %u:%g", a.Path(name)); got != want {
+				t.Fatalf("%s has %s on a, want %s", name, got, want)
+			}
+		}
+	}
+	on(a, `mkdir d; echo secret >d/key; ln -s key d/symlink; chown -Rh 33:34 d; chmod 750 d d/key; touch -d 2020-01-01 d/key`)
+	check("750 33:34", "d", "d/key")
+	on(a, `chmod 710 d d/key; ln d/key d/link`)
+	check("710 33:34", "d", "d/key", "d/link")
+
+	b.Stop()
+	on(a, `mkdir d/sub; echo new >d/sub/f; chown -R 33:34 d/sub; chmod -R 710 d/sub`)
+	b.Env = []string{"CLSYNC_FAIL=run-ended:1:kill"}
+	if b.Launch(); !b.Ended(wait) {
+		t.Fatal("b has not died")
+	}
+	b.Env = nil
+	b.Start()
+	c.WaitConnected(wait)
+	check("710 33:34", "d", "d/sub", "d/sub/f")
+	if made := c.Counters()[b.Name]["versions_made"]; made != 0 {
+		t.Errorf("b has made %d versions", made)
+	}
+
+	must(t, os.WriteFile(b.Path("d/sub/f"), []byte("edited on b"), 0))
+	check("710 33:34", "d/sub/f")
+	on(b, `mv d/sub/f d/sub/g`)
+	check("710 33:34", "d/sub", "d/sub/g")
+}
