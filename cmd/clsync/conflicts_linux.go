@@ -158,7 +158,7 @@ func conflictsRestore(a *app) *cobra.Command {
 			if name == "." { // the whole tree is the unit
 				name, escaped = k.Tree, k.Tree
 			}
-			if err := restore.Object(object, restore.Target{Root: dir, Path: name}); err != nil {
+			if err := restore.Object(c.Context(), object, restore.Target{Root: dir, Path: name}); err != nil {
 				return err
 			}
 			where = path.Join(dir, escaped)

@@ -46,5 +46,5 @@ func (st *Store) copyBack(ctx context.Context, r *inspect.Root, file string, p s
 		return err
 	}
 	root := st.tree.Config().Path
-	return restore.Object(file, restore.Target{Root: root, Path: string(p), Staging: root + "/" + signature.Private + "/staging", Keep: keep})
+	return restore.Object(ctx, file, restore.Target{Root: root, Path: string(p), Staging: root + "/" + signature.Private + "/staging", Keep: keep, Rename: d.Rename})
 }

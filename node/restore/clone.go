@@ -1,13 +1,15 @@
 package restore
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/transfer/disk"
 )
 
 // A copying remembers the first copied name of each inode, to preserve hard links.
@@ -20,7 +22,7 @@ type inode struct{ dev, ino uint64 }
 
 // clone copies from/old to to/new, whose path beneath c.top is at. Until the copy is complete its mode
 // is 0, or 0700 for a folder, so that nobody else can use it.
-func (c *copying) clone(from *os.File, old string, to *os.File, new, at string, depth int) error {
+func (c *copying) clone(ctx context.Context, from *os.File, old string, to *os.File, new, at string, depth int) error {
 	var st unix.Stat_t
 	if err := unix.Fstatat(int(from.Fd()), old, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return &os.PathError{Op: "stat", Path: old, Err: err}
@@ -38,12 +40,12 @@ func (c *copying) clone(from *os.File, old string, to *os.File, new, at string, 
 	var err error
 	switch st.Mode & unix.S_IFMT {
 	case unix.S_IFREG:
-		return cloneFile(from, old, to, new)
+		return cloneFile(ctx, from, old, to, new)
 	case unix.S_IFDIR:
 		if depth == 0 {
 			return fmt.Errorf("%q: folders within folders, too deep", old)
 		}
-		return c.folder(from, old, to, new, at, depth)
+		return c.folder(ctx, from, old, to, new, at, depth)
 	case unix.S_IFLNK:
 		var target string
 		if target, err = readlink(from, old); err == nil {
@@ -69,7 +71,7 @@ func (c *copying) clone(from *os.File, old string, to *os.File, new, at string, 
 	return errors.Join(err, src.Close(), dst.Close())
 }
 
-func cloneFile(from *os.File, old string, to *os.File, new string) error {
+func cloneFile(ctx context.Context, from *os.File, old string, to *os.File, new string) error {
 	src, err := open(int(from.Fd()), old, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK)
 	if err != nil {
 		return err
@@ -78,7 +80,7 @@ func cloneFile(from *os.File, old string, to *os.File, new string) error {
 	if err != nil {
 		return errors.Join(err, src.Close())
 	}
-	err = contents(src, dst)
+	err = disk.CopyContent(ctx, dst, src)
 	if err == nil {
 		err = copyMetadata(object{f: src, path: self(src)}, object{f: dst, path: self(dst)})
 	}
@@ -88,35 +90,7 @@ func cloneFile(from *os.File, old string, to *os.File, new string) error {
 	return errors.Join(err, src.Close(), dst.Close())
 }
 
-// contents clones or copies a file's data, preserving holes.
-func contents(src, dst *os.File) error {
-	if err := unix.IoctlFileClone(int(dst.Fd()), int(src.Fd())); err == nil {
-		return nil
-	}
-	st, err := src.Stat()
-	if err != nil {
-		return err
-	}
-	for pos := int64(0); ; {
-		data, err := unix.Seek(int(src.Fd()), pos, unix.SEEK_DATA)
-		if errors.Is(err, unix.ENXIO) {
-			return dst.Truncate(st.Size())
-		}
-		if err != nil {
-			return err
-		}
-		hole, err := unix.Seek(int(src.Fd()), data, unix.SEEK_HOLE)
-		if err != nil {
-			return err
-		}
-		if _, err := io.Copy(io.NewOffsetWriter(dst, data), io.NewSectionReader(src, data, hole-data)); err != nil {
-			return err
-		}
-		pos = hole
-	}
-}
-
-func (c *copying) folder(from *os.File, old string, to *os.File, new, at string, depth int) error {
+func (c *copying) folder(ctx context.Context, from *os.File, old string, to *os.File, new, at string, depth int) error {
 	if err := unix.Mkdirat(int(to.Fd()), new, 0o700); err != nil {
 		return &os.PathError{Op: "mkdir", Path: new, Err: err}
 	}
@@ -131,7 +105,7 @@ func (c *copying) folder(from *os.File, old string, to *os.File, new, at string,
 	names, err := src.Readdirnames(-1)
 	for _, n := range names {
 		if err == nil {
-			err = c.clone(src, n, dst, n, at+"/"+n, depth-1)
+			err = c.clone(ctx, src, n, dst, n, at+"/"+n, depth-1)
 		}
 	}
 	if err == nil { // last, since creating the children changed its mtime

@@ -1,13 +1,15 @@
 package restore
 
 import (
-	"crypto/rand"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/transfer/disk"
 )
 
 // ErrInTheWay is returned if the target exists and must not be replaced.
@@ -21,14 +23,28 @@ const maxDepth = 200
 type Target struct {
 	Root    string // a folder; the way to it is trusted, what is in it is not
 	Path    string // beneath Root; its parent must exist
-	Staging string // a folder on the same file system; empty: the parent itself
+	Staging string // where the copy is made; if it is empty, or no rename leads from there, the parent itself
 	// Keep is given the object that was replaced, as a name in dir. If it is nil, nothing is replaced. A
 	// folder that is not empty never is.
 	Keep func(dir *os.File, name string) error
+	// Rename is disk.Rename if it is nil.
+	Rename func(from *os.File, name string, to *os.File, as string, flags uint) error
 }
 
 // Object copies the object at from, and all beneath it, to t.
-func Object(from string, t Target) (err error) {
+func Object(ctx context.Context, from string, t Target) error {
+	if t.Rename == nil {
+		t.Rename = disk.Rename
+	}
+	err := copyAndPlace(ctx, from, t)
+	if errors.Is(err, unix.EXDEV) && t.Staging != "" { // a subvolume, a project quota or an encrypted folder lies between
+		t.Staging = ""
+		err = copyAndPlace(ctx, from, t)
+	}
+	return err
+}
+
+func copyAndPlace(ctx context.Context, from string, t Target) (err error) {
 	dir, base := path.Split(t.Path)
 	if base == "" || base == "." || base == ".." {
 		return fmt.Errorf("restore: %q names nothing", t.Path)
@@ -59,19 +75,19 @@ func Object(from string, t Target) (err error) {
 	}
 	defer func() { err = errors.Join(err, srcDir.Close()) }()
 
-	tmp := ".clsync-restore-" + rand.Text()
+	tmp := disk.TemporaryName()
 	own, err := privateFolder(aside, tmp)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
 	defer func() { err = errors.Join(err, own.Close(), unix.Unlinkat(int(aside.Fd()), tmp, unix.AT_REMOVEDIR)) }()
 	// Leave no temporary copy behind.
-	defer func() { err = errors.Join(err, removeAll(own, tmp)) }()
+	defer func() { err = errors.Join(err, disk.RemoveAll(own, tmp)) }()
 	c := copying{own, map[inode]string{}}
-	if err := c.clone(srcDir, path.Base(from), own, tmp, tmp, maxDepth); err != nil {
+	if err := c.clone(ctx, srcDir, path.Base(from), own, tmp, tmp, maxDepth); err != nil {
 		return fmt.Errorf("restore %q: %w", from, err)
 	}
-	if err := place(own, tmp, parent, base, t.Keep); err != nil {
+	if err := t.place(own, tmp, parent, base); err != nil {
 		return fmt.Errorf("restore to %q: %w", t.Path, err)
 	}
 	return parent.Sync()
@@ -115,28 +131,27 @@ func inTheWay(parent *os.File, base string, keeps bool) error {
 	return nil
 }
 
-// place renames the copy to its target. An existing target is exchanged with it and passed to keep.
-func place(aside *os.File, tmp string, parent *os.File, base string, keep func(*os.File, string) error) error {
-	from, to := int(aside.Fd()), int(parent.Fd())
-	err := unix.Renameat2(from, tmp, to, base, unix.RENAME_NOREPLACE)
+// place renames the copy to its target. An existing target is exchanged with it and passed to Keep.
+func (t Target) place(aside *os.File, tmp string, parent *os.File, base string) error {
+	err := t.Rename(aside, tmp, parent, base, unix.RENAME_NOREPLACE)
 	if !errors.Is(err, unix.EEXIST) {
 		return err
 	}
-	if keep == nil {
+	if t.Keep == nil {
 		return ErrInTheWay
 	}
-	if err := unix.Renameat2(from, tmp, to, base, unix.RENAME_EXCHANGE); err != nil {
+	if err := t.Rename(aside, tmp, parent, base, unix.RENAME_EXCHANGE); err != nil {
 		return err
 	}
-	err = unix.Unlinkat(from, tmp, unix.AT_REMOVEDIR)
+	err = unix.Unlinkat(int(aside.Fd()), tmp, unix.AT_REMOVEDIR)
 	if errors.Is(err, unix.ENOTDIR) {
-		err = keep(aside, tmp)
+		err = t.Keep(aside, tmp)
 	}
 	if err == nil {
 		return nil
 	}
 	// Undo the exchange. The caller removes our copy.
-	if back := unix.Renameat2(from, tmp, to, base, unix.RENAME_EXCHANGE); back != nil {
+	if back := t.Rename(aside, tmp, parent, base, unix.RENAME_EXCHANGE); back != nil {
 		return errors.Join(err, back)
 	}
 	if errors.Is(err, unix.ENOTEMPTY) {
@@ -167,31 +182,4 @@ func beneath(root *os.File, dir string) (*os.File, error) {
 		return nil, &os.PathError{Op: "open", Path: dir, Err: err}
 	}
 	return os.NewFile(uintptr(fd), dir), nil
-}
-
-// removeAll removes a partial or complete copy, if there is one.
-func removeAll(dir *os.File, name string) error {
-	err := unix.Unlinkat(int(dir.Fd()), name, 0)
-	if !errors.Is(err, unix.EISDIR) {
-		return ignore(err, unix.ENOENT)
-	}
-	sub, err := open(int(dir.Fd()), name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW)
-	if err != nil {
-		return err
-	}
-	names, err := sub.Readdirnames(-1)
-	for _, n := range names {
-		err = errors.Join(err, removeAll(sub, n))
-	}
-	if err = errors.Join(err, sub.Close()); err != nil {
-		return err
-	}
-	return unix.Unlinkat(int(dir.Fd()), name, unix.AT_REMOVEDIR)
-}
-
-func ignore(err error, what error) error {
-	if errors.Is(err, what) {
-		return nil
-	}
-	return err
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 func must(t *testing.T, errs ...error) {
@@ -53,7 +55,7 @@ func TestFolder(t *testing.T) {
 		must(t, os.Chtimes(from, old, old))
 	}
 	to := filepath.Join(dir, "to")
-	must(t, os.Mkdir(to, 0o755), Object(from, Target{Root: to, Path: "back"}))
+	must(t, os.Mkdir(to, 0o755), Object(t.Context(), from, Target{Root: to, Path: "back"}))
 
 	compare(t, from, to+"/back")
 	for _, n := range []string{"sub", "sub/file\n\xff", "link", "fifo", "sparse"} {
@@ -105,7 +107,7 @@ func TestReplace(t *testing.T) {
 	write(t, root+"/full/x", "x")
 	must(t, os.Mkdir(root+"/empty", 0o755), os.Mkdir(staging, 0o700), os.Symlink("nowhere", root+"/link"))
 
-	if err := Object(kept, Target{Root: root, Path: "file", Staging: staging}); !errors.Is(err, ErrInTheWay) || text(t, root+"/file") != "live" {
+	if err := Object(t.Context(), kept, Target{Root: root, Path: "file", Staging: staging}); !errors.Is(err, ErrInTheWay) || text(t, root+"/file") != "live" {
 		t.Errorf("without leave: %v", err)
 	}
 	var replaced []string
@@ -117,11 +119,11 @@ func TestReplace(t *testing.T) {
 		}
 		return os.Remove(name)
 	}
-	if err := Object(kept, Target{Root: root, Path: "full", Staging: staging, Keep: keep}); !errors.Is(err, ErrInTheWay) || text(t, root+"/full/x") != "x" {
+	if err := Object(t.Context(), kept, Target{Root: root, Path: "full", Staging: staging, Keep: keep}); !errors.Is(err, ErrInTheWay) || text(t, root+"/full/x") != "x" {
 		t.Errorf("over a full folder: %v", err)
 	}
 	for _, n := range []string{"file", "empty", "link", "new"} {
-		must(t, Object(kept, Target{Root: root, Path: n, Staging: staging, Keep: keep}))
+		must(t, Object(t.Context(), kept, Target{Root: root, Path: n, Staging: staging, Keep: keep}))
 		if st, err := os.Lstat(filepath.Join(root, n)); err != nil || !st.Mode().IsRegular() || text(t, filepath.Join(root, n)) != "kept" {
 			t.Errorf("%s: %v, %v", n, st, err)
 		}
@@ -130,7 +132,7 @@ func TestReplace(t *testing.T) {
 		t.Errorf("kept %q of what was replaced", replaced)
 	}
 	refuse := func(*os.File, string) error { return errors.New("no room") }
-	if err := Object(kept, Target{Root: root, Path: "file", Staging: staging, Keep: refuse}); err == nil || text(t, root+"/file") != "kept" {
+	if err := Object(t.Context(), kept, Target{Root: root, Path: "file", Staging: staging, Keep: refuse}); err == nil || text(t, root+"/file") != "kept" {
 		t.Errorf("replaced what could not be kept: %v", err)
 	}
 	if names, err := os.ReadDir(staging); err != nil || len(names) != 0 {
@@ -146,7 +148,7 @@ func TestNothingOutside(t *testing.T) {
 	must(t, os.MkdirAll(root+"/real", 0o755), os.Mkdir(dir+"/victim", 0o755),
 		os.Symlink(dir+"/victim", root+"/out"), os.Symlink("real", root+"/in"))
 	for _, p := range []string{"out/x", "in/x", "../victim/x", "/x/y", "..", "", "real/..", "real/"} {
-		if err := Object(kept, Target{Root: root, Path: p, Keep: func(*os.File, string) error { return nil }}); err == nil {
+		if err := Object(t.Context(), kept, Target{Root: root, Path: p, Keep: func(*os.File, string) error { return nil }}); err == nil {
 			t.Errorf("restored to %q", p)
 		}
 	}
@@ -169,7 +171,7 @@ func TestSwappedNameGetsNoRights(t *testing.T) {
 	var swapper sync.WaitGroup
 	swapper.Go(func() {
 		for swaps.Load() < enough {
-			names, _ := filepath.Glob(root + "/.clsync-restore-*")
+			names, _ := filepath.Glob(root + "/" + signature.Beside + "*")
 			for _, name := range names {
 				if to := filepath.Join(dir, filepath.Base(name)); os.Link(victim, to) == nil && unix.Renameat2(unix.AT_FDCWD, name, unix.AT_FDCWD, to, unix.RENAME_EXCHANGE) == nil {
 					swaps.Add(1)
@@ -178,7 +180,7 @@ func TestSwappedNameGetsNoRights(t *testing.T) {
 		}
 	})
 	for swaps.Load() < enough {
-		_ = Object(kept, Target{Root: root, Path: "f"}) // it may well fail
+		_ = Object(t.Context(), kept, Target{Root: root, Path: "f"}) // it may well fail
 		_ = os.Remove(root + "/f")
 	}
 	swapper.Wait()

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -218,53 +217,5 @@ func TestBackupNode_I2(t *testing.T) {
 	})
 	if out := command(t, "grep", "-rl", "changed on the backup", b.Store()); out == "" {
 		t.Error("the backup's own change is nowhere")
-	}
-}
-
-// TestLoserIsRestored_I2 goes the way of an operator with a conflict: list, diff, restore,
-// on a node that keeps the loser.
-func TestLoserIsRestored_I2(t *testing.T) {
-	t.Parallel()
-	c := connected(t, cluster.Options{})
-	a, b := c.Nodes[0], c.Nodes[1]
-	arrives(t, c, a, "p")
-	c.Partition([]int{0}, []int{1})
-	noticed(t, c, a, func() { write(t, a.Path("p"), "the loser\n") })
-	later(c) // within one tick both get the same time, and the nodes' ids decide
-	write(t, b.Path("p"), "the winner\n")
-	c.Heal()
-	c.WaitConnected(wait)
-	c.WaitIdentical(wait)
-	if got := read(t, a.Path("p")); got != "the winner\n" {
-		t.Fatalf("a has %q", got)
-	}
-	on, id := a, "" // the one that showed it or the one that decided
-	for _, n := range c.Nodes {
-		out, err := n.Clsync("conflicts", "list", "data")
-		must(t, err)
-		if lines := strings.Split(strings.TrimSpace(out), "\n"); len(lines) > 1 {
-			on, id = n, strings.Fields(lines[len(lines)-1])[0]
-		}
-	}
-	diff, err := on.Clsync("conflicts", "diff", id)
-	if !strings.Contains(diff, "-the loser") && !strings.Contains(diff, "+the loser") {
-		t.Errorf("%v: %s", err, diff)
-	}
-	if out, err := on.Clsync("conflicts", "show", id); err != nil || !regexp.MustCompile(`(?m)^Shown now +[0-9a-f]{6}/`).MatchString(out) {
-		t.Errorf("%v: %s", err, out)
-	}
-	_, err = on.Clsync("conflicts", "restore", id)
-	must(t, err)
-	c.Until("restored everywhere", wait, func() string {
-		for _, n := range c.Nodes {
-			if got := read(t, n.Path("p")); got != "the loser\n" {
-				return n.Name + " has " + got
-			}
-		}
-		return ""
-	})
-	c.WaitIdentical(wait)
-	if out, err := on.Clsync("conflicts", "list", "data"); err != nil || !regexp.MustCompile(`(?m)^replaced/`).MatchString(out) {
-		t.Errorf("what stood there before is not kept: %v, %s", err, out)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // Limits tries in dir the operations that an apply needs. It describes those that the file
 // system or our privileges do not allow, each with a remedy. It leaves nothing behind.
 func Limits(dir *os.File) (limits []string, err error) {
-	name := signature.Beside + randomName()
+	name := TemporaryName()
 	in, err := makeFolder(dir, name)
 	if err != nil {
 		return nil, fmt.Errorf("try the file system: %w", err)
