@@ -162,6 +162,9 @@ func (r *Root) inspect(ctx context.Context, p signature.Path, hash hasher, know 
 		return signature.Inspection{Path: p, Stat: fresh, Unchanged: true}
 	}
 	sig, err := r.readSignature(ctx, fd, fresh, st, hash, known)
+	if err != nil && ctx.Err() == nil && !r.stillAt(p, fresh) { // on NFS and FUSE, a pin does not outlast a removal
+		err = ErrChanging
+	}
 	if err != nil {
 		return fail(err)
 	}
