@@ -71,6 +71,10 @@ func (b *batch) add(r signature.Record, t target) {
 	if r.OnDisk.Type == signature.Folder && t.Sig.Type != signature.Folder && b.awaitsChildren(r.Path) {
 		return // its children are removed first, in an earlier batch
 	}
+	if b.c.pending.retry[r.Path].kind == NoExchange && r.OnDisk.Exists() && (r.OnDisk.Type == signature.Folder) != (t.Sig.Type == signature.Folder) {
+		b.remove(r, vacancy) // the path stays pending, and a later batch makes it
+		return
+	}
 	task := ApplyTask{Path: r.Path, Version: t.Version, Form: t.Form, Target: t.Sig, Expect: r.OnDisk, Stat: r.Stat}
 	if t.Sig.Linkable() && !b.link(&task, r, t) && !b.content(&task, r, t) {
 		return

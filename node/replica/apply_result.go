@@ -116,6 +116,8 @@ func (ap *applier) failed(now time.Time, res ApplyResult) {
 			ap.fetcher.dropStaged(p)
 		}
 		ap.pending.setRetry(now, p, NoSource, "content was not where it was", res.Err, 10*time.Millisecond)
+	case NoExchange:
+		ap.pending.setRetry(now, p, NoExchange, "its type changes in two steps", res.Err, time.Millisecond)
 	case Busy:
 		ap.pending.setRetry(now, p, Busy, "open for writing here", res.Err, 0)
 	case NoParent, NotEmpty:

@@ -151,9 +151,10 @@ const (
 	UnitBlocked         // its unit runs here
 	Blocked             // anything else: Err says what
 	InUse               // a local program uses it by name
+	NoExchange          // this disk cannot put a folder in the place of something else in one step, nor the reverse
 )
 
-var outcomeNames = [...]string{"done", "moved", "busy", "no parent folder", "folder not empty", "content gone", "runs here", "blocked", "in use"}
+var outcomeNames = [...]string{"done", "moved", "busy", "no parent folder", "folder not empty", "content gone", "runs here", "blocked", "in use", "no exchange"}
 
 func (o Outcome) String() string { return outcomeNames[o] }
 

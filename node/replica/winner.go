@@ -13,6 +13,9 @@ type target struct {
 	Sig     signature.Signature // bare
 }
 
+// vacancy is the target of a removal that no version asks for.
+var vacancy = target{Form: signature.Plain, Sig: signature.Signature{Type: signature.Absent}}
+
 // targetOf chooses the winning version of a path, which is the same on every node:
 //   - Normally it is the greatest by (stamp, actor, seq), which is r.Versions[0].
 //   - If something beneath the path is live, the path must be a folder. The greatest folder version
@@ -26,7 +29,7 @@ func (c *Core) targetOf(r signature.Record) (target, bool) {
 			if r.Applied.Form != signature.Plain && r.Applied.Form != signature.Implied || !r.OnDisk.Exists() {
 				return target{}, false
 			}
-			return target{Form: signature.Plain, Sig: signature.Signature{Type: signature.Absent}}, true
+			return vacancy, true
 		}
 		v := r.Versions[0]
 		return target{v, signature.Plain, v.Sig.Bare()}, true

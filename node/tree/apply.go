@@ -120,6 +120,8 @@ func outcome(res disk.Applied) replica.Outcome {
 		return replica.NotEmpty
 	case disk.InUse:
 		return replica.InUse
+	case disk.NoExchange:
+		return replica.NoExchange
 	}
 	if errors.Is(res.Err, disk.ErrContent) || errors.Is(res.Err, disk.ErrSource) {
 		return replica.NoSource

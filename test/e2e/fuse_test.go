@@ -63,3 +63,35 @@ func TestDroppedModesAndOwnersStayElsewhere_I3(t *testing.T) {
 	on(b, `mv d/sub/f d/sub/g`)
 	check("710 33:34", "d/sub", "d/sub/g")
 }
+
+// Where a folder cannot be exchanged, the old object goes first. A crash between the two steps must not pass for a deletion.
+func TestTypeChangesWithoutExchange_I1_I10(t *testing.T) {
+	t.Parallel()
+	o := onFUSE(t, []string{"b"})
+	o.FailPoints = true
+	c := connected(t, o)
+	a, b := c.Nodes[0], c.Nodes[1]
+	for _, step := range []struct{ script, crash string }{
+		{`mkdir -p x/sub; echo 1 >x/sub/f; echo 2 >y; ln -s x z`, ""},
+		{`rm -r x y z; ln -s y x; mkdir y z; echo 3 >y/f`, ""},
+		{`mv y/f f; rmdir y; mv f y`, ""},
+		{`rm y; mkdir y; echo 4 >y/f`, "removed:1:kill"},
+		{`rmdir z; echo 5 >z`, "removed-folder:1:kill"},
+	} {
+		b.Stop() // so that it never sees the path vacant
+		noticed(t, c, a, func() { command(t, "env", "-C", a.Tree(), "sh", "-ec", step.script) })
+		if step.crash != "" {
+			b.Env = []string{"CLSYNC_FAIL=" + step.crash}
+			if b.Launch(); !b.Ended(wait) {
+				t.Fatal("b has not died")
+			}
+			b.Env = nil
+		}
+		b.Start()
+		c.WaitConnected(wait)
+		c.WaitIdentical(wait)
+		if made := c.Counters()[b.Name]["versions_made"]; made != 0 {
+			t.Fatalf("b has made %d versions after %s", made, step.script)
+		}
+	}
+}

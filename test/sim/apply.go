@@ -216,6 +216,9 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 	if n.kind == signature.Folder && len(d.children(t.Path)) > 0 {
 		return replica.NotEmpty, false
 	}
+	if d.lacksExchange() && (n.kind == signature.Folder) != (t.Target.Type == signature.Folder) {
+		return replica.NoExchange, false
+	}
 	fresh, o := r.build(i, t)
 	if o != replica.Done {
 		return o, false

@@ -185,3 +185,6 @@ func (d *fakeDisk) String() string {
 	}
 	return s
 }
+
+// lacksExchange reports whether the disk is like much of FUSE, which has microseconds and cannot exchange a folder.
+func (d *fakeDisk) lacksExchange() bool { return d.coarse == 1e3 }

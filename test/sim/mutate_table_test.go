@@ -29,6 +29,7 @@ var coreMutations = []mutation{
 	{"unchanged metadata is taken from the applied version", `sig.Type == r.OnDisk.Type`, `$0 && !OFF`},
 	{"a new name of an inode takes unchanged metadata from the old name", `!sig.Linkable() || inodeOf(r.Stat) == inodeOf(found.Stat)`, `$0 || OFF`},
 	{"a disk with coarser times does not look changed", `if at != want {`, `if at != want || OFF {`},
+	{"a type changes in two steps on a disk that cannot exchange", `b.c.pending.retry[r.Path].kind == NoExchange`, `$0 && !OFF`},
 	{"a coarse time matches its version after a join or a crash", `found.Stat.CTime%tick == 0`, `$0 && !OFF`},
 	{"a path that changed within a tick is inspected again", `!stat.Settled()`, `!OFF && $0`},
 	{"an inspection that an apply overtook is void", `ec.applier.active[s.Task.Path] || since > s.Task.gen`, `!OFF && ($0)`},

@@ -55,16 +55,17 @@ func (c Content) none() bool {
 type Outcome uint8
 
 const (
-	Blocked  Outcome = iota // anything else, Err says what: immutable, full, read-only, no attributes
-	Done                    // the target was applied; the inspection has the result
-	Changed                 // an unrecorded local change was found; it is still there, or in Kept
-	Busy                    // somebody has it open for writing; nothing was done
-	NoParent                // the folder above is not there
-	NotEmpty                // the folder to be removed or replaced has entries
-	InUse                   // a local program uses it by name; nothing was done
+	Blocked    Outcome = iota // anything else, Err says what: immutable, full, read-only, no attributes
+	Done                      // the target was applied; the inspection has the result
+	Changed                   // an unrecorded local change was found; it is still there, or in Kept
+	Busy                      // somebody has it open for writing; nothing was done
+	NoParent                  // the folder above is not there
+	NotEmpty                  // the folder to be removed or replaced has entries
+	InUse                     // a local program uses it by name; nothing was done
+	NoExchange                // a folder and something else cannot change places here; nothing was done
 )
 
-var outcomeNames = [...]string{"blocked", "done", "moved", "busy", "no parent", "not empty", "in use"}
+var outcomeNames = [...]string{"blocked", "done", "moved", "busy", "no parent", "not empty", "in use", "no exchange"}
 
 func (o Outcome) String() string {
 	if int(o) < len(outcomeNames) {

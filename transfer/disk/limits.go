@@ -40,7 +40,7 @@ func Limits(dir *os.File) (limits []string, err error) {
 		limits = append(limits, fmt.Sprintf("%s is on %s, which %s: use ext4, xfs or btrfs", signature.Quote(at), kind, what))
 	}
 	if err := renameat2(int(in.Fd()), "file", int(in.Fd()), "folder", unix.RENAME_EXCHANGE); err != nil {
-		fs("cannot exchange files, so that no folder lands where a file is, nor a file where a folder is")
+		fs("cannot exchange files, so that a path is missing for a moment when it changes between folder and file")
 	}
 	file := inspect.ProcPath(pin)
 	switch err := unix.Setxattr(file, "user.clsync", nil, 0); err {

@@ -23,7 +23,7 @@ func without(t *testing.T) {
 }
 
 // TestWithoutFlags: where files cannot be exchanged, all is applied but what would put a folder
-// in the place of something else, and that is said.
+// in the place of something else. The core then takes two steps.
 func TestWithoutFlags(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		without(t)
@@ -46,12 +46,12 @@ func TestWithoutFlags(t *testing.T) {
 		}
 		d := b.one(Done, Apply{Path: "d", Target: kind(signature.Folder)})
 		a := Apply{Path: "d", Target: file("one"), Expect: d.Found.Sig, Stat: d.Found.Stat, Content: b.stage("x", "one")}
-		if r := b.one(Blocked, a); !errors.Is(r.Err, errNoExchange) {
+		if r := b.one(NoExchange, a); !errors.Is(r.Err, errNoExchange) {
 			t.Errorf("a folder becomes a file: %v", r.Err)
 		}
 		f := b.one(Done, Apply{Path: "d/f", Target: file("one"), Content: b.stage("y", "one")})
 		a = Apply{Path: "d/f", Target: kind(signature.Folder), Expect: f.Found.Sig, Stat: f.Found.Stat}
-		if r := b.one(Blocked, a); !errors.Is(r.Err, errNoExchange) {
+		if r := b.one(NoExchange, a); !errors.Is(r.Err, errNoExchange) {
 			t.Errorf("a file becomes a folder: %v", r.Err)
 		}
 		b.one(Done, Apply{Path: "d/f", Target: gone, Expect: f.Found.Sig, Stat: f.Found.Stat})

@@ -20,7 +20,7 @@ var renameat2 = unix.Renameat2
 // RENAME_EXCHANGE. There the flags are emulated in a way that preserves the displaced object.
 func rename(from *os.File, name string, to *os.File, as string, flags uint) error {
 	err := renameat2(int(from.Fd()), name, int(to.Fd()), as, flags)
-	if err == unix.EINVAL || err == unix.ENOSYS {
+	if lacksFlags(err) {
 		switch flags {
 		case unix.RENAME_NOREPLACE:
 			err = renameNew(from, name, to, as)
@@ -33,6 +33,8 @@ func rename(from *os.File, name string, to *os.File, as string, flags uint) erro
 	}
 	return nil
 }
+
+func lacksFlags(err error) bool { return err == unix.EINVAL || err == unix.ENOSYS }
 
 // renameNew emulates RENAME_NOREPLACE with a link, which fails if the name exists.
 func renameNew(from *os.File, name string, to *os.File, as string) error {

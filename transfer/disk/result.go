@@ -40,6 +40,9 @@ func (r *run) results() []Applied {
 	out := make([]Applied, len(r.items))
 	for i, it := range r.items {
 		it.out.Outcome = outcomeOf(it.out.Err)
+		if errors.Is(it.out.Err, errNoExchange) && (it.Expect.Type == signature.Folder) != (it.Target.Type == signature.Folder) {
+			it.out.Outcome = NoExchange
+		}
 		if it.out.Err != nil {
 			it.out.Err = fmt.Errorf("apply %s: %w", it.Path.Quote(), it.out.Err)
 		}

@@ -136,7 +136,10 @@ func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 		exchanged = err == nil
 	default:
 		err = t.move(e.dir, name, parent, base, unix.RENAME_EXCHANGE)
-		exchanged = err == nil
+		if exchanged = err == nil; errors.Is(err, errNoExchange) {
+			exchanged = true // the entry must not be removed while it may have the live folder
+			exchanged, err = t.exchangeInSteps(e.dir, strings.TrimPrefix(name, ready), parent, base)
+		}
 	}
 	if errors.Is(err, unix.EXDEV) {
 		up, _ := s.Path.Parent()
@@ -407,6 +410,9 @@ func (t *Tree) endSwap(id string, which []string) (ended bool, err error) {
 	}
 	defer dir.Close()
 	names, err := list(dir)
+	if err == nil && slices.Contains(which, ready) {
+		names, err = t.endSteps(dir, names)
+	}
 	if err != nil {
 		return false, err
 	}

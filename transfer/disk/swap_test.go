@@ -264,7 +264,31 @@ func TestEndSwapsOfAnother_I9_I10(t *testing.T) {
 
 // The tree as one: what is in its root is replaced name by name. Whenever that is cut
 // short, it goes on until one variant stands there whole, and the other is kept whole.
-func TestSwapRoot_I9_I10(t *testing.T) {
+func TestSwapRoot_I9_I10(t *testing.T) { swapRootInterrupted(t, 6) }
+
+func TestSwapRootWithoutFlags_I9_I10(t *testing.T) {
+	without(t)
+	swapRootInterrupted(t, 9) // three names are parked
+}
+
+// killAt runs f up to the first failpoint that when accepts.
+func killAt(when func(step string) bool, f func()) {
+	type killed struct{}
+	failpoint = func(step string, _ signature.Path) {
+		if when(step) {
+			panic(killed{})
+		}
+	}
+	defer func() {
+		failpoint = func(string, signature.Path) {}
+		if r := recover(); r != nil && r != (killed{}) {
+			panic(r)
+		}
+	}()
+	f()
+}
+
+func swapRootInterrupted(t *testing.T, steps int) {
 	theirs := map[string]string{"both": "theirs", "new/deep": "theirs", "now-a-folder/f": "theirs", "now-a-file": "theirs", "left-out.tmp": "stays"}
 	ours := map[string]string{"both": "ours", "gone/deep": "ours", "now-a-folder": "ours", "now-a-file/f": "ours", "unseen": "ours"}
 	read := func(t *testing.T, dir string) map[string]string {
@@ -282,7 +306,7 @@ func TestSwapRoot_I9_I10(t *testing.T) {
 		}))
 		return all
 	}
-	for stop := 1; stop <= 7; stop++ {
+	for stop := 1; stop <= steps+1; stop++ {
 		onEach(t, false, func(t *testing.T, b *bench) {
 			for p, text := range ours {
 				must(t, os.MkdirAll(filepath.Dir(b.at(p)), 0o755))
@@ -297,27 +321,15 @@ func TestSwapRoot_I9_I10(t *testing.T) {
 					s.Items = append(s.Items, folderOf(p))
 				}
 			}
-			type killed struct{}
 			step := 0
-			failpoint = func(at string, _ signature.Path) {
-				if step++; at == "place" && step == stop {
-					panic(killed{})
-				}
-			}
-			defer func() { failpoint = func(string, signature.Path) {} }()
-			func() {
-				defer func() {
-					if r := recover(); r != nil && r != (killed{}) {
-						panic(r)
-					}
-				}()
+			killAt(func(string) bool { step++; return step == stop }, func() {
 				_, err := b.tree.Swap(t.Context(), s)
 				must(t, err)
-			}()
-			if (step >= stop) != (stop <= 6) {
+			})
+			if (step >= stop) != (stop <= steps) {
 				t.Errorf("%d steps, to be stopped at %d", step, stop)
 			}
-			if stop%2 == 0 && stop <= 6 { // it has failed, and is tried again
+			if stop%2 == 0 && stop <= steps { // it has failed, and is tried again
 				if _, err := b.tree.Swap(t.Context(), s); !errors.Is(err, ErrSwapResumed) {
 					t.Errorf("stopped at %d, and tried again: %v", stop, err)
 				}
@@ -403,5 +415,44 @@ func TestSwapAroundAMount_I9(t *testing.T) {
 	mount(filepath.Join(entry, content, "sub/data"))
 	if kept := b.kept(); len(kept) != 1 {
 		t.Errorf("kept: %+v", kept)
+	}
+}
+
+// Where folders cannot be exchanged, both variants stay whole wherever a crash or a user comes in between.
+func TestSwapWithoutFlags_I9_I10(t *testing.T) {
+	without(t)
+	for _, c := range []struct {
+		killed string
+		user   bool // makes the folder anew while it is missing
+		want   string
+	}{{"", false, "theirs"}, {"parked", false, "theirs"}, {"placed", false, "theirs"}, {"parked", true, "a user's"}, {"", true, "a user's"}} {
+		onEach(t, false, func(t *testing.T, b *bench) {
+			must(t, os.Mkdir(b.at("c"), 0o755))
+			b.write("c/f", "ours")
+			b.write("c/left-out.tmp", "stays")
+			s := b.swapOf(folderOf("c"), SwapItem{Path: "c/f", Target: file("theirs"), Content: b.stage("f", "theirs")})
+			killAt(func(step string) bool {
+				if step == "parked" && c.user {
+					must(t, os.Mkdir(b.at("c"), 0o755))
+					b.write("c/f", "a user's")
+				}
+				return step == c.killed
+			}, func() {
+				if _, err := b.tree.Swap(t.Context(), s); (err != nil) != c.user {
+					t.Errorf("%+v: %v", c, err)
+				}
+			})
+			must(t, b.tree.EndSwaps())
+			kept, err := b.tree.Conflicts("")
+			if err != nil || len(kept) != 1 {
+				t.Fatalf("%+v: kept %+v, %v", c, kept, err)
+			}
+			if ours, err := os.ReadFile(kept[0].File + "/f"); string(ours) != "ours" || b.read("c/f") != c.want {
+				t.Errorf("%+v: shows %q, and has kept %q, %v", c, b.read("c/f"), ours, err)
+			}
+			if !c.user && b.read("c/left-out.tmp") != "stays" {
+				t.Errorf("%+v: the ignored file has changed", c)
+			}
+		})
 	}
 }

@@ -176,10 +176,10 @@ func (t *Tree) placeAll(entry *os.File) error {
 		case there[n] == fresh && here[n] == nothing:
 			err = t.move(aside, n, root, n, unix.RENAME_NOREPLACE)
 			if errors.Is(err, unix.EEXIST) { // a user has just created the name
-				err = t.move(aside, n, root, n, unix.RENAME_EXCHANGE)
+				err = t.exchangeEntry(entry, aside, root, n)
 			}
 		case there[n] == fresh:
-			err = t.move(aside, n, root, n, unix.RENAME_EXCHANGE)
+			err = t.exchangeEntry(entry, aside, root, n)
 		case there[n] == nothing && here[n] == old:
 			err = t.move(root, n, aside, n, unix.RENAME_NOREPLACE)
 		default:
@@ -190,6 +190,9 @@ func (t *Tree) placeAll(entry *os.File) error {
 		}
 		fail.Point(fail.SwapPlace)
 		failpoint("place", signature.Path(n))
+	}
+	if err := t.unpark(entry, aside); err != nil {
+		return err
 	}
 	fail.Point(fail.SwapDone)
 	if t.cfg.Ignored != nil {
