@@ -64,7 +64,7 @@ func (x *Exchange) salvage(ctx context.Context, r *receiving, from basis, items 
 			which = append(which, i)
 		}
 	}
-	if len(which) == 0 || !r.begun() && from != seededBasis {
+	if len(which) == 0 || !r.begun() && !from.isSeed() {
 		return
 	}
 	err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
@@ -73,7 +73,7 @@ func (x *Exchange) salvage(ctx context.Context, r *receiving, from basis, items 
 		for _, i := range which {
 			if it := &items[i]; r.written[i].hash == it.Hash {
 				it.Outcome, it.Err, it.Stat = replica.Got, nil, r.written[i].stat
-			} else if r.rsyncBytes > 0 || from == seededBasis {
+			} else if r.rsyncBytes > 0 || from.isSeed() {
 				err = errors.Join(err, x.salvageFromRsync(ctx, staged, r, from, it))
 			}
 		}
@@ -94,7 +94,7 @@ func (x *Exchange) salvageFromRsync(ctx context.Context, staged *disk.Staging, r
 	batch, lane := root.BatchName(r.want.Batch), rsync.Lane(r.want.Lane)
 	// Two kinds are not worth hashing. A seed has its name before it is complete. And a large file that has changed at
 	// the sender would mostly be superseded before its apply, and be lost as a basis.
-	if lane != rsync.LargeReflink && (it.Outcome != replica.NotHere || it.Size < partialFrom) {
+	if lane != rsync.LargeReflink && lane != rsync.LargeAppend && (it.Outcome != replica.NotHere || it.Size < partialFrom) {
 		if h, size, err := staged.Collect(ctx, batch, it.Path); err == nil && h == it.Hash && size == it.Size {
 			it.Outcome, it.Err = replica.Got, nil
 			return nil
@@ -113,7 +113,7 @@ func (x *Exchange) salvageFromRsync(ctx context.Context, staged *disk.Staging, r
 // partialLimit returns up to which size a partial file is worth keeping, after rsync has received so many bytes; 0: not at all.
 func partialLimit(size, received int64, lane rsync.Lane, from basis) int64 {
 	switch {
-	case from == seededBasis: // it may have the bytes of earlier attempts
+	case from.isSeed(): // it may have the bytes of earlier attempts
 	case !worthResuming(size, received):
 		return 0
 	case lane == rsync.LargeCompare:
@@ -181,18 +181,27 @@ func (x *Exchange) lessPartials(ctx context.Context, items []replica.FetchItem, 
 	return sizes
 }
 
-// seedPartial puts the partial file of an item where rsync will complete it. It returns false if there is none.
-func (x *Exchange) seedPartial(ctx context.Context, batch uint64, it replica.FetchItem) bool {
+// seedPartial puts the partial file of an item where rsync will complete it. It returns anyBasis if there is none.
+//
+// The rest of a new file is appended, since rsync's search for blocks is slower than a fast link.
+func (x *Exchange) seedPartial(ctx context.Context, task replica.FetchTask, it replica.FetchItem) basis {
 	if !x.partials.take(it.Path) {
-		return false
+		return anyBasis
 	}
-	err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
-		return d.SeedPartial(ctx, root.BatchName(batch), it.Path, it.Size)
+	short, mayAppend := false, !it.Basis && !x.node.IsFirstRelease(task.From)
+	err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
+		short, err = d.SeedPartial(ctx, root.BatchName(task.Batch), it.Path, it.Size, mayAppend)
+		return err
 	})
-	if err != nil && ctx.Err() == nil {
+	switch {
+	case err == nil && short:
+		return prefixBasis
+	case err == nil:
+		return seededBasis
+	case ctx.Err() == nil:
 		x.tree.Log.Warn("a transfer cannot be resumed; all is fetched", "path", it.Path.Quote(), "err", err)
 	}
-	return err == nil
+	return anyBasis
 }
 
 // HasPartials reports whether SweepPartials may have work.

@@ -26,7 +26,11 @@ const (
 	anyBasis    basis = iota // the live file, with a patch or by rsync
 	misfitBasis              // the live file, which a patch did not fit
 	seededBasis              // a similar or partial file that is in staging
+	prefixBasis              // a partial file in staging that is taken for the content's beginning
 )
+
+// isSeed reports whether the basis is in staging before the want is sent.
+func (b basis) isSeed() bool { return b == seededBasis || b == prefixBasis }
 
 // requestAll returns the outcome for each item. One that is made from a similar or partial file has a want of its own.
 func (x *Exchange) requestAll(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
@@ -36,9 +40,9 @@ func (x *Exchange) requestAll(ctx context.Context, task replica.FetchTask, r *re
 	results := undelivered(task.Items)
 	var rest []int
 	for i, it := range task.Items {
-		if !x.seed(ctx, task, it, r) {
+		if from := x.seed(ctx, task, it, r); !from.isSeed() {
 			rest = append(rest, i)
-		} else if x.requestSome(ctx, task, r, seededBasis, []int{i}, results); !r.answered {
+		} else if x.requestSome(ctx, task, r, from, []int{i}, results); !r.answered {
 			return results // a late answer would be taken for that of the next want
 		}
 	}
@@ -46,10 +50,15 @@ func (x *Exchange) requestAll(ctx context.Context, task replica.FetchTask, r *re
 	return results
 }
 
-// seed puts a partial or similar file where rsync will patch it, and reports whether there is one.
-func (x *Exchange) seed(ctx context.Context, task replica.FetchTask, it replica.FetchItem, r *receiving) bool {
-	return r.mayResume(it) && x.seedPartial(ctx, task.Batch, it) ||
-		!r.isTight(it.Path) && x.seedSimilar(ctx, task, it, r.candidates[it.Path])
+// seed puts a partial or similar file where rsync will complete it. It returns anyBasis if there is none.
+func (x *Exchange) seed(ctx context.Context, task replica.FetchTask, it replica.FetchItem, r *receiving) (from basis) {
+	if r.mayResume(it) {
+		from = x.seedPartial(ctx, task, it)
+	}
+	if !from.isSeed() && !r.isTight(it.Path) && x.seedSimilar(ctx, task, it, r.candidates[it.Path]) {
+		from = seededBasis
+	}
+	return from
 }
 
 // requestSome sends a further want of a batch, for the items at those positions, and sets their results.
@@ -80,7 +89,10 @@ func (x *Exchange) want(ctx context.Context, top *inspect.Root, task replica.Fet
 			w.Inline = limit
 		}
 	}
-	if from == seededBasis {
+	if from == prefixBasis {
+		w.Lane = uint8(rsync.LargeAppend)
+	}
+	if from.isSeed() {
 		return w, nil
 	}
 	lane, err := x.prepare(ctx, top, task, r)
@@ -138,7 +150,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	}
 	// Verify the staged contents even if the session has ended.
 	fail.Point(fail.Received)
-	x.root.With(run, func(top *inspect.Root) { x.verifyStaged(run, top, task, d.Answers, r.written, items) })
+	x.root.With(run, func(top *inspect.Root) { x.verifyStaged(run, top, task, from, d.Answers, r.written, items) })
 	x.salvage(run, r, from, items, d.Answers)
 	fail.Point(fail.Verified)
 	if r.err != nil {
@@ -193,7 +205,7 @@ func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.
 }
 
 // verifyStaged compares what has come with the hashes that were asked for. What came inline was hashed on its way.
-func (x *Exchange) verifyStaged(ctx context.Context, top *inspect.Root, task replica.FetchTask, answers []message.Answer, inline []written, items []replica.FetchedItem) {
+func (x *Exchange) verifyStaged(ctx context.Context, top *inspect.Root, task replica.FetchTask, from basis, answers []message.Answer, inline []written, items []replica.FetchedItem) {
 	d, err := x.root.Open(top)
 	if err != nil {
 		x.tree.Log.Warn("cannot verify; fetched again", "err", err)
@@ -219,6 +231,9 @@ func (x *Exchange) verifyStaged(ctx context.Context, top *inspect.Root, task rep
 		switch {
 		case err == nil && h == it.Hash && size == it.Size:
 			it.Outcome, it.Stat = replica.Got, inline[i].stat
+		case err == nil && from == prefixBasis:
+			// The beginning was of another version, or a power cut has damaged it. The whole is salvaged, and patched next time.
+			answers[i] = message.Failed
 		case err == nil:
 			// The file changed while rsync read it, the peer's disk is corrupt, or the peer lies.
 			x.node.Distrust(task.From, fmt.Errorf("tree %s: content of %s is not what version %v names: a program writes it there through a mapping, its disk rots, or it lies", x.tree.Name, it.Path.Quote(), it.Dot))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/clsync/clsync/test/cluster"
@@ -73,6 +74,29 @@ func TestFailedTransferIsResumed_I1(t *testing.T) {
 	b.Start()
 	a.Start()
 	c.WaitIdentical(wait)
+	c.AssertNoStaging()
+}
+
+// The rest of a new file is appended to what has arrived. That is found out, and patched, if it no longer fits.
+func TestWrongBeginningIsPatched_I1_I4(t *testing.T) {
+	t.Parallel()
+	const size = 24 << 20
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	throttle(t, c, "80mbit")
+	before := bytesReceived(t, b)
+	writeAtOnce(t, a, 1, size)
+	awaitBytes(t, c, before+size*2/3)
+	b.Kill9()
+	noticed(t, c, a, func() { command(t, "dd", "if=/dev/urandom", "of="+a.Path("f0"), "count=1", "conv=notrunc") })
+	b.Start()
+	c.WaitIdenticalBut(wait, compare.Holes)
+	if got := bytesReceived(t, b) - before; got > size*3/2 {
+		t.Errorf("%d bytes have travelled for %d", got, size)
+	}
+	if log := b.Log(); strings.Contains(log, "is not what version") {
+		t.Errorf("the sender is blamed:\n%s", log)
+	}
 	c.AssertNoStaging()
 }
 

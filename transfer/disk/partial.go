@@ -155,40 +155,44 @@ func (s *Staging) PartialSpace(p signature.Path) int64 {
 	return 0
 }
 
-// SeedPartial is Seed with the partial file of p, which is gone afterwards. Up to the wanted size it is filled up
-// from the live file, or else with a hole.
-func (t *Tree) SeedPartial(ctx context.Context, batch string, p signature.Path, size int64) error {
-	err := t.seedPartial(ctx, batch, p, size)
+// SeedPartial is Seed with the partial file of p, which is gone afterwards. It is filled up to the wanted size from the
+// live file, or else with a hole. With mayAppend a shorter one stays as it is instead, which short reports.
+func (t *Tree) SeedPartial(ctx context.Context, batch string, p signature.Path, size int64, mayAppend bool) (short bool, err error) {
+	short, err = t.seedPartial(ctx, batch, p, size, mayAppend)
 	if err != nil && ctx.Err() != nil {
-		return err // the next start finds it
+		return false, err // the next start finds it
 	}
-	return errors.Join(err, t.RemovePartial(p))
+	return short, errors.Join(err, t.RemovePartial(p))
 }
 
-func (t *Tree) seedPartial(ctx context.Context, batch string, p signature.Path, size int64) error {
+func (t *Tree) seedPartial(ctx context.Context, batch string, p signature.Path, size int64, mayAppend bool) (short bool, err error) {
 	to, err := t.stagedFolder(batch, p)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer to.Close()
 	staged := t.Staging()
 	defer staged.Close()
 	if err := staged.NoteResumable(batch, p); err != nil {
-		return err
+		return false, err
 	}
 	from, name, err := staged.parent(partialOf(p))
 	if err != nil {
-		return err
+		return false, err
 	}
 	dst, err := t.openPartial(from, name)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer dst.Close()
-	if err := t.extendPartial(ctx, dst, p, size); err != nil {
-		return err
+	m, err := inspect.Fstat(dst)
+	if short = mayAppend && m.Size < size; err == nil && !short {
+		err = t.extendPartial(ctx, dst, p, m.Size, size)
 	}
-	return rename(from, name, to, p.Base(), 0)
+	if err != nil {
+		return false, err
+	}
+	return short, rename(from, name, to, p.Base(), 0)
 }
 
 // openPartial opens a partial file for writing, unless somebody else could write to it.
@@ -213,11 +217,7 @@ func (t *Tree) openPartial(dir *os.File, name string) (*os.File, error) {
 	return inspect.Reopen(pin, unix.O_WRONLY)
 }
 
-func (t *Tree) extendPartial(ctx context.Context, dst *os.File, p signature.Path, size int64) error {
-	m, err := inspect.Fstat(dst)
-	if err != nil {
-		return err
-	}
+func (t *Tree) extendPartial(ctx context.Context, dst *os.File, p signature.Path, from, size int64) error {
 	live, err := t.root.OpenBeneath(p, unix.O_RDONLY)
 	if err != nil {
 		return dst.Truncate(size)
@@ -226,8 +226,8 @@ func (t *Tree) extendPartial(ctx context.Context, dst *os.File, p signature.Path
 	if is, err := live.Stat(); err != nil || is.IsDir() {
 		return dst.Truncate(size)
 	}
-	if err := copyData(ctx, dst, live, m.Size, size); err != nil {
-		return errors.Join(err, dst.Truncate(m.Size)) // so that a later attempt fills it up
+	if err := copyData(ctx, dst, live, from, size); err != nil {
+		return errors.Join(err, dst.Truncate(from)) // so that a later attempt fills it up
 	}
 	return nil
 }

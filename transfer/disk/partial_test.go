@@ -44,7 +44,7 @@ func TestPartialFile_I7(t *testing.T) {
 			kept, err := staged.KeepPartial("b1", p, c.limit)
 			must(t, err)
 			must(t, b.tree.RemoveBatch("b1"))
-			if err := b.tree.SeedPartial(t.Context(), "b2", p, 5); kept != (c.seed != "") || kept != (err == nil) {
+			if _, err := b.tree.SeedPartial(t.Context(), "b2", p, 5, false); kept != (c.seed != "") || kept != (err == nil) {
 				t.Fatalf("kept: %v; seeded: %v", kept, err)
 			}
 			if seed := ".clsync/staging/b2/" + c.path; kept && b.read(seed) != c.seed {
@@ -84,7 +84,9 @@ func TestPartialFilesAfterARestart(t *testing.T) {
 	keep("b1", "kept")
 	receive("b1", "seeded", "seeded")
 	keep("b1", "seeded")
-	must(t, b.tree.SeedPartial(t.Context(), "b2", "seeded", 6))
+	if short, err := b.tree.SeedPartial(t.Context(), "b2", "seeded", 7, true); err != nil || !short {
+		t.Fatal(short, err)
+	}
 	receive("b1", "damaged", "damaged")
 	note := b.at(".clsync/staging/b1" + contentsSuffix + "/" + stagedName("damaged") + pathNote)
 	must(t, errors.Join(os.Remove(note), os.Symlink("../../x", note)))
@@ -100,7 +102,9 @@ func TestPartialFilesAfterARestart(t *testing.T) {
 		must(t, errors.Join(b.tree.RemoveBatch("b1"), b.tree.RemoveBatch("b2")))
 	}
 	for _, p := range want {
-		must(t, b.tree.SeedPartial(t.Context(), "b4", p, int64(len(p.Base()))))
+		if short, err := b.tree.SeedPartial(t.Context(), "b4", p, int64(len(p.Base())), true); err != nil || short {
+			t.Fatal(short, err)
+		}
 		if h, _, err := staged.Collect(t.Context(), "b4", p); err != nil || h != signature.HashOf([]byte(p.Base())) {
 			t.Errorf("%s has another content: %v", p.Quote(), err)
 		}
@@ -123,7 +127,7 @@ func TestPartialFileWithAWriterIsNoSeed_I4(t *testing.T) {
 	defer staged.Close()
 	_, err = staged.KeepPartial("b1", "f", 1)
 	must(t, err)
-	if err := b.tree.SeedPartial(t.Context(), "b2", "f", 5); !errors.Is(err, errBusy) {
+	if _, err := b.tree.SeedPartial(t.Context(), "b2", "f", 5, true); !errors.Is(err, errBusy) {
 		t.Errorf("seeded: %v", err)
 	}
 }

@@ -34,7 +34,7 @@ const (
 	MaxPagePaths = 1 << 14   // of one page
 	MaxUnits     = 1 << 12   // of one page
 	PageBytes    = 192 << 10 // after which a page is closed
-	MaxLane      = 3
+	MaxLane      = 5
 	MaxInline    = 4 << 20 // bytes of a content that travels without rsync
 	MaxArgs      = 64      // words of an argument vector
 	maxBraked    = 1 << 40
@@ -82,7 +82,7 @@ type Want struct {
 }
 
 // InlineLane is the lane of a push without rsync.
-const InlineLane = MaxLane + 1
+const InlineLane = 4
 
 // Inlines tells whether item i may come whole without rsync.
 func (m Want) Inlines(i int) bool { return m.Inline > 0 && m.Items[i].Size <= m.Inline }
@@ -491,7 +491,7 @@ func DecodePush(b []byte) (Push, error) {
 	r.Tuple(4)
 	m.Tree = readTree(r)
 	m.Batch = r.Uint(math.MaxUint64)
-	m.Lane = uint8(r.Uint(InlineLane))
+	m.Lane = uint8(r.Uint(MaxLane))
 	for range r.Array(MaxArgs) {
 		m.Argv = append(m.Argv, r.String(4096))
 	}

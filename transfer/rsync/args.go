@@ -23,9 +23,13 @@ const (
 	// LargeCompare reads each live file as the basis and writes a new one. It is for
 	// any files of which some are worth a delta.
 	LargeCompare
+	_ // the inline lane, which has no rsync
+	// LargeAppend takes what the caller put into staging for the beginning of the file, and sends the rest.
+	// It compares nothing.
+	LargeAppend
 )
 
-var laneNames = [...]string{"none", "small", "large-reflink", "large-compare"}
+var laneNames = [...]string{"none", "small", "large-reflink", "large-compare", "inline", "large-append"}
 
 func (l Lane) String() string {
 	if int(l) < len(laneNames) {
@@ -35,7 +39,7 @@ func (l Lane) String() string {
 }
 
 // Valid tells whether l is one of the lanes.
-func (l Lane) Valid() bool { return l >= Small && l <= LargeCompare }
+func (l Lane) Valid() bool { return l >= Small && l <= LargeCompare || l == LargeAppend }
 
 // ErrArgs is returned for a peer's argument vector that is not the one we would
 // have composed.
@@ -69,6 +73,8 @@ func sendArgs(spec SendSpec, root string) []string {
 		argv = append(argv, "--no-whole-file", "--inplace")
 	case LargeCompare:
 		argv = append(argv, "--no-whole-file", "--compare-dest="+spec.CompareDest)
+	case LargeAppend:
+		argv = append(argv, "--no-whole-file", "--append")
 	default:
 		argv = append(argv, "-W")
 	}
@@ -123,6 +129,8 @@ func serverOptions(lane Lane, compareDest, build string, dense bool) []string {
 		flags, more = "-lHogtpAXIR", []string{"--inplace"}
 	case LargeCompare:
 		flags, more = "-lHogtpAXIR", []string{"--compare-dest", compareDest}
+	case LargeAppend:
+		flags, more = "-lHogtpAXIR", []string{"--append"}
 	}
 	if lane != LargeReflink && !dense {
 		flags += "S"

@@ -12,6 +12,7 @@ var composed = map[Lane]string{
 	Small:        "batch rsync --server -lWHogtpAXIRSe.LsfxCIvu --timeout=60 --checksum-choice=xxh128 --compress-choice=none --max-alloc=512M --numeric-ids --no-implied-dirs . b17/",
 	LargeReflink: "batch rsync --server -lHogtpAXIRe.LsfxCIvu --timeout=60 --checksum-choice=xxh128 --compress-choice=none --max-alloc=512M --numeric-ids --inplace --no-implied-dirs . b17/",
 	LargeCompare: "batch rsync --server -lHogtpAXIRSe.LsfxCIvu --timeout=60 --checksum-choice=xxh128 --compress-choice=none --max-alloc=512M --numeric-ids --compare-dest ../../.. --no-implied-dirs . b17/",
+	LargeAppend:  "batch rsync --server -lHogtpAXIRSe.LsfxCIvu --timeout=60 --checksum-choice=xxh128 --compress-choice=none --max-alloc=512M --numeric-ids --append --no-implied-dirs . b17/",
 }
 
 func basisOf(l Lane) string {

@@ -1,6 +1,7 @@
 package rsync
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -203,6 +204,28 @@ func big(t *testing.T, path string, changed bool) {
 		copy(b[5<<20:], strings.Repeat("changed", 1000))
 	}
 	write(t, path, string(b))
+}
+
+func TestAppendLaneSendsTheRest(t *testing.T) {
+	modes(t, func(t *testing.T, mode JailMode) {
+		r := newRun(t, LargeAppend)
+		r.recv.Jail, r.send.Names = mode, []signature.Path{"img/disk"}
+		from, partial := filepath.Join(r.src, "img/disk"), filepath.Join(r.staging, "img/disk")
+		big(t, from, false)
+		big(t, partial, false)
+		if err := errors.Join(os.Truncate(partial, 7<<20+1), os.Truncate(from, 12<<20)); err != nil {
+			t.Fatal(err)
+		}
+		e := r.must()
+		diff(t, snapshot(t, r.src), snapshot(t, r.staging))
+		if e.sent.Out > 6<<20 {
+			t.Errorf("sent %d bytes for the last 5 MiB", e.sent.Out)
+		}
+		var st unix.Stat_t
+		if err := unix.Stat(partial, &st); err != nil || st.Blocks*512 > 9<<20 {
+			t.Errorf("8 MiB and a hole take %d bytes, %v", st.Blocks*512, err)
+		}
+	})
 }
 
 func TestLargeLanesSendTheDifference(t *testing.T) {
