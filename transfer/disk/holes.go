@@ -48,11 +48,13 @@ func CopySize(ctx context.Context, root *inspect.Root, p signature.Path, size in
 func holesOf(dir *os.File, name string, size int64) int64 {
 	if size >= SparseFrom {
 		if _, st, err := inspect.StatAtRaw(dir, name); err == nil {
-			return max(0, size-st.Blocks*512)
+			return holesIn(&st, size)
 		}
 	}
 	return 0
 }
+
+func holesIn(st *unix.Stat_t, size int64) int64 { return max(0, size-st.Blocks*512) }
 
 // DataSize returns how many bytes of the file at p are no holes. Its blocks would not tell on a disk that compresses.
 func DataSize(ctx context.Context, root *inspect.Root, p signature.Path) (size int64, err error) {

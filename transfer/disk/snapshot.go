@@ -70,7 +70,8 @@ func (t *Tree) snapshot(ctx context.Context, pin, dir *os.File) (signature.Inspe
 	if l.Sig.Type != signature.File || l.Stat.Links != 1 {
 		return l, inspect.ErrChanging
 	}
-	if err := t.roomFor(l.Stat.Size); err != nil {
+	_, st, err := inspect.FstatRaw(pin)
+	if err = cmp.Or(err, t.roomFor(st.Size-holesIn(&st, st.Size))); err != nil {
 		return l, err
 	}
 	src, err := inspect.Reopen(pin, unix.O_RDONLY|unix.O_NOATIME)
@@ -148,7 +149,7 @@ func (t *Tree) roomFor(size int64) error {
 	}
 	free, all := int64(st.Bavail)*st.Bsize, int64(st.Blocks)*st.Bsize
 	if free-size < max(all/10, size) {
-		return fmt.Errorf("%w: %d bytes are free, the file is of %d", ErrNoRoom, free, size)
+		return fmt.Errorf("%w: %d bytes are free, the file takes %d", ErrNoRoom, free, size)
 	}
 	return nil
 }

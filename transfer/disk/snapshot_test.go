@@ -174,6 +174,22 @@ func TestSnapshotOfRewritten(t *testing.T) {
 	})
 }
 
+// A thin image may be longer than the disk.
+func TestSnapshotNeedsNoRoomForHoles_I12(t *testing.T) {
+	onEach(t, false, func(t *testing.T, b *bench) {
+		var st unix.Statfs_t
+		must(t, unix.Statfs(b.dir, &st))
+		size := int64(st.Blocks) * st.Bsize * 6 / 10
+		b.write("thin", "data")
+		must(t, os.Truncate(b.at("thin"), size))
+		l, err := b.tree.Snapshot(t.Context(), "s1", "thin")
+		must(t, err)
+		if holes := holesOf(b.tree.dirs[staging], "s1/"+content, size); l.Sig.Size != size || holes < size-1<<20 {
+			t.Errorf("the snapshot of %d bytes has %d, and %d of them are holes", size, l.Sig.Size, holes)
+		}
+	})
+}
+
 func TestNoSnapshot(t *testing.T) {
 	eachFS(t, func(t *testing.T, b *bench) {
 		none := func(p string, want error) {
@@ -188,8 +204,11 @@ func TestNoSnapshot(t *testing.T) {
 		var st unix.Statfs_t
 		must(t, unix.Statfs(b.dir, &st))
 		b.write("huge", "")
-		must(t, os.Truncate(b.at("huge"), int64(st.Blocks)*st.Bsize*6/10))
+		huge, err := os.OpenFile(b.at("huge"), os.O_WRONLY, 0)
+		must(t, err)
+		must(t, errors.Join(syncWhole(huge), unix.Fallocate(int(huge.Fd()), 0, 0, int64(st.Blocks)*st.Bsize*55/100), huge.Close()))
 		none("huge", ErrNoRoom)
+		must(t, errors.Join(os.Remove(b.at("huge")), syncWhole(b.tree.private))) // Btrfs frees it only then
 		b.write("one", "linked")
 		must(t, os.Link(b.at("one"), b.at("two")))
 		none("one", inspect.ErrChanging)
