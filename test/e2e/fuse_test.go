@@ -95,3 +95,22 @@ func TestTypeChangesWithoutExchange_I1_I10(t *testing.T) {
 		}
 	}
 }
+
+// FUSE and NFS keep a file that is unlinked while it is open under a hidden name beside it, and clsync has it open.
+func TestDeletionLeavesNoHiddenName_I3(t *testing.T) {
+	t.Parallel()
+	c := connected(t, onFUSE(t, []string{"b"}))
+	a, b := c.Nodes[0], c.Nodes[1]
+	command(t, "env", "-C", a.Tree(), "sh", "-ec", `mkdir d; echo 1 >d/deleted; echo 2 >d/renamed`)
+	c.WaitIdentical(wait)
+	for _, name := range []string{"d/deleted", "d/renamed"} {
+		f, err := os.Open(b.Path(name)) // so that a hidden name would stay
+		must(t, err)
+		defer f.Close()
+	}
+	command(t, "env", "-C", a.Tree(), "sh", "-ec", `rm d/deleted; mv d/renamed d/new`)
+	c.WaitIdentical(wait)
+	if names, err := os.ReadDir(a.Path("d")); err != nil || len(names) != 1 {
+		t.Errorf("a has %v, %v", names, err)
+	}
+}

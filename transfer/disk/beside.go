@@ -156,7 +156,7 @@ func copyPrivate(ctx context.Context, from *os.File, name string, to *os.File, a
 // take renames from/name into the item's slot: in the run's folder, or else in the
 // besideDir of parent, the item's folder.
 func (r *run) take(it *item, from *os.File, name string, parent *os.File) error {
-	err := r.t.move(from, name, it.dir, it.name, unix.RENAME_NOREPLACE)
+	err := r.t.moveOut(from, name, it.dir, it.name)
 	if !errors.Is(err, unix.EXDEV) {
 		return err
 	}
@@ -165,7 +165,7 @@ func (r *run) take(it *item, from *os.File, name string, parent *os.File) error 
 	if err != nil {
 		return err
 	}
-	if err := r.t.move(from, name, s.dir, it.name, unix.RENAME_NOREPLACE); err != nil {
+	if err := r.t.moveOut(from, name, s.dir, it.name); err != nil {
 		return err
 	}
 	it.dir = s.dir
@@ -221,7 +221,7 @@ func (r *run) closeBeside(s *besideDir) error {
 
 // moveAll renames from/name to to/as. If no rename reaches there, it copies and deletes.
 func (t *Tree) moveAll(ctx context.Context, from *os.File, name string, to *os.File, as string) error {
-	err := t.move(from, name, to, as, unix.RENAME_NOREPLACE)
+	err := t.moveOut(from, name, to, as)
 	if !errors.Is(err, unix.EXDEV) {
 		return err
 	}

@@ -33,6 +33,12 @@ func (t *Tree) move(from *os.File, name string, to *os.File, as string, flags ui
 		spot{from, "."}, spot{to, "."}, spot{from, name}, spot{to, as})
 }
 
+// moveOut is renameOut likewise.
+func (t *Tree) moveOut(from *os.File, name string, to *os.File, as string) error {
+	return t.whileWritable(func() error { return renameOut(from, name, to, as) },
+		spot{from, "."}, spot{to, "."}, spot{from, name}, spot{to, as})
+}
+
 // removeEmpty is rmdir for a folder that may lie in a read-only one.
 func (t *Tree) removeEmpty(dir *os.File, name string) error {
 	return t.whileWritable(func() error { return rmdir(dir, name) }, spot{dir, "."})

@@ -28,6 +28,10 @@ func rename(from *os.File, name string, to *os.File, as string, flags uint) erro
 			err = renameOver(from, name, to, as)
 		}
 	}
+	return renameError(name, as, err)
+}
+
+func renameError(name, as string, err error) error {
 	if err != nil {
 		return &os.LinkError{Op: "rename", Old: signature.Quote(name), New: signature.Quote(as), Err: err}
 	}
@@ -48,8 +52,22 @@ func renameNew(from *os.File, name string, to *os.File, as string) error {
 	// It is a folder, or the file system has no links.
 	//
 	// WINDOW: what a user puts there after the stat is replaced. A folder replaces only an empty folder.
+	return renameIfVacant(from, name, to, as)
+}
+
+// renameOut renames from/name to a vacant name in a private folder. The link of renameNew would not do: its unlink
+// might hit what a user has saved since, and NFS and FUSE leave a hidden name in the tree for a file that is open.
+func renameOut(from *os.File, name string, to *os.File, as string) error {
+	err := renameat2(int(from.Fd()), name, int(to.Fd()), as, unix.RENAME_NOREPLACE)
+	if lacksFlags(err) {
+		err = renameIfVacant(from, name, to, as)
+	}
+	return renameError(name, as, err)
+}
+
+func renameIfVacant(from *os.File, name string, to *os.File, as string) error {
 	var st unix.Stat_t
-	err = unix.Fstatat(int(to.Fd()), as, &st, unix.AT_SYMLINK_NOFOLLOW)
+	err := unix.Fstatat(int(to.Fd()), as, &st, unix.AT_SYMLINK_NOFOLLOW)
 	if err == nil {
 		return unix.EEXIST
 	}

@@ -181,7 +181,7 @@ func (t *Tree) placeAll(entry *os.File) error {
 		case there[n] == fresh:
 			err = t.exchangeEntry(entry, aside, root, n)
 		case there[n] == nothing && here[n] == old:
-			err = t.move(root, n, aside, n, unix.RENAME_NOREPLACE)
+			err = t.moveOut(root, n, aside, n)
 		default:
 			continue // done already, or made again by a user since
 		}

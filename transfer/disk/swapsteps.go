@@ -23,7 +23,7 @@ const (
 // exchangeInSteps exchanges parent/base with the new folder of an entry, which has the inode number made. displaced
 // reports that the entry has the live folder, which may be so after an error too.
 func (t *Tree) exchangeInSteps(entry *os.File, made string, parent *os.File, base string) (displaced bool, err error) {
-	if err := t.move(parent, base, entry, parked+made, unix.RENAME_NOREPLACE); err != nil {
+	if err := t.moveOut(parent, base, entry, parked+made); err != nil {
 		return false, err
 	}
 	failpoint("parked", "")
@@ -107,9 +107,9 @@ func (t *Tree) unpark(entry, aside *os.File) error {
 // moveAside moves from/name into a folder of displaced entries. If a user has made the name anew during the swap,
 // it is displaced twice, and one gets a random name.
 func (t *Tree) moveAside(from *os.File, name string, to *os.File) error {
-	err := t.move(from, name, to, name, unix.RENAME_NOREPLACE)
+	err := t.moveOut(from, name, to, name)
 	if errors.Is(err, unix.EEXIST) {
-		err = t.move(from, name, to, randomName(), unix.RENAME_NOREPLACE)
+		err = t.moveOut(from, name, to, randomName())
 	}
 	return err
 }
