@@ -14,7 +14,7 @@ const (
 // Stored returns want as this disk would show it: with what was found in place of the metadata that it drops.
 // That metadata is no sign of a user's change.
 func (l Inspection) Stored(want Signature) Signature {
-	if l.Sig.Type != want.Type && l.Sig.Type != Unknown {
+	if !want.Exists() || l.Sig.Type != want.Type && l.Sig.Type != Unknown {
 		return want
 	}
 	if l.Dropped&DroppedMode != 0 && want.Type != Symlink {

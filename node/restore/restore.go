@@ -32,19 +32,10 @@ type Target struct {
 }
 
 // Object copies the object at from, and all beneath it, to t.
-func Object(ctx context.Context, from string, t Target) error {
+func Object(ctx context.Context, from string, t Target) (err error) {
 	if t.Rename == nil {
 		t.Rename = disk.Rename
 	}
-	err := copyAndPlace(ctx, from, t)
-	if errors.Is(err, unix.EXDEV) && t.Staging != "" { // a subvolume, a project quota or an encrypted folder lies between
-		t.Staging = ""
-		err = copyAndPlace(ctx, from, t)
-	}
-	return err
-}
-
-func copyAndPlace(ctx context.Context, from string, t Target) (err error) {
 	dir, base := path.Split(t.Path)
 	if base == "" || base == "." || base == ".." {
 		return fmt.Errorf("restore: %q names nothing", t.Path)
@@ -62,13 +53,22 @@ func copyAndPlace(ctx context.Context, from string, t Target) (err error) {
 	if err := inTheWay(parent, base, t.Keep != nil); err != nil { // before the copy, which may take long
 		return fmt.Errorf("restore to %q: %w", t.Path, err)
 	}
-	aside := parent
 	if t.Staging != "" {
-		if aside, err = open(unix.AT_FDCWD, t.Staging, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW); err != nil {
+		aside, err := open(unix.AT_FDCWD, t.Staging, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW)
+		if err != nil {
 			return fmt.Errorf("restore: %w", err)
 		}
-		defer func() { err = errors.Join(err, aside.Close()) }()
+		defer aside.Close()
+		// EXDEV says that a subvolume, a project quota or an encrypted folder lies between.
+		if err := t.copyAndPlace(ctx, from, aside, parent, base); !errors.Is(err, unix.EXDEV) {
+			return err
+		}
 	}
+	return t.copyAndPlace(ctx, from, parent, parent, base)
+}
+
+// copyAndPlace makes the copy in a private folder in aside, and renames it to parent/base.
+func (t Target) copyAndPlace(ctx context.Context, from string, aside, parent *os.File, base string) (err error) {
 	srcDir, err := open(unix.AT_FDCWD, path.Dir(from), unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
@@ -169,15 +169,18 @@ func open(dir int, name string, flags int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// beneath opens a folder beneath root, through no symlink.
+// beneath opens a folder beneath root, through no symlink and across no mount.
 func beneath(root *os.File, dir string) (*os.File, error) {
 	if dir == "" {
 		dir = "."
 	}
 	fd, err := unix.Openat2(int(root.Fd()), dir, &unix.OpenHow{
 		Flags:   unix.O_RDONLY | unix.O_DIRECTORY | unix.O_CLOEXEC,
-		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_MAGICLINKS,
+		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_MAGICLINKS | unix.RESOLVE_NO_XDEV,
 	})
+	if err == unix.EXDEV {
+		return nil, errors.New("the way there leaves the folder or crosses a mount; choose another place")
+	}
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: dir, Err: err}
 	}

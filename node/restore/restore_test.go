@@ -159,6 +159,22 @@ func TestNothingOutside(t *testing.T) {
 	}
 }
 
+// What is mounted in a tree is no part of it.
+func TestNothingIntoAMount_I7(t *testing.T) {
+	dir := t.TempDir()
+	root, kept := dir+"/tree", dir+"/kept"
+	write(t, kept, "kept")
+	must(t, os.MkdirAll(root+"/mount", 0o755))
+	if err := unix.Mount("tmpfs", root+"/mount", "tmpfs", 0, "size=1m"); err != nil {
+		t.Skip("needs to mount: ", err)
+	}
+	defer func() { must(t, unix.Unmount(root+"/mount", 0)) }()
+	err := Object(t.Context(), kept, Target{Root: root, Path: "mount/f", Staging: dir})
+	if names, _ := os.ReadDir(root + "/mount"); err == nil || len(names) != 0 {
+		t.Errorf("restored %v: %v", names, err)
+	}
+}
+
 // The owner of the target folder swaps each temporary name for a hard link of another file.
 func TestSwappedNameGetsNoRights(t *testing.T) {
 	dir := t.TempDir()

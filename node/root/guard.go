@@ -103,10 +103,10 @@ func (g *guard) Check() error {
 func (g *guard) checkLocked() error {
 	g.mu.Lock()
 	low := g.low // it may be raised while we read
-	usable, current, found := g.reason == nil, g.current, g.traits
+	usable, current, found, want := g.reason == nil, g.current, g.traits, g.want
 	g.mu.Unlock()
 	id, trace, watermark, err := g.identify()
-	if err == nil && (!usable || id != current) {
+	if err == nil && (!usable || id != current) && (want == "" || id.Marker == want) { // it may write, so not in another tree
 		found, err = g.probe()
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.EROFS) {
