@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"sync"
 	"syscall"
 	"testing"
 )
@@ -36,5 +37,42 @@ func TestStopHookOutlivesAnEndedProcess(t *testing.T) {
 	}
 	if err := victim.Wait(); err == nil {
 		t.Error("the listed process was not killed")
+	}
+}
+
+// The cgroup of a container that has ended is free for the next one of that name, as from another lxcpath.
+// The servers of a test share their cgroups.
+func TestStopKillsNoNamesake(t *testing.T) {
+	t.Parallel()
+	hook, err := filepath.Abs("../../examples/lxc/hooks/stop")
+	must(t, err)
+	c := servers(t, 4, nil, "")
+	var all sync.WaitGroup
+	defer all.Wait()
+	for _, n := range c.Nodes {
+		n.Stop()
+		create(t, n, "namesake")
+	}
+	for _, n := range c.Nodes {
+		all.Go(func() {
+			for started, refused := 0, 0; started < 30; {
+				if err := try(n, "namesake"); err != nil { // LXC itself may refuse one of two that start at once
+					if refused++; refused > 30 {
+						t.Errorf("not started on %s: %v", n.Name, err)
+						return
+					}
+					continue
+				}
+				started++
+				if _, err := n.In("lxc-wait", "-P", at, "-n", "namesake", "-s", "RUNNING", "-t", "2"); err != nil {
+					t.Errorf("killed on %s: %v", n.Name, err)
+					return
+				}
+				if _, err := n.In("env", "CLSYNC_ROOT="+at, "CLSYNC_UNIT=namesake", hook); err != nil {
+					t.Errorf("not stopped on %s: %v", n.Name, err)
+					return
+				}
+			}
+		})
 	}
 }
