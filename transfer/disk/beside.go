@@ -84,6 +84,10 @@ func (r *run) put(ctx context.Context, it *item, parent *os.File, base string, f
 		return err
 	}
 	if err = r.copyReady(ctx, it, from, name, s.dir); err == nil {
+		failpoint("copied", it.Path)
+		err = r.t.checkParent(parent, it.Path) // the copy and its sync may have taken long
+	}
+	if err == nil {
 		err = r.t.move(s.dir, it.name, parent, base, flags)
 	}
 	if err != nil {

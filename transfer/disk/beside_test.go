@@ -87,3 +87,22 @@ func (b *bench) sweepKeeps(p signature.Path, content string) {
 	}
 	b.clean()
 }
+
+// The copy into a subvolume or a quota folder takes long enough for a user to move its folder away.
+func TestFolderLeavesDuringTheCopy_I7(t *testing.T) {
+	eachFS(t, func(t *testing.T, b *bench) {
+		must(t, os.Mkdir(b.at("d"), 0o755))
+		copied := false
+		failpoint = func(step string, _ signature.Path) {
+			if step == "copied" {
+				copied = true
+				must(t, os.Rename(b.at("d"), b.at("left")))
+			}
+		}
+		defer func() { failpoint = func(string, signature.Path) {} }()
+		r := b.apply(Apply{Path: "d/f", Target: file("one"), Content: b.stage("x", "one")})[0]
+		if names, _ := os.ReadDir(b.at("left")); len(names) > 0 || (r.Outcome == Changed) != copied {
+			t.Errorf("%s, %v; the folder has %v", r.Outcome, r.Err, names)
+		}
+	})
+}
