@@ -1,7 +1,7 @@
 package signature
 
 // Dropped says which metadata a file system accepts without an error, and then does not store as it was set.
-// Windows shares, FAT and some of FUSE do that. The zero value is none.
+// Windows shares, FAT and some of FUSE may do that. The zero value is none.
 type Dropped uint8
 
 // What a file system may drop.

@@ -153,8 +153,8 @@ func (x *Exchange) noteResumable(ctx context.Context, w message.Want, conn *serv
 	}
 }
 
-// mayResume reports whether an item would be made from a partial file. That is filled up from the live file, for
-// which there may be no room.
+// mayResume reports whether an item may be made from a partial file. A changed sparse file that only just fits
+// may not: the partial file would be filled up from the live one, which takes more room.
 func (r *receiving) mayResume(it replica.FetchItem) bool {
 	return it.Size >= partialFrom && !(it.Basis && r.isTight(it.Path))
 }
@@ -168,7 +168,7 @@ func (x *Exchange) lessPartials(ctx context.Context, items []replica.FetchItem, 
 	}
 	sizes := root.DataSizes{}
 	maps.Copy(sizes, r.data)
-	_ = x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error { // after an error they count in full
+	_ = x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error { // if the root is unusable, Allot says so
 		staged := d.Staging()
 		defer staged.Close()
 		for _, it := range items {

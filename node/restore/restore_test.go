@@ -166,7 +166,7 @@ func TestNothingIntoAMount_I7(t *testing.T) {
 	write(t, kept, "kept")
 	must(t, os.MkdirAll(root+"/mount", 0o755))
 	if err := unix.Mount("tmpfs", root+"/mount", "tmpfs", 0, "size=1m"); err != nil {
-		t.Skip("needs to mount: ", err)
+		t.Skip("needs root, to mount a tmpfs: ", err)
 	}
 	defer func() { must(t, unix.Unmount(root+"/mount", 0)) }()
 	err := Object(t.Context(), kept, Target{Root: root, Path: "mount/f", Staging: dir})

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/clsync/clsync/test/cluster"
 	"github.com/clsync/clsync/test/compare"
 )
@@ -13,6 +15,9 @@ import (
 // onFUSE shows the trees of those nodes through bindfs. Like NFS, and ZFS before 2.2, that has no flags for a rename.
 func onFUSE(t *testing.T, nodes []string, options ...string) cluster.Options {
 	cluster.Need(t, "bindfs")
+	if err := unix.Access("/dev/fuse", unix.W_OK); err != nil {
+		t.Skip("needs FUSE: ", err)
+	}
 	return cluster.Options{Prepare: func(n *cluster.Node) error {
 		if !slices.Contains(nodes, n.Name) {
 			return nil

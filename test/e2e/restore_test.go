@@ -13,24 +13,29 @@ import (
 func TestLoserIsRestored_I2(t *testing.T) {
 	t.Parallel()
 	const plain = "mkdir d; echo first >d/p"
+	tmpfs := func(*testing.T) cluster.Options { return cluster.Options{} }
+	fuse := func(t *testing.T) cluster.Options { return onFUSE(t, []string{"a", "b"}) }
+	btrfs := func(*testing.T) cluster.Options { return cluster.Options{FS: cluster.Btrfs, DiskSize: 200 << 20} }
 	for name, in := range map[string]struct {
-		options cluster.Options
+		options func(*testing.T) cluster.Options
 		as      []string
 		script  string // on each node
 	}{
-		"plain":                   {cluster.Options{}, nil, plain},
-		"no flags for a rename":   {onFUSE(t, []string{"a", "b"}), nil, plain},
-		"subvolume":               {cluster.Options{FS: cluster.Btrfs, DiskSize: 200 << 20}, nil, "btrfs -q subvolume create d; echo first >d/p"},
-		"read-only, without root": {withoutRoot(t), asNobody, plain + "; chmod a-w d"},
+		"plain":                   {tmpfs, nil, plain},
+		"no flags for a rename":   {fuse, nil, plain},
+		"subvolume":               {btrfs, nil, "btrfs -q subvolume create d; echo first >d/p"},
+		"read-only, without root": {withoutRoot, asNobody, plain + "; chmod a-w d"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := connected(t, in.options)
-			c.Partition([]int{0}, []int{1})
+			c := connected(t, in.options(t))
 			for _, n := range c.Nodes {
+				n.Stop() // a state halfway through the script could make another conflict
 				command(t, append(in.as, "env", "-C", n.Tree(), "sh", "-ec", in.script)...)
 			}
-			c.Heal()
+			for _, n := range c.Nodes {
+				n.Start()
+			}
 			c.WaitConnected(wait)
 			loserIsRestored(t, c)
 		})

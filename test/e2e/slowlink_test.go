@@ -77,7 +77,7 @@ func TestFailedTransferIsResumed_I1(t *testing.T) {
 	c.AssertNoStaging()
 }
 
-// The rest of a new file is appended to what has arrived. That is found out, and patched, if it no longer fits.
+// The rest of a new file is appended to what has arrived. If the file's beginning has changed meanwhile, the result is patched.
 func TestWrongBeginningIsPatched_I1_I4(t *testing.T) {
 	t.Parallel()
 	const size = 24 << 20

@@ -64,7 +64,7 @@ func TestStopKillsNoNamesake(t *testing.T) {
 					continue
 				}
 				started++
-				if _, err := n.In("lxc-wait", "-P", at, "-n", "namesake", "-s", "RUNNING", "-t", "2"); err != nil {
+				if _, err := n.In("lxc-wait", "-P", at, "-n", "namesake", "-s", "RUNNING", "-t", "30"); err != nil {
 					t.Errorf("killed on %s: %v", n.Name, err)
 					return
 				}

@@ -27,7 +27,7 @@ func PartialBatch(p signature.Path) string { return "partial-" + stagedName(stri
 
 func partialOf(p signature.Path) Content { return Content{Batch: PartialBatch(p), Staged: string(p)} }
 
-// NoteResumable has RecoverPartials keep what a batch has for p by then.
+// NoteResumable marks p in a batch, so that after a restart RecoverPartials keeps what has arrived of it.
 func (s *Staging) NoteResumable(batch string, p signature.Path) error {
 	dir, name, err := s.place(batch, p)
 	if err == nil {

@@ -33,7 +33,7 @@ func (t *Tree) move(from *os.File, name string, to *os.File, as string, flags ui
 		spot{from, "."}, spot{to, "."}, spot{from, name}, spot{to, as})
 }
 
-// moveOut is renameOut likewise.
+// moveOut is renameOut for what may be a read-only folder, or may lie in one.
 func (t *Tree) moveOut(from *os.File, name string, to *os.File, as string) error {
 	return t.whileWritable(func() error { return renameOut(from, name, to, as) },
 		spot{from, "."}, spot{to, "."}, spot{from, name}, spot{to, as})

@@ -7,14 +7,14 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// Package restore also writes outside of trees. It needs the same care for file systems that lack something.
+// What node/restore needs of this package. Only Tree.Rename needs a tree, since a kept object may be restored outside of one.
 
 // Rename is renameat2, with its flags emulated where the file system has none.
 func Rename(from *os.File, name string, to *os.File, as string, flags uint) error {
 	return rename(from, name, to, as, flags)
 }
 
-// Rename is the function of that name for the tree's folders, read-only ones too.
+// Rename is like the function Rename, and also works in the tree's read-only folders without root.
 func (t *Tree) Rename(from *os.File, name string, to *os.File, as string, flags uint) error {
 	return t.move(from, name, to, as, flags)
 }
@@ -31,6 +31,6 @@ func CopyContent(ctx context.Context, dst, src *os.File) error {
 	return err
 }
 
-// TemporaryName returns a new name for a private folder. In a tree that is not replicated, and a scan
-// moves its files into the conflict store if it is left behind.
+// TemporaryName returns a new name for a private folder. Such a folder is not replicated. If it is left
+// behind in a tree, a scan moves its files into the conflict store.
 func TemporaryName() string { return signature.Beside + randomName() }

@@ -24,8 +24,8 @@ const (
 	// any files of which some are worth a delta.
 	LargeCompare
 	_ // the inline lane, which has no rsync
-	// LargeAppend takes what the caller put into staging for the beginning of the file, and sends the rest.
-	// It compares nothing.
+	// LargeAppend sends only what lies beyond the end of the file that the caller put into staging.
+	// It does not check that file.
 	LargeAppend
 )
 
