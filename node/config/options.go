@@ -112,7 +112,7 @@ var treeOptions = []option[Tree]{
 		at: func(t *Tree) any { return &t.BigSize }},
 	{key: "big_delay", def: `"10s"`, live: true, doc: "How long a big file must be left alone before it goes.",
 		at: func(t *Tree) any { return &t.BigDelay }, check: func(t *Tree) error { return between(t.BigDelay, 0, 24*time.Hour) }},
-	{key: "inline_max", def: `"1MiB"`, live: true, doc: "Files up to this size travel without rsync, whose start costs more than they do. So do changed blocks up to this size, or four times as many in a file of 64MiB or more. The smaller value of two nodes counts. At most 4MiB. 0: all go through rsync.",
+	{key: "inline_max", def: `"1MiB"`, live: true, doc: "Files up to this size travel without rsync, whose start costs more than they do. So do changed blocks up to this size, or four times as many in a file of 64MiB or more. rsync carries more changed blocks. The smaller value of two nodes counts. At most 4MiB. 0: all go through rsync, which also searches for the changes.",
 		at: func(t *Tree) any { return &t.InlineMax }, check: func(t *Tree) error {
 			if t.InlineMax > message.MaxInline {
 				return errors.New("at most 4MiB: rsync sends only what has changed in larger files")

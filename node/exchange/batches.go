@@ -11,6 +11,7 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/rsync"
 )
 
 // A receiving is a batch that this node has asked for.
@@ -37,8 +38,9 @@ type receiving struct {
 
 	turn       sync.Mutex // locked by the stream that writes into staging; guards the rest
 	inline     *inlineReader
-	written    []written // for each item
-	rsyncBytes int64     // that rsync has received
+	written    []written  // for each item
+	rsyncBytes int64      // that rsync has received of contents
+	lane       rsync.Lane // of its latest run for them, or else of the want
 }
 
 // A written is a content that was staged inline; zero if none was.

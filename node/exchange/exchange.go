@@ -1,11 +1,11 @@
 // Package exchange fetches contents from peers into staging, and serves ours:
 //
 //  1. The receiver sends a want (fetch.go, want.go).
-//  2. The sender pushes the contents, inline or by rsync, and then sends Done (serve.go).
+//  2. The sender pushes the contents, inline or by rsync (route.go), and then sends Done (serve.go).
 //  3. The receiver stages them (receive.go) and verifies their hashes (want.go).
 //
 // A small content usually comes before it is wanted (offer.go). Others may be made from a file that is
-// here already (patch.go, similar.go), or from what a failed transfer has left (resume.go).
+// here already (patch.go, patchfile.go, similar.go), or from what a failed transfer has left (resume.go).
 package exchange
 
 import (
@@ -47,6 +47,7 @@ type Exchange struct {
 	made, offered recent // contents of our own changes, and from the peers
 	large         largeFiles
 	partials      partials
+	brokeOff      atomic.Int64 // when a patch file last did, in Unix nanoseconds
 
 	Batches                            Batches
 	ContentsSent, BytesSent, RsyncRuns atomic.Int64

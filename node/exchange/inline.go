@@ -12,7 +12,6 @@ import (
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
@@ -41,16 +40,17 @@ func (x *Exchange) pushInline(ctx context.Context, to signature.NodeID, w plan, 
 	defer s.Close()
 	var largest, all int64
 	for _, i := range which {
-		largest, all = max(largest, w.bytes(i)), all+w.bytes(i)+4
+		largest, all = max(largest, w.inline[i].dataLen()), all+w.inline[i].dataLen()+4
 	}
 	out, buf := bufio.NewWriterSize(s, int(min(all+1<<10, 60<<10))), make([]byte, largest)
 	for _, i := range which {
-		p := *w.inline[i]
-		p.Data = buf[:w.bytes(i)]
-		if m, err := inspect.ReadPatch(dir, string(w.Items[i].Path), p); err != nil || stats != nil && !m.Same(stats[i]) {
-			continue
+		c := *w.inline[i]
+		if c.data = buf[:c.dataLen()]; !c.filed {
+			if m, err := inspect.ReadExtents(dir, string(w.Items[i].Path), c.Size, c.Extents, c.data); err != nil || stats != nil && !m.Same(stats[i]) {
+				continue
+			}
 		}
-		if err := writeInline(out, i, p); err != nil {
+		if err := writeInline(out, i, c); err != nil {
 			return nil, err
 		}
 		sent = append(sent, i)
@@ -76,11 +76,13 @@ func (x *Exchange) receiveInline(ctx context.Context, r *receiving, s *session.S
 	err := x.root.UseOnce(ctx, func(top *inspect.Root, d *disk.Tree) error {
 		staged, batch := d.Staging(), root.BatchName(r.want.Batch)
 		defer staged.Close()
-		return r.inline.read(s, func(i int, p blocks.Patch) error {
-			if it, w := &r.items[i], &r.written[i]; !isWhole(p) {
-				*w, refused = stagePatched(ctx, staged, batch, *it, p)
-			} else if w.stat, refused = staged.Write(batch, it.Path, p.Data, it.Likely); refused == nil {
-				w.hash = top.HashBytes(p.Data)
+		file := patchFile{open: func() (*os.File, error) { return d.OpenPatchFile(batch + patchSuffix) }}
+		defer file.close()
+		return r.inline.read(s, func(i int, c inlined) error {
+			if it, w := &r.items[i], &r.written[i]; !c.isWhole() {
+				*w, refused = stagePatched(ctx, staged, batch, *it, c, &file)
+			} else if w.stat, refused = staged.Write(batch, it.Path, c.data, it.Likely); refused == nil {
+				w.hash = top.HashBytes(c.data)
 			}
 			return refused
 		})

@@ -21,42 +21,75 @@ const (
 	wholeFile form = iota
 	densePatch
 	sparsePatch
+	blankPatch
+
+	inPatchFile form = 4 // added to the form of a patch
 )
+
+// An inlined is a content as it travels on an inline stream.
+type inlined struct {
+	blocks.Patch
+	filed bool   // its data is in the patch file
+	data  []byte // otherwise
+}
+
+// dataLen is the length of data.
+func (c inlined) dataLen() int64 {
+	if c.filed {
+		return 0
+	}
+	return c.Extents.Bytes()
+}
+
+func (c inlined) isWhole() bool { return c.dataLen() == c.Size && !c.filed }
+
+func (c inlined) form() (f form) {
+	switch {
+	case c.isWhole():
+		return wholeFile
+	case c.Blank:
+		f = blankPatch
+	case c.Sparse:
+		f = sparsePatch
+	default:
+		f = densePatch
+	}
+	if c.filed {
+		f += inPatchFile
+	}
+	return f
+}
 
 // errUnasked is returned for a content that the want does not allow inline, or that comes twice.
 var errUnasked = errors.New("content was not asked for")
 
 // wholeOf returns a content of that size as a patch that needs no basis, without its data.
-func wholeOf(size int64) *blocks.Patch {
-	return &blocks.Patch{Size: size, Extents: blocks.Extents{{End: size}}}
+func wholeOf(size int64) *inlined {
+	return &inlined{Patch: blocks.Patch{Size: size, Extents: blocks.Extents{{End: size}}}}
 }
 
-func isWhole(p blocks.Patch) bool { return p.Extents.Bytes() == p.Size }
-
 // writeInline writes the content of the want's item i.
-func writeInline(w io.Writer, i int, p blocks.Patch) error {
+func writeInline(w io.Writer, i int, c inlined) error {
 	head := binary.BigEndian.AppendUint32(nil, uint32(i))
-	if !isWhole(p) {
-		if head[0] = byte(densePatch); p.Sparse {
-			head[0] = byte(sparsePatch)
-		}
-		head = binary.BigEndian.AppendUint16(head, uint16(len(p.Extents))) // the largest patch has 4 096 blocks
-		for _, e := range p.Extents {
+	if head[0] = byte(c.form()); !c.isWhole() {
+		head = binary.BigEndian.AppendUint16(head, uint16(len(c.Extents))) // blocks.MaxExtents fits
+		for _, e := range c.Extents {
 			head = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(head, uint64(e.At)), uint64(e.End))
 		}
 	}
 	if _, err := w.Write(head); err != nil {
 		return err
 	}
-	_, err := w.Write(p.Data)
+	_, err := w.Write(c.data)
 	return err
 }
 
 // An inlineReader reads the streams that answer one want, one after the other.
 type inlineReader struct {
-	want message.Want
-	got  []bool
-	buf  []byte
+	want  message.Want
+	got   []bool
+	buf   []byte
+	filed int64 // bytes that this stream has taken of the patch file
 }
 
 func newInlineReader(w message.Want) *inlineReader {
@@ -64,8 +97,9 @@ func newInlineReader(w message.Want) *inlineReader {
 }
 
 // read hands each content of a stream to take, with its index in the want. take must not keep the data.
-func (r *inlineReader) read(stream io.Reader, take func(int, blocks.Patch) error) error {
+func (r *inlineReader) read(stream io.Reader, take func(int, inlined) error) error {
 	in := bufio.NewReader(stream)
+	r.filed = 0
 	for {
 		var head [4]byte
 		if _, err := io.ReadFull(in, head[:]); err == io.EOF {
@@ -78,35 +112,54 @@ func (r *inlineReader) read(stream io.Reader, take func(int, blocks.Patch) error
 			return fmt.Errorf("%w: item %d", errUnasked, i)
 		}
 		r.got[i] = true
-		p, err := r.readContent(in, i, form(head[0]))
+		c, err := r.readContent(in, i, form(head[0]))
 		if err != nil {
 			return fmt.Errorf("content of %s: %w", r.want.Items[i].Path.Quote(), err)
 		}
-		if err := take(i, p); err != nil {
+		if err := take(i, c); err != nil {
 			return err
 		}
 	}
 }
 
-func (r *inlineReader) readContent(in io.Reader, i int, f form) (p blocks.Patch, err error) {
-	p = *wholeOf(r.want.Items[i].Size)
-	limit := r.want.Inline
+func (r *inlineReader) readContent(in io.Reader, i int, f form) (c inlined, err error) {
+	c = *wholeOf(r.want.Items[i].Size)
 	if f != wholeFile {
-		limit, p.Sparse = r.want.PatchLimit(i), f == sparsePatch
-		if p.Extents, err = readExtents(in, p.Size); err != nil {
-			return p, err
+		kind := f &^ inPatchFile
+		c.Sparse, c.Blank, c.filed = kind >= sparsePatch, kind == blankPatch, f != kind
+		if c.Extents, err = readExtents(in, c.Size); err != nil {
+			return c, err
 		}
 	}
-	size := p.Extents.Bytes()
-	if f > sparsePatch || limit == 0 || size > limit {
-		return p, fmt.Errorf("%w: %d bytes in form %d", errUnasked, size, f)
+	size := c.Extents.Bytes()
+	if limit := r.limit(i, f); limit < 0 || size > limit {
+		return c, fmt.Errorf("%w: %d bytes in form %d", errUnasked, size, f)
+	}
+	if c.filed {
+		r.filed += size
+		return c, nil
 	}
 	if int64(len(r.buf)) < size {
 		r.buf = make([]byte, size)
 	}
-	p.Data = r.buf[:size]
-	_, err = io.ReadFull(in, p.Data)
-	return p, err
+	c.data = r.buf[:size]
+	_, err = io.ReadFull(in, c.data)
+	return c, err
+}
+
+// limit returns how many bytes of data item i may have in a form; -1: it may not come in that form.
+func (r *inlineReader) limit(i int, f form) int64 {
+	w := r.want
+	based, filing := w.PatchLimit(i) > 0, w.PatchFile > 0
+	switch {
+	case f == wholeFile && w.Inline > 0, f == blankPatch && filing:
+		return w.Inline
+	case (f == densePatch || f == sparsePatch) && based:
+		return w.PatchLimit(i)
+	case filing && (f == inPatchFile+blankPatch || based && (f == inPatchFile+densePatch || f == inPatchFile+sparsePatch)):
+		return w.PatchFile - r.filed
+	}
+	return -1
 }
 
 // readExtents reads the extents of a patch for a content of that size.

@@ -14,9 +14,7 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-var want = message.Want{Inline: 4, Items: []message.Item{{Path: "a", Size: 3}, {Path: "large", Size: 5}, {Path: "c", Size: 4}, {Path: "db", Size: 9, Basis: blocks.ID{Size: 8}}}}
-
-var live = strings.NewReader("........")
+var want = message.Want{Inline: 4, PatchFile: 6, Items: []message.Item{{Path: "a", Size: 3}, {Path: "large", Size: 5}, {Path: "c", Size: 4}, {Path: "db", Size: 9, Basis: blocks.ID{Size: 8}}}}
 
 func stream(t testing.TB, i int, content string) string {
 	return patch(t, i, int64(len(content)), content, 0, int64(len(content)))
@@ -24,15 +22,31 @@ func stream(t testing.TB, i int, content string) string {
 
 // patch is stream for the extents with those bounds.
 func patch(t testing.TB, i int, size int64, data string, bounds ...int64) string {
-	p := blocks.Patch{Size: size, Data: []byte(data)}
+	c := inlined{Patch: blocks.Patch{Size: size}, data: []byte(data)}
 	for e := range slices.Chunk(bounds, 2) {
-		p.Extents = append(p.Extents, blocks.Extent{At: e[0], End: e[1]})
+		c.Extents = append(c.Extents, blocks.Extent{At: e[0], End: e[1]})
 	}
 	var b strings.Builder
-	if err := writeInline(&b, i, p); err != nil {
+	if err := writeInline(&b, i, c); err != nil {
 		t.Fatal(err)
 	}
 	return b.String()
+}
+
+// in gives a patch another form.
+func in(f form, patch string) string { return string([]byte{byte(f)}) + patch[1:] }
+
+// result applies a content. The patch file is all F, and a hole is all _.
+func result(c inlined) (string, error) {
+	basis := strings.Repeat(".", 9)
+	if c.Blank {
+		basis = strings.Repeat("_", 9)
+	}
+	if c.Data = bytes.NewReader(c.data); c.filed {
+		c.Data = strings.NewReader(strings.Repeat("F", int(want.PatchFile)))
+	}
+	b, err := io.ReadAll(c.Over(strings.NewReader(basis)))
+	return string(b), err
 }
 
 func TestReadInline(t *testing.T) {
@@ -56,14 +70,21 @@ func TestReadInline(t *testing.T) {
 		"backwards":         {[]string{patch(t, 3, 9, "", 3, 1)}, nil, errUnasked},
 		"before the file":   {[]string{patch(t, 3, 9, "x", -1, 0)}, nil, errUnasked},
 		"behind the file":   {[]string{patch(t, 3, 9, "x", 9, 10)}, nil, errUnasked},
-		"an unknown form":   {[]string{"\x03" + patch(t, 3, 9, "x", 8, 9)[1:]}, nil, errUnasked},
+		"an unknown form":   {[]string{in(8+densePatch, patch(t, 3, 9, "x", 8, 9))}, nil, errUnasked},
+		"blank":             {[]string{in(blankPatch, patch(t, 1, 5, "x", 1, 2))}, contents{"large": "_x___"}, nil},
+		"filed":             {[]string{in(inPatchFile+densePatch, patch(t, 3, 9, "", 1, 7))}, contents{"db": ".FFFFFF.."}, nil},
+		"filed and whole":   {[]string{in(inPatchFile, patch(t, 3, 9, "", 1, 2))}, nil, errUnasked},
+		"filed, no basis":   {[]string{in(inPatchFile+sparsePatch, patch(t, 1, 5, "", 1, 2))}, nil, errUnasked},
+		"filed, too much": {[]string{in(inPatchFile+blankPatch, patch(t, 1, 5, "", 1, 5)) + in(inPatchFile+densePatch, patch(t, 3, 9, "", 0, 3))},
+			contents{"large": "_FFFF"}, errUnasked},
+		"two patch files": {[]string{in(inPatchFile+blankPatch, patch(t, 1, 5, "", 1, 5)), in(inPatchFile+densePatch, patch(t, 3, 9, "", 0, 3))},
+			contents{"large": "_FFFF", "db": "FFF......"}, nil},
 	} {
 		r, got := newInlineReader(want), contents{}
 		var err error
 		for _, s := range c.streams {
-			err = r.read(strings.NewReader(s), func(i int, p blocks.Patch) error {
-				b, err := io.ReadAll(p.Over(live))
-				got[want.Items[i].Path] = string(b)
+			err = r.read(strings.NewReader(s), func(i int, c inlined) (err error) {
+				got[want.Items[i].Path], err = result(c)
 				return err
 			})
 		}
@@ -73,16 +94,27 @@ func TestReadInline(t *testing.T) {
 	}
 }
 
+func TestNoPatchFileUnlessWanted(t *testing.T) {
+	plain := want
+	plain.PatchFile = 0
+	for _, f := range []form{blankPatch, inPatchFile + densePatch, inPatchFile + blankPatch} {
+		if err := newInlineReader(plain).read(strings.NewReader(in(f, patch(t, 3, 9, ""))), func(int, inlined) error { return nil }); !errors.Is(err, errUnasked) {
+			t.Errorf("form %d: %v", f, err)
+		}
+	}
+}
+
 // Whatever comes, no more is taken than the want allows.
 func FuzzRead(f *testing.F) {
 	f.Add([]byte(stream(f, 2, "cccc") + stream(f, 0, "aaa")))
 	f.Add([]byte(patch(f, 3, 9, "xyz", 1, 3, 8, 9)))
+	f.Add([]byte(in(inPatchFile+blankPatch, patch(f, 1, 5, "", 1, 5))))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		left := map[signature.Path]int{"a": 3, "c": 4, "db": 9}
-		_ = newInlineReader(want).read(bytes.NewReader(b), func(i int, p blocks.Patch) error {
+		left := map[signature.Path]int{"a": 3, "large": 5, "c": 4, "db": 9}
+		_ = newInlineReader(want).read(bytes.NewReader(b), func(i int, c inlined) error {
 			it := want.Items[i]
-			content, err := io.ReadAll(p.Over(strings.NewReader(".........")))
-			if size, ok := left[it.Path]; !ok || err != nil || size != len(content) || int64(len(p.Data)) > want.Inline {
+			content, err := result(c)
+			if size, ok := left[it.Path]; !ok || err != nil || size != len(content) || int64(len(c.data)) > want.Inline {
 				t.Fatalf("%d bytes for %s", len(content), it.Path)
 			}
 			delete(left, it.Path)

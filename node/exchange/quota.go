@@ -33,16 +33,16 @@ type quota struct {
 	disk   int64 // that the file system may fill by, once its reserve is touched
 }
 
-// quotaOf returns the quota of a want. spare is the room that nothing has been asked for yet.
-func quotaOf(w message.Want, data root.DataSizes, spare int64) quota {
+// quotaOf returns the quota for these items. spare is the room that nothing has been asked for yet.
+func quotaOf(wanted []message.Item, data root.DataSizes, spare int64) quota {
 	const most = math.MaxInt64 / 8 // sizes come from a peer and must not overflow
 	var largest, all, stored int64
-	for _, it := range w.Items {
+	for _, it := range wanted {
 		size := min(it.Size, most)
 		largest, all = max(largest, size), min(all+size, most)
 		stored = min(stored+data.Of(it.Path, size), most)
 	}
-	growth, items := max(leastGrowth, min(spare/2, usualGrowth+all)), int64(len(w.Items))
+	growth, items := max(leastGrowth, min(spare/2, usualGrowth+all)), int64(len(wanted))
 	return quota{
 		file:   largest + growth,
 		stream: all + all/100 + items*itemOverhead + growth,

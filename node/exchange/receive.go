@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/clsync/clsync/node/root"
@@ -34,8 +35,7 @@ func (x *Exchange) AcceptPush(from signature.NodeID, p message.Push, s *session.
 	}
 	r.mu.Lock()
 	ctx, ended := r.ctx, r.ended
-	inlined := p.Lane == message.InlineLane && r.want.Inline > 0
-	begin := ctx != nil && !ended && r.runs[p.Lane] < 2 && (inlined || p.Lane == r.want.Lane)
+	begin := ctx != nil && !ended && r.runs[p.Lane] < 2 && allowsLane(r.want, p.Lane)
 	if begin {
 		r.runs[p.Lane]++
 		r.open++
@@ -59,10 +59,13 @@ func (x *Exchange) AcceptPush(from signature.NodeID, p message.Push, s *session.
 		defer cancel()
 		var err error
 		whole := true
-		if inlined {
+		switch p.Lane {
+		case message.InlineLane:
 			whole, err = x.receiveInline(ctx, r, s)
-		} else {
-			err = x.runReceiver(ctx, from, p, r, s)
+		case message.PatchLane:
+			err = x.receivePatchFile(ctx, p, r, s)
+		default:
+			err = x.receiveContents(ctx, p, r, s)
 		}
 		r.mu.Lock()
 		r.broken = r.broken || !whole
@@ -73,60 +76,110 @@ func (x *Exchange) AcceptPush(from signature.NodeID, p message.Push, s *session.
 	})
 }
 
+// allowsLane reports whether a want may be answered in a lane.
+func allowsLane(w message.Want, lane uint8) bool {
+	switch lane {
+	case w.Lane:
+		return true
+	case message.InlineLane:
+		return w.Inline > 0
+	case message.PatchLane:
+		return w.PatchFile > 0
+	case uint8(rsync.Small), uint8(rsync.LargeCompare): // the sender knows better how a content is related to its basis
+		return slices.ContainsFunc(w.Items, func(it message.Item) bool { return it.Basis.Size > 0 })
+	}
+	return false
+}
+
+// receiveContents runs the receiving rsync for items of the want.
+func (x *Exchange) receiveContents(ctx context.Context, p message.Push, r *receiving, s *session.Stream) error {
+	run := rsyncRun{lane: rsync.Lane(p.Lane), folder: root.BatchName(p.Batch), items: r.want.Items, data: r.allotted}
+	run.beside = func(ctx context.Context, conn *serverConn, tasks *sync.WaitGroup) {
+		tasks.Go(func() { x.hashAhead(ctx, r.want, run.lane) })
+		tasks.Go(func() { x.noteResumable(ctx, r.want, conn) })
+	}
+	if r.lane == rsync.LargeReflink && run.lane != rsync.LargeReflink {
+		// The clone would be taken for what rsync has written so far.
+		if err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error { return d.ClearUncollected(run.folder) }); err != nil {
+			return x.unusableStaging(ctx, s, err)
+		}
+	}
+	received, err := x.runReceiver(ctx, r, p, s, run)
+	r.rsyncBytes, r.lane = r.rsyncBytes+received, run.lane
+	return err
+}
+
+// unusableStaging rejects a stream, and returns the error for runReceiver's caller.
+func (x *Exchange) unusableStaging(ctx context.Context, s *session.Stream, err error) error {
+	if x.node.Reject(s, "staging is not usable"); ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// An rsyncRun says what a receiving rsync may write, and where.
+type rsyncRun struct {
+	lane   rsync.Lane
+	folder string // in staging
+	items  []message.Item
+	data   root.DataSizes
+	beside func(context.Context, *serverConn, *sync.WaitGroup) // starts what goes on meanwhile; may be nil
+}
+
 // runReceiver runs the receiving rsync on a stream. The peer's command line is only compared;
 // rsync.Receive composes the one that runs.
 //
 // An error means that this disk cannot take the contents. Status shows it, and such paths are no part
 // of a split (see replica.TermBegun). So a broken transfer is no error: another peer may serve them.
-func (x *Exchange) runReceiver(ctx context.Context, from signature.NodeID, p message.Push, r *receiving, s *session.Stream) error {
-	batch, lane := root.BatchName(p.Batch), rsync.Lane(r.want.Lane)
-	if err := rsync.CheckPeerArgs(lane, batch, compareDest(lane), p.Argv); err != nil {
+func (x *Exchange) runReceiver(ctx context.Context, r *receiving, p message.Push, s *session.Stream, run rsyncRun) (received int64, err error) {
+	from, lane := r.from, run.lane
+	if err := rsync.CheckPeerArgs(lane, root.BatchName(p.Batch), compareDest(lane), p.Argv); err != nil {
 		// Other arguments are no protocol error: the peer may have another build of rsync.
 		x.node.Reject(s, err.Error())
 		x.node.Distrust(from, err)
-		return nil
+		return 0, nil
 	}
 	if err := s.Accept(ctx); err != nil {
-		return nil // the sender notices as well
+		return 0, nil // the sender notices as well
 	}
 	x.RsyncRuns.Add(1)
 	dir := x.tree.Config().Path
 	room := x.root.RoomNow(ctx)
-	q := quotaOf(r.want, r.allotted, room-x.root.Arriving())
+	q := quotaOf(run.items, run.data, room-x.root.Arriving())
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	defer cancel(nil)
 	watch.Go(func() { cancel(x.watchQuota(ctx, q, room)) })
-	watch.Go(func() { x.hashAhead(ctx, r.want) })
 	conn := &serverConn{Stream: s, quota: q.stream}
-	watch.Go(func() { x.noteResumable(ctx, r.want, conn) })
+	if run.beside != nil {
+		run.beside(ctx, conn, &watch)
+	}
 	res, err := rsync.Receive(ctx, rsync.ReceiveSpec{
 		Binary: x.node.Rsync().Path, Unconfined: !x.node.Rsync().Confines(),
 		Lane: lane, Limits: rsync.Limits{FileSize: uint64(q.file)},
-		StagingDir: dir + "/" + signature.Private + "/staging/" + batch, TreeRoot: dir,
+		StagingDir: dir + "/" + signature.Private + "/staging/" + run.folder, TreeRoot: dir,
 		CompareDest: compareDest(lane), Build: rsync.Build(p.Argv), Dense: rsync.Dense(p.Argv),
 		Jail: x.node.Rsync().Jail, Logger: x.tree.Log,
 	}, conn)
-	r.rsyncBytes += res.In
 	if why := context.Cause(ctx); errors.Is(why, root.ErrReserve) {
-		return why
+		return res.In, why
 	} else if err == nil || why != nil {
-		return nil
+		return res.In, nil
 	}
 	x.tree.Log.Warn("receiving rsync", "peer", x.node.PeerName(from), "err", err)
 	if res.BrokeOff(err) {
-		return nil
+		return res.In, nil
 	}
-	return err
+	return res.In, err
 }
 
 // aheadFrom is the size from which a file is hashed while rsync writes it.
 const aheadFrom = 16 << 20
 
 // hashAhead does that until ctx ends. A file that is patched in place does not show how far rsync has got.
-func (x *Exchange) hashAhead(ctx context.Context, w message.Want) {
-	if len(w.Items) != 1 || w.Items[0].Size < aheadFrom || rsync.Lane(w.Lane) == rsync.LargeReflink {
+func (x *Exchange) hashAhead(ctx context.Context, w message.Want, lane rsync.Lane) {
+	if len(w.Items) != 1 || w.Items[0].Size < aheadFrom || lane == rsync.LargeReflink {
 		return
 	}
 	if err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {

@@ -91,7 +91,7 @@ func (x *Exchange) dropOldPartials(ctx context.Context) {
 }
 
 func (x *Exchange) salvageFromRsync(ctx context.Context, staged *disk.Staging, r *receiving, from basis, it *replica.FetchedItem) error {
-	batch, lane := root.BatchName(r.want.Batch), rsync.Lane(r.want.Lane)
+	batch, lane := root.BatchName(r.want.Batch), r.lane
 	// Two kinds are not worth hashing. A seed has its name before it is complete. And a large file that has changed at
 	// the sender would mostly be superseded before its apply, and be lost as a basis.
 	if lane != rsync.LargeReflink && lane != rsync.LargeAppend && (it.Outcome != replica.NotHere || it.Size < partialFrom) {
@@ -124,8 +124,10 @@ func partialLimit(size, received int64, lane rsync.Lane, from basis) int64 {
 
 // worthResuming reports whether so much of a content has come that it outweighs the search of a basis.
 func worthResuming(size, received int64) bool {
-	return size >= partialFrom && received >= min(size/16, 256<<20)
+	return size >= partialFrom && received >= resumeFrom(size)
 }
+
+func resumeFrom(size int64) int64 { return min(size/16, 256<<20) }
 
 // noteResumable notes each item of a want as soon as it is worth resuming, since a daemon that stops salvages nothing.
 // It returns when ctx ends, or sooner.

@@ -11,7 +11,6 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/fail"
 	"github.com/clsync/clsync/signature/inspect"
@@ -50,13 +49,15 @@ func (x *Exchange) Serve(ctx, asked context.Context, from signature.NodeID, w me
 		return message.Done{Tree: x.tree.Name, Batch: w.Batch, Answers: answers}.Encode()
 	}
 	*serving++
-	w.Inline = min(w.Inline, int64(x.tree.Config().InlineMax))
+	if w.Inline = min(w.Inline, int64(x.tree.Config().InlineMax)); w.Inline == 0 {
+		w.PatchFile = 0
+	}
 	x.tree.Go(func() error {
 		asked, cancel := context.WithCancel(asked)
 		defer cancel()
 		defer context.AfterFunc(ctx, cancel)()
 		fail.Point(fail.Pushing)
-		x.push(asked, from, plan{w, make([]*blocks.Patch, len(w.Items))}, answers, stats)
+		x.push(asked, from, plan{Want: w, inline: make([]*inlined, len(w.Items))}, answers, stats)
 		fail.Point(fail.Pushed)
 		done := message.Done{Tree: x.tree.Name, Batch: w.Batch, Answers: answers}.Encode()
 		err := x.tree.Send(asked, from, message.TypeDone, done)
@@ -72,20 +73,6 @@ func (x *Exchange) Serve(ctx, asked context.Context, from signature.NodeID, w me
 		return nil
 	})
 	return nil
-}
-
-// A plan is a want, and how its items travel.
-type plan struct {
-	message.Want
-	inline []*blocks.Patch // for each item, what is sent inline, without the data; nil: rsync sends it
-}
-
-// bytes is how much counts as sent for item i.
-func (w plan) bytes(i int) int64 {
-	if w.inline[i] != nil {
-		return w.inline[i].Extents.Bytes()
-	}
-	return w.Items[i].Size
 }
 
 // takesLong reports whether the peer needs much longer to apply a patch for item i than to receive it. The push then
@@ -112,7 +99,10 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answer
 		if begun { // the root was replaced meanwhile; the peer verifies what it has got
 			return
 		}
-		begun = true
+		begun, w.top = true, top
+		if w.PatchFile > 0 {
+			w.PatchFile = min(w.PatchFile, x.spareRoom(top))
+		}
 		var live, kept []int
 		small := rsync.Lane(w.Lane) == rsync.Small
 		unchanged := func(i int) bool {
@@ -151,7 +141,7 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answer
 			}
 		}
 		if len(kept) > 0 {
-			x.pushKept(ctx, to, w, top, kept, answers)
+			x.pushKept(ctx, to, w, kept, answers)
 		}
 		for _, i := range kept {
 			if answers[i] == message.NotHere && slices.Contains(changed, w.Items[i].Path) {
@@ -161,22 +151,14 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answer
 	})
 }
 
-// pushFrom sends items of a want from beneath dir, each in its lane, and sets their answers.
+// pushFrom sends items of a want from beneath dir, each by its route, and sets their answers.
 func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w plan, dir *os.File, which []int, stats []signature.Stat, answers []message.Answer) {
-	var small, large []int
 	for _, i := range which {
-		if w.inline[i] = planPatch(x.root.Blocks(), w.Want, i, dir); w.inline[i] == nil && w.Inlines(i) {
-			w.inline[i] = wholeOf(w.Items[i].Size)
-		}
-		if answers[i] = message.NotHere; w.inline[i] != nil {
-			small = append(small, i)
-		} else {
-			large = append(large, i)
-		}
+		answers[i] = message.NotHere
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferTime(w.Want))
 	defer cancel()
-	began := clock.Now()
+	began, by := clock.Now(), w.route(ctx, x.root.Blocks(), dir, which)
 	answer := func(tried, sent []int, err error) {
 		a := message.Sealed
 		if err != nil {
@@ -193,12 +175,28 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w plan, di
 			x.tree.Log.Warn("push failed; the peer asks again", "peer", x.node.PeerName(to), "paths", len(tried), "err", err)
 		}
 	}
-	if len(large) > 0 {
-		answer(large, large, x.runSender(ctx, to, w.Want, dir, large))
+	if len(by.filed) > 0 {
+		switch sent, err := x.pushPatchFile(ctx, to, w, dir, by.filed, stats); {
+		case errors.Is(err, errNoPatchFile):
+			x.tree.Log.Debug("rsync searches the changed blocks", "err", err)
+			for _, i := range by.filed {
+				w.inline[i], by.delta = nil, append(by.delta, i)
+			}
+		case err != nil:
+			answer(by.filed, nil, err)
+		default:
+			by.inline = append(by.inline, sent...)
+		}
 	}
-	if len(small) > 0 {
-		sent, err := x.pushInline(ctx, to, w, dir, small, stats)
-		answer(small, sent, err)
+	if len(by.delta) > 0 {
+		answer(by.delta, by.delta, x.runSender(ctx, to, w.Want, by.lane, dir, by.delta))
+	}
+	if len(by.whole) > 0 {
+		answer(by.whole, by.whole, x.runSender(ctx, to, w.Want, rsync.Small, dir, by.whole))
+	}
+	if len(by.inline) > 0 {
+		sent, err := x.pushInline(ctx, to, w, dir, by.inline, stats)
+		answer(by.inline, sent, err)
 	}
 }
 
@@ -206,25 +204,36 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w plan, di
 const denseFrom = 16 << 20
 
 // runSender runs our rsync for items of a want.
-func (x *Exchange) runSender(ctx context.Context, to signature.NodeID, w message.Want, dir *os.File, which []int) error {
+func (x *Exchange) runSender(ctx context.Context, to signature.NodeID, w message.Want, lane rsync.Lane, dir *os.File, which []int) error {
 	names := make([]signature.Path, 0, len(which))
 	for _, i := range which {
 		names = append(names, w.Items[i].Path)
 	}
-	lane := rsync.Lane(w.Lane)
 	dense := len(which) == 1 && w.Items[which[0]].Size >= denseFrom && !x.node.IsFirstRelease(to) && disk.IsDense(dir, names[0])
+	push := message.Push{Tree: x.tree.Name, Batch: w.Batch, Lane: uint8(lane)}
+	return x.runRsync(ctx, to, push, rsync.SendSpec{Dir: dir, Lane: lane, Names: names, Dense: dense})
+}
+
+// runRsync runs the sending rsync of a push. spec says what it sends, and how.
+func (x *Exchange) runRsync(ctx context.Context, to signature.NodeID, push message.Push, spec rsync.SendSpec) error {
+	ours := x.node.Rsync()
+	spec.Binary, spec.Unconfined, spec.Jail, spec.Helper = ours.Path, !ours.Confines(), ours.Jail, x.node.Helper("rsh")
+	spec.Batch, spec.CompareDest, spec.Logger = root.BatchName(push.Batch), compareDest(spec.Lane), x.tree.Log
 	x.RsyncRuns.Add(1)
-	_, err := rsync.Send(ctx, rsync.SendSpec{
-		Binary: x.node.Rsync().Path, Unconfined: !x.node.Rsync().Confines(),
-		Helper: x.node.Helper("rsh"), Dir: dir, Lane: lane, Batch: root.BatchName(w.Batch),
-		Names: names, Dense: dense, CompareDest: compareDest(lane), Jail: x.node.Rsync().Jail, Logger: x.tree.Log,
-	}, &pushConn{ctx: ctx, hub: x.node.Hub(), to: to, push: message.Push{Tree: x.tree.Name, Batch: w.Batch, Lane: w.Lane}})
+	_, err := rsync.Send(ctx, spec, &pushConn{ctx: ctx, hub: x.node.Hub(), to: to, push: push})
 	return err
+}
+
+const servingPrefix = "serve-"
+
+// servingBatch names the staging folder from which a peer's want is served.
+func servingBatch(to signature.NodeID, batch uint64) string {
+	return servingPrefix + to.String() + "-" + root.BatchName(batch)
 }
 
 // pushKept serves contents that only the conflict store, a file snapshot or a view has. It sends them
 // from a temporary folder in which they have the requested names.
-func (x *Exchange) pushKept(ctx context.Context, to signature.NodeID, w plan, top *inspect.Root, which []int, answers []message.Answer) {
+func (x *Exchange) pushKept(ctx context.Context, to signature.NodeID, w plan, which []int, answers []message.Answer) {
 	want := map[signature.Path]disk.Source{}
 	for _, i := range which {
 		if from, ok := x.points.SourceOf(w.Items[i]); ok {
@@ -239,13 +248,13 @@ func (x *Exchange) pushKept(ctx context.Context, to signature.NodeID, w plan, to
 	if len(want) == 0 {
 		return
 	}
-	d, err := x.root.Open(top)
+	d, err := x.root.Open(w.top)
 	if err != nil {
 		x.tree.Log.Warn("private folder cannot be opened", "err", err)
 		return
 	}
 	defer d.Close()
-	dir, found, err := d.Serve("serve-"+to.String()+"-"+root.BatchName(w.Batch), want)
+	dir, found, err := d.Serve(servingBatch(to, w.Batch), want)
 	if err != nil {
 		x.tree.Log.Warn("kept contents cannot be served", "err", err)
 		return

@@ -89,6 +89,11 @@ func (x *Exchange) want(ctx context.Context, top *inspect.Root, task replica.Fet
 			w.Inline = limit
 		}
 	}
+	if most := patchFileLimit(w.Items, x.brokeOffLately()); most > 0 && from == anyBasis && limit > 0 {
+		if w.PatchFile = min(most, x.spareRoom(top)); w.PatchFile > 0 {
+			w.Inline = limit
+		}
+	}
 	if from == prefixBasis {
 		w.Lane = uint8(rsync.LargeAppend)
 	}
@@ -118,6 +123,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	fail.Point(fail.Staging)
 	r.mu.Lock()
 	r.ctx, r.want, r.items, r.inline, r.written = ctx, w, task.Items, newInlineReader(w), make([]written, len(items))
+	r.lane = rsync.Lane(w.Lane)
 	r.mu.Unlock()
 	var d message.Done
 	if x.tree.Send(ctx, task.From, message.TypeWant, w.Encode()) == nil {
@@ -127,6 +133,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 		r.end()
 	}
 	r.streams.Wait()
+	x.endPatchFile(run, r, d.Answers)
 	if !r.answered {
 		x.salvage(run, r, from, items, nil)
 		return items // an error of our rsync may just be a consequence
@@ -144,7 +151,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 		if a == message.Sealed && r.written[i].misfit {
 			again = append(again, i)
 		}
-		if a == message.Sealed && (r.written[i].misfit || r.broken && (w.Inlines(i) || w.PatchLimit(i) > 0)) {
+		if a == message.Sealed && (r.written[i].misfit || r.broken && (w.Inlines(i) || w.PatchLimit(i) > 0 || w.PatchFile > 0)) {
 			d.Answers[i] = message.Failed
 		}
 	}

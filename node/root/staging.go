@@ -45,8 +45,8 @@ func (dk *Disk) RemoveBatch(ctx context.Context, batch string) {
 }
 
 // ClearStaging empties staging after a restart, except for the contents of interrupted points and for partial
-// files. It hands each of those to adopt before any new batch begins. It is called once.
-func (dk *Disk) ClearStaging(ctx context.Context, staged []disk.StagedFile, adopt func(signature.Path)) {
+// files. Before any new batch begins, it hands each of those to adopt, and the names of all batches to left. It is called once.
+func (dk *Disk) ClearStaging(ctx context.Context, staged []disk.StagedFile, adopt func(signature.Path), left func(batch string)) {
 	defer close(dk.cleared)
 	dk.With(ctx, func(r *inspect.Root) {
 		d, err := dk.Open(r)
@@ -72,7 +72,7 @@ func (dk *Disk) ClearStaging(ctx context.Context, staged []disk.StagedFile, adop
 			needed[disk.PartialBatch(p)] = true
 			adopt(p)
 		}
-		if err := d.Sweep(isNeeded); err != nil {
+		if err := d.Sweep(func(batch string) bool { left(batch); return isNeeded(batch) }); err != nil {
 			dk.tree.Log.Warn("staging cannot be cleared", "err", err)
 		}
 	})

@@ -50,7 +50,7 @@ func (t *Tree) doJobs(ctx context.Context) error {
 
 // recoverDisk clears staging and finishes interrupted work after a restart, before the first job.
 func (t *Tree) recoverDisk(ctx context.Context) {
-	t.Root.ClearStaging(ctx, t.Units.Points.Staged, t.Exchange.AddPartial)
+	t.Root.ClearStaging(ctx, t.Units.Points.Staged, t.Exchange.AddPartial, t.Exchange.NoteLeftover)
 	t.Root.FinishInterrupted(ctx)
 	t.Kept.SweepGrace(ctx)
 	if t.Kept.Resting.Load() > 0 {

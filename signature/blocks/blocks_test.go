@@ -66,9 +66,7 @@ func TestPatchMakesTheContent(t *testing.T) {
 		}
 		p := Patch{Size: int64(len(content))}
 		p.Extents, _ = sumsOf(content, 1+r.IntN(9000)).Changed(sumsOf(old, 1+r.IntN(9000)), bytes.NewReader(content))
-		for _, e := range p.Extents {
-			p.Data = append(p.Data, content[e.At:e.End]...)
-		}
+		p.Data = p.Extents.Of(bytes.NewReader(content))
 		if got, err := io.ReadAll(p.Over(bytes.NewReader(old))); err != nil || !bytes.Equal(got, content) {
 			t.Fatalf("seed %d: %v, %v", seed, p.Extents, err)
 		}

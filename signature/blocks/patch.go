@@ -1,9 +1,6 @@
 package blocks
 
-import (
-	"bytes"
-	"io"
-)
+import "io"
 
 // An Extent is the bytes of a file from At up to, but without, End.
 type Extent struct{ At, End int64 }
@@ -19,32 +16,34 @@ func (es Extents) Bytes() (n int64) {
 	return n
 }
 
+// Of returns a reader of their bytes in a content, one extent after the other.
+func (es Extents) Of(content io.ReaderAt) io.Reader {
+	parts := make([]io.Reader, len(es))
+	for i, e := range es {
+		parts[i] = io.NewSectionReader(content, e.At, e.End-e.At)
+	}
+	return io.MultiReader(parts...)
+}
+
+// MaxExtents is the most that a patch has. Sums.Changed yields half as many at the worst.
+const MaxExtents = maxBlocks - 1
+
 // A Patch makes a content of an earlier one, its basis. All that is not in an extent stays at its offset.
 type Patch struct {
 	Size    int64 // of the result
 	Sparse  bool  // the result is to have holes for its zeros
+	Blank   bool  // the basis is no file, but one hole
 	Extents Extents
-	Data    []byte // of the extents, one after the other
+	Data    io.Reader // of the extents, one after the other
 }
 
-// Pieces yields the offset and the data of each extent.
-func (p Patch) Pieces(yield func(int64, []byte) bool) {
-	rest := p.Data
-	for _, e := range p.Extents {
-		if !yield(e.At, rest[:e.End-e.At]) {
-			return
-		}
-		rest = rest[e.End-e.At:]
-	}
-}
-
-// Over returns a reader of the result. That is shorter than Size if the basis is too short.
+// Over returns a reader of the result. That is shorter than Size if the basis or the data is too short.
 func (p Patch) Over(basis io.ReaderAt) io.Reader {
 	var parts []io.Reader
 	var done int64
-	for at, data := range p.Pieces {
-		parts = append(parts, io.NewSectionReader(basis, done, at-done), bytes.NewReader(data))
-		done = at + int64(len(data))
+	for _, e := range p.Extents {
+		parts = append(parts, io.NewSectionReader(basis, done, e.At-done), io.LimitReader(p.Data, e.End-e.At))
+		done = e.End
 	}
 	return io.MultiReader(append(parts, io.NewSectionReader(basis, done, p.Size-done))...)
 }

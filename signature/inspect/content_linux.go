@@ -89,23 +89,25 @@ func (r *Root) HashAt(ctx context.Context, dir *os.File, name string) (signature
 // returns the stat after reading. Any other type is ErrKind, and is not opened.
 func ReadAt(dir *os.File, name string, content []byte) (signature.Stat, error) {
 	size := int64(len(content))
-	return ReadPatch(dir, name, blocks.Patch{Size: size, Extents: blocks.Extents{{End: size}}, Data: content})
+	return ReadExtents(dir, name, size, blocks.Extents{{End: size}}, content)
 }
 
-// ReadPatch is ReadAt for the data of a patch, from the file that is its result.
-func ReadPatch(dir *os.File, name string, p blocks.Patch) (signature.Stat, error) {
+// ReadExtents is ReadAt for some extents of a file of that size. data takes one after the other.
+func ReadExtents(dir *os.File, name string, size int64, extents blocks.Extents, data []byte) (signature.Stat, error) {
 	fd, err := openFileAt(dir, name)
 	if err != nil {
 		return signature.Stat{}, err
 	}
 	defer unix.Close(fd)
-	for at, data := range p.Pieces {
-		if err := readExactly(fd, at, data, len(data)); err != nil {
+	for _, e := range extents {
+		n := int(e.End - e.At)
+		if err := readExactly(fd, e.At, data[:n], n); err != nil {
 			return signature.Stat{}, err
 		}
+		data = data[n:]
 	}
 	m, _, err := statFd(fd)
-	if err == nil && m.Size != p.Size {
+	if err == nil && m.Size != size {
 		err = ErrChanging
 	}
 	return m, err

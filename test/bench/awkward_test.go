@@ -20,6 +20,11 @@ func BenchmarkAwkward(b *testing.B) {
 	b.Run("conflicts", func(b *testing.B) { manyConflicts(b, onTmpfs.make(b), 2*sized().files, &table) })
 	b.Run("folders", func(b *testing.B) { manyFolders(b, onTmpfs.make(b), &table) })
 	b.Run("photos", func(b *testing.B) { photos(b, onTmpfs.make(b), &table) })
+	b.Run("large", func(b *testing.B) {
+		for _, at := range []place{onTmpfs, onXFS} {
+			b.Run(at.name, func(b *testing.B) { largeChanges(b, at.make(b), &table) })
+		}
+	})
 	b.Run("logs", func(b *testing.B) { busyLogs(b, onTmpfs.make(b), &table) })
 	b.Run("mass", func(b *testing.B) { massChanges(b, onTmpfs.make(b), &table) })
 	table.print("awkward work, " + onTmpfs.name)

@@ -5,9 +5,23 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 )
+
+// cost notes what a piece of work takes of the wire and the processor.
+func cost(b *testing.B, d *daemons, table *report, what string, work func()) {
+	same(b, d, time.Now())
+	d.rest()
+	cross, before := crossed(d), used(b)
+	work()
+	d.rest()
+	same(b, d, time.Now())
+	cross.note(table, what+": bytes on the wire")
+	table.ours(what+": CPU", "s", seconds(used(b)-before), "")
+}
 
 // busyLogs appends lines to small logs and to a large one, which is then rotated. Then it changes pages of a database, and makes a disk image.
 func busyLogs(b *testing.B, on string, table *report) {
@@ -23,16 +37,7 @@ func busyLogs(b *testing.B, on string, table *report) {
 		_, err = f.Write(content)
 		must(b, errors.Join(err, f.Close()))
 	}
-	measure := func(what string, work func()) {
-		same(b, d, time.Now())
-		d.rest()
-		cross, before := crossed(d), used(b)
-		work()
-		d.rest()
-		same(b, d, time.Now())
-		cross.note(table, what+": bytes on the wire")
-		table.ours(what+": CPU", "s", seconds(used(b)-before), "")
-	}
+	measure := func(what string, work func()) { cost(b, d, table, what, work) }
 	steadily := func(every time.Duration, change func(n int)) func() {
 		return func() {
 			for n, begin := 0, time.Now(); time.Since(begin) < sized().steady; n++ {
@@ -69,4 +74,36 @@ func busyLogs(b *testing.B, on string, table *report) {
 		add("../beside/image", 1<<20)
 		must(b, errors.Join(os.Truncate(d.beside()+"/image", sized().big), os.Rename(d.beside()+"/image", x+"/image")))
 	})
+}
+
+// largeChanges changes much of a large file, in the ways of databases, logs, dumps and archives.
+func largeChanges(b *testing.B, on string, table *report) {
+	d := newDaemons(b, on, options{tree: "big_delay = \"0s\"\n"})
+	x, _ := d.trees()
+	random, size := rand.NewChaCha8([32]byte{}), int(sized().big/2)
+	content := make([]byte, size)
+	fill := func(part []byte) {
+		_, err := random.Read(part)
+		must(b, err)
+	}
+	for _, step := range []struct {
+		name   string
+		change func()
+	}{
+		{"is new", func() { fill(content) }},
+		{"is replaced", func() { fill(content) }},
+		{"has each 50th page changed", func() {
+			for at := 0; at < size; at += 50 * 4096 {
+				content[at]++
+			}
+		}},
+		{"is half rewritten", func() { fill(content[:size/2]) }},
+		{"loses an eighth at its end", func() { content = content[:size-size/8] }},
+		{"gets an eighth appended", func() { content = content[:size]; fill(content[size-size/8:]) }},
+		{"gets a byte inserted at its beginning", func() { content = slices.Insert(content[:size-1], 0, 1) }},
+	} {
+		step.change()
+		must(b, os.WriteFile(d.beside()+"/large", content, 0o644))
+		cost(b, d, table, "a large file on "+filepath.Base(b.Name())+" "+step.name, func() { must(b, os.Rename(d.beside()+"/large", x+"/large")) })
+	}
 }

@@ -3,6 +3,8 @@ package e2e
 import (
 	"errors"
 	"os"
+	"slices"
+	"strconv"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -60,6 +62,88 @@ func TestLargeFileIsPatched_I1(t *testing.T) {
 			c.AssertNoStaging()
 		})
 	}
+}
+
+// rsync carries the data of a large patch, and then reads neither file. Moved bytes are left to its search.
+func TestPatchFile_I1(t *testing.T) {
+	t.Parallel()
+	for _, fs := range []cluster.FS{cluster.Ext4, cluster.XFS} {
+		t.Run(string(fs), func(t *testing.T) {
+			const size, part, searched = 12 << 20, 2 << 20, -1
+			c := connected(t, cluster.Options{FS: fs, TreeConfig: "inline_max = \"1MiB\"\nscrub_rate = 0\n"})
+			a, b := c.Nodes[0], c.Nodes[1]
+			content := noiseOf(size)
+			save := func() { must(t, os.WriteFile(a.Path("db"), content, 0o644)) }
+			traffic(c, a, save)
+			for _, step := range []struct {
+				name   string
+				change func()
+				sent   int64
+			}{
+				{"pages all over it", func() {
+					for at := 0; at < size; at += size / part * 4096 {
+						content[at]++
+					}
+				}, part},
+				{"appended to", func() { content = append(content, noiseOf(part)...) }, part},
+				{"half rewritten", func() { copy(content[part:], noiseOf(size/2)) }, size / 2},
+				{"a byte inserted", func() { content = slices.Insert(content, size/2, 1) }, searched},
+			} {
+				step.change()
+				before := bytesReceived(t, b)
+				runs, sent := traffic(c, a, save)
+				wire := bytesReceived(t, b) - before
+				if runs != 2 || step.sent == searched && wire > part/4 || step.sent != searched && sent != step.sent {
+					t.Errorf("%s: %d runs of rsync, %d bytes of content and %d on the wire", step.name, runs, sent, wire)
+				}
+			}
+			c.AssertNoStaging()
+		})
+	}
+}
+
+// One batch has a content on each route. The one that has nothing in common with the old file has a run of rsync without a search.
+func TestRoutesShareABatch_I1(t *testing.T) {
+	t.Parallel()
+	const size, part = 5 << 20, 2 << 20
+	c := connected(t, cluster.Options{TreeConfig: "inline_max = \"1MiB\"\n"})
+	a := c.Nodes[0]
+	contents := map[string][]byte{"edited": noiseOf(size), "grown": noiseOf(size), "grown too": noiseOf(size), "shifted": noiseOf(size), "replaced": noiseOf(size)}
+	save := func() {
+		for name, content := range contents {
+			must(t, os.WriteFile(a.Path(name), content, 0o644))
+		}
+	}
+	traffic(c, a, save)
+	contents["edited"][77]++
+	contents["grown"] = append(contents["grown"], noiseOf(part)...)
+	contents["grown too"] = append(contents["grown too"], noiseOf(part)...)
+	contents["shifted"], contents["replaced"] = contents["shifted"][1:], noiseOf(size)
+	if _, sent := traffic(c, a, save); sent != 4096+2*part+size-1+size {
+		t.Errorf("%d bytes of content", sent)
+	}
+	c.AssertNoStaging()
+}
+
+// A new file that is mostly holes travels as its data.
+func TestNewSparseFileIsAPatch(t *testing.T) {
+	t.Parallel()
+	const size = 64 << 20
+	c := connected(t, cluster.Options{FS: cluster.Ext4, TreeConfig: "inline_max = \"1MiB\"\nbig_delay = \"0s\"\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	for data, wantRuns := range map[int]int64{0: 0, 8192: 0, 2 << 20: 2} {
+		name := "image" + strconv.Itoa(data)
+		runs, sent := traffic(c, a, func() {
+			f, err := os.Create(a.Path(name))
+			must(t, err)
+			_, err = f.WriteAt(noiseOf(data), size/2)
+			must(t, errors.Join(err, f.Truncate(size), f.Close()))
+		})
+		if took := statOf(t, b.Path(name)).Blocks * 512; runs != wantRuns || sent != int64(data) || took != int64(data) {
+			t.Errorf("%d bytes of data took %d runs of rsync, %d bytes of content and %d of the disk", data, runs, sent, took)
+		}
+	}
+	c.AssertNoStaging()
 }
 
 // Patches and whole files share a batch.

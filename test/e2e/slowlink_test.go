@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -98,6 +99,41 @@ func TestWrongBeginningIsPatched_I1_I4(t *testing.T) {
 		t.Errorf("the sender is blamed:\n%s", log)
 	}
 	c.AssertNoStaging()
+}
+
+// A patch file that breaks off is not resumed. If the next were as large, a link that keeps breaking would deliver nothing.
+func TestPatchFileBreaksOffOnce_I1(t *testing.T) {
+	t.Parallel()
+	const size, part = 8 << 20, 20 << 20
+	for name, victim := range map[string]int{"sender": 0, "receiver": 1} {
+		t.Run(name, func(t *testing.T) {
+			c := connected(t, cluster.Options{TreeConfig: "inline_max = \"1MiB\"\n"})
+			a, b := c.Nodes[0], c.Nodes[1]
+			content := noiseOf(size)
+			save := func() { must(t, os.WriteFile(a.Path("log"), content, 0o644)) }
+			traffic(c, a, save)
+			throttle(t, c, "80mbit")
+			before := bytesReceived(t, b)
+			content = append(content, noiseOf(part)...)
+			a.Pause()
+			save()
+			a.Cont()
+			awaitBytes(t, c, before+part/4)
+			if found, _ := filepath.Glob(b.Path(".clsync/staging/*-patch")); len(found) != 1 {
+				t.Fatalf("patch files: %q", found)
+			}
+			c.Nodes[victim].Kill9()
+			c.Nodes[victim].Start()
+			awaitBytes(t, c, before+part)
+			b.Kill9()
+			b.Start()
+			c.WaitIdenticalBut(wait, compare.Holes)
+			if got := bytesReceived(t, b) - before; got > part*7/4 {
+				t.Errorf("%d bytes have travelled for %d", got, part)
+			}
+			c.AssertNoStaging()
+		})
+	}
 }
 
 // The disk has no room for the whole file beside the part that has arrived.

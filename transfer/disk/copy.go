@@ -17,9 +17,9 @@ import (
 )
 
 // copyHashed fills an empty file with src as a patch changes it, and returns the hash
-// of what it has then. It reads the content once, whether the file system can clone it or not.
+// of what it has then. It reads the content once, whether the file system can clone it or not. A blank patch needs no src.
 func (t *Tree) copyHashed(ctx context.Context, dst, src *os.File, p blocks.Patch) (signature.Hash, error) {
-	if clone(dst, src) == nil {
+	if p.Blank || clone(dst, src) == nil {
 		if err := patchInPlace(dst, p); err != nil {
 			return signature.Hash{}, err
 		}
@@ -59,21 +59,41 @@ func (f fullReader) Read(b []byte) (int, error) {
 var zeros [4096]byte
 
 func patchInPlace(f *os.File, p blocks.Patch) error {
-	const block = int64(len(zeros))
 	if err := f.Truncate(p.Size); err != nil {
 		return err
 	}
-	for at, data := range p.Pieces {
-		if _, err := f.WriteAt(data, at); err != nil {
-			return err
+	buf := make([]byte, min(p.Extents.Bytes(), blocks.Chunk))
+	for _, e := range p.Extents {
+		for at := e.At; at < e.End; {
+			data := buf[:min(e.End-at, blocks.Chunk-at%blocks.Chunk)]
+			if _, err := io.ReadFull(p.Data, data); err != nil {
+				return fmt.Errorf("read patch: %w", err)
+			}
+			if err := overwrite(f, at, data, p.Sparse); err != nil {
+				return err
+			}
+			at += int64(len(data))
 		}
-		for i := (block - at%block) % block; p.Sparse && i < int64(len(data)); i += block {
-			if !bytes.HasPrefix(data[i:], zeros[:]) {
-				continue
-			}
-			if err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at+i, block); err != nil && err != unix.EOPNOTSUPP {
-				return fmt.Errorf("punch a hole: %w", err)
-			}
+	}
+	return nil
+}
+
+// overwrite writes data at an offset. If sparse, its blocks of zeros become holes.
+func overwrite(f *os.File, at int64, data []byte, sparse bool) error {
+	const block = int64(len(zeros))
+	if _, err := f.WriteAt(data, at); err != nil {
+		return err
+	}
+	for i := (block - at%block) % block; sparse && i < int64(len(data)); i += block {
+		from := i
+		for bytes.HasPrefix(data[i:], zeros[:]) {
+			i += block
+		}
+		if i == from {
+			continue
+		}
+		if err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at+from, i-from); err != nil && err != unix.EOPNOTSUPP {
+			return fmt.Errorf("punch a hole: %w", err)
 		}
 	}
 	return nil

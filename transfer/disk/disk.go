@@ -138,6 +138,15 @@ func (t *Tree) RemoveUncollected(id string) error {
 	return removeAll(t.dirs[staging], id)
 }
 
+// ClearUncollected gives a batch an empty folder for rsync.
+func (t *Tree) ClearUncollected(id string) error {
+	err := t.RemoveUncollected(id)
+	if err == nil {
+		_, err = t.Batch(id)
+	}
+	return err
+}
+
 // Sweep removes the batches left from before a restart, except those that keep accepts.
 func (t *Tree) Sweep(keep func(id string) bool) error {
 	names, err := list(t.dirs[staging])

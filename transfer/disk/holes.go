@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/inspect"
 )
 
@@ -68,6 +69,19 @@ func DataSize(ctx context.Context, root *inspect.Root, p signature.Path) (size i
 		return nil
 	})
 	return size, err
+}
+
+// DataExtents returns the parts of a file of that size that are no holes. It returns false if they have more than limit
+// bytes, or cannot be found out.
+func DataExtents(ctx context.Context, f *os.File, size, limit int64) (extents blocks.Extents, ok bool) {
+	err := eachData(ctx, f, 0, size, func(start, end int64) error {
+		if limit -= end - start; limit < 0 || len(extents) == blocks.MaxExtents {
+			return unix.EFBIG
+		}
+		extents = append(extents, blocks.Extent{At: start, End: end})
+		return nil
+	})
+	return extents, err == nil
 }
 
 // eachData visits the parts of f between two offsets that are no holes.

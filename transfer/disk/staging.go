@@ -195,6 +195,9 @@ func (s *Staging) presetMetadata(f *os.File, want signature.Metadata) signature.
 // Patch stages the live file at p as a patch changes it. It returns the hash of
 // that, or the zero hash if there is no such file any more.
 func (s *Staging) Patch(ctx context.Context, batch string, p signature.Path, patch blocks.Patch) (h signature.Hash, err error) {
+	if patch.Blank {
+		return s.copyAndHash(ctx, batch, p, nil, patch)
+	}
 	src, err := s.t.root.OpenBeneath(p, unix.O_RDONLY)
 	if err != nil {
 		return h, nil

@@ -67,7 +67,7 @@ func FuzzAck(f *testing.F) {
 func FuzzWant(f *testing.F) {
 	l, _ := documented()
 	v := l.Versions[0]
-	f.Add(message.Want{Tree: "www", Batch: 1, Lane: 3, Inline: 9, Items: []message.Item{{Path: l.Path, Size: 6, Basis: blocks.ID{Prefix: 7, Size: 2}}}}.Encode())
+	f.Add(message.Want{Tree: "www", Batch: 1, Lane: 3, Inline: 9, PatchFile: 99, Items: []message.Item{{Path: l.Path, Size: 6, Basis: blocks.ID{Prefix: 7, Size: 2}}}}.Encode())
 	f.Add(message.Want{Tree: "www", Batch: 1, Lane: 1, Items: []message.Item{{Path: l.Path, Dot: v.Dot, Hash: v.Sig.Hash, Size: 6}}}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) { again(t, b, message.DecodeWant, message.Want.Encode) })
 }

@@ -34,9 +34,10 @@ const (
 	MaxPagePaths = 1 << 14   // of one page
 	MaxUnits     = 1 << 12   // of one page
 	PageBytes    = 192 << 10 // after which a page is closed
-	MaxLane      = 5
+	MaxLane      = PatchLane
 	MaxInline    = 4 << 20 // bytes of a content that travels without rsync
-	MaxArgs      = 64      // words of an argument vector
+	MaxPatchFile = 1 << 30
+	MaxArgs      = 64 // words of an argument vector
 	maxBraked    = 1 << 40
 )
 
@@ -79,10 +80,15 @@ type Want struct {
 	// Inline is the size up to which a content may come without rsync; 0: none may. Not for a
 	// node of the first release.
 	Inline int64
+	// PatchFile is how many bytes a patch file may have; 0: there may be none, and no blank patch. It needs Inline.
+	PatchFile int64
 }
 
-// InlineLane is the lane of a push without rsync.
-const InlineLane = 4
+// The lanes of a push that no want names.
+const (
+	InlineLane = 4 // without rsync
+	PatchLane  = 6 // rsync carries a patch file: the data of patches that are too large to come inline
+)
 
 // Inlines tells whether item i may come whole without rsync.
 func (m Want) Inlines(i int) bool { return m.Inline > 0 && m.Items[i].Size <= m.Inline }
@@ -363,7 +369,7 @@ func DecodeAck(b []byte) (Ack, error) {
 // Encode writes a want.
 func (m Want) Encode() []byte {
 	w := wire.NewWriter()
-	w.Array(4 + int(min(m.Inline, 1)))
+	w.Array(4 + int(min(m.Inline, 1)+min(m.PatchFile, 1)))
 	writeTree(w, m.Tree)
 	w.Uint(m.Batch)
 	w.Uint(uint64(m.Lane))
@@ -382,6 +388,9 @@ func (m Want) Encode() []byte {
 	if m.Inline > 0 {
 		w.Uint(uint64(m.Inline))
 	}
+	if m.PatchFile > 0 {
+		w.Uint(uint64(m.PatchFile))
+	}
 	return w.Frame()
 }
 
@@ -389,7 +398,7 @@ func (m Want) Encode() []byte {
 func DecodeWant(b []byte) (Want, error) {
 	r := wire.NewReader(b)
 	var m Want
-	fields := r.Array(5)
+	fields := r.Array(6)
 	if r.Err() == nil && fields < 4 {
 		r.Fail("a want of %d fields", fields)
 	}
@@ -412,9 +421,14 @@ func DecodeWant(b []byte) (Want, error) {
 	if n == 0 {
 		r.Fail("want of nothing")
 	}
-	if fields == 5 {
+	if fields >= 5 {
 		if m.Inline = int64(r.Uint(MaxInline)); m.Inline == 0 {
 			r.Fail("want with an inline size of 0")
+		}
+	}
+	if fields == 6 {
+		if m.PatchFile = int64(r.Uint(MaxPatchFile)); m.PatchFile == 0 {
+			r.Fail("want with a patch file of 0 bytes")
 		}
 	}
 	return m, r.Err()

@@ -124,6 +124,9 @@ func TestRoundTrips(t *testing.T) {
 		a2, err := message.DecodeAck(a.Encode())
 		same(a, a2, err)
 		w := message.Want{Tree: tree, Batch: batch, Lane: rapid.Uint8Range(0, message.MaxLane).Draw(t, "lane"), Inline: rapid.Int64Range(0, message.MaxInline).Draw(t, "inline")}
+		if w.Inline > 0 {
+			w.PatchFile = rapid.Int64Range(0, message.MaxPatchFile).Draw(t, "patch file")
+		}
 		for i := range rapid.IntRange(1, 5).Draw(t, "items") {
 			it := message.Item{Path: drawPath(t) + signature.Path(fmt.Sprint(i)), Dot: drawDot(t), Size: rapid.Int64Min(0).Draw(t, "size")}
 			it.Hash = signature.Hash{Algorithm: signature.SHA256, Sum: [32]byte{byte(i)}}

@@ -1,0 +1,144 @@
+package exchange
+
+import (
+	"context"
+	"io"
+	"os"
+
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature/blocks"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/rsync"
+)
+
+// A want says what its receiver takes. Of that the sender chooses the cheapest route for each item.
+
+// A plan is a want, and how its items travel.
+type plan struct {
+	message.Want
+	top    *inspect.Root
+	inline []*inlined // for each item, what is sent inline, without the data; nil: rsync sends the content
+}
+
+// bytes is how much counts as sent for item i.
+func (w plan) bytes(i int) int64 {
+	if w.inline[i] != nil {
+		return w.inline[i].Extents.Bytes()
+	}
+	return w.Items[i].Size
+}
+
+// routes are positions in a want, by how the items travel.
+type routes struct {
+	inline []int // with their data
+	filed  []int // inline, with their data in a patch file
+	delta  []int // by rsync, in lane
+	whole  []int // by rsync, without a search for blocks
+	lane   rsync.Lane
+}
+
+// prepareTime bounds the choice of routes, and the writing of a patch file. The receiver sees no stream meanwhile,
+// and would give its want up.
+const prepareTime = shell.PeerTimeout / 3
+
+// route chooses the routes for items from beneath dir, and sets w.inline.
+func (w plan) route(ctx context.Context, known *blocks.Cache, dir *os.File, which []int) (r routes) {
+	ctx, cancel := context.WithTimeout(ctx, prepareTime)
+	defer cancel()
+	var baseless []int // rsync sends them whole in any lane, so they share a run
+	room := w.PatchFile
+	r.lane = rsync.Lane(w.Lane)
+	for _, i := range which {
+		var likeness blocks.Likeness
+		if w.inline[i], likeness = w.planItem(ctx, known, dir, i, room); w.inline[i] == nil && w.Inlines(i) {
+			w.inline[i] = wholeOf(w.Items[i].Size)
+		}
+		switch c := w.inline[i]; {
+		case c != nil && c.filed:
+			r.filed, room = append(r.filed, i), room-w.bytes(i)
+		case c != nil:
+			r.inline = append(r.inline, i)
+		case likeness == blocks.Unrelated:
+			r.whole = append(r.whole, i)
+		case w.Items[i].Basis.Size == 0:
+			baseless = append(baseless, i)
+		case likeness == blocks.Shifted: // in place, rsync would overwrite the blocks that it needs later
+			r.delta, r.lane = append(r.delta, i), rsync.LargeCompare
+		default:
+			r.delta = append(r.delta, i)
+		}
+	}
+	if len(r.whole) > 0 {
+		r.whole = append(r.whole, baseless...)
+	} else {
+		r.delta = append(r.delta, baseless...)
+	}
+	return r
+}
+
+// planItem returns the patch for item i, without its data. If there is none, it tells how the item is
+// related to its basis. room is what is left of the patch file.
+func (w plan) planItem(ctx context.Context, known *blocks.Cache, dir *os.File, i int, room int64) (*inlined, blocks.Likeness) {
+	it := w.Items[i]
+	if it.Basis.Size == 0 && (w.PatchFile == 0 || it.Size < disk.SparseFrom) {
+		return nil, blocks.Alike
+	}
+	f, err := inspect.OpenFileAt(dir, string(it.Path))
+	if err != nil {
+		return nil, blocks.Alike // the push will find out what is wrong
+	}
+	defer f.Close()
+	if it.Basis.Size == 0 {
+		data, ok := disk.DataExtents(ctx, f, it.Size, min(max(w.Inline, room), it.Size/2))
+		if !ok {
+			return nil, blocks.Alike
+		}
+		return &inlined{Patch: blocks.Patch{Size: it.Size, Sparse: true, Blank: true, Extents: data}, filed: data.Bytes() > w.Inline}, blocks.Alike
+	}
+	content, old := ctxReader{ctx, f}, known.Get(it.Basis)
+	if p := planPatch(known.Get(blocks.IDOf(it.Hash, it.Size)), old, content, it, w.PatchLimit(i), room); p != nil {
+		p.Sparse = !disk.IsDense(dir, it.Path)
+		return p, blocks.Alike
+	}
+	switch {
+	case rsync.Lane(w.Lane) == rsync.Small: // the receiver has lost its basis
+		return nil, blocks.Alike
+	case old == nil && it.Size != it.Basis.Size: // if this guess is wrong, only the receiver's disk has more work
+		return nil, blocks.Shifted
+	}
+	return nil, old.Likeness(content, it.Size)
+}
+
+// planPatch returns the patch that makes an item of its basis, or nil if rsync is likely to do better. It may have
+// inline bytes, or filed ones in a patch file. The sums are nil if they are not known.
+func planPatch(sums, old *blocks.Sums, content io.ReaderAt, it message.Item, inline, filed int64) *inlined {
+	changed, known := sums.Changed(old, content)
+	if !known && it.Size <= it.Basis.Size {
+		return nil
+	} else if !known { // as after a restart: guess that it was appended to
+		changed = blocks.Extents{{At: it.Basis.Size, End: it.Size}}
+	}
+	p, n := blocks.Patch{Size: it.Size, Extents: changed}, changed.Bytes()
+	switch {
+	case inline > 0 && n <= inline && n < it.Size:
+		return &inlined{Patch: p}
+	case known && n <= min(filed, it.Size-it.Size/8) && old.Fresh(content, changed):
+		return &inlined{Patch: p, filed: true}
+	}
+	return nil
+}
+
+// A ctxReader fails once its context has ended.
+type ctxReader struct {
+	ctx context.Context
+	r   io.ReaderAt
+}
+
+func (c ctxReader) ReadAt(b []byte, at int64) (int, error) {
+	if err := c.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return c.r.ReadAt(b, at)
+}

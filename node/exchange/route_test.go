@@ -1,0 +1,77 @@
+package exchange
+
+import (
+	"context"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
+	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/rsync"
+)
+
+func TestRoute(t *testing.T) {
+	const size, part = blocks.MarkedSize, 1 << 20
+	random := rand.NewChaCha8([32]byte{})
+	noise := func(n int) []byte {
+		b := make([]byte, n)
+		random.Read(b)
+		return b
+	}
+	var known blocks.Cache
+	hash := func(content []byte) signature.Hash {
+		h, sums := signature.HashOf(content), blocks.NewSums(int64(len(content)))
+		sums.Write(content)
+		known.Add(h, sums)
+		return h
+	}
+	old, folder := noise(size), t.TempDir()
+	basis, forgotten := blocks.IDOf(hash(old), size), blocks.ID{Size: size}
+	var items []message.Item
+	add := func(basis blocks.ID, parts ...[]byte) int {
+		p, content := string(rune('a'+len(items))), slices.Concat(parts...)
+		if err := os.WriteFile(filepath.Join(folder, p), content, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		items = append(items, message.Item{Path: signature.Path(p), Hash: hash(content), Size: int64(len(content)), Basis: basis})
+		return len(items) - 1
+	}
+	line, grown, grownToo := add(basis, old, noise(100)), add(basis, old, noise(part)), add(basis, old, noise(part))
+	shifted, replaced, fresh := add(basis, old[:size-part], []byte{1}, old[size-part:]), add(basis, noise(size)), add(blocks.ID{}, noise(size))
+	guessed, unknown := add(forgotten, old, noise(100)), add(forgotten, old, noise(part))
+	dir, err := os.Open(folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+
+	for name, c := range map[string]struct {
+		patchFile int64
+		which     []int
+		want      routes
+	}{
+		"each its own":                  {4 * part, []int{line, grown, shifted, replaced}, routes{inline: []int{line}, filed: []int{grown}, delta: []int{shifted}, whole: []int{replaced}}},
+		"a full patch file":             {2*part - 1, []int{grown, grownToo}, routes{filed: []int{grown}, delta: []int{grownToo}}},
+		"no patch file":                 {0, []int{grown}, routes{delta: []int{grown}}},
+		"without sums":                  {4 * part, []int{guessed, unknown}, routes{inline: []int{guessed}, delta: []int{unknown}}},
+		"a new file beside a search":    {0, []int{fresh, shifted}, routes{delta: []int{shifted, fresh}}},
+		"a new file beside a whole one": {0, []int{fresh, replaced}, routes{whole: []int{replaced, fresh}}},
+	} {
+		w := plan{Want: message.Want{Lane: uint8(rsync.LargeCompare), Items: items, Inline: 1000, PatchFile: c.patchFile}, inline: make([]*inlined, len(items))}
+		c.want.lane = rsync.LargeCompare
+		if got := w.route(context.Background(), &known, dir, c.which); !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+		}
+	}
+	for i, lane := range map[int]rsync.Lane{shifted: rsync.LargeCompare, unknown: rsync.LargeCompare, grown: rsync.LargeReflink} {
+		w := plan{Want: message.Want{Lane: uint8(rsync.LargeReflink), Items: items, Inline: 1000}, inline: make([]*inlined, len(items))}
+		if got := w.route(context.Background(), &known, dir, []int{i}); got.lane != lane {
+			t.Errorf("item %d, of which the receiver has a clone: lane %v", i, got.lane)
+		}
+	}
+}
