@@ -167,7 +167,7 @@ func (x *Exchange) runReceiver(ctx context.Context, r *receiving, p message.Push
 	} else if err == nil || why != nil {
 		return res.In, nil
 	}
-	x.tree.Log.Warn("receiving rsync", "peer", x.node.PeerName(from), "err", err)
+	x.tree.Log.Warn("receiving rsync", "peer", x.node.PeerName(from), "lane", lane, "err", err)
 	if res.BrokeOff(err) {
 		return res.In, nil
 	}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -76,6 +77,28 @@ func TestFailedTransferIsResumed_I1(t *testing.T) {
 	a.Start()
 	c.WaitIdentical(wait)
 	c.AssertNoStaging()
+}
+
+// The transfer of a file with a hole breaks off before a zero.
+func TestResumedBeforeAZero_I1(t *testing.T) {
+	t.Parallel()
+	const size = 24 << 20
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	throttle(t, c, "80mbit")
+	before, content := bytesReceived(t, b), make([]byte, size)
+	for at := 7; at < size; at += 16 {
+		content[at] = 1
+	}
+	must(t, os.WriteFile(a.Beside()+"/image", content, 0o644))
+	must(t, errors.Join(os.Truncate(a.Beside()+"/image", size+1<<20), os.Rename(a.Beside()+"/image", a.Path("image"))))
+	awaitBytes(t, c, before+size*2/3)
+	a.Kill9()
+	a.Start()
+	c.WaitIdenticalBut(wait, compare.Holes)
+	if got := bytesReceived(t, b) - before; got > size*3/2 {
+		t.Errorf("%d bytes have travelled for %d", got, size)
+	}
 }
 
 // The rest of a new file is appended to what has arrived. If the file's beginning has changed meanwhile, the result is patched.

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -156,7 +157,7 @@ func (s *Staging) PartialSpace(p signature.Path) int64 {
 }
 
 // SeedPartial is Seed with the partial file of p, which is gone afterwards. It is filled up to the wanted size from the
-// live file, or else with a hole. With mayAppend a shorter one stays as it is instead, which short reports.
+// live file, or else with a hole. With mayAppend a shorter one is made ready for an append instead, which short reports.
 func (t *Tree) SeedPartial(ctx context.Context, batch string, p signature.Path, size int64, mayAppend bool) (short bool, err error) {
 	short, err = t.seedPartial(ctx, batch, p, size, mayAppend)
 	if err != nil && ctx.Err() != nil {
@@ -186,7 +187,10 @@ func (t *Tree) seedPartial(ctx context.Context, batch string, p signature.Path, 
 	}
 	defer dst.Close()
 	m, err := inspect.Fstat(dst)
-	if short = mayAppend && m.Size < size; err == nil && !short {
+	if err == nil && mayAppend && m.Size < size {
+		short, err = cutForAppend(dst, m.Size)
+	}
+	if err == nil && !short {
 		err = t.extendPartial(ctx, dst, p, m.Size, size)
 	}
 	if err != nil {
@@ -195,7 +199,21 @@ func (t *Tree) seedPartial(ctx context.Context, batch string, p signature.Path, 
 	return short, rename(from, name, to, p.Base(), 0)
 }
 
-// openPartial opens a partial file for writing, unless somebody else could write to it.
+// cutForAppend cuts a file of that size before its last byte that is not zero, or returns false if there is none near
+// its end. If the first byte that rsync --append --sparse gets is zero, it takes all before that for a hole, and fails.
+func cutForAppend(f *os.File, size int64) (bool, error) {
+	from := max(0, size-1<<20)
+	end := make([]byte, size-from)
+	if _, err := f.ReadAt(end, from); err != nil {
+		return false, err
+	}
+	if end = bytes.TrimRight(end, "\x00"); len(end) == 0 {
+		return false, nil
+	}
+	return true, f.Truncate(from + int64(len(end)) - 1)
+}
+
+// openPartial opens a partial file, unless somebody else could write to it.
 func (t *Tree) openPartial(dir *os.File, name string) (*os.File, error) {
 	pin, err := pinAt(dir, name)
 	if err != nil {
@@ -214,7 +232,7 @@ func (t *Tree) openPartial(dir *os.File, name string) (*os.File, error) {
 			return nil, err
 		}
 	}
-	return inspect.Reopen(pin, unix.O_WRONLY)
+	return inspect.Reopen(pin, unix.O_RDWR)
 }
 
 func (t *Tree) extendPartial(ctx context.Context, dst *os.File, p signature.Path, from, size int64) error {

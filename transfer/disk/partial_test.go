@@ -87,6 +87,10 @@ func TestPartialFilesAfterARestart(t *testing.T) {
 	if short, err := b.tree.SeedPartial(t.Context(), "b2", "seeded", 7, true); err != nil || !short {
 		t.Fatal(short, err)
 	}
+	if got := b.read(".clsync/staging/b2/seeded"); got != "seede" {
+		t.Errorf("rsync is to append to %q", got)
+	}
+	b.write(".clsync/staging/b2/seeded", "seeded")
 	receive("b1", "damaged", "damaged")
 	note := b.at(".clsync/staging/b1" + contentsSuffix + "/" + stagedName("damaged") + pathNote)
 	must(t, errors.Join(os.Remove(note), os.Symlink("../../x", note)))
