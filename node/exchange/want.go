@@ -138,7 +138,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 		x.salvage(run, r, from, items, nil)
 		return items // an error of our rsync may just be a consequence
 	}
-	if r.err != nil {
+	if r.err != nil && from != prefixBasis { // a wrong beginning can cause that too; the next attempt will tell
 		failed(items, r.err)
 	}
 	x.node.NotePushing(task.From, r.begun() || slices.ContainsFunc(d.Answers, func(a message.Answer) bool { return a != message.Failed }))
