@@ -74,6 +74,21 @@ func (li *linkTracker) sameInode(p signature.Path, stat signature.Stat, yield fu
 	})
 }
 
+// HashByStat returns the hash of a file that a record has with that stat, settled; or else zero. It tries only the first
+// names of the inode, which a scan inspects first.
+func (c *Core) HashByStat(stat signature.Stat) (h signature.Hash) {
+	left := 16
+	c.links.sameInode("", stat, func(r signature.Record) bool {
+		if r.OnDisk.Type == signature.File && r.Stat.Settled() && r.Stat.Same(stat) {
+			h = r.OnDisk.Hash
+			return false
+		}
+		left--
+		return left > 0
+	})
+	return h
+}
+
 // inGroup returns the paths whose winning version belongs to a group: those that name it, in order,
 // then the one whose dot it is.
 func (li *linkTracker) inGroup(group signature.Dot) []signature.Path {

@@ -32,15 +32,7 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 		var contents map[signature.Hash][]byte
 		var meant []monitor.Hint
 		ok := sc.root.With(ctx, func(r *inspect.Root) {
-			results, large = make([]replica.InspectResult, 0, len(tasks)), large[:0]
-			for _, task := range tasks {
-				s, size := sc.inspectPath(ctx, r, task, false)
-				if size > 0 {
-					large = append(large, largeTask{task, size})
-				} else {
-					results = append(results, s)
-				}
-			}
+			results, large = sc.inspectBatch(ctx, r, tasks)
 			sc.CTimes.dateRemovals(r, results)
 			sc.makeDurable(r, results)
 			contents, meant = sc.readContents(r, results), respelled(r, results)
@@ -63,6 +55,44 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 	})
 }
 
+// inspectBatch returns the results in the order of their tasks, and the tasks that are left for inspectLarge.
+func (sc *Scanner) inspectBatch(ctx context.Context, r *inspect.Root, tasks []replica.InspectTask) ([]replica.InspectResult, []largeTask) {
+	results, left := make([]replica.InspectResult, len(tasks)), make([]unread, len(tasks))
+	var linked []signature.Stat
+	for i, task := range tasks {
+		if results[i], left[i] = sc.inspectPath(ctx, r, task, pass{}); left[i].linked != nil {
+			linked = append(linked, *left[i].linked)
+		}
+	}
+	second := pass{links: linkHashes{}}
+	sc.lookUp(ctx, second.links, linked)
+	var large []largeTask
+	done := results[:0]
+	for i, task := range tasks {
+		if left[i].linked != nil {
+			results[i], left[i] = sc.inspectPath(ctx, r, task, second)
+		}
+		if left[i].size > 0 {
+			large = append(large, largeTask{task, left[i].size})
+		} else {
+			done = append(done, results[i])
+		}
+	}
+	return done, large
+}
+
+// A pass says which files an inspection may read.
+type pass struct {
+	large bool       // big ones too
+	links linkHashes // if not nil, those with several names too; it has their hashes, and takes new ones
+}
+
+// An unread says why a file is left for another pass. It is zero if there is a result.
+type unread struct {
+	size   int64
+	linked *signature.Stat // of a file with several names
+}
+
 // respelled returns hints for the entries that a program has reached by another spelling, in a folder that ignores case.
 func respelled(r *inspect.Root, results []replica.InspectResult) (hints []monitor.Hint) {
 	for i := range results {
@@ -83,13 +113,22 @@ type largeTask struct {
 
 // inspectLarge works off one of the queues for large files.
 func (sc *Scanner) inspectLarge(ctx context.Context, q *shell.Queue[replica.InspectTask]) error {
-	return q.Each(ctx, func(task replica.InspectTask) { sc.inspectOneLarge(ctx, task) })
+	links := linkHashes{} // the index may not have the latest results yet
+	return q.Each(ctx, func(task replica.InspectTask) {
+		if len(links) > lookupsAtOnce {
+			clear(links)
+		}
+		sc.inspectOneLarge(ctx, task, links)
+	})
 }
 
-func (sc *Scanner) inspectOneLarge(ctx context.Context, task replica.InspectTask) {
+func (sc *Scanner) inspectOneLarge(ctx context.Context, task replica.InspectTask, links linkHashes) {
 	results := make([]replica.InspectResult, 1)
 	if sc.root.With(ctx, func(r *inspect.Root) {
-		results[0], _ = sc.inspectPath(ctx, r, task, true)
+		if m, err := r.Stat(task.Path); err == nil && mayShareHash(task, m) {
+			sc.lookUp(ctx, links, []signature.Stat{m})
+		}
+		results[0], _ = sc.inspectPath(ctx, r, task, pass{large: true, links: links})
 		sc.CTimes.dateRemovals(r, results)
 		sc.makeDurable(r, results)
 	}) {
@@ -99,24 +138,23 @@ func (sc *Scanner) inspectOneLarge(ctx context.Context, task replica.InspectTask
 }
 
 // inspectPath inspects one path: in its unit's view while a point is being made, else on the disk. If
-// a big file must be read and large is false, it only returns the size in left, and the caller queues
-// the task for inspectLarge.
-func (sc *Scanner) inspectPath(ctx context.Context, r *inspect.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
+// the file must be read and this pass may not, it only returns left.
+func (sc *Scanner) inspectPath(ctx context.Context, r *inspect.Root, task replica.InspectTask, in pass) (s replica.InspectResult, left unread) {
 	for {
 		v := sc.points.ViewOf(task.Path)
 		if v == nil {
 			// If a view has come meanwhile, this may have seen the unit after its thaw.
-			if s, left = sc.inspectLive(ctx, r, task, large); sc.points.ViewOf(task.Path) == nil {
+			if s, left = sc.inspectLive(ctx, r, task, in); sc.points.ViewOf(task.Path) == nil {
 				return s, left
 			}
 			continue
 		}
-		if size := v.Unread(task.Path); size >= bigFile && !large {
-			return s, size
+		if size := v.Unread(task.Path); size >= bigFile && !in.large {
+			return s, unread{size: size}
 		}
 		found := v.Inspect(task.Path, func(name string) (signature.Hash, error) { return sc.hashStaged(ctx, r, v.Batch, name) })
 		if v.Postpone(task.Path, false) { // the change behind this task may be newer than the view
-			return replica.InspectResult{Task: task, Found: found, Changed: sc.CTimes.changed(found)}, 0
+			return replica.InspectResult{Task: task, Found: found, Changed: sc.CTimes.changed(found)}, unread{}
 		}
 	}
 }
@@ -134,16 +172,16 @@ func (sc *Scanner) hashStaged(ctx context.Context, r *inspect.Root, batch, name 
 }
 
 // inspectLive inspects one path on the disk. It defers a file that a writer has truncated and still has open.
-func (sc *Scanner) inspectLive(ctx context.Context, r *inspect.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
+func (sc *Scanner) inspectLive(ctx context.Context, r *inspect.Root, task replica.InspectTask, in pass) (s replica.InspectResult, left unread) {
 	later := replica.InspectResult{Task: task, Found: signature.Inspection{Path: task.Path}, Later: task.RewriteRest(), Truncated: true}
 	if task.Rewritten(signature.Signature{}) && sc.isWritten(r, task.Path, signature.Stat{}) {
-		return later, 0
+		return later, unread{}
 	}
-	s, left = sc.readOrDefer(ctx, r, task, large)
-	if left == 0 && s.Later == 0 && s.Found.Err == nil && task.Rewritten(s.Found.Sig) && sc.isWritten(r, task.Path, s.Found.Stat) {
-		return later, 0
+	s, left = sc.readOrDefer(ctx, r, task, in)
+	if left.size == 0 && s.Later == 0 && s.Found.Err == nil && task.Rewritten(s.Found.Sig) && sc.isWritten(r, task.Path, s.Found.Stat) {
+		return later, unread{}
 	}
-	if left == 0 && s.Later == 0 && s.Found.Err == nil {
+	if left.size == 0 && s.Later == 0 && s.Found.Err == nil {
 		s.Changed = sc.CTimes.changed(s.Found)
 	}
 	return s, left
@@ -164,24 +202,28 @@ func (sc *Scanner) isWritten(r *inspect.Root, p signature.Path, stat signature.S
 // readOrDefer reads a path, or sets s.Later to say when to try again. The cases, in order:
 //
 //   - A file whose folder was renamed is not read, nor is a big file that was only renamed itself.
+//   - Nor is a file that was read under another of its names.
 //   - A hot file is deferred until it has been quiet for hotQuiet.
-//   - A big file is deferred for big_delay, and read only if large is set (see inspectPath).
+//   - A big file is deferred for big_delay, and read only in the pass for large ones.
 //   - A file that changes while it is read is deferred briefly.
 //
 // A file that has been deferred for too long gets a snapshot instead, if possible.
-func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replica.InspectTask, large bool) (s replica.InspectResult, left int64) {
+func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replica.InspectTask, in pass) (s replica.InspectResult, left unread) {
 	s.Task = task
 	sc.Snapshots.indexed(task.Path, task.OnDisk.Hash)
 	if found, ok := inspectMoved(ctx, r, task); ok {
 		s.Found = found
-		return s, 0
+		return s, unread{}
 	}
 	var stat signature.Stat
 	var hotFor time.Duration
-	hot := false
+	hot, shared := false, false
 	// A stat that is not settled proves nothing, so the file has to be read then too.
 	found, done := r.InspectUnless(ctx, task.Path, task.OnDisk, task.Stat, func(fresh signature.Stat) bool {
 		stat = fresh
+		if shared = mayShareHash(task, fresh) && (in.links == nil || in.links.has(fresh)); shared {
+			return true
+		}
 		same := fresh.Same(task.Stat)
 		if !same {
 			hotFor, hot = sc.Hot.changingFor(task.Path)
@@ -189,10 +231,17 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 		return (fresh.Size >= bigFile || hot) && !(same && task.Stat.Settled())
 	})
 	s.Found.Path = task.Path
-	if !done && !hot && !large && !task.Quiet && stat.Ino != task.Stat.Ino {
+	if shared && in.links == nil {
+		linked := stat
+		return s, unread{size: stat.Size, linked: &linked}
+	}
+	if shared {
+		found, done = in.links.inspect(ctx, r, task.Path, stat), true
+	}
+	if !done && !hot && !in.large && !task.Quiet && stat.Ino != task.Stat.Ino {
 		if found, ok := sc.inspectRenamed(ctx, r, task.Path, stat); ok {
 			s.Found = found
-			return s, 0
+			return s, unread{}
 		}
 	}
 	if !done && hot {
@@ -202,7 +251,7 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 				sc.Hot.snapshotTaken(task.Path)
 				s.Found, s.Later = found, 0
 			}
-			return s, 0
+			return s, unread{}
 		}
 		sc.Hot.forget(task.Path)
 	}
@@ -212,17 +261,17 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 			s.Later = rest
 			switch {
 			case task.Changing < time.Duration(sc.tree.Config().BigDelay) || !sc.Snapshots.due(task.Path, task.Changing):
-			case !large:
-				return s, stat.Size
+			case !in.large:
+				return s, unread{size: stat.Size}
 			default: // reading it would only show that it still changes
 				if found, ok := sc.snapshotFile(ctx, r, task); ok {
 					s.Found, s.Later = found, 0
 				}
 			}
-			return s, 0
+			return s, unread{}
 		}
-		if !large && stat.Size > 0 { // a hot file may be empty, and nothing left means that s is the result
-			return s, stat.Size
+		if !in.large && stat.Size > 0 { // a hot file may be empty, and nothing left means that s is the result
+			return s, unread{size: stat.Size}
 		}
 	}
 	if !done {
@@ -231,22 +280,23 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 	}
 	if s.Found = found; !found.Unchanged && found.Err == nil {
 		sc.Flags.note(task.Path, found.Flags)
+		in.links.note(found)
 	}
 	if !errors.Is(s.Found.Err, inspect.ErrChanging) {
 		if s.Found.Err == nil {
 			sc.dropSnapshot(r, task.Path)
 		}
-		return s, 0
+		return s, unread{}
 	}
 	if found, ok := sc.snapshotFile(ctx, r, task); ok {
 		s.Found = found
-		return s, 0
+		return s, unread{}
 	}
 	s.Found.Err, s.Later = nil, 30*time.Millisecond
-	if large {
+	if in.large {
 		s.Later = 500 * time.Millisecond
 	}
-	return s, 0
+	return s, unread{}
 }
 
 // bigDelayLeft returns how much longer a big file must be unchanged before it is read.

@@ -42,8 +42,8 @@ func TestBigFiles(t *testing.T) {
 		// The loop has ended, so no index knows the file under another name.
 		tr := new(shelltest.Loop).Tree(&config.Tree{BigSize: bigFile, BigDelay: config.Duration(delay)})
 		onDisk := signature.Signature{Type: signature.File, Size: bigFile}
-		s, left := New(tr, nil, point.New(tr, nil, nil, nil), nil).inspectPath(context.Background(), r, replica.InspectTask{Path: "big", OnDisk: onDisk, Stat: m}, false)
-		return s, left == bigFile
+		s, left := New(tr, nil, point.New(tr, nil, nil, nil), nil).inspectPath(context.Background(), r, replica.InspectTask{Path: "big", OnDisk: onDisk, Stat: m}, pass{})
+		return s, left.size == bigFile
 	}
 	if s, big := read(old, 0); big || !s.Found.Unchanged {
 		t.Errorf("an old stat: %+v", s)
@@ -86,7 +86,7 @@ func TestFileInRenamedFolderIsReadOnlyIfChanged(t *testing.T) {
 	tr := new(shelltest.Loop).Tree(&config.Tree{BigSize: bigFile})
 	found := func() signature.Signature {
 		task := replica.InspectTask{Path: "new/f", Former: &replica.Former{OnDisk: was.Sig, Stat: was.Stat}}
-		s, _ := New(tr, nil, point.New(tr, nil, nil, nil), nil).inspectPath(t.Context(), r, task, false)
+		s, _ := New(tr, nil, point.New(tr, nil, nil, nil), nil).inspectPath(t.Context(), r, task, pass{})
 		return s.Found.Sig
 	}
 	if got := found(); got != was.Sig {
@@ -115,8 +115,8 @@ func TestHotFileThatIsEmpty(t *testing.T) {
 	tr := new(shelltest.Loop).Tree(&config.Tree{BigSize: bigFile})
 	sc := New(tr, nil, point.New(tr, nil, nil, nil), nil)
 	sc.Hot.of = map[signature.Path]hotFile{"journal": {hot: true}}
-	s, left := sc.inspectPath(t.Context(), r, replica.InspectTask{Path: "journal", Quiet: true}, false)
-	if left != 0 || s.Later != 0 || s.Found.Sig.Type != signature.File || s.Found.Sig.Hash != signature.EmptyHash {
-		t.Errorf("%d bytes are left, and found is %+v", left, s)
+	s, left := sc.inspectPath(t.Context(), r, replica.InspectTask{Path: "journal", Quiet: true}, pass{})
+	if left.size != 0 || s.Later != 0 || s.Found.Sig.Type != signature.File || s.Found.Sig.Hash != signature.EmptyHash {
+		t.Errorf("%d bytes are left, and found is %+v", left.size, s)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -193,4 +194,37 @@ func TestRenamedFolderIsNotRead(t *testing.T) {
 			t.Errorf("%s has read %d bytes for files of %d", n.Name, read-before[i], files*size)
 		}
 	}
+}
+
+// A new link changes the stat under all names of a file. It is read under one of them.
+func TestHardLinksAreReadOnce(t *testing.T) {
+	t.Parallel()
+	const generations, small, large = 6, 1 << 20, 9 << 20
+	c := connected(t, cluster.Options{TreeConfig: "scrub_rate = 0\n"})
+	a := c.Nodes[0]
+	must(t, os.Mkdir(a.Path("0"), 0o755))
+	write(t, a.Path("0", "large"), string(noiseOf(large)))
+	for i := range large / small {
+		write(t, a.Path("0", name(i)), string(noiseOf(small)))
+	}
+	for i := 1; i < generations; i++ {
+		command(t, "cp", "-al", a.Path("0"), a.Path(strconv.Itoa(i)))
+	}
+	c.WaitIdentical(wait)
+	a.Stop()
+	command(t, "cp", "-al", a.Path("0"), a.Path("last"))
+	a.Start()
+	c.WaitIdentical(wait)
+	c.WaitQuiet(wait)
+	if read, _ := ioOf(t, a); read > 2*2*large {
+		t.Errorf("%d bytes were read for files of %d", read, 2*large)
+	}
+
+	// Only the ctime tells of this change.
+	a.Stop()
+	for _, file := range []string{"large", name(0)} {
+		command(t, "sh", "-ec", `touch -r "$0" "$1"; dd if=/dev/urandom of="$0" count=1 conv=notrunc; touch -r "$1" "$0"`, a.Path("last", file), a.Beside()+"/times")
+	}
+	a.Start()
+	c.WaitIdentical(wait)
 }
