@@ -141,10 +141,14 @@ func (ck *Checker) scrubRound(ctx context.Context) error {
 			if ck.tree.Config().ScrubRate == 0 {
 				return nil // turned off; it resumes here when turned on
 			}
-			if err := ck.scrubOne(ctx, r); err != nil {
-				return err
+			var read int64
+			if !ck.isFurtherName(ctx, r) {
+				if err := ck.scrubOne(ctx, r); err != nil {
+					return err
+				}
+				read = max(0, r.OnDisk.Size)
 			}
-			s.advance(message.Cursor{Leaf: at.Leaf, Path: r.Path}, max(0, r.OnDisk.Size))
+			s.advance(message.Cursor{Leaf: at.Leaf, Path: r.Path}, read)
 			if time.Since(saved) > saveEvery {
 				saved = clock.Now()
 				ck.saveScrub()
@@ -156,6 +160,36 @@ func (ck *Checker) scrubRound(ctx context.Context) error {
 	paths, bytes := s.counts()
 	ck.tree.Log.Info("scrubbed: all contents were read again", "paths", paths, "bytes", bytes)
 	return nil
+}
+
+// isFurtherName reports whether a record is of a hard link to a file that a round reads under another name.
+func (ck *Checker) isFurtherName(ctx context.Context, r signature.Record) bool {
+	if r.OnDisk.Type != signature.File || r.Stat.Links < 2 {
+		return false
+	}
+	found := make(chan signature.Record, 1)
+	if ck.tree.Call(ctx, func() { found <- ck.tree.Core().FileByStat(r.Stat) }) != nil {
+		return false
+	}
+	first := <-found
+	return first.Path != r.Path && first.Applied.Form == signature.Plain && first.OnDisk.Hash == r.OnDisk.Hash && !ck.tree.Ignored(first.Path, false)
+}
+
+// allNames returns the record of a file, and those of its other names that say the same of it.
+func (ck *Checker) allNames(ctx context.Context, r signature.Record) []signature.Record {
+	all := []signature.Record{r}
+	if ck.tree.Call(ctx, func() {
+		ix := ck.tree.Index()
+		ix.ByInode(r.Stat.Dev, r.Stat.Ino, func(p signature.Path) bool {
+			if q, _ := ix.Get(p); p != r.Path && q.Stat.Same(r.Stat) && q.OnDisk.Hash == r.OnDisk.Hash && !ck.tree.Ignored(p, false) {
+				all = append(all, q)
+			}
+			return len(all) < maxCorrupted
+		})
+	}) != nil {
+		return nil
+	}
+	return all
 }
 
 // scrubPace limits the scrub to its rate, which a reload may change.
@@ -195,7 +229,9 @@ func (ck *Checker) scrubOne(ctx context.Context, r signature.Record) error {
 	}
 	switch finding {
 	case foundContent:
-		ck.noteCorrupted(now, why)
+		for _, r := range ck.allNames(ctx, now) {
+			ck.noteCorrupted(r, why)
+		}
 	case foundAbsent, foundUnnoticed, foundMetadata, foundUnreadable:
 		ck.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{r.Path}}) // an inspection handles it
 	}

@@ -74,19 +74,19 @@ func (li *linkTracker) sameInode(p signature.Path, stat signature.Stat, yield fu
 	})
 }
 
-// HashByStat returns the hash of a file that a record has with that stat, settled; or else zero. It tries only the first
-// names of the inode, which a scan inspects first.
-func (c *Core) HashByStat(stat signature.Stat) (h signature.Hash) {
+// FileByStat returns the first record of a file that has that stat, settled; or else the zero record. It tries only the
+// first names of the inode, which a scan inspects first.
+func (c *Core) FileByStat(stat signature.Stat) (found signature.Record) {
 	left := 16
 	c.links.sameInode("", stat, func(r signature.Record) bool {
 		if r.OnDisk.Type == signature.File && r.Stat.Settled() && r.Stat.Same(stat) {
-			h = r.OnDisk.Hash
+			found = r
 			return false
 		}
 		left--
 		return left > 0
 	})
-	return h
+	return found
 }
 
 // inGroup returns the paths whose winning version belongs to a group: those that name it, in order,

@@ -60,7 +60,7 @@ func (sc *Scanner) lookUp(ctx context.Context, l linkHashes, stats []signature.S
 		hashes := make([]signature.Hash, len(some))
 		if sc.tree.Call(ctx, func() {
 			for i, m := range some {
-				hashes[i] = sc.tree.Core().HashByStat(m)
+				hashes[i] = sc.tree.Core().FileByStat(m).OnDisk.Hash
 			}
 		}) != nil {
 			return

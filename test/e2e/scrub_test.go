@@ -49,6 +49,12 @@ func TestScrubFindsRot_I2_I3(t *testing.T) {
 	c.WaitIdentical(longWait)
 	lookedAgain(t, c, b)
 	untilRotten(t, c, b)
+	c.Until("a round has read each file once", longWait, func() string {
+		if _, tree := treeOf(b); tree.Scrub == nil || tree.Scrub.State != "resting" || tree.Scrub.Paths != 3 || tree.Scrub.Bytes != int64(len(content))+statOf(t, b.Path("sound")).Size {
+			return fmt.Sprintf("%+v", tree.Scrub)
+		}
+		return ""
+	})
 	before := c.Counters()
 	must(t, b.Disk.Rot(b.Path("rots"), 12345))
 	untilRotten(t, c, b, "rots", "too")
