@@ -22,6 +22,7 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 		defer x.Batches.remove(task.Batch)
 		x.root.AwaitCleared(ctx)
 		r.data = x.dataSizes(ctx, task)
+		x.claimPartials(ctx, task.Items)
 		r.allotted = x.lessPartials(ctx, task.Items, r)
 		fit, rest, done := x.root.Allot(ctx, task.Items, r.allotted)
 		defer done()

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
+	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
@@ -94,7 +96,8 @@ func allowsLane(w message.Want, lane uint8) bool {
 // receiveContents runs the receiving rsync for items of the want.
 func (x *Exchange) receiveContents(ctx context.Context, p message.Push, r *receiving, s *session.Stream) error {
 	run := rsyncRun{lane: rsync.Lane(p.Lane), folder: root.BatchName(p.Batch), items: r.want.Items, data: r.allotted}
-	run.beside = func(ctx context.Context, conn *serverConn, tasks *sync.WaitGroup) {
+	run.beside = func(ctx context.Context, stop context.CancelCauseFunc, conn *serverConn, tasks *sync.WaitGroup) {
+		tasks.Go(func() { stop(x.awaitSuperseded(ctx, r.items)) })
 		tasks.Go(func() { x.hashAhead(ctx, r.want, run.lane) })
 		tasks.Go(func() { x.noteResumable(ctx, r.want, conn) })
 	}
@@ -123,7 +126,7 @@ type rsyncRun struct {
 	folder string // in staging
 	items  []message.Item
 	data   root.DataSizes
-	beside func(context.Context, *serverConn, *sync.WaitGroup) // starts what goes on meanwhile; may be nil
+	beside func(context.Context, context.CancelCauseFunc, *serverConn, *sync.WaitGroup) // starts what goes on meanwhile; may be nil
 }
 
 // runReceiver runs the receiving rsync on a stream. The peer's command line is only compared;
@@ -153,7 +156,7 @@ func (x *Exchange) runReceiver(ctx context.Context, r *receiving, p message.Push
 	watch.Go(func() { cancel(x.watchQuota(ctx, q, room)) })
 	conn := &serverConn{Stream: s, quota: q.stream}
 	if run.beside != nil {
-		run.beside(ctx, conn, &watch)
+		run.beside(ctx, cancel, conn, &watch)
 	}
 	res, err := rsync.Receive(ctx, rsync.ReceiveSpec{
 		Binary: x.node.Rsync().Path, Unconfined: !x.node.Rsync().Confines(),
@@ -172,6 +175,22 @@ func (x *Exchange) runReceiver(ctx context.Context, r *receiving, p message.Push
 		return res.In, nil
 	}
 	return res.In, err
+}
+
+var errSuperseded = errors.New("nothing of the transfer is needed any more")
+
+// awaitSuperseded returns when ctx ends, or with an error when all items are superseded. A large file that
+// was deleted would otherwise fill a slow link for hours.
+func (x *Exchange) awaitSuperseded(ctx context.Context, items []replica.FetchItem) error {
+	for shell.Sleep(ctx, time.Second) {
+		needed := make(chan bool, 1)
+		if x.tree.Call(ctx, func() {
+			needed <- slices.ContainsFunc(items, func(it replica.FetchItem) bool { return !x.tree.Core().IsSuperseded(it) })
+		}) == nil && !<-needed {
+			return errSuperseded
+		}
+	}
+	return nil
 }
 
 // aheadFrom is the size from which a file is hashed while rsync writes it.

@@ -6,12 +6,10 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"sync"
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/node/shell"
-	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
@@ -21,40 +19,12 @@ import (
 // A transfer fails when the link breaks, or when the sender's file changes meanwhile. If all began anew, a link that
 // breaks more often than a batch takes would deliver nothing (I1). So the contents that have the right hash are
 // taken, whatever the sender answers. What has come of a large one is the basis of the next attempt, after a restart too.
+// If the file is renamed meanwhile, it is the basis for the new name.
 
 const (
 	partialFrom = 16 << 20 // the least size of a content for which a partial file is kept
 	maxPartials = 16
 )
-
-// partials has the paths that have a partial file, the latest last.
-type partials struct {
-	mu    sync.Mutex
-	paths []signature.Path
-}
-
-// AddPartial notes that p has a partial file.
-func (x *Exchange) AddPartial(p signature.Path) {
-	ps := &x.partials
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	ps.paths = append(slices.DeleteFunc(ps.paths, func(q signature.Path) bool { return q == p }), p)
-}
-
-func (ps *partials) list() []signature.Path {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	return slices.Clone(ps.paths)
-}
-
-// take reports whether p has a partial file. If so, the caller owns it.
-func (ps *partials) take(p signature.Path) bool {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	before := len(ps.paths)
-	ps.paths = slices.DeleteFunc(ps.paths, func(q signature.Path) bool { return q == p })
-	return len(ps.paths) < before
-}
 
 // salvage goes through the items that the sender has not sealed. answers is nil if it has not answered.
 func (x *Exchange) salvage(ctx context.Context, r *receiving, from basis, items []replica.FetchedItem, answers []message.Answer) {
@@ -104,7 +74,7 @@ func (x *Exchange) salvageFromRsync(ctx context.Context, staged *disk.Staging, r
 		if kept, err := staged.KeepPartial(batch, it.Path, limit); err != nil {
 			return err
 		} else if kept {
-			x.AddPartial(it.Path)
+			x.partials.add(partialOf(it.FetchItem))
 		}
 	}
 	return staged.Remove(disk.StagedFile{Batch: batch, Path: it.Path})
@@ -161,11 +131,25 @@ func (r *receiving) mayResume(it replica.FetchItem) bool {
 	return it.Size >= partialFrom && !(it.Basis && r.isTight(it.Path))
 }
 
+// claimPartials gives each item that has no partial file one of its content under another path, if there is one.
+func (x *Exchange) claimPartials(ctx context.Context, items []replica.FetchItem) {
+	for _, old := range x.partials.list() {
+		i := slices.IndexFunc(items, func(it replica.FetchItem) bool { return it.Hash == old.hash && it.Local == "" })
+		if i < 0 || x.partials.has(items[i].Path) || !x.partials.take(old.path) {
+			continue
+		}
+		if err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error { return d.MovePartial(old.path, items[i].Path) }); err == nil {
+			x.partials.add(partialOf(items[i]))
+		} else if ctx.Err() == nil {
+			x.tree.Log.Warn("a transfer cannot be resumed; all is fetched", "path", items[i].Path.Quote(), "err", err)
+		}
+	}
+}
+
 // lessPartials returns r.data, less the space that partial files have taken already. Otherwise a file
 // that needs most of the free space would lose its partial file at each attempt.
 func (x *Exchange) lessPartials(ctx context.Context, items []replica.FetchItem, r *receiving) root.DataSizes {
-	partial := x.partials.list()
-	if len(partial) == 0 {
+	if !x.HasPartials() {
 		return r.data
 	}
 	sizes := root.DataSizes{}
@@ -174,7 +158,7 @@ func (x *Exchange) lessPartials(ctx context.Context, items []replica.FetchItem, 
 		staged := d.Staging()
 		defer staged.Close()
 		for _, it := range items {
-			if it.Local == "" && r.mayResume(it) && slices.Contains(partial, it.Path) {
+			if it.Local == "" && r.mayResume(it) && x.partials.has(it.Path) {
 				sizes[it.Path] = max(0, r.data.Of(it.Path, it.Size)-staged.PartialSpace(it.Path))
 			}
 		}
@@ -209,21 +193,22 @@ func (x *Exchange) seedPartial(ctx context.Context, task replica.FetchTask, it r
 // HasPartials reports whether SweepPartials may have work.
 func (x *Exchange) HasPartials() bool { return len(x.partials.list()) > 0 }
 
-// SweepPartials removes the partial files of paths that no longer lack a content.
+// SweepPartials removes the partial files that are of no more use.
 func (x *Exchange) SweepPartials(ctx context.Context) {
-	paths := x.partials.list()
-	if len(paths) > 0 && x.tree.Call(ctx, func() { paths = slices.DeleteFunc(paths, x.tree.Core().LacksContent) }) == nil {
-		x.dropPartials(ctx, paths)
+	all := x.partials.list()
+	useful := func(p partial) bool { return x.tree.Core().MayUse(p.path, p.hash, p.size) }
+	if len(all) > 0 && x.tree.Call(ctx, func() { all = slices.DeleteFunc(all, useful) }) == nil {
+		x.dropPartials(ctx, all)
 	}
 	x.dropOldPartials(ctx)
 }
 
-func (x *Exchange) dropPartials(ctx context.Context, paths []signature.Path) {
-	for _, p := range paths {
-		if !x.partials.take(p) {
+func (x *Exchange) dropPartials(ctx context.Context, all []partial) {
+	for _, p := range all {
+		if !x.partials.take(p.path) {
 			continue
 		}
-		if err := x.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error { return d.RemovePartial(p) }); err != nil && ctx.Err() == nil {
+		if err := x.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error { return d.RemovePartial(p.path) }); err != nil && ctx.Err() == nil {
 			x.tree.Log.Warn("staging cannot be cleared; done at the next start", "err", err)
 		}
 	}

@@ -79,6 +79,12 @@ func (x *Exchange) Serve(ctx, asked context.Context, from signature.NodeID, w me
 // lasts until it has. Otherwise nobody would notice a file that always changes again meanwhile; see scan.HotFiles.
 func (w plan) takesLong(i int) bool { return w.Items[i].Size >= disk.LeastBasis }
 
+// exists reports whether the live tree may still have item i.
+func (w plan) exists(i int) bool {
+	_, err := w.top.Stat(w.Items[i].Path)
+	return !inspect.IsAbsent(err)
+}
+
 // push sends the contents, then checks each file's stat again. A file that changed meanwhile is served
 // from a copy if there is one; otherwise the peer gets it with its next version.
 func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answers []message.Answer, stats []signature.Stat) {
@@ -171,6 +177,7 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w plan, di
 		case err == nil:
 			x.tree.Log.Debug("pushed", "peer", x.node.PeerName(to), "paths", len(sent), "took", time.Since(began))
 		case errors.Is(err, session.ErrNoDataConn): // the hub has logged it
+		case stats != nil && !slices.ContainsFunc(tried, w.exists): // the peer has stopped it
 		case !errors.Is(ctx.Err(), context.Canceled):
 			x.tree.Log.Warn("push failed; the peer asks again", "peer", x.node.PeerName(to), "paths", len(tried), "err", err)
 		}

@@ -50,7 +50,7 @@ func TestShelvedFilesArePending_I12(t *testing.T) {
 		if s := c.State(); s.Pending != n || s.PendingBytes != 4*n || status != InFlight || len(c.pending.all) > testWindow {
 			t.Fatalf("%+v, status %v, %d in memory", s, status, len(c.pending.all))
 		}
-		if !c.LacksContent("f001") || !c.LacksContent("f200") || c.LacksContent("f201") {
+		if !c.lacksContent("f001") || !c.lacksContent("f200") || c.lacksContent("f201") {
 			t.Error("the wrong paths lack a content")
 		}
 	}

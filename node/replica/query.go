@@ -22,8 +22,18 @@ func (c *Core) Serves(p signature.Path, h signature.Hash) (signature.Stat, bool)
 // HasContent reports whether any path has that content on the disk.
 func (c *Core) HasContent(h signature.Hash) bool { return c.fetcher.copyOf(h) != "" }
 
-// LacksContent reports whether p is pending for a content that it does not have.
-func (c *Core) LacksContent(p signature.Path) bool {
+// MayUse reports whether a content that is fetched for p is of use: as a basis there, or as it is anywhere.
+func (c *Core) MayUse(p signature.Path, h signature.Hash, size int64) bool {
+	return c.lacksContent(p) || c.pending.wanted[h].len() > 0 || c.pending.wantedOnShelf(signature.Signature{Type: signature.File, Hash: h, Size: size})
+}
+
+// IsSuperseded reports whether an item has lost both its version and any other use.
+func (c *Core) IsSuperseded(it FetchItem) bool {
+	return !c.MayUse(it.Path, it.Hash, it.Size) && !slices.ContainsFunc(c.get(it.Path).Versions, func(v signature.Version) bool { return v.Sig.Hash == it.Hash })
+}
+
+// lacksContent reports whether p is pending for a content that it does not have.
+func (c *Core) lacksContent(p signature.Path) bool {
 	if d := c.pending.all[p]; d != nil {
 		return d.content
 	}

@@ -79,6 +79,33 @@ func TestFailedTransferIsResumed_I1(t *testing.T) {
 	c.AssertNoStaging()
 }
 
+// A file that is renamed while it travels does not travel again. One that is deleted travels no further.
+func TestFileLeavesDuringItsTransfer(t *testing.T) {
+	t.Parallel()
+	const size = 24 << 20
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	throttle(t, c, "80mbit")
+	before := bytesReceived(t, b)
+	writeAtOnce(t, a, 1, size)
+	awaitBytes(t, c, before+size/4)
+	must(t, os.Rename(a.Path("f0"), a.Path("renamed")))
+	c.WaitIdenticalBut(wait, compare.Holes)
+	if got := bytesReceived(t, b) - before; got > size*3/2 {
+		t.Errorf("%d bytes have travelled for %d", got, size)
+	}
+
+	throttle(t, c, "1mbit") // the rest would take longer than the test waits
+	before = bytesReceived(t, b)
+	writeAtOnce(t, a, 1, size)
+	awaitBytes(t, c, before+200<<10)
+	must(t, os.Remove(a.Path("f0")))
+	c.AssertNoStaging()
+	if log := a.Log() + b.Log(); strings.Contains(log, "push failed") || strings.Contains(log, "receiving rsync") {
+		t.Errorf("that is no fault:\n%s", log)
+	}
+}
+
 // The transfer of a file with a hole breaks off before a zero.
 func TestResumedBeforeAZero_I1(t *testing.T) {
 	t.Parallel()

@@ -250,5 +250,23 @@ func (t *Tree) extendPartial(ctx context.Context, dst *os.File, p signature.Path
 	return nil
 }
 
+// MovePartial makes the partial file of one path that of another. If that fails, both have none.
+func (t *Tree) MovePartial(from, to signature.Path) error {
+	old, moved := t.Staging(), t.Staging()
+	defer old.Close()
+	defer moved.Close()
+	dir, name, err := old.parent(partialOf(from))
+	if err == nil {
+		err = moved.NoteResumable(PartialBatch(to), to)
+	}
+	if err == nil {
+		err = rename(dir, name, moved.dir, stagedName(string(to)), 0)
+	}
+	if err != nil {
+		err = errors.Join(err, t.RemovePartial(to))
+	}
+	return errors.Join(err, t.RemovePartial(from))
+}
+
 // RemovePartial removes the partial file of p, if there is one.
 func (t *Tree) RemovePartial(p signature.Path) error { return t.RemoveBatch(PartialBatch(p)) }
