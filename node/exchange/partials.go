@@ -38,8 +38,20 @@ func (ps *partials) list() []partial {
 	return slices.Clone(ps.all)
 }
 
+func (ps *partials) get(p signature.Path) (partial, bool) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, q := range ps.all {
+		if q.path == p {
+			return q, true
+		}
+	}
+	return partial{}, false
+}
+
 func (ps *partials) has(p signature.Path) bool {
-	return slices.ContainsFunc(ps.list(), func(q partial) bool { return q.path == p })
+	_, ok := ps.get(p)
+	return ok
 }
 
 // take reports whether p has a partial file. If so, the caller owns it.

@@ -10,6 +10,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
@@ -169,12 +170,15 @@ func (x *Exchange) lessPartials(ctx context.Context, items []replica.FetchItem, 
 
 // seedPartial puts the partial file of an item where rsync will complete it. It returns anyBasis if there is none.
 //
-// The rest of a new file is appended, since rsync's search for blocks is slower than a fast link.
-func (x *Exchange) seedPartial(ctx context.Context, task replica.FetchTask, it replica.FetchItem) basis {
+// rsync's search for blocks is slower than a fast link. So the rest is appended, unless the live file may have much of it.
+func (x *Exchange) seedPartial(ctx context.Context, task replica.FetchTask, it replica.FetchItem, live blocks.ID) basis {
+	if p, ok := x.partials.get(it.Path); ok && p.hash != it.Hash && x.isUnrelated(ctx, task.From, it, blocks.IDOf(p.hash, p.size)) {
+		x.dropPartials(ctx, []partial{p})
+	}
 	if !x.partials.take(it.Path) {
 		return anyBasis
 	}
-	short, mayAppend := false, !it.Basis && !x.node.IsFirstRelease(task.From)
+	short, mayAppend := false, !x.node.IsFirstRelease(task.From) && (!it.Basis || x.isUnrelated(ctx, task.From, it, live))
 	err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
 		short, err = d.SeedPartial(ctx, root.BatchName(task.Batch), it.Path, it.Size, mayAppend)
 		return err

@@ -227,6 +227,7 @@ func (x *Exchange) runRsync(ctx context.Context, to signature.NodeID, push messa
 	spec.Binary, spec.Unconfined, spec.Jail, spec.Helper = ours.Path, !ours.Confines(), ours.Jail, x.node.Helper("rsh")
 	spec.Batch, spec.CompareDest, spec.Logger = root.BatchName(push.Batch), compareDest(spec.Lane), x.tree.Log
 	x.RsyncRuns.Add(1)
+	x.tree.Log.Debug("rsync sends", "peer", x.node.PeerName(to), "lane", spec.Lane, "paths", len(spec.Names))
 	_, err := rsync.Send(ctx, spec, &pushConn{ctx: ctx, hub: x.node.Hub(), to: to, push: push})
 	return err
 }

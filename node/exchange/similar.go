@@ -205,11 +205,24 @@ func (l *largeFiles) open(top *inspect.Root, d *disk.Tree, paths []signature.Pat
 
 var errNotServed = errors.New("that content is not at that path")
 
-// AnswerSample answers a peer's question for a sample. It tells only of contents that a want would get.
+// AnswerSample answers a peer's question for a sample.
 func (x *Exchange) AnswerSample(ctx context.Context, q message.Ask) ([]byte, error) {
-	p, h := signature.Path(q.Unit), signature.Hash{Algorithm: signature.SHA256}
-	if copy(h.Sum[:], q.Body); len(q.Body) != len(h.Sum) {
-		return nil, errNotServed
+	var h signature.Hash
+	err := x.withServed(ctx, signature.Path(q.Unit), q.Body, func(f *os.File, size int64) (err error) {
+		h, err = disk.Sample(f, size)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return h.Sum[:], nil
+}
+
+// withServed opens the file at p for use, if a want would get the content with that hash from there.
+func (x *Exchange) withServed(ctx context.Context, p signature.Path, sum []byte, use func(f *os.File, size int64) error) error {
+	h := signature.Hash{Algorithm: signature.SHA256}
+	if copy(h.Sum[:], sum); len(sum) != len(h.Sum) {
+		return errNotServed
 	}
 	served := make(chan int64, 1)
 	if err := x.tree.Call(ctx, func() {
@@ -219,23 +232,18 @@ func (x *Exchange) AnswerSample(ctx context.Context, q message.Ask) ([]byte, err
 		}
 		close(served)
 	}); err != nil {
-		return nil, err
+		return err
 	}
 	size, ok := <-served
 	if !ok {
-		return nil, errNotServed
+		return errNotServed
 	}
-	err := x.root.UseOnce(ctx, func(top *inspect.Root, _ *disk.Tree) error {
+	return x.root.UseOnce(ctx, func(top *inspect.Root, _ *disk.Tree) error {
 		f, err := top.OpenBeneath(p, unix.O_RDONLY)
 		if err != nil {
 			return err
 		}
 		defer f.Close()
-		h, err = disk.Sample(f, size)
-		return err
+		return use(f, size)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return h.Sum[:], nil
 }

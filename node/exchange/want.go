@@ -53,7 +53,7 @@ func (x *Exchange) requestAll(ctx context.Context, task replica.FetchTask, r *re
 // seed puts a partial or similar file where rsync will complete it. It returns anyBasis if there is none.
 func (x *Exchange) seed(ctx context.Context, task replica.FetchTask, it replica.FetchItem, r *receiving) (from basis) {
 	if r.mayResume(it) {
-		from = x.seedPartial(ctx, task, it)
+		from = x.seedPartial(ctx, task, it, r.bases[it.Path])
 	}
 	if !from.isSeed() && !r.isTight(it.Path) && x.seedSimilar(ctx, task, it, r.candidates[it.Path]) {
 		from = seededBasis

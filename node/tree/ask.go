@@ -147,6 +147,8 @@ func (t *Tree) answer(ctx context.Context, from signature.NodeID, q message.Ask)
 		return t.Exchange.AnswerSample(ctx, q)
 	case message.DataSize:
 		return t.Exchange.AnswerDataSize(ctx, q)
+	case message.Related:
+		return t.Exchange.AnswerRelated(ctx, q)
 	case message.Clock:
 		return binary.BigEndian.AppendUint64(nil, uint64(clock.Now().UnixNano())), nil
 	}

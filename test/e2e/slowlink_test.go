@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -106,6 +108,32 @@ func TestFileLeavesDuringItsTransfer(t *testing.T) {
 	}
 }
 
+// What has come of one content is no basis for an unrelated one, and neither is the live file. A search would find nothing.
+func TestUnrelatedContentIsNotSearched(t *testing.T) {
+	t.Parallel()
+	const size = 24 << 20
+	c := connected(t, cluster.Options{Config: "log_level = \"debug\"\n", TreeConfig: "inline_max = \"1MiB\"\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	replace := func() {
+		must(t, os.WriteFile(a.Beside()+"/next", noiseOf(size), 0o644))
+		must(t, os.Rename(a.Beside()+"/next", a.Path("backup")))
+	}
+	replace()
+	c.WaitIdentical(wait)
+	throttle(t, c, "80mbit")
+	for _, interrupt := range []func(){replace, func() { b.Kill9(); b.Start() }} {
+		before := bytesReceived(t, b)
+		replace()
+		awaitBytes(t, c, before+size/2)
+		interrupt()
+		c.WaitIdenticalBut(wait, compare.Holes)
+	}
+	lanes := slices.Compact(regexp.MustCompile(`lane=\S+`).FindAllString(a.Log(), -1))
+	if !slices.Equal(lanes, []string{"lane=small", "lane=large-append"}) {
+		t.Errorf("rsync ran in %q", lanes)
+	}
+}
+
 // The transfer of a file with a hole breaks off before a zero.
 func TestResumedBeforeAZero_I1(t *testing.T) {
 	t.Parallel()
@@ -155,7 +183,12 @@ func TestWrongBeginningIsPatched_I1_I4(t *testing.T) {
 func TestPatchFileBreaksOffOnce_I1(t *testing.T) {
 	t.Parallel()
 	const size, part = 8 << 20, 20 << 20
-	for name, victim := range map[string]int{"sender": 0, "receiver": 1} {
+	for name, interrupt := range map[string]func(*testing.T, *cluster.Cluster){
+		"the sending rsync dies": func(t *testing.T, c *cluster.Cluster) {
+			command(t, "sh", "-c", `kill -9 $(cat /proc/$0/task/*/children)`, strconv.Itoa(c.Nodes[0].PID()))
+		},
+		"the receiver dies": func(_ *testing.T, c *cluster.Cluster) { c.Nodes[1].Kill9(); c.Nodes[1].Start() },
+	} {
 		t.Run(name, func(t *testing.T) {
 			c := connected(t, cluster.Options{TreeConfig: "inline_max = \"1MiB\"\n"})
 			a, b := c.Nodes[0], c.Nodes[1]
@@ -172,8 +205,7 @@ func TestPatchFileBreaksOffOnce_I1(t *testing.T) {
 			if found, _ := filepath.Glob(b.Path(".clsync/staging/*-patch")); len(found) != 1 {
 				t.Fatalf("patch files: %q", found)
 			}
-			c.Nodes[victim].Kill9()
-			c.Nodes[victim].Start()
+			interrupt(t, c)
 			awaitBytes(t, c, before+part)
 			b.Kill9()
 			b.Start()

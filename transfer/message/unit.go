@@ -15,7 +15,7 @@ const (
 )
 
 // A Verb is what a node asks of another about a unit, or, from Digests to Reread, about a
-// path and all beneath it. Sample and DataSize are about a file.
+// path and all beneath it. Sample, DataSize and Related are about a file.
 type Verb uint8
 
 const (
@@ -37,6 +37,7 @@ const (
 	Moves    // when and why did the unit come to your node and leave it? See DecodeMoves
 	Sample   // what is the hash of the sample of the file in Unit? The body has the hash of its whole content
 	DataSize // how many bytes of the file in Unit are no holes? In the body of the reply, 8 bytes
+	Related  // has the file in Unit much in common with another content? The body names both; the reply has a byte, 0 for no
 	lastVerb
 )
 

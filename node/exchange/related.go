@@ -1,0 +1,51 @@
+package exchange
+
+import (
+	"context"
+	"encoding/binary"
+	"os"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// A want for a partial file leaves its sender no choice of route. So the receiver asks beforehand
+// whether rsync's search would find anything.
+
+// isUnrelated reports whether a peer finds that an item has hardly anything in common with another content.
+func (x *Exchange) isUnrelated(ctx context.Context, from signature.NodeID, it replica.FetchItem, other blocks.ID) bool {
+	if other.Size < blocks.MarkedSize || x.node.IsFirstRelease(from) {
+		return false
+	}
+	body, err := binary.Append(it.Hash.Sum[:], binary.BigEndian, other)
+	var reply message.Reply
+	if err == nil {
+		err = shell.WithSlot(ctx, x.tree.AskSlots, func() (err error) {
+			reply, err = x.tree.Request(ctx, from, message.Ask{Verb: message.Related, Unit: string(it.Path), Timeout: shell.AskTimeout, Body: body})
+			return err
+		})
+	}
+	return err == nil && string(reply.Body) == "\x00"
+}
+
+// AnswerRelated answers that question.
+func (x *Exchange) AnswerRelated(ctx context.Context, q message.Ask) ([]byte, error) {
+	var asked struct {
+		Sum   [32]byte
+		Other blocks.ID
+	}
+	if n, err := binary.Decode(q.Body, binary.BigEndian, &asked); err != nil || n != len(q.Body) {
+		return nil, errNotServed
+	}
+	related := []byte{1}
+	err := x.withServed(ctx, signature.Path(q.Unit), asked.Sum[:], func(f *os.File, size int64) error {
+		if x.root.Blocks().Get(asked.Other).Likeness(ctxReader{ctx, f}, size) == blocks.Unrelated {
+			related[0] = 0
+		}
+		return nil
+	})
+	return related, err
+}
