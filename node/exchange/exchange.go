@@ -47,7 +47,7 @@ type Exchange struct {
 	made, offered recent // contents of our own changes, and from the peers
 	large         largeFiles
 	partials      partials
-	brokeOff      atomic.Int64 // when a patch file last did, in Unix nanoseconds
+	brokeOff      atomic.Int64 // when a patch file last broke off, in Unix nanoseconds
 
 	Batches                            Batches
 	ContentsSent, BytesSent, RsyncRuns atomic.Int64

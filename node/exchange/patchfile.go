@@ -20,11 +20,11 @@ import (
 	"github.com/clsync/clsync/transfer/session"
 )
 
-// rsync carries whatever is too large to come inline, and so the data of large patches too. The sender writes that into
-// a patch file, and pushes it. The extents follow inline. So neither rsync reads what has not changed, nor any hole.
+// rsync carries whatever is too large to come inline, including the data of large patches. The sender writes that into
+// a patch file and pushes it, and the extents follow inline. So rsync reads no unchanged block and no hole.
 
-// patchFileLimit returns how large a patch file for these items may be. One that breaks off is not resumed. So after
-// that they are no larger than what any broken transfer may lose (I1).
+// patchFileLimit returns how large a patch file for these items may be. One that breaks off is not resumed. So later
+// ones are no larger than what any broken transfer may lose (I1).
 func patchFileLimit(items []message.Item, brokeOff bool) int64 {
 	var largest int64
 	for _, it := range items {
@@ -78,7 +78,7 @@ const patchSuffix = "-patch"
 // errNoPatchFile says that this disk does not take a patch file.
 var errNoPatchFile = errors.New("no patch file can be written")
 
-// pushPatchFile sends the data of the patches for items of a want, and returns of which. Like pushInline,
+// pushPatchFile sends the data of the patches for items of a want, and returns the items that it sent. Like pushInline,
 // it skips files that are unreadable or differ from their stat.
 func (x *Exchange) pushPatchFile(ctx context.Context, to signature.NodeID, w plan, dir *os.File, which []int, stats []signature.Stat) (sent []int, err error) {
 	d, err := x.root.Open(w.top)

@@ -88,7 +88,7 @@ func allowsLane(w message.Want, lane uint8) bool {
 	case message.PatchLane:
 		return w.PatchFile > 0
 	case uint8(rsync.Small), uint8(rsync.LargeCompare): // the sender knows better how a content is related to its basis
-		return slices.ContainsFunc(w.Items, func(it message.Item) bool { return it.Basis.Size > 0 })
+		return rsync.Lane(w.Lane) != rsync.Small && slices.ContainsFunc(w.Items, func(it message.Item) bool { return it.Basis.Size > 0 })
 	}
 	return false
 }
@@ -96,11 +96,6 @@ func allowsLane(w message.Want, lane uint8) bool {
 // receiveContents runs the receiving rsync for items of the want.
 func (x *Exchange) receiveContents(ctx context.Context, p message.Push, r *receiving, s *session.Stream) error {
 	run := rsyncRun{lane: rsync.Lane(p.Lane), folder: root.BatchName(p.Batch), items: r.want.Items, data: r.allotted}
-	run.beside = func(ctx context.Context, stop context.CancelCauseFunc, conn *serverConn, tasks *sync.WaitGroup) {
-		tasks.Go(func() { stop(x.awaitSuperseded(ctx, r.items)) })
-		tasks.Go(func() { x.hashAhead(ctx, r.want, run.lane) })
-		tasks.Go(func() { x.noteResumable(ctx, r.want, conn) })
-	}
 	if r.lane == rsync.LargeReflink && run.lane != rsync.LargeReflink {
 		// The clone would be taken for what rsync has written so far.
 		if err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error { return d.ClearUncollected(run.folder) }); err != nil {
@@ -112,7 +107,7 @@ func (x *Exchange) receiveContents(ctx context.Context, p message.Push, r *recei
 	return err
 }
 
-// unusableStaging rejects a stream, and returns the error for runReceiver's caller.
+// unusableStaging rejects a stream. It returns err, unless that comes from the end of ctx.
 func (x *Exchange) unusableStaging(ctx context.Context, s *session.Stream, err error) error {
 	if x.node.Reject(s, "staging is not usable"); ctx.Err() != nil {
 		return nil
@@ -126,7 +121,6 @@ type rsyncRun struct {
 	folder string // in staging
 	items  []message.Item
 	data   root.DataSizes
-	beside func(context.Context, context.CancelCauseFunc, *serverConn, *sync.WaitGroup) // starts what goes on meanwhile; may be nil
 }
 
 // runReceiver runs the receiving rsync on a stream. The peer's command line is only compared;
@@ -155,8 +149,10 @@ func (x *Exchange) runReceiver(ctx context.Context, r *receiving, p message.Push
 	defer cancel(nil)
 	watch.Go(func() { cancel(x.watchQuota(ctx, q, room)) })
 	conn := &serverConn{Stream: s, quota: q.stream}
-	if run.beside != nil {
-		run.beside(ctx, cancel, conn, &watch)
+	if p.Lane != message.PatchLane {
+		watch.Go(func() { cancel(x.awaitSuperseded(ctx, r.items)) })
+		watch.Go(func() { x.hashAhead(ctx, r.want, lane) })
+		watch.Go(func() { x.noteResumable(ctx, r.want, conn) })
 	}
 	res, err := rsync.Receive(ctx, rsync.ReceiveSpec{
 		Binary: x.node.Rsync().Path, Unconfined: !x.node.Rsync().Confines(),
