@@ -45,7 +45,8 @@ func (dk *Disk) RemoveBatch(ctx context.Context, batch string) {
 }
 
 // ClearStaging empties staging after a restart, except for the contents of interrupted points and for partial
-// files. Before any new batch begins, it hands each of those to adopt, and the names of all batches to left. It is called once.
+// files. Before any new batch begins, it calls adopt for each partial file, and left for each batch that
+// it found. It is called once.
 func (dk *Disk) ClearStaging(ctx context.Context, staged []disk.StagedFile, adopt func(signature.Path), left func(batch string)) {
 	defer close(dk.cleared)
 	dk.With(ctx, func(r *inspect.Root) {

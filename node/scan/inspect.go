@@ -81,7 +81,7 @@ func (sc *Scanner) inspectBatch(ctx context.Context, r *inspect.Root, tasks []re
 	return done, large
 }
 
-// A pass says which files an inspection may read.
+// A pass says which files an inspection may read. The zero pass reads only small ones whose hash no other name can give.
 type pass struct {
 	large bool       // big ones too
 	links linkHashes // if not nil, those with several names too; it has their hashes, and takes new ones

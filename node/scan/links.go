@@ -15,12 +15,12 @@ import (
 // linkedFrom is the size from which that costs less than reading.
 const linkedFrom = 64 << 10
 
-// mayShareHash reports whether a file with that fresh stat has to be read, unless it was under another name.
+// mayShareHash reports whether a file with that fresh stat needs a hash, and may take that of another of its names.
 func mayShareHash(task replica.InspectTask, fresh signature.Stat) bool {
 	if fresh.Links < 2 || fresh.Size < linkedFrom || signature.TypeOf(fresh.Mode) != signature.File {
 		return false
 	}
-	// Without the time of its inspection, a stat was found to prove nothing, as after a power cut.
+	// The core clears Inspected where the file itself must be read again, as after a power cut.
 	return !fresh.Same(task.Stat) || !task.Stat.Settled() && task.Stat.Inspected != 0
 }
 

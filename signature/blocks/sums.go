@@ -2,7 +2,8 @@
 //
 // While a file is hashed, a short sum of each of its blocks is taken on the way and kept in memory. The sums tell which
 // parts of a file differ from an earlier content, without having that content. They are only a hint: two blocks may have
-// the same, so whoever applies a Patch must check the hash of the result. A Digest skips the unchanged beginning of a file.
+// the same, so whoever applies a Patch must check the hash of the result. Marks tell whether the bytes have moved.
+// A Digest skips the unchanged beginning of a file.
 package blocks
 
 import (

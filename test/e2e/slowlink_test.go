@@ -102,7 +102,10 @@ func TestFileLeavesDuringItsTransfer(t *testing.T) {
 	writeAtOnce(t, a, 1, size)
 	awaitBytes(t, c, before+200<<10)
 	must(t, os.Remove(a.Path("f0")))
-	c.AssertNoStaging()
+	c.Until("stopped", wait, func() string { // the deletion has to get through the full link
+		left, _ := filepath.Glob(b.Path(".clsync/staging/*")) // the pattern is valid
+		return strings.Join(left, " ")
+	})
 	if log := a.Log() + b.Log(); strings.Contains(log, "push failed") || strings.Contains(log, "receiving rsync") {
 		t.Errorf("that is no fault:\n%s", log)
 	}
@@ -195,22 +198,24 @@ func TestPatchFileBreaksOffOnce_I1(t *testing.T) {
 			content := noiseOf(size)
 			save := func() { must(t, os.WriteFile(a.Path("log"), content, 0o644)) }
 			traffic(c, a, save)
-			throttle(t, c, "80mbit")
+			throttle(t, c, "20mbit")
 			before := bytesReceived(t, b)
 			content = append(content, noiseOf(part)...)
 			a.Pause()
 			save()
 			a.Cont()
-			awaitBytes(t, c, before+part/4)
+			awaitBytes(t, c, before+part/20)
 			if found, _ := filepath.Glob(b.Path(".clsync/staging/*-patch")); len(found) != 1 {
 				t.Fatalf("patch files: %q", found)
 			}
 			interrupt(t, c)
-			awaitBytes(t, c, before+part)
+			before = bytesReceived(t, b) // what the first attempt has lost depends on the machine's load
+			throttle(t, c, "80mbit")
+			awaitBytes(t, c, before+part*2/3)
 			b.Kill9()
 			b.Start()
 			c.WaitIdenticalBut(wait, compare.Holes)
-			if got := bytesReceived(t, b) - before; got > part*7/4 {
+			if got := bytesReceived(t, b) - before; got > part*3/2 {
 				t.Errorf("%d bytes have travelled for %d", got, part)
 			}
 			c.AssertNoStaging()

@@ -25,7 +25,7 @@ const (
 	LargeCompare
 	_ // the inline lane, which has no rsync
 	// LargeAppend sends only what lies beyond the end of the file that the caller put into staging.
-	// It does not check that file.
+	// It does not check that file. With --sparse the first byte that it sends must not be zero, or rsync destroys that file.
 	LargeAppend
 )
 
