@@ -7,6 +7,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/blocks"
+	"github.com/clsync/clsync/signature/fail"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -38,6 +39,7 @@ func stagePatched(ctx context.Context, staged *disk.Staging, batch string, it re
 		}
 	}
 	h, err := staged.Patch(ctx, batch, it.Path, c.Patch)
+	fail.Point(fail.PatchStaged)
 	if err != nil || h == it.Hash {
 		return written{hash: h}, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/fail"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
@@ -98,6 +99,7 @@ func (x *Exchange) pushPatchFile(ctx context.Context, to signature.NodeID, w pla
 	if len(sent) == 0 {
 		return nil, nil
 	}
+	fail.Point(fail.PatchWritten)
 	push := message.Push{Tree: x.tree.Name, Batch: w.Batch, Lane: message.PatchLane}
 	return sent, x.runRsync(ctx, to, push, rsync.SendSpec{Dir: folder.File, Lane: rsync.Small, Names: []signature.Path{disk.PatchFile}})
 }
@@ -131,6 +133,7 @@ func (x *Exchange) receivePatchFile(ctx context.Context, p message.Push, r *rece
 		return x.unusableStaging(ctx, s, err)
 	}
 	_, err := x.runReceiver(ctx, r, p, s, rsyncRun{lane: rsync.Small, folder: folder, items: []message.Item{{Path: disk.PatchFile, Size: r.want.PatchFile}}})
+	fail.Point(fail.PatchReceived)
 	return err
 }
 

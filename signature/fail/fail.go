@@ -10,7 +10,7 @@ package fail
 // An ID is the number of a point.
 type ID uint8
 
-// The points, in the order in which one change passes them.
+// The points, in the order in which one change passes them. From SwapReady on, only some changes do.
 const (
 	IndexBegin      ID = iota + 1 // a fresh index is complete, under another name
 	IndexBegun                    // it has been renamed into place
@@ -48,17 +48,20 @@ const (
 	KeepMade // an entry of the conflict store has its description
 	KeepHeld // it has its object too; nothing is synced
 	KeepDone
-	FolderTimes // all paths are switched, folders do not have their times
-	RunEnded    // the apply's folder is gone, nothing is synced
-	RunDone     // the apply is durable
-	Applied     // the tree's goroutine does not know yet
-	Release     // a batch is about to be removed from staging
-	Sweep       // at a start: staging is about to be swept
-	SweepEntry  // an object that a crash left is about to be classified
-	SwapReady   // a unit's other variant is prepared and durable
-	SwapPlace   // in a swap of the tree's root: one more name is in place
-	SwapDone    // the variant has replaced the folder
-	Last        // not a point: how many there are
+	FolderTimes   // all paths are switched, folders do not have their times
+	RunEnded      // the apply's folder is gone, nothing is synced
+	RunDone       // the apply is durable
+	Applied       // the tree's goroutine does not know yet
+	Release       // a batch is about to be removed from staging
+	Sweep         // at a start: staging is about to be swept
+	SweepEntry    // an object that a crash left is about to be classified
+	SwapReady     // a unit's other variant is prepared and durable
+	SwapPlace     // in a swap of the tree's root: one more name is in place
+	SwapDone      // the variant has replaced the folder
+	PatchWritten  // a patch file is complete, and not sent
+	PatchReceived // rsync has brought it
+	PatchStaged   // a file has been made from its basis and a patch, and is not verified
+	Last          // not a point: how many there are
 )
 
 var names = [Last]string{
@@ -71,6 +74,7 @@ var names = [Last]string{
 	RemoveFolder: "remove-folder", RemovedFolder: "removed-folder", Amend: "amend", Amended: "amended",
 	Link: "link", Move: "move", Moved: "moved", Settle: "settle",
 	SwapReady: "swap-ready", SwapPlace: "swap-place", SwapDone: "swap-done",
+	PatchWritten: "patch-written", PatchReceived: "patch-received", PatchStaged: "patch-staged",
 	KeepMade: "keep-made", KeepHeld: "keep-held", KeepDone: "keep-done",
 	FolderTimes: "folder-times", RunEnded: "run-ended", RunDone: "run-done", Applied: "applied",
 	Release: "release", Sweep: "sweep", SweepEntry: "sweep-entry",
