@@ -242,10 +242,14 @@ func (li *linkTracker) strangers(r signature.Record, t target) bool {
 }
 
 // reachesOutside reports whether a change in place would give other rights to a file that has names
-// which the index does not know. A user may have linked somebody else's file into the tree.
+// which the index does not know. A user may have linked somebody else's file into the tree. While changes are
+// postponed, the time counts too: such a name may be among them, and would be recorded with it as a newer change.
 func (li *linkTracker) reachesOutside(r signature.Record, t target) bool {
 	rights := t.Sig.Metadata
-	if rights.MTime = r.OnDisk.MTime; r.Stat.Links <= 1 || rights == r.OnDisk.Metadata {
+	if len(li.recorder.postponed) == 0 {
+		rights.MTime = r.OnDisk.MTime
+	}
+	if r.Stat.Links <= 1 || rights == r.OnDisk.Metadata {
 		return false
 	}
 	known := uint32(1)
