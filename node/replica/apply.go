@@ -32,7 +32,7 @@ func (ap *applier) batchSize() int { return min(applyBatch, 2*ap.cfg.Window) }
 
 // plan makes the next batch from the pending paths that can be applied now.
 func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
-	if len(ap.active) > 0 && !ap.mayFollow() || len(ap.pending.ready)+ap.overflow.len() == 0 || ap.inspector.inFirstScan(now, wake) {
+	if ap.renames.waiting != nil || len(ap.active) > 0 && !ap.mayFollow() || len(ap.pending.ready)+ap.overflow.len() == 0 || ap.inspector.inFirstScan(now, wake) {
 		return
 	}
 	b := newBatch(ap.Core, ap.lead)

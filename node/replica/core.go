@@ -27,7 +27,7 @@ type Config struct {
 	Window, Crowd int
 	// SlowCopy is the size from which a file is copied beside the batches. 0 is the default.
 	SlowCopy int64
-	// Eager: no folder waits for the contents in it. That changes the order of events only.
+	// Eager: no folder waits for the contents in it, nor to be renamed as a whole. That changes the order of events only.
 	Eager bool
 }
 
@@ -48,6 +48,7 @@ type Start struct {
 	Brake     BrakeState
 	Units     []signature.UnitRecord // from Core.Units
 	Points    []PointRecord          // from Core.Points
+	Rename    *signature.Rename      // from Core.OpenRename
 	History   History                // nil: an empty one in memory
 }
 
@@ -83,6 +84,7 @@ type Core struct {
 	echo      *echoFilter  // is this our own work?
 	recorder  *recorder    // local changes become versions
 	links     *linkTracker // hard links
+	renames   *renamer     // folders that are renamed as a whole
 	peers     *peerSet     // what to tell whom
 	comparer  *comparer    // anti-entropy
 	pending   *pendingSet  // what is not on the disk yet
@@ -115,6 +117,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 	c.echo = newEchoFilter(c)
 	c.recorder = newRecorder(c, s)
 	c.links = newLinkTracker(c)
+	c.renames = newRenamer(c, s)
 	c.peers = newPeerSet(c, s)
 	c.comparer = newComparer(c)
 	c.pending = newPendingSet(c)
@@ -148,6 +151,7 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 	}
 	c.now = now
 	clear(c.pending.requeued)
+	c.renames.complete(now, ev, &fx)
 	c.handle(now, ev, &fx)
 	c.advance(now, &fx)
 	return fx
@@ -174,6 +178,8 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 		if !c.points.defers(ev) {
 			c.mergeChangeset(now, ev, fx)
 		}
+	case RenameIn:
+		c.renames.renameIn(ev, fx)
 	case Acked:
 		c.peers.acked(ev)
 	case RelayAsked:
@@ -235,7 +241,7 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 		c.points.pause(ev)
 	case Synced:
 		c.points.synced(now, ev, fx)
-	case Tick:
+	case Tick, RenameDone:
 	}
 }
 
@@ -267,6 +273,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.peers.planRelayRequest(now, fx, &wake)
 	c.peers.noteLags(now)
 	c.inspector.planScan(fx)
+	c.renames.plan(now, fx, &wake)
 	if c.headsDue {
 		fx.Heads, fx.Save, c.headsDue = true, true, false
 	}

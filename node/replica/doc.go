@@ -37,6 +37,7 @@
 //	echo      is this our own work? the journal
 //	record    local changes, their stamps, and when they may not be recorded
 //	links     hard links
+//	rename    folders that are renamed as a whole
 //	peers     sessions, members, changesets to send, relaying, lag
 //	compare   anti-entropy by digests; disputes
 //	pending   paths that are not applied yet; retries; the shelf for very many

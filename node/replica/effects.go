@@ -17,9 +17,11 @@ type Effects struct {
 	Notices       []Notice
 	Accepted      []Accepted
 	Changesets    []ChangesetOut
+	Renames       []RenameOut
 	Sums          []SumsOut
 	Differ        []DifferOut
-	Acks          []signature.NodeID // peers whose changesets were merged
+	Acks          []signature.NodeID // peers whose changesets or renames were merged
+	Refusals      []signature.NodeID // peers whose renames were not
 	Heads         bool               // tell all peers what is known and applied
 	AskRelay      []signature.NodeID // peers that are to send their next changeset now
 	Inspect       []InspectTask
@@ -31,9 +33,10 @@ type Effects struct {
 	Sync          []string // units whose staged contents are to be made durable
 	Salvage       []SalvageTask
 	Fetch         []FetchTask
-	FindAuthority []string // units; answered by Authorities
-	Discard       []Staged // superseded while their batches wait for a point
-	Release       []uint64 // staging batches that nobody needs any more
+	FindAuthority []string    // units; answered by Authorities
+	Discard       []Staged    // superseded while their batches wait for a point
+	Release       []uint64    // staging batches that nobody needs any more
+	Rename        *RenameTask // no apply is under way
 	Wake          time.Time
 }
 

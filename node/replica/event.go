@@ -55,7 +55,7 @@ type (
 		From      signature.NodeID
 		Changeset signature.Changeset
 	}
-	// Acked: the peer has merged our changeset, or it could not be sent.
+	// Acked: the peer has merged our changeset or rename, or it could not be sent or was refused.
 	Acked struct {
 		ID signature.NodeID
 		OK bool

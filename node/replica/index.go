@@ -67,6 +67,7 @@ func (c *Core) put(r signature.Record) {
 	if len(r.Versions) == 0 && r.Applied.Form != signature.Local && !r.OnDisk.Exists() {
 		r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{} // removes the record
 	}
+	c.renames.changing(r.Path)
 	c.brake.changing(old, r)
 	c.pending.removeShelved(old)
 	c.links.leaveCrowds(old)
@@ -190,8 +191,12 @@ func (c *Core) pathsIn(leaves *signature.LeafSet) iter.Seq[signature.Path] {
 
 // recordsOf yields the records of a unit, its folder first. The caller may change the record that it has got.
 func (c *Core) recordsOf(name string) iter.Seq[signature.Record] {
+	return c.recordsFrom(unitFolder(name))
+}
+
+// recordsFrom is recordsOf for any folder.
+func (c *Core) recordsFrom(folder signature.Path) iter.Seq[signature.Record] {
 	return func(yield func(signature.Record) bool) {
-		folder := unitFolder(name)
 		if r, ok := c.ix.Get(folder); ok && folder != "" {
 			if r.Path = folder; !yield(r) {
 				return

@@ -79,7 +79,7 @@ func (in *inspector) hinted(now time.Time, ev Hinted) {
 				delete(in.unlinked, p)
 			}
 		}
-		if ev.Deep {
+		if ev.Deep && (len(ev.Paths) > longBacklog || !in.renames.holdsScan(p)) {
 			in.scan(p)
 		}
 	}
@@ -220,6 +220,7 @@ func (in *inspector) ask(now time.Time, batch []signature.Path, final bool, fx *
 			in.forgetHint(p)
 			delete(in.mismatch.late, p)
 			in.firstScan.done(now, p)
+			in.renames.releaseScan(p)
 			continue
 		}
 		in.running[p]++ // a folder may be asked for again with another child

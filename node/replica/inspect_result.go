@@ -14,6 +14,7 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 		defer in.pending.inBulk()() // nothing is applied yet, and each file of a copy may lack its metadata
 	}
 	usable := in.screen(ev.Results)
+	in.renames.inspected(now, ev.Results, usable)
 	var absent []InspectResult
 	for _, s := range ev.Results {
 		p, found := s.Task.Path, s.Found
@@ -39,6 +40,9 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 			in.echo.unchanged(p, fx)
 		case found.Sig.Type == signature.Absent:
 			absent = append(absent, s)
+		case in.renames.holds(p):
+			in.succeeded(p)
+			in.forgetHint(p)
 		default:
 			in.foundPresent(now, s, usable, fx)
 		}
@@ -83,6 +87,7 @@ func (in *inspector) screen(results []InspectResult) map[signature.Path]signatur
 func (in *inspector) answered(p signature.Path) {
 	in.points.inspected(p)
 	in.pruner.inspected(p)
+	in.renames.releaseScan(p)
 	if in.running[p]--; in.running[p] <= 0 {
 		delete(in.running, p)
 	}

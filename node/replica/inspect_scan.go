@@ -84,6 +84,9 @@ func (in *inspector) scanDone(now time.Time, ev ScanDone) {
 // scannedFolder marks the names of a folder dirty whose stat differs from the index, or that have vanished.
 // Both lists are in order, so each record is read once.
 func (in *inspector) scannedFolder(now time.Time, ev Scanned) {
+	if in.renames.scannedFolder(now, ev) {
+		return
+	}
 	in.proveFolder(ev)
 	delete(in.unlisted, ev.Folder)
 	if ev.Folder != "" && in.get(ev.Folder).OnDisk.Type != signature.Folder {

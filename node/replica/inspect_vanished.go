@@ -108,7 +108,7 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 		}
 		due := since.Add(wait)
 		switch {
-		case in.running[p] > 0 || in.applier.active[p]:
+		case in.running[p] > 0 || in.applier.active[p] || in.renames.holds(p):
 		case !due.After(now):
 			batch = append(batch, p)
 		default:

@@ -73,6 +73,7 @@ func (ps *peerSet) up(ev PeerUp, fx *Effects) {
 	}
 	delete(ps.removed, ev.ID)
 	ps.points.dropDeferred(ev.ID)
+	ps.renames.dropWaiting(ev.ID)
 	ps.conflicts.rememberHead(ev.ID, ev.Known, ev.Applied)
 	ps.comparer.mustAsk = true
 	ps.fetcher.forgetRefusalsBy(ev.ID)
@@ -81,6 +82,7 @@ func (ps *peerSet) up(ev PeerUp, fx *Effects) {
 
 func (ps *peerSet) down(now time.Time, ev PeerDown) {
 	ps.points.dropDeferred(ev.ID)
+	ps.renames.dropWaiting(ev.ID)
 	ps.endRelayRequest(ev.ID)
 	if p := ps.connected[ev.ID]; p != nil {
 		ps.lastKnown[ev.ID] = p.known

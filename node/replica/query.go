@@ -52,6 +52,8 @@ func (c *Core) Work(ev Event) int {
 	switch ev := ev.(type) {
 	case ChangesetIn:
 		n += ev.Changeset.Len()
+	case RenameIn:
+		n += ev.Rename.Paths
 	case Fetched:
 		n += len(ev.Items)
 	case Inspected:
@@ -60,6 +62,9 @@ func (c *Core) Work(ev Event) int {
 		lacks(ev.Known)
 	case Undo:
 		n += c.brake.excess
+	}
+	if m := c.renames.open; m != nil {
+		n += 2 * m.Paths
 	}
 	for _, p := range c.peers.connected {
 		if !p.sending && c.brake.entries > applyBatch {

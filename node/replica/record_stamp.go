@@ -119,6 +119,26 @@ func (h *OwnCTimes) Begin(batch []ApplyTask, ctime func(signature.Path) int64) (
 	}
 }
 
+// BeginRename is Begin for the rename of a folder. What is known of it and of the folders in it goes along.
+func (h *OwnCTimes) BeginRename(t RenameTask, ctime func(signature.Path) int64) (end func()) {
+	endParents := h.Begin([]ApplyTask{{Path: t.To, Source: FromMove, Name: t.From}}, ctime)
+	m, was := signature.Rename{From: t.From, To: t.To}, h.Changed(t.From, ctime(t.From)).From
+	for p, f := range h.folders {
+		if p.In(t.From) {
+			h.folders[m.NewName(p)] = f // it counts only while that folder has the same ctime
+		}
+	}
+	h.folders[t.To] = ownCTime{was: was, busy: true}
+	return func() {
+		if is := ctime(t.To); is != 0 && was != 0 && ctime(t.From) == 0 {
+			h.folders[t.To] = ownCTime{was: was, is: is}
+		} else {
+			delete(h.folders, t.To)
+		}
+		endParents()
+	}
+}
+
 // Changed says when a folder with that ctime was changed.
 func (h *OwnCTimes) Changed(p signature.Path, ctime int64) Span {
 	if f, ok := h.folders[p]; ok && (f.busy || f.is == ctime) {

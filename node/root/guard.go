@@ -317,6 +317,12 @@ func (g *guard) With(ctx context.Context, f func(*inspect.Root)) bool {
 	return false
 }
 
+// WithNow is With for a caller that cannot wait. It runs f once at most, and not if the root is unusable.
+func (g *guard) WithNow(f func(*inspect.Root)) bool {
+	_, _, reason := g.State()
+	return reason == nil && g.once(f)
+}
+
 func (g *guard) once(f func(*inspect.Root)) bool {
 	g.mu.Lock()
 	want, cfg := provenRoot{id: g.current}, g.config

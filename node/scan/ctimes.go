@@ -17,9 +17,19 @@ type CTimes struct {
 
 // BeginApply is called before a batch is applied; the function that it returns, after.
 func (h *CTimes) BeginApply(r *inspect.Root, batch []replica.ApplyTask) func() {
+	return h.locked(func() func() { return h.of.Begin(batch, ctimes(r)) })
+}
+
+// BeginRename is BeginApply for the rename of a folder.
+func (h *CTimes) BeginRename(r *inspect.Root, task replica.RenameTask) func() {
+	return h.locked(func() func() { return h.of.BeginRename(task, ctimes(r)) })
+}
+
+// locked calls begin under the lock, and returns a function that calls its result likewise.
+func (h *CTimes) locked(begin func() (end func())) func() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	end := h.of.Begin(batch, ctimes(r))
+	end := begin()
 	return func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()

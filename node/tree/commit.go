@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 )
 
@@ -71,7 +72,7 @@ func (t *Tree) commit() error {
 	meta.Pruned, meta.Peers, meta.Join = t.core.Pruned(), t.core.Members(), t.core.Joining()
 	meta.TreeID, _ = t.Root.Marker()
 	meta.Brake = t.brakeMeta(t.core.Brake())
-	meta.Units = t.core.Units()
+	meta.Units, meta.Extra = t.core.Units(), signature.EncodeRename(t.core.OpenRename())
 	meta.Ran = t.Kept.RunTime().Truncate(ranStep)
 	meta.Watermark, meta.Mismatch, meta.Unscanned = t.Root.Watermark(), t.core.Mismatch(), t.core.Unscanned()
 	before := t.index.Generation()

@@ -36,9 +36,15 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 		t.ack(id)
 		fail.Point(fail.ChangesetAcked)
 	}
+	for _, id := range fx.Refusals {
+		t.refuseRename(id)
+	}
 	for _, c := range fx.Changesets {
 		fail.Point(fail.ChangesetSend)
 		t.sendChangeset(ctx, c)
+	}
+	for _, r := range fx.Renames {
+		t.sendRename(r)
 	}
 	if fx.Heads {
 		fail.Point(fail.HeadsDue)

@@ -193,7 +193,7 @@ func (t *Tree) step(ctx context.Context, ev replica.Event) (time.Time, error) {
 		}
 		staging := must && t.stageOffered(ctx, &fx)
 		group = append(group, fx)
-		if must && len(group) < groupEvents && now.Sub(began) < groupFor {
+		if must && t.core.OpenRename() == nil && len(group) < groupEvents && now.Sub(began) < groupFor {
 			if ev = t.nextEvent(staging); ev != nil {
 				continue
 			}
@@ -203,6 +203,9 @@ func (t *Tree) step(ctx context.Context, ev replica.Event) (time.Time, error) {
 		}
 		for _, fx := range group {
 			t.perform(ctx, fx)
+		}
+		if t.core.OpenRename() != nil {
+			return t.step(ctx, t.completeRename(fx.Rename))
 		}
 		return fx.Wake, nil
 	}

@@ -84,7 +84,7 @@ func (t *Tree) openIndex() error {
 	}, t.index, replica.Start{
 		Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
 		Members: t.members(meta.Peers), Others: t.others(), Removed: t.removed(),
-		Journal: journal, Units: meta.Units,
+		Journal: journal, Units: meta.Units, Rename: signature.DecodeRename(meta.Extra),
 		Unscanned: found.State != index.Continued || meta.Unscanned || len(meta.Join) > 0,
 		Mismatch:  mismatch,
 		Join:      t.mustJoin(found, meta, at.Unmarked, older),

@@ -149,6 +149,15 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 		}
 		s.sending, s.budget = 0, a.Budget
 		return replica.Acked{ID: in.from, OK: true}, nil
+	case message.TypeRename:
+		return t.receiveRename(in, s)
+	case message.TypeRefusal:
+		r, err := message.DecodeRefusal(in.payload)
+		if err != nil || r.ID != s.sending || s.sending == 0 {
+			return nil, err
+		}
+		s.sending = 0
+		return replica.Acked{ID: in.from}, nil
 	case message.TypeOffer:
 		o, err := message.DecodeOffer(in.payload)
 		if err == nil && s.granted > 0 && o.Bytes() <= s.granted {

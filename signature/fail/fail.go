@@ -61,6 +61,8 @@ const (
 	PatchWritten  // a patch file is complete, and not sent
 	PatchReceived // rsync has brought it
 	PatchStaged   // a file has been made from its basis and a patch, and is not verified
+	RenameOpened  // the rename of a folder is durable and, if it is ours, told; none of its versions is written
+	FolderRenamed // a peer's folder has its new name, its parents do not have their times
 	Last          // not a point: how many there are
 )
 
@@ -75,6 +77,7 @@ var names = [Last]string{
 	Link: "link", Move: "move", Moved: "moved", Settle: "settle",
 	SwapReady: "swap-ready", SwapPlace: "swap-place", SwapDone: "swap-done",
 	PatchWritten: "patch-written", PatchReceived: "patch-received", PatchStaged: "patch-staged",
+	RenameOpened: "rename-opened", FolderRenamed: "folder-renamed",
 	KeepMade: "keep-made", KeepHeld: "keep-held", KeepDone: "keep-done",
 	FolderTimes: "folder-times", RunEnded: "run-ended", RunDone: "run-done", Applied: "applied",
 	Release: "release", Sweep: "sweep", SweepEntry: "sweep-entry",

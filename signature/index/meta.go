@@ -20,7 +20,7 @@ type Meta struct {
 	Pruned    signature.VersionVector                      // covers the pruned tombstones
 	Join      []signature.NodeID                           // nodes to learn from before any change is recorded
 	Peers     map[signature.NodeID]signature.VersionVector // the applied vector of each peer
-	Extra     []byte                                       // opaque bytes of the caller, at most MaxExtra
+	Extra     []byte                                       // opaque bytes of the caller, at most MaxExtra: the rename that is open
 	Brake     Brake
 	Ran       time.Duration          // for how long the tree has run
 	Units     []signature.UnitRecord // by name

@@ -15,6 +15,7 @@ package rules
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/clsync/clsync/signature"
@@ -80,6 +81,20 @@ func (r *Rules) Ignored(p signature.Path, isDir bool) bool {
 		start = end + 1
 	}
 	return !wanted && !(isDir && r.leads(s))
+}
+
+// SameBeneath tells whether each path beneath one folder is surely treated like that of the same name beneath the
+// other, given that neither folder is ignored.
+func (r *Rules) SameBeneath(a, b signature.Path) bool {
+	if r == nil {
+		return true
+	}
+	for _, p := range slices.Concat(r.ignore.patterns, r.only.patterns) {
+		if p.anchored && (p.leads(string(a)) || p.leads(string(b))) {
+			return false
+		}
+	}
+	return true
 }
 
 // isOwn tells whether a path is local to each machine, whatever the patterns say:

@@ -265,3 +265,22 @@ func TestOwn(t *testing.T) {
 		}
 	}
 }
+
+func TestSameBeneath(t *testing.T) {
+	for _, c := range []struct {
+		ignore, only []string
+		same         bool
+	}{
+		{nil, nil, true},
+		{[]string{"*.log", "cache/", "/other/x"}, []string{"www"}, true},
+		{[]string{"/www/old/x"}, nil, false},
+		{[]string{"*.log", "!www/new/*.log"}, nil, false},
+		{[]string{"**/old/x"}, nil, false},
+		{nil, []string{"www/*/x"}, false},
+	} {
+		r, err := Compile(c.ignore, c.only)
+		if err != nil || r.SameBeneath("www/old", "www/new") != c.same {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}

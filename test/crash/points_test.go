@@ -29,7 +29,7 @@ func TestPoints_I10(t *testing.T) {
 		t.Run(string(fs), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, fs, cluster.Options{FailPoints: true, StateOnDisk: true})
-			for id := fail.ID(1); id < fail.SwapReady; id++ { // for the rest: TestSwap, TestPatchFile
+			for id := fail.ID(1); id < fail.SwapReady; id++ { // for the rest: TestSwap, TestPatchFile, TestRename
 				for j, how := range ways {
 					if long || int(id)%2 == i && int(id)/2%len(ways) == j {
 						w.crash(id, 1, how)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -251,8 +252,13 @@ func (h *hand) chmod(p string, mode uint32) {
 }
 
 func (h *hand) rename(from, to string) {
-	h.do(func() error { return os.Rename(h.abs(from), h.abs(to)) },
-		map[string]state{to: h.lives[from].now(), from: {}})
+	now := map[string]state{}
+	for p, l := range h.lives {
+		if p == from || strings.HasPrefix(p, from+"/") {
+			now[to+p[len(from):]], now[p] = l.now(), state{}
+		}
+	}
+	h.do(func() error { return os.Rename(h.abs(from), h.abs(to)) }, now)
 }
 
 func (h *hand) symlink(p, target string) {

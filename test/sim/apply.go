@@ -74,6 +74,16 @@ func (r *fakeRun) run(tasks []replica.ApplyTask) ([]replica.ApplyResult, bool) {
 			n.mtime, n.ctime = r.d.keeps(r.folders[p]), r.d.stamp()
 		}
 	}
+	r.restoreTimes()
+	r.between()
+	for i, t := range tasks {
+		results[i].Found = r.d.inspect(t.Path, signature.Signature{}, signature.Stat{})
+	}
+	return results, true
+}
+
+// restoreTimes gives the touched folders that are no targets the times that they had.
+func (r *fakeRun) restoreTimes() {
 	for _, p := range slices.Sorted(maps.Keys(r.touched)) {
 		t := r.touched[p]
 		if _, target := r.folders[p]; target || t.n == nil || r.d.names[p] != t.n || t.foreign || t.n.mtime != t.last {
@@ -83,11 +93,6 @@ func (r *fakeRun) run(tasks []replica.ApplyTask) ([]replica.ApplyResult, bool) {
 			t.n.mtime, t.n.ctime = t.before, r.d.stamp()
 		}
 	}
-	r.between()
-	for i, t := range tasks {
-		results[i].Found = r.d.inspect(t.Path, signature.Signature{}, signature.Stat{})
-	}
-	return results, true
 }
 
 // prepare makes ready what does not depend on the order.

@@ -142,6 +142,22 @@ func (d *fakeDisk) remove(p signature.Path) {
 	d.touchFolder(p)
 }
 
+// move gives one inode another name; endRename follows when all beneath it has moved too.
+func (d *fakeDisk) move(from, to signature.Path) {
+	d.names[to] = d.names[from]
+	delete(d.names, from)
+}
+
+func (d *fakeDisk) endRename(from, to signature.Path) {
+	d.names[to].ctime = d.stamp()
+	d.renamed(from, to)
+	if d.folder(to) {
+		d.syncAllNames() // as file systems do with folders
+	}
+	d.touchFolder(from)
+	d.touchFolder(to)
+}
+
 func (d *fakeDisk) signature(n *inode) signature.Signature {
 	s := signature.Signature{Type: n.kind, Metadata: signature.Metadata{Mode: n.mode, MTime: n.mtime}}
 	switch n.kind {

@@ -46,18 +46,20 @@ const (
 	unservedMove
 	copyMove
 	pointMove
+	renameMove
 )
 
-var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point"}
+var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename"}
 
 type history struct {
-	eager  bool // see replica.Config
-	seed   uint64
-	nodes  int
-	faults fault
-	unit   string    // its name; empty: there is none
-	leases leaseRule // who may run what is in it
-	moves  []move
+	eager   bool // see replica.Config
+	renames bool // see withRenames
+	seed    uint64
+	nodes   int
+	faults  fault
+	unit    string    // its name; empty: there is none
+	leases  leaseRule // who may run what is in it
+	moves   []move
 }
 
 func (h history) String() string {
@@ -197,6 +199,8 @@ func (s *sim) move(kind moveKind, rng *rand.Rand) {
 				n.inbox = append(n.inbox, replica.Compare{})
 			}
 		}
+	case renameMove:
+		s.renameFolder(n, rng)
 	case pointMove:
 		s.point()
 	case claimMove, yieldMove, handMove:

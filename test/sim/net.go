@@ -18,6 +18,8 @@ const (
 	sumsMessage
 	differMessage
 	relayMessage
+	renameMessage
+	refusalMessage
 )
 
 type message struct {
@@ -26,6 +28,7 @@ type message struct {
 	known, applied signature.VersionVector
 	digest         signature.Sum
 	changeset      signature.Changeset
+	rename         replica.RenameOut
 	sums           *signature.Sums
 	differ         replica.Differ
 	id             int // of a changeset
@@ -107,11 +110,11 @@ func (s *sim) send(from, to int, m message) bool {
 		return false
 	}
 	switch m.kind {
-	case changesetMessage:
+	case changesetMessage, renameMessage:
 		l.changesets[side]++
 		m.id = l.changesets[side]
 		l.sending[side] = m.id
-	case ackMessage:
+	case ackMessage, refusalMessage:
 		m.id = l.acks[side]
 	}
 	l.way[side] = append(l.way[side], m)
@@ -153,10 +156,13 @@ func (s *sim) deliver(from, to int, rng *rand.Rand) {
 		for _, page := range pages(m.changeset) {
 			n.step(replica.ChangesetIn{From: id, Changeset: page}, rng)
 		}
-	case ackMessage:
+	case renameMessage:
+		l.acks[mine] = m.id
+		n.step(replica.RenameIn{From: id, Rename: m.rename.Rename, Since: m.rename.Since}, rng)
+	case ackMessage, refusalMessage:
 		if m.id == l.sending[mine] && m.id != 0 {
 			l.sending[mine] = 0
-			n.step(replica.Acked{ID: id, OK: true}, rng)
+			n.step(replica.Acked{ID: id, OK: m.kind == ackMessage}, rng)
 		}
 	case sumsMessage:
 		n.step(replica.Sums{From: id, Sums: m.sums}, rng)

@@ -158,7 +158,7 @@ func (n *simNode) start() {
 	}
 	n.core = replica.New(replica.Config{Self: n.actor, Delay: n.s.delay, Eager: n.s.eager, Unit: n.s.unitOf(), Leased: n.s.leases.is,
 		Window: n.s.tight, Crowd: 2 * n.s.tight, SlowCopy: int64(n.s.tight)}, n.ix, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
-		Members: meta.Peers, Others: n.others(), Removed: n.out(), Journal: journal, Unscanned: meta.Unscanned || len(meta.Join) > 0, Mismatch: signature.Mismatch(meta.Mismatch), Join: meta.Join, Units: unitsOf(meta), Points: n.points, History: n.past})
+		Members: meta.Peers, Others: n.others(), Removed: n.out(), Journal: journal, Unscanned: meta.Unscanned || len(meta.Join) > 0, Mismatch: signature.Mismatch(meta.Mismatch), Join: meta.Join, Units: unitsOf(meta), Rename: signature.DecodeRename(meta.Extra), Points: n.points, History: n.past})
 	n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
 	n.unreachable, n.heard = nil, [maxNodes]time.Time{}
 	for o := range n.s.nodes {
@@ -206,7 +206,8 @@ func (n *simNode) crash() {
 
 // step hands one event to the core and carries out what it asks for.
 func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
-	before, was := n.core.Seq(), unitRecord(n.core)
+	before, was := signature.Dot{Actor: n.actor, Seq: n.core.Seq()}, unitRecord(n.core)
+	renamed := n.core.OpenRename() != nil
 	clear(n.ix.puts)
 	n.heardOf(ev)
 	if _, ok := ev.(replica.Applied); ok {
@@ -220,7 +221,8 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 		n.s.say("n%d > %s", n.id, show(fx))
 	}
 	is := unitRecord(n.core)
-	n.spent(before, n.startsBranch(was, is))
+	n.spent(before, renamed, n.startsBranch(was, is))
+	n.noteOpened(fx)
 	n.judgeEffects(fx)
 	n.followUnit(was, is)
 	for _, e := range fx.Journal {
@@ -241,7 +243,9 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 	n.wake = fx.Wake
 	n.followTerm()
 	n.judgePoint(fx)
-	n.perform(fx, rng)
+	if n.perform(fx, rng); !n.down && n.core.OpenRename() != nil {
+		n.completeRename(fx.Rename, rng)
+	}
 }
 
 func (n *simNode) commit() {
@@ -249,7 +253,7 @@ func (n *simNode) commit() {
 	meta.Actor, meta.Reserved, meta.Known = n.actor, n.core.Seq(), n.core.Known()
 	meta.Pruned, meta.Peers, meta.Join = n.core.Pruned(), n.core.Members(), n.core.Joining()
 	meta.Mismatch, meta.Unscanned = signature.Mismatch(n.core.Mismatch()), n.core.Unscanned()
-	meta.Units = nil
+	meta.Units, meta.Extra = nil, signature.EncodeRename(n.core.OpenRename())
 	for _, u := range n.core.Units() {
 		meta.Units = append(meta.Units, signature.UnitRecord(u))
 	}
@@ -263,8 +267,12 @@ func (n *simNode) commit() {
 
 // spent checks the versions that a step made, perhaps several of one path: each must come from
 // something that a user did here. If the step started a branch, the versions in the unit are
-// exempt.
-func (n *simNode) spent(seq uint64, enacted bool) {
+// exempt. If it completed a rename, their dots are from before.
+func (n *simNode) spent(before signature.Dot, renamed, enacted bool) {
+	ours := func(d signature.Dot) bool {
+		o, opened := n.s.opened[d]
+		return d.Actor == before.Actor && d.Seq > before.Seq || renamed && opened && (o.by == n || d.Actor.Node == n.node)
+	}
 	for _, p := range slices.Sorted(maps.Keys(n.ix.puts)) {
 		if enacted && n.s.unit.has(p) {
 			continue
@@ -272,7 +280,7 @@ func (n *simNode) spent(seq uint64, enacted bool) {
 		puts := n.ix.puts[p]
 		for i, r := range puts[1:] {
 			for _, v := range r.Versions {
-				if _, before := puts[i].Find(v.Dot); !before && v.Dot.Actor == n.actor && v.Dot.Seq > seq {
+				if _, had := puts[i].Find(v.Dot); !had && ours(v.Dot) {
 					n.spentOne(p, v, puts[i], r)
 				}
 			}
@@ -354,11 +362,17 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 	for _, id := range fx.Acks {
 		n.s.send(n.id, n.peer(id), message{kind: ackMessage})
 	}
+	for _, id := range fx.Refusals {
+		n.s.send(n.id, n.peer(id), message{kind: refusalMessage})
+	}
 	if die() {
 		return
 	}
 	for _, c := range fx.Changesets {
 		n.s.send(n.id, n.peer(c.To), message{kind: changesetMessage, changeset: c.Changeset})
+	}
+	for _, r := range fx.Renames {
+		n.s.send(n.id, n.peer(r.To), message{kind: renameMessage, rename: r})
 	}
 	if die() {
 		return

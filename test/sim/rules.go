@@ -24,6 +24,7 @@ type change struct {
 func (s *sim) saved(n *simNode) {
 	for _, c := range n.made {
 		s.dead[c.replaced] = c.dot
+		delete(s.opened, c.dot) // an index that is put back may write it again, which is no further change
 		for _, was := range c.ousted {
 			s.past[pair{c.path, was}] = c.dot
 		}
@@ -135,7 +136,7 @@ func (n *simNode) judgeMetadata(p signature.Path, v signature.Version, was, is s
 func (n *simNode) judgeStamp(p signature.Path, v signature.Version, was signature.Record) {
 	applied := was.Applied.Version
 	above := func(w signature.Version) bool { return v.Stamp == w.Stamp+1 || v.Stamp == w.Stamp+1000 }
-	if v.Stamp > n.time().UnixNano() && !(above(applied) && !applied.Dot.IsZero()) && !n.s.said(above) {
+	if v.Stamp > max(n.time().UnixNano(), n.s.opened[v.Dot].at) && !(above(applied) && !applied.Dot.IsZero()) && !n.s.said(above) {
 		n.s.fail("stamp: node %d gave %s of %s one that lies ahead", n.id, showVersion(v), p)
 	}
 	if !applied.Dot.IsZero() && v.Stamp <= applied.Stamp {

@@ -90,6 +90,10 @@ func show(x any) string {
 		return fmt.Sprintf("head n%d %s %s", x.ID[0]-1, showVector(x.Known), showVector(x.Applied))
 	case replica.ChangesetIn:
 		return fmt.Sprintf("changeset n%d %s", x.From[0]-1, showChangeset(x.Changeset))
+	case replica.RenameIn:
+		return fmt.Sprintf("rename n%d %s to %s", x.From[0]-1, x.Rename.From, x.Rename.To)
+	case replica.RenameDone:
+		return fmt.Sprintf("renamed %v", x.Renamed)
 	case replica.Applied:
 		t := "applied"
 		for _, r := range x.Results {
@@ -169,6 +173,12 @@ func showEffects(fx replica.Effects) string {
 	}
 	for _, c := range fx.Changesets {
 		add("changeset to n%d %s", c.To[0]-1, showChangeset(c.Changeset))
+	}
+	for _, r := range fx.Renames {
+		add("rename to n%d %s to %s from %s", r.To[0]-1, r.Rename.From, r.Rename.To, showDot(r.Rename.First))
+	}
+	for _, id := range fx.Refusals {
+		add("refuse n%d", id[0]-1)
 	}
 	for _, id := range fx.Acks {
 		add("ack n%d", id[0]-1)

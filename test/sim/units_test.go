@@ -36,7 +36,7 @@ func TestChangedBesideAnEnactedUnit(t *testing.T) {
 		n.ix.Put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}})
 	}
 	n.edits["a"]++ // and what is in the unit is the verdict's
-	n.spent(0, true)
+	n.spent(signature.Dot{Actor: n.actor, Seq: 0}, false, true)
 	if len(n.made) != 1 || n.made[0].path != "a" {
 		t.Errorf("users have made %v", n.made)
 	}

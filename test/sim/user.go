@@ -221,12 +221,9 @@ func (s *sim) rename(n *simNode, p, q signature.Path) {
 		return
 	}
 	s.vacate(n, q)
-	moved := append([]signature.Path{p}, d.beneath(p)...)
-	for _, old := range moved {
-		m := d.names[old]
-		as := q + old[len(p):]
-		delete(d.names, old)
-		d.names[as] = m
+	for _, old := range append([]signature.Path{p}, d.beneath(p)...) {
+		m, as := d.names[old], q+old[len(p):]
+		d.move(old, as)
 		if m.kind != signature.Folder {
 			s.oust(n, old, m.content)
 			s.put(n, as, m.content)
@@ -235,13 +232,7 @@ func (s *sim) rename(n *simNode, p, q signature.Path) {
 		s.linked(n, as, m)
 		s.touched(n, d.links(m)...)
 	}
-	at.ctime = d.stamp()
-	d.renamed(p, q)
-	if at.kind == signature.Folder {
-		d.syncAllNames() // as file systems do with folders
-	}
-	d.touchFolder(p)
-	d.touchFolder(q)
+	d.endRename(p, q)
 	s.touchedAbove(n, p)
 	s.touchedAbove(n, q)
 	s.say("n%d rename %s to %s", n.id, p, q)

@@ -51,7 +51,9 @@ type sim struct {
 	dead      map[signature.Dot]signature.Dot // replaced by that change, on a node that had applied it
 	overruled map[signature.Dot]bool          // dropped by a verdict that chose a lesser one
 	outdone   map[signature.Dot]signature.Dot // dropped by a verdict that chose that newer one
+	opened    map[signature.Dot]opening       // the versions of renames, until their author has saved them
 	verdicts  int
+	followed  int                    // renames of whole folders, by peers
 	judges    map[signature.Case]int // who decided
 	healthy   bool                   // no session has ended, and nobody was down
 	told      map[signature.Dot]signature.Version
@@ -93,7 +95,7 @@ func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 		leases: h.leases, eager: h.eager,
 		faults: h.faults, names: simNames, habits: habits[0],
 		now: epoch, trace: trace, written: map[pair]bool{}, replaced: map[pair]bool{}, puts: map[pair]int{}, past: map[pair]signature.Dot{},
-		judges: map[signature.Case]int{}, healthy: true, versions: map[versionContent]bool{},
+		opened: map[signature.Dot]opening{}, judges: map[signature.Case]int{}, healthy: true, versions: map[versionContent]bool{},
 		told: map[signature.Dot]signature.Version{}, alone: map[signature.Path]map[signature.Dot]bool{},
 		origin: map[signature.Dot]signature.Dot{}, dead: map[signature.Dot]signature.Dot{}, overruled: map[signature.Dot]bool{}, outdone: map[signature.Dot]signature.Dot{}, rng: rng,
 	}

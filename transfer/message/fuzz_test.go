@@ -157,3 +157,15 @@ func FuzzPointBodies(f *testing.F) {
 		again(t, b, message.DecodeMoves, message.EncodeMoves)
 	})
 }
+
+func FuzzRename(f *testing.F) {
+	l, k := documented()
+	next := l.Versions[0].Dot
+	next.Seq++
+	f.Add(message.Rename{Tree: "www", ID: 1, Rename: signature.Rename{From: "a", To: "b/c", First: next, Paths: 3, Stamp: 5}, Since: k}.Encode())
+	f.Add(message.Refusal{Tree: "www", ID: 1}.Encode())
+	f.Fuzz(func(t *testing.T, b []byte) {
+		again(t, b, message.DecodeRename, message.Rename.Encode)
+		again(t, b, message.DecodeRefusal, message.Refusal.Encode)
+	})
+}

@@ -1,0 +1,118 @@
+package e2e
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+func inodeAt(t *testing.T, path string) uint64 {
+	t.Helper()
+	var st unix.Stat_t
+	must(t, unix.Lstat(path, &st))
+	return st.Ino
+}
+
+func awaitPath(c *cluster.Cluster, n *cluster.Node, path string) {
+	c.Until(n.Name+" has "+path, wait, func() string {
+		if _, err := os.Lstat(n.Path(path)); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+}
+
+// site makes a folder with all kinds of things on the first node, and waits until the cluster is at rest.
+func site(t *testing.T, c *cluster.Cluster, folder string) {
+	t.Helper()
+	a := c.Nodes[0]
+	must(t, os.MkdirAll(a.Path(folder, "sub", "empty"), 0o755))
+	for i := range 50 {
+		write(t, a.Path(folder, "sub", name(i)), name(i))
+	}
+	write(t, a.Path(folder, "sub-\xff\n"), "sorts between sub and what is in it")
+	must(t, os.Symlink("sub", a.Path(folder, "symlink")))
+	must(t, os.Link(a.Path(folder, "sub", name(0)), a.Path(folder, "link")))
+	must(t, os.Link(a.Path(folder, "sub", name(1)), a.Path(folder+".link")))
+	c.WaitIdentical(wait)
+	c.WaitQuiet(wait)
+}
+
+// Each peer renames its own folder.
+func TestFolderIsRenamedAsAWhole_I1_I3(t *testing.T) {
+	mixed(t, func(t *testing.T, monitor string) {
+		c := connected(t, cluster.Options{Nodes: 3, Monitor: monitor})
+		site(t, c, name(0))
+		for i, author := range c.Nodes {
+			from, to := name(i), name(i+1)
+			inodes, before := map[*cluster.Node]uint64{}, c.Counters()
+			for _, n := range c.Nodes {
+				inodes[n] = inodeAt(t, n.Path(from, "sub"))
+			}
+			must(t, os.Rename(author.Path(from), author.Path(to)))
+			c.WaitIdentical(wait)
+			c.WaitQuiet(wait)
+			for _, n := range c.Nodes {
+				made := c.Counters()[n.Name]["versions_made"] - before[n.Name]["versions_made"]
+				if inodeAt(t, n.Path(to, "sub")) != inodes[n] || (made > 0) != (n == author) {
+					t.Errorf("renamed on %s: %s has another folder, or is wrong to make %d versions", author.Name, n.Name, made)
+				}
+			}
+		}
+		write(t, c.Nodes[1].Path(name(3), "sub", name(0)), "through a hard link")
+		c.WaitIdentical(wait)
+		c.AssertSilent(time.Second)
+	})
+}
+
+// What is ignored in a folder moves along, unless it is a mount or would be replicated under its new name.
+func TestIgnoredNamesInARenamedFolder_I7(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{TreeConfig: "ignore = [\"/private/sub/secret\", \"*.local\", \"cache/\"]\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	for _, folder := range []string{"private", "mounted", "plain"} {
+		site(t, c, folder)
+	}
+	for folder, own := range map[string]string{"private": "secret", "plain": "x.local", "mounted": "cache"} {
+		times, err := os.Stat(b.Path(folder, "sub"))
+		must(t, err)
+		must(t, os.Mkdir(b.Path(folder, "sub", own), 0o755))
+		must(t, os.Chtimes(b.Path(folder, "sub"), time.Time{}, times.ModTime()))
+	}
+	mountOn(t, b.Path("mounted", "sub", "cache"))
+	for _, folder := range []string{"plain", "private", "mounted"} {
+		c.WaitQuiet(wait)
+		must(t, os.Rename(a.Path(folder), a.Path(folder+"2")))
+		awaitPath(c, b, folder+"2/sub/"+name(49))
+	}
+	for path, want := range map[string]bool{"plain2/sub/x.local": true, "private2/sub/secret": false, "mounted2/sub/cache": false} {
+		if _, err := os.Lstat(b.Path(path)); (err == nil) != want {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+}
+
+// A node refuses a rename of other versions than it has, and expels a member that renames under another's name.
+func TestRenameIsChecked_I7(t *testing.T) {
+	t.Parallel()
+	c, a, b := rogueCluster(t)
+	must(t, os.Mkdir(a.Path("old"), 0o755))
+	awaitPath(c, b, "old")
+	r := newRogue(t, c, a, "rename")
+	r.connect()
+	m := message.Rename{Tree: "data", ID: 7, Rename: signature.Rename{From: "old", To: "new", First: r.dot(1), Paths: 1}}
+	r.send(message.TypeRename, m.Encode())
+	if got, err := message.DecodeRefusal(r.await(message.TypeRefusal)); err != nil || got.ID != 7 {
+		t.Errorf("%+v, %v", got, err)
+	}
+	m.First.Actor.Node[0]++
+	r.send(message.TypeRename, m.Encode())
+	r.reported("is of another node")
+	inodeAt(t, a.Path("old"))
+}

@@ -1,0 +1,135 @@
+package sim
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+)
+
+// withRenames has users rename folders that are at rest, between the moves of a history. Other histories seldom have one.
+func withRenames(h history) history {
+	rng := rand.New(rand.NewPCG(h.seed, 21))
+	var moves []move
+	for _, m := range h.moves {
+		if rng.IntN(5) == 0 {
+			moves = append(moves, move{renameMove, rng.Uint64()}, move{runMove, rng.Uint64()})
+		}
+		moves = append(moves, m)
+	}
+	h.moves, h.renames = moves, true
+	return h
+}
+
+// renameFolder fills a folder, lets the cluster catch up, and renames the folder. Mostly it goes on for a part of the rename.
+func (s *sim) renameFolder(n *simNode, rng *rand.Rand) {
+	d := n.disk
+	for _, p := range s.names {
+		if d.names[p] == nil && d.hasParent(p) && s.mayUse(n, p) && rng.IntN(3) == 0 {
+			s.anything(n, p, rng)
+		}
+	}
+	for i := rng.IntN(1500); i > 0 && s.one(rng); i-- {
+	}
+	folders := slices.DeleteFunc(d.all(), func(p signature.Path) bool { return !d.folder(p) || !s.mayUse(n, p) })
+	free := slices.DeleteFunc(append(slices.Clone(s.names), "g"), func(p signature.Path) bool { return d.names[p] != nil || !d.hasParent(p) || !s.mayUse(n, p) })
+	if len(folders) == 0 || len(free) == 0 {
+		return
+	}
+	from, to := folders[rng.IntN(len(folders))], free[rng.IntN(len(free))]
+	if s.rename(n, from, to); !n.down && !n.deaf && rng.IntN(2) == 0 {
+		n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{from, to}, Deep: true})
+	}
+	for i := rng.IntN(40); i > 0 && s.one(rng); i-- {
+	}
+}
+
+// An opening says who opened a rename, and when. After a crash its versions are written later, perhaps by another clock and
+// under another key.
+type opening struct {
+	by *simNode
+	at int64
+}
+
+func (n *simNode) noteOpened(fx replica.Effects) {
+	if m := n.core.OpenRename(); m != nil && fx.Rename == nil {
+		for i := range 2 * m.Paths {
+			n.s.opened[m.Dot(i)] = opening{n, n.time().UnixNano()}
+		}
+	}
+}
+
+// completeRename takes the step that must follow the opening of a rename.
+func (n *simNode) completeRename(task *replica.RenameTask, rng *rand.Rand) {
+	die := func() bool {
+		if n.s.has(crashes|power|unsynced) && !n.s.calm && rng.IntN(6) == 0 {
+			n.crash()
+		}
+		return n.down
+	}
+	if die() {
+		return
+	}
+	if task == nil {
+		n.step(replica.Tick{}, rng)
+		return
+	}
+	if !n.s.calm && !n.s.asTold && rng.IntN(4) == 0 {
+		n.s.use(n, rng)
+	}
+	d, at := n.disk, n.disk.names[task.From]
+	if at == nil || at.ino != task.Stat.Ino || d.names[task.To] != nil || !d.hasParent(task.To) || n.blocked[task.From] || n.blocked[task.To] {
+		n.step(replica.RenameDone{}, rng)
+		return
+	}
+	if !d.lazy {
+		d.sync()
+	}
+	r := &fakeRun{d: d, touched: map[signature.Path]*touchedFolder{}}
+	over := n.ownCTimes.BeginRename(*task, d.ctime)
+	leftOld, leftNew := r.touch(task.From), r.touch(task.To)
+	n.moveUnrecorded(signature.Rename{From: task.From, To: task.To})
+	for _, p := range append(d.beneath(task.From), task.From) {
+		d.move(p, task.To+p[len(task.From):])
+	}
+	d.endRename(task.From, task.To)
+	leftOld()
+	leftNew()
+	n.s.followed++
+	n.s.say("n%d follows the rename of %s to %s", n.id, task.From, task.To)
+	if die() {
+		return
+	}
+	r.restoreTimes()
+	over()
+	for _, p := range []signature.Path{task.From, task.To} {
+		up, _ := p.Parent()
+		d.syncInode(d.names[up])
+		n.hints = append(n.hints, p)
+	}
+	n.step(replica.RenameDone{Renamed: true}, rng)
+}
+
+// moveUnrecorded notes that what users have done in a folder, and of which no version was made yet, counts
+// as done under its new name.
+func (n *simNode) moveUnrecorded(m signature.Rename) {
+	for _, p := range slices.Sorted(maps.Keys(n.edits)) {
+		if p != m.From && !p.In(m.From) {
+			continue
+		}
+		to := m.NewName(p)
+		n.edits[to] += n.edits[p] - n.recorded[p]
+		n.changed[to] = dated{max(n.changed[to].at, n.latest(p)), n.changed[to].told}
+		for _, c := range n.ousted[p] {
+			n.s.oust(n, to, c)
+		}
+		if at := n.disk.names[p]; at != nil && at.kind != signature.Folder {
+			if r, _ := n.ix.Get(p); r.OnDisk != n.disk.signature(at) || r.Stat.Ino != at.ino {
+				n.s.replaced[pair{p, at.content}] = true
+				n.s.put(n, to, at.content)
+			}
+		}
+	}
+}
