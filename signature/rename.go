@@ -7,7 +7,7 @@ import (
 	"github.com/clsync/clsync/signature/wire"
 )
 
-// MaxRenamed bounds the paths of a Rename. After a crash a node may need a journal entry in memory for both names of each.
+// MaxRenamed bounds the paths of a Rename. A node writes all their versions in one step.
 const MaxRenamed = 1 << 19
 
 // A Rename stands for the versions that the rename of a folder makes: a new name and a tombstone for each path, the

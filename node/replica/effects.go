@@ -33,10 +33,9 @@ type Effects struct {
 	Sync          []string // units whose staged contents are to be made durable
 	Salvage       []SalvageTask
 	Fetch         []FetchTask
-	FindAuthority []string    // units; answered by Authorities
-	Discard       []Staged    // superseded while their batches wait for a point
-	Release       []uint64    // staging batches that nobody needs any more
-	Rename        *RenameTask // no apply is under way
+	FindAuthority []string // units; answered by Authorities
+	Discard       []Staged // superseded while their batches wait for a point
+	Release       []uint64 // staging batches that nobody needs any more
 	Wake          time.Time
 }
 

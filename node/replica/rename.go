@@ -36,8 +36,8 @@ func newRenamer(c *Core, s Start) *renamer {
 	return &renamer{Core: c, open: s.Rename, givenUp: map[signature.Path]bool{}, held: map[signature.Path]bool{}}
 }
 
-// OpenRename returns the rename that the next step completes, or nil. It must be saved for Start.Rename. Until
-// that step, the owner does nothing but commit and carry out the effects.
+// OpenRename returns the rename that the next step completes, or nil. It must be saved for Start.Rename. The owner commits
+// and carries out the effects. Then, or after a start, it carries out RenameTask and steps with RenameDone.
 func (c *Core) OpenRename() *signature.Rename { return c.renames.open }
 
 // plan is the last machine in a step, since nothing may change after a rename is opened.
@@ -61,34 +61,24 @@ func (rn *renamer) complete(now time.Time, ev Event, fx *Effects) {
 			rn.echo.touch(parent)
 		}
 	}
-	done, answered := ev.(RenameDone)
+	done, _ := ev.(RenameDone)
 	var paths []signature.Path
-	if !answered || done.Renamed {
+	if done.Renamed || rn.isOwn(m) {
 		paths = rn.oldNames(m, func(signature.Record) bool { return true })
 	}
-	if paths == nil {
-		rn.answer(asker, false, fx)
+	if rn.answer(asker, paths != nil, fx); paths == nil {
 		return
 	}
 	rn.known[m.First.Actor], rn.headsDue = m.Last().Seq, true
-	switch {
-	case m.First.Actor.Node == rn.cfg.Self.Node:
-		rn.write(m, paths, rn.noteApplied)
-		rn.countMade(now, m, paths)
-	case answered:
-		rn.write(m, paths, rn.noteApplied)
-		rn.count.Applies += uint64(2 * m.Paths)
-	default:
-		rn.writeUnresolved(m, paths, fx)
-	}
-	if p := rn.peers.connected[asker]; p != nil {
-		p.known.Join(signature.VersionVector{m.First.Actor: m.Last().Seq})
-		rn.count.RecordsReceived += uint64(2 * m.Paths)
-		rn.count.RecordsApplied += uint64(2 * m.Paths)
-		rn.answer(asker, true, fx)
+	if rn.write(m, paths); rn.isOwn(m) {
+		rn.afterOwn(now, m, paths)
+	} else {
+		rn.afterFollowing(m, asker, done, fx)
 	}
 	rn.inspector.scan(m.To) // changes that no event has told of yet have moved along
 }
+
+func (rn *renamer) isOwn(m signature.Rename) bool { return m.First.Actor.Node == rn.cfg.Self.Node }
 
 // oldNames returns the paths of a rename in order, or nil unless their versions are the author's and all records pass.
 func (rn *renamer) oldNames(m signature.Rename, pass func(signature.Record) bool) (paths []signature.Path) {
@@ -121,10 +111,9 @@ func (rn *renamer) sumOf(r signature.Record) signature.Sum {
 func (rn *renamer) isLinked(v signature.Version) bool { return len(rn.links.groups[groupName(v)]) > 0 }
 
 // write gives each name its version. Folders come before their children and go after them, so that none is ever implied.
-// note gets each record before it is written, with the one whose object it shall have.
-func (rn *renamer) write(m signature.Rename, paths []signature.Path, note func(r *signature.Record, from signature.Record)) {
+func (rn *renamer) write(m signature.Rename, paths []signature.Path) {
 	for i, p := range paths {
-		old, r := rn.get(p), rn.get(m.NewName(p))
+		old := rn.get(p)
 		was := old.Versions[0]
 		v := signature.Version{Dot: m.Dot(i), Sig: was.Sig.Bare()}
 		if rn.isLinked(was) {
@@ -133,35 +122,21 @@ func (rn *renamer) write(m signature.Rename, paths []signature.Path, note func(r
 		if v.Stamp = stampOf(signature.Record{}, v.Sig, m.Stamp); m.Floor != 0 {
 			v.Stamp = max(v.Stamp, m.Floor)
 		}
-		r.Versions = []signature.Version{v}
-		note(&r, old)
-		rn.put(r)
+		rn.writeVersion(rn.get(m.NewName(p)), v, old)
 	}
 	absent := signature.Signature{Type: signature.Absent}
 	for i, p := range slices.Backward(paths) {
 		r := rn.get(p)
 		v := signature.Version{Dot: m.Dot(m.Paths + i), Sig: absent, Stamp: stampOf(r, absent, m.Stamp)}
 		keepFormerFolder(&v.Sig, r.Versions)
-		r.Versions = []signature.Version{v}
-		note(&r, signature.Record{OnDisk: absent})
-		rn.put(r)
+		rn.writeVersion(r, v, signature.Record{OnDisk: absent})
 	}
 }
 
-func (rn *renamer) noteApplied(r *signature.Record, from signature.Record) {
-	r.Applied, r.OnDisk, r.Stat = signature.Applied{Version: r.Versions[0], Form: signature.Plain}, from.OnDisk, from.Stat
-}
-
-// writeUnresolved is write for a folder that may or may not have been renamed, as after a crash. The
-// journal has each name inspected, as for any apply whose result is lost.
-func (rn *renamer) writeUnresolved(m signature.Rename, paths []signature.Path, fx *Effects) {
-	defer rn.pending.inBulk()()
-	fx.Journal = make([]signature.JournalEntry, 0, 2*len(paths))
-	rn.write(m, paths, func(r *signature.Record, _ signature.Record) {
-		v := r.Versions[0]
-		fx.Journal = append(fx.Journal, signature.JournalEntry{Path: r.Path, Version: v, Form: signature.Plain, Target: v.Sig.Bare(), KeepsNothing: true})
-	})
-	rn.echo.load(fx.Journal)
+// writeVersion gives a record one version, which is applied with the object of from.
+func (rn *renamer) writeVersion(r signature.Record, v signature.Version, from signature.Record) {
+	r.Versions, r.Applied, r.OnDisk, r.Stat = []signature.Version{v}, signature.Applied{Version: v, Form: signature.Plain}, from.OnDisk, from.Stat
+	rn.put(r)
 }
 
 // mayRename reports whether the tree as a whole is in a state for a rename.

@@ -120,6 +120,11 @@ func (rn *renamer) goneFolders(results []InspectResult) map[inode]signature.Reco
 // mayAnnounce checks all that the scan does not. Anything that is being inspected in the folder may have
 // changed before the rename, and the peers would show a state under the new name that it never had.
 func (rn *renamer) mayAnnounce(m signature.Rename) bool {
+	for _, p := range rn.peers.connected {
+		if p.firstRelease { // it would begin later than if the paths are recorded and sent bit by bit
+			return false
+		}
+	}
 	return !m.From.In(m.To) && !m.To.In(m.From) && rn.mayRename() && rn.recorder.mayAuthor() && rn.hasNewParent(m) &&
 		rn.mayMove(m, rn.get(m.From)) && rn.isVacant(rn.get(m.To)) && !rn.anyBusy(func(p signature.Path) bool { return isBeneath(m, p) })
 }
@@ -220,7 +225,7 @@ func isWaiting(now, since time.Time, wait time.Duration, wake *wakeup) bool {
 // expectsMore reports whether one of the two names is about to be inspected again, or a peer to catch up.
 func (rn *renamer) expectsMore(c *candidate) bool {
 	for _, p := range rn.peers.connected {
-		if !p.firstRelease && !rn.isCaughtUp(p) {
+		if !rn.isCaughtUp(p) {
 			return true
 		}
 	}
@@ -252,7 +257,7 @@ func (rn *renamer) findFloor(c *candidate) bool {
 // tellPeers sends a rename instead of the changeset that would follow it.
 func (rn *renamer) tellPeers(m signature.Rename, fx *Effects) {
 	for _, id := range sortedPeers(rn.peers.connected) {
-		if p := rn.peers.connected[id]; !p.firstRelease && rn.isCaughtUp(p) {
+		if p := rn.peers.connected[id]; rn.isCaughtUp(p) {
 			p.sending, p.sent = true, signature.VersionVector{m.First.Actor: m.Last().Seq}
 			fx.Renames = append(fx.Renames, RenameOut{To: id, Rename: m, Since: rn.known.Clone()})
 			rn.count.RecordsSent += uint64(2 * m.Paths)
@@ -260,8 +265,8 @@ func (rn *renamer) tellPeers(m signature.Rename, fx *Effects) {
 	}
 }
 
-// countMade does for a rename of our own what recording each path would.
-func (rn *renamer) countMade(now time.Time, m signature.Rename, paths []signature.Path) {
+// afterOwn does for a rename of our own what recording each path would.
+func (rn *renamer) afterOwn(now time.Time, m signature.Rename, paths []signature.Path) {
 	rn.inspector.confirmAbsent(m.From)
 	rn.count.VersionsMade += uint64(2 * m.Paths)
 	for _, p := range paths {

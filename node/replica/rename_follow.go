@@ -19,8 +19,32 @@ type RenameTask struct {
 	Stat     signature.Stat // of the folder
 }
 
-// RenameDone answers Effects.Rename, and must be the next event. Any other says that the result is unknown.
-type RenameDone struct{ Renamed bool }
+// RenameTask returns what is to be done on the disk for the open rename. For our own that is nothing.
+func (c *Core) RenameTask() *RenameTask {
+	m := c.renames.open
+	if m == nil || c.renames.isOwn(*m) {
+		return nil
+	}
+	return &RenameTask{From: m.From, To: m.To, Stat: c.get(m.From).Stat}
+}
+
+// WasDone tells from what the two names have now whether a task whose result was lost had renamed its folder. Absent is
+// the zero stat. If neither has the inode, users have gone on, or the tree was copied to another disk.
+//
+// WINDOW: if a user has removed the new name and made the old one again while the daemon was down, the new one comes back.
+func (t RenameTask) WasDone(from, to signature.Stat) bool {
+	isFolder := func(s signature.Stat) bool { return s.Ino != 0 && signature.TypeOf(s.Mode) == signature.Folder }
+	if isFolder(from) && from.Ino == t.Stat.Ino {
+		return false
+	}
+	return !isFolder(from) || isFolder(to)
+}
+
+// RenameDone completes the open rename.
+type RenameDone struct {
+	Renamed     bool // durably
+	Interrupted bool // the result is that of WasDone, and the parents may lack their times
+}
 
 func (RenameIn) event()   {}
 func (RenameDone) event() {}
@@ -53,8 +77,7 @@ func (rn *renamer) follow(now time.Time, fx *Effects, wake *wakeup) {
 		rn.answer(ev.From, false, fx)
 		return
 	}
-	rn.open, rn.asker = &ev.Rename, ev.From
-	fx.Rename, fx.Save = &RenameTask{From: ev.Rename.From, To: ev.Rename.To, Stat: rn.get(ev.Rename.From).Stat}, true
+	rn.open, rn.asker, fx.Save = &ev.Rename, ev.From, true
 }
 
 // mayFollow reports whether renaming the folder does just what merging and applying the versions would.
@@ -71,6 +94,23 @@ func (rn *renamer) mayFollow(m signature.Rename, since signature.VersionVector) 
 		}
 	}
 	return rn.oldNames(m, func(r signature.Record) bool { return rn.mayMove(m, r) }) != nil
+}
+
+// afterFollowing does for a peer's rename what merging and applying each path would.
+func (rn *renamer) afterFollowing(m signature.Rename, asker signature.NodeID, done RenameDone, fx *Effects) {
+	if p := rn.peers.connected[asker]; p != nil {
+		p.known.Join(signature.VersionVector{m.First.Actor: m.Last().Seq})
+	}
+	n := uint64(2 * m.Paths)
+	rn.count.RecordsReceived, rn.count.RecordsApplied, rn.count.Applies = rn.count.RecordsReceived+n, rn.count.RecordsApplied+n, rn.count.Applies+n
+	if !done.Interrupted {
+		return
+	}
+	for _, p := range []signature.Path{m.From, m.To} { // as for any apply whose result is lost, so the parents' times are set again
+		v := rn.get(p).Versions[0]
+		fx.Journal = append(fx.Journal, ApplyTask{Path: p, Version: v, Form: signature.Plain, Target: v.Sig.Bare()}.entry())
+	}
+	rn.echo.load(fx.Journal)
 }
 
 // answer tells a peer, if one waits, whether its rename was merged.

@@ -42,18 +42,24 @@ func (t *Tree) save(ctx context.Context, now time.Time, must bool) error {
 		if t.writeProblem.Swap(&why) == nil {
 			t.Log.Error("stopped: index cannot be written; make room or mend the disk, it goes on by itself", "err", err)
 		}
-		// Keep serving calls, so that status can report the problem.
-		deadline := time.NewTimer(wait)
-		for waiting := true; waiting; {
-			select {
-			case <-deadline.C:
-				waiting = false
-			case f := <-t.calls:
-				f()
-			case <-ctx.Done():
-				deadline.Stop()
-				return err
-			}
+		if !t.serveCalls(ctx, wait) {
+			return err
+		}
+	}
+}
+
+// serveCalls waits while the loop cannot go on, so that status can report the problem. It returns false when ctx ends.
+func (t *Tree) serveCalls(ctx context.Context, wait time.Duration) bool {
+	deadline := time.NewTimer(wait)
+	defer deadline.Stop()
+	for {
+		select {
+		case <-deadline.C:
+			return true
+		case f := <-t.calls:
+			f()
+		case <-ctx.Done():
+			return false
 		}
 	}
 }

@@ -11,12 +11,18 @@ import (
 	"github.com/clsync/clsync/node/scan"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/fail"
 )
 
 // loop owns the core and the index. It turns frames, results of features and the timer into steps.
 func (t *Tree) loop(ctx context.Context) (err error) {
 	defer close(t.loopDone)
 	defer t.survivePanicOfFailedIndex(&err)
+	if t.core.OpenRename() != nil {
+		if _, err := t.completeRename(ctx, true); err != nil {
+			return err
+		}
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	epoch := 0
@@ -205,7 +211,8 @@ func (t *Tree) step(ctx context.Context, ev replica.Event) (time.Time, error) {
 			t.perform(ctx, fx)
 		}
 		if t.core.OpenRename() != nil {
-			return t.step(ctx, t.completeRename(fx.Rename))
+			fail.Point(fail.RenameOpened)
+			return t.completeRename(ctx, false)
 		}
 		return fx.Wake, nil
 	}

@@ -1,15 +1,17 @@
 package tree
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"github.com/clsync/clsync/monitor"
 	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/signature/fail"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
@@ -46,23 +48,66 @@ func (t *Tree) refuseRename(id signature.NodeID) {
 	}
 }
 
-// completeRename returns the event that completes the core's open rename. The loop renames a peer's folder itself, so that no
-// other event can come in between.
-func (t *Tree) completeRename(task *replica.RenameTask) replica.Event {
-	fail.Point(fail.RenameOpened)
+// completeRename takes the step that completes the core's open rename. The loop renames a peer's folder itself, so that no
+// other event can come in between. If the rename is resumed after a start, the folder may have been renamed before.
+func (t *Tree) completeRename(ctx context.Context, resumed bool) (time.Time, error) {
+	task := t.core.RenameTask()
 	if task == nil {
-		return replica.Tick{}
+		return t.step(ctx, replica.RenameDone{})
 	}
-	err := t.renameFolder(*task)
-	switch {
-	case err == nil:
-		return replica.RenameDone{Renamed: true}
-	case errors.Is(err, disk.ErrNotRenamed):
-		t.Log.Debug("a renamed folder is moved file by file", "path", task.From.Quote(), "why", err)
-		return replica.RenameDone{}
+	if !resumed {
+		err := t.renameFolder(*task)
+		if err != nil {
+			t.Log.Debug("a folder is not renamed as a whole", "path", task.From.Quote(), "err", err)
+		}
+		if err == nil || errors.Is(err, disk.ErrNotRenamed) {
+			return t.step(ctx, replica.RenameDone{Renamed: err == nil})
+		}
 	}
-	t.Log.Warn("a folder may not have been renamed; both names are inspected", "err", err)
-	return replica.Tick{}
+	renamed, err := t.awaitRenameResult(ctx, *task)
+	if err != nil {
+		return time.Time{}, err
+	}
+	return t.step(ctx, replica.RenameDone{Renamed: renamed, Interrupted: true})
+}
+
+// renameRetry is the pause after the disk could not tell whether a folder was renamed.
+const renameRetry = time.Second
+
+// awaitRenameResult finds out whether an interrupted task has renamed its folder. Until the disk tells, the tree is stopped.
+func (t *Tree) awaitRenameResult(ctx context.Context, task replica.RenameTask) (renamed bool, _ error) {
+	defer t.writeProblem.Store(nil)
+	for {
+		var err error
+		if t.Root.WithNow(func(r *inspect.Root) { renamed, err = wasRenamed(r, task) }) && err == nil {
+			return renamed, nil
+		}
+		if _, _, reason := t.Root.State(); errors.Is(reason, root.ErrMismatch) {
+			return false, reason
+		}
+		if err != nil {
+			why := fmt.Sprintf("cannot tell whether %s was renamed to %s: %v", task.From.Quote(), task.To.Quote(), err)
+			if t.writeProblem.Swap(&why) == nil {
+				t.Log.Error("stopped: mend the disk or the folders' modes, it goes on by itself", "err", why)
+			}
+		}
+		if !t.serveCalls(ctx, renameRetry) {
+			return false, context.Cause(ctx)
+		}
+	}
+}
+
+func wasRenamed(r *inspect.Root, task replica.RenameTask) (bool, error) {
+	var stats [2]signature.Stat
+	for i, p := range []signature.Path{task.From, task.To} {
+		switch stat, err := r.Stat(p); {
+		case err == nil:
+			stats[i] = stat
+		case !inspect.IsAbsent(err) && !signature.IsMount(err):
+			return false, err
+		}
+	}
+	return task.WasDone(stats[0], stats[1]), root.SyncFS(r)
 }
 
 func (t *Tree) renameFolder(task replica.RenameTask) error {

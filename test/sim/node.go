@@ -164,7 +164,9 @@ func (n *simNode) start() {
 	for o := range n.s.nodes {
 		n.heard[o] = n.s.now
 	}
-	n.resumeLease()
+	if n.resumeLease(); n.core.OpenRename() != nil {
+		n.resumeRename()
+	}
 }
 
 // others are all other nodes: each has met them.
@@ -222,7 +224,7 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 	}
 	is := unitRecord(n.core)
 	n.spent(before, renamed, n.startsBranch(was, is))
-	n.noteOpened(fx)
+	n.noteOpened()
 	n.judgeEffects(fx)
 	n.followUnit(was, is)
 	for _, e := range fx.Journal {
@@ -244,7 +246,7 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 	n.followTerm()
 	n.judgePoint(fx)
 	if n.perform(fx, rng); !n.down && n.core.OpenRename() != nil {
-		n.completeRename(fx.Rename, rng)
+		n.completeRename(rng)
 	}
 }
 

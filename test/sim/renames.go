@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 )
@@ -53,8 +55,8 @@ type opening struct {
 	at int64
 }
 
-func (n *simNode) noteOpened(fx replica.Effects) {
-	if m := n.core.OpenRename(); m != nil && fx.Rename == nil {
+func (n *simNode) noteOpened() {
+	if m := n.core.OpenRename(); m != nil && n.core.RenameTask() == nil {
 		for i := range 2 * m.Paths {
 			n.s.opened[m.Dot(i)] = opening{n, n.time().UnixNano()}
 		}
@@ -62,7 +64,7 @@ func (n *simNode) noteOpened(fx replica.Effects) {
 }
 
 // completeRename takes the step that must follow the opening of a rename.
-func (n *simNode) completeRename(task *replica.RenameTask, rng *rand.Rand) {
+func (n *simNode) completeRename(rng *rand.Rand) {
 	die := func() bool {
 		if n.s.has(crashes|power|unsynced) && !n.s.calm && rng.IntN(6) == 0 {
 			n.crash()
@@ -72,8 +74,9 @@ func (n *simNode) completeRename(task *replica.RenameTask, rng *rand.Rand) {
 	if die() {
 		return
 	}
+	task := n.core.RenameTask()
 	if task == nil {
-		n.step(replica.Tick{}, rng)
+		n.step(replica.RenameDone{}, rng)
 		return
 	}
 	if !n.s.calm && !n.s.asTold && rng.IntN(4) == 0 {
@@ -90,7 +93,7 @@ func (n *simNode) completeRename(task *replica.RenameTask, rng *rand.Rand) {
 	r := &fakeRun{d: d, touched: map[signature.Path]*touchedFolder{}}
 	over := n.ownCTimes.BeginRename(*task, d.ctime)
 	leftOld, leftNew := r.touch(task.From), r.touch(task.To)
-	n.moveUnrecorded(signature.Rename{From: task.From, To: task.To})
+	n.moveUnrecorded(signature.Rename{From: task.From, To: task.To}, true)
 	for _, p := range append(d.beneath(task.From), task.From) {
 		d.move(p, task.To+p[len(task.From):])
 	}
@@ -112,20 +115,42 @@ func (n *simNode) completeRename(task *replica.RenameTask, rng *rand.Rand) {
 	n.step(replica.RenameDone{Renamed: true}, rng)
 }
 
+// resumeRename completes a rename that was open at the start.
+func (n *simNode) resumeRename() {
+	done := replica.RenameDone{Interrupted: true}
+	if task := n.core.RenameTask(); task != nil {
+		stat := func(p signature.Path) (s signature.Stat) {
+			if n.disk.folder(p) {
+				s = signature.Stat{Ino: n.disk.names[p].ino, Mode: unix.S_IFDIR}
+			}
+			return s
+		}
+		done.Renamed = task.WasDone(stat(task.From), stat(task.To))
+		if done.Renamed {
+			n.moveUnrecorded(signature.Rename{From: task.From, To: task.To}, false)
+		}
+	}
+	n.disk.sync()
+	n.dying = false
+	n.step(done, n.s.rng)
+}
+
 // moveUnrecorded notes that what users have done in a folder, and of which no version was made yet, counts
-// as done under its new name.
-func (n *simNode) moveUnrecorded(m signature.Rename) {
+// as done under its new name. If the folder is still there, so do the contents that they have put in it.
+func (n *simNode) moveUnrecorded(m signature.Rename, there bool) {
 	for _, p := range slices.Sorted(maps.Keys(n.edits)) {
 		if p != m.From && !p.In(m.From) {
 			continue
 		}
 		to := m.NewName(p)
 		n.edits[to] += n.edits[p] - n.recorded[p]
-		n.changed[to] = dated{max(n.changed[to].at, n.latest(p)), n.changed[to].told}
+		if _, ok := n.changed[p]; ok {
+			n.changed[to] = dated{max(n.changed[to].at, n.latest(p)), n.changed[to].told}
+		}
 		for _, c := range n.ousted[p] {
 			n.s.oust(n, to, c)
 		}
-		if at := n.disk.names[p]; at != nil && at.kind != signature.Folder {
+		if at := n.disk.names[p]; there && at != nil && at.kind != signature.Folder {
 			if r, _ := n.ix.Get(p); r.OnDisk != n.disk.signature(at) || r.Stat.Ino != at.ino {
 				n.s.replaced[pair{p, at.content}] = true
 				n.s.put(n, to, at.content)
