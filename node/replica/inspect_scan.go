@@ -49,6 +49,9 @@ func (q *scanQueue) take() (batch []signature.Path) {
 // scan asks for a scan beneath p, unless one that covers it is already asked for.
 func (in *inspector) scan(p signature.Path) { in.scans.add(p) }
 
+// scansLeft counts the scans that run, are queued, or wait for the inspection of their folder.
+func (in *inspector) scansLeft() int { return in.scanning + in.scans.len() + len(in.renames.held) }
+
 // scanNew makes sure that a folder is read which is recorded as new: all beneath came with it. Mostly a scan
 // has found the folder, and reads it anyway. Another would have all its names inspected twice.
 func (in *inspector) scanNew(p signature.Path) {

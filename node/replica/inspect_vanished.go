@@ -22,7 +22,7 @@ const (
 // mustAwaitRename reports whether the deletion of a path that was just found absent has to wait. A
 // large file that was unlinked waits too: if it is being replaced, the peers need it for a delta.
 func (in *inspector) mustAwaitRename(r signature.Record) bool {
-	idle := in.Backlog() == 0 && in.scanning+in.scans.len() == 0
+	idle := in.Backlog() == 0 && in.scansLeft() == 0
 	if in.unlinked[r.Path] && idle && r.OnDisk.Linkable() && r.OnDisk.Size < largeFile {
 		return false
 	}
@@ -134,7 +134,7 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 // nothing is running, a little longer under steady load, and to the end of a scan.
 func (in *inspector) vanishedDelay(now time.Time, wake *wakeup) time.Duration {
 	switch {
-	case in.scanning > 0 || in.scans.len() > 0 || in.Backlog() > longBacklog:
+	case in.scansLeft() > 0 || in.Backlog() > longBacklog:
 		if now.Sub(in.renaming).Abs() < vanishedMax {
 			wake.by(in.renaming.Add(vanishedMax))
 			return renamingMax

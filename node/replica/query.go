@@ -111,7 +111,7 @@ type State struct {
 func (c *Core) State() State {
 	s := State{
 		Dirty: c.inspector.dirty.len() - c.dirtyMounts(""), Inspecting: len(c.inspector.running), Vanished: len(c.inspector.vanished), Pending: len(c.pending.all) + c.pending.shelf.count, Applying: len(c.applier.active),
-		Fetching: len(c.fetcher.running), Conflicts: len(c.conflicts.open), Scans: c.inspector.scanning + c.inspector.scans.len(), Local: len(c.pending.local), Stuck: len(c.pending.retry),
+		Fetching: len(c.fetcher.running), Conflicts: len(c.conflicts.open), Scans: c.inspector.scansLeft(), Local: len(c.pending.local), Stuck: len(c.pending.retry),
 		PendingBytes: c.pending.shelf.bytes,
 	}
 	for _, d := range c.pending.all {
@@ -144,7 +144,7 @@ const maxProgressStuck = 20
 func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 	dir, shelved := unitFolder(name), c.pending.shelf.byUnit[name]
 	sum := Progress{
-		Scans:        c.inspector.scanning + c.inspector.scans.len(),
+		Scans:        c.inspector.scansLeft(),
 		Uninspected:  countWithin(c.inspector.dirty.at, dir) - c.dirtyMounts(dir) + countWithin(c.inspector.running, dir) + countWithin(c.inspector.vanished, dir),
 		Pending:      c.pending.countIn(name),
 		PendingBytes: shelved.bytes,

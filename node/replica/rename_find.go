@@ -39,7 +39,7 @@ type subtree struct {
 // holdsScan reports whether the scan for a deep hint waits until the path was inspected. A new folder may be another under
 // a new name, and an earlier scan would have its files recorded one by one.
 func (rn *renamer) holdsScan(p signature.Path) bool {
-	if !rn.cfg.Eager && p != "" && !folderOnDisk(rn.get(p)) {
+	if _, inUnit := rn.cfg.Unit(p); !rn.cfg.Eager && p != "" && !inUnit && !folderOnDisk(rn.get(p)) {
 		rn.held[p] = true
 	}
 	return rn.held[p]
@@ -196,7 +196,7 @@ func (rn *renamer) announce(now time.Time, fx *Effects, wake *wakeup) {
 			clear(rn.givenUp)
 		}
 		return
-	case c.scanned.IsZero() && in.scanning+in.scans.len() > 0:
+	case c.scanned.IsZero() && in.scansLeft() > 0:
 		return
 	case c.scanned.IsZero():
 	case isWaiting(now, c.since, renameRest, wake) || rn.expectsMore(c) && isWaiting(now, c.scanned, renameWait, wake):
