@@ -67,7 +67,7 @@ func (c *Core) put(r signature.Record) {
 	if len(r.Versions) == 0 && r.Applied.Form != signature.Local && !r.OnDisk.Exists() {
 		r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{} // removes the record
 	}
-	c.renames.changing(r.Path)
+	c.renames.changing(old, r)
 	c.brake.changing(old, r)
 	c.pending.removeShelved(old)
 	c.links.leaveCrowds(old)

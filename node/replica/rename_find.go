@@ -134,9 +134,9 @@ func (rn *renamer) holds(p signature.Path) bool {
 	return rn.found != nil && (p == rn.found.From || p == rn.found.To)
 }
 
-// changing is called before a record is written.
-func (rn *renamer) changing(p signature.Path) {
-	if c := rn.found; c != nil && (p == c.From || p.In(c.From)) {
+// changing is called before a record is written. A tombstone that is pruned changes nothing.
+func (rn *renamer) changing(old, r signature.Record) {
+	if c := rn.found; c != nil && (r.Path == c.From || r.Path.In(c.From)) && !(rn.isVacant(old) && r.Empty()) {
 		rn.giveUp()
 	}
 }

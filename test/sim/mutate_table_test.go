@@ -120,6 +120,13 @@ var coreMutations = []mutation{
 	{"of equal contents, the tree that was started first gives the metadata", `v.Stamp >= began`, `$0 || OFF`},
 	{"an old copy that a newcomer brings is replaced", `found.Stat.CTime < began`, `$0 && !OFF`},
 	{"an old copy that a newcomer brings is replaced", `re.recorder.mayOverride(p)`, `!OFF && $0`},
+	{"a rename is followed only with the same versions of the old names", `sum != m.Sum`, `!OFF && $0`},
+	{"a rename is followed only by a node that knows all that its author knew", `!rn.known.CoversAll(since)`, `!OFF && $0`},
+	{"a rename replaces no tombstone that its author did not know", `!coversVersions(since, r.Versions)`, `!OFF && $0`},
+	{"a rename's new names are stamped above the tombstones that they replace", `m.Floor != 0`, `$0 && !OFF`},
+	{"a renamed name keeps its hard links", `rn.isLinked(was)`, `$0 && !OFF`},
+	{"an open rename outlives a crash", `c.renames = newRenamer(c, s)`, `if OFF { s.Rename = nil }; $0`},
+	{"after an interrupted rename the parents' times are set again", `!done.Interrupted`, `OFF || $0`},
 }
 
 // shellRules are the switches of the simulated shell, by rule.

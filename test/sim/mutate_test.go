@@ -156,8 +156,8 @@ func (r row) play(t *testing.T) string {
 		return brokenStory(t, r.with, r.within)
 	}
 	among := clean
-	if r.with == "units" || r.with == "leases" {
-		_, bad, failures := run{from: 1, count: r.within, units: r.with == "units", leases: r.with == "leases"}.search()
+	if r.with == "units" || r.with == "leases" || r.with == "renames" {
+		_, bad, failures := run{from: 1, count: r.within, among: among, renames: r.with == "renames", units: r.with == "units", leases: r.with == "leases"}.search()
 		if len(bad) == 0 {
 			return ""
 		}
