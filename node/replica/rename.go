@@ -67,6 +67,9 @@ func (rn *renamer) complete(now time.Time, ev Event, fx *Effects) {
 		paths = rn.oldNames(m, func(signature.Record) bool { return true })
 	}
 	if rn.answer(asker, paths != nil, fx); paths == nil {
+		if m.First.Actor == rn.cfg.Self { // peers may have versions under these dots, so this actor must end
+			fx.Notices = append(fx.Notices, Notice{Kind: NoticeAlarm, Path: m.From, Own: true, Text: "its rename was begun, and no longer fits the index"})
+		}
 		return
 	}
 	rn.known[m.First.Actor], rn.headsDue = m.Last().Seq, true

@@ -134,9 +134,14 @@ func (rn *renamer) holds(p signature.Path) bool {
 	return rn.found != nil && (p == rn.found.From || p == rn.found.To)
 }
 
-// changing is called before a record is written. A tombstone that is pruned changes nothing.
+// changing is called before a record is written. A tombstone that is pruned changes nothing, but a hard link
+// anywhere may change the sum.
 func (rn *renamer) changing(old, r signature.Record) {
-	if c := rn.found; c != nil && (r.Path == c.From || r.Path.In(c.From)) && !(rn.isVacant(old) && r.Empty()) {
+	c := rn.found
+	if c == nil || rn.isVacant(old) && r.Empty() {
+		return
+	}
+	if r.Path == c.From || r.Path.In(c.From) || namedGroup(old) != namedGroup(r) {
 		rn.giveUp()
 	}
 }

@@ -58,6 +58,11 @@ func TestOnlyAFolderAtRestIsAnnounced(t *testing.T) {
 		"deleted one":     func(b *bench) func() { delete(b.disk, "new/g"); return nil },
 		"added one":       func(b *bench) func() { b.put("new/h", file("h", 0o644), 10, 1); return nil },
 		"has an old peer": func(b *bench) func() { b.step(PeerUp{ID: signature.NodeID{9}, FirstRelease: true}); return nil },
+		"remove a link on a peer": func(b *bench) func() {
+			return func() {
+				b.receive(1, map[signature.Path]signature.Version{"link": {Dot: signature.Dot{Actor: other, Seq: 1}, Sig: signature.Signature{Type: signature.Absent}, Stamp: b.now.UnixNano()}})
+			}
+		},
 		"put another in its place": func(b *bench) func() {
 			return func() {
 				b.wait(renameRest / 2)
@@ -124,6 +129,14 @@ func TestRenameIsFollowed_I1(t *testing.T) {
 		if groupName(c.get("new/g").Versions[0]) != groupName(c.get("link").Versions[0]) {
 			t.Errorf("with %s: the hard link is broken", name)
 		}
+	}
+}
+
+func TestOwnRenameThatDoesNotFit_I11(t *testing.T) {
+	b := renaming(t)
+	b.announced(nil).Sum[0]++
+	if fx := b.Step(b.now, RenameDone{}); len(fx.Notices) != 1 || !fx.Notices[0].Own {
+		t.Errorf("notices %+v", fx.Notices)
 	}
 }
 

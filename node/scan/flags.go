@@ -1,11 +1,13 @@
 package scan
 
 import (
+	"maps"
 	"slices"
 	"sync"
 
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // maxFlagged bounds the flagged paths that are remembered for status.
@@ -29,6 +31,21 @@ func (g *Flags) note(p signature.Path, f signature.Flags) {
 		g.paths = map[signature.Path]signature.Flags{p: f}
 	default:
 		g.paths[p] = f
+	}
+}
+
+// forgetAbsent drops the paths beneath a folder that are gone. After the rename of a whole folder nobody inspects them.
+func (g *Flags) forgetAbsent(r *inspect.Root, folder signature.Path) {
+	g.mu.Lock()
+	paths := slices.Collect(maps.Keys(g.paths))
+	g.mu.Unlock()
+	for _, p := range paths {
+		if !p.In(folder) {
+			continue
+		}
+		if _, err := r.Stat(p); inspect.IsAbsent(err) {
+			g.note(p, 0)
+		}
 	}
 }
 

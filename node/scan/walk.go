@@ -65,6 +65,7 @@ func (sc *Scanner) scan(ctx context.Context, r *inspect.Root, from signature.Pat
 		s.closeLast(err == nil)
 	}
 	sc.Mounts.replace(from, s.mounts)
+	sc.Flags.forgetAbsent(r, from)
 	if inspect.IsAbsent(err) {
 		return nil // the inspection of from reports that
 	}

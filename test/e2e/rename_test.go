@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -96,6 +97,26 @@ func TestIgnoredNamesInARenamedFolder_I7(t *testing.T) {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
+}
+
+func TestFlagsFollowARenamedFolder(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{FS: cluster.Ext4})
+	a := c.Nodes[0]
+	site(t, c, "old")
+	command(t, "chattr", "+i", a.Path("old", "sub", name(9)))
+	a.Stop() // its next scan finds the flag
+	a.Start()
+	c.WaitConnected(wait)
+	c.WaitQuiet(wait)
+	must(t, os.Rename(a.Path("old"), a.Path("new")))
+	c.Until("status has the new name alone", wait, func() string {
+		status, _ := a.Clsync("status", "--json") // its exit status tells health
+		if strings.Contains(status, "old/sub") || !strings.Contains(status, "new/sub/"+name(9)) {
+			return status
+		}
+		return ""
+	})
 }
 
 // A node refuses a rename of other versions than it has, and expels a member that renames under another's name.
