@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -80,6 +81,24 @@ func (c *Cluster) WaitLost(within time.Duration, a, b *Node) {
 func (c *Cluster) WaitQuiet(within time.Duration) {
 	c.t.Helper()
 	c.Until("quiet", within, c.busy)
+}
+
+// WaitAtRest is WaitQuiet that also waits for what status does not show: events that are still being
+// gathered, and scans. No counter has changed for longer than those take.
+func (c *Cluster) WaitAtRest(within time.Duration) {
+	c.t.Helper()
+	var last map[string]Counters
+	var since time.Time
+	c.Until("at rest", within, func() string {
+		if why, now := c.busy(), c.Counters(); why != "" || !reflect.DeepEqual(now, last) {
+			last, since = now, time.Now()
+			return "work was done just now " + why
+		}
+		if time.Since(since) < 600*time.Millisecond {
+			return "not for long enough"
+		}
+		return ""
+	})
 }
 
 // WaitDecided waits until no node has an open conflict.

@@ -56,7 +56,7 @@ func (w *world) dieInRename(id fail.ID, how string, h *hand) string {
 		h.replace(fmt.Sprint(from, "/sub/", i), 1000)
 	}
 	w.c.WaitIdentical(convergeIn)
-	w.c.WaitQuiet(convergeIn)
+	w.c.WaitAtRest(convergeIn)
 	h.acknowledged()
 	h.rename(from, to)
 	w.fallen(how)

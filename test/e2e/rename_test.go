@@ -29,7 +29,7 @@ func awaitPath(c *cluster.Cluster, n *cluster.Node, path string) {
 	})
 }
 
-// site makes a folder with all kinds of things on the first node, and waits until the cluster is at rest.
+// site makes a folder with all kinds of things on the first node, and waits until all have it.
 func site(t *testing.T, c *cluster.Cluster, folder string) {
 	t.Helper()
 	a := c.Nodes[0]
@@ -42,7 +42,6 @@ func site(t *testing.T, c *cluster.Cluster, folder string) {
 	must(t, os.Link(a.Path(folder, "sub", name(0)), a.Path(folder, "link")))
 	must(t, os.Link(a.Path(folder, "sub", name(1)), a.Path(folder+".link")))
 	c.WaitIdentical(wait)
-	c.WaitQuiet(wait)
 }
 
 // Each peer renames its own folder.
@@ -52,6 +51,7 @@ func TestFolderIsRenamedAsAWhole_I1_I3(t *testing.T) {
 		site(t, c, name(0))
 		for i, author := range c.Nodes {
 			from, to := name(i), name(i+1)
+			c.WaitAtRest(wait)
 			inodes, before := map[*cluster.Node]uint64{}, c.Counters()
 			for _, n := range c.Nodes {
 				inodes[n] = inodeAt(t, n.Path(from, "sub"))
@@ -88,7 +88,7 @@ func TestIgnoredNamesInARenamedFolder_I7(t *testing.T) {
 	}
 	mountOn(t, b.Path("mounted", "sub", "cache"))
 	for _, folder := range []string{"plain", "private", "mounted"} {
-		c.WaitQuiet(wait)
+		c.WaitAtRest(wait)
 		must(t, os.Rename(a.Path(folder), a.Path(folder+"2")))
 		awaitPath(c, b, folder+"2/sub/"+name(49))
 	}
@@ -108,7 +108,7 @@ func TestFlagsFollowARenamedFolder(t *testing.T) {
 	a.Stop() // its next scan finds the flag
 	a.Start()
 	c.WaitConnected(wait)
-	c.WaitQuiet(wait)
+	c.WaitAtRest(wait)
 	must(t, os.Rename(a.Path("old"), a.Path("new")))
 	c.Until("status has the new name alone", wait, func() string {
 		status, _ := a.Clsync("status", "--json") // its exit status tells health
