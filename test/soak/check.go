@@ -3,6 +3,7 @@ package soak
 import (
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 )
 
@@ -15,7 +16,8 @@ import (
 //	    somebody who had it before them
 //	I5  no state is shown that somebody had before them and replaced
 func Check(record []Line) []string {
-	c := checker{put: map[State]bool{}, taken: map[State]string{}, replaced: map[State]bool{}, from: map[State]State{}}
+	c := checker{put: map[State]bool{}, taken: map[State]string{}, replaced: map[State]bool{}, from: map[State]State{},
+		takes: map[State]int{}, renamed: map[string][]string{}}
 	var rest []Line
 	for i, l := range record {
 		if l.View != nil {
@@ -38,6 +40,8 @@ type checker struct {
 	taken    map[State]string // by whom
 	replaced map[State]bool   // taken, with another content put in its place
 	from     map[State]State  // of what was moved
+	takes    map[State]int
+	renamed  map[string][]string // the new names that a path got with its folder
 	wrong    []string
 }
 
@@ -48,6 +52,7 @@ func (c *checker) say(format string, args ...any) {
 func (c *checker) did(node string, op Op) {
 	for _, s := range op.Took {
 		c.taken[s] = node
+		c.takes[s]++
 		if !op.Move && len(op.Puts) > 0 {
 			c.replaced[s] = true
 		}
@@ -59,6 +64,9 @@ func (c *checker) did(node string, op Op) {
 		c.put[s] = true
 		if op.Move && i < len(op.Took) {
 			c.from[s] = op.Took[i]
+			if old := op.Took[i].Path; path.Base(old) == path.Base(s.Path) { // a file that is moved by itself gets a new name
+				c.renamed[old] = append(c.renamed[old], s.Path)
+			}
 		}
 	}
 }
@@ -79,7 +87,7 @@ func (c *checker) judge(views []Line) {
 		}
 	}
 	for s := range c.put {
-		if _, gone := c.taken[s]; gone || kept[s.Sum] || c.overtaken(s) {
+		if _, gone := c.taken[s]; gone || kept[s.Sum] || c.overtaken(s) || c.takenUnderNewName(s) {
 			continue
 		}
 		c.say("I2: %q, put at %q and replaced by nobody who had it, is nowhere", s.Sum, s.Path)
@@ -90,14 +98,21 @@ func (c *checker) judge(views []Line) {
 
 // overtaken tells whether what was moved had been replaced, by somebody who had it,
 // where it came from: a change that was landing in a folder goes along with the folder
-// when that is renamed at this moment, and replaces it there. A deletion or a move does not.
+// when that is renamed at this moment, and replaces it there. A deletion or a move does so only
+// on a peer that renames the whole folder before it has heard of them.
 func (c *checker) overtaken(s State) bool {
 	for from, ok := c.from[s]; ok; from, ok = c.from[from] {
-		if c.replaced[from] {
+		if c.replaced[from] || c.takes[from] > 1 && slices.Contains(c.renamed[from.Path], s.Path) {
 			return true
 		}
+		s = from
 	}
 	return false
+}
+
+// takenUnderNewName tells whether such a peer has moved a new content along, and somebody who had it there has taken it.
+func (c *checker) takenUnderNewName(s State) bool {
+	return slices.ContainsFunc(c.renamed[s.Path], func(to string) bool { return c.takes[State{to, s.Sum}] > 0 && !c.put[State{to, s.Sum}] })
 }
 
 func (c *checker) same(a, b Line) {
