@@ -26,10 +26,10 @@ type renamer struct {
 	open  *signature.Rename // durable, and not in the records yet
 	asker signature.NodeID  // who waits for our answer to it
 
-	found   *candidate
+	found   *candidate              // one at a time
 	givenUp map[signature.Path]bool // old names that are no candidates any more
 	held    map[signature.Path]bool // new folders whose scan waits for their inspection
-	waiting *RenameIn
+	waiting *RenameIn               // a peer's, until the running batches have ended
 }
 
 func newRenamer(c *Core, s Start) *renamer {

@@ -40,7 +40,7 @@ func (g *Flags) forgetAbsent(r *inspect.Root, folder signature.Path) {
 	paths := slices.Collect(maps.Keys(g.paths))
 	g.mu.Unlock()
 	for _, p := range paths {
-		if !p.In(folder) {
+		if folder != "" && !p.In(folder) {
 			continue
 		}
 		if _, err := r.Stat(p); inspect.IsAbsent(err) {
