@@ -70,17 +70,16 @@ func newWatchdog(timeout time.Duration) *watchdog {
 
 func (w *watchdog) moved() { w.last.Store(int64(time.Since(w.began))) }
 
-// run calls abort if the timeout passes without traffic. It returns then, or when ctx ends.
-func (w *watchdog) run(ctx context.Context, abort func(error)) {
+// run returns an error if the timeout passes without traffic, and nil when ctx ends.
+func (w *watchdog) run(ctx context.Context) error {
 	for {
 		left := w.timeout - (time.Since(w.began) - time.Duration(w.last.Load()))
 		if left <= 0 {
-			abort(fmt.Errorf("%w for %s", errIdle, w.timeout))
-			return
+			return fmt.Errorf("%w for %s", errIdle, w.timeout)
 		}
 		select {
 		case <-ctx.Done():
-			return
+			return nil
 		case <-time.After(left):
 		}
 	}

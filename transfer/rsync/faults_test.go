@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -204,6 +206,44 @@ func TestCancelLeavesNobody(t *testing.T) {
 			r.nobodyIsLeft()
 		}
 	})
+}
+
+// A lateContext has ended, and has not got round to the contexts derived from it.
+type lateContext struct {
+	context.Context
+	ended *atomic.Bool
+}
+
+func (lateContext) Value(any) any { return nil } // or the package would look at the inner one
+
+func (c lateContext) Err() error {
+	if c.ended.Load() {
+		return context.Canceled
+	}
+	return nil
+}
+
+// The end of a context may close the connection before the run hears of it. That is no fault of the peer's.
+func TestCancelClosesTheConnectionFirst(t *testing.T) {
+	r := newRun(t, Small)
+	r.write("a", "x")
+	ctx := lateContext{context.Background(), new(atomic.Bool)}
+	a, b := connect(t, "socketpair")
+	var peer sync.WaitGroup
+	defer peer.Wait()
+	peer.Go(func() {
+		defer b.Close()
+		if err := b.accept(func([]string) error { ctx.ended.Store(true); return nil }); err != nil {
+			t.Error(err)
+		}
+	})
+	if _, err := Send(ctx, r.send, a); !errors.Is(err, context.Canceled) {
+		t.Error("send:", err)
+	}
+	if _, err := Receive(ctx, r.recv, b); !errors.Is(err, context.Canceled) {
+		t.Error("receive:", err)
+	}
+	r.nobodyIsLeft()
 }
 
 func TestNothingMoves(t *testing.T) {

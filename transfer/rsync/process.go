@@ -1,6 +1,7 @@
 package rsync
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -224,25 +225,25 @@ func logger(l *slog.Logger) *slog.Logger {
 	return l
 }
 
-// guard runs the watchdog and ends the run when ctx does. The function it returns
-// stops both and waits for them.
-func guard(ctx context.Context, cancel context.CancelCauseFunc, dog *watchdog, giveUp func()) (stop func()) {
+// guard calls giveUp when ctx ends or the watchdog's time is up. The function it returns stops
+// the guard, and tells which of the two has happened, if any.
+func guard(ctx context.Context, dog *watchdog, giveUp func()) (stop func() error) {
 	run, end := context.WithCancel(ctx)
+	var idle error
 	var owned sync.WaitGroup
-	owned.Go(func() { dog.run(run, cancel) })
 	owned.Go(func() {
-		<-run.Done()
-		if ctx.Err() != nil {
+		if idle = dog.run(run); idle != nil || ctx.Err() != nil {
 			giveUp()
 		}
 	})
-	return func() {
+	return func() error {
 		end()
 		owned.Wait()
+		// A context ends those derived from it one by one, and another of them may have closed the
+		// connection already. So only the caller's own tells in time.
+		if why := cmp.Or(idle, context.Cause(ctx)); why != nil {
+			return fmt.Errorf("run rsync: %w", why)
+		}
+		return nil
 	}
-}
-
-// cause says why ctx ended, as a sentence.
-func cause(ctx context.Context) error {
-	return fmt.Errorf("run rsync: %w", context.Cause(ctx))
 }

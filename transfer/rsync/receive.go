@@ -108,21 +108,18 @@ func Receive(ctx context.Context, spec ReceiveSpec, conn ServerConn) (Result, er
 	if err := spec.check(); err != nil {
 		return Result{}, err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	r, err := startReceiver(spec)
 	if err != nil {
 		return Result{}, err
 	}
 	r.conn, r.dog = conn, newWatchdog(spec.Timeout)
-	stop := guard(ctx, cancel, r.dog, func() {
+	stop := guard(ctx, r.dog, func() {
 		r.p.kill()
 		conn.Close()
 	})
 	err = r.run()
-	stop()
-	if err != nil && ctx.Err() != nil {
-		err = cause(ctx)
+	if why := stop(); err != nil && why != nil {
+		err = why
 	}
 	res := r.res
 	res.Took = time.Since(began)

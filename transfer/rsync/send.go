@@ -70,8 +70,6 @@ func Send(ctx context.Context, spec SendSpec, conn Conn) (Result, error) {
 	if err := spec.check(); err != nil {
 		return Result{}, err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	ours, p, err := startSender(spec)
 	if err != nil {
 		return Result{}, err
@@ -79,16 +77,15 @@ func Send(ctx context.Context, spec SendSpec, conn Conn) (Result, error) {
 	defer ours.Close()
 
 	s := sender{conn: conn, rsh: ours, p: p, dog: newWatchdog(spec.Timeout)}
-	stop := guard(ctx, cancel, s.dog, func() {
+	stop := guard(ctx, s.dog, func() {
 		p.kill()
 		ours.Close()
 		conn.Close()
 	})
 	err = s.run()
 	p.end()
-	stop()
-	if err != nil && ctx.Err() != nil {
-		err = cause(ctx)
+	if why := stop(); err != nil && why != nil {
+		err = why
 	}
 	res := s.res
 	res.Took = time.Since(began)
