@@ -203,6 +203,70 @@ func TestFolderChangesDuringARemoval_I7(t *testing.T) {
 	})
 }
 
+// An apply that has met a local change takes its own object out again. Whatever a user has made of that meanwhile stays,
+// and so does another file that has got its inode number, as on ext4.
+func TestOursIsUsedBeforeItGoesBack_I2(t *testing.T) {
+	eachFS(t, func(t *testing.T, b *bench) {
+		defer func(was func(string, signature.Path)) { failpoint = was }(failpoint)
+		for _, tt := range []struct {
+			name   string
+			target signature.Signature
+			user   func() (goOn func())
+			at     string
+		}{
+			{"is replaced", file("new"), func() func() {
+				must(t, os.Remove(b.at("f")))
+				b.write("f", "second")
+				return nil
+			}, "f"},
+			{"is written to", file("new"), func() func() { b.write("f", "second"); return nil }, "f"},
+			{"is opened", file("new"), func() func() {
+				w, err := os.OpenFile(b.at("f"), os.O_WRONLY, 0)
+				must(t, err)
+				return func() {
+					_, err := w.WriteString("second")
+					must(t, errors.Join(err, w.Close()))
+				}
+			}, "f"},
+			{"is filled", kind(signature.Folder), func() func() { b.write("f/in", "second"); return nil }, "f/in"},
+		} {
+			for _, when := range []string{"exchanged", "put back"} {
+				b.write("f", "held")
+				l := b.inspectPath("f")
+				var goOn func()
+				user := sync.OnceFunc(func() { goOn = tt.user() })
+				failpoint = func(step string, _ signature.Path) {
+					switch step {
+					case "exchange":
+						b.write("g", "first")
+						must(t, os.Rename(b.at("g"), b.at("f")))
+					case when:
+						user()
+					}
+				}
+				a := Apply{Path: "f", Target: tt.target, Expect: l.Sig, Stat: l.Stat}
+				if tt.target.Type == signature.File {
+					a.Content = b.stage("x", "new")
+				}
+				r := b.one(Changed, a)
+				if goOn != nil {
+					goOn()
+				}
+				if got, _ := os.ReadFile(b.at(tt.at)); string(got) != "second" || r.Kept == "" {
+					t.Errorf("ours %s at %q: the tree has %q, kept is %q", tt.name, when, got, r.Kept)
+				} else {
+					if got := b.read(".clsync/conflicts/" + r.Kept + "/content"); got != "first" {
+						t.Errorf("ours %s at %q: kept is %q", tt.name, when, got)
+					}
+					must(t, b.tree.RemoveConflict(r.Kept))
+				}
+				must(t, errors.Join(os.RemoveAll(b.at("f")), b.tree.RemoveBatch("b1")))
+			}
+		}
+		b.clean()
+	})
+}
+
 // TestUserAtWork lets a local user save while peers' versions are applied. Every
 // content that he has settled on is live, or kept, or he himself has replaced it:
 // he saves by exchange, and so knows what he replaces.

@@ -170,24 +170,44 @@ func (r *run) accept(ctx context.Context, it *item, parent *os.File, base string
 // exchangeBack undoes an exchange, provided that the name still has our object. Otherwise
 // the displaced object goes into the conflict store.
 func (r *run) exchangeBack(ctx context.Context, it *item, parent *os.File, base string) error {
-	// WINDOW: between the check of the name and the exchange back, somebody may put yet
-	// another object there. We then displace that one and notice it: the second turn
+	// WINDOW: between the check of the name and the exchange back, somebody may change ours or
+	// put yet another object there. We then displace that one and notice it: the second turn
 	// returns it, and the older one is kept.
 	for turn := range 2 {
-		m, err := inspect.StatAt(parent, base)
-		if err != nil || turn == 0 && m.Ino != it.ready.Ino {
+		if turn == 0 && !r.isUntouched(it, parent, base) {
 			break
 		}
 		failpoint("put back", it.Path)
 		if err := r.t.move(it.dir, it.name, parent, base, unix.RENAME_EXCHANGE); err != nil {
 			break
 		}
-		if m, err = inspect.StatAt(it.dir, it.name); err == nil && m.Ino == it.ready.Ino && m.Dev == it.ready.Dev {
+		if r.isUntouched(it, it.dir, it.name) {
 			it.slot = slotPrepared
 			return nil
 		}
 	}
 	return r.keepUnrecorded(ctx, it, "a local change came in between")
+}
+
+// isUntouched reports whether dir/name is the prepared object, which has been in the tree for a moment, and no user has
+// written to it or is about to. The inode number alone proves nothing: ext4 gives it to the next new file at once.
+func (r *run) isUntouched(it *item, dir *os.File, name string) bool {
+	pin, err := pinAt(dir, name)
+	if err != nil {
+		return false
+	}
+	defer pin.Close()
+	l, err := r.t.leaseIfFile(pin, it.Target.Type)
+	if errors.Is(err, errBusy) {
+		return false
+	}
+	defer l.release()
+	m, err := inspect.Fstat(pin)
+	if err != nil || it.Target.Type != signature.Folder {
+		return err == nil && sameButCTime(m, it.ready)
+	}
+	names, err := list(pin) // on XFS an exchange changes a folder's mtime
+	return err == nil && len(names) == 0 && m.Dev == it.ready.Dev && m.Ino == it.ready.Ino && m.Mode == it.ready.Mode
 }
 
 // remove moves the object at the path into the run's folder.
