@@ -138,6 +138,7 @@ crash-all:
 soak:
 	tools/install-deps soak
 	CLSYNC_TEST_REQUIRE=1 CLSYNC_TEST_INLINE=1KiB go test -count=1 -tags soak -v -run TestSoak -timeout 4h ./test/soak -args -soak.time=$(or $(SOAK),10m) $(SOAK_FLAGS)
+	go test -count=1 -timeout 4h -run 'TestInterleavings/(ext4|btrfs)/1' ./transfer/disk -disk.all
 	CLSYNC_TEST_REQUIRE=1 go test -count=$(or $(SOAK_RUNS),20) -parallel 4 -timeout 4h -run 'TestAppendedLines|TestLinesByOpenDescriptor' ./test/e2e
 	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=$(or $(SOAK_RUNS),20) -timeout 4h -run TestIndexIsDamaged ./test/e2e
 	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 CLSYNC_TEST_INLINE=0 go test -count=1 -parallel 4 -timeout 4h ./test/e2e

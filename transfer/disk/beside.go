@@ -223,20 +223,21 @@ func (r *run) closeBeside(s *besideDir) error {
 	return errors.Join(s.dir.Close(), unlink(r.dir, s.note))
 }
 
-// moveAll renames from/name to to/as. If no rename reaches there, it copies and deletes.
-func (t *Tree) moveAll(ctx context.Context, from *os.File, name string, to *os.File, as string) error {
+// moveAll renames from/name, which was at p, to to/as. If no rename reaches there, it copies and deletes. It then returns
+// errBusy while a file that is not ignored is open for writing, since later writes would be lost.
+func (t *Tree) moveAll(ctx context.Context, p signature.Path, from *os.File, name string, to *os.File, as string) error {
 	err := t.moveOut(from, name, to, as)
 	if !errors.Is(err, unix.EXDEV) {
 		return err
 	}
-	if err := t.copyAll(ctx, from, name, to, as); err != nil {
+	if err := t.copyAll(ctx, p, from, name, to, as); err != nil {
 		return errors.Join(err, removeAll(to, as))
 	}
 	return removeAll(from, name)
 }
 
 // copyAll copies from/name and everything beneath it.
-func (t *Tree) copyAll(ctx context.Context, from *os.File, name string, to *os.File, as string) error {
+func (t *Tree) copyAll(ctx context.Context, p signature.Path, from *os.File, name string, to *os.File, as string) error {
 	pin, err := pinAt(from, name)
 	if err != nil {
 		return err
@@ -245,6 +246,13 @@ func (t *Tree) copyAll(ctx context.Context, from *os.File, name string, to *os.F
 	sig, _, err := t.root.Read(ctx, pin)
 	if err != nil {
 		return err
+	}
+	if !t.ignored(from, name, p) {
+		l, err := t.leaseIfFile(pin, sig.Type)
+		if err != nil {
+			return err
+		}
+		defer l.release()
 	}
 	var made *os.File
 	if sig.Type == signature.File {
@@ -259,7 +267,7 @@ func (t *Tree) copyAll(ctx context.Context, from *os.File, name string, to *os.F
 	}
 	defer made.Close()
 	if sig.Type == signature.Folder {
-		if err := t.copyFolder(ctx, pin, made); err != nil {
+		if err := t.copyFolder(ctx, p, pin, made); err != nil {
 			return err
 		}
 	}
@@ -267,11 +275,11 @@ func (t *Tree) copyAll(ctx context.Context, from *os.File, name string, to *os.F
 	return errors.Join(err, syncPin(made))
 }
 
-func (t *Tree) copyFolder(ctx context.Context, from, to *os.File) error {
+func (t *Tree) copyFolder(ctx context.Context, p signature.Path, from, to *os.File) error {
 	names, err := list(from)
 	errs := []error{err}
 	for _, n := range names {
-		errs = append(errs, t.copyAll(ctx, from, n, to, n))
+		errs = append(errs, t.copyAll(ctx, p+"/"+signature.Path(n), from, n, to, n))
 	}
 	return errors.Join(errs...)
 }

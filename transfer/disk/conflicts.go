@@ -61,7 +61,7 @@ func (t *Tree) keep(ctx context.Context, dir *os.File, name string, sig signatur
 			err = unlink(dir, name)
 		}
 	} else {
-		err = t.moveAll(ctx, dir, name, e.dir, content)
+		err = t.moveAll(ctx, p, dir, name, e.dir, content)
 	}
 	fail.Point(fail.KeepHeld)
 	if err != nil {

@@ -105,6 +105,9 @@ func (r *run) keepUnrecorded(ctx context.Context, it *item, why string) error {
 	kept, err := r.t.keep(ctx, it.dir, it.name, signature.Signature{}, unrecorded, it.Path, note)
 	if err != nil {
 		it.slot, it.verified = slotDisplaced, false
+		if errors.Is(err, errBusy) { // the sweep keeps it later
+			return nil
+		}
 		return err
 	}
 	it.slot, it.out.Kept = slotEmpty, kept
@@ -303,7 +306,8 @@ func (t *Tree) sweepEntry(ctx context.Context, dir *os.File, name string, a Appl
 	if err != nil {
 		return "", err
 	}
-	made := a.Target.Exists() && sig.SameContent(a.Target) && a.Content.MoveFrom == ""
+	// Any folder has the content of any other, so dispose has to see whether it is empty.
+	made := a.Target.Exists() && sig.Type != signature.Folder && sig.SameContent(a.Target) && a.Content.MoveFrom == ""
 	if made && sig != a.Expect.Bare() { // a crash came before the switch; peers have it
 		return "", removeAll(dir, name)
 	}
