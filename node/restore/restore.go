@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
@@ -81,8 +82,11 @@ func (t Target) copyAndPlace(ctx context.Context, from string, aside, parent *os
 		return fmt.Errorf("restore: %w", err)
 	}
 	defer func() { err = errors.Join(err, own.Close(), unix.Unlinkat(int(aside.Fd()), tmp, unix.AT_REMOVEDIR)) }()
-	// Leave no temporary copy behind.
-	defer func() { err = errors.Join(err, disk.RemoveAll(own, tmp)) }()
+	defer func() {
+		if !errors.Is(err, errLeft) { // leave no temporary copy behind
+			err = errors.Join(err, disk.RemoveAll(own, tmp))
+		}
+	}()
 	c := copying{own, map[inode]string{}}
 	if err := c.clone(ctx, srcDir, path.Base(from), own, tmp, tmp, maxDepth); err != nil {
 		return fmt.Errorf("restore %q: %w", from, err)
@@ -140,6 +144,10 @@ func (t Target) place(aside *os.File, tmp string, parent *os.File, base string) 
 	if t.Keep == nil {
 		return ErrInTheWay
 	}
+	var ours unix.Stat_t
+	if err := unix.Fstatat(int(aside.Fd()), tmp, &ours, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+		return err
+	}
 	if err := t.Rename(aside, tmp, parent, base, unix.RENAME_EXCHANGE); err != nil {
 		return err
 	}
@@ -150,14 +158,31 @@ func (t Target) place(aside *os.File, tmp string, parent *os.File, base string) 
 	if err == nil {
 		return nil
 	}
-	// Undo the exchange. The caller removes our copy.
-	if back := t.Rename(aside, tmp, parent, base, unix.RENAME_EXCHANGE); back != nil {
-		return errors.Join(err, back)
-	}
 	if errors.Is(err, unix.ENOTEMPTY) {
-		return errFullFolder
+		err = errFullFolder
 	}
-	return err
+	// Undo the exchange. The caller removes our copy, but a user may have changed or replaced that meanwhile.
+	if t.Rename(aside, tmp, parent, base, unix.RENAME_EXCHANGE) == nil && isUnchanged(aside, tmp, ours) {
+		return err
+	}
+	name := fmt.Sprintf("displaced-%d", clock.Now().UnixNano())
+	if t.Rename(aside, tmp, parent, name, unix.RENAME_NOREPLACE) != nil {
+		return fmt.Errorf("%w; %w %s: move it away", err, errLeft, tmp)
+	}
+	return fmt.Errorf("%w; somebody has changed the path meanwhile, and its other state is beside it, as %s", err, name)
+}
+
+var errLeft = errors.New("what was there is left in the folder")
+
+// isUnchanged reports whether dir/name still is the object of a stat.
+//
+// WINDOW: changes within a folder are not seen, and on XFS an exchange changes the folder's own time.
+func isUnchanged(dir *os.File, name string, was unix.Stat_t) bool {
+	var is unix.Stat_t
+	if unix.Fstatat(int(dir.Fd()), name, &is, unix.AT_SYMLINK_NOFOLLOW) != nil || is.Ino != was.Ino || is.Mode != was.Mode {
+		return false
+	}
+	return is.Mode&unix.S_IFMT == unix.S_IFDIR || is.Size == was.Size && is.Mtim == was.Mtim
 }
 
 // open opens one name; the descriptor is closed on exec.

@@ -140,6 +140,36 @@ func TestReplace(t *testing.T) {
 	}
 }
 
+// A restore is undone if what it displaces cannot be kept. That loses nothing, whatever a user does to the path meanwhile.
+func TestUserMeetsTheUndoing_I2(t *testing.T) {
+	for name, tt := range map[string]struct {
+		user func(p string)
+		want []string
+	}{
+		"writes":  {func(p string) { write(t, p, "user's") }, []string{"live", "user's"}},
+		"saves":   {func(p string) { must(t, os.Remove(p)); write(t, p, "user's") }, []string{"live", "user's"}},
+		"removes": {func(p string) { must(t, os.Remove(p)) }, []string{"live"}},
+	} {
+		dir := t.TempDir()
+		root := dir + "/tree"
+		write(t, dir+"/kept", "kept")
+		write(t, root+"/file", "live")
+		refuse := func(*os.File, string) error { tt.user(root + "/file"); return errors.New("no room") }
+		err := Object(t.Context(), dir+"/kept", Target{Root: root, Path: "file", Staging: dir, Keep: refuse})
+		beside, _ := filepath.Glob(root + "/displaced-*")
+		if err == nil || len(beside) != 1 || !strings.Contains(err.Error(), filepath.Base(beside[0])) {
+			t.Fatalf("%s: %v; beside it are %q", name, err, beside)
+		}
+		got := []string{text(t, beside[0])}
+		if b, err := os.ReadFile(root + "/file"); err == nil {
+			got = append(got, string(b))
+		}
+		if slices.Sort(got); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: the folder has %q", name, got)
+		}
+	}
+}
+
 // TestNothingOutside: neither a symlink on the way nor a name leads out of the root (I7).
 func TestNothingOutside(t *testing.T) {
 	dir := t.TempDir()
