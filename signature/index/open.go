@@ -27,6 +27,7 @@ const (
 	asideName  = "index.damaged-" // and a number
 	keptAside  = 3
 	lockWait   = time.Second
+	rereadWait = time.Second
 	lockPoll   = 20 * time.Millisecond
 	privateDir = 0o700
 	private    = 0o600
@@ -96,7 +97,7 @@ func open(dir string, proof Proof) (_ *Store, err error) {
 	}()
 	path := filepath.Join(dir, FileName)
 	var found Found
-	for range 2 {
+	for {
 		found.State, err = examine(dir, path, proof, &found)
 		if err == nil {
 			var s *Store
@@ -106,7 +107,10 @@ func open(dir string, proof Proof) (_ *Store, err error) {
 				return s, nil
 			}
 		}
-		if !isDamage(err) {
+		if found.Reason != nil { // the next Open finds no index, and cannot tell why
+			return nil, fmt.Errorf("%w; the old one is set aside as %s: %v", err, found.Aside, found.Reason)
+		}
+		if !isDamage(err, path) {
 			return nil, err
 		}
 		aside, aerr := setAside(dir, path)
@@ -115,10 +119,18 @@ func open(dir string, proof Proof) (_ *Store, err error) {
 		}
 		found = Found{Reason: err, Aside: aside}
 	}
-	return nil, err
 }
 
-func isDamage(err error) bool { return errors.Is(err, ErrDamaged) || errors.Is(err, unix.EIO) }
+// isDamage reports whether err condemns the index at path. An I/O error does only if the file cannot be read a second
+// time either. It may have come from another file, or from a disk that was away for a moment, and without its index a
+// node brings back what was deleted meanwhile.
+func isDamage(err error, path string) bool {
+	if errors.Is(err, unix.EIO) && !errors.Is(err, ErrDamaged) {
+		time.Sleep(rereadWait)
+		err = verifyPath(path)
+	}
+	return errors.Is(err, ErrDamaged) || errors.Is(err, unix.EIO)
+}
 
 // acquire takes a lock of our own rather than bbolt's alone: the file is read, set
 // aside and replaced under it, and no panic can leave it held.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
 )
@@ -43,6 +44,24 @@ func lived(t *testing.T) string {
 	committed(t, s, Meta{Actor: actorA, Reserved: 10})
 	closed(t, s)
 	return dir
+}
+
+func TestIOErrorCondemnsOnlyAnUnreadableIndex_I5(t *testing.T) {
+	t.Parallel()
+	dir := lived(t)
+	path := filepath.Join(dir, FileName)
+	if isDamage(&os.PathError{Op: "read", Path: path, Err: unix.EIO}, path) {
+		t.Error("a sound index is given up for one error")
+	}
+	// A read at the start of a process's memory fails with EIO.
+	if err := errors.Join(os.Remove(path), os.Symlink("/proc/self/mem", path)); err != nil {
+		t.Fatal(err)
+	}
+	s := mustOpen(t, dir, here)
+	defer closed(t, s)
+	if f := s.Found(); f.State != Damaged || !errors.Is(f.Reason, unix.EIO) {
+		t.Errorf("an unreadable index: %+v", f)
+	}
 }
 
 func TestContinuity(t *testing.T) {
