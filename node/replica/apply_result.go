@@ -10,6 +10,7 @@ import (
 func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 	ap.finish()
 	applied := make(map[signature.Path]bool, len(ev.Results))
+	var unsure []signature.JournalEntry
 	for _, res := range ev.Results {
 		p := res.Task.Path
 		ap.echo.touch(p)
@@ -23,12 +24,27 @@ func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 		if res.Task.Source == FromStaging && res.Outcome == Done {
 			ap.fetcher.dropStaged(p)
 		}
-		if _, ok := ap.echo.sideEffects[p]; applied[p] || !ok {
+		if !applied[p] && ap.mayHaveChangedDisk(res) {
+			unsure = append(unsure, res.Task.entry())
+		} else if _, ok := ap.echo.sideEffects[p]; applied[p] || !ok {
 			fx.Cleared = append(fx.Cleared, p)
 		}
 	}
 	ap.echo.batchDone(applied)
+	ap.echo.load(unsure)
 	ap.headsDue, fx.Save = true, true
+}
+
+// mayHaveChangedDisk reports whether a task may have failed only after its work: at a sync, say, or at the inspection. Its
+// result then counts as lost, as after a crash.
+func (ap *applier) mayHaveChangedDisk(res ApplyResult) bool {
+	found, was := res.Found, res.Task.Expect
+	if found.Err != nil {
+		return res.Outcome == Done && !ap.isMountPoint(res.Task.Path, found.Err)
+	}
+	inspected := found.Sig.Type != signature.Unknown || found.Stat.Ino != 0
+	same := found.Sig == was && inodeOf(found.Stat) == inodeOf(res.Task.Stat) || found.Sig.Type == signature.Absent && !was.Exists()
+	return res.Outcome == Blocked && inspected && !same
 }
 
 // taskDone handles the result for one path, and reports whether its target is now applied.

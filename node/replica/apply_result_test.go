@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -34,5 +35,30 @@ func TestPathChangesWhileItsResultIsInspected_I5(t *testing.T) {
 				t.Errorf("versions %+v, applies %+v", vs, b.apply)
 			}
 		})
+	}
+}
+
+// An apply may fail after it has changed the disk: a sync fails, or the result cannot be read. If the author has gone on by the
+// next inspection, that must still know our own work. A deletion of ours would win against the author's new file.
+func TestFailedApplyIsNoLocalChange_I3(t *testing.T) {
+	first, removal := othersVersion(1, file("", 0o644)), othersVersion(2, signature.Signature{Type: signature.Absent})
+	for name, result := range map[string]ApplyResult{
+		"not synced": {Outcome: Blocked, Found: signature.Inspection{Sig: removal.Sig}},
+		"not read":   {Outcome: Done, Found: signature.Inspection{Err: errors.New("too many open files")}},
+	} {
+		b := newBench(t)
+		b.receive(1, map[signature.Path]signature.Version{"p": first})
+		b.put("p", first.Sig, 7, 1)
+		b.did(Done)
+		b.receive(2, map[signature.Path]signature.Version{"p": removal})
+		result.Task, b.apply = b.apply[0], nil
+		delete(b.disk, "p")
+		b.receive(3, map[signature.Path]signature.Version{"p": othersVersion(3, file("", 0o600))})
+		b.step(Applied{Results: []ApplyResult{result}})
+		b.wait(5 * time.Second)
+		b.made(0, name)
+		if len(b.apply) != 1 || b.apply[0].Target.Mode != 0o600 {
+			t.Errorf("%s: the next apply is %+v", name, b.apply)
+		}
 	}
 }

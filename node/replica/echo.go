@@ -53,7 +53,7 @@ func newEchoFilter(c *Core) *echoFilter {
 	}
 }
 
-// load takes over the journal after a restart, and has its paths and their folders inspected.
+// load takes over entries whose results are lost, as after a restart, and has their paths and folders inspected.
 func (ec *echoFilter) load(journal []signature.JournalEntry) {
 	for _, e := range journal {
 		ec.journal[e.Path] = e

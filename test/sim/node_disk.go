@@ -138,6 +138,13 @@ func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 	}
 	n.judgeEmptied(emptied, results)
 	n.disk.hardenApplied(results)
+	if n.s.has(fullDisks) && !n.s.calm && (len(n.hints)+len(tasks))%4 == 0 { // the end of the run fails
+		for i := range results {
+			if results[i].Outcome == replica.Done {
+				results[i].Outcome = replica.Blocked
+			}
+		}
+	}
 	n.inbox = append(n.inbox, replica.Applied{Results: append(results, refused...)})
 }
 
