@@ -177,6 +177,16 @@ func (t InspectTask) Rewritten(sig signature.Signature) bool {
 	return t.Truncated > 0 || t.OnDisk.Type == signature.File && sig.Type == signature.File && sig.Size < t.OnDisk.Size
 }
 
+// missedTruncation reports whether an inspection could not tell that its file has shrunk. A folder is inspected with each
+// child, so two inspections may run when a file takes its place, and the second was asked for without the result of the first.
+func (in *inspector) missedTruncation(s InspectResult) bool {
+	if s.Task.OnDisk.Type == signature.File || s.Found.Sig.Type != signature.File {
+		return false
+	}
+	s.Task.OnDisk = in.get(s.Task.Path).OnDisk
+	return s.Task.OnDisk.Type == signature.File && s.Task.Rewritten(s.Found.Sig)
+}
+
 // RewriteRest is how long to wait before the next inspection, since the close may cause no event.
 func (t InspectTask) RewriteRest() time.Duration {
 	return min(max(20*time.Millisecond, t.Truncated/8), time.Second, max(TruncatedFor-t.Truncated, 1))

@@ -38,7 +38,7 @@ func (r *run) touch(p signature.Path, dir *os.File) (func(), error) {
 	return func() {
 		m, err := inspect.Fstat(dir)
 		if err != nil {
-			d.foreign = true
+			d.foreign, r.errs = true, append(r.errs, err) // without an error our time would pass for a user's
 			return
 		}
 		d.last = m.MTime
@@ -60,7 +60,7 @@ func (r *run) setFolderTimes() {
 		err := r.setFolderTime(p, func(m signature.Stat) (int64, bool) {
 			return d.before, m.Ino == d.ino && m.MTime == d.last && !d.foreign
 		})
-		if err != nil { // the folder's own inspection will find its present time
+		if err != nil {
 			r.errs = append(r.errs, err)
 		}
 	}
