@@ -24,7 +24,7 @@ func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 		if res.Task.Source == FromStaging && res.Outcome == Done {
 			ap.fetcher.dropStaged(p)
 		}
-		if !applied[p] && ap.mayHaveChangedDisk(res) {
+		if !applied[p] && ap.failedLate(res) {
 			unsure = append(unsure, res.Task.entry())
 		} else if _, ok := ap.echo.sideEffects[p]; applied[p] || !ok {
 			fx.Cleared = append(fx.Cleared, p)
@@ -35,16 +35,11 @@ func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 	ap.headsDue, fx.Save = true, true
 }
 
-// mayHaveChangedDisk reports whether a task may have failed only after its work: at a sync, say, or at the inspection. Its
-// result then counts as lost, as after a crash.
-func (ap *applier) mayHaveChangedDisk(res ApplyResult) bool {
-	found, was := res.Found, res.Task.Expect
-	if found.Err != nil {
-		return res.Outcome == Done && !ap.isMountPoint(res.Task.Path, found.Err)
-	}
-	inspected := found.Sig.Type != signature.Unknown || found.Stat.Ino != 0
-	same := found.Sig == was && inodeOf(found.Stat) == inodeOf(res.Task.Stat) || found.Sig.Type == signature.Absent && !was.Exists()
-	return res.Outcome == Blocked && inspected && !same
+// failedLate reports whether a task that is not applied has failed only after it changed the disk: at a sync, say, or at the
+// inspection. Its result then counts as lost, as after a crash.
+func (ap *applier) failedLate(res ApplyResult) bool {
+	late := res.Outcome == Blocked && res.Touched || res.Outcome == Done && res.Found.Err != nil
+	return late && !ap.isMountPoint(res.Task.Path, res.Found.Err)
 }
 
 // taskDone handles the result for one path, and reports whether its target is now applied.

@@ -43,7 +43,7 @@ func TestPathChangesWhileItsResultIsInspected_I5(t *testing.T) {
 func TestFailedApplyIsNoLocalChange_I3(t *testing.T) {
 	first, removal := othersVersion(1, file("", 0o644)), othersVersion(2, signature.Signature{Type: signature.Absent})
 	for name, result := range map[string]ApplyResult{
-		"not synced": {Outcome: Blocked, Found: signature.Inspection{Sig: removal.Sig}},
+		"not synced": {Outcome: Blocked, Touched: true, Found: signature.Inspection{Sig: removal.Sig}},
 		"not read":   {Outcome: Done, Found: signature.Inspection{Err: errors.New("too many open files")}},
 	} {
 		b := newBench(t)

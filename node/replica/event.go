@@ -164,6 +164,7 @@ type ApplyResult struct {
 	Task          ApplyTask
 	Outcome       Outcome
 	Found         signature.Inspection
+	Touched       bool // of Blocked: the path was changed before the error
 	Kept          bool // the displaced content is in the conflict store
 	XattrsDropped bool // the disk does not keep some of the attributes
 	Err           error

@@ -66,7 +66,7 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 		}
 		for j, res := range applied {
 			i := at[j]
-			results[i] = replica.ApplyResult{Task: tasks[i], Outcome: outcome(res), Found: res.Found, Kept: res.Kept != "", XattrsDropped: res.XattrsDropped != nil, Err: res.Err}
+			results[i] = replica.ApplyResult{Task: tasks[i], Outcome: outcome(res), Found: res.Found, Touched: res.Touched, Kept: res.Kept != "", XattrsDropped: res.XattrsDropped != nil, Err: res.Err}
 			results[i].Found.Path = tasks[i].Path
 			if res.Kept != "" {
 				t.Kept.Add(res.Kept, tasks[i].Expect.Hash)
@@ -76,7 +76,7 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 			}
 			if err != nil && res.Outcome == disk.Done {
 				// Applied, but maybe not durable, so the path is inspected again.
-				results[i].Outcome, results[i].Err = replica.Blocked, err
+				results[i].Outcome, results[i].Touched, results[i].Err = replica.Blocked, true, err
 			}
 			if res.Outcome == disk.Blocked {
 				t.Log.Debug("not applied", "path", tasks[i].Path.Quote(), "err", res.Err)

@@ -141,7 +141,7 @@ func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 	if n.s.has(fullDisks) && !n.s.calm && (len(n.hints)+len(tasks))%4 == 0 { // the end of the run fails
 		for i := range results {
 			if results[i].Outcome == replica.Done {
-				results[i].Outcome = replica.Blocked
+				results[i].Outcome, results[i].Touched = replica.Blocked, true
 			}
 		}
 	}

@@ -54,6 +54,7 @@ func (r *run) amend(ctx context.Context, it *item) error {
 	if err != nil {
 		return errors.Join(err, r.unamend(pin, it, before))
 	}
+	it.out.Touched = true
 	fail.Point(fail.Amended)
 	switch it.Expect.Type {
 	case signature.Folder:
@@ -78,9 +79,10 @@ func (r *run) amend(ctx context.Context, it *item) error {
 // unamend restores the old metadata after only a part of the new could be set. An
 // inspection would take the mixture for a user's change.
 func (r *run) unamend(pin *os.File, it *item, before signature.Stat) error {
-	if now, err := inspect.Fstat(pin); err != nil || now.Same(before) {
-		return err
+	if now, err := inspect.Fstat(pin); err == nil && now.Same(before) {
+		return nil
 	}
 	_, err := setMetadata(r.t.root, pin, it.Expect.Metadata)
+	it.out.Touched = err != nil
 	return err
 }

@@ -161,6 +161,7 @@ func (r *run) removeFolder(ctx context.Context, it *item) error {
 	switch {
 	case err == nil, errors.Is(err, unix.ENOENT):
 		fail.Point(fail.RemovedFolder)
+		it.out.Touched = err == nil
 		if err == nil && r.t.cfg.Spare { // an empty folder represents it
 			it.spared = unix.Mkdirat(int(r.dir.Fd()), it.name, 0o700) == nil
 		}
@@ -193,7 +194,7 @@ func (r *run) removeFolder(ctx context.Context, it *item) error {
 	if err := r.take(it, parent, base, parent); err != nil {
 		return err
 	}
-	it.slot = slotDisplaced
+	it.slot, it.out.Touched = slotDisplaced, true
 	failpoint("folder removed", it.Path)
 	moved, err := pinAt(it.dir, it.name)
 	if err != nil {

@@ -79,6 +79,7 @@ type Applied struct {
 	Path          signature.Path
 	Outcome       Outcome
 	Found         signature.Inspection // of the path after the run, whatever the outcome; of unknown type if a user is changing it
+	Touched       bool                 // the run has changed the path, even if it failed afterwards
 	Kept          string               // the entry made in the conflict store
 	Resting       bool                 // what was displaced rests in the grace pool: somebody may still write to it
 	Err           error                // why the outcome is not Done

@@ -69,7 +69,7 @@ func (r *run) create(ctx context.Context, it *item) error {
 		return err
 	}
 	fail.Point(fail.Created)
-	it.slot, it.inStaging = slotEmpty, false
+	it.slot, it.inStaging, it.out.Touched = slotEmpty, false, true
 	return r.notePlacedAt(it, parent, base)
 }
 
@@ -143,7 +143,7 @@ func (r *run) replace(ctx context.Context, it *item) error {
 	if err != nil {
 		return err
 	}
-	it.slot = slotDisplaced
+	it.slot, it.out.Touched = slotDisplaced, true
 	failpoint("exchanged", it.Path)
 	fail.Point(fail.Exchanged)
 	if err := r.accept(ctx, it, parent, base, before); err != nil {
@@ -213,6 +213,7 @@ func (r *run) isUntouched(it *item, dir *os.File, name string) bool {
 // remove moves the object at the path into the run's folder.
 func (r *run) remove(ctx context.Context, it *item) error {
 	if r.took[it.Path] {
+		it.out.Touched = true
 		return r.checkVacant(it)
 	}
 	parent, base, done, err := r.parent(it.Path)
@@ -249,7 +250,7 @@ func (r *run) remove(ctx context.Context, it *item) error {
 	if err != nil {
 		return err
 	}
-	it.slot = slotDisplaced
+	it.slot, it.out.Touched = slotDisplaced, true
 	failpoint("removed", it.Path)
 	fail.Point(fail.Removed)
 	if err := r.t.checkParent(parent, it.Path); err != nil {

@@ -111,8 +111,8 @@ func TestFailedSyncFailsItsPathAlone_I12(t *testing.T) {
 	for i, r := range b.apply(batch...) {
 		if i < 4 {
 			b.want(r, Done, batch[i])
-		} else if !errors.Is(r.Err, unix.EIO) {
-			t.Errorf("%s: %v", r.Path, r.Err)
+		} else if amended := r.Path == "bare" || r.Path == "bad/amended"; !errors.Is(r.Err, unix.EIO) || r.Touched != amended {
+			t.Errorf("%s: %v; touched: %v", r.Path, r.Err, r.Touched)
 		}
 	}
 	if b.read("bad/lost") != "old" || b.read("bad/from") != "old" {
