@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,16 +64,23 @@ func (l *inspector) listAll(ctx context.Context) inspection {
 	l.guard.refreshMounts()
 	before := l.table
 	l.table = newTable()
-	l.mounts, l.early = nil, nil
+	l.mounts, l.starved = nil, nil
 	x := exclusion{needed: map[string]bool{}}
 	out.sourceOnly = map[string]bool{}
 	out.err = l.walk(ctx, root, "", func(p string, t pathState, err error) error { return l.list(root, p, t, err, &out, &x) })
+	if len(l.takeStarved()) > 0 { // what is in them would pass for deleted
+		out.err = cmp.Or(out.err, errShortage)
+	}
 	out.strict = l.rules.Len() > 0 && !l.full
-	l.full = false
-	l.warnTableFull()
+	if out.err == nil && l.rsync && out.strict && l.destination != "" {
+		out.err = l.protect(ctx, &x)
+	}
 	if out.err != nil {
+		l.table = before // the next listing has to tell the same deletions
 		return out
 	}
+	l.full, l.early = false, nil
+	l.warnTableFull()
 	before.each("", func(p string) {
 		if _, there := l.table.get(p); there {
 			return
@@ -87,11 +95,6 @@ func (l *inspector) listAll(ctx context.Context) inspection {
 		}
 	})
 	if l.rsync {
-		if out.strict && l.destination != "" {
-			if out.err = l.protect(ctx, &x); out.err != nil {
-				return out
-			}
-		}
 		out.exclude = append(out.exclude, x.patterns()...)
 		for _, m := range l.mounts {
 			out.exclude = append(out.exclude, handler.Pattern(m, ""))
@@ -150,7 +153,9 @@ func (l *inspector) protect(ctx context.Context, x *exclusion) error {
 	defer to.Close()
 	err = to.Walk(ctx, "", func(e inspect.Entry) error {
 		p, t := string(e.Path), pathState{stat: e.Stat}
-		if e.Err != nil { // rsync will report it
+		if isShortage(e.Err) {
+			return e.Err
+		} else if e.Err != nil { // rsync will report it
 			return nil
 		}
 		v := l.rules.Match(p, t.kind())

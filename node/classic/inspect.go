@@ -39,6 +39,7 @@ type inspector struct {
 	groups      map[inode]*group
 	multi       map[inode]signature.Stat // hard-linked files found by the current inspection
 	mtimes      map[string]int64         // without a table: mtimes of the files inspected since the last scan
+	starved     []monitor.Hint           // what walks have left out for a shortage; see takeStarved
 	guard       *guard
 	own         ownPaths
 	log         *slog.Logger
@@ -290,7 +291,13 @@ func (l *inspector) warnTableFull() {
 
 // walk calls fn for p and everything beneath it, across mounts if allowed. Unreadable paths are passed
 // with their error; paths that vanish meanwhile are skipped.
-func (l *inspector) walk(ctx context.Context, root *inspect.Root, p string, fn visit) error {
+func (l *inspector) walk(ctx context.Context, root *inspect.Root, p string, each visit) error {
+	fn := func(q string, t pathState, err error) error {
+		if isShortage(err) {
+			l.starved = append(l.starved, monitor.Hint{Path: signature.Path(q), Deep: true})
+		}
+		return each(q, t, err)
+	}
 	if p == "" {
 		fi, err := os.Lstat(l.watch)
 		if err != nil {

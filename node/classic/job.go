@@ -242,9 +242,10 @@ func maxPauseFor(c *Config, code int) time.Duration {
 	return maxPause
 }
 
-// ignored tells whether a handler's exit code counts as success. A signal or a timeout never does.
+// ignored tells whether a handler's exit code counts as success. A signal or a timeout never does, nor does a
+// shortage at its start: the code is an errno then, and EMFILE equals rsyncVanished.
 func ignored(c *Config, code int, err error) bool {
-	if errors.Is(err, handler.ErrSignal) || errors.Is(err, handler.ErrTimeout) {
+	if errors.Is(err, handler.ErrSignal) || errors.Is(err, handler.ErrTimeout) || isShortage(err) {
 		return false
 	}
 	return slices.Contains(c.IgnoreExit, code) || c.Mode == RsyncDirect && code == rsyncVanished

@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
 	"maps"
@@ -85,6 +86,9 @@ func (l *inspector) modifiedSince(ctx context.Context, since time.Time) (map[str
 		}
 		return nil
 	})
+	if len(l.takeStarved()) > 0 {
+		err = cmp.Or(err, errShortage)
+	}
 	return stats, err
 }
 
