@@ -64,13 +64,16 @@ func (l *inspector) listAll(ctx context.Context) inspection {
 	l.guard.refreshMounts()
 	before := l.table
 	l.table = newTable()
-	l.mounts, l.starved = nil, nil
+	l.mounts, l.unread = nil, nil
 	x := exclusion{needed: map[string]bool{}}
 	out.sourceOnly = map[string]bool{}
-	out.err = l.walk(ctx, root, "", func(p string, t pathState, err error) error { return l.list(root, p, t, err, &out, &x) })
-	if len(l.takeStarved()) > 0 { // what is in them would pass for deleted
-		out.err = cmp.Or(out.err, errShortage)
-	}
+	err = l.walk(ctx, root, "", func(p string, t pathState, err error) error {
+		if err != nil {
+			l.keepKnown(before, p)
+		}
+		return l.list(root, p, t, err, &out, &x)
+	})
+	out.err = cmp.Or(err, l.unread.shortage())
 	out.strict = l.rules.Len() > 0 && !l.full
 	if out.err == nil && l.rsync && out.strict && l.destination != "" {
 		out.err = l.protect(ctx, &x)
@@ -101,6 +104,19 @@ func (l *inspector) listAll(ctx context.Context) inspection {
 		}
 	}
 	return out
+}
+
+// keepKnown takes over from the old table what it has at and beneath a path that cannot be read, so that it does not pass for deleted.
+func (l *inspector) keepKnown(old *table, p string) {
+	keep := func(q string) {
+		was, known := old.get(q)
+		if _, listed := l.table.get(q); known && !listed {
+			was.stat.Ino = 0 // this full pass leaves it out, so it has to count as changed once it can be read
+			l.table.set(q, was)
+		}
+	}
+	keep(p)
+	old.each(p, keep)
 }
 
 func (l *inspector) list(root *inspect.Root, p string, t pathState, err error, out *inspection, x *exclusion) error {

@@ -39,7 +39,7 @@ type inspector struct {
 	groups      map[inode]*group
 	multi       map[inode]signature.Stat // hard-linked files found by the current inspection
 	mtimes      map[string]int64         // without a table: mtimes of the files inspected since the last scan
-	starved     []monitor.Hint           // what walks have left out for a shortage; see takeStarved
+	unread      unread
 	guard       *guard
 	own         ownPaths
 	log         *slog.Logger
@@ -293,8 +293,8 @@ func (l *inspector) warnTableFull() {
 // with their error; paths that vanish meanwhile are skipped.
 func (l *inspector) walk(ctx context.Context, root *inspect.Root, p string, each visit) error {
 	fn := func(q string, t pathState, err error) error {
-		if isShortage(err) {
-			l.starved = append(l.starved, monitor.Hint{Path: signature.Path(q), Deep: true})
+		if err != nil {
+			l.unread.note(q, err)
 		}
 		return each(q, t, err)
 	}

@@ -66,7 +66,7 @@ func (l *inspector) modifiedSince(ctx context.Context, since time.Time) (map[str
 	if !l.guard.isSource(root) {
 		return nil, errSource
 	}
-	l.mounts = nil
+	l.mounts, l.unread = nil, nil
 	stats, after, piece := map[string]signature.Stat{}, since.UnixNano(), time.Now()
 	err = l.walk(ctx, root, "", func(p string, t pathState, err error) error {
 		if took := time.Since(piece); took > scanPiece {
@@ -86,10 +86,7 @@ func (l *inspector) modifiedSince(ctx context.Context, since time.Time) (map[str
 		}
 		return nil
 	})
-	if len(l.takeStarved()) > 0 {
-		err = cmp.Or(err, errShortage)
-	}
-	return stats, err
+	return stats, cmp.Or(err, l.unread.shortage())
 }
 
 // maxMTimes is how many files are remembered between two scans. A forgotten file goes to rsync once

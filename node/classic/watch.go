@@ -138,21 +138,21 @@ func (w *watcher) start(ctx context.Context, seed bool) {
 				w.report(l)
 			}
 		}
-		var retry <-chan time.Time
-		for {
-			if retry == nil && len(w.inspector.starved) > 0 {
-				retry = time.After(shortageRetry)
+		var reread <-chan time.Time
+		for pause := rereadFirst; ; {
+			if len(w.inspector.unread) == 0 {
+				reread, pause = nil, rereadFirst
+			} else if reread == nil {
+				reread, pause = time.After(pause), min(2*pause, rereadMax)
 			}
 			select {
 			case <-w.ctx.Done():
 				return
 			case <-ctx.Done():
 				return
-			case <-retry:
-				retry = nil
-				if hints := w.inspector.takeStarved(); len(hints) > 0 {
-					w.report(w.inspect(hints))
-				}
+			case <-reread:
+				reread = nil
+				w.report(w.inspect(w.inspector.unread.take()))
 			case rs := <-w.lists:
 				w.inspector.setRules(rs)
 				w.report(w.inspector.listAll(w.ctx))

@@ -2,10 +2,12 @@ package handler
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // synclist formats the list of mode shell, one line per change. A name with a newline is replaced by
@@ -169,12 +171,15 @@ func splitDeleted(cs []Change) (deleted, rest []Change) {
 
 // trimToFolders replaces each path whose ancestor is no longer a folder by that ancestor. If the
 // ancestor is a symlink now, rsync would otherwise follow it instead of replacing the folder.
-func (s Spec) trimToFolders(cs []Change) []Change {
+func (s Spec) trimToFolders(cs []Change) (_ []Change, unknown error) {
 	folders := map[string]bool{}
 	is := func(dir string) bool {
 		yes, known := folders[dir]
 		if !known {
 			fi, err := os.Lstat(s.absolute(dir))
+			if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENOMEM) { // all beneath it would be left out
+				unknown = err
+			}
 			yes = err == nil && fi.IsDir()
 			folders[dir] = yes
 		}
@@ -191,9 +196,9 @@ func (s Spec) trimToFolders(cs []Change) []Change {
 		out = append(out, c)
 	}
 	if moved {
-		return Sort(out)
+		return Sort(out), unknown
 	}
-	return out
+	return out, unknown
 }
 
 // admitted composes a full pass under rules. It first copies exactly b.Admitted, so that files which
@@ -229,7 +234,9 @@ func (s Spec) subtrees(cs []Change) ([]Command, error) {
 func (s Spec) filesFrom(cs []Change, fallback *Batch) (cmds []Command, err error) {
 	// All hard-linked files go into the first run.
 	linked := 0
-	cs = s.trimToFolders(cs)
+	if cs, err = s.trimToFolders(cs); err != nil {
+		return nil, err
+	}
 	slices.SortStableFunc(cs, func(a, b Change) int {
 		return cmp.Compare(rank(a), rank(b))
 	})

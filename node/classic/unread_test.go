@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -75,6 +76,26 @@ func TestShortageDeletesNothing(t *testing.T) {
 	deleted := slices.DeleteFunc(l.listAll(t.Context()).found, func(f found) bool { return !f.Deleted })
 	if len(deleted) != 1 || deleted[0].Path != "d/goes" {
 		t.Errorf("deleted: %v", deleted)
+	}
+}
+
+func TestUnreadableFolderIsNotDeleted(t *testing.T) {
+	dir := t.TempDir()
+	put(t, dir, map[string]string{"d/e/f": "x"})
+	l := inspectorOf(t, dir, Simple)
+	if err := errors.Join(l.listAll(t.Context()).err, os.Chmod(dir+"/d", 0), os.Chmod(dir, 0o755), os.Chmod(filepath.Dir(dir), 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	defer os.Chmod(dir+"/d", 0o755)
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if os.Geteuid() == 0 { // root may read anything; this changes one thread
+		_ = unix.Setfsuid(65534) // a failure shows below
+		defer unix.Setfsuid(0)
+	}
+	got := l.listAll(t.Context())
+	if got.err != nil || slices.ContainsFunc(got.found, func(f found) bool { return f.Deleted || f.Path == "d/e" }) {
+		t.Errorf("found %v, %v", got.found, got.err)
 	}
 }
 
