@@ -8,8 +8,14 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// lazyWrite is how long updates that need not be durable, such as refreshed stats, may stay uncommitted.
-const lazyWrite = 5 * time.Second
+// lazyWrite returns how long updates that need not be durable, such as refreshed stats, may stay uncommitted. Many of
+// them, as after tombstones were pruned, would delay the next change that has to commit them.
+func (t *Tree) lazyWrite() time.Duration {
+	if t.index.Uncommitted() >= 2000 {
+		return 300 * time.Millisecond
+	}
+	return 5 * time.Second
+}
 
 // save commits if must is set or lazy writes have waited long enough. While the index cannot be
 // written it retries, and the tree shows as stopped.
@@ -21,7 +27,7 @@ func (t *Tree) save(ctx context.Context, now time.Time, must bool) error {
 		case t.lazySince.IsZero():
 			t.lazySince = now
 		}
-		if t.lazySince.IsZero() || now.Sub(t.lazySince) < lazyWrite {
+		if t.lazySince.IsZero() || now.Sub(t.lazySince) < t.lazyWrite() {
 			return t.index.Err()
 		}
 	}

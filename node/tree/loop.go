@@ -105,7 +105,7 @@ func (t *Tree) idleTime(now, wake time.Time) time.Duration {
 		d = min(d, time.Duration(t.Config().ScanInterval)-now.Sub(t.lastScan))
 	}
 	if !t.lazySince.IsZero() {
-		d = min(d, lazyWrite-now.Sub(t.lazySince))
+		d = min(d, t.lazyWrite()-now.Sub(t.lazySince))
 	}
 	for _, s := range t.sessions {
 		if s.unconfirmed != nil || len(s.outbox.frames) > 0 {

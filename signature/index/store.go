@@ -158,6 +158,9 @@ func (s *Store) Reach(n uint64) { s.count = max(s.count, n) }
 // Waiting tells whether anything was put since the last Commit.
 func (s *Store) Waiting() bool { return s.pending() > 0 || s.original != nil }
 
+// Uncommitted counts the entries that wait in memory for the next Commit.
+func (s *Store) Uncommitted() int { return s.pending() }
+
 // Commit makes what was put durable, with meta, in one transaction. If it fails and Err is nil,
 // everything is still pending and a later Commit may succeed: a full disk is no reason to stop.
 //
