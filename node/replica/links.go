@@ -46,6 +46,9 @@ func namedGroup(r signature.Record) signature.Dot {
 
 // regroup updates the groups when a record changes.
 func (li *linkTracker) regroup(was, is signature.Record) {
+	if len(was.Versions) > 0 && len(li.groups[groupName(was.Versions[0])]) > 0 && (len(is.Versions) == 0 || is.Versions[0].Dot != was.Versions[0].Dot) {
+		li.pending.sourceChanged(was.Versions[0].Sig.Hash) // a mate that waits for a point may have counted on this name
+	}
 	if g := namedGroup(was); !g.IsZero() {
 		if delete(li.groups[g], was.Path); len(li.groups[g]) == 0 {
 			delete(li.groups, g)

@@ -148,6 +148,27 @@ func TestRefusalFromBeforeAPointDoesNotCount(t *testing.T) {
 	f.is(t, "afterwards", true, 0)
 }
 
+// Programs rename a file by a link and an unlink. The new name needs no content of its own only as long as the old one stays.
+func TestLinkLosesItsMateBeforeAPoint(t *testing.T) {
+	f := newIdleCopy()
+	old := f.get("old").Versions[0]
+	send := func(p signature.Path, sig signature.Signature) {
+		cs := f.changeset()
+		v := benchVersion(f.seq, signature.File)
+		v.Sig = sig
+		cs.Paths = []signature.PathVersions{{Path: p, Versions: []signature.Version{v}}}
+		f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
+	}
+	old.Sig.Group = old.Dot
+	send("new", old.Sig)
+	send("old", signature.Signature{Type: signature.Absent})
+	if coming, _ := f.Unstaged(wholeTree, f.Known()); coming > 0 {
+		t.Error("the next point waits for a content that nobody fetches")
+	}
+	f.point()
+	f.is(t, "afterwards", true, 0)
+}
+
 // Many idle containers are followed while another gets many files. Each must not look through those.
 func TestFollowedUnitsDoNotMultiplyWork_I12(t *testing.T) {
 	const files = 3000
