@@ -83,15 +83,14 @@ func TestUnreadableFolderIsNotDeleted(t *testing.T) {
 	dir := t.TempDir()
 	put(t, dir, map[string]string{"d/e/f": "x"})
 	l := inspectorOf(t, dir, Simple)
-	if err := errors.Join(l.listAll(t.Context()).err, os.Chmod(dir+"/d", 0), os.Chmod(dir, 0o755), os.Chmod(filepath.Dir(dir), 0o755)); err != nil {
+	if err := errors.Join(l.listAll(t.Context()).err, os.Chmod(dir+"/d", 0)); err != nil {
 		t.Fatal(err)
 	}
 	defer os.Chmod(dir+"/d", 0o755)
+	// Root may read anything. This takes that from one thread, which ends with the test since it stays locked.
 	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	if os.Geteuid() == 0 { // root may read anything; this changes one thread
-		_ = unix.Setfsuid(65534) // a failure shows below
-		defer unix.Setfsuid(0)
+	if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &new([2]unix.CapUserData)[0]); err != nil {
+		t.Fatal(err)
 	}
 	got := l.listAll(t.Context())
 	if got.err != nil || slices.ContainsFunc(got.found, func(f found) bool { return f.Deleted || f.Path == "d/e" }) {

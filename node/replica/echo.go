@@ -14,8 +14,8 @@ import (
 //  3. sameAsOnDisk: it found what the disk had after the last apply or inspection.
 //
 // The journal makes test 2 work after a crash. An entry is durable before its apply begins. It is
-// cleared by the apply's result or, if that is lost, by the next inspection. Until then nothing
-// else is applied to the path.
+// cleared by the apply's result. If that is lost, or the apply failed after it had changed the path,
+// the next inspection clears it. Until then nothing else is applied to the path.
 
 // The echoFilter tells our own applies from users' changes.
 type echoFilter struct {

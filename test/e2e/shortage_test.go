@@ -18,7 +18,7 @@ import (
 // Both daemons run out of descriptors again and again, at any step. No error may pass for a change.
 func TestDescriptorsRunOut_I1_I3_I12(t *testing.T) {
 	if os.Getenv("CLSYNC_SOAK") == "" {
-		t.Skip("needs CLSYNC_SOAK=1")
+		t.Skip("needs CLSYNC_SOAK=1: it takes over a minute")
 	}
 	t.Parallel()
 	c := connected(t, cluster.Options{})

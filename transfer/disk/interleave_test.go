@@ -26,7 +26,7 @@ type user struct {
 	*bench
 	texts   int
 	wanted  map[string]bool // what he has written, and not replaced himself
-	writers []*os.File      // he writes through them after each further action, and after the apply
+	writers []*os.File      // he writes through them with the action "writes", or else after the apply
 	delayed []*os.File      // pins of the files whose open waits for a lease
 }
 
