@@ -25,6 +25,8 @@ type Config struct {
 	// Window is how many paths are pending before further ones are shelved, and Crowd how many names of a file
 	// are a crowd. Both trade memory and time, and change no outcome. 0 is the default.
 	Window, Crowd int
+	// Flood is how many names of one folder in one Hinted count towards a flood. 0 is the default.
+	Flood int
 	// SlowCopy is the size from which a file is copied beside the batches. 0 is the default.
 	SlowCopy int64
 	// Eager: no folder waits for the contents in it, nor to be renamed as a whole. That changes the order of events only.
@@ -111,7 +113,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 		cfg.Ignored = func(signature.Path, bool) bool { return false }
 	}
 	cfg.Window, cfg.Crowd = cmp.Or(cfg.Window, defaultWindow), cmp.Or(cfg.Crowd, defaultCrowd)
-	cfg.SlowCopy = cmp.Or(cfg.SlowCopy, defaultSlowCopy)
+	cfg.SlowCopy, cfg.Flood = cmp.Or(cfg.SlowCopy, defaultSlowCopy), cmp.Or(cfg.Flood, defaultFlood)
 	c := &Core{cfg: cfg, ix: ix, seq: s.Seq, known: s.Known.Clone(), live: map[signature.Path]int{}}
 	c.inspector = newInspector(c, s)
 	c.echo = newEchoFilter(c)

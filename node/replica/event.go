@@ -17,6 +17,8 @@ type (
 		Now   bool // from the monitor; otherwise they may have changed at any time
 		// Unlinked are those of Paths that are known to have been deleted, and not renamed.
 		Unlinked []signature.Path
+		// Moved are those that are known to be the old or new name of a rename.
+		Moved []signature.Path
 	}
 	// Scanned has all entries of one folder, in byte order. Folder is "" for the root.
 	Scanned struct {

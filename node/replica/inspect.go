@@ -16,19 +16,19 @@ type inspector struct {
 	*Core
 	dirty           *schedule                         // to be inspected
 	running         map[signature.Path]int            // inspections asked for and not answered
-	hintedAt        map[signature.Path]int64          // the time of the last event since the last inspection
+	hints           map[signature.Path]hint           // the events since the last inspection
 	vanished        map[signature.Path]time.Time      // found absent; waits in case it was renamed
 	firstVanished   time.Time                         // none of them is older
 	renaming        time.Time                         // when the new name of an old one of them was last found
 	vanishedFolders map[signature.Path]bool           // the folders among them, also during their last inspection
-	unlinked        map[signature.Path]bool           // by the last event, which was no rename
 	formerName      map[signature.Path]signature.Path // of dirty paths that a scan found with a known inode
 
 	hot       map[signature.Path]heat
 	hotKept   int // how many stayed when the cold ones were last dropped
 	changing  map[signature.Path]changingFile
-	quiesced  map[signature.Path]bool // folders beneath which nobody writes now
-	recheckAt time.Time               // of the latest round; see recheckUnsettled
+	floods    map[signature.Path]flood // by folder
+	quiesced  map[signature.Path]bool  // folders beneath which nobody writes now
+	recheckAt time.Time                // of the latest round; see recheckUnsettled
 
 	scans     scanQueue               // to be asked for
 	scanning  int                     // scans running
@@ -43,13 +43,13 @@ func newInspector(c *Core, s Start) *inspector {
 		Core:            c,
 		dirty:           newSchedule(),
 		running:         map[signature.Path]int{},
-		hintedAt:        map[signature.Path]int64{},
+		hints:           map[signature.Path]hint{},
 		vanished:        map[signature.Path]time.Time{},
 		vanishedFolders: map[signature.Path]bool{},
-		unlinked:        map[signature.Path]bool{},
 		formerName:      map[signature.Path]signature.Path{},
 		hot:             map[signature.Path]heat{},
 		changing:        map[signature.Path]changingFile{},
+		floods:          map[signature.Path]flood{},
 		quiesced:        map[signature.Path]bool{},
 		scans:           scanQueue{has: map[signature.Path]bool{}},
 		listed:          map[signature.Path]bool{},
@@ -69,25 +69,47 @@ const (
 	hotHits       = 4
 )
 
+// A hint is what the monitor has said of a path. Times are in nanoseconds since 1970.
+type hint struct {
+	last     int64 // of the last event
+	since    int64 // of the first, or of the last unlink; 0 after a rename
+	unlinked bool  // by the last event, which was no rename
+}
+
 // hinted marks paths dirty. A deep hint also asks for a scan.
 func (in *inspector) hinted(now time.Time, ev Hinted) {
+	if ev.Now {
+		in.noteEvents(now, ev)
+		in.noteFloods(now, ev)
+	}
 	for _, p := range ev.Paths {
 		if p != "" {
-			in.markDirty(p, now.Add(in.cfg.Delay))
-			if ev.Now {
-				in.hintedAt[p] = now.UnixNano()
-				delete(in.unlinked, p)
-			}
+			in.markDirty(p, now.Add(max(in.cfg.Delay, in.leftToLast(now, p))))
 		}
 		if ev.Deep && (len(ev.Paths) > longBacklog || !in.renames.holdsScan(p)) {
 			in.scan(p)
 		}
 	}
-	for _, p := range ev.Unlinked {
-		in.unlinked[p] = true
-	}
 	if ev.Deep {
 		in.repeatRunning(now, ev.Paths)
+	}
+}
+
+// noteEvents updates the hints.
+func (in *inspector) noteEvents(now time.Time, ev Hinted) {
+	at := now.UnixNano()
+	for _, p := range ev.Paths {
+		h, ok := in.hints[p]
+		if !ok {
+			h.since = at
+		}
+		in.hints[p] = hint{last: at, since: h.since}
+	}
+	for _, p := range ev.Unlinked {
+		in.hints[p] = hint{last: at, since: at, unlinked: true}
+	}
+	for _, p := range ev.Moved {
+		in.hints[p] = hint{last: at}
 	}
 }
 
@@ -106,10 +128,7 @@ func (in *inspector) repeatRunning(now time.Time, paths []signature.Path) {
 }
 
 // forgetHint is called when an inspection has dealt with the events of p.
-func (in *inspector) forgetHint(p signature.Path) {
-	delete(in.hintedAt, p)
-	delete(in.unlinked, p)
-}
+func (in *inspector) forgetHint(p signature.Path) { delete(in.hints, p) }
 
 // markDirty schedules an inspection of p for at, or later if p keeps changing.
 func (in *inspector) markDirty(p signature.Path, at time.Time) {
@@ -145,6 +164,7 @@ func (c *Core) Backlog() int { return c.inspector.dirty.ready.Len() + len(c.insp
 
 // plan asks for the inspections that are due.
 func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
+	in.endFloods(now, wake)
 	if len(in.running) < maxInspecting {
 		in.ask(now, in.withFolders(now, in.withFormerNames(in.takeDue(now, wake)), wake), false, fx)
 	}
@@ -154,9 +174,12 @@ func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 // takeDue takes a batch of due paths off the schedule.
 func (in *inspector) takeDue(now time.Time, wake *wakeup) []signature.Path {
 	batch := make([]signature.Path, 0, min(in.dirty.len(), inspectBatch))
+	var young []deadline
 	next := in.dirty.due(now, func(p signature.Path) bool {
-		switch {
+		switch left := in.leftToLast(now, p); {
 		case in.running[p] > 0 || in.applier.active[p]:
+		case left > 0:
+			young = append(young, deadline{now.Add(left), p})
 		case len(batch) == inspectBatch:
 			wake.by(now)
 			return false
@@ -170,6 +193,11 @@ func (in *inspector) takeDue(now time.Time, wake *wakeup) []signature.Path {
 	}
 	for _, p := range batch {
 		in.dirty.drop(p)
+	}
+	for _, d := range young {
+		in.dirty.drop(d.path)
+		in.dirty.by(d.path, d.at)
+		wake.by(d.at)
 	}
 	return batch
 }

@@ -101,7 +101,7 @@ func TestWhenADeletionWaits(t *testing.T) {
 		waits time.Duration
 	}{
 		"unlinked":               {"", Hinted{Paths: f, Unlinked: f, Now: true}, 0},
-		"unlinked during a scan": {"", Hinted{Paths: f, Unlinked: f, Deep: true}, unlinkedMax},
+		"unlinked during a scan": {"", Hinted{Paths: f, Unlinked: f, Deep: true, Now: true}, unlinkedMax},
 		"gone, who knows how":    {"", Hinted{Paths: f, Now: true}, vanishedMin},
 		"renamed":                {"g", Hinted{Paths: []signature.Path{"f", "g"}, Now: true}, 0},
 		"an editor's backup":     {"f~", Hinted{Paths: []signature.Path{"f", "f~"}, Now: true}, vanishedMin},

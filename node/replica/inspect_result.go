@@ -22,7 +22,7 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 			in.recorder.forgetPostponed(p)
 		}
 		switch {
-		case in.echo.overtaken(s) || in.missedTruncation(s):
+		case in.echo.overtaken(s) || in.missedTruncation(s) || in.tooYoung(now, s):
 			in.markDirtyNow(p)
 		case s.Later > 0:
 			in.stillChanging(now, s)

@@ -22,8 +22,8 @@ const (
 // mustAwaitRename reports whether the deletion of a path that was just found absent has to wait. A
 // large file that was unlinked waits too: if it is being replaced, the peers need it for a delta.
 func (in *inspector) mustAwaitRename(r signature.Record) bool {
-	idle := in.Backlog() == 0 && in.scansLeft() == 0
-	if in.unlinked[r.Path] && idle && r.OnDisk.Linkable() && r.OnDisk.Size < largeFile {
+	idle := in.Backlog() == 0 && in.scansLeft() == 0 && !in.floodHolds(in.now)
+	if in.hints[r.Path].unlinked && idle && r.OnDisk.Linkable() && r.OnDisk.Size < largeFile {
 		return false
 	}
 	// In one changeset with the new name, the deletion lets the peers move their file instead of copying
@@ -103,7 +103,7 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 			in.firstVanished = since
 		}
 		wait := delay
-		if len(in.vanished) <= longBacklog && in.unlinked[p] { // many would pull the brake before their copies arrive
+		if len(in.vanished) <= longBacklog && in.hints[p].unlinked { // many would pull the brake before their copies arrive
 			wait = min(wait, unlinkedMax)
 		}
 		due := since.Add(wait)
@@ -131,7 +131,7 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 }
 
 // vanishedDelay returns how long a vanished path waits for its new name to turn up: briefly if
-// nothing is running, a little longer under steady load, and to the end of a scan.
+// nothing is running, a little longer under steady load, and to the end of a scan. In a flood the new name waits too.
 func (in *inspector) vanishedDelay(now time.Time, wake *wakeup) time.Duration {
 	switch {
 	case in.scansLeft() > 0 || in.Backlog() > longBacklog:
@@ -140,6 +140,8 @@ func (in *inspector) vanishedDelay(now time.Time, wake *wakeup) time.Duration {
 			return renamingMax
 		}
 		return vanishedMax
+	case in.floodHolds(now):
+		return mustLast
 	case len(in.running) > 0:
 		return 10 * vanishedMin
 	}

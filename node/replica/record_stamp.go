@@ -50,8 +50,8 @@ func backdateOf(sig signature.Signature) int64 {
 // same folder, only the time of the hint tells.
 func (in *inspector) changedAt(now time.Time, s InspectResult) int64 {
 	at := s.Changed.From
-	if hinted, ok := in.hintedAt[s.Task.Path]; ok && s.Found.Sig.Type == signature.Absent {
-		at = max(at, min(hinted, s.Changed.Until))
+	if h, ok := in.hints[s.Task.Path]; ok && s.Found.Sig.Type == signature.Absent {
+		at = max(at, min(h.last, s.Changed.Until))
 	}
 	if s.Changed.Until == 0 { // a clone of a changing file has no ctime
 		return now.UnixNano()

@@ -138,6 +138,8 @@ func (sc *Scanner) hint(ctx context.Context, batch []monitor.Hint) {
 			flat.Paths = append(flat.Paths, h.Path)
 			if h.Unlinked {
 				flat.Unlinked = append(flat.Unlinked, h.Path)
+			} else if h.Moved {
+				flat.Moved = append(flat.Moved, h.Path)
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/test/load"
 )
 
 // BenchmarkAwkward has work that the table lacks: changes beside much that waits, and batches of other shapes.
@@ -26,6 +27,7 @@ func BenchmarkAwkward(b *testing.B) {
 		}
 	})
 	b.Run("logs", func(b *testing.B) { busyLogs(b, onTmpfs.make(b), &table) })
+	b.Run("spool", func(b *testing.B) { spool(b, onTmpfs.make(b), &table) })
 	b.Run("mass", func(b *testing.B) { massChanges(b, onTmpfs.make(b), &table) })
 	table.print("awkward work, " + onTmpfs.name)
 }
@@ -175,4 +177,17 @@ func massChanges(b *testing.B, on string, table *report) {
 		table.ours(what+": most anonymous memory", "MiB", peak().memory, "")
 		same(b, d, time.Now())
 	}
+}
+
+// spool makes short-lived files in one folder.
+func spool(b *testing.B, on string, table *report) {
+	d := newDaemons(b, on, options{tree: "brake_percent = 100\n"}) // the tree has nothing else
+	x, _ := d.trees()
+	must(b, os.Mkdir(x+"/spool", 0o755))
+	same(b, d, time.Now())
+	before := used(b)
+	_, err := load.Spool(x+"/spool", sized().steady)
+	must(b, err)
+	table.ours("a spool: equal after its end", "s", seconds(same(b, d, time.Now())), "")
+	table.ours("a spool: CPU", "s", seconds(used(b)-before), "")
 }

@@ -19,7 +19,7 @@ type sim struct {
 	eager   bool
 	now     time.Time
 	delay   time.Duration
-	tight   int        // 1: the cores shelve paths, see crowds, copy beside batches and plan those ahead as they would in a large tree
+	tight   int        // 1: the cores shelve paths, see crowds and floods, copy beside batches and plan those ahead as they would in a large tree
 	unlinks bool       // the monitors call every event a deletion, which may cost a transfer but no data
 	rng     *rand.Rand // of the move at hand
 	faults  fault
