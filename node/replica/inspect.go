@@ -146,6 +146,9 @@ func (in *inspector) markDirty(p signature.Path, at time.Time) {
 			at = m.until // further hints do not bring it forward
 		}
 	}
+	if !at.After(in.now) {
+		at = time.Time{} // it need not pass through the heap
+	}
 	in.dirty.by(p, at)
 }
 

@@ -21,6 +21,7 @@ const (
 type flood struct {
 	first, last time.Time
 	doubted     time.Time // first, or when many short-lived files were last deleted
+	over        bool      // it is remembered for a while: on a starved machine its next hints may only be late
 }
 
 // persists tells it from a short burst, which is cheapest if it is worked off at once.
@@ -28,7 +29,7 @@ func (f flood) persists() bool { return f.last.Sub(f.first) >= floodGap }
 
 // holdsFor returns how much longer new names have to wait.
 func (f flood) holdsFor(now time.Time) time.Duration {
-	if !f.persists() {
+	if f.over || !f.persists() {
 		return 0
 	}
 	return leftOf(mustLast, now.Sub(f.doubted))
@@ -49,7 +50,7 @@ func (in *inspector) noteFloods(now time.Time, ev Hinted) {
 		if !ok {
 			f.first, f.doubted = now, now
 		}
-		f.last = now
+		f.last, f.over = now, false
 		in.floods[folder] = f
 	}
 	shortLived := func(p signature.Path) bool {
@@ -114,23 +115,29 @@ func (in *inspector) tooYoung(now time.Time, s InspectResult) bool {
 	return s.Found.Sig.Linkable() && !s.Task.Quiet && in.leftToLast(now, s.Task.Path) > 0
 }
 
-// endFloods forgets the floods that are over, and has their names inspected. Under a backlog, hints may just be late.
+// endFloods has the names of the floods inspected that are over. Under a backlog there is no hurry.
 func (in *inspector) endFloods(now time.Time, wake *wakeup) {
 	if len(in.floods) == 0 {
 		return
 	}
-	gap := floodGap
-	if in.Backlog() > longBacklog {
-		gap = mustLast
-	}
 	over := map[signature.Path]bool{}
 	for folder, f := range in.floods {
-		if left := leftOf(gap, now.Sub(f.last)); left > 0 {
-			wake.by(now.Add(left))
+		remembered, goesOn := leftOf(mustLast, now.Sub(f.last)), leftOf(floodGap, now.Sub(f.last))
+		if in.Backlog() > longBacklog {
+			goesOn = remembered
+		}
+		if !f.over && goesOn > 0 {
+			wake.by(now.Add(goesOn))
 			continue
 		}
-		if delete(in.floods, folder); f.persists() {
-			over[folder] = true
+		if !f.over && f.persists() {
+			over[folder], f.over = true, true
+			in.floods[folder] = f
+		}
+		if !f.over || remembered == 0 {
+			delete(in.floods, folder)
+		} else {
+			wake.by(now.Add(remembered))
 		}
 	}
 	if len(over) == 0 {

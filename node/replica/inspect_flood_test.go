@@ -79,7 +79,7 @@ func TestShortLivedFilesOfAFloodMakeNoVersions(t *testing.T) {
 	if s.wait(floodGap); !s.hasLatest() {
 		t.Error("what is left is not recorded when the flood is over")
 	}
-	if s.wait(time.Second); s.State().Dirty+s.State().Vanished+len(s.inspector.hints)+len(s.inspector.floods) != 0 {
+	if s.wait(mustLast); s.State().Dirty+s.State().Vanished+len(s.inspector.hints)+len(s.inspector.floods) != 0 {
 		t.Errorf("not at rest: %+v, %d hints", s.State(), len(s.inspector.hints))
 	}
 }
@@ -174,6 +174,15 @@ func TestFloodOfFilesThatStayWaitsOnlyAtFirst(t *testing.T) {
 	}
 	if s.run(time.Second, 2); s.hasLatest() {
 		t.Error("it does not wait when files become short-lived")
+	}
+}
+
+func TestFloodThatResumesHoldsAtOnce(t *testing.T) {
+	s := newSpool(t)
+	s.run(time.Second, 2)
+	s.wait(time.Second)
+	if s.run(spoolRound, 2); s.hasLatest() {
+		t.Error("it is taken for a burst")
 	}
 }
 

@@ -61,11 +61,14 @@ func stress(b *testing.B, on string, table *report) {
 	}
 	must(b, <-done)
 	must(b, <-done)
-	took := until(b, time.Now(), "equal trees", func() bool {
+	var took time.Duration
+	end := time.Now()
+	until(b, end, "equal trees", func() bool {
 		time.Sleep(100 * time.Millisecond) // each comparison takes processor time from the daemons
 		if names(x) != names(y) {
 			return false
 		}
+		took = time.Since(end) // as in same, the comparison that finds them equal is not counted
 		here, err := compare.Scan(x, compare.Facts)
 		there, other := compare.Scan(y, compare.Facts)
 		return err == nil && other == nil && len(compare.Diff(here, there)) == 0
