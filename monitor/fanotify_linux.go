@@ -246,6 +246,9 @@ func (b *fanotify) handleEvent(l *lookup, ev *event) {
 	if ev.mask&unix.FAN_DELETE != 0 {
 		m |= unlinked
 	}
+	if !folder && ev.mask&(unix.FAN_CREATE|unix.FAN_MODIFY) != 0 && ev.mask&unix.FAN_CLOSE_WRITE == 0 {
+		m |= written
+	}
 	for n := range ev.infos {
 		i := &ev.infos[n]
 		if i.kind != unix.FAN_EVENT_INFO_TYPE_FID {

@@ -14,6 +14,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,7 +83,8 @@ type Config struct {
 
 	Logger *slog.Logger // nil is slog.Default
 
-	smallQueue bool // tests: the kernel's queue is bounded
+	smallQueue  bool          // tests: the kernel's queue is bounded
+	contentWait time.Duration // tests: instead of the constant
 }
 
 // Stats counts since Open.
@@ -116,7 +118,9 @@ type Monitor struct {
 	backend      backend
 	sink         *sink
 	counters     *counters
+	root         string
 	gather       time.Duration
+	contentWait  time.Duration
 	running      sync.Mutex
 	closing      sync.Once
 	closed       chan struct{}
@@ -133,7 +137,7 @@ func Open(cfg Config) (*Monitor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open monitor: %w", err)
 	}
-	m := &Monitor{counters: new(counters), gather: cfg.Gather, closed: make(chan struct{})}
+	m := &Monitor{counters: new(counters), root: cfg.Root, gather: cfg.Gather, contentWait: cmp.Or(cfg.contentWait, contentWait), closed: make(chan struct{})}
 	m.sink = newSink(cfg)
 	if cfg.Backend == Poll {
 		m.name, m.backend = Poll, openPoll(cfg, m.sink, m.counters)
@@ -278,8 +282,9 @@ func (m *Monitor) deliver(ctx context.Context, cancel func(), hints chan<- []Hin
 // awaitMore lets hints gather: for the rest of a single change, or for Config.Gather during a stream.
 func (m *Monitor) awaitMore(ctx context.Context) {
 	if m.gather == 0 || !m.sink.pending.beginGathering(m.gather) {
-		if !m.sink.pending.ended.Load() {
-			settle()
+		m.awaitEnd()
+		if m.awaitContent(ctx) {
+			m.awaitEnd()
 		}
 		return
 	}
@@ -289,6 +294,37 @@ func (m *Monitor) awaitMore(ctx context.Context) {
 	case <-ctx.Done():
 	case <-m.closed:
 	}
+}
+
+// awaitEnd waits a moment for further events of a change, unless one has ended it.
+func (m *Monitor) awaitEnd() {
+	if !m.sink.pending.ended.Load() {
+		settle()
+	}
+}
+
+// contentWait is enough for most programs to start. A shell creates or truncates the file for a program's output
+// before that. Without the wait, the empty file would be a change of its own.
+const contentWait = 50 * time.Millisecond
+
+// awaitContent waits while the file that was last created or written to is empty and not closed. It reports whether it did.
+func (m *Monitor) awaitContent(ctx context.Context) bool {
+	var late <-chan time.Time
+	for p := m.sink.pending.lastWritten(); p != "" && isEmptyFile(m.root, string(p)); p = m.sink.pending.lastWritten() {
+		if late == nil {
+			late = time.After(m.contentWait)
+		}
+		select {
+		case <-m.sink.pending.wake:
+		case <-late:
+			return true
+		case <-ctx.Done():
+			return true
+		case <-m.closed:
+			return true
+		}
+	}
+	return late != nil
 }
 
 // Flush returns a channel that is closed once Run's reader has received the hints for all

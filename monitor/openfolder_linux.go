@@ -65,6 +65,17 @@ func openBeneath(root, rel string, how unix.OpenHow) (int, error) {
 	return unix.Openat2(at, rel, &how)
 }
 
+// isEmptyFile reports whether rel is a regular file without content or other names. It follows no symlink beneath the root.
+func isEmptyFile(root, rel string) bool {
+	fd, err := openBeneath(root, rel, unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_SYMLINKS})
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	var st unix.Stat_t
+	return unix.Fstat(fd, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG && st.Size == 0 && st.Nlink == 1
+}
+
 // statFolder returns the ID of the folder at rel.
 func statFolder(root, rel string) (folderID, error) {
 	var st unix.Stat_t

@@ -22,6 +22,7 @@ type pending struct {
 
 	mu        sync.Mutex
 	flags     map[signature.Path]hintFlags
+	written   signature.Path  // the latest file whose last event was its creation or a write; "" if none
 	flushes   []chan struct{} // to be closed when all that waits is taken
 	collapsed uint64
 	pace      pace
@@ -34,6 +35,7 @@ const (
 	overflow
 	moved
 	unlinked
+	written // it was created or written to, and may be open still
 )
 
 func newPending(limit int) *pending {
@@ -45,6 +47,11 @@ func (q *pending) add(p signature.Path, m hintFlags) {
 	q.ended.Store(false)
 	q.mu.Lock()
 	q.flags[p] |= m
+	if m&written != 0 {
+		q.written = p
+	} else if p == q.written {
+		q.written = ""
+	}
 	q.pace.note(clock.Now())
 	if len(q.flags) > q.limit {
 		q.collapse()
@@ -94,11 +101,17 @@ func (q *pending) rest(sleep func(time.Duration)) {
 	}
 }
 
+func (q *pending) lastWritten() signature.Path {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.written
+}
+
 // take removes and returns all hints, and the channels to close once they are delivered.
 func (q *pending) take() ([]Hint, []chan struct{}) {
 	q.mu.Lock()
 	flags, flushes := q.flags, q.flushes
-	q.flags, q.flushes = make(map[signature.Path]hintFlags), nil
+	q.flags, q.flushes, q.written = make(map[signature.Path]hintFlags), nil, ""
 	select {
 	case <-q.wake: // it stands for hints that are taken now
 	default:

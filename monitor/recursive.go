@@ -88,9 +88,9 @@ func (b *recursive) open() (err error) {
 }
 
 // changed hints what is at rel.
-func (b *recursive) changed(rel string) {
+func (b *recursive) changed(rel string, m hintFlags) {
 	b.counters.events.Add(1)
-	b.sink.hint(rel, 0)
+	b.sink.hint(rel, m)
 }
 
 // named hints rel, which was created or removed. If it may be a folder, it is queued for arming.

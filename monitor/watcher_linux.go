@@ -142,10 +142,14 @@ func (w *watcher) handleEvent(b *recursive, wd int32, mask uint32, name string) 
 		b.named(join(f.path(), name), mask&unix.IN_ISDIR != 0, moved)
 	case mask&unix.IN_DELETE != 0:
 		b.named(join(f.path(), name), mask&unix.IN_ISDIR != 0, unlinked)
-	case mask&names != 0:
-		b.named(join(f.path(), name), mask&unix.IN_ISDIR != 0, 0)
+	case mask&unix.IN_CREATE != 0 && mask&unix.IN_ISDIR != 0:
+		b.named(join(f.path(), name), true, 0)
+	case mask&unix.IN_CREATE != 0:
+		b.named(join(f.path(), name), false, written)
+	case mask&unix.IN_MODIFY != 0:
+		b.changed(join(f.path(), name), written)
 	default:
-		b.changed(join(f.path(), name))
+		b.changed(join(f.path(), name), 0)
 	}
 }
 

@@ -60,7 +60,7 @@ func (w *watcher) read(b *recursive) error {
 			case ev.Op&(fsnotify.Create|fsnotify.Remove|fsnotify.Rename) != 0:
 				b.named(rel, true, 0)
 			default:
-				b.changed(rel)
+				b.changed(rel, 0)
 			}
 		case err, ok := <-errs:
 			if !ok {
@@ -80,3 +80,6 @@ func (w *watcher) close() error { return w.notify.Close() }
 
 // settle waits for nothing on these systems.
 func settle() {}
+
+// isEmptyFile is never asked on these systems: no event counts as written.
+func isEmptyFile(_, _ string) bool { return false }
