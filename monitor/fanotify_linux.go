@@ -249,6 +249,9 @@ func (b *fanotify) handleEvent(l *lookup, ev *event) {
 	if !folder && ev.mask&(unix.FAN_CREATE|unix.FAN_MODIFY) != 0 && ev.mask&unix.FAN_CLOSE_WRITE == 0 {
 		m |= written
 	}
+	if ev.mask&unix.FAN_CREATE != 0 {
+		m |= created
+	}
 	for n := range ev.infos {
 		i := &ev.infos[n]
 		if i.kind != unix.FAN_EVENT_INFO_TYPE_FID {

@@ -83,8 +83,8 @@ type Config struct {
 
 	Logger *slog.Logger // nil is slog.Default
 
-	smallQueue  bool          // tests: the kernel's queue is bounded
-	contentWait time.Duration // tests: instead of the constant
+	smallQueue bool          // tests: the kernel's queue is bounded
+	closeWait  time.Duration // tests: instead of the constant
 }
 
 // Stats counts since Open.
@@ -120,7 +120,7 @@ type Monitor struct {
 	counters     *counters
 	root         string
 	gather       time.Duration
-	contentWait  time.Duration
+	closeWait    time.Duration
 	running      sync.Mutex
 	closing      sync.Once
 	closed       chan struct{}
@@ -137,7 +137,7 @@ func Open(cfg Config) (*Monitor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open monitor: %w", err)
 	}
-	m := &Monitor{counters: new(counters), root: cfg.Root, gather: cfg.Gather, contentWait: cmp.Or(cfg.contentWait, contentWait), closed: make(chan struct{})}
+	m := &Monitor{counters: new(counters), root: cfg.Root, gather: cfg.Gather, closeWait: cmp.Or(cfg.closeWait, closeWait), closed: make(chan struct{})}
 	m.sink = newSink(cfg)
 	if cfg.Backend == Poll {
 		m.name, m.backend = Poll, openPoll(cfg, m.sink, m.counters)
@@ -283,7 +283,7 @@ func (m *Monitor) deliver(ctx context.Context, cancel func(), hints chan<- []Hin
 func (m *Monitor) awaitMore(ctx context.Context) {
 	if m.gather == 0 || !m.sink.pending.beginGathering(m.gather) {
 		m.awaitEnd()
-		if m.awaitContent(ctx) {
+		if m.awaitClose(ctx) {
 			m.awaitEnd()
 		}
 		return
@@ -303,19 +303,25 @@ func (m *Monitor) awaitEnd() {
 	}
 }
 
-// contentWait is enough for most programs to start. A shell creates or truncates the file for a program's output
-// before that. Without the wait, the empty file would be a change of its own.
-const contentWait = 50 * time.Millisecond
+// closeWait is enough for most small files to be written, also by a program that a shell starts after it has opened
+// the file. Without the wait, the empty file and each part of it would be a change of its own.
+const closeWait = 50 * time.Millisecond
 
-// awaitContent waits while the file that was last created or written to is empty and not closed. It reports whether it did.
-func (m *Monitor) awaitContent(ctx context.Context) bool {
-	var late <-chan time.Time
-	for p := m.sink.pending.lastWritten(); p != "" && isEmptyFile(m.root, string(p)); p = m.sink.pending.lastWritten() {
-		if late == nil {
-			late = time.After(m.contentWait)
-		}
+// awaitClose waits while a file that was just created or emptied is open for writing. A log, which stays open, does
+// not wait for each line. It reports whether it waited.
+func (m *Monitor) awaitClose(ctx context.Context) bool {
+	q := m.sink.pending
+	p, isNew := q.lastWritten()
+	if p == "" {
+		return false
+	}
+	if size, ok := sizeOfFile(m.root, string(p)); !ok || size > 0 && !isNew {
+		return false
+	}
+	late := time.After(m.closeWait)
+	for open := p; open == p; open, _ = q.lastWritten() {
 		select {
-		case <-m.sink.pending.wake:
+		case <-q.wake:
 		case <-late:
 			return true
 		case <-ctx.Done():
@@ -324,7 +330,7 @@ func (m *Monitor) awaitContent(ctx context.Context) bool {
 			return true
 		}
 	}
-	return late != nil
+	return true
 }
 
 // Flush returns a channel that is closed once Run's reader has received the hints for all

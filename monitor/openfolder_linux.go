@@ -65,15 +65,16 @@ func openBeneath(root, rel string, how unix.OpenHow) (int, error) {
 	return unix.Openat2(at, rel, &how)
 }
 
-// isEmptyFile reports whether rel is a regular file without content or other names. It follows no symlink beneath the root.
-func isEmptyFile(root, rel string) bool {
+// sizeOfFile returns the size of rel, if that is a regular file with one name. It follows no symlink beneath the root.
+func sizeOfFile(root, rel string) (size int64, ok bool) {
 	fd, err := openBeneath(root, rel, unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_SYMLINKS})
 	if err != nil {
-		return false
+		return 0, false
 	}
 	defer unix.Close(fd)
 	var st unix.Stat_t
-	return unix.Fstat(fd, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG && st.Size == 0 && st.Nlink == 1
+	err = unix.Fstat(fd, &st)
+	return st.Size, err == nil && st.Mode&unix.S_IFMT == unix.S_IFREG && st.Nlink == 1
 }
 
 // statFolder returns the ID of the folder at rel.

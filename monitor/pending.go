@@ -35,7 +35,8 @@ const (
 	overflow
 	moved
 	unlinked
-	written // it was created or written to, and may be open still
+	written // it may be open for writing still
+	created
 )
 
 func newPending(limit int) *pending {
@@ -101,10 +102,11 @@ func (q *pending) rest(sleep func(time.Duration)) {
 	}
 }
 
-func (q *pending) lastWritten() signature.Path {
+// lastWritten returns a file that may be open for writing, or "", and whether its creation is among the hints.
+func (q *pending) lastWritten() (p signature.Path, isNew bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.written
+	return q.written, q.flags[q.written]&created != 0
 }
 
 // take removes and returns all hints, and the channels to close once they are delivered.

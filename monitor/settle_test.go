@@ -29,31 +29,34 @@ func TestACloseEndsAChange(t *testing.T) {
 }
 
 // As in: program >file
-func TestEmptyOpenFileWaitsForItsContent(t *testing.T) {
+func TestNewOrEmptiedFileWaitsForItsClose(t *testing.T) {
 	backends(t, func(t *testing.T, cfg Config) {
-		cfg.contentWait = time.Hour
+		cfg.closeWait = time.Hour
 		r := start(t, cfg)
 		for _, how := range []string{"created", "truncated"} {
 			before := r.m.Stats().Events
 			f, err := os.Create(cfg.Root + "/f")
 			must(t, err)
 			r.await("the event", func() bool { return r.m.Stats().Events > before })
-			if time.Sleep(50 * time.Millisecond); r.covers("f") {
-				t.Errorf("%s: hinted while it is empty", how)
+			time.Sleep(20 * time.Millisecond)
+			if how == "created" { // a truncation shows only to a monitor that is quick enough
+				_, err = f.WriteString("content")
+				must(t, err)
 			}
-			_, err = f.WriteString("content")
-			must(t, err)
-			r.awaitHint("f")
+			if time.Sleep(20 * time.Millisecond); r.covers("f") {
+				t.Errorf("%s: hinted while it is open", how)
+			}
 			must(t, f.Close())
+			r.awaitHint("f")
 			r.fence()
 			r.forget()
 		}
 	})
 }
 
-func TestOtherNewNamesDoNotWaitForContent(t *testing.T) {
+func TestOtherChangesWaitForNoClose(t *testing.T) {
 	backends(t, func(t *testing.T, cfg Config) {
-		cfg.contentWait = time.Hour
+		cfg.closeWait = time.Hour
 		r := start(t, cfg)
 		put(t, cfg.Root+"/closed", "")
 		r.awaitHint("closed")
@@ -63,6 +66,15 @@ func TestOtherNewNamesDoNotWaitForContent(t *testing.T) {
 		r.awaitHint("link")
 		must(t, unix.Mkfifo(cfg.Root+"/fifo", 0o600))
 		r.awaitHint("fifo")
+		put(t, cfg.Root+"/log", "line\n")
+		r.fence()
+		r.forget()
+		log, err := os.OpenFile(cfg.Root+"/log", os.O_WRONLY|os.O_APPEND, 0)
+		must(t, err)
+		defer log.Close()
+		_, err = log.WriteString("line\n")
+		must(t, err)
+		r.awaitHint("log")
 	})
 }
 

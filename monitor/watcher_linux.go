@@ -145,7 +145,7 @@ func (w *watcher) handleEvent(b *recursive, wd int32, mask uint32, name string) 
 	case mask&unix.IN_CREATE != 0 && mask&unix.IN_ISDIR != 0:
 		b.named(join(f.path(), name), true, 0)
 	case mask&unix.IN_CREATE != 0:
-		b.named(join(f.path(), name), false, written)
+		b.named(join(f.path(), name), false, created|written)
 	case mask&unix.IN_MODIFY != 0:
 		b.changed(join(f.path(), name), written)
 	default:

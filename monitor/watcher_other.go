@@ -81,5 +81,5 @@ func (w *watcher) close() error { return w.notify.Close() }
 // settle waits for nothing on these systems.
 func settle() {}
 
-// isEmptyFile is never asked on these systems: no event counts as written.
-func isEmptyFile(_, _ string) bool { return false }
+// sizeOfFile is never asked on these systems: no event counts as written.
+func sizeOfFile(_, _ string) (int64, bool) { return 0, false }
