@@ -22,6 +22,13 @@ func (t *Tree) ack(id signature.NodeID) {
 	}
 }
 
+// grantFirstBudget acknowledges changeset 0. Otherwise a peer's first small change would need a want and a new connection.
+func (t *Tree) grantFirstBudget(id signature.NodeID, s *peerSession) {
+	if s.granted = t.Exchange.Budget(id); s.granted > 0 {
+		t.sendSoon(id, s, message.TypeAck, message.Ack{Tree: t.Name, Budget: s.granted}.Encode())
+	}
+}
+
 // sendTo sends a small frame to a peer, if it has a session.
 func (t *Tree) sendTo(id signature.NodeID, typ byte, payload []byte) {
 	if s := t.sessions[id]; s != nil {

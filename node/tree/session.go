@@ -126,6 +126,7 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 				t.sendFirstHead(in.from, message.TypeHead, t.head().Encode())
 			}
 			s.open, s.known, s.braked = true, h.Known, h.Braked
+			t.grantFirstBudget(in.from, s)
 			return replica.PeerUp{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly, FirstRelease: t.node.IsFirstRelease(in.from)}, nil
 		}
 		s.known, s.braked, s.headLast = h.Known, h.Braked, true
@@ -143,6 +144,9 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 		a, err := message.DecodeAck(in.payload)
 		if err == nil && a.Changeset > t.lastSent {
 			err = fmt.Errorf("%w: ack of changeset %d, of %d sent", shell.ErrProtocol, a.Changeset, t.lastSent)
+		}
+		if err == nil && a.Changeset == 0 {
+			s.budget = a.Budget
 		}
 		if err != nil || a.Changeset != s.sending || s.sending == 0 {
 			return nil, err // a late ack of an abandoned changeset is ignored

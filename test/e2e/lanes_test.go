@@ -151,11 +151,11 @@ func TestSmallContentComesUnasked(t *testing.T) {
 	a.Kill9()
 	a.Env = []string{"CLSYNC_FAIL=pushing:1:kill"}
 	a.Start()
-	must(t, os.Mkdir(a.Path("d"), 0o755)) // its ack brings the first budget
-	c.WaitIdentical(wait)
+	c.WaitConnected(wait)
+	c.WaitQuiet(wait)
 	for _, size := range []int{1, 64 << 10} {
 		must(t, os.WriteFile(a.Beside()+"/f", noiseOf(size), 0o644))
-		must(t, os.Rename(a.Beside()+"/f", a.Path("d", "f")))
+		must(t, os.Rename(a.Beside()+"/f", a.Path("f")))
 		c.WaitIdentical(wait)
 	}
 	c.AssertNoStaging()

@@ -147,7 +147,9 @@ func (r *rogue) greet() {
 				return
 			}
 			if f.typ != 0xf3 {
-				r.frames <- f
+				if ack, err := message.DecodeAck(f.payload); f.typ != message.TypeAck || err != nil || ack.Changeset > 0 { // the first budget answers nothing
+					r.frames <- f
+				}
 			}
 		}
 	}()
