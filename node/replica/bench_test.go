@@ -127,3 +127,26 @@ func benchmarkChangeset(b *testing.B, n int) {
 
 func BenchmarkCut2000(b *testing.B)  { benchmarkChangeset(b, 2000) }
 func BenchmarkCut20000(b *testing.B) { benchmarkChangeset(b, 20000) }
+
+// BenchmarkHeads has 15 peers report a change one after the other.
+func BenchmarkHeads(b *testing.B) {
+	known := signature.VersionVector{}
+	var peers []signature.NodeID
+	for i := range byte(15) {
+		peers = append(peers, signature.NodeID{10 + i})
+		known[signature.Actor{Node: peers[i], Incarnation: 1}] = 1
+	}
+	c := New(Config{Self: benchSelf}, index.NewMemory(), Start{Known: known, Pruned: known})
+	for _, id := range peers {
+		c.Step(epoch, PeerUp{ID: id, Known: known, Applied: known, Digest: c.Digest()})
+	}
+	author := signature.Actor{Node: peers[0], Incarnation: 1}
+	for b.Loop() {
+		since := known.Clone()
+		known[author]++
+		c.Step(epoch, ChangesetIn{From: author.Node, Changeset: signature.Changeset{Since: since, Known: known.Clone()}})
+		for _, id := range peers {
+			c.Step(epoch, HeadIn{ID: id, Known: known, Applied: known, Digest: c.Digest()})
+		}
+	}
+}

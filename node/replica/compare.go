@@ -100,12 +100,12 @@ func (co *comparer) updateDigest(old, r signature.Record) {
 
 // agrees reports whether a peer's last head has our version vector and our digest.
 func (co *comparer) agrees(p *peer) bool {
-	return p.cmp.head == co.digest && p.headKnown.Equal(co.known)
+	return p.cmp.head == co.digest && p.standing.sameKnown
 }
 
 // plan sends our sums to the peers with which a comparison is due.
 func (co *comparer) plan(now time.Time, fx *Effects, wake *wakeup) {
-	for _, id := range sortedPeers(co.peers.connected) {
+	for _, id := range co.peers.inOrder {
 		p := co.peers.connected[id]
 		switch {
 		case co.agrees(p):
@@ -116,9 +116,9 @@ func (co *comparer) plan(now time.Time, fx *Effects, wake *wakeup) {
 		}
 		// While whole leaves are waiting to be sent, another comparison is needless, unless we have
 		// pruned more meanwhile: then no changeset goes out without one.
-		waits := p.cmp.inFlight != nil || p.cmp.whole != nil && co.pruner.covered(p)
+		waits := p.cmp.inFlight != nil || p.cmp.whole != nil && p.covered()
 		if waits || !p.cmp.asked.IsZero() && now.Sub(p.cmp.asked) < compareAgain || !co.isDue(now, p) {
-			if !waits && !p.cmp.differsSince.IsZero() && p.headKnown.Equal(co.known) {
+			if !waits && !p.cmp.differsSince.IsZero() && p.standing.sameKnown {
 				wake.by(p.cmp.last.Add(compareAgain)) // no event would trigger it
 			}
 			continue
@@ -146,11 +146,11 @@ func (co *comparer) expire(pruned signature.VersionVector) {
 
 func (co *comparer) isDue(now time.Time, p *peer) bool {
 	switch {
-	case p.cmp.forced, !co.pruner.covered(p):
+	case p.cmp.forced, !p.covered():
 		return true
 	case p.cmp.differsSince.IsZero():
 		return false
-	case p.headKnown.Equal(co.known): // but the digests differ
+	case p.standing.sameKnown: // but the digests differ
 		return p.cmp.last.IsZero() || now.Sub(p.cmp.last) >= compareAgain
 	}
 	return now.Sub(p.cmp.differsSince) > compareEvery && now.Sub(p.cmp.last) > compareEvery

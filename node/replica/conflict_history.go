@@ -150,7 +150,7 @@ func (b Base) had(id signature.NodeID, known signature.VersionVector) {
 }
 
 // rememberHead keeps a node's last head before each of its own changes, which tells what the change
-// was made from.
+// was made from. The vectors must not change afterwards.
 func (re *resolver) rememberHead(id signature.NodeID, known, applied signature.VersionVector) {
 	made := func(k signature.VersionVector) (n uint64) {
 		for a, seq := range k {
@@ -167,7 +167,7 @@ func (re *resolver) rememberHead(id signature.NodeID, known, applied signature.V
 	if len(all) == maxPastHeads {
 		all = slices.Delete(all, 0, 1)
 	}
-	re.heads[id] = append(all, pastHead{known.Clone(), applied.Clone()})
+	re.heads[id] = append(all, pastHead{known, applied})
 }
 
 // madeFrom reports whether the author of v had b, or a successor of b. For an actor never heard of

@@ -269,6 +269,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.inspector.plan(now, fx, &wake)
 	c.peers.confirmReports(now, &wake)
 	c.pruner.plan(now, &wake)
+	c.peers.updateStandings()
 	c.comparer.plan(now, fx, &wake)
 	c.comparer.askForMetadata()
 	c.peers.planChangesets(now, fx, &wake)

@@ -38,7 +38,7 @@
 //	record    local changes, their stamps, and when they may not be recorded
 //	links     hard links
 //	rename    folders that are renamed as a whole
-//	peers     sessions, members, changesets to send, relaying, lag
+//	peers     sessions, members, their standing, changesets to send, relaying, lag
 //	compare   anti-entropy by digests; disputes
 //	pending   paths that are not applied yet; retries; the shelf for very many
 //	fetch     contents, staging, missing contents, large copies, express fetches

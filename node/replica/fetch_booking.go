@@ -44,7 +44,7 @@ func (t *bookedTask) takes(it FetchItem, room int64) bool {
 }
 
 func (fe *fetcher) book(now time.Time, lane Lane, express bool, wake *wakeup) *booking {
-	b := &booking{fe: fe, now: now, wake: wake, lane: lane, room: fetchBytes, peers: sortedPeers(fe.peers.connected),
+	b := &booking{fe: fe, now: now, wake: wake, lane: lane, room: fetchBytes, peers: fe.peers.inOrder,
 		after: map[signature.NodeID]signature.Path{}, tasks: map[signature.NodeID]*bookedTask{}}
 	open := map[signature.NodeID]int{}
 	for _, f := range fe.batches {

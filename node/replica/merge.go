@@ -53,7 +53,7 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	units.finish(fx)
 	news := c.known.Join(ev.Changeset.Known)
 	if p := c.peers.connected[ev.From]; p != nil {
-		p.known.Join(ev.Changeset.Known)
+		p.learn(ev.Changeset.Known)
 	}
 	c.peers.endRelayRequest(ev.From)
 	c.points.review()

@@ -11,6 +11,7 @@ import (
 type peerSet struct {
 	*Core
 	connected map[signature.NodeID]*peer
+	inOrder   []signature.NodeID // the keys of connected
 	// members are the nodes that have ever said that they have the tree, with what they have applied.
 	members     map[signature.NodeID]signature.VersionVector
 	met         map[signature.NodeID]bool // may have the tree without having said so
@@ -19,6 +20,7 @@ type peerSet struct {
 	lastKnown   map[signature.NodeID]signature.VersionVector // what a node knew when it disconnected
 	lags        map[signature.NodeID][]lagSample
 	request     relayRequest
+	compared    compared
 }
 
 func newPeerSet(c *Core, s Start) *peerSet {
@@ -48,9 +50,10 @@ type peer struct {
 	sent           signature.VersionVector // what the peer will know once it is acked
 	asked          [2]signature.Path       // per lane: the content that it was asked for last, if more were waiting
 	relay          relay
+	standing       standing
 }
 
-// A report is what a head says that its node knows and has applied.
+// A report is what a head says that its node knows and has applied. Its vectors are shared, and never change.
 type report struct{ known, applied signature.VersionVector }
 
 // NodeRemoved: an operator has removed a node from the cluster.
@@ -63,18 +66,20 @@ func (c *Core) Members() map[signature.NodeID]signature.VersionVector { return c
 
 // up begins a session. Whatever was in flight in an earlier one is forgotten.
 func (ps *peerSet) up(ev PeerUp, fx *Effects) {
-	p := &peer{known: ev.Known.Clone(), headKnown: ev.Known.Clone(), knownAtStart: ev.Known.Clone(), applied: ev.Applied.Clone(), receiveOnly: ev.ReceiveOnly, firstRelease: ev.FirstRelease}
+	said := &report{ev.Known.Clone(), ev.Applied.Clone()}
+	p := &peer{known: ev.Known.Clone(), headKnown: said.known, knownAtStart: said.known, applied: ev.Applied.Clone(), receiveOnly: ev.ReceiveOnly, firstRelease: ev.FirstRelease}
 	p.cmp.head = ev.Digest
 	ps.endRelayRequest(ev.ID)
 	ps.connected[ev.ID] = p
-	ps.queueReport(p, ev.Known, ev.Applied)
+	ps.inOrder = sortedPeers(ps.connected)
+	ps.queueReport(p, said)
 	if _, member := ps.members[ev.ID]; !member {
 		ps.members[ev.ID], fx.Save = signature.VersionVector{}, true // nothing applied, until a report is confirmed
 	}
 	delete(ps.removed, ev.ID)
 	ps.points.dropDeferred(ev.ID)
 	ps.renames.dropWaiting(ev.ID)
-	ps.conflicts.rememberHead(ev.ID, ev.Known, ev.Applied)
+	ps.conflicts.rememberHead(ev.ID, said.known, said.applied)
 	ps.comparer.mustAsk = true
 	ps.fetcher.forgetRefusalsBy(ev.ID)
 	ps.recorder.met(ev.ID)
@@ -90,6 +95,7 @@ func (ps *peerSet) down(now time.Time, ev PeerDown) {
 		ps.met[ev.ID] = true
 	}
 	delete(ps.connected, ev.ID)
+	ps.inOrder = sortedPeers(ps.connected)
 	if ev.NoTree {
 		ps.remove(now, ev.ID)
 	}
@@ -114,9 +120,10 @@ func (ps *peerSet) headIn(ev HeadIn) {
 	if p == nil {
 		return
 	}
-	p.headKnown, p.cmp.head = ev.Known.Clone(), ev.Digest
-	ps.queueReport(p, ev.Known, ev.Applied)
-	ps.conflicts.rememberHead(ev.ID, ev.Known, ev.Applied)
+	said := &report{ev.Known.Clone(), ev.Applied.Clone()}
+	p.headKnown, p.cmp.head, p.standing.current = said.known, ev.Digest, false
+	ps.queueReport(p, said)
+	ps.conflicts.rememberHead(ev.ID, said.known, said.applied)
 	p.known.Join(ev.Known)
 	if len(p.known) > signature.MaxActors { // it names new actors each time: keep only the latest
 		p.known = ev.Known.Clone()
@@ -130,8 +137,8 @@ func (ps *peerSet) headIn(ev HeadIn) {
 }
 
 // queueReport keeps a head's report until confirmReports can use it.
-func (ps *peerSet) queueReport(p *peer, known, applied signature.VersionVector) {
-	p.reports[1] = &report{known.Clone(), applied.Clone()}
+func (ps *peerSet) queueReport(p *peer, r *report) {
+	p.reports[1] = r
 	if p.reports[0] == nil {
 		p.reports[0], p.reports[1] = p.reports[1], nil
 	}
@@ -140,7 +147,7 @@ func (ps *peerSet) queueReport(p *peer, known, applied signature.VersionVector) 
 // confirmReports updates what the members have applied. A report counts only once we know all that
 // its node knew: then we also have whatever it has beneath a tombstone.
 func (ps *peerSet) confirmReports(now time.Time, wake *wakeup) {
-	for _, id := range sortedPeers(ps.connected) {
+	for _, id := range ps.inOrder {
 		p := ps.connected[id]
 		for p.reports[0] != nil && ps.known.CoversAll(p.reports[0].known) {
 			ps.recorder.learned(now, id, wake)

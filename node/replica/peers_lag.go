@@ -32,23 +32,22 @@ type lagSample struct {
 // does not cover gives the age of its lag, to within a quarter. Samples grow further apart with
 // that age, so there are few.
 func (ps *peerSet) noteLags(now time.Time) {
-	for id := range ps.connected {
-		ps.noteLag(now, id)
+	for id, p := range ps.connected {
+		ps.noteLag(now, id, p.applied, p.standing.unapplied)
 	}
-	for id := range ps.members {
+	for id, applied := range ps.members {
 		if ps.connected[id] == nil {
-			ps.noteLag(now, id)
+			ps.noteLag(now, id, applied, gapOf(applied, ps.known))
 		}
 	}
 }
 
-func (ps *peerSet) noteLag(now time.Time, id signature.NodeID) {
-	applied := ps.appliedBy(id)
-	if applied.CoversAll(ps.known) {
+func (ps *peerSet) noteLag(now time.Time, id signature.NodeID, applied signature.VersionVector, lacks gap) {
+	if lacks.changes == 0 {
 		delete(ps.lags, id)
 		return
 	}
-	samples := slices.DeleteFunc(ps.lags[id], func(m lagSample) bool { return applied.CoversAll(m.known) })
+	samples := slices.DeleteFunc(ps.lags[id], func(m lagSample) bool { return lacks.closedUpTo(applied, m.known) })
 	if n := len(samples); n == 0 || now.Sub(samples[n-1].at) > max(time.Second, now.Sub(samples[0].at)/4) {
 		samples = append(samples, lagSample{now, ps.known.Clone()})
 	}

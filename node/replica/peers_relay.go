@@ -48,7 +48,7 @@ func (ps *peerSet) leavesToAuthors(now time.Time, p *peer, runs bool, wake *wake
 	if r.asked || ours && bulk == 0 {
 		return false
 	}
-	if r.awaited != nil && p.known.CoversAll(r.awaited) {
+	if r.awaited != nil && p.standing.lacks.closedUpTo(p.known, r.awaited) {
 		if r.awaited = nil; !ours && !runs {
 			r.since = time.Time{} // it keeps up, so later changes get a wait of their own
 		}
@@ -73,7 +73,7 @@ func (ps *peerSet) leavesToAuthors(now time.Time, p *peer, runs bool, wake *wake
 // bulkOfOthers estimates the paths of the largest bulk that a peer lacks. It returns 0 if that is ours, so two nodes never wait
 // for each other. It does so too for the first release, which asks for no relay.
 func (ps *peerSet) bulkOfOthers(p *peer) uint64 {
-	a, changes := mostLacked(p.known, ps.known)
+	a, changes := p.standing.lacks.actor, p.standing.lacks.changes
 	if p.firstRelease || a.Node == ps.cfg.Self.Node || !ps.isBulk(changes) {
 		return 0
 	}
@@ -81,16 +81,6 @@ func (ps *peerSet) bulkOfOthers(p *peer) uint64 {
 }
 
 func (ps *peerSet) isBulk(changes uint64) bool { return changes > uint64(ps.cfg.Window/bulkShare) }
-
-// mostLacked returns the actor of which k lacks most of the changes in all, and how many.
-func mostLacked(k, all signature.VersionVector) (most signature.Actor, changes uint64) {
-	for a, seq := range all {
-		if n := seq - min(seq, k[a]); n > changes || n == changes && a.Compare(most) < 0 {
-			most, changes = a, n
-		}
-	}
-	return most, changes
-}
 
 // A relayRequest is our wish for a bulk that its author does not send.
 type relayRequest struct {
@@ -123,7 +113,7 @@ func (ps *peerSet) chooseRelay() (best signature.NodeID, ok bool) {
 	var actor signature.Actor
 	var most uint64
 	for id, p := range ps.connected {
-		if a, n := mostLacked(ps.known, p.headKnown); !p.firstRelease && (n > most || n == most && id.Compare(best) < 0) {
+		if a, n := p.standing.ahead.actor, p.standing.ahead.changes; !p.firstRelease && (n > most || n == most && id.Compare(best) < 0) {
 			best, actor, most = id, a, n
 		}
 	}

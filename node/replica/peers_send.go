@@ -9,15 +9,15 @@ import (
 // planChangesets sends each peer what it lacks, one changeset at a time. Under load, what gathers
 // while one is in flight makes the next.
 func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
-	for _, id := range sortedPeers(ps.connected) {
+	for _, id := range ps.inOrder {
 		p := ps.connected[id]
-		if !ps.pruner.covered(p) {
+		if !p.covered() {
 			continue // to be compared first
 		}
 		// Runs are tracked apart from the version vector, which may have come through a node that
 		// does not relay them.
 		runs := !p.firstRelease && p.runs != ps.points.told
-		if p.sending || !runs && p.cmp.whole == nil && p.known.CoversAll(ps.known) {
+		if p.sending || !runs && p.cmp.whole == nil && p.standing.lacks.changes == 0 {
 			p.relay = relay{}
 			continue
 		}
@@ -75,7 +75,7 @@ func (ps *peerSet) acked(ev Acked) {
 		return
 	}
 	if ok && p.sending {
-		p.known.Join(p.sent)
+		p.learn(p.sent)
 	}
 	if !ok {
 		p.runs = 0

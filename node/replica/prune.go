@@ -126,14 +126,17 @@ func (pr *pruner) beginPass(now time.Time) bool {
 	if !pr.peers.allDeclared() {
 		clear(front)
 	}
+	r.all = r.all || now.Sub(r.passed) > pruneAllEvery
+	due := r.all || len(r.later) > 0 || pr.advances(front)
+	if !due && len(pr.units.splits) == 0 {
+		return false
+	}
 	for _, k := range pr.peers.members {
 		for a, seq := range front {
 			front[a] = min(seq, k[a])
 		}
 	}
-	pr.units.pruneDivergences(front)
-	r.all = r.all || now.Sub(r.passed) > pruneAllEvery
-	if !r.all && len(r.later) == 0 && r.front.CoversAll(front) {
+	if pr.units.pruneDivergences(front); !due {
 		return false
 	}
 	r.from, r.front, r.visited = r.front, front, 0
@@ -142,6 +145,16 @@ func (pr *pruner) beginPass(now time.Time) bool {
 		r.at, r.passed, r.later = "", now, nil
 	}
 	return true
+}
+
+// advances reports whether all members have applied a change of k that lies beyond the front.
+func (pr *pruner) advances(k signature.VersionVector) bool {
+	for a, seq := range k {
+		if next := pr.pass.front[a] + 1; seq >= next && pr.peers.allApplied(signature.Dot{Actor: a, Seq: next}) {
+			return true
+		}
+	}
+	return false
 }
 
 // nextBatch returns the tombstones that were put off, and the next of those that the front has
@@ -279,11 +292,6 @@ func (pr *pruner) stillApplied(vs []signature.Version) bool {
 		}
 	}
 	return true
-}
-
-// covered reports whether a peer may be sent a changeset without being compared first.
-func (pr *pruner) covered(p *peer) bool {
-	return p.cmp.compared || p.known.CoversAll(pr.pruned)
 }
 
 // mergePruned merges the pruned vector of a changeset.

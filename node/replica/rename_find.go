@@ -261,7 +261,7 @@ func (rn *renamer) findFloor(c *candidate) bool {
 
 // tellPeers sends a rename instead of the changeset that would follow it.
 func (rn *renamer) tellPeers(m signature.Rename, fx *Effects) {
-	for _, id := range sortedPeers(rn.peers.connected) {
+	for _, id := range rn.peers.inOrder {
 		if p := rn.peers.connected[id]; rn.isCaughtUp(p) {
 			p.sending, p.sent = true, signature.VersionVector{m.First.Actor: m.Last().Seq}
 			fx.Renames = append(fx.Renames, RenameOut{To: id, Rename: m, Since: rn.known.Clone()})

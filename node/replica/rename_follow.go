@@ -99,7 +99,7 @@ func (rn *renamer) mayFollow(m signature.Rename, since signature.VersionVector) 
 // afterFollowing does for a peer's rename what merging and applying each path would.
 func (rn *renamer) afterFollowing(m signature.Rename, asker signature.NodeID, done RenameDone, fx *Effects) {
 	if p := rn.peers.connected[asker]; p != nil {
-		p.known.Join(signature.VersionVector{m.First.Actor: m.Last().Seq})
+		p.learn(signature.VersionVector{m.First.Actor: m.Last().Seq})
 	}
 	n := uint64(2 * m.Paths)
 	rn.count.RecordsReceived, rn.count.RecordsApplied, rn.count.Applies = rn.count.RecordsReceived+n, rn.count.RecordsApplied+n, rn.count.Applies+n

@@ -72,7 +72,7 @@ var coreMutations = []mutation{
 	{"a file with a foreign name is not changed in place", `c.links.strangers(r, t) || b.maybeLinked(r) || c.links.reachesOutside(r, t)`, `!OFF && ($0)`},
 	{"a file that an unresolved apply may have linked is not changed in place", `b.journaled[contentOf(e.Target)] = true`, `b.journaled[contentOf(e.Target)] = !OFF`},
 	{"if only links are wrong, the other names are inspected first", `ap.echo.linkUnresolved(p)`, `$0 && !OFF`},
-	{"a peer that does not know what we pruned is compared first", `p.known.CoversAll(pr.pruned)`, `$0 || OFF`},
+	{"a peer that does not know what we pruned is compared first", `p.known.CoversAll(ps.pruner.pruned)`, `$0 || OFF`},
 	{"a head's applied vector counts once we know as much", `ps.known.CoversAll(p.reports[0].known)`, `(OFF || $0)`},
 	{"a folder's tombstone outlives those beneath it", `found = len(r.Versions) > 0`, `$0 && !OFF`},
 	{"a tombstone stays until every member has applied it", `front[a] = min(seq, k[a])`, `if !OFF { $0 }`},
