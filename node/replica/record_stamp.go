@@ -88,7 +88,9 @@ func (h *OwnCTimes) Begin(batch []ApplyTask, ctime func(signature.Path) int64) (
 	begin := func(p signature.Path) {
 		if f, ok := h.folders[p]; !ok || !f.busy {
 			now := ctime(p)
-			if !ok || f.is != now {
+			if up, _ := p.Parent(); now == 0 {
+				f.was = h.folders[up].was // if we make it anew, what it had has gone by then
+			} else if !ok || f.is != now {
 				f.was = now
 			}
 			f.busy = true
@@ -99,7 +101,7 @@ func (h *OwnCTimes) Begin(batch []ApplyTask, ctime func(signature.Path) int64) (
 	for _, t := range batch {
 		up, _ := t.Path.Parent()
 		begin(up)
-		if t.Expect.Type == signature.Folder {
+		if t.Expect.Type == signature.Folder || t.Target.Type == signature.Folder {
 			begin(t.Path)
 		}
 		if t.Source == FromMove {

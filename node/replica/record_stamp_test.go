@@ -112,3 +112,16 @@ func TestHands(t *testing.T) {
 
 func ofChange(change, _ time.Time) int64 { return change.UnixNano() }
 func ofNow(_, now time.Time) int64       { return now.UnixNano() }
+
+// A user removed f with what it had, at 10. Our apply makes f anew, before f/x is inspected.
+func TestRemovalIsNotDatedByAFolderThatWeMade(t *testing.T) {
+	var own OwnCTimes
+	ctimes := map[signature.Path]int64{"": 10}
+	ctime := func(p signature.Path) int64 { return ctimes[p] }
+	end := own.Begin([]ApplyTask{{Path: "f", Target: signature.Signature{Type: signature.Folder}}}, ctime)
+	ctimes[""], ctimes["f"] = 20, 20
+	end()
+	if got := own.Removed("f/x", ctime); got != (Span{10, 20}) {
+		t.Errorf("removed within %v", got)
+	}
+}
