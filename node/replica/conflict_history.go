@@ -127,13 +127,13 @@ func (re *resolver) newBase(v signature.Version, by signature.Dot, appliedHere b
 			b.Had[re.cfg.Self] = by.Seq - 1
 		}
 	}
+	had := func(h pastHead) bool { return h.hadOnDisk(v.Dot, by) }
 	for id := range re.peers.members {
 		// Take the earliest head: later ones may include the node's own change of the path.
-		for _, h := range append([]pastHead{re.headAtStart[id]}, re.heads[id]...) {
-			if h.hadOnDisk(v.Dot, by) {
-				b.had(id, h.known)
-				break
-			}
+		if h := re.headAtStart[id]; had(h) {
+			b.had(id, h.known)
+		} else if i := slices.IndexFunc(re.heads[id], had); i >= 0 {
+			b.had(id, re.heads[id][i].known)
 		}
 	}
 	return b
