@@ -2,6 +2,7 @@ package replica
 
 import (
 	"cmp"
+	"math"
 	"time"
 
 	"github.com/clsync/clsync/signature"
@@ -25,7 +26,7 @@ type Config struct {
 	// Window is how many paths are pending before further ones are shelved, and Crowd how many names of a file
 	// are a crowd. Both trade memory and time, and change no outcome. 0 is the default.
 	Window, Crowd int
-	// Flood is how many names of one folder in one Hinted count towards a flood. 0 is the default.
+	// Flood is how many names of one folder in one Hinted count towards a flood. 0 is the default. A tree with units has no floods.
 	Flood int
 	// SlowCopy is the size from which a file is copied beside the batches. 0 is the default.
 	SlowCopy int64
@@ -106,14 +107,16 @@ type Core struct {
 
 // New makes a Core over the records in ix. It reads ix once.
 func New(cfg Config, ix Index, s Start) *Core {
-	if cfg.Unit == nil {
+	if cfg.Flood = cmp.Or(cfg.Flood, defaultFlood); cfg.Unit != nil {
+		cfg.Flood = math.MaxInt // a handover or a point waits until all is inspected, and so would wait for the end of a flood
+	} else {
 		cfg.Unit = func(signature.Path) (string, bool) { return "", false }
 	}
 	if cfg.Ignored == nil {
 		cfg.Ignored = func(signature.Path, bool) bool { return false }
 	}
 	cfg.Window, cfg.Crowd = cmp.Or(cfg.Window, defaultWindow), cmp.Or(cfg.Crowd, defaultCrowd)
-	cfg.SlowCopy, cfg.Flood = cmp.Or(cfg.SlowCopy, defaultSlowCopy), cmp.Or(cfg.Flood, defaultFlood)
+	cfg.SlowCopy = cmp.Or(cfg.SlowCopy, defaultSlowCopy)
 	c := &Core{cfg: cfg, ix: ix, seq: s.Seq, known: s.Known.Clone(), live: map[signature.Path]int{}}
 	c.inspector = newInspector(c, s)
 	c.echo = newEchoFilter(c)

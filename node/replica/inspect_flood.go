@@ -104,7 +104,7 @@ func (in *inspector) leftToLast(now time.Time, p signature.Path) time.Duration {
 	if left > 0 {
 		left = min(left, leftOf(mustLast, now.Sub(time.Unix(0, in.hints[p].since))))
 	}
-	if left == 0 || in.isQuiesced(p) || in.pending.all[p] != nil || in.get(p).OnDisk.Exists() {
+	if left == 0 || in.pending.all[p] != nil || in.get(p).OnDisk.Exists() {
 		return 0
 	}
 	return left
@@ -112,7 +112,7 @@ func (in *inspector) leftToLast(now time.Time, p signature.Path) time.Duration {
 
 // tooYoung reports whether an inspection that began before a flood was known has found a file that must last first.
 func (in *inspector) tooYoung(now time.Time, s InspectResult) bool {
-	return s.Found.Sig.Linkable() && !s.Task.Quiet && in.leftToLast(now, s.Task.Path) > 0
+	return s.Found.Sig.Linkable() && in.leftToLast(now, s.Task.Path) > 0
 }
 
 // endFloods has the names of the floods inspected that are over. Under a backlog there is no hurry.

@@ -15,11 +15,14 @@ type spool struct {
 	ino    uint64
 }
 
-const spoolRound = 200 * time.Millisecond
+const (
+	spoolRound = 200 * time.Millisecond
+	spoolFiles = 8 // in each round
+)
 
 func newSpool(t *testing.T) *spool {
 	s := &spool{bench: newBench(t), ino: 100}
-	s.cfg.Flood = 8
+	s.cfg.Flood = spoolFiles
 	s.put("d", signature.Signature{Type: signature.Folder}, 1, 2)
 	s.put("d/old", file("old", 0o644), 2, 1)
 	s.step(Hinted{Paths: []signature.Path{"d/old"}})
@@ -38,7 +41,7 @@ func (s *spool) create(p signature.Path) Hinted {
 // round makes files. If life is not 0, it deletes those of so many rounds before.
 func (s *spool) round(life int) Hinted {
 	ev, made := Hinted{Now: true}, []signature.Path(nil)
-	for i := range s.cfg.Flood {
+	for i := range spoolFiles {
 		made = append(made, s.create(signature.Path(fmt.Sprintf("d/%03d-%03d", len(s.rounds), i))).Paths...)
 	}
 	if old := len(s.rounds) - life; life > 0 && old >= 0 {
@@ -127,12 +130,6 @@ func TestWhatAFloodDoesNotDelay(t *testing.T) {
 			s.step(ev)
 			return "d/new"
 		},
-		"a point or a handover": func(s *spool) signature.Path {
-			s.step(s.create("d/new"))
-			s.wait(floodGap / 2)
-			s.step(Quiesce{Folder: "d", On: true})
-			return "d/new"
-		},
 		"a name that a peer has made too": func(s *spool) signature.Path {
 			s.receive(1, map[signature.Path]signature.Version{"d/new": othersVersion(1, file("theirs", 0o644))})
 			s.step(s.create("d/new"))
@@ -144,6 +141,14 @@ func TestWhatAFloodDoesNotDelay(t *testing.T) {
 		if p := change(s); s.get(p).OnDisk != s.disk[p].Sig {
 			t.Errorf("%s waits", name)
 		}
+	}
+}
+
+func TestTreeWithUnitsHasNoFloods(t *testing.T) {
+	s := newSpool(t)
+	s.Core = New(Config{Self: s.cfg.Self, Flood: spoolFiles, Unit: func(signature.Path) (string, bool) { return "", false }}, s.ix, Start{Seq: s.Seq(), Known: s.Known()})
+	if s.run(time.Second, 2); !s.hasLatest() {
+		t.Error("it waits")
 	}
 }
 

@@ -78,9 +78,13 @@ func (t *Tree) openIndex() error {
 	if t.history, err = openHistory(dir); err != nil {
 		t.Log.Warn("the history of paths cannot be read; a conflict is decided by the newest version alone", "err", err)
 	}
+	unitOf := t.UnitOf
+	if t.Config().Units.None() {
+		unitOf = nil
+	}
 	t.core = replica.New(replica.Config{
 		Self: t.actor, ReceiveOnly: t.Config().ReceiveOnly, Delay: time.Duration(t.Config().Delay),
-		Ignored: t.Ignored, Unit: t.UnitOf, Brake: BrakeRule(t.Config()), Leased: t.Config().Lease,
+		Ignored: t.Ignored, Unit: unitOf, Brake: BrakeRule(t.Config()), Leased: t.Config().Lease,
 	}, t.index, replica.Start{
 		Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
 		Members: t.members(meta.Peers), Others: t.others(), Removed: t.removed(),
