@@ -3,36 +3,34 @@ package scan
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/clsync/clsync/monitor"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// maxBatch is the number of tasks from which a batch takes no more.
-const maxBatch = 4096
+// A batch takes no more tasks once it has maxBatch, or has taken batchFor. The peers have nothing to do until it ends.
+const (
+	maxBatch = 4096
+	batchFor = 100 * time.Millisecond
+)
 
-// inspectBatches inspects the paths that the core asks for. All queued tasks form one batch, which
+// inspectBatches inspects the paths that the core asks for. Queued tasks form one batch, which
 // shares one sync and one commit of the index.
 func (sc *Scanner) inspectBatches(ctx context.Context) error {
 	return sc.small.Each(ctx, func(tasks []replica.InspectTask) {
-		for len(tasks) < maxBatch {
-			more, ok := sc.small.Pop()
-			if !ok {
-				break
-			}
-			tasks = append(tasks, more...)
-		}
 		var results []replica.InspectResult
 		var large []largeTask
 		var contents map[signature.Hash][]byte
 		var meant []monitor.Hint
 		ok := sc.root.With(ctx, func(r *inspect.Root) {
-			results, large = sc.inspectBatch(ctx, r, tasks)
+			results, large = sc.inspectBatch(ctx, r, &tasks)
 			sc.CTimes.dateRemovals(r, results)
 			sc.makeDurable(r, results)
 			contents, meant = sc.readContents(r, results), respelled(r, results)
@@ -55,20 +53,31 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 	})
 }
 
-// inspectBatch returns the results in the order of their tasks, and the tasks that are left for inspectLarge.
-func (sc *Scanner) inspectBatch(ctx context.Context, r *inspect.Root, tasks []replica.InspectTask) ([]replica.InspectResult, []largeTask) {
-	results, left := make([]replica.InspectResult, len(tasks)), make([]unread, len(tasks))
+// inspectBatch adds queued tasks to the batch as it goes. It returns the results in the order of their tasks, and the
+// tasks that are left for inspectLarge.
+func (sc *Scanner) inspectBatch(ctx context.Context, r *inspect.Root, batch *[]replica.InspectTask) ([]replica.InspectResult, []largeTask) {
+	var results []replica.InspectResult
+	var left []unread
 	var linked []signature.Stat
-	for i, task := range tasks {
-		if results[i], left[i] = sc.inspectPath(ctx, r, task, pass{}); left[i].linked != nil {
-			linked = append(linked, *left[i].linked)
+	for began := clock.Now(); len(results) < len(*batch); {
+		tasks := (*batch)[len(results):]
+		results = slices.Grow(results, len(tasks))
+		for _, task := range tasks {
+			result, why := sc.inspectPath(ctx, r, task, pass{})
+			if results, left = append(results, result), append(left, why); why.linked != nil {
+				linked = append(linked, *why.linked)
+			}
+		}
+		if len(*batch) < maxBatch && clock.Now().Sub(began) < batchFor {
+			more, _ := sc.small.Pop()
+			*batch = append(*batch, more...)
 		}
 	}
 	second := pass{links: linkHashes{}}
 	sc.lookUp(ctx, second.links, linked)
 	var large []largeTask
 	done := results[:0]
-	for i, task := range tasks {
+	for i, task := range *batch {
 		if left[i].linked != nil {
 			results[i], left[i] = sc.inspectPath(ctx, r, task, second)
 		}
