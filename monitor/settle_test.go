@@ -38,11 +38,11 @@ func TestNewOrEmptiedFileWaitsForItsClose(t *testing.T) {
 			f, err := os.Create(cfg.Root + "/f")
 			must(t, err)
 			r.await("the event", func() bool { return r.m.Stats().Events > before })
-			time.Sleep(20 * time.Millisecond)
 			if how == "created" { // a truncation shows only to a monitor that is quick enough
 				_, err = f.WriteString("content")
 				must(t, err)
 			}
+			// No event tells that a hint is held back. The pause gives a wrong one time to come; a slow machine can only miss that.
 			if time.Sleep(20 * time.Millisecond); r.covers("f") {
 				t.Errorf("%s: hinted while it is open", how)
 			}
