@@ -17,7 +17,7 @@ func BenchmarkLoad(b *testing.B) {
 	for _, at := range []place{onTmpfs, onDisk} {
 		b.Run(at.name, func(b *testing.B) {
 			var table report
-			b.Run("flood", func(b *testing.B) { flood(b, at.make(b), &table) })
+			b.Run("overwrites", func(b *testing.B) { overwrites(b, at.make(b), &table) })
 			b.Run("stress", func(b *testing.B) { stress(b, at.make(b), &table) })
 			b.Run("sixteen", func(b *testing.B) { sixteenNodes(b, at.make(b), &table) })
 			b.Run("eight", func(b *testing.B) { eightNodes(b, at.make(b), &table) })
@@ -27,22 +27,22 @@ func BenchmarkLoad(b *testing.B) {
 	}
 }
 
-// flood makes 10 000 changes a second to 5 000 files.
-func flood(b *testing.B, on string, table *report) {
+// overwrites makes 10 000 changes a second to 5 000 files.
+func overwrites(b *testing.B, on string, table *report) {
 	d := newDaemons(b, on, options{})
 	x, _ := d.trees()
 	fill(b, x, 5000)
 	same(b, d, time.Now())
 	peak := d.watchPeaks()
 	begin, n := time.Now(), 0
-	for ; time.Since(begin) < sized().flood; n++ {
+	for ; time.Since(begin) < sized().overwrites; n++ {
 		time.Sleep(time.Until(begin.Add(time.Duration(n) * time.Second / 10_000)))
 		i := n * 7 % 5000
 		must(b, os.WriteFile(fmt.Sprintf("%s/d%d/f%d", x, i/100, i), []byte(strconv.Itoa(n)), 0o644))
 	}
-	table.ours("flood: changes", "per s", float64(n)/seconds(sized().flood), "10000")
-	table.ours("flood: equal after its end", "s", seconds(same(b, d, time.Now())), "10")
-	table.ours("flood: most anonymous memory", "MiB", peak().memory, "")
+	table.ours("overwrites: changes", "per s", float64(n)/seconds(sized().overwrites), "10000")
+	table.ours("overwrites: equal after its end", "s", seconds(same(b, d, time.Now())), "10")
+	table.ours("overwrites: most anonymous memory", "MiB", peak().memory, "")
 }
 
 // stress has stress-ng link, rename and delete on both nodes.
