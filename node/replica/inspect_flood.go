@@ -145,7 +145,7 @@ func (in *inspector) endFloods(now time.Time, wake *wakeup) {
 	}
 	for p, h := range in.hints {
 		if folder, _ := p.Parent(); over[folder] && in.dirty.has(p) {
-			in.markDirty(p, time.Unix(0, h.last).Add(in.cfg.Delay))
+			in.markDirty(p, now.Add(leftOf(in.cfg.Delay, now.Sub(time.Unix(0, h.last)))))
 		}
 	}
 }

@@ -124,6 +124,23 @@ func TestWhatAFloodDoesNotDelay(t *testing.T) {
 			s.step(s.create("f"))
 			return "f"
 		},
+		"a new subfolder with a file": func(s *spool) signature.Path {
+			s.put("d/sub", signature.Signature{Type: signature.Folder}, 3, 2)
+			ev := s.create("d/sub/f")
+			ev.Paths = append(ev.Paths, "d/sub")
+			s.step(ev)
+			return "d/sub"
+		},
+		"a file that the first scan finds": func(s *spool) signature.Path {
+			s.inspector.firstScan.running = true
+			s.step(s.create("d/new"))
+			return "d/new"
+		},
+		"a file that came before the clock was set back": func(s *spool) signature.Path {
+			s.inspector.noteEvents(s.now.Add(time.Hour), s.create("d/new"))
+			s.step(Hinted{Paths: []signature.Path{"d/new"}})
+			return "d/new"
+		},
 		"a rename": func(s *spool) signature.Path {
 			ev := s.create("d/new")
 			ev.Moved = ev.Paths
@@ -206,6 +223,23 @@ func TestFloodOvertakesRunningInspections(t *testing.T) {
 	}
 	if s.wait(floodGap); !s.has(s.rounds[0][0]) {
 		t.Error("not recorded after the flood")
+	}
+}
+
+// The hints of a starved node are late too.
+func TestFloodOutlastsAPauseUnderABacklog(t *testing.T) {
+	s := newSpool(t)
+	s.run(time.Second, 2)
+	var other Hinted
+	for i := range 2 * longBacklog {
+		other.Paths = append(other.Paths, s.create(signature.Path(fmt.Sprintf("f%03d", i))).Paths...)
+	}
+	s.Step(s.now, other) // and these inspections are not answered
+	if s.wait(3 * floodGap); s.hasLatest() {
+		t.Error("the flood is over")
+	}
+	if s.wait(mustLast); !s.hasLatest() {
+		t.Error("the flood does not end")
 	}
 }
 

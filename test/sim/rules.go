@@ -167,6 +167,9 @@ func (n *simNode) judgeApplied(applied signature.VersionVector) {
 // judgeEffects: an apply asks for nothing that the index says cannot be, and a
 // cluster at rest does nothing.
 func (n *simNode) judgeEffects(fx replica.Effects) {
+	if !fx.Wake.IsZero() && fx.Wake == fx.Wake.Round(0) {
+		n.s.fail("timer: node %d waits for a time of the wall clock, which may be set back", n.id)
+	}
 	if n.s.still && len(fx.Apply)+len(fx.Changesets)+len(fx.Fetch)+len(fx.Store) > 0 {
 		n.s.fail("not silent: node %d: %s", n.id, showEffects(fx))
 	}
