@@ -4,8 +4,10 @@ package monitor
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -202,6 +204,32 @@ func TestMovedBetweenFolders(t *testing.T) {
 		touchAll(t, cfg.Root)
 		put(t, at("k/l/f"), "x")
 		r.await("all, later", func() bool { return len(r.uncovered()) == 0 })
+	})
+}
+
+// The two names may be taken one by one, so the file is renamed until they come together.
+func TestRenameTellsTheNewName(t *testing.T) {
+	backends(t, func(t *testing.T, cfg Config) {
+		names := []signature.Path{"a/f", "b/g"}
+		mkdir(t, cfg.Root, "a")
+		mkdir(t, cfg.Root, "b")
+		put(t, cfg.Root+"/a/f", "x")
+		r := start(t, cfg)
+		for range 100 {
+			must(t, os.Rename(cfg.Root+"/"+string(names[0]), cfg.Root+"/"+string(names[1])))
+			r.fence()
+			r.mu.Lock()
+			told := maps.Clone(r.renamed)
+			r.mu.Unlock()
+			if len(told) > 0 {
+				if len(told) > 1 || !told[Hint{Path: names[0], To: names[1]}] {
+					t.Errorf("%v were renamed, not %v", names, told)
+				}
+				return
+			}
+			slices.Reverse(names)
+		}
+		t.Error("no new name is told")
 	})
 }
 

@@ -252,12 +252,22 @@ func (b *fanotify) handleEvent(l *lookup, ev *event) {
 	if ev.mask&unix.FAN_CREATE != 0 {
 		m |= created
 	}
+	var from string
 	for n := range ev.infos {
 		i := &ev.infos[n]
-		if i.kind != unix.FAN_EVENT_INFO_TYPE_FID {
-			b.hint(l.folder(i), i.name, m, ev.mask&naming != 0)
-		} else if len(ev.infos) == 1 {
-			b.hintObject(l.object(i), ev.mask)
+		if i.kind == unix.FAN_EVENT_INFO_TYPE_FID {
+			if len(ev.infos) == 1 {
+				b.hintObject(l.object(i), ev.mask)
+			}
+			continue
+		}
+		a := l.folder(i)
+		switch b.hint(a, i.name, m, ev.mask&naming != 0); {
+		case len(a.rels) == 0:
+		case i.kind == unix.FAN_EVENT_INFO_TYPE_OLD_DFID_NAME:
+			from = join(a.rels[0], i.name)
+		case i.kind == unix.FAN_EVENT_INFO_TYPE_NEW_DFID_NAME:
+			b.sink.renamed(from, join(a.rels[0], i.name))
 		}
 	}
 }

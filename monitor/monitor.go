@@ -35,6 +35,7 @@ type Hint struct {
 	Overflow bool           // events were lost: why the hint is deep
 	Moved    bool           // it is the source or target of a rename, if the system reports that
 	Unlinked bool           // it was deleted and not renamed, likewise
+	To       signature.Path // the new name of a file, if its last event was a rename and that name is hinted with it; likewise
 }
 
 // Names of the backends.

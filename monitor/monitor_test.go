@@ -29,6 +29,7 @@ type reader struct {
 	mu       sync.Mutex
 	plain    map[signature.Path]bool
 	deep     map[signature.Path]bool
+	renamed  map[Hint]bool // with Path and To only
 	overflow bool
 }
 
@@ -57,7 +58,7 @@ func open(t *testing.T, cfg Config) *Monitor {
 
 func read(t *testing.T, m *Monitor, root string) *reader {
 	t.Helper()
-	r := &reader{t: t, m: m, root: root}
+	r := &reader{t: t, m: m, root: root, renamed: map[Hint]bool{}}
 	r.forget()
 	ctx, cancel := context.WithCancel(context.Background())
 	hints := make(chan []Hint)
@@ -95,6 +96,9 @@ func (r *reader) take(batch []Hint) {
 			r.deep[h.Path] = true
 		} else {
 			r.plain[h.Path] = true
+		}
+		if h.To != "" {
+			r.renamed[Hint{Path: h.Path, To: h.To}] = true
 		}
 		r.overflow = r.overflow || h.Overflow
 	}

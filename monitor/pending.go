@@ -22,8 +22,9 @@ type pending struct {
 
 	mu        sync.Mutex
 	flags     map[signature.Path]hintFlags
-	written   signature.Path  // the latest file whose last event was its creation or a write; "" if none
-	flushes   []chan struct{} // to be closed when all that waits is taken
+	newNames  map[signature.Path]signature.Path // see Hint.To
+	written   signature.Path                    // the latest file whose last event was its creation or a write; "" if none
+	flushes   []chan struct{}                   // to be closed when all that waits is taken
 	collapsed uint64
 	pace      pace
 }
@@ -40,7 +41,7 @@ const (
 )
 
 func newPending(limit int) *pending {
-	return &pending{wake: make(chan struct{}, 1), limit: limit, flags: make(map[signature.Path]hintFlags)}
+	return &pending{wake: make(chan struct{}, 1), limit: limit, flags: make(map[signature.Path]hintFlags), newNames: map[signature.Path]signature.Path{}}
 }
 
 func (q *pending) add(p signature.Path, m hintFlags) {
@@ -48,6 +49,7 @@ func (q *pending) add(p signature.Path, m hintFlags) {
 	q.ended.Store(false)
 	q.mu.Lock()
 	q.flags[p] |= m
+	delete(q.newNames, p)
 	if m&written != 0 {
 		q.written = p
 	} else if p == q.written {
@@ -59,6 +61,15 @@ func (q *pending) add(p signature.Path, m hintFlags) {
 	}
 	q.mu.Unlock()
 	q.signal()
+}
+
+// renamed connects two names that were just added as moved. Others were ignored, or have been taken.
+func (q *pending) renamed(from, to signature.Path) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.flags[from]&q.flags[to]&moved != 0 {
+		q.newNames[from] = to
+	}
 }
 
 func (q *pending) signal() {
@@ -112,7 +123,8 @@ func (q *pending) lastWritten() (p signature.Path, isNew bool) {
 // take removes and returns all hints, and the channels to close once they are delivered.
 func (q *pending) take() ([]Hint, []chan struct{}) {
 	q.mu.Lock()
-	flags, flushes := q.flags, q.flushes
+	flags, newNames, flushes := q.flags, q.newNames, q.flushes
+	q.newNames = map[signature.Path]signature.Path{}
 	q.flags, q.flushes, q.written = make(map[signature.Path]hintFlags), nil, ""
 	select {
 	case <-q.wake: // it stands for hints that are taken now
@@ -122,7 +134,11 @@ func (q *pending) take() ([]Hint, []chan struct{}) {
 	dropCovered(flags)
 	hints := make([]Hint, 0, len(flags))
 	for p, m := range flags {
-		hints = append(hints, Hint{Path: p, Deep: m&deep != 0, Overflow: m&overflow != 0, Moved: m&moved != 0, Unlinked: m&(unlinked|moved|deep) == unlinked})
+		h := Hint{Path: p, Deep: m&deep != 0, Overflow: m&overflow != 0, Moved: m&moved != 0, Unlinked: m&(unlinked|moved|deep) == unlinked}
+		if to := newNames[p]; !h.Deep && flags[to]&(moved|deep) == moved {
+			h.To = to
+		}
+		hints = append(hints, h)
 	}
 	slices.SortFunc(hints, func(a, b Hint) int { return cmp.Compare(a.Path, b.Path) })
 	return hints, flushes
@@ -181,6 +197,7 @@ func covered(flags map[signature.Path]hintFlags, p signature.Path) bool {
 // collapse shrinks the set to half of its limit: first by dropping covered hints, then by
 // lifting the deepest hints to their folders, level by level.
 func (q *pending) collapse() {
+	clear(q.newNames)
 	dropCovered(q.flags)
 	deepest := 0
 	for p := range q.flags {

@@ -146,3 +146,20 @@ func TestTakenHintsWakeNobody(t *testing.T) {
 		t.Error("a later hint wakes nobody")
 	}
 }
+
+func TestNewNameIsToldOnlyIfTheOldOneStaysAway(t *testing.T) {
+	q := newPending(100)
+	for _, p := range []signature.Path{"a", "b", "c", "d", "e"} {
+		q.add(p, moved)
+	}
+	q.renamed("a", "b")
+	q.renamed("c", "d")
+	q.add("c", created)
+	q.renamed("e", "ignored")
+	hints, _ := q.take()
+	for _, h := range hints {
+		if want := (map[signature.Path]signature.Path{"a": "b"})[h.Path]; h.To != want {
+			t.Errorf("%s is now %q, not %q", h.Path, h.To, want)
+		}
+	}
+}

@@ -44,6 +44,9 @@ func (s *sink) named(rel string, m hintFlags) {
 	}
 }
 
+// renamed notes that a file was renamed, after both names were hinted.
+func (s *sink) renamed(from, to string) { s.pending.renamed(signature.Path(from), signature.Path(to)) }
+
 // skip tells whether rel is our own or ignored, itself or with a folder above it.
 func (s *sink) skip(rel string) bool {
 	if private(rel) {

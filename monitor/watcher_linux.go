@@ -22,6 +22,10 @@ type watcher struct {
 	mu         sync.Mutex
 	folders    map[int32]*folder // by watch descriptor
 	flushWatch int32             // the watch descriptor of the flusher's folder; 0: none
+
+	// The old name of the latest rename, and the number that its two events share. Only read uses them.
+	movedFrom string
+	cookie    uint32
 }
 
 const (
@@ -110,17 +114,17 @@ func (w *watcher) read(b *recursive) error {
 		}
 		// struct inotify_event of inotify(7)
 		for rest := buf[:n]; len(rest) >= unix.SizeofInotifyEvent; {
-			wd, mask := int32(binary.NativeEndian.Uint32(rest)), binary.NativeEndian.Uint32(rest[4:])
+			wd, mask, cookie := int32(binary.NativeEndian.Uint32(rest)), binary.NativeEndian.Uint32(rest[4:]), binary.NativeEndian.Uint32(rest[8:])
 			end := unix.SizeofInotifyEvent + int(binary.NativeEndian.Uint32(rest[12:]))
 			name, _, _ := bytes.Cut(rest[unix.SizeofInotifyEvent:end], []byte{0})
 			rest = rest[end:]
-			w.handleEvent(b, wd, mask, string(name))
+			w.handleEvent(b, wd, mask, cookie, string(name))
 		}
 	}
 }
 
 // handleEvent passes one event on to b.
-func (w *watcher) handleEvent(b *recursive, wd int32, mask uint32, name string) {
+func (w *watcher) handleEvent(b *recursive, wd int32, mask, cookie uint32, name string) {
 	if mask&unix.IN_Q_OVERFLOW != 0 {
 		b.lost()
 		return
@@ -138,8 +142,14 @@ func (w *watcher) handleEvent(b *recursive, wd int32, mask uint32, name string) 
 		}
 	case mask&(unix.IN_IGNORED|unix.IN_UNMOUNT|self) != 0: // it is not watched any more, or not for long
 		b.named(f.path(), true, 0)
-	case mask&(unix.IN_MOVED_FROM|unix.IN_MOVED_TO) != 0:
-		b.named(join(f.path(), name), mask&unix.IN_ISDIR != 0, moved)
+	case mask&unix.IN_MOVED_FROM != 0:
+		w.movedFrom, w.cookie = join(f.path(), name), cookie
+		b.named(w.movedFrom, mask&unix.IN_ISDIR != 0, moved)
+	case mask&unix.IN_MOVED_TO != 0:
+		to := join(f.path(), name)
+		if b.named(to, mask&unix.IN_ISDIR != 0, moved); cookie == w.cookie && mask&unix.IN_ISDIR == 0 {
+			b.sink.renamed(w.movedFrom, to)
+		}
 	case mask&unix.IN_DELETE != 0:
 		b.named(join(f.path(), name), mask&unix.IN_ISDIR != 0, unlinked)
 	case mask&unix.IN_CREATE != 0 && mask&unix.IN_ISDIR != 0:

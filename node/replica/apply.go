@@ -9,6 +9,7 @@ import (
 
 // applyBatch bounds the paths in one apply. Removals may add as many again, and so may paths that
 // were passed over: batches go by name, and a late one would otherwise wait for the end of a join.
+// So may paths that take over a replaced content.
 const (
 	applyBatch    = 2048
 	maxPassedOver = 3
@@ -149,6 +150,9 @@ func (ap *applier) makeBatch(b *batch) []ApplyTask {
 		if t, ok := ap.targetOf(r); ok && t.Sig.Exists() {
 			b.add(r, t)
 		}
+	}
+	for i := 0; i < len(b.tasks) && len(b.tasks) < 3*size; i++ {
+		b.handOn(b.tasks[i])
 	}
 	for _, t := range b.tasks { // a delete goes with its move
 		if t.Source == FromMove {

@@ -23,13 +23,15 @@ type batch struct {
 	cutShort  bool                    // ready paths were left for the next batch, perhaps folders
 	// With many equal files, these keep each from going through all the others.
 	sources   map[signature.Hash][]signature.Path // the next paths that have a content
+	handedOn  map[signature.Hash]bool             // see handOn
 	satisfied map[signature.Hash]bool             // all paths that want it have a task
 }
 
 // newBatch begins a batch that goes on from where lead, which may be empty, leaves the disk.
 func newBatch(c *Core, lead []ApplyTask) *batch {
 	b := &batch{c: c, made: make(map[signature.Path]signature.Type, 2*len(lead)), moved: map[signature.Path]bool{}, groups: map[signature.Dot]int{},
-		replaced: map[signature.Path]bool{}, copying: map[signature.Path]bool{}, sources: map[signature.Hash][]signature.Path{}, satisfied: map[signature.Hash]bool{}}
+		replaced: map[signature.Path]bool{}, copying: map[signature.Path]bool{}, sources: map[signature.Hash][]signature.Path{}, satisfied: map[signature.Hash]bool{},
+		handedOn: map[signature.Hash]bool{}}
 	for i := range lead {
 		b.made[lead[i].Path] = lead[i].Target.Type
 		if lead[i].Source == FromMove {
@@ -94,6 +96,39 @@ func (b *batch) add(r signature.Record, t target) {
 	}
 	if t.Sig.Linkable() && t.Form == signature.Plain {
 		b.groups[groupName(t.Version)] = len(b.tasks) - 1
+	}
+}
+
+// handOn adds a path that wants the content which a task replaces. In a later batch it would have to be fetched.
+func (b *batch) handOn(t ApplyTask) {
+	h := t.Expect.Hash
+	if t.Expect.Type != signature.File || t.Expect.Size == 0 || t.Target.Hash == h || b.c.pending.wanted[h].len() == 0 || b.handedOn[h] {
+		return
+	}
+	b.handedOn[h] = true
+	var heir signature.Path
+	for p := range b.c.pending.wanted[h].all {
+		if b.made[p] != signature.Unknown {
+			return
+		}
+		if heir == "" || p < heir {
+			heir = p
+		}
+	}
+	b.addOutOfTurn(heir)
+}
+
+// addOutOfTurn adds a pending path and the folders that it needs, if they may be applied now.
+func (b *batch) addOutOfTurn(p signature.Path) {
+	if _, ready := slices.BinarySearch(b.ready, p); b.made[p] != signature.Unknown || !ready && !b.admit(p) {
+		return
+	}
+	if parent, ok := p.Parent(); ok && !b.folder(parent) {
+		b.addOutOfTurn(parent)
+	}
+	r := b.c.get(p)
+	if t, ok := b.c.targetOf(r); ok && t.Sig.Exists() {
+		b.add(r, t)
 	}
 }
 
@@ -178,8 +213,8 @@ func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 	return !b.awaitsCopy(task)
 }
 
-// source returns the first path that will still have a content when the batch needs it. One that the batch
-// replaces counts too: rotated logs each take the content of the one before.
+// source returns a path that will still have a content when the batch needs it. One that the batch
+// replaces counts too: rotated logs each take the content of the one before. One that is deleted comes first, since it can be moved.
 func (b *batch) source(h signature.Hash) (signature.Path, bool) {
 	usable := func(q signature.Path) bool { return (b.made[q] == signature.Unknown || b.replaced[q]) && !b.moved[q] }
 	next := b.sources[h]
@@ -187,12 +222,19 @@ func (b *batch) source(h signature.Hash) (signature.Path, bool) {
 		next = next[1:]
 	}
 	if len(next) == 0 {
+		var stay []signature.Path
+		enough := max(1, b.c.pending.wanted[h].len())
 		b.c.ix.ByHash(h, func(q signature.Path) bool {
-			if usable(q) {
+			switch {
+			case !usable(q):
+			case isLive(b.c.get(q)):
+				stay = append(stay, q)
+			default:
 				next = append(next, q)
 			}
-			return len(next) < max(1, b.c.pending.wanted[h].len())
+			return len(next) < enough && len(stay) <= enough
 		})
+		next = append(next, stay...)
 	}
 	if b.sources[h] = next; len(next) == 0 {
 		return "", false

@@ -55,6 +55,8 @@ type InspectTask struct {
 	Truncated time.Duration
 	// Former is set for a file that the index has under its name from before a folder was renamed.
 	Former *Former
+	// stayedAway: the path was renamed, and has had no event for vanishedMin.
+	stayedAway bool
 	// gen orders the inspection against applies; see echoFilter.overtaken.
 	gen uint64
 }

@@ -19,6 +19,8 @@ type (
 		Unlinked []signature.Path
 		// Moved are those that are known to be the old or new name of a rename.
 		Moved []signature.Path
+		// Renamed has those of the renames of which both names are known.
+		Renamed []Renamed
 	}
 	// Scanned has all entries of one folder, in byte order. Folder is "" for the root.
 	Scanned struct {

@@ -14,14 +14,15 @@ import (
 // was found through the echoFilter to the recorder.
 type inspector struct {
 	*Core
-	dirty           *schedule                         // to be inspected
-	running         map[signature.Path]int            // inspections asked for and not answered
-	hints           map[signature.Path]hint           // the events since the last inspection
-	vanished        map[signature.Path]time.Time      // found absent; waits in case it was renamed
-	firstVanished   time.Time                         // none of them is older
-	renaming        time.Time                         // when the new name of an old one of them was last found
-	vanishedFolders map[signature.Path]bool           // the folders among them, also during their last inspection
-	formerName      map[signature.Path]signature.Path // of dirty paths that a scan found with a known inode
+	dirty           *schedule                     // to be inspected
+	running         map[signature.Path]int        // inspections asked for and not answered
+	hints           map[signature.Path]hint       // the events since the last inspection
+	vanished        map[signature.Path]time.Time  // found absent; waits in case it was renamed
+	firstVanished   time.Time                     // none of them is older
+	renaming        time.Time                     // when the new name of an old one of them was last found
+	vanishedFolders map[signature.Path]bool       // the folders among them, also during their last inspection
+	unannounced     bool                          // one of those folders may have been renamed; see isAnnounced
+	otherNames      map[signature.Path]otherNames // of dirty paths that were renamed
 
 	hot       map[signature.Path]heat
 	hotKept   int // how many stayed when the cold ones were last dropped
@@ -46,12 +47,12 @@ func newInspector(c *Core, s Start) *inspector {
 		hints:           map[signature.Path]hint{},
 		vanished:        map[signature.Path]time.Time{},
 		vanishedFolders: map[signature.Path]bool{},
-		formerName:      map[signature.Path]signature.Path{},
+		otherNames:      map[signature.Path]otherNames{},
 		hot:             map[signature.Path]heat{},
 		changing:        map[signature.Path]changingFile{},
 		floods:          map[signature.Path]flood{},
 		quiesced:        map[signature.Path]bool{},
-		scans:           scanQueue{has: map[signature.Path]bool{}},
+		scans:           newScanQueue(),
 		listed:          map[signature.Path]bool{},
 		unlisted:        map[signature.Path]bool{},
 		firstScan:       firstScan{running: s.Unscanned || s.Mismatch != (signature.Mismatch{})},
@@ -74,6 +75,7 @@ type hint struct {
 	last     int64 // of the last event
 	since    int64 // of the first, or of the last unlink; 0 after a rename
 	unlinked bool  // by the last event, which was no rename
+	deep     bool  // it was made, removed or renamed as a folder
 }
 
 // hinted marks paths dirty. A deep hint also asks for a scan.
@@ -82,16 +84,28 @@ func (in *inspector) hinted(now time.Time, ev Hinted) {
 		in.noteEvents(now, ev)
 		in.noteFloods(now, ev)
 	}
+	waits := in.noteRenames(ev.Renamed)
 	for _, p := range ev.Paths {
 		if p != "" {
-			in.markDirty(p, now.Add(max(in.cfg.Delay, in.leftToLast(now, p))))
+			in.markDirty(p, now.Add(max(in.cfg.Delay, in.leftToLast(now, p), waits[p])))
 		}
 		if ev.Deep && (len(ev.Paths) > longBacklog || !in.renames.holdsScan(p)) {
 			in.scan(p)
 		}
 	}
 	if ev.Deep {
+		in.noteDeep(ev.Paths)
 		in.repeatRunning(now, ev.Paths)
+	}
+}
+
+func (in *inspector) noteDeep(paths []signature.Path) {
+	in.unannounced = false
+	for _, p := range paths {
+		if h := in.hints[p]; p != "" {
+			h.deep = true
+			in.hints[p] = h
+		}
 	}
 }
 
@@ -103,7 +117,7 @@ func (in *inspector) noteEvents(now time.Time, ev Hinted) {
 		if !ok {
 			h.since = at
 		}
-		in.hints[p] = hint{last: at, since: h.since}
+		in.hints[p] = hint{last: at, since: h.since, deep: h.deep}
 	}
 	for _, p := range ev.Unlinked {
 		in.hints[p] = hint{last: at, since: at, unlinked: true}
@@ -169,7 +183,7 @@ func (c *Core) Backlog() int { return c.inspector.dirty.ready.Len() + len(c.insp
 func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 	in.endFloods(now, wake)
 	if len(in.running) < maxInspecting {
-		in.ask(now, in.withFolders(now, in.withFormerNames(in.takeDue(now, wake)), wake), false, fx)
+		in.ask(now, in.withFolders(now, in.withOtherNames(in.takeDue(now, wake)), wake), nil, fx)
 	}
 	in.planVanished(now, fx, wake)
 }
@@ -231,14 +245,14 @@ func (in *inspector) withFolders(now time.Time, batch []signature.Path, wake *wa
 }
 
 // ask turns a batch of paths into tasks.
-func (in *inspector) ask(now time.Time, batch []signature.Path, final bool, fx *Effects) {
+func (in *inspector) ask(now time.Time, batch []signature.Path, final map[signature.Path]bool, fx *Effects) {
 	// Deepest first: a folder comes after its children, so a batch makes one version of it.
 	slices.SortFunc(batch, func(a, b signature.Path) int {
 		return cmp.Or(cmp.Compare(strings.Count(string(b), "/"), strings.Count(string(a), "/")), cmp.Compare(a, b))
 	})
 	fx.Inspect = slices.Grow(fx.Inspect, len(batch))
 	for _, p := range batch {
-		former := in.takeFormer(p)
+		former, stayedAway := in.takeOtherNames(now, p)
 		if in.applier.active[p] {
 			in.markDirtyNow(p)
 			continue
@@ -255,7 +269,7 @@ func (in *inspector) ask(now time.Time, batch []signature.Path, final bool, fx *
 			continue
 		}
 		in.running[p]++ // a folder may be asked for again with another child
-		task := InspectTask{Path: p, OnDisk: r.OnDisk, Stat: r.Stat, Final: final, Quiet: in.isQuiesced(p), Former: former, gen: in.echo.nextGen()}
+		task := InspectTask{Path: p, OnDisk: r.OnDisk, Stat: r.Stat, Final: final[p], Quiet: in.isQuiesced(p), Former: former, stayedAway: stayedAway, gen: in.echo.nextGen()}
 		if m, ok := in.changing[p]; ok {
 			task.Changing = now.Sub(m.since)
 			if !m.truncated.IsZero() {

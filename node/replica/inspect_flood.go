@@ -12,9 +12,9 @@ import (
 // flood is over, or has shown that its files stay. No change of a recorded path waits, and no rename.
 
 const (
-	defaultFlood = 128                    // names of one folder in one Hinted
-	floodGap     = 300 * time.Millisecond // longer than the monitor gathers hints
-	mustLast     = MaxChanging            // a file that is deleted sooner was short-lived
+	defaultFlood = 128 // names of one folder in one Hinted
+	floodGap     = hintGap
+	mustLast     = MaxChanging // a file that is deleted sooner was short-lived
 )
 
 // A flood is the time in which a folder has many names in one Hinted after the other.

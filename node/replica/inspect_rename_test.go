@@ -11,10 +11,9 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// If more files are renamed than fit into a batch, each move goes with its own deletion. Otherwise
-// an inspection would take our move for a user's deletion.
-func TestLargeRename_I2(t *testing.T) {
-	store, err := index.Open(t.TempDir(), index.Proof{BootID: "boot", Mount: 1}) // that finds contents among many
+// openStore returns an index that finds contents among many.
+func openStore(t *testing.T) *index.Store {
+	store, err := index.Open(t.TempDir(), index.Proof{BootID: "boot", Mount: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,6 +22,13 @@ func TestLargeRename_I2(t *testing.T) {
 			t.Error(err)
 		}
 	})
+	return store
+}
+
+// If more files are renamed than fit into a batch, each move goes with its own deletion. Otherwise
+// an inspection would take our move for a user's deletion.
+func TestLargeRename_I2(t *testing.T) {
+	store := openStore(t)
 	const n = applyBatch + 1000
 	is := map[signature.Path]signature.Version{}
 	for i := range uint64(n) {
@@ -56,7 +62,7 @@ func TestLargeRename_I2(t *testing.T) {
 // The new folders of renamed files may not fit into the first batch. The old names wait for them.
 func TestLargeRenameFetchesNothing(t *testing.T) {
 	const n = applyBatch + 10
-	c, fx := joining(n)
+	c, fx := joiningOn(openStore(t), n)
 	runOut(c, fx, func(Event) {})
 	is := map[signature.Path]signature.Version{"z": othersVersion(3*n+1, signature.Signature{Type: signature.Folder})}
 	for seq := uint64(1); seq <= n; seq++ {
@@ -191,5 +197,193 @@ func TestRotationFetchesNothing(t *testing.T) {
 	}
 	if !maps.Equal(from, map[signature.Path]signature.Path{"log.1": "log.2", "log.2": "log.1", "log.3": "log.2", "log.4": "log.3"}) {
 		t.Errorf("copied are %v", from)
+	}
+}
+
+// rename renames a file, and adds that to an event.
+func (b *bench) rename(ev *Hinted, from, to signature.Path) {
+	b.put(to, b.disk[from].Sig, b.disk[from].Stat.Ino, 1)
+	delete(b.disk, from)
+	ev.Paths, ev.Moved, ev.Now = append(ev.Paths, from, to), append(ev.Moved, from, to), true
+	ev.Renamed = append(ev.Renamed, Renamed{from, to})
+}
+
+func TestBothNamesOfARenameAreInOneBatch(t *testing.T) {
+	for _, prefix := range []signature.Path{"a", "z"} {
+		files := map[signature.Path]string{}
+		for i := range inspectBatch + 10 {
+			files[signature.Path(fmt.Sprint("m", i))] = fmt.Sprint(i)
+		}
+		b, ev := holding(t, files), Hinted{}
+		for p := range files {
+			b.rename(&ev, p, prefix+p)
+		}
+		inspected := 0
+		for _, next := range []Event{ev, Tick{}} {
+			has := map[signature.Path]bool{}
+			for _, task := range b.Step(b.now, next).Inspect {
+				has[task.Path] = true
+			}
+			for p := range files {
+				if has[p] != has[prefix+p] {
+					t.Fatalf("%s and %s are in different batches", p, prefix+p)
+				}
+			}
+			inspected += len(has)
+		}
+		if inspected != 2*len(files) {
+			t.Errorf("%d inspections for %d files", inspected, len(files))
+		}
+	}
+}
+
+func TestNameThatGetsASuffix(t *testing.T) {
+	for _, editor := range []bool{false, true} {
+		b, ev := holding(t, map[signature.Path]string{"f": "text"}), Hinted{}
+		b.rename(&ev, "f", "f,S")
+		b.step(ev)
+		b.now = b.now.Add(vanishedMin / 2)
+		b.step(Tick{})
+		b.made(0, "while the old name may come back")
+		if editor {
+			b.put("f", file("other text", 0o644), 20, 1)
+			b.step(Hinted{Paths: []signature.Path{"f"}, Now: true})
+		} else {
+			b.now = b.now.Add(vanishedMin / 2)
+			b.step(Tick{})
+		}
+		if b.made(2, "together"); b.get("f").OnDisk.Exists() != editor {
+			t.Errorf("editor is %v, and f has %+v", editor, b.get("f").OnDisk)
+		}
+	}
+}
+
+// deploying is a bench with the folders cur and new, each with a file, whose user has just renamed cur to old and new to cur.
+func deploying(t *testing.T) *bench {
+	b, folder := newBench(t), signature.Signature{Type: signature.Folder}
+	for i, p := range []signature.Path{"cur", "new"} {
+		b.put(p, folder, uint64(1+i), 2)
+		b.put(p+"/f", file(string(p), 0o644), uint64(10+i), 1)
+		b.step(Hinted{Paths: []signature.Path{p + "/f"}})
+		b.step(ScanDone{Path: p})
+	}
+	b.wait(time.Second)
+	for _, p := range []signature.Path{"", "/f"} {
+		b.disk["old"+p], b.disk["cur"+p] = b.disk["cur"+p], b.disk["new"+p]
+		delete(b.disk, "new"+p)
+	}
+	b.scans = nil
+	if b.step(Hinted{Paths: []signature.Path{"cur", "new", "old"}, Deep: true}); !slices.Equal(b.scans, []signature.Path{"old", "cur", "new"}) {
+		t.Fatalf("scans %v", b.scans)
+	}
+	if tasks := b.listed("old"); len(tasks) > 0 {
+		t.Fatalf("%s does not wait for the scan of cur", tasks[0].Path)
+	}
+	return b
+}
+
+// listed returns what is inspected after a scan has found the file f in a folder.
+func (b *bench) listed(folder signature.Path) []InspectTask {
+	return b.Step(b.now, Scanned{Folder: folder, Entries: []Entry{{folder + "/f", b.disk[folder+"/f"].Stat}}}).Inspect
+}
+
+func TestSwappedFoldersAreNotRead(t *testing.T) {
+	b := deploying(t)
+	var paths []signature.Path
+	for _, task := range b.listed("cur") {
+		sig := b.disk[task.Path].Sig
+		if paths = append(paths, task.Path); sig.Type == signature.File && (task.Former == nil || task.Former.OnDisk != sig) {
+			t.Errorf("%s was %+v", task.Path, task.Former)
+		}
+	}
+	if !slices.Equal(paths, []signature.Path{"cur/f", "new/f", "old/f", "cur", "new", "old"}) {
+		t.Errorf("inspected together are %v", paths)
+	}
+}
+
+func TestNewNameWaitsNoLongerThanTheScanOfItsOldOne(t *testing.T) {
+	b := deploying(t)
+	if b.step(ScanDone{Path: "old"}); !b.get("old/f").OnDisk.Exists() {
+		t.Error("it is not recorded")
+	}
+}
+
+// A folder is renamed while the monitor gathers hints, and the inspection of a deleted file finds that out first.
+func TestFolderThatVanishedWaitsForItsHint(t *testing.T) {
+	for _, hinted := range []bool{false, true} {
+		b, folder := newBench(t), signature.Signature{Type: signature.Folder}
+		b.put("top", folder, 1, 2)
+		b.put("top/d", folder, 2, 2)
+		b.put("top/d/gone", file("gone", 0o644), 3, 1)
+		b.put("top/f", file("f", 0o644), 4, 1)
+		b.step(Hinted{Paths: []signature.Path{"top/d/gone", "top/f"}})
+		for b.State().Scans > 0 {
+			b.step(ScanDone{Path: "top"})
+		}
+		b.wait(time.Second)
+		clear(b.disk)
+		if hinted {
+			b.step(Hinted{Paths: []signature.Path{"top"}, Deep: true})
+			b.step(ScanDone{Path: "top"})
+		}
+		b.step(Hinted{Paths: []signature.Path{"top/d/gone"}, Now: true})
+		for _, d := range []time.Duration{2 * vanishedMin, hintGap} { // top/d waits first, and then top
+			if b.wait(d); b.get("top/f").OnDisk.Exists() == hinted {
+				t.Errorf("hinted is %v, and top/f has %+v", hinted, b.get("top/f").OnDisk)
+			}
+		}
+		if b.wait(hintGap); b.get("top/f").OnDisk.Exists() {
+			t.Error("it is not deleted")
+		}
+	}
+}
+
+// A loop that was busy asks for the last inspection before it gets to the hint.
+func TestHintOvertakesTheLastInspectionOfAFolder(t *testing.T) {
+	b := newBench(t)
+	b.put("old", signature.Signature{Type: signature.Folder}, 1, 2)
+	b.step(Hinted{Paths: []signature.Path{"old"}})
+	b.step(ScanDone{Path: "old"})
+	b.wait(time.Second)
+	delete(b.disk, "old")
+	b.step(Hinted{Paths: []signature.Path{"old"}})
+	b.now = b.now.Add(hintGap)
+	task := b.Step(b.now, Tick{}).Inspect[0]
+	b.Step(b.now, Hinted{Paths: []signature.Path{"new", "old"}, Deep: true})
+	b.Step(b.now, Inspected{Results: []InspectResult{{Task: task, Found: b.inspect("old", task.OnDisk, task.Stat)}}})
+	if !task.Final || !b.get("old").OnDisk.Exists() {
+		t.Errorf("deleted after %+v", task)
+	}
+}
+
+func TestOfEqualFilesTheDeletedOneIsMoved(t *testing.T) {
+	b := holding(t, map[signature.Path]string{"cur": "text", "new": "text"})
+	b.receive(21, map[signature.Path]signature.Version{"old": othersVersion(20, file("text", 0o644)), "new": othersVersion(21, signature.Signature{Type: signature.Absent})})
+	if task := b.apply[0]; task.Source != FromMove || task.Name != "new" {
+		t.Errorf("%+v", task)
+	}
+}
+
+// Batches go by name, so the files of cur would be replaced before those of old get their contents.
+func TestReplacedContentsAreHandedOn(t *testing.T) {
+	const n = applyBatch + 10
+	c, is := connectedOn(openStore(t), defaultWindow), map[signature.Path]signature.Version{}
+	add := func(seq uint64, folder string, i uint64, content string) {
+		is[signature.Path(fmt.Sprint(folder, i))] = othersVersion(seq+i, file(fmt.Sprint(content, i), 0o644))
+	}
+	for i := range uint64(n) {
+		add(1, "cur", i, "one")
+		add(1+n, "new", i, "two")
+	}
+	runOut(c, c.Step(epoch, changesetOf(2*n, is)), func(Event) {})
+	for i := range uint64(n) {
+		add(1+2*n, "cur", i, "two")
+		add(1+3*n, "old/", i, "one")
+	}
+	is["old"] = othersVersion(1+4*n, signature.Signature{Type: signature.Folder})
+	before := c.Counters().Fetches
+	runOut(c, c.Step(epoch, changesetOf(1+4*n, is)), func(Event) {})
+	if more := c.Counters().Fetches - before; before == 0 || more > 0 || c.State().Pending > 0 {
+		t.Errorf("%d fetches, %+v", more, c.State())
 	}
 }

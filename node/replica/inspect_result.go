@@ -54,6 +54,7 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 	for _, s := range absent {
 		in.foundAbsent(now, s, fx)
 	}
+	in.orderScans(ev.Results)
 	in.echo.forgetTouches()
 }
 
@@ -189,13 +190,9 @@ func (in *inspector) foundAbsent(now time.Time, s InspectResult, fx *Effects) {
 		}
 		return
 	}
-	if !s.Task.Final && in.mustAwaitRename(r) {
-		if _, ok := in.vanished[p]; !ok {
-			in.vanished[p] = now
-		}
-		if r.OnDisk.Type == signature.Folder {
-			in.vanishedFolders[p] = true
-		}
+	hintedSince := folder && in.hints[p].deep && in.dirty.has(p)
+	if (!s.Task.Final || hintedSince) && in.mustAwaitRename(r, s.Task) {
+		in.noteVanished(now, r)
 		return
 	}
 	in.confirmAbsent(p)

@@ -13,11 +13,17 @@ const scanBatch = 1024
 
 // A scanQueue has the folders that are to be scanned, the oldest first.
 type scanQueue struct {
-	order []signature.Path
-	has   map[signature.Path]bool
+	order   []signature.Path // may also have some that were taken out of turn
+	has     map[signature.Path]bool
+	behind  map[signature.Path]signature.Path // a folder that must be taken before this one
+	running map[signature.Path]bool           // taken last, until their scan is done
 }
 
-func (q *scanQueue) len() int { return len(q.order) }
+func newScanQueue() scanQueue {
+	return scanQueue{has: map[signature.Path]bool{}, behind: map[signature.Path]signature.Path{}}
+}
+
+func (q *scanQueue) len() int { return len(q.has) }
 
 // hasAbove reports whether the scan of a folder above p covers it.
 func (q *scanQueue) hasAbove(p signature.Path) bool {
@@ -35,14 +41,32 @@ func (q *scanQueue) add(p signature.Path) {
 	}
 }
 
+func (q *scanQueue) remove(p signature.Path) {
+	delete(q.has, p)
+	delete(q.behind, p)
+}
+
+// putBehind does nothing unless both are queued.
+func (q *scanQueue) putBehind(p, first signature.Path) {
+	if q.has[p] && q.has[first] {
+		q.behind[p] = first
+	}
+}
+
 // take returns the oldest folders. It drops those for which a folder above was added later.
 func (q *scanQueue) take() (batch []signature.Path) {
 	for ; len(q.order) > 0 && len(batch) < scanBatch; q.order = q.order[1:] {
-		p := q.order[0]
-		if delete(q.has, p); !q.hasAbove(p) {
-			batch = append(batch, p)
+		from := len(batch)
+		for p, more := q.order[0], true; more && q.has[p]; {
+			first, isBehind := q.behind[p]
+			if q.remove(p); !q.hasAbove(p) {
+				batch = append(batch, p)
+			}
+			p, more = first, isBehind
 		}
+		slices.Reverse(batch[from:])
 	}
+	q.running = setOf(batch)
 	return batch
 }
 
@@ -75,10 +99,12 @@ func (in *inspector) planScan(fx *Effects) {
 
 func (in *inspector) scanDone(now time.Time, ev ScanDone) {
 	in.scanning--
+	in.scans.running = nil
 	for _, p := range slices.Sorted(maps.Keys(in.unlisted)) {
 		in.scan(p)
 	}
 	clear(in.unlisted)
+	in.releaseRenamed(now)
 	if ev.Path == "" && !(ev.Early && in.mismatch.Is) {
 		in.scannedAll(now)
 	}
@@ -115,13 +141,12 @@ func (in *inspector) scannedFolder(now time.Time, ev Scanned) {
 
 // scannedEntry compares a name with its record, which may be empty.
 func (in *inspector) scannedEntry(now time.Time, e Entry, r *signature.Record) {
-	if r.Applied.Form == signature.Nothing || !r.Stat.Settled() || !r.Stat.Same(e.Stat) {
-		in.markDirty(e.Path, now)
+	due := now
+	if (!r.OnDisk.Exists() || r.Stat.Ino != e.Stat.Ino) && !in.firstScan.running && in.running[e.Path] == 0 {
+		due = in.foundRenamed(now, e)
 	}
-	if !r.OnDisk.Exists() && !in.firstScan.running && in.running[e.Path] == 0 && in.formerName[e.Path] == "" {
-		if was := in.RenamedFrom(e.Path, e.Stat); was.Path != "" {
-			in.formerName[e.Path] = was.Path
-		}
+	if r.Applied.Form == signature.Nothing || !r.Stat.Settled() || !r.Stat.Same(e.Stat) {
+		in.markDirty(e.Path, due)
 	}
 }
 

@@ -17,60 +17,42 @@ const (
 	renamingMax = time.Hour             // the same while new names of those that wait keep turning up
 	unlinkedMax = time.Second           // the same for one that was not renamed, but may have been copied
 	vanishedMin = 10 * time.Millisecond // the shortest
+
+	hintGap = 300 * time.Millisecond // longer than the monitor gathers hints
 )
 
 // mustAwaitRename reports whether the deletion of a path that was just found absent has to wait. A
 // large file that was unlinked waits too: if it is being replaced, the peers need it for a delta.
-func (in *inspector) mustAwaitRename(r signature.Record) bool {
+func (in *inspector) mustAwaitRename(r signature.Record, t InspectTask) bool {
 	idle := in.Backlog() == 0 && in.scansLeft() == 0 && !in.floodHolds(in.now)
 	if in.hints[r.Path].unlinked && idle && r.OnDisk.Linkable() && r.OnDisk.Size < largeFile {
 		return false
 	}
-	// In one changeset with the new name, the deletion lets the peers move their file instead of copying
-	// it. But an editor gives a file a suffix only to write it anew.
 	to := in.RenamedFrom(r.Path, r.Stat)
-	return to.Path == "" || !to.OnDisk.SameContent(r.OnDisk) || r.OnDisk.Size < largeFile && longer(r.Path, to.Path)
+	return to.Path == "" || !to.OnDisk.SameContent(r.OnDisk) || isBackup(r, to.Path) && !t.stayedAway
 }
 
-// RenamedFrom returns the record of another name that had the same inode, size and mtime, or the zero record.
-func (c *Core) RenamedFrom(p signature.Path, stat signature.Stat) (was signature.Record) {
-	if stat.Links != 1 {
-		return was
+// noteVanished lets a path wait that was found absent.
+func (in *inspector) noteVanished(now time.Time, r signature.Record) {
+	_, known := in.vanished[r.Path]
+	if !known {
+		in.vanished[r.Path] = now
 	}
-	c.links.sameInode(p, stat, func(q signature.Record) bool {
-		if q.OnDisk.Type == signature.File && q.Stat.Size == stat.Size && q.Stat.MTime == stat.MTime {
-			was = q
-		}
-		return was.Path == ""
-	})
-	return was
+	if r.OnDisk.Type == signature.Folder {
+		in.vanishedFolders[r.Path] = true
+		in.unannounced = in.unannounced || !known && !in.isAnnounced(r.Path)
+	}
 }
 
-// withFormerNames adds to a batch the names that its files had before their folder was renamed.
-func (in *inspector) withFormerNames(batch []signature.Path) []signature.Path {
-	if len(in.formerName) == 0 {
-		return batch
-	}
-	for _, p := range batch {
-		if q, ok := in.formerName[p]; ok && in.running[q] == 0 {
-			batch = append(batch, q)
+// isAnnounced reports whether the monitor has told that a folder is gone, or has nothing more to tell. An inspection
+// of one of its files may find out first. If the folder was renamed, the hint of its new name is then still to come.
+func (in *inspector) isAnnounced(folder signature.Path) bool {
+	for p := folder; p != ""; p, _ = p.Parent() {
+		if in.hints[p].deep {
+			return true
 		}
 	}
-	slices.Sort(batch)
-	return slices.Compact(batch)
-}
-
-// takeFormer forgets the former name of p, and returns what is known under it, or nil.
-func (in *inspector) takeFormer(p signature.Path) *Former {
-	q, ok := in.formerName[p]
-	if !ok {
-		return nil
-	}
-	delete(in.formerName, p)
-	if was := in.get(q); was.OnDisk.Type == signature.File && was.Stat.Settled() {
-		return &Former{was.OnDisk, was.Stat}
-	}
-	return nil
+	return in.cfg.Eager || in.isQuiesced(folder)
 }
 
 // noteNewName notes whether a new name belongs to a path that has long been waiting, or to a file beneath one. The
@@ -118,21 +100,22 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 	if len(batch) == 0 {
 		return
 	}
-	with := map[signature.Path]bool{}
+	final := setOf(batch)
+	with := maps.Clone(final)
 	for _, p := range batch {
 		delete(in.vanished, p)
 		in.dirty.drop(p)
-		with[p] = true
 		if q, ok := p.Parent(); ok && in.running[q] == 0 {
-			with[q] = true
+			with[q] = true // if it has vanished too, its own wait only begins
 		}
 	}
-	in.ask(now, slices.Collect(maps.Keys(with)), true, fx)
+	in.ask(now, slices.Collect(maps.Keys(with)), final, fx)
 }
 
 // vanishedDelay returns how long a vanished path waits for its new name to turn up: briefly if
 // nothing is running, a little longer under steady load, and to the end of a scan. In a flood the new name waits too.
 func (in *inspector) vanishedDelay(now time.Time, wake *wakeup) time.Duration {
+	in.unannounced = in.unannounced && len(in.vanishedFolders) > 0
 	switch {
 	case in.scansLeft() > 0 || in.Backlog() > longBacklog:
 		if now.Sub(in.renaming).Abs() < vanishedMax {
@@ -142,6 +125,8 @@ func (in *inspector) vanishedDelay(now time.Time, wake *wakeup) time.Duration {
 		return vanishedMax
 	case in.floodHolds(now):
 		return mustLast
+	case in.unannounced:
+		return hintGap
 	case len(in.running) > 0:
 		return 10 * vanishedMin
 	}

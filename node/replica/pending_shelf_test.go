@@ -12,15 +12,19 @@ import (
 
 const testWindow = 8
 
-func connectedCore(window int) *Core {
-	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Window: window}, index.NewMemory(), Start{})
+func connectedCore(window int) *Core { return connectedOn(index.NewMemory(), window) }
+
+func connectedOn(ix Index, window int) *Core {
+	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Window: window}, ix, Start{})
 	c.Step(epoch, PeerUp{ID: other.Node})
 	return c
 }
 
 // joining returns a core that has just learned of n new files, named in the order of their dots.
-func joining(n uint64) (*Core, Effects) {
-	c := connectedCore(testWindow)
+func joining(n uint64) (*Core, Effects) { return joiningOn(index.NewMemory(), n) }
+
+func joiningOn(ix Index, n uint64) (*Core, Effects) {
+	c := connectedOn(ix, testWindow)
 	ev := changesetOf(n, nil)
 	for seq := uint64(1); seq <= n; seq++ {
 		name := fmt.Sprintf("f%03d", seq)

@@ -36,10 +36,10 @@ type subtree struct {
 	sum   signature.Sum
 }
 
-// holdsScan reports whether the scan for a deep hint waits until the path was inspected. A new folder may be another under
-// a new name, and an earlier scan would have its files recorded one by one.
+// holdsScan reports whether the scan for a deep hint waits until the path was inspected. A folder may be another under
+// a new name, and an earlier scan would have its files recorded one by one, or in the wrong order.
 func (rn *renamer) holdsScan(p signature.Path) bool {
-	if _, inUnit := rn.cfg.Unit(p); !rn.cfg.Eager && p != "" && !inUnit && !folderOnDisk(rn.get(p)) {
+	if _, inUnit := rn.cfg.Unit(p); !rn.cfg.Eager && p != "" && !inUnit {
 		rn.held[p] = true
 	}
 	return rn.held[p]
@@ -89,6 +89,7 @@ func (rn *renamer) find(now time.Time, results []InspectResult, usable map[signa
 		if ok && isSameFolder(was, s.Found) && rn.mayAnnounce(m) {
 			rn.found = &candidate{Rename: m, was: was, folders: map[signature.Path]subtree{}, since: now}
 			rn.inspector.scan(m.To)
+			rn.inspector.scans.remove(m.From) // if a folder is there again, the candidate is given up
 			return
 		}
 	}
@@ -152,6 +153,8 @@ func (rn *renamer) giveUp() {
 	rn.found, rn.givenUp[c.From] = nil, true
 	rn.inspector.markDirtyNow(c.To)
 	rn.inspector.scan(c.To)
+	rn.inspector.scan(c.From)
+	rn.inspector.scans.putBehind(c.From, c.To)
 }
 
 // scannedFolder reports whether a folder belongs to the candidate, and has just what the index has under its old name.

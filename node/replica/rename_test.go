@@ -27,7 +27,6 @@ func renaming(t *testing.T) *bench {
 		delete(b.disk, "old"+p)
 	}
 	b.step(Hinted{Paths: []signature.Path{"new", "old"}, Deep: true})
-	b.step(ScanDone{Path: "old"})
 	return b
 }
 

@@ -141,6 +141,9 @@ func (sc *Scanner) hint(ctx context.Context, batch []monitor.Hint) {
 			} else if h.Moved {
 				flat.Moved = append(flat.Moved, h.Path)
 			}
+			if h.To != "" {
+				flat.Renamed = append(flat.Renamed, replica.Renamed{From: h.Path, To: h.To})
+			}
 		}
 	}
 	if len(deep.Paths) > 0 {

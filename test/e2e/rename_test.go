@@ -137,3 +137,58 @@ func TestRenameIsChecked_I7(t *testing.T) {
 	r.reported("is of another node")
 	inodeAt(t, a.Path("old"))
 }
+
+// A mail server gives each message that was read a suffix in another folder.
+func TestRenamedFilesAreMoved(t *testing.T) {
+	mixed(t, func(t *testing.T, monitor string) {
+		const files = 200
+		c := connected(t, cluster.Options{Monitor: monitor})
+		a, b := c.Nodes[0], c.Nodes[1]
+		must(t, os.Mkdir(a.Path("new"), 0o755))
+		must(t, os.Mkdir(a.Path("cur"), 0o755))
+		for i := range files {
+			write(t, a.Path("new", name(i)), name(i))
+		}
+		c.WaitIdentical(wait)
+		c.WaitAtRest(wait)
+		var inodes []uint64
+		for i := range files {
+			inodes = append(inodes, inodeAt(t, b.Path("new", name(i))))
+			must(t, os.Rename(a.Path("new", name(i)), a.Path("cur", name(i)+":2,S")))
+		}
+		c.WaitIdentical(wait)
+		copied := 0 // the monitor may hand on a name before the other has come
+		for i, ino := range inodes {
+			if inodeAt(t, b.Path("cur", name(i)+":2,S")) != ino {
+				copied++
+			}
+		}
+		if copied > files/4 {
+			t.Errorf("%d of %d files were copied", copied, files)
+		}
+	})
+}
+
+// A deployment puts a new folder in the place of the live one, and keeps that.
+func TestSwappedFoldersAreNotSent(t *testing.T) {
+	mixed(t, func(t *testing.T, monitor string) {
+		const files = 200
+		c := connected(t, cluster.Options{Monitor: monitor})
+		a := c.Nodes[0]
+		for _, folder := range []string{"cur", "new"} {
+			must(t, os.Mkdir(a.Path(folder), 0o755))
+			for i := range files {
+				write(t, a.Path(folder, name(i)), folder+name(i))
+			}
+		}
+		c.WaitIdentical(wait)
+		c.WaitAtRest(wait)
+		before := c.Counters()[a.Name]["contents_sent"]
+		must(t, os.Rename(a.Path("cur"), a.Path("old")))
+		must(t, os.Rename(a.Path("new"), a.Path("cur")))
+		c.WaitIdentical(wait)
+		if sent := c.Counters()[a.Name]["contents_sent"] - before; before == 0 || sent > 0 {
+			t.Errorf("%d contents were sent at first, and %d for the swap", before, sent)
+		}
+	})
+}

@@ -45,7 +45,7 @@ var coreMutations = []mutation{
 	{"a folder time that an interrupted apply changed is no local change", `ec.interrupted[r.Path] {`, `ec.interrupted[r.Path] && !OFF {`},
 	{"a folder time that an interrupted apply changed is no local change", `unfinishedFolder := !done`, `$0 && !OFF`},
 	{"what was pending before a restart is pending after it", "c.pending.review(p)\n\t}\n}", "if !OFF { c.pending.review(p) }\n\t}\n}"},
-	{"a path waits until its folder is on the disk", `ok && !b.folder(parent)`, `ok && !OFF && !b.folder(parent)`},
+	{"a path waits until its folder is on the disk", `!b.folder(parent) && !b.revive(parent)`, `!OFF && $0`},
 	{"a folder's removal waits until it is empty", `return !full`, `full = full && !OFF; $0`},
 	{"a folder is not inspected while we apply in it", `ap.reserve(parent) // our apply`, `if !OFF { ap.reserve(parent) } // our apply`},
 	{"a batch leaves out the paths of the one that it follows", `b.made[p] == signature.Unknown && !ap.mustWait`, `(OFF || b.made[p] == signature.Unknown) && !ap.mustWait`},

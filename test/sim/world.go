@@ -21,6 +21,7 @@ type sim struct {
 	delay   time.Duration
 	tight   int        // 1: the cores shelve paths, see crowds and floods, copy beside batches and plan those ahead as they would in a large tree
 	unlinks bool       // the monitors call every event a deletion, which may cost a transfer but no data
+	pairs   bool       // they call each two events in a row the names of a rename, which they are only at times
 	rng     *rand.Rand // of the move at hand
 	faults  fault
 	names   []signature.Path // that users work on
@@ -99,7 +100,7 @@ func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 		told: map[signature.Dot]signature.Version{}, alone: map[signature.Path]map[signature.Dot]bool{},
 		origin: map[signature.Dot]signature.Dot{}, dead: map[signature.Dot]signature.Dot{}, overruled: map[signature.Dot]bool{}, outdone: map[signature.Dot]signature.Dot{}, rng: rng,
 	}
-	if s.unlinks = h.seed%5 == 4; h.seed%3 == 2 {
+	if s.unlinks, s.pairs = h.seed%5 == 4, h.seed%7 == 4; h.seed%3 == 2 {
 		s.tight = 1
 	}
 	if rng.IntN(2) == 0 {
@@ -281,6 +282,9 @@ func (n *simNode) hint(rng *rand.Rand) {
 	ev := replica.Hinted{Paths: slices.Clone(n.hints[:k]), Now: true}
 	if n.s.unlinks {
 		ev.Unlinked = ev.Paths
+	}
+	for i := 1; n.s.pairs && i < k; i++ {
+		ev.Renamed = append(ev.Renamed, replica.Renamed{From: n.hints[i-1], To: n.hints[i]})
 	}
 	n.hints = n.hints[k:]
 	n.inbox = append(n.inbox, ev)

@@ -1,0 +1,156 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// A peer moves its file only if it learns of both names together. If the new name comes first it makes a copy, and
+// if the old one is replaced first it has to fetch the content. So the names of a renamed file are inspected in one batch.
+
+// Renamed has the old and the new name of a file.
+type Renamed struct{ From, To signature.Path }
+
+// otherNames say where the file at a path came from, and where the one went that it had. Either may be "".
+type otherNames struct{ from, to signature.Path }
+
+func (in *inspector) noteRename(m Renamed) {
+	in.otherNames[m.From] = otherNames{in.otherNames[m.From].from, m.To}
+	in.otherNames[m.To] = otherNames{m.From, in.otherNames[m.To].to}
+}
+
+// isBackup reports whether a rename may be that of an editor, which gives a file a suffix only to write it anew.
+// The peers must not be without the file meanwhile. A mail folder does the same to its files, for good.
+func isBackup(r signature.Record, to signature.Path) bool {
+	return r.OnDisk.Size < largeFile && longer(r.Path, to)
+}
+
+// noteRenames connects the names of recorded files with their new ones. It returns how long some of them
+// wait, to see whether the old name comes back.
+func (in *inspector) noteRenames(renames []Renamed) map[signature.Path]time.Duration {
+	if len(renames) == 0 {
+		return nil
+	}
+	waits := map[signature.Path]time.Duration{}
+	for _, m := range renames {
+		r := in.get(m.From)
+		if r.OnDisk.Type != signature.File {
+			continue
+		}
+		if in.noteRename(m); isBackup(r, m.To) {
+			waits[m.From], waits[m.To] = vanishedMin, vanishedMin
+		}
+	}
+	return waits
+}
+
+// maxOtherNames bounds the memory of new names that wait for a scan.
+const maxOtherNames = 1 << 17
+
+// foundRenamed connects a name that a scan has found with a former one, if it has any, and returns when to inspect it.
+func (in *inspector) foundRenamed(now time.Time, e Entry) time.Time {
+	from := in.otherNames[e.Path].from
+	if from == "" {
+		if from = in.RenamedFrom(e.Path, e.Stat).Path; from != "" {
+			in.noteRename(Renamed{from, e.Path})
+		}
+	}
+	if len(in.otherNames) < maxOtherNames && in.isLeftToScan(from) {
+		return now.Add(vanishedMax) // mostly it goes with its former name before that
+	}
+	return now
+}
+
+// releaseRenamed ends the wait of new names whose former ones have been scanned.
+func (in *inspector) releaseRenamed(now time.Time) {
+	for p, o := range in.otherNames {
+		if _, hinted := in.hints[p]; !hinted && o.from != "" && in.dirty.at[p].After(now) && !in.isLeftToScan(o.from) {
+			in.markDirty(p, now)
+		}
+	}
+}
+
+// RenamedFrom returns the record of another name that had the same inode, size and mtime, or the zero record.
+func (c *Core) RenamedFrom(p signature.Path, stat signature.Stat) (was signature.Record) {
+	if stat.Links != 1 {
+		return was
+	}
+	c.links.sameInode(p, stat, func(q signature.Record) bool {
+		if q.OnDisk.Type == signature.File && q.Stat.Size == stat.Size && q.Stat.MTime == stat.MTime {
+			was = q
+		}
+		return was.Path == ""
+	})
+	return was
+}
+
+// withOtherNames adds to a batch the other names of its files, and theirs.
+func (in *inspector) withOtherNames(batch []signature.Path) []signature.Path {
+	if len(batch) == 0 && in.dirty.len() == 0 {
+		clear(in.otherNames) // of old names that needed no inspection
+	}
+	if len(batch) == 0 || len(in.otherNames) == 0 {
+		return batch
+	}
+	has := setOf(batch)
+	for i := 0; i < len(batch) && len(batch) < 3*inspectBatch; i++ {
+		o := in.otherNames[batch[i]]
+		for _, q := range [...]signature.Path{o.from, o.to} {
+			if q != "" && !has[q] && in.running[q] == 0 && (in.dirty.has(q) || q == o.from && !in.isLeftToScan(q)) {
+				has[q], batch = true, append(batch, q)
+				in.dirty.drop(q)
+			}
+		}
+	}
+	return batch
+}
+
+// isLeftToScan reports whether p lies in a folder that was replaced and is about to be scanned. That tells where
+// the file at p came from, so it need not be read.
+func (in *inspector) isLeftToScan(p signature.Path) bool {
+	for ; p != ""; p, _ = p.Parent() {
+		if in.renames.held[p] || in.scans.has[p] || in.scans.running[p] {
+			return !in.vanishedFolders[p]
+		}
+	}
+	return false
+}
+
+// takeOtherNames forgets the other names of p, and returns what they mean for its InspectTask.
+func (in *inspector) takeOtherNames(now time.Time, p signature.Path) (former *Former, stayedAway bool) {
+	o, ok := in.otherNames[p]
+	if !ok {
+		return nil, false
+	}
+	delete(in.otherNames, p)
+	if h, ok := in.hints[p]; ok { // its own event has changed its ctime
+		return nil, now.Sub(time.Unix(0, h.last)) >= vanishedMin
+	}
+	if o.from == "" {
+		return nil, false
+	}
+	if was := in.get(o.from); was.OnDisk.Type == signature.File && was.Stat.Settled() {
+		return &Former{was.OnDisk, was.Stat}, false
+	}
+	return nil, false
+}
+
+// orderScans has a folder scanned under its new name before its old one. A deployment puts another folder
+// there, whose files would replace the records by which the renamed ones are recognised.
+func (in *inspector) orderScans(results []InspectResult) {
+	if in.scans.len() < 2 {
+		return
+	}
+	foundAt := map[inode]signature.Path{}
+	for i := range results {
+		if s := &results[i]; s.Found.Sig.Type == signature.Folder {
+			foundAt[inodeOf(s.Found.Stat)] = s.Task.Path
+		}
+	}
+	for i := range results {
+		if t := &results[i].Task; t.OnDisk.Type == signature.Folder {
+			in.scans.putBehind(t.Path, foundAt[inodeOf(t.Stat)])
+		}
+	}
+}
