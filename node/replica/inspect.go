@@ -17,11 +17,11 @@ type inspector struct {
 	dirty           *schedule                     // to be inspected
 	running         map[signature.Path]int        // inspections asked for and not answered
 	hints           map[signature.Path]hint       // the events since the last inspection
-	vanished        map[signature.Path]time.Time  // found absent; waits in case it was renamed
+	lastEvent       time.Time                     // of any path
+	vanished        map[signature.Path]time.Time  // found absent; since when it waits in case it was renamed
 	firstVanished   time.Time                     // none of them is older
 	renaming        time.Time                     // when the new name of an old one of them was last found
 	vanishedFolders map[signature.Path]bool       // the folders among them, also during their last inspection
-	unannounced     bool                          // one of those folders may have been renamed; see isAnnounced
 	otherNames      map[signature.Path]otherNames // of dirty paths that were renamed
 
 	hot       map[signature.Path]heat
@@ -75,6 +75,7 @@ type hint struct {
 	last     int64 // of the last event
 	since    int64 // of the first, or of the last unlink; 0 after a rename
 	unlinked bool  // by the last event, which was no rename
+	moved    bool  // the last event was a rename, from or to it
 	deep     bool  // it was made, removed or renamed as a folder
 }
 
@@ -100,7 +101,6 @@ func (in *inspector) hinted(now time.Time, ev Hinted) {
 }
 
 func (in *inspector) noteDeep(paths []signature.Path) {
-	in.unannounced = false
 	for _, p := range paths {
 		if h := in.hints[p]; p != "" {
 			h.deep = true
@@ -111,6 +111,7 @@ func (in *inspector) noteDeep(paths []signature.Path) {
 
 // noteEvents updates the hints.
 func (in *inspector) noteEvents(now time.Time, ev Hinted) {
+	in.lastEvent = now
 	at := now.UnixNano()
 	for _, p := range ev.Paths {
 		h, ok := in.hints[p]
@@ -123,7 +124,7 @@ func (in *inspector) noteEvents(now time.Time, ev Hinted) {
 		in.hints[p] = hint{last: at, since: at, unlinked: true}
 	}
 	for _, p := range ev.Moved {
-		in.hints[p] = hint{last: at}
+		in.hints[p] = hint{last: at, moved: true}
 	}
 }
 

@@ -108,9 +108,11 @@ func TestWhenADeletionWaits(t *testing.T) {
 	}{
 		"unlinked":               {"", Hinted{Paths: f, Unlinked: f, Now: true}, 0},
 		"unlinked during a scan": {"", Hinted{Paths: f, Unlinked: f, Deep: true, Now: true}, unlinkedMax},
-		"gone, who knows how":    {"", Hinted{Paths: f, Now: true}, vanishedMin},
+		"gone, who knows how":    {"", Hinted{Paths: f, Now: true}, hintGap + vanishedMin},
+		"gone in a quiet tree":   {"", Hinted{Paths: f}, vanishedMin},
+		"moved out of the tree":  {"", Hinted{Paths: f, Moved: f, Now: true}, vanishedMin},
 		"renamed":                {"g", Hinted{Paths: []signature.Path{"f", "g"}, Now: true}, 0},
-		"an editor's backup":     {"f~", Hinted{Paths: []signature.Path{"f", "f~"}, Now: true}, vanishedMin},
+		"an editor's backup":     {"f~", Hinted{Paths: []signature.Path{"f", "f~"}, Moved: f, Now: true}, vanishedMin},
 		"found by a scan":        {"d/f", Scanned{Folder: "d", Entries: []Entry{{"d/f", signature.Stat{Ino: 7, Links: 1}}}}, 0},
 	} {
 		b := newBench(t)
@@ -346,8 +348,8 @@ func TestHintOvertakesTheLastInspectionOfAFolder(t *testing.T) {
 	b.step(ScanDone{Path: "old"})
 	b.wait(time.Second)
 	delete(b.disk, "old")
-	b.step(Hinted{Paths: []signature.Path{"old"}})
-	b.now = b.now.Add(hintGap)
+	b.step(Hinted{Paths: []signature.Path{"old"}, Now: true})
+	b.now = b.now.Add(hintGap + vanishedMin)
 	task := b.Step(b.now, Tick{}).Inspect[0]
 	b.Step(b.now, Hinted{Paths: []signature.Path{"new", "old"}, Deep: true})
 	b.Step(b.now, Inspected{Results: []InspectResult{{Task: task, Found: b.inspect("old", task.OnDisk, task.Stat)}}})

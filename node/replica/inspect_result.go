@@ -190,7 +190,7 @@ func (in *inspector) foundAbsent(now time.Time, s InspectResult, fx *Effects) {
 		}
 		return
 	}
-	hintedSince := folder && in.hints[p].deep && in.dirty.has(p)
+	hintedSince := (in.hints[p].deep || in.hints[p].moved) && in.dirty.has(p)
 	if (!s.Task.Final || hintedSince) && in.mustAwaitRename(r, s.Task) {
 		in.noteVanished(now, r)
 		return

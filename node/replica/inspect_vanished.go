@@ -32,27 +32,32 @@ func (in *inspector) mustAwaitRename(r signature.Record, t InspectTask) bool {
 	return to.Path == "" || !to.OnDisk.SameContent(r.OnDisk) || isBackup(r, to.Path) && !t.stayedAway
 }
 
-// noteVanished lets a path wait that was found absent.
+// noteVanished lets a path wait that was found absent. While events keep coming the monitor gathers them, and an
+// inspection may find out first. If the path was renamed, the hint of its new name is still to come, so its wait begins later.
 func (in *inspector) noteVanished(now time.Time, r signature.Record) {
-	_, known := in.vanished[r.Path]
-	if !known {
-		in.vanished[r.Path] = now
+	from := now
+	if gathers := leftOf(2*hintGap, now.Sub(in.lastEvent)) > 0; gathers && !in.isAnnounced(r.Path) {
+		from = now.Add(hintGap)
+	}
+	if since, ok := in.vanished[r.Path]; !ok || from.Before(since) {
+		in.vanished[r.Path] = from
 	}
 	if r.OnDisk.Type == signature.Folder {
 		in.vanishedFolders[r.Path] = true
-		in.unannounced = in.unannounced || !known && !in.isAnnounced(r.Path)
 	}
 }
 
-// isAnnounced reports whether the monitor has told that a folder is gone, or has nothing more to tell. An inspection
-// of one of its files may find out first. If the folder was renamed, the hint of its new name is then still to come.
-func (in *inspector) isAnnounced(folder signature.Path) bool {
-	for p := folder; p != ""; p, _ = p.Parent() {
+// isAnnounced reports whether the monitor has told that p or a folder above it is gone, or has nothing more to tell.
+func (in *inspector) isAnnounced(p signature.Path) bool {
+	if h := in.hints[p]; h.unlinked || h.moved || in.cfg.Eager || in.isQuiesced(p) {
+		return true
+	}
+	for ; p != ""; p, _ = p.Parent() {
 		if in.hints[p].deep {
 			return true
 		}
 	}
-	return in.cfg.Eager || in.isQuiesced(folder)
+	return false
 }
 
 // noteNewName notes whether a new name belongs to a path that has long been waiting, or to a file beneath one. The
@@ -115,7 +120,6 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 // vanishedDelay returns how long a vanished path waits for its new name to turn up: briefly if
 // nothing is running, a little longer under steady load, and to the end of a scan. In a flood the new name waits too.
 func (in *inspector) vanishedDelay(now time.Time, wake *wakeup) time.Duration {
-	in.unannounced = in.unannounced && len(in.vanishedFolders) > 0
 	switch {
 	case in.scansLeft() > 0 || in.Backlog() > longBacklog:
 		if now.Sub(in.renaming).Abs() < vanishedMax {
@@ -125,8 +129,6 @@ func (in *inspector) vanishedDelay(now time.Time, wake *wakeup) time.Duration {
 		return vanishedMax
 	case in.floodHolds(now):
 		return mustLast
-	case in.unannounced:
-		return hintGap
 	case len(in.running) > 0:
 		return 10 * vanishedMin
 	}
