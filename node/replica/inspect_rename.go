@@ -56,10 +56,14 @@ func (in *inspector) foundRenamed(now time.Time, e Entry) time.Time {
 			in.noteRename(Renamed{from, e.Path})
 		}
 	}
-	if len(in.otherNames) < maxOtherNames && in.isLeftToScan(from) {
-		return now.Add(vanishedMax) // mostly it goes with its former name before that
+	switch {
+	case !in.isLeftToScan(from):
+		return now
+	case len(in.otherNames) > maxOtherNames:
+		delete(in.otherNames, from) // it would stay until that scan
+		return now
 	}
-	return now
+	return now.Add(vanishedMax) // mostly it goes with its former name before that
 }
 
 // releaseRenamed ends the wait of new names whose former ones have been scanned.
