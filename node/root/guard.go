@@ -39,6 +39,7 @@ type guard struct {
 	config inspect.RootConfig
 
 	checking  sync.Mutex // locked during a check
+	raising   sync.Mutex // held while the watermark is written beside the checks
 	reclaimer reclaimer  // guarded by checking
 	proven    atomic.Pointer[provenRoot]
 
@@ -189,7 +190,7 @@ func (g *guard) identify() (id inspect.RootIdentity, trace inspect.RootTrace, wa
 			return id, trace, 0, err
 		}
 	}
-	stored, err := readWatermark(r)
+	stored, err := g.loadWatermark(r)
 	if err == nil && stored == (index.Watermark{}) && low > 0 && same { // a cleanup of old files has deleted it
 		stored.Generation, err = low, writeWatermark(r, low)
 	}

@@ -84,6 +84,24 @@ func writeWatermark(r *inspect.Root, generation uint64) error {
 	return errors.Join(err, f.Sync(), f.Close(), dir.Sync())
 }
 
+// storeWatermark is writeWatermark for those who do not hold g.checking.
+func (g *guard) storeWatermark(r *inspect.Root, generation uint64) error {
+	g.raising.Lock()
+	defer g.raising.Unlock()
+	return writeWatermark(r, generation)
+}
+
+// loadWatermark is readWatermark beside storeWatermark. Linux may show a reader half of a write, which looks
+// damaged. Only then does it wait for the writer, whose sync may take long.
+func (g *guard) loadWatermark(r *inspect.Root) (index.Watermark, error) {
+	if w, err := readWatermark(r); err != nil || w.Generation > 0 {
+		return w, err
+	}
+	g.raising.Lock()
+	defer g.raising.Unlock()
+	return readWatermark(r)
+}
+
 // A watermarkState tracks the raising of the watermark. The loop owns it.
 type watermarkState struct {
 	written   index.Watermark // the watermark on disk is at least this
@@ -148,7 +166,7 @@ func (dk *Disk) RaiseWatermark(now time.Time) {
 	dk.tree.QueueJob(func(ctx context.Context) {
 		var err error
 		when := time.Now().UnixNano()
-		if dk.With(ctx, func(r *inspect.Root) { err = writeWatermark(r, generation) }) {
+		if dk.With(ctx, func(r *inspect.Root) { err = dk.storeWatermark(r, generation) }) {
 			_ = dk.tree.Call(ctx, func() { dk.commitWatermark(index.Watermark{Generation: generation, When: when}, err) }) // at shutdown RaiseFinalWatermark does it
 		}
 	})
@@ -183,7 +201,7 @@ func (dk *Disk) RaiseFinalWatermark(kept int64) error {
 	dk.raiseHigh(w.Generation)
 	dk.SetKeptCount(kept)
 	var err error
-	if !dk.once(func(r *inspect.Root) { err = writeWatermark(r, w.Generation) }) {
+	if !dk.once(func(r *inspect.Root) { err = dk.storeWatermark(r, w.Generation) }) {
 		return nil // the root has just become unusable
 	}
 	if err != nil {

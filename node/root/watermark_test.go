@@ -95,7 +95,7 @@ func TestWatermarkIsRaisedMeanwhile_I12(t *testing.T) {
 		var err error
 		for n := uint64(1); n <= 2000 && err == nil; n++ {
 			g.raiseHigh(n)
-			if !g.once(func(r *inspect.Root) { err = writeWatermark(r, n) }) {
+			if !g.once(func(r *inspect.Root) { err = g.storeWatermark(r, n) }) {
 				err = errors.New("the root has gone")
 			}
 			g.raiseLow(n)
@@ -117,4 +117,21 @@ func TestWatermarkIsRaisedMeanwhile_I12(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestHalfWrittenWatermarkIsReadAgain(t *testing.T) {
+	dir := t.TempDir()
+	g := newGuard(dir, inspect.RootConfig{})
+	do(t, g.Check())
+	g.expectWatermark(7, 8)
+	g.raising.Lock()
+	do(t, os.WriteFile(filepath.Join(dir, signature.Private, watermarkName), []byte("half of each"), 0o600))
+	checked := make(chan error, 1)
+	go func() { checked <- g.Check() }()
+	time.Sleep(50 * time.Millisecond) // a check that comes later can only miss the fault
+	if !g.once(func(r *inspect.Root) { do(t, writeWatermark(r, 8)) }) {
+		t.Error("the root is refused")
+	}
+	g.raising.Unlock()
+	do(t, <-checked)
 }
