@@ -89,7 +89,7 @@ func (rn *renamer) find(now time.Time, results []InspectResult, usable map[signa
 		if ok && isSameFolder(was, s.Found) && rn.mayAnnounce(m) {
 			rn.found = &candidate{Rename: m, was: was, folders: map[signature.Path]subtree{}, since: now}
 			rn.inspector.scan(m.To)
-			rn.inspector.scans.remove(m.From) // if a folder is there again, the candidate is given up
+			rn.inspector.scans.remove(m.From) // until the candidate is announced or given up
 			return
 		}
 	}
@@ -276,6 +276,7 @@ func (rn *renamer) tellPeers(m signature.Rename, fx *Effects) {
 // afterOwn does for a rename of our own what recording each path would.
 func (rn *renamer) afterOwn(now time.Time, m signature.Rename, paths []signature.Path) {
 	rn.inspector.confirmAbsent(m.From)
+	rn.inspector.scan(m.From) // the scanner forgets the flags and mounts that it had found there
 	rn.count.VersionsMade += uint64(2 * m.Paths)
 	for _, p := range paths {
 		rn.brake.countCreated(now, m.NewName(p))
