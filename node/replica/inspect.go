@@ -100,6 +100,7 @@ func (in *inspector) hinted(now time.Time, ev Hinted) {
 	}
 }
 
+// noteDeep notes deep hints, which announce the deletion of all that is missed beneath them.
 func (in *inspector) noteDeep(paths []signature.Path) {
 	for _, p := range paths {
 		if h := in.hints[p]; p != "" {

@@ -12,7 +12,7 @@ import (
 // Renamed has the old and the new name of a file.
 type Renamed struct{ From, To signature.Path }
 
-// otherNames say where the file at a path came from, and where the one went that it had. Either may be "".
+// otherNames has the former name of the file that is at a path now, and the new name of the one that was there. Either may be "".
 type otherNames struct{ from, to signature.Path }
 
 func (in *inspector) noteRename(m Renamed) {

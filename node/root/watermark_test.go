@@ -128,7 +128,9 @@ func TestHalfWrittenWatermarkIsReadAgain(t *testing.T) {
 	do(t, os.WriteFile(filepath.Join(dir, signature.Private, watermarkName), []byte("half of each"), 0o600))
 	checked := make(chan error, 1)
 	go func() { checked <- g.Check() }()
-	time.Sleep(50 * time.Millisecond) // a check that comes later can only miss the fault
+	// Nothing tells that the check has read the file and waits for the lock. On a slow machine it may
+	// read only after the write below, and then passes too.
+	time.Sleep(50 * time.Millisecond)
 	if !g.once(func(r *inspect.Root) { do(t, writeWatermark(r, 8)) }) {
 		t.Error("the root is refused")
 	}
