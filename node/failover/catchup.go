@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/clsync/clsync/node/control"
@@ -39,7 +40,7 @@ const (
 func (l *Leases) enter(ctx context.Context, us *Units, u lease.Unit, pending *pendingClaim, err error) error {
 	name := unit.Name(u.Name)
 	if err == nil {
-		if err = us.catchUp(ctx, name, pending.options.frozen); err == nil && pending.options.frozen {
+		if err = us.catchUp(ctx, name, pending.options); err == nil && pending.options.frozen {
 			err = us.checkNotOvertaken(ctx, name, pending.options)
 		}
 		if err == nil {
@@ -114,12 +115,12 @@ func (us *Units) checkNotOvertaken(ctx context.Context, u unit.Name, a claimOpti
 
 // catchUp waits until this node has applied all changes of a unit that the connected nodes know,
 // except missing contents. For a frozen unit it waits only until the changes are known.
-func (us *Units) catchUp(ctx context.Context, u unit.Name, frozen bool) error {
+func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) error {
 	last, err := us.progress(ctx, u, nil)
 	if err != nil {
 		return err
 	}
-	k, err := us.gather(ctx, u)
+	k, err := us.gather(ctx, u, how.from)
 	if err != nil {
 		return err
 	}
@@ -131,7 +132,7 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, frozen bool) error {
 				continue
 			}
 		}
-		if err != nil || now.done() || frozen && now.known {
+		if err != nil || now.done() || how.frozen && now.known {
 			return err
 		}
 		if now != last || now.working {
@@ -139,7 +140,7 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, frozen bool) error {
 		} else if time.Since(advanced) > stallTimeout {
 			return now.mayStartStalled(us, u)
 		}
-		if why := us.WhyBlockedNow(ctx, u); why != "" && !frozen {
+		if why := us.WhyBlockedNow(ctx, u); why != "" && !how.frozen {
 			return fmt.Errorf("%w: %d paths of %s that others changed cannot land here: %s", control.ErrRefused, now.left, u.Quote(), why)
 		}
 		if !shell.Sleep(ctx, recheckEvery) {
@@ -211,14 +212,18 @@ func (us *Units) AwaitHeads(ctx context.Context) error {
 	}
 }
 
-// gather returns the join of the known vectors of this node and all connected ones.
-func (us *Units) gather(ctx context.Context, u unit.Name) (signature.VersionVector, error) {
+// gather returns the join of the known vectors of this node and all connected ones. A node that hands the unit
+// over has all of it, and the unit stands frozen. So then no other is asked.
+func (us *Units) gather(ctx context.Context, u unit.Name, from signature.NodeID) (signature.VersionVector, error) {
 	if err := us.AwaitHeads(ctx); err != nil {
 		return nil, err
 	}
 	peers, err := us.tree.OpenPeers(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if slices.Contains(peers, from) {
+		peers = []signature.NodeID{from}
 	}
 	type answer struct {
 		k   signature.VersionVector
@@ -249,7 +254,7 @@ func (us *Units) gather(ctx context.Context, u unit.Name) (signature.VersionVect
 	return k, errors.Join(err, us.tree.Call(ctx, func() { k.Join(us.tree.Core().Known()) }))
 }
 
-// askUntil repeats a question until the peer says yes or most has passed.
+// askUntil repeats a question until the peer says yes or most has passed. A stalled peer may soon go on.
 func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.Ask, most time.Duration) (r message.Reply, err error) {
 	for end := clock.SinceBoot() + most; ; {
 		q.Timeout = max(0, min(shell.AskTimeout, end-clock.SinceBoot()))
@@ -257,7 +262,7 @@ func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.As
 			r, err = us.tree.Ask(ctx, id, q)
 			return err
 		})
-		if err != nil || r.Yes || clock.SinceBoot() >= end {
+		if err != nil && !errors.Is(err, shell.ErrStalled) || r.Yes || clock.SinceBoot() >= end {
 			return r, err
 		}
 		if !shell.Sleep(ctx, shell.AskPause) {

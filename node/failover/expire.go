@@ -43,15 +43,12 @@ func (l *Leases) expire(ctx context.Context, u lease.Unit, h *lease.Holder) {
 // lease. If err says that stopping failed, the term is not ended and the unit stays blocked.
 func (l *Leases) finishStop(ctx context.Context, u lease.Unit, err error) error {
 	if err == nil {
-		var us *Units
-		if us, err = l.awaitTree(ctx, u.Tree); err == nil {
-			var turn uint64 // cannot change by a claim while losing is set
-			if turn, err = l.turn(ctx, u); err == nil {
-				err = l.recordAndRelease(ctx, us, unit.Name(u.Name), turn)
-			}
-			if err != nil {
-				err = fmt.Errorf("what was changed in it is not known: %w", err)
-			}
+		var turn uint64 // cannot change by a claim while losing is set
+		if turn, err = l.turn(ctx, u); err == nil {
+			err = l.releaseOnceTreeRuns(ctx, u, turn)
+		}
+		if err != nil {
+			err = fmt.Errorf("what was changed in it is not known: %w", err)
 		}
 	}
 	if ctx.Err() != nil {
@@ -69,29 +66,31 @@ func (l *Leases) finishStop(ctx context.Context, u lease.Unit, err error) error 
 // progress, gives the hook lease-lost half of the time and, if the workload still runs, the hook stop
 // the rest.
 func (l *Leases) stopWorkload(ctx context.Context, u lease.Unit, epoch uint64, left time.Duration) error {
-	us, err := l.awaitTree(ctx, u.Tree)
+	hooks, err := l.hooksOf(u.Tree)
 	if err != nil {
 		return err
 	}
 	name := unit.Name(u.Name)
-	f := us.Hooks.Facts(name, "")
+	f := hooks.Facts(name, "")
 	f.Epoch, f.Seconds = epoch, left.Seconds()
 	var errs error
 	end := clock.SinceBoot() + left
-	defer us.NoteMove(name, "stopped: its lease could not be renewed")
-	thawing, cancel := context.WithTimeout(ctx, left/10) // a frozen workload cannot shut down cleanly
-	defer us.Points.Maker(name).Pause(thawing)()
-	cancel()
-	if us.tree.HasHook(workload.LeaseLost) {
+	if us := l.node.TreeUnits()[u.Tree]; us != nil {
+		defer us.NoteMove(name, "stopped: its lease could not be renewed")
+		thawing, cancel := context.WithTimeout(ctx, left/10) // a frozen workload cannot shut down cleanly
+		defer us.Points.Maker(name).Pause(thawing)()
+		cancel()
+	}
+	if hooks.Has(workload.LeaseLost) {
 		half := left / 2
 		if half <= 0 {
 			half = minStopTime
 		}
 		orderly, cancel := context.WithTimeoutCause(ctx, half, fmt.Errorf("half of what was left of the lease, %s, has passed", half))
-		err := us.Hooks.RunWith(orderly, workload.LeaseLost, f, half)
+		err := hooks.RunWith(orderly, workload.LeaseLost, f, half)
 		if err == nil {
 			var runs bool
-			if runs, err = us.Hooks.IsRunning(orderly, name); err == nil && !runs {
+			if runs, err = hooks.IsRunning(orderly, name); err == nil && !runs {
 				cancel()
 				return nil
 			}
@@ -99,33 +98,51 @@ func (l *Leases) stopWorkload(ctx context.Context, u lease.Unit, epoch uint64, l
 		cancel()
 		errs = errors.Join(errs, err)
 	}
-	if !us.tree.HasHook(workload.Stop) {
-		if errs == nil && us.tree.HasHook(workload.LeaseLost) {
+	if !hooks.Has(workload.Stop) {
+		if errs == nil && hooks.Has(workload.LeaseLost) {
 			return nil
 		}
 		return errors.Join(errs, fmt.Errorf("there is no hook %q for tree %s", workload.Stop, u.Tree))
 	}
 	f.Seconds = max(0, end-clock.SinceBoot()).Seconds()
-	if err := us.Hooks.RunWith(ctx, workload.Stop, f, max(end-clock.SinceBoot(), minStopTime)); err != nil {
+	if err := hooks.RunWith(ctx, workload.Stop, f, max(end-clock.SinceBoot(), minStopTime)); err != nil {
 		return errors.Join(errs, err)
 	}
-	if err := us.Hooks.AwaitExit(ctx, name); err != nil {
+	if err := hooks.AwaitExit(ctx, name); err != nil {
 		return errors.Join(errs, err)
 	}
 	return nil
 }
 
-// awaitTree waits for a tree of this node to run.
-func (l *Leases) awaitTree(ctx context.Context, name string) (*Units, error) {
-	for deadline := clock.SinceBoot() + 10*time.Second; ; {
-		if us := l.node.TreeUnits()[name]; us != nil {
-			return us, nil
+// hooksOf returns the hooks of a tree, even if that does not run. A workload goes on when its tree fails, as on a full disk.
+func (l *Leases) hooksOf(tree string) (*workload.Hooks, error) {
+	if us := l.node.TreeUnits()[tree]; us != nil {
+		return us.Hooks, nil
+	}
+	c, ok := l.node.Config().Tree(tree)
+	if !ok {
+		return nil, errNoTree(tree)
+	}
+	return workload.New(shell.NewTree(nil, l.node, &c, l.log)), nil
+}
+
+func errNoTree(name string) error { return fmt.Errorf("there is no tree %s any more", name) }
+
+// treePoll is how often a term that is over looks for its tree.
+const treePoll = 50 * time.Millisecond
+
+// releaseOnceTreeRuns is recordAndRelease for a tree that may be starting or failing. It waits as long as that takes.
+func (l *Leases) releaseOnceTreeRuns(ctx context.Context, u lease.Unit, turn uint64) error {
+	for {
+		if us := l.node.TreeUnits()[u.Tree]; us != nil && us.tree.Opened.Load() {
+			if err := l.recordAndRelease(ctx, us, unit.Name(u.Name), turn); !errors.Is(err, shell.ErrTreeEnded) {
+				return err
+			}
+		} else if _, ok := l.node.Config().Tree(u.Tree); !ok {
+			return errNoTree(u.Tree)
 		}
-		if clock.SinceBoot() > deadline {
-			return nil, fmt.Errorf("tree %s does not run", name)
-		}
-		if !shell.Sleep(ctx, 50*time.Millisecond) {
-			return nil, context.Cause(ctx)
+		if !shell.Sleep(ctx, treePoll) {
+			return context.Cause(ctx)
 		}
 	}
 }

@@ -39,6 +39,7 @@ type Leases struct {
 
 	calls      chan func(context.Context) // run with Run's ctx; a frame that finds it full is dropped
 	voter      *lease.Voter
+	unwritten  map[lease.Unit]bool // grants that the file lacks; the zero unit, that of a Learn, stands for what was learned
 	units      map[lease.Unit]*unitLease
 	written    map[lease.Unit]time.Duration // the expiries as last written for the guard
 	waits      map[uint64]leaseWait
@@ -109,7 +110,7 @@ func NewLeases(n Node, c *config.Config, log *slog.Logger) (*Leases, error) {
 	l := &Leases{
 		node: n, log: log, path: filepath.Join(c.StateDir, "leases.json"), voters: c.Voters, ttl: time.Duration(c.LeaseTTL),
 		calls: make(chan func(context.Context), 256), ended: make(chan struct{}), minoritySince: clock.Now(), lastMinority: clock.Now(),
-		units: map[lease.Unit]*unitLease{}, views: map[lease.Unit]leaseView{}, waits: map[uint64]leaseWait{}, polls: map[uint64]*poll{},
+		unwritten: map[lease.Unit]bool{}, units: map[lease.Unit]*unitLease{}, views: map[lease.Unit]leaseView{}, waits: map[uint64]leaseWait{}, polls: map[uint64]*poll{},
 	}
 	if len(l.voters) == 0 {
 		return l, nil
@@ -151,6 +152,7 @@ func (l *Leases) Run(ctx context.Context) error {
 			f(ctx)
 		case <-quorum.C:
 			l.checkQuorum(ctx)
+			l.writeAgain()
 		case <-timer.C:
 		}
 		now := clock.SinceBoot()
@@ -233,14 +235,9 @@ func (l *Leases) perform(ctx context.Context, u lease.Unit, h *lease.Holder, fx 
 			continue
 		}
 		now := clock.SinceBoot()
-		ans, save := l.voter.Answer(now, l.node.ID(), o.Ask)
-		if save {
-			if err := l.write(); err != nil {
-				l.log.Error("this node's own vote on a lease cannot be written, and is not counted", "err", err)
-				continue
-			}
+		if ans, err := l.vote(now, l.node.ID(), o.Ask); err == nil {
+			l.perform(ctx, u, h, h.Answered(now, o.To, o.Round, ans))
 		}
-		l.perform(ctx, u, h, h.Answered(now, o.To, o.Round, ans))
 	}
 }
 

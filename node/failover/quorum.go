@@ -101,7 +101,7 @@ func (l *Leases) Quorum() *control.Quorum {
 		q.Since = &since
 	}
 	if l.writeErr != nil {
-		q.Problem = l.writeErr.Error()
+		q.Problem = "grants no new lease: " + l.writeErr.Error() + ". Make room or mend the disk; it goes on by itself"
 	} else {
 		q.Problem = l.notVoting
 	}

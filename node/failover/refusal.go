@@ -116,6 +116,11 @@ func (l *Leases) whyNoMajority(r lease.Result) string {
 	if len(r.Unanswered) > 0 {
 		why = append(why, "no answer from "+strings.Join(r.Unanswered, ", "))
 	}
+	l.mu.Lock()
+	if l.writeErr != nil {
+		why = append(why, fmt.Sprintf("%s needs room or a mended disk: %v", l.node.Name(), l.writeErr))
+	}
+	l.mu.Unlock()
 	return fmt.Sprintf("it takes %d of the %d voters (%s); %s", lease.Majority(len(l.voters)), len(l.voters), strings.Join(l.voters, ", "),
 		cmp.Or(strings.Join(why, "; "), "what ran in it is being stopped: its lease was lost"))
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/node/workload"
-	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 )
 
@@ -26,23 +25,22 @@ func (l *Leases) resume(ctx context.Context) {
 // failing that, stops the workload. turn is from the daemon's start: whoever has released or claimed
 // the unit since is responsible for it.
 func (l *Leases) resumeUnit(ctx context.Context, u lease.Unit, term savedTerm, expiry time.Duration, turn uint64) error {
-	us, err := l.awaitTree(ctx, u.Tree)
+	name := unit.Name(u.Name)
+	log := l.log.With("tree", u.Tree, "unit", name.Quote())
+	hooks, err := l.hooksOf(u.Tree)
 	if err != nil {
-		if ctx.Err() != nil {
-			return nil
-		}
-		l.log.Error("a lease was held here, and its tree does not run", "tree", u.Tree, "unit", signature.Quote(u.Name), "err", err)
+		log.Error("a lease was held here, and what runs may STILL RUN HERE: end it by hand", "err", err)
 		return nil
 	}
-	name := unit.Name(u.Name)
-	gone := !us.tree.Config().Lease
-	if !gone && us.tree.HasHook(workload.Running) {
-		runs, err := us.Hooks.IsRunning(ctx, name)
+	c, _ := l.node.Config().Tree(u.Tree)
+	gone := !c.Lease
+	if !gone && hooks.Has(workload.Running) {
+		runs, err := hooks.IsRunning(ctx, name)
 		gone = err == nil && !runs
 	}
 	if gone {
-		us.tree.Log.Info("lease was held here, and nothing runs, or the tree has no leases any more: let go", "unit", name.Quote())
-		return shell.UnlessDone(ctx, l.recordAndRelease(ctx, us, name, turn))
+		log.Info("lease was held here, and nothing runs, or the tree has no leases any more: let go")
+		return shell.UnlessDone(ctx, l.releaseOnceTreeRuns(ctx, u, turn))
 	}
 	back, why := l.reacquire(ctx, u, term, expiry)
 	if back || ctx.Err() != nil {
@@ -57,7 +55,7 @@ func (l *Leases) resumeUnit(ctx context.Context, u lease.Unit, term savedTerm, e
 	}); err != nil || over {
 		return shell.UnlessDone(ctx, err)
 	}
-	us.tree.Log.Error("lease was held here and cannot be had again; what runs is being stopped", "unit", name.Quote(), "err", why)
+	log.Error("lease was held here and cannot be had again; what runs is being stopped", "err", why)
 	left := expiry - clock.SinceBoot()
 	return l.finishStop(ctx, u, l.stopWorkload(ctx, u, term.epoch, max(0, left)))
 }

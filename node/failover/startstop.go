@@ -21,6 +21,35 @@ var ErrRunsHere = errors.New("runs already")
 // must not change. Any other text means "unknown".
 var ErrNotRunning = errors.New("stands still")
 
+// NoteStart is called in the loop when a peer asks for a unit's start, and done when that has been answered. The peer
+// may lose that answer and ask whether the unit runs. Until done neither yes nor no would be true for long.
+func (us *Units) NoteStart(u unit.Name) (done func()) {
+	count := func(by int) {
+		us.startingMu.Lock()
+		defer us.startingMu.Unlock()
+		if us.starting[u] += by; us.starting[u] == 0 {
+			delete(us.starting, u)
+		}
+	}
+	count(1)
+	return func() { count(-1) }
+}
+
+// AnswerRuns answers message.Runs: nil if the unit runs here.
+func (us *Units) AnswerRuns(ctx context.Context, u unit.Name) error {
+	us.startingMu.Lock()
+	starting := us.starting[u] > 0
+	us.startingMu.Unlock()
+	if starting {
+		return fmt.Errorf("%s is being started on %s", u.Quote(), us.tree.Node.Name())
+	}
+	runs, err := us.Hooks.IsRunning(ctx, u)
+	if err == nil && !runs {
+		return ErrNotRunning
+	}
+	return err
+}
+
 func (us *Units) errDrained() error {
 	return fmt.Errorf("%s is drained and takes no unit; there: clsync drain --undo", us.tree.Node.Name())
 }

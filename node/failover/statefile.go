@@ -110,11 +110,7 @@ func (l *Leases) write() (err error) {
 			f.Held = append(f.Held, heldLine{u.Tree, []byte(u.Name), s.term.epoch, s.term.alone})
 		}
 	}
-	defer func() {
-		l.mu.Lock()
-		l.writeErr = err
-		l.mu.Unlock()
-	}()
+	defer func() { l.noteWrite(err) }()
 	b, err := json.MarshalIndent(f, "", " ")
 	if err != nil {
 		return err
@@ -123,6 +119,25 @@ func (l *Leases) write() (err error) {
 		return fmt.Errorf("write leases: %w", err)
 	}
 	return nil
+}
+
+// noteWrite keeps the result of a write for status, and logs the first failure.
+func (l *Leases) noteWrite(err error) {
+	if err == nil {
+		clear(l.unwritten)
+	} else if l.writeErr == nil {
+		l.log.Error("this node grants no new lease until it can write its votes; make room or mend the disk, it goes on by itself", "err", err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.writeErr = err
+}
+
+// writeAgain repeats a write that has failed. The next vote may be days away.
+func (l *Leases) writeAgain() {
+	if l.writeErr != nil && l.write() == nil {
+		l.log.Info("votes can be written again")
+	}
 }
 
 // saveTerms updates the saved terms from the holders, and writes the file if one has changed or must

@@ -33,11 +33,14 @@ type Units struct {
 	blocks    blocks
 	authors   authorities
 	historyMu sync.Mutex // locked while a unit's history is written
+
+	startingMu sync.Mutex
+	starting   map[unit.Name]int // see NoteStart
 }
 
 // NewUnits returns the Units of a tree.
 func NewUnits(t *shell.Tree, dk *root.Disk, l *Leases, nt *notify.Notifier) *Units {
-	us := &Units{Leases: l, Hooks: workload.New(t), tree: t, notifier: nt, blocks: blocks{changed: make(chan struct{}, 1)}}
+	us := &Units{Leases: l, Hooks: workload.New(t), tree: t, notifier: nt, starting: map[unit.Name]int{}, blocks: blocks{changed: make(chan struct{}, 1)}}
 	us.Points = point.New(t, dk, us.Hooks, us)
 	return us
 }

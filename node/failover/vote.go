@@ -45,11 +45,9 @@ func (l *Leases) learn(now time.Duration, last *time.Duration) (next time.Durati
 }
 
 func (l *Leases) saveLearned() {
-	if err := l.write(); err != nil {
-		l.log.Error("what was learned about leases cannot be written", "err", err)
-		return
+	if l.unwritten[lease.Unit{}] = true; l.write() == nil {
+		l.log.Info("votes on leases", "voters", l.voters)
 	}
-	l.log.Info("votes on leases", "voters", l.voters)
 }
 
 // Receive queues a frame of the lease protocol, which tolerates lost frames.
@@ -84,16 +82,26 @@ func (l *Leases) Receive(from signature.NodeID, typ byte, payload []byte) error 
 	return nil
 }
 
-// asked votes on another node's request. The vote is durable before it is sent.
+// vote answers a request, and fails unless the answer is durable. A request that is repeated after a failed write
+// finds its grant in memory, so it must write again. Leases that were granted before are still renewed.
+func (l *Leases) vote(now time.Duration, from signature.NodeID, a lease.Ask) (lease.Answer, error) {
+	ans, save := l.voter.Answer(now, from, a)
+	if save {
+		l.unwritten[a.Unit] = true
+	}
+	if ans.Yes && l.unwritten[a.Unit] {
+		return ans, l.write()
+	}
+	return ans, nil
+}
+
+// asked votes on another node's request.
 func (l *Leases) asked(from signature.NodeID, a message.LeaseAsk) {
-	ans, save := l.voter.Answer(clock.SinceBoot(), from, lease.Ask{
+	ans, err := l.vote(clock.SinceBoot(), from, lease.Ask{
 		Verb: lease.Verb(a.Verb), Unit: lease.Unit{Tree: a.Tree, Name: a.Unit}, Epoch: a.Epoch, TTL: a.TTL, Members: a.Members, Heir: a.Heir,
 	})
-	if save {
-		if err := l.write(); err != nil {
-			l.log.Error("a vote on a lease cannot be written, and is not given", "peer", l.node.PeerName(from), "err", err)
-			return
-		}
+	if err != nil {
+		return
 	}
 	l.reply(from, message.LeaseAnswer{
 		ID: a.ID, Yes: ans.Yes, Why: uint8(ans.Why), Epoch: ans.Epoch, Holder: ans.Holder, Left: min(ans.Left, lease.MaxTTL),

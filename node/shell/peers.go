@@ -37,6 +37,10 @@ type Node interface {
 // ErrProtocol ends the session of a peer that breaks the protocol.
 var ErrProtocol = errors.New("protocol broken")
 
+// ErrStalled says that a peer has not looked at a question, because its tree waits for its disk. Its text begins such a
+// reply, so it must not change.
+var ErrStalled = errors.New("stalled: ")
+
 // PeerTimeout is how long a peer may take to begin a push or to answer, not counting the transfer
 // itself. After it, another peer may be asked.
 const PeerTimeout = 2 * time.Minute

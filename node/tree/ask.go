@@ -6,15 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"time"
 
-	"github.com/clsync/clsync/node/failover"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/session"
 )
 
 // asks are the questions that this node has put to others.
@@ -95,6 +96,9 @@ func (t *Tree) Ask(ctx context.Context, to signature.NodeID, q message.Ask) (mes
 	defer late.Stop()
 	select {
 	case r := <-waits.reply:
+		if why, stalled := strings.CutPrefix(r.Text, shell.ErrStalled.Error()); stalled && !r.Yes {
+			return message.Reply{}, fmt.Errorf("%s is %w%s", t.node.PeerName(to), shell.ErrStalled, why)
+		}
 		return r, nil
 	case <-waits.disconnected:
 		return message.Reply{}, fmt.Errorf("%w from %s: the connection broke", errNoReply, t.node.PeerName(to))
@@ -103,6 +107,21 @@ func (t *Tree) Ask(ctx context.Context, to signature.NodeID, q message.Ask) (mes
 	case <-ctx.Done():
 		return message.Reply{}, fmt.Errorf("%w from %s: %w", errNoReply, t.node.PeerName(to), context.Cause(ctx))
 	}
+}
+
+// replyIfStalled turns a question down while the loop takes no frames, and reports whether it did. The peer would wait
+// for minutes, perhaps with a frozen container. The first release would refuse its own claim on that no.
+func (t *Tree) replyIfStalled(f session.Frame) bool {
+	why := t.writeProblem.Load()
+	if why == nil || f.Type != message.TypeAsk || t.node.IsFirstRelease(f.From) {
+		return false
+	}
+	q, err := message.DecodeAsk(f.Payload)
+	if err != nil {
+		return false // the loop ends the session
+	}
+	r := message.Reply{Tree: t.Name, ID: q.ID, Text: shell.ErrStalled.Error() + *why}
+	return t.node.Hub().Send(f.From, message.TypeReply, r.Encode()) == nil
 }
 
 // asked answers a peer's question in the background. It runs in the loop.
@@ -119,11 +138,16 @@ func (t *Tree) asked(ctx context.Context, from signature.NodeID, q message.Ask, 
 		return fmt.Errorf("%w: more than %d questions at once", shell.ErrProtocol, maxAsked)
 	}
 	*s.answering++
+	done := func() {}
+	if q.Verb == message.Start {
+		done = t.Units.NoteStart(unit.Name(q.Unit))
+	}
 	t.Go(func() error {
 		ended := ctx
 		ctx, cancel := context.WithTimeout(ctx, q.Timeout)
 		defer cancel()
 		body, err := t.answer(ctx, from, q)
+		done()
 		if err != nil {
 			reply(ended, message.Reply{Text: err.Error(), Body: body})
 		} else {
@@ -201,11 +225,7 @@ func (t *Tree) answerUnit(ctx context.Context, from signature.NodeID, u unit.Nam
 	case message.HandBack:
 		return t.Operations.HandBack(ctx, u, from)
 	case message.Runs:
-		runs, err := t.Units.Hooks.IsRunning(ctx, u)
-		if err == nil && !runs {
-			return failover.ErrNotRunning
-		}
-		return err
+		return t.Units.AnswerRuns(ctx, u)
 	}
 	return fmt.Errorf("%s does not know what is asked", t.node.Name())
 }

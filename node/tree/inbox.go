@@ -34,7 +34,9 @@ func (t *Tree) PeerDown(id signature.NodeID) { t.frames.push(inbound{from: id, d
 
 // Receive queues a frame for the loop. Only the node's router calls it.
 func (t *Tree) Receive(f session.Frame) {
-	t.frames.push(inbound{from: f.From, typ: f.Type, payload: f.Payload, session: f.Session})
+	if !t.replyIfStalled(f) {
+		t.frames.push(inbound{from: f.From, typ: f.Type, payload: f.Payload, session: f.Session})
+	}
 }
 
 // maxFrames bounds the bytes of frames that wait for a tree, and frameWait how long

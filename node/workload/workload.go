@@ -46,6 +46,9 @@ func MissingHook(hook, tree string) error {
 	return fmt.Errorf("there is no hook %q for tree %s: put one into the folder that hooks = in the configuration names", hook, tree)
 }
 
+// Has reports whether the tree has a hook of that name.
+func (h *Hooks) Has(name string) bool { return h.tree.HasHook(name) }
+
 // Facts returns the input of a hook about a unit.
 func (h *Hooks) Facts(u unit.Name, peer string) hook.Unit {
 	return hook.Unit{Node: h.tree.Node.Name(), Tree: h.tree.Name, Root: h.tree.Config().Path, Unit: string(u), Peer: peer}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/clsync/clsync/test/cluster"
 )
 
 // A handover takes the lease along; one that the peer refuses takes it back.
@@ -66,6 +68,47 @@ func TestHandoverAfterVotersChange(t *testing.T) {
 	l.well(a, b, c)
 	if out, err := a.Clsync("units", "handover", "c1", "b"); err != nil {
 		t.Errorf("%s%v", out, err)
+	}
+}
+
+// Without leases only the peer's answer keeps a unit from running twice. While its hook start runs, that is no "no".
+func TestSenderRestartsDuringStart(t *testing.T) {
+	t.Parallel()
+	l := newLeasedOf(t, cluster.Options{}, []string{}, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.begin(a, b)
+	write(t, l.note(a, "runs"), "")
+	write(t, l.note(b, "slow"), "")
+	ended := make(chan error, 1)
+	go func() {
+		_, err := a.Clsync("units", "handover", "c1", "b")
+		ended <- err
+	}()
+	l.Until("b begins to start it", wait, func() string {
+		if l.noted(b, "begun").IsZero() {
+			return a.LogTail(3)
+		}
+		return ""
+	})
+	a.Kill9()
+	if <-ended == nil {
+		t.Error("the command reports a handover that has not ended")
+	}
+	must(t, os.RemoveAll(l.note(a, "thawed")))
+	a.Start()
+	l.Until("b has answered", wait, func() string {
+		if !l.noted(a, "thawed").IsZero() {
+			t.Fatal("it goes on on a, and b is starting it")
+		}
+		if !strings.Contains(a.Log(), "is being started") {
+			return a.LogTail(3)
+		}
+		return ""
+	})
+	must(t, os.Remove(l.note(b, "slow")))
+	l.logged(a, "handover done")
+	if l.noted(b, "runs").IsZero() || !l.noted(a, "runs").IsZero() || !l.noted(a, "thawed").IsZero() {
+		t.Error("it has not gone on on b alone")
 	}
 }
 

@@ -46,7 +46,7 @@ func newLeasedOf(t *testing.T, o cluster.Options, voters []string, tree string) 
 		"running":        "[ -e " + at + ".runs ] || { [ -e " + at + ".serves ] && " + at + ".serves && touch " + at + ".runs; }",
 		"freeze":         "exit 0",
 		"thaw":           "[ ! -e " + at + ".sticks ] && touch " + at + ".thawed",
-		"start":          "[ ! -e " + at + ".hangs ] || { touch " + at + ".begun; exec sleep 60; }\n[ ! -e " + at + ".refuses ] && touch " + at + ".runs",
+		"start":          "[ ! -e " + at + ".hangs ] || { touch " + at + ".begun; exec sleep 60; }\nwhile [ -e " + at + ".slow ]; do touch " + at + ".begun; sleep 0.1; done\n[ ! -e " + at + ".refuses ] && touch " + at + ".runs",
 		"stop":           "touch " + at + ".killed; rm -f " + at + ".runs",
 		"lease-lost":     "cat >" + at + ".lost && rm -f " + at + ".runs && touch " + at + ".ended",
 		"on-quorum-lost": "cat >" + at + ".quorum",

@@ -89,7 +89,7 @@ func (op *operation) handOver(ctx context.Context) (err error) {
 		}); err != nil {
 			return err
 		}
-		return ops.writeNote(handoverNote{op.unit, op.peer.String(), stageHanded})
+		return op.writeNote(stageHanded)
 	}
 	if err := op.freezeAnd(ctx, delta); err != nil {
 		return err
@@ -227,7 +227,7 @@ func (op *operation) pass(ctx context.Context, peers []signature.NodeID, bound t
 // Otherwise the unit stays frozen.
 func (op *operation) freezeAnd(ctx context.Context, f func(context.Context) error) error {
 	ops := op.ops
-	if err := ops.writeNote(handoverNote{op.unit, op.peer.String(), stageFrozen}); err != nil {
+	if err := op.writeNote(stageFrozen); err != nil {
 		return err
 	}
 	// The unit may be frozen as soon as the hook starts, so the limit includes the hook.

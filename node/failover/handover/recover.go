@@ -35,7 +35,8 @@ const (
 // A handoverNote is on disk from before a unit is frozen until it is thawed or stopped.
 type handoverNote struct {
 	Unit  unit.Name `json:"unit"`
-	Peer  string    `json:"peer"` // its node ID
+	Bytes []byte    `json:"unit_bytes"` // of Unit, which JSON alters unless it is UTF-8; the first release lacks them
+	Peer  string    `json:"peer"`       // its node ID
 	Stage string    `json:"stage"`
 }
 
@@ -68,14 +69,29 @@ func (ops *Operations) thawAdvice(u unit.Name) string {
 
 func (ops *Operations) notePath() string { return ops.tree.StatePath("handover.json") }
 
-func (ops *Operations) writeNote(n handoverNote) error {
-	b, err := json.Marshal(n)
+func encodeNote(u unit.Name, peer signature.NodeID, stage string) ([]byte, error) {
+	return json.Marshal(handoverNote{u, []byte(u), peer.String(), stage})
+}
+
+func decodeNote(b []byte) (n handoverNote, peer signature.NodeID, err error) {
+	if err := json.Unmarshal(b, &n); err != nil {
+		return n, peer, err
+	}
+	if len(n.Bytes) > 0 {
+		n.Unit = unit.Name(n.Bytes)
+	}
+	peer, err = signature.ParseNodeID(n.Peer)
+	return n, peer, err
+}
+
+func (op *operation) writeNote(stage string) error {
+	b, err := encodeNote(op.unit, op.peer, stage)
 	if err != nil {
 		return err
 	}
 	// renameio syncs the file but not its folder. A power cut may lose the note, but it also ends the
 	// frozen workload.
-	if err := renameio.WriteFile(ops.notePath(), b, 0o600); err != nil {
+	if err := renameio.WriteFile(op.ops.notePath(), b, 0o600); err != nil {
 		return fmt.Errorf("note the handover: %w", err)
 	}
 	return nil
@@ -97,10 +113,7 @@ func (ops *Operations) resumeHandover(ctx context.Context) {
 	var n handoverNote
 	var peer signature.NodeID
 	if err == nil {
-		err = json.Unmarshal(b, &n)
-	}
-	if err == nil {
-		peer, err = signature.ParseNodeID(n.Peer)
+		n, peer, err = decodeNote(b)
 	}
 	if err != nil {
 		ops.tree.Log.Error("note of a handover cannot be read; a unit may stand frozen: let it go as the hook thaw does (of LXC: lxc-unfreeze -n UNIT) if it runs nowhere else, and remove the note", "path", ops.notePath(), "err", err)
@@ -200,13 +213,17 @@ func (op *operation) askWhetherStarted(ctx context.Context) (notStarted, err err
 	ops := op.ops
 	ops.tree.Log.Error("not known whether the peer has started the unit; it stays frozen here until the peer says", "unit", op.unit.Quote(), "peer", ops.tree.Node.KnownName(op.peer))
 	err = op.phase(phaseAsk, func() error {
-		for {
+		for said := ""; ; {
 			r, err := ops.tree.Ask(ctx, op.peer, message.Ask{Verb: message.Runs, Unit: string(op.unit), Timeout: time.Minute})
 			if err == nil && (r.Yes || r.Text == failover.ErrNotRunning.Error()) {
 				if !r.Yes {
 					notStarted = failover.ErrNotRunning
 				}
 				return nil
+			}
+			if err == nil && r.Text != said {
+				said = r.Text
+				ops.tree.Log.Info("the peer cannot say yet whether it runs the unit", "unit", op.unit.Quote(), "why", said)
 			}
 			if err != nil && ops.tree.Config().Lease {
 				_, err := ops.units.ClaimFrozen(ctx, op.unit, op.peer, nil)

@@ -1,0 +1,82 @@
+package e2e
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// logged waits until a node has logged a text.
+func (l *leased) logged(n *cluster.Node, text string) {
+	l.t.Helper()
+	l.Until(n.Name+" logs "+text, wait, func() string {
+		if !strings.Contains(n.Log(), text) {
+			return n.LogTail(3)
+		}
+		return ""
+	})
+}
+
+// A node that cannot write its state takes no questions. The others must not wait for it with a frozen unit.
+func TestStalledNodeHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 0, "")
+	a, b, c := l.Nodes[0], l.Nodes[1], l.Nodes[2]
+	points := filepath.Join(c.State(), "trees", "data", "points")
+	must(t, errors.Join(os.RemoveAll(points), os.Mkdir(points, 0o700))) // no file can replace it
+	l.claim(a, "--wait", "60s")
+	must(t, put(a, "c1/new", "begins the points\n"))
+	l.logged(c, "index cannot be written")
+
+	out, err := a.Clsync("units", "handover", "c1", "c")
+	if err == nil || strings.Contains(out, "freeze") || !strings.Contains(err.Error(), "c is stalled: index cannot be written") {
+		t.Fatalf("printed %q, error %v", out, err)
+	}
+	const asked = "does not say what it knows"
+	if out, err := a.Clsync("units", "handover", "c1", "b"); err != nil || strings.Contains(b.Log(), asked) {
+		t.Fatalf("printed %q, error %v; b has logged: %s", out, err, b.LogTail(5))
+	}
+
+	must(t, os.Remove(l.note(b, "runs")))
+	_, err = b.Clsync("units", "yield", "c1")
+	must(t, err)
+	l.claim(a, "--wait", "60s")
+	l.logged(a, asked)
+
+	must(t, os.Remove(points))
+	must(t, put(a, "c1/file", "2\n"))
+	l.appears(c, "file", "2\n")
+}
+
+// A workload goes on although its tree cannot start. So its lease must be renewed, and it must be stopped in time.
+func TestLeaseOfTreeThatDoesNotRun(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 0, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	state := filepath.Join(a.State(), "trees", "data")
+	a.Kill9()
+	must(t, errors.Join(os.Rename(state, state+".away"), os.WriteFile(state, nil, 0o600)))
+	a.Start()
+	if out, err := b.Clsync("units", "claim", "c1", "--wait", (3 * leaseTTL / 2).String()); err == nil && !l.noted(a, "runs").IsZero() {
+		t.Fatalf("it runs on a, and b says: %s", out)
+	}
+
+	l.Partition([]int{0}, []int{1, 2})
+	l.claim(b, "--wait", "60s")
+	if !l.noted(a, "runs").IsZero() {
+		t.Fatal("b has the unit, and a has not stopped what it ran")
+	}
+
+	l.Heal()
+	a.Pause() // or it might make the folder anew
+	must(t, errors.Join(os.Remove(state), os.Rename(state+".away", state)))
+	a.Cont()
+	l.logged(a, "nothing runs here any more")
+	must(t, put(b, "c1/file", "2\n"))
+	l.appears(a, "file", "2\n")
+}
