@@ -1,7 +1,6 @@
 package point
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -58,8 +57,7 @@ func (m *Maker) runs(ctx context.Context) (runs, frozen bool, err error) {
 	if !ps.tree.HasHook(workload.Running) {
 		return true, false, nil
 	}
-	runs, says, err := ps.hooks.AskRunning(ctx, m.unit)
-	return runs, bytes.EqualFold(bytes.TrimSpace(says), []byte("frozen")), err
+	return ps.hooks.AskRunning(ctx, m.unit)
 }
 
 // noticeStart begins to make points if the unit runs. ctx is that of the tree.

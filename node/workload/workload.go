@@ -3,6 +3,7 @@
 package workload
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"sync"
@@ -104,18 +105,18 @@ func (h *Hooks) AwaitExit(ctx context.Context, u unit.Name) error {
 	return nil
 }
 
-// AskRunning runs the hook running, and also returns its output.
-func (h *Hooks) AskRunning(ctx context.Context, u unit.Name) (runs bool, says []byte, err error) {
+// AskRunning runs the hook running, and also reports whether it says that the workload is frozen.
+func (h *Hooks) AskRunning(ctx context.Context, u unit.Name) (runs, frozen bool, err error) {
 	a, err := h.runHook(ctx, Running, u, "")
 	if runs, err = hook.Yes(a, err); err != nil {
-		return false, nil, fmt.Errorf("hook %s of %s on %s: %w", Running, u.Quote(), h.tree.Node.Name(), err)
+		return false, false, fmt.Errorf("hook %s of %s on %s: %w", Running, u.Quote(), h.tree.Node.Name(), err)
 	}
 	if runs {
 		h.mu.Lock()
 		h.ranAt[u] = clock.Now()
 		h.mu.Unlock()
 	}
-	return runs, a.Output, nil
+	return runs, bytes.EqualFold(bytes.TrimSpace(a.Output), []byte("frozen")), nil
 }
 
 // LastRan returns when the hook running last said that a unit runs here; zero: never.

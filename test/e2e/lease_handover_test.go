@@ -112,6 +112,39 @@ func TestSenderRestartsDuringStart(t *testing.T) {
 	}
 }
 
+// The server loses power while the unit is frozen. There is nothing to claim back then, and another node may start it.
+func TestPowerCutWhileFrozen(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 2, 0, `point_interval = "0s"`)
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	write(t, l.note(a, "dies"), "")
+	if out, err := a.Clsync("units", "handover", "c1", "b"); err == nil || !a.Ended(wait) {
+		t.Fatalf("a has not died: %s, %v", out, err)
+	}
+	must(t, os.Remove(l.note(a, "runs")))
+	a.Start()
+	l.logged(a, "handover failed")
+	if !strings.Contains(a.Log(), "c1 runs no longer on a") || !l.noted(a, "thawed").IsZero() {
+		t.Fatal(a.LogTail(5))
+	}
+	l.claim(b, "--wait", "60s")
+}
+
+// Who freezes a container before a snapshot expects it to stay frozen.
+func TestFrozenByHandStaysFrozen(t *testing.T) {
+	t.Parallel()
+	l := newLeasedOf(t, cluster.Options{}, []string{}, `point_interval = "0s"`)
+	a := l.Nodes[0]
+	l.begin(l.Nodes...)
+	write(t, l.note(a, "runs"), "frozen\n")
+	for _, args := range [][]string{{"units", "checkpoint", "c1"}, {"units", "snapshot", "c1", "before"}} {
+		if out, err := a.Clsync(args...); err != nil || !l.noted(a, "thawed").IsZero() {
+			t.Errorf("%q printed %q, error %v; thawed at %v", args, out, err, l.noted(a, "thawed"))
+		}
+	}
+}
+
 // What a hook does not let go on goes on once the daemon is started again.
 func TestThawFails(t *testing.T) {
 	t.Parallel()

@@ -43,8 +43,8 @@ func newLeasedOf(t *testing.T, o cluster.Options, voters []string, tree string) 
 	must(t, errors.Join(os.Mkdir(l.state, 0o700), os.Mkdir(hooks, 0o700)))
 	at := l.state + "/$CLSYNC_NODE"
 	for name, text := range map[string]string{
-		"running":        "[ -e " + at + ".runs ] || { [ -e " + at + ".serves ] && " + at + ".serves && touch " + at + ".runs; }",
-		"freeze":         "exit 0",
+		"running":        "cat " + at + ".runs 2>/dev/null || { [ -e " + at + ".serves ] && " + at + ".serves && touch " + at + ".runs; }",
+		"freeze":         "[ ! -e " + at + ".dies ] || kill -9 $PPID",
 		"thaw":           "[ ! -e " + at + ".sticks ] && touch " + at + ".thawed",
 		"start":          "[ ! -e " + at + ".hangs ] || { touch " + at + ".begun; exec sleep 60; }\nwhile [ -e " + at + ".slow ]; do touch " + at + ".begun; sleep 0.1; done\n[ ! -e " + at + ".refuses ] && touch " + at + ".runs",
 		"stop":           "touch " + at + ".killed; rm -f " + at + ".runs",

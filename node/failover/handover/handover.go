@@ -227,8 +227,10 @@ func (op *operation) pass(ctx context.Context, peers []signature.NodeID, bound t
 // Otherwise the unit stays frozen.
 func (op *operation) freezeAnd(ctx context.Context, f func(context.Context) error) error {
 	ops := op.ops
-	if err := op.writeNote(stageFrozen); err != nil {
-		return err
+	if op.wasFrozen = op.isFrozenByOthers(ctx); !op.wasFrozen {
+		if err := op.writeNote(stageFrozen); err != nil {
+			return err
+		}
 	}
 	// The unit may be frozen as soon as the hook starts, so the limit includes the hook.
 	bound := time.Duration(ops.tree.Config().FreezeMax)
@@ -250,8 +252,12 @@ func (op *operation) freezeAnd(ctx context.Context, f func(context.Context) erro
 	return nil
 }
 
-// thaw resumes the workload, even if ctx has ended.
+// thaw resumes the workload, even if ctx has ended. What somebody else has frozen stays so.
 func (op *operation) thaw(ctx context.Context) error {
+	if op.wasFrozen {
+		op.ops.dropNote()
+		return nil
+	}
 	err := op.ops.hooks.Run(context.WithoutCancel(ctx), workload.Thaw, op.unit, "")
 	if err != nil {
 		return fmt.Errorf("%w; %s STANDS FROZEN on %s. Mend what the hook says; then, there: systemctl restart clsync, which lets it go", err, op.unit.Quote(), op.ops.tree.Node.Name())

@@ -48,6 +48,8 @@ type operation struct {
 	unit unit.Name
 	peer signature.NodeID // of a handover
 	run  *control.UnitRun
+
+	wasFrozen bool // before the operation froze it
 }
 
 // reserve creates an operation, unless the tree has one in progress.

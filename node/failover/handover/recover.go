@@ -103,8 +103,17 @@ func (ops *Operations) dropNote() {
 	}
 }
 
+// isFrozenByOthers reports whether the unit is frozen already, and not by an earlier operation whose thaw has failed.
+func (op *operation) isFrozenByOthers(ctx context.Context) bool {
+	if _, err := os.Stat(op.ops.notePath()); err == nil {
+		return false
+	}
+	runs, frozen, err := op.ops.hooks.AskRunning(ctx, op.unit)
+	return err == nil && runs && frozen
+}
+
 // resumeHandover finishes an interrupted operation: it stops the frozen workload if the peer runs the
-// unit, and otherwise takes the unit back.
+// unit, and otherwise takes the unit back, if it is still there.
 func (ops *Operations) resumeHandover(ctx context.Context) {
 	b, err := os.ReadFile(ops.notePath())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -130,6 +139,10 @@ func (ops *Operations) resumeHandover(ctx context.Context) {
 	}
 	op.peer = peer
 	defer ops.points.Maker(op.unit).Pause(ctx)()
+	if runs, _, err := ops.hooks.AskRunning(ctx, op.unit); err == nil && !runs {
+		op.end(op.abandon(ctx, n.Stage))
+		return
+	}
 	if n.Stage == stageHanded {
 		var notStarted error
 		if notStarted, err = op.askWhetherStarted(ctx); err == nil && notStarted == nil {
@@ -144,6 +157,16 @@ func (ops *Operations) resumeHandover(ctx context.Context) {
 		err = fmt.Errorf("clsync ended in the middle of it; %s has gone on on %s since", n.Unit.Quote(), ops.tree.Node.Name())
 	}
 	op.end(err)
+}
+
+// abandon ends an interrupted operation whose frozen workload is gone, as after a power cut. A lease that was
+// claimed back for it would keep the other nodes from starting the unit.
+func (op *operation) abandon(ctx context.Context, stage string) (err error) {
+	op.ops.dropNote()
+	if stage == stageHanded { // its last point is made
+		err = op.ops.points.Maker(op.unit).Stopped(ctx)
+	}
+	return errors.Join(fmt.Errorf("clsync ended in the middle of it, and %s runs no longer on %s", op.unit.Quote(), op.ops.tree.Node.Name()), err)
 }
 
 // failure adds to an operation's error that the unit has resumed here or, if back is not nil, why not.
