@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/clsync/clsync/node/control"
-	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/tree"
 	"github.com/clsync/clsync/node/unit"
 )
@@ -135,8 +134,7 @@ func (n *Node) HoldUnit(ctx context.Context, tree, name string, on bool) error {
 	if err != nil {
 		return err
 	}
-	t.Post(ctx, replica.HoldUnit{Unit: name, On: on})
-	return ctx.Err()
+	return t.Units.Hold(ctx, unit.Name(name), on)
 }
 
 // ResolveUnit decides a split as an operator says. With dry it only checks that it could.

@@ -299,7 +299,7 @@ func (c *Client) YieldUnit(ctx context.Context, tree, unit string, a YieldAsk) (
 
 // HoldUnit sets or lifts an operator's hold of a unit on this node.
 func (c *Client) HoldUnit(ctx context.Context, tree, unit string, on bool) error {
-	return c.ask(ctx, http.MethodPost, "/v1/units/hold", unitRequest{Tree: tree, Unit: Escape(unit), On: on}, nil)
+	return c.askBy(ctx, &c.noTimeout, http.MethodPost, "/v1/units/hold", unitRequest{Tree: tree, Unit: Escape(unit), On: on}, nil)
 }
 
 // ResolveUnit decides whose variant a split unit becomes.

@@ -107,6 +107,18 @@ func (us *Units) WhyBlockedNow(ctx context.Context, u unit.Name) string {
 	return us.WhyBlocked(ctx, u, 0)
 }
 
+// Hold sets or clears an operator's hold. Once it is set, no apply is under way in the unit.
+func (us *Units) Hold(ctx context.Context, u unit.Name, on bool) error {
+	if _, err := us.tree.Submit(ctx, replica.HoldUnit{Unit: string(u), On: on}); err != nil || !on {
+		return err
+	}
+	// That step may still have an earlier batch to queue.
+	if err := us.tree.Call(ctx, func() {}); err != nil {
+		return err
+	}
+	return us.awaitApplies(ctx)
+}
+
 // Admit divides a batch into the tasks that may be applied, and results for those in blocked units. It
 // also runs the hook before-apply.
 func (us *Units) Admit(ctx context.Context, tasks []replica.ApplyTask) (open []replica.ApplyTask, refused []replica.ApplyResult) {

@@ -9,8 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/renameio/v2"
-
+	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/disk"
@@ -33,7 +32,7 @@ func (st *Store) Pin(id signature.Case) error {
 		err = fmt.Errorf("the variants of %d cases are kept for good already: drop some (clsync conflicts drop)", len(all))
 	}
 	if err == nil {
-		err = renameio.WriteFile(filepath.Join(dir, SplitCaseName(id)), []byte(clock.Now().UTC().Format(time.RFC3339)+"\n"), 0o600)
+		err = shell.WriteDurably(filepath.Join(dir, SplitCaseName(id)), []byte(clock.Now().UTC().Format(time.RFC3339)+"\n"))
 	}
 	if err != nil {
 		return fmt.Errorf("note that a variant is to be kept for good: %w", err)

@@ -131,6 +131,7 @@ func New(n Node, leases *failover.Leases, c *config.Tree, log *slog.Logger) *Tre
 func (t *Tree) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, t.history.Close()) }()
 	if err := t.openIndex(); err != nil {
+		t.neverRuns()
 		err = fmt.Errorf("tree %s: %w", t.Name, err)
 		if t.index != nil { // its lock would keep the next run out
 			err = errors.Join(err, t.index.Close(), t.proof.Close())
@@ -140,6 +141,7 @@ func (t *Tree) Run(ctx context.Context) (err error) {
 	t.Opened.Store(true)
 	defer func() { err = errors.Join(err, t.index.Close(), t.proof.Close()) }()
 	if err := t.Root.Check(); errors.Is(err, root.ErrMismatch) {
+		t.neverRuns()
 		return err // the root appeared only after openIndex
 	} else if err != nil {
 		t.Log.Warn("stopped: nothing is replicated until the root is back", "err", err)
@@ -160,4 +162,10 @@ func (t *Tree) Run(ctx context.Context) (err error) {
 	g.Go(func() error { return t.loop(ctx) })
 	err = g.Wait()
 	return errors.Join(err, t.background.Wait())
+}
+
+// neverRuns ends the waits for a loop and a job goroutine that will not be started.
+func (t *Tree) neverRuns() {
+	close(t.loopDone)
+	close(t.jobsDone)
 }

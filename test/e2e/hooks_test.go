@@ -129,6 +129,36 @@ func TestHooksAreTold(t *testing.T) {
 	}
 }
 
+// Who holds a unit may start it as soon as the command returns, so the batch under way must have landed by then.
+func TestHoldWaitsForTheBatch(t *testing.T) {
+	t.Parallel()
+	hooks, notes := t.TempDir(), t.TempDir()
+	program(t, hooks, "before-apply", fmt.Sprintf("touch %s/begun; until [ -e %[1]s/go ]; do sleep 0.05; done\n", notes))
+	c := connected(t, cluster.Options{TreeConfig: fmt.Sprintf("unit = \".\"\nhooks = %q\n", hooks)})
+	a, b := c.Nodes[0], c.Nodes[1]
+	must(t, os.Mkdir(a.Path("new"), 0o755))
+	c.Until("b begins a batch", wait, func() string {
+		if _, err := os.Stat(filepath.Join(notes, "begun")); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	landed := make(chan error, 1)
+	go func() {
+		_, refused := b.Clsync("units", "hold", ".")
+		_, missing := os.Stat(b.Path("new"))
+		landed <- errors.Join(refused, missing)
+	}()
+	c.Until("b holds it", wait, func() string {
+		if out, err := b.Clsync("units", "show", "."); !strings.Contains(out, "held by an operator") {
+			return fmt.Sprint(out, err)
+		}
+		return ""
+	})
+	write(t, filepath.Join(notes, "go"), "")
+	must(t, <-landed)
+}
+
 // A hook that hangs or fails holds nothing up, but for before-apply, which holds up its
 // unit and nothing else for as long as it fails.
 func TestFailingHooks(t *testing.T) {

@@ -156,10 +156,10 @@ func (n *Nodes) Admit(now time.Time, name string, id signature.NodeID) error {
 	}
 	if known := n.byID[id]; known != nil {
 		known.LastSeen = now
-		if now.Sub(n.written).Abs() < SeenEvery {
-			return nil
+		if now.Sub(n.written).Abs() >= SeenEvery {
+			_ = n.write(now) // a full disk must not cut a node off: Seen writes the time again, and reports a failure
 		}
-		return n.write(now)
+		return nil
 	}
 	if len(n.byID) >= MaxNodes {
 		return fmt.Errorf("%w: %d", ErrNodesFull, len(n.byID))

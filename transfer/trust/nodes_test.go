@@ -125,6 +125,12 @@ func TestNodesUnwritable(t *testing.T) {
 	if err := n.Admit(time.Now(), "alpha", signature.NodeID{2}); err != nil {
 		t.Errorf("the name was kept by the failure: %v", err)
 	}
+	if err := os.RemoveAll(dir); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Admit(time.Now().Add(2*SeenEvery), "alpha", signature.NodeID{2}); err != nil {
+		t.Errorf("a known node is refused because its time cannot be noted: %v", err)
+	}
 }
 
 func TestNodesBound(t *testing.T) {
