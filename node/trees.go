@@ -136,6 +136,8 @@ func (n *Node) stoppedTrees() map[string]string {
 	for _, t := range running {
 		if _, _, reason := t.Root.State(); reason != nil && t.Opened.Load() {
 			all[t.Name] = reason.Error()
+		} else if why := t.WhyStalled(); why != "" {
+			all[t.Name] = why
 		}
 	}
 	return all

@@ -112,15 +112,15 @@ func (t *Tree) Ask(ctx context.Context, to signature.NodeID, q message.Ask) (mes
 // replyIfStalled turns a question down while the loop takes no frames, and reports whether it did. The peer would wait
 // for minutes, perhaps with a frozen container. The first release would refuse its own claim on that no.
 func (t *Tree) replyIfStalled(f session.Frame) bool {
-	why := t.writeProblem.Load()
-	if why == nil || f.Type != message.TypeAsk || t.node.IsFirstRelease(f.From) {
+	why := t.WhyStalled()
+	if why == "" || f.Type != message.TypeAsk || t.node.IsFirstRelease(f.From) {
 		return false
 	}
 	q, err := message.DecodeAsk(f.Payload)
 	if err != nil {
 		return false // the loop ends the session
 	}
-	r := message.Reply{Tree: t.Name, ID: q.ID, Text: shell.ErrStalled.Error() + *why}
+	r := message.Reply{Tree: t.Name, ID: q.ID, Text: shell.ErrStalled.Error() + why}
 	return t.node.Hub().Send(f.From, message.TypeReply, r.Encode()) == nil
 }
 

@@ -35,7 +35,7 @@ func (t *Tree) save(ctx context.Context, now time.Time, must bool) error {
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
 		err := t.commit()
 		if err == nil {
-			if t.writeProblem.Swap(nil) != nil {
+			if t.setWriteProblem(nil) {
 				t.Log.Info("index can be written again")
 			}
 			t.compact(now)
@@ -45,13 +45,30 @@ func (t *Tree) save(ctx context.Context, now time.Time, must bool) error {
 			return t.index.Err()
 		}
 		why := "index cannot be written: " + err.Error()
-		if t.writeProblem.Swap(&why) == nil {
+		if t.setWriteProblem(&why) {
 			t.Log.Error("stopped: index cannot be written; make room or mend the disk, it goes on by itself", "err", err)
 		}
 		if !t.serveCalls(ctx, wait) {
 			return err
 		}
 	}
+}
+
+// setWriteProblem notes why the loop cannot go on, or with nil that it does. It reports whether a stall has
+// begun or ended, and then tells the peers for their status.
+func (t *Tree) setWriteProblem(why *string) (news bool) {
+	if news = (t.writeProblem.Swap(why) == nil) != (why == nil); news {
+		t.node.IntroduceAll()
+	}
+	return news
+}
+
+// WhyStalled says why the loop waits for a disk, or "".
+func (t *Tree) WhyStalled() string {
+	if why := t.writeProblem.Load(); why != nil {
+		return *why
+	}
+	return ""
 }
 
 // serveCalls waits while the loop cannot go on, so that status can report the problem. It returns false when ctx ends.

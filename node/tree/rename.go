@@ -76,7 +76,7 @@ const renameRetry = time.Second
 
 // awaitRenameResult finds out whether an interrupted task has renamed its folder. Until the disk tells, the tree is stopped.
 func (t *Tree) awaitRenameResult(ctx context.Context, task replica.RenameTask) (renamed bool, _ error) {
-	defer t.writeProblem.Store(nil)
+	defer t.setWriteProblem(nil)
 	for {
 		var err error
 		if t.Root.WithNow(func(r *inspect.Root) { renamed, err = wasRenamed(r, task) }) && err == nil {
@@ -87,7 +87,7 @@ func (t *Tree) awaitRenameResult(ctx context.Context, task replica.RenameTask) (
 		}
 		if err != nil {
 			why := fmt.Sprintf("cannot tell whether %s was renamed to %s: %v", task.From.Quote(), task.To.Quote(), err)
-			if t.writeProblem.Swap(&why) == nil {
+			if t.setWriteProblem(&why) {
 				t.Log.Error("stopped: mend the disk or the folders' modes, it goes on by itself", "err", why)
 			}
 		}

@@ -78,8 +78,8 @@ func (t *Tree) loopStatus() control.Tree {
 	if _, _, reason := t.Root.State(); reason != nil {
 		s.State, s.Reason = control.Stopped, reason.Error()
 	}
-	if why := t.writeProblem.Load(); why != nil {
-		s.State, s.Reason = control.Stopped, *why
+	if why := t.WhyStalled(); why != "" {
+		s.State, s.Reason = control.Stopped, why
 	}
 	if b := t.core.Braked(); b.Paths > 0 {
 		s.Braked, s.BrakedSince = int64(b.Paths), &b.Since

@@ -30,7 +30,7 @@ func TestStalledNodeHoldsUpNoOther(t *testing.T) {
 	must(t, errors.Join(os.RemoveAll(points), os.Mkdir(points, 0o700))) // no file can replace it
 	l.claim(a, "--wait", "60s")
 	must(t, put(a, "c1/new", "begins the points\n"))
-	l.logged(c, "index cannot be written")
+	l.complains(a, "Tree data is stopped on node c (index cannot be written")
 
 	out, err := a.Clsync("units", "handover", "c1", "c")
 	if err == nil || strings.Contains(out, "freeze") || !strings.Contains(err.Error(), "c is stalled: index cannot be written") {
