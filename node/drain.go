@@ -58,6 +58,11 @@ func (n *Node) Drain(ctx context.Context, on bool) (control.Drain, error) {
 	if err != nil {
 		return d, err
 	}
+	for _, c := range n.Config().Trees {
+		if t := n.tree(c.Name); !c.Units.None() && (t == nil || !t.Opened.Load()) {
+			return d, fmt.Errorf("%w: tree %s does not run, so what runs in its units is not known; see: clsync status. Then drain again, or give up: clsync drain --undo", control.ErrRefused, c.Name)
+		}
+	}
 	return n.changeDrain(func(d *control.Drain) {
 		for _, u := range units {
 			if is := (control.UnitName{Tree: u.Tree, Unit: control.Escape(u.Unit)}); u.Here == "runs" && !slices.Contains(d.Units, is) {

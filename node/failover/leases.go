@@ -128,7 +128,15 @@ func NewLeases(n Node, c *config.Config, log *slog.Logger) (*Leases, error) {
 		l.views[u] = leaseView{held: true, term: l.termOf(u, term), blocked: heldBefore}
 	}
 	l.voter = lease.NewVoter(clock.SinceBoot(), lease.VoterConfig{Self: n.ID(), Name: n.Name(), Members: l.voters, TTL: l.ttl}, mem)
-	return l, l.write()
+	if err := l.write(); err != nil && !l.voter.Votes() { // it must remember that it misses grants
+		return nil, err
+	} else if err != nil { // it may still have workloads to stop; what was read need not be durable
+		l.unwritten[lease.Unit{}] = true
+		for u := range mem.Grants {
+			l.unwritten[u] = true
+		}
+	}
+	return l, nil
 }
 
 // Run is the lease goroutine. It returns when ctx ends, or at once if there are no voters.

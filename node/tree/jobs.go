@@ -48,10 +48,9 @@ func (t *Tree) doJobs(ctx context.Context) error {
 	}
 }
 
-// recoverDisk clears staging and finishes interrupted work after a restart, before the first job.
+// recoverDisk clears staging and the grace pool after a restart, before the first job.
 func (t *Tree) recoverDisk(ctx context.Context) {
 	t.Root.ClearStaging(ctx, t.Units.Points.Staged, t.Exchange.AddPartial, t.Exchange.NoteLeftover)
-	t.Root.FinishInterrupted(ctx)
 	t.Kept.SweepGrace(ctx)
 	if t.Kept.Resting.Load() > 0 {
 		// Files that a recent crash left in the grace pool may belong in the conflict store. They must be

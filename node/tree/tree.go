@@ -145,14 +145,16 @@ func (t *Tree) Run(ctx context.Context) (err error) {
 		return err // the root appeared only after openIndex
 	} else if err != nil {
 		t.Log.Warn("stopped: nothing is replicated until the root is back", "err", err)
-	} else {
-		t.Root.FinishInterrupted(ctx) // before the first inspection
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	t.Units.Points.Resume(ctx)
 	g.Go(func() error { return t.Root.Run(ctx) })
-	t.Scanner.Start(ctx, g)
-	g.Go(func() error { return t.doJobs(ctx) })
+	g.Go(func() error {
+		// This waits for the root, which may be mounted late. An earlier inspection would take half-done work for a user's.
+		t.Root.FinishInterrupted(ctx)
+		t.Scanner.Start(ctx, g)
+		return t.doJobs(ctx)
+	})
 	g.Go(func() error { return t.Kept.Retain(ctx) })
 	g.Go(func() error { return t.Units.RecheckBlocked(ctx) })
 	g.Go(func() error { return t.Operations.Run(ctx) })

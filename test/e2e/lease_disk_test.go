@@ -66,6 +66,8 @@ func TestLeaseOfTreeThatDoesNotRun(t *testing.T) {
 		t.Fatalf("it runs on a, and b says: %s", out)
 	}
 
+	l.fails(a, "tree data does not run", "drain")
+
 	l.Partition([]int{0}, []int{1, 2})
 	l.claim(b, "--wait", "60s")
 	if !l.noted(a, "runs").IsZero() {
