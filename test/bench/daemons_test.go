@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/test/cluster"
 )
 
 // options are how daemons are set up, where it is not the plain way.
@@ -58,7 +59,7 @@ func program(b *testing.B) string {
 			shipped.err = err
 			return
 		}
-		dir, err := os.MkdirTemp("", "clsync-test-bench-") // removed by the next run, if not by its tester
+		dir, err := cluster.TempDir("bench-") // removed by the next run, if not by its tester
 		if err != nil {
 			shipped.err = err
 			return

@@ -63,7 +63,7 @@ func builder(t testing.TB, k kind) func() (string, error) {
 	built.Lock()
 	defer built.Unlock()
 	if built.path == nil {
-		dir, err := os.MkdirTemp("", prefix+"bin-")
+		dir, err := TempDir("bin-")
 		if err != nil {
 			t.Fatal(err)
 		}

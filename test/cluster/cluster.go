@@ -35,7 +35,7 @@ func New(t testing.TB, o Options) *Cluster {
 	}
 	// Not t.TempDir: a socket's address has room for 108 bytes.
 	var err error
-	if c.dir, err = os.MkdirTemp("", prefix); err != nil {
+	if c.dir, err = TempDir(""); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.close)

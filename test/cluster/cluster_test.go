@@ -225,7 +225,18 @@ func TestReapTakesTheOldOnly(t *testing.T) {
 	if err := os.Chtimes(young, time.Now(), time.Now()); err != nil {
 		t.Fatal(err)
 	}
+	used, err := TempDir("used-")
+	if err == nil {
+		defer os.RemoveAll(used)
+		err = os.Chtimes(used, time.Time{}, time.Now().Add(-2*time.Hour))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	reap()
+	if _, err := os.Stat(used); err != nil {
+		t.Errorf("the folder of a long run is gone: %v", err)
+	}
 	for dir, want := range map[string]bool{young: true, old: false, other: true} {
 		if _, err := os.Lstat(dir); (err == nil) != want {
 			t.Errorf("%s: %v, want it there: %v", dir, err, want)
