@@ -40,22 +40,8 @@ const (
 func (l *Leases) enter(ctx context.Context, us *Units, u lease.Unit, pending *pendingClaim, err error) error {
 	name := unit.Name(u.Name)
 	if err == nil {
-		if err = us.catchUp(ctx, name, pending.options); err == nil && pending.options.frozen {
-			err = us.checkNotOvertaken(ctx, name, pending.options)
-		}
-		if err == nil {
-			defer us.tree.Deliver(replica.PausePoints{Unit: u.Name})
-			err = us.Points.PauseApplying(ctx, name)
-		}
-		if err == nil {
-			err = l.call(ctx, func(run context.Context) { pending.blocked = true; l.publish(run) })
-		}
-		if err == nil {
-			err = us.awaitApplies(ctx)
-		}
-		if err == nil && !pending.options.frozen && pending.options.from.IsZero() {
-			pending.start, err = us.Points.StartingPoint(ctx, name)
-		}
+		defer us.tree.Deliver(replica.PausePoints{Unit: u.Name})
+		err = l.prepare(ctx, us, u, pending)
 	}
 	begun := false
 	var term savedTerm
@@ -85,6 +71,39 @@ func (l *Leases) enter(ctx context.Context, us *Units, u lease.Unit, pending *pe
 	}
 	pending.err = err
 	close(pending.done)
+	return err
+}
+
+// prepare catches up with a unit whose lease was granted, and blocks further applies. If the tree stops meanwhile, it
+// returns the lease.
+func (l *Leases) prepare(claiming context.Context, us *Units, u lease.Unit, pending *pendingClaim) (err error) {
+	name := unit.Name(u.Name)
+	ctx, done := whenStopped(claiming, us.whyStopped, stallTimeout, func() {
+		_ = l.call(claiming, func(run context.Context) { l.returnLease(run, u) }) // otherwise enter does
+	})
+	defer func() {
+		if done(); errors.Is(context.Cause(ctx), errStopped) {
+			err = shell.Refused(context.Cause(ctx))
+		}
+	}()
+	if err = us.catchUp(ctx, name, pending.options); err == nil && pending.options.frozen {
+		err = us.checkNotOvertaken(ctx, name, pending.options)
+	}
+	if err == nil {
+		err = us.Points.PauseApplying(ctx, name)
+	}
+	if err == nil {
+		err = l.call(ctx, func(run context.Context) { pending.blocked = true; l.publish(run) })
+	}
+	if err == nil {
+		err = us.awaitApplies(ctx)
+	}
+	if err == nil && !pending.options.frozen && pending.options.from.IsZero() {
+		pending.start, err = us.Points.StartingPoint(ctx, name)
+	}
+	if err == nil && !pending.options.frozen {
+		err = shell.Refused(us.whyNoRoot())
+	}
 	return err
 }
 
@@ -275,6 +294,9 @@ func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.As
 // node's own term to end, so that the vector covers all changes of that term.
 func (us *Units) KnownAfterTerm(ctx context.Context, u unit.Name) (k signature.VersionVector, err error) {
 	for us.LeaseHeld(u) {
+		if why := us.whyNoRoot(); why != nil && us.Leases.awaitsRecording(us.leaseKey(u)) {
+			return nil, fmt.Errorf("%w%w", shell.ErrStalled, why)
+		}
 		if !shell.Sleep(ctx, recheckEvery) {
 			return nil, fmt.Errorf("%s may still run on %s, which held it before: end it there, and then: clsync units yield %s", u.Quote(), us.tree.Node.Name(), u.ShellWord())
 		}

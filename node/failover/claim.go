@@ -40,6 +40,8 @@ func (us *Units) Claim(ctx context.Context, u unit.Name, a control.ClaimAsk) (co
 	var r claimResult
 	if us.tree.Node.Drained() && !us.LeaseHeld(u) {
 		err = shell.Refused(us.errDrained())
+	} else if why := us.whyNoClaim(u); why != nil {
+		err = shell.Refused(why)
 	} else if a.DryRun {
 		r.Result, err = us.Leases.wouldHold(ctx, us, u, a.Alone)
 	} else if err = us.letNewestFirst(ctx, u, a.Alone); err == nil {
@@ -55,6 +57,14 @@ func (us *Units) Claim(ctx context.Context, u unit.Name, a control.ClaimAsk) (co
 		c.Absent = us.tree.Absent()
 	})
 	return c, err
+}
+
+// whyNoClaim says why a unit must not start here. One that is held may start again while the index cannot be written.
+func (us *Units) whyNoClaim(u unit.Name) error {
+	if us.LeaseHeld(u) {
+		return us.whyNoRoot()
+	}
+	return us.whyStopped()
 }
 
 // newestFirst is how long a claim lets a node with a newer point go first.

@@ -133,6 +133,14 @@ const treePoll = 50 * time.Millisecond
 
 // releaseOnceTreeRuns is recordAndRelease for a tree that may be starting or failing. It waits as long as that takes.
 func (l *Leases) releaseOnceTreeRuns(ctx context.Context, u lease.Unit, turn uint64) error {
+	if err := l.call(ctx, func(run context.Context) {
+		if s := l.unit(u); s.turn == turn && s.saved {
+			s.ended = true
+			l.publish(run)
+		}
+	}); err != nil {
+		return err
+	}
 	for {
 		if us := l.node.TreeUnits()[u.Tree]; us != nil && us.tree.Opened.Load() {
 			if err := l.recordAndRelease(ctx, us, unit.Name(u.Name), turn); !errors.Is(err, shell.ErrTreeEnded) {

@@ -71,6 +71,7 @@ type unitLease struct {
 	entering    *pendingClaim // granted, and still catching up
 	leaving     bool          // being released
 	losing      bool          // not renewed; the workload is being stopped
+	ended       bool          // the workload of the saved term has ended
 	rivalLogged bool
 }
 
@@ -78,6 +79,7 @@ type unitLease struct {
 type leaseView struct {
 	held    bool            // here, or before a restart and not released since
 	term    savedTerm       // if held
+	ended   bool            // if held: as in unitLease
 	blocked string          // why nothing may be applied into the unit; empty: it may
 	stopped bool            // being entered, and the claimant vouches that nothing runs yet
 	polled  polledAuthority // what the voters last said, if not held
@@ -264,7 +266,7 @@ func (l *Leases) publish(ctx context.Context) {
 			}
 		}
 		if s.saved && !s.leaving {
-			v.held, v.term = true, l.termOf(u, s.term)
+			v.held, v.term, v.ended = true, l.termOf(u, s.term), s.ended
 			if !was.held || was.term != v.term {
 				l.postOwnAuthority(ctx, u)
 			}

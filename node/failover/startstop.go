@@ -70,6 +70,9 @@ func (us *Units) MayTake(ctx context.Context, u unit.Name) error {
 	if us.tree.Node.Drained() {
 		return us.errDrained()
 	}
+	if err := us.whyNoRoot(); err != nil {
+		return err
+	}
 	for _, h := range []string{workload.Start, workload.Running} {
 		if !us.tree.HasHook(h) {
 			return fmt.Errorf("%s has no hook %q for tree %s: put one into the folder that hooks = in its configuration names", us.tree.Node.Name(), h, us.tree.Name)

@@ -3,7 +3,7 @@
 //
 // A lease is claimed (claim.go), the unit catches up (catchup.go), and a term begins. The term ends by
 // a yield (yield.go) or because the lease cannot be renewed (expire.go). It outlives a restart of the
-// daemon (restart.go).
+// daemon (restart.go), and the loss of the disk (stopped.go).
 package failover
 
 import (
@@ -28,6 +28,7 @@ type Units struct {
 	Hooks    *workload.Hooks
 	Points   *point.Points
 	tree     *shell.Tree
+	root     *root.Disk
 	notifier *notify.Notifier
 
 	blocks    blocks
@@ -40,7 +41,7 @@ type Units struct {
 
 // NewUnits returns the Units of a tree.
 func NewUnits(t *shell.Tree, dk *root.Disk, l *Leases, nt *notify.Notifier) *Units {
-	us := &Units{Leases: l, Hooks: workload.New(t), tree: t, notifier: nt, starting: map[unit.Name]int{}, blocks: blocks{changed: make(chan struct{}, 1)}}
+	us := &Units{Leases: l, Hooks: workload.New(t), tree: t, root: dk, notifier: nt, starting: map[unit.Name]int{}, blocks: blocks{changed: make(chan struct{}, 1)}}
 	us.Points = point.New(t, dk, us.Hooks, us)
 	return us
 }

@@ -36,7 +36,13 @@ func (us *Units) Yield(ctx context.Context, u unit.Name, a control.YieldAsk) (co
 		return y, nil
 	}
 	if y.Held {
-		k, err := us.Points.Maker(u).RecordLast(ctx)
+		var unabandoned error
+		recording, done := whenStopped(ctx, us.whyNoRoot, 2*us.Leases.ttl, func() { unabandoned = us.Leases.abandon(ctx, key, turn) })
+		k, err := us.Points.Maker(u).RecordLast(recording)
+		if done(); errors.Is(context.Cause(recording), errStopped) {
+			us.NoteMove(u, "stopped and let go without its last changes: its disk is gone")
+			return y, unabandoned
+		}
 		rival := false // a rival applies nothing while it holds the unit too
 		if err == nil {
 			rival, err = us.Leases.contested(ctx, key)
@@ -120,7 +126,7 @@ func (l *Leases) release(ctx context.Context, tree string, u unit.Name, heir sig
 func (l *Leases) yield(ctx context.Context, key lease.Unit, heir signature.NodeID) bool {
 	s, h := l.unit(key), l.holder(key)
 	noted := s.saved
-	s.saved, s.term, s.oldExpiry = false, savedTerm{}, 0
+	s.saved, s.term, s.oldExpiry, s.ended = false, savedTerm{}, 0, false
 	s.turn++
 	held := h.Phase() >= lease.Holding
 	now := clock.SinceBoot()

@@ -46,6 +46,9 @@ type Loop interface {
 	// Done is closed when the loop has ended.
 	Done() <-chan struct{}
 
+	// WhyStalled says why the loop waits for a disk and takes no events, or "".
+	WhyStalled() string
+
 	// These may be used only in the loop.
 	Core() *replica.Core
 	Index() *index.Store

@@ -36,6 +36,7 @@ func TestStalledNodeHoldsUpNoOther(t *testing.T) {
 	if err == nil || strings.Contains(out, "freeze") || !strings.Contains(err.Error(), "c is stalled: index cannot be written") {
 		t.Fatalf("printed %q, error %v", out, err)
 	}
+	l.fails(c, "tree data is stopped on c", "units", "claim", "c1")
 	const asked = "does not say what it knows"
 	if out, err := a.Clsync("units", "handover", "c1", "b"); err != nil || strings.Contains(b.Log(), asked) {
 		t.Fatalf("printed %q, error %v; b has logged: %s", out, err, b.LogTail(5))
@@ -50,6 +51,30 @@ func TestStalledNodeHoldsUpNoOther(t *testing.T) {
 	must(t, os.Remove(points))
 	must(t, put(a, "c1/file", "2\n"))
 	l.appears(c, "file", "2\n")
+}
+
+// The holder's disk goes, and its server lives on. It must let the unit go, and not take it again.
+func TestHolderLosesItsDisk_I1_I9(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, `point_interval = "0s"`)
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	must(t, os.Rename(a.Tree(), a.Tree()+".away"))
+	write(t, filepath.Join(a.Tree()+".away", "c1", "file"), "last\n")
+	l.complains(b, "Tree data is stopped on node a")
+	must(t, os.Remove(l.note(a, "runs")))
+
+	l.says(a, "NOT ALL OF IT", "units", "yield", "c1")
+	l.fails(a, "tree data is stopped on a", "units", "claim", "c1")
+	l.claim(b, "--wait", "60s")
+	l.fails(b, "tree data is stopped on a", "units", "handover", "c1", "a", "--dry-run")
+	must(t, put(b, "c1/file", "of b\n"))
+
+	must(t, os.Rename(a.Tree()+".away", a.Tree()))
+	l.appears(a, "file", "of b\n")
+	l.kept(a, "last\n")
+	l.logged(a, "nothing runs here any more")
+	l.says(b, "total", "units", "handover", "c1", "a")
 }
 
 // A workload goes on although its tree cannot start. So its lease must be renewed, and it must be stopped in time.
