@@ -55,6 +55,7 @@ func splitUnits(t *testing.T, c *cluster.Cluster, units []string) {
 		write(t, b.Path(u, "who"), "b, and longer\n")
 		must(t, os.Remove(b.Path(u, "gone")))
 	}
+	c.WaitAtRest(wait) // a change splits a unit only if it is recorded while the other node is lost
 	c.Heal()
 	c.WaitConnected(longWait)
 }
