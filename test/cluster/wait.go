@@ -141,9 +141,13 @@ func (c *Cluster) WaitIdentical(within time.Duration) time.Duration {
 // WaitIdenticalBut does the same, but lets the trees differ in some facts.
 func (c *Cluster) WaitIdenticalBut(within time.Duration, but ...compare.Kind) time.Duration {
 	c.t.Helper()
+	deadline := time.Now().Add(within)
 	took := c.Until("identical", within, func() string {
 		if why := c.busy(); why != "" {
-			return why + "\n" + c.differences(compare.Facts, but)
+			if time.Now().After(deadline) { // only the failure needs them, and a scan takes the processor from the nodes
+				why += "\n" + c.differences(compare.Facts, but)
+			}
+			return why
 		}
 		// Contents take long to read; they are looked at when the rest is right.
 		if why := c.differences(compare.Facts, but); why != "" {
