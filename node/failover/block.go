@@ -107,13 +107,14 @@ func (us *Units) WhyBlockedNow(ctx context.Context, u unit.Name) string {
 	return us.WhyBlocked(ctx, u, 0)
 }
 
-// Hold sets or clears an operator's hold. Once it is set, no apply is under way in the unit.
+// Hold sets or clears an operator's hold. Once it is set, no apply is under way in the unit. It does not wait for a
+// disk that is gone.
 func (us *Units) Hold(ctx context.Context, u unit.Name, on bool) error {
 	if _, err := us.tree.Submit(ctx, replica.HoldUnit{Unit: string(u), On: on}); err != nil || !on {
 		return err
 	}
 	// That step may still have an earlier batch to queue.
-	if err := us.tree.Call(ctx, func() {}); err != nil {
+	if err := us.tree.Call(ctx, func() {}); err != nil || us.whyNoRoot() != nil {
 		return err
 	}
 	return us.awaitApplies(ctx)

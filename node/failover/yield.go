@@ -36,12 +36,12 @@ func (us *Units) Yield(ctx context.Context, u unit.Name, a control.YieldAsk) (co
 		return y, nil
 	}
 	if y.Held {
-		var unabandoned error
-		recording, done := whenStopped(ctx, us.whyNoRoot, 2*us.Leases.ttl, func() { unabandoned = us.Leases.abandon(ctx, key, turn) })
+		var abandonErr error
+		recording, done := whenStopped(ctx, us.whyNoRoot, 2*us.Leases.ttl, func() { abandonErr = us.Leases.abandon(ctx, key, turn) })
 		k, err := us.Points.Maker(u).RecordLast(recording)
 		if done(); errors.Is(context.Cause(recording), errStopped) {
 			us.NoteMove(u, "stopped and let go without its last changes: its disk is gone")
-			return y, unabandoned
+			return y, abandonErr
 		}
 		rival := false // a rival applies nothing while it holds the unit too
 		if err == nil {

@@ -66,6 +66,8 @@ func TestHolderLosesItsDisk_I1_I9(t *testing.T) {
 
 	l.says(a, "NOT ALL OF IT", "units", "yield", "c1")
 	l.fails(a, "tree data is stopped on a", "units", "claim", "c1")
+	l.says(a, "c1", "units", "hold", "c1") // which must not wait for the disk
+	l.says(a, "c1", "units", "unhold", "c1")
 	l.claim(b, "--wait", "60s")
 	l.fails(b, "tree data is stopped on a", "units", "handover", "c1", "a", "--dry-run")
 	must(t, put(b, "c1/file", "of b\n"))
