@@ -29,7 +29,7 @@ import (
 type Loop interface {
 	// Call runs f in the loop and waits for it. If ctx ends first, f may still be running.
 	Call(ctx context.Context, f func()) error
-	// Post queues an event for the core, unless ctx ends first.
+	// Post queues an event for the core, unless ctx or the loop ends first.
 	Post(ctx context.Context, ev replica.Event)
 	// Deliver is Post for an event that must arrive as long as the loop runs.
 	Deliver(ev replica.Event)

@@ -45,6 +45,7 @@ func (t *Tree) Deliver(ev replica.Event) {
 func (t *Tree) Post(ctx context.Context, ev replica.Event) {
 	select {
 	case t.events <- ev:
+	case <-t.loopDone:
 	case <-ctx.Done():
 	}
 }
