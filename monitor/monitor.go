@@ -79,7 +79,7 @@ type Config struct {
 	// collapsed into deep hints on the folders above. 0 is 64 Ki.
 	Pending int
 
-	// Gather is how long hints wait for more while changes come in a stream. 0: they never do.
+	// Gather is the longest that hints wait for more while changes come in a stream. 0: they never do.
 	Gather time.Duration
 
 	Logger *slog.Logger // nil is slog.Default
@@ -280,9 +280,10 @@ func (m *Monitor) deliver(ctx context.Context, cancel func(), hints chan<- []Hin
 	}
 }
 
-// awaitMore lets hints gather: for the rest of a single change, or for Config.Gather during a stream.
+// awaitMore lets hints gather: for the rest of a single change, or up to Config.Gather during a stream.
 func (m *Monitor) awaitMore(ctx context.Context) {
-	if m.gather == 0 || !m.sink.pending.beginGathering(m.gather) {
+	gather := m.sink.pending.beginGathering(m.gather)
+	if gather == 0 {
 		m.awaitEnd()
 		if m.awaitClose(ctx) {
 			m.awaitEnd()
@@ -291,7 +292,7 @@ func (m *Monitor) awaitMore(ctx context.Context) {
 	}
 	defer m.sink.pending.endGathering()
 	select {
-	case <-time.After(m.gather):
+	case <-time.After(gather):
 	case <-ctx.Done():
 	case <-m.closed:
 	}

@@ -3,7 +3,7 @@ package monitor
 import "time"
 
 // A batch of changes costs its reader little more than a single change. So while changes keep coming,
-// hints are gathered for Config.Gather. A few changes, or a short burst of them, are never delayed.
+// hints are gathered for Config.Gather. A few changes are never delayed, and a burst no longer than it has lasted.
 const (
 	paceRate  = 40 * time.Millisecond // changes that are this far apart on average are no stream
 	paceBurst = 16                    // how many may come faster
@@ -13,6 +13,7 @@ const (
 
 // A pace tells whether changes come in a stream. It is a leaky bucket.
 type pace struct {
+	first    time.Time     // of the change that found the bucket empty
 	last     time.Time     // of the last change
 	level    time.Duration // paceRate for each change, less the time that has passed
 	gathered int           // changes since begin
@@ -25,18 +26,22 @@ func (p *pace) note(now time.Time) {
 	if since < oneChange {
 		return
 	}
+	if p.level <= since {
+		p.first = now
+	}
 	p.level = min(max(0, p.level-since)+paceRate, 2*paceBurst*paceRate)
 	p.last = now
 	p.gathered++
 }
 
-// begin reports whether hints are to be gathered, from now until the given time.
-func (p *pace) begin(until time.Time) bool {
-	stream := p.level > paceBurst*paceRate
-	if p.gathered = 0; stream {
-		p.until = until
+// begin returns for how long hints are to be gathered from now on, which is 0 without a stream.
+func (p *pace) begin(now time.Time, most time.Duration) time.Duration {
+	if p.gathered = 0; p.level <= paceBurst*paceRate {
+		return 0
 	}
-	return stream
+	d := min(most, now.Sub(p.first))
+	p.until = now.Add(d)
+	return d
 }
 
 // rest returns for how long events need not be read, because their hints would wait anyway. Each wakeup

@@ -108,6 +108,24 @@ func TestOnlyAStreamIsGathered(t *testing.T) {
 	}
 }
 
+func TestBurstWaitsNoLongerThanItHasLasted(t *testing.T) {
+	const pause = 2100 * time.Microsecond
+	for _, changes := range []int{20, 40, 80} {
+		_, late := paced(t, 200*time.Millisecond, func(hint func(), _ <-chan bool) {
+			for range 2 { // the first burst must not count for the second
+				for range changes {
+					hint()
+					time.Sleep(pause)
+				}
+				time.Sleep(2 * time.Second)
+			}
+		})
+		if worst, lasted := slices.Max(late), time.Duration(changes)*pause; worst == 0 || worst > lasted {
+			t.Errorf("in a burst of %v a hint is %v late", lasted, worst)
+		}
+	}
+}
+
 func TestChangeAfterAStreamGoesAtOnce(t *testing.T) {
 	_, late := paced(t, 200*time.Millisecond, func(hint func(), _ <-chan bool) {
 		for range 5000 {

@@ -87,11 +87,14 @@ func (q *pending) flush(c chan struct{}) {
 	q.signal()
 }
 
-// beginGathering reports whether hints wait that are part of a stream of changes. If so, endGathering follows.
-func (q *pending) beginGathering(d time.Duration) bool {
+// beginGathering returns for how long the hints wait that are part of a stream of changes. Unless that is 0, endGathering follows.
+func (q *pending) beginGathering(most time.Duration) time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.flags) > 0 && q.pace.begin(clock.Now().Add(d))
+	if len(q.flags) == 0 {
+		return 0
+	}
+	return q.pace.begin(clock.Now(), most)
 }
 
 func (q *pending) endGathering() {

@@ -93,3 +93,22 @@ func steadyChanges(b *testing.B, p pair, table *report) {
 	p.rest()
 	table.add("50 changes/s on both: CPU", "s", p.name(), seconds(used(b)-before))
 }
+
+// bursts saves a few dozen files in a row, as a checkout does, and times the last of them.
+func bursts(b *testing.B, on string, table *report) {
+	d := newDaemons(b, on, options{})
+	x, y := d.trees()
+	var took []time.Duration
+	for round := range 11 {
+		time.Sleep(2 * time.Second) // or the monitor would take them all for one stream
+		var name string
+		for i := range 30 {
+			time.Sleep(3 * time.Millisecond)
+			name = fmt.Sprintf("/f%d-%d", round, i)
+			must(b, os.WriteFile(x+name, []byte(name), 0o644))
+		}
+		took = append(took, until(b, time.Now(), "last file of a burst", func() bool { return has(y+name, name) }))
+	}
+	table.took("last of 30 files in a row", d.name(), took)
+	same(b, d, time.Now())
+}
