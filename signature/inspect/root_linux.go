@@ -82,18 +82,27 @@ func Openat2(dir *os.File, p string, flags uint64) (int, error) {
 // Reopen opens for reading or writing the file or folder that an O_PATH
 // descriptor holds: that very inode, whatever has become of its name.
 func Reopen(pin *os.File, flags int) (*os.File, error) {
+	fd, err := ReopenFd(pin, flags)
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), pin.Name()), nil
+}
+
+// ReopenFd is Reopen for a bare descriptor. That spares the two system calls with which os.NewFile offers it to Go's poller.
+func ReopenFd(pin *os.File, flags int) (int, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(int(pin.Fd()), &st); err != nil {
-		return nil, &os.PathError{Op: "stat", Path: pin.Name(), Err: err}
+		return -1, &os.PathError{Op: "stat", Path: pin.Name(), Err: err}
 	}
 	if t := signature.TypeOf(st.Mode); t != signature.File && t != signature.Folder {
-		return nil, &os.PathError{Op: "open", Path: pin.Name(), Err: fmt.Errorf("%w but a %s", ErrKind, t)}
+		return -1, &os.PathError{Op: "open", Path: pin.Name(), Err: fmt.Errorf("%w but a %s", ErrKind, t)}
 	}
 	fd, err := reopen(int(pin.Fd()), flags)
 	if err != nil {
-		return nil, &os.PathError{Op: "open", Path: pin.Name(), Err: err}
+		return -1, &os.PathError{Op: "open", Path: pin.Name(), Err: err}
 	}
-	return os.NewFile(uintptr(fd), pin.Name()), nil
+	return fd, nil
 }
 
 // descriptors is /proc/self/fd. It stays open, because resolving that path takes longer than the rest of an open.

@@ -21,28 +21,28 @@ var errNoLease = errors.New("no lease is to be had")
 // A lease is a kernel read lease. While it is held, nobody has the file open or mapped for
 // writing, and an open for writing waits for its release. The kernel signals such an open
 // by SIGIO, which the runtime ignores; we poll instead.
-type lease struct{ f *os.File }
+type lease struct{ fd int } // -1 once it is released
 
 func takeLease(pin *os.File) (*lease, error) {
-	f, err := inspect.Reopen(pin, unix.O_RDONLY)
+	fd, err := inspect.ReopenFd(pin, unix.O_RDONLY)
 	if errors.Is(err, unix.EAGAIN) { // somebody else's write lease
 		return nil, errBusy
 	}
 	if err != nil {
 		return nil, err
 	}
-	return leaseOpen(f)
+	return leaseOpen(fd)
 }
 
 // leaseOpen takes a lease on a file that is open for reading, or else closes it.
-func leaseOpen(f *os.File) (*lease, error) {
-	_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK)
+func leaseOpen(fd int) (*lease, error) {
+	_, err := unix.FcntlInt(uintptr(fd), unix.F_SETLEASE, unix.F_RDLCK)
 	if err == unix.EACCES {
-		err = leaseAsOwner(f)
+		err = leaseAsOwner(fd)
 	}
 	switch err {
 	case nil:
-		return &lease{f}, nil
+		return &lease{fd}, nil
 	case unix.EAGAIN:
 		err = errBusy
 	case unix.EACCES, unix.EPERM, unix.EINVAL, unix.EOPNOTSUPP, unix.ENOSYS:
@@ -50,14 +50,14 @@ func leaseOpen(f *os.File) (*lease, error) {
 	default:
 		err = fmt.Errorf("take a lease: %w", err)
 	}
-	return nil, errors.Join(err, f.Close())
+	return nil, errors.Join(err, unix.Close(fd))
 }
 
 // leaseAsOwner takes a lease under the UID of the file's owner, who needs no privilege for
 // it. Root lacks that privilege in a user namespace, and in Docker by default.
-func leaseAsOwner(f *os.File) error {
+func leaseAsOwner(fd int) error {
 	var st unix.Stat_t
-	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
+	if err := unix.Fstat(fd, &st); err != nil {
 		return err
 	}
 	runtime.LockOSThread()
@@ -66,7 +66,7 @@ func leaseAsOwner(f *os.File) error {
 	if err != nil {
 		return err
 	}
-	_, err = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK)
+	_, err = unix.FcntlInt(uintptr(fd), unix.F_SETLEASE, unix.F_RDLCK)
 	if _, back := unix.SetfsuidRetUid(us); back != nil { // cannot fail: it is our own UID
 		return back
 	}
@@ -99,14 +99,15 @@ func Written(root *inspect.Root, p signature.Path) (signature.Stat, bool, error)
 // unbroken tells whether nobody has asked to write since the lease was taken. After such a
 // request F_GETLEASE returns the state that the kernel wants: unlocked.
 func (l *lease) unbroken() bool {
-	kind, err := unix.FcntlInt(l.f.Fd(), unix.F_GETLEASE, 0)
+	kind, err := unix.FcntlInt(uintptr(l.fd), unix.F_GETLEASE, 0)
 	return err == nil && kind == unix.F_RDLCK
 }
 
 // release gives the lease back; closing the only descriptor does so.
 func (l *lease) release() {
-	if l != nil {
-		l.f.Close()
+	if l != nil && l.fd >= 0 {
+		unix.Close(l.fd)
+		l.fd = -1
 	}
 }
 

@@ -155,12 +155,7 @@ func (r *run) replace(ctx context.Context, it *item) error {
 // accept verifies the object that an exchange displaced. If it is not the expected one, a
 // local user put it there meanwhile, and the exchange is undone.
 func (r *run) accept(ctx context.Context, it *item, parent *os.File, base string, before signature.Stat) error {
-	pin, err := pinAt(it.dir, it.name)
-	if err != nil {
-		return err
-	}
-	defer pin.Close()
-	err = r.verifyDisplaced(ctx, it, pin, before)
+	err := r.verifyDisplaced(ctx, it, before)
 	if err == nil {
 		return nil
 	}
@@ -256,12 +251,7 @@ func (r *run) remove(ctx context.Context, it *item) error {
 	if err := r.t.checkParent(parent, it.Path); err != nil {
 		return errors.Join(err, r.restore(ctx, it, parent, base))
 	}
-	pin, err := pinAt(it.dir, it.name)
-	if err != nil {
-		return err
-	}
-	defer pin.Close()
-	if err := r.verifyDisplaced(ctx, it, pin, before); err != nil {
+	if err := r.verifyDisplaced(ctx, it, before); err != nil {
 		return errors.Join(err, r.restore(ctx, it, parent, base))
 	}
 	r.removed[it.Path] = it

@@ -42,10 +42,10 @@ func (r *run) checkUse(pin *os.File) error {
 // An ordinary file is opened only once for both.
 func (r *run) leaseUnused(pin *os.File, kind signature.Type) (*lease, error) {
 	if kind == signature.File && r.t.root.Leasable() {
-		if f, err := inspect.Reopen(pin, unix.O_RDONLY); err == nil && mayBeLockedOpen(f) {
-			f.Close()
+		if fd, err := inspect.ReopenFd(pin, unix.O_RDONLY); err == nil && mayBeLockedOpen(fd) {
+			unix.Close(fd)
 		} else if err == nil {
-			return ifLeasable(leaseOpen(f))
+			return ifLeasable(leaseOpen(fd))
 		}
 	}
 	if err := r.checkUse(pin); err != nil {
@@ -73,19 +73,19 @@ func isBound(pin *os.File) bool {
 // WINDOW: a flock can only be tested by taking it, so a non-blocking flock by another program between the
 // two calls fails. The file is about to be replaced, so that lock would have protected nothing.
 func mayBeLocked(pin *os.File) bool {
-	f, err := inspect.Reopen(pin, unix.O_RDONLY)
+	fd, err := inspect.ReopenFd(pin, unix.O_RDONLY)
 	if err != nil {
 		return true
 	}
-	defer f.Close()
-	return mayBeLockedOpen(f)
+	defer unix.Close(fd)
+	return mayBeLockedOpen(fd)
 }
 
 // mayBeLockedOpen is mayBeLocked for a file that is open for reading.
-func mayBeLockedOpen(f *os.File) bool {
-	fd, lock := f.Fd(), unix.Flock_t{Type: unix.F_WRLCK}
-	return unix.FcntlFlock(fd, unix.F_OFD_GETLK, &lock) != nil || lock.Type != unix.F_UNLCK ||
-		unix.Flock(int(fd), unix.LOCK_EX|unix.LOCK_NB) != nil || unix.Flock(int(fd), unix.LOCK_UN) != nil
+func mayBeLockedOpen(fd int) bool {
+	lock := unix.Flock_t{Type: unix.F_WRLCK}
+	return unix.FcntlFlock(uintptr(fd), unix.F_OFD_GETLK, &lock) != nil || lock.Type != unix.F_UNLCK ||
+		unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) != nil || unix.Flock(fd, unix.LOCK_UN) != nil
 }
 
 // isLocked tells whether /proc/locks has a lock on the file. Leases do not count.

@@ -56,12 +56,7 @@ func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signatu
 // WINDOW: an exchange, a link or an amendment is checked just before it is made, and a folder that is moved
 // in between takes it along. Undoing it afterwards would bring back an old state that a user has seen replaced.
 func (t *Tree) checkAt(f *os.File, p signature.Path) error {
-	var there signature.Stat
-	pin, err := t.root.OpenBeneath(p, oPath)
-	if err == nil {
-		there, err = inspect.Fstat(pin)
-		pin.Close()
-	}
+	there, err := t.root.Stat(p)
 	if err != nil && !inspect.IsAbsent(err) {
 		return err
 	}
@@ -112,8 +107,19 @@ func sameButCTime(a, b signature.Stat) bool {
 	return a.Same(b)
 }
 
-// verifyDisplaced checks that the displaced object is the expected one, and notes its stat.
-func (r *run) verifyDisplaced(ctx context.Context, it *item, pin *os.File, before signature.Stat) error {
+// verifyDisplaced checks that the object in an item's slot is the expected one, and notes its stat.
+func (r *run) verifyDisplaced(ctx context.Context, it *item, before signature.Stat) error {
+	if it.Expect.Type != signature.Folder {
+		if now, err := inspect.StatAt(it.dir, it.name); err == nil && sameButCTime(now, before) { // it need not be opened
+			r.noteDisplaced(it, now)
+			return nil
+		}
+	}
+	pin, err := pinAt(it.dir, it.name)
+	if err != nil {
+		return err
+	}
+	defer pin.Close()
 	now, err := inspect.Fstat(pin)
 	if err != nil {
 		return err
@@ -132,9 +138,14 @@ func (r *run) verifyDisplaced(ctx context.Context, it *item, pin *os.File, befor
 		if err := r.checkEmpty(pin, it.Path); err != nil {
 			return err
 		}
-	} else {
-		r.known[inode{now.Dev, now.Ino}] = knownInode{stat: now, sig: it.Expect.Bare()}
 	}
-	it.displaced, it.verified = now, true
+	r.noteDisplaced(it, now)
 	return nil
+}
+
+func (r *run) noteDisplaced(it *item, m signature.Stat) {
+	if it.Expect.Type != signature.Folder {
+		r.known[inode{m.Dev, m.Ino}] = knownInode{stat: m, sig: it.Expect.Bare()}
+	}
+	it.displaced, it.verified = m, true
 }
