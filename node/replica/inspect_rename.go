@@ -45,31 +45,35 @@ func (in *inspector) noteRenames(renames []Renamed) map[signature.Path]time.Dura
 	return waits
 }
 
-// maxOtherNames bounds the memory of new names that wait for a scan.
+// maxOtherNames bounds the memory of names that wait for a scan.
 const maxOtherNames = 1 << 17
 
 // foundRenamed connects a name that a scan has found with a former one, if it has any, and returns when to inspect it.
-func (in *inspector) foundRenamed(now time.Time, e Entry) time.Time {
+// r is its record. If that is of another file, the scan may yet find that one under a new name, and needs r to recognise it.
+func (in *inspector) foundRenamed(now time.Time, e Entry, r *signature.Record) time.Time {
 	from := in.otherNames[e.Path].from
 	if from == "" {
 		if from = in.RenamedFrom(e.Path, e.Stat).Path; from != "" {
 			in.noteRename(Renamed{from, e.Path})
 		}
 	}
+	names := in.otherNames[e.Path]
+	replaced := r.OnDisk.Type == signature.File && r.Stat.Links == 1 && names.to == ""
 	switch {
-	case !in.isLeftToScan(from):
+	case !replaced && !in.isLeftToScan(from):
 		return now
 	case len(in.otherNames) > maxOtherNames:
 		delete(in.otherNames, from) // it would stay until that scan
 		return now
 	}
-	return now.Add(vanishedMax) // mostly it goes with its former name before that
+	in.otherNames[e.Path] = names // for releaseRenamed, even if it has none
+	return now.Add(vanishedMax)   // mostly it goes with one of its other names before that
 }
 
-// releaseRenamed ends the wait of new names whose former ones have been scanned.
+// releaseRenamed follows a scan. It ends the wait of all names but those whose former ones are still to be scanned.
 func (in *inspector) releaseRenamed(now time.Time) {
 	for p, o := range in.otherNames {
-		if _, hinted := in.hints[p]; !hinted && o.from != "" && in.dirty.at[p].After(now) && !in.isLeftToScan(o.from) {
+		if _, hinted := in.hints[p]; !hinted && in.dirty.at[p].After(now) && !in.isLeftToScan(o.from) {
 			in.markDirty(p, now)
 		}
 	}

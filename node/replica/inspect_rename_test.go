@@ -260,8 +260,8 @@ func TestNameThatGetsASuffix(t *testing.T) {
 	}
 }
 
-// deploying is a bench with the folders cur and new, each with a file, whose user has just renamed cur to old and new to cur.
-func deploying(t *testing.T) *bench {
+// swapped is a bench with the folders cur and new, each with a file, whose user has just renamed cur to old and new to cur.
+func swapped(t *testing.T) *bench {
 	b, folder := newBench(t), signature.Signature{Type: signature.Folder}
 	for i, p := range []signature.Path{"cur", "new"} {
 		b.put(p, folder, uint64(1+i), 2)
@@ -275,6 +275,12 @@ func deploying(t *testing.T) *bench {
 		delete(b.disk, "new"+p)
 	}
 	b.scans = nil
+	return b
+}
+
+// deploying is swapped after the monitor's hints and the scan of old.
+func deploying(t *testing.T) *bench {
+	b := swapped(t)
 	if b.step(Hinted{Paths: []signature.Path{"cur", "new", "old"}, Deep: true}); !slices.Equal(b.scans, []signature.Path{"old", "cur", "new"}) {
 		t.Fatalf("scans %v", b.scans)
 	}
@@ -300,6 +306,41 @@ func TestSwappedFoldersAreNotRead(t *testing.T) {
 	}
 	if !slices.Equal(paths, []signature.Path{"cur/f", "new/f", "old/f", "cur", "new", "old"}) {
 		t.Errorf("inspected together are %v", paths)
+	}
+}
+
+// scanningAll is swapped in a scan of the whole tree, as after a restart, that has come as far as cur.
+func scanningAll(t *testing.T) *bench {
+	b := swapped(t)
+	b.step(Hinted{Paths: []signature.Path{""}, Deep: true})
+	if tasks := b.listed("cur"); len(tasks) > 0 {
+		t.Fatalf("%s does not wait for the rest of the scan", tasks[0].Path)
+	}
+	return b
+}
+
+func TestSwapThatOnlyAScanFindsIsNotRead(t *testing.T) {
+	b, files := scanningAll(t), 0
+	for _, task := range b.listed("old") {
+		if sig := b.disk[task.Path].Sig; sig.Type == signature.File && task.Former != nil && task.Former.OnDisk == sig {
+			files++
+		}
+	}
+	if files != 2 {
+		t.Errorf("%d of 2 files are known by their former names", files)
+	}
+}
+
+func TestReplacedFileWaitsOnlyForTheScan(t *testing.T) {
+	for name, end := range map[string]func(*bench){
+		"it ends":       func(b *bench) { b.step(ScanDone{}) },
+		"it takes long": func(b *bench) { b.wait(vanishedMax) },
+		"a hint comes":  func(b *bench) { b.step(Hinted{Paths: []signature.Path{"cur/f"}, Now: true}) },
+	} {
+		b := scanningAll(t)
+		if end(b); b.get("cur/f").OnDisk != b.disk["cur/f"].Sig {
+			t.Errorf("%s: the file is not recorded", name)
+		}
 	}
 }
 

@@ -143,7 +143,7 @@ func (in *inspector) scannedFolder(now time.Time, ev Scanned) {
 func (in *inspector) scannedEntry(now time.Time, e Entry, r *signature.Record) {
 	due := now
 	if (!r.OnDisk.Exists() || r.Stat.Ino != e.Stat.Ino) && !in.firstScan.running && in.running[e.Path] == 0 {
-		due = in.foundRenamed(now, e)
+		due = in.foundRenamed(now, e, r)
 	}
 	if r.Applied.Form == signature.Nothing || !r.Stat.Settled() || !r.Stat.Same(e.Stat) {
 		in.markDirty(e.Path, due)
