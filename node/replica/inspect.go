@@ -21,7 +21,7 @@ type inspector struct {
 	vanished        map[signature.Path]time.Time  // found absent; since when it waits in case it was renamed
 	firstVanished   time.Time                     // none of them is older
 	renaming        time.Time                     // when the new name of an old one of them was last found
-	vanishedFolders map[signature.Path]bool       // the folders among them, also during their last inspection
+	vanishedFolders map[signature.Path]int64      // the folders among them, with the date of that change; also during their last inspection
 	otherNames      map[signature.Path]otherNames // of dirty paths that were renamed
 
 	hot       map[signature.Path]heat
@@ -46,7 +46,7 @@ func newInspector(c *Core, s Start) *inspector {
 		running:         map[signature.Path]int{},
 		hints:           map[signature.Path]hint{},
 		vanished:        map[signature.Path]time.Time{},
-		vanishedFolders: map[signature.Path]bool{},
+		vanishedFolders: map[signature.Path]int64{},
 		otherNames:      map[signature.Path]otherNames{},
 		hot:             map[signature.Path]heat{},
 		changing:        map[signature.Path]changingFile{},

@@ -119,7 +119,7 @@ func (in *inspector) withOtherNames(batch []signature.Path) []signature.Path {
 func (in *inspector) isLeftToScan(p signature.Path) bool {
 	for ; p != ""; p, _ = p.Parent() {
 		if in.renames.held[p] || in.scans.has[p] || in.scans.running[p] {
-			return !in.vanishedFolders[p]
+			return !in.isVanishedFolder(p)
 		}
 	}
 	return false

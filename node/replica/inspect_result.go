@@ -101,7 +101,7 @@ func (in *inspector) foundPresent(now time.Time, s InspectResult, usable map[sig
 	r, at := in.get(p), in.changedAt(now, s)
 	delete(in.vanished, p)
 	in.forgetHint(p)
-	if found.Sig.Type == signature.Folder && r.OnDisk.Type == signature.Folder && (in.vanishedFolders[p] || inodeOf(r.Stat) != inodeOf(found.Stat)) {
+	if found.Sig.Type == signature.Folder && r.OnDisk.Type == signature.Folder && (in.isVanishedFolder(p) || inodeOf(r.Stat) != inodeOf(found.Stat)) {
 		in.scan(p) // the folder was replaced, and its children with it
 	}
 	delete(in.vanishedFolders, p)
@@ -192,7 +192,7 @@ func (in *inspector) foundAbsent(now time.Time, s InspectResult, fx *Effects) {
 	}
 	hintedSince := (in.hints[p].deep || in.hints[p].moved) && in.dirty.has(p)
 	if (!s.Task.Final || hintedSince) && in.mustAwaitRename(r, s.Task) {
-		in.noteVanished(now, r)
+		in.noteVanished(now, at, r)
 		return
 	}
 	in.confirmAbsent(p)

@@ -32,9 +32,9 @@ func (in *inspector) mustAwaitRename(r signature.Record, t InspectTask) bool {
 	return to.Path == "" || !to.OnDisk.SameContent(r.OnDisk) || isBackup(r, to.Path) && !t.stayedAway
 }
 
-// noteVanished lets a path wait that was found absent. While events keep coming the monitor gathers them, and an
+// noteVanished lets a path wait that was found absent; at dates that change. While events keep coming the monitor gathers them, and an
 // inspection may find out first. If the path was renamed, the hint of its new name is still to come, so its wait begins later.
-func (in *inspector) noteVanished(now time.Time, r signature.Record) {
+func (in *inspector) noteVanished(now time.Time, at int64, r signature.Record) {
 	from := now
 	if gathers := leftOf(2*hintGap, now.Sub(in.lastEvent)) > 0; gathers && !in.isAnnounced(r.Path) {
 		from = now.Add(hintGap)
@@ -43,8 +43,13 @@ func (in *inspector) noteVanished(now time.Time, r signature.Record) {
 		in.vanished[r.Path] = from
 	}
 	if r.OnDisk.Type == signature.Folder {
-		in.vanishedFolders[r.Path] = true
+		in.vanishedFolders[r.Path] = at
 	}
+}
+
+func (in *inspector) isVanishedFolder(p signature.Path) bool {
+	_, ok := in.vanishedFolders[p]
+	return ok
 }
 
 // isAnnounced reports whether the monitor has told that p or a folder above it is gone, or has nothing more to tell.

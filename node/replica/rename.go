@@ -168,7 +168,7 @@ func (rn *renamer) isVacant(r signature.Record) bool {
 // hasNewParent reports whether the folder is there that is to take the new name.
 func (rn *renamer) hasNewParent(m signature.Rename) bool {
 	parent, ok := m.To.Parent()
-	return !ok || rn.isRecordedFolder(parent) && !rn.inspector.vanishedFolders[parent]
+	return !ok || rn.isRecordedFolder(parent) && !rn.inspector.isVanishedFolder(parent)
 }
 
 // anyBusy reports whether work is under way or due for a path that matches.

@@ -74,18 +74,20 @@ func isSameFolder(r signature.Record, found signature.Inspection) bool {
 
 // find makes the first new folder a candidate that has the inode of one that has vanished.
 func (rn *renamer) find(now time.Time, results []InspectResult, usable map[signature.Path]signature.Inspection) {
-	var gone map[inode]signature.Record
+	var gone map[inode]goneFolder
 	for i := range results {
 		s := &results[i]
 		if s.Found.Sig.Type != signature.Folder || s.Task.OnDisk.Exists() {
 			continue
 		}
 		if gone == nil {
-			gone = rn.goneFolders(results)
+			gone = rn.goneFolders(now, results)
 		}
 		_, ok := usable[s.Task.Path]
-		was := gone[inodeOf(s.Found.Stat)]
-		m := signature.Rename{From: was.Path, To: s.Task.Path, Stamp: rn.inspector.changedAt(now, *s)}
+		old := gone[inodeOf(s.Found.Stat)]
+		was := old.record
+		// The folder's ctime is that of its last rename. The old name may have gone in an earlier one.
+		m := signature.Rename{From: was.Path, To: s.Task.Path, Stamp: min(old.at, rn.inspector.changedAt(now, *s))}
 		if ok && isSameFolder(was, s.Found) && rn.mayAnnounce(m) {
 			rn.found = &candidate{Rename: m, was: was, folders: map[signature.Path]subtree{}, since: now}
 			rn.inspector.scan(m.To)
@@ -95,24 +97,30 @@ func (rn *renamer) find(now time.Time, results []InspectResult, usable map[signa
 	}
 }
 
-// goneFolders returns the records of the folders that have vanished or are about to, unless there are many.
-func (rn *renamer) goneFolders(results []InspectResult) map[inode]signature.Record {
-	gone := map[inode]signature.Record{}
+// A goneFolder is the record of a folder that was found absent, and the date of that change.
+type goneFolder struct {
+	record signature.Record
+	at     int64
+}
+
+// goneFolders returns the folders that have vanished or are about to, unless there are many.
+func (rn *renamer) goneFolders(now time.Time, results []InspectResult) map[inode]goneFolder {
+	gone := map[inode]goneFolder{}
 	if rn.cfg.Eager || len(rn.inspector.vanishedFolders) > longBacklog {
 		return gone
 	}
-	add := func(p signature.Path) {
+	add := func(p signature.Path, at int64) {
 		r := rn.get(p)
-		if other, twice := gone[inodeOf(r.Stat)]; folderOnDisk(r) && !rn.givenUp[p] && (!twice || p < other.Path) {
-			gone[inodeOf(r.Stat)] = r
+		if other, twice := gone[inodeOf(r.Stat)]; folderOnDisk(r) && !rn.givenUp[p] && (!twice || p < other.record.Path) {
+			gone[inodeOf(r.Stat)] = goneFolder{r, at}
 		}
 	}
-	for p := range rn.inspector.vanishedFolders {
-		add(p)
+	for p, at := range rn.inspector.vanishedFolders {
+		add(p, at)
 	}
 	for i := range results {
 		if s := &results[i]; s.Task.OnDisk.Type == signature.Folder && s.Found.Sig.Type == signature.Absent {
-			add(s.Task.Path)
+			add(s.Task.Path, rn.inspector.changedAt(now, *s))
 		}
 	}
 	return gone

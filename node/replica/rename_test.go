@@ -9,8 +9,8 @@ import (
 	"github.com/clsync/clsync/signature/index"
 )
 
-// renaming is a bench whose user has just renamed the folder old, which has the files f and g. The name link is a hard link of g.
-func renaming(t *testing.T) *bench {
+// renamedUnseen is a bench whose user has just renamed the folder old, which has the files f and g. The name link is a hard link of g.
+func renamedUnseen(t *testing.T) *bench {
 	b := newBench(t)
 	b.put("old", signature.Signature{Type: signature.Folder}, 7, 2)
 	b.put("old/f", file("f", 0o644), 8, 1)
@@ -26,6 +26,12 @@ func renaming(t *testing.T) *bench {
 		b.disk["new"+p] = b.disk["old"+p]
 		delete(b.disk, "old"+p)
 	}
+	return b
+}
+
+// renaming is renamedUnseen after the monitor's hints.
+func renaming(t *testing.T) *bench {
+	b := renamedUnseen(t)
 	b.step(Hinted{Paths: []signature.Path{"new", "old"}, Deep: true})
 	return b
 }
@@ -47,6 +53,19 @@ func (b *bench) announced(meanwhile func()) *signature.Rename {
 		b.wait(1)
 	}
 	return b.OpenRename()
+}
+
+// A folder that was renamed twice has the ctime of the second time. Its deletion must not win over changes made in between.
+func TestRenameIsDatedWhenTheOldNameWent(t *testing.T) {
+	b := renamedUnseen(t)
+	first, second := b.now.Add(-time.Second).UnixNano(), b.now.UnixNano()
+	b.changed = Span{first, first}
+	b.step(Hinted{Paths: []signature.Path{"old"}, Deep: true})
+	b.changed = Span{second, second}
+	b.step(Hinted{Paths: []signature.Path{"new"}, Deep: true})
+	if m := b.announced(nil); m == nil || m.Stamp != first {
+		t.Errorf("the rename is %+v, want the stamp %d", m, first)
+	}
 }
 
 // The peers would otherwise show a state under the new name that it never had, or be without the old name during a deployment.
