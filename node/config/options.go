@@ -106,7 +106,7 @@ var treeOptions = []option[Tree]{
 		at: func(t *Tree) any { return &t.Ignore }},
 	{key: "only", def: `[]`, show: `["passwd", "shadow", "ssh/*.conf"]`, live: true, doc: "Replicate nothing but these, counted from the tree's top, and the folders that lead to them.",
 		at: func(t *Tree) any { return &t.Only }},
-	{key: "delay", def: `"0s"`, live: true, doc: "Gather changes this long. 0: the first after a quiet moment goes at once. More than 25 a second are gathered for 0.2 s in any case.",
+	{key: "delay", def: `"0s"`, live: true, doc: "Gather changes this long. 0: the first after a quiet moment goes at once. More than 25 a second are gathered for up to 0.2 s in any case.",
 		at: func(t *Tree) any { return &t.Delay }, check: func(t *Tree) error { return between(t.Delay, 0, time.Hour) }},
 	{key: "big_size", def: `"128MiB"`, live: true, doc: "Files from this size on wait for big_delay instead.",
 		at: func(t *Tree) any { return &t.BigSize }},
