@@ -3,7 +3,7 @@ package monitor
 import "time"
 
 // A batch of changes costs its reader little more than a single change. So while changes keep coming,
-// hints are gathered for Config.Gather. A few changes are never delayed, and a burst no longer than it has lasted.
+// hints are gathered, for Config.Gather at most. A few changes are never delayed, and a burst no longer than it has lasted.
 const (
 	paceRate  = 40 * time.Millisecond // changes that are this far apart on average are no stream
 	paceBurst = 16                    // how many may come faster

@@ -108,6 +108,7 @@ func TestOnlyAStreamIsGathered(t *testing.T) {
 	}
 }
 
+// The sleeps are in virtual time; see paced.
 func TestBurstWaitsNoLongerThanItHasLasted(t *testing.T) {
 	const pause = 2100 * time.Microsecond
 	for _, changes := range []int{20, 40, 80} {

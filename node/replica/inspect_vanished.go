@@ -32,8 +32,9 @@ func (in *inspector) mustAwaitRename(r signature.Record, t InspectTask) bool {
 	return to.Path == "" || !to.OnDisk.SameContent(r.OnDisk) || isBackup(r, to.Path) && !t.stayedAway
 }
 
-// noteVanished lets a path wait that was found absent; at dates that change. While events keep coming the monitor gathers them, and an
-// inspection may find out first. If the path was renamed, the hint of its new name is still to come, so its wait begins later.
+// noteVanished lets a path wait that was found absent, and was removed at the given time. While events keep coming the monitor
+// gathers them, and an inspection may find out first.
+// If the path was renamed, the hint of its new name is still to come, so its wait begins later.
 func (in *inspector) noteVanished(now time.Time, at int64, r signature.Record) {
 	from := now
 	if gathers := leftOf(2*hintGap, now.Sub(in.lastEvent)) > 0; gathers && !in.isAnnounced(r.Path) {

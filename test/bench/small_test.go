@@ -103,7 +103,7 @@ func bursts(b *testing.B, on string, table *report) {
 		time.Sleep(2 * time.Second) // or the monitor would take them all for one stream
 		var name string
 		for i := range 30 {
-			time.Sleep(3 * time.Millisecond)
+			time.Sleep(3 * time.Millisecond) // the writer's pace, which is part of what is measured
 			name = fmt.Sprintf("/f%d-%d", round, i)
 			must(b, os.WriteFile(x+name, []byte(name), 0o644))
 		}
