@@ -31,12 +31,12 @@ func SetMode(pin *os.File, mode uint32) error {
 	return unix.Chmod(ProcPath(pin), mode)
 }
 
-// fstat is the system's, but returns no mode that HideModes hides.
+// fstat is freshStat, but returns no mode that HideModes hides.
 func fstat(fd int, st *unix.Stat_t) error {
-	if err := unix.Fstat(fd, st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFDIR || !modes.used.Load() {
+	if err := freshStat(fd, st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFDIR || !modes.used.Load() {
 		return err
 	}
 	modes.RLock()
 	defer modes.RUnlock()
-	return unix.Fstat(fd, st)
+	return freshStat(fd, st)
 }

@@ -1,10 +1,12 @@
 package e2e
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"slices"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -118,4 +120,37 @@ func TestDeletionLeavesNoHiddenName_I3(t *testing.T) {
 	if names, err := os.ReadDir(a.Path("d")); err != nil || len(names) != 1 {
 		t.Errorf("a has %v, %v", names, err)
 	}
+}
+
+// The kernel caches the attributes of FUSE, and a stat that races with a rename leaves a folder's old time there.
+// No event follows, so the folder would differ until the next scan. A change behind the mount leaves the same.
+func TestFolderTimeIsNotTakenFromCache_I1(t *testing.T) {
+	t.Parallel()
+	o := onFUSE(t, []string{"a"}, "-o", "attr_timeout=600,entry_timeout=600")
+	var behind *os.Root
+	mount := o.Prepare
+	o.Prepare = func(n *cluster.Node) (err error) {
+		if n.Name == "a" {
+			behind, err = os.OpenRoot(n.Tree())
+		}
+		return errors.Join(err, mount(n))
+	}
+	c := connected(t, o)
+	defer behind.Close()
+	a, b := c.Nodes[0], c.Nodes[1]
+	command(t, "env", "-C", a.Tree(), "sh", "-ec", `mkdir d; echo 1 >d/f`)
+	c.WaitIdentical(wait)
+	_, err := os.Stat(a.Path("d")) // fills the cache
+	must(t, err)
+	date := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+	must(t, behind.Chtimes("d", date, date))
+	must(t, os.Chmod(a.Path("d/f"), 0o600)) // its folder is inspected with it
+	c.Until("b has the folder's time", wait, func() string {
+		st, err := os.Stat(b.Path("d"))
+		must(t, err)
+		if !st.ModTime().Equal(date) {
+			return "it has " + st.ModTime().String()
+		}
+		return ""
+	})
 }
