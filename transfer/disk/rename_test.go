@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -121,6 +123,44 @@ func TestLateCopyIsSyncedBeforeItHasItsName(t *testing.T) {
 		b.one(Done, Apply{Path: "b", Target: file("content"), Content: Content{MoveFrom: "a", Sig: l.Sig, Stat: l.Stat}})
 		if !synced {
 			t.Error("the copy got its name before it was synced")
+		}
+	})
+}
+
+// FUSE and NFS give a replaced file that is open a hidden name, and remove that some time after the last close.
+func TestHiddenNameGoesBeforeTheFolderGetsItsTime_I3(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, t.TempDir(), SyncAuto)
+		without(t)
+		must(t, os.Mkdir(b.at("d"), 0o755))
+		var batch []Apply
+		for _, name := range []string{"closed", "held1", "held2"} {
+			b.write("d/"+name, "old")
+			l := b.inspectPath("d/" + name)
+			batch = append(batch, Apply{Path: signature.Path("d/" + name), Target: file("new"), Content: b.stage(name, "new"), Expect: l.Sig, Stat: l.Stat})
+		}
+		date := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+		must(t, os.Chtimes(b.at("d"), date, date))
+		const late = 10 * time.Millisecond
+		defer func() { failpoint = func(string, signature.Path) {} }()
+		failpoint = func(step string, p signature.Path) {
+			if hidden := b.at(string(p) + ".hidden"); step == "exchange" {
+				must(t, os.Link(b.at(string(p)), hidden))
+				if p == "d/closed" {
+					time.AfterFunc(late, func() { os.Remove(hidden) })
+				}
+			}
+		}
+		began := time.Now()
+		for i, r := range b.apply(batch...) {
+			b.want(r, Done, batch[i])
+		}
+		if took := time.Since(began); took >= 2*hiddenWait {
+			t.Errorf("files that users hold open took %v", took)
+		}
+		time.Sleep(2 * late)
+		if got := b.inspectPath("d").Sig.MTime; got != date.UnixNano() {
+			t.Errorf("the folder has the time %v", time.Unix(0, got))
 		}
 	})
 }

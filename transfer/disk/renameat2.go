@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 )
 
 // errNoExchange is returned where only an exchange would do, and the file system has none.
@@ -109,4 +111,28 @@ func renameOver(from *os.File, name string, to *os.File, as string) error {
 		return errors.Join(err, unlink(from, name+displaced))
 	}
 	return unix.Renameat(int(from.Fd()), name+displaced, int(from.Fd()), name)
+}
+
+// hiddenWait bounds the wait for a hidden name to go. One that lasts longer is held by a user.
+const hiddenWait = 100 * time.Millisecond
+
+// awaitUnhidden waits until a file that was displaced, and is closed now, has no more links than before. Since we had it open,
+// renameOver on FUSE and NFS leaves it a hidden name in its folder. They remove that in the background, and the folder's
+// new time would pass for a user's. After one wait in vain the run waits no more, or each open file would cost another.
+func (r *run) awaitUnhidden(it *item, links uint32) {
+	if r.hiding || it.slot != slotDisplaced || it.displaced.Links <= links || it.Expect.Type == signature.Folder {
+		return
+	}
+	pin, err := pinAt(it.dir, it.name)
+	if err != nil {
+		return
+	}
+	defer pin.Close()
+	for range hiddenWait / time.Millisecond {
+		if now, err := inspect.Fstat(pin); err != nil || now.Links <= links {
+			return
+		}
+		time.Sleep(time.Millisecond)
+	}
+	r.hiding = true
 }

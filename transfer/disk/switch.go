@@ -111,14 +111,17 @@ func (r *run) replace(ctx context.Context, it *item) error {
 	if err != nil {
 		return err
 	}
-	defer old.Close()
+	var before signature.Stat
+	defer func() {
+		old.Close()
+		r.awaitUnhidden(it, before.Links)
+	}()
 	l, err := r.leaseUnused(old, it.Expect.Type)
 	if err != nil {
 		return leaseError(err)
 	}
 	defer func() { it.broken = r.endLease(ctx, it, l) }()
-	before, err := r.verify(ctx, old, it.Expect, it.Stat)
-	if err != nil {
+	if before, err = r.verify(ctx, old, it.Expect, it.Stat); err != nil {
 		return err
 	}
 	if it.Expect.Type == signature.Folder {
