@@ -41,7 +41,7 @@ type checker struct {
 	replaced map[State]bool   // taken, with another content put in its place
 	from     map[State]State  // of what was moved
 	takes    map[State]int
-	renamed  map[string][]string // the new names that a path got with its folder
+	renamed  map[string][]string // the new names of a folder
 	wrong    []string
 }
 
@@ -64,11 +64,20 @@ func (c *checker) did(node string, op Op) {
 		c.put[s] = true
 		if op.Move && i < len(op.Took) {
 			c.from[s] = op.Took[i]
-			if old := op.Took[i].Path; path.Base(old) == path.Base(s.Path) { // a file that is moved by itself gets a new name
-				c.renamed[old] = append(c.renamed[old], s.Path)
-			}
 		}
 	}
+	if op.From != "" {
+		c.renamed[op.From] = append(c.renamed[op.From], op.To)
+	}
+}
+
+// newNames returns the paths that a file gets if it goes along with each rename of its folder. No name is given twice, so this ends.
+func (c *checker) newNames(file string) (names []string) {
+	for _, folder := range c.renamed[path.Dir(file)] {
+		name := path.Join(folder, path.Base(file))
+		names = append(append(names, name), c.newNames(name)...)
+	}
+	return names
 }
 
 func (c *checker) judge(views []Line) {
@@ -102,7 +111,7 @@ func (c *checker) judge(views []Line) {
 // on a peer that renames the whole folder before it has heard of them.
 func (c *checker) overtaken(s State) bool {
 	for from, ok := c.from[s]; ok; from, ok = c.from[from] {
-		if c.replaced[from] || c.takes[from] > 1 && slices.Contains(c.renamed[from.Path], s.Path) {
+		if c.replaced[from] || c.takes[from] > 1 && slices.Contains(c.newNames(from.Path), s.Path) {
 			return true
 		}
 		s = from
@@ -112,7 +121,7 @@ func (c *checker) overtaken(s State) bool {
 
 // takenUnderNewName tells whether such a peer has moved a new content along, and somebody who had it there has taken it.
 func (c *checker) takenUnderNewName(s State) bool {
-	return slices.ContainsFunc(c.renamed[s.Path], func(to string) bool { return c.takes[State{to, s.Sum}] > 0 && !c.put[State{to, s.Sum}] })
+	return slices.ContainsFunc(c.newNames(s.Path), func(to string) bool { return c.takes[State{to, s.Sum}] > 0 && !c.put[State{to, s.Sum}] })
 }
 
 func (c *checker) same(a, b Line) {

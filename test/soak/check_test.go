@@ -33,6 +33,14 @@ func move(node, from, to, sum string) Line {
 	return op(node, Op{Took: []State{{from, sum}}, Puts: []State{{to, sum}}, Move: true})
 }
 
+func moveFolder(node, from, to, file, sum string) Line {
+	l := move(node, from+"/"+file, to+"/"+file, sum)
+	l.Op.From, l.Op.To = from, to
+	return l
+}
+
+func moveEmpty(node, from, to string) Line { return op(node, Op{Move: true, From: from, To: to}) }
+
 // TestCheck judges records that are right, and each in ways in which a replicator may
 // have broken it.
 func TestCheck(t *testing.T) {
@@ -63,10 +71,14 @@ func TestCheck(t *testing.T) {
 		{"moved here and deleted there, and gone", []Line{put("a", "p", "1"), move("a", "p", "q", "1"), remove("b", "p", "1"), view("a", ""), view("b", "")}, []string{`I2: "1", put at "q"`}},
 		{"moved here and edited there, landing while it was moved", []Line{put("a", "p", "1"), replace("b", "p", "1", "2"), move("a", "p", "q", "1"), view("a", "q=2"), view("b", "q=2")}, nil},
 		{"moved, edited there, and the edit is lost", []Line{put("a", "p", "1"), move("a", "p", "q", "1"), replace("b", "q", "1", "2"), view("a", ""), view("b", "")}, []string{`I2: "2"`}},
-		{"an edit goes along with its folder, and is deleted there", []Line{put("a", "d/p", "1"), move("a", "d/p", "e/p", "1"), replace("b", "d/p", "1", "2"), remove("a", "e/p", "2"), view("a", ""), view("b", "")}, nil},
-		{"an edit in a renamed folder is lost", []Line{put("a", "d/p", "1"), move("a", "d/p", "e/p", "1"), replace("b", "d/p", "1", "2"), view("a", "e/p=1"), view("b", "e/p=1")}, []string{`I2: "2"`}},
-		{"a deletion goes along with its folder", []Line{put("a", "d/p", "1"), move("a", "d/p", "e/p", "1"), remove("b", "d/p", "1"), view("a", ""), view("b", "")}, nil},
-		{"a renamed folder is lost", []Line{put("a", "d/p", "1"), move("a", "d/p", "e/p", "1"), view("a", ""), view("b", "")}, []string{`I2: "1", put at "e/p"`}},
+		{"an edit goes along with its folder, and is deleted there", []Line{put("a", "d/p", "1"), moveFolder("a", "d", "e", "p", "1"), replace("b", "d/p", "1", "2"), remove("a", "e/p", "2"), view("a", ""), view("b", "")}, nil},
+		{"a new file goes along with its folder, and is deleted there", []Line{moveEmpty("a", "d", "e"), put("b", "d/p", "1"), remove("a", "e/p", "1"), view("a", ""), view("b", "")}, nil},
+		{"it goes along twice", []Line{moveEmpty("a", "d", "e"), moveEmpty("a", "e", "f"), put("b", "d/p", "1"), remove("a", "f/p", "1"), view("a", ""), view("b", "")}, nil},
+		{"it turns up in another folder", []Line{moveEmpty("a", "d", "e"), put("b", "d/p", "1"), remove("a", "x/p", "1"), view("a", ""), view("b", "")}, []string{`I2: "1"`}},
+		{"a new file in a renamed folder is lost", []Line{moveEmpty("a", "d", "e"), put("b", "d/p", "1"), view("a", ""), view("b", "")}, []string{`I2: "1"`}},
+		{"an edit in a renamed folder is lost", []Line{put("a", "d/p", "1"), moveFolder("a", "d", "e", "p", "1"), replace("b", "d/p", "1", "2"), view("a", "e/p=1"), view("b", "e/p=1")}, []string{`I2: "2"`}},
+		{"a deletion goes along with its folder", []Line{put("a", "d/p", "1"), moveFolder("a", "d", "e", "p", "1"), remove("b", "d/p", "1"), view("a", ""), view("b", "")}, nil},
+		{"a renamed folder is lost", []Line{put("a", "d/p", "1"), moveFolder("a", "d", "e", "p", "1"), view("a", ""), view("b", "")}, []string{`I2: "1", put at "e/p"`}},
 		{"well at the second rest, not at the first", []Line{put("a", "p", "1"), view("a", "p=1"), view("b", ""), remove("a", "p", "1"), view("a", ""), view("b", "")}, []string{"I1:"}},
 		{"well at the first rest, lost at the second", []Line{put("a", "p", "1"), view("a", "p=1"), view("b", "p=1"), {Fault: "kill"}, view("a", ""), view("b", "")}, []string{"I2:"}},
 		{"a state that came twice", []Line{put("a", "p", "1"), remove("a", "p", "1"), put("b", "p", "1"), view("a", ""), view("b", "")}, []string{"the record is no good"}},

@@ -31,6 +31,9 @@ type Op struct {
 	Took []State `json:"took,omitempty"`
 	// Move: what was put is what was taken, one for one, under another name.
 	Move bool `json:"move,omitempty"`
+	// From and To are set if the move is that of a folder, which may be empty.
+	From string `json:"from,omitempty"`
+	To   string `json:"to,omitempty"`
 }
 
 // A View is what one node shows when all is at rest.

@@ -163,7 +163,7 @@ func (u *user) moveFolder(from string) error {
 	if err := unix.Renameat2(unix.AT_FDCWD, u.node.Path(from), unix.AT_FDCWD, u.node.Path(to), unix.RENAME_NOREPLACE); err != nil {
 		return err
 	}
-	op := Op{Move: true}
+	op := Op{Move: true, From: from, To: to}
 	err := filepath.WalkDir(u.node.Path(to), func(path string, e fs.DirEntry, err error) error {
 		if err == nil && isBeside(e) {
 			return fs.SkipDir
