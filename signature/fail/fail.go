@@ -4,7 +4,8 @@
 // In the shipped daemon Point compiles to nothing. Under the build tag failpoint it reads CLSYNC_FAIL,
 // which is NAME:COUNT:ACTION: the COUNTth time that NAME is reached, the process ends as if by kill -9.
 // ACTION is kill, or says how the file system of CLSYNC_FAIL_DISK is shut down at that instant: default
-// (after a sync), logflush (its log is written, data is not) or nologflush (nothing is written).
+// (after a sync), logflush (its log is written, data is not) or nologflush (nothing is written). With the ACTION hang
+// the process lives on, and the goroutine never returns from the point.
 package fail
 
 // An ID is the number of a point.

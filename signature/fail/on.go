@@ -16,7 +16,13 @@ import (
 // XFS_IOC_GOINGDOWN.
 const shutdown = 0x8004587d
 
-var actions = map[string]int{"kill": -1, "default": 0, "logflush": 1, "nologflush": 2}
+// The actions that leave the disk alone. All others are arguments of shutdown.
+const (
+	kill = -1
+	hang = -2 // the goroutine, as on a disk that does not answer
+)
+
+var actions = map[string]int{"kill": kill, "hang": hang, "default": 0, "logflush": 1, "nologflush": 2}
 
 var armed = read()
 
@@ -56,6 +62,9 @@ func read() *order {
 func Point(id ID) {
 	if armed == nil || armed.name != id.String() || armed.left.Add(-1) != 0 {
 		return
+	}
+	if armed.action == hang {
+		select {}
 	}
 	if armed.disk != nil {
 		if err := unix.IoctlSetPointerInt(int(armed.disk.Fd()), shutdown, armed.action); err != nil {

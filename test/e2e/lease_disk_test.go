@@ -53,6 +53,28 @@ func TestStalledNodeHoldsUpNoOther(t *testing.T) {
 	l.appears(c, "file", "2\n")
 }
 
+// A node whose disk hangs stays connected and answers nothing. It must not keep the others from a unit.
+func TestHungNodeHoldsUpNoClaim(t *testing.T) {
+	t.Parallel()
+	l := newLeasedOf(t, cluster.Options{Nodes: 3, FailPoints: true}, []string{"a", "b", "c"}, "lease = true\npoint_interval = \"0s\"")
+	a, b, c := l.Nodes[0], l.Nodes[1], l.Nodes[2]
+	l.begin(l.Nodes...)
+	l.vote()
+	l.claim(a, "--wait", "60s")
+	l.WaitIdentical(wait)
+	c.Stop()
+	c.Env = []string{"CLSYNC_FAIL=cut-taken:1:hang"}
+	c.Start()
+	defer c.Kill9()
+	l.WaitConnected(wait)
+	must(t, put(a, "c1/file", "2\n"))
+	must(t, os.Remove(l.note(a, "runs")))
+	l.says(a, "c1", "units", "yield", "c1")
+	l.claim(b, "--wait", "60s")
+	l.logged(b, "from c: it was silent for 20s")
+	l.appears(b, "file", "2\n")
+}
+
 // The holder's disk goes, and its server lives on. It must let the unit go, and not take it again.
 func TestHolderLosesItsDisk_I1_I9(t *testing.T) {
 	t.Parallel()
