@@ -47,7 +47,7 @@ func newLeasedOf(t *testing.T, o cluster.Options, voters []string, tree string) 
 		"freeze":         "[ ! -e " + at + ".dies ] || kill -9 $PPID",
 		"thaw":           "[ ! -e " + at + ".sticks ] && touch " + at + ".thawed",
 		"start":          "[ ! -e " + at + ".hangs ] || { touch " + at + ".begun; exec sleep 60; }\nwhile [ -e " + at + ".slow ]; do touch " + at + ".begun; sleep 0.1; done\n[ ! -e " + at + ".refuses ] && touch " + at + ".runs",
-		"stop":           "touch " + at + ".killed; rm -f " + at + ".runs",
+		"stop":           "touch " + at + ".killed; rm -f " + at + ".runs && [ ! -e " + at + ".stumbles ]",
 		"lease-lost":     "cat >" + at + ".lost && rm -f " + at + ".runs && touch " + at + ".ended",
 		"on-quorum-lost": "cat >" + at + ".quorum",
 	} {

@@ -266,3 +266,22 @@ func lacksStaged(t *testing.T, n *cluster.Node, content string) string {
 	}
 	return ""
 }
+
+// The hook stop ends the workload and then fails. Nothing is replaced, so the unit must go on where it ran.
+func TestFailedRollbackLeavesTheUnitRunning(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	write(t, l.note(a, "stumbles"), "")
+	for _, n := range []*cluster.Node{a, b} {
+		l.says(n, "total", "units", "snapshot", "c1", n.Name)
+		must(t, put(a, "c1/file", n.Name))
+		l.fails(n, "hook stop", "units", "rollback", "c1", n.Name)
+		must(t, os.Remove(l.note(a, "killed")))
+		if l.noted(a, "runs").IsZero() || !l.lease(a).Here || !l.noted(b, "runs").IsZero() {
+			t.Fatalf("after the rollback on %s, c1 does not run on a alone: %+v", n.Name, l.lease(a))
+		}
+		l.appears(b, "file", n.Name)
+	}
+}

@@ -173,6 +173,9 @@ func (op *operation) replace(ctx context.Context, k disk.Conflict, restart bool)
 		}
 		return err
 	}); err != nil {
+		if ran {
+			err = errors.Join(err, op.phase("start", func() error { return op.startAgain(ctx, there) }))
+		}
 		return err
 	}
 	err := op.phase(phaseExchange, func() error { return ops.exchange(ctx, op.unit, k) })
@@ -182,6 +185,29 @@ func (op *operation) replace(ctx context.Context, k disk.Conflict, restart bool)
 	case leased && !held:
 		err = errors.Join(err, ops.units.ReleaseTo(ctx, op.unit, signature.NodeID{}))
 	}
+	return err
+}
+
+// startAgain starts a unit where it ran, unless it still does. An end that failed may have stopped it all the same.
+func (op *operation) startAgain(ctx context.Context, there signature.NodeID) error {
+	ops := op.ops
+	if there.IsZero() {
+		if runs, err := ops.hooks.IsRunning(ctx, op.unit); err != nil || runs {
+			return err
+		}
+		return ops.units.StartUnit(ctx, op.unit, ops.tree.Node.ID())
+	}
+	r, err := ops.tree.Ask(ctx, there, message.Ask{Verb: message.Runs, Unit: string(op.unit), Timeout: shell.AskTimeout})
+	switch {
+	case err != nil || r.Yes:
+		return err
+	case r.Text != failover.ErrNotRunning.Error():
+		return errors.New(r.Text)
+	}
+	if err := ops.units.ReleaseTo(ctx, op.unit, there); err != nil { // it may be reserved for this node
+		return err
+	}
+	_, err = ops.tree.Request(ctx, there, message.Ask{Verb: message.Start, Unit: string(op.unit), Timeout: startTimeout})
 	return err
 }
 
