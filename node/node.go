@@ -203,6 +203,7 @@ func (n *Node) Reload(ctx context.Context, c *config.Config) error {
 		}
 	}
 	for _, s := range removed {
+		n.leases.WarnOfRemoved(s.cfg.Name)
 		for _, p := range n.hub.Peers() {
 			err := n.hub.Send(p.ID, message.TypeClose, message.Close{Tree: s.cfg.Name}.Encode())
 			if err != nil && !errors.Is(err, session.ErrDisconnected) {

@@ -72,6 +72,19 @@ func (l *Leases) abandon(ctx context.Context, u lease.Unit, turn uint64) error {
 	})
 }
 
+// WarnOfRemoved logs the units that are held in a tree which a reload has removed. Their leases are still renewed:
+// the workloads may run, and their hooks are gone with the tree.
+func (l *Leases) WarnOfRemoved(tree string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for u, v := range l.views {
+		if u.Tree == tree && v.held {
+			l.log.Error("a unit of a removed tree is still held here, and no other node gets it: put the tree back, reload, and hand the unit over or yield it",
+				"tree", tree, "unit", signature.Quote(u.Name))
+		}
+	}
+}
+
 // awaitsRecording reports whether a term is left only because its last changes are not recorded yet.
 func (l *Leases) awaitsRecording(u lease.Unit) bool {
 	l.mu.Lock()

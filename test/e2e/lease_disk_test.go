@@ -131,3 +131,17 @@ func TestLeaseOfTreeThatDoesNotRun(t *testing.T) {
 	must(t, put(b, "c1/file", "2\n"))
 	l.appears(a, "file", "2\n")
 }
+
+// The workload may still run, so the lease stays. The way out that the log names must work.
+func TestLeaseOfRemovedTree(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 0, "")
+	a := l.Nodes[0]
+	l.claim(a, "--wait", "60s")
+	whole := read(t, filepath.Join(a.Dir, "clsync.toml"))
+	reload(t, l.Cluster, a, "clsync.toml", func(s string) string { return s[:strings.Index(s, "[[tree]]")] })
+	l.logged(a, "a unit of a removed tree is still held here")
+	reload(t, l.Cluster, a, "clsync.toml", func(string) string { return whole })
+	l.WaitConnected(wait)
+	l.says(a, "total", "units", "handover", "c1", "b")
+}
