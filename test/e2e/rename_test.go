@@ -192,3 +192,28 @@ func TestSwappedFoldersAreNotSent(t *testing.T) {
 		}
 	})
 }
+
+// Only a scan finds this swap, and it comes to the replaced files before it comes to their new names.
+func TestFoldersSwappedWhileStoppedAreNotSent(t *testing.T) {
+	t.Parallel()
+	const folders, files = 30, 100
+	c := connected(t, cluster.Options{})
+	a := c.Nodes[0]
+	for _, top := range []string{"cur", "new"} {
+		for i := range folders * files {
+			must(t, os.MkdirAll(a.Path(top, name(i/files)), 0o755))
+			write(t, a.Path(top, name(i/files), name(i)), top+name(i))
+		}
+	}
+	c.WaitIdentical(longWait)
+	c.WaitAtRest(wait)
+	a.Stop()
+	must(t, os.Rename(a.Path("cur"), a.Path("old")))
+	must(t, os.Rename(a.Path("new"), a.Path("cur")))
+	a.Start()
+	c.WaitConnected(wait)
+	c.WaitIdentical(longWait)
+	if sent := c.Counters()[a.Name]["contents_sent"]; sent > 0 {
+		t.Errorf("%d contents were sent for the swap", sent)
+	}
+}
