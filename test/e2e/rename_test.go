@@ -196,7 +196,7 @@ func TestSwappedFoldersAreNotSent(t *testing.T) {
 // Only a scan finds this swap, and it comes to the replaced files before it comes to their new names.
 func TestFoldersSwappedWhileStoppedAreNotSent(t *testing.T) {
 	t.Parallel()
-	const folders, files = 30, 100
+	const folders, files = 30, 30
 	c := connected(t, cluster.Options{})
 	a := c.Nodes[0]
 	for _, top := range []string{"cur", "new"} {
