@@ -85,6 +85,19 @@ func (us *Units) ReleaseTo(ctx context.Context, u unit.Name, heir signature.Node
 	return err
 }
 
+// DeclineTo passes on to heir a unit that the voters may have reserved for this node. If a local service has
+// claimed it meanwhile, that keeps it, and held is true.
+func (us *Units) DeclineTo(ctx context.Context, u unit.Name, heir signature.NodeID) (held bool, err error) {
+	if !us.tree.Config().Lease {
+		return false, nil
+	}
+	turn, err := us.Leases.turn(ctx, us.leaseKey(u))
+	if err == nil && !us.LeaseHeld(u) {
+		_, err = us.Leases.release(ctx, us.tree.Name, u, heir, turn)
+	}
+	return us.LeaseHeld(u), err
+}
+
 // release ends this node's term of a unit, returns the lease, and reports whether it was held. All
 // changes of the term must be recorded already. The voters reserve the unit for heir, if there is one.
 //

@@ -204,7 +204,7 @@ func (op *operation) startAgain(ctx context.Context, there signature.NodeID) err
 	case r.Text != failover.ErrNotRunning.Error():
 		return errors.New(r.Text)
 	}
-	if err := ops.units.ReleaseTo(ctx, op.unit, there); err != nil { // it may be reserved for this node
+	if held, err := ops.units.DeclineTo(ctx, op.unit, there); err != nil || held {
 		return err
 	}
 	_, err = ops.tree.Request(ctx, there, message.Ask{Verb: message.Start, Unit: string(op.unit), Timeout: startTimeout})
