@@ -190,6 +190,9 @@ func (t *Tree) answer(ctx context.Context, from signature.NodeID, q message.Ask)
 	case message.Side:
 		return t.Splits.AnswerSide(ctx, u, from, q.Body)
 	case message.Start:
+		if err := t.Operations.BeingReplaced(u); err != nil { // a cede that is still under way would release the new lease
+			return nil, err
+		}
 		return t.Units.TakeOver(ctx, u, from)
 	case message.Knows:
 		k, err := t.Units.KnownAfterTerm(ctx, u)

@@ -27,7 +27,7 @@ const (
 	phaseExchange = "exchange"
 )
 
-// BeingReplaced refuses a claim or yield in the middle of a rollback.
+// BeingReplaced refuses a claim, a yield or a peer's start in the middle of a rollback.
 func (ops *Operations) BeingReplaced(u unit.Name) error {
 	if r := ops.LastRun(u); r != nil && r.Running && len(r.Phases) > 0 {
 		if phase := r.Phases[len(r.Phases)-1].Name; phase == phaseEnd || phase == phaseExchange {
