@@ -128,6 +128,7 @@ func TestLateCopyIsSyncedBeforeItHasItsName(t *testing.T) {
 }
 
 // FUSE and NFS give a replaced file that is open a hidden name, and remove that some time after the last close.
+// All times here are virtual, so the test does not depend on the machine's speed.
 func TestHiddenNameGoesBeforeTheFolderGetsItsTime_I3(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, t.TempDir(), SyncAuto)
@@ -158,7 +159,7 @@ func TestHiddenNameGoesBeforeTheFolderGetsItsTime_I3(t *testing.T) {
 		if took := time.Since(began); took >= 2*hiddenWait {
 			t.Errorf("files that users hold open took %v", took)
 		}
-		time.Sleep(2 * late)
+		time.Sleep(2 * late) // virtual: lets the removal happen if the apply has not waited for it
 		if got := b.inspectPath("d").Sig.MTime; got != date.UnixNano() {
 			t.Errorf("the folder has the time %v", time.Unix(0, got))
 		}
