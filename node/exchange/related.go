@@ -23,10 +23,7 @@ func (x *Exchange) isUnrelated(ctx context.Context, from signature.NodeID, it re
 	body, err := binary.Append(it.Hash.Sum[:], binary.BigEndian, other)
 	var reply message.Reply
 	if err == nil {
-		err = shell.WithSlot(ctx, x.tree.AskSlots, func() (err error) {
-			reply, err = x.tree.Request(ctx, from, message.Ask{Verb: message.Related, Unit: string(it.Path), Timeout: shell.AskTimeout, Body: body})
-			return err
-		})
+		reply, err = x.tree.RequestInTurn(ctx, from, message.Ask{Verb: message.Related, Unit: string(it.Path), Timeout: shell.AskTimeout, Body: body})
 	}
 	return err == nil && string(reply.Body) == "\x00"
 }

@@ -148,11 +148,8 @@ func (x *Exchange) seedSimilar(ctx context.Context, task replica.FetchTask, it r
 	if len(candidates) == 0 {
 		return false
 	}
-	var reply message.Reply
-	if shell.WithSlot(ctx, x.tree.AskSlots, func() (err error) {
-		reply, err = x.tree.Request(ctx, task.From, message.Ask{Verb: message.Sample, Unit: string(it.Path), Timeout: shell.AskTimeout, Body: it.Hash.Sum[:]})
-		return err
-	}) != nil {
+	reply, err := x.tree.RequestInTurn(ctx, task.From, message.Ask{Verb: message.Sample, Unit: string(it.Path), Timeout: shell.AskTimeout, Body: it.Hash.Sum[:]})
+	if err != nil {
 		return false // the want will find out what is wrong
 	}
 	// matching closes a file unless it has that sample.
@@ -166,7 +163,7 @@ func (x *Exchange) seedSimilar(ctx context.Context, task replica.FetchTask, it r
 		f.Close()
 		return nil
 	}
-	err := x.root.UseOnce(ctx, func(top *inspect.Root, d *disk.Tree) error {
+	err = x.root.UseOnce(ctx, func(top *inspect.Root, d *disk.Tree) error {
 		if it.Basis {
 			if own := matching(top.OpenBeneath(it.Path, unix.O_RDONLY)); own != nil {
 				return own.Close()

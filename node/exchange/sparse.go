@@ -50,11 +50,8 @@ func (x *Exchange) dataSize(ctx context.Context, from signature.NodeID, it repli
 	if it.Local != "" {
 		return x.ownDataSize(ctx, it.Local)
 	}
-	var reply message.Reply
-	if err := shell.WithSlot(ctx, x.tree.AskSlots, func() (err error) {
-		reply, err = x.tree.Request(ctx, from, message.Ask{Verb: message.DataSize, Unit: string(it.Path), Timeout: shell.AskTimeout})
-		return err
-	}); err != nil {
+	reply, err := x.tree.RequestInTurn(ctx, from, message.Ask{Verb: message.DataSize, Unit: string(it.Path), Timeout: shell.AskTimeout})
+	if err != nil {
 		return 0, err
 	}
 	if len(reply.Body) != 8 {

@@ -29,8 +29,6 @@ type pendingClaim struct {
 const (
 	// gatherTimeout is how long the previous holder may take to end its term.
 	gatherTimeout = 10 * time.Second
-	// silenceTimeout is how long a claim or yield waits for a node that does not answer at all, as when its disk hangs.
-	silenceTimeout = 2 * gatherTimeout
 	// stallTimeout is how long a claim waits without progress before it does without the remaining changes.
 	stallTimeout = 10 * time.Second
 	recheckEvery = 5 * time.Millisecond
@@ -275,19 +273,11 @@ func (us *Units) gather(ctx context.Context, u unit.Name, from signature.NodeID)
 	return k, errors.Join(err, us.tree.Call(ctx, func() { k.Join(us.tree.Core().Known()) }))
 }
 
-var errSilent = fmt.Errorf("it was silent for %s", silenceTimeout)
-
 // askUntil repeats a question until the peer says yes or most has passed. A stalled peer may soon go on.
-func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.Ask, most time.Duration) (r message.Reply, err error) {
+func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.Ask, most time.Duration) (message.Reply, error) {
 	for end := clock.SinceBoot() + most; ; {
 		q.Timeout = max(0, min(shell.AskTimeout, end-clock.SinceBoot()))
-		err := shell.WithSlot(ctx, us.tree.AskSlots, func() (err error) {
-			// The wait for a slot does not count, or a silent node would have sound ones left out.
-			asking, cancel := context.WithTimeoutCause(ctx, silenceTimeout, errSilent)
-			defer cancel()
-			r, err = us.tree.Ask(asking, id, q)
-			return err
-		})
+		r, err := us.tree.AskUnlessSilent(ctx, id, q)
 		if err != nil && !errors.Is(err, shell.ErrStalled) || r.Yes || clock.SinceBoot() >= end {
 			return r, err
 		}

@@ -69,12 +69,8 @@ func (us *Units) History(ctx context.Context, u unit.Name) (h control.History, e
 	}
 	peers, _, err := us.Points.Peers(ctx, u)
 	for _, id := range peers {
-		var r message.Reply
-		unanswered := shell.WithSlot(ctx, us.tree.AskSlots, func() (err error) {
-			r, err = us.tree.Request(ctx, id, message.Ask{Verb: message.Moves, Unit: string(u), Timeout: shell.AskTimeout})
-			return err
-		})
-		if moves, err := message.DecodeMoves(r.Body); unanswered == nil && err == nil {
+		r, _ := us.tree.AskUnlessSilent(ctx, id, message.Ask{Verb: message.Moves, Unit: string(u), Timeout: shell.AskTimeout})
+		if moves, err := message.DecodeMoves(r.Body); r.Yes && err == nil {
 			add(us.tree.Node.KnownName(id), moves...)
 			h.Unasked = slices.DeleteFunc(h.Unasked, func(s string) bool { return s == us.tree.Node.KnownName(id) })
 		}

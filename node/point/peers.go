@@ -88,11 +88,7 @@ func (ps *Points) AwaitStep(ctx context.Context, id signature.NodeID, u unit.Nam
 
 // Ask asks a peer once how far it is with a step.
 func (ps *Points) Ask(ctx context.Context, id signature.NodeID, u unit.Name, step message.PointStep, k signature.VersionVector) (message.PointReply, error) {
-	var r message.Reply
-	err := shell.WithSlot(ctx, ps.tree.AskSlots, func() (err error) {
-		r, err = ps.tree.Request(ctx, id, message.Ask{Verb: message.Applied, Unit: string(u), Timeout: time.Minute, Known: k, Body: step.Encode()})
-		return err
-	})
+	r, err := ps.tree.RequestInTurn(ctx, id, message.Ask{Verb: message.Applied, Unit: string(u), Timeout: time.Minute, Known: k, Body: step.Encode()})
 	if err != nil {
 		return message.PointReply{}, err
 	}

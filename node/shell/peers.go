@@ -101,15 +101,25 @@ func (t *Tree) Absent() []control.Absence {
 
 // Request is AskYes, but first checks that the peer's release knows the verb.
 func (t *Tree) Request(ctx context.Context, to signature.NodeID, q message.Ask) (message.Reply, error) {
-	if q.Verb > message.Knows && t.Node.IsFirstRelease(to) {
-		return message.Reply{}, fmt.Errorf("%s is not connected, or of a release that cannot do this for another node", t.Node.KnownName(to))
+	if err := t.checkVerb(to, q.Verb); err != nil {
+		return message.Reply{}, err
 	}
 	return t.AskYes(ctx, to, q)
 }
 
+func (t *Tree) checkVerb(to signature.NodeID, v message.Verb) error {
+	if v > message.Knows && t.Node.IsFirstRelease(to) {
+		return fmt.Errorf("%s is not connected, or of a release that cannot do this for another node", t.Node.KnownName(to))
+	}
+	return nil
+}
+
 // AskYes is Ask, but a negative reply is an error.
 func (t *Tree) AskYes(ctx context.Context, to signature.NodeID, q message.Ask) (message.Reply, error) {
-	r, err := t.Ask(ctx, to, q)
+	return yes(t.Ask(ctx, to, q))
+}
+
+func yes(r message.Reply, err error) (message.Reply, error) {
 	if err == nil && !r.Yes {
 		err = errors.New(r.Text)
 	}

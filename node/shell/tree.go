@@ -63,16 +63,16 @@ type Tree struct {
 	Name string
 	Log  *slog.Logger
 
-	Opened   atomic.Bool   // the index is open and the core exists
-	Scanned  atomic.Bool   // the first scan is done
-	AskSlots chan struct{} // bounds the concurrent questions of claims, yields and points
+	Opened  atomic.Bool // the index is open and the core exists
+	Scanned atomic.Bool // the first scan is done
 
+	turns  peerTurns
 	config atomic.Pointer[config.Tree]
 }
 
 // NewTree returns the features' view of a tree.
 func NewTree(loop Loop, n Node, c *config.Tree, log *slog.Logger) *Tree {
-	t := &Tree{Loop: loop, Node: n, Name: c.Name, Log: log.With("tree", c.Name), AskSlots: make(chan struct{}, 3)}
+	t := &Tree{Loop: loop, Node: n, Name: c.Name, Log: log.With("tree", c.Name)}
 	t.SetConfig(c)
 	return t
 }
