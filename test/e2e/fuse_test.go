@@ -2,9 +2,12 @@ package e2e
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -119,6 +122,42 @@ func TestDeletionLeavesNoHiddenName_I3(t *testing.T) {
 	c.WaitIdentical(wait)
 	if names, err := os.ReadDir(a.Path("d")); err != nil || len(names) != 1 {
 		t.Errorf("a has %v, %v", names, err)
+	}
+}
+
+// A deleted file that a program still reads gets its hidden name in clsync's own folder. That is no error, and nothing to keep.
+func TestDeletedFileIsStillRead(t *testing.T) {
+	t.Parallel()
+	o := onFUSE(t, []string{"b"})
+	o.TreeConfig = "brake_percent = 100\n" // deletions are not kept for a while
+	c := connected(t, o)
+	a, b := c.Nodes[0], c.Nodes[1]
+	must(t, put(a, "read", "1\n"))
+	c.WaitIdentical(wait)
+	f, err := os.Open(b.Path("read"))
+	must(t, err)
+	defer f.Close()
+	must(t, os.Remove(a.Path("read")))
+	c.WaitIdentical(wait)
+	b.Stop() // the start sweeps
+	b.Start()
+	c.WaitConnected(wait)
+	must(t, put(a, "later", "2\n"))
+	c.WaitIdentical(wait)
+	if read, err := io.ReadAll(f); string(read) != "1\n" {
+		t.Errorf("the program reads %q, %v", read, err)
+	}
+	must(t, f.Close())
+	for _, own := range []string{"grace", "conflicts"} {
+		c.Until(own+" is empty", wait, func() string {
+			if names, err := os.ReadDir(b.Path(".clsync", own)); err != nil || len(names) > 0 {
+				return fmt.Sprint(names, err)
+			}
+			return ""
+		})
+	}
+	if strings.Contains(b.Log(), "not empty") {
+		t.Error("b has logged an error")
 	}
 }
 

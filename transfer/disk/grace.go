@@ -255,7 +255,11 @@ func (t *Tree) sweepRun(ctx context.Context, id string, out *Swept) error {
 		}
 	}
 	if left == 0 {
-		errs = append(errs, dropRun(t.dirs[grace], dir, id))
+		if err := dropRun(t.dirs[grace], dir, id); staysHidden(err) {
+			out.Resting++
+		} else {
+			errs = append(errs, err)
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -291,8 +295,12 @@ func (t *Tree) sweepAll(ctx context.Context, dir *os.File, names []string, items
 // sweepEntry disposes of one object according to whether it is displaced, prepared or unknown.
 func (t *Tree) sweepEntry(ctx context.Context, dir *os.File, name string, a Apply) (string, error) {
 	fail.Point(fail.SweepEntry)
-	if strings.HasSuffix(name, part) {
-		return "", unlink(dir, name)
+	if strings.HasSuffix(name, part) || isHidden(name) { // a crash of FUSE or NFS leaves hidden names that nobody holds
+		err := unlink(dir, name)
+		if staysHidden(err) {
+			err = errBusy
+		}
+		return "", err
 	}
 	pin, err := pinAt(dir, name)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -112,6 +113,16 @@ func renameOver(from *os.File, name string, to *os.File, as string) error {
 	}
 	return unix.Renameat(int(from.Fd()), name+displaced, int(from.Fd()), name)
 }
+
+// isHidden tells whether a name in one of our own folders is what FUSE or NFS have made of an unlinked file that was open.
+// The file was disposed of. Its name goes with the last close.
+func isHidden(name string) bool {
+	return strings.HasPrefix(name, ".fuse_hidden") || strings.HasPrefix(name, ".nfs")
+}
+
+// staysHidden tells whether an error in removing one of our own folders, or a name in it, comes from a hidden name.
+// FUSE gives that another one instead of unlinking it, and NFS refuses.
+func staysHidden(err error) bool { return errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EBUSY) }
 
 // hiddenWait bounds the wait for a hidden name to go. One that lasts longer is held by a user.
 const hiddenWait = 100 * time.Millisecond

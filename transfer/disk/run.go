@@ -131,7 +131,12 @@ func (r *run) end() error {
 	if rests || r.anySpared() {
 		return nil
 	}
-	return dropRun(r.t.dirs[grace], r.dir, r.id)
+	err := dropRun(r.t.dirs[grace], r.dir, r.id)
+	if staysHidden(err) {
+		r.items[0].out.Resting = true // any item will do: it calls for a sweep
+		return nil
+	}
+	return err
 }
 
 func dropRun(grace, dir *os.File, id string) error {

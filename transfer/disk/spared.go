@@ -160,14 +160,17 @@ func (t *Tree) Spared() (all []Spared, err error) {
 	return all, err
 }
 
-// DropSpared removes the spared objects of one run for good.
+// DropSpared removes the spared objects of one run for good. If a program still reads one on FUSE or NFS, the run stays listed.
 func (t *Tree) DropSpared(s Spared) error {
 	top, err := openFolder(t.private, spared)
 	if err != nil {
 		return err
 	}
 	defer top.Close()
-	return removeAll(top, s.name)
+	if err := removeAll(top, s.name); !staysHidden(err) {
+		return err
+	}
+	return nil
 }
 
 // Undelete restores the recently deleted paths that want accepts, and returns them. If something
