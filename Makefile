@@ -14,7 +14,9 @@ RACE := $(if $(shell command -v gcc),-race,)
 export GORACE := atexit_sleep_ms=0
 # All steps compile alike, so that they share Go's cache. Each other way compiles the standard library again. Only the step vet runs vet.
 export CGO_ENABLED := 0
-export GOFLAGS := $(GOFLAGS) -trimpath -vet=off
+# Nothing here is for a debugger. Packages are compiled side by side, so threads within one only cost time.
+GCFLAGS := -dwarf=false -c=1
+export GOFLAGS := $(GOFLAGS) -trimpath -vet=off '-gcflags=all=$(GCFLAGS)'
 # What decides has no goroutine, and so no race: without the detector it is tested faster.
 PURE := ./node/replica ./node/lease ./signature/index ./transfer/message
 E2E := ./test/e2e ./test/cluster
@@ -25,10 +27,10 @@ build-all vet staticcheck unit simulation sim fuzz: export GOGC := 1000
 build:
 	go build -ldflags '-s -w' -o $(BIN)/clsync ./cmd/clsync
 
-# The systems on which the classic mode runs.
+# The other systems on which the classic mode runs. Without optimization they compile in half the time.
 .PHONY: build-all
-build-all:
-	for os in linux freebsd darwin; do GOOS=$$os go build -o /dev/null ./cmd/clsync; done
+build-all: build
+	for os in freebsd darwin; do GOOS=$$os go build '-gcflags=all=$(GCFLAGS) -N -l' -o /dev/null ./cmd/clsync; done
 
 .PHONY: package
 package:
@@ -44,12 +46,12 @@ demo:
 	$(MAKE) --no-print-directory build
 	exec $(BIN)/clsync demo --seconds $(or $(DEMO_SECONDS),0)
 
-# The last tests wait much of their time. The slow linters get the processor only then.
+# Many tests wait much of their time. What only computes gets the processor then, and reports at the end.
 .PHONY: test
-test: install-deps vet build unit simulation fuzz e2e
-	nice -n 19 $(MAKE) --no-print-directory staticcheck build-all & linters=$$!; \
-	tests=0; $(MAKE) --no-print-directory classic crash lxc installed || tests=$$?; \
-	wait $$linters && exit $$tests
+test: install-deps vet build
+	nice -n 19 $(MAKE) --no-print-directory -o build staticcheck build-all simulation >$(BIN)/computed.log 2>&1 & computing=$$!; \
+	failed=0; $(MAKE) --no-print-directory unit fuzz e2e classic crash lxc installed || failed=$$?; \
+	wait $$computing || failed=$$?; cat $(BIN)/computed.log; exit $$failed
 
 .PHONY: lint vet staticcheck
 lint: vet staticcheck build-all
@@ -82,8 +84,8 @@ unit:
 # history: no race to be found. Then each rule is taken out in turn, and must break something.
 .PHONY: simulation
 simulation:
-	go test -v -timeout 15m -skip TestMutations ./test/sim
-	go test -timeout 15m -run TestMutations ./test/sim
+	go test -v -timeout 40m -skip TestMutations ./test/sim
+	go test -timeout 40m -run TestMutations ./test/sim
 
 # The first SEEDS histories of each kind, which are the same for everybody; FROM=0 draws fresh ones.
 HISTORIES = -sim.seeds=$(or $(SEEDS),100000) -sim.from=$(or $(FROM),1) -sim.all -sim.for=24h

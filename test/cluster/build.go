@@ -20,8 +20,9 @@ var built struct {
 // A kind is a way to build the daemon; the zero kind is the one that is shipped. One with
 // a package is another program; one with a commit is built from what the source was then.
 type kind struct {
-	race, failPoints, clock bool
-	pkg, commit             string
+	race        bool
+	rigged      bool // with fail points and a clock that can be stepped: one build, since each compiles nearly all again
+	pkg, commit string
 }
 
 // raceOptions is set for all that was built with the race detector: it would take a
@@ -91,11 +92,8 @@ func build(k kind) (string, error) {
 	if k.race {
 		args, cgo, name = append(args, "-race"), "CGO_ENABLED=1", name+"-race"
 	}
-	if k.clock {
-		args, name = append(args, "-tags=clocktest"), name+"-clock"
-	}
-	if k.failPoints {
-		args, name = append(args, "-tags=failpoint"), name+"-failpoint"
+	if k.rigged {
+		args, name = append(args, "-tags=failpoint,clocktest"), name+"-rigged"
 	}
 	pkg := "./cmd/clsync"
 	if k.pkg != "" {
@@ -107,7 +105,7 @@ func build(k kind) (string, error) {
 	path := filepath.Join(built.dir, name)
 	cmd := exec.Command("go", append(args, "-o", path, pkg)...)
 	cmd.Dir = source
-	cmd.Env = append(os.Environ(), cgo)
+	cmd.Env = append(os.Environ(), cgo, "GOGC=1000") // the compiler need not save memory
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}

@@ -29,7 +29,7 @@ func New(t testing.TB, o Options) *Cluster {
 	Need(t, o.FS.tools()...)
 	c := &Cluster{t: t, options: o}
 	if o.FailPoints || o.Clock {
-		c.binary = binary(t, kind{failPoints: o.FailPoints, clock: o.Clock})
+		c.binary = binary(t, kind{rigged: true})
 	} else {
 		c.binary = Binary(t, !o.Shipped && (o.Race || os.Getenv("CLSYNC_TEST_RACE") != ""))
 	}

@@ -34,8 +34,7 @@ type Options struct {
 	// FailPoints wants a daemon that ends where Node.Env tells it (package fail).
 	FailPoints bool
 
-	// Clock wants a daemon whose clock can be stepped: see Node.StepClock. It does not
-	// go together with FailPoints.
+	// Clock wants a daemon whose clock can be stepped: see Node.StepClock.
 	Clock bool
 
 	// StateOnDisk puts the daemon's state on the tree's file system, to be lost with

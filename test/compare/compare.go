@@ -114,7 +114,7 @@ func entries(a, b *Entry) (ds []Difference) {
 	case a.Size != b.Size:
 		add(Size, a.Size, b.Size)
 	case a.Sum != b.Sum:
-		add(Content, fmt.Sprintf("%x", a.Sum[:6]), fmt.Sprintf("%x", b.Sum[:6]))
+		add(Content, fmt.Sprintf("%x", a.Sum), fmt.Sprintf("%x", b.Sum))
 	}
 	if a.Target != b.Target {
 		add(Target, strconv.QuoteToASCII(a.Target), strconv.QuoteToASCII(b.Target))

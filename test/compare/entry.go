@@ -18,8 +18,8 @@ type Entry struct {
 	Target string
 	Rdev   uint64 // devices only
 	Xattrs map[string]string
-	Sum    [32]byte // SHA-256 of a file's content, where it was asked for
-	Data   int64    // bytes of a file that are not in holes
+	Sum    Sum   // of a file's content, where it was asked for
+	Data   int64 // bytes of a file that are not in holes
 
 	// Leader is the least name of those in the tree that are links of this file,
 	// its own where there is no other.

@@ -1,9 +1,9 @@
 package compare
 
 import (
-	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"os"
 	"strconv"
@@ -26,7 +26,7 @@ type Depth int
 
 const (
 	Facts    Depth = iota // everything but content
-	Contents              // and the digest of every file
+	Contents              // and the Sum of every file
 )
 
 // Scan reads the tree at root. A path that vanishes while it is read is left out:
@@ -125,11 +125,12 @@ func (s *scanner) file(dir int, name string, e *Entry) error {
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	h := sha256.New()
-	if _, err := io.CopyBuffer(h, struct{ io.Reader }{f}, s.buf); err != nil {
+	var h maphash.Hash
+	h.SetSeed(sumSeed)
+	if _, err := io.CopyBuffer(&h, struct{ io.Reader }{f}, s.buf); err != nil {
 		return err
 	}
-	h.Sum(e.Sum[:0])
+	e.Sum = Sum(h.Sum64())
 	return nil
 }
 

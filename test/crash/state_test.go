@@ -17,7 +17,7 @@ import (
 // A state is what a path shows. The zero state is that of nothing.
 type state struct {
 	kind   uint32 // S_IFREG and so on
-	sum    [32]byte
+	sum    compare.Sum
 	mode   uint32 // of files
 	target string
 }
@@ -27,7 +27,7 @@ func (s state) String() string {
 	case 0:
 		return "nothing"
 	case unix.S_IFREG:
-		return fmt.Sprintf("a file %x of mode %o", s.sum[:4], s.mode)
+		return fmt.Sprintf("a file %x of mode %o", s.sum, s.mode)
 	case unix.S_IFDIR:
 		return "a folder"
 	}
@@ -188,7 +188,7 @@ func syncPath(p string) error {
 }
 
 func file(b []byte, mode uint32) state {
-	return state{kind: unix.S_IFREG, sum: sha256.Sum256(b), mode: mode}
+	return state{kind: unix.S_IFREG, sum: compare.SumOf(b), mode: mode}
 }
 
 // write truncates and writes: an empty file shows for a moment.

@@ -165,7 +165,7 @@ func (w *world) settled() {
 // checkKept looks for both contents of what was written on both nodes at once.
 func (w *world) checkKept() {
 	w.t.Helper()
-	have := map[[32]byte]bool{}
+	have := map[compare.Sum]bool{}
 	for _, root := range append(w.c.Trees(), w.c.Stores()...) {
 		tree, err := compare.Scan(root, compare.Contents)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {

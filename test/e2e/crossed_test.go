@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
 	"github.com/clsync/clsync/test/load"
 )
 
@@ -77,7 +78,7 @@ func TestFolderRenamedWhileEdited_I1_I2(t *testing.T) {
 		for i := range files {
 			content := fmt.Sprintf("the first, %d\n", i)
 			write(t, a.Path("d0", []string{name(i), "sub/" + name(i)}[i%2]), content)
-			h.Add(load.Write{Node: "a", Path: name(i), Sum: load.SumOf([]byte(content))})
+			h.Add(load.Write{Node: "a", Path: name(i), Sum: compare.SumOf([]byte(content))})
 		}
 		c.WaitIdentical(wait)
 		done := make(chan struct{})
@@ -135,13 +136,13 @@ func editSomewhere(h *load.History, n *cluster.Node, i int) error {
 		}
 		err = unix.Renameat2(unix.AT_FDCWD, fresh, unix.AT_FDCWD, n.Path(path), unix.RENAME_NOREPLACE)
 		if err == nil {
-			h.Add(load.Write{Node: n.Name, Path: path, Sum: load.SumOf([]byte(content))})
+			h.Add(load.Write{Node: n.Name, Path: path, Sum: compare.SumOf([]byte(content))})
 		}
 	case 1:
 		if err = os.Rename(n.Path(path), fresh); err == nil {
 			var old []byte
 			if old, err = os.ReadFile(fresh); err == nil {
-				h.Add(load.Write{Node: n.Name, Path: path, Replaces: []load.Sum{load.SumOf(old)}})
+				h.Add(load.Write{Node: n.Name, Path: path, Replaces: []compare.Sum{compare.SumOf(old)}})
 			}
 		}
 	default:
@@ -186,7 +187,7 @@ func TestFlipsOnBothSides_I1_I2(t *testing.T) {
 				if err != nil || !e.Type().IsRegular() {
 					return err
 				}
-				h.Add(load.Write{Node: n.Name, Path: path, Replaces: []load.Sum{load.SumOf([]byte(read(t, path)))}})
+				h.Add(load.Write{Node: n.Name, Path: path, Replaces: []compare.Sum{compare.SumOf([]byte(read(t, path)))}})
 				return nil
 			}))
 		}
@@ -205,7 +206,7 @@ func TestFlipsOnBothSides_I1_I2(t *testing.T) {
 func flipTo(h *load.History, n *cluster.Node, path string, flip, kind int) error {
 	fresh := fmt.Sprintf("%s/out/%s-%d", n.Beside(), path, flip)
 	content := fmt.Sprintf("%s, flip %d of %s\n", path, flip, n.Name)
-	w := load.Write{Node: n.Name, Path: path, Sum: load.SumOf([]byte(content))}
+	w := load.Write{Node: n.Name, Path: path, Sum: compare.SumOf([]byte(content))}
 	var err error
 	switch kind {
 	case 0:
@@ -213,7 +214,7 @@ func flipTo(h *load.History, n *cluster.Node, path string, flip, kind int) error
 	case 1:
 		err = errors.Join(os.Mkdir(fresh, 0o755), os.WriteFile(fresh+"/in", []byte(content), 0o600))
 	default:
-		w.Sum = load.Sum{}
+		w.Sum = 0
 		err = os.Symlink(strings.TrimSpace(content), fresh)
 	}
 	if err != nil {
@@ -244,7 +245,7 @@ func TestLinksSplitAndJoinedOnBothSides_I1_I2(t *testing.T) {
 			for _, first := range []string{"l", "r"} {
 				content := fmt.Sprintf("%s of group %d\n", first, g)
 				write(t, a.Path(fmt.Sprintf("%s%d-0", first, g)), content)
-				h.Add(load.Write{Node: "a", Path: first, Sum: load.SumOf([]byte(content))})
+				h.Add(load.Write{Node: "a", Path: first, Sum: compare.SumOf([]byte(content))})
 				for i := range 3 {
 					must(t, os.Link(a.Path(fmt.Sprintf("%s%d-0", first, g)), a.Path(fmt.Sprintf("%s%d-%d", first, g, i+1))))
 				}
@@ -263,7 +264,7 @@ func TestLinksSplitAndJoinedOnBothSides_I1_I2(t *testing.T) {
 				if err := put(a, l+"2", content); err != nil {
 					return err
 				}
-				h.Add(load.Write{Node: "a", Path: l + "2", Sum: load.SumOf([]byte(content))})
+				h.Add(load.Write{Node: "a", Path: l + "2", Sum: compare.SumOf([]byte(content))})
 				if err := relink(a, l+"2", l+"3"); err != nil {
 					return err
 				}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
 	"github.com/clsync/clsync/test/load"
 )
 
@@ -152,7 +153,7 @@ func TestEditOfNeverAtRest_I2(t *testing.T) {
 		t.Errorf("a shows %d bytes in inode %d; %d bytes were written to inode %d", after.Size(), inode(after), wrote.Len(), inode(before))
 	}
 	var h load.History
-	h.Add(load.Write{Node: "b", Path: "log", Sum: load.SumOf([]byte(edit))})
+	h.Add(load.Write{Node: "b", Path: "log", Sum: compare.SumOf([]byte(edit))})
 	nothingLost(t, c, &h)
 	c.AssertNoStaging()
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
 	"github.com/clsync/clsync/test/load"
 )
 
@@ -107,7 +108,7 @@ func exchange(h *load.History, n *cluster.Node, path, fresh, content string) err
 	if err != nil {
 		return err
 	}
-	h.Add(load.Write{Node: n.Name, Path: path, Sum: load.SumOf([]byte(content)), Replaces: []load.Sum{load.SumOf(old)}})
+	h.Add(load.Write{Node: n.Name, Path: path, Sum: compare.SumOf([]byte(content)), Replaces: []compare.Sum{compare.SumOf(old)}})
 	return nil
 }
 

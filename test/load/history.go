@@ -1,7 +1,6 @@
 package load
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"os"
 	"sync"
@@ -11,15 +10,12 @@ import (
 	"github.com/clsync/clsync/test/compare"
 )
 
-// A Sum is the digest of a content.
-type Sum [32]byte
-
 // A Write is one content put at a path, or a path removed.
 type Write struct {
 	Node     string
 	Path     string
-	Sum      Sum   // zero: removed
-	Replaces []Sum // contents that were seen at the path on that node
+	Sum      compare.Sum   // zero: removed
+	Replaces []compare.Sum // contents that were seen at the path on that node
 }
 
 // A History is all writes of all writers. It may be used from many goroutines.
@@ -62,7 +58,7 @@ func (h *History) Writes() []Write {
 // in any conflict store, and replaced by nobody who had it. A store that does not
 // exist is empty.
 func Lost(h *History, trees, stores []string) ([]string, error) {
-	kept := map[Sum]bool{}
+	kept := map[compare.Sum]bool{}
 	for _, root := range append(append([]string(nil), trees...), stores...) {
 		if _, err := os.Lstat(root); os.IsNotExist(err) {
 			continue
@@ -87,12 +83,9 @@ func Lost(h *History, trees, stores []string) ([]string, error) {
 	}
 	var lost []string
 	for _, w := range writes {
-		if w.Sum != (Sum{}) && !kept[w.Sum] {
-			lost = append(lost, fmt.Sprintf("%s wrote %q: content %x is nowhere", w.Node, w.Path, w.Sum[:6]))
+		if w.Sum != 0 && !kept[w.Sum] {
+			lost = append(lost, fmt.Sprintf("%s wrote %q: content %x is nowhere", w.Node, w.Path, w.Sum))
 		}
 	}
 	return lost, nil
 }
-
-// SumOf is the digest of a content.
-func SumOf(content []byte) Sum { return sha256.Sum256(content) }

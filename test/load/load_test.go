@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/clsync/clsync/test/compare"
 )
 
 func must(t *testing.T, err error) {
@@ -66,9 +68,9 @@ func TestLostLooksIntoTheStoresAndAtWhatReplaced(t *testing.T) {
 	contents := map[string][]byte{"visible": []byte("1"), "stored": []byte("2"), "replaced": []byte("3"), "lost": []byte("4")}
 	h := &History{}
 	for name, b := range contents {
-		h.Add(Write{Node: "n", Path: name, Sum: SumOf(b)})
+		h.Add(Write{Node: "n", Path: name, Sum: compare.SumOf(b)})
 	}
-	h.Add(Write{Node: "m", Path: "replaced", Replaces: []Sum{SumOf(contents["replaced"])}})
+	h.Add(Write{Node: "m", Path: "replaced", Replaces: []compare.Sum{compare.SumOf(contents["replaced"])}})
 	must(t, os.WriteFile(filepath.Join(tree, "visible"), contents["visible"], 0o644))
 	must(t, os.MkdirAll(filepath.Join(store, "deep", "er"), 0o755))
 	must(t, os.WriteFile(filepath.Join(store, "deep", "er", "x"), contents["stored"], 0o644))
@@ -78,7 +80,7 @@ func TestLostLooksIntoTheStoresAndAtWhatReplaced(t *testing.T) {
 		t.Errorf("Lost = %q, want the one named lost", lost)
 	}
 	// Whoever writes again what it replaced has not saved it anywhere else.
-	h.Add(Write{Node: "m", Path: "lost", Sum: SumOf(contents["lost"]), Replaces: []Sum{SumOf(contents["lost"])}})
+	h.Add(Write{Node: "m", Path: "lost", Sum: compare.SumOf(contents["lost"]), Replaces: []compare.Sum{compare.SumOf(contents["lost"])}})
 	lost, err = Lost(h, []string{tree}, []string{store})
 	must(t, err)
 	if len(lost) != 2 {

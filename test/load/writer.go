@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/clsync/clsync/test/compare"
 )
 
 // slots is how many paths a writer goes round.
@@ -119,10 +121,10 @@ func (w *Writer) content() []byte {
 func (w *Writer) note(p string, content []byte, before state) {
 	wr := Write{Node: w.Node, Path: p}
 	if content != nil {
-		wr.Sum = SumOf(content)
+		wr.Sum = compare.SumOf(content)
 	}
 	if before.content != nil {
-		wr.Replaces = []Sum{SumOf(before.content)}
+		wr.Replaces = []compare.Sum{compare.SumOf(before.content)}
 	}
 	w.History.Add(wr)
 }

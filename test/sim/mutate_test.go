@@ -76,7 +76,7 @@ func buildMutated(t *testing.T) mutatedBuild {
 
 // run runs one test of a package without a rule, or with all rules if that is empty.
 func (b mutatedBuild) run(pkg, test, rule string, args ...string) (string, error) {
-	cmd := exec.Command(filepath.Join(string(b), filepath.Base(pkg)+".test"), append(args, "-test.timeout=10m", "-test.run=^"+test+"$")...)
+	cmd := exec.Command(filepath.Join(string(b), filepath.Base(pkg)+".test"), append(args, "-test.timeout=30m", "-test.run=^"+test+"$")...)
 	cmd.Dir, cmd.Env = pkg, append(os.Environ(), ruleVariable+"="+rule)
 	out, err := cmd.CombinedOutput()
 	return string(out), err

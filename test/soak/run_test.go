@@ -3,8 +3,6 @@
 package soak
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -192,7 +190,7 @@ func look(t *testing.T, n *cluster.Node) *View {
 	tree, err := compare.Scan(n.Tree(), compare.Contents)
 	must(t, err)
 	for path, e := range tree {
-		sum := hex.EncodeToString(e.Sum[:8])
+		sum := text(e.Sum)
 		v.Shows[path] = fmt.Sprintf("%o %o %d:%d %d %d %q %q %v %s", e.Type, e.Mode, e.UID, e.GID, e.Size, e.MTime, e.Target, e.Leader, e.Xattrs, sum)
 		if e.Type == unix.S_IFREG && strings.HasPrefix(path, "shared/") {
 			v.Sums[path] = sum
@@ -205,16 +203,15 @@ func look(t *testing.T, n *cluster.Node) *View {
 	must(t, err)
 	for _, e := range store {
 		if e.Type == unix.S_IFREG {
-			v.Store = append(v.Store, hex.EncodeToString(e.Sum[:8]))
+			v.Store = append(v.Store, text(e.Sum))
 		}
 	}
 	return v
 }
 
-func sumOf(content []byte) string {
-	sum := sha256.Sum256(content)
-	return hex.EncodeToString(sum[:8])
-}
+func sumOf(content []byte) string { return text(compare.SumOf(content)) }
+
+func text(s compare.Sum) string { return fmt.Sprintf("%016x", s) }
 
 // repeat makes a step again and again, at that pace, but not while the node is locked.
 func repeat(stop <-chan struct{}, free *sync.RWMutex, pace time.Duration, step func() error) error {
