@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,8 +45,9 @@ func TestRewriteInPlace_I4(t *testing.T) {
 	c.Until("a push is under way", longWait, func() string { return arriving(b) })
 
 	stop := make(chan struct{})
-	var g errgroup.Group
-	var looks, states, mixed int
+	g, ctx := errgroup.WithContext(t.Context())
+	var states atomic.Int32
+	var mixed int
 	shown := map[string]bool{} // digests of what b had
 	g.Go(func() error {
 		look := time.NewTicker(time.Millisecond)
@@ -59,10 +61,9 @@ func TestRewriteInPlace_I4(t *testing.T) {
 			}
 			var now unix.Stat_t
 			err := unix.Stat(b.Path("big"), &now)
-			if errors.Is(err, os.ErrNotExist) && looks == 0 {
+			if errors.Is(err, os.ErrNotExist) && states.Load() == 0 {
 				continue // the first push is under way
 			}
-			looks++
 			if err == nil && now.Ino == examined.Ino && now.Ctim == examined.Ctim {
 				continue // a write in place would change the ctime
 			}
@@ -71,7 +72,7 @@ func TestRewriteInPlace_I4(t *testing.T) {
 			if err != nil {
 				return fmt.Errorf("b showed what a never had: %w", err)
 			}
-			states++
+			states.Add(1)
 			shown[digest] = true
 			if boundary > 0 {
 				mixed++
@@ -81,20 +82,28 @@ func TestRewriteInPlace_I4(t *testing.T) {
 			}
 		}
 	})
+	awaitStates := func(n int32) {
+		c.Until("read on b", longWait, func() string {
+			if seen := states.Load(); seen < n && ctx.Err() == nil {
+				return fmt.Sprintf("%d of %d states seen", seen, n)
+			}
+			return ""
+		})
+	}
+	must(t, rewrite(f, 2, time.Second))
+	awaitStates(1) // from here on b has a file that could be torn
 	const last = 5
-	for gen := uint64(2); gen <= last; gen++ {
+	for gen := uint64(3); gen <= last; gen++ {
 		must(t, rewrite(f, gen, time.Second))
 		c.Until("the next push is under way", longWait, func() string { return arriving(b) })
 	}
 	c.WaitIdentical(longWait)
+	awaitStates(2)
 	close(stop)
 	must(t, g.Wait())
 	newest, boundary, _, err := examine(b.Path("big"))
 	if err != nil || newest != last || boundary != 0 {
 		t.Errorf("in the end b has generation %d with a boundary at %d, %v", newest, boundary, err)
-	}
-	if looks < 2 {
-		t.Errorf("b's file was seen only %d times", looks)
 	}
 	log := b.Log()
 	for digest := range shown {
@@ -102,7 +111,7 @@ func TestRewriteInPlace_I4(t *testing.T) {
 			t.Errorf("b had content %s, which no version names", digest)
 		}
 	}
-	t.Logf("b was read %d times, %d of them across a boundary that a had too; contents seen: %d", states, mixed, len(shown))
+	t.Logf("b was read %d times, %d of them across a boundary that a had too; contents seen: %d", states.Load(), mixed, len(shown))
 	c.AssertNoStaging()
 }
 
