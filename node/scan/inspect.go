@@ -3,7 +3,9 @@ package scan
 import (
 	"context"
 	"errors"
+	"runtime"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/clsync/clsync/monitor"
@@ -19,6 +21,12 @@ import (
 const (
 	maxBatch = 4096
 	batchFor = 100 * time.Millisecond
+)
+
+// Reading and hashing many files is shared among up to maxWorkers goroutines. Fewer than tasksPerWorker are not worth waking one.
+const (
+	maxWorkers     = 4
+	tasksPerWorker = 16
 )
 
 // inspectBatches inspects the paths that the core asks for. Queued tasks form one batch, which
@@ -56,19 +64,26 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 // inspectBatch adds queued tasks to the batch as it goes. It returns the results in the order of their tasks, and the
 // tasks that are left for inspectLarge.
 func (sc *Scanner) inspectBatch(ctx context.Context, r *inspect.Root, batch *[]replica.InspectTask) ([]replica.InspectResult, []largeTask) {
+	type outcome struct {
+		result replica.InspectResult
+		left   unread
+	}
 	var results []replica.InspectResult
 	var left []unread
 	var linked []signature.Stat
 	for began := clock.Now(); len(results) < len(*batch); {
-		tasks := (*batch)[len(results):]
-		results = slices.Grow(results, len(tasks))
-		for _, task := range tasks {
-			result, why := sc.inspectPath(ctx, r, task, pass{})
-			if results, left = append(results, result), append(left, why); why.linked != nil {
-				linked = append(linked, *why.linked)
+		tasks := unordered((*batch)[len(results):])
+		results = slices.Grow(results, len(*batch)-len(results))
+		workers := max(1, min(len(tasks)/tasksPerWorker, maxWorkers, runtime.GOMAXPROCS(0)))
+		for _, o := range disk.SideBySide(tasks, workers, func(task replica.InspectTask) (o outcome) {
+			o.result, o.left = sc.inspectPath(ctx, r, task, pass{})
+			return o
+		}) {
+			if results, left = append(results, o.result), append(left, o.left); o.left.linked != nil {
+				linked = append(linked, *o.left.linked)
 			}
 		}
-		if len(*batch) < maxBatch && clock.Now().Sub(began) < batchFor {
+		if len(results) == len(*batch) && len(*batch) < maxBatch && clock.Now().Sub(began) < batchFor {
 			more, _ := sc.small.Pop()
 			*batch = append(*batch, more...)
 		}
@@ -88,6 +103,17 @@ func (sc *Scanner) inspectBatch(ctx context.Context, r *inspect.Root, batch *[]r
 		}
 	}
 	return done, large
+}
+
+// unordered returns the first tasks, as far as they may be inspected in any order: those of distinct paths at one depth.
+// So a folder is still inspected after its entries, and a path's results come in the order in which they were found.
+func unordered(tasks []replica.InspectTask) []replica.InspectTask {
+	depth := func(i int) int { return strings.Count(string(tasks[i].Path), "/") }
+	n := 1
+	for n < len(tasks) && tasks[n].Path > tasks[n-1].Path && depth(n) == depth(0) {
+		n++
+	}
+	return tasks[:n]
 }
 
 // A pass says which files an inspection may read. The zero pass reads only small ones whose hash no other name can give.

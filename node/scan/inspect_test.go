@@ -5,6 +5,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -118,5 +120,21 @@ func TestHotFileThatIsEmpty(t *testing.T) {
 	s, left := sc.inspectPath(t.Context(), r, replica.InspectTask{Path: "journal", Quiet: true}, pass{})
 	if left.size != 0 || s.Later != 0 || s.Found.Sig.Type != signature.File || s.Found.Sig.Hash != signature.EmptyHash {
 		t.Errorf("%d bytes are left, and found is %+v", left.size, s)
+	}
+}
+
+// Tasks that are inspected side by side must not depend on each other.
+func TestUnorderedTasks(t *testing.T) {
+	var tasks []replica.InspectTask
+	for _, p := range strings.Fields("a/b/1 a/b/2 c/d/1 c/d e/f a c c a/b/1") { // what the core asked for twice follows
+		tasks = append(tasks, replica.InspectTask{Path: signature.Path(p)})
+	}
+	var groups []int
+	for len(tasks) > 0 {
+		n := len(unordered(tasks))
+		groups, tasks = append(groups, n), tasks[n:]
+	}
+	if want := []int{3, 2, 2, 1, 1}; !slices.Equal(groups, want) {
+		t.Errorf("groups of %v, want %v", groups, want)
 	}
 }

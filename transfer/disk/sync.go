@@ -25,10 +25,15 @@ const (
 // Overlap calls a function that syncs for all items side by side, and returns the result of each. Syncs that wait together
 // share a commit of the file system's journal and a flush of the disk. One after the other, each would wait for its own.
 func Overlap[T, R any](items []T, f func(T) R) []R {
-	results, workers := make([]R, len(items)), 1
-	if len(items) >= overlapFrom {
-		workers = min(len(items), maxOverlap)
+	if len(items) < overlapFrom {
+		return SideBySide(items, 1, f)
 	}
+	return SideBySide(items, min(len(items), maxOverlap), f)
+}
+
+// SideBySide calls f for all items in that many goroutines, of which the caller's is one, and returns the result of each.
+func SideBySide[T, R any](items []T, workers int, f func(T) R) []R {
+	results := make([]R, len(items))
 	work := func(first int) {
 		for i := first; i < len(items); i += workers {
 			results[i] = f(items[i])
