@@ -57,7 +57,7 @@ func (us *Units) LeaseHeld(u unit.Name) bool { return us.Leases.authority(us.lea
 func (us *Units) Runner(ctx context.Context, u unit.Name) (signature.NodeID, error) {
 	peers, err := us.tree.OpenPeers(ctx)
 	for _, id := range peers {
-		if r, _ := us.tree.AskUnlessSilent(ctx, id, message.Ask{Verb: message.Runs, Unit: string(u), Timeout: shell.AskTimeout}); r.Yes {
+		if _, err := us.tree.Request(ctx, id, message.Ask{Verb: message.Runs, Unit: string(u), Timeout: shell.AskTimeout}); err == nil {
 			return id, nil
 		}
 	}
