@@ -255,7 +255,7 @@ func (t *Tree) sweepRun(ctx context.Context, id string, out *Swept) error {
 		}
 	}
 	if left == 0 {
-		if err := dropRun(t.dirs[grace], dir, id); staysHidden(err) {
+		if err := dropRun(t.dirs[grace], dir, id); errors.Is(err, errBusy) {
 			out.Resting++
 		} else {
 			errs = append(errs, err)
@@ -295,9 +295,9 @@ func (t *Tree) sweepAll(ctx context.Context, dir *os.File, names []string, items
 // sweepEntry disposes of one object according to whether it is displaced, prepared or unknown.
 func (t *Tree) sweepEntry(ctx context.Context, dir *os.File, name string, a Apply) (string, error) {
 	fail.Point(fail.SweepEntry)
-	if strings.HasSuffix(name, part) || isHidden(name) { // a crash of FUSE or NFS leaves hidden names that nobody holds
+	if strings.HasSuffix(name, part) || hiddenName.MatchString(name) { // a crash of FUSE or NFS leaves hidden names that nobody holds
 		err := unlink(dir, name)
-		if staysHidden(err) {
+		if errors.Is(err, unix.EBUSY) { // NFS refuses one that is held; FUSE gives it another name
 			err = errBusy
 		}
 		return "", err

@@ -165,3 +165,21 @@ func TestHiddenNameGoesBeforeTheFolderGetsItsTime_I3(t *testing.T) {
 		}
 	})
 }
+
+// Only hidden names excuse a folder of ours that cannot be removed, and only they are deleted unseen by a sweep.
+func TestOnlyHiddenNamesAreLeftToGo_I2(t *testing.T) {
+	for name, hidden := range map[string]bool{".fuse_hidden0000001500000001": true, ".nfs000000000012d3a800000001": true, ".nfsrc": false, "0": false} {
+		top := t.TempDir()
+		must(t, os.Mkdir(top+"/run", 0o700))
+		must(t, os.WriteFile(top+"/run/"+name, nil, 0o600))
+		grace, err := os.Open(top)
+		must(t, err)
+		defer grace.Close()
+		dir, err := openFolder(grace, "run")
+		must(t, err)
+		defer dir.Close()
+		if err := dropRun(grace, dir, "run"); err == nil || errors.Is(err, errBusy) != hidden {
+			t.Errorf("with %s: %v", name, err)
+		}
+	}
+}

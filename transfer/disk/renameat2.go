@@ -4,7 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
+	"regexp"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -114,15 +115,19 @@ func renameOver(from *os.File, name string, to *os.File, as string) error {
 	return unix.Renameat(int(from.Fd()), name+displaced, int(from.Fd()), name)
 }
 
-// isHidden tells whether a name in one of our own folders is what FUSE or NFS have made of an unlinked file that was open.
-// The file was disposed of. Its name goes with the last close.
-func isHidden(name string) bool {
-	return strings.HasPrefix(name, ".fuse_hidden") || strings.HasPrefix(name, ".nfs")
-}
+// hiddenName matches what FUSE and NFS call an unlinked file that is still open. The name goes with the last close.
+var hiddenName = regexp.MustCompile(`^\.(fuse_hidden|nfs)[0-9a-f]{8,}$`)
 
-// staysHidden tells whether an error in removing one of our own folders, or a name in it, comes from a hidden name.
-// FUSE gives that another one instead of unlinking it, and NFS refuses.
-func staysHidden(err error) bool { return errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EBUSY) }
+// onlyHidden tells whether one of our own folders has nothing left but hidden names. Their files were disposed of.
+func onlyHidden(parent *os.File, name string) bool {
+	dir, err := openFolder(parent, name)
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	names, err := list(dir)
+	return err == nil && !slices.ContainsFunc(names, func(n string) bool { return !hiddenName.MatchString(n) })
+}
 
 // hiddenWait bounds the wait for a hidden name to go. One that lasts longer is held by a user.
 const hiddenWait = 100 * time.Millisecond

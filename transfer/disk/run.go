@@ -132,18 +132,21 @@ func (r *run) end() error {
 		return nil
 	}
 	err := dropRun(r.t.dirs[grace], r.dir, r.id)
-	if staysHidden(err) {
+	if errors.Is(err, errBusy) {
 		r.items[0].out.Resting = true // any item will do: it calls for a sweep
 		return nil
 	}
 	return err
 }
 
+// dropRun removes a run's folder. It returns errBusy while a hidden name keeps that.
 func dropRun(grace, dir *os.File, id string) error {
 	if err := unlink(dir, manifest); err != nil {
 		return fmt.Errorf("end run: %w", err)
 	}
-	if err := rmdir(grace, id); err != nil {
+	if err := rmdir(grace, id); errors.Is(err, unix.ENOTEMPTY) && onlyHidden(grace, id) {
+		return errBusy
+	} else if err != nil {
 		return fmt.Errorf("end run: %w", err)
 	}
 	return nil

@@ -167,10 +167,11 @@ func (t *Tree) DropSpared(s Spared) error {
 		return err
 	}
 	defer top.Close()
-	if err := removeAll(top, s.name); !staysHidden(err) {
-		return err
+	err = removeAll(top, s.name)
+	if (errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EBUSY)) && onlyHidden(top, s.name) {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // Undelete restores the recently deleted paths that want accepts, and returns them. If something
