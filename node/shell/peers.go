@@ -116,10 +116,11 @@ func (t *Tree) checkVerb(to signature.NodeID, v message.Verb) error {
 
 // AskYes is Ask, but a negative reply is an error.
 func (t *Tree) AskYes(ctx context.Context, to signature.NodeID, q message.Ask) (message.Reply, error) {
-	return yes(t.Ask(ctx, to, q))
+	return needYes(t.Ask(ctx, to, q))
 }
 
-func yes(r message.Reply, err error) (message.Reply, error) {
+// needYes turns a negative reply into an error.
+func needYes(r message.Reply, err error) (message.Reply, error) {
 	if err == nil && !r.Yes {
 		err = errors.New(r.Text)
 	}

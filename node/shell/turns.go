@@ -55,7 +55,7 @@ func (p *peerTurns) of(id signature.NodeID) *turns {
 
 // RequestInTurn is Request for a question that is answered within AskTimeout, and of which there may be many.
 func (t *Tree) RequestInTurn(ctx context.Context, to signature.NodeID, q message.Ask) (message.Reply, error) {
-	return yes(t.askInTurn(ctx, to, q))
+	return needYes(t.askInTurn(ctx, to, q))
 }
 
 // AskUnlessSilent is Ask for such a question. It gives up once the peer has answered none of them for silenceTimeout.

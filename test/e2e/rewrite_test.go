@@ -57,6 +57,8 @@ func TestRewriteInPlace_I4(t *testing.T) {
 			select {
 			case <-stop:
 				return nil
+			case <-ctx.Done():
+				return nil
 			case <-look.C:
 			}
 			var now unix.Stat_t
