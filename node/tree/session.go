@@ -3,6 +3,7 @@ package tree
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/shell"
@@ -22,11 +23,11 @@ type peerSession struct {
 	braked      uint64                  // likewise
 	receiving   *incomingChangeset
 	unconfirmed *incomingChangeset
-	toAck       uint64 // ID of the peer's changeset that is acked next
-	budget      int64  // bytes that we may offer with the next changeset
-	granted     int64  // and that the peer may
-	serving     *int   // wants being served; kept when the peer begins the tree anew
-	answering   *int   // questions that are worked on; likewise
+	toAck       uint64        // ID of the peer's changeset that is acked next
+	budget      int64         // bytes that we may offer with the next changeset
+	granted     int64         // and that the peer may
+	serving     *int          // wants being served; kept when the peer begins the tree anew
+	answering   *atomic.Int32 // questions that are worked on; likewise
 	outbox      outbox
 	begins      int
 	expelled    bool // it broke the protocol; further frames are dropped
@@ -54,7 +55,7 @@ func (t *Tree) Peers() map[signature.NodeID]shell.Peer {
 func (t *Tree) handleInbound(ctx context.Context, in inbound) replica.Event {
 	switch {
 	case in.up:
-		old, next := t.sessions[in.from], &peerSession{midway: in.midway, serving: new(int), answering: new(int)}
+		old, next := t.sessions[in.from], &peerSession{midway: in.midway, serving: new(int), answering: new(atomic.Int32)}
 		if old != nil {
 			next.serving, next.answering = old.serving, old.answering
 		}
@@ -213,7 +214,7 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 		if err != nil {
 			return nil, err
 		}
-		t.asks.replied(in.from, r)
+		t.asks.end(in.from, r, nil)
 		return nil, nil
 	}
 	return nil, fmt.Errorf("%w: frame type %d", shell.ErrProtocol, in.typ)

@@ -448,6 +448,10 @@ func TestRogueFrames_I7(t *testing.T) {
 		{"early-knowledge", "before the last page", func(r *rogue) {
 			r.send(message.TypeChangeset, r.page(1, 0, false, knows(r.dot(1)), listing(escape, folder(r.dot(1), 1))))
 		}},
+		{"questions", "questions at once", func(r *rogue) {
+			for id := uint64(1); r.try(encodeFrame(message.TypeAsk, message.Ask{Tree: "data", ID: id, Verb: message.Digests, Unit: ".", Timeout: time.Minute}.Encode())); id++ {
+			}
+		}},
 		{"empty-page", "before the last page", func(r *rogue) { r.send(message.TypeChangeset, r.page(1, 0, false, nil)) }},
 		{"ack", "ack of changeset", func(r *rogue) { r.send(message.TypeAck, message.Ack{Tree: "data", Changeset: 1 << 40}.Encode()) }},
 		{"frame-type", "frame type 99", func(r *rogue) { r.send(99, message.Ack{Tree: "data", Changeset: 1}.Encode()) }},

@@ -70,6 +70,9 @@ type Reply struct {
 	Body []byte // of Digests, States, Reread, Clock, Side and Knows, and of a no to Start
 }
 
+// HasNoUnit follows the node's name in the text of a no, if its configuration does not know the unit.
+const HasNoUnit = " has no unit "
+
 // Encode writes a question.
 func (a Ask) Encode() []byte {
 	w := wire.NewWriter()
