@@ -7,8 +7,6 @@
 package failover
 
 import (
-	"context"
-	"fmt"
 	"sync"
 
 	"github.com/clsync/clsync/node/lease"
@@ -18,8 +16,6 @@ import (
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/node/workload"
-	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/transfer/message"
 )
 
 // Units connects one tree to the node's leases and to the workloads in its units.
@@ -52,26 +48,3 @@ func (us *Units) leaseKey(u unit.Name) lease.Unit {
 
 // LeaseHeld reports whether this node has a term of the unit that it has not ended.
 func (us *Units) LeaseHeld(u unit.Name) bool { return us.Leases.authority(us.leaseKey(u)).Held }
-
-// Runner returns a peer that says that it runs a unit; zero: none does.
-func (us *Units) Runner(ctx context.Context, u unit.Name) (signature.NodeID, error) {
-	peers, err := us.tree.OpenPeers(ctx)
-	for _, id := range peers {
-		if _, err := us.tree.Request(ctx, id, message.Ask{Verb: message.Runs, Unit: string(u), Timeout: shell.AskTimeout}); err == nil {
-			return id, nil
-		}
-	}
-	return signature.NodeID{}, err
-}
-
-// RunsElsewhere returns the error for a command that must be given where the unit runs, naming that node.
-func (us *Units) RunsElsewhere(ctx context.Context, u unit.Name, verb string) error {
-	id, err := us.Runner(ctx, u)
-	if err != nil {
-		return err
-	}
-	if !id.IsZero() {
-		return fmt.Errorf("%s does not run on %s, but on %s. There: clsync units %s", u.Quote(), us.tree.Node.Name(), us.tree.Node.PeerName(id), verb)
-	}
-	return fmt.Errorf("%s runs neither on %s nor on a node that is connected. Start it where it is to run", u.Quote(), us.tree.Node.Name())
-}

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -283,5 +284,32 @@ func TestFailedRollbackLeavesTheUnitRunning(t *testing.T) {
 			t.Fatalf("after the rollback on %s, c1 does not run on a alone: %+v", n.Name, l.lease(a))
 		}
 		l.appears(b, "file", n.Name)
+	}
+}
+
+// Without leases, only the peer's word says that a unit runs there. Its hook is slow, then asked for much at once, then broken.
+func TestUnitThatMayRunElsewhereIsNotReplaced(t *testing.T) {
+	t.Parallel()
+	l := newLeasedOf(t, cluster.Options{Nodes: 2}, []string{"a", "b"}, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.begin(a, b)
+	l.says(b, "total", "units", "snapshot", "c1", "old")
+	id := regexp.MustCompile(`snapshot-old/\w+`).FindString(l.says(b, "old", "units", "snapshots", "c1"))
+	write(t, a.Path("c1", "file"), "2\n")
+	l.appears(b, "file", "2\n")
+
+	l.hook("running", `[ "$CLSYNC_NODE" = a ] && sleep 2.5`)
+	var commands sync.WaitGroup
+	commands.Go(func() { l.fails(b, "Stop it on all servers first", "conflicts", "restore", id) })
+	for range 12 {
+		commands.Go(func() { l.fails(b, "does not run on b, but on a", "units", "handover", "c1", "b") })
+	}
+	commands.Wait()
+
+	l.hook("running", `[ "$CLSYNC_NODE" = a ] && exit 5`)
+	l.fails(b, "c1 may run on a", "conflicts", "restore", id)
+	l.fails(b, "c1 may run on a", "units", "rollback", "c1", "old")
+	if got := read(t, b.Path("c1", "file")); got != "2\n" || strings.Contains(a.Log(), "protocol broken") {
+		t.Errorf("b has %q; a says:\n%s", got, a.LogTail(20))
 	}
 }

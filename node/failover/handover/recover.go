@@ -211,7 +211,10 @@ func (op *operation) claimBack(ctx context.Context, undone signature.VersionVect
 			if a.Why != lease.Held || a.Holder == op.ops.tree.Node.ID() {
 				continue
 			}
-			if a.Holder != op.peer || op.runsThere(ctx) {
+			if a.Holder != op.peer {
+				return true, err
+			}
+			if runs, _ := op.ops.units.RunsOn(ctx, op.unit, op.peer); runs { // it may have started it after it was last asked
 				return true, err
 			}
 		}
@@ -220,13 +223,6 @@ func (op *operation) claimBack(ctx context.Context, undone signature.VersionVect
 			return false, context.Cause(ctx)
 		}
 	}
-}
-
-// runsThere reports whether the peer says that it runs the unit: it may have started it after it was
-// last asked.
-func (op *operation) runsThere(ctx context.Context) bool {
-	r, err := op.ops.tree.Ask(ctx, op.peer, message.Ask{Verb: message.Runs, Unit: string(op.unit), Timeout: shell.AskTimeout})
-	return err == nil && r.Yes
 }
 
 // askWhetherStarted asks the peer whether it runs the unit, until it answers or its lease has expired

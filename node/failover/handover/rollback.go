@@ -136,6 +136,9 @@ func (op *operation) mayReplace(ctx context.Context, k disk.Conflict) (here bool
 	if here, err = ops.hooks.IsRunning(ctx, op.unit); err == nil && !here {
 		there, err = ops.units.Runner(ctx, op.unit)
 	}
+	if errors.Is(err, failover.ErrMayRun) && ops.tree.Config().Lease { // the lease is refused if it does
+		err = nil
+	}
 	if err == nil && (here || !there.IsZero()) {
 		if err = ops.units.MayTake(ctx, op.unit); errors.Is(err, failover.ErrRunsHere) {
 			err = nil
@@ -197,17 +200,13 @@ func (op *operation) startAgain(ctx context.Context, there signature.NodeID) err
 		}
 		return ops.units.StartUnit(ctx, op.unit, ops.tree.Node.ID())
 	}
-	r, err := ops.tree.Ask(ctx, there, message.Ask{Verb: message.Runs, Unit: string(op.unit), Timeout: shell.AskTimeout})
-	switch {
-	case err != nil || r.Yes:
+	if runs, err := ops.units.RunsOn(ctx, op.unit, there); err != nil || runs {
 		return err
-	case r.Text != failover.ErrNotRunning.Error():
-		return errors.New(r.Text)
 	}
 	if held, err := ops.units.DeclineTo(ctx, op.unit, there); err != nil || held {
 		return err
 	}
-	_, err = ops.tree.Request(ctx, there, message.Ask{Verb: message.Start, Unit: string(op.unit), Timeout: startTimeout})
+	_, err := ops.tree.Request(ctx, there, message.Ask{Verb: message.Start, Unit: string(op.unit), Timeout: startTimeout})
 	return err
 }
 
