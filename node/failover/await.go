@@ -44,11 +44,14 @@ func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (si
 	return k, nil
 }
 
-// AwaitApplied waits until this node has applied all changes of a unit that k covers.
-func (us *Units) AwaitApplied(ctx context.Context, u unit.Name, k signature.VersionVector) error {
+// AwaitApplied waits until this node has applied all changes of a unit that k covers. The timeout begins after the hook
+// running, or a slow one would never get to answer a yield's short questions.
+func (us *Units) AwaitApplied(ctx context.Context, u unit.Name, k signature.VersionVector, timeout time.Duration) error {
 	if why := us.WhyBlockedNow(ctx, u); why != "" {
 		return fmt.Errorf("%s is closed on %s: %s", u.Quote(), us.tree.Node.Name(), why)
 	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	return us.tree.Until(ctx, func() string {
 		if !us.tree.Core().Known().CoversAll(k) {
 			return "records on their way to " + us.tree.Node.Name()

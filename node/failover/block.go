@@ -48,11 +48,11 @@ type block struct {
 // running, unless that has answered within maxAge. If the hook fails, the unit is blocked.
 func (us *Units) WhyBlocked(ctx context.Context, u unit.Name, maxAge time.Duration) string {
 	if why := us.Leases.whyBlocked(us.tree.Config(), string(u)); why != "" {
-		us.setBlock(ctx, u, block{at: clock.Now(), why: why, lease: true})
+		us.setBlock(u, block{at: clock.Now(), why: why, lease: true})
 		return why
 	}
 	if us.Leases.vouchedStopped(us.tree.Name, string(u)) {
-		us.setBlock(ctx, u, block{})
+		us.setBlock(u, block{})
 		return ""
 	}
 	us.blocks.mu.Lock()
@@ -69,12 +69,14 @@ func (us *Units) WhyBlocked(ctx context.Context, u unit.Name, maxAge time.Durati
 	case runs:
 		b.why = RunsHere
 	}
-	us.setBlock(ctx, u, b)
+	if err == nil || ctx.Err() == nil { // a hook that its caller has cut short says nothing about the unit
+		us.setBlock(u, b)
+	}
 	return b.why
 }
 
 // setBlock stores a unit's state, and tells the core if the reason has changed.
-func (us *Units) setBlock(ctx context.Context, u unit.Name, b block) {
+func (us *Units) setBlock(u unit.Name, b block) {
 	us.blocks.posting.Lock()
 	defer us.blocks.posting.Unlock()
 	us.blocks.mu.Lock()
@@ -95,7 +97,7 @@ func (us *Units) setBlock(ctx context.Context, u unit.Name, b block) {
 	us.blocks.mu.Unlock()
 	if was.why != b.why {
 		shell.Wake(us.blocks.changed)
-		us.tree.Post(ctx, replica.BlockUnits{Reasons: blocked})
+		us.tree.Deliver(replica.BlockUnits{Reasons: blocked}) // even if the caller has given up: it is not told twice
 	}
 }
 
@@ -142,7 +144,7 @@ func (us *Units) Admit(ctx context.Context, tasks []replica.ApplyTask) (open []r
 			if why == "" {
 				if err := us.notifier.BeforeApply(ctx, u); err != nil {
 					why = err.Error()
-					us.setBlock(ctx, u, block{at: clock.Now(), why: why})
+					us.setBlock(u, block{at: clock.Now(), why: why})
 				}
 			}
 			whys[u] = why

@@ -158,7 +158,7 @@ func (us *Units) StartUnit(ctx context.Context, u unit.Name, from signature.Node
 		}
 	}
 	// Nothing may be applied from here on, whatever an earlier answer said.
-	us.setBlock(ctx, u, block{at: clock.Now(), why: "being started here"})
+	us.setBlock(u, block{at: clock.Now(), why: "being started here"})
 	err = us.Hooks.Run(ctx, workload.Start, u, "")
 	if err == nil {
 		var runs bool

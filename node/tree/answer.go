@@ -30,14 +30,6 @@ func (t *Tree) replyIfStalled(f session.Frame) bool {
 
 // asked answers a peer's question in the background. It runs in the loop.
 func (t *Tree) asked(ctx context.Context, from signature.NodeID, q message.Ask, s *peerSession) error {
-	reply := func(ctx context.Context, r message.Reply) {
-		r.Tree, r.ID = t.Name, q.ID
-		// A disconnected peer asks again if it still needs the answer.
-		err := t.Send(ctx, from, message.TypeReply, r.Encode())
-		if err != nil {
-			t.Log.Debug("not answered", "peer", t.node.PeerName(from), "err", err)
-		}
-	}
 	answering := s.answering
 	if answering.Load() >= 2*maxAsked { // a reply may bring the next question before its own is counted off
 		return fmt.Errorf("%w: more than %d questions at once", shell.ErrProtocol, maxAsked)
@@ -49,15 +41,15 @@ func (t *Tree) asked(ctx context.Context, from signature.NodeID, q message.Ask, 
 	}
 	t.Go(func() error {
 		defer answering.Add(-1)
-		ended := ctx
-		ctx, cancel := context.WithTimeout(ctx, q.Timeout)
-		defer cancel()
 		body, err := t.answer(ctx, from, q)
 		done()
+		r := message.Reply{Tree: t.Name, ID: q.ID, Yes: err == nil, Body: body}
 		if err != nil {
-			reply(ended, message.Reply{Text: err.Error(), Body: body})
-		} else {
-			reply(ended, message.Reply{Yes: true, Body: body})
+			r.Text = err.Error()
+		}
+		// A disconnected peer asks again if it still needs the answer.
+		if err := t.Send(ctx, from, message.TypeReply, r.Encode()); err != nil {
+			t.Log.Debug("not answered", "peer", t.node.PeerName(from), "err", err)
 		}
 		return nil
 	})
@@ -65,7 +57,9 @@ func (t *Tree) asked(ctx context.Context, from signature.NodeID, q message.Ask, 
 }
 
 // answer passes a peer's question to the feature that handles it. A nil error means yes.
-func (t *Tree) answer(ctx context.Context, from signature.NodeID, q message.Ask) ([]byte, error) {
+func (t *Tree) answer(untimed context.Context, from signature.NodeID, q message.Ask) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(untimed, q.Timeout)
+	defer cancel()
 	switch q.Verb {
 	case message.Digests, message.States, message.Reread:
 		return t.Checker.Answer(ctx, q)
@@ -87,6 +81,7 @@ func (t *Tree) answer(ctx context.Context, from signature.NodeID, q message.Ask)
 		if len(q.Body) > 0 {
 			return t.Units.Points.Answer(ctx, u, q)
 		}
+		return nil, t.Units.AwaitApplied(untimed, u, q.Known, q.Timeout)
 	case message.Moves:
 		return message.EncodeMoves(t.Units.Moves(u)), nil
 	case message.Side:
@@ -121,8 +116,6 @@ func (t *Tree) answerUnit(ctx context.Context, from signature.NodeID, u unit.Nam
 	switch q.Verb {
 	case message.Ready:
 		return t.Units.ReadyToTake(ctx, u, from)
-	case message.Applied:
-		return t.Units.AwaitApplied(ctx, u, q.Known)
 	case message.Cede:
 		return t.Operations.Cede(ctx, u, from)
 	case message.Revive:

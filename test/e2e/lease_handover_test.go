@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clsync/clsync/node/failover"
 	"github.com/clsync/clsync/test/cluster"
 )
 
@@ -319,4 +320,15 @@ func TestHandoverMeetsService(t *testing.T) {
 	if s := l.lease(b); !s.Here {
 		t.Errorf("b: %+v", s)
 	}
+}
+
+// The peer's hook takes longer than one question of a yield may.
+func TestYieldToPeerWithSlowHook(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, "")
+	a := l.Nodes[0]
+	l.claim(a, "--wait", "60s")
+	l.hook("running", `[ "$CLSYNC_NODE" = a ] || sleep 2.5; exit 1`)
+	time.Sleep(failover.MaxAnswerAge) // b must ask it, and not use the answer from when c1 was made
+	l.says(a, "all of it is on b", "units", "yield", "c1")
 }
