@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -189,6 +190,38 @@ func TestFolderTimeIsNotTakenFromCache_I1(t *testing.T) {
 		must(t, err)
 		if !st.ModTime().Equal(date) {
 			return "it has " + st.ModTime().String()
+		}
+		return ""
+	})
+}
+
+// A deleted file is kept for a while. One that a program still reads by then must not keep the later ones for ever.
+func TestKeptDeletionsExpireBesideOneThatIsRead(t *testing.T) {
+	t.Parallel()
+	c := connected(t, onFUSE(t, []string{"b"}))
+	a, b := c.Nodes[0], c.Nodes[1]
+	must(t, errors.Join(put(a, "read", "1\n"), put(a, "later", "2\n")))
+	c.WaitIdentical(wait)
+	f, err := os.Open(b.Path("read"))
+	must(t, err)
+	defer f.Close()
+	for _, name := range []string{"read", "later"} {
+		must(t, os.Remove(a.Path(name)))
+		c.WaitIdentical(wait)
+	}
+	b.Stop()
+	runs, err := filepath.Glob(b.Path(".clsync", "deleted", "*"))
+	if err != nil || len(runs) != 2 {
+		t.Fatalf("kept: %q, %v", runs, err)
+	}
+	for i, run := range runs { // a name begins with its time
+		runs[i] = filepath.Join(filepath.Dir(run), "0"+filepath.Base(run)[1:])
+		must(t, os.Rename(run, runs[i]))
+	}
+	b.Start()
+	c.Until("the later deletion expires", wait, func() string {
+		if _, err := os.Lstat(runs[1]); !errors.Is(err, os.ErrNotExist) {
+			return fmt.Sprint("it is still there: ", err)
 		}
 		return ""
 	})

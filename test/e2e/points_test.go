@@ -13,6 +13,7 @@ import (
 
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/transfer/message"
 )
 
 const withLease = "lease = true\n"
@@ -311,5 +312,30 @@ func TestUnitThatMayRunElsewhereIsNotReplaced(t *testing.T) {
 	l.fails(b, "c1 may run on a", "units", "rollback", "c1", "old")
 	if got := read(t, b.Path("c1", "file")); got != "2\n" || strings.Contains(a.Log(), "protocol broken") {
 		t.Errorf("b has %q; a says:\n%s", got, a.LogTail(20))
+	}
+}
+
+// A peer that has lost the answer to its cede asks for a start. The cede, still under way, would release the new lease.
+func TestNoStartDuringCede(t *testing.T) {
+	t.Parallel()
+	l := newLeasedOf(t, cluster.Options{Nodes: 3, Stopped: true}, []string{"a"}, "")
+	a := l.Nodes[0]
+	l.hook("stop", "rm "+l.note(a, "runs")+"; touch "+l.note(a, "killed")+"; exec sleep 60")
+	a.Start()
+	l.begin(a)
+	write(t, l.note(a, "runs"), "")
+	peer := newRogue(t, l.Cluster, a, "peer")
+	peer.connect()
+	peer.send(message.TypeAsk, message.Ask{Tree: "data", ID: 1, Verb: message.Cede, Unit: "c1", Timeout: time.Minute}.Encode())
+	l.Until("the unit has ended", wait, func() string {
+		if l.noted(a, "killed").IsZero() {
+			return "the hook stop has not run"
+		}
+		return ""
+	})
+	peer.send(message.TypeAsk, message.Ask{Tree: "data", ID: 2, Verb: message.Start, Unit: "c1", Timeout: time.Minute}.Encode())
+	r, err := message.DecodeReply(peer.await(message.TypeReply))
+	if err != nil || r.ID != 2 || !strings.Contains(r.Text, "being replaced") || !l.noted(a, "runs").IsZero() {
+		t.Errorf("the start: %+v, %v", r, err)
 	}
 }
