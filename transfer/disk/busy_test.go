@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -75,6 +76,41 @@ func TestLateWriter(t *testing.T) {
 		}
 		b.clean()
 	})
+}
+
+// A user saves a file just before we move it away, and then descriptors run out. So nothing tells whose file we hold.
+func TestDisplacedFileThatCannotBeOpenedIsKept_I2(t *testing.T) {
+	var limit unix.Rlimit
+	must(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &limit))
+	for _, step := range []string{"exchange", "remove"} {
+		t.Run(step, func(t *testing.T) {
+			eachFS(t, func(t *testing.T, b *bench) {
+				defer unix.Setrlimit(unix.RLIMIT_NOFILE, &limit)
+				a := b.held("f", "old", gone)
+				if step == "exchange" {
+					a.Target, a.Content = file("new"), b.stage("x", "new")
+				}
+				failpoint = func(at string, _ signature.Path) {
+					if at == step {
+						b.write("f~", "saved")
+						must(t, os.Rename(b.at("f~"), b.at("f")))
+						must(t, unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Max: limit.Max}))
+					}
+				}
+				results, _ := b.tree.Apply(t.Context(), []Apply{a}, b.mode) // the folder cannot be synced either
+				must(t, unix.Setrlimit(unix.RLIMIT_NOFILE, &limit))
+				if !errors.Is(results[0].Err, unix.EMFILE) {
+					t.Errorf("%+v", results[0])
+				}
+				rest(t, 0)
+				_, err := b.tree.SweepGrace(t.Context())
+				must(t, err)
+				if all := b.contents(); !slices.Contains(all, "saved") {
+					t.Errorf("the tree and the conflict store have %q", all)
+				}
+			})
+		})
+	}
 }
 
 func TestBlocked(t *testing.T) {
