@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"os"
+	"slices"
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/shell"
@@ -12,8 +13,17 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// A want for a partial file leaves its sender no choice of route. So the receiver asks beforehand
-// whether rsync's search would find anything.
+// A want for a partial file leaves its sender no choice of route, nor does one that allows nothing inline. So the
+// receiver asks beforehand whether rsync's search would find anything.
+
+// dropUnrelatedBases returns the items of a task. Those that have hardly anything in common with the live file have no basis.
+func (x *Exchange) dropUnrelatedBases(ctx context.Context, task replica.FetchTask, live map[signature.Path]blocks.ID) []replica.FetchItem {
+	items := slices.Clone(task.Items)
+	for i, it := range items {
+		items[i].Basis = it.Basis && !x.isUnrelated(ctx, task.From, it, live[it.Path])
+	}
+	return items
+}
 
 // isUnrelated reports whether a peer finds that an item has hardly anything in common with another content.
 func (x *Exchange) isUnrelated(ctx context.Context, from signature.NodeID, it replica.FetchItem, other blocks.ID) bool {

@@ -111,6 +111,9 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	run := ctx
 	ctx, cancel := context.WithCancel(run) // until the session ends
 	defer cancel()
+	if from == anyBasis && x.inlineLimit(task) == 0 {
+		task.Items = x.dropUnrelatedBases(ctx, task, r.bases)
+	}
 	var w message.Want
 	var err error
 	if !x.root.With(ctx, func(top *inspect.Root) { w, err = x.want(ctx, top, task, r, from) }) {

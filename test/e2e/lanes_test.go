@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -227,4 +229,23 @@ func TestHardLinksAreReadOnce(t *testing.T) {
 	}
 	a.Start()
 	c.WaitIdentical(wait)
+}
+
+// Without the inline lane a want names no basis, so its sender cannot see that a search would find nothing.
+func TestRsyncAloneSearchesOnlyRelatedContent(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{Config: "log_level = \"debug\"\n", TreeConfig: "inline_max = 0\n"})
+	a, other := c.Nodes[0], noiseOf(5<<20)
+	for _, content := range [][]byte{noiseOf(5 << 20), other, append([]byte("first line\n"), other...)} {
+		must(t, os.WriteFile(a.Beside()+"/next", content, 0o644))
+		must(t, os.Rename(a.Beside()+"/next", a.Path("dump")))
+		c.WaitIdentical(wait)
+	}
+	var lanes []string
+	for _, m := range regexp.MustCompile(`"rsync sends".* lane=(small|large)`).FindAllStringSubmatch(a.Log(), -1) {
+		lanes = append(lanes, m[1])
+	}
+	if !slices.Equal(lanes, []string{"small", "small", "large"}) {
+		t.Errorf("rsync ran in %q", lanes)
+	}
 }
