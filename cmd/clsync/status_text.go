@@ -133,6 +133,9 @@ func lagTable(b *strings.Builder, s control.Status) {
 			if l.Records > 0 || l.Bytes > 0 {
 				behind = fmt.Sprintf("%s for %s", amount(l.Records, l.Bytes), ago(time.Duration(l.Seconds*float64(time.Second))))
 			}
+			if l.AtLeast {
+				behind = "at least " + behind
+			}
 			if !l.Connected {
 				behind += ", not connected"
 			}

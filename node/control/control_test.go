@@ -345,7 +345,7 @@ func TestMetrics(t *testing.T) {
 	}
 	for _, want := range []string{
 		"clsync_up 1", `clsync_versions_made_total{tree="www"} 42`, `clsync_sent_bytes_total{tree="www"} 1.073741824e+09`,
-		`clsync_peer_lag_records{peer="c",tree="www"} 17`, `clsync_tree_running{tree="etc"} 0`, "clsync_majority 0", `clsync_peer_connected{peer="b"} 1`, "go_goroutines",
+		`clsync_peer_lag_records{peer="c",tree="www"} 10000`, `clsync_tree_running{tree="etc"} 0`, "clsync_majority 0", `clsync_peer_connected{peer="b"} 1`, "go_goroutines",
 	} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("no %s in\n%s", want, text)

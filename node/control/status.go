@@ -186,7 +186,8 @@ type Lag struct {
 	Bytes     int64   `json:"bytes"`
 	Seconds   float64 `json:"seconds"` // age of the oldest change it lacks
 	Connected bool    `json:"connected"`
-	Braked    int64   `json:"braked"` // deletions behind its brake
+	Braked    int64   `json:"braked"`             // deletions behind its brake
+	AtLeast   bool    `json:"at_least,omitempty"` // it may lack more than Records and Bytes
 }
 
 // A Brake describes the deletions from other nodes that one node does not apply, because they would

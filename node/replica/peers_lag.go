@@ -19,6 +19,9 @@ type Lag struct {
 	Connected    bool
 }
 
+// Capped reports whether counting has stopped at its limit.
+func (l Lag) Capped() bool { return l.Records == maxLag }
+
 // maxLag bounds the records that are read to measure one lag.
 const maxLag = 10000
 

@@ -101,7 +101,7 @@ func TestLagsOfManyNodes(t *testing.T) {
 		}
 		for i, l := range lags {
 			records, unknown := min(maxLag, made-tt.applied[i]), min(maxLag, made-min(made, tt.applied[i]+100))
-			if l.Records != records || l.Bytes != 4*int64(records) || l.Unknown != unknown || l.UnknownBytes != 4*int64(unknown) {
+			if l.Records != records || l.Capped() != (records == maxLag) || l.Bytes != 4*int64(records) || l.Unknown != unknown || l.UnknownBytes != 4*int64(unknown) {
 				t.Errorf("%v: %+v", tt.applied, l)
 			}
 		}

@@ -166,6 +166,7 @@ func (t *Tree) lag(now time.Time, l replica.Lag) control.Lag {
 			out.Records, out.Bytes = min(out.Records, out.Braked+int64(l.Unknown)), l.UnknownBytes
 		}
 	}
+	out.AtLeast = l.Capped() && out.Records == int64(l.Records)
 	if !l.Since.IsZero() {
 		out.Seconds = now.Sub(l.Since).Seconds()
 	}

@@ -350,7 +350,7 @@ func Sample(now time.Time) control.Status {
 				Counters:  control.Counters{VersionsMade: 42, BytesSent: 1 << 30},
 				Peers: []control.Lag{
 					{ID: "11", Name: "b", Connected: true},
-					{ID: "22", Name: "c", Records: 17, Bytes: 3 << 20, Seconds: 700},
+					{ID: "22", Name: "c", Records: 10000, AtLeast: true, Bytes: 3 << 20, Seconds: 700},
 				},
 			},
 			{
