@@ -16,11 +16,14 @@ import (
 // A want for a partial file leaves its sender no choice of route, nor does one that allows nothing inline. So the
 // receiver asks beforehand whether rsync's search would find anything.
 
-// dropUnrelatedBases returns the items of a task. Those that have hardly anything in common with the live file have no basis.
+// dropUnrelatedBases returns the items of a task, all without a basis if none is worth a search. They share one lane.
 func (x *Exchange) dropUnrelatedBases(ctx context.Context, task replica.FetchTask, live map[signature.Path]blocks.ID) []replica.FetchItem {
 	items := slices.Clone(task.Items)
 	for i, it := range items {
-		items[i].Basis = it.Basis && !x.isUnrelated(ctx, task.From, it, live[it.Path])
+		if mayHaveDelta(it) && !x.isUnrelated(ctx, task.From, it, live[it.Path]) {
+			return task.Items
+		}
+		items[i].Basis = false
 	}
 	return items
 }

@@ -185,6 +185,8 @@ func failed(items []replica.FetchedItem, err error) []replica.FetchedItem {
 // deltaFrom is the size from which a changed file is worth a delta, if rsync carries it.
 const deltaFrom = 64 << 10
 
+func mayHaveDelta(it replica.FetchItem) bool { return it.Basis && it.Size >= deltaFrom }
+
 // prepare makes the batch's staging folder and chooses the lane. A clone of a large live
 // file can be patched in place: only what changed is written.
 func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.FetchTask, r *receiving) (rsync.Lane, error) {
@@ -196,7 +198,7 @@ func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.
 	if _, err := d.Batch(root.BatchName(task.Batch)); err != nil {
 		return 0, err
 	}
-	if !slices.ContainsFunc(task.Items, func(it replica.FetchItem) bool { return it.Basis && it.Size >= deltaFrom }) {
+	if !slices.ContainsFunc(task.Items, mayHaveDelta) {
 		return rsync.Small, nil
 	}
 	if task.Lane != replica.Large || len(task.Items) > 1 || r.isTight(task.Items[0].Path) {

@@ -97,7 +97,7 @@ func (us *Units) setBlock(u unit.Name, b block) {
 	us.blocks.mu.Unlock()
 	if was.why != b.why {
 		shell.Wake(us.blocks.changed)
-		us.tree.Deliver(replica.BlockUnits{Reasons: blocked}) // even if the caller has given up: it is not told twice
+		us.tree.Deliver(replica.BlockUnits{Reasons: blocked}) // even if the caller has given up, since no later call would repeat it
 	}
 }
 

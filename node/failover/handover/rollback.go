@@ -136,7 +136,7 @@ func (op *operation) mayReplace(ctx context.Context, k disk.Conflict) (here bool
 	if here, err = ops.hooks.IsRunning(ctx, op.unit); err == nil && !here {
 		there, err = ops.units.Runner(ctx, op.unit)
 	}
-	if errors.Is(err, failover.ErrMayRun) && ops.tree.Config().Lease { // the lease is refused if it does
+	if errors.Is(err, failover.ErrMayRun) && ops.tree.Config().Lease { // if it runs there, the voters will refuse the lease
 		err = nil
 	}
 	if err == nil && (here || !there.IsZero()) {
