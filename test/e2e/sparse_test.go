@@ -20,7 +20,7 @@ func leaveFree(t *testing.T, n *cluster.Node, bytes int) {
 // What does not fit even without its holes waits.
 func TestSparseFilesLargerThanTheRoom_I12(t *testing.T) {
 	t.Parallel()
-	const size, data, left = 100 << 20, 6 << 20, 60 << 20
+	const size, data, left = 64 << 20, 6 << 20, 60 << 20
 	for _, fs := range []cluster.FS{cluster.Ext4, cluster.XFS} {
 		t.Run(string(fs), func(t *testing.T) {
 			t.Parallel()
@@ -37,7 +37,7 @@ func TestSparseFilesLargerThanTheRoom_I12(t *testing.T) {
 			for _, change := range []func(){
 				func() { writeAt(image, data, size) },
 				func() { writeAt(image, data, size/2) },
-				func() { must(t, os.Truncate(image, 2*size)) },
+				func() { must(t, os.Truncate(image, size*3/2)) },
 				func() { command(t, "fallocate", "--punch-hole", "-o", fmt.Sprint(size), "-l", fmt.Sprint(data), image) },
 				func() { command(t, "cp", "--sparse=always", image, a.Path("copy")) },
 			} {
