@@ -286,6 +286,13 @@ func TestFailedRollbackLeavesTheUnitRunning(t *testing.T) {
 		}
 		l.appears(b, "file", n.Name)
 	}
+
+	// Once a cannot tell whether the unit runs, its lease alone decides.
+	l.hook("running", `[ "$CLSYNC_NODE" = a ] && exit 5`)
+	l.fails(b, "granted it to a", "units", "rollback", "c1", "b")
+	l.says(a, "let go", "units", "yield", "c1", "--stopped")
+	l.says(b, "total", "units", "rollback", "c1", "b")
+	l.appears(b, "file", "a")
 }
 
 // Without leases, only the peer's word says that a unit runs there. Its hook is slow, then asked for much at once, then broken.
