@@ -21,22 +21,49 @@ const runsTimeout = 30 * time.Second
 // RunsOn asks a peer whether it runs a unit. An error means that this is not known.
 func (us *Units) RunsOn(ctx context.Context, u unit.Name, id signature.NodeID) (bool, error) {
 	r, err := us.tree.Ask(ctx, id, message.Ask{Verb: message.Runs, Unit: string(u), Timeout: runsTimeout})
-	name := us.tree.Node.KnownName(id)
-	if err == nil && !r.Yes && r.Text != ErrNotRunning.Error() && !strings.HasPrefix(r.Text, name+message.HasNoUnit) {
+	if err == nil && !r.Yes && r.Text != ErrNotRunning.Error() && !strings.HasPrefix(r.Text, us.tree.Node.KnownName(id)+message.HasNoUnit) {
 		err = errors.New(r.Text)
 	}
 	if err != nil {
-		return false, fmt.Errorf("%s %w on %s, which cannot tell: %w", u.Quote(), ErrMayRun, name, err)
+		return false, us.errMayRun(u, id, err)
 	}
 	return r.Yes, nil
+}
+
+func (us *Units) errMayRun(u unit.Name, on signature.NodeID, why error) error {
+	return fmt.Errorf("%s %w on %s, which cannot tell: %w. Look at clsync status there", u.Quote(), ErrMayRun, us.tree.Node.KnownName(on), why)
+}
+
+// connected returns the connected nodes that have the tree: those that can be asked, and those on which it has not started.
+func (us *Units) connected(ctx context.Context) (open, unstarted []signature.NodeID, err error) {
+	if err := us.AwaitHeads(ctx); err != nil {
+		return nil, nil, err
+	}
+	var o, m []signature.NodeID // a call that was given up may still write to them
+	if err := us.tree.Call(ctx, func() {
+		members := us.tree.Core().Members()
+		for id, p := range us.tree.Peers() {
+			if _, member := members[id]; p.Open {
+				o = append(o, id)
+			} else if p.Connected && member {
+				m = append(m, id)
+			}
+		}
+	}); err != nil {
+		return nil, nil, err
+	}
+	return o, m, nil
 }
 
 // Runner returns a peer that says that it runs a unit; zero: all say that they do not. They are asked together, so
 // that a silent one does not delay the yes of another.
 func (us *Units) Runner(ctx context.Context, u unit.Name) (signature.NodeID, error) {
-	peers, err := us.tree.OpenPeers(ctx)
+	peers, unstarted, err := us.connected(ctx)
 	if err != nil {
 		return signature.NodeID{}, err
+	}
+	if len(unstarted) > 0 { // a workload goes on when its tree fails
+		err = us.errMayRun(u, unstarted[0], errors.New("the tree has not started there"))
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -56,7 +83,7 @@ func (us *Units) Runner(ctx context.Context, u unit.Name) (signature.NodeID, err
 		if a := <-answers; a.runs {
 			return a.from, nil
 		} else if a.err != nil {
-			err = fmt.Errorf("%w. Try again, or stop clsync there to go on without that node", a.err)
+			err = a.err
 		}
 	}
 	return signature.NodeID{}, err

@@ -37,7 +37,7 @@ type question struct {
 	to   signature.NodeID
 	late *time.Timer
 
-	closed chan struct{} // then the others are set
+	closed chan struct{} // once reply and err are set
 	reply  message.Reply
 	err    error
 }
@@ -55,7 +55,7 @@ func (a *asks) slotsOf(to signature.NodeID) chan struct{} {
 	return a.slots[to]
 }
 
-// begin opens a question, which is closed after timeout at the latest. It waits as long for the peer to have room.
+// begin opens a question, which is closed after timeout at the latest. While the peer has too many, it waits, also up to timeout.
 func (a *asks) begin(ctx context.Context, to signature.NodeID, timeout time.Duration) (*question, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errTooMany)
 	defer cancel()

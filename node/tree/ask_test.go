@@ -15,7 +15,7 @@ import (
 func TestQuestionThatWasGivenUpStillCounts(t *testing.T) {
 	busy, other := signature.NodeID{1}, signature.NodeID{2}
 	for name, c := range map[string]struct {
-		meanwhile func(a *asks, first uint64)
+		meanwhile func(a *asks, id uint64)
 		after     time.Duration
 		err       error
 	}{
@@ -23,7 +23,7 @@ func TestQuestionThatWasGivenUpStillCounts(t *testing.T) {
 		"the session ends":    {func(a *asks, _ uint64) { a.abandon(busy) }, 0, nil},
 		"another's reply":     {func(a *asks, id uint64) { a.end(other, message.Reply{ID: id}, nil) }, time.Minute, errTooMany},
 		"another's end":       {func(a *asks, _ uint64) { a.abandon(other) }, time.Minute, errTooMany},
-		"the reply is missed": {func(*asks, uint64) { time.Sleep(time.Hour) }, time.Hour, nil},
+		"the reply is missed": {func(*asks, uint64) { time.Sleep(time.Hour) }, time.Hour, nil}, // in synctest's virtual time
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

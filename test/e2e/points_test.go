@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -296,6 +297,7 @@ func TestFailedRollbackLeavesTheUnitRunning(t *testing.T) {
 }
 
 // Without leases, only the peer's word says that a unit runs there. Its hook is slow, then asked for much at once, then broken.
+// At last its tree cannot start.
 func TestUnitThatMayRunElsewhereIsNotReplaced(t *testing.T) {
 	t.Parallel()
 	l := newLeasedOf(t, cluster.Options{Nodes: 2}, []string{"a", "b"}, "")
@@ -317,6 +319,18 @@ func TestUnitThatMayRunElsewhereIsNotReplaced(t *testing.T) {
 	l.hook("running", `[ "$CLSYNC_NODE" = a ] && exit 5`)
 	l.fails(b, "c1 may run on a", "conflicts", "restore", id)
 	l.fails(b, "c1 may run on a", "units", "rollback", "c1", "old")
+
+	a.Stop()
+	index := filepath.Join(a.State(), "trees", "data", "index.db")
+	must(t, errors.Join(os.Remove(index), os.Mkdir(index, 0o700)))
+	a.Launch()
+	l.Until("a is connected without its tree", wait, func() string {
+		if out, err := b.Clsync("units", "handover", "c1", "b"); !strings.Contains(fmt.Sprint(err), "the tree has not started there") {
+			return fmt.Sprint(out, err)
+		}
+		return ""
+	})
+	l.fails(b, "c1 may run on a", "conflicts", "restore", id)
 	if got := read(t, b.Path("c1", "file")); got != "2\n" || strings.Contains(a.Log(), "protocol broken") {
 		t.Errorf("b has %q; a says:\n%s", got, a.LogTail(20))
 	}

@@ -136,8 +136,12 @@ func (op *operation) mayReplace(ctx context.Context, k disk.Conflict) (here bool
 	if here, err = ops.hooks.IsRunning(ctx, op.unit); err == nil && !here {
 		there, err = ops.units.Runner(ctx, op.unit)
 	}
-	if errors.Is(err, failover.ErrMayRun) && ops.tree.Config().Lease { // if it runs there, the voters will refuse the lease
+	switch {
+	case !errors.Is(err, failover.ErrMayRun):
+	case ops.tree.Config().Lease: // if it runs there, the voters will refuse the lease
 		err = nil
+	default:
+		err = fmt.Errorf("%w. If the unit does not run there for certain, stop clsync there and try again", err)
 	}
 	if err == nil && (here || !there.IsZero()) {
 		if err = ops.units.MayTake(ctx, op.unit); errors.Is(err, failover.ErrRunsHere) {
