@@ -311,7 +311,7 @@ func TestUnitThatMayRunElsewhereIsNotReplaced(t *testing.T) {
 	l.hook("running", `[ "$CLSYNC_NODE" = a ] && sleep 2.5`)
 	var commands sync.WaitGroup
 	commands.Go(func() { l.fails(b, "Stop it on all servers first", "conflicts", "restore", id) })
-	for range 12 {
+	for range 23 { // more than a node takes at once without ending the session
 		commands.Go(func() { l.fails(b, "does not run on b, but on a", "units", "handover", "c1", "b") })
 	}
 	commands.Wait()
