@@ -85,6 +85,7 @@ func (in *inspector) hinted(now time.Time, ev Hinted) {
 		in.noteEvents(now, ev)
 		in.noteFloods(now, ev)
 	}
+	in.coolRenamed(ev.Moved)
 	waits := in.noteRenames(ev.Renamed)
 	for _, p := range ev.Paths {
 		if p != "" {

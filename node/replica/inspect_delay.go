@@ -67,6 +67,16 @@ func (in *inspector) warm(now time.Time, p signature.Path, found signature.Inspe
 	}
 }
 
+// coolRenamed ends the back-off of renamed folders. A folder that was just filled is hot, and it is recognised under
+// its new name only if the old one is found absent by then.
+func (in *inspector) coolRenamed(moved []signature.Path) {
+	for _, p := range moved {
+		if _, hot := in.hot[p]; hot && folderOnDisk(in.get(p)) {
+			delete(in.hot, p)
+		}
+	}
+}
+
 // MaxChanging is how long a file may keep changing before a clone of any moment of it is recorded.
 const MaxChanging = 5 * time.Second
 

@@ -68,6 +68,17 @@ func TestRenameIsDatedWhenTheOldNameWent(t *testing.T) {
 	}
 }
 
+// A folder is often filled under one name, and then given another.
+func TestHotFolderIsRenamedAsAWhole(t *testing.T) {
+	b := renamedUnseen(t)
+	b.inspector.hot["old"] = heat{last: b.now, delay: hotMax}
+	both := []signature.Path{"new", "old"}
+	b.step(Hinted{Paths: both, Moved: both, Deep: true})
+	if b.announced(nil) == nil {
+		t.Error("no rename was opened")
+	}
+}
+
 // The peers would otherwise show a state under the new name that it never had, or be without the old name during a deployment.
 func TestOnlyAFolderAtRestIsAnnounced(t *testing.T) {
 	for name, user := range map[string]func(b *bench) (later func()){

@@ -133,7 +133,9 @@ func (sc *Scanner) hint(ctx context.Context, batch []monitor.Hint) {
 			continue
 		}
 		if h.Deep {
-			deep.Paths = append(deep.Paths, h.Path)
+			if deep.Paths = append(deep.Paths, h.Path); h.Moved {
+				deep.Moved = append(deep.Moved, h.Path)
+			}
 		} else if h.Path != "" {
 			flat.Paths = append(flat.Paths, h.Path)
 			if h.Unlinked {

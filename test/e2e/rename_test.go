@@ -72,6 +72,29 @@ func TestFolderIsRenamedAsAWhole_I1_I3(t *testing.T) {
 	})
 }
 
+// A folder that was filled bit by bit is hot, and its next inspection would wait.
+func TestFolderIsRenamedJustAfterItWasFilled(t *testing.T) {
+	mixed(t, func(t *testing.T, monitor string) {
+		c := connected(t, cluster.Options{Nodes: 2, Monitor: monitor})
+		a, b := c.Nodes[0], c.Nodes[1]
+		must(t, os.MkdirAll(a.Path("new", "sub"), 0o755))
+		pace := time.NewTicker(20 * time.Millisecond)
+		defer pace.Stop()
+		for i := range 150 {
+			<-pace.C
+			write(t, a.Path("new", name(i)), name(i))
+		}
+		c.WaitIdentical(wait)
+		c.WaitAtRest(wait)
+		inode := inodeAt(t, b.Path("new", "sub"))
+		must(t, os.Rename(a.Path("new"), a.Path("done")))
+		c.WaitIdentical(wait)
+		if inodeAt(t, b.Path("done", "sub")) != inode {
+			t.Error("the peer has made another folder")
+		}
+	})
+}
+
 // What is ignored in a folder moves along, unless it is a mount or would be replicated under its new name.
 func TestIgnoredNamesInARenamedFolder_I7(t *testing.T) {
 	t.Parallel()
