@@ -42,7 +42,7 @@ func (x *Exchange) isUnrelated(ctx context.Context, from signature.NodeID, it re
 }
 
 // AnswerRelated answers that question.
-func (x *Exchange) AnswerRelated(ctx context.Context, q message.Ask) ([]byte, error) {
+func (x *Exchange) AnswerRelated(ctx context.Context, from signature.NodeID, q message.Ask) ([]byte, error) {
 	var asked struct {
 		Sum   [32]byte
 		Other blocks.ID
@@ -50,9 +50,10 @@ func (x *Exchange) AnswerRelated(ctx context.Context, q message.Ask) ([]byte, er
 	if n, err := binary.Decode(q.Body, binary.BigEndian, &asked); err != nil || n != len(q.Body) {
 		return nil, errNotServed
 	}
-	related := []byte{1}
-	err := x.withServed(ctx, signature.Path(q.Unit), asked.Sum[:], func(f *os.File, size int64) error {
-		if x.root.Blocks().Get(asked.Other).Likeness(ctxReader{ctx, f}, size) == blocks.Unrelated {
+	p, related := signature.Path(q.Unit), []byte{1}
+	other := x.marksOf(ctx, from, p, asked.Other)
+	err := x.withServed(ctx, p, hasSum(asked.Sum[:]), func(f *os.File, size int64) error {
+		if other.Likeness(ctxReader{ctx, f}, size) == blocks.Unrelated {
 			related[0] = 0
 		}
 		return nil

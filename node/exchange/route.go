@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"sync"
 
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature/blocks"
@@ -19,7 +20,8 @@ import (
 type plan struct {
 	message.Want
 	top    *inspect.Root
-	inline []*inlined // for each item, what is sent inline, without the data; nil: rsync sends the content
+	marks  func(context.Context, message.Item) blocks.Marks // of an item's basis; it may ask the receiver
+	inline []*inlined                                       // for each item, what is sent inline, without the data; nil: rsync sends the content
 }
 
 // bytes is how much counts as sent for item i.
@@ -98,17 +100,24 @@ func (w plan) planItem(ctx context.Context, known *blocks.Cache, dir *os.File, i
 		return &inlined{Patch: blocks.Patch{Size: it.Size, Sparse: true, Blank: true, Extents: data}, filed: data.Bytes() > w.Inline}, blocks.Alike
 	}
 	content, old := ctxReader{ctx, f}, known.Get(it.Basis)
-	if p := planPatch(known.Get(blocks.IDOf(it.Hash, it.Size)), old, content, it, w.PatchLimit(i), room); p != nil {
-		p.Sparse = !disk.IsDense(dir, it.Path)
-		return p, blocks.Alike
+	marks := old.Marks()
+	if old == nil && it.Size >= blocks.MarkedSize {
+		marks = w.marks(ctx, it)
+	}
+	likeness := sync.OnceValue(func() blocks.Likeness { return marks.Likeness(content, it.Size) })
+	if old != nil || likeness() == blocks.Alike { // without sums, a patch is only a guess
+		if p := planPatch(known.Get(blocks.IDOf(it.Hash, it.Size)), old, content, it, w.PatchLimit(i), room); p != nil {
+			p.Sparse = !disk.IsDense(dir, it.Path)
+			return p, blocks.Alike
+		}
 	}
 	switch {
 	case rsync.Lane(w.Lane) == rsync.Small: // the receiver has lost its basis
 		return nil, blocks.Alike
-	case old == nil && it.Size != it.Basis.Size: // if this guess is wrong, only the receiver's disk has more work
+	case old == nil && !marks.Known() && it.Size != it.Basis.Size: // if this guess is wrong, only the receiver's disk has more work
 		return nil, blocks.Shifted
 	}
-	return nil, old.Likeness(content, it.Size)
+	return nil, likeness()
 }
 
 // planPatch returns the patch that makes an item of its basis, or nil if rsync is likely to do better. It may have
@@ -124,7 +133,7 @@ func planPatch(sums, old *blocks.Sums, content io.ReaderAt, it message.Item, inl
 	switch {
 	case inline > 0 && n <= inline && n < it.Size:
 		return &inlined{Patch: p}
-	case known && n <= min(filed, it.Size-it.Size/8) && old.Fresh(content, changed):
+	case known && n <= min(filed, it.Size-it.Size/8) && old.Marks().Fresh(content, changed):
 		return &inlined{Patch: p, filed: true}
 	}
 	return nil

@@ -44,6 +44,15 @@ func TestRoute(t *testing.T) {
 	line, grown, grownToo := add(basis, old, noise(100)), add(basis, old, noise(part)), add(basis, old, noise(part))
 	shifted, replaced, fresh := add(basis, old[:size-part], []byte{1}, old[size-part:]), add(basis, noise(size)), add(blocks.ID{}, noise(size))
 	guessed, unknown := add(forgotten, old, noise(100)), add(forgotten, old, noise(part))
+	asked := blocks.ID{Prefix: 1, Size: size} // forgotten too, but the receiver tells its marks
+	marks := func(_ context.Context, it message.Item) (m blocks.Marks) {
+		if it.Basis == asked {
+			m = known.Get(basis).Marks()
+		}
+		return m
+	}
+	askedLine, askedGrown := add(asked, old, noise(100)), add(asked, old, noise(part))
+	askedShifted, askedReplaced := add(asked, []byte{1}, old), add(asked, noise(size+100))
 	dir, err := os.Open(folder)
 	if err != nil {
 		t.Fatal(err)
@@ -59,17 +68,18 @@ func TestRoute(t *testing.T) {
 		"a full patch file":             {2*part - 1, []int{grown, grownToo}, routes{filed: []int{grown}, delta: []int{grownToo}}},
 		"no patch file":                 {0, []int{grown}, routes{delta: []int{grown}}},
 		"without sums":                  {4 * part, []int{guessed, unknown}, routes{inline: []int{guessed}, delta: []int{unknown}}},
+		"with the receiver's marks":     {4 * part, []int{askedLine, askedShifted, askedReplaced}, routes{inline: []int{askedLine}, delta: []int{askedShifted}, whole: []int{askedReplaced}}},
 		"a new file beside a search":    {0, []int{fresh, shifted}, routes{delta: []int{shifted, fresh}}},
 		"a new file beside a whole one": {0, []int{fresh, replaced}, routes{whole: []int{replaced, fresh}}},
 	} {
-		w := plan{Want: message.Want{Lane: uint8(rsync.LargeCompare), Items: items, Inline: 1000, PatchFile: c.patchFile}, inline: make([]*inlined, len(items))}
+		w := plan{Want: message.Want{Lane: uint8(rsync.LargeCompare), Items: items, Inline: 1000, PatchFile: c.patchFile}, marks: marks, inline: make([]*inlined, len(items))}
 		c.want.lane = rsync.LargeCompare
 		if got := w.route(context.Background(), &known, dir, c.which); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}
-	for i, lane := range map[int]rsync.Lane{shifted: rsync.LargeCompare, unknown: rsync.LargeCompare, grown: rsync.LargeReflink} {
-		w := plan{Want: message.Want{Lane: uint8(rsync.LargeReflink), Items: items, Inline: 1000}, inline: make([]*inlined, len(items))}
+	for i, lane := range map[int]rsync.Lane{shifted: rsync.LargeCompare, unknown: rsync.LargeCompare, grown: rsync.LargeReflink, askedGrown: rsync.LargeReflink} {
+		w := plan{Want: message.Want{Lane: uint8(rsync.LargeReflink), Items: items, Inline: 1000}, marks: marks, inline: make([]*inlined, len(items))}
 		if got := w.route(context.Background(), &known, dir, []int{i}); got.lane != lane {
 			t.Errorf("item %d, of which the receiver has a clone: lane %v", i, got.lane)
 		}

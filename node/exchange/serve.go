@@ -11,6 +11,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/fail"
 	"github.com/clsync/clsync/signature/inspect"
@@ -57,7 +58,10 @@ func (x *Exchange) Serve(ctx, asked context.Context, from signature.NodeID, w me
 		defer cancel()
 		defer context.AfterFunc(ctx, cancel)()
 		fail.Point(fail.Pushing)
-		x.push(asked, from, plan{Want: w, inline: make([]*inlined, len(w.Items))}, answers, stats)
+		marks := func(ctx context.Context, it message.Item) blocks.Marks {
+			return x.marksOf(ctx, from, it.Path, it.Basis)
+		}
+		x.push(asked, from, plan{Want: w, marks: marks, inline: make([]*inlined, len(w.Items))}, answers, stats)
 		fail.Point(fail.Pushed)
 		done := message.Done{Tree: x.tree.Name, Batch: w.Batch, Answers: answers}.Encode()
 		err := x.tree.Send(asked, from, message.TypeDone, done)

@@ -205,7 +205,7 @@ var errNotServed = errors.New("that content is not at that path")
 // AnswerSample answers a peer's question for a sample.
 func (x *Exchange) AnswerSample(ctx context.Context, q message.Ask) ([]byte, error) {
 	var h signature.Hash
-	err := x.withServed(ctx, signature.Path(q.Unit), q.Body, func(f *os.File, size int64) (err error) {
+	err := x.withServed(ctx, signature.Path(q.Unit), hasSum(q.Body), func(f *os.File, size int64) (err error) {
 		h, err = disk.Sample(f, size)
 		return err
 	})
@@ -215,16 +215,16 @@ func (x *Exchange) AnswerSample(ctx context.Context, q message.Ask) ([]byte, err
 	return h.Sum[:], nil
 }
 
-// withServed opens the file at p for use, if a want would get the content with that hash from there.
-func (x *Exchange) withServed(ctx context.Context, p signature.Path, sum []byte, use func(f *os.File, size int64) error) error {
-	h := signature.Hash{Algorithm: signature.SHA256}
-	if copy(h.Sum[:], sum); len(sum) != len(h.Sum) {
-		return errNotServed
-	}
+func hasSum(sum []byte) func(signature.Signature) bool {
+	return func(s signature.Signature) bool { return bytes.Equal(s.Hash.Sum[:], sum) }
+}
+
+// withServed opens the file at p for use, if it has the content that was asked about, and a want would get that from there.
+func (x *Exchange) withServed(ctx context.Context, p signature.Path, isAsked func(signature.Signature) bool, use func(f *os.File, size int64) error) error {
 	served := make(chan int64, 1)
 	if err := x.tree.Call(ctx, func() {
-		if _, ok := x.tree.Core().Serves(p, h); ok {
-			r, _ := x.tree.Index().Get(p)
+		r, _ := x.tree.Index().Get(p)
+		if _, ok := x.tree.Core().Serves(p, r.OnDisk.Hash); ok && isAsked(r.OnDisk) {
 			served <- r.OnDisk.Size
 		}
 		close(served)

@@ -137,13 +137,19 @@ func lacksXattrs(r signature.Record) bool {
 	return r.Applied.Form == signature.Plain && r.OnDisk.Exists() && !r.Applied.Version.Dot.IsZero() && r.OnDisk.Xattrs != r.Applied.Version.Sig.Xattrs
 }
 
+// isWorthBasis reports whether a file of one size may spare much of a content of another. A search for its blocks goes through
+// all of that content, and is slower than a fast link. Between two large files, their marks tell.
+func isWorthBasis(size, wanted int64) bool {
+	return size > 0 && (wanted < largeFile || size >= min(largeFile, wanted/8))
+}
+
 // add makes p pending for the target, or updates it.
 func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 	file := r.OnDisk.Type == signature.File
 	d := &pendingPath{dot: t.Version.Dot, group: groupName(t.Version), typ: t.Sig.Type, hash: t.Sig.Hash, size: t.Sig.Size,
 		likely:  signature.Metadata{Mode: t.Sig.Mode, UID: t.Sig.UID, GID: t.Sig.GID, MTime: t.Sig.MTime},
 		content: t.Sig.Type == signature.File && t.Sig.Size > 0 && !(file && r.OnDisk.SameContent(t.Sig)),
-		basis:   file && r.OnDisk.Size > 0,
+		basis:   file && isWorthBasis(r.OnDisk.Size, t.Sig.Size),
 		same:    r.Applied.Form != signature.Nothing && r.Applied.Form != signature.Local && r.OnDisk == t.Sig}
 	d.stake = pe.stakeOf(r, t)
 	old := pe.all[p]

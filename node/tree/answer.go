@@ -68,7 +68,9 @@ func (t *Tree) answer(untimed context.Context, from signature.NodeID, q message.
 	case message.DataSize:
 		return t.Exchange.AnswerDataSize(ctx, q)
 	case message.Related:
-		return t.Exchange.AnswerRelated(ctx, q)
+		return t.Exchange.AnswerRelated(ctx, from, q)
+	case message.Marks:
+		return t.Exchange.AnswerMarks(ctx, q)
 	case message.Clock:
 		return binary.BigEndian.AppendUint64(nil, uint64(clock.Now().UnixNano())), nil
 	}

@@ -42,7 +42,7 @@ func (c *Cache) Get(id ID) *Sums {
 	return c.sums.get(id)
 }
 
-func (s *Sums) bytes() int { return entryBytes + 4*len(s.sums) + 8*cap(s.marks) }
+func (s *Sums) bytes() int { return entryBytes + 4*len(s.sums) + 8*cap(s.marks.sums) }
 
 // generations is a map of bounded size. When the young generation is full it replaces the old one.
 type generations[K comparable, V interface{ bytes() int }] struct {

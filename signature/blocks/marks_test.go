@@ -2,6 +2,7 @@ package blocks
 
 import (
 	"bytes"
+	"reflect"
 	"slices"
 	"testing"
 )
@@ -35,7 +36,7 @@ func TestMarks(t *testing.T) {
 	} {
 		content := bytes.NewReader(c.content)
 		changed, _ := sumsOf(c.content, Chunk).Changed(sums, content)
-		if likeness, fresh := sums.Likeness(content, content.Size()), sums.Fresh(content, changed); likeness != c.likeness || fresh != c.fresh {
+		if likeness, fresh := sums.Marks().Likeness(content, content.Size()), sums.Marks().Fresh(content, changed); likeness != c.likeness || fresh != c.fresh {
 			t.Errorf("%s: likeness %d, fresh %v", name, likeness, fresh)
 		}
 	}
@@ -51,15 +52,43 @@ func TestMarksInDoubt(t *testing.T) {
 		"it is small":                  {sumsOf(noise(1, MarkedSize-1), Chunk), content},
 		"the new one cannot be read":   {sumsOf(noise(1, MarkedSize), Chunk), content[:MarkedSize/2]},
 	} {
-		if r := bytes.NewReader(c.content); c.old.Likeness(r, MarkedSize) != Alike || c.old.Fresh(r, Extents{{End: MarkedSize}}) {
+		if r := bytes.NewReader(c.content); c.old.Marks().Likeness(r, MarkedSize) != Alike || c.old.Marks().Fresh(r, Extents{{End: MarkedSize}}) {
 			t.Errorf("%s, and yet there is a verdict", name)
 		}
 	}
 }
 
+// The marks that a peer reads are those that come with the sums.
+func TestMarksTravel(t *testing.T) {
+	for _, size := range []int{MarkedSize, MarkedSize + markLen - 1, MarkedSize + markLen} {
+		content := noise(1, size)
+		encoded, err := ReadMarks(bytes.NewReader(content), int64(size))
+		if got := DecodeMarks(encoded, int64(size)); err != nil || !got.Known() || !reflect.DeepEqual(got, sumsOf(content, 1000).Marks()) {
+			t.Errorf("%d bytes: %d marks, %v", size, len(got.sums), err)
+		}
+		for _, wrong := range [][]byte{nil, encoded[1:], encoded[8:], append(encoded, encoded[:8]...)} {
+			if DecodeMarks(wrong, int64(size)).Known() {
+				t.Errorf("%d bytes are taken for the marks of %d", len(wrong), size)
+			}
+		}
+		if _, err := ReadMarks(bytes.NewReader(content[:size/2]), int64(size)); err == nil {
+			t.Error("a file that was cut short has marks")
+		}
+	}
+}
+
+// PROTOCOL.md fixes how a mark is computed.
+func TestMarkOf(t *testing.T) {
+	b := make([]byte, markLen)
+	copy(b[markLen-2:], []byte{1, 2})
+	if got := markOf(b); got != 0x9e3779b97f4a7c17 {
+		t.Errorf("%#x", got)
+	}
+}
+
 func TestMarksAreBounded_I12(t *testing.T) {
 	for _, size := range []int64{MarkedSize, maxMarks*leastStride + 1, 1<<63 - 1} {
-		if n := (size-1)/strideFor(size) + 1; n > maxMarks {
+		if n := markCount(size); n > maxMarks {
 			t.Errorf("%d bytes have %d marks", size, n)
 		}
 	}

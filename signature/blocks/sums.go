@@ -28,8 +28,7 @@ var seed = maphash.MakeSeed()
 type Sums struct {
 	size, block int64
 	sums        []uint32
-	stride      int64 // between the marks; 0: there are none
-	marks       []uint64
+	marks       Marks
 
 	written int64
 	current uint64 // sums up the pages so far of the block that is being written
@@ -41,7 +40,7 @@ func NewSums(size int64) *Sums {
 	if size < LeastSize {
 		return nil
 	}
-	s := &Sums{size: size, block: leastBlock, stride: strideFor(size)}
+	s := &Sums{size: size, block: leastBlock, marks: Marks{stride: strideFor(size)}}
 	for (size-1)/s.block >= maxBlocks {
 		s.block *= 2
 	}
@@ -75,13 +74,21 @@ func (s *Sums) Write(b []byte) (int, error) {
 
 // addPage takes the page that ends at s.written. As a string it is hashed three times as fast as by maphash.Bytes.
 func (s *Sums) addPage(page []byte) {
-	if s.stride > 0 && (s.written-int64(len(page)))%s.stride == 0 && len(page) >= markLen {
-		s.marks = append(s.marks, markOf(page))
+	if m := &s.marks; m.stride > 0 && (s.written-int64(len(page)))%m.stride == 0 && len(page) >= markLen {
+		m.sums = append(m.sums, markOf(page))
 	}
 	sum := maphash.Comparable(seed, unsafe.String(&page[0], len(page)))
 	if s.current = maphash.Comparable(seed, [2]uint64{s.current, sum}); s.written%s.block == 0 || s.written == s.size {
 		s.sums, s.current = append(s.sums, uint32(s.current)), 0
 	}
+}
+
+// Marks returns those of the content.
+func (s *Sums) Marks() Marks {
+	if s == nil {
+		return Marks{}
+	}
+	return s.marks
 }
 
 // Changed returns the extents of the content of s that differ from old, or false if the two cannot be compared.

@@ -231,21 +231,35 @@ func TestHardLinksAreReadOnce(t *testing.T) {
 	c.WaitIdentical(wait)
 }
 
-// Without the inline lane a want names no basis, so its sender cannot see that a search would find nothing.
-func TestRsyncAloneSearchesOnlyRelatedContent(t *testing.T) {
-	t.Parallel()
-	c := connected(t, cluster.Options{Config: "log_level = \"debug\"\n", TreeConfig: "inline_max = 0\n"})
-	a, other := c.Nodes[0], noiseOf(5<<20)
-	for _, content := range [][]byte{noiseOf(5 << 20), other, append([]byte("first line\n"), other...)} {
+// A search for blocks is slow where it finds nothing. The sender may have forgotten the old content, and without the
+// inline lane a want does not even name that.
+func TestRsyncSearchesOnlyRelatedContent(t *testing.T) {
+	each(t, []string{"0", "1MiB"}, testRsyncSearchesOnlyRelatedContent)
+}
+
+func testRsyncSearchesOnlyRelatedContent(t *testing.T, inlineMax string) {
+	c := connected(t, cluster.Options{Config: "log_level = \"debug\"\n", TreeConfig: "inline_max = \"" + inlineMax + "\"\n"})
+	a, other := c.Nodes[0], noiseOf(5<<20+100)
+	replace := func(content []byte) {
 		must(t, os.WriteFile(a.Beside()+"/next", content, 0o644))
 		must(t, os.Rename(a.Beside()+"/next", a.Path("dump")))
 		c.WaitIdentical(wait)
 	}
+	replace(noiseOf(100 << 10))
+	before := len(a.Log())
+	replace(noiseOf(5 << 20))
+	replace(noiseOf(5 << 20))
+	for _, content := range [][]byte{other, append([]byte("first line\n"), other...)} {
+		c.WaitAtRest(wait) // or the start would read the file again
+		a.Stop()
+		a.Start()
+		replace(content)
+	}
 	var lanes []string
-	for _, m := range regexp.MustCompile(`"rsync sends".* lane=(small|large)`).FindAllStringSubmatch(a.Log(), -1) {
+	for _, m := range regexp.MustCompile(`"rsync sends".* lane=(small|large)`).FindAllStringSubmatch(a.Log()[before:], -1) {
 		lanes = append(lanes, m[1])
 	}
-	if !slices.Equal(lanes, []string{"small", "small", "large"}) {
+	if !slices.Equal(lanes, []string{"small", "small", "small", "large"}) {
 		t.Errorf("rsync ran in %q", lanes)
 	}
 }

@@ -15,7 +15,7 @@ const (
 )
 
 // A Verb is what a node asks of another about a unit, or, from Digests to Reread, about a
-// path and all beneath it. Sample, DataSize and Related are about a file.
+// path and all beneath it. From Sample on, they are about a file.
 type Verb uint8
 
 const (
@@ -38,6 +38,7 @@ const (
 	Sample   // what is the hash of the sample of the file in Unit? The body has the hash of its whole content
 	DataSize // how many bytes of the file in Unit are no holes? In the body of the reply, 8 bytes
 	Related  // has the file in Unit much in common with another content? The body names both; the reply has a byte, 0 for no
+	Marks    // what are the marks of the file in Unit? The body names its content
 	lastVerb
 )
 
