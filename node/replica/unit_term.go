@@ -92,14 +92,21 @@ func (us *unitSet) splitFromPending(now time.Time, name string, fx *Effects) {
 	if u == nil {
 		return
 	}
-	authors := map[signature.Actor]bool{}
+	authors, incomplete := map[signature.Actor]bool{}, false
 	for p, d := range us.pending.allIn(name) {
-		onlyMetadata := d.typ == signature.Folder && us.get(p).OnDisk.Type == signature.Folder
+		onDisk := us.get(p).OnDisk
+		onlyMetadata := d.typ == signature.Folder && onDisk.Type == signature.Folder
 		if !d.same && !onlyMetadata && !us.pending.diskRefuses(p) {
-			authors[d.dot.Actor] = true
+			authors[d.dot.Actor], incomplete = true, incomplete || !onDisk.Exists()
 		}
 	}
 	us.splitFrom(now, u, func(k divergenceKey, _ divergence) bool { return authors[k.actor] }, fx)
+
+	// A node that did not have the unit follows a verdict path by path, and the branch has ended the authors' divergences.
+	if t, _ := us.heldTerm(name); incomplete && !t.alone && u.verdict.Epoch > 0 && t.epoch > u.verdict.Epoch && u.whyBlocked() == "" {
+		us.recordSplit(now, u, []signature.Party{{Actor: us.cfg.Self, Base: us.seq - 1}}, fx)
+		us.noticeBlocked(u, "", fx)
+	}
 }
 
 // beginTerm notes the divergences of the start of a term.

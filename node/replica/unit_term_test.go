@@ -377,6 +377,24 @@ func TestTermBegunInASplit_I9(t *testing.T) {
 	}
 }
 
+// The first copy of a winning variant is not swapped in. If a term begins before it is complete, the rest must not follow later.
+func TestTermBegunInTheFirstCopyOfABranch_I9(t *testing.T) {
+	b := leasedBench(t)
+	ev := changesetOf(5, map[signature.Path]signature.Version{"c1": othersVersion(2, folder()), "c1/late": othersVersion(3, file("late", 0o644))})
+	branch := signature.Dot{Actor: other, Seq: 5}
+	verdict := signature.Verdict{Round: 1, Dot: signature.Dot{Actor: other, Seq: 4}, Winner: other.Node, Branch: branch, Epoch: 6}
+	ev.Changeset.Units = []signature.UnitState{{Name: "c1", Branch: branch, Whole: true, Verdict: verdict}}
+	b.step(ev)
+	b.wait(time.Second)
+	b.put("c1", folder(), 1, 2)
+	b.did(Done)
+	b.step(TermBegun{Unit: "c1", Epoch: 7})
+	b.wait(2 * time.Second)
+	if r, _ := b.ix.Get("c1/late"); b.SplitBlocks("c1") != "" || len(r.Versions) > 0 {
+		t.Errorf("held: %q; listed: %+v", b.SplitBlocks("c1"), r.Versions)
+	}
+}
+
 // A unit frozen since a handover is overtaken by a later holder that did not know all of it, even
 // if that changed nothing. Not so if the heir was last, or the other term was earlier. Simulated
 // with seed 11404611461883817075.
