@@ -243,7 +243,7 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 		n.commit()
 	}
 	n.wake = fx.Wake
-	n.followTerm()
+	n.followTerm(ev)
 	n.judgePoint(fx)
 	if n.perform(fx, rng); !n.down && n.core.OpenRename() != nil {
 		n.completeRename(rng)

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 )
 
@@ -34,7 +35,11 @@ func (s *sim) isLatest(onDisk map[signature.Path]string) bool {
 }
 
 // followTerm notes what a step has made of a node's term.
-func (n *simNode) followTerm() {
+func (n *simNode) followTerm(ev replica.Event) {
+	// The lease may have got its majority while the event waited.
+	if a, ok := ev.(replica.Authorities); ok && a.Held && a.Alone {
+		n.s.terms.alone = true
+	}
 	epoch, held := n.core.Term(n.s.unit.name)
 	if h := &n.lease; held != h.inTerm || epoch != h.term {
 		h.inTerm, h.term = held, epoch
@@ -48,7 +53,7 @@ func (n *simNode) followTerm() {
 // begins has.
 func (s *sim) begins(n *simNode, epoch uint64) {
 	t := &s.terms
-	t.alone = t.alone || epoch == 0 || n.authority().Alone
+	t.alone = t.alone || epoch == 0
 	l, _ := s.link(n.id, t.holder)
 	there := n.id == t.holder || l.up && n.lease.heard[t.holder] == l.session
 	if t.epoch > 0 && t.shows != nil && there && !t.alone && !t.short && !s.isLatest(n.unitContents()) {
