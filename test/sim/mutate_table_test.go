@@ -109,7 +109,7 @@ var coreMutations = []mutation{
 	{"links are restored when a branch brings their versions back", `relink(name string) {`, `$0 if OFF { return }`},
 	{"of two that held a unit the later has won", `winner, epoch, alone := u.lastHolder(); epoch > 0`, `$0 && !OFF`},
 	{"to take a unit over is a change of it", `if us.noRoomFor(name) {`, `if us.noRoomFor(name) || OFF {`},
-	{"changes that are pending when a term begins split from it", `authors := map[signature.Actor]bool{}`, `if OFF { return }; $0`},
+	{"changes that are pending when a term begins split from it", `authors, incomplete := map[signature.Actor]bool{}, false`, `if OFF { return }; $0`},
 	{"a holder without a majority wins only once the other side is heard", `!us.heardParties(u)`, `$0 && !OFF`},
 	{"a verdict that had not heard of a later term does not stand", `ev.Epoch < u.latestTerm()`, `$0 || OFF`},
 	{"a verdict that had not heard of a later term does not stand", `s.Branch == v.Branch`, `$0 || OFF`},
