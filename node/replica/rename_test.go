@@ -180,6 +180,18 @@ func TestInterruptedRenameIsNoChange_I3(t *testing.T) {
 	}
 }
 
+// An index from a backup may have an open rename. A journal entry would date what is found at its names as a new
+// change, which then wins over its deletion elsewhere.
+func TestInterruptedRenameOfAnEarlierIndex_I5(t *testing.T) {
+	b := renaming(t)
+	m := b.announced(nil)
+	was := peerOf(b, func(*index.Memory, signature.VersionVector) {})
+	c := New(Config{Self: other}, was.ix, Start{Known: was.Known(), Rename: m, Mismatch: signature.Mismatch{Is: true}})
+	if fx := c.Step(epoch, RenameDone{Renamed: true, Interrupted: true}); len(fx.Journal) > 0 || !c.isRecordedFolder("new") {
+		t.Errorf("journal %+v, and the new name has %+v", fx.Journal, c.get("new"))
+	}
+}
+
 func TestWhetherARenameWasDone_I5(t *testing.T) {
 	const isFolder, isFile = 0o040000, 0o100000
 	ours, another, none := signature.Stat{Ino: 7, Mode: isFolder}, signature.Stat{Ino: 8, Mode: isFolder}, signature.Stat{}
