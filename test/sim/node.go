@@ -234,6 +234,7 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 		n.ix.PutJournal([]signature.JournalEntry{{Path: e.Path, Version: e.Version, Form: e.Form, Target: e.Target, KeepsNothing: e.KeepsNothing}})
 	}
 	n.ix.ClearJournal(fx.Cleared)
+	n.unseen(ev, fx.Cleared)
 	n.points = n.core.Points() // they are written before the index
 	if n.dying && rng.IntN(3) == 0 {
 		n.crash()

@@ -3,6 +3,7 @@ package sim
 import (
 	"slices"
 
+	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 )
 
@@ -65,6 +66,19 @@ func (n *simNode) back() {
 			if i := slices.Index(was, at.content); i >= 0 {
 				n.ousted[p] = was[:i:i]
 			}
+		}
+	}
+}
+
+// unseen notes the paths at which an apply with a lost result has left no trace. If it had made one and a user has
+// removed that, nobody can know (the window of echoFilter.unchanged), so the user's next change does not replace it.
+func (n *simNode) unseen(ev replica.Event, cleared []signature.Path) {
+	if _, lost := ev.(replica.Inspected); !lost {
+		return
+	}
+	for _, p := range cleared {
+		if r, _ := n.ix.Get(p); !r.OnDisk.Exists() && !r.Applied.Version.Sig.Exists() && n.disk.names[p] == nil {
+			delete(n.ousted, p)
 		}
 	}
 }
