@@ -14,7 +14,7 @@ import (
 // A sender has the marks only of contents that it has hashed lately. Most files that are replaced are older, so it
 // asks the receiver, which still has the old content.
 
-// marksTime is enough for a spinning disk to yield the marks of some GiB.
+// marksTime is long because the peer may have to seek for each mark. The rest of prepareTime is for the other items.
 const marksTime = prepareTime / 2
 
 // marksOf returns the marks of the content that a peer has at p. They are not known if the peer has another, or is slow.

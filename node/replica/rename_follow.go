@@ -103,7 +103,8 @@ func (rn *renamer) afterFollowing(m signature.Rename, asker signature.NodeID, do
 	}
 	n := uint64(2 * m.Paths)
 	rn.count.RecordsReceived, rn.count.RecordsApplied, rn.count.Applies = rn.count.RecordsReceived+n, rn.count.RecordsApplied+n, rn.count.Applies+n
-	if !done.Interrupted || rn.inspector.mismatch.Is { // an index of another time has no journal: what is found replaces nothing
+	// If index and disk are of different times, a journal entry would make what is found there look like a new change.
+	if !done.Interrupted || rn.inspector.mismatch.Is {
 		return
 	}
 	for _, p := range []signature.Path{m.From, m.To} { // as for any apply whose result is lost, so the parents' times are set again
