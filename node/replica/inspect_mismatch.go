@@ -39,7 +39,7 @@ func RolledBack(ix Index, since, when, now int64) signature.Mismatch {
 	return signature.Mismatch{Is: true, Old: when}
 }
 
-// mismatch mismatch tracks how much of the disk has been checked: folders by the scan, single paths
+// A mismatch tracks how much of the disk has been checked: folders by the scan, single paths
 // by inspections and applies.
 type mismatch struct {
 	signature.Mismatch
@@ -105,8 +105,12 @@ func (in *inspector) proveFolder(ev Scanned) {
 	present := make(map[signature.Path]bool, len(ev.Entries))
 	for _, e := range ev.Entries {
 		present[e.Path] = true
-		if r, ok := in.ix.Get(e.Path); ok && !(r.Stat.Settled() && r.Stat.Same(e.Stat)) && in.mismatch.unproven(e.Path) {
+		switch r, ok := in.ix.Get(e.Path); {
+		case !ok || r.Stat.Settled() && r.Stat.Same(e.Stat) || !in.mismatch.unproven(e.Path):
+		case in.mismatch.folders[e.Path]:
 			in.forgetOnDisk(r)
+		default: // a folder would have been scanned by now, and the inspection may end after the first scan
+			in.disprove(e.Path, signature.Absent)
 		}
 	}
 	var absent []signature.Path

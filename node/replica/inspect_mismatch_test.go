@@ -36,7 +36,7 @@ func settled(t *testing.T) *bench {
 func (b *bench) scanned() {
 	b.t.Helper()
 	for _, dir := range []signature.Path{"d", ""} {
-		if _, ok := b.disk[dir]; dir != "" && !ok {
+		if dir != "" && b.disk[dir].Sig.Type != signature.Folder {
 			continue
 		}
 		ev := Scanned{Folder: dir}
@@ -116,6 +116,23 @@ func TestTreePutBack_I5(t *testing.T) {
 	}
 	if r, _ := b.ix.Get("d/r"); len(r.Versions) != 1 || !r.Versions[0].Sig.Exists() {
 		t.Errorf("d/r, which is absent, is %+v", r)
+	}
+}
+
+// Such a disk has a file in the place of a folder, and it can be inspected only after the first scan. What
+// the index has beneath it is missing then, and not deleted. Simulated with seed 14421543860984796577.
+func TestFileForAFolderIsFoundLate_I11(t *testing.T) {
+	b := settled(t)
+	delete(b.disk, "d/r")
+	b.disk["d"] = signature.Inspection{Err: errors.New("input/output error")}
+	b.adrift = signature.Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
+	b.restart()
+	b.scanned()
+	b.put("d", file("before the folder", 0o644), 21, 1)
+	b.wait(time.Minute)
+	b.made(0, "of what came back with the disk")
+	if r := b.get("d/r"); r.OnDisk.Exists() || !r.Versions[0].Sig.Exists() {
+		t.Errorf("d/r is %+v", r)
 	}
 }
 
