@@ -44,6 +44,9 @@ func (pe *pendingSet) setRetry(now time.Time, p signature.Path, kind Outcome, wh
 	} else if s.tries > 3 {
 		wait = min(wait<<min(s.tries-3, 8), 10*time.Second)
 	}
+	if u := pe.points.at(p); u != nil && u.Applying {
+		wait = min(wait, pointRetry)
+	}
 	s.why, s.err, s.kind, s.at, s.inspection = why, err, kind, now.Add(wait), false
 	pe.retry[p] = s
 	pe.endRest(p)

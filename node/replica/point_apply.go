@@ -20,6 +20,10 @@ import (
 // changesets of the whole tree.
 const pointApplyTimeout = 10 * time.Second
 
+// pointRetry bounds the pause between tries at a path of a point. A longer one could outlast the
+// timeout, and the copy would stop being consistent over a file that was busy for a few seconds.
+const pointRetry = pointApplyTimeout / 10
+
 // Synced answers Effects.Sync.
 type Synced struct {
 	Unit string

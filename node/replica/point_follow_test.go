@@ -114,6 +114,23 @@ func TestStuckLandingHoldsUpNoCuts_I12(t *testing.T) {
 	}
 }
 
+// Simulated with seed 5251606105665743764 and leases.
+func TestPointOutlastsABriefRefusal_I9(t *testing.T) {
+	f := newIdleCopy()
+	f.blocked = []signature.Path{"a"}
+	f.change("a")
+	f.change("b")
+	f.point()
+	const step = 100 * time.Millisecond
+	for passed := step; passed <= pointApplyTimeout; passed += step {
+		if passed > pointApplyTimeout*3/4 {
+			f.blocked = nil
+		}
+		f.wait(step)
+	}
+	f.is(t, "afterwards", true, 0)
+}
+
 func TestNodeGoesBackToAReleaseWithoutPoints(t *testing.T) {
 	f := newIdleCopy()
 	f.change("a")
