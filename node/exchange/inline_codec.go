@@ -72,16 +72,21 @@ func wholeOf(size int64) *inlined {
 func writeInline(w io.Writer, i int, c inlined) error {
 	head := binary.BigEndian.AppendUint32(nil, uint32(i))
 	if head[0] = byte(c.form()); !c.isWhole() {
-		head = binary.BigEndian.AppendUint16(head, uint16(len(c.Extents))) // blocks.MaxExtents fits
-		for _, e := range c.Extents {
-			head = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(head, uint64(e.At)), uint64(e.End))
-		}
+		head = appendExtents(appendExtents(head, c.Zeros), c.Extents)
 	}
 	if _, err := w.Write(head); err != nil {
 		return err
 	}
 	_, err := w.Write(c.data)
 	return err
+}
+
+func appendExtents(b []byte, extents blocks.Extents) []byte {
+	b = binary.BigEndian.AppendUint16(b, uint16(len(extents))) // blocks.MaxExtents fits
+	for _, e := range extents {
+		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(e.At)), uint64(e.End))
+	}
+	return b
 }
 
 // An inlineReader reads the streams that answer one want, one after the other.
@@ -127,6 +132,9 @@ func (r *inlineReader) readContent(in io.Reader, i int, f form) (c inlined, err 
 	if f != wholeFile {
 		kind := f &^ inPatchFile
 		c.Sparse, c.Blank, c.filed = kind >= sparsePatch, kind == blankPatch, f != kind
+		if c.Zeros, err = readExtents(in, c.Size); err != nil {
+			return c, err
+		}
 		if c.Extents, err = readExtents(in, c.Size); err != nil {
 			return c, err
 		}

@@ -33,6 +33,15 @@ func patch(t testing.TB, i int, size int64, data string, bounds ...int64) string
 	return b.String()
 }
 
+// cleared is a patch for db with those zeros, and an x at 4.
+func cleared(t testing.TB, zeros ...blocks.Extent) string {
+	var b strings.Builder
+	if err := writeInline(&b, 3, inlined{Patch: blocks.Patch{Size: 9, Zeros: zeros, Extents: blocks.Extents{{At: 4, End: 5}}}, data: []byte("x")}); err != nil {
+		t.Fatal(err)
+	}
+	return b.String()
+}
+
 // in gives a patch another form.
 func in(f form, patch string) string { return string([]byte{byte(f)}) + patch[1:] }
 
@@ -70,6 +79,8 @@ func TestReadInline(t *testing.T) {
 		"backwards":         {[]string{patch(t, 3, 9, "", 3, 1)}, nil, errUnasked},
 		"before the file":   {[]string{patch(t, 3, 9, "x", -1, 0)}, nil, errUnasked},
 		"behind the file":   {[]string{patch(t, 3, 9, "x", 9, 10)}, nil, errUnasked},
+		"zeros":             {[]string{cleared(t, blocks.Extent{End: 1}, blocks.Extent{At: 3, End: 8})}, contents{"db": "\x00..\x00x\x00\x00\x00."}, nil},
+		"zeros behind":      {[]string{cleared(t, blocks.Extent{At: 8, End: 10})}, nil, errUnasked},
 		"an unknown form":   {[]string{in(8+densePatch, patch(t, 3, 9, "x", 8, 9))}, nil, errUnasked},
 		"blank":             {[]string{in(blankPatch, patch(t, 1, 5, "x", 1, 2))}, contents{"large": "_x___"}, nil},
 		"filed":             {[]string{in(inPatchFile+densePatch, patch(t, 3, 9, "", 1, 7))}, contents{"db": ".FFFFFF.."}, nil},
@@ -109,6 +120,7 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte(stream(f, 2, "cccc") + stream(f, 0, "aaa")))
 	f.Add([]byte(patch(f, 3, 9, "xyz", 1, 3, 8, 9)))
 	f.Add([]byte(in(inPatchFile+blankPatch, patch(f, 1, 5, "", 1, 5))))
+	f.Add([]byte(cleared(f, blocks.Extent{At: 3, End: 8})))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		left := map[signature.Path]int{"a": 3, "large": 5, "c": 4, "db": 9}
 		_ = newInlineReader(want).read(bytes.NewReader(b), func(i int, c inlined) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"os"
-	"sync"
 
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature/blocks"
@@ -84,7 +83,7 @@ func (w plan) route(ctx context.Context, known *blocks.Cache, dir *os.File, whic
 // related to its basis. room is what is left of the patch file.
 func (w plan) planItem(ctx context.Context, known *blocks.Cache, dir *os.File, i int, room int64) (*inlined, blocks.Likeness) {
 	it := w.Items[i]
-	if it.Basis.Size == 0 && (w.PatchFile == 0 || it.Size < disk.SparseFrom) {
+	if it.Basis.Size == 0 && !w.takesBlank(it.Size) {
 		return nil, blocks.Alike
 	}
 	f, err := inspect.OpenFileAt(dir, string(it.Path))
@@ -92,24 +91,23 @@ func (w plan) planItem(ctx context.Context, known *blocks.Cache, dir *os.File, i
 		return nil, blocks.Alike // the push will find out what is wrong
 	}
 	defer f.Close()
+	sums := known.Get(blocks.IDOf(it.Hash, it.Size))
 	if it.Basis.Size == 0 {
-		data, ok := disk.DataExtents(ctx, f, it.Size, min(max(w.Inline, room), it.Size/2))
-		if !ok {
-			return nil, blocks.Alike
-		}
-		return &inlined{Patch: blocks.Patch{Size: it.Size, Sparse: true, Blank: true, Extents: data}, filed: data.Bytes() > w.Inline}, blocks.Alike
+		return w.planBlank(ctx, f, sums, it.Size, room, it.Size/2), blocks.Alike
 	}
 	content, old := ctxReader{ctx, f}, known.Get(it.Basis)
 	marks := old.Marks()
 	if old == nil && it.Size >= blocks.MarkedSize {
 		marks = w.marks(ctx, it)
 	}
-	likeness := sync.OnceValue(func() blocks.Likeness { return marks.Likeness(content, it.Size) })
-	if old != nil || likeness() == blocks.Alike { // without sums, a patch is only a guess
-		if p := planPatch(known.Get(blocks.IDOf(it.Hash, it.Size)), old, content, it, w.PatchLimit(i), room); p != nil {
+	if old != nil || it.Size > it.Basis.Size && marks.Likeness(content, it.Basis.Size) == blocks.Alike { // without sums, a patch is only a guess
+		if p := planPatch(sums, old, content, it, w.PatchLimit(i), room); p != nil {
 			p.Sparse = !disk.IsDense(dir, it.Path)
 			return p, blocks.Alike
 		}
+	}
+	if p := w.planBlank(ctx, f, sums, it.Size, room, it.Size/thinShare); p != nil {
+		return p, blocks.Alike
 	}
 	switch {
 	case rsync.Lane(w.Lane) == rsync.Small: // the receiver has lost its basis
@@ -117,7 +115,25 @@ func (w plan) planItem(ctx context.Context, known *blocks.Cache, dir *os.File, i
 	case old == nil && !marks.Known() && it.Size != it.Basis.Size: // if this guess is wrong, only the receiver's disk has more work
 		return nil, blocks.Shifted
 	}
-	return nil, likeness()
+	return nil, marks.Likeness(content, it.Size)
+}
+
+// If no more than a thinShare-th of a file is data, that travels at 100 Mbit/s in less time than rsync needs to search the holes.
+const thinShare = 32
+
+func (w plan) takesBlank(size int64) bool { return w.PatchFile > 0 && size >= disk.SparseFrom }
+
+// planBlank returns the patch that is all the data of a sparse file, or nil if that is more than most bytes.
+func (w plan) planBlank(ctx context.Context, f *os.File, sums *blocks.Sums, size, room, most int64) *inlined {
+	if !w.takesBlank(size) {
+		return nil
+	}
+	data, ok := disk.DataExtents(ctx, f, size, min(max(w.Inline, room), most))
+	data, _ = sums.SplitZeros(data) // reserved room passes for data once it has been read
+	if !ok || len(data) > blocks.MaxExtents {
+		return nil
+	}
+	return &inlined{Patch: blocks.Patch{Size: size, Sparse: true, Blank: true, Extents: data}, filed: data.Bytes() > w.Inline}
 }
 
 // planPatch returns the patch that makes an item of its basis, or nil if rsync is likely to do better. It may have
@@ -129,11 +145,12 @@ func planPatch(sums, old *blocks.Sums, content io.ReaderAt, it message.Item, inl
 	} else if !known { // as after a restart: guess that it was appended to
 		changed = blocks.Extents{{At: it.Basis.Size, End: it.Size}}
 	}
-	p, n := blocks.Patch{Size: it.Size, Extents: changed}, changed.Bytes()
-	switch {
+	p := blocks.Patch{Size: it.Size}
+	p.Extents, p.Zeros = sums.SplitZeros(changed)
+	switch n := p.Extents.Bytes(); {
 	case inline > 0 && n <= inline && n < it.Size:
 		return &inlined{Patch: p}
-	case known && n <= min(filed, it.Size-it.Size/8) && old.Marks().Fresh(content, changed):
+	case known && n <= min(filed, it.Size-it.Size/8) && old.Marks().Fresh(content, p.Extents):
 		return &inlined{Patch: p, filed: true}
 	}
 	return nil

@@ -73,13 +73,66 @@ func TestPatchMakesTheContent(t *testing.T) {
 	}
 }
 
-func TestLargeFilesHaveLargerBlocks(t *testing.T) {
-	below := NewSums(maxBlocks * leastBlock)
-	for _, size := range []int64{below.size + 1, 1<<63 - 1} {
-		s := NewSums(size)
-		if _, ok := s.Changed(below, nil); ok || cap(s.sums) > maxBlocks {
-			t.Errorf("%d bytes have %d blocks; compared with smaller ones: %v", size, cap(s.sums), ok)
+// Contents of data and zeros, in blocks of different sizes.
+func TestPatchWithZerosMakesTheContent(t *testing.T) {
+	var left int64
+	for seed := range uint64(60) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		length := func(most int) int { return r.IntN(most) &^ (r.IntN(2) * (leastBlock - 1)) }
+		draw := func() ([]byte, *Sums) {
+			b := noise(1, LeastSize+length(4*leastZeros))
+			for range r.IntN(3) {
+				rest := b[length(len(b)):]
+				clear(rest[:min(len(rest), length(3*leastZeros))])
+			}
+			s := &Sums{size: int64(len(b)), block: leastBlock << r.IntN(10)}
+			s.Write(b)
+			return b, s
 		}
+		old, before := draw()
+		content, sums := draw()
+		changed, _ := sums.Changed(before, bytes.NewReader(content))
+		p := Patch{Size: int64(len(content))}
+		p.Extents, p.Zeros = sums.SplitZeros(changed)
+		p.Data, left = p.Extents.Of(bytes.NewReader(content)), left+p.Zeros.Bytes()
+		got, err := io.ReadAll(p.Over(bytes.NewReader(old)))
+		if err != nil || !bytes.Equal(got, content) || p.Extents.Bytes()+p.Zeros.Bytes() != changed.Bytes() {
+			t.Fatalf("seed %d: %v, zeros %v: %v", seed, p.Extents, p.Zeros, err)
+		}
+	}
+	if left == 0 {
+		t.Error("no zeros were left out")
+	}
+}
+
+func TestSplitZeros(t *testing.T) {
+	const part = leastZeros
+	content := slices.Concat(noise(1, part), make([]byte, part), noise(2, leastBlock), make([]byte, part-leastBlock), noise(3, part), make([]byte, part+7))
+	data, zeros := sumsOf(content, part).SplitZeros(Extents{{5, 4*part - 9}, {4*part + 3, 5*part + 7}})
+	if !slices.Equal(data, Extents{{5, part}, {2 * part, 4*part - 9}}) || !slices.Equal(zeros, Extents{{part, 2 * part}, {4*part + 3, 5*part + 7}}) {
+		t.Errorf("data %v, zeros %v", data, zeros)
+	}
+}
+
+func TestLargeFilesHaveLargerBlocks(t *testing.T) {
+	for _, size := range []int64{maxBlocks*leastBlock + 1, 1<<63 - 1} {
+		if s := NewSums(size); cap(s.sums) > maxBlocks {
+			t.Errorf("%d bytes have %d blocks", size, cap(s.sums))
+		}
+	}
+}
+
+func TestBlocksOfAnotherSize(t *testing.T) {
+	const block, size = 4 * leastBlock, 9*leastBlock + 1
+	old, content := noise(1, size), noise(1, 4*block)
+	content[leastBlock]++
+	small, large := sumsOf(old, size), &Sums{size: 4 * block, block: block}
+	large.Write(content)
+	if got, _ := large.Changed(small, bytes.NewReader(content)); !slices.Equal(got, Extents{{0, block}, {size, 4 * block}}) {
+		t.Errorf("grown: %v", got)
+	}
+	if got, _ := small.Changed(large, bytes.NewReader(old)); !slices.Equal(got, Extents{{0, block}, {2 * block, size}}) {
+		t.Errorf("cut: %v", got)
 	}
 }
 

@@ -1,6 +1,9 @@
 package blocks
 
-import "io"
+import (
+	"io"
+	"sort"
+)
 
 // An Extent is the bytes of a file from At up to, but without, End.
 type Extent struct{ At, End int64 }
@@ -25,14 +28,15 @@ func (es Extents) Of(content io.ReaderAt) io.Reader {
 	return io.MultiReader(parts...)
 }
 
-// MaxExtents is the most that a patch has. Sums.Changed yields half as many at the worst.
+// MaxExtents is the most that a patch has of each kind. Sums.Changed yields half as many at the worst.
 const MaxExtents = maxBlocks - 1
 
 // A Patch makes a content of an earlier one, its basis. All that is not in an extent stays at its offset.
 type Patch struct {
-	Size    int64 // of the result
-	Sparse  bool  // the result is to have holes for its zeros
-	Blank   bool  // the basis is no file, but one hole
+	Size    int64   // of the result
+	Sparse  bool    // the result is to have holes for its zeros
+	Blank   bool    // the basis is no file, but one hole
+	Zeros   Extents // of the basis, which become zeros first; they may lie beyond its end
 	Extents Extents
 	Data    io.Reader // of the extents, one after the other
 }
@@ -41,9 +45,37 @@ type Patch struct {
 func (p Patch) Over(basis io.ReaderAt) io.Reader {
 	var parts []io.Reader
 	var done int64
+	basis = zeroed{basis, p.Zeros}
 	for _, e := range p.Extents {
 		parts = append(parts, io.NewSectionReader(basis, done, e.At-done), io.LimitReader(p.Data, e.End-e.At))
 		done = e.End
 	}
 	return io.MultiReader(append(parts, io.NewSectionReader(basis, done, p.Size-done))...)
+}
+
+// A zeroed is a content in which some extents read as zeros.
+type zeroed struct {
+	content io.ReaderAt
+	zeros   Extents
+}
+
+func (z zeroed) ReadAt(b []byte, at int64) (n int, _ error) {
+	zeros := z.zeros[sort.Search(len(z.zeros), func(i int) bool { return z.zeros[i].End > at }):]
+	for n < len(b) {
+		from, part := at+int64(n), b[n:]
+		if len(zeros) > 0 && zeros[0].At <= from {
+			part = part[:min(int64(len(part)), zeros[0].End-from)]
+			clear(part)
+			n, zeros = n+len(part), zeros[1:]
+			continue
+		}
+		if len(zeros) > 0 {
+			part = part[:min(int64(len(part)), zeros[0].At-from)]
+		}
+		read, err := z.content.ReadAt(part, from)
+		if n += read; read < len(part) {
+			return n, err
+		}
+	}
+	return n, nil
 }

@@ -97,6 +97,7 @@ func largeChanges(b *testing.B, on string, table *report) {
 				content[at]++
 			}
 		}},
+		{"is half zeroed", func() { clear(content[:size/2]) }},
 		{"is half rewritten", func() { fill(content[:size/2]) }},
 		{"loses an eighth at its end", func() { content = content[:size-size/8] }},
 		{"gets an eighth appended", func() { content = content[:size]; fill(content[size-size/8:]) }},

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
 )
 
 // traffic makes a change, and returns the runs of rsync and the bytes of content that it takes.
@@ -144,6 +145,52 @@ func TestNewSparseFileIsAPatch(t *testing.T) {
 		}
 	}
 	c.AssertNoStaging()
+}
+
+// An image is resized and trimmed. Its zeros do not travel, and rsync does not search them.
+func TestZerosOfAnImageAreNoData(t *testing.T) {
+	t.Parallel()
+	for _, fs := range []cluster.FS{cluster.Ext4, cluster.XFS} {
+		t.Run(string(fs), func(t *testing.T) {
+			const part = 2 << 20
+			c := connected(t, cluster.Options{FS: fs, TreeConfig: "inline_max = \"1MiB\"\nbig_delay = \"0s\"\nscrub_rate = 0\n"})
+			a, b := c.Nodes[0], c.Nodes[1]
+			traffic(c, a, func() { must(t, os.WriteFile(a.Path("image"), noiseOf(3*part), 0o644)) })
+			punch := func(f *os.File, at, n int64) error {
+				return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at, n)
+			}
+			put := func(f *os.File, data []byte, at int64) error { _, err := f.WriteAt(data, at); return err }
+			for _, step := range []struct {
+				name       string
+				restart    bool
+				change     func(*os.File) error
+				sent, room int64
+			}{
+				{"zeros are written", false, func(f *os.File) error { return put(f, make([]byte, part), 3*part) }, 0, 4 * part},
+				{"it grows after a restart", true, func(f *os.File) error { return f.Truncate(40 * part) }, 0, 3 * part},
+				{"it grows to larger blocks", false, func(f *os.File) error { return f.Truncate(129 * part) }, 0, 3 * part},
+				{"it is trimmed", false, func(f *os.File) error { return punch(f, 8192, 4*part-8192) }, 0, 8192},
+				{"it is written to after a restart", true, func(f *os.File) error { return put(f, noiseOf(4096), part) }, 8192 + 4096, 8192 + 4096},
+			} {
+				if step.restart {
+					a.Stop()
+					a.Start()
+					c.WaitIdenticalBut(wait, compare.Holes)
+				}
+				before := c.Counters()
+				f, err := os.OpenFile(a.Path("image"), os.O_WRONLY, 0)
+				must(t, err)
+				must(t, errors.Join(step.change(f), f.Close()))
+				c.WaitIdenticalBut(wait, compare.Holes)
+				more := cluster.Since(before, c.Counters())
+				runs, sent, room := cluster.Sum(more, "rsync_runs"), cluster.Sum(more, "bytes_sent"), statOf(t, b.Path("image")).Blocks*512
+				if runs > 0 || sent != step.sent || room < step.room || room > step.room+part { // a clone keeps the zeros that were written
+					t.Errorf("%s: %d runs of rsync, %d bytes of content and %d of the disk", step.name, runs, sent, room)
+				}
+			}
+			c.AssertNoStaging()
+		})
+	}
 }
 
 // Patches and whole files share a batch.

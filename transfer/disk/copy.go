@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ import (
 // of what it has then. It reads the content once, whether the file system can clone it or not. A blank patch needs no src.
 func (t *Tree) copyHashed(ctx context.Context, dst, src *os.File, p blocks.Patch) (signature.Hash, error) {
 	if p.Blank || clone(dst, src) == nil {
-		if err := patchInPlace(dst, p); err != nil {
+		if err := patchInPlace(ctx, dst, p); err != nil {
 			return signature.Hash{}, err
 		}
 		h, _, err := t.root.HashContent(ctx, contentOf(dst), p.Size)
@@ -58,9 +59,14 @@ func (f fullReader) Read(b []byte) (int, error) {
 // zeros is a block of the disk that may be a hole.
 var zeros [4096]byte
 
-func patchInPlace(f *os.File, p blocks.Patch) error {
+func patchInPlace(ctx context.Context, f *os.File, p blocks.Patch) error {
 	if err := f.Truncate(p.Size); err != nil {
 		return err
+	}
+	for _, e := range p.Zeros {
+		if err := makeZeros(ctx, f, e, p.Sparse); err != nil {
+			return err
+		}
 	}
 	buf := make([]byte, min(p.Extents.Bytes(), blocks.Chunk))
 	for _, e := range p.Extents {
@@ -74,6 +80,29 @@ func patchInPlace(f *os.File, p blocks.Patch) error {
 			}
 			at += int64(len(data))
 		}
+	}
+	return nil
+}
+
+// makeZeros turns an extent into zeros. If sparse, it becomes a hole where the file system can punch one.
+func makeZeros(ctx context.Context, f *os.File, e blocks.Extent, sparse bool) error {
+	if sparse {
+		if err := punchHole(f, e.At, e.End-e.At); !errors.Is(err, unix.EOPNOTSUPP) {
+			return err
+		}
+	}
+	buf := make([]byte, min(e.End-e.At, blocks.Chunk))
+	for at := e.At; at < e.End; at += blocks.Chunk {
+		if _, err := f.WriteAt(buf[:min(e.End-at, blocks.Chunk)], at); err != nil || ctx.Err() != nil {
+			return cmp.Or(err, ctx.Err())
+		}
+	}
+	return nil
+}
+
+func punchHole(f *os.File, at, length int64) error {
+	if err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at, length); err != nil {
+		return fmt.Errorf("punch a hole: %w", err)
 	}
 	return nil
 }
@@ -92,8 +121,8 @@ func overwrite(f *os.File, at int64, data []byte, sparse bool) error {
 		if i == from {
 			continue
 		}
-		if err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at+from, i-from); err != nil && err != unix.EOPNOTSUPP {
-			return fmt.Errorf("punch a hole: %w", err)
+		if err := punchHole(f, at+from, i-from); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
+			return err
 		}
 	}
 	return nil
