@@ -118,7 +118,8 @@ func (w plan) planItem(ctx context.Context, known *blocks.Cache, dir *os.File, i
 	return nil, marks.Likeness(content, it.Size)
 }
 
-// If no more than a thinShare-th of a file is data, that travels at 100 Mbit/s in less time than rsync needs to search the holes.
+// A file that is thinShare times as long as its data is sent without a search. At 100 Mbit/s the data takes less
+// time than rsync would need for the holes.
 const thinShare = 32
 
 func (w plan) takesBlank(size int64) bool { return w.PatchFile > 0 && size >= disk.SparseFrom }
@@ -129,7 +130,7 @@ func (w plan) planBlank(ctx context.Context, f *os.File, sums *blocks.Sums, size
 		return nil
 	}
 	data, ok := disk.DataExtents(ctx, f, size, min(max(w.Inline, room), most))
-	data, _ = sums.SplitZeros(data) // reserved room passes for data once it has been read
+	data, _ = sums.SplitZeros(data) // the kernel reports preallocated space as data once it has been read
 	if !ok || len(data) > blocks.MaxExtents {
 		return nil
 	}

@@ -109,7 +109,9 @@ func (in *inspector) proveFolder(ev Scanned) {
 		case !ok || r.Stat.Settled() && r.Stat.Same(e.Stat) || !in.mismatch.unproven(e.Path):
 		case in.mismatch.folders[e.Path]:
 			in.forgetOnDisk(r)
-		default: // a folder would have been scanned by now, and the inspection may end after the first scan
+		default:
+			// A folder is scanned before its parent, so this is none. Forget what the index has beneath it
+			// now: its inspection may come only when the index is trusted again.
 			in.disprove(e.Path, signature.Absent)
 		}
 	}

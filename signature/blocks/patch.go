@@ -31,7 +31,7 @@ func (es Extents) Of(content io.ReaderAt) io.Reader {
 // MaxExtents is the most that a patch has of each kind. Sums.Changed yields half as many at the worst.
 const MaxExtents = maxBlocks - 1
 
-// A Patch makes a content of an earlier one, its basis. All that is not in an extent stays at its offset.
+// A Patch makes a content of an earlier one, its basis. What is in neither Zeros nor Extents stays at its offset.
 type Patch struct {
 	Size    int64   // of the result
 	Sparse  bool    // the result is to have holes for its zeros

@@ -168,8 +168,8 @@ func TestZerosOfAnImageAreNoData(t *testing.T) {
 			}{
 				{"zeros are written", false, func(f *os.File) error { return put(f, make([]byte, part), 3*part) }, 0, 4 * part},
 				{"it grows after a restart", true, func(f *os.File) error { return f.Truncate(40 * part) }, 0, 3 * part},
-				{"it grows to larger blocks", false, func(f *os.File) error { return f.Truncate(129 * part) }, 0, 3 * part},
 				{"it is trimmed", false, func(f *os.File) error { return punch(f, 8192, 4*part-8192) }, 0, 8192},
+				{"it grows to larger blocks", false, func(f *os.File) error { return f.Truncate(129 * part) }, 0, 8192},
 				{"it is written to after a restart", true, func(f *os.File) error { return put(f, noiseOf(4096), part) }, 8192 + 4096, 8192 + 4096},
 			} {
 				if step.restart {
