@@ -251,10 +251,11 @@ func (pt *pointSet) provided(p signature.Path, d *pendingPath) bool {
 	return linked
 }
 
-// complete reports whether every pending path of a unit can be applied now.
+// complete reports whether every pending path of a unit can be applied now. What an interrupted
+// apply has left must be inspected first, since it decides whether a content is needed.
 func (pt *pointSet) complete(name string) bool {
 	for p, d := range pt.pending.allIn(name) {
-		if !pt.provided(p, d) || pt.brake.stops(d.stake) {
+		if pt.echo.unresolved(p) || !pt.provided(p, d) || pt.brake.stops(d.stake) {
 			return false
 		}
 	}

@@ -131,6 +131,36 @@ func TestPointOutlastsABriefRefusal_I9(t *testing.T) {
 	f.is(t, "afterwards", true, 0)
 }
 
+// After a crash the index may name a content that an apply has replaced. A point that brings it back needs it in staging.
+// Simulated with seed 15924378313722765718 and leases.
+func TestPointWaitsForAnInterruptedApply_I9(t *testing.T) {
+	f := newIdleCopy()
+	was := f.get("old").OnDisk
+	f.change("old")
+	applied := f.get("old").Versions[0]
+	f.Core = New(f.cfg, f.ix, Start{Seq: f.Seq(), Known: f.Known(), Points: f.Points(),
+		Journal: []signature.JournalEntry{{Path: "old", Version: applied, Form: signature.Plain, Target: applied.Sig, KeepsNothing: true}}})
+	inspect := f.Step(f.now, PeerUp{ID: benchPeer.Node}).Inspect
+
+	cs := f.changeset()
+	back := benchVersion(f.seq, signature.File)
+	back.Sig = was
+	cs.Paths = []signature.PathVersions{{Path: "old", Versions: []signature.Version{back}}}
+	f.refuses = true
+	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
+	if f.point(); f.Following(wholeTree).Applying {
+		t.Fatal("the point was begun before the disk was inspected")
+	}
+	found := signature.Inspection{Path: "old", Sig: applied.Sig, Stat: signature.Stat{Ino: 100, Dev: 1, CTime: 1, Inspected: f.now.UnixNano(), Links: 1}}
+	f.do(Inspected{Results: []InspectResult{{Task: inspect[0], Found: found}}})
+	f.is(t, "without the content", true, 1)
+	f.refuses = false
+	f.wait(notHereMax)
+	if f.is(t, "afterwards", true, 0); f.get("old").OnDisk != was {
+		t.Errorf("the disk has %+v", f.get("old").OnDisk)
+	}
+}
+
 func TestNodeGoesBackToAReleaseWithoutPoints(t *testing.T) {
 	f := newIdleCopy()
 	f.change("a")
