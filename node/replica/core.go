@@ -30,6 +30,8 @@ type Config struct {
 	Flood int
 	// SlowCopy is the size from which a file is copied beside the batches. 0 is the default.
 	SlowCopy int64
+	// SmallFile is the size below which a replaced file does not wait for the scan of new folders. 0 is the default.
+	SmallFile int64
 	// Eager: no folder waits for the contents in it, nor to be renamed as a whole. That changes the order of events only.
 	Eager bool
 }
@@ -116,7 +118,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 		cfg.Ignored = func(signature.Path, bool) bool { return false }
 	}
 	cfg.Window, cfg.Crowd = cmp.Or(cfg.Window, defaultWindow), cmp.Or(cfg.Crowd, defaultCrowd)
-	cfg.SlowCopy = cmp.Or(cfg.SlowCopy, defaultSlowCopy)
+	cfg.SlowCopy, cfg.SmallFile = cmp.Or(cfg.SlowCopy, defaultSlowCopy), cmp.Or(cfg.SmallFile, defaultSmallFile)
 	c := &Core{cfg: cfg, ix: ix, seq: s.Seq, known: s.Known.Clone(), live: map[signature.Path]int{}}
 	c.inspector = newInspector(c, s)
 	c.echo = newEchoFilter(c)

@@ -23,6 +23,7 @@ type inspector struct {
 	renaming        time.Time                     // when the new name of an old one of them was last found
 	vanishedFolders map[signature.Path]int64      // the folders among them, with the date of that change; also during their last inspection
 	otherNames      map[signature.Path]otherNames // of dirty paths that were renamed
+	replaced        map[signature.Path]bool       // dirty paths that wait for the scan of new folders
 
 	hot       map[signature.Path]heat
 	hotKept   int // how many stayed when the cold ones were last dropped
@@ -48,6 +49,7 @@ func newInspector(c *Core, s Start) *inspector {
 		vanished:        map[signature.Path]time.Time{},
 		vanishedFolders: map[signature.Path]int64{},
 		otherNames:      map[signature.Path]otherNames{},
+		replaced:        map[signature.Path]bool{},
 		hot:             map[signature.Path]heat{},
 		changing:        map[signature.Path]changingFile{},
 		floods:          map[signature.Path]flood{},
@@ -74,6 +76,7 @@ const (
 type hint struct {
 	last     int64 // of the last event
 	since    int64 // of the first, or of the last unlink; 0 after a rename
+	replaced int64 // of the first unlink or rename; 0 without one
 	unlinked bool  // by the last event, which was no rename
 	moved    bool  // the last event was a rename, from or to it
 	deep     bool  // it was made, removed or renamed as a folder
@@ -120,13 +123,13 @@ func (in *inspector) noteEvents(now time.Time, ev Hinted) {
 		if !ok {
 			h.since = at
 		}
-		in.hints[p] = hint{last: at, since: h.since, deep: h.deep}
+		in.hints[p] = hint{last: at, since: h.since, replaced: h.replaced, deep: h.deep}
 	}
 	for _, p := range ev.Unlinked {
-		in.hints[p] = hint{last: at, since: at, unlinked: true}
+		in.hints[p] = hint{last: at, since: at, replaced: cmp.Or(in.hints[p].replaced, at), unlinked: true}
 	}
 	for _, p := range ev.Moved {
-		in.hints[p] = hint{last: at, moved: true}
+		in.hints[p] = hint{last: at, replaced: cmp.Or(in.hints[p].replaced, at), moved: true}
 	}
 }
 
@@ -195,8 +198,16 @@ func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 func (in *inspector) takeDue(now time.Time, wake *wakeup) []signature.Path {
 	batch := make([]signature.Path, 0, min(in.dirty.len(), inspectBatch))
 	var young []deadline
+	newFolders := in.hasNewFolders()
+	if !newFolders {
+		in.releaseReplaced(now)
+	}
 	next := in.dirty.due(now, func(p signature.Path) bool {
-		switch left := in.leftToLast(now, p); {
+		left := in.leftToLast(now, p)
+		if left == 0 && newFolders {
+			left = in.holdReplaced(now, p)
+		}
+		switch {
 		case in.running[p] > 0 || in.applier.active[p]:
 		case left > 0:
 			young = append(young, deadline{now.Add(left), p})
@@ -255,6 +266,7 @@ func (in *inspector) ask(now time.Time, batch []signature.Path, final map[signat
 	})
 	fx.Inspect = slices.Grow(fx.Inspect, len(batch))
 	for _, p := range batch {
+		delete(in.replaced, p)
 		former, stayedAway := in.takeOtherNames(now, p)
 		if in.applier.active[p] {
 			in.markDirtyNow(p)

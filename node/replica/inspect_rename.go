@@ -45,6 +45,41 @@ func (in *inspector) noteRenames(renames []Renamed) map[signature.Path]time.Dura
 	return waits
 }
 
+// A file below defaultSmallFile costs little to send again.
+const defaultSmallFile = 64 << 10
+
+// hasNewFolders reports whether a scan is open that is not of the whole tree. The monitor tells no names in such a folder.
+func (in *inspector) hasNewFolders() bool {
+	some := func(folders map[signature.Path]bool) bool { return len(folders) > 0 && !folders[""] }
+	return len(in.renames.held) > 0 || some(in.scans.has) || some(in.scans.running)
+}
+
+// holdReplaced returns how long the inspection of a file still waits for those scans. It may have been moved or linked
+// into one of the folders and then replaced, as by "rsync --backup-dir" or git-annex.
+func (in *inspector) holdReplaced(now time.Time, p signature.Path) time.Duration {
+	h, wait := in.hints[p], unlinkedMax
+	if h.replaced == 0 || h.deep || in.isQuiesced(p) { // the scan for a deep hint waits for this inspection
+		return 0
+	}
+	if in.dirty.len() > longBacklog {
+		wait = vanishedMax
+	}
+	left := leftOf(wait, now.Sub(time.Unix(0, h.replaced)))
+	if left == 0 || in.get(p).OnDisk.Size < in.cfg.SmallFile {
+		return 0
+	}
+	in.replaced[p] = true
+	return left
+}
+
+func (in *inspector) releaseReplaced(now time.Time) {
+	for p := range in.replaced {
+		if delete(in.replaced, p); in.dirty.has(p) {
+			in.markDirty(p, now)
+		}
+	}
+}
+
 // maxOtherNames bounds the memory of names that wait for a scan.
 const maxOtherNames = 1 << 17
 

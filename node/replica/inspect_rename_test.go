@@ -132,6 +132,69 @@ func TestWhenADeletionWaits(t *testing.T) {
 	}
 }
 
+// What takes the name of something that was renamed waits for the scan that may find the new name.
+func TestWhenAReplacementWaits(t *testing.T) {
+	p, small, large := []signature.Path{"p"}, file("text", 0o644), file("text", 0o644)
+	large.Size = defaultSmallFile
+	folder, symlink := signature.Signature{Type: signature.Folder}, signature.Signature{Type: signature.Symlink, Target: "new"}
+	for name, c := range map[string]struct {
+		was     signature.Signature
+		scanned signature.Path // without end
+		event   Hinted
+		waits   time.Duration
+	}{
+		"a folder":                  {folder, "new", Hinted{Moved: p, Deep: true}, vanishedMax},
+		"a renamed file":            {large, "new", Hinted{Moved: p}, unlinkedMax},
+		"an unlinked file":          {large, "new", Hinted{Unlinked: p}, unlinkedMax},
+		"a file that kept its name": {large, "new", Hinted{}, 0},
+		"a small file":              {small, "new", Hinted{Moved: p}, 0},
+		"a scan of the whole tree":  {large, "", Hinted{Moved: p}, 0},
+	} {
+		b := newBench(t)
+		if b.put("p", c.was, 7, 1); c.was == folder {
+			b.put("p/f", large, 8, 1)
+		}
+		b.step(Hinted{Paths: []signature.Path{"p", "p/f"}})
+		b.wait(time.Second)
+		for _, scanned := range b.scans {
+			b.step(ScanDone{Path: scanned})
+		}
+		clear(b.disk)
+		b.put("p", symlink, 9, 1)
+		b.step(Hinted{Paths: []signature.Path{c.scanned}, Deep: true})
+		began := b.now
+		c.event.Paths, c.event.Now = p, true
+		for b.step(c.event); b.get("p").OnDisk != symlink && b.now.Sub(began) < time.Minute; {
+			b.wait(1)
+			b.step(Hinted{Paths: p, Now: true}) // further events make it neither shorter nor longer
+		}
+		if took := b.now.Sub(began); took != c.waits || b.get("p/f").OnDisk.Exists() {
+			t.Errorf("%s: recorded after %v, not %v: %+v", name, took, c.waits, maps.Collect(b.records()))
+		}
+	}
+}
+
+func TestManyReplacedFilesWaitToTheEndOfTheScan(t *testing.T) {
+	b, large, ev := newBench(t), file("text", 0o644), Hinted{Now: true}
+	large.Size = defaultSmallFile
+	for i := range uint64(longBacklog + 1) {
+		ev.Paths = append(ev.Paths, signature.Path(fmt.Sprint(i)))
+		b.put(ev.Paths[i], large, 10+i, 1)
+	}
+	b.step(ev)
+	b.wait(time.Second)
+	for i, p := range ev.Paths {
+		b.put(p, file("stub", 0o644), uint64(1000+i), 1)
+	}
+	ev.Moved = ev.Paths
+	b.step(Hinted{Paths: []signature.Path{"new"}, Deep: true})
+	b.step(ev)
+	b.wait(vanishedMax / 2)
+	b.made(longBacklog+1, "during the scan")
+	b.step(ScanDone{Path: "new"})
+	b.made(2*(longBacklog+1), "at its end")
+}
+
 // The old name of a folder waits for as long as a slow scan finds its files under the new one, but not for other work.
 func TestSlowRenameIsNoDeletion(t *testing.T) {
 	const files, each = 20, 5 * time.Second

@@ -99,6 +99,11 @@ func (in *inspector) answered(p signature.Path) {
 func (in *inspector) foundPresent(now time.Time, s InspectResult, usable map[signature.Path]signature.Inspection, fx *Effects) {
 	p, found := s.Task.Path, s.Found
 	r, at := in.get(p), in.changedAt(now, s)
+	if in.mustAwaitReplaced(r, found) {
+		in.succeeded(p)
+		in.noteVanished(now, at, r)
+		return
+	}
 	delete(in.vanished, p)
 	in.forgetHint(p)
 	if found.Sig.Type == signature.Folder && r.OnDisk.Type == signature.Folder && (in.isVanishedFolder(p) || inodeOf(r.Stat) != inodeOf(found.Stat)) {

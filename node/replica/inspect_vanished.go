@@ -32,6 +32,17 @@ func (in *inspector) mustAwaitRename(r signature.Record, t InspectTask) bool {
 	return to.Path == "" || !to.OnDisk.SameContent(r.OnDisk) || isBackup(r, to.Path) && !t.stayedAway
 }
 
+// mustAwaitReplaced is mustAwaitRename for a folder whose name was taken again, as by "mv a b; ln -s b a". Recording what is
+// there now would delete all that was beneath it. It waits once, since a busy file may fail its last inspection.
+func (in *inspector) mustAwaitReplaced(r signature.Record, found signature.Inspection) bool {
+	if r.OnDisk.Type != signature.Folder || found.Sig.Type == signature.Folder || in.live[r.Path] == 0 || in.firstScan.running {
+		return false
+	}
+	_, maybeOurs := in.echo.journal[r.Path]
+	_, waits := in.vanished[r.Path]
+	return !maybeOurs && (waits || !in.isVanishedFolder(r.Path))
+}
+
 // noteVanished lets a path wait that was found absent, and was removed at the given time. While events keep coming the monitor
 // gathers them, and an inspection may find out first.
 // If the path was renamed, the hint of its new name is still to come, so its wait begins later.

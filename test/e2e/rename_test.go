@@ -216,6 +216,29 @@ func TestSwappedFoldersAreNotSent(t *testing.T) {
 	})
 }
 
+// An operator moves a folder and leaves a symlink. git-annex does the same with each file, into a new folder.
+func TestWhatLeavesASymlinkIsNotSent(t *testing.T) {
+	backends(t, func(t *testing.T, monitor string) {
+		c := connected(t, cluster.Options{Monitor: monitor})
+		a := c.Nodes[0]
+		write(t, a.Path("file"), strings.Repeat("large", 20_000))
+		site(t, c, "folder")
+		c.WaitAtRest(wait)
+		before := c.Counters()[a.Name]["contents_sent"]
+		a.Pause() // so the new folder is not watched yet
+		must(t, os.Mkdir(a.Path("moved"), 0o755))
+		for _, p := range []string{"file", "folder"} {
+			must(t, os.Rename(a.Path(p), a.Path("moved", p)))
+			must(t, os.Symlink("moved/"+p, a.Path(p)))
+		}
+		a.Cont()
+		c.WaitIdentical(wait)
+		if sent := c.Counters()[a.Name]["contents_sent"] - before; before == 0 || sent > 0 {
+			t.Errorf("%d contents were sent at first, and %d for the move", before, sent)
+		}
+	})
+}
+
 // Only a scan finds this swap, and it comes to the replaced files before it comes to their new names.
 func TestFoldersSwappedWhileStoppedAreNotSent(t *testing.T) {
 	t.Parallel()
