@@ -128,21 +128,35 @@ func (c *Core) RenamedFrom(p signature.Path, stat signature.Stat) (was signature
 	return was
 }
 
-// withOtherNames adds to a batch the other names of its files, and theirs.
-func (in *inspector) withOtherNames(batch []signature.Path) []signature.Path {
-	if len(batch) == 0 && in.dirty.len() == 0 {
+// withOtherNames adds to a batch the other names of its files, and theirs. If it grows too large, whole rows of names
+// are left for the next one: folders that are rotated make a long row for each file.
+func (in *inspector) withOtherNames(due []signature.Path) (batch []signature.Path) {
+	if len(due) == 0 && in.dirty.len() == 0 {
 		clear(in.otherNames) // of old names that needed no inspection
 	}
-	if len(batch) == 0 || len(in.otherNames) == 0 {
-		return batch
+	if len(due) == 0 || len(in.otherNames) == 0 {
+		return due
 	}
-	has := setOf(batch)
-	for i := 0; i < len(batch) && len(batch) < 3*inspectBatch; i++ {
-		o := in.otherNames[batch[i]]
-		for _, q := range [...]signature.Path{o.from, o.to} {
-			if q != "" && !has[q] && in.running[q] == 0 && (in.dirty.has(q) || q == o.from && !in.isLeftToScan(q)) {
-				has[q], batch = true, append(batch, q)
-				in.dirty.drop(q)
+	isDue, has := setOf(due), make(map[signature.Path]bool, len(due))
+	add := func(p signature.Path) {
+		has[p], batch = true, append(batch, p)
+		in.dirty.drop(p)
+	}
+	for _, p := range due {
+		if has[p] {
+			continue
+		}
+		if len(batch) >= 2*inspectBatch {
+			in.markDirtyNow(p)
+			continue
+		}
+		add(p)
+		for i := len(batch) - 1; i < len(batch) && len(batch) < 3*inspectBatch; i++ {
+			o := in.otherNames[batch[i]]
+			for _, q := range [...]signature.Path{o.from, o.to} {
+				if q != "" && !has[q] && in.running[q] == 0 && (isDue[q] || in.dirty.has(q) || q == o.from && !in.isLeftToScan(q)) {
+					add(q)
+				}
 			}
 		}
 	}

@@ -302,6 +302,31 @@ func TestBothNamesOfARenameAreInOneBatch(t *testing.T) {
 	}
 }
 
+// Each file of rotated folders takes the name of the next. If a batch ended within such a row, the peers would lose a content.
+func TestARowOfRenamesIsInOneBatch(t *testing.T) {
+	const rows, length = 700, 5
+	name := func(row, i int) signature.Path { return signature.Path(fmt.Sprint(i, ".", row)) }
+	files := map[signature.Path]string{}
+	for n := range rows * (length - 1) {
+		files[name(n%rows, n/rows)] = fmt.Sprint(n)
+	}
+	b, ev := holding(t, files), Hinted{}
+	for n := len(files) - 1; n >= 0; n-- {
+		b.rename(&ev, name(n%rows, n/rows), name(n%rows, n/rows+1))
+	}
+	batchOf := map[signature.Path]int{}
+	for i, next := range []Event{ev, Tick{}} {
+		for _, task := range b.Step(b.now, next).Inspect {
+			batchOf[task.Path] = 1 + i
+		}
+	}
+	for _, m := range ev.Renamed {
+		if batchOf[m.From] != batchOf[m.To] || len(batchOf) <= 2*inspectBatch {
+			t.Fatalf("%v are in the batches %d and %d of %d paths", m, batchOf[m.From], batchOf[m.To], len(batchOf))
+		}
+	}
+}
+
 func TestNameThatGetsASuffix(t *testing.T) {
 	for _, editor := range []bool{false, true} {
 		b, ev := holding(t, map[signature.Path]string{"f": "text"}), Hinted{}
