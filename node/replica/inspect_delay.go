@@ -197,6 +197,27 @@ func (in *inspector) missedTruncation(s InspectResult) bool {
 	return s.Task.OnDisk.Type == signature.File && s.Task.Rewritten(s.Found.Sig)
 }
 
+// copyRate is how fast a copy is expected to be inspected, in bytes a second. At the default big_size that outlasts big_delay.
+const copyRate = 8 << 20
+
+// precedesItsCopy reports whether a large file has become a small one while others are still being read. One of them may
+// have its old content, as after copytruncate. It then counts as open for a while, so that the peers can make that copy themselves.
+func (in *inspector) precedesItsCopy(s InspectResult) bool {
+	was, is := s.Task.OnDisk.Size, s.Found.Sig
+	if was < largeFile || is.Type != signature.File || is.Size >= largeFile/2 || !s.Task.Rewritten(is) || s.Task.Truncated.Seconds() >= float64(was)/copyRate {
+		return false
+	}
+	if s.Task.Truncated == 0 || in.hasNewFolders() { // the event of the copy may be still to come, or the scan that finds it
+		return true
+	}
+	for _, m := range in.changing {
+		if m.truncated.IsZero() {
+			return true
+		}
+	}
+	return len(in.running) > 0
+}
+
 // RewriteRest is how long to wait before the next inspection, since the close may cause no event.
 func (t InspectTask) RewriteRest() time.Duration {
 	return min(max(20*time.Millisecond, t.Truncated/8), time.Second, max(TruncatedFor-t.Truncated, 1))

@@ -69,6 +69,51 @@ func TestTruncatedFileIsNoChangeYet_I2(t *testing.T) {
 	about("frozen", b.saved("p", ""), 0)
 }
 
+// logrotate copies a log and empties it. The copy takes longer to inspect, or is put off since it is large.
+func TestEmptiedLogWaitsForItsCopy(t *testing.T) {
+	const copied = "log.1"
+	for name, c := range map[string]struct {
+		size        int64
+		later       bool
+		reads, want time.Duration
+	}{
+		"its copy is read":    {5 * copyRate, false, time.Second, time.Second},
+		"its copy is put off": {5 * copyRate, true, time.Second, time.Second},
+		"a read never ends":   {5 * copyRate, false, time.Hour, 5 * time.Second},
+		"that of a huge log":  {500 * copyRate, false, time.Hour, TruncatedFor},
+		"nothing is read":     {5 * copyRate, false, 0, 20 * time.Millisecond},
+		"a small log":         {largeFile - 1, false, time.Second, 0},
+	} {
+		log := file("lines", 0o644)
+		log.Size = c.size
+		b := newBench(t)
+		b.put("log", log, 7, 1)
+		b.step(Hinted{Paths: []signature.Path{"log"}})
+		b.wait(time.Second)
+		b.put(copied, log, 8, 1)
+		b.put("log", file("", 0o644), 7, 1)
+		began, tasks := b.now, b.Step(b.now, Hinted{Paths: []signature.Path{"log", copied}}).Inspect
+		for b.get("log").OnDisk == log && b.now.Sub(began) < time.Minute {
+			var seen Inspected
+			tasks = slices.DeleteFunc(tasks, func(task InspectTask) bool {
+				s := InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)}
+				if left := c.reads - b.now.Sub(began); task.Path == copied && left > 0 {
+					if s = (InspectResult{Task: task, Later: left}); !c.later {
+						return false
+					}
+				}
+				seen.Results = append(seen.Results, s)
+				return true
+			})
+			tasks = append(tasks, b.Step(b.now, seen).Inspect...)
+			b.now = b.now.Add(10 * time.Millisecond)
+		}
+		if took := b.now.Sub(began); took < c.want || took > c.want+c.want/4+20*time.Millisecond {
+			t.Errorf("%s: recorded after %v, not %v", name, took, c.want)
+		}
+	}
+}
+
 // A content that an empty file replaces is kept, unless it was rotated: then the file is not
 // emptied before its other name exists.
 func TestEmptiedContentIsKept_I2(t *testing.T) {

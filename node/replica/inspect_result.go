@@ -26,6 +26,9 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 			in.markDirtyNow(p)
 		case s.Later > 0:
 			in.stillChanging(now, s)
+		case in.precedesItsCopy(s):
+			s.Later, s.Truncated = s.Task.RewriteRest(), true
+			in.stillChanging(now, s)
 		case signature.IsMount(found.Err) && !in.isIndexed(p): // nothing waits for it, and a scan finds what the mount hides
 			in.succeeded(p)
 			in.forgetHint(p)
