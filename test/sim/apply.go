@@ -14,6 +14,7 @@ type fakeRun struct {
 	d       *fakeDisk
 	staged  func(replica.Staged) (content string, ok bool)
 	used    func(replica.Staged)
+	spent   map[replica.Staged]bool                                    // all that was used
 	written func(p signature.Path, was signature.Hash, content string) // by a user
 	keep    func(p signature.Path, content string)
 	rests   func(signature.Path, *inode) bool              // somebody has what is displaced open
@@ -100,8 +101,11 @@ func (r *fakeRun) prepare(i int, t replica.ApplyTask) replica.Outcome {
 	switch t.Source {
 	case replica.FromStaging:
 		c, ok := r.staged(t.Staged)
+		if !ok && r.spent[t.Staged] {
+			return replica.NoSource // an apply has used it and failed afterwards
+		}
 		if !ok {
-			return replica.Blocked
+			return replica.Blocked // stricter than a real disk, so that a content that is released too early shows
 		}
 		r.copies[i] = c
 	case replica.FromCopy:

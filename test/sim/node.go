@@ -41,6 +41,8 @@ type simNode struct {
 	deaf        bool // hints are lost
 	serve       []serveJob
 
+	spentStaged map[replica.Staged]bool // staged contents that an apply has put in place
+
 	unserved bool // every content that it is asked for fails
 
 	decides     []replica.DecideTask // splits to be decided here
@@ -120,6 +122,7 @@ func (s *sim) newNode(id int) *simNode {
 	n := &simNode{
 		s: s, id: id, node: signature.NodeID{byte(id + 1)}, ix: &tracedIndex{Memory: index.NewMemory(), puts: map[signature.Path][]signature.Record{}, unsaved: map[signature.Path]bool{}}, store: map[string]bool{},
 		past: replica.MemoryHistory{}, changed: map[signature.Path]dated{}, edits: map[signature.Path]int{}, ousted: map[signature.Path][]string{}, recorded: map[signature.Path]int{}, blocked: map[signature.Path]bool{},
+		spentStaged: map[replica.Staged]bool{},
 	}
 	n.disk = newDisk(n)
 	n.actor = signature.Actor{Node: n.node, Incarnation: 1}

@@ -75,10 +75,10 @@ func (n *simNode) scanOne() {
 func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 	tasks, refused := n.admit(tasks)
 	r := &fakeRun{
-		d: n.disk, stop: -1, full: n.full,
+		d: n.disk, stop: -1, full: n.full, spent: n.spentStaged,
 		staged:  func(st replica.Staged) (string, bool) { c, ok := n.staged[st]; return c, ok },
 		written: n.written,
-		used:    func(st replica.Staged) { delete(n.staged, st) },
+		used:    func(st replica.Staged) { delete(n.staged, st); n.spentStaged[st] = true },
 		keep:    func(_ signature.Path, c string) { n.store[c] = true },
 		rests:   func(p signature.Path, at *inode) bool { return n.rests(p, at, rng) },
 		refuse: func(p signature.Path) (replica.Outcome, bool) {
