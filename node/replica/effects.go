@@ -51,7 +51,7 @@ type InspectTask struct {
 	Changing time.Duration
 	// Quiet: nobody writes the path now, so there is no need to wait.
 	Quiet bool
-	// Truncated is how long the file has been found truncated and still open; see Rewritten.
+	// Truncated is how long the file has been waiting since it was found truncated; see Rewritten.
 	Truncated time.Duration
 	// Former is set for a file that the index has under its name from before a folder was renamed.
 	Former *Former

@@ -135,7 +135,7 @@ type InspectResult struct {
 	// Later: the file was not inspected, because it is large and fresh or is being written. Try
 	// again after this time.
 	Later time.Duration
-	// Truncated, with Later: its writer has truncated it and not closed it yet.
+	// Truncated, with Later: its writer has truncated it and not closed it yet, or see precedesItsCopy.
 	Truncated bool
 	Changed   Span // when
 

@@ -114,6 +114,23 @@ func TestEmptiedLogWaitsForItsCopy(t *testing.T) {
 	}
 }
 
+// logrotate may make the folder for the copy first, and then only its scan finds that.
+func TestEmptiedLogWaitsForANewFolder(t *testing.T) {
+	b, log := newBench(t), file("lines", 0o644)
+	log.Size = 5 * copyRate
+	b.put("log", log, 7, 1)
+	b.step(Hinted{Paths: []signature.Path{"log"}})
+	b.wait(time.Second)
+	b.put("log", file("", 0o644), 7, 1)
+	b.step(Hinted{Paths: []signature.Path{"old"}, Deep: true})
+	b.step(Hinted{Paths: []signature.Path{"log"}})
+	b.wait(time.Second)
+	b.made(1, "during the scan")
+	b.step(ScanDone{Path: "old"})
+	b.wait(time.Second)
+	b.made(2, "after it")
+}
+
 // A content that an empty file replaces is kept, unless it was rotated: then the file is not
 // emptied before its other name exists.
 func TestEmptiedContentIsKept_I2(t *testing.T) {

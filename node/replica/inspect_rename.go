@@ -48,13 +48,14 @@ func (in *inspector) noteRenames(renames []Renamed) map[signature.Path]time.Dura
 // A file below defaultSmallFile costs little to send again.
 const defaultSmallFile = 64 << 10
 
-// hasNewFolders reports whether a scan is open that is not of the whole tree. The monitor tells no names in such a folder.
+// hasNewFolders reports whether a scan of less than the whole tree is queued or running. That is mostly of a new
+// folder, whose names no hint tells.
 func (in *inspector) hasNewFolders() bool {
 	some := func(folders map[signature.Path]bool) bool { return len(folders) > 0 && !folders[""] }
 	return len(in.renames.held) > 0 || some(in.scans.has) || some(in.scans.running)
 }
 
-// holdReplaced returns how long the inspection of a file still waits for those scans. It may have been moved or linked
+// holdReplaced returns how long a file that was renamed or unlinked still waits for those scans. It may have been moved or linked
 // into one of the folders and then replaced, as by "rsync --backup-dir" or git-annex.
 func (in *inspector) holdReplaced(now time.Time, p signature.Path) time.Duration {
 	h, wait := in.hints[p], unlinkedMax
@@ -72,6 +73,7 @@ func (in *inspector) holdReplaced(now time.Time, p signature.Path) time.Duration
 	return left
 }
 
+// releaseReplaced ends those waits.
 func (in *inspector) releaseReplaced(now time.Time) {
 	for p := range in.replaced {
 		if delete(in.replaced, p); in.dirty.has(p) {
@@ -128,8 +130,8 @@ func (c *Core) RenamedFrom(p signature.Path, stat signature.Stat) (was signature
 	return was
 }
 
-// withOtherNames adds to a batch the other names of its files, and theirs. If it grows too large, whole rows of names
-// are left for the next one: folders that are rotated make a long row for each file.
+// withOtherNames adds to a batch the other names of its files, and theirs. If it grows too large, whole chains of renames
+// are left for the next one. Folders that are rotated make such a chain for each file.
 func (in *inspector) withOtherNames(due []signature.Path) (batch []signature.Path) {
 	if len(due) == 0 && in.dirty.len() == 0 {
 		clear(in.otherNames) // of old names that needed no inspection

@@ -142,13 +142,19 @@ func TestWhenAReplacementWaits(t *testing.T) {
 		scanned signature.Path // without end
 		event   Hinted
 		waits   time.Duration
+		before  func(*bench)
 	}{
-		"a folder":                  {folder, "new", Hinted{Moved: p, Deep: true}, vanishedMax},
-		"a renamed file":            {large, "new", Hinted{Moved: p}, unlinkedMax},
-		"an unlinked file":          {large, "new", Hinted{Unlinked: p}, unlinkedMax},
-		"a file that kept its name": {large, "new", Hinted{}, 0},
-		"a small file":              {small, "new", Hinted{Moved: p}, 0},
-		"a scan of the whole tree":  {large, "", Hinted{Moved: p}, 0},
+		"a folder":                  {folder, "new", Hinted{Moved: p, Deep: true}, vanishedMax, nil},
+		"a renamed file":            {large, "new", Hinted{Moved: p}, unlinkedMax, nil},
+		"an unlinked file":          {large, "new", Hinted{Unlinked: p}, unlinkedMax, nil},
+		"a file that kept its name": {large, "new", Hinted{}, 0, nil},
+		"a small file":              {small, "new", Hinted{Moved: p}, 0, nil},
+		"a scan of the whole tree":  {large, "", Hinted{Moved: p}, 0, nil},
+		"a file in a frozen unit":   {large, "new", Hinted{Moved: p}, 0, func(b *bench) { b.step(Quiesce{On: true}) }},
+		"a folder that an interrupted apply has replaced": {folder, "new", Hinted{}, 0, func(b *bench) {
+			b.ledger["p"] = signature.JournalEntry{Path: "p", Version: othersVersion(1, symlink), Form: signature.Plain, Target: symlink}
+			b.restart()
+		}},
 	} {
 		b := newBench(t)
 		if b.put("p", c.was, 7, 1); c.was == folder {
@@ -161,6 +167,10 @@ func TestWhenAReplacementWaits(t *testing.T) {
 		}
 		clear(b.disk)
 		b.put("p", symlink, 9, 1)
+		b.now = b.now.Add(time.Second) // its stat is settled: in a frozen unit it is inspected until then, and this clock stands still
+		if c.before != nil {
+			c.before(b)
+		}
 		b.step(Hinted{Paths: []signature.Path{c.scanned}, Deep: true})
 		began := b.now
 		c.event.Paths, c.event.Now = p, true
@@ -302,27 +312,31 @@ func TestBothNamesOfARenameAreInOneBatch(t *testing.T) {
 	}
 }
 
-// Each file of rotated folders takes the name of the next. If a batch ended within such a row, the peers would lose a content.
-func TestARowOfRenamesIsInOneBatch(t *testing.T) {
-	const rows, length = 700, 5
-	name := func(row, i int) signature.Path { return signature.Path(fmt.Sprint(i, ".", row)) }
+// Each file of rotated folders takes the name of the next. If a batch ended within such a chain, the peers would lose a content.
+func TestChainOfRenamesIsInOneBatch_I1(t *testing.T) {
+	const chains, length = 700, 5
+	name := func(chain, i int) signature.Path { return signature.Path(fmt.Sprint(i, ".", chain)) }
 	files := map[signature.Path]string{}
-	for n := range rows * (length - 1) {
-		files[name(n%rows, n/rows)] = fmt.Sprint(n)
+	for n := range chains * (length - 1) {
+		files[name(n%chains, n/chains)] = fmt.Sprint(n)
 	}
 	b, ev := holding(t, files), Hinted{}
 	for n := len(files) - 1; n >= 0; n-- {
-		b.rename(&ev, name(n%rows, n/rows), name(n%rows, n/rows+1))
+		b.rename(&ev, name(n%chains, n/chains), name(n%chains, n/chains+1))
 	}
+	ev.Paths = append(ev.Paths, "0x") // it is due with the first batch, which has no room for it
 	batchOf := map[signature.Path]int{}
 	for i, next := range []Event{ev, Tick{}} {
 		for _, task := range b.Step(b.now, next).Inspect {
 			batchOf[task.Path] = 1 + i
 		}
 	}
+	if len(batchOf) != chains*length+1 {
+		t.Errorf("%d of %d paths are inspected", len(batchOf), chains*length+1)
+	}
 	for _, m := range ev.Renamed {
-		if batchOf[m.From] != batchOf[m.To] || len(batchOf) <= 2*inspectBatch {
-			t.Fatalf("%v are in the batches %d and %d of %d paths", m, batchOf[m.From], batchOf[m.To], len(batchOf))
+		if batchOf[m.From] != batchOf[m.To] {
+			t.Fatalf("%v are in the batches %d and %d", m, batchOf[m.From], batchOf[m.To])
 		}
 	}
 }
