@@ -116,6 +116,7 @@ func (h *OwnCTimes) Begin(batch []ApplyTask, ctime func(signature.Path) int64) (
 				delete(h.folders, p)
 				continue
 			}
+			f.was = min(f.was, f.is) // if the clock was set back, each later apply would move the date
 			h.folders[p] = f
 		}
 	}
@@ -133,7 +134,7 @@ func (h *OwnCTimes) BeginRename(t RenameTask, ctime func(signature.Path) int64) 
 	h.folders[t.To] = ownCTime{was: was, busy: true}
 	return func() {
 		if is := ctime(t.To); is != 0 && was != 0 && ctime(t.From) == 0 {
-			h.folders[t.To] = ownCTime{was: was, is: is}
+			h.folders[t.To] = ownCTime{was: min(was, is), is: is}
 		} else {
 			delete(h.folders, t.To)
 		}

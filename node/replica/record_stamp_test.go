@@ -104,6 +104,10 @@ func TestHands(t *testing.T) {
 	at["d"] = 5
 	end()
 	say("after the clock was set back", Span{5, 5})
+	end = h.Begin([]ApplyTask{{Path: "d/x"}}, ctime)
+	at["d"] = 7
+	end()
+	say("after one more apply by that clock", Span{5, 7})
 	end = h.Begin([]ApplyTask{{Path: "d", Expect: signature.Signature{Type: signature.Folder}}}, ctime)
 	delete(at, "d")
 	end()
