@@ -86,6 +86,7 @@ type Config struct {
 
 	smallQueue bool          // tests: the kernel's queue is bounded
 	closeWait  time.Duration // tests: instead of the constant
+	armWait    time.Duration // likewise
 }
 
 // Stats counts since Open.
@@ -122,6 +123,7 @@ type Monitor struct {
 	root         string
 	gather       time.Duration
 	closeWait    time.Duration
+	armWait      time.Duration
 	running      sync.Mutex
 	closing      sync.Once
 	closed       chan struct{}
@@ -138,7 +140,8 @@ func Open(cfg Config) (*Monitor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open monitor: %w", err)
 	}
-	m := &Monitor{counters: new(counters), root: cfg.Root, gather: cfg.Gather, closeWait: cmp.Or(cfg.closeWait, closeWait), closed: make(chan struct{})}
+	m := &Monitor{counters: new(counters), root: cfg.Root, gather: cfg.Gather, closed: make(chan struct{})}
+	m.closeWait, m.armWait = cmp.Or(cfg.closeWait, closeWait), cmp.Or(cfg.armWait, armWait)
 	m.sink = newSink(cfg)
 	if cfg.Backend == Poll {
 		m.name, m.backend = Poll, openPoll(cfg, m.sink, m.counters)
@@ -259,6 +262,7 @@ func (m *Monitor) deliver(ctx context.Context, cancel func(), hints chan<- []Hin
 		case <-m.sink.pending.wake:
 		}
 		m.awaitMore(ctx)
+		m.awaitArming(ctx)
 		batch, flushed := m.sink.pending.take()
 		if len(batch) == 0 {
 			closeAll(flushed)
@@ -333,6 +337,26 @@ func (m *Monitor) awaitClose(ctx context.Context) bool {
 		}
 	}
 	return true
+}
+
+// armWait is enough to watch some thousand folders.
+const armWait = 250 * time.Millisecond
+
+// awaitArming waits for the deep hints of new folders, which come only once those are watched. Later changes would
+// overtake them, and a file that was moved into such a folder would seem to be gone.
+func (m *Monitor) awaitArming(ctx context.Context) {
+	b, ok := m.backend.(*recursive)
+	if !ok {
+		return
+	}
+	if armed := b.inbox.arming(); armed != nil {
+		select {
+		case <-armed:
+		case <-time.After(m.armWait):
+		case <-ctx.Done():
+		case <-m.closed:
+		}
+	}
 }
 
 // Flush returns a channel that is closed once Run's reader has received the hints for all

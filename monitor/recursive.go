@@ -99,10 +99,10 @@ func (b *recursive) named(rel string, folder bool, m hintFlags) {
 	if b.sink.skip(rel) {
 		return
 	}
-	b.sink.named(rel, m)
 	if folder {
-		b.inbox.add(rel)
+		b.inbox.add(rel) // first, so that awaitArming knows of it when the hint wakes the monitor
 	}
+	b.sink.named(rel, m)
 }
 
 // lost handles lost events: the whole tree is armed and hinted again.
@@ -141,6 +141,7 @@ func (b *recursive) run(ctx context.Context) error {
 // follow arms the names in the inbox.
 func (b *recursive) follow(ctx context.Context) {
 	names, all, lost, flushes := b.inbox.take()
+	defer b.inbox.done()
 	defer func() {
 		for _, c := range flushes {
 			b.sink.pending.flush(c)

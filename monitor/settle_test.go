@@ -3,7 +3,11 @@
 package monitor
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -86,4 +90,36 @@ func TestFileThatStaysEmptyAndOpenIsHinted(t *testing.T) {
 		defer f.Close()
 		r.awaitHint("lock")
 	})
+}
+
+// unarmed returns a monitor that does not run yet. It has heard of the new folder d, and of the file f that was moved into it.
+func unarmed(t *testing.T, cfg Config) *Monitor {
+	cfg.Root, cfg.Backend = t.TempDir(), Fsnotify
+	put(t, cfg.Root+"/f", "")
+	m := open(t, cfg)
+	for i := range 300 { // they take a while to watch
+		must(t, os.MkdirAll(fmt.Sprint(cfg.Root, "/d/", i), 0o755))
+	}
+	must(t, os.Rename(cfg.Root+"/f", cfg.Root+"/d/f"))
+	(&reader{t: t, m: m}).await("both events", func() bool { return m.Stats().Events == 2 })
+	return m
+}
+
+func TestChangesDoNotOvertakeANewFolder(t *testing.T) {
+	m := unarmed(t, Config{armWait: time.Hour})
+	hints, done := make(chan []Hint), make(chan error, 1)
+	go func() { done <- m.Run(t.Context(), hints) }()
+	if batch := <-hints; !slices.Contains(batch, Hint{Path: "d", Deep: true}) {
+		t.Errorf("the first hints are %+v", batch)
+	}
+	must(t, errors.Join(m.Close(), <-done))
+}
+
+// A tree of any size may be moved in. Here the arming never even begins.
+func TestTheWaitForNewFoldersEnds(t *testing.T) {
+	m := unarmed(t, Config{})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	m.awaitArming(ctx)
+	must(t, ctx.Err())
 }
