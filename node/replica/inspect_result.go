@@ -43,7 +43,7 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 			in.echo.unchanged(p, fx)
 		case found.Sig.Type == signature.Absent:
 			absent = append(absent, s)
-		case in.renames.holds(p):
+		case in.renames.holds(p) && found.Sig.Type == signature.Folder:
 			in.succeeded(p)
 			in.forgetHint(p)
 		default:

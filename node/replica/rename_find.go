@@ -61,10 +61,16 @@ func (rn *renamer) inspected(now time.Time, results []InspectResult, usable map[
 	for i := 0; rn.found != nil && i < len(results); i++ {
 		c, p := rn.found, results[i].Task.Path
 		found, ok := usable[p]
-		if p == c.To && !(ok && isSameFolder(c.was, found)) || p == c.From && !(ok && found.Sig.Type == signature.Absent) || isBeneath(c.Rename, p) {
+		if p == c.To && !(ok && isSameFolder(c.was, found)) || p == c.From && !(ok && isLeftBehind(found)) || isBeneath(c.Rename, p) {
 			rn.giveUp()
 		}
 	}
+}
+
+// isLeftBehind reports whether an old name has nothing, or a symlink. That is recorded after the rename, as if it had come later.
+// Moving file after file would leave the peers without the old name for longer.
+func isLeftBehind(found signature.Inspection) bool {
+	return found.Sig.Type == signature.Absent || found.Sig.Type == signature.Symlink
 }
 
 // isSameFolder compares the mtime too, so a new folder that reuses the inode number is another.
@@ -97,7 +103,7 @@ func (rn *renamer) find(now time.Time, results []InspectResult, usable map[signa
 	}
 }
 
-// A goneFolder is the record of a folder that was found absent, and the date of that change.
+// A goneFolder is the record of a folder that was found gone, and the date of that change.
 type goneFolder struct {
 	record signature.Record
 	at     int64
@@ -119,7 +125,7 @@ func (rn *renamer) goneFolders(now time.Time, results []InspectResult) map[inode
 		add(p, at)
 	}
 	for i := range results {
-		if s := &results[i]; s.Task.OnDisk.Type == signature.Folder && s.Found.Sig.Type == signature.Absent {
+		if s := &results[i]; s.Task.OnDisk.Type == signature.Folder && isLeftBehind(s.Found) {
 			add(s.Task.Path, rn.inspector.changedAt(now, *s))
 		}
 	}
@@ -284,7 +290,8 @@ func (rn *renamer) tellPeers(m signature.Rename, fx *Effects) {
 // afterOwn does for a rename of our own what recording each path would.
 func (rn *renamer) afterOwn(now time.Time, m signature.Rename, paths []signature.Path) {
 	rn.inspector.confirmAbsent(m.From)
-	rn.inspector.scan(m.From) // the scanner forgets the flags and mounts that it had found there
+	rn.inspector.markDirtyNow(m.From) // it may have a symlink
+	rn.inspector.scan(m.From)         // the scanner forgets the flags and mounts that it had found there
 	rn.count.VersionsMade += uint64(2 * m.Paths)
 	for _, p := range paths {
 		rn.brake.countCreated(now, m.NewName(p))

@@ -79,6 +79,25 @@ func TestHotFolderIsRenamedAsAWhole(t *testing.T) {
 	}
 }
 
+// The symlink is a change of its own, whether the rename is announced or given up.
+func TestFolderThatLeavesASymlink(t *testing.T) {
+	for _, changed := range []bool{false, true} {
+		b := renamedUnseen(t)
+		b.put("old", symlink("new"), 11, 1)
+		if changed {
+			b.put("new/f", file("other", 0o644), 8, 1)
+		}
+		b.step(Hinted{Paths: []signature.Path{"new", "old"}, Deep: true})
+		m := b.announced(nil)
+		b.step(RenameDone{})
+		b.step(ScanDone{Path: "new"})
+		b.wait(time.Second)
+		if r := b.get("old"); (m == nil) != changed || r.OnDisk.Type != signature.Symlink || b.get("old/g").OnDisk.Exists() {
+			t.Errorf("with a changed file %v: the rename is %+v, and the old name has %+v", changed, m, r)
+		}
+	}
+}
+
 // The peers would otherwise show a state under the new name that it never had, or be without the old name during a deployment.
 func TestOnlyAFolderAtRestIsAnnounced(t *testing.T) {
 	for name, user := range map[string]func(b *bench) (later func()){

@@ -216,6 +216,26 @@ func TestSwappedFoldersAreNotSent(t *testing.T) {
 	})
 }
 
+// Moving file after file would empty the old name on the peers, long before the symlink is there.
+func TestFolderThatLeavesASymlinkIsRenamedAsAWhole(t *testing.T) {
+	backends(t, func(t *testing.T, monitor string) {
+		c := connected(t, cluster.Options{Monitor: monitor})
+		a, b := c.Nodes[0], c.Nodes[1]
+		site(t, c, "old")
+		c.WaitAtRest(wait)
+		before := inodeAt(t, b.Path("old", "sub"))
+		a.Pause() // so the old name is never found absent
+		must(t, os.Rename(a.Path("old"), a.Path("new")))
+		must(t, os.Symlink("new", a.Path("old")))
+		a.Cont()
+		c.WaitIdentical(wait)
+		if inodeAt(t, b.Path("new", "sub")) != before {
+			t.Error("the peer has made another folder")
+		}
+		c.AssertSilent(time.Second)
+	})
+}
+
 // An operator moves a folder and leaves a symlink. git-annex does the same with each file, into a new folder.
 func TestWhatLeavesASymlinkIsNotSent(t *testing.T) {
 	backends(t, func(t *testing.T, monitor string) {

@@ -25,7 +25,8 @@ func withRenames(h history) history {
 	return h
 }
 
-// renameFolder fills a folder, lets the cluster catch up, and renames the folder. Mostly it goes on for a part of the rename.
+// renameFolder fills a folder, lets the cluster catch up, and renames the folder. It may leave a symlink.
+// Mostly it goes on for a part of the rename.
 func (s *sim) renameFolder(n *simNode, rng *rand.Rand) {
 	d := n.disk
 	for _, p := range s.names {
@@ -41,7 +42,10 @@ func (s *sim) renameFolder(n *simNode, rng *rand.Rand) {
 		return
 	}
 	from, to := folders[rng.IntN(len(folders))], free[rng.IntN(len(free))]
-	if s.rename(n, from, to); !n.down && !n.deaf && rng.IntN(2) == 0 {
+	if s.rename(n, from, to); d.names[from] == nil && rng.IntN(3) == 0 {
+		s.place(n, from, d.make(signature.Symlink, 0, s.fresh()))
+	}
+	if !n.down && !n.deaf && rng.IntN(2) == 0 {
 		n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{from, to}, Deep: true})
 	}
 	for i := rng.IntN(40); i > 0 && s.one(rng); i-- {
