@@ -322,6 +322,10 @@ func (m *splitMatrix) judge(t *testing.T, c splitCase, variants [2]map[string]co
 				if ds := compare.Diff(sides[winner], c.kind.of(is)); len(ds) > 0 {
 					return fmt.Sprintf("%d differences, such as %v", len(ds), ds[0])
 				}
+				// The old variant is listed only once its ignored paths have been moved to the new one.
+				if text, err := n.Clsync("units", "show", c.kind.name, "--tree", c.way.name); err != nil || strings.Contains(text, "split brain, decided") {
+					return fmt.Sprint(text, err)
+				}
 				return ""
 			})
 			ids := c.kept(t, n)
