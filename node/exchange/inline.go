@@ -31,7 +31,7 @@ func (x *Exchange) inlineLimit(task replica.FetchTask) int64 {
 }
 
 // pushInline sends items of a want from beneath dir as planned, and returns which it sent. It skips files that
-// are unreadable or differ from their stat. stats is nil for contents that cannot change.
+// are unreadable or no longer have the content. stats is nil for contents that cannot change.
 func (x *Exchange) pushInline(ctx context.Context, to signature.NodeID, w plan, dir *os.File, which []int, stats []signature.Stat) (sent []int, err error) {
 	s, err := x.node.Hub().OpenStream(ctx, to, message.Push{Tree: x.tree.Name, Batch: w.Batch, Lane: message.InlineLane}.Encode())
 	if err != nil {
@@ -46,7 +46,7 @@ func (x *Exchange) pushInline(ctx context.Context, to signature.NodeID, w plan, 
 	for _, i := range which {
 		c := *w.inline[i]
 		if c.data = buf[:c.dataLen()]; !c.filed {
-			if m, err := inspect.ReadExtents(dir, string(w.Items[i].Path), c.Size, c.Extents, c.data); err != nil || stats != nil && !m.Same(stats[i]) {
+			if m, err := inspect.ReadExtents(dir, string(w.Items[i].Path), c.Extents, c.data); err != nil || !w.stillHas(ctx, dir, i, m, stats) {
 				continue
 			}
 		}

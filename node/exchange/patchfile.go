@@ -80,7 +80,7 @@ const patchSuffix = "-patch"
 var errNoPatchFile = errors.New("no patch file can be written")
 
 // pushPatchFile sends the data of the patches for items of a want, and returns the items that it sent. Like pushInline,
-// it skips files that are unreadable or differ from their stat.
+// it skips files that are unreadable or no longer have the content.
 func (x *Exchange) pushPatchFile(ctx context.Context, to signature.NodeID, w plan, dir *os.File, which []int, stats []signature.Stat) (sent []int, err error) {
 	d, err := x.root.Open(w.top)
 	if err != nil {
@@ -119,7 +119,7 @@ func writePatchFile(ctx context.Context, f *os.File, w plan, dir *os.File, which
 		if err := errors.Join(err, src.Close()); err != nil {
 			return nil, err
 		}
-		if unknown == nil && n == w.bytes(i) && (stats == nil || m.Same(stats[i])) {
+		if unknown == nil && n == w.bytes(i) && w.stillHas(ctx, dir, i, m, stats) {
 			written, size = append(written, i), size+n
 		}
 	}

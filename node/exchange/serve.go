@@ -119,6 +119,10 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answer
 			m, err := top.Stat(w.Items[i].Path)
 			return err == nil && m.Same(stats[i])
 		}
+		mayHave := func(i int) bool {
+			m, err := top.Stat(w.Items[i].Path)
+			return err == nil && (m.Same(stats[i]) || w.mayHaveGrown(i, m))
+		}
 		hasChanged := func(i int) {
 			answers[i] = message.NotHere
 			kept = append(kept, i)
@@ -128,7 +132,7 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answer
 			switch answers[i] {
 			case message.Sealed:
 				// Files of the small lane are not checked first: a changed one only wastes its transfer.
-				if small || unchanged(i) {
+				if small || mayHave(i) {
 					live = append(live, i)
 				} else {
 					hasChanged(i)

@@ -89,11 +89,15 @@ func (r *Root) HashAt(ctx context.Context, dir *os.File, name string) (signature
 // returns the stat after reading. Any other type is ErrKind, and is not opened.
 func ReadAt(dir *os.File, name string, content []byte) (signature.Stat, error) {
 	size := int64(len(content))
-	return ReadExtents(dir, name, size, blocks.Extents{{End: size}}, content)
+	m, err := ReadExtents(dir, name, blocks.Extents{{End: size}}, content)
+	if err == nil && m.Size != size {
+		err = ErrChanging
+	}
+	return m, err
 }
 
-// ReadExtents is ReadAt for some extents of a file of that size. data takes one after the other.
-func ReadExtents(dir *os.File, name string, size int64, extents blocks.Extents, data []byte) (signature.Stat, error) {
+// ReadExtents is ReadAt for some extents of a file of any size. data takes one after the other.
+func ReadExtents(dir *os.File, name string, extents blocks.Extents, data []byte) (signature.Stat, error) {
 	fd, err := openFileAt(dir, name)
 	if err != nil {
 		return signature.Stat{}, err
@@ -107,9 +111,6 @@ func ReadExtents(dir *os.File, name string, size int64, extents blocks.Extents, 
 		data = data[n:]
 	}
 	m, _, err := statFd(fd)
-	if err == nil && m.Size != size {
-		err = ErrChanging
-	}
 	return m, err
 }
 

@@ -23,10 +23,11 @@ func cost(b *testing.B, d *daemons, table *report, what string, work func()) {
 	table.ours(what+": CPU", "s", seconds(used(b)-before), "")
 }
 
-// busyLogs appends lines to small logs and to a large one, which is then rotated. Then it changes pages of a database, and makes a disk image.
+// busyLogs appends lines to a busy log, to small logs and to a large one, which is then rotated. Then it changes pages
+// of a database, and makes a disk image.
 func busyLogs(b *testing.B, on string, table *report) {
 	d := newDaemons(b, on, options{})
-	x, _ := d.trees()
+	x, y := d.trees()
 	random := rand.NewChaCha8([32]byte{})
 	add := func(name string, size int) {
 		content := make([]byte, size)
@@ -49,6 +50,18 @@ func busyLogs(b *testing.B, on string, table *report) {
 	lines := func(logs int, every time.Duration) func() {
 		return steadily(every, func(n int) { add(fmt.Sprint("log-", n%logs), 200) })
 	}
+	var written []time.Time
+	var behind []time.Duration
+	measure("a log with 500 lines a second", steadily(2*time.Millisecond, func(int) {
+		add("busy", 200)
+		written = append(written, time.Now())
+		has := 0
+		if st, err := os.Stat(y + "/busy"); err == nil {
+			has = min(int(st.Size()/200), len(written)-1)
+		}
+		behind = append(behind, time.Since(written[has]))
+	}))
+	table.took("a log with 500 lines a second: the peer is behind by", d.name(), behind)
 	for i := range 20 {
 		add(fmt.Sprint("log-", i), 3<<20)
 	}
