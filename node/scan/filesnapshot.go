@@ -17,12 +17,23 @@ import (
 // first; peers that lack it wait for the next one of that path.
 const maxSnapshots = 64
 
-// A snapshot may copy the whole file. So after a failure the pause doubles, growing by maxPause at
-// most, and after a success it is pauseFor times as long as the snapshot took.
+// A snapshot may copy the whole file. So after a success the pause is pauseFor times as long as the snapshot took.
+// After a failure it doubles, up to maxPause. But a small file that was written to meanwhile may well be
+// still the next time, and trying costs little: it waits no more than retryFor times as long as the attempt took.
 const (
 	maxPause = 10 * time.Minute
 	pauseFor = 4
+	retryFor = 200
 )
+
+// pauseAfter returns how long to wait after a failed snapshot of a file that has been changing for that long.
+func pauseAfter(err error, changing, took time.Duration) time.Duration {
+	pause := min(changing, maxPause)
+	if errors.Is(err, inspect.ErrChanging) {
+		pause = min(pause, max(retryFor*took, hotQuiet/2))
+	}
+	return pause
+}
 
 // unfetched is how long a snapshot waits for its first fetch. On a loaded machine peers need longer
 // than replica.MaxChanging, and every snapshot would be replaced before they had it.
@@ -44,14 +55,14 @@ func (sc *Scanner) snapshotFile(ctx context.Context, r *inspect.Root, task repli
 	id := sc.root.ScratchBatch(ctx)
 	began := clock.Now()
 	found, err := d.Snapshot(ctx, id, task.Path)
+	took := time.Since(began)
 	if err != nil {
-		sc.Snapshots.failed(task.Path, task.Changing)
+		sc.Snapshots.failed(task.Path, task.Changing, pauseAfter(err, task.Changing, took))
 		if !errors.Is(err, inspect.ErrChanging) && !inspect.IsAbsent(err) && ctx.Err() == nil {
 			sc.tree.Log.Warn("a file that is written without pause cannot be copied for the peers; tried again", "path", task.Path.Quote(), "err", err)
 		}
 		return signature.Inspection{}, false
 	}
-	took := time.Since(began)
 	sc.tree.Log.Debug("snapshot", "path", task.Path.Quote(), "bytes", found.Sig.Size, "took", took)
 	sc.removeSnapshot(d, sc.Snapshots.add(task.Path, snapshot{id: id, hash: found.Sig.Hash, took: took}))
 	return found, true
@@ -101,9 +112,12 @@ type FileSnapshots struct {
 	mu    sync.Mutex
 	last  uint64
 	taken map[signature.Path]snapshot
-	tried map[signature.Path]time.Duration // how long a path had been changing when its snapshot failed
-	users map[string]int                   // pushes under way, by snapshot
+	tried map[signature.Path]failure
+	users map[string]int // pushes under way, by snapshot
 }
+
+// A failure is that of a snapshot, when its file had been changing for at.
+type failure struct{ at, pause time.Duration }
 
 type snapshot struct {
 	id   string
@@ -122,7 +136,7 @@ type snapshot struct {
 func (s *FileSnapshots) due(p signature.Path, changing time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	at, last := s.tried[p], s.taken[p]
+	tried, last := s.tried[p], s.taken[p]
 	switch {
 	case changing < max(replica.MaxChanging, min(pauseFor*last.took, maxPause)):
 		return false
@@ -131,7 +145,7 @@ func (s *FileSnapshots) due(p signature.Path, changing time.Duration) bool {
 	case last.id != "" && !last.fetched && !last.unrecorded && changing < unfetched:
 		return false
 	}
-	return changing < at || changing >= at+min(at, maxPause)
+	return changing < tried.at || changing >= tried.at+tried.pause
 }
 
 // indexed notes which content the index has for a path. The core drops an inspection if an apply was
@@ -169,13 +183,13 @@ func (s *FileSnapshots) Use(id string) (done func()) {
 	}
 }
 
-func (s *FileSnapshots) failed(p signature.Path, changing time.Duration) {
+func (s *FileSnapshots) failed(p signature.Path, changing, pause time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.tried == nil || len(s.tried) > 16*maxSnapshots {
-		s.tried = map[signature.Path]time.Duration{}
+		s.tried = map[signature.Path]failure{}
 	}
-	s.tried[p] = changing
+	s.tried[p] = failure{changing, pause}
 }
 
 // add remembers a snapshot and returns the ID of the one that it evicts, if any.

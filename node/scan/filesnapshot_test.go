@@ -8,6 +8,8 @@ import (
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
 )
 
 func TestSnapshotDue(t *testing.T) { synctest.Test(t, snapshotsDue) }
@@ -24,13 +26,21 @@ func snapshotsDue(t *testing.T) {
 	due(true, replica.MaxChanging)
 
 	// It gave none: less and less often, but never less than every maxPause.
-	s.failed("p", replica.MaxChanging)
+	fail := func(err error, changing, took time.Duration) {
+		s.failed("p", changing, pauseAfter(err, changing, took))
+	}
+	fail(inspect.ErrChanging, replica.MaxChanging, time.Second)
 	due(false, 2*replica.MaxChanging-1)
 	due(true, 2*replica.MaxChanging)
-	s.failed("p", 10*maxPause)
+	fail(disk.ErrNoRoom, 10*maxPause, 0)
 	due(false, 11*maxPause-1)
 	due(true, 11*maxPause)
 	due(true, replica.MaxChanging) // it rested in between
+
+	// A small database would otherwise be held up for minutes by a few unlucky attempts.
+	fail(inspect.ErrChanging, time.Hour, time.Millisecond)
+	due(false, time.Hour+hotQuiet/4)
+	due(true, time.Hour+hotQuiet)
 
 	// The dearer the last one, the later the next.
 	s.add("p", snapshot{id: "s1", took: time.Minute})
