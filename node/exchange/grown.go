@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/inspect"
 )
@@ -28,7 +29,21 @@ func (w plan) stillHas(ctx context.Context, dir *os.File, i int, now signature.S
 	}
 	defer f.Close()
 	h, _, err := w.top.HashContent(ctx, io.NewSectionReader(f, 0, it.Size), it.Size)
-	return err == nil && h == it.Hash
+	w.grown[i] = err == nil && h == it.Hash
+	return w.grown[i]
+}
+
+// reportGrown has the core make fewer versions of the files that were sent although they had grown.
+func (x *Exchange) reportGrown(ctx context.Context, w plan) {
+	var ev replica.Outgrown
+	for i, is := range w.grown {
+		if is {
+			ev.Paths = append(ev.Paths, w.Items[i].Path)
+		}
+	}
+	if len(ev.Paths) > 0 {
+		x.tree.Post(ctx, ev)
+	}
 }
 
 // mayHaveGrown reports whether a changed file is worth hashing again for item i. A large one is not: its

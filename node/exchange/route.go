@@ -21,6 +21,7 @@ type plan struct {
 	top    *inspect.Root
 	marks  func(context.Context, message.Item) blocks.Marks // of an item's basis; it may ask the receiver
 	inline []*inlined                                       // for each item, what is sent inline, without the data; nil: rsync sends the content
+	grown  []bool                                           // for each item, whether it was read from a file that has grown since
 }
 
 // bytes is how much counts as sent for item i.

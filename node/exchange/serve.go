@@ -61,7 +61,7 @@ func (x *Exchange) Serve(ctx, asked context.Context, from signature.NodeID, w me
 		marks := func(ctx context.Context, it message.Item) blocks.Marks {
 			return x.marksOf(ctx, from, it.Path, it.Basis)
 		}
-		x.push(asked, from, plan{Want: w, marks: marks, inline: make([]*inlined, len(w.Items))}, answers, stats)
+		x.push(asked, from, plan{Want: w, marks: marks, inline: make([]*inlined, len(w.Items)), grown: make([]bool, len(w.Items))}, answers, stats)
 		fail.Point(fail.Pushed)
 		done := message.Done{Tree: x.tree.Name, Batch: w.Batch, Answers: answers}.Encode()
 		err := x.tree.Send(asked, from, message.TypeDone, done)
@@ -94,6 +94,7 @@ func (w plan) exists(i int) bool {
 func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answers []message.Answer, stats []signature.Stat) {
 	var changed []signature.Path // since their inspection, perhaps without an event
 	begun := false
+	defer x.reportGrown(ctx, w)
 	defer func() {
 		if len(changed) > 0 {
 			x.tree.Post(ctx, replica.Hinted{Paths: changed})

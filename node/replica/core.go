@@ -169,6 +169,8 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 	switch ev := ev.(type) {
 	case Hinted:
 		c.inspector.hinted(now, ev)
+	case Outgrown:
+		c.inspector.outgrown(ev)
 	case Scanned:
 		c.inspector.scannedFolder(now, ev)
 	case ScanDone:

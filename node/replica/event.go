@@ -22,6 +22,8 @@ type (
 		// Renamed has those of the renames of which both names are known.
 		Renamed []Renamed
 	}
+	// Outgrown: these files had grown again by the time a peer fetched them.
+	Outgrown struct{ Paths []signature.Path }
 	// Scanned has all entries of one folder, in byte order. Folder is "" for the root.
 	Scanned struct {
 		Folder  signature.Path
@@ -103,6 +105,7 @@ type (
 )
 
 func (Hinted) event()      {}
+func (Outgrown) event()    {}
 func (Scanned) event()     {}
 func (ScanDone) event()    {}
 func (Inspected) event()   {}

@@ -67,6 +67,17 @@ func (in *inspector) warm(now time.Time, p signature.Path, found signature.Inspe
 	}
 }
 
+// outgrown lets the back-off of files grow whose writers evidently wait for no peer. Their hints do not
+// show that: the monitor gathers them into a few.
+func (in *inspector) outgrown(ev Outgrown) {
+	for _, p := range ev.Paths {
+		if h, ok := in.hot[p]; ok {
+			h.hits += hotHits
+			in.hot[p] = h
+		}
+	}
+}
+
 // coolRenamed ends the back-off of renamed folders. A folder that was just filled is hot, and it is recognised under
 // its new name only if the old one is found absent by then.
 func (in *inspector) coolRenamed(moved []signature.Path) {

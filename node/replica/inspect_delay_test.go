@@ -3,6 +3,7 @@ package replica
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -176,6 +177,26 @@ func TestLargeFileBacksOff_I12(t *testing.T) {
 			}
 			b.wait(time.Minute)
 			b.now = b.now.Add(time.Minute)
+		}
+	}
+}
+
+// The monitor gathers the lines of a busy log into five hints a second, like those of a writer that waits for each to arrive.
+func TestOutgrownFileBacksOff(t *testing.T) {
+	for _, outgrown := range []bool{false, true} {
+		b, log := newBench(t), []signature.Path{"log"}
+		b.inspector.hot["log"] = heat{last: b.now.Add(-hotCalm), delay: hotCalm} // from its first lines, which were not gathered
+		for i := range 100 {
+			before := b.Counters().VersionsMade
+			b.put("log", file(strconv.Itoa(i), 0o644), 7, 1)
+			b.now = b.now.Add(30 * time.Millisecond) // so its stat is settled
+			b.step(Hinted{Paths: log, Now: true})
+			if b.wait(170 * time.Millisecond); outgrown && b.Counters().VersionsMade > before {
+				b.step(Outgrown{Paths: log})
+			}
+		}
+		if made := b.Counters().VersionsMade; outgrown && made > 20 || !outgrown && made < 90 {
+			t.Errorf("outgrown %v: %d versions in 20 s", outgrown, made)
 		}
 	}
 }
