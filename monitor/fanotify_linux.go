@@ -199,7 +199,9 @@ func (b *fanotify) read(ctx context.Context) error {
 		}
 		before := b.sink.pending.added.Load()
 		var last uint64
-		err = parseEvents(buf[:n], func(ev *event) { last = ev.mask; b.handleEvent(l, ev) })
+		b.sink.pending.together(func() {
+			err = parseEvents(buf[:n], func(ev *event) { last = ev.mask; b.handleEvent(l, ev) })
+		})
 		l.close()
 		if b.sink.pending.added.Load() == before {
 			b.queue.inVain()

@@ -20,6 +20,8 @@ type pending struct {
 	added atomic.Uint64 // counts the calls of add
 	ended atomic.Bool   // the latest event ends a change, so no more of it need be waited for
 
+	feeding sync.Mutex // see together; taken before mu
+
 	mu        sync.Mutex
 	flags     map[signature.Path]hintFlags
 	newNames  map[signature.Path]signature.Path // see Hint.To
@@ -61,6 +63,14 @@ func (q *pending) add(p signature.Path, m hintFlags) {
 	}
 	q.mu.Unlock()
 	q.signal()
+}
+
+// together calls feed, and keeps what it adds from being taken in parts. The first hint wakes the monitor, which
+// would otherwise deliver the old name of a rename without the new one.
+func (q *pending) together(feed func()) {
+	q.feeding.Lock()
+	defer q.feeding.Unlock()
+	feed()
 }
 
 // renamed connects two names that were just added as moved. Others were ignored, or have been taken.
@@ -125,7 +135,9 @@ func (q *pending) lastWritten() (p signature.Path, isNew bool) {
 
 // take removes and returns all hints, and the channels to close once they are delivered.
 func (q *pending) take() ([]Hint, []chan struct{}) {
+	q.feeding.Lock()
 	q.mu.Lock()
+	q.feeding.Unlock()
 	flags, newNames, flushes := q.flags, q.newNames, q.flushes
 	q.newNames = map[signature.Path]signature.Path{}
 	q.flags, q.flushes, q.written = make(map[signature.Path]hintFlags), nil, ""

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // Hints wait for the rest of a change only while there may be one.
@@ -122,4 +124,25 @@ func TestTheWaitForNewFoldersEnds(t *testing.T) {
 	defer cancel()
 	m.awaitArming(ctx)
 	must(t, ctx.Err())
+}
+
+// On a busy machine the reader of events may lose the processor between them. The old name alone would
+// be recorded as replaced, and its content sent again for the new one.
+func TestBothNamesOfARenameComeTogether(t *testing.T) {
+	needRoot(t, "for fanotify") // inotify may be read between its two events
+	root := fileSystem(t)
+	put(t, root+"/old", "")
+	m := open(t, Config{Root: root, Backend: Fanotify, Ignored: func(p signature.Path) bool {
+		if p == "new" {
+			time.Sleep(20 * time.Millisecond) // a slower machine could only hide the fault
+		}
+		return false
+	}})
+	must(t, os.Rename(root+"/old", root+"/new"))
+	hints, done := make(chan []Hint), make(chan error, 1)
+	go func() { done <- m.Run(t.Context(), hints) }()
+	if batch := <-hints; !slices.ContainsFunc(batch, func(h Hint) bool { return h.Path == "new" }) {
+		t.Errorf("the first hints are %+v", batch)
+	}
+	must(t, errors.Join(m.Close(), <-done))
 }

@@ -112,14 +112,18 @@ func (w *watcher) read(b *recursive) error {
 		if err != nil {
 			return fmt.Errorf("read inotify: %w", err)
 		}
-		// struct inotify_event of inotify(7)
-		for rest := buf[:n]; len(rest) >= unix.SizeofInotifyEvent; {
-			wd, mask, cookie := int32(binary.NativeEndian.Uint32(rest)), binary.NativeEndian.Uint32(rest[4:]), binary.NativeEndian.Uint32(rest[8:])
-			end := unix.SizeofInotifyEvent + int(binary.NativeEndian.Uint32(rest[12:]))
-			name, _, _ := bytes.Cut(rest[unix.SizeofInotifyEvent:end], []byte{0})
-			rest = rest[end:]
-			w.handleEvent(b, wd, mask, cookie, string(name))
-		}
+		b.sink.pending.together(func() { w.handleEvents(b, buf[:n]) })
+	}
+}
+
+// handleEvents goes through structs inotify_event of inotify(7).
+func (w *watcher) handleEvents(b *recursive, rest []byte) {
+	for len(rest) >= unix.SizeofInotifyEvent {
+		wd, mask, cookie := int32(binary.NativeEndian.Uint32(rest)), binary.NativeEndian.Uint32(rest[4:]), binary.NativeEndian.Uint32(rest[8:])
+		end := unix.SizeofInotifyEvent + int(binary.NativeEndian.Uint32(rest[12:]))
+		name, _, _ := bytes.Cut(rest[unix.SizeofInotifyEvent:end], []byte{0})
+		rest = rest[end:]
+		w.handleEvent(b, wd, mask, cookie, string(name))
 	}
 }
 
