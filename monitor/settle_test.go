@@ -126,15 +126,17 @@ func TestTheWaitForNewFoldersEnds(t *testing.T) {
 	must(t, ctx.Err())
 }
 
-// On a busy machine the reader of events may lose the processor between them. The old name alone would
-// be recorded as replaced, and its content sent again for the new one.
+// On a busy machine the reader of events may lose the processor between the two names of a rename. The old one
+// alone would be recorded as replaced, and its content sent again for the new one.
 func TestBothNamesOfARenameComeTogether(t *testing.T) {
 	needRoot(t, "for fanotify") // inotify may be read between its two events
 	root := fileSystem(t)
 	put(t, root+"/old", "")
 	m := open(t, Config{Root: root, Backend: Fanotify, Ignored: func(p signature.Path) bool {
 		if p == "new" {
-			time.Sleep(20 * time.Millisecond) // a slower machine could only hide the fault
+			// This is the stall. No event tells that hints are held back, so it only gives wrong ones time to come.
+			// Correct code passes however long or short it lasts.
+			time.Sleep(20 * time.Millisecond)
 		}
 		return false
 	}})

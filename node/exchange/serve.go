@@ -89,6 +89,12 @@ func (w plan) exists(i int) bool {
 	return !inspect.IsAbsent(err)
 }
 
+// isUnchanged reports whether the live file of item i still has that stat.
+func (w plan) isUnchanged(i int, was signature.Stat) bool {
+	m, err := w.top.Stat(w.Items[i].Path)
+	return err == nil && m.Same(was)
+}
+
 // push sends the contents, then checks each file's stat again. A file that changed meanwhile is served
 // from a copy if there is one; otherwise the peer gets it with its next version.
 func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answers []message.Answer, stats []signature.Stat) {
@@ -116,10 +122,7 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answer
 		}
 		var live, kept []int
 		small := rsync.Lane(w.Lane) == rsync.Small
-		unchanged := func(i int) bool {
-			m, err := top.Stat(w.Items[i].Path)
-			return err == nil && m.Same(stats[i])
-		}
+		unchanged := func(i int) bool { return w.isUnchanged(i, stats[i]) }
 		mayHave := func(i int) bool {
 			m, err := top.Stat(w.Items[i].Path)
 			return err == nil && (m.Same(stats[i]) || w.mayHaveGrown(i, m))
@@ -132,7 +135,7 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answer
 		for i := range answers {
 			switch answers[i] {
 			case message.Sealed:
-				// Files of the small lane are not checked first: a changed one only wastes its transfer.
+				// Files of the small lane are many, so only pushFrom checks the larger ones first.
 				if small || mayHave(i) {
 					live = append(live, i)
 				} else {
@@ -165,6 +168,9 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answer
 		}
 	})
 }
+
+// checkedFrom is the size from which a file is checked for changes just before rsync sends it.
+const checkedFrom = 1 << 20
 
 // pushFrom sends items of a want from beneath dir, each by its route, and sets their answers.
 func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w plan, dir *os.File, which []int, stats []signature.Stat, answers []message.Answer) {
@@ -203,6 +209,10 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w plan, di
 		default:
 			by.inline = append(by.inline, sent...)
 		}
+	}
+	if stats != nil { // rsync would send all of a grown file, which is another content
+		changed := func(i int) bool { return w.Items[i].Size >= checkedFrom && !w.isUnchanged(i, stats[i]) }
+		by.delta, by.whole = slices.DeleteFunc(by.delta, changed), slices.DeleteFunc(by.whole, changed)
 	}
 	if len(by.delta) > 0 {
 		answer(by.delta, by.delta, x.runSender(ctx, to, w.Want, by.lane, dir, by.delta))

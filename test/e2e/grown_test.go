@@ -16,13 +16,15 @@ import (
 func TestGrownFileIsStillServed(t *testing.T) {
 	t.Parallel()
 	for name, k := range map[string]struct {
-		old, added int // the version has both, and the peer the first
-		overwrites int // so many of its last bytes are changed too
+		old, added int  // the version has both, and the peer the first
+		overwrites int  // so many of its last bytes are changed too
+		byRsync    bool // which would send the longer file, in vain
 	}{
-		"whole":          {0, 1000, 0},
-		"patch":          {5 << 20, 1000, 0},
-		"patch file":     {5 << 20, 2 << 20, 0},
-		"not only grown": {5 << 20, 1000, 1},
+		"whole":          {0, 1000, 0, false},
+		"patch":          {5 << 20, 1000, 0, false},
+		"patch file":     {5 << 20, 2 << 20, 0, false},
+		"not only grown": {5 << 20, 1000, 1, false},
+		"too large":      {0, 5 << 20, 0, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -31,6 +33,7 @@ func TestGrownFileIsStillServed(t *testing.T) {
 			version, outside := noiseOf(k.old+k.added), filepath.Join(a.Beside(), "log")
 			must(t, errors.Join(os.WriteFile(outside, version[:k.old], 0o644), os.Link(outside, a.Path("log"))))
 			c.WaitIdentical(wait)
+			received := bytesReceived(t, b)
 			b.Stop()
 			must(t, os.WriteFile(a.Path("log"), version, 0o644))
 			c.WaitAtRest(wait)
@@ -39,6 +42,8 @@ func TestGrownFileIsStillServed(t *testing.T) {
 			want := version
 			if k.overwrites > 0 {
 				later[len(version)-k.overwrites]++
+			}
+			if k.overwrites > 0 || k.byRsync {
 				want = later
 			}
 			must(t, os.WriteFile(outside, later, 0o644))
@@ -53,6 +58,9 @@ func TestGrownFileIsStillServed(t *testing.T) {
 			c.WaitAtRest(wait)
 			if got, sent := read(t, b.Path("log")), c.Counters()[a.Name]["contents_sent"]-before; got != string(want) || sent != 1 {
 				t.Errorf("the peer has %d bytes, want %d; %d contents were sent", len(got), len(want), sent)
+			}
+			if got := bytesReceived(t, b) - received; got > k.added+1<<20 {
+				t.Errorf("%d bytes have travelled for %d", got, k.added)
 			}
 		})
 	}
