@@ -106,7 +106,7 @@ func (li *linkTracker) inGroup(group signature.Dot) []signature.Path {
 	return paths
 }
 
-// onInode is sameInode, but yields only one of the names that are alike in a crowd.
+// onInode is sameInode, but yields only one of the names that are alike in a crowd. Their targets may differ: see anyAim.
 func (li *linkTracker) onInode(p signature.Path, stat signature.Stat, yield func(signature.Record) bool) {
 	li.eachKind(p, crowdKey{inode: inodeOf(stat)}, yield)
 }
@@ -222,26 +222,14 @@ func (li *linkTracker) linkedRight(r signature.Record, t target, stat signature.
 	if !right || stat.Links <= 1 {
 		return right
 	}
-	li.onInode(r.Path, stat, func(q signature.Record) bool {
-		if qt, ok := li.targetOf(q); ok && groupName(qt.Version) != groupName(t.Version) {
-			right = false
-		}
-		return right
-	})
-	return right
+	return !li.anyAim(r.Path, stat, func(a aim) bool { return a.known && a.group != groupName(t.Version) })
 }
 
 // strangers reports whether a name shares its inode with one that is no mate, which a change in
 // place would change too. That the other name will follow later is not enough: until its version
 // arrives, an inspection would take our change for a user's.
 func (li *linkTracker) strangers(r signature.Record, t target) bool {
-	strange := false
-	li.onInode(r.Path, r.Stat, func(q signature.Record) bool {
-		qt, ok := li.targetOf(q)
-		strange = !ok || qt.Sig != t.Sig || groupName(qt.Version) != groupName(t.Version)
-		return !strange
-	})
-	return strange
+	return li.anyAim(r.Path, r.Stat, func(a aim) bool { return a != aimOf(t, true) })
 }
 
 // reachesOutside reports whether a change in place would give other rights to a file that has names

@@ -14,7 +14,10 @@ import (
 // The rules for hard links ask, for each name, about all other names of its inode or group. With
 // thousands of names that would take quadratic time. But most names are alike in all that the rules
 // ask about. So the names of a crowd are read once and sorted into classes, and one name answers
-// for its class. A crowd lasts for one step, and the largest ones for as long as they are asked about.
+// for its class. Names that come from many files, or leave for many, must not have a class each. So the classes
+// of a group ignore what a pending name still is, and those of an inode what a name is to become.
+//
+// A crowd lasts for one step, and the largest ones for as long as they are asked about.
 
 // defaultCrowd is the number of names from which an inode or a group is a crowd.
 const defaultCrowd = 16
@@ -26,15 +29,17 @@ type crowdKey struct {
 }
 
 type crowd struct {
-	classes    map[likeness]*btree.BTreeG[crowdName]
-	names      map[signature.Path]crowdName
+	key        crowdKey
+	classes    map[likeness]*class
+	aims       map[aim]*aimCount // only of an inode
+	names      map[signature.Path]member
 	asked      time.Time // when namesOf last returned it
 	changed    bool      // in this step a name has changed the inode, so the stats of the others are stale
 	ctime      int64     // except those with this ctime
 	unresolved tristate  // see linkUnresolved
 }
 
-// A likeness is all that the rules ask about a name, except its ctime.
+// A likeness is all that the rules ask about a name of its crowd, except its ctime.
 type likeness struct {
 	inode                           inode
 	onDisk, applied, target         signature.Signature
@@ -43,10 +48,34 @@ type likeness struct {
 	noDot, partly, isApplied, waits bool
 }
 
+type class struct {
+	like  likeness
+	names *btree.BTreeG[crowdName]
+}
+
+// An aim is what a name is to become. It is zero without a target.
+type aim struct {
+	sig   signature.Signature
+	group signature.Dot
+	known bool
+}
+
+func aimOf(t target, known bool) aim { return aim{t.Sig, groupName(t.Version), known} }
+
+type aimCount struct {
+	aim   aim
+	names int
+}
+
+type member struct {
+	ctime int64
+	class *class
+	aim   *aimCount
+}
+
 type crowdName struct {
 	path  signature.Path
 	ctime int64
-	class *btree.BTreeG[crowdName]
 }
 
 // before puts the name that was inspected last first, since groupOf asks for that one.
@@ -60,7 +89,7 @@ func (li *linkTracker) eachKind(p signature.Path, key crowdKey, yield func(signa
 	names, cr := li.namesOf(key)
 	if cr != nil {
 		for _, class := range cr.classes {
-			class.Ascend(func(n crowdName) bool {
+			class.names.Ascend(func(n crowdName) bool {
 				names = append(names, n.path)
 				return n.path == p
 			})
@@ -72,6 +101,21 @@ func (li *linkTracker) eachKind(p signature.Path, key crowdKey, yield func(signa
 			return
 		}
 	}
+}
+
+// anyAim reports whether a name of an inode other than p has an aim that differs. Of a crowd it asks once for each aim, in any order.
+func (li *linkTracker) anyAim(p signature.Path, stat signature.Stat, differs func(aim) bool) bool {
+	names, cr := li.namesOf(crowdKey{inode: inodeOf(stat)})
+	if cr == nil {
+		return slices.ContainsFunc(names, func(q signature.Path) bool { return q != p && differs(aimOf(li.targetOf(li.get(q)))) })
+	}
+	own := cr.names[p].aim
+	for a, n := range cr.aims {
+		if (n != own || n.names > 1) && differs(a) {
+			return true
+		}
+	}
+	return false
 }
 
 // namesOf returns the names of an inode or group if they are few, and their crowd otherwise.
@@ -91,7 +135,7 @@ func (li *linkTracker) namesOf(key crowdKey) (names []signature.Path, cr *crowd)
 	if len(names) < li.cfg.Crowd {
 		return names, nil
 	}
-	cr = &crowd{classes: map[likeness]*btree.BTreeG[crowdName]{}, names: make(map[signature.Path]crowdName, len(names)), asked: li.now}
+	cr = &crowd{key: key, classes: map[likeness]*class{}, aims: map[aim]*aimCount{}, names: make(map[signature.Path]member, len(names)), asked: li.now}
 	li.crowds[key] = cr
 	for _, p := range names {
 		li.enter(cr, li.get(p))
@@ -101,18 +145,45 @@ func (li *linkTracker) namesOf(key crowdKey) (names []signature.Path, cr *crowd)
 
 func (li *linkTracker) enter(cr *crowd, r signature.Record) {
 	t, ok := li.targetOf(r)
-	v := r.Applied.Version
-	like := likeness{inodeOf(r.Stat), r.OnDisk, v.Sig, t.Sig, r.Applied.Form, t.Form, groupName(v), groupName(t.Version),
-		v.Dot.IsZero(), isPartlyApplied(v), ok && isApplied(r, t), li.pending.has(r)}
-	if !t.Sig.Linkable() {
-		like.targetGroup = signature.Dot{} // each tombstone has its own, which no file shares
+	m := member{ctime: r.Stat.CTime}
+	var like likeness
+	if cr.key.group.IsZero() {
+		v, a := r.Applied.Version, aimOf(t, ok)
+		like = likeness{onDisk: r.OnDisk, applied: v.Sig, appliedForm: r.Applied.Form, appliedGroup: groupName(v),
+			noDot: v.Dot.IsZero(), partly: isPartlyApplied(v), waits: li.pending.has(r)}
+		if m.aim = cr.aims[a]; m.aim == nil {
+			m.aim = &aimCount{aim: a}
+			cr.aims[a] = m.aim
+		}
+		m.aim.names++
+	} else {
+		like = likeness{target: t.Sig, targetForm: t.Form, targetGroup: groupName(t.Version), waits: li.pending.has(r)}
+		if ok && isApplied(r, t) {
+			like.isApplied, like.inode, like.onDisk = true, inodeOf(r.Stat), r.OnDisk
+		}
 	}
-	if cr.classes[like] == nil {
-		cr.classes[like] = btree.NewG(16, crowdName.before)
+	if m.class = cr.classes[like]; m.class == nil {
+		m.class = &class{like, btree.NewG(16, crowdName.before)}
+		cr.classes[like] = m.class
 	}
-	n := crowdName{r.Path, r.Stat.CTime, cr.classes[like]}
-	n.class.ReplaceOrInsert(n)
-	cr.names[r.Path] = n
+	m.class.names.ReplaceOrInsert(crowdName{r.Path, m.ctime})
+	cr.names[r.Path] = m
+}
+
+func (cr *crowd) leave(p signature.Path) {
+	m, ok := cr.names[p]
+	if !ok {
+		return
+	}
+	delete(cr.names, p)
+	if m.class.names.Delete(crowdName{p, m.ctime}); m.class.names.Len() == 0 {
+		delete(cr.classes, m.class.like)
+	}
+	if m.aim != nil {
+		if m.aim.names--; m.aim.names == 0 {
+			delete(cr.aims, m.aim.aim)
+		}
+	}
 }
 
 // crowdsOf returns the crowds that a record belongs to, of those that exist.
@@ -134,10 +205,7 @@ func (li *linkTracker) crowdsOf(r signature.Record) (all []*crowd) {
 // leaveCrowds is called before a record is replaced.
 func (li *linkTracker) leaveCrowds(r signature.Record) {
 	for _, cr := range li.crowdsOf(r) {
-		if n, ok := cr.names[r.Path]; ok {
-			n.class.Delete(n)
-			delete(cr.names, r.Path)
-		}
+		cr.leave(r.Path)
 	}
 }
 

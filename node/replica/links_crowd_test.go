@@ -61,3 +61,39 @@ func TestLinksOfOneFileInManySteps_I12(t *testing.T) {
 		t.Errorf("%d crowds stay in memory at rest", len(b.links.crowds))
 	}
 }
+
+// Nor does it grow with the number of files that the names come from, as under jdupes, or leave for.
+func TestManyFilesBecomeLinksAndBack_I12(t *testing.T) {
+	const n, readsPerName = 1000, 100
+	author, b, ix := newBench(t), newBench(t), &countedIndex{Index: index.NewMemory()}
+	b.Core = New(Config{Self: other}, ix, Start{})
+	var hint Hinted
+	for i := range n {
+		hint.Paths = append(hint.Paths, signature.Path(fmt.Sprint(i)))
+	}
+	replicate := func(what string, wantPending int, put func(p signature.Path, i uint64)) {
+		for i, p := range hint.Paths {
+			put(p, uint64(i))
+		}
+		author.step(hint)
+		author.wait(time.Second)
+		ix.reads, b.now = 0, author.now
+		b.step(ChangesetIn{From: author.cfg.Self.Node, Changeset: author.peers.changesetFor(&peer{})})
+		for _, task := range b.apply {
+			b.disk[task.Path] = author.disk[task.Path]
+		}
+		if len(b.apply) > 0 {
+			b.did(Done)
+		}
+		for p, found := range b.disk { // each name that comes or goes changes the stat of the others
+			b.put(p, found.Sig, found.Stat.Ino, found.Stat.Links)
+		}
+		b.step(hint)
+		if pending := b.State().Pending; pending != wantPending || ix.reads > n*readsPerName {
+			t.Errorf("%s: %d pending, %d records read", what, pending, ix.reads)
+		}
+	}
+	replicate("files", 0, func(p signature.Path, i uint64) { author.put(p, file("", 0o644), 1+i, 1) })
+	replicate("links", 0, func(p signature.Path, _ uint64) { author.put(p, file("", 0o644), 1, n) })
+	replicate("contents to fetch", n, func(p signature.Path, i uint64) { author.put(p, file(string(p), 0o644), 2*n+i, 1) })
+}
