@@ -82,8 +82,8 @@ func (b *booking) take(it FetchItem) (more bool) {
 	if b.until != "" && it.Path > b.until {
 		return false
 	}
-	if !it.Staged && b.fe.isComing(b.now, it.Hash) {
-		return true // once it is here, the others copy it
+	if !it.Staged && !b.fe.pending.noLocalSource[it.Path] && b.fe.isComing(b.now, it.Hash) {
+		return true // once it is here, the others copy it; those that may not would each wait for a round trip
 	}
 	from, ok := b.fe.choosePeer(b.now, b.peers, it, b.wake)
 	after, free := b.after[from]

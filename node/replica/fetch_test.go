@@ -226,3 +226,22 @@ func TestSmallChangePassesABacklog_I12(t *testing.T) {
 		t.Errorf("in the end: %+v", asked)
 	}
 }
+
+// Equal files are copied from one source. If that is gone, none of them is copied again, so none waits for another's fetch.
+func TestFailedCopiesShareAFetch_I12(t *testing.T) {
+	const n = 10
+	b := newBench(t)
+	b.put("source", file("equal", 0o644), 1, 1)
+	b.step(Hinted{Paths: []signature.Path{"source"}})
+	versions := map[signature.Path]signature.Version{}
+	for i := range uint64(n) {
+		versions[signature.Path(fmt.Sprint(i))] = othersVersion(i+1, file("equal", 0o644))
+	}
+	b.receive(n, versions)
+	if len(b.apply) != n || b.fetch != nil {
+		t.Fatalf("%d copies, and the fetch %+v", len(b.apply), b.fetch)
+	}
+	if b.did(NoSource); b.fetch == nil || len(b.fetch.Items) != n {
+		t.Errorf("the fetch is %+v", b.fetch)
+	}
+}
