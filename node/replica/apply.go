@@ -161,6 +161,7 @@ func (ap *applier) makeBatch(b *batch) []ApplyTask {
 	}
 	slices.Sort(removals)
 	b.cutShort = len(b.tasks) >= size || len(ap.overflow.changes) > 0
+	clear(b.heirs) // it is only now known which paths have a task
 	for _, p := range slices.Backward(slices.Compact(removals)) {
 		if len(b.tasks) >= 2*size && !b.moved[p] {
 			continue

@@ -24,13 +24,13 @@ type batch struct {
 	// With many equal files, these keep each from going through all the others.
 	sources   map[signature.Hash][]signature.Path // the next paths that have a content
 	handedOn  map[signature.Hash]bool             // see handOn
-	satisfied map[signature.Hash]bool             // all paths that want it have a task
+	heirs     map[signature.Hash]heirs            // see heirsOf
 }
 
 // newBatch begins a batch that goes on from where lead, which may be empty, leaves the disk.
 func newBatch(c *Core, lead []ApplyTask) *batch {
 	b := &batch{c: c, made: make(map[signature.Path]signature.Type, 2*len(lead)), moved: map[signature.Path]bool{}, groups: map[signature.Dot]int{},
-		replaced: map[signature.Path]bool{}, copying: map[signature.Path]bool{}, sources: map[signature.Hash][]signature.Path{}, satisfied: map[signature.Hash]bool{},
+		replaced: map[signature.Path]bool{}, copying: map[signature.Path]bool{}, sources: map[signature.Hash][]signature.Path{}, heirs: map[signature.Hash]heirs{},
 		handedOn: map[signature.Hash]bool{}}
 	for i := range lead {
 		b.made[lead[i].Path] = lead[i].Target.Type
@@ -271,22 +271,50 @@ func (b *batch) remove(r signature.Record, t target) {
 	b.made[r.Path] = signature.Absent
 }
 
-// neededAsSource reports whether a later batch can use the content at from for another path. A path
-// that itself waits for from to be removed does not count.
+// heirs says which paths without a task could take a content from this disk in a later batch.
+type heirs uint8
+
+const (
+	noHeir      heirs = iota
+	onlyFolders       // each must be emptied first
+	readyHeir
+)
+
+// neededAsSource reports whether a later batch can use the content at from for another path. If from is in the way
+// of a file, it waits for no folder: that may be the same one, or two might wait for each other's children.
 func (b *batch) neededAsSource(h signature.Hash, from signature.Path) bool {
-	if b.satisfied[h] {
-		return false
+	who, ok := b.heirs[h]
+	if !ok {
+		who = b.heirsOf(h)
+		b.heirs[h] = who
 	}
-	all := true
-	for p := range b.c.pending.wanted[h].all {
-		all = all && b.made[p] != signature.Unknown
-		if b.made[p] == signature.Unknown && !from.In(p) && b.c.pending.retry[p].at.IsZero() && !b.c.pending.noLocalSource[p] {
-			if parent, ok := p.Parent(); !ok || b.cutShort || b.folder(parent) {
-				return true
-			}
+	return who == readyHeir || who == onlyFolders && !b.isInTheWay(from)
+}
+
+func (b *batch) heirsOf(h signature.Hash) heirs {
+	who, pending := noHeir, b.c.pending
+	for p := range pending.wanted[h].all {
+		if b.made[p] != signature.Unknown || !pending.retry[p].at.IsZero() || pending.noLocalSource[p] {
+			continue
+		}
+		if parent, ok := p.Parent(); ok && !b.cutShort && !b.folder(parent) {
+			continue
+		}
+		if !b.folder(p) {
+			return readyHeir
+		}
+		who = onlyFolders
+	}
+	return who
+}
+
+// isInTheWay reports whether a folder above p is to become something else.
+func (b *batch) isInTheWay(p signature.Path) bool {
+	for p, ok := p.Parent(); ok; p, ok = p.Parent() {
+		if t, _ := b.c.targetOf(b.c.get(p)); t.Sig.Linkable() {
+			return true
 		}
 	}
-	b.satisfied[h] = all
 	return false
 }
 
@@ -319,8 +347,13 @@ func toKeep(r signature.Record, t target) *signature.Version {
 
 // rotated reports whether the content of a file that is to be emptied also exists under a longer name, like a
 // rotated log. Then it need not be kept. While that name is pending, the answer is unknown.
+// Among very many equal files it may miss that name, rather than have each go through all the others.
 func (b *batch) rotated(r signature.Record) tristate {
+	const maxEqual = 64
 	c, h := b.c, r.OnDisk.Hash
+	if c.pending.wanted[h].len() > maxEqual {
+		return no
+	}
 	if c.pending.wantedOnShelf(r.OnDisk) {
 		return unknown
 	}
@@ -331,7 +364,7 @@ func (b *batch) rotated(r signature.Record) tristate {
 			}
 		}
 	}
-	there := no
+	there, left := no, maxEqual
 	c.ix.ByHash(h, func(p signature.Path) bool {
 		if longer(r.Path, p) && b.made[p] == signature.Unknown {
 			q := c.get(p)
@@ -339,7 +372,8 @@ func (b *batch) rotated(r signature.Record) tristate {
 				there = yes
 			}
 		}
-		return there == no
+		left--
+		return there == no && left > 0
 	})
 	return there
 }

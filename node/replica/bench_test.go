@@ -65,7 +65,7 @@ func perfect(fx Effects, now time.Time, ino *uint64) (events []Event) {
 			if t.Target.Exists() {
 				l.Stat = signature.Stat{Ino: *ino, Dev: 1, CTime: 1, Inspected: now.UnixNano(), Links: 1}
 			}
-			ev.Results = append(ev.Results, ApplyResult{Task: t, Found: l})
+			ev.Results = append(ev.Results, ApplyResult{Task: t, Found: l, Kept: t.Keep != nil})
 		}
 		events = append(events, ev)
 	}

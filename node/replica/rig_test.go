@@ -25,6 +25,13 @@ func (c *countedIndex) Get(p signature.Path) (signature.Record, bool) {
 	return c.Index.Get(p)
 }
 
+func (c *countedIndex) ByHash(h signature.Hash, yield func(signature.Path) bool) {
+	c.Index.ByHash(h, func(p signature.Path) bool {
+		c.reads++
+		return yield(p)
+	})
+}
+
 func (c *countedIndex) Since(k signature.VersionVector, yield func(signature.Record) bool) {
 	c.Index.Since(k, func(r signature.Record) bool {
 		c.reads++
