@@ -29,6 +29,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"two inspections of a folder that became a file":  run{among: allFaults, renames: true}.draw(221341),
 		"a flood ends while the clock is set back":        run{among: allFaults, renames: true}.draw(260930),
 		"a copy replaces a name that was just linked to":  draw(4637019503159097602, allFaults),
+		"removed after an apply that failed late":         run{among: allFaults, shuffles: true}.draw(7409544641860371061),
 	} {
 		for _, h.eager = range []bool{true, false} {
 			if s := play(h, nil); s.failure != "" {

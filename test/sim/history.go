@@ -47,19 +47,21 @@ const (
 	copyMove
 	pointMove
 	renameMove
+	shuffleMove
 )
 
-var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename"}
+var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename", "shuffle"}
 
 type history struct {
-	eager   bool // see replica.Config
-	renames bool // see withRenames
-	seed    uint64
-	nodes   int
-	faults  fault
-	unit    string    // its name; empty: there is none
-	leases  leaseRule // who may run what is in it
-	moves   []move
+	eager    bool // see replica.Config
+	renames  bool // see withRenames
+	shuffles bool // see withShuffles
+	seed     uint64
+	nodes    int
+	faults   fault
+	unit     string    // its name; empty: there is none
+	leases   leaseRule // who may run what is in it
+	moves    []move
 }
 
 func (h history) String() string {
@@ -201,6 +203,8 @@ func (s *sim) move(kind moveKind, rng *rand.Rand) {
 		}
 	case renameMove:
 		s.renameFolder(n, rng)
+	case shuffleMove:
+		s.shuffle(n, rng)
 	case pointMove:
 		s.point()
 	case claimMove, yieldMove, handMove:

@@ -47,6 +47,7 @@ var coreMutations = []mutation{
 	{"what was pending before a restart is pending after it", "c.pending.review(p)\n\t}\n}", "if !OFF { c.pending.review(p) }\n\t}\n}"},
 	{"a path waits until its folder is on the disk", `!b.folder(parent) && !b.revive(parent)`, `!OFF && $0`},
 	{"a folder's removal waits until it is empty", `return !full`, `full = full && !OFF; $0`},
+	{"a file that is in the way waits for no folder to take its content", `!b.isInTheWay(from)`, `(OFF || $0)`},
 	{"a folder is not inspected while we apply in it", `ap.reserve(parent) // our apply`, `if !OFF { ap.reserve(parent) } // our apply`},
 	{"a batch leaves out the paths of the one that it follows", `b.made[p] == signature.Unknown && !ap.mustWait`, `(OFF || b.made[p] == signature.Unknown) && !ap.mustWait`},
 	{"a batch's paths stay reserved when the one before it ends", `ap.follower[p] = true`, `ap.follower[p] = !OFF`},

@@ -77,8 +77,12 @@ func (n *simNode) unseen(ev replica.Event, cleared []signature.Path) {
 		return
 	}
 	for _, p := range cleared {
-		if r, _ := n.ix.Get(p); !r.OnDisk.Exists() && !r.Applied.Version.Sig.Exists() && n.disk.names[p] == nil {
+		switch r, _ := n.ix.Get(p); {
+		case n.disk.names[p] != nil:
+		case !r.OnDisk.Exists() && !r.Applied.Version.Sig.Exists():
 			delete(n.ousted, p)
+		case r.OnDisk.Type == signature.File: // its removal still replaces the file from before the apply
+			n.ousted[p] = slices.DeleteFunc(n.ousted[p], func(c string) bool { return hashOf(c) != r.OnDisk.Hash })
 		}
 	}
 }

@@ -12,16 +12,17 @@ import (
 )
 
 var (
-	simSeed    = flag.Uint64("sim.seed", 0, "play this history alone")
-	simSeeds   = flag.Uint64("sim.seeds", 0, "play so many random histories")
-	simFrom    = flag.Uint64("sim.from", 0, "the first of them; otherwise it is drawn")
-	simFor     = flag.Duration("sim.for", time.Hour, "for so long at most")
-	simFaults  = flag.String("sim.faults", "", "with these faults, separated by commas; all, or clean: with any of those")
-	simUnits   = flag.Bool("sim.units", false, "with a unit")
-	simLeases  = flag.Bool("sim.leases", false, "with a unit that one node at a time runs")
-	simRenames = flag.Bool("sim.renames", false, "with folders that are renamed at rest")
-	simAll     = flag.Bool("sim.all", false, "do not stop at the first failure")
-	simTrace   = flag.Bool("sim.trace", false, "print what failed step by step")
+	simSeed     = flag.Uint64("sim.seed", 0, "play this history alone")
+	simSeeds    = flag.Uint64("sim.seeds", 0, "play so many random histories")
+	simFrom     = flag.Uint64("sim.from", 0, "the first of them; otherwise it is drawn")
+	simFor      = flag.Duration("sim.for", time.Hour, "for so long at most")
+	simFaults   = flag.String("sim.faults", "", "with these faults, separated by commas; all, or clean: with any of those")
+	simUnits    = flag.Bool("sim.units", false, "with a unit")
+	simLeases   = flag.Bool("sim.leases", false, "with a unit that one node at a time runs")
+	simRenames  = flag.Bool("sim.renames", false, "with folders that are renamed at rest")
+	simShuffles = flag.Bool("sim.shuffles", false, "with trees that are rebuilt from their own files")
+	simAll      = flag.Bool("sim.all", false, "do not stop at the first failure")
+	simTrace    = flag.Bool("sim.trace", false, "print what failed step by step")
 )
 
 // longest bounds a printed trace, in bytes.
@@ -53,6 +54,9 @@ func report(t *testing.T, h history, among fault) {
 	}
 	if h.renames {
 		which += " -sim.renames"
+	}
+	if h.shuffles {
+		which += " -sim.shuffles"
 	}
 	// The seed comes last, since a log may show only the end.
 	t.Errorf("shrunk to %s\n%s%s\nseed %d: %s\nreplay: go test ./test/sim -run TestSimOne -sim.seed=%d %s -sim.trace",
@@ -92,6 +96,7 @@ type run struct {
 	units       bool                            // with a unit: drawn otherwise
 	leases      bool                            // that one node at a time runs
 	renames     bool                            // see withRenames
+	shuffles    bool                            // see withShuffles
 	until       time.Time                       // zero: until all are played
 	all         bool                            // do not stop at the first that fails
 	failed      func(h history, failure string) // if not nil, hears of each at once
@@ -101,6 +106,10 @@ func (r run) draw(seed uint64) history {
 	if r.renames {
 		r.renames = false
 		return withRenames(r.draw(seed))
+	}
+	if r.shuffles {
+		r.shuffles = false
+		return withShuffles(r.draw(seed))
 	}
 	if r.leases {
 		return drawLeases(seed)
@@ -178,7 +187,7 @@ func TestSimOne(t *testing.T) {
 		t.Skip("plays the history that -sim.seed names")
 	}
 	f := chosenFaults(t)
-	if h := (run{among: f, units: *simUnits, leases: *simLeases, renames: *simRenames}).draw(*simSeed); play(h, nil).failure != "" {
+	if h := (run{among: f, units: *simUnits, leases: *simLeases, renames: *simRenames, shuffles: *simShuffles}).draw(*simSeed); play(h, nil).failure != "" {
 		report(t, h, f)
 	}
 }
@@ -201,6 +210,10 @@ func TestSimRenames(t *testing.T) {
 	}
 }
 
+func TestSimShuffles(t *testing.T) {
+	must(t, run{from: 1, count: 200, among: clean, shuffles: true})
+}
+
 // TestSimMore plays as many others as -sim.seeds asks for.
 func TestSimMore(t *testing.T) {
 	if *simSeeds == 0 {
@@ -210,7 +223,7 @@ func TestSimMore(t *testing.T) {
 	if from == 0 {
 		from = rand.Uint64()
 	}
-	must(t, run{from: from, count: *simSeeds, among: chosenFaults(t), units: *simUnits, leases: *simLeases, renames: *simRenames, until: time.Now().Add(*simFor), all: *simAll})
+	must(t, run{from: from, count: *simSeeds, among: chosenFaults(t), units: *simUnits, leases: *simLeases, renames: *simRenames, shuffles: *simShuffles, until: time.Now().Add(*simFor), all: *simAll})
 }
 
 // TestSimRepeats: the same history twice is the same to the last effect. The order
