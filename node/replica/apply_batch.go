@@ -22,9 +22,9 @@ type batch struct {
 	copying   map[signature.Path]bool // paths that wait for such a copy
 	cutShort  bool                    // ready paths were left for the next batch, perhaps folders
 	// With many equal files, these keep each from going through all the others.
-	sources   map[signature.Hash][]signature.Path // the next paths that have a content
-	handedOn  map[signature.Hash]bool             // see handOn
-	heirs     map[signature.Hash]heirs            // see heirsOf
+	sources  map[signature.Hash][]signature.Path // the next paths that have a content
+	handedOn map[signature.Hash]bool             // see handOn
+	heirs    map[signature.Hash]heirs            // see heirsOf
 }
 
 // newBatch begins a batch that goes on from where lead, which may be empty, leaves the disk.

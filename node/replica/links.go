@@ -107,20 +107,17 @@ func (li *linkTracker) inGroup(group signature.Dot) []signature.Path {
 }
 
 // onInode is sameInode, but yields only one of the names that are alike in a crowd. Their targets may differ: see anyAim.
-func (li *linkTracker) onInode(p signature.Path, stat signature.Stat, yield func(signature.Record) bool) {
-	li.eachKind(p, crowdKey{inode: inodeOf(stat)}, yield)
-}
-
-// ofGroup likewise yields the paths other than p of a group that some path names.
-func (li *linkTracker) ofGroup(p signature.Path, group signature.Dot, yield func(signature.Record) bool) {
-	if len(li.groups[group]) > 0 {
-		li.eachKind(p, crowdKey{group: group}, yield)
-	}
+func (li *linkTracker) onInode(p signature.Path, stat signature.Stat, of facet, yield func(signature.Record) bool) {
+	li.eachKind(p, crowdKey{inode: inodeOf(stat)}, of, yield)
 }
 
 // mates likewise yields the other paths that must be linked with the target of p.
 func (li *linkTracker) mates(p signature.Path, t target, yield func(signature.Record) bool) {
-	li.ofGroup(p, groupName(t.Version), func(r signature.Record) bool {
+	group := groupName(t.Version)
+	if len(li.groups[group]) == 0 {
+		return
+	}
+	li.eachKind(p, crowdKey{group: group}, facetOf(t.Sig), func(r signature.Record) bool {
 		qt, ok := li.targetOf(r)
 		return !ok || qt.Form != signature.Plain || qt.Sig != t.Sig || yield(r)
 	})
@@ -128,12 +125,8 @@ func (li *linkTracker) mates(p signature.Path, t target, yield func(signature.Re
 
 // hasMates reports whether a group has a path other than p.
 func (li *linkTracker) hasMates(p signature.Path, group signature.Dot) bool {
-	found := false
-	li.ofGroup(p, group, func(signature.Record) bool {
-		found = true
-		return false
-	})
-	return found
+	n := len(li.groups[group])
+	return n > 1 || n == 1 && slices.ContainsFunc(li.inGroup(group), func(q signature.Path) bool { return q != p })
 }
 
 // groupOf returns the group for a name of a file with several links:
@@ -150,7 +143,7 @@ func (li *linkTracker) groupOf(r signature.Record, found signature.Inspection) s
 		group = groupName(r.Applied.Version)
 	}
 	var last signature.Record
-	li.onInode(r.Path, found.Stat, func(q signature.Record) bool {
+	li.onInode(r.Path, found.Stat, facet{}, func(q signature.Record) bool {
 		switch {
 		case q.Applied.Form != signature.Plain || q.Applied.Version.Dot.IsZero():
 		case stays && (q.Stat.CTime != found.Stat.CTime || li.pending.has(q)): // inspected at another time, or about to leave
@@ -171,7 +164,7 @@ func (li *linkTracker) matesElsewhere(p signature.Path, group signature.Dot, is 
 		return false
 	}
 	found := false
-	li.eachKind(p, crowdKey{group: group}, func(r signature.Record) bool {
+	li.eachKind(p, crowdKey{group: group}, facetOf(is.Sig), func(r signature.Record) bool {
 		t, ok := li.targetOf(r)
 		// Signatures that a coarse disk makes equal are recorded as equal (restoreMetadata).
 		found = ok && t.Form == signature.Plain && (t.Sig == is.Sig || r.OnDisk == is.Sig) && groupName(t.Version) == group && isApplied(r, t) &&
@@ -199,7 +192,7 @@ func (li *linkTracker) regrouped(r signature.Record, found signature.Inspection,
 
 // linkedSince reports whether a mate has come to the inode of r after its stat was taken.
 func (li *linkTracker) linkedSince(r signature.Record) (linked bool) {
-	li.onInode(r.Path, r.Stat, func(q signature.Record) bool {
+	li.onInode(r.Path, r.Stat, facet{}, func(q signature.Record) bool {
 		linked = !q.Applied.Version.Dot.IsZero() && groupName(q.Applied.Version) == groupName(r.Applied.Version)
 		return !linked
 	})

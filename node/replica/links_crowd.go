@@ -16,6 +16,8 @@ import (
 // ask about. So the names of a crowd are read once and sorted into classes, and one name answers
 // for its class. Names that come from many files, or leave for many, must not have a class each. So the classes
 // of a group ignore what a pending name still is, and those of an inode what a name is to become.
+// Nor must the names of a file that keeps changing, each inspected at another moment. So a rule that looks for
+// a signature asks only the classes of its mtime.
 //
 // A crowd lasts for one step, and the largest ones for as long as they are asked about.
 
@@ -30,7 +32,7 @@ type crowdKey struct {
 
 type crowd struct {
 	key        crowdKey
-	classes    map[likeness]*class
+	classes    map[facet]map[likeness]*class
 	aims       map[aim]*aimCount // only of an inode
 	names      map[signature.Path]member
 	asked      time.Time // when namesOf last returned it
@@ -39,7 +41,16 @@ type crowd struct {
 	unresolved tristate  // see linkUnresolved
 }
 
-// A likeness is all that the rules ask about a name of its crowd, except its ctime.
+// A facet is a part of a crowd's classes. The zero facet has all names of an inode, whatever their signatures.
+type facet struct {
+	timed bool
+	mtime int64
+}
+
+// facetOf returns the facet with the names that have the mtime of sig, on the disk or, in a group, as their target.
+func facetOf(sig signature.Signature) facet { return facet{true, sig.MTime} }
+
+// A likeness is all that the rules ask about a name in a facet, except its ctime.
 type likeness struct {
 	inode                           inode
 	onDisk, applied, target         signature.Signature
@@ -49,6 +60,7 @@ type likeness struct {
 }
 
 type class struct {
+	facet facet
 	like  likeness
 	names *btree.BTreeG[crowdName]
 }
@@ -68,9 +80,9 @@ type aimCount struct {
 }
 
 type member struct {
-	ctime int64
-	class *class
-	aim   *aimCount
+	ctime   int64
+	classes [2]*class // the second may be nil
+	aim     *aimCount
 }
 
 type crowdName struct {
@@ -84,11 +96,11 @@ func (a crowdName) before(b crowdName) bool {
 }
 
 // eachKind yields the names other than p that have an inode or a group, but of a crowd only one for
-// each class.
-func (li *linkTracker) eachKind(p signature.Path, key crowdKey, yield func(signature.Record) bool) {
+// each class of a facet.
+func (li *linkTracker) eachKind(p signature.Path, key crowdKey, of facet, yield func(signature.Record) bool) {
 	names, cr := li.namesOf(key)
 	if cr != nil {
-		for _, class := range cr.classes {
+		for _, class := range cr.classes[of] {
 			class.names.Ascend(func(n crowdName) bool {
 				names = append(names, n.path)
 				return n.path == p
@@ -135,7 +147,7 @@ func (li *linkTracker) namesOf(key crowdKey) (names []signature.Path, cr *crowd)
 	if len(names) < li.cfg.Crowd {
 		return names, nil
 	}
-	cr = &crowd{key: key, classes: map[likeness]*class{}, aims: map[aim]*aimCount{}, names: make(map[signature.Path]member, len(names)), asked: li.now}
+	cr = &crowd{key: key, classes: map[facet]map[likeness]*class{}, aims: map[aim]*aimCount{}, names: make(map[signature.Path]member, len(names)), asked: li.now}
 	li.crowds[key] = cr
 	for _, p := range names {
 		li.enter(cr, li.get(p))
@@ -145,29 +157,40 @@ func (li *linkTracker) namesOf(key crowdKey) (names []signature.Path, cr *crowd)
 
 func (li *linkTracker) enter(cr *crowd, r signature.Record) {
 	t, ok := li.targetOf(r)
-	m := member{ctime: r.Stat.CTime}
-	var like likeness
+	m, name := member{ctime: r.Stat.CTime}, crowdName{r.Path, r.Stat.CTime}
 	if cr.key.group.IsZero() {
 		v, a := r.Applied.Version, aimOf(t, ok)
-		like = likeness{onDisk: r.OnDisk, applied: v.Sig, appliedForm: r.Applied.Form, appliedGroup: groupName(v),
-			noDot: v.Dot.IsZero(), partly: isPartlyApplied(v), waits: li.pending.has(r)}
+		m.classes[0] = cr.add(name, facet{}, likeness{appliedForm: r.Applied.Form, appliedGroup: groupName(v), noDot: v.Dot.IsZero(), waits: li.pending.has(r)})
+		m.classes[1] = cr.add(name, facetOf(r.OnDisk), likeness{appliedForm: r.Applied.Form, onDisk: r.OnDisk, applied: v.Sig, partly: isPartlyApplied(v)})
 		if m.aim = cr.aims[a]; m.aim == nil {
 			m.aim = &aimCount{aim: a}
 			cr.aims[a] = m.aim
 		}
 		m.aim.names++
 	} else {
-		like = likeness{target: t.Sig, targetForm: t.Form, targetGroup: groupName(t.Version), waits: li.pending.has(r)}
+		like := likeness{target: t.Sig, targetForm: t.Form, targetGroup: groupName(t.Version), waits: li.pending.has(r)}
 		if ok && isApplied(r, t) {
 			like.isApplied, like.inode, like.onDisk = true, inodeOf(r.Stat), r.OnDisk
 		}
+		if m.classes[0] = cr.add(name, facetOf(t.Sig), like); like.isApplied && r.OnDisk.MTime != t.Sig.MTime {
+			m.classes[1] = cr.add(name, facetOf(r.OnDisk), like)
+		}
 	}
-	if m.class = cr.classes[like]; m.class == nil {
-		m.class = &class{like, btree.NewG(16, crowdName.before)}
-		cr.classes[like] = m.class
-	}
-	m.class.names.ReplaceOrInsert(crowdName{r.Path, m.ctime})
 	cr.names[r.Path] = m
+}
+
+// add puts a name into a class, and returns that.
+func (cr *crowd) add(name crowdName, of facet, like likeness) *class {
+	if cr.classes[of] == nil {
+		cr.classes[of] = map[likeness]*class{}
+	}
+	c := cr.classes[of][like]
+	if c == nil {
+		c = &class{of, like, btree.NewG(16, crowdName.before)}
+		cr.classes[of][like] = c
+	}
+	c.names.ReplaceOrInsert(name)
+	return c
 }
 
 func (cr *crowd) leave(p signature.Path) {
@@ -176,8 +199,16 @@ func (cr *crowd) leave(p signature.Path) {
 		return
 	}
 	delete(cr.names, p)
-	if m.class.names.Delete(crowdName{p, m.ctime}); m.class.names.Len() == 0 {
-		delete(cr.classes, m.class.like)
+	for _, c := range m.classes {
+		if c == nil {
+			continue
+		}
+		if c.names.Delete(crowdName{p, m.ctime}); c.names.Len() == 0 {
+			delete(cr.classes[c.facet], c.like)
+		}
+		if len(cr.classes[c.facet]) == 0 {
+			delete(cr.classes, c.facet)
+		}
 	}
 	if m.aim != nil {
 		if m.aim.names--; m.aim.names == 0 {

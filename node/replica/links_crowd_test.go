@@ -97,3 +97,28 @@ func TestManyFilesBecomeLinksAndBack_I12(t *testing.T) {
 	replicate("links", 0, func(p signature.Path, _ uint64) { author.put(p, file("", 0o644), 1, n) })
 	replicate("contents to fetch", n, func(p signature.Path, i uint64) { author.put(p, file(string(p), 0o644), 2*n+i, 1) })
 }
+
+// Nor does it grow if the file keeps changing while its names are inspected, as when each of them is touched.
+func TestLinksOfAChangingFile_I12(t *testing.T) {
+	const n, readsPerName = 1000, 100
+	b := newBench(t)
+	ix := &countedIndex{Index: b.ix}
+	b.Core.ix = ix
+	var hint Hinted
+	for i := range n {
+		hint.Paths = append(hint.Paths, signature.Path(fmt.Sprint(i)))
+	}
+	for round := range int64(2) {
+		for i, p := range hint.Paths {
+			sig := file("", 0o644)
+			sig.MTime += round * int64(1+i)
+			b.put(p, sig, 7, n)
+		}
+		b.step(hint)
+		b.wait(time.Second)
+	}
+	b.made(2*n, "links")
+	if ix.reads > 2*n*readsPerName {
+		t.Errorf("%d records read", ix.reads)
+	}
+}

@@ -176,7 +176,7 @@ func (rc *recorder) restoreFromOtherName(r signature.Record, sig signature.Signa
 	if !sig.Linkable() || inodeOf(r.Stat) == inodeOf(found.Stat) {
 		return sig, false, false
 	}
-	rc.links.onInode(r.Path, found.Stat, func(q signature.Record) bool {
+	rc.links.onInode(r.Path, found.Stat, facetOf(found.Sig), func(q signature.Record) bool {
 		ok = q.Applied.Form == signature.Plain && (found.Stat.Links > 1 || q.OnDisk.SameContent(found.Sig)) && q.OnDisk.MTime == found.Sig.MTime
 		if ok {
 			there, late = restoreMetadata(sig, q.OnDisk, q.Applied.Version.Sig), isPartlyApplied(q.Applied.Version)
