@@ -30,6 +30,7 @@ func BenchmarkAwkward(b *testing.B) {
 	b.Run("spool", func(b *testing.B) { spool(b, onTmpfs.make(b), &table) })
 	b.Run("bursts", func(b *testing.B) { bursts(b, onTmpfs.make(b), &table) })
 	b.Run("renames", func(b *testing.B) { manyRenames(b, onTmpfs.make(b), &table) })
+	b.Run("equal", func(b *testing.B) { equalFiles(b, onTmpfs.make(b), &table) })
 	b.Run("mass", func(b *testing.B) { massChanges(b, onTmpfs.make(b), &table) })
 	table.print("awkward work, " + onTmpfs.name)
 }
