@@ -33,6 +33,20 @@ func TestAnyTreeBecomesAnyOther_I1(t *testing.T) {
 	}
 }
 
+// A file that is in nobody's way does wait for a folder whose name it takes. It would be fetched otherwise.
+func TestFileIsMovedOverAFolder(t *testing.T) {
+	d := &modelDisk{Core: newBench(t).Core, now: epoch, names: map[signature.Path]*modelInode{}}
+	folder, absent := benchVersion(0, signature.Folder).Sig, signature.Signature{Type: signature.Absent}
+	d.play(changesetOf(3, map[signature.Path]signature.Version{
+		"d": othersVersion(1, folder), "d/old": othersVersion(2, file("old", 0o644)), "f": othersVersion(3, file("moved", 0o644))}))
+	moved, fetches := d.names["f"], d.Counters().Fetches
+	d.play(changesetOf(6, map[signature.Path]signature.Version{
+		"d": othersVersion(4, file("moved", 0o644)), "d/old": othersVersion(5, absent), "f": othersVersion(6, absent)}))
+	if moved == nil || d.names["d"] != moved || d.Counters().Fetches != fetches || d.fault != "" {
+		t.Errorf("%s; %d further fetches %s", d, d.Counters().Fetches-fetches, d.fault)
+	}
+}
+
 // A shuffler is a peer that makes its tree anew, of few names and contents.
 type shuffler struct {
 	rng      *rand.Rand

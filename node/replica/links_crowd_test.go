@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -120,5 +121,38 @@ func TestLinksOfAChangingFile_I12(t *testing.T) {
 	b.made(2*n, "links")
 	if ix.reads > 2*n*readsPerName {
 		t.Errorf("%d records read", ix.reads)
+	}
+}
+
+// A crowd only saves time: whatever the records are, each rule answers as if it had asked all names.
+func TestCrowdsAnswerAsAllNamesDo(t *testing.T) {
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 16))
+		version := func(seq int) signature.Version {
+			v := othersVersion(uint64(seq), file("", 0o644))
+			if v.Sig.MTime += rng.Int64N(2); rng.IntN(4) > 0 {
+				v.Sig.Group = signature.Dot{Actor: other, Seq: 1 + rng.Uint64N(2)}
+			}
+			return v
+		}
+		crowded, plain := New(Config{Self: benchSelf, Crowd: 2}, index.NewMemory(), Start{}), New(Config{Self: benchSelf}, index.NewMemory(), Start{})
+		for seq := range 30 {
+			r := signature.Record{Path: signature.Path(fmt.Sprint(rng.IntN(5))), Versions: []signature.Version{version(1 + seq)}}
+			if r.Applied = (signature.Applied{Version: r.Versions[0], Form: signature.Plain}); rng.IntN(3) == 0 {
+				r.Applied.Version = version(100 + seq)
+			}
+			r.OnDisk, r.Stat = version(0).Sig.Bare(), signature.Stat{Ino: 1 + rng.Uint64N(2), Links: 2, CTime: int64(1 + seq)}
+			found := signature.Inspection{Path: r.Path, Sig: version(0).Sig.Bare(), Stat: signature.Stat{Ino: 1 + rng.Uint64N(2), Links: 2, CTime: r.Stat.CTime}}
+			answers := func(c *Core) string {
+				c.put(r)
+				to, _ := c.targetOf(r)
+				_, _, restored := c.recorder.restoreFromOtherName(r, found.Sig, found)
+				return fmt.Sprint(restored, c.links.strangers(r, to), c.links.linkedRight(r, to, found.Stat), c.links.linkedSince(r),
+					c.links.matesElsewhere(r.Path, groupName(to.Version), found), c.links.groupOf(r, found))
+			}
+			if got, want := answers(crowded), answers(plain); got != want {
+				t.Fatalf("seed %d, record %d: %s instead of %s", seed, seq, got, want)
+			}
+		}
 	}
 }
