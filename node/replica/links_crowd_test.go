@@ -145,7 +145,7 @@ func TestCrowdsAnswerAsAllNamesDo(t *testing.T) {
 			found := signature.Inspection{Path: r.Path, Sig: version(0).Sig.Bare(), Stat: signature.Stat{Ino: 1 + rng.Uint64N(2), Links: 2, CTime: r.Stat.CTime}}
 			answers := func(c *Core) string {
 				c.put(r)
-				to, _ := c.targetOf(r)
+				to := target{r.Applied.Version, signature.Plain, r.Applied.Version.Sig.Bare()} // as of an apply that a newer version has overtaken
 				_, _, restored := c.recorder.restoreFromOtherName(r, found.Sig, found)
 				return fmt.Sprint(restored, c.links.strangers(r, to), c.links.linkedRight(r, to, found.Stat), c.links.linkedSince(r),
 					c.links.matesElsewhere(r.Path, groupName(to.Version), found), c.links.groupOf(r, found))
