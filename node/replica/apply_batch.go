@@ -276,12 +276,13 @@ type heirs uint8
 
 const (
 	noHeir      heirs = iota
-	onlyFolders       // each must be emptied first
+	onlyFolders       // all are still folders, which are to become files
 	readyHeir
 )
 
-// neededAsSource reports whether a later batch can use the content at from for another path. If from is in the way
-// of a file, it waits for no folder: that may be the same one, or two might wait for each other's children.
+// neededAsSource reports whether the removal of from must wait, since a later batch can use its content for another path.
+// A path that is still a folder takes a content only after its children are removed. So such a child waits for none of
+// those paths: it might wait for its own folder, or two folders for each other, for ever.
 func (b *batch) neededAsSource(h signature.Hash, from signature.Path) bool {
 	who, ok := b.heirs[h]
 	if !ok {
@@ -308,7 +309,7 @@ func (b *batch) heirsOf(h signature.Hash) heirs {
 	return who
 }
 
-// isInTheWay reports whether a folder above p is to become something else.
+// isInTheWay reports whether a folder above p is to be replaced by a file of any type.
 func (b *batch) isInTheWay(p signature.Path) bool {
 	for p, ok := p.Parent(); ok; p, ok = p.Parent() {
 		if t, _ := b.c.targetOf(b.c.get(p)); t.Sig.Linkable() {
@@ -347,7 +348,8 @@ func toKeep(r signature.Record, t target) *signature.Version {
 
 // rotated reports whether the content of a file that is to be emptied also exists under a longer name, like a
 // rotated log. Then it need not be kept. While that name is pending, the answer is unknown.
-// Among very many equal files it may miss that name, rather than have each go through all the others.
+// Among more than maxEqual equal files the answer may be a wrong no, which only keeps one content too many.
+// Otherwise each of them would go through all the others.
 func (b *batch) rotated(r signature.Record) tristate {
 	const maxEqual = 64
 	c, h := b.c, r.OnDisk.Hash

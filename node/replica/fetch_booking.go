@@ -82,8 +82,9 @@ func (b *booking) take(it FetchItem) (more bool) {
 	if b.until != "" && it.Path > b.until {
 		return false
 	}
+	// A path whose copy has failed is not copied again, so waiting would only cost it a round trip.
 	if !it.Staged && !b.fe.pending.noLocalSource[it.Path] && b.fe.isComing(b.now, it.Hash) {
-		return true // once it is here, the others copy it; those that may not would each wait for a round trip
+		return true // once it is here, the others copy it
 	}
 	from, ok := b.fe.choosePeer(b.now, b.peers, it, b.wake)
 	after, free := b.after[from]

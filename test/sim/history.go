@@ -75,6 +75,18 @@ func (h history) String() string {
 	return s
 }
 
+// interspersed returns the moves with one of a kind, and a run, before one in so many of them. Each kind draws from a stream of its own.
+func (h history) interspersed(kind moveKind, oneIn int, stream uint64) (moves []move) {
+	rng := rand.New(rand.NewPCG(h.seed, stream))
+	for _, m := range h.moves {
+		if rng.IntN(oneIn) == 0 {
+			moves = append(moves, move{kind, rng.Uint64()}, move{runMove, rng.Uint64()})
+		}
+		moves = append(moves, m)
+	}
+	return moves
+}
+
 // draw makes the history of a seed: with faults of the first kinds, as told by
 // basic, or with any of some.
 func draw(seed uint64, among fault) history {

@@ -70,7 +70,7 @@ func (n *simNode) back() {
 	}
 }
 
-// unseen notes the paths at which an apply with a lost result has left no trace. If it had made one and a user has
+// unseen notes the paths at which an apply with a lost result has left no trace. If it had put a file there and a user has
 // removed that, nobody can know (the window of echoFilter.unchanged), so the user's next change does not replace it.
 func (n *simNode) unseen(ev replica.Event, cleared []signature.Path) {
 	if _, lost := ev.(replica.Inspected); !lost {

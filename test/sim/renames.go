@@ -13,15 +13,7 @@ import (
 
 // withRenames has users rename folders that are at rest, between the moves of a history. Other histories seldom have one.
 func withRenames(h history) history {
-	rng := rand.New(rand.NewPCG(h.seed, 21))
-	var moves []move
-	for _, m := range h.moves {
-		if rng.IntN(5) == 0 {
-			moves = append(moves, move{renameMove, rng.Uint64()}, move{runMove, rng.Uint64()})
-		}
-		moves = append(moves, m)
-	}
-	h.moves, h.renames = moves, true
+	h.moves, h.renames = h.interspersed(renameMove, 5, 21), true
 	return h
 }
 

@@ -9,15 +9,7 @@ import (
 
 // withShuffles has users rebuild the tree from its own files. In other histories few paths want the content of another.
 func withShuffles(h history) history {
-	rng := rand.New(rand.NewPCG(h.seed, 22))
-	var moves []move
-	for _, m := range h.moves {
-		if rng.IntN(10) == 0 {
-			moves = append(moves, move{shuffleMove, rng.Uint64()}, move{runMove, rng.Uint64()})
-		}
-		moves = append(moves, m)
-	}
-	h.moves, h.shuffles = moves, true
+	h.moves, h.shuffles = h.interspersed(shuffleMove, 10, 22), true
 	return h
 }
 
