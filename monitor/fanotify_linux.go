@@ -27,6 +27,7 @@ import (
 type fanotify struct {
 	root     string
 	self     func(pid int) bool
+	selves   map[int]bool // what self has said during one read
 	mayMute  func(folder string) bool
 	pace     time.Duration
 	log      *slog.Logger
@@ -57,7 +58,7 @@ const (
 )
 
 func openFanotify(cfg Config, s *sink, c *counters) (backend, error) {
-	b := &fanotify{root: cfg.Root, self: cfg.Self, mayMute: cfg.MayMute, pace: cfg.PollUnwatched, log: cfg.Logger, sink: s, counters: c}
+	b := &fanotify{root: cfg.Root, self: cfg.Self, selves: map[int]bool{}, mayMute: cfg.MayMute, pace: cfg.PollUnwatched, log: cfg.Logger, sink: s, counters: c}
 	if err := b.open(cfg); err != nil {
 		return nil, fmt.Errorf("fanotify: %w", err)
 	}
@@ -203,6 +204,7 @@ func (b *fanotify) read(ctx context.Context) error {
 			err = parseEvents(buf[:n], func(ev *event) { last = ev.mask; b.handleEvent(l, ev) })
 		})
 		l.close()
+		clear(b.selves)
 		if b.sink.pending.added.Load() == before {
 			b.queue.inVain()
 		} else {
@@ -235,7 +237,7 @@ func (b *fanotify) handleEvent(l *lookup, ev *event) {
 	}
 	b.muteIfBusy(l, ev)
 	// pid is 0 for a writer outside our pid namespace: never us.
-	if ev.pid != 0 && b.self(ev.pid) && !(folder && ev.mask&leaving != 0 && !b.fromPrivate(l, ev)) {
+	if ev.pid != 0 && b.isSelf(ev.pid) && !(folder && ev.mask&leaving != 0 && !b.fromPrivate(l, ev)) {
 		return
 	}
 	var m hintFlags
@@ -272,6 +274,16 @@ func (b *fanotify) handleEvent(l *lookup, ev *event) {
 			b.sink.renamed(from, join(a.rels[0], i.name))
 		}
 	}
+}
+
+// isSelf asks self once for each process in a read, because the answer may take several files of /proc.
+func (b *fanotify) isSelf(pid int) bool {
+	is, known := b.selves[pid]
+	if !known {
+		is = b.self(pid)
+		b.selves[pid] = is
+	}
+	return is
 }
 
 // fromPrivate tells whether a rename moves a folder out of our private folder. Nobody else

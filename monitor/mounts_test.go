@@ -3,12 +3,14 @@
 package monitor
 
 import (
+	"fmt"
 	"log/slog"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -42,6 +44,28 @@ func TestOwnChanges(t *testing.T) {
 		if r.covers(p) {
 			t.Errorf("%q was hinted", p)
 		}
+	}
+}
+
+// The classic mode reads /proc to tell whose a process is, so it is not asked about each event.
+func TestSelfIsAskedOncePerRead(t *testing.T) {
+	needRoot(t, "to mark file systems")
+	root := mkdir(t, fileSystem(t), "tree")
+	var asked atomic.Int64
+	written := make(chan struct{})
+	r := start(t, Config{Root: root, Backend: Fanotify, Self: func(int) bool {
+		if asked.Add(1) == 1 {
+			<-written // so that the other events wait in the kernel, and come in a few reads
+		}
+		return false
+	}})
+	for i := range 500 {
+		put(t, fmt.Sprint(root, "/", i), "x")
+	}
+	close(written)
+	r.awaitHint("499")
+	if n := asked.Load(); n > 20 {
+		t.Errorf("asked %d times", n)
 	}
 }
 
