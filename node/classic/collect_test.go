@@ -246,7 +246,7 @@ func TestTableBound(t *testing.T) {
 	if mask := tab.set("d/c", file(1, 0, 1)); mask != 0 {
 		t.Errorf("with room again: mask %d", mask)
 	}
-	if tab.set("d", file(2, 0, 1)); tab.n != 1 {
-		t.Errorf("a file in the folder's place: %d paths", tab.n)
+	if tab.removeBeneath("d", func(string, pathState) {}); tab.n != 1 {
+		t.Errorf("with the folder emptied: %d paths", tab.n)
 	}
 }

@@ -23,6 +23,15 @@ func markRenamed(fs []found, p string) {
 	}
 }
 
+// markWasFolder notes in the changes at p that it was a folder, whatever it is now.
+func markWasFolder(fs []found, p string) {
+	for i := range fs {
+		if fs[i].Path == p {
+			fs[i].Mask |= handler.Folder
+		}
+	}
+}
+
 // splitEvents makes one change for each event in a mask, in their natural order, for handlers that
 // compare the number. A deleted path gets only its deletion. With first, set for
 // --modification-signature, each path gets only its first event.

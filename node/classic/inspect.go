@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 
 	"github.com/clsync/clsync/monitor"
@@ -60,9 +61,7 @@ func newInspector(c *Config, r *rules.Rules, g *guard, log *slog.Logger) (*inspe
 		l.destination = c.Destination
 	}
 	l.deep = c.Mode.Rsync() && r == nil && !c.PreferInclude
-	// rsync finds differences by itself. It needs a table only if paths must be selected for it, or if
-	// polling hints at every path again and again.
-	if !c.Mode.Rsync() || r != nil || c.PreferInclude || c.ExcludeMounts || c.Monitor == monitor.Poll {
+	if r != nil || c.needsTable() {
 		l.table = newTable()
 	}
 	fields, err := sent.ParseFields(c.Signature)
@@ -70,9 +69,15 @@ func newInspector(c *Config, r *rules.Rules, g *guard, log *slog.Logger) (*inspe
 		return nil, fmt.Errorf("modification-signature: %w", err)
 	}
 	if fields != 0 {
-		l.table, l.sent = newTable(), sent.New(fields, 0)
+		l.sent = sent.New(fields, 0)
 	}
 	return l, nil
+}
+
+// needsTable tells whether the earlier state of paths matters. rsync finds differences by itself. It needs
+// a table only if paths must be selected for it, or if polling hints at every path again and again.
+func (c *Config) needsTable() bool {
+	return !c.Mode.Rsync() || c.RulesFile != "" || c.PreferInclude || c.ExcludeMounts || c.Monitor == monitor.Poll || strings.Trim(c.Signature, " ") != ""
 }
 
 // inspectHints inspects the hinted paths. whole means that a full pass is due instead.
@@ -96,10 +101,16 @@ func (l *inspector) inspectHints(ctx context.Context, hints []monitor.Hint) (fs 
 		case p == "" && l.table == nil:
 			return nil, true, nil
 		default:
+			if h.Moved && l.rsync {
+				l.doubt(p)
+			}
 			err = l.inspectSubtree(ctx, root, p, &fs)
 		}
 		if err != nil {
 			return nil, false, err
+		}
+		if h.Deep && l.rsync {
+			markWasFolder(fs[before:], p)
 		}
 		if h.Moved && l.numbers {
 			markRenamed(fs[before:], p)
@@ -108,6 +119,17 @@ func (l *inspector) inspectHints(ctx context.Context, hints []monitor.Hint) (fs 
 	l.warnTableFull()
 	err = l.completeGroups(ctx, root, &fs)
 	return fs, false, err
+}
+
+// doubt makes all that is known beneath p count as changed. A folder that was renamed away and back looks
+// as before, but rsync may have found it absent meanwhile, and deleted it at the destination.
+func (l *inspector) doubt(p string) {
+	if l.table != nil {
+		l.table.each(p, l.table.doubt)
+	}
+	if l.sent != nil {
+		l.sent.Gone(p)
+	}
 }
 
 // inspectPath inspects p without its children.
@@ -191,7 +213,11 @@ func (l *inspector) changed(root *inspect.Root, p string, t pathState, err error
 		mask = handler.Create | handler.Folder
 	}
 	if l.table != nil {
+		var was pathState
 		if p != "" && !l.rules.Hidden(p) {
+			if was, _ = l.table.get(p); was.folder() && !t.folder() {
+				l.table.removeBeneath(p, l.deleted(out))
+			}
 			mask = l.table.set(p, t)
 		}
 		if l.takeEarly(p, t, everything) && mask == 0 {
@@ -200,7 +226,7 @@ func (l *inspector) changed(root *inspect.Root, p string, t pathState, err error
 		if p == "" {
 			mask = 0 // the root's times change with its entries
 		}
-		if mask != 0 && t.folder() {
+		if mask != 0 && (t.folder() || l.rsync && was.folder()) {
 			mask |= handler.Folder
 		}
 	}
@@ -260,15 +286,20 @@ func (l *inspector) vanished(p string, out *[]found) {
 		}
 		return
 	}
-	l.table.remove(p, func(q string, was pathState) {
+	l.table.remove(p, l.deleted(out))
+}
+
+// deleted returns a function that adds the deletion of a known path to out.
+func (l *inspector) deleted(out *[]found) func(p string, was pathState) {
+	return func(p string, was pathState) {
 		mask := uint32(handler.Delete)
 		if was.folder() {
 			mask |= handler.Folder
 		}
-		if l.rules.Passes(q, was.kind()) {
-			*out = append(*out, found{Change: handler.Change{Path: q, Mask: mask, Folder: was.folder(), Deleted: true}})
+		if l.rules.Passes(p, was.kind()) {
+			*out = append(*out, found{Change: handler.Change{Path: p, Mask: mask, Folder: was.folder(), Deleted: true}})
 		}
-	})
+	}
 }
 
 // remembers tells whether the table can be trusted about p. A full or seeded table may lack p. So may any

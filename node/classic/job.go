@@ -276,7 +276,7 @@ func (p *Program) spec(c *Config, whole bool) handler.Spec {
 		Style:   map[Mode]handler.Style{Simple: handler.Simple, Direct: handler.Direct, Shell: handler.Shell, RsyncShell: handler.RsyncShell, RsyncDirect: handler.RsyncDirect}[c.Mode],
 		Program: c.Handler, Args: c.Args, InitialArgs: c.InitialArgs, Label: c.Label, Watch: c.Watch, Destination: c.Destination,
 		ListsDir: p.lists, Inclimit: c.Inclimit, PreferInclude: c.PreferInclude, Recursive: c.RecursiveSync,
-		Simplify: c.SimplifyLists, Nul: c.NulLists, OneFileSystem: c.OneFileSystem || c.ExcludeMounts, Coalesce: c.RulesFile == "" && p.aside == "", HasRules: c.RulesFile != "", Remote: c.Remote, Retried: c.Remote && filepath.Base(c.Handler) == "rsync" && (c.Retries == 0 || c.IgnoreFailures), MustExist: c.Remote && !whole && c.Mode == RsyncDirect && filepath.Base(c.Handler) == "rsync", Aside: aside, Mirror: p.mirror.Load() != mirrorPartial, Chown: c.ownList,
+		Simplify: c.SimplifyLists, Nul: c.NulLists, OneFileSystem: c.OneFileSystem || c.ExcludeMounts, Coalesce: c.RulesFile == "" && p.aside == "", HasRules: c.RulesFile != "", Itemized: c.needsTable(), Remote: c.Remote, Retried: c.Remote && filepath.Base(c.Handler) == "rsync" && (c.Retries == 0 || c.IgnoreFailures), MustExist: c.Remote && !whole && c.Mode == RsyncDirect && filepath.Base(c.Handler) == "rsync", Aside: aside, Mirror: p.mirror.Load() != mirrorPartial, Chown: c.ownList,
 		Own:   p.watcher.inspector.own.patterns(),
 		Value: func(name string) (string, bool) { v, ok := c.Values[name]; return v, ok },
 	}

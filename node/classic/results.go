@@ -77,7 +77,7 @@ func (p *Program) finish(r result) {
 		} else {
 			p.retryNow(j, r)
 		}
-	case c.Mode == RsyncDirect && (r.code == rsyncPartial || r.code == rsyncProtocol) && p.raced() && p.phase != flushing:
+	case mayBeRace(c.Mode, r.code) && p.raced() && p.phase != flushing:
 		// A path may have changed between our inspection and rsync's run. Its event is then on the
 		// way, so retry before calling this a failure.
 		p.races, p.lastRace = p.races+1, p.started
@@ -122,6 +122,12 @@ func ignoreAdvice(c *Config, r result) []any {
 
 // maxRaces is how many syncs may fail one after the other while the tree changes.
 const maxRaces = 10
+
+// mayBeRace tells whether code is one that rsync gives when the tree changes under it. A script of the
+// user's may mean something else by 2.
+func mayBeRace(m Mode, code int) bool {
+	return m.Rsync() && code == rsyncPartial || m == RsyncDirect && code == rsyncProtocol
+}
 
 // raced tells whether a sync may have failed only because something changed meanwhile.
 func (p *Program) raced() bool {

@@ -63,6 +63,7 @@ func (t *table) get(p string) (pathState, bool) {
 }
 
 // set stores the state of p and returns the event mask of its difference from the last state; 0: unchanged.
+// If p is no longer a folder, the caller must remove what was beneath it.
 func (t *table) set(p string, now pathState) (mask uint32) {
 	dir, name := split(p)
 	names := t.folders[dir]
@@ -79,9 +80,6 @@ func (t *table) set(p string, now pathState) (mask uint32) {
 		t.n++
 	}
 	names[name] = now
-	if had && before.folder() && !now.folder() {
-		t.drop(p)
-	}
 	return difference(before, had, now)
 }
 
@@ -147,14 +145,12 @@ func (t *table) removeBeneath(p string, fn func(p string, was pathState)) {
 	}
 }
 
-// drop forgets what lies beneath p.
-func (t *table) drop(p string) {
-	names := t.folders[p]
-	delete(t.folders, p)
-	t.n -= len(names)
-	for n := range names {
-		t.drop(under(p, n))
-	}
+// doubt makes the known path p differ from whatever is set next.
+func (t *table) doubt(p string) {
+	dir, name := split(p)
+	was := t.folders[dir][name]
+	was.stat.Ino = 0
+	t.folders[dir][name] = was
 }
 
 // each calls fn for all that is remembered beneath p.

@@ -111,15 +111,20 @@ func TestLinkRace(t *testing.T) {
 // ends nothing, unless it goes on when all is quiet.
 func TestBusyTree(t *testing.T) {
 	t.Parallel()
-	for _, code := range []int{2, 23} {
-		t.Run(fmt.Sprint("code ", code), func(t *testing.T) {
+	for _, tt := range []struct {
+		mode string
+		code int
+	}{{"rsyncdirect", 2}, {"rsyncdirect", 23}, {"rsyncshell -S /our/handler", 23}} {
+		code := tt.code
+		t.Run(fmt.Sprint(strings.Fields(tt.mode)[0], " ", code), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
 			w.write("a/f", "1")
 			w.mkdir("b")
 			w.script("our/rsync", fmt.Sprintf(`if [ -e /run/busy ] && [ "$1" = -aH ]; then
 	echo >> /run/failed; [ -e /run/quiet ] || echo "$$" > /a/other; exit %d; fi; exec /usr/bin/rsync "$@"`, code))
-			r := w.start(`exec clsync -w0 -t0 -T0 -Mrsyncdirect -W/a -D/b --status-file /run/status`)
+			w.script("our/handler", rsyncShell)
+			r := w.start(`exec clsync -w0 -t0 -T0 -M` + tt.mode + ` -W/a -D/b --status-file /run/status`)
 			w.eventually("the first copy", 5*time.Second, func() bool { return w.exists("b/f") && w.read("run/status") == "running" })
 			w.write("run/busy", "")
 			w.write("a/f", "22")

@@ -168,11 +168,7 @@ func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 			mayRecurse := !s.HasRules && !s.OneFileSystem && len(b.Exclude)+len(s.Own) == 0
 			var paths, subtrees []Change
 			paths, subtrees, changes = splitByMethod(changes, mayRecurse)
-			if cmds, err = s.filesFrom(paths, nil); err != nil {
-				return cmds, err
-			}
-			deep, err := s.subtrees(subtrees)
-			if cmds = append(cmds, deep...); err != nil {
+			if cmds, err = s.listed(paths, subtrees); err != nil {
 				return cmds, err
 			}
 		}
@@ -180,8 +176,7 @@ func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 	if s.HasRules && !b.Initial && s.Style == RsyncDirect && slices.Contains(template{spec: s}.arguments([]string{"%RSYNC-ARGS%"}), "%RSYNC-ARGS%") {
 		var deleted []Change
 		deleted, changes = splitDeleted(changes)
-		// Deletions run last. If a symlink has become a folder, rsync would otherwise follow the old
-		// link at the destination and delete there.
+		// Deletions run last, so that a renamed file is never absent under both names.
 		defer func() {
 			if err == nil {
 				var deletions []Command
@@ -189,6 +184,11 @@ func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 				cmds = append(cmds, deletions...)
 			}
 		}()
+	}
+	if !s.DeleteOnly {
+		if changes, err = s.trimToFolders(changes, false); err != nil {
+			return cmds, err
+		}
 	}
 	if s.Coalesce {
 		changes = coalesce(coalesceWide(coalesceLinked(changes)), s.replacesFolder)
@@ -249,17 +249,23 @@ func (s Spec) deletions(b Batch) ([]Command, error) {
 // inTheWay tells whether the destination may have a folder at p. rsync replaces such a folder only if
 // the patterns cover its content.
 func (s Spec) inTheWay(p string) bool {
-	if s.Remote || s.Destination == "" || s.Args != nil {
+	if !s.seesDestination() {
 		return true
 	}
 	fi, err := os.Lstat(filepath.Join(s.Destination, p))
 	return err == nil && fi.IsDir()
 }
 
-// replacesFolder tells whether c is a non-folder that replaces a folder at a local destination.
+// replacesFolder tells whether c is a non-folder that replaces a folder at the destination.
 func (s Spec) replacesFolder(c Change) bool {
-	return !c.Folder && !c.Deleted && !s.Remote && s.Destination != "" && s.Args == nil && s.inTheWay(c.Path)
+	if !s.seesDestination() {
+		return c.wasFolder()
+	}
+	return !c.Folder && !c.Deleted && s.inTheWay(c.Path)
 }
+
+// seesDestination tells whether rsync is known to copy to the local folder Destination.
+func (s Spec) seesDestination() bool { return !s.Remote && s.Destination != "" && s.Args == nil }
 
 func (s Spec) absolute(p string) string {
 	if p == "" {
@@ -319,6 +325,9 @@ func (t template) command(own ...string) Command {
 	args := t.arguments(own)
 	if t.from != "" && !t.spec.subtree && t.arguments(nil) != nil {
 		args = rsyncargs.Shallow(args)
+	}
+	if t.spec.DeleteOnly { // rsync waits for ever for a hard link that it has skipped for its size
+		args = rsyncargs.Overrule(args, "--no-hard-links")
 	}
 	for _, a := range args {
 		switch a {
@@ -386,7 +395,9 @@ func (t template) rsyncArgs() []string {
 		args = append(args, "--delete")
 	}
 	if t.spec.DeleteOnly {
-		args = append(args, "--existing", "--ignore-existing")
+		// No size is within these limits, so no file is copied. With --ignore-existing instead, a symlink at the
+		// destination would stay where the source has a folder, and rsync before 3.5.0 would delete what it leads to.
+		args = append(args, "--existing", "--min-size=1", "--max-size=0")
 	}
 	if !t.initial || t.spec.Nanoseconds {
 		args = append(args, t.exactTimes())

@@ -32,6 +32,9 @@ type Change struct {
 	children bool // a folder with its direct children
 }
 
+// wasFolder tells whether c has taken the name of a folder. For rsync, the mask keeps the bit Folder then.
+func (c Change) wasFolder() bool { return !c.Folder && !c.Deleted && c.Mask&Folder != 0 }
+
 // A Batch is synced by one run of the handler, or by several if it is too large.
 type Batch struct {
 	Initial bool
@@ -128,6 +131,8 @@ type Spec struct {
 	Coalesce bool
 	// Own are rsync patterns of the program's own paths in the watched folder.
 	Own []string
+	// Itemized means that a new folder is never one deep change, but one change for each path in it.
+	Itemized bool
 	// HasRules means that a rules file may exclude paths.
 	HasRules bool
 	// Aside is a folder to which rsync moves what it would overwrite or delete; then

@@ -49,11 +49,12 @@ const coalesceFrom = 100
 const coalesceDeepFrom = 1000
 
 // coalesce replaces many changes in one folder by a single change that covers its children, or its
-// whole subtree if many are deletions or deep. A path that replaces a folder at the destination is still
-// named.
+// whole subtree if many delete something or are deep. A path that replaces a folder at the destination
+// deletes what is in it, so the wildcard for children is not enough for it.
 func coalesce(cs []Change, replacesFolder func(Change) bool) []Change {
 	type counts struct{ all, deleted, deep int }
 	in := map[string]*counts{}
+	deletes := func(c Change) bool { return c.Deleted || replacesFolder(c) }
 	for _, c := range cs {
 		if c.Path == "" {
 			continue
@@ -64,7 +65,7 @@ func coalesce(cs []Change, replacesFolder func(Change) bool) []Change {
 			in[parent(c.Path)] = n
 		}
 		n.all++
-		if c.Deleted {
+		if deletes(c) {
 			n.deleted++
 		} else if c.Deep {
 			n.deep++
@@ -78,7 +79,7 @@ func coalesce(cs []Change, replacesFolder func(Change) bool) []Change {
 		case c.Path == "" || n.all < coalesceFrom:
 			out = append(out, c)
 			continue
-		case c.Deleted && n.deleted < coalesceFrom, c.Deep, replacesFolder(c):
+		case c.Deep, n.deleted < coalesceFrom && deletes(c):
 			out = append(out, c) // its subtree must be covered, too
 		}
 		if dir := parent(c.Path); !added[dir] {
@@ -169,9 +170,10 @@ func splitDeleted(cs []Change) (deleted, rest []Change) {
 	return deleted, rest
 }
 
-// trimToFolders replaces each path whose ancestor is no longer a folder by that ancestor. If the
-// ancestor is a symlink now, rsync would otherwise follow it instead of replacing the folder.
-func (s Spec) trimToFolders(cs []Change) (_ []Change, unknown error) {
+// trimToFolders replaces each path whose ancestor is no longer a folder by that ancestor. Given the path
+// alone, rsync would follow a symlink there, or fail to replace the folder at the destination. An ancestor
+// that does not exist counts only with missing.
+func (s Spec) trimToFolders(cs []Change, missing bool) (_ []Change, unknown error) {
 	folders := map[string]bool{}
 	is := func(dir string) bool {
 		yes, known := folders[dir]
@@ -180,7 +182,7 @@ func (s Spec) trimToFolders(cs []Change) (_ []Change, unknown error) {
 			if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENOMEM) { // all beneath it would be left out
 				unknown = err
 			}
-			yes = err == nil && fi.IsDir()
+			yes = err == nil && fi.IsDir() || err != nil && !missing
 			folders[dir] = yes
 		}
 		return yes
@@ -189,7 +191,7 @@ func (s Spec) trimToFolders(cs []Change) (_ []Change, unknown error) {
 	for _, c := range cs {
 		for i := range len(c.Path) {
 			if c.Path[i] == '/' && !is(c.Path[:i]) {
-				c, moved = Change{Path: c.Path[:i], Mask: Modify}, true
+				c, moved = Change{Path: c.Path[:i], Mask: Modify | Folder}, true
 				break
 			}
 		}
@@ -202,8 +204,7 @@ func (s Spec) trimToFolders(cs []Change) (_ []Change, unknown error) {
 }
 
 // admitted composes a full pass under rules. It first copies exactly b.Admitted, so that files which
-// appear meanwhile are not copied. Deletions come afterwards, when symlinks at the destination have
-// been replaced by folders and cannot mislead rsync.
+// appear meanwhile are not copied. Deletions come afterwards.
 func (s Spec) admitted(b Batch) (cmds []Command, err error) {
 	var paths []Change
 	for _, c := range b.Admitted {
@@ -222,6 +223,45 @@ func (s Spec) admitted(b Batch) (cmds []Command, err error) {
 	return append(cmds, mirror...), err
 }
 
+// listed composes the runs with --files-from of a batch that is no full pass.
+func (s Spec) listed(paths, subtrees []Change) (cmds []Command, err error) {
+	var gone []Change
+	if s.Itemized {
+		if gone, paths, err = s.splitGoneFolders(paths); err != nil {
+			return nil, err
+		}
+	}
+	if cmds, err = s.filesFrom(paths, nil); err != nil {
+		return cmds, err
+	}
+	deep, err := s.subtrees(subtrees)
+	if cmds = append(cmds, deep...); err != nil {
+		return cmds, err
+	}
+	s.DeleteOnly = true
+	deletions, err := s.subtrees(gone)
+	return append(cmds, deletions...), err
+}
+
+// splitGoneFolders separates the folders that have gone with something in them from the other changes. Such
+// a folder may be made again before rsync looks. Only a run that recurses then deletes its old content.
+//
+// WINDOW: the old content stays if that run finds a file there, and the next run a folder again.
+func (s Spec) splitGoneFolders(cs []Change) (gone, rest []Change, err error) {
+	deleted, rest := splitDeleted(cs)
+	if deleted, err = s.trimToFolders(deleted, true); err != nil {
+		return nil, nil, err
+	}
+	for _, c := range deleted {
+		if c.Mask&Folder != 0 {
+			gone = append(gone, Change{Path: c.Path, Mask: Delete | Folder, Folder: true, Deleted: true})
+		} else {
+			rest = append(rest, c)
+		}
+	}
+	return gone, Sort(rest), nil
+}
+
 // subtrees composes one run with --files-from that syncs the named folders with all in them.
 func (s Spec) subtrees(cs []Change) ([]Command, error) {
 	s.subtree, s.Inclimit = true, 0 // hard links may lead from any of them to any other
@@ -234,7 +274,7 @@ func (s Spec) subtrees(cs []Change) ([]Command, error) {
 func (s Spec) filesFrom(cs []Change, fallback *Batch) (cmds []Command, err error) {
 	// All hard-linked files go into the first run.
 	linked := 0
-	if cs, err = s.trimToFolders(cs); err != nil {
+	if cs, err = s.trimToFolders(cs, true); err != nil {
 		return nil, err
 	}
 	slices.SortStableFunc(cs, func(a, b Change) int {

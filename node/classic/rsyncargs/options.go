@@ -42,6 +42,20 @@ func Operands(args []string) (out []string) {
 	return out
 }
 
+// Overrule returns args with option after %RSYNC-ARGS% and all options that follow it. rsync goes by the last.
+func Overrule(args []string, option string) []string {
+	end := slices.Index(args, "%RSYNC-ARGS%") + 1
+	for i := end; i < len(args) && args[i] != "--"; i++ {
+		if a := args[i]; len(a) >= 2 && a[0] == '-' {
+			if TakesNext(a) {
+				i++
+			}
+			end = min(i+1, len(args))
+		}
+	}
+	return slices.Concat(args[:end], []string{option}, args[end:])
+}
+
 // An Option is one of rsync's options by its name without dashes, long or a letter.
 type Option struct{ Name, Value string }
 

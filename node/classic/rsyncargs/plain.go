@@ -26,7 +26,5 @@ func Plain(args []string) bool {
 
 // Shallow returns plain arguments for a run that must touch nothing but the paths of its list.
 func Shallow(args []string) []string {
-	options, places := args[:len(args)-2], args[len(args)-2:]
-	options = slices.DeleteFunc(slices.Clone(options), func(a string) bool { return a == "--delete" })
-	return slices.Concat(options, []string{"--no-recursive"}, places)
+	return Overrule(slices.DeleteFunc(slices.Clone(args), func(a string) bool { return a == "--delete" }), "--no-recursive")
 }

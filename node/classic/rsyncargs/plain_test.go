@@ -36,6 +36,21 @@ func TestPlain(t *testing.T) {
 	}
 }
 
+func TestOverrule(t *testing.T) {
+	for line, want := range map[string]string{
+		"OURS FROM to":                  "OURS NEW FROM to",
+		"-H OURS -e ssh FROM to":        "-H OURS -e ssh NEW FROM to",
+		"OURS FROM to -H":               "OURS FROM to -H NEW",
+		"OURS -H -- FROM -to":           "OURS -H NEW -- FROM -to",
+		"-- lock rsync OURS -H FROM to": "-- lock rsync OURS -H NEW FROM to",
+		"OURS FROM to -e":               "OURS FROM to -e NEW",
+	} {
+		if got := Overrule(words(line), "NEW"); !slices.Equal(got, words(want)) {
+			t.Errorf("%s: %q", line, got)
+		}
+	}
+}
+
 func TestShallow(t *testing.T) {
 	if got := Shallow(words("OURS -rt --delete FROM to")); !slices.Equal(got, words("OURS -rt --no-recursive FROM to")) {
 		t.Errorf("%q", got)

@@ -1,0 +1,118 @@
+package classic
+
+import (
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// TestRandomChanges: whichever way rsync is told, the destination follows random changes of a few names.
+// With CLSYNC_SOAK it tries more seeds, and new ones.
+func TestRandomChanges(t *testing.T) {
+	t.Parallel()
+	first, seeds := uint64(1), uint64(1)
+	if os.Getenv("CLSYNC_SOAK") != "" {
+		first, seeds = uint64(time.Now().Unix()), 30
+	}
+	for name, options := range map[string]string{
+		"files-from":            "-Mrsyncdirect",
+		"files-from with rules": "-Mrsyncdirect -R /rules",
+		"patterns":              "-Mrsyncshell -S /our/handler -x24",
+		"patterns with rules":   "-Mrsyncdirect -R /rules --rsync-inclimit=50 -- --exclude=.git %RSYNC-ARGS% /a/ /b/",
+	} {
+		for seed := first; seed < first+seeds; seed++ {
+			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
+				t.Parallel()
+				m := startMirror(newWorld(t), options)
+				c := changer{world: m.world, Rand: rand.New(rand.NewPCG(seed, 0))}
+				for round := range 10 {
+					stopped := round%2 == 0 // so that the changes come as one batch
+					if stopped {
+						m.check(m.cmd.Process.Signal(syscall.SIGSTOP))
+					}
+					for range 1 + c.IntN(6) {
+						c.change()
+					}
+					if stopped {
+						m.check(m.cmd.Process.Signal(syscall.SIGCONT))
+					}
+					m.awaitEqual()
+				}
+			})
+		}
+	}
+}
+
+// A changer makes random changes beneath /a.
+type changer struct {
+	*world
+	*rand.Rand
+	n int // makes mtimes and names unique
+}
+
+func (c *changer) change() {
+	var folders, others []string
+	c.check(filepath.WalkDir(c.path("a"), func(p string, e fs.DirEntry, err error) error {
+		if err == nil && e.IsDir() {
+			folders = append(folders, p)
+		} else {
+			others = append(others, p)
+		}
+		return err
+	}))
+	pick := func(ps []string) string { return ps[c.IntN(len(ps))] }
+	dir := pick(folders[:min(len(folders), 1+c.IntN(6))])
+	p := dir + "/" + pick([]string{"0", "1", "2", "*", "[b]", "n\nl"})
+	switch from := pick(append(others, folders...)); c.IntN(6) {
+	case 0: // enough for a wildcard
+		for i := range 110 {
+			if c.IntN(10) > 0 || len(folders) > 100 {
+				c.put(fmt.Sprint(dir, "/", i), 0, nil)
+			} else {
+				c.put(fmt.Sprint(dir, "/", i), c.IntN(5), others)
+			}
+		}
+	case 1:
+		if !strings.HasPrefix(p+"/", from+"/") && !strings.HasPrefix(from, p+"/") {
+			c.remove(p)
+			c.check(os.Rename(from, p))
+		}
+	default:
+		c.put(p, c.IntN(5), others)
+	}
+}
+
+// put replaces p by a file, a folder, a symlink, a hard link of one of others, or nothing.
+func (c *changer) put(p string, kind int, others []string) {
+	c.remove(p)
+	c.n++
+	switch kind {
+	case 0:
+		c.check(os.WriteFile(p, fmt.Append(nil, c.n), 0o644))
+		c.check(os.Chtimes(p, time.Time{}, time.Unix(int64(c.n), 0))) // rsync goes by size and mtime
+	case 1:
+		c.check(os.Mkdir(p, 0o755))
+		c.put(fmt.Sprint(p, "/", c.IntN(3)), c.IntN(2), nil)
+	case 2:
+		c.check(os.Symlink(fmt.Sprint("to", c.n), p))
+	case 3:
+		if len(others) > 0 {
+			_ = os.Link(others[c.IntN(len(others))], p) // it may have been replaced just now
+		}
+	}
+}
+
+// remove deletes p, or moves it out of the tree.
+func (c *changer) remove(p string) {
+	if c.IntN(2) == 0 {
+		c.check(os.RemoveAll(p))
+	} else if c.n++; os.Rename(p, c.path(fmt.Sprint("out", c.n))) != nil {
+		c.check(os.RemoveAll(p))
+	}
+}
