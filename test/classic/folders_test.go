@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // rsyncShell is a handler for mode rsyncshell that copies /a to /b.
@@ -27,6 +29,12 @@ func startMirror(w *world, options string) mirror {
 	r := w.start(`exec clsync -w0 -t0 -T0 -W/a -D/b --status-file /run/status --standby-file /run/standby ` + options)
 	w.eventually("the first copy", 10*time.Second, func() bool { return w.exists("b/first") && w.read("run/status") == "running" })
 	return mirror{w, r}
+}
+
+// awaitInspection makes a file and waits until the program has seen it. That needs -d3.
+func (m mirror) awaitInspection(name string) {
+	m.write("a/"+name, "1")
+	m.eventually("the inspection of "+name, 10*time.Second, func() bool { return strings.Contains(m.errout.String(), "changed path="+name) })
 }
 
 var folderTimes = regexp.MustCompile(`(?m)^\.d\.\.t\.{6} .*\n`)
@@ -73,10 +81,26 @@ func TestFolderReplacedWhileQueued(t *testing.T) {
 	w.write("run/standby", "")
 	w.write("a/d/f", "1")
 	w.check(os.Link(w.path("a/d/f"), w.path("a/d/link"))) // hard links go first
-	w.write("a/marker", "1")
-	w.eventually("the inspection", 10*time.Second, func() bool { return strings.Contains(m.errout.String(), "path=marker") })
+	m.awaitInspection("marker")
 	w.check(os.Rename(w.path("a/d"), w.path("old")))
 	w.write("a/d", "a file")
+	w.check(os.Remove(w.path("run/standby")))
+	m.awaitEqual()
+}
+
+// TestFolderWasAFileMeanwhile: rsync never sees the file, so it has to be told what the first folder had.
+func TestFolderWasAFileMeanwhile(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.write("a/d/old", "1")
+	w.write("file", "1")
+	w.write("folder/new", "1")
+	m := startMirror(w, "-Mrsyncdirect -R /rules -d3")
+	w.write("run/standby", "")
+	for _, next := range []string{"file", "folder"} {
+		w.check(unix.Renameat2(unix.AT_FDCWD, w.path(next), unix.AT_FDCWD, w.path("a/d"), unix.RENAME_EXCHANGE))
+		m.awaitInspection("after-" + next)
+	}
 	w.check(os.Remove(w.path("run/standby")))
 	m.awaitEqual()
 }
