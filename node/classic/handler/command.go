@@ -196,7 +196,7 @@ func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 	if !b.Initial { // a full pass has them already
 		b.Exclude = slices.Concat(b.Exclude, s.ownWithin(changes))
 	}
-	for _, lines := range includes(changes, s.Inclimit, s.inTheWay) {
+	for _, lines := range includes(changes, s.patternLimit(b.Initial), s.inTheWay) {
 		t := template{spec: s, initial: b.Initial, kind: "rsynclist"}
 		if t.include, err = s.write("list", strings.Join(lines, "\n")+"\n"); err != nil {
 			return cmds, err
@@ -226,6 +226,19 @@ func (s Spec) rsync(b Batch) (cmds []Command, err error) {
 	return cmds, nil
 }
 
+// cheapPatterns is the length of an include list at which trying each pattern on each name takes rsync
+// about as long as another run over ssh would.
+const cheapPatterns = 3000
+
+// patternLimit returns how many lines an include list may have. It is below Inclimit only if the number of
+// runs cannot matter, as it does to a script, or with an option like --delay-updates.
+func (s Spec) patternLimit(initial bool) int {
+	if s.Style == RsyncDirect && filepath.Base(s.Program) == "rsync" && (template{spec: s, initial: initial}).plain() {
+		return min(s.Inclimit, cheapPatterns)
+	}
+	return s.Inclimit
+}
+
 // ownWithin returns patterns for the program's own paths, if the wildcards of these changes may take them in.
 func (s Spec) ownWithin(cs []Change) []string {
 	wild := func(c Change) bool { return c.Deep || c.children }
@@ -240,9 +253,14 @@ func (s Spec) ownWithin(cs []Change) []string {
 }
 
 // deletions composes runs that only delete. Their patterns must cover the whole subtree of a deleted
-// path, which may exist again and contain files that must not be copied.
+// path, which may exist again and contain files that must not be copied. So paths beneath it need none.
 func (s Spec) deletions(b Batch) ([]Command, error) {
 	s.HasRules, s.FilesFrom, s.DeleteOnly = false, false, true
+	deleted := map[string]bool{}
+	for _, c := range b.Changes {
+		deleted[c.Path] = c.Deleted
+	}
+	b.Changes = slices.DeleteFunc(slices.Clone(b.Changes), func(c Change) bool { return beneath(deleted, c.Path) })
 	return s.rsync(b)
 }
 

@@ -25,6 +25,17 @@ func TestDeletionsLast(t *testing.T) {
 	}
 }
 
+func TestDeletedFolderNeedsOnePattern(t *testing.T) {
+	s := Spec{Style: RsyncDirect, Program: "rsync", Watch: t.TempDir(), ListsDir: t.TempDir(), HasRules: true}
+	cmds, err := Compose(s, Batch{Changes: []Change{{Path: "d", Deleted: true}, {Path: "d/e/f", Deleted: true}, {Path: "dd/f", Deleted: true}}})
+	if err != nil || len(cmds) != 1 {
+		t.Fatal(cmds, err)
+	}
+	if got, err := os.ReadFile(cmds[0].Lists[0]); string(got) != "/d\n/d/***\n/dd\n/dd/f\n/dd/f/***\n" {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
 // TestDeleteOnly: deleted paths are folders again by the time rsync looks. Their old content goes, nothing
 // is copied, and a symlink at the destination leads nowhere.
 func TestDeleteOnly(t *testing.T) {

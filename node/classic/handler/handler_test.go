@@ -113,6 +113,30 @@ func TestSplits(t *testing.T) {
 	}
 }
 
+// TestShortLists: many patterns are spread over more runs than the limit asks for, where nobody can tell.
+func TestShortLists(t *testing.T) {
+	var cs []Change
+	for i := range 2 * cheapPatterns {
+		cs = append(cs, Change{Path: strconv.Itoa(i), Folder: true})
+	}
+	for name, tt := range map[string]struct {
+		style       Style
+		args        []string
+		limit, runs int
+	}{
+		"rsync itself":    {RsyncDirect, nil, 20000, 2},
+		"no limit":        {RsyncDirect, nil, 0, 1},
+		"a script":        {RsyncShell, nil, 20000, 1},
+		"--delay-updates": {RsyncDirect, []string{"%RSYNC-ARGS%", "--delay-updates", "%watch-dir%/", "d"}, 20000, 1},
+	} {
+		s := spec(t, tt.style)
+		s.Program, s.Args, s.Inclimit = "rsync", tt.args, tt.limit
+		if cmds, err := Compose(s, Batch{Changes: Sort(cs)}); err != nil || len(cmds) != tt.runs {
+			t.Errorf("%s: %d runs, %v", name, len(cmds), err)
+		}
+	}
+}
+
 func TestIncludes(t *testing.T) {
 	never := func(string) bool { return false }
 	for _, tt := range []struct {
