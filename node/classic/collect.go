@@ -1,6 +1,8 @@
 package classic
 
 import (
+	"iter"
+	"maps"
 	"time"
 
 	"github.com/clsync/clsync/node/classic/handler"
@@ -22,6 +24,11 @@ type collector struct {
 	normal, big queue
 	failed      queue // changes whose handler failed
 	overflowed  bool  // too much waited: a full pass is due instead
+
+	// Some full passes name what exists, and delete nothing else. They have to be told the deletions that they replace.
+	owes bool
+	owed map[string]handler.Change // at most maxRemembered
+	lost int                       // deletions that did not fit there
 }
 
 // A queue is a set of pending changes, with the time of the first.
@@ -107,7 +114,46 @@ func (c *collector) len() int {
 	return len(c.normal.changes) + len(c.big.changes) + len(c.failed.changes)
 }
 
-func (c *collector) clear() { c.normal, c.big, c.failed = queue{}, queue{}, queue{} }
+// clear drops all pending changes, because a full pass replaces them.
+func (c *collector) clear() {
+	for _, g := range []*queue{&c.normal, &c.big, &c.failed} {
+		c.owe(maps.Values(g.changes))
+		*g = queue{}
+	}
+}
+
+// owe keeps the deletions among cs for the next full pass, if it would not make them by itself.
+func (c *collector) owe(cs iter.Seq[handler.Change]) {
+	if !c.owes {
+		return
+	}
+	if c.owed == nil {
+		c.owed = map[string]handler.Change{}
+	}
+	for ch := range cs {
+		switch {
+		case !ch.Deleted:
+		case len(c.owed) < maxRemembered:
+			c.owed[ch.Path] = handler.Change{Path: ch.Path, Mask: handler.Delete | ch.Mask&handler.Folder, Folder: ch.Folder, Deleted: true}
+		default:
+			c.lost++
+		}
+	}
+}
+
+// replaceBy drops all pending changes in favour of a listing, which is newer than they are. It returns the listing
+// with the owed deletions that still hold, and how many others were lost.
+func (c *collector) replaceBy(listing []found) (_ []found, lost int) {
+	c.clear()
+	for _, f := range listing {
+		delete(c.owed, f.Path)
+	}
+	for _, ch := range c.owed {
+		listing = append(listing, found{Change: ch})
+	}
+	lost, c.owed, c.lost = c.lost, nil, 0
+	return listing, lost
+}
 
 // due returns when the next batch is, and whether there is one.
 func (c *collector) due(collect, collectBig time.Duration) (at time.Time, ok bool) {

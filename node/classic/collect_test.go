@@ -1,8 +1,10 @@
 package classic
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -154,6 +156,26 @@ func TestBound(t *testing.T) {
 	}
 	if !c.overflowed || c.len() != 0 {
 		t.Errorf("%d wait", c.len())
+	}
+}
+
+// TestOwedDeletions: a full pass that deletes nothing by itself is told the deletions that it replaces, unless the path is back.
+func TestOwedDeletions(t *testing.T) {
+	deletion := func(p string) []found { return []found{{Change: handler.Change{Path: p, Deleted: true}}} }
+	for owes, want := range map[bool]string{true: "[back false early true late true]", false: "[back false]"} {
+		c := collector{owes: owes}
+		c.add(at(0), slices.Concat(deletion("early"), deletion("back"), one("edited", false)))
+		c.clear() // as when too much waits
+		c.add(at(1), deletion("late"))
+		listing, _ := c.replaceBy(one("back", false))
+		slices.SortFunc(listing, func(a, b found) int { return cmp.Compare(a.Path, b.Path) })
+		var got []any
+		for _, f := range listing {
+			got = append(got, f.Path, f.Deleted)
+		}
+		if again, _ := c.replaceBy(nil); fmt.Sprint(got) != want || len(again)+c.len() > 0 {
+			t.Errorf("owes %v: %v, and then %v", owes, got, again)
+		}
 	}
 }
 

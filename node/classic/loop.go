@@ -21,6 +21,7 @@ func (p *Program) loop(ctx context.Context) {
 			return
 		}
 	}
+	p.collector.owes = !c.Mode.Rsync() || !c.passesWholeFolder() || p.aside != ""
 	p.watcher.start(ctx, !p.full)
 	defer p.watcher.stop()
 	var partner <-chan time.Time

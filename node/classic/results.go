@@ -109,6 +109,9 @@ func (p *Program) finish(r result) {
 		p.log.Error("handler failed", "err", r.err, "code", r.code)
 		p.end(r.code)
 	}
+	if p.full || p.failures.full { // it may stand for what this job has left
+		p.collector.owe(slices.Values(r.left))
+	}
 }
 
 // ignoreAdvice returns log attributes that suggest --ignore-exitcode. Some handlers always fail, as cp

@@ -71,8 +71,6 @@ func (p *Program) advance(ctx context.Context, now time.Time) time.Duration {
 	}
 	if p.full {
 		if len(p.jobs) == 0 {
-			p.collector.clear() // the full pass covers these changes
-			clear(p.stats)
 			p.full, p.failures.full = false, false
 			p.listing = true
 			p.watcher.list()
@@ -247,37 +245,42 @@ func (p *Program) mayStart(c *Config) bool {
 // startFull starts a full pass from the inspector's listing.
 func (p *Program) startFull(l inspection) {
 	c := p.cfg.Load()
+	var lost int
+	if l.found, lost = p.collector.replaceBy(l.found); lost > 0 {
+		p.log.Warn("more deletions waited than are remembered: the handler is not told of some; compare the copy with the watched folder", "paths", lost)
+	}
+	clear(p.stats)
 	b := handler.Batch{Initial: true, Exclude: l.exclude, SourceOnly: l.sourceOnly}
-	whole := handler.Change{Path: "", Mask: handler.Create | handler.Folder, Folder: true, Deep: true}
-	switch {
-	case c.Mode.Rsync() && !c.PreferInclude, c.RecursiveSync:
-		b.Changes = []handler.Change{whole}
+	if c.passesWholeFolder() {
+		b.Changes = []handler.Change{{Path: "", Mask: handler.Create | handler.Folder, Folder: true, Deep: true}}
 		if l.strict {
 			b.Admitted = []handler.Change{}
-			for _, f := range l.found {
-				if !f.Deleted {
-					b.Admitted = append(b.Admitted, f.Change)
-				}
+		}
+		var deleted []found
+		for _, f := range l.found {
+			if f.Deleted {
+				deleted = append(deleted, f)
+			} else if l.strict {
+				b.Admitted = append(b.Admitted, f.Change)
 			}
 		}
-	default:
+		if p.collector.owes {
+			p.collector.add(time.Time{}, deleted)
+		}
+	} else {
 		for _, f := range l.found {
 			b.Changes = append(b.Changes, f.Change)
 		}
 		b.Changes = handler.Sort(b.Changes)
 		b.Exclude = nil // all that is to be copied is named
 	}
-	if p.aside != "" { // the full pass deletes nothing, so queue the deletions separately
-		var deleted []found
-		for _, f := range l.found {
-			if f.Deleted {
-				deleted = append(deleted, f)
-			}
-		}
-		p.collector.add(time.Time{}, deleted)
-	}
 	p.remember(l.found)
 	p.start(p.watcher.ctx, b, true)
+}
+
+// passesWholeFolder tells whether a full pass is one deep change, and not one for each path.
+func (c *Config) passesWholeFolder() bool {
+	return c.Mode.Rsync() && !c.PreferInclude || c.RecursiveSync
 }
 
 func later(a, b time.Time) time.Time {

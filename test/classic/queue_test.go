@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -32,6 +33,36 @@ func TestOneFails(t *testing.T) {
 	}
 	if code := r.stop(syscall.SIGTERM); code != 0 {
 		t.Errorf("code %d", code)
+	}
+}
+
+// TestDeletionBeforeFullPass: a full pass takes the place of all that waits, but only rsync finds deletions by itself.
+func TestDeletionBeforeFullPass(t *testing.T) {
+	t.Parallel()
+	for name, options := range map[string]string{
+		"a list":              "-Mshell -Sh",
+		"a list that fails":   "-Mshell -Sh --ignore-failures",
+		"recursive":           "-Mshell -Sh --have-recursive-sync",
+		"rsync, each by name": "-Mrsyncdirect --rsync-prefer-include",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t)
+			w.write("a/gone", "1")
+			w.script("our/h", `if [ -e /run/fail ]; then rm /run/fail; exit 1; fi
+				if [ "$1" = synclist ] && grep -q ' 512 gone$' "$3"; then rm /b/gone; else cp -a /a/. /b; fi`)
+			m := startMirror(w, options+" -d3")
+			w.write("run/standby", "")
+			w.check(os.Remove(w.path("a/gone")))
+			m.awaitInspection("marker")
+			if strings.Contains(options, "--ignore-failures") {
+				w.write("run/fail", "")
+			}
+			w.check(m.cmd.Process.Signal(syscall.SIGUSR2))
+			w.eventually("the signal", 10*time.Second, func() bool { return strings.Contains(m.errout.String(), "USR2") })
+			w.check(os.Remove(w.path("run/standby")))
+			w.eventually("the deletion", 10*time.Second, func() bool { return !w.exists("b/gone") })
+		})
 	}
 }
 
