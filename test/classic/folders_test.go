@@ -105,6 +105,21 @@ func TestFolderWasAFileMeanwhile(t *testing.T) {
 	m.awaitEqual()
 }
 
+// TestFolderInTheWayIsPutAside: also by the first pass of an instance that may get a partner, which deletes nothing else.
+func TestFolderInTheWayIsPutAside(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.write("a/d", "a file")
+	w.write("b/d/f", "theirs")
+	w.write("b/extra", "theirs")
+	startMirror(w, "-Mrsyncdirect --modification-signature '*'")
+	for p, want := range map[string]string{"b/d": "a file", "b/.clsync/aside/d/f": "theirs", "b/extra": "theirs"} {
+		if got := w.read(p); got != want {
+			t.Errorf("%s has %q, want %q", p, got, want)
+		}
+	}
+}
+
 // TestFolderComesBack: rsync sees another state of a folder than the program did.
 func TestFolderComesBack(t *testing.T) {
 	t.Parallel()

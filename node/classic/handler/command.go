@@ -411,6 +411,8 @@ func (t template) rsyncArgs() []string {
 		}
 	} else if t.spec.Aside == "" || t.spec.Mirror || !t.initial {
 		args = append(args, "--delete")
+	} else {
+		args = append(args, "--force") // a folder in the way is put aside like anything else that is overwritten
 	}
 	if t.spec.DeleteOnly {
 		// No size is within these limits, so no file is copied. With --ignore-existing instead, a symlink at the
