@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"sort"
 	"strings"
 	"time"
@@ -255,17 +256,11 @@ func (p *Program) startFull(l inspection) {
 		b.Changes = []handler.Change{{Path: "", Mask: handler.Create | handler.Folder, Folder: true, Deep: true}}
 		if l.strict {
 			b.Admitted = []handler.Change{}
-		}
-		var deleted []found
-		for _, f := range l.found {
-			if f.Deleted {
-				deleted = append(deleted, f)
-			} else if l.strict {
-				b.Admitted = append(b.Admitted, f.Change)
+			for _, f := range l.found {
+				if !f.Deleted {
+					b.Admitted = append(b.Admitted, f.Change)
+				}
 			}
-		}
-		if p.collector.owes {
-			p.collector.add(time.Time{}, deleted)
 		}
 	} else {
 		for _, f := range l.found {
@@ -273,6 +268,9 @@ func (p *Program) startFull(l inspection) {
 		}
 		b.Changes = handler.Sort(b.Changes)
 		b.Exclude = nil // all that is to be copied is named
+	}
+	if p.aside != "" || c.RecursiveSync && !c.Mode.Rsync() { // this full pass can be told no deletions, so they follow it
+		p.collector.add(time.Time{}, slices.DeleteFunc(slices.Clone(l.found), func(f found) bool { return !f.Deleted }))
 	}
 	p.remember(l.found)
 	p.start(p.watcher.ctx, b, true)

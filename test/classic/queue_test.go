@@ -42,6 +42,7 @@ func TestDeletionBeforeFullPass(t *testing.T) {
 	for name, options := range map[string]string{
 		"a list":              "-Mshell -Sh",
 		"a list that fails":   "-Mshell -Sh --ignore-failures",
+		"a possible pair":     "-Mrsyncdirect --rsync-prefer-include --modification-signature '*'",
 		"recursive":           "-Mshell -Sh --have-recursive-sync",
 		"rsync, each by name": "-Mrsyncdirect --rsync-prefer-include",
 	} {
