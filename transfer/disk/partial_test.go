@@ -57,6 +57,20 @@ func TestPartialFile_I7(t *testing.T) {
 	}
 }
 
+func TestStagedFolderIsRemoved(t *testing.T) {
+	b := newBench(t, t.TempDir(), SyncAuto)
+	must(t, os.MkdirAll(b.at(".clsync/staging/b1/f"), 0o700))
+	staged := b.tree.Staging()
+	defer staged.Close()
+	if _, _, err := staged.Collect(t.Context(), "b1", "f"); err == nil {
+		t.Error("a folder has a hash")
+	}
+	must(t, staged.Remove(StagedFile{Batch: "b1", Path: "f"}))
+	if left, err := os.ReadDir(b.at(".clsync/staging/b1" + contentsSuffix)); err != nil || len(left) > 0 {
+		t.Errorf("left: %v, %v", left, err)
+	}
+}
+
 // Only what was noted outlasts a restart, wherever the restart has caught it.
 func TestPartialFilesAfterARestart(t *testing.T) {
 	b := newBench(t, t.TempDir(), SyncAuto)

@@ -106,7 +106,7 @@ func (s *Staging) Remove(f StagedFile) error {
 	if err != nil {
 		return ignoreAbsent(err)
 	}
-	return unlink(dir, base)
+	return removeAll(dir, base) // rsync brings a folder if the file has become one at the sender
 }
 
 // Restage returns files to staging that an interrupted apply had taken out but not put in
