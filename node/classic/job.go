@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/node/classic/handler"
+	"github.com/clsync/clsync/node/classic/rules"
 	"github.com/clsync/clsync/node/classic/sent"
 )
 
@@ -22,6 +23,7 @@ type job struct {
 	batch     handler.Batch
 	whole     bool // a full pass
 	iteration int
+	rules     *rules.Rules
 	stats     map[string]sent.Stat // of its paths, before the handler started
 	cancel    context.CancelFunc
 }
@@ -50,6 +52,9 @@ func (p *Program) run(ctx context.Context, j *job) result {
 	}
 	defer pinned.Close()
 	batch := withoutUnmounted(j.batch, p.guard.unmounted(), c.Mode.Rsync())
+	if !j.whole {
+		batch.Changes = withoutExcluded(batch.Changes, j.rules, c.Watch, c.Mode.Rsync())
+	}
 	res.left = batch.Changes
 	if len(batch.Changes) == 0 {
 		return res

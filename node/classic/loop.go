@@ -181,7 +181,7 @@ func (p *Program) start(ctx context.Context, b handler.Batch, whole bool) {
 	p.iteration++
 	p.started = time.Now()
 	ctx, cancel := context.WithCancel(ctx)
-	j := &job{id: p.nextJob, batch: b, whole: whole, iteration: p.iteration, cancel: cancel}
+	j := &job{id: p.nextJob, batch: b, whole: whole, iteration: p.iteration, rules: p.watcher.rules, cancel: cancel}
 	if whole {
 		j.stats, p.stats = p.stats, map[string]sent.Stat{}
 	}

@@ -37,6 +37,11 @@ func (m mirror) awaitInspection(name string) {
 	m.eventually("the inspection of "+name, 10*time.Second, func() bool { return strings.Contains(m.errout.String(), "changed path="+name) })
 }
 
+// exchange swaps two paths at once, so that the program sees neither absent.
+func (m mirror) exchange(a, b string) {
+	m.check(unix.Renameat2(unix.AT_FDCWD, m.path(a), unix.AT_FDCWD, m.path(b), unix.RENAME_EXCHANGE))
+}
+
 var folderTimes = regexp.MustCompile(`(?m)^\.d\.\.t\.{6} .*\n`)
 
 // awaitEqual waits until /b is like /a. The times of folders are left out: with rules, a deletion does not sync them.
@@ -98,11 +103,51 @@ func TestFolderWasAFileMeanwhile(t *testing.T) {
 	m := startMirror(w, "-Mrsyncdirect -R /rules -d3")
 	w.write("run/standby", "")
 	for _, next := range []string{"file", "folder"} {
-		w.check(unix.Renameat2(unix.AT_FDCWD, w.path(next), unix.AT_FDCWD, w.path("a/d"), unix.RENAME_EXCHANGE))
+		m.exchange(next, "a/d")
 		m.awaitInspection("after-" + next)
 	}
 	w.check(os.Remove(w.path("run/standby")))
 	m.awaitEqual()
+}
+
+// TestExcludedTakesAName: changes of some paths still wait when things of another kind take their names. The rules leave those out.
+func TestExcludedTakesAName(t *testing.T) {
+	t.Parallel()
+	for name, args := range map[string]string{"files-from": "", "patterns": "-- --exclude=.git %RSYNC-ARGS% /a/ /b/"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t)
+			w.write("kinds", "-f^d$\n-d^cache$\n+f.*\n+d.*\n-*.*\n")
+			for _, p := range []string{"a/d/f", "a/edited", "a/deleted"} {
+				w.write(p, "1")
+			}
+			m := startMirror(w, "-Mrsyncdirect -R /kinds -d3 "+args)
+			w.write("run/standby", "")
+			w.write("a/d/f", "22")
+			w.write("a/edited", "22")
+			w.write("a/cache", "1")
+			w.check(os.Chmod(w.path("a/d"), 0o700))
+			w.check(os.Remove(w.path("a/deleted")))
+			m.awaitInspection("marker")
+			w.write("file", "a secret")
+			w.write("folder/f", "a secret")
+			m.exchange("file", "a/d")
+			m.exchange("folder", "a/cache")
+			for _, p := range []string{"a/edited", "a/deleted"} {
+				w.check(os.Symlink("a secret", w.path("link")))
+				w.check(os.Rename(w.path("link"), w.path(p)))
+			}
+			w.check(os.Remove(w.path("run/standby")))
+			w.eventually("the batch", 10*time.Second, func() bool { return w.exists("b/marker") })
+			w.write("a/later", "1")
+			w.eventually("the next batch", 10*time.Second, func() bool { return w.exists("b/later") })
+			for p, want := range map[string]os.FileMode{"b/d": os.ModeDir, "b/cache": 0, "b/edited": 0, "b/deleted": 0} {
+				if fi, err := os.Lstat(w.path(p)); err == nil && fi.Mode().Type() != want {
+					t.Errorf("%s was copied", p)
+				}
+			}
+		})
+	}
 }
 
 // TestFolderInTheWayIsPutAside: also by the first pass of an instance that may get a partner, which deletes nothing else.
