@@ -43,6 +43,7 @@ func TestDeletionBeforeFullPass(t *testing.T) {
 		"a list":              "-Mshell -Sh",
 		"a list that fails":   "-Mshell -Sh --ignore-failures",
 		"a possible pair":     "-Mrsyncdirect --rsync-prefer-include --modification-signature '*'",
+		"rsync that fails":    "-Mrsyncdirect --rsync-prefer-include --ignore-failures",
 		"recursive":           "-Mshell -Sh --have-recursive-sync",
 		"rsync, each by name": "-Mrsyncdirect --rsync-prefer-include",
 	} {
@@ -50,8 +51,9 @@ func TestDeletionBeforeFullPass(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
 			w.write("a/gone", "1")
-			w.script("our/h", `if [ -e /run/fail ]; then rm /run/fail; exit 1; fi
-				if [ "$1" = synclist ] && grep -q ' 512 gone$' "$3"; then rm /b/gone; else cp -a /a/. /b; fi`)
+			const mayFail = `if [ -e /run/fail ]; then rm /run/fail; exit 1; fi; `
+			w.script("our/rsync", mayFail+`exec /usr/bin/rsync "$@"`)
+			w.script("our/h", mayFail+`if [ "$1" = synclist ] && grep -q ' 512 gone$' "$3"; then rm /b/gone; else cp -a /a/. /b; fi`)
 			m := startMirror(w, options+" -d3")
 			w.write("run/standby", "")
 			w.check(os.Remove(w.path("a/gone")))
