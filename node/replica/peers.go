@@ -19,6 +19,7 @@ type peerSet struct {
 	unreachable map[signature.NodeID]bool
 	lastKnown   map[signature.NodeID]signature.VersionVector // what a node knew when it disconnected
 	lags        map[signature.NodeID][]lagSample
+	tail        tailCount
 	request     relayRequest
 	compared    compared
 }

@@ -83,6 +83,7 @@ func (c *Core) Lags() []Lag {
 			counts = append(counts, lagCount{p.headKnown, &l.Unknown, &l.UnknownBytes})
 		}
 	}
+	counts = slices.DeleteFunc(counts, c.peers.fillFromTail)
 	for len(counts) > 0 {
 		counts = c.peers.countTogether(counts)
 	}
@@ -102,6 +103,42 @@ type lagCount struct {
 }
 
 func (n lagCount) full() bool { return *n.records == maxLag }
+
+// A tailCount counts the records among the latest changes. It holds while known does.
+type tailCount struct {
+	known, beyond signature.VersionVector
+	records       uint64
+	bytes         int64
+}
+
+// tailLength is how many of an actor's changes are its latest. It exceeds maxLag because a path may have had several.
+const tailLength = 2 * maxLag
+
+// fillFromTail completes n if its node lacks the latest changes, and these are enough. They stay the same while
+// a node joins, whereas the oldest that it lacks would have to be read anew for each status.
+func (ps *peerSet) fillFromTail(n lagCount) bool {
+	beyond, far := signature.VersionVector{}, false
+	maps.Copy(beyond, n.beyond)
+	for a, seq := range ps.known {
+		if seq >= beyond[a]+tailLength {
+			seq, far = seq-tailLength, true
+		}
+		beyond[a] = max(beyond[a], seq)
+	}
+	if !far {
+		return false
+	}
+	t := &ps.tail
+	if !maps.Equal(t.known, ps.known) || !maps.Equal(t.beyond, beyond) {
+		t.known, t.beyond = ps.known.Clone(), beyond
+		ps.countTogether([]lagCount{{beyond, &t.records, &t.bytes}})
+	}
+	if t.records < maxLag {
+		return false
+	}
+	*n.records, *n.bytes = t.records, t.bytes
+	return true
+}
 
 // countTogether reads each record once for all counts, since nodes mostly lack the same. It stops at a record
 // that only full counts lack, of which there may be millions, and returns the counts that are not complete then.

@@ -72,6 +72,31 @@ func (ix *readCounter) Since(k signature.VersionVector, yield func(signature.Rec
 	})
 }
 
+// The latest changes do not stand for the whole lag if they are of few paths, and not after the next change.
+func TestLagOfFewPathsWithManyChanges(t *testing.T) {
+	ix := index.NewMemory()
+	c := New(Config{}, ix, Start{Known: signature.VersionVector{}})
+	c.peers.connected[signature.NodeID{1}] = &peer{}
+	change := func(paths int, after uint64, content string) Lag {
+		for i := range paths {
+			v := signature.Version{Dot: signature.Dot{Actor: other, Seq: after + uint64(i) + 1}, Sig: file(content, 0o644)}
+			ix.Put(signature.Record{Path: signature.Path(fmt.Sprint("f", i)), Versions: []signature.Version{v}})
+			c.known[other] = v.Dot.Seq
+		}
+		return c.Lags()[0]
+	}
+	for i, tt := range []struct {
+		paths   int
+		content string
+		records uint64
+		bytes   int64
+	}{{50, "1", 50, 50}, {1, "22", 50, 51}, {maxLag, "1", maxLag, maxLag}, {maxLag, "22", maxLag, 2 * maxLag}} {
+		if l := change(tt.paths, uint64(i+1)*2*tailLength, tt.content); l.Records != tt.records || l.Bytes != tt.bytes {
+			t.Errorf("%d: %+v", i, l)
+		}
+	}
+}
+
 // Status is answered by the loop. However many nodes are behind by the same changes, those are read once.
 func TestLagsOfManyNodes(t *testing.T) {
 	const made = 3 * maxLag
@@ -87,6 +112,7 @@ func TestLagsOfManyNodes(t *testing.T) {
 		read    int
 	}{
 		{[]uint64{0, 1, 2, 3, 4, 5, 6, 7}, maxLag + 200},
+		{[]uint64{made - tailLength - 100}, 0}, // it has moved on, and still lacks the latest
 		{[]uint64{made, made - 1, made - 50, made - 500, made - 500}, 500},
 		{[]uint64{0, made - 300, 15_000, 0, made}, 2*maxLag + 600},
 	} {
