@@ -155,6 +155,21 @@ func (c *collector) replaceBy(listing []found) (_ []found, lost int) {
 	return listing, lost
 }
 
+// addDeletions queues the deletions of a listing, due at once, and returns how many did not fit. They leave room for
+// other changes, or each full pass would cause the next.
+func (c *collector) addDeletions(listing []found) (lost int) {
+	for _, f := range listing {
+		switch {
+		case !f.Deleted:
+		case c.len() < maxPending/2:
+			c.normal.add(time.Time{}, f.Change)
+		default:
+			lost++
+		}
+	}
+	return lost
+}
+
 // due returns when the next batch is, and whether there is one.
 func (c *collector) due(collect, collectBig time.Duration) (at time.Time, ok bool) {
 	if len(c.normal.changes) > 0 {

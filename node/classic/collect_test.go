@@ -179,6 +179,18 @@ func TestOwedDeletions(t *testing.T) {
 	}
 }
 
+func TestDeletionsAfterAFullPassLeaveRoom(t *testing.T) {
+	var c collector
+	listing := one("exists", false)
+	for i := range maxPending + 1 {
+		listing = append(listing, found{Change: handler.Change{Path: fmt.Sprint(i), Deleted: true}})
+	}
+	lost := c.addDeletions(listing)
+	if c.add(at(0), one("later", false)); c.overflowed || c.len() != maxPending/2+1 || lost != maxPending/2+1 {
+		t.Errorf("overflowed: %v; %d wait, %d are lost", c.overflowed, c.len(), lost)
+	}
+}
+
 func TestOverlap(t *testing.T) {
 	inHand := []handler.Change{{Path: "a", Deep: true}, {Path: "b/c"}, {Path: "d/e", Deleted: true}}
 	for p, want := range map[string]bool{"a": true, "a/x/y": true, "b": false, "b/c": true, "b/c/d": false, "d/e/f": true, "": false, "e": false} {

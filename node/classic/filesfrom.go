@@ -9,34 +9,20 @@ import (
 // A filesFromCache remembers which rsync programs accept --files-from. Concurrent jobs share it.
 type filesFromCache struct {
 	mu     sync.Mutex
-	probed map[string]bool // by the handler's name: it is a recent rsync
-	known  map[string]bool // both ends take --files-from, as far as we know
+	known  map[string]bool // by the handler's name: both ends take --files-from, as far as we know
 	worked map[string]bool // a run with --files-from has succeeded
 }
 
-// recent tells whether program is rsync 3.5.0 or later, whatever the other end is.
-func (l *filesFromCache) recent(ctx context.Context, program string) bool {
+// supports tells whether program is an rsync that can be given --files-from.
+func (l *filesFromCache) supports(ctx context.Context, program string) bool {
 	if filepath.Base(program) != "rsync" { // a wrapper may know only the traditional arguments
 		return false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	is, asked := l.probed[program]
-	if !asked {
-		is = probeFilesFrom(ctx, program)
-		l.set(program, is)
-		l.probed[program] = is
+	if _, asked := l.known[program]; !asked {
+		l.set(program, probeFilesFrom(ctx, program))
 	}
-	return is
-}
-
-// supports tells whether program is an rsync that can be given --files-from.
-func (l *filesFromCache) supports(ctx context.Context, program string) bool {
-	if !l.recent(ctx, program) {
-		return false
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	return l.known[program]
 }
 
@@ -70,7 +56,7 @@ func (l *filesFromCache) fallbackWorked(program string, code int) {
 // set records whether program supports --files-from.
 func (l *filesFromCache) set(program string, can bool) {
 	if l.known == nil {
-		l.probed, l.known, l.worked = map[string]bool{}, map[string]bool{}, map[string]bool{}
+		l.known, l.worked = map[string]bool{}, map[string]bool{}
 	}
 	l.known[program] = can
 }

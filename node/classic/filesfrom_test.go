@@ -20,7 +20,6 @@ func TestDoubt(t *testing.T) {
 	} {
 		var l filesFromCache
 		l.set("rsync", true)
-		l.probed["rsync"] = true
 		for _, code := range tt.codes {
 			fallback := l.needsFallback("rsync", code, false)
 			if fallback != (code != 0) {

@@ -92,7 +92,6 @@ func (p *Program) run(ctx context.Context, j *job) result {
 	}
 	spec.Nanoseconds = j.iteration > 1 || filepath.Base(c.Handler) == "rsync"
 	spec.FilesFrom = (!j.whole || batch.Admitted != nil) && c.Mode == RsyncDirect && p.filesFrom.supports(ctx, c.Handler)
-	spec.RemoteOptions = c.Remote && c.Mode == RsyncDirect && p.filesFrom.recent(ctx, c.Handler)
 	cmds, err := handler.Compose(spec, batch)
 	if err != nil {
 		res.err, res.code = fmt.Errorf("write list files: %w", err), errnoOf(err)

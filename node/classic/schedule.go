@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"slices"
 	"sort"
 	"strings"
 	"time"
@@ -247,9 +246,7 @@ func (p *Program) mayStart(c *Config) bool {
 func (p *Program) startFull(l inspection) {
 	c := p.cfg.Load()
 	var lost int
-	if l.found, lost = p.collector.replaceBy(l.found); lost > 0 {
-		p.log.Warn("more deletions waited than are remembered: the handler is not told of some; compare the copy with the watched folder", "paths", lost)
-	}
+	l.found, lost = p.collector.replaceBy(l.found)
 	clear(p.stats)
 	b := handler.Batch{Initial: true, Exclude: l.exclude, SourceOnly: l.sourceOnly}
 	if c.passesWholeFolder() {
@@ -270,7 +267,10 @@ func (p *Program) startFull(l inspection) {
 		b.Exclude = nil // all that is to be copied is named
 	}
 	if p.aside != "" || c.RecursiveSync && !c.Mode.Rsync() { // this full pass can be told no deletions, so they follow it
-		p.collector.add(time.Time{}, slices.DeleteFunc(slices.Clone(l.found), func(f found) bool { return !f.Deleted }))
+		lost += p.collector.addDeletions(l.found)
+	}
+	if lost > 0 {
+		p.log.Warn("too many deletions waited: the handler is not told of some; compare the copy with the watched folder", "paths", lost)
 	}
 	p.remember(l.found)
 	p.start(p.watcher.ctx, b, true)

@@ -13,7 +13,17 @@ import (
 func TestRestrictedKey(t *testing.T) {
 	t.Parallel()
 	cluster.Need(t, "rrsync", "python3")
-	w := newWorld(t)
+	for _, version := range []string{"3.2.7", "3.5.0"} {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t)
+			w.script("our/rsync", `case "$1" in -VV|--version) echo "rsync  version `+version+`  protocol version 31"; exit;; esac; exec /usr/bin/rsync "$@"`)
+			testRestrictedKey(w)
+		})
+	}
+}
+
+func testRestrictedKey(w *world) {
 	save := func(text string, nanos int64) {
 		w.write("new", text)
 		w.check(os.Chtimes(w.path("new"), time.Time{}, time.Unix(1000, nanos)))

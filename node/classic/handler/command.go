@@ -233,7 +233,7 @@ const cheapPatterns = 3000
 // patternLimit returns how many lines an include list may have. It is below Inclimit only if the number of
 // runs cannot matter, as it does to a script, or with an option like --delay-updates.
 func (s Spec) patternLimit(initial bool) int {
-	if s.Style == RsyncDirect && filepath.Base(s.Program) == "rsync" && (template{spec: s, initial: initial}).plain() {
+	if s.runsRsync() && (template{spec: s, initial: initial}).plain() {
 		return min(s.Inclimit, cheapPatterns)
 	}
 	return s.Inclimit
@@ -281,6 +281,9 @@ func (s Spec) replacesFolder(c Change) bool {
 	}
 	return !c.Folder && !c.Deleted && s.inTheWay(c.Path)
 }
+
+// runsRsync tells whether the handler is rsync itself. A wrapper may know only the traditional arguments.
+func (s Spec) runsRsync() bool { return s.Style == RsyncDirect && filepath.Base(s.Program) == "rsync" }
 
 // seesDestination tells whether rsync is known to copy to the local folder Destination.
 func (s Spec) seesDestination() bool { return !s.Remote && s.Destination != "" && s.Args == nil }
@@ -449,7 +452,7 @@ func (t template) rsyncArgs() []string {
 func (t template) exactTimes() string {
 	const option = "--modify-window=-1"
 	window := func(o rsyncargs.Option) bool { return o.Name == "modify-window" || o.Name == "@" }
-	if t.spec.RemoteOptions && !slices.ContainsFunc(rsyncargs.Options(t.arguments(nil)), window) {
+	if t.spec.Remote && t.spec.runsRsync() && !slices.ContainsFunc(rsyncargs.Options(t.arguments(nil)), window) {
 		return "--remote-option=" + option
 	}
 	return option

@@ -158,7 +158,7 @@ func TestOwnArguments(t *testing.T) {
 // TestExactTimes: the other end is not told what would overrule the user's window.
 func TestExactTimes(t *testing.T) {
 	for own, want := range map[string]string{"-z": "--remote-option=--modify-window=-1", "--modify-window=2": "--modify-window=-1", "-z@2": "--modify-window=-1"} {
-		s := Spec{RemoteOptions: true, Args: []string{"%RSYNC-ARGS%", own, "%watch-dir%/", "h:d"}}
+		s := Spec{Style: RsyncDirect, Program: "rsync", Remote: true, Args: []string{"%RSYNC-ARGS%", own, "%watch-dir%/", "h:d"}}
 		if got := (template{spec: s}).rsyncArgs(); !slices.Contains(got, want) {
 			t.Errorf("with %s: %q", own, got)
 		}

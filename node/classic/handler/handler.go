@@ -122,8 +122,6 @@ type Spec struct {
 	// FilesFrom means that the program is rsync 3.5.0 or later, which can take --files-from without
 	// following a symlink out of the watched folder.
 	FilesFrom bool
-	// RemoteOptions means that rsync can pass options to another machine as they are.
-	RemoteOptions bool
 	// DeleteOnly has rsync delete what is not in the watched folder, and copy nothing.
 	DeleteOnly bool
 	// Coalesce allows one wildcard in place of many names of a folder. That is faster, because rsync
