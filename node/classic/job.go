@@ -99,6 +99,7 @@ func (p *Program) run(ctx context.Context, j *job) result {
 	}
 	defer p.removeLists(c, cmds)
 	res.exact = true
+	hasLinks := c.Mode == RsyncDirect && !j.whole && slices.ContainsFunc(batch.Changes, func(ch handler.Change) bool { return ch.Linked || ch.Deep })
 	var left []handler.Change
 	for _, cmd := range cmds {
 		for _, w := range cmd.Warnings {
@@ -107,6 +108,9 @@ func (p *Program) run(ctx context.Context, j *job) result {
 		code, err := p.try(ctx, c, func() (int, error) {
 			p.log.Debug("run", "program", cmd.Program, "args", cmd.Args)
 			code, err := run(ctx, cmd)
+			if code == rsyncVanished && hasLinks { // if that was the first name of a file, rsync has left out its others
+				code, err = run(ctx, cmd)
+			}
 			if cmd.Fallback != nil && p.filesFrom.needsFallback(c.Handler, code, j.whole) {
 				p.log.Debug("rsync did not take a list of paths; they are told as patterns", "err", err)
 				firstCode := code

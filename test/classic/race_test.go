@@ -3,6 +3,7 @@ package classic
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -137,6 +138,32 @@ func TestBusyTree(t *testing.T) {
 			if got := r.wait(10 * time.Second); got != code {
 				t.Errorf("with a failure that stays it ends with %d", got)
 			}
+		})
+	}
+}
+
+// TestHardLinkVanishes: the first name of a changed file goes after rsync has listed it. Left to itself, rsync would
+// hang or leave the other name as it was.
+func TestHardLinkVanishes(t *testing.T) {
+	t.Parallel()
+	for name, option := range map[string]string{"files-from": "", "patterns": "--exclude=.git"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t)
+			w.write("a/x", "1")
+			w.check(os.Link(w.path("a/x"), w.path("a/y")))
+			m := startMirror(w, "-Mrsyncdirect -d3 -- "+option+" %RSYNC-ARGS% --bwlimit=1000 %watch-dir%/ /b/")
+			w.write("run/standby", "")
+			w.write("a/big", strings.Repeat("x", 3<<20)) // it goes first, and takes three seconds
+			w.write("a/x", "22")
+			m.awaitInspection("marker")
+			w.check(os.Remove(w.path("run/standby")))
+			w.eventually("the transfer", 10*time.Second, func() bool {
+				begun, _ := filepath.Glob(w.path("b/.big.*")) // the pattern is well formed
+				return len(begun) > 0 || w.exists("b/big")
+			})
+			w.check(os.Remove(w.path("a/x")))
+			m.awaitEqual()
 		})
 	}
 }

@@ -32,7 +32,8 @@ func TestRandomChanges(t *testing.T) {
 				m := startMirror(newWorld(t), options)
 				c := changer{world: m.world, Rand: rand.New(rand.NewPCG(seed, 0))}
 				for round := range 10 {
-					stopped := round%2 == 0 // so that the changes come as one batch
+					// Stopped, it gets the changes as one batch. A script's rsync is not guarded against hard links that vanish.
+					stopped := round%2 == 0 || strings.Contains(options, "rsyncshell")
 					if stopped {
 						m.check(m.cmd.Process.Signal(syscall.SIGSTOP))
 					}

@@ -417,6 +417,11 @@ func (t template) rsyncArgs() []string {
 	} else {
 		args = append(args, "--force") // a folder in the way is put aside like anything else that is overwritten
 	}
+	if t.spec.runsRsync() && !t.initial && !t.spec.DeleteOnly && (t.from == "" || t.spec.subtree) {
+		// Otherwise rsync waits for ever if the first name of a changed file with several hard links vanishes.
+		// A full pass does without: with all listed at its start, far more would vanish before its turn.
+		args = append(args, "--no-inc-recursive")
+	}
 	if t.spec.DeleteOnly {
 		// No size is within these limits, so no file is copied. With --ignore-existing instead, a symlink at the
 		// destination would stay where the source has a folder, and rsync before 3.5.0 would delete what it leads to.
