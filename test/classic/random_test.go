@@ -1,6 +1,7 @@
 package classic
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -103,8 +104,12 @@ func (c *changer) put(p string, kind int, others []string) {
 	case 2:
 		c.check(os.Symlink(fmt.Sprint("to", c.n), p))
 	case 3:
-		if len(others) > 0 {
-			_ = os.Link(others[c.IntN(len(others))], p) // it may have been replaced just now
+		if len(others) == 0 {
+			return
+		}
+		target := others[c.IntN(len(others))]
+		if fi, err := os.Lstat(target); err == nil && !fi.IsDir() { // it may have been replaced since it was listed
+			c.check(os.Link(target, p))
 		}
 	}
 }
@@ -113,7 +118,10 @@ func (c *changer) put(p string, kind int, others []string) {
 func (c *changer) remove(p string) {
 	if c.IntN(2) == 0 {
 		c.check(os.RemoveAll(p))
-	} else if c.n++; os.Rename(p, c.path(fmt.Sprint("out", c.n))) != nil {
-		c.check(os.RemoveAll(p))
+		return
+	}
+	c.n++
+	if err := os.Rename(p, c.path(fmt.Sprint("out", c.n))); !errors.Is(err, fs.ErrNotExist) {
+		c.check(err)
 	}
 }

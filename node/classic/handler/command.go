@@ -347,8 +347,8 @@ func (t template) command(own ...string) Command {
 	if t.from != "" && !t.spec.subtree && t.arguments(nil) != nil {
 		args = rsyncargs.Shallow(args)
 	}
-	if t.spec.DeleteOnly { // rsync waits for ever for a hard link that it has skipped for its size
-		args = rsyncargs.Overrule(args, "--no-hard-links")
+	if t.spec.DeleteOnly {
+		args = rsyncargs.Overrule(args, deleteOnly...)
 	}
 	for _, a := range args {
 		switch a {
@@ -401,6 +401,11 @@ func (t template) value(name string) (string, bool) {
 	return t.spec.Value(name)
 }
 
+// deleteOnly are the options for Spec.DeleteOnly. No size is within these limits, so no file is copied. Hard links are
+// off because rsync waits for ever for one that it has skipped. With --ignore-existing instead, a symlink at the
+// destination would stay where the source has a folder, and rsync before 3.5.0 would delete what it leads to.
+var deleteOnly = []string{"--existing", "--min-size=1", "--max-size=0", "--no-hard-links"}
+
 // ioTimeout is rsync's --timeout in seconds, for Spec.Retried.
 const ioTimeout = "600"
 
@@ -421,11 +426,6 @@ func (t template) rsyncArgs() []string {
 		// Otherwise rsync waits for ever if the first name of a changed file with several hard links vanishes.
 		// A full pass does without: with all listed at its start, far more would vanish before its turn.
 		args = append(args, "--no-inc-recursive")
-	}
-	if t.spec.DeleteOnly {
-		// No size is within these limits, so no file is copied. With --ignore-existing instead, a symlink at the
-		// destination would stay where the source has a folder, and rsync before 3.5.0 would delete what it leads to.
-		args = append(args, "--existing", "--min-size=1", "--max-size=0")
 	}
 	if !t.initial || t.spec.Nanoseconds {
 		args = append(args, t.exactTimes())

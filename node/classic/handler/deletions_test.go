@@ -39,7 +39,10 @@ func TestDeletedFolderNeedsOnePattern(t *testing.T) {
 // TestDeleteOnly: deleted paths are folders again by the time rsync looks. Their old content goes, nothing
 // is copied, and a symlink at the destination leads nowhere.
 func TestDeleteOnly(t *testing.T) {
-	for name, listed := range map[string]bool{"patterns": false, "files-from": true} {
+	for name, tt := range map[string]struct {
+		listed bool
+		option string // of the user's, which must not undo ours
+	}{"patterns": {false, "-H"}, "files-from": {true, "-H"}, "a limit of size": {false, "--max-size=100m"}} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			at := func(p string) string { return filepath.Join(dir, p) }
@@ -49,8 +52,8 @@ func TestDeleteOnly(t *testing.T) {
 			put(t, at("d/link"), 2, "../outside")
 			make1(t, at("w"))
 			cmds, err := Compose(Spec{
-				Style: RsyncDirect, Program: "rsync", Watch: at("w"), Destination: at("d"), ListsDir: dir, HasRules: true, Itemized: true, FilesFrom: listed,
-				Args: []string{"%RSYNC-ARGS%", "-H", "%watch-dir%/", "%destination-dir%/"},
+				Style: RsyncDirect, Program: "rsync", Watch: at("w"), Destination: at("d"), ListsDir: dir, HasRules: true, Itemized: true, FilesFrom: tt.listed,
+				Args: []string{"%RSYNC-ARGS%", tt.option, "%watch-dir%/", "%destination-dir%/"},
 			}, Batch{Changes: []Change{{Path: "again/old", Mask: Delete, Deleted: true}, {Path: "link", Mask: Delete | Folder, Deleted: true}}})
 			if err != nil {
 				t.Fatal(err)

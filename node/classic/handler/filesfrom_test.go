@@ -300,7 +300,7 @@ func TestAdmitted(t *testing.T) {
 	want := []string{
 		"-aH --force --delete-missing-args " + from + "./b|./c|./d| /w/ /none/d/",
 		"-aH --force --delete-missing-args " + from + "./a| /w/ /none/d/",
-		"-aH --delete --existing --min-size=1 --max-size=0 --exclude-from /secret| --include-from /***| --exclude=* --no-hard-links /w/ /none/d/",
+		"-aH --delete --exclude-from /secret| --include-from /***| --exclude=* --existing --min-size=1 --max-size=0 --no-hard-links /w/ /none/d/",
 	}
 	if got := tell(s, b); !reflect.DeepEqual(got, want) {
 		t.Errorf("%q, want %q", got, want)

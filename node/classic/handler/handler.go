@@ -122,7 +122,8 @@ type Spec struct {
 	// FilesFrom means that the program is rsync 3.5.0 or later, which can take --files-from without
 	// following a symlink out of the watched folder.
 	FilesFrom bool
-	// DeleteOnly has rsync delete what is not in the watched folder, and copy nothing.
+	// DeleteOnly has rsync delete what is not in the watched folder, and copy no file. A name that both sides
+	// have may still become the folder or symlink that it is in the source.
 	DeleteOnly bool
 	// Coalesce allows one wildcard in place of many names of a folder. That is faster, because rsync
 	// tries every pattern on every name.

@@ -42,8 +42,8 @@ func Operands(args []string) (out []string) {
 	return out
 }
 
-// Overrule returns args with option after %RSYNC-ARGS% and all options that follow it. rsync goes by the last.
-func Overrule(args []string, option string) []string {
+// Overrule returns args with options after %RSYNC-ARGS% and all others that follow it. rsync goes by the last.
+func Overrule(args []string, options ...string) []string {
 	end := slices.Index(args, "%RSYNC-ARGS%") + 1
 	for i := end; i < len(args) && args[i] != "--"; i++ {
 		if a := args[i]; len(a) >= 2 && a[0] == '-' {
@@ -53,7 +53,7 @@ func Overrule(args []string, option string) []string {
 			end = min(i+1, len(args))
 		}
 	}
-	return slices.Concat(args[:end], []string{option}, args[end:])
+	return slices.Concat(args[:end], options, args[end:])
 }
 
 // An Option is one of rsync's options by its name without dashes, long or a letter.
