@@ -54,7 +54,7 @@ func TestDeleteOnly(t *testing.T) {
 			cmds, err := Compose(Spec{
 				Style: RsyncDirect, Program: "rsync", Watch: at("w"), Destination: at("d"), ListsDir: dir, HasRules: true, Itemized: true, FilesFrom: tt.listed,
 				Args: []string{"%RSYNC-ARGS%", tt.option, "%watch-dir%/", "%destination-dir%/"},
-			}, Batch{Changes: []Change{{Path: "again/old", Mask: Delete, Deleted: true}, {Path: "link", Mask: Delete | Folder, Deleted: true}}})
+			}, Batch{Changes: []Change{{Path: "again", Mask: Delete | Folder, Deleted: true}, {Path: "link", Mask: Delete | Folder, Deleted: true}}})
 			if err != nil {
 				t.Fatal(err)
 			}
