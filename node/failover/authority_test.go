@@ -28,6 +28,7 @@ func TestQueryWithoutVoter(t *testing.T) {
 		go func() {
 			for f := range l.calls {
 				f(t.Context())
+				l.commit()
 			}
 		}()
 		defer close(l.calls)

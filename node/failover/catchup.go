@@ -45,24 +45,34 @@ func (l *Leases) enter(ctx context.Context, us *Units, u lease.Unit, pending *pe
 	}
 	begun := false
 	var term savedTerm
-	err = errors.Join(err, l.call(context.WithoutCancel(ctx), func(run context.Context) {
-		l.unit(u).entering = nil
-		h := l.unit(u).holder
-		if err == nil && (h == nil || h.Phase() != lease.Holding || !h.Holds(clock.SinceBoot())) {
-			err = fmt.Errorf("%w: the lease of %s was lost again before its latest changes were here", control.ErrRefused, name.Quote())
+	saving := func(run context.Context) step {
+		s := l.unit(u)
+		return step{
+			before: func() bool {
+				if h := s.holder; err == nil && (h == nil || h.Phase() != lease.Holding || !h.Holds(clock.SinceBoot())) {
+					err = fmt.Errorf("%w: the lease of %s was lost again before its latest changes were here", control.ErrRefused, name.Quote())
+				}
+				if err != nil {
+					return false
+				}
+				s.noteTerm()
+				l.expiriesDue = true // the daemon may restart before the first renewal
+				return true
+			},
+			after: func(unsaved error) {
+				s.entering, err = nil, errors.Join(err, unsaved)
+				if begun = err == nil; !begun {
+					l.yield(run, u, signature.NodeID{})
+					return
+				}
+				s.turn++
+				term = l.termOf(u, s.term)
+				l.publish(run, u)
+			},
 		}
-		if err == nil {
-			err = l.saveTerms(true)
-		}
-		if begun = err == nil; !begun {
-			l.yield(run, u, signature.NodeID{})
-			return
-		}
-		l.writeExpiries(clock.SinceBoot()) // the daemon may restart before the first renewal
-		l.unit(u).turn++
-		term = l.termOf(u, l.unit(u).term)
-		l.publish(run)
-	}))
+	}
+	ended := l.call(context.WithoutCancel(ctx), func(run context.Context) { l.steps = append(l.steps, saving(run)) })
+	err = errors.Join(err, ended)
 	if begun {
 		us.Points.Maker(name).Claimed()
 		us.noteClaim(name, term, pending)
@@ -93,7 +103,7 @@ func (l *Leases) prepare(claiming context.Context, us *Units, u lease.Unit, pend
 		err = us.Points.PauseApplying(ctx, name)
 	}
 	if err == nil {
-		err = l.call(ctx, func(run context.Context) { pending.blocked = true; l.publish(run) })
+		err = l.call(ctx, func(run context.Context) { pending.blocked = true; l.publish(run, u) })
 	}
 	if err == nil {
 		err = us.awaitApplies(ctx)

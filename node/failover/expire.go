@@ -29,7 +29,7 @@ func (l *Leases) expire(ctx context.Context, u lease.Unit, h *lease.Holder) {
 		return
 	}
 	l.unit(u).losing = true
-	l.publish(ctx)
+	l.publish(ctx, u)
 	epoch, _ := h.Note()
 	left := h.Left(clock.SinceBoot())
 	l.log.Error("lease cannot be renewed; what runs is being stopped", "tree", u.Tree, "unit", signature.Quote(u.Name), "epoch", epoch, "left", left)
@@ -59,7 +59,7 @@ func (l *Leases) finishStop(ctx context.Context, u lease.Unit, err error) error 
 	} else {
 		l.log.Warn("lease is lost; nothing runs here any more", "tree", u.Tree, "unit", signature.Quote(u.Name))
 	}
-	return shell.UnlessDone(ctx, l.call(ctx, func(run context.Context) { l.unit(u).losing = false; l.publish(run) }))
+	return shell.UnlessDone(ctx, l.call(ctx, func(run context.Context) { l.unit(u).losing = false; l.publish(run, u) }))
 }
 
 // stopWorkload stops a unit's workload in the time that is left of its lease. It cancels a point in
@@ -136,7 +136,7 @@ func (l *Leases) releaseOnceTreeRuns(ctx context.Context, u lease.Unit, turn uin
 	if err := l.call(ctx, func(run context.Context) {
 		if s := l.unit(u); s.turn == turn && s.saved {
 			s.ended = true
-			l.publish(run)
+			l.publish(run, u)
 		}
 	}); err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -37,17 +36,20 @@ type Leases struct {
 	voters []string // sorted
 	ttl    time.Duration
 
-	calls      chan func(context.Context) // run with Run's ctx; a frame that finds it full is dropped
-	voter      *lease.Voter
-	unwritten  map[lease.Unit]bool // grants that the file lacks; the zero unit, that of a Learn, stands for what was learned
-	units      map[lease.Unit]*unitLease
-	written    map[lease.Unit]time.Duration // the expiries as last written for the guard
-	waits      map[uint64]leaseWait
-	lastAsk    uint64
-	polls      map[uint64]*poll
-	lastPoll   uint64
-	background errgroup.Group // all end with Run's ctx
-	ended      chan struct{}  // closed when no call is taken any more
+	calls       chan func(context.Context) // run with Run's ctx; a frame that finds it full is dropped
+	steps       []step                     // what waits for the next commit
+	callers     []chan struct{}            // closed after it
+	voter       *lease.Voter
+	unwritten   map[lease.Unit]bool // grants that the file lacks; the zero unit, that of a Learn, stands for what was learned
+	units       map[lease.Unit]*unitLease
+	written     map[lease.Unit]time.Duration // the expiries as last written for the guard
+	expiriesDue bool                         // one of them may have changed
+	waits       map[uint64]leaseWait
+	lastAsk     uint64
+	polls       map[uint64]*poll
+	lastPoll    uint64
+	background  errgroup.Group // all end with Run's ctx
+	ended       chan struct{}  // closed when no call is taken any more
 
 	mu            sync.Mutex
 	views         map[lease.Unit]leaseView
@@ -55,7 +57,6 @@ type Leases struct {
 	lastMinority  time.Time // the last time without a majority
 	isolated      bool      // without a majority for a whole ttl
 	writeErr      error     // why the file cannot be written
-	heldTwice     []string  // units that are held here and elsewhere
 	notVoting     string    // why this node does not vote
 }
 
@@ -73,16 +74,6 @@ type unitLease struct {
 	losing      bool          // not renewed; the workload is being stopped
 	ended       bool          // the workload of the saved term has ended
 	rivalLogged bool
-}
-
-// A leaseView is what other goroutines may read of a unit's lease.
-type leaseView struct {
-	held    bool            // here, or before a restart and not released since
-	term    savedTerm       // if held
-	ended   bool            // if held: as in unitLease
-	blocked string          // why nothing may be applied into the unit; empty: it may
-	stopped bool            // being entered, and the claimant vouches that nothing runs yet
-	polled  polledAuthority // what the voters last said, if not held
 }
 
 // unit returns the state of a unit's lease. It runs in the lease goroutine.
@@ -105,13 +96,15 @@ func (l *Leases) holders(yield func(lease.Unit, *lease.Holder) bool) {
 const (
 	RetryEvery  = 250 * time.Millisecond
 	quorumEvery = time.Second
+	// maxCalls has room for the frames of all units, which are claimed together after a restart.
+	maxCalls = 2 * lease.MaxGrants
 )
 
 // NewLeases loads the voter's memory and the saved terms. Their units stay blocked until Run resumes them.
 func NewLeases(n Node, c *config.Config, log *slog.Logger) (*Leases, error) {
 	l := &Leases{
 		node: n, log: log, path: filepath.Join(c.StateDir, "leases.json"), voters: c.Voters, ttl: time.Duration(c.LeaseTTL),
-		calls: make(chan func(context.Context), 256), ended: make(chan struct{}), minoritySince: clock.Now(), lastMinority: clock.Now(),
+		calls: make(chan func(context.Context), maxCalls), ended: make(chan struct{}), minoritySince: clock.Now(), lastMinority: clock.Now(),
 		unwritten: map[lease.Unit]bool{}, units: map[lease.Unit]*unitLease{}, views: map[lease.Unit]leaseView{}, waits: map[uint64]leaseWait{}, polls: map[uint64]*poll{},
 	}
 	if len(l.voters) == 0 {
@@ -163,7 +156,11 @@ func (l *Leases) Run(ctx context.Context) error {
 		case <-quorum.C:
 			l.checkQuorum(ctx)
 			l.writeAgain()
+			l.forgetWaits(clock.SinceBoot())
 		case <-timer.C:
+		}
+		for range len(l.calls) { // nobody else receives
+			(<-l.calls)(ctx)
 		}
 		now := clock.SinceBoot()
 		for u, h := range l.holders {
@@ -171,6 +168,8 @@ func (l *Leases) Run(ctx context.Context) error {
 				l.perform(ctx, u, h, h.Tick(now))
 			}
 		}
+		l.commit()
+		now = clock.SinceBoot()
 		next := l.learn(now, &learned)
 		l.mu.Lock()
 		l.notVoting = l.whyNotVoting()
@@ -186,11 +185,11 @@ func (l *Leases) Run(ctx context.Context) error {
 
 var errLeasesEnded = errors.New("the daemon is ending")
 
-// call runs f in the lease goroutine, with Run's context, and waits for it.
+// call runs f in the lease goroutine, with Run's context, and waits until its effects are carried out.
 func (l *Leases) call(ctx context.Context, f func(run context.Context)) error {
 	done := make(chan struct{})
 	select {
-	case l.calls <- func(run context.Context) { f(run); close(done) }:
+	case l.calls <- func(run context.Context) { f(run); l.callers = append(l.callers, done) }:
 	case <-l.ended:
 		return errLeasesEnded
 	case <-ctx.Done():
@@ -204,119 +203,6 @@ func (l *Leases) call(ctx context.Context, f func(run context.Context)) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-}
-
-// perform carries out a holder's effects: save, publish, answer claims, expire, ask the voters.
-func (l *Leases) perform(ctx context.Context, u lease.Unit, h *lease.Holder, fx lease.Effects) {
-	if err := l.saveTerms(fx.Save); err != nil && fx.Result != nil && fx.Result.OK {
-		l.log.Error("a lease cannot be noted, and is let go", "tree", u.Tree, "unit", signature.Quote(u.Name), "err", err)
-		fx.Result = &lease.Result{Refused: map[string]lease.Answer{}}
-		back := h.Yield(clock.SinceBoot(), signature.NodeID{})
-		fx.Asks = append(fx.Asks, back.Asks...)
-	}
-	l.writeExpiries(clock.SinceBoot())
-	l.publish(ctx)
-	switch r, twice := h.Rival(); {
-	case !twice:
-		l.unit(u).rivalLogged = false
-	case !l.unit(u).rivalLogged:
-		l.unit(u).rivalLogged = true
-		l.log.Error("another node holds this unit too, one of them without a majority: end what runs on one of the two, and there: clsync units yield",
-			"tree", u.Tree, "unit", signature.Quote(u.Name), "peer", l.node.KnownName(r.Holder), "epoch", r.Epoch)
-	}
-	if fx.Result != nil {
-		if fx.Result.OK {
-			l.log.Info("lease is held here", "tree", u.Tree, "unit", signature.Quote(u.Name), "epoch", fx.Result.Epoch, "alone", fx.Result.Alone)
-		}
-		for _, c := range l.unit(u).claims {
-			c <- *fx.Result // capacity 1
-		}
-		l.unit(u).claims = nil
-	}
-	if fx.GiveUp {
-		l.expire(ctx, u, h)
-	}
-	if fx.Lost {
-		l.log.Error("lease is lost", "tree", u.Tree, "unit", signature.Quote(u.Name))
-	}
-	for _, o := range fx.Asks {
-		if o.To != l.node.Name() {
-			l.send(o.To, u, o.Round, o.Ask)
-			continue
-		}
-		now := clock.SinceBoot()
-		if ans, err := l.vote(now, l.node.ID(), o.Ask); err == nil {
-			l.perform(ctx, u, h, h.Answered(now, o.To, o.Round, ans))
-		}
-	}
-}
-
-// publish derives the views from the units' state, and tells the trees of new terms.
-func (l *Leases) publish(ctx context.Context) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.heldTwice = l.heldTwice[:0]
-	now := clock.SinceBoot()
-	for u, s := range l.units {
-		was, h, pending := l.views[u], s.holder, s.entering
-		v := leaseView{polled: was.polled, stopped: pending != nil && pending.options.stopped && !pending.blocked}
-		if h != nil {
-			if _, twice := h.Rival(); twice && h.Holds(now) {
-				l.heldTwice = append(l.heldTwice, u.Name)
-			}
-		}
-		if s.saved && !s.leaving {
-			v.held, v.term, v.ended = true, l.termOf(u, s.term), s.ended
-			if !was.held || was.term != v.term {
-				l.postOwnAuthority(ctx, u)
-			}
-		}
-		switch holding := h != nil && h.Phase() >= lease.Holding; {
-		case h != nil && s.losing:
-			v.blocked = "its lease is lost, and what runs in it is being stopped here"
-		case holding && (pending == nil || pending.blocked):
-			v.blocked = heldHere
-		case !holding && s.saved:
-			v.blocked = heldBefore
-		}
-		l.views[u] = v
-	}
-	slices.Sort(l.heldTwice)
-}
-
-// termOf returns the term under which the core records a unit's changes. If two nodes may hold the
-// unit at once (alone = "claim"), an epoch counts only if a majority granted it.
-func (l *Leases) termOf(u lease.Unit, term savedTerm) savedTerm {
-	if t, ok := l.node.Config().Tree(u.Tree); ok && term.alone && t.Alone == config.AloneClaim {
-		return savedTerm{alone: true}
-	}
-	return term
-}
-
-const (
-	heldHere   = "its lease is held here"
-	heldBefore = "its lease was held here, and what ran in it may still run"
-)
-
-// whyBlocked says why nothing may be applied into a unit, as far as leases and majorities go.
-func (l *Leases) whyBlocked(t *config.Tree, unit string) string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if why := l.views[lease.Unit{Tree: t.Name, Name: unit}].blocked; why != "" {
-		return why
-	}
-	if l.isolated && t.Minority == config.MinorityHold {
-		return `this side has no majority of the voters, and minority = "hold"`
-	}
-	return ""
-}
-
-// vouchedStopped reports whether a pending claim vouches that the workload does not run yet, whatever
-// the hook running says.
-func (l *Leases) vouchedStopped(tree, unit string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.views[lease.Unit{Tree: tree, Name: unit}].stopped
 }
 
 // holder returns a unit's holder, creating it if need be. It runs in the lease goroutine.

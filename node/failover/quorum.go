@@ -95,7 +95,12 @@ func (l *Leases) Quorum() *control.Quorum {
 	q.Majority = have >= q.Need
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	q.Twice = slices.Clone(l.heldTwice)
+	for u, v := range l.views {
+		if v.twice {
+			q.Twice = append(q.Twice, u.Name)
+		}
+	}
+	slices.Sort(q.Twice)
 	if !l.minoritySince.IsZero() {
 		since := l.minoritySince
 		q.Since = &since

@@ -50,7 +50,7 @@ func (l *Leases) resumeUnit(ctx context.Context, u lease.Unit, term savedTerm, e
 	if err := l.call(ctx, func(run context.Context) {
 		if over = l.unit(u).turn != turn; !over {
 			l.unit(u).losing = true
-			l.publish(run)
+			l.publish(run, u)
 		}
 	}); err != nil || over {
 		return shell.UnlessDone(ctx, err)

@@ -140,22 +140,14 @@ func (l *Leases) writeAgain() {
 	}
 }
 
-// saveTerms updates the saved terms from the holders, and writes the file if one has changed or must
-// is set. Only yield removes a term.
-func (l *Leases) saveTerms(must bool) error {
-	changed := must
-	for u, h := range l.holders {
-		s := l.units[u]
-		epoch, holds := h.Note()
-		now := savedTerm{epoch, h.Alone()}
-		if holds && now != s.term && s.entering == nil {
-			s.saved, s.term, changed = true, now, true
-		}
+// noteTerm takes the term to be saved from the holder, and reports whether it is a new one. Only yield removes a term.
+func (s *unitLease) noteTerm() (changed bool) {
+	epoch, holds := s.holder.Note()
+	now := savedTerm{epoch, s.holder.Alone()}
+	if changed = holds && now != s.term; changed {
+		s.saved, s.term = true, now
 	}
-	if !changed {
-		return nil
-	}
-	return l.write()
+	return changed
 }
 
 func compareUnits(a, b lease.Unit) int {
@@ -177,6 +169,7 @@ func (l *Leases) readExpiries() error {
 // writeExpiries writes the expiries of all saved terms, if one has advanced by ttl/20 or their number
 // has changed.
 func (l *Leases) writeExpiries(now time.Duration) {
+	l.expiriesDue = false
 	var all []guard.End
 	ends := map[lease.Unit]time.Duration{}
 	moved := false

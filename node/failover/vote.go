@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -82,30 +83,37 @@ func (l *Leases) Receive(from signature.NodeID, typ byte, payload []byte) error 
 	return nil
 }
 
-// vote answers a request, and fails unless the answer is durable. A request that is repeated after a failed write
-// finds its grant in memory, so it must write again. Leases that were granted before are still renewed.
-func (l *Leases) vote(now time.Duration, from signature.NodeID, a lease.Ask) (lease.Answer, error) {
+// vote calls answer with the answer to a request once that is durable, or never if the write fails. A request that is
+// repeated then finds its grant in memory, so it must write again. Leases that were granted before are still renewed.
+func (l *Leases) vote(now time.Duration, from signature.NodeID, a lease.Ask, answer func(lease.Answer)) {
 	ans, save := l.voter.Answer(now, from, a)
 	if save {
 		l.unwritten[a.Unit] = true
 	}
-	if ans.Yes && l.unwritten[a.Unit] {
-		return ans, l.write()
+	if !ans.Yes || !l.unwritten[a.Unit] {
+		answer(ans)
+		return
 	}
-	return ans, nil
+	l.steps = append(l.steps, step{
+		before: func() bool { return true },
+		after: func(err error) {
+			if err == nil {
+				answer(ans)
+			}
+		},
+	})
 }
 
 // asked votes on another node's request.
 func (l *Leases) asked(from signature.NodeID, a message.LeaseAsk) {
-	ans, err := l.vote(clock.SinceBoot(), from, lease.Ask{
+	ask := lease.Ask{
 		Verb: lease.Verb(a.Verb), Unit: lease.Unit{Tree: a.Tree, Name: a.Unit}, Epoch: a.Epoch, TTL: a.TTL, Members: a.Members, Heir: a.Heir,
-	})
-	if err != nil {
-		return
 	}
-	l.reply(from, message.LeaseAnswer{
-		ID: a.ID, Yes: ans.Yes, Why: uint8(ans.Why), Epoch: ans.Epoch, Holder: ans.Holder, Left: min(ans.Left, lease.MaxTTL),
-		Known: ans.Known, Adopted: ans.Adopted, Configured: ans.Configured,
+	l.vote(clock.SinceBoot(), from, ask, func(ans lease.Answer) {
+		l.reply(from, message.LeaseAnswer{
+			ID: a.ID, Yes: ans.Yes, Why: uint8(ans.Why), Epoch: ans.Epoch, Holder: ans.Holder, Left: min(ans.Left, lease.MaxTTL),
+			Known: ans.Known, Adopted: ans.Adopted, Configured: ans.Configured,
+		})
 	})
 }
 
@@ -148,12 +156,6 @@ func (l *Leases) send(to string, u lease.Unit, round uint64, a lease.Ask) {
 
 // sendAs sends a question whose answer is routed by w, and reports whether it was sent.
 func (l *Leases) sendAs(to string, a lease.Ask, w leaseWait) bool {
-	now := clock.SinceBoot()
-	for id, w := range l.waits {
-		if now-w.at > l.ttl {
-			delete(l.waits, id)
-		}
-	}
 	id, ok := l.node.Voter(to)
 	if !ok {
 		return false
@@ -162,7 +164,7 @@ func (l *Leases) sendAs(to string, a lease.Ask, w leaseWait) bool {
 		l.lastAsk = rand.Uint64() >> 1
 	}
 	l.lastAsk++
-	w.to, w.name, w.at = id, to, now
+	w.to, w.name, w.at = id, to, clock.SinceBoot()
 	l.waits[l.lastAsk] = w
 	err := l.node.Hub().SendUrgent(id, message.TypeLeaseAsk, message.LeaseAsk{
 		Tree: w.unit.Tree, ID: l.lastAsk, Verb: uint8(a.Verb), Unit: w.unit.Name, Epoch: a.Epoch, TTL: a.TTL, Members: a.Members, Heir: a.Heir,
@@ -171,6 +173,11 @@ func (l *Leases) sendAs(to string, a lease.Ask, w leaseWait) bool {
 		l.log.Debug("lease not asked for", "peer", to, "err", err)
 	}
 	return err == nil
+}
+
+// forgetWaits forgets the questions whose answers would come too late.
+func (l *Leases) forgetWaits(now time.Duration) {
+	maps.DeleteFunc(l.waits, func(_ uint64, w leaseWait) bool { return now-w.at > l.ttl })
 }
 
 // whyNotVoting says why this node does not vote though it should.

@@ -18,8 +18,10 @@ func TestNoVoteUnlessWritten(t *testing.T) {
 	l := &Leases{path: filepath.Join(state, "leases.json"), log: slog.New(slog.DiscardHandler), unwritten: map[lease.Unit]bool{}}
 	l.voter = lease.NewVoter(0, lease.VoterConfig{Name: "a", Members: members, TTL: time.Second}, lease.Memory{Known: true, Members: members})
 	votes := func(unit string) bool {
-		ans, err := l.vote(0, from, lease.Ask{Verb: lease.Claim, Unit: lease.Unit{Tree: "lxc", Name: unit}, Epoch: 1, TTL: time.Second, Members: members})
-		return err == nil && ans.Yes
+		yes := false
+		l.vote(0, from, lease.Ask{Verb: lease.Claim, Unit: lease.Unit{Tree: "lxc", Name: unit}, Epoch: 1, TTL: time.Second, Members: members}, func(a lease.Answer) { yes = a.Yes })
+		l.commit()
+		return yes
 	}
 	if err := os.Mkdir(state, 0o700); err != nil || !votes("old") {
 		t.Fatal("no vote with a sound disk:", err)

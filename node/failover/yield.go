@@ -113,7 +113,7 @@ func (l *Leases) release(ctx context.Context, tree string, u unit.Name, heir sig
 	if err := l.call(ctx, func(run context.Context) {
 		if over = l.unit(key).turn != turn; !over {
 			l.unit(key).leaving = true
-			l.publish(run)
+			l.publish(run, key)
 		}
 	}); err != nil || over {
 		return false, err
@@ -129,7 +129,7 @@ func (l *Leases) release(ctx context.Context, tree string, u unit.Name, heir sig
 		if err == nil {
 			held = l.yield(run, key, heir)
 		} else {
-			l.publish(run)
+			l.publish(run, key)
 		}
 	}))
 }

@@ -123,7 +123,12 @@ func (h *Holder) Left(now time.Duration) time.Duration { return max(0, h.until-n
 // roundTimeout is how long the members may take to answer.
 func (h *Holder) roundTimeout() time.Duration { return min(2*time.Second, h.cfg.TTL/4) }
 
-func (h *Holder) renewEvery() time.Duration { return h.cfg.TTL / 6 }
+// renewAt is when the next renewal is due: every sixth of the term. It is rounded down to a quarter of
+// that, so that a node with many units wakes for them together.
+func (h *Holder) renewAt() time.Duration {
+	slot := h.cfg.TTL / 24
+	return (h.renewed/slot + 4) * slot
+}
 
 // Claim begins to claim the unit, or succeeds at once if it is held. With allowAlone the operator
 // allows holding it without a majority.
@@ -339,7 +344,7 @@ func (h *Holder) Tick(now time.Duration) (fx Effects) {
 		default:
 			h.phase, fx.GiveUp = Losing, true
 		}
-		if h.phase == Holding && now >= h.renewed+h.renewEvery() {
+		if h.phase == Holding && now >= h.renewAt() {
 			h.renewed = now
 			h.ask(now, Claim, h.want, &fx)
 		}
@@ -393,7 +398,7 @@ func (h *Holder) Wake() (at time.Duration, ok bool) {
 	case Asking, Claiming:
 		return h.rounds[h.current].at + h.roundTimeout(), true
 	case Holding:
-		at = h.renewed + h.renewEvery()
+		at = h.renewAt()
 		if !h.alone {
 			at = min(at, h.until-StopTime(h.cfg.TTL))
 		}
