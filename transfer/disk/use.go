@@ -30,7 +30,7 @@ func (r *run) checkUse(pin *os.File) error {
 	case signature.Fifo:
 		used = r.fifos.has(m)
 	case signature.File:
-		used = mayBeLocked(pin) && isLocked(pin, m)
+		used = mayBeLocked(pin) && r.locks.has(pin, m)
 	}
 	if used {
 		return errInUse
@@ -86,31 +86,6 @@ func mayBeLockedOpen(fd int) bool {
 	lock := unix.Flock_t{Type: unix.F_WRLCK}
 	return unix.FcntlFlock(uintptr(fd), unix.F_OFD_GETLK, &lock) != nil || lock.Type != unix.F_UNLCK ||
 		unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) != nil || unix.Flock(fd, unix.LOCK_UN) != nil
-}
-
-// isLocked tells whether /proc/locks has a lock on the file. Leases do not count.
-func isLocked(pin *os.File, m signature.Stat) bool {
-	b, err := os.ReadFile("/proc/locks")
-	if err != nil || !strings.Contains(string(b), fmt.Sprintf(":%d ", m.Ino)) {
-		return false
-	}
-	var major, minor uint32
-	if _, err := fmt.Sscanf(mountOf(pin).device, "%d:%d", &major, &minor); err != nil {
-		return false
-	}
-	id := fmt.Sprintf("%02x:%02x:%d", major, minor, m.Ino)
-	for line := range strings.Lines(string(b)) {
-		f := strings.Fields(line) // 1: FLOCK ADVISORY WRITE 4711 fd:01:12 0 EOF
-		if len(f) < 6 || f[5] != id || f[1] != "FLOCK" && f[1] != "POSIX" && f[1] != "OFDLCK" {
-			continue
-		}
-		// On btrfs a file in another subvolume may have the same ID, so check that the locking process
-		// has this file open. If it has exited, or the kernel does not name it, assume a lock.
-		if _, err := os.Stat("/proc/" + f[4]); err != nil || isOpenIn(f[4], m) {
-			return true
-		}
-	}
-	return false
 }
 
 // A mount is what a file is on, as /proc/self/mountinfo has it.

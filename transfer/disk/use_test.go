@@ -99,3 +99,33 @@ func TestManyFifos_I12(t *testing.T) {
 		t.Errorf("%d listings for %d fifos", listings, n)
 	}
 }
+
+// The machine's locks are not listed for each of many locked files.
+func TestManyLockedFiles_I12(t *testing.T) {
+	const n = 50
+	b := newBench(t, t.TempDir(), SyncWhole)
+	var batch []Apply
+	for i := range n + 1 {
+		f, err := os.Create(b.at(strconv.Itoa(i)))
+		must(t, err)
+		if i < n {
+			defer f.Close()
+			must(t, unix.Flock(int(f.Fd()), unix.LOCK_EX))
+		} else {
+			must(t, f.Close())
+		}
+		l := b.inspectPath(strconv.Itoa(i))
+		batch = append(batch, Apply{Path: l.Path, Target: gone, Expect: l.Sig, Stat: l.Stat})
+	}
+	list, listings := listLocks, 0
+	defer func() { listLocks = list }()
+	listLocks = func() map[string][]string { listings++; return list() }
+	for i, r := range b.apply(batch...) {
+		if (r.Outcome == InUse) != (i < n) || (r.Outcome == Done) == (i < n) {
+			t.Errorf("%s: %s, %v", r.Path, r.Outcome, r.Err)
+		}
+	}
+	if listings >= n/2 { // a listing may miss a lock while others come and go
+		t.Errorf("%d listings for %d locks", listings, n)
+	}
+}
