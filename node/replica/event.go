@@ -142,7 +142,8 @@ type InspectResult struct {
 	Truncated bool
 	Changed   Span // when
 
-	bare bool // a folder with no versions beneath it before this batch
+	bare      bool // a folder with no versions beneath it before this batch
+	postponed bool // an earlier inspection has found a change that may not be recorded yet
 }
 
 // An Outcome is what became of an apply.

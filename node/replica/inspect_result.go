@@ -72,6 +72,7 @@ func (in *inspector) screen(results []InspectResult) map[signature.Path]signatur
 	for i, s := range results {
 		s.Found = in.hideIgnored(s.Task.Path, s.Found)
 		s.bare = s.Found.Sig.Type == signature.Folder && in.live[s.Task.Path] == 0 && !in.hasVersionsBeneath(s.Task.Path)
+		s.postponed = in.recorder.isPostponed(s.Task.Path)
 		results[i] = s
 		in.answered(s.Task.Path)
 		in.echo.catchNewLink(s)
@@ -161,13 +162,14 @@ func (in *inspector) recordIfChanged(now time.Time, at int64, r signature.Record
 		in.recheckUnsettled(now, p, found.Stat)
 		return
 	}
-	if found.Sig.Type == signature.Folder && r.OnDisk.Type != signature.Folder {
-		in.scanNew(p)
-	}
 	if found.Sig.Type != signature.Folder && (r.OnDisk.Type == signature.Folder || in.live[p] > 0) {
 		in.recordAbsentBeneath(now, at, p, s.Task.gen, fx)
 	}
 	in.recorder.record(now, at, r, found, sig, fx)
+	// A postponed folder stays new, and is inspected with each child. Another scan would find all of them again, for ever.
+	if found.Sig.Type == signature.Folder && r.OnDisk.Type != signature.Folder && !(s.postponed && in.recorder.isPostponed(p)) {
+		in.scanNew(p)
+	}
 	in.recheckUnsettled(now, p, found.Stat)
 }
 

@@ -247,7 +247,7 @@ func (li *linkTracker) reachesOutside(r signature.Record, t target) bool {
 }
 
 // inspectOthers has the other names of a changed inode inspected. A write through one name causes
-// no event for the others.
+// no event for the others. A postponed name keeps its old stat, so two of them would ask for each other for ever.
 func (li *linkTracker) inspectOthers(p signature.Path, stat signature.Stat) {
 	names, cr := li.namesOf(crowdKey{inode: inodeOf(stat)})
 	if cr != nil {
@@ -257,7 +257,7 @@ func (li *linkTracker) inspectOthers(p signature.Path, stat signature.Stat) {
 		cr.changed, cr.ctime = true, stat.CTime
 	}
 	for _, q := range names {
-		if q != p && li.get(q).Stat.CTime != stat.CTime {
+		if q != p && !li.recorder.isPostponed(q) && li.get(q).Stat.CTime != stat.CTime {
 			li.inspector.request(q)
 		}
 	}

@@ -134,3 +134,71 @@ func TestForeignChangeLoses_I2(t *testing.T) {
 		t.Errorf("%+v", b.State())
 	}
 }
+
+// A change that has lost is at rest, and its stat is in the index. If it may be recorded before the holder's version
+// is back, it must not pass for unchanged: it would be overwritten without being kept.
+func TestForeignChangeAtRestIsRecorded_I2(t *testing.T) {
+	b := leasedBench(t)
+	one := othersVersion(1, file("theirs", 0o644))
+	b.put("c1", folder(), 1, 2)
+	b.put("c1/f", one.Sig, 2, 1)
+	b.receive(2, map[signature.Path]signature.Version{"c1": othersVersion(2, folder()), "c1/f": one})
+	b.step(Hinted{Paths: []signature.Path{"c1/f"}})
+	b.step(Authorities{Unit: "c1", Is: Foreign})
+
+	b.put("c1/f", file("own", 0o644), 3, 1)
+	b.now = b.now.Add(time.Minute)
+	b.step(Hinted{Paths: []signature.Path{"c1/f"}})
+	b.wait(time.Second)
+	if r := b.get("c1/f"); !r.Stat.Settled() || r.Applied.Form != signature.Local {
+		t.Fatalf("noted as %+v", r)
+	}
+	b.step(Authorities{Unit: "c1", Is: Author})
+	b.wait(2 * time.Second)
+	b.made(1, "once it may author")
+}
+
+// A node without a majority may wait for days, and must not inspect the same changes all that time.
+func TestPostponedChangesComeToRest_I12(t *testing.T) {
+	t.Run("a new folder", func(t *testing.T) {
+		b := leasedBench(t)
+		b.put("c1", folder(), 1, 2)
+		b.put("c1/f", file("own", 0o644), 2, 1)
+		for range 3 {
+			b.step(Hinted{Paths: []signature.Path{"c1/f"}})
+			b.wait(time.Second)
+			if b.inspector.scanning > 0 {
+				b.step(ScanDone{Path: "c1"})
+			}
+		}
+		if len(b.scans) != 1 {
+			t.Errorf("scans %q", b.scans)
+		}
+		b.step(Authorities{Unit: "c1", Is: Author})
+		b.wait(time.Second)
+		if b.made(2, "once it may author"); len(b.scans) != 2 {
+			t.Errorf("scans %q", b.scans)
+		}
+	})
+	t.Run("hard links", func(t *testing.T) {
+		b := leasedBench(t)
+		write := func(content string) {
+			b.put("c1/a", file(content, 0o644), 2, 2)
+			b.put("c1/b", file(content, 0o644), 2, 2)
+		}
+		b.step(Authorities{Unit: "c1", Is: Author})
+		b.put("c1", folder(), 1, 2)
+		write("old")
+		b.step(Hinted{Paths: []signature.Path{"c1/a", "c1/b"}})
+		b.wait(time.Second)
+		b.made(3, "to begin with")
+
+		b.step(Authorities{Unit: "c1", Is: AuthorityUnknown})
+		write("new")
+		b.step(Hinted{Paths: []signature.Path{"c1/a"}}) // fails if the inspections do not end
+		b.wait(time.Second)
+		b.step(Authorities{Unit: "c1", Is: Author})
+		b.wait(time.Second)
+		b.made(5, "once it may author")
+	})
+}
