@@ -60,11 +60,15 @@ func (n *Node) treeOfUnit(ctx context.Context, name string, u unit.Name) (*tree.
 		if name != "" && t.Name != name || !t.Opened.Load() || !t.Config().Units.Names(u) {
 			continue
 		}
-		var names []unit.Name
-		if err := t.Call(ctx, func() { names = t.UnitNames() }); err != nil {
-			return nil, fmt.Errorf("tree %s: %w", t.Name, err)
+		has := t.Root.HasFolder(ctx, u)
+		if !has { // it may not have landed yet
+			var names []unit.Name
+			if err := t.Call(ctx, func() { names = t.UnitNames() }); err != nil {
+				return nil, fmt.Errorf("tree %s: %w", t.Name, err)
+			}
+			has = slices.Contains(names, u)
 		}
-		if slices.Contains(names, u) || t.Root.HasFolder(ctx, u) {
+		if has {
 			have = append(have, t)
 		}
 	}

@@ -2,6 +2,7 @@ package signature
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 
@@ -290,4 +291,11 @@ type UnitRecord struct {
 	UnitState
 	Swap bool // the winning variant has still to be swapped onto this disk
 	Hold bool // an operator has put the unit on hold
+}
+
+// Equal tells whether u and o say the same.
+func (u UnitRecord) Equal(o UnitRecord) bool {
+	return u.Name == o.Name && u.Branch == o.Branch && u.Whole == o.Whole && u.Verdict == o.Verdict && u.Swap == o.Swap && u.Hold == o.Hold &&
+		u.Split.Round == o.Split.Round && maps.Equal(u.Split.Found, o.Split.Found) && slices.Equal(u.Split.Parties, o.Split.Parties) &&
+		slices.Equal(u.Divergences, o.Divergences) && slices.Equal(u.Decisions, o.Decisions)
 }

@@ -47,3 +47,33 @@ func TestNoVoteUnlessWritten(t *testing.T) {
 		t.Errorf("with the disk mended: read %+v, %v; status has %v", m, err, l.writeErr)
 	}
 }
+
+// Votes that gather share one write, and a renewal does not wait for it.
+func TestVotesShareAWrite(t *testing.T) {
+	members, from := []string{"a", "b"}, signature.NodeID{2}
+	l := &Leases{path: filepath.Join(t.TempDir(), "leases.json"), log: slog.New(slog.DiscardHandler), unwritten: map[lease.Unit]bool{}}
+	l.voter = lease.NewVoter(0, lease.VoterConfig{Name: "a", Members: members, TTL: time.Second}, lease.Memory{Known: true, Members: members})
+	var files []os.FileInfo // at each yes
+	ask := func(unit string) {
+		l.vote(0, from, lease.Ask{Verb: lease.Claim, Unit: lease.Unit{Tree: "lxc", Name: unit}, Epoch: 1, TTL: time.Second, Members: members}, func(a lease.Answer) {
+			file, err := os.Stat(l.path)
+			if m, _, _ := readLeases(l.path, l.log); err != nil || !a.Yes || m.Grants[lease.Unit{Tree: "lxc", Name: unit}].Epoch != 1 {
+				t.Fatalf("%s: answered %+v with %+v on the disk, %v", unit, a, m, err)
+			}
+			files = append(files, file)
+		})
+	}
+	ask("old")
+	l.commit()
+	files = nil
+	for _, unit := range []string{"x", "y", "x", "old"} {
+		ask(unit)
+	}
+	if len(files) != 1 {
+		t.Fatalf("%d answers before the write; only the renewal needs none", len(files))
+	}
+	l.commit()
+	if len(files) != 4 || !os.SameFile(files[1], files[2]) || !os.SameFile(files[1], files[3]) {
+		t.Errorf("%d answers, or a write for each", len(files))
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
 )
 
 // A catalog lists the conflict store in memory, so that a content can be found by its hash.
@@ -150,4 +151,18 @@ func (st *Store) ReadCatalog(ctx context.Context) {
 			st.Add(c.ID, c.Sig.Hash)
 		}
 	})
+}
+
+// ReadEntry adds one new entry to the catalog. Reading all of them for each would take the square of the time.
+func (st *Store) ReadEntry(ctx context.Context, id string) {
+	if _, err := st.root.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+		c, err := d.Conflict(id)
+		if err == nil {
+			st.root.NoteAdded(c)
+			st.Add(c.ID, c.Sig.Hash)
+		}
+		return err
+	}); err != nil {
+		st.tree.Log.Warn("conflict store cannot be read", "err", err)
+	}
 }

@@ -191,7 +191,7 @@ func (st *Store) Salvage(ctx context.Context, task replica.SalvageTask) {
 	err := st.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 		id, err := d.KeepStaged(ctx, unit.Name(task.Unit).Folder(), files, IncompleteCase, note)
 		if err == nil {
-			st.ReadCatalog(ctx)
+			st.ReadEntry(ctx, id)
 			st.tree.Log.Warn("what had arrived after the last point is in the conflict store", "unit", signature.Quote(task.Unit), "id", id, "paths", len(files))
 		}
 		return err

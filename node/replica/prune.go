@@ -30,6 +30,7 @@ const (
 	pruneBatch    = 2000                   // tombstones visited in one step
 	pruneRest     = 100 * time.Millisecond // the least pause between two passes
 	prunePause    = 20 * time.Microsecond  // the pause per record visited
+	unitPause     = 200 * time.Microsecond // the pause per unit with split state, which each pass visits
 	pruneYield    = 5 * time.Second        // how long a pass waits for a large batch of changes
 	pruneAllEvery = 10 * time.Minute       // between two whole passes, while anything changes
 )
@@ -137,6 +138,7 @@ func (pr *pruner) beginPass(now time.Time) bool {
 		}
 	}
 	if pr.units.pruneDivergences(front); !due {
+		r.next = now.Add(min(pruneRest, time.Duration(len(pr.units.splits))*unitPause))
 		return false
 	}
 	r.from, r.front, r.visited = r.front, front, 0

@@ -3,6 +3,7 @@ package replica
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/clsync/clsync/signature"
@@ -62,13 +63,15 @@ func (u *splitUnit) load(r signature.UnitRecord) {
 	u.split, u.verdict, u.branch, u.swap, u.hold, u.history = s.Split, s.Verdict, s.Branch, r.Swap, r.Hold, s.Decisions
 }
 
+// state returns a copy of the unit's state.
 func (u *splitUnit) state() signature.UnitState {
-	s := signature.UnitState{Name: u.name, Branch: u.branch, Split: u.split, Verdict: u.verdict, Decisions: u.history}
+	s := signature.UnitState{Name: u.name, Branch: u.branch, Split: u.split, Verdict: u.verdict, Decisions: u.history}.Clone()
+	s.Divergences = slices.Grow(s.Divergences, len(u.divergences))
 	for k, m := range u.divergences {
 		s.Divergences = append(s.Divergences, signature.Divergence{Actor: k.actor, Unreachable: k.unreachable, Seq: m.seq, Announced: m.announced, Epoch: m.epoch, Alone: m.alone})
 	}
 	slices.SortFunc(s.Divergences, signature.CompareDivergences)
-	return s.Clone()
+	return s
 }
 
 func (u *splitUnit) empty() bool { return len(u.divergences) == 0 && u.onlyDivergences() }
@@ -80,6 +83,9 @@ func (u *splitUnit) onlyDivergences() bool {
 
 // undecided reports whether a split waits for its verdict.
 func (u *splitUnit) undecided() bool { return u.split.Round > u.verdict.Round }
+
+// unsettled reports whether a split has yet to be decided or carried out.
+func (u *splitUnit) unsettled() bool { return u.undecided() || u.awaitsBranch() || u.swap }
 
 // awaitsBranch reports whether there is a verdict whose branch is not in the index yet.
 func (u *splitUnit) awaitsBranch() bool {
@@ -127,24 +133,32 @@ func (us *unitSet) noRoomFor(unit string) bool {
 
 // evictOne forgets one unit that has only divergences.
 func (us *unitSet) evictOne() bool {
-	for _, name := range slices.Sorted(maps.Keys(us.splits)) {
-		if us.splits[name].onlyDivergences() {
-			delete(us.splits, name)
-			return true
-		}
+	units := us.sorted((*splitUnit).onlyDivergences)
+	if len(units) > 0 {
+		delete(us.splits, units[0].name)
 	}
-	return false
+	return len(units) > 0
 }
 
 // Units returns what must be saved for Start.Units, sorted by name.
 func (c *Core) Units() []signature.UnitRecord {
-	var all []signature.UnitRecord
-	for _, name := range slices.Sorted(maps.Keys(c.units.splits)) {
-		if u := c.units.splits[name]; !u.empty() {
-			all = append(all, signature.UnitRecord{UnitState: u.state(), Swap: u.swap, Hold: u.hold})
-		}
+	units := c.units.sorted(func(u *splitUnit) bool { return !u.empty() })
+	all := slices.Grow([]signature.UnitRecord(nil), len(units))
+	for _, u := range units {
+		all = append(all, signature.UnitRecord{UnitState: u.state(), Swap: u.swap, Hold: u.hold})
 	}
 	return all
+}
+
+// sorted returns the units that match, by name. Most units have nothing to do, and need no sorting.
+func (us *unitSet) sorted(match func(*splitUnit) bool) (units []*splitUnit) {
+	for _, u := range us.splits {
+		if match(u) {
+			units = append(units, u)
+		}
+	}
+	slices.SortFunc(units, func(a, b *splitUnit) int { return strings.Compare(a.name, b.name) })
+	return units
 }
 
 // disown repeats under new dots what actor a said of a unit beyond seq, since no inspection could

@@ -117,8 +117,10 @@ func (us *unitSet) pruneDivergences(front signature.VersionVector) {
 				continue
 			}
 			if latest > 0 && m.epoch == latest { // an earlier holder may return with changes that it has not inspected yet
-				m.alone = false
-				u.divergences[k] = m
+				if m.alone {
+					m.alone = false
+					u.divergences[k] = m
+				}
 				continue
 			}
 			delete(u.divergences, k)

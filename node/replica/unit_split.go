@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -47,10 +46,14 @@ func (Decided) event() {}
 
 // plan takes the next step of each split.
 func (us *unitSet) plan(now time.Time, fx *Effects, wake *wakeup) {
-	for _, name := range slices.Sorted(maps.Keys(us.splits)) {
-		u := us.splits[name]
+	units := us.sorted((*splitUnit).unsettled)
+	if len(units) == 0 {
+		return
+	}
+	applying := us.applying()
+	for _, u := range units {
 		switch {
-		case u.hold || us.appliesIn(u):
+		case u.hold || applying[u.name]:
 		case u.undecided():
 			us.planDecision(now, u, fx, wake)
 		case u.verdict.Winner == us.cfg.Self.Node && u.verdict.Branch.IsZero() && us.recorder.mayAuthor():
@@ -61,14 +64,15 @@ func (us *unitSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 	}
 }
 
-// appliesIn reports whether an apply is under way in a unit.
-func (us *unitSet) appliesIn(u *splitUnit) bool {
+// applying returns the units in which an apply is under way.
+func (us *unitSet) applying() map[string]bool {
+	names := map[string]bool{}
 	for p := range us.applier.active {
-		if us.inUnit(p, u.name) {
-			return true
+		if name, ok := us.cfg.Unit(p); ok {
+			names[name] = true
 		}
 	}
-	return false
+	return names
 }
 
 // LeavesTo reports whether this node lets another decide a split, which it does unless the other ranks after

@@ -19,6 +19,14 @@ type SplitChange struct {
 	Version signature.Version
 }
 
+// UnitState returns the split state of a unit, which may be empty.
+func (c *Core) UnitState(name string) signature.UnitState {
+	if u := c.units.splits[name]; u != nil {
+		return u.state()
+	}
+	return signature.UnitState{}
+}
+
 // SplitCase names what is to be decided about a unit, or was.
 func (c *Core) SplitCase(name string) signature.Case {
 	if u := c.units.splits[name]; u != nil {

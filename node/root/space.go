@@ -19,21 +19,34 @@ import (
 // ErrReserve says that a content would use the space that is kept free. It is retried until it fits.
 var ErrReserve = errors.New("not enough space")
 
-// keptSize is the size of the conflict store and the ID of its largest entry.
+// keptSize is the size of the conflict store, and the ID and size of its largest entry.
 type keptSize struct {
-	bytes int64
-	id    string
+	bytes, most int64
+	id          string
+}
+
+func (s *keptSize) add(c disk.Conflict) {
+	if s.bytes += c.Space(); c.Space() > s.most {
+		s.id, s.most = c.ID, c.Space()
+	}
 }
 
 // NoteKept notes the size of the conflict store, for the advice given when space runs out.
 func (dk *Disk) NoteKept(all []disk.Conflict) {
-	s, most := &keptSize{}, int64(0)
+	s := &keptSize{}
 	for _, c := range all {
-		if s.bytes += c.Space(); c.Space() > most {
-			s.id, most = c.ID, c.Space()
-		}
+		s.add(c)
 	}
 	dk.keptSize.Store(s)
+}
+
+// NoteAdded adds a new entry to that size.
+func (dk *Disk) NoteAdded(c disk.Conflict) {
+	if was := dk.keptSize.Load(); was != nil {
+		s := *was
+		s.add(c)
+		dk.keptSize.CompareAndSwap(was, &s) // a newer count is as good
+	}
 }
 
 // NoteDropped takes an entry out of that size. It reports whether it was the largest, so that NoteKept is due.
@@ -42,7 +55,7 @@ func (dk *Disk) NoteDropped(c disk.Conflict) (largest bool) {
 	if was == nil {
 		return false
 	}
-	dk.keptSize.CompareAndSwap(was, &keptSize{was.bytes - c.Space(), was.id}) // a newer count is as good
+	dk.keptSize.CompareAndSwap(was, &keptSize{was.bytes - c.Space(), was.most, was.id}) // a newer count is as good
 	return was.id == c.ID
 }
 

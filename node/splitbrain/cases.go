@@ -26,6 +26,8 @@ type recordedCase struct {
 
 // recordCase keeps the facts of a case. Nothing depends on it.
 func (sb *Resolver) recordCase(f verdict.Facts, p verdict.Policy, a verdict.Answer) {
+	sb.recording.Lock()
+	defer sb.recording.Unlock()
 	dir := sb.tree.StatePath("cases")
 	about := fmt.Sprintf("%s on %s: %s %s: %s", p, f.Node, a.Outcome, a.Winner, a.Reason)
 	text, err := json.MarshalIndent(recordedCase{about, f}, "", "\t")

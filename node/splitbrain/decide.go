@@ -84,10 +84,9 @@ func (sb *Resolver) decideSplit(ctx context.Context, task replica.DecideTask) {
 func (sb *Resolver) openCase(ctx context.Context, task replica.DecideTask) (c splitCase, ours bool, err error) {
 	c = splitCase{unit: unit.Name(task.Unit), id: task.Case}
 	err = sb.tree.Call(ctx, func() {
-		for _, r := range sb.tree.Core().Units() {
-			if r.Name == task.Unit && r.Split.Round > r.Verdict.Round && sb.tree.Core().SplitCase(task.Unit) == task.Case {
-				c.sides, ours = sidesOf(sb.tree.Core().SplitSides(task.Unit), r.Divergences), sb.tree.Core().Decides(task.Unit)
-			}
+		core := sb.tree.Core()
+		if r := core.UnitState(task.Unit); r.Split.Round > r.Verdict.Round && core.SplitCase(task.Unit) == task.Case {
+			c.sides, ours = sidesOf(core.SplitSides(task.Unit), r.Divergences), core.Decides(task.Unit)
 		}
 	})
 	return c, ours, err

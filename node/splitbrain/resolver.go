@@ -35,7 +35,8 @@ type Resolver struct {
 	ops      *handover.Operations
 
 	programSlots, askSlots chan struct{}
-	ending                 sync.Map // units that have lost and are being stopped
+	ending                 sync.Map   // units that have lost and are being stopped
+	recording              sync.Mutex // or one recordCase would drop the files of another
 
 	// Owned by the loop.
 	deciding     map[string]context.CancelFunc // by unit

@@ -59,6 +59,7 @@ func (sb *Resolver) Swap(ctx context.Context, task replica.SwapTask) {
 		}
 		s.Items = append(s.Items, it)
 	}
+	kept := ""
 	ok := sb.root.With(ctx, func(r *inspect.Root) {
 		d, err := sb.root.Open(r)
 		if err != nil {
@@ -71,7 +72,7 @@ func (sb *Resolver) Swap(ctx context.Context, task replica.SwapTask) {
 		if ev.Done = err == nil && len(out.NoContent) == 0 || out.Kept != ""; !ev.Done {
 			return
 		}
-		if out.Kept != "" {
+		if kept = out.Kept; kept != "" {
 			sb.kept.Add(out.Kept, signature.Hash{})
 			sb.tree.Log.Warn("unit replaced by the variant that has won; what stood here is in the conflict store", "unit", u.Quote(), "id", out.Kept, "winner", sb.tree.Node.KnownName(task.Verdict.Winner))
 		}
@@ -87,7 +88,11 @@ func (sb *Resolver) Swap(ctx context.Context, task replica.SwapTask) {
 			sb.tree.Log.Error("unit cannot be replaced; tried again", "unit", u.Quote(), "err", ev.Err)
 		}
 		sb.tree.Deliver(ev)
-		sb.kept.ReadCatalog(ctx)              // to learn the entry's size
+		if kept != "" {
+			sb.kept.ReadEntry(ctx, kept) // to learn its size
+		} else if ev.Err != nil {
+			sb.kept.ReadCatalog(ctx) // a part may have been kept
+		}
 		if ev.Err != nil && u == unit.Whole { // it may be partly replaced
 			sb.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
 		}

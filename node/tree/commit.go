@@ -6,6 +6,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/index"
 )
 
 // lazyWrite returns how long updates that need not be durable, such as refreshed stats, may stay uncommitted. Many of
@@ -96,7 +97,7 @@ func (t *Tree) commit() error {
 	if err := t.Units.Points.Save(); err != nil {
 		return err
 	}
-	meta := t.index.Meta()
+	var meta index.Meta
 	meta.Actor, meta.Reserved, meta.Known = t.actor, t.core.Seq(), t.core.Known()
 	meta.Pruned, meta.Peers, meta.Join = t.core.Pruned(), t.core.Members(), t.core.Joining()
 	meta.TreeID, _ = t.Root.Marker()

@@ -15,6 +15,7 @@ type Memory struct {
 	paths   []signature.Path // those of records, in order
 	journal map[signature.Path]signature.JournalEntry
 	meta    Meta
+	units   encodedUnits
 	live    int
 
 	// The state at the last Commit. An empty record means that there was none.
@@ -193,7 +194,11 @@ func (m *Memory) Commit(meta Meta) error {
 	if err := meta.check(); err != nil {
 		return err
 	}
-	m.meta = meta.clone()
+	units, err := m.units.next(meta.Units)
+	if err != nil {
+		return err
+	}
+	m.meta, m.units = meta.cloneWith(units), units
 	clear(m.undo)
 	m.committedJournal = maps.Clone(m.journal)
 	return nil

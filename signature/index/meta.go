@@ -36,9 +36,6 @@ type Watermark struct {
 	When       int64 // the latest time at which a watermark was written, in nanoseconds since 1970
 }
 
-// maxUnits bounds Meta.Units.
-const maxUnits = 4096
-
 // Brake is the state of the brake on deletions from other nodes.
 type Brake struct {
 	Since    int64                   // nanoseconds since 1970; 0: nothing is braked
@@ -75,7 +72,15 @@ func (m Meta) clone() Meta {
 	return m
 }
 
-// check refuses what could not be read back.
+// cloneWith is clone for a Meta whose units are already copied.
+func (m Meta) cloneWith(units encodedUnits) Meta {
+	m.Units = nil
+	m = m.clone()
+	m.Units = units.records
+	return m
+}
+
+// check refuses what could not be read back, apart from the units.
 func (m Meta) check() error {
 	ks := []signature.VersionVector{m.Known, m.Pruned, m.Brake.Released}
 	for _, k := range m.Peers {
@@ -91,15 +96,7 @@ func (m Meta) check() error {
 			}
 		}
 	}
-	for _, u := range m.Units {
-		r := wire.NewReader(frame(func(w *wire.Writer) { signature.WriteUnitState(w, u.UnitState) }))
-		if signature.ReadUnitState(r); r.Err() != nil {
-			return fmt.Errorf("unit %q: %w", u.Name, r.Err())
-		}
-	}
 	switch {
-	case len(m.Units) > maxUnits:
-		return fmt.Errorf("%d units, at most %d", len(m.Units), maxUnits)
 	case len(m.Join) > maxJoin:
 		return fmt.Errorf("%d nodes to learn from, at most %d", len(m.Join), maxJoin)
 	case len(m.TreeID) > maxName || len(m.Root) > maxName:
@@ -137,7 +134,7 @@ const (
 func frame(write func(*wire.Writer)) []byte { return wire.Encode(crcLen, write) }
 
 // fields encodes m, each field by itself.
-func (m Meta) fields() map[string][]byte {
+func (m Meta) fields(units encodedUnits) map[string][]byte {
 	f := map[string][]byte{
 		fieldTree:     frame(func(w *wire.Writer) { w.String(m.TreeID) }),
 		fieldRoot:     frame(func(w *wire.Writer) { w.Bytes(m.Root) }),
@@ -170,15 +167,7 @@ func (m Meta) fields() map[string][]byte {
 		w.Int(m.Mismatch.Old)
 	})
 	f[fieldUnscanned] = frame(func(w *wire.Writer) { w.Bool(m.Unscanned) })
-	f[fieldUnits] = frame(func(w *wire.Writer) {
-		w.Array(len(m.Units))
-		for _, u := range m.Units {
-			w.Array(3)
-			signature.WriteUnitState(w, u.UnitState)
-			w.Bool(u.Swap)
-			w.Bool(u.Hold)
-		}
-	})
+	f[fieldUnits] = frame(units.write)
 	for id, k := range m.Peers {
 		f[fieldPeer+string(id[:])] = frame(func(w *wire.Writer) { signature.WriteVersionVector(w, k) })
 	}
@@ -217,9 +206,7 @@ func (m *Meta) read(name string, b []byte) error {
 		m.Brake.Released = signature.ReadVersionVector(r)
 	case name == fieldUnits:
 		for range r.Array(maxUnits) {
-			r.Tuple(3)
-			u := signature.UnitRecord{UnitState: signature.ReadUnitState(r)}
-			u.Swap, u.Hold = r.Bool(), r.Bool()
+			u := readUnit(r)
 			if r.Err() != nil {
 				break
 			}

@@ -1,6 +1,7 @@
 package index
 
 import (
+	"reflect"
 	"testing"
 
 	"github.com/clsync/clsync/signature"
@@ -47,5 +48,37 @@ func TestUnreadableUnitIsRefused_I2(t *testing.T) {
 	defer s.Close()
 	if f := s.Found(); f.State == Damaged || len(s.Meta().Units) != 1 || len(s.Meta().Units[0].Divergences) != signature.MaxDivergences {
 		t.Errorf("found %+v, %d units", f, len(s.Meta().Units))
+	}
+}
+
+// A unit keeps its encoding from commit to commit only while nothing in it changes.
+func TestEachChangeOfAUnitIsWritten_I2(t *testing.T) {
+	actor, node := signature.Actor{Node: signature.NodeID{2}, Incarnation: 1}, signature.NodeID{3}
+	dot := signature.Dot{Actor: actor, Seq: 1}
+	units := []signature.UnitRecord{{UnitState: signature.UnitState{Name: "a"}, Hold: true}, {UnitState: signature.UnitState{
+		Name: "c", Branch: dot, Divergences: []signature.Divergence{{Actor: actor, Unreachable: node, Seq: 1, Announced: 1}},
+		Split:   signature.Split{Round: 2, Found: signature.VersionVector{actor: 1}, Parties: []signature.Party{{Actor: actor}}},
+		Verdict: signature.Verdict{Round: 1, Dot: dot}, Decisions: []signature.Decision{{Round: 1, Dot: dot}},
+	}}}
+	u := &units[1]
+	var last encodedUnits
+	for i, change := range []func(){
+		func() {}, func() { u.Name = "b" }, func() { u.Branch.Seq++ }, func() { u.Whole = true }, func() { u.Divergences[0].Announced++ },
+		func() { u.Split.Round++ }, func() { u.Split.Found[actor]++ }, func() { u.Split.Parties[0].Base++ }, func() { u.Verdict.Winner = node },
+		func() { u.Decisions[0].Why = "why" }, func() { u.Swap = true }, func() { u.Hold = true },
+	} {
+		change()
+		next, err := last.next(units)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var read Meta
+		if err := read.read(fieldUnits, frame(next.write)); err != nil || !reflect.DeepEqual(read.Units[1], *u) {
+			t.Errorf("change %d: read %+v, %v", i, read.Units, err)
+		}
+		if i > 0 && &next.frames[0][0] != &last.frames[0][0] {
+			t.Errorf("change %d: the other unit was encoded again", i)
+		}
+		last = next
 	}
 }

@@ -325,7 +325,7 @@ func TestCommitWritesWhatChanged(t *testing.T) {
 	m = s.Meta()
 	m.Reserved = 4
 	delete(m.Peers, signature.NodeID{2})
-	for name, b := range m.fields() {
+	for name, b := range m.fields(encodedUnits{}) {
 		if _, ok := s.fields[name]; !ok || name == fieldReserved != (string(seal(name, b)) != string(s.fields[name])) {
 			t.Errorf("field %q", name)
 		}

@@ -23,6 +23,7 @@ type Store struct {
 	wrote  bool // this process has committed
 
 	meta   Meta              // as last committed
+	units  encodedUnits      // as last encoded
 	fields map[string][]byte // sealed, including uncommitted changes
 	tally  tally             // including uncommitted changes
 	count  uint64            // of commits, as last committed
@@ -173,7 +174,12 @@ func (s *Store) Commit(meta Meta) error {
 	if err := meta.check(); err != nil {
 		return fmt.Errorf("commit index: %w", err)
 	}
-	fields := meta.fields()
+	units, err := s.units.next(meta.Units)
+	if err != nil {
+		return fmt.Errorf("commit index: %w", err)
+	}
+	s.units = units
+	fields := meta.fields(units)
 	if s.found.Continuous || meta.Actor != s.found.Actor {
 		fields[fieldProof] = s.proof
 	}
@@ -202,7 +208,7 @@ func (s *Store) Commit(meta Meta) error {
 	if err := s.adoptCopy(); err != nil {
 		return err
 	}
-	s.meta, s.wrote = meta.clone(), true
+	s.meta, s.wrote = meta.cloneWith(units), true
 	s.count++
 	return nil
 }

@@ -18,6 +18,7 @@ func BenchmarkAwkward(b *testing.B) {
 	var table report
 	b.Run("stuck", func(b *testing.B) { besideStuck(b, onTmpfs.make(b), &table) })
 	b.Run("units", func(b *testing.B) { besideUnits(b, onTmpfs.make(b), &table) })
+	b.Run("leases", func(b *testing.B) { manyLeases(b, onTmpfs.make(b), &table) })
 	b.Run("conflicts", func(b *testing.B) { manyConflicts(b, onTmpfs.make(b), 2*sized().files, &table) })
 	b.Run("folders", func(b *testing.B) { manyFolders(b, onTmpfs.make(b), &table) })
 	b.Run("photos", func(b *testing.B) { photos(b, onTmpfs.make(b), &table) })

@@ -20,6 +20,7 @@ import (
 
 // options are how daemons are set up, where it is not the plain way.
 type options struct {
+	top   string // lines for the top of the configuration
 	tree  string // lines for the tree's configuration
 	nodes int    // at least 2
 }
@@ -100,6 +101,7 @@ func prepareDaemons(b *testing.B, on string, o options) *daemons {
 		must(b, os.WriteFile(filepath.Join(dir, "cluster.key"), key, 0o600))
 		config := fmt.Sprintf("name = %q\ncluster = \"bench\"\nkey_file = %q\nstate_dir = %q\nrun_dir = %q\nlisten = \"127.0.0.1:%d\"\n",
 			name, dir+"/cluster.key", dir+"/state", dir+"/run", ports[2*i])
+		config += o.top
 		config += fmt.Sprintf("[gossip]\nlisten = \"127.0.0.1:%d\"\nseeds = [\"127.0.0.1:%d\"]\n[multicast]\nenabled = false\n", ports[2*i+1], ports[3-2*min(i, 1)])
 		config += fmt.Sprintf("[[tree]]\nname = \"data\"\npath = %q\n%s", dir+"/tree", o.tree)
 		must(b, os.WriteFile(dir+"/clsync.toml", []byte(config), 0o600))

@@ -223,7 +223,7 @@ func (ops *Operations) exchange(ctx context.Context, u unit.Name, k disk.Conflic
 		return ops.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 			id, err := d.SwapKept(ctx, k, u.Folder(), disk.Note{Why: "stood here before " + k.ID + " took its place", Ran: ops.kept.RunTime()})
 			if id != "" {
-				ops.kept.ReadCatalog(ctx)
+				ops.kept.ReadEntry(ctx, id)
 				ops.units.NoteMove(u, "put back to %s; what stood there is kept as %s", k.ID, id)
 			}
 			return err

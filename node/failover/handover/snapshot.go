@@ -87,8 +87,10 @@ func (op *operation) snapshot(ctx context.Context, name string) error {
 	}
 	return op.phase("keep", func() error {
 		return ops.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
-			_, err := d.KeepStaged(ctx, view.Folder, view.Items(), control.SnapshotCase+name, disk.Note{Why: "snapshot " + name, Ran: ops.kept.RunTime()})
-			ops.kept.ReadCatalog(ctx)
+			id, err := d.KeepStaged(ctx, view.Folder, view.Items(), control.SnapshotCase+name, disk.Note{Why: "snapshot " + name, Ran: ops.kept.RunTime()})
+			if err == nil {
+				ops.kept.ReadEntry(ctx, id)
+			}
 			return err
 		})
 	})

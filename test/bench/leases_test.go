@@ -1,0 +1,51 @@
+package bench
+
+import (
+	"fmt"
+	"os"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/clsync/clsync/node/control"
+)
+
+// manyLeases has one of three nodes claim many units, and measures what holding them costs.
+func manyLeases(b *testing.B, on string, table *report) {
+	const units, rest = 500, 20 * time.Second
+	d := newDaemons(b, on, options{nodes: 3, top: "voters = [\"a\", \"b\", \"c\"]\n", tree: "unit = \"*\"\nlease = true\n"})
+	x, y := d.trees()
+	for i := range units {
+		must(b, os.Mkdir(fmt.Sprintf("%s/c%d", x, i), 0o755))
+	}
+	same(b, d, time.Now()) // which waits until the voters vote
+	d.rest()
+	what := fmt.Sprintf("%d leases: ", units)
+
+	begin := time.Now()
+	var claims errgroup.Group
+	claims.SetLimit(32)
+	for i := range units {
+		claims.Go(func() error {
+			_, err := d.nodes[0].client.ClaimUnit(b.Context(), "data", fmt.Sprint("c", i), control.ClaimAsk{})
+			return err
+		})
+	}
+	must(b, claims.Wait())
+	table.ours(what+"claimed", "s", seconds(time.Since(begin)), "")
+
+	d.rest()
+	before := used(b)
+	time.Sleep(rest)
+	table.ours(what+"CPU of three nodes at rest", "% of a core", 100*(used(b)-before).Seconds()/rest.Seconds(), "")
+
+	var took []time.Duration
+	for i := range sized().others {
+		time.Sleep(100 * time.Millisecond) // or the changes would be gathered as a stream
+		name, begin := fmt.Sprint("/c0/empty", i), time.Now()
+		must(b, os.WriteFile(x+name, nil, 0o644))
+		took = append(took, until(b, begin, name, func() bool { return !gone(y + name) }))
+	}
+	table.took(what+"an empty file", d.name(), took)
+}

@@ -1,0 +1,51 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// A server that boots claims all its units at once, and a restarted daemon does so again. No lease may run out for that.
+func TestManyLeasesAtOnce(t *testing.T) {
+	if os.Getenv("CLSYNC_SOAK") == "" {
+		t.Skip("needs CLSYNC_SOAK=1")
+	}
+	const units, ttl = 800, 15 * time.Second
+	l := newLeasedOf(t, cluster.Options{Nodes: 3, Config: fmt.Sprintf("lease_ttl = %q\n", ttl)}, []string{"a", "b", "c"}, "lease = true\npoint_interval = \"0s\"")
+	a := l.Nodes[0]
+	for i := range units {
+		must(t, os.Mkdir(a.Path(fmt.Sprint("u", i)), 0o755))
+	}
+	l.begin(l.Nodes...)
+	l.vote()
+	var claims errgroup.Group
+	claims.SetLimit(64)
+	for i := range units {
+		claims.Go(func() error {
+			_, err := a.Clsync("units", "claim", fmt.Sprint("u", i), "--wait", "30s")
+			return err
+		})
+	}
+	must(t, claims.Wait())
+	must(t, os.WriteFile(l.note(a, "runs"), nil, 0o600))
+	allHeld := func(when string) {
+		t.Helper()
+		time.Sleep(ttl)
+		out, err := a.Clsync("units", "list", "--json")
+		must(t, err)
+		if held := strings.Count(strings.ReplaceAll(out, " ", ""), `"here":true`); held != units || strings.Contains(a.Log(), "is being stopped") {
+			t.Fatalf("%s: %d of %d are held\n%s", when, held, units, a.LogTail(5))
+		}
+	}
+	allHeld("after the claims")
+	a.Stop()
+	a.Start()
+	allHeld("after a restart")
+}
