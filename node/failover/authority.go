@@ -111,9 +111,10 @@ func (l *Leases) poll(ctx context.Context, u lease.Unit) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := l.views[u]
-	v.polled = polledAuthority{is, clock.SinceBoot() + freeFor}
-	l.views[u] = v
+	if v := l.views[u]; !v.held {
+		v.polled = polledAuthority{is, clock.SinceBoot() + freeFor}
+		l.views[u] = v
+	}
 	return nil
 }
 

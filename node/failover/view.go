@@ -31,6 +31,7 @@ func (l *Leases) publish(ctx context.Context, u lease.Unit) {
 	}
 	if s.saved && !s.leaving && pending == nil {
 		v.held, v.term, v.ended = true, l.termOf(u, s.term), s.ended
+		v.polled = polledAuthority{} // nobody polls any more, so "held by another" would outlast this term
 		if !was.held || was.term != v.term {
 			l.postOwnAuthority(ctx, u)
 		}

@@ -263,6 +263,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.brake.plan(now, fx, &wake)
 	c.conflicts.refuseOldCopies(now, fx)
 	c.conflicts.plan(now, fx, &wake)
+	c.units.askForRejected(fx)
 	c.units.plan(now, fx, &wake)
 	c.applier.planUses(now, &wake)
 	c.pending.endRests(now, &wake)

@@ -69,17 +69,26 @@ func (rc *recorder) keepLocal(r signature.Record, found signature.Inspection, fx
 	fx.Save = true
 }
 
-// retryRejected inspects the changes again that were made while another node held the unit.
-func (rc *recorder) retryRejected(now time.Time, unit string) {
+// rejected returns the changes that were made while another node held their unit, with that unit.
+func (rc *recorder) rejected(yield func(signature.Record, string) bool) {
 	for _, p := range slices.Sorted(maps.Keys(rc.pending.local)) {
-		r := rc.get(p)
-		if r.Applied.Form != signature.Local || !r.Applied.Version.Dot.IsZero() || !rc.inUnit(p, unit) || rc.applier.active[p] {
+		unit, ok := rc.cfg.Unit(p)
+		if r := rc.get(p); ok && r.Applied.Form == signature.Local && r.Applied.Version.Dot.IsZero() && !yield(r, unit) {
+			return
+		}
+	}
+}
+
+// retryRejected inspects the rejected changes of a unit again.
+func (rc *recorder) retryRejected(now time.Time, unit string) {
+	for r, of := range rc.rejected {
+		if of != unit || rc.applier.active[r.Path] {
 			continue
 		}
 		r.Applied = signature.Applied{}
 		rc.put(r)
-		rc.postpone(p) // or it would be overwritten first
-		rc.inspector.markDirty(p, now)
+		rc.postpone(r.Path) // or it would be overwritten first
+		rc.inspector.markDirty(r.Path, now)
 	}
 }
 

@@ -15,11 +15,12 @@ type unitSet struct {
 	splits         map[string]*splitUnit // durable, shared with the peers, at most maxUnits
 	crowded        bool                  // maxUnits was reached, and that was reported
 	leases         map[string]unitLease  // as the owner has told; not durable
+	askDue         bool                  // see askForRejected
 	blockedByOwner map[string]string     // the reasons of the last BlockUnits
 }
 
 func newUnitSet(c *Core, s Start) *unitSet {
-	us := &unitSet{Core: c, splits: map[string]*splitUnit{}, leases: map[string]unitLease{}}
+	us := &unitSet{Core: c, splits: map[string]*splitUnit{}, leases: map[string]unitLease{}, askDue: true}
 	for _, r := range s.Units {
 		u := us.ensure(r.Name)
 		u.load(r)

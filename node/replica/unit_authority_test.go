@@ -202,3 +202,23 @@ func TestPostponedChangesComeToRest_I12(t *testing.T) {
 		b.made(5, "once it may author")
 	})
 }
+
+// Nothing else would tell a restarted node that the holder has let go.
+func TestRejectedChangesAskAfterARestart_I1(t *testing.T) {
+	b := leasedBench(t)
+	b.step(Authorities{Unit: "c1", Is: Foreign})
+	b.put("c1", folder(), 1, 2)
+	b.step(Hinted{Paths: []signature.Path{"c1"}})
+	b.wait(time.Second)
+
+	b.Core = New(b.cfg, b.ix, Start{Known: b.Known()})
+	if fx := b.Step(b.now, Tick{}); !slices.Equal(fx.FindAuthority, []string{"c1"}) {
+		t.Errorf("asked about %q", fx.FindAuthority)
+	}
+	b.step(Authorities{Unit: "c1", Is: Author})
+	b.wait(time.Second)
+	b.made(1, "once it may author")
+	if fx := b.Step(b.now, Authorities{Unit: "c1"}); len(fx.FindAuthority) > 0 {
+		t.Errorf("asked about %q again", fx.FindAuthority)
+	}
+}

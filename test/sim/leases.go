@@ -202,8 +202,10 @@ func (n *simNode) publish() {
 	if h.holds && !h.entering && !h.leaving && h.note.epoch > 0 {
 		h.note = heldNote{h.epoch, h.lone}
 	}
-	if a := n.authority(); a.Held && a != h.told {
-		n.tell()
+	if a := n.authority(); a.Held {
+		if h.is = replica.AuthorityUnknown; a != h.told {
+			n.tell()
+		}
 	}
 	if h.toldBlocked && !n.closed() {
 		n.setBlocked(false)

@@ -1,0 +1,49 @@
+package e2e
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// What is changed in a unit on another node than the holder is sent once nobody holds it, and so are later changes.
+func TestStrayChangesFollowTheLease_I1(t *testing.T) {
+	t.Parallel()
+	const answerLasts = 2500 * time.Millisecond // by then a node has stopped asking who holds a unit, and relies on no answer
+	l := newLeased(t, 3, 1, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	yield := func(n *cluster.Node) {
+		t.Helper()
+		must(t, os.Remove(l.note(n, "runs")))
+		_, err := n.Clsync("units", "yield", "c1")
+		must(t, err)
+	}
+	// stray returns when b has learned that a holds the unit, which its restoring the file shows.
+	stray := func(name string) {
+		t.Helper()
+		time.Sleep(answerLasts)
+		write(t, b.Path("c1", name), name)
+		write(t, b.Path("c1", "file"), name)
+		l.appears(b, "file", "1\n")
+	}
+
+	l.claim(a)
+	stray("before a restart")
+	b.Stop()
+	b.Start()
+	yield(a)
+	l.appears(a, "before a restart", "before a restart")
+
+	// b claims before it has asked the voters again, so the last that they told it is that a holds the unit.
+	l.claim(a)
+	stray("before a claim")
+	yield(a)
+	l.claim(b)
+	time.Sleep(answerLasts)
+	yield(b)
+	write(t, b.Path("c1", "file"), "while nobody holds it")
+	l.appears(a, "file", "while nobody holds it")
+	l.appears(a, "before a claim", "before a claim")
+}
