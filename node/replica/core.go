@@ -259,11 +259,11 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 func (c *Core) advance(now time.Time, fx *Effects) {
 	wake := wakeup{}
 	c.inspector.endMismatch(now, fx, &wake)
+	c.recorder.reviewLocal(now, fx)
 	c.points.endApplies(now, fx, &wake)
 	c.brake.plan(now, fx, &wake)
 	c.conflicts.refuseOldCopies(now, fx)
 	c.conflicts.plan(now, fx, &wake)
-	c.units.askForRejected(fx)
 	c.units.plan(now, fx, &wake)
 	c.applier.planUses(now, &wake)
 	c.pending.endRests(now, &wake)

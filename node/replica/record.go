@@ -11,10 +11,11 @@ type recorder struct {
 	*Core
 	join      map[signature.NodeID]bool   // the nodes to learn from before anything is recorded
 	postponed map[signature.Path]targetID // changes not recorded yet, and the target they differed from
+	reviewDue bool                        // see reviewLocal
 }
 
 func newRecorder(c *Core, s Start) *recorder {
-	return &recorder{Core: c, join: setOf(s.Join), postponed: map[signature.Path]targetID{}}
+	return &recorder{Core: c, join: setOf(s.Join), postponed: map[signature.Path]targetID{}, reviewDue: true}
 }
 
 // record makes a version of a local change that happened at the given time. The version replaces

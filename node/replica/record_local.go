@@ -69,26 +69,55 @@ func (rc *recorder) keepLocal(r signature.Record, found signature.Inspection, fx
 	fx.Save = true
 }
 
-// rejected returns the changes that were made while another node held their unit, with that unit.
-func (rc *recorder) rejected(yield func(signature.Record, string) bool) {
+// keptLocal returns the changes that keepLocal has noted, unless this node is still receive-only.
+func (rc *recorder) keptLocal(yield func(signature.Record) bool) {
+	if rc.cfg.ReceiveOnly {
+		return
+	}
 	for _, p := range slices.Sorted(maps.Keys(rc.pending.local)) {
-		unit, ok := rc.cfg.Unit(p)
-		if r := rc.get(p); ok && r.Applied.Form == signature.Local && r.Applied.Version.Dot.IsZero() && !yield(r, unit) {
+		if !yield(rc.get(p)) {
 			return
 		}
 	}
 }
 
-// retryRejected inspects the rejected changes of a unit again.
+// retryRejected inspects the changes again that were made while another node held the unit.
 func (rc *recorder) retryRejected(now time.Time, unit string) {
-	for r, of := range rc.rejected {
-		if of != unit || rc.applier.active[r.Path] {
-			continue
+	for r := range rc.keptLocal {
+		if rc.inUnit(r.Path, unit) {
+			rc.retryLocal(now, r)
 		}
-		r.Applied = signature.Applied{}
-		rc.put(r)
-		rc.postpone(r.Path) // or it would be overwritten first
-		rc.inspector.markDirty(r.Path, now)
+	}
+}
+
+// retryLocal has a change that was kept local recorded. It replaces no version, so what it displaced is kept as
+// a conflict, and what it deleted comes back.
+func (rc *recorder) retryLocal(now time.Time, r signature.Record) {
+	if rc.applier.active[r.Path] {
+		return
+	}
+	r.Applied = signature.Applied{}
+	rc.put(r)
+	rc.postpone(r.Path) // or it would be overwritten first
+	rc.inspector.markDirty(r.Path, now)
+}
+
+// reviewLocal finds out whether the changes that were kept local may be recorded by now. While the daemon was down, the
+// holder may have let go, or the tree may have ceased to be receive-only or to have leases.
+func (rc *recorder) reviewLocal(now time.Time, fx *Effects) {
+	if !rc.reviewDue {
+		return
+	}
+	rc.reviewDue = false
+	for r := range rc.keptLocal {
+		switch unit, is := rc.units.authority(r.Path); {
+		case is == AuthorityUnknown:
+			rc.units.askAuthority(unit, fx)
+		case unit != "": // setAuthority has seen to it
+		case r.OnDisk.Type == signature.File && rc.pending.all[r.Path] != nil: // it may be corrupt, and is replaced anyway
+		default:
+			rc.retryLocal(now, r)
+		}
 	}
 }
 

@@ -15,12 +15,11 @@ type unitSet struct {
 	splits         map[string]*splitUnit // durable, shared with the peers, at most maxUnits
 	crowded        bool                  // maxUnits was reached, and that was reported
 	leases         map[string]unitLease  // as the owner has told; not durable
-	askDue         bool                  // see askForRejected
 	blockedByOwner map[string]string     // the reasons of the last BlockUnits
 }
 
 func newUnitSet(c *Core, s Start) *unitSet {
-	us := &unitSet{Core: c, splits: map[string]*splitUnit{}, leases: map[string]unitLease{}, askDue: true}
+	us := &unitSet{Core: c, splits: map[string]*splitUnit{}, leases: map[string]unitLease{}}
 	for _, r := range s.Units {
 		u := us.ensure(r.Name)
 		u.load(r)
@@ -150,6 +149,9 @@ func (c *Core) Units() []signature.UnitRecord {
 	}
 	return all
 }
+
+// IsUnit reports whether the configuration makes a name a unit. The split state of a former one rests until it does again.
+func (c *Core) IsUnit(name string) bool { return c.inUnit(unitFolder(name), name) }
 
 // sorted returns the units that match, by name. Most units have nothing to do, and need no sorting.
 func (us *unitSet) sorted(match func(*splitUnit) bool) (units []*splitUnit) {

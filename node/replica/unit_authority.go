@@ -69,20 +69,6 @@ func (us *unitSet) askAuthority(unit string, fx *Effects) {
 	}
 }
 
-// askForRejected asks about the units with rejected changes whose holder is unknown, as after a restart. Otherwise
-// only another change in the unit would find out that they may be recorded.
-func (us *unitSet) askForRejected(fx *Effects) {
-	due := us.askDue && us.cfg.Leased && !us.cfg.ReceiveOnly
-	if us.askDue = false; !due {
-		return
-	}
-	for _, unit := range us.recorder.rejected {
-		if us.leases[unit].authority == AuthorityUnknown {
-			us.askAuthority(unit, fx)
-		}
-	}
-}
-
 // setAuthority notes who holds a unit, and inspects the changes again that waited for that.
 func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 	was, held := us.heldTerm(ev.Unit)
@@ -91,7 +77,7 @@ func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 		l.term = us.termOf(ev, was, held)
 	}
 	us.leases[ev.Unit] = l
-	us.askDue = us.askDue || ev.Is == AuthorityUnknown
+	us.recorder.reviewDue = us.recorder.reviewDue || ev.Is == AuthorityUnknown
 	if ev.Held && ev.Epoch > 0 && (!held || was.epoch == 0) && !us.begun(ev.Unit, ev.Epoch) { // also if a crash interrupted the claim
 		us.beginTerm(ev.Unit, l.term, fx)
 		us.splitFromPending(now, ev.Unit, fx)

@@ -222,3 +222,45 @@ func TestRejectedChangesAskAfterARestart_I1(t *testing.T) {
 		t.Errorf("asked about %q again", fx.FindAuthority)
 	}
 }
+
+// A backup node that is promoted sends what was changed on it. What was deleted there comes back.
+func TestLocalChangesOfAFormerBackupNode_I1(t *testing.T) {
+	b := newBench(t)
+	b.cfg.ReceiveOnly = true
+	edited, deleted := othersVersion(1, file("edited", 0o644)), othersVersion(2, file("deleted", 0o644))
+	b.put("edited", edited.Sig, 1, 1)
+	b.put("deleted", deleted.Sig, 2, 1)
+	b.receive(2, map[signature.Path]signature.Version{"edited": edited, "deleted": deleted})
+	all := Hinted{Paths: []signature.Path{"edited", "deleted", "new"}}
+	b.step(all)
+	b.put("edited", file("own", 0o644), 1, 1)
+	b.put("new", file("new", 0o644), 3, 1)
+	delete(b.disk, "deleted")
+	b.now = b.now.Add(time.Minute)
+	b.step(all)
+	b.wait(time.Minute)
+	if b.made(0, "as a backup node"); b.State().Local != 3 {
+		t.Fatalf("%+v", b.State())
+	}
+
+	b.restart()
+	b.wait(time.Minute)
+	if r := b.get("edited"); len(r.Versions) != 2 || len(b.get("new").Versions) != 1 || b.State().Local != 0 {
+		t.Errorf("%+v, %+v", b.State(), maps.Collect(b.records()))
+	}
+	if r := b.get("deleted"); !slices.Equal(r.Versions, []signature.Version{deleted}) || b.pending.all["deleted"] == nil {
+		t.Errorf("the deleted file is not wanted again: %+v", r)
+	}
+}
+
+// A corrupt file that waits for its repair is no local change, even if a newer version has come.
+func TestCorruptFileIsNotSentAfterARestart_I2(t *testing.T) {
+	b := newBench(t)
+	b.put("f", file("rotten", 0o644), 1, 1)
+	r := signature.Record{Path: "f", Versions: []signature.Version{othersVersion(2, file("a newer one", 0o600))},
+		Applied: signature.Applied{Form: signature.Local}, OnDisk: b.disk["f"].Sig, Stat: b.disk["f"].Stat}
+	b.ix.Put(r)
+	b.restart()
+	b.wait(time.Minute)
+	b.made(0, "after a restart")
+}

@@ -83,7 +83,7 @@ type HoldUnit struct {
 func (HoldUnit) event() {}
 
 func (us *unitSet) hold(ev HoldUnit, fx *Effects) {
-	if !us.inUnit(unitFolder(ev.Unit), ev.Unit) {
+	if !us.IsUnit(ev.Unit) {
 		return
 	}
 	if us.noRoomFor(ev.Unit) && !us.evictOne() {

@@ -76,7 +76,7 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 	}
 	t.how, t.whole = map[string]mergeMode{}, map[string]map[signature.Path][]signature.Version{}
 	for _, s := range cs.Units {
-		if !us.inUnit(unitFolder(s.Name), s.Name) {
+		if !us.IsUnit(s.Name) {
 			continue // this node has other units
 		}
 		if !us.makeRoom(s, fx) {

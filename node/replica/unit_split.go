@@ -46,7 +46,7 @@ func (Decided) event() {}
 
 // plan takes the next step of each split.
 func (us *unitSet) plan(now time.Time, fx *Effects, wake *wakeup) {
-	units := us.sorted((*splitUnit).unsettled)
+	units := us.sorted(func(u *splitUnit) bool { return u.unsettled() && us.IsUnit(u.name) })
 	if len(units) == 0 {
 		return
 	}

@@ -85,7 +85,7 @@ func (t *Tree) loopStatus() control.Tree {
 		s.Braked, s.BrakedSince = int64(b.Paths), &b.Since
 	}
 	for _, u := range t.core.Units() {
-		if why := t.Splits.WhyBlocked(u.Name); why != "" && len(s.BlockedUnits) < shell.MaxListed {
+		if why := t.Splits.WhyBlocked(u.Name); why != "" && t.core.IsUnit(u.Name) && len(s.BlockedUnits) < shell.MaxListed {
 			s.BlockedUnits = append(s.BlockedUnits, control.PathNote{Path: u.Name, Reason: why})
 		}
 	}
