@@ -215,6 +215,12 @@ func TestRejectedChangesAskAfterARestart_I1(t *testing.T) {
 	if fx := b.Step(b.now, Tick{}); !slices.Equal(fx.FindAuthority, []string{"c1"}) {
 		t.Errorf("asked about %q", fx.FindAuthority)
 	}
+	b.applier.active["c1"] = true // so the first answer passes it by
+	b.step(Authorities{Unit: "c1", Is: Author})
+	delete(b.applier.active, "c1")
+	if fx := b.Step(b.now, Authorities{Unit: "c1"}); !slices.Equal(fx.FindAuthority, []string{"c1"}) {
+		t.Errorf("asked about %q when the answer had expired", fx.FindAuthority)
+	}
 	b.step(Authorities{Unit: "c1", Is: Author})
 	b.wait(time.Second)
 	b.made(1, "once it may author")
@@ -241,6 +247,12 @@ func TestLocalChangesOfAFormerBackupNode_I1(t *testing.T) {
 	b.wait(time.Minute)
 	if b.made(0, "as a backup node"); b.State().Local != 3 {
 		t.Fatalf("%+v", b.State())
+	}
+
+	b.Core = New(b.cfg, b.ix, Start{Known: b.Known()})
+	b.step(Tick{})
+	if b.wait(time.Minute); b.State().Local != 3 || b.State().Pending != 0 {
+		t.Fatalf("still a backup node after a restart: %+v", b.State())
 	}
 
 	b.restart()

@@ -88,3 +88,31 @@ func TestSplitWaitsForWhatPeersBring_I8(t *testing.T) {
 		t.Errorf("asked %d times in the end", n)
 	}
 }
+
+// A verdict would replace the versions of what is no unit any more, and the peers would not follow.
+func TestSplitOfAFormerUnitRests_I8(t *testing.T) {
+	b := apart(t)
+	b.step(theirs(true))
+	b.cfg.Unit = func(signature.Path) (string, bool) { return "", false }
+	if n := b.asksToDecide(2 * time.Second); n != 0 {
+		t.Errorf("asked %d times", n)
+	}
+	b.cfg.Unit = firstName
+	if n := b.asksToDecide(2 * time.Second); n != 1 {
+		t.Errorf("asked %d times once it is a unit again", n)
+	}
+}
+
+// The index does not describe the disk of a unit while an apply is under way in it. Other units do not count.
+func TestSplitWaitsForAppliesInItsUnit_I8(t *testing.T) {
+	b := apart(t)
+	b.step(theirs(true))
+	b.applier.active["c/x"], b.applier.active["d/x"] = true, true
+	if n := b.asksToDecide(2 * time.Second); n != 0 {
+		t.Errorf("asked %d times", n)
+	}
+	delete(b.applier.active, "c/x")
+	if n := b.asksToDecide(2 * time.Second); n != 1 {
+		t.Errorf("asked %d times after the apply", n)
+	}
+}
