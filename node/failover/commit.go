@@ -49,7 +49,7 @@ func (l *Leases) commit() {
 	l.callers = nil
 }
 
-// perform carries out a holder's effects. Only giving up does not wait for the commit.
+// perform carries out a holder's effects. They wait for the commit, except stopping a unit whose lease runs out.
 func (l *Leases) perform(ctx context.Context, u lease.Unit, h *lease.Holder, fx lease.Effects) {
 	if fx.GiveUp {
 		l.expire(ctx, u, h)

@@ -285,7 +285,7 @@ func (in *inspector) ask(now time.Time, batch []signature.Path, final map[signat
 		}
 		in.running[p]++ // a folder may be asked for again with another child
 		task := InspectTask{Path: p, OnDisk: r.OnDisk, Stat: r.Stat, Final: final[p], Quiet: in.isQuiesced(p), Former: former, stayedAway: stayedAway, gen: in.echo.nextGen()}
-		if r.Applied.Form == signature.Nothing { // see retryLocal: it must be recorded even if it is unchanged
+		if r.Applied.Form == signature.Nothing { // nothing was applied or recorded, so an equal stat must not count as unchanged
 			task.OnDisk, task.Stat = signature.Signature{}, signature.Stat{}
 		}
 		if m, ok := in.changing[p]; ok {

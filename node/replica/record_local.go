@@ -90,8 +90,8 @@ func (rc *recorder) retryRejected(now time.Time, unit string) {
 	}
 }
 
-// retryLocal has a change that was kept local recorded. It replaces no version, so what it displaced is kept as
-// a conflict, and what it deleted comes back.
+// retryLocal inspects a change that was kept local again, so that it is recorded. It replaces no version, so an edit
+// becomes a conflict, and what was deleted comes back.
 func (rc *recorder) retryLocal(now time.Time, r signature.Record) {
 	if rc.applier.active[r.Path] {
 		return
@@ -113,7 +113,7 @@ func (rc *recorder) reviewLocal(now time.Time, fx *Effects) {
 		switch unit, is := rc.units.authority(r.Path); {
 		case is == AuthorityUnknown:
 			rc.units.askAuthority(unit, fx)
-		case unit != "": // setAuthority has seen to it
+		case unit != "": // its holder is known, and setAuthority retries it when that is allowed
 		case r.OnDisk.Type == signature.File && rc.pending.all[r.Path] != nil: // it may be corrupt, and is replaced anyway
 		default:
 			rc.retryLocal(now, r)

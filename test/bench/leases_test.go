@@ -37,7 +37,7 @@ func manyLeases(b *testing.B, on string, table *report) {
 
 	d.rest()
 	before := used(b)
-	time.Sleep(rest)
+	time.Sleep(rest) // the time that is measured
 	table.ours(what+"CPU of three nodes at rest", "% of a core", 100*(used(b)-before).Seconds()/rest.Seconds(), "")
 
 	var took []time.Duration

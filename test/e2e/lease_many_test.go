@@ -15,7 +15,7 @@ import (
 // A server that boots claims all its units at once, and a restarted daemon does so again. No lease may run out for that.
 func TestManyLeasesAtOnce(t *testing.T) {
 	if os.Getenv("CLSYNC_SOAK") == "" {
-		t.Skip("needs CLSYNC_SOAK=1")
+		t.Skip("takes over a minute and both cores: make soak runs it, with CLSYNC_SOAK=1")
 	}
 	const units, ttl = 800, 15 * time.Second
 	l := newLeasedOf(t, cluster.Options{Nodes: 3, Config: fmt.Sprintf("lease_ttl = %q\n", ttl)}, []string{"a", "b", "c"}, "lease = true\npoint_interval = \"0s\"")
@@ -37,7 +37,7 @@ func TestManyLeasesAtOnce(t *testing.T) {
 	must(t, os.WriteFile(l.note(a, "runs"), nil, 0o600))
 	allHeld := func(when string) {
 		t.Helper()
-		time.Sleep(ttl)
+		time.Sleep(ttl) // a lease that is not renewed has run out by then
 		out, err := a.Clsync("units", "list", "--json")
 		must(t, err)
 		if held := strings.Count(strings.ReplaceAll(out, " ", ""), `"here":true`); held != units || strings.Contains(a.Log(), "is being stopped") {

@@ -17,7 +17,7 @@ import (
 // In the simulation only the holder of a unit writes in it. Here all nodes do, while the lease moves and daemons restart.
 func TestRandomWritesBesideTheHolder_I1_I2(t *testing.T) {
 	if os.Getenv("CLSYNC_SOAK") == "" {
-		t.Skip("needs CLSYNC_SOAK=1")
+		t.Skip("takes minutes: make soak runs it, with CLSYNC_SOAK=1")
 	}
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -47,7 +47,7 @@ func TestRandomWritesBesideTheHolder_I1_I2(t *testing.T) {
 				default:
 					n.Kill9()
 				}
-				time.Sleep(time.Duration(w.rnd.IntN(600)) * time.Millisecond)
+				time.Sleep(time.Duration(w.rnd.IntN(600)) * time.Millisecond) // varies what the next step meets; no result depends on it
 			}
 			for _, n := range l.Nodes {
 				if !n.Running() {
