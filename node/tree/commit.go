@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/index"
 )
 
@@ -39,7 +38,7 @@ func (t *Tree) save(ctx context.Context, now time.Time, must bool) error {
 			if t.setWriteProblem(nil) {
 				t.Log.Info("index can be written again")
 			}
-			t.compact(now)
+			t.noteWaste()
 			return t.index.Err()
 		}
 		if t.index.Err() != nil {
@@ -113,29 +112,4 @@ func (t *Tree) commit() error {
 		t.Log.Warn("the next start begins a new incarnation", "err", err)
 	}
 	return nil
-}
-
-// compactEvery is how often the index is checked for waste. compactAgain is the pause after a failure.
-const (
-	compactEvery = time.Minute
-	compactAgain = time.Hour
-)
-
-// compact shrinks the index after a mass delete. bbolt never does that itself, and writes its whole
-// free list with each commit.
-func (t *Tree) compact(now time.Time) {
-	if now.Before(t.nextCompact) && t.nextCompact.Sub(now) <= compactAgain {
-		return
-	}
-	t.nextCompact = now.Add(compactEvery)
-	if !t.index.Wasteful() {
-		return
-	}
-	began := clock.Now()
-	if err := t.index.Compact(); err != nil {
-		t.nextCompact = now.Add(compactAgain)
-		t.Log.Warn("index stays larger than it must be; tried again later", "err", err)
-		return
-	}
-	t.Log.Info("index compacted", "took", time.Since(began))
 }

@@ -23,6 +23,7 @@ func (t *Tree) loop(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	t.noteWaste()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	epoch := 0

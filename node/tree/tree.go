@@ -64,6 +64,7 @@ type Tree struct {
 	events             chan replica.Event // from the features, which wait while it is full
 	frames             *frameQueue        // from the sessions
 	calls              chan func()
+	wasteful           chan struct{} // capacity 1: the index may need a compaction
 	jobs               *shell.Queue[func(context.Context)]
 	jobsDone, loopDone chan struct{}  // closed when those goroutines have ended
 	background         errgroup.Group // all of them end with the context of Run
@@ -77,18 +78,17 @@ type Tree struct {
 	applyErrors recentErrors
 
 	// Owned by the loop: the replica.
-	core        *replica.Core
-	index       *index.Store
-	history     *historyStore
-	proof       *root.ContinuityProof // nil: the mount ID has to prove continuity
-	actor       signature.Actor
-	sharedSeq   uint64    // the actor's greatest seq that a peer was known to have when the index was opened
-	disowned    bool      // the tree must restart as another actor
-	lazySince   time.Time // since when uncommitted writes wait
-	nextCompact time.Time
-	lastScan    time.Time
-	brakeSaved  brakePulled
-	lastBusy    busyStatus
+	core       *replica.Core
+	index      *index.Store
+	history    *historyStore
+	proof      *root.ContinuityProof // nil: the mount ID has to prove continuity
+	actor      signature.Actor
+	sharedSeq  uint64    // the actor's greatest seq that a peer was known to have when the index was opened
+	disowned   bool      // the tree must restart as another actor
+	lazySince  time.Time // since when uncommitted writes wait
+	lastScan   time.Time
+	brakeSaved brakePulled
+	lastBusy   busyStatus
 
 	// Owned by the loop: the peers.
 	sessions     map[signature.NodeID]*peerSession
@@ -107,6 +107,7 @@ func New(n Node, leases *failover.Leases, c *config.Tree, log *slog.Logger) *Tre
 		frames:       newFrameQueue(),
 		applyErrors:  recentErrors{},
 		calls:        make(chan func()),
+		wasteful:     make(chan struct{}, 1),
 		jobs:         shell.NewQueue[func(context.Context)](),
 		jobsDone:     make(chan struct{}),
 		loopDone:     make(chan struct{}),
@@ -161,6 +162,7 @@ func (t *Tree) Run(ctx context.Context) (err error) {
 	t.Notifier.Start(ctx, g)
 	g.Go(func() error { return t.Checker.Scrub(ctx) })
 	g.Go(func() error { return t.runHistory(ctx) })
+	g.Go(func() error { return t.runCompactions(ctx) })
 	g.Go(func() error { return t.loop(ctx) })
 	err = g.Wait()
 	return errors.Join(err, t.background.Wait())

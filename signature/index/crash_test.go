@@ -47,6 +47,8 @@ func writeForEver(dir string) error {
 	if err != nil {
 		return err
 	}
+	compact, stop := compacting(s)
+	defer stop()
 	for n := s.Meta().Reserved + 1; ; n++ {
 		for _, r := range round(n) {
 			s.Put(r)
@@ -56,10 +58,13 @@ func writeForEver(dir string) error {
 			return err
 		}
 		fmt.Println(n)
+		if err, _ := compact(); err != nil {
+			return err
+		}
 	}
 }
 
-// A writer is killed at any moment, again and again: what it had acknowledged is
+// A writer that also compacts is killed at any moment, again and again: what it had acknowledged is
 // there, what it had not is there whole or not at all.
 func TestKilledWhileCommitting(t *testing.T) {
 	dir := t.TempDir()
@@ -67,6 +72,7 @@ func TestKilledWhileCommitting(t *testing.T) {
 	for run := range 8 {
 		last = killed(t, dir, last, time.Duration(5+7*run)*time.Millisecond)
 		s := mustOpen(t, dir, here)
+		statIndex(t, dir)
 		f, got := s.Found(), s.Meta().Reserved
 		if f.State != Continued || !f.Continuous || f.Clean {
 			t.Fatalf("after a kill: %+v", f)

@@ -9,8 +9,8 @@
 // answers with zero values from then on and commits nothing more. Its owner checks Err
 // after each step, before it acts on an answer.
 //
-// An index belongs to one goroutine. A callback may read and put; the iteration that called
-// it may or may not see what it puts.
+// An index belongs to one goroutine; only Compact runs beside it. A callback may read and put; the
+// iteration that called it may or may not see what it puts.
 //
 // Every value in the file carries a CRC-32C of its key and itself, and the file a sum over all of
 // them. Open verifies everything first, so a flipped bit, a lost page or an older page is reported

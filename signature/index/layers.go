@@ -30,13 +30,15 @@ func (p pair) before(q pair) bool { return p.key < q.key }
 // commit. One read transaction is opened by the first read after a commit and ends
 // with the next.
 type layers struct {
-	db   *bbolt.DB
-	tx   *bbolt.Tx
-	in   [buckets]*bbolt.Bucket // of tx, as far as they were opened
-	find [buckets]*bbolt.Cursor // of in, for get: Bucket.Get would make one for each key
-	over [buckets]*btree.BTreeG[pair]
-	age  uint64 // counts the transactions, so that a cursor sees that its own is over
-	err  error
+	db    *bbolt.DB
+	tx    *bbolt.Tx
+	in    [buckets]*bbolt.Bucket // of tx, as far as they were opened
+	find  [buckets]*bbolt.Cursor // of in, for get: Bucket.Get would make one for each key
+	over  [buckets]*btree.BTreeG[pair]
+	age   uint64     // counts the transactions, so that a cursor sees that its own is over
+	log   *commitLog // nil unless the file is being compacted
+	err   error
+	dense bool // fill all pages well, since the keys come in order
 	// torn: something panicked inside bbolt, whose locks cannot be trusted any more.
 	torn bool
 
@@ -188,10 +190,14 @@ func (l *layers) commit() error {
 		}
 		return nil
 	})
-	if err == nil {
-		l.clear()
+	if err != nil {
+		return err
 	}
-	return err
+	if l.log != nil {
+		l.log.add(l)
+	}
+	l.clear()
+	return nil
 }
 
 // update changes the file in one transaction.
@@ -251,7 +257,7 @@ func (l *layers) write(tx *bbolt.Tx, b bucket, n int, entries iter.Seq[pair]) (e
 		return nil
 	}
 	to := tx.Bucket([]byte(bucketNames[b]))
-	if n >= bulk {
+	if n >= bulk || l.dense {
 		to.FillPercent = 0.9
 	}
 	for p := range entries {

@@ -2,6 +2,7 @@ package index
 
 import (
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"os"
 	"testing"
@@ -197,9 +198,11 @@ func dump(x Index, k signature.VersionVector) []string {
 	return append(out, fmt.Sprintf("live %d meta %+v err %v", x.Len(), x.Meta(), x.Err()))
 }
 
-// Whatever is done to both, Memory and Store answer alike, across commits, crashes
+// Whatever is done to both, Memory and Store answer alike, across commits, compactions, crashes
 // and restarts; and what a Store wrote always passes its own check.
 func TestStoreAnswersAsMemoryDoes(t *testing.T) {
+	defer func(was int) { compactPart = was }(compactPart)
+	compactPart = 500
 	usual := spillFrom
 	defer func() { spillFrom = usual }()
 	rapid.Check(t, func(t *rapid.T) {
@@ -210,7 +213,8 @@ func TestStoreAnswersAsMemoryDoes(t *testing.T) {
 		}
 		defer os.RemoveAll(dir)
 		s := mustOpen(t, dir, here)
-		defer func() { s.Close() }()
+		compact, stop := compacting(s)
+		defer func() { stop(); s.Close() }()
 		m := NewMemory()
 		same := func(t *rapid.T) {
 			k := genVersionVector.Draw(t, "known")
@@ -275,12 +279,22 @@ func TestStoreAnswersAsMemoryDoes(t *testing.T) {
 			},
 			"restart": func(t *rapid.T) {
 				m.Discard()
+				stop()
 				if err := s.Close(); err != nil {
 					t.Fatal(err)
 				}
 				s = mustOpen(t, dir, here)
+				compact, stop = compacting(s)
 				if f := s.Found(); f.State != Continued {
 					t.Fatalf("after a restart: %+v", f)
+				}
+				same(t)
+			},
+			"compact": func(t *rapid.T) {
+				for range rapid.IntRange(1, 8).Draw(t, "steps") {
+					if err, _ := compact(); err != nil && (!errors.Is(err, ErrBusy) || spillFrom == usual) {
+						t.Fatal(err)
+					}
 				}
 				same(t)
 			},

@@ -19,18 +19,19 @@ import (
 // ErrLocked is returned by Open where another process has the index open.
 var ErrLocked = errors.New("another daemon uses it")
 
-// The files in an index's folder. A new index is built as newName and then renamed.
+// The files in an index's folder. A new index is built as newName or compactName, and then renamed.
 const (
-	FileName   = "index.db"
-	newName    = "index.new"
-	lockName   = "index.lock"
-	asideName  = "index.damaged-" // and a number
-	keptAside  = 3
-	lockWait   = time.Second
-	rereadWait = time.Second
-	lockPoll   = 20 * time.Millisecond
-	privateDir = 0o700
-	private    = 0o600
+	FileName    = "index.db"
+	newName     = "index.new"
+	compactName = "index.compact"
+	lockName    = "index.lock"
+	asideName   = "index.damaged-" // and a number
+	keptAside   = 3
+	lockWait    = time.Second
+	rereadWait  = time.Second
+	lockPoll    = 20 * time.Millisecond
+	privateDir  = 0o700
+	private     = 0o600
 )
 
 // State says in which state Open found the index.
@@ -65,9 +66,6 @@ type Found struct {
 	Reason     error           // Damaged: why
 	Aside      string          // Damaged: where the file is now; the latest three are kept
 	Upgraded   string          // the earlier format that it was rebuilt from
-	Compacted  bool
-	// Uncompacted is the error of a compaction that failed.
-	Uncompacted error
 }
 
 // Open opens the index in dir, or begins one. It waits a second for another process
@@ -156,11 +154,13 @@ func acquire(path string) (*os.File, error) {
 }
 
 // examine makes sure that a sound index is at path: it creates one, or verifies the present
-// one and upgrades or compacts it.
+// one and upgrades it.
 func examine(dir, path string, proof Proof, found *Found) (State, error) {
 	// Remove an index that an earlier process did not finish.
-	if err := os.Remove(filepath.Join(dir, newName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return 0, err
+	for _, name := range []string{newName, compactName} {
+		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return 0, err
+		}
 	}
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -181,15 +181,11 @@ func examine(dir, path string, proof Proof, found *Found) (State, error) {
 	if err != nil {
 		return 0, err
 	}
-	switch got := string(sound.fields[fieldFormat]); {
-	case got != format:
+	if got := string(sound.fields[fieldFormat]); got != format {
 		if err := upgrade(dir, path, f, sound, proof); err != nil {
 			return 0, err
 		}
 		found.Upgraded = got
-	case sound.wasteful():
-		err := compact(dir, path, f, sound, proof)
-		found.Compacted, found.Uncompacted = err == nil, err
 	}
 	return Continued, nil
 }
@@ -238,6 +234,10 @@ func replace(dir, from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}
+	return syncFolder(dir)
+}
+
+func syncFolder(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err
@@ -269,7 +269,7 @@ func start(path string, proof Proof) (*Store, error) {
 
 func openBolt(path string, o bbolt.Options) (db *bbolt.DB, file *os.File, err error) {
 	o.Timeout = lockWait
-	o.FreelistType = bbolt.FreelistMapType
+	o.FreelistType = bbolt.FreelistArrayType // the other kind is sorted for each commit
 	o.OpenFile = func(name string, flag int, mode os.FileMode) (*os.File, error) {
 		var err error
 		file, err = os.OpenFile(name, flag, mode)

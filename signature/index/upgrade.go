@@ -59,7 +59,7 @@ func accepts(got string, buckets int) error {
 
 // upgrade rebuilds a sound index of an earlier format in a new file and renames that over
 // it. Records, journal and fields are copied, and the derived keys made anew. A valid
-// continuity proof is renewed, as in compact.
+// continuity proof is renewed.
 func upgrade(dir, path string, f *os.File, sound survey, proof Proof) (err error) {
 	fresh := filepath.Join(dir, newName)
 	defer func() {

@@ -42,9 +42,7 @@ var native = binary.NativeEndian
 
 // A survey is what verify learned of a sound file.
 type survey struct {
-	pages, used uint64
-	size        int64
-	fields      map[string][]byte // the meta bucket, unsealed
+	fields map[string][]byte // the meta bucket, unsealed
 }
 
 // verifier walks one file.
@@ -54,7 +52,6 @@ type verifier struct {
 	page   int64
 	high   uint64   // pages from here on do not exist
 	seen   []uint64 // a bit per page
-	used   uint64
 	sum    uint64
 	name   bucket
 	number bucket // of name in the layout that wrote it
@@ -76,8 +73,17 @@ func verify(f *os.File) (survey, error) {
 		}
 		return survey{}, fmt.Errorf("verify index: %w", err)
 	}
-	v.out.pages, v.out.used, v.out.size = v.high, v.used, v.size
 	return v.out, nil
+}
+
+func verifyPath(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, err = verify(f)
+	return err
 }
 
 func damage(format string, args ...any) error {
@@ -113,7 +119,6 @@ func (v *verifier) top() (meta, map[string][]byte, error) {
 	v.high = a.high
 	v.seen = make([]uint64, a.high/64+1)
 	v.seen[0] = 3
-	v.used = 2
 	roots := map[string][]byte{}
 	if err := v.tree(a.root, nil, nil, 0, func(k, val []byte, flags uint32) error {
 		if flags != bucketFlag || len(val) < headerLen {
@@ -222,7 +227,6 @@ func (v *verifier) read(id uint64, depth int) ([]byte, error) {
 			return nil, err
 		}
 	}
-	v.used += over + 1
 	if over > 0 {
 		b = v.grow(depth, int64(over+1)*v.page)
 		if _, err := v.r.ReadAt(b, int64(id)*v.page); err != nil {
