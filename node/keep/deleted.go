@@ -35,9 +35,15 @@ func (st *Store) onSpared(ctx context.Context, f func(*inspect.Root, *disk.Tree,
 	})
 }
 
+// expireFor is how long the removal of spared deletions keeps other jobs waiting. The rest is queued behind them.
+var expireFor = 20 * time.Millisecond // tests lower it
+
 // ExpireSpared removes the spared deletions that have expired, unless the brake is pulled. It reports
-// whether any are left.
+// whether any are left. It runs in the job goroutine.
 func (st *Store) ExpireSpared(ctx context.Context) (left bool) {
+	if st.expiryQueued {
+		return true
+	}
 	st.onSpared(ctx, func(r *inspect.Root, d *disk.Tree, all []disk.Spared) error {
 		left = true
 		pulled, needed := false, int64(0)
@@ -50,12 +56,17 @@ func (st *Store) ExpireSpared(ctx context.Context) (left bool) {
 		if err != nil || pulled {
 			return nil // at shutdown, the next run does it
 		}
-		for _, s := range all {
+		began := time.Now()
+		for i, s := range all {
 			room, _, err := st.root.Room(r, needed > 0)
 			if err != nil {
 				return err
 			}
 			if age := time.Since(s.When); age >= 0 && age < sparedFor && room > needed {
+				return nil
+			}
+			if i > 0 && room > needed && time.Since(began) >= expireFor {
+				st.queueExpiry()
 				return nil
 			}
 			if err := d.DropSpared(s); err != nil {
@@ -66,6 +77,14 @@ func (st *Store) ExpireSpared(ctx context.Context) (left bool) {
 		return nil
 	})
 	return left
+}
+
+func (st *Store) queueExpiry() {
+	st.expiryQueued = true
+	st.tree.QueueJob(func(ctx context.Context) {
+		st.expiryQueued = false
+		st.ExpireSpared(ctx)
+	})
 }
 
 // ForgetSpared removes all spared deletions, after an operator has confirmed them.

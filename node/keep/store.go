@@ -34,6 +34,8 @@ type Store struct {
 	reloaded  chan struct{} // wakes Retain
 	began     time.Time     // when the index was opened
 	ranBefore time.Duration // the tree's run time until then
+
+	expiryQueued bool // owned by the job goroutine
 }
 
 // New returns the Store of a tree.

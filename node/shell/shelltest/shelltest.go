@@ -21,11 +21,12 @@ type Node struct {
 func (Node) Name() string             { return "a" }
 func (n Node) Config() *config.Config { return &config.Config{StateDir: n.StateDir} }
 
-// A Loop collects events, and runs calls in the caller's goroutine. Without Replica it has ended.
+// A Loop collects events and jobs, and runs calls in the caller's goroutine. Without Replica it has ended.
 type Loop struct {
 	shell.Loop
 	Replica *replica.Core
 	Events  []replica.Event
+	Jobs    []func(context.Context)
 }
 
 // Tree returns a tree that has this loop and logs nothing.
@@ -36,6 +37,7 @@ func (l *Loop) Tree(c *config.Tree) *shell.Tree {
 func (l *Loop) Core() *replica.Core                      { return l.Replica }
 func (l *Loop) Peers() map[signature.NodeID]shell.Peer   { return nil }
 func (l *Loop) Post(_ context.Context, ev replica.Event) { l.Deliver(ev) }
+func (l *Loop) QueueJob(f func(context.Context))         { l.Jobs = append(l.Jobs, f) }
 func (l *Loop) Deliver(ev replica.Event)                 { l.Events = append(l.Events, ev) }
 
 func (l *Loop) Call(_ context.Context, f func()) error {
