@@ -9,7 +9,7 @@ import (
 
 // applyBatch bounds the paths in one apply. Removals may add as many again, and so may paths that
 // were passed over: batches go by name, and a late one would otherwise wait for the end of a join.
-// So may paths that take over a replaced content.
+// So may paths that take over a replaced content. Express paths have some more room.
 const (
 	applyBatch    = 2048
 	maxPassedOver = 3
@@ -135,9 +135,10 @@ func (ap *applier) makeBatch(b *batch) []ApplyTask {
 	size := ap.batchSize()
 	b.tasks = make([]ApplyTask, 0, min(len(b.ready), size))
 	var removals []signature.Path
+	passes := func(d *pendingPath) bool { return d != nil && d.express && len(b.tasks) < 2*size+size/4 }
 	for _, p := range b.ready {
 		d := ap.pending.all[p]
-		if d != nil && len(b.tasks) >= size {
+		if d != nil && len(b.tasks) >= size && !passes(d) {
 			if d.passedOver++; d.passedOver <= maxPassedOver || len(b.tasks) >= 2*size {
 				continue
 			}
@@ -163,7 +164,7 @@ func (ap *applier) makeBatch(b *batch) []ApplyTask {
 	b.cutShort = len(b.tasks) >= size || len(ap.overflow.changes) > 0
 	clear(b.heirs) // it is only now known which paths have a task
 	for _, p := range slices.Backward(slices.Compact(removals)) {
-		if len(b.tasks) >= 2*size && !b.moved[p] {
+		if len(b.tasks) >= 2*size && !b.moved[p] && !passes(ap.pending.all[p]) {
 			continue
 		}
 		r := ap.get(p)

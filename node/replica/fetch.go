@@ -25,7 +25,7 @@ type fetcher struct {
 	refusals  map[signature.Path]map[signature.NodeID]refusal
 	staged    map[signature.Path]stagedContent
 	stagedFor map[signature.Hash]signature.Path // the latest path for which a content was staged
-	recent    []signature.Path                  // see noteRecent
+	recent    []signature.Path                  // see noteExpress
 	sweep     pace                              // through staged
 	batchUse  map[uint64]int                    // how many staged contents of a batch are still needed
 }
@@ -63,6 +63,9 @@ func (fe *fetcher) plan(now time.Time, fx *Effects, wake *wakeup) {
 	}
 	if len(fe.pending.all) == 0 && len(fe.conflicts.open) == 0 || len(fe.peers.connected) == 0 {
 		return
+	}
+	if fe.pending.isBacklog() {
+		fe.planExpress(now, fx, wake) // or they would share a full fetch
 	}
 	losers := fe.conflicts.wanted()
 	for _, lane := range []Lane{Large, Small} {

@@ -9,22 +9,42 @@ import (
 )
 
 // On a slow link a full fetch takes minutes, and a backlog may have many. A small change should not wait for them (I12).
-// So the contents of small changesets may take an express fetch: one more for each peer, with few bytes.
+// So the paths of small changesets, and the bystanders of others, are express. Their contents may take an express fetch:
+// one more for each peer, with few bytes. A full batch of the applier has room for them too.
 
 const (
-	expressPaths = 64      // in a small changeset
-	expressBytes = 1 << 20 // in an express fetch
-	maxRecent    = 256     // paths that wait for one; older ones take their usual turn
+	expressPaths = 64       // in a small changeset
+	expressBytes = 1 << 20  // in an express fetch
+	maxRecent    = 256      // paths that wait for one; older ones take their usual turn
+	maxSearched  = 64 << 10 // paths in a changeset that is searched for bystanders
 )
 
-// noteRecent remembers the paths of a small changeset that was just merged.
-func (fe *fetcher) noteRecent(cs signature.Changeset) {
-	if cs.Len() > expressPaths {
+// isBacklog reports whether more is pending than one batch takes.
+func (pe *pendingSet) isBacklog() bool { return len(pe.all)+pe.shelf.count > pe.applier.batchSize() }
+
+// noteExpress marks the express paths of a changeset that was just merged.
+func (fe *fetcher) noteExpress(cs signature.Changeset) {
+	small := cs.Len() <= expressPaths
+	if !small && (!fe.pending.isBacklog() || cs.Len() > maxSearched) {
 		return
 	}
+	paths := make([]signature.Path, 0, cs.Len())
 	for pv := range cs.All {
-		if fe.fitsExpress(pv.Path) && !slices.Contains(fe.recent, pv.Path) {
-			fe.recent = append(fe.recent, pv.Path)
+		paths = append(paths, pv.Path)
+	}
+	if !small {
+		paths = bystanders(ascenderOf(paths))
+		slices.Reverse(paths) // the best stay longest in recent
+	}
+	for _, p := range paths {
+		if !small {
+			fe.pending.unshelve(p)
+		}
+		if d := fe.pending.all[p]; d != nil {
+			d.express = true
+		}
+		if fe.fitsExpress(p) && !slices.Contains(fe.recent, p) {
+			fe.recent = append(fe.recent, p)
 		}
 	}
 	fe.recent = fe.recent[max(0, len(fe.recent)-maxRecent):]
@@ -36,7 +56,7 @@ func (fe *fetcher) fitsExpress(p signature.Path) bool {
 	return d != nil && d.content && d.size <= expressBytes && !fe.isStaged(p, d)
 }
 
-// planExpress asks for the recent paths for which the ordinary fetches had no room, the smallest first.
+// planExpress asks for the recent paths that no fetch has taken, the smallest first.
 func (fe *fetcher) planExpress(now time.Time, fx *Effects, wake *wakeup) {
 	fe.recent = slices.DeleteFunc(fe.recent, func(p signature.Path) bool { return !fe.fitsExpress(p) })
 	var wanted []FetchItem

@@ -67,6 +67,7 @@ const (
 	inspectBatch  = 1024            // paths in one Effects.Inspect
 	maxInspecting = 4096            // inspections running
 	longBacklog   = 128             // a longer backlog means that a whole folder is being inspected
+	ackWait       = 2 * time.Second // the longest that a backlog waits for one changeset
 	hotMax        = 2 * time.Second // the longest delay for a path that keeps changing
 	hotCalm       = 150 * time.Millisecond
 	hotHits       = 4
@@ -188,13 +189,30 @@ func (c *Core) Backlog() int { return c.inspector.dirty.ready.Len() + len(c.insp
 // plan asks for the inspections that are due.
 func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 	in.endFloods(now, wake)
-	if len(in.running) < maxInspecting {
+	if len(in.running) < maxInspecting && !in.outrunsPeers(now, wake) {
 		in.ask(now, in.withFolders(now, in.withOtherNames(in.takeDue(now, wake)), wake), nil, fx)
 	}
 	in.planVanished(now, fx, wake)
 }
 
-// takeDue takes a batch of due paths off the schedule.
+// outrunsPeers reports whether a backlog should wait for an ack. If it were recorded faster than any peer merges it, each
+// changeset would be larger than the last, and a bystander would wait for all of it. A workload that stands still waits for no peer.
+func (in *inspector) outrunsPeers(now time.Time, wake *wakeup) bool {
+	if in.dirty.ready.Len() <= inspectBatch || len(in.quiesced) > 0 || len(in.peers.connected) == 0 {
+		return false
+	}
+	left := ackWait
+	for _, p := range in.peers.connected {
+		left = min(left, leftOf(ackWait, now.Sub(p.sentAt)))
+		if !p.sending || left == 0 || in.seq+uint64(len(in.running)) < p.sent[in.cfg.Self]+maxInspecting {
+			return false
+		}
+	}
+	wake.by(now.Add(left))
+	return true
+}
+
+// takeDue takes a batch of due paths off the schedule: the first by name, and the bystanders.
 func (in *inspector) takeDue(now time.Time, wake *wakeup) []signature.Path {
 	batch := make([]signature.Path, 0, min(in.dirty.len(), inspectBatch))
 	var young []deadline
@@ -202,7 +220,8 @@ func (in *inspector) takeDue(now time.Time, wake *wakeup) []signature.Path {
 	if !newFolders {
 		in.releaseReplaced(now)
 	}
-	next := in.dirty.due(now, func(p signature.Path) bool {
+	limit, full := inspectBatch, signature.Path("") // the first path for which the batch has no room
+	take := func(p signature.Path) bool {
 		left := in.leftToLast(now, p)
 		if left == 0 && newFolders {
 			left = in.holdReplaced(now, p)
@@ -211,16 +230,25 @@ func (in *inspector) takeDue(now time.Time, wake *wakeup) []signature.Path {
 		case in.running[p] > 0 || in.applier.active[p]:
 		case left > 0:
 			young = append(young, deadline{now.Add(left), p})
-		case len(batch) == inspectBatch:
-			wake.by(now)
+		case len(batch) == limit:
+			full = p
 			return false
 		default:
 			batch = append(batch, p)
 		}
 		return true
-	})
-	if !next.IsZero() {
+	}
+	if next := in.dirty.due(now, take); !next.IsZero() {
 		wake.by(next)
+	}
+	if full != "" {
+		wake.by(now)
+		limit += maxBystanders
+		for _, p := range bystanders(in.dirty.ready.AscendGreaterOrEqual) {
+			if p >= full {
+				take(p)
+			}
+		}
 	}
 	for _, p := range batch {
 		in.dirty.drop(p)

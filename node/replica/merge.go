@@ -22,7 +22,8 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	pruned, digest := c.pruner.pruned.Clone(), c.comparer.digest
 	c.pruner.mergePruned(ev.Changeset.Pruned)
 	units := c.units.mergeStates(now, ev.Changeset, fx)
-	if ev.Changeset.Len() > c.cfg.Window/4 {
+	defer c.fetcher.noteExpress(ev.Changeset) // once the shelf is closed again
+	if c.pending.shelves(ev.Changeset) {
 		defer c.pending.inBulk()()
 	}
 	omitted, named := c.expectedIn(ev.Changeset), map[signature.Path]bool{}
@@ -57,7 +58,6 @@ func (c *Core) mergeChangeset(now time.Time, ev ChangesetIn, fx *Effects) {
 	}
 	c.peers.endRelayRequest(ev.From)
 	c.points.review()
-	c.fetcher.noteRecent(ev.Changeset)
 	fx.Acks = append(fx.Acks, ev.From)
 	if news || c.comparer.digest != digest { // a pruned sibling goes without any news
 		c.headsDue, fx.Save = true, true

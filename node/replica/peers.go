@@ -48,6 +48,7 @@ type peer struct {
 	cmp            comparison
 	reports        [2]*report              // the oldest unconfirmed, and the latest
 	sending        bool                    // a changeset is in flight
+	sentAt         time.Time               // since when
 	sent           signature.VersionVector // what the peer will know once it is acked
 	asked          [2]signature.Path       // per lane: the content that it was asked for last, if more were waiting
 	relay          relay

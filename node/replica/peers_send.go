@@ -29,7 +29,7 @@ func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
 		if runs {
 			cs.Runs, p.runs = ps.points.runs(now, p.runs), ps.points.told
 		}
-		p.sending, p.sent = true, cs.Known
+		p.sending, p.sentAt, p.sent = true, now, cs.Known
 		fx.Changesets = append(fx.Changesets, ChangesetOut{To: id, Changeset: cs})
 		ps.count.ChangesetsSent++
 		ps.count.RecordsSent += uint64(cs.Len())

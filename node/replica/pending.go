@@ -71,6 +71,7 @@ type pendingPath struct {
 	needsVersion bool               // it waits for a verdict, or for its folder metadata to be recorded
 	since        time.Time          // when it became pending
 	overflows    bool               // it is ready, but parked behind very many others
+	express      bool               // it may pass a backlog; see noteExpress
 	passedOver   int                // by full batches
 }
 
@@ -154,7 +155,7 @@ func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 	d.stake = pe.stakeOf(r, t)
 	old := pe.all[p]
 	if d.since = pe.now; old != nil {
-		d.since = old.since
+		d.since, d.express = old.since, old.express
 		pe.unwant(p, old)
 		pe.brake.countPending(p, old.stake, -1)
 	}
@@ -186,7 +187,7 @@ func (pe *pendingSet) remove(p signature.Path) {
 		pe.unwant(p, d)
 		pe.brake.countPending(p, d.stake, -1)
 		delete(pe.all, p)
-		delete(pe.ready, p)
+		pe.park(p)
 		pe.resting.drop(p)
 		if name, ok := pe.cfg.Unit(p); ok {
 			if delete(pe.byUnit[name], p); len(pe.byUnit[name]) == 0 {
@@ -209,7 +210,12 @@ func (pe *pendingSet) unwant(p signature.Path, d *pendingPath) {
 }
 
 // park hides p from the applier until it is requeued.
-func (pe *pendingSet) park(p signature.Path) { delete(pe.ready, p) }
+func (pe *pendingSet) park(p signature.Path) {
+	was := len(pe.ready)
+	if delete(pe.ready, p); was > 0 && len(pe.ready) == 0 {
+		pe.ready = map[signature.Path]bool{} // a map never shrinks, and each step goes through this one
+	}
+}
 
 // parkIfBlocked reports whether the unit of p is blocked, and if so parks p until that ends.
 func (pe *pendingSet) parkIfBlocked(p signature.Path) bool {

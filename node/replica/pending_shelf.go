@@ -120,6 +120,12 @@ func (pe *pendingSet) removeShelved(r signature.Record) {
 	}
 }
 
+// shelves reports whether the paths of a changeset may go onto the shelf. Those of a smaller one pass it, until a
+// stream of them has filled several windows, as behind a slow link.
+func (pe *pendingSet) shelves(cs signature.Changeset) bool {
+	return cs.Len() > pe.cfg.Window/4 || cs.Len() > expressPaths && len(pe.all) >= 4*pe.cfg.Window
+}
+
 // inBulk lets the paths that become pending be shelved, until end is called.
 func (pe *pendingSet) inBulk() (end func()) {
 	pe.shelf.open = true

@@ -26,6 +26,7 @@ type Scanner struct {
 	kept   *keep.Store
 
 	scans     chan []signature.Path
+	previews  chan signature.Path                 // see notePreview
 	small     *shell.Queue[[]replica.InspectTask] // every task begins here
 	big, huge *shell.Queue[replica.InspectTask]
 	backlog   atomic.Int64
@@ -46,7 +47,8 @@ type Scanner struct {
 func New(t *shell.Tree, dk *root.Disk, points *point.Points, kept *keep.Store) *Scanner {
 	return &Scanner{
 		tree: t, root: dk, points: points, kept: kept, scans: make(chan []signature.Path, 1), reloaded: make(chan struct{}, 1),
-		small: shell.NewQueue[[]replica.InspectTask](), big: shell.NewQueue[replica.InspectTask](), huge: shell.NewQueue[replica.InspectTask](),
+		previews: make(chan signature.Path, maxPreviews),
+		small:    shell.NewQueue[[]replica.InspectTask](), big: shell.NewQueue[replica.InspectTask](), huge: shell.NewQueue[replica.InspectTask](),
 	}
 }
 

@@ -46,16 +46,18 @@ func (sc *Scanner) scanEach(ctx context.Context, r *inspect.Root, from []signatu
 	if from[0] != "" {
 		sc.tree.Post(ctx, replica.Hinted{Paths: from})
 	}
+	sc.forgetPreviews()
+	began := time.Now()
 	for i, p := range from {
-		if err := sc.scan(ctx, r, p); err != nil {
+		if err := sc.scan(ctx, r, p, began); err != nil {
 			return from[i:], err
 		}
 	}
 	return nil, nil
 }
 
-func (sc *Scanner) scan(ctx context.Context, r *inspect.Root, from signature.Path) error {
-	s := walker{sc: sc, ctx: ctx}
+func (sc *Scanner) scan(ctx context.Context, r *inspect.Root, from signature.Path, began time.Time) error {
+	s := walker{sc: sc, ctx: ctx, root: r, began: began}
 	if from == "" {
 		sc.noteTopMode(r)
 		s.open("")
@@ -76,6 +78,8 @@ func (sc *Scanner) scan(ctx context.Context, r *inspect.Root, from signature.Pat
 type walker struct {
 	sc      *Scanner
 	ctx     context.Context
+	root    *inspect.Root
+	began   time.Time // the scan that it is part of
 	folders []walkedFolder
 	mounts  []control.PathNote
 }
@@ -96,10 +100,18 @@ func (s *walker) closeLast(whole bool) {
 	s.sc.tree.Post(s.ctx, replica.Scanned{Folder: f.path, Entries: f.entries})
 	for s.sc.backlog.Load() > maxBacklog && s.ctx.Err() == nil {
 		shell.Sleep(s.ctx, 20*time.Millisecond)
+		s.previewIfLong()
+	}
+}
+
+func (s *walker) previewIfLong() {
+	if len(s.sc.previews) > 0 && time.Since(s.began) >= previewAfter {
+		s.sc.preview(s.ctx, s.root)
 	}
 }
 
 func (s *walker) visit(e inspect.Entry) error {
+	s.previewIfLong()
 	parent, _ := e.Path.Parent()
 	for len(s.folders) > 0 && s.folders[len(s.folders)-1].path != parent {
 		s.closeLast(true)

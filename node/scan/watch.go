@@ -135,6 +135,8 @@ func (sc *Scanner) hint(ctx context.Context, batch []monitor.Hint) {
 		if h.Deep {
 			if deep.Paths = append(deep.Paths, h.Path); h.Moved {
 				deep.Moved = append(deep.Moved, h.Path)
+			} else if !h.Overflow {
+				sc.notePreview(h.Path)
 			}
 		} else if h.Path != "" {
 			flat.Paths = append(flat.Paths, h.Path)

@@ -1,0 +1,51 @@
+package bench
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"testing"
+	"time"
+)
+
+// besideBulk measures small changes in one folder while another has very many, and in the tree that this leaves.
+func besideBulk(b *testing.B, on string, table *report) {
+	d := newDaemons(b, on, options{})
+	x, y := d.trees()
+	files, n := 2*sized().many, 0
+	small := func(folder string) time.Duration {
+		time.Sleep(50 * time.Millisecond) // or the changes would be gathered as a stream
+		n++
+		name, begin := fmt.Sprintf("%s/f%d", folder, n), time.Now()
+		must(b, os.MkdirAll(x+folder, 0o755))
+		must(b, os.WriteFile(x+name, []byte(name), 0o644))
+		return until(b, begin, name, func() bool { return has(y+name, name) })
+	}
+	beside := func(what string, cmd *exec.Cmd) {
+		what, begin := fmt.Sprintf("%d files %s", files, what), time.Now()
+		must(b, run(cmd))
+		var took []time.Duration
+		for more := true; more; more = d.busy() != "" {
+			took = append(took, small("/site"), small(fmt.Sprint("/site/new", n)))
+			time.Sleep(time.Second) // these changes themselves must come to rest
+		}
+		table.ours(what, "s", seconds(time.Since(begin)), "")
+		table.ours(what+": slowest small change", "s", seconds(slices.Max(took)), "")
+	}
+	small("/site")
+	fill(b, d.beside()+"/bulk", files)
+	beside("are moved in", exec.Command("mv", d.beside()+"/bulk", x))
+	beside("get another mode", exec.Command("chmod", "-R", "g+w", x+"/bulk"))
+	beside("have their folder renamed", exec.Command("mv", x+"/bulk", x+"/renamed"))
+
+	time.Sleep(2 * releasedAfter) // the tombstones are pruned, and the index is compacted
+	var took []time.Duration
+	before := used(b)
+	for range sized().creates {
+		took = append(took, small("/site"))
+	}
+	table.took("a small change afterwards", d.name(), took)
+	table.ours("a small change afterwards: CPU", "ms", ms(used(b)-before)/float64(len(took)), "")
+	equal(b, d)
+}
