@@ -142,15 +142,15 @@ const confirmTimeout = 30 * time.Second
 // node has announced. Such a changeset waits until the node announces them or disconnects.
 //
 // A node sends its head to all peers at once, so this rarely waits. But if we merged one false vector,
-// that node's future changes would count as superseded when they come. An actor that the head lacks makes no
-// more changes, and does not count: two nodes that have lost their index would wait for each other.
+// that node's future changes would count as superseded when they come. An earlier incarnation makes no
+// more changes, and does not count: two nodes whose index was lost or restored would wait for each other.
 func (t *Tree) unconfirmed(from signature.NodeID, k signature.VersionVector) (signature.NodeID, bool) {
 	ours := t.core.Known()
 	for a, seq := range k {
 		if a.Node == from || a.Node == t.node.ID() || seq <= ours[a] {
 			continue
 		}
-		if s := t.sessions[a.Node]; s != nil && s.open && !s.expelled && s.known[a] > 0 && seq > s.known[a] {
+		if s := t.sessions[a.Node]; s != nil && s.open && !s.expelled && s.mayBe(a) && seq > s.known[a] {
 			return a.Node, true
 		}
 	}

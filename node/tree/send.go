@@ -49,10 +49,14 @@ func (t *Tree) flush(id signature.NodeID, s *peerSession) {
 	}
 }
 
-// sendFirstHead sends the head that begins a tree. It bypasses the outbox, since nothing may overtake
-// it. If the queue is full the peer is dropped, and catches up in its next session.
-func (t *Tree) sendFirstHead(id signature.NodeID, typ byte, payload []byte) {
-	switch err := t.node.Hub().Send(id, typ, payload); {
+// sendFirstHead sends the head that begins a tree, or answers that. It bypasses the outbox, since nothing may
+// overtake it. If the queue is full the peer is dropped, and catches up in its next session.
+func (t *Tree) sendFirstHead(id signature.NodeID, begin bool) {
+	h := t.head()
+	if h.Begin = begin; !t.node.IsFirstRelease(id) {
+		h.Incarnation = t.actor.Incarnation
+	}
+	switch err := t.node.Hub().Send(id, message.TypeHead, h.Encode()); {
 	case err == nil, errors.Is(err, session.ErrDisconnected):
 	default:
 		t.node.Hub().Drop(id, fmt.Errorf("send to peer: %w", err))

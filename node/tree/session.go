@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -21,6 +22,7 @@ type peerSession struct {
 	stream      *changesetStream        // the last changeset sent in the background
 	known       signature.VersionVector // as the peer's last head says
 	braked      uint64                  // likewise
+	incarnation uint64                  // the present one of the peer; 0 if no head has told it
 	receiving   *incomingChangeset
 	unconfirmed *incomingChangeset
 	toAck       uint64        // ID of the peer's changeset that is acked next
@@ -31,6 +33,15 @@ type peerSession struct {
 	outbox      outbox
 	begins      int
 	expelled    bool // it broke the protocol; further frames are dropped
+}
+
+func (s *peerSession) noteHead(h message.Head) {
+	s.known, s.braked, s.incarnation = h.Known, h.Braked, cmp.Or(h.Incarnation, s.incarnation)
+}
+
+// mayBe reports whether an actor of the peer may be its present one. The first release tells only which ones it knows.
+func (s *peerSession) mayBe(a signature.Actor) bool {
+	return s.incarnation == a.Incarnation || s.incarnation == 0 && s.known[a] > 0
 }
 
 // Peers returns the nodes that have or had a session. It runs in the loop.
@@ -61,9 +72,7 @@ func (t *Tree) handleInbound(ctx context.Context, in inbound) replica.Event {
 		}
 		t.endSession(in.from)
 		t.sessions[in.from] = next
-		h := t.head()
-		h.Begin = true
-		t.sendFirstHead(in.from, message.TypeHead, h.Encode())
+		t.sendFirstHead(in.from, true)
 		return replica.PeerDown{ID: in.from} // send no changeset before the peer's head has come
 	case in.down:
 		if t.sessions[in.from] == nil {
@@ -124,13 +133,15 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 				t.endSession(in.from)
 				s = &peerSession{begins: s.begins, serving: s.serving, answering: s.answering}
 				t.sessions[in.from] = s
-				t.sendFirstHead(in.from, message.TypeHead, t.head().Encode())
+				t.sendFirstHead(in.from, false)
 			}
-			s.open, s.known, s.braked = true, h.Known, h.Braked
+			s.open = true
+			s.noteHead(h)
 			t.grantFirstBudget(in.from, s)
 			return replica.PeerUp{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly, FirstRelease: t.node.IsFirstRelease(in.from)}, nil
 		}
-		s.known, s.braked, s.headLast = h.Known, h.Braked, true
+		s.headLast = true
+		s.noteHead(h)
 		return replica.HeadIn{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest}, nil
 	case message.TypeChangeset:
 		return t.receivePage(in, s)

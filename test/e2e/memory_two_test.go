@@ -8,21 +8,39 @@ import (
 	"github.com/clsync/clsync/test/cluster"
 )
 
-// Two nodes lose their index at once, and the third knows the earlier changes of both. Neither can confirm its own to
-// the other before it has learned them, so neither may wait for that.
+// Two nodes lose their index at once, or get an earlier one, and the third knows the changes of both. Neither can confirm
+// its own to the other before it has learned them, so neither may wait for that.
 func TestTwoLoseTheirIndex_I1_I11(t *testing.T) {
+	twoForget(t, func(index, _ string) error { return os.Remove(index) })
+}
+
+func TestTwoGetAnEarlierIndex_I1_I11(t *testing.T) {
+	twoForget(t, func(index, earlier string) error { return os.WriteFile(index, []byte(earlier), 0o600) })
+}
+
+func twoForget(t *testing.T, forget func(index, earlier string) error) {
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Nodes: 3})
 	a, b, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	for _, n := range c.Nodes {
-		write(t, n.Path("of-"+n.Name), n.Name)
+	changeAll := func(content string) {
+		for _, n := range c.Nodes {
+			write(t, n.Path("of-"+n.Name), content+n.Name)
+		}
+		c.WaitIdentical(wait)
 	}
-	c.WaitIdentical(wait)
+	changeAll("first")
+	earlier := map[*cluster.Node]string{}
+	for _, n := range []*cluster.Node{a, b} {
+		n.Stop()
+		earlier[n] = read(t, indexOf(n))
+		n.Start()
+	}
+	changeAll("second")
 	for _, n := range c.Nodes {
 		n.Stop()
 	}
-	for _, n := range []*cluster.Node{a, b} {
-		must(t, os.Remove(indexOf(n)))
+	for n, index := range earlier {
+		must(t, forget(indexOf(n), index))
 		n.Start()
 	}
 	c.Until("a and b have heard each other", wait, func() string {

@@ -51,6 +51,8 @@ type Head struct {
 	ReceiveOnly    bool
 	Begin          bool
 	Braked         uint64 // deletions behind the sender's brake
+	// Incarnation is the sender's present one; 0: it is not told. Not for a node of the first release.
+	Incarnation uint64
 }
 
 // ChangesetPage is one page of a changeset. Pages come in order, from 0.
@@ -158,7 +160,7 @@ func TreeName(s string) bool {
 // Encode writes a head.
 func (h Head) Encode() []byte {
 	w := wire.NewWriter()
-	w.Array(7)
+	w.Array(7 + int(min(h.Incarnation, 1)))
 	writeTree(w, h.Tree)
 	signature.WriteVersionVector(w, h.Known)
 	signature.WriteVersionVector(w, h.Applied)
@@ -166,6 +168,9 @@ func (h Head) Encode() []byte {
 	w.Bool(h.ReceiveOnly)
 	w.Bool(h.Begin)
 	w.Uint(h.Braked)
+	if h.Incarnation != 0 {
+		w.Uint(h.Incarnation)
+	}
 	return w.Frame()
 }
 
@@ -173,7 +178,10 @@ func (h Head) Encode() []byte {
 func DecodeHead(b []byte) (Head, error) {
 	r := wire.NewReader(b)
 	var h Head
-	r.Tuple(7)
+	fields := r.Array(8)
+	if fields < 7 {
+		r.Fail("head has too few fields")
+	}
 	h.Tree = readTree(r)
 	h.Known = signature.ReadVersionVector(r)
 	h.Applied = signature.ReadVersionVector(r)
@@ -181,6 +189,11 @@ func DecodeHead(b []byte) (Head, error) {
 	h.ReceiveOnly = r.Bool()
 	h.Begin = r.Bool()
 	h.Braked = r.Uint(maxBraked)
+	if fields == 8 {
+		if h.Incarnation = r.Uint(math.MaxUint64); h.Incarnation == 0 {
+			r.Fail("head with an incarnation of 0")
+		}
+	}
 	if r.Err() == nil && !h.Known.CoversAll(h.Applied) {
 		r.Fail("head has applied what it does not know")
 	}

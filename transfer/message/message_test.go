@@ -111,7 +111,7 @@ func TestRoundTrips(t *testing.T) {
 		tree, batch := drawTree(t), rapid.Uint64().Draw(t, "batch")
 		known := drawKnowledge(t)
 		h := message.Head{Tree: tree, Known: known, Applied: drawWithin(t, known), Digest: signature.Sum{rapid.Uint64().Draw(t, "digest"), 7}, ReceiveOnly: rapid.Bool().Draw(t, "ro"), Begin: rapid.Bool().Draw(t, "begin"),
-			Braked: rapid.Uint64Range(0, 1<<40).Draw(t, "braked")}
+			Braked: rapid.Uint64Range(0, 1<<40).Draw(t, "braked"), Incarnation: rapid.Uint64().Draw(t, "incarnation")}
 		h2, err := message.DecodeHead(h.Encode())
 		same(h, h2, err)
 		for a := range h.Known {
