@@ -95,6 +95,7 @@ sim:
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.units
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.leases
+	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.beside
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all -sim.renames
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all -sim.shuffles
 	go test -v -timeout 0 -run TestSmall ./test/sim -sim.changes=3

@@ -77,7 +77,7 @@ func (ec *echoFilter) nextGen() uint64 {
 	return ec.gen
 }
 
-// touch voids the running inspections of a path that we have just applied to.
+// touch voids the running inspections of a path, as when we have just applied to it.
 func (ec *echoFilter) touch(p signature.Path) { ec.touched[p] = ec.gen }
 
 // taskDone notes a successful apply to p. It has also changed the other names of the old and the new inode.

@@ -192,7 +192,7 @@ func (c *Core) Missing(now time.Time, max int) (all []Missing) {
 		r := c.get(p)
 		h, since, _ := c.fetcher.missing(now, p)
 		if missing, rest := splitByContent(r.Versions, h); len(missing) > 0 {
-			all = append(all, Missing{p, missing[0], c.fetcher.instead(r, rest), len(rest) > 0, !c.recorder.mayOverride(p), since})
+			all = append(all, Missing{p, missing[0], c.fetcher.instead(r, rest), len(rest) > 0, c.recorder.overrideIsBlocked(p), since})
 		}
 	}
 	return all
@@ -224,15 +224,20 @@ func (Accept) event() {}
 type Accepted struct {
 	Asker any
 	Made  int
+	Again bool // some paths were left until it is known who holds their unit
 }
 
 func (fe *fetcher) accept(now time.Time, ev Accept, fx *Effects) {
-	made := 0
+	made, again := 0, false
 	for _, p := range ev.Paths {
 		h, _, is := fe.missing(now, p)
 		is = is && (ev.Alone || len(fe.peers.connected) > 0)
 		r := fe.get(p)
 		missing, rest := splitByContent(r.Versions, h)
+		if unit, may := fe.units.authority(p); is && may == AuthorityUnknown {
+			fe.units.askAuthority(unit, fx)
+			again = true
+		}
 		if !is || len(missing) == 0 || !fe.recorder.mayOverride(p) || fe.applier.active[p] {
 			continue
 		}
@@ -250,5 +255,5 @@ func (fe *fetcher) accept(now time.Time, ev Accept, fx *Effects) {
 		fe.override(r, v, rest, onDisk, fx)
 		made++
 	}
-	fx.Accepted = append(fx.Accepted, Accepted{ev.Asker, made})
+	fx.Accepted = append(fx.Accepted, Accepted{ev.Asker, made, again})
 }

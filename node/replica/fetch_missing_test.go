@@ -80,7 +80,7 @@ func TestMissingContent_I1(t *testing.T) {
 			}
 			before := b.Seq()
 			fx := b.Step(b.now, Accept{Paths: []signature.Path{"other", "f"}, Asker: 7})
-			if b.apply = fx.Apply; !slices.Equal(fx.Accepted, []Accepted{{7, 1}}) {
+			if b.apply = fx.Apply; !slices.Equal(fx.Accepted, []Accepted{{Asker: 7, Made: 1}}) {
 				t.Errorf("answers %+v", fx.Accepted)
 			}
 			r := b.get("f")
@@ -231,4 +231,27 @@ func TestMissingMayCome_I1(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestMissingContentInAFreeUnit_I1(t *testing.T) {
+	b := leasedBench(t)
+	b.receive(1, map[signature.Path]signature.Version{"c1": othersVersion(1, file("lost", 0o644))})
+	b.refuses(2 * time.Minute)
+	accept := func(blocked bool, want Accepted) Effects {
+		t.Helper()
+		all := b.Missing(b.now, 1)
+		fx := b.Step(b.now, Accept{Paths: []signature.Path{"c1"}})
+		if len(all) != 1 || all[0].Blocked != blocked || fx.Accepted[0] != want {
+			t.Fatalf("missing %+v, answer %+v", all, fx.Accepted)
+		}
+		return fx
+	}
+	if fx := accept(false, Accepted{Again: true}); len(fx.FindAuthority) != 1 {
+		t.Error("the voters are not asked")
+	}
+	accept(true, Accepted{Again: true})
+	b.step(Authorities{Unit: "c1", Is: Foreign})
+	accept(true, Accepted{})
+	b.step(Authorities{Unit: "c1", Is: Author})
+	accept(false, Accepted{Made: 1})
 }

@@ -168,14 +168,18 @@ func (c *Core) dropOmitted(cs signature.Changeset, omitted map[signature.Path]bo
 // was removed. The members' reports can be trusted for this: we learn of the tombstone only now,
 // and no earlier report covers a content that its node never had.
 func (c *Core) keepUnshared(r *signature.Record) {
-	d := r.Applied.Version.Dot
-	if len(r.Versions) > 0 || r.Applied.Form != signature.Plain || d.Actor.Node != c.cfg.Self.Node {
-		return
+	if len(r.Versions) == 0 && c.isUnshared(r.Applied) {
+		r.Applied.Version.Case = signature.Overriding
 	}
+}
+
+// isUnshared reports whether the applied version is our own, and no member is known to have applied it.
+func (c *Core) isUnshared(a signature.Applied) bool {
+	d := a.Version.Dot
 	for _, applied := range c.peers.members {
 		if applied.Covers(d) {
-			return
+			return false
 		}
 	}
-	r.Applied.Version.Case = signature.Overriding
+	return a.Form == signature.Plain && d.Actor.Node == c.cfg.Self.Node
 }

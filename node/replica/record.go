@@ -117,7 +117,11 @@ func (rc *recorder) mayRecord(r signature.Record, found signature.Inspection, fx
 	case Author:
 		return true
 	case Foreign:
-		rc.keepLocal(r, found, fx)
+		if rc.cannotBeUndone(r, found) {
+			rc.postpone(r.Path)
+		} else {
+			rc.keepLocal(r, found, fx)
+		}
 		return false
 	}
 	rc.postpone(r.Path)
@@ -129,6 +133,12 @@ func (rc *recorder) mayRecord(r signature.Record, found signature.Inspection, fx
 func (rc *recorder) mayOverride(p signature.Path) bool {
 	_, is := rc.units.authority(p)
 	return is == Author && rc.mayAuthor() && !rc.units.splitBlocked(p)
+}
+
+// overrideIsBlocked is the opposite of mayOverride, except that a unit counts as free until the voters were asked.
+func (rc *recorder) overrideIsBlocked(p signature.Path) bool {
+	unit, is := rc.units.authority(p)
+	return is == Foreign || rc.units.leases[unit].asked || !rc.mayAuthor() || rc.units.splitBlocked(p)
 }
 
 // formerFolderOfApplied returns the folder metadata that a local change must keep: that of the

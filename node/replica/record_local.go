@@ -56,6 +56,8 @@ func (rc *recorder) keepLocal(r signature.Record, found signature.Inspection, fx
 	r.OnDisk, r.Stat = found.Sig, found.Stat
 	t, ok := rc.targetOf(r)
 	switch {
+	case ok && t.Sig == found.Sig && !rc.cfg.ReceiveOnly:
+		r.Applied = rc.echo.asApplied(r, t, found) // its hard links may still have to be restored
 	case ok && t.Sig == found.Sig:
 		r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
 	case !ok && !found.Sig.Exists():
@@ -67,6 +69,16 @@ func (rc *recorder) keepLocal(r signature.Record, found signature.Inspection, fx
 	}
 	rc.put(r)
 	fx.Save = true
+}
+
+// cannotBeUndone reports whether a change has destroyed the only copy of the winning version's content. If it were kept
+// local, it would never replace that version, and all nodes would wait for the content for ever.
+func (rc *recorder) cannotBeUndone(r signature.Record, found signature.Inspection) bool {
+	if found.Sig.Type == signature.Folder {
+		return false // its children are kept local, and the index must have it above them
+	}
+	t, ok := rc.targetOf(r)
+	return ok && isApplied(r, t) && t.Sig.Type == signature.File && t.Sig.Size > 0 && !found.Sig.SameContent(t.Sig) && rc.isUnshared(r.Applied)
 }
 
 // keptLocal returns the changes that keepLocal has noted, unless this node is still receive-only.
@@ -99,6 +111,8 @@ func (rc *recorder) retryLocal(now time.Time, r signature.Record) {
 	r.Applied = signature.Applied{}
 	rc.put(r)
 	rc.postpone(r.Path) // or it would be overwritten first
+	rc.echo.nextGen()
+	rc.echo.touch(r.Path) // a running inspection would find it unchanged
 	rc.inspector.markDirty(r.Path, now)
 }
 

@@ -9,7 +9,8 @@ import (
 // In a tree with leases, a change in a unit is recorded only on the node that holds the unit, or
 // while nobody does. If the holder is unknown, the change is postponed. If another node holds the
 // unit, the change has lost: it goes into the conflict store when the winning version is applied. A
-// path without any version stays, and is recorded once this node may author.
+// path without any version stays, and is recorded once this node may author. So is a change that
+// cannot be undone, because it has replaced a content that no other node has.
 
 // An Authority says whether versions may be made in a unit here.
 type Authority uint8

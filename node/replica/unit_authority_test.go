@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -153,9 +154,40 @@ func TestForeignChangeAtRestIsRecorded_I2(t *testing.T) {
 	if r := b.get("c1/f"); !r.Stat.Settled() || r.Applied.Form != signature.Local {
 		t.Fatalf("noted as %+v", r)
 	}
+	answer := func(fx Effects) (ev Inspected) {
+		for _, task := range fx.Inspect {
+			ev.Results = append(ev.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)})
+		}
+		return ev
+	}
+	b.inspector.markDirtyNow("c1/f")
+	late := answer(b.Step(b.now, Tick{}))
 	b.step(Authorities{Unit: "c1", Is: Author})
+	again := answer(b.Step(b.now, late))
+	if !b.recorder.isPostponed("c1/f") {
+		t.Fatal("an inspection that began earlier has ended its wait")
+	}
+	b.step(again)
 	b.wait(2 * time.Second)
 	b.made(1, "once it may author")
+}
+
+// A former holder's last write has replaced a content that no peer has fetched. Nobody could restore that.
+func TestForeignChangeReplacesAnUnsharedVersion_I1(t *testing.T) {
+	b := leasedBench(t)
+	b.put("c1", folder(), 1, 2)
+	for i, is := range []Authority{Author, Foreign} {
+		b.step(Authorities{Unit: "c1", Is: is})
+		b.put("c1/f", file(fmt.Sprint("line ", i), 0o644), 2, 1)
+		b.step(Hinted{Paths: []signature.Path{"c1/f"}})
+		b.wait(time.Minute)
+		b.made(2, "until it may author again")
+	}
+	b.step(Authorities{Unit: "c1", Is: Author})
+	b.wait(time.Second)
+	if r := b.get("c1/f"); len(r.Versions) != 1 || r.Versions[0].Sig != b.disk["c1/f"].Sig {
+		t.Errorf("recorded as %+v", r)
+	}
 }
 
 // A node without a majority may wait for days, and must not inspect the same changes all that time.

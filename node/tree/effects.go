@@ -30,7 +30,7 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 		}
 	}
 	for _, a := range fx.Accepted {
-		a.Asker.(chan int) <- a.Made // capacity 1
+		a.Asker.(chan replica.Accepted) <- a // capacity 1
 	}
 	for _, id := range fx.Acks {
 		t.ack(id)

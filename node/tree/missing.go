@@ -84,27 +84,42 @@ func (t *Tree) Missing(ctx context.Context, path string, accept control.Acceptan
 	return m, err
 }
 
+// In a unit with leases, accept waits up to votersWait for the voters to say that nobody holds it.
+const (
+	votersWait = 3 * time.Second
+	votersPoll = 100 * time.Millisecond
+)
+
 // accept gives up the missing contents that which selects. It returns how many, since some may have
 // arrived meanwhile.
-func (t *Tree) accept(ctx context.Context, alone bool, which func(replica.Missing) bool) (int64, error) {
-	made := make(chan int, 1)
-	ev := replica.Accept{Asker: made, Alone: alone}
+func (t *Tree) accept(ctx context.Context, alone bool, which func(replica.Missing) bool) (made int64, err error) {
+	for began := time.Now(); ; shell.Sleep(ctx, votersPoll) {
+		a, err := t.acceptOnce(ctx, alone, which)
+		if made += int64(a.Made); err != nil || !a.Again || time.Since(began) > votersWait {
+			return made, err
+		}
+	}
+}
+
+func (t *Tree) acceptOnce(ctx context.Context, alone bool, which func(replica.Missing) bool) (a replica.Accepted, err error) {
+	answer := make(chan replica.Accepted, 1)
+	ev := replica.Accept{Asker: answer, Alone: alone}
 	if err := t.CallIfOpened(ctx, func() {
 		for _, one := range t.core.Missing(clock.Now(), math.MaxInt) {
-			if !one.Blocked && which(one) {
+			if which(one) {
 				ev.Paths = append(ev.Paths, one.Path)
 			}
 		}
 	}); err != nil {
-		return 0, err
+		return a, err
 	}
 	t.Post(ctx, ev)
 	select {
-	case n := <-made:
-		return int64(n), nil
+	case a = <-answer:
+		return a, nil
 	case <-t.loopDone:
-		return 0, shell.ErrTreeEnded
+		return a, shell.ErrTreeEnded
 	case <-ctx.Done():
-		return 0, ctx.Err()
+		return a, ctx.Err()
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 var errRuns = errors.New("its lease is held here")
 
-// Leases: one node runs what is in the unit, and its users alone change it. Who is granted
+// Leases: one node runs what is in the unit, and mostly its users alone change it. Who is granted
 // a lease is played in node/lease; here a vote is one word, so that what the core makes of
 // terms is seen. The rest does what node's leases do, in their order.
 
@@ -37,6 +37,7 @@ type leaseRule struct {
 	hooked   bool // nodes can ask whether something runs
 	failing  bool // what is handed over does not always start
 	points   bool // what runs makes points
+	beside   bool // users of the other nodes change the unit too
 	dying    bool // and who takes it over may die of it
 }
 
@@ -272,7 +273,7 @@ func (n *simNode) admit(tasks []replica.ApplyTask) (open []replica.ApplyTask, re
 // mayUse tells whether users of a node change a path: in the unit, what runs there does, and
 // leaves its folder where it is.
 func (s *sim) mayUse(n *simNode, p signature.Path) bool {
-	return !s.leases.is || !s.unit.has(p) || n.lease.runs && !n.lease.frozen && (p != folderUnit || s.unit.name == wholeUnit)
+	return !s.leases.is || !s.unit.has(p) || (n.lease.runs || s.leases.beside) && !n.lease.frozen && (p != folderUnit || s.unit.name == wholeUnit)
 }
 
 // findAuthority asks who holds the unit until versions may be made in it.

@@ -16,3 +16,14 @@ func (s *sim) forgo() {
 		}
 	}
 }
+
+// swapLacksContent reports whether all of the unit waits for a swap, and that for a content which nobody has.
+func (n *simNode) swapLacksContent() (lacks bool) {
+	if unitRecord(n.core).Swap {
+		n.ix.Ascend("", func(r signature.Record) bool {
+			lacks = n.s.unit.has(r.Path) && n.s.nowhere(r.Path, r.Versions...)
+			return !lacks
+		})
+	}
+	return lacks
+}

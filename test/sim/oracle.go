@@ -40,10 +40,10 @@ func (s *sim) busy() string {
 }
 
 // resting reports whether nothing is under way but fetches of missing contents, which a user
-// replaced after a lost index had announced them. They cannot be applied, no verdict can be made
-// without them, and status says so.
+// replaced after a lost index had announced them, or beside a lease's holder. They cannot be applied,
+// no verdict can be made without them, and status says so.
 func (s *sim) resting() bool {
-	if !s.has(lostMemory | oldMemory | oldTree | oldMachine) {
+	if !s.has(lostMemory|oldMemory|oldTree|oldMachine) && !s.leases.beside {
 		return false
 	}
 	for _, l := range s.links {
@@ -73,7 +73,7 @@ func (s *sim) resting() bool {
 // late reports whether a node has yet to apply a target and will: it tries again, however long
 // after a full disk, and whatever siblings there are.
 func (s *sim) late(n *simNode, r signature.Record) bool {
-	if len(r.Versions) == 0 {
+	if len(r.Versions) == 0 || n.s.unit.has(r.Path) && n.swapLacksContent() {
 		return false
 	}
 	want, plain := n.shows(r)
@@ -151,7 +151,7 @@ func (s *sim) judge() {
 		s.judgeRecords(n)
 	}
 	s.judgeContents()
-	if !s.forgone {
+	if !s.forgone && !s.leases.beside { // what is changed beside the holder may lose against what it has replaced
 		s.judgePast()
 		s.judgeAlone()
 	}

@@ -124,7 +124,7 @@ func (n *simNode) noteMoment() { n.s.moments = append(n.s.moments, n.unitContent
 
 // judgePoint is called after each step.
 func (n *simNode) judgePoint(fx replica.Effects) {
-	if !n.s.leases.points || n.s.terms.alone { // two that run it at once make no moments
+	if !n.s.leases.points || n.s.terms.alone || n.s.leases.beside { // two that change it at once make no moments
 		return
 	}
 	f := n.core.Following(n.s.unit.name)

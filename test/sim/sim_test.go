@@ -19,6 +19,7 @@ var (
 	simFaults   = flag.String("sim.faults", "", "with these faults, separated by commas; all, or clean: with any of those")
 	simUnits    = flag.Bool("sim.units", false, "with a unit")
 	simLeases   = flag.Bool("sim.leases", false, "with a unit that one node at a time runs")
+	simBeside   = flag.Bool("sim.beside", false, "like -sim.leases, but the other nodes change the unit too")
 	simRenames  = flag.Bool("sim.renames", false, "with folders that are renamed at rest")
 	simShuffles = flag.Bool("sim.shuffles", false, "with trees that are rebuilt from their own files")
 	simAll      = flag.Bool("sim.all", false, "do not stop at the first failure")
@@ -51,6 +52,9 @@ func report(t *testing.T, h history, among fault) {
 	}
 	if h.leases.is {
 		which = "-sim.leases"
+	}
+	if h.leases.beside {
+		which = "-sim.beside"
 	}
 	if h.renames {
 		which += " -sim.renames"
@@ -95,6 +99,7 @@ type run struct {
 	among       fault
 	units       bool                            // with a unit: drawn otherwise
 	leases      bool                            // that one node at a time runs
+	beside      bool                            // and the others change too
 	renames     bool                            // see withRenames
 	shuffles    bool                            // see withShuffles
 	until       time.Time                       // zero: until all are played
@@ -110,6 +115,9 @@ func (r run) draw(seed uint64) history {
 	if r.shuffles {
 		r.shuffles = false
 		return withShuffles(r.draw(seed))
+	}
+	if r.beside {
+		return drawBeside(seed)
 	}
 	if r.leases {
 		return drawLeases(seed)
@@ -187,7 +195,7 @@ func TestSimOne(t *testing.T) {
 		t.Skip("plays the history that -sim.seed names")
 	}
 	f := chosenFaults(t)
-	if h := (run{among: f, units: *simUnits, leases: *simLeases, renames: *simRenames, shuffles: *simShuffles}).draw(*simSeed); play(h, nil).failure != "" {
+	if h := (run{among: f, units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles}).draw(*simSeed); play(h, nil).failure != "" {
 		report(t, h, f)
 	}
 }
@@ -223,7 +231,7 @@ func TestSimMore(t *testing.T) {
 	if from == 0 {
 		from = rand.Uint64()
 	}
-	must(t, run{from: from, count: *simSeeds, among: chosenFaults(t), units: *simUnits, leases: *simLeases, renames: *simRenames, shuffles: *simShuffles, until: time.Now().Add(*simFor), all: *simAll})
+	must(t, run{from: from, count: *simSeeds, among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, until: time.Now().Add(*simFor), all: *simAll})
 }
 
 // TestSimRepeats: the same history twice is the same to the last effect. The order

@@ -56,7 +56,7 @@ func (s *sim) begins(n *simNode, epoch uint64) {
 	t.alone = t.alone || epoch == 0
 	l, _ := s.link(n.id, t.holder)
 	there := n.id == t.holder || l.up && n.lease.heard[t.holder] == l.session
-	if t.epoch > 0 && t.shows != nil && there && !t.alone && !t.short && !s.isLatest(n.unitContents()) {
+	if t.epoch > 0 && t.shows != nil && there && !t.alone && !t.short && !s.leases.beside && !s.isLatest(n.unitContents()) {
 		s.fail("handed on: node %d begins epoch %d with %v, and node %d had %v\n%s", n.id, epoch, n.unitContents(), t.holder, t.shows, s.records())
 	}
 	if epoch > t.epoch {
@@ -88,7 +88,7 @@ func (s *sim) ends(n *simNode) {
 // judgeTerms: in the end the unit is as the latest holder had it.
 func (s *sim) judgeTerms() {
 	t := &s.terms
-	if !s.leases.is || t.epoch == 0 || t.alone || t.short {
+	if !s.leases.is || t.epoch == 0 || t.alone || t.short || s.leases.beside {
 		return
 	}
 	for _, n := range s.nodes {
@@ -156,6 +156,13 @@ func drawLeases(seed uint64) history {
 	return h
 }
 
+// drawBeside draws such a history in which users of all nodes change the unit.
+func drawBeside(seed uint64) history {
+	h := drawLeases(seed)
+	h.leases.beside = true
+	return h
+}
+
 // lease lets an operator have a node take the unit, let it go or hand it over.
 func (s *sim) lease(kind moveKind, n *simNode, o int) {
 	switch h := &n.lease; {
@@ -203,7 +210,7 @@ func (s *sim) letAllGo() (some bool) {
 
 // busiest is a node whose users change the unit, more often than not.
 func (s *sim) busiest(n *simNode, rng *rand.Rand) *simNode {
-	if s.leases.is && rng.IntN(3) > 0 {
+	if s.leases.is && !s.leases.beside && rng.IntN(3) > 0 {
 		for _, o := range s.nodes {
 			if o.lease.runs && !o.lease.frozen {
 				return o

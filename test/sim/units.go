@@ -358,7 +358,7 @@ func (s *sim) judgeUnits() {
 		n.judgeUnit()
 		s.unit.splits += int(n.core.Counters().Splits)
 	}
-	if s.healthy && !s.leases.failing && !s.terms.busy && s.unit.splits > 0 {
+	if s.healthy && !s.leases.failing && !s.leases.beside && !s.terms.busy && s.unit.splits > 0 {
 		s.fail("false alarm: a split in a cluster of which nobody was lost")
 	}
 	for i, x := range s.unit.diverged {

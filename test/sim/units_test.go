@@ -17,6 +17,7 @@ func TestSimUnits_I8_I9(t *testing.T) {
 // lets it go or hands it over.
 func TestSimLeases_I8_I9(t *testing.T) {
 	must(t, run{from: 1, count: 500, leases: true})
+	must(t, run{from: 1, count: 300, beside: true})
 }
 
 // An inspection finds a user's change outside the unit in the step that starts the winner's branch.
