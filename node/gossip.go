@@ -10,7 +10,6 @@ import (
 	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
-	"github.com/clsync/clsync/transfer/message"
 	"github.com/clsync/clsync/transfer/session"
 	"github.com/clsync/clsync/transfer/trust"
 )
@@ -94,9 +93,9 @@ func (n *Node) meetSender(ev gossip.Head) {
 	}
 }
 
-// Announce gossips a digest of a tree's head.
-func (n *Node) Announce(tree string, h message.Head) {
-	sum := sha256.Sum256(h.Encode())
+// Announce gossips a digest of a tree's encoded head.
+func (n *Node) Announce(tree string, head []byte) {
+	sum := sha256.Sum256(head)
 	if err := n.cluster.Announce(tree, sum[:16]); err != nil {
 		n.log.Debug("head not announced", "tree", tree, "err", err)
 	}

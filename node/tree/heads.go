@@ -63,6 +63,6 @@ func (t *Tree) broadcast(heads []message.Head) {
 		for id, s := range t.sessions {
 			t.sendSoon(id, s, message.TypeHead, frame)
 		}
-		t.node.Announce(t.Name, h)
+		t.node.Announce(t.Name, frame)
 	}
 }

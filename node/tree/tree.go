@@ -31,7 +31,6 @@ import (
 	"github.com/clsync/clsync/node/splitbrain"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/index"
-	"github.com/clsync/clsync/transfer/message"
 )
 
 // A Node is what a Tree needs of the daemon.
@@ -39,7 +38,7 @@ type Node interface {
 	exchange.Node
 	Started() time.Time
 	Alive() map[signature.NodeID]bool
-	Announce(tree string, h message.Head)
+	Announce(tree string, head []byte)
 	Disown(t *Tree, seq uint64) bool
 	TakeDisowned(tree string, a signature.Actor) signature.VersionVector
 }
