@@ -9,6 +9,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
@@ -56,7 +57,7 @@ func (st *Store) ExpireSpared(ctx context.Context) (left bool) {
 		if err != nil || pulled {
 			return nil // at shutdown, the next run does it
 		}
-		began := time.Now()
+		began := clock.Now()
 		for i, s := range all {
 			room, _, err := st.root.Room(r, needed > 0)
 			if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/inspect"
 )
 
@@ -47,7 +48,7 @@ func (sc *Scanner) scanEach(ctx context.Context, r *inspect.Root, from []signatu
 		sc.tree.Post(ctx, replica.Hinted{Paths: from})
 	}
 	sc.forgetPreviews()
-	began := time.Now()
+	began := clock.Now()
 	for i, p := range from {
 		if err := sc.scan(ctx, r, p, began); err != nil {
 			return from[i:], err

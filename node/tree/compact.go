@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/index"
 )
 
@@ -59,7 +60,7 @@ func (t *Tree) compact(ctx context.Context) time.Duration {
 	if ctx.Err() != nil || inLoop(func() { wasteful = t.index.Wasteful() }) != nil || !wasteful {
 		return 0
 	}
-	began := time.Now()
+	began := clock.Now()
 	switch err := t.index.Compact(ctx, inLoop); {
 	case err == nil:
 		t.Log.Info("index compacted", "took", time.Since(began))

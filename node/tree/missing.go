@@ -93,7 +93,7 @@ const (
 // accept gives up the missing contents that which selects. It returns how many, since some may have
 // arrived meanwhile.
 func (t *Tree) accept(ctx context.Context, alone bool, which func(replica.Missing) bool) (made int64, err error) {
-	for began := time.Now(); ; shell.Sleep(ctx, votersPoll) {
+	for began := clock.Now(); ; shell.Sleep(ctx, votersPoll) {
 		a, err := t.acceptOnce(ctx, alone, which)
 		if made += int64(a.Made); err != nil || !a.Again || time.Since(began) > votersWait {
 			return made, err
