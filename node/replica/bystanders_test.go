@@ -79,6 +79,21 @@ func TestBystandersAreAppliedWithTheNextBatch_I12(t *testing.T) {
 	}
 }
 
+// Changesets of a middling size are not shelved, so their deletions are all ready at once.
+func TestExpressDeletionPassesABacklog_I12(t *testing.T) {
+	g := newRig(t)
+	many := numbered("m%d-%d", 4*applyBatch)
+	g.play(g.nextChangeset(signature.File, append(many, "a", "b")...))
+	running := g.Step(g.now, g.nextChangeset(signature.Absent, "b"))
+	for some := range slices.Chunk(append(many, "a"), applyBatch) {
+		g.Step(g.now, g.nextChangeset(signature.Absent, some...))
+	}
+	next := g.Step(g.now, perfect(running, g.now, &g.ino)[0]).Apply
+	if len(g.applier.active) >= len(many) || !g.applier.active["a"] {
+		t.Errorf("the next batch has %d tasks; a is among them: %v", len(next), g.applier.active["a"])
+	}
+}
+
 // No fetch ever ends here.
 func TestStreamOfChangesetsIsShelved_I12(t *testing.T) {
 	g := newRig(t)

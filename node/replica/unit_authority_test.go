@@ -172,6 +172,18 @@ func TestForeignChangeAtRestIsRecorded_I2(t *testing.T) {
 	b.made(1, "once it may author")
 }
 
+// The daemon died between retryLocal and the inspection that it had asked for.
+func TestForeignChangeIsKeptAfterACrash_I2(t *testing.T) {
+	b := leasedBench(t)
+	b.put("c1", file("own", 0o644), 1, 1)
+	theirs := othersVersion(1, signature.Signature{Type: signature.Symlink, Target: "x"})
+	b.ix.Put(signature.Record{Path: "c1", Versions: []signature.Version{theirs}, OnDisk: b.disk["c1"].Sig, Stat: b.disk["c1"].Stat})
+	b.Core = New(b.cfg, b.ix, Start{Known: signature.VersionVector{other: 1}})
+	if tasks := b.Step(b.now, Tick{}).Apply; len(tasks) != 1 || tasks[0].Keep == nil {
+		t.Errorf("applied by %+v", tasks)
+	}
+}
+
 // A former holder's last write has replaced a content that no peer has fetched. Nobody could restore that.
 func TestForeignChangeReplacesAnUnsharedVersion_I1(t *testing.T) {
 	b := leasedBench(t)

@@ -125,10 +125,16 @@ func TestFailedCompactionLeavesTheIndex(t *testing.T) {
 		do     func(*testing.T, *Store)
 		want   error
 	}{
-		"the disk is full": {1, fullDisk, unix.ENOSPC},
-		"the disk fills":   {3, fullDisk, unix.ENOSPC},
-		"many commits":     {3, commits(10, 50), ErrBusy},
-		"a spill":          {3, commits(1, 500), ErrBusy},
+		"the copy would just fit": {1, func(t *testing.T, s *Store) {
+			used, _ := s.space()
+			ballast := filepath.Join(s.dir, "ballast")
+			if err := os.Truncate(ballast, int64(fillDisk(t, ballast))-used*3/2); err != nil {
+				t.Fatal(err)
+			}
+		}, unix.ENOSPC},
+		"the disk fills": {3, fullDisk, unix.ENOSPC},
+		"many commits":   {3, commits(10, 50), ErrBusy},
+		"a spill":        {3, commits(1, 500), ErrBusy},
 		"the copy is damaged": {3, func(t *testing.T, s *Store) {
 			s.log.entries = []entry{{records, pair{key: string(samplePath(0))}}}
 		}, ErrDamaged},

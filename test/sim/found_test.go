@@ -30,7 +30,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"a flood ends while the clock is set back":        run{among: allFaults, renames: true}.draw(260930),
 		"a copy replaces a name that was just linked to":  draw(4637019503159097602, allFaults),
 		"removed after an apply that failed late":         run{among: allFaults, shuffles: true}.draw(7409544641860371061),
-		"a crash just as a kept change may be recorded":   drawBeside(21620),
+		"a restart as a kept change may be recorded":      drawBeside(21620),
 		"a link is broken beside the holder":              drawBeside(26516),
 		"a folder replaces an unsent file beside it":      drawBeside(11870),
 		"a missing content in a unit that nobody holds":   drawBeside(8295),
