@@ -28,6 +28,7 @@ func newPruner(c *Core, s Start) *pruner {
 
 const (
 	pruneBatch    = 2000                   // tombstones visited in one step
+	pruneGap      = 20 * time.Millisecond  // between two batches, or each event in the queue would wait for one of its own
 	pruneRest     = 100 * time.Millisecond // the least pause between two passes
 	prunePause    = 20 * time.Microsecond  // the pause per record visited
 	unitPause     = 200 * time.Microsecond // the pause per unit with split state, which each pass visits
@@ -47,7 +48,8 @@ type prunePass struct {
 	front   signature.VersionVector // what all members had applied when it began
 	later   map[signature.Path]bool
 	visited int
-	next    time.Time // when the next pass may begin
+	pausing bool      // the last step had a batch; only the next one can tell when that ended
+	next    time.Time // when the next pass or batch may begin
 	yields  time.Time // until when it waits for other work
 	passed  time.Time // when the last whole pass began
 }
@@ -65,14 +67,17 @@ func (pr *pruner) inspected(p signature.Path) { pr.pass.due = pr.pass.due || pr.
 func (pr *pruner) plan(now time.Time, wake *wakeup) {
 	r := &pr.pass
 	r.due = r.due || pr.headsDue // we may have applied more
+	if !r.running && !r.due {
+		return
+	}
+	if r.pausing {
+		r.pausing, r.next = false, now.Add(pruneGap)
+	}
+	if r.next.After(now) {
+		wake.by(r.next)
+		return
+	}
 	if !r.running {
-		if !r.due {
-			return
-		}
-		if r.next.After(now) {
-			wake.by(r.next)
-			return
-		}
 		if pr.yields(now, wake) {
 			return
 		}
@@ -93,7 +98,7 @@ func (pr *pruner) plan(now time.Time, wake *wakeup) {
 		batch, r.running = pr.nextBatch()
 	}
 	pr.pruneAll(batch)
-	if r.running {
+	if r.pausing = r.running; r.running {
 		wake.by(now)
 		return
 	}

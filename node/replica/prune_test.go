@@ -526,3 +526,24 @@ func TestPruningYieldsToManyChangesButNotForEver(t *testing.T) {
 	y.now = y.now.Add(pruneYield)
 	y.want(false, "p")
 }
+
+// Each event of a small change would otherwise wait for a batch, and for one more for each event before it in the queue.
+func TestEventsPassALongPrunePass_I12(t *testing.T) {
+	g := newRig(t)
+	cs := g.nextChangeset(signature.Absent, numbered("%d-%d", 3*pruneBatch)...)
+	g.play(cs)
+	g.wait(time.Minute)
+	g.play(HeadIn{ID: benchPeer.Node, Known: cs.Changeset.Known, Applied: cs.Changeset.Known})
+	for i := 0; i < 10_000 && g.count.TombstonesDropped == 0; i++ {
+		g.wait(time.Millisecond)
+	}
+	for range 10 {
+		g.play(Hinted{Paths: []signature.Path{"f"}})
+	}
+	if n := g.count.TombstonesDropped; n != pruneBatch {
+		t.Errorf("%d were pruned before the events had passed", n)
+	}
+	if g.wait(time.Second); g.count.TombstonesDropped != 3*pruneBatch {
+		t.Errorf("%d were pruned in the end", g.count.TombstonesDropped)
+	}
+}
