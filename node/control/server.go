@@ -133,7 +133,6 @@ func (s *Server) handler(metrics http.Handler) http.Handler {
 	read("GET /readyz", s.readyz)
 	change("POST /v1/nodes/remove", s.removeNode)
 	change("POST /v1/conflicts/drop", s.drop)
-	change("POST /v1/brakes/release", s.releaseBrake)
 	change("POST /v1/units/handover", s.handOver)
 	change("POST /v1/units/checkpoint", s.checkpoint)
 	change("POST /v1/units/snapshot", s.snapshot)
@@ -150,6 +149,7 @@ func (s *Server) handler(metrics http.Handler) http.Handler {
 	mux.Handle("POST /v1/units/resolve", s.allow(s.access.mayChange, withoutTimeout(answer(s.resolveUnit))))
 	mux.Handle("POST /v1/units/recall", s.allow(s.access.mayChange, withoutTimeout(answer(s.recall))))
 	mux.Handle("POST /v1/conflicts/restore", s.allow(s.access.mayChange, withoutTimeout(answer(s.restore))))
+	mux.Handle("POST /v1/brakes/release", s.allow(s.access.mayChange, withoutTimeout(answer(s.releaseBrake))))
 	mux.Handle("POST /v1/repair", s.allow(s.access.mayChange, withoutTimeout(answer(s.repair))))
 	mux.Handle("GET /metrics", s.allowTimed(s.access.mayRead, metrics))
 	return mux

@@ -3,10 +3,8 @@ package keep
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
-	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
@@ -19,21 +17,30 @@ import (
 // They go sooner if the file system reaches its reserve, or has no room for what waits.
 const sparedFor = 5 * time.Minute
 
-// onSpared runs f on the spared deletions, oldest first, if there are any.
-func (st *Store) onSpared(ctx context.Context, f func(*inspect.Root, *disk.Tree, []disk.Spared) error) {
-	st.root.With(ctx, func(r *inspect.Root) {
-		d, err := st.root.Open(r)
-		if err == nil {
-			defer d.Close()
-			var all []disk.Spared
-			if all, err = d.Spared(); err == nil && len(all) > 0 {
-				err = f(r, d, all)
-			}
+// tryOnSpared runs f on the spared deletions, oldest first, if there are any.
+func (st *Store) tryOnSpared(ctx context.Context, f func(*inspect.Root, *disk.Tree, []disk.Spared) error) (err error) {
+	ran := st.root.With(ctx, func(r *inspect.Root) {
+		var d *disk.Tree
+		if d, err = st.root.Open(r); err != nil {
+			return
 		}
-		if err != nil {
-			st.tree.Log.Warn("deletions that are kept for a while", "err", err)
+		defer d.Close()
+		var all []disk.Spared
+		if all, err = d.Spared(); err == nil && len(all) > 0 {
+			err = f(r, d, all)
 		}
 	})
+	if !ran {
+		return ctx.Err()
+	}
+	return err
+}
+
+// onSpared is tryOnSpared where nobody waits for the result.
+func (st *Store) onSpared(ctx context.Context, f func(*inspect.Root, *disk.Tree, []disk.Spared) error) {
+	if err := st.tryOnSpared(ctx, f); err != nil && ctx.Err() == nil {
+		st.tree.Log.Warn("deletions that are kept for a while", "err", err)
+	}
 }
 
 // expireFor is how long the removal of spared deletions keeps other jobs waiting. The rest is queued behind them.
@@ -88,7 +95,7 @@ func (st *Store) queueExpiry() {
 	})
 }
 
-// ForgetSpared removes all spared deletions, after an operator has confirmed them.
+// ForgetSpared removes all spared deletions, after an operator has decided on them.
 func (st *Store) ForgetSpared(ctx context.Context) {
 	st.onSpared(ctx, func(_ *inspect.Root, d *disk.Tree, all []disk.Spared) error {
 		var errs []error
@@ -117,25 +124,14 @@ func (st *Store) CountSpared(ctx context.Context) (n int64) {
 	return n
 }
 
-// hintsAtOnce bounds the paths of one hint.
-const hintsAtOnce = 4096
-
-// Undelete restores the given spared paths, or all if deleted is nil. They replicate like a user's edit.
-func (st *Store) Undelete(ctx context.Context, deleted map[signature.Path]bool) {
-	var back []signature.Path
-	st.onSpared(ctx, func(_ *inspect.Root, d *disk.Tree, all []disk.Spared) (err error) {
+// Undelete restores the given spared paths, or all if deleted is nil, and returns them. After an error the rest stays spared.
+func (st *Store) Undelete(ctx context.Context, deleted map[signature.Path]bool) (back []signature.Path, err error) {
+	err = st.tryOnSpared(ctx, func(_ *inspect.Root, d *disk.Tree, _ []disk.Spared) (err error) {
 		back, err = d.Undelete(ctx, func(p signature.Path) bool { return deleted == nil || deleted[p] })
-		errs := []error{err}
-		for _, s := range all {
-			if err == nil {
-				errs = append(errs, d.DropSpared(s))
-			}
-		}
-		return errors.Join(errs...)
+		return err
 	})
-	st.tree.Log.Info("deletions taken back", "paths", len(back))
-	slices.Sort(back)                                   // folders first
-	for some := range slices.Chunk(back, hintsAtOnce) { // the monitor ignores our own process
-		st.tree.Post(ctx, replica.Hinted{Paths: some})
+	if err == nil {
+		st.ForgetSpared(ctx)
 	}
+	return back, err
 }

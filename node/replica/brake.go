@@ -76,6 +76,7 @@ type brake struct {
 	// before the brake was pulled: an operator may want them back. A name that may have been
 	// renamed has the time of that.
 	deleted     [2]map[signature.Path]time.Time
+	overflowed  [2]bool   // that map of deleted had no room for a name
 	forgot      bool      // pulled before the restart, so deleted is incomplete
 	peakLoss    int       // the greatest loss since the brake was pulled
 	currentLoss int       // the loss now
@@ -278,6 +279,9 @@ func (b *brake) released(r signature.Record, d signature.Dot) bool {
 	return b.state.Released.Covers(d)
 }
 
+// pin forgets what cameBack compares with, so that only an operator lets the braked deletions through.
+func (b *brake) pin(fx *Effects) { b.state.Pulled, fx.Save = Pulled{}, true }
+
 // undo records each braked path as it is here, in a version that replaces its deletion. Paths in
 // conflict are left alone.
 func (b *brake) undo(now time.Time, fx *Effects) {
@@ -345,9 +349,9 @@ func (c *Core) BrakedPaths(max int) (paths []signature.Path, by map[signature.No
 }
 
 // RecentlyDeleted lists what peers' deletions removed since shortly before the brake was pulled. It
-// is nil if a restart has lost that.
+// is nil if a restart has lost that, or there was too much to remember.
 func (c *Core) RecentlyDeleted() map[signature.Path]bool {
-	if c.brake.forgot {
+	if c.brake.forgot || slices.Contains(c.brake.overflowed[:], true) {
 		return nil
 	}
 	all := map[signature.Path]bool{}

@@ -149,15 +149,23 @@ func (b *brake) countApplied(t ApplyTask, released bool) {
 				d.stake = stake{}
 			}
 		}
-		if !released && len(b.deleted[0]) < maxCame {
-			if b.deleted[0] == nil {
-				b.deleted[0] = map[signature.Path]time.Time{}
-			}
-			b.deleted[0][t.Path] = renamed
+		if !released {
+			b.rememberDeleted(t.Path, renamed)
 		}
 		for i := since; i < brakeSlots; i++ {
 			b.high[i]--
 		}
+	}
+}
+
+func (b *brake) rememberDeleted(p signature.Path, renamed time.Time) {
+	switch {
+	case b.deleted[0] == nil:
+		b.deleted[0] = map[signature.Path]time.Time{p: renamed}
+	case len(b.deleted[0]) < maxCame:
+		b.deleted[0][p] = renamed
+	default:
+		b.overflowed[0] = true
 	}
 }
 
@@ -222,6 +230,7 @@ func (b *brake) roll(now time.Time) {
 		b.came[0], b.came[1] = nil, b.came[0]
 		if !b.pulled() {
 			b.deleted[0], b.deleted[1] = nil, b.deleted[0]
+			b.overflowed[0], b.overflowed[1] = false, b.overflowed[0]
 		}
 	}
 }

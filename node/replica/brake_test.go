@@ -444,6 +444,16 @@ func TestBrake_I6(t *testing.T) {
 			f.wait(10 * time.Second)
 			f.want(60, 0)
 		}},
+		{"the same once an undo has begun: still held, also after a restart", func(f *follower) {
+			f.make("a", 0, 100)
+			f.remove("a", 0, 80)
+			f.wait(10 * time.Second)
+			f.step(PinBrake{})
+			f.restart(brakeRule)
+			f.make("b", 0, 40)
+			f.wait(10 * time.Second)
+			f.want(100, 40)
+		}},
 		{"taken back: made again as it is here", func(f *follower) {
 			f.make("a", 0, 100)
 			f.remove("a", 0, 100)
@@ -528,4 +538,18 @@ func TestBrakeWaitsLongerTheLongerDeletionsCome_I6(t *testing.T) {
 	}
 	f.wait(10 * time.Second)
 	f.want(160, 160)
+}
+
+// An undo drops the spared files that the list omits.
+func TestRecentlyDeletedIsCompleteOrNil_I2(t *testing.T) {
+	f := newFollower(t, brakeRule)
+	for _, p := range numbered("%d-%d", maxCame+1) {
+		f.core.brake.countApplied(ApplyTask{Path: p, Expect: signature.Signature{Type: signature.File}}, false)
+	}
+	for age, unknown := range []bool{true, true, false} {
+		if got := f.core.RecentlyDeleted(); (got == nil) != unknown {
+			t.Errorf("after %d periods it lists %d; nil: %v", age, len(got), got == nil)
+		}
+		f.wait(brakeMemory)
+	}
 }

@@ -216,6 +216,8 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 		c.rulesChanged()
 	case Release:
 		c.brake.release(fx)
+	case PinBrake:
+		c.brake.pin(fx)
 	case Undo:
 		c.brake.undo(now, fx)
 	case Accept:

@@ -84,6 +84,8 @@ type (
 	}
 	// Release: an operator lets the braked deletions through.
 	Release struct{}
+	// PinBrake: an Undo will follow. The brake must not let go because of what is restored before that.
+	PinBrake struct{}
 	// Undo: an operator wants the braked paths restored on all nodes.
 	Undo struct{}
 	// BlockUnits: nothing may be applied into these units, and why. It replaces the last one.
@@ -119,6 +121,7 @@ func (Applied) event()     {}
 func (Stored) event()      {}
 func (Rules) event()       {}
 func (Release) event()     {}
+func (PinBrake) event()    {}
 func (Undo) event()        {}
 func (BlockUnits) event()  {}
 func (Quiesce) event()     {}

@@ -18,6 +18,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/index"
+	"github.com/clsync/clsync/transfer/disk"
 )
 
 // maxBraked bounds the braked paths that are listed by name.
@@ -115,21 +116,60 @@ func (t *Tree) ReleaseBrake(ctx context.Context, undo bool) (control.Brake, erro
 		return control.Brake{}, fmt.Errorf("%w: tree %s is receive-only here, and sends nothing; run this on another node", control.ErrRefused, t.Name)
 	}
 	var brakes []control.Brake
-	var deleted map[signature.Path]bool
-	if err := t.CallIfOpened(ctx, func() { brakes, deleted = t.Brakes(), t.core.RecentlyDeleted() }); err != nil {
+	if err := t.CallIfOpened(ctx, func() { brakes = t.Brakes() }); err != nil {
 		return control.Brake{}, err
 	}
 	i := slices.IndexFunc(brakes, func(b control.Brake) bool { return b.Self })
 	if i < 0 {
 		return control.Brake{}, fmt.Errorf("%w: nothing is held back in tree %s on this node", control.ErrNotFound, t.Name)
 	}
+	if _, _, reason := t.Root.State(); undo && reason != nil {
+		return control.Brake{}, fmt.Errorf("%w: tree %s is stopped: %w; run this again once it goes on", control.ErrRefused, t.Name, reason)
+	}
 	brakes[i].Applied = t.Kept.CountSpared(ctx)
 	if undo {
-		t.Post(ctx, replica.Undo{})
-		t.QueueJob(func(ctx context.Context) { t.Kept.Undelete(ctx, deleted) })
-	} else {
-		t.Post(ctx, replica.Release{})
-		t.QueueJob(t.Kept.ForgetSpared)
+		return brakes[i], t.RunJob(ctx, t.undoDeletions)
 	}
+	t.Post(ctx, replica.Release{})
+	t.QueueJob(t.Kept.ForgetSpared)
 	return brakes[i], ctx.Err()
+}
+
+// undoDeletions is a job. The brake ends last, since the spared deletions expire without it. So an undo that fails or
+// is interrupted can be repeated.
+func (t *Tree) undoDeletions(ctx context.Context) error {
+	if _, err := t.Submit(ctx, replica.PinBrake{}); err != nil {
+		return err
+	}
+	var pulled bool
+	var deleted map[signature.Path]bool
+	if err := t.Call(ctx, func() { pulled, deleted = t.core.Braked().Paths > 0, t.core.RecentlyDeleted() }); err != nil {
+		return err
+	}
+	if !pulled {
+		return fmt.Errorf("%w: the brake of tree %s has ended meanwhile; the log says why", control.ErrNotFound, t.Name)
+	}
+	back, err := t.Kept.Undelete(ctx, deleted)
+	defer t.hintRestored(ctx, back)
+	if err != nil {
+		t.Log.Warn("not all deletions are taken back; the brake stays", "paths", len(back), "err", err)
+		return fmt.Errorf("%w: %w; the brake stays: mend that and run this again, or first remove %s to give up what is left there",
+			control.ErrRefused, err, filepath.Join(t.Config().Path, disk.SparedFolder))
+	}
+	t.Log.Info("deletions taken back", "paths", len(back))
+	if _, err := t.Submit(ctx, replica.Undo{}); err != nil {
+		return err
+	}
+	return t.Call(ctx, func() {}) // the loop commits first
+}
+
+// hintsAtOnce bounds the paths of one hint.
+const hintsAtOnce = 4096
+
+// hintRestored has the paths replicated like a user's edit. The monitor ignores our own process.
+func (t *Tree) hintRestored(ctx context.Context, paths []signature.Path) {
+	slices.Sort(paths) // folders first
+	for some := range slices.Chunk(paths, hintsAtOnce) {
+		t.Post(ctx, replica.Hinted{Paths: some})
+	}
 }

@@ -155,6 +155,45 @@ func TestBrake_I6(t *testing.T) {
 	c.AssertSilent(3 * time.Second)
 }
 
+// Without the brake, the deletions that had landed would expire, and be lost on all nodes.
+func TestFailedUndoCanBeRepeated_I2(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{Nodes: 2, TreeConfig: "brake_paths = 10\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	must(t, os.MkdirAll(a.Path("top", "landed"), 0o755))
+	must(t, os.Mkdir(a.Path("held"), 0o755))
+	write(t, a.Path("top", "landed", "f"), "the only copy\n")
+	for i := range 20 {
+		write(t, a.Path("held", name(i)), name(i))
+	}
+	c.WaitIdentical(wait)
+	must(t, os.RemoveAll(a.Path("top", "landed")))
+	c.WaitIdentical(wait)
+	must(t, os.RemoveAll(a.Path("held")))
+	c.Until("all have landed or are held back", wait, func() string {
+		left, err := os.ReadDir(b.Path("held"))
+		if n := b.TreeStatus().Braked; n == 0 || n < len(left) {
+			return fmt.Sprintf("%d of %d: %v", n, len(left), err)
+		}
+		return ""
+	})
+
+	command(t, "chattr", "+i", b.Path("top"))
+	out, err := b.Clsync("brake", "undo", "data")
+	command(t, "chattr", "-i", b.Path("top"))
+	if err == nil || !strings.Contains(err.Error(), "top/landed") || b.TreeStatus().Braked == 0 {
+		t.Fatalf("%d are held back after %q, %v", b.TreeStatus().Braked, out, err)
+	}
+	_, err = b.Clsync("brake", "undo", "data")
+	must(t, err)
+	b.Kill9() // what it has reported is durable
+	b.Start()
+	c.WaitIdentical(longWait)
+	if held, err := os.ReadDir(a.Path("held")); len(held) != 20 || read(t, a.Path("top", "landed", "f")) != "the only copy\n" {
+		t.Errorf("%d are back: %v", len(held), err)
+	}
+}
+
 // TestGreatRename_I6 renames everything, and nobody has to ask.
 func TestGreatRename_I6(t *testing.T) {
 	t.Parallel()

@@ -25,6 +25,9 @@ import (
 // WINDOW: if a crash interrupts a run, its deletions are not spared.
 const spared = "deleted"
 
+// SparedFolder is its path in the tree.
+const SparedFolder = signature.Private + "/" + spared
+
 // A Spared is what one run has deleted.
 type Spared struct {
 	When  time.Time
@@ -175,7 +178,8 @@ func (t *Tree) DropSpared(s Spared) error {
 }
 
 // Undelete restores the recently deleted paths that want accepts, and returns them. If something
-// else exists at a path by now, that stays, and the deleted object goes into the conflict store.
+// else exists at a path by now, that stays, and the deleted object goes into the conflict store. It stops at the
+// first error, or the entries of a folder that could not be made would go there too. Another call does the rest.
 func (t *Tree) Undelete(ctx context.Context, want func(signature.Path) bool) (back []signature.Path, err error) {
 	all, err := t.Spared()
 	if err != nil || len(all) == 0 {
@@ -187,30 +191,17 @@ func (t *Tree) Undelete(ctx context.Context, want func(signature.Path) bool) (ba
 	}
 	defer top.Close()
 	var folders []Apply
-	var errs []error
 	for _, s := range slices.Backward(all) { // folders were deleted after their entries
-		dir, err := openFolder(top, s.name)
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		for n, a := range slices.Backward(readManifest(dir)) {
-			if ctx.Err() != nil {
-				break
-			}
-			if a.Target.Exists() || !want(a.Path) {
-				continue
-			}
-			done, err := t.undelete(ctx, dir, strconv.Itoa(n), a)
-			if errs = append(errs, err); !done {
-				continue
-			}
+		err = t.undeleteRun(ctx, top, s, want, func(a Apply) {
 			if back = append(back, a.Path); a.Expect.Type == signature.Folder {
 				folders = append(folders, a)
 			}
+		})
+		if err != nil {
+			break
 		}
-		errs = append(errs, dir.Close())
 	}
+	errs := []error{err}
 	for _, a := range folders { // restoring their entries has changed their times
 		errs = append(errs, t.restoreFolderMetadata(a))
 	}
@@ -220,7 +211,36 @@ func (t *Tree) Undelete(ctx context.Context, want func(signature.Path) bool) (ba
 	if err := errors.Join(errs...); err != nil {
 		return back, fmt.Errorf("take back deletions: %w", err)
 	}
-	return back, ctx.Err()
+	return back, nil
+}
+
+func (t *Tree) undeleteRun(ctx context.Context, top *os.File, s Spared, want func(signature.Path) bool, restored func(Apply)) error {
+	dir, err := openFolder(top, s.name)
+	if errors.Is(err, unix.ENOTDIR) {
+		return nil // somebody else's file
+	}
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	for n, a := range slices.Backward(readManifest(dir)) {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if a.Target.Exists() || !want(a.Path) {
+			continue
+		}
+		done, err := t.undelete(ctx, dir, strconv.Itoa(n), a)
+		if done {
+			if restored(a); a.Expect.Type == signature.Folder {
+				err = t.restoreFolderMetadata(a) // after a crash, the next try takes the folder for a user's
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", a.Path.Quote(), err)
+		}
+	}
+	return nil
 }
 
 func (t *Tree) undelete(ctx context.Context, dir *os.File, name string, a Apply) (bool, error) {

@@ -46,8 +46,15 @@ func TestUndelete(t *testing.T) {
 		if len(all) != 2 || all[0].Files != 3 || all[0].Bytes != 11 || all[1].Files != 3 {
 			t.Errorf("spared are %+v", all)
 		}
-		back, err := b.tree.Undelete(context.Background(), func(p signature.Path) bool { return p != "other" })
+		must(t, os.WriteFile(b.at(SparedFolder+"/stray"), nil, 0o600))
+		back, err := b.tree.Undelete(context.Background(), func(p signature.Path) bool {
+			if mode := b.inspectPath("d").Sig.Mode; p.In("d") && mode != was["d"].Sig.Mode {
+				t.Errorf("a crash before %s would leave its folder with mode %o", p, mode)
+			}
+			return p != "other"
+		})
 		must(t, err)
+		must(t, os.Remove(b.at(SparedFolder+"/stray")))
 		slices.Sort(back)
 		if !slices.Equal(back, names[:5]) {
 			t.Errorf("back are %q", back)
