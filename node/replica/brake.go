@@ -279,30 +279,6 @@ func (b *brake) released(r signature.Record, d signature.Dot) bool {
 	return b.state.Released.Covers(d)
 }
 
-// pin forgets what cameBack compares with, so that only an operator lets the braked deletions through.
-func (b *brake) pin(fx *Effects) { b.state.Pulled, fx.Save = Pulled{}, true }
-
-// undo records each braked path as it is here, in a version that replaces its deletion. Paths in
-// conflict are left alone.
-func (b *brake) undo(now time.Time, fx *Effects) {
-	if !b.recorder.mayAuthor() {
-		return
-	}
-	paths, _ := b.BrakedPaths(len(b.pending.all) + b.pending.shelf.count)
-	for _, p := range paths {
-		r := b.get(p)
-		if len(distinct(r.Versions)) > 1 || b.applier.active[p] {
-			continue
-		}
-		v := signature.Version{Sig: b.recorder.currentSig(r), Stamp: now.UnixNano()}
-		if len(r.Versions) > 0 { // otherwise its tombstone was pruned elsewhere
-			v.Stamp = max(v.Stamp, r.Versions[0].Stamp+1)
-		}
-		b.override(r, v, nil, true, fx)
-	}
-	b.headsDue, fx.Save = true, true
-}
-
 // Brake returns what must be saved for Start.Brake. The caller must not change it.
 func (c *Core) Brake() BrakeState { return c.brake.state }
 
@@ -346,21 +322,4 @@ func (c *Core) BrakedPaths(max int) (paths []signature.Path, by map[signature.No
 	}
 	slices.Sort(paths)
 	return paths[:min(len(paths), max)], by
-}
-
-// RecentlyDeleted lists what peers' deletions removed since shortly before the brake was pulled. It
-// is nil if a restart has lost that, or there was too much to remember.
-func (c *Core) RecentlyDeleted() map[signature.Path]bool {
-	if c.brake.forgot || slices.Contains(c.brake.overflowed[:], true) {
-		return nil
-	}
-	all := map[signature.Path]bool{}
-	for _, deleted := range c.brake.deleted {
-		for p, renamed := range deleted {
-			if renamed.IsZero() || c.brake.state.Since.Sub(renamed) < brakeWindow { // one too many is better than one too few
-				all[p] = true
-			}
-		}
-	}
-	return all
 }

@@ -158,17 +158,6 @@ func (b *brake) countApplied(t ApplyTask, released bool) {
 	}
 }
 
-func (b *brake) rememberDeleted(p signature.Path, renamed time.Time) {
-	switch {
-	case b.deleted[0] == nil:
-		b.deleted[0] = map[signature.Path]time.Time{p: renamed}
-	case len(b.deleted[0]) < maxCame:
-		b.deleted[0][p] = renamed
-	default:
-		b.overflowed[0] = true
-	}
-}
-
 // countCreated notes that p was created here. A spool that is filled here and emptied elsewhere is no loss.
 func (b *brake) countCreated(now time.Time, p signature.Path) {
 	b.roll(now)

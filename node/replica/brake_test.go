@@ -553,3 +553,21 @@ func TestRecentlyDeletedIsCompleteOrNil_I2(t *testing.T) {
 		f.wait(brakeMemory)
 	}
 }
+
+// A file cannot be restored without its folder.
+func TestRecentlyDeletedHasTheFoldersOfItsFiles(t *testing.T) {
+	f := newFollower(t, brakeRule)
+	f.make("a", 0, 100)
+	folder := signature.Signature{Type: signature.Folder}
+	for _, task := range []ApplyTask{
+		{Path: "new", Target: folder}, {Path: "new2", Target: folder}, {Path: "old", Expect: folder},
+		{Path: "stays/d/f", Expect: signature.Signature{Type: signature.File}}, {Path: "stays/d", Expect: folder},
+	} {
+		f.core.brake.countApplied(task, false)
+	}
+	f.wait(2 * brakeWindow)
+	f.remove("a", 0, 100)
+	if got := f.core.RecentlyDeleted(); len(got) != 2 || !got["stays/d"] || !got["stays/d/f"] {
+		t.Errorf("it lists %v", got)
+	}
+}

@@ -151,6 +151,9 @@ func (t *Tree) undoDeletions(ctx context.Context) error {
 	}
 	back, err := t.Kept.Undelete(ctx, deleted)
 	defer t.hintRestored(ctx, back)
+	if ctx.Err() != nil {
+		return fmt.Errorf("%w: the tree is being stopped; the brake stays: run this again afterwards", control.ErrRefused)
+	}
 	if err != nil {
 		t.Log.Warn("not all deletions are taken back; the brake stays", "paths", len(back), "err", err)
 		return fmt.Errorf("%w: %w; the brake stays: mend that and run this again, or first remove %s to give up what is left there",
