@@ -11,7 +11,7 @@ import (
 
 // besideBulk measures small changes in one folder while another has very many, and in the tree that this leaves.
 func besideBulk(b *testing.B, on string, table *report) {
-	d := newDaemons(b, on, options{})
+	d := newDaemons(b, on, options{tree: "brake_percent = 100\n"})
 	x, y := d.trees()
 	files, n := 2*sized().many, 0
 	small := func(folder string) time.Duration {
@@ -47,5 +47,7 @@ func besideBulk(b *testing.B, on string, table *report) {
 	}
 	table.took("a small change afterwards", d.name(), took)
 	table.ours("a small change afterwards: CPU", "ms", ms(used(b)-before)/float64(len(took)), "")
+	equal(b, d)
+	beside("are deleted", exec.Command("rm", "-r", x+"/renamed"))
 	equal(b, d)
 }
