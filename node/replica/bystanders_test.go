@@ -113,6 +113,12 @@ func TestBacklogWaitsForAnAck_I12(t *testing.T) {
 		"no peer":      func(g *rig) { g.play(PeerDown{ID: benchPeer.Node}) },
 		"another peer": func(g *rig) { g.play(PeerUp{ID: signature.NodeID{99}}) },
 		"a standstill": func(g *rig) { g.play(Quiesce{On: true}) },
+		"many deletions": func(g *rig) {
+			for _, p := range numbered("gone%d-%d", longBacklog+1) {
+				g.inspector.noteVanished(g.now, 0, signature.Record{Path: p})
+			}
+			g.play(Tick{})
+		},
 	} {
 		g := newRig(t)
 		g.fail = func(ev Event) {

@@ -197,8 +197,9 @@ func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 
 // outrunsPeers reports whether a backlog should wait for an ack. If it were recorded faster than any peer merges it, each
 // changeset would be larger than the last, and a bystander would wait for all of it. A workload that stands still waits for no peer.
+// Nor does a mass deletion, which the peers' brakes might then take for a trickle.
 func (in *inspector) outrunsPeers(now time.Time, wake *wakeup) bool {
-	if in.dirty.ready.Len() <= inspectBatch || len(in.quiesced) > 0 || len(in.peers.connected) == 0 {
+	if in.dirty.ready.Len() <= inspectBatch || len(in.quiesced) > 0 || len(in.vanished) > longBacklog || len(in.peers.connected) == 0 {
 		return false
 	}
 	left := ackWait
