@@ -30,7 +30,7 @@ func (r BrakeRule) near(loss, entries int) bool {
 type BrakeState struct {
 	Since    time.Time               // when it was pulled; zero: it is not
 	Released signature.VersionVector // deletions that were released
-	Pulled   Pulled                  // zero if unknown
+	Pulled   Pulled                  // zero if unknown, or once an undo has begun
 }
 
 // Pulled is what the tree was when its brake was pulled.
@@ -76,8 +76,7 @@ type brake struct {
 	// before the brake was pulled: an operator may want them back. A name that may have been
 	// renamed has the time of that.
 	deleted     [2]map[signature.Path]time.Time
-	overflowed  [2]bool   // that map of deleted had no room for a name
-	forgot      bool      // pulled before the restart, so deleted is incomplete
+	incomplete  [2]bool   // that map of deleted may lack names: it was full, or the daemon has restarted
 	peakLoss    int       // the greatest loss since the brake was pulled
 	currentLoss int       // the loss now
 	lastShrank  time.Time // when it last shrank
@@ -107,13 +106,13 @@ const (
 
 func newBrake(c *Core, s BrakeState) *brake {
 	return &brake{
-		Core:   c,
-		rule:   c.cfg.Brake,
-		state:  BrakeState{s.Since, s.Released.Clone(), s.Pulled},
-		braked: map[signature.Path]bool{},
-		tally:  map[contentKey]tally{},
-		forgot: !s.Since.IsZero(),
-		spent:  map[contentKey]int{},
+		Core:       c,
+		rule:       c.cfg.Brake,
+		state:      BrakeState{s.Since, s.Released.Clone(), s.Pulled},
+		braked:     map[signature.Path]bool{},
+		tally:      map[contentKey]tally{},
+		incomplete: [2]bool{len(c.known) > 0},
+		spent:      map[contentKey]int{},
 	}
 }
 
@@ -170,7 +169,7 @@ func (b *brake) pullOrRelease(now time.Time, loss, entries int, fx *Effects, wak
 		b.release(fx)
 	case !b.pulled() && b.excess > 0 && b.rule.broken(loss, entries):
 		b.state.Since, b.state.Pulled = now, Pulled{Entries: entries, Gone: b.recentLoss()}
-		b.peakLoss, b.currentLoss, b.forgot = 0, 0, false
+		b.peakLoss, b.currentLoss = 0, 0
 		fx.Save, b.headsDue = true, true
 		fx.Notices = append(fx.Notices, Notice{Kind: NoticeBrake, Text: fmt.Sprintf(
 			"pulled: deletions made elsewhere would take %d of %d paths; %d of them are held back", loss, entries, b.excess)})

@@ -219,7 +219,7 @@ func (b *brake) roll(now time.Time) {
 		b.came[0], b.came[1] = nil, b.came[0]
 		if !b.pulled() {
 			b.deleted[0], b.deleted[1] = nil, b.deleted[0]
-			b.overflowed[0], b.overflowed[1] = false, b.overflowed[0]
+			b.incomplete[0], b.incomplete[1] = false, b.incomplete[0]
 		}
 	}
 }

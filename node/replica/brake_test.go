@@ -454,6 +454,18 @@ func TestBrake_I6(t *testing.T) {
 			f.wait(10 * time.Second)
 			f.want(100, 40)
 		}},
+		{"pulled after a restart: what had landed is unknown, and not nothing", func(f *follower) {
+			f.make("a", 0, 100)
+			f.remove("a", 0, 40)
+			f.wait(20 * time.Second)
+			f.restart(brakeRule)
+			f.remove("a", 40, 100)
+			f.wait(time.Hour)
+			f.want(60, 60)
+			if lost := f.core.RecentlyDeleted(); lost != nil {
+				f.t.Errorf("lost are %v", lost)
+			}
+		}},
 		{"taken back: made again as it is here", func(f *follower) {
 			f.make("a", 0, 100)
 			f.remove("a", 0, 100)

@@ -40,14 +40,14 @@ func (b *brake) rememberDeleted(p signature.Path, renamed time.Time) {
 	case len(b.deleted[0]) < maxCame:
 		b.deleted[0][p] = renamed
 	default:
-		b.overflowed[0] = true
+		b.incomplete[0] = true
 	}
 }
 
 // RecentlyDeleted lists what peers' deletions removed since shortly before the brake was pulled. It
 // is nil if a restart has lost that, or there was too much to remember.
 func (c *Core) RecentlyDeleted() map[signature.Path]bool {
-	if c.brake.forgot || slices.Contains(c.brake.overflowed[:], true) {
+	if slices.Contains(c.brake.incomplete[:], true) {
 		return nil
 	}
 	all := map[signature.Path]bool{}
