@@ -73,7 +73,11 @@ func (c *Client) Brakes(ctx context.Context, tree string) ([]Brake, error) {
 
 // ReleaseBrake applies the braked deletions of a tree or, with undo, restores the paths on all nodes.
 func (c *Client) ReleaseBrake(ctx context.Context, tree string, undo bool) (b Brake, err error) {
-	return b, c.askBy(ctx, &c.noTimeout, http.MethodPost, "/v1/brakes/release", brakeRelease{tree, undo}, &b)
+	by := &c.http
+	if undo {
+		by = &c.noTimeout
+	}
+	return b, c.askBy(ctx, by, http.MethodPost, "/v1/brakes/release", brakeRelease{tree, undo}, &b)
 }
 
 // RemoveNode takes a node out of the cluster for good.

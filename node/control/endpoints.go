@@ -1,6 +1,7 @@
 package control
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -96,7 +97,12 @@ func (s *Server) releaseBrake(r *http.Request) (any, error) {
 	if err := decode(r, &ask); err != nil {
 		return nil, err
 	}
-	b, err := s.engine.ReleaseBrake(r.Context(), ask.Tree, ask.Undo)
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+	defer cancel()
+	if ask.Undo { // it may have millions of files to restore
+		ctx = r.Context()
+	}
+	b, err := s.engine.ReleaseBrake(ctx, ask.Tree, ask.Undo)
 	s.audit(r, "released brake", err, "tree", ask.Tree, "paths", b.Paths, "undo", ask.Undo)
 	b.escape()
 	return b, err
