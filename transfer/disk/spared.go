@@ -178,7 +178,7 @@ func (t *Tree) DropSpared(s Spared) error {
 }
 
 // Undelete restores the recently deleted paths that want accepts, and returns them. If something
-// else exists at a path by now, that stays, and the deleted object goes into the conflict store. It stops at the
+// else exists at a path by now, or the path is unknown, the deleted object goes into the conflict store. It stops at the
 // first error, or the entries of a folder that could not be made would go there too. Another call does the rest.
 func (t *Tree) Undelete(ctx context.Context, want func(signature.Path) bool) (back []signature.Path, err error) {
 	all, err := t.Spared()
@@ -205,10 +205,7 @@ func (t *Tree) Undelete(ctx context.Context, want func(signature.Path) bool) (ba
 	for _, a := range folders { // restoring their entries has changed their times
 		errs = append(errs, t.restoreFolderMetadata(a))
 	}
-	if len(back) > 0 {
-		errs = append(errs, syncWhole(t.private))
-	}
-	if err := errors.Join(errs...); err != nil {
+	if err := errors.Join(append(errs, syncWhole(t.private))...); err != nil {
 		return back, fmt.Errorf("take back deletions: %w", err)
 	}
 	return back, nil
@@ -223,7 +220,11 @@ func (t *Tree) undeleteRun(ctx context.Context, top *os.File, s Spared, want fun
 		return err
 	}
 	defer dir.Close()
-	for n, a := range slices.Backward(readManifest(dir)) {
+	items := readManifest(dir)
+	if items == nil {
+		return t.keepUnexplained(ctx, dir)
+	}
+	for n, a := range slices.Backward(items) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -241,6 +242,17 @@ func (t *Tree) undeleteRun(ctx context.Context, top *os.File, s Spared, want fun
 		}
 	}
 	return nil
+}
+
+// keepUnexplained moves the objects of a run into the conflict store, since their paths were lost with its manifest.
+func (t *Tree) keepUnexplained(ctx context.Context, dir *os.File) error {
+	names, err := list(dir)
+	for _, name := range names {
+		if err == nil && name != manifest {
+			_, err = t.keep(ctx, dir, name, signature.Signature{}, unrecorded, "", Note{Why: "deleted elsewhere, and taken back after a crash, without its path"})
+		}
+	}
+	return err
 }
 
 func (t *Tree) undelete(ctx context.Context, dir *os.File, name string, a Apply) (bool, error) {

@@ -85,6 +85,23 @@ func TestUndelete(t *testing.T) {
 	})
 }
 
+// The manifest of a small run is not synced, so a power cut may leave it empty.
+func TestUndeleteKeepsWhatHasNoPath_I2(t *testing.T) {
+	onEach(t, false, func(t *testing.T, b *bench) {
+		b.tree.cfg.Spare = true
+		b.write("f", "the only copy")
+		l := b.inspectPath("f")
+		b.one(Done, Apply{Path: "f", Target: gone, Expect: l.Sig, Stat: l.Stat})
+		all, err := b.tree.Spared()
+		must(t, err)
+		must(t, os.Truncate(b.at(SparedFolder+"/"+all[0].name+"/"+manifest), 0))
+		back, err := b.tree.Undelete(context.Background(), func(signature.Path) bool { return true })
+		if k := b.kept(); err != nil || len(back) > 0 || len(k) != 1 || k[0].Sig != l.Sig.Bare() {
+			t.Errorf("back %q, kept %+v, %v", back, k, err)
+		}
+	})
+}
+
 func TestSparedSizeListsOnlyWhenItMust(t *testing.T) {
 	var s SparedSize
 	for i, step := range []struct {
