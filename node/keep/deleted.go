@@ -13,7 +13,8 @@ import (
 )
 
 // sparedFor is how long files that peers deleted stay in the private folder. If the brake is pulled
-// meanwhile, they may be part of the same mistake, and an operator can restore them with the rest.
+// meanwhile, they may be part of the same mistake, and an operator can restore them with the rest. So they
+// also stay for as long as the tree keeps shrinking.
 // They go sooner if the file system reaches its reserve, or has no room for what waits.
 const sparedFor = 5 * time.Minute
 
@@ -54,10 +55,10 @@ func (st *Store) ExpireSpared(ctx context.Context) (left bool) {
 	}
 	st.onSpared(ctx, func(r *inspect.Root, d *disk.Tree, all []disk.Spared) error {
 		left = true
-		pulled, needed := false, int64(0)
+		pulled, mayUndo, needed := false, false, int64(0)
 		err := st.tree.Call(ctx, func() {
 			core := st.tree.Core()
-			if pulled = core.Braked().Paths > 0; len(core.Stuck(1)) > 0 {
+			if pulled, mayUndo = core.Braked().Paths > 0, core.MayUndo(); len(core.Stuck(1)) > 0 {
 				needed = root.Space(core.State().PendingBytes)
 			}
 		})
@@ -70,7 +71,7 @@ func (st *Store) ExpireSpared(ctx context.Context) (left bool) {
 			if err != nil {
 				return err
 			}
-			if age := time.Since(s.When); age >= 0 && age < sparedFor && room > needed {
+			if age := time.Since(s.When); (mayUndo || age >= 0 && age < sparedFor) && room > needed {
 				return nil
 			}
 			if i > 0 && room > needed && time.Since(began) >= expireFor {
@@ -130,6 +131,7 @@ func (st *Store) Undelete(ctx context.Context, deleted map[signature.Path]bool) 
 		back, err = d.Undelete(ctx, func(p signature.Path) bool { return deleted == nil || deleted[p] })
 		return err
 	})
+	st.ReadCatalog(ctx) // some may have gone into the conflict store
 	if err == nil {
 		st.ForgetSpared(ctx)
 	}

@@ -40,7 +40,7 @@ type Pulled struct {
 }
 
 // The brake stops peers' deletions that would remove too much of the tree (I6). It counts those
-// applied within brakeWindow and all pending ones, over any number of changesets. A name whose
+// applied within brakeWindow or a decline, and all pending ones, over any number of changesets. A name whose
 // content arrives, or has just arrived, under another name was renamed and does not count. While
 // the brake is pulled, the deletions that count stay pending and everything else goes on.
 //
@@ -63,9 +63,10 @@ type brake struct {
 
 	// level falls with each applied deletion and rises with each applied creation. high has its
 	// maximum in each slot of the window, the latest first.
-	level  int
-	high   [brakeSlots]int
-	rolled time.Time
+	level   int
+	high    [brakeSlots]int
+	rolled  time.Time
+	decline decline
 
 	// made has the slots in which names were created here, in this brakeWindow and the last. No
 	// level counted them, so deleting them is no loss against older slots.
@@ -73,7 +74,7 @@ type brake struct {
 	slots int // that have gone by
 
 	// deleted has the names that peers deleted in this brakeMemory and the last, or since shortly
-	// before the brake was pulled: an operator may want them back. A name that may have been
+	// before a decline or the brake: an operator may want them back. A name that may have been
 	// renamed has the time of that.
 	deleted     [2]map[signature.Path]time.Time
 	incomplete  [2]bool   // that map of deleted may lack names: it was full, or the daemon has restarted
@@ -81,6 +82,7 @@ type brake struct {
 	currentLoss int       // the loss now
 	lastShrank  time.Time // when it last shrank
 
+	notUndone int // see NotUndone
 	// came has the names that arrived in this brakeMemory and the last, and still exist. spent
 	// counts those that have explained a deletion as a rename.
 	came    [2]map[signature.Path]contentKey
@@ -244,6 +246,7 @@ func (b *brake) release(fx *Effects) {
 	for i := range b.high {
 		b.high[i] = b.level
 	}
+	b.decline.earlier = 0
 	b.pending.reviewAll()
 	b.releaseShelved()
 	fx.Save, b.headsDue = true, true

@@ -202,8 +202,10 @@ func (b *brake) roll(now time.Time) {
 			break
 		}
 		b.rolled = b.rolled.Add(slot)
+		was := b.windowLoss()
 		copy(b.high[1:], b.high[:])
 		b.high[0] = b.level
+		b.decline.roll(b.rule, b.entries, was, b.windowLoss())
 		if b.slots++; b.slots%brakeSlots == 0 {
 			b.made[0], b.made[1] = nil, b.made[0]
 		}
@@ -217,12 +219,15 @@ func (b *brake) roll(now time.Time) {
 			b.forgetName(k)
 		}
 		b.came[0], b.came[1] = nil, b.came[0]
-		if !b.pulled() {
+		if !b.MayUndo() {
 			b.deleted[0], b.deleted[1] = nil, b.deleted[0]
 			b.incomplete[0], b.incomplete[1] = false, b.incomplete[0]
 		}
 	}
 }
 
-// recentLoss is how many entries the tree has lost within the window.
-func (b *brake) recentLoss() int { return slices.Max(b.high[:]) - b.level }
+// windowLoss is how many entries the tree has lost within the window.
+func (b *brake) windowLoss() int { return slices.Max(b.high[:]) - b.level }
+
+// recentLoss is the same within the window or the decline.
+func (b *brake) recentLoss() int { return b.decline.loss(b.entries, b.windowLoss()) }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"hash/crc32"
 	"testing"
 	"time"
 
@@ -44,6 +45,8 @@ func (f *follower) restart(rule BrakeRule) {
 	f.start(rule, Start{Seq: f.core.Seq(), Known: f.core.Known(), Brake: f.core.Brake()})
 }
 
+func inodeFor(p signature.Path) uint64 { return uint64(crc32.ChecksumIEEE([]byte(p))) }
+
 // step plays an event and applies what the core asks for, until it asks for nothing.
 func (f *follower) step(ev Event) {
 	for ev != nil {
@@ -55,7 +58,7 @@ func (f *follower) step(ev Event) {
 			for _, task := range fx.Apply {
 				r := ApplyResult{Task: task, Found: signature.Inspection{Path: task.Path, Sig: task.Target}}
 				if task.Target.Exists() {
-					r.Found.Stat = signature.Stat{Ino: uint64(len(task.Path)), CTime: 1, Inspected: int64(time.Hour)}
+					r.Found.Stat = signature.Stat{Ino: inodeFor(task.Path), CTime: 1, Inspected: int64(time.Hour)}
 				}
 				done.Results = append(done.Results, r)
 			}
@@ -113,6 +116,13 @@ func (f *follower) remove(prefix string, from, to int) {
 	})
 }
 
+func (f *follower) removeSlowly(prefix string, from, to int, each time.Duration) {
+	for i := from; i < to; i++ {
+		f.remove(prefix, i, i+1)
+		f.wait(each)
+	}
+}
+
 // user makes files here, by a user's hand.
 func (f *follower) user(prefix string, from, to int) {
 	var h Hinted
@@ -125,7 +135,7 @@ func (f *follower) user(prefix string, from, to int) {
 		for _, task := range fx.Inspect {
 			seen.Results = append(seen.Results, InspectResult{Task: task, Found: signature.Inspection{Path: task.Path,
 				Sig:  signature.Signature{Type: signature.Symlink, Target: "made here as " + string(task.Path)},
-				Stat: signature.Stat{Ino: 1, CTime: 1, Inspected: int64(time.Hour)}}})
+				Stat: signature.Stat{Ino: inodeFor(task.Path), CTime: 1, Inspected: int64(time.Hour)}}})
 		}
 		fx = f.core.Step(f.now, seen)
 	}
@@ -247,6 +257,56 @@ func TestBrake_I6(t *testing.T) {
 				f.wait(10 * time.Second)
 			}
 			f.want(0, 0)
+		}},
+		{"more than the rule's paths in each minute, for many minutes: held at half, and all can be undone", func(f *follower) {
+			f.make("a", 0, 400)
+			f.wait(2 * time.Minute)
+			f.removeSlowly("a", 0, 210, 4*time.Second)
+			f.want(200, 10)
+			if lost := f.core.RecentlyDeleted(); len(lost) != 200 {
+				f.t.Errorf("%d can be undone", len(lost))
+			}
+		}},
+		{"the same with a pause: followed, and nothing is spared for it afterwards", func(f *follower) {
+			f.make("a", 0, 180)
+			f.wait(2 * time.Minute)
+			f.removeSlowly("a", 0, 60, 2*time.Second)
+			if !f.core.MayUndo() {
+				f.t.Error("what has landed may expire while the tree shrinks")
+			}
+			f.wait(70 * time.Second)
+			if f.core.MayUndo() {
+				f.t.Error("what has landed may not expire")
+			}
+			f.removeSlowly("a", 60, 110, 2*time.Second)
+			f.want(70, 0)
+		}},
+		{"the same, and let go: later ones count from zero", func(f *follower) {
+			f.make("a", 0, 100)
+			f.wait(2 * time.Minute)
+			f.removeSlowly("a", 0, 52, 3*time.Second)
+			f.want(50, 2)
+			f.step(Release{})
+			f.remove("a", 52, 60)
+			f.wait(10 * time.Second)
+			f.want(40, 0)
+		}},
+		{"files are made here, and expire elsewhere minutes later: followed, also if they get fewer", func(f *follower) {
+			f.user("a", 0, 250)
+			f.wait(3 * time.Minute)
+			made := 250
+			for i := range 72 { // 60 go in each minute; at first as many come, and then 36
+				f.remove("a", 5*i, 5*i+5)
+				n := 5 - 2*(i/36)
+				f.user("a", made, made+n)
+				made += n
+				f.wait(5 * time.Second)
+				if i == 35 && f.core.MayUndo() {
+					f.t.Error("what has landed may not expire, although the tree keeps its size")
+				}
+			}
+			f.wait(10 * time.Second)
+			f.want(178, 0)
 		}},
 		{"files that come and go: followed", func(f *follower) {
 			f.make("a", 0, 20)
@@ -479,6 +539,21 @@ func TestBrake_I6(t *testing.T) {
 			}
 			f.wait(time.Minute)
 			f.want(100, 0)
+		}},
+		{"taken back while one is in conflict: that is told, and stays held", func(f *follower) {
+			f.make("a", 0, 100)
+			f.remove("a", 0, 100)
+			f.wait(time.Second)
+			third := signature.Actor{Node: signature.NodeID{7}, Incarnation: 1}
+			edit := signature.Version{Dot: signature.Dot{Actor: third, Seq: 1}, Stamp: 9, Sig: signature.Signature{Type: signature.Symlink, Target: "edited"}}
+			f.step(PeerUp{ID: third.Node})
+			f.step(ChangesetIn{From: third.Node, Changeset: signature.Changeset{Known: signature.VersionVector{f.peer: 100, third: 1},
+				Paths: []signature.PathVersions{{Path: "a007", Versions: []signature.Version{edit}}}}})
+			f.step(Undo{})
+			f.want(100, 1)
+			if n := f.core.NotUndone(); n != 1 {
+				f.t.Errorf("%d are said to be left out", n)
+			}
 		}},
 		{"switched off: lets go", func(f *follower) {
 			f.make("a", 0, 100)

@@ -12,16 +12,15 @@ import (
 // pin forgets what cameBack compares with, so that only an operator lets the braked deletions through.
 func (b *brake) pin(fx *Effects) { b.state.Pulled, fx.Save = Pulled{}, true }
 
-// undo records each braked path as it is here, in a version that replaces its deletion. Paths in
-// conflict are left alone.
+// undo records each braked path as it is here, in a version that replaces its deletion. It has to leave out
+// paths in conflict, and all while this node joins.
 func (b *brake) undo(now time.Time, fx *Effects) {
-	if !b.recorder.mayAuthor() {
-		return
-	}
 	paths, _ := b.BrakedPaths(len(b.pending.all) + b.pending.shelf.count)
+	b.notUndone = 0
 	for _, p := range paths {
 		r := b.get(p)
-		if len(distinct(r.Versions)) > 1 || b.applier.active[p] {
+		if !b.recorder.mayAuthor() || len(distinct(r.Versions)) > 1 || b.applier.active[p] {
+			b.notUndone++
 			continue
 		}
 		v := signature.Version{Sig: b.recorder.currentSig(r), Stamp: now.UnixNano()}
@@ -32,6 +31,9 @@ func (b *brake) undo(now time.Time, fx *Effects) {
 	}
 	b.headsDue, fx.Save = true, true
 }
+
+// NotUndone counts the braked deletions that the last Undo had to leave out.
+func (c *Core) NotUndone() int { return c.brake.notUndone }
 
 func (b *brake) rememberDeleted(p signature.Path, renamed time.Time) {
 	switch {

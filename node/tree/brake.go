@@ -163,7 +163,12 @@ func (t *Tree) undoDeletions(ctx context.Context) error {
 	if _, err := t.Submit(ctx, replica.Undo{}); err != nil {
 		return err
 	}
-	return t.Call(ctx, func() {}) // the loop commits first
+	var left int
+	if err := t.Call(ctx, func() { left = t.core.NotUndone() }); err != nil || left == 0 { // the loop commits first
+		return err
+	}
+	return fmt.Errorf("%w: %d deletions are still held back, because their conflicts are not decided or this node is joining; "+
+		"clsync status tells what it waits for: run this again afterwards", control.ErrRefused, left)
 }
 
 // hintsAtOnce bounds the paths of one hint.
