@@ -59,7 +59,8 @@ type brake struct {
 	excess         int       // pending deletions that are no renames
 	lastGrew       time.Time // when excess last grew
 	nearLimitSince time.Time // when the loss came near the limit
-	waitingSince   time.Time // when deletions began to wait for more
+	waitingSince   time.Time // when deletions began to wait for more, or last got many more
+	leftThen       int       // the entries that they would have left then
 
 	// level falls with each applied deletion and rises with each applied creation. high has its
 	// maximum in each slot of the window, the latest first.
@@ -103,7 +104,7 @@ const (
 	maxCame     = 1 << 17         // names per map; further ones count as not renamed, or as old
 	brakeCalm   = 2 * time.Second
 	brakePause  = 300 * time.Millisecond // longer than a sender gathers a stream of changes
-	brakeRest   = 5 * time.Second        // the longest that deletions near the limit wait
+	brakeRest   = 5 * time.Second        // the longest that deletions near the limit wait while few more arrive
 )
 
 func newBrake(c *Core, s BrakeState) *brake {
@@ -179,7 +180,8 @@ func (b *brake) pullOrRelease(now time.Time, loss, entries int, fx *Effects, wak
 }
 
 // waitsForMore reports whether deletions near the limit wait to see if more arrive. The longer they
-// have been arriving, the longer the pause that counts as their end.
+// have been arriving, the longer the pause that counts as their end. Without a pause they wait for brakeRest, and on
+// while the tree that they would leave shrinks fast: that soon ends, or pulls the brake.
 func (b *brake) waitsForMore(now time.Time, loss, entries int, wake *wakeup) bool {
 	near := !b.pulled() && b.rule.near(loss, entries)
 	if !near {
@@ -191,12 +193,13 @@ func (b *brake) waitsForMore(now time.Time, loss, entries int, wake *wakeup) boo
 		b.waitingSince = time.Time{}
 		return false
 	}
-	if b.waitingSince.IsZero() {
-		b.waitingSince = now
+	if left := b.entries - b.excess; b.waitingSince.IsZero() || b.leftThen-left > b.rule.Paths {
+		b.waitingSince, b.leftThen = now, left
 	}
 	arriving := min(brakeCalm, max(0, b.lastGrew.Sub(b.nearLimitSince)))
 	due := b.lastGrew.Add(min(brakeCalm, brakePause+2*arriving))
-	if last := b.waitingSince.Add(brakeRest); last.Before(due) {
+	inBatches := b.excess > b.cfg.Vanished/2 // their sender needs seconds for each, so no shorter pause is their end
+	if last := b.waitingSince.Add(brakeRest); last.Before(due) || inBatches {
 		due = last
 	}
 	if due.After(now) && !b.waitingSince.After(now) {

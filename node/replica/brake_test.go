@@ -627,6 +627,37 @@ func TestBrakeWaitsLongerTheLongerDeletionsCome_I6(t *testing.T) {
 	f.want(160, 160)
 }
 
+func TestBrakeWaitsWhileTheTreeWouldShrinkFast_I6(t *testing.T) {
+	rule := BrakeRule{Percent: 50, Paths: 20}
+	f := newFollower(t, rule)
+	f.make("a", 0, 400)
+	for i := 0; i < 400; i += 10 {
+		f.remove("a", i, i+10)
+		f.wait(250 * time.Millisecond)
+	}
+	f.want(350, 350)
+
+	f = newFollower(t, rule) // in batches, which take their sender long
+	f.core.cfg.Vanished = 80
+	f.make("a", 0, 400)
+	for i := 0; i < 400; i += 80 {
+		f.remove("a", i, i+80)
+		f.wait(4 * time.Second)
+	}
+	f.want(400, 400)
+
+	f = newFollower(t, rule) // a spool that has fallen behind keeps its size
+	f.make("a", 0, 600)
+	f.remove("a", 0, 80)
+	for i := 80; i < 880; i += 10 {
+		f.wait(250 * time.Millisecond)
+		f.make("a", i+520, i+530)
+		f.remove("a", i, i+10)
+	}
+	f.wait(10 * time.Second)
+	f.want(520, 0)
+}
+
 // An undo drops the spared files that the list omits.
 func TestRecentlyDeletedIsCompleteOrNil_I2(t *testing.T) {
 	f := newFollower(t, brakeRule)

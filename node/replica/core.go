@@ -26,6 +26,8 @@ type Config struct {
 	// Window is how many paths are pending before further ones are shelved, and Crowd how many names of a file
 	// are a crowd. Both trade memory and time, and change no outcome. 0 is the default.
 	Window, Crowd int
+	// Vanished is how many paths that were found absent are recorded together. 0 is the default.
+	Vanished int
 	// Flood is how many names of one folder in one Hinted count towards a flood. 0 is the default. A tree with units has no floods.
 	Flood int
 	// SlowCopy is the size from which a file is copied beside the batches. 0 is the default.
@@ -119,6 +121,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 	}
 	cfg.Window, cfg.Crowd = cmp.Or(cfg.Window, defaultWindow), cmp.Or(cfg.Crowd, defaultCrowd)
 	cfg.SlowCopy, cfg.SmallFile = cmp.Or(cfg.SlowCopy, defaultSlowCopy), cmp.Or(cfg.SmallFile, defaultSmallFile)
+	cfg.Vanished = cmp.Or(cfg.Vanished, defaultVanished)
 	c := &Core{cfg: cfg, ix: ix, seq: s.Seq, known: s.Known.Clone(), live: map[signature.Path]int{}}
 	c.inspector = newInspector(c, s)
 	c.echo = newEchoFilter(c)

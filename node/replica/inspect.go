@@ -20,6 +20,7 @@ type inspector struct {
 	lastEvent       time.Time                     // of any path
 	vanished        map[signature.Path]time.Time  // found absent; since when it waits in case it was renamed
 	firstVanished   time.Time                     // none of them is older
+	overdue         []deadline                    // those of them that were due, and found no room in a batch
 	renaming        time.Time                     // when the new name of an old one of them was last found
 	vanishedFolders map[signature.Path]int64      // the folders among them, with the date of that change; also during their last inspection
 	otherNames      map[signature.Path]otherNames // of dirty paths that were renamed

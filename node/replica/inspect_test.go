@@ -392,3 +392,37 @@ func TestManyVanishedPathsAreDeletedAfterTheScan(t *testing.T) {
 	b.step(ScanDone{})
 	b.made(2*n, "after it")
 }
+
+// A batch takes memory for each path, and the loop does nothing else while it is recorded.
+func TestMassDeletionIsRecordedInBatches_I12(t *testing.T) {
+	const n, batch = 4 * longBacklog, 100
+	b := newBench(t)
+	b.cfg.Vanished = batch
+	var hint Hinted
+	for i := range uint64(n) {
+		hint.Paths = append(hint.Paths, signature.Path(fmt.Sprintf("%03d", i)))
+		b.put(hint.Paths[i], file(fmt.Sprint(i), 0o644), i+1, 1)
+	}
+	b.step(hint)
+	b.wait(time.Second)
+	clear(b.disk)
+	b.step(Hinted{Paths: []signature.Path{""}, Deep: true})
+	b.step(hint)
+	b.wait(time.Second)
+
+	fx := b.Step(b.now, ScanDone{})
+	if len(fx.Inspect) != batch || !fx.Wake.Equal(b.now) {
+		t.Fatalf("%d are inspected at once, and more after %v", len(fx.Inspect), fx.Wake.Sub(b.now))
+	}
+	var seen Inspected
+	for _, task := range fx.Inspect {
+		seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)})
+	}
+	last := hint.Paths[n-1]
+	b.put(last, file("made again", 0o644), n+1, 1)
+	b.step(seen)
+	b.made(2*n, "after the last batch")
+	if s := b.State(); s.Vanished > 0 || !b.get(last).OnDisk.Exists() {
+		t.Errorf("%d still wait, and what was made again is %+v", s.Vanished, b.get(last))
+	}
+}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -20,6 +21,10 @@ const (
 
 	hintGap = 300 * time.Millisecond // longer than the monitor gathers hints
 )
+
+// defaultVanished is how many deletions are recorded in one step. Each takes 4 KB of memory meanwhile. With fewer, more of a
+// mass deletion would be applied before the peers' brakes see its size.
+const defaultVanished = 1 << 14
 
 // mustAwaitRename reports whether the deletion of a path that was just found absent has to wait. A
 // large file that was unlinked waits too: if it is being replaced, the peers need it for a delta.
@@ -95,12 +100,51 @@ func (in *inspector) noteNewName(now time.Time, p signature.Path, stat signature
 // planVanished inspects vanished paths a last time, once no rename is likely to explain them.
 // fsnotify reports the two names of a rename one after the other.
 func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
+	if len(in.running) >= 2*maxInspecting {
+		return // the last batch is still running; other inspections leave room for one
+	}
+	resumed := len(in.overdue) > 0
+	if !resumed {
+		in.overdue = in.dueVanished(now, wake)
+	}
+	final := map[signature.Path]bool{}
+	for ; len(in.overdue) > 0 && len(final) < in.cfg.Vanished; in.overdue = in.overdue[1:] {
+		if d := in.overdue[0]; in.mayBeFinal(d.path) && in.vanished[d.path].Equal(d.at) {
+			final[d.path] = true
+		}
+	}
+	if len(in.overdue) == 0 {
+		in.overdue = nil
+	}
+	if resumed || len(in.overdue) > 0 {
+		wake.by(now)
+	}
+	if len(final) == 0 {
+		return
+	}
+	with := maps.Clone(final)
+	for p := range final {
+		delete(in.vanished, p)
+		in.dirty.drop(p)
+		if q, ok := p.Parent(); ok && in.running[q] == 0 {
+			with[q] = true // if it has vanished too, its own wait only begins
+		}
+	}
+	in.ask(now, slices.Collect(maps.Keys(with)), final, fx)
+}
+
+func (in *inspector) mayBeFinal(p signature.Path) bool {
+	return in.running[p] == 0 && !in.applier.active[p] && !in.renames.holds(p)
+}
+
+// dueVanished returns the vanished paths that have waited long enough, each with the beginning of its wait. A folder comes
+// before its entries, since its deletion is theirs too.
+func (in *inspector) dueVanished(now time.Time, wake *wakeup) (all []deadline) {
 	delay := in.vanishedDelay(now, wake)
 	if due := in.firstVanished.Add(delay); len(in.vanished) > longBacklog && due.After(now) {
 		wake.by(due)
-		return // or each step of a large scan would go through them all
+		return nil // or each step of a large scan would go through them all
 	}
-	var batch []signature.Path
 	in.firstVanished = now
 	for p, since := range in.vanished {
 		if since.Before(in.firstVanished) {
@@ -110,28 +154,16 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 		if len(in.vanished) <= longBacklog && in.hints[p].unlinked { // many would pull the brake before their copies arrive
 			wait = min(wait, unlinkedMax)
 		}
-		due := since.Add(wait)
-		switch {
-		case in.running[p] > 0 || in.applier.active[p] || in.renames.holds(p):
+		switch due := since.Add(wait); {
+		case !in.mayBeFinal(p):
 		case !due.After(now):
-			batch = append(batch, p)
+			all = append(all, deadline{since, p})
 		default:
 			wake.by(due)
 		}
 	}
-	if len(batch) == 0 {
-		return
-	}
-	final := setOf(batch)
-	with := maps.Clone(final)
-	for _, p := range batch {
-		delete(in.vanished, p)
-		in.dirty.drop(p)
-		if q, ok := p.Parent(); ok && in.running[q] == 0 {
-			with[q] = true // if it has vanished too, its own wait only begins
-		}
-	}
-	in.ask(now, slices.Collect(maps.Keys(with)), final, fx)
+	slices.SortFunc(all, func(a, b deadline) int { return cmp.Compare(a.path, b.path) })
+	return all
 }
 
 // vanishedDelay returns how long a vanished path waits for its new name to turn up: briefly if
