@@ -37,6 +37,7 @@ func (t *Tree) doJobs(ctx context.Context) error {
 		case <-sweep.C:
 			if t.Kept.Resting.Load() > 0 {
 				t.Kept.SweepGrace(ctx)
+				spared = true
 			}
 			spared = spared && t.Kept.ExpireSpared(ctx)
 			t.Scanner.SweepSnapshots(ctx)

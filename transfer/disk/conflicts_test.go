@@ -114,7 +114,7 @@ func TestKeepReplacedAndCopy(t *testing.T) {
 
 // crash runs an apply that ends at a failpoint as if the power had gone: nothing
 // of what the process would do after it is done.
-func (b *bench) crash(step string, a Apply) {
+func (b *bench) crash(step string, as ...Apply) {
 	b.t.Helper()
 	type dead struct{}
 	failpoint = func(s string, p signature.Path) {
@@ -128,7 +128,7 @@ func (b *bench) crash(step string, a Apply) {
 			b.t.Fatalf("did not come to %q", step)
 		}
 	}()
-	b.apply(a)
+	b.apply(as...)
 }
 
 func TestCrash(t *testing.T) {

@@ -243,8 +243,12 @@ func (t *Tree) sweepRun(ctx context.Context, id string, out *Swept) error {
 		return nil
 	}
 	items := readManifest(dir)
+	spareErr := t.spareLeftovers(ctx, dir, id, items)
+	if names, err = list(dir); err != nil {
+		return err
+	}
 	left, err := t.sweepAll(ctx, dir, names, items, out)
-	errs := []error{err}
+	errs := []error{spareErr, err}
 	for _, name := range names {
 		if strings.HasPrefix(name, besideNote) {
 			gone, err := t.sweepBeside(ctx, dir, name, id, items, out)

@@ -21,8 +21,6 @@ import (
 
 // spared is the folder for objects that other nodes deleted recently. A run's folder is
 // moved there with its manifest, so sparing costs one rename per run and no copy.
-//
-// WINDOW: if a crash interrupts a run, its deletions are not spared.
 const spared = "deleted"
 
 // SparedFolder is its path in the tree.
@@ -112,6 +110,41 @@ func (r *run) spareAll(rests bool) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// spareLeftovers spares what a run had deleted when a crash interrupted it, or had left to rest.
+func (t *Tree) spareLeftovers(ctx context.Context, dir *os.File, id string, items []Apply) error {
+	r := &run{t: t, dir: dir, id: id}
+	for n := range items {
+		it := &item{Apply: &items[n], dir: dir, name: strconv.Itoa(n), spared: true}
+		if t.cfg.Spare && it.Target.Type == signature.Absent && it.Keep == "" && t.isAsDeleted(ctx, it) {
+			r.items = append(r.items, it)
+		}
+	}
+	if len(r.items) == 0 {
+		return nil
+	}
+	return r.spareAll(true)
+}
+
+// isAsDeleted reports whether an item's slot has just what was to be deleted, and nobody may still write to it.
+func (t *Tree) isAsDeleted(ctx context.Context, it *item) bool {
+	pin, err := pinAt(it.dir, it.name)
+	if err != nil {
+		return false
+	}
+	defer pin.Close()
+	if it.Expect.Type == signature.Folder {
+		names, err := list(pin)
+		return err == nil && len(names) == 0
+	}
+	l, err := t.leaseIfFile(pin, it.Expect.Type)
+	if err != nil {
+		return false
+	}
+	defer l.release()
+	sig, _, err := t.root.Read(ctx, pin)
+	return err == nil && sig == it.Expect.Bare()
 }
 
 // spareNothing deletes the objects that were to be spared.

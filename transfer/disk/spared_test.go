@@ -85,6 +85,37 @@ func TestUndelete(t *testing.T) {
 	})
 }
 
+func TestUndeleteAfterACrash_I10(t *testing.T) {
+	onEach(t, false, func(t *testing.T, b *bench) {
+		rest(t, 0)
+		b.tree.cfg.Spare = true
+		must(t, os.Mkdir(b.at("d"), 0o750))
+		b.write("d/f", "the only copy")
+		b.write("d/late", "old")
+		b.write("last", "stays")
+		var batch []Apply
+		for _, p := range []string{"d/f", "d/late", "d", "last"} {
+			l := b.inspectPath(p)
+			batch = append(batch, Apply{Path: l.Path, Target: gone, Expect: l.Sig, Stat: l.Stat})
+		}
+		batch[3].Target, batch[3].Content = file("new"), b.stage("x", "new")
+		b.crash("exchange", batch...)
+		runs, err := list(b.tree.dirs[grace])
+		must(t, err)
+		b.write(".clsync/grace/"+runs[0]+"/1", "written since")
+
+		swept, err := b.tree.SweepGrace(context.Background())
+		if err != nil || len(swept.Kept) != 1 || swept.Kept[0].Path != "d/late" {
+			t.Errorf("swept %+v, %v", swept, err)
+		}
+		b.clean()
+		back, err := b.tree.Undelete(context.Background(), func(signature.Path) bool { return true })
+		if err != nil || len(back) != 2 || b.read("d/f") != "the only copy" || b.inspectPath("d").Sig != batch[2].Expect {
+			t.Errorf("back are %q, %v", back, err)
+		}
+	})
+}
+
 // The manifest of a small run is not synced, so a power cut may leave it empty.
 func TestUndeleteKeepsWhatHasNoPath_I2(t *testing.T) {
 	onEach(t, false, func(t *testing.T, b *bench) {
