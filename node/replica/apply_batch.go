@@ -147,7 +147,7 @@ func (b *batch) revive(p signature.Path) bool {
 // link takes the inode from a mate that is applied, or will be by then. It returns false if there is none.
 func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 	c := b.c
-	if len(c.links.groups[groupName(t.Version)]) == 0 {
+	if c.links.groups[groupName(t.Version)].len() == 0 {
 		return false // it has no mates
 	}
 	linked := false

@@ -33,7 +33,7 @@ func (ap *applier) independent(t *ApplyTask) bool {
 		return true
 	}
 	inPlace := t.Source == NoContent && t.Target.SameContent(t.Expect)
-	linked := t.Source == FromLink || t.Expect.Linkable() && t.Stat.Links > 1 || len(ap.links.groups[groupName(t.Version)]) > 0
+	linked := t.Source == FromLink || t.Expect.Linkable() && t.Stat.Links > 1 || ap.links.groups[groupName(t.Version)].len() > 0
 	return !inPlace && !linked
 }
 

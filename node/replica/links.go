@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"maps"
 	"math"
 	"slices"
 
@@ -16,12 +15,12 @@ import (
 type linkTracker struct {
 	*Core
 	// groups has the paths whose greatest version names a group. Most files have one name and are not in it.
-	groups map[signature.Dot]map[signature.Path]bool
+	groups map[signature.Dot]pathSet
 	crowds map[crowdKey]*crowd
 }
 
 func newLinkTracker(c *Core) *linkTracker {
-	return &linkTracker{Core: c, groups: map[signature.Dot]map[signature.Path]bool{}, crowds: map[crowdKey]*crowd{}}
+	return &linkTracker{Core: c, groups: map[signature.Dot]pathSet{}, crowds: map[crowdKey]*crowd{}}
 }
 
 // An inode on one of the disks of a tree.
@@ -46,23 +45,22 @@ func namedGroup(r signature.Record) signature.Dot {
 
 // regroup updates the groups when a record changes.
 func (li *linkTracker) regroup(was, is signature.Record) {
-	if len(was.Versions) > 0 && len(li.groups[groupName(was.Versions[0])]) > 0 && (len(is.Versions) == 0 || is.Versions[0].Dot != was.Versions[0].Dot) {
+	if len(was.Versions) > 0 && li.groups[groupName(was.Versions[0])].len() > 0 && (len(is.Versions) == 0 || is.Versions[0].Dot != was.Versions[0].Dot) {
 		li.pending.sourceChanged(was.Versions[0].Sig.Hash) // a mate that waits for a point may have counted on this name
 	}
 	if g := namedGroup(was); !g.IsZero() {
-		if delete(li.groups[g], was.Path); len(li.groups[g]) == 0 {
+		if li.groups[g] = li.groups[g].without(was.Path); li.groups[g].len() == 0 {
 			delete(li.groups, g)
 		}
 	}
 	if g := namedGroup(is); !g.IsZero() {
-		if li.groups[g] == nil {
-			li.groups[g] = map[signature.Path]bool{}
+		if li.groups[g].len() == 0 {
 			li.ix.ByDot(g, func(p signature.Path) bool {
 				li.pending.requeue(p) // it may have waited for a content that its new link has
 				return true
 			})
 		}
-		li.groups[g][is.Path] = true
+		li.groups[g] = li.groups[g].with(is.Path)
 	}
 }
 
@@ -96,9 +94,9 @@ func (c *Core) FileByStat(stat signature.Stat) (found signature.Record) {
 // then the one whose dot it is.
 func (li *linkTracker) inGroup(group signature.Dot) []signature.Path {
 	members := li.groups[group]
-	paths := slices.Sorted(maps.Keys(members))
+	paths := slices.Sorted(members.all)
 	li.ix.ByDot(group, func(q signature.Path) bool {
-		if !members[q] && groupName(li.get(q).Versions[0]) == group {
+		if !members.has(q) && groupName(li.get(q).Versions[0]) == group {
 			paths = append(paths, q)
 		}
 		return true
@@ -114,7 +112,7 @@ func (li *linkTracker) onInode(p signature.Path, stat signature.Stat, of facet, 
 // mates likewise yields the other paths that must be linked with the target of p.
 func (li *linkTracker) mates(p signature.Path, t target, yield func(signature.Record) bool) {
 	group := groupName(t.Version)
-	if len(li.groups[group]) == 0 {
+	if li.groups[group].len() == 0 {
 		return
 	}
 	li.eachKind(p, crowdKey{group: group}, facetOf(t.Sig), func(r signature.Record) bool {
@@ -125,7 +123,7 @@ func (li *linkTracker) mates(p signature.Path, t target, yield func(signature.Re
 
 // hasMates reports whether a group has a path other than p.
 func (li *linkTracker) hasMates(p signature.Path, group signature.Dot) bool {
-	n := len(li.groups[group])
+	n := li.groups[group].len()
 	return n > 1 || n == 1 && slices.ContainsFunc(li.inGroup(group), func(q signature.Path) bool { return q != p })
 }
 
@@ -203,7 +201,7 @@ func (li *linkTracker) linkedSince(r signature.Record) (linked bool) {
 // and no name of another group.
 func (li *linkTracker) linkedRight(r signature.Record, t target, stat signature.Stat) bool {
 	right := true
-	if stat.Links <= 1 && len(li.groups[groupName(t.Version)]) == 0 {
+	if stat.Links <= 1 && li.groups[groupName(t.Version)].len() == 0 {
 		return right
 	}
 	li.mates(r.Path, t, func(q signature.Record) bool {

@@ -29,6 +29,8 @@ func (s pathSet) without(p signature.Path) pathSet {
 	return s
 }
 
+func (s pathSet) has(p signature.Path) bool { return p != "" && p == s.first || s.more[p] }
+
 func (s pathSet) len() int {
 	if s.first == "" {
 		return len(s.more)

@@ -13,7 +13,9 @@ func TestPathSetIsASet(t *testing.T) {
 	var s pathSet
 	want, luck := map[signature.Path]bool{}, rand.New(rand.NewPCG(1, 1))
 	for range 1000 {
-		if p := signature.Path(rune('a' + luck.IntN(4))); want[p] {
+		if p := signature.Path(rune('a' + luck.IntN(4))); s.has(p) != want[p] {
+			t.Fatalf("has %s: %v", p, s.has(p))
+		} else if want[p] {
 			s = s.without(p)
 			delete(want, p)
 		} else {

@@ -25,7 +25,7 @@ func setAside(t *testing.T, c *Core) {
 		}
 		_, fetching := c.fetcher.running[p]
 		found := c.fetcher.isStaged(p, d) || c.pending.hasLocalSource(p, d)
-		if !c.pending.ready[p] && (!d.content || d.same || found || len(c.links.groups[d.group]) > 0) {
+		if !c.pending.ready[p] && (!d.content || d.same || found || c.links.groups[d.group].len() > 0) {
 			t.Errorf("%s could land and is set aside", p)
 		}
 		if d.content && !c.pending.lacking[d.lane()].Has(p) && !found && !fetching {

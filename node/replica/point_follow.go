@@ -241,7 +241,7 @@ func (pt *pointSet) provided(p signature.Path, d *pendingPath) bool {
 		return true
 	}
 	linked := false
-	if len(pt.links.groups[d.group]) > 0 {
+	if pt.links.groups[d.group].len() > 0 {
 		t, _ := pt.targetOf(pt.get(p))
 		pt.links.mates(p, t, func(q signature.Record) bool {
 			linked = pt.winnerApplied(q) || q.Path < p && pt.pending.all[q.Path] != nil && pt.at(q.Path) == pt.at(p)

@@ -111,7 +111,7 @@ func (rn *renamer) sumOf(r signature.Record) signature.Sum {
 	return signature.SumOfRenamed(r.Versions[0].Dot, rn.isLinked(r.Versions[0]))
 }
 
-func (rn *renamer) isLinked(v signature.Version) bool { return len(rn.links.groups[groupName(v)]) > 0 }
+func (rn *renamer) isLinked(v signature.Version) bool { return rn.links.groups[groupName(v)].len() > 0 }
 
 // write gives each name its version. Folders come before their children and go after them, so that none is ever implied.
 func (rn *renamer) write(m signature.Rename, paths []signature.Path) {

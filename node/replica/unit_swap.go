@@ -74,7 +74,7 @@ func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wake
 			return
 		}
 		onlyMetadata = onlyMetadata && d.typ == signature.Folder && us.get(p).OnDisk.Type == signature.Folder
-		if d.content && !d.same && !us.fetcher.isStaged(p, d) && !us.pending.hasLocalSource(p, d) && len(us.links.groups[d.group]) == 0 && !us.usableInSwap(p, us.fetcher.staged[p].target) {
+		if d.content && !d.same && !us.fetcher.isStaged(p, d) && !us.pending.hasLocalSource(p, d) && us.links.groups[d.group].len() == 0 && !us.usableInSwap(p, us.fetcher.staged[p].target) {
 			return // it is being fetched
 		}
 	}
@@ -171,7 +171,7 @@ func (us *unitSet) targetToFetch(it FetchItem) *fetchedTarget {
 		return nil
 	}
 	t, ok := us.targetOf(us.get(it.Path))
-	alone := t.Version.Sig.Group.IsZero() && len(us.links.groups[t.Version.Dot]) == 0
+	alone := t.Version.Sig.Group.IsZero() && us.links.groups[t.Version.Dot].len() == 0
 	if ok && t.Version.Dot == it.Dot && t.Form == signature.Plain && t.Sig.Hash == it.Hash && alone {
 		return &fetchedTarget{t, us.at(it.Path).branch}
 	}
