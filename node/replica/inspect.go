@@ -17,6 +17,7 @@ type inspector struct {
 	dirty           *schedule                     // to be inspected
 	running         map[signature.Path]int        // inspections asked for and not answered
 	hints           map[signature.Path]hint       // the events since the last inspection
+	peak            int                           // the largest backlog since memory was given back
 	lastEvent       time.Time                     // of any path
 	vanished        map[signature.Path]time.Time  // found absent; since when it waits in case it was renamed
 	firstVanished   time.Time                     // none of them is older
@@ -194,6 +195,7 @@ func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 		in.ask(now, in.withFolders(now, in.withOtherNames(in.takeDue(now, wake)), wake), nil, fx)
 	}
 	in.planVanished(now, fx, wake)
+	in.shrink()
 }
 
 // outrunsPeers reports whether a backlog should wait for an ack. If it were recorded faster than any peer merges it, each

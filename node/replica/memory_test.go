@@ -3,7 +3,9 @@ package replica
 import (
 	"fmt"
 	"reflect"
+	"runtime"
 	"testing"
+	"time"
 
 	"github.com/clsync/clsync/signature"
 )
@@ -46,5 +48,21 @@ func TestStandbyRemembersNoPaths_I12(t *testing.T) {
 	c.Step(epoch.Add(2*brakeMemory), Tick{})
 	if large := largeParts(reflect.ValueOf(c).Elem(), "core", n/2); len(large) > 0 || c.Applied()[other] != n+n/2 {
 		t.Errorf("applied %v; still large: %v", c.Applied(), large)
+	}
+}
+
+func TestMemoryOfABacklogIsGivenBack_I12(t *testing.T) {
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	b := newBench(t)
+	before := heap()
+	b.step(Hinted{Paths: numbered("%d-%d", 4*shrinkFrom)}) // of files that have gone again
+	b.wait(time.Second)
+	if kept := heap() - before; kept > 1<<20 || b.State().Dirty > 0 {
+		t.Errorf("%d bytes stay, with %+v", kept, b.State())
 	}
 }
