@@ -93,6 +93,31 @@ func client(t *testing.T, c *config.Config) *control.Client {
 	return cl
 }
 
+// A timedBrake notes which calls have a deadline.
+type timedBrake struct {
+	control.Engine
+	timed chan bool
+}
+
+func (e timedBrake) ReleaseBrake(ctx context.Context, _ string, _ bool) (control.Brake, error) {
+	_, ok := ctx.Deadline()
+	e.timed <- ok
+	return control.Brake{}, nil
+}
+
+func TestOnlyAnUndoOfTheBrakeMayTakeLong(t *testing.T) {
+	e := timedBrake{sample(), make(chan bool, 1)}
+	c := client(t, serve(t, e, nil))
+	for _, undo := range []bool{false, true} {
+		if _, err := c.ReleaseBrake(t.Context(), "www", undo); err != nil {
+			t.Fatal(err)
+		}
+		if timed := <-e.timed; timed == undo {
+			t.Errorf("undo %v has a deadline: %v", undo, timed)
+		}
+	}
+}
+
 func TestStatus(t *testing.T) {
 	c := serve(t, sample(), nil)
 	s, err := client(t, c).Status(t.Context())
