@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -59,9 +60,9 @@ type brake struct {
 	excess         int       // pending deletions that are no renames
 	lastGrew       time.Time // when excess last grew
 	nearLimitSince time.Time // when the loss came near the limit
-	waitingSince   time.Time // when deletions began to wait for more, or last got many more
+	waitingSince   time.Time // when deletions began to wait for more
+	surged         time.Time // when they last got many more
 	leftThen       int       // the entries that they would have left then
-
 	// level falls with each applied deletion and rises with each applied creation. high has its
 	// maximum in each slot of the window, the latest first.
 	level   int
@@ -181,7 +182,7 @@ func (b *brake) pullOrRelease(now time.Time, loss, entries int, fx *Effects, wak
 
 // waitsForMore reports whether deletions near the limit wait to see if more arrive. The longer they
 // have been arriving, the longer the pause that counts as their end. Without a pause they wait for brakeRest, and on
-// while the tree that they would leave shrinks fast: that soon ends, or pulls the brake.
+// while the tree that they would leave shrinks fast. That ends after brakeWindow, since all other deletions wait with them.
 func (b *brake) waitsForMore(now time.Time, loss, entries int, wake *wakeup) bool {
 	near := !b.pulled() && b.rule.near(loss, entries)
 	if !near {
@@ -194,12 +195,15 @@ func (b *brake) waitsForMore(now time.Time, loss, entries int, wake *wakeup) boo
 		return false
 	}
 	if left := b.entries - b.excess; b.waitingSince.IsZero() || b.leftThen-left > b.rule.Paths {
-		b.waitingSince, b.leftThen = now, left
+		b.waitingSince, b.surged, b.leftThen = cmp.Or(b.waitingSince, now), now, left
 	}
 	arriving := min(brakeCalm, max(0, b.lastGrew.Sub(b.nearLimitSince)))
 	due := b.lastGrew.Add(min(brakeCalm, brakePause+2*arriving))
 	inBatches := b.excess > b.cfg.Vanished/2 // their sender needs seconds for each, so no shorter pause is their end
-	if last := b.waitingSince.Add(brakeRest); last.Before(due) || inBatches {
+	if last := b.surged.Add(brakeRest); last.Before(due) || inBatches {
+		due = last
+	}
+	if last := b.waitingSince.Add(brakeWindow); last.Before(due) {
 		due = last
 	}
 	if due.After(now) && !b.waitingSince.After(now) {

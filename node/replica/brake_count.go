@@ -205,7 +205,7 @@ func (b *brake) roll(now time.Time) {
 		was := b.windowLoss()
 		copy(b.high[1:], b.high[:])
 		b.high[0] = b.level
-		b.decline.roll(b.rule, b.entries, was, b.windowLoss())
+		b.decline.roll(b.rule, b.entries, b.excess, was, b.windowLoss())
 		if b.slots++; b.slots%brakeSlots == 0 {
 			b.made[0], b.made[1] = nil, b.made[0]
 		}

@@ -4,18 +4,19 @@ package replica
 // the deletions of peers. All its losses count, however long it lasts. Otherwise a large tree would have no
 // brake: neither rm nor this node can delete half of it within one window.
 type decline struct {
-	sizes   [brakeSlots]int // the tree's entries as each slot began, the latest first
+	sizes   [brakeSlots]int // the entries that no deletion was pending for as each slot began, the latest first
 	from    int             // the tree's entries before the decline
 	earlier int             // its losses that have left the window; 0: there is no decline
 }
 
-// roll begins a slot. The loss within the window thereby goes from was to is.
-func (d *decline) roll(rule BrakeRule, entries, was, is int) {
-	shrunk := d.sizes[brakeSlots-1] - entries
+// roll begins a slot. The loss within the window thereby goes from was to is. Pending deletions keep a
+// decline going too, since they may wait for a whole window.
+func (d *decline) roll(rule BrakeRule, entries, pending, was, is int) {
+	shrunk := d.sizes[brakeSlots-1] - (entries - pending)
 	copy(d.sizes[1:], d.sizes[:])
-	d.sizes[0] = entries
+	d.sizes[0] = entries - pending
 	switch {
-	case rule.off() || min(shrunk, is) <= rule.Paths:
+	case rule.off() || min(shrunk, is+pending) <= rule.Paths:
 		d.earlier = 0
 	case d.earlier == 0:
 		d.from, d.earlier = entries+was, was-is

@@ -658,6 +658,24 @@ func TestBrakeWaitsWhileTheTreeWouldShrinkFast_I6(t *testing.T) {
 	f.want(520, 0)
 }
 
+func TestBrakeWaitsAMinuteAtMost_I6(t *testing.T) {
+	f := newFollower(t, BrakeRule{Percent: 50, Paths: 3})
+	f.make("a", 0, 1000)
+	f.wait(2 * time.Minute)
+	f.removeSlowly("a", 0, 170, time.Second)
+	if f.want(874, 0); !f.core.MayUndo() {
+		t.Error("what has landed may expire while more deletions wait")
+	}
+	f.removeSlowly("a", 170, 190, time.Second)
+	if n := f.onDisk(); n > 820 {
+		t.Errorf("%d are left after a minute of waiting", n)
+	}
+	f.removeSlowly("a", 190, 510, time.Second)
+	if b := f.core.Braked(); b.Paths == 0 || len(f.core.RecentlyDeleted())+b.Paths != 510 {
+		t.Errorf("%d can be undone beside %+v", len(f.core.RecentlyDeleted()), b)
+	}
+}
+
 // An undo drops the spared files that the list omits.
 func TestRecentlyDeletedIsCompleteOrNil_I2(t *testing.T) {
 	f := newFollower(t, brakeRule)
