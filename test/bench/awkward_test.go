@@ -18,6 +18,7 @@ func BenchmarkAwkward(b *testing.B) {
 	var table report
 	b.Run("stuck", func(b *testing.B) { besideStuck(b, onTmpfs.make(b), &table) })
 	b.Run("bulk", func(b *testing.B) { besideBulk(b, onTmpfs.make(b), &table) })
+	b.Run("mistake", func(b *testing.B) { mistakenDeletion(b, onTmpfs.make(b), &table) })
 	b.Run("units", func(b *testing.B) { besideUnits(b, onTmpfs.make(b), &table) })
 	b.Run("leases", func(b *testing.B) { manyLeases(b, onTmpfs.make(b), &table) })
 	b.Run("conflicts", func(b *testing.B) { manyConflicts(b, onTmpfs.make(b), 2*sized().files, &table) })

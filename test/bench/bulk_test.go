@@ -51,3 +51,32 @@ func besideBulk(b *testing.B, on string, table *report) {
 	beside("are deleted", exec.Command("rm", "-r", x+"/renamed"))
 	equal(b, d)
 }
+
+// mistakenDeletion deletes all files of a large tree one by one, and undoes that on the peer.
+func mistakenDeletion(b *testing.B, on string, table *report) {
+	d := newDaemons(b, on, options{})
+	x, y := d.trees()
+	files := 2 * sized().many
+	all := fill(b, x+"/bulk", files) + 1
+	until(b, time.Now(), "the copy", func() bool { time.Sleep(time.Second); return d.busy() == "" })
+	what, peaks, begin := fmt.Sprintf("%d files are deleted", files), d.watchPeaks(), time.Now()
+	must(b, run(exec.Command("find", x+"/bulk", "-type", "f", "-delete")))
+	took := until(b, begin, "all have landed or are held back", func() bool {
+		time.Sleep(time.Second)
+		s, err := d.nodes[1].status()
+		return err == nil && s.Trees[0].Braked > 0 && s.Trees[0].Files == int64(all-files)
+	})
+	table.ours(what+": held back after", "s", seconds(took), "")
+	table.ours(what+": landed before", "%", 100*float64(all-names(y))/float64(files), "")
+	table.ours(what+": memory", "MiB", peaks().memory, "")
+
+	begin = time.Now()
+	_, err := d.nodes[1].client.ReleaseBrake(b.Context(), "data", true)
+	must(b, err)
+	until(b, begin, "the undo", func() bool { time.Sleep(time.Second); return d.busy() == "" })
+	table.ours(what+": undone after", "s", seconds(time.Since(begin)), "")
+	if n := names(x); n != all {
+		b.Errorf("%d of %d are back", n, all)
+	}
+	equal(b, d)
+}

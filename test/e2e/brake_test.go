@@ -194,6 +194,36 @@ func TestFailedUndoCanBeRepeated_I2(t *testing.T) {
 	}
 }
 
+// The brake adds up a deletion that takes several minutes, as that of a large tree does.
+func TestSlowMassDeletion_I6(t *testing.T) {
+	if os.Getenv("CLSYNC_SOAK") == "" {
+		t.Skip("takes three minutes: make soak runs it, with CLSYNC_SOAK=1")
+	}
+	t.Parallel()
+	const files = 300
+	c := connected(t, cluster.Options{Nodes: 2, TreeConfig: "brake_paths = 10\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	for i := range files {
+		write(t, a.Path(name(i)), name(i))
+	}
+	c.WaitIdentical(wait)
+	for i := 0; b.TreeStatus().Braked == 0; i++ {
+		if i > files*2/3 {
+			t.Fatalf("%d of %d are deleted, and none is held back", i, files)
+		}
+		must(t, os.Remove(a.Path(name(i))))
+		time.Sleep(time.Second) // a fifth of the tree in each minute
+	}
+	_, err := b.Clsync("brake", "undo", "data")
+	must(t, err)
+	c.WaitIdentical(longWait)
+	for i := range files {
+		if got := read(t, a.Path(name(i))); got != name(i) {
+			t.Errorf("%s has %q", name(i), got)
+		}
+	}
+}
+
 // TestGreatRename_I6 renames everything, and nobody has to ask.
 func TestGreatRename_I6(t *testing.T) {
 	t.Parallel()
