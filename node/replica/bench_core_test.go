@@ -72,13 +72,16 @@ func (b *bench) step(ev Event) {
 		if len(fx.Inspect) == 0 {
 			return
 		}
-		var seen Inspected
-		for _, task := range fx.Inspect {
-			seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat), Changed: b.changed})
-		}
-		ev = seen
+		ev = b.results(fx.Inspect)
 	}
 	b.t.Fatal("looks without end")
+}
+
+func (b *bench) results(tasks []InspectTask) (seen Inspected) {
+	for _, task := range tasks {
+		seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat), Changed: b.changed})
+	}
+	return seen
 }
 
 func (b *bench) inspect(p signature.Path, onDisk signature.Signature, stat signature.Stat) signature.Inspection {

@@ -373,33 +373,11 @@ func TestFrequentChangesShareTheirSecondInspections(t *testing.T) {
 	}
 }
 
-// Many vanished paths wait for the end of a scan, and no longer.
-func TestManyVanishedPathsAreDeletedAfterTheScan(t *testing.T) {
-	const n = 2 * longBacklog
+// vanishedInAScan returns a bench whose n files were found absent while a scan runs.
+func vanishedInAScan(t *testing.T, n uint64) (*bench, []signature.Path) {
 	b := newBench(t)
 	var hint Hinted
-	for i := range uint64(n) {
-		hint.Paths = append(hint.Paths, signature.Path(fmt.Sprint(i)))
-		b.put(hint.Paths[i], file(fmt.Sprint(i), 0o644), i+1, 1)
-	}
-	b.step(hint)
-	b.wait(time.Second)
-	clear(b.disk)
-	b.step(Hinted{Paths: []signature.Path{""}, Deep: true})
-	b.step(hint)
-	b.wait(time.Second)
-	b.made(n, "during the scan")
-	b.step(ScanDone{})
-	b.made(2*n, "after it")
-}
-
-// A batch takes memory for each path, and the loop does nothing else while it is recorded.
-func TestMassDeletionIsRecordedInBatches_I12(t *testing.T) {
-	const n, batch = 4 * longBacklog, 100
-	b := newBench(t)
-	b.cfg.Vanished = batch
-	var hint Hinted
-	for i := range uint64(n) {
+	for i := range n {
 		hint.Paths = append(hint.Paths, signature.Path(fmt.Sprintf("%03d", i)))
 		b.put(hint.Paths[i], file(fmt.Sprint(i), 0o644), i+1, 1)
 	}
@@ -409,20 +387,49 @@ func TestMassDeletionIsRecordedInBatches_I12(t *testing.T) {
 	b.step(Hinted{Paths: []signature.Path{""}, Deep: true})
 	b.step(hint)
 	b.wait(time.Second)
+	return b, hint.Paths
+}
 
+// Many vanished paths wait for the end of a scan, and no longer.
+func TestManyVanishedPathsAreDeletedAfterTheScan(t *testing.T) {
+	const n = 2 * longBacklog
+	b, _ := vanishedInAScan(t, n)
+	b.made(n, "during the scan")
+	b.step(ScanDone{})
+	b.made(2*n, "after it")
+}
+
+// A batch takes memory for each path, and the loop does nothing else while it is recorded.
+func TestMassDeletionIsRecordedInBatches_I12(t *testing.T) {
+	const n, batch = 4 * longBacklog, 100
+	b, paths := vanishedInAScan(t, n)
+	b.cfg.Vanished = batch
 	fx := b.Step(b.now, ScanDone{})
 	if len(fx.Inspect) != batch || !fx.Wake.Equal(b.now) {
 		t.Fatalf("%d are inspected at once, and more after %v", len(fx.Inspect), fx.Wake.Sub(b.now))
 	}
-	var seen Inspected
-	for _, task := range fx.Inspect {
-		seen.Results = append(seen.Results, InspectResult{Task: task, Found: b.inspect(task.Path, task.OnDisk, task.Stat)})
-	}
-	last := hint.Paths[n-1]
+	seen, last := b.results(fx.Inspect), paths[n-1]
 	b.put(last, file("made again", 0o644), n+1, 1)
 	b.step(seen)
 	b.made(2*n, "after the last batch")
 	if s := b.State(); s.Vanished > 0 || !b.get(last).OnDisk.Exists() {
 		t.Errorf("%d still wait, and what was made again is %+v", s.Vanished, b.get(last))
+	}
+}
+
+func TestFirstReleaseGetsAMassDeletionAtOnce_I6(t *testing.T) {
+	const n, batch = 4 * longBacklog, 100
+	for first, want := range map[bool]int{false: batch, true: n - n%batch} {
+		b, _ := vanishedInAScan(t, n)
+		b.cfg.Vanished = batch
+		b.step(PeerDown{ID: other.Node})
+		b.step(PeerUp{ID: other.Node, Known: b.Known().Clone(), Applied: b.Known().Clone(), FirstRelease: first})
+		fx := b.Step(b.now, ScanDone{})
+		for len(fx.Changesets) == 0 && len(fx.Inspect) > 0 {
+			fx = b.Step(b.now, b.results(fx.Inspect))
+		}
+		if len(fx.Changesets) != 1 || fx.Changesets[0].Changeset.Len() != want {
+			t.Errorf("first release %v: the first changeset has not %d paths: %d", first, want, b.Counters().RecordsSent)
+		}
 	}
 }

@@ -14,6 +14,9 @@ func (ps *peerSet) planChangesets(now time.Time, fx *Effects, wake *wakeup) {
 		if !p.covered() {
 			continue // to be compared first
 		}
+		if p.firstRelease && len(ps.inspector.overdue) > 0 {
+			continue // its brake would apply the first batches of a mass deletion, and it spares nothing for an undo
+		}
 		// Runs are tracked apart from the version vector, which may have come through a node that
 		// does not relay them.
 		runs := !p.firstRelease && p.runs != ps.points.told
