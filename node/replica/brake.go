@@ -63,6 +63,7 @@ type brake struct {
 	waitingSince   time.Time // when deletions began to wait for more
 	surged         time.Time // when they last got many more
 	leftThen       int       // the entries that they would have left then
+
 	// level falls with each applied deletion and rises with each applied creation. high has its
 	// maximum in each slot of the window, the latest first.
 	level   int
