@@ -181,7 +181,7 @@ func TestZerosOfAnImageAreNoData(t *testing.T) {
 				f, err := os.OpenFile(a.Path("image"), os.O_WRONLY, 0)
 				must(t, err)
 				must(t, errors.Join(step.change(f), f.Close()))
-				c.WaitIdenticalBut(wait, compare.Holes)
+				c.WaitIdenticalBut(longWait, compare.Holes) // both nodes hash up to 258 MiB, beside other tests
 				more := cluster.Since(before, c.Counters())
 				runs, sent, room := cluster.Sum(more, "rsync_runs"), cluster.Sum(more, "bytes_sent"), statOf(t, b.Path("image")).Blocks*512
 				if runs > 0 || sent != step.sent || room < step.room || room > step.room+part { // a clone keeps the zeros that were written
