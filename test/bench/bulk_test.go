@@ -58,11 +58,17 @@ func mistakenDeletion(b *testing.B, on string, table *report) {
 	x, y := d.trees()
 	files := 2 * sized().many
 	all := fill(b, x+"/bulk", files) + 1
-	until(b, time.Now(), "the copy", func() bool { time.Sleep(time.Second); return d.busy() == "" })
+	await := func(begin time.Time, what string, yes func() bool) time.Duration {
+		return until(b, begin, what, func() bool {
+			time.Sleep(time.Second) // a status costs the daemons much while so many paths wait
+			return yes()
+		})
+	}
+	atRest := func() bool { return d.busy() == "" }
+	await(time.Now(), "the copy", atRest)
 	what, peaks, begin := fmt.Sprintf("%d files are deleted", files), d.watchPeaks(), time.Now()
 	must(b, run(exec.Command("find", x+"/bulk", "-type", "f", "-delete")))
-	took := until(b, begin, "all have landed or are held back", func() bool {
-		time.Sleep(time.Second)
+	took := await(begin, "all have landed or are held back", func() bool {
 		s, err := d.nodes[1].status()
 		return err == nil && s.Trees[0].Braked > 0 && s.Trees[0].Files == int64(all-files)
 	})
@@ -73,7 +79,7 @@ func mistakenDeletion(b *testing.B, on string, table *report) {
 	begin = time.Now()
 	_, err := d.nodes[1].client.ReleaseBrake(b.Context(), "data", true)
 	must(b, err)
-	until(b, begin, "the undo", func() bool { time.Sleep(time.Second); return d.busy() == "" })
+	await(begin, "the undo", atRest)
 	table.ours(what+": undone after", "s", seconds(time.Since(begin)), "")
 	if n := names(x); n != all {
 		b.Errorf("%d of %d are back", n, all)
