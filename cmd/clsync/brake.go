@@ -32,7 +32,8 @@ func brakeCommand(a *app) *cobra.Command {
 			Short: "Take the deletions back on all nodes: they were a mistake",
 			Long: "Restore on all nodes what was deleted elsewhere: what is held back here, as it\n" +
 				"is here, and what was deleted here shortly before, as it was. The brakes of the\n" +
-				"other nodes release by themselves.",
+				"other nodes release by themselves. Stop what deletes first. The command waits\n" +
+				"for the deletions that are still on their way.",
 		}))
 	return c
 }
@@ -122,7 +123,14 @@ func brakeRelease(a *app, undo bool, c *cobra.Command) *cobra.Command {
 			if undo {
 				undone = 1
 			}
-			return fmt.Sprintf("%s: %d deletions in tree %s\n", what, b.Paths+b.Applied*undone, b.Tree)
+			text := fmt.Sprintf("%s: %d deletions in tree %s\n", what, b.Paths+b.Applied*undone, b.Tree)
+			for _, n := range b.Unheard {
+				text += fmt.Sprintf("Node %s is away, busy or of the first release, and may have deleted more. That is not undone.\n", n)
+			}
+			if len(b.Unheard) > 0 {
+				text += "To have such deletions held back too, set brake_percent = 1 on the other nodes for now, and reload.\n"
+			}
+			return text
 		},
 	})
 }

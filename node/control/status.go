@@ -202,6 +202,7 @@ type Brake struct {
 	Entries int64       `json:"entries,omitempty"` // of the tree
 	By      []BrakedBy  `json:"by,omitempty"`      // who deleted
 	Sample  []BrakePath `json:"sample,omitempty"`  // some of them, in the order of the paths
+	Unheard []string    `json:"unheard,omitempty"` // of an undo: those who deleted and may have more deletions to send
 }
 
 // BrakedBy says how many of the deletions a node has made.

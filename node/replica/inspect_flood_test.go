@@ -269,3 +269,26 @@ func TestCopiesInAFloodAreRecordedBeforeTheirOriginalsGo(t *testing.T) {
 		t.Error("the deletion still waits")
 	}
 }
+
+// An undo elsewhere waits for a moment without deletions. A spool must have such moments.
+func TestOnlyRecordedFilesCountAsDeletions(t *testing.T) {
+	s := newSpool(t)
+	s.run(2*mustLast, 2)
+	s.step(s.round(2))
+	if s.MayHaveDeletions() {
+		t.Error("files count that were never recorded")
+	}
+	s.cfg.Delay = time.Second
+	delete(s.disk, "d/old")
+	s.step(Hinted{Paths: []signature.Path{"d/old"}, Unlinked: []signature.Path{"d/old"}, Now: true})
+	for n := 0; s.has("d/old"); n++ {
+		if !s.MayHaveDeletions() || n == 100 {
+			t.Fatalf("after %d rounds it is not recorded; said to wait: %v", n, s.MayHaveDeletions())
+		}
+		s.wait(spoolRound)
+	}
+	s.wait(2 * mustLast)
+	if s.MayHaveDeletions() {
+		t.Error("it counts after it was recorded")
+	}
+}

@@ -183,3 +183,18 @@ func (in *inspector) vanishedDelay(now time.Time, wake *wakeup) time.Duration {
 	}
 	return vanishedMin
 }
+
+// MayHaveDeletions reports whether paths may be gone from the disk whose deletion is not recorded yet, as far as the
+// monitor has told. Files that are merely written do not count, so that a busy tree has moments without.
+func (c *Core) MayHaveDeletions() bool {
+	in := c.inspector
+	if len(in.vanished) > 0 || in.scansLeft() > 0 || c.Backlog() > 0 {
+		return true
+	}
+	for p, h := range in.hints {
+		if (h.unlinked || h.moved || h.deep) && c.get(p).OnDisk.Exists() {
+			return true
+		}
+	}
+	return false
+}

@@ -71,6 +71,8 @@ func (t *Tree) answer(untimed context.Context, from signature.NodeID, q message.
 		return t.Exchange.AnswerRelated(ctx, from, q)
 	case message.Marks:
 		return t.Exchange.AnswerMarks(ctx, q)
+	case message.Deletions:
+		return t.answerDeletions(ctx)
 	case message.Clock:
 		return binary.BigEndian.AppendUint64(nil, uint64(clock.Now().UnixNano())), nil
 	}

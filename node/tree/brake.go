@@ -16,9 +16,7 @@ import (
 	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/replica"
-	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/index"
-	"github.com/clsync/clsync/transfer/disk"
 )
 
 // maxBraked bounds the braked paths that are listed by name.
@@ -112,9 +110,20 @@ func (t *Tree) Brakes() (all []control.Brake) {
 
 // ReleaseBrake applies the braked deletions or, with undo, restores the paths on all nodes.
 func (t *Tree) ReleaseBrake(ctx context.Context, undo bool) (control.Brake, error) {
-	if undo && t.Config().ReceiveOnly {
-		return control.Brake{}, fmt.Errorf("%w: tree %s is receive-only here, and sends nothing; run this on another node", control.ErrRefused, t.Name)
+	if undo {
+		return t.undoBrake(ctx)
 	}
+	b, err := t.ownBrake(ctx)
+	if err != nil {
+		return b, err
+	}
+	t.Post(ctx, replica.Release{})
+	t.QueueJob(t.Kept.ForgetSpared)
+	return b, ctx.Err()
+}
+
+// ownBrake returns what is held back on this node, or an error if nothing is.
+func (t *Tree) ownBrake(ctx context.Context) (control.Brake, error) {
 	var brakes []control.Brake
 	if err := t.CallIfOpened(ctx, func() { brakes = t.Brakes() }); err != nil {
 		return control.Brake{}, err
@@ -123,61 +132,6 @@ func (t *Tree) ReleaseBrake(ctx context.Context, undo bool) (control.Brake, erro
 	if i < 0 {
 		return control.Brake{}, fmt.Errorf("%w: nothing is held back in tree %s on this node", control.ErrNotFound, t.Name)
 	}
-	if _, _, reason := t.Root.State(); undo && reason != nil {
-		return control.Brake{}, fmt.Errorf("%w: tree %s is stopped: %w; run this again once it goes on", control.ErrRefused, t.Name, reason)
-	}
 	brakes[i].Applied = t.Kept.CountSpared(ctx)
-	if undo {
-		return brakes[i], t.RunJob(ctx, t.undoDeletions)
-	}
-	t.Post(ctx, replica.Release{})
-	t.QueueJob(t.Kept.ForgetSpared)
-	return brakes[i], ctx.Err()
-}
-
-// undoDeletions is a job. The brake ends last, since the spared deletions expire without it. So an undo that fails or
-// is interrupted can be repeated.
-func (t *Tree) undoDeletions(ctx context.Context) error {
-	if _, err := t.Submit(ctx, replica.PinBrake{}); err != nil {
-		return err
-	}
-	var pulled bool
-	var deleted map[signature.Path]bool
-	if err := t.Call(ctx, func() { pulled, deleted = t.core.Braked().Paths > 0, t.core.RecentlyDeleted() }); err != nil {
-		return err
-	}
-	if !pulled {
-		return fmt.Errorf("%w: the brake of tree %s has ended meanwhile; the log says why", control.ErrNotFound, t.Name)
-	}
-	back, err := t.Kept.Undelete(ctx, deleted)
-	defer t.hintRestored(ctx, back)
-	if ctx.Err() != nil {
-		return fmt.Errorf("%w: the tree is being stopped; the brake stays: run this again afterwards", control.ErrRefused)
-	}
-	if err != nil {
-		t.Log.Warn("not all deletions are taken back; the brake stays", "paths", len(back), "err", err)
-		return fmt.Errorf("%w: %w; the brake stays: mend that and run this again, or first remove %s to give up what is left there",
-			control.ErrRefused, err, filepath.Join(t.Config().Path, disk.SparedFolder))
-	}
-	t.Log.Info("deletions taken back", "paths", len(back))
-	if _, err := t.Submit(ctx, replica.Undo{}); err != nil {
-		return err
-	}
-	var left int
-	if err := t.Call(ctx, func() { left = t.core.NotUndone() }); err != nil || left == 0 { // the loop commits first
-		return err
-	}
-	return fmt.Errorf("%w: %d deletions are still held back, because their conflicts are not decided or this node is joining; "+
-		"clsync status tells what it waits for: run this again afterwards", control.ErrRefused, left)
-}
-
-// hintsAtOnce bounds the paths of one hint.
-const hintsAtOnce = 4096
-
-// hintRestored has the paths replicated like a user's edit. The monitor ignores our own process.
-func (t *Tree) hintRestored(ctx context.Context, paths []signature.Path) {
-	slices.Sort(paths) // folders first
-	for some := range slices.Chunk(paths, hintsAtOnce) {
-		t.Post(ctx, replica.Hinted{Paths: some})
-	}
+	return brakes[i], nil
 }

@@ -194,6 +194,48 @@ func TestFailedUndoCanBeRepeated_I2(t *testing.T) {
 	}
 }
 
+// Deletions that their author has not sent yet belong to the mistake. After the undo they would be too few for the brake.
+func TestUndoAwaitsDeletions_I2(t *testing.T) {
+	t.Parallel()
+	const files, early = 40, 32
+	c := connected(t, cluster.Options{Nodes: 2, TreeConfig: "brake_paths = 10\ndelay = \"2s\"\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	for i := range files {
+		write(t, a.Path(name(i)), name(i))
+	}
+	c.WaitIdentical(wait)
+	remove := func(from, to int) {
+		for i := from; i < to; i++ {
+			must(t, os.Remove(a.Path(name(i))))
+		}
+		c.Until("the brake is pulled", wait, func() string {
+			if b.TreeStatus().Braked == 0 {
+				return "nothing is held back"
+			}
+			return ""
+		})
+	}
+	remove(0, early)
+	remove(early, files)
+	out, err := b.Clsync("brake", "undo", "data")
+	if want := fmt.Sprintf("undone: %d deletions in tree data", files); err != nil || strings.TrimSpace(out) != want {
+		t.Errorf("%q, %v; want %q", out, err, want)
+	}
+	c.WaitIdentical(wait)
+	for i := range files {
+		if got := read(t, a.Path(name(i))); got != name(i) {
+			t.Errorf("%s has %q", name(i), got)
+		}
+	}
+
+	remove(0, early)
+	a.Stop()
+	out, err = b.Clsync("brake", "undo", "data")
+	if err != nil || !strings.Contains(out, "Node a is away") || b.TreeStatus().Braked > 0 {
+		t.Errorf("without the author: %q, %v, and %d are held back", out, err, b.TreeStatus().Braked)
+	}
+}
+
 // The brake adds up a deletion that takes several minutes, as that of a large tree does.
 func TestSlowMassDeletion_I6(t *testing.T) {
 	if os.Getenv("CLSYNC_SOAK") == "" {

@@ -15,7 +15,7 @@ const (
 )
 
 // A Verb is what a node asks of another about a unit, or, from Digests to Reread, about a
-// path and all beneath it. From Sample on, they are about a file.
+// path and all beneath it. From Sample to Marks they are about a file, and Deletions is about the tree.
 type Verb uint8
 
 const (
@@ -31,14 +31,15 @@ const (
 	Pin                     // keep for good what you displace by the verdict of the case in the body, 16 bytes
 	Knows                   // what do you know, once no term of yours is left in the unit? See DecodeKnown
 	// The first release refuses the following ones.
-	Cede     // stop the unit and release its lease to me
-	Revive   // restore your variant that lost last; with a body, only say whether you could
-	HandBack // hand the unit over to me
-	Moves    // when and why did the unit come to your node and leave it? See DecodeMoves
-	Sample   // what is the hash of the sample of the file in Unit? The body has the hash of its whole content
-	DataSize // how many bytes of the file in Unit are no holes? In the body of the reply, 8 bytes
-	Related  // has the file in Unit much in common with another content? The body names both; the reply has a byte, 0 for no
-	Marks    // what are the marks of the file in Unit? The body names its content
+	Cede      // stop the unit and release its lease to me
+	Revive    // restore your variant that lost last; with a body, only say whether you could
+	HandBack  // hand the unit over to me
+	Moves     // when and why did the unit come to your node and leave it? See DecodeMoves
+	Sample    // what is the hash of the sample of the file in Unit? The body has the hash of its whole content
+	DataSize  // how many bytes of the file in Unit are no holes? In the body of the reply, 8 bytes
+	Related   // has the file in Unit much in common with another content? The body names both; the reply has a byte, 0 for no
+	Marks     // what are the marks of the file in Unit? The body names its content
+	Deletions // what do you know, once you have recorded all deletions that you have noticed? See DecodeKnown
 	lastVerb
 )
 
