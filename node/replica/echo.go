@@ -236,7 +236,7 @@ func (ec *echoFilter) asApplied(r signature.Record, t target, found signature.In
 // unchanged notes that p is as recorded, so an interrupted apply did not get to it.
 //
 // WINDOW: a path that the apply made and a user has removed since is made again. Taking every such absence for a deletion
-// would delete files that nobody has seen.
+// would delete files that nobody has seen. Likewise the apply is repeated if a user has put the old file back, with its mtime.
 func (ec *echoFilter) unchanged(p signature.Path, fx *Effects) {
 	delete(ec.interrupted, p)
 	if _, ok := ec.journal[p]; ok {

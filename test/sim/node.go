@@ -226,6 +226,7 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 		n.s.say("n%d > %s", n.id, show(fx))
 	}
 	is := unitRecord(n.core)
+	n.restored(ev, fx.Cleared)
 	n.spent(before, renamed, n.startsBranch(was, is))
 	n.noteOpened()
 	n.judgeEffects(fx)

@@ -70,6 +70,17 @@ func (n *simNode) back() {
 	}
 }
 
+// restored notes the files that are found just as they were before an apply whose result is lost. If a user has put the old
+// file back over ours, nobody can know that ours was there, so a version of it replaces nothing.
+func (n *simNode) restored(ev replica.Event, cleared []signature.Path) {
+	seen, _ := ev.(replica.Inspected)
+	for _, s := range seen.Results {
+		if t := s.Task; t.OnDisk.Type == signature.File && s.Found.Sig == t.OnDisk && slices.Contains(cleared, t.Path) {
+			n.takeOusted(t.Path, t.OnDisk)
+		}
+	}
+}
+
 // unseen notes the paths at which an apply with a lost result has left no trace. If it had put a file there and a user has
 // removed that, nobody can know (the window of echoFilter.unchanged), so the user's next change does not replace it.
 func (n *simNode) unseen(ev replica.Event, cleared []signature.Path) {
