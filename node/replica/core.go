@@ -28,6 +28,8 @@ type Config struct {
 	Window, Crowd int
 	// Vanished is how many paths that were found absent are recorded together. 0 is the default.
 	Vanished int
+	// Backlog is how many inspections may be due before further events become scans. 0 is the default.
+	Backlog int
 	// Flood is how many names of one folder in one Hinted count towards a flood. 0 is the default. A tree with units has no floods.
 	Flood int
 	// SlowCopy is the size from which a file is copied beside the batches. 0 is the default.
@@ -121,7 +123,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 	}
 	cfg.Window, cfg.Crowd = cmp.Or(cfg.Window, defaultWindow), cmp.Or(cfg.Crowd, defaultCrowd)
 	cfg.SlowCopy, cfg.SmallFile = cmp.Or(cfg.SlowCopy, defaultSlowCopy), cmp.Or(cfg.SmallFile, defaultSmallFile)
-	cfg.Vanished = cmp.Or(cfg.Vanished, defaultVanished)
+	cfg.Vanished, cfg.Backlog = cmp.Or(cfg.Vanished, defaultVanished), cmp.Or(cfg.Backlog, defaultBacklog)
 	c := &Core{cfg: cfg, ix: ix, seq: s.Seq, known: s.Known.Clone(), live: map[signature.Path]int{}}
 	c.inspector = newInspector(c, s)
 	c.echo = newEchoFilter(c)
@@ -171,7 +173,7 @@ func (c *Core) Step(now time.Time, ev Event) Effects {
 func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 	switch ev := ev.(type) {
 	case Hinted:
-		c.inspector.hinted(now, ev)
+		c.inspector.hinted(now, c.inspector.shed(ev))
 	case Outgrown:
 		c.inspector.outgrown(ev)
 	case Scanned:

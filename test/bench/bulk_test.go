@@ -23,7 +23,7 @@ func besideBulk(b *testing.B, on string, table *report) {
 		return until(b, begin, name, func() bool { return has(y+name, name) })
 	}
 	beside := func(what string, cmd *exec.Cmd) {
-		what, begin := fmt.Sprintf("%d files %s", files, what), time.Now()
+		what, peaks, begin := fmt.Sprintf("%d files %s", files, what), d.watchPeaks(), time.Now()
 		must(b, run(cmd))
 		var took []time.Duration
 		for more := true; more; more = d.busy() != "" {
@@ -32,6 +32,7 @@ func besideBulk(b *testing.B, on string, table *report) {
 		}
 		table.ours(what, "s", seconds(time.Since(begin)), "")
 		table.ours(what+": slowest small change", "s", seconds(slices.Max(took)), "")
+		table.ours(what+": memory", "MiB", peaks().memory, "")
 	}
 	small("/site")
 	fill(b, d.beside()+"/bulk", files)
