@@ -9,7 +9,8 @@ import (
 )
 
 // A changeset is merged in one step, and for a million paths that takes seconds. So before a step with
-// much work the loop leaves its status, which answers for it meanwhile.
+// much work the loop leaves its status, which answers for it meanwhile. The steps, commits and statuses between
+// two long steps are slow too, so it also answers for a loop that is late just after one.
 
 const (
 	busyFrom    = 2000                   // paths in a step
@@ -17,6 +18,7 @@ const (
 	busyFresh   = time.Second            // for how long one status serves further steps, at least
 	busyShare   = 20                     // and how many times as long as it took: it reads many records while peers lag
 	busyAnswer  = 10 * time.Millisecond  // how often Status checks whether a long step has begun
+	busyLate    = 40 * time.Millisecond  // for how long it waits for a loop that has just ended one
 )
 
 // A busyStatus is the status from before a long step.
@@ -50,10 +52,26 @@ func (t *Tree) takeStatus() control.Tree {
 	s.taken = clock.Now()
 	s.Tree = t.loopStatus()
 	s.took = clock.Now().Sub(s.taken)
+	if old := t.afterBusy.Load(); old != nil {
+		t.leaveAfterBusy(old.expires)
+	}
 	return s.Tree
 }
 
+// leaveAfterBusy leaves the latest status for a loop that is late.
+func (t *Tree) leaveAfterBusy(expires time.Time) {
+	s := &busyStatus{Tree: t.lastBusy.Tree, expires: expires}
+	if s.Queue = max(s.Queue, 1); !clock.Now().Before(expires) {
+		s = nil
+	}
+	t.afterBusy.Store(s)
+}
+
+// idle is called by the loop when it has ended a turn.
 func (t *Tree) idle() {
+	if t.busy.Load() != nil {
+		t.leaveAfterBusy(clock.Now().Add(answerIn))
+	}
 	t.busy.Store(nil)
 	t.silent.Store(nil)
 }
@@ -66,11 +84,11 @@ func (t *Tree) askStatus(ctx context.Context) (control.Tree, bool) {
 	case calls <- ask:
 		calls = nil
 	default: // while all cores are busy, even a short wait costs a turn behind the other goroutines
-		if s, ok := t.leftStatus(); ok {
+		if s, ok := t.busy.Load().status(); ok {
 			return s, true
 		}
 	}
-	again := time.NewTicker(busyAnswer)
+	again, late := time.NewTicker(busyAnswer), time.After(busyLate)
 	defer again.Stop()
 	for {
 		select {
@@ -79,7 +97,11 @@ func (t *Tree) askStatus(ctx context.Context) (control.Tree, bool) {
 		case s := <-answer:
 			return s, true
 		case <-again.C:
-			if s, ok := t.leftStatus(); ok {
+			if s, ok := t.busy.Load().status(); ok {
+				return s, true
+			}
+		case <-late:
+			if s, ok := t.afterBusy.Load().status(); ok {
 				return s, true
 			}
 		case <-t.loopDone:
@@ -90,9 +112,9 @@ func (t *Tree) askStatus(ctx context.Context) (control.Tree, bool) {
 	}
 }
 
-// leftStatus returns the status from before the long step that the loop is in, if any.
-func (t *Tree) leftStatus() (control.Tree, bool) {
-	if s := t.busy.Load(); s != nil && clock.Now().Before(s.expires) {
+// status returns what was left, unless s is nil or has expired.
+func (s *busyStatus) status() (control.Tree, bool) {
+	if s != nil && clock.Now().Before(s.expires) {
 		return s.Tree, true
 	}
 	return control.Tree{}, false

@@ -72,6 +72,7 @@ type Tree struct {
 	lastStatus         atomic.Pointer[control.Tree] // as last reported
 	silent             atomic.Pointer[time.Time]    // since when the loop was found not to answer; nil once it has ended a step
 	busy               atomic.Pointer[busyStatus]   // nil unless a long step runs
+	afterBusy          atomic.Pointer[busyStatus]   // expired or nil, unless one has just ended
 
 	// Owned by the job goroutine.
 	applyErrors recentErrors

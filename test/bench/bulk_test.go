@@ -32,7 +32,9 @@ func besideBulk(b *testing.B, on string, table *report) {
 		}
 		table.ours(what, "s", seconds(time.Since(begin)), "")
 		table.ours(what+": slowest small change", "s", seconds(slices.Max(took)), "")
-		table.ours(what+": memory", "MiB", peaks().memory, "")
+		most := peaks()
+		table.ours(what+": memory", "MiB", most.memory, "")
+		table.ours(what+": slowest status", "s", seconds(most.answer), "0.1")
 	}
 	small("/site")
 	fill(b, d.beside()+"/bulk", files)
