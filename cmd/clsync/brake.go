@@ -125,7 +125,7 @@ func brakeRelease(a *app, undo bool, c *cobra.Command) *cobra.Command {
 			}
 			text := fmt.Sprintf("%s: %d deletions in tree %s\n", what, b.Paths+b.Applied*undone, b.Tree)
 			for _, n := range b.Unheard {
-				text += fmt.Sprintf("Node %s is away, busy or of the first release, and may have deleted more. That is not undone.\n", n)
+				text += fmt.Sprintf("Node %s may have deleted more, which is not undone: %s\n", n.Node, n.Reason)
 			}
 			if len(b.Unheard) > 0 {
 				text += "To have such deletions held back too, set brake_percent = 1 on the other nodes for now, and reload.\n"

@@ -72,7 +72,7 @@ func (n *PathNote) escape() {
 func (b *Brake) escape() {
 	b.Node = Escape(b.Node)
 	each(&b.By, func(n *BrakedBy) { n.Node = Escape(n.Node) })
-	each(&b.Unheard, func(n *string) { *n = Escape(*n) })
+	each(&b.Unheard, func(n *Unheard) { n.Node, n.Reason = Escape(n.Node), Printable(n.Reason) })
 	each(&b.Sample, func(p *BrakePath) { p.PathB64, p.Path = b64(p.Path), Escape(p.Path) })
 }
 

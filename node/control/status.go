@@ -202,13 +202,19 @@ type Brake struct {
 	Entries int64       `json:"entries,omitempty"` // of the tree
 	By      []BrakedBy  `json:"by,omitempty"`      // who deleted
 	Sample  []BrakePath `json:"sample,omitempty"`  // some of them, in the order of the paths
-	Unheard []string    `json:"unheard,omitempty"` // of an undo: those who deleted and may have more deletions to send
+	Unheard []Unheard   `json:"unheard,omitempty"` // of an undo: those who deleted and may have more deletions to send
 }
 
 // BrakedBy says how many of the deletions a node has made.
 type BrakedBy struct {
 	Node  string `json:"node"`
 	Paths int64  `json:"paths"`
+}
+
+// Unheard is a node that did not confirm to an undo that it has sent all its deletions.
+type Unheard struct {
+	Node   string `json:"node"`
+	Reason string `json:"reason"`
 }
 
 // A BrakePath is a path whose deletion is braked.

@@ -1,7 +1,9 @@
 package tree
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -11,6 +13,7 @@ import (
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
 )
@@ -19,6 +22,7 @@ const (
 	// deletionsTimeout is longer than a deletion waits for a rename, so that an author with a backlog sends some of it meanwhile.
 	deletionsTimeout = time.Minute
 	monitorLag       = 500 * time.Millisecond // longer than the monitor gathers events
+	stoppedTimeout   = 20 * time.Second       // longer than a tree is stopped that has only lost its marker
 )
 
 // undoBrake restores on all nodes what pulled the brake. It first waits for the deletions that are still on their way. After
@@ -50,9 +54,9 @@ func (t *Tree) undoableBrake(ctx context.Context) (control.Brake, error) {
 	return b, err
 }
 
-// awaitAuthors waits until this node has all deletions of the nodes that made the braked ones. It returns the names of
+// awaitAuthors waits until this node has all deletions of the nodes that made the braked ones. It returns
 // those that may have more. They do not stop the undo, since a node may be gone for good.
-func (t *Tree) awaitAuthors(ctx context.Context) (unheard []string, err error) {
+func (t *Tree) awaitAuthors(ctx context.Context) (unheard []control.Unheard, err error) {
 	var authors map[signature.NodeID]int
 	if err := t.Call(ctx, func() { _, authors = t.core.BrakedPaths(0) }); err != nil {
 		return nil, err
@@ -65,10 +69,10 @@ func (t *Tree) awaitAuthors(ctx context.Context) (unheard []string, err error) {
 			return nil, context.Cause(ctx)
 		} else if err != nil {
 			t.Log.Warn("further deletions of a node would not be undone", "peer", t.node.KnownName(id), "err", err)
-			unheard = append(unheard, t.node.KnownName(id))
+			unheard = append(unheard, control.Unheard{Node: t.node.KnownName(id), Reason: err.Error()})
 		}
 	}
-	slices.Sort(unheard)
+	slices.SortFunc(unheard, func(a, b control.Unheard) int { return cmp.Compare(a.Node, b.Node) })
 	return unheard, nil
 }
 
@@ -109,22 +113,29 @@ func (t *Tree) askForDeletions(ctx context.Context, from signature.NodeID) error
 }
 
 // answerDeletions returns the known vector once all that was deleted here before the question is recorded.
-func (t *Tree) answerDeletions(ctx context.Context) (known []byte, err error) {
+func (t *Tree) answerDeletions(ctx context.Context) ([]byte, error) {
+	asked := clock.Now()
 	if !shell.Sleep(ctx, monitorLag) {
 		return nil, context.Cause(ctx)
 	}
-	var k signature.VersionVector
-	err = t.Until(ctx, func() string {
-		if t.QueuedEvents() > 0 || t.core.MayHaveDeletions() {
+	var known signature.VersionVector // nil if the tree stays stopped
+	err := t.Until(ctx, func() string {
+		switch _, _, stopped := t.Root.State(); {
+		case stopped != nil && clock.Now().Sub(asked) > stoppedTimeout:
+		case stopped != nil || t.QueuedEvents() > 0 || t.core.MayHaveDeletions():
 			return "changes that are not recorded yet"
+		default:
+			known = t.core.Known().Clone()
 		}
-		k = t.core.Known().Clone()
 		return ""
 	})
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("it is busy: %w", err)
 	}
-	return message.EncodeKnown(k), nil
+	if known == nil {
+		return nil, errors.New("its tree is stopped")
+	}
+	return message.EncodeKnown(known), nil
 }
 
 // undoDeletions is a job. The brake ends last, since the spared deletions expire without it. So an undo that fails or

@@ -231,7 +231,7 @@ func TestUndoAwaitsDeletions_I2(t *testing.T) {
 	remove(0, early)
 	a.Stop()
 	out, err = b.Clsync("brake", "undo", "data")
-	if err != nil || !strings.Contains(out, "Node a is away") || b.TreeStatus().Braked > 0 {
+	if err != nil || !strings.Contains(out, "Node a may have deleted more") || b.TreeStatus().Braked > 0 {
 		t.Errorf("without the author: %q, %v, and %d are held back", out, err, b.TreeStatus().Braked)
 	}
 }
