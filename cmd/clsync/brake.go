@@ -128,7 +128,7 @@ func brakeRelease(a *app, undo bool, c *cobra.Command) *cobra.Command {
 				text += fmt.Sprintf("Node %s may have deleted more, which is not undone: %s\n", n.Node, n.Reason)
 			}
 			if len(b.Unheard) > 0 {
-				text += "To have such deletions held back too, set brake_percent = 1 on the other nodes for now, and reload.\n"
+				text += "To have such deletions held back too, set brake_percent = 1 on the other nodes and reload; set it back afterwards.\n"
 			}
 			return text
 		},
