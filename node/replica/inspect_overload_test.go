@@ -64,7 +64,9 @@ func TestWhatABacklogDoesNotShed_I12(t *testing.T) {
 		g := overloaded(t)
 		ev := play(g)
 		ev.Now = true
-		if g.Step(g.now, ev); !g.inspector.dirty.has(ev.Paths[0]) && g.inspector.hints[ev.Paths[0]].last == 0 {
+		p := ev.Paths[0]
+		running := g.inspector.running[p]
+		if g.Step(g.now, ev); !g.inspector.dirty.has(p) && g.inspector.running[p] == running {
 			t.Errorf("%s waits for a scan", name)
 		}
 	}
