@@ -274,9 +274,9 @@ func ReadPath(r *wire.Reader) Path { return readPath(r) }
 // WriteVersionVector writes k, actors in order.
 func WriteVersionVector(w *wire.Writer, k VersionVector) {
 	w.Array(2 * len(k))
-	for _, a := range k.Actors() {
-		writeActor(w, a)
-		w.Uint(k[a])
+	for _, d := range k.dots() {
+		writeActor(w, d.Actor)
+		w.Uint(d.Seq)
 	}
 }
 
@@ -286,7 +286,7 @@ func ReadVersionVector(r *wire.Reader) VersionVector {
 	if n%2 != 0 {
 		r.Fail("version vector of %d", n)
 	}
-	k := make(VersionVector, min(n/2, 64))
+	k := make(VersionVector, min(n/2, 512))
 	var last Actor
 	for i := range n / 2 {
 		a := readActor(r)

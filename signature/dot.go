@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 )
 
@@ -121,4 +122,34 @@ func (k VersionVector) Equal(o VersionVector) bool { return k.CoversAll(o) && o.
 // Actors returns the actors of k in order.
 func (k VersionVector) Actors() []Actor {
 	return slices.SortedFunc(maps.Keys(k), Actor.Compare)
+}
+
+// lastOrder has the sorted actors of a long vector. Each reboot adds an actor, and each change has some twenty
+// vectors encoded, nearly always of the same actors. Trying this order costs a fraction of sorting.
+var lastOrder atomic.Pointer[[]Actor]
+
+const longVector = 16
+
+// dots returns the entries of k in order.
+func (k VersionVector) dots() []Dot {
+	if order := lastOrder.Load(); order != nil && len(k) >= longVector {
+		if dots := k.dotsOf(*order); len(dots) == len(k) {
+			return dots
+		}
+	}
+	order := k.Actors()
+	if len(k) >= longVector {
+		lastOrder.Store(&order)
+	}
+	return k.dotsOf(order)
+}
+
+func (k VersionVector) dotsOf(actors []Actor) []Dot {
+	dots := make([]Dot, 0, len(k))
+	for _, a := range actors {
+		if seq, ok := k[a]; ok {
+			dots = append(dots, Dot{a, seq})
+		}
+	}
+	return dots
 }

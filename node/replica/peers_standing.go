@@ -28,7 +28,7 @@ type gap struct {
 // gapOf returns what k lacks of all.
 func gapOf(k, all signature.VersionVector) (most gap) {
 	for a, seq := range all {
-		if n := seq - min(seq, k[a]); n > most.changes || n == most.changes && a.Compare(most.actor) < 0 {
+		if n := seq - min(seq, k[a]); n > most.changes || n > 0 && n == most.changes && a.Compare(most.actor) < 0 {
 			most = gap{a, n}
 		}
 	}
