@@ -18,15 +18,30 @@ const format = 1
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// encodeFile writes the records of a tree: one value, and its CRC-32C.
-func encodeFile(all []replica.PointRecord) []byte {
+// A fileEncoder encodes the records of one core. Each point changes one of them, and all have a whole version vector. So it
+// keeps the runs that it has encoded last.
+type fileEncoder struct {
+	runs map[uint64][]byte // by revision
+	size int               // of the last file
+}
+
+// encode writes one value, and its CRC-32C.
+func (e *fileEncoder) encode(all []replica.PointRecord) []byte {
+	last := e.runs
+	e.runs = make(map[uint64][]byte, len(all))
 	w := wire.NewWriter()
+	w.Grow(e.size + e.size/8)
 	w.Array(2)
 	w.Uint(format)
 	w.Array(len(all))
 	for _, p := range all {
 		w.Array(8)
-		signature.WriteRun(w, p.Run)
+		run := last[p.Revision]
+		if run == nil || p.Revision == 0 {
+			run = wire.Encode(0, func(w *wire.Writer) { signature.WriteRun(w, p.Run) })
+		}
+		e.runs[p.Revision] = run
+		w.Raw(run)
 		w.Int(p.At.UnixMilli())
 		w.Bool(p.Follows)
 		w.Uint(p.OnDisk.Epoch)
@@ -41,10 +56,11 @@ func encodeFile(all []replica.PointRecord) []byte {
 			w.Bytes(c.Hash.Sum[:])
 		}
 	}
+	e.size = w.Len()
 	return binary.BigEndian.AppendUint32(w.Frame(), crc32.Checksum(w.Frame(), castagnoli))
 }
 
-// decodeFile is the inverse of encodeFile.
+// decodeFile is the inverse of fileEncoder.encode.
 func decodeFile(b []byte) ([]replica.PointRecord, error) {
 	end := len(b) - crc32.Size
 	if end < 0 || crc32.Checksum(b[:end], castagnoli) != binary.BigEndian.Uint32(b[end:]) {

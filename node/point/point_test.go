@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
@@ -72,7 +73,7 @@ var records = []replica.PointRecord{{
 }}
 
 func TestFile(t *testing.T) {
-	b := encodeFile(records)
+	b := new(fileEncoder).encode(records)
 	got, err := decodeFile(b)
 	if diff := cmp.Diff(records, got); err != nil || diff != "" || !got[0].OnDisk.At.IsZero() {
 		t.Fatal(err, diff)
@@ -87,13 +88,31 @@ func TestFile(t *testing.T) {
 }
 
 func FuzzFile(f *testing.F) {
-	b := encodeFile(records)
+	b := new(fileEncoder).encode(records)
 	f.Add(b[:len(b)-4])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if all, err := decode(b); err == nil {
-			if again, err := decodeFile(encodeFile(all)); err != nil || !cmp.Equal(all, again) {
+			if again, err := decodeFile(new(fileEncoder).encode(all)); err != nil || !cmp.Equal(all, again) {
 				t.Fatalf("%v is read again as %v, %v", all, again, err)
 			}
 		}
 	})
+}
+
+func TestFileFollowsEachChange(t *testing.T) {
+	var e fileEncoder
+	all := []replica.PointRecord{records[0], records[0]}
+	all[0].Revision, all[1].Revision, all[1].Run.Unit = 1, 2, "d"
+	for i, change := range []func(){
+		func() {},
+		func() { all[0].Applying = false },
+		func() { all[1].Revision, all[1].Run.Point = 3, signature.VersionVector{{Incarnation: 1}: 9} },
+		func() { all = all[1:] },
+	} {
+		change()
+		got, err := decodeFile(e.encode(all))
+		if diff := cmp.Diff(all, got, cmpopts.IgnoreFields(replica.PointRecord{}, "Revision")); err != nil || diff != "" || len(e.runs) != len(all) {
+			t.Errorf("change %d: %d runs are kept; %v, %s", i, len(e.runs), err, diff)
+		}
+	}
 }

@@ -32,8 +32,9 @@ type Points struct {
 	hooks *workload.Hooks
 	units Units
 
-	Staged []disk.StagedFile // contents of the points that a restart interrupted; set by Resume
-	saved  uint64            // Core.PointsChanged as of the last Save; owned by the loop
+	Staged  []disk.StagedFile // contents of the points that a restart interrupted; set by Resume
+	saved   uint64            // Core.PointsChanged as of the last Save; owned by the loop
+	encoder fileEncoder       // likewise
 
 	mu     sync.Mutex
 	makers map[unit.Name]*Maker

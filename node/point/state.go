@@ -38,7 +38,7 @@ func (ps *Points) Load(valid bool) (all []replica.PointRecord) {
 // Save writes the point records if they have changed. The loop calls it before each commit.
 func (ps *Points) Save() error {
 	if now := ps.tree.Core().PointsChanged(); now != ps.saved {
-		if err := shell.WriteDurably(ps.path(), encodeFile(ps.tree.Core().Points())); err != nil {
+		if err := shell.WriteDurably(ps.path(), ps.encoder.encode(ps.tree.Core().Points())); err != nil {
 			return err
 		}
 		ps.saved = now

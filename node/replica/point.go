@@ -56,7 +56,7 @@ type PointID struct {
 	At time.Time // by the clock of this node
 }
 
-// A PointRecord is the durable state of a unit with points. It is stored as JSON under these field names.
+// A PointRecord is the durable state of a unit with points.
 type PointRecord struct {
 	Run      signature.Run
 	At       time.Time // of Run.Point
@@ -64,6 +64,8 @@ type PointRecord struct {
 	OnDisk   PointID   // if Follows: the point on this disk; zero: the copy is inconsistent
 	Applying bool      // Run.Point is fully staged and being applied
 	Staged   []PointContent
+	// Revision is not stored. Within one Core it names the Run, so that the owner need not encode that again.
+	Revision uint64
 }
 
 // A PointContent is a staged content of a point that is being applied.
@@ -93,7 +95,7 @@ func newPointSet(c *Core) *pointSet {
 
 type pointUnit struct {
 	PointRecord
-	told     uint64 // pointSet.told as of the last change of Run
+	covered  uint64 // the Revision whose point the known vector was found to cover
 	runsHere bool
 	paused   bool      // see PausePoints
 	passed   bool      // the index is beyond the point, which cannot be applied any more
@@ -115,6 +117,7 @@ func (pt *pointSet) load(all []PointRecord) {
 			continue
 		}
 		u.PointRecord = r
+		pt.tellRun(u)
 		if r.Run.Node == pt.cfg.Self.Node {
 			if !pt.known.CoversAll(r.Run.Point) { // its seqs will name other changes
 				u.Run.Point, u.Run.Running = nil, true
@@ -125,7 +128,6 @@ func (pt *pointSet) load(all []PointRecord) {
 		if r.Applying {
 			pt.resumeApply(u)
 		}
-		pt.tellRun(u)
 	}
 }
 
@@ -256,8 +258,8 @@ func (pt *pointSet) announce(u *pointUnit, at time.Time, interval time.Duration,
 		run.Point = pt.known.Clone()
 	}
 	u.PointRecord, u.progress = PointRecord{Run: run, At: at}, nil
-	pt.pending.requeueUnblocked()
 	pt.tellRun(u)
+	pt.pending.requeueUnblocked()
 	pt.save(fx)
 }
 
@@ -270,16 +272,16 @@ func (pt *pointSet) mayTakeRun(u *pointUnit) bool {
 	return !pt.cfg.Leased || held && (t.alone || t.since >= u.Run.Epoch || won)
 }
 
-// tellRun makes the next changeset to each peer carry the run of a unit.
+// tellRun makes the next changeset to each peer carry the run of a unit. It must follow each change of the run at once.
 func (pt *pointSet) tellRun(u *pointUnit) {
 	pt.told++
-	u.told = pt.told
+	u.Revision = pt.told
 }
 
 // runs returns the runs that changed since pointSet.told had the given value.
 func (pt *pointSet) runs(now time.Time, told uint64) (all []signature.Run) {
 	for _, u := range pt.sorted() {
-		if r := u.Run; r.Round > 0 && u.told > told {
+		if r := u.Run; r.Round > 0 && u.Revision > told {
 			if r.Age = 0; len(r.Point) > 0 {
 				r.Age = now.Sub(u.At)
 			}

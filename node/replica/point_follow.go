@@ -57,9 +57,9 @@ func (pt *pointSet) mergeRuns(now time.Time, runs []signature.Run, fx *Effects) 
 		}
 		own := u.Run.Node == pt.cfg.Self.Node
 		u.Run, u.At, u.passed = r, now.Add(-r.Age), false
+		pt.tellRun(u)
 		// A content that changed before it could be fetched may be among the point's copies: ask again.
 		pt.fetcher.forgetRefusalsIn(r.Unit)
-		pt.tellRun(u)
 		pt.save(fx)
 		switch {
 		case r.Node == pt.cfg.Self.Node, u.runsHere && !r.Running: // it is out of date
@@ -146,9 +146,13 @@ func (pt *pointSet) raiseBound(r signature.Record) {
 	}
 }
 
-// indexAtPoint reports whether the versions of a unit are exactly its latest point.
+// indexAtPoint reports whether the versions of a unit are exactly its latest point. Each step asks that
+// of each unit. The known vector only grows, so it is compared until it covers the point.
 func (pt *pointSet) indexAtPoint(u *pointUnit) bool {
-	return !u.passed && pt.known.CoversAll(u.Run.Point)
+	if !u.passed && u.covered != u.Revision && pt.known.CoversAll(u.Run.Point) {
+		u.covered = u.Revision
+	}
+	return !u.passed && u.covered == u.Revision
 }
 
 // plan lets each copy go on to the next point, or stop waiting for one.

@@ -374,6 +374,9 @@ func (w *Writer) String(s string) { w.must(w.e.EncodeBytesLen(len(s))); w.buf.Wr
 // Raw appends values that another Writer wrote.
 func (w *Writer) Raw(b []byte) { w.buf.Write(b) }
 
+// Grow makes room for n more bytes.
+func (w *Writer) Grow(n int) { w.buf.Grow(n) }
+
 // Len returns how many bytes were written so far.
 func (w *Writer) Len() int { return w.buf.Len() }
 
