@@ -38,7 +38,7 @@ func newResolver(c *Core, s Start) *resolver {
 	}
 	for id, applied := range s.Members {
 		if c.known.CoversAll(applied) { // so it knew nothing that replaces our versions
-			re.headAtStart[id] = pastHead{applied, applied}
+			re.headAtStart[id] = re.newPastHead(id, applied, applied)
 		}
 	}
 	return re

@@ -34,7 +34,8 @@ type Base struct {
 	Version signature.Version
 	By      signature.Dot // what has replaced it here
 	// Had has the nodes that had the version on their disks, with their own changes until then.
-	// Their later changes were made from this version or from a successor.
+	// Their later changes were made from this version or from a successor. Each reboot adds an actor, so
+	// it has only those that have a version of the path, or from which one may still come.
 	Had signature.VersionVector
 }
 
@@ -45,7 +46,6 @@ const MaxOldContents = 48
 const (
 	maxBases        = 8
 	maxBase         = 4 << 10 // bytes of a version's attributes
-	maxPastHeads    = 32
 	maxHistoryPaths = 1 << 14 // of a MemoryHistory
 )
 
@@ -61,14 +61,6 @@ func (m MemoryHistory) Put(p signature.Path, f PathHistory) {
 		clear(m)
 	}
 	m[p] = f
-}
-
-// A pastHead is what a peer's head said.
-type pastHead struct{ known, applied signature.VersionVector }
-
-// hadOnDisk reports whether the node had applied v and did not know by, which replaced it.
-func (h pastHead) hadOnDisk(v, by signature.Dot) bool {
-	return h.applied.Covers(v) && !h.known.Covers(by)
 }
 
 // rememberReplaced adds the versions that a change of a record replaces to the history.
@@ -93,7 +85,7 @@ func (re *resolver) rememberReplaced(old, r signature.Record) {
 			f.Bases = slices.Clone(f.Bases)
 		}
 		f.addContent(v.Sig, r, re.now.UnixNano())
-		b := re.newBase(v, by, old.Applied.Version.Dot == v.Dot)
+		b := re.newBase(v, by, old.Applied.Version.Dot == v.Dot, authorsOf(f.Bases, old.Versions, r.Versions))
 		if i > 0 {
 			b.Had = nil // a lesser sibling was on no disk, so no change was made from it
 		}
@@ -117,11 +109,25 @@ func (re *resolver) rememberReplaced(old, r signature.Record) {
 	re.history.Put(r.Path, f)
 }
 
+// authorsOf returns the actors of a path's former and present versions, some of them more than once.
+func authorsOf(bases []Base, lists ...[]signature.Version) []signature.Actor {
+	all := make([]signature.Actor, 0, len(bases)+len(lists))
+	for i := range bases {
+		all = append(all, bases[i].Version.Dot.Actor)
+	}
+	for _, versions := range lists {
+		for i := range versions {
+			all = append(all, versions[i].Dot.Actor)
+		}
+	}
+	return all
+}
+
 // newBase works out which nodes had v on their disks when by replaced it.
-func (re *resolver) newBase(v signature.Version, by signature.Dot, appliedHere bool) Base {
+func (re *resolver) newBase(v signature.Version, by signature.Dot, appliedHere bool, authors []signature.Actor) Base {
 	b := Base{Version: v, By: by, Had: signature.VersionVector{}}
 	if by.Actor == re.cfg.Self || appliedHere {
-		b.had(re.cfg.Self.Node, re.known)
+		re.noteHad(b, re.cfg.Self.Node, pastHead{known: re.known}, authors)
 		b.Had[re.cfg.Self] = re.seq
 		if by.Actor == re.cfg.Self {
 			b.Had[re.cfg.Self] = by.Seq - 1
@@ -131,43 +137,34 @@ func (re *resolver) newBase(v signature.Version, by signature.Dot, appliedHere b
 	for id := range re.peers.members {
 		// Take the earliest head: later ones may include the node's own change of the path.
 		if h := re.headAtStart[id]; had(h) {
-			b.had(id, h.known)
+			re.noteHad(b, id, h, authors)
 		} else if i := slices.IndexFunc(re.heads[id], had); i >= 0 {
-			b.had(id, re.heads[id][i].known)
+			re.noteHad(b, id, re.heads[id][i], authors)
 		}
 	}
 	return b
 }
 
-// had notes that a node had the version on its disk when its version vector was known.
-func (b Base) had(id signature.NodeID, known signature.VersionVector) {
+// noteHad notes that a node had the version of b on its disk when it sent a head.
+func (re *resolver) noteHad(b Base, id signature.NodeID, h pastHead, authors []signature.Actor) {
 	b.Had[signature.Actor{Node: id}] = 0
-	for a, seq := range known {
-		if a.Node == id {
-			b.Had[a] = seq
-		}
-	}
-}
-
-// rememberHead keeps a node's last head before each of its own changes, which tells what the change
-// was made from. The vectors must not change afterwards.
-func (re *resolver) rememberHead(id signature.NodeID, known, applied signature.VersionVector) {
-	made := func(k signature.VersionVector) (n uint64) {
-		for a, seq := range k {
-			if a.Node == id {
-				n += seq
+	note := func(actors ...signature.Actor) {
+		for _, a := range actors {
+			if seq, heard := h.known[a]; heard && a.Node == id {
+				b.Had[a] = seq
 			}
 		}
-		return n
 	}
-	all := re.heads[id]
-	if n := len(all); n > 0 && made(all[n-1].known) == made(known) {
-		all = all[:n-1]
+	note(authors...)
+	note(h.present...)
+	if heads := re.heads[id]; len(heads) > 0 { // h may have guessed wrong
+		note(heads[len(heads)-1].present...)
 	}
-	if len(all) == maxPastHeads {
-		all = slices.Delete(all, 0, 1)
+	for _, a := range h.ahead {
+		if h.known[a] > re.known[a] {
+			note(a)
+		}
 	}
-	re.heads[id] = append(all, pastHead{known, applied})
 }
 
 // madeFrom reports whether the author of v had b, or a successor of b. For an actor never heard of

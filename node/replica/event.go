@@ -43,6 +43,7 @@ type (
 		Digest         signature.Sum // of its versions
 		ReceiveOnly    bool          // it authors nothing, so it decides nothing
 		FirstRelease   bool          // it knows neither points nor requests for a relay
+		Incarnation    uint64        // its present one; 0 if it does not tell
 	}
 	// PeerDown: the session ended, or one began in which the peer has not told of the tree
 	// yet, or it does not have it.

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -44,6 +45,7 @@ type peer struct {
 	knownAtStart   signature.VersionVector // what it knew when its session began
 	receiveOnly    bool
 	firstRelease   bool
+	incarnation    uint64 // its present one; 0 if it has not told
 	runs           uint64 // pointSet.told as of its last changeset
 	cmp            comparison
 	reports        [2]*report              // the oldest unconfirmed, and the latest
@@ -70,7 +72,7 @@ func (c *Core) Members() map[signature.NodeID]signature.VersionVector { return c
 func (ps *peerSet) up(ev PeerUp, fx *Effects) {
 	said := &report{ev.Known.Clone(), ev.Applied.Clone()}
 	p := &peer{known: ev.Known.Clone(), headKnown: said.known, knownAtStart: said.known, applied: ev.Applied.Clone(), receiveOnly: ev.ReceiveOnly, firstRelease: ev.FirstRelease}
-	p.cmp.head = ev.Digest
+	p.cmp.head, p.incarnation = ev.Digest, ev.Incarnation
 	ps.endRelayRequest(ev.ID)
 	ps.connected[ev.ID] = p
 	ps.inOrder = sortedPeers(ps.connected)
@@ -154,10 +156,10 @@ func (ps *peerSet) confirmReports(now time.Time, wake *wakeup) {
 		for p.reports[0] != nil && ps.known.CoversAll(p.reports[0].known) {
 			ps.recorder.learned(now, id, wake)
 			// Only the latest report counts. Applied can shrink, after a restart or when an implied
-			// folder loses its children. Join drops actors without a change, so a member's vector
+			// folder loses its children. Actors without a change are dropped, so a member's vector
 			// never has more actors than ours.
-			k := signature.VersionVector{}
-			k.Join(p.reports[0].applied)
+			k := p.reports[0].applied.Clone()
+			maps.DeleteFunc(k, func(_ signature.Actor, seq uint64) bool { return seq == 0 })
 			if was, known := ps.members[id]; !known || !was.Equal(k) {
 				ps.members[id] = k
 				ps.pruner.request(false)

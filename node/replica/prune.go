@@ -229,20 +229,28 @@ func leastOf(r signature.Record, a signature.Actor, from uint64) uint64 {
 // pruneAll tries a batch of paths, and the folders above those that have no version afterwards. A folder
 // is tried once, after all beneath it: its search for a version passes over all that has just gone.
 func (pr *pruner) pruneAll(batch []signature.Path) {
+	if len(batch) == 0 {
+		return
+	}
+	// Whole vectors are compared once for a batch. It adds to the pruned vector only what all reports cover.
+	current, before := pr.reportsAreCurrent(), pr.count.TombstonesDropped
 	left := newPaths()
 	for _, p := range batch {
 		left.ReplaceOrInsert(p)
 	}
 	for p, more := left.DeleteMax(); more; p, more = left.DeleteMax() {
-		if folder, ok := p.Parent(); pr.prune(p) && ok {
+		if folder, ok := p.Parent(); pr.prune(p, current) && ok {
 			left.ReplaceOrInsert(folder)
 		}
+	}
+	if pr.count.TombstonesDropped > before {
+		pr.comparer.expire(pr.pruned)
 	}
 }
 
 // prune drops the versions of p if they are all tombstones that every member has applied. It reports
 // whether p has none left.
-func (pr *pruner) prune(p signature.Path) bool {
+func (pr *pruner) prune(p signature.Path, reportsAreCurrent bool) bool {
 	r := pr.get(p)
 	if len(r.Versions) == 0 {
 		return true // a folder above may have waited for the same tombstone
@@ -250,7 +258,7 @@ func (pr *pruner) prune(p signature.Path) bool {
 	if isLive(r) || !coversVersions(pr.pass.front, r.Versions) || pr.hasVersionsBeneath(p) {
 		return false // visited again when the path or the front changes, or a child is pruned
 	}
-	if r.OnDisk.Exists() || pr.busyWith(p) || !pr.stillApplied(r.Versions) {
+	if r.OnDisk.Exists() || pr.busyWith(p) || !reportsAreCurrent || !pr.stillApplied(r.Versions) {
 		pr.putOff(p)
 		return false
 	}
@@ -260,7 +268,6 @@ func (pr *pruner) prune(p signature.Path) bool {
 	r.Versions = nil
 	pr.put(r)
 	pr.count.TombstonesDropped++
-	pr.comparer.expire(pr.pruned)
 	return true
 }
 
@@ -283,17 +290,20 @@ func (pr *pruner) busyWith(p signature.Path) bool {
 	return pr.pending.all[p] != nil || pr.applier.active[p] || pr.inspector.running[p] > 0 || pr.conflicts.open[p] != nil
 }
 
-// stillApplied reports whether the latest reports of all members cover these versions.
-func (pr *pruner) stillApplied(vs []signature.Version) bool {
-	if !pr.peers.allDeclared() {
-		return false
-	}
+// reportsAreCurrent tells whether all members have reported, and each report covers what was pruned. If one is
+// older, its member may still have a folder that a pruned child implied.
+func (pr *pruner) reportsAreCurrent() bool {
 	for _, k := range pr.peers.members {
-		// The report must cover what was pruned, too. If it is older, the member may still have a
-		// folder that a pruned child implied.
 		if !k.CoversAll(pr.pruned) {
 			return false
 		}
+	}
+	return pr.peers.allDeclared()
+}
+
+// stillApplied reports whether the latest reports of all members cover these versions.
+func (pr *pruner) stillApplied(vs []signature.Version) bool {
+	for _, k := range pr.peers.members {
 		if !coversVersions(k, vs) {
 			return false
 		}

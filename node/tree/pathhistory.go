@@ -246,7 +246,13 @@ func (s *historyStore) sweep(at *[]byte, before int64) (kept int, end bool, err 
 
 // encodeHistory encodes the time of its last change, then the history.
 func encodeHistory(f replica.PathHistory, when int64) []byte {
-	w := wire.NewWriter()
+	return wire.Encode(0, func(w *wire.Writer) {
+		w.Raw(binary.BigEndian.AppendUint64(make([]byte, 0, 8), uint64(when)))
+		writeHistory(w, f)
+	})
+}
+
+func writeHistory(w *wire.Writer, f replica.PathHistory) {
 	w.Array(2)
 	w.Array(len(f.Bases))
 	for _, b := range f.Bases {
@@ -262,7 +268,6 @@ func encodeHistory(f replica.PathHistory, when int64) []byte {
 		w.Bytes(s.Hash.Sum[:])
 		w.Int(s.Till)
 	}
-	return append(binary.BigEndian.AppendUint64(nil, uint64(when)), w.Frame()...)
 }
 
 // decodeHistory is the inverse of encodeHistory. A damaged entry counts as empty.

@@ -138,7 +138,8 @@ func (t *Tree) handleFrame(ctx context.Context, in inbound, s *peerSession) (rep
 			s.open = true
 			s.noteHead(h)
 			t.grantFirstBudget(in.from, s)
-			return replica.PeerUp{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly, FirstRelease: t.node.IsFirstRelease(in.from)}, nil
+			return replica.PeerUp{ID: in.from, Known: h.Known, Applied: h.Applied, Digest: h.Digest, ReceiveOnly: h.ReceiveOnly,
+				FirstRelease: t.node.IsFirstRelease(in.from), Incarnation: h.Incarnation}, nil
 		}
 		s.headLast = true
 		s.noteHead(h)

@@ -34,6 +34,7 @@ func BenchmarkAwkward(b *testing.B) {
 	b.Run("bursts", func(b *testing.B) { bursts(b, onTmpfs.make(b), &table) })
 	b.Run("renames", func(b *testing.B) { manyRenames(b, onTmpfs.make(b), &table) })
 	b.Run("equal", func(b *testing.B) { equalFiles(b, onTmpfs.make(b), &table) })
+	b.Run("reboots", func(b *testing.B) { afterReboots(b, &table) })
 	b.Run("mass", func(b *testing.B) { massChanges(b, onTmpfs.make(b), &table) })
 	table.print("awkward work, " + onTmpfs.name)
 }
@@ -65,12 +66,21 @@ func besideStuck(b *testing.B, on string, table *report) {
 // besideUnits makes many files in one unit, while the peer follows the points of others.
 func besideUnits(b *testing.B, on string, table *report) {
 	const units = 40
+	d := runningUnits(b, on, units, 0)
+	x, _ := d.trees()
+	begin, files := time.Now(), 2*sized().files
+	fill(b, x+"/new", files)
+	table.ours(fmt.Sprintf("%d files beside %d running units", files, units), "s", seconds(same(b, d, begin)), "")
+}
+
+// runningUnits returns a pair whose second node follows the points of units that run on the first.
+func runningUnits(b *testing.B, on string, units, reboots int) *daemons {
 	hooks := filepath.Join(on, "hooks")
 	must(b, os.Mkdir(hooks, 0o755))
 	for name, text := range map[string]string{"running": `[ "$CLSYNC_NODE" = a ] && [ -e "$CLSYNC_PATH/on" ]`, "freeze": "", "thaw": ""} {
 		must(b, os.WriteFile(filepath.Join(hooks, name), []byte("#!/bin/sh\n"+text+"\n"), 0o755))
 	}
-	d := newDaemons(b, on, options{tree: fmt.Sprintf("unit = \"*\"\nhooks = %q\npoint_interval = \"10s\"\n", hooks)})
+	d := newDaemons(b, on, options{reboots: reboots, tree: fmt.Sprintf("unit = \"*\"\nhooks = %q\npoint_interval = \"10s\"\n", hooks)})
 	x, _ := d.trees()
 	for i := range units {
 		must(b, os.Mkdir(fmt.Sprintf("%s/c%d", x, i), 0o755))
@@ -88,9 +98,7 @@ func besideUnits(b *testing.B, on string, table *report) {
 		return err == nil && followed == units
 	})
 	d.rest()
-	begin, files := time.Now(), 2*sized().files
-	fill(b, x+"/new", files)
-	table.ours(fmt.Sprintf("%d files beside %d running units", files, units), "s", seconds(same(b, d, begin)), "")
+	return d
 }
 
 // manyConflicts edits all files on both nodes while the daemons are stopped. Each node has half of the losers.

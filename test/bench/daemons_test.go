@@ -20,9 +20,10 @@ import (
 
 // options are how daemons are set up, where it is not the plain way.
 type options struct {
-	top   string // lines for the top of the configuration
-	tree  string // lines for the tree's configuration
-	nodes int    // at least 2
+	top     string // lines for the top of the configuration
+	tree    string // lines for the tree's configuration
+	nodes   int    // at least 2
+	reboots int    // that each node has behind it
 }
 
 // daemons are ours. The first two make the pair.
@@ -79,6 +80,9 @@ func newDaemons(b *testing.B, on string, o options) *daemons {
 	b.Helper()
 	d := prepareDaemons(b, on, o)
 	d.start()
+	for i := range o.reboots {
+		d.reboot(i)
+	}
 	return d
 }
 
