@@ -27,13 +27,9 @@ import (
 const historyFile = "past.db"
 
 const (
-	historyFor        = 45 * 24 * time.Hour
-	maxHistoryPaths   = 2_000_000 // in the file; beyond them the oldest go sooner
-	maxHistoryWaiting = 100_000   // unwritten paths; further ones are dropped
-	writeHistoryFrom  = 20_000    // unwritten paths that do not wait for the time
+	maxHistoryWaiting = 100_000 // unwritten paths; further ones are dropped
+	writeHistoryFrom  = 20_000  // unwritten paths that do not wait for the time
 	writeHistoryEvery = 5 * time.Second
-	sweepHistoryEvery = time.Hour
-	sweepHistoryBatch = 10_000
 )
 
 var historyBucket = []byte("past 1")
@@ -44,8 +40,9 @@ var historyBucket = []byte("past 1")
 // If the file is lost, conflicts are merely decided with less information. So it is written in the
 // background, earlier releases ignore it, and a damaged one is replaced.
 type historyStore struct {
-	path string
-	many chan struct{} // tells Run that many paths wait
+	path   string
+	many   chan struct{} // tells Run that many paths wait
+	expiry historyExpiry // owned by Run
 
 	mu            sync.Mutex
 	db            *bbolt.DB                 // nil: the file is unusable, and only waiting is known
@@ -58,6 +55,7 @@ var _ replica.History = (*historyStore)(nil)
 // why the file was replaced or is unusable.
 func openHistory(dir string) (*historyStore, error) {
 	s := &historyStore{path: filepath.Join(dir, historyFile), many: make(chan struct{}, 1), waiting: map[signature.Path][]byte{}}
+	s.expiry = historyExpiry{limit: maxHistoryPaths, batch: sweepHistoryBatch}
 	err := s.open()
 	if err == nil || errors.Is(err, os.ErrPermission) {
 		return s, err
@@ -127,8 +125,6 @@ func (s *historyStore) hasRoomFor(p signature.Path) bool {
 
 // Run writes and expires entries in the background. When ctx ends it writes the rest and closes the file.
 func (s *historyStore) Run(ctx context.Context) error {
-	var at []byte // where the sweep is
-	age, kept, next := historyFor, 0, clock.Now()
 	for {
 		select {
 		case <-ctx.Done():
@@ -136,22 +132,13 @@ func (s *historyStore) Run(ctx context.Context) error {
 		case <-s.many:
 		case <-time.After(clock.OnBeat(writeHistoryEvery)):
 		}
-		n, end, err := 0, false, s.write()
-		if err == nil && !clock.Now().Before(next) {
-			n, end, err = s.sweep(&at, clock.Now().Add(-age).UnixNano())
+		err := s.write()
+		if err == nil {
+			err = s.sweep(ctx)
 		}
-		if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-			continue // the entries wait for room; the index reports a full disk
-		} else if err != nil {
+		// On a full disk the entries wait for room. The index reports that.
+		if err != nil && !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 			return errors.Join(err, s.Close())
-		}
-		if kept += n; end {
-			if next = clock.Now().Add(sweepHistoryEvery); kept > maxHistoryPaths {
-				age /= 2
-			} else {
-				age = historyFor
-			}
-			kept = 0
 		}
 	}
 }
@@ -205,43 +192,8 @@ func (s *historyStore) write() error {
 		}
 		return fmt.Errorf("write %s: %w", s.path, err)
 	}
+	s.expiry.wrote(len(last))
 	return nil
-}
-
-// sweep goes through a part of the file, forgets what was put before a moment, and counts the rest.
-func (s *historyStore) sweep(at *[]byte, before int64) (kept int, end bool, err error) {
-	s.mu.Lock()
-	db := s.db
-	s.mu.Unlock()
-	if db == nil {
-		return 0, true, nil
-	}
-	err = index.Guarded(func() error {
-		return db.Update(func(tx *bbolt.Tx) error {
-			c := tx.Bucket(historyBucket).Cursor()
-			var old [][]byte
-			k, v := c.Seek(*at)
-			for n := 0; k != nil && n < sweepHistoryBatch; n++ {
-				if len(v) < 8 || int64(binary.BigEndian.Uint64(v)) < before {
-					old = append(old, append([]byte(nil), k...))
-				} else {
-					kept++
-				}
-				k, v = c.Next()
-			}
-			*at, end = append([]byte(nil), k...), k == nil
-			for _, k := range old {
-				if err := tx.Bucket(historyBucket).Delete(k); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	})
-	if err != nil {
-		return 0, true, fmt.Errorf("sweep %s: %w", s.path, err)
-	}
-	return kept, end, nil
 }
 
 // encodeHistory encodes the time of its last change, then the history.

@@ -16,7 +16,6 @@ import (
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/signature/clock"
 )
 
 func sampleHistory() replica.PathHistory {
@@ -127,30 +126,6 @@ func TestDamagedStoreIsBegunAnew(t *testing.T) {
 	run(t, s)
 	if s, err = openHistory(dir); err != nil || len(s.Get("a").Bases) != 1 {
 		t.Errorf("%v, %+v", err, s.Get("a"))
-	}
-	run(t, s)
-}
-
-func TestOldIsForgotten(t *testing.T) {
-	s, err := openHistory(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Put("a", sampleHistory())
-	if err := s.write(); err != nil {
-		t.Fatal(err)
-	}
-	for _, tt := range []struct {
-		before time.Time
-		kept   int
-	}{{clock.Now().Add(-time.Hour), 1}, {clock.Now().Add(time.Hour), 0}} {
-		var at []byte
-		if kept, end, err := s.sweep(&at, tt.before.UnixNano()); err != nil || !end || kept != tt.kept {
-			t.Errorf("kept %d, at the end %v, %v", kept, end, err)
-		}
-	}
-	if f := s.Get("a"); len(f.Contents) > 0 {
-		t.Errorf("%+v", f)
 	}
 	run(t, s)
 }
