@@ -1,6 +1,8 @@
 package bench
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -11,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/test/compare"
 )
 
@@ -108,6 +111,7 @@ func same(b *testing.B, p pair, begin time.Time) time.Duration {
 		must(b, unread)
 		left := differences(p, want, got)
 		if err == nil && len(left) == 0 {
+			took = min(took, lastChange(b, y, begin))
 			equal(b, p)
 			return took
 		}
@@ -116,6 +120,27 @@ func same(b *testing.B, p pair, begin time.Time) time.Duration {
 		}
 		time.Sleep(2 * time.Millisecond)
 	}
+}
+
+// lastChange returns how long after begin anything in a tree was last changed, by the ctimes. Listing both trees
+// takes half as long as renaming a large folder, and must not count.
+func lastChange(b *testing.B, tree string, begin time.Time) time.Duration {
+	var tick unix.Timespec // a ctime may be that much too early
+	must(b, unix.ClockGetres(unix.CLOCK_REALTIME_COARSE, &tick))
+	last := begin.UnixNano()
+	err := filepath.WalkDir(tree, func(path string, _ fs.DirEntry, err error) error {
+		if path == filepath.Join(tree, signature.Private) {
+			return fs.SkipDir
+		}
+		var st unix.Stat_t
+		err = errors.Join(err, unix.Lstat(path, &st))
+		last = max(last, st.Ctim.Nano())
+		return err
+	})
+	if err != nil { // a temporary name has just gone
+		return time.Since(begin)
+	}
+	return time.Duration(last + tick.Nano() - begin.UnixNano())
 }
 
 // differences leaves out what a mirror does not promise.
