@@ -114,6 +114,32 @@ func (p *pattern) leads(path string) bool {
 	return false // it names a folder above, which is then included with all in it
 }
 
+// leftAfter tells for each glob whether a path beneath the folder may go on with it. Nothing else of the folder's
+// name decides what matches there.
+func (p *pattern) leftAfter(folder string) []bool {
+	at, next := make([]bool, len(p.names)), make([]bool, len(p.names))
+	reach := func(set []bool, i int) {
+		for ; i < len(set); i++ {
+			if set[i] = true; !p.names[i].span { // "**" may stand for no name
+				return
+			}
+		}
+	}
+	reach(at, 0)
+	for name := range strings.SplitSeq(folder, "/") {
+		clear(next)
+		for i := range at {
+			if at[i] && p.names[i].span {
+				reach(next, i)
+			} else if at[i] && p.names[i].match(name) {
+				reach(next, i+1)
+			}
+		}
+		at, next = next, at
+	}
+	return at
+}
+
 // nameAt returns the name that begins at pos, and the position of the next one. After the
 // last name that position is beyond the end.
 func nameAt(path string, pos int) (name string, next int) {

@@ -89,12 +89,21 @@ func (r *Rules) SameBeneath(a, b signature.Path) bool {
 	if r == nil {
 		return true
 	}
-	for _, p := range slices.Concat(r.ignore.patterns, r.only.patterns) {
-		if p.anchored && (p.leads(string(a)) || p.leads(string(b))) {
-			return false
+	differs := func(p pattern) bool {
+		return p.anchored && !slices.Equal(p.leftAfter(string(a)), p.leftAfter(string(b)))
+	}
+	all := r.wantsAllIn(a)
+	return !slices.ContainsFunc(r.ignore.patterns, differs) && all == r.wantsAllIn(b) && (all || !slices.ContainsFunc(r.only.patterns, differs))
+}
+
+// wantsAllIn tells whether an "only" pattern matches a folder, or one above it.
+func (r *Rules) wantsAllIn(folder signature.Path) bool {
+	for ; folder != ""; folder, _ = folder.Parent() {
+		if slices.ContainsFunc(r.only.patterns, func(p pattern) bool { return p.match(string(folder), folder.Base(), true) }) {
+			return true
 		}
 	}
-	return true
+	return false
 }
 
 // isOwn tells whether a path is local to each machine, whatever the patterns say:

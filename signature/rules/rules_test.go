@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"math/rand/v2"
 	"path"
 	"strings"
 	"testing"
@@ -276,11 +277,54 @@ func TestSameBeneath(t *testing.T) {
 		{[]string{"/www/old/x"}, nil, false},
 		{[]string{"*.log", "!www/new/*.log"}, nil, false},
 		{[]string{"**/old/x"}, nil, false},
-		{nil, []string{"www/*/x"}, false},
+		{[]string{"**/node_modules", "/www/*/cache/", "**/log/**"}, nil, true},
+		{nil, []string{"www/*/x"}, true},
+		{nil, []string{"www/old", "www/new"}, true},
+		{nil, []string{"www/*/x", "www/new"}, false},
+		{nil, []string{"www/old/x", "www/new/y"}, false},
 	} {
 		r, err := Compile(c.ignore, c.only)
 		if err != nil || r.SameBeneath("www/old", "www/new") != c.same {
 			t.Errorf("%+v: %v", c, err)
 		}
+	}
+}
+
+// Otherwise a renamed folder would publish a file that was ignored under its old name.
+func TestSameBeneathAgreesWithIgnored(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	draw := func(from ...string) string {
+		names := make([]string, 1+random.IntN(3))
+		for i := range names {
+			names[i] = from[random.IntN(len(from))]
+		}
+		return strings.Join(names, "/")
+	}
+	path := func() signature.Path { return signature.Path(draw("a", "b", "c")) }
+	patterns := func(prefixes ...string) (all []string) {
+		for range random.IntN(3) {
+			all = append(all, prefixes[random.IntN(len(prefixes))]+draw("a", "b", "[ab]", "*", "**")+"/"[:random.IntN(2)])
+		}
+		return all
+	}
+	tried := 0
+	for range 20_000 {
+		ignore, only, a, b := patterns("", "/", "!"), patterns(""), path(), path()
+		r, err := Compile(ignore, only)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Ignored(a, true) || r.Ignored(b, true) || !r.SameBeneath(a, b) {
+			continue
+		}
+		tried++
+		for i := range 20 {
+			if rest, dir := "/"+path(), i%2 == 0; r.Ignored(a+rest, dir) != r.Ignored(b+rest, dir) {
+				t.Fatalf("ignore %q, only %q: %s and %s differ in %s", ignore, only, a, b, rest)
+			}
+		}
+	}
+	if tried < 5000 {
+		t.Errorf("only %d pairs were the same", tried)
 	}
 }
