@@ -27,6 +27,7 @@ func TestBaseAfterManyReboots(t *testing.T) {
 		{"it does not tell its incarnation", signature.Actor{}, false, signature.Dot{Actor: last, Seq: seq + 1}, yes},
 		{"its clock was set back", setBack, false, signature.Dot{Actor: setBack, Seq: seq + 1}, yes},
 		{"and we have restarted", setBack, true, signature.Dot{Actor: setBack, Seq: seq + 1}, yes},
+		{"it has rebooted since we last met", bootedOn(boots), true, signature.Dot{Actor: last, Seq: seq + 1}, yes},
 		{"a sibling from long ago", last, false, signature.Dot{Actor: sibling, Seq: seq}, no},
 		{"an old change that we lacked", last, false, signature.Dot{Actor: unsent, Seq: seq + 1}, no},
 		{"a later boot", last, false, signature.Dot{Actor: bootedOn(boots), Seq: 2}, unknown},

@@ -271,3 +271,15 @@ func TestFollowedUnitsDoNotMultiplyWork_I12(t *testing.T) {
 		t.Errorf("records read and paths matched: %d beside one idle unit, %d beside 21", few, many)
 	}
 }
+
+func TestPointWaitsForAllThatItCovers_I9(t *testing.T) {
+	f := newIdleCopy()
+	f.change("a")
+	cs := f.changeset()
+	cs.Runs = []signature.Run{{Unit: wholeTree, Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: uint64(f.seq)}, Running: true,
+		Point: signature.VersionVector{benchPeer: uint64(f.seq + 1)}}}
+	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
+	f.is(t, "a change of the point is missing", true, 1)
+	f.change("b")
+	f.is(t, "it has come", true, 0)
+}

@@ -547,3 +547,17 @@ func TestEventsPassALongPrunePass_I12(t *testing.T) {
 		t.Errorf("%d were pruned in the end", g.count.TombstonesDropped)
 	}
 }
+
+// A node that is connected but no member misses the tombstone. Only a new comparison tells it of the deletion.
+func TestPruningEndsAComparison_I5(t *testing.T) {
+	y := newYard(t, map[signature.Path]uint64{"p": 3})
+	all := signature.VersionVector{duoA: 3}
+	y.says(yardC, nil, nil)
+	y.step(NodeRemoved{ID: yardC})
+	behind := y.c.peers.connected[yardC]
+	behind.cmp.compared = true
+	y.says(yardB, all, all)
+	if y.want(false, "p"); behind.cmp.compared {
+		t.Error("it still counts as compared")
+	}
+}
