@@ -12,7 +12,8 @@
 // network namespace of their own, so that the bytes on the wire can be counted;
 // without root they use the machine's, and those rows are left out. Nothing is
 // judged by time. What is judged is that the trees are the same in the end, and
-// that what should not travel does not.
+// that what should not travel does not. Work on many files is timed to the last
+// ctime in the receiving tree, so comparing the trees does not count.
 //
 // The classic mode is measured beside the C program of the same command line, where
 // that is installed or CLSYNC_OLD names it; CLSYNC_TURNS says how often they take turns.
