@@ -21,7 +21,7 @@ export GOFLAGS := $(GOFLAGS) -trimpath -vet=off '-gcflags=all=$(GCFLAGS)'
 PURE := ./node/replica ./node/lease ./signature/index ./transfer/message
 E2E := ./test/e2e ./test/cluster
 # There is memory enough for a collection every now and then: histories play twice as fast.
-build-all vet staticcheck unit simulation sim fuzz: export GOGC := 1000
+build-all vet staticcheck unit simulation sim fuzz installed: export GOGC := 1000
 
 .PHONY: build
 build:
@@ -61,8 +61,9 @@ vet:
 	go vet ./...
 	go vet -tags soak,clocktest ./test/soak ./test/lxc ./signature/clock
 
+# "go tool" ignores the compiler's flags in GOFLAGS, and so would compile the standard library again.
 staticcheck:
-	go tool -modfile=tools/lint/go.mod staticcheck ./...
+	go run -modfile=tools/lint/go.mod honnef.co/go/tools/cmd/staticcheck ./...
 
 # Known holes in Go and the modules, as far as the program calls them. The list comes through the
 # module proxy. It changes without any commit, so this is no part of test.

@@ -1,6 +1,7 @@
 package install
 
 import (
+	"fmt"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -105,10 +106,12 @@ func runsNew(unit string) string {
 func unpackaged(t *testing.T, im image) {
 	source, err := filepath.Abs("../..")
 	must(t, err)
-	env := strings.Split(host(t, "go env GOROOT GOMODCACHE GOCACHE"), "\n")
-	all := im.boot(t, 2, source+" mnt/source none bind,ro", env[0]+" mnt/go none bind,ro",
-		env[1]+" root/go/pkg/mod none bind,ro", env[2]+" root/.cache/go-build none bind")
-	all[1].must("ln -s /mnt/go/bin/go /usr/local/bin; go env -w GOPROXY=off")
+	env := strings.Split(host(t, "go env GOROOT GOFLAGS GOMODCACHE GOCACHE"), "\n")
+	goRoot, flags, modules, cache := env[0], env[1], env[2], env[3]
+	all := im.boot(t, 2, source+" mnt/source none bind,ro", goRoot+" mnt/go none bind,ro",
+		modules+" root/go/pkg/mod none bind,ro", cache+" root/.cache/go-build none bind")
+	// With other flags than ours, nothing in the cache would fit.
+	all[1].must(fmt.Sprintf("ln -s /mnt/go/bin/go /usr/local/bin; go env -w GOPROXY=off GOFLAGS=%q", flags))
 	install := func() {
 		all[0].install("From the archive", ".")
 		all[1].install("From the source", "/mnt/source")
