@@ -291,6 +291,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.peers.planRelayRequest(now, fx, &wake)
 	c.peers.noteLags(now)
 	c.inspector.planScan(fx)
+	c.points.noteIdle()
 	c.renames.plan(now, fx, &wake)
 	if c.headsDue {
 		fx.Heads, fx.Save, c.headsDue = true, true, false

@@ -23,7 +23,7 @@ import (
 
 type (
 	// Started: a unit with points runs here. Fresh: no change was recorded since it started, so its
-	// versions are its first point.
+	// versions may be its first point (point_first.go).
 	Started struct {
 		Unit     string
 		Fresh    bool
@@ -82,6 +82,9 @@ type pointSet struct {
 	saved    uint64                                   // counts the changes that must be durable
 	deferred map[signature.NodeID]signature.Changeset // arrived while a point was being applied
 	rereads  map[signature.Path]bool                  // named by Reread, not inspected since
+
+	lastChanges map[string]lastChange // by unit
+	idleSteps   uint64                // see noteIdle
 }
 
 func newPointSet(c *Core) *pointSet {
@@ -90,6 +93,8 @@ func newPointSet(c *Core) *pointSet {
 		all:      map[string]*pointUnit{},
 		deferred: map[signature.NodeID]signature.Changeset{},
 		rereads:  map[signature.Path]bool{},
+
+		lastChanges: map[string]lastChange{},
 	}
 }
 
@@ -206,7 +211,7 @@ func (pt *pointSet) started(now time.Time, ev Started, fx *Effects) {
 		pt.startFromPoint(now, u, fx)
 	}
 	u.runsHere = true
-	if !ev.Fresh {
+	if !ev.Fresh || pt.partlyRecorded(ev.Unit) {
 		now = time.Time{}
 	}
 	pt.announce(u, now, ev.Interval, fx)

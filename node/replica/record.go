@@ -63,6 +63,7 @@ func (rc *recorder) record(now time.Time, at int64, r signature.Record, found si
 		r.Stat = signature.Stat{}
 	}
 	rc.put(r)
+	rc.points.noteChange(now, r)
 }
 
 // sigToRecord adds to sig what the disk cannot tell: metadata that it does not store, and that of a

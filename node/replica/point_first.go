@@ -1,0 +1,67 @@
+package replica
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// The versions of a unit that starts are its first point, if they are of one moment. They are not if it was copied or
+// restored just before, and only a part of that is recorded. The peers' copies are then inconsistent until a point is made.
+
+// A lastChange tells when a change was last recorded in a unit that did not run here.
+type lastChange struct {
+	at        time.Time
+	idleSteps uint64 // of the pointSet
+}
+
+// noteChange is called for each local change that becomes a version.
+func (pt *pointSet) noteChange(now time.Time, r signature.Record) {
+	name, ok := pt.cfg.Unit(r.Path)
+	switch u := pt.all[name]; {
+	case !ok:
+	case u != nil && u.runsHere, r.Path == unitFolder(name) && !folderOnDisk(r):
+		delete(pt.lastChanges, name)
+	default:
+		pt.lastChanges[name] = lastChange{now, pt.idleSteps}
+	}
+}
+
+// noteIdle counts a step after which no inspection or scan is due or running.
+func (pt *pointSet) noteIdle() {
+	if pt.Backlog()+pt.inspector.scansLeft() == 0 {
+		pt.idleSteps++
+	}
+}
+
+// partlyRecorded reports whether the versions of a unit may lack changes from before its start. Not every dirty path
+// counts, since a start is noticed by the first change after it.
+func (pt *pointSet) partlyRecorded(name string) bool {
+	dir := unitFolder(name)
+	if dir != "" && !pt.isRecordedFolder(dir) || countWithin(pt.recorder.postponed, dir) > 0 {
+		return true
+	}
+	last, ok := pt.lastChanges[name]
+	return ok && (last.idleSteps == pt.idleSteps || pt.inspector.delayedSince(dir, last.at))
+}
+
+// delayedSince reports whether a change within dir was known at that time, and still waits to be recorded.
+func (in *inspector) delayedSince(dir signature.Path, at time.Time) bool {
+	for p, h := range in.hints {
+		if first := cmp.Or(h.replaced, h.since); first != 0 && first <= at.UnixNano() && within(p, dir) && !in.pending.retry[p].isMount() {
+			return true
+		}
+	}
+	for p, m := range in.changing {
+		if !m.since.After(at) && within(p, dir) {
+			return true
+		}
+	}
+	for p, since := range in.vanished {
+		if !since.After(at) && within(p, dir) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,109 @@
+package replica
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// A unitBench is a bench in which each name at the top is a unit. The units c1 and c2 have a file, and are at rest.
+type unitBench struct{ *bench }
+
+func newUnitBench(t *testing.T) unitBench {
+	b := unitBench{newBench(t)}
+	b.cfg.Unit = func(p signature.Path) (string, bool) {
+		name, _, _ := strings.Cut(string(p), "/")
+		return name, true
+	}
+	for i, u := range []signature.Path{"c1", "c2"} {
+		b.put(u, signature.Signature{Type: signature.Folder}, uint64(1000000+i), 2)
+		b.step(b.write(u + "/old"))
+		b.step(ScanDone{Path: u})
+	}
+	b.wait(time.Minute)
+	return b
+}
+
+// write makes files a moment later, and returns their event.
+func (b unitBench) write(paths ...signature.Path) Hinted {
+	b.now = b.now.Add(time.Millisecond)
+	for _, p := range paths {
+		b.put(p, file(fmt.Sprint(p, b.now), 0o644), uint64(len(b.disk)), 1)
+	}
+	return Hinted{Paths: paths, Now: true}
+}
+
+// startsWithPoint starts a unit, which is noticed while its first change is inspected.
+func (b unitBench) startsWithPoint(name string) bool {
+	first := b.write(signature.Path(name + "/pid"))
+	b.Step(b.now, first)
+	b.Step(b.now, Started{Unit: name, Fresh: true})
+	return len(b.Following(name).Run.Point) > 0
+}
+
+func TestPartlyRecordedUnitIsNoPoint_I9(t *testing.T) {
+	edit := func(b unitBench) { b.step(b.write("c1/config")) }
+	delayed := func(b unitBench, p signature.Path) {
+		b.cfg.Delay = time.Minute
+		b.step(b.write(p))
+		b.cfg.Delay = 0
+	}
+	for name, c := range map[string]struct {
+		before func(unitBench)
+		point  bool
+	}{
+		"at rest":                          {func(unitBench) {}, true},
+		"an edit was just recorded":        {edit, true},
+		"a later change waits":             {func(b unitBench) { edit(b); delayed(b, "c1/db") }, true},
+		"an earlier change waits":          {func(b unitBench) { delayed(b, "c1/db"); edit(b) }, false},
+		"an earlier one of another unit":   {func(b unitBench) { delayed(b, "c2/db"); edit(b) }, true},
+		"a scan has begun since":           {func(b unitBench) { edit(b); b.step(Hinted{Paths: []signature.Path{""}, Deep: true}) }, true},
+		"a scan has found the first files": {func(b unitBench) { b.step(Hinted{Paths: []signature.Path{"c1"}, Deep: true}); edit(b) }, false},
+		"a large file is still being read": {func(b unitBench) { b.Step(b.now, Hinted{Paths: b.write("c1/db").Paths}); edit(b) }, false},
+		"a file was too busy to be read": {func(b unitBench) {
+			seen := b.results(b.Step(b.now, Hinted{Paths: b.write("c1/db").Paths}).Inspect)
+			seen.Results[0].Later = time.Minute
+			b.step(seen)
+			edit(b)
+		}, false},
+		"a deletion waits in case it is a rename": {func(b unitBench) {
+			delete(b.disk, "c1/old")
+			b.step(Hinted{Paths: []signature.Path{"c1/old"}})
+			edit(b)
+		}, false},
+		"a change has waited for the voters": {func(b unitBench) {
+			b.cfg.Leased = true
+			edit(b)
+			b.Step(b.now, Authorities{Unit: "c1", Is: Author, Held: true, Epoch: 1})
+		}, false},
+		"it has just stopped, during a scan": {func(b unitBench) {
+			b.step(Started{Unit: "c1", Fresh: true})
+			b.step(Hinted{Paths: []signature.Path{""}, Deep: true})
+			edit(b)
+			b.step(Stopped{Unit: "c1"})
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newUnitBench(t)
+			c.before(b)
+			if got := b.startsWithPoint("c1"); got != c.point {
+				t.Errorf("a point: %v; %+v", got, b.State())
+			}
+		})
+	}
+	if newUnitBench(t).startsWithPoint("c3") {
+		t.Error("a unit without any version is a point")
+	}
+}
+
+func TestDeletedUnitIsForgotten_I12(t *testing.T) {
+	b := newUnitBench(t)
+	clear(b.disk)
+	b.step(Hinted{Paths: []signature.Path{"c1", "c2"}})
+	if b.wait(time.Minute); len(b.points.lastChanges) > 0 {
+		t.Errorf("remembered: %v", b.points.lastChanges)
+	}
+}
