@@ -184,14 +184,15 @@ func (m *Maker) failed(err error) bool {
 // noticeStop makes the last point of a unit that has stopped without a yield or handover.
 func (m *Maker) noticeStop(ctx context.Context) error {
 	m.reread(ctx)
-	for end := clock.SinceBoot() + stopTimeout; ctx.Err() == nil; {
+	for began := clock.SinceBoot(); ctx.Err() == nil; {
 		limited, cancel := context.WithTimeout(ctx, runsEvery)
 		_, unsettled := m.ps.units.RecordChanges(limited, m.unit, true)
 		cancel()
+		done := unsettled == nil || m.ps.whyOff() != "" || !m.mayStillSettle(ctx, clock.SinceBoot()-began)
 		m.changing.Lock()
 		runs, _, err := m.runs(ctx) // it may have been started again
 		over := err != nil || runs
-		if !over && ctx.Err() == nil && (unsettled == nil || clock.SinceBoot() > end || m.ps.whyOff() != "") {
+		if !over && ctx.Err() == nil && done {
 			over, err = true, m.deactivate(ctx)
 		}
 		m.changing.Unlock()
@@ -200,6 +201,20 @@ func (m *Maker) noticeStop(ctx context.Context) error {
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// mayStillSettle reports whether the last point should wait on, so long after the stop. Later writers get stopTimeout.
+// The unit's own last changes get as long as any point, since a large file takes minutes to read.
+func (m *Maker) mayStillSettle(ctx context.Context, waited time.Duration) bool {
+	if waited < stopTimeout {
+		return true
+	}
+	var unrecorded bool
+	err := m.ps.tree.Call(ctx, func() {
+		core, name := m.ps.tree.Core(), string(m.unit)
+		unrecorded = core.UnrecordedSince(name, clock.Now().Add(runsEvery-waited)) || core.Rereading(name) // events may come a little late
+	})
+	return err == nil && unrecorded && waited < replica.PointsOverdue
 }
 
 // deactivate stops making points. The caller has locked changing.

@@ -23,7 +23,7 @@ import (
 
 type (
 	// Started: a unit with points runs here. Fresh: no change was recorded since it started, so its
-	// versions may be its first point (point_first.go).
+	// versions may be its first point (point_unfrozen.go).
 	Started struct {
 		Unit     string
 		Fresh    bool

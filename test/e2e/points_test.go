@@ -59,25 +59,6 @@ func TestFailoverStartsFromAPoint_I9(t *testing.T) {
 	l.fails(b, "keeps no variant", "units", "resolve", "c1", "--winner", "a")
 }
 
-// A unit runs before any of it is recorded. An empty copy must not pass for its first point.
-func TestNewUnitIsStartedAtOnce_I9(t *testing.T) {
-	t.Parallel()
-	l := newLeasedOf(t, cluster.Options{Nodes: 2}, []string{"a", "b"}, "")
-	a, b := l.Nodes[0], l.Nodes[1]
-	l.WaitIdentical(wait)
-	l.hook("freeze", "exit 1")
-	write(t, l.note(a, "runs"), "")
-	l.begin(a, b)
-	l.complains(b, "copy of unit c1 that is not consistent")
-	l.hook("freeze", "true")
-	l.Until("b has a point", wait, func() string {
-		if u := l.unit(b); u.Behind.Points != control.PointsFollowed {
-			return fmt.Sprintf("%+v", u.Behind)
-		}
-		return ""
-	})
-}
-
 // The idle server loses its power while a point lands, and the other one is gone when it comes
 // back. It finishes the point from its own disk, though it dies once more over that.
 func TestPowerCutWhileAPointLands_I10(t *testing.T) {

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"io/fs"
 	"strings"
 	"testing"
 	"time"
@@ -69,6 +70,11 @@ func TestPartlyRecordedUnitIsNoPoint_I9(t *testing.T) {
 			b.step(seen)
 			edit(b)
 		}, false},
+		"a file cannot be read": {func(b unitBench) {
+			b.disk["c1/db"] = signature.Inspection{Err: fs.ErrPermission}
+			b.step(Hinted{Paths: []signature.Path{"c1/db"}, Now: true})
+			edit(b)
+		}, true},
 		"a deletion waits in case it is a rename": {func(b unitBench) {
 			delete(b.disk, "c1/old")
 			b.step(Hinted{Paths: []signature.Path{"c1/old"}})

@@ -7,8 +7,9 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// The versions of a unit that starts are its first point, if they are of one moment. They are not if it was copied or
-// restored just before, and only a part of that is recorded. The peers' copies are then inconsistent until a point is made.
+// The first and the last point of a run are made without a freeze: they are the unit's versions as it starts or stops.
+// Those are not of one moment while only some changes are recorded, as when the unit was just copied or a large file
+// is still being read. A start then has no point, and a stop waits.
 
 // A lastChange tells when a change was last recorded in a unit that did not run here.
 type lastChange struct {
@@ -43,13 +44,15 @@ func (pt *pointSet) partlyRecorded(name string) bool {
 		return true
 	}
 	last, ok := pt.lastChanges[name]
-	return ok && (last.idleSteps == pt.idleSteps || pt.inspector.delayedSince(dir, last.at))
+	return ok && (last.idleSteps == pt.idleSteps || pt.UnrecordedSince(name, last.at))
 }
 
-// delayedSince reports whether a change within dir was known at that time, and still waits to be recorded.
-func (in *inspector) delayedSince(dir signature.Path, at time.Time) bool {
+// UnrecordedSince reports whether a change in a unit was known at that time, and still waits to be recorded. A path that
+// cannot be read does not count, since it may wait for ever.
+func (c *Core) UnrecordedSince(name string, at time.Time) bool {
+	in, dir := c.inspector, unitFolder(name)
 	for p, h := range in.hints {
-		if first := cmp.Or(h.replaced, h.since); first != 0 && first <= at.UnixNano() && within(p, dir) && !in.pending.retry[p].isMount() {
+		if first := cmp.Or(h.replaced, h.since); first != 0 && first <= at.UnixNano() && within(p, dir) && !in.isUnreadable(p) {
 			return true
 		}
 	}
@@ -64,4 +67,9 @@ func (in *inspector) delayedSince(dir signature.Path, at time.Time) bool {
 		}
 	}
 	return false
+}
+
+func (in *inspector) isUnreadable(p signature.Path) bool {
+	failed := in.pending.retry[p]
+	return failed.inspection && failed.err != nil
 }
