@@ -40,6 +40,8 @@ type inspector struct {
 	unlisted  map[signature.Path]bool // new folders that are recorded, and that the running scan has not read yet
 	firstScan firstScan
 	mismatch  mismatch
+
+	scannedTree bool // since this core was made
 }
 
 func newInspector(c *Core, s Start) *inspector {

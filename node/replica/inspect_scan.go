@@ -178,6 +178,7 @@ func (c *Core) Unscanned() bool {
 // scannedAll handles the end of a scan of the whole tree. The first scan still waits for the
 // inspections that it caused.
 func (in *inspector) scannedAll(now time.Time) {
+	in.scannedTree = true
 	u := &in.firstScan
 	if !u.running || u.scanned {
 		return

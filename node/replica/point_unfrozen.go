@@ -29,9 +29,10 @@ func (pt *pointSet) noteChange(now time.Time, r signature.Record) {
 	}
 }
 
-// noteIdle counts a step after which no inspection or scan is due or running.
+// noteIdle counts a step after which no inspection or scan is due or running. Until the first, nobody knows what was
+// changed while the daemon was down.
 func (pt *pointSet) noteIdle() {
-	if pt.Backlog()+pt.inspector.scansLeft() == 0 {
+	if pt.inspector.scannedTree && pt.Backlog()+pt.inspector.scansLeft() == 0 {
 		pt.idleSteps++
 	}
 }
@@ -40,7 +41,7 @@ func (pt *pointSet) noteIdle() {
 // counts, since a start is noticed by the first change after it.
 func (pt *pointSet) partlyRecorded(name string) bool {
 	dir := unitFolder(name)
-	if dir != "" && !pt.isRecordedFolder(dir) || countWithin(pt.recorder.postponed, dir) > 0 {
+	if pt.idleSteps == 0 || dir != "" && !pt.isRecordedFolder(dir) || countWithin(pt.recorder.postponed, dir) > 0 {
 		return true
 	}
 	last, ok := pt.lastChanges[name]

@@ -15,10 +15,8 @@ type unitBench struct{ *bench }
 
 func newUnitBench(t *testing.T) unitBench {
 	b := unitBench{newBench(t)}
-	b.cfg.Unit = func(p signature.Path) (string, bool) {
-		name, _, _ := strings.Cut(string(p), "/")
-		return name, true
-	}
+	b.startAndScan()
+	b.step(ScanDone{})
 	for i, u := range []signature.Path{"c1", "c2"} {
 		b.put(u, signature.Signature{Type: signature.Folder}, uint64(1000000+i), 2)
 		b.step(b.write(u + "/old"))
@@ -26,6 +24,16 @@ func newUnitBench(t *testing.T) unitBench {
 	}
 	b.wait(time.Minute)
 	return b
+}
+
+// startAndScan starts the daemon, and leaves its scan running.
+func (b unitBench) startAndScan() {
+	b.restart()
+	b.cfg.Unit = func(p signature.Path) (string, bool) {
+		name, _, _ := strings.Cut(string(p), "/")
+		return name, true
+	}
+	b.step(Hinted{Paths: []signature.Path{""}, Deep: true})
 }
 
 // write makes files a moment later, and returns their event.
@@ -84,6 +92,12 @@ func TestPartlyRecordedUnitIsNoPoint_I9(t *testing.T) {
 			b.cfg.Leased = true
 			edit(b)
 			b.Step(b.now, Authorities{Unit: "c1", Is: Author, Held: true, Epoch: 1})
+		}, false},
+		"the daemon has started, and found nothing": {func(b unitBench) { b.startAndScan(); b.step(ScanDone{}) }, true},
+		"the daemon has started, and reads what it has found": {func(b unitBench) {
+			b.startAndScan()
+			b.Step(b.now, Hinted{Paths: b.write("c1/db").Paths})
+			b.step(ScanDone{})
 		}, false},
 		"it has just stopped, during a scan": {func(b unitBench) {
 			b.step(Started{Unit: "c1", Fresh: true})
