@@ -78,6 +78,7 @@ func (c *Core) put(r signature.Record) {
 	c.comparer.updateDigest(old, r)
 	c.brake.changed(old, r)
 	c.points.raiseBound(r)
+	c.points.forgetDeleted(r)
 	if old.OnDisk.Hash != r.OnDisk.Hash || old.Applied.Form != r.Applied.Form {
 		c.pending.sourceChanged(old.OnDisk.Hash)
 		c.pending.sourceChanged(r.OnDisk.Hash)

@@ -17,15 +17,22 @@ type lastChange struct {
 	idleSteps uint64 // of the pointSet
 }
 
-// noteChange is called for each local change that becomes a version.
-func (pt *pointSet) noteChange(now time.Time, r signature.Record) {
-	name, ok := pt.cfg.Unit(r.Path)
+// noteChange is called for each local change that becomes a version, before its record is written.
+func (pt *pointSet) noteChange(now time.Time, p signature.Path) {
+	name, ok := pt.cfg.Unit(p)
 	switch u := pt.all[name]; {
 	case !ok:
-	case u != nil && u.runsHere, r.Path == unitFolder(name) && !folderOnDisk(r):
+	case u != nil && u.runsHere:
 		delete(pt.lastChanges, name)
 	default:
 		pt.lastChanges[name] = lastChange{now, pt.idleSteps}
+	}
+}
+
+// forgetDeleted is called for each record that is written, since a peer may delete a unit too.
+func (pt *pointSet) forgetDeleted(r signature.Record) {
+	if !folderOnDisk(r) {
+		delete(pt.lastChanges, string(r.Path))
 	}
 }
 

@@ -127,3 +127,18 @@ func TestDeletedUnitIsForgotten_I12(t *testing.T) {
 		t.Errorf("remembered: %v", b.points.lastChanges)
 	}
 }
+
+func TestUnitThatAPeerDeletesIsForgotten_I12(t *testing.T) {
+	b := newUnitBench(t)
+	cs := signature.Changeset{Known: b.Known().Clone()}
+	for _, p := range []signature.Path{"c1", "c1/old"} {
+		cs.Known[other]++
+		gone := signature.Version{Dot: signature.Dot{Actor: other, Seq: cs.Known[other]}, Sig: signature.Signature{Type: signature.Absent}}
+		cs.Add(signature.PathVersions{Path: p, Versions: []signature.Version{gone}})
+	}
+	f := idleCopy{Core: b.Core, now: b.now}
+	f.do(ChangesetIn{From: other.Node, Changeset: cs})
+	if _, ok := b.points.lastChanges["c2"]; !ok || len(b.points.lastChanges) != 1 {
+		t.Errorf("remembered: %v", b.points.lastChanges)
+	}
+}

@@ -62,8 +62,8 @@ func (rc *recorder) record(now time.Time, at int64, r signature.Record, found si
 	if found.Sig.Type == signature.Absent {
 		r.Stat = signature.Stat{}
 	}
+	rc.points.noteChange(now, r.Path)
 	rc.put(r)
-	rc.points.noteChange(now, r)
 }
 
 // sigToRecord adds to sig what the disk cannot tell: metadata that it does not store, and that of a
