@@ -66,11 +66,12 @@ staticcheck:
 	go run -modfile=tools/lint/go.mod honnef.co/go/tools/cmd/staticcheck ./...
 
 # Known holes in Go and the modules, as far as the program calls them. The list comes through the
-# module proxy. It changes without any commit, so this is no part of test.
+# module proxy. It changes without any commit, so this is no part of test. TOOLCHAIN is as for package.
 .PHONY: vuln
 vuln:
 	db=$$(cd / && go mod download -json golang.org/x/vulndb@latest | sed -n 's/.*"Dir": "\(.*\)".*/\1/p'); \
-	go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -db "file://$$db/data/osv" ./cmd/clsync
+	toolchain=$${TOOLCHAIN:-go$$(go list -m -f '{{.Version}}' go@latest)}; \
+	GOTOOLCHAIN=$$toolchain go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -db "file://$$db/data/osv" ./cmd/clsync
 
 # The packages by themselves.
 .PHONY: unit
