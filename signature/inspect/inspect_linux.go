@@ -102,10 +102,10 @@ func (r *Root) Inspect(ctx context.Context, p signature.Path, onDisk signature.S
 }
 
 // InspectUnless is Inspect, but first calls skip with the fresh stat. If that returns true,
-// nothing more is read and done is false.
+// nothing more is read and done is false. A file that has grown may have changed again while it was hashed.
 func (r *Root) InspectUnless(ctx context.Context, p signature.Path, onDisk signature.Signature, stat signature.Stat, skip func(signature.Stat) bool) (l signature.Inspection, done bool) {
 	done = true
-	l = r.inspect(ctx, p, r.hashLive, func(fresh signature.Stat) (Known, bool) {
+	l = r.inspectGrown(ctx, p, onDisk, func(fresh signature.Stat) (Known, bool) {
 		done = !skip(fresh)
 		return Known{}, !done || onDisk.Type > signature.Absent && stat.Settled() && fresh.Same(stat)
 	})
@@ -131,9 +131,7 @@ type hasher func(ctx context.Context, fd int, size int64) (signature.Hash, error
 // inspect reads p. It calls know with the fresh stat, to learn which parts need not be read
 // and whether the whole path is unchanged.
 func (r *Root) inspect(ctx context.Context, p signature.Path, hash hasher, know func(signature.Stat) (Known, bool)) signature.Inspection {
-	fail := func(err error) signature.Inspection {
-		return signature.Inspection{Path: p, Err: fmt.Errorf("look at %s: %w", p.Quote(), err)}
-	}
+	fail := func(err error) signature.Inspection { return failedInspection(p, err) }
 	if err := ctx.Err(); err != nil {
 		return fail(err)
 	}
@@ -179,6 +177,10 @@ func (r *Root) inspect(ctx context.Context, p signature.Path, hash hasher, know 
 		return fail(ErrChanging)
 	}
 	return l
+}
+
+func failedInspection(p signature.Path, err error) signature.Inspection {
+	return signature.Inspection{Path: p, Err: fmt.Errorf("look at %s: %w", p.Quote(), err)}
 }
 
 func (r *Root) statBeneath(p signature.Path) (signature.Stat, signature.Flags, error) {
