@@ -53,8 +53,14 @@ func TestStoreToADirtyPageIsNoticed(t *testing.T) {
 	r.AwaitSettled("f")
 	first := r.Inspect(t.Context(), "f", signature.Signature{}, signature.Stat{})
 	m[0] = '2'
-	must(t, unix.Munmap(m))
 	mustFollow(t, r, f, first)
+
+	m[0] = '3'
+	r.AwaitSettled("f")
+	grown, _ := r.InspectUnless(t.Context(), "f", signature.Signature{Type: signature.File}, signature.Stat{}, func(signature.Stat) bool { return false })
+	m[0] = '4'
+	must(t, unix.Munmap(m))
+	mustFollow(t, r, f, grown)
 }
 
 // stalledPage makes everybody wait who reads an untouched page, until release is called. See userfaultfd(2).
