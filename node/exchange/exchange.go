@@ -47,6 +47,7 @@ type Exchange struct {
 	made, offered recent // contents of our own changes, and from the peers
 	large         largeFiles
 	partials      partials
+	outrun        outrunFiles
 	brokeOff      atomic.Int64 // when a patch file last broke off, in Unix nanoseconds
 
 	Batches                            Batches

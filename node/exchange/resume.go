@@ -11,6 +11,7 @@ import (
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature/blocks"
+	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
@@ -27,12 +28,14 @@ const (
 	maxPartials = 16
 )
 
-// salvage goes through the items that the sender has not sealed. answers is nil if it has not answered.
+// salvage goes through the items that the sender has not sealed, or that are only a basis. answers is nil if the sender has not answered.
 func (x *Exchange) salvage(ctx context.Context, r *receiving, from basis, items []replica.FetchedItem, answers []message.Answer) {
 	var which []int
 	for i := range items {
 		if answers == nil || answers[i] != message.Sealed {
 			which = append(which, i)
+		} else if it := &items[i]; it.Outcome == replica.Got && r.written[i].hash != it.Hash && x.isOnlyBasis(ctx, r, it.FetchItem) {
+			which, it.Outcome = append(which, i), replica.NotHere
 		}
 	}
 	if len(which) == 0 || !r.begun() && !from.isSeed() {
@@ -63,10 +66,10 @@ func (x *Exchange) dropOldPartials(ctx context.Context) {
 
 func (x *Exchange) salvageFromRsync(ctx context.Context, staged *disk.Staging, r *receiving, from basis, it *replica.FetchedItem) error {
 	batch, lane := root.BatchName(r.want.Batch), r.lane
-	// Two kinds are not worth hashing. A seed has its name before it is complete. And a large file that has changed at
-	// the sender would mostly be superseded before its apply, and be lost as a basis.
-	if lane != rsync.LargeReflink && lane != rsync.LargeAppend && (it.Outcome != replica.NotHere || it.Size < partialFrom) {
-		if h, size, err := staged.Collect(ctx, batch, it.Path); err == nil && h == it.Hash && size == it.Size {
+	// A seed has its name before it is complete, so it is hashed only if rsync has run to its end.
+	complete := lane != rsync.LargeReflink && lane != rsync.LargeAppend || it.Outcome == replica.NotHere && r.rsyncBytes > 0
+	if complete && !x.isOnlyBasis(ctx, r, it.FetchItem) { // hashing takes long, so that is asked again
+		if h, size, err := staged.Collect(ctx, batch, it.Path); err == nil && h == it.Hash && size == it.Size && !x.isOnlyBasis(ctx, r, it.FetchItem) {
 			it.Outcome, it.Err = replica.Got, nil
 			return nil
 		}
@@ -79,6 +82,16 @@ func (x *Exchange) salvageFromRsync(ctx context.Context, staged *disk.Staging, r
 		}
 	}
 	return staged.Remove(disk.StagedFile{Batch: batch, Path: it.Path})
+}
+
+// isOnlyBasis reports whether a large content has been superseded, and is no interim version. Even if it is complete
+// it becomes a partial file, since the core would drop it.
+func (x *Exchange) isOnlyBasis(ctx context.Context, r *receiving, it replica.FetchItem) bool {
+	if it.Size < partialFrom || r.rsyncBytes == 0 {
+		return false
+	}
+	awaited, batch := make(chan bool, 1), r.want.Batch
+	return x.tree.Call(ctx, func() { awaited <- x.tree.Core().Awaits(clock.Now(), batch, it) }) == nil && !<-awaited
 }
 
 // partialLimit returns up to which size a partial file is worth keeping, after rsync has received so many bytes; 0: not at all.

@@ -132,6 +132,11 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answer
 			kept = append(kept, i)
 			changed = append(changed, w.Items[i].Path)
 		}
+		copies, removeCopies := x.copyOutrun(ctx, to, w, answers)
+		defer removeCopies()
+		for i := range copies {
+			answers[i] = message.NotHere
+		}
 		for i := range answers {
 			switch answers[i] {
 			case message.Sealed:
@@ -159,8 +164,9 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answer
 			}
 		}
 		if len(kept) > 0 {
-			x.pushKept(ctx, to, w, kept, answers)
+			x.pushKept(ctx, to, w, kept, copies, answers)
 		}
+		x.noteOutrun(to, w, kept, answers, stats, time.Since(began))
 		for _, i := range kept {
 			if answers[i] == message.NotHere && slices.Contains(changed, w.Items[i].Path) {
 				x.scanner.Hot.Missed(w.Items[i].Path)
@@ -192,7 +198,7 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w plan, di
 		case err == nil:
 			x.tree.Log.Debug("pushed", "peer", x.node.PeerName(to), "paths", len(sent), "took", time.Since(began))
 		case errors.Is(err, session.ErrNoDataConn): // the hub has logged it
-		case stats != nil && !slices.ContainsFunc(tried, w.exists): // the peer has stopped it
+		case !slices.ContainsFunc(tried, w.exists): // the peer has stopped it
 		case !errors.Is(ctx.Err(), context.Canceled):
 			x.tree.Log.Warn("push failed; the peer asks again", "peer", x.node.PeerName(to), "paths", len(tried), "err", err)
 		}
@@ -258,12 +264,14 @@ func servingBatch(to signature.NodeID, batch uint64) string {
 	return servingPrefix + to.String() + "-" + root.BatchName(batch)
 }
 
-// pushKept serves contents that only the conflict store, a file snapshot or a view has. It sends them
+// pushKept serves contents that only the conflict store, a file snapshot, a view or one of copies has. It sends them
 // from a temporary folder in which they have the requested names.
-func (x *Exchange) pushKept(ctx context.Context, to signature.NodeID, w plan, which []int, answers []message.Answer) {
+func (x *Exchange) pushKept(ctx context.Context, to signature.NodeID, w plan, which []int, copies map[int]disk.Source, answers []message.Answer) {
 	want := map[signature.Path]disk.Source{}
 	for _, i := range which {
-		if from, ok := x.points.SourceOf(w.Items[i]); ok {
+		if from, ok := copies[i]; ok {
+			want[w.Items[i].Path] = from
+		} else if from, ok := x.points.SourceOf(w.Items[i]); ok {
 			want[w.Items[i].Path] = from
 		} else if id, ok := x.kept.Find(w.Items[i].Hash); ok {
 			want[w.Items[i].Path] = disk.Source{Kept: id}

@@ -121,7 +121,7 @@ func (ap *applier) mustWait(now time.Time, p signature.Path, wake *wakeup) bool 
 	case !d.same && ap.pending.parkIfBlocked(p):
 	case ap.pending.backsOff(now, p, wake):
 	case ap.inspector.neverInspected(p): // an inspection comes first
-	case d.content && !d.same && !ap.fetcher.isStaged(p, d) && ap.links.groups[d.group].len() == 0 && !ap.pending.hasLocalSource(p, d):
+	case d.content && !d.same && !ap.fetcher.isStaged(p, d) && !ap.fetcher.hasInterim(p, d) && ap.links.groups[d.group].len() == 0 && !ap.pending.hasLocalSource(p, d):
 		ap.pending.park(p) // the content must be fetched
 	default:
 		return false

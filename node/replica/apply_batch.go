@@ -66,6 +66,9 @@ func (b *batch) awaitsChildren(p signature.Path) bool {
 
 // add adds a task that creates or changes a path, unless the path must wait.
 func (b *batch) add(r signature.Record, t target) {
+	if d := b.c.pending.all[r.Path]; b.c.fetcher.hasInterim(r.Path, d) {
+		t = target{*d.interim, signature.Plain, d.interim.Sig.Bare()}
+	}
 	if parent, ok := r.Path.Parent(); ok && !b.folder(parent) && !b.revive(parent) {
 		b.c.pending.parkIfFolderPending(r.Path, parent)
 		return

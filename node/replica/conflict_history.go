@@ -179,6 +179,10 @@ func (re *resolver) madeFrom(v signature.Version, b Base) tristate {
 			return madeAfter(h.known, v.Dot)
 		}
 	}
+	// No head tells of an interim version. But a later change of its metadata has its very content and time.
+	if was := b.Version; v.Sig.Type == signature.File && v.Sig.SameContent(was.Sig) && v.Sig.MTime == was.Sig.MTime && v.Stamp > was.Stamp {
+		return yes
+	}
 	return no
 }
 

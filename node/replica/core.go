@@ -36,6 +36,8 @@ type Config struct {
 	SlowCopy int64
 	// SmallFile is the size below which a replaced file does not wait for the scan of new folders. 0 is the default.
 	SmallFile int64
+	// InterimAfter is how long a path must have been pending to get an interim version. 0 is the default.
+	InterimAfter time.Duration
 	// Eager: no folder waits for the contents in it, nor to be renamed as a whole. That changes the order of events only.
 	Eager bool
 }
@@ -122,6 +124,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 		cfg.Ignored = func(signature.Path, bool) bool { return false }
 	}
 	cfg.Window, cfg.Crowd = cmp.Or(cfg.Window, defaultWindow), cmp.Or(cfg.Crowd, defaultCrowd)
+	cfg.InterimAfter = cmp.Or(cfg.InterimAfter, defaultInterimAfter)
 	cfg.SlowCopy, cfg.SmallFile = cmp.Or(cfg.SlowCopy, defaultSlowCopy), cmp.Or(cfg.SmallFile, defaultSmallFile)
 	cfg.Vanished, cfg.Backlog = cmp.Or(cfg.Vanished, defaultVanished), cmp.Or(cfg.Backlog, defaultBacklog)
 	c := &Core{cfg: cfg, ix: ix, seq: s.Seq, known: s.Known.Clone(), live: map[signature.Path]int{}}

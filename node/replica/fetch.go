@@ -136,7 +136,7 @@ func (fe *fetcher) wants(now time.Time, p signature.Path, d *pendingPath, wake *
 		fe.pending.rest(p, s.at, wake)
 		return it, false, true
 	}
-	if fe.recorder.blocksApply(p, d) || fe.hasContent(p, d) {
+	if fe.recorder.blocksApply(p, d) || fe.hasContent(p, d) || fe.hasInterim(p, d) {
 		return it, false, true
 	}
 	if until := fe.refusedUntil(p, d.hash); until.After(now) {

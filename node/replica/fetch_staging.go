@@ -56,8 +56,11 @@ func (fe *fetcher) dropStaged(p signature.Path) {
 	}
 }
 
-// tried notes that an apply has failed, which may have left a staged file with other metadata.
+// tried notes that an apply has failed, which may have left a staged file with other metadata. An interim version has one try.
 func (fe *fetcher) tried(p signature.Path) {
+	if d := fe.pending.all[p]; d != nil {
+		d.interim = nil
+	}
 	if s, ok := fe.staged[p]; ok {
 		s.stat = signature.Stat{}
 		fe.staged[p] = s
@@ -84,13 +87,22 @@ func (fe *fetcher) releasable(fx *Effects, wake *wakeup) []uint64 {
 	return done
 }
 
+// isAwaited reports whether a conflict, an apply or a swap can use a staged content.
+func (fe *fetcher) isAwaited(s stagedContent) bool {
+	k, d := fe.conflicts.open[s.Path], fe.pending.all[s.Path]
+	return k != nil && k.fetch.Hash == s.hash || d != nil && d.hash == s.hash || fe.isInterim(s) || fe.units.usableInSwap(s.Path, s.target)
+}
+
+// Awaits reports whether an item of a running fetch would be used if it were staged now.
+func (c *Core) Awaits(now time.Time, batch uint64, it FetchItem) bool {
+	f := c.fetcher.batches[batch]
+	return f != nil && c.fetcher.isAwaited(stagedContent{Staged: Staged{batch, it.Path}, hash: it.Hash, target: f.targets[it.Path], since: now})
+}
+
 // dropSuperseded forgets the staged contents that nothing waits for.
 func (fe *fetcher) dropSuperseded(fx *Effects) {
 	for p, s := range fe.staged {
-		if k := fe.conflicts.open[p]; k != nil && k.fetch.Hash == s.hash {
-			continue
-		}
-		if d := fe.pending.all[p]; (d == nil || d.hash != s.hash) && !fe.units.usableInSwap(p, s.target) {
+		if !fe.isAwaited(s) {
 			if fe.dropStaged(p); fe.points.stages(p) {
 				fx.Discard = append(fx.Discard, s.Staged)
 			}

@@ -69,6 +69,7 @@ func (c *Core) put(r signature.Record) {
 	}
 	c.renames.changing(old, r)
 	c.brake.changing(old, r)
+	c.fetcher.changing(old, r)
 	c.pending.removeShelved(old)
 	c.links.leaveCrowds(old)
 	c.ix.Put(r)

@@ -63,6 +63,7 @@ type pendingPath struct {
 	hash         signature.Hash
 	size         int64
 	likely       signature.Metadata // see FetchItem
+	interim      *signature.Version // superseded while its content was on its way
 	content      bool               // it needs a content that the path does not have
 	basis        bool               // the path has a file that can be the basis of a delta
 	same         bool               // the disk already has the target's signature
@@ -155,7 +156,7 @@ func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 	d.stake = pe.stakeOf(r, t)
 	old := pe.all[p]
 	if d.since = pe.now; old != nil {
-		d.since, d.express = old.since, old.express
+		d.since, d.express, d.interim = old.since, old.express, old.interim
 		pe.unwant(p, old)
 		pe.brake.countPending(p, old.stake, -1)
 	}

@@ -48,14 +48,16 @@ const (
 	pointMove
 	renameMove
 	shuffleMove
+	outrunMove
 )
 
-var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename", "shuffle"}
+var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename", "shuffle", "outrun"}
 
 type history struct {
 	eager    bool // see replica.Config
 	renames  bool // see withRenames
 	shuffles bool // see withShuffles
+	outruns  bool // see withOutruns
 	seed     uint64
 	nodes    int
 	faults   fault
@@ -217,6 +219,8 @@ func (s *sim) move(kind moveKind, rng *rand.Rand) {
 		s.renameFolder(n, rng)
 	case shuffleMove:
 		s.shuffle(n, rng)
+	case outrunMove:
+		s.outrun(n, rng)
 	case pointMove:
 		s.point()
 	case claimMove, yieldMove, handMove:

@@ -40,6 +40,7 @@ type simNode struct {
 	hints       []signature.Path
 	deaf        bool // hints are lost
 	serve       []serveJob
+	slow        bool // its pushes make no progress
 
 	spentStaged map[replica.Staged]bool // staged contents that an apply has put in place
 
@@ -92,6 +93,7 @@ type serveJob struct {
 	task    replica.FetchTask
 	stats   []signature.Stat
 	here    []bool
+	copies  map[int]string // of items, made when the want came
 }
 
 // scanStep is a folder to be read, or one that was, to be handed on.
@@ -160,7 +162,8 @@ func (n *simNode) start() {
 		n.past = replica.MemoryHistory{}
 	}
 	n.core = replica.New(replica.Config{Self: n.actor, Delay: n.s.delay, Eager: n.s.eager, Unit: n.s.unitOf(), Leased: n.s.leases.is,
-		Window: n.s.tight, Crowd: 2 * n.s.tight, Vanished: n.s.tight, Backlog: n.s.tight, Flood: n.s.tight, SlowCopy: int64(n.s.tight), SmallFile: int64(n.s.tight)}, n.ix, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
+		Window: n.s.tight, Crowd: 2 * n.s.tight, Vanished: n.s.tight, Backlog: n.s.tight, Flood: n.s.tight, SlowCopy: int64(n.s.tight), SmallFile: int64(n.s.tight),
+		InterimAfter: n.s.interimAfter()}, n.ix, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
 		Members: meta.Peers, Others: n.others(), Removed: n.out(), Journal: journal, Unscanned: meta.Unscanned || len(meta.Join) > 0, Mismatch: signature.Mismatch(meta.Mismatch), Join: meta.Join, Units: unitsOf(meta), Rename: signature.DecodeRename(meta.Extra), Points: n.points, History: n.past})
 	n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
 	n.unreachable, n.heard = nil, [maxNodes]time.Time{}

@@ -9,10 +9,13 @@ import (
 
 // wanted begins to serve a peer.
 func (n *simNode) wanted(from, session int, t replica.FetchTask) {
-	j := serveJob{to: from, session: session, task: t}
-	for _, it := range t.Items {
+	j := serveJob{to: from, session: session, task: t, copies: map[int]string{}}
+	for i, it := range t.Items {
 		m, ok := n.core.Serves(it.Path, it.Hash)
 		j.stats, j.here = append(j.stats, m), append(j.here, ok)
+		if at := n.disk.names[it.Path]; n.s.outruns && ok && at != nil && at.kind == signature.File && hashOf(at.content) == it.Hash {
+			j.copies[i] = at.content // as for a slow peer
+		}
 	}
 	n.serve = append(n.serve, j)
 }
@@ -36,6 +39,10 @@ func (n *simNode) serveStep(rng *rand.Rand) {
 		at := n.disk.names[it.Path]
 		if n.unserved || !n.s.calm && rng.IntN(20) == 0 {
 			got[i] = "failed"
+			continue
+		}
+		if c, ok := j.copies[i]; ok {
+			got[i] = "=" + c
 			continue
 		}
 		if j.here[i] && at != nil && (without.seal || n.disk.stat(at).Same(j.stats[i])) && at.kind == signature.File {

@@ -22,6 +22,7 @@ var (
 	simBeside   = flag.Bool("sim.beside", false, "like -sim.leases, but the other nodes change the unit too")
 	simRenames  = flag.Bool("sim.renames", false, "with folders that are renamed at rest")
 	simShuffles = flag.Bool("sim.shuffles", false, "with trees that are rebuilt from their own files")
+	simOutruns  = flag.Bool("sim.outruns", false, "with files that change while they are served")
 	simAll      = flag.Bool("sim.all", false, "do not stop at the first failure")
 	simTrace    = flag.Bool("sim.trace", false, "print what failed step by step")
 )
@@ -58,6 +59,9 @@ func report(t *testing.T, h history, among fault) {
 	}
 	if h.renames {
 		which += " -sim.renames"
+	}
+	if h.outruns {
+		which += " -sim.outruns"
 	}
 	if h.shuffles {
 		which += " -sim.shuffles"
@@ -102,6 +106,7 @@ type run struct {
 	beside      bool                            // and the others change too
 	renames     bool                            // see withRenames
 	shuffles    bool                            // see withShuffles
+	outruns     bool                            // see withOutruns
 	until       time.Time                       // zero: until all are played
 	all         bool                            // do not stop at the first that fails
 	failed      func(h history, failure string) // if not nil, hears of each at once
@@ -111,6 +116,10 @@ func (r run) draw(seed uint64) history {
 	if r.renames {
 		r.renames = false
 		return withRenames(r.draw(seed))
+	}
+	if r.outruns {
+		r.outruns = false
+		return withOutruns(r.draw(seed))
 	}
 	if r.shuffles {
 		r.shuffles = false
@@ -195,7 +204,7 @@ func TestSimOne(t *testing.T) {
 		t.Skip("plays the history that -sim.seed names")
 	}
 	f := chosenFaults(t)
-	if h := (run{among: f, units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles}).draw(*simSeed); play(h, nil).failure != "" {
+	if h := (run{among: f, units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns}).draw(*simSeed); play(h, nil).failure != "" {
 		report(t, h, f)
 	}
 }
@@ -222,6 +231,10 @@ func TestSimShuffles(t *testing.T) {
 	must(t, run{from: 1, count: 200, among: clean, shuffles: true})
 }
 
+func TestSimOutruns(t *testing.T) {
+	must(t, run{from: 1, count: 200, among: clean, outruns: true})
+}
+
 // TestSimMore plays as many others as -sim.seeds asks for.
 func TestSimMore(t *testing.T) {
 	if *simSeeds == 0 {
@@ -231,7 +244,7 @@ func TestSimMore(t *testing.T) {
 	if from == 0 {
 		from = rand.Uint64()
 	}
-	must(t, run{from: from, count: *simSeeds, among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, until: time.Now().Add(*simFor), all: *simAll})
+	must(t, run{from: from, count: *simSeeds, among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, until: time.Now().Add(*simFor), all: *simAll})
 }
 
 // TestSimRepeats: the same history twice is the same to the last effect. The order

@@ -17,6 +17,7 @@ type sim struct {
 	nodes   []*simNode
 	links   []*link // see link
 	eager   bool
+	outruns bool
 	now     time.Time
 	delay   time.Duration
 	tight   int        // 1: the cores shelve paths, see crowds and floods, copy beside batches and plan those ahead as they would in a large tree
@@ -93,7 +94,7 @@ func (s *sim) say(format string, args ...any) {
 func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 	s := &sim{
 		unit:   newUnitOracle(h.unit),
-		leases: h.leases, eager: h.eager,
+		leases: h.leases, eager: h.eager, outruns: h.outruns,
 		faults: h.faults, names: simNames, habits: habits[0],
 		now: epoch, trace: trace, written: map[pair]bool{}, replaced: map[pair]bool{}, puts: map[pair]int{}, past: map[pair]signature.Dot{},
 		opened: map[signature.Dot]opening{}, judges: map[signature.Case]int{}, healthy: true, versions: map[versionContent]bool{},
@@ -221,7 +222,7 @@ func (s *sim) one(rng *rand.Rand) bool {
 		if len(n.pool) > 0 {
 			can = append(can, func() { n.lateStep(rng) })
 		}
-		if len(n.serve) > 0 {
+		if len(n.serve) > 0 && !n.slow {
 			can = append(can, func() { n.serveStep(rng) })
 		}
 		for _, c := range n.courses {
