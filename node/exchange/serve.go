@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
@@ -268,6 +269,13 @@ func servingBatch(to signature.NodeID, batch uint64) string {
 // from a temporary folder in which they have the requested names.
 func (x *Exchange) pushKept(ctx context.Context, to signature.NodeID, w plan, which []int, copies map[int]disk.Source, answers []message.Answer) {
 	want := map[signature.Path]disk.Source{}
+	var uses []func()
+	release := sync.OnceFunc(func() {
+		for _, done := range uses {
+			done()
+		}
+	})
+	defer release()
 	for _, i := range which {
 		if from, ok := copies[i]; ok {
 			want[w.Items[i].Path] = from
@@ -277,7 +285,7 @@ func (x *Exchange) pushKept(ctx context.Context, to signature.NodeID, w plan, wh
 			want[w.Items[i].Path] = disk.Source{Kept: id}
 		} else if id, ok := x.scanner.Snapshots.Find(w.Items[i].Hash); ok {
 			want[w.Items[i].Path] = disk.Source{Snapshot: id}
-			defer x.scanner.Snapshots.Use(id)()
+			uses = append(uses, x.scanner.Snapshots.Use(id))
 		}
 	}
 	if len(want) == 0 {
@@ -298,6 +306,9 @@ func (x *Exchange) pushKept(ctx context.Context, to signature.NodeID, w plan, wh
 		return
 	}
 	defer dir.Close()
+	if !x.node.IsFirstRelease(to) {
+		release() // it applies a snapshot even if there is a later one by then, so faster peers need not wait for it
+	}
 	var have []int
 	for _, i := range which {
 		if found[w.Items[i].Path] {

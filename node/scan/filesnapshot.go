@@ -131,8 +131,8 @@ type snapshot struct {
 }
 
 // due reports whether to take a snapshot of a path that has been changing for that long. There is no
-// new one while the last is being pushed or applied: a slow peer would get one after the other, each
-// superseded before it is on the disk.
+// new one while the last is in use or being applied: a slow peer of the first release would get one after
+// the other, each superseded before it is on the disk.
 func (s *FileSnapshots) due(p signature.Path, changing time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -159,7 +159,7 @@ func (s *FileSnapshots) indexed(p signature.Path, h signature.Hash) {
 	}
 }
 
-// Use notes that a snapshot is being pushed, until done is called.
+// Use notes that a snapshot is fetched, and must stay the latest until done is called.
 func (s *FileSnapshots) Use(id string) (done func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
