@@ -294,8 +294,10 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 		same := stat.Same(task.Stat)
 		if rest := sc.bigDelayLeft(stat); rest > 0 && !same && !task.Quiet {
 			s.Later = rest
-			switch {
-			case task.Changing < time.Duration(sc.tree.Config().BigDelay) || !sc.Snapshots.due(task.Path, task.Changing):
+			switch untilSnapshot := time.Duration(sc.tree.Config().BigDelay) - task.Changing; {
+			case untilSnapshot > 0:
+				s.Later = min(rest, untilSnapshot)
+			case !sc.Snapshots.due(task.Path, task.Changing):
 			case !in.large:
 				return s, unread{size: stat.Size}
 			default: // reading it would only show that it still changes

@@ -40,11 +40,12 @@ func TestBigFiles(t *testing.T) {
 	}
 	young, old := stat, stat
 	young.Inspected, old.Inspected = stat.CTime, stat.CTime+int64(time.Second)
+	var changing time.Duration
 	read := func(m signature.Stat, delay time.Duration) (replica.InspectResult, bool) {
 		// The loop has ended, so no index knows the file under another name.
 		tr := new(shelltest.Loop).Tree(&config.Tree{BigSize: bigFile, BigDelay: config.Duration(delay)})
 		onDisk := signature.Signature{Type: signature.File, Size: bigFile}
-		s, left := New(tr, nil, point.New(tr, nil, nil, nil), nil).inspectPath(context.Background(), r, replica.InspectTask{Path: "big", OnDisk: onDisk, Stat: m}, pass{})
+		s, left := New(tr, nil, point.New(tr, nil, nil, nil), nil).inspectPath(context.Background(), r, replica.InspectTask{Path: "big", OnDisk: onDisk, Stat: m, Changing: changing}, pass{})
 		return s, left.size == bigFile
 	}
 	if s, big := read(old, 0); big || !s.Found.Unchanged {
@@ -58,6 +59,11 @@ func TestBigFiles(t *testing.T) {
 	if s, _ := read(signature.Stat{}, time.Minute); s.Later <= 0 || s.Later > time.Minute {
 		t.Errorf("written just now, inspected in %s", s.Later)
 	}
+	changing = time.Hour - time.Second
+	if s, _ := read(signature.Stat{}, time.Hour); s.Later != time.Second {
+		t.Errorf("its snapshot is due in a second, and it is inspected in %s", s.Later)
+	}
+	changing = 0
 	for deadline := time.Now().Add(10 * time.Second); ; {
 		if _, big := read(signature.Stat{}, 50*time.Millisecond); big {
 			break
