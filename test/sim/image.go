@@ -128,6 +128,7 @@ func (n *simNode) goneWith(was map[signature.Path]*inode) {
 // be found again.
 func (n *simNode) restore(im image) {
 	n.s.say("n%d is as it was earlier", n.id)
+	n.s.restored[n.actor.Node] = true
 	was := n.disk.names
 	n.disk.names, n.ix.Memory = imageOf(&simNode{disk: im.disk, ix: n.ix}).disk.names, copyOf(im.ix)
 	n.disk.last, n.disk.told = im.disk.last, im.disk.told

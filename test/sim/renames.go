@@ -124,6 +124,12 @@ func (n *simNode) resumeRename() {
 		done.Renamed = task.WasDone(stat(task.From), stat(task.To))
 		if done.Renamed {
 			n.moveUnrecorded(signature.Rename{From: task.From, To: task.To}, false)
+		} else if stat(task.From).Ino != task.Stat.Ino { // the WINDOW of WasDone: what a user removed under the new name is missed under the old
+			for p, edits := range maps.Clone(n.edits) {
+				if p.In(task.To) {
+					n.edits[task.From+p[len(task.To):]] += max(0, edits-n.recorded[p])
+				}
+			}
 		}
 	}
 	n.disk.sync()

@@ -41,7 +41,7 @@ func (s *sim) saved(n *simNode) {
 		r, _ := n.ix.Get(p)
 		// Elsewhere, with its folder's; or its author could not know that the folder's had gone.
 		dropped := func(v signature.Version) bool {
-			return !v.Sig.Exists() && (n.core.Pruned().Covers(v.Dot) || s.forgets())
+			return !v.Sig.Exists() && (n.core.Pruned().Covers(v.Dot) || s.forgets() || s.restored[v.Dot.Actor.Node])
 		}
 		// If a tombstone did not wait for the author, whoever has the folder's metadata records it
 		// again.

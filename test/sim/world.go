@@ -55,9 +55,10 @@ type sim struct {
 	outdone   map[signature.Dot]signature.Dot // dropped by a verdict that chose that newer one
 	opened    map[signature.Dot]opening       // the versions of renames, until their author has saved them
 	verdicts  int
-	followed  int                    // renames of whole folders, by peers
-	judges    map[signature.Case]int // who decided
-	healthy   bool                   // no session has ended, and nobody was down
+	followed  int                       // renames of whole folders, by peers
+	judges    map[signature.Case]int    // who decided
+	restored  map[signature.NodeID]bool // machines that were put back
+	healthy   bool                      // no session has ended, and nobody was down
 	told      map[signature.Dot]signature.Version
 	versions  map[versionContent]bool
 	alone     map[signature.Path]map[signature.Dot]bool // changes that nobody has replaced
@@ -97,7 +98,7 @@ func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 		leases: h.leases, eager: h.eager, outruns: h.outruns,
 		faults: h.faults, names: simNames, habits: habits[0],
 		now: epoch, trace: trace, written: map[pair]bool{}, replaced: map[pair]bool{}, puts: map[pair]int{}, past: map[pair]signature.Dot{},
-		opened: map[signature.Dot]opening{}, judges: map[signature.Case]int{}, healthy: true, versions: map[versionContent]bool{},
+		opened: map[signature.Dot]opening{}, judges: map[signature.Case]int{}, restored: map[signature.NodeID]bool{}, healthy: true, versions: map[versionContent]bool{},
 		told: map[signature.Dot]signature.Version{}, alone: map[signature.Path]map[signature.Dot]bool{},
 		origin: map[signature.Dot]signature.Dot{}, dead: map[signature.Dot]signature.Dot{}, overruled: map[signature.Dot]bool{}, outdone: map[signature.Dot]signature.Dot{}, rng: rng,
 	}
