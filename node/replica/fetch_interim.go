@@ -28,7 +28,7 @@ func (fe *fetcher) changing(old, r signature.Record) {
 // onlyWritten reports whether all that has happened to a file is that its author wrote to it again. After anything else the
 // older version must not show any more: it may have been deleted, made private, overruled, or edited here.
 func onlyWritten(old, r signature.Record) bool {
-	if len(old.Versions) != 1 || len(r.Versions) != 1 || old.Applied != r.Applied || old.OnDisk != r.OnDisk || r.Applied.Form == signature.Local {
+	if len(old.Versions) != 1 || len(r.Versions) != 1 || old.Applied != r.Applied || old.OnDisk != r.OnDisk {
 		return false
 	}
 	was, is := old.Versions[0], r.Versions[0]

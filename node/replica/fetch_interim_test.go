@@ -99,3 +99,18 @@ func TestInterimVersionIsABase_I5(t *testing.T) {
 		t.Errorf("merged to %+v", got)
 	}
 }
+
+func TestInterimVersionKeepsAnUnsentChange_I2_I12(t *testing.T) {
+	b := newBench(t)
+	b.cfg.ReceiveOnly = true
+	b.put("f", file("mine", 0o644), 7, 1)
+	b.step(Hinted{Paths: []signature.Path{"f"}})
+	for i, content := range []string{"one", "two"} {
+		b.receive(uint64(i+1), map[signature.Path]signature.Version{"f": othersVersion(uint64(i+1), file(content, 0o644))})
+	}
+	b.wait(2 * time.Second)
+	b.step(Fetched{Batch: b.fetch.Batch, Items: []FetchedItem{{FetchItem: b.fetch.Items[0], Outcome: Got}}})
+	if !b.appliesInterim() || b.apply[0].Keep == nil {
+		t.Errorf("applies %+v", b.apply)
+	}
+}
