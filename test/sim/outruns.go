@@ -19,7 +19,7 @@ func (s *sim) outrun(n *simNode, rng *rand.Rand) {
 	p := s.names[rng.IntN(len(s.names))]
 	for i := rng.IntN(500); i > 0 && s.one(rng); i-- {
 	}
-	n.slow, s.healthy = true, false // a second node may take over a conflict that waits for a content
+	n.slow = true
 	for range 2 + rng.IntN(2) {
 		if at := n.disk.names[p]; n.disk.hasParent(p) && s.mayUse(n, p) && (at == nil || at.kind == signature.File) {
 			s.write(n, p, s.fresh())
