@@ -179,14 +179,18 @@ var errSuperseded = errors.New("nothing of the transfer is needed any more")
 // was deleted would otherwise fill a slow link for hours.
 func (x *Exchange) awaitSuperseded(ctx context.Context, items []replica.FetchItem) error {
 	for shell.Sleep(ctx, time.Second) {
-		needed := make(chan bool, 1)
-		if x.tree.Call(ctx, func() {
-			needed <- slices.ContainsFunc(items, func(it replica.FetchItem) bool { return !x.tree.Core().IsSuperseded(it) })
-		}) == nil && !<-needed {
+		if x.areSuperseded(ctx, items) {
 			return errSuperseded
 		}
 	}
 	return nil
+}
+
+func (x *Exchange) areSuperseded(ctx context.Context, items []replica.FetchItem) bool {
+	needed := make(chan bool, 1)
+	return x.tree.Call(ctx, func() {
+		needed <- slices.ContainsFunc(items, func(it replica.FetchItem) bool { return !x.tree.Core().IsSuperseded(it) })
+	}) == nil && !<-needed
 }
 
 // aheadFrom is the size from which a file is hashed while rsync writes it.

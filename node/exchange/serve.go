@@ -199,7 +199,7 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w plan, di
 		case err == nil:
 			x.tree.Log.Debug("pushed", "peer", x.node.PeerName(to), "paths", len(sent), "took", time.Since(began))
 		case errors.Is(err, session.ErrNoDataConn): // the hub has logged it
-		case !slices.ContainsFunc(tried, w.exists): // the peer has stopped it
+		case !slices.ContainsFunc(tried, w.exists), x.areSuperseded(ctx, w.itemsAt(tried)): // the peer has stopped it
 		case !errors.Is(ctx.Err(), context.Canceled):
 			x.tree.Log.Warn("push failed; the peer asks again", "peer", x.node.PeerName(to), "paths", len(tried), "err", err)
 		}
@@ -231,6 +231,14 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w plan, di
 		sent, err := x.pushInline(ctx, to, w, dir, by.inline, stats)
 		answer(by.inline, sent, err)
 	}
+}
+
+func (w plan) itemsAt(which []int) []replica.FetchItem {
+	items := make([]replica.FetchItem, len(which))
+	for j, i := range which {
+		items[j] = replica.FetchItem{Path: w.Items[i].Path, Hash: w.Items[i].Hash, Size: w.Items[i].Size}
+	}
+	return items
 }
 
 // denseFrom is the size from which it pays to find out that a file has no holes.
