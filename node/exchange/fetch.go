@@ -74,7 +74,7 @@ func (x *Exchange) syncLarge(ctx context.Context, batch uint64, items []replica.
 // stage stages one file for each item, as a point needs. Contents that this disk has, or that occur
 // twice in the batch, are copied locally. The others are requested from the peer.
 func (x *Exchange) stage(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
-	got, rest := x.copyStaged(ctx, task.Batch, task.Items, func(it replica.FetchItem) disk.Content { return disk.Content{CopyFrom: it.Local} })
+	got, rest := x.copyStaged(ctx, task.Batch, task.Items, localSource)
 	if task.From.IsZero() {
 		return append(got, undelivered(rest)...)
 	}
@@ -99,6 +99,14 @@ func (x *Exchange) stage(ctx context.Context, task replica.FetchTask, r *receivi
 		return c
 	})
 	return slices.Concat(received, got, undelivered(rest), copied)
+}
+
+// localSource says where this disk has the content of an item; zero: nowhere.
+func localSource(it replica.FetchItem) disk.Content {
+	if b := it.StagedBasis; it.Local == "" && b != nil && b.Hash == it.Hash {
+		return contentOf(b.Staged)
+	}
+	return disk.Content{CopyFrom: it.Local}
 }
 
 // copyStaged stages the items for which from names a source on this disk, and returns the others.

@@ -12,7 +12,7 @@ import (
 
 // A file outruns a peer if it changes during a slow push. A dump that is rewritten every few minutes may do so each time,
 // and no content would arrive whole. So its next push to that peer is made from a copy, which the peer applies as an
-// interim version. Unlike a file snapshot, that holds back no version from faster peers.
+// interim version or keeps as a basis. Unlike a file snapshot, that holds back no version from faster peers.
 
 const (
 	slowPush  = time.Second
@@ -58,7 +58,7 @@ func (o *outrunFiles) forget(k peerPath) {
 }
 
 // noteOutrun is called after a push, with the items that may have changed during it. The first release
-// applies no interim version, and no node does for a file with several names.
+// applies no interim version.
 func (x *Exchange) noteOutrun(to signature.NodeID, w plan, which []int, answers []message.Answer, stats []signature.Stat, took time.Duration) {
 	for i, a := range answers {
 		if a == message.Sealed {
@@ -69,7 +69,7 @@ func (x *Exchange) noteOutrun(to signature.NodeID, w plan, which []int, answers 
 		return
 	}
 	for _, i := range which {
-		if stats[i].Links == 1 && w.exists(i) && !w.isUnchanged(i, stats[i]) {
+		if stats[i].Links > 0 && w.exists(i) && !w.isUnchanged(i, stats[i]) {
 			x.outrun.set(peerPath{to, w.Items[i].Path}, outrunFile{took: took})
 		}
 	}

@@ -143,7 +143,7 @@ func relatedPaths(p signature.Path) (paths []signature.Path) {
 }
 
 // seedSimilar puts a copy of a similar file where rsync will patch it. It returns false if there is none, or
-// if the file at the item's own path is one.
+// if the item's own basis is one.
 func (x *Exchange) seedSimilar(ctx context.Context, task replica.FetchTask, it replica.FetchItem, candidates []signature.Path) (seeded bool) {
 	if len(candidates) == 0 {
 		return false
@@ -164,8 +164,8 @@ func (x *Exchange) seedSimilar(ctx context.Context, task replica.FetchTask, it r
 		return nil
 	}
 	err = x.root.UseOnce(ctx, func(top *inspect.Root, d *disk.Tree) error {
-		if it.Basis {
-			if own := matching(top.OpenBeneath(it.Path, unix.O_RDONLY)); own != nil {
+		if it.Basis || it.StagedBasis != nil {
+			if own := matching(openBasis(d, it)); own != nil {
 				return own.Close()
 			}
 		}

@@ -1,6 +1,7 @@
 package exchange
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,8 +24,8 @@ import (
 type basis uint8
 
 const (
-	anyBasis    basis = iota // the live file, with a patch or by rsync
-	misfitBasis              // the live file, which a patch did not fit
+	anyBasis    basis = iota // the live file by rsync; that or a staged basis with a patch
+	misfitBasis              // the live file, after a patch did not fit
 	seededBasis              // a similar or partial file that is in staging
 	prefixBasis              // a partial file in staging that is taken for the content's beginning
 )
@@ -34,7 +35,7 @@ func (b basis) isSeed() bool { return b == seededBasis || b == prefixBasis }
 
 // requestAll returns the outcome for each item. One that is made from a similar or partial file has a want of its own.
 func (x *Exchange) requestAll(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
-	if len(r.candidates) == 0 && !x.HasPartials() {
+	if task.Lane != replica.Large {
 		return x.request(ctx, task, r, anyBasis)
 	}
 	results := undelivered(task.Items)
@@ -50,15 +51,31 @@ func (x *Exchange) requestAll(ctx context.Context, task replica.FetchTask, r *re
 	return results
 }
 
-// seed puts a partial or similar file where rsync will complete it. It returns anyBasis if there is none.
+// seed puts a partial file, a staged basis or a similar file where rsync will complete it. It returns anyBasis if there is none.
 func (x *Exchange) seed(ctx context.Context, task replica.FetchTask, it replica.FetchItem, r *receiving) (from basis) {
 	if r.mayResume(it) {
 		from = x.seedPartial(ctx, task, it, r.bases[it.Path])
 	}
-	if !from.isSeed() && !r.isTight(it.Path) && x.seedSimilar(ctx, task, it, r.candidates[it.Path]) {
+	if !from.isSeed() && !r.isTight(it.Path) && (x.seedStaged(ctx, task, it) || x.seedSimilar(ctx, task, it, r.candidates[it.Path])) {
 		from = seededBasis
 	}
 	return from
+}
+
+// seedStaged puts a copy of an item's staged basis where rsync will patch it, if no patch may come inline.
+func (x *Exchange) seedStaged(ctx context.Context, task replica.FetchTask, it replica.FetchItem) bool {
+	id, ok := stagedBasis(it)
+	if !ok || x.inlineLimit(task) > 0 || x.node.IsFirstRelease(task.From) || x.isUnrelated(ctx, task.From, it, id) {
+		return false
+	}
+	return x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+		f, err := openBasis(d, it)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		return d.SeedFrom(ctx, root.BatchName(task.Batch), it.Path, f, it.Size)
+	}) == nil // otherwise the live file is the basis
 }
 
 // requestSome sends a further want of a batch, for the items at those positions, and sets their results.
@@ -83,7 +100,8 @@ func (x *Exchange) want(ctx context.Context, top *inspect.Root, task replica.Fet
 	for i, it := range task.Items {
 		w.Items[i] = message.Item{Path: it.Path, Dot: it.Dot, Hash: it.Hash, Size: it.Size}
 		if from == anyBasis && limit > 0 {
-			w.Items[i].Basis = r.bases[it.Path]
+			staged, _ := stagedBasis(it)
+			w.Items[i].Basis = cmp.Or(staged, r.bases[it.Path])
 		}
 		if task.Lane == replica.Small || w.Items[i].Basis.Size > 0 {
 			w.Inline = limit

@@ -202,7 +202,7 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 	case RelayAsked:
 		c.peers.relayAsked(ev)
 	case Fetched:
-		c.fetcher.fetched(now, ev)
+		c.fetcher.fetched(now, ev, fx)
 	case Applied:
 		c.applier.batchDone(now, ev, fx)
 	case Stored:

@@ -34,7 +34,7 @@ type Effects struct {
 	Salvage       []SalvageTask
 	Fetch         []FetchTask
 	FindAuthority []string // units; answered by Authorities
-	Discard       []Staged // superseded while their batches wait for a point
+	Discard       []Staged // superseded, in batches that are still needed
 	Release       []uint64 // staging batches that nobody needs any more
 	Wake          time.Time
 }
@@ -129,6 +129,8 @@ type FetchItem struct {
 	Hash  signature.Hash
 	Size  int64
 	Basis bool // the live file may serve as the basis of a delta
+	// StagedBasis is a better basis than that, or nil.
+	StagedBasis *StagedBasis
 	// Likely is what the file will probably get, but for its attributes; zero: unknown.
 	Likely signature.Metadata
 	// Staged: the content will wait for a point. Other items may then have the same content.

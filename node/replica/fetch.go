@@ -25,9 +25,11 @@ type fetcher struct {
 	refusals  map[signature.Path]map[signature.NodeID]refusal
 	staged    map[signature.Path]stagedContent
 	stagedFor map[signature.Hash]signature.Path // the latest path for which a content was staged
+	bases     map[signature.Path]*StagedBasis
+	basisFor  map[signature.Hash]signature.Path // likewise for bases
 	recent    []signature.Path                  // see noteExpress
-	sweep     pace                              // through staged
-	batchUse  map[uint64]int                    // how many staged contents of a batch are still needed
+	sweep     pace                              // through staged and bases
+	batchUse  map[uint64]int                    // how many staged contents and bases of a batch are still needed
 }
 
 func newFetcher(c *Core, s Start) *fetcher {
@@ -40,6 +42,8 @@ func newFetcher(c *Core, s Start) *fetcher {
 		refusals:  map[signature.Path]map[signature.NodeID]refusal{},
 		staged:    map[signature.Path]stagedContent{},
 		stagedFor: map[signature.Hash]signature.Path{},
+		bases:     map[signature.Path]*StagedBasis{},
+		basisFor:  map[signature.Hash]signature.Path{},
 		batchUse:  map[uint64]int{},
 	}
 }
@@ -199,7 +203,8 @@ func (fe *fetcher) ask(fx *Effects, t FetchTask) *fetch {
 	t.Batch = fe.lastBatch
 	f := &fetch{from: t.From, lane: t.Lane, items: t.Items}
 	fe.batches[t.Batch] = f
-	for _, it := range t.Items {
+	for i, it := range t.Items {
+		t.Items[i].StagedBasis = fe.chooseBasis(it, fx)
 		if m := fe.units.targetToFetch(it); m != nil {
 			if f.targets == nil {
 				f.targets = map[signature.Path]*fetchedTarget{}
@@ -216,7 +221,7 @@ func (fe *fetcher) ask(fx *Effects, t FetchTask) *fetch {
 }
 
 // fetched handles the result of a fetch.
-func (fe *fetcher) fetched(now time.Time, ev Fetched) {
+func (fe *fetcher) fetched(now time.Time, ev Fetched, fx *Effects) {
 	f := fe.batches[ev.Batch]
 	if f == nil {
 		return
@@ -230,7 +235,13 @@ func (fe *fetcher) fetched(now time.Time, ev Fetched) {
 		}
 	}
 	fe.batchUse[ev.Batch] += 0 // an empty one is released as well
+	hadBases := len(fe.bases) > 0
 	for _, it := range ev.Items {
+		if it.Outcome == Failed && it.Err != nil {
+			if fe.makeRoom(it.FetchItem, fx); hadBases && !f.from.IsZero() && !fe.failedLast(it.FetchItem) {
+				it.Err = nil // the bases may have taken its room, and a stuck path would prevent a point
+			}
+		}
 		switch {
 		case it.Outcome != Got && f.from.IsZero():
 			fe.notCopied(now, it)
@@ -243,7 +254,7 @@ func (fe *fetcher) fetched(now time.Time, ev Fetched) {
 			fe.count.BytesReceived += uint64(it.Size)
 		}
 		fe.dropStaged(it.Path)
-		fe.stage(stagedContent{Staged{ev.Batch, it.Path}, it.Hash, it.Stat, f.targets[it.Path], now})
+		fe.stage(stagedContent{Staged{ev.Batch, it.Path}, it.Hash, it.Size, it.Stat, f.targets[it.Path], now})
 		delete(fe.refusals, it.Path)
 		if s := fe.pending.retry[it.Path]; s.kind == NoSource || s.why == NotReceived && it.Staged {
 			fe.pending.clearRetry(it.Path)

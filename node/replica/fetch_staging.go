@@ -11,6 +11,7 @@ import (
 type stagedContent struct {
 	Staged
 	hash   signature.Hash
+	size   int64
 	stat   signature.Stat // zero once an apply may have changed its metadata
 	target *fetchedTarget
 	since  time.Time
@@ -73,7 +74,7 @@ func (fe *fetcher) releasable(fx *Effects, wake *wakeup) []uint64 {
 	if len(fe.applier.active) > 0 {
 		return nil // a batch under way may be using them
 	}
-	if fe.mayPass(&fe.sweep, len(fe.staged), wake) {
+	if fe.mayPass(&fe.sweep, len(fe.staged)+len(fe.bases), wake) {
 		fe.dropSuperseded(fx)
 	}
 	var done []uint64
@@ -84,6 +85,7 @@ func (fe *fetcher) releasable(fx *Effects, wake *wakeup) []uint64 {
 		}
 	}
 	slices.Sort(done)
+	fx.Discard = slices.DeleteFunc(fx.Discard, func(s Staged) bool { return fe.batchUse[s.Batch] == 0 }) // it goes with its batch
 	return done
 }
 
@@ -99,14 +101,22 @@ func (c *Core) Awaits(now time.Time, batch uint64, it FetchItem) bool {
 	return f != nil && c.fetcher.isAwaited(stagedContent{Staged: Staged{batch, it.Path}, hash: it.Hash, target: f.targets[it.Path], since: now})
 }
 
-// dropSuperseded forgets the staged contents that nothing waits for.
+// dropSuperseded forgets the staged contents that nothing waits for, unless they are of use as bases.
 func (fe *fetcher) dropSuperseded(fx *Effects) {
+	var superseded []signature.Path
 	for p, s := range fe.staged {
 		if !fe.isAwaited(s) {
-			if fe.dropStaged(p); fe.points.stages(p) {
-				fx.Discard = append(fx.Discard, s.Staged)
-			}
+			superseded = append(superseded, p)
 		}
 	}
-	slices.SortFunc(fx.Discard, func(a, b Staged) int { return cmp.Compare(a.Path, b.Path) })
+	slices.Sort(superseded)
+	for _, p := range superseded {
+		fe.supersede(fe.staged[p], fx)
+	}
+	for p, b := range fe.bases {
+		if !fe.isUseful(b) {
+			fe.dropBasis(p, fx)
+		}
+	}
+	slices.SortStableFunc(fx.Discard, func(a, b Staged) int { return cmp.Compare(a.Path, b.Path) })
 }

@@ -92,6 +92,9 @@ func (n *simNode) fetched(t replica.FetchTask, got []string) {
 		switch {
 		case n.full:
 			f.Err = errFull
+		case it.StagedBasis != nil && hashOf(n.staged[it.StagedBasis.Staged]) == it.Hash:
+			f.Outcome = replica.Got
+			n.staged[replica.Staged{Batch: t.Batch, Path: it.Path}] = n.staged[it.StagedBasis.Staged]
 		case got == nil || got[i] == "failed":
 		case got[i] == "" || !without.hashes && hashOf(got[i][1:]) != it.Hash:
 			f.Outcome = replica.NotHere

@@ -73,7 +73,7 @@ func (f StagedFile) content() Content { return Content{Batch: f.Batch, Staged: s
 
 // Copy stages a content that this disk has already, in staging or in the live tree.
 func (s *Staging) Copy(ctx context.Context, from Content, to StagedFile, size int64) error {
-	src, err := s.open(from)
+	src, err := s.Open(from)
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,8 @@ func (s *Staging) Copy(ctx context.Context, from Content, to StagedFile, size in
 	return nil
 }
 
-func (s *Staging) open(c Content) (*os.File, error) {
+// Open opens a live or staged file for reading.
+func (s *Staging) Open(c Content) (*os.File, error) {
 	if c.CopyFrom != "" {
 		return s.t.root.OpenBeneath(c.CopyFrom, unix.O_RDONLY)
 	}

@@ -192,13 +192,13 @@ func (s *Staging) presetMetadata(f *os.File, want signature.Metadata) signature.
 	return m
 }
 
-// Patch stages the live file at p as a patch changes it. It returns the hash of
-// that, or the zero hash if there is no such file any more.
-func (s *Staging) Patch(ctx context.Context, batch string, p signature.Path, patch blocks.Patch) (h signature.Hash, err error) {
+// Patch stages a basis for p as a patch changes it. It returns the hash of
+// that, or the zero hash if the basis is gone.
+func (s *Staging) Patch(ctx context.Context, batch string, p signature.Path, basis Content, patch blocks.Patch) (h signature.Hash, err error) {
 	if patch.Blank {
 		return s.copyAndHash(ctx, batch, p, nil, patch)
 	}
-	src, err := s.t.root.OpenBeneath(p, unix.O_RDONLY)
+	src, err := s.Open(basis)
 	if err != nil {
 		return h, nil
 	}
