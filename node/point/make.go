@@ -39,7 +39,9 @@ func (m *Maker) make(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if peers, err = m.await(ctx, peers, message.PointStaged, k); err != nil {
+	slow := slowPeers{}
+	defer m.leaveOut(slow)
+	if peers, err = m.await(ctx, peers, message.PointStaged, k, slow); err != nil {
 		return err
 	}
 	var at time.Time
@@ -47,14 +49,14 @@ func (m *Maker) make(ctx context.Context) error {
 		at = clock.Now()
 		if err = m.capture(ctx, view); errors.Is(err, root.ErrReserve) {
 			if k, err = m.RecordFrozen(ctx, at); err == nil {
-				_, err = m.await(ctx, peers, message.PointApplied, k)
+				_, err = m.await(ctx, peers, message.PointApplied, k, slow)
 			}
 		}
 		return err
 	})
 	if err == nil && m.view.Load() != nil {
 		if k, err = m.recordView(ctx, view, at); err == nil {
-			_, err = m.await(ctx, peers, message.PointApplied, k)
+			_, err = m.await(ctx, peers, message.PointApplied, k, slow)
 		}
 	}
 	if err != nil {
@@ -65,7 +67,13 @@ func (m *Maker) make(ctx context.Context) error {
 		m.lead = min(clock.SinceBoot()-began, m.WantedInterval()/2)
 		ps.tree.Log.Debug("point made", "unit", m.unit.Quote(), "bytes", view.Bytes, "frozen", m.frozenFor, "took", clock.SinceBoot()-began)
 	})
-	return m.noteFrozen(false) // this also stores the new times
+	if err := m.noteFrozen(false); err != nil { // this also stores the new times
+		return err
+	}
+	if len(slow) > 0 && m.view.Load() != nil {
+		m.awaitSlow(ctx, slow, k)
+	}
+	return nil
 }
 
 // ReadAhead syncs the running unit and rereads the files that may have been written through a shared

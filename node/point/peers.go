@@ -17,9 +17,6 @@ import (
 
 // What nodes ask each other about points, and their answers.
 
-// slowPeer is how long a step of a point waits for further peers once one has done it.
-const slowPeer = 5 * time.Second
-
 // Peers returns the connected peers whose release has points, and the unit's branch.
 func (ps *Points) Peers(ctx context.Context, u unit.Name) ([]signature.NodeID, signature.Dot, error) {
 	var peers []signature.NodeID
@@ -35,41 +32,6 @@ func (ps *Points) Peers(ctx context.Context, u unit.Name) ([]signature.NodeID, s
 		return nil, signature.Dot{}, err
 	}
 	return peers, branch, nil
-}
-
-// await waits for the peers to do a step, and returns those that did. The others skip this point. It
-// fails if none did.
-func (m *Maker) await(ctx context.Context, peers []signature.NodeID, step message.PointStep, k signature.VersionVector) (done []signature.NodeID, err error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	type answer struct {
-		id  signature.NodeID
-		err error
-	}
-	answers := make(chan answer, len(peers))
-	for _, id := range peers {
-		go func() { answers <- answer{id, m.ps.AwaitStep(ctx, id, m.unit, step, k)} }()
-	}
-	err = errors.New("no other node is connected")
-	for range peers {
-		a := <-answers
-		m.locked(func() {
-			if a.err != nil && !errors.Is(a.err, errPreempted) {
-				m.skipped[a.id] = a.err.Error()
-			} else if a.err == nil && step == message.PointApplied {
-				delete(m.skipped, a.id)
-			}
-		})
-		if a.err != nil {
-			err = fmt.Errorf("%s: %w", m.ps.tree.Node.KnownName(a.id), a.err)
-		} else if done = append(done, a.id); len(done) == 1 {
-			defer time.AfterFunc(slowPeer, func() { cancel(errors.New("it is slower than the others")) }).Stop()
-		}
-	}
-	if len(done) == 0 {
-		return nil, err
-	}
-	return done, nil
 }
 
 // AwaitStep polls a peer until it has done a step. A question that waited on the peer would occupy one

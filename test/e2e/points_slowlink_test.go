@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/clsync/clsync/test/cluster"
@@ -41,4 +43,29 @@ func TestStagedContentIsABasis(t *testing.T) {
 		}
 	}
 	l.AssertNoStaging()
+}
+
+// A point takes a third node much longer than the second. It gets that point all the same, since the next is not due.
+func TestSlowNodeGetsThePoint_I12(t *testing.T) {
+	t.Parallel()
+	l := newDatabase(t, cluster.Options{Nodes: 3}, `point_interval = "1h"`)
+	a, b, c := l.Nodes[0], l.Nodes[1], l.Nodes[2]
+	for _, args := range []string{
+		"qdisc add dev eth0 root handle 1: htb",
+		"class add dev eth0 parent 1: classid 1:1 htb rate 4mbit",
+		"qdisc add dev eth0 parent 1:1 bfifo limit 100kb",
+		"filter add dev eth0 parent 1: protocol ip u32 match ip dst " + l.Net.Addr(2) + " flowid 1:1",
+	} {
+		command(t, append([]string{"nsenter", "--net=" + l.Net.Namespace(0), "tc"}, strings.Fields(args)...)...)
+	}
+	l.hook("freeze", fmt.Sprintf("touch %s; flock %s true; head -c 5M /dev/urandom >%s", l.note(a, "frozen"), l.note(a, "lock"), a.Path("c1", "flushed")))
+	write(t, l.note(a, "runs"), "")
+	if fast, slow := l.passes(b, 0), l.passes(c, 0); slow != fast {
+		t.Errorf("b has %d transactions, and c %d", fast, slow)
+	}
+	if out := l.unit(a).Behind.LeftOut; len(out) > 0 {
+		t.Errorf("left out: %+v", out)
+	}
+	l.halt(a)
+	l.WaitIdentical(wait)
 }
