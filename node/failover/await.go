@@ -16,7 +16,7 @@ import (
 const maxHotBacklog = 100
 
 // RecordChanges scans a unit, waits until its changes are in the index, and returns the known vector.
-// If quiet, the unit is frozen or stopped and every change is awaited; otherwise all but a few.
+// If quiet, the unit is frozen or stopped and every change is awaited; otherwise all but a few, and those that keep changing.
 func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (signature.VersionVector, error) {
 	if us.tree.Config().Lease {
 		// After a restart the core asks for its term only once it has found a change. That change then waits
@@ -32,7 +32,7 @@ func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (si
 	var k signature.VersionVector
 	err := us.tree.Until(ctx, func() string {
 		part := us.tree.Core().Progress(string(u), nil)
-		if us.tree.QueuedEvents() > 0 || part.Scans > 0 || part.Uninspected > maxHotBacklog || quiet && part.Uninspected > 0 {
+		if us.tree.QueuedEvents() > 0 || part.Scans > 0 || part.Uninspected-part.Hot > maxHotBacklog || quiet && part.Uninspected > 0 {
 			return fmt.Sprintf("%d inspections and %d scans on %s", part.Uninspected, part.Scans, us.tree.Node.Name())
 		}
 		k = us.tree.Core().Known().Clone()

@@ -11,7 +11,7 @@ type heat struct {
 	last  time.Time // when it was last recorded
 	delay time.Duration
 	hits  int           // how often it was marked dirty since
-	cost  time.Duration // of its last version, at steadyRate
+	cost  time.Duration // of its last version: at steadyRate, or the gap of its unit
 	row   int           // how many versions before that one came in close succession, by their costs
 }
 
@@ -43,6 +43,9 @@ func (in *inspector) warm(now time.Time, p signature.Path, found signature.Inspe
 		h.row = 0
 	}
 	h.cost = time.Duration(min(float64(MaxChanging), float64(found.Sig.Size)/steadyRate*float64(time.Second)))
+	if found.Sig.Type == signature.File {
+		h.cost = max(h.cost, in.points.versionGap(p))
+	}
 	if found.Stat.CTime == 0 {
 		h.cost = 0 // a file snapshot, which has waited already
 	}
@@ -65,6 +68,16 @@ func (in *inspector) warm(now time.Time, p signature.Path, found signature.Inspe
 		}
 		in.hotKept = len(in.hot)
 	}
+}
+
+// countHot counts the dirty paths beneath dir that wait because they keep changing.
+func (in *inspector) countHot(dir signature.Path) (n int) {
+	for p, at := range in.dirty.at {
+		if at.After(in.now) && within(p, dir) && (in.hot[p].coolsAt().After(in.now) || in.changing[p].until.After(in.now)) {
+			n++
+		}
+	}
+	return n
 }
 
 // outgrown lets the back-off of files grow whose writers evidently wait for no peer. Their hints do not

@@ -256,3 +256,13 @@ func (ps *peerSet) knownByAny(k signature.VersionVector) signature.VersionVector
 	}
 	return some
 }
+
+// anyFirstRelease reports whether a node of the first release is connected.
+func (ps *peerSet) anyFirstRelease() bool {
+	for _, p := range ps.connected {
+		if p.firstRelease {
+			return true
+		}
+	}
+	return false
+}

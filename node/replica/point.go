@@ -296,6 +296,15 @@ func (pt *pointSet) runs(now time.Time, told uint64) (all []signature.Run) {
 	return all
 }
 
+// versionGap returns the least time between the versions of a file that keeps changing. In a unit that runs here,
+// peers show only those of a point. The others just keep a point from having to carry all changes at once.
+func (pt *pointSet) versionGap(p signature.Path) time.Duration {
+	if u := pt.at(p); u != nil && u.runsHere && !pt.peers.anyFirstRelease() {
+		return min(u.Run.Interval/4, MaxChanging)
+	}
+	return 0
+}
+
 func (pt *pointSet) reread(ev Reread) {
 	files := pt.pathsBeneath(unitFolder(ev.Unit), func(r signature.Record) bool {
 		return r.OnDisk.Type == signature.File && r.Stat.CTime >= ev.Since && !pt.skipsInspection(r) && (ev.Trusted == nil || !ev.Trusted(r.Stat))

@@ -142,3 +142,29 @@ func TestUnitThatAPeerDeletesIsForgotten_I12(t *testing.T) {
 		t.Errorf("remembered: %v", b.points.lastChanges)
 	}
 }
+
+func TestBusyFileMakesFewVersionsBetweenPoints(t *testing.T) {
+	for _, firstRelease := range []bool{false, true} {
+		b := newUnitBench(t)
+		b.peers.connected[other.Node].firstRelease = firstRelease
+		b.step(Started{Unit: "c1", Fresh: true, Interval: 30 * time.Second})
+		versions := map[signature.Path]map[signature.Dot]bool{"c1/old": {}, "c2/old": {}}
+		for range 31 {
+			for p, dots := range versions {
+				ev := b.write(p)
+				b.now = b.now.Add(time.Second / 2)
+				b.step(ev)
+				dots[b.get(p).Versions[0].Dot] = true
+			}
+		}
+		if running, idle := len(versions["c1/old"]), len(versions["c2/old"]); idle != 31 || firstRelease && running != 31 || !firstRelease && (running < 8 || running > 10) {
+			t.Errorf("first release %v: %d versions in 31 s where the unit runs, and %d elsewhere", firstRelease, running, idle)
+		}
+		if part := b.Progress("c1", nil); !firstRelease && part.Hot != 1 {
+			t.Errorf("a handover would wait for it: %+v", part)
+		}
+		if b.step(Reread{Unit: "c1"}); b.Progress("c1", nil).Uninspected > 0 {
+			t.Error("it is not read before a point")
+		}
+	}
+}

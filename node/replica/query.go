@@ -123,6 +123,7 @@ func (c *Core) State() State {
 // A Progress is how much is under way in one unit.
 type Progress struct {
 	Uninspected  int // dirty, or being inspected
+	Hot          int // of these: they keep changing, so they may always be
 	Scans        int // under way or asked for, anywhere: any may find something here
 	Pending      int // not applied yet
 	PendingBytes int64
@@ -146,6 +147,7 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 	sum := Progress{
 		Scans:        c.inspector.scansLeft(),
 		Uninspected:  countWithin(c.inspector.dirty.at, dir) - c.dirtyMounts(dir) + countWithin(c.inspector.running, dir) + countWithin(c.inspector.vanished, dir),
+		Hot:          c.inspector.countHot(dir),
 		Pending:      c.pending.countIn(name),
 		PendingBytes: shelved.bytes,
 		Since:        shelved.since,

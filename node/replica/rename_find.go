@@ -135,10 +135,8 @@ func (rn *renamer) goneFolders(now time.Time, results []InspectResult) map[inode
 // mayAnnounce checks all that the scan does not. Anything that is being inspected in the folder may have
 // changed before the rename, and the peers would show a state under the new name that it never had.
 func (rn *renamer) mayAnnounce(m signature.Rename) bool {
-	for _, p := range rn.peers.connected {
-		if p.firstRelease { // it would begin later than if the paths are recorded and sent bit by bit
-			return false
-		}
+	if rn.peers.anyFirstRelease() { // it would begin later than if the paths are recorded and sent bit by bit
+		return false
 	}
 	return !m.From.In(m.To) && !m.To.In(m.From) && rn.mayRename() && rn.recorder.mayAuthor() && rn.hasNewParent(m) &&
 		rn.mayMove(m, rn.get(m.From)) && rn.isVacant(rn.get(m.To)) && !rn.anyBusy(func(p signature.Path) bool { return isBeneath(m, p) })

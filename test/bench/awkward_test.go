@@ -30,6 +30,7 @@ func BenchmarkAwkward(b *testing.B) {
 		}
 	})
 	b.Run("logs", func(b *testing.B) { busyLogs(b, onTmpfs.make(b), &table) })
+	b.Run("busy-unit", func(b *testing.B) { busyUnit(b, onTmpfs.make(b), &table) })
 	b.Run("spool", func(b *testing.B) { spool(b, onTmpfs.make(b), &table) })
 	b.Run("bursts", func(b *testing.B) { bursts(b, onTmpfs.make(b), &table) })
 	b.Run("renames", func(b *testing.B) { manyRenames(b, onTmpfs.make(b), &table) })

@@ -39,14 +39,6 @@ func busyLogs(b *testing.B, on string, table *report) {
 		must(b, errors.Join(err, f.Close()))
 	}
 	measure := func(what string, work func()) { cost(b, d, table, what, work) }
-	steadily := func(every time.Duration, change func(n int)) func() {
-		return func() {
-			for n, begin := 0, time.Now(); time.Since(begin) < sized().steady; n++ {
-				change(n)
-				time.Sleep(time.Until(begin.Add(time.Duration(n+1) * every))) // sets the writer's pace; nothing is awaited
-			}
-		}
-	}
 	lines := func(logs int, every time.Duration) func() {
 		return steadily(every, func(n int) { add(fmt.Sprint("log-", n%logs), 200) })
 	}
@@ -119,5 +111,35 @@ func largeChanges(b *testing.B, on string, table *report) {
 		step.change()
 		must(b, os.WriteFile(d.beside()+"/large", content, 0o644))
 		cost(b, d, table, "a large file on "+filepath.Base(b.Name())+" "+step.name, func() { must(b, os.Rename(d.beside()+"/large", x+"/large")) })
+	}
+}
+
+// busyUnit changes files of a running unit for two of its points.
+func busyUnit(b *testing.B, on string, table *report) {
+	d := runningUnits(b, on, 1, 0)
+	x, _ := d.trees()
+	random := rand.NewChaCha8([32]byte{})
+	writeAt := func(name string, at, size int) {
+		content := make([]byte, size)
+		_, err := random.Read(content)
+		must(b, err)
+		f, err := os.OpenFile(x+"/c0/"+name, os.O_WRONLY|os.O_CREATE, 0o644)
+		must(b, err)
+		_, err = f.WriteAt(content, int64(at))
+		must(b, errors.Join(err, f.Close()))
+	}
+	cost(b, d, table, "a new log grows by 400 KiB a second", steadily(250*time.Millisecond, func(n int) { writeAt("new", n*100<<10, 100<<10) }))
+	cost(b, d, table, "20 logs get 4 lines a second each", steadily(time.Second/80, func(n int) { writeAt(fmt.Sprint("log-", n%20), n/20*200, 200) }))
+	writeAt("db", 0, 12<<20)
+	cost(b, d, table, "a database of 12 MiB has 20 pages changed a second", steadily(time.Second/2, func(n int) { writeAt("db", n*256<<10%(12<<20), 40<<10) }))
+}
+
+// steadily returns work that makes a change at each interval.
+func steadily(every time.Duration, change func(n int)) func() {
+	return func() {
+		for n, begin := 0, time.Now(); time.Since(begin) < sized().steady; n++ {
+			change(n)
+			time.Sleep(time.Until(begin.Add(time.Duration(n+1) * every))) // sets the writer's pace; nothing is awaited
+		}
 	}
 }
