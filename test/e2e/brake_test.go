@@ -94,6 +94,15 @@ func TestBrake_I6(t *testing.T) {
 		return ""
 	})
 
+	c.Until("the edited file and its folder are not held back", wait, func() string { // status may lag behind a busy tree
+		folders, err := filepath.Glob(b.Path("d*"))
+		must(t, err)
+		if got, most := held(b), left(b)+len(folders)-2; got > most {
+			return fmt.Sprint(got, " are held back, want ", most)
+		}
+		return ""
+	})
+
 	// It outlives the process, however that ends.
 	n, since := held(b), b.TreeStatus().BrakedSince
 	b.Stop()
