@@ -69,7 +69,7 @@ func (x *Exchange) noteOutrun(to signature.NodeID, w plan, which []int, answers 
 		return
 	}
 	for _, i := range which {
-		if stats[i].Links > 0 && w.exists(i) && !w.isUnchanged(i, stats[i]) {
+		if stats[i].Links > 0 && w.exists(i) && !w.isUnchanged(i, stats[i]) { // only a live content has a stat
 			x.outrun.set(peerPath{to, w.Items[i].Path}, outrunFile{took: took})
 		}
 	}

@@ -123,7 +123,7 @@ func (c *Core) State() State {
 // A Progress is how much is under way in one unit.
 type Progress struct {
 	Uninspected  int // dirty, or being inspected
-	Hot          int // of these: they keep changing, so they may always be
+	Hot          int // of these: put off because they keep changing
 	Scans        int // under way or asked for, anywhere: any may find something here
 	Pending      int // not applied yet
 	PendingBytes int64

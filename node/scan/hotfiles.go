@@ -40,7 +40,7 @@ func (s *HotFiles) Missed(p signature.Path) {
 }
 
 // Pushed notes that a peer has fetched a path. That is not enough yet: if the file changes before the
-// peer has applied it, the peer drops it, unless it takes it as an interim version.
+// peer has applied it, the peer does not show it, unless it takes it as an interim version.
 func (s *HotFiles) Pushed(p signature.Path, took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
