@@ -17,11 +17,11 @@ import (
 // A receiving is a batch that this node has asked for.
 type receiving struct {
 	from       signature.NodeID
-	candidates map[signature.Path][]signature.Path // for each item, the paths that may have a similar file
-	bases      map[signature.Path]blocks.ID        // for some items, what a patch may be made for
-	data       root.DataSizes                      // of the items that have room only without their holes
-	allotted   root.DataSizes                      // of those, and of the items that have a partial file
-	answered   bool                                // the peer has sent Done for the latest want
+	candidates map[signature.Path]candidates // for the large items
+	bases      map[signature.Path]blocks.ID  // for some items, what a patch may be made for
+	data       root.DataSizes                // of the items that have room only without their holes
+	allotted   root.DataSizes                // of those, and of the items that have a partial file
+	answered   bool                          // the peer has sent Done for the latest want
 
 	mu           sync.Mutex
 	ctx          context.Context // nil until it was asked for

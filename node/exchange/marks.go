@@ -6,8 +6,11 @@ import (
 	"os"
 	"time"
 
+	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/blocks"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
 )
 
@@ -43,9 +46,33 @@ func (x *Exchange) AnswerMarks(ctx context.Context, q message.Ask) (marks []byte
 	if n, err := binary.Decode(q.Body, binary.BigEndian, &id); err != nil || n != len(q.Body) {
 		return nil, errNotServed
 	}
+	if b := x.stagedBasisAt(ctx, signature.Path(q.Unit)); b != nil && blocks.IDOf(b.Hash, b.Size) == id {
+		return x.stagedMarks(ctx, b)
+	}
 	isAsked := func(s signature.Signature) bool { return blocks.IDOf(s.Hash, s.Size) == id }
 	err = x.withServed(ctx, signature.Path(q.Unit), isAsked, func(f *os.File, size int64) (err error) {
 		marks, err = blocks.ReadMarks(ctxReader{ctx, f}, size)
+		return err
+	})
+	return marks, err
+}
+
+func (x *Exchange) stagedBasisAt(ctx context.Context, p signature.Path) *replica.StagedBasis {
+	found := make(chan *replica.StagedBasis, 1)
+	if x.tree.Call(ctx, func() { found <- x.tree.Core().StagedBasisAt(p) }) != nil {
+		return nil
+	}
+	return <-found
+}
+
+func (x *Exchange) stagedMarks(ctx context.Context, b *replica.StagedBasis) (marks []byte, err error) {
+	err = x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+		f, err := openContent(d, contentOf(b.Staged))
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		marks, err = blocks.ReadMarks(ctxReader{ctx, f}, b.Size)
 		return err
 	})
 	return marks, err

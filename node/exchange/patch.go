@@ -3,12 +3,8 @@ package exchange
 import (
 	"bytes"
 	"context"
-	"os"
 
 	"github.com/clsync/clsync/node/replica"
-	"github.com/clsync/clsync/node/root"
-	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/fail"
 	"github.com/clsync/clsync/transfer/disk"
 )
@@ -17,46 +13,6 @@ import (
 // and a sender that remembers its block sums sends only the changed blocks. The receiver lays them over a copy
 // of its file and hashes that on the way. Otherwise a small file would travel whole, and a large one would be
 // read three times more.
-
-// basesOf returns the live contents that the items of a task will replace. It runs in the loop.
-func (x *Exchange) basesOf(task replica.FetchTask) map[signature.Path]blocks.ID {
-	bases := map[signature.Path]blocks.ID{}
-	for _, it := range task.Items {
-		if !it.Basis || it.Size < blocks.LeastSize {
-			continue
-		}
-		if r, _ := x.tree.Index().Get(it.Path); r.OnDisk.Size >= blocks.LeastSize {
-			bases[it.Path] = blocks.IDOf(r.OnDisk.Hash, r.OnDisk.Size)
-		}
-	}
-	return bases
-}
-
-// stagedBasis returns the staged basis of an item, if it has one that can be patched.
-func stagedBasis(it replica.FetchItem) (id blocks.ID, ok bool) {
-	if b := it.StagedBasis; b != nil && min(b.Size, it.Size) >= blocks.LeastSize {
-		return blocks.IDOf(b.Hash, b.Size), true
-	}
-	return id, false
-}
-
-// basisFile says where the basis of an item is.
-func basisFile(it replica.FetchItem) disk.Content {
-	if _, ok := stagedBasis(it); ok {
-		return contentOf(it.StagedBasis.Staged)
-	}
-	return disk.Content{CopyFrom: it.Path}
-}
-
-func openBasis(d *disk.Tree, it replica.FetchItem) (*os.File, error) {
-	staged := d.Staging()
-	defer staged.Close()
-	return staged.Open(basisFile(it))
-}
-
-func contentOf(s replica.Staged) disk.Content {
-	return disk.Content{Batch: root.BatchName(s.Batch), Staged: string(s.Path)}
-}
 
 // stagePatched stages the basis of an item with a patch, unless that is not the wanted content.
 func stagePatched(ctx context.Context, staged *disk.Staging, batch string, it replica.FetchItem, c inlined, file *patchFile) (written, error) {

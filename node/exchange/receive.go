@@ -102,6 +102,9 @@ func (x *Exchange) receiveContents(ctx context.Context, p message.Push, r *recei
 			return x.unusableStaging(ctx, s, err)
 		}
 	}
+	if run.lane == rsync.LargeCompare {
+		defer x.linkBases(ctx, run.folder, r.items)()
+	}
 	received, err := x.runReceiver(ctx, r, p, s, run)
 	r.rsyncBytes, r.lane = r.rsyncBytes+received, run.lane
 	return err

@@ -20,10 +20,10 @@ import (
 func (x *Exchange) dropUnrelatedBases(ctx context.Context, task replica.FetchTask, live map[signature.Path]blocks.ID) []replica.FetchItem {
 	items := slices.Clone(task.Items)
 	for i, it := range items {
-		if mayHaveDelta(it) && !x.isUnrelated(ctx, task.From, it, live[it.Path]) {
+		if mayHaveDelta(it) && !x.isUnrelated(ctx, task.From, it, basisID(it, live)) {
 			return task.Items
 		}
-		items[i].Basis = false
+		items[i].Basis, items[i].StagedBasis = false, nil
 	}
 	return items
 }

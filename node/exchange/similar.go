@@ -101,23 +101,30 @@ func (x *Exchange) BeginApply(batch []disk.Apply) (done func([]disk.Applied)) {
 	}
 }
 
-// candidatesOf returns, for the large items of a task, the other paths at which a similar file may be or may
-// have been. It runs in the loop.
-func (x *Exchange) candidatesOf(task replica.FetchTask) map[signature.Path][]signature.Path {
+// candidates are where a file may be that is similar to an item.
+type candidates struct {
+	staged []replica.Staged
+	paths  []signature.Path // at which it is or was
+}
+
+// candidatesOf returns those of the large items of a task. It runs in the loop.
+func (x *Exchange) candidatesOf(task replica.FetchTask) map[signature.Path]candidates {
 	if task.Lane != replica.Large || task.From.IsZero() || x.node.IsFirstRelease(task.From) {
 		return nil
 	}
-	all := map[signature.Path][]signature.Path{}
+	all := map[signature.Path]candidates{}
 	for _, it := range task.Items {
 		if it.Size < similarFrom {
 			continue
 		}
+		c := candidates{staged: x.tree.Core().StagedCandidates(it, maxLarge)}
 		for _, p := range slices.Concat(relatedPaths(it.Path), x.large.latestFirst()) {
 			r, _ := x.tree.Index().Get(p)
 			if p != it.Path && r.OnDisk.Size >= it.Size/2 || x.large.displacedFrom(p) != "" {
-				all[it.Path] = append(all[it.Path], p)
+				c.paths = append(c.paths, p)
 			}
 		}
+		all[it.Path] = c
 	}
 	return all
 }
@@ -144,8 +151,8 @@ func relatedPaths(p signature.Path) (paths []signature.Path) {
 
 // seedSimilar puts a copy of a similar file where rsync will patch it. It returns false if there is none, or
 // if the item's own basis is one.
-func (x *Exchange) seedSimilar(ctx context.Context, task replica.FetchTask, it replica.FetchItem, candidates []signature.Path) (seeded bool) {
-	if len(candidates) == 0 {
+func (x *Exchange) seedSimilar(ctx context.Context, task replica.FetchTask, it replica.FetchItem, c candidates) (seeded bool) {
+	if len(c.staged)+len(c.paths) == 0 {
 		return false
 	}
 	reply, err := x.tree.RequestInTurn(ctx, task.From, message.Ask{Verb: message.Sample, Unit: string(it.Path), Timeout: shell.AskTimeout, Body: it.Hash.Sum[:]})
@@ -164,12 +171,15 @@ func (x *Exchange) seedSimilar(ctx context.Context, task replica.FetchTask, it r
 		return nil
 	}
 	err = x.root.UseOnce(ctx, func(top *inspect.Root, d *disk.Tree) error {
-		if it.Basis || it.StagedBasis != nil {
-			if own := matching(openBasis(d, it)); own != nil {
+		if it.Basis || hasStagedBasis(it) {
+			if own := matching(openContent(d, basisFile(it))); own != nil {
 				return own.Close()
 			}
 		}
-		f := x.large.open(top, d, candidates, matching)
+		f := openStaged(d, c.staged, matching) // it is newer than a live one
+		if f == nil {
+			f = x.large.open(top, d, c.paths, matching)
+		}
 		if f == nil {
 			return nil
 		}
@@ -182,6 +192,16 @@ func (x *Exchange) seedSimilar(ctx context.Context, task replica.FetchTask, it r
 		x.tree.Log.Debug("a similar file cannot be copied; all is fetched", "path", it.Path.Quote(), "err", err)
 	}
 	return seeded && err == nil
+}
+
+// openStaged returns the first matching content, or nil.
+func openStaged(d *disk.Tree, all []replica.Staged, matching func(*os.File, error) *os.File) *os.File {
+	for _, s := range all {
+		if f := matching(openContent(d, contentOf(s))); f != nil {
+			return f
+		}
+	}
+	return nil
 }
 
 // open returns the first matching file that is at one of the paths or was displaced from there, or nil.

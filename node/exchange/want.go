@@ -1,7 +1,6 @@
 package exchange
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,8 +23,8 @@ import (
 type basis uint8
 
 const (
-	anyBasis    basis = iota // the live file by rsync; that or a staged basis with a patch
-	misfitBasis              // the live file, after a patch did not fit
+	anyBasis    basis = iota // a staged basis or else the live file, by rsync or with a patch
+	misfitBasis              // the same by rsync, after a patch did not fit
 	seededBasis              // a similar or partial file that is in staging
 	prefixBasis              // a partial file in staging that is taken for the content's beginning
 )
@@ -51,31 +50,15 @@ func (x *Exchange) requestAll(ctx context.Context, task replica.FetchTask, r *re
 	return results
 }
 
-// seed puts a partial file, a staged basis or a similar file where rsync will complete it. It returns anyBasis if there is none.
+// seed puts a partial or similar file where rsync will complete it. It returns anyBasis if there is none.
 func (x *Exchange) seed(ctx context.Context, task replica.FetchTask, it replica.FetchItem, r *receiving) (from basis) {
 	if r.mayResume(it) {
 		from = x.seedPartial(ctx, task, it, r.bases[it.Path])
 	}
-	if !from.isSeed() && !r.isTight(it.Path) && (x.seedStaged(ctx, task, it) || x.seedSimilar(ctx, task, it, r.candidates[it.Path])) {
+	if !from.isSeed() && !r.isTight(it.Path) && x.seedSimilar(ctx, task, it, r.candidates[it.Path]) {
 		from = seededBasis
 	}
 	return from
-}
-
-// seedStaged puts a copy of an item's staged basis where rsync will patch it, if no patch may come inline.
-func (x *Exchange) seedStaged(ctx context.Context, task replica.FetchTask, it replica.FetchItem) bool {
-	id, ok := stagedBasis(it)
-	if !ok || x.inlineLimit(task) > 0 || x.node.IsFirstRelease(task.From) || x.isUnrelated(ctx, task.From, it, id) {
-		return false
-	}
-	return x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
-		f, err := openBasis(d, it)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		return d.SeedFrom(ctx, root.BatchName(task.Batch), it.Path, f, it.Size)
-	}) == nil // otherwise the live file is the basis
 }
 
 // requestSome sends a further want of a batch, for the items at those positions, and sets their results.
@@ -94,14 +77,13 @@ func (x *Exchange) requestSome(ctx context.Context, task replica.FetchTask, r *r
 }
 
 // want composes the want for a task, and prepares staging for it.
-func (x *Exchange) want(ctx context.Context, top *inspect.Root, task replica.FetchTask, r *receiving, from basis) (message.Want, error) {
+func (x *Exchange) want(top *inspect.Root, task replica.FetchTask, r *receiving, from basis) (message.Want, error) {
 	w := message.Want{Tree: x.tree.Name, Batch: task.Batch, Lane: uint8(rsync.LargeReflink), Items: make([]message.Item, len(task.Items))}
 	limit := x.inlineLimit(task)
 	for i, it := range task.Items {
 		w.Items[i] = message.Item{Path: it.Path, Dot: it.Dot, Hash: it.Hash, Size: it.Size}
 		if from == anyBasis && limit > 0 {
-			staged, _ := stagedBasis(it)
-			w.Items[i].Basis = cmp.Or(staged, r.bases[it.Path])
+			w.Items[i].Basis = basisID(it, r.bases)
 		}
 		if task.Lane == replica.Small || w.Items[i].Basis.Size > 0 {
 			w.Inline = limit
@@ -118,7 +100,7 @@ func (x *Exchange) want(ctx context.Context, top *inspect.Root, task replica.Fet
 	if from.isSeed() {
 		return w, nil
 	}
-	lane, err := x.prepare(ctx, top, task, r)
+	lane, err := x.prepare(top, task, r)
 	w.Lane = uint8(lane)
 	return w, err
 }
@@ -134,7 +116,7 @@ func (x *Exchange) request(ctx context.Context, task replica.FetchTask, r *recei
 	}
 	var w message.Want
 	var err error
-	if !x.root.With(ctx, func(top *inspect.Root) { w, err = x.want(ctx, top, task, r, from) }) {
+	if !x.root.With(ctx, func(top *inspect.Root) { w, err = x.want(top, task, r, from) }) {
 		return items
 	}
 	if err != nil {
@@ -203,11 +185,13 @@ func failed(items []replica.FetchedItem, err error) []replica.FetchedItem {
 // deltaFrom is the size from which a changed file is worth a delta, if rsync carries it.
 const deltaFrom = 64 << 10
 
-func mayHaveDelta(it replica.FetchItem) bool { return it.Basis && it.Size >= deltaFrom }
+func mayHaveDelta(it replica.FetchItem) bool {
+	return (it.Basis || hasStagedBasis(it)) && it.Size >= deltaFrom
+}
 
-// prepare makes the batch's staging folder and chooses the lane. A clone of a large live
-// file can be patched in place: only what changed is written.
-func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.FetchTask, r *receiving) (rsync.Lane, error) {
+// prepare makes the batch's staging folder and chooses the lane. A clone of a large basis
+// can be patched in place: only what changed is written.
+func (x *Exchange) prepare(top *inspect.Root, task replica.FetchTask, r *receiving) (rsync.Lane, error) {
 	d, err := x.root.Open(top)
 	if err != nil {
 		return 0, err
@@ -222,10 +206,11 @@ func (x *Exchange) prepare(ctx context.Context, top *inspect.Root, task replica.
 	if task.Lane != replica.Large || len(task.Items) > 1 || r.isTight(task.Items[0].Path) {
 		return rsync.LargeCompare, nil
 	}
-	switch err := d.Seed(ctx, root.BatchName(task.Batch), task.Items[0].Path, task.Items[0].Size); {
+	it := task.Items[0]
+	switch err := d.Seed(root.BatchName(task.Batch), it.Path, basisFile(it), it.Size); {
 	case err == nil:
 		return rsync.LargeReflink, nil
-	case errors.Is(err, disk.ErrNoReflink):
+	case errors.Is(err, disk.ErrNoReflink), hasStagedBasis(it): // if that is gone, the live file may still do
 		return rsync.LargeCompare, nil
 	case inspect.IsAbsent(err):
 		return rsync.Small, nil

@@ -27,6 +27,7 @@ type fetcher struct {
 	stagedFor map[signature.Hash]signature.Path // the latest path for which a content was staged
 	bases     map[signature.Path]*StagedBasis
 	basisFor  map[signature.Hash]signature.Path // likewise for bases
+	refusedAt time.Time                         // when the disk last refused a content
 	recent    []signature.Path                  // see noteExpress
 	sweep     pace                              // through staged and bases
 	batchUse  map[uint64]int                    // how many staged contents and bases of a batch are still needed

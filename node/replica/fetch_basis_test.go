@@ -63,3 +63,28 @@ func TestStagedBasisMakesRoom_I12(t *testing.T) {
 		t.Error("not stuck, though it has no room without the basis either")
 	}
 }
+
+func TestDeletedFileOfARunningUnitIsACandidate_I12(t *testing.T) {
+	for name, end := range map[string]func(*idleCopy){
+		"its time is over": func(f *idleCopy) { f.wait(time.Second) },
+		"the disk is full": func(f *idleCopy) { f.fetcher.makeRoom(FetchItem{Path: "other"}, &Effects{}); f.wait(0) },
+	} {
+		f, wanted := newIdleCopy(), FetchItem{Path: "iso", Size: 2 * largeFile}
+		large := file("one", 0o644)
+		large.Size = largeFile
+		for _, sig := range []signature.Signature{large, {Type: signature.Absent}} {
+			cs := f.changeset()
+			v := benchVersion(f.seq, sig.Type)
+			v.Sig = sig
+			cs.Paths = []signature.PathVersions{{Path: "iso.part", Versions: []signature.Version{v}}}
+			f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
+		}
+		f.wait(candidateTime - time.Second)
+		if got := f.StagedCandidates(wanted, 9); len(got) != 1 || got[0].Path != "iso.part" {
+			t.Fatalf("the candidates are %v", got)
+		}
+		if end(f); len(f.fetcher.batchUse) > 0 {
+			t.Errorf("%s: it is still in staging", name)
+		}
+	}
+}

@@ -75,7 +75,7 @@ func (fe *fetcher) releasable(fx *Effects, wake *wakeup) []uint64 {
 		return nil // a batch under way may be using them
 	}
 	if fe.mayPass(&fe.sweep, len(fe.staged)+len(fe.bases), wake) {
-		fe.dropSuperseded(fx)
+		fe.dropSuperseded(fx, wake)
 	}
 	var done []uint64
 	for b, n := range fe.batchUse {
@@ -102,7 +102,7 @@ func (c *Core) Awaits(now time.Time, batch uint64, it FetchItem) bool {
 }
 
 // dropSuperseded forgets the staged contents that nothing waits for, unless they are of use as bases.
-func (fe *fetcher) dropSuperseded(fx *Effects) {
+func (fe *fetcher) dropSuperseded(fx *Effects, wake *wakeup) {
 	var superseded []signature.Path
 	for p, s := range fe.staged {
 		if !fe.isAwaited(s) {
@@ -114,7 +114,9 @@ func (fe *fetcher) dropSuperseded(fx *Effects) {
 		fe.supersede(fe.staged[p], fx)
 	}
 	for p, b := range fe.bases {
-		if !fe.isUseful(b) {
+		if fe.isCandidate(b) {
+			wake.by(b.since.Add(candidateTime))
+		} else if !fe.isUseful(b) {
 			fe.dropBasis(p, fx)
 		}
 	}

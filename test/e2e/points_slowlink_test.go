@@ -12,7 +12,7 @@ import (
 // What waits for a point does not travel again when its file changes. Each step goes on from the one before.
 func TestStagedContentIsABasis(t *testing.T) {
 	t.Parallel()
-	const size = 5 << 20
+	const size = 16 << 20
 	l := newDatabase(t, cluster.Options{Nodes: 2}, `point_interval = "1h"`)
 	a, b := l.Nodes[0], l.Nodes[1]
 	write(t, l.note(a, "runs"), "")
@@ -31,8 +31,14 @@ func TestStagedContentIsABasis(t *testing.T) {
 	}{
 		{"appended to", func() { content = append(content, "a line\n"...); save("log") }},
 		{"changed within", func() { content[size/2]++; save("log") }},
+		{"shifted", func() { content = append([]byte("a line\n"), content...); save("log") }},
+		{"changed and renamed", func() {
+			must(t, os.Remove(a.Path("c1", "log")))
+			content = append(content, "the end\n"...)
+			save("log.0")
+		}},
 		{"renamed", func() {
-			must(t, os.Rename(a.Path("c1", "log"), a.Path("c1", "log.1")))
+			must(t, os.Rename(a.Path("c1", "log.0"), a.Path("c1", "log.1")))
 			l.halt(a)
 			l.WaitIdentical(wait)
 		}},

@@ -55,10 +55,12 @@ func (t *Tree) OpenDisplaced(at string) (*os.File, error) {
 	return inspect.Reopen(pin, unix.O_RDONLY)
 }
 
-// Seed clones the live file at p into the folder that a batch has for rsync, at the same path,
+// Seed clones a basis to p in the folder that a batch has for rsync,
 // to be patched in place. Up to the wanted size it is extended by a hole, since rsync makes none there.
-func (t *Tree) Seed(ctx context.Context, batch string, p signature.Path, size int64) error {
-	src, err := t.root.OpenBeneath(p, unix.O_RDONLY)
+func (t *Tree) Seed(batch string, p signature.Path, basis Content, size int64) error {
+	staged := t.Staging()
+	defer staged.Close()
+	src, err := staged.Open(basis)
 	if err != nil {
 		return fmt.Errorf("seed %s: %w", p.Quote(), err)
 	}
@@ -108,4 +110,40 @@ func (t *Tree) seed(batch string, p signature.Path, fill func(*os.File) error) e
 		return nil
 	}
 	return fmt.Errorf("seed %s: %w", p.Quote(), errors.Join(err, unlink(dir, p.Base())))
+}
+
+// LinkBasis links a staged content to p in the folder that a batch has for rsync, unless something is there. An rsync that
+// does not work in place reads it instead of the live file. Since rsync could also write to it, it must never be applied.
+// The inode is for UnlinkBasis.
+func (s *Staging) LinkBasis(batch string, p signature.Path, basis Content) (inode uint64, err error) {
+	from, name, err := s.parent(basis)
+	if err != nil {
+		return 0, err
+	}
+	m, err := inspect.StatAt(from, name)
+	if err != nil {
+		return 0, err
+	}
+	if m.Links != 1 { // an apply that failed halfway may have given it a name in the tree
+		return 0, unix.EMLINK
+	}
+	to, err := s.t.stagedFolder(batch, p)
+	if err != nil {
+		return 0, err
+	}
+	defer to.Close()
+	return m.Ino, unix.Linkat(int(from.Fd()), name, int(to.Fd()), p.Base(), 0)
+}
+
+// UnlinkBasis removes that link, unless rsync has replaced it. It would be taken for what rsync has brought.
+func (s *Staging) UnlinkBasis(batch string, p signature.Path, inode uint64) error {
+	dir, err := s.rsyncFolder(batch, p)
+	if err != nil {
+		return ignoreAbsent(err)
+	}
+	defer dir.Close()
+	if m, err := inspect.StatAt(dir, p.Base()); err != nil || m.Ino != inode {
+		return ignoreAbsent(err)
+	}
+	return unlink(dir, p.Base())
 }

@@ -48,5 +48,5 @@ func TestCloneWithoutCow(t *testing.T) {
 	b.write("image", "")
 	tool(t, "chattr", "+C", b.at("image"))
 	b.write("image", strings.Repeat("x", 1<<16))
-	must(t, b.tree.Seed(t.Context(), "b1", "image", 0))
+	must(t, b.tree.Seed("b1", "image", Content{CopyFrom: "image"}, 0))
 }

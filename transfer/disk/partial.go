@@ -127,11 +127,11 @@ func (s *Staging) findUnfinished(batch string, p signature.Path) (*os.File, stri
 	if err != nil {
 		return nil, "", err
 	}
-	names, err := list(dir)
-	i := slices.Index(names, p.Base())
-	if i < 0 {
-		i = slices.IndexFunc(names, func(name string) bool { return isTemporary(name, p.Base()) })
+	if m, err := inspect.StatAt(dir, p.Base()); err == nil && m.Links == 1 { // otherwise it may be a linked basis
+		return dir, p.Base(), nil
 	}
+	names, err := list(dir)
+	i := slices.IndexFunc(names, func(name string) bool { return isTemporary(name, p.Base()) })
 	if i < 0 {
 		return nil, "", errors.Join(cmp.Or(err, error(unix.ENOENT)), dir.Close())
 	}

@@ -57,6 +57,38 @@ func TestPartialFile_I7(t *testing.T) {
 	}
 }
 
+func TestLinkedBasisIsNotTakenForAContent(t *testing.T) {
+	b := newBench(t, t.TempDir(), SyncAuto)
+	staged := b.tree.Staging()
+	defer staged.Close()
+	_, err := staged.Write("b1", "d/f", []byte("old"), signature.Metadata{})
+	must(t, err)
+	const at, temporary = ".clsync/staging/b2/d/f", ".clsync/staging/b2/d/.f.Ab3dEf"
+	link := func() uint64 {
+		inode, err := staged.LinkBasis("b2", "d/f", Content{Batch: "b1", Staged: "d/f"})
+		if must(t, err); b.read(at) != "old" {
+			t.Fatalf("rsync finds %q", b.read(at))
+		}
+		b.write(temporary, "new")
+		return inode
+	}
+
+	inode := link()
+	if kept, err := staged.KeepPartial("b2", "d/f", 3); !kept {
+		t.Errorf("after a crash, the unfinished file is not kept: %v", err)
+	}
+	must(t, staged.UnlinkBasis("b2", "d/f", inode))
+	if _, _, err := staged.Collect(t.Context(), "b2", "d/f"); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("rsync has not finished: %v", err)
+	}
+
+	inode = link()
+	must(t, os.Rename(b.at(temporary), b.at(at)))
+	if must(t, staged.UnlinkBasis("b2", "d/f", inode)); b.read(at) != "new" {
+		t.Errorf("rsync has finished, and %q is left", b.read(at))
+	}
+}
+
 func TestStagedFolderIsRemoved(t *testing.T) {
 	b := newBench(t, t.TempDir(), SyncAuto)
 	must(t, os.MkdirAll(b.at(".clsync/staging/b1/f"), 0o700))
