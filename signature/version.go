@@ -140,9 +140,12 @@ const (
 )
 
 // Same tells whether both stats describe the same state, whenever they were taken.
-func (m Stat) Same(o Stat) bool {
-	m.Inspected, o.Inspected, m.Links, o.Links = 0, 0, 0, 0
-	return m == o
+func (m Stat) Same(o Stat) bool { return m.State() == o.State() }
+
+// State returns what Same compares.
+func (m Stat) State() Stat {
+	m.Inspected, m.Links = 0, 0
+	return m
 }
 
 // SameButDevice is Same for a disk that may have been mounted again in between.

@@ -33,9 +33,15 @@ func (m *Maker) make(ctx context.Context) error {
 		return err
 	}
 	m.locked(func() { m.asked, m.branch = peers, branch })
+	base, err := m.newBaseline(ctx)
+	if err != nil {
+		return err
+	}
+	defer m.closeBaseline(ctx, base)
 	view := NewView(m.unit.Folder(), ps.root.ScratchBatch(ctx))
+	view.base = base
 	defer m.closeView(view)
-	synced, k, err := m.prepare(ctx, view)
+	k, err := m.prepare(ctx, base)
 	if err != nil {
 		return err
 	}
@@ -63,7 +69,7 @@ func (m *Maker) make(ctx context.Context) error {
 		return err
 	}
 	m.locked(func() {
-		m.clean, m.safe, m.failure = synced.Cleaned(), at, ""
+		m.clean, m.safe, m.failure = base.sync.Cleaned(), at, ""
 		m.lead = min(clock.SinceBoot()-began, m.WantedInterval()/2)
 		ps.tree.Log.Debug("point made", "unit", m.unit.Quote(), "bytes", view.Bytes, "frozen", m.frozenFor, "took", clock.SinceBoot()-began)
 	})
@@ -74,68 +80,6 @@ func (m *Maker) make(ctx context.Context) error {
 		m.awaitSlow(ctx, slow, k)
 	}
 	return nil
-}
-
-// ReadAhead syncs the running unit and rereads the files that may have been written through a shared
-// mapping. Those that stay unchanged need not be read during the freeze.
-func (m *Maker) ReadAhead(ctx context.Context) (Sync, error) {
-	ps, name := m.ps, string(m.unit)
-	s := Sync{Began: Now()}
-	if err := ps.root.Sync(ctx); err != nil {
-		return s, err
-	}
-	s.End = Now()
-	m.locked(func() {
-		s.Clean = m.clean
-		m.synced = s
-	})
-	if ps.tree.Config().Lease {
-		ps.units.PostAuthority(ctx, name)
-	}
-	if _, err := ps.tree.Submit(ctx, replica.Reread{Unit: name, Since: s.Clean}); err != nil {
-		return s, err
-	}
-	return s, ps.tree.Until(ctx, func() string {
-		if split, _ := ps.tree.Core().SplitWaits(name); split == "" && ps.tree.Core().Rereading(name) {
-			return "files are read again"
-		}
-		return ""
-	})
-}
-
-// prepare brings the index nearly up to date with the running unit, and seeds the view from it. It
-// returns the known vector of that moment.
-func (m *Maker) prepare(ctx context.Context, view *View) (Sync, signature.VersionVector, error) {
-	ps := m.ps
-	s, err := m.ReadAhead(ctx)
-	if err != nil {
-		return s, nil, err
-	}
-	var split string
-	var k signature.VersionVector
-	err = ps.tree.Call(ctx, func() {
-		split, _ = ps.tree.Core().SplitWaits(string(m.unit))
-		for r := range ps.records(view.Folder) {
-			view.Know(r, s)
-		}
-		k = ps.tree.Core().Known().Clone()
-	})
-	if err != nil {
-		return s, nil, err
-	}
-	if split != "" {
-		err = errors.New(split)
-	}
-	return s, k, err
-}
-
-// records yields the records of a folder and all beneath it. It runs in the loop.
-func (ps *Points) records(folder signature.Path) func(func(signature.Record) bool) {
-	return func(yield func(signature.Record) bool) {
-		if r, ok := ps.tree.Index().Get(folder); folder == "" || !ok || yield(r) {
-			ps.tree.Index().Ascend(folder, yield)
-		}
-	}
 }
 
 // whileFrozen freezes the unit, runs f for freeze_max at most, and thaws it.
@@ -218,6 +162,13 @@ func (m *Maker) recordView(ctx context.Context, view *View, at time.Time) (signa
 	ps := m.ps
 	ps.tree.Post(ctx, replica.Quiesce{Folder: view.Folder, On: true})
 	defer ps.tree.Deliver(replica.Quiesce{Folder: view.Folder})
+	ignored := func(p signature.Path) bool {
+		is, _ := ps.tree.Core().StatusOf(at, p)
+		return is == replica.Ignored
+	}
+	if err := view.findMissing(ctx, ignored); err != nil {
+		return nil, err
+	}
 	for round := 0; ; round++ {
 		var differ []signature.Path
 		var unread error
@@ -228,10 +179,7 @@ func (m *Maker) recordView(ctx context.Context, view *View, at time.Time) (signa
 			} else if part.Uninspected > 0 && round > 0 {
 				return fmt.Sprintf("%d inspections", part.Uninspected)
 			}
-			differ = slices.DeleteFunc(view.Differs(ps.records(view.Folder)), func(p signature.Path) bool {
-				is, _ := ps.tree.Core().StatusOf(at, p)
-				return is == replica.Ignored
-			})
+			differ = slices.DeleteFunc(view.differs(), ignored)
 			return ""
 		}); err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package point
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,16 +41,18 @@ func (s Sync) Cleaned() int64 { return s.Began - int64(signature.Stat{}.Tick()) 
 // A View is the state of a unit during a freeze. Inspections read it while the unit runs again, so the
 // freeze lasts only while the changed files are cloned or copied. Hashing and sending come later.
 //
-// Know, Walk and Copy build it, in this order and in one goroutine. From then on it is safe for
+// Walk and Copy build it, in this order and in one goroutine. From then on it is safe for
 // concurrent use.
 type View struct {
 	Folder signature.Path
 	Batch  string // of staging, for the copies
 	Bytes  int64  // that Copy has to copy
 
-	entries map[signature.Path]*entry
+	base    *baseline                 // nil: the view has copies of all files, and is only for Items
+	entries map[signature.Path]*entry // what base lacks
 	changed []inspect.Entry
 	mounts  []signature.Path
+	missing []signature.Path // of base; owned by the loop
 	names   int
 
 	mu     sync.Mutex
@@ -69,20 +72,15 @@ func NewView(folder signature.Path, batch string) *View {
 	return &View{Folder: folder, Batch: batch, entries: map[signature.Path]*entry{}, copies: map[signature.Hash]string{}, hints: map[signature.Path]bool{}}
 }
 
-// Know notes a record whose content the peers have fetched before the freeze.
-func (v *View) Know(r signature.Record, s Sync) {
-	if r.OnDisk.Exists() && r.Stat.Settled() && (r.OnDisk.Type != signature.File || s.Trusts(r.Stat)) {
-		v.entries[r.Path] = &entry{sig: r.OnDisk, stat: r.Stat}
-	}
-}
-
 // Walk finds what differs in the frozen unit from what is known.
 func (v *View) Walk(ctx context.Context, root *inspect.Root, ignored func(signature.Path, bool) bool) error {
 	v.changed, v.mounts, v.Bytes = nil, nil, 0
-	err := root.Walk(ctx, v.Folder, func(e inspect.Entry) error {
+	err := root.WalkParallel(ctx, v.Folder, func(e inspect.Entry) error {
 		folder := e.Type == signature.Folder
 		switch known := v.entries[e.Path]; {
 		case signature.IsMount(e.Err):
+			v.mu.Lock()
+			defer v.mu.Unlock()
 			v.mounts = append(v.mounts, e.Path)
 		case ignored(e.Path, folder):
 			if folder {
@@ -90,17 +88,28 @@ func (v *View) Walk(ctx context.Context, root *inspect.Root, ignored func(signat
 			}
 		case e.Err != nil:
 			return fmt.Errorf("%s: %w", e.Path.Quote(), e.Err)
+		case v.base != nil && v.base.confirm(e.Path, e.Stat):
 		case known != nil && known.stat.Same(e.Stat):
+			v.mu.Lock()
+			defer v.mu.Unlock()
 			known.walked = true
 		default:
-			if v.changed = append(v.changed, e); e.Type == signature.File {
-				v.Bytes += disk.CopySize(ctx, root, e.Path, e.Stat.Size)
-			}
+			v.noteChanged(ctx, root, e)
 		}
 		return nil
 	})
 	maps.DeleteFunc(v.entries, func(_ signature.Path, e *entry) bool { return !e.walked })
 	return err
+}
+
+func (v *View) noteChanged(ctx context.Context, root *inspect.Root, e inspect.Entry) {
+	var size int64
+	if e.Type == signature.File {
+		size = disk.CopySize(ctx, root, e.Path, e.Stat.Size)
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.changed, v.Bytes = append(v.changed, e), v.Bytes+size
 }
 
 // Copy reads what Walk has found, and clones or copies the files among it.
@@ -137,7 +146,7 @@ func (v *View) Copy(ctx context.Context, root *inspect.Root, d *disk.Tree) error
 }
 
 // CopyAhead copies the files that Walk found in a running unit, except those that are changing. It
-// replaces Know if the view needs copies of all files.
+// is for a view without a baseline.
 func (v *View) CopyAhead(ctx context.Context, d *disk.Tree, s Sync) error {
 	linked := map[[2]uint64]*entry{}
 	for _, e := range v.changed {
@@ -199,8 +208,11 @@ func (v *View) Unread(p signature.Path) int64 {
 func (e *entry) unhashed() bool { return e.copy != "" && e.sig.Hash == signature.Hash{} }
 
 // Inspect returns the state of p during the freeze. hash reads one of the copies.
-func (v *View) Inspect(p signature.Path, hash func(name string) (signature.Hash, error)) signature.Inspection {
-	e := v.entries[p]
+func (v *View) Inspect(ctx context.Context, p signature.Path, hash func(name string) (signature.Hash, error)) signature.Inspection {
+	e, err := v.entryOf(ctx, p)
+	if err != nil {
+		return signature.Inspection{Path: p, Err: err}
+	}
 	if e == nil {
 		return signature.Inspection{Path: p, Sig: signature.Signature{Type: signature.Absent}, Unchanged: v.mounted(p)}
 	}
@@ -218,28 +230,40 @@ func (v *View) Inspect(p signature.Path, hash func(name string) (signature.Hash,
 	return l
 }
 
+func (v *View) entryOf(ctx context.Context, p signature.Path) (*entry, error) {
+	if e := v.entries[p]; e != nil {
+		return e, nil
+	}
+	return v.base.entryOf(ctx, p)
+}
+
 func (v *View) mounted(p signature.Path) bool {
 	return slices.ContainsFunc(v.mounts, func(m signature.Path) bool { return p == m || p.In(m) })
 }
 
-// Differs lists the paths at which the records of the unit are not as the view has them.
-func (v *View) Differs(records func(yield func(signature.Record) bool)) (paths []signature.Path) {
+// findMissing prepares differs. The loop calls ignored.
+func (v *View) findMissing(ctx context.Context, ignored func(signature.Path) bool) error {
+	return v.base.eachMissing(ctx, func(p signature.Path) {
+		if !v.mounted(p) && !ignored(p) {
+			v.missing = append(v.missing, p)
+		}
+	})
+}
+
+// differs lists the paths at which the records of the unit are not as the view has them. It runs in the loop.
+func (v *View) differs() []signature.Path {
+	paths := slices.AppendSeq(append(v.base.keptPaths(), v.missing...), maps.Keys(v.entries))
+	slices.Sort(paths)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	same := make(map[signature.Path]bool, len(v.entries))
-	for r := range records {
-		if e := v.entries[r.Path]; e != nil {
-			same[r.Path] = r.OnDisk == e.sig && r.Stat.Same(e.stat)
-		} else if r.OnDisk.Exists() && !v.mounted(r.Path) {
-			paths = append(paths, r.Path)
+	return slices.DeleteFunc(slices.Compact(paths), func(p signature.Path) bool {
+		r, _ := v.base.owner.Index().Get(p)
+		kept, _ := v.base.lookUp(p)
+		if e := cmp.Or(v.entries[p], kept); e != nil {
+			return r.OnDisk == e.sig && r.Stat.Same(e.stat)
 		}
-	}
-	for p := range v.entries {
-		if !same[p] {
-			paths = append(paths, p)
-		}
-	}
-	return paths
+		return !r.OnDisk.Exists() || v.mounted(p)
+	})
 }
 
 // Source says where the copy of a content lies, if there is one.

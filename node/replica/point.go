@@ -42,6 +42,7 @@ type (
 		Unit    string
 		Since   int64
 		Trusted func(signature.Stat) bool // but not these; nil: none
+		Among   func() []signature.Path   // only these, which spares a pass over the unit; nil: all
 	}
 )
 
@@ -306,11 +307,17 @@ func (pt *pointSet) versionGap(p signature.Path) time.Duration {
 }
 
 func (pt *pointSet) reread(ev Reread) {
-	files := pt.pathsBeneath(unitFolder(ev.Unit), func(r signature.Record) bool {
+	isDue := func(r signature.Record) bool {
 		return r.OnDisk.Type == signature.File && r.Stat.CTime >= ev.Since && !pt.skipsInspection(r) && (ev.Trusted == nil || !ev.Trusted(r.Stat))
-	})
-	for _, p := range files {
+	}
+	if ev.Among == nil {
+		ev.Among = func() []signature.Path { return pt.pathsBeneath(unitFolder(ev.Unit), isDue) }
+	}
+	for _, p := range ev.Among() {
 		r := pt.get(p)
+		if !isDue(r) {
+			continue
+		}
 		r.Stat.Inspected = 0
 		pt.ix.Put(r)
 		pt.inspector.markDirtyNow(r.Path)

@@ -187,7 +187,7 @@ func (sc *Scanner) inspectPath(ctx context.Context, r *inspect.Root, task replic
 		if size := v.Unread(task.Path); size >= bigFile && !in.large {
 			return s, unread{size: size}
 		}
-		found := v.Inspect(task.Path, func(name string) (signature.Hash, error) { return sc.hashStaged(ctx, r, v.Batch, name) })
+		found := v.Inspect(ctx, task.Path, func(name string) (signature.Hash, error) { return sc.hashStaged(ctx, r, v.Batch, name) })
 		if v.Postpone(task.Path, false) { // the change behind this task may be newer than the view
 			return replica.InspectResult{Task: task, Found: found, Changed: sc.CTimes.changed(found)}, unread{}
 		}

@@ -27,24 +27,19 @@ func mayShareHash(task replica.InspectTask, fresh signature.Stat) bool {
 // linkHashes has the hashes of files with several names, by the settled stats with which they were read.
 type linkHashes map[signature.Stat]signature.Hash
 
-func linkKey(m signature.Stat) signature.Stat {
-	m.Inspected, m.Links = 0, 0
-	return m
-}
-
 // note takes the hash of an inspection, if other names can use it.
 func (l linkHashes) note(found signature.Inspection) {
 	if l != nil && found.Sig.Type == signature.File && found.Stat.Links > 1 && found.Stat.Settled() {
-		l[linkKey(found.Stat)] = found.Sig.Hash
+		l[found.Stat.State()] = found.Sig.Hash
 	}
 }
 
 // has reports whether the hash for a stat is known.
-func (l linkHashes) has(m signature.Stat) bool { return l[linkKey(m)] != signature.Hash{} }
+func (l linkHashes) has(m signature.Stat) bool { return l[m.State()] != signature.Hash{} }
 
 // inspect inspects a file without reading it. l must have its stat.
 func (l linkHashes) inspect(ctx context.Context, r *inspect.Root, p signature.Path, m signature.Stat) signature.Inspection {
-	found := r.InspectKnowing(ctx, p, func(signature.Stat) inspect.Known { return inspect.Known{Hash: l[linkKey(m)]} })
+	found := r.InspectKnowing(ctx, p, func(signature.Stat) inspect.Known { return inspect.Known{Hash: l[m.State()]} })
 	if found.Err == nil && !found.Stat.Same(m) {
 		return signature.Inspection{Path: p, Err: inspect.ErrChanging}
 	}
@@ -67,7 +62,7 @@ func (sc *Scanner) lookUp(ctx context.Context, l linkHashes, stats []signature.S
 		}
 		for i, h := range hashes {
 			if h != (signature.Hash{}) {
-				l[linkKey(some[i])] = h
+				l[some[i].State()] = h
 			}
 		}
 	}

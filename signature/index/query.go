@@ -10,9 +10,14 @@ import (
 // Ascend yields all records strictly beneath dir, in byte order of the whole path
 // ("a-b" comes before "a/b"); beneath "" are all.
 func (s *Store) Ascend(dir signature.Path, yield func(signature.Record) bool) {
+	s.AscendAfter(dir, "", yield)
+}
+
+// AscendAfter is Ascend for the paths greater than after.
+func (s *Store) AscendAfter(dir, after signature.Path, yield func(signature.Record) bool) {
 	prefix := beneath(dir)
 	c := s.cursorWithin(records, prefix)
-	for ok := c.seek(prefix); ok && strings.HasPrefix(c.key, prefix); ok = c.next() {
+	for ok := c.seek(max(prefix, string(after)+"\x00")); ok && strings.HasPrefix(c.key, prefix); ok = c.next() {
 		r, ok := s.decode(signature.Path(c.key), c.sealed)
 		if !ok || !yield(r) {
 			return
@@ -23,9 +28,14 @@ func (s *Store) Ascend(dir signature.Path, yield func(signature.Record) bool) {
 // Children yields the records directly beneath dir, in byte order of the path. What
 // lies deeper is jumped over, not read.
 func (s *Store) Children(dir signature.Path, yield func(signature.Record) bool) {
+	s.ChildrenAfter(dir, "", yield)
+}
+
+// ChildrenAfter is Children for the paths greater than after.
+func (s *Store) ChildrenAfter(dir, after signature.Path, yield func(signature.Record) bool) {
 	prefix := beneath(dir)
 	c := s.cursorWithin(records, prefix)
-	for ok := c.seek(prefix); ok && strings.HasPrefix(c.key, prefix); {
+	for ok := c.seek(max(prefix, string(after)+"\x00")); ok && strings.HasPrefix(c.key, prefix); {
 		if i := strings.IndexByte(c.key[len(prefix):], '/'); i >= 0 {
 			ok = c.seek(c.key[:len(prefix)+i] + string(rune('/'+1)))
 			continue

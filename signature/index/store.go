@@ -29,6 +29,8 @@ type Store struct {
 	count  uint64            // of commits, as last committed
 	cache  cache
 
+	watches []watch
+
 	original  *original // nil unless entries have spilled
 	unspilled int       // how many entries could not spill at the last try
 }
@@ -107,6 +109,7 @@ func (s *Store) Put(r signature.Record) {
 		now = &cached{back, weigh(records, sealed)}
 	}
 	s.cache.put(r.Path, now)
+	s.tellWatchers(r.Path, old, now)
 	s.tally.sum += now.weight - old.weight
 	s.tally.live += one(live(now.record)) - one(live(old.record))
 	derivedKeys(&old.record, &now.record, func(b bucket, key string) {

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"runtime"
 	"slices"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/clsync/clsync/signature"
 )
@@ -49,6 +52,26 @@ func (r *Root) Walk(ctx context.Context, from signature.Path, fn func(Entry) err
 		return fmt.Errorf("walk: %w", err)
 	}
 	return nil
+}
+
+// maxWalkers leaves the other cores of a large machine to its own work.
+const maxWalkers = 8
+
+// WalkParallel is Walk on several cores. It calls fn from several goroutines, and for a folder before its entries.
+func (r *Root) WalkParallel(ctx context.Context, from signature.Path, fn func(Entry) error) error {
+	walkers, ctx := errgroup.WithContext(ctx)
+	walkers.SetLimit(min(runtime.GOMAXPROCS(0), maxWalkers))
+	var walkFrom func(signature.Path) error
+	walkFrom = func(from signature.Path) error {
+		return r.Walk(ctx, from, func(e Entry) error {
+			if p := e.Path; e.Type == signature.Folder && p != from && walkers.TryGo(func() error { return walkFrom(p) }) {
+				return fs.SkipDir
+			}
+			return fn(e)
+		})
+	}
+	walkers.Go(func() error { return walkFrom(from) })
+	return walkers.Wait()
 }
 
 type level struct {

@@ -31,6 +31,7 @@ func BenchmarkAwkward(b *testing.B) {
 	})
 	b.Run("logs", func(b *testing.B) { busyLogs(b, onTmpfs.make(b), &table) })
 	b.Run("busy-unit", func(b *testing.B) { busyUnit(b, onTmpfs.make(b), &table) })
+	b.Run("big-unit", func(b *testing.B) { bigUnit(b, onTmpfs.make(b), &table) })
 	b.Run("spool", func(b *testing.B) { spool(b, onTmpfs.make(b), &table) })
 	b.Run("bursts", func(b *testing.B) { bursts(b, onTmpfs.make(b), &table) })
 	b.Run("renames", func(b *testing.B) { manyRenames(b, onTmpfs.make(b), &table) })
@@ -100,6 +101,36 @@ func runningUnits(b *testing.B, on string, units, reboots int) *daemons {
 	})
 	d.rest()
 	return d
+}
+
+// bigUnit measures the points of a running unit with many files, of which none changes.
+func bigUnit(b *testing.B, on string, table *report) {
+	d := runningUnits(b, on, 1, 0)
+	x, _ := d.trees()
+	must(b, os.Remove(x+"/c0/on"))
+	d.rest()
+	fill(b, x+"/c0/files", sized().many)
+	same(b, d, time.Now())
+	d.rest()
+	must(b, os.WriteFile(x+"/c0/on", nil, 0o644))
+	nextPoint := func() (frozen float64) {
+		begin := time.Now()
+		until(b, begin, "a point is made", func() bool {
+			time.Sleep(time.Second) // each list runs a hook
+			all, err := d.nodes[0].client.Units(b.Context(), "data")
+			must(b, err)
+			frozen = all[0].Behind.FrozenSeconds
+			return all[0].Behind.Points == control.PointsMade && all[0].Behind.Seconds < time.Since(begin).Seconds()-1
+		})
+		return frozen
+	}
+	nextPoint() // this one reads all files again
+	peak, before := d.watchPeaks(), used(b)
+	frozen := (nextPoint() + nextPoint()) / 2
+	cpu, most, what := (used(b)-before)/2, peak(), fmt.Sprintf("points of %d files: ", sized().many)
+	table.ours(what+"it stands still", "s", frozen, "")
+	table.ours(what+"processor time from one to the next", "s", seconds(cpu), "")
+	table.ours(what+"slowest answer of status", "ms", ms(most.answer), "100")
 }
 
 // manyConflicts edits all files on both nodes while the daemons are stopped. Each node has half of the losers.

@@ -194,7 +194,7 @@ func (op *operation) pass(ctx context.Context, peers []signature.NodeID, bound t
 		k, err = m.RecordFrozen(ctx, at)
 	} else {
 		if m.Active() {
-			_, err = m.ReadAhead(ctx)
+			err = m.ReadAhead(ctx)
 		}
 		if err == nil {
 			k, err = ops.units.RecordChanges(ctx, op.unit, false)

@@ -1,0 +1,94 @@
+package point
+
+import (
+	"context"
+	"errors"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+)
+
+// What is done while the unit still runs, so that its freeze is short.
+
+// ReadAhead syncs the running unit and rereads the files that may have been written through a shared
+// mapping. Those that stay unchanged need not be read during the freeze.
+func (m *Maker) ReadAhead(ctx context.Context) error {
+	b, err := m.newBaseline(ctx)
+	if err != nil {
+		return err
+	}
+	defer m.closeBaseline(ctx, b)
+	return m.readAhead(ctx, b)
+}
+
+// newBaseline syncs the unit, and returns a baseline that is not loaded yet.
+func (m *Maker) newBaseline(ctx context.Context) (*baseline, error) {
+	s := Sync{Began: Now()}
+	if err := m.ps.root.Sync(ctx); err != nil {
+		return nil, err
+	}
+	s.End = Now()
+	m.locked(func() {
+		s.Clean = m.clean
+		m.synced = s
+	})
+	return newBaseline(m.ps.tree, m.unit.Folder(), s), nil
+}
+
+func (m *Maker) closeBaseline(ctx context.Context, b *baseline) {
+	ctx, cancel := m.ps.tree.WhileRunning(context.WithoutCancel(ctx))
+	defer cancel()
+	b.close(ctx)
+}
+
+func (m *Maker) readAhead(ctx context.Context, b *baseline) error {
+	ps, name := m.ps, string(m.unit)
+	if err := b.load(ctx); err != nil {
+		return err
+	}
+	if ps.tree.Config().Lease {
+		ps.units.PostAuthority(ctx, name)
+	}
+	// The loop takes each page itself, so that no file is renamed out of it.
+	more := true
+	nextPage := func() []signature.Path {
+		page := b.nextUnread()
+		more = len(page) == b.page
+		return page
+	}
+	for more {
+		if _, err := ps.tree.Submit(ctx, replica.Reread{Unit: name, Since: b.sync.Clean, Among: nextPage}); err != nil {
+			return err
+		}
+		if err := ps.tree.Until(ctx, func() string {
+			if split, _ := ps.tree.Core().SplitWaits(name); split == "" && ps.tree.Core().Rereading(name) {
+				return "files are read again"
+			}
+			return ""
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// prepare brings the index nearly up to date with the running unit, and seals the baseline. It
+// returns the known vector of that moment.
+func (m *Maker) prepare(ctx context.Context, b *baseline) (signature.VersionVector, error) {
+	if err := m.readAhead(ctx, b); err != nil {
+		return nil, err
+	}
+	var split string
+	var k signature.VersionVector
+	if err := m.ps.tree.Call(ctx, func() {
+		split, _ = m.ps.tree.Core().SplitWaits(string(m.unit))
+		k = m.ps.tree.Core().Known().Clone()
+		b.seal()
+	}); err != nil {
+		return nil, err
+	}
+	if split != "" {
+		return nil, errors.New(split)
+	}
+	return k, nil
+}
