@@ -31,7 +31,7 @@ type baseline struct {
 
 	mu       sync.Mutex
 	listings map[signature.Path]listing // by folder
-	recent   map[signature.Path]bool    // the files changed between sync.Clean and the sync
+	recent   map[signature.Path]uint64  // the inodes of the files changed between sync.Clean and the sync
 	unread   []signature.Path           // those that nextUnread has not returned yet
 	kept     map[signature.Path]*entry  // nil until seal
 }
@@ -52,7 +52,7 @@ const (
 const pageSize = 2000
 
 func newBaseline(owner indexOwner, folder signature.Path, s Sync) *baseline {
-	return &baseline{owner: owner, folder: folder, sync: s, seed: maphash.MakeSeed(), page: pageSize, listings: map[signature.Path]listing{}, recent: map[signature.Path]bool{}}
+	return &baseline{owner: owner, folder: folder, sync: s, seed: maphash.MakeSeed(), page: pageSize, listings: map[signature.Path]listing{}, recent: map[signature.Path]uint64{}}
 }
 
 // load reads the index. Call close afterwards, even if it fails.
@@ -70,7 +70,7 @@ func (b *baseline) load(ctx context.Context) error {
 
 // close needs a context that ends only with the tree.
 func (b *baseline) close(ctx context.Context) {
-	_ = b.owner.Call(ctx, func() { b.owner.Index().Unwatch(b) })
+	_ = b.owner.Call(ctx, func() { b.owner.Index().Unwatch(b) }) // if that fails, the index is being closed
 }
 
 type query func(s *index.Store, dir, after signature.Path, yield func(signature.Record) bool)
@@ -107,6 +107,9 @@ func (b *baseline) Changed(old, now signature.Record) {
 func (b *baseline) list(r signature.Record) {
 	dir, key := b.locate(r.Path)
 	l := b.listings[dir]
+	if !r.OnDisk.Exists() || b.recent[r.Path] != r.Stat.Ino { // a renamed folder may bring an unread file there
+		delete(b.recent, r.Path)
+	}
 	if !r.OnDisk.Exists() {
 		delete(l, key)
 		return
@@ -120,8 +123,8 @@ func (b *baseline) list(r signature.Record) {
 		l[key] = b.hashOf(r.Stat)
 	}
 	// A file that has changed since the sync stays untrusted, however often it is read.
-	if isFile && r.Stat.CTime >= b.sync.Clean && r.Stat.CTime < b.sync.Began && !b.recent[r.Path] {
-		b.recent[r.Path], b.unread = true, append(b.unread, r.Path)
+	if _, noted := b.recent[r.Path]; !noted && isFile && r.Stat.CTime >= b.sync.Clean && r.Stat.CTime < b.sync.Began {
+		b.recent[r.Path], b.unread = r.Stat.Ino, append(b.unread, r.Path)
 	}
 }
 

@@ -163,7 +163,7 @@ func TestBaselineTrustsARecentFileOnceItIsReread_I9(t *testing.T) {
 	b := newBaseline(nil, "", Sync{Clean: 10 * s, Began: 20 * s, End: 21 * s})
 	stats := map[signature.Path]signature.Stat{}
 	hashed := func(p signature.Path, changed, at int64) {
-		stats[p] = signature.Stat{CTime: changed*s + 1, Inspected: at * s}
+		stats[p] = signature.Stat{Ino: uint64(changed), CTime: changed*s + 1, Inspected: at * s}
 		b.Changed(signature.Record{}, signature.Record{Path: p, OnDisk: signature.Signature{Type: signature.File}, Stat: stats[p]})
 	}
 	hashed("old", 5, 6)
@@ -173,6 +173,9 @@ func TestBaselineTrustsARecentFileOnceItIsReread_I9(t *testing.T) {
 	hashed("reread", 15, 22)
 	if got := b.nextUnread(); !slices.Equal(got, []signature.Path{"reread", "unread"}) {
 		t.Errorf("%q are read again", got)
+	}
+	if hashed("unread", 14, 16); len(b.nextUnread()) != 1 {
+		t.Error("another file at the same path is not read again")
 	}
 	b.seal()
 	for p, m := range stats {
