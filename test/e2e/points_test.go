@@ -261,6 +261,9 @@ func lacksStaged(t *testing.T, n *cluster.Node, content string) string {
 	staged, err := filepath.Glob(n.Path(".clsync", "staging", "*.contents", "*"))
 	must(t, err)
 	found := slices.ContainsFunc(staged, func(name string) bool {
+		if m, err := os.Stat(name); err != nil || m.Size() != int64(len(content)) {
+			return false
+		}
 		b, _ := os.ReadFile(name) // it may go meanwhile
 		return string(b) == content
 	})
