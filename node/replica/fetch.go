@@ -136,6 +136,7 @@ func (fe *fetcher) wants(now time.Time, p signature.Path, d *pendingPath, wake *
 	if _, busy := fe.running[p]; busy || fe.applier.active[p] {
 		return it, false, false
 	}
+	fe.forgetNotReceived(p) // another name of its file may have the content by now
 	// A failed inspection does not delay fetching for a unit that is replaced whole.
 	if s, waits := fe.pending.retry[p]; waits && s.at.After(now) && s.kind != NoSource && !(s.inspection && fe.units.fetchesAhead(p)) {
 		fe.pending.rest(p, s.at, wake)
@@ -287,5 +288,14 @@ func (fe *fetcher) notDelivered(now time.Time, from signature.NodeID, it Fetched
 	}
 	if it.Outcome == Failed && it.Err != nil && fe.pending.all[it.Path] != nil {
 		fe.pending.setRetry(now, it.Path, Blocked, NotReceived, it.Err, 0)
+		fe.forgetNotReceived(it.Path) // its file may have been deleted meanwhile
+	}
+}
+
+// forgetNotReceived ends that failure of a pending path if it only waits for a point by now. Otherwise
+// it would count as stuck until the next point, and so prevent that point.
+func (fe *fetcher) forgetNotReceived(p signature.Path) {
+	if fe.pending.retry[p].why == NotReceived && fe.points.stages(p) && fe.points.provided(p, fe.pending.all[p]) {
+		delete(fe.pending.retry, p)
 	}
 }

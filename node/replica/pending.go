@@ -174,9 +174,7 @@ func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 	if old != nil && old.dot != d.dot {
 		pe.fetcher.forgetRefusals(p) // the author of the new version has its content
 	}
-	if !d.content && pe.retry[p].why == NotReceived && pe.points.stages(p) {
-		delete(pe.retry, p) // or it would count as stuck until the next point, and so prevent that point
-	}
+	pe.fetcher.forgetNotReceived(p)
 	if old == nil || old.dot != d.dot {
 		pe.await(p, d.dot)
 	}

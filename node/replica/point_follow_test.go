@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -282,4 +283,20 @@ func TestPointWaitsForAllThatItCovers_I9(t *testing.T) {
 	f.is(t, "a change of the point is missing", true, 1)
 	f.change("b")
 	f.is(t, "it has come", true, 0)
+}
+
+// A path that counts as refused ends each point, and only a point would apply its deletion.
+func TestLateRefusalOfADeletedFileDoesNotCount_I12(t *testing.T) {
+	f := newIdleCopy()
+	f.refuses = true
+	f.change("a")
+	cs := f.changeset()
+	v := benchVersion(f.seq, signature.File)
+	v.Sig = signature.Signature{Type: signature.Absent}
+	cs.Paths = []signature.PathVersions{{Path: "a", Versions: []signature.Version{v}}}
+	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
+	f.fetcher.notDelivered(f.now, benchPeer.Node, FetchedItem{FetchItem: FetchItem{Path: "a", Staged: true}, Outcome: Failed, Err: errors.New("no room")})
+	if f.wait(time.Minute); len(f.Stuck(9)) > 0 {
+		t.Errorf("stuck: %v", f.Stuck(9))
+	}
 }
