@@ -155,6 +155,11 @@ func (dk *Disk) Allot(ctx context.Context, items []replica.FetchItem, data DataS
 		why, size := err, data.Of(it.Path, it.Size)
 		// Contents that other fetches are receiving are not on the disk yet.
 		if on := dk.arriving.Load() + taken; why == nil && Space(size) > room-on {
+			if it.Staged && Space(size) <= room-taken {
+				// What they have written already counts twice. An error would end a point that has room, so it is only asked for again.
+				rest = append(rest, replica.FetchedItem{FetchItem: it, Outcome: replica.Failed})
+				continue
+			}
 			why = dk.NoRoom(size, room-on)
 		}
 		if why != nil {
