@@ -28,11 +28,14 @@ func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (si
 		defer us.tree.Deliver(replica.Quiesce{Folder: u.Folder()})
 	}
 	// A scan also finds writes through shared mappings, which cause no event.
-	us.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{u.Folder()}, Deep: true})
+	defer us.tree.Deliver(replica.Await{Folder: u.Folder()})
+	if _, err := us.tree.Submit(ctx, replica.Await{Folder: u.Folder(), On: true}); err != nil {
+		return nil, err
+	}
 	var k signature.VersionVector
 	err := us.tree.Until(ctx, func() string {
 		part := us.tree.Core().Progress(string(u), nil)
-		if us.tree.QueuedEvents() > 0 || part.Scans > 0 || part.Uninspected-part.Hot > maxHotBacklog || quiet && part.Uninspected > 0 {
+		if part.Scans > 0 || part.Uninspected-part.Hot > maxHotBacklog || quiet && part.Uninspected > 0 {
 			return fmt.Sprintf("%d inspections and %d scans on %s", part.Uninspected, part.Scans, us.tree.Node.Name())
 		}
 		k = us.tree.Core().Known().Clone()

@@ -6,8 +6,8 @@ import "github.com/clsync/clsync/signature"
 // follow the running one. It is planned like a later part of that batch, and the owner begins it as soon as
 // the first has ended. The disk and the core then work side by side.
 
-// maxFollowers is how many batches follow each other before the disk may come to rest. Swaps, points and
-// paths that are not independent wait for that.
+// maxFollowers is how many batches follow each other before the disk may come to rest. Swaps and
+// paths that are not independent wait for that. So does the end of a point, during which none follows.
 const maxFollowers = 8
 
 // A second batch needs more ready paths than the window divided by followShare, which is about 500. Tests
@@ -23,7 +23,8 @@ type pipeline struct {
 
 // mayFollow reports whether a second batch may be planned now, and enough paths are ready for it to pay.
 func (ap *applier) mayFollow() bool {
-	return ap.lead != nil && ap.follower == nil && ap.followers < maxFollowers && len(ap.pending.ready)-len(ap.lead) > ap.cfg.Window/followShare
+	return ap.lead != nil && ap.follower == nil && ap.followers < maxFollowers && len(ap.pending.ready)-len(ap.lead) > ap.cfg.Window/followShare &&
+		!ap.points.applying()
 }
 
 // independent reports whether a task changes no name but its own and that of its source. What is done to a hard

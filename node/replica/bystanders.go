@@ -61,7 +61,7 @@ func (s *bystanderSearch) within(prefix string, limit int) (few []signature.Path
 			}
 			if few = append(few, p); len(few)-begin > expressPaths {
 				few, s.crowded = few[:begin], append(s.crowded, prefix+sub)
-				from, more = prefix+sub[:len(sub)-1]+"0", true // the byte after the slash
+				from, more = string(pastFolder(signature.Path(prefix+sub[:len(sub)-1]))), true
 			}
 			return !more && begin <= limit
 		})
@@ -71,3 +71,6 @@ func (s *bystanderSearch) within(prefix string, limit int) (few []signature.Path
 	}
 	return few
 }
+
+// pastFolder returns the first name that comes after all beneath a folder. It ends with the byte after the slash.
+func pastFolder(dir signature.Path) signature.Path { return dir + "0" }

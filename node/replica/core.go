@@ -236,6 +236,8 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 		c.units.setAuthority(now, ev, fx)
 	case TermBegun:
 		c.units.termBegun(now, ev, fx)
+	case Await:
+		c.inspector.await(now, ev)
 	case Quiesce:
 		c.inspector.quiesce(ev)
 	case Repair:

@@ -29,10 +29,11 @@ type (
 		Folder  signature.Path
 		Entries []Entry
 	}
-	// ScanDone answers Effects.Scans.
+	// ScanDone answers Effects.Scans or ExpressScans.
 	ScanDone struct {
-		Path  signature.Path // the first of them
-		Early bool           // it did not get through; another will be asked for
+		Express bool
+		Path    signature.Path // the first of them
+		Early   bool           // it did not get through; another will be asked for
 	}
 	// Inspected answers Effects.Inspect.
 	Inspected struct{ Results []InspectResult }

@@ -25,6 +25,9 @@ func (pe *pendingSet) isBacklog() bool { return len(pe.all)+pe.shelf.count > pe.
 // noteExpress marks the express paths of a changeset that was just merged.
 func (fe *fetcher) noteExpress(cs signature.Changeset) {
 	small := cs.Len() <= expressPaths
+	if !small && fe.pending.isBacklog() {
+		fe.expressFollowed(cs)
+	}
 	if !small && (!fe.pending.isBacklog() || cs.Len() > maxSearched) {
 		return
 	}
@@ -48,6 +51,28 @@ func (fe *fetcher) noteExpress(cs signature.Changeset) {
 		}
 	}
 	fe.recent = fe.recent[max(0, len(fe.recent)-maxRecent):]
+}
+
+// expressFollowed marks the paths of a changeset in units that run elsewhere, unless those have a backlog themselves.
+// A point needs all of them, and so does a handover, for which the unit is frozen.
+func (fe *fetcher) expressFollowed(cs signature.Changeset) {
+	few := map[string]bool{}
+	for _, u := range fe.points.followed() {
+		if n := fe.pending.countIn(u.Run.Unit); n > 0 && n <= fe.applier.batchSize() {
+			few[u.Run.Unit] = true
+		}
+	}
+	for pv := range cs.All {
+		if len(few) == 0 || len(fe.pending.all) >= 4*fe.cfg.Window {
+			return
+		}
+		if name, ok := fe.cfg.Unit(pv.Path); ok && few[name] {
+			fe.pending.unshelve(pv.Path)
+			if d := fe.pending.all[pv.Path]; d != nil {
+				d.express = true
+			}
+		}
+	}
 }
 
 // fitsExpress reports whether p needs a small content that is not staged.

@@ -22,6 +22,7 @@ type inspector struct {
 	vanished        map[signature.Path]time.Time  // found absent; since when it waits in case it was renamed
 	firstVanished   time.Time                     // none of them is older
 	overdue         []deadline                    // those of them that were due, and found no room in a batch
+	passedAt        time.Time                     // see awaitedDeletions
 	renaming        time.Time                     // when the new name of an old one of them was last found
 	vanishedFolders map[signature.Path]int64      // the folders among them, with the date of that change; also during their last inspection
 	otherNames      map[signature.Path]otherNames // of dirty paths that were renamed
@@ -34,12 +35,13 @@ type inspector struct {
 	quiesced  map[signature.Path]bool  // folders beneath which nobody writes now
 	recheckAt time.Time                // of the latest round; see recheckUnsettled
 
-	scans     scanQueue               // to be asked for
-	scanning  int                     // scans running
-	listed    map[signature.Path]bool // new folders that a scan has read, until they are inspected
-	unlisted  map[signature.Path]bool // new folders that are recorded, and that the running scan has not read yet
-	firstScan firstScan
-	mismatch  mismatch
+	scans        scanQueue
+	expressScans scanQueue
+	hurriedAt    time.Time               // see batchSize
+	awaited      map[signature.Path]bool // see Await
+	listed       map[signature.Path]bool // new folders that a scan has read, until they are inspected
+	firstScan    firstScan
+	mismatch     mismatch
 
 	scannedTree bool // since this core was made
 }
@@ -59,8 +61,9 @@ func newInspector(c *Core, s Start) *inspector {
 		floods:          map[signature.Path]flood{},
 		quiesced:        map[signature.Path]bool{},
 		scans:           newScanQueue(),
+		expressScans:    newScanQueue(),
+		awaited:         map[signature.Path]bool{},
 		listed:          map[signature.Path]bool{},
-		unlisted:        map[signature.Path]bool{},
 		firstScan:       firstScan{running: s.Unscanned || s.Mismatch != (signature.Mismatch{})},
 		mismatch:        newMismatch(s.Mismatch),
 	}
@@ -193,24 +196,26 @@ func (c *Core) Backlog() int { return c.inspector.dirty.ready.Len() + len(c.insp
 // plan asks for the inspections that are due.
 func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 	in.endFloods(now, wake)
-	if len(in.running) < maxInspecting && !in.outrunsPeers(now, wake) {
-		in.ask(now, in.withFolders(now, in.withOtherNames(in.takeDue(now, wake)), wake), nil, fx)
+	size, urgent := in.batchSize(now)
+	most := size * (maxInspecting / inspectBatch)
+	if urgent && len(in.running) < maxInspecting || len(in.running) < most && !in.outrunsPeers(now, most, wake) {
+		in.ask(now, in.withFolders(now, in.withOtherNames(in.takeDue(now, size, wake)), wake), nil, fx)
 	}
 	in.planVanished(now, fx, wake)
 	in.shrink()
 }
 
 // outrunsPeers reports whether a backlog should wait for an ack. If it were recorded faster than any peer merges it, each
-// changeset would be larger than the last, and a bystander would wait for all of it. A workload that stands still waits for no peer.
-// Nor does a mass deletion, which the peers' brakes might then take for a trickle.
-func (in *inspector) outrunsPeers(now time.Time, wake *wakeup) bool {
-	if in.dirty.ready.Len() <= inspectBatch || len(in.quiesced) > 0 || len(in.vanished) > longBacklog || len(in.peers.connected) == 0 {
+// changeset would be larger than the last, and a bystander would wait for all of it. A mass deletion does not wait,
+// since the peers' brakes might then take it for a trickle.
+func (in *inspector) outrunsPeers(now time.Time, most int, wake *wakeup) bool {
+	if len(in.vanished) > longBacklog || len(in.peers.connected) == 0 {
 		return false
 	}
 	left := ackWait
 	for _, p := range in.peers.connected {
 		left = min(left, leftOf(ackWait, now.Sub(p.sentAt)))
-		if !p.sending || left == 0 || in.seq+uint64(len(in.running)) < p.sent[in.cfg.Self]+maxInspecting {
+		if !p.sending || left == 0 || in.seq+uint64(len(in.running)) < p.sent[in.cfg.Self]+uint64(most) {
 			return false
 		}
 	}
@@ -218,15 +223,15 @@ func (in *inspector) outrunsPeers(now time.Time, wake *wakeup) bool {
 	return true
 }
 
-// takeDue takes a batch of due paths off the schedule: the first by name, and the bystanders.
-func (in *inspector) takeDue(now time.Time, wake *wakeup) []signature.Path {
+// takeDue takes a batch of due paths off the schedule: the first by name, the bystanders, and the shares of units.
+func (in *inspector) takeDue(now time.Time, limit int, wake *wakeup) []signature.Path {
 	batch := make([]signature.Path, 0, min(in.dirty.len(), inspectBatch))
 	var young []deadline
 	newFolders := in.hasNewFolders()
 	if !newFolders {
 		in.releaseReplaced(now)
 	}
-	limit, full := inspectBatch, signature.Path("") // the first path for which the batch has no room
+	var full signature.Path // the first path for which the batch has no room
 	take := func(p signature.Path) bool {
 		left := in.leftToLast(now, p)
 		if left == 0 && newFolders {
@@ -249,8 +254,10 @@ func (in *inspector) takeDue(now time.Time, wake *wakeup) []signature.Path {
 	}
 	if full != "" {
 		wake.by(now)
-		limit += maxBystanders
-		for _, p := range bystanders(in.dirty.ready.AscendGreaterOrEqual) {
+		passing := append(bystanders(in.dirty.ready.AscendGreaterOrEqual), in.unitShares(full)...)
+		slices.Sort(passing)
+		limit += len(passing)
+		for _, p := range slices.Compact(passing) {
 			if p >= full {
 				take(p)
 			}

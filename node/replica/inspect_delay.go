@@ -185,12 +185,8 @@ func (in *inspector) quiesce(ev Quiesce) {
 
 // isQuiesced reports whether p lies in a quiesced folder.
 func (in *inspector) isQuiesced(p signature.Path) bool {
-	for dir := range in.quiesced {
-		if within(p, dir) {
-			return true
-		}
-	}
-	return false
+	_, is := folderAbove(in.quiesced, p)
+	return is
 }
 
 // Most programs save by truncating a file and writing it anew. The truncated state is no change

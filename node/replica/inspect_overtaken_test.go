@@ -40,7 +40,7 @@ func overtake(t *testing.T, hinted signature.Path, was signature.Signature) {
 	if folder, child := isLive(g.get("d")), isLive(g.get("d/child")); !folder || child || !g.known.Covers(signature.Dot{Actor: benchSelf, Seq: 2}) {
 		t.Errorf("the folder is live: %v; its former child: %v; %d versions", folder, child, g.seq)
 	}
-	if g.inspector.scanning > 0 {
+	if g.inspector.scans.isBusy() {
 		t.Error("a further scan was asked for, which this test does not answer")
 	}
 }

@@ -52,7 +52,7 @@ const defaultSmallFile = 64 << 10
 // folder, whose names no hint tells.
 func (in *inspector) hasNewFolders() bool {
 	some := func(folders map[signature.Path]bool) bool { return len(folders) > 0 && !folders[""] }
-	return len(in.renames.held) > 0 || some(in.scans.has) || some(in.scans.running)
+	return len(in.renames.held) > 0 || some(in.scans.has) || some(in.scans.running) || in.expressScans.left() > 0
 }
 
 // holdReplaced returns how long a file that was renamed or unlinked still waits for those scans. It may have been moved or linked
@@ -107,9 +107,12 @@ func (in *inspector) foundRenamed(now time.Time, e Entry, r *signature.Record) t
 	return now.Add(vanishedMax)   // mostly it goes with one of its other names before that
 }
 
-// releaseRenamed follows a scan. It ends the wait of all names but those whose former ones are still to be scanned.
-func (in *inspector) releaseRenamed(now time.Time) {
+// releaseRenamed follows a scan of q. It ends the wait of all its names but those whose former ones are still to be scanned.
+func (in *inspector) releaseRenamed(now time.Time, q *scanQueue) {
 	for p, o := range in.otherNames {
+		if own := in.queueFor(p); own != q && own.isBusy() {
+			continue
+		}
 		if _, hinted := in.hints[p]; !hinted && in.dirty.at[p].After(now) && !in.isLeftToScan(o.from) {
 			in.markDirty(p, now)
 		}
@@ -169,7 +172,7 @@ func (in *inspector) withOtherNames(due []signature.Path) (batch []signature.Pat
 // the file at p came from, so it need not be read.
 func (in *inspector) isLeftToScan(p signature.Path) bool {
 	for ; p != ""; p, _ = p.Parent() {
-		if in.renames.held[p] || in.scans.has[p] || in.scans.running[p] {
+		if in.renames.held[p] || in.scans.names(p) || in.expressScans.names(p) {
 			return !in.isVanishedFolder(p)
 		}
 	}
@@ -198,7 +201,7 @@ func (in *inspector) takeOtherNames(now time.Time, p signature.Path) (former *Fo
 // orderScans has a folder scanned under its new name before its old one. A deployment puts another folder
 // there, whose files would replace the records by which the renamed ones are recognised.
 func (in *inspector) orderScans(results []InspectResult) {
-	if in.scans.len() < 2 {
+	if in.scans.len()+in.expressScans.len() < 2 {
 		return
 	}
 	foundAt := map[inode]signature.Path{}
@@ -209,7 +212,7 @@ func (in *inspector) orderScans(results []InspectResult) {
 	}
 	for i := range results {
 		if t := &results[i].Task; t.OnDisk.Type == signature.Folder {
-			in.scans.putBehind(t.Path, foundAt[inodeOf(t.Stat)])
+			in.queueFor(t.Path).putBehind(t.Path, foundAt[inodeOf(t.Stat)])
 		}
 	}
 }

@@ -13,17 +13,31 @@ const scanBatch = 1024
 
 // A scanQueue has the folders that are to be scanned, the oldest first.
 type scanQueue struct {
-	order   []signature.Path // may also have some that were taken out of turn
-	has     map[signature.Path]bool
-	behind  map[signature.Path]signature.Path // a folder that must be taken before this one
-	running map[signature.Path]bool           // taken last, until their scan is done
+	order    []signature.Path // may also have some that were taken out of turn
+	has      map[signature.Path]bool
+	behind   map[signature.Path]signature.Path // a folder that must be taken before this one
+	running  map[signature.Path]bool           // taken last, until their scan is done
+	unlisted map[signature.Path]bool           // new folders that are recorded, and that the running scan has not read yet
 }
 
 func newScanQueue() scanQueue {
-	return scanQueue{has: map[signature.Path]bool{}, behind: map[signature.Path]signature.Path{}}
+	return scanQueue{has: map[signature.Path]bool{}, behind: map[signature.Path]signature.Path{}, unlisted: map[signature.Path]bool{}}
 }
 
 func (q *scanQueue) len() int { return len(q.has) }
+
+func (q *scanQueue) isBusy() bool { return len(q.running) > 0 }
+
+// left counts the scans that are queued or running.
+func (q *scanQueue) left() int { return q.len() + min(len(q.running), 1) }
+
+// leftWithin counts those that begin at dir or beneath it, and those that will follow there.
+func (q *scanQueue) leftWithin(dir signature.Path) int {
+	return countWithin(q.has, dir) + countWithin(q.running, dir) + countWithin(q.unlisted, dir)
+}
+
+// names reports whether a scan that begins at p is queued or running.
+func (q *scanQueue) names(p signature.Path) bool { return q.has[p] || q.running[p] }
 
 // hasAbove reports whether the scan of a folder above p covers it.
 func (q *scanQueue) hasAbove(p signature.Path) bool {
@@ -53,8 +67,11 @@ func (q *scanQueue) putBehind(p, first signature.Path) {
 	}
 }
 
-// take returns the oldest folders. It drops those for which a folder above was added later.
+// take returns the oldest folders, unless a scan is running. It drops those for which a folder above was added later.
 func (q *scanQueue) take() (batch []signature.Path) {
+	if q.isBusy() || q.len() == 0 {
+		return nil
+	}
 	for ; len(q.order) > 0 && len(batch) < scanBatch; q.order = q.order[1:] {
 		from := len(batch)
 		for p, more := q.order[0], true; more && q.has[p]; {
@@ -71,40 +88,46 @@ func (q *scanQueue) take() (batch []signature.Path) {
 }
 
 // scan asks for a scan beneath p, unless one that covers it is already asked for.
-func (in *inspector) scan(p signature.Path) { in.scans.add(p) }
+func (in *inspector) scan(p signature.Path) {
+	in.queueFor(p).add(p)
+	in.scanAwaitedBeneath(p)
+}
 
 // scansLeft counts the scans that run, are queued, or wait for the inspection of their folder.
-func (in *inspector) scansLeft() int { return in.scanning + in.scans.len() + len(in.renames.held) }
+func (in *inspector) scansLeft() int {
+	return in.scans.left() + in.expressScans.left() + len(in.renames.held)
+}
 
 // scanNew makes sure that a folder is read which is recorded as new: all beneath came with it. Mostly a scan
 // has found the folder, and reads it anyway. Another would have all its names inspected twice.
 func (in *inspector) scanNew(p signature.Path) {
-	switch {
+	switch q := in.queueFor(p); {
 	case in.listed[p]:
-	case in.scanning > 0:
-		in.unlisted[p] = true
+	case q.isBusy():
+		q.unlisted[p] = true
+		in.scanAwaitedBeneath(p)
 	default:
 		in.scan(p)
 	}
 }
 
-// planScan asks for the next scan. One runs at a time, but it may begin at many folders: an archive that is
+// planScan asks for the next scans. One of each queue runs at a time, but it may begin at many folders: an archive that is
 // unpacked makes thousands, and each scan takes its own turn through the loop.
 func (in *inspector) planScan(fx *Effects) {
-	if in.scanning == 0 && in.scans.len() > 0 {
-		fx.Scans = in.scans.take()
-		in.scanning++
-	}
+	fx.Scans, fx.ExpressScans = in.scans.take(), in.expressScans.take()
 }
 
 func (in *inspector) scanDone(now time.Time, ev ScanDone) {
-	in.scanning--
-	in.scans.running = nil
-	for _, p := range slices.Sorted(maps.Keys(in.unlisted)) {
+	q := &in.scans
+	if ev.Express {
+		q = &in.expressScans
+	}
+	q.running = nil
+	for _, p := range slices.Sorted(maps.Keys(q.unlisted)) {
 		in.scan(p)
 	}
-	clear(in.unlisted)
-	in.releaseRenamed(now)
+	clear(q.unlisted)
+	in.releaseRenamed(now, q)
 	if ev.Path == "" && !(ev.Early && in.mismatch.Is) {
 		in.scannedAll(now)
 	}
@@ -117,7 +140,8 @@ func (in *inspector) scannedFolder(now time.Time, ev Scanned) {
 		return
 	}
 	in.proveFolder(ev)
-	delete(in.unlisted, ev.Folder)
+	delete(in.scans.unlisted, ev.Folder)
+	delete(in.expressScans.unlisted, ev.Folder)
 	if ev.Folder != "" && in.get(ev.Folder).OnDisk.Type != signature.Folder {
 		in.listed[ev.Folder] = true
 	}

@@ -227,8 +227,8 @@ func TestNewFolderIsScannedOnce(t *testing.T) {
 		for _, ev := range c.events {
 			b.step(ev)
 		}
-		if !slices.Equal(b.scans, c.scans) || len(b.inspector.listed)+len(b.inspector.unlisted) > 0 {
-			t.Errorf("%s: scans %q, not %q; left %v %v", name, b.scans, c.scans, b.inspector.listed, b.inspector.unlisted)
+		if !slices.Equal(b.scans, c.scans) || len(b.inspector.listed)+len(b.inspector.scans.unlisted) > 0 {
+			t.Errorf("%s: scans %q, not %q; left %v %v", name, b.scans, c.scans, b.inspector.listed, b.inspector.scans.unlisted)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func (in *inspector) shrink() {
 	in.hints, in.otherNames, in.replaced = copied(in.hints), copied(in.otherNames), copied(in.replaced)
 	in.vanished, in.vanishedFolders = copied(in.vanished), copied(in.vanishedFolders)
 	in.scans.has, in.renames.held = copied(in.scans.has), copied(in.renames.held)
-	in.listed, in.unlisted = copied(in.listed), copied(in.unlisted)
+	in.listed, in.scans.unlisted = copied(in.listed), copied(in.scans.unlisted)
 }
 
 // copied returns a map that is no larger than its entries need. maps.Clone would keep the room.

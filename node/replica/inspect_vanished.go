@@ -107,6 +107,9 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 	if !resumed {
 		in.overdue = in.dueVanished(now, wake)
 	}
+	if len(in.overdue) == 0 {
+		in.overdue = in.awaitedDeletions(now, wake)
+	}
 	final := map[signature.Path]bool{}
 	for ; len(in.overdue) > 0 && len(final) < in.cfg.Vanished; in.overdue = in.overdue[1:] {
 		if d := in.overdue[0]; in.mayBeFinal(d.path) && in.vanished[d.path].Equal(d.at) {

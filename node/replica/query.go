@@ -124,7 +124,7 @@ func (c *Core) State() State {
 type Progress struct {
 	Uninspected  int // dirty, or being inspected
 	Hot          int // of these: put off because they keep changing
-	Scans        int // under way or asked for, anywhere: any may find something here
+	Scans        int // under way or asked for, that may find something here
 	Pending      int // not applied yet
 	PendingBytes int64
 	Since        time.Time // the oldest of these has been pending
@@ -145,7 +145,7 @@ const maxProgressStuck = 20
 func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 	dir, shelved := unitFolder(name), c.pending.shelf.byUnit[name]
 	sum := Progress{
-		Scans:        c.inspector.scansLeft(),
+		Scans:        c.inspector.scansLeftFor(dir),
 		Uninspected:  countWithin(c.inspector.dirty.at, dir) - c.dirtyMounts(dir) + countWithin(c.inspector.running, dir) + countWithin(c.inspector.vanished, dir),
 		Hot:          c.inspector.countHot(dir),
 		Pending:      c.pending.countIn(name),

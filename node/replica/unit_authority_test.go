@@ -211,7 +211,7 @@ func TestPostponedChangesComeToRest_I12(t *testing.T) {
 		for range 3 {
 			b.step(Hinted{Paths: []signature.Path{"c1/f"}})
 			b.wait(time.Second)
-			if b.inspector.scanning > 0 {
+			if b.inspector.scans.isBusy() {
 				b.step(ScanDone{Path: "c1"})
 			}
 		}

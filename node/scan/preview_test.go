@@ -42,7 +42,7 @@ func TestLongScanPreviewsSmallFolders_I12(t *testing.T) {
 		for _, p := range []signature.Path{"gone", "heavy", "many", "moved", "small"} {
 			sc.hint(t.Context(), []monitor.Hint{{Path: p, Deep: true, Moved: p == "moved"}})
 		}
-		err := sc.scan(t.Context(), r, "scanned", time.Now().Add(-age))
+		err := sc.scan(t.Context(), sc.scans, r, "scanned", time.Now().Add(-age))
 		var hinted []signature.Path
 		for _, ev := range loop.Events {
 			if h, ok := ev.(replica.Hinted); ok && !h.Deep {

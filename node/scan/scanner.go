@@ -25,13 +25,13 @@ type Scanner struct {
 	points *point.Points
 	kept   *keep.Store
 
-	scans     chan []signature.Path
-	previews  chan signature.Path                 // see notePreview
-	small     *shell.Queue[[]replica.InspectTask] // every task begins here
-	big, huge *shell.Queue[replica.InspectTask]
-	backlog   atomic.Int64
-	monitor   atomic.Pointer[monitorState]
-	reloaded  chan struct{}
+	scans, expressScans lane
+	previews            chan signature.Path                 // see notePreview
+	small               *shell.Queue[[]replica.InspectTask] // every task begins here
+	big, huge           *shell.Queue[replica.InspectTask]
+	backlog             atomic.Int64
+	monitor             atomic.Pointer[monitorState]
+	reloaded            chan struct{}
 
 	Snapshots FileSnapshots
 	Hot       HotFiles
@@ -46,9 +46,11 @@ type Scanner struct {
 // New returns the Scanner of a tree.
 func New(t *shell.Tree, dk *root.Disk, points *point.Points, kept *keep.Store) *Scanner {
 	return &Scanner{
-		tree: t, root: dk, points: points, kept: kept, scans: make(chan []signature.Path, 1), reloaded: make(chan struct{}, 1),
-		previews: make(chan signature.Path, maxPreviews),
-		small:    shell.NewQueue[[]replica.InspectTask](), big: shell.NewQueue[replica.InspectTask](), huge: shell.NewQueue[replica.InspectTask](),
+		tree: t, root: dk, points: points, kept: kept, reloaded: make(chan struct{}, 1),
+		scans:        lane{next: make(chan []signature.Path, 1), maxBacklog: maxBacklog},
+		expressScans: lane{next: make(chan []signature.Path, 1), maxBacklog: maxExpressBacklog, express: true},
+		previews:     make(chan signature.Path, maxPreviews),
+		small:        shell.NewQueue[[]replica.InspectTask](), big: shell.NewQueue[replica.InspectTask](), huge: shell.NewQueue[replica.InspectTask](),
 	}
 }
 
@@ -60,6 +62,8 @@ const (
 	hugeFile   = 512 << 20
 	maxBacklog = 20000
 	statsEvery = 10 * time.Second
+
+	maxExpressBacklog = 1 << 17 // more than a neighbour's events and scans bring about
 )
 
 // Start starts the scanner's goroutines in g.
@@ -68,18 +72,19 @@ func (sc *Scanner) Start(ctx context.Context, g *errgroup.Group) {
 	g.Go(func() error { return sc.inspectBatches(ctx) })
 	g.Go(func() error { return sc.inspectLarge(ctx, sc.big) })
 	g.Go(func() error { return sc.inspectLarge(ctx, sc.huge) })
-	g.Go(func() error { return sc.scanAll(ctx) })
+	g.Go(func() error { return sc.scanAll(ctx, sc.scans) })
+	g.Go(func() error { return sc.scanAll(ctx, sc.expressScans) })
 }
 
 // QueueInspect has paths inspected. It never waits.
 func (sc *Scanner) QueueInspect(tasks []replica.InspectTask) { sc.small.Push(tasks) }
 
 // QueueScan has folders and all beneath them scanned.
-func (sc *Scanner) QueueScan(ctx context.Context, from []signature.Path) {
-	select {
-	case sc.scans <- from:
-	case <-ctx.Done():
-	}
+func (sc *Scanner) QueueScan(ctx context.Context, from []signature.Path) { sc.scans.queue(ctx, from) }
+
+// QueueExpressScan is QueueScan for a scan that runs beside the other.
+func (sc *Scanner) QueueExpressScan(ctx context.Context, from []signature.Path) {
+	sc.expressScans.queue(ctx, from)
 }
 
 // SetBacklog notes how many paths wait in the core to be inspected.

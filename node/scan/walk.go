@@ -14,23 +14,37 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// scanAll runs the scans that the core asks for, one at a time.
-func (sc *Scanner) scanAll(ctx context.Context) error {
+// A lane takes the scans of one of the core's two queues.
+type lane struct {
+	next       chan []signature.Path
+	maxBacklog int64
+	express    bool
+}
+
+func (l lane) queue(ctx context.Context, from []signature.Path) {
+	select {
+	case l.next <- from:
+	case <-ctx.Done():
+	}
+}
+
+// scanAll runs the scans of a lane, one at a time.
+func (sc *Scanner) scanAll(ctx context.Context, l lane) error {
 	for {
 		var from []signature.Path
 		select {
 		case <-ctx.Done():
 			return nil
-		case from = <-sc.scans:
+		case from = <-l.next:
 		}
 		sc.ScanCount.Add(int64(len(from)))
 		var left []signature.Path
 		var err error
-		ok := sc.root.With(ctx, func(r *inspect.Root) { left, err = sc.scanEach(ctx, r, from) })
+		ok := sc.root.With(ctx, func(r *inspect.Root) { left, err = sc.scanEach(ctx, l, r, from) })
 		if !ok {
 			return nil
 		}
-		sc.tree.Post(ctx, replica.ScanDone{Path: from[0], Early: err != nil})
+		sc.tree.Post(ctx, replica.ScanDone{Express: l.express, Path: from[0], Early: err != nil})
 		if err != nil && ctx.Err() == nil {
 			sc.tree.Log.Warn("scan ended early; it is tried again", "path", left[0].Quote(), "err", err)
 			shell.Sleep(ctx, scanRetry)
@@ -43,22 +57,24 @@ func (sc *Scanner) scanAll(ctx context.Context) error {
 const scanRetry = 5 * time.Second
 
 // scanEach scans beneath each folder. After an error it returns those that it did not get through.
-func (sc *Scanner) scanEach(ctx context.Context, r *inspect.Root, from []signature.Path) ([]signature.Path, error) {
+func (sc *Scanner) scanEach(ctx context.Context, l lane, r *inspect.Root, from []signature.Path) ([]signature.Path, error) {
 	if from[0] != "" {
 		sc.tree.Post(ctx, replica.Hinted{Paths: from})
 	}
-	sc.forgetPreviews()
+	if !l.express {
+		sc.forgetPreviews()
+	}
 	began := clock.Now()
 	for i, p := range from {
-		if err := sc.scan(ctx, r, p, began); err != nil {
+		if err := sc.scan(ctx, l, r, p, began); err != nil {
 			return from[i:], err
 		}
 	}
 	return nil, nil
 }
 
-func (sc *Scanner) scan(ctx context.Context, r *inspect.Root, from signature.Path, began time.Time) error {
-	s := walker{sc: sc, ctx: ctx, root: r, began: began}
+func (sc *Scanner) scan(ctx context.Context, l lane, r *inspect.Root, from signature.Path, began time.Time) error {
+	s := walker{sc: sc, lane: l, ctx: ctx, root: r, began: began}
 	if from == "" {
 		sc.noteTopMode(r)
 		s.open("")
@@ -78,6 +94,7 @@ func (sc *Scanner) scan(ctx context.Context, r *inspect.Root, from signature.Pat
 // A walker posts the entries of a walk folder by folder. It pauses while the backlog is large.
 type walker struct {
 	sc      *Scanner
+	lane    lane
 	ctx     context.Context
 	root    *inspect.Root
 	began   time.Time // the scan that it is part of
@@ -99,14 +116,14 @@ func (s *walker) closeLast(whole bool) {
 		return
 	}
 	s.sc.tree.Post(s.ctx, replica.Scanned{Folder: f.path, Entries: f.entries})
-	for s.sc.backlog.Load() > maxBacklog && s.ctx.Err() == nil {
+	for s.sc.backlog.Load() > s.lane.maxBacklog && s.ctx.Err() == nil {
 		shell.Sleep(s.ctx, 20*time.Millisecond)
 		s.previewIfLong()
 	}
 }
 
 func (s *walker) previewIfLong() {
-	if len(s.sc.previews) > 0 && time.Since(s.began) >= previewAfter {
+	if !s.lane.express && len(s.sc.previews) > 0 && time.Since(s.began) >= previewAfter {
 		s.sc.preview(s.ctx, s.root)
 	}
 }

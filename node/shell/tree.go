@@ -53,7 +53,6 @@ type Loop interface {
 	Core() *replica.Core
 	Index() *index.Store
 	Peers() map[signature.NodeID]Peer
-	QueuedEvents() int
 }
 
 // A Tree is what every feature gets of the tree that it serves.

@@ -122,7 +122,7 @@ func (t *Tree) answerDeletions(ctx context.Context) ([]byte, error) {
 	err := t.Until(ctx, func() string {
 		switch _, _, stopped := t.Root.State(); {
 		case stopped != nil && clock.Now().Sub(asked) > stoppedTimeout:
-		case stopped != nil || t.QueuedEvents() > 0 || t.core.MayHaveDeletions():
+		case stopped != nil || len(t.events) > 0 || t.core.MayHaveDeletions():
 			return "changes that are not recorded yet"
 		default:
 			known = t.core.Known().Clone()

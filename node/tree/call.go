@@ -13,7 +13,6 @@ import (
 
 func (t *Tree) Core() *replica.Core              { return t.core }
 func (t *Tree) Index() *index.Store              { return t.index }
-func (t *Tree) QueuedEvents() int                { return len(t.events) }
 func (t *Tree) Done() <-chan struct{}            { return t.loopDone }
 func (t *Tree) Go(f func() error)                { t.background.Go(f) }
 func (t *Tree) QueueJob(f func(context.Context)) { t.jobs.Push(f) }

@@ -93,6 +93,9 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 	if len(fx.Scans) > 0 {
 		t.Scanner.QueueScan(ctx, fx.Scans)
 	}
+	if len(fx.ExpressScans) > 0 {
+		t.Scanner.QueueExpressScan(ctx, fx.ExpressScans)
+	}
 }
 
 // notice logs a notice of the core, and passes it on to the hooks.

@@ -32,6 +32,7 @@ func BenchmarkAwkward(b *testing.B) {
 	b.Run("logs", func(b *testing.B) { busyLogs(b, onTmpfs.make(b), &table) })
 	b.Run("busy-unit", func(b *testing.B) { busyUnit(b, onTmpfs.make(b), &table) })
 	b.Run("big-unit", func(b *testing.B) { bigUnit(b, onTmpfs.make(b), &table) })
+	b.Run("neighbour", func(b *testing.B) { besideNeighbour(b, onTmpfs.make(b), &table) })
 	b.Run("spool", func(b *testing.B) { spool(b, onTmpfs.make(b), &table) })
 	b.Run("bursts", func(b *testing.B) { bursts(b, onTmpfs.make(b), &table) })
 	b.Run("renames", func(b *testing.B) { manyRenames(b, onTmpfs.make(b), &table) })
@@ -131,6 +132,7 @@ func bigUnit(b *testing.B, on string, table *report) {
 	table.ours(what+"it stands still", "s", frozen, "")
 	table.ours(what+"processor time from one to the next", "s", seconds(cpu), "")
 	table.ours(what+"slowest answer of status", "ms", ms(most.answer), "100")
+	table.ours(what+"it stands still for a checkpoint", "s", checkpoint(b, d, "c0"), "")
 }
 
 // manyConflicts edits all files on both nodes while the daemons are stopped. Each node has half of the losers.

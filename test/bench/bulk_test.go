@@ -55,6 +55,55 @@ func besideBulk(b *testing.B, on string, table *report) {
 	equal(b, d)
 }
 
+// besideNeighbour measures the checkpoints of a small unit while another has very many changes.
+func besideNeighbour(b *testing.B, on string, table *report) {
+	d := runningUnits(b, on, 1, 0)
+	x, _ := d.trees()
+	files, round := 2*sized().many, 0
+	beside := func(what string, cmd *exec.Cmd) {
+		what = fmt.Sprintf("checkpoints while %d files %s: ", files, what)
+		must(b, run(cmd))
+		var frozen, took []float64
+		for more := true; more; more = d.busy() != "" {
+			must(b, os.RemoveAll(fmt.Sprint(x, "/c0/", round)))
+			round++
+			fill(b, fmt.Sprint(x, "/c0/", round), 500)
+			begin := time.Now()
+			frozen = append(frozen, checkpoint(b, d, "c0"))
+			took = append(took, seconds(time.Since(begin)))
+			time.Sleep(4 * time.Second) // the neighbour's batches are large again
+		}
+		table.ours(what+"the slowest", "s", slices.Max(took), "")
+		table.ours(what+"the longest freeze", "s", slices.Max(frozen), "")
+	}
+	fill(b, d.beside()+"/bulk", files)
+	beside("are moved in", exec.Command("mv", d.beside()+"/bulk", x))
+	beside("get another mode", exec.Command("chmod", "-R", "g+w", x+"/bulk"))
+	equal(b, d)
+}
+
+// checkpoint makes one on the first node, and returns for how many seconds the unit was frozen.
+func checkpoint(b *testing.B, d *daemons, unit string) (frozen float64) {
+	client := d.nodes[0].client
+	must(b, client.Checkpoint(b.Context(), "data", unit, false))
+	for {
+		time.Sleep(100 * time.Millisecond)
+		last, err := client.LastRun(b.Context(), "data", unit)
+		if must(b, err); last.Running {
+			continue
+		}
+		if last.Error != "" {
+			b.Fatal(last.Error)
+		}
+		for _, p := range last.Phases {
+			if p.Name != "hot pass" {
+				frozen += p.Seconds
+			}
+		}
+		return frozen
+	}
+}
+
 // mistakenDeletion deletes all files of a large tree one by one, and undoes that on the peer.
 func mistakenDeletion(b *testing.B, on string, table *report) {
 	d := newDaemons(b, on, options{})

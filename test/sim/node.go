@@ -28,19 +28,18 @@ type simNode struct {
 	staged map[replica.Staged]string
 	moment map[signature.Path]string // snapshots of what did not come to rest
 
-	down        bool
-	starts      int
-	wake        time.Time
-	inbox       []replica.Event
-	inspections [][]replica.InspectTask
-	jobs        []func(*rand.Rand)    // one after the other
-	applying    [][]replica.ApplyTask // the batches whose results the core has not got
-	scan        []scanStep
-	scanFrom    signature.Path // the first folder of that scan
-	hints       []signature.Path
-	deaf        bool // hints are lost
-	serve       []serveJob
-	slow        bool // its pushes make no progress
+	down              bool
+	starts            int
+	wake              time.Time
+	inbox             []replica.Event
+	inspections       [][]replica.InspectTask
+	jobs              []func(*rand.Rand)    // one after the other
+	applying          [][]replica.ApplyTask // the batches whose results the core has not got
+	scan, expressScan scan
+	hints             []signature.Path
+	deaf              bool // hints are lost
+	serve             []serveJob
+	slow              bool // its pushes make no progress
 
 	spentStaged map[replica.Staged]bool // staged contents that an apply has put in place
 
@@ -97,6 +96,12 @@ type serveJob struct {
 }
 
 // scanStep is a folder to be read, or one that was, to be handed on.
+// A scan is what is left of one, and the event with which it ends.
+type scan struct {
+	steps []scanStep
+	done  replica.ScanDone
+}
+
 type scanStep struct {
 	folder  signature.Path
 	entries []replica.Entry
@@ -139,7 +144,8 @@ const historyStarts = 4
 // start starts the daemon from what is durable.
 func (n *simNode) start() {
 	n.down, n.starts = false, n.starts+1
-	n.inbox, n.inspections, n.jobs, n.scan, n.hints, n.serve, n.decides = nil, nil, nil, nil, nil, nil, nil
+	n.inbox, n.inspections, n.jobs, n.hints, n.serve, n.decides = nil, nil, nil, nil, nil, nil
+	n.scan, n.expressScan = scan{}, scan{}
 	n.applying = nil
 	n.fetches, n.staged, n.unsaved = map[uint64]replica.FetchTask{}, map[replica.Staged]string{}, nil
 	n.recoverStaged()
@@ -440,17 +446,8 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 	if len(fx.Inspect) > 0 {
 		n.inspections = append(n.inspections, fx.Inspect)
 	}
-	if len(fx.Scans) > 0 {
-		if len(n.scan) > 0 {
-			n.s.fail("node %d: two scans at a time", n.id)
-		}
-		if n.scanFrom = fx.Scans[0]; n.scanFrom != "" {
-			n.inbox = append(n.inbox, replica.Hinted{Paths: fx.Scans})
-		}
-		for _, p := range slices.Backward(fx.Scans) {
-			n.scan = append(n.scan, scanStep{folder: p})
-		}
-	}
+	n.beginScan(&n.scan, fx.Scans)
+	n.beginScan(&n.expressScan, fx.ExpressScans)
 }
 
 func (n *simNode) head(begin bool) message {

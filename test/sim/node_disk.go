@@ -43,32 +43,47 @@ func (n *simNode) inspectStep(rng *rand.Rand) {
 	n.inbox = append(n.inbox, ev)
 }
 
+func (n *simNode) beginScan(sc *scan, from []signature.Path) {
+	if len(from) == 0 {
+		return
+	}
+	if len(sc.steps) > 0 {
+		n.s.fail("node %d: two scans of one queue at a time", n.id)
+	}
+	if sc.done = (replica.ScanDone{Path: from[0], Express: sc == &n.expressScan}); from[0] != "" {
+		n.inbox = append(n.inbox, replica.Hinted{Paths: from})
+	}
+	for _, p := range slices.Backward(from) {
+		sc.steps = append(sc.steps, scanStep{folder: p})
+	}
+}
+
 // scanOne reads a folder, or hands on what was read; a folder is handed on after
 // those in it.
-func (n *simNode) scanOne() {
-	at := n.scan[len(n.scan)-1]
+func (n *simNode) scanOne(sc *scan) {
+	at := sc.steps[len(sc.steps)-1]
 	if at.read {
-		n.scan = n.scan[:len(n.scan)-1]
+		sc.steps = sc.steps[:len(sc.steps)-1]
 		n.inbox = append(n.inbox, replica.Scanned{Folder: at.folder, Entries: at.entries})
 	} else {
-		n.scan[len(n.scan)-1].read = true
+		sc.steps[len(sc.steps)-1].read = true
 		if !n.disk.folder(at.folder) {
-			n.scan = n.scan[:len(n.scan)-1]
+			sc.steps = sc.steps[:len(sc.steps)-1]
 		} else {
 			var inner []scanStep
 			for _, p := range n.disk.children(at.folder) {
 				m := n.disk.names[p]
-				n.scan[len(n.scan)-1].entries = append(n.scan[len(n.scan)-1].entries, replica.Entry{Path: p, Stat: n.disk.stat(m)})
+				sc.steps[len(sc.steps)-1].entries = append(sc.steps[len(sc.steps)-1].entries, replica.Entry{Path: p, Stat: n.disk.stat(m)})
 				if m.kind == signature.Folder {
 					inner = append(inner, scanStep{folder: p})
 				}
 			}
 			slices.Reverse(inner)
-			n.scan = append(n.scan, inner...)
+			sc.steps = append(sc.steps, inner...)
 		}
 	}
-	if len(n.scan) == 0 {
-		n.inbox = append(n.inbox, replica.ScanDone{Path: n.scanFrom})
+	if len(sc.steps) == 0 {
+		n.inbox = append(n.inbox, sc.done)
 	}
 }
 

@@ -56,7 +56,7 @@ func (s *sim) resting() bool {
 		a := s.nodes[0].core
 		gone := st.Conflicts+st.Pending > 0 && n.core.Digest() == a.Digest() && n.core.Known().Equal(a.Known())
 		st.Conflicts, st.Fetching, st.Local, st.Pending, st.Stuck, st.PendingBytes = 0, 0, 0, 0, 0, 0
-		if st != (replica.State{}) || len(n.inbox)+len(n.inspections)+len(n.jobs)+len(n.scan)+len(n.hints)+len(n.serve) > 0 {
+		if st != (replica.State{}) || len(n.inbox)+len(n.inspections)+len(n.jobs)+len(n.scan.steps)+len(n.expressScan.steps)+len(n.hints)+len(n.serve) > 0 {
 			return false
 		}
 		n.ix.Ascend("", func(r signature.Record) bool {

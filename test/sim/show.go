@@ -202,6 +202,9 @@ func showEffects(fx replica.Effects) string {
 	if len(fx.Scans) > 0 {
 		add("scan %q", fx.Scans)
 	}
+	if len(fx.ExpressScans) > 0 {
+		add("express scan %q", fx.ExpressScans)
+	}
 	for _, st := range fx.Store {
 		add("store %s %s", st.Path, showVersion(st.Version))
 	}

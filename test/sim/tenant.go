@@ -150,11 +150,12 @@ func (n *simNode) settle(wait waiter, quiet bool) signature.VersionVector {
 	if quiet {
 		n.inbox = append(n.inbox, replica.Quiesce{Folder: n.unitFolder(), On: true})
 	}
-	n.inbox = append(n.inbox, replica.Hinted{Paths: []signature.Path{n.unitFolder()}, Deep: true})
+	n.inbox = append(n.inbox, replica.Await{Folder: n.unitFolder(), On: true})
 	wait(forever, func() bool {
 		part := n.core.Progress(n.s.unit.name, nil)
 		return len(n.inbox) == 0 && part.Scans == 0 && (part.Uninspected == 0 || !quiet)
 	})
+	n.inbox = append(n.inbox, replica.Await{Folder: n.unitFolder()})
 	if quiet {
 		n.inbox = append(n.inbox, replica.Quiesce{Folder: n.unitFolder()})
 	}

@@ -214,8 +214,10 @@ func (s *sim) one(rng *rand.Rand) bool {
 		if len(n.decides) > 0 && n.mayDecide() {
 			can = append(can, func() { n.decide(rng) })
 		}
-		if len(n.scan) > 0 {
-			can = append(can, n.scanOne)
+		for _, sc := range []*scan{&n.scan, &n.expressScan} {
+			if len(sc.steps) > 0 {
+				can = append(can, func() { n.scanOne(sc) })
+			}
 		}
 		if len(n.hints) > 0 {
 			can = append(can, func() { n.hint(rng) })

@@ -47,3 +47,8 @@ func (l *Loop) Call(_ context.Context, f func()) error {
 	f()
 	return nil
 }
+
+func (l *Loop) Submit(ctx context.Context, ev replica.Event) (signature.VersionVector, error) {
+	l.Deliver(ev)
+	return nil, l.Call(ctx, func() {})
+}

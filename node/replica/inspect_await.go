@@ -1,0 +1,196 @@
+package replica
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// A point or handover waits until all changes of its unit are recorded, and the workload may be frozen meanwhile. A neighbour's
+// backlog may take minutes. So the unit's scans, inspections and deletions pass it (I12).
+
+// Await with On is a deep hint for a unit's folder. Until it is off again, scans in that folder are express: they
+// have a second queue, which runs beside the first.
+type Await struct {
+	Folder signature.Path
+	On     bool
+}
+
+func (Await) event() {}
+
+func (in *inspector) await(now time.Time, ev Await) {
+	if !ev.On {
+		delete(in.awaited, ev.Folder)
+		return
+	}
+	if ev.Folder != "" { // the root has no neighbours
+		in.awaited[ev.Folder] = true
+	}
+	in.hinted(now, Hinted{Paths: []signature.Path{ev.Folder}, Deep: true})
+}
+
+// queueFor returns the queue that a scan of p goes into.
+func (in *inspector) queueFor(p signature.Path) *scanQueue {
+	if _, ok := folderAbove(in.awaited, p); ok {
+		return &in.expressScans
+	}
+	return &in.scans
+}
+
+// scanAwaitedBeneath does for the awaited folders what a scan of p would do for them later.
+func (in *inspector) scanAwaitedBeneath(p signature.Path) {
+	for _, dir := range slices.Sorted(maps.Keys(in.awaited)) {
+		if dir != p && within(dir, p) {
+			in.expressScans.add(dir)
+		}
+	}
+}
+
+// scansLeftFor counts the scans that may find something in a folder. What the first scan finds
+// elsewhere may decide what is recorded there.
+func (in *inspector) scansLeftFor(dir signature.Path) int {
+	if !in.awaited[dir] || !in.scannedTree || in.firstScan.running {
+		return in.scansLeft()
+	}
+	return in.expressScans.leftWithin(dir)
+}
+
+// urgentFolders returns those that are awaited or quiesced, and have neighbours.
+func (in *inspector) urgentFolders() map[signature.Path]bool {
+	folders := maps.Clone(in.awaited)
+	maps.Copy(folders, in.quiesced)
+	delete(folders, "")
+	return folders
+}
+
+// An urgent folder waits several times for the batches under way, and then for a changeset. So those of
+// its neighbours are small meanwhile, and until its next step is likely to have begun.
+const (
+	hurriedBatch = inspectBatch / 8
+	hurriedFor   = 3 * time.Second
+)
+
+// batchSize returns how many paths the next batch takes by name. With urgent it must not wait for any peer.
+func (in *inspector) batchSize(now time.Time) (size int, urgent bool) {
+	if in.dirty.ready.Len() <= inspectBatch || in.quiesced[""] {
+		return inspectBatch, true
+	}
+	for dir := range in.urgentFolders() {
+		due := in.dueWithin(dir, inspectBatch)
+		if len(due) < inspectBatch {
+			in.hurriedAt = now
+		}
+		urgent = urgent || in.quiesced[dir] && slices.ContainsFunc(due, func(p signature.Path) bool { return in.running[p] == 0 })
+	}
+	if leftOf(hurriedFor, now.Sub(in.hurriedAt)) > 0 {
+		return hurriedBatch, urgent
+	}
+	return inspectBatch, urgent
+}
+
+// unitShares returns one more batch of due paths, in equal shares for the units that are urgent or run here. They may
+// have more changes than a bystander. full is the first path for which the usual batch had no room.
+func (in *inspector) unitShares(full signature.Path) (paths []signature.Path) {
+	folders := in.urgentFolders()
+	for name, u := range in.points.all {
+		if u.runsHere {
+			folders[unitFolder(name)] = true
+		}
+	}
+	maps.DeleteFunc(folders, func(dir signature.Path, _ bool) bool {
+		return dir == "" || dir+"/" < full || len(in.dueWithin(dir, 1)) == 0
+	})
+	for dir := range folders {
+		paths = append(paths, in.dueWithin(dir, max(1, inspectBatch/len(folders)))...)
+	}
+	return paths
+}
+
+// dueWithin returns the first n due paths of a folder, which is not the root.
+func (in *inspector) dueWithin(dir signature.Path, n int) (paths []signature.Path) {
+	in.dirty.ready.AscendRange(dir+"/", pastFolder(dir), func(p signature.Path) bool {
+		paths = append(paths, p)
+		return len(paths) < n
+	})
+	if len(paths) < n && in.dirty.ready.Has(dir) {
+		paths = append(paths, dir)
+	}
+	return paths
+}
+
+// awaitedDeletionsEvery is how often deletions are let past a backlog.
+const awaitedDeletionsEvery = 10 * vanishedMin
+
+// awaitedDeletions returns the vanished paths of urgent folders that wait only for the neighbours' backlog.
+// They may have been moved there, so they pass only if one fetch would bring them back.
+func (in *inspector) awaitedDeletions(now time.Time, wake *wakeup) (all []deadline) {
+	if len(in.vanished) == 0 || len(in.awaited)+len(in.quiesced) == 0 {
+		return nil
+	}
+	if left := leftOf(awaitedDeletionsEvery, now.Sub(in.passedAt)); left > 0 {
+		wake.by(now.Add(left))
+		return nil
+	}
+	in.passedAt = now
+	wake.by(now.Add(awaitedDeletionsEvery))
+	folders := in.urgentFolders()
+	gone := map[signature.Path][]signature.Path{}
+	for p := range in.vanished {
+		if dir, ok := folderAbove(folders, p); ok && len(gone[dir]) <= fetchFiles {
+			gone[dir] = append(gone[dir], p)
+		}
+	}
+	for _, dir := range slices.Sorted(maps.Keys(gone)) {
+		if in.mayFindNewNames(dir) || !in.fitOneFetch(gone[dir]) {
+			continue
+		}
+		for _, p := range slices.Sorted(slices.Values(gone[dir])) {
+			if since := in.vanished[p]; now.Sub(since) >= vanishedMin {
+				all = append(all, deadline{since, p})
+			}
+		}
+	}
+	return all
+}
+
+// mayFindNewNames reports whether an express scan or an inspection is due or running in a folder.
+func (in *inspector) mayFindNewNames(dir signature.Path) bool {
+	return len(in.dueWithin(dir, 1))+in.expressScans.leftWithin(dir)+countWithin(in.running, dir) > 0
+}
+
+// fitOneFetch reports whether that holds for some vanished paths and all beneath them. An unlinked file needs none.
+func (in *inspector) fitOneFetch(paths []signature.Path) bool {
+	files, bytes := 0, int64(0)
+	add := func(r signature.Record) bool {
+		if files++; !in.hints[r.Path].unlinked {
+			bytes += r.OnDisk.Size
+		}
+		return files <= fetchFiles && bytes <= fetchBytes
+	}
+	fits, listed := len(paths) <= fetchFiles, setOf(paths)
+	for i := 0; fits && i < len(paths); i++ {
+		p := paths[i]
+		if parent, _ := p.Parent(); listed[parent] {
+			continue
+		}
+		if fits = add(in.get(p)); fits && in.isVanishedFolder(p) {
+			in.ix.Ascend(p, func(r signature.Record) bool {
+				fits = add(r)
+				return fits
+			})
+		}
+	}
+	return fits
+}
+
+// folderAbove returns the one of the folders that p is, or lies in.
+func folderAbove[T any](folders map[signature.Path]T, p signature.Path) (signature.Path, bool) {
+	for ; len(folders) > 0; p, _ = p.Parent() {
+		if _, ok := folders[p]; ok || p == "" {
+			return p, ok
+		}
+	}
+	return "", false
+}

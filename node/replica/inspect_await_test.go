@@ -1,0 +1,139 @@
+package replica
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+func deepHint(paths ...signature.Path) Hinted { return Hinted{Paths: paths, Deep: true} }
+
+// besideAScan has a scan of c1 running, and the express scan of the awaited c2 done.
+func besideAScan(b unitBench) {
+	b.step(deepHint("c1"))
+	b.step(Await{Folder: "c2", On: true})
+	if !b.inspector.expressScans.running["c2"] || b.Progress("c2", nil).Scans == 0 {
+		b.t.Fatal("no express scan is awaited")
+	}
+	b.step(ScanDone{Path: "c2", Express: true})
+}
+
+func TestAwaitedUnitWaitsForItsOwnScans_I9_I12(t *testing.T) {
+	for name, tt := range map[string]struct {
+		then  func(unitBench)
+		waits bool
+	}{
+		"a folder of the neighbour": {func(b unitBench) { b.step(deepHint("c1/d")) }, false},
+		"another awaited unit":      {func(b unitBench) { b.step(Await{Folder: "c3", On: true}) }, false},
+		"a folder of its own":       {func(b unitBench) { b.step(deepHint("c2/d")) }, true},
+		"lost events":               {func(b unitBench) { b.step(deepHint("")) }, true},
+		"no longer awaited":         {func(b unitBench) { b.step(Await{Folder: "c2"}) }, true},
+		"the first scan":            {func(b unitBench) { b.startAndScan(); besideAScan(b) }, true},
+		"a folder that no scan has read": {func(b unitBench) {
+			b.step(Await{Folder: "c3", On: true})
+			b.put("c2/d", signature.Signature{Type: signature.Folder}, 77, 2)
+			b.step(Hinted{Paths: []signature.Path{"c2/d"}})
+		}, true},
+	} {
+		b := newUnitBench(t)
+		besideAScan(b)
+		if tt.then(b); (b.Progress("c2", nil).Scans > 0) != tt.waits {
+			t.Errorf("%s: it waits for %d scans", name, b.Progress("c2", nil).Scans)
+		}
+	}
+}
+
+func TestAwaitedDeletionPassesAScan_I12(t *testing.T) {
+	for name, tt := range map[string]struct {
+		files  int
+		size   int64
+		then   Event
+		passes bool
+	}{
+		"a small folder":    {3, 1, Tick{}, true},
+		"many files":        {fetchFiles, 1, Tick{}, false},
+		"large files":       {3, fetchBytes / 2, Tick{}, false},
+		"a scan of its own": {3, 1, deepHint("c2/new"), false},
+		"nobody waits":      {3, 1, Await{Folder: "c2"}, false},
+	} {
+		b := newUnitBench(t)
+		paths := numbered("c2/d/%d-%d", tt.files)
+		b.put("c2/d", signature.Signature{Type: signature.Folder}, 77, 2)
+		for i, p := range paths {
+			sig := file(string(p), 0o644)
+			sig.Size = tt.size
+			b.put(p, sig, uint64(100+i), 1)
+		}
+		b.step(Hinted{Paths: paths})
+		b.step(ScanDone{Path: "c2/d"})
+		b.wait(5 * time.Second)
+		besideAScan(b)
+		b.step(tt.then)
+		for _, p := range append(paths, "c2/d") {
+			delete(b.disk, p)
+		}
+		b.step(Hinted{Paths: []signature.Path{"c2/d"}})
+		if b.wait(time.Second); b.get(paths[0]).OnDisk.Exists() == tt.passes {
+			t.Errorf("%s: recorded is %v", name, !tt.passes)
+		}
+	}
+}
+
+func TestUnitSharesABatchWithABacklog_I12(t *testing.T) {
+	awaited := Await{Folder: "c2", On: true}
+	for name, tt := range map[string]struct {
+		is              Event
+		changes         int
+		own, neighbours int // files in the first batch
+	}{
+		"at rest":              {Tick{}, 500, 0, inspectBatch},
+		"running":              {Started{Unit: "c2"}, 500, 500, inspectBatch},
+		"awaited":              {awaited, 500, 500, hurriedBatch},
+		"frozen":               {Quiesce{Folder: "c2", On: true}, 500, 500, hurriedBatch},
+		"a backlog of its own": {awaited, 5000, inspectBatch, inspectBatch},
+	} {
+		b := newUnitBench(t)
+		b.step(tt.is)
+		files := map[signature.Path]int{}
+		for _, task := range b.Step(b.now, Hinted{Paths: append(numbered("c1/%d-%d", 5000), numbered("c2/%d-%d", tt.changes)...)}).Inspect {
+			dir, _ := task.Path.Parent()
+			files[dir]++
+		}
+		if files["c2"] != tt.own || files["c1"] != tt.neighbours {
+			t.Errorf("%s: %v", name, files)
+		}
+	}
+}
+
+func TestPointPassesTheShelf_I12(t *testing.T) {
+	g := newRig(t)
+	g.cfg.Window = 100
+	g.cfg.Unit = func(p signature.Path) (string, bool) {
+		name, _, _ := strings.Cut(string(p), "/")
+		return name, true
+	}
+	g.play(g.nextChangeset(signature.Folder, "c1", "c2"))
+	own := numbered("c2/%d-%d", 2*expressPaths)
+	paths := append(numbered("c1/%d-%d", 3000), own...)
+	ev := g.nextChangeset(signature.File, paths...)
+	// No point is announced yet, as during the hot pass.
+	ev.Changeset.Runs = []signature.Run{{Unit: "c2", Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: 1}, Running: true}}
+	var fetched []signature.Path
+	g.seen = func(fx Effects) {
+		for _, f := range fx.Fetch {
+			for _, it := range f.Items {
+				fetched = append(fetched, it.Path)
+			}
+		}
+	}
+	g.play(ev)
+	g.wait(time.Minute)
+	for _, p := range own {
+		if i := slices.Index(fetched, p); i < 0 || i > 4*g.cfg.Window {
+			t.Fatalf("%s is number %d of %d", p, i, len(fetched))
+		}
+	}
+}
