@@ -31,8 +31,8 @@ type baseline struct {
 
 	mu       sync.Mutex
 	listings map[signature.Path]listing // by folder
-	recent   map[signature.Path]uint64  // the inodes of the files changed between sync.Clean and the sync
-	unread   []signature.Path           // those that nextUnread has not returned yet
+	recent   map[signature.Path]uint64  // the inodes of the files changed since sync.Clean
+	unread   []signature.Path           // those from before the sync that nextUnread has not returned yet
 	kept     map[signature.Path]*entry  // nil until seal
 }
 
@@ -122,9 +122,11 @@ func (b *baseline) list(r signature.Record) {
 	if l[key] = untrusted; r.Stat.Settled() && (!isFile || b.sync.Trusts(r.Stat)) {
 		l[key] = b.hashOf(r.Stat)
 	}
-	// A file that has changed since the sync stays untrusted, however often it is read.
-	if _, noted := b.recent[r.Path]; !noted && isFile && r.Stat.CTime >= b.sync.Clean && r.Stat.CTime < b.sync.Began {
-		b.recent[r.Path], b.unread = r.Stat.Ino, append(b.unread, r.Path)
+	if _, noted := b.recent[r.Path]; !noted && isFile && r.Stat.CTime >= b.sync.Clean {
+		b.recent[r.Path] = r.Stat.Ino
+		if r.Stat.CTime < b.sync.Began { // a later one stays untrusted, however often it is read
+			b.unread = append(b.unread, r.Path)
+		}
 	}
 }
 
@@ -144,6 +146,18 @@ func (b *baseline) nextUnread() (page []signature.Path) {
 	n := min(len(b.unread), b.page)
 	page, b.unread = b.unread[:n:n], b.unread[n:]
 	return page
+}
+
+// untrustedFiles returns those that must be read once the unit stands still. It is for a baseline that is not sealed.
+func (b *baseline) untrustedFiles() (paths []signature.Path) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for p := range b.recent {
+		if dir, key := b.locate(p); b.listings[dir][key] == untrusted {
+			paths = append(paths, p)
+		}
+	}
+	return paths
 }
 
 // seal fixes the baseline's moment. It runs in the loop.

@@ -177,6 +177,9 @@ func TestBaselineTrustsARecentFileOnceItIsReread_I9(t *testing.T) {
 	if hashed("unread", 14, 16); len(b.nextUnread()) != 1 {
 		t.Error("another file at the same path is not read again")
 	}
+	if got := slices.Sorted(slices.Values(b.untrustedFiles())); !slices.Equal(got, []signature.Path{"new", "unread"}) {
+		t.Errorf("%q are read during a freeze", got)
+	}
 	b.seal()
 	for p, m := range stats {
 		if got := b.confirm(p, m); got != (p == "old" || p == "reread") {

@@ -201,7 +201,9 @@ func (m *Maker) recordView(ctx context.Context, view *View, at time.Time) (signa
 // RecordFrozen records all changes of a unit that has been frozen since at. If the unit has points, it
 // announces one. It returns the known vector.
 func (m *Maker) RecordFrozen(ctx context.Context, at time.Time) (signature.VersionVector, error) {
-	m.reread(ctx)
+	if err := m.reread(ctx); err != nil {
+		return nil, err
+	}
 	if k, err := m.ps.units.RecordChanges(ctx, m.unit, true); err != nil || !m.Active() {
 		return k, err
 	}

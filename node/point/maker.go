@@ -20,9 +20,10 @@ var errPreempted = errors.New("something else with the unit has gone first")
 
 // A Maker makes the points of one unit. While that runs here it has a goroutine.
 type Maker struct {
-	ps   *Points
-	unit unit.Name
-	view atomic.Pointer[View]
+	ps    *Points
+	unit  unit.Name
+	view  atomic.Pointer[View]
+	ahead atomic.Pointer[baseline] // of ReadAhead; whoever takes it closes it
 
 	// changing is locked from asking whether the unit runs until the core has the answer.
 	changing  sync.Mutex
@@ -183,7 +184,9 @@ func (m *Maker) failed(err error) bool {
 
 // noticeStop makes the last point of a unit that has stopped without a yield or handover.
 func (m *Maker) noticeStop(ctx context.Context) error {
-	m.reread(ctx)
+	if err := m.reread(ctx); err != nil {
+		return err
+	}
 	for began := clock.SinceBoot(); ctx.Err() == nil; {
 		limited, cancel := context.WithTimeout(ctx, runsEvery)
 		_, unsettled := m.ps.units.RecordChanges(limited, m.unit, true)
@@ -238,20 +241,13 @@ func (m *Maker) Stopped(ctx context.Context) error {
 // known vector.
 func (m *Maker) RecordLast(ctx context.Context) (k signature.VersionVector, err error) {
 	defer m.Pause(ctx)()
-	m.reread(ctx)
+	if err := m.reread(ctx); err != nil {
+		return nil, err
+	}
 	if k, err = m.ps.units.RecordChanges(ctx, m.unit, true); err != nil {
 		return nil, err
 	}
 	return k, m.Stopped(ctx)
-}
-
-// reread has the files read again that may have been written through a shared map.
-func (m *Maker) reread(ctx context.Context) {
-	if m.Active() {
-		ev := replica.Reread{Unit: string(m.unit)}
-		m.locked(func() { ev.Since, ev.Trusted = m.clean, m.synced.Trusts })
-		m.ps.tree.Post(ctx, ev)
-	}
 }
 
 // Claimed notes that the unit was just claimed, so that no process has its files mapped.

@@ -12,13 +12,45 @@ import (
 
 // ReadAhead syncs the running unit and rereads the files that may have been written through a shared
 // mapping. Those that stay unchanged need not be read during the freeze.
+// Call EndReadAhead after the freeze, or after a failure.
 func (m *Maker) ReadAhead(ctx context.Context) error {
 	b, err := m.newBaseline(ctx)
 	if err != nil {
 		return err
 	}
+	if err := m.readAhead(ctx, b); err != nil {
+		m.closeBaseline(ctx, b)
+		return err
+	}
+	m.ahead.Store(b)
+	return nil
+}
+
+// EndReadAhead frees what ReadAhead has kept for the freeze, if anything.
+func (m *Maker) EndReadAhead(ctx context.Context) {
+	if b := m.ahead.Swap(nil); b != nil {
+		m.closeBaseline(ctx, b)
+	}
+}
+
+// reread has the files of a frozen or stopped unit read again that may have been written through a shared mapping.
+func (m *Maker) reread(ctx context.Context) error {
+	if !m.Active() {
+		return nil
+	}
+	b := m.ahead.Swap(nil)
+	var err error
+	if b == nil {
+		var s Sync
+		m.locked(func() { s = Sync{Clean: m.clean, Began: m.synced.Began, End: m.synced.End} })
+		b = newBaseline(m.ps.tree, m.unit.Folder(), s)
+		err = b.load(ctx)
+	}
 	defer m.closeBaseline(ctx, b)
-	return m.readAhead(ctx, b)
+	if err == nil {
+		_, err = m.ps.tree.Submit(ctx, replica.Reread{Since: b.sync.Clean, Among: b.untrustedFiles})
+	}
+	return err
 }
 
 // newBaseline syncs the unit, and returns a baseline that is not loaded yet.
@@ -57,7 +89,7 @@ func (m *Maker) readAhead(ctx context.Context, b *baseline) error {
 		return page
 	}
 	for more {
-		if _, err := ps.tree.Submit(ctx, replica.Reread{Unit: name, Since: b.sync.Clean, Among: nextPage}); err != nil {
+		if _, err := ps.tree.Submit(ctx, replica.Reread{Since: b.sync.Clean, Among: nextPage}); err != nil {
 			return err
 		}
 		if err := ps.tree.Until(ctx, func() string {

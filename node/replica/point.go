@@ -36,13 +36,11 @@ type (
 	}
 	// Stopped: the unit makes no more points here. Its versions are its last one.
 	Stopped struct{ Unit string }
-	// Reread: read the files of a unit again whose ctime is not before Since, even if their stat is
+	// Reread: read those files again whose ctime is not before Since, even if their stat is
 	// unchanged. A write through a shared mapping need not change the stat.
 	Reread struct {
-		Unit    string
-		Since   int64
-		Trusted func(signature.Stat) bool // but not these; nil: none
-		Among   func() []signature.Path   // only these, which spares a pass over the unit; nil: all
+		Since int64
+		Among func() []signature.Path
 	}
 )
 
@@ -307,15 +305,9 @@ func (pt *pointSet) versionGap(p signature.Path) time.Duration {
 }
 
 func (pt *pointSet) reread(ev Reread) {
-	isDue := func(r signature.Record) bool {
-		return r.OnDisk.Type == signature.File && r.Stat.CTime >= ev.Since && !pt.skipsInspection(r) && (ev.Trusted == nil || !ev.Trusted(r.Stat))
-	}
-	if ev.Among == nil {
-		ev.Among = func() []signature.Path { return pt.pathsBeneath(unitFolder(ev.Unit), isDue) }
-	}
 	for _, p := range ev.Among() {
 		r := pt.get(p)
-		if !isDue(r) {
+		if r.OnDisk.Type != signature.File || r.Stat.CTime < ev.Since || pt.skipsInspection(r) {
 			continue
 		}
 		r.Stat.Inspected = 0

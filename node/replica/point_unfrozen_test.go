@@ -163,7 +163,7 @@ func TestBusyFileMakesFewVersionsBetweenPoints(t *testing.T) {
 		if part := b.Progress("c1", nil); !firstRelease && part.Hot != 1 {
 			t.Errorf("a handover would wait for it: %+v", part)
 		}
-		if b.step(Reread{Unit: "c1"}); b.Progress("c1", nil).Uninspected > 0 {
+		if b.step(Reread{Among: func() []signature.Path { return []signature.Path{"c1/old"} }}); b.Progress("c1", nil).Uninspected > 0 {
 			t.Error("it is not read before a point")
 		}
 	}

@@ -110,8 +110,10 @@ func (op *operation) end(err error) {
 func (ops *Operations) begin(op *operation, f func(context.Context) error) <-chan error {
 	done := make(chan error, 1)
 	ops.queue <- func(ctx context.Context) { // never blocks: reserve admits one at a time
-		resume := ops.points.Maker(op.unit).Pause(ctx)
+		m := ops.points.Maker(op.unit)
+		resume := m.Pause(ctx)
 		err := f(ctx)
+		m.EndReadAhead(ctx)
 		resume()
 		op.end(err)
 		done <- err
