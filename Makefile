@@ -17,20 +17,28 @@ export CGO_ENABLED := 0
 # Nothing here is for a debugger. Packages are compiled side by side, so threads within one only cost time.
 GCFLAGS := -dwarf=false -c=1
 export GOFLAGS := $(GOFLAGS) -trimpath -vet=off '-gcflags=all=$(GCFLAGS)'
-# What decides has no goroutine, and so no race: without the detector it is tested faster.
-PURE := ./node/replica ./node/lease ./signature/index ./transfer/message
+# What has no goroutine has no race: without the detector it is tested faster.
+PURE := ./node/replica ./node/lease ./signature/index ./transfer/message ./cmd/clsync/classic/getopt ./node/classic/keyfile \
+	./node/classic/rsyncargs ./node/classic/sent ./node/config ./node/unit ./node/verdict ./packaging ./signature/rules
+# These begin first, or one of them would run alone at the end.
+SLOW := ./transfer/disk ./transfer/rsync ./transfer/session
 E2E := ./test/e2e ./test/cluster
 # There is memory enough for a collection every now and then: histories play twice as fast.
-build-all vet staticcheck unit simulation sim fuzz installed: export GOGC := 1000
+build-all typecheck vet staticcheck unit simulation sim fuzz installed: export GOGC := 1000
 
 .PHONY: build
 build:
 	go build -ldflags '-s -w' -o $(BIN)/clsync ./cmd/clsync
 
 # The other systems on which the classic mode runs. Without optimization they compile in half the time.
-.PHONY: build-all
+SYSTEMS := freebsd darwin
+.PHONY: build-all typecheck
 build-all: build
-	for os in freebsd darwin; do GOOS=$$os go build '-gcflags=all=$(GCFLAGS) -N -l' -o /dev/null ./cmd/clsync; done
+	for os in $(SYSTEMS); do GOOS=$$os go build '-gcflags=all=$(GCFLAGS) -N -l' -o /dev/null ./cmd/clsync; done
+
+typecheck:
+	go -C tools/lint build -o ../../$(BIN)/typecheck ./typecheck
+	$(BIN)/typecheck ./cmd/clsync $(SYSTEMS)
 
 .PHONY: package
 package:
@@ -49,7 +57,7 @@ demo:
 # Many tests wait much of their time. What only computes gets the processor then, and reports at the end.
 .PHONY: test
 test: install-deps vet build
-	nice -n 19 $(MAKE) --no-print-directory -o build staticcheck build-all simulation >$(BIN)/computed.log 2>&1 & computing=$$!; \
+	nice -n 19 $(MAKE) --no-print-directory staticcheck typecheck simulation >$(BIN)/computed.log 2>&1 & computing=$$!; \
 	failed=0; $(MAKE) --no-print-directory unit fuzz e2e classic crash lxc installed || failed=$$?; \
 	wait $$computing || failed=$$?; cat $(BIN)/computed.log; exit $$failed
 
@@ -59,11 +67,14 @@ lint: vet staticcheck build-all
 vet:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
 	go vet ./...
+	go -C tools/lint vet ./...
 	go vet -tags soak,clocktest ./test/soak ./test/lxc ./signature/clock
 
 # "go tool" ignores the compiler's flags in GOFLAGS, and so would compile the standard library again.
 staticcheck:
-	go run -modfile=tools/lint/go.mod honnef.co/go/tools/cmd/staticcheck ./...
+	go -C tools/lint build -o ../../$(BIN)/staticcheck honnef.co/go/tools/cmd/staticcheck
+	$(BIN)/staticcheck ./...
+	cd tools/lint && ../../$(BIN)/staticcheck ./...
 
 # Known holes in Go and the modules, as far as the program calls them. The list comes through the
 # module proxy. It changes without any commit, so this is no part of test. TOOLCHAIN is as for package.
@@ -77,22 +88,23 @@ vuln:
 .PHONY: unit
 unit:
 	go test -timeout 15m $(PURE)
-	CGO_ENABLED=$(if $(RACE),1,0) go test $(RACE) -timeout 15m $$(go list ./... | grep -v -e /test/e2e -e /test/cluster -e /test/classic -e /test/crash -e /test/lxc -e /test/install -e /test/sim $(PURE:.%=-e %$$))
+	CGO_ENABLED=$(if $(RACE),1,0) go test $(RACE) -timeout 15m $(SLOW) $$(go list ./... | grep -v -e /test/e2e -e /test/cluster -e /test/classic -e /test/crash -e /test/lxc -e /test/install -e /test/sim $(PURE:.%=-e %$$))
 	go test -tags clocktest ./signature/clock
 
 # Histories of a cluster that is made up, on all cores: the fixed ones and some that
 # nobody has seen; for longer, make sim SEEDS=n. One that fails is named with the
 # command that plays it again; how many there were is printed. There is one goroutine per
-# history: no race to be found. Then each rule is taken out in turn, and must break something.
+# history: no race to be found.
 .PHONY: simulation
 simulation:
 	go test -v -timeout 40m -skip TestMutations ./test/sim
-	go test -timeout 40m -run TestMutations ./test/sim
 
-# The first SEEDS histories of each kind, which are the same for everybody; FROM=0 draws fresh ones.
+# Each rule is taken out in turn, and must break something.
+# Then the first SEEDS histories of each kind, which are the same for everybody; FROM=0 draws fresh ones.
 HISTORIES = -sim.seeds=$(or $(SEEDS),100000) -sim.from=$(or $(FROM),1) -sim.all -sim.for=24h
 .PHONY: sim
 sim:
+	go test -timeout 40m -run TestMutations ./test/sim
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES)
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.units
@@ -148,6 +160,7 @@ soak:
 	go test -count=1 -timeout 4h -run 'TestInterleavings/(ext4|btrfs)/1' ./transfer/disk -disk.all
 	CLSYNC_TEST_REQUIRE=1 go test -count=$(or $(SOAK_RUNS),20) -parallel 4 -timeout 4h -run 'TestAppendedLines|TestLinesByOpenDescriptor' ./test/e2e
 	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=$(or $(SOAK_RUNS),20) -timeout 4h -run TestIndexIsDamaged ./test/e2e
+	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=1 -timeout 4h -run TestThreeWriters ./test/e2e
 	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 CLSYNC_TEST_INLINE=0 go test -count=1 -parallel 4 -timeout 4h ./test/e2e
 	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=1 -parallel 4 -timeout 4h -run TestRandomChanges ./test/classic
 	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=1 -timeout 4h ./test/lxc

@@ -150,7 +150,11 @@ func TestNewSparseFileIsAPatch(t *testing.T) {
 // An image is resized and trimmed. Its zeros do not travel, and rsync does not search them.
 func TestZerosOfAnImageAreNoData(t *testing.T) {
 	t.Parallel()
-	for _, fs := range []cluster.FS{cluster.Ext4, cluster.XFS} {
+	systems := []cluster.FS{cluster.Ext4}
+	if os.Getenv("CLSYNC_SOAK") != "" {
+		systems = append(systems, cluster.XFS)
+	}
+	for _, fs := range systems {
 		t.Run(string(fs), func(t *testing.T) {
 			const part = 2 << 20
 			c := connected(t, cluster.Options{FS: fs, TreeConfig: "inline_max = \"1MiB\"\nbig_delay = \"0s\"\nscrub_rate = 0\n"})

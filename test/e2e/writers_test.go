@@ -17,8 +17,16 @@ import (
 	"github.com/clsync/clsync/test/load"
 )
 
+// writeFor is how long a steady load lasts.
+func writeFor() time.Duration {
+	if os.Getenv("CLSYNC_SOAK") != "" {
+		return 30 * time.Second
+	}
+	return 10 * time.Second
+}
+
 // TestThreeWriters_I1_I2_I3 lets three nodes write at once, 200 changes a second
-// each, for 30 s; afterwards nobody has anything to say for another 30 s.
+// each, for writeFor; afterwards nobody has anything to say for 30 s.
 func TestThreeWriters_I1_I2_I3(t *testing.T) {
 	mixed(t, func(t *testing.T, monitor string) {
 		c := connected(t, cluster.Options{Nodes: 3, Monitor: monitor})
@@ -27,7 +35,7 @@ func TestThreeWriters_I1_I2_I3(t *testing.T) {
 		before := c.Counters()
 		var g errgroup.Group
 		for _, w := range ws {
-			g.Go(func() error { return w.Run(t.Context(), 30*time.Second) })
+			g.Go(func() error { return w.Run(t.Context(), writeFor()) })
 		}
 		must(t, g.Wait())
 		c.WaitIdentical(60 * time.Second)

@@ -209,10 +209,10 @@ func TestSimOne(t *testing.T) {
 	}
 }
 
-// TestSim plays the same histories every time.
+// TestSim plays the same histories every time. make sim goes on from the same seed.
 func TestSim(t *testing.T) {
-	must(t, run{from: 1, count: 1500})
-	must(t, run{from: 1, count: 1500, among: clean})
+	must(t, run{from: 1, count: 750})
+	must(t, run{from: 1, count: 750, among: clean})
 }
 
 // TestSimRenames also sees to it that peers do rename folders as a whole in these histories.

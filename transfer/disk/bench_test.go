@@ -87,6 +87,17 @@ func eachFS(t *testing.T, story func(*testing.T, *bench)) {
 
 func onEach(t *testing.T, wide bool, story func(*testing.T, *bench)) {
 	t.Helper()
+	onEachIn(t, []SyncMode{SyncEach, SyncWhole}, wide, story)
+}
+
+// onEachOnce is for a story that hashes much, and does not depend on how a batch is synced.
+func onEachOnce(t *testing.T, story func(*testing.T, *bench)) {
+	t.Helper()
+	onEachIn(t, []SyncMode{SyncEach}, false, story)
+}
+
+func onEachIn(t *testing.T, modes []SyncMode, wide bool, story func(*testing.T, *bench)) {
+	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: mounts, owners, devices")
 	}
@@ -94,7 +105,7 @@ func onEach(t *testing.T, wide bool, story func(*testing.T, *bench)) {
 		t.Skip("needs to mount tmpfs or a loop image")
 	}
 	for fs, at := range mounts {
-		for _, mode := range []SyncMode{SyncEach, SyncWhole} {
+		for _, mode := range modes {
 			t.Run(fmt.Sprintf("%s/%d", fs, mode), func(t *testing.T) {
 				dir, err := os.MkdirTemp(at, "tree")
 				must(t, err)

@@ -16,7 +16,7 @@ import (
 // Holes are not read, so each way in which data can lie between them must show in the hash: on the disk, not yet
 // written out, stored through a mapping, and in space that was only reserved.
 func TestHashOfSparseFiles_I2(t *testing.T) {
-	onEach(t, false, func(t *testing.T, b *bench) {
+	onEachOnce(t, func(t *testing.T, b *bench) {
 		r := rand.New(rand.NewPCG(1, uint64(b.mode)))
 		for range 5 {
 			want := make([]byte, 5*blocks.Chunk+r.IntN(2)*r.IntN(blocks.Chunk))
@@ -49,7 +49,7 @@ func TestHashOfSparseFiles_I2(t *testing.T) {
 }
 
 func TestHolesStayOutOfThePageCache_I12(t *testing.T) {
-	onEach(t, false, func(t *testing.T, b *bench) {
+	onEachOnce(t, func(t *testing.T, b *bench) {
 		const size = 64 << 20
 		b.write("image", "data")
 		must(t, os.Truncate(b.at("image"), size))
@@ -82,7 +82,7 @@ func cachedBytes(t *testing.T, name string, size int) int {
 
 // Otherwise one thin image would push all else out of the conflict store.
 func TestKeptFileCountsWithoutItsHoles_I2(t *testing.T) {
-	onEach(t, false, func(t *testing.T, b *bench) {
+	onEachOnce(t, func(t *testing.T, b *bench) {
 		b.write("image", "data")
 		must(t, os.Truncate(b.at("image"), SparseFrom))
 		k, err := b.tree.KeepCopy(t.Context(), "image", b.inspectPath("image").Sig, Content{CopyFrom: "image"}, "case", Note{})

@@ -176,7 +176,7 @@ func TestSnapshotOfRewritten(t *testing.T) {
 
 // A thin image may be longer than the disk.
 func TestSnapshotNeedsNoRoomForHoles_I12(t *testing.T) {
-	onEach(t, false, func(t *testing.T, b *bench) {
+	onEachOnce(t, func(t *testing.T, b *bench) {
 		var st unix.Statfs_t
 		must(t, unix.Statfs(b.dir, &st))
 		size := int64(st.Blocks) * st.Bsize * 6 / 10
