@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/btree"
 
@@ -74,3 +75,16 @@ func (s *bystanderSearch) within(prefix string, limit int) (few []signature.Path
 
 // pastFolder returns the first name that comes after all beneath a folder. It ends with the byte after the slash.
 func pastFolder(dir signature.Path) signature.Path { return dir + "0" }
+
+// passEvery is how often a backlog that stands still is searched for what may pass it.
+const passEvery = 100 * time.Millisecond
+
+// mayPassBacklog reports whether such a search is due, notes it in last, and asks for a tick for the next.
+func mayPassBacklog(last *time.Time, now time.Time, wake *wakeup) bool {
+	due := leftOf(passEvery, now.Sub(*last)) == 0
+	if due {
+		*last = now
+	}
+	wake.by(last.Add(passEvery))
+	return due
+}

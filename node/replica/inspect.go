@@ -22,7 +22,7 @@ type inspector struct {
 	vanished        map[signature.Path]time.Time  // found absent; since when it waits in case it was renamed
 	firstVanished   time.Time                     // none of them is older
 	overdue         []deadline                    // those of them that were due, and found no room in a batch
-	passedAt        time.Time                     // see awaitedDeletions
+	deletionsPassed time.Time                     // see awaitedDeletions
 	renaming        time.Time                     // when the new name of an old one of them was last found
 	vanishedFolders map[signature.Path]int64      // the folders among them, with the date of that change; also during their last inspection
 	otherNames      map[signature.Path]otherNames // of dirty paths that were renamed
@@ -37,6 +37,7 @@ type inspector struct {
 
 	scans        scanQueue
 	expressScans scanQueue
+	passedAt     time.Time               // see nextBatch
 	hurriedAt    time.Time               // see batchSize
 	awaited      map[signature.Path]bool // see Await
 	listed       map[signature.Path]bool // new folders that a scan has read, until they are inspected
@@ -196,13 +197,27 @@ func (c *Core) Backlog() int { return c.inspector.dirty.ready.Len() + len(c.insp
 // plan asks for the inspections that are due.
 func (in *inspector) plan(now time.Time, fx *Effects, wake *wakeup) {
 	in.endFloods(now, wake)
-	size, urgent := in.batchSize(now)
-	most := size * (maxInspecting / inspectBatch)
-	if urgent && len(in.running) < maxInspecting || len(in.running) < most && !in.outrunsPeers(now, most, wake) {
+	if size, ok := in.nextBatch(now, wake); ok {
 		in.ask(now, in.withFolders(now, in.withOtherNames(in.takeDue(now, size, wake)), wake), nil, fx)
 	}
 	in.planVanished(now, fx, wake)
 	in.shrink()
+}
+
+// nextBatch returns how many paths the next batch takes by name, if there may be one. Thousands of large files may take
+// minutes to make room for it. So every now and then there is a batch with only what may pass a backlog.
+func (in *inspector) nextBatch(now time.Time, wake *wakeup) (size int, ok bool) {
+	size, paced := in.batchSize(now)
+	most, due := size*(maxInspecting/inspectBatch), in.dirty.ready.Len()
+	switch {
+	case !paced && len(in.running) < maxInspecting, len(in.running) < most && !in.outrunsPeers(now, most, wake):
+		return size, true
+	case in.dirty.len() == 0 || len(in.running) >= maxInspecting+3*inspectBatch || !mayPassBacklog(&in.passedAt, now, wake):
+		return 0, false
+	case due <= expressPaths:
+		return expressPaths, true
+	}
+	return 0, true
 }
 
 // outrunsPeers reports whether a backlog should wait for an ack. If it were recorded faster than any peer merges it, each
@@ -253,8 +268,10 @@ func (in *inspector) takeDue(now time.Time, limit int, wake *wakeup) []signature
 		wake.by(next)
 	}
 	if full != "" {
-		wake.by(now)
-		passing := append(bystanders(in.dirty.ready.AscendGreaterOrEqual), in.unitShares(full)...)
+		if limit > 0 {
+			wake.by(now)
+		}
+		passing := append(bystanders(in.dirty.ready.AscendGreaterOrEqual), in.unitShares(full, limit > 0)...)
 		slices.Sort(passing)
 		limit += len(passing)
 		for _, p := range slices.Compact(passing) {

@@ -72,27 +72,31 @@ const (
 	hurriedFor   = 3 * time.Second
 )
 
-// batchSize returns how many paths the next batch takes by name. With urgent it must not wait for any peer.
-func (in *inspector) batchSize(now time.Time) (size int, urgent bool) {
+// batchSize returns the size of a batch, and whether that keeps pace with the peers. A workload that stands still waits for none.
+func (in *inspector) batchSize(now time.Time) (size int, paced bool) {
 	if in.dirty.ready.Len() <= inspectBatch || in.quiesced[""] {
-		return inspectBatch, true
+		return inspectBatch, false
 	}
+	paced = true
 	for dir := range in.urgentFolders() {
 		due := in.dueWithin(dir, inspectBatch)
 		if len(due) < inspectBatch {
 			in.hurriedAt = now
 		}
-		urgent = urgent || in.quiesced[dir] && slices.ContainsFunc(due, func(p signature.Path) bool { return in.running[p] == 0 })
+		if in.quiesced[dir] && slices.ContainsFunc(due, func(p signature.Path) bool { return in.running[p] == 0 }) {
+			paced = false
+		}
 	}
 	if leftOf(hurriedFor, now.Sub(in.hurriedAt)) > 0 {
-		return hurriedBatch, urgent
+		return hurriedBatch, paced
 	}
-	return inspectBatch, urgent
+	return inspectBatch, paced
 }
 
 // unitShares returns one more batch of due paths, in equal shares for the units that are urgent or run here. They may
 // have more changes than a bystander. full is the first path for which the usual batch had no room.
-func (in *inspector) unitShares(full signature.Path) (paths []signature.Path) {
+// Without bulk, a unit with a backlog of its own gets none.
+func (in *inspector) unitShares(full signature.Path, bulk bool) (paths []signature.Path) {
 	folders := in.urgentFolders()
 	for name, u := range in.points.all {
 		if u.runsHere {
@@ -100,7 +104,13 @@ func (in *inspector) unitShares(full signature.Path) (paths []signature.Path) {
 		}
 	}
 	maps.DeleteFunc(folders, func(dir signature.Path, _ bool) bool {
-		return dir == "" || dir+"/" < full || len(in.dueWithin(dir, 1)) == 0
+		if dir == "" || len(in.dueWithin(dir, 1)) == 0 {
+			return true
+		}
+		if bulk {
+			return dir+"/" < full // it has had its turn
+		}
+		return len(in.dueWithin(dir, inspectBatch)) == inspectBatch
 	})
 	for dir := range folders {
 		paths = append(paths, in.dueWithin(dir, max(1, inspectBatch/len(folders)))...)
@@ -120,21 +130,12 @@ func (in *inspector) dueWithin(dir signature.Path, n int) (paths []signature.Pat
 	return paths
 }
 
-// awaitedDeletionsEvery is how often deletions are let past a backlog.
-const awaitedDeletionsEvery = 10 * vanishedMin
-
 // awaitedDeletions returns the vanished paths of urgent folders that wait only for the neighbours' backlog.
 // They may have been moved there, so they pass only if one fetch would bring them back.
 func (in *inspector) awaitedDeletions(now time.Time, wake *wakeup) (all []deadline) {
-	if len(in.vanished) == 0 || len(in.awaited)+len(in.quiesced) == 0 {
+	if len(in.vanished) == 0 || len(in.awaited)+len(in.quiesced) == 0 || !mayPassBacklog(&in.deletionsPassed, now, wake) {
 		return nil
 	}
-	if left := leftOf(awaitedDeletionsEvery, now.Sub(in.passedAt)); left > 0 {
-		wake.by(now.Add(left))
-		return nil
-	}
-	in.passedAt = now
-	wake.by(now.Add(awaitedDeletionsEvery))
 	folders := in.urgentFolders()
 	gone := map[signature.Path][]signature.Path{}
 	for p := range in.vanished {

@@ -137,3 +137,32 @@ func TestPointPassesTheShelf_I12(t *testing.T) {
 		}
 	}
 }
+
+// No inspection ever ends here, as if all files were large.
+func TestFewChangesPassRunningInspections_I12(t *testing.T) {
+	for name, tt := range map[string]struct {
+		bulk int
+		few  []signature.Path
+	}{
+		"nothing else is due": {maxInspecting, []signature.Path{"c3"}},
+		"a bystander":         {3 * maxInspecting, []signature.Path{"c3"}},
+		"a unit before it":    {3 * maxInspecting, numbered("c0/%d-%d", 500)},
+		"a unit after it":     {3 * maxInspecting, numbered("c2/%d-%d", 500)},
+	} {
+		b := newUnitBench(t)
+		for _, u := range []string{"c0", "c1", "c2"} {
+			b.step(Started{Unit: u})
+		}
+		for _, paths := range [][]signature.Path{numbered("c1/%d-%d", tt.bulk), tt.few} {
+			fx := b.Step(b.now, Hinted{Paths: paths})
+			for i := 0; i < 40 && !fx.Wake.IsZero(); i++ {
+				b.now = fx.Wake
+				fx = b.Step(b.now, Tick{})
+			}
+		}
+		running := b.inspector.running
+		if running[tt.few[len(tt.few)-1]] == 0 || countWithin(running, "c1") > maxInspecting+inspectBatch {
+			t.Errorf("%s: %d inspections run, %d of them in the bulk", name, len(running), countWithin(running, "c1"))
+		}
+	}
+}

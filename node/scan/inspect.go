@@ -10,7 +10,6 @@ import (
 
 	"github.com/clsync/clsync/monitor"
 	"github.com/clsync/clsync/node/replica"
-	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/inspect"
@@ -48,10 +47,10 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 		}
 		sc.hint(ctx, meant)
 		for _, task := range large {
-			if task.size >= hugeFile {
-				sc.huge.Push(task.InspectTask)
+			if u, _ := sc.tree.Config().Units.Of(task.Path); task.size >= hugeFile {
+				sc.huge.push(u, task.InspectTask)
 			} else {
-				sc.big.Push(task.InspectTask)
+				sc.big.push(u, task.InspectTask)
 			}
 		}
 		if len(results) > 0 {
@@ -147,9 +146,9 @@ type largeTask struct {
 }
 
 // inspectLarge works off one of the queues for large files.
-func (sc *Scanner) inspectLarge(ctx context.Context, q *shell.Queue[replica.InspectTask]) error {
+func (sc *Scanner) inspectLarge(ctx context.Context, q *fairQueue) error {
 	links := linkHashes{} // the index may not have the latest results yet
-	return q.Each(ctx, func(task replica.InspectTask) {
+	return q.each(ctx, func(task replica.InspectTask) {
 		if len(links) > lookupsAtOnce {
 			clear(links)
 		}

@@ -28,7 +28,7 @@ type Scanner struct {
 	scans, expressScans lane
 	previews            chan signature.Path                 // see notePreview
 	small               *shell.Queue[[]replica.InspectTask] // every task begins here
-	big, huge           *shell.Queue[replica.InspectTask]
+	big, huge           *fairQueue
 	backlog             atomic.Int64
 	monitor             atomic.Pointer[monitorState]
 	reloaded            chan struct{}
@@ -50,7 +50,7 @@ func New(t *shell.Tree, dk *root.Disk, points *point.Points, kept *keep.Store) *
 		scans:        lane{next: make(chan []signature.Path, 1), maxBacklog: maxBacklog},
 		expressScans: lane{next: make(chan []signature.Path, 1), maxBacklog: maxExpressBacklog, express: true},
 		previews:     make(chan signature.Path, maxPreviews),
-		small:        shell.NewQueue[[]replica.InspectTask](), big: shell.NewQueue[replica.InspectTask](), huge: shell.NewQueue[replica.InspectTask](),
+		small:        shell.NewQueue[[]replica.InspectTask](), big: newFairQueue(), huge: newFairQueue(),
 	}
 }
 
