@@ -41,7 +41,7 @@
 //	peers     sessions, members, their standing, changesets to send, relaying, lag
 //	compare   anti-entropy by digests; disputes
 //	pending   paths that are not applied yet; retries; the shelf for very many
-//	fetch     contents, staging and its bases, interim versions, missing contents, large copies, express fetches
+//	fetch     contents, staging and its bases, interim versions, missing contents, large copies, express fetches, the turns of units
 //	apply     batches and their results; the overflow for very many; paths in use; repair
 //	brake     mass deletions
 //	conflict  verdicts, three-way merges, what newcomers bring

@@ -29,6 +29,7 @@ type fetcher struct {
 	basisFor  map[signature.Hash]signature.Path // likewise for bases
 	refusedAt time.Time                         // when the disk last refused a content
 	recent    []signature.Path                  // see noteExpress
+	lastTurn  [Large + 1]string                 // by lane, the unit that planTurn has served last
 	sweep     pace                              // through staged and bases
 	batchUse  map[uint64]int                    // how many staged contents and bases of a batch are still needed
 }
@@ -54,6 +55,7 @@ type fetch struct {
 	from    signature.NodeID
 	lane    Lane
 	express bool
+	byTurn  bool // see planTurn
 	items   []FetchItem
 	targets map[signature.Path]*fetchedTarget
 }
@@ -74,6 +76,7 @@ func (fe *fetcher) plan(now time.Time, fx *Effects, wake *wakeup) {
 	}
 	losers := fe.conflicts.wanted()
 	for _, lane := range []Lane{Large, Small} {
+		fe.planTurn(now, lane, fx, wake)
 		b := fe.book(now, lane, false, wake)
 		if len(b.after) == 0 {
 			continue

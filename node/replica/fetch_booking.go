@@ -63,6 +63,14 @@ func (fe *fetcher) book(now time.Time, lane Lane, express bool, wake *wakeup) *b
 	return b
 }
 
+// len counts the booked contents.
+func (b *booking) len() (n int) {
+	for _, t := range b.tasks {
+		n += len(t.Items)
+	}
+	return n
+}
+
 // first returns the earliest path after which a peer continues.
 func (b *booking) first() signature.Path {
 	return slices.Min(slices.Collect(maps.Values(b.after)))

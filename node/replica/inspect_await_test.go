@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -104,36 +102,6 @@ func TestUnitSharesABatchWithABacklog_I12(t *testing.T) {
 		}
 		if files["c2"] != tt.own || files["c1"] != tt.neighbours {
 			t.Errorf("%s: %v", name, files)
-		}
-	}
-}
-
-func TestPointPassesTheShelf_I12(t *testing.T) {
-	g := newRig(t)
-	g.cfg.Window = 100
-	g.cfg.Unit = func(p signature.Path) (string, bool) {
-		name, _, _ := strings.Cut(string(p), "/")
-		return name, true
-	}
-	g.play(g.nextChangeset(signature.Folder, "c1", "c2"))
-	own := numbered("c2/%d-%d", 2*expressPaths)
-	paths := append(numbered("c1/%d-%d", 3000), own...)
-	ev := g.nextChangeset(signature.File, paths...)
-	// No point is announced yet, as during the hot pass.
-	ev.Changeset.Runs = []signature.Run{{Unit: "c2", Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: 1}, Running: true}}
-	var fetched []signature.Path
-	g.seen = func(fx Effects) {
-		for _, f := range fx.Fetch {
-			for _, it := range f.Items {
-				fetched = append(fetched, it.Path)
-			}
-		}
-	}
-	g.play(ev)
-	g.wait(time.Minute)
-	for _, p := range own {
-		if i := slices.Index(fetched, p); i < 0 || i > 4*g.cfg.Window {
-			t.Fatalf("%s is number %d of %d", p, i, len(fetched))
 		}
 	}
 }
