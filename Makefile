@@ -18,13 +18,14 @@ export CGO_ENABLED := 0
 GCFLAGS := -dwarf=false -c=1
 export GOFLAGS := $(GOFLAGS) -trimpath -vet=off '-gcflags=all=$(GCFLAGS)'
 # What has no goroutine has no race: without the detector it is tested faster.
-PURE := ./node/replica ./node/lease ./signature/index ./transfer/message ./cmd/clsync/classic/getopt ./node/classic/keyfile \
+CORES := ./node/replica ./node/lease
+PURE := ./signature/index ./transfer/message ./cmd/clsync/classic/getopt ./node/classic/keyfile \
 	./node/classic/rsyncargs ./node/classic/sent ./node/config ./node/unit ./node/verdict ./packaging ./signature/rules
 # These begin first, or one of them would run alone at the end.
 SLOW := ./transfer/disk ./transfer/rsync ./transfer/session
 E2E := ./test/e2e ./test/cluster
 # There is memory enough for a collection every now and then: histories play twice as fast.
-build-all typecheck vet staticcheck unit simulation sim fuzz installed: export GOGC := 1000
+build-all typecheck vet staticcheck unit-cores unit-others simulation sim fuzz installed: export GOGC := 1000
 
 .PHONY: build
 build:
@@ -57,8 +58,8 @@ demo:
 # Many tests wait much of their time. What only computes gets the processor then, and reports at the end.
 .PHONY: test
 test: install-deps vet build
-	nice -n 19 $(MAKE) --no-print-directory staticcheck typecheck simulation >$(BIN)/computed.log 2>&1 & computing=$$!; \
-	failed=0; $(MAKE) --no-print-directory unit fuzz e2e classic crash lxc installed || failed=$$?; \
+	nice -n 19 $(MAKE) --no-print-directory staticcheck typecheck unit-cores simulation >$(BIN)/computed.log 2>&1 & computing=$$!; \
+	failed=0; $(MAKE) --no-print-directory unit-others fuzz e2e classic crash lxc installed || failed=$$?; \
 	wait $$computing || failed=$$?; cat $(BIN)/computed.log; exit $$failed
 
 .PHONY: lint vet staticcheck
@@ -85,10 +86,15 @@ vuln:
 	GOTOOLCHAIN=$$toolchain go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -db "file://$$db/data/osv" ./cmd/clsync
 
 # The packages by themselves.
-.PHONY: unit
-unit:
+.PHONY: unit unit-cores unit-others
+unit: unit-cores unit-others
+
+unit-cores:
+	go test -timeout 40m $(CORES)
+
+unit-others:
 	go test -timeout 15m $(PURE)
-	CGO_ENABLED=$(if $(RACE),1,0) go test $(RACE) -timeout 15m $(SLOW) $$(go list ./... | grep -v -e /test/e2e -e /test/cluster -e /test/classic -e /test/crash -e /test/lxc -e /test/install -e /test/sim $(PURE:.%=-e %$$))
+	CGO_ENABLED=$(if $(RACE),1,0) go test $(RACE) -timeout 15m $(SLOW) $$(go list ./... | grep -v -e /test/e2e -e /test/cluster -e /test/classic -e /test/crash -e /test/lxc -e /test/install -e /test/sim $(patsubst .%,-e %$$,$(CORES) $(PURE)))
 	go test -tags clocktest ./signature/clock
 
 # Histories of a cluster that is made up, on all cores: the fixed ones and some that

@@ -32,7 +32,9 @@ func each(t *testing.T, ways []string, test func(t *testing.T, monitor string)) 
 	t.Parallel()
 	for _, monitor := range ways {
 		t.Run(monitor, func(t *testing.T) {
-			t.Parallel()
+			if len(ways) > 1 { // this puts it behind all other tests, and a long one then runs alone at the end
+				t.Parallel()
+			}
 			test(t, monitor)
 		})
 	}
