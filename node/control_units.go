@@ -7,14 +7,16 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/node/tree"
 	"github.com/clsync/clsync/node/unit"
 )
 
 // Units returns the units of a tree, or of all.
 func (n *Node) Units(ctx context.Context, tree string) ([]control.Unit, error) {
-	n.awaitStarted(ctx)
+	n.awaitStarted(ctx, startWait, named(tree))
 	all := []control.Unit{}
 	found := false
 	for _, t := range n.running() {
@@ -54,7 +56,22 @@ func (n *Node) LastRun(ctx context.Context, tree, name string) (*control.UnitRun
 
 // treeOfUnit finds the tree that has a unit. If name is empty, exactly one tree must have it.
 func (n *Node) treeOfUnit(ctx context.Context, name string, u unit.Name) (*tree.Tree, error) {
-	n.awaitStarted(ctx)
+	mayHave := func(c config.Tree) bool { return named(name)(c) && c.Units.Names(u) }
+	n.awaitStarted(ctx, startWait, mayHave)
+	t, err := n.startedTreeOfUnit(ctx, name, u)
+	if err != nil && n.anyStarting(mayHave) { // nobody repeats the yield of a container's hook, and its lease would stay
+		n.awaitStarted(ctx, shell.PeerTimeout, mayHave)
+		return n.startedTreeOfUnit(ctx, name, u)
+	}
+	return t, err
+}
+
+// named selects the tree of that name, or with "" all.
+func named(name string) func(config.Tree) bool {
+	return func(c config.Tree) bool { return name == "" || name == c.Name }
+}
+
+func (n *Node) startedTreeOfUnit(ctx context.Context, name string, u unit.Name) (*tree.Tree, error) {
 	var have []*tree.Tree
 	for _, t := range n.running() {
 		if name != "" && t.Name != name || !t.Opened.Load() || !t.Config().Units.Names(u) {
@@ -77,7 +94,7 @@ func (n *Node) treeOfUnit(ctx context.Context, name string, u unit.Name) (*tree.
 		return have[0], nil
 	case 0:
 		for _, c := range n.Config().Trees {
-			if t := n.tree(c.Name); (name == "" || name == c.Name) && c.Units.Names(u) && (t == nil || !t.Opened.Load()) {
+			if t := n.tree(c.Name); named(name)(c) && c.Units.Names(u) && (t == nil || !t.Opened.Load()) {
 				return nil, fmt.Errorf("%w: tree %s does not run yet; see: clsync status", control.ErrRefused, c.Name)
 			}
 		}

@@ -48,6 +48,14 @@ func (n *Node) partnerNamed(to string) signature.NodeID {
 	return peer
 }
 
+// IsPartner reports whether a node is connected, and can replicate with this one.
+func (n *Node) IsPartner(id signature.NodeID) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	p := n.peers[id]
+	return p != nil && p.connected && p.incompatible == nil && !p.observer
+}
+
 // Voter returns the connected node of that name, if it speaks our lease protocol.
 func (n *Node) Voter(name string) (signature.NodeID, bool) {
 	n.mu.Lock()

@@ -112,6 +112,10 @@ func (n *Node) frame(ev session.Frame) {
 	if incompatible {
 		return
 	}
+	if ev.Type == message.TypePulse {
+		n.receivePulse(ev)
+		return
+	}
 	name, err := message.TreeOf(ev.Payload)
 	if err != nil {
 		n.Expel(ev.From, err)

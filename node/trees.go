@@ -98,24 +98,24 @@ func (n *Node) runningLocked() []*tree.Tree {
 	return all
 }
 
-// startWait is how long a command waits for trees that are opening their index.
+// startWait is how long a command waits for trees that are opening their index, unless it cannot do without them.
 const startWait = 5 * time.Second
 
-// awaitStarted keeps a command that follows a restart from taking a tree's units for absent. It does not
+// awaitStarted keeps a command that follows a restart from taking the units of some trees for absent. It does not
 // wait for a tree that has failed.
-func (n *Node) awaitStarted(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, startWait)
+func (n *Node) awaitStarted(ctx context.Context, most time.Duration, wanted func(config.Tree) bool) {
+	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
-	for n.anyStarting() && ctx.Err() == nil {
+	for n.anyStarting(wanted) && ctx.Err() == nil {
 		shell.Sleep(ctx, 10*time.Millisecond)
 	}
 }
 
-func (n *Node) anyStarting() bool {
+func (n *Node) anyStarting(wanted func(config.Tree) bool) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, c := range n.cfg.Trees {
-		if s := n.trees[c.Name]; s == nil || s.err == nil && (s.tree == nil || !s.tree.Opened.Load()) {
+		if s := n.trees[c.Name]; wanted(c) && (s == nil || s.err == nil && (s.tree == nil || !s.tree.Opened.Load())) {
 			return true
 		}
 	}

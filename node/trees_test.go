@@ -24,7 +24,7 @@ func TestCommandsWaitOnlyForTreesThatStart(t *testing.T) {
 		{"failed, and tried again", &slot{tree: opening, err: errors.New("no state folder")}, false},
 	} {
 		n := Node{cfg: &config.Config{Trees: []config.Tree{{Name: "data"}}}, trees: map[string]*slot{"data": tt.slot}}
-		if got := n.anyStarting(); got != tt.starting {
+		if got := n.anyStarting(named("")); got != tt.starting {
 			t.Errorf("%s: starting is %v", tt.name, got)
 		}
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
-	"github.com/clsync/clsync/transfer/message"
 )
 
 // A pendingClaim is a granted lease whose workload may not start yet, because the unit is still catching up.
@@ -27,10 +26,9 @@ type pendingClaim struct {
 }
 
 const (
-	// gatherTimeout is how long the previous holder may take to end its term.
-	gatherTimeout = 10 * time.Second
 	// stallTimeout is how long a claim waits without progress before it does without the remaining changes.
 	stallTimeout = 10 * time.Second
+	stallCheck   = time.Second
 	recheckEvery = 5 * time.Millisecond
 )
 
@@ -149,11 +147,18 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) err
 	if err != nil {
 		return err
 	}
-	k, err := us.gather(ctx, u, how.from)
+	peers, err := us.tree.ConnectedPeers(ctx)
 	if err != nil {
 		return err
 	}
-	for advanced := clock.Now(); ; {
+	if slices.Contains(peers, how.from) { // it has all of the unit, which stands frozen
+		peers = []signature.NodeID{how.from}
+	}
+	k, peers, err := us.gather(ctx, u, peers)
+	if err != nil {
+		return err
+	}
+	for checked, stalled := clock.SinceBoot(), time.Duration(0); ; {
 		now, err := us.progress(ctx, u, k)
 		if err == nil && now.branch != last.branch { // a new branch brings all its versions with it
 			last = now
@@ -164,10 +169,17 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) err
 		if err != nil || now.done() || how.frozen && now.known {
 			return err
 		}
-		if now != last || now.working {
-			last, advanced = now, clock.Now()
-		} else if time.Since(advanced) > stallTimeout {
+		switch {
+		case now != last || now.working:
+			last, checked, stalled = now, clock.SinceBoot(), 0
+		case stalled >= stallTimeout:
 			return now.mayStartStalled(us, u)
+		case clock.SinceBoot()-checked >= stallCheck:
+			// A long step of a loop, ours or a peer's, is no standstill. So only the time between their answers counts.
+			if _, peers, err = us.gather(ctx, u, peers); err != nil {
+				return err
+			}
+			checked, stalled = clock.SinceBoot(), stalled+stallCheck
 		}
 		if why := us.WhyBlockedNow(ctx, u); why != "" && !how.frozen {
 			return fmt.Errorf("%w: %d paths of %s that others changed cannot land here: %s", control.ErrRefused, now.left, u.Quote(), why)
@@ -217,97 +229,4 @@ func (us *Units) progress(ctx context.Context, u unit.Name, k signature.VersionV
 		l.split, l.undecided = us.tree.Core().SplitWaits(string(u))
 	})
 	return l, err
-}
-
-// headTimeout bounds AwaitHeads, since a node that no longer has the tree sends no head.
-const headTimeout = time.Second
-
-// AwaitHeads waits until every node that has the tree and is connected has sent its head: a session
-// may have begun this very moment, with the node that held the unit last.
-func (us *Units) AwaitHeads(ctx context.Context) error {
-	for end := clock.SinceBoot() + headTimeout; ; {
-		waits := false
-		if err := us.tree.Call(ctx, func() {
-			peers := us.tree.Peers()
-			for id := range us.tree.Core().Members() {
-				waits = waits || peers[id].Connected && !peers[id].Open
-			}
-		}); err != nil || !waits || clock.SinceBoot() >= end {
-			return err
-		}
-		if !shell.Sleep(ctx, recheckEvery) {
-			return context.Cause(ctx)
-		}
-	}
-}
-
-// gather returns the join of the known vectors of this node and all connected ones. A node that hands the unit
-// over has all of it, and the unit stands frozen. So then no other is asked.
-func (us *Units) gather(ctx context.Context, u unit.Name, from signature.NodeID) (signature.VersionVector, error) {
-	if err := us.AwaitHeads(ctx); err != nil {
-		return nil, err
-	}
-	peers, err := us.tree.OpenPeers(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if slices.Contains(peers, from) {
-		peers = []signature.NodeID{from}
-	}
-	type answer struct {
-		k   signature.VersionVector
-		err error
-	}
-	answers := make(chan answer, len(peers))
-	for _, id := range peers {
-		go func() {
-			r, err := us.askUntil(ctx, id, message.Ask{Verb: message.Knows, Unit: string(u)}, gatherTimeout)
-			switch {
-			case err != nil: // do with what the others know of its changes
-				us.tree.Log.Warn("a node does not say what it knows of a unit that is claimed here", "unit", u.Quote(), "peer", us.tree.Node.PeerName(id), "err", err)
-				answers <- answer{}
-			case !r.Yes:
-				answers <- answer{err: fmt.Errorf("%w: %s", control.ErrRefused, r.Text)}
-			default:
-				k, err := message.DecodeKnown(r.Body)
-				answers <- answer{k, err}
-			}
-		}()
-	}
-	k := signature.VersionVector{}
-	for range peers {
-		a := <-answers
-		k.Join(a.k)
-		err = errors.Join(err, a.err)
-	}
-	return k, errors.Join(err, us.tree.Call(ctx, func() { k.Join(us.tree.Core().Known()) }))
-}
-
-// askUntil repeats a question until the peer says yes or most has passed. A stalled peer may soon go on.
-func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.Ask, most time.Duration) (message.Reply, error) {
-	for end := clock.SinceBoot() + most; ; {
-		q.Timeout = max(0, min(shell.AskTimeout, end-clock.SinceBoot()))
-		r, err := us.tree.AskUnlessSilent(ctx, id, q)
-		if err != nil && !errors.Is(err, shell.ErrStalled) || r.Yes || clock.SinceBoot() >= end {
-			return r, err
-		}
-		if !shell.Sleep(ctx, shell.AskPause) {
-			return r, context.Cause(ctx)
-		}
-	}
-}
-
-// KnownAfterTerm returns the known vector for a peer that claims a unit. It first waits for this
-// node's own term to end, so that the vector covers all changes of that term.
-func (us *Units) KnownAfterTerm(ctx context.Context, u unit.Name) (k signature.VersionVector, err error) {
-	for us.LeaseHeld(u) {
-		if why := us.whyNoRoot(); why != nil && us.Leases.awaitsRecording(us.leaseKey(u)) {
-			return nil, fmt.Errorf("%w%w", shell.ErrStalled, why)
-		}
-		if !shell.Sleep(ctx, recheckEvery) {
-			return nil, fmt.Errorf("%s may still run on %s, which held it before: end it there, and then: clsync units yield %s", u.Quote(), us.tree.Node.Name(), u.ShellWord())
-		}
-	}
-	err = us.tree.Call(ctx, func() { k = us.tree.Core().Known().Clone() })
-	return k, err
 }

@@ -20,6 +20,9 @@ const runsTimeout = 30 * time.Second
 
 // RunsOn asks a peer whether it runs a unit. An error means that this is not known.
 func (us *Units) RunsOn(ctx context.Context, u unit.Name, id signature.NodeID) (bool, error) {
+	if err := us.tree.AwaitOpen(ctx, id); err != nil { // a workload goes on when its tree fails
+		return false, us.errMayRun(u, id, err)
+	}
 	r, err := us.tree.Ask(ctx, id, message.Ask{Verb: message.Runs, Unit: string(u), Timeout: runsTimeout})
 	if err == nil && !r.Yes && r.Text != ErrNotRunning.Error() && !strings.HasPrefix(r.Text, us.tree.Node.KnownName(id)+message.HasNoUnit) {
 		err = errors.New(r.Text)
@@ -34,36 +37,12 @@ func (us *Units) errMayRun(u unit.Name, on signature.NodeID, why error) error {
 	return fmt.Errorf("%s %w on %s, which cannot tell: %w. Look at clsync status there", u.Quote(), ErrMayRun, us.tree.Node.KnownName(on), why)
 }
 
-// connected returns the connected nodes that have the tree: those that can be asked, and those on which it has not started.
-func (us *Units) connected(ctx context.Context) (open, unstarted []signature.NodeID, err error) {
-	if err := us.AwaitHeads(ctx); err != nil {
-		return nil, nil, err
-	}
-	var o, m []signature.NodeID // a call that was given up may still write to them
-	if err := us.tree.Call(ctx, func() {
-		members := us.tree.Core().Members()
-		for id, p := range us.tree.Peers() {
-			if _, member := members[id]; p.Open {
-				o = append(o, id)
-			} else if p.Connected && member {
-				m = append(m, id)
-			}
-		}
-	}); err != nil {
-		return nil, nil, err
-	}
-	return o, m, nil
-}
-
 // Runner returns a peer that says that it runs a unit; zero: all say that they do not. They are asked together, so
 // that a silent one does not delay the yes of another.
 func (us *Units) Runner(ctx context.Context, u unit.Name) (signature.NodeID, error) {
-	peers, unstarted, err := us.connected(ctx)
+	peers, err := us.tree.ConnectedPeers(ctx)
 	if err != nil {
 		return signature.NodeID{}, err
-	}
-	if len(unstarted) > 0 { // a workload goes on when its tree fails
-		err = us.errMayRun(u, unstarted[0], errors.New("the tree has not started there"))
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

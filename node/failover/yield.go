@@ -171,11 +171,11 @@ const yieldTimeout = 30 * time.Second
 // awaitAppliedElsewhere waits until one peer has applied all that k covers of a unit, since this node
 // may be about to shut down. It returns that peer's name, or "" if none did.
 func (us *Units) awaitAppliedElsewhere(ctx context.Context, u unit.Name, k signature.VersionVector) (string, error) {
-	peers, err := us.tree.OpenPeers(ctx)
+	peers, err := us.tree.ConnectedPeers(ctx)
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
 	defer cancel()
 	answers := make(chan string, len(peers))
 	for _, id := range peers {

@@ -31,7 +31,9 @@ type Node interface {
 	PeerName(signature.NodeID) string
 	KnownName(signature.NodeID) string
 	IsFirstRelease(signature.NodeID) bool
+	IsPartner(signature.NodeID) bool
 	IntroduceAll()
+	AskPulse(to signature.NodeID, tree string)
 }
 
 // ErrProtocol ends the session of a peer that breaks the protocol.

@@ -3,14 +3,12 @@ package shell
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/transfer/message"
 )
@@ -42,7 +40,7 @@ func (p *twoPeers) Ask(ctx context.Context, to signature.NodeID, _ message.Ask) 
 func TestSilentPeerIsGivenUpOnceAndDelaysNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const units = 60 // their line for the sound peer is longer than silenceTimeout
-		tree := NewTree(new(twoPeers), nil, new(config.Tree), slog.New(slog.DiscardHandler))
+		tree := newPeerTree(new(twoPeers), &pulsing{})
 		q, began := message.Ask{Verb: message.Knows}, time.Now()
 		for range askSlots { // points, which wait longer
 			go tree.RequestInTurn(t.Context(), hung, q)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/index"
 )
 
 // A step for millions of paths may take longer than systemd's watchdog waits. If the daemon were killed for
@@ -40,4 +41,16 @@ func (t *Tree) worksSince(before uint64) bool {
 	t.silent.CompareAndSwap(nil, &now)
 	since := t.silent.Load()
 	return since == nil || t.index.Operations() != before && now.Sub(*since) < longestStep
+}
+
+// Pulse returns a count that changes while the tree works on its index, or opens it. It is never 0.
+func (t *Tree) Pulse() uint64 {
+	count := uint64(1)
+	if t.hasIndex.Load() {
+		count += t.index.Operations()
+	}
+	if !t.Opened.Load() {
+		count += index.VerifyReads()
+	}
+	return count
 }

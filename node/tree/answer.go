@@ -96,7 +96,7 @@ func (t *Tree) answer(untimed context.Context, from signature.NodeID, q message.
 		}
 		return t.Units.TakeOver(ctx, u, from)
 	case message.Knows:
-		k, err := t.Units.KnownAfterTerm(ctx, u)
+		k, err := t.Units.KnownAfterTerm(untimed, u, q.Timeout)
 		return message.EncodeKnown(k), err
 	case message.Pin:
 		var id signature.Case

@@ -12,6 +12,7 @@ import (
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/session"
 )
 
 // maxAsked bounds the open questions of one node to another. The protocol forbids more.
@@ -35,6 +36,7 @@ type asks struct {
 type question struct {
 	id   uint64
 	to   signature.NodeID
+	verb message.Verb
 	late *time.Timer
 
 	closed chan struct{} // once reply and err are set
@@ -56,7 +58,7 @@ func (a *asks) slotsOf(to signature.NodeID) chan struct{} {
 }
 
 // begin opens a question, which is closed after timeout at the latest. While the peer has too many, it waits, also up to timeout.
-func (a *asks) begin(ctx context.Context, to signature.NodeID, timeout time.Duration) (*question, error) {
+func (a *asks) begin(ctx context.Context, to signature.NodeID, verb message.Verb, timeout time.Duration) (*question, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errTooMany)
 	defer cancel()
 	select {
@@ -67,7 +69,7 @@ func (a *asks) begin(ctx context.Context, to signature.NodeID, timeout time.Dura
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.last++
-	q := &question{id: a.last, to: to, closed: make(chan struct{})}
+	q := &question{id: a.last, to: to, verb: verb, closed: make(chan struct{})}
 	q.late = time.AfterFunc(timeout, func() { a.end(to, message.Reply{ID: q.id}, errLate) })
 	a.open[q.id] = q
 	return q, nil
@@ -80,6 +82,23 @@ func (a *asks) end(from signature.NodeID, r message.Reply, err error) {
 	if q := a.open[r.ID]; q != nil && q.to == from {
 		a.close(q, r, err)
 	}
+}
+
+// endEarly is end for the reply to a claim's question, which needs no earlier frame to be handled. It reports whether f
+// was one. Behind a long step of our own loop, the peer would pass for silent.
+func (a *asks) endEarly(f session.Frame) bool {
+	if f.Type != message.TypeReply {
+		return false
+	}
+	r, err := message.DecodeReply(f.Payload)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	q := a.open[r.ID]
+	if err != nil || q == nil || q.to != f.From || q.verb != message.Knows {
+		return false
+	}
+	a.close(q, r, nil)
+	return true
 }
 
 // abandon closes the questions to a disconnected peer.
@@ -113,7 +132,7 @@ func (q *question) wait(ctx context.Context) (message.Reply, error) {
 // Ask sends a question to a peer and waits for the reply, up to the question's timeout plus shell.PeerTimeout. After
 // an error the peer may or may not have done what was asked.
 func (t *Tree) Ask(ctx context.Context, to signature.NodeID, ask message.Ask) (message.Reply, error) {
-	q, err := t.asks.begin(ctx, to, ask.Timeout+shell.PeerTimeout)
+	q, err := t.asks.begin(ctx, to, ask.Verb, ask.Timeout+shell.PeerTimeout)
 	if err != nil {
 		return message.Reply{}, fmt.Errorf("ask %s: %w", t.node.PeerName(to), err)
 	}

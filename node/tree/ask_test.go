@@ -9,6 +9,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/session"
 )
 
 // The peer counts a question until it has replied, and ends the session at one too many. All times are virtual.
@@ -32,7 +33,7 @@ func TestQuestionThatWasGivenUpStillCounts(t *testing.T) {
 				giveUp()
 				var last *question
 				for range maxAsked {
-					q, err := a.begin(t.Context(), busy, time.Hour)
+					q, err := a.begin(t.Context(), busy, message.Applied, time.Hour)
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -42,14 +43,33 @@ func TestQuestionThatWasGivenUpStillCounts(t *testing.T) {
 					last = q
 				}
 				began := time.Now()
-				if _, err := a.begin(t.Context(), other, time.Hour); err != nil {
+				if _, err := a.begin(t.Context(), other, message.Applied, time.Hour); err != nil {
 					t.Fatal("a busy peer delays another: ", err)
 				}
 				c.meanwhile(&a, last.id)
-				if _, err := a.begin(t.Context(), busy, time.Minute); !errors.Is(err, c.err) || time.Since(began) != c.after {
+				if _, err := a.begin(t.Context(), busy, message.Applied, time.Minute); !errors.Is(err, c.err) || time.Since(began) != c.after {
 					t.Errorf("one more: %v after %v", err, time.Since(began))
 				}
 			})
 		})
+	}
+}
+
+func TestOnlyTheReplyToAClaimPassesTheLoop(t *testing.T) {
+	asked, other := signature.NodeID{1}, signature.NodeID{2}
+	for _, c := range []struct {
+		verb   message.Verb
+		from   signature.NodeID
+		passes bool
+	}{{message.Knows, asked, true}, {message.Knows, other, false}, {message.Applied, asked, false}} {
+		tree := Tree{frames: newFrameQueue()}
+		q, err := tree.asks.begin(t.Context(), asked, c.verb, time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tree.Receive(session.Frame{From: c.from, Type: message.TypeReply, Payload: message.Reply{Tree: "t", ID: q.id, Yes: true}.Encode()})
+		if _, queued := tree.frames.pop(); q.reply.Yes != c.passes || queued == c.passes {
+			t.Errorf("%+v: answered %v, queued %v", c, q.reply.Yes, queued)
+		}
 	}
 }

@@ -34,7 +34,7 @@ func (t *Tree) PeerDown(id signature.NodeID) { t.frames.push(inbound{from: id, d
 
 // Receive queues a frame for the loop. Only the node's router calls it.
 func (t *Tree) Receive(f session.Frame) {
-	if !t.replyIfStalled(f) {
+	if !t.replyIfStalled(f) && !t.asks.endEarly(f) {
 		t.frames.push(inbound{from: f.From, typ: f.Type, payload: f.Payload, session: f.Session})
 	}
 }

@@ -34,6 +34,7 @@ func (t *Tree) openIndex() error {
 	if err != nil {
 		return err
 	}
+	t.hasIndex.Store(true)
 	continuous := t.index.Found().Continuous
 	if continuous && t.proof != nil {
 		if continuous, err = t.proof.Proves(t.index.Meta().Actor, t.index.Generation()); err != nil {

@@ -68,6 +68,7 @@ type Tree struct {
 	jobsDone, loopDone chan struct{}  // closed when those goroutines have ended
 	background         errgroup.Group // all of them end with the context of Run
 	asks               asks
+	hasIndex           atomic.Bool                  // long before Opened
 	writeProblem       atomic.Pointer[string]       // why the index cannot be written
 	lastStatus         atomic.Pointer[control.Tree] // as last reported
 	silent             atomic.Pointer[time.Time]    // since when the loop was found not to answer; nil once it has ended a step

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"sync/atomic"
 )
 
 // bbolt trusts its file: a damaged page makes it panic, a shortened file kills the
@@ -39,6 +40,11 @@ const (
 
 // native is the byte order that bbolt writes: the machine's own.
 var native = binary.NativeEndian
+
+var verifyReads atomic.Uint64
+
+// VerifyReads grows while this process verifies any file. It shows the progress of Open, before there is a Store to ask.
+func VerifyReads() uint64 { return verifyReads.Load() }
 
 // A survey is what verify learned of a sound file.
 type survey struct {
@@ -214,6 +220,7 @@ func (v *verifier) read(id uint64, depth int) ([]byte, error) {
 	if id < 2 || id >= v.high || depth >= maxDepth {
 		return nil, damage("page %d of %d at depth %d", id, v.high, depth)
 	}
+	verifyReads.Add(1)
 	b := v.grow(depth, v.page)
 	if _, err := v.r.ReadAt(b, int64(id)*v.page); err != nil {
 		return nil, err

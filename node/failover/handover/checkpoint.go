@@ -3,6 +3,7 @@ package handover
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/clsync/clsync/node/shell"
@@ -37,9 +38,10 @@ func (ops *Operations) mayCheckpoint(ctx context.Context, u unit.Name) ([]signat
 			return nil, errors.Join(err, ops.units.RunsElsewhere(ctx, u, "checkpoint "+u.ShellWord()))
 		}
 	}
-	peers, err := ops.tree.OpenPeers(ctx)
+	peers, err := ops.tree.ConnectedPeers(ctx)
+	peers = slices.DeleteFunc(peers, func(id signature.NodeID) bool { return ops.tree.AwaitOpen(ctx, id) != nil })
 	if err == nil && len(peers) == 0 {
-		err = errors.New("no peer is connected: there is nobody to keep a checkpoint")
+		err = errors.New("no peer is connected, or the tree has not started on any: there is nobody to keep a checkpoint")
 	}
 	return peers, err
 }

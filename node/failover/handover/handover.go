@@ -38,11 +38,11 @@ func (ops *Operations) HandOver(ctx context.Context, u unit.Name, to string, pee
 	if peer.IsZero() {
 		return fmt.Errorf("%w: no node %q is connected; see: clsync nodes list", control.ErrRefused, to)
 	}
-	if err := ops.units.AwaitHeads(ctx); err != nil {
-		return err
-	}
-	if open, err := ops.tree.OpenPeers(ctx); err != nil || !slices.Contains(open, peer) {
+	if peers, err := ops.tree.ConnectedPeers(ctx); err != nil || !slices.Contains(peers, peer) {
 		return errors.Join(err, fmt.Errorf("%w: %s does not have tree %s", control.ErrRefused, to, ops.tree.Name))
+	}
+	if err := ops.tree.AwaitOpen(ctx, peer); err != nil {
+		return fmt.Errorf("%w: %s cannot take it over: %w. Look at clsync status there", control.ErrRefused, to, err)
 	}
 	if dry {
 		return shell.Refused((&operation{ops: ops, unit: u, peer: peer}).mayHandOver(ctx))

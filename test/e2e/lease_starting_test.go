@@ -1,0 +1,82 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature/index"
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// startSlowly starts a node and connects it with a peer. Its index opens only so long after that, like a large one.
+func (l *leased) startSlowly(n, peer *cluster.Node, after time.Duration) {
+	l.t.Helper()
+	f, err := os.Open(filepath.Join(n.State(), "trees", "data", index.FileName))
+	must(l.t, err)
+	l.t.Cleanup(func() { f.Close() })
+	_, err = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK) // whoever opens it for writing waits
+	must(l.t, err)
+	n.Start()
+	l.Until("it is connected", wait, func() string {
+		for _, p := range peer.Status().Peers {
+			if p.Name == n.Name && p.Connected {
+				return ""
+			}
+		}
+		return "not yet"
+	})
+	time.AfterFunc(after, func() { f.Close() })
+}
+
+// A node that has just booted is connected long before a large tree runs there. It must not pass for one without the tree.
+func TestStartingTreeIsAwaited_I2(t *testing.T) {
+	t.Parallel()
+	const opening = 3 * time.Second
+	l := newLeased(t, 3, 1, `point_interval = "0s"`)
+	a, b := l.Nodes[0], l.Nodes[1]
+	end := func(n *cluster.Node, last string) {
+		must(t, put(n, "c1/file", last))
+		must(t, os.Remove(l.note(n, "runs")))
+	}
+	has := func(n *cluster.Node, want string) {
+		t.Helper()
+		if got, err := os.ReadFile(n.Path("c1", "file")); string(got) != want {
+			t.Fatalf("%s has %q, not %q: %v", n.Name, got, want, err)
+		}
+	}
+	l.claim(a, "--wait", "60s")
+
+	b.Stop()
+	end(a, "for a claim")
+	l.says(a, "NOT ALL OF IT", "units", "yield", "c1")
+	a.Stop()
+	b.Start()
+	l.Until("b would get the lease", wait, func() string {
+		if _, err := b.Clsync("units", "claim", "c1", "--dry-run"); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	l.startSlowly(a, b, opening)
+	l.claim(b, "--wait", "60s")
+	has(b, "for a claim")
+
+	a.Stop()
+	l.startSlowly(a, b, opening)
+	l.says(b, "total", "units", "handover", "c1", "a")
+
+	b.Stop()
+	end(a, "for a yield")
+	l.startSlowly(b, a, opening)
+	l.says(a, "all of it is on b", "units", "yield", "c1")
+	has(b, "for a yield")
+
+	l.claim(b, "--wait", "60s")
+	b.Stop()
+	l.startSlowly(b, a, 2*opening) // other commands wait for 5 s
+	l.says(b, "c1", "units", "yield", "c1", "--stopped")
+}
