@@ -33,6 +33,11 @@ func (m *Maker) make(ctx context.Context) error {
 		return err
 	}
 	m.locked(func() { m.asked, m.branch = peers, branch })
+	if !ps.tree.Scanned.Load() { // or all that changed while the daemon was down would be copied during the freeze
+		if _, err := ps.units.RecordChanges(ctx, m.unit, false); err != nil {
+			return err
+		}
+	}
 	base, err := m.newBaseline(ctx)
 	if err != nil {
 		return err

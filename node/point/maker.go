@@ -28,6 +28,7 @@ type Maker struct {
 	// changing is locked from asking whether the unit runs until the core has the answer.
 	changing  sync.Mutex
 	active    atomic.Bool   // the core was told that it runs
+	recorded  atomic.Bool   // by RecordLast, so that a start needs no scan of the whole tree
 	watched   bool          // it has a goroutine; guarded by changing
 	muteUntil time.Duration // the hook timed out and is not asked until then; likewise
 
@@ -81,7 +82,7 @@ func (m *Maker) noticeStart(ctx context.Context) {
 	if m.ps.tree.Config().Lease {
 		m.ps.units.PostAuthority(ctx, string(m.unit))
 	}
-	m.ps.tree.Post(ctx, replica.Started{Unit: string(m.unit), Fresh: m.ps.tree.Scanned.Load(), Interval: m.WantedInterval()})
+	m.ps.tree.Post(ctx, replica.Started{Unit: string(m.unit), Fresh: m.ps.tree.Scanned.Load() || m.recorded.Load(), Interval: m.WantedInterval()})
 	m.locked(func() { m.safe = clock.Now() })
 	m.activate(ctx)
 }
@@ -158,7 +159,8 @@ func (m *Maker) untilDue(ctx context.Context) (time.Duration, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.asked = slices.DeleteFunc(m.asked, func(id signature.NodeID) bool { return !slices.Contains(peers, id) })
-	if err != nil || len(peers) == 0 || !m.ps.tree.Scanned.Load() {
+	scanning := !m.ps.tree.Scanned.Load() && clock.SinceBoot()-m.ps.began < m.WantedInterval() // after that the unit gets its own scan
+	if err != nil || len(peers) == 0 || scanning {
 		return runsEvery, err
 	}
 	due := max(m.pace.Due(m.WantedInterval())-m.lead, m.pace.Earliest())
@@ -187,11 +189,26 @@ func (m *Maker) noticeStop(ctx context.Context) error {
 	if err := m.reread(ctx); err != nil {
 		return err
 	}
+	// The scan of a large unit outlasts several questions to the hook.
+	recording, cancel := context.WithCancel(ctx)
+	recorded := make(chan error, 1)
+	var recorder sync.WaitGroup
+	defer recorder.Wait()
+	defer cancel()
+	recorder.Go(func() {
+		_, err := m.ps.units.RecordChanges(recording, m.unit, true)
+		recorded <- err
+	})
 	for began := clock.SinceBoot(); ctx.Err() == nil; {
-		limited, cancel := context.WithTimeout(ctx, runsEvery)
-		_, unsettled := m.ps.units.RecordChanges(limited, m.unit, true)
-		cancel()
-		done := unsettled == nil || m.ps.whyOff() != "" || !m.mayStillSettle(ctx, clock.SinceBoot()-began)
+		done := true
+		select {
+		case err := <-recorded:
+			if err != nil {
+				return err
+			}
+		case <-time.After(runsEvery):
+			done = m.ps.whyOff() != "" || !m.mayStillSettle(ctx, clock.SinceBoot()-began)
+		}
 		m.changing.Lock()
 		runs, _, err := m.runs(ctx) // it may have been started again
 		over := err != nil || runs
@@ -247,6 +264,7 @@ func (m *Maker) RecordLast(ctx context.Context) (k signature.VersionVector, err 
 	if k, err = m.ps.units.RecordChanges(ctx, m.unit, true); err != nil {
 		return nil, err
 	}
+	m.recorded.Store(true)
 	return k, m.Stopped(ctx)
 }
 

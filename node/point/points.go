@@ -31,6 +31,7 @@ type Points struct {
 	root  *root.Disk
 	hooks *workload.Hooks
 	units Units
+	began time.Duration // since boot
 
 	Staged  []disk.StagedFile // contents of the points that a restart interrupted; set by Resume
 	saved   uint64            // Core.PointsChanged as of the last Save; owned by the loop
@@ -42,7 +43,7 @@ type Points struct {
 
 // New returns the Points of a tree.
 func New(t *shell.Tree, dk *root.Disk, hooks *workload.Hooks, units Units) *Points {
-	return &Points{tree: t, root: dk, hooks: hooks, units: units, makers: map[unit.Name]*Maker{}}
+	return &Points{tree: t, root: dk, hooks: hooks, units: units, began: clock.SinceBoot(), makers: map[unit.Name]*Maker{}}
 }
 
 const (

@@ -295,7 +295,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.peers.planChangesets(now, fx, &wake)
 	c.peers.planRelayRequest(now, fx, &wake)
 	c.peers.noteLags(now)
-	c.inspector.planScan(fx)
+	c.inspector.planScan(now, fx, &wake)
 	c.points.noteIdle()
 	c.renames.plan(now, fx, &wake)
 	if c.headsDue {

@@ -26,7 +26,7 @@ type Effects struct {
 	AskRelay      []signature.NodeID // peers that are to send their next changeset now
 	Inspect       []InspectTask
 	Scans         []signature.Path // one scan, beneath each of these; the root comes alone
-	ExpressScans  []signature.Path // another, which runs beside it
+	ExpressScans  []signature.Path // another, which runs beside it; see MaxExpressScans
 	Store         []StoreTask
 	Apply         []ApplyTask // one batch, in this order, and after any earlier one
 	Decide        []DecideTask

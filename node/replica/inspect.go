@@ -36,10 +36,10 @@ type inspector struct {
 	recheckAt time.Time                // of the latest round; see recheckUnsettled
 
 	scans        scanQueue
-	expressScans scanQueue
+	expressScans expressQueues
 	passedAt     time.Time               // see nextBatch
 	hurriedAt    time.Time               // see batchSize
-	awaited      map[signature.Path]bool // see Await
+	awaited      map[signature.Path]int  // by how many; see Await
 	listed       map[signature.Path]bool // new folders that a scan has read, until they are inspected
 	firstScan    firstScan
 	mismatch     mismatch
@@ -62,8 +62,8 @@ func newInspector(c *Core, s Start) *inspector {
 		floods:          map[signature.Path]flood{},
 		quiesced:        map[signature.Path]bool{},
 		scans:           newScanQueue(),
-		expressScans:    newScanQueue(),
-		awaited:         map[signature.Path]bool{},
+		expressScans:    expressQueues{},
+		awaited:         map[signature.Path]int{},
 		listed:          map[signature.Path]bool{},
 		firstScan:       firstScan{running: s.Unscanned || s.Mismatch != (signature.Mismatch{})},
 		mismatch:        newMismatch(s.Mismatch),

@@ -11,8 +11,8 @@ import (
 // A point or handover waits until all changes of its unit are recorded, and the workload may be frozen meanwhile. A neighbour's
 // backlog may take minutes. So the unit's scans, inspections and deletions pass it (I12).
 
-// Await with On is a deep hint for a unit's folder. Until it is off again, scans in that folder are express: they
-// have a second queue, which runs beside the first.
+// Await with On is a deep hint for a unit's folder. Until each is off again, scans in that folder are express: they
+// have a queue of their own, which runs beside the tree's.
 type Await struct {
 	Folder signature.Path
 	On     bool
@@ -22,45 +22,50 @@ func (Await) event() {}
 
 func (in *inspector) await(now time.Time, ev Await) {
 	if !ev.On {
-		delete(in.awaited, ev.Folder)
+		in.points.noteSettled(ev.Folder)
+		if in.awaited[ev.Folder]--; in.awaited[ev.Folder] <= 0 {
+			delete(in.awaited, ev.Folder)
+		}
 		return
 	}
 	if ev.Folder != "" { // the root has no neighbours
-		in.awaited[ev.Folder] = true
+		in.awaited[ev.Folder]++
 	}
 	in.hinted(now, Hinted{Paths: []signature.Path{ev.Folder}, Deep: true})
 }
 
 // queueFor returns the queue that a scan of p goes into.
 func (in *inspector) queueFor(p signature.Path) *scanQueue {
-	if _, ok := folderAbove(in.awaited, p); ok {
-		return &in.expressScans
+	if dir, ok := folderAbove(in.awaited, p); ok {
+		return in.expressScans.ensure(dir)
 	}
 	return &in.scans
 }
 
 // scanAwaitedBeneath does for the awaited folders what a scan of p would do for them later.
 func (in *inspector) scanAwaitedBeneath(p signature.Path) {
-	for _, dir := range slices.Sorted(maps.Keys(in.awaited)) {
+	for dir := range in.awaited {
 		if dir != p && within(dir, p) {
-			in.expressScans.add(dir)
+			in.expressScans.ensure(dir).add(dir)
 		}
 	}
 }
 
-// scansLeftFor counts the scans that may find something in a folder. What the first scan finds
-// elsewhere may decide what is recorded there.
+// scansLeftFor counts the scans that may find something in a folder. While the index does not know the disk, what is
+// found elsewhere may decide what is recorded there.
 func (in *inspector) scansLeftFor(dir signature.Path) int {
-	if !in.awaited[dir] || !in.scannedTree || in.firstScan.running {
+	if in.awaited[dir] == 0 || in.firstScan.running {
 		return in.scansLeft()
 	}
-	return in.expressScans.leftWithin(dir)
+	return in.expressScans.leftIn(dir)
 }
 
 // urgentFolders returns those that are awaited or quiesced, and have neighbours.
 func (in *inspector) urgentFolders() map[signature.Path]bool {
-	folders := maps.Clone(in.awaited)
-	maps.Copy(folders, in.quiesced)
+	folders := maps.Clone(in.quiesced)
+	for dir := range in.awaited {
+		folders[dir] = true
+	}
 	delete(folders, "")
 	return folders
 }
@@ -158,7 +163,7 @@ func (in *inspector) awaitedDeletions(now time.Time, wake *wakeup) (all []deadli
 
 // mayFindNewNames reports whether an express scan or an inspection is due or running in a folder.
 func (in *inspector) mayFindNewNames(dir signature.Path) bool {
-	return len(in.dueWithin(dir, 1))+in.expressScans.leftWithin(dir)+countWithin(in.running, dir) > 0
+	return len(in.dueWithin(dir, 1))+in.expressScans.leftIn(dir)+countWithin(in.running, dir) > 0
 }
 
 // fitOneFetch reports whether that holds for some vanished paths and all beneath them. An unlinked file needs none.

@@ -13,7 +13,7 @@ func deepHint(paths ...signature.Path) Hinted { return Hinted{Paths: paths, Deep
 func besideAScan(b unitBench) {
 	b.step(deepHint("c1"))
 	b.step(Await{Folder: "c2", On: true})
-	if !b.inspector.expressScans.running["c2"] || b.Progress("c2", nil).Scans == 0 {
+	if !b.inspector.expressScans.names("c2") || b.Progress("c2", nil).Scans == 0 {
 		b.t.Fatal("no express scan is awaited")
 	}
 	b.step(ScanDone{Path: "c2", Express: true})
@@ -28,8 +28,10 @@ func TestAwaitedUnitWaitsForItsOwnScans_I9_I12(t *testing.T) {
 		"another awaited unit":      {func(b unitBench) { b.step(Await{Folder: "c3", On: true}) }, false},
 		"a folder of its own":       {func(b unitBench) { b.step(deepHint("c2/d")) }, true},
 		"lost events":               {func(b unitBench) { b.step(deepHint("")) }, true},
+		"awaited by another too":    {func(b unitBench) { besideAScan(b); b.step(Await{Folder: "c2"}) }, false},
 		"no longer awaited":         {func(b unitBench) { b.step(Await{Folder: "c2"}) }, true},
-		"the first scan":            {func(b unitBench) { b.startAndScan(); besideAScan(b) }, true},
+		"the scan after a restart":  {func(b unitBench) { b.startAndScan(); besideAScan(b) }, false},
+		"the scan for a new index":  {func(b unitBench) { b.startAndScan(); b.inspector.firstScan.running = true; besideAScan(b) }, true},
 		"a folder that no scan has read": {func(b unitBench) {
 			b.step(Await{Folder: "c3", On: true})
 			b.put("c2/d", signature.Signature{Type: signature.Folder}, 77, 2)
@@ -41,6 +43,24 @@ func TestAwaitedUnitWaitsForItsOwnScans_I9_I12(t *testing.T) {
 		if tt.then(b); (b.Progress("c2", nil).Scans > 0) != tt.waits {
 			t.Errorf("%s: it waits for %d scans", name, b.Progress("c2", nil).Scans)
 		}
+	}
+}
+
+func TestAwaitedUnitsAreScannedSideBySide_I12(t *testing.T) {
+	b := newUnitBench(t)
+	units := numbered("u%d-%d", MaxExpressScans+2)
+	for i, u := range units {
+		if got := b.Step(b.now, Await{Folder: u, On: true}).ExpressScans; (len(got) == 1) != (i < MaxExpressScans) {
+			t.Fatalf("for unit %d it scans %q", i, got)
+		}
+	}
+	for _, u := range units[1:3] {
+		if next := b.Step(b.now, ScanDone{Path: u, Express: true}).ExpressScans; len(next) != 1 || b.Progress(string(u), nil).Scans > 0 {
+			t.Errorf("after %s it scans %q", u, next)
+		}
+	}
+	if b.Progress(string(units[0]), nil).Scans == 0 {
+		t.Error("the end of another scan has ended the first")
 	}
 }
 

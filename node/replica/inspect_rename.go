@@ -201,7 +201,7 @@ func (in *inspector) takeOtherNames(now time.Time, p signature.Path) (former *Fo
 // orderScans has a folder scanned under its new name before its old one. A deployment puts another folder
 // there, whose files would replace the records by which the renamed ones are recognised.
 func (in *inspector) orderScans(results []InspectResult) {
-	if in.scans.len()+in.expressScans.len() < 2 {
+	if in.scans.len()+in.expressScans.left() < 2 {
 		return
 	}
 	foundAt := map[inode]signature.Path{}

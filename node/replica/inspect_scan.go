@@ -31,11 +31,6 @@ func (q *scanQueue) isBusy() bool { return len(q.running) > 0 }
 // left counts the scans that are queued or running.
 func (q *scanQueue) left() int { return q.len() + min(len(q.running), 1) }
 
-// leftWithin counts those that begin at dir or beneath it, and those that will follow there.
-func (q *scanQueue) leftWithin(dir signature.Path) int {
-	return countWithin(q.has, dir) + countWithin(q.running, dir) + countWithin(q.unlisted, dir)
-}
-
 // names reports whether a scan that begins at p is queued or running.
 func (q *scanQueue) names(p signature.Path) bool { return q.has[p] || q.running[p] }
 
@@ -113,14 +108,14 @@ func (in *inspector) scanNew(p signature.Path) {
 
 // planScan asks for the next scans. One of each queue runs at a time, but it may begin at many folders: an archive that is
 // unpacked makes thousands, and each scan takes its own turn through the loop.
-func (in *inspector) planScan(fx *Effects) {
-	fx.Scans, fx.ExpressScans = in.scans.take(), in.expressScans.take()
+func (in *inspector) planScan(now time.Time, fx *Effects, wake *wakeup) {
+	fx.Scans, fx.ExpressScans = in.scans.take(), in.expressScans.take(now, wake)
 }
 
 func (in *inspector) scanDone(now time.Time, ev ScanDone) {
 	q := &in.scans
 	if ev.Express {
-		q = &in.expressScans
+		q = in.expressScans.at(ev.Path)
 	}
 	q.running = nil
 	for _, p := range slices.Sorted(maps.Keys(q.unlisted)) {
@@ -141,7 +136,9 @@ func (in *inspector) scannedFolder(now time.Time, ev Scanned) {
 	}
 	in.proveFolder(ev)
 	delete(in.scans.unlisted, ev.Folder)
-	delete(in.expressScans.unlisted, ev.Folder)
+	if q := in.expressScans.at(ev.Folder); q != nil {
+		delete(q.unlisted, ev.Folder)
+	}
 	if ev.Folder != "" && in.get(ev.Folder).OnDisk.Type != signature.Folder {
 		in.listed[ev.Folder] = true
 	}

@@ -15,6 +15,7 @@ import (
 type lastChange struct {
 	at        time.Time
 	idleSteps uint64 // of the pointSet
+	settled   bool   // see noteSettled
 }
 
 // noteChange is called for each local change that becomes a version, before its record is written.
@@ -25,7 +26,7 @@ func (pt *pointSet) noteChange(now time.Time, p signature.Path) {
 	case u != nil && u.runsHere:
 		delete(pt.lastChanges, name)
 	default:
-		pt.lastChanges[name] = lastChange{now, pt.idleSteps}
+		pt.lastChanges[name] = lastChange{at: now, idleSteps: pt.idleSteps}
 	}
 }
 
@@ -44,15 +45,28 @@ func (pt *pointSet) noteIdle() {
 	}
 }
 
+// noteSettled is noteIdle for one awaited unit, since the rest of the tree may be busy for minutes.
+func (pt *pointSet) noteSettled(dir signature.Path) {
+	if pt.inspector.awaited[dir] == 0 || !pt.isRecordedFolder(dir) {
+		return
+	}
+	if part := pt.Progress(string(dir), nil); part.Scans+part.Uninspected == 0 {
+		pt.lastChanges[string(dir)] = lastChange{settled: true}
+	}
+}
+
 // partlyRecorded reports whether the versions of a unit may lack changes from before its start. Not every dirty path
 // counts, since a start is noticed by the first change after it.
 func (pt *pointSet) partlyRecorded(name string) bool {
 	dir := unitFolder(name)
-	if pt.idleSteps == 0 || dir != "" && !pt.isRecordedFolder(dir) || countWithin(pt.recorder.postponed, dir) > 0 {
+	if dir != "" && !pt.isRecordedFolder(dir) || countWithin(pt.recorder.postponed, dir) > 0 {
 		return true
 	}
 	last, ok := pt.lastChanges[name]
-	return ok && (last.idleSteps == pt.idleSteps || pt.UnrecordedSince(name, last.at))
+	if last.settled {
+		return false
+	}
+	return pt.idleSteps == 0 || ok && (last.idleSteps == pt.idleSteps || pt.UnrecordedSince(name, last.at))
 }
 
 // UnrecordedSince reports whether a change in a unit was known at that time, and still waits to be recorded. A path that

@@ -60,12 +60,24 @@ func TestPartlyRecordedUnitIsNoPoint_I9(t *testing.T) {
 		b.step(b.write(p))
 		b.cfg.Delay = 0
 	}
+	yield := func(b unitBench, meanwhile ...Event) { // during the scan after a restart
+		b.startAndScan()
+		b.step(Await{Folder: "c1", On: true})
+		for _, ev := range append(meanwhile, Await{Folder: "c1"}) {
+			b.Step(b.now, ev)
+		}
+	}
+	scanned := ScanDone{Path: "c1", Express: true}
 	for name, c := range map[string]struct {
 		before func(unitBench)
 		point  bool
 	}{
 		"at rest":                          {func(unitBench) {}, true},
 		"an edit was just recorded":        {edit, true},
+		"it has had its own scan":          {func(b unitBench) { yield(b, scanned) }, true},
+		"its own scan was given up":        {func(b unitBench) { yield(b) }, false},
+		"what that found is not read yet":  {func(b unitBench) { yield(b, b.write("c1/db"), scanned) }, false},
+		"it was changed after that":        {func(b unitBench) { yield(b, scanned); edit(b) }, false},
 		"a later change waits":             {func(b unitBench) { edit(b); delayed(b, "c1/db") }, true},
 		"an earlier change waits":          {func(b unitBench) { delayed(b, "c1/db"); edit(b) }, false},
 		"an earlier one of another unit":   {func(b unitBench) { delayed(b, "c2/db"); edit(b) }, true},

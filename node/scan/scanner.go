@@ -48,7 +48,7 @@ func New(t *shell.Tree, dk *root.Disk, points *point.Points, kept *keep.Store) *
 	return &Scanner{
 		tree: t, root: dk, points: points, kept: kept, reloaded: make(chan struct{}, 1),
 		scans:        lane{next: make(chan []signature.Path, 1), maxBacklog: maxBacklog},
-		expressScans: lane{next: make(chan []signature.Path, 1), maxBacklog: maxExpressBacklog, express: true},
+		expressScans: lane{next: make(chan []signature.Path, replica.MaxExpressScans), maxBacklog: maxExpressBacklog, express: true},
 		previews:     make(chan signature.Path, maxPreviews),
 		small:        shell.NewQueue[[]replica.InspectTask](), big: newFairQueue(), huge: newFairQueue(),
 	}
@@ -73,7 +73,9 @@ func (sc *Scanner) Start(ctx context.Context, g *errgroup.Group) {
 	g.Go(func() error { return sc.inspectLarge(ctx, sc.big) })
 	g.Go(func() error { return sc.inspectLarge(ctx, sc.huge) })
 	g.Go(func() error { return sc.scanAll(ctx, sc.scans) })
-	g.Go(func() error { return sc.scanAll(ctx, sc.expressScans) })
+	for range replica.MaxExpressScans {
+		g.Go(func() error { return sc.scanAll(ctx, sc.expressScans) })
+	}
 }
 
 // QueueInspect has paths inspected. It never waits.

@@ -14,7 +14,7 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// A lane takes the scans of one of the core's two queues.
+// A lane takes the core's ordinary scans, or its express ones.
 type lane struct {
 	next       chan []signature.Path
 	maxBacklog int64
@@ -28,7 +28,7 @@ func (l lane) queue(ctx context.Context, from []signature.Path) {
 	}
 }
 
-// scanAll runs the scans of a lane, one at a time.
+// scanAll runs scans of a lane, one at a time.
 func (sc *Scanner) scanAll(ctx context.Context, l lane) error {
 	for {
 		var from []signature.Path

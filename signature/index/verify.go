@@ -72,6 +72,7 @@ func verify(f *os.File) (survey, error) {
 	if err != nil {
 		return survey{}, fmt.Errorf("verify index: %w", err)
 	}
+	warm(f, st.Size())
 	v := &verifier{r: f, size: st.Size(), out: survey{fields: map[string][]byte{}}}
 	if err := v.run(); err != nil {
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -80,6 +81,18 @@ func verify(f *os.File) (survey, error) {
 		return survey{}, fmt.Errorf("verify index: %w", err)
 	}
 	return v.out, nil
+}
+
+// warm reads a file into the page cache from front to back. Its pages are verified in the order of their keys, which after
+// a reboot would take a seek for each. An error matters only in a page that is in use, and comes again there.
+func warm(f io.ReaderAt, size int64) {
+	buf := make([]byte, min(size, 256<<10))
+	for at := int64(0); at < size; at += int64(len(buf)) {
+		if _, err := f.ReadAt(buf, at); err != nil {
+			return
+		}
+		verifyReads.Add(1)
+	}
 }
 
 func verifyPath(path string) error {
@@ -149,6 +162,7 @@ func VerifyPages(path string) error {
 	if err != nil || st.Size() == 0 { // bbolt initialises an empty file
 		return err
 	}
+	warm(f, st.Size())
 	v := &verifier{r: f, size: st.Size()}
 	_, roots, err := v.top()
 	for _, header := range roots {
