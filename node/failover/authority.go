@@ -153,7 +153,7 @@ func (us *Units) PostAuthority(ctx context.Context, unit string) replica.Authori
 }
 
 // FindAuthority polls the voters in the background until this node may record changes in a unit. It
-// posts every change of their answer to the core.
+// posts every change of their answer to the core, and renews it while changes keep coming.
 func (us *Units) FindAuthority(ctx context.Context, unit string) {
 	us.authors.mu.Lock()
 	if us.authors.asking == nil {
@@ -166,24 +166,16 @@ func (us *Units) FindAuthority(ctx context.Context, unit string) {
 		return
 	}
 	us.tree.Go(func() error {
-		l, u := us.Leases, lease.Unit{Tree: us.tree.Name, Name: unit}
-		was := replica.AuthorityUnknown
-		for {
-			if l.authority(u).Is != replica.Author {
-				if err := l.poll(ctx, u); err != nil {
-					return shell.UnlessDone(ctx, err)
-				}
+		u := lease.Unit{Tree: us.tree.Name, Name: unit}
+		for told, needed := replica.AuthorityUnknown, true; needed; {
+			err := us.awaitAuthor(ctx, u, told)
+			if err == nil {
+				told, needed, err = us.renewAuthor(ctx, u)
 			}
-			if l.authority(u).Is != was {
-				if was = us.PostAuthority(ctx, unit); was == replica.Author {
-					break
-				}
-			}
-			if !shell.Sleep(ctx, pollEvery) {
-				return nil
+			if err != nil {
+				return shell.UnlessDone(ctx, err)
 			}
 		}
-		shell.Sleep(ctx, freeFor)
 		// The answer has expired. The next change polls again, unless the unit is held here.
 		us.authors.mu.Lock()
 		delete(us.authors.asking, unit)
@@ -193,7 +185,53 @@ func (us *Units) FindAuthority(ctx context.Context, unit string) {
 	})
 }
 
-// pollEvery is the interval of FindAuthority.
+// awaitAuthor polls until the core was told that it may record. told is what it was told last.
+func (us *Units) awaitAuthor(ctx context.Context, u lease.Unit, told replica.Authority) error {
+	for told != replica.Author {
+		if us.Leases.authority(u).Is != replica.Author {
+			if err := us.Leases.poll(ctx, u); err != nil {
+				return err
+			}
+		}
+		if us.Leases.authority(u).Is != told {
+			told = us.PostAuthority(ctx, u.Name)
+		}
+		if told != replica.Author && !shell.Sleep(ctx, pollEvery) {
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+// renewAuthor polls once more before the answer expires, or else waits for that. In a gap between two answers, all
+// that was inspected would be postponed and read again. It returns what the core was told last.
+func (us *Units) renewAuthor(ctx context.Context, u lease.Unit) (told replica.Authority, needed bool, err error) {
+	valid, cancel := context.WithTimeout(ctx, freeFor)
+	defer cancel()
+	if !shell.Sleep(valid, freeFor/2) || us.Leases.authority(u).Held || !us.needsAuthority(valid, u.Name) {
+		<-valid.Done()
+		return replica.Author, false, context.Cause(ctx)
+	}
+	polled := make(chan error, 1)
+	go func() { polled <- us.Leases.poll(ctx, u) }()
+	select {
+	case err = <-polled:
+		return us.PostAuthority(ctx, u.Name), true, err
+	case <-valid.Done():
+		told = us.PostAuthority(ctx, u.Name)
+		return told, true, <-polled
+	}
+}
+
+// needsAuthority asks the core. If that is too busy to answer, it is taken to say yes.
+func (us *Units) needsAuthority(ctx context.Context, unit string) bool {
+	ctx, cancel := context.WithTimeout(ctx, freeFor/5)
+	defer cancel()
+	needs := false
+	return us.tree.Call(ctx, func() { needs = us.tree.Core().NeedsAuthority(unit) }) != nil || needs
+}
+
+// pollEvery is the interval of awaitAuthor.
 const pollEvery = time.Second
 
 // postOwnAuthority tells a tree's core that this node has a new term of a unit.

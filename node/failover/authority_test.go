@@ -3,6 +3,8 @@ package failover
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,24 +16,13 @@ import (
 	"github.com/clsync/clsync/node/shell/shelltest"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/index"
 )
 
 // Nobody waits for the answer of a voter that was not asked, since it is not connected.
 func TestQueryWithoutVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &Leases{
-			node: loneNode{}, voters: []string{"a", "b"}, ttl: 15 * time.Second,
-			calls: make(chan func(context.Context)), polls: map[uint64]*poll{}, waits: map[uint64]leaseWait{},
-		}
-		l.voter = lease.NewVoter(clock.SinceBoot(), lease.VoterConfig{Self: l.node.ID(), Name: "a", Members: l.voters, TTL: l.ttl},
-			lease.Memory{Known: true, Members: l.voters})
-		go func() {
-			for f := range l.calls {
-				f(t.Context())
-				l.commit()
-			}
-		}()
-		defer close(l.calls)
+		l := loneLeases(t, "a", "b")
 		began := time.Now()
 		p, err := l.query(t.Context(), lease.Unit{Tree: "lxc", Name: "c1"}, false)
 		if err != nil {
@@ -44,6 +35,68 @@ func TestQueryWithoutVoter(t *testing.T) {
 			t.Errorf("took %v", took)
 		}
 	})
+}
+
+// A busyLoop takes no calls before a certain time. It notes the core's authority.
+type busyLoop struct {
+	shelltest.Loop
+	until time.Time
+	told  atomic.Uint32
+}
+
+func (l *busyLoop) Go(f func() error) { go f() }
+
+func (l *busyLoop) Post(_ context.Context, ev replica.Event) {
+	l.told.Store(uint32(ev.(replica.Authorities).Is))
+}
+
+func (l *busyLoop) Call(ctx context.Context, f func()) error {
+	if !shell.Sleep(ctx, time.Until(l.until)) {
+		return context.Cause(ctx)
+	}
+	return l.Loop.Call(ctx, f)
+}
+
+// All times are virtual, except those since boot. So the test lets an answer expire itself.
+func TestFreeUnitIsPolledWhileItIsRecorded_I9(t *testing.T) {
+	const busy = 10 * time.Second
+	u := lease.Unit{Tree: "w", Name: "c1"}
+	for name, tt := range map[string]struct {
+		then func(*Leases)
+		want replica.Authority
+	}{
+		"more is to be recorded": {func(*Leases) {}, replica.Author},
+		"the poll hangs":         {func(*Leases) { time.Sleep(2 * freeFor) }, replica.AuthorityUnknown},
+		"another node claims it": {func(l *Leases) {
+			l.voter.Answer(clock.SinceBoot(), signature.NodeID{2}, lease.Ask{Verb: lease.Claim, Unit: u, Epoch: 1, TTL: l.ttl, Members: l.voters})
+		}, replica.Foreign},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, loop := loneLeases(t, "a"), &busyLoop{until: time.Now().Add(busy)}
+				loop.Replica = replica.New(replica.Config{}, index.NewMemory(), replica.Start{})
+				tree := shell.NewTree(loop, shelltest.Node{}, &config.Tree{Name: u.Tree, Lease: true}, slog.New(slog.DiscardHandler))
+				us := NewUnits(tree, nil, l, nil)
+				us.FindAuthority(t.Context(), u.Name)
+				time.Sleep(busy / 2)
+				l.calls <- func(context.Context) {
+					l.mu.Lock()
+					clear(l.views)
+					l.mu.Unlock()
+					tt.then(l)
+				}
+				time.Sleep(freeFor)
+				if got := replica.Authority(loop.told.Load()); got != tt.want || l.authority(u).Is != tt.want {
+					t.Errorf("the core was told %v of %v", got, l.authority(u).Is)
+				}
+				time.Sleep(busy)
+				synctest.Wait()
+				if us.authors.asking[u.Name] != (tt.want == replica.Foreign) {
+					t.Errorf("at rest it polls for %v", us.authors.asking)
+				}
+			})
+		})
+	}
 }
 
 // Before a unit is scanned, the core hears of the term in which it was changed: after a
@@ -67,3 +120,20 @@ type loneNode struct{ Node }
 func (loneNode) Name() string                          { return "a" }
 func (loneNode) ID() signature.NodeID                  { return signature.NodeID{1} }
 func (loneNode) Voter(string) (signature.NodeID, bool) { return signature.NodeID{}, false }
+
+func loneLeases(t *testing.T, voters ...string) *Leases {
+	l := &Leases{
+		node: loneNode{}, voters: voters, ttl: 15 * time.Second,
+		calls: make(chan func(context.Context)), polls: map[uint64]*poll{}, waits: map[uint64]leaseWait{}, views: map[lease.Unit]leaseView{},
+	}
+	l.voter = lease.NewVoter(clock.SinceBoot()-2*l.ttl, lease.VoterConfig{Self: l.node.ID(), Name: "a", Members: l.voters, TTL: l.ttl},
+		lease.Memory{Known: true, Members: l.voters})
+	go func() {
+		for f := range l.calls {
+			f(t.Context())
+			l.commit()
+		}
+	}()
+	t.Cleanup(func() { synctest.Wait(); close(l.calls) })
+	return l
+}

@@ -115,7 +115,7 @@ func TestBacklogWaitsForAnAck_I12(t *testing.T) {
 		"a standstill": func(g *rig) { g.play(Quiesce{On: true}) },
 		"many deletions": func(g *rig) {
 			for _, p := range numbered("gone%d-%d", longBacklog+1) {
-				g.inspector.noteVanished(g.now, 0, signature.Record{Path: p})
+				g.inspector.noteVanished(g.now, 0, signature.Record{Path: p}, new(Effects))
 			}
 			g.play(Tick{})
 		},

@@ -191,6 +191,12 @@ func (in *inspector) request(p signature.Path) {
 	}
 }
 
+// willInspect reports whether a result for p is to come, even if it is not dirty.
+func (in *inspector) willInspect(p signature.Path) bool {
+	_, vanished := in.vanished[p]
+	return vanished || in.running[p] > 0
+}
+
 // Backlog counts the inspections that are due or running. A scan pauses while there are many.
 func (c *Core) Backlog() int { return c.inspector.dirty.ready.Len() + len(c.inspector.running) }
 

@@ -105,7 +105,7 @@ func (in *inspector) foundPresent(now time.Time, s InspectResult, usable map[sig
 	r, at := in.get(p), in.changedAt(now, s)
 	if in.mustAwaitReplaced(r, found) {
 		in.succeeded(p)
-		in.noteVanished(now, at, r)
+		in.noteVanished(now, at, r, fx)
 		return
 	}
 	delete(in.vanished, p)
@@ -202,7 +202,7 @@ func (in *inspector) foundAbsent(now time.Time, s InspectResult, fx *Effects) {
 	}
 	hintedSince := (in.hints[p].deep || in.hints[p].moved) && in.dirty.has(p)
 	if (!s.Task.Final || hintedSince) && in.mustAwaitRename(r, s.Task) {
-		in.noteVanished(now, at, r)
+		in.noteVanished(now, at, r, fx)
 		return
 	}
 	in.confirmAbsent(p)

@@ -51,7 +51,7 @@ func (in *inspector) mustAwaitReplaced(r signature.Record, found signature.Inspe
 // noteVanished lets a path wait that was found absent, and was removed at the given time. While events keep coming the monitor
 // gathers them, and an inspection may find out first.
 // If the path was renamed, the hint of its new name is still to come, so its wait begins later.
-func (in *inspector) noteVanished(now time.Time, at int64, r signature.Record) {
+func (in *inspector) noteVanished(now time.Time, at int64, r signature.Record, fx *Effects) {
 	from := now
 	if gathers := leftOf(2*hintGap, now.Sub(in.lastEvent)) > 0; gathers && !in.isAnnounced(r.Path) {
 		from = now.Add(hintGap)
@@ -61,6 +61,7 @@ func (in *inspector) noteVanished(now time.Time, at int64, r signature.Record) {
 	}
 	if r.OnDisk.Type == signature.Folder {
 		in.vanishedFolders[r.Path] = at
+		in.units.askAhead(r.Path, fx)
 	}
 }
 
@@ -156,6 +157,9 @@ func (in *inspector) dueVanished(now time.Time, wake *wakeup) (all []deadline) {
 		wait := delay
 		if len(in.vanished) <= longBacklog && in.hints[p].unlinked { // many would pull the brake before their copies arrive
 			wait = min(wait, unlinkedMax)
+		}
+		if in.isVanishedFolder(p) && in.units.isAsking(p) {
+			wait = max(wait, authorityWait)
 		}
 		switch due := since.Add(wait); {
 		case !in.mayBeFinal(p):

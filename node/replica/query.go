@@ -200,6 +200,15 @@ func (c *Core) dirtyMounts(dir signature.Path) (n int) {
 // within reports whether p is dir or lies beneath it; "" is the root.
 func within(p, dir signature.Path) bool { return dir == "" || p == dir || p.In(dir) }
 
+func anyWithin[T any](paths map[signature.Path]T, dir signature.Path) bool {
+	for p := range paths {
+		if within(p, dir) {
+			return true
+		}
+	}
+	return false
+}
+
 func countWithin[T any](paths map[signature.Path]T, dir signature.Path) (n int) {
 	for p := range paths {
 		if within(p, dir) {

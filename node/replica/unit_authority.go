@@ -70,6 +70,29 @@ func (us *unitSet) askAuthority(unit string, fx *Effects) {
 	}
 }
 
+// authorityWait is how long the deletion of a folder waits for that answer. If it were postponed, each path beneath it would
+// be inspected twice, and the peers' brakes would get it in pieces.
+const authorityWait = 3 * time.Second
+
+// askAhead asks for the authority at p, unless that is known.
+func (us *unitSet) askAhead(p signature.Path, fx *Effects) {
+	if unit, is := us.authority(p); is == AuthorityUnknown && us.recorder.mayAuthor() {
+		us.askAuthority(unit, fx)
+	}
+}
+
+func (us *unitSet) isAsking(p signature.Path) bool {
+	unit, is := us.authority(p)
+	return is == AuthorityUnknown && us.leases[unit].asked
+}
+
+// NeedsAuthority reports whether further changes in a unit are about to be recorded.
+func (c *Core) NeedsAuthority(name string) bool {
+	in, dir := c.inspector, unitFolder(name)
+	due := in.Backlog() > 0 && (dir == "" || len(in.dueWithin(dir, 1)) > 0)
+	return due || anyWithin(in.running, dir) || anyWithin(in.changing, dir) || anyWithin(in.scans.running, dir) || anyWithin(in.vanished, dir)
+}
+
 // setAuthority notes who holds a unit, and inspects the changes again that waited for that.
 func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 	was, held := us.heldTerm(ev.Unit)
@@ -90,7 +113,7 @@ func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 		case ev.Is == AuthorityUnknown:
 			us.askAuthority(ev.Unit, fx)
 			return
-		default:
+		case !us.inspector.willInspect(p):
 			us.inspector.markDirty(p, now)
 		}
 	}

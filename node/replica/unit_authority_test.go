@@ -320,3 +320,38 @@ func TestCorruptFileIsNotSentAfterARestart_I2(t *testing.T) {
 	b.wait(time.Minute)
 	b.made(0, "after a restart")
 }
+
+// A container that nobody holds is destroyed.
+func TestDeletedUnitIsInspectedOnce_I12(t *testing.T) {
+	const files = 100
+	for name, tt := range map[string]struct {
+		answerAfter time.Duration
+		most        uint64 // inspections
+	}{
+		"the voters answer":    {time.Second, 2},
+		"they answer too late": {2 * authorityWait, 2*files + 10},
+	} {
+		b := leasedBench(t)
+		b.step(Authorities{Unit: "c1", Is: Author})
+		b.put("c1", folder(), 1000, 2)
+		b.step(unitBench{b}.write(numbered("c1/%d-%d", files)...))
+		b.step(ScanDone{Path: "c1"})
+		b.wait(time.Minute)
+		b.step(Authorities{Unit: "c1"})
+		before := b.Counters().Inspections
+
+		clear(b.disk)
+		b.step(Hinted{Paths: []signature.Path{"c1"}})
+		if !b.units.isAsking("c1") || !b.NeedsAuthority("c1") || b.NeedsAuthority("c2") {
+			t.Errorf("%s: it does not ask for c1 alone", name)
+		}
+		b.wait(tt.answerAfter)
+		for range 5 { // renewals
+			b.step(Authorities{Unit: "c1", Is: Author})
+		}
+		b.wait(time.Second)
+		if n := b.Counters().Inspections - before; n > tt.most || b.live[""] > 0 || b.NeedsAuthority("c1") {
+			t.Errorf("%s: %d inspections, and then %+v", name, n, b.State())
+		}
+	}
+}
