@@ -76,6 +76,9 @@ func claimedText(c control.Claimed) string {
 	if c.Pending > 0 {
 		fmt.Fprintf(&b, "%d paths (%s) that others changed have not landed here; see: clsync units show %s\n", c.Pending, bytesText(c.PendingBytes), shellWord(c.Unit))
 	}
+	for _, n := range c.Unheard {
+		fmt.Fprintf(&b, "What %s changed last may be missing here: %s.\n", n.Node, n.Reason)
+	}
 	for _, n := range c.Absent {
 		since := "since before the daemon began"
 		if n.Since != nil {

@@ -211,7 +211,7 @@ type BrakedBy struct {
 	Paths int64  `json:"paths"`
 }
 
-// Unheard is a node that did not confirm to an undo that it has sent all its deletions.
+// Unheard is a node that did not confirm to an undo or a claim that it has recorded its changes.
 type Unheard struct {
 	Node   string `json:"node"`
 	Reason string `json:"reason"`

@@ -65,7 +65,8 @@ type Claimed struct {
 	Pending      int64          `json:"pending"`       // paths changed elsewhere and not yet applied here
 	PendingBytes int64          `json:"pending_bytes"` // of these
 	Point        *StartingPoint `json:"point,omitempty"`
-	Absent       []Absence      `json:"absent"` // nodes that could not be asked
+	Absent       []Absence      `json:"absent"`            // nodes that could not be asked
+	Unheard      []Unheard      `json:"unheard,omitempty"` // connected nodes that may have changes which they have not recorded
 }
 
 // An Absence is a disconnected node. Its last changes may not have arrived here.

@@ -20,6 +20,7 @@ type poll struct {
 	answers map[string]lease.Answer
 	asked   int           // of the voters; the others are not connected
 	done    chan struct{} // closed when all of these have answered
+	quick   bool          // or as soon as it is decided
 }
 
 // A polledAuthority is the result of the last poll about a unit.
@@ -37,7 +38,20 @@ type authorities struct {
 
 // query asks all voters who holds a unit, and waits for their answers. alone is as in claimOptions.
 func (l *Leases) query(ctx context.Context, u lease.Unit, alone bool) (*poll, error) {
-	p := &poll{answers: map[string]lease.Answer{}, done: make(chan struct{})}
+	return l.runPoll(ctx, u, alone, &poll{})
+}
+
+// quickQuery returns the result that a claim would have had. It does not wait for a voter that has just died.
+func (l *Leases) quickQuery(ctx context.Context, u lease.Unit) (lease.Result, error) {
+	p, err := l.runPoll(ctx, u, false, &poll{quick: true})
+	if err != nil {
+		return lease.Result{}, err
+	}
+	return p.result(l.voters), nil
+}
+
+func (l *Leases) runPoll(ctx context.Context, u lease.Unit, alone bool, p *poll) (*poll, error) {
+	p.answers, p.done = map[string]lease.Answer{}, make(chan struct{})
 	var id uint64
 	if err := l.call(ctx, func(context.Context) {
 		l.lastPoll++
@@ -94,6 +108,12 @@ func (p *poll) result(members []string) lease.Result {
 	return r
 }
 
+// isDecided reports whether further answers cannot change the result.
+func (p *poll) isDecided(members []string) bool {
+	r := p.result(members)
+	return r.OK || len(members)-len(r.Refused) < lease.Majority(len(members))
+}
+
 // poll queries the voters and publishes whether the unit is free, held by another node, or unknown.
 func (l *Leases) poll(ctx context.Context, u lease.Unit) error {
 	p, err := l.query(ctx, u, false)
@@ -124,7 +144,7 @@ func (l *Leases) polled(id uint64, from string, a lease.Answer) {
 	if p == nil {
 		return
 	}
-	if p.answers[from] = a; len(p.answers) == p.asked {
+	if p.answers[from] = a; len(p.answers) == p.asked || p.quick && p.isDecided(l.voters) {
 		close(p.done)
 		delete(l.polls, id)
 	}

@@ -154,6 +154,7 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) err
 	if slices.Contains(peers, how.from) { // it has all of the unit, which stands frozen
 		peers = []signature.NodeID{how.from}
 	}
+	peers = slices.DeleteFunc(peers, func(id signature.NodeID) bool { return slices.Contains(how.silent, id) })
 	k, peers, err := us.gather(ctx, u, peers)
 	if err != nil {
 		return err

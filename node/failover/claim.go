@@ -23,12 +23,14 @@ type claimOptions struct {
 	heir   signature.NodeID // if frozen: the node that it was handed to
 	// undone, if frozen, covers what heir changed before it gave up. Those changes lose.
 	undone signature.VersionVector
-	from   signature.NodeID // the node that hands the unit over to this one
+	from   signature.NodeID   // the node that hands the unit over to this one
+	silent []signature.NodeID // peers that were waited for in vain already
 }
 
 type claimResult struct {
 	lease.Result
-	start *control.StartingPoint // nil: the unit has all changes
+	start   *control.StartingPoint // nil: the unit has all changes
+	unheard []control.Unheard
 }
 
 // ErrOvertaken says that a frozen workload must not resume, because the unit has run elsewhere since.
@@ -38,19 +40,17 @@ var ErrOvertaken = errors.New("the unit has gone on elsewhere while it stood fro
 func (us *Units) Claim(ctx context.Context, u unit.Name, a control.ClaimAsk) (control.Claimed, error) {
 	var err error
 	var r claimResult
-	if us.tree.Node.Drained() && !us.LeaseHeld(u) {
-		err = shell.Refused(us.errDrained())
-	} else if why := us.whyNoClaim(u); why != nil {
+	if why := us.whyNoClaim(u); why != nil {
 		err = shell.Refused(why)
 	} else if a.DryRun {
 		r.Result, err = us.Leases.wouldHold(ctx, us, u, a.Alone)
-	} else if err = us.letNewestFirst(ctx, u, a.Alone); err == nil {
-		r, err = us.Leases.claim(ctx, us, u, claimOptions{alone: a.Alone, stopped: a.Stopped})
+	} else {
+		r, err = us.claimAfterPeers(ctx, u, a)
 	}
 	if err != nil {
 		return control.Claimed{DryRun: a.DryRun}, err
 	}
-	c := control.Claimed{Tree: us.tree.Name, Unit: string(u), DryRun: a.DryRun, Epoch: r.Epoch, Alone: r.Alone, Point: r.start, Absent: []control.Absence{}}
+	c := control.Claimed{Tree: us.tree.Name, Unit: string(u), DryRun: a.DryRun, Epoch: r.Epoch, Alone: r.Alone, Point: r.start, Absent: []control.Absence{}, Unheard: r.unheard}
 	err = us.tree.Call(ctx, func() {
 		part := us.tree.Core().Progress(string(u), nil)
 		c.Pending, c.PendingBytes = int64(part.Pending), part.PendingBytes
@@ -59,10 +59,29 @@ func (us *Units) Claim(ctx context.Context, u unit.Name, a control.ClaimAsk) (co
 	return c, err
 }
 
+// claimAfterPeers claims a unit once the peers have flushed it, and one with a newer point has had its chance.
+func (us *Units) claimAfterPeers(ctx context.Context, u unit.Name, a control.ClaimAsk) (r claimResult, err error) {
+	unheard, silent, err := us.flushPeers(ctx, u)
+	if err == nil {
+		err = us.letNewestFirst(ctx, u, a.Alone)
+	}
+	if err == nil {
+		err = shell.Refused(us.whyNoClaim(u)) // minutes may have passed
+	}
+	if err == nil {
+		r, err = us.Leases.claim(ctx, us, u, claimOptions{alone: a.Alone, stopped: a.Stopped, silent: silent})
+	}
+	r.unheard = unheard
+	return r, err
+}
+
 // whyNoClaim says why a unit must not start here. One that is held may start again while the index cannot be written.
 func (us *Units) whyNoClaim(u unit.Name) error {
 	if us.LeaseHeld(u) {
 		return us.whyNoRoot()
+	}
+	if us.tree.Node.Drained() {
+		return us.errDrained()
 	}
 	return us.whyStopped()
 }
@@ -120,13 +139,13 @@ func (l *Leases) claim(ctx context.Context, us *Units, u unit.Name, how claimOpt
 		return r, us.awaitApplies(ctx)
 	case first:
 		err = l.enter(ctx, us, key, pending, err)
-		return claimResult{granted, pending.start}, err
+		return claimResult{Result: granted, start: pending.start}, err
 	case err != nil:
 		return r, err
 	}
 	select {
 	case <-pending.done:
-		return claimResult{granted, pending.start}, pending.err
+		return claimResult{Result: granted, start: pending.start}, pending.err
 	case <-ctx.Done():
 		return r, context.Cause(ctx)
 	}

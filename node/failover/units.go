@@ -1,7 +1,8 @@
 // Package failover decides which node may run a unit, and blocks applies into a unit that runs here.
 // The daemon has one Leases, and each tree one Units.
 //
-// A lease is claimed (claim.go), the unit catches up (catchup.go), and a term begins. The term ends by
+// The peers record their changes (flush.go), the lease is claimed (claim.go),
+// the unit catches up (catchup.go), and a term begins. The term ends by
 // a yield (yield.go) or because the lease cannot be renewed (expire.go). It outlives a restart of the
 // daemon (restart.go), and the loss of the disk (stopped.go).
 package failover
@@ -29,6 +30,7 @@ type Units struct {
 
 	blocks    blocks
 	authors   authorities
+	flushes   flushes
 	historyMu sync.Mutex // locked while a unit's history is written
 
 	startingMu sync.Mutex
@@ -38,6 +40,7 @@ type Units struct {
 // NewUnits returns the Units of a tree.
 func NewUnits(t *shell.Tree, dk *root.Disk, l *Leases, nt *notify.Notifier) *Units {
 	us := &Units{Leases: l, Hooks: workload.New(t), tree: t, root: dk, notifier: nt, starting: map[unit.Name]int{}, blocks: blocks{changed: make(chan struct{}, 1)}}
+	us.flushes.results = map[uint64]chan error{}
 	us.Points = point.New(t, dk, us.Hooks, us)
 	return us
 }

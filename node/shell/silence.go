@@ -27,6 +27,9 @@ var (
 	errNotStarted = errors.New("the tree has not started there")
 )
 
+// IsSilence reports whether a question was given up because the peer does not answer.
+func IsSilence(err error) bool { return errors.Is(err, errSilent) || errors.Is(err, errBusy) }
+
 // signs count what was heard of a peer's tree.
 type signs struct {
 	replies, progress uint64

@@ -95,6 +95,8 @@ func (t *Tree) answer(untimed context.Context, from signature.NodeID, q message.
 			return nil, err
 		}
 		return t.Units.TakeOver(ctx, u, from)
+	case message.Flush:
+		return nil, t.Units.AnswerFlush(untimed, u, q.Body)
 	case message.Knows:
 		k, err := t.Units.KnownAfterTerm(untimed, u, q.Timeout)
 		return message.EncodeKnown(k), err

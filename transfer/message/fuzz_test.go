@@ -165,9 +165,11 @@ func FuzzRename(f *testing.F) {
 	f.Add(message.Rename{Tree: "www", ID: 1, Rename: signature.Rename{From: "a", To: "b/c", First: next, Paths: 3, Stamp: 5}, Since: k}.Encode())
 	f.Add(message.Refusal{Tree: "www", ID: 1}.Encode())
 	f.Add(message.Pulse{Tree: "www", Count: 1}.Encode())
+	f.Add(message.FlushAsk{ID: 1, NeverHeld: true}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		again(t, b, message.DecodeRename, message.Rename.Encode)
 		again(t, b, message.DecodeRefusal, message.Refusal.Encode)
 		again(t, b, message.DecodePulse, message.Pulse.Encode)
+		again(t, b, message.DecodeFlushAsk, message.FlushAsk.Encode)
 	})
 }

@@ -40,6 +40,7 @@ const (
 	Related   // has the file in Unit much in common with another content? The body names both; the reply has a byte, 0 for no
 	Marks     // what are the marks of the file in Unit? The body names its content
 	Deletions // what do you know, once you have recorded all deletions that you have noticed? See DecodeKnown
+	Flush     // have you recorded the changes that you had noticed in the unit? See FlushAsk
 	lastVerb
 )
 
@@ -149,4 +150,30 @@ func DecodeKnown(b []byte) (signature.VersionVector, error) {
 	r := wire.NewReader(b)
 	k := signature.ReadVersionVector(r)
 	return k, r.Err()
+}
+
+// FlushAsk is the body of a Flush. The question is repeated with the same ID while the text of the no is Flushing.
+type FlushAsk struct {
+	ID        uint64
+	NeverHeld bool // the voters know no epoch of the unit
+}
+
+// Flushing is the text of a no while the flush goes on.
+const Flushing = "flushing"
+
+// Encode writes the body.
+func (a FlushAsk) Encode() []byte {
+	w := wire.NewWriter()
+	w.Array(2)
+	w.Uint(a.ID)
+	w.Bool(a.NeverHeld)
+	return w.Frame()
+}
+
+// DecodeFlushAsk reverses Encode.
+func DecodeFlushAsk(b []byte) (FlushAsk, error) {
+	r := wire.NewReader(b)
+	r.Tuple(2)
+	a := FlushAsk{ID: r.Uint(math.MaxUint64), NeverHeld: r.Bool()}
+	return a, r.Err()
 }
