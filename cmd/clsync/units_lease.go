@@ -50,6 +50,7 @@ func unitsClaim(a *app) *cobra.Command {
 	}
 	c.Flags().BoolVar(&ask.Alone, "alone", false, "without a majority, if others do not answer and none refuses: they may hold it too")
 	c.Flags().BoolVar(&ask.Stopped, "stopped", false, "nothing runs in it yet for certain: the hook is not asked")
+	c.Flags().BoolVar(&ask.Outdated, "outdated", false, "even if changes of a connected node cannot land here: they lose")
 	c.Flags().DurationVar(&wait, "wait", 0, "try again for so long, as after another node has died")
 	c.Flags().BoolVar(&ask.DryRun, "dry-run", false, "say whether it would be granted, and claim nothing")
 	c.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")

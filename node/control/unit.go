@@ -43,9 +43,10 @@ type Lease struct {
 
 // A ClaimAsk says how a unit is to be claimed.
 type ClaimAsk struct {
-	Alone   bool `json:"alone,omitempty"`   // without a majority if need be
-	Stopped bool `json:"stopped,omitempty"` // the unit does not run, whatever its hook says
-	DryRun  bool `json:"dry_run,omitempty"` // say whether it would be granted, and claim nothing
+	Alone    bool `json:"alone,omitempty"`    // without a majority if need be
+	Stopped  bool `json:"stopped,omitempty"`  // the unit does not run, whatever its hook says
+	DryRun   bool `json:"dry_run,omitempty"`  // say whether it would be granted, and claim nothing
+	Outdated bool `json:"outdated,omitempty"` // even if changes of a connected node cannot land
 }
 
 // A YieldAsk says how a unit's lease is to be released.

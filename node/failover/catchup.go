@@ -143,7 +143,10 @@ func (us *Units) checkNotOvertaken(ctx context.Context, u unit.Name, a claimOpti
 // catchUp waits until this node has applied all changes of a unit that the connected nodes know,
 // except missing contents. For a frozen unit it waits only until the changes are known.
 func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) error {
-	last, err := us.progress(ctx, u, nil)
+	last, err := us.progress(ctx, u, nil, nil)
+	if err == nil && how.from.IsZero() && !how.frozen && !how.alone {
+		err = us.awaitReconnects(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -154,26 +157,38 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) err
 	if slices.Contains(peers, how.from) { // it has all of the unit, which stands frozen
 		peers = []signature.NodeID{how.from}
 	}
-	peers = slices.DeleteFunc(peers, func(id signature.NodeID) bool { return slices.Contains(how.silent, id) })
+	peers = slices.DeleteFunc(peers, func(id signature.NodeID) bool { return shell.IsSilence(how.flushed[id]) }) // once is enough
 	k, peers, err := us.gather(ctx, u, peers)
 	if err != nil {
 		return err
 	}
+	sources := peers
+	checkCurrent := func() error {
+		if how.frozen || how.outdated || !how.from.IsZero() {
+			return nil
+		}
+		return us.refuseIfOutdated(ctx, u, how.flushed.sound(peers))
+	}
 	for checked, stalled := clock.SinceBoot(), time.Duration(0); ; {
-		now, err := us.progress(ctx, u, k)
+		now, err := us.progress(ctx, u, k, sources)
 		if err == nil && now.branch != last.branch { // a new branch brings all its versions with it
 			last = now
 			if err = us.tree.Call(ctx, func() { k.Join(us.tree.Core().Known()) }); err == nil {
 				continue
 			}
 		}
-		if err != nil || now.done() || how.frozen && now.known {
+		if err != nil || how.frozen && now.known {
 			return err
 		}
 		switch {
+		case now.done():
+			return checkCurrent()
 		case now != last || now.working:
 			last, checked, stalled = now, clock.SinceBoot(), 0
 		case stalled >= stallTimeout:
+			if err := checkCurrent(); err != nil {
+				return err
+			}
 			return now.mayStartStalled(us, u)
 		case clock.SinceBoot()-checked >= stallCheck:
 			// A long step of a loop, ours or a peer's, is no standstill. So only the time between their answers counts.
@@ -218,12 +233,17 @@ func (l progress) mayStartStalled(us *Units, u unit.Name) error {
 	return nil
 }
 
-func (us *Units) progress(ctx context.Context, u unit.Name, k signature.VersionVector) (l progress, err error) {
+// progress measures against k, which the sources have named.
+func (us *Units) progress(ctx context.Context, u unit.Name, k signature.VersionVector, sources []signature.NodeID) (l progress, err error) {
 	err = us.tree.Call(ctx, func() {
 		part := us.tree.Core().Progress(string(u), k)
 		l = progress{known: us.tree.Core().Known().CoversAll(k), left: us.tree.Core().ToApply(string(u), k), bytes: part.PendingBytes, working: part.Fetching > 0 || part.Queued}
 		l.changesets = us.tree.Core().Counters().ChangesetsMerged
-		for _, p := range us.tree.Peers() {
+		peers := us.tree.Peers()
+		if slices.ContainsFunc(sources, func(id signature.NodeID) bool { return !peers[id].Open }) {
+			l.left = max(l.left, part.Behind) // it may only be restarting
+		}
+		for _, p := range peers {
 			l.pages += p.Pages
 		}
 		l.branch, l.guarded = us.tree.Core().Branch(string(u)), us.tree.Core().Following(string(u)).Guarded()

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/clsync/clsync/node/control"
@@ -16,15 +18,16 @@ import (
 
 // claimOptions are what a claimant vouches for.
 type claimOptions struct {
-	alone   bool // no majority is needed
-	stopped bool // the workload does not run, whatever the hook running says
+	alone    bool // no majority is needed
+	stopped  bool // the workload does not run, whatever the hook running says
+	outdated bool // it may start without changes that a sound peer has
 	// frozen: the workload is frozen here after a failed handover, so nothing may be applied.
 	frozen bool
 	heir   signature.NodeID // if frozen: the node that it was handed to
 	// undone, if frozen, covers what heir changed before it gave up. Those changes lose.
-	undone signature.VersionVector
-	from   signature.NodeID   // the node that hands the unit over to this one
-	silent []signature.NodeID // peers that were waited for in vain already
+	undone  signature.VersionVector
+	from    signature.NodeID // the node that hands the unit over to this one
+	flushed flushed
 }
 
 type claimResult struct {
@@ -61,7 +64,10 @@ func (us *Units) Claim(ctx context.Context, u unit.Name, a control.ClaimAsk) (co
 
 // claimAfterPeers claims a unit once the peers have flushed it, and one with a newer point has had its chance.
 func (us *Units) claimAfterPeers(ctx context.Context, u unit.Name, a control.ClaimAsk) (r claimResult, err error) {
-	unheard, silent, err := us.flushPeers(ctx, u)
+	f, err := us.flushPeers(ctx, u)
+	if err == nil && f != nil && !a.Outdated && us.outdated.has(u) {
+		err = us.refuseIfOutdated(ctx, u, f.sound(slices.Collect(maps.Keys(f))))
+	}
 	if err == nil {
 		err = us.letNewestFirst(ctx, u, a.Alone)
 	}
@@ -69,9 +75,11 @@ func (us *Units) claimAfterPeers(ctx context.Context, u unit.Name, a control.Cla
 		err = shell.Refused(us.whyNoClaim(u)) // minutes may have passed
 	}
 	if err == nil {
-		r, err = us.Leases.claim(ctx, us, u, claimOptions{alone: a.Alone, stopped: a.Stopped, silent: silent})
+		r, err = us.Leases.claim(ctx, us, u, claimOptions{alone: a.Alone, stopped: a.Stopped, outdated: a.Outdated, flushed: f})
 	}
-	r.unheard = unheard
+	if err == nil {
+		r.unheard = us.reportUnheard(u, f)
+	}
 	return r, err
 }
 

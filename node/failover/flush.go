@@ -33,41 +33,53 @@ const (
 	streamGap = time.Second
 )
 
-// flushPeers waits for the peers' flushes, if the unit is free. It returns the peers that may have more, and those of
-// them that do not answer.
-func (us *Units) flushPeers(ctx context.Context, u unit.Name) (unheard []control.Unheard, silent []signature.NodeID, err error) {
+// flushed has the result of each peer that was asked.
+type flushed map[signature.NodeID]error
+
+// sound returns those of some peers that have not failed.
+func (f flushed) sound(peers []signature.NodeID) []signature.NodeID {
+	return slices.DeleteFunc(slices.Clone(peers), func(id signature.NodeID) bool { return f[id] != nil })
+}
+
+// flushPeers waits for the peers' flushes, if the unit is free. Otherwise it returns nil.
+func (us *Units) flushPeers(ctx context.Context, u unit.Name) (flushed, error) {
 	if !us.tree.Config().Lease || us.LeaseHeld(u) {
-		return nil, nil, nil
+		return nil, nil
 	}
 	vote, err := us.Leases.quickQuery(ctx, us.leaseKey(u))
 	if err != nil || !vote.OK {
-		return nil, nil, err
+		return nil, err
 	}
 	peers, err := us.tree.OpenPeers(ctx)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	peers = slices.DeleteFunc(peers, us.tree.Node.IsFirstRelease)
 	ask := message.FlushAsk{ID: rand.Uint64(), NeverHeld: vote.Epoch == 0}
 	errs := make([]error, len(peers))
 	var all sync.WaitGroup
 	for i, id := range peers {
-		all.Go(func() { errs[i] = us.flushPeer(ctx, id, u, ask) })
-	}
-	if all.Wait(); ctx.Err() != nil {
-		return nil, nil, context.Cause(ctx)
-	}
-	for i, id := range peers {
-		if shell.IsSilence(errs[i]) {
-			silent = append(silent, id)
+		if !us.tree.Node.IsFirstRelease(id) {
+			all.Go(func() { errs[i] = us.flushPeer(ctx, id, u, ask) })
 		}
-		if errs[i] != nil && us.tree.Node.IsPartner(id) { // otherwise the claim names it as absent
-			us.tree.Log.Warn("a node may have changes in a unit that is claimed here", "unit", u.Quote(), "peer", us.tree.Node.KnownName(id), "err", errs[i])
-			unheard = append(unheard, control.Unheard{Node: us.tree.Node.KnownName(id), Reason: control.Printable(errs[i].Error())})
+	}
+	all.Wait()
+	f := flushed{}
+	for i, id := range peers {
+		f[id] = errs[i]
+	}
+	return f, context.Cause(ctx)
+}
+
+// reportUnheard logs and returns the connected peers whose flush has failed.
+func (us *Units) reportUnheard(u unit.Name, f flushed) (unheard []control.Unheard) {
+	for id, err := range f {
+		if name := us.tree.Node.KnownName(id); err != nil && us.tree.Node.IsPartner(id) {
+			us.tree.Log.Warn("a node may have further changes in a unit that is claimed here", "unit", u.Quote(), "peer", name, "err", err)
+			unheard = append(unheard, control.Unheard{Node: name, Reason: control.Printable(err.Error())})
 		}
 	}
 	slices.SortFunc(unheard, func(a, b control.Unheard) int { return cmp.Compare(a.Node, b.Node) })
-	return unheard, silent, nil
+	return unheard
 }
 
 // flushPeer polls, since a question that waited for minutes would keep those of other units out.
@@ -138,6 +150,9 @@ func (us *Units) flush(ctx context.Context, u unit.Name, neverHeld bool) error {
 	f := replica.Flush{Unit: string(u), Until: clock.Now(), NeverHeld: neverHeld}
 	awaited, last := false, 0
 	for stalled := time.Duration(0); stalled < flushStall; stalled += shell.AskPause {
+		if err := us.whyStopped(); err != nil {
+			return err
+		}
 		done, left := false, replica.Progress{}
 		if err := us.tree.Call(ctx, func() {
 			if done = us.tree.Core().IsFlushed(f); !done {
@@ -145,9 +160,6 @@ func (us *Units) flush(ctx context.Context, u unit.Name, neverHeld bool) error {
 			}
 		}); err != nil || done || us.LeaseHeld(u) { // a term's changes are awaited after the vote
 			return cmp.Or(context.Cause(ctx), err)
-		}
-		if err := us.whyStopped(); err != nil {
-			return err
 		}
 		if !awaited {
 			awaited = true

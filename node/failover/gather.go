@@ -17,6 +17,20 @@ import (
 // gatherTimeout is how long the previous holder may take to end its term.
 const gatherTimeout = 10 * time.Second
 
+// awaitReconnects waits for the nodes that an outage has cut off. Links come back one by one, and the former
+// holder would otherwise pass for dead.
+func (us *Units) awaitReconnects(ctx context.Context) error {
+	return us.tree.Until(ctx, func() string {
+		peers := us.tree.Peers()
+		for id := range us.tree.Core().Members() {
+			if !us.tree.Node.IsPartner(id) && us.Leases.mayReconnect(peers[id].Disconnected) {
+				return "a session with " + us.tree.Node.KnownName(id)
+			}
+		}
+		return ""
+	})
+}
+
 // gather returns the join of the known vectors of this node and some peers, and those of them that have answered.
 func (us *Units) gather(ctx context.Context, u unit.Name, peers []signature.NodeID) (_ signature.VersionVector, answered []signature.NodeID, err error) {
 	type answer struct {

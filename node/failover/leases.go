@@ -55,6 +55,7 @@ type Leases struct {
 	views         map[lease.Unit]leaseView
 	minoritySince time.Time // since when there is no majority; zero: there is one
 	lastMinority  time.Time // the last time without a majority
+	outageBegan   time.Time // minoritySince, but it stays afterwards
 	isolated      bool      // without a majority for a whole ttl
 	writeErr      error     // why the file cannot be written
 	notVoting     string    // why this node does not vote

@@ -28,6 +28,7 @@ func (l *Leases) checkQuorum(ctx context.Context) {
 		l.minoritySince, l.isolated = time.Time{}, false
 	case l.minoritySince.IsZero():
 		l.minoritySince = clock.Now()
+		l.outageBegan = l.minoritySince
 	case clock.Now().Sub(l.minoritySince) >= l.ttl:
 		l.isolated = true
 	}
@@ -43,6 +44,16 @@ func (l *Leases) checkQuorum(ctx context.Context) {
 			l.background.Go(func() error { us.quorumLost(ctx, l.voters, here); return nil })
 		}
 	}
+}
+
+// mayReconnect reports whether a node that was lost at some time, zero if unknown, is likely to be back soon: it
+// went with the majority, which has returned less than a ttl ago.
+func (l *Leases) mayReconnect(lost time.Time) bool {
+	have, _ := l.present()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	justBack := have >= lease.Majority(len(l.voters)) && clock.Now().Sub(l.lastMinority).Abs() < l.ttl
+	return justBack && (lost.IsZero() || l.outageBegan.Sub(lost) < l.ttl && lost.Before(l.lastMinority))
 }
 
 // present returns the connected voters, including this node.

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/message"
 )
 
@@ -30,5 +31,26 @@ func TestMajority(t *testing.T) {
 	l.minoritySince = at(20)
 	if has := l.HasMajority(); has == nil || *has {
 		t.Error("has one")
+	}
+}
+
+func TestOnlyNodesLostInAnOutageAreAwaited(t *testing.T) {
+	ago := func(s time.Duration) time.Time { return clock.Now().Add(-s * time.Minute) }
+	for name, tt := range map[string]struct {
+		voters      []string
+		ended, lost time.Time
+		want        bool
+	}{
+		"just before the majority": {[]string{"a"}, ago(5), ago(101), true},
+		"not seen since the start": {[]string{"a"}, ago(5), time.Time{}, true},
+		"dead long before":         {[]string{"a"}, ago(5), ago(200), false},
+		"died afterwards":          {[]string{"a"}, ago(5), ago(1), false},
+		"it has had its time":      {[]string{"a"}, ago(20), ago(101), false},
+		"still no majority":        {[]string{"a", "b"}, ago(0), ago(101), false},
+	} {
+		l := &Leases{node: loneNode{}, voters: tt.voters, ttl: 15 * time.Minute, outageBegan: ago(100), lastMinority: tt.ended}
+		if l.mayReconnect(tt.lost) != tt.want {
+			t.Errorf("%s: awaited is %v", name, !tt.want)
+		}
 	}
 }

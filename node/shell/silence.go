@@ -22,9 +22,10 @@ const (
 )
 
 var (
-	errSilent     = fmt.Errorf("it was silent for %s", silenceTimeout)
-	errBusy       = fmt.Errorf("it was busy for %s", PeerTimeout)
-	errNotStarted = errors.New("the tree has not started there")
+	errSilent       = fmt.Errorf("it was silent for %s", silenceTimeout)
+	errBusy         = fmt.Errorf("it was busy for %s", PeerTimeout)
+	errNotConnected = errors.New("it is not connected")
+	errNotStarted   = errors.New("the tree has not started there")
 )
 
 // IsSilence reports whether a question was given up because the peer does not answer.
@@ -149,7 +150,10 @@ func (t *Tree) AwaitOpen(ctx context.Context, id signature.NodeID) error {
 		if err := t.Call(ctx, func() { open = t.Peers()[id].Open }); err != nil || open {
 			return err
 		}
-		if !Sleep(ctx, pulseEvery/polls) || w.unanswered >= headTimeout && (w.absent || t.Node.IsFirstRelease(id) || !t.Node.IsPartner(id)) {
+		if w.unanswered >= headTimeout && !t.Node.IsPartner(id) {
+			return errNotConnected
+		}
+		if !Sleep(ctx, pulseEvery/polls) || w.unanswered >= headTimeout && (w.absent || t.Node.IsFirstRelease(id)) {
 			return errNotStarted
 		}
 		if i%polls == 0 {

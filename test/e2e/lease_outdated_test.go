@@ -1,0 +1,111 @@
+package e2e
+
+import (
+	"bytes"
+	"crypto/rand"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// A container is stopped on a sound server. A standby that cannot take its last changes must not set it back.
+func TestOutdatedStandbyIsRefused_I2(t *testing.T) {
+	t.Parallel()
+	l := newLeasedOf(t, cluster.Options{Nodes: 3, Observers: 1, DiskSize: 64 << 20}, []string{"a", "b", "c"}, "lease = true\nreserve = \"16MiB\"")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.begin(a, b)
+	l.vote()
+	write(t, b.Path("..", "filler"), strings.Repeat("f", 36<<20))
+	outrun := func(text string) {
+		l.claim(a, "--wait", "60s")
+		b.Stop() // or the yield would wait for it
+		must(t, put(a, "c1/large", strings.Repeat(text, 14<<20)))
+		must(t, os.Remove(l.note(a, "runs")))
+		l.says(a, "NOT ALL OF IT", "units", "yield", "c1")
+		b.Start()
+		l.complains(b, "not enough space")
+		l.refuses(b, "c1 is newer on a", "not enough space", "--outdated")
+	}
+	outrun("1")
+	epoch := l.lease(a).Epoch
+	l.refuses(b, "c1 is newer on a")
+	if now := l.lease(a).Epoch; now != epoch {
+		t.Errorf("a second try has taken the lease: epoch %d after %d", now, epoch)
+	}
+	outrun("2")
+	l.says(b, "have not landed here", "units", "claim", "c1", "--outdated", "--wait", "60s")
+}
+
+// After an outage of the whole network, the standby reaches the observer before it reaches the former holder.
+func TestClaimWaitsForTheRestOfTheNetwork_I2(t *testing.T) {
+	t.Parallel()
+	l := newLeasedOf(t, cluster.Options{Nodes: 3, Observers: 1, Config: "lease_ttl = \"10s\"\n"}, []string{"a", "b", "c"}, "lease = true")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.begin(a, b)
+	l.vote()
+	l.claim(a, "--wait", "60s")
+	l.Partition([]int{0}, []int{1}, []int{2})
+	must(t, put(a, "c1/file", "last"))
+	l.complains(b, "no majority")
+	l.Until("c1 has ended", wait, func() string {
+		if l.noted(a, "ended").IsZero() {
+			return "not yet"
+		}
+		return ""
+	})
+	a.Stop() // a node that starts dials at once
+	l.Heal()
+	claimed := l.beginClaim(b)
+	a.Start()
+	must(t, <-claimed)
+	if got, err := os.ReadFile(b.Path("c1", "file")); string(got) != "last" {
+		t.Errorf("b starts from %q: %v", got, err)
+	}
+}
+
+// beginClaim returns once the node has the lease. The claim may still wait for changes then.
+func (l *leased) beginClaim(n *cluster.Node) <-chan error {
+	l.t.Helper()
+	claimed := make(chan error, 1)
+	go func() {
+		_, err := n.Clsync("units", "claim", "c1", "--wait", "60s")
+		claimed <- err
+	}()
+	l.Until(n.Name+" has the lease", wait, func() string {
+		if l.lease(n).Holder != n.Name {
+			return "not yet"
+		}
+		return ""
+	})
+	return claimed
+}
+
+// The former holder's daemon is restarted while the next one still fetches its last changes.
+func TestClaimOutlastsARestartOfItsSource_I2(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	b.Stop()
+	last := make([]byte, 8<<20)
+	rand.Read(last)
+	must(t, put(a, "c1/file", string(last)))
+	must(t, os.Remove(l.note(a, "runs")))
+	l.says(a, "NOT ALL OF IT", "units", "yield", "c1")
+	throttle(t, l.Cluster, "2mbit")
+	b.Start()
+	l.vote()
+	claimed := l.beginClaim(b)
+	time.Sleep(leaseTTL) // for the claim to ask a; the transfer would take 30 s
+	a.Stop()
+	time.Sleep(2 * time.Second)
+	throttle(t, l.Cluster, "1gbit")
+	a.Start()
+	must(t, <-claimed)
+	if got, err := os.ReadFile(b.Path("c1", "file")); !bytes.Equal(got, last) {
+		t.Errorf("b starts from %d other bytes: %v", len(got), err)
+	}
+}
