@@ -208,16 +208,16 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) err
 
 // progress says how far a unit has caught up.
 type progress struct {
-	known      bool // all records are here
-	left       int  // paths to apply whose content is available
-	bytes      int64
-	working    bool // they are being fetched, or wait for their turn
-	changesets uint64
-	pages      uint64 // of changesets that are arriving
-	branch     signature.Dot
-	split      string // what a split brain of it waits for
-	undecided  bool
-	guarded    bool // the disk is at a point
+	known     bool // all records are here
+	left      int  // paths to apply whose content is available
+	bytes     int64
+	working   bool   // they are being fetched or applied, or wait for their turn
+	records   uint64 // grows with those that have come
+	pages     uint64 // of changesets that are arriving
+	branch    signature.Dot
+	split     string // what a split brain of it waits for
+	undecided bool
+	guarded   bool // the disk is at a point
 }
 
 func (l progress) done() bool { return l.known && l.left == 0 && l.split == "" }
@@ -237,17 +237,22 @@ func (l progress) mayStartStalled(us *Units, u unit.Name) error {
 func (us *Units) progress(ctx context.Context, u unit.Name, k signature.VersionVector, sources []signature.NodeID) (l progress, err error) {
 	err = us.tree.Call(ctx, func() {
 		part := us.tree.Core().Progress(string(u), k)
-		l = progress{known: us.tree.Core().Known().CoversAll(k), left: us.tree.Core().ToApply(string(u), k), bytes: part.PendingBytes, working: part.Fetching > 0 || part.Queued}
-		l.changesets = us.tree.Core().Counters().ChangesetsMerged
+		l = progress{known: us.tree.Core().Known().CoversAll(k), left: us.tree.Core().ToApply(string(u), k), bytes: part.PendingBytes, working: part.Fetching > 0 || part.Queued || part.Landing}
 		peers := us.tree.Peers()
 		if slices.ContainsFunc(sources, func(id signature.NodeID) bool { return !peers[id].Open }) {
 			l.left = max(l.left, part.Behind) // it may only be restarting
 		}
-		for _, p := range peers {
-			l.pages += p.Pages
-		}
 		l.branch, l.guarded = us.tree.Core().Branch(string(u)), us.tree.Core().Following(string(u)).Guarded()
 		l.split, l.undecided = us.tree.Core().SplitWaits(string(u))
+		// Only awaited records count. Otherwise any running neighbour would keep a stuck claim, and its lease, for ever.
+		for a, seq := range k {
+			l.records += min(seq, us.tree.Core().Known()[a])
+		}
+		if !l.known || us.tree.Core().Settles(string(u)) {
+			for _, p := range peers {
+				l.pages += p.Pages
+			}
+		}
 	})
 	return l, err
 }

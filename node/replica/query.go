@@ -131,6 +131,7 @@ type Progress struct {
 	Behind       int       // pending, with a target that the given vector covers
 	Nowhere      int       // of these: the content is not here, and nobody who is connected has it
 	Queued       bool      // some of Behind wait for work on other paths
+	Landing      bool      // a point or a swap is under way, which shows no progress until it ends
 	Fetching     int
 	Conflicts    int
 	Waiting      int     // changed here, and not known whether this node may author there
@@ -154,6 +155,7 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 		Conflicts:    countWithin(c.conflicts.open, dir),
 		Waiting:      countWithin(c.recorder.postponed, dir),
 		Local:        countWithin(c.pending.local, dir),
+		Landing:      c.Following(name).Applying || c.units.swapAdvances(name),
 	}
 	if sum.Behind = shelved.dots.covered(k); sum.Behind > 0 {
 		sum.Nowhere = shelved.toFetch.covered(k) - shelved.toFetch.covered(c.peers.knownByAny(k))

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/clsync/clsync/signature"
@@ -13,6 +14,11 @@ func (c *Core) Outdated(name string, nodes []signature.NodeID) (by signature.Nod
 	split, undecided := c.SplitWaits(name)
 	if undecided {
 		return by, ""
+	}
+	for _, id := range nodes {
+		if c.brakesIn(name, id) {
+			return id, "the brake holds its deletions back (clsync brake list)"
+		}
 	}
 	var first signature.Path
 	for p, s := range c.pending.retry {
@@ -28,4 +34,17 @@ func (c *Core) Outdated(name string, nodes []signature.NodeID) (by signature.Nod
 		by, why = u.Run.Node, "its last point does not land, and clsync status says why"
 	}
 	return by, why
+}
+
+// brakesIn reports whether a node's deletions in a unit are held back.
+func (c *Core) brakesIn(name string, id signature.NodeID) bool {
+	for _, d := range c.pending.byUnit[name] {
+		if d.dot.Actor.Node == id && c.brake.stops(d.stake) {
+			return true
+		}
+	}
+	its := c.known.Clone()
+	maps.DeleteFunc(its, func(a signature.Actor, _ uint64) bool { return a.Node != id })
+	shelf := c.pending.shelf
+	return shelf.byUnit[name].dots.intersect(shelf.queues[atBrake].dots).covered(its) > 0
 }

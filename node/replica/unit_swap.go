@@ -137,6 +137,18 @@ func (us *unitSet) beginSwap(u *splitUnit, task SwapTask, fx *Effects) {
 	fx.Swap = append(fx.Swap, task)
 }
 
+// swapAdvances reports whether a unit is being swapped, or has not failed to be and waits for the swap of another.
+func (us *unitSet) swapAdvances(name string) bool {
+	if u := us.splits[name]; u != nil && u.swap {
+		for _, o := range us.splits {
+			if o.swapping && (o == u || u.why == "") {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // SwapsAgain reports whether a swap that has failed is about to be tried again. It needs a point for that.
 func (c *Core) SwapsAgain(now time.Time, name string) bool {
 	u := c.units.splits[name]

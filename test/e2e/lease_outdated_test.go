@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"crypto/rand"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -27,6 +28,7 @@ func TestOutdatedStandbyIsRefused_I2(t *testing.T) {
 		l.says(a, "NOT ALL OF IT", "units", "yield", "c1")
 		b.Start()
 		l.complains(b, "not enough space")
+		l.wouldGet(b)
 		l.refuses(b, "c1 is newer on a", "not enough space", "--outdated")
 	}
 	outrun("1")
@@ -37,6 +39,37 @@ func TestOutdatedStandbyIsRefused_I2(t *testing.T) {
 	}
 	outrun("2")
 	l.says(b, "have not landed here", "units", "claim", "c1", "--outdated", "--wait", "60s")
+}
+
+// The brake keeps the last changes from the standby. Its claim must end, and free the lease, however much else arrives.
+func TestStuckClaimEndsBesideABusyNeighbour_I12(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, "brake_paths = 10\nbrake_percent = 50")
+	a, b := l.Nodes[0], l.Nodes[1]
+	must(t, os.Mkdir(a.Path("c1", "cache"), 0o755))
+	for i := range 50 {
+		must(t, put(a, fmt.Sprint("c1/cache/", i), "x"))
+	}
+	l.WaitIdentical(wait)
+	l.claim(a, "--wait", "60s")
+	b.Stop() // or the yield would wait for it
+	must(t, os.RemoveAll(a.Path("c1", "cache")))
+	must(t, os.Remove(l.note(a, "runs")))
+	l.says(a, "NOT ALL OF IT", "units", "yield", "c1")
+	b.Start()
+	l.complains(b, "clsync brake")
+	l.wouldGet(b)
+	claimed := l.beginClaim(b, "8s") // less than a stuck one takes
+	l.Until("the claim has ended", wait, func() string {
+		if must(t, put(a, "neighbour", rand.Text())); len(claimed) == 0 {
+			return "not yet"
+		}
+		return ""
+	})
+	if err := <-claimed; err == nil || !strings.Contains(err.Error(), "c1 is newer on a: the brake") {
+		t.Fatalf("the claim has ended with: %v", err)
+	}
+	l.claim(a, "--wait", "60s")
 }
 
 // After an outage of the whole network, the standby reaches the observer before it reaches the former holder.
@@ -58,7 +91,7 @@ func TestClaimWaitsForTheRestOfTheNetwork_I2(t *testing.T) {
 	})
 	a.Stop() // a node that starts dials at once
 	l.Heal()
-	claimed := l.beginClaim(b)
+	claimed := l.beginClaim(b, "60s")
 	a.Start()
 	must(t, <-claimed)
 	if got, err := os.ReadFile(b.Path("c1", "file")); string(got) != "last" {
@@ -67,11 +100,11 @@ func TestClaimWaitsForTheRestOfTheNetwork_I2(t *testing.T) {
 }
 
 // beginClaim returns once the node has the lease. The claim may still wait for changes then.
-func (l *leased) beginClaim(n *cluster.Node) <-chan error {
+func (l *leased) beginClaim(n *cluster.Node, retryFor string) <-chan error {
 	l.t.Helper()
 	claimed := make(chan error, 1)
 	go func() {
-		_, err := n.Clsync("units", "claim", "c1", "--wait", "60s")
+		_, err := n.Clsync("units", "claim", "c1", "--wait", retryFor)
 		claimed <- err
 	}()
 	l.Until(n.Name+" has the lease", wait, func() string {
@@ -97,8 +130,8 @@ func TestClaimOutlastsARestartOfItsSource_I2(t *testing.T) {
 	l.says(a, "NOT ALL OF IT", "units", "yield", "c1")
 	throttle(t, l.Cluster, "2mbit")
 	b.Start()
-	l.vote()
-	claimed := l.beginClaim(b)
+	l.wouldGet(b)
+	claimed := l.beginClaim(b, "60s")
 	time.Sleep(leaseTTL) // for the claim to ask a; the transfer would take 30 s
 	a.Stop()
 	time.Sleep(2 * time.Second)

@@ -32,6 +32,17 @@ func (l *leased) startSlowly(n, peer *cluster.Node, after time.Duration) {
 	time.AfterFunc(after, func() { f.Close() })
 }
 
+// wouldGet waits until the voters would grant c1 to a node.
+func (l *leased) wouldGet(n *cluster.Node) {
+	l.t.Helper()
+	l.Until(n.Name+" would get the lease", wait, func() string {
+		if _, err := n.Clsync("units", "claim", "c1", "--dry-run"); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+}
+
 // A node that has just booted is connected long before a large tree runs there. It must not pass for one without the tree.
 func TestStartingTreeIsAwaited_I2(t *testing.T) {
 	t.Parallel()
@@ -55,12 +66,7 @@ func TestStartingTreeIsAwaited_I2(t *testing.T) {
 	l.says(a, "NOT ALL OF IT", "units", "yield", "c1")
 	a.Stop()
 	b.Start()
-	l.Until("b would get the lease", wait, func() string {
-		if _, err := b.Clsync("units", "claim", "c1", "--dry-run"); err != nil {
-			return err.Error()
-		}
-		return ""
-	})
+	l.wouldGet(b)
 	l.startSlowly(a, b, opening)
 	l.claim(b, "--wait", "60s")
 	has(b, "for a claim")

@@ -114,11 +114,11 @@ func (n *simNode) takeIn(wait waiter, frozen bool) bool {
 	}
 	k.Join(n.core.Known())
 	type progress struct {
-		known      bool
-		left       int
-		working    bool
-		changesets uint64
-		split      string
+		known   bool
+		left    int
+		working bool
+		records uint64
+		split   string
 	}
 	var last progress
 	for moved := n.s.now; ; wait(enterPoll, nil) {
@@ -128,7 +128,10 @@ func (n *simNode) takeIn(wait waiter, frozen bool) bool {
 		}
 		part := n.core.Progress(n.s.unit.name, k)
 		split, undecided := n.core.SplitWaits(n.s.unit.name)
-		now := progress{n.core.Known().CoversAll(k), n.core.ToApply(n.s.unit.name, k), part.Fetching > 0 || part.Queued, n.core.Counters().ChangesetsMerged, split}
+		now := progress{n.core.Known().CoversAll(k), n.core.ToApply(n.s.unit.name, k), part.Fetching > 0 || part.Queued || part.Landing, 0, split}
+		for a, seq := range k {
+			now.records += min(seq, n.core.Known()[a])
+		}
 		switch {
 		case now.known && (frozen || now.left == 0 && split == ""):
 			return true
