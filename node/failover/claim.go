@@ -65,7 +65,7 @@ func (us *Units) Claim(ctx context.Context, u unit.Name, a control.ClaimAsk) (co
 // claimAfterPeers claims a unit once the peers have flushed it, and one with a newer point has had its chance.
 func (us *Units) claimAfterPeers(ctx context.Context, u unit.Name, a control.ClaimAsk) (r claimResult, err error) {
 	f, err := us.flushPeers(ctx, u)
-	if err == nil && f != nil && !a.Outdated && us.outdated.has(u) {
+	if _, again := us.outdated.get(u); again && err == nil && f != nil && !a.Outdated {
 		err = us.refuseIfOutdated(ctx, u, f.sound(slices.Collect(maps.Keys(f))))
 	}
 	if err == nil {

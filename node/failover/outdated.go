@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,38 +21,52 @@ import (
 // keeps trying would keep the lease from the node that has the changes.
 const outdatedFor = time.Minute
 
-// outdatedUnits has the time since boot of each unit's last refusal.
-type outdatedUnits struct {
-	mu      sync.Mutex
-	refused map[unit.Name]time.Duration
+// A newerCopy is the node for whose sake a claim was refused.
+type newerCopy struct {
+	on    signature.NodeID
+	sound time.Duration // when it last was, since boot
 }
 
-func (o *outdatedUnits) has(u unit.Name) bool {
+// outdatedUnits are those whose last claim was refused for that.
+type outdatedUnits struct {
+	mu      sync.Mutex
+	refused map[unit.Name]newerCopy
+}
+
+func (o *outdatedUnits) get(u unit.Name) (newerCopy, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := clock.SinceBoot()
-	maps.DeleteFunc(o.refused, func(_ unit.Name, at time.Duration) bool { return now-at > outdatedFor })
-	_, is := o.refused[u]
-	return is
+	maps.DeleteFunc(o.refused, func(_ unit.Name, c newerCopy) bool { return now-c.sound > outdatedFor })
+	c, is := o.refused[u]
+	return c, is
 }
 
-func (o *outdatedUnits) set(u unit.Name, is bool) {
+// set notes the sound node that has a newer copy, or with zero that there is none.
+func (o *outdatedUnits) set(u unit.Name, on signature.NodeID) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if delete(o.refused, u); is {
-		o.refused[u] = clock.SinceBoot()
+	if delete(o.refused, u); !on.IsZero() {
+		o.refused[u] = newerCopy{on, clock.SinceBoot()}
 	}
 }
 
 // refuseIfOutdated fails if the unit lacks changes of one of these peers.
 func (us *Units) refuseIfOutdated(ctx context.Context, u unit.Name, sound []signature.NodeID) error {
+	counted := sound
+	last, again := us.outdated.get(u)
+	if again && clock.SinceBoot()-last.sound < us.Leases.ttl { // like a holder, it may restart
+		counted = append(slices.Clone(sound), last.on)
+	}
 	var by signature.NodeID
 	var why string
-	if err := us.tree.Call(ctx, func() { by, why = us.tree.Core().Outdated(string(u), sound) }); err != nil {
+	if err := us.tree.Call(ctx, func() { by, why = us.tree.Core().Outdated(string(u), counted) }); err != nil {
 		return err
 	}
-	again := us.outdated.has(u)
-	if us.outdated.set(u, why != ""); why == "" {
+	if why == "" || slices.Contains(sound, by) {
+		us.outdated.set(u, by)
+	}
+	if why == "" {
 		return nil
 	}
 	peer := us.tree.Node.KnownName(by)

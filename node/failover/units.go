@@ -9,7 +9,6 @@ package failover
 
 import (
 	"sync"
-	"time"
 
 	"github.com/clsync/clsync/node/lease"
 	"github.com/clsync/clsync/node/notify"
@@ -43,7 +42,7 @@ type Units struct {
 func NewUnits(t *shell.Tree, dk *root.Disk, l *Leases, nt *notify.Notifier) *Units {
 	us := &Units{Leases: l, Hooks: workload.New(t), tree: t, root: dk, notifier: nt, starting: map[unit.Name]int{}, blocks: blocks{changed: make(chan struct{}, 1)}}
 	us.flushes.results = map[uint64]chan error{}
-	us.outdated.refused = map[unit.Name]time.Duration{}
+	us.outdated.refused = map[unit.Name]newerCopy{}
 	us.Points = point.New(t, dk, us.Hooks, us)
 	return us
 }

@@ -69,7 +69,17 @@ func TestStuckClaimEndsBesideABusyNeighbour_I12(t *testing.T) {
 	if err := <-claimed; err == nil || !strings.Contains(err.Error(), "c1 is newer on a: the brake") {
 		t.Fatalf("the claim has ended with: %v", err)
 	}
-	l.claim(a, "--wait", "60s")
+	l.wouldGet(a)
+
+	// Once a is gone, b waits as long as for a holder before it takes the lease.
+	sound := time.Now()
+	l.refuses(b, "c1 is newer on a")
+	a.Stop()
+	claimed = l.beginClaim(b, "60s")
+	if took := time.Since(sound); took < leaseTTL {
+		t.Errorf("b has the lease after %v", took)
+	}
+	must(t, <-claimed)
 }
 
 // After an outage of the whole network, the standby reaches the observer before it reaches the former holder.
