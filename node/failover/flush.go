@@ -161,7 +161,7 @@ func (us *Units) flush(ctx context.Context, u unit.Name, neverHeld bool) error {
 		}); err != nil || done || us.LeaseHeld(u) { // a term's changes are awaited after the vote
 			return cmp.Or(context.Cause(ctx), err)
 		}
-		if !awaited {
+		if !awaited && u.Folder() != "" { // to pass the neighbours' backlog
 			awaited = true
 			defer us.tree.Deliver(replica.Await{Folder: u.Folder()})
 			if _, err := us.tree.Submit(ctx, replica.Await{Folder: u.Folder(), On: true}); err != nil {

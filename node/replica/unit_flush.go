@@ -44,7 +44,7 @@ func (c *Core) IsFlushed(f Flush) bool {
 		}
 		return false
 	}
-	scanCounts := func(p signature.Path) bool { return p != "" && in.awaited[dir] == 0 } // an express scan replaces it
+	scanCounts := func(p signature.Path) bool { return (p != "" || found) && in.awaited[dir] == 0 } // an express scan replaces it
 	mayFind := func(p signature.Path) bool { return in.mayFindChange(p, found) }
 	return !has(maps.Keys(in.vanished), func(signature.Path) bool { return true }) &&
 		!has(maps.Keys(in.scans.has), scanCounts) && !has(maps.Keys(in.scans.running), scanCounts) &&

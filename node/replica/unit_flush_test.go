@@ -56,3 +56,16 @@ func TestFlushWaitsForNoticedChanges_I2(t *testing.T) {
 		}
 	}
 }
+
+// That scan takes the place of those of the new folders.
+func TestFlushOfAWholeTreeWaitsForItsScanAmongChanges_I2(t *testing.T) {
+	b := newUnitBench(t)
+	b.cfg.Leased, b.cfg.Unit = true, func(signature.Path) (string, bool) { return wholeTree, true }
+	f := Flush{Unit: wholeTree, Until: b.now}
+	if b.step(deepHint("")); !b.IsFlushed(f) {
+		t.Error("it waits without a sign of a change")
+	}
+	if b.step(Authorities{Unit: wholeTree, Is: Author}); b.IsFlushed(f) {
+		t.Error("it does not wait while changes are being found")
+	}
+}

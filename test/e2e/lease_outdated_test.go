@@ -142,9 +142,9 @@ func TestClaimOutlastsARestartOfItsSource_I2(t *testing.T) {
 	b.Start()
 	l.wouldGet(b)
 	claimed := l.beginClaim(b, "60s")
-	time.Sleep(leaseTTL) // for the claim to ask a; the transfer would take 30 s
+	time.Sleep(leaseTTL) // b votes again and its claim asks a, neither of which status shows; the transfer would take 30 s
 	a.Stop()
-	time.Sleep(2 * time.Second)
+	time.Sleep(2 * time.Second) // the length of the restart, in which a claim that does not wait would end
 	throttle(t, l.Cluster, "1gbit")
 	a.Start()
 	must(t, <-claimed)
