@@ -231,6 +231,7 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 		us.noticeBlocked(u, before, fx)
 		return
 	}
+	var linked []signature.Record
 	for _, r := range records {
 		up, _ := r.Path.Parent()
 		switch {
@@ -248,11 +249,17 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 			}
 			r.Versions = []signature.Version{r.Applied.Version}
 		default:
-			v := signature.Version{Sig: r.OnDisk, Stamp: now.UnixNano(), Dot: us.newDot(fx)}
-			r.Versions, r.Applied = []signature.Version{v}, signature.Applied{Version: v, Form: signature.Plain}
-			us.count.VersionsMade++
+			if r.OnDisk.Linkable() && r.Stat.Links > 1 {
+				linked = append(linked, r) // its other names must have their versions first
+				continue
+			}
+			r = us.withNewVersion(now, r, signature.Dot{}, fx)
 		}
 		us.put(r)
+	}
+	for _, r := range linked {
+		group := us.links.groupOf(signature.Record{Path: r.Path}, signature.Inspection{Path: r.Path, Sig: r.OnDisk, Stat: r.Stat})
+		us.put(us.withNewVersion(now, r, group, fx))
 	}
 	u.branch = us.newDot(fx)
 	u.verdict.Branch, u.swap, u.why = u.branch, false, ""
@@ -265,6 +272,15 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 	us.links.relink(u.name)
 	us.inspector.scan(unitFolder(u.name))
 	us.noticeBlocked(u, before, fx)
+}
+
+// withNewVersion returns r with what its disk has as the only version.
+func (us *unitSet) withNewVersion(now time.Time, r signature.Record, group signature.Dot, fx *Effects) signature.Record {
+	v := signature.Version{Sig: r.OnDisk, Stamp: now.UnixNano(), Dot: us.newDot(fx)}
+	v.Sig.Group = group
+	r.Versions, r.Applied = []signature.Version{v}, signature.Applied{Version: v, Form: signature.Plain}
+	us.count.VersionsMade++
+	return r
 }
 
 // unready says why the index may not describe the disk yet, or is empty.

@@ -134,6 +134,25 @@ func TestWinnerListsWhatAFloorRemoved_I9(t *testing.T) {
 	}
 }
 
+// A node may win while it waits for a swap, and has then recorded none of its changes. Names of one file must stay that.
+func TestWinnerKeepsUnrecordedLinks_I1_I9(t *testing.T) {
+	b := apart(t)
+	b.step(theirs(true))
+	link := func(p signature.Path, sig signature.Signature, ino uint64) {
+		b.put(p, sig, ino, 3)
+		b.recorder.noteUnversioned(b.get(p), b.inspect(p, signature.Signature{}, signature.Stat{}))
+	}
+	link("c/a", file("ours", 0o644), 2) // c/f has a version
+	link("c/z", file("ours", 0o644), 2)
+	link("c/m", file("new", 0o644), 9)
+	link("c/n", file("new", 0o644), 9)
+	b.decidedFor(signature.NodeID{1})
+	group := func(p signature.Path) signature.Dot { return groupName(b.get(p).Versions[0]) }
+	if group("c/a") != group("c/f") || group("c/z") != group("c/f") || group("c/m") != group("c/n") || group("c/m") == group("c/f") {
+		t.Errorf("wrong links: %+v", maps.Collect(b.records()))
+	}
+}
+
 // In a blocked unit a user removes or replaces a folder, as the peers have. Its children are absent
 // then, even if they are never inspected. Simulated with seed 5351790567163218313.
 func TestNothingIsBeneathWhatOthersRemoved_I8_I9(t *testing.T) {
