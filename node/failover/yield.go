@@ -138,15 +138,17 @@ func (l *Leases) release(ctx context.Context, tree string, u unit.Name, heir sig
 // the lease goroutine.
 func (l *Leases) yield(ctx context.Context, key lease.Unit, heir signature.NodeID) bool {
 	s, h := l.unit(key), l.holder(key)
-	noted := s.saved
+	noted, epoch := s.saved, s.term.epoch
 	s.saved, s.term, s.oldExpiry, s.ended = false, savedTerm{}, 0, false
 	s.turn++
 	held := h.Phase() >= lease.Holding
 	now := clock.SinceBoot()
 	fx := h.Yield(now, heir)
 	if g, left, ok := l.voter.Grant(now, key); ok && left > 0 && g.Kept && g.Holder == l.node.ID() {
-		more := h.Decline(now, g.Epoch)
-		fx.Asks = append(fx.Asks, more.Asks...)
+		fx.Asks = append(fx.Asks, h.Decline(now, g.Epoch, signature.NodeID{}).Asks...)
+	}
+	if noted && !held && !heir.IsZero() { // the daemon has restarted, and has not claimed the unit again yet
+		fx.Asks = append(fx.Asks, h.Decline(now, epoch, heir).Asks...)
 	}
 	fx.Save = fx.Save || noted
 	l.perform(ctx, key, h, fx)

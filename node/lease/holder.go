@@ -356,12 +356,21 @@ func (h *Holder) Tick(now time.Duration) (fx Effects) {
 	return fx
 }
 
-// Decline releases a unit that the voters reserve for this node as the heir of epoch.
-func (h *Holder) Decline(now time.Duration, epoch uint64) (fx Effects) {
+// Decline releases a grant that this holder has not claimed: one that the voters reserve for this node as the heir of
+// epoch, or one from before a restart. If heir is not zero, they reserve the unit for that node.
+func (h *Holder) Decline(now time.Duration, epoch uint64, heir signature.NodeID) (fx Effects) {
 	if h.phase == Idle {
-		h.ask(now, Release, epoch, &fx)
+		h.release(now, epoch, heir, &fx)
 	}
 	return fx
+}
+
+func (h *Holder) release(now time.Duration, epoch uint64, heir signature.NodeID, fx *Effects) {
+	first := len(fx.Asks)
+	h.ask(now, Release, epoch, fx)
+	for i := range fx.Asks[first:] {
+		fx.Asks[first+i].Ask.Heir = heir
+	}
 }
 
 // Yield releases the lease or abandons a claim. If heir is not zero, the voters reserve the released
@@ -377,10 +386,7 @@ func (h *Holder) Yield(now time.Duration, heir signature.NodeID) (fx Effects) {
 		epochs := slices.Compact([]uint64{h.epoch, h.want})
 		h.end()
 		for _, e := range epochs {
-			h.ask(now, Release, e, &fx)
-		}
-		for i := range fx.Asks {
-			fx.Asks[i].Ask.Heir = heir
+			h.release(now, e, heir, &fx)
 		}
 		fx.Save = true
 	}

@@ -3,6 +3,8 @@ package lease
 import (
 	"testing"
 	"time"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // However many units a node holds, it wakes four times in a sixth of the term, and renews none later than that.
@@ -21,5 +23,21 @@ func TestRenewalsComeTogether(t *testing.T) {
 	}
 	if len(wakes) != 4 {
 		t.Errorf("%d wakes", len(wakes))
+	}
+}
+
+// A daemon that has restarted can hand a unit on before it has claimed it again.
+func TestGrantFromBeforeARestartIsPassedOn(t *testing.T) {
+	a, b, c := signature.NodeID{1}, signature.NodeID{2}, signature.NodeID{3}
+	u, members, ttl := Unit{Tree: "lxc", Name: "c1"}, []string{"a", "b", "c"}, 15*time.Second
+	v := NewVoter(0, VoterConfig{Self: b, Name: "b", Members: members, TTL: ttl}, Memory{Known: true, Members: members, Grants: map[Unit]Grant{u: {Epoch: 5, Holder: a, TTL: ttl}}})
+	h := NewHolder(Config{Self: a, Name: "a", Members: members, TTL: ttl}, u)
+	h.Resume(0, false, 5)
+	h.Yield(0, b)
+	v.Answer(time.Second, a, h.Decline(0, 5, b).Asks[1].Ask)
+	for id, want := range map[signature.NodeID]bool{b: true, c: false} {
+		if got, _ := v.Answer(time.Second, id, Ask{Verb: Query, Unit: u, TTL: ttl, Members: members}); got.Yes != want {
+			t.Errorf("%v is answered %+v", id, got)
+		}
 	}
 }
