@@ -10,6 +10,7 @@ import (
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
 )
 
 // maxHotBacklog is how many uninspected paths are tolerated in a running unit, which always has some.
@@ -50,14 +51,28 @@ func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (si
 // AwaitApplied waits until this node has applied all changes of a unit that k covers. The timeout begins after the hook
 // running, or a slow one would never get to answer a yield's short questions.
 func (us *Units) AwaitApplied(ctx context.Context, u unit.Name, k signature.VersionVector, timeout time.Duration) error {
+	for end := clock.SinceBoot() + timeout; us.Releasing(u) && clock.SinceBoot() < end; {
+		if !shell.Sleep(ctx, recheckEvery) {
+			return context.Cause(ctx)
+		}
+	}
 	if why := us.WhyBlockedNow(ctx, u); why != "" {
 		return fmt.Errorf("%s is closed on %s: %s", u.Quote(), us.tree.Node.Name(), why)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return us.tree.Until(ctx, func() string {
+	var stuck error
+	if err := us.tree.Until(ctx, func() string {
 		if !us.tree.Core().Known().CoversAll(k) {
 			return "records on their way to " + us.tree.Node.Name()
+		}
+		// During a split the disk may have another variant although nothing is pending.
+		if split, _ := us.tree.Core().SplitWaits(string(u)); split != "" {
+			if why := us.tree.Core().SplitStuck(clock.Now(), string(u)); why != "" {
+				stuck = fmt.Errorf("nothing is applied into %s on %s: %s", u.Quote(), us.tree.Node.Name(), why)
+				return ""
+			}
+			return split
 		}
 		part := us.tree.Core().Progress(string(u), k)
 		if part.Behind == 0 {
@@ -68,7 +83,10 @@ func (us *Units) AwaitApplied(ctx context.Context, u unit.Name, k signature.Vers
 			return fmt.Sprintf("%s, such as %s: %s", waits, s.Path.Quote(), s.Why)
 		}
 		return waits
-	})
+	}); err != nil {
+		return err
+	}
+	return stuck
 }
 
 // awaitApplies waits for the applies that were queued before a unit was blocked.
@@ -80,7 +98,7 @@ func (us *Units) awaitApplies(ctx context.Context) error {
 	return err
 }
 
-// splitTimeout is how long a handover waits for the end of a split.
+// splitTimeout is how long an operation waits for the end of a split.
 const splitTimeout = 30 * time.Second
 
 // AwaitSplitEnd waits up to splitTimeout for a split that resolves by itself, as it does when a node

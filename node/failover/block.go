@@ -109,6 +109,12 @@ func (us *Units) WhyBlockedNow(ctx context.Context, u unit.Name) string {
 	return us.WhyBlocked(ctx, u, 0)
 }
 
+// Releasing reports whether a unit is blocked only until its last changes are recorded, as when its former holder
+// returns. That ends by itself.
+func (us *Units) Releasing(u unit.Name) bool {
+	return us.Leases.whyBlocked(us.tree.Config(), string(u)) == heldEnded && us.whyNoRoot() == nil
+}
+
 // Hold sets or clears an operator's hold. Once it is set, no apply is under way in the unit. It does not wait for a
 // disk that is gone.
 func (us *Units) Hold(ctx context.Context, u unit.Name, on bool) error {

@@ -189,7 +189,7 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) err
 			if err := checkCurrent(); err != nil {
 				return err
 			}
-			return now.mayStartStalled(us, u)
+			return now.mayStartStalled(us, u, how)
 		case clock.SinceBoot()-checked >= stallCheck:
 			// A long step of a loop, ours or a peer's, is no standstill. So only the time between their answers counts.
 			if _, peers, err = us.gather(ctx, u, peers); err != nil {
@@ -224,10 +224,11 @@ func (l progress) done() bool { return l.known && l.left == 0 && l.split == "" }
 
 // mayStartStalled returns nil if a unit may start although catching up has stalled. A unit that is to
 // be replaced by another variant may not, unless it waits for a point of that variant which will not
-// come.
-func (l progress) mayStartStalled(us *Units, u unit.Name) error {
-	if l.split != "" && !l.undecided && !l.guarded {
-		return fmt.Errorf("%w: %s cannot begin on %s: %s", control.ErrRefused, u.Quote(), us.tree.Node.Name(), l.split)
+// come, or the claimant accepts an older state.
+func (l progress) mayStartStalled(us *Units, u unit.Name, how claimOptions) error {
+	if l.split != "" && !l.undecided && !l.guarded && !how.outdated {
+		return fmt.Errorf("%w: %s cannot begin on %s: %s. Start it where the winner's variant is, or wait for that. To start from the older state here: clsync units claim %s --outdated",
+			control.ErrRefused, u.Quote(), us.tree.Node.Name(), l.split, u.ShellWord())
 	}
 	us.tree.Log.Warn("a unit begins without the latest that others changed in it", "unit", u.Quote(), "paths", l.left)
 	return nil

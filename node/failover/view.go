@@ -41,6 +41,8 @@ func (l *Leases) publish(ctx context.Context, u lease.Unit) {
 		v.blocked = "its lease is lost, and what runs in it is being stopped here"
 	case holding && (pending == nil || pending.blocked):
 		v.blocked = heldHere
+	case !holding && s.saved && s.ended:
+		v.blocked = heldEnded
 	case !holding && s.saved:
 		v.blocked = heldBefore
 	}
@@ -59,6 +61,7 @@ func (l *Leases) termOf(u lease.Unit, term savedTerm) savedTerm {
 const (
 	heldHere   = "its lease is held here"
 	heldBefore = "its lease was held here, and what ran in it may still run"
+	heldEnded  = "its lease was held here, and its last changes are not recorded yet"
 )
 
 // whyBlocked says why nothing may be applied into a unit, as far as leases and majorities go.

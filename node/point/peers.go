@@ -66,6 +66,9 @@ func (ps *Points) Answer(ctx context.Context, u unit.Name, q message.Ask) ([]byt
 	if _, _, why := ps.root.State(); why != nil {
 		return nil, fmt.Errorf("its tree is stopped: %w", why)
 	}
+	if step != message.PointOnDisk && ps.units.Releasing(u) {
+		return message.PointReply{Waits: "the last changes of its own term to be recorded"}.Encode(), nil
+	}
 	if step != message.PointOnDisk && ps.units.Blocked()[u] != "" {
 		if why := ps.units.WhyBlocked(ctx, u, 0); why != "" {
 			return nil, fmt.Errorf("%s is closed on %s: %s", u.Quote(), ps.tree.Node.Name(), why)
@@ -90,7 +93,7 @@ func (ps *Points) Answer(ctx context.Context, u unit.Name, q message.Ask) ([]byt
 // stepWaitsFor says what a step still waits for here, or why it will not be done. It runs in the loop.
 func (ps *Points) stepWaitsFor(u unit.Name, step message.PointStep, k signature.VersionVector) (string, error) {
 	name := string(u)
-	if why := ps.tree.Core().SplitBlocks(name); why != "" && !ps.tree.Core().Settles(name) && !ps.tree.Core().SwapsAgain(clock.Now(), name) {
+	if why := ps.tree.Core().SplitStuck(clock.Now(), name); why != "" {
 		return "", errors.New(why)
 	}
 	if !ps.tree.Core().Known().CoversAll(k) {

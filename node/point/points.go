@@ -22,6 +22,7 @@ type Units interface {
 	PostAuthority(ctx context.Context, unit string) replica.Authority
 	RecordChanges(ctx context.Context, u unit.Name, quiet bool) (signature.VersionVector, error)
 	WhyBlocked(ctx context.Context, u unit.Name, maxAge time.Duration) string
+	Releasing(unit.Name) bool
 	Blocked() map[unit.Name]string
 }
 

@@ -133,3 +133,12 @@ func (c *Core) Settles(name string) bool {
 	u := c.units.splits[name]
 	return u != nil && !u.hold && u.why == "" && u.whyBlocked() != ""
 }
+
+// SplitStuck is SplitBlocks, unless the split settles, or a swap that has failed is about to be tried again.
+func (c *Core) SplitStuck(now time.Time, name string) string {
+	u := c.units.splits[name]
+	if u == nil || c.Settles(name) || u.swap && !u.hold && u.retry.Sub(now) <= swapAgain {
+		return ""
+	}
+	return u.whyBlocked()
+}

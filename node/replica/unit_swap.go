@@ -149,12 +149,6 @@ func (us *unitSet) swapAdvances(name string) bool {
 	return false
 }
 
-// SwapsAgain reports whether a swap that has failed is about to be tried again. It needs a point for that.
-func (c *Core) SwapsAgain(now time.Time, name string) bool {
-	u := c.units.splits[name]
-	return u != nil && u.swap && !u.hold && u.retry.Sub(now) <= swapAgain
-}
-
 // absent reports whether nothing of a unit is on this disk. No variants can mix then, so it is
 // applied path by path.
 func (us *unitSet) absent(name string) bool {

@@ -12,7 +12,6 @@ import (
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/node/workload"
 	"github.com/clsync/clsync/signature"
-	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/message"
 )
 
@@ -169,57 +168,6 @@ func (op *operation) mayHandOver(ctx context.Context) error {
 		return err
 	}
 	_, err = ops.tree.Request(ctx, op.peer, message.Ask{Verb: message.Ready, Unit: string(op.unit), Timeout: time.Minute})
-	return err
-}
-
-// hotPass replicates most changes while the unit runs. It also syncs the disk, so that the sync in the
-// hook freeze is short.
-func (op *operation) hotPass(ctx context.Context, peers ...signature.NodeID) (err error) {
-	if err = op.pass(ctx, peers, hotTimeout, false); err != nil {
-		return err
-	}
-	return op.ops.root.Sync(ctx)
-}
-
-// pass records a unit's changes and waits until the peers have applied them. quiet says that the unit
-// is frozen. If it runs and has points, the peers only need to stage the contents.
-func (op *operation) pass(ctx context.Context, peers []signature.NodeID, bound time.Duration, quiet bool) error {
-	ops := op.ops
-	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("not done within %s", bound))
-	defer cancel()
-	m, at := ops.points.Maker(op.unit), clock.Now()
-	var k signature.VersionVector
-	var err error
-	if quiet {
-		k, err = m.RecordFrozen(ctx, at)
-	} else {
-		if m.Active() {
-			err = m.ReadAhead(ctx)
-		}
-		if err == nil {
-			k, err = ops.units.RecordChanges(ctx, op.unit, false)
-		}
-	}
-	if err != nil {
-		return err
-	}
-	answers := make(chan error, len(peers))
-	for _, id := range peers {
-		go func() {
-			if !quiet && m.Active() && !ops.tree.Node.IsFirstRelease(id) {
-				answers <- ops.points.AwaitStep(ctx, id, op.unit, message.PointStaged, k)
-				return
-			}
-			_, err := ops.tree.Request(ctx, id, message.Ask{Verb: message.Applied, Unit: string(op.unit), Timeout: bound, Known: k})
-			answers <- err
-		}()
-	}
-	for range peers {
-		err = errors.Join(err, <-answers)
-	}
-	if err == nil && quiet {
-		m.NoteSafe(at)
-	}
 	return err
 }
 

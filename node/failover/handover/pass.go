@@ -1,0 +1,98 @@
+package handover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/message"
+)
+
+// hotPass replicates most changes while the unit runs. It also syncs the disk, so that the sync in the
+// hook freeze is short.
+func (op *operation) hotPass(ctx context.Context, peers ...signature.NodeID) (err error) {
+	if err = op.pass(ctx, peers, hotTimeout, false); err != nil {
+		return err
+	}
+	return op.ops.root.Sync(ctx)
+}
+
+// pass records a unit's changes and waits until the peers have applied them. quiet says that the unit
+// is frozen. If it runs and has points, the peers only need to stage the contents.
+func (op *operation) pass(ctx context.Context, peers []signature.NodeID, bound time.Duration, quiet bool) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, bound, fmt.Errorf("not done within %s", bound))
+	defer cancel()
+	// A node that returns may bring a split at any time. Its end starts a new branch, for which no earlier point counts.
+	for {
+		_, branch, err := op.ops.points.Peers(ctx, op.unit)
+		if err != nil {
+			return err
+		}
+		onBranch, done := op.whileOn(ctx, branch)
+		if err = op.passOnce(onBranch, peers, bound, quiet); err == nil && !quiet {
+			err = op.ops.units.AwaitSplitEnd(onBranch, op.unit) // rather than while it is frozen
+		}
+		done()
+		if _, now, ended := op.ops.points.Peers(ctx, op.unit); ended != nil || now == branch {
+			return err
+		}
+	}
+}
+
+// whileOn returns a context that ends when the unit leaves that branch.
+func (op *operation) whileOn(ctx context.Context, branch signature.Dot) (context.Context, func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var watch sync.WaitGroup
+	watch.Go(func() {
+		for shell.Sleep(ctx, shell.AskPause) {
+			if _, now, err := op.ops.points.Peers(ctx, op.unit); err == nil && now != branch {
+				cancel()
+			}
+		}
+	})
+	return ctx, func() { cancel(); watch.Wait() }
+}
+
+// passOnce is pass on one branch.
+func (op *operation) passOnce(ctx context.Context, peers []signature.NodeID, bound time.Duration, quiet bool) error {
+	ops := op.ops
+	m, at := ops.points.Maker(op.unit), clock.Now()
+	var k signature.VersionVector
+	var err error
+	if quiet {
+		k, err = m.RecordFrozen(ctx, at)
+	} else {
+		if m.Active() {
+			err = m.ReadAhead(ctx)
+		}
+		if err == nil {
+			k, err = ops.units.RecordChanges(ctx, op.unit, false)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	answers := make(chan error, len(peers))
+	for _, id := range peers {
+		go func() {
+			if !quiet && m.Active() && !ops.tree.Node.IsFirstRelease(id) {
+				answers <- ops.points.AwaitStep(ctx, id, op.unit, message.PointStaged, k)
+				return
+			}
+			_, err := ops.tree.Request(ctx, id, message.Ask{Verb: message.Applied, Unit: string(op.unit), Timeout: bound, Known: k})
+			answers <- err
+		}()
+	}
+	for range peers {
+		err = errors.Join(err, <-answers)
+	}
+	if err == nil && quiet {
+		m.NoteSafe(at)
+	}
+	return err
+}

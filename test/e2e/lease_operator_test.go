@@ -1,0 +1,240 @@
+package e2e
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
+)
+
+var (
+	operatorFrom  = flag.Uint64("operator.from", 0, "the first seed of TestRandomOperator")
+	operatorSeeds = flag.Uint64("operator.seeds", 16, "how many seeds it tries")
+)
+
+// An operator gives one command right after the other, and servers fail in between. Each start of the unit must find
+// exactly its latest state, or after a death one that it has had since the last checkpoint.
+func TestRandomOperator_I2_I9(t *testing.T) {
+	if os.Getenv("CLSYNC_SOAK") == "" {
+		t.Skip("takes minutes: make soak runs it, with CLSYNC_SOAK=1")
+	}
+	t.Parallel()
+	for seed := *operatorFrom; seed < *operatorFrom+*operatorSeeds; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			o := newOperator(t, seed)
+			steps := []func(){o.handOver, o.move, o.editAndMove, o.checkpoint, o.snapshot, o.rollBack, o.restart, o.standbyAway, o.reboot, o.death}
+			for range 20 {
+				o.work()
+				pick(o.rnd, steps)()
+			}
+			o.stop()
+			o.WaitIdentical(wait)
+			o.expectLatest(o.holder)
+		})
+	}
+}
+
+// A former holder returns with changes of its own, and a command follows at once. So does one after the holder's restart.
+func TestCommandsMeetReturningNodes_I9(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t, 0)
+	o.snapshot()
+	o.states = append(o.states, o.transact(o.holder))
+	o.death()
+	o.checkpoint()
+	o.down(o.holder)
+	o.up(o.holder)
+	o.rollBack()
+	o.checkpoint()
+}
+
+type operator struct {
+	*workload
+	servers   []*cluster.Node
+	holder    *cluster.Node  // or the last one
+	states    []compare.Tree // of the unit, since all servers were known to have one
+	snapshots []takenSnapshot
+}
+
+type takenSnapshot struct {
+	name  string
+	on    *cluster.Node
+	state compare.Tree
+}
+
+func newOperator(t *testing.T, seed uint64) *operator {
+	options := cluster.Options{Nodes: 3, Observers: int(seed % 2), Monitor: cluster.Backends[seed/2%2], Config: "lease_ttl = \"6s\"\n"}
+	l := newLeasedOf(t, options, []string{"a", "b", "c"}, fmt.Sprintf("lease = true\npoint_interval = %q", []string{"500ms", "30s"}[seed/4%2]))
+	o := &operator{workload: newWorkload(l, rand.New(rand.NewPCG(seed, 0))), servers: l.Nodes[:3-options.Observers]}
+	l.begin(o.servers...)
+	l.vote()
+	o.states = []compare.Tree{o.scan(l.Nodes[0])}
+	o.start(l.Nodes[0])
+	o.checkpoint()
+	return o
+}
+
+func (o *operator) standby() *cluster.Node {
+	return pick(o.rnd, slices.DeleteFunc(slices.Clone(o.servers), func(n *cluster.Node) bool { return n == o.holder }))
+}
+
+func (o *operator) latest() compare.Tree { return o.states[len(o.states)-1] }
+
+func (o *operator) expectLatest(n *cluster.Node) {
+	o.t.Helper()
+	if ds := compare.Diff(o.latest(), o.scan(n)); len(ds) > 0 {
+		o.t.Fatalf("%s does not have the latest state: %v", n.Name, ds)
+	}
+}
+
+// run gives a command that must succeed.
+func (o *operator) run(n *cluster.Node, verb string, args ...string) string {
+	o.t.Helper()
+	o.log(n, verb, args)
+	out, err := n.Clsync(append([]string{"units", verb, "c1"}, args...)...)
+	o.log(n, out)
+	must(o.t, err)
+	return out
+}
+
+// pause varies what the next step meets. No result depends on it.
+func (o *operator) pause() {
+	time.Sleep(pick(o.rnd, []time.Duration{0, 0, 10, 100, 700}) * time.Millisecond)
+}
+
+func (o *operator) work() {
+	for range o.rnd.IntN(4) {
+		o.states = append(o.states, o.transact(o.holder))
+		o.pause()
+	}
+}
+
+func (o *operator) take(n *cluster.Node, flags ...string) (c control.Claimed) {
+	must(o.t, json.Unmarshal([]byte(o.run(n, "claim", append(flags, "--wait", "60s", "--json")...)), &c))
+	must(o.t, os.WriteFile(o.note(n, "runs"), nil, 0o600))
+	o.holder = n
+	return c
+}
+
+func (o *operator) start(n *cluster.Node) {
+	o.t.Helper()
+	o.take(n)
+	o.expectLatest(n)
+}
+
+func (o *operator) stop() {
+	o.end(o.holder)
+	o.run(o.holder, "yield")
+}
+
+func (o *operator) handOver() {
+	to := o.standby()
+	o.run(o.holder, "handover", to.Name)
+	o.holder = to
+	o.expectLatest(to)
+}
+
+func (o *operator) move() {
+	o.stop()
+	o.pause()
+	o.start(pick(o.rnd, o.servers))
+}
+
+func (o *operator) editAndMove() {
+	o.stop()
+	o.work()
+	o.start(pick(o.rnd, o.servers))
+}
+
+func (o *operator) checkpoint() {
+	o.run(o.holder, "checkpoint")
+	o.states = []compare.Tree{o.latest()}
+	for _, n := range o.servers {
+		o.expectLatest(n)
+	}
+}
+
+func (o *operator) snapshot() {
+	s := takenSnapshot{fmt.Sprint("s", len(o.snapshots)), o.holder, o.latest()}
+	o.run(s.on, "snapshot", s.name)
+	o.snapshots = append(o.snapshots, s)
+}
+
+func (o *operator) rollBack() {
+	if len(o.snapshots) == 0 {
+		o.snapshot()
+		o.work()
+	}
+	s := pick(o.rnd, o.snapshots)
+	o.run(s.on, "rollback", s.name)
+	o.holder, o.states = s.on, append(o.states, s.state)
+	o.expectLatest(s.on)
+}
+
+func (o *operator) down(n *cluster.Node) {
+	if o.rnd.IntN(2) == 0 {
+		o.log(n, "daemon stopped")
+		n.Stop()
+	} else {
+		o.log(n, "daemon killed")
+		n.Kill9()
+	}
+}
+
+func (o *operator) up(n *cluster.Node) {
+	o.log(n, "daemon started")
+	n.Start()
+	o.WaitConnected(wait)
+}
+
+func (o *operator) restart() {
+	n := pick(o.rnd, o.Nodes)
+	o.down(n)
+	o.up(n)
+}
+
+func (o *operator) standbyAway() {
+	n := o.standby()
+	o.down(n)
+	o.work()
+	o.up(n)
+}
+
+// crash ends the holder's daemon and workload. Its last changes are not recorded.
+func (o *operator) crash() *cluster.Node {
+	o.log(o.holder, "crash")
+	o.holder.Kill9()
+	o.end(o.holder)
+	o.work()
+	return o.holder
+}
+
+func (o *operator) reboot() {
+	o.up(o.crash())
+	o.start(pick(o.rnd, o.servers))
+}
+
+func (o *operator) death() {
+	dead := o.crash()
+	c := o.take(o.standby(), "--outdated") // it may not have followed since its own death
+	got := o.scan(o.holder)
+	known := slices.ContainsFunc(o.states, func(s compare.Tree) bool { return len(compare.Diff(s, got)) == 0 })
+	if !known && (c.Point == nil || c.Point.Consistent) {
+		for i, s := range o.states {
+			o.t.Log(i, compare.Diff(s, got))
+		}
+		o.t.Fatalf("%s starts from a state that the unit never had, or from one before the last checkpoint", o.holder.Name)
+	}
+	o.states = append(o.states, got)
+	o.work()
+	o.up(dead)
+}
