@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/clsync/clsync/signature/wire"
 )
@@ -67,13 +68,14 @@ func writeMetadata(w *wire.Writer, f Metadata) {
 	w.String(string(f.Xattrs))
 }
 
-func readMetadata(r *wire.Reader) (f Metadata) {
+// Signatures and versions are read in place: copying them from function to function took as long as decoding them.
+
+func (f *Metadata) read(r *wire.Reader) {
 	f.Mode = uint32(r.Uint(0o7777))
 	f.UID = uint32(r.Uint(math.MaxUint32))
 	f.GID = uint32(r.Uint(math.MaxUint32))
 	f.MTime = r.Int()
 	f.Xattrs = Xattrs(r.String(MaxXattrs))
-	return f
 }
 
 // WriteSignature writes s.
@@ -102,9 +104,15 @@ func WriteSignature(w *wire.Writer, s Signature) {
 
 // ReadSignature reads a signature and refuses one that no path on a disk could have.
 func ReadSignature(r *wire.Reader) (s Signature) {
+	s.read(r)
+	return s
+}
+
+// read fills a zero signature.
+func (s *Signature) read(r *wire.Reader) {
 	r.Tuple(14)
 	s.Type = Type(r.Uint(uint64(BlockDevice)))
-	s.Metadata = readMetadata(r)
+	s.Metadata.read(r)
 	if s.Size = r.Int(); s.Size < 0 {
 		r.Fail("size %d", s.Size)
 	}
@@ -122,50 +130,34 @@ func ReadSignature(r *wire.Reader) (s Signature) {
 	switch n := r.Array(5); n {
 	case 0:
 	case 5:
-		s.FormerFolder = FormerFolder{Set: true, Metadata: readMetadata(r)}
+		s.FormerFolder.Set = true
+		s.FormerFolder.read(r)
 	default:
 		r.Fail("former folder of %d fields", n)
 	}
 	r.Uint(0)
 	s.check(r)
-	return s
 }
 
 // check refuses fields that do not belong to the type. Signatures are compared field by
 // field, so one with a stray field would never converge.
-func (s Signature) check(r *wire.Reader) {
-	if r.Err() != nil {
+func (s *Signature) check(r *wire.Reader) {
+	if r.Err() != nil || s.Type == Unknown { // the zero signature; a version refuses it
 		return
 	}
-	bare := s.Bare()
-	var want Signature
-	want.Type = s.Type
-	switch s.Type {
-	case Unknown:
-		return // the zero signature; a version refuses it
-	case Absent:
-	case File:
-		want.Metadata, want.Size, want.Hash = s.Metadata, s.Size, s.Hash
-		if s.Hash.Algorithm == NoHash {
-			r.Fail("file without a hash")
-		}
-	case Symlink:
-		want.Metadata, want.Target = s.Metadata, s.Target
-		if s.Target == "" || s.Mode != 0 {
-			r.Fail("symlink with target %q and mode %o", s.Target, s.Mode)
-		}
-	case CharDevice, BlockDevice:
-		want.Metadata, want.Rdev = s.Metadata, s.Rdev
-	default:
-		want.Metadata = s.Metadata
-	}
-	if bare != want {
+	switch {
+	case s.Type == File && s.Hash.Algorithm == NoHash:
+		r.Fail("file without a hash")
+	case s.Type == Symlink && (s.Target == "" || s.Mode != 0):
+		r.Fail("symlink with target %q and mode %o", s.Target, s.Mode)
+	case s.Type == Absent && s.Metadata != Metadata{},
+		s.Type != File && (s.Size != 0 || s.Hash.Algorithm != NoHash),
+		s.Type != Symlink && s.Target != "",
+		s.Type != CharDevice && s.Type != BlockDevice && s.Rdev != 0:
 		r.Fail("facts that no %s has", s.Type)
 	}
-	for i := range s.Target {
-		if s.Target[i] == 0 {
-			r.Fail("NUL in a link target")
-		}
+	if s.Target != "" && strings.IndexByte(s.Target, 0) >= 0 {
+		r.Fail("NUL in a link target")
 	}
 	for _, x := range [...]Xattrs{s.Xattrs, s.FormerFolder.Xattrs} {
 		if x == "" {
@@ -192,17 +184,21 @@ func WriteVersion(w *wire.Writer, v Version) {
 
 // ReadVersion reads a version: it has a dot, and its type is not Unknown.
 func ReadVersion(r *wire.Reader) (v Version) {
-	v = readVersion(r)
-	if r.Err() == nil && (v.Dot.IsZero() || v.Sig.Type == Unknown) {
-		r.Fail("version %v of type %s", v.Dot, v.Sig.Type)
-	}
+	v.readComplete(r)
 	return v
 }
 
-func readVersion(r *wire.Reader) (v Version) {
+func (v *Version) readComplete(r *wire.Reader) {
+	if v.read(r); r.Err() == nil && (v.Dot.IsZero() || v.Sig.Type == Unknown) {
+		r.Fail("version %v of type %s", v.Dot, v.Sig.Type)
+	}
+}
+
+// read fills a zero version.
+func (v *Version) read(r *wire.Reader) {
 	r.Tuple(4)
 	v.Dot = ReadDot(r)
-	v.Sig = ReadSignature(r)
+	v.Sig.read(r)
 	v.Stamp = r.Int()
 	if b := r.Bytes(len(v.Case)); len(b) != 0 {
 		if len(b) != len(v.Case) {
@@ -210,7 +206,6 @@ func readVersion(r *wire.Reader) (v Version) {
 		}
 		copy(v.Case[:], b)
 	}
-	return v
 }
 
 func writeVersions(w *wire.Writer, vs []Version) {
@@ -227,16 +222,15 @@ func readVersions(r *wire.Reader) []Version {
 		return nil
 	}
 	vs := make([]Version, 0, min(n, 8))
-	for range n {
-		v := ReadVersion(r)
-		if r.Err() != nil {
+	for i := range n {
+		vs = slices.Grow(vs, 1)[:i+1]
+		if vs[i].readComplete(r); r.Err() != nil {
 			return nil
 		}
-		if k := len(vs); k > 0 && vs[k-1].Compare(v) <= 0 {
+		if i > 0 && vs[i-1].Compare(vs[i]) <= 0 {
 			r.Fail("versions out of order")
 			return nil
 		}
-		vs = append(vs, v)
 	}
 	return vs
 }
@@ -350,18 +344,18 @@ func writeRecord(w *wire.Writer, rec Record) {
 }
 
 // DecodeRecord reads what EncodeRecord wrote.
-func DecodeRecord(p Path, b []byte) (Record, error) {
+func DecodeRecord(p Path, b []byte) (rec Record, _ error) {
 	own := wire.NewOwnReader(b)
 	r := &own
-	rec := Record{Path: p}
+	rec.Path = p
 	r.Tuple(6)
 	rec.Versions = readVersions(r)
 	rec.Applied.Form = Form(r.Uint(uint64(Local)))
-	rec.Applied.Version = readApplied(r, rec.Versions)
+	rec.Applied.Version.readApplied(r, rec.Versions)
 	if r.Array(1) == 0 {
 		rec.OnDisk = rec.Applied.Version.Sig.Bare()
 	} else {
-		rec.OnDisk = ReadSignature(r)
+		rec.OnDisk.read(r)
 	}
 	m := &rec.Stat
 	r.Tuple(8)
@@ -377,19 +371,18 @@ func DecodeRecord(p Path, b []byte) (Record, error) {
 	return rec, nil
 }
 
-func readApplied(r *wire.Reader, versions []Version) (v Version) {
+func (v *Version) readApplied(r *wire.Reader, versions []Version) {
 	applied := r.Uint(appliedFull)
 	full := r.Array(1) == 1
 	switch {
 	case full != (applied == appliedFull):
 		r.Fail("applied version %d", applied)
 	case full:
-		v = readVersion(r)
+		v.read(r)
 	case applied == appliedNone:
 	case applied > uint64(len(versions)):
 		r.Fail("applied version %d of %d", applied, len(versions))
 	default:
-		v = versions[applied-1]
+		*v = versions[applied-1]
 	}
-	return v
 }

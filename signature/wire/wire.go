@@ -164,6 +164,15 @@ func (r *Reader) code() byte {
 	return 0
 }
 
+// peek returns the next byte without taking it. At the end or after an error it returns one that msgpack never uses.
+// Unlike code it is inlined, so the usual short forms are read without a call.
+func (r *Reader) peek() byte {
+	if r.err == nil && r.pos < len(r.b) {
+		return r.b[r.pos]
+	}
+	return 0xc1
+}
+
 func (r *Reader) endsEarly() { r.Fail("ends early") }
 
 // number takes a number of n bytes.
@@ -180,6 +189,10 @@ func (r *Reader) number(n int) (v uint64) {
 
 // Array reads an array's length, at most max.
 func (r *Reader) Array(max int) int {
+	if r.peek() == 0x90 {
+		r.pos++
+		return 0
+	}
 	c := r.code()
 	if r.err != nil {
 		return 0
@@ -207,6 +220,10 @@ func (r *Reader) Array(max int) int {
 
 // Tuple reads an array that must have n elements.
 func (r *Reader) Tuple(n int) bool {
+	if n < 16 && n <= len(r.b) && int(r.peek()) == 0x90+n {
+		r.pos++
+		return true
+	}
 	if got := r.Array(n); r.err == nil && got != n {
 		r.Fail("tuple of %d, want %d", got, n)
 	}
@@ -216,6 +233,10 @@ func (r *Reader) Tuple(n int) bool {
 // Uint reads an unsigned number, at most max. msgpack can say a thing in many ways,
 // nil for 0 or -1 for 2^64-1; the protocol has one.
 func (r *Reader) Uint(max uint64) uint64 {
+	if n := uint64(r.peek()); n <= min(max, 0x7f) {
+		r.pos++
+		return n
+	}
 	c := r.code()
 	n := uint64(c)
 	switch {
@@ -272,6 +293,12 @@ func (r *Reader) Bool() bool {
 
 // view reads at most max bytes and returns them without copying.
 func (r *Reader) view(max int) []byte {
+	if from := r.pos + 2; r.peek() == 0xc4 && from <= len(r.b) {
+		if n := int(r.b[from-1]); n <= min(max, len(r.b)-from) {
+			r.pos = from + n
+			return r.b[from:r.pos]
+		}
+	}
 	c := r.code()
 	if r.err != nil {
 		return nil
