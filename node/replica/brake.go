@@ -248,7 +248,7 @@ func (b *brake) release(fx *Effects) {
 		if d.doomed && d.dot.IsZero() {
 			r := b.get(p)
 			r.Applied = releasedDeletion
-			b.ix.Put(r)
+			b.write(r)
 		}
 	}
 	for i := range b.high {

@@ -89,7 +89,8 @@ type Core struct {
 	known signature.VersionVector
 	// live counts, per folder, the children that have a live version or live children of their
 	// own. "" is the root.
-	live map[signature.Path]int
+	live  map[signature.Path]int
+	stats statSums
 
 	inspector *inspector   // what to inspect
 	echo      *echoFilter  // is this our own work?
@@ -128,6 +129,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 	cfg.SlowCopy, cfg.SmallFile = cmp.Or(cfg.SlowCopy, defaultSlowCopy), cmp.Or(cfg.SmallFile, defaultSmallFile)
 	cfg.Vanished, cfg.Backlog = cmp.Or(cfg.Vanished, defaultVanished), cmp.Or(cfg.Backlog, defaultBacklog)
 	c := &Core{cfg: cfg, ix: ix, seq: s.Seq, known: s.Known.Clone(), live: map[signature.Path]int{}}
+	c.stats = statSums{seed: cfg.Self.Incarnation, byFolder: map[signature.Path]uint64{}}
 	c.inspector = newInspector(c, s)
 	c.echo = newEchoFilter(c)
 	c.recorder = newRecorder(c, s)

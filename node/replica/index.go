@@ -34,6 +34,7 @@ type Index interface {
 func (c *Core) loadIndex() {
 	var paths []signature.Path
 	c.ix.Ascend("", func(r signature.Record) bool {
+		c.stats.changed(&signature.Record{}, &r)
 		c.countFirstMerge(signature.Record{}, r)
 		if isLive(r) {
 			c.liveUp(r.Path)
@@ -72,7 +73,7 @@ func (c *Core) put(r signature.Record) {
 	c.fetcher.changing(old, r)
 	c.pending.removeShelved(old)
 	c.links.leaveCrowds(old)
-	c.ix.Put(r)
+	c.write(r)
 	c.countFirstMerge(old, r)
 	c.conflicts.rememberReplaced(old, r)
 	c.links.regroup(old, r)

@@ -40,7 +40,7 @@ func (c *Core) Renumber(n Renumbering) {
 		} else {
 			return true
 		}
-		c.ix.Put(r)
+		c.write(r)
 		return true
 	})
 }

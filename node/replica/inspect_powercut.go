@@ -34,7 +34,7 @@ func AfterPowerCut(ix Index, self signature.NodeID, lastChange int64) int {
 	return len(lately)
 }
 
-// unsettle takes away the proof that these paths are unchanged while their stats are.
+// unsettle takes away the proof that these paths are unchanged while their stats are. No Core may have the index yet.
 func unsettle(ix Index, paths []signature.Path) {
 	for _, p := range paths {
 		r, _ := ix.Get(p)

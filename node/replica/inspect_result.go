@@ -156,7 +156,7 @@ func (in *inspector) recordIfChanged(now time.Time, at int64, r signature.Record
 		in.links.leftInode(p, r.Stat, found.Stat)
 		in.links.leaveCrowds(r)
 		r.Stat = found.Stat
-		in.ix.Put(r)
+		in.write(r)
 		in.links.classify(r)
 		in.count.EchoesSuppressed++
 		in.recheckUnsettled(now, p, found.Stat)

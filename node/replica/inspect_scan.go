@@ -142,6 +142,9 @@ func (in *inspector) scannedFolder(now time.Time, ev Scanned) {
 	if ev.Folder != "" && in.get(ev.Folder).OnDisk.Type != signature.Folder {
 		in.listed[ev.Folder] = true
 	}
+	if in.stats.matches(ev) {
+		return
+	}
 	rest := ev.Entries
 	in.ix.Children(ev.Folder, func(r signature.Record) bool {
 		for ; len(rest) > 0 && rest[0].Path < r.Path; rest = rest[1:] {
@@ -166,7 +169,7 @@ func (in *inspector) scannedEntry(now time.Time, e Entry, r *signature.Record) {
 	if (!r.OnDisk.Exists() || r.Stat.Ino != e.Stat.Ino) && !in.firstScan.running && in.running[e.Path] == 0 {
 		due = in.foundRenamed(now, e, r)
 	}
-	if r.Applied.Form == signature.Nothing || !r.Stat.Settled() || !r.Stat.Same(e.Stat) {
+	if !provesByStat(r) || !r.Stat.Same(e.Stat) {
 		in.markDirty(e.Path, due)
 	}
 }

@@ -311,7 +311,7 @@ func (pt *pointSet) reread(ev Reread) {
 			continue
 		}
 		r.Stat.Inspected = 0
-		pt.ix.Put(r)
+		pt.write(r)
 		pt.inspector.markDirtyNow(r.Path)
 		pt.rereads[r.Path] = true
 	}

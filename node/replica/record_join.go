@@ -80,7 +80,7 @@ func (rc *recorder) disown(upTo signature.VersionVector) {
 			if r.Versions = slices.DeleteFunc(slices.Clone(r.Versions), twice); twice(r.Applied.Version) {
 				r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{}
 			}
-			rc.ix.Put(r)
+			rc.write(r)
 			rc.links.classify(r)
 			rc.inspector.markDirtyNow(r.Path)
 		}

@@ -81,6 +81,7 @@ func atRest(b *testing.B, on string, files int, table *report) {
 	}
 	d.stop()
 	row("a scan every 10 minutes adds", "% of a core", 100*seconds(scanCost(b, d))/600)
+	row("a bare find as often would add", "% of a core", 100*seconds(findCost(b, x))/600)
 	equal(b, d)
 	d.close()
 }
@@ -102,4 +103,11 @@ func scanCost(b *testing.B, d *daemons) time.Duration {
 	}
 	before := atScan(2)
 	return (atScan(4) - before) / 2
+}
+
+// findCost is the processor time of a find that takes the stat of each path, as any scan must.
+func findCost(b *testing.B, dir string) time.Duration {
+	cmd := exec.Command("find", dir, "-size", "+1G")
+	must(b, run(cmd))
+	return cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 }
