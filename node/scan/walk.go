@@ -1,9 +1,11 @@
 package scan
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/clsync/clsync/node/control"
@@ -75,14 +77,14 @@ func (sc *Scanner) scanEach(ctx context.Context, l lane, r *inspect.Root, from [
 
 func (sc *Scanner) scan(ctx context.Context, l lane, r *inspect.Root, from signature.Path, began time.Time) error {
 	s := walker{sc: sc, lane: l, ctx: ctx, root: r, began: began}
+	if l.express {
+		s.idle = newIdleCores()
+	}
 	if from == "" {
 		sc.noteTopMode(r)
 		s.open("")
 	}
-	err := r.Walk(ctx, from, s.visit)
-	for len(s.folders) > 0 {
-		s.closeLast(err == nil)
-	}
+	err := s.walk(from)
 	sc.Mounts.replace(from, s.mounts)
 	sc.Flags.forgetAbsent(r, from)
 	if inspect.IsAbsent(err) {
@@ -100,26 +102,39 @@ type walker struct {
 	began   time.Time // the scan that it is part of
 	folders []walkedFolder
 	mounts  []control.PathNote
+	idle    *atomic.Int32 // cores for helpers; nil: it gets none
+	rank    int           // how many walkers are above it
 }
 
 type walkedFolder struct {
 	path    signature.Path
 	entries []replica.Entry
+	helpers []*helper // that walk folders in it
+}
+
+func (s *walker) walk(from signature.Path) error {
+	err := s.root.Walk(s.ctx, from, s.visit)
+	for len(s.folders) > 0 {
+		err = cmp.Or(err, s.closeLast(err == nil))
+	}
+	return err
 }
 
 func (s *walker) open(p signature.Path) { s.folders = append(s.folders, walkedFolder{path: p}) }
 
-func (s *walker) closeLast(whole bool) {
+// closeLast posts a folder, after all beneath it.
+func (s *walker) closeLast(whole bool) error {
 	f := s.folders[len(s.folders)-1]
 	s.folders = s.folders[:len(s.folders)-1]
-	if !whole {
-		return
+	if err := s.await(f.helpers); err != nil || !whole {
+		return err
 	}
 	s.sc.tree.Post(s.ctx, replica.Scanned{Folder: f.path, Entries: f.entries})
 	for s.sc.backlog.Load() > s.lane.maxBacklog && s.ctx.Err() == nil {
 		shell.Sleep(s.ctx, 20*time.Millisecond)
 		s.previewIfLong()
 	}
+	return nil
 }
 
 func (s *walker) previewIfLong() {
@@ -132,7 +147,9 @@ func (s *walker) visit(e inspect.Entry) error {
 	s.previewIfLong()
 	parent, _ := e.Path.Parent()
 	for len(s.folders) > 0 && s.folders[len(s.folders)-1].path != parent {
-		s.closeLast(true)
+		if err := s.closeLast(true); err != nil {
+			return err
+		}
 	}
 	if signature.IsMount(e.Err) && len(s.mounts) < shell.MaxListed && !s.sc.tree.Ignored(e.Path, true) {
 		s.mounts = append(s.mounts, control.PathNote{Path: string(e.Path), Reason: e.Err.Error()})
@@ -156,9 +173,13 @@ func (s *walker) visit(e inspect.Entry) error {
 		f := &s.folders[len(s.folders)-1]
 		f.entries = append(f.entries, replica.Entry{Path: e.Path, Stat: e.Stat})
 	}
-	if e.Type == signature.Folder {
-		s.open(e.Path)
+	if e.Type != signature.Folder {
+		return nil
 	}
+	if s.delegate(e.Path) {
+		return fs.SkipDir
+	}
+	s.open(e.Path)
 	return nil
 }
 

@@ -54,13 +54,13 @@ func (r *Root) Walk(ctx context.Context, from signature.Path, fn func(Entry) err
 	return nil
 }
 
-// maxWalkers leaves the other cores of a large machine to its own work.
-const maxWalkers = 8
+// Walkers is how many goroutines a walk should use at most. It leaves the other cores of a large machine to its own work.
+func Walkers() int { return min(runtime.GOMAXPROCS(0), 8) }
 
 // WalkParallel is Walk on several cores. It calls fn from several goroutines, and for a folder before its entries.
 func (r *Root) WalkParallel(ctx context.Context, from signature.Path, fn func(Entry) error) error {
 	walkers, ctx := errgroup.WithContext(ctx)
-	walkers.SetLimit(min(runtime.GOMAXPROCS(0), maxWalkers))
+	walkers.SetLimit(Walkers())
 	var walkFrom func(signature.Path) error
 	walkFrom = func(from signature.Path) error {
 		return r.Walk(ctx, from, func(e Entry) error {

@@ -5,6 +5,7 @@ package shelltest
 import (
 	"context"
 	"log/slog"
+	"sync"
 
 	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/node/replica"
@@ -27,6 +28,7 @@ type Loop struct {
 	Replica *replica.Core
 	Events  []replica.Event
 	Jobs    []func(context.Context)
+	mu      sync.Mutex // for adding to Events
 }
 
 // Tree returns a tree that has this loop and logs nothing.
@@ -38,7 +40,12 @@ func (l *Loop) Core() *replica.Core                      { return l.Replica }
 func (l *Loop) Peers() map[signature.NodeID]shell.Peer   { return nil }
 func (l *Loop) Post(_ context.Context, ev replica.Event) { l.Deliver(ev) }
 func (l *Loop) QueueJob(f func(context.Context))         { l.Jobs = append(l.Jobs, f) }
-func (l *Loop) Deliver(ev replica.Event)                 { l.Events = append(l.Events, ev) }
+
+func (l *Loop) Deliver(ev replica.Event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.Events = append(l.Events, ev)
+}
 
 func (l *Loop) Call(_ context.Context, f func()) error {
 	if l.Replica == nil {
