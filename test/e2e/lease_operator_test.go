@@ -31,7 +31,7 @@ func TestRandomOperator_I2_I9(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			o := newOperator(t, seed)
-			steps := []func(){o.handOver, o.move, o.editAndMove, o.checkpoint, o.snapshot, o.rollBack, o.restart, o.standbyAway, o.reboot, o.death}
+			steps := []func(){o.handOver, o.move, o.editAndMove, o.checkpoint, o.snapshot, o.rollBack, o.restart, o.standbyAway, o.reboot, o.death, o.standbyCutOff, o.holderCutOff, o.outage}
 			for range 20 {
 				o.work()
 				pick(o.rnd, steps)()
@@ -57,12 +57,15 @@ func TestCommandsMeetReturningNodes_I9(t *testing.T) {
 	o.checkpoint()
 }
 
+const operatorTTL = 6 * time.Second
+
 type operator struct {
 	*workload
 	servers   []*cluster.Node
 	holder    *cluster.Node  // or the last one
 	states    []compare.Tree // of the unit, since all servers were known to have one
 	snapshots []takenSnapshot
+	restarted time.Time // a daemon, lately
 }
 
 type takenSnapshot struct {
@@ -72,7 +75,7 @@ type takenSnapshot struct {
 }
 
 func newOperator(t *testing.T, seed uint64) *operator {
-	options := cluster.Options{Nodes: 3, Observers: int(seed % 2), Monitor: cluster.Backends[seed/2%2], Config: "lease_ttl = \"6s\"\n"}
+	options := cluster.Options{Nodes: 3, Observers: int(seed % 2), Monitor: cluster.Backends[seed/2%2], Config: fmt.Sprintf("lease_ttl = %q\n", operatorTTL)}
 	l := newLeasedOf(t, options, []string{"a", "b", "c"}, fmt.Sprintf("lease = true\npoint_interval = %q", []string{"500ms", "30s"}[seed/4%2]))
 	o := &operator{workload: newWorkload(l, rand.New(rand.NewPCG(seed, 0))), servers: l.Nodes[:3-options.Observers]}
 	l.begin(o.servers...)
@@ -194,6 +197,7 @@ func (o *operator) up(n *cluster.Node) {
 	o.log(n, "daemon started")
 	n.Start()
 	o.WaitConnected(wait)
+	o.restarted = time.Now()
 }
 
 func (o *operator) restart() {
@@ -225,6 +229,59 @@ func (o *operator) reboot() {
 
 func (o *operator) death() {
 	dead := o.crash()
+	o.takeOver()
+	o.up(dead)
+}
+
+// cutOff cuts the links of a node.
+func (o *operator) cutOff(n *cluster.Node) {
+	o.log(n, "cut off")
+	i := slices.Index(o.Nodes, n)
+	o.Partition([]int{i}, []int{(i + 1) % 3, (i + 2) % 3})
+}
+
+func (o *operator) heal() {
+	o.log(o.holder, "links are back")
+	o.Heal()
+	o.WaitConnected(wait)
+}
+
+func (o *operator) standbyCutOff() {
+	time.Sleep(time.Until(o.restarted.Add(operatorTTL + operatorTTL/6))) // a voter that has returned may not renew the lease before
+	n := o.standby()
+	o.cutOff(n)
+	o.work()
+	if o.rnd.IntN(2) == 0 {
+		o.WaitLost(wait, o.holder, n)
+		o.work()
+	}
+	o.heal()
+}
+
+func (o *operator) holderCutOff() {
+	o.cutOff(o.holder)
+	o.work()
+	o.takeOver()
+	o.heal()
+}
+
+// outage cuts all links until the holder has ended the unit. Nothing may be lost by that.
+func (o *operator) outage() {
+	o.log(o.holder, "all links are cut")
+	o.Partition([]int{0}, []int{1}, []int{2})
+	o.work()
+	o.Until("c1 has ended", wait, func() string {
+		if !o.noted(o.holder, "runs").IsZero() {
+			return "not yet"
+		}
+		return ""
+	})
+	o.heal()
+	o.start(pick(o.rnd, o.servers))
+}
+
+// takeOver starts the unit on a standby, without its holder.
+func (o *operator) takeOver() {
 	c := o.take(o.standby(), "--outdated") // it may not have followed since its own death
 	got := o.scan(o.holder)
 	known := slices.ContainsFunc(o.states, func(s compare.Tree) bool { return len(compare.Diff(s, got)) == 0 })
@@ -236,5 +293,4 @@ func (o *operator) death() {
 	}
 	o.states = append(o.states, got)
 	o.work()
-	o.up(dead)
 }

@@ -25,10 +25,12 @@ type workload struct {
 
 func newWorkload(l *leased, rnd *rand.Rand) *workload {
 	at := l.state + "/$CLSYNC_NODE"
+	stop := "flock " + at + ".lock rm -f " + at + ".runs " + at + ".frozen"
 	for name, text := range map[string]string{
-		"freeze": "flock " + at + ".lock sh -c \"[ -e " + at + ".runs ] && touch " + at + ".frozen\"",
-		"thaw":   "rm -f " + at + ".frozen",
-		"stop":   "flock " + at + ".lock rm -f " + at + ".runs " + at + ".frozen",
+		"freeze":     "flock " + at + ".lock sh -c \"[ -e " + at + ".runs ] && touch " + at + ".frozen\"",
+		"thaw":       "rm -f " + at + ".frozen",
+		"stop":       stop,
+		"lease-lost": stop,
 	} {
 		must(l.t, os.WriteFile(filepath.Join(l.state, "..", "hooks", name), []byte("#!/bin/sh\n"+text+"\n"), 0o755))
 	}
