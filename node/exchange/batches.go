@@ -19,6 +19,7 @@ type receiving struct {
 	from       signature.NodeID
 	candidates map[signature.Path]candidates // for the large items
 	bases      map[signature.Path]blocks.ID  // for some items, what a patch may be made for
+	formers    formers                       // for some that have none
 	data       root.DataSizes                // of the items that have room only without their holes
 	allotted   root.DataSizes                // of those, and of the items that have a partial file
 	answered   bool                          // the peer has sent Done for the latest want

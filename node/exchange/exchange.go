@@ -44,11 +44,11 @@ type Exchange struct {
 	scanner *scan.Scanner
 	points  *point.Points
 
-	made, offered recent // contents of our own changes, and from the peers
-	large         largeFiles
-	partials      partials
-	outrun        outrunFiles
-	brokeOff      atomic.Int64 // when a patch file last broke off, in Unix nanoseconds
+	made, offered  recent      // contents of our own changes, and from the peers
+	large, fetched recentFiles // from leastSimilar on, and from formerFrom on
+	partials       partials
+	outrun         outrunFiles
+	brokeOff       atomic.Int64 // when a patch file last broke off, in Unix nanoseconds
 
 	Batches                            Batches
 	ContentsSent, BytesSent, RsyncRuns atomic.Int64

@@ -17,7 +17,7 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 	r := &receiving{from: task.From, runs: map[uint8]int{}, done: make(chan message.Done, 1), disconnected: make(chan struct{})}
 	x.Batches.add(task.Batch, r)
 	offered := x.offeredOf(task)
-	r.candidates, r.bases = x.candidatesOf(task), x.basesOf(task)
+	r.candidates, r.bases, r.formers = x.candidatesOf(task), x.basesOf(task), x.formersOf(task)
 	x.tree.Go(func() error {
 		defer x.Batches.remove(task.Batch)
 		x.root.AwaitCleared(ctx)
@@ -91,7 +91,9 @@ func (x *Exchange) stage(ctx context.Context, task replica.FetchTask, r *receivi
 	if len(task.Items) == 0 {
 		return got
 	}
+	x.openFormers(ctx, r.formers)
 	received := x.requestAll(ctx, task, r)
+	x.closeFormers(r.formers, received)
 	copied, rest := x.copyStaged(ctx, task.Batch, twice, func(it replica.FetchItem) (c disk.Content) {
 		if f := received[first[it.Hash]]; f.Outcome == replica.Got {
 			c.Batch, c.Staged = root.BatchName(task.Batch), string(f.Path)

@@ -3,6 +3,7 @@ package exchange
 import (
 	"bytes"
 	"context"
+	"os"
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature/fail"
@@ -14,18 +15,22 @@ import (
 // of its file and hashes that on the way. Otherwise a small file would travel whole, and a large one would be
 // read three times more.
 
-// stagePatched stages the basis of an item with a patch, unless that is not the wanted content.
-func stagePatched(ctx context.Context, staged *disk.Staging, batch string, it replica.FetchItem, c inlined, file *patchFile) (written, error) {
+// stagePatched stages the basis of an item with a patch, unless that is not the wanted content. former is the basis, or nil.
+func stagePatched(ctx context.Context, staged *disk.Staging, batch string, it replica.FetchItem, c inlined, file *patchFile, former *os.File) (w written, err error) {
 	if c.Data = bytes.NewReader(c.data); c.filed {
 		var ok bool
 		if c.Data, ok = file.next(c.Extents.Bytes()); !ok {
 			return written{misfit: true}, nil
 		}
 	}
-	h, err := staged.Patch(ctx, batch, it.Path, basisFile(it), c.Patch)
+	if former != nil && !c.Blank {
+		w.hash, err = staged.PatchOpen(ctx, batch, it.Path, former, c.Patch)
+	} else {
+		w.hash, err = staged.Patch(ctx, batch, it.Path, basisFile(it), c.Patch)
+	}
 	fail.Point(fail.PatchStaged)
-	if err != nil || h == it.Hash {
-		return written{hash: h}, err
+	if err != nil || w.hash == it.Hash {
+		return w, err
 	}
 	return written{misfit: true}, staged.Remove(disk.StagedFile{Batch: batch, Path: it.Path})
 }

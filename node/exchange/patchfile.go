@@ -26,13 +26,15 @@ import (
 
 // patchFileLimit returns how large a patch file for these items may be. One that breaks off is not resumed. So later
 // ones are no larger than what any broken transfer may lose (I1).
-func patchFileLimit(items []message.Item, brokeOff bool) int64 {
-	var largest int64
+func patchFileLimit(items []message.Item, inline int64, brokeOff bool) int64 {
+	var largest, growth int64
 	for _, it := range items {
-		largest = max(largest, it.Size)
+		if largest = max(largest, it.Size); it.Basis.Size > 0 {
+			growth = max(growth, it.Size-it.Basis.Size)
+		}
 	}
 	switch {
-	case largest < blocks.MarkedSize:
+	case largest < blocks.MarkedSize && growth <= inline:
 		return 0
 	case brokeOff:
 		return max(partialFrom, resumeFrom(largest))

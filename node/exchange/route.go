@@ -152,7 +152,11 @@ func planPatch(sums, old *blocks.Sums, content io.ReaderAt, it message.Item, inl
 	switch n := p.Extents.Bytes(); {
 	case inline > 0 && n <= inline && n < it.Size:
 		return &inlined{Patch: p}
-	case known && n <= min(filed, it.Size-it.Size/8) && old.Marks().Fresh(content, p.Extents):
+	case !known || n > min(filed, it.Size-it.Size/8):
+	case old.Marks().Fresh(content, p.Extents):
+		return &inlined{Patch: p, filed: true}
+	case !old.Marks().Known() && n <= it.Size-it.Basis.Size+inline:
+		// A small file has grown much. rsync would read the live one, which may grow on, and then all is sent in vain.
 		return &inlined{Patch: p, filed: true}
 	}
 	return nil

@@ -8,7 +8,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -25,81 +24,11 @@ import (
 // no file here has its hash, but one has nearly all of its content. So the receiver asks for a sample, compares it with a
 // few candidates, and has rsync patch a copy of the one that matches. A wrong match costs only time.
 
-// similarFrom is the size from which a similar file is looked for. That must have half of it.
-const similarFrom = 2 * disk.LeastBasis
-
-// maxLarge is how many paths a largeFiles remembers.
-const maxLarge = 64
-
-// largeFiles are the paths at which large files were last applied, replaced or deleted.
-type largeFiles struct {
-	// moving is locked while an apply may displace one, which is then neither at its path nor listed.
-	moving sync.Mutex
-
-	mu        sync.Mutex
-	paths     []signature.Path          // the latest last
-	displaced map[signature.Path]string // see disk.Applied.Displaced
-}
-
-func (l *largeFiles) add(p signature.Path) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.paths = append(slices.DeleteFunc(l.paths, func(q signature.Path) bool { return q == p }), p)
-	if len(l.paths) > maxLarge {
-		delete(l.displaced, l.paths[0])
-		l.paths = slices.Delete(l.paths, 0, 1)
-	}
-}
-
-func (l *largeFiles) latestFirst() []signature.Path {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	paths := slices.Clone(l.paths)
-	slices.Reverse(paths)
-	return paths
-}
-
-func (l *largeFiles) setDisplaced(p signature.Path, at string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.displaced == nil {
-		l.displaced = map[signature.Path]string{}
-	}
-	if slices.Contains(l.paths, p) {
-		l.displaced[p] = at
-	}
-}
-
-func (l *largeFiles) displacedFrom(p signature.Path) string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.displaced[p]
-}
-
-// NoteApply remembers the large files of a batch that is about to be applied. It runs in the loop.
-func (x *Exchange) NoteApply(tasks []replica.ApplyTask) {
-	for i := range tasks {
-		if max(tasks[i].Expect.Size, tasks[i].Target.Size) >= disk.LeastBasis {
-			x.large.add(tasks[i].Path)
-		}
-	}
-}
-
-// BeginApply is called before a batch is applied, and done with its results.
-func (x *Exchange) BeginApply(batch []disk.Apply) (done func([]disk.Applied)) {
-	if !slices.ContainsFunc(batch, func(a disk.Apply) bool { return a.Expect.Size >= disk.LeastBasis }) {
-		return func([]disk.Applied) {}
-	}
-	x.large.moving.Lock()
-	return func(results []disk.Applied) {
-		defer x.large.moving.Unlock()
-		for i, res := range results {
-			if at := res.Displaced(); at != "" && batch[i].Expect.Size >= disk.LeastBasis {
-				x.large.setDisplaced(res.Path, at)
-			}
-		}
-	}
-}
+// From similarFrom on, a similar file is looked for. That must have half of it.
+const (
+	similarFrom  = disk.LeastBasis
+	leastSimilar = similarFrom / 2
+)
 
 // candidates are where a file may be that is similar to an item.
 type candidates struct {
@@ -117,8 +46,12 @@ func (x *Exchange) candidatesOf(task replica.FetchTask) map[signature.Path]candi
 		if it.Size < similarFrom {
 			continue
 		}
-		c := candidates{staged: x.tree.Core().StagedCandidates(it, maxLarge)}
-		for _, p := range slices.Concat(relatedPaths(it.Path), x.large.latestFirst()) {
+		c := candidates{staged: x.tree.Core().StagedCandidates(it, maxRecent)}
+		paths := relatedPaths(it.Path)
+		for _, f := range x.large.latestFirst() {
+			paths = append(paths, f.path)
+		}
+		for _, p := range paths {
 			r, _ := x.tree.Index().Get(p)
 			if p != it.Path && r.OnDisk.Size >= it.Size/2 || x.large.displacedFrom(p) != "" {
 				c.paths = append(c.paths, p)
@@ -198,22 +131,6 @@ func (x *Exchange) seedSimilar(ctx context.Context, task replica.FetchTask, it r
 func openStaged(d *disk.Tree, all []replica.Staged, matching func(*os.File, error) *os.File) *os.File {
 	for _, s := range all {
 		if f := matching(openContent(d, contentOf(s))); f != nil {
-			return f
-		}
-	}
-	return nil
-}
-
-// open returns the first matching file that is at one of the paths or was displaced from there, or nil.
-func (l *largeFiles) open(top *inspect.Root, d *disk.Tree, paths []signature.Path, matching func(*os.File, error) *os.File) *os.File {
-	l.moving.Lock()
-	defer l.moving.Unlock()
-	for _, p := range paths {
-		f := matching(top.OpenBeneath(p, unix.O_RDONLY))
-		if at := l.displacedFrom(p); f == nil && at != "" {
-			f = matching(d.OpenDisplaced(at))
-		}
-		if f != nil {
 			return f
 		}
 	}

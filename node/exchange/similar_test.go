@@ -1,7 +1,6 @@
 package exchange
 
 import (
-	"fmt"
 	"slices"
 	"testing"
 
@@ -24,19 +23,5 @@ func TestRelatedPaths(t *testing.T) {
 				t.Errorf("%s is derived from %s", p, q)
 			}
 		}
-	}
-}
-
-func TestLargeFilesAreBounded(t *testing.T) {
-	var l largeFiles
-	for i := range 3 * maxLarge {
-		p := signature.Path(fmt.Sprint(i))
-		l.add("log")
-		l.add(p)
-		l.setDisplaced(p, "somewhere")
-		l.setDisplaced("never"+p, "somewhere")
-	}
-	if paths := l.latestFirst(); len(paths) != maxLarge || paths[1] != "log" || len(l.displaced) != maxLarge-1 {
-		t.Errorf("%q, and %d displaced", paths, len(l.displaced))
 	}
 }

@@ -1,6 +1,7 @@
 package exchange
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,13 +84,13 @@ func (x *Exchange) want(top *inspect.Root, task replica.FetchTask, r *receiving,
 	for i, it := range task.Items {
 		w.Items[i] = message.Item{Path: it.Path, Dot: it.Dot, Hash: it.Hash, Size: it.Size}
 		if from == anyBasis && limit > 0 {
-			w.Items[i].Basis = basisID(it, r.bases)
+			w.Items[i].Basis = cmp.Or(basisID(it, r.bases), r.formers[it.Path].content)
 		}
 		if task.Lane == replica.Small || w.Items[i].Basis.Size > 0 {
 			w.Inline = limit
 		}
 	}
-	if most := patchFileLimit(w.Items, x.brokeOffLately()); most > 0 && from == anyBasis && limit > 0 {
+	if most := patchFileLimit(w.Items, limit, x.brokeOffLately()); most > 0 && from == anyBasis && limit > 0 {
 		if w.PatchFile = min(most, x.spareRoom(top)); w.PatchFile > 0 {
 			w.Inline = limit
 		}

@@ -132,6 +132,27 @@ func TestWhenADeletionWaits(t *testing.T) {
 	}
 }
 
+// An upload is renamed with its last bytes. A new file that merely reuses the inode of a large one is no new name.
+func TestOldNameOfAGrownFileGoesWithItsNewOne(t *testing.T) {
+	f, both := []signature.Path{"f"}, []signature.Path{"f", "g"}
+	for together, ev := range map[bool]Hinted{true: {Paths: both, Moved: both, Now: true}, false: {Paths: both, Unlinked: f, Now: true}} {
+		b := newBench(t)
+		put := func(p signature.Path, size int64) {
+			sig := file(string(p), 0o644)
+			sig.Size = size
+			b.disk[p] = signature.Inspection{Sig: sig, Stat: signature.Stat{Ino: 7, Links: 1, Size: size, CTime: b.now.UnixNano()}}
+		}
+		put("f", largeFile)
+		b.step(Hinted{Paths: f})
+		b.wait(time.Second)
+		put("g", largeFile+1)
+		delete(b.disk, "f")
+		if b.step(ev); !b.get("g").OnDisk.Exists() || b.get("f").OnDisk.Exists() == together {
+			t.Errorf("together %v: %+v", together, b.get("f"))
+		}
+	}
+}
+
 // What takes the name of something that was renamed waits for the scan that may find the new name.
 func TestWhenAReplacementWaits(t *testing.T) {
 	p, small, large := []signature.Path{"p"}, file("text", 0o644), file("text", 0o644)

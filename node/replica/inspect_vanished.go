@@ -33,8 +33,25 @@ func (in *inspector) mustAwaitRename(r signature.Record, t InspectTask) bool {
 	if in.hints[r.Path].unlinked && idle && r.OnDisk.Linkable() && r.OnDisk.Size < largeFile {
 		return false
 	}
-	to := in.RenamedFrom(r.Path, r.Stat)
-	return to.Path == "" || !to.OnDisk.SameContent(r.OnDisk) || isBackup(r, to.Path) && !t.stayedAway
+	to := in.newNameOf(r)
+	return to == "" || isBackup(r, to) && !t.stayedAway
+}
+
+// newNameOf returns the name under which a vanished file is recorded already, or "". After a rename it may have
+// grown. The peers then tell its former name by the deletion that comes with it.
+func (in *inspector) newNameOf(r signature.Record) (to signature.Path) {
+	if q := in.RenamedFrom(r.Path, r.Stat); q.Path != "" && q.OnDisk.SameContent(r.OnDisk) {
+		return q.Path
+	}
+	if r.Stat.Links == 1 && r.OnDisk.Type == signature.File && in.hints[r.Path].moved {
+		in.links.sameInode(r.Path, r.Stat, func(q signature.Record) bool {
+			if q.OnDisk.Type == signature.File && q.Stat.Size > r.Stat.Size && q.Stat.CTime >= r.Stat.CTime {
+				to = q.Path
+			}
+			return to == ""
+		})
+	}
+	return to
 }
 
 // mustAwaitReplaced is mustAwaitRename for a folder whose name was taken again, as by "mv a b; ln -s b a". Recording what is

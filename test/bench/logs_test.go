@@ -23,8 +23,8 @@ func cost(b *testing.B, d *daemons, table *report, what string, work func()) {
 	table.ours(what+": CPU", "s", seconds(used(b)-before), "")
 }
 
-// busyLogs appends lines to a busy log, to small logs and to a large one, which is then rotated. Then it changes pages
-// of a database, and makes a disk image.
+// busyLogs appends lines to a busy log, to small logs and to a large one, which is then rotated. Then it uploads files,
+// changes pages of a database, and makes a disk image.
 func busyLogs(b *testing.B, on string, table *report) {
 	d := newDaemons(b, on, options{})
 	x, y := d.trees()
@@ -65,6 +65,16 @@ func busyLogs(b *testing.B, on string, table *report) {
 		must(b, os.Rename(x+"/log-0", x+"/log-0.1"))
 		add("log-0", 200)
 	})
+	for _, mib := range []int{3, 12, 30} {
+		measure(fmt.Sprintf("an upload of %d MiB", mib), func() {
+			temporary := fmt.Sprint("tmp", mib)
+			for range 128 {
+				time.Sleep(40 * time.Millisecond) // the pace of the upload
+				add(temporary, mib<<20/128)
+			}
+			must(b, os.Rename(x+"/"+temporary, fmt.Sprint(x, "/upload-", mib)))
+		})
+	}
 	add("db", 3<<20)
 	measure("a database of 3 MiB", steadily(200*time.Millisecond, func(n int) {
 		page := make([]byte, 4096)

@@ -23,6 +23,8 @@ func TestGrownFileIsStillServed(t *testing.T) {
 		"whole":          {0, 1000, 0, false},
 		"patch":          {5 << 20, 1000, 0, false},
 		"patch file":     {5 << 20, 2 << 20, 0, false},
+		"a small one":    {1 << 20, 2 << 20, 0, false},
+		"it gets large":  {3 << 20, 3 << 20, 0, false},
 		"not only grown": {5 << 20, 1000, 1, false},
 		"too large":      {0, 5 << 20, 0, true},
 	} {

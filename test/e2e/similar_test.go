@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -66,6 +67,48 @@ func TestChangedAndRenamed_I1(t *testing.T) {
 			c.AssertNoStaging()
 		})
 	}
+}
+
+// An upload grows under a temporary name, and gets its own with the last bytes. Only those travel then.
+func TestUploadTravelsOnce_I1(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{Nodes: 2, TreeConfig: "inline_max = \"1MiB\"\nbig_delay = \"200ms\"\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	for _, k := range []struct {
+		name        string
+		first, last int
+		unrelated   bool // the first part is another, so the peer's guess is wrong
+		restart     bool // the sender forgets its block sums
+	}{
+		{"inline", 300 << 10, 100 << 10, false, false},
+		{"a patch file", 1 << 20, 2 << 20, false, false},
+		{"hashed beside the others", 6 << 20, 3 << 20, false, false},
+		{"another file", 300 << 10, 100 << 10, true, false},
+		{"another file, without sums", 400 << 10, 100 << 10, true, true},
+	} {
+		content, temporary := noiseOf(k.first+k.last), a.Path(".tmp\n"+fmt.Sprint(k.first))
+		begun := content[:k.first]
+		if k.unrelated {
+			begun = noiseOf(k.first)
+		}
+		must(t, os.WriteFile(temporary, begun, 0o600))
+		c.WaitIdentical(wait)
+		before, stop, resume := bytesReceived(t, b), a.Pause, a.Cont
+		if k.restart {
+			stop, resume = a.Stop, a.Start
+		}
+		stop()
+		must(t, errors.Join(os.WriteFile(temporary, content, 0o600), os.Rename(temporary, a.Path(k.name))))
+		resume()
+		c.WaitIdentical(wait)
+		if got := bytesReceived(t, b) - before; got > k.last+k.first/2 != k.unrelated {
+			t.Errorf("%s: %d bytes have travelled", k.name, got)
+		}
+	}
+	if problems := b.Status().Problems; len(problems) > 0 {
+		t.Error(problems)
+	}
+	c.AssertNoStaging()
 }
 
 // A file that only shares the sample with the wanted one is a poor basis, but no wrong one. Others of its batch come whole.

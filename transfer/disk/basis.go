@@ -14,7 +14,7 @@ import (
 
 // A basis is a file that rsync turns into a wanted content, so that only the difference travels.
 
-// LeastBasis is the size from which a file is worth considering as the basis for another path.
+// LeastBasis is the size from which a file is worth keeping or searching as the basis for another path.
 const LeastBasis = 8 << 20
 
 // sampleSize is fixed by the protocol.
@@ -37,7 +37,7 @@ func Sample(f *os.File, size int64) (signature.Hash, error) {
 }
 
 // Displaced tells OpenDisplaced where the object is that was at the path. It is empty if that is gone, and
-// may be for one below LeastBasis.
+// may be for one below blocks.LeastSize.
 func (a Applied) Displaced() string {
 	if a.Kept != "" {
 		return conflicts + "/" + a.Kept + "/" + content

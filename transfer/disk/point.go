@@ -78,7 +78,7 @@ func (s *Staging) Copy(ctx context.Context, from Content, to StagedFile, size in
 		return err
 	}
 	defer src.Close()
-	if h, err := s.copyAndHash(ctx, to.Batch, to.Path, src, unpatched(src, size)); err != nil || h != to.Hash {
+	if h, err := s.PatchOpen(ctx, to.Batch, to.Path, src, unpatched(src, size)); err != nil || h != to.Hash {
 		return errors.Join(ErrSource, err, s.Remove(to))
 	}
 	return nil

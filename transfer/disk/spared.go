@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/inspect"
 )
@@ -91,7 +92,7 @@ func (r *run) spareAll(rests bool) error {
 	defer top.Close()
 	s.name = fmt.Sprintf("%019d.%d.%d.%s", s.When.UnixNano(), s.Files, s.Bytes, r.id)
 	for _, it := range r.items {
-		if it.spared && it.Expect.Size >= LeastBasis {
+		if it.spared && it.Expect.Size >= blocks.LeastSize {
 			it.out.spared = spared + "/" + s.name + "/" + it.name
 		}
 	}

@@ -196,18 +196,18 @@ func (s *Staging) presetMetadata(f *os.File, want signature.Metadata) signature.
 // that, or the zero hash if the basis is gone.
 func (s *Staging) Patch(ctx context.Context, batch string, p signature.Path, basis Content, patch blocks.Patch) (h signature.Hash, err error) {
 	if patch.Blank {
-		return s.copyAndHash(ctx, batch, p, nil, patch)
+		return s.PatchOpen(ctx, batch, p, nil, patch)
 	}
 	src, err := s.Open(basis)
 	if err != nil {
 		return h, nil
 	}
 	defer src.Close()
-	return s.copyAndHash(ctx, batch, p, src, patch)
+	return s.PatchOpen(ctx, batch, p, src, patch)
 }
 
-// copyAndHash stages src as a patch changes it, and returns the hash of that.
-func (s *Staging) copyAndHash(ctx context.Context, batch string, p signature.Path, src *os.File, patch blocks.Patch) (h signature.Hash, err error) {
+// PatchOpen is Patch for a basis that is open.
+func (s *Staging) PatchOpen(ctx context.Context, batch string, p signature.Path, src *os.File, patch blocks.Patch) (h signature.Hash, err error) {
 	dir, base, err := s.place(batch, p)
 	var dst *os.File
 	if err == nil {

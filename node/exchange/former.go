@@ -1,0 +1,115 @@
+package exchange
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/blocks"
+	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/signature/inspect"
+	"github.com/clsync/clsync/transfer/disk"
+)
+
+// An upload grows under a temporary name, and is renamed with its last bytes. The peers have most of it by then, under
+// that former name. So a file that was just fetched, and is now deleted, becomes the basis of a new one that is a little
+// larger. The sender's block sums show whether that guess is right. So unlike a similar file it needs no question and
+// no copy, and pays for small files too.
+
+const (
+	formerFrom  = 64 << 10    // the least size of such a basis
+	formerShare = 8           // it has at least this share of the new file
+	formerFor   = time.Minute // after the last apply at its path
+)
+
+// A former is the basis that an item may have had under another name.
+type former struct {
+	path    signature.Path
+	content blocks.ID
+	file    *os.File // once it is open
+}
+
+// formers has those of a task, by the paths of its items.
+type formers map[signature.Path]former
+
+// formersOf guesses the former names of a task's items. It runs in the loop.
+func (x *Exchange) formersOf(task replica.FetchTask) formers {
+	if task.From.IsZero() || x.inlineLimit(task) == 0 || !slices.ContainsFunc(task.Items, mayHaveFormer) {
+		return nil
+	}
+	now := clock.Now()
+	return matchFormers(task.Items, slices.DeleteFunc(x.fetched.latestFirst(), func(f recentFile) bool {
+		r, _ := x.tree.Index().Get(f.path)
+		return now.Sub(f.at) >= formerFor || len(r.Versions) > 0 && r.Versions[0].Sig.Size >= f.content.Size/2
+	}))
+}
+
+func mayHaveFormer(it replica.FetchItem) bool {
+	return it.Size >= formerFrom && !it.Basis && it.StagedBasis == nil
+}
+
+// matchFormers gives each of the files that are gone to one item: first those whose names contain an item's name,
+// then the others. Of several items the shortest gets it.
+func matchFormers(items []replica.FetchItem, gone []recentFile) formers {
+	all, given := formers{}, map[signature.Path]bool{}
+	for _, byName := range []bool{true, false} {
+		for _, f := range gone {
+			var best *replica.FetchItem
+			for i := 0; i < len(items) && !given[f.path]; i++ {
+				it := &items[i]
+				fits := f.content.Size <= it.Size && it.Size/formerShare <= f.content.Size && mayHaveFormer(*it)
+				if fits && all[it.Path].path == "" && (best == nil || it.Size < best.Size) && (!byName || strings.Contains(f.path.Base(), it.Path.Base())) {
+					best = it
+				}
+			}
+			if best != nil {
+				all[best.Path], given[f.path] = former{path: f.path, content: f.content}, true
+			}
+		}
+	}
+	return all
+}
+
+// openFormers opens the files, so that their deletion does no harm, and drops those that are gone already.
+func (x *Exchange) openFormers(ctx context.Context, all formers) {
+	if len(all) == 0 {
+		return
+	}
+	_ = x.root.UseOnce(ctx, func(top *inspect.Root, d *disk.Tree) error { // without them, all is fetched
+		for p, f := range all {
+			f.file = x.fetched.open(top, d, []signature.Path{f.path}, func(file *os.File, err error) *os.File {
+				if err != nil {
+					return nil
+				}
+				if m, err := inspect.Fstat(file); err == nil && m.Size == f.content.Size {
+					return file
+				}
+				file.Close()
+				return nil
+			})
+			all[p] = f
+		}
+		return nil
+	})
+	for p, f := range all {
+		if f.file == nil {
+			delete(all, p)
+		}
+	}
+}
+
+// closeFormers closes the files. One that has served a fetch is not tried for another.
+func (x *Exchange) closeFormers(all formers, results []replica.FetchedItem) {
+	for i := 0; i < len(results) && len(all) > 0; i++ {
+		if f, ok := all[results[i].Path]; ok && results[i].Outcome == replica.Got {
+			x.fetched.update(f.path, func(r *recentFile) { r.at = time.Time{} })
+		}
+	}
+	for _, f := range all {
+		f.file.Close()
+	}
+}
