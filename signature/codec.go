@@ -68,7 +68,7 @@ func writeMetadata(w *wire.Writer, f Metadata) {
 	w.String(string(f.Xattrs))
 }
 
-// Signatures and versions are read in place: copying them from function to function took as long as decoding them.
+// Signatures and versions are read in place, since they are too large to copy from function to function.
 
 func (f *Metadata) read(r *wire.Reader) {
 	f.Mode = uint32(r.Uint(0o7777))

@@ -16,13 +16,13 @@ import (
 )
 
 // An upload grows under a temporary name, and is renamed with its last bytes. The peers have most of it by then, under
-// that former name. So a file that was just fetched, and is now deleted, becomes the basis of a new one that is a little
-// larger. The sender's block sums show whether that guess is right. So unlike a similar file it needs no question and
-// no copy, and pays for small files too.
+// that former name. So a file that was just fetched, and is now deleted, becomes the basis of a new one that is no
+// shorter. The sender's block sums show whether that guess is right, and the result is verified like any content.
+// Unlike a similar file it needs no question and no copy, so it pays for small files too.
 
 const (
 	formerFrom  = 64 << 10    // the least size of such a basis
-	formerShare = 8           // it has at least this share of the new file
+	formerShare = 8           // the new file is at most so many times as long
 	formerFor   = time.Minute // after the last apply at its path
 )
 
