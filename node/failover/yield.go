@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/clsync/clsync/node/control"
@@ -147,8 +148,12 @@ func (l *Leases) yield(ctx context.Context, key lease.Unit, heir signature.NodeI
 	if g, left, ok := l.voter.Grant(now, key); ok && left > 0 && g.Kept && g.Holder == l.node.ID() {
 		fx.Asks = append(fx.Asks, h.Decline(now, g.Epoch, signature.NodeID{}).Asks...)
 	}
-	if noted && !held && !heir.IsZero() { // the daemon has restarted, and has not claimed the unit again yet
-		fx.Asks = append(fx.Asks, h.Decline(now, epoch, heir).Asks...)
+	if noted && !held { // the lease has run out, or the daemon has restarted and has not claimed the unit again yet
+		// Without an heir the other voters keep their grant, so that the unit may start here again. Our own is needed
+		// at once if another node holds the unit by now.
+		fx.Asks = append(fx.Asks, slices.DeleteFunc(h.Decline(now, epoch, heir).Asks, func(o lease.Out) bool {
+			return heir.IsZero() && o.To != l.node.Name()
+		})...)
 	}
 	fx.Save = fx.Save || noted
 	l.perform(ctx, key, h, fx)

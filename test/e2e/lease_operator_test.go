@@ -31,7 +31,7 @@ func TestRandomOperator_I2_I9(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			o := newOperator(t, seed)
-			steps := []func(){o.handOver, o.move, o.editAndMove, o.checkpoint, o.snapshot, o.rollBack, o.restart, o.standbyAway, o.reboot, o.death, o.standbyCutOff, o.holderCutOff, o.outage}
+			steps := []func(){o.handOver, o.move, o.editAndMove, o.checkpoint, o.snapshot, o.rollBack, o.restart, o.standbyAway, o.reboot, o.death, o.rollingFailure, o.standbyCutOff, o.holderCutOff, o.outage}
 			for range 20 {
 				o.work()
 				pick(o.rnd, steps)()
@@ -233,6 +233,19 @@ func (o *operator) death() {
 	o.up(dead)
 }
 
+// rollingFailure cuts the third voter off as soon as a former holder is back. That one must vote for the new holder.
+func (o *operator) rollingFailure() {
+	dead := o.crash()
+	o.takeOver()
+	o.up(dead)
+	o.cutOff(o.Nodes[slices.IndexFunc(o.Nodes, func(n *cluster.Node) bool { return n != dead && n != o.holder })])
+	time.Sleep(operatorTTL) // a lease that is not renewed ends within that
+	if o.noted(o.holder, "runs").IsZero() {
+		o.t.Fatalf("%s has stopped the unit, although %s is back", o.holder.Name, dead.Name)
+	}
+	o.heal()
+}
+
 // cutOff cuts the links of a node.
 func (o *operator) cutOff(n *cluster.Node) {
 	o.log(n, "cut off")
@@ -247,7 +260,7 @@ func (o *operator) heal() {
 }
 
 func (o *operator) standbyCutOff() {
-	time.Sleep(time.Until(o.restarted.Add(operatorTTL + operatorTTL/6))) // a voter that has returned may not renew the lease before
+	time.Sleep(time.Until(o.restarted.Add(operatorTTL + operatorTTL/6))) // a voter that has missed a move may not renew the lease before
 	n := o.standby()
 	o.cutOff(n)
 	o.work()
