@@ -23,14 +23,17 @@ const (
 	sparsePatch
 	blankPatch
 
-	inPatchFile form = 4 // added to the form of a patch
+	// These are added to the form of a patch.
+	inPatchFile form = 4
+	ofFormer    form = 8
 )
 
 // An inlined is a content as it travels on an inline stream.
 type inlined struct {
 	blocks.Patch
-	filed bool   // its data is in the patch file
-	data  []byte // otherwise
+	ofFormer bool   // it is laid over the item's former file, not its basis
+	filed    bool   // its data is in the patch file
+	data     []byte // otherwise
 }
 
 // dataLen is the length of data.
@@ -56,6 +59,9 @@ func (c inlined) form() (f form) {
 	}
 	if c.filed {
 		f += inPatchFile
+	}
+	if c.ofFormer {
+		f += ofFormer
 	}
 	return f
 }
@@ -130,8 +136,8 @@ func (r *inlineReader) read(stream io.Reader, take func(int, inlined) error) err
 func (r *inlineReader) readContent(in io.Reader, i int, f form) (c inlined, err error) {
 	c = *wholeOf(r.want.Items[i].Size)
 	if f != wholeFile {
-		kind := f &^ inPatchFile
-		c.Sparse, c.Blank, c.filed = kind >= sparsePatch, kind == blankPatch, f != kind
+		kind := f &^ (inPatchFile | ofFormer)
+		c.Sparse, c.Blank, c.filed, c.ofFormer = kind >= sparsePatch, kind == blankPatch, f&inPatchFile != 0, f&ofFormer != 0
 		if c.Zeros, err = readExtents(in, c.Size); err != nil {
 			return c, err
 		}
@@ -157,14 +163,18 @@ func (r *inlineReader) readContent(in io.Reader, i int, f form) (c inlined, err 
 
 // limit returns how many bytes of data item i may have in a form; -1: it may not come in that form.
 func (r *inlineReader) limit(i int, f form) int64 {
-	w := r.want
-	based, filing := w.PatchLimit(i) > 0, w.PatchFile > 0
+	w, basis := r.want, r.want.Items[i].Basis
+	if f&ofFormer != 0 {
+		basis = w.Items[i].Former
+	}
+	kind, filing := f&^(inPatchFile|ofFormer), w.PatchFile > 0
+	based := basis.Size > 0 && (kind == densePatch || kind == sparsePatch)
 	switch {
 	case f == wholeFile && w.Inline > 0, f == blankPatch && filing:
 		return w.Inline
-	case (f == densePatch || f == sparsePatch) && based:
+	case based && f&inPatchFile == 0:
 		return w.PatchLimit(i)
-	case filing && (f == inPatchFile+blankPatch || based && (f == inPatchFile+densePatch || f == inPatchFile+sparsePatch)):
+	case filing && (based || f == inPatchFile+blankPatch):
 		return w.PatchFile - r.filed
 	}
 	return -1

@@ -14,7 +14,7 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-var want = message.Want{Inline: 4, PatchFile: 6, Items: []message.Item{{Path: "a", Size: 3}, {Path: "large", Size: 5}, {Path: "c", Size: 4}, {Path: "db", Size: 9, Basis: blocks.ID{Size: 8}}}}
+var want = message.Want{Inline: 4, PatchFile: 6, Items: []message.Item{{Path: "a", Size: 3}, {Path: "large", Size: 5}, {Path: "c", Size: 4, Former: blocks.ID{Size: 2}}, {Path: "db", Size: 9, Basis: blocks.ID{Size: 8}}}}
 
 func stream(t testing.TB, i int, content string) string {
 	return patch(t, i, int64(len(content)), content, 0, int64(len(content)))
@@ -45,11 +45,13 @@ func cleared(t testing.TB, zeros ...blocks.Extent) string {
 // in gives a patch another form.
 func in(f form, patch string) string { return string([]byte{byte(f)}) + patch[1:] }
 
-// result applies a content. The patch file is all F, and a hole is all _.
+// result applies a content. The patch file is all F, a former file all o, and a hole all _.
 func result(c inlined) (string, error) {
 	basis := strings.Repeat(".", 9)
 	if c.Blank {
 		basis = strings.Repeat("_", 9)
+	} else if c.ofFormer {
+		basis = strings.Repeat("o", 9)
 	}
 	if c.Data = bytes.NewReader(c.data); c.filed {
 		c.Data = strings.NewReader(strings.Repeat("F", int(want.PatchFile)))
@@ -65,27 +67,31 @@ func TestReadInline(t *testing.T) {
 		got     contents
 		err     error
 	}{
-		"nothing":           {[]string{""}, nil, nil},
-		"in any order":      {[]string{stream(t, 2, "cccc") + stream(t, 0, "aaa")}, contents{"a": "aaa", "c": "cccc"}, nil},
-		"above the limit":   {[]string{stream(t, 1, "large")}, nil, errUnasked},
-		"beyond the want":   {[]string{stream(t, 4, "x")}, nil, errUnasked},
-		"twice":             {[]string{stream(t, 0, "aaa"), stream(t, 0, "bbb")}, contents{"a": "aaa"}, errUnasked},
-		"cut short":         {[]string{stream(t, 0, "aa")}, nil, io.ErrUnexpectedEOF},
-		"a place alone":     {[]string{stream(t, 0, "")}, nil, io.EOF},
-		"a patch":           {[]string{patch(t, 3, 9, "xyz", 1, 3, 8, 9)}, contents{"db": ".xy.....z"}, nil},
-		"without a basis":   {[]string{patch(t, 1, 5, "")}, nil, errUnasked},
-		"too large a patch": {[]string{patch(t, 3, 9, "vwxyz", 0, 5)}, nil, errUnasked},
-		"overlapping":       {[]string{patch(t, 3, 9, "xyz", 1, 3, 2, 3)}, nil, errUnasked},
-		"backwards":         {[]string{patch(t, 3, 9, "", 3, 1)}, nil, errUnasked},
-		"before the file":   {[]string{patch(t, 3, 9, "x", -1, 0)}, nil, errUnasked},
-		"behind the file":   {[]string{patch(t, 3, 9, "x", 9, 10)}, nil, errUnasked},
-		"zeros":             {[]string{cleared(t, blocks.Extent{End: 1}, blocks.Extent{At: 3, End: 8})}, contents{"db": "\x00..\x00x\x00\x00\x00."}, nil},
-		"zeros behind":      {[]string{cleared(t, blocks.Extent{At: 8, End: 10})}, nil, errUnasked},
-		"an unknown form":   {[]string{in(8+densePatch, patch(t, 3, 9, "x", 8, 9))}, nil, errUnasked},
-		"blank":             {[]string{in(blankPatch, patch(t, 1, 5, "x", 1, 2))}, contents{"large": "_x___"}, nil},
-		"filed":             {[]string{in(inPatchFile+densePatch, patch(t, 3, 9, "", 1, 7))}, contents{"db": ".FFFFFF.."}, nil},
-		"filed and whole":   {[]string{in(inPatchFile, patch(t, 3, 9, "", 1, 2))}, nil, errUnasked},
-		"filed, no basis":   {[]string{in(inPatchFile+sparsePatch, patch(t, 1, 5, "", 1, 2))}, nil, errUnasked},
+		"nothing":              {[]string{""}, nil, nil},
+		"in any order":         {[]string{stream(t, 2, "cccc") + stream(t, 0, "aaa")}, contents{"a": "aaa", "c": "cccc"}, nil},
+		"above the limit":      {[]string{stream(t, 1, "large")}, nil, errUnasked},
+		"beyond the want":      {[]string{stream(t, 4, "x")}, nil, errUnasked},
+		"twice":                {[]string{stream(t, 0, "aaa"), stream(t, 0, "bbb")}, contents{"a": "aaa"}, errUnasked},
+		"cut short":            {[]string{stream(t, 0, "aa")}, nil, io.ErrUnexpectedEOF},
+		"a place alone":        {[]string{stream(t, 0, "")}, nil, io.EOF},
+		"a patch":              {[]string{patch(t, 3, 9, "xyz", 1, 3, 8, 9)}, contents{"db": ".xy.....z"}, nil},
+		"without a basis":      {[]string{patch(t, 1, 5, "")}, nil, errUnasked},
+		"too large a patch":    {[]string{patch(t, 3, 9, "vwxyz", 0, 5)}, nil, errUnasked},
+		"overlapping":          {[]string{patch(t, 3, 9, "xyz", 1, 3, 2, 3)}, nil, errUnasked},
+		"backwards":            {[]string{patch(t, 3, 9, "", 3, 1)}, nil, errUnasked},
+		"before the file":      {[]string{patch(t, 3, 9, "x", -1, 0)}, nil, errUnasked},
+		"behind the file":      {[]string{patch(t, 3, 9, "x", 9, 10)}, nil, errUnasked},
+		"zeros":                {[]string{cleared(t, blocks.Extent{End: 1}, blocks.Extent{At: 3, End: 8})}, contents{"db": "\x00..\x00x\x00\x00\x00."}, nil},
+		"zeros behind":         {[]string{cleared(t, blocks.Extent{At: 8, End: 10})}, nil, errUnasked},
+		"an unknown form":      {[]string{in(16+densePatch, patch(t, 3, 9, "x", 8, 9))}, nil, errUnasked},
+		"of the former":        {[]string{in(ofFormer+densePatch, patch(t, 2, 4, "x", 3, 4))}, contents{"c": "ooox"}, nil},
+		"of no former":         {[]string{in(ofFormer+densePatch, patch(t, 3, 9, "x", 8, 9))}, nil, errUnasked},
+		"a former is no basis": {[]string{patch(t, 2, 4, "x", 3, 4)}, nil, errUnasked},
+		"blank, of the former": {[]string{in(ofFormer+blankPatch, patch(t, 2, 4, "x", 3, 4))}, nil, errUnasked},
+		"blank":                {[]string{in(blankPatch, patch(t, 1, 5, "x", 1, 2))}, contents{"large": "_x___"}, nil},
+		"filed":                {[]string{in(inPatchFile+densePatch, patch(t, 3, 9, "", 1, 7))}, contents{"db": ".FFFFFF.."}, nil},
+		"filed and whole":      {[]string{in(inPatchFile, patch(t, 3, 9, "", 1, 2))}, nil, errUnasked},
+		"filed, no basis":      {[]string{in(inPatchFile+sparsePatch, patch(t, 1, 5, "", 1, 2))}, nil, errUnasked},
 		"filed, too much": {[]string{in(inPatchFile+blankPatch, patch(t, 1, 5, "", 1, 5)) + in(inPatchFile+densePatch, patch(t, 3, 9, "", 0, 3))},
 			contents{"large": "_FFFF"}, errUnasked},
 		"two patch files": {[]string{in(inPatchFile+blankPatch, patch(t, 1, 5, "", 1, 5)), in(inPatchFile+densePatch, patch(t, 3, 9, "", 0, 3))},

@@ -15,7 +15,7 @@ import (
 // of its file and hashes that on the way. Otherwise a small file would travel whole, and a large one would be
 // read three times more.
 
-// stagePatched stages the basis of an item with a patch, unless that is not the wanted content. former is the basis, or nil.
+// stagePatched stages the basis of an item with a patch, unless that is not the wanted content. former is the item's, or nil.
 func stagePatched(ctx context.Context, staged *disk.Staging, batch string, it replica.FetchItem, c inlined, file *patchFile, former *os.File) (w written, err error) {
 	if c.Data = bytes.NewReader(c.data); c.filed {
 		var ok bool
@@ -23,7 +23,7 @@ func stagePatched(ctx context.Context, staged *disk.Staging, batch string, it re
 			return written{misfit: true}, nil
 		}
 	}
-	if former != nil && !c.Blank {
+	if c.ofFormer {
 		w.hash, err = staged.PatchOpen(ctx, batch, it.Path, former, c.Patch)
 	} else {
 		w.hash, err = staged.Patch(ctx, batch, it.Path, basisFile(it), c.Patch)

@@ -29,8 +29,11 @@ import (
 func patchFileLimit(items []message.Item, inline int64, brokeOff bool) int64 {
 	var largest, growth int64
 	for _, it := range items {
-		if largest = max(largest, it.Size); it.Basis.Size > 0 {
-			growth = max(growth, it.Size-it.Basis.Size)
+		largest = max(largest, it.Size)
+		for _, from := range []blocks.ID{it.Basis, it.Former} {
+			if from.Size > 0 {
+				growth = max(growth, it.Size-from.Size)
+			}
 		}
 	}
 	switch {

@@ -32,6 +32,7 @@ type recentFile struct {
 	path      signature.Path
 	content   blocks.ID
 	at        time.Time // of the last apply at its path
+	grew      bool      // the content is longer than the one before
 	displaced string    // see disk.Applied.Displaced
 }
 
@@ -81,7 +82,7 @@ func (l *recentFiles) add(p signature.Path, content blocks.ID, now time.Time) {
 	defer l.mu.Unlock()
 	f := recentFile{path: p, content: content, at: now}
 	if i := l.index(p); i >= 0 {
-		f.displaced = l.all[i].displaced
+		f.displaced, f.grew = l.all[i].displaced, content.Size > l.all[i].content.Size
 		l.all = slices.Delete(l.all, i, i+1)
 	}
 	if l.all = append(l.all, f); len(l.all) > maxRecent {

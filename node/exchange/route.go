@@ -84,7 +84,7 @@ func (w plan) route(ctx context.Context, known *blocks.Cache, dir *os.File, whic
 // related to its basis. room is what is left of the patch file.
 func (w plan) planItem(ctx context.Context, known *blocks.Cache, dir *os.File, i int, room int64) (*inlined, blocks.Likeness) {
 	it := w.Items[i]
-	if it.Basis.Size == 0 && !w.takesBlank(it.Size) {
+	if !it.TakesPatch() && !w.takesBlank(it.Size) {
 		return nil, blocks.Alike
 	}
 	f, err := inspect.OpenFileAt(dir, string(it.Path))
@@ -93,13 +93,20 @@ func (w plan) planItem(ctx context.Context, known *blocks.Cache, dir *os.File, i
 	}
 	defer f.Close()
 	sums := known.Get(blocks.IDOf(it.Hash, it.Size))
-	if it.Basis.Size == 0 {
-		return w.planBlank(ctx, f, sums, it.Size, room, it.Size/2), blocks.Alike
-	}
 	content, old := ctxReader{ctx, f}, known.Get(it.Basis)
 	marks := old.Marks()
-	if old == nil && it.Size >= blocks.MarkedSize {
+	if old == nil && it.Basis.Size > 0 && it.Size >= blocks.MarkedSize {
 		marks = w.marks(ctx, it)
+	}
+	if former := known.Get(it.Former); isCloser(sums, former, old, marks, content, it.Size) {
+		renamed := message.Item{Size: it.Size, Basis: it.Former}
+		if p := planPatch(sums, former, content, renamed, w.PatchLimit(i), room); p != nil {
+			p.ofFormer, p.Sparse = true, !disk.IsDense(dir, it.Path)
+			return p, blocks.Alike
+		}
+	}
+	if it.Basis.Size == 0 {
+		return w.planBlank(ctx, f, sums, it.Size, room, it.Size/2), blocks.Alike
 	}
 	if old != nil || it.Size > it.Basis.Size && marks.Likeness(content, it.Basis.Size) == blocks.Alike { // without sums, a patch is only a guess
 		if p := planPatch(sums, old, content, it, w.PatchLimit(i), room); p != nil {
@@ -117,6 +124,19 @@ func (w plan) planItem(ctx context.Context, known *blocks.Cache, dir *os.File, i
 		return nil, blocks.Shifted
 	}
 	return nil, marks.Likeness(content, it.Size)
+}
+
+// isCloser reports whether a content is better made of a former file than of its basis, which has those marks. An update
+// by rsync is mostly the old file, however much of it the peer has under the temporary name.
+func isCloser(sums, former, basis *blocks.Sums, marks blocks.Marks, content io.ReaderAt, size int64) bool {
+	changed, known := sums.Changed(former, content)
+	if !known || changed.Bytes() > size-size/formerShare {
+		return false
+	}
+	if others, known := sums.Changed(basis, content); known {
+		return changed.Bytes() < others.Bytes() && marks.Likeness(content, size) != blocks.Shifted
+	}
+	return !marks.Known() || marks.Likeness(content, size) == blocks.Unrelated
 }
 
 // A file that is thinShare times as long as its data is sent without a search. At 100 Mbit/s the data takes less

@@ -53,6 +53,22 @@ func TestRoute(t *testing.T) {
 	}
 	askedLine, askedGrown := add(asked, old, noise(100)), add(asked, old, noise(part))
 	askedShifted, askedReplaced := add(asked, []byte{1}, old), add(asked, noise(size+100))
+	begun := noise(size)
+	renamed := func(former []byte, basis blocks.ID, parts ...[]byte) int {
+		i := add(basis, parts...)
+		items[i].Former = blocks.IDOf(hash(former), int64(len(former)))
+		return i
+	}
+	ofFormer := map[int]bool{
+		renamed(begun, blocks.ID{}, begun, noise(100)): true,
+		renamed(begun, basis, begun, noise(100)):       true,
+		renamed(begun, asked, begun, noise(100)):       true,
+		renamed(begun, basis, old, noise(100)):         false, // a database and its journal
+		// An update by rsync, of which the receiver has the beginning twice.
+		renamed(old[:3*part], basis, old, noise(100)):                      false,
+		renamed(old[:3*part], asked, old, noise(100)):                      false,
+		renamed(append([]byte{1}, old[:3*part]...), basis, []byte{1}, old): false,
+	}
 	dir, err := os.Open(folder)
 	if err != nil {
 		t.Fatal(err)
@@ -76,6 +92,12 @@ func TestRoute(t *testing.T) {
 		c.want.lane = rsync.LargeCompare
 		if got := w.route(context.Background(), &known, dir, c.which); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+		}
+	}
+	for i, want := range ofFormer {
+		w := plan{Want: message.Want{Lane: uint8(rsync.LargeCompare), Items: items, Inline: 1000, PatchFile: 4 * part}, marks: marks, inline: make([]*inlined, len(items))}
+		if w.route(context.Background(), &known, dir, []int{i}); (w.inline[i] != nil && w.inline[i].ofFormer) != want {
+			t.Errorf("item %d, which has a former file: %+v", i, w.inline[i])
 		}
 	}
 	for i, lane := range map[int]rsync.Lane{shifted: rsync.LargeCompare, unknown: rsync.LargeCompare, grown: rsync.LargeReflink, askedGrown: rsync.LargeReflink} {

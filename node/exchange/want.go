@@ -1,7 +1,6 @@
 package exchange
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,9 +83,9 @@ func (x *Exchange) want(top *inspect.Root, task replica.FetchTask, r *receiving,
 	for i, it := range task.Items {
 		w.Items[i] = message.Item{Path: it.Path, Dot: it.Dot, Hash: it.Hash, Size: it.Size}
 		if from == anyBasis && limit > 0 {
-			w.Items[i].Basis = cmp.Or(basisID(it, r.bases), r.formers[it.Path].content)
+			w.Items[i].Basis, w.Items[i].Former = basisID(it, r.bases), r.formers[it.Path].content
 		}
-		if task.Lane == replica.Small || w.Items[i].Basis.Size > 0 {
+		if task.Lane == replica.Small || w.Items[i].TakesPatch() {
 			w.Inline = limit
 		}
 	}

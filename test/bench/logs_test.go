@@ -65,9 +65,13 @@ func busyLogs(b *testing.B, on string, table *report) {
 		must(b, os.Rename(x+"/log-0", x+"/log-0.1"))
 		add("log-0", 200)
 	})
-	for _, mib := range []int{3, 12, 30} {
-		measure(fmt.Sprintf("an upload of %d MiB", mib), func() {
-			temporary := fmt.Sprint("tmp", mib)
+	for i, mib := range []int{3, 12, 30, 3} {
+		what := fmt.Sprintf("an upload of %d MiB", mib)
+		if !gone(fmt.Sprint(x, "/upload-", mib)) {
+			what += " replaces a file"
+		}
+		measure(what, func() {
+			temporary := fmt.Sprint("tmp", i)
 			for range 128 {
 				time.Sleep(40 * time.Millisecond) // the pace of the upload
 				add(temporary, mib<<20/128)

@@ -79,17 +79,24 @@ func TestUploadTravelsOnce_I1(t *testing.T) {
 		first, last int
 		unrelated   bool // the first part is another, so the peer's guess is wrong
 		restart     bool // the sender forgets its block sums
+		stays       bool // the temporary name is not deleted yet
 	}{
-		{"inline", 300 << 10, 100 << 10, false, false},
-		{"a patch file", 1 << 20, 2 << 20, false, false},
-		{"hashed beside the others", 6 << 20, 3 << 20, false, false},
-		{"another file", 300 << 10, 100 << 10, true, false},
-		{"another file, without sums", 400 << 10, 100 << 10, true, true},
+		{name: "before the deletion", first: 500 << 10, last: 100 << 10, stays: true},
+		{name: "inline", first: 300 << 10, last: 100 << 10},
+		{name: "a patch file", first: 1 << 20, last: 2 << 20},
+		{name: "a patch file", first: 1100 << 10, last: 1100 << 10}, // it replaces that one
+		{name: "hashed beside the others", first: 6 << 20, last: 3 << 20},
+		{name: "another file", first: 300 << 10, last: 100 << 10, unrelated: true},
+		{name: "another file, without sums", first: 400 << 10, last: 100 << 10, unrelated: true, restart: true},
 	} {
 		content, temporary := noiseOf(k.first+k.last), a.Path(".tmp\n"+fmt.Sprint(k.first))
 		begun := content[:k.first]
 		if k.unrelated {
 			begun = noiseOf(k.first)
+		}
+		if k.stays { // it must have been seen to grow
+			must(t, os.WriteFile(temporary, begun[:k.first/2], 0o600))
+			c.WaitIdentical(wait)
 		}
 		must(t, os.WriteFile(temporary, begun, 0o600))
 		c.WaitIdentical(wait)
@@ -98,7 +105,11 @@ func TestUploadTravelsOnce_I1(t *testing.T) {
 			stop, resume = a.Stop, a.Start
 		}
 		stop()
-		must(t, errors.Join(os.WriteFile(temporary, content, 0o600), os.Rename(temporary, a.Path(k.name))))
+		if k.stays {
+			must(t, os.WriteFile(a.Path(k.name), content, 0o600))
+		} else {
+			must(t, errors.Join(os.WriteFile(temporary, content, 0o600), os.Rename(temporary, a.Path(k.name))))
+		}
 		resume()
 		c.WaitIdentical(wait)
 		if got := bytesReceived(t, b) - before; got > k.last+k.first/2 != k.unrelated {

@@ -99,7 +99,7 @@ func (m Want) Inlines(i int) bool { return m.Inline > 0 && m.Items[i].Size <= m.
 // more, because rsync would read all of it three times.
 func (m Want) PatchLimit(i int) int64 {
 	switch it := m.Items[i]; {
-	case it.Basis.Size == 0:
+	case !it.TakesPatch():
 		return 0
 	case it.Size >= 64<<20:
 		return 4 * m.Inline
@@ -115,7 +115,13 @@ type Item struct {
 	Size int64
 	// Basis is what the receiver has at the path, if it takes a patch for that. It needs Want.Inline.
 	Basis blocks.ID
+	// Former is what the receiver takes for the same file under a former name. A patch may be made for that instead.
+	// It needs Want.Inline too.
+	Former blocks.ID
 }
+
+// TakesPatch tells whether the item names a content that a patch may be made for.
+func (it Item) TakesPatch() bool { return it.Basis.Size > 0 || it.Former.Size > 0 }
 
 // Answer is what became of an item, at its sender.
 type Answer uint8
@@ -388,14 +394,18 @@ func (m Want) Encode() []byte {
 	w.Uint(uint64(m.Lane))
 	w.Array(len(m.Items))
 	for _, it := range m.Items {
-		w.Array(4 + 2*int(min(it.Basis.Size, 1)))
+		var bases []blocks.ID
+		if it.TakesPatch() {
+			bases = []blocks.ID{it.Basis, it.Former}[:1+min(it.Former.Size, 1)]
+		}
+		w.Array(4 + 2*len(bases))
 		w.String(string(it.Path))
 		signature.WriteDot(w, it.Dot)
 		w.Bytes(it.Hash.Sum[:])
 		w.Int(it.Size)
-		if it.Basis.Size > 0 {
-			w.Uint(it.Basis.Prefix)
-			w.Int(it.Basis.Size)
+		for _, id := range bases {
+			w.Uint(id.Prefix)
+			w.Int(id.Size)
 		}
 	}
 	if m.Inline > 0 {
@@ -422,7 +432,7 @@ func DecodeWant(b []byte) (Want, error) {
 	seen := make(map[signature.Path]bool, n)
 	for range n {
 		it := readItem(r)
-		if r.Err() == nil && (it.Size < 0 || seen[it.Path] || it.Basis.Size > 0 && fields < 5) {
+		if r.Err() == nil && (it.Size < 0 || seen[it.Path] || it.TakesPatch() && fields < 5) {
 			r.Fail("item %s", it.Path.Quote())
 		}
 		if r.Err() != nil {
@@ -448,17 +458,25 @@ func DecodeWant(b []byte) (Want, error) {
 }
 
 func readItem(r *wire.Reader) Item {
-	fields := r.Array(6)
-	if r.Err() == nil && fields != 4 && fields != 6 {
+	fields := r.Array(8)
+	if r.Err() == nil && fields != 4 && fields != 6 && fields != 8 {
 		r.Fail("an item of %d fields", fields)
 	}
 	it := Item{Path: signature.ReadPath(r), Dot: signature.ReadDot(r), Hash: signature.Hash{Algorithm: signature.SHA256}}
 	r.Fixed(it.Hash.Sum[:])
 	it.Size = r.Int()
-	if fields == 6 {
-		if it.Basis = (blocks.ID{Prefix: r.Uint(math.MaxUint64), Size: r.Int()}); r.Err() == nil && it.Basis.Size <= 0 {
-			r.Fail("item %s with a basis of %d bytes", it.Path.Quote(), it.Basis.Size)
+	readID := func(optional bool) blocks.ID {
+		id := blocks.ID{Prefix: r.Uint(math.MaxUint64), Size: r.Int()}
+		if r.Err() == nil && id.Size <= 0 && !(optional && id == blocks.ID{}) {
+			r.Fail("item %s with a basis of %d bytes", it.Path.Quote(), id.Size)
 		}
+		return id
+	}
+	if fields >= 6 {
+		it.Basis = readID(fields == 8)
+	}
+	if fields == 8 {
+		it.Former = readID(false)
 	}
 	return it
 }

@@ -133,6 +133,9 @@ func TestRoundTrips(t *testing.T) {
 			if w.Inline > 0 && rapid.Bool().Draw(t, "basis") {
 				it.Basis = blocks.ID{Prefix: rapid.Uint64().Draw(t, "prefix"), Size: rapid.Int64Min(1).Draw(t, "its size")}
 			}
+			if w.Inline > 0 && rapid.Bool().Draw(t, "has a former") {
+				it.Former = blocks.ID{Prefix: rapid.Uint64().Draw(t, "former"), Size: rapid.Int64Min(1).Draw(t, "former size")}
+			}
 			w.Items = append(w.Items, it)
 		}
 		w2, err := message.DecodeWant(w.Encode())
