@@ -32,7 +32,8 @@ type Units struct {
 	authors   authorities
 	flushes   flushes
 	outdated  outdatedUnits
-	historyMu sync.Mutex // locked while a unit's history is written
+	losses    map[unit.Name]int // see NoteLoss; the loop owns it
+	historyMu sync.Mutex        // locked while a unit's history is written
 
 	startingMu sync.Mutex
 	starting   map[unit.Name]int // see NoteStart
@@ -43,6 +44,7 @@ func NewUnits(t *shell.Tree, dk *root.Disk, l *Leases, nt *notify.Notifier) *Uni
 	us := &Units{Leases: l, Hooks: workload.New(t), tree: t, root: dk, notifier: nt, starting: map[unit.Name]int{}, blocks: blocks{changed: make(chan struct{}, 1)}}
 	us.flushes.results = map[uint64]chan error{}
 	us.outdated.refused = map[unit.Name]newerCopy{}
+	us.losses = map[unit.Name]int{}
 	us.Points = point.New(t, dk, us.Hooks, us)
 	return us
 }

@@ -121,6 +121,9 @@ const stopAgain = 30 * time.Second
 // EndLoser stops a unit that has lost a split and is held here or has points. Its lease or its run
 // would block the winning variant for ever. It runs in the loop.
 func (sb *Resolver) EndLoser(ctx context.Context, u unit.Name) {
+	if sb.tree.Core().HasLost(string(u)) {
+		sb.units.NoteLoss(u)
+	}
 	lost := func() bool {
 		_, held := sb.tree.Core().Term(string(u))
 		return sb.tree.Core().HasLost(string(u)) && (held || sb.units.Points.Maker(u).Active())

@@ -220,3 +220,42 @@ func TestFreezeMaxCountsTheProgram(t *testing.T) {
 		t.Errorf("a: %+v", s)
 	}
 }
+
+// A unit runs on both sides of a cut. The links come back during a handover, and the other variant wins. The
+// handover must not start the stopped loser anew beside the winner.
+func TestLoserIsNotHandedOver_I9(t *testing.T) {
+	t.Parallel()
+	l := newLeasedOf(t, cluster.Options{Nodes: 3}, []string{"a", "b", "c"}, "on_split_brain = \"prefer:b\"\nfreeze_max = \"5m\"\nhook_timeout = \"5m\"")
+	a, b, c := l.Nodes[0], l.Nodes[1], l.Nodes[2]
+	l.begin(l.Nodes...)
+	l.hook("freeze", fmt.Sprintf(`[ -z "$CLSYNC_PEER" ] || { touch %s; while [ -e %s ]; do sleep 0.1; done; }`, l.note(a, "frozen"), l.note(a, "slow")))
+	l.hook("thaw", "[ -e "+l.state+"/$CLSYNC_NODE.runs ]") // as lxc-unfreeze
+	l.Partition([]int{0, 2}, []int{1})
+	l.WaitLost(wait, a, b)
+	for _, n := range []*cluster.Node{a, b} {
+		write(t, l.note(n, "runs"), "")
+		must(t, put(n, "c1/file", "of "+n.Name))
+	}
+	l.appears(c, "file", "of a")
+	write(t, l.note(a, "slow"), "")
+	ended := make(chan error, 1)
+	go func() {
+		_, err := a.Clsync("units", "handover", "c1", "c")
+		ended <- err
+	}()
+	l.Until("c1 is frozen", wait, func() string {
+		if l.noted(a, "frozen").IsZero() {
+			return "not yet"
+		}
+		return ""
+	})
+	l.Heal()
+	l.appears(c, "file", "of b")
+	must(t, os.Remove(l.note(a, "slow")))
+	if err := <-ended; err == nil || !strings.Contains(err.Error(), "has lost a split brain") || strings.Contains(err.Error(), "FROZEN") {
+		t.Errorf("the handover has ended with: %v", err)
+	}
+	if !l.noted(c, "runs").IsZero() {
+		t.Error("c1 runs on b, and was started on c")
+	}
+}

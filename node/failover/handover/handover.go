@@ -194,10 +194,18 @@ func (op *operation) freezeAnd(ctx context.Context, f func(context.Context) erro
 	if err == nil {
 		err = f(limited)
 	}
-	if err != nil {
-		return op.failure(err, op.phase("thaw", func() error { return op.thaw(ctx) }))
+	if err == nil {
+		return nil
 	}
-	return nil
+	back := op.phase("thaw", func() error { return op.thaw(ctx) })
+	if !errors.Is(err, errLost) {
+		return op.failure(err, back)
+	}
+	if runs, unknown := ops.hooks.IsRunning(ctx, op.unit); unknown == nil && !runs { // a loser is stopped, and then cannot be thawed
+		ops.dropNote()
+		return err
+	}
+	return errors.Join(err, back)
 }
 
 // thaw resumes the workload, even if ctx has ended. What somebody else has frozen stays so.

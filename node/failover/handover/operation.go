@@ -49,7 +49,8 @@ type operation struct {
 	peer signature.NodeID // of a handover
 	run  *control.UnitRun
 
-	wasFrozen bool // before the operation froze it
+	wasFrozen bool                                // before the operation froze it
+	hasLost   func(context.Context) (bool, error) // the variant that it is about; set by hotPass
 }
 
 // reserve creates an operation, unless the tree has one in progress.

@@ -16,6 +16,9 @@ import (
 // hotPass replicates most changes while the unit runs. It also syncs the disk, so that the sync in the
 // hook freeze is short.
 func (op *operation) hotPass(ctx context.Context, peers ...signature.NodeID) (err error) {
+	if op.hasLost, err = op.ops.units.WatchLoss(ctx, op.unit); err != nil {
+		return err
+	}
 	if err = op.pass(ctx, peers, hotTimeout, false); err != nil {
 		return err
 	}
@@ -30,6 +33,9 @@ func (op *operation) pass(ctx context.Context, peers []signature.NodeID, bound t
 	// A node that returns may bring a split at any time. Its end starts a new branch, for which no earlier point counts.
 	for {
 		_, branch, err := op.ops.points.Peers(ctx, op.unit)
+		if err == nil {
+			err = op.failIfLost(ctx)
+		}
 		if err != nil {
 			return err
 		}
@@ -39,9 +45,23 @@ func (op *operation) pass(ctx context.Context, peers []signature.NodeID, bound t
 		}
 		done()
 		if _, now, ended := op.ops.points.Peers(ctx, op.unit); ended != nil || now == branch {
+			if lost := op.failIfLost(ctx); err == nil || errors.Is(lost, errLost) {
+				return lost
+			}
 			return err
 		}
 	}
+}
+
+var errLost = errors.New("has lost a split brain")
+
+// failIfLost keeps a unit from being started with the files of another variant, which may run elsewhere.
+func (op *operation) failIfLost(ctx context.Context) error {
+	lost, err := op.hasLost(ctx)
+	if lost {
+		return fmt.Errorf("the variant of %s on %s %w. To see what has won: clsync units show %s", op.unit.Quote(), op.ops.tree.Node.Name(), errLost, op.unit.ShellWord())
+	}
+	return err
 }
 
 // whileOn returns a context that ends when the unit leaves that branch.
