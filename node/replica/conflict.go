@@ -177,6 +177,7 @@ func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
 			due = turn
 		}
 		ours := re.recorder.mayAuthor() && !re.echo.unresolved(p) && (re.pending.all[p] == nil || k.waitsForMerge) && !re.applier.active[p] && !k.storing
+		ours = ours && len(re.points.deferred) == 0 // one of those changesets may have the verdict
 		if ours && due.After(now) {
 			wake.by(due)
 		}

@@ -238,6 +238,9 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 		case us.ignored(r) && (up == "" || len(us.get(up).Versions) > 0):
 		case !r.OnDisk.Exists():
 			r.Versions = nil
+		case r.Path != unitFolder(u.name) && up != "" && !folderOnDisk(us.get(up)): // it went with its folder, and that change was postponed
+			us.links.leftInode(r.Path, r.Stat, signature.Stat{})
+			r = signature.Record{Path: r.Path, OnDisk: signature.Signature{Type: signature.Absent}}
 		case r.Applied.Form == signature.Plain && !r.Applied.Version.Dot.IsZero():
 			if v := &r.Applied.Version; v.Case == signature.Overriding && !slices.Contains(r.Versions, *v) {
 				// keepUnshared has altered this version, and peers may know the original under its dot.

@@ -35,6 +35,8 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"a folder replaces an unsent file beside it":      drawBeside(11870),
 		"a missing content in a unit that nobody holds":   drawBeside(8295),
 		"a swap waits for a missing content":              drawBeside(27777),
+		"a postponed deletion in a folder that is gone":   drawBeside(9118577745941447933),
+		"a verdict waits behind a stuck point":            drawBeside(9118577745941435929),
 		"a restored machine deletes in a pruned folder":   run{among: allFaults, renames: true, shuffles: true, outruns: true}.draw(608),
 		"both names of an interrupted rename are reused":  run{among: allFaults, renames: true, shuffles: true, outruns: true}.draw(1775),
 	} {
