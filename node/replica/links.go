@@ -133,10 +133,18 @@ func (li *linkTracker) hasMates(p signature.Path, group signature.Dot) bool {
 //   - A name that is new on the inode takes the group of the name inspected last. Earlier ones may
 //     have left unnoticed.
 //   - If the group has an equal file on another inode, the name gets no group. The peers would link
-//     what this disk does not.
+//     what this disk does not. A changed name that loses its group in that way counts as new on the inode:
+//     another may have founded a group there for the same reason, and would otherwise need a second version.
 func (li *linkTracker) groupOf(r signature.Record, found signature.Inspection) signature.Dot {
-	var group signature.Dot
 	stays := r.Applied.Form == signature.Plain && r.OnDisk.Type == found.Sig.Type && inodeOf(r.Stat) == inodeOf(found.Stat)
+	group := li.groupOnInode(r, found, stays)
+	if group.IsZero() && stays && found.Sig != r.OnDisk {
+		return li.groupOnInode(r, found, false)
+	}
+	return group
+}
+
+func (li *linkTracker) groupOnInode(r signature.Record, found signature.Inspection, stays bool) (group signature.Dot) {
 	if stays && !r.Applied.Version.Dot.IsZero() {
 		group = groupName(r.Applied.Version)
 	}
