@@ -6,13 +6,15 @@ import (
 )
 
 // forgo has an operator give up a missing content as soon as a node reports it. What takes its
-// place may have been replaced before.
+// place may have been replaced before. If a node says that it may not change the path, he tries the others first.
 func (s *sim) forgo() {
-	for _, n := range s.nodes {
-		for _, m := range n.core.Missing(n.time(), 1) {
-			n.inbox = append(n.inbox, replica.Accept{Paths: []signature.Path{m.Path}, Alone: true})
-			n.forgoes, s.forgone = m.Path, true
-			return
+	for _, blocked := range []bool{false, true} {
+		for _, n := range s.nodes {
+			if all := n.core.Missing(n.time(), 1); len(all) > 0 && all[0].Blocked == blocked {
+				n.inbox = append(n.inbox, replica.Accept{Paths: []signature.Path{all[0].Path}, Alone: true})
+				n.forgoes, s.forgone = all[0].Path, true
+				return
+			}
 		}
 	}
 }
