@@ -154,8 +154,11 @@ func differences(p pair, a, b compare.Tree) []compare.Difference {
 		if e := a[d.Path]; d.Kind == compare.MTime && e != nil && e.Type == unix.S_IFDIR {
 			continue
 		}
-		if _, other := p.(*rival); other && (a[d.Path] != nil && b[d.Path] != nil && d.Kind != compare.Size && d.Kind != compare.Content || d.Path == ".stfolder") {
-			continue // only names and contents are asked of them
+		if _, other := p.(*rival); other {
+			attribute := a[d.Path] != nil && b[d.Path] != nil && d.Kind != compare.Size && d.Kind != compare.Content
+			if attribute || strings.HasPrefix(d.Path, ".stfolder") {
+				continue // only names and contents are asked of them, and Syncthing's marker is each side's own
+			}
 		}
 		if d.Kind != compare.Holes {
 			kept = append(kept, d)

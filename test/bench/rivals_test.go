@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"os"
@@ -92,11 +93,15 @@ func (r *rival) awaitStart() {
 	r.rest()
 }
 
-// startUnison polls, because Debian's package has no unison-fsmonitor.
+// startUnison polls if unison-fsmonitor is missing, as it is from Debian 12's package.
 func startUnison(r *rival) {
 	x, y := r.trees()
 	r.twoWay = true
-	r.serve(x, y, "-batch", "-silent", "-times", "-owner", "-group", "-numericids", "-confirmbigdel=false", "-log=false", "-repeat", "1")
+	repeat := "watch"
+	if _, err := exec.LookPath("unison-fsmonitor"); err != nil {
+		repeat = "1"
+	}
+	r.serve(x, y, "-batch", "-silent", "-times", "-owner", "-group", "-numericids", "-confirmbigdel=false", "-log=false", "-repeat", repeat)
 }
 
 func startLsyncd(r *rival) {
@@ -126,26 +131,41 @@ func startCsync2(r *rival) {
 
 // syncthingConfig talks to nobody but the other side.
 const syncthingConfig = `<configuration version="36">
-<folder id="t" path=%q fsWatcherEnabled="true" fsWatcherDelayS="1" rescanIntervalS="3600"><device id=%q/></folder>
-<device id=%[2]q><address>tcp://127.0.0.1:%d</address></device><gui enabled="false"/>
+<folder id="t" path=%q fsWatcherEnabled="true" fsWatcherDelayS=%q rescanIntervalS="3600"><pullerDelayS>0</pullerDelayS><device id=%q/></folder>
+<device id=%[3]q><address>tcp://127.0.0.1:%d</address></device><gui enabled="false"/>
 <options><listenAddress>tcp://127.0.0.1:%d</listenAddress><globalAnnounceEnabled>false</globalAnnounceEnabled>
 <localAnnounceEnabled>false</localAnnounceEnabled><relaysEnabled>false</relaysEnabled><natEnabled>false</natEnabled>
 <urAccepted>-1</urAccepted><autoUpgradeIntervalH>0</autoUpgradeIntervalH><crashReportingEnabled>false</crashReportingEnabled>
 <setLowPriority>false</setLowPriority><reconnectionIntervalS>5</reconnectionIntervalS></options></configuration>`
 
+// syncthingIdentity makes a side's key and returns its device ID. It reads that from the generated
+// configuration, because the commands that print it differ between releases.
+func syncthingIdentity(r *rival, side string) string {
+	home := filepath.Join(r.dir, side)
+	must(r.b, r.wire.do(func() error { return run(r.command("generate", "--home="+home)) }))
+	text, err := os.ReadFile(filepath.Join(home, "config.xml"))
+	must(r.b, err)
+	var config struct {
+		Device struct {
+			ID string `xml:"id,attr"`
+		} `xml:"device"`
+	}
+	must(r.b, xml.Unmarshal(text, &config))
+	return config.Device.ID
+}
+
 func startSyncthing(r *rival) {
 	r.twoWay = true
 	sides, ports := []string{"a", "b"}, freePorts(r.b, 2)
-	var ids []string
-	for _, side := range sides {
-		home := "--home=" + filepath.Join(r.dir, side)
-		must(r.b, run(r.command("generate", home, "--no-default-folder", "--skip-port-probing")))
-		id, err := r.command("serve", home, "--device-id").Output()
-		must(r.b, err)
-		ids = append(ids, strings.TrimSpace(string(id)))
+	ids := []string{syncthingIdentity(r, sides[0]), syncthingIdentity(r, sides[1])}
+	version, err := r.command("--version").Output()
+	must(r.b, err)
+	delay := "0.01"
+	if strings.HasPrefix(string(version), "syncthing v1.") { // most of those take whole seconds only
+		delay = "1"
 	}
 	for i, side := range sides {
-		r.write(side+"/config.xml", fmt.Sprintf(syncthingConfig, filepath.Join(r.dir, side, "tree"), ids[1-i], ports[1-i], ports[i]))
+		r.write(side+"/config.xml", fmt.Sprintf(syncthingConfig, filepath.Join(r.dir, side, "tree"), delay, ids[1-i], ports[1-i], ports[i]))
 		r.serve("serve", "--home="+filepath.Join(r.dir, side), "--no-browser", "--no-restart", "--no-upgrade")
 		r.rest()
 	}

@@ -15,8 +15,11 @@ import (
 // pause in which everything has come to rest.
 func smallChanges(b *testing.B, p pair, table *report) {
 	s := sized()
-	if isRival(b) { // most take a second for each
-		s.creates, s.others = 5, 3
+	pause, spread := 30*time.Millisecond, 40*time.Millisecond
+	if isRival(b) {
+		// unison syncs once a second at most, and once more after each change. The spread meets one that polls at any phase.
+		pause, spread = 2*time.Second, time.Second
+		s.creates, s.others = 7, 3
 	}
 	x, y := p.trees()
 	for _, t := range []string{"sub", "sub/deep"} {
@@ -30,7 +33,7 @@ func smallChanges(b *testing.B, p pair, table *report) {
 		var took []time.Duration
 		before := used(b)
 		for i := range n {
-			time.Sleep(30*time.Millisecond + time.Duration(random.Int64N(int64(40*time.Millisecond))))
+			time.Sleep(pause + time.Duration(random.Int64N(int64(spread))))
 			begin := time.Now()
 			must(b, change(i))
 			took = append(took, until(b, begin, p.name()+" "+what, func() bool { return shows(i) }))
