@@ -78,7 +78,9 @@ func (rc *recorder) cannotBeUndone(r signature.Record, found signature.Inspectio
 		return false // its children are kept local, and the index must have it above them
 	}
 	t, ok := rc.targetOf(r)
-	return ok && isApplied(r, t) && t.Sig.Type == signature.File && t.Sig.Size > 0 && !found.Sig.SameContent(t.Sig) && rc.isUnshared(r.Applied)
+	had := isApplied(r, t) || isPartlyApplied(r.Applied.Version) && r.OnDisk.SameContent(t.Sig)
+	return ok && had && t.Sig.Type == signature.File && t.Sig.Size > 0 && !found.Sig.SameContent(t.Sig) &&
+		rc.isUnshared(signature.Applied{Version: t.Version, Form: t.Form})
 }
 
 // keptLocal returns the changes that keepLocal has noted, unless this node is still receive-only.
