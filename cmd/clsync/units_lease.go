@@ -100,7 +100,7 @@ func unitsYield(a *app) *cobra.Command {
 		Long: "Release this node's lease of a unit, so that others need not wait until its lease has\n" +
 			"run out. First another node applies all its changes, if one is connected; that is waited for\n" +
 			"no longer than 30 s. Refused while the hook running says that it runs here, or does not\n" +
-			"know.",
+			"know, and while a handover or rollback is starting it here.",
 		Args: usageArgs(cobra.ExactArgs(1)),
 		RunE: a.withUnit(&tree, func(c *cobra.Command, client *control.Client, args []string) error {
 			got, err := client.YieldUnit(c.Context(), tree, args[0], ask)

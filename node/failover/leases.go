@@ -68,6 +68,7 @@ type unitLease struct {
 	term      savedTerm           // and in which term
 	oldExpiry time.Duration       // of the lease held before the daemon restarted; 0: long ago
 	turn      uint64              // counts the claims and releases here
+	startTurn uint64              // the turn in which the daemon runs the hook start; 0: it does not
 	claims    []chan lease.Result // callers that wait for the result of a claim
 
 	entering    *pendingClaim // granted, and still catching up

@@ -7,7 +7,9 @@ import (
 	"maps"
 	"path/filepath"
 
+	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/hook"
+	"github.com/clsync/clsync/node/lease"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/node/workload"
 	"github.com/clsync/clsync/signature"
@@ -153,9 +155,10 @@ func (us *Units) StartUnit(ctx context.Context, u unit.Name, from signature.Node
 		if err := us.Leases.Inherit(ctx, us, u, from); err != nil {
 			return err
 		}
-		if turn, err = us.Leases.turn(ctx, key); err != nil {
+		if turn, err = us.Leases.beginStart(ctx, key); err != nil {
 			return err
 		}
+		defer us.Leases.endStart(ctx, key, turn)
 	}
 	// Nothing may be applied from here on, whatever an earlier answer said.
 	us.setBlock(u, block{at: clock.Now(), why: "being started here"})
@@ -177,6 +180,42 @@ func (us *Units) StartUnit(ctx context.Context, u unit.Name, from signature.Node
 			rerr = us.Leases.recordAndRelease(ctx, us, u, turn)
 			err = errors.Join(err, rerr)
 		}
+	}
+	return err
+}
+
+// beginStart begins a turn of a held unit for the hook start. The hook running says no until that has returned, so a yield
+// would leave the workload without its lease. A service that the hook starts claims a turn of its own, and may yield that.
+func (l *Leases) beginStart(ctx context.Context, u lease.Unit) (turn uint64, err error) {
+	err = l.call(ctx, func(context.Context) {
+		if s := l.unit(u); s.saved && !s.leaving {
+			s.turn++
+			s.startTurn, turn = s.turn, s.turn
+		}
+	})
+	if err == nil && turn == 0 {
+		err = fmt.Errorf("%s was let go on %s before it could be started", signature.Quote(u.Name), l.node.Name())
+	}
+	return turn, err
+}
+
+func (l *Leases) endStart(ctx context.Context, u lease.Unit, turn uint64) {
+	_ = l.call(context.WithoutCancel(ctx), func(context.Context) { // fails only as the daemon ends
+		if s := l.unit(u); s.startTurn == turn {
+			s.startTurn = 0
+		}
+	})
+}
+
+// refuseIfStarting fails if turn is one from beginStart, and that start is not over.
+func (l *Leases) refuseIfStarting(ctx context.Context, u lease.Unit, turn uint64) error {
+	if turn == 0 {
+		return nil
+	}
+	starting := false
+	err := l.call(ctx, func(context.Context) { starting = l.unit(u).startTurn == turn })
+	if err == nil && starting {
+		err = fmt.Errorf("%w: %s is being started here: wait until it runs, then end it or hand it over", control.ErrRefused, signature.Quote(u.Name))
 	}
 	return err
 }

@@ -25,6 +25,9 @@ func (us *Units) Yield(ctx context.Context, u unit.Name, a control.YieldAsk) (co
 		return y, err
 	}
 	if !a.Stopped {
+		if err := us.Leases.refuseIfStarting(ctx, key, turn); err != nil { // first, or the start could end between the two
+			return y, err
+		}
 		runs, err := us.Hooks.IsRunning(ctx, u)
 		if err != nil {
 			return y, fmt.Errorf("%w: %w; if it has ended for certain: clsync units yield %s --stopped", control.ErrRefused, err, u.ShellWord())

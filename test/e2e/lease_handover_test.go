@@ -72,6 +72,24 @@ func TestHandoverAfterVotersChange(t *testing.T) {
 	}
 }
 
+// handOverSlowly begins a handover, and returns once the target's hook start runs. That lasts until its note "slow" is removed.
+func (l *leased) handOverSlowly(from, to *cluster.Node) <-chan error {
+	l.t.Helper()
+	write(l.t, l.note(to, "slow"), "")
+	ended := make(chan error, 1)
+	go func() {
+		_, err := from.Clsync("units", "handover", "c1", to.Name)
+		ended <- err
+	}()
+	l.Until(to.Name+" begins to start it", wait, func() string {
+		if l.noted(to, "begun").IsZero() {
+			return from.LogTail(3)
+		}
+		return ""
+	})
+	return ended
+}
+
 // Without leases only the peer's answer keeps a unit from running twice. While its hook start runs, that is no "no".
 func TestSenderRestartsDuringStart(t *testing.T) {
 	t.Parallel()
@@ -79,18 +97,7 @@ func TestSenderRestartsDuringStart(t *testing.T) {
 	a, b := l.Nodes[0], l.Nodes[1]
 	l.begin(a, b)
 	write(t, l.note(a, "runs"), "")
-	write(t, l.note(b, "slow"), "")
-	ended := make(chan error, 1)
-	go func() {
-		_, err := a.Clsync("units", "handover", "c1", "b")
-		ended <- err
-	}()
-	l.Until("b begins to start it", wait, func() string {
-		if l.noted(b, "begun").IsZero() {
-			return a.LogTail(3)
-		}
-		return ""
-	})
+	ended := l.handOverSlowly(a, b)
 	a.Kill9()
 	if <-ended == nil {
 		t.Error("the command reports a handover that has not ended")
@@ -110,6 +117,34 @@ func TestSenderRestartsDuringStart(t *testing.T) {
 	l.logged(a, "handover done")
 	if l.noted(b, "runs").IsZero() || !l.noted(a, "runs").IsZero() || !l.noted(a, "thawed").IsZero() {
 		t.Error("it has not gone on on b alone")
+	}
+}
+
+// While the hook start runs, the hook running still says no. A yield then must not leave the unit running without its lease.
+func TestYieldDuringStart_I9(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 0, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	ended := l.handOverSlowly(a, b)
+	l.fails(b, "is being started", "units", "yield", "c1")
+	must(t, os.Remove(l.note(b, "slow")))
+	must(t, <-ended)
+	if l.noted(b, "runs").IsZero() || !l.lease(b).Here {
+		t.Errorf("it does not run on b with its lease: %+v", l.lease(b))
+	}
+}
+
+// The hook starts a service, which claims the unit, fails, and yields. That frees the lease, so the unit goes on where it was.
+func TestServiceYieldsDuringStart(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 0, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	l.hook("start", b.Line("units", "claim", "c1")+" && "+b.Line("units", "yield", "c1")+"; exit 1")
+	l.fails(a, "c1 goes on on a", "units", "handover", "c1", "b")
+	if !l.lease(a).Here || l.lease(b).Here {
+		t.Errorf("a: %+v, b: %+v", l.lease(a), l.lease(b))
 	}
 }
 

@@ -39,6 +39,8 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"a verdict waits behind a stuck point":            drawBeside(9118577745941435929),
 		"two touched links leave their group one by one":  run{among: allFaults, shuffles: true}.draw(551116892432041339),
 		"only the winner can give a content up":           drawBeside(10309258876172937963),
+		"the winner's only copy has lost a link":          drawBeside(16282031090313538034),
+		"a yield while a takeover starts the unit":        drawBeside(16282031090313527977),
 		"a restored machine deletes in a pruned folder":   run{among: allFaults, renames: true, shuffles: true, outruns: true}.draw(608),
 		"both names of an interrupted rename are reused":  run{among: allFaults, renames: true, shuffles: true, outruns: true}.draw(1775),
 	} {

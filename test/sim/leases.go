@@ -76,6 +76,7 @@ type tenancyInMemory struct {
 	is                replica.Authority
 	isUntil           time.Time
 	asking            bool
+	starting          int  // takeovers that are under way here
 	busy              bool // with what an operator wants
 	goneOn            bool // a claim found that the unit frozen here was changed elsewhere
 }

@@ -344,6 +344,13 @@ func (n *simNode) handedOver() {
 
 // inherit takes over what another node hands to this one.
 func (n *simNode) inherit(wait waiter) bool {
+	n.lease.starting++
+	started := n.claimAndStart(wait)
+	n.lease.starting--
+	return started
+}
+
+func (n *simNode) claimAndStart(wait waiter) bool {
 	for end := n.s.now.Add(leaseTTL); !n.claim(wait); wait(leaseAgain, nil) {
 		if n.s.now.After(end) {
 			return false

@@ -200,7 +200,7 @@ func (n *simNode) stopAll(wait waiter) {
 // letAllGo ends what runs anywhere, and tells whether anything did.
 func (s *sim) letAllGo() (some bool) {
 	for _, n := range s.nodes {
-		if h := &n.lease; s.leases.is && !n.down && !h.busy && !h.losing && !h.entering && h.note.epoch > 0 {
+		if h := &n.lease; s.leases.is && !n.down && !h.busy && h.starting == 0 && !h.losing && !h.entering && h.note.epoch > 0 {
 			n.operate(n.stopAll)
 			some = true
 		}
