@@ -109,12 +109,25 @@ func (l *Leases) asked(from signature.NodeID, a message.LeaseAsk) {
 	ask := lease.Ask{
 		Verb: lease.Verb(a.Verb), Unit: lease.Unit{Tree: a.Tree, Name: a.Unit}, Epoch: a.Epoch, TTL: a.TTL, Members: a.Members, Heir: a.Heir,
 	}
+	l.releaseOutrun(ask)
 	l.vote(clock.SinceBoot(), from, ask, func(ans lease.Answer) {
 		l.reply(from, message.LeaseAnswer{
 			ID: a.ID, Yes: ans.Yes, Why: uint8(ans.Why), Epoch: ans.Epoch, Holder: ans.Holder, Left: min(ans.Left, lease.MaxTTL),
 			Known: ans.Known, Adopted: ans.Adopted, Configured: ans.Configured,
 		})
 	})
+}
+
+// releaseOutrun ends this voter's grant to its own node if the workload has ended here and another node claims a later epoch.
+// After a restart that grant would last until the last changes are recorded, and the new holder would see a rival in it.
+func (l *Leases) releaseOutrun(a lease.Ask) {
+	now := clock.SinceBoot()
+	if s := l.units[a.Unit]; s == nil || !s.saved || !s.ended || a.Verb != lease.Claim {
+		return
+	}
+	if g, _, ok := l.voter.Grant(now, a.Unit); ok && g.Epoch < a.Epoch {
+		l.voter.Answer(now, l.node.ID(), lease.Ask{Verb: lease.Release, Unit: a.Unit, Epoch: g.Epoch}) // without an heir there is nothing to save
+	}
 }
 
 func (l *Leases) reply(to signature.NodeID, a message.LeaseAnswer) {

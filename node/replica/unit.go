@@ -57,7 +57,7 @@ type splitUnit struct {
 
 func (u *splitUnit) load(r signature.UnitRecord) {
 	for _, m := range r.Divergences {
-		u.divergences[divergenceKey{m.Actor, m.Unreachable}] = divergence{m.Seq, m.Announced, m.Epoch, m.Alone}
+		u.divergences[divergenceKey{m.Actor, m.Unreachable}] = newDivergence(m.Seq, m.Announced, m.Epoch, m.Alone)
 	}
 	s := r.UnitState.Clone()
 	u.split, u.verdict, u.branch, u.swap, u.hold, u.history = s.Split, s.Verdict, s.Branch, r.Swap, r.Hold, s.Decisions
@@ -68,7 +68,7 @@ func (u *splitUnit) state() signature.UnitState {
 	s := signature.UnitState{Name: u.name, Branch: u.branch, Split: u.split, Verdict: u.verdict, Decisions: u.history}.Clone()
 	s.Divergences = slices.Grow(s.Divergences, len(u.divergences))
 	for k, m := range u.divergences {
-		s.Divergences = append(s.Divergences, signature.Divergence{Actor: k.actor, Unreachable: k.unreachable, Seq: m.seq, Announced: m.announced, Epoch: m.epoch, Alone: m.alone})
+		s.Divergences = append(s.Divergences, signature.Divergence{Actor: k.actor, Unreachable: k.unreachable, Seq: m.seq, Announced: m.announced, Epoch: m.epoch, Alone: m.isAlone()})
 	}
 	slices.SortFunc(s.Divergences, signature.CompareDivergences)
 	return s
@@ -173,7 +173,7 @@ func (us *unitSet) disown(u *splitUnit, a signature.Actor, seq uint64) {
 		if k.actor == a && m.announced > seq {
 			delete(u.divergences, k)
 			anew := us.newDot(&fx).Seq
-			u.diverge(divergenceKey{us.cfg.Self, k.unreachable}, divergence{anew, anew, m.epoch, m.alone})
+			u.diverge(divergenceKey{us.cfg.Self, k.unreachable}, newDivergence(anew, anew, m.epoch, m.isAlone()))
 		}
 	}
 	if found := u.split.Found; found[a] > seq {

@@ -17,8 +17,20 @@ type divergenceKey struct {
 
 type divergence struct {
 	seq, announced, epoch uint64
-	alone                 bool
+	// alone is the announced seq of the latest divergence that was alone, or 0. Later ones count as alone too until all
+	// have applied that one. A busy unit has no moment at which they have applied the very last.
+	alone uint64
 }
+
+func newDivergence(seq, announced, epoch uint64, alone bool) divergence {
+	m := divergence{seq: seq, announced: announced, epoch: epoch}
+	if alone {
+		m.alone = announced
+	}
+	return m
+}
+
+func (m divergence) isAlone() bool { return m.alone > 0 }
 
 // Unreachable: there has been no sign of exactly these nodes, by any route, for the timeout.
 type Unreachable struct{ IDs []signature.NodeID }
@@ -35,7 +47,7 @@ func (us *unitSet) noteDivergence(p signature.Path, seq uint64) {
 		return
 	}
 	if t, held := us.heldTerm(name); held {
-		us.divergeFromAll(name, divergence{seq, seq, t.epoch, t.alone})
+		us.divergeFromAll(name, newDivergence(seq, seq, t.epoch, t.alone))
 		return
 	}
 	for id := range us.peers.unreachable {
@@ -66,14 +78,14 @@ func (u *splitUnit) diverge(k divergenceKey, m divergence) {
 		if was.seq > m.seq {
 			m.seq, m.epoch = was.seq, was.epoch
 		}
-		m.alone = m.alone || was.alone
+		m.alone = max(m.alone, was.alone)
 		u.divergences[k] = m
 	}
 }
 
 func (u *splitUnit) mergeDivergences(all []signature.Divergence) {
 	for _, m := range all {
-		u.diverge(divergenceKey{m.Actor, m.Unreachable}, divergence{m.Seq, m.Announced, m.Epoch, m.Alone})
+		u.diverge(divergenceKey{m.Actor, m.Unreachable}, newDivergence(m.Seq, m.Announced, m.Epoch, m.Alone))
 	}
 }
 
@@ -113,17 +125,17 @@ func (us *unitSet) pruneDivergences(front signature.VersionVector) {
 			latest = 0 // the unit was deleted
 		}
 		for k, m := range u.divergences {
-			if _, met := us.peers.members[k.unreachable]; !met || front[k.actor] < m.announced || us.peers.unreachable[k.unreachable] {
+			if _, met := us.peers.members[k.unreachable]; !met || us.peers.unreachable[k.unreachable] {
 				continue
 			}
-			if latest > 0 && m.epoch == latest { // an earlier holder may return with changes that it has not inspected yet
-				if m.alone {
-					m.alone = false
-					u.divergences[k] = m
-				}
-				continue
+			if m.isAlone() && front[k.actor] >= m.alone {
+				m.alone = 0
+				u.divergences[k] = m
 			}
-			delete(u.divergences, k)
+			// Those of the latest term stay: an earlier holder may return with changes that it has not inspected yet.
+			if front[k.actor] >= m.announced && (latest == 0 || m.epoch != latest) {
+				delete(u.divergences, k)
+			}
 		}
 		if u.empty() {
 			delete(us.splits, name)

@@ -115,7 +115,7 @@ func (us *unitSet) beginTerm(name string, t term, fx *Effects) {
 		return
 	}
 	seq := us.newDot(fx).Seq
-	us.divergeFromAll(name, divergence{seq, seq, t.epoch, t.alone})
+	us.divergeFromAll(name, newDivergence(seq, seq, t.epoch, t.alone))
 }
 
 // begun reports whether this actor has a divergence of that epoch.
@@ -155,7 +155,7 @@ func (c *Core) Overtaken(unit string, heir signature.NodeID) bool {
 func (c *Core) HeldAlone(unit string) bool {
 	if u := c.units.splits[unit]; u != nil {
 		for k, m := range u.divergences {
-			if k.actor.Node == c.cfg.Self.Node && m.alone {
+			if k.actor.Node == c.cfg.Self.Node && m.isAlone() {
 				return true
 			}
 		}
@@ -178,7 +178,7 @@ func (u *splitUnit) latestTerm() (epoch uint64) {
 func (u *splitUnit) lastHolder() (last signature.NodeID, epoch uint64, alone bool) {
 	latest, lone := map[signature.Actor]divergence{}, map[signature.NodeID]bool{}
 	for k, m := range u.divergences {
-		if m.alone && u.party(k.actor.Node) {
+		if m.isAlone() && u.party(k.actor.Node) {
 			lone[k.actor.Node] = true
 		}
 		if was := latest[k.actor]; m.seq > was.seq || m.seq == was.seq && m.epoch > was.epoch {

@@ -68,8 +68,9 @@ func (sb *Resolver) decideSplit(ctx context.Context, task replica.DecideTask) {
 			if ran {
 				run = rand.Uint64()
 			}
-			sb.tree.Post(ctx, replica.Decided{Unit: task.Unit, Case: task.Case, Winner: j.winner, Why: j.why})
 		}
+		// If it is not ours any more, that also takes back the reason for which the last try had to wait.
+		sb.tree.Post(ctx, replica.Decided{Unit: task.Unit, Case: task.Case, Winner: j.winner, Why: j.why})
 		if j.again == 0 {
 			return
 		}
