@@ -125,15 +125,14 @@ func (us *unitSet) pruneDivergences(front signature.VersionVector) {
 			latest = 0 // the unit was deleted
 		}
 		for k, m := range u.divergences {
-			if _, met := us.peers.members[k.unreachable]; !met || us.peers.unreachable[k.unreachable] {
-				continue
-			}
-			if m.isAlone() && front[k.actor] >= m.alone {
+			_, met := us.peers.members[k.unreachable]
+			back := met && !us.peers.unreachable[k.unreachable]
+			if m.isAlone() && (back || k.unreachable == us.cfg.Self.Node) && front[k.actor] >= m.alone {
 				m.alone = 0
 				u.divergences[k] = m
 			}
 			// Those of the latest term stay: an earlier holder may return with changes that it has not inspected yet.
-			if front[k.actor] >= m.announced && (latest == 0 || m.epoch != latest) {
+			if back && front[k.actor] >= m.announced && (latest == 0 || m.epoch != latest) {
 				delete(u.divergences, k)
 			}
 		}

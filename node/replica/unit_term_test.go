@@ -272,6 +272,29 @@ func TestNotTakenOverGoesOn_I8(t *testing.T) {
 	}
 }
 
+// A busy unit always has changes that some node has not applied. Those made without a majority stop counting all the same,
+// also on the node that was away. Otherwise the next claim without a majority would look like the second of two at once.
+func TestAloneEndsInABusyUnit_I8(t *testing.T) {
+	b := inTerm(t, 5)
+	b.step(Authorities{Unit: "c1", Is: Foreign})
+	for i, alone := range []bool{true, false} {
+		seq := uint64(3 + i)
+		ev := changesetOf(seq, nil)
+		ev.Changeset.Known[b.cfg.Self] = b.Seq()
+		ev.Changeset.Units = []signature.UnitState{{Name: "c1", Divergences: []signature.Divergence{{Actor: other, Unreachable: b.cfg.Self.Node, Seq: seq, Announced: seq, Epoch: 6, Alone: alone}}}}
+		b.step(ev)
+	}
+	for _, applied := range []uint64{2, 3} {
+		k := b.Known().Clone()
+		k[other] = applied
+		b.step(HeadIn{ID: other.Node, Known: b.Known().Clone(), Applied: k})
+		b.wait(time.Second)
+		if got := slices.ContainsFunc(b.Units()[0].Divergences, func(m signature.Divergence) bool { return m.Alone }); got != (applied < 3) {
+			t.Errorf("with %d applied by all, alone is %v", applied, got)
+		}
+	}
+}
+
 // A term without a majority counts after its release, until all have applied its changes. The
 // policy must not take the other side for the only holder.
 func TestHeldAloneIsNotForgotten_I8(t *testing.T) {

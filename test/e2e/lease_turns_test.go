@@ -14,7 +14,7 @@ func TestDeathsInTurn_I8(t *testing.T) {
 	l := newDatabase(t, cluster.Options{Nodes: 2}, withLease)
 	dead, survivor := l.Nodes[0], l.Nodes[1]
 	l.claim(dead, "--wait", "60s")
-	for range 2 {
+	for round := 1; round <= 2; round++ {
 		l.passes(survivor, l.passes(dead, 0))
 		dead.Kill9()
 		l.halt(dead)
@@ -31,6 +31,9 @@ func TestDeathsInTurn_I8(t *testing.T) {
 		l.passes(dead, l.passes(survivor, 0))
 		if strings.Contains(survivor.Log(), "holds this unit too") {
 			t.Errorf("%s took %s for a second holder", survivor.Name, dead.Name)
+		}
+		if n := strings.Count(l.says(survivor, "", "units", "history", "c1"), "it held the lease last"); n != round {
+			t.Errorf("%d of %d splits were decided by their epochs", n, round)
 		}
 		dead, survivor = survivor, dead
 	}
