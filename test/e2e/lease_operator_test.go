@@ -23,6 +23,13 @@ var (
 // An operator gives one command right after the other, and servers fail in between. Each start of the unit must find
 // exactly its latest state, or after a death one that it has had since the last checkpoint.
 func TestRandomOperator_I2_I9(t *testing.T) {
+	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
+		o := newOperator(t, seed)
+		o.play([]func(){o.handOver, o.move, o.editAndMove, o.checkpoint, o.snapshot, o.rollBack, o.restart, o.standbyAway, o.reboot, o.death, o.rollingFailure, o.standbyCutOff, o.holderCutOff, o.outage})
+	})
+}
+
+func eachOperatorSeed(t *testing.T, test func(t *testing.T, seed uint64)) {
 	if os.Getenv("CLSYNC_SOAK") == "" {
 		t.Skip("takes minutes: make soak runs it, with CLSYNC_SOAK=1")
 	}
@@ -30,15 +37,7 @@ func TestRandomOperator_I2_I9(t *testing.T) {
 	for seed := *operatorFrom; seed < *operatorFrom+*operatorSeeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			o := newOperator(t, seed)
-			steps := []func(){o.handOver, o.move, o.editAndMove, o.checkpoint, o.snapshot, o.rollBack, o.restart, o.standbyAway, o.reboot, o.death, o.rollingFailure, o.standbyCutOff, o.holderCutOff, o.outage}
-			for range 20 {
-				o.work()
-				pick(o.rnd, steps)()
-			}
-			o.stop()
-			o.WaitIdentical(wait)
-			o.expectLatest(o.holder)
+			test(t, seed)
 		})
 	}
 }
@@ -75,15 +74,31 @@ type takenSnapshot struct {
 }
 
 func newOperator(t *testing.T, seed uint64) *operator {
-	options := cluster.Options{Nodes: 3, Observers: int(seed % 2), Monitor: cluster.Backends[seed/2%2], Config: fmt.Sprintf("lease_ttl = %q\n", operatorTTL)}
-	l := newLeasedOf(t, options, []string{"a", "b", "c"}, fmt.Sprintf("lease = true\npoint_interval = %q", []string{"500ms", "30s"}[seed/4%2]))
-	o := &operator{workload: newWorkload(l, rand.New(rand.NewPCG(seed, 0))), servers: l.Nodes[:3-options.Observers]}
+	return newOperatorOf(t, seed, cluster.Options{Nodes: 3, Observers: int(seed % 2)}, "")
+}
+
+func newOperatorOf(t *testing.T, seed uint64, options cluster.Options, tree string) *operator {
+	options.Monitor, options.Config = cluster.Backends[seed/2%2], fmt.Sprintf("lease_ttl = %q\n", operatorTTL)
+	tree += fmt.Sprintf("\nlease = true\npoint_interval = %q", []string{"500ms", "30s"}[seed/4%2])
+	l := newLeasedOf(t, options, []string{"a", "b", "c"}[:options.Nodes], tree)
+	o := &operator{workload: newWorkload(l, rand.New(rand.NewPCG(seed, 0))), servers: l.Nodes[:options.Nodes-options.Observers]}
 	l.begin(o.servers...)
 	l.vote()
 	o.states = []compare.Tree{o.scan(l.Nodes[0])}
 	o.start(l.Nodes[0])
 	o.checkpoint()
 	return o
+}
+
+// play takes 20 of the steps at random, with some work before each.
+func (o *operator) play(steps []func()) {
+	for range 20 {
+		o.work()
+		pick(o.rnd, steps)()
+	}
+	o.stop()
+	o.WaitIdentical(wait)
+	o.expectLatest(o.holder)
 }
 
 func (o *operator) standby() *cluster.Node {
@@ -249,8 +264,13 @@ func (o *operator) rollingFailure() {
 // cutOff cuts the links of a node.
 func (o *operator) cutOff(n *cluster.Node) {
 	o.log(n, "cut off")
-	i := slices.Index(o.Nodes, n)
-	o.Partition([]int{i}, []int{(i + 1) % 3, (i + 2) % 3})
+	var others []int
+	for i, other := range o.Nodes {
+		if other != n {
+			others = append(others, i)
+		}
+	}
+	o.Partition([]int{slices.Index(o.Nodes, n)}, others)
 }
 
 func (o *operator) heal() {
@@ -294,8 +314,8 @@ func (o *operator) outage() {
 }
 
 // takeOver starts the unit on a standby, without its holder.
-func (o *operator) takeOver() {
-	c := o.take(o.standby(), "--outdated") // it may not have followed since its own death
+func (o *operator) takeOver(flags ...string) {
+	c := o.take(o.standby(), append(flags, "--outdated")...) // it may not have followed since its own death
 	got := o.scan(o.holder)
 	known := slices.ContainsFunc(o.states, func(s compare.Tree) bool { return len(compare.Diff(s, got)) == 0 })
 	if !known && (c.Point == nil || c.Point.Consistent) {
