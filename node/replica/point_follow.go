@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -329,12 +330,14 @@ func (c *Core) Following(name string) Following {
 // and those that changed again before they could be fetched.
 func (c *Core) Unstaged(name string, k signature.VersionVector) (coming, missed int) {
 	coming = c.pending.shelf.byUnit[name].toFetch.covered(k)
+	runner := c.Following(name).Run.Node
 	for p, d := range c.pending.byUnit[name] {
 		if !k.Covers(d.dot) || !d.content || c.fetcher.hasContent(p, d) || c.points.provided(p, d) {
 			continue
 		}
-		// One refusal may answer a question from before the point.
-		if no := c.fetcher.refusals[p][d.dot.Actor.Node]; no.hash == d.hash && no.last.After(no.since) {
+		// The node that runs the unit must deliver, also a version of a former holder. One refusal may answer a
+		// question from before the point.
+		if no := c.fetcher.refusals[p][cmp.Or(runner, d.dot.Actor.Node)]; no.hash == d.hash && no.last.After(no.since) {
 			missed++
 		} else {
 			coming++

@@ -196,6 +196,22 @@ func TestRefusalFromBeforeAPointDoesNotCount(t *testing.T) {
 	f.is(t, "afterwards", true, 0)
 }
 
+// After a failover the unit has versions of its former holder. If such a file keeps changing, only a point gives it a new
+// version. So that point must not wait for the old content.
+func TestChangedFileOfAFormerHolderIsMissed_I9(t *testing.T) {
+	f := newIdleCopy()
+	f.refuses = true
+	cs, v := f.changeset(), benchVersion(f.seq, signature.File)
+	v.Dot = signature.Dot{Actor: signature.Actor{Node: signature.NodeID{0xde}, Incarnation: 1}, Seq: 1}
+	cs.Known[v.Dot.Actor], cs.Paths = 1, []signature.PathVersions{{Path: "db", Versions: []signature.Version{v}}}
+	f.do(PeerUp{ID: benchPeer.Node, Known: cs.Known})
+	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
+	f.wait(time.Second)
+	if coming, missed := f.Unstaged(wholeTree, f.Known()); coming != 0 || missed != 1 {
+		t.Errorf("%d are coming, and %d missed", coming, missed)
+	}
+}
+
 // Programs rename a file by a link and an unlink. The new name needs no content of its own only as long as the old one stays.
 func TestLinkLosesItsMateBeforeAPoint(t *testing.T) {
 	f := newIdleCopy()
