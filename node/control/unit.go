@@ -195,9 +195,17 @@ func (s *Server) checkpoint(r *http.Request) (any, error) {
 }
 
 func (s *Server) holdUnit(r *http.Request) (any, error) {
-	return s.unitCommand(r, "hold", func(ctx context.Context, v unitRequest) error {
-		return s.engine.HoldUnit(ctx, v.Tree, v.Unit, v.On)
-	})
+	v, err := decodeUnit(r)
+	if err != nil {
+		return nil, err
+	}
+	what := "unhold begun"
+	if v.On {
+		what = "hold begun"
+	}
+	err = s.engine.HoldUnit(r.Context(), v.Tree, v.Unit, v.On)
+	s.audit(r, what, err, "tree", v.Tree, "unit", Escape(v.Unit))
+	return done{true}, err
 }
 
 func (s *Server) resolveUnit(r *http.Request) (any, error) {
