@@ -50,6 +50,7 @@ type splitUnit struct {
 	asked    bool      // the policy was asked about this case
 	why      string    // why the decision, the new branch or the last swap failed
 	lostTerm bool      // this node held the lease on the branch that has lost, and has not swapped since
+	ownTerm  uint64    // see forgottenTerm
 	swapping bool      // under way
 	retry    time.Time // of a swap that failed
 	rest     time.Duration

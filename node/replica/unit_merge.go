@@ -97,6 +97,7 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 			for k, d := range u.divergences {
 				u.lostTerm = u.lostTerm || k.actor.Node == us.cfg.Self.Node && d.epoch > 0 && d.epoch < u.verdict.Epoch
 			}
+			u.ownTerm = us.forgottenTerm(u, s)
 			clear(u.divergences)
 			u.mergeDivergences(s.Divergences)
 			u.branch, u.swap, u.why = s.Branch, true, ""

@@ -58,6 +58,8 @@ func (us *unitSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 			us.planDecision(now, u, fx, wake)
 		case u.verdict.Winner == us.cfg.Self.Node && u.verdict.Branch.IsZero() && us.recorder.mayAuthor():
 			us.startBranch(now, u, fx)
+		case us.stillHolds(u):
+			us.reclaimBranch(now, u, fx)
 		case u.swap && u.branch == u.verdict.Branch:
 			us.planSwap(now, u, fx, wake)
 		}
