@@ -157,6 +157,7 @@ func (l *Leases) authority(u lease.Unit) replica.Authorities {
 	a := replica.Authorities{Unit: u.Name}
 	if v := l.views[u]; v.held {
 		a.Is, a.Held, a.Epoch, a.Alone = replica.Author, true, v.term.epoch, v.term.alone
+		a.Live = v.live
 	} else if v.polled.is == replica.Foreign || clock.SinceBoot() < v.polled.until {
 		a.Is = v.polled.is
 	}

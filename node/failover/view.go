@@ -13,6 +13,7 @@ type leaseView struct {
 	held    bool            // here, or before a restart and not released since
 	term    savedTerm       // if held
 	ended   bool            // if held: as in unitLease
+	live    bool            // if held: the lease runs now
 	twice   bool            // another node holds it too
 	blocked string          // why nothing may be applied into the unit; empty: it may
 	stopped bool            // being entered, and the claimant vouches that nothing runs yet
@@ -31,8 +32,9 @@ func (l *Leases) publish(ctx context.Context, u lease.Unit) {
 	}
 	if s.saved && !s.leaving && pending == nil {
 		v.held, v.term, v.ended = true, l.termOf(u, s.term), s.ended
+		v.live = h != nil && h.Holds(clock.SinceBoot())
 		v.polled = polledAuthority{} // nobody polls any more, so "held by another" would outlast this term
-		if !was.held || was.term != v.term {
+		if !was.held || was.term != v.term || v.live && !was.live {
 			l.postOwnAuthority(ctx, u)
 		}
 	}

@@ -46,11 +46,12 @@ type splitUnit struct {
 	hold        bool   // by an operator of this node
 	switchedAt  uint64 // inspections of an earlier gen are of another branch
 
+	forgotten uint64 // see forgottenTerm; 0 again after reclaim, or when a new term begins
+
 	since    time.Time // when its case or verdict last changed
 	asked    bool      // the policy was asked about this case
 	why      string    // why the decision, the new branch or the last swap failed
 	lostTerm bool      // this node held the lease on the branch that has lost, and has not swapped since
-	ownTerm  uint64    // see forgottenTerm
 	swapping bool      // under way
 	retry    time.Time // of a swap that failed
 	rest     time.Duration

@@ -31,6 +31,8 @@ type Authorities struct {
 	Epoch uint64
 	// Alone: there was no majority. If Epoch is not 0, an operator stood in for it.
 	Alone bool
+	// Live: the lease is held now. A term from before a restart is not live until it is renewed.
+	Live bool
 }
 
 func (Authorities) event() {}
@@ -40,6 +42,7 @@ type unitLease struct {
 	authority Authority
 	asked     bool // Effects.FindAuthority is not answered yet
 	held      bool // by this node
+	live      bool // as in Authorities
 	term      term // zero unless held
 }
 
@@ -96,7 +99,7 @@ func (c *Core) NeedsAuthority(name string) bool {
 // setAuthority notes who holds a unit, and inspects the changes again that waited for that.
 func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 	was, held := us.heldTerm(ev.Unit)
-	l := unitLease{authority: ev.Is, held: ev.Held}
+	l := unitLease{authority: ev.Is, held: ev.Held, live: ev.Live}
 	if ev.Held {
 		l.term = us.termOf(ev, was, held)
 	}

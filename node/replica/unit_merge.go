@@ -84,6 +84,7 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 		}
 		u := us.ensure(s.Name)
 		before := u.whyBlocked()
+		u.forgotten = max(u.forgotten, us.forgottenTerm(u, s))
 		u.mergeVerdict(now, s.Verdict)
 		u.remember(s.Decisions...)
 		later := u.laterTerms(s)
@@ -97,7 +98,6 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 			for k, d := range u.divergences {
 				u.lostTerm = u.lostTerm || k.actor.Node == us.cfg.Self.Node && d.epoch > 0 && d.epoch < u.verdict.Epoch
 			}
-			u.ownTerm = us.forgottenTerm(u, s)
 			clear(u.divergences)
 			u.mergeDivergences(s.Divergences)
 			u.branch, u.swap, u.why = s.Branch, true, ""

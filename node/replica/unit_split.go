@@ -46,7 +46,7 @@ func (Decided) event() {}
 
 // plan takes the next step of each split.
 func (us *unitSet) plan(now time.Time, fx *Effects, wake *wakeup) {
-	units := us.sorted(func(u *splitUnit) bool { return u.unsettled() && us.IsUnit(u.name) })
+	units := us.sorted(func(u *splitUnit) bool { return (u.unsettled() || us.stillHolds(u)) && us.IsUnit(u.name) })
 	if len(units) == 0 {
 		return
 	}
@@ -59,7 +59,7 @@ func (us *unitSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 		case u.verdict.Winner == us.cfg.Self.Node && u.verdict.Branch.IsZero() && us.recorder.mayAuthor():
 			us.startBranch(now, u, fx)
 		case us.stillHolds(u):
-			us.reclaimBranch(now, u, fx)
+			us.reclaim(now, u, fx)
 		case u.swap && u.branch == u.verdict.Branch:
 			us.planSwap(now, u, fx, wake)
 		}

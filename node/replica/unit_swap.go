@@ -153,7 +153,7 @@ func (us *unitSet) swapAdvances(name string) bool {
 // applied path by path.
 func (us *unitSet) absent(name string) bool {
 	folder := unitFolder(name)
-	found := folder != "" && us.get(folder).OnDisk.Exists()
+	found := folder != "" && us.get(folder).OnDisk.Exists() || anyWithin(us.recorder.postponed, folder) // as all is during a join
 	if !found {
 		us.ix.Ascend(folder, func(r signature.Record) bool {
 			found = r.OnDisk.Exists()

@@ -51,6 +51,9 @@ func (c *Core) Term(unit string) (epoch uint64, held bool) {
 }
 
 func (us *unitSet) termBegun(now time.Time, ev TermBegun, fx *Effects) {
+	if u := us.splits[ev.Unit]; u != nil {
+		u.forgotten = 0
+	}
 	us.setAuthority(now, Authorities{Unit: ev.Unit, Is: Author, Held: true, Epoch: ev.Epoch, Alone: ev.Alone}, fx)
 	if ev.Epoch == 0 {
 		us.beginTerm(ev.Unit, us.leases[ev.Unit].term, fx)
@@ -81,47 +84,6 @@ func (us *unitSet) joinOpenSplit(now time.Time, u *splitUnit, ev TermBegun, fx *
 		return
 	}
 	before := u.whyBlocked()
-	us.recordSplit(now, u, []signature.Party{{Actor: us.cfg.Self, Base: us.seq - 1}}, fx)
-	us.noticeBlocked(u, before, fx)
-}
-
-// forgottenTerm is called before a branch is adopted. If the latest term of that branch is one of this node, and the
-// index knows of no earlier one, the index was lost and the disk has been on that branch all along. It returns that epoch, or 0.
-func (us *unitSet) forgottenTerm(u *splitUnit, s signature.UnitState) uint64 {
-	self := us.cfg.Self
-	for k := range u.divergences {
-		if k.actor.Node == self.Node && k.actor != self { // an index from a backup, whose disk may be as old
-			return 0
-		}
-	}
-	var own, others uint64
-	for _, m := range s.Divergences {
-		if m.Actor.Node == self.Node {
-			own = max(own, m.Epoch)
-		} else {
-			others = max(others, m.Epoch)
-		}
-	}
-	if !u.branch.IsZero() || own <= others {
-		return 0
-	}
-	return own
-}
-
-// stillHolds reports whether the forgotten term goes on here. A swap would then end the unit, and set it back to what the peers have.
-func (us *unitSet) stillHolds(u *splitUnit) bool {
-	t, held := us.heldTerm(u.name)
-	return u.swap && u.ownTerm > 0 && held && t.epoch >= u.ownTerm
-}
-
-// reclaimBranch records a split with the forgotten term as its only party, so that this disk begins a new branch.
-func (us *unitSet) reclaimBranch(now time.Time, u *splitUnit, fx *Effects) {
-	if !us.recorder.mayAuthor() {
-		return
-	}
-	before := u.whyBlocked()
-	u.ownTerm = 0
-	us.beginTerm(u.name, us.leases[u.name].term, fx)
 	us.recordSplit(now, u, []signature.Party{{Actor: us.cfg.Self, Base: us.seq - 1}}, fx)
 	us.noticeBlocked(u, before, fx)
 }

@@ -2,12 +2,9 @@ package e2e
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/clsync/clsync/signature/index"
 	"github.com/clsync/clsync/test/cluster"
 )
 
@@ -75,29 +72,4 @@ func (l *leased) awaitMajority(n *cluster.Node) {
 		}
 		return ""
 	})
-}
-
-// The holder loses its index while the unit runs, and learns of an old split from its peer. That is no news that it has lost.
-func TestHolderLosesIndexAfterASplit_I9(t *testing.T) {
-	t.Parallel()
-	l := newDatabase(t, cluster.Options{Nodes: 3, Observers: 1}, withLease)
-	a, b := l.Nodes[0], l.Nodes[1]
-	l.claim(a, "--wait", "60s")
-	l.passes(b, 0)
-	a.Kill9()
-	l.halt(a)
-	write(t, a.Path("c1", "file"), "of a")
-	l.claim(b, "--wait", "60s")
-	a.Start()
-	l.kept(a, "of a")
-	l.passes(a, l.passes(b, 0))
-
-	b.Stop()
-	must(t, os.Remove(filepath.Join(b.State(), "trees", "data", index.FileName)))
-	write(t, b.Path("c1", "file"), "of b")
-	b.Start()
-	l.appears(a, "file", "of b")
-	if l.passes(a, l.passes(b, 0)); l.noted(b, "runs").IsZero() || !l.lease(b).Here {
-		t.Errorf("c1 has not gone on on b: %+v", l.lease(b))
-	}
 }

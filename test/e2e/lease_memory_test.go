@@ -1,0 +1,44 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/clsync/clsync/signature/index"
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// The holder loses its index while the unit runs. Nothing that it has deleted may come back, and the split that
+// follows from that is no news of a defeat when it happens again. But a new, empty disk must not replace the peer's copy.
+func TestHolderLosesItsIndex_I9(t *testing.T) {
+	t.Parallel()
+	l := newDatabase(t, cluster.Options{Nodes: 3, Observers: 1, Config: fmt.Sprintf("lease_ttl = %q\n", operatorTTL)}, withLease)
+	a, b := l.Nodes[0], l.Nodes[1]
+	loseIndex := func() {
+		a.Stop()
+		must(t, os.Remove(filepath.Join(a.State(), "trees", "data", index.FileName)))
+	}
+	l.claim(a, "--wait", "60s")
+	for _, name := range []string{"first", "second"} {
+		write(t, a.Path("c1", name), name)
+		l.appears(b, name, name)
+		loseIndex()
+		must(t, os.Remove(a.Path("c1", name)))
+		write(t, a.Path("c1", "file"), name)
+		a.Start()
+		l.appears(b, "file", name)
+		l.passes(b, l.passes(a, 0))
+		if l.absent(name, a, b); l.noted(a, "runs").IsZero() || !l.lease(a).Here {
+			t.Fatalf("c1 has not gone on on a: %+v", l.lease(a))
+		}
+	}
+
+	all := l.halt(a)
+	l.passes(b, all-1)
+	loseIndex()
+	must(t, os.RemoveAll(a.Path("c1")))
+	a.Start()
+	l.passes(a, all-1)
+}
