@@ -290,7 +290,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.links.endStep(now, &wake)
 	c.inspector.plan(now, fx, &wake)
 	c.peers.confirmReports(now, &wake)
-	c.pruner.plan(now, &wake)
+	c.pruner.plan(now, fx, &wake)
 	c.peers.updateStandings()
 	c.comparer.plan(now, fx, &wake)
 	c.comparer.askForMetadata()

@@ -64,11 +64,14 @@ func (pr *pruner) request(whole bool) { pr.pass.due, pr.pass.all = true, pr.pass
 func (pr *pruner) inspected(p signature.Path) { pr.pass.due = pr.pass.due || pr.pass.later[p] }
 
 // plan prunes the next batch of tombstones.
-func (pr *pruner) plan(now time.Time, wake *wakeup) {
+func (pr *pruner) plan(now time.Time, fx *Effects, wake *wakeup) {
 	r := &pr.pass
 	r.due = r.due || pr.headsDue // we may have applied more
 	if !r.running && !r.due {
 		return
+	}
+	if r.due && pr.units.anyAlone && pr.peers.allDeclared() && !pr.peers.hasUndeclaredAuthor() {
+		pr.units.endAlone(pr.appliedByAll(pr.pending.applied()), fx) // without a pause: the holder may die at any moment
 	}
 	if r.pausing {
 		r.pausing, r.next = false, now.Add(pruneGap)
@@ -137,11 +140,7 @@ func (pr *pruner) beginPass(now time.Time) bool {
 	if !due && len(pr.units.splits) == 0 {
 		return false
 	}
-	for _, k := range pr.peers.members {
-		for a, seq := range front {
-			front[a] = min(seq, k[a])
-		}
-	}
+	front = pr.appliedByAll(front)
 	if pr.units.pruneDivergences(front); !due {
 		r.next = now.Add(min(pruneRest, time.Duration(len(pr.units.splits))*unitPause))
 		return false
@@ -152,6 +151,16 @@ func (pr *pruner) beginPass(now time.Time) bool {
 		r.at, r.passed, r.later = "", now, nil
 	}
 	return true
+}
+
+// appliedByAll lowers what is applied here to what every member has applied.
+func (pr *pruner) appliedByAll(front signature.VersionVector) signature.VersionVector {
+	for _, k := range pr.peers.members {
+		for a, seq := range front {
+			front[a] = min(seq, k[a])
+		}
+	}
+	return front
 }
 
 // advances reports whether all members have applied a change of k that lies beyond the front.

@@ -17,8 +17,8 @@ type divergenceKey struct {
 
 type divergence struct {
 	seq, announced, epoch uint64
-	// alone is the announced seq of the latest divergence that was alone, or 0. Later ones count as alone too until all
-	// have applied that one. A busy unit has no moment at which they have applied the very last.
+	// alone is the announced seq of the latest divergence that was alone, or 0. The actor sends its later ones as alone too until
+	// all have applied that one. A busy unit has no moment at which they have applied the very last.
 	alone uint64
 }
 
@@ -59,6 +59,7 @@ func (us *unitSet) noteDivergence(p signature.Path, seq uint64) {
 // divergeFromAll notes a divergence from every other member.
 func (us *unitSet) divergeFromAll(name string, m divergence) {
 	u := us.ensure(name)
+	us.anyAlone = us.anyAlone || m.isAlone()
 	for id := range us.peers.members {
 		u.diverge(divergenceKey{us.cfg.Self, id}, m)
 	}
@@ -83,9 +84,21 @@ func (u *splitUnit) diverge(k divergenceKey, m divergence) {
 	}
 }
 
-func (u *splitUnit) mergeDivergences(all []signature.Divergence) {
+// mergeDivergences merges what a peer reports. The later report says whether a divergence is alone. Of two that are
+// equally late, one has seen that end.
+func (us *unitSet) mergeDivergences(u *splitUnit, all []signature.Divergence) {
 	for _, m := range all {
-		u.diverge(divergenceKey{m.Actor, m.Unreachable}, newDivergence(m.Seq, m.Announced, m.Epoch, m.Alone))
+		k, theirs := divergenceKey{m.Actor, m.Unreachable}, newDivergence(m.Seq, m.Announced, m.Epoch, m.Alone)
+		switch ours, ok := u.divergences[k]; {
+		case !ok:
+		case theirs.announced > ours.announced, theirs.announced == ours.announced && !theirs.isAlone():
+			ours.alone = 0
+			u.divergences[k] = ours
+		default:
+			theirs.alone = 0
+		}
+		u.diverge(k, theirs)
+		us.anyAlone = us.anyAlone || theirs.isAlone()
 	}
 }
 
@@ -113,6 +126,26 @@ func (us *unitSet) divergeSince(id signature.NodeID, k signature.VersionVector, 
 	}
 }
 
+// isBack reports whether a node has been met, and is reachable.
+func (us *unitSet) isBack(id signature.NodeID) bool {
+	_, met := us.peers.members[id]
+	return met && !us.peers.unreachable[id]
+}
+
+// endAlone lets divergences cease to be alone once every member has applied the last that was.
+func (us *unitSet) endAlone(front signature.VersionVector, fx *Effects) {
+	us.anyAlone = false
+	for _, u := range us.splits {
+		for k, m := range u.divergences {
+			if m.isAlone() && !u.undecided() && front[k.actor] >= m.alone && (us.isBack(k.unreachable) || k.unreachable == us.cfg.Self.Node) {
+				m.alone = 0
+				u.divergences[k], fx.Save = m, true
+			}
+			us.anyAlone = us.anyAlone || m.isAlone()
+		}
+	}
+}
+
 // pruneDivergences forgets the divergences of changes that every member has applied. Those from a
 // node never met stay, since it may still arrive with its own.
 func (us *unitSet) pruneDivergences(front signature.VersionVector) {
@@ -125,14 +158,8 @@ func (us *unitSet) pruneDivergences(front signature.VersionVector) {
 			latest = 0 // the unit was deleted
 		}
 		for k, m := range u.divergences {
-			_, met := us.peers.members[k.unreachable]
-			back := met && !us.peers.unreachable[k.unreachable]
-			if m.isAlone() && (back || k.unreachable == us.cfg.Self.Node) && front[k.actor] >= m.alone {
-				m.alone = 0
-				u.divergences[k] = m
-			}
 			// Those of the latest term stay: an earlier holder may return with changes that it has not inspected yet.
-			if back && front[k.actor] >= m.announced && (latest == 0 || m.epoch != latest) {
+			if us.isBack(k.unreachable) && front[k.actor] >= m.announced && (latest == 0 || m.epoch != latest) {
 				delete(u.divergences, k)
 			}
 		}

@@ -99,7 +99,7 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 				u.lostTerm = u.lostTerm || k.actor.Node == us.cfg.Self.Node && d.epoch > 0 && d.epoch < u.verdict.Epoch
 			}
 			clear(u.divergences)
-			u.mergeDivergences(s.Divergences)
+			us.mergeDivergences(u, s.Divergences)
 			u.branch, u.swap, u.why = s.Branch, true, ""
 			u.split = signature.Split{}
 			u.mergeSplit(now, s.Split)
@@ -158,7 +158,7 @@ func (us *unitSet) detectSplit(now time.Time, u *splitUnit, s signature.UnitStat
 			}
 		}
 	}
-	u.mergeDivergences(s.Divergences)
+	us.mergeDivergences(u, s.Divergences)
 	if len(parties) == 0 || u.awaitsBranch() {
 		return // a verdict that is not carried out yet covers these parties too
 	}

@@ -279,7 +279,7 @@ func (u *splitUnit) laterTerms(s signature.UnitState) (later []signature.Diverge
 // overturn records a new split for terms that a verdict overlooked, or would. The next verdict goes to the
 // latest of them, so epochs rise with each round and the rounds end.
 func (us *unitSet) overturn(now time.Time, u *splitUnit, later []signature.Divergence, fx *Effects) {
-	u.mergeDivergences(later)
+	us.mergeDivergences(u, later)
 	var parties []signature.Party
 	for _, m := range later {
 		parties = append(parties, signature.Party{Actor: m.Actor, Base: m.Seq - 1})

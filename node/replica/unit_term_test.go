@@ -277,21 +277,64 @@ func TestNotTakenOverGoesOn_I8(t *testing.T) {
 func TestAloneEndsInABusyUnit_I8(t *testing.T) {
 	b := inTerm(t, 5)
 	b.step(Authorities{Unit: "c1", Is: Foreign})
-	for i, alone := range []bool{true, false} {
-		seq := uint64(3 + i)
-		ev := changesetOf(seq, nil)
-		ev.Changeset.Known[b.cfg.Self] = b.Seq()
-		ev.Changeset.Units = []signature.UnitState{{Name: "c1", Divergences: []signature.Divergence{{Actor: other, Unreachable: b.cfg.Self.Node, Seq: seq, Announced: seq, Epoch: 6, Alone: alone}}}}
-		b.step(ev)
+	b.step(TermBegun{Unit: "c1", Epoch: 7, Alone: true})
+	last := b.Seq()
+	b.step(Authorities{Unit: "c1", Is: Author, Held: true, Epoch: 7})
+	b.put("c1/more", file("more", 0o644), 5, 1)
+	b.step(Hinted{Paths: []signature.Path{"c1/more"}})
+	b.wait(time.Second)
+	if b.Seq() == last {
+		t.Fatal("the later change is not recorded")
 	}
-	for _, applied := range []uint64{2, 3} {
+	for _, applied := range []uint64{1, last} {
 		k := b.Known().Clone()
-		k[other] = applied
+		k[b.cfg.Self] = applied
 		b.step(HeadIn{ID: other.Node, Known: b.Known().Clone(), Applied: k})
-		b.wait(time.Second)
-		if got := slices.ContainsFunc(b.Units()[0].Divergences, func(m signature.Divergence) bool { return m.Alone }); got != (applied < 3) {
-			t.Errorf("with %d applied by all, alone is %v", applied, got)
+		if got := b.HeldAlone("c1"); got != (applied < last) {
+			t.Errorf("with %d of %d applied by all, alone is %v", applied, last, got)
 		}
+	}
+}
+
+// A divergence that its actor has sent as alone does not make the later ones so, and neither does a peer's old copy.
+func TestLatestDivergenceSaysWhetherAlone_I8(t *testing.T) {
+	type report struct {
+		seq   uint64
+		alone bool
+	}
+	for _, tt := range []struct {
+		first, second report
+		want          bool
+	}{
+		{report{3, true}, report{4, false}, false},
+		{report{4, false}, report{3, true}, false},
+		{report{4, false}, report{4, true}, false},
+		{report{4, true}, report{3, false}, true},
+		{report{3, false}, report{4, true}, true},
+	} {
+		b := inTerm(t, 5)
+		b.step(Authorities{Unit: "c1", Is: Foreign})
+		for i, r := range []report{tt.first, tt.second} {
+			ev := changesetOf(uint64(4+i), nil)
+			ev.Changeset.Known[b.cfg.Self] = b.Seq()
+			ev.Changeset.Units = []signature.UnitState{{Name: "c1", Divergences: []signature.Divergence{{Actor: other, Unreachable: b.cfg.Self.Node, Seq: r.seq, Announced: r.seq, Epoch: 6, Alone: r.alone}}}}
+			b.step(ev)
+		}
+		if got := slices.ContainsFunc(b.Units()[0].Divergences, func(m signature.Divergence) bool { return m.Alone }); got != tt.want {
+			t.Errorf("after %v and %v, alone is %v", tt.first, tt.second, got)
+		}
+	}
+}
+
+// The holder may die as soon as a checkpoint has returned. So the head that ends the checkpoint ends the mark too, durably.
+func TestAloneEndsWithTheHead_I8(t *testing.T) {
+	b := inTerm(t, 5)
+	b.step(Authorities{Unit: "c1", Is: Foreign})
+	b.step(TermBegun{Unit: "c1", Epoch: 7, Alone: true})
+	all := b.Known().Clone()
+	b.Step(b.now, HeadIn{ID: other.Node, Known: all, Applied: signature.VersionVector{other: 2}}) // a pass of the pruner, which then rests
+	if fx := b.Step(b.now, HeadIn{ID: other.Node, Known: all, Applied: all}); b.HeldAlone("c1") || !fx.Save {
+		t.Errorf("held alone: %v; saved: %v", b.HeldAlone("c1"), fx.Save)
 	}
 }
 
