@@ -295,9 +295,16 @@ func (li *linkTracker) leftInode(p signature.Path, was, is signature.Stat) {
 // broken while another version was winning.
 func (li *linkTracker) relink(name string) {
 	for r := range li.recordsOf(name) {
-		if t, ok := li.targetOf(r); ok && r.OnDisk.Linkable() && isApplied(r, t) && !li.linkedRight(r, t, r.Stat) {
+		if li.mislinked(r) {
+			t, _ := li.targetOf(r)
 			r.Applied.Version = partlyApplied(t.Version)
 			li.put(r)
 		}
 	}
+}
+
+// mislinked reports whether a name has its target applied, but not the links that this asks for.
+func (li *linkTracker) mislinked(r signature.Record) bool {
+	t, ok := li.targetOf(r)
+	return ok && r.OnDisk.Linkable() && isApplied(r, t) && !li.linkedRight(r, t, r.Stat)
 }

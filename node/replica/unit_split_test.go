@@ -394,6 +394,34 @@ func TestSwapIsRecognised_I9_I10(t *testing.T) {
 	}
 }
 
+// A link was applied as a copy, since its mate had a newer version by then. The winner's branch has two files, like its disk.
+func TestWinnerListsItsLinks_I9(t *testing.T) {
+	b := apart(t)
+	b.step(theirs(true))
+	first, link := othersVersion(1, file("linked", 0o644)), othersVersion(2, file("linked", 0o644))
+	link.Sig.Group = first.Dot
+	for _, name := range []struct {
+		path    signature.Path
+		version signature.Version
+		ino     uint64
+		links   uint32
+	}{{"c/copy", link, 70, 1}, {"c/x", link, 71, 3}, {"c/y", link, 71, 3}, {"c/z", first, 71, 3}} {
+		b.put(name.path, first.Sig, name.ino, name.links)
+		b.Core.put(signature.Record{
+			Path: name.path, Versions: []signature.Version{name.version}, OnDisk: first.Sig, Stat: b.disk[name.path].Stat,
+			Applied: signature.Applied{Form: signature.Plain, Version: name.version},
+		})
+	}
+	b.decidedFor(signature.NodeID{1})
+	group := func(p signature.Path) signature.Dot { return groupName(b.get(p).Versions[0]) }
+	if x := group("c/x"); group("c/copy") == x || group("c/y") != x || group("c/z") != x {
+		t.Errorf("groups: copy %v, x %v, y %v, z %v", group("c/copy"), x, group("c/y"), group("c/z"))
+	}
+	if b.pending.anyIn("c") {
+		t.Error("the winner's own disk is to be changed")
+	}
+}
+
 // Two applied names of one group were unlinked while one had another version. They are linked
 // again.
 func TestRelinked_I9(t *testing.T) {
