@@ -39,7 +39,7 @@ type LeftOut struct {
 
 // A StartingPoint is the state from which a unit starts when there was no handover.
 type StartingPoint struct {
-	Node         string  `json:"node"` // where it ran
+	Node         string  `json:"node"` // where it ran; empty if it was changed while it was not known to run
 	Consistent   bool    `json:"consistent"`
 	Seconds      float64 `json:"seconds"`          // age of the point
 	Newest       string  `json:"newest,omitempty"` // a node that has a newer point
@@ -52,6 +52,8 @@ func (s StartingPoint) String() string {
 	switch {
 	case !s.Consistent && s.Newest != "":
 		return "It starts from a copy that is NOT CONSISTENT, though " + s.Newest + " has a point"
+	case s.Node == "":
+		return "It starts from a copy that may be NOT CONSISTENT, since its last changes were landing file by file: check its databases"
 	case !s.Consistent:
 		return "It starts from a copy that is NOT CONSISTENT: check its databases"
 	case s.Newest != "":

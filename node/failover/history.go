@@ -41,6 +41,9 @@ func (us *Units) noteClaim(u unit.Name, term savedTerm, pending *pendingClaim) {
 	switch {
 	case pending.options.frozen:
 		us.NoteMove(u, "%s: a handover has failed", what)
+	case pending.start != nil && pending.start.Node == "":
+		us.tree.Log.Warn("unit claimed before all its changes have landed", "unit", u.Quote(), "what", pending.start.String())
+		us.NoteMove(u, "%s. %s", what, pending.start)
 	case pending.start != nil:
 		us.tree.Log.Warn("unit taken over from a node that did not let it go", "unit", u.Quote(), "peer", pending.start.Node, "what", pending.start.String())
 		us.NoteMove(u, "%s: %s had not let it go. %s", what, pending.start.Node, pending.start)

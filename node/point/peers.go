@@ -135,11 +135,14 @@ func (ps *Points) Following(ctx context.Context, u unit.Name) (replica.Following
 }
 
 // StartingPoint says from which point a unit would start here, and which connected node has the
-// newest if that is another. It is nil where the unit does not follow another node.
+// newest if that is another. It is nil where the copy follows no node and lacks nothing, or has no points.
 func (ps *Points) StartingPoint(ctx context.Context, u unit.Name) (*control.StartingPoint, error) {
 	own, err := ps.Following(ctx, u)
-	if err != nil || !own.Follows {
+	if err != nil {
 		return nil, err
+	}
+	if !own.Follows {
+		return ps.partlyLanded(ctx, u)
 	}
 	peers, _, err := ps.Peers(ctx, u)
 	if err != nil {
@@ -162,6 +165,19 @@ func (ps *Points) StartingPoint(ctx context.Context, u unit.Name) (*control.Star
 		}
 	}
 	return s, nil
+}
+
+// partlyLanded is StartingPoint for a copy that follows no node. What was changed while the unit did not run, or before
+// its start was noticed, lands file by file.
+func (ps *Points) partlyLanded(ctx context.Context, u unit.Name) (*control.StartingPoint, error) {
+	if ps.whyOff() != "" {
+		return nil, nil
+	}
+	pending := 0
+	if err := ps.tree.Call(ctx, func() { pending = ps.tree.Core().Progress(string(u), nil).Pending }); err != nil || pending == 0 {
+		return nil, err
+	}
+	return &control.StartingPoint{}, nil
 }
 
 // PauseApplying keeps further points of a unit from being applied, and waits for the one in progress.

@@ -152,3 +152,20 @@ func TestClaimOutlastsARestartOfItsSource_I2(t *testing.T) {
 		t.Errorf("b starts from %d other bytes: %v", len(got), err)
 	}
 }
+
+// Changes to a stopped unit land file by file. A claim that finds only some of them must say that the copy may mix moments.
+func TestPartlyLandedCopyIsNamed(t *testing.T) {
+	t.Parallel()
+	l := newLeasedOf(t, cluster.Options{Nodes: 3, Observers: 1, DiskSize: 64 << 20}, []string{"a", "b", "c"}, "lease = true\nreserve = \"16MiB\"")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.begin(a, b)
+	l.vote()
+	write(t, b.Path("..", "filler"), strings.Repeat("f", 36<<20))
+	must(t, put(a, "c1/large", strings.Repeat("l", 14<<20)))
+	must(t, put(a, "c1/small", "small"))
+	l.appears(b, "small", "small")
+	l.complains(b, "not enough space")
+	a.Kill9()
+	l.says(b, "may be NOT CONSISTENT", "units", "claim", "c1", "--outdated", "--wait", "60s")
+	l.says(b, "may be NOT CONSISTENT", "units", "history", "c1")
+}
