@@ -106,8 +106,7 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 		default:
 			t.how[s.Name] = void
 			if u.undecided() && u.verdict.Branch.IsZero() && s.Split.Round == u.split.Round {
-				// No branch will bring the two together. With other parties, each would wait for another decider.
-				u.mergeSplit(now, s.Split)
+				us.joinAcrossBranches(now, u, s.Split, fx)
 			}
 		}
 		us.overturn(now, u, later, fx)
@@ -115,6 +114,14 @@ func (us *unitSet) mergeStates(now time.Time, cs signature.Changeset, fx *Effect
 		fx.Save = true
 	}
 	return t
+}
+
+// joinAcrossBranches merges a split of a node on another branch. No branch will bring the two together, and with other
+// parties each would wait for another decider. The sender may have ignored our record before it had one, so it is told again.
+func (us *unitSet) joinAcrossBranches(now time.Time, u *splitUnit, theirs signature.Split, fx *Effects) {
+	if u.mergeSplit(now, theirs); !slices.Equal(u.split.Parties, theirs.Parties) {
+		u.split.Found[us.cfg.Self] = us.newDot(fx).Seq
+	}
 }
 
 func onlyDivergences(s signature.UnitState) bool { return s.Split.Round == 0 && s.Verdict.Round == 0 }

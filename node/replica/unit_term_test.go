@@ -372,6 +372,37 @@ func wonBy(epoch uint64) ChangesetIn {
 	return ev
 }
 
+// Both sides of a cut decide for the holder, which begins a branch from the lesser verdict. Then this node takes over. The
+// former holder ignores the new split at first, and later records one that lacks itself. Each would leave that to the other.
+func TestSplitIsToldAgainAcrossBranches_I8(t *testing.T) {
+	b := inTerm(t, 5)
+	b.step(Authorities{Unit: "c1", Is: Foreign})
+	b.step(lateOf(b, 6, 0))
+	b.step(Decided{Unit: "c1", Case: b.SplitCase("c1"), Winner: other.Node})
+	b.step(TermBegun{Unit: "c1", Epoch: 7})
+	ours := b.Units()[0].UnitState
+	b.units.splits["c1"].mergeSplit(b.now, signature.Split{Round: 2, Parties: []signature.Party{{Actor: other, Base: 2}}})
+
+	ev := changesetOf(9, nil)
+	ev.Changeset.Known[b.cfg.Self] = b.Seq()
+	ev.Changeset.Units = []signature.UnitState{{
+		Name: "c1", Branch: signature.Dot{Actor: other, Seq: 8}, Whole: true, Verdict: ours.Verdict,
+		Split: signature.Split{Round: 2, Parties: ours.Split.Parties, Found: signature.VersionVector{other: 9}},
+	}}
+	b.step(ev)
+	var answer signature.Changeset
+	b.units.addStates(&answer, ev.Changeset.Known)
+	told := answer.Units
+	if len(told) != 1 || len(told[0].Split.Parties) != 2 {
+		t.Fatalf("it is told %+v", told)
+	}
+
+	ev.Changeset.Known[b.cfg.Self], ev.Changeset.Units[0].Split.Parties = b.Seq(), told[0].Split.Parties
+	if b.step(ev); b.Seq() != ev.Changeset.Known[b.cfg.Self] {
+		t.Error("it is told again, though it knows all parties")
+	}
+}
+
 // A verdict covers the terms that its maker knew. It does not undo a later term that began without
 // it: the last holder wins, whichever is heard of first.
 func TestVerdictWithoutTheLatestTerm_I9(t *testing.T) {
