@@ -145,6 +145,10 @@ func unitText(u control.Unit) string {
 		fmt.Fprintf(&b, "%-10s %d paths were changed here while another node held the unit; they are not sent\n", "Local", u.Local)
 	}
 	for _, s := range u.Sides {
+		if s.Latest.IsZero() {
+			fmt.Fprintf(&b, "%-10s %s has changed %d paths\n", "Side", s.Node, s.Changes)
+			continue
+		}
 		fmt.Fprintf(&b, "%-10s %s has changed %d paths, the last at %s by its clock\n", "Side", s.Node, s.Changes, s.Latest.Local().Format(time.DateTime))
 	}
 	if len(u.Sides) > 0 {
