@@ -311,6 +311,7 @@ func (o *operator) outage() {
 	})
 	o.heal()
 	o.start(pick(o.rnd, o.servers))
+	o.WaitConnected(wait) // a session may end after the links are back, while TCP still waits to send again
 }
 
 // takeOver starts the unit on a standby, without its holder.
