@@ -52,13 +52,14 @@ const (
 	stopTimeout = time.Minute     // for the files of a stopped unit to stop changing
 )
 
-// Maker returns the maker of a unit, creating it if need be.
+// Maker returns the maker of a unit, creating it if need be. Its note is read then, since a new index names no unit at the start.
 func (ps *Points) Maker(u unit.Name) *Maker {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	m := ps.makers[u]
 	if m == nil {
 		m = &Maker{ps: ps, unit: u, clean: Now() - int64(clock.SinceBoot())}
+		m.readNote()
 		ps.makers[u] = m
 	}
 	return m

@@ -54,9 +54,12 @@ func (ps *Points) Resume(ctx context.Context) {
 			ps.Staged = append(ps.Staged, disk.StagedFile{Batch: root.BatchName(c.Batch), Path: c.Path, Hash: c.Hash})
 		}
 	}
+	if ps.tree.Index().Len() == 0 {
+		return // the first scan notices what runs
+	}
 	for _, u := range ps.tree.UnitNames() {
 		m, f := ps.Maker(u), ps.tree.Core().Following(string(u))
-		if m.readNote(); m.frozen || f.Run.Running && f.Run.Node == ps.tree.Node.ID() {
+		if m.frozen || f.Run.Running && f.Run.Node == ps.tree.Node.ID() {
 			m.changing.Lock()
 			m.activate(ctx)
 			m.changing.Unlock()

@@ -42,3 +42,29 @@ func TestHolderLosesItsIndex_I9(t *testing.T) {
 	a.Start()
 	l.passes(a, all-1)
 }
+
+// A daemon dies while a point has frozen the unit, and its index is lost. The new index does not name the unit at first.
+func TestUnitIsThawedWithoutIndex(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	l.hook("running", "cat "+l.state+"/$CLSYNC_NODE.runs 2>/dev/null && { [ -e "+l.note(a, "thawed")+" ] || echo frozen; }")
+	write(t, l.note(a, "thawed"), "")
+	l.hook("freeze", "rm "+l.note(a, "thawed")+"; [ ! -e "+l.note(a, "dies")+" ] || kill -9 $PPID")
+	write(t, l.note(a, "dies"), "")
+	write(t, a.Path("c1", "file"), "2\n")
+	if !a.Ended(wait) {
+		t.Fatal("a has not died")
+	}
+	must(t, os.Remove(l.note(a, "dies")))
+	must(t, os.Remove(filepath.Join(a.State(), "trees", "data", index.FileName)))
+	a.Start()
+	l.Until("c1 is thawed", wait, func() string {
+		if l.noted(a, "thawed").IsZero() {
+			return "not yet"
+		}
+		return ""
+	})
+	l.appears(b, "file", "2\n")
+}
