@@ -82,7 +82,12 @@ func (m *Maker) noticeStart(ctx context.Context) {
 	if m.ps.tree.Config().Lease {
 		m.ps.units.PostAuthority(ctx, string(m.unit))
 	}
-	m.ps.tree.Post(ctx, replica.Started{Unit: string(m.unit), Fresh: m.ps.tree.Scanned.Load() || m.recorded.Load(), Interval: m.WantedInterval()})
+	// A peer's changeset may overtake posted events. Until the core knows of the lease, a new index takes this node's
+	// own term for a winner, and an active unit would be stopped for it.
+	started := replica.Started{Unit: string(m.unit), Fresh: m.ps.tree.Scanned.Load() || m.recorded.Load(), Interval: m.WantedInterval()}
+	if _, err := m.ps.tree.Submit(ctx, started); err != nil {
+		return
+	}
 	m.locked(func() { m.safe = clock.Now() })
 	m.activate(ctx)
 }
