@@ -1,0 +1,132 @@
+package e2e
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// The same as TestRandomOperator, but servers lose their power, and with it what they have not synced.
+func TestRandomPowerCuts_I9_I10(t *testing.T) {
+	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
+		fs := []cluster.FS{cluster.Ext4, cluster.XFS}[seed/8%2]
+		o := newOperatorOf(t, seed, cluster.Options{Nodes: 3, Observers: int(seed % 2), FS: fs, DiskSize: 400 << 20, StateOnDisk: true}, "")
+		o.play([]func(){o.handOver, o.move, o.checkpoint, o.snapshot, o.rollBack, o.standbyLosesPower, o.standbyLosesPower,
+			o.holderLosesPower, o.holderReturnsWithPower, o.blackout, o.blackoutWithoutHolder, o.standbyLosesIndex, o.standbyIsFull, o.holderLosesIndex, o.holderCutOff, o.restart})
+	})
+}
+
+// cutPower ends the daemons of some nodes, and the workload if it runs there. Their disks are mounted again.
+func (o *operator) cutPower(nodes ...*cluster.Node) {
+	for _, n := range nodes {
+		how := pick(o.rnd, []cluster.Cut{cluster.LogFlush, cluster.NoLogFlush})
+		o.log(n, "power cut", how)
+		must(o.t, n.PowerCut(how))
+	}
+	for _, n := range nodes {
+		n.Repower()
+	}
+	if slices.Contains(nodes, o.holder) {
+		o.end(o.holder)
+		o.states = append(o.states, o.scan(o.holder))
+	}
+}
+
+func (o *operator) standbyLosesPower() {
+	n := o.standby()
+	o.cutPower(n)
+	o.work()
+	o.up(n)
+}
+
+func (o *operator) holderLosesPower() {
+	dead := o.holder
+	o.cutPower(dead)
+	o.takeOver()
+	o.up(dead)
+}
+
+func (o *operator) holderReturnsWithPower() {
+	o.cutPower(o.holder)
+	o.up(o.holder)
+	o.start(pick(o.rnd, o.servers))
+}
+
+func (o *operator) blackout() {
+	o.cutPower(o.Nodes...)
+	for _, i := range o.rnd.Perm(len(o.Nodes)) {
+		o.Nodes[i].Start()
+	}
+	o.WaitConnected(wait)
+	o.start(pick(o.rnd, o.servers))
+}
+
+// blackoutWithoutHolder shows that a standby has its point on the disk, and not only in memory.
+func (o *operator) blackoutWithoutHolder() {
+	dead := o.holder
+	o.cutPower(o.Nodes...)
+	for _, n := range o.Nodes {
+		if n != dead {
+			n.Start()
+		}
+	}
+	o.takeOver()
+	o.up(dead)
+}
+
+func (o *operator) standbyLosesIndex() {
+	n := o.standby()
+	o.down(n)
+	o.log(n, "index removed")
+	must(o.t, os.Remove(filepath.Join(n.State(), "trees", "data", "index.db")))
+	o.work()
+	o.up(n)
+	o.checkpoint()
+}
+
+// holderLosesIndex leaves the unit running meanwhile.
+func (o *operator) holderLosesIndex() {
+	o.checkpoint()
+	o.down(o.holder)
+	o.log(o.holder, "index removed")
+	must(o.t, os.Remove(filepath.Join(o.holder.State(), "trees", "data", "index.db")))
+	o.states = append(o.states, o.transact(o.holder))
+	o.up(o.holder)
+	o.work()
+	o.checkpoint()
+}
+
+// standbyIsFull fills the disk that has a standby's tree and state, to the last block.
+func (o *operator) standbyIsFull() {
+	n := o.standby()
+	o.log(n, "disk is full")
+	f, err := os.Create(n.Path("..", "filler"))
+	must(o.t, err)
+	for size, step := int64(0), int64(1<<28); step >= 4096; {
+		if unix.Fallocate(int(f.Fd()), 0, size, step) == nil {
+			size += step
+		} else {
+			step /= 2
+		}
+	}
+	o.work()
+	o.work()
+	o.log(n, "disk has room")
+	must(o.t, errors.Join(f.Close(), os.Remove(f.Name())))
+	if o.rnd.IntN(2) == 0 {
+		o.holderLosesPower()
+	}
+	o.Until("a checkpoint is made", wait, func() string {
+		if out, err := o.holder.Clsync("units", "checkpoint", "c1"); err != nil {
+			o.log(o.holder, err)
+			return out + err.Error()
+		}
+		return ""
+	})
+}
