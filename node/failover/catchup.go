@@ -169,7 +169,7 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) err
 		}
 		return us.refuseIfOutdated(ctx, u, how.flushed.sound(peers))
 	}
-	for checked, stalled := clock.SinceBoot(), time.Duration(0); ; {
+	for checked, rested, stalled := clock.SinceBoot(), time.Duration(0), time.Duration(0); ; {
 		now, err := us.progress(ctx, u, k, sources)
 		if err == nil && now.branch != last.branch { // a new branch brings all its versions with it
 			last = now
@@ -180,9 +180,13 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) err
 		if err != nil || how.frozen && now.known {
 			return err
 		}
+		if now == last {
+			rested = clock.SinceBoot()
+		}
 		switch {
 		case now.done():
 			return checkCurrent()
+		case now.asksAgain(last, clock.SinceBoot()-rested):
 		case now != last || now.working:
 			last, checked, stalled = now, clock.SinceBoot(), 0
 		case stalled >= stallTimeout:
@@ -221,6 +225,14 @@ type progress struct {
 }
 
 func (l progress) done() bool { return l.known && l.left == 0 && l.split == "" }
+
+// asksAgain reports whether the only news since last, which still held a time ago, is that missing contents are asked for once more.
+// That recurs within every stallTimeout, and is no progress. A fetch that lasts may be delivering one.
+func (l progress) asksAgain(last progress, ago time.Duration) bool {
+	busy := l != last
+	l.left, l.working = 0, false
+	return busy && l == last && ago < stallCheck
+}
 
 // mayStartStalled returns nil if a unit may start although catching up has stalled. A unit that is to
 // be replaced by another variant may not, unless it waits for a point of that variant which will not

@@ -110,11 +110,11 @@ func TestClaimWaitsForTheRestOfTheNetwork_I2(t *testing.T) {
 }
 
 // beginClaim returns once the node has the lease. The claim may still wait for changes then.
-func (l *leased) beginClaim(n *cluster.Node, retryFor string) <-chan error {
+func (l *leased) beginClaim(n *cluster.Node, retryFor string, flags ...string) <-chan error {
 	l.t.Helper()
 	claimed := make(chan error, 1)
 	go func() {
-		_, err := n.Clsync("units", "claim", "c1", "--wait", retryFor)
+		_, err := n.Clsync(append([]string{"units", "claim", "c1", "--wait", retryFor}, flags...)...)
 		claimed <- err
 	}()
 	l.Until(n.Name+" has the lease", wait, func() string {
@@ -168,4 +168,40 @@ func TestPartlyLandedCopyIsNamed(t *testing.T) {
 	a.Kill9()
 	l.says(b, "may be NOT CONSISTENT", "units", "claim", "c1", "--outdated", "--wait", "60s")
 	l.says(b, "may be NOT CONSISTENT", "units", "history", "c1")
+}
+
+// The winner of a split is gone, and no other server has its contents. The loser asks for them again and again. That is no
+// progress, and must not keep its claim from ending.
+func TestClaimEndsWhileContentsAreAskedFor_I12(t *testing.T) {
+	t.Parallel()
+	l := newLeasedOf(t, cluster.Options{Nodes: 3, DiskSize: 64 << 20}, []string{"a", "b", "c"}, "lease = true\nreserve = \"16MiB\"\ninline_max = 0")
+	a, b, c := l.Nodes[0], l.Nodes[1], l.Nodes[2]
+	l.begin(a, b, c)
+	l.vote()
+	for _, n := range []*cluster.Node{b, c} {
+		write(t, n.Path("..", "filler"), strings.Repeat("f", 36<<20))
+	}
+	l.claim(b, "--wait", "60s")
+	b.Kill9()
+	must(t, os.Remove(l.note(b, "runs")))
+	must(t, put(b, "c1/file", "lost"))
+	l.claim(a, "--wait", "60s")
+	must(t, put(a, "c1/large", strings.Repeat("l", 14<<20)))
+	l.complains(c, "not enough space")
+	b.Start()
+	l.logged(b, "the winner's variant is being made ready")
+	a.Kill9()
+	must(t, os.Remove(b.Path("..", "filler")))
+	claimed := l.beginClaim(b, "60s", "--outdated")
+	l.Until("the claim has ended", wait, func() string {
+		if len(claimed) > 0 {
+			return ""
+		}
+		c.Pause() // its answers take a while, as over a real link
+		defer c.Cont()
+		time.Sleep(300 * time.Millisecond)
+		return "not yet"
+	})
+	must(t, <-claimed)
+	l.logged(b, "a unit begins without the latest")
 }
