@@ -24,8 +24,8 @@ func (n *Node) Units(ctx context.Context, tree string) ([]control.Unit, error) {
 			continue
 		}
 		found = true
-		var names []unit.Name
-		if err := t.Call(ctx, func() { names = t.UnitNames() }); err != nil {
+		names, err := t.Units.Names(ctx)
+		if err != nil {
 			return nil, fmt.Errorf("tree %s: %w", t.Name, err)
 		}
 		for _, u := range names {
@@ -79,8 +79,8 @@ func (n *Node) startedTreeOfUnit(ctx context.Context, name string, u unit.Name) 
 		}
 		has := t.Root.HasFolder(ctx, u)
 		if !has { // it may not have landed yet
-			var names []unit.Name
-			if err := t.Call(ctx, func() { names = t.UnitNames() }); err != nil {
+			names, err := t.Units.Names(ctx)
+			if err != nil {
 				return nil, fmt.Errorf("tree %s: %w", t.Name, err)
 			}
 			has = slices.Contains(names, u)

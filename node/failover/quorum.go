@@ -8,7 +8,6 @@ import (
 	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/lease"
-	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/node/workload"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/message"
@@ -79,8 +78,8 @@ func (us *Units) quorumLost(ctx context.Context, voters, here []string) {
 	if us.tree.Config().Minority != config.MinorityStop {
 		return
 	}
-	var names []unit.Name
-	if err := us.tree.Call(ctx, func() { names = us.tree.UnitNames() }); err != nil {
+	names, err := us.Names(ctx)
+	if err != nil {
 		us.tree.Log.Error("no majority, and the units are not known", "err", err)
 		return
 	}

@@ -75,13 +75,9 @@ func (l *Leases) abandon(ctx context.Context, u lease.Unit, turn uint64) error {
 // WarnOfRemoved logs the units that are held in a tree which a reload has removed. Their leases are still renewed:
 // the workloads may run, and their hooks are gone with the tree.
 func (l *Leases) WarnOfRemoved(tree string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for u, v := range l.views {
-		if u.Tree == tree && v.held {
-			l.log.Error("a unit of a removed tree is still held here, and no other node gets it: put the tree back, reload, and hand the unit over or yield it",
-				"tree", tree, "unit", signature.Quote(u.Name))
-		}
+	for _, u := range l.heldIn(tree) {
+		l.log.Error("a unit of a removed tree is still held here, and no other node gets it: put the tree back, reload, and hand the unit over or yield it",
+			"tree", tree, "unit", u.Quote())
 	}
 }
 

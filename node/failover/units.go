@@ -8,6 +8,8 @@
 package failover
 
 import (
+	"context"
+	"slices"
 	"sync"
 
 	"github.com/clsync/clsync/node/lease"
@@ -47,6 +49,18 @@ func NewUnits(t *shell.Tree, dk *root.Disk, l *Leases, nt *notify.Notifier) *Uni
 	us.losses = map[unit.Name]int{}
 	us.Points = point.New(t, dk, us.Hooks, us)
 	return us
+}
+
+// Names returns the units of the index and those held here, in order. A new index names none at first.
+func (us *Units) Names(ctx context.Context) ([]unit.Name, error) {
+	var indexed []unit.Name
+	if err := us.tree.Call(ctx, func() { indexed = us.tree.UnitNames() }); err != nil {
+		return nil, err
+	}
+	held := slices.DeleteFunc(us.Leases.heldIn(us.tree.Name), func(u unit.Name) bool { return !us.tree.Config().Units.Names(u) })
+	names := append(indexed, held...)
+	slices.Sort(names)
+	return slices.Compact(names), nil
 }
 
 func (us *Units) leaseKey(u unit.Name) lease.Unit {

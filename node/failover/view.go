@@ -5,6 +5,7 @@ import (
 
 	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/node/lease"
+	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature/clock"
 )
 
@@ -77,6 +78,18 @@ func (l *Leases) whyBlocked(t *config.Tree, unit string) string {
 		return `this side has no majority of the voters, and minority = "hold"`
 	}
 	return ""
+}
+
+// heldIn returns the units of a tree that are held here.
+func (l *Leases) heldIn(tree string) (names []unit.Name) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for u, v := range l.views {
+		if u.Tree == tree && v.held {
+			names = append(names, unit.Name(u.Name))
+		}
+	}
+	return names
 }
 
 // vouchedStopped reports whether a pending claim vouches that the workload does not run yet, whatever

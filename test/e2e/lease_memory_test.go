@@ -59,7 +59,10 @@ func TestUnitIsThawedWithoutIndex(t *testing.T) {
 	}
 	must(t, os.Remove(l.note(a, "dies")))
 	must(t, os.Remove(filepath.Join(a.State(), "trees", "data", index.FileName)))
+	b.Stop() // it would tell of c1
 	a.Start()
+	l.says(a, "c1", "units", "show", "c1")
+	b.Start()
 	l.Until("c1 is thawed", wait, func() string {
 		if l.noted(a, "thawed").IsZero() {
 			return "not yet"

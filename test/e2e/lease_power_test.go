@@ -96,7 +96,9 @@ func (o *operator) holderLosesIndex() {
 	o.down(o.holder)
 	o.log(o.holder, "index removed")
 	must(o.t, os.Remove(filepath.Join(o.holder.State(), "trees", "data", "index.db")))
-	o.states = append(o.states, o.transact(o.holder))
+	if o.noted(o.holder, "frozen").IsZero() { // only the daemon thaws it
+		o.states = append(o.states, o.transact(o.holder))
+	}
 	o.up(o.holder)
 	o.work()
 	o.checkpoint()
