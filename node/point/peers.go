@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/clsync/clsync/node/control"
@@ -152,17 +153,9 @@ func (ps *Points) StartingPoint(ctx context.Context, u unit.Name) (*control.Star
 	if s.Consistent {
 		s.Seconds = max(0, clock.Now().Sub(own.OnDisk.At).Seconds())
 	}
-	newest := own.OnDisk.RunOrder
-	for _, id := range peers {
-		if id == own.Run.Node {
-			continue
-		}
-		limited, cancel := context.WithTimeout(ctx, shell.AskTimeout)
-		r, err := ps.Ask(limited, id, u, message.PointOnDisk, nil)
-		cancel()
-		if err == nil && r.Consistent && (r.OnDisk.Compare(newest) > 0 || !s.Consistent && s.Newest == "") {
-			newest, s.Newest, s.OlderSeconds = r.OnDisk, ps.tree.Node.KnownName(id), max(0, s.Seconds-r.Age.Seconds())
-		}
+	peers = slices.DeleteFunc(peers, func(id signature.NodeID) bool { return id == own.Run.Node })
+	if id, r, _ := ps.newestAmong(ctx, u, peers); !id.IsZero() && (!s.Consistent || r.OnDisk.Compare(own.OnDisk.RunOrder) > 0) {
+		s.Newest, s.OlderSeconds = ps.tree.Node.KnownName(id), max(0, s.Seconds-r.Age.Seconds())
 	}
 	return s, nil
 }

@@ -56,6 +56,7 @@ type Start struct {
 	Join      []signature.NodeID      // after a lost index: the nodes to learn from before authoring
 	Batch     uint64                  // the latest that an earlier Core has asked for
 	Disowned  signature.VersionVector // dots of our earlier actors beyond this may have been used twice
+	Marked    time.Time               // when the watermark on the disk was written; zero: it has none
 	Brake     BrakeState
 	Units     []signature.UnitRecord // from Core.Units
 	Points    []PointRecord          // from Core.Points
@@ -144,7 +145,7 @@ func New(cfg Config, ix Index, s Start) *Core {
 	c.conflicts = newResolver(c, s)
 	c.pruner = newPruner(c, s)
 	c.units = newUnitSet(c, s)
-	c.points = newPointSet(c)
+	c.points = newPointSet(c, s.Marked)
 	c.firstMerge.counting = len(s.Members) == 0
 
 	c.recorder.disown(s.Disowned)
@@ -260,6 +261,8 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 		c.points.stopped(now, ev, fx)
 	case Reread:
 		c.points.reread(ev)
+	case PointFound:
+		c.points.found(now, ev, fx)
 	case PausePoints:
 		c.points.pause(ev)
 	case Synced:
@@ -278,6 +281,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.brake.plan(now, fx, &wake)
 	c.conflicts.refuseOldCopies(now, fx)
 	c.conflicts.plan(now, fx, &wake)
+	c.points.planForgotten(now, fx)
 	c.units.plan(now, fx, &wake)
 	c.applier.planUses(now, &wake)
 	c.pending.endRests(now, &wake)

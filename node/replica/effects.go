@@ -35,6 +35,7 @@ type Effects struct {
 	Salvage       []SalvageTask
 	Fetch         []FetchTask
 	FindAuthority []string // units; answered by Authorities
+	FindPoint     []string // units; answered by PointFound
 	Discard       []Staged // superseded, in batches that are still needed
 	Release       []uint64 // staging batches that nobody needs any more
 	Wake          time.Time

@@ -189,6 +189,17 @@ func (ps *peerSet) undeclared(id signature.NodeID) bool {
 	return !member && !ps.removed[id]
 }
 
+// Unheard returns the nodes that may have the tree, and may know more of it than this one. It is in order.
+func (c *Core) Unheard() []signature.NodeID {
+	ps := c.peers
+	all := slices.AppendSeq(slices.Collect(maps.Keys(ps.met)), maps.Keys(ps.members))
+	slices.SortFunc(all, signature.NodeID.Compare)
+	return slices.DeleteFunc(slices.Compact(all), func(id signature.NodeID) bool {
+		p := ps.connected[id]
+		return ps.removed[id] || p != nil && c.known.CoversAll(p.knownAtStart)
+	})
+}
+
 // allDeclared reports whether every node that we have met has said whether it has the tree. One
 // that has not may have applied nothing.
 func (ps *peerSet) allDeclared() bool {

@@ -82,17 +82,21 @@ type pointSet struct {
 	deferred map[signature.NodeID]signature.Changeset // arrived while a point was being applied
 	rereads  map[signature.Path]bool                  // named by Reread, not inspected since
 
-	lastChanges map[string]lastChange // by unit
-	idleSteps   uint64                // see noteIdle
+	marked      time.Time               // as in Start
+	forgotten   map[string]forgottenRun // by unit
+	lastChanges map[string]lastChange   // by unit
+	idleSteps   uint64                  // see noteIdle
 }
 
-func newPointSet(c *Core) *pointSet {
+func newPointSet(c *Core, marked time.Time) *pointSet {
 	return &pointSet{
 		Core:     c,
 		all:      map[string]*pointUnit{},
 		deferred: map[signature.NodeID]signature.Changeset{},
 		rereads:  map[signature.Path]bool{},
 
+		marked:      marked,
+		forgotten:   map[string]forgottenRun{},
 		lastChanges: map[string]lastChange{},
 	}
 }
@@ -188,7 +192,9 @@ func (pt *pointSet) followed() (all []*pointUnit) {
 // Points returns what must be saved for Start.Points, before the index is.
 func (c *Core) Points() (all []PointRecord) {
 	for _, u := range c.points.sorted() {
-		all = append(all, u.PointRecord)
+		if !c.points.hasForgotten(u.Run.Unit) {
+			all = append(all, u.PointRecord)
+		}
 	}
 	return all
 }
@@ -254,6 +260,7 @@ func (pt *pointSet) announce(u *pointUnit, at time.Time, interval time.Duration,
 	if u.Run.Node != pt.cfg.Self.Node && !pt.mayTakeRun(u) {
 		return
 	}
+	delete(pt.forgotten, name)
 	// A node that knows this seq has heard the announcement.
 	pt.newDot(fx)
 	order := signature.RunOrder{Epoch: max(u.Run.Epoch, pt.units.leases[name].term.since), Round: min(u.Run.Round+1, signature.MaxSeq)}

@@ -56,13 +56,20 @@ func (pt *pointSet) mergeRuns(now time.Time, runs []signature.Run, fx *Effects) 
 		if u == nil || !r.Replaces(u.Run) {
 			continue
 		}
-		own := u.Run.Node == pt.cfg.Self.Node
+		own, unknown := u.Run.Node == pt.cfg.Self.Node, u.Run.Round == 0
+		if pt.hasForgotten(r.Unit) {
+			delete(pt.forgotten, r.Unit)
+			pt.pending.requeueUnblocked()
+			own, unknown = false, true
+		}
 		u.Run, u.At, u.passed = r, now.Add(-r.Age), false
 		pt.tellRun(u)
 		// A content that changed before it could be fetched may be among the point's copies: ask again.
 		pt.fetcher.forgetRefusalsIn(r.Unit)
 		pt.save(fx)
 		switch {
+		case r.Node == pt.cfg.Self.Node && r.Running && unknown && !u.runsHere:
+			pt.forgotten[r.Unit] = forgottenRun{}
 		case r.Node == pt.cfg.Self.Node, u.runsHere && !r.Running: // it is out of date
 			pt.announce(u, time.Time{}, r.Interval, fx)
 		case r.Running && !u.Follows:
@@ -274,24 +281,13 @@ func (pt *pointSet) startFromPoint(now time.Time, u *pointUnit, fx *Effects) {
 		return
 	}
 	name := u.Run.Unit
-	task := SalvageTask{Unit: name, From: u.Run.Node}
 	base := map[signature.Actor]uint64{}
-	for _, p := range slices.Sorted(maps.Keys(pt.pending.allIn(name))) {
-		d := pt.pending.all[p]
-		if d.dot.Actor.Node != u.Run.Node {
-			continue
-		}
-		if was, ok := base[d.dot.Actor]; !ok || d.dot.Seq <= was {
+	for _, d := range pt.pending.allIn(name) {
+		if was, ok := base[d.dot.Actor]; d.dot.Actor.Node == u.Run.Node && (!ok || d.dot.Seq <= was) {
 			base[d.dot.Actor] = d.dot.Seq - 1
 		}
-		if t, _ := pt.targetOf(pt.get(p)); pt.fetcher.isStaged(p, d) && !pt.applier.active[p] {
-			task.Files = append(task.Files, StoreTask{Path: p, Version: t.Version, Staged: pt.fetcher.staged[p].Staged})
-			pt.fetcher.dropStaged(p)
-		}
 	}
-	if len(task.Files) > 0 {
-		fx.Salvage = append(fx.Salvage, task)
-	}
+	pt.salvage(u, fx)
 	if split, _ := pt.SplitWaits(name); len(base) == 0 && split == "" {
 		return
 	}
@@ -303,6 +299,21 @@ func (pt *pointSet) startFromPoint(now time.Time, u *pointUnit, fx *Effects) {
 	before := s.whyBlocked()
 	pt.units.recordSplit(now, s, parties, fx)
 	pt.units.noticeBlocked(s, before, fx)
+}
+
+// salvage keeps the contents that have arrived from a unit's node since the point on the disk.
+func (pt *pointSet) salvage(u *pointUnit, fx *Effects) {
+	task := SalvageTask{Unit: u.Run.Unit, From: u.Run.Node}
+	for _, p := range slices.Sorted(maps.Keys(pt.pending.allIn(task.Unit))) {
+		if d := pt.pending.all[p]; d.dot.Actor.Node == u.Run.Node && pt.fetcher.isStaged(p, d) && !pt.applier.active[p] {
+			t, _ := pt.targetOf(pt.get(p))
+			task.Files = append(task.Files, StoreTask{Path: p, Version: t.Version, Staged: pt.fetcher.staged[p].Staged})
+			pt.fetcher.dropStaged(p)
+		}
+	}
+	if len(task.Files) > 0 {
+		fx.Salvage = append(fx.Salvage, task)
+	}
 }
 
 // Following is the state of a unit's points.

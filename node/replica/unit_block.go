@@ -27,6 +27,9 @@ func (us *unitSet) blocked(p signature.Path) (why string, blocked bool) {
 	if us.splits[name] != nil {
 		why = us.splits[name].whyBlocked()
 	}
+	if why == "" && us.points.hasForgotten(name) {
+		why = waitsForCopy
+	}
 	if why == "" && u.guarded() {
 		why = waitsForPoint
 	}

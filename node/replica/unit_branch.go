@@ -16,6 +16,9 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 		us.noticeBlocked(u, before, fx)
 		return
 	}
+	if f := us.points.all[u.name]; f.guarded() && !f.Run.Running { // its node may have lost them
+		us.points.salvage(f, fx)
+	}
 	var linked []signature.Record
 	for _, r := range records {
 		up, _ := r.Path.Parent()

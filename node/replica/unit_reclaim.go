@@ -44,19 +44,30 @@ func (us *unitSet) stillHolds(u *splitUnit) bool {
 // reclaim records a split with the forgotten term as its only party, if the disk differs from what the peers have.
 // It waits for the lease to be renewed, which shows that the unit runs. A disk on which nothing runs may be new or old.
 func (us *unitSet) reclaim(now time.Time, u *splitUnit, fx *Effects) {
-	if !us.leases[u.name].live || !us.recorder.mayAuthor() || us.inspector.firstScan.running {
+	if !us.leases[u.name].live || !us.recorder.mayAuthor() || !us.diskIsIndexed(u.name) {
 		return
 	}
-	for p := range us.recorder.postponed { // what was found during the join is not in the index yet
-		if _, busy := us.inspector.changing[p]; !busy && !us.pending.retry[p].inspection && us.inUnit(p, u.name) {
-			return
-		}
-	}
-	if u.forgotten = 0; us.absent(u.name) || !u.swap && !us.pending.anyIn(u.name) {
+	if u.forgotten = 0; us.absent(u.name) || !us.differsFromPeers(u.name) {
 		return
 	}
 	before := u.whyBlocked()
 	us.beginTerm(u.name, us.leases[u.name].term, fx)
 	us.recordSplit(now, u, []signature.Party{{Actor: us.cfg.Self, Base: us.seq - 1}}, fx)
 	us.noticeBlocked(u, before, fx)
+}
+
+// diskIsIndexed reports whether the index has what the scan has found in a unit. That is postponed during a join.
+func (us *unitSet) diskIsIndexed(name string) bool {
+	for p := range us.recorder.postponed {
+		if _, busy := us.inspector.changing[p]; !busy && !us.pending.retry[p].inspection && us.inUnit(p, name) {
+			return false
+		}
+	}
+	return !us.inspector.firstScan.running
+}
+
+// differsFromPeers reports whether anything would be applied over a unit's disk.
+func (us *unitSet) differsFromPeers(name string) bool {
+	u := us.splits[name]
+	return u != nil && u.swap || us.pending.anyIn(name)
 }

@@ -53,7 +53,7 @@ func (us *unitSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 	applying := us.applying()
 	for _, u := range units {
 		switch {
-		case u.hold || applying[u.name]:
+		case u.hold || applying[u.name] || us.points.hasForgotten(u.name):
 		case u.undecided():
 			us.planDecision(now, u, fx, wake)
 		case u.verdict.Winner == us.cfg.Self.Node && u.verdict.Branch.IsZero() && us.recorder.mayAuthor():
@@ -211,6 +211,14 @@ func (us *unitSet) decided(now time.Time, ev Decided, fx *Effects) {
 	u.remember(signature.Decision{Round: round, Dot: u.verdict.Dot, Winner: ev.Winner, Case: ev.Case, When: now.UnixNano(), Why: ev.Why[:min(len(ev.Why), signature.MaxWhy)]})
 	us.count.UnitVerdicts++
 	fx.Notices = append(fx.Notices, Notice{Kind: NoticeVerdict, Path: unitFolder(u.name), Peer: ev.Winner, Text: ev.Why})
+}
+
+// declareWinner records a split with this node as a party, and decides it at once.
+func (us *unitSet) declareWinner(now time.Time, u *splitUnit, winner signature.NodeID, why string, fx *Effects) {
+	before := u.whyBlocked()
+	u.mergeSplit(now, signature.Split{Round: u.verdict.Round + 1, Parties: []signature.Party{{Actor: us.cfg.Self}}, Found: signature.VersionVector{us.cfg.Self: us.newDot(fx).Seq}})
+	us.decided(now, Decided{Unit: u.name, Case: caseOfSplit(u), Winner: winner, Why: why}, fx)
+	us.noticeBlocked(u, before, fx)
 }
 
 // remember adds decisions to the unit's history, in an order that is the same on all nodes.

@@ -67,10 +67,7 @@ func (us *unitSet) termBegun(now time.Time, ev TermBegun, fx *Effects) {
 	if !ev.Own || u == nil || u.whyBlocked() != "" || !us.pending.anyIn(ev.Unit) {
 		return
 	}
-	before := u.whyBlocked()
-	u.mergeSplit(now, signature.Split{Round: u.verdict.Round + 1, Parties: []signature.Party{{Actor: us.cfg.Self}}, Found: signature.VersionVector{us.cfg.Self: us.newDot(fx).Seq}})
-	us.decided(now, Decided{Unit: ev.Unit, Case: caseOfSplit(u), Winner: us.cfg.Self.Node, Why: "it was not taken over, and goes on here"}, fx)
-	us.noticeBlocked(u, before, fx)
+	us.declareWinner(now, u, us.cfg.Self.Node, "it was not taken over, and goes on here", fx)
 }
 
 // joinOpenSplit makes a new term a party of a split that is not over. The winning variant came too

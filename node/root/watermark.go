@@ -118,6 +118,14 @@ func (m *watermarkState) wrote(w index.Watermark) {
 	m.written = w
 }
 
+// Marked returns when the watermark that was found had been written, or zero.
+func (f Found) Marked() time.Time {
+	if f.watermark.Generation == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, f.watermark.When)
+}
+
 // DetectRollback compares a freshly opened index with the watermark on the disk. If the watermark is
 // ahead of the index's generation, the index was rolled back, and older is true. If it is behind the
 // value that the index has stored, the tree was rolled back. The core needs the mismatch so that it

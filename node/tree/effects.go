@@ -24,6 +24,9 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 	for _, u := range fx.FindAuthority {
 		t.Units.FindAuthority(ctx, u)
 	}
+	for _, u := range fx.FindPoint {
+		t.Go(func() error { t.Units.Points.Find(ctx, unit.Name(u)); return nil })
+	}
 	for _, n := range fx.Notices {
 		if t.notice(n); n.Kind == replica.NoticeUnit {
 			t.Splits.EndLoser(ctx, unitAt(n.Path))

@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/clsync/clsync/signature/index"
@@ -70,4 +72,63 @@ func TestUnitIsThawedWithoutIndex(t *testing.T) {
 		return ""
 	})
 	l.appears(b, "file", "2\n")
+}
+
+// The holder's disk is replaced and refilled before anybody claims the unit. All must go on from the last point, and
+// not from the changes that had arrived since.
+func TestRefilledHolderGetsTheLastPoint_I9(t *testing.T) {
+	t.Parallel()
+	o := newOperatorOf(t, 4, cluster.Options{Nodes: 3}, "") // with a point every 30 s
+	a, b, c := o.Nodes[0], o.Nodes[1], o.Nodes[2]
+	o.work()
+	o.checkpoint()
+	o.down(c)
+	must(t, put(a, "c1/point", "only b has this point"))
+	o.says(a, "", "units", "snapshot", "c1", "s0")
+	o.appears(b, "point", "only b has this point")
+	o.states = append(o.states, o.scan(a))
+	must(t, put(a, "c1/later", "after the point"))
+	o.Until("staged", wait, func() string { return lacksStaged(t, b, "after the point") })
+	a.Kill9()
+	o.end(a)
+
+	o.replaceDisk(a)
+	c.Start()
+	o.up(a)
+	o.WaitIdentical(wait)
+	o.start(a)
+	o.kept(b, "after the point")
+}
+
+// replaceDisk leaves an empty tree on a node, and removes its index as the manual says.
+func (o *operator) replaceDisk(n *cluster.Node) {
+	o.log(n, "disk replaced")
+	must(o.t, errors.Join(os.RemoveAll(n.Path("c1")), os.RemoveAll(n.Path(".clsync")), os.Remove(filepath.Join(n.State(), "trees", "data", index.FileName))))
+	o.snapshots = slices.DeleteFunc(o.snapshots, func(s takenSnapshot) bool { return s.on == n })
+}
+
+// A server loses its power and its index. Its disk has the latest state, into which the peer's must not be mixed.
+func TestRebootWithoutIndex_I2_I9(t *testing.T) {
+	t.Parallel()
+	o := newOperatorOf(t, 4, cluster.Options{Nodes: 2}, "")
+	for _, name := range []string{"c1/first", "c1/after a split"} {
+		must(t, put(o.holder, name, name))
+		o.states = append(o.states, o.scan(o.holder))
+		o.rebootWithoutIndex(name)
+	}
+}
+
+// rebootWithoutIndex removes the given paths while the daemon is down.
+func (o *operator) rebootWithoutIndex(remove ...string) {
+	o.checkpoint()
+	o.work()
+	n := o.crash()
+	for _, name := range remove {
+		must(o.t, os.RemoveAll(n.Path(name)))
+	}
+	o.states = append(o.states, o.scan(n))
+	o.log(n, "index removed")
+	must(o.t, os.Remove(filepath.Join(n.State(), "trees", "data", index.FileName)))
+	o.up(n)
+	o.start(pick(o.rnd, o.servers))
 }

@@ -64,6 +64,7 @@ type operator struct {
 	holder    *cluster.Node  // or the last one
 	states    []compare.Tree // of the unit, since all servers were known to have one
 	snapshots []takenSnapshot
+	taken     int       // snapshots, also those that are gone
 	restarted time.Time // a daemon, lately
 }
 
@@ -182,7 +183,8 @@ func (o *operator) checkpoint() {
 }
 
 func (o *operator) snapshot() {
-	s := takenSnapshot{fmt.Sprint("s", len(o.snapshots)), o.holder, o.latest()}
+	o.taken++
+	s := takenSnapshot{fmt.Sprint("s", o.taken), o.holder, o.latest()}
 	o.run(s.on, "snapshot", s.name)
 	o.snapshots = append(o.snapshots, s)
 }
@@ -316,7 +318,13 @@ func (o *operator) outage() {
 
 // takeOver starts the unit on a standby, without its holder.
 func (o *operator) takeOver(flags ...string) {
-	c := o.take(o.standby(), append(flags, "--outdated")...) // it may not have followed since its own death
+	o.expectKnown(o.take(o.standby(), append(flags, "--outdated")...)) // it may not have followed since its own death
+	o.work()
+}
+
+// expectKnown checks the state from which the holder starts after a death.
+func (o *operator) expectKnown(c control.Claimed) {
+	o.t.Helper()
 	got := o.scan(o.holder)
 	known := slices.ContainsFunc(o.states, func(s compare.Tree) bool { return len(compare.Diff(s, got)) == 0 })
 	if !known && (c.Point == nil || c.Point.Consistent) {
@@ -326,5 +334,4 @@ func (o *operator) takeOver(flags ...string) {
 		o.t.Fatalf("%s starts from a state that the unit never had, or from one before the last checkpoint", o.holder.Name)
 	}
 	o.states = append(o.states, got)
-	o.work()
 }

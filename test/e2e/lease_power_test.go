@@ -18,7 +18,7 @@ func TestRandomPowerCuts_I9_I10(t *testing.T) {
 		fs := []cluster.FS{cluster.Ext4, cluster.XFS}[seed/8%2]
 		o := newOperatorOf(t, seed, cluster.Options{Nodes: 3, Observers: int(seed % 2), FS: fs, DiskSize: 400 << 20, StateOnDisk: true}, "")
 		o.play([]func(){o.handOver, o.move, o.checkpoint, o.snapshot, o.rollBack, o.standbyLosesPower, o.standbyLosesPower,
-			o.holderLosesPower, o.holderReturnsWithPower, o.blackout, o.blackoutWithoutHolder, o.standbyLosesIndex, o.standbyIsFull, o.holderLosesIndex, o.holderCutOff, o.restart})
+			o.holderLosesPower, o.holderReturnsWithPower, o.blackout, o.blackoutWithoutHolder, o.standbyLosesIndex, o.standbyIsFull, o.holderLosesIndex, o.holderLosesDisk, func() { o.rebootWithoutIndex() }, o.holderCutOff, o.restart})
 	})
 }
 
@@ -102,6 +102,17 @@ func (o *operator) holderLosesIndex() {
 	o.up(o.holder)
 	o.work()
 	o.checkpoint()
+}
+
+// holderLosesDisk refills the holder's tree before the unit is claimed anywhere.
+func (o *operator) holderLosesDisk() {
+	o.checkpoint()
+	o.work()
+	dead := o.crash()
+	o.replaceDisk(dead)
+	o.up(dead)
+	o.WaitIdentical(wait)
+	o.expectKnown(o.take(pick(o.rnd, o.servers)))
 }
 
 // standbyIsFull fills the disk that has a standby's tree and state, to the last block.
