@@ -113,13 +113,13 @@ func TestRebootWithoutIndex_I2_I9(t *testing.T) {
 	o := newOperatorOf(t, 4, cluster.Options{Nodes: 2}, "")
 	for _, name := range []string{"c1/first", "c1/after a split"} {
 		must(t, put(o.holder, name, name))
-		o.states = append(o.states, o.scan(o.holder))
 		o.rebootWithoutIndex(name)
 	}
 }
 
 // rebootWithoutIndex removes the given paths while the daemon is down.
 func (o *operator) rebootWithoutIndex(remove ...string) {
+	o.states = append(o.states, o.transact(o.holder)) // a start is noticed by its first change
 	o.checkpoint()
 	o.work()
 	n := o.crash()
