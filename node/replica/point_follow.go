@@ -28,6 +28,7 @@ type PausePoints struct {
 func (PausePoints) event() {}
 
 func (pt *pointSet) pause(ev PausePoints) {
+	pt.units.noteClaim(ev.Unit)
 	if u := pt.all[ev.Unit]; u != nil {
 		u.paused = ev.On
 	}

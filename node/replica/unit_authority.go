@@ -96,6 +96,13 @@ func (c *Core) NeedsAuthority(name string) bool {
 	return due || anyWithin(in.running, dir) || anyWithin(in.changing, dir) || anyWithin(in.scans.running, dir) || anyWithin(in.vanished, dir)
 }
 
+// noteClaim notes that the next term of a unit is no term from before the start.
+func (us *unitSet) noteClaim(name string) {
+	if us.newIndex {
+		us.claimed[name] = true
+	}
+}
+
 // setAuthority notes who holds a unit, and inspects the changes again that waited for that.
 func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 	was, held := us.heldTerm(ev.Unit)
@@ -107,7 +114,9 @@ func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 	us.recorder.reviewDue = us.recorder.reviewDue || ev.Is == AuthorityUnknown
 	if ev.Held && ev.Epoch > 0 && (!held || was.epoch == 0) && !us.begun(ev.Unit, ev.Epoch) { // also if a crash interrupted the claim
 		us.beginTerm(ev.Unit, l.term, fx)
-		us.splitFromPending(now, ev.Unit, fx)
+		if !us.newIndex || us.claimed[ev.Unit] { // otherwise paths are pending because the index has forgotten them: see reclaim
+			us.splitFromPending(now, ev.Unit, fx)
+		}
 		us.points.takeRun(now, ev.Unit, fx)
 	}
 	for p := range us.recorder.postponed {

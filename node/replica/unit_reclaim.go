@@ -13,7 +13,7 @@ import (
 // Otherwise it returns 0.
 func (us *unitSet) forgottenTerm(u *splitUnit, s signature.UnitState) uint64 {
 	self := us.cfg.Self
-	if len(us.recorder.join) == 0 || !u.branch.IsZero() {
+	if len(us.recorder.join) == 0 && !us.newIndex || !u.branch.IsZero() {
 		return 0
 	}
 	for k := range u.divergences {

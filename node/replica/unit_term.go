@@ -54,6 +54,7 @@ func (us *unitSet) termBegun(now time.Time, ev TermBegun, fx *Effects) {
 	if u := us.splits[ev.Unit]; u != nil {
 		u.forgotten = 0
 	}
+	us.noteClaim(ev.Unit)
 	us.setAuthority(now, Authorities{Unit: ev.Unit, Is: Author, Held: true, Epoch: ev.Epoch, Alone: ev.Alone}, fx)
 	if ev.Epoch == 0 {
 		us.beginTerm(ev.Unit, us.leases[ev.Unit].term, fx)
