@@ -18,7 +18,8 @@ func TestRandomPowerCuts_I9_I10(t *testing.T) {
 		fs := []cluster.FS{cluster.Ext4, cluster.XFS}[seed/8%2]
 		o := newOperatorOf(t, seed, cluster.Options{Nodes: 3, Observers: int(seed % 2), FS: fs, DiskSize: 400 << 20, StateOnDisk: true}, "")
 		o.play([]func(){o.handOver, o.move, o.checkpoint, o.snapshot, o.rollBack, o.standbyLosesPower, o.standbyLosesPower,
-			o.holderLosesPower, o.holderReturnsWithPower, o.blackout, o.blackoutWithoutHolder, o.standbyLosesIndex, o.standbyIsFull, o.holderLosesIndex, o.holderLosesDisk, func() { o.rebootWithoutIndex() }, o.holderCutOff, o.restart})
+			o.holderLosesPower, o.holderReturnsWithPower, o.blackout, o.blackoutWithoutHolder, o.standbyLosesIndex, o.standbyIsFull, o.holderLosesIndex, o.holderLosesDisk,
+			o.standbyLosesDisk, o.deadHolderLosesDisk, func() { o.rebootWithoutIndex() }, o.holderCutOff, o.restart})
 	})
 }
 
@@ -113,6 +114,25 @@ func (o *operator) holderLosesDisk() {
 	o.up(dead)
 	o.WaitIdentical(wait)
 	o.expectKnown(o.take(pick(o.rnd, o.servers)))
+}
+
+func (o *operator) standbyLosesDisk() {
+	n := o.standby()
+	o.down(n)
+	o.replaceDisk(n)
+	o.work()
+	o.up(n)
+	o.checkpoint()
+}
+
+// deadHolderLosesDisk returns it with a new disk after another server has taken over.
+func (o *operator) deadHolderLosesDisk() {
+	dead := o.crash()
+	o.takeOver()
+	o.replaceDisk(dead)
+	o.up(dead)
+	o.work()
+	o.checkpoint()
 }
 
 // standbyIsFull fills the disk that has a standby's tree and state, to the last block.
