@@ -50,7 +50,9 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 			in.foundPresent(now, s, usable, fx)
 		}
 		delete(in.listed, p)
-		if failed := in.pending.retry[p]; !in.echo.overtaken(s) && !(failed.inspection && failed.kind == NoParent) { // otherwise it does not count as inspected
+		failed := in.pending.retry[p]
+		waitsForFolder := failed.inspection && failed.kind == NoParent && found.Sig.Type != signature.Absent // foundAbsent has yet to clear that
+		if !in.echo.overtaken(s) && !waitsForFolder {
 			in.firstScan.done(now, p)
 		}
 	}

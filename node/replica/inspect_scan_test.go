@@ -290,3 +290,23 @@ func TestScanFindsWhatDiffers(t *testing.T) {
 		t.Errorf("inspects %q, not %q", asked, want)
 	}
 }
+
+// A folder is deleted while the first scan inspects its file. Nothing is applied until that scan ends.
+func TestFirstScanEndsWithoutAVanishedFolder_I12(t *testing.T) {
+	b := leasedBench(t)
+	b.Core = New(b.cfg, b.ix, Start{Known: signature.VersionVector{}, Unscanned: true})
+	b.step(Hinted{Paths: []signature.Path{""}, Deep: true})
+	b.put("d/f", file("f", 0o644), 2, 1)
+	asked := b.Step(b.now, Hinted{Paths: []signature.Path{"d/f"}}).Inspect
+	for len(asked) == 0 {
+		b.now = b.now.Add(10 * time.Millisecond)
+		asked = b.Step(b.now, Tick{}).Inspect
+	}
+	b.step(ScanDone{})
+	seen := b.results(asked)
+	delete(b.disk, "d/f")
+	b.step(seen)
+	if b.wait(5 * time.Second); b.Unscanned() {
+		t.Errorf("it still waits for %v", b.inspector.firstScan.left)
+	}
+}
