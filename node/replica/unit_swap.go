@@ -55,6 +55,9 @@ func (us *unitSet) awaitsSwap(p signature.Path) bool {
 	return u != nil && u.swap
 }
 
+// AwaitsSwap is awaitsSwap for a unit.
+func (c *Core) AwaitsSwap(name string) bool { return c.units.awaitsSwap(unitFolder(name)) }
+
 // planSwap asks for the swap once all contents are here, or ends it if none is needed.
 func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) {
 	switch {

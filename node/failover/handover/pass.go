@@ -64,6 +64,15 @@ func (op *operation) failIfLost(ctx context.Context) error {
 	return err
 }
 
+// failIfUnrecorded refuses a unit whose changes get no versions yet, as after a lost index. The peers would seem to have them all.
+func (op *operation) failIfUnrecorded(ctx context.Context) error {
+	var unrecorded bool
+	if err := op.ops.tree.Call(ctx, func() { unrecorded = op.ops.tree.Core().AwaitsSwap(string(op.unit)) }); err != nil || !unrecorded {
+		return err
+	}
+	return fmt.Errorf("the changes of %s on %s are not sent yet; try again when this shows no split: clsync units show %s", op.unit.Quote(), op.ops.tree.Node.Name(), op.unit.ShellWord())
+}
+
 // whileOn returns a context that ends when the unit leaves that branch.
 func (op *operation) whileOn(ctx context.Context, branch signature.Dot) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -85,7 +94,9 @@ func (op *operation) passOnce(ctx context.Context, peers []signature.NodeID, bou
 	var k signature.VersionVector
 	var err error
 	if quiet {
-		k, err = m.RecordFrozen(ctx, at)
+		if err = op.failIfUnrecorded(ctx); err == nil {
+			k, err = m.RecordFrozen(ctx, at)
+		}
 	} else {
 		if m.Active() {
 			err = m.ReadAhead(ctx)
