@@ -66,8 +66,8 @@ func (us *unitSet) diskIsIndexed(name string) bool {
 	return !us.inspector.firstScan.running
 }
 
-// differsFromPeers reports whether anything would be applied over a unit's disk.
+// differsFromPeers reports whether anything would be applied over a unit's disk, or may be after a conflict.
 func (us *unitSet) differsFromPeers(name string) bool {
 	u := us.splits[name]
-	return u != nil && u.swap || us.pending.anyIn(name)
+	return u != nil && u.swap || us.pending.anyIn(name) || anyWithin(us.conflicts.open, unitFolder(name))
 }

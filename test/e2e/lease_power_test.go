@@ -23,6 +23,14 @@ func TestRandomPowerCuts_I9_I10(t *testing.T) {
 	})
 }
 
+// The unit is changed while each new index is filled.
+func TestRandomLostIndexes_I9(t *testing.T) {
+	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
+		o := newOperator(t, seed)
+		o.play([]func(){o.holderLosesIndex})
+	})
+}
+
 // cutPower ends the daemons of some nodes, and the workload if it runs there. Their disks are mounted again.
 func (o *operator) cutPower(nodes ...*cluster.Node) {
 	for _, n := range nodes {
@@ -97,9 +105,8 @@ func (o *operator) holderLosesIndex() {
 	o.down(o.holder)
 	o.log(o.holder, "index removed")
 	must(o.t, os.Remove(filepath.Join(o.holder.State(), "trees", "data", "index.db")))
-	if o.noted(o.holder, "frozen").IsZero() { // only the daemon thaws it
-		o.states = append(o.states, o.transact(o.holder))
-	}
+	after, _ := o.tryTransact(o.holder) // only the daemon would thaw it
+	o.states = append(o.states, after)
 	o.up(o.holder)
 	o.work()
 	o.checkpoint()

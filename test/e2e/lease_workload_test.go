@@ -66,17 +66,24 @@ func (w *workload) end(n *cluster.Node) {
 // transact makes some changes, and returns the state after them.
 func (w *workload) transact(n *cluster.Node) (after compare.Tree) {
 	w.Until("c1 is thawed", wait, func() string {
-		defer w.lock(n).Close()
-		if !w.noted(n, "frozen").IsZero() {
+		var done bool
+		if after, done = w.tryTransact(n); !done {
 			return "not yet"
 		}
-		for range 1 + w.rnd.IntN(5) {
-			w.change(n)
-		}
-		after = w.scan(n)
 		return ""
 	})
 	return after
+}
+
+// tryTransact changes nothing while c1 is frozen.
+func (w *workload) tryTransact(n *cluster.Node) (after compare.Tree, done bool) {
+	defer w.lock(n).Close()
+	if done = w.noted(n, "frozen").IsZero(); done {
+		for range 1 + w.rnd.IntN(5) {
+			w.change(n)
+		}
+	}
+	return w.scan(n), done
 }
 
 func (w *workload) content() []byte {
