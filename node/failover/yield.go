@@ -181,6 +181,10 @@ const yieldTimeout = 30 * time.Second
 // awaitAppliedElsewhere waits until one peer has applied all that k covers of a unit, since this node
 // may be about to shut down. It returns that peer's name, or "" if none did.
 func (us *Units) awaitAppliedElsewhere(ctx context.Context, u unit.Name, k signature.VersionVector) (string, error) {
+	var unrecorded bool // then k lacks them, as after a lost index
+	if err := us.tree.Call(ctx, func() { unrecorded = len(us.tree.Core().Joining()) > 0 || us.tree.Core().AwaitsSwap(string(u)) }); err != nil || unrecorded {
+		return "", err
+	}
 	peers, err := us.tree.ConnectedPeers(ctx)
 	if err != nil {
 		return "", err

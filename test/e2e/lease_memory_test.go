@@ -132,3 +132,22 @@ func (o *operator) rebootWithoutIndex(remove ...string) {
 	o.up(n)
 	o.start(pick(o.rnd, o.servers))
 }
+
+// A holder with a new index sends nothing while a third server is away. Nobody may be told that a peer has its last changes.
+func TestNoHandoverDuringAJoin_I2(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 0, "")
+	a, b, c := l.Nodes[0], l.Nodes[1], l.Nodes[2]
+	l.claim(a, "--wait", "60s")
+	c.Stop()
+	a.Stop()
+	must(t, os.Remove(filepath.Join(a.State(), "trees", "data", index.FileName)))
+	must(t, put(a, "c1/file", "last"))
+	a.Start()
+	l.awaitMajority(a)
+	l.fails(a, "until it has heard all other nodes", "units", "handover", "c1", "b")
+	must(t, os.Remove(l.note(a, "runs")))
+	l.says(a, "NOT ALL OF IT", "units", "yield", "c1")
+	c.Start()
+	l.appears(b, "file", "last")
+}

@@ -64,13 +64,28 @@ func (op *operation) failIfLost(ctx context.Context) error {
 	return err
 }
 
-// failIfUnrecorded refuses a unit whose changes get no versions yet, as after a lost index. The peers would seem to have them all.
-func (op *operation) failIfUnrecorded(ctx context.Context) error {
-	var unrecorded bool
-	if err := op.ops.tree.Call(ctx, func() { unrecorded = op.ops.tree.Core().AwaitsSwap(string(op.unit)) }); err != nil || !unrecorded {
-		return err
+// joinWait lets the nodes that are there connect. The others may stay away for long.
+const joinWait = 10 * time.Second
+
+// awaitRecording waits while the unit's changes get no versions, as after a lost index. The peers would seem to have them all.
+func (op *operation) awaitRecording(ctx context.Context) error {
+	t, name := op.ops.tree, string(op.unit)
+	end := clock.SinceBoot() + joinWait
+	var joining bool
+	err := t.Until(ctx, func() string {
+		core := t.Core()
+		if joining = len(core.Joining()) > 0; joining && clock.SinceBoot() < end {
+			return "the other nodes to be heard"
+		}
+		if !joining && core.AwaitsSwap(name) && !core.HasLost(name) { // the caller reports a loss
+			return core.SplitBlocks(name)
+		}
+		return ""
+	})
+	if err == nil && joining {
+		return fmt.Errorf("%s has a new index, and sends no changes until it has heard all other nodes; see: clsync status", t.Node.Name())
 	}
-	return fmt.Errorf("the changes of %s on %s are not sent yet; try again when this shows no split: clsync units show %s", op.unit.Quote(), op.ops.tree.Node.Name(), op.unit.ShellWord())
+	return err
 }
 
 // whileOn returns a context that ends when the unit leaves that branch.
@@ -92,11 +107,12 @@ func (op *operation) passOnce(ctx context.Context, peers []signature.NodeID, bou
 	ops := op.ops
 	m, at := ops.points.Maker(op.unit), clock.Now()
 	var k signature.VersionVector
-	var err error
+	err := op.awaitRecording(ctx)
+	if err != nil {
+		return err
+	}
 	if quiet {
-		if err = op.failIfUnrecorded(ctx); err == nil {
-			k, err = m.RecordFrozen(ctx, at)
-		}
+		k, err = m.RecordFrozen(ctx, at)
 	} else {
 		if m.Active() {
 			err = m.ReadAhead(ctx)
