@@ -96,6 +96,13 @@ func (c *Core) NeedsAuthority(name string) bool {
 	return due || anyWithin(in.running, dir) || anyWithin(in.changing, dir) || anyWithin(in.scans.running, dir) || anyWithin(in.vanished, dir)
 }
 
+// isBeaten reports whether a saved term has lost before the core was told of it. Its divergences went with its branch, and
+// to begin it again would split the unit once more.
+func (us *unitSet) isBeaten(ev Authorities) bool {
+	u := us.splits[ev.Unit]
+	return u != nil && u.swap && u.lostTerm && !ev.Live && ev.Epoch < u.verdict.Epoch
+}
+
 // noteClaim notes that the next term of a unit is no term from before the start.
 func (us *unitSet) noteClaim(name string) {
 	if us.newIndex {
@@ -112,7 +119,7 @@ func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 	}
 	us.leases[ev.Unit] = l
 	us.recorder.reviewDue = us.recorder.reviewDue || ev.Is == AuthorityUnknown
-	if ev.Held && ev.Epoch > 0 && (!held || was.epoch == 0) && !us.begun(ev.Unit, ev.Epoch) { // also if a crash interrupted the claim
+	if ev.Held && ev.Epoch > 0 && (!held || was.epoch == 0) && !us.begun(ev.Unit, ev.Epoch) && !us.isBeaten(ev) { // also if a crash interrupted the claim
 		us.beginTerm(ev.Unit, l.term, fx)
 		if !us.newIndex || us.claimed[ev.Unit] { // otherwise paths are pending because the index has forgotten them: see reclaim
 			us.splitFromPending(now, ev.Unit, fx)

@@ -69,3 +69,17 @@ func TestEmptyDiskNeverWins_I2(t *testing.T) {
 		t.Errorf("c1 has the versions %v after %+v", b.get("c1").Versions, all)
 	}
 }
+
+// A former holder returns, and the winning branch arrives before its core hears of the saved term.
+func TestBeatenTermDoesNotBeginAgain_I8(t *testing.T) {
+	b := inTerm(t, 5)
+	b.step(Authorities{Unit: "c1"}) // as after a restart
+	ev := wonBy(6)
+	ev.Changeset.Known[b.cfg.Self] = b.Seq()
+	ev.Changeset.Units[0].Divergences = []signature.Divergence{{Actor: other, Unreachable: b.cfg.Self.Node, Seq: 9, Announced: 9, Epoch: 6}}
+	b.step(ev)
+	b.step(Authorities{Unit: "c1", Is: Author, Held: true, Epoch: 5})
+	if !b.HasLost("c1") {
+		t.Errorf("c1 is blocked by %q", b.SplitBlocks("c1"))
+	}
+}
