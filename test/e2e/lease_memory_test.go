@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -103,7 +102,12 @@ func TestRefilledHolderGetsTheLastPoint_I9(t *testing.T) {
 // replaceDisk leaves an empty tree on a node, and removes its index as the manual says.
 func (o *operator) replaceDisk(n *cluster.Node) {
 	o.log(n, "disk replaced")
-	must(o.t, errors.Join(os.RemoveAll(n.Path("c1")), os.RemoveAll(n.Path(".clsync")), os.Remove(filepath.Join(n.State(), "trees", "data", index.FileName))))
+	entries, err := os.ReadDir(n.Tree())
+	must(o.t, err)
+	for _, e := range entries {
+		must(o.t, os.RemoveAll(n.Path(e.Name())))
+	}
+	must(o.t, os.Remove(filepath.Join(n.State(), "trees", "data", index.FileName)))
 	o.snapshots = slices.DeleteFunc(o.snapshots, func(s takenSnapshot) bool { return s.on == n })
 }
 

@@ -25,8 +25,12 @@ var (
 func TestRandomOperator_I2_I9(t *testing.T) {
 	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
 		o := newOperator(t, seed)
-		o.play([]func(){o.handOver, o.move, o.editAndMove, o.checkpoint, o.snapshot, o.rollBack, o.restart, o.standbyAway, o.reboot, o.death, o.rollingFailure, o.standbyCutOff, o.holderCutOff, o.outage})
+		o.play(o.commonSteps())
 	})
+}
+
+func (o *operator) commonSteps() []func() {
+	return []func(){o.handOver, o.move, o.editAndMove, o.checkpoint, o.snapshot, o.rollBack, o.restart, o.standbyAway, o.reboot, o.death, o.rollingFailure, o.standbyCutOff, o.holderCutOff, o.outage}
 }
 
 func eachOperatorSeed(t *testing.T, test func(t *testing.T, seed uint64)) {
@@ -119,7 +123,7 @@ func (o *operator) expectLatest(n *cluster.Node) {
 func (o *operator) run(n *cluster.Node, verb string, args ...string) string {
 	o.t.Helper()
 	o.log(n, verb, args)
-	out, err := n.Clsync(append([]string{"units", verb, "c1"}, args...)...)
+	out, err := n.Clsync(append([]string{"units", verb, o.name}, args...)...)
 	o.log(n, out)
 	must(o.t, err)
 	return out

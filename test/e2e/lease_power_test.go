@@ -15,12 +15,28 @@ import (
 // The same as TestRandomOperator, but servers lose their power, and with it what they have not synced.
 func TestRandomPowerCuts_I9_I10(t *testing.T) {
 	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
-		fs := []cluster.FS{cluster.Ext4, cluster.XFS}[seed/8%2]
-		o := newOperatorOf(t, seed, cluster.Options{Nodes: 3, Observers: int(seed % 2), FS: fs, DiskSize: 400 << 20, StateOnDisk: true}, "")
-		o.play([]func(){o.handOver, o.move, o.checkpoint, o.snapshot, o.rollBack, o.standbyLosesPower, o.standbyLosesPower,
-			o.holderLosesPower, o.holderReturnsWithPower, o.blackout, o.blackoutWithoutHolder, o.standbyLosesIndex, o.standbyIsFull, o.holderLosesIndex, o.holderLosesDisk,
-			o.standbyLosesDisk, o.deadHolderLosesDisk, func() { o.rebootWithoutIndex() }, o.holderCutOff, o.restart})
+		o := newOperatorWithDisks(t, seed, "")
+		o.play(o.diskSteps())
 	})
+}
+
+// A container on a file system of its own is a whole tree. Its root has no record, and cannot be exchanged.
+func TestRandomWholeTree_I9_I10(t *testing.T) {
+	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
+		o := newOperatorWithDisks(t, seed, wholeTree)
+		o.play(append(o.commonSteps(), o.diskSteps()...))
+	})
+}
+
+func newOperatorWithDisks(t *testing.T, seed uint64, tree string) *operator {
+	fs := []cluster.FS{cluster.Ext4, cluster.XFS}[seed/8%2]
+	return newOperatorOf(t, seed, cluster.Options{Nodes: 3, Observers: int(seed % 2), FS: fs, DiskSize: 400 << 20, StateOnDisk: true}, tree)
+}
+
+func (o *operator) diskSteps() []func() {
+	return []func(){o.handOver, o.move, o.checkpoint, o.snapshot, o.rollBack, o.standbyLosesPower, o.standbyLosesPower,
+		o.holderLosesPower, o.holderReturnsWithPower, o.blackout, o.blackoutWithoutHolder, o.standbyLosesIndex, o.standbyIsFull, o.holderLosesIndex, o.holderLosesDisk,
+		o.standbyLosesDisk, o.deadHolderLosesDisk, func() { o.rebootWithoutIndex() }, o.holderCutOff, o.restart}
 }
 
 // The unit is changed while each new index is filled.
@@ -163,7 +179,7 @@ func (o *operator) standbyIsFull() {
 		o.holderLosesPower()
 	}
 	o.Until("a checkpoint is made", wait, func() string {
-		if out, err := o.holder.Clsync("units", "checkpoint", "c1"); err != nil {
+		if out, err := o.holder.Clsync("units", "checkpoint", o.name); err != nil {
 			o.log(o.holder, err)
 			return out + err.Error()
 		}

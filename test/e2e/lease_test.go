@@ -16,11 +16,14 @@ import (
 
 const leaseTTL = 4 * time.Second
 
+const wholeTree = `unit = "."`
+
 // A leased cluster has one unit, c1, with hooks that keep in a folder what "runs".
 type leased struct {
 	*cluster.Cluster
 	t     *testing.T
 	state string // folder of what "runs", and of what the hooks were told
+	name  string // of the unit: c1, or "." for the whole tree
 }
 
 func newLeased(t *testing.T, nodes, observers int, tree string) *leased {
@@ -38,7 +41,12 @@ func newLeased(t *testing.T, nodes, observers int, tree string) *leased {
 func newLeasedOf(t *testing.T, o cluster.Options, voters []string, tree string) *leased {
 	t.Helper()
 	dir := t.TempDir()
-	l := &leased{t: t, state: filepath.Join(dir, "state")}
+	l := &leased{t: t, state: filepath.Join(dir, "state"), name: "c1"}
+	if strings.Contains(tree, wholeTree) {
+		l.name = "."
+	} else {
+		tree += "\nunit = \"*\""
+	}
 	hooks := filepath.Join(dir, "hooks")
 	must(t, errors.Join(os.Mkdir(l.state, 0o700), os.Mkdir(hooks, 0o700)))
 	at := l.state + "/$CLSYNC_NODE"
@@ -62,7 +70,7 @@ func newLeasedOf(t *testing.T, o cluster.Options, voters []string, tree string) 
 	if !strings.Contains(tree, "point_interval") && !o.Stopped { // which may be started as the first release
 		tree += "\npoint_interval = \"500ms\""
 	}
-	o.TreeConfig = fmt.Sprintf("\nunit = \"*\"\nhooks = %q\n%s\n", hooks, tree)
+	o.TreeConfig = fmt.Sprintf("\nhooks = %q\n%s\n", hooks, tree)
 	o.Shipped = true // terms of seconds
 	l.Cluster = cluster.New(t, o)
 	return l

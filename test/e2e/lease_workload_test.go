@@ -45,7 +45,7 @@ func (w *workload) log(n *cluster.Node, what ...any) {
 }
 
 func (w *workload) scan(n *cluster.Node) compare.Tree {
-	s, err := compare.Scan(n.Path("c1"), compare.Contents)
+	s, err := compare.Scan(n.Path(w.name), compare.Contents)
 	must(w.t, err)
 	return s
 }
@@ -93,7 +93,10 @@ func (w *workload) content() []byte {
 
 func (w *workload) change(n *cluster.Node) {
 	var folders, files []string
-	must(w.t, filepath.WalkDir(n.Path("c1"), func(p string, e fs.DirEntry, err error) error {
+	must(w.t, filepath.WalkDir(n.Path(w.name), func(p string, e fs.DirEntry, err error) error {
+		if p == n.Path(compare.Private) {
+			return fs.SkipDir
+		}
 		if err == nil && e.IsDir() {
 			folders = append(folders, p)
 		} else if err == nil && e.Type().IsRegular() {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -269,6 +270,23 @@ func TestSwapRoot_I9_I10(t *testing.T) { swapRootInterrupted(t, 6) }
 func TestSwapRootWithoutFlags_I9_I10(t *testing.T) {
 	without(t)
 	swapRootInterrupted(t, 9) // three names are parked
+}
+
+func TestSwapRootKeepsFolderTimes_I9(t *testing.T) {
+	onEach(t, false, func(t *testing.T, b *bench) {
+		ours, theirs := time.Unix(1e9, 0), folderOf("both")
+		must(t, errors.Join(os.Mkdir(b.at("both"), 0o755), os.Chtimes(b.at("both"), ours, ours)))
+		_, err := b.tree.Swap(t.Context(), Swap{Keep: "unit-1", Items: []SwapItem{theirs}})
+		must(t, err)
+		kept, err := b.tree.Conflicts("")
+		must(t, err)
+		for path, want := range map[string]time.Time{b.at("both"): time.Unix(0, theirs.Target.MTime), filepath.Join(kept[0].File, "both"): ours} {
+			fi, err := os.Stat(path)
+			if must(t, err); !fi.ModTime().Equal(want) {
+				t.Errorf("%s has the time %v, not %v", path, fi.ModTime(), want)
+			}
+		}
+	})
 }
 
 // killAt runs f up to the first failpoint that when accepts.

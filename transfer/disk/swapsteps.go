@@ -66,12 +66,14 @@ func (t *Tree) endSteps(entry *os.File, names []string) ([]string, error) {
 
 // exchangeEntry exchanges root/name with aside/name in a swap of the root. If it has to park the old one, unpark finishes that.
 func (t *Tree) exchangeEntry(entry, aside, root *os.File, name string) error {
+	coming, _ := inspect.StatAt(aside, name) // if one is absent, the exchange says so
+	going, _ := inspect.StatAt(root, name)
 	// Not by renameOver: after a crash, its temporary link would be in the way.
 	err := t.whileWritable(func() error {
 		return renameat2(int(aside.Fd()), name, int(root.Fd()), name, unix.RENAME_EXCHANGE)
 	}, spot{aside, "."}, spot{root, "."}, spot{aside, name}, spot{root, name})
 	if err == nil {
-		return nil
+		return errors.Join(keepFolderTime(root, name, coming), keepFolderTime(aside, name, going))
 	} else if !lacksFlags(err) {
 		return &os.PathError{Op: "exchange", Path: signature.Quote(name), Err: err}
 	}
@@ -85,6 +87,15 @@ func (t *Tree) exchangeEntry(entry, aside, root *os.File, name string) error {
 	}
 	failpoint("parked", "")
 	return t.move(aside, name, root, name, unix.RENAME_NOREPLACE)
+}
+
+// keepFolderTime gives an exchanged folder its mtime back, which XFS changes.
+func keepFolderTime(dir *os.File, name string, was signature.Stat) error {
+	now, err := inspect.StatAt(dir, name)
+	if err != nil || now.Ino != was.Ino || now.MTime == was.MTime {
+		return err
+	}
+	return setFolderTimeAt(dir, name, signature.Signature{Type: signature.TypeOf(was.Mode), Metadata: signature.Metadata{MTime: was.MTime}})
 }
 
 // unpark moves the parked entries of the root to the others that were displaced.
