@@ -16,13 +16,12 @@ type unitSet struct {
 	crowded        bool                  // maxUnits was reached, and that was reported
 	anyAlone       bool                  // a divergence may be alone
 	newIndex       bool                  // it knew nothing of the disk at the start
-	claimed        map[string]bool       // since the start, if newIndex
 	leases         map[string]unitLease  // as the owner has told; not durable
 	blockedByOwner map[string]string     // the reasons of the last BlockUnits
 }
 
 func newUnitSet(c *Core, s Start) *unitSet {
-	us := &unitSet{Core: c, anyAlone: true, newIndex: s.Unscanned, claimed: map[string]bool{}, splits: map[string]*splitUnit{}, leases: map[string]unitLease{}}
+	us := &unitSet{Core: c, anyAlone: true, newIndex: s.Unscanned, splits: map[string]*splitUnit{}, leases: map[string]unitLease{}}
 	for _, r := range s.Units {
 		u := us.ensure(r.Name)
 		u.load(r)

@@ -43,6 +43,7 @@ type unitLease struct {
 	asked     bool // Effects.FindAuthority is not answered yet
 	held      bool // by this node
 	live      bool // as in Authorities
+	claimed   bool // since the start, so its term is no saved one
 	term      term // zero unless held
 }
 
@@ -105,15 +106,15 @@ func (us *unitSet) isBeaten(ev Authorities) bool {
 
 // noteClaim notes that the next term of a unit is no term from before the start.
 func (us *unitSet) noteClaim(name string) {
-	if us.newIndex {
-		us.claimed[name] = true
-	}
+	l := us.leases[name]
+	l.claimed = true
+	us.leases[name] = l
 }
 
 // setAuthority notes who holds a unit, and inspects the changes again that waited for that.
 func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 	was, held := us.heldTerm(ev.Unit)
-	l := unitLease{authority: ev.Is, held: ev.Held, live: ev.Live}
+	l := unitLease{authority: ev.Is, held: ev.Held, live: ev.Live, claimed: us.leases[ev.Unit].claimed}
 	if ev.Held {
 		l.term = us.termOf(ev, was, held)
 	}
@@ -121,7 +122,7 @@ func (us *unitSet) setAuthority(now time.Time, ev Authorities, fx *Effects) {
 	us.recorder.reviewDue = us.recorder.reviewDue || ev.Is == AuthorityUnknown
 	if ev.Held && ev.Epoch > 0 && (!held || was.epoch == 0) && !us.begun(ev.Unit, ev.Epoch) && !us.isBeaten(ev) { // also if a crash interrupted the claim
 		us.beginTerm(ev.Unit, l.term, fx)
-		if !us.newIndex || us.claimed[ev.Unit] { // otherwise paths are pending because the index has forgotten them: see reclaim
+		if !us.newIndex || l.claimed { // otherwise paths are pending because the index has forgotten them: see reclaim
 			us.splitFromPending(now, ev.Unit, fx)
 		}
 		us.points.takeRun(now, ev.Unit, fx)

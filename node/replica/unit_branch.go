@@ -16,7 +16,8 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 		us.noticeBlocked(u, before, fx)
 		return
 	}
-	if us.cedeVerdict(now, u, fx) {
+	if us.lacksUnit(u.name, records) && us.cedeVerdict(now, u, fx) {
+		us.noticeBlocked(u, before, fx)
 		return
 	}
 	if f := us.points.all[u.name]; f.guarded() && !f.Run.Running { // its node may have lost them
@@ -67,22 +68,6 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 	us.links.relink(u.name)
 	us.inspector.scan(unitFolder(u.name))
 	us.noticeBlocked(u, before, fx)
-}
-
-// cedeVerdict lets another party win if this node has won by a variant that went with its disk. The empty branch would
-// take the unit from all nodes.
-func (us *unitSet) cedeVerdict(now time.Time, u *splitUnit, fx *Effects) bool {
-	r := us.get(unitFolder(u.name))
-	if !us.newIndex || us.claimed[u.name] || !isLive(r) || !r.Applied.Version.Dot.IsZero() || !us.absent(u.name) {
-		return false
-	}
-	i := slices.IndexFunc(u.split.Parties, func(p signature.Party) bool {
-		return p.Actor.Node != us.cfg.Self.Node && !us.peers.removed[p.Actor.Node]
-	})
-	if i >= 0 {
-		us.decided(now, Decided{Unit: u.name, Case: caseOfUnit(u), Winner: u.split.Parties[i].Actor.Node, Why: "the variant that had won is gone with its disk"}, fx)
-	}
-	return i >= 0
 }
 
 // recordLinks gives new versions to the names of each inode whose links are not those of the applied versions. A link may

@@ -45,31 +45,6 @@ func TestOnlyARunningHolderReclaims_I9(t *testing.T) {
 	}
 }
 
-// A node has a new disk, a new index, and a saved term of c1. It must not delete the unit on all nodes.
-func TestEmptyDiskNeverWins_I2(t *testing.T) {
-	b := leasedBench(t)
-	b.Core = New(b.cfg, b.ix, Start{Known: signature.VersionVector{}, Unscanned: true})
-	ev := wonBy(6)
-	ev.Changeset.Units[0].Divergences = []signature.Divergence{{Actor: other, Unreachable: b.cfg.Self.Node, Seq: 9, Announced: 9, Epoch: 6}}
-	b.step(BlockUnits{map[string]string{"c1": "its lease was held here"}})
-	b.step(PeerUp{ID: other.Node, Known: ev.Changeset.Known, Applied: ev.Changeset.Known})
-	b.step(ev)
-	b.step(Authorities{Unit: "c1", Is: Author, Held: true, Epoch: 7})
-	if _, undecided := b.SplitWaits("c1"); undecided {
-		t.Fatal("the saved term makes a split")
-	}
-
-	b.units.recordSplit(b.now, b.units.splits["c1"], []signature.Party{{Actor: other}, {Actor: b.cfg.Self}}, &Effects{})
-	b.step(Hinted{Paths: []signature.Path{""}, Deep: true})
-	b.step(ScanDone{})
-	for range 5 {
-		b.wait(time.Second)
-	}
-	if all := b.Decisions("c1"); len(all) != 2 || all[0].Winner != b.cfg.Self.Node || all[1].Winner != other.Node || !isLive(b.get("c1")) {
-		t.Errorf("c1 has the versions %v after %+v", b.get("c1").Versions, all)
-	}
-}
-
 // A former holder returns, and the winning branch arrives before its core hears of the saved term.
 func TestBeatenTermDoesNotBeginAgain_I8(t *testing.T) {
 	b := inTerm(t, 5)

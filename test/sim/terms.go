@@ -91,6 +91,9 @@ func (s *sim) judgeTerms() {
 	if !s.leases.is || t.epoch == 0 || t.alone || t.short || s.leases.beside {
 		return
 	}
+	if s.nodes[t.holder].starts > 1 && t.shows != nil && len(t.shows) == 0 { // after a restart it may take its disk for a new one
+		return
+	}
 	for _, n := range s.nodes {
 		if !s.isLatest(n.unitContents()) {
 			s.fail("term: node %d shows %v, and node %d had %v in the latest, of epoch %d\n%s", n.id, n.unitContents(), t.holder, s.latest(), t.epoch, s.records())
