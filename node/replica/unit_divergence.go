@@ -154,7 +154,7 @@ func (us *unitSet) pruneDivergences(front signature.VersionVector) {
 			continue // they say who held the unit last
 		}
 		latest := u.latestTerm()
-		if latest > 0 && !isLive(us.get(unitFolder(name))) {
+		if latest > 0 && name != wholeTree && !isLive(us.get(unitFolder(name))) {
 			latest = 0 // the unit was deleted
 		}
 		for k, m := range u.divergences {

@@ -143,6 +143,21 @@ func TestTermOfASplitIsNotForgotten_I8(t *testing.T) {
 	}
 }
 
+// A former holder may find a late change only after all have applied the start of the next term.
+func TestLatestTermIsNotForgotten_I9(t *testing.T) {
+	for _, name := range []string{"c1", wholeTree} {
+		b := inTerm(t, 5)
+		if name == wholeTree {
+			b.cfg.Unit = func(signature.Path) (string, bool) { return wholeTree, true }
+			b.step(TermBegun{Unit: name, Epoch: 5})
+		}
+		b.units.pruneDivergences(b.Known())
+		if len(b.UnitState(name).Divergences) == 0 {
+			t.Errorf("the term of %s is forgotten", name)
+		}
+	}
+}
+
 // A term also begins if a crash interrupted its claim, and the core only hears that it is held.
 func TestTermHeldBegins_I9(t *testing.T) {
 	b := leasedBench(t)
