@@ -292,11 +292,14 @@ func (pt *pointSet) startFromPoint(now time.Time, u *pointUnit, fx *Effects) {
 	if split, _ := pt.SplitWaits(name); len(base) == 0 && split == "" {
 		return
 	}
+	s := pt.units.ensure(name)
+	t, _ := pt.units.heldTerm(name)
 	parties := []signature.Party{{Actor: pt.cfg.Self, Base: pt.seq}}
 	for a, seq := range base {
-		parties = append(parties, signature.Party{Actor: a, Base: seq})
+		if t.epoch == 0 || t.alone || s.hasDiverged(a) { // a branch ends divergences, and a party without one keeps terms from deciding
+			parties = append(parties, signature.Party{Actor: a, Base: seq})
+		}
 	}
-	s := pt.units.ensure(name)
 	before := s.whyBlocked()
 	pt.units.recordSplit(now, s, parties, fx)
 	pt.units.noticeBlocked(s, before, fx)

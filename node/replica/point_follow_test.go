@@ -316,3 +316,18 @@ func TestLateRefusalOfADeletedFileDoesNotCount_I12(t *testing.T) {
 		t.Errorf("stuck: %v", f.Stuck(9))
 	}
 }
+
+// The holder has rebooted and won a split, and dies before its variant has landed here. The branch has ended the divergences
+// of its earlier actor. With that one as a party the policy would decide, and wait for the dead node.
+func TestTakeoverIsDecidedByItsTerm_I9(t *testing.T) {
+	f := newIdleCopy()
+	f.cfg.Leased = true
+	f.change("a")
+	f.do(PeerDown{ID: benchPeer.Node})
+	f.do(PausePoints{Unit: wholeTree, On: true})
+	f.do(TermBegun{Unit: wholeTree, Epoch: 7})
+	f.wait(splitWait)
+	if ds := f.Decisions(wholeTree); len(ds) != 1 || ds[0].Winner != benchSelf.Node {
+		t.Errorf("%q after %+v", f.SplitBlocks(wholeTree), ds)
+	}
+}

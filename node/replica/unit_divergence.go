@@ -84,6 +84,15 @@ func (u *splitUnit) diverge(k divergenceKey, m divergence) {
 	}
 }
 
+func (u *splitUnit) hasDiverged(a signature.Actor) bool {
+	for k := range u.divergences {
+		if k.actor == a {
+			return true
+		}
+	}
+	return false
+}
+
 // mergeDivergences merges what a peer reports. The later report says whether a divergence is alone. Of two that are
 // equally late, one has seen that end.
 func (us *unitSet) mergeDivergences(u *splitUnit, all []signature.Divergence) {
