@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -9,6 +10,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/test/cluster"
@@ -67,6 +70,7 @@ type operator struct {
 	servers   []*cluster.Node
 	holder    *cluster.Node  // or the last one
 	states    []compare.Tree // of the unit, since all servers were known to have one
+	loose     []compare.Kind // what the copies need not have in common
 	snapshots []takenSnapshot
 	taken     int       // snapshots, also those that are gone
 	restarted time.Time // a daemon, lately
@@ -87,12 +91,24 @@ func newOperatorOf(t *testing.T, seed uint64, options cluster.Options, tree stri
 	tree += fmt.Sprintf("\nlease = true\npoint_interval = %q", []string{"500ms", "30s"}[seed/4%2])
 	l := newLeasedOf(t, options, []string{"a", "b", "c"}[:options.Nodes], tree)
 	o := &operator{workload: newWorkload(l, rand.New(rand.NewPCG(seed, 0))), servers: l.Nodes[:options.Nodes-options.Observers]}
+	t.Cleanup(o.logStatus)
 	l.begin(o.servers...)
 	l.vote()
 	o.states = []compare.Tree{o.scan(l.Nodes[0])}
 	o.start(l.Nodes[0])
 	o.checkpoint()
 	return o
+}
+
+func (o *operator) logStatus() {
+	for _, n := range o.servers {
+		if o.t.Failed() && n.Running() {
+			out, err := n.Clsync("status")
+			o.log(n, out, err)
+			out, err = n.Clsync("verify")
+			o.log(n, out, err)
+		}
+	}
 }
 
 // play takes 20 of the steps at random, with some work before each.
@@ -102,7 +118,7 @@ func (o *operator) play(steps []func()) {
 		pick(o.rnd, steps)()
 	}
 	o.stop()
-	o.WaitIdentical(wait)
+	o.WaitIdenticalBut(wait, o.loose...)
 	o.expectLatest(o.holder)
 }
 
@@ -112,9 +128,13 @@ func (o *operator) standby() *cluster.Node {
 
 func (o *operator) latest() compare.Tree { return o.states[len(o.states)-1] }
 
+func (o *operator) diff(a, b compare.Tree) []compare.Difference {
+	return compare.Without(compare.Diff(a, b), o.loose...)
+}
+
 func (o *operator) expectLatest(n *cluster.Node) {
 	o.t.Helper()
-	if ds := compare.Diff(o.latest(), o.scan(n)); len(ds) > 0 {
+	if ds := o.diff(o.latest(), o.scan(n)); len(ds) > 0 {
 		o.t.Fatalf("%s does not have the latest state: %v", n.Name, ds)
 	}
 }
@@ -322,6 +342,9 @@ func (o *operator) outage() {
 
 // takeOver starts the unit on a standby, without its holder.
 func (o *operator) takeOver(flags ...string) {
+	root, err := os.Open(o.holder.Tree())
+	must(o.t, err)
+	must(o.t, errors.Join(unix.Syncfs(int(root.Fd())), root.Close())) // a later claim may start from that disk, also after a power cut
 	o.expectKnown(o.take(o.standby(), append(flags, "--outdated")...)) // it may not have followed since its own death
 	o.work()
 }
@@ -330,10 +353,10 @@ func (o *operator) takeOver(flags ...string) {
 func (o *operator) expectKnown(c control.Claimed) {
 	o.t.Helper()
 	got := o.scan(o.holder)
-	known := slices.ContainsFunc(o.states, func(s compare.Tree) bool { return len(compare.Diff(s, got)) == 0 })
+	known := slices.ContainsFunc(o.states, func(s compare.Tree) bool { return len(o.diff(s, got)) == 0 })
 	if !known && (c.Point == nil || c.Point.Consistent) {
 		for i, s := range o.states {
-			o.t.Log(i, compare.Diff(s, got))
+			o.t.Log(i, o.diff(s, got))
 		}
 		o.t.Fatalf("%s starts from a state that the unit never had, or from one before the last checkpoint", o.holder.Name)
 	}

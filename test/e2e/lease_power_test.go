@@ -33,10 +33,14 @@ func newOperatorWithDisks(t *testing.T, seed uint64, tree string) *operator {
 	return newOperatorOf(t, seed, cluster.Options{Nodes: 3, Observers: int(seed % 2), FS: fs, DiskSize: 400 << 20, StateOnDisk: true}, tree)
 }
 
-func (o *operator) diskSteps() []func() {
+func (o *operator) powerSteps() []func() {
 	return []func(){o.handOver, o.move, o.checkpoint, o.snapshot, o.rollBack, o.standbyLosesPower, o.standbyLosesPower,
-		o.holderLosesPower, o.holderReturnsWithPower, o.blackout, o.blackoutWithoutHolder, o.standbyLosesIndex, o.standbyIsFull, o.holderLosesIndex, o.holderLosesDisk,
-		o.standbyLosesDisk, o.deadHolderLosesDisk, func() { o.rebootWithoutIndex() }, o.holderCutOff, o.restart}
+		o.holderLosesPower, o.holderReturnsWithPower, o.blackout, o.blackoutWithoutHolder, o.standbyLosesIndex, o.standbyIsFull, o.holderLosesIndex,
+		func() { o.rebootWithoutIndex() }, o.holderCutOff, o.restart}
+}
+
+func (o *operator) diskSteps() []func() {
+	return append(o.powerSteps(), o.holderLosesDisk, o.standbyLosesDisk, o.deadHolderLosesDisk)
 }
 
 // The unit is changed while each new index is filled.
@@ -135,7 +139,7 @@ func (o *operator) holderLosesDisk() {
 	dead := o.crash()
 	o.replaceDisk(dead)
 	o.up(dead)
-	o.WaitIdentical(wait)
+	o.WaitIdenticalBut(wait, o.loose...)
 	o.expectKnown(o.take(pick(o.rnd, o.servers)))
 }
 

@@ -16,14 +16,19 @@ import (
 
 const leaseTTL = 4 * time.Second
 
-const wholeTree = `unit = "."`
+// Layouts other than the usual one, in which each top folder is a unit.
+const (
+	wholeTree = `unit = "."`
+	nested    = `unit = "lxc/*"`
+)
 
 // A leased cluster has one unit, c1, with hooks that keep in a folder what "runs".
 type leased struct {
 	*cluster.Cluster
 	t     *testing.T
 	state string // folder of what "runs", and of what the hooks were told
-	name  string // of the unit: c1, or "." for the whole tree
+	name  string // of the unit
+	dir   string // in which its first file lies
 }
 
 func newLeased(t *testing.T, nodes, observers int, tree string) *leased {
@@ -41,10 +46,13 @@ func newLeased(t *testing.T, nodes, observers int, tree string) *leased {
 func newLeasedOf(t *testing.T, o cluster.Options, voters []string, tree string) *leased {
 	t.Helper()
 	dir := t.TempDir()
-	l := &leased{t: t, state: filepath.Join(dir, "state"), name: "c1"}
-	if strings.Contains(tree, wholeTree) {
+	l := &leased{t: t, state: filepath.Join(dir, "state"), name: "c1", dir: "c1"}
+	switch {
+	case strings.Contains(tree, wholeTree):
 		l.name = "."
-	} else {
+	case strings.Contains(tree, nested):
+		l.name, l.dir = "lxc/c1", "lxc/c1"
+	default:
 		tree += "\nunit = \"*\""
 	}
 	hooks := filepath.Join(dir, "hooks")
@@ -95,8 +103,8 @@ func (l *leased) vote() {
 // begin makes c1 on the first of these nodes, and waits until all have it.
 func (l *leased) begin(nodes ...*cluster.Node) {
 	l.t.Helper()
-	must(l.t, os.Mkdir(nodes[0].Path("c1"), 0o755))
-	write(l.t, nodes[0].Path("c1", "file"), "1\n")
+	must(l.t, os.MkdirAll(nodes[0].Path(l.dir), 0o755))
+	write(l.t, nodes[0].Path(l.dir, "file"), "1\n")
 	for _, n := range nodes {
 		l.appears(n, "file", "1\n")
 	}
@@ -106,7 +114,7 @@ func (l *leased) begin(nodes ...*cluster.Node) {
 func (l *leased) appears(n *cluster.Node, name, content string) {
 	l.t.Helper()
 	l.Until(name+" on "+n.Name, wait, func() string {
-		b, err := os.ReadFile(n.Path("c1", name))
+		b, err := os.ReadFile(n.Path(l.dir, name))
 		if err != nil || string(b) != content {
 			return fmt.Sprintf("%q, %v", b, err)
 		}

@@ -20,7 +20,8 @@ import (
 type workload struct {
 	*leased
 	rnd   *rand.Rand
-	count int // makes contents unique
+	count int  // makes contents unique
+	rich  bool // half of the changes are those of changeRarely
 }
 
 func newWorkload(l *leased, rnd *rand.Rand) *workload {
@@ -104,6 +105,10 @@ func (w *workload) change(n *cluster.Node) {
 		}
 		return err
 	}))
+	if w.rich && len(files) > 0 && w.rnd.IntN(2) == 0 {
+		w.changeRarely(n, folders, files)
+		return
+	}
 	kind := pick(w.rnd, []string{"create", "create", "mkdir", "mkdir", "remove", "symlink", "link", "rename", "rename", "append", "overwrite", "chmod"})
 	from, to := "", filepath.Join(pick(w.rnd, folders), pick(w.rnd, []string{"p", "q", "r", "s"}))
 	switch {
