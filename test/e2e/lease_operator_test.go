@@ -71,6 +71,7 @@ type operator struct {
 	holder    *cluster.Node  // or the last one
 	states    []compare.Tree // of the unit, since all servers were known to have one
 	loose     []compare.Kind // what the copies need not have in common
+	neighbour *operator      // of a second unit, if there is one
 	snapshots []takenSnapshot
 	taken     int       // snapshots, also those that are gone
 	restarted time.Time // a daemon, lately
@@ -142,7 +143,7 @@ func (o *operator) expectLatest(n *cluster.Node) {
 // run gives a command that must succeed.
 func (o *operator) run(n *cluster.Node, verb string, args ...string) string {
 	o.t.Helper()
-	o.log(n, verb, args)
+	o.log(n, verb, o.name, args)
 	out, err := n.Clsync(append([]string{"units", verb, o.name}, args...)...)
 	o.log(n, out)
 	must(o.t, err)
@@ -238,7 +239,9 @@ func (o *operator) up(n *cluster.Node) {
 	o.log(n, "daemon started")
 	n.Start()
 	o.WaitConnected(wait)
-	o.restarted = time.Now()
+	if o.restarted = time.Now(); o.neighbour != nil {
+		o.neighbour.restarted = o.restarted
+	}
 }
 
 func (o *operator) restart() {
@@ -344,7 +347,7 @@ func (o *operator) outage() {
 func (o *operator) takeOver(flags ...string) {
 	root, err := os.Open(o.holder.Tree())
 	must(o.t, err)
-	must(o.t, errors.Join(unix.Syncfs(int(root.Fd())), root.Close())) // a later claim may start from that disk, also after a power cut
+	must(o.t, errors.Join(unix.Syncfs(int(root.Fd())), root.Close()))  // a later claim may start from that disk, also after a power cut
 	o.expectKnown(o.take(o.standby(), append(flags, "--outdated")...)) // it may not have followed since its own death
 	o.work()
 }

@@ -61,9 +61,11 @@ func (o *operator) cutPower(nodes ...*cluster.Node) {
 	for _, n := range nodes {
 		n.Repower()
 	}
-	if slices.Contains(nodes, o.holder) {
-		o.end(o.holder)
-		o.states = append(o.states, o.scan(o.holder))
+	for _, o := range []*operator{o, o.neighbour} {
+		if o != nil && slices.Contains(nodes, o.holder) {
+			o.end(o.holder)
+			o.states = append(o.states, o.scan(o.holder))
+		}
 	}
 }
 

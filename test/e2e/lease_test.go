@@ -209,7 +209,7 @@ type leaseState struct {
 
 func (l *leased) lease(n *cluster.Node) leaseState {
 	l.t.Helper()
-	out, err := n.Clsync("units", "show", "c1", "--json")
+	out, err := n.Clsync("units", "show", l.name, "--json")
 	must(l.t, err)
 	var u struct {
 		Lease leaseState `json:"lease"`
