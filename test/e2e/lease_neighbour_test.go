@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/clsync/clsync/test/cluster"
 	"github.com/clsync/clsync/test/compare"
 )
 
@@ -52,12 +53,18 @@ func (o *operator) addNeighbour(name string) *operator {
 	return o.neighbour
 }
 
+// hasFreshLease reports whether a node has just renewed the lease, so that it is not about to end the unit.
+func (o *operator) hasFreshLease(n *cluster.Node) bool {
+	s := o.lease(n)
+	return s.Here && s.Left > operatorTTL.Seconds()*2/3
+}
+
 // resume starts the unit again if it has ended with its server or its lease.
 func (o *operator) resume() {
 	o.WaitConnected(wait)
 	ended := false
 	o.Until(o.name+" has its lease or has ended", wait, func() string {
-		if ended = o.noted(o.holder, "runs").IsZero(); ended || o.lease(o.holder).Left > operatorTTL.Seconds()*2/3 {
+		if ended = o.noted(o.holder, "runs").IsZero(); ended || o.hasFreshLease(o.holder) {
 			return ""
 		}
 		return "neither"

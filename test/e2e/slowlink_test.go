@@ -16,8 +16,10 @@ import (
 )
 
 // throttle limits what the first node sends.
-func throttle(t *testing.T, c *cluster.Cluster, rate string) {
-	command(t, "nsenter", "--net="+c.Net.Namespace(0), "tc", "qdisc", "replace", "dev", "eth0", "root", "tbf", "rate", rate, "burst", "256kbit", "latency", "50ms")
+func throttle(t *testing.T, c *cluster.Cluster, rate string) { throttleNode(t, c, 0, rate) }
+
+func throttleNode(t *testing.T, c *cluster.Cluster, i int, rate string) {
+	command(t, "nsenter", "--net="+c.Net.Namespace(i), "tc", "qdisc", "replace", "dev", "eth0", "root", "tbf", "rate", rate, "burst", "256kbit", "latency", "50ms")
 }
 
 // writeAtOnce writes files of that many random bytes, which the node finds together.
