@@ -163,7 +163,7 @@ func conflictsRestore(a *app) *cobra.Command {
 			}
 			where = path.Join(dir, escaped)
 		} else {
-			as, err := inTree(c.Context(), client, k.Tree, as)
+			as, err := inTree(c.Context(), client, &k.Tree, as)
 			if err != nil {
 				return err
 			}

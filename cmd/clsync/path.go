@@ -10,9 +10,9 @@ import (
 )
 
 // inTree turns a path typed by a user into one relative to the tree's root; "." is the root. It
-// accepts absolute paths and trailing slashes, as shell completion gives them. If tree is empty, any
-// tree may match.
-func inTree(ctx context.Context, client *control.Client, tree, arg string) (string, error) {
+// accepts absolute paths and trailing slashes, as shell completion gives them. If *tree is empty, any
+// tree may match an absolute path, and *tree becomes its name.
+func inTree(ctx context.Context, client *control.Client, tree *string, arg string) (string, error) {
 	if arg == "" {
 		return "", nil
 	}
@@ -24,7 +24,7 @@ func inTree(ctx context.Context, client *control.Client, tree, arg string) (stri
 		return "", err
 	}
 	for _, t := range s.Trees {
-		if tree != "" && t.Name != tree {
+		if *tree != "" && t.Name != *tree {
 			continue
 		}
 		root, err := control.Unescape(t.Path)
@@ -32,6 +32,7 @@ func inTree(ctx context.Context, client *control.Client, tree, arg string) (stri
 			return "", err
 		}
 		if rest, ok := beneath(root, arg); ok {
+			*tree = t.Name
 			return rest, nil
 		}
 	}

@@ -20,7 +20,7 @@ func repairCommand(a *app) *cobra.Command {
 			"conflicts list.",
 		Args: usageArgs(cobra.ExactArgs(2)),
 		RunE: a.withClient(func(c *cobra.Command, client *control.Client, args []string) error {
-			path, err := inTree(c.Context(), client, args[0], args[1])
+			path, err := inTree(c.Context(), client, &args[0], args[1])
 			if err != nil {
 				return err
 			}

@@ -93,7 +93,7 @@ func runText(r control.UnitRun) string {
 func (a *app) withUnit(tree *string, do func(*cobra.Command, *control.Client, []string) error) func(*cobra.Command, []string) error {
 	return a.withClient(func(c *cobra.Command, client *control.Client, args []string) (err error) {
 		args = slices.Clone(args)
-		if args[0], err = inTree(c.Context(), client, *tree, args[0]); err != nil {
+		if args[0], err = inTree(c.Context(), client, tree, args[0]); err != nil {
 			return err
 		}
 		return do(c, client, args)

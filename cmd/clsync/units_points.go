@@ -53,7 +53,7 @@ func aboutUnit[T any](a *app, use, short string, ask func(c *cobra.Command, clie
 	var tree string
 	c := queryCommand(a, &cobra.Command{Use: use, Short: short, Args: usageArgs(cobra.ExactArgs(1))}, answer[T]{
 		ask: func(c *cobra.Command, client *control.Client, args []string) (v T, err error) {
-			name, err := inTree(c.Context(), client, tree, args[0])
+			name, err := inTree(c.Context(), client, &tree, args[0])
 			if err != nil {
 				return v, err
 			}

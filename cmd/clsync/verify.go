@@ -63,7 +63,7 @@ func verifyCommand(a *app) *cobra.Command {
 func treesAndPath(c *cobra.Command, client *control.Client, args []string) (trees []string, path string, err error) {
 	switch len(args) {
 	case 2:
-		path, err := inTree(c.Context(), client, args[0], args[1])
+		path, err := inTree(c.Context(), client, &args[0], args[1])
 		if path == "." {
 			path = ""
 		}

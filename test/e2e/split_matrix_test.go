@@ -392,7 +392,7 @@ func (m *splitMatrix) byHand(t *testing.T, c splitCase, sides [2]compare.Tree) {
 	for side, nodes := range m.sides {
 		for _, n := range nodes {
 			m.c.Until(fmt.Sprintf("%s is held on %s", c, n.Name), longWait, func() string {
-				text, err := n.Clsync("units", "show", c.kind.name, "--tree", c.way.name)
+				text, err := n.Clsync("units", "show", c.dir(n)) // each tree has a unit of that name
 				if err != nil || !strings.Contains(text, "split brain, not decided") {
 					return fmt.Sprint(text, err)
 				}
@@ -406,7 +406,7 @@ func (m *splitMatrix) byHand(t *testing.T, c splitCase, sides [2]compare.Tree) {
 		}
 	}
 	last := m.c.Nodes[len(m.c.Nodes)-1]
-	if _, err := last.Clsync("units", "resolve", c.kind.name, "--tree", c.way.name, "--winner", "a"); err != nil {
+	if _, err := last.Clsync("units", "resolve", c.dir(last), "--winner", "a"); err != nil {
 		t.Fatal(err)
 	}
 }
