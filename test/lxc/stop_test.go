@@ -76,3 +76,19 @@ func TestStopKillsNoNamesake(t *testing.T) {
 		})
 	}
 }
+
+// A container may be a whole tree, or lie deeper in one. A hook that took it for stopped would let it run twice.
+func TestHooksFindTheContainer(t *testing.T) {
+	t.Parallel()
+	n, dir := servers(t, 1, nil, "").Nodes[0], hooks(t, nil)
+	n.Stop()
+	create(t, n, "found")
+	for root, unit := range map[string]string{at + "/found": ".", filepath.Dir(at): "lxc/found"} {
+		for _, step := range [][2]string{{"start", "RUNNING"}, {"running", "RUNNING"}, {"freeze", "FROZEN"}, {"thaw", "RUNNING"}, {"stop", "STOPPED"}} {
+			run(t, n, "env", "CLSYNC_ROOT="+root, "CLSYNC_UNIT="+unit, "CLSYNC_PATH="+at+"/found", filepath.Join(dir, step[0]))
+			if got := state(t, n, "found"); got != step[1] {
+				t.Fatalf("as the unit %s it is %s after %s", unit, got, step[0])
+			}
+		}
+	}
+}
