@@ -84,17 +84,18 @@ func (o *operator) interrupt(n, victim *cluster.Node, verb string, args ...strin
 		victim.Cont()
 	}
 	<-ended
-	o.findHolder()
+	o.findHolder(away > operatorTTL)
 }
 
-// findHolder waits until the unit runs on one server with its lease, or starts it if it runs on none.
-func (o *operator) findHolder() {
+// findHolder waits until the unit runs on one server with its lease, or starts it if it runs on none. There is
+// no clsync-guard here, so a unit that has outlasted its lease runs on until its daemon is back.
+func (o *operator) findHolder(outlasted bool) {
 	var runs []*cluster.Node
 	o.WaitConnected(wait)
 	o.Until("the unit has one holder or none", 2*wait, func() string {
 		runs = slices.DeleteFunc(slices.Clone(o.servers), func(n *cluster.Node) bool { return o.noted(n, "runs").IsZero() })
 		thawed := slices.DeleteFunc(slices.Clone(runs), func(n *cluster.Node) bool { return !o.noted(n, "frozen").IsZero() || o.noted(n, "runs").IsZero() })
-		if len(thawed) > 1 {
+		if len(thawed) > 1 && !outlasted {
 			o.t.Fatalf("it runs on %s and %s", thawed[0].Name, thawed[1].Name)
 		}
 		if len(runs) == 0 || len(runs) == 1 && len(thawed) == 1 && o.hasFreshLease(runs[0]) {
