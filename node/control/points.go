@@ -68,3 +68,6 @@ func (b *Behind) escape() {
 	b.Unit, b.Node, b.Reason = Escape(b.Unit), Escape(b.Node), Printable(b.Reason)
 	each(&b.LeftOut, func(l *LeftOut) { l.Node, l.Reason = Escape(l.Node), Printable(l.Reason) })
 }
+
+// AwaitsCopy is the reason in Tree.BlockedUnits for a unit whose disk was replaced.
+const AwaitsCopy = "it ran here, and not all nodes have said which point of it they have"

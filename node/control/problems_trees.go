@@ -36,6 +36,10 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 	}
 	for _, u := range t.BlockedUnits {
 		unit := Escape(u.Path)
+		if u.Reason == AwaitsCopy {
+			say("does not refill unit %s: %s. To go on without one that is away, on a node that has a copy: clsync units claim %s", unit, u.Reason, in(u.Path))
+			continue
+		}
 		if strings.Contains(u.Reason, "the winner's variant") { // there is nothing left to decide
 			say("does not apply anything into unit %s: %s. It goes on by itself as soon as it can. Look: clsync units show %s", unit, u.Reason, in(u.Path))
 			continue

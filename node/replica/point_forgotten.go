@@ -28,6 +28,11 @@ type forgottenRun struct{ asked bool }
 // FindsPoint reports whether Effects.FindPoint still needs its answer.
 func (c *Core) FindsPoint(name string) bool { return c.points.forgotten[name].asked }
 
+// AwaitedCopies lists the units for which FindsPoint is true, by name.
+func (c *Core) AwaitedCopies() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.points.forgotten)), func(name string) bool { return !c.FindsPoint(name) })
+}
+
 func (pt *pointSet) hasForgotten(name string) bool {
 	_, is := pt.forgotten[name]
 	return is

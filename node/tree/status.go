@@ -89,6 +89,11 @@ func (t *Tree) loopStatus() control.Tree {
 			s.BlockedUnits = append(s.BlockedUnits, control.PathNote{Path: u.Name, Reason: why})
 		}
 	}
+	for _, name := range t.core.AwaitedCopies() {
+		if t.Splits.WhyBlocked(name) == "" && len(s.BlockedUnits) < shell.MaxListed {
+			s.BlockedUnits = append(s.BlockedUnits, control.PathNote{Path: name, Reason: control.AwaitsCopy})
+		}
+	}
 	s.Frozen, s.Unleased = t.Operations.Frozen(), t.Operations.Unleased()
 	now := clock.Now()
 	s.Behind = t.Units.Points.AllBehind(now)

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/clsync/clsync/signature/index"
@@ -97,6 +98,28 @@ func TestRefilledHolderGetsTheLastPoint_I9(t *testing.T) {
 	o.WaitIdentical(wait)
 	o.start(a)
 	o.kept(b, "after the point")
+}
+
+// The refill waits for all nodes, observers too. Status says how to go on without one.
+func TestRefillSaysWhatItWaitsFor(t *testing.T) {
+	t.Parallel()
+	o := newOperatorOf(t, 4, cluster.Options{Nodes: 3, Observers: 1}, "")
+	a, b, c := o.Nodes[0], o.Nodes[1], o.Nodes[2]
+	o.states = append(o.states, o.transact(a))
+	o.checkpoint()
+	c.Stop()
+	a.Kill9()
+	o.end(a)
+	o.replaceDisk(a)
+	a.Start()
+	o.Until("status names the unit", wait, func() string {
+		if out, _ := a.Clsync("status"); !strings.Contains(strings.Join(strings.Fields(out), " "), "does not refill unit c1") { // it fails, as a problem does
+			return out
+		}
+		return ""
+	})
+	o.start(b)
+	o.checkpoint()
 }
 
 // replaceDisk leaves an empty tree on a node, and removes its index as the manual says.
