@@ -179,9 +179,10 @@ func (us *unitSet) pruneDivergences(front signature.VersionVector) {
 	}
 }
 
-// forgetNode forgets the divergences from a removed node.
+// forgetNode forgets the divergences from a removed node. Its splits are looked at anew.
 func (us *unitSet) forgetNode(id signature.NodeID) {
 	for _, u := range us.splits {
 		maps.DeleteFunc(u.divergences, func(k divergenceKey, _ divergence) bool { return k.unreachable == id })
+		u.asked = u.asked && !u.party(id)
 	}
 }

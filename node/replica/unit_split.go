@@ -128,7 +128,8 @@ func (us *unitSet) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *
 		wake.by(due)
 		return
 	}
-	if winner, epoch, alone := u.lastHolder(); epoch > 0 {
+	parties := us.partiesLeft(u)
+	if winner, epoch, alone := u.lastHolder(parties); epoch > 0 {
 		if later := u.termsOutside(epoch); len(later) > 0 && !alone {
 			us.overturn(now, u, later, fx)
 			wake.by(now.Add(splitWait))
@@ -143,8 +144,21 @@ func (us *unitSet) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *
 		us.decided(now, Decided{Unit: u.name, Case: caseOfSplit(u), Winner: winner, Why: fmt.Sprintf("it held the lease last, by epoch %d", epoch)}, fx)
 		return
 	}
+	if len(parties) < len(u.split.Parties) && (len(parties) == 0 || parties[0].Actor.Node == parties[len(parties)-1].Actor.Node) {
+		ev := Decided{Unit: u.name, Case: caseOfSplit(u), Why: "each node that had changed it has been removed"}
+		if len(parties) > 0 {
+			ev.Winner, ev.Why = parties[0].Actor.Node, "the other side has been removed"
+		}
+		us.decided(now, ev, fx)
+		return
+	}
 	u.asked = true
 	fx.Decide = append(fx.Decide, DecideTask{Unit: u.name, Case: caseOfSplit(u)})
+}
+
+// partiesLeft returns the parties of a split, by node, without those that were removed. Those can neither answer nor win.
+func (us *unitSet) partiesLeft(u *splitUnit) []signature.Party {
+	return slices.DeleteFunc(slices.Clone(u.split.Parties), func(p signature.Party) bool { return us.peers.removed[p.Actor.Node] })
 }
 
 // heardAll reports whether we know all that each peer knew when it connected. A peer may bring
@@ -160,7 +174,7 @@ func (us *unitSet) heardAll() bool {
 
 // heardParties reports whether every party is connected and we know all that it knew when it connected.
 func (us *unitSet) heardParties(u *splitUnit) bool {
-	for _, party := range u.split.Parties {
+	for _, party := range us.partiesLeft(u) {
 		id := party.Actor.Node
 		if p := us.peers.connected[id]; id != us.cfg.Self.Node && (p == nil || !us.known.CoversAll(p.knownAtStart)) {
 			return false

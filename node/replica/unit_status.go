@@ -66,14 +66,15 @@ func (c *Core) SplitSides(name string) []SplitSide {
 	}
 	of := map[signature.NodeID]int{}
 	var sides []SplitSide
-	for _, p := range u.split.Parties { // by node
+	parties := c.units.partiesLeft(u)
+	for _, p := range parties {
 		if _, ok := of[p.Actor.Node]; !ok {
 			of[p.Actor.Node] = len(sides)
 			sides = append(sides, SplitSide{Node: p.Actor.Node, Nodes: []signature.NodeID{p.Actor.Node}})
 		}
 	}
 	base := map[signature.Actor]uint64{}
-	for _, p := range u.split.Parties {
+	for _, p := range parties {
 		base[p.Actor] = p.Base
 	}
 	for r := range c.recordsOf(name) {

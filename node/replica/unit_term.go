@@ -173,13 +173,13 @@ func (u *splitUnit) latestTerm() (epoch uint64) {
 	return epoch
 }
 
-// lastHolder returns the party that changed the unit in the latest term, and whether it lacked a
-// majority. The epoch is 0 if epochs cannot decide: two parties share the latest, one had no term,
+// lastHolder returns the one of the parties that changed the unit in the latest term, and whether it
+// lacked a majority. The epoch is 0 if epochs cannot decide: two parties share the latest, one had no term,
 // or two had terms without a majority.
-func (u *splitUnit) lastHolder() (last signature.NodeID, epoch uint64, alone bool) {
+func (u *splitUnit) lastHolder(parties []signature.Party) (last signature.NodeID, epoch uint64, alone bool) {
 	latest, lone := map[signature.Actor]divergence{}, map[signature.NodeID]bool{}
 	for k, m := range u.divergences {
-		if m.isAlone() && u.party(k.actor.Node) {
+		if m.isAlone() && slices.ContainsFunc(parties, func(p signature.Party) bool { return p.Actor.Node == k.actor.Node }) {
 			lone[k.actor.Node] = true
 		}
 		if was := latest[k.actor]; m.seq > was.seq || m.seq == was.seq && m.epoch > was.epoch {
@@ -187,7 +187,7 @@ func (u *splitUnit) lastHolder() (last signature.NodeID, epoch uint64, alone boo
 		}
 	}
 	twice := false
-	for _, p := range u.split.Parties {
+	for _, p := range parties {
 		switch at := latest[p.Actor].epoch; {
 		case at == 0:
 			return signature.NodeID{}, 0, false

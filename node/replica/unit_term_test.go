@@ -537,3 +537,21 @@ func TestOvertakenWhileItStoodFrozen_I9(t *testing.T) {
 		}
 	}
 }
+
+// A removed node never answers, and never begins a branch. Its removal also takes our divergences from it.
+func TestRemovedNodeIsNoSide_I8(t *testing.T) {
+	for _, theirs := range []uint64{0, 4, 7} {
+		b := inTerm(t, 5)
+		b.step(lateOf(b, theirs, 0))
+		b.step(PeerDown{ID: other.Node})
+		if theirs == 0 { // the policy is asked already
+			b.now = b.now.Add(2 * splitWait)
+			b.Step(b.now, Tick{})
+		}
+		b.step(NodeRemoved{ID: other.Node})
+		b.wait(2 * splitWait)
+		if ds := b.Decisions("c1"); len(ds) != 1 || ds[0].Winner != b.cfg.Self.Node || b.SplitBlocks("c1") != "" {
+			t.Errorf("against the epoch %d: %q after %+v", theirs, b.SplitBlocks("c1"), ds)
+		}
+	}
+}

@@ -125,11 +125,7 @@ func TestRefillSaysWhatItWaitsFor(t *testing.T) {
 // replaceDisk leaves an empty tree on a node, and removes its index as the manual says.
 func (o *operator) replaceDisk(n *cluster.Node) {
 	o.log(n, "disk replaced")
-	entries, err := os.ReadDir(n.Tree())
-	must(o.t, err)
-	for _, e := range entries {
-		must(o.t, os.RemoveAll(n.Path(e.Name())))
-	}
+	empty(o.t, n.Tree())
 	must(o.t, os.Remove(filepath.Join(n.State(), "trees", "data", index.FileName)))
 	o.snapshots = slices.DeleteFunc(o.snapshots, func(s takenSnapshot) bool { return s.on == n })
 }

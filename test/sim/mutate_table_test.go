@@ -111,7 +111,7 @@ var coreMutations = []mutation{
 	{"of two verdicts over a unit one counts everywhere", `case n > 0:`, `case n > 0 || OFF && n != 0:`},
 	{"a late report of a split is no other case", `u.split.Found.Join(s.Found)`, `if $0 && OFF { was = signature.Case{} }`},
 	{"links are restored when a branch brings their versions back", `relink(name string) {`, `$0 if OFF { return }`},
-	{"of two that held a unit the later has won", `winner, epoch, alone := u.lastHolder(); epoch > 0`, `$0 && !OFF`},
+	{"of two that held a unit the later has won", `winner, epoch, alone := u.lastHolder(parties); epoch > 0`, `$0 && !OFF`},
 	{"to take a unit over is a change of it", `if us.noRoomFor(name) {`, `if us.noRoomFor(name) || OFF {`},
 	{"changes that are pending when a term begins split from it", `authors, incomplete := map[signature.Actor]bool{}, false`, `if OFF { return }; $0`},
 	{"a holder without a majority wins only once the other side is heard", `!us.heardParties(u)`, `$0 && !OFF`},
