@@ -107,7 +107,7 @@ func (us *Units) AwaitSplitEnd(ctx context.Context, u unit.Name) error {
 	wait, cancel := context.WithTimeout(ctx, splitTimeout)
 	defer cancel()
 	err := us.tree.Until(wait, func() string {
-		if us.tree.Core().Settles(string(u)) {
+		if us.tree.Core().SplitStuck(clock.Now(), string(u)) == "" {
 			return us.tree.Core().SplitBlocks(string(u))
 		}
 		return ""

@@ -259,8 +259,8 @@ func TestHandoverToReturning(t *testing.T) {
 	a, b := l.Nodes[0], l.Nodes[1]
 	l.claim(b, "--wait", "60s")
 	b.Stop()
-	// Its folder makes room for the other's only after this.
-	program(t, filepath.Join(filepath.Dir(l.state), "hooks"), "before-apply", "sleep 3\n")
+	// Its folder makes room for the other's only after this, and at the second try.
+	program(t, filepath.Join(filepath.Dir(l.state), "hooks"), "before-apply", "sleep 2; ! mkdir "+l.state+"/$CLSYNC_NODE.tried\n")
 	write(t, b.Path("c1", "late"), "written last\n")
 	must(t, os.Remove(l.note(b, "runs")))
 	l.claim(a, "--wait", "60s")
