@@ -13,8 +13,14 @@ import (
 // Servers are drained, or die for good and are replaced by new ones of the same name.
 func TestRandomReplacements_I2_I9(t *testing.T) {
 	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
+		if seed%3 == 2 {
+			o := newOperatorOf(t, seed, cluster.Options{Nodes: 2}, "")
+			o.play([]func(){o.handOver, o.move, o.drain, func() { o.holderIsReplaced("--alone") }})
+			return
+		}
 		o := newOperator(t, seed)
-		o.play([]func(){o.handOver, o.move, o.death, o.drain, o.otherIsReplaced, o.holderIsReplaced, o.holderIsReplaced})
+		replace := func() { o.holderIsReplaced() }
+		o.play([]func(){o.handOver, o.move, o.death, o.drain, o.otherIsReplaced, replace, replace})
 	})
 }
 
@@ -43,14 +49,15 @@ func (o *operator) otherIsReplaced() {
 }
 
 // holderIsReplaced takes the unit over before the dead server is removed, before the new one is there, or afterwards.
-func (o *operator) holderIsReplaced() {
+func (o *operator) holderIsReplaced(flags ...string) {
 	o.checkpoint()
 	o.work()
 	dead := o.crash()
 	steps := []func(){func() { o.remove(dead) }, func() { o.installAnew(dead) }}
-	for _, step := range slices.Insert(steps, o.rnd.IntN(3), func() { o.takeOver() }) {
+	for _, step := range slices.Insert(steps, o.rnd.IntN(3), func() { o.takeOver(flags...) }) {
 		step()
 	}
+	o.awaitMajority(o.holder)
 	o.checkpoint()
 }
 
