@@ -156,7 +156,8 @@ func (us *unitSet) planDecision(now time.Time, u *splitUnit, fx *Effects, wake *
 	fx.Decide = append(fx.Decide, DecideTask{Unit: u.name, Case: caseOfSplit(u)})
 }
 
-// partiesLeft returns the parties of a split, by node, without those that were removed. Those can neither answer nor win.
+// partiesLeft returns the parties of a split, by node, without those that were removed or have given up the tree.
+// Those can neither answer nor win.
 func (us *unitSet) partiesLeft(u *splitUnit) []signature.Party {
 	return slices.DeleteFunc(slices.Clone(u.split.Parties), func(p signature.Party) bool { return us.peers.removed[p.Actor.Node] })
 }
