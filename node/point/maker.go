@@ -252,6 +252,10 @@ func (m *Maker) deactivate(ctx context.Context) error {
 	return err
 }
 
+// HandedOver ends the run before the frozen unit is stopped, so that what is written meanwhile is no side of a split.
+// The maker stays active until Stopped, or it would take such a write for a new start.
+func (m *Maker) HandedOver() { m.ps.tree.Deliver(replica.Stopped{Unit: string(m.unit)}) }
+
 // Stopped ends the points of a unit that does not run here any more.
 func (m *Maker) Stopped(ctx context.Context) error {
 	m.changing.Lock()

@@ -236,6 +236,8 @@ func (pt *pointSet) stopped(now time.Time, ev Stopped, fx *Effects) {
 	}
 	if u.runsHere = false; u.Run.Node == pt.cfg.Self.Node {
 		pt.announce(u, now, u.Run.Interval, fx)
+	} else {
+		pt.pending.requeueUnblocked()
 	}
 }
 

@@ -41,7 +41,9 @@ func (pt *pointSet) forgetDeleted(r signature.Record) {
 // changed while the daemon was down.
 func (pt *pointSet) noteIdle() {
 	if pt.inspector.scannedTree && pt.Backlog()+pt.inspector.scansLeft() == 0 {
-		pt.idleSteps++
+		if pt.idleSteps++; pt.idleSteps == 1 && len(pt.all) > 0 {
+			pt.pending.requeueUnblocked() // see mayHaveUnrecordedRun
+		}
 	}
 }
 

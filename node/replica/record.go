@@ -41,6 +41,7 @@ func (rc *recorder) record(now time.Time, at int64, r signature.Record, found si
 	}
 	v.Dot = rc.newChangeDot(r.Path, fx)
 	rc.units.splitFromLaterTerm(now, r.Path, fx)
+	rc.points.splitFromOtherRun(now, r.Path, fx)
 
 	versions := []signature.Version{v}
 	for _, w := range r.Versions {

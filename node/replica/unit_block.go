@@ -30,6 +30,9 @@ func (us *unitSet) blocked(p signature.Path) (why string, blocked bool) {
 	if why == "" && us.points.hasForgotten(name) {
 		why = waitsForCopy
 	}
+	if why == "" && us.points.mayHaveUnrecordedRun(name) {
+		why = endsRun
+	}
 	if why == "" && u.guarded() {
 		why = waitsForPoint
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
-// A divergence notes that an actor changed a unit while a member was unreachable, or during a term.
+// A divergence notes that an actor changed a unit while a member was unreachable, or during a term or a run without one.
 // Two divergences that name each other's node, each unknown to the other, are a split.
 
 type divergenceKey struct {
@@ -39,7 +39,7 @@ func (Unreachable) event() {}
 
 // noteDivergence notes the divergences of a change that was made here at p.
 func (us *unitSet) noteDivergence(p signature.Path, seq uint64) {
-	if len(us.peers.unreachable)+len(us.leases) == 0 {
+	if len(us.peers.unreachable)+len(us.leases)+len(us.points.all) == 0 {
 		return
 	}
 	name, ok := us.cfg.Unit(p)
@@ -48,6 +48,10 @@ func (us *unitSet) noteDivergence(p signature.Path, seq uint64) {
 	}
 	if t, held := us.heldTerm(name); held {
 		us.divergeFromAll(name, newDivergence(seq, seq, t.epoch, t.alone))
+		return
+	}
+	if us.points.runsUnleased(name) {
+		us.divergeFromAll(name, divergence{seq: seq, announced: seq, epoch: us.ensure(name).latestTerm()})
 		return
 	}
 	for id := range us.peers.unreachable {

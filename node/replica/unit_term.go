@@ -95,10 +95,8 @@ func (us *unitSet) splitFromPending(now time.Time, name string, fx *Effects) {
 	}
 	authors, incomplete := map[signature.Actor]bool{}, false
 	for p, d := range us.pending.allIn(name) {
-		onDisk := us.get(p).OnDisk
-		onlyMetadata := d.typ == signature.Folder && onDisk.Type == signature.Folder
-		if !d.same && !onlyMetadata && !us.pending.diskRefuses(p) {
-			authors[d.dot.Actor], incomplete = true, incomplete || !onDisk.Exists()
+		if us.changesDisk(p, d) {
+			authors[d.dot.Actor], incomplete = true, incomplete || !us.get(p).OnDisk.Exists()
 		}
 	}
 	us.splitFrom(now, u, func(k divergenceKey, _ divergence) bool { return authors[k.actor] }, fx)
@@ -108,6 +106,12 @@ func (us *unitSet) splitFromPending(now time.Time, name string, fx *Effects) {
 		us.recordSplit(now, u, []signature.Party{{Actor: us.cfg.Self, Base: us.seq - 1}}, fx)
 		us.noticeBlocked(u, "", fx)
 	}
+}
+
+// changesDisk reports whether a pending path will change more on the disk than the metadata of a folder.
+func (us *unitSet) changesDisk(p signature.Path, d *pendingPath) bool {
+	onlyMetadata := d.typ == signature.Folder && us.get(p).OnDisk.Type == signature.Folder
+	return !d.same && !onlyMetadata && !us.pending.diskRefuses(p)
 }
 
 // beginTerm notes the divergences of the start of a term.
@@ -240,6 +244,11 @@ func (us *unitSet) splitFrom(now time.Time, u *splitUnit, match func(divergenceK
 			}
 		}
 	}
+	us.splitFromBases(now, u, base, fx)
+}
+
+// splitFromBases records a split between our latest seq and what each of these actors has changed beyond its base.
+func (us *unitSet) splitFromBases(now time.Time, u *splitUnit, base map[signature.Actor]uint64, fx *Effects) {
 	if len(base) == 0 {
 		return
 	}

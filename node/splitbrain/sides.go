@@ -30,6 +30,9 @@ func sidesOf(parties []replica.SplitSide, divergences []signature.Divergence) (s
 		sides[i].Nodes = append(sides[i].Nodes, p.Nodes...)
 		sides[i].Changes = append(sides[i].Changes, p.Changes...)
 	}
+	if len(sides) == 1 { // a unit was started beside changes that had not landed, and nobody had lost anybody
+		return parties
+	}
 	return sides
 }
 

@@ -38,6 +38,7 @@ func TestSidesOf(t *testing.T) {
 		want        [][]byte
 	}{
 		{"two", []byte{1, 2}, []signature.Divergence{lost(1, 2), lost(2, 1)}, [][]byte{{1}, {2}}},
+		{"nobody was lost", []byte{1, 2}, nil, [][]byte{{1}, {2}}},
 		{"one against two", []byte{1, 2, 3}, []signature.Divergence{lost(1, 2), lost(1, 3), lost(2, 1), lost(3, 1)}, [][]byte{{1}, {2, 3}}},
 		{"two against one", []byte{1, 2, 3}, []signature.Divergence{lost(3, 2), lost(1, 3)}, [][]byte{{1, 2}, {3}}},
 		{"each alone", []byte{1, 2, 3}, []signature.Divergence{lost(1, 2), lost(2, 3), lost(3, 1)}, [][]byte{{1}, {2}, {3}}},

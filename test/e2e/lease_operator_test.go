@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -63,7 +64,11 @@ func TestCommandsMeetReturningNodes_I9(t *testing.T) {
 	o.checkpoint()
 }
 
-const operatorTTL = 6 * time.Second
+const (
+	operatorTTL   = 6 * time.Second
+	withoutPoints = `point_interval = "0s"`
+	withoutLeases = "lease = false"
+)
 
 type operator struct {
 	*workload
@@ -75,6 +80,8 @@ type operator struct {
 	snapshots []takenSnapshot
 	taken     int       // snapshots, also those that are gone
 	restarted time.Time // a daemon, lately
+	noPoints  bool      // a copy may show no moment of the unit
+	noLeases  bool
 }
 
 type takenSnapshot struct {
@@ -89,9 +96,15 @@ func newOperator(t *testing.T, seed uint64) *operator {
 
 func newOperatorOf(t *testing.T, seed uint64, options cluster.Options, tree string) *operator {
 	options.Monitor, options.Config = cluster.Backends[seed/2%2], fmt.Sprintf("lease_ttl = %q\n", operatorTTL)
-	tree += fmt.Sprintf("\nlease = true\npoint_interval = %q", []string{"500ms", "30s"}[seed/4%2])
+	if !strings.Contains(tree, withoutPoints) {
+		tree += fmt.Sprintf("\npoint_interval = %q", []string{"500ms", "30s"}[seed/4%2])
+	}
+	if !strings.Contains(tree, withoutLeases) {
+		tree += "\nlease = true"
+	}
 	l := newLeasedOf(t, options, []string{"a", "b", "c"}[:options.Nodes], tree)
 	o := &operator{workload: newWorkload(l, rand.New(rand.NewPCG(seed, 0))), servers: l.Nodes[:options.Nodes-options.Observers]}
+	o.noPoints, o.noLeases = strings.Contains(tree, withoutPoints), strings.Contains(tree, withoutLeases)
 	t.Cleanup(o.logStatus)
 	l.begin(o.servers...)
 	l.vote()
@@ -163,7 +176,10 @@ func (o *operator) work() {
 }
 
 func (o *operator) take(n *cluster.Node, flags ...string) (c control.Claimed) {
-	must(o.t, json.Unmarshal([]byte(o.run(n, "claim", append(flags, "--wait", "60s", "--json")...)), &c))
+	if !o.noLeases {
+		must(o.t, json.Unmarshal([]byte(o.run(n, "claim", append(flags, "--wait", "60s", "--json")...)), &c))
+	}
+	o.log(n, "unit started")
 	must(o.t, os.WriteFile(o.note(n, "runs"), nil, 0o600))
 	o.holder = n
 	return c
@@ -177,7 +193,9 @@ func (o *operator) start(n *cluster.Node) {
 
 func (o *operator) stop() {
 	o.end(o.holder)
-	o.run(o.holder, "yield")
+	if !o.noLeases {
+		o.run(o.holder, "yield")
+	}
 }
 
 func (o *operator) handOver() {
@@ -347,8 +365,12 @@ func (o *operator) outage() {
 func (o *operator) takeOver(flags ...string) {
 	root, err := os.Open(o.holder.Tree())
 	must(o.t, err)
-	must(o.t, errors.Join(unix.Syncfs(int(root.Fd())), root.Close()))  // a later claim may start from that disk, also after a power cut
-	o.expectKnown(o.take(o.standby(), append(flags, "--outdated")...)) // it may not have followed since its own death
+	must(o.t, errors.Join(unix.Syncfs(int(root.Fd())), root.Close())) // a later claim may start from that disk, also after a power cut
+	n := o.standby()
+	if n.Program == "" { // the first release has no such flag
+		flags = append(flags, "--outdated") // it may not have followed since its own death
+	}
+	o.expectKnown(o.take(n, flags...))
 	o.work()
 }
 
@@ -357,7 +379,7 @@ func (o *operator) expectKnown(c control.Claimed) {
 	o.t.Helper()
 	got := o.scan(o.holder)
 	known := slices.ContainsFunc(o.states, func(s compare.Tree) bool { return len(o.diff(s, got)) == 0 })
-	if !known && (c.Point == nil || c.Point.Consistent) {
+	if !known && !o.noPoints && (c.Point == nil || c.Point.Consistent) {
 		for i, s := range o.states {
 			o.t.Log(i, o.diff(s, got))
 		}

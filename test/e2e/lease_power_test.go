@@ -34,9 +34,13 @@ func newOperatorWithDisks(t *testing.T, seed uint64, tree string) *operator {
 }
 
 func (o *operator) powerSteps() []func() {
-	return []func(){o.handOver, o.move, o.checkpoint, o.snapshot, o.rollBack, o.standbyLosesPower, o.standbyLosesPower,
+	steps := []func(){o.handOver, o.move, o.checkpoint, o.snapshot, o.rollBack, o.standbyLosesPower, o.standbyLosesPower,
 		o.holderLosesPower, o.holderReturnsWithPower, o.blackout, o.blackoutWithoutHolder, o.standbyLosesIndex, o.standbyIsFull, o.holderLosesIndex,
-		func() { o.rebootWithoutIndex() }, o.holderCutOff, o.restart}
+		o.holderCutOff, o.restart}
+	if o.noPoints { // only a point shows that a disk without an index has the latest: see docs/recovery.md
+		return steps
+	}
+	return append(steps, func() { o.rebootWithoutIndex() })
 }
 
 func (o *operator) diskSteps() []func() {
@@ -184,6 +188,11 @@ func (o *operator) standbyIsFull() {
 	if o.rnd.IntN(2) == 0 {
 		o.holderLosesPower()
 	}
+	o.awaitCheckpoint()
+}
+
+// awaitCheckpoint tries until all servers have the latest state.
+func (o *operator) awaitCheckpoint() {
 	o.Until("a checkpoint is made", wait, func() string {
 		if out, err := o.holder.Clsync("units", "checkpoint", o.name); err != nil {
 			o.log(o.holder, err)

@@ -224,6 +224,7 @@ func (op *operation) thaw(ctx context.Context) error {
 
 // stop ends the frozen workload here, once the unit runs elsewhere.
 func (op *operation) stop(ctx context.Context) error {
+	op.ops.points.Maker(op.unit).HandedOver()
 	err := op.ops.hooks.Run(context.WithoutCancel(ctx), workload.Stop, op.unit, "")
 	if err != nil {
 		return fmt.Errorf("%w; %s runs on %s and STANDS FROZEN on %s, where it must not go on. Mend what the hook says; then, there: systemctl restart clsync, which ends it", err, op.unit.Quote(), op.ops.tree.Node.KnownName(op.peer), op.ops.tree.Node.Name())

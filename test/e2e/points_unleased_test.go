@@ -1,0 +1,65 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// newUnleased returns two servers without leases. The unit runs on the first, which has noticed that.
+func newUnleased(t *testing.T) *operator {
+	o := newOperatorOf(t, 0, cluster.Options{Nodes: 2}, withoutLeases)
+	o.noticeStart()
+	o.checkpoint()
+	return o
+}
+
+// A server dies with a change that it has not recorded. That must not end up in the unit that the other has run since.
+func TestDeathWithoutLeases_I9(t *testing.T) {
+	t.Parallel()
+	o := newUnleased(t)
+	dead := o.holder
+	dead.Kill9()
+	o.end(dead)
+	write(t, dead.Path("c1", "late"), "never sent")
+	o.takeOver()
+	o.noticeStart()
+	o.up(dead)
+	o.kept(dead, "never sent")
+	o.stop()
+	o.WaitIdentical(wait)
+	o.expectLatest(dead)
+}
+
+// What the hook stop writes after a handover is no variant of the unit, however new it is.
+func TestStopAfterAHandoverSplitsNothing_I9(t *testing.T) {
+	t.Parallel()
+	o := newUnleased(t)
+	a, b := o.Nodes[0], o.Nodes[1]
+	hook := filepath.Join(o.state, "..", "hooks", "stop")
+	write(t, hook, "#!/bin/sh\necho killed >$CLSYNC_PATH/log\nwhile [ ! -e "+o.note(a, "may-end")+" ]; do sleep 0.05; done\nrm "+o.note(a, "runs")+"\n")
+	done := make(chan error, 1)
+	go func() {
+		_, err := a.Clsync("units", "handover", "c1", "b")
+		done <- err
+	}()
+	o.Until("b has heard of the log", wait, func() string {
+		if _, err := os.Lstat(b.Path("c1", "log")); err != nil && (o.noted(b, "runs").IsZero() || b.TreeStatus().Pending == 0) {
+			return "not yet"
+		}
+		return ""
+	})
+	write(t, o.note(a, "may-end"), "")
+	must(t, <-done)
+	must(t, os.Remove(o.note(a, "frozen")))
+	o.holder = b
+	o.noticeStart()
+	o.run(b, "checkpoint")
+	o.end(b)
+	o.WaitIdentical(wait)
+	if got := conflicts(t, o.Nodes); got != "" || read(t, b.Path("c1", "log")) != "killed\n" {
+		t.Errorf("kept: %s", got)
+	}
+}
