@@ -262,6 +262,9 @@ func (pt *pointSet) announce(u *pointUnit, at time.Time, interval time.Duration,
 	if u.Run.Node != pt.cfg.Self.Node && !pt.mayTakeRun(u) {
 		return
 	}
+	if pt.hasForgotten(name) && !pt.cfg.Leased { // endForgotten announces it, once the disk has been compared
+		return
+	}
 	delete(pt.forgotten, name)
 	// A node that knows this seq has heard the announcement.
 	pt.newDot(fx)

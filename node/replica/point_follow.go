@@ -69,7 +69,7 @@ func (pt *pointSet) mergeRuns(now time.Time, runs []signature.Run, fx *Effects) 
 		pt.fetcher.forgetRefusalsIn(r.Unit)
 		pt.save(fx)
 		switch {
-		case r.Node == pt.cfg.Self.Node && r.Running && unknown && !u.runsHere:
+		case r.Node == pt.cfg.Self.Node && r.Running && pt.forgetsRun(u, unknown):
 			pt.forgotten[r.Unit] = forgottenRun{}
 		case r.Node == pt.cfg.Self.Node, u.runsHere && !r.Running: // it is out of date
 			pt.announce(u, time.Time{}, r.Interval, fx)

@@ -38,6 +38,15 @@ func (pt *pointSet) hasForgotten(name string) bool {
 	return is
 }
 
+// forgetsRun reports whether a run of this node, of which a peer tells, was lost with the index. unknown says that the
+// index had no run of the unit. The first scan may have noticed a start by then. With leases, that is left to reclaim.
+func (pt *pointSet) forgetsRun(u *pointUnit, unknown bool) bool {
+	if u.runsHere {
+		return !pt.cfg.Leased && pt.units.newIndex
+	}
+	return unknown
+}
+
 // planForgotten ends the forgotten runs, or asks where the last point of one is.
 func (pt *pointSet) planForgotten(now time.Time, fx *Effects) {
 	if len(pt.forgotten) == 0 || pt.inspector.firstScan.running {
@@ -75,10 +84,11 @@ func (pt *pointSet) found(now time.Time, ev PointFound, fx *Effects) {
 	}
 }
 
-// endForgotten announces the end of a run. The verdict, unless winner is zero, travels in the same changeset.
+// endForgotten announces the end of a run, or that it goes on. The verdict, unless winner is zero, travels in the same changeset.
 func (pt *pointSet) endForgotten(now time.Time, u *pointUnit, winner signature.NodeID, why string, fx *Effects) {
 	if name := u.Run.Unit; !winner.IsZero() && !pt.units.noRoomFor(name) {
 		pt.units.declareWinner(now, pt.units.ensure(name), winner, why, fx)
 	}
+	delete(pt.forgotten, u.Run.Unit)
 	pt.announce(u, time.Time{}, u.Run.Interval, fx)
 }

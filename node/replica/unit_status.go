@@ -91,5 +91,5 @@ func (c *Core) SplitSides(name string) []SplitSide {
 // HasLost reports whether the variant on this disk is to be replaced by one that has won.
 func (c *Core) HasLost(name string) bool {
 	u := c.units.splits[name]
-	return u != nil && u.swap && !u.hold && !u.undecided() && u.branch == u.verdict.Branch && c.pending.anyIn(name) && !c.units.stillHolds(u)
+	return u != nil && u.swap && !u.hold && !u.undecided() && u.branch == u.verdict.Branch && c.pending.anyIn(name) && !c.units.stillHolds(u) && !c.points.hasForgotten(name)
 }

@@ -187,6 +187,9 @@ func (o *operator) take(n *cluster.Node, flags ...string) (c control.Claimed) {
 
 func (o *operator) start(n *cluster.Node) {
 	o.t.Helper()
+	if o.noLeases { // no claim waits for the last changes
+		o.WaitIdentical(wait)
+	}
 	o.take(n)
 	o.expectLatest(n)
 }
@@ -372,6 +375,10 @@ func (o *operator) takeOver(flags ...string) {
 	}
 	o.expectKnown(o.take(n, flags...))
 	o.work()
+	if o.noLeases {
+		time.Sleep(100 * time.Millisecond) // file times are coarse, and the newest change wins
+		o.noticeStart()
+	}
 }
 
 // expectKnown checks the state from which the holder starts after a death.

@@ -18,38 +18,48 @@ func TestRandomWithoutPoints_I2_I9(t *testing.T) {
 // Without leases the operator alone knows where the unit may run. A split is won by the later change.
 func TestRandomWithoutLeases_I2_I9(t *testing.T) {
 	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
-		tree := withoutLeases + "\n" + []string{"", withoutPoints}[seed/8%3/2]
-		o := newOperatorOf(t, seed, cluster.Options{Nodes: 2 + int(seed%2)}, tree)
-		steps := []func(){o.handOver, o.handOver, o.checkpoint, o.snapshot, o.rollBack, o.restart, o.standbyAway, o.standbyCutOff, o.moveWhenEqual, o.rebootInPlace}
-		if !o.noPoints { // nothing else tells a returning node that the unit ran there: see docs/units.md
-			steps = append(steps, o.deathWithoutLease, o.deathWithoutLease, o.deathWithoutLease)
+		options := cluster.Options{Nodes: 2 + int(seed%2), FS: cluster.Ext4, DiskSize: 400 << 20, StateOnDisk: true}
+		o := newOperatorOf(t, seed, options, withoutLeases+"\n"+[]string{"", wholeTree, withoutPoints}[seed/8%3])
+		steps := []func(){o.handOver, o.handOver, o.move, o.editAndMove, o.checkpoint, o.snapshot, o.rollBack, o.restart, o.standbyAway, o.standbyCutOff,
+			o.reboot, o.rebootInPlace, o.standbyLosesPower, o.holderReturnsWithPower, o.blackout, o.standbyLosesIndex, o.standbyLosesDisk}
+		if o.noPoints { // nothing else tells a returning node that the unit ran there: see docs/units.md
+			o.play(steps)
+			return
+		}
+		for _, step := range []func(){o.death, o.death, o.lateTakeOver, o.runsTwice, o.holderLosesPower, o.blackoutWithoutHolder, o.holderLosesIndex, o.holderLosesDisk, o.deadHolderLosesDisk} {
+			steps = append(steps, func() {
+				o.noticeStart()
+				o.checkpoint()
+				o.work()
+				step()
+				o.WaitIdentical(wait)
+				o.expectLatest(o.holder)
+			})
 		}
 		o.play(steps)
 	})
 }
 
-func (o *operator) moveWhenEqual() {
-	o.stop()
-	o.WaitIdentical(wait)
-	o.start(pick(o.rnd, o.servers))
-}
-
 func (o *operator) rebootInPlace() {
 	o.up(o.crash())
-	o.start(o.holder)
+	o.take(o.holder)
+	o.expectLatest(o.holder)
 }
 
-func (o *operator) deathWithoutLease() {
+// runsTwice starts the unit on a standby while its holder is cut off and writes on.
+func (o *operator) runsTwice() {
+	o.cutOff(o.holder)
 	o.noticeStart()
-	o.checkpoint()
-	o.work()
-	dead := o.crash()
-	time.Sleep(pick(o.rnd, []time.Duration{100 * time.Millisecond, time.Second, 15 * time.Second})) // the last is long enough to lose it
 	o.takeOver()
-	o.noticeStart() // which is the newest change too
+	o.heal()
+}
+
+// lateTakeOver waits until the others have lost the dead node.
+func (o *operator) lateTakeOver() {
+	dead := o.crash()
+	time.Sleep(15 * time.Second) // no result depends on it
+	o.takeOver()
 	o.up(dead)
-	o.WaitIdentical(wait)
-	o.expectLatest(o.holder)
 }
 
 // noticeStart makes a change, by which the daemon notices that the unit runs.

@@ -63,3 +63,12 @@ func TestStopAfterAHandoverSplitsNothing_I9(t *testing.T) {
 		t.Errorf("kept: %s", got)
 	}
 }
+
+// A server loses its index while a unit runs that was once split. The peer's branch has not won over its disk.
+func TestRunningUnitOutlastsItsIndex_I2(t *testing.T) {
+	t.Parallel()
+	o := newUnleased(t)
+	o.runsTwice()
+	o.WaitIdentical(wait)
+	o.holderLosesIndex()
+}
