@@ -152,7 +152,9 @@ func (in *inspector) recordIfChanged(now time.Time, at int64, r signature.Record
 	sig := found.Sig
 	if found.Sig.Linkable() && found.Stat.Links > 1 {
 		sig.Group = in.links.groupOf(r, found)
-		in.links.inspectOthers(p, found.Stat)
+		if in.links.inspectOthers(p, found.Stat) && found.Stat.CTime != r.Stat.CTime { // once, since the clock may have been set back
+			in.markDirtyNow(p)
+		}
 	}
 	if in.echo.sameAsOnDisk(r, found) && !in.links.regrouped(r, found, sig.Group) && !in.lostMetadata(r) {
 		in.links.leftInode(p, r.Stat, found.Stat)

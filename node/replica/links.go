@@ -254,7 +254,9 @@ func (li *linkTracker) reachesOutside(r signature.Record, t target) bool {
 
 // inspectOthers has the other names of a changed inode inspected. A write through one name causes
 // no event for the others. A postponed name keeps its old stat, so two of them would ask for each other for ever.
-func (li *linkTracker) inspectOthers(p signature.Path, stat signature.Stat) {
+// It reports whether one has a later ctime: then the inode has changed again since p was inspected.
+func (li *linkTracker) inspectOthers(p signature.Path, stat signature.Stat) (outdated bool) {
+	seen := stat.CTime
 	names, cr := li.namesOf(crowdKey{inode: inodeOf(stat)})
 	if cr != nil {
 		if cr.changed && cr.ctime != stat.CTime {
@@ -263,10 +265,15 @@ func (li *linkTracker) inspectOthers(p signature.Path, stat signature.Stat) {
 		cr.changed, cr.ctime = true, stat.CTime
 	}
 	for _, q := range names {
-		if q != p && !li.recorder.isPostponed(q) && li.get(q).Stat.CTime != stat.CTime {
+		if q == p || li.recorder.isPostponed(q) {
+			continue
+		}
+		theirs := li.get(q).Stat.CTime
+		if outdated = outdated || theirs > seen; theirs != stat.CTime {
 			li.inspector.request(q)
 		}
 	}
+	return outdated
 }
 
 // noCTime equals the ctime of no record.

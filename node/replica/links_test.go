@@ -378,3 +378,24 @@ func TestFileWithAnUnknownNameIsCopied_I7(t *testing.T) {
 		}
 	}
 }
+
+// A file is linked and then written by its old name. The new name was inspected in between, and no event tells of it again.
+// It must not wait for the next round of rechecks: a unit that starts meanwhile would have a point with two contents of one file.
+func TestNewLinkIsInspectedAgainAfterALaterWrite_I9(t *testing.T) {
+	b := newBench(t)
+	b.put("a", file("old", 0o644), 7, 1)
+	b.step(Hinted{Paths: []signature.Path{"a"}})
+	b.wait(time.Second)
+
+	b.put("a", file("old", 0o644), 7, 2)
+	b.put("b", file("old", 0o644), 7, 2)
+	link := b.results(b.Step(b.now, Hinted{Paths: []signature.Path{"b"}, Now: true}).Inspect)
+	b.now = b.now.Add(10 * time.Millisecond)
+	b.put("a", file("new", 0o644), 7, 2)
+	b.put("b", file("new", 0o644), 7, 2)
+	b.step(Hinted{Paths: []signature.Path{"a"}, Now: true})
+	b.step(link)
+	if first, second := b.get("a").Versions[0], b.get("b").Versions[0]; first.Sig.Bare() != second.Sig.Bare() || groupName(first) != groupName(second) {
+		t.Errorf("a has %v, and b has %v", first, second)
+	}
+}
