@@ -23,6 +23,14 @@ func TestRandomInterruptions_I2_I9(t *testing.T) {
 	})
 }
 
+// The same without leases, where nothing but the handover's own notes keeps the unit from running twice.
+func TestRandomInterruptionsWithoutLeases_I2_I9(t *testing.T) {
+	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
+		o := newOperatorOf(t, seed, cluster.Options{Nodes: 2 + int(seed%2)}, withoutLeases+"\n"+[]string{"", withoutPoints}[seed/8%2])
+		o.play([]func(){o.handoverFails, o.handoverFails, o.handoverFails, o.rollbackFails, o.checkpointFails, o.handOver})
+	})
+}
+
 func (o *operator) stepClock() {
 	n, off := pick(o.rnd, o.Nodes), pick(o.rnd, []time.Duration{-time.Hour, -20 * time.Second, 0, 20 * time.Second, time.Hour})
 	o.log(n, "clock is off by", off)
@@ -98,14 +106,16 @@ func (o *operator) findHolder(outlasted bool) {
 		if len(thawed) > 1 && !outlasted {
 			o.t.Fatalf("it runs on %s and %s", thawed[0].Name, thawed[1].Name)
 		}
-		if len(runs) == 0 || len(runs) == 1 && len(thawed) == 1 && o.hasFreshLease(runs[0]) {
+		if len(runs) == 0 || len(runs) == 1 && len(thawed) == 1 && (o.noLeases || o.hasFreshLease(runs[0])) {
 			return ""
 		}
 		return fmt.Sprintf("it is on %d servers, and thawed on %d", len(runs), len(thawed))
 	})
 	if len(runs) == 0 {
 		n := pick(o.rnd, o.servers)
-		if i := slices.IndexFunc(o.servers, o.hasFreshLease); i >= 0 { // a rollback keeps a lease that was just being lost
+		if o.noLeases {
+			o.WaitIdentical(wait)
+		} else if i := slices.IndexFunc(o.servers, o.hasFreshLease); i >= 0 { // a rollback keeps a lease that was just being lost
 			n = o.servers[i]
 		}
 		o.take(n)

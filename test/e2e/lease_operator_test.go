@@ -102,7 +102,7 @@ func newOperatorOf(t *testing.T, seed uint64, options cluster.Options, tree stri
 	if !strings.Contains(tree, withoutLeases) {
 		tree += "\nlease = true"
 	}
-	l := newLeasedOf(t, options, []string{"a", "b", "c"}[:options.Nodes], tree)
+	l := newLeasedOf(t, options, []string{"a", "b", "c", "d", "e"}[:options.Nodes], tree)
 	o := &operator{workload: newWorkload(l, rand.New(rand.NewPCG(seed, 0))), servers: l.Nodes[:options.Nodes-options.Observers]}
 	o.noPoints, o.noLeases = strings.Contains(tree, withoutPoints), strings.Contains(tree, withoutLeases)
 	t.Cleanup(o.logStatus)

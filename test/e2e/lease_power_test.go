@@ -44,7 +44,11 @@ func (o *operator) powerSteps() []func() {
 }
 
 func (o *operator) diskSteps() []func() {
-	return append(o.powerSteps(), o.holderLosesDisk, o.standbyLosesDisk, o.deadHolderLosesDisk)
+	steps := append(o.powerSteps(), o.standbyLosesDisk, o.deadHolderLosesDisk)
+	if o.noPoints { // the others may wait for contents that went with the disk
+		return steps
+	}
+	return append(steps, o.holderLosesDisk)
 }
 
 // The unit is changed while each new index is filled.

@@ -1,6 +1,9 @@
 package e2e
 
 import (
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +16,45 @@ func TestRandomWithoutPoints_I2_I9(t *testing.T) {
 		o := newOperatorWithDisks(t, seed, withoutPoints)
 		o.play(append(o.commonSteps(), o.diskSteps()...))
 	})
+}
+
+// The third server is a backup node. It votes and must follow, but can neither win nor decide a split.
+func TestRandomWithBackupNode_I2_I9(t *testing.T) {
+	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
+		options := cluster.Options{Nodes: 3, FS: cluster.Ext4, DiskSize: 400 << 20, StateOnDisk: true}
+		o := newOperatorOf(t, seed, options, []string{"", withoutPoints, wholeTree}[seed/8%3])
+		backup := o.Nodes[2]
+		o.down(backup)
+		file := filepath.Join(backup.Dir, "clsync.toml")
+		write(t, file, strings.Replace(read(t, file), "lease = true", "receive_only = true", 1))
+		o.up(backup)
+		o.servers = o.servers[:2]
+		o.play(append(o.commonSteps(), o.diskSteps()...))
+	})
+}
+
+// Of five servers two may fail at once.
+func TestRandomOperatorOfFive_I2_I9(t *testing.T) {
+	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
+		o := newOperatorOf(t, seed, cluster.Options{Nodes: 5, Observers: int(seed % 2)}, "")
+		o.play([]func(){o.handOver, o.move, o.checkpoint, o.rollBack, o.restart, o.reboot, o.death, o.holderCutOff, o.twoDeaths, o.twoDeaths, o.twoDeaths})
+	})
+}
+
+// twoDeaths lets the server die that has just taken over. The two return in any order.
+func (o *operator) twoDeaths() {
+	all := o.servers
+	var dead []*cluster.Node
+	for range 2 {
+		dead = append(dead, o.crash())
+		o.takeOver()
+		o.servers = slices.DeleteFunc(slices.Clone(o.servers), func(n *cluster.Node) bool { return slices.Contains(dead, n) })
+	}
+	o.servers = all
+	for _, i := range o.rnd.Perm(2) {
+		o.up(dead[i])
+		o.work()
+	}
 }
 
 // Without leases the operator alone knows where the unit may run. A split is won by the later change.
