@@ -100,7 +100,7 @@ func (w *workload) change(n *cluster.Node) {
 		}
 		if err == nil && e.IsDir() {
 			folders = append(folders, p)
-		} else if err == nil && e.Type().IsRegular() {
+		} else if err == nil && e.Type().IsRegular() && e.Name() != ignoredName {
 			files = append(files, p)
 		}
 		return err
