@@ -122,7 +122,7 @@ func (l *Leases) poll(ctx context.Context, u lease.Unit) error {
 	}
 	r, is := p.result(l.voters), replica.AuthorityUnknown
 	for _, a := range r.Refused {
-		if a.Why == lease.Held {
+		if a.Why == lease.Held && !a.Assumed { // a change must not lose to a lease that may be long over
 			is = replica.Foreign
 		}
 	}

@@ -113,7 +113,7 @@ func (l *Leases) asked(from signature.NodeID, a message.LeaseAsk) {
 	l.vote(clock.SinceBoot(), from, ask, func(ans lease.Answer) {
 		l.reply(from, message.LeaseAnswer{
 			ID: a.ID, Yes: ans.Yes, Why: uint8(ans.Why), Epoch: ans.Epoch, Holder: ans.Holder, Left: min(ans.Left, lease.MaxTTL),
-			Known: ans.Known, Adopted: ans.Adopted, Configured: ans.Configured,
+			Assumed: ans.Assumed, Known: ans.Known, Adopted: ans.Adopted, Configured: ans.Configured,
 		})
 	})
 }
@@ -144,7 +144,7 @@ func (l *Leases) answered(ctx context.Context, from signature.NodeID, m message.
 	delete(l.waits, m.ID)
 	a := lease.Answer{
 		Yes: m.Yes, Why: lease.Why(m.Why), Epoch: m.Epoch, Holder: m.Holder, Left: m.Left,
-		Known: m.Known, Adopted: m.Adopted, Configured: m.Configured,
+		Assumed: m.Assumed, Known: m.Known, Adopted: m.Adopted, Configured: m.Configured,
 	}
 	now := clock.SinceBoot()
 	if w.learn {

@@ -94,6 +94,8 @@ type Answer struct {
 	Epoch  uint64 // of Learn: the highest of all units
 	Holder signature.NodeID
 	Left   time.Duration
+	// Assumed, with Held: the voter has restarted since it last heard of that lease, which may have ended long ago.
+	Assumed bool
 	// For Learn: Memory.Known, the member list that the voter uses, and the one that is configured.
 	Known               bool
 	Adopted, Configured []string

@@ -27,12 +27,13 @@ type VoterConfig struct {
 // A Voter grants leases. All times are readings of one clock that counts from the
 // machine's boot and also while the machine sleeps.
 type Voter struct {
-	cfg    VoterConfig
-	mem    Memory
-	began  time.Duration
-	until  map[Unit]time.Duration // when each grant runs out; absent: long ago
-	heard  map[string]heard       // answers to Learn that count
-	agreed time.Duration          // since when a majority is known to have the new list
+	cfg     VoterConfig
+	mem     Memory
+	began   time.Duration
+	until   map[Unit]time.Duration // when each grant runs out; absent: long ago
+	assumed map[Unit]bool          // the grant is from before the start, and was not renewed
+	heard   map[string]heard       // answers to Learn that count
+	agreed  time.Duration          // since when a majority is known to have the new list
 }
 
 type heard struct {
@@ -43,7 +44,7 @@ type heard struct {
 
 // NewVoter starts a voter from the state m found on disk. The caller must write Memory before the first request.
 func NewVoter(now time.Duration, c VoterConfig, m Memory) *Voter {
-	v := &Voter{cfg: c, mem: m, began: now, until: map[Unit]time.Duration{}, heard: map[string]heard{}, agreed: -1}
+	v := &Voter{cfg: c, mem: m, began: now, until: map[Unit]time.Duration{}, assumed: map[Unit]bool{}, heard: map[string]heard{}, agreed: -1}
 	if v.mem.Grants == nil {
 		v.mem.Grants = map[Unit]Grant{}
 	}
@@ -58,6 +59,7 @@ func NewVoter(now time.Duration, c VoterConfig, m Memory) *Voter {
 	}
 	for u, g := range v.mem.Grants {
 		v.until[u] = now + g.TTL // the last renewal is unknown, so assume a full term
+		v.assumed[u] = true
 	}
 	return v
 }
@@ -100,19 +102,19 @@ func (v *Voter) Answer(now time.Duration, from signature.NodeID, a Ask) (ans Ans
 		if !same || g.Epoch != a.Epoch {
 			return ans, false
 		}
-		v.until[a.Unit] = now
+		v.runs(a.Unit, now)
 		if a.Heir.IsZero() || a.Heir == from || a.TTL > v.cfg.TTL {
 			return ans, false
 		}
 		v.mem.Grants[a.Unit] = Grant{Epoch: g.Epoch, Holder: a.Heir, TTL: a.TTL, Kept: true}
-		v.until[a.Unit] = now + a.TTL
+		v.runs(a.Unit, now+a.TTL)
 		return ans, true
 	case Query:
 		a.Epoch = ans.Epoch + 1
 	}
 	if ans.Why = v.refuses(now, a, g, left, had, same); ans.Why != Granted {
 		if ans.Why == Held { // name the known holder, even if a higher epoch may have been granted
-			ans.Epoch, ans.Holder = g.Epoch, g.Holder
+			ans.Epoch, ans.Holder, ans.Assumed = g.Epoch, g.Holder, v.assumed[a.Unit]
 		}
 		return ans, false
 	}
@@ -122,9 +124,15 @@ func (v *Voter) Answer(now time.Duration, from signature.NodeID, a Ask) (ans Ans
 	}
 	save = !had || g.Epoch != a.Epoch || g.TTL != a.TTL || g.Holder != from
 	v.mem.Grants[a.Unit] = Grant{Epoch: a.Epoch, Holder: from, TTL: a.TTL}
-	v.until[a.Unit] = now + a.TTL
+	v.runs(a.Unit, now+a.TTL)
 	ans.Epoch, ans.Holder, ans.Left = a.Epoch, from, a.TTL
 	return ans, save
+}
+
+// runs notes until when a grant runs.
+func (v *Voter) runs(u Unit, until time.Duration) {
+	v.until[u] = until
+	delete(v.assumed, u)
 }
 
 func (v *Voter) refuses(now time.Duration, a Ask, g Grant, left time.Duration, had, same bool) Why {

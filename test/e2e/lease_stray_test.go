@@ -47,3 +47,21 @@ func TestStrayChangesFollowTheLease_I1(t *testing.T) {
 	l.appears(a, "file", "while nobody holds it")
 	l.appears(a, "before a claim", "before a claim")
 }
+
+// A voter that restarts assumes that its last grant still runs. That is no reason for an edit of a free unit to lose.
+func TestEditOfAFreeUnitOutlastsRestarts_I1(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 2, 0, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a)
+	must(t, os.Remove(l.note(a, "runs")))
+	_, err := a.Clsync("units", "yield", "c1")
+	must(t, err)
+
+	a.Stop()
+	b.Stop()
+	write(t, b.Path("c1", "file"), "edited")
+	a.Start()
+	b.Start()
+	l.appears(a, "file", "edited")
+}

@@ -21,6 +21,7 @@ const (
 	MaxVoters    = 31
 	leaseRelease = 3
 	maxLeaseVerb = 4 // learn
+	leaseHeld    = 2 // a why
 	maxLeaseWhy  = 8
 	maxLeaseTTL  = uint64(time.Minute / time.Millisecond)
 )
@@ -45,6 +46,7 @@ type LeaseAnswer struct {
 	Epoch               uint64
 	Holder              signature.NodeID // zero: not known
 	Left                time.Duration
+	Assumed             bool // only with why 2; it shares the field of Known
 	Known               bool
 	Adopted, Configured []string
 }
@@ -107,7 +109,7 @@ func (a LeaseAnswer) Encode() []byte {
 	w.Uint(a.Epoch)
 	w.Bytes(a.Holder[:])
 	w.Uint(uint64(a.Left / time.Millisecond))
-	w.Bool(a.Known)
+	w.Bool(a.Known || a.Assumed)
 	writeVoters(w, a.Adopted)
 	writeVoters(w, a.Configured)
 	return w.Frame()
@@ -124,7 +126,11 @@ func DecodeLeaseAnswer(b []byte) (LeaseAnswer, error) {
 	a.Epoch = r.Uint(math.MaxUint64 - 1)
 	r.Fixed(a.Holder[:])
 	a.Left = time.Duration(r.Uint(maxLeaseTTL)) * time.Millisecond
-	a.Known = r.Bool()
+	if a.Why == leaseHeld {
+		a.Assumed = r.Bool()
+	} else {
+		a.Known = r.Bool()
+	}
 	a.Adopted, a.Configured = readVoters(r), readVoters(r)
 	if r.Err() == nil && a.Yes != (a.Why == 0) {
 		r.Fail("yes with a reason, or no without")

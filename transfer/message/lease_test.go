@@ -24,6 +24,7 @@ func TestLease(t *testing.T) {
 	}
 	for _, a := range []message.LeaseAnswer{
 		{ID: 7, Why: 2, Epoch: 5, Holder: signature.NodeID{1}, Left: time.Second},
+		{ID: 7, Why: 2, Epoch: 5, Holder: signature.NodeID{1}, Left: time.Second, Assumed: true},
 		{ID: 8, Yes: true, Known: true, Adopted: []string{"a"}, Configured: []string{"a", "b"}},
 	} {
 		got, err := message.DecodeLeaseAnswer(a.Encode())
