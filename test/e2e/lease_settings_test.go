@@ -69,17 +69,54 @@ func TestRandomWithoutLeases_I2_I9(t *testing.T) {
 			return
 		}
 		for _, step := range []func(){o.death, o.death, o.lateTakeOver, o.runsTwice, o.holderLosesPower, o.blackoutWithoutHolder, o.holderLosesIndex, o.holderLosesDisk, o.deadHolderLosesDisk} {
-			steps = append(steps, func() {
-				o.noticeStart()
-				o.checkpoint()
-				o.work()
-				step()
-				o.WaitIdentical(wait)
-				o.expectLatest(o.holder)
-			})
+			steps = append(steps, o.calmly(step))
 		}
 		o.play(steps)
 	})
+}
+
+// Leases are turned on and off, server by server, while the unit runs. In half of the seeds the voters come and go with them.
+func TestRandomLeaseSwitches_I2_I9(t *testing.T) {
+	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
+		o := newOperatorOf(t, seed, cluster.Options{Nodes: 3}, []string{"", wholeTree}[seed/8%2])
+		switchLeases := func() { o.switchLeases(seed%2 == 1) }
+		o.play([]func(){o.handOver, o.move, o.rollBack, o.restart, o.reboot, switchLeases, switchLeases, o.calmly(o.death), o.calmly(o.death), o.calmly(o.runsTwice)})
+	})
+}
+
+func (o *operator) switchLeases(withVoters bool) {
+	edits := []string{"lease = true", "lease = false"}
+	if withVoters {
+		edits = append(edits, "\nvoters =", "\n# voters =")
+	}
+	if o.noLeases {
+		slices.Reverse(edits)
+		time.Sleep(operatorTTL) // a lease that was not released still counts until then
+	}
+	for _, i := range o.rnd.Perm(len(o.servers)) {
+		n := o.servers[i]
+		o.down(n)
+		file := filepath.Join(n.Dir, "clsync.toml")
+		write(o.t, file, strings.NewReplacer(edits...).Replace(read(o.t, file)))
+		o.log(n, "lease =", o.noLeases)
+		o.up(n)
+		o.work()
+	}
+	o.noLeases = !o.noLeases
+	o.take(o.holder)
+	o.checkpoint()
+}
+
+// calmly returns a step that begins when all know where the unit runs, and ends when all have followed. Without leases no claim waits for that.
+func (o *operator) calmly(step func()) func() {
+	return func() {
+		o.noticeStart()
+		o.checkpoint()
+		o.work()
+		step()
+		o.WaitIdentical(wait)
+		o.expectLatest(o.holder)
+	}
 }
 
 func (o *operator) rebootInPlace() {
