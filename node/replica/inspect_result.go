@@ -152,6 +152,7 @@ func (in *inspector) recordIfChanged(now time.Time, at int64, r signature.Record
 	sig := found.Sig
 	if found.Sig.Linkable() && found.Stat.Links > 1 {
 		sig.Group = in.links.groupOf(r, found)
+		in.links.hastenRechecks(now, p, found)
 		if in.links.inspectOthers(p, found.Stat) && found.Stat.CTime != r.Stat.CTime { // once, since the clock may have been set back
 			in.markDirtyNow(p)
 		}

@@ -3,6 +3,7 @@ package replica
 import (
 	"math"
 	"slices"
+	"time"
 
 	"github.com/clsync/clsync/signature"
 )
@@ -274,6 +275,18 @@ func (li *linkTracker) inspectOthers(p signature.Path, stat signature.Stat) (out
 		}
 	}
 	return outdated
+}
+
+// hastenRechecks has those other names of an inode inspected at once that differ from what was found at p, and wait for a
+// recheck. Their ctime may be the same. A claim or a point would not wait for them.
+func (li *linkTracker) hastenRechecks(now time.Time, p signature.Path, found signature.Inspection) {
+	names, _ := li.namesOf(crowdKey{inode: inodeOf(found.Stat)})
+	for _, q := range names {
+		_, hinted := li.inspector.hints[q]
+		if r := li.get(q); q != p && !hinted && !r.Stat.Settled() && r.OnDisk != found.Sig && !li.recorder.isPostponed(q) {
+			li.inspector.markDirty(q, now)
+		}
+	}
 }
 
 // noCTime equals the ctime of no record.

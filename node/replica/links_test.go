@@ -399,3 +399,19 @@ func TestNewLinkIsInspectedAgainAfterALaterWrite_I9(t *testing.T) {
 		t.Errorf("a has %v, and b has %v", first, second)
 	}
 }
+
+// A file is changed by its new name just after the old one was inspected. A claim on another node waits for no recheck.
+func TestChangeByAnotherNameAwaitsNoRecheck_I2(t *testing.T) {
+	for _, later := range []time.Duration{0, time.Millisecond} { // at 0 the ctime stays
+		b := newBench(t)
+		b.put("a", file("one", 0o644), 7, 1)
+		b.step(Hinted{Paths: []signature.Path{"a"}, Now: true})
+		b.now = b.now.Add(later)
+		b.put("a", file("one", 0o600), 7, 2)
+		b.put("b", file("one", 0o600), 7, 2)
+		b.step(Hinted{Paths: []signature.Path{"b"}, Now: true})
+		if first, second := b.get("a").Versions[0], b.get("b").Versions[0]; first.Sig.Bare() != second.Sig.Bare() || groupName(first) != groupName(second) {
+			t.Errorf("%v later: a has %v, and b has %v", later, first, second)
+		}
+	}
+}
