@@ -68,6 +68,14 @@ func (NodeRemoved) event() {}
 // Members returns what each member is known to have applied. The caller must not change it.
 func (c *Core) Members() map[signature.NodeID]signature.VersionVector { return c.peers.members }
 
+// Announced returns the known vector of a peer's last head, or nil without a session. The caller must not change it.
+func (c *Core) Announced(id signature.NodeID) signature.VersionVector {
+	if p := c.peers.connected[id]; p != nil {
+		return p.headKnown
+	}
+	return nil
+}
+
 // up begins a session. Whatever was in flight in an earlier one is forgotten.
 func (ps *peerSet) up(ev PeerUp, fx *Effects) {
 	said := &report{ev.Known.Clone(), ev.Applied.Clone()}

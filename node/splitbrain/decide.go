@@ -101,25 +101,24 @@ func (sb *Resolver) decideCase(ctx context.Context, task replica.DecideTask, c s
 	if err != nil {
 		return again(err)
 	}
-	f, err := sb.splitFacts(ctx, c, asked)
-	if err != nil {
-		return again(err)
-	}
-	cfg := sb.tree.Config()
+	sb.awaitRecords(ctx, asked)
+	var f verdict.Facts
 	var a verdict.Answer
 	err = shell.WithSlot(ctx, sb.programSlots, func() error {
-		// A lower node may have connected while we waited. Then that node decides.
-		if now, ours, err := sb.openCase(ctx, task); err != nil || !ours || len(now.sides) == 0 {
+		// While we waited, more changes may have arrived, or a lower node may have connected. Then that node decides.
+		now, ours, err := sb.openCase(ctx, task)
+		if err != nil || !ours || len(now.sides) == 0 {
 			return errors.Join(errNotOurs, err)
 		}
-		a = sb.askPolicy(ctx, cfg, f)
+		c = now
+		if f, err = sb.splitFacts(ctx, c, asked); err != nil {
+			return err
+		}
+		a = sb.askPolicy(ctx, sb.tree.Config(), f)
 		return ctx.Err()
 	})
-	if errors.Is(err, errNotOurs) {
-		return again(err)
-	}
 	if err != nil {
-		return decision{}, false // the tree ends, or more is known by now
+		return again(err)
 	}
 	return sb.carryOut(ctx, c, f, a), true
 }

@@ -51,7 +51,6 @@ func (sb *Resolver) askSides(ctx context.Context, c splitCase, run uint64) (map[
 func (sb *Resolver) askNode(ctx context.Context, u unit.Name, id signature.NodeID, ask message.SideAsk) (a askedNode, err error) {
 	if id == sb.tree.Node.ID() {
 		a.side, err = sb.sideReply(ctx, u, ask)
-		a.clock.Now = clock.Now().UTC()
 		return a, err
 	}
 	r, err := sb.tree.AskYes(ctx, id, message.Ask{Verb: message.Side, Unit: string(u), Timeout: askTimeout, Body: ask.Encode()})
@@ -79,7 +78,27 @@ func (sb *Resolver) askClock(ctx context.Context, peer signature.NodeID) (verdic
 		return verdict.Clock{}, err
 	}
 	at := time.Unix(0, int64(binary.BigEndian.Uint64(r.Body)))
-	return verdict.Clock{Now: at.UTC(), Ahead: verdict.Seconds(at.Sub(sent.Add(half))), Error: verdict.Seconds(half)}, nil
+	return verdict.Clock{Ahead: verdict.Seconds(at.Sub(sent.Add(half))), Error: verdict.Seconds(half)}, nil
+}
+
+// awaitRecords waits until this node knows what the parties had announced when they answered. A session that has
+// outlasted a short outage may be far behind. After recordsTimeout the case is decided by what has come.
+func (sb *Resolver) awaitRecords(ctx context.Context, asked map[signature.NodeID]askedNode) {
+	ctx, cancel := context.WithTimeout(ctx, recordsTimeout)
+	defer cancel()
+	var announced signature.VersionVector
+	_ = sb.tree.Until(ctx, func() string {
+		if announced == nil {
+			announced = signature.VersionVector{}
+			for id := range asked {
+				announced.Join(sb.tree.Core().Announced(id))
+			}
+		}
+		if !sb.tree.Core().Known().CoversAll(announced) {
+			return "the parties' records"
+		}
+		return ""
+	})
 }
 
 // splitFacts puts the facts together.
@@ -111,6 +130,7 @@ func (sb *Resolver) splitFacts(ctx context.Context, c splitCase, asked map[signa
 // of side.Node's.
 func (sb *Resolver) sideFacts(side replica.SplitSide, asked map[signature.NodeID]askedNode) (verdict.Side, map[signature.NodeID]time.Duration) {
 	speaker := asked[side.Node].clock
+	speaker.Now = clock.Now().Add(time.Duration(speaker.Ahead)).UTC() // a change since the measurement is not in its future
 	s := verdict.Side{Name: sb.tree.Node.KnownName(side.Node), ID: side.Node.String(), Ran: verdict.RanNo, Clock: &speaker}
 	ahead := map[signature.NodeID]time.Duration{}
 	for _, id := range side.Nodes {

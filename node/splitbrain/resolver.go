@@ -53,12 +53,13 @@ func New(t *shell.Tree, dk *root.Disk, kept *keep.Store, nt *notify.Notifier, us
 
 // decideAgain is the pause after a party could not be asked. askTimeout bounds each answer.
 const (
-	decideAgain = 5 * time.Second
-	askTimeout  = time.Minute
-	maxPrograms = 4                // programs that run for a tree at a time
-	maxParties  = 2                // parties asked at a time; a peer limits concurrent questions
-	clockAsks   = 3                // the quickest answer counts
-	noticeLag   = 10 * time.Second // a connection may have broken this long before that was noticed
+	decideAgain    = 5 * time.Second
+	askTimeout     = time.Minute
+	recordsTimeout = 30 * time.Second
+	maxPrograms    = 4                // programs that run for a tree at a time
+	maxParties     = 2                // parties asked at a time; a peer limits concurrent questions
+	clockAsks      = 3                // the quickest answer counts
+	noticeLag      = 10 * time.Second // a connection may have broken this long before that was noticed
 )
 
 // WhyBlocked says why a split or an operator's hold blocks a unit. If another node decides, it names

@@ -50,7 +50,7 @@ type Side struct {
 
 // A Clock is what was measured of a side's clock.
 type Clock struct {
-	Now   time.Time `json:"now"`   // its reading at the measurement
+	Now   time.Time `json:"now"`   // its reading when the facts were put together
 	Ahead Seconds   `json:"ahead"` // its offset from the deciding node's clock
 	Error Seconds   `json:"error"` // the uncertainty of Ahead
 }
