@@ -77,7 +77,8 @@ func (ap *applier) succeeded(res ApplyResult) {
 		// A user changed the path right after our apply. Note what we wrote, with the time as
 		// this disk rounds it, so that the next inspection finds the change.
 		kept := want
-		if kept.MTime = r.OnDisk.MTime; matches(r, signature.Inspection{Sig: kept, Stat: r.Stat}, want) {
+		replaced := want.Type != signature.File && !r.OnDisk.SameContent(want) // then the time is that of another inode
+		if kept.MTime = r.OnDisk.MTime; !replaced && matches(r, signature.Inspection{Sig: kept, Stat: r.Stat}, want) {
 			want = kept
 		}
 		if r.OnDisk, r.Stat.Inspected = want, 0; !want.Exists() {
