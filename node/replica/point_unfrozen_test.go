@@ -100,6 +100,14 @@ func TestPartlyRecordedUnitIsNoPoint_I9(t *testing.T) {
 			b.step(Hinted{Paths: []signature.Path{"c1/old"}})
 			edit(b)
 		}, false},
+		"a scan has missed a file after an edit": {func(b unitBench) {
+			b.step(Hinted{Paths: []signature.Path{"c1"}, Deep: true})
+			edit(b)
+			b.now = b.now.Add(time.Millisecond)
+			delete(b.disk, "c1/old")
+			b.step(Hinted{Paths: []signature.Path{"c1/old"}})
+			b.step(ScanDone{Path: "c1"})
+		}, false},
 		"a change has waited for the voters": {func(b unitBench) {
 			b.cfg.Leased = true
 			edit(b)
