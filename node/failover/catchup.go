@@ -154,6 +154,11 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) err
 	if err != nil {
 		return err
 	}
+	for id, err := range how.flushed {
+		if errors.Is(err, shell.ErrDisconnected) && !slices.Contains(peers, id) { // see askUntil
+			peers = append(peers, id)
+		}
+	}
 	if slices.Contains(peers, how.from) { // it has all of the unit, which stands frozen
 		peers = []signature.NodeID{how.from}
 	}

@@ -66,7 +66,7 @@ func (us *Units) gather(ctx context.Context, u unit.Name, peers []signature.Node
 }
 
 // askUntil waits for a peer's tree to start. Then it repeats a question until the peer says yes or most has passed.
-// A stalled peer may soon go on.
+// A stalled peer may soon go on. A session that times out just after an outage is soon followed by the next.
 func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.Ask, most time.Duration) (message.Reply, error) {
 	if err := us.tree.AwaitOpen(ctx, id); err != nil {
 		return message.Reply{}, err
@@ -74,11 +74,15 @@ func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.As
 	for end := clock.SinceBoot() + most; ; {
 		q.Timeout = max(0, min(shell.AskTimeout, end-clock.SinceBoot()))
 		r, err := us.tree.AskUnlessSilent(ctx, id, q)
-		if err != nil && !errors.Is(err, shell.ErrStalled) || r.Yes || clock.SinceBoot() >= end {
+		broke := errors.Is(err, shell.ErrDisconnected)
+		if err != nil && !broke && !errors.Is(err, shell.ErrStalled) || r.Yes || clock.SinceBoot() >= end {
 			return r, err
 		}
 		if !shell.Sleep(ctx, shell.AskPause) {
 			return r, context.Cause(ctx)
+		}
+		if broke && us.tree.AwaitOpen(ctx, id) != nil {
+			return r, err
 		}
 	}
 }

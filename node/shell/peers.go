@@ -39,6 +39,9 @@ type Node interface {
 // ErrProtocol ends the session of a peer that breaks the protocol.
 var ErrProtocol = errors.New("protocol broken")
 
+// ErrDisconnected says that the session ended before the reply came.
+var ErrDisconnected = errors.New("the connection broke")
+
 // ErrStalled says that a peer has not looked at a question, because its tree waits for its disk. Its text begins such a
 // reply, so it must not change.
 var ErrStalled = errors.New("stalled: ")

@@ -19,9 +19,8 @@ import (
 const maxAsked = 8
 
 var (
-	errLate         = errors.New("none came in time")
-	errDisconnected = errors.New("the connection broke")
-	errTooMany      = fmt.Errorf("it still works on %d earlier questions; try again later", maxAsked)
+	errLate    = errors.New("none came in time")
+	errTooMany = fmt.Errorf("it still works on %d earlier questions; try again later", maxAsked)
 )
 
 // asks are the open questions of this node to others. One stays open when its caller gives up, since the peer goes on
@@ -107,7 +106,7 @@ func (a *asks) abandon(to signature.NodeID) {
 	defer a.mu.Unlock()
 	for _, q := range a.open {
 		if q.to == to {
-			a.close(q, message.Reply{}, errDisconnected)
+			a.close(q, message.Reply{}, shell.ErrDisconnected)
 		}
 	}
 }
