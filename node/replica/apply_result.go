@@ -77,7 +77,7 @@ func (ap *applier) succeeded(res ApplyResult) {
 		// A user changed the path right after our apply. Note what we wrote, with the time as
 		// this disk rounds it, so that the next inspection finds the change.
 		kept := want
-		replaced := want.Type != signature.File && !r.OnDisk.SameContent(want) // then the time is that of another inode
+		replaced := want.Type == signature.Symlink && r.OnDisk.Type == want.Type && r.OnDisk.Target != want.Target // so the time is of another inode
 		if kept.MTime = r.OnDisk.MTime; !replaced && matches(r, signature.Inspection{Sig: kept, Stat: r.Stat}, want) {
 			want = kept
 		}

@@ -28,6 +28,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"linked and written while a coarse disk gets it":  draw(4637019503159134241, allFaults),
 		"two inspections of a folder that became a file":  run{among: allFaults, renames: true}.draw(221341),
 		"replaced at a time that looks rounded":           run{among: allFaults, renames: true}.draw(7640),
+		"a coarse folder is not seen after its apply":     draw(7912, allFaults),
 		"a flood ends while the clock is set back":        run{among: allFaults, renames: true}.draw(260930),
 		"a copy replaces a name that was just linked to":  draw(4637019503159097602, allFaults),
 		"removed after an apply that failed late":         run{among: allFaults, shuffles: true}.draw(7409544641860371061),
