@@ -101,7 +101,7 @@ func (sb *Resolver) decideCase(ctx context.Context, task replica.DecideTask, c s
 	if err != nil {
 		return again(err)
 	}
-	sb.awaitRecords(ctx, asked)
+	sb.awaitRecords(ctx, c.unit, asked)
 	var f verdict.Facts
 	var a verdict.Answer
 	err = shell.WithSlot(ctx, sb.programSlots, func() error {

@@ -83,11 +83,11 @@ func (sb *Resolver) askClock(ctx context.Context, peer signature.NodeID) (verdic
 
 // awaitRecords waits until this node knows what the parties had announced when they answered. A session that has
 // outlasted a short outage may be far behind. After recordsTimeout the case is decided by what has come.
-func (sb *Resolver) awaitRecords(ctx context.Context, asked map[signature.NodeID]askedNode) {
-	ctx, cancel := context.WithTimeout(ctx, recordsTimeout)
+func (sb *Resolver) awaitRecords(ctx context.Context, u unit.Name, asked map[signature.NodeID]askedNode) {
+	limited, cancel := context.WithTimeout(ctx, recordsTimeout)
 	defer cancel()
 	var announced signature.VersionVector
-	_ = sb.tree.Until(ctx, func() string {
+	err := sb.tree.Until(limited, func() string {
 		if announced == nil {
 			announced = signature.VersionVector{}
 			for id := range asked {
@@ -99,6 +99,9 @@ func (sb *Resolver) awaitRecords(ctx context.Context, asked map[signature.NodeID
 		}
 		return ""
 	})
+	if err != nil && ctx.Err() == nil {
+		sb.tree.Log.Warn("a split brain is decided although some changes of its parties have not arrived", "unit", u.Quote(), "err", err)
+	}
 }
 
 // splitFacts puts the facts together.

@@ -135,8 +135,20 @@ func (o *operator) runsTwice() {
 
 // lateTakeOver waits until the others have lost the dead node.
 func (o *operator) lateTakeOver() {
+	losses := func(n *cluster.Node) int { return strings.Count(n.Log(), "msg=lost ") }
+	before := map[*cluster.Node]int{}
+	for _, n := range o.servers {
+		before[n] = losses(n)
+	}
 	dead := o.crash()
-	time.Sleep(15 * time.Second) // no result depends on it
+	o.Until(dead.Name+" is lost", lostBound, func() string {
+		for _, n := range o.servers {
+			if n != dead && losses(n) == before[n] {
+				return "not on " + n.Name
+			}
+		}
+		return ""
+	})
 	o.takeOver()
 	o.up(dead)
 }
