@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
@@ -116,4 +117,19 @@ func (us *Units) AwaitSplitEnd(ctx context.Context, u unit.Name) error {
 		return nil
 	}
 	return err
+}
+
+// AwaitVerdicts waits while open conflicts may give the peers other files than this node has in a unit. A losing file keeps
+// its folder until the verdict, for one. It waits for none that has lasted for splitTimeout, since that may never end.
+func (us *Units) AwaitVerdicts(ctx context.Context, u unit.Name) (waited bool, err error) {
+	var open atomic.Bool
+	err = us.tree.Until(ctx, func() string {
+		part := us.tree.Core().Progress(string(u), nil)
+		if part.Conflicts == 0 || part.Pending == 0 || clock.Now().Sub(part.Since) > splitTimeout {
+			return ""
+		}
+		open.Store(true)
+		return fmt.Sprintf("the verdicts on %d conflicts", part.Conflicts)
+	})
+	return open.Load(), err
 }

@@ -1,10 +1,13 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
+	"github.com/clsync/clsync/signature/index"
 	"github.com/clsync/clsync/test/cluster"
 )
 
@@ -71,4 +74,30 @@ func TestRunningUnitOutlastsItsIndex_I2(t *testing.T) {
 	o.runsTwice()
 	o.WaitIdentical(wait)
 	o.holderLosesIndex()
+}
+
+// A standby without its index has a folder that the unit has replaced since. That stays until its files' conflicts are decided.
+func TestOperationsWaitForVerdicts_I9(t *testing.T) {
+	t.Parallel()
+	for name, operate := range map[string]func(*operator){"checkpoint": (*operator).checkpoint, "handover": (*operator).handOver} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := newUnleased(t)
+			a, b := o.Nodes[0], o.Nodes[1]
+			must(t, os.Mkdir(a.Path("c1", "folder"), 0o755))
+			for i := range 200 {
+				write(t, a.Path("c1", "folder", fmt.Sprint(i)), fmt.Sprint(i))
+			}
+			o.run(a, "checkpoint")
+			b.Stop()
+			must(t, os.Remove(filepath.Join(b.State(), "trees", "data", index.FileName)))
+			write(t, b.Path("c1", "folder", "0"), "of a backup") // so it is no old copy that a knows
+			must(t, os.Chtimes(b.Path("c1", "folder", "0"), time.Time{}, time.Now().Add(-time.Hour)))
+			must(t, os.RemoveAll(a.Path("c1", "folder")))
+			write(t, a.Path("c1", "folder"), "now a file")
+			o.states = append(o.states, o.scan(a))
+			o.up(b)
+			operate(o)
+		})
+	}
 }

@@ -40,7 +40,7 @@ func (op *operation) pass(ctx context.Context, peers []signature.NodeID, bound t
 			return err
 		}
 		onBranch, done := op.whileOn(ctx, branch)
-		if err = op.passOnce(onBranch, peers, bound, quiet); err == nil && !quiet {
+		if err = op.passUntilDecided(onBranch, peers, bound, quiet); err == nil && !quiet {
 			err = op.ops.units.AwaitSplitEnd(onBranch, op.unit) // rather than while it is frozen
 		}
 		done()
@@ -102,7 +102,18 @@ func (op *operation) whileOn(ctx context.Context, branch signature.Dot) (context
 	return ctx, func() { cancel(); watch.Wait() }
 }
 
-// passOnce is pass on one branch.
+// passUntilDecided is pass on one branch. Verdicts that it has to wait for are changes too.
+func (op *operation) passUntilDecided(ctx context.Context, peers []signature.NodeID, bound time.Duration, quiet bool) error {
+	for {
+		if err := op.passOnce(ctx, peers, bound, quiet); err != nil {
+			return err
+		}
+		if waited, err := op.ops.units.AwaitVerdicts(ctx, op.unit); err != nil || !waited {
+			return err
+		}
+	}
+}
+
 func (op *operation) passOnce(ctx context.Context, peers []signature.NodeID, bound time.Duration, quiet bool) error {
 	ops := op.ops
 	m, at := ops.points.Maker(op.unit), clock.Now()
