@@ -224,7 +224,7 @@ func (s *Server) claim(r *http.Request) (any, error) {
 	}
 	c, err := s.engine.ClaimUnit(r.Context(), v.Tree, v.Unit, *v.Claim)
 	if !c.DryRun {
-		s.audit(r, "claimed unit", err, "tree", v.Tree, "unit", Escape(v.Unit), "epoch", c.Epoch, "alone", v.Claim.Alone)
+		s.audit(r, "claimed unit", err, "tree", c.Tree, "unit", Escape(v.Unit), "epoch", c.Epoch, "alone", v.Claim.Alone)
 	}
 	c.Schema, c.Unit = "clsync/unit-claim/1", Escape(c.Unit)
 	each(&c.Absent, func(a *Absence) { a.Node = Escape(a.Node) })
@@ -241,7 +241,7 @@ func (s *Server) yieldUnit(r *http.Request) (any, error) {
 	}
 	y, err := s.engine.YieldUnit(r.Context(), v.Tree, v.Unit, *v.Yield)
 	if !y.DryRun {
-		s.audit(r, "yielded unit", err, "tree", v.Tree, "unit", Escape(v.Unit))
+		s.audit(r, "yielded unit", err, "tree", y.Tree, "unit", Escape(v.Unit))
 	}
 	y.Schema, y.Unit, y.AppliedOn = "clsync/unit-yield/1", Escape(y.Unit), Escape(y.AppliedOn)
 	return y, err
