@@ -51,14 +51,20 @@ func NewUnits(t *shell.Tree, dk *root.Disk, l *Leases, nt *notify.Notifier) *Uni
 	return us
 }
 
-// Names returns the units of the index and those held here, in order. A new index names none at first.
-func (us *Units) Names(ctx context.Context) ([]unit.Name, error) {
+// Names returns the units of the index and those held here, in order. Until the first scan has ended the index may lack some,
+// so the disk is asked too.
+func (us *Units) Names(ctx context.Context) (names []unit.Name, err error) {
+	if !us.tree.Scanned.Load() {
+		if names, err = us.root.UnitFolders(ctx); err != nil {
+			return nil, err
+		}
+	}
 	var indexed []unit.Name
 	if err := us.tree.Call(ctx, func() { indexed = us.tree.UnitNames() }); err != nil {
 		return nil, err
 	}
 	held := slices.DeleteFunc(us.Leases.heldIn(us.tree.Name), func(u unit.Name) bool { return !us.tree.Config().Units.Names(u) })
-	names := append(indexed, held...)
+	names = slices.Concat(names, indexed, held)
 	slices.Sort(names)
 	return slices.Compact(names), nil
 }

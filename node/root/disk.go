@@ -6,7 +6,9 @@ package root
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"os"
+	"strings"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -100,6 +102,35 @@ func (dk *Disk) HasFolder(ctx context.Context, u unit.Name) (found bool) {
 		found = err == nil && m.Mode&unix.S_IFMT == unix.S_IFDIR
 	})
 	return found
+}
+
+// UnitFolders lists the units whose folders are on this disk, or none while the root is unusable.
+func (dk *Disk) UnitFolders(ctx context.Context) (names []unit.Name, err error) {
+	units := dk.tree.Config().Units
+	if units.Depth() == 0 {
+		return nil, nil
+	}
+	usable := dk.WithNow(func(r *inspect.Root) {
+		err = r.Walk(ctx, "", func(e inspect.Entry) error {
+			if e.Type != signature.Folder {
+				return nil
+			}
+			if dk.tree.Ignored(e.Path, true) {
+				return fs.SkipDir
+			}
+			if u, ok := units.Of(e.Path); ok {
+				names = append(names, u)
+			}
+			if strings.Count(string(e.Path), "/")+1 == units.Depth() {
+				return fs.SkipDir
+			}
+			return nil
+		})
+	})
+	if !usable {
+		return nil, nil
+	}
+	return names, err
 }
 
 // Sync syncs the file system of the tree.

@@ -138,9 +138,6 @@ func (o *operator) holderLosesIndex() {
 	after, _ := o.tryTransact(o.holder) // only the daemon would thaw it
 	o.states = append(o.states, after)
 	o.up(o.holder)
-	if o.noLeases { // only the scan tells a new index of the unit
-		o.awaitCheckpoint()
-	}
 	o.work()
 	o.checkpoint()
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -99,5 +100,23 @@ func TestOperationsWaitForVerdicts_I9(t *testing.T) {
 			o.up(b)
 			operate(o)
 		})
+	}
+}
+
+// The first scan of a new index may take long to reach a unit. It runs all the same, so commands must know it.
+func TestUnitsAreKnownDuringTheFirstScan(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, cluster.Options{Nodes: 1, Stopped: true, TreeConfig: "unit = \"lxc/*\"\nignore = [\"/lxc/cache\"]\n"})
+	a := c.Nodes[0]
+	for _, dir := range []string{"big", "lxc/c1/rootfs", "lxc/cache"} {
+		must(t, os.MkdirAll(a.Path(dir), 0o755))
+	}
+	for i := range 20_000 {
+		must(t, os.Mkdir(a.Path("big", fmt.Sprint(i)), 0o755))
+	}
+	a.Start()
+	out, err := a.Clsync("units", "list")
+	if err != nil || !strings.Contains(out, " lxc/c1 ") || strings.Count(out, " lxc/") != 1 {
+		t.Errorf("want lxc/c1 alone: %s%v", out, err)
 	}
 }
