@@ -148,15 +148,22 @@ func (l *Leases) yield(ctx context.Context, key lease.Unit, heir signature.NodeI
 	held := h.Phase() >= lease.Holding
 	now := clock.SinceBoot()
 	fx := h.Yield(now, heir)
-	if g, left, ok := l.voter.Grant(now, key); ok && left > 0 && g.Kept && g.Holder == l.node.ID() {
+	epochs := []uint64{epoch}
+	switch g, left, ok := l.voter.Grant(now, key); {
+	case !ok || left == 0 || g.Holder != l.node.ID():
+	case g.Kept:
 		fx.Asks = append(fx.Asks, h.Decline(now, g.Epoch, signature.NodeID{}).Asks...)
+	case g.Epoch != epoch: // the daemon died after the vote on a new epoch, and before it had noted that
+		epochs = append(epochs, g.Epoch)
 	}
 	if noted && !held { // the lease has run out, or the daemon has restarted and has not claimed the unit again yet
 		// Without an heir the other voters keep their grant, so that the unit may start here again. Our own is needed
 		// at once if another node holds the unit by now.
-		fx.Asks = append(fx.Asks, slices.DeleteFunc(h.Decline(now, epoch, heir).Asks, func(o lease.Out) bool {
-			return heir.IsZero() && o.To != l.node.Name()
-		})...)
+		for _, e := range epochs {
+			fx.Asks = append(fx.Asks, slices.DeleteFunc(h.Decline(now, e, heir).Asks, func(o lease.Out) bool {
+				return heir.IsZero() && o.To != l.node.Name()
+			})...)
+		}
 	}
 	fx.Save = fx.Save || noted
 	l.perform(ctx, key, h, fx)

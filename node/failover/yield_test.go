@@ -28,6 +28,11 @@ func (n *askingNode) Voter(name string) (signature.NodeID, bool) {
 
 // A holder has died and is back. Its vote may be all that keeps its successor's unit running.
 func TestFormerHolderVotesOnceItsTermHasEnded_I9(t *testing.T) {
+	t.Run("as noted", func(t *testing.T) { formerHolderVotes(t, 1) })
+	t.Run("it died while it got a new epoch", func(t *testing.T) { formerHolderVotes(t, 2) })
+}
+
+func formerHolderVotes(t *testing.T, granted uint64) {
 	u, members, ttl := lease.Unit{Tree: "lxc", Name: "c1"}, []string{"a", "b", "c"}, time.Minute
 	node := &askingNode{config: config.Config{RunDir: t.TempDir()}}
 	l := &Leases{
@@ -35,9 +40,9 @@ func TestFormerHolderVotesOnceItsTermHasEnded_I9(t *testing.T) {
 		unwritten: map[lease.Unit]bool{}, views: map[lease.Unit]leaseView{}, units: map[lease.Unit]*unitLease{u: {saved: true, term: savedTerm{epoch: 1}}},
 	}
 	l.voter = lease.NewVoter(clock.SinceBoot(), lease.VoterConfig{Self: node.ID(), Name: "a", Members: members, TTL: ttl},
-		lease.Memory{Known: true, Members: members, Grants: map[lease.Unit]lease.Grant{u: {Epoch: 1, Holder: node.ID(), TTL: ttl}}})
+		lease.Memory{Known: true, Members: members, Grants: map[lease.Unit]lease.Grant{u: {Epoch: granted, Holder: node.ID(), TTL: ttl}}})
 	renews := func() (yes bool) {
-		l.vote(clock.SinceBoot(), signature.NodeID{2}, lease.Ask{Verb: lease.Claim, Unit: u, Epoch: 2, TTL: ttl, Members: members}, func(a lease.Answer) { yes = a.Yes })
+		l.vote(clock.SinceBoot(), signature.NodeID{2}, lease.Ask{Verb: lease.Claim, Unit: u, Epoch: granted + 1, TTL: ttl, Members: members}, func(a lease.Answer) { yes = a.Yes })
 		l.commit()
 		return yes
 	}
