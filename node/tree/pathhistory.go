@@ -46,6 +46,7 @@ type historyStore struct {
 
 	mu            sync.Mutex
 	db            *bbolt.DB                 // nil: the file is unusable, and only waiting is known
+	empty         bool                      // the file has no entry, as in a join, which asks for every path
 	waiting, last map[signature.Path][]byte // encoded, which takes a sixth of the memory
 }
 
@@ -74,7 +75,11 @@ func (s *historyStore) open() error {
 			return fmt.Errorf("open %s: %w", s.path, err)
 		}
 		return s.db.Update(func(tx *bbolt.Tx) error {
-			_, err := tx.CreateBucketIfNotExists(historyBucket)
+			b, err := tx.CreateBucketIfNotExists(historyBucket)
+			if err == nil {
+				first, _ := b.Cursor().First()
+				s.empty = first == nil
+			}
 			return err
 		})
 	})
@@ -87,7 +92,7 @@ func (s *historyStore) Get(p signature.Path) (f replica.PathHistory) {
 	if b, ok := s.waiting[p]; ok {
 		return decodeHistory(b)
 	}
-	if b, ok := s.last[p]; ok || s.db == nil {
+	if b, ok := s.last[p]; ok || s.db == nil || s.empty {
 		return decodeHistory(b)
 	}
 	err := index.Guarded(func() error {
@@ -166,7 +171,7 @@ func (s *historyStore) write() error {
 		s.mu.Unlock()
 		return nil
 	}
-	s.last, s.waiting = s.waiting, map[signature.Path][]byte{}
+	s.last, s.waiting, s.empty = s.waiting, map[signature.Path][]byte{}, false
 	last := s.last
 	s.mu.Unlock()
 	err := index.Guarded(func() error {
