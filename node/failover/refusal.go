@@ -49,15 +49,20 @@ func (l *Leases) mayInherit(ctx context.Context, us *Units, u unit.Name, from si
 	if !us.tree.Config().Lease {
 		return nil
 	}
-	p, err := l.query(ctx, us.leaseKey(u), false)
-	if err != nil {
-		return err
+	for again := true; ; again = false {
+		p, err := l.query(ctx, us.leaseKey(u), false)
+		if err != nil {
+			return err
+		}
+		p.freed(from)
+		r := l.outcome(us, p, false)
+		if r.OK {
+			return nil
+		}
+		if !again || len(r.Unanswered) == 0 { // after a short outage, a question may be lost with a session that times out
+			return fmt.Errorf("%s would not be granted the lease of %s yet, so nothing was touched: %s", l.node.Name(), u.Quote(), l.whyNoMajority(r))
+		}
 	}
-	p.freed(from)
-	if r := l.outcome(us, p, false); !r.OK {
-		return fmt.Errorf("%s would not be granted the lease of %s yet, so nothing was touched: %s", l.node.Name(), u.Quote(), l.whyNoMajority(r))
-	}
-	return nil
 }
 
 func (l *Leases) errNoLeases(us *Units) error {
