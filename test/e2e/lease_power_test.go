@@ -193,6 +193,10 @@ func (o *operator) standbyIsFull() {
 		o.holderLosesPower()
 	}
 	o.awaitCheckpoint()
+	if o.neighbour != nil { // its paths were refused too, and each is tried again at its own time
+		o.neighbour.resume()
+		o.neighbour.awaitCheckpoint()
+	}
 }
 
 // awaitCheckpoint tries until all servers have the latest state.
