@@ -51,13 +51,12 @@ func NewUnits(t *shell.Tree, dk *root.Disk, l *Leases, nt *notify.Notifier) *Uni
 	return us
 }
 
-// Names returns the units of the index and those held here, in order. Until the first scan has ended the index may lack some,
-// so the disk is asked too.
-func (us *Units) Names(ctx context.Context) (names []unit.Name, err error) {
-	if !us.tree.Scanned.Load() {
-		if names, err = us.root.UnitFolders(ctx); err != nil {
-			return nil, err
-		}
+// Names returns the units of the index, of the disk and those held here, in order. The index lacks one until a scan has
+// reached it, and a new index until the other nodes are heard.
+func (us *Units) Names(ctx context.Context) ([]unit.Name, error) {
+	names, err := us.root.UnitFolders(ctx)
+	if err != nil {
+		return nil, err
 	}
 	var indexed []unit.Name
 	if err := us.tree.Call(ctx, func() { indexed = us.tree.UnitNames() }); err != nil {

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"strings"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -107,24 +106,21 @@ func (dk *Disk) HasFolder(ctx context.Context, u unit.Name) (found bool) {
 // UnitFolders lists the units whose folders are on this disk, or none while the root is unusable.
 func (dk *Disk) UnitFolders(ctx context.Context) (names []unit.Name, err error) {
 	units := dk.tree.Config().Units
-	if units.Depth() == 0 {
+	if units.None() || units.Names(unit.Whole) {
 		return nil, nil
 	}
 	usable := dk.WithNow(func(r *inspect.Root) {
 		err = r.Walk(ctx, "", func(e inspect.Entry) error {
-			if e.Type != signature.Folder {
+			switch u := unit.Name(e.Path); {
+			case e.Type != signature.Folder:
 				return nil
-			}
-			if dk.tree.Ignored(e.Path, true) {
-				return fs.SkipDir
-			}
-			if u, ok := units.Of(e.Path); ok {
+			case dk.tree.Ignored(e.Path, true):
+			case units.LeadsToUnits(e.Path):
+				return nil
+			case units.Names(u):
 				names = append(names, u)
 			}
-			if strings.Count(string(e.Path), "/")+1 == units.Depth() {
-				return fs.SkipDir
-			}
-			return nil
+			return fs.SkipDir
 		})
 	})
 	if !usable {

@@ -149,22 +149,22 @@ func (t *Tree) UnitNames() []unit.Name {
 		return []unit.Name{unit.Whole}
 	}
 	found := map[unit.Name]bool{}
-	var down func(dir signature.Path, depth int)
-	down = func(dir signature.Path, depth int) {
+	var down func(dir signature.Path)
+	down = func(dir signature.Path) {
 		t.Index().Children(dir, func(r signature.Record) bool {
 			if !r.OnDisk.Exists() && (len(r.Versions) == 0 || !r.Versions[0].Sig.Exists()) {
 				return true
 			}
 			if u, ok := p.Of(r.Path); ok {
 				found[u] = true
-			} else if depth < p.Depth() {
-				down(r.Path, depth+1)
+			} else if p.LeadsToUnits(r.Path) {
+				down(r.Path)
 			}
 			return true
 		})
 	}
 	if !p.None() {
-		down("", 1)
+		down("")
 	}
 	return slices.Sorted(maps.Keys(found))
 }

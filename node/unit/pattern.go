@@ -57,9 +57,6 @@ func Parse(s string) (Pattern, error) {
 // None reports whether there are no units.
 func (p Pattern) None() bool { return !p.whole && len(p.globs) == 0 }
 
-// Depth is how many names a unit's path has; 0 where there are none, or the tree is one.
-func (p Pattern) Depth() int { return len(p.globs) }
-
 // Of returns the unit that a path lies in, or whose folder it is.
 func (p Pattern) Of(at signature.Path) (Name, bool) {
 	if p.whole {
@@ -84,6 +81,12 @@ func (p Pattern) Of(at signature.Path) (Name, bool) {
 		end += len(name)
 	}
 	return Name(at[:end]), true
+}
+
+// LeadsToUnits reports whether units may begin beneath a folder.
+func (p Pattern) LeadsToUnits(dir signature.Path) bool {
+	depth := strings.Count(string(dir), "/") + 1
+	return depth < len(p.globs) && Pattern{globs: p.globs[:depth]}.Names(Name(dir))
 }
 
 // Folder returns the folder of a unit; "" is the root.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/signature/index"
 	"github.com/clsync/clsync/test/cluster"
 )
@@ -119,4 +120,22 @@ func TestUnitsAreKnownDuringTheFirstScan(t *testing.T) {
 	if err != nil || !strings.Contains(out, " lxc/c1 ") || strings.Count(out, " lxc/") != 1 {
 		t.Errorf("want lxc/c1 alone: %s%v", out, err)
 	}
+}
+
+// A new index records nothing until it has heard the other nodes.
+func TestUnitsAreKnownDuringAJoin(t *testing.T) {
+	t.Parallel()
+	o := newUnleased(t)
+	a, b := o.Nodes[0], o.Nodes[1]
+	b.Stop()
+	a.Stop()
+	must(t, os.Remove(filepath.Join(a.State(), "trees", "data", index.FileName)))
+	a.Start()
+	o.Until("the first scan has ended", wait, func() string {
+		if s := a.TreeStatus(); s.State == string(control.Scanning) || s.Queue > 0 {
+			return s.State
+		}
+		return ""
+	})
+	o.run(a, "show")
 }
