@@ -44,6 +44,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"the winner's only copy has lost a link":          drawBeside(16282031090313538034),
 		"a yield while a takeover starts the unit":        drawBeside(16282031090313527977),
 		"a restored machine deletes in a pruned folder":   run{among: allFaults, renames: true, shuffles: true, outruns: true}.draw(608),
+		"a symlink passes the old name during a crash":    run{among: allFaults, renames: true}.draw(26438),
 		"both names of an interrupted rename are reused":  run{among: allFaults, renames: true, shuffles: true, outruns: true}.draw(1775),
 	} {
 		for _, h.eager = range []bool{true, false} {

@@ -61,6 +61,7 @@ type simNode struct {
 	forgoes   signature.Path // whose missing content a person has just given up
 	vague     bool           // it has gone on with an index that did not tell of its disk
 	passed    bool           // tombstones that it has not applied may be pruned
+	following bool           // the disk has followed a rename, and the core has not been told
 	backup    image          // of the machine, from an earlier moment
 	told      int64          // when the tree was last told how far its index has got
 	fetches   map[uint64]replica.FetchTask

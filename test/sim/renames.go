@@ -97,6 +97,7 @@ func (n *simNode) completeRename(rng *rand.Rand) {
 	leftOld()
 	leftNew()
 	n.s.followed++
+	n.following = true
 	n.s.say("n%d follows the rename of %s to %s", n.id, task.From, task.To)
 	if die() {
 		return
@@ -108,6 +109,7 @@ func (n *simNode) completeRename(rng *rand.Rand) {
 		d.syncInode(d.names[up])
 		n.hints = append(n.hints, p)
 	}
+	n.following = false
 	n.step(replica.RenameDone{Renamed: true}, rng)
 }
 
@@ -133,7 +135,7 @@ func (n *simNode) resumeRename() {
 		}
 	}
 	n.disk.sync()
-	n.dying = false
+	n.dying, n.following = false, false
 	n.step(done, n.s.rng)
 }
 
@@ -150,7 +152,9 @@ func (n *simNode) moveUnrecorded(m signature.Rename, there bool) {
 			n.changed[to] = dated{max(n.changed[to].at, n.latest(p)), n.changed[to].told}
 		}
 		for _, c := range n.ousted[p] {
-			n.s.oust(n, to, c)
+			if !n.following { // or it was noted at the rename, and the old name has had others since
+				n.s.oust(n, to, c)
+			}
 		}
 		if at := n.disk.names[p]; there && at != nil && at.kind != signature.Folder {
 			if r, _ := n.ix.Get(p); r.OnDisk != n.disk.signature(at) || r.Stat.Ino != at.ino {
