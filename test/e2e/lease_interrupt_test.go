@@ -54,7 +54,11 @@ func (o *operator) rollbackFails() {
 		o.work()
 	}
 	s := pick(o.rnd, o.snapshots)
-	o.interrupt(s.on, pick(o.rnd, []*cluster.Node{o.holder, s.on}), "rollback", s.name)
+	victim := pick(o.rnd, []*cluster.Node{o.holder, s.on})
+	if o.noLeases && o.noPoints { // nothing tells that the unit runs on an absent node: see docs/points.md
+		victim = s.on
+	}
+	o.interrupt(s.on, victim, "rollback", s.name)
 	if len(o.diff(s.state, o.scan(o.holder))) == 0 {
 		o.states = append(o.states, s.state)
 	}
