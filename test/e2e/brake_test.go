@@ -94,11 +94,11 @@ func TestBrake_I6(t *testing.T) {
 		return ""
 	})
 
-	c.Until("the edited file and its folder are not held back", wait, func() string { // status may lag behind a busy tree
+	c.Until("all but the edited file and its folder are held back", wait, func() string { // the folders' deletions come last
 		folders, err := filepath.Glob(b.Path("d*"))
 		must(t, err)
-		if got, most := held(b), left(b)+len(folders)-2; got > most {
-			return fmt.Sprint(got, " are held back, want ", most)
+		if got, want := held(b), left(b)+len(folders)-2; got != want {
+			return fmt.Sprint(got, " are held back, want ", want)
 		}
 		return ""
 	})
