@@ -252,7 +252,22 @@ func (n *Node) Stop() {
 }
 
 // Pause stops the daemon's process; it notices nothing. Cont lets it go on.
-func (n *Node) Pause() { n.signal(syscall.SIGSTOP) }
+// The signal waits for one thread to be scheduled, and the others work on until then.
+func (n *Node) Pause() {
+	n.c.t.Helper()
+	n.signal(syscall.SIGSTOP)
+	n.c.Until(n.Name+" paused", time.Minute, func() string {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", n.PID())) // the pattern is valid
+		stopped := func(file string) bool {
+			status, err := os.ReadFile(file)
+			return err == nil && bytes.Contains(status, []byte("\nState:\tT"))
+		}
+		if len(threads) == 0 || slices.ContainsFunc(threads, stopped) {
+			return ""
+		}
+		return "no thread has stopped"
+	})
+}
 
 // Cont lets a paused daemon go on.
 func (n *Node) Cont() { n.signal(syscall.SIGCONT) }
