@@ -119,8 +119,8 @@ func (us *Units) AwaitSplitEnd(ctx context.Context, u unit.Name) error {
 	return err
 }
 
-// AwaitVerdicts waits while open conflicts may give the peers other files than this node has in a unit. A losing file keeps
-// its folder until the verdict, for one. It waits for none that has lasted for splitTimeout, since that may never end.
+// AwaitVerdicts waits while open conflicts may give the peers other files than this node has in a unit. For example, a deleted
+// folder stays while a file in it is contested. A verdict may never come, so the wait ends once a path has been pending for splitTimeout.
 func (us *Units) AwaitVerdicts(ctx context.Context, u unit.Name) (waited bool, err error) {
 	var open atomic.Bool
 	err = us.tree.Until(ctx, func() string {
