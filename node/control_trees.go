@@ -3,11 +3,13 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/signature"
 )
 
@@ -18,12 +20,17 @@ var _ control.Engine = (*Node)(nil)
 // Conflicts returns what the conflict stores keep under IDs that begin with prefix, newest first.
 func (n *Node) Conflicts(ctx context.Context, tree, prefix string) ([]control.Conflict, error) {
 	var all []control.Conflict
+	var stopped error
 	found := false
 	for _, t := range n.running() {
 		if tree != "" && t.Name != tree {
 			continue
 		}
 		found = true
+		if err := refuseIfStopped(t.Root); err != nil {
+			stopped = err
+			continue
+		}
 		kept, err := t.Kept.List(ctx, prefix)
 		if err != nil {
 			return nil, fmt.Errorf("tree %s: %w", t.Name, err)
@@ -33,8 +40,19 @@ func (n *Node) Conflicts(ctx context.Context, tree, prefix string) ([]control.Co
 	if !found && tree != "" {
 		return nil, errNoTree(tree)
 	}
+	if stopped != nil && (prefix == "" || len(all) == 0) { // an entry that is found by its ID needs no other tree
+		return nil, stopped
+	}
 	slices.SortFunc(all, func(a, b control.Conflict) int { return b.When.Compare(a.When) })
 	return all, nil
+}
+
+// refuseIfStopped keeps a command from waiting for a tree's folder that may never come back.
+func refuseIfStopped(dk *root.Disk) error {
+	if err := dk.WhyStopped(); err != nil && !errors.Is(err, root.ErrUnchecked) {
+		return fmt.Errorf("%w: %w; see: clsync status", control.ErrRefused, err)
+	}
+	return nil
 }
 
 // RestoreConflict puts a kept state back, as a user's edit.
@@ -42,6 +60,9 @@ func (n *Node) RestoreConflict(ctx context.Context, tree, id, to string) error {
 	t := n.tree(tree)
 	if t == nil {
 		return errNoTree(tree)
+	}
+	if err := refuseIfStopped(t.Root); err != nil {
+		return err
 	}
 	return t.RestoreConflict(ctx, id, to)
 }
@@ -51,6 +72,9 @@ func (n *Node) DropConflict(ctx context.Context, tree, id string) error {
 	t := n.tree(tree)
 	if t == nil || !t.Opened.Load() {
 		return errNoTree(tree)
+	}
+	if err := refuseIfStopped(t.Root); err != nil {
+		return err
 	}
 	return t.Kept.Drop(ctx, id)
 }

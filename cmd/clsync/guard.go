@@ -23,7 +23,7 @@ func guardCommand(a *app) *cobra.Command {
 			"other node starts it. What was claimed with --alone is left as it is.",
 		Args: usageArgs(cobra.NoArgs),
 		RunE: func(c *cobra.Command, _ []string) error {
-			conf, err := config.Load(a.file())
+			conf, err := config.LoadNode(a.file())
 			if err != nil {
 				return err
 			}

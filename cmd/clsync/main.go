@@ -154,7 +154,7 @@ func (a *app) file() string {
 func (a *app) client() (*control.Client, error) {
 	socket := a.socket
 	if socket == "" {
-		c, err := config.Load(a.file())
+		c, err := config.LoadNode(a.file())
 		switch {
 		case err == nil:
 			socket = c.Socket()

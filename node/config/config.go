@@ -189,3 +189,13 @@ func Load(file string) (*Config, error) {
 	}
 	return Parse(file, string(text))
 }
+
+// LoadNode is Load for a program that works beside the daemon. It leaves the trees out, since their checks
+// would wait for a disk that hangs.
+func LoadNode(file string) (*Config, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	return parse(file, string(text), func(_ *reader, c *Config) { c.Trees = nil })
+}

@@ -15,6 +15,11 @@ import (
 
 // Parse reads and checks a configuration text. file is the name used in errors.
 func Parse(file, text string) (*Config, error) {
+	return parse(file, text, (*reader).crossCheck)
+}
+
+// parse reads a text, checks each option by itself, and then calls finish.
+func parse(file, text string, finish func(*reader, *Config)) (*Config, error) {
 	var raw map[string]any
 	if _, err := toml.Decode(text, &raw); err != nil {
 		var syntax toml.ParseError
@@ -26,7 +31,7 @@ func Parse(file, text string) (*Config, error) {
 	r := &reader{file: file, at: keyLines(text)}
 	c := &Config{File: file}
 	r.config(c, raw)
-	r.crossCheck(c)
+	finish(r, c)
 	if len(r.errs) > 0 {
 		slices.SortStableFunc(r.errs, func(a, b Error) int { return cmp.Compare(a.Line, b.Line) })
 		return nil, r.errs

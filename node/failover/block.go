@@ -112,7 +112,7 @@ func (us *Units) WhyBlockedNow(ctx context.Context, u unit.Name) string {
 // Releasing reports whether a unit is blocked only until its last changes are recorded, as when its former holder
 // returns. That ends by itself.
 func (us *Units) Releasing(u unit.Name) bool {
-	return us.Leases.whyBlocked(us.tree.Config(), string(u)) == heldEnded && us.whyNoRoot() == nil
+	return us.Leases.whyBlocked(us.tree.Config(), string(u)) == heldEnded && us.root.WhyStopped() == nil
 }
 
 // Hold sets or clears an operator's hold. Once it is set, no apply is under way in the unit. It does not wait for a
@@ -122,7 +122,7 @@ func (us *Units) Hold(ctx context.Context, u unit.Name, on bool) error {
 		return err
 	}
 	// That step may still have an earlier batch to queue.
-	if err := us.tree.Call(ctx, func() {}); err != nil || us.whyNoRoot() != nil {
+	if err := us.tree.Call(ctx, func() {}); err != nil || us.root.WhyStopped() != nil {
 		return err
 	}
 	return us.awaitApplies(ctx)

@@ -110,7 +110,7 @@ func (l *Leases) prepare(claiming context.Context, us *Units, u lease.Unit, pend
 		pending.start, err = us.Points.StartingPoint(ctx, name)
 	}
 	if err == nil && !pending.options.frozen {
-		err = shell.Refused(us.whyNoRoot())
+		err = shell.Refused(us.root.WhyStopped())
 	}
 	return err
 }

@@ -86,7 +86,7 @@ func (us *Units) claimAfterPeers(ctx context.Context, u unit.Name, a control.Cla
 // whyNoClaim says why a unit must not start here. One that is held may start again while the index cannot be written.
 func (us *Units) whyNoClaim(u unit.Name) error {
 	if us.LeaseHeld(u) {
-		return us.whyNoRoot()
+		return us.root.WhyStopped()
 	}
 	if us.tree.Node.Drained() {
 		return us.errDrained()

@@ -93,7 +93,7 @@ func (us *Units) KnownAfterTerm(ctx context.Context, u unit.Name, timeout time.D
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for us.LeaseHeld(u) {
-		if why := us.whyNoRoot(); why != nil && us.Leases.awaitsRecording(us.leaseKey(u)) {
+		if why := us.root.WhyStopped(); why != nil && us.Leases.awaitsRecording(us.leaseKey(u)) {
 			return nil, fmt.Errorf("%w%w", shell.ErrStalled, why)
 		}
 		if !shell.Sleep(limited, recheckEvery) {

@@ -8,6 +8,7 @@ import (
 	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/lease"
+	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/node/workload"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/message"
@@ -78,11 +79,16 @@ func (us *Units) quorumLost(ctx context.Context, voters, here []string) {
 	if us.tree.Config().Minority != config.MinorityStop {
 		return
 	}
-	names, err := us.Names(ctx)
+	known, err := us.knownNames(ctx)
 	if err != nil {
 		us.tree.Log.Error("no majority, and the units are not known", "err", err)
-		return
 	}
+	us.stopInMinority(ctx, known) // first, since the same outage may make the disk hang
+	us.stopInMinority(ctx, slices.DeleteFunc(us.root.UnitFolders(ctx), func(u unit.Name) bool { return slices.Contains(known, u) }))
+}
+
+// stopInMinority runs the hook stop for those of the units that may be running.
+func (us *Units) stopInMinority(ctx context.Context, names []unit.Name) {
 	for _, u := range names {
 		runs, err := us.Hooks.IsRunning(ctx, u)
 		if err == nil && !runs {

@@ -72,7 +72,7 @@ func (us *Units) MayTake(ctx context.Context, u unit.Name) error {
 	if us.tree.Node.Drained() {
 		return us.errDrained()
 	}
-	if err := us.whyNoRoot(); err != nil {
+	if err := us.root.WhyStopped(); err != nil {
 		return err
 	}
 	for _, h := range []string{workload.Start, workload.Running} {

@@ -15,20 +15,12 @@ import (
 // A node whose disk is gone still votes and renews. It must neither take a unit nor keep one that has
 // ended, or the sound nodes could not start it.
 
-// whyNoRoot says why the tree's folder cannot be used, or nil.
-func (us *Units) whyNoRoot() error {
-	if _, _, why := us.root.State(); why != nil {
-		return fmt.Errorf("tree %s is stopped on %s: %w", us.tree.Name, us.tree.Node.Name(), why)
-	}
-	return nil
-}
-
-// whyStopped is whyNoRoot, but also fails if the index cannot be written.
+// whyStopped says why the tree's folder cannot be used or its index cannot be written, or nil.
 func (us *Units) whyStopped() error {
 	if why := us.tree.WhyStalled(); why != "" {
 		return fmt.Errorf("tree %s is stopped on %s: %s", us.tree.Name, us.tree.Node.Name(), why)
 	}
-	return us.whyNoRoot()
+	return us.root.WhyStopped()
 }
 
 var errStopped = errors.New("waited in vain")

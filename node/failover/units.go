@@ -54,18 +54,22 @@ func NewUnits(t *shell.Tree, dk *root.Disk, l *Leases, nt *notify.Notifier) *Uni
 // Names returns the units of the index, of the disk and those held here, in order. The index lacks one until a scan has
 // reached it, and a new index until the other nodes are heard.
 func (us *Units) Names(ctx context.Context) ([]unit.Name, error) {
-	names, err := us.root.UnitFolders(ctx)
+	found := us.root.UnitFolders(ctx)
+	known, err := us.knownNames(ctx)
 	if err != nil {
 		return nil, err
 	}
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(known, found)))), nil
+}
+
+// knownNames is Names without reading the tree's disk.
+func (us *Units) knownNames(ctx context.Context) ([]unit.Name, error) {
 	var indexed []unit.Name
 	if err := us.tree.Call(ctx, func() { indexed = us.tree.UnitNames() }); err != nil {
 		return nil, err
 	}
 	held := slices.DeleteFunc(us.Leases.heldIn(us.tree.Name), func(u unit.Name) bool { return !us.tree.Config().Units.Names(u) })
-	names = slices.Concat(names, indexed, held)
-	slices.Sort(names)
-	return slices.Compact(names), nil
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(indexed, held)))), nil
 }
 
 func (us *Units) leaseKey(u unit.Name) lease.Unit {

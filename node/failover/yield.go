@@ -41,7 +41,7 @@ func (us *Units) Yield(ctx context.Context, u unit.Name, a control.YieldAsk) (co
 	}
 	if y.Held {
 		var abandonErr error
-		recording, done := whenStopped(ctx, us.whyNoRoot, 2*us.Leases.ttl, func() { abandonErr = us.Leases.abandon(ctx, key, turn) })
+		recording, done := whenStopped(ctx, us.root.WhyStopped, 2*us.Leases.ttl, func() { abandonErr = us.Leases.abandon(ctx, key, turn) })
 		k, err := us.Points.Maker(u).RecordLast(recording)
 		if done(); errors.Is(context.Cause(recording), errStopped) {
 			us.NoteMove(u, "stopped and let go without its last changes: its disk is gone")

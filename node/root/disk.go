@@ -6,6 +6,7 @@ package root
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"sync/atomic"
@@ -90,27 +91,31 @@ func (dk *Disk) UseOnce(ctx context.Context, f func(*inspect.Root, *disk.Tree) e
 	})
 }
 
-// HasFolder reports whether a unit's folder is on this disk. A new one may not be in the index yet,
-// because it was not inspected or because the holder of its lease is not known.
-func (dk *Disk) HasFolder(ctx context.Context, u unit.Name) (found bool) {
+// WhyStopped says why the tree's folder cannot be used, or nil.
+func (dk *Disk) WhyStopped() error {
 	if _, _, why := dk.State(); why != nil {
-		return false
+		return fmt.Errorf("tree %s is stopped on %s: %w", dk.tree.Name, dk.tree.Node.Name(), why)
 	}
-	dk.With(ctx, func(r *inspect.Root) {
-		m, err := r.Stat(u.Folder())
-		found = err == nil && m.Mode&unix.S_IFMT == unix.S_IFDIR
-	})
-	return found
+	return nil
 }
 
-// UnitFolders lists the units whose folders are on this disk, or none while the root is unusable.
-func (dk *Disk) UnitFolders(ctx context.Context) (names []unit.Name, err error) {
+// HasFolder reports whether a unit's folder is on this disk. A new one may not be in the index yet,
+// because it was not inspected or because the holder of its lease is not known.
+func (dk *Disk) HasFolder(ctx context.Context, u unit.Name) bool {
+	return query(ctx, dk.guard, func(r *inspect.Root) bool {
+		m, err := r.Stat(u.Folder())
+		return err == nil && m.Mode&unix.S_IFMT == unix.S_IFDIR
+	})
+}
+
+// UnitFolders lists the units whose folders can be seen on this disk.
+func (dk *Disk) UnitFolders(ctx context.Context) []unit.Name {
 	units := dk.tree.Config().Units
 	if units.None() || units.Names(unit.Whole) {
-		return nil, nil
+		return nil
 	}
-	usable := dk.WithNow(func(r *inspect.Root) {
-		err = r.Walk(ctx, "", func(e inspect.Entry) error {
+	return query(ctx, dk.guard, func(r *inspect.Root) (names []unit.Name) {
+		_ = r.Walk(ctx, "", func(e inspect.Entry) error { // the scan reports what cannot be read
 			switch u := unit.Name(e.Path); {
 			case e.Type != signature.Folder:
 				return nil
@@ -122,11 +127,8 @@ func (dk *Disk) UnitFolders(ctx context.Context) (names []unit.Name, err error) 
 			}
 			return fs.SkipDir
 		})
+		return names
 	})
-	if !usable {
-		return nil, nil
-	}
-	return names, err
 }
 
 // Sync syncs the file system of the tree.

@@ -32,6 +32,14 @@ const (
 	checkUsableEvery   = 10 * time.Second
 )
 
+// hangsAfter is how long a check may take. A disk whose server or link is gone gives no error: it never answers.
+const hangsAfter = 20 * time.Second
+
+var errHangs = fmt.Errorf("its disk has not answered for over %s", hangsAfter)
+
+// ErrUnchecked is why the root is unusable while its tree starts.
+var ErrUnchecked = errors.New("not looked at yet")
+
 // A guard allows work only on the tree's own root, so that an unmounted, emptied or swapped root
 // deletes nothing anywhere (I6).
 type guard struct {
@@ -62,7 +70,7 @@ type traits struct {
 }
 
 func newGuard(dir string, cfg inspect.RootConfig) *guard {
-	return &guard{dir: dir, config: cfg, reason: errors.New("not looked at yet"), changed: make(chan struct{}),
+	return &guard{dir: dir, config: cfg, reason: ErrUnchecked, changed: make(chan struct{}),
 		reclaimer: reclaimer{log: slog.New(slog.DiscardHandler), ignored: func(signature.Path, bool) bool { return false }, reclaimed: func() {}}}
 }
 
@@ -96,6 +104,12 @@ func (g *guard) raiseLow(low uint64) {
 // Check accepts the folder at the tree's path if it is the tree's root. Otherwise it stops all work on
 // the disk, and returns the reason.
 func (g *guard) Check() error {
+	late := time.AfterFunc(hangsAfter, func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.refuse(errHangs)
+	})
+	defer late.Stop()
 	g.checking.Lock()
 	defer g.checking.Unlock()
 	return g.checkLocked()
@@ -132,10 +146,7 @@ func (g *guard) checkLocked() error {
 	taken := false
 	switch {
 	case err != nil:
-		if g.reason == nil || g.reason.Error() != err.Error() {
-			g.reason = err
-			g.signal()
-		}
+		g.refuse(err)
 	case g.reason != nil || id != g.current:
 		g.reason, g.current, g.want, g.traits = nil, id, id.Marker, found
 		g.epoch++
@@ -212,6 +223,14 @@ func markNew(r *inspect.Root) error {
 		return fmt.Errorf("draw a tree ID: %w", err)
 	}
 	return r.WriteMarker(hex.EncodeToString(b[:]))
+}
+
+// refuse makes the root unusable. The caller holds g.mu.
+func (g *guard) refuse(why error) {
+	if g.reason == nil || g.reason.Error() != why.Error() {
+		g.reason = why
+		g.signal()
+	}
 }
 
 func (g *guard) signal() {
@@ -322,6 +341,27 @@ func (g *guard) With(ctx context.Context, f func(*inspect.Root)) bool {
 func (g *guard) WithNow(f func(*inspect.Root)) bool {
 	_, _, reason := g.State()
 	return reason == nil && g.once(f)
+}
+
+// queryWait is how long a query waits for the disk.
+const queryWait = 5 * time.Second
+
+// query returns what f reads from the root, for work that must also go on without the disk. It returns the zero value
+// if the root is unusable or too slow. Nothing interrupts a call into a disk that hangs, so f may run on.
+func query[T any](ctx context.Context, g *guard, f func(*inspect.Root) T) (none T) {
+	ctx, cancel := context.WithTimeout(ctx, queryWait)
+	defer cancel()
+	var found T
+	valid := make(chan bool, 1)
+	go func() { valid <- g.WithNow(func(r *inspect.Root) { found = f(r) }) }()
+	select {
+	case ok := <-valid:
+		if ok {
+			return found
+		}
+	case <-ctx.Done():
+	}
+	return none
 }
 
 func (g *guard) once(f func(*inspect.Root)) bool {

@@ -18,6 +18,7 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/index"
+	"github.com/clsync/clsync/transfer/disk"
 )
 
 // answerIn is how long a tree may take to answer before it counts as stuck.
@@ -46,8 +47,8 @@ func (t *Tree) Status(ctx context.Context, s control.Tree) control.Tree {
 	core.Open = slices.Clone(core.Open)
 	for i := range core.Open { // outside the loop, since it is slow
 		p := &core.Open[i]
-		if i < maxWriters {
-			p.Reason = cmp.Or(writerOf(filepath.Join(s.Path, p.Path)), "some program") + " has it open here"
+		if i < maxWriters && core.State != control.Stopped {
+			p.Reason = cmp.Or(disk.WriterOf(filepath.Join(s.Path, p.Path)), "some program") + " has it open here"
 		}
 	}
 	core.Name, core.Path = s.Name, s.Path

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -8,7 +9,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,6 +33,29 @@ func onFUSE(t *testing.T, nodes []string, options ...string) cluster.Options {
 		}
 		return exec.Command("bindfs", slices.Concat(options, []string{n.Tree(), n.Tree()})...).Run()
 	}}
+}
+
+// hangDisk makes the tree of a node on FUSE answer nothing, as NFS or iSCSI without their server.
+func hangDisk(t *testing.T, n *cluster.Node) (resume func()) {
+	t.Helper()
+	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
+	must(t, err)
+	for _, file := range files {
+		if args, _ := os.ReadFile(file); bytes.HasPrefix(args, []byte("bindfs\x00")) && bytes.HasSuffix(args, []byte("\x00"+n.Tree()+"\x00")) {
+			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+			must(t, err)
+			must(t, unix.Kill(pid, unix.SIGSTOP))
+			resume = sync.OnceFunc(func() { must(t, unix.Kill(pid, unix.SIGCONT)) })
+			late := time.AfterFunc(10*wait, func() { // a command that hangs would never let the test end
+				t.Error("the test has not ended while the disk hangs")
+				resume()
+			})
+			t.Cleanup(func() { late.Stop(); resume() })
+			return resume
+		}
+	}
+	t.Fatal("no bindfs serves ", n.Tree())
+	return nil
 }
 
 // A file system that ignores chmod and chown must not give its own modes and owners to the other nodes.

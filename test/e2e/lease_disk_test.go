@@ -101,6 +101,56 @@ func TestHolderLosesItsDisk_I1_I9(t *testing.T) {
 	l.says(b, "total", "units", "handover", "c1", "a")
 }
 
+// A disk that hangs gives no error. The node must say so, answer commands, and let the unit go.
+func TestHoldersDiskHangs_I1_I9(t *testing.T) {
+	t.Parallel()
+	o := onFUSE(t, []string{"a"})
+	o.Nodes = 3
+	l := newLeasedOf(t, o, []string{"a", "b", "c"}, "lease = true")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.begin(l.Nodes...)
+	l.vote()
+	l.claim(a, "--wait", "60s")
+	resume := hangDisk(t, a)
+	l.says(a, "c1", "units", "list")
+	l.Until("a notices", 2*wait, func() string { // which takes up to 30 s
+		if problems := strings.Join(a.Status().Problems, "; "); !strings.Contains(problems, "its disk has not answered") {
+			return "its problems: " + problems
+		}
+		return ""
+	})
+	l.complains(b, "Tree data is stopped on node a")
+	l.fails(a, "tree data is stopped on a", "conflicts", "list")
+	must(t, os.Remove(l.note(a, "runs")))
+	l.says(a, "NOT ALL OF IT", "units", "yield", "c1")
+	l.claim(b, "--wait", "60s")
+	must(t, put(b, "c1/file", "of b\n"))
+
+	resume()
+	l.appears(a, "file", "of b\n")
+	l.logged(a, "nothing runs here any more")
+	l.says(b, "total", "units", "handover", "c1", "a")
+}
+
+// The outage that cuts a node off may also take its storage.
+func TestMinorityStopsWhileDiskHangs(t *testing.T) {
+	t.Parallel()
+	o := onFUSE(t, []string{"a"})
+	o.Nodes = 3
+	l := newLeasedOf(t, o, []string{"a", "b", "c"}, `minority = "stop-hook"`)
+	a := l.Nodes[0]
+	l.begin(l.Nodes...)
+	must(t, os.WriteFile(l.note(a, "runs"), nil, 0o600))
+	hangDisk(t, a)
+	l.Partition([]int{0}, []int{1, 2})
+	l.Until("what runs on a is ended", wait, func() string {
+		if !l.noted(a, "runs").IsZero() {
+			return "it runs"
+		}
+		return ""
+	})
+}
+
 // A workload goes on although its tree cannot start. So its lease must be renewed, and it must be stopped in time.
 func TestLeaseOfTreeThatDoesNotRun(t *testing.T) {
 	t.Parallel()

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -38,18 +39,48 @@ func (o *openFifos) has(m signature.Stat) bool {
 // listOpenFifos is replaced by tests.
 var listOpenFifos = func() map[inode]bool {
 	open := map[inode]bool{}
-	processes, _ := os.ReadDir("/proc") // without it nothing can be told
-	for _, p := range processes {
-		if p.Name()[0] < '1' || p.Name()[0] > '9' {
-			continue
-		}
-		for d := range descriptorsOf(p.Name()) {
+	for _, pid := range processIDs() {
+		for d := range descriptorsOf(pid) {
 			if d.kind == signature.Fifo && !open[d.inode] && !d.isPath() {
 				open[d.inode] = true
 			}
 		}
 	}
 	return open
+}
+
+// processIDs lists the visible processes.
+func processIDs() (pids []string) {
+	entries, _ := os.ReadDir("/proc") // without it nothing can be told
+	for _, e := range entries {
+		if name := e.Name(); name[0] >= '1' && name[0] <= '9' {
+			pids = append(pids, name)
+		}
+	}
+	return pids
+}
+
+// WriterOf names another visible process that has a file open for writing, as "nginx (812)", or returns "".
+// It reads the descriptors of all processes, so use it rarely.
+func WriterOf(file string) string {
+	var st unix.Stat_t
+	if unix.Lstat(file, &st) != nil {
+		return ""
+	}
+	for _, pid := range processIDs() {
+		if pid == strconv.Itoa(os.Getpid()) {
+			continue
+		}
+		for d := range descriptorsOf(pid) {
+			if d.inode != (inode{uint64(st.Dev), st.Ino}) || d.flags()&unix.O_ACCMODE == unix.O_RDONLY {
+				continue
+			}
+			if name, err := os.ReadFile("/proc/" + pid + "/comm"); err == nil {
+				return fmt.Sprintf("%s (%s)", strings.TrimSpace(string(name)), pid)
+			}
+		}
+	}
+	return ""
 }
 
 // fileLocks is a listing of /proc/locks. One listing answers for many locked files: at worst one of them waits for its next try.
@@ -142,13 +173,15 @@ func descriptorsOf(pid string) iter.Seq[descriptor] {
 }
 
 // isPath tells whether it was opened with O_PATH, as ours are.
-func (d descriptor) isPath() bool {
+func (d descriptor) isPath() bool { return d.flags()&unix.O_PATH != 0 }
+
+// flags returns those with which it was opened.
+func (d descriptor) flags() (flags int) {
 	b, err := os.ReadFile("/proc/" + d.pid + "/fdinfo/" + d.fd)
 	if err != nil {
-		return true // closed by now
+		return unix.O_PATH // closed by now, so it neither reads nor writes
 	}
 	var pos int64
-	var flags int
-	_, err = fmt.Sscanf(string(b), "pos:\t%d\nflags:\t%o", &pos, &flags)
-	return err == nil && flags&unix.O_PATH != 0
+	_, _ = fmt.Sscanf(string(b), "pos:\t%d\nflags:\t%o", &pos, &flags) // else it counts as open for reading
+	return flags
 }

@@ -1,4 +1,4 @@
-package tree
+package disk
 
 import (
 	"os"
@@ -33,10 +33,10 @@ func TestWriterOf(t *testing.T) {
 		}
 		defer func() { _ = c.Process.Kill(); _ = c.Wait() }()
 	}
-	if got, want := writerOf(file), "sleep ("+strconv.Itoa(writer.Process.Pid)+")"; got != want {
+	if got, want := WriterOf(file), "sleep ("+strconv.Itoa(writer.Process.Pid)+")"; got != want {
 		t.Errorf("holder: %q, want %q", got, want)
 	}
-	if got := writerOf(filepath.Join(filepath.Dir(file), "none")); got != "" {
+	if got := WriterOf(filepath.Join(filepath.Dir(file), "none")); got != "" {
 		t.Errorf("a file that is not there is held by %s", got)
 	}
 }
