@@ -115,14 +115,14 @@ func (us *Units) Releasing(u unit.Name) bool {
 	return us.Leases.whyBlocked(us.tree.Config(), string(u)) == heldEnded && us.root.WhyStopped() == nil
 }
 
-// Hold sets or clears an operator's hold. Once it is set, no apply is under way in the unit. It does not wait for a
-// disk that is gone.
+// Hold sets or clears an operator's hold, and waits for the commit. Once it is set, no apply is under way in the unit. It
+// does not wait for a disk that is gone.
 func (us *Units) Hold(ctx context.Context, u unit.Name, on bool) error {
-	if _, err := us.tree.Submit(ctx, replica.HoldUnit{Unit: string(u), On: on}); err != nil || !on {
+	if _, err := us.tree.Submit(ctx, replica.HoldUnit{Unit: string(u), On: on}); err != nil {
 		return err
 	}
-	// That step may still have an earlier batch to queue.
-	if err := us.tree.Call(ctx, func() {}); err != nil || us.root.WhyStopped() != nil {
+	// That step is not committed yet, and may still have an earlier batch to queue.
+	if err := us.tree.Call(ctx, func() {}); err != nil || !on || us.root.WhyStopped() != nil {
 		return err
 	}
 	return us.awaitApplies(ctx)

@@ -119,12 +119,15 @@ func NewLeases(n Node, c *config.Config, log *slog.Logger) (*Leases, error) {
 	if err := l.readExpiries(); err != nil {
 		l.log.Warn("when the leases end that were held here is not known", "err", err)
 	}
+	l.voter = lease.NewVoter(clock.SinceBoot(), lease.VoterConfig{Self: n.ID(), Name: n.Name(), Members: l.voters, TTL: l.ttl}, mem)
 	for u, term := range notes {
+		if !term.alone {
+			l.voter.Supersede(clock.SinceBoot(), u, term.epoch)
+		}
 		s := l.unit(u)
 		s.saved, s.term = true, term
 		l.views[u] = leaseView{held: true, term: l.termOf(u, term), blocked: heldBefore}
 	}
-	l.voter = lease.NewVoter(clock.SinceBoot(), lease.VoterConfig{Self: n.ID(), Name: n.Name(), Members: l.voters, TTL: l.ttl}, mem)
 	if err := l.write(); err != nil && !l.voter.Votes() { // it must remember that it misses grants
 		return nil, err
 	} else if err != nil { // it may still have workloads to stop; what was read need not be durable

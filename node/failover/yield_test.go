@@ -57,3 +57,32 @@ func formerHolderVotes(t *testing.T, granted uint64) {
 		t.Errorf("%v were told, so a standby could take a unit that is only being restarted", node.asked)
 	}
 }
+
+// The other two voters gave this node the unit, while its own still had the holder before. Then it died.
+func TestFormerHolderForgetsItsPredecessor_I9(t *testing.T) {
+	u, members, ttl := lease.Unit{Tree: "lxc", Name: "c1"}, []string{"a", "b", "c"}, time.Minute
+	for name, tt := range map[string]struct {
+		term  savedTerm
+		votes bool
+	}{
+		"a later term":        {savedTerm{epoch: 6}, true},
+		"an earlier term":     {savedTerm{epoch: 4}, false},
+		"a later term, alone": {savedTerm{epoch: 6, alone: true}, false},
+	} {
+		node, log := &askingNode{config: config.Config{RunDir: t.TempDir(), StateDir: t.TempDir(), Voters: members, LeaseTTL: config.Duration(ttl)}}, slog.New(slog.DiscardHandler)
+		before := &Leases{log: log, path: filepath.Join(node.config.StateDir, "leases.json"), units: map[lease.Unit]*unitLease{u: {saved: true, term: tt.term}},
+			voter: lease.NewVoter(0, lease.VoterConfig{Name: "a", Members: members},
+				lease.Memory{Known: true, Members: members, Grants: map[lease.Unit]lease.Grant{u: {Epoch: 5, Holder: signature.NodeID{2}, TTL: ttl}}})}
+		if err := before.write(); err != nil {
+			t.Fatal(err)
+		}
+		l, err := NewLeases(node, &node.config, log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, _ := l.voter.Answer(clock.SinceBoot(), signature.NodeID{3}, lease.Ask{Verb: lease.Claim, Unit: u, Epoch: 7, TTL: ttl, Members: members})
+		if got.Yes != tt.votes {
+			t.Errorf("with %s it answers its successor %+v", name, got)
+		}
+	}
+}

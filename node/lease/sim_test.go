@@ -63,6 +63,7 @@ type simNode struct {
 	restarts int           // that of the daemon which runs
 	learns   map[uint64]time.Duration
 	last     uint64
+	held     uint64 // the last epoch that it has held
 	broken   breach
 }
 
@@ -123,6 +124,7 @@ func (w *world) boot(n *simNode) {
 	m.Grants = maps.Clone(n.disk.Grants)
 	n.voter = NewVoter(w.local(n), VoterConfig{Self: n.id, Name: n.name, Members: w.lists[n.list], TTL: simTTL}, m)
 	n.holder = NewHolder(Config{Self: n.id, Name: n.name, Members: w.lists[n.list], TTL: simTTL}, simUnit)
+	n.voter.Supersede(w.local(n), simUnit, n.held)
 	n.broken.apply(n.voter, n.holder)
 	n.save()
 	if n.broken&noRestWait != 0 {
@@ -262,7 +264,7 @@ func (w *world) check() {
 		if w.holding[n.name] == e {
 			continue
 		}
-		w.holding[n.name] = e
+		w.holding[n.name], n.held = e, e
 		if other, ok := w.epochs[e]; ok && other != n.id {
 			w.fail("epoch %d was granted to two: %s", e, n.name)
 		}

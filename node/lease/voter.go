@@ -64,6 +64,14 @@ func NewVoter(now time.Duration, c VoterConfig, m Memory) *Voter {
 	return v
 }
 
+// Supersede ends a unit's grant if its epoch lies below one that a majority has granted to this node. That majority had
+// let the older lease end, and renews it no more. The voter may have missed that, and would assume a full term at its start.
+func (v *Voter) Supersede(now time.Duration, u Unit, epoch uint64) {
+	if g, ok := v.mem.Grants[u]; ok && g.Epoch < epoch {
+		v.runs(u, now)
+	}
+}
+
 // Memory is what must be on disk. It shares its map with the voter.
 func (v *Voter) Memory() Memory { return v.mem }
 
