@@ -3,13 +3,11 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/replica"
-	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/signature"
 )
 
@@ -27,7 +25,7 @@ func (n *Node) Conflicts(ctx context.Context, tree, prefix string) ([]control.Co
 			continue
 		}
 		found = true
-		if err := refuseIfStopped(t.Root); err != nil {
+		if err := t.Root.RefuseIfStopped(); err != nil {
 			stopped = err
 			continue
 		}
@@ -47,21 +45,13 @@ func (n *Node) Conflicts(ctx context.Context, tree, prefix string) ([]control.Co
 	return all, nil
 }
 
-// refuseIfStopped keeps a command from waiting for a tree's folder that may never come back.
-func refuseIfStopped(dk *root.Disk) error {
-	if err := dk.WhyStopped(); err != nil && !errors.Is(err, root.ErrUnchecked) {
-		return fmt.Errorf("%w: %w; see: clsync status", control.ErrRefused, err)
-	}
-	return nil
-}
-
 // RestoreConflict puts a kept state back, as a user's edit.
 func (n *Node) RestoreConflict(ctx context.Context, tree, id, to string) error {
 	t := n.tree(tree)
 	if t == nil {
 		return errNoTree(tree)
 	}
-	if err := refuseIfStopped(t.Root); err != nil {
+	if err := t.Root.RefuseIfStopped(); err != nil {
 		return err
 	}
 	return t.RestoreConflict(ctx, id, to)
@@ -73,7 +63,7 @@ func (n *Node) DropConflict(ctx context.Context, tree, id string) error {
 	if t == nil || !t.Opened.Load() {
 		return errNoTree(tree)
 	}
-	if err := refuseIfStopped(t.Root); err != nil {
+	if err := t.Root.RefuseIfStopped(); err != nil {
 		return err
 	}
 	return t.Kept.Drop(ctx, id)

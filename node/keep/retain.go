@@ -65,7 +65,9 @@ func (st *Store) Reloaded() { shell.Wake(st.reloaded) }
 func (st *Store) review(ctx context.Context, age time.Duration, size int64) time.Duration {
 	all, err := st.Entries(ctx, "")
 	if err != nil {
-		st.tree.Log.Warn("conflict store cannot be read", "err", err)
+		if ctx.Err() == nil {
+			st.tree.Log.Warn("conflict store cannot be read", "err", err)
+		}
 		return retainLatest
 	}
 	kept, err := st.unpinned(slices.DeleteFunc(slices.Clone(all), isSnapshot))
@@ -227,13 +229,13 @@ func (st *Store) Drop(ctx context.Context, id string) error {
 			return err
 		}
 		left, err := st.Entries(ctx, k.Case+"/")
-		if err != nil || ctx.Err() != nil {
+		if err != nil {
 			return err
 		}
 		return st.unpin(k.Case, left)
 	})
 	if err == nil && st.root.NoteDropped(k) {
-		if _, err := st.Entries(ctx, ""); err != nil { // it notes which entry is the largest now
+		if _, err := st.Entries(ctx, ""); err != nil && ctx.Err() == nil { // it notes which entry is the largest now
 			st.tree.Log.Warn("conflict store cannot be read", "err", err)
 		}
 	}

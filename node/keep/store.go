@@ -206,7 +206,7 @@ func (st *Store) Salvage(ctx context.Context, task replica.SalvageTask) {
 // Entries lists the entries whose IDs begin with prefix, newest first.
 func (st *Store) Entries(ctx context.Context, prefix string) ([]disk.Conflict, error) {
 	var kept []disk.Conflict
-	_, err := st.root.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
+	err := st.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
 		if kept, err = d.Conflicts(prefix); err == nil && prefix == "" {
 			st.root.NoteKept(kept)
 		}

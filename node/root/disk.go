@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/node/config"
+	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
@@ -95,6 +96,14 @@ func (dk *Disk) UseOnce(ctx context.Context, f func(*inspect.Root, *disk.Tree) e
 func (dk *Disk) WhyStopped() error {
 	if _, _, why := dk.State(); why != nil {
 		return fmt.Errorf("tree %s is stopped on %s: %w", dk.tree.Name, dk.tree.Node.Name(), why)
+	}
+	return nil
+}
+
+// RefuseIfStopped keeps a command from waiting for a folder that may never come back.
+func (dk *Disk) RefuseIfStopped() error {
+	if err := dk.WhyStopped(); err != nil && !errors.Is(err, errUnchecked) {
+		return fmt.Errorf("%w: %w; see: clsync status", control.ErrRefused, err)
 	}
 	return nil
 }

@@ -37,8 +37,8 @@ const hangsAfter = 20 * time.Second
 
 var errHangs = fmt.Errorf("its disk has not answered for over %s", hangsAfter)
 
-// ErrUnchecked is why the root is unusable while its tree starts.
-var ErrUnchecked = errors.New("not looked at yet")
+// errUnchecked is why the root is unusable while its tree starts.
+var errUnchecked = errors.New("not looked at yet")
 
 // A guard allows work only on the tree's own root, so that an unmounted, emptied or swapped root
 // deletes nothing anywhere (I6).
@@ -70,7 +70,7 @@ type traits struct {
 }
 
 func newGuard(dir string, cfg inspect.RootConfig) *guard {
-	return &guard{dir: dir, config: cfg, reason: ErrUnchecked, changed: make(chan struct{}),
+	return &guard{dir: dir, config: cfg, reason: errUnchecked, changed: make(chan struct{}),
 		reclaimer: reclaimer{log: slog.New(slog.DiscardHandler), ignored: func(signature.Path, bool) bool { return false }, reclaimed: func() {}}}
 }
 

@@ -84,6 +84,9 @@ func TestHolderLosesItsDisk_I1_I9(t *testing.T) {
 	must(t, os.Rename(a.Tree(), a.Tree()+".away"))
 	write(t, filepath.Join(a.Tree()+".away", "c1", "file"), "last\n")
 	l.complains(b, "Tree data is stopped on node a")
+	for _, command := range []string{"units checkpoint c1", "units handover c1 b", "units snapshot c1 s", "units rollback c1 s", "conflicts list"} {
+		l.fails(a, "tree data is stopped on a", strings.Fields(command)...)
+	}
 	must(t, os.Remove(l.note(a, "runs")))
 
 	l.says(a, "NOT ALL OF IT", "units", "yield", "c1")

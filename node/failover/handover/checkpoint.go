@@ -14,6 +14,9 @@ import (
 
 // Checkpoint begins to bring one consistent state of a unit to all peers.
 func (ops *Operations) Checkpoint(ctx context.Context, u unit.Name, dry bool) error {
+	if err := ops.root.RefuseIfStopped(); err != nil {
+		return err
+	}
 	if dry {
 		_, err := ops.mayCheckpoint(ctx, u)
 		return shell.Refused(err)

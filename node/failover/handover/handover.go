@@ -167,6 +167,9 @@ func (op *operation) mayHandOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := ops.root.WhyStopped(); err != nil {
+		return fmt.Errorf("%w. To go on without its last changes, end %s there and start it on another node", err, op.unit.Quote())
+	}
 	_, err = ops.tree.Request(ctx, op.peer, message.Ask{Verb: message.Ready, Unit: string(op.unit), Timeout: time.Minute})
 	return err
 }

@@ -39,6 +39,9 @@ func (ops *Operations) BeingReplaced(u unit.Name) error {
 
 // findKept returns the newest entry of a case whose path is the unit.
 func (ops *Operations) findKept(ctx context.Context, u unit.Name, kase string) (disk.Conflict, error) {
+	if err := ops.root.RefuseIfStopped(); err != nil {
+		return disk.Conflict{}, err
+	}
 	kept, err := ops.kept.Entries(ctx, kase+"/")
 	if err != nil {
 		return disk.Conflict{}, err
@@ -52,8 +55,10 @@ func (ops *Operations) findKept(ctx context.Context, u unit.Name, kase string) (
 // RollBack begins to replace a unit by one of its snapshots, on all nodes.
 func (ops *Operations) RollBack(ctx context.Context, u unit.Name, snapshot string, dry bool) error {
 	k, err := ops.findKept(ctx, u, control.SnapshotCase+snapshot)
-	if err != nil {
+	if errors.Is(err, control.ErrNotFound) {
 		return fmt.Errorf("%w: snapshot %q of %s. Each lies on the node where it was taken; see: clsync units snapshots %s", err, snapshot, u.Quote(), u.ShellWord())
+	} else if err != nil {
+		return err
 	}
 	if dry {
 		_, _, err := (&operation{ops: ops, unit: u}).mayReplace(ctx, k)
