@@ -142,7 +142,8 @@ func TestRebootWithoutIndex_I2_I9(t *testing.T) {
 
 // rebootWithoutIndex removes the given paths while the daemon is down.
 func (o *operator) rebootWithoutIndex(remove ...string) {
-	o.states = append(o.states, o.transact(o.holder)) // a start is noticed by its first change
+	o.states = append(o.states, o.transact(o.holder))
+	o.noticeStart() // random work may change nothing
 	o.checkpoint()
 	o.work()
 	n := o.crash()
