@@ -50,6 +50,7 @@ type guard struct {
 	raising   sync.Mutex // held while the watermark is written beside the checks
 	reclaimer reclaimer  // guarded by checking
 	proven    atomic.Pointer[provenRoot]
+	working   atomic.Int32 // pieces of work under way
 
 	mu      sync.Mutex
 	want    string               // the expected marker; "" until a root was accepted
@@ -103,7 +104,10 @@ func (g *guard) raiseLow(low uint64) {
 
 // Check accepts the folder at the tree's path if it is the tree's root. Otherwise it stops all work on
 // the disk, and returns the reason.
-func (g *guard) Check() error {
+func (g *guard) Check() error { return g.check(false) }
+
+// check is Check. With uncached it also waits for the disk itself, since the kernel's cache answers for one that hangs.
+func (g *guard) check(uncached bool) error {
 	late := time.AfterFunc(hangsAfter, func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -112,6 +116,12 @@ func (g *guard) Check() error {
 	defer late.Stop()
 	g.checking.Lock()
 	defer g.checking.Unlock()
+	if uncached {
+		if r, err := inspect.OpenRoot(g.dir, g.config); err == nil { // else the check says why
+			r.AwaitDevice()
+			r.Close()
+		}
+	}
 	return g.checkLocked()
 }
 
@@ -293,7 +303,7 @@ func (g *guard) Run(ctx context.Context) error {
 			<-ended
 		}
 	}()
-	rest := checkUsableEvery
+	rest, wasBusy := checkUsableEvery, false
 	for {
 		_, changed, reason := g.State()
 		next := rest
@@ -311,7 +321,9 @@ func (g *guard) Run(ctx context.Context) error {
 		case <-mounts:
 			_ = g.Check() // State returns the reason
 		case <-timer.C:
-			_ = g.Check() // likewise
+			busy := g.working.Load() > 0 // a disk at rest may sleep, and is not woken
+			_ = g.check(busy && wasBusy) // likewise
+			wasBusy = busy
 		}
 		timer.Stop()
 	}
@@ -365,6 +377,8 @@ func query[T any](ctx context.Context, g *guard, f func(*inspect.Root) T) (none 
 }
 
 func (g *guard) once(f func(*inspect.Root)) bool {
+	g.working.Add(1)
+	defer g.working.Add(-1)
 	g.mu.Lock()
 	want, cfg := provenRoot{id: g.current}, g.config
 	cfg.Folding, cfg.Dropped = g.traits.folding, g.traits.dropped

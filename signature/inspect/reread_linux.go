@@ -75,6 +75,19 @@ func rehash(ctx context.Context, fd int, size int64, pace func(context.Context, 
 	return h, nil
 }
 
+// AwaitDevice returns once the disk itself has answered a read, with data or an error. It returns at once if there is
+// no marker, or the file system cannot bypass the page cache for it.
+func (r *Root) AwaitDevice() {
+	fd, err := r.openat2(signature.Private+"/"+markerName, unix.O_RDONLY|unix.O_DIRECT|unix.O_NONBLOCK)
+	if err != nil {
+		return
+	}
+	defer unix.Close(fd)
+	buf := directs.Get().(*[]byte)
+	defer directs.Put(buf)
+	_, _ = retry(func() (int, error) { return unix.Pread(fd, (*buf)[:sector], 0) }) // only its time counts
+}
+
 // Written tells whether some program has the file at p open or mapped for writing. Writes
 // through a mapping may not change the stat until they are flushed. It returns false if p
 // is not a file, or the file system cannot tell.

@@ -35,13 +35,13 @@ func onFUSE(t *testing.T, nodes []string, options ...string) cluster.Options {
 	}}
 }
 
-// hangDisk makes the tree of a node on FUSE answer nothing, as NFS or iSCSI without their server.
-func hangDisk(t *testing.T, n *cluster.Node) (resume func()) {
+// hangFUSE makes the bindfs at dir answer nothing, as NFS without its server.
+func hangFUSE(t *testing.T, dir string) (resume func()) {
 	t.Helper()
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	must(t, err)
 	for _, file := range files {
-		if args, _ := os.ReadFile(file); bytes.HasPrefix(args, []byte("bindfs\x00")) && bytes.HasSuffix(args, []byte("\x00"+n.Tree()+"\x00")) {
+		if args, _ := os.ReadFile(file); bytes.HasPrefix(args, []byte("bindfs\x00")) && bytes.HasSuffix(args, []byte("\x00"+dir+"\x00")) {
 			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
 			must(t, err)
 			must(t, unix.Kill(pid, unix.SIGSTOP))
@@ -54,7 +54,7 @@ func hangDisk(t *testing.T, n *cluster.Node) (resume func()) {
 			return resume
 		}
 	}
-	t.Fatal("no bindfs serves ", n.Tree())
+	t.Fatal("no bindfs serves ", dir)
 	return nil
 }
 

@@ -3,9 +3,12 @@ package e2e
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/test/cluster"
 )
@@ -107,16 +110,42 @@ func TestHolderLosesItsDisk_I1_I9(t *testing.T) {
 // A disk that hangs gives no error. The node must say so, answer commands, and let the unit go.
 func TestHoldersDiskHangs_I1_I9(t *testing.T) {
 	t.Parallel()
-	o := onFUSE(t, []string{"a"})
+	holdersDiskHangs(t, onFUSE(t, []string{"a"}), (*cluster.Node).Tree)
+}
+
+// The same with a block device, as with iSCSI. The kernel still answers most reads from its cache.
+func TestHoldersDeviceHangs_I1_I9(t *testing.T) {
+	if os.Getenv("CLSYNC_SOAK") == "" {
+		t.Skip("needs CLSYNC_SOAK=1: other tests could set up no loop device meanwhile")
+	}
+	o, dir := onFUSE(t, nil), t.TempDir()
+	images := func(*cluster.Node) string { return dir }
+	must(t, exec.Command("bindfs", dir, dir).Run())
+	t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	o.Prepare = func(n *cluster.Node) error {
+		if n.Name != "a" {
+			return nil
+		}
+		d, err := cluster.NewDisk(cluster.Ext4, filepath.Join(dir, "fs"), 64<<20)
+		if err != nil {
+			return err
+		}
+		return errors.Join(unix.Mount(filepath.Join(dir, "fs"), n.Tree(), "", unix.MS_BIND, ""), d.Unmount())
+	}
+	holdersDiskHangs(t, o, images)
+}
+
+// holdersDiskHangs stops the bindfs on which the tree of the first node depends.
+func holdersDiskHangs(t *testing.T, o cluster.Options, fuse func(*cluster.Node) string) {
 	o.Nodes = 3
 	l := newLeasedOf(t, o, []string{"a", "b", "c"}, "lease = true")
 	a, b := l.Nodes[0], l.Nodes[1]
 	l.begin(l.Nodes...)
 	l.vote()
 	l.claim(a, "--wait", "60s")
-	resume := hangDisk(t, a)
+	resume := hangFUSE(t, fuse(a))
 	l.says(a, "c1", "units", "list")
-	l.Until("a notices", 2*wait, func() string { // which takes up to 30 s
+	l.Until("a notices", 3*wait, func() string { // which takes up to 40 s
 		if problems := strings.Join(a.Status().Problems, "; "); !strings.Contains(problems, "its disk has not answered") {
 			return "its problems: " + problems
 		}
@@ -144,7 +173,7 @@ func TestMinorityStopsWhileDiskHangs(t *testing.T) {
 	a := l.Nodes[0]
 	l.begin(l.Nodes...)
 	must(t, os.WriteFile(l.note(a, "runs"), nil, 0o600))
-	hangDisk(t, a)
+	hangFUSE(t, a.Tree())
 	l.Partition([]int{0}, []int{1, 2})
 	l.Until("what runs on a is ended", wait, func() string {
 		if !l.noted(a, "runs").IsZero() {
