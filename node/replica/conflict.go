@@ -18,6 +18,7 @@ type resolver struct {
 	pace        pace
 	losers      []FetchItem             // the contents that conflicts wait for, by path; nil in a step without a pass
 	preexisting map[signature.Path]bool // arrived in this step, and may be old copies
+	newcomer    bool                    // the index has not known the disk since the start
 	backlog     backlog
 	history     History
 	heads       map[signature.NodeID][]pastHead // the latest last
@@ -29,6 +30,7 @@ func newResolver(c *Core, s Start) *resolver {
 		Core:        c,
 		open:        map[signature.Path]*conflict{},
 		preexisting: map[signature.Path]bool{},
+		newcomer:    s.Unscanned || s.Mismatch != (signature.Mismatch{}),
 		history:     s.History,
 		heads:       map[signature.NodeID][]pastHead{},
 		headAtStart: map[signature.NodeID]pastHead{},

@@ -73,11 +73,17 @@ func (re *resolver) followOriginal(at int64, r signature.Record, found signature
 // merge may take a while; after that they are accepted for good.
 const oldCopyWindow = 24 * time.Hour
 
-// isPreexisting reports whether what was found existed before this actor began. A file snapshot has no
-// ctime, and is of a file that somebody is writing now.
+// isPreexisting reports whether a newcomer has brought along what was found: it existed before this actor began. A file
+// snapshot has no ctime, and is of a file that somebody is writing now.
 func (re *resolver) isPreexisting(r signature.Record, found signature.Inspection) bool {
 	began, ok := re.cfg.Self.Began()
-	return ok && r.Applied.Form == signature.Nothing && found.Sig.Exists() && found.Stat.CTime != 0 && found.Stat.CTime < began
+	return ok && re.newcomer && r.Applied.Form == signature.Nothing && found.Sig.Exists() && found.Stat.CTime != 0 && found.Stat.CTime < began
+}
+
+// noteSettledIn ends the time as a newcomer once the index has all of the disk. An old file that turns up later was
+// put there by somebody, as when a backup is moved in.
+func (re *resolver) noteSettledIn() {
+	re.newcomer = re.newcomer && (re.Unscanned() || !re.inspector.idle())
 }
 
 // mayBeOldCopy reports whether what a newcomer has brought would win over a change made in the

@@ -74,7 +74,7 @@ func TestOldContentsOfAMonth(t *testing.T) {
 // A file snapshot has no ctime. Taken for an old copy, a new file with a former content would be deleted.
 func TestSnapshotIsNoOldCopy_I2(t *testing.T) {
 	began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: signature.NewIncarnation(began, 1)}}, index.NewMemory(), Start{})
+	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: signature.NewIncarnation(began, 1)}}, index.NewMemory(), Start{Unscanned: true})
 	for ctime, want := range map[int64]bool{began.UnixNano() - 1: true, began.UnixNano(): false, 0: false} {
 		found := signature.Inspection{Path: "f", Sig: file("one", 0o644), Stat: signature.Stat{Ino: 7, CTime: ctime}}
 		if got := c.conflicts.isPreexisting(signature.Record{Path: "f"}, found); got != want {

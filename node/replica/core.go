@@ -303,6 +303,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.peers.noteLags(now)
 	c.inspector.planScan(now, fx, &wake)
 	c.points.noteIdle()
+	c.conflicts.noteSettledIn()
 	c.renames.plan(now, fx, &wake)
 	if c.headsDue {
 		fx.Heads, fx.Save, c.headsDue = true, true, false

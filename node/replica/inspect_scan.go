@@ -199,6 +199,11 @@ func (c *Core) Unscanned() bool {
 	return c.inspector.firstScan.running || len(c.recorder.postponed) > 0
 }
 
+// idle reports whether the tree was scanned, no inspection or scan is due or running, and no deletion waits.
+func (in *inspector) idle() bool {
+	return in.scannedTree && in.Backlog()+in.scansLeft()+len(in.vanished) == 0
+}
+
 // scannedAll handles the end of a scan of the whole tree. The first scan still waits for the
 // inspections that it caused.
 func (in *inspector) scannedAll(now time.Time) {

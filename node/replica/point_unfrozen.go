@@ -37,10 +37,10 @@ func (pt *pointSet) forgetDeleted(r signature.Record) {
 	}
 }
 
-// noteIdle counts a step after which no inspection or scan is due or running, and no deletion waits. Until the first,
-// nobody knows what was changed while the daemon was down.
+// noteIdle counts a step after which the inspector is idle. Until the first, nobody knows what was changed while
+// the daemon was down.
 func (pt *pointSet) noteIdle() {
-	if pt.inspector.scannedTree && pt.Backlog()+pt.inspector.scansLeft()+len(pt.inspector.vanished) == 0 {
+	if pt.inspector.idle() {
 		if pt.idleSteps++; pt.idleSteps == 1 && len(pt.all) > 0 {
 			pt.pending.requeueUnblocked() // see mayHaveUnrecordedRun
 		}

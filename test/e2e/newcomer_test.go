@@ -96,3 +96,49 @@ func TestMetadataSurvives(t *testing.T) {
 		}
 	}
 }
+
+// A node that has joined is no newcomer, although each reboot makes it a new actor. What users put back there stays.
+func TestRestoredFileIsNoOldCopy_I2(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, cluster.Options{Stopped: true, FS: cluster.Ext4, DiskSize: 64 << 20})
+	a, b := c.Nodes[0], c.Nodes[1]
+	backup := filepath.Join(a.Beside(), "site")
+	create := func() {
+		must(t, os.Mkdir(a.Path("site"), 0o755))
+		write(t, a.Path("site/page"), "text\n")
+	}
+	create()
+	command(t, "cp", "-a", a.Path("site"), backup)
+	time.Sleep(20 * time.Millisecond) // so that the backup is older than the actor
+	a.Start()
+	b.Start()
+	remove := func() {
+		c.WaitConnected(wait)
+		c.WaitIdentical(wait)
+		for _, n := range c.Nodes {
+			if _, err := os.Lstat(n.Path("site/page")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		before := c.Counters()
+		must(t, os.RemoveAll(a.Path("site")))
+		c.Until("the deletion is forgotten", wait, func() string {
+			if rise := cluster.Since(before, c.Counters()); cluster.Sum(rise, "tombstones_dropped") < 4 {
+				return fmt.Sprint(rise)
+			}
+			return ""
+		})
+	}
+	remove()
+
+	must(t, os.Rename(backup, a.Path("site")))
+	remove()
+
+	a.Stop()
+	create()
+	a.Unmount()
+	a.Mount()
+	time.Sleep(20 * time.Millisecond)
+	a.Start()
+	remove()
+}

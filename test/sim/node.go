@@ -153,6 +153,9 @@ func (n *simNode) start() {
 	n.moment, n.inspected, n.ownCTimes = map[signature.Path]string{}, map[signature.Path]inspectedState{}, replica.OwnCTimes{}
 	n.ix.Discard()
 	meta := n.ix.Meta()
+	if _, brings := n.actor.Began(); brings && meta.Actor == (signature.Actor{}) {
+		meta.Unscanned = true // only a newcomer begins with files
+	}
 	if meta.Actor != n.actor {
 		meta.Reserved, meta.Known = 1, meta.Known.Clone() // as node/tree/open.go
 		meta.Known[n.actor] = 1
