@@ -79,6 +79,21 @@ func (o *operator) pointsPause() {
 
 // restore puts a snapshot back while the unit is stopped.
 func (o *operator) restore() {
+	o.stopAndRestore()
+	o.start(pick(o.rnd, o.servers))
+}
+
+// The unit is back before its server has noticed the stop. That start must count as one, or two runs would mix.
+func TestStartRightAfterARestore_I9(t *testing.T) {
+	t.Parallel()
+	o := newOperatorOf(t, 4, cluster.Options{Nodes: 2}, withoutLeases)
+	o.noticeStart()
+	o.stopAndRestore()
+	o.start(o.standby())
+	o.revive()
+}
+
+func (o *operator) stopAndRestore() {
 	o.snapshot()
 	s := o.snapshots[len(o.snapshots)-1]
 	o.work()
@@ -88,7 +103,6 @@ func (o *operator) restore() {
 	o.log(s.on, "restore", id, out)
 	must(o.t, err)
 	o.snapshots, o.states = o.snapshots[:len(o.snapshots)-1], append(o.states, s.state)
-	o.start(pick(o.rnd, o.servers))
 }
 
 // revive goes back to the variant of a dead holder, after another server has taken over.

@@ -238,7 +238,7 @@ func (ops *Operations) exchange(ctx context.Context, u unit.Name, k disk.Conflic
 		})
 	})
 	_, unrecorded := ops.units.RecordChanges(ctx, u, true)
-	return errors.Join(err, unrecorded)
+	return errors.Join(err, unrecorded, ops.points.Maker(u).Stopped(ctx)) // it may not have noticed the stop, and would miss the next start
 }
 
 // Cede ends a unit here for a peer that is about to replace it.
