@@ -60,6 +60,14 @@ func (l *Leases) resumeUnit(ctx context.Context, u lease.Unit, term savedTerm, e
 	return l.finishStop(ctx, u, l.stopWorkload(ctx, u, term.epoch, max(0, left)))
 }
 
+// AwaitResumed waits while the lease of a unit from before a restart is being claimed again, for a ttl at most.
+func (us *Units) AwaitResumed(ctx context.Context, u unit.Name) {
+	ctx, cancel := context.WithTimeout(ctx, us.Leases.ttl)
+	defer cancel()
+	for us.Leases.whyBlocked(us.tree.Config(), string(u)) == heldBefore && shell.Sleep(ctx, RetryEvery/10) {
+	}
+}
+
 // reacquire tries to renew a lease from before a restart, which expires at end. It gives up when the
 // workload must be stopped, as if there had been no restart, or if another node has held the unit
 // since.

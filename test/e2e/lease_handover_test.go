@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -366,4 +367,31 @@ func TestYieldToPeerWithSlowHook(t *testing.T) {
 	l.hook("running", `[ "$CLSYNC_NODE" = a ] || sleep 2.5; exit 1`)
 	time.Sleep(failover.MaxAnswerAge) // b must ask it, and not use the answer from when c1 was made
 	l.says(a, "all of it is on b", "units", "yield", "c1")
+}
+
+// A holder that has just restarted has no lease until a majority has answered. A handover waits for that.
+func TestHandoverWaitsForTheResumedLease(t *testing.T) {
+	t.Parallel()
+	l := newLeasedOf(t, cluster.Options{Nodes: 5, Config: "lease_ttl = \"20s\"\n"}, []string{"a", "b", "c", "d", "e"}, "lease = true")
+	a, b, late := l.Nodes[0], l.Nodes[1], l.Nodes[2:]
+	l.begin(l.Nodes...)
+	l.vote()
+	l.claim(a, "--wait", "60s")
+	a.Kill9()
+	for _, n := range late {
+		n.Pause()
+	}
+	a.Start()
+	l.Until("a is connected to b", wait, func() string {
+		if !slices.ContainsFunc(a.Status().Peers, func(p cluster.Peer) bool { return p.Name == b.Name && p.Connected }) {
+			return "not yet"
+		}
+		return ""
+	})
+	defer time.AfterFunc(time.Second, func() {
+		for _, n := range late {
+			n.Cont()
+		}
+	}).Stop()
+	l.says(a, "total", "units", "handover", "c1", "b")
 }

@@ -157,6 +157,7 @@ func (op *operation) mayHandOver(ctx context.Context) error {
 	runs, err := ops.hooks.IsRunning(ctx, op.unit)
 	if err == nil && runs && ops.tree.Config().Lease {
 		var holds bool
+		ops.units.AwaitResumed(ctx, op.unit)
 		if holds, err = ops.units.Leases.Holds(ctx, ops.tree.Name, op.unit); err == nil && !holds {
 			err = fmt.Errorf("the lease of %s is not held on %s: clsync units claim %s", op.unit.Quote(), ops.tree.Node.Name(), op.unit.ShellWord())
 		}
