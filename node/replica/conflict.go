@@ -19,6 +19,7 @@ type resolver struct {
 	losers      []FetchItem             // the contents that conflicts wait for, by path; nil in a step without a pass
 	preexisting map[signature.Path]bool // arrived in this step, and may be old copies
 	newcomer    bool                    // the index has not known the disk since the start
+	brought     map[signature.Path]bool // were still to be inspected again when that ended
 	backlog     backlog
 	history     History
 	heads       map[signature.NodeID][]pastHead // the latest last

@@ -77,13 +77,19 @@ const oldCopyWindow = 24 * time.Hour
 // snapshot has no ctime, and is of a file that somebody is writing now.
 func (re *resolver) isPreexisting(r signature.Record, found signature.Inspection) bool {
 	began, ok := re.cfg.Self.Began()
-	return ok && re.newcomer && r.Applied.Form == signature.Nothing && found.Sig.Exists() && found.Stat.CTime != 0 && found.Stat.CTime < began
+	return ok && (re.newcomer || re.brought[r.Path]) && r.Applied.Form == signature.Nothing && found.Sig.Exists() && found.Stat.CTime != 0 && found.Stat.CTime < began
 }
 
-// noteSettledIn ends the time as a newcomer once the index has all of the disk. An old file that turns up later was
+// noteSettledIn ends the time as a newcomer once all of the disk has been seen. An old file that turns up later was
 // put there by somebody, as when a backup is moved in.
 func (re *resolver) noteSettledIn() {
-	re.newcomer = re.newcomer && (re.Unscanned() || !re.inspector.idle())
+	if !re.newcomer || re.Unscanned() || !re.inspector.idle() {
+		return
+	}
+	re.newcomer, re.brought = false, map[signature.Path]bool{}
+	for p := range re.inspector.dirty.at { // such as a copy that was too fresh to be read
+		re.brought[p] = true
+	}
 }
 
 // mayBeOldCopy reports whether what a newcomer has brought would win over a change made in the

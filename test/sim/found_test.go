@@ -7,6 +7,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 	for name, h := range map[string]history{
 		"crossing verdicts":                               drawUnits(18290629335660781036),
 		"an empty loser that nobody has":                  draw(4286955413218936348, allFaults),
+		"an old copy that is too fresh to be read":        draw(111997, allFaults),
 		"an empty loser before another":                   draw(3869370140701233447, allFaults),
 		"writes of a lost term that no scan had found":    drawLeases(4068901529599423957),
 		"an empty file in the winning variant":            drawLeases(4068901529599379740),
