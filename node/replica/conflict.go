@@ -18,8 +18,8 @@ type resolver struct {
 	pace        pace
 	losers      []FetchItem             // the contents that conflicts wait for, by path; nil in a step without a pass
 	preexisting map[signature.Path]bool // arrived in this step, and may be old copies
-	newcomer    bool                    // the index has not known the disk since the start
-	brought     map[signature.Path]bool // were still to be inspected again when that ended
+	newcomer    bool                    // it started with a disk that the index did not know, and has not seen all of it yet
+	brought     map[signature.Path]bool // seen as a newcomer, and still to be inspected again when that time ended
 	backlog     backlog
 	history     History
 	heads       map[signature.NodeID][]pastHead // the latest last

@@ -1,4 +1,4 @@
-// Package root guards a tree's folder. It checks that the folder is the right one (guard.go,
+// Package root guards a tree's folder. It checks that the folder is the right one and answers (guard.go,
 // reclaim.go), and that neither the disk nor the index was rolled back (watermark.go, continuity.go).
 // It finds new device numbers (renumber.go). All work on the disk goes through it, and it accounts for free space.
 package root

@@ -109,7 +109,7 @@ func TestRestoredFileIsNoOldCopy_I2(t *testing.T) {
 	}
 	create()
 	command(t, "cp", "-a", a.Path("site"), backup)
-	time.Sleep(20 * time.Millisecond) // so that the backup is older than the actor
+	time.Sleep(20 * time.Millisecond) // an actor's start is stored in whole milliseconds, and must lie after the backup's ctime
 	a.Start()
 	b.Start()
 	remove := func() {
@@ -138,7 +138,7 @@ func TestRestoredFileIsNoOldCopy_I2(t *testing.T) {
 	create()
 	a.Unmount()
 	a.Mount()
-	time.Sleep(20 * time.Millisecond)
+	time.Sleep(20 * time.Millisecond) // likewise; the new mount makes a new actor, as a reboot does
 	a.Start()
 	remove()
 }
