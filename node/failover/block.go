@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -118,12 +119,18 @@ func (us *Units) Releasing(u unit.Name) bool {
 // Hold sets or clears an operator's hold, and waits for the commit. Once it is set, no apply is under way in the unit. It
 // does not wait for a disk that is gone.
 func (us *Units) Hold(ctx context.Context, u unit.Name, on bool) error {
-	if _, err := us.tree.Submit(ctx, replica.HoldUnit{Unit: string(u), On: on}); err != nil {
+	if err := us.tree.Commit(ctx, replica.HoldUnit{Unit: string(u), On: on}); err != nil || !on {
 		return err
 	}
-	// That step is not committed yet, and may still have an earlier batch to queue.
-	if err := us.tree.Call(ctx, func() {}); err != nil || !on || us.root.WhyStopped() != nil {
+	var why string
+	if err := us.tree.Call(ctx, func() { why = us.tree.Core().SplitBlocks(string(u)) }); err != nil {
 		return err
+	}
+	if why == "" {
+		return fmt.Errorf("%w: too many units are held or split already; see: clsync units list", control.ErrRefused)
+	}
+	if us.root.WhyStopped() != nil {
+		return nil
 	}
 	return us.awaitApplies(ctx)
 }

@@ -35,6 +35,9 @@ type Loop interface {
 	Deliver(ev replica.Event)
 	// Submit delivers an event and returns the known vector after the core has handled it.
 	Submit(ctx context.Context, ev replica.Event) (signature.VersionVector, error)
+	// Commit delivers an operator's command. It returns once the step is durable and its effects have begun, so that
+	// no crash takes back what the operator was told. It fails while the index cannot be written, but ev stays queued.
+	Commit(ctx context.Context, ev replica.Event) error
 	// Ask sends a question to a peer and waits for the reply.
 	Ask(ctx context.Context, to signature.NodeID, q message.Ask) (message.Reply, error)
 

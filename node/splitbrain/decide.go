@@ -24,6 +24,7 @@ type decision struct {
 	winner signature.NodeID // zero: the unit stays blocked
 	why    string
 	again  time.Duration // retry after this long; 0: do not
+	sooner bool          // or as soon as a peer comes or goes
 }
 
 // A splitCase is what is to be decided, as the core knows it.
@@ -31,6 +32,19 @@ type splitCase struct {
 	unit  unit.Name
 	id    signature.Case
 	sides []replica.SplitSide
+
+	peersChanged <-chan struct{}
+}
+
+// retry is the result of a try that other peers may let succeed.
+func retry(why string) decision { return decision{why: why, again: decideAgain, sooner: true} }
+
+// PeersChanged ends the pauses of the tries that wait for a peer. It runs in the loop.
+func (sb *Resolver) PeersChanged() {
+	if sb.peersChanged != nil {
+		close(sb.peersChanged)
+		sb.peersChanged = nil
+	}
 }
 
 // BeginDecide decides a split in the background. It cancels an earlier try for the same unit, which
@@ -59,7 +73,7 @@ func (sb *Resolver) decideSplit(ctx context.Context, task replica.DecideTask) {
 		if err != nil || len(c.sides) == 0 {
 			return // the tree ends, or it is decided
 		}
-		j := decision{again: decideAgain} // if not ours: a lower node is back and decides, unless it disconnects again
+		j := retry("") // if not ours: a lower node is back and decides, unless it disconnects again
 		if ours {
 			var ran bool
 			if j, ran = sb.decideCase(ctx, task, c, run); ctx.Err() != nil {
@@ -74,8 +88,14 @@ func (sb *Resolver) decideSplit(ctx context.Context, task replica.DecideTask) {
 		if j.again == 0 {
 			return
 		}
-		if !shell.Sleep(ctx, j.again) {
+		if !j.sooner {
+			c.peersChanged = nil
+		}
+		select {
+		case <-ctx.Done():
 			return
+		case <-time.After(j.again):
+		case <-c.peersChanged:
 		}
 	}
 }
@@ -85,6 +105,10 @@ func (sb *Resolver) decideSplit(ctx context.Context, task replica.DecideTask) {
 func (sb *Resolver) openCase(ctx context.Context, task replica.DecideTask) (c splitCase, ours bool, err error) {
 	c = splitCase{unit: unit.Name(task.Unit), id: task.Case}
 	err = sb.tree.Call(ctx, func() {
+		if sb.peersChanged == nil {
+			sb.peersChanged = make(chan struct{})
+		}
+		c.peersChanged = sb.peersChanged
 		core := sb.tree.Core()
 		if r := core.UnitState(task.Unit); r.Split.Round > r.Verdict.Round && core.SplitCase(task.Unit) == task.Case {
 			c.sides, ours = sidesOf(core.SplitSides(task.Unit), r.Divergences), core.Decides(task.Unit)
@@ -96,10 +120,9 @@ func (sb *Resolver) openCase(ctx context.Context, task replica.DecideTask) (c sp
 // decideCase collects the facts from all parties and asks the tree's policy. ran reports whether it
 // got that far.
 func (sb *Resolver) decideCase(ctx context.Context, task replica.DecideTask, c splitCase, run uint64) (j decision, ran bool) {
-	again := func(err error) (decision, bool) { return decision{why: err.Error(), again: decideAgain}, false }
 	asked, err := sb.askSides(ctx, c, run)
 	if err != nil {
-		return again(err)
+		return retry(err.Error()), false
 	}
 	sb.awaitRecords(ctx, c.unit, asked)
 	var f verdict.Facts
@@ -118,7 +141,7 @@ func (sb *Resolver) decideCase(ctx context.Context, task replica.DecideTask, c s
 		return ctx.Err()
 	})
 	if err != nil {
-		return again(err)
+		return retry(err.Error()), false
 	}
 	return sb.carryOut(ctx, c, f, a), true
 }
@@ -136,7 +159,7 @@ func (sb *Resolver) carryOut(ctx context.Context, c splitCase, f verdict.Facts, 
 	}
 	if a.Outcome == verdict.KeepBoth {
 		if err := sb.pinAll(ctx, c); err != nil {
-			return decision{why: err.Error(), again: decideAgain}
+			return retry(err.Error())
 		}
 	}
 	i := slices.IndexFunc(f.Sides, func(s verdict.Side) bool { return s.Name == a.Winner })

@@ -41,6 +41,7 @@ type Resolver struct {
 	// Owned by the loop.
 	deciding     map[string]context.CancelFunc // by unit
 	askedAsParty map[unit.Name]caseRuns
+	peersChanged chan struct{} // closed at the next change; nil while nobody waits
 }
 
 // New returns the Resolver of a tree.
@@ -51,7 +52,7 @@ func New(t *shell.Tree, dk *root.Disk, kept *keep.Store, nt *notify.Notifier, us
 	}
 }
 
-// decideAgain is the pause after a party could not be asked. askTimeout bounds each answer.
+// decideAgain is the longest pause after a party could not be asked. askTimeout bounds each answer.
 const (
 	decideAgain    = 5 * time.Second
 	askTimeout     = time.Minute
@@ -98,14 +99,20 @@ func (sb *Resolver) Resolve(ctx context.Context, u unit.Name, winner string, dry
 	}
 	var sides []replica.SplitSide
 	var kase signature.Case
-	open := false
+	var open, joins bool
 	if err := sb.tree.Call(ctx, func() {
-		sides, kase, open = sb.tree.Core().SplitSides(string(u)), sb.tree.Core().SplitCase(string(u)), sb.tree.Core().Undecided(string(u))
+		core := sb.tree.Core()
+		sides, kase, open, joins = core.SplitSides(string(u)), core.SplitCase(string(u)), core.Undecided(string(u)), len(core.Joining()) > 0
 	}); err != nil {
 		return err
 	}
-	if !open {
+	switch {
+	case !open:
 		return shell.Refused(sb.ops.ReviveOn(ctx, id, u, dry))
+	case sb.tree.Config().ReceiveOnly:
+		return fmt.Errorf("%w: tree %s is receive-only here, and decides nothing; run this on another node", control.ErrRefused, sb.tree.Name)
+	case joins:
+		return fmt.Errorf("%w: tree %s is still joining here, and decides nothing yet; run this on another node, or see: clsync status", control.ErrRefused, sb.tree.Name)
 	}
 	party := map[string]bool{}
 	for _, s := range sides {
@@ -120,7 +127,17 @@ func (sb *Resolver) Resolve(ctx context.Context, u unit.Name, winner string, dry
 	if dry {
 		return nil
 	}
+	if err := sb.tree.Commit(ctx, replica.Decided{Unit: string(u), Case: kase, Winner: id, Why: "an operator's word"}); err != nil {
+		return err
+	}
+	var verdict signature.Verdict
+	if err := sb.tree.Call(ctx, func() { verdict = sb.tree.Core().UnitState(string(u)).Verdict }); err != nil {
+		return err
+	}
+	if verdict.Case != kase || verdict.Winner != id {
+		return fmt.Errorf("%w: the split brain of %s has changed or was decided meanwhile; see: clsync units show %s",
+			control.ErrRefused, u.Quote(), signature.ShellWord(string(u)))
+	}
 	sb.tree.Log.Warn("split brain decided by an operator", "unit", u.Quote(), "winner", winner)
-	sb.tree.Post(ctx, replica.Decided{Unit: string(u), Case: kase, Winner: id, Why: "an operator's word"})
-	return ctx.Err()
+	return nil
 }

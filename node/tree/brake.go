@@ -117,9 +117,9 @@ func (t *Tree) ReleaseBrake(ctx context.Context, undo bool) (control.Brake, erro
 	if err != nil {
 		return b, err
 	}
-	t.Post(ctx, replica.Release{})
-	t.QueueJob(t.Kept.ForgetSpared)
-	return b, ctx.Err()
+	err = t.Commit(ctx, replica.Release{})
+	t.QueueJob(t.Kept.ForgetSpared) // also after an error: the commit may wait for just that room
+	return b, err
 }
 
 // ownBrake returns what is held back on this node, or an error if nothing is.

@@ -163,11 +163,11 @@ func (t *Tree) undoDeletions(ctx context.Context) error {
 			control.ErrRefused, err, filepath.Join(t.Config().Path, disk.SparedFolder))
 	}
 	t.Log.Info("deletions taken back", "paths", len(back))
-	if _, err := t.Submit(ctx, replica.Undo{}); err != nil {
+	if err := t.Commit(ctx, replica.Undo{}); err != nil {
 		return err
 	}
 	var left int
-	if err := t.Call(ctx, func() { left = t.core.NotUndone() }); err != nil || left == 0 { // the loop commits first
+	if err := t.Call(ctx, func() { left = t.core.NotUndone() }); err != nil || left == 0 {
 		return err
 	}
 	return fmt.Errorf("%w: %d deletions are still held back, because their conflicts are not decided or this node is joining; "+

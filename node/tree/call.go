@@ -2,6 +2,8 @@ package tree
 
 import (
 	"context"
+	"fmt"
+	"time"
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/shell"
@@ -67,6 +69,34 @@ func (t *Tree) Submit(ctx context.Context, ev replica.Event) (signature.VersionV
 		return nil, context.Cause(ctx)
 	}
 }
+
+// A command is an event that is committed whether the core asks for that or not.
+type command struct {
+	replica.Event
+	done chan struct{}
+}
+
+func (t *Tree) Commit(ctx context.Context, ev replica.Event) error {
+	c := command{ev, make(chan struct{})}
+	t.Post(ctx, c)
+	for poll := time.NewTicker(stalledPoll); ; {
+		select {
+		case <-c.done:
+			return nil
+		case <-t.loopDone:
+			return shell.ErrTreeEnded
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-poll.C:
+			if why := t.WhyStalled(); why != "" {
+				return fmt.Errorf("tree %s is stopped: %s; this takes effect once it goes on, unless the daemon ends before", t.Name, why)
+			}
+		}
+	}
+}
+
+// stalledPoll is how soon a command notices that its commit has failed.
+const stalledPoll = 100 * time.Millisecond
 
 func (t *Tree) RunJob(ctx context.Context, f func(context.Context) error) error {
 	done := make(chan error, 1)

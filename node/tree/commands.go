@@ -19,8 +19,10 @@ func (t *Tree) JoinAlone(ctx context.Context) error {
 	if !joins {
 		return fmt.Errorf("%w: tree %s waits for nobody", control.ErrRefused, t.Name)
 	}
+	if err := t.Commit(ctx, replica.JoinAlone{}); err != nil {
+		return err
+	}
 	t.Log.Warn("goes on alone, by an operator's word: what only nodes know that were not heard may come back, or be in conflict")
-	t.Post(ctx, replica.JoinAlone{})
 	return nil
 }
 

@@ -187,10 +187,14 @@ const stageWait = 5 * time.Millisecond
 // If a commit is needed, queued events share it. step returns when the core wants its next tick.
 func (t *Tree) step(ctx context.Context, ev replica.Event) (time.Time, error) {
 	var group []replica.Effects
+	var commands []command
 	must := false
 	began := clock.Now()
 	for {
 		now := clock.Now()
+		if c, ok := ev.(command); ok {
+			ev, must, commands = c.Event, true, append(commands, c)
+		}
 		fx := t.decide(now, ev)
 		must = must || fx.Save
 		if fx.Heads { // only the latest head is sent
@@ -210,6 +214,9 @@ func (t *Tree) step(ctx context.Context, ev replica.Event) (time.Time, error) {
 		}
 		for _, fx := range group {
 			t.perform(ctx, fx)
+		}
+		for _, c := range commands {
+			close(c.done)
 		}
 		if t.core.OpenRename() != nil {
 			fail.Point(fail.RenameOpened)
@@ -270,6 +277,10 @@ func (t *Tree) decide(now time.Time, ev replica.Event) replica.Effects {
 	}
 	t.noteBusy(now, t.core.Work(ev))
 	fx := t.core.Step(now, ev)
+	switch ev.(type) {
+	case replica.PeerUp, replica.PeerDown:
+		t.Splits.PeersChanged()
+	}
 	// The first scan ends when the core has what it found. Before that, status would show a tree with nothing to do.
 	if done, ok := ev.(replica.ScanDone); ok && done.Path == "" && !done.Early && !t.Scanned.Swap(true) {
 		t.lastScan = now

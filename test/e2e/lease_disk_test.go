@@ -40,6 +40,7 @@ func TestStalledNodeHoldsUpNoOther(t *testing.T) {
 		t.Fatalf("printed %q, error %v", out, err)
 	}
 	l.fails(c, "tree data is stopped on c", "units", "claim", "c1")
+	l.fails(c, "takes effect once it goes on", "units", "unhold", "c1")
 	const asked = "does not say what it knows"
 	if out, err := a.Clsync("units", "handover", "c1", "b"); err != nil || strings.Contains(b.Log(), asked) {
 		t.Fatalf("printed %q, error %v; b has logged: %s", out, err, b.LogTail(5))

@@ -117,6 +117,37 @@ func TestLostIndex_I5_I11(t *testing.T) {
 	c.AssertSilent(3 * time.Second)
 }
 
+// With nothing to record, no change commits the index on the command's behalf.
+func TestJoinAloneOutlastsACrash_I11(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	arrives(t, c, a, "file")
+	a.Stop()
+	b.Stop()
+	must(t, errors.Join(os.RemoveAll(filepath.Join(b.State(), "trees")), os.Remove(b.Path("file"))))
+	joining := func() []string {
+		t.Helper()
+		b.Start()
+		c.Until("running", wait, func() string {
+			if s := b.TreeStatus(); s.State != cluster.Running {
+				return s.State
+			}
+			return ""
+		})
+		return b.TreeStatus().Joining
+	}
+	if len(joining()) == 0 {
+		t.Fatal("b waits for nobody")
+	}
+	_, err := b.Clsync("join", "--alone", "data")
+	must(t, err)
+	b.Kill9()
+	if who := joining(); len(who) > 0 {
+		t.Errorf("b waits for %v again", who)
+	}
+}
+
 // TestLostMemoryJoins_I11 takes a node's memory away while another node is down: it
 // learns from the one it can hear, lands what is new, and sends nothing of its own
 // before an operator says so.

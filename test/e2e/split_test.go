@@ -75,7 +75,7 @@ func keptUnits(t *testing.T, n *cluster.Node) []string {
 // noticed: whatever is changed from then on carries marks.
 func parted(t *testing.T, o cluster.Options, groups ...[]int) *cluster.Cluster {
 	t.Helper()
-	o.TreeConfig = aUnit
+	o.TreeConfig = aUnit + o.TreeConfig
 	c := connected(t, o)
 	a := c.Nodes[0]
 	must(t, os.MkdirAll(a.Path("c1", "rootfs", "etc"), 0o755))
@@ -177,6 +177,44 @@ func TestSplitUnit_I8_I9(t *testing.T) {
 			c.WaitIdentical(wait)
 		})
 	}
+}
+
+// A node that makes no versions cannot decide either, and must not say that it has.
+func TestResolveIsRefusedWhereNothingIsDecided_I9(t *testing.T) {
+	t.Parallel()
+	c := parted(t, cluster.Options{Nodes: 3, TreeConfig: "on_split_brain = \"manual\"\n"}, []int{0}, []int{1, 2})
+	a, b, backup := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	backup.Stop()
+	config := filepath.Join(backup.Dir, "clsync.toml")
+	write(t, config, read(t, config)+"\nreceive_only = true\n")
+	waitLost(t, c, a, b)
+	for i, n := range []*cluster.Node{a, b} {
+		before := n.TreeStatus().Counters["versions_made"]
+		changeOn(t, n, 3*i)
+		noted(t, c, n, before)
+	}
+	c.Heal()
+	refuses := func(words string) {
+		t.Helper()
+		backup.Start()
+		c.Until("the split is known", wait, func() string {
+			out, _ := backup.Clsync("status") // it fails while a unit is held
+			if strings.Contains(out, "split brain") {
+				return ""
+			}
+			return out
+		})
+		if out, err := backup.Clsync("units", "resolve", "c1", "--winner", a.Name); err == nil || !strings.Contains(err.Error(), words) {
+			t.Errorf("printed %q, error %v", out, err)
+		}
+	}
+	refuses("receive-only")
+
+	backup.Stop()
+	b.Stop()
+	write(t, config, strings.Replace(read(t, config), "receive_only = true", "", 1))
+	must(t, os.RemoveAll(filepath.Join(backup.State(), "trees")))
+	refuses("still joining")
 }
 
 // TestSplitUnitByHand_I9: an operator's word decides where clocks are too far apart for
