@@ -299,6 +299,51 @@ func TestFailedRollbackLeavesTheUnitRunning(t *testing.T) {
 	l.appears(b, "file", "a")
 }
 
+// A node returns with a split while the unit stands still for a rollback. It starts again unless it has lost.
+func TestSplitDuringRollback_I9(t *testing.T) {
+	t.Parallel()
+	for _, winner := range []string{"a", "b"} {
+		t.Run(winner+" wins", func(t *testing.T) {
+			t.Parallel()
+			l := newLeasedOf(t, cluster.Options{Nodes: 2}, []string{"a", "b"}, `on_split_brain = "prefer:`+winner+`"`)
+			a, b := l.Nodes[0], l.Nodes[1]
+			l.begin(a, b)
+			l.says(a, "total", "units", "snapshot", "c1", "old")
+			l.Partition([]int{0}, []int{1})
+			l.WaitLost(wait, a, b)
+			for _, n := range l.Nodes {
+				before := n.TreeStatus().Counters["versions_made"]
+				write(t, n.Path("c1", "file"), "of "+n.Name)
+				l.Until(n.Name+" records its change", wait, func() string {
+					if n.TreeStatus().Counters["versions_made"] == before {
+						return "no version yet"
+					}
+					return ""
+				})
+			}
+			write(t, l.note(a, "runs"), "")
+			l.hook("stop", "touch "+l.note(a, "killed")+"; until grep -q 'unit held' "+filepath.Join(a.Dir, "log")+"; do sleep 0.02; done; rm -f "+l.note(a, "runs"))
+			var rollback sync.WaitGroup
+			var err error
+			rollback.Go(func() { _, err = a.Clsync("units", "rollback", "c1", "old") })
+			l.Until("the unit is being ended", wait, func() string {
+				if l.noted(a, "killed").IsZero() {
+					return "the hook stop has not run"
+				}
+				return ""
+			})
+			l.Heal()
+			rollback.Wait()
+			if runs := !l.noted(a, "runs").IsZero(); runs != (winner == "a") || runs != (err == nil) {
+				t.Fatalf("it runs on a: %v; the rollback: %v", runs, err)
+			}
+			for _, n := range l.Nodes {
+				l.appears(n, "file", map[string]string{"a": "1\n", "b": "of b"}[winner])
+			}
+		})
+	}
+}
+
 // Without leases, only the peer's word says that a unit runs there. Its hook is slow, then asked for much at once, then broken.
 // At last its tree cannot start.
 func TestUnitThatMayRunElsewhereIsNotReplaced(t *testing.T) {

@@ -50,7 +50,7 @@ type operation struct {
 	run  *control.UnitRun
 
 	wasFrozen bool                                // before the operation froze it
-	hasLost   func(context.Context) (bool, error) // the variant that it is about; set by hotPass
+	hasLost   func(context.Context) (bool, error) // the variant that it is about; set by hotPass and replace
 }
 
 // reserve creates an operation, unless the tree has one in progress.

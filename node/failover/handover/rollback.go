@@ -186,6 +186,9 @@ func (op *operation) replace(ctx context.Context, k disk.Conflict, restart bool)
 		if err == nil && leased {
 			err = ops.units.Leases.Inherit(ctx, ops.units, op.unit, ops.tree.Node.ID())
 		}
+		if err == nil {
+			op.hasLost, err = ops.units.WatchLoss(ctx, op.unit)
+		}
 		return err
 	}); err != nil {
 		if ran {
@@ -196,11 +199,22 @@ func (op *operation) replace(ctx context.Context, k disk.Conflict, restart bool)
 	err := op.phase(phaseExchange, func() error { return ops.exchange(ctx, op.unit, k) })
 	switch { // even after a failure: the unit then resumes unchanged
 	case ran:
-		err = errors.Join(err, op.phase("start", func() error { return ops.units.StartUnit(ctx, op.unit, ops.tree.Node.ID()) }))
+		err = errors.Join(err, op.phase("start", func() error { return op.startReplaced(ctx) }))
 	case leased && !held:
 		err = errors.Join(err, ops.units.ReleaseTo(ctx, op.unit, signature.NodeID{}))
 	}
 	return err
+}
+
+// startReplaced starts a unit after its exchange. A node that has returned meanwhile may have brought a split.
+func (op *operation) startReplaced(ctx context.Context) error {
+	if err := op.ops.units.AwaitSplitEnd(ctx, op.unit); err != nil {
+		return err
+	}
+	if err := op.failIfLost(ctx); err != nil {
+		return err
+	}
+	return op.ops.units.StartUnit(ctx, op.unit, op.ops.tree.Node.ID())
 }
 
 // startAgain starts a unit where it ran, unless it still does. An end that failed may have stopped it all the same.
