@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
 )
 
 // The same as TestRandomOperator, but servers lose their power, and with it what they have not synced.
@@ -73,6 +74,10 @@ func (o *operator) cutPower(nodes ...*cluster.Node) {
 		if o != nil && slices.Contains(nodes, o.holder) {
 			o.end(o.holder)
 			o.states = append(o.states, o.scan(o.holder))
+			// The cut may leave space that was reserved and never written. Linux shows that as a hole until it is read, and then as data.
+			if slices.ContainsFunc(o.diff(o.latest(), o.scan(o.holder)), func(d compare.Difference) bool { return d.Kind == compare.Holes }) {
+				o.loose = append(o.loose, compare.Holes)
+			}
 		}
 	}
 }
