@@ -30,29 +30,7 @@ func (pt *pointSet) splitFromOtherRun(now time.Time, p signature.Path, fx *Effec
 		return
 	}
 	name, _ := pt.cfg.Unit(p)
-	s := pt.units.splits[name]
-	if s == nil || s.unsettled() || !pt.runsUnleased(name) || !pt.pending.anyIn(name) {
-		return
+	if s := pt.units.splits[name]; s != nil && pt.runsUnleased(name) {
+		pt.units.splitFromUnapplied(now, s, func(divergence) bool { return true }, fx)
 	}
-	diverged := signature.VersionVector{}
-	for k, m := range s.divergences {
-		if k.unreachable == pt.cfg.Self.Node {
-			diverged[k.actor] = m.seq
-		}
-	}
-	if len(diverged) == 0 {
-		return
-	}
-	base := map[signature.Actor]uint64{}
-	for q, d := range pt.pending.allIn(name) {
-		r := pt.get(q)
-		for _, v := range r.Versions {
-			// An applied version is pending too while only a part of a local change is recorded, such as its folder's deletion.
-			lacks := diverged.Covers(v.Dot) && !replaces(r.Applied, v) && pt.units.changesDisk(q, d)
-			if was, ok := base[v.Dot.Actor]; lacks && (!ok || v.Dot.Seq <= was) {
-				base[v.Dot.Actor] = v.Dot.Seq - 1
-			}
-		}
-	}
-	pt.units.splitFromBases(now, s, base, fx)
 }

@@ -228,7 +228,37 @@ func (us *unitSet) splitFromLaterTerm(now time.Time, p signature.Path, fx *Effec
 	t, held := us.heldTerm(name)
 	if u := us.splits[name]; in && held && u != nil {
 		us.splitFrom(now, u, func(_ divergenceKey, m divergence) bool { return m.epoch > t.since }, fx)
+		us.splitFromUnapplied(now, u, divergence.isAlone, fx) // such a term may have no epoch
 	}
+}
+
+// splitFromUnapplied records a split between our latest seq and the changes that the disk lacks, if a matching divergence
+// from this node covers them.
+func (us *unitSet) splitFromUnapplied(now time.Time, u *splitUnit, match func(divergence) bool, fx *Effects) {
+	if u.unsettled() || !us.pending.anyIn(u.name) {
+		return
+	}
+	diverged := signature.VersionVector{}
+	for k, m := range u.divergences {
+		if k.unreachable == us.cfg.Self.Node && match(m) {
+			diverged[k.actor] = m.seq
+		}
+	}
+	if len(diverged) == 0 {
+		return
+	}
+	base := map[signature.Actor]uint64{}
+	for p, d := range us.pending.allIn(u.name) {
+		r := us.get(p)
+		for _, v := range r.Versions {
+			// An applied version is pending too while only a part of a local change is recorded, such as its folder's deletion.
+			lacks := diverged.Covers(v.Dot) && !replaces(r.Applied, v) && us.changesDisk(p, d)
+			if was, ok := base[v.Dot.Actor]; lacks && (!ok || v.Dot.Seq <= was) {
+				base[v.Dot.Actor] = v.Dot.Seq - 1
+			}
+		}
+	}
+	us.splitFromBases(now, u, base, fx)
 }
 
 // splitFrom records a split between our latest seq and the other nodes' divergences that match.

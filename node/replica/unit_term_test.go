@@ -80,14 +80,17 @@ func TestHandedOnIsNoSplit(t *testing.T) {
 // A former holder may have uninspected changes when it is cut off. They are found after the new
 // holder's changes have arrived, and still split from them.
 func TestFoundAfterTheTerm_I9(t *testing.T) {
-	b := inTerm(t, 7)
-	ev := lateOf(b, 8, b.Seq())
-	b.step(ev)
-	b.put("c1/unseen", file("unseen", 0o644), 5, 1)
-	b.step(Hinted{Paths: []signature.Path{"c1/unseen"}})
-	b.wait(500 * time.Millisecond)
-	if b.SplitBlocks("c1") == "" {
-		t.Error("merged")
+	for _, epoch := range []uint64{8, 0} { // 0: the new holder had no majority
+		b := inTerm(t, 7)
+		ev := lateOf(b, epoch, b.Seq())
+		ev.Changeset.Units[0].Divergences[0].Alone = epoch == 0
+		b.step(ev)
+		b.put("c1/unseen", file("unseen", 0o644), 5, 1)
+		b.step(Hinted{Paths: []signature.Path{"c1/unseen"}})
+		b.wait(500 * time.Millisecond)
+		if b.SplitBlocks("c1") == "" {
+			t.Errorf("merged with a term of epoch %d", epoch)
+		}
 	}
 }
 
