@@ -101,20 +101,31 @@ func fileSystemLimits(path string) (cannot []string, err error) {
 	return disk.Limits(dir)
 }
 
+// folderWarnings returns what a tree's folder lacks.
+func folderWarnings(path string) (ws []string) {
+	if st, err := os.Stat(path); err != nil || !st.IsDir() {
+		ws = append(ws, fmt.Sprintf("%q is not a folder on this machine; the tree does not start before it is there: mkdir -p %s", path, signature.ShellQuote(path)))
+	} else if cannot, err := fileSystemLimits(path); err == nil { // without write access the limits cannot be probed
+		ws = cannot
+	}
+	if why := config.Sandboxed(path); why != "" {
+		ws = append(ws, why)
+	}
+	return ws
+}
+
 // warnings returns what this machine lacks for the configuration to work, and the settings that are
 // probably mistakes.
 func warnings(c *config.Config) (ws []string) {
 	warn := func(format string, args ...any) { ws = append(ws, fmt.Sprintf(format, args...)) }
+	var disks config.Disks
 	for _, t := range c.Trees {
-		if st, err := os.Stat(t.Path); err != nil || !st.IsDir() {
-			warn("tree %s: %q is not a folder on this machine; the tree does not start before it is there: mkdir -p %s", t.Name, t.Path, signature.ShellQuote(t.Path))
-		} else if cannot, err := fileSystemLimits(t.Path); err == nil { // without write access the limits cannot be probed
-			for _, l := range cannot {
-				warn("tree %s: %s", t.Name, l)
-			}
+		found, answered := config.AskDisk(&disks, func() []string { return folderWarnings(t.Path) })
+		if !answered {
+			warn("tree %s: the disk of %q has not answered in time, and was not checked; the tree does not start while it hangs", t.Name, t.Path)
 		}
-		if why := config.Sandboxed(t.Path); why != "" {
-			warn("tree %s: %s", t.Name, why)
+		for _, w := range found {
+			warn("tree %s: %s", t.Name, w)
 		}
 	}
 	ws = append(ws, c.Replaceable...)

@@ -238,7 +238,7 @@ func (r *reader) crossCheck(c *Config) {
 	for i := range c.Trees {
 		t := &c.Trees[i]
 		key := treeKey(i)
-		path := resolveLinks(t.Path)
+		path := r.disks.resolve(t.Path)
 		tops[i] = path
 		r.checkLeases(c, t, key)
 		compiled, err := rules.Compile(t.Ignore, t.Only)
@@ -260,12 +260,12 @@ func (r *reader) crossCheck(c *Config) {
 			key, path string
 			folder    bool
 		}{{"state_dir", c.StateDir, true}, {"run_dir", c.RunDir, true}, {"key_file", c.KeyFile, false}} {
-			if there := resolveLinks(own.path); within(there, path) && !ignored(t.Rules, path, there, own.folder) {
+			if there := r.disks.resolve(own.path); within(there, path) && !ignored(t.Rules, path, there, own.folder) {
 				r.fail(key+".path", "path: %s (%q) lies in the tree and must never be replicated: ignore it, or move it", own.key, own.path)
 			}
 		}
 	}
-	c.Replaceable = c.findReplaceable(tops)
+	c.Replaceable = c.findReplaceable(&r.disks, tops)
 }
 
 // findIdlePatterns finds patterns that begin with the tree's own path, as in ignore =
@@ -281,7 +281,8 @@ func (r *reader) findIdlePatterns(c *Config, t *Tree, key string) {
 			if rest == plain || !strings.HasPrefix(rest, "/") {
 				continue
 			}
-			if _, err := os.Lstat(filepath.Join(t.Path, t.Path)); err == nil {
+			nested := filepath.Join(t.Path, t.Path)
+			if err, _ := AskDisk(&r.disks, func() error { _, err := os.Lstat(nested); return err }); err == nil { // or it is not known
 				continue
 			}
 			c.Idle = append(c.Idle, Error{File: r.file, Line: r.at[key+"."+list.name],
@@ -324,18 +325,6 @@ func (r *reader) checkLeases(c *Config, t *Tree, key string) {
 func ignored(r *rules.Rules, tree, path string, folder bool) bool {
 	p, err := signature.ParsePath(strings.TrimPrefix(strings.TrimPrefix(path, tree), "/"))
 	return err == nil && r.Ignored(p, folder)
-}
-
-// resolveLinks resolves the symlinks in path, so that two names of one folder compare equal.
-// Components that do not exist yet stay as they are.
-func resolveLinks(path string) string {
-	if !filepath.IsAbs(path) || path == "/" {
-		return path
-	}
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		return real
-	}
-	return filepath.Join(resolveLinks(filepath.Dir(path)), filepath.Base(path))
 }
 
 // within tells whether path is dir or lies beneath it.

@@ -43,6 +43,8 @@ type reader struct {
 	file string
 	at   map[string]int
 	errs Errors
+
+	disks Disks
 }
 
 // fail notes an error at a key, or, where the key is not in the file, at its table.

@@ -39,9 +39,9 @@ func checkNodeIDs(ids []string) error {
 }
 
 // findReplaceable finds what peers could replace. tops has the paths of the trees without symlinks.
-func (c *Config) findReplaceable(tops []string) (found []string) {
+func (c *Config) findReplaceable(disks *Disks, tops []string) (found []string) {
 	check := func(what, path string, folder bool) {
-		there := resolveLinks(path)
+		there := disks.resolve(path)
 		for i, t := range c.Trees {
 			if top := tops[i]; filepath.IsAbs(path) && within(there, top) && !ignored(t.Rules, top, there, folder) {
 				found = append(found, fmt.Sprintf("%s (%q) lies in tree %s, so every member can run programs on this machine: move it, or ignore it", what, path, t.Name))

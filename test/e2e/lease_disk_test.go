@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -163,6 +164,42 @@ func holdersDiskHangs(t *testing.T, o cluster.Options, fuse func(*cluster.Node) 
 	l.appears(a, "file", "of b\n")
 	l.logged(a, "nothing runs here any more")
 	l.says(b, "total", "units", "handover", "c1", "a")
+}
+
+// One disk that hangs must not keep the other trees from a reload or a start.
+func TestOtherTreesStartWhileDiskHangs(t *testing.T) {
+	t.Parallel()
+	c := connected(t, onFUSE(t, []string{"a"}))
+	a, b := c.Nodes[0], c.Nodes[1]
+	arrives(t, c, a, "before")
+	resume := hangFUSE(t, a.Tree())
+	for _, n := range c.Nodes {
+		config := filepath.Join(n.Dir, "clsync.toml")
+		must(t, os.Mkdir(filepath.Join(n.Dir, "other"), 0o755))
+		write(t, config, read(t, config)+fmt.Sprintf("\n[[tree]]\nname = \"other\"\npath = %q\n", filepath.Join(n.Dir, "other")))
+	}
+	replicates := func(name string) {
+		t.Helper()
+		write(t, filepath.Join(a.Dir, "other", name), name)
+		c.Until("the other tree replicates after a "+name, wait, func() string {
+			if _, err := os.Lstat(filepath.Join(b.Dir, "other", name)); err != nil {
+				return err.Error()
+			}
+			return ""
+		})
+	}
+	check := exec.Command(cluster.Binary(t, false), "check-config", filepath.Join(a.Dir, "clsync.toml"))
+	if out, err := check.CombinedOutput(); err != nil || !strings.Contains(string(out), "has not answered") {
+		t.Errorf("printed %q, error %v", out, err)
+	}
+	a.Reload()
+	b.Reload()
+	replicates("reload")
+	a.Kill9()
+	a.Launch()
+	replicates("start")
+	resume()
+	arrives(t, c, a, "after")
 }
 
 // The outage that cuts a node off may also take its storage.
