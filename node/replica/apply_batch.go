@@ -295,10 +295,17 @@ func (b *batch) neededAsSource(h signature.Hash, from signature.Path) bool {
 	return who == readyHeir || who == onlyFolders && !b.isInTheWay(from)
 }
 
+// mayInherit reports whether a pending path may soon take its content from this disk. Only then do others wait for it.
+// A blocked unit can stay so for long, and units often have equal files.
+func (b *batch) mayInherit(p signature.Path) bool {
+	_, blocked := b.c.units.blocked(p)
+	return !blocked && b.c.pending.retry[p].at.IsZero() && !b.c.pending.noLocalSource[p]
+}
+
 func (b *batch) heirsOf(h signature.Hash) heirs {
-	who, pending := noHeir, b.c.pending
-	for p := range pending.wanted[h].all {
-		if b.made[p] != signature.Unknown || !pending.retry[p].at.IsZero() || pending.noLocalSource[p] {
+	who := noHeir
+	for p := range b.c.pending.wanted[h].all {
+		if b.made[p] != signature.Unknown || !b.mayInherit(p) {
 			continue
 		}
 		if parent, ok := p.Parent(); ok && !b.cutShort && !b.folder(parent) {
@@ -363,7 +370,7 @@ func (b *batch) rotated(r signature.Record) tristate {
 		return unknown
 	}
 	for p := range c.pending.wanted[h].all {
-		if longer(r.Path, p) && c.pending.retry[p].at.IsZero() && !c.pending.noLocalSource[p] {
+		if longer(r.Path, p) && b.mayInherit(p) {
 			if up, ok := p.Parent(); !ok || b.made[p] != signature.Unknown || b.folder(up) {
 				return unknown
 			}

@@ -69,9 +69,11 @@ func (f *idleCopy) change(p signature.Path) {
 	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
 }
 
-func (f *idleCopy) point() {
+func (f *idleCopy) point() { f.pointOf(wholeTree) }
+
+func (f *idleCopy) pointOf(unit string) {
 	cs := f.changeset()
-	cs.Runs = []signature.Run{{Unit: wholeTree, Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: uint64(f.seq)}, Running: true, Point: cs.Known}}
+	cs.Runs = []signature.Run{{Unit: unit, Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: uint64(f.seq)}, Running: true, Point: cs.Known}}
 	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
 }
 
@@ -112,6 +114,40 @@ func TestStuckLandingHoldsUpNoCuts_I12(t *testing.T) {
 	f.wait(pointApplyTimeout)
 	if f.is(t, "the point has landed in part", false, 1); !f.get("c").OnDisk.Exists() {
 		t.Error("the cut that has waited did not land")
+	}
+}
+
+// Containers have many equal files. One that waits for its point must not keep another's from deleting or emptying such a file.
+func TestPointWaitsForNoNeighbour_I9(t *testing.T) {
+	for name, after := range map[string]signature.Signature{"deleted": {Type: signature.Absent}, "emptied": file("", 0o644)} {
+		f := &idleCopy{now: epoch, Core: New(Config{Self: benchSelf, Unit: func(p signature.Path) (string, bool) {
+			name, _, _ := strings.Cut(string(p), "/")
+			return name, true
+		}}, index.NewMemory(), Start{})}
+		f.do(PeerUp{ID: benchPeer.Node})
+		change := func(p signature.Path, sig signature.Signature) {
+			cs := f.changeset()
+			v := benchVersion(f.seq, sig.Type)
+			v.Sig = sig
+			cs.Paths = []signature.PathVersions{{Path: p, Versions: []signature.Version{v}}}
+			f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
+		}
+		change("c1", folder())
+		change("c2", folder())
+		change("c1/log", file("equal", 0o644))
+		f.pointOf("c1")
+		f.pointOf("c2")
+		change("c2/log.1", file("equal", 0o644))
+		change("c1/log", after)
+		change("c1/new", file("new", 0o644))
+		f.pointOf("c1")
+		if is := f.Following("c1"); is.Applying || !is.Guarded() || f.get("c1/log").OnDisk.Size > 0 {
+			t.Errorf("%s: %+v", name, is)
+		}
+		f.pointOf("c2")
+		if !f.get("c2/log.1").OnDisk.Exists() {
+			t.Errorf("%s: the neighbour has not got its file", name)
+		}
 	}
 }
 
