@@ -16,6 +16,7 @@ func TestRandomNeighbours_I2_I9(t *testing.T) {
 	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
 		o := newOperatorWithDisks(t, seed, "")
 		both := []*operator{o, o.addNeighbour("c2")}
+		o.equal, o.neighbour.equal = seed%3 > 0, seed%3 > 0 // as containers of one distribution have
 		for range 16 {
 			o := pick(o.rnd, both)
 			o.neighbour.states = append(o.neighbour.states, o.neighbour.transact(o.neighbour.holder)) // a start is noticed by its first change

@@ -21,6 +21,7 @@ type workload struct {
 	*leased
 	rnd   *rand.Rand
 	count int  // makes contents unique
+	equal bool // there are only a few contents
 	rich  bool // half of the changes are those of changeRarely
 }
 
@@ -88,7 +89,9 @@ func (w *workload) tryTransact(n *cluster.Node) (after compare.Tree, done bool) 
 }
 
 func (w *workload) content() []byte {
-	w.count++
+	if w.count++; w.equal {
+		return []byte(strings.Repeat(fmt.Sprintf("%7d\n", w.rnd.IntN(2)), pick(w.rnd, []int{0, 1, 1, 10_000, 200_000})))
+	}
 	return []byte(strings.Repeat(fmt.Sprintf("%7d\n", w.count), pick(w.rnd, []int{0, 1, 1, 1, 100, 10_000, 200_000})))
 }
 
