@@ -49,6 +49,5 @@ func (ck *Checker) Repair(ctx context.Context, path string) error {
 		return fmt.Errorf("%w: %s: %s", control.ErrRefused, p.Quote(), why)
 	}
 	l.Stat.Links = r.Stat.Links
-	ck.tree.Post(ctx, replica.Repair{Found: l, Hash: r.OnDisk.Hash})
-	return ctx.Err()
+	return ck.tree.Commit(ctx, replica.Repair{Found: l, Hash: r.OnDisk.Hash})
 }

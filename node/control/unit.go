@@ -224,7 +224,7 @@ func (s *Server) claim(r *http.Request) (any, error) {
 	}
 	c, err := s.engine.ClaimUnit(r.Context(), v.Tree, v.Unit, *v.Claim)
 	if !c.DryRun {
-		s.audit(r, "claimed unit", err, "tree", c.Tree, "unit", Escape(v.Unit), "epoch", c.Epoch, "alone", v.Claim.Alone)
+		s.audit(r, "claimed unit", err, "tree", c.Tree, "unit", Escape(v.Unit), "epoch", c.Epoch, "alone", c.Alone)
 	}
 	c.Schema, c.Unit = "clsync/unit-claim/1", Escape(c.Unit)
 	each(&c.Absent, func(a *Absence) { a.Node = Escape(a.Node) })
