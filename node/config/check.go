@@ -282,7 +282,7 @@ func (r *reader) findIdlePatterns(c *Config, t *Tree, key string) {
 				continue
 			}
 			nested := filepath.Join(t.Path, t.Path)
-			if err, _ := AskDisk(&r.disks, func() error { _, err := os.Lstat(nested); return err }); err == nil { // or it is not known
+			if absent, answered := AskDisk(&r.disks, func() bool { _, err := os.Lstat(nested); return err != nil }); !absent || !answered {
 				continue
 			}
 			c.Idle = append(c.Idle, Error{File: r.file, Line: r.at[key+"."+list.name],
