@@ -63,9 +63,13 @@ func (f *idleCopy) changeset() signature.Changeset {
 	return signature.Changeset{Known: signature.VersionVector{benchPeer: uint64(f.seq)}}
 }
 
-func (f *idleCopy) change(p signature.Path) {
+func (f *idleCopy) change(p signature.Path) { f.changeTo(p, benchVersion(f.seq+1, signature.File).Sig) }
+
+func (f *idleCopy) changeTo(p signature.Path, sig signature.Signature) {
 	cs := f.changeset()
-	cs.Paths = []signature.PathVersions{{Path: p, Versions: []signature.Version{benchVersion(f.seq, signature.File)}}}
+	v := benchVersion(f.seq, sig.Type)
+	v.Sig = sig
+	cs.Paths = []signature.PathVersions{{Path: p, Versions: []signature.Version{v}}}
 	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
 }
 
@@ -125,21 +129,14 @@ func TestPointWaitsForNoNeighbour_I9(t *testing.T) {
 			return name, true
 		}}, index.NewMemory(), Start{})}
 		f.do(PeerUp{ID: benchPeer.Node})
-		change := func(p signature.Path, sig signature.Signature) {
-			cs := f.changeset()
-			v := benchVersion(f.seq, sig.Type)
-			v.Sig = sig
-			cs.Paths = []signature.PathVersions{{Path: p, Versions: []signature.Version{v}}}
-			f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
-		}
-		change("c1", folder())
-		change("c2", folder())
-		change("c1/log", file("equal", 0o644))
+		f.changeTo("c1", folder())
+		f.changeTo("c2", folder())
+		f.changeTo("c1/log", file("equal", 0o644))
 		f.pointOf("c1")
 		f.pointOf("c2")
-		change("c2/log.1", file("equal", 0o644))
-		change("c1/log", after)
-		change("c1/new", file("new", 0o644))
+		f.changeTo("c2/log.1", file("equal", 0o644))
+		f.changeTo("c1/log", after)
+		f.changeTo("c1/new", file("new", 0o644))
 		f.pointOf("c1")
 		if is := f.Following("c1"); is.Applying || !is.Guarded() || f.get("c1/log").OnDisk.Size > 0 {
 			t.Errorf("%s: %+v", name, is)
@@ -252,16 +249,9 @@ func TestChangedFileOfAFormerHolderIsMissed_I9(t *testing.T) {
 func TestLinkLosesItsMateBeforeAPoint(t *testing.T) {
 	f := newIdleCopy()
 	old := f.get("old").Versions[0]
-	send := func(p signature.Path, sig signature.Signature) {
-		cs := f.changeset()
-		v := benchVersion(f.seq, signature.File)
-		v.Sig = sig
-		cs.Paths = []signature.PathVersions{{Path: p, Versions: []signature.Version{v}}}
-		f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
-	}
 	old.Sig.Group = old.Dot
-	send("new", old.Sig)
-	send("old", signature.Signature{Type: signature.Absent})
+	f.changeTo("new", old.Sig)
+	f.changeTo("old", signature.Signature{Type: signature.Absent})
 	if coming, _ := f.Unstaged(wholeTree, f.Known()); coming > 0 {
 		t.Error("the next point waits for a content that nobody fetches")
 	}
