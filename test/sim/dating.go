@@ -96,7 +96,7 @@ func (n *simNode) toldOf(p signature.Path) bool {
 // a folder above. A change from before a crash may be dated up to the crash, since our own applies
 // in its folder are forgotten.
 func (n *simNode) judgeDate(p signature.Path, v signature.Version, was signature.Record) {
-	if _, ok := n.changed[p]; !ok || n.toldOf(p) || n.vague || n.lost || n.s.unit.has(p) || was.Applied.Form == signature.Nothing || v.Stamp <= was.Applied.Version.Stamp+1000 {
+	if _, ok := n.changed[p]; !ok || n.toldOf(p) || n.vague || n.lost || n.s.unitAt(p) != nil || was.Applied.Form == signature.Nothing || v.Stamp <= was.Applied.Version.Stamp+1000 {
 		return
 	}
 	// The clock may have been set back between the inspected change and a later one.

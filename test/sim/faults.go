@@ -224,7 +224,7 @@ func (s *sim) mend(rng *rand.Rand) {
 	s.ownKeys()
 	for _, n := range s.nodes {
 		n.deaf, n.dying, n.full, n.unserved, n.open = false, false, false, false, nil
-		for len(n.saving) > 0 && !n.lease.frozen {
+		for n.maySave() {
 			s.save(n)
 		}
 		clear(n.blocked)

@@ -49,21 +49,23 @@ const (
 	renameMove
 	shuffleMove
 	outrunMove
+	twinMove
 )
 
-var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename", "shuffle", "outrun"}
+var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename", "shuffle", "outrun", "twin"}
 
 type history struct {
-	eager    bool // see replica.Config
-	renames  bool // see withRenames
-	shuffles bool // see withShuffles
-	outruns  bool // see withOutruns
-	seed     uint64
-	nodes    int
-	faults   fault
-	unit     string    // its name; empty: there is none
-	leases   leaseRule // who may run what is in it
-	moves    []move
+	eager     bool // see replica.Config
+	renames   bool // see withRenames
+	shuffles  bool // see withShuffles
+	outruns   bool // see withOutruns
+	neighbour bool // see withNeighbour
+	seed      uint64
+	nodes     int
+	faults    fault
+	unit      string    // its name; empty: there is none
+	leases    leaseRule // who may run what is in it
+	moves     []move
 }
 
 func (h history) String() string {
@@ -221,10 +223,12 @@ func (s *sim) move(kind moveKind, rng *rand.Rand) {
 		s.shuffle(n, rng)
 	case outrunMove:
 		s.outrun(n, rng)
+	case twinMove:
+		s.twin(n, rng)
 	case pointMove:
-		s.point()
+		s.anyUnit(rng).point()
 	case claimMove, yieldMove, handMove:
-		s.lease(kind, n, o)
+		s.lease(kind, s.anyUnit(rng).tenants[n.id], o)
 	default:
 		s.fault(kind, n, rng)
 	}

@@ -48,7 +48,7 @@ type vote struct {
 	until  time.Time
 }
 
-func (v *vote) grants(n *simNode) bool { return v.holder == n.id || !v.until.After(n.s.now) }
+func (v *vote) grants(n *tenant) bool { return v.holder == n.id || !v.until.After(n.s.now) }
 
 // A tenancy is a node's part in who holds the unit.
 type tenancy struct {
@@ -87,14 +87,14 @@ type heldNote struct {
 }
 
 // voters are the votes of those whom a node reaches, itself included.
-func (s *sim) voters(n *simNode) (votes []*vote) {
-	for _, o := range s.nodes {
-		if l, _ := s.link(n.id, o.id); o == n || l.up {
+func (n *tenant) voters() (votes []*vote) {
+	for _, o := range n.unit.tenants {
+		if l, _ := n.s.link(n.id, o.id); o == n || l.up {
 			votes = append(votes, &o.lease.vote)
 		}
 	}
-	if s.leases.observer {
-		votes = append(votes, &s.watcher)
+	if n.s.leases.observer {
+		votes = append(votes, &n.unit.watcher)
 	}
 	return votes
 }
@@ -109,8 +109,8 @@ func (s *sim) majority(votes int) bool {
 
 // ask claims the lease. since is the epoch by which this node held it before: whoever held
 // it after that has passed it.
-func (n *simNode) ask(since uint64) (granted, passed bool) {
-	h, votes := &n.lease, n.s.voters(n)
+func (n *tenant) ask(since uint64) (granted, passed bool) {
+	h, votes := &n.lease, n.voters()
 	yes, top := 0, h.epoch
 	for _, v := range votes {
 		top = max(top, v.epoch)
@@ -129,16 +129,16 @@ func (n *simNode) ask(since uint64) (granted, passed bool) {
 		}
 	}
 	h.holds, h.epoch, h.lone, h.until = true, top+1, !whole, n.s.now.Add(leaseUse)
-	n.s.say("n%d is granted epoch %d, alone %v", n.id, h.epoch, h.lone)
+	n.say("is granted epoch %d, alone %v", h.epoch, h.lone)
 	return true, false
 }
 
 // renew goes on with a lease that is held.
-func (n *simNode) renew() {
+func (n *tenant) renew() {
 	h := &n.lease
 	var mine []*vote
 	want := h.epoch
-	for _, v := range n.s.voters(n) {
+	for _, v := range n.voters() {
 		if v.grants(n) {
 			mine = append(mine, v)
 			if v.epoch > want || v.epoch == want && v.holder != n.id {
@@ -159,7 +159,7 @@ func (n *simNode) renew() {
 }
 
 // tend renews what is held, or has it end in time.
-func (n *simNode) tend(rng *rand.Rand) {
+func (n *tenant) tend(rng *rand.Rand) {
 	h := &n.lease
 	if n.down {
 		return
@@ -175,7 +175,7 @@ func (n *simNode) tend(rng *rand.Rand) {
 				if rng.IntN(2) == 0 {
 					late += time.Duration(rng.Int64N(int64(3 * leaseTTL)))
 				}
-				n.s.say("n%d loses the lease, and ends what runs in %v", n.id, late)
+				n.say("loses the lease, and ends what runs in %v", late)
 				n.begin(func(wait waiter) { n.lose(wait, late) })
 			}
 		}
@@ -187,7 +187,7 @@ func (n *simNode) tend(rng *rand.Rand) {
 }
 
 // due is when a lease needs its holder next, if nothing is heard until then.
-func (n *simNode) due() time.Time {
+func (n *tenant) due() time.Time {
 	switch h := &n.lease; {
 	case n.down || !h.holds || h.lone:
 		return time.Time{}
@@ -199,7 +199,7 @@ func (n *simNode) due() time.Time {
 }
 
 // publish notes what is held, and tells the core of its term and whether the unit is blocked.
-func (n *simNode) publish() {
+func (n *tenant) publish() {
 	h := &n.lease
 	if h.holds && !h.entering && !h.leaving && h.note.epoch > 0 {
 		h.note = heldNote{h.epoch, h.lone}
@@ -214,8 +214,8 @@ func (n *simNode) publish() {
 	}
 }
 
-func (n *simNode) authority() replica.Authorities {
-	h, a := &n.lease, replica.Authorities{Unit: n.s.unit.name}
+func (n *tenant) authority() replica.Authorities {
+	h, a := &n.lease, replica.Authorities{Unit: n.unit.name}
 	if h.note.epoch > 0 && !h.leaving {
 		a.Is, a.Held = replica.Author, true
 		if a.Alone = h.note.alone; !a.Alone || n.s.leases.word {
@@ -227,13 +227,13 @@ func (n *simNode) authority() replica.Authorities {
 	return a
 }
 
-func (n *simNode) tell() {
+func (n *tenant) tell() {
 	n.lease.told = n.authority()
 	n.inbox = append(n.inbox, n.lease.told)
 }
 
 // closed tells whether nothing may be applied into the unit.
-func (n *simNode) closed() bool {
+func (n *tenant) closed() bool {
 	switch h := &n.lease; {
 	case h.losing, h.holds && (!h.entering || h.blocked), h.note.epoch > 0 && !h.holds:
 		return true
@@ -244,22 +244,35 @@ func (n *simNode) closed() bool {
 	}
 }
 
-func (n *simNode) setBlocked(blocked bool) {
+func (n *tenant) setBlocked(blocked bool) {
 	n.lease.toldBlocked = blocked
 	ev := replica.BlockUnits{Reasons: map[string]string{}}
-	if blocked {
-		ev.Reasons[n.s.unit.name] = "its lease is held here"
+	for _, t := range n.tenants {
+		if t.lease.toldBlocked {
+			ev.Reasons[t.unit.name] = "its lease is held here"
+		}
 	}
 	n.inbox = append(n.inbox, ev)
 }
 
-// admit returns the tasks that may be carried out; of the others the core hears at once.
+// admit returns the tasks that all units let pass, and the results of the others.
 func (n *simNode) admit(tasks []replica.ApplyTask) (open []replica.ApplyTask, refused []replica.ApplyResult) {
+	open = tasks
+	for _, t := range n.tenants {
+		var more []replica.ApplyResult
+		open, more = t.admitHere(open)
+		refused = append(refused, more...)
+	}
+	return open, refused
+}
+
+// admitHere returns the tasks that may be carried out; of the others the core hears at once.
+func (n *tenant) admitHere(tasks []replica.ApplyTask) (open []replica.ApplyTask, refused []replica.ApplyResult) {
 	if !n.s.leases.is || !n.closed() {
 		return tasks, nil
 	}
 	for _, t := range tasks {
-		if n.s.unit.has(t.Path) || t.Source == replica.FromMove && n.s.unit.has(t.Name) {
+		if n.unit.has(t.Path) || t.Source == replica.FromMove && n.unit.has(t.Name) {
 			refused = append(refused, replica.ApplyResult{Task: t, Outcome: replica.UnitBlocked})
 		} else {
 			open = append(open, t)
@@ -274,11 +287,12 @@ func (n *simNode) admit(tasks []replica.ApplyTask) (open []replica.ApplyTask, re
 // mayUse tells whether users of a node change a path: in the unit, what runs there does, and
 // leaves its folder where it is.
 func (s *sim) mayUse(n *simNode, p signature.Path) bool {
-	return !s.leases.is || !s.unit.has(p) || (n.lease.runs || s.leases.beside) && !n.lease.frozen && (p != folderUnit || s.unit.name == wholeUnit)
+	t := n.tenantAt(p)
+	return !s.leases.is || t == nil || (t.lease.runs || s.leases.beside) && !t.lease.frozen && p != t.unit.folder()
 }
 
 // findAuthority asks who holds the unit until versions may be made in it.
-func (n *simNode) findAuthority() {
+func (n *tenant) findAuthority() {
 	h := &n.lease
 	if h.asking {
 		return
@@ -299,8 +313,8 @@ func (n *simNode) findAuthority() {
 	})
 }
 
-func (n *simNode) poll() {
-	h, yes, votes := &n.lease, 0, n.s.voters(n)
+func (n *tenant) poll() {
+	h, yes, votes := &n.lease, 0, n.voters()
 	for _, v := range votes {
 		if v.grants(n) {
 			yes++

@@ -19,11 +19,11 @@ func (s *sim) forgo() {
 	}
 }
 
-// swapLacksContent reports whether all of the unit waits for a swap, and that for a content which nobody has.
-func (n *simNode) swapLacksContent() (lacks bool) {
-	if unitRecord(n.core).Swap {
+// swapLacksContent reports whether all of p's unit waits for a swap, and that for a content which nobody has.
+func (n *simNode) swapLacksContent(p signature.Path) (lacks bool) {
+	if t := n.tenantAt(p); t != nil && t.record().Swap {
 		n.ix.Ascend("", func(r signature.Record) bool {
-			lacks = n.s.unit.has(r.Path) && n.s.nowhere(r.Path, r.Versions...)
+			lacks = t.unit.has(r.Path) && n.s.nowhere(r.Path, r.Versions...)
 			return !lacks
 		})
 	}

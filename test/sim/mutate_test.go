@@ -155,21 +155,24 @@ func (r row) play(t *testing.T) string {
 	if strings.HasSuffix(r.with, ".txt") {
 		return brokenStory(t, r.with, r.within)
 	}
-	among := clean
-	if r.with == "units" || r.with == "leases" || r.with == "renames" {
-		_, bad, failures := run{from: 1, count: r.within, among: among, renames: r.with == "renames", units: r.with == "units", leases: r.with == "leases"}.search()
-		if len(bad) == 0 {
-			return ""
-		}
-		return "seed " + strconv.FormatUint(bad[0].seed, 10) + ", " + kindOf(failures[0])
-	}
-	if r.with != "any" {
+	histories := run{from: 1, count: r.within, among: clean}
+	switch r.with {
+	case "any":
+	case "units":
+		histories.units = true
+	case "leases":
+		histories.leases = true
+	case "neighbour":
+		histories.leases, histories.neighbour = true, true
+	case "renames":
+		histories.renames = true
+	default:
 		var err error
-		if among, err = parseFaults(r.with); err != nil {
+		if histories.among, err = parseFaults(r.with); err != nil {
 			t.Fatal(err)
 		}
 	}
-	_, bad, failures := run{from: 1, count: r.within, among: among}.search()
+	_, bad, failures := histories.search()
 	seed, what := uint64(0), ""
 	for i, h := range bad {
 		if seed == 0 || h.seed < seed {

@@ -28,25 +28,24 @@ type simNode struct {
 	staged map[replica.Staged]string
 	moment map[signature.Path]string // snapshots of what did not come to rest
 
-	down              bool
-	starts            int
-	wake              time.Time
-	inbox             []replica.Event
-	inspections       [][]replica.InspectTask
-	jobs              []func(*rand.Rand)    // one after the other
-	applying          [][]replica.ApplyTask // the batches whose results the core has not got
-	scan, expressScan scan
-	hints             []signature.Path
-	deaf              bool // hints are lost
-	serve             []serveJob
-	slow              bool // its pushes make no progress
+	down        bool
+	starts      int
+	wake        time.Time
+	inbox       []replica.Event
+	inspections [][]replica.InspectTask
+	jobs        []func(*rand.Rand)    // one after the other
+	applying    [][]replica.ApplyTask // the batches whose results the core has not got
+	scans       []scan                // the usual one, and then an express scan for each unit
+	hints       []signature.Path
+	deaf        bool // hints are lost
+	serve       []serveJob
+	slow        bool // its pushes make no progress
 
 	spentStaged map[replica.Staged]bool // staged contents that an apply has put in place
 
 	unserved bool // every content that it is asked for fails
 
-	decides     []replica.DecideTask // splits to be decided here
-	disconnects int                  // sessions that have ended
+	disconnects int // sessions that have ended
 
 	blocked   map[signature.Path]bool // can be neither applied nor read
 	open      []*inode                // by a user who writes
@@ -74,15 +73,13 @@ type simNode struct {
 	made     []change // versions not yet saved
 	dying    bool     // dies at the next point at which it may
 
-	branch      signature.Dot // of the unit, as the disk shows it
 	heard       [maxNodes]time.Time
 	unreachable []signature.NodeID
-	diverging   []divergentChange // not yet saved
 
 	points []replica.PointRecord     // durable
 	synced map[replica.Staged]string // what a crash leaves in staging
 
-	lease   tenancy
+	tenants []*tenant // by unit
 	courses []*course
 }
 
@@ -96,13 +93,13 @@ type serveJob struct {
 	copies  map[int]string // of items, made when the want came
 }
 
-// scanStep is a folder to be read, or one that was, to be handed on.
 // A scan is what is left of one, and the event with which it ends.
 type scan struct {
 	steps []scanStep
 	done  replica.ScanDone
 }
 
+// A scanStep is a folder to be read, or one that was, to be handed on.
 type scanStep struct {
 	folder  signature.Path
 	entries []replica.Entry
@@ -133,6 +130,10 @@ func (s *sim) newNode(id int) *simNode {
 		spentStaged: map[replica.Staged]bool{},
 	}
 	n.disk = newDisk(n)
+	for _, u := range s.units {
+		t := &tenant{simNode: n, unit: u}
+		n.tenants, u.tenants = append(n.tenants, t), append(u.tenants, t)
+	}
 	n.actor = signature.Actor{Node: n.node, Incarnation: 1}
 	return n
 }
@@ -145,8 +146,8 @@ const historyStarts = 4
 // start starts the daemon from what is durable.
 func (n *simNode) start() {
 	n.down, n.starts = false, n.starts+1
-	n.inbox, n.inspections, n.jobs, n.hints, n.serve, n.decides = nil, nil, nil, nil, nil, nil
-	n.scan, n.expressScan = scan{}, scan{}
+	n.inbox, n.inspections, n.jobs, n.hints, n.serve = nil, nil, nil, nil, nil
+	n.scans = make([]scan, 1+len(n.tenants))
 	n.applying = nil
 	n.fetches, n.staged, n.unsaved = map[uint64]replica.FetchTask{}, map[replica.Staged]string{}, nil
 	n.recoverStaged()
@@ -180,7 +181,11 @@ func (n *simNode) start() {
 	for o := range n.s.nodes {
 		n.heard[o] = n.s.now
 	}
-	if n.resumeLease(); n.core.OpenRename() != nil {
+	for _, t := range n.tenants {
+		t.decides, t.diverging = nil, nil
+		t.resumeLease()
+	}
+	if n.core.OpenRename() != nil {
 		n.resumeRename()
 	}
 }
@@ -213,7 +218,7 @@ func (n *simNode) crash() {
 	for _, c := range slices.Backward(n.made) {
 		n.ousted[c.path] = append(c.ousted, n.ousted[c.path]...)
 	}
-	n.unsaved, n.made, n.diverging = nil, nil, nil
+	n.unsaved, n.made = nil, nil
 	n.abandon()
 	for o := range n.s.nodes {
 		if o != n.id {
@@ -224,7 +229,7 @@ func (n *simNode) crash() {
 
 // step hands one event to the core and carries out what it asks for.
 func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
-	before, was := signature.Dot{Actor: n.actor, Seq: n.core.Seq()}, unitRecord(n.core)
+	before, was := signature.Dot{Actor: n.actor, Seq: n.core.Seq()}, n.unitRecords()
 	renamed := n.core.OpenRename() != nil
 	clear(n.ix.puts)
 	n.heardOf(ev)
@@ -238,12 +243,20 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 	if n.s.trace != nil {
 		n.s.say("n%d > %s", n.id, show(fx))
 	}
-	is := unitRecord(n.core)
+	is := n.unitRecords()
+	var enacted []*simUnit
+	for i, t := range n.tenants {
+		if t.startsBranch(was[i], is[i]) {
+			enacted = append(enacted, t.unit)
+		}
+	}
 	n.restored(ev, fx.Cleared)
-	n.spent(before, renamed, n.startsBranch(was, is))
+	n.spent(before, renamed, enacted)
 	n.noteOpened()
 	n.judgeEffects(fx)
-	n.followUnit(was, is)
+	for i, t := range n.tenants {
+		t.followUnit(was[i], is[i])
+	}
 	for _, e := range fx.Journal {
 		if without.journal {
 			break
@@ -261,8 +274,10 @@ func (n *simNode) step(ev replica.Event, rng *rand.Rand) {
 		n.commit()
 	}
 	n.wake = fx.Wake
-	n.followTerm(ev)
-	n.judgePoint(fx)
+	for _, t := range n.tenants {
+		t.followTerm(ev)
+		t.judgePoint(fx)
+	}
 	if n.perform(fx, rng); !n.down && n.core.OpenRename() != nil {
 		n.completeRename(rng)
 	}
@@ -280,21 +295,23 @@ func (n *simNode) commit() {
 	if err := n.ix.Commit(meta); err != nil {
 		n.s.fail("commit: %v", err)
 	}
-	n.s.unit.diverged = append(n.s.unit.diverged, n.diverging...)
-	n.unsaved, n.diverging = nil, nil
+	for _, t := range n.tenants {
+		t.unit.diverged, t.diverging = append(t.unit.diverged, t.diverging...), nil
+	}
+	n.unsaved = nil
 	n.s.saved(n)
 }
 
 // spent checks the versions that a step made, perhaps several of one path: each must come from
-// something that a user did here. If the step started a branch, the versions in the unit are
+// something that a user did here. The versions in units of which the step started a branch are
 // exempt. If it completed a rename, their dots are from before.
-func (n *simNode) spent(before signature.Dot, renamed, enacted bool) {
+func (n *simNode) spent(before signature.Dot, renamed bool, enacted []*simUnit) {
 	ours := func(d signature.Dot) bool {
 		o, opened := n.s.opened[d]
 		return d.Actor == before.Actor && d.Seq > before.Seq || renamed && opened && (o.by == n || d.Actor.Node == n.node)
 	}
 	for _, p := range slices.Sorted(maps.Keys(n.ix.puts)) {
-		if enacted && n.s.unit.has(p) {
+		if slices.Contains(enacted, n.s.unitAt(p)) {
 			continue
 		}
 		puts := n.ix.puts[p]
@@ -416,12 +433,15 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 	if len(fx.Apply) > 0 {
 		n.jobs = append(n.jobs, func(rng *rand.Rand) { n.apply(fx.Apply, rng) })
 	}
-	n.decides = append(n.decides, fx.Decide...)
-	if len(fx.FindAuthority) > 0 {
-		n.findAuthority()
+	for _, d := range fx.Decide {
+		t := n.tenantOf(d.Unit)
+		t.decides = append(t.decides, d)
+	}
+	for _, unit := range fx.FindAuthority {
+		n.tenantOf(unit).findAuthority()
 	}
 	for _, t := range fx.Swap {
-		n.jobs = append(n.jobs, func(rng *rand.Rand) { n.swap(t, rng) })
+		n.jobs = append(n.jobs, func(rng *rand.Rand) { n.tenantOf(t.Unit).swap(t, rng) })
 	}
 	n.performPoints(fx)
 	for _, t := range fx.Store {
@@ -450,8 +470,10 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 	if len(fx.Inspect) > 0 {
 		n.inspections = append(n.inspections, fx.Inspect)
 	}
-	n.beginScan(&n.scan, fx.Scans)
-	n.beginScan(&n.expressScan, fx.ExpressScans)
+	n.beginScan(0, fx.Scans)
+	if len(fx.ExpressScans) > 0 {
+		n.beginScan(1+slices.Index(n.s.units, n.s.unitAt(fx.ExpressScans[0])), fx.ExpressScans)
+	}
 }
 
 func (n *simNode) head(begin bool) message {

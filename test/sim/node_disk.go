@@ -43,14 +43,17 @@ func (n *simNode) inspectStep(rng *rand.Rand) {
 	n.inbox = append(n.inbox, ev)
 }
 
-func (n *simNode) beginScan(sc *scan, from []signature.Path) {
+func (sc scan) running() bool { return len(sc.steps) > 0 }
+
+func (n *simNode) beginScan(queue int, from []signature.Path) {
+	sc := &n.scans[queue]
 	if len(from) == 0 {
 		return
 	}
-	if len(sc.steps) > 0 {
+	if sc.running() {
 		n.s.fail("node %d: two scans of one queue at a time", n.id)
 	}
-	if sc.done = (replica.ScanDone{Path: from[0], Express: sc == &n.expressScan}); from[0] != "" {
+	if sc.done = (replica.ScanDone{Path: from[0], Express: queue > 0}); from[0] != "" {
 		n.inbox = append(n.inbox, replica.Hinted{Paths: from})
 	}
 	for _, p := range slices.Backward(from) {

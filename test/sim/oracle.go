@@ -56,7 +56,7 @@ func (s *sim) resting() bool {
 		a := s.nodes[0].core
 		gone := st.Conflicts+st.Pending > 0 && n.core.Digest() == a.Digest() && n.core.Known().Equal(a.Known())
 		st.Conflicts, st.Fetching, st.Local, st.Pending, st.Stuck, st.PendingBytes = 0, 0, 0, 0, 0, 0
-		if st != (replica.State{}) || len(n.inbox)+len(n.inspections)+len(n.jobs)+len(n.scan.steps)+len(n.expressScan.steps)+len(n.hints)+len(n.serve) > 0 {
+		if st != (replica.State{}) || len(n.inbox)+len(n.inspections)+len(n.jobs)+len(n.hints)+len(n.serve) > 0 || slices.ContainsFunc(n.scans, scan.running) {
 			return false
 		}
 		n.ix.Ascend("", func(r signature.Record) bool {
@@ -73,7 +73,7 @@ func (s *sim) resting() bool {
 // late reports whether a node has yet to apply a target and will: it tries again, however long
 // after a full disk, and whatever siblings there are.
 func (s *sim) late(n *simNode, r signature.Record) bool {
-	if len(r.Versions) == 0 || n.s.unit.has(r.Path) && n.swapLacksContent() {
+	if len(r.Versions) == 0 || n.swapLacksContent(r.Path) {
 		return false
 	}
 	want, plain := n.shows(r)
@@ -155,8 +155,10 @@ func (s *sim) judge() {
 		s.judgePast()
 		s.judgeAlone()
 	}
-	s.judgeUnits()
-	s.judgeTerms()
+	for _, u := range s.units {
+		s.judgeSplits(u)
+		s.judgeTerms(u)
+	}
 }
 
 // replicated is what all nodes must agree on.
@@ -232,7 +234,7 @@ func (n *simNode) shows(r signature.Record) (v signature.Version, ok bool) {
 func (s *sim) superseded(d signature.Dot) bool {
 	by, dead := s.dead[d]
 	for next := by; ; {
-		if s.overruled[next] || s.unit.voided[next] {
+		if s.overruled[next] || s.voided[next] {
 			return false
 		}
 		then, ok := s.dead[next]

@@ -102,14 +102,13 @@ func (n *simNode) unseen(ev replica.Event, cleared []signature.Path) {
 // In a unit that was split, that is certain only for the winner's users: on a losing side a verdict
 // may have replaced it since.
 func (s *sim) judgePast() {
-	verdict := unitRecord(s.nodes[0].core).Verdict
 	for p, at := range s.nodes[0].disk.names {
 		c := pair{p, at.content}
 		by, was := s.past[c]
-		if !was || at.kind == signature.Folder || s.puts[c] > 1 || s.overruled[by] || s.unit.voided[by] || !s.counts(by) || s.unwarned(p) {
+		if !was || at.kind == signature.Folder || s.puts[c] > 1 || s.overruled[by] || s.voided[by] || !s.counts(by) || s.unwarned(p) {
 			continue
 		}
-		if verdict.Round > 0 && s.unit.has(p) && by.Actor.Node != verdict.Winner {
+		if t := s.nodes[0].tenantAt(p); t != nil && t.record().Verdict.Round > 0 && by.Actor.Node != t.record().Verdict.Winner {
 			continue
 		}
 		s.fail("past: %s shows %q, which a user replaced by %s\n%s", p, at.content, showDot(by), s.records())
@@ -119,7 +118,7 @@ func (s *sim) judgePast() {
 // counts tells whether all that has replaced a change still counts.
 func (s *sim) counts(d signature.Dot) bool {
 	for next, ok := s.dead[d]; ok; next, ok = s.dead[next] {
-		if s.overruled[next] || s.unit.voided[next] {
+		if s.overruled[next] || s.voided[next] {
 			return false
 		}
 	}

@@ -42,7 +42,7 @@ func TestWrittenBeforeItIsLinked(t *testing.T) {
 	if at := n.disk.names["d"]; at == nil || at != n.disk.names["a"] || at.content == was {
 		t.Fatalf("the disk shows\n%s", n.disk)
 	}
-	n.judgeUnit()
+	n.tenants[0].judgeUnit()
 }
 
 // A node that was taken out and has lost its index finds what was deleted: that may come back,

@@ -15,19 +15,19 @@ import (
 // log, pages and control file holds in such a copy.
 
 // point has a point made where the unit runs.
-func (s *sim) point() {
-	for _, n := range s.nodes {
+func (u *simUnit) point() {
+	for _, n := range u.tenants {
 		if h := &n.lease; !n.down && h.runs && h.holds && !h.frozen && !h.busy {
 			n.operate(n.makePoint)
 		}
 	}
 }
 
-func (n *simNode) makePoint(wait waiter) {
-	n.s.say("n%d freezes what runs, for a point", n.id)
+func (n *tenant) makePoint(wait waiter) {
+	n.say("freezes what runs, for a point")
 	n.lease.frozen = n.lease.runs
 	k := n.recordPoint(wait)
-	for _, o := range n.s.nodes {
+	for _, o := range n.unit.tenants {
 		if o != n {
 			n.awaitApplied(wait, o, k, leaseTTL/8)
 		}
@@ -36,49 +36,49 @@ func (n *simNode) makePoint(wait waiter) {
 }
 
 // recordPoint records a frozen unit, and announces that as a point if the unit has points.
-func (n *simNode) recordPoint(wait waiter) signature.VersionVector {
+func (n *tenant) recordPoint(wait waiter) signature.VersionVector {
 	k := n.settle(wait, !without.recording)
 	if !n.s.leases.points || !n.lease.frozen {
 		return k
 	}
 	n.noteMoment()
-	n.inbox = append(n.inbox, replica.PointMade{Unit: n.s.unit.name, Interval: time.Second})
+	n.inbox = append(n.inbox, replica.PointMade{Unit: n.unit.name, Interval: time.Second})
 	wait(forever, func() bool { return len(n.inbox) == 0 })
 	return n.core.Known().Clone()
 }
 
-func (n *simNode) started(fresh bool) {
+func (n *tenant) started(fresh bool) {
 	if n.s.leases.points {
 		n.noteMoment()
-		n.inbox = append(n.inbox, replica.Started{Unit: n.s.unit.name, Fresh: fresh, Interval: time.Second})
+		n.inbox = append(n.inbox, replica.Started{Unit: n.unit.name, Fresh: fresh, Interval: time.Second})
 	}
 }
 
-func (n *simNode) stopped() {
+func (n *tenant) stopped() {
 	if n.s.leases.points && !n.lease.runs {
 		n.noteMoment()
-		n.inbox = append(n.inbox, replica.Stopped{Unit: n.s.unit.name})
+		n.inbox = append(n.inbox, replica.Stopped{Unit: n.unit.name})
 	}
 }
 
-func (n *simNode) lastPoint(wait waiter) {
+func (n *tenant) lastPoint(wait waiter) {
 	if n.stopped(); n.s.leases.points {
 		wait(forever, func() bool { return len(n.inbox) == 0 })
 	}
 }
 
 // pausePoints stops further points from being applied, and waits for the current one.
-func (n *simNode) pausePoints(wait waiter, on bool) {
+func (n *tenant) pausePoints(wait waiter, on bool) {
 	if !n.s.leases.points {
 		return
 	}
-	if n.inbox = append(n.inbox, replica.PausePoints{Unit: n.s.unit.name, On: on}); on {
-		wait(forever, func() bool { return len(n.inbox) == 0 && !n.core.Following(n.s.unit.name).Applying })
+	if n.inbox = append(n.inbox, replica.PausePoints{Unit: n.unit.name, On: on}); on {
+		wait(forever, func() bool { return len(n.inbox) == 0 && !n.core.Following(n.unit.name).Applying })
 	}
 }
 
 // resumePoints thaws what a point had frozen when the daemon ended.
-func (n *simNode) resumePoints() {
+func (n *tenant) resumePoints() {
 	switch h := &n.lease; {
 	case !n.s.leases.points:
 	case h.runs:
@@ -86,7 +86,7 @@ func (n *simNode) resumePoints() {
 		n.tell()
 		n.started(false)
 	case h.note.epoch == 0:
-		n.inbox = append(n.inbox, replica.Stopped{Unit: n.s.unit.name})
+		n.inbox = append(n.inbox, replica.Stopped{Unit: n.unit.name})
 	}
 }
 
@@ -120,14 +120,14 @@ func (n *simNode) performPoints(fx replica.Effects) {
 	}
 }
 
-func (n *simNode) noteMoment() { n.s.moments = append(n.s.moments, n.unitContents()) }
+func (n *tenant) noteMoment() { n.unit.moments = append(n.unit.moments, n.unitContents()) }
 
 // judgePoint is called after each step.
-func (n *simNode) judgePoint(fx replica.Effects) {
-	if !n.s.leases.points || n.s.terms.alone || n.s.leases.beside { // two that change it at once make no moments
+func (n *tenant) judgePoint(fx replica.Effects) {
+	if !n.s.leases.points || n.unit.terms.alone || n.s.leases.beside { // two that change it at once make no moments
 		return
 	}
-	f := n.core.Following(n.s.unit.name)
+	f := n.core.Following(n.unit.name)
 	if n.lease.runs || n.lease.note.epoch > 0 {
 		if !n.lease.runs || f.Follows {
 			n.noteMoment() // what it has written itself is of one moment
@@ -135,17 +135,17 @@ func (n *simNode) judgePoint(fx replica.Effects) {
 		return
 	}
 	for _, x := range fx.Notices {
-		if x.Kind == replica.NoticePoint && n.s.now.Sub(epoch) < replica.PointsOverdue {
+		if x.Kind == replica.NoticePoint && x.Path == n.unit.folder() && n.s.now.Sub(epoch) < replica.PointsOverdue {
 			n.s.fail("torn: node %d: %s\n%s", n.id, x.Text, n.s.records())
 		}
 	}
 	for _, t := range fx.Fetch {
-		if f.Applying && slices.ContainsFunc(t.Items, func(it replica.FetchItem) bool { return n.s.unit.has(it.Path) }) {
+		if f.Applying && slices.ContainsFunc(t.Items, func(it replica.FetchItem) bool { return n.unit.has(it.Path) }) {
 			n.s.fail("incomplete: node %d needs a peer to finish a point: %v", n.id, t.Items)
 		}
 	}
 	onDisk := n.unitContents()
-	if f.Guarded() && !f.Applying && !slices.ContainsFunc(n.s.moments, func(m map[signature.Path]string) bool { return maps.Equal(m, onDisk) }) {
+	if f.Guarded() && !f.Applying && !slices.ContainsFunc(n.unit.moments, func(m map[signature.Path]string) bool { return maps.Equal(m, onDisk) }) {
 		n.s.fail("no moment: node %d shows %v, which the unit never was\n%s", n.id, onDisk, n.s.records())
 	}
 }

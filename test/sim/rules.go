@@ -90,7 +90,7 @@ func (s *sim) judgeAlone() {
 		}
 		r, _ := s.nodes[0].ix.Get(p)
 		for d := range dots {
-			if s.unit.voided[d] {
+			if s.voided[d] {
 				continue
 			}
 			if len(r.Versions) == 0 && !s.told[d].Sig.Exists() {
@@ -249,7 +249,10 @@ func (s *sim) judgeRecords(n *simNode) {
 // onLostBranch reports whether p lies in a unit that waits for the winning branch. Its versions may have
 // gaps where changes of another branch were void. Nothing of them is applied, and all are replaced.
 func (n *simNode) onLostBranch(p signature.Path) bool {
-	return n.s.unit.has(p) && slices.ContainsFunc(n.core.Units(), func(u signature.UnitRecord) bool {
-		return u.Verdict.Round > 0 && (u.Verdict.Branch.IsZero() || u.Verdict.Branch != u.Branch)
-	})
+	t := n.tenantAt(p)
+	if t == nil {
+		return false
+	}
+	u := t.record()
+	return u.Verdict.Round > 0 && (u.Verdict.Branch.IsZero() || u.Verdict.Branch != u.Branch)
 }

@@ -24,6 +24,13 @@ func (s *sim) truncate(n *simNode, p signature.Path) {
 	s.write(n, p, "")
 }
 
+// maySave reports whether a file is being saved, and the oldest such program is not frozen with its unit.
+func (n *simNode) maySave() bool {
+	return len(n.saving) > 0 && !slices.ContainsFunc(n.tenants, func(t *tenant) bool {
+		return t.lease.frozen && (len(n.tenants) == 1 || slices.ContainsFunc(n.disk.links(n.saving[0].at), t.unit.has))
+	})
+}
+
 // save writes what the oldest of them was truncated for, whatever became of its name. Now and
 // then that is nothing.
 func (s *sim) save(n *simNode) {
@@ -42,9 +49,9 @@ func (s *sim) save(n *simNode) {
 }
 
 // closeUnit ends the programs that save files in the unit: what they have not written is gone.
-func (n *simNode) closeUnit() {
+func (n *tenant) closeUnit() {
 	n.saving = slices.DeleteFunc(n.saving, func(w saving) bool {
-		return slices.ContainsFunc(n.disk.links(w.at), n.s.unit.has)
+		return slices.ContainsFunc(n.disk.links(w.at), n.unit.has)
 	})
 }
 

@@ -12,19 +12,20 @@ import (
 )
 
 var (
-	simSeed     = flag.Uint64("sim.seed", 0, "play this history alone")
-	simSeeds    = flag.Uint64("sim.seeds", 0, "play so many random histories")
-	simFrom     = flag.Uint64("sim.from", 0, "the first of them; otherwise it is drawn")
-	simFor      = flag.Duration("sim.for", time.Hour, "for so long at most")
-	simFaults   = flag.String("sim.faults", "", "with these faults, separated by commas; all, or clean: with any of those")
-	simUnits    = flag.Bool("sim.units", false, "with a unit")
-	simLeases   = flag.Bool("sim.leases", false, "with a unit that one node at a time runs")
-	simBeside   = flag.Bool("sim.beside", false, "like -sim.leases, but the other nodes change the unit too")
-	simRenames  = flag.Bool("sim.renames", false, "with folders that are renamed at rest")
-	simShuffles = flag.Bool("sim.shuffles", false, "with trees that are rebuilt from their own files")
-	simOutruns  = flag.Bool("sim.outruns", false, "with files that change while they are served")
-	simAll      = flag.Bool("sim.all", false, "do not stop at the first failure")
-	simTrace    = flag.Bool("sim.trace", false, "print what failed step by step")
+	simSeed      = flag.Uint64("sim.seed", 0, "play this history alone")
+	simSeeds     = flag.Uint64("sim.seeds", 0, "play so many random histories")
+	simFrom      = flag.Uint64("sim.from", 0, "the first of them; otherwise it is drawn")
+	simFor       = flag.Duration("sim.for", time.Hour, "for so long at most")
+	simFaults    = flag.String("sim.faults", "", "with these faults, separated by commas; all, or clean: with any of those")
+	simUnits     = flag.Bool("sim.units", false, "with a unit")
+	simLeases    = flag.Bool("sim.leases", false, "with a unit that one node at a time runs")
+	simBeside    = flag.Bool("sim.beside", false, "like -sim.leases, but the other nodes change the unit too")
+	simRenames   = flag.Bool("sim.renames", false, "with folders that are renamed at rest")
+	simShuffles  = flag.Bool("sim.shuffles", false, "with trees that are rebuilt from their own files")
+	simOutruns   = flag.Bool("sim.outruns", false, "with files that change while they are served")
+	simNeighbour = flag.Bool("sim.neighbour", false, "with a second unit beside that of -sim.units, -sim.leases or -sim.beside")
+	simAll       = flag.Bool("sim.all", false, "do not stop at the first failure")
+	simTrace     = flag.Bool("sim.trace", false, "print what failed step by step")
 )
 
 // longest bounds a printed trace, in bytes.
@@ -66,6 +67,9 @@ func report(t *testing.T, h history, among fault) {
 	if h.shuffles {
 		which += " -sim.shuffles"
 	}
+	if h.neighbour {
+		which += " -sim.neighbour"
+	}
 	// The seed comes last, since a log may show only the end.
 	t.Errorf("shrunk to %s\n%s%s\nseed %d: %s\nreplay: go test ./test/sim -run TestSimOne -sim.seed=%d %s -sim.trace",
 		small, text, s.failure, h.seed, kindOf(s.failure), h.seed, which)
@@ -97,6 +101,12 @@ func chosenFaults(t *testing.T) fault {
 	return f
 }
 
+// chosenRun has the kind of histories that the flags name.
+func chosenRun(t *testing.T) run {
+	t.Helper()
+	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour}
+}
+
 // A run is a number of histories, played on all cores.
 type run struct {
 	from, count uint64
@@ -107,6 +117,7 @@ type run struct {
 	renames     bool                            // see withRenames
 	shuffles    bool                            // see withShuffles
 	outruns     bool                            // see withOutruns
+	neighbour   bool                            // see withNeighbour
 	until       time.Time                       // zero: until all are played
 	all         bool                            // do not stop at the first that fails
 	failed      func(h history, failure string) // if not nil, hears of each at once
@@ -124,6 +135,10 @@ func (r run) draw(seed uint64) history {
 	if r.shuffles {
 		r.shuffles = false
 		return withShuffles(r.draw(seed))
+	}
+	if r.neighbour {
+		r.neighbour = false
+		return withNeighbour(r.draw(seed))
 	}
 	if r.beside {
 		return drawBeside(seed)
@@ -203,9 +218,9 @@ func TestSimOne(t *testing.T) {
 	if *simSeed == 0 {
 		t.Skip("plays the history that -sim.seed names")
 	}
-	f := chosenFaults(t)
-	if h := (run{among: f, units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns}).draw(*simSeed); play(h, nil).failure != "" {
-		report(t, h, f)
+	r := chosenRun(t)
+	if h := r.draw(*simSeed); play(h, nil).failure != "" {
+		report(t, h, r.among)
 	}
 }
 
@@ -244,7 +259,9 @@ func TestSimMore(t *testing.T) {
 	if from == 0 {
 		from = rand.Uint64()
 	}
-	must(t, run{from: from, count: *simSeeds, among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, until: time.Now().Add(*simFor), all: *simAll})
+	r := chosenRun(t)
+	r.from, r.count, r.until, r.all = from, *simSeeds, time.Now().Add(*simFor), *simAll
+	must(t, r)
 }
 
 // TestSimRepeats: the same history twice is the same to the last effect. The order

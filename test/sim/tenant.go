@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -12,19 +13,48 @@ import (
 
 // What a node's shell does to hold the unit and to let it go, as in node/failover.
 
-func (n *simNode) unitFolder() signature.Path {
-	if n.s.unit.name == wholeUnit {
-		return ""
+// A tenant is a node's part in one unit.
+type tenant struct {
+	*simNode
+	unit      *simUnit
+	lease     tenancy
+	branch    signature.Dot        // as the disk shows it
+	diverging []divergentChange    // not yet saved
+	decides   []replica.DecideTask // splits to be decided here
+}
+
+// tenantAt is the node's part in the unit that p lies in, or nil.
+func (n *simNode) tenantAt(p signature.Path) *tenant {
+	if u := n.s.unitAt(p); u != nil {
+		return u.tenants[n.id]
 	}
-	return folderUnit
+	return nil
+}
+
+func (n *simNode) tenantOf(unit string) *tenant {
+	return n.tenants[slices.IndexFunc(n.tenants, func(t *tenant) bool { return t.unit.name == unit })]
+}
+
+// label names the node in a trace, and the unit where there are several.
+func (n *tenant) label() string {
+	if len(n.tenants) > 1 {
+		return fmt.Sprintf("n%d/%s", n.id, n.unit.name)
+	}
+	return fmt.Sprintf("n%d", n.id)
+}
+
+func (n *tenant) say(format string, args ...any) {
+	if n.s.trace != nil {
+		n.s.say("%s %s", n.label(), fmt.Sprintf(format, args...))
+	}
 }
 
 // claim has a node hold the unit, and tells whether it does.
-func (n *simNode) claim(wait waiter) bool { return n.claimAs(wait, false, nil) }
+func (n *tenant) claim(wait waiter) bool { return n.claimAs(wait, false, nil) }
 
 // claimAs claims the unit. With frozen, the frozen unit is to continue here, and nothing may be
 // applied before; undone is what another node made of it before it said that it did not take over.
-func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.VersionVector) bool {
+func (n *tenant) claimAs(wait waiter, frozen bool, undone signature.VersionVector) bool {
 	h := &n.lease
 	h.goneOn = false
 	if h.note.epoch > 0 && !h.holds && !h.losing && !h.leaving {
@@ -48,13 +78,13 @@ func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.VersionVect
 	h.entering, h.blocked = true, frozen
 	in := n.takeIn(wait, frozen)
 	if in && frozen {
-		split, undecided := n.core.SplitWaits(n.s.unit.name)
-		part := n.core.Progress(n.s.unit.name, undone)
+		split, undecided := n.core.SplitWaits(n.unit.name)
+		part := n.core.Progress(n.unit.name, undone)
 		var heir signature.NodeID
 		if h.handing.to != nil {
 			heir = h.handing.to.node
 		}
-		h.goneOn = (split != "" && !undecided || n.core.Overtaken(n.s.unit.name, heir) || part.Pending > part.Behind) && !without.goneOn
+		h.goneOn = (split != "" && !undecided || n.core.Overtaken(n.unit.name, heir) || part.Pending > part.Behind) && !without.goneOn
 		in = !h.goneOn
 	}
 	if in {
@@ -81,17 +111,17 @@ func (n *simNode) claimAs(wait waiter, frozen bool, undone signature.VersionVect
 
 // hasBegun waits until the core has heard of what the shell knows, and tells whether it goes by
 // a term that is to last.
-func (n *simNode) hasBegun(wait waiter) bool {
+func (n *tenant) hasBegun(wait waiter) bool {
 	wait(forever, func() bool { return len(n.inbox) == 0 })
-	_, held := n.core.Term(n.s.unit.name)
+	_, held := n.core.Term(n.unit.name)
 	return held && !n.lease.losing && !n.lease.leaving
 }
 
 // takeIn brings the unit up to date.
-func (n *simNode) takeIn(wait waiter, frozen bool) bool {
-	k, branch := signature.VersionVector{}, n.core.Branch(n.s.unit.name)
+func (n *tenant) takeIn(wait waiter, frozen bool) bool {
+	k, branch := signature.VersionVector{}, n.core.Branch(n.unit.name)
 	n.lease.heard = map[int]int{}
-	for _, o := range n.s.nodes {
+	for _, o := range n.unit.tenants {
 		l, mine := n.s.link(n.id, o.id)
 		session := l.session
 		there := func() bool { return l.up && l.session == session }
@@ -122,13 +152,13 @@ func (n *simNode) takeIn(wait waiter, frozen bool) bool {
 	}
 	var last progress
 	for moved := n.s.now; ; wait(enterPoll, nil) {
-		if is := n.core.Branch(n.s.unit.name); is != branch {
+		if is := n.core.Branch(n.unit.name); is != branch {
 			branch = is
 			k.Join(n.core.Known())
 		}
-		part := n.core.Progress(n.s.unit.name, k)
-		split, undecided := n.core.SplitWaits(n.s.unit.name)
-		now := progress{n.core.Known().CoversAll(k), n.core.ToApply(n.s.unit.name, k), part.Fetching > 0 || part.Queued || part.Landing, 0, split}
+		part := n.core.Progress(n.unit.name, k)
+		split, undecided := n.core.SplitWaits(n.unit.name)
+		now := progress{n.core.Known().CoversAll(k), n.core.ToApply(n.unit.name, k), part.Fetching > 0 || part.Queued || part.Landing, 0, split}
 		for a, seq := range k {
 			now.records += min(seq, n.core.Known()[a])
 		}
@@ -138,49 +168,49 @@ func (n *simNode) takeIn(wait waiter, frozen bool) bool {
 		case now != last || now.working:
 			last, moved = now, n.s.now
 		case n.s.now.Sub(moved) > stillMost:
-			n.s.say("n%d begins without %d paths; split: %s", n.id, now.left, split)
-			n.s.terms.short = true
-			n.s.terms.busy = n.s.terms.busy || slices.ContainsFunc(part.Stuck, func(s replica.Stuck) bool { return s.Busy })
-			return split == "" || undecided || n.core.Following(n.s.unit.name).Guarded()
+			n.say("begins without %d paths; split: %s", now.left, split)
+			n.unit.terms.short = true
+			n.unit.terms.busy = n.unit.terms.busy || slices.ContainsFunc(part.Stuck, func(s replica.Stuck) bool { return s.Busy })
+			return split == "" || undecided || n.core.Following(n.unit.name).Guarded()
 		}
 	}
 }
 
 // settle waits until what was changed in the unit is in the index, and returns what is known
 // then. quiet: nothing is changed there any more.
-func (n *simNode) settle(wait waiter, quiet bool) signature.VersionVector {
+func (n *tenant) settle(wait waiter, quiet bool) signature.VersionVector {
 	n.tell() // or what a restarted core has found would wait for that, and be of no term
 	if quiet {
-		n.inbox = append(n.inbox, replica.Quiesce{Folder: n.unitFolder(), On: true})
+		n.inbox = append(n.inbox, replica.Quiesce{Folder: n.unit.folder(), On: true})
 	}
-	n.inbox = append(n.inbox, replica.Await{Folder: n.unitFolder(), On: true})
+	n.inbox = append(n.inbox, replica.Await{Folder: n.unit.folder(), On: true})
 	wait(forever, func() bool {
-		part := n.core.Progress(n.s.unit.name, nil)
+		part := n.core.Progress(n.unit.name, nil)
 		return len(n.inbox) == 0 && part.Scans == 0 && (part.Uninspected == 0 || !quiet)
 	})
-	n.inbox = append(n.inbox, replica.Await{Folder: n.unitFolder()})
+	n.inbox = append(n.inbox, replica.Await{Folder: n.unit.folder()})
 	if quiet {
-		n.inbox = append(n.inbox, replica.Quiesce{Folder: n.unitFolder()})
+		n.inbox = append(n.inbox, replica.Quiesce{Folder: n.unit.folder()})
 	}
 	return n.core.Known().Clone()
 }
 
 // letGo ends the term of a unit in which nothing runs any more. turn is from when that was seen.
-func (n *simNode) letGo(wait waiter, turn int) {
+func (n *tenant) letGo(wait waiter, turn int) {
 	n.settle(wait, true)
 	n.lastPoint(wait)
 	n.release(wait, nil, turn)
 }
 
 // release lets the unit go, unless it was let go or claimed here since.
-func (n *simNode) release(wait waiter, heir *simNode, turn int) {
+func (n *tenant) release(wait waiter, heir *tenant, turn int) {
 	h := &n.lease
 	if h.turn != turn {
 		return
 	}
 	h.leaving = true
 	n.tell()
-	wait(forever, func() bool { _, held := n.core.Term(n.s.unit.name); return !held || h.turn != turn })
+	wait(forever, func() bool { _, held := n.core.Term(n.unit.name); return !held || h.turn != turn })
 	if h.turn == turn {
 		h.leaving = false
 		n.yield(heir)
@@ -188,12 +218,12 @@ func (n *simNode) release(wait waiter, heir *simNode, turn int) {
 }
 
 // yield gives the lease back, or to an heir alone.
-func (n *simNode) yield(heir *simNode) {
+func (n *tenant) yield(heir *tenant) {
 	h := &n.lease
-	n.s.say("n%d lets the unit go", n.id)
+	n.say("lets the unit go")
 	h.note, h.holds = heldNote{}, false
 	h.turn++
-	for _, v := range n.s.voters(n) {
+	for _, v := range n.voters() {
 		switch {
 		case v.holder != n.id:
 		case heir != nil:
@@ -206,7 +236,7 @@ func (n *simNode) yield(heir *simNode) {
 }
 
 // lose ends what runs in a unit whose lease cannot be renewed, in time or late.
-func (n *simNode) lose(wait waiter, late time.Duration) {
+func (n *tenant) lose(wait waiter, late time.Duration) {
 	wait(late, nil)
 	n.end()
 	n.letGo(wait, n.lease.turn)
@@ -214,28 +244,28 @@ func (n *simNode) lose(wait waiter, late time.Duration) {
 }
 
 // end ends what runs in the unit.
-func (n *simNode) end() {
+func (n *tenant) end() {
 	if n.lease.runs {
-		n.s.say("n%d ends what runs", n.id)
+		n.say("ends what runs")
 		n.closeUnit()
-		n.s.ends(n)
+		n.noteEnd()
 	}
 	n.lease.runs, n.lease.frozen = false, false
 }
 
 // run starts what is in the unit.
-func (n *simNode) run() {
-	n.s.say("n%d starts what is in the unit", n.id)
+func (n *tenant) run() {
+	n.say("starts what is in the unit")
 	n.lease.runs, n.lease.frozen = true, false
-	n.s.runs(n)
+	n.noteRuns()
 	n.started(true)
-	if n.s.unit.name == folderUnit && n.disk.names[folderUnit] == nil {
-		n.s.place(n, folderUnit, n.disk.make(signature.Folder, 0o755, ""))
+	if p := n.unit.folder(); p != "" && n.disk.names[p] == nil {
+		n.s.place(n.simNode, p, n.disk.make(signature.Folder, 0o755, ""))
 	}
 }
 
 // again goes on with what the daemon held before its restart.
-func (n *simNode) again(wait waiter) {
+func (n *tenant) again(wait waiter) {
 	h := &n.lease
 	if n.s.leases.hooked && !h.runs {
 		n.letGo(wait, 0)
@@ -260,24 +290,24 @@ func (n *simNode) again(wait waiter) {
 
 // A handingNote is on the disk while a handover is under way.
 type handingNote struct {
-	to     *simNode // nil: there is none
-	handed bool     // it was told to start what runs
+	to     *tenant // nil: there is none
+	handed bool    // it was told to start what runs
 }
 
 // awaitApplied waits until another node has applied all of the unit that k covers.
-func (n *simNode) awaitApplied(wait waiter, o *simNode, k signature.VersionVector, most time.Duration) bool {
+func (n *tenant) awaitApplied(wait waiter, o *tenant, k signature.VersionVector, most time.Duration) bool {
 	l, _ := n.s.link(n.id, o.id)
 	session := l.session
 	there := func() bool { return l.up && l.session == session }
 	has := func() bool {
-		return there() && o.core.Known().CoversAll(k) && o.core.Progress(n.s.unit.name, k).Behind == 0
+		return there() && o.core.Known().CoversAll(k) && o.core.Progress(n.unit.name, k).Behind == 0
 	}
 	return there() && !o.closed() && wait(most, func() bool { return !there() || has() }) && has()
 }
 
 // handOver moves what runs to another node: a hot pass, freeze, the last changes, start
 // there, stop here.
-func (n *simNode) handOver(wait waiter, o *simNode) {
+func (n *tenant) handOver(wait waiter, o *tenant) {
 	h := &n.lease
 	if !n.s.leases.hooked || !h.runs || !h.holds || h.losing || o.lease.runs {
 		return
@@ -285,7 +315,7 @@ func (n *simNode) handOver(wait waiter, o *simNode) {
 	if !n.s.leases.points && !n.awaitApplied(wait, o, n.settle(wait, false), 4*leaseTTL) || !h.runs {
 		return
 	}
-	n.s.say("n%d freezes what runs, for n%d", n.id, o.id)
+	n.say("freezes what runs, for n%d", o.id)
 	h.handing, h.frozen = handingNote{to: o}, true
 	if !n.awaitApplied(wait, o, n.recordPoint(wait), leaseTTL) || !h.runs {
 		n.thaw()
@@ -322,7 +352,7 @@ func (n *simNode) handOver(wait waiter, o *simNode) {
 
 // loseTarget has the node die that is told to take the unit over, at once or when it has run it
 // for a while and only others have heard of that.
-func (n *simNode) loseTarget(wait waiter, o *simNode) {
+func (n *tenant) loseTarget(wait waiter, o *tenant) {
 	wait(time.Duration(n.lease.epoch%4)*leaseTTL/16, nil)
 	if n.lease.epoch%4 < 2 && !n.s.calm {
 		n.s.disconnect(n.id, o.id)
@@ -335,22 +365,22 @@ func (n *simNode) loseTarget(wait waiter, o *simNode) {
 	}
 }
 
-func (n *simNode) handedOver() {
-	n.s.say("n%d has handed the unit over", n.id)
+func (n *tenant) handedOver() {
+	n.say("has handed the unit over")
 	n.closeUnit()
 	n.lease.runs, n.lease.frozen, n.lease.handing = false, false, handingNote{}
 	n.stopped()
 }
 
 // inherit takes over what another node hands to this one.
-func (n *simNode) inherit(wait waiter) bool {
+func (n *tenant) inherit(wait waiter) bool {
 	n.lease.starting++
 	started := n.claimAndStart(wait)
 	n.lease.starting--
 	return started
 }
 
-func (n *simNode) claimAndStart(wait waiter) bool {
+func (n *tenant) claimAndStart(wait waiter) bool {
 	for end := n.s.now.Add(leaseTTL); !n.claim(wait); wait(leaseAgain, nil) {
 		if n.s.now.After(end) {
 			return false
@@ -367,25 +397,25 @@ func (n *simNode) claimAndStart(wait waiter) bool {
 }
 
 // startInVain starts what is in the unit, which ends again, and has perhaps changed something.
-func (n *simNode) startInVain(wait waiter) {
+func (n *tenant) startInVain(wait waiter) {
 	before, turn := n.unitContents(), n.lease.turn
 	n.run()
 	wait(leaseTTL/4, nil)
 	n.end()
 	n.letGo(wait, turn)
 	if n.lease.note.epoch == 0 { // else it is held for somebody who has claimed it here meanwhile
-		n.s.terms.undone = before
+		n.unit.terms.undone = before
 	}
 }
 
 // resolve asks the other node whether it runs the unit until it says so, or until its lease has
 // run out and a majority gives the unit back.
-func (n *simNode) resolve(wait waiter) (started bool) {
+func (n *tenant) resolve(wait waiter) (started bool) {
 	o := n.lease.handing.to
 	there := func() bool { l, _ := n.s.link(n.id, o.id); return l.up }
 	for !wait(leaseAgain, there) {
 		if n.claimAs(wait, true, nil) || n.lease.goneOn {
-			n.s.say("n%d has the unit back from n%d, which is silent; changed there: %v", n.id, o.id, n.lease.goneOn)
+			n.say("has the unit back from n%d, which is silent; changed there: %v", o.id, n.lease.goneOn)
 			return false
 		}
 	}
@@ -393,16 +423,16 @@ func (n *simNode) resolve(wait waiter) (started bool) {
 }
 
 // claimBack has the unit go on where it was, unless it has gone on elsewhere.
-func (n *simNode) claimBack(wait waiter, undone signature.VersionVector) {
+func (n *tenant) claimBack(wait waiter, undone signature.VersionVector) {
 	h := &n.lease
 	for !n.claimAs(wait, true, undone) {
 		l, _ := n.s.link(n.id, h.handing.to.id)
 		taken := h.goneOn || l.up && h.handing.to.lease.runs
-		for _, v := range n.s.voters(n) {
+		for _, v := range n.voters() {
 			taken = taken || !v.grants(n) && v.holder != h.handing.to.id
 		}
 		if taken {
-			n.s.say("n%d: the unit has gone on elsewhere: %v", n.id, h.goneOn)
+			n.say("finds that the unit has gone on elsewhere: %v", h.goneOn)
 			n.handedOver()
 			return
 		}
@@ -411,14 +441,14 @@ func (n *simNode) claimBack(wait waiter, undone signature.VersionVector) {
 	n.thaw()
 }
 
-func (n *simNode) thaw() {
-	n.s.say("n%d lets what runs go on", n.id)
+func (n *tenant) thaw() {
+	n.say("lets what runs go on")
 	n.lease.frozen, n.lease.handing = false, handingNote{}
-	n.s.runs(n)
+	n.noteRuns()
 }
 
 // resume finishes a handover that the daemon's end interrupted.
-func (n *simNode) resume(wait waiter) {
+func (n *tenant) resume(wait waiter) {
 	if n.lease.handing.handed && n.resolve(wait) {
 		n.handedOver()
 		return
@@ -427,7 +457,7 @@ func (n *simNode) resume(wait waiter) {
 }
 
 // resumeLease goes on with what the daemon held before its restart.
-func (n *simNode) resumeLease() {
+func (n *tenant) resumeLease() {
 	h := &n.lease
 	h.tenancyInMemory = tenancyInMemory{}
 	h.told = n.authority()

@@ -25,7 +25,7 @@ func TestLetGoWhileItIsClaimedAgain(t *testing.T) {
 			}
 		}
 	}
-	n := s.nodes[0]
+	n := s.units[0].tenants[0]
 	n.operate(func(wait waiter) {
 		if n.claim(wait) {
 			n.run()

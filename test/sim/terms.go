@@ -22,41 +22,41 @@ type termOracle struct {
 }
 
 // latest is the current content of the unit.
-func (s *sim) latest() map[signature.Path]string {
-	if s.terms.shows != nil {
-		return s.terms.shows
+func (u *simUnit) latest() map[signature.Path]string {
+	if u.terms.shows != nil {
+		return u.terms.shows
 	}
-	return s.nodes[s.terms.holder].unitContents()
+	return u.tenants[u.terms.holder].unitContents()
 }
 
-func (s *sim) isLatest(onDisk map[signature.Path]string) bool {
-	t := &s.terms
-	return maps.Equal(onDisk, s.latest()) || t.undone != nil && maps.Equal(onDisk, t.undone)
+func (u *simUnit) isLatest(onDisk map[signature.Path]string) bool {
+	t := &u.terms
+	return maps.Equal(onDisk, u.latest()) || t.undone != nil && maps.Equal(onDisk, t.undone)
 }
 
 // followTerm notes what a step has made of a node's term.
-func (n *simNode) followTerm(ev replica.Event) {
+func (n *tenant) followTerm(ev replica.Event) {
 	// The lease may have got its majority while the event waited.
-	if a, ok := ev.(replica.Authorities); ok && a.Held && a.Alone {
-		n.s.terms.alone = true
+	if a, ok := ev.(replica.Authorities); ok && a.Unit == n.unit.name && a.Held && a.Alone {
+		n.unit.terms.alone = true
 	}
-	epoch, held := n.core.Term(n.s.unit.name)
+	epoch, held := n.core.Term(n.unit.name)
 	if h := &n.lease; held != h.inTerm || epoch != h.term {
 		h.inTerm, h.term = held, epoch
 		if held {
-			n.s.begins(n, epoch)
+			n.noteTerm(epoch)
 		}
 	}
 }
 
-// begins notes that a node's core goes by a new term. What the last holder could tell of, who
+// noteTerm notes that a node's core goes by a new term. What the last holder could tell of, who
 // begins has.
-func (s *sim) begins(n *simNode, epoch uint64) {
-	t := &s.terms
+func (n *tenant) noteTerm(epoch uint64) {
+	s, t := n.s, &n.unit.terms
 	t.alone = t.alone || epoch == 0
 	l, _ := s.link(n.id, t.holder)
 	there := n.id == t.holder || l.up && n.lease.heard[t.holder] == l.session
-	if t.epoch > 0 && t.shows != nil && there && !t.alone && !t.short && !s.leases.beside && !s.isLatest(n.unitContents()) {
+	if t.epoch > 0 && t.shows != nil && there && !t.alone && !t.short && !s.leases.beside && !n.unit.isLatest(n.unitContents()) {
 		s.fail("handed on: node %d begins epoch %d with %v, and node %d had %v\n%s", n.id, epoch, n.unitContents(), t.holder, t.shows, s.records())
 	}
 	if epoch > t.epoch {
@@ -67,36 +67,36 @@ func (s *sim) begins(n *simNode, epoch uint64) {
 	}
 }
 
-// runs notes that what is in the unit runs on a node from now on, in its term.
-func (s *sim) runs(n *simNode) {
-	switch t, a := &s.terms, n.authority(); {
+// noteRuns notes that what is in the unit runs on a node from now on, in its term.
+func (n *tenant) noteRuns() {
+	switch t, a := &n.unit.terms, n.authority(); {
 	case !a.Held || a.Epoch < t.epoch: // it is late
 	case t.holder != n.id && !t.alone:
-		s.fail("unheard: node %d runs what is in the unit by epoch %d, and its core has not begun that", n.id, a.Epoch)
+		n.s.fail("unheard: node %d runs what is in the unit by epoch %d, and its core has not begun that", n.id, a.Epoch)
 	default:
 		t.epoch, t.shows = a.Epoch, nil
 	}
 }
 
-// ends notes that nothing runs on a node any more.
-func (s *sim) ends(n *simNode) {
-	if s.terms.epoch > 0 && s.terms.holder == n.id && s.terms.shows == nil {
-		s.terms.shows = n.unitContents()
+// noteEnd notes that nothing runs on a node any more.
+func (n *tenant) noteEnd() {
+	if t := &n.unit.terms; t.epoch > 0 && t.holder == n.id && t.shows == nil {
+		t.shows = n.unitContents()
 	}
 }
 
 // judgeTerms: in the end the unit is as the latest holder had it.
-func (s *sim) judgeTerms() {
-	t := &s.terms
+func (s *sim) judgeTerms(u *simUnit) {
+	t := &u.terms
 	if !s.leases.is || t.epoch == 0 || t.alone || t.short || s.leases.beside {
 		return
 	}
 	if s.nodes[t.holder].starts > 1 && t.shows != nil && len(t.shows) == 0 { // after a restart it may take its disk for a new one
 		return
 	}
-	for _, n := range s.nodes {
-		if !s.isLatest(n.unitContents()) {
-			s.fail("term: node %d shows %v, and node %d had %v in the latest, of epoch %d\n%s", n.id, n.unitContents(), t.holder, s.latest(), t.epoch, s.records())
+	for _, n := range u.tenants {
+		if !u.isLatest(n.unitContents()) {
+			s.fail("term: node %d shows %v, and node %d had %v in the latest, of epoch %d\n%s", n.id, n.unitContents(), t.holder, u.latest(), t.epoch, s.records())
 		}
 	}
 }
@@ -167,11 +167,11 @@ func drawBeside(seed uint64) history {
 }
 
 // lease lets an operator have a node take the unit, let it go or hand it over.
-func (s *sim) lease(kind moveKind, n *simNode, o int) {
+func (s *sim) lease(kind moveKind, n *tenant, o int) {
 	switch h := &n.lease; {
 	case n.down || h.busy:
 	case kind == claimMove:
-		s.say("n%d shall run the unit", n.id)
+		n.say("shall run the unit")
 		n.operate(func(wait waiter) {
 			if n.claim(wait) && !h.runs {
 				n.run()
@@ -180,12 +180,12 @@ func (s *sim) lease(kind moveKind, n *simNode, o int) {
 	case kind == yieldMove && h.runs && !h.losing:
 		n.operate(n.stopAll)
 	case kind == handMove && o != n.id:
-		n.operate(func(wait waiter) { n.handOver(wait, s.nodes[o]) })
+		n.operate(func(wait waiter) { n.handOver(wait, n.unit.tenants[o]) })
 	}
 }
 
 // operate has an operator of a node do something: one thing at a time.
-func (n *simNode) operate(f func(waiter)) {
+func (n *tenant) operate(f func(waiter)) {
 	n.lease.busy = true
 	n.begin(func(wait waiter) {
 		f(wait)
@@ -194,7 +194,7 @@ func (n *simNode) operate(f func(waiter)) {
 }
 
 // stopAll ends what runs in the unit, and lets it go.
-func (n *simNode) stopAll(wait waiter) {
+func (n *tenant) stopAll(wait waiter) {
 	turn := n.lease.turn
 	n.end()
 	n.letGo(wait, turn)
@@ -202,21 +202,23 @@ func (n *simNode) stopAll(wait waiter) {
 
 // letAllGo ends what runs anywhere, and tells whether anything did.
 func (s *sim) letAllGo() (some bool) {
-	for _, n := range s.nodes {
-		if h := &n.lease; s.leases.is && !n.down && !h.busy && h.starting == 0 && !h.losing && !h.entering && h.note.epoch > 0 {
-			n.operate(n.stopAll)
-			some = true
+	for _, u := range s.units {
+		for _, n := range u.tenants {
+			if h := &n.lease; s.leases.is && !n.down && !h.busy && h.starting == 0 && !h.losing && !h.entering && h.note.epoch > 0 {
+				n.operate(n.stopAll)
+				some = true
+			}
 		}
 	}
 	return some
 }
 
-// busiest is a node whose users change the unit, more often than not.
+// busiest is a node whose users change a unit, more often than not.
 func (s *sim) busiest(n *simNode, rng *rand.Rand) *simNode {
 	if s.leases.is && !s.leases.beside && rng.IntN(3) > 0 {
-		for _, o := range s.nodes {
+		for _, o := range s.anyUnit(rng).tenants {
 			if o.lease.runs && !o.lease.frozen {
-				return o
+				return o.simNode
 			}
 		}
 	}
@@ -225,8 +227,10 @@ func (s *sim) busiest(n *simNode, rng *rand.Rand) *simNode {
 
 // leaseWakes is when time alone changes something about leases or courses.
 func (n *simNode) leaseWakes() (at []time.Time) {
-	if d := n.due(); !d.IsZero() {
-		at = append(at, d)
+	for _, t := range n.tenants {
+		if d := t.due(); !d.IsZero() {
+			at = append(at, d)
+		}
 	}
 	for _, c := range n.courses {
 		if !c.at.by.IsZero() {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -13,17 +14,44 @@ import (
 
 // Units, and what becomes of one that two sides of a partition changed.
 
-// The one unit is a folder with what is in it, or all that there is.
+// A unit is a folder with what is in it, or all that there is. A folder may have a neighbour.
 const (
-	folderUnit = "d"
-	wholeUnit  = "."
+	folderUnit    = "d"
+	neighbourUnit = "f"
+	wholeUnit     = "."
 )
 
 // lossBound is how long there must be no sign of a node before it is unreachable.
 const lossBound = 200 * time.Millisecond
 
-func (o *unitOracle) has(p signature.Path) bool {
-	return o.name == wholeUnit || p == folderUnit || p.In(folderUnit)
+// folder is empty for the whole tree. Where there is no unit, it is the folder that would be one.
+func (u *simUnit) folder() signature.Path {
+	if u.name == wholeUnit {
+		return ""
+	}
+	return signature.Path(cmp.Or(u.name, folderUnit))
+}
+
+func (u *simUnit) has(p signature.Path) bool {
+	return u.name == wholeUnit || p == u.folder() || p.In(u.folder())
+}
+
+// unitAt is the unit that p lies in, or nil.
+func (s *sim) unitAt(p signature.Path) *simUnit {
+	for _, u := range s.units {
+		if u.has(p) {
+			return u
+		}
+	}
+	return nil
+}
+
+// anyUnit draws nothing where there is no choice, so the seeds of histories with one unit keep their meaning.
+func (s *sim) anyUnit(rng *rand.Rand) *simUnit {
+	if len(s.units) == 1 {
+		return s.units[0]
+	}
+	return s.units[rng.IntN(len(s.units))]
 }
 
 // drawUnits draws a history of partitions long enough to be noticed.
@@ -65,14 +93,17 @@ func drawUnits(seed uint64) history {
 	return h
 }
 
-// unitOracle follows which contents belong to which branch of the unit (I9).
-type unitOracle struct {
+// A simUnit follows which contents belong to which branch of a unit (I9), and who has held it.
+type simUnit struct {
+	tenants  []*tenant                         // by node
 	name     string                            // empty: there is no unit
 	valid    map[signature.Dot]map[string]bool // by branch: what users wrote on its disks
-	voided   map[signature.Dot]bool            // versions of a side that has lost
 	diverged []divergentChange
-	splits   int
 	runs     map[signature.Case]programRun
+
+	watcher vote // of the observer
+	terms   termOracle
+	moments []map[signature.Path]string // what a copy may show
 }
 
 // A programRun is the last one about a case.
@@ -85,29 +116,29 @@ type divergentChange struct {
 	known       signature.VersionVector
 }
 
-func newUnitOracle(name string) unitOracle {
-	return unitOracle{name: name, runs: map[signature.Case]programRun{}, valid: map[signature.Dot]map[string]bool{}, voided: map[signature.Dot]bool{}}
+func newUnit(name string) *simUnit {
+	return &simUnit{name: name, runs: map[signature.Case]programRun{}, valid: map[signature.Dot]map[string]bool{}}
 }
 
-func (o *unitOracle) note(branch signature.Dot, content string) {
-	if o.valid[branch] == nil {
-		o.valid[branch] = map[string]bool{}
+func (u *simUnit) note(branch signature.Dot, content string) {
+	if u.valid[branch] == nil {
+		u.valid[branch] = map[string]bool{}
 	}
-	o.valid[branch][content] = true
+	u.valid[branch][content] = true
 }
 
 // noted says that a user has put a content at a path of a node.
 func (s *sim) noted(n *simNode, p signature.Path, content string) {
-	if s.unit.has(p) {
-		s.unit.note(n.branch, content)
+	if t := n.tenantAt(p); t != nil {
+		t.unit.note(t.branch, content)
 	}
 }
 
 // unitContents are what a node's disk shows in the unit, by path.
-func (n *simNode) unitContents() map[signature.Path]string {
+func (n *tenant) unitContents() map[signature.Path]string {
 	onDisk := map[signature.Path]string{}
 	for p, at := range n.disk.names {
-		if n.s.unit.has(p) && at.kind != signature.Folder {
+		if n.unit.has(p) && at.kind != signature.Folder {
 			onDisk[p] = at.content
 		}
 	}
@@ -116,35 +147,45 @@ func (n *simNode) unitContents() map[signature.Path]string {
 
 // judgeUnit: a disk shows nothing in the unit but what belongs to one variant (I9). Where there
 // is no unit, the folder that would be one shows nothing but what users have put there.
-func (n *simNode) judgeUnit() {
+func (n *tenant) judgeUnit() {
 	for p, c := range n.unitContents() {
-		if !n.s.unit.valid[n.branch][c] {
+		if !n.unit.valid[n.branch][c] {
 			n.s.fail("mixture: node %d, in branch %s, shows %q at %s\n%s", n.id, showDot(n.branch), c, p, n.s.records())
 		}
 	}
 }
 
-func unitRecord(c *replica.Core) (u signature.UnitRecord) {
-	for _, r := range c.Units() {
-		u = r // there is no other
+// record is the unit's state in the node's core.
+func (n *tenant) record() signature.UnitRecord {
+	for _, r := range n.core.Units() {
+		if r.Name == n.unit.name {
+			return r
+		}
 	}
-	return u
+	return signature.UnitRecord{}
+}
+
+func (n *simNode) unitRecords() (all []signature.UnitRecord) {
+	for _, t := range n.tenants {
+		all = append(all, t.record())
+	}
+	return all
 }
 
 // followUnit notes what a step has made of the unit, whose state before is was.
-func (n *simNode) followUnit(was, u signature.UnitRecord) {
+func (n *tenant) followUnit(was, u signature.UnitRecord) {
 	if u.Branch != was.Branch {
 		// Versions that have left the index no longer count.
 		for _, p := range slices.Sorted(maps.Keys(n.ix.puts)) {
-			if !n.s.unit.has(p) {
+			if !n.unit.has(p) {
 				continue
 			}
 			puts := n.ix.puts[p]
 			last := puts[len(puts)-1]
 			for _, v := range puts[0].Versions {
 				if _, still := last.Find(v.Dot); !still {
-					n.s.unit.voided[v.Dot] = true
-					n.s.unit.voided[n.s.of(v.Dot)] = true
+					n.s.voided[v.Dot] = true
+					n.s.voided[n.s.of(v.Dot)] = true
 				}
 			}
 		}
@@ -152,13 +193,13 @@ func (n *simNode) followUnit(was, u signature.UnitRecord) {
 	if u.Branch.Actor == n.actor && u.Branch != was.Branch && was.Verdict.Branch != u.Branch { // enacted here
 		// What replaced it until now is void, even if a verdict has since taken that out of the index (seed 301563).
 		for p, c := range n.unitContents() {
-			n.s.unit.note(u.Branch, c)
+			n.unit.note(u.Branch, c)
 			if n.s.past[pair{p, c}].Actor.Node != n.node {
 				delete(n.s.past, pair{p, c})
 			}
 		}
 		n.ix.Ascend("", func(r signature.Record) bool {
-			if n.s.unit.has(r.Path) {
+			if n.unit.has(r.Path) {
 				for _, v := range r.Versions {
 					delete(n.s.dead, n.s.of(v.Dot))
 				}
@@ -167,36 +208,36 @@ func (n *simNode) followUnit(was, u signature.UnitRecord) {
 		})
 		// A user may have changed the path again since its last inspection.
 		for at := range n.s.puts {
-			if r, ok := n.ix.Get(at.path); ok && n.s.unit.has(at.path) && len(r.Versions) > 0 && (r.Versions[0].Sig.Target == at.content || r.Versions[0].Sig.Hash == hashOf(at.content)) {
-				n.s.unit.note(u.Branch, at.content)
+			if r, ok := n.ix.Get(at.path); ok && n.unit.has(at.path) && len(r.Versions) > 0 && (r.Versions[0].Sig.Target == at.content || r.Versions[0].Sig.Hash == hashOf(at.content)) {
+				n.unit.note(u.Branch, at.content)
 			}
 		}
 	}
 	if !u.Swap && u.Branch != n.branch {
-		n.s.say("n%d goes on in branch %s", n.id, showDot(u.Branch))
+		n.say("goes on in branch %s", showDot(u.Branch))
 		n.branch = u.Branch
 		for _, c := range n.unitContents() {
-			n.s.unit.note(u.Branch, c) // it had that variant already; users' other changes are new
+			n.unit.note(u.Branch, c) // it had that variant already; users' other changes are new
 		}
 	}
 	n.judgeUnit()
 }
 
 // startsBranch reports whether a step has made this node's variant a new branch.
-func (n *simNode) startsBranch(was, u signature.UnitRecord) bool {
+func (n *tenant) startsBranch(was, u signature.UnitRecord) bool {
 	return u.Branch != was.Branch && u.Branch.Actor == n.actor && was.Verdict.Branch != u.Branch
 }
 
 // diverge notes a change made while others were unreachable.
 func (n *simNode) diverge(p signature.Path, d signature.Dot) {
-	if len(n.unreachable) > 0 && n.s.unit.has(p) {
-		n.diverging = append(n.diverging, divergentChange{d, slices.Clone(n.unreachable), n.core.Known().Clone()})
+	if t := n.tenantAt(p); len(n.unreachable) > 0 && t != nil {
+		t.diverging = append(t.diverging, divergentChange{d, slices.Clone(n.unreachable), n.core.Known().Clone()})
 	}
 }
 
 // listen tells the cores whom they have lost.
 func (s *sim) listen(rng *rand.Rand) {
-	if s.unit.name == "" {
+	if s.units[0].name == "" {
 		return
 	}
 	for _, n := range s.nodes {
@@ -229,19 +270,21 @@ func (s *sim) listen(rng *rand.Rand) {
 			n.step(replica.Unreachable{IDs: unreachable}, rng)
 		}
 		if s.leases.is {
-			n.tend(rng)
+			for _, t := range n.tenants {
+				t.tend(rng)
+			}
 		}
 	}
 }
 
 // mayDecide tells whether a decision that is due can be made: its node is the one that
 // decides, and every party answers it.
-func (n *simNode) mayDecide() bool {
+func (n *tenant) mayDecide() bool {
 	t := n.decides[0]
 	if n.core.SplitCase(t.Unit) != t.Case || !n.core.Undecided(t.Unit) {
 		return true // to be forgotten
 	}
-	for _, p := range unitRecord(n.core).Split.Parties {
+	for _, p := range n.record().Split.Parties {
 		if o := n.s.index(p.Actor.Node); o != n.id {
 			if l, _ := n.s.link(n.id, o); !l.up || n.s.nodes[o].down || !n.s.nodes[o].core.Undecided(t.Unit) || !n.s.nodes[o].core.LeavesTo(t.Unit, n.node) {
 				return false
@@ -253,19 +296,19 @@ func (n *simNode) mayDecide() bool {
 
 // decide is what a program says, and an operator where it says nothing. It is run once for
 // a case, but where the node that ran it has died or was cut off since (I8).
-func (n *simNode) decide(rng *rand.Rand) {
-	t, u := n.decides[0], unitRecord(n.core)
+func (n *tenant) decide(rng *rand.Rand) {
+	t, u := n.decides[0], n.record()
 	n.decides = n.decides[1:]
 	if n.core.SplitCase(t.Unit) != t.Case || u.Split.Round <= u.Verdict.Round {
 		return
 	}
-	if last, ran := n.s.unit.runs[t.Case]; ran {
+	if last, ran := n.unit.runs[t.Case]; ran {
 		if by := n.s.nodes[last.node]; by.starts == last.starts && !by.down && by.disconnects == last.disconnects {
 			n.s.fail("twice: the program was run about case %x on node %d, and is on node %d", t.Case, last.node, n.id)
 		}
 	}
-	n.s.unit.runs[t.Case] = programRun{n.id, n.starts, n.disconnects}
-	n.s.say("n%d runs the program about case %x", n.id, t.Case)
+	n.unit.runs[t.Case] = programRun{n.id, n.starts, n.disconnects}
+	n.say("runs the program about case %x", t.Case)
 	ev := replica.Decided{Unit: t.Unit, Case: t.Case, Winner: u.Split.Parties[rng.IntN(len(u.Split.Parties))].Actor.Node, Why: "drawn"}
 	if !n.s.calm && rng.IntN(5) == 0 {
 		n.inbox = append(n.inbox, replica.Decided{Unit: t.Unit, Case: t.Case, Why: "in doubt"})
@@ -274,7 +317,7 @@ func (n *simNode) decide(rng *rand.Rand) {
 }
 
 // swap exchanges the unit's folder for one that is made ready beside it.
-func (n *simNode) swap(t replica.SwapTask, rng *rand.Rand) {
+func (n *tenant) swap(t replica.SwapTask, rng *rand.Rand) {
 	ev := replica.Swapped{Task: t}
 	if n.s.leases.is && n.closed() {
 		ev.Err = errRuns
@@ -309,7 +352,7 @@ func (n *simNode) swap(t replica.SwapTask, rng *rand.Rand) {
 		fresh[a.Path] = at
 	}
 	if !n.s.calm && rng.IntN(4) == 0 {
-		n.s.use(n, rng)
+		n.s.use(n.simNode, rng)
 	}
 	if n.dying && rng.IntN(2) == 0 {
 		n.crash()
@@ -323,7 +366,7 @@ func (n *simNode) swap(t replica.SwapTask, rng *rand.Rand) {
 		n.store[c] = true
 	}
 	for _, p := range n.disk.all() {
-		if n.s.unit.has(p) {
+		if n.unit.has(p) {
 			delete(n.disk.names, p)
 		}
 	}
@@ -331,7 +374,7 @@ func (n *simNode) swap(t replica.SwapTask, rng *rand.Rand) {
 		n.disk.names[p] = at
 	}
 	n.branch = t.Branch
-	n.s.say("n%d exchanges the unit: branch %s\n%s", n.id, showDot(n.branch), n.disk)
+	n.say("exchanges the unit: branch %s\n%s", showDot(n.branch), n.disk)
 	n.judgeUnit()
 	if n.dying {
 		n.crash()
@@ -345,24 +388,25 @@ func (n *simNode) swap(t replica.SwapTask, rng *rand.Rand) {
 	n.inbox = append(n.inbox, ev)
 }
 
-// judgeUnits holds the promises about the unit against a cluster at rest: one verdict
+// judgeSplits holds the promises about a unit against a cluster at rest: one verdict
 // (I8), one variant (I9), a split for every pair of changes that were made apart and
 // noticed, and none where nobody was lost.
-func (s *sim) judgeUnits() {
-	first := unitRecord(s.nodes[0].core)
-	for _, n := range s.nodes {
-		u := unitRecord(n.core)
+func (s *sim) judgeSplits(unit *simUnit) {
+	first, splits := unit.tenants[0].record(), 0
+	for _, n := range unit.tenants {
+		u := n.record()
 		if u.Branch != first.Branch || u.Verdict != first.Verdict || u.Swap || u.Split.Round > u.Verdict.Round || u.Branch != u.Verdict.Branch || !slices.Equal(u.Decisions, first.Decisions) {
 			s.fail("verdicts: node 0 has %+v, node %d %+v", first, n.id, u)
 		}
 		n.judgeUnit()
-		s.unit.splits += int(n.core.Counters().Splits)
+		splits += int(n.core.Counters().Splits)
 	}
-	if s.healthy && !s.leases.failing && !s.leases.beside && !s.terms.busy && s.unit.splits > 0 {
+	busy := slices.ContainsFunc(s.units, func(u *simUnit) bool { return u.terms.busy })
+	if s.healthy && !s.leases.failing && !s.leases.beside && !busy && splits > 0 {
 		s.fail("false alarm: a split in a cluster of which nobody was lost")
 	}
-	for i, x := range s.unit.diverged {
-		for _, y := range s.unit.diverged[:i] {
+	for i, x := range unit.diverged {
+		for _, y := range unit.diverged[:i] {
 			_, xs := s.told[x.dot]
 			_, ys := s.told[y.dot]
 			apart := slices.Contains(x.unreachable, y.dot.Actor.Node) && slices.Contains(y.unreachable, x.dot.Actor.Node) && !x.known.Covers(y.dot) && !y.known.Covers(x.dot)
@@ -374,10 +418,15 @@ func (s *sim) judgeUnits() {
 }
 
 func (s *sim) unitOf() func(signature.Path) (string, bool) {
-	if s.unit.name == "" {
+	if s.units[0].name == "" {
 		return nil
 	}
-	return func(p signature.Path) (string, bool) { return s.unit.name, s.unit.has(p) }
+	return func(p signature.Path) (string, bool) {
+		if u := s.unitAt(p); u != nil {
+			return u.name, true
+		}
+		return "", false
+	}
 }
 
 func unitsOf(meta index.Meta) (all []signature.UnitRecord) {

@@ -20,6 +20,12 @@ func TestSimLeases_I8_I9(t *testing.T) {
 	must(t, run{from: 1, count: 300, beside: true})
 }
 
+// TestSimNeighbours plays such histories with two units.
+func TestSimNeighbours_I8_I9(t *testing.T) {
+	must(t, run{from: 1, count: 200, units: true, neighbour: true})
+	must(t, run{from: 1, count: 200, leases: true, neighbour: true})
+}
+
 // An inspection finds a user's change outside the unit in the step that starts the winner's branch.
 // The change counts like any other. Simulated with seed 16291289338164850166.
 func TestChangedBesideAnEnactedUnit(t *testing.T) {
@@ -37,7 +43,7 @@ func TestChangedBesideAnEnactedUnit(t *testing.T) {
 		n.ix.Put(signature.Record{Path: p, Versions: []signature.Version{v}, Applied: signature.Applied{Version: v, Form: signature.Plain}})
 	}
 	n.edits["a"]++ // and what is in the unit is the verdict's
-	n.spent(signature.Dot{Actor: n.actor, Seq: 0}, false, true)
+	n.spent(signature.Dot{Actor: n.actor, Seq: 0}, false, s.units)
 	if len(n.made) != 1 || n.made[0].path != "a" {
 		t.Errorf("users have made %v", n.made)
 	}

@@ -71,7 +71,7 @@ func (s *sim) use(n *simNode, rng *rand.Rand) {
 			s.vacate(n, p)
 		}
 	case k < 15: // rename, also of folders, over what is there
-		if s.leases.is && s.unit.has(p) != s.unit.has(q) && d.linkedIn(p) {
+		if s.leases.is && s.unitAt(p) != s.unitAt(q) && d.linkedIn(p) {
 			return // as with a link
 		}
 		s.rename(n, p, q)
@@ -85,7 +85,7 @@ func (s *sim) use(n *simNode, rng *rand.Rand) {
 		if at == nil || at.kind == signature.Folder || p == q || !d.hasParent(q) || d.names[q] != nil {
 			return
 		}
-		if s.leases.is && s.unit.has(p) != s.unit.has(q) {
+		if s.leases.is && s.unitAt(p) != s.unitAt(q) {
 			return // users outside would change what they may not
 		}
 		s.place(n, q, at)

@@ -37,12 +37,10 @@ type sim struct {
 	removed [2]int    // who has taken out whom, unless both are zero
 	trace   *strings.Builder
 	steps   int
-	unit    unitOracle
 
-	leases  leaseRule
-	watcher vote // of the observer
-	terms   termOracle
-	moments []map[signature.Path]string // of the unit: what a copy may show
+	units  []*simUnit // without a unit, one that has no name
+	leases leaseRule
+	voided map[signature.Dot]bool // versions of a side that has lost
 
 	contents  int
 	written   map[pair]bool
@@ -94,7 +92,7 @@ func (s *sim) say(format string, args ...any) {
 // history wants them.
 func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 	s := &sim{
-		unit:   newUnitOracle(h.unit),
+		units: []*simUnit{newUnit(h.unit)}, voided: map[signature.Dot]bool{},
 		leases: h.leases, eager: h.eager, outruns: h.outruns,
 		faults: h.faults, names: simNames, habits: habits[0],
 		now: epoch, trace: trace, written: map[pair]bool{}, replaced: map[pair]bool{}, puts: map[pair]int{}, past: map[pair]signature.Dot{},
@@ -116,6 +114,11 @@ func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 	}
 	if h.leases.is {
 		s.names = leasedNames
+	}
+	if h.neighbour {
+		if s.units = append(s.units, newUnit(neighbourUnit)); h.leases.is {
+			s.names = neighbourNames
+		}
 	}
 	for i := range h.nodes {
 		n := s.newNode(i)
@@ -190,7 +193,7 @@ func (s *sim) one(rng *rand.Rand) bool {
 	s.listen(rng)
 	can := make([]func(), 0, 32)
 	for _, n := range s.nodes {
-		if len(n.saving) > 0 && !s.still && !n.lease.frozen {
+		if !s.still && n.maySave() {
 			can = append(can, func() { s.save(n) })
 		}
 		if n.down {
@@ -211,11 +214,13 @@ func (s *sim) one(rng *rand.Rand) bool {
 				f(rng)
 			})
 		}
-		if len(n.decides) > 0 && n.mayDecide() {
-			can = append(can, func() { n.decide(rng) })
+		for _, t := range n.tenants {
+			if len(t.decides) > 0 && t.mayDecide() {
+				can = append(can, func() { t.decide(rng) })
+			}
 		}
-		for _, sc := range []*scan{&n.scan, &n.expressScan} {
-			if len(sc.steps) > 0 {
+		for i := range n.scans {
+			if sc := &n.scans[i]; sc.running() {
 				can = append(can, func() { n.scanOne(sc) })
 			}
 		}
