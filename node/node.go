@@ -22,7 +22,6 @@ import (
 	"github.com/clsync/clsync/node/tree"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
-	"github.com/clsync/clsync/transfer/message"
 	"github.com/clsync/clsync/transfer/session"
 	"github.com/clsync/clsync/transfer/trust"
 )
@@ -43,15 +42,16 @@ type Node struct {
 	foundRsync atomic.Pointer[exchange.Rsync]
 	drain      draining
 
-	mu      sync.Mutex
-	cfg     *config.Config
-	trees   map[string]*slot
-	peers   map[signature.NodeID]*peerState
-	refused refusals
-	heard   map[signature.NodeID]time.Time // since when gossip knows each node
-	batches map[string]uint64              // each tree's latest batch number, across its runs
-	ballast []byte
-	run     func(*config.Tree) // starts a tree; set while the node runs
+	mu       sync.Mutex
+	cfg      *config.Config
+	trees    map[string]*slot
+	stopping map[string]*slot // removed, and not yet ended
+	peers    map[signature.NodeID]*peerState
+	refused  refusals
+	heard    map[signature.NodeID]time.Time // since when gossip knows each node
+	batches  map[string]uint64              // each tree's latest batch number, across its runs
+	ballast  []byte
+	run      func(*config.Tree) // starts a tree; set while the node runs
 }
 
 // ballast is the size of an allocation that is never touched. It takes no memory, but the garbage
@@ -62,7 +62,7 @@ const ballast = 24 << 20
 func New(c *config.Config, log *slog.Logger, release string) (*Node, error) {
 	n := &Node{
 		log: log, name: c.Name, cfg: c, release: release, started: clock.Now(),
-		trees: map[string]*slot{}, peers: map[signature.NodeID]*peerState{}, refused: refusals{},
+		trees: map[string]*slot{}, stopping: map[string]*slot{}, peers: map[signature.NodeID]*peerState{}, refused: refusals{},
 		heard:   map[signature.NodeID]time.Time{},
 		batches: map[string]uint64{}, ballast: make([]byte, ballast),
 	}
@@ -170,12 +170,11 @@ func (n *Node) Reload(ctx context.Context, c *config.Config) error {
 		return err
 	}
 	n.mu.Lock()
-	var removed []*slot
+	removed := map[string]*slot{}
 	for name, s := range n.trees {
 		if _, ok := c.Tree(name); !ok {
-			delete(n.trees, name)
-			s.cancel()
-			removed = append(removed, s)
+			n.stopTree(name)
+			removed[name] = s
 		}
 	}
 	var changed []*tree.Tree
@@ -195,27 +194,12 @@ func (n *Node) Reload(ctx context.Context, c *config.Config) error {
 	n.cfg = c
 	n.mu.Unlock()
 	n.IntroduceAll()
-	for _, s := range removed {
-		select {
-		case <-s.done:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	for _, s := range removed {
-		n.leases.WarnOfRemoved(s.cfg.Name)
-		for _, p := range n.hub.Peers() {
-			err := n.hub.Send(p.ID, message.TypeClose, message.Close{Tree: s.cfg.Name}.Encode())
-			if err != nil && !errors.Is(err, session.ErrDisconnected) {
-				n.hub.Drop(p.ID, fmt.Errorf("tell of a tree taken out: %w", err))
-			}
-		}
-	}
 	for _, t := range changed {
 		t.Post(ctx, replica.Rules{Delay: time.Duration(t.Config().Delay), Brake: tree.BrakeRule(t.Config())})
 		t.Kept.Reloaded()
 		t.Scanner.Reloaded()
 	}
+	n.announceRemoved(ctx, removed)
 	return nil
 }
 

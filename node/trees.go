@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -11,6 +12,8 @@ import (
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/node/tree"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/session"
 )
 
 // A slot is a configured tree: the run of it that is under way, and why the last
@@ -35,8 +38,18 @@ func (n *Node) startTree(ctx context.Context, c *config.Tree, wg *sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
 	s := &slot{cfg: c, cancel: cancel, done: make(chan struct{})}
 	n.trees[c.Name] = s
+	before := n.stopping[c.Name]
+	if before != nil {
+		s.err = errStillStopping
+	}
 	wg.Go(func() {
-		defer close(s.done)
+		defer n.endSlot(c.Name, s)
+		if before != nil {
+			<-before.done // even if this slot is removed too, since the next one waits only for this one
+			n.mu.Lock()
+			s.err = nil
+			n.mu.Unlock()
+		}
 		for ctx.Err() == nil {
 			n.mu.Lock()
 			t := tree.New(n, n.leases, s.cfg, n.log)
@@ -70,6 +83,53 @@ func (n *Node) startTree(ctx context.Context, c *config.Tree, wg *sync.WaitGroup
 			shell.Sleep(ctx, treeRetry)
 		}
 	})
+}
+
+var errStillStopping = errors.New("it was removed and added again, and still waits for its former disk: bring that back, or restart clsync")
+
+func (n *Node) endSlot(name string, s *slot) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.stopping[name] == s {
+		delete(n.stopping, name)
+	}
+	close(s.done)
+}
+
+// stopWait is how long a reload waits for the trees that it removes. One whose disk hangs ends later.
+const stopWait = 5 * time.Second
+
+// stopTree removes a tree. The caller has locked n.mu.
+func (n *Node) stopTree(name string) {
+	n.stopping[name] = n.trees[name]
+	n.trees[name].cancel()
+	delete(n.trees, name)
+}
+
+// announceRemoved waits for removed trees to end, and tells the peers.
+func (n *Node) announceRemoved(ctx context.Context, removed map[string]*slot) {
+	ctx, cancel := context.WithTimeout(ctx, stopWait)
+	defer cancel()
+	for _, s := range removed {
+		select {
+		case <-s.done:
+		case <-ctx.Done():
+		}
+	}
+	for name, s := range removed {
+		select {
+		case <-s.done:
+		default:
+			n.log.Warn("a removed tree still waits for its disk, and ends when that answers", "tree", name)
+		}
+		n.leases.WarnOfRemoved(name)
+		for _, p := range n.hub.Peers() {
+			err := n.hub.Send(p.ID, message.TypeClose, message.Close{Tree: name}.Encode())
+			if err != nil && !errors.Is(err, session.ErrDisconnected) {
+				n.hub.Drop(p.ID, fmt.Errorf("tell of a tree taken out: %w", err))
+			}
+		}
+	}
 }
 
 // tree returns the run of a tree that is under way, if any.

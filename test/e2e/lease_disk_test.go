@@ -202,6 +202,34 @@ func TestOtherTreesStartWhileDiskHangs(t *testing.T) {
 	arrives(t, c, a, "after")
 }
 
+// Taking the tree out is what an operator does about a disk that hangs.
+func TestTreeIsRemovedWhileItsDiskHangs(t *testing.T) {
+	t.Parallel()
+	c := connected(t, onFUSE(t, []string{"a"}))
+	a := c.Nodes[0]
+	arrives(t, c, a, "before")
+	with, other := read(t, filepath.Join(a.Dir, "clsync.toml")), filepath.Join(a.Dir, "other")
+	must(t, os.Mkdir(other, 0o755))
+	resume := hangFUSE(t, a.Tree())
+	write(t, c.Nodes[1].Path("meanwhile"), "is to land on the disk that hangs")
+	c.Until("a has work for its disk", wait, func() string {
+		if a.Status().Trees[0].Pending == 0 {
+			return "nothing is pending"
+		}
+		return ""
+	})
+	reload(t, c, a, "clsync.toml", func(config string) string {
+		node, _, _ := strings.Cut(config, "[[tree]]")
+		return node + fmt.Sprintf("[[tree]]\nname = \"other\"\npath = %q\n", other)
+	})
+	reload(t, c, a, "clsync.toml", func(string) string { return with })
+	if problems := strings.Join(a.Status().Problems, "; "); !strings.Contains(problems, "still waits for its former disk") {
+		t.Errorf("its problems: %s", problems)
+	}
+	resume()
+	arrives(t, c, a, "after")
+}
+
 // The outage that cuts a node off may also take its storage.
 func TestMinorityStopsWhileDiskHangs(t *testing.T) {
 	t.Parallel()
