@@ -9,6 +9,7 @@ import (
 
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/node/shell"
+	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/transfer/message"
 )
 
@@ -55,7 +56,7 @@ func quotaOf(wanted []message.Item, data root.DataSizes, spare int64) quota {
 func (x *Exchange) watchQuota(ctx context.Context, q quota, roomBefore int64) error {
 	for shell.Sleep(ctx, quotaEvery) {
 		if room := x.root.RoomNow(ctx); room < 0 && roomBefore-room > q.disk {
-			return fmt.Errorf("%w: the file system has filled up to its reserve during the transfer; free some, or lower reserve", root.ErrReserve)
+			return fmt.Errorf("%w: the file system has filled up to its reserve during the transfer; free some, or lower reserve", signature.ErrReserve)
 		}
 	}
 	return nil

@@ -164,7 +164,7 @@ func (x *Exchange) runReceiver(ctx context.Context, r *receiving, p message.Push
 		CompareDest: compareDest(lane), Build: rsync.Build(p.Argv), Dense: rsync.Dense(p.Argv),
 		Jail: x.node.Rsync().Jail, Logger: x.tree.Log,
 	}, conn)
-	if why := context.Cause(ctx); errors.Is(why, root.ErrReserve) {
+	if why := context.Cause(ctx); errors.Is(why, signature.ErrReserve) {
 		return res.In, why
 	} else if err == nil || why != nil {
 		return res.In, nil

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
-	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/node/workload"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
@@ -58,7 +57,7 @@ func (m *Maker) make(ctx context.Context) error {
 	var at time.Time
 	err = m.whileFrozen(ctx, view, func(ctx context.Context) (err error) {
 		at = clock.Now()
-		if err = m.capture(ctx, view); errors.Is(err, root.ErrReserve) {
+		if err = m.capture(ctx, view); errors.Is(err, signature.ErrReserve) {
 			if k, err = m.RecordFrozen(ctx, at); err == nil {
 				_, err = m.await(ctx, peers, message.PointApplied, k, slow)
 			}

@@ -120,10 +120,10 @@ func (pe *pendingSet) forgetFailures(p signature.Path) {
 }
 
 // diskRefuses reports whether the disk refuses p or a folder above it. Unlike other delays, that
-// may never end.
+// may never end. A disk that is full or broken has nothing against that path.
 func (pe *pendingSet) diskRefuses(p signature.Path) bool {
 	for more := true; more; p, more = p.Parent() {
-		if pe.retry[p].kind == Blocked {
+		if s := pe.retry[p]; s.kind == Blocked && s.why != NotReceived && !signature.IsTransient(s.err) {
 			return true
 		}
 	}

@@ -2,7 +2,9 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -207,7 +209,23 @@ func TestFailedForNowIsApart_I9(t *testing.T) {
 	}
 }
 
-// So is a file whose sender died while it came, unless it is this disk that does not take it.
+// A full or broken disk has nothing against the path: it would land as soon as that is mended.
+func TestDiskTroubleIsApart_I9(t *testing.T) {
+	for _, err := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, syscall.EROFS, signature.ErrReserve} {
+		b := inTerm(t, 5)
+		b.step(Authorities{Unit: "c1", Is: Foreign})
+		ev := lateOf(b, 6, b.Seq())
+		ev.Changeset.Paths[0] = signature.PathVersions{Path: "c1/dir", Versions: []signature.Version{othersVersion(3, folder())}}
+		b.step(ev)
+		b.step(Applied{Results: []ApplyResult{{Task: b.apply[0], Outcome: Blocked, Err: fmt.Errorf("make c1/dir: %w", err)}}})
+		b.step(TermBegun{Unit: "c1", Epoch: 7})
+		if b.SplitBlocks("c1") == "" {
+			t.Errorf("no split after %v", err)
+		}
+	}
+}
+
+// So is a file whose sender died while it came, or for which this disk had no room.
 func TestBrokenOffIsApart_I9(t *testing.T) {
 	for _, err := range []error{nil, errors.New("no space left on device")} {
 		b := inTerm(t, 5)
@@ -216,8 +234,8 @@ func TestBrokenOffIsApart_I9(t *testing.T) {
 		b.step(Fetched{Batch: b.fetch.Batch, Items: []FetchedItem{{FetchItem: b.fetch.Items[0], Outcome: Failed, Err: err}}})
 		b.step(PeerDown{ID: other.Node})
 		b.step(TermBegun{Unit: "c1", Epoch: 7})
-		if why, _ := b.SplitWaits("c1"); (why != "") != (err == nil) {
-			t.Errorf("failed with %v: split: %q", err, why)
+		if why, _ := b.SplitWaits("c1"); why == "" {
+			t.Errorf("failed with %v: no split", err)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package root
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -15,9 +14,6 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/disk"
 )
-
-// ErrReserve says that a content would use the space that is kept free. It is retried until it fits.
-var ErrReserve = errors.New("not enough space")
 
 // keptSize is the size of the conflict store, and the ID and size of its largest entry.
 type keptSize struct {
@@ -104,10 +100,10 @@ func (dk *Disk) NoRoom(size, room int64) error {
 		kept = fmt.Sprintf(". Kept states take %d MiB (clsync conflicts list); the largest goes by: clsync conflicts drop %s", k.bytes>>20, k.id)
 	}
 	return fmt.Errorf("%w: it has %d MiB, and %d MiB may be used of the file system before its reserve; free some, or lower reserve%s",
-		ErrReserve, size>>20, max(0, room)>>20, kept)
+		signature.ErrReserve, size>>20, max(0, room)>>20, kept)
 }
 
-// RoomForCopy returns ErrReserve unless files of that size can be cloned or copied.
+// RoomForCopy returns signature.ErrReserve unless files of that size can be cloned or copied.
 func (dk *Disk) RoomForCopy(r *inspect.Root, size int64) error {
 	room, reflinks, err := dk.Room(r, true)
 	if room -= dk.arriving.Load(); err == nil && !reflinks && size > max(0, room) {

@@ -41,6 +41,43 @@ func TestOutdatedStandbyIsRefused_I2(t *testing.T) {
 	l.says(b, "have not landed here", "units", "claim", "c1", "--outdated", "--wait", "60s")
 }
 
+// A full standby starts from its older state. What it had no room for must not land in that run once there is room.
+func TestRunOnFullStandbyIsNotMixed_I9(t *testing.T) {
+	t.Parallel()
+	for name, interval := range map[string]string{"with points": "10s", "without": "0s"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := newLeasedOf(t, cluster.Options{Nodes: 3, Observers: 1, DiskSize: 64 << 20}, []string{"a", "b", "c"},
+				fmt.Sprintf("lease = true\nreserve = \"16MiB\"\npoint_interval = %q", interval))
+			a, b := l.Nodes[0], l.Nodes[1]
+			l.begin(a, b)
+			l.vote()
+			must(t, put(a, "c1/table", "first"))
+			l.WaitIdentical(wait)
+			write(t, b.Path("..", "filler"), strings.Repeat("f", 36<<20))
+			l.claim(a, "--wait", "60s")
+			later := strings.Repeat("a", 14<<20)
+			must(t, put(a, "c1/table", later))
+			l.complains(b, "not enough space")
+			must(t, os.Remove(l.note(a, "runs")))
+			_, err := a.Clsync("units", "yield", "c1")
+			must(t, err)
+
+			l.claim(b, "--outdated", "--wait", "60s")
+			must(t, put(b, "c1/file", "refers to the first table\n"))
+			must(t, os.Remove(b.Path("..", "filler")))
+			must(t, os.Remove(l.note(b, "runs")))
+			_, err = b.Clsync("units", "yield", "c1")
+			must(t, err)
+			l.WaitIdentical(2 * wait)
+			if table := read(t, a.Path("c1", "table")); table != "first" {
+				t.Fatalf("the run on b goes on with a table of %d bytes from a", len(table))
+			}
+			l.kept(a, later)
+		})
+	}
+}
+
 // The brake keeps the last changes from the standby. Its claim must end, and free the lease, however much else arrives.
 func TestStuckClaimEndsBesideABusyNeighbour_I12(t *testing.T) {
 	t.Parallel()
