@@ -177,23 +177,32 @@ func (o *operator) deadHolderLosesDisk() {
 	o.checkpoint()
 }
 
-// standbyIsFull fills the disk that has a standby's tree and state, to the last block.
-func (o *operator) standbyIsFull() {
-	n := o.standby()
+// fill fills the disk that has a node's tree and state, but for so many bytes.
+func (o *operator) fill(n *cluster.Node, free int64) (makeRoom func()) {
 	o.log(n, "disk is full")
 	f, err := os.Create(n.Path("..", "filler"))
 	must(o.t, err)
-	for size, step := int64(0), int64(1<<28); step >= 4096; {
+	var size int64
+	for step := int64(1 << 28); step >= 4096; {
 		if unix.Fallocate(int(f.Fd()), 0, size, step) == nil {
 			size += step
 		} else {
 			step /= 2
 		}
 	}
+	must(o.t, f.Truncate(size-free))
+	return func() {
+		o.log(n, "disk has room")
+		must(o.t, errors.Join(f.Close(), os.Remove(f.Name())))
+	}
+}
+
+// standbyIsFull fills a standby's disk to the last block.
+func (o *operator) standbyIsFull() {
+	makeRoom := o.fill(o.standby(), 0)
 	o.work()
 	o.work()
-	o.log(n, "disk has room")
-	must(o.t, errors.Join(f.Close(), os.Remove(f.Name())))
+	makeRoom()
 	if o.rnd.IntN(2) == 0 {
 		o.holderLosesPower()
 	}
