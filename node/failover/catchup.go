@@ -144,8 +144,8 @@ func (us *Units) checkNotOvertaken(ctx context.Context, u unit.Name, a claimOpti
 // except missing contents. For a frozen unit it waits only until the changes are known.
 func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) error {
 	last, err := us.progress(ctx, u, nil, nil)
-	if err == nil && how.from.IsZero() && !how.frozen && !how.alone {
-		err = us.awaitReconnects(ctx)
+	if err == nil && how.from.IsZero() && !how.frozen {
+		err = us.awaitReconnects(ctx, how.alone)
 	}
 	if err != nil {
 		return err
@@ -153,11 +153,6 @@ func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) err
 	peers, err := us.tree.ConnectedPeers(ctx)
 	if err != nil {
 		return err
-	}
-	for id, err := range how.flushed {
-		if errors.Is(err, shell.ErrDisconnected) && !slices.Contains(peers, id) { // see askUntil
-			peers = append(peers, id)
-		}
 	}
 	if slices.Contains(peers, how.from) { // it has all of the unit, which stands frozen
 		peers = []signature.NodeID{how.from}

@@ -12,18 +12,23 @@ import (
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/session"
 )
 
 // gatherTimeout is how long the previous holder may take to end its term.
 const gatherTimeout = 10 * time.Second
 
-// awaitReconnects waits for the nodes that an outage has cut off. Links come back one by one, and the former
-// holder would otherwise pass for dead.
-func (us *Units) awaitReconnects(ctx context.Context) error {
+// reconnectWait is how long a node may take to come back whose session has just ended.
+const reconnectWait = time.Second
+
+// awaitReconnects waits for the nodes that may soon be back, since the former holder would otherwise pass for dead. After an outage
+// the links come back one by one, and a session may still time out then. Who claims alone does not wait for the end of an outage.
+func (us *Units) awaitReconnects(ctx context.Context, alone bool) error {
 	return us.tree.Until(ctx, func() string {
 		peers := us.tree.Peers()
 		for id := range us.tree.Core().Members() {
-			if !us.tree.Node.IsPartner(id) && us.Leases.mayReconnect(peers[id].Disconnected) {
+			lost := peers[id].Disconnected
+			if !us.tree.Node.IsPartner(id) && (clock.Now().Sub(lost).Abs() < reconnectWait || !alone && us.Leases.mayReconnect(lost)) {
 				return "a session with " + us.tree.Node.KnownName(id)
 			}
 		}
@@ -74,7 +79,7 @@ func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.As
 	for end := clock.SinceBoot() + most; ; {
 		q.Timeout = max(0, min(shell.AskTimeout, end-clock.SinceBoot()))
 		r, err := us.tree.AskUnlessSilent(ctx, id, q)
-		broke := errors.Is(err, shell.ErrDisconnected)
+		broke := errors.Is(err, shell.ErrDisconnected) || errors.Is(err, session.ErrDisconnected)
 		if err != nil && !broke && !errors.Is(err, shell.ErrStalled) || r.Yes || clock.SinceBoot() >= end {
 			return r, err
 		}

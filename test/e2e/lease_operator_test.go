@@ -188,7 +188,7 @@ func (o *operator) take(n *cluster.Node, flags ...string) (c control.Claimed) {
 func (o *operator) start(n *cluster.Node) {
 	o.t.Helper()
 	if o.noLeases { // no claim waits for the last changes
-		o.WaitIdentical(wait)
+		o.WaitIdenticalBut(wait, o.loose...)
 	}
 	o.take(n)
 	o.expectLatest(n)

@@ -114,7 +114,7 @@ func (o *operator) calmly(step func()) func() {
 		o.checkpoint()
 		o.work()
 		step()
-		o.WaitIdentical(wait)
+		o.WaitIdenticalBut(wait, o.loose...)
 		o.expectLatest(o.holder)
 	}
 }
