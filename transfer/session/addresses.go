@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"time"
 
 	"github.com/clsync/clsync/signature"
@@ -173,14 +174,14 @@ func (p *addressBook) own(now time.Time, addr string) {
 
 // disconnected notes the end of a session that lasted for lived. The peer is dialled again
 // soon, but with back-off after a short session: two machines with one key would otherwise
-// take the session from each other for ever.
-func (p *addressBook) disconnected(now time.Time, id signature.NodeID, lived time.Duration, jitter float64) {
+// take the session from each other for ever. One that fell silent was cut by the network, and the link may be back already.
+func (p *addressBook) disconnected(now time.Time, id signature.NodeID, lived time.Duration, why error, jitter float64) {
 	for _, at := range p.byAddr {
 		if at.id != id || at.dialing {
 			continue
 		}
 		at.fails++
-		if lived >= steady {
+		if lived >= steady || errors.Is(why, ErrDead) {
 			at.fails = 1
 		}
 		at.next = now.Add(backoff(p.min, p.max, at.fails, jitter))

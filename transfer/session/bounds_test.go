@@ -100,7 +100,7 @@ func TestPlacesThatWorkedAreKept(t *testing.T) {
 		t.Errorf("dialled %v with a live session", addrs(due))
 	}
 	live = false
-	p.disconnected(later, id, time.Hour, 0)
+	p.disconnected(later, id, time.Hour, ErrReplaced, 0)
 	if due, again := p.due(later, wanted); len(due) != 0 || again.Sub(later) != p.min/2 {
 		t.Errorf("after the loss: %v, %v", addrs(due), again.Sub(later))
 	}
@@ -124,7 +124,7 @@ func TestShortSessionsBackOff(t *testing.T) {
 	for range 12 {
 		p.due(now, anyone)
 		p.reached(now, "a:1", id)
-		p.disconnected(now, id, time.Millisecond, 0)
+		p.disconnected(now, id, time.Millisecond, ErrReplaced, 0)
 		pause = p.byAddr["a:1"].next.Sub(now)
 		now = now.Add(pause)
 	}
@@ -133,9 +133,25 @@ func TestShortSessionsBackOff(t *testing.T) {
 	}
 	p.due(now, anyone)
 	p.reached(now, "a:1", id)
-	p.disconnected(now, id, time.Hour, 0)
+	p.disconnected(now, id, time.Hour, ErrReplaced, 0)
 	if pause = p.byAddr["a:1"].next.Sub(now); pause != p.min/2 {
 		t.Errorf("after a long session the pause is %v", pause)
+	}
+}
+
+// On a link that flaps, each session is short. A claim waits only briefly for the next one.
+func TestFlappingLinkIsDialledAtOnce(t *testing.T) {
+	p := newPlaces()
+	id := signature.NodeID{1}
+	p.meet(start, id, "a:1")
+	for now := start; now.Sub(start) < time.Minute; {
+		p.due(now, anyone)
+		p.reached(now, "a:1", id)
+		now = now.Add(steady / 2)
+		p.disconnected(now, id, steady/2, fmt.Errorf("read from peer: %w", ErrDead), 0)
+		if pause := p.byAddr["a:1"].next.Sub(now); pause != p.min/2 {
+			t.Fatalf("after %v the pause is %v", now.Sub(start), pause)
+		}
 	}
 }
 

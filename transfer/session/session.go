@@ -118,7 +118,7 @@ func (s *session) run() {
 	if h.last[s.peer.ID] == s {
 		delete(h.last, s.peer.ID)
 	}
-	h.addressBook.disconnected(clock.Now(), s.peer.ID, time.Since(began), rand.Float64())
+	h.addressBook.disconnected(clock.Now(), s.peer.ID, time.Since(began), why, rand.Float64())
 	h.mu.Unlock()
 	h.wakeDialer()
 }
