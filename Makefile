@@ -170,6 +170,7 @@ soak:
 	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=$(or $(SOAK_RUNS),20) -timeout 4h -run TestIndexIsDamaged ./test/e2e
 	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=1 -timeout 4h -run TestThreeWriters ./test/e2e
 	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 CLSYNC_TEST_INLINE=0 go test -count=1 -parallel 4 -timeout 4h ./test/e2e
+	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=1 -parallel 8 -timeout 4h -run 'TestRandom.*_I9' ./test/e2e -operator.steps 2
 	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=1 -parallel 4 -timeout 4h -run TestRandomChanges ./test/classic
 	CLSYNC_TEST_REQUIRE=1 CLSYNC_SOAK=1 go test -count=1 -timeout 4h ./test/lxc
 	CLSYNC_TEST_REQUIRE=1 go test -count=1 -tags soak -v -run TestPostgres -timeout 4h ./test/lxc

@@ -22,6 +22,7 @@ import (
 var (
 	operatorFrom  = flag.Uint64("operator.from", 0, "the first seed of TestRandomOperator")
 	operatorSeeds = flag.Uint64("operator.seeds", 16, "how many seeds it tries")
+	operatorSteps = flag.Int("operator.steps", 0, "each seed repeats only so many kinds of steps: some faults need the same one many times in a row")
 )
 
 // An operator gives one command right after the other, and servers fail in between. Each start of the unit must find
@@ -30,6 +31,14 @@ func TestRandomOperator_I2_I9(t *testing.T) {
 	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
 		o := newOperator(t, seed)
 		o.play(o.commonSteps())
+	})
+}
+
+// The network fails every few seconds. No claim may go on without the changes of the former holder.
+func TestRandomOutages_I2_I9(t *testing.T) {
+	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
+		o := newOperator(t, seed)
+		o.play([]func(){o.outage})
 	})
 }
 
@@ -127,6 +136,10 @@ func (o *operator) logStatus() {
 
 // play takes 20 of the steps at random, with some work before each.
 func (o *operator) play(steps []func()) {
+	if *operatorSteps > 0 {
+		o.rnd.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
+		steps = steps[:min(len(steps), *operatorSteps)]
+	}
 	for range 20 {
 		o.work()
 		pick(o.rnd, steps)()
