@@ -118,6 +118,7 @@ sim:
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.beside
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.units -sim.neighbour
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.leases -sim.neighbour
+	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.leases -sim.full
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all -sim.renames
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all -sim.shuffles
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all -sim.outruns

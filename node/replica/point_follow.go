@@ -179,7 +179,7 @@ func (pt *pointSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 		case !pt.indexAtPoint(u) || pt.SplitBlocks(name) != "":
 		case !pt.pending.anyIn(name):
 			pt.reached(u, u.latest(), fx)
-		case open && u.guarded() && !u.paused && pt.complete(name):
+		case open && u.guarded() && !u.paused && pt.complete(u):
 			pt.beginApply(now, u, fx)
 		}
 		if !u.guarded() || u.progress != nil || pt.peers.connected[u.Run.Node] == nil || !open && !pt.units.fetchesAhead(unitFolder(name)) {
@@ -266,13 +266,29 @@ func (pt *pointSet) provided(p signature.Path, d *pendingPath) bool {
 
 // complete reports whether every pending path of a unit can be applied now. What an interrupted
 // apply has left must be inspected first, since it decides whether a content is needed.
-func (pt *pointSet) complete(name string) bool {
-	for p, d := range pt.pending.allIn(name) {
-		if pt.echo.unresolved(p) || !pt.provided(p, d) || pt.brake.stops(d.stake) {
+func (pt *pointSet) complete(u *pointUnit) bool {
+	pending := pt.pending.allIn(u.Run.Unit)
+	lacks := func(p signature.Path) bool { return pending[p] != nil && !pt.provided(p, pending[p]) }
+	if lacks(u.lacking) {
+		return false
+	}
+	var linked []signature.Path
+	for p, d := range pending {
+		switch {
+		case pt.echo.unresolved(p) || pt.brake.stops(d.stake):
+			return false
+		case pt.links.groups[d.group].len() > 0:
+			linked = append(linked, p)
+		case !pt.provided(p, d):
 			return false
 		}
 	}
-	return true
+	slices.Sort(linked) // asking for a path's mates leaves a trace, which must not depend on the order of a map
+	i := slices.IndexFunc(linked, lacks)
+	if i >= 0 {
+		u.lacking = linked[i]
+	}
+	return i < 0
 }
 
 // startFromPoint lets a unit run here from what the disk has. Pending changes become the other side

@@ -167,7 +167,7 @@ func (s *sim) fault(kind moveKind, n *simNode, rng *rand.Rand) {
 			n.open = append(n.open, at)
 		}
 	case fullMove:
-		n.full = !n.full
+		n.full, n.wasFull = !n.full, true
 		s.say("n%d full %v", n.id, n.full)
 	case mirrorMove:
 		s.mirror(n, rng)

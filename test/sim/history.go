@@ -60,6 +60,7 @@ type history struct {
 	shuffles  bool // see withShuffles
 	outruns   bool // see withOutruns
 	neighbour bool // see withNeighbour
+	full      bool // see withFullDisks
 	seed      uint64
 	nodes     int
 	faults    fault

@@ -118,6 +118,7 @@ var coreMutations = []mutation{
 	{"a verdict that had not heard of a later term does not stand", `ev.Epoch < u.latestTerm()`, `$0 || OFF`},
 	{"a verdict that had not heard of a later term does not stand", `s.Branch == v.Branch`, `$0 || OFF`},
 	{"a change found after its term was ended splits from the later term", `if len(us.leases) == 0`, `$0 || OFF`},
+	{"what a full disk could not take splits from a term", `s.why != NotReceived && !signature.IsTransient(s.err)`, `(OFF || $0)`},
 	{"nothing waits for an equal file in a blocked unit", `!blocked && b.c.pending.retry[p].at.IsZero()`, `(OFF || !blocked) && b.c.pending.retry[p].at.IsZero()`},
 	{"what only one side has changed survives", `!sameOwnerModeXattrs(v.Sig, w.Sig)`, `$0 && !OFF`},
 	{"what only one side has changed survives", `base.Type == t.Sig.Type`, `$0 && !OFF`},

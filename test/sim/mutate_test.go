@@ -164,6 +164,8 @@ func (r row) play(t *testing.T) string {
 		histories.leases = true
 	case "neighbour":
 		histories.leases, histories.neighbour = true, true
+	case "leases-full":
+		histories.leases, histories.full = true, true
 	case "renames":
 		histories.renames = true
 	default:

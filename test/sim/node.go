@@ -1,11 +1,11 @@
 package sim
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
@@ -56,6 +56,7 @@ type simNode struct {
 	ownCTimes replica.OwnCTimes
 	pool      []resting
 	full      bool
+	wasFull   bool           // now or earlier
 	lost      bool           // the machine went down, not the daemon alone
 	forgoes   signature.Path // whose missing content a person has just given up
 	vague     bool           // it has gone on with an index that did not tell of its disk
@@ -200,7 +201,7 @@ func (n *simNode) others() (ids []signature.NodeID) {
 	return ids
 }
 
-var errFull = errors.New("no space left")
+var errFull = error(syscall.ENOSPC)
 
 func (n *simNode) crash() {
 	n.s.say("n%d crash", n.id)

@@ -131,6 +131,11 @@ func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 	results, whole := r.run(tasks)
 	over()
 	relinked()
+	for i, res := range results {
+		if res.Outcome == replica.Blocked && n.full && !n.blocked[res.Task.Path] {
+			results[i].Err = errFull
+		}
+	}
 	for i := range results { // some results are unknown, as when a user changes the ctime during the inspection
 		if found := &results[i].Found; n.s.has(writers) && found.Sig.Exists() && (found.Stat.Ino+uint64(len(n.hints)))%4 == 0 {
 			found.Sig = signature.Signature{Metadata: signature.Metadata{MTime: found.Sig.MTime}}

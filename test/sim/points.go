@@ -135,7 +135,7 @@ func (n *tenant) judgePoint(fx replica.Effects) {
 		return
 	}
 	for _, x := range fx.Notices {
-		if x.Kind == replica.NoticePoint && x.Path == n.unit.folder() && n.s.now.Sub(epoch) < replica.PointsOverdue {
+		if x.Kind == replica.NoticePoint && x.Path == n.unit.folder() && !n.wasFull && n.s.now.Sub(epoch) < replica.PointsOverdue {
 			n.s.fail("torn: node %d: %s\n%s", n.id, x.Text, n.s.records())
 		}
 	}

@@ -24,6 +24,7 @@ var (
 	simShuffles  = flag.Bool("sim.shuffles", false, "with trees that are rebuilt from their own files")
 	simOutruns   = flag.Bool("sim.outruns", false, "with files that change while they are served")
 	simNeighbour = flag.Bool("sim.neighbour", false, "with a second unit beside that of -sim.units, -sim.leases or -sim.beside")
+	simFull      = flag.Bool("sim.full", false, "with disks that fill up, for -sim.leases")
 	simAll       = flag.Bool("sim.all", false, "do not stop at the first failure")
 	simTrace     = flag.Bool("sim.trace", false, "print what failed step by step")
 )
@@ -70,6 +71,9 @@ func report(t *testing.T, h history, among fault) {
 	if h.neighbour {
 		which += " -sim.neighbour"
 	}
+	if h.full {
+		which += " -sim.full"
+	}
 	// The seed comes last, since a log may show only the end.
 	t.Errorf("shrunk to %s\n%s%s\nseed %d: %s\nreplay: go test ./test/sim -run TestSimOne -sim.seed=%d %s -sim.trace",
 		small, text, s.failure, h.seed, kindOf(s.failure), h.seed, which)
@@ -104,7 +108,7 @@ func chosenFaults(t *testing.T) fault {
 // chosenRun has the kind of histories that the flags name.
 func chosenRun(t *testing.T) run {
 	t.Helper()
-	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour}
+	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour, full: *simFull}
 }
 
 // A run is a number of histories, played on all cores.
@@ -118,6 +122,7 @@ type run struct {
 	shuffles    bool                            // see withShuffles
 	outruns     bool                            // see withOutruns
 	neighbour   bool                            // see withNeighbour
+	full        bool                            // see withFullDisks
 	until       time.Time                       // zero: until all are played
 	all         bool                            // do not stop at the first that fails
 	failed      func(h history, failure string) // if not nil, hears of each at once
@@ -139,6 +144,10 @@ func (r run) draw(seed uint64) history {
 	if r.neighbour {
 		r.neighbour = false
 		return withNeighbour(r.draw(seed))
+	}
+	if r.full {
+		r.full = false
+		return withFullDisks(r.draw(seed))
 	}
 	if r.beside {
 		return drawBeside(seed)

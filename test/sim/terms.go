@@ -3,6 +3,7 @@ package sim
 import (
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
@@ -56,7 +57,7 @@ func (n *tenant) noteTerm(epoch uint64) {
 	t.alone = t.alone || epoch == 0
 	l, _ := s.link(n.id, t.holder)
 	there := n.id == t.holder || l.up && n.lease.heard[t.holder] == l.session
-	if t.epoch > 0 && t.shows != nil && there && !t.alone && !t.short && !s.leases.beside && !n.unit.isLatest(n.unitContents()) {
+	if t.epoch > 0 && t.shows != nil && there && !t.alone && !t.short && !n.wasFull && !s.leases.beside && !n.unit.isLatest(n.unitContents()) {
 		s.fail("handed on: node %d begins epoch %d with %v, and node %d had %v\n%s", n.id, epoch, n.unitContents(), t.holder, t.shows, s.records())
 	}
 	if epoch > t.epoch {
@@ -88,7 +89,7 @@ func (n *tenant) noteEnd() {
 // judgeTerms: in the end the unit is as the latest holder had it.
 func (s *sim) judgeTerms(u *simUnit) {
 	t := &u.terms
-	if !s.leases.is || t.epoch == 0 || t.alone || t.short || s.leases.beside {
+	if !s.leases.is || t.epoch == 0 || t.alone || s.leases.beside {
 		return
 	}
 	if s.nodes[t.holder].starts > 1 && t.shows != nil && len(t.shows) == 0 { // after a restart it may take its disk for a new one
@@ -164,6 +165,16 @@ func drawBeside(seed uint64) history {
 	h := drawLeases(seed)
 	h.leases.beside = true
 	return h
+}
+
+// withFullDisks lets disks fill up, so that a term may begin without changes that its node has heard of.
+func withFullDisks(h history) history {
+	h.moves, h.full = h.interspersed(fullMove, 8, 54), true
+	return h
+}
+
+func (s *sim) anyWasFull() bool {
+	return slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.wasFull })
 }
 
 // lease lets an operator have a node take the unit, let it go or hand it over.

@@ -328,7 +328,7 @@ func (n *tenant) swap(t replica.SwapTask, rng *rand.Rand) {
 	for _, a := range t.Tasks {
 		c := a.Target.Target
 		switch {
-		case n.blocked[a.Path]:
+		case n.blocked[a.Path] || n.full:
 			ev.Err = errFull
 		case a.Source == replica.FromLink:
 			fresh[a.Path] = fresh[a.Name]
@@ -402,7 +402,7 @@ func (s *sim) judgeSplits(unit *simUnit) {
 		splits += int(n.core.Counters().Splits)
 	}
 	busy := slices.ContainsFunc(s.units, func(u *simUnit) bool { return u.terms.busy })
-	if s.healthy && !s.leases.failing && !s.leases.beside && !busy && splits > 0 {
+	if s.healthy && !s.leases.failing && !s.leases.beside && !busy && !(s.leases.is && s.anyWasFull()) && splits > 0 {
 		s.fail("false alarm: a split in a cluster of which nobody was lost")
 	}
 	for i, x := range unit.diverged {

@@ -18,6 +18,7 @@ func TestSimUnits_I8_I9(t *testing.T) {
 func TestSimLeases_I8_I9(t *testing.T) {
 	must(t, run{from: 1, count: 500, leases: true})
 	must(t, run{from: 1, count: 300, beside: true})
+	must(t, run{from: 1, count: 300, leases: true, full: true})
 }
 
 // TestSimNeighbours plays such histories with two units.
