@@ -129,36 +129,32 @@ type run struct {
 }
 
 func (r run) draw(seed uint64) history {
-	if r.renames {
-		r.renames = false
-		return withRenames(r.draw(seed))
+	var h history
+	switch {
+	case r.beside:
+		h = drawBeside(seed)
+	case r.leases:
+		h = drawLeases(seed)
+	case r.units:
+		h = drawUnits(seed)
+	default:
+		h = draw(seed, r.among)
 	}
-	if r.outruns {
-		r.outruns = false
-		return withOutruns(r.draw(seed))
+	for _, addition := range []struct {
+		wanted bool
+		add    func(history) history
+	}{
+		{r.full, withFullDisks},
+		{r.neighbour, withNeighbour},
+		{r.shuffles, withShuffles},
+		{r.outruns, withOutruns},
+		{r.renames, withRenames},
+	} {
+		if addition.wanted {
+			h = addition.add(h)
+		}
 	}
-	if r.shuffles {
-		r.shuffles = false
-		return withShuffles(r.draw(seed))
-	}
-	if r.neighbour {
-		r.neighbour = false
-		return withNeighbour(r.draw(seed))
-	}
-	if r.full {
-		r.full = false
-		return withFullDisks(r.draw(seed))
-	}
-	if r.beside {
-		return drawBeside(seed)
-	}
-	if r.leases {
-		return drawLeases(seed)
-	}
-	if r.units {
-		return drawUnits(seed)
-	}
-	return draw(seed, r.among)
+	return h
 }
 
 // again says how many histories there are to one that is played twice.
