@@ -42,6 +42,7 @@ func bigFile(b *testing.B, p pair, table *report) {
 	must(b, f.Close())
 	p.rest()
 
+	warmMemory(b)
 	cross := crossed(p)
 	begin := time.Now()
 	must(b, os.Rename(made, filepath.Join(x, "big")))
@@ -51,6 +52,7 @@ func bigFile(b *testing.B, p pair, table *report) {
 
 	change := make([]byte, s.changed)
 	_, _ = random.Read(change) // never fails
+	warmMemory(b)
 	cross = crossed(p)
 	begin = time.Now()
 	g, err := os.OpenFile(filepath.Join(x, "big"), os.O_WRONLY, 0)
@@ -63,6 +65,7 @@ func bigFile(b *testing.B, p pair, table *report) {
 	p.rest()
 	cross.note(table, "changed: bytes on the wire")
 
+	warmMemory(b)
 	begin = time.Now()
 	g, err = os.OpenFile(filepath.Join(x, "big"), os.O_WRONLY|os.O_APPEND, 0)
 	must(b, err)

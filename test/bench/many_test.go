@@ -23,6 +23,7 @@ func manyFiles(b *testing.B, p pair, table *report) {
 		p.rest()
 		table.add(what+": CPU", "s", p.name(), seconds(used(b)-before))
 	}
+	warmMemory(b)
 	measure("many files", func() { fill(b, x+"/many", sized().files) })
 	sent := contentBytes(b, p)
 	measure("their folder renamed", func() {
@@ -43,6 +44,7 @@ func manyFiles(b *testing.B, p pair, table *report) {
 func rootFileSystem(b *testing.B, p pair, table *report) {
 	x, _ := p.trees()
 	must(b, run(exec.Command("rsync", "-aHAX", "--no-D", cluster.Debian(b)+"/", p.beside()+"/root")))
+	warmMemory(b)
 	begin := time.Now()
 	must(b, os.Rename(p.beside()+"/root", x+"/root"))
 	table.add("root file system", "s", p.name(), seconds(same(b, p, begin)))
