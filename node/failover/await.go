@@ -62,7 +62,22 @@ func (us *Units) AwaitApplied(ctx context.Context, u unit.Name, k signature.Vers
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	for {
+		if _, err := us.tree.Submit(ctx, replica.RetryUnit{Unit: string(u)}); err != nil {
+			return err
+		}
+		if again, err := us.awaitLanding(ctx, u, k); !again {
+			return err
+		}
+	}
+}
+
+// awaitLanding waits until those changes have landed, or cannot. again says that another try may help: what has landed
+// meanwhile may have made room for the rest.
+func (us *Units) awaitLanding(ctx context.Context, u unit.Name, k signature.VersionVector) (again bool, err error) {
 	var stuck error
+	var landed, stopped bool
+	behind, moved := 0, clock.SinceBoot()
 	if err := us.tree.Until(ctx, func() string {
 		if !us.tree.Core().Known().CoversAll(k) {
 			return "records on their way to " + us.tree.Node.Name()
@@ -79,15 +94,40 @@ func (us *Units) AwaitApplied(ctx context.Context, u unit.Name, k signature.Vers
 		if part.Behind == 0 {
 			return ""
 		}
+		landed = landed || part.Behind < behind
+		if why := us.obstacle(part); why == "" || part.Behind != behind || part.Fetching > 0 {
+			behind, moved = part.Behind, clock.SinceBoot()
+		} else if stopped = clock.SinceBoot()-moved > obstacleWait; stopped {
+			stuck = errors.New(why)
+			return ""
+		}
 		waits := fmt.Sprintf("%d paths to apply on %s", part.Behind, us.tree.Node.Name())
 		for _, s := range part.Stuck {
 			return fmt.Sprintf("%s, such as %s: %s", waits, s.Path.Quote(), s.Why)
 		}
 		return waits
 	}); err != nil {
-		return err
+		return false, err
 	}
-	return stuck
+	return stopped && landed, stuck
+}
+
+// obstacleWait is how long an obstacle may last while nothing arrives or lands. A brake that lets go by itself needs less.
+// The asker's unit may be frozen meanwhile.
+const obstacleWait = 3 * time.Second
+
+// obstacle says what keeps changes from landing until an operator acts, or returns "".
+func (us *Units) obstacle(part replica.Progress) string {
+	here := us.tree.Node.Name()
+	if part.Braked > 0 {
+		return fmt.Sprintf("%s holds back %d deletions; there: clsync brake list %s", here, part.Braked, us.tree.Name)
+	}
+	for _, s := range part.Stuck {
+		if s.Refused && !s.Retrying {
+			return fmt.Sprintf("on %s, %s %s", here, s.Path.Quote(), shell.StuckText(s))
+		}
+	}
+	return ""
 }
 
 // awaitApplies waits for the applies that were queued before a unit was blocked.

@@ -143,6 +143,9 @@ func (us *Units) checkNotOvertaken(ctx context.Context, u unit.Name, a claimOpti
 // catchUp waits until this node has applied all changes of a unit that the connected nodes know,
 // except missing contents. For a frozen unit it waits only until the changes are known.
 func (us *Units) catchUp(ctx context.Context, u unit.Name, how claimOptions) error {
+	if _, err := us.tree.Submit(ctx, replica.RetryUnit{Unit: string(u)}); err != nil { // the next try may come after stallTimeout
+		return err
+	}
 	last, err := us.progress(ctx, u, nil, nil)
 	if err == nil && how.from.IsZero() && !how.frozen {
 		err = us.awaitReconnects(ctx, how.alone)

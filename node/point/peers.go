@@ -67,6 +67,10 @@ func (ps *Points) Answer(ctx context.Context, u unit.Name, q message.Ask) ([]byt
 	if _, _, why := ps.root.State(); why != nil {
 		return nil, fmt.Errorf("its tree is stopped: %w", why)
 	}
+	if step == message.PointRetry {
+		_, err := ps.tree.Submit(ctx, replica.RetryUnit{Unit: string(u)})
+		return message.PointReply{}.Encode(), err
+	}
 	if step != message.PointOnDisk && ps.units.Releasing(u) {
 		return message.PointReply{Waits: "the last changes of its own term to be recorded"}.Encode(), nil
 	}
@@ -106,6 +110,9 @@ func (ps *Points) stepWaitsFor(u unit.Name, step message.PointStep, k signature.
 		return "", nil
 	}
 	for _, s := range part.Stuck {
+		if s.Retrying {
+			continue
+		}
 		// Applying a point ends by itself if it is stuck. A point not yet begun may succeed this time.
 		if coming > 0 && s.Why == replica.NotReceived || !s.Unreadable && !f.Guarded() && clock.Now().Sub(s.Since) > slowPeer {
 			return "", fmt.Errorf("%s %s", s.Path.Quote(), shell.StuckText(s))

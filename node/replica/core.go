@@ -265,6 +265,8 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 		c.points.found(now, ev, fx)
 	case PausePoints:
 		c.points.pause(ev)
+	case RetryUnit:
+		c.pending.retryUnit(now, ev.Unit)
 	case Synced:
 		c.points.synced(now, ev, fx)
 	case Tick, RenameDone:

@@ -15,6 +15,7 @@ type retryState struct {
 	err        error
 	kind       Outcome
 	inspection bool // an inspection failed, not an apply
+	retrying   bool // a RetryUnit has come since
 }
 
 // isMount reports whether a path cannot be inspected because it belongs to this machine: a mount
@@ -28,7 +29,25 @@ func (pe *pendingSet) stuck(p signature.Path) (Stuck, bool) {
 	if s.isMount() {
 		return Stuck{Path: p, Why: "cannot be applied; unmount what hides it, or ignore it", Err: s.err, Since: s.since}, pe.all[p] != nil
 	}
-	return Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.inspection}, s.tries > 1 || s.kind == Blocked
+	return Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.inspection, s.refused(), s.retrying}, s.tries > 1 || s.kind == Blocked
+}
+
+// refused reports whether the disk did not take a peer's change.
+func (s retryState) refused() bool { return s.kind == Blocked && !s.inspection }
+
+// RetryUnit has the changes that the disk has refused in a unit tried again now. Somebody waits for them, and may have mended the cause.
+type RetryUnit struct{ Unit string }
+
+func (RetryUnit) event() {}
+
+func (pe *pendingSet) retryUnit(now time.Time, name string) {
+	for p, s := range pe.retry {
+		if s.refused() && pe.byUnit[name][p] != nil {
+			s.at, s.retrying = now, true
+			pe.retry[p] = s
+			pe.fetcher.forgetRefusals(p)
+		}
+	}
 }
 
 // setRetry notes why a path failed. It is tried again after wait, which doubles from the fourth try
@@ -47,7 +66,7 @@ func (pe *pendingSet) setRetry(now time.Time, p signature.Path, kind Outcome, wh
 	if u := pe.points.at(p); u != nil && u.Applying {
 		wait = min(wait, pointRetry)
 	}
-	s.why, s.err, s.kind, s.at, s.inspection = why, err, kind, now.Add(wait), false
+	s.why, s.err, s.kind, s.at, s.inspection, s.retrying = why, err, kind, now.Add(wait), false, false
 	pe.retry[p] = s
 	pe.endRest(p)
 }

@@ -203,3 +203,26 @@ func TestMountIsNotStuck(t *testing.T) {
 		}
 	}
 }
+
+// A content that found no room is asked for again at once, and its failure counts again only when that try has failed too.
+func TestRetryUnit(t *testing.T) {
+	b := inTerm(t, 5)
+	b.step(Authorities{Unit: "c1", Is: Foreign})
+	b.step(lateOf(b, 6, b.Seq()))
+	refuse := func() {
+		b.step(Fetched{Batch: b.fetch.Batch, Items: []FetchedItem{{FetchItem: b.fetch.Items[0], Outcome: Failed, Err: signature.ErrReserve}}})
+	}
+	expect := func(when string, fetching int, retrying bool) {
+		t.Helper()
+		if p := b.Progress("c1", nil); p.Fetching != fetching || len(p.Stuck) != 1 || !p.Stuck[0].Refused || p.Stuck[0].Retrying != retrying {
+			t.Fatalf("%s: %+v", when, p)
+		}
+	}
+	refuse()
+	b.step(RetryUnit{Unit: "c2"})
+	expect("for another unit", 0, false)
+	b.step(RetryUnit{Unit: "c1"})
+	expect("during the try", 1, true)
+	refuse()
+	expect("after the try", 0, false)
+}

@@ -130,6 +130,7 @@ type Progress struct {
 	Since        time.Time // the oldest of these has been pending
 	Behind       int       // pending, with a target that the given vector covers
 	Nowhere      int       // of these: the content is not here, and nobody who is connected has it
+	Braked       int       // of Behind: deletions that wait for an operator
 	Queued       bool      // some of Behind wait for work on other paths
 	Landing      bool      // a point or a swap is under way, which shows no progress until it ends
 	Fetching     int
@@ -159,7 +160,10 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 	}
 	if sum.Behind = shelved.dots.covered(k); sum.Behind > 0 {
 		sum.Nowhere = shelved.toFetch.covered(k) - shelved.toFetch.covered(c.peers.knownByAny(k))
-		sum.Queued = sum.Nowhere+shelved.dots.intersect(c.pending.shelf.queues[atBrake].dots).covered(k) < sum.Behind
+		braked := shelved.dots.intersect(c.pending.shelf.queues[atBrake].dots).covered(k)
+		if sum.Queued = sum.Nowhere+braked < sum.Behind; c.brake.pulled() {
+			sum.Braked = braked
+		}
 	}
 	for p, d := range c.pending.byUnit[name] {
 		sum.PendingBytes += d.size
@@ -168,6 +172,9 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 		}
 		if k.Covers(d.dot) {
 			sum.Behind++
+			if c.brake.pulled() && c.brake.stops(d.stake) {
+				sum.Braked++
+			}
 			if c.fetcher.nobodyHas(p, d) {
 				sum.Nowhere++
 			} else {

@@ -132,6 +132,8 @@ type Stuck struct {
 	Since      time.Time
 	Busy       bool
 	Unreadable bool // it cannot be inspected; otherwise it cannot be applied
+	Refused    bool // the disk did not take it
+	Retrying   bool // the try that a RetryUnit has asked for is still to end
 }
 
 // Stuck lists paths that failed at least twice, at most max of them: by path, the busy

@@ -16,6 +16,7 @@ const (
 	PointStaged  PointStep = iota + 1 // have you fetched what you can of all that I know?
 	PointApplied                      // have you applied the point?
 	PointOnDisk                       // which point is on your disk?
+	PointRetry                        // try again now what your disk has refused
 )
 
 // Encode writes the body.
@@ -28,7 +29,7 @@ func (s PointStep) Encode() []byte {
 // DecodePointStep reads the body.
 func DecodePointStep(b []byte) (PointStep, error) {
 	r := wire.NewReader(b)
-	s := PointStep(r.Uint(uint64(PointOnDisk)))
+	s := PointStep(r.Uint(uint64(PointRetry)))
 	if r.Err() == nil && s == 0 {
 		r.Fail("step 0")
 	}

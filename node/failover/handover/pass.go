@@ -139,7 +139,7 @@ func (op *operation) passOnce(ctx context.Context, peers []signature.NodeID, bou
 	for _, id := range peers {
 		go func() {
 			if !quiet && m.Active() && !ops.tree.Node.IsFirstRelease(id) {
-				answers <- ops.points.AwaitStep(ctx, id, op.unit, message.PointStaged, k)
+				answers <- op.awaitStaged(ctx, id, k)
 				return
 			}
 			_, err := ops.tree.Request(ctx, id, message.Ask{Verb: message.Applied, Unit: string(op.unit), Timeout: bound, Known: k})
@@ -153,4 +153,16 @@ func (op *operation) passOnce(ctx context.Context, peers []signature.NodeID, bou
 		m.NoteSafe(at)
 	}
 	return err
+}
+
+// awaitStaged waits until a peer has the contents that k covers. It first has the peer try again, or that would repeat a refusal whose cause is mended.
+func (op *operation) awaitStaged(ctx context.Context, id signature.NodeID, k signature.VersionVector) error {
+	_, err := op.ops.points.Ask(ctx, id, op.unit, message.PointRetry, nil)
+	if err == nil {
+		err = op.ops.points.AwaitStep(ctx, id, op.unit, message.PointStaged, k)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", op.ops.tree.Node.KnownName(id), err)
+	}
+	return nil
 }
