@@ -58,13 +58,29 @@ func (us *Units) errDrained() error {
 
 // ReadyToTake returns nil if this node could take a unit over from a peer now.
 func (us *Units) ReadyToTake(ctx context.Context, u unit.Name, from signature.NodeID) error {
-	if err := us.AwaitSplitEnd(ctx, u); err != nil {
-		return err
-	}
-	if err := us.MayTake(ctx, u); err != nil {
+	if err := us.CheckAfterSplit(ctx, u, func() error { return us.MayTake(ctx, u) }); err != nil {
 		return err
 	}
 	return us.Leases.mayInherit(ctx, us, u, from)
+}
+
+// errSplit is MayTake's refusal of a unit that is split or held.
+var errSplit = errors.New("nothing is applied")
+
+// CheckAfterSplit waits like AwaitSplitEnd, and then runs a check that calls MayTake. A node that returns may bring
+// a split during the check, so that is done twice at most.
+func (us *Units) CheckAfterSplit(ctx context.Context, u unit.Name, check func() error) (err error) {
+	wait, cancel := context.WithTimeout(ctx, splitTimeout)
+	defer cancel()
+	for range 2 {
+		if err = us.AwaitSplitEnd(wait, u); err != nil && (wait.Err() == nil || ctx.Err() != nil) {
+			return err
+		}
+		if err = check(); !errors.Is(err, errSplit) {
+			break
+		}
+	}
+	return err
 }
 
 // MayTake returns nil if this node could start a unit, and ErrRunsHere if it runs here already.
@@ -94,7 +110,7 @@ func (us *Units) MayTake(ctx context.Context, u unit.Name) error {
 		return err
 	}
 	if held != "" {
-		return fmt.Errorf("nothing is applied into %s on %s: %s", u.Quote(), us.tree.Node.Name(), held)
+		return fmt.Errorf("%w into %s on %s: %s", errSplit, u.Quote(), us.tree.Node.Name(), held)
 	}
 	if us.tree.Config().ReceiveOnly {
 		return fmt.Errorf("tree %s is receive_only on %s: what would run there could send no change", us.tree.Name, us.tree.Node.Name())

@@ -137,10 +137,15 @@ func (ops *Operations) Revive(ctx context.Context, u unit.Name, dry bool) error 
 
 // mayReplace checks the preconditions of replace, and returns where the unit runs.
 func (op *operation) mayReplace(ctx context.Context, k disk.Conflict) (here bool, there signature.NodeID, err error) {
+	err = op.ops.units.CheckAfterSplit(ctx, op.unit, func() (err error) {
+		here, there, err = op.mayReplaceNow(ctx, k)
+		return err
+	})
+	return here, there, err
+}
+
+func (op *operation) mayReplaceNow(ctx context.Context, k disk.Conflict) (here bool, there signature.NodeID, err error) {
 	ops := op.ops
-	if err := ops.units.AwaitSplitEnd(ctx, op.unit); err != nil {
-		return false, there, err
-	}
 	if here, err = ops.hooks.IsRunning(ctx, op.unit); err == nil && !here {
 		there, err = ops.units.Runner(ctx, op.unit)
 	}
