@@ -132,6 +132,9 @@ func (us *Units) Hold(ctx context.Context, u unit.Name, on bool) error {
 	if us.root.WhyStopped() != nil {
 		return nil
 	}
+	if err := us.Points.AwaitLanding(ctx, u); err != nil { // a hold lets it finish, or the copy would not be consistent
+		return err
+	}
 	return us.awaitApplies(ctx)
 }
 

@@ -185,6 +185,11 @@ func (ps *Points) PauseApplying(ctx context.Context, u unit.Name) error {
 	if _, err := ps.tree.Submit(ctx, replica.PausePoints{Unit: string(u), On: true}); err != nil {
 		return err
 	}
+	return ps.AwaitLanding(ctx, u)
+}
+
+// AwaitLanding waits for the point of a unit that is being applied, if there is one.
+func (ps *Points) AwaitLanding(ctx context.Context, u unit.Name) error {
 	return ps.tree.Until(ctx, func() string {
 		if ps.tree.Core().Following(string(u)).Applying {
 			return "a point lands"

@@ -91,6 +91,12 @@ func command(t testing.TB, args ...string) string {
 	return string(out)
 }
 
+// inTree runs a shell script in a node's tree.
+func inTree(t testing.TB, n *cluster.Node, script string) string {
+	t.Helper()
+	return command(t, "env", "-C", n.Tree(), "sh", "-ec", script)
+}
+
 // nothingLost fails the test for every content of the history that is nowhere.
 func nothingLost(t testing.TB, c *cluster.Cluster, h *load.History) {
 	t.Helper()

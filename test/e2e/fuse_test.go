@@ -66,7 +66,6 @@ func TestDroppedModesAndOwnersStayElsewhere_I3(t *testing.T) {
 	o.FailPoints = true
 	c := connected(t, o)
 	a, b := c.Nodes[0], c.Nodes[1]
-	on := func(n *cluster.Node, script string) { command(t, "env", "-C", n.Tree(), "sh", "-ec", script) }
 	check := func(want string, names ...string) {
 		t.Helper()
 		c.WaitIdenticalBut(wait, compare.Mode, compare.Owner, compare.Group)
@@ -76,13 +75,13 @@ func TestDroppedModesAndOwnersStayElsewhere_I3(t *testing.T) {
 			}
 		}
 	}
-	on(a, `mkdir d; echo secret >d/key; ln -s key d/symlink; chown -Rh 33:34 d; chmod 750 d d/key; touch -d 2020-01-01 d/key`)
+	inTree(t, a, `mkdir d; echo secret >d/key; ln -s key d/symlink; chown -Rh 33:34 d; chmod 750 d d/key; touch -d 2020-01-01 d/key`)
 	check("750 33:34", "d", "d/key")
-	on(a, `chmod 710 d d/key; ln d/key d/link`)
+	inTree(t, a, `chmod 710 d d/key; ln d/key d/link`)
 	check("710 33:34", "d", "d/key", "d/link")
 
 	b.Stop()
-	on(a, `mkdir d/sub; echo new >d/sub/f; chown -R 33:34 d/sub; chmod -R 710 d/sub`)
+	inTree(t, a, `mkdir d/sub; echo new >d/sub/f; chown -R 33:34 d/sub; chmod -R 710 d/sub`)
 	b.Env = []string{"CLSYNC_FAIL=run-ended:1:kill"}
 	if b.Launch(); !b.Ended(wait) {
 		t.Fatal("b has not died")
@@ -97,7 +96,7 @@ func TestDroppedModesAndOwnersStayElsewhere_I3(t *testing.T) {
 
 	must(t, os.WriteFile(b.Path("d/sub/f"), []byte("edited on b"), 0))
 	check("710 33:34", "d/sub/f")
-	on(b, `mv d/sub/f d/sub/g`)
+	inTree(t, b, `mv d/sub/f d/sub/g`)
 	check("710 33:34", "d/sub", "d/sub/g")
 }
 
@@ -116,7 +115,7 @@ func TestTypeChangesWithoutExchange_I1_I10(t *testing.T) {
 		{`rmdir z; echo 5 >z`, "removed-folder:1:kill"},
 	} {
 		b.Stop() // so that it never sees the path vacant
-		noticed(t, c, a, func() { command(t, "env", "-C", a.Tree(), "sh", "-ec", step.script) })
+		noticed(t, c, a, func() { inTree(t, a, step.script) })
 		if step.crash != "" {
 			b.Env = []string{"CLSYNC_FAIL=" + step.crash}
 			if b.Launch(); !b.Ended(wait) {
@@ -138,14 +137,14 @@ func TestDeletionLeavesNoHiddenName_I3(t *testing.T) {
 	t.Parallel()
 	c := connected(t, onFUSE(t, []string{"b"}))
 	a, b := c.Nodes[0], c.Nodes[1]
-	command(t, "env", "-C", a.Tree(), "sh", "-ec", `mkdir d; echo 1 >d/deleted; echo 2 >d/renamed`)
+	inTree(t, a, `mkdir d; echo 1 >d/deleted; echo 2 >d/renamed`)
 	c.WaitIdentical(wait)
 	for _, name := range []string{"d/deleted", "d/renamed"} {
 		f, err := os.Open(b.Path(name)) // so that a hidden name would stay
 		must(t, err)
 		defer f.Close()
 	}
-	command(t, "env", "-C", a.Tree(), "sh", "-ec", `rm d/deleted; mv d/renamed d/new`)
+	inTree(t, a, `rm d/deleted; mv d/renamed d/new`)
 	c.WaitIdentical(wait)
 	if names, err := os.ReadDir(a.Path("d")); err != nil || len(names) != 1 {
 		t.Errorf("a has %v, %v", names, err)
@@ -204,7 +203,7 @@ func TestFolderTimeIsNotTakenFromCache_I1(t *testing.T) {
 	c := connected(t, o)
 	defer behind.Close()
 	a, b := c.Nodes[0], c.Nodes[1]
-	command(t, "env", "-C", a.Tree(), "sh", "-ec", `mkdir d; echo 1 >d/f`)
+	inTree(t, a, `mkdir d; echo 1 >d/f`)
 	c.WaitIdentical(wait)
 	_, err := os.Stat(a.Path("d")) // fills the cache
 	must(t, err)

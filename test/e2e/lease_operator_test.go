@@ -386,7 +386,13 @@ func (o *operator) takeOver(flags ...string) {
 	if n.Program == "" { // the first release has no such flag
 		flags = append(flags, "--outdated") // it may not have followed since its own death
 	}
+	if o.noLeases { // no claim waits for a point that is landing
+		o.run(n, "hold")
+	}
 	o.expectKnown(o.take(n, flags...))
+	if o.noLeases {
+		o.run(n, "unhold")
+	}
 	o.work()
 	if o.noLeases {
 		time.Sleep(100 * time.Millisecond) // file times are coarse, and the newest change wins

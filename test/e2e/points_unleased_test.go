@@ -38,6 +38,41 @@ func TestDeathWithoutLeases_I9(t *testing.T) {
 	o.expectLatest(dead)
 }
 
+// A point lands in several batches. Who holds the unit may start it at once, so the command waits for all of them.
+func TestHoldWaitsForThePoint_I9(t *testing.T) {
+	t.Parallel()
+	o := newUnleased(t)
+	a, b := o.Nodes[0], o.Nodes[1]
+	script := `if [ -e %[1]s ]; then touch %[2]s; while [ -e %[1]s ]; do sleep 0.05; done; fi`
+	write(t, o.note(b, "slow"), "")
+	program(t, filepath.Join(o.state, "..", "hooks"), "before-apply", fmt.Sprintf(script, o.note(b, "slow"), o.note(b, "begun")))
+	inTree(t, a, `mkdir `+a.Beside()+`/new; (cd `+a.Beside()+`/new; seq 6000 | split -a3 -l1); mv `+a.Beside()+`/new c1/`)
+	o.Until("the point begins to land", wait, func() string {
+		if o.noted(b, "begun").IsZero() {
+			return "not yet"
+		}
+		return ""
+	})
+	landed := make(chan int, 1)
+	go func() {
+		if out, err := b.Clsync("units", "hold", "c1"); err != nil {
+			t.Error(out, err)
+		}
+		names, _ := os.ReadDir(b.Path("c1", "new"))
+		landed <- len(names)
+	}()
+	o.Until("b holds it", wait, func() string {
+		if out, err := b.Clsync("units", "show", "c1"); !strings.Contains(out, "held by an operator") {
+			return fmt.Sprint(out, err)
+		}
+		return ""
+	})
+	must(t, os.Remove(o.note(b, "slow")))
+	if n := <-landed; n != 6000 {
+		t.Errorf("%d files had landed", n)
+	}
+}
+
 // What the hook stop writes after a handover is no variant of the unit, however new it is.
 func TestStopAfterAHandoverSplitsNothing_I9(t *testing.T) {
 	t.Parallel()
