@@ -18,6 +18,7 @@ type resolver struct {
 	pace        pace
 	losers      []FetchItem             // the contents that conflicts wait for, by path; nil in a step without a pass
 	preexisting map[signature.Path]bool // arrived in this step, and may be old copies
+	hidden      map[signature.Path]bool // got a hiddenOriginal in this step
 	newcomer    bool                    // it started with a disk that the index did not know, and has not seen all of it yet
 	brought     map[signature.Path]bool // seen as a newcomer, and still to be inspected again when that time ended
 	backlog     backlog
@@ -31,6 +32,7 @@ func newResolver(c *Core, s Start) *resolver {
 		Core:        c,
 		open:        map[signature.Path]*conflict{},
 		preexisting: map[signature.Path]bool{},
+		hidden:      map[signature.Path]bool{},
 		newcomer:    s.Unscanned || s.Mismatch != (signature.Mismatch{}),
 		history:     s.History,
 		heads:       map[signature.NodeID][]pastHead{},
@@ -55,6 +57,8 @@ type conflict struct {
 	siblings      signature.Case // names them, as of the last review
 	changed       time.Time      // when they last changed
 	noticed       bool
+	deletes       bool                    // a tombstone wins over a live sibling
+	waitsForPaths bool                    // see awaitsPathsBeneath
 	merges        bool                    // no content loses
 	waitsForMerge bool                    // the merge differs from the winning version, so that is not applied
 	overdue       bool                    // mergeWait is over: it is applied after all
@@ -107,6 +111,9 @@ func contested(versions []signature.Version) bool {
 // review opens, updates or closes the conflict of a record whose target is t.
 func (re *resolver) review(r signature.Record, t target) {
 	if !contested(r.Versions) {
+		if _, ok := re.hiddenOriginal(r); ok {
+			re.hidden[r.Path] = true
+		}
 		re.noteBacklog(r)
 		re.close(r.Path)
 		return
@@ -118,6 +125,7 @@ func (re *resolver) review(r signature.Record, t target) {
 	if siblings := caseOf(r.Versions); siblings != k.siblings {
 		k.siblings, k.changed = siblings, re.now
 	}
+	k.deletes = deletionWins(r) && isLive(r)
 	k.merges, k.waitsForMerge = u.merged, u.merged && u.sig.Bare() != t.Sig
 }
 
@@ -150,6 +158,7 @@ func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
 	if re.losers = nil; len(re.open) == 0 || !re.mayPass(&re.pace, len(re.open), wake) {
 		return
 	}
+	leaving := re.leaving()
 	for _, p := range slices.Sorted(maps.Keys(re.open)) {
 		k := re.open[p]
 		if re.units.splitBlocked(p) {
@@ -172,6 +181,10 @@ func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
 				re.pending.review(p)
 			}
 		}
+		if k.waitsForPaths { // the turns begin when that ends
+			k.changed = now
+		}
+		k.waitsForPaths = re.awaitsPathsBeneath(r, leaving)
 		due := k.since.Add(verdictWait + time.Duration(re.rank(r))*electionTimeout)
 		if !k.merges && mayBeOldCopy(r.Versions) {
 			due = due.Add(electionTimeout)
@@ -180,6 +193,7 @@ func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
 			due = turn
 		}
 		ours := re.recorder.mayAuthor() && !re.echo.unresolved(p) && (re.pending.all[p] == nil || k.waitsForMerge) && !re.applier.active[p] && !k.storing
+		ours = ours && !k.waitsForPaths
 		ours = ours && len(re.points.deferred) == 0 // one of those changesets may have the verdict
 		if ours && due.After(now) {
 			wake.by(due)
@@ -253,7 +267,7 @@ func (re *resolver) secureContents(r signature.Record, t target, u ruling, k *co
 		}
 		task := StoreTask{Path: p, Version: v}
 		switch _, asked := k.have[v.Sig.Hash]; {
-		case v.Sig.Type == signature.Symlink && !k.have[storeKey(v)]:
+		case v.Sig.Type == signature.Symlink && !k.have[contentHash(v.Sig)]:
 		case v.Sig.Type != signature.File:
 			continue // a folder, a tombstone or a special file has no content to keep
 		case staged && s.hash == v.Sig.Hash:
@@ -290,12 +304,12 @@ func (re *resolver) notFetched(it FetchedItem) {
 	}
 }
 
-// storeKey names the content of a version. That of a symlink is its target.
-func storeKey(v signature.Version) signature.Hash {
-	if v.Sig.Type == signature.Symlink {
-		return signature.Hash{Sum: sha256.Sum256([]byte(v.Sig.Target))}
+// contentHash is equal for equal contents of any type. That of a folder is zero.
+func contentHash(s signature.Signature) signature.Hash {
+	if s.Type == signature.File || s.Type == signature.Folder {
+		return s.Hash
 	}
-	return v.Sig.Hash
+	return signature.Hash{Sum: sha256.Sum256(fmt.Appendf(nil, "%d %d %s", s.Type, s.Rdev, s.Target))}
 }
 
 // verdict replaces all siblings by the ruling. It takes the stamp of the chosen version: with a new
@@ -307,7 +321,10 @@ func (re *resolver) verdict(r signature.Record, t target, u ruling, fx *Effects)
 		v.Sig.Group = groupName(u.of) // links to the chosen version stay valid
 	}
 	v.Dot = re.newDot(fx)
-	n := len(distinct(r.Versions))
+	n, which := len(distinct(r.Versions)), "the newest"
+	if v.Sig.Type != r.Versions[0].Sig.Type {
+		which = "for the paths in it an older one"
+	}
 	if isApplied(r, t) && v.Sig.Bare() == t.Sig {
 		r.Applied = signature.Applied{Version: v, Form: signature.Plain}
 	} else if r.Applied.Form == signature.Plain && r.OnDisk.SameContent(v.Sig) {
@@ -322,7 +339,7 @@ func (re *resolver) verdict(r signature.Record, t target, u ruling, fx *Effects)
 		return
 	}
 	fx.Notices = append(fx.Notices, Notice{Kind: NoticeVerdict, Path: r.Path, Text: fmt.Sprintf(
-		"kept the newest of %d versions, %s of %s; the others are in the conflict store", n, v.Sig.Type,
+		"kept %s of %d versions, %s of %s; the others are in the conflict store", which, n, v.Sig.Type,
 		time.Unix(0, v.Stamp).UTC().Format(time.RFC3339Nano))})
 }
 
@@ -369,7 +386,7 @@ func (re *resolver) stored(now time.Time, ev StoreResult) {
 		k.since = k.retry // settle again then
 		return
 	}
-	k.note(storeKey(ev.Task.Version), true)
+	k.note(contentHash(ev.Task.Version.Sig), true)
 }
 
 func (k *conflict) note(h signature.Hash, have bool) {
@@ -382,6 +399,6 @@ func (k *conflict) note(h signature.Hash, have bool) {
 // kept notes that an apply put a displaced content into the conflict store.
 func (re *resolver) kept(p signature.Path, v signature.Version) {
 	if k := re.open[p]; k != nil {
-		k.note(storeKey(v), true)
+		k.note(contentHash(v.Sig), true)
 	}
 }

@@ -23,10 +23,10 @@ type PathHistory struct {
 	Contents []OldContent // likewise
 }
 
-// An OldContent was replaced or deleted. That of a folder has no hash.
+// An OldContent was replaced or deleted.
 type OldContent struct {
-	Hash signature.Hash
-	Till int64 // nanoseconds since 1970
+	Hash signature.Hash // its contentHash
+	Till int64          // nanoseconds since 1970
 }
 
 // A Base is a replaced version from which peers may still make changes.

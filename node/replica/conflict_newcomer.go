@@ -64,6 +64,36 @@ func (re *resolver) followOriginal(at int64, r signature.Record, found signature
 	return true
 }
 
+// hiddenOriginal returns the version that is on our disk, if a newcomer's copy of it wins and would change its time or may break its
+// links. That is no conflict, since nothing else differs. It happens when the newcomer scans a path before it hears of the original.
+func (re *resolver) hiddenOriginal(r signature.Record) (original signature.Version, ok bool) {
+	if len(r.Versions) < 2 || r.Versions[0].Case != signature.Preexisting || r.Applied.Form != signature.Plain || contested(r.Versions) {
+		return original, false
+	}
+	w := r.Versions[0]
+	original, ok = r.Find(r.Applied.Version.Dot)
+	if by := original.Dot.Actor.Node; re.peers.connected[by] != nil && by != w.Dot.Actor.Node {
+		return original, false // its author decides, so that not all nodes do
+	}
+	linked := original.Sig.Linkable() && (r.Stat.Links > 1 || !w.Sig.Group.IsZero())
+	return original, ok && predates(original, w) && (original.Sig.MTime != w.Sig.MTime || linked)
+}
+
+// keepOriginals decides for the hidden originals at once, so that the copies are not applied here.
+func (re *resolver) keepOriginals(fx *Effects) {
+	for _, p := range slices.Sorted(maps.Keys(re.hidden)) {
+		r := re.get(p)
+		if v, ok := re.hiddenOriginal(r); ok && re.mayDecideAtOnce(p) {
+			re.verdict(r, target{v, signature.Plain, v.Sig.Bare()}, ruling{sig: v.Sig, of: v, merged: true}, fx)
+		}
+	}
+	clear(re.hidden)
+}
+
+func (re *resolver) mayDecideAtOnce(p signature.Path) bool {
+	return re.recorder.mayOverride(p) && !re.applier.active[p] && !re.echo.unresolved(p)
+}
+
 // A node that joins with an old copy of the tree brings back what was deleted or replaced since. It
 // cannot know that, but the others remember their old contents. So it flags its versions as
 // preexisting, and a node that recognises one replaces it by its sibling or by a deletion. That
@@ -101,10 +131,11 @@ func mayBeOldCopy(versions []signature.Version) bool {
 // addContent remembers a content unless r still has it. If there are too many, it forgets the
 // shortest-lived, which is the least likely to have been copied.
 func (f *PathHistory) addContent(s signature.Signature, r signature.Record, now int64) {
-	if s.Type != signature.File && s.Type != signature.Folder || slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Sig.SameContent(s) }) {
+	if slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Sig.SameContent(s) }) {
 		return
 	}
-	f.Contents = append(slices.DeleteFunc(slices.Clone(f.Contents), func(o OldContent) bool { return o.Hash == s.Hash }), OldContent{s.Hash, now})
+	key := contentHash(s)
+	f.Contents = append(slices.DeleteFunc(slices.Clone(f.Contents), func(o OldContent) bool { return o.Hash == key }), OldContent{key, now})
 	if len(f.Contents) <= MaxOldContents {
 		return
 	}
@@ -121,8 +152,8 @@ func (f *PathHistory) addContent(s signature.Signature, r signature.Record, now 
 // that a deleted folder goes with its last child.
 func (re *resolver) refuseOldCopies(now time.Time, fx *Effects) {
 	for _, p := range slices.Backward(slices.Sorted(maps.Keys(re.preexisting))) {
-		if r := re.get(p); re.recorder.mayOverride(p) && !re.applier.active[p] && !re.echo.unresolved(p) {
-			re.refuseOldCopy(now, r, fx)
+		if re.mayDecideAtOnce(p) {
+			re.refuseOldCopy(now, re.get(p), fx)
 		}
 	}
 	clear(re.preexisting)
@@ -133,9 +164,10 @@ func (re *resolver) refuseOldCopy(now time.Time, r signature.Record, fx *Effects
 	contents := re.history.Get(r.Path).Contents
 	old := func(v signature.Version) bool {
 		began, ok := v.Dot.Actor.Began()
+		key := contentHash(v.Sig)
 		return v.Case == signature.Preexisting && ok && now.UnixNano()-began < int64(oldCopyWindow) &&
-			(v.Sig.Type == signature.File || v.Sig.Type == signature.Folder && re.live[r.Path] == 0) &&
-			slices.ContainsFunc(contents, func(s OldContent) bool { return s.Hash == v.Sig.Hash })
+			(v.Sig.Type != signature.Folder || re.live[r.Path] == 0) &&
+			slices.ContainsFunc(contents, func(s OldContent) bool { return s.Hash == key })
 	}
 	i := slices.IndexFunc(r.Versions, old)
 	if i < 0 {

@@ -82,3 +82,37 @@ func TestSnapshotIsNoOldCopy_I2(t *testing.T) {
 		}
 	}
 }
+
+// A newcomer's copy wins by its stamp. The original is decided for at once, and stays on its disk, if the copy would change
+// its time or its links. A faithful copy costs no version.
+func TestOriginalKeepsItsTimeAndLinks(t *testing.T) {
+	for name, tt := range map[string]struct {
+		kase     signature.Case
+		later    int64
+		links    uint32
+		verdicts uint64
+	}{
+		"another time":    {signature.Preexisting, 1, 1, 1},
+		"hard links":      {signature.Preexisting, 0, 2, 1},
+		"a faithful copy": {signature.Preexisting, 0, 1, 0},
+		"a user's touch":  {signature.Case{}, 1, 1, 0},
+	} {
+		b := newBench(t)
+		b.put("f", file("one", 0o644), 7, tt.links)
+		b.step(Hinted{Paths: []signature.Path{"f"}})
+		b.wait(time.Second)
+		original := b.get("f").Versions[0]
+
+		by := signature.Actor{Node: other.Node, Incarnation: signature.NewIncarnation(b.now.Add(time.Minute), 1)}
+		v := signature.Version{Dot: signature.Dot{Actor: by, Seq: 1}, Sig: original.Sig, Stamp: original.Stamp + 1, Case: tt.kase}
+		v.Sig.MTime += tt.later
+		b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{by: 1},
+			Paths: []signature.PathVersions{{Path: "f", Versions: []signature.Version{v}}}}})
+		if got := b.Counters().Verdicts; got != tt.verdicts {
+			t.Fatalf("%s: %d verdicts", name, got)
+		}
+		if is := b.get("f").Versions[0]; tt.verdicts > 0 && (is.Sig.Bare() != original.Sig || groupName(is) != original.Dot || len(b.apply) > 0) {
+			t.Errorf("%s: the verdict is %+v, and it applies %+v", name, is, b.apply)
+		}
+	}
+}

@@ -282,6 +282,7 @@ func (c *Core) advance(now time.Time, fx *Effects) {
 	c.points.endApplies(now, fx, &wake)
 	c.brake.plan(now, fx, &wake)
 	c.conflicts.refuseOldCopies(now, fx)
+	c.conflicts.keepOriginals(fx)
 	c.conflicts.plan(now, fx, &wake)
 	c.points.planForgotten(now, fx)
 	c.units.plan(now, fx, &wake)

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
 )
 
 // TestMetadataSurvives: a second server is filled by "cp -r", the two are changed while apart,
@@ -94,6 +95,44 @@ func TestMetadataSurvives(t *testing.T) {
 		if !strings.Contains(text, `"Name": "`+name+`"`) {
 			t.Errorf("the newcomer has not kept its copy of %s", name)
 		}
+	}
+}
+
+// A newcomer's copy, made by "cp -r", changes nothing in the cluster. The newcomer scans it before it meets a peer.
+func TestCopyChangesNothing_I4(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct{ before, since string }{
+		"symlinks": {
+			`mkdir -p enabled old/lib; ln -s ../site enabled/site; ln -s v1 current; ln -s x old/lib/x; ln -s x file`,
+			`rm -r enabled/site old file; ln -sfn v2 current; ln -s elsewhere old; echo 1 >file`,
+		},
+		"special files":   {`mkdir run; mkfifo run/pipe; mknod whiteout c 0 0; mknod dev c 1 3`, `rm -r run whiteout dev; mknod dev c 1 5`},
+		"times and links": {`mkdir d; echo 1 >d/f; ln d/f g; ln -s g l; touch -h -d 2020-01-01 d g l`, `true`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := cluster.New(t, cluster.Options{Stopped: true})
+			a, b := c.Nodes[0], c.Nodes[1]
+			inTree(t, a, tt.before+"; cp -a . "+a.Beside()+"/backup")
+			a.Start()
+			c.WaitAtRest(wait)
+			inTree(t, a, tt.since)
+			command(t, "cp", "-r", a.Beside()+"/backup/.", b.Tree())
+			c.WaitAtRest(wait)
+			want, err := compare.Scan(a.Tree(), compare.Contents)
+			must(t, err)
+			c.Partition([]int{0}, []int{1})
+			b.Start()
+			c.WaitAtRest(wait)
+			c.Heal()
+			c.WaitConnected(wait)
+			c.WaitAtRest(wait)
+			c.WaitIdentical(wait)
+			got, err := compare.Scan(a.Tree(), compare.Contents)
+			if ds := compare.Diff(want, got); err != nil || len(ds) > 0 {
+				t.Error(ds, err)
+			}
+		})
 	}
 }
 

@@ -61,7 +61,7 @@ func (n *simNode) brought(stat signature.Stat) bool {
 	return ok && stat.CTime < began
 }
 
-// outdated lists the files of the copy that the cluster must recognise: it had them, and users have
+// outdated lists the files and symlinks of the copy that the cluster must recognise: it had them, and users have
 // replaced them. A node whose index was lost or rolled back need not, nor one whose clock is so
 // wrong that the newcomer seems to have joined long ago, nor any node at a path with too many contents.
 func (s *sim) outdated() (all []pair) {
@@ -74,7 +74,7 @@ func (s *sim) outdated() (all []pair) {
 	}
 	for _, p := range s.oldCopy.all() {
 		was, is := s.oldCopy.names[p], s.nodes[0].disk.names[p]
-		if was.kind == signature.File && contents[p] <= replica.MaxOldContents && s.versions[versionContent{p, hashOf(was.content)}] && (is == nil || is.content != was.content) {
+		if was.kind != signature.Folder && contents[p] <= replica.MaxOldContents && s.versions[contentAt(p, s.oldCopy.signature(was))] && (is == nil || is.content != was.content) {
 			all = append(all, pair{p, was.content})
 		}
 	}
@@ -83,8 +83,13 @@ func (s *sim) outdated() (all []pair) {
 
 // A versionContent is one that a version has named at a path.
 type versionContent struct {
-	path signature.Path
-	hash signature.Hash
+	path   signature.Path
+	hash   signature.Hash
+	target string
+}
+
+func contentAt(p signature.Path, s signature.Signature) versionContent {
+	return versionContent{p, s.Hash, s.Target}
 }
 
 // refusesCopy tells whether v replaces what a newcomer has brought.

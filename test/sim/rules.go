@@ -55,7 +55,7 @@ func (s *sim) saved(n *simNode) {
 			if w, ok := s.told[v.Dot]; ok && w != v {
 				s.fail("one dot, two signatures: %s is %s, and was %s", p, showVersion(v), showVersion(w))
 			}
-			s.told[v.Dot], s.versions[versionContent{p, v.Sig.Hash}] = v, true
+			s.told[v.Dot], s.versions[contentAt(p, v.Sig)] = v, true
 		}
 	}
 	clear(n.ix.unsaved)
