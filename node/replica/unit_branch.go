@@ -98,10 +98,12 @@ func (us *unitSet) withNewVersion(now time.Time, r signature.Record, group signa
 	return r
 }
 
+const beingScanned = "its disk is being scanned"
+
 // unready says why the index may not describe the disk yet, or is empty.
 func (us *unitSet) unready(records []signature.Record) (why string) {
 	if us.inspector.firstScan.running {
-		return "its disk is being scanned"
+		return beingScanned
 	}
 	for _, r := range records {
 		if us.echo.unresolved(r.Path) {

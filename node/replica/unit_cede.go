@@ -26,11 +26,15 @@ func (us *unitSet) lacksUnit(name string, records []signature.Record) bool {
 	return slices.ContainsFunc(records, isLive) && us.absent(name) && !slices.ContainsFunc(records, deletedHere)
 }
 
-// cedeVerdict makes a verdict for another node, or waits for one to connect. It returns false if no node is left.
+// cedeVerdict makes a verdict for another node, or waits until it can. It returns false if no node is left.
 func (us *unitSet) cedeVerdict(now time.Time, u *splitUnit, fx *Effects) bool {
 	heirs := us.heirs(u)
 	if len(heirs) == 0 {
 		return false
+	}
+	if !us.inspector.scannedTree || anyWithin(us.inspector.running, unitFolder(u.name)) {
+		u.why = beingScanned // the unit may have been made just before a crash
+		return true
 	}
 	ready := slices.DeleteFunc(heirs, func(id signature.NodeID) bool { return !u.party(id) && us.peers.connected[id] == nil }) // it may be receive-only
 	if len(ready) == 0 {

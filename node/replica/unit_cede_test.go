@@ -40,6 +40,8 @@ func emptyWinner(t *testing.T, unit string, parties ...signature.Actor) (*bench,
 	if unit == wholeTree {
 		b.cfg.Unit = func(signature.Path) (string, bool) { return wholeTree, true }
 	}
+	b.step(Hinted{Paths: []signature.Path{""}, Deep: true})
+	b.step(ScanDone{})
 	b.step(BlockUnits{map[string]string{unit: "its lease was held here"}})
 	b.receive(9, map[signature.Path]signature.Version{"c1": othersVersion(4, folder()), "c1/theirs": othersVersion(5, file("theirs", 0o644))})
 	u := b.units.ensure(unit)

@@ -96,3 +96,10 @@ func contentAt(p signature.Path, s signature.Signature) versionContent {
 func refusesCopy(v signature.Version, was signature.Record) bool {
 	return v.Case == signature.Overriding && slices.ContainsFunc(was.Versions, func(w signature.Version) bool { return w.Case == signature.Preexisting })
 }
+
+// keepsOriginal tells whether v saves the time or the links of what is on the disk from a newcomer's copy.
+func keepsOriginal(v signature.Version, was signature.Record) bool {
+	w := was.Versions[0]
+	return w.Case == signature.Preexisting && v.Sig.Bare() == was.Applied.Version.Sig.Bare() && w.Dot != was.Applied.Version.Dot &&
+		(v.Sig.MTime != w.Sig.MTime || was.Stat.Links > 1 || !w.Sig.Group.IsZero())
+}

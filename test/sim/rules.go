@@ -114,7 +114,7 @@ func (n *simNode) judgeVerdict(p signature.Path, v signature.Version, was signat
 		n.s.fail("judges: nodes %d and %d both decided %s", by, n.id, showRecord(was))
 	}
 	n.s.judges[v.Case] = n.id
-	if !undecided(was) {
+	if !undecided(was) && !keepsOriginal(v, was) {
 		n.s.fail("needless: node %d made verdict %s of %s, whose versions are equal", n.id, showVersion(v), showRecord(was))
 	}
 }
