@@ -26,6 +26,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"one split with other parties on two branches":    drawLeases(15698888505885735610),
 		"a swap of a file whose move had failed":          drawUnits(3731995542627194940),
 		"a winner's first files are not scanned yet":      drawLeases(518510),
+		"a folder waits for a missing content in it":      draw(505696, allFaults),
 		"both ends of a handover die":                     drawLeases(5466779922355356942),
 		"linked and written while a coarse disk gets it":  draw(4637019503159134241, allFaults),
 		"two inspections of a folder that became a file":  run{among: allFaults, renames: true}.draw(221341),

@@ -29,3 +29,12 @@ func (n *simNode) swapLacksContent(p signature.Path) (lacks bool) {
 	}
 	return lacks
 }
+
+// awaitsMissingBeneath reports whether a folder's verdict waits for a deletion in it, and that for a content which nobody has.
+func (n *simNode) awaitsMissingBeneath(folder signature.Record) (waits bool) {
+	n.ix.Ascend(folder.Path, func(r signature.Record) bool {
+		waits = undecided(r) && !r.Versions[0].Sig.Exists() && n.s.nowhere(r.Path, r.Versions...)
+		return !waits
+	})
+	return waits && folder.Versions[0].Sig.Type != signature.Folder
+}

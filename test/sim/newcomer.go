@@ -48,7 +48,7 @@ func (s *sim) bringCopy(rng *rand.Rand) {
 		return false
 	}
 	for _, c := range outdated {
-		if at := n.disk.names[c.path]; at != nil && at.content == c.content && !touched(c.content, at) {
+		if at := n.disk.names[c.path]; at != nil && at.kind != signature.Folder && at.content == c.content && !touched(c.content, at) {
 			s.fail("old copy: %q is back at %s\n%s", c.content, c.path, s.records())
 		}
 	}

@@ -60,7 +60,7 @@ func (s *sim) resting() bool {
 			return false
 		}
 		n.ix.Ascend("", func(r signature.Record) bool {
-			gone = gone && !s.late(n, r) && (!undecided(r) || s.nowhere(r.Path, r.Versions...))
+			gone = gone && !s.late(n, r) && (!undecided(r) || s.nowhere(r.Path, r.Versions...) || n.awaitsMissingBeneath(r))
 			return gone
 		})
 		if !gone {
