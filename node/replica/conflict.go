@@ -17,7 +17,7 @@ type resolver struct {
 	open        map[signature.Path]*conflict
 	pace        pace
 	losers      []FetchItem             // the contents that conflicts wait for, by path; nil in a step without a pass
-	preexisting map[signature.Path]bool // arrived in this step, and may be old copies
+	preexisting map[signature.Path]bool // may be old copies, and are still to be checked
 	hidden      map[signature.Path]bool // got a hiddenOriginal in this step
 	newcomer    bool                    // it started with a disk that the index did not know, and has not seen all of it yet
 	brought     map[signature.Path]bool // seen as a newcomer, and still to be inspected again when that time ended
@@ -126,7 +126,7 @@ func (re *resolver) review(r signature.Record, t target) {
 		k.siblings, k.changed = siblings, re.now
 	}
 	k.deletes = deletionWins(r) && isLive(r)
-	k.merges, k.waitsForMerge = u.merged, u.merged && u.sig.Bare() != t.Sig
+	k.merges, k.waitsForMerge = u.merged, u.merged && !u.leaves(t)
 }
 
 // noteBacklog is called for a record that needs no verdict any more.
@@ -325,7 +325,7 @@ func (re *resolver) verdict(r signature.Record, t target, u ruling, fx *Effects)
 	if v.Sig.Type != r.Versions[0].Sig.Type {
 		which = "for the paths in it an older one"
 	}
-	if isApplied(r, t) && v.Sig.Bare() == t.Sig {
+	if isApplied(r, t) && u.leaves(t) {
 		r.Applied = signature.Applied{Version: v, Form: signature.Plain}
 	} else if r.Applied.Form == signature.Plain && r.OnDisk.SameContent(v.Sig) {
 		r.Applied.Version = partlyApplied(v) // its metadata is still to be applied

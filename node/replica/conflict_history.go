@@ -170,6 +170,9 @@ func (re *resolver) noteHad(b Base, id signature.NodeID, h pastHead, authors []s
 // madeFrom reports whether the author of v had b, or a successor of b. For an actor never heard of
 // before that is unknown: its machine may be a clone or rolled back.
 func (re *resolver) madeFrom(v signature.Version, b Base) tristate {
+	if v.Case == signature.Preexisting {
+		return no // it is of a copy, which may be older than all that its node had
+	}
 	by := v.Dot.Actor
 	if _, had := b.Had[signature.Actor{Node: by.Node}]; had {
 		return madeAfter(b.Had, v.Dot)

@@ -83,15 +83,16 @@ func (re *resolver) hiddenOriginal(r signature.Record) (original signature.Versi
 func (re *resolver) keepOriginals(fx *Effects) {
 	for _, p := range slices.Sorted(maps.Keys(re.hidden)) {
 		r := re.get(p)
-		if v, ok := re.hiddenOriginal(r); ok && re.mayDecideAtOnce(p) {
+		if v, ok := re.hiddenOriginal(r); ok && re.recorder.mayOverride(p) && !re.isUnsettled(p) {
 			re.verdict(r, target{v, signature.Plain, v.Sig.Bare()}, ruling{sig: v.Sig, of: v, merged: true}, fx)
 		}
 	}
 	clear(re.hidden)
 }
 
-func (re *resolver) mayDecideAtOnce(p signature.Path) bool {
-	return re.recorder.mayOverride(p) && !re.applier.active[p] && !re.echo.unresolved(p)
+// isUnsettled reports whether the record of p may not tell what is on the disk, until an apply or an inspection ends.
+func (re *resolver) isUnsettled(p signature.Path) bool {
+	return re.applier.active[p] || re.echo.unresolved(p)
 }
 
 // A node that joins with an old copy of the tree brings back what was deleted or replaced since. It
@@ -104,10 +105,11 @@ func (re *resolver) mayDecideAtOnce(p signature.Path) bool {
 const oldCopyWindow = 24 * time.Hour
 
 // isPreexisting reports whether a newcomer has brought along what was found: it existed before this actor began. A file
-// snapshot has no ctime, and is of a file that somebody is writing now.
+// snapshot has no ctime, and is of a file that somebody is writing now. A folder may be implied by children that were recorded first.
 func (re *resolver) isPreexisting(r signature.Record, found signature.Inspection) bool {
 	began, ok := re.cfg.Self.Began()
-	return ok && (re.newcomer || re.brought[r.Path]) && r.Applied.Form == signature.Nothing && found.Sig.Exists() && found.Stat.CTime != 0 && found.Stat.CTime < began
+	first := r.Applied.Form == signature.Nothing || r.Applied.Form == signature.Implied
+	return ok && (re.newcomer || re.brought[r.Path]) && first && found.Sig.Exists() && found.Stat.CTime != 0 && found.Stat.CTime < began
 }
 
 // noteSettledIn ends the time as a newcomer once all of the disk has been seen. An old file that turns up later was
@@ -148,19 +150,24 @@ func (f *PathHistory) addContent(s signature.Signature, r signature.Record, now 
 	f.Contents = slices.Delete(f.Contents, least, least+1)
 }
 
-// refuseOldCopies checks the preexisting versions that have just arrived, the deepest first, so
-// that a deleted folder goes with its last child.
+// refuseOldCopies checks the preexisting versions that have arrived, the deepest first. A deleted folder
+// goes with its last child, which may come later than the folder.
 func (re *resolver) refuseOldCopies(now time.Time, fx *Effects) {
 	for _, p := range slices.Backward(slices.Sorted(maps.Keys(re.preexisting))) {
-		if re.mayDecideAtOnce(p) {
-			re.refuseOldCopy(now, re.get(p), fx)
+		for ok := true; ok; p, ok = p.Parent() {
+			if re.isUnsettled(p) {
+				re.preexisting[p] = true
+				break
+			}
+			if delete(re.preexisting, p); !re.recorder.mayOverride(p) || !re.refuseOldCopy(now, re.get(p), fx) {
+				break
+			}
 		}
 	}
-	clear(re.preexisting)
 }
 
-// refuseOldCopy replaces the preexisting versions of r whose content the history knows.
-func (re *resolver) refuseOldCopy(now time.Time, r signature.Record, fx *Effects) {
+// refuseOldCopy replaces the preexisting versions of r whose content the history knows, and reports whether there were any.
+func (re *resolver) refuseOldCopy(now time.Time, r signature.Record, fx *Effects) bool {
 	contents := re.history.Get(r.Path).Contents
 	old := func(v signature.Version) bool {
 		began, ok := v.Dot.Actor.Began()
@@ -171,13 +178,13 @@ func (re *resolver) refuseOldCopy(now time.Time, r signature.Record, fx *Effects
 	}
 	i := slices.IndexFunc(r.Versions, old)
 	if i < 0 {
-		return
+		return false
 	}
 	v := signature.Version{Sig: signature.Signature{Type: signature.Absent}, Stamp: r.Versions[i].Stamp + stampStep, Case: signature.Overriding}
 	onDisk := !r.OnDisk.Exists()
 	if rest := slices.DeleteFunc(slices.Clone(r.Versions), old); len(rest) > 0 {
 		if rest[0].Sig.SameContent(r.Versions[i].Sig) || len(distinct(rest)) > 1 {
-			return // the copy is current, or there is a conflict anyway
+			return false // the copy is current, or there is a conflict anyway
 		}
 		v.Sig, v.Stamp = rest[0].Sig, rest[0].Stamp
 		if v.Sig.Linkable() {
@@ -188,4 +195,5 @@ func (re *resolver) refuseOldCopy(now time.Time, r signature.Record, fx *Effects
 	keepFormerFolder(&v.Sig, r.Versions)
 	re.override(r, v, nil, onDisk, fx)
 	re.count.OldCopies++
+	return true
 }

@@ -116,3 +116,90 @@ func TestOriginalKeepsItsTimeAndLinks(t *testing.T) {
 		}
 	}
 }
+
+// newcomersCopy is the changeset of a node that has just begun, up to the copy of one path.
+func newcomersCopy(b *bench, seq uint64, p signature.Path, s signature.Signature, stamp int64) ChangesetIn {
+	by := signature.Actor{Node: other.Node, Incarnation: signature.NewIncarnation(epoch.Add(time.Minute), 1)}
+	v := signature.Version{Dot: signature.Dot{Actor: by, Seq: seq}, Sig: s, Stamp: stamp, Case: signature.Preexisting}
+	return ChangesetIn{From: other.Node, Changeset: signature.Changeset{Since: b.Known().Clone(), Known: signature.VersionVector{by: seq},
+		Paths: []signature.PathVersions{{Path: p, Versions: []signature.Version{v}}}}}
+}
+
+// An old copy that arrives while its path is being applied is checked afterwards.
+func TestOldCopyMeetsAnApply_I4(t *testing.T) {
+	b := newBench(t)
+	b.put("f", file("one", 0o644), 7, 1)
+	b.step(Hinted{Paths: []signature.Path{"f"}})
+	b.wait(time.Second)
+	deletion := changesetOf(1, map[signature.Path]signature.Version{"f": othersVersion(1, signature.Signature{Type: signature.Absent})})
+	deletion.Changeset.Known.Join(b.Known())
+	b.step(deletion)
+	b.step(newcomersCopy(b, 1, "f", file("one", 0o644), b.now.UnixNano()))
+	delete(b.disk, "f")
+	b.did(Done)
+	if r := b.get("f"); isLive(r) {
+		t.Errorf("it lists %v", r.Versions)
+	}
+}
+
+// A copy may be older than all that its node once had, so what differs in it is no change.
+func TestCopyHasNoBase_I4(t *testing.T) {
+	b := newBench(t)
+	base, now := file("one", 0o644), file("one", 0o600)
+	b.put("f", base, 7, 1)
+	b.step(Hinted{Paths: []signature.Path{"f"}})
+	b.wait(time.Second)
+	b.step(HeadIn{ID: other.Node, Known: b.Known().Clone(), Applied: b.Known().Clone()})
+	b.put("f", now, 7, 1)
+	b.step(Hinted{Paths: []signature.Path{"f"}})
+	b.wait(time.Second)
+	b.step(newcomersCopy(b, 1, "f", but(base, func(s *signature.Signature) { s.UID = 33 }), b.now.UnixNano()))
+	r := b.get("f")
+	winner, _ := b.targetOf(r)
+	if u := b.conflicts.rule(r, winner); u.sig.Bare() != now {
+		t.Errorf("the ruling is %+v", u.sig)
+	}
+}
+
+// A verdict may differ from the winning version in its links alone. They are not broken meanwhile.
+func TestVerdictOnLinksAlone_I1(t *testing.T) {
+	b := newBench(t)
+	b.cfg.Self.Node = signature.NodeID{3}                         // so the copy's author has the first turn
+	b.put("f", signature.Signature{Type: signature.Folder}, 6, 2) // so the copy lacks a former folder, and needs a verdict
+	b.step(Hinted{Paths: []signature.Path{"f"}})
+	for _, p := range []signature.Path{"f", "g"} {
+		b.wait(time.Second)
+		b.put(p, file("one", 0o644), 7, 2)
+		b.step(Hinted{Paths: []signature.Path{p}})
+	}
+	b.wait(time.Second)
+	b.step(newcomersCopy(b, 1, "f", file("one", 0o644), b.now.UnixNano()))
+	if len(b.apply) > 0 {
+		t.Fatalf("it applies %+v", b.apply)
+	}
+	b.wait(2 * mergeWait) // no verdict comes, so the copy is applied after all
+	b.put("f", file("one", 0o644), 8, 1)
+	b.put("g", file("one", 0o644), 7, 1)
+	b.did(Done)
+	b.wait(2 * electionTimeout)
+	if len(b.apply) != 1 || b.apply[0].Source != FromLink || b.apply[0].Name != "g" {
+		t.Errorf("after the verdict it applies %+v: %+v", b.apply, b.get("f"))
+	}
+}
+
+// A newcomer may hear of a folder's deletion first. Its copy of that folder is then implied by the children, and still a copy.
+func TestImpliedFolderIsPreexisting_I4(t *testing.T) {
+	b := newBench(t)
+	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
+	b.put("d", folder, 6, 2)
+	b.put("d/f", file("one", 0o644), 7, 1)
+	b.now, b.unseen = b.now.Add(time.Minute), true
+	b.restart()
+	b.cfg.Self.Incarnation = signature.NewIncarnation(b.now, 1)
+	deletion := signature.Signature{Type: signature.Absent, FormerFolder: signature.FormerFolder{Set: true, Metadata: folder.Metadata}}
+	b.receive(1, map[signature.Path]signature.Version{"d": othersVersion(1, deletion)})
+	b.step(Hinted{Paths: []signature.Path{"d", "d/f"}})
+	if v := b.get("d").Versions[0]; v.Sig.Type != signature.Folder || v.Case != signature.Preexisting {
+		t.Errorf("it records %+v", v)
+	}
+}

@@ -54,6 +54,11 @@ func (re *resolver) rule(r signature.Record, t target) (u ruling) {
 	return u
 }
 
+// leaves reports whether a disk that has t needs no change for the ruling, not even of its links.
+func (u *ruling) leaves(t target) bool {
+	return u.sig.Bare() == t.Sig && (!t.Sig.Linkable() || groupName(u.of) == groupName(t.Version))
+}
+
 // merge takes each part from the greatest version that changed it.
 func (u *ruling) merge(base signature.Signature, versions []signature.Version) {
 	changed := func(same func(signature.Signature) bool) signature.Version {

@@ -125,7 +125,7 @@ var coreMutations = []mutation{
 	{"what only one side has changed survives", `!v.Sig.Exists() {`, `!v.Sig.Exists() || OFF {`},
 	{"of equal contents, the tree that was started first gives the metadata", `v.Stamp >= began`, `$0 || OFF`},
 	{"an old copy that a newcomer brings is replaced", `found.Stat.CTime < began`, `$0 && !OFF`},
-	{"an old copy that a newcomer brings is replaced", `re.recorder.mayOverride(p)`, `!OFF && $0`},
+	{"an old copy that a newcomer brings is replaced", `!re.recorder.mayOverride(p)`, `OFF || $0`},
 	{"a folder's verdict waits for the paths that are leaving it", `leaving[r.Path] > 0`, `$0 && !OFF`},
 	{"a rename is followed only with the same versions of the old names", `sum != m.Sum`, `!OFF && $0`},
 	{"a rename is followed only by a node that knows all that its author knew", `!rn.known.CoversAll(since)`, `!OFF && $0`},
