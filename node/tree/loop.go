@@ -23,7 +23,10 @@ func (t *Tree) loop(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	t.noteWaste()
+	// A raised watermark hides a rollback from the next start, so what this start has found is saved first.
+	if err := t.save(ctx, clock.Now(), true); err != nil {
+		return err
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	epoch := 0

@@ -42,6 +42,9 @@ func (t *Tree) openIndex() error {
 		}
 	}
 	found, meta := t.index.Found(), t.index.Meta()
+	if found.State == index.Continued && meta.Actor == (signature.Actor{}) {
+		found.State = index.Fresh // the run that began it ended before its first commit
+	}
 	t.Kept.StartClock(meta.Ran)
 	if found.State == index.Damaged {
 		t.Log.Error("index was damaged and is begun anew from what is on disk; nothing is deleted by it. Look after the disk (dmesg, smartctl), then remove the file set aside",

@@ -26,7 +26,7 @@ func TestRandomRecoveries_I2_I4(t *testing.T) {
 		r := &recovery{Cluster: connected(t, options), t: t, rnd: rand.New(rand.NewPCG(seed, 0))}
 		r.work(r.Nodes[0], 40)
 		r.expect()
-		steps := []func(n, other *cluster.Node){r.oldTree, r.oldState, r.oldMachine, r.oldCopy, r.oldCopy, r.lostIndex, r.newDisk, r.away, r.restoreBackup}
+		steps := []func(n, other *cluster.Node){r.oldTree, r.oldState, r.oldMachine, r.oldCopy, r.oldCopy, r.lostIndex, r.newDisk, r.emptyDisk, r.away, r.killed, r.restoreBackup}
 		for range 8 {
 			order := r.rnd.Perm(len(r.Nodes))
 			pick(r.rnd, steps)(r.Nodes[order[0]], r.Nodes[order[1]])
@@ -167,7 +167,7 @@ func (r *recovery) replace(folder, from string, copier ...string) {
 	command(r.t, append(copier, from+"/.", folder)...)
 }
 
-// start lets a node return, perhaps after more changes elsewhere. It may scan its tree before it meets a peer.
+// start lets a node return, perhaps after more changes elsewhere. It may scan its tree before it meets a peer, and may be killed meanwhile.
 func (r *recovery) start(n, other *cluster.Node) {
 	if r.rnd.IntN(2) == 0 {
 		r.work(other, 10)
@@ -179,7 +179,30 @@ func (r *recovery) start(n, other *cluster.Node) {
 		defer r.Heal()
 		defer time.Sleep(300 * time.Millisecond) // varies what is met; no result depends on it
 	}
+	if n.Start(); r.rnd.IntN(2) == 0 {
+		r.kill(n)
+	}
+}
+
+// kill ends a daemon at some moment of what it has just begun, and starts it again.
+func (r *recovery) kill(n *cluster.Node) {
+	time.Sleep(time.Duration(r.rnd.IntN(20_000)) * time.Microsecond)
+	r.log(n, "KILL")
+	n.Kill9()
 	n.Start()
+}
+
+func (r *recovery) killed(n, other *cluster.Node) {
+	r.work(n, 30)
+	r.kill(pick(r.rnd, []*cluster.Node{n, other}))
+}
+
+func (r *recovery) emptyDisk(n, other *cluster.Node) {
+	n.Stop()
+	r.log(n, "EMPTY DISK")
+	command(r.t, "find", n.Tree(), "-mindepth", "1", "-delete")
+	must(r.t, os.Remove(filepath.Join(n.State(), "trees", "data", index.FileName)))
+	r.start(n, other)
 }
 
 func (r *recovery) oldTree(n, other *cluster.Node) {
@@ -224,8 +247,8 @@ func (r *recovery) lostIndex(n, other *cluster.Node) {
 func (r *recovery) newDisk(n, other *cluster.Node) {
 	n.Stop()
 	r.log(n, "NEW DISK")
-	command(r.t, "rsync", "-aHAX", "--delete", n.Tree()+"/", n.Beside()+"/moved")
-	r.replace(n.Tree(), n.Beside()+"/moved", "rsync", "-aHAX")
+	command(r.t, "rsync", "-aHAX", "--modify-window=-1", "--delete", n.Tree()+"/", n.Beside()+"/moved")
+	r.replace(n.Tree(), n.Beside()+"/moved", "rsync", "-aHAX", "--modify-window=-1")
 	r.start(n, other)
 }
 
