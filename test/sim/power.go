@@ -191,6 +191,8 @@ func (n *simNode) losePower(rng *rand.Rand) {
 			at := d.names[p]
 			if c := at.content; c != "" && n.s.puts[pair{p, c}] == 0 {
 				n.s.put(n, p, c) // written under a name that has gone with the power
+			} else if at == before[p] && !stood[pair{p, c}] && d.safe.names[p] != at {
+				n.s.puts[pair{p, c}]++ // its new name has outlasted what was written to it
 			}
 			if at != before[p] && d.amended(at) {
 				n.s.puts[pair{p, at.content}]++ // its metadata too: p is back, and that is a change of it (see confirmed)

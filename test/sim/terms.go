@@ -57,7 +57,7 @@ func (n *tenant) noteTerm(epoch uint64) {
 	t.alone = t.alone || epoch == 0
 	l, _ := s.link(n.id, t.holder)
 	there := n.id == t.holder || l.up && n.lease.heard[t.holder] == l.session
-	if t.epoch > 0 && t.shows != nil && there && !t.alone && !t.short && !n.wasFull && !s.leases.beside && !n.unit.isLatest(n.unitContents()) {
+	if t.epoch > 0 && t.shows != nil && there && !t.alone && !t.short && !n.wasFull && !s.mayCede(t) && !s.leases.beside && !n.unit.isLatest(n.unitContents()) {
 		s.fail("handed on: node %d begins epoch %d with %v, and node %d had %v\n%s", n.id, epoch, n.unitContents(), t.holder, t.shows, s.records())
 	}
 	if epoch > t.epoch {
@@ -86,13 +86,18 @@ func (n *tenant) noteEnd() {
 	}
 }
 
+// mayCede reports whether the latest holder had nothing of the unit, and has restarted. It may then take its disk for a new one.
+func (s *sim) mayCede(t *termOracle) bool {
+	return s.nodes[t.holder].starts > 1 && t.shows != nil && len(t.shows) == 0
+}
+
 // judgeTerms: in the end the unit is as the latest holder had it.
 func (s *sim) judgeTerms(u *simUnit) {
 	t := &u.terms
 	if !s.leases.is || t.epoch == 0 || t.alone || s.leases.beside {
 		return
 	}
-	if s.nodes[t.holder].starts > 1 && t.shows != nil && len(t.shows) == 0 { // after a restart it may take its disk for a new one
+	if s.mayCede(t) {
 		return
 	}
 	for _, n := range u.tenants {
