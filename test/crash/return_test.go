@@ -36,13 +36,21 @@ func TestOldTreeOutlivesACrash_I4_I10(t *testing.T) {
 				c.WaitAtRest(30 * time.Second)
 				c.WaitIdentical(30 * time.Second)
 			}
+			scan := func() compare.Tree {
+				t.Helper()
+				tree, err := compare.Scan(a.Tree(), compare.Contents)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return tree
+			}
 			sh(a, `echo 1 >deleted; echo 1 >edited`)
 			settle()
 			sh(b, `cp -a . "$BACKUP"`)
 			sh(a, `rm deleted; echo 2 >edited; echo 1 >made`)
 			settle()
-			want, err := compare.Scan(a.Tree(), compare.Contents)
-			for commit := 1; commit <= 3 && err == nil; commit++ {
+			want := scan()
+			for commit := 1; commit <= 3; commit++ {
 				b.Stop()
 				sh(b, restore)
 				b.Env = []string{fmt.Sprintf("CLSYNC_FAIL=%v:%d:kill", fail.IndexCommit, commit)}
@@ -52,13 +60,9 @@ func TestOldTreeOutlivesACrash_I4_I10(t *testing.T) {
 				b.Env = nil
 				b.Start()
 				settle()
-				var got compare.Tree
-				if got, err = compare.Scan(a.Tree(), compare.Contents); len(compare.Diff(want, got)) > 0 {
-					t.Fatalf("after a crash before commit %d: %v", commit, compare.Diff(want, got))
+				if ds := compare.Diff(want, scan()); len(ds) > 0 {
+					t.Fatalf("after a crash before commit %d: %v", commit, ds)
 				}
-			}
-			if err != nil {
-				t.Fatal(err)
 			}
 		})
 	}

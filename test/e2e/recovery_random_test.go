@@ -106,7 +106,9 @@ func (r *recovery) change(n *cluster.Node) {
 
 func (r *recovery) apply(kind, from, to string) error {
 	var st unix.Stat_t
-	_ = unix.Lstat(from, &st) // some kinds have no such path
+	if from != "" {
+		must(r.t, unix.Lstat(from, &st))
+	}
 	switch typ := st.Mode & unix.S_IFMT; {
 	case kind == "append" && typ != unix.S_IFREG, kind == "chmod" && typ == unix.S_IFLNK:
 		return nil
@@ -177,7 +179,7 @@ func (r *recovery) start(n, other *cluster.Node) {
 		r.log(n, "starts unplugged")
 		r.Unplug(int(n.Name[0] - 'a'))
 		defer r.Heal()
-		defer time.Sleep(300 * time.Millisecond) // varies what is met; no result depends on it
+		defer time.Sleep(300 * time.Millisecond) // it may have scanned by then, or not: both must end alike
 	}
 	if n.Start(); r.rnd.IntN(2) == 0 {
 		r.kill(n)
@@ -186,7 +188,7 @@ func (r *recovery) start(n, other *cluster.Node) {
 
 // kill ends a daemon at some moment of what it has just begun, and starts it again.
 func (r *recovery) kill(n *cluster.Node) {
-	time.Sleep(time.Duration(r.rnd.IntN(20_000)) * time.Microsecond)
+	time.Sleep(time.Duration(r.rnd.IntN(20_000)) * time.Microsecond) // every moment must end alike
 	r.log(n, "KILL")
 	n.Kill9()
 	n.Start()
