@@ -46,6 +46,9 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 	}
 	tasks := ap.makeBatch(b)
 	ap.fetcher.copyBeside(b.copies, fx)
+	if ap.displace(b.leftovers, fx); len(b.leftovers) > 0 {
+		wake.by(now)
+	}
 	if len(tasks) == 0 && len(ap.active) == 0 && ap.overflow.len() > 0 {
 		ap.requeueOverflow(ap.overflow.len()) // the ready paths may wait for any of it
 		wake.by(now)

@@ -20,6 +20,7 @@ type batch struct {
 	journaled map[contentKey]bool     // contents that the journal names; made on demand
 	copies    []FetchItem             // to be made beside the batch
 	copying   map[signature.Path]bool // paths that wait for such a copy
+	leftovers []signature.Path        // all that still keeps some folders from going
 	cutShort  bool                    // ready paths were left for the next batch, perhaps folders
 	// With many equal files, these keep each from going through all the others.
 	sources  map[signature.Hash][]signature.Path // the next paths that have a content
@@ -53,15 +54,23 @@ func (b *batch) folder(p signature.Path) bool {
 // the way is shelved, p is parked until a child leaves the shelf.
 func (b *batch) awaitsChildren(p signature.Path) bool {
 	full := false
+	var leftovers []signature.Path
 	b.c.ix.Children(p, func(r signature.Record) bool {
 		t, made := b.made[r.Path]
 		full = r.OnDisk.Exists() && !made && !b.moved[r.Path] || made && t != signature.Absent
-		if full && b.c.pending.shelf.has(r) {
+		switch {
+		case !full:
+		case b.c.pending.shelf.has(r):
 			b.c.pending.park(p)
+		case !made && b.c.applier.isLeftover(r):
+			full, leftovers = false, append(leftovers, r.Path)
 		}
 		return !full
 	})
-	return full
+	if !full {
+		b.leftovers = append(b.leftovers, leftovers...)
+	}
+	return full || len(leftovers) > 0
 }
 
 // add adds a task that creates or changes a path, unless the path must wait.

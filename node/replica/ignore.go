@@ -1,16 +1,21 @@
 package replica
 
 import (
+	"slices"
+
 	"github.com/clsync/clsync/signature"
 )
 
 // ignored reports whether a path is not replicated here, because of the rules or because it is in use.
-func (c *Core) ignored(r signature.Record) bool {
+func (c *Core) ignored(r signature.Record) bool { return c.applier.isUsed(r.Path) || c.excluded(r) }
+
+// excluded reports whether the rules ignore a path.
+func (c *Core) excluded(r signature.Record) bool {
 	folder := c.live[r.Path] > 0 || r.OnDisk.Type == signature.Folder
 	for _, v := range r.Versions {
 		folder = folder || v.Sig.Type == signature.Folder
 	}
-	return c.applier.isUsed(r.Path) || c.cfg.Ignored(r.Path, folder)
+	return c.cfg.Ignored(r.Path, folder)
 }
 
 // skipsInspection reports whether a path is surely ignored. Patterns may match folders only, so a
@@ -68,6 +73,28 @@ func appliedAndPresent(r signature.Record) bool {
 const ignoredCTime = -1
 
 func wasIgnored(r signature.Record) bool { return appliedAndPresent(r) && r.Stat.CTime == ignoredCTime }
+
+// deleteExcluded ends the versions that ignored paths still have in a folder whose deletion is being recorded. They would
+// bring the folder back. This node need not have had their contents, so whoever has one keeps it.
+func (rc *recorder) deleteExcluded(folder signature.Path, fx *Effects) {
+	if rc.live[folder] == 0 {
+		return
+	}
+	var paths []signature.Path
+	rc.ix.Children(folder, func(r signature.Record) bool {
+		if rc.excluded(r) {
+			paths = append(append(paths, r.Path), rc.pathsBeneath(r.Path, isLive)...)
+		}
+		return true
+	})
+	for _, p := range slices.Backward(paths) {
+		if r := rc.get(p); isLive(r) && rc.mayOverride(p) {
+			v := signature.Version{Sig: vacancy.Sig, Stamp: r.Versions[0].Stamp + stampStep, Case: signature.Overriding}
+			keepFormerFolder(&v.Sig, r.Versions)
+			rc.override(r, v, nil, !r.OnDisk.Exists(), fx)
+		}
+	}
+}
 
 // restoreIgnored handles a path that was deleted here while it was ignored: it is applied again,
 // with everything beneath it.

@@ -107,16 +107,11 @@ func (pe *pendingSet) review(p signature.Path) {
 	t, ok := pe.targetOf(r)
 	pe.conflicts.review(r, t)
 	pe.comparer.setNeedsMetadata(p, ok && t.Form == signature.Implied && t.Version.Dot.IsZero() && !pe.lostMetadata(r))
-	if r.Applied.Form == signature.Local {
-		if !ok || !isCorrupt(r, t) {
-			pe.local[p] = true
-		}
-		if !ok || r.Applied.Version.Dot == t.Version.Dot {
-			pe.remove(p)
-			return
-		}
+	local := r.Applied.Form == signature.Local
+	if local && (!ok || !isCorrupt(r, t)) {
+		pe.local[p] = true
 	}
-	if !ok || isApplied(r, t) {
+	if !ok || isApplied(r, t) || local && r.Applied.Version.Dot == t.Version.Dot {
 		pe.forgetFailures(p)
 		pe.remove(p)
 		return

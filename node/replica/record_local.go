@@ -51,7 +51,7 @@ func (rc *recorder) forgetPostponed(p signature.Path) {
 }
 
 // keepLocal notes a local change that is not sent. On a receive-only node it stays until the path has
-// a new version. In a unit that another node holds, the winning version is applied over it.
+// a version that was not applied before it. In a unit that another node holds, the winning version is applied over it.
 func (rc *recorder) keepLocal(r signature.Record, found signature.Inspection, fx *Effects) {
 	r.OnDisk, r.Stat = found.Sig, found.Stat
 	t, ok := rc.targetOf(r)
@@ -62,11 +62,12 @@ func (rc *recorder) keepLocal(r signature.Record, found signature.Inspection, fx
 		r.Applied = signature.Applied{Version: t.Version, Form: t.Form}
 	case !ok && !found.Sig.Exists():
 		r.Applied = signature.Applied{}
-	case ok && rc.cfg.ReceiveOnly:
+	case ok && rc.cfg.ReceiveOnly && r.Applied.Version.Dot == t.Version.Dot:
 		r.Applied = signature.Applied{Version: t.Version, Form: signature.Local}
 	default:
 		r.Applied = signature.Applied{Form: signature.Local}
 	}
+	rc.headsDue = rc.headsDue || rc.pending.all[r.Path] != nil // the change may be what was pending
 	rc.put(r)
 	fx.Save = true
 }

@@ -53,6 +53,7 @@ type Tree struct {
 	Undecided     int64    `json:"undecided"`
 	Braked        int      `json:"braked"` // deletions that are held back
 	Local         int      `json:"local"`  // paths changed on a receive-only node
+	LocalPaths    []Block  `json:"local_paths"`
 	BrakedSince   string   `json:"braked_since"`
 }
 

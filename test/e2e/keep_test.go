@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -83,4 +85,35 @@ func TestKeptIsDropped(t *testing.T) {
 	c.Until("without what is old", wait, func() string { return strings.Join(kept(), "\n") })
 	c.WaitConnected(wait)
 	c.WaitIdentical(wait)
+}
+
+// keeps waits until a content is in a node's conflict store, as a file or in a folder.
+func keeps(t *testing.T, c *cluster.Cluster, n *cluster.Node, content string) {
+	t.Helper()
+	c.Until(fmt.Sprintf("%q kept on %s", content, n.Name), wait, func() string {
+		out, err := n.Clsync("conflicts", "list", "--json")
+		if err != nil {
+			return err.Error()
+		}
+		var all struct {
+			Conflicts []struct {
+				Object string `json:"object"`
+			} `json:"conflicts"`
+		}
+		must(t, json.Unmarshal([]byte(out), &all))
+		for _, k := range all.Conflicts {
+			found := false
+			must(t, filepath.WalkDir(k.Object, func(path string, e fs.DirEntry, err error) error {
+				if err == nil && !e.IsDir() {
+					b, _ := os.ReadFile(path)
+					found = found || string(b) == content
+				}
+				return err
+			}))
+			if found {
+				return ""
+			}
+		}
+		return out
+	})
 }

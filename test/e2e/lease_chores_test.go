@@ -46,19 +46,10 @@ func (o *operator) resync() {
 
 // reloadWith lets the unit work for a while under another configuration of one node.
 func (o *operator) reloadWith(n *cluster.Node, edit func(string) string) {
-	file := filepath.Join(n.Dir, "clsync.toml")
-	was, reloaded := read(o.t, file), "msg=reloaded"
+	was := read(o.t, filepath.Join(n.Dir, "clsync.toml"))
 	for _, text := range []string{edit(was), was} {
-		write(o.t, file, text)
 		o.log(n, "reload")
-		done := strings.Count(n.Log(), reloaded)
-		n.Reload()
-		o.Until("it has reloaded", wait, func() string {
-			if strings.Count(n.Log(), reloaded) == done {
-				return "not yet"
-			}
-			return ""
-		})
+		reload(o.t, o.Cluster, n, "clsync.toml", func(string) string { return text })
 		o.work()
 	}
 	o.WaitConnected(wait)

@@ -8,10 +8,12 @@ import (
 	"github.com/clsync/clsync/test/cluster"
 )
 
+// answerLasts is when a node has stopped asking who holds a unit, and relies on no answer.
+const answerLasts = 2500 * time.Millisecond
+
 // What is changed in a unit on another node than the holder is sent once nobody holds it, and so are later changes.
 func TestStrayChangesFollowTheLease_I1(t *testing.T) {
 	t.Parallel()
-	const answerLasts = 2500 * time.Millisecond // by then a node has stopped asking who holds a unit, and relies on no answer
 	l := newLeased(t, 3, 1, "")
 	a, b := l.Nodes[0], l.Nodes[1]
 	yield := func(n *cluster.Node) {
@@ -46,6 +48,24 @@ func TestStrayChangesFollowTheLease_I1(t *testing.T) {
 	write(t, b.Path("c1", "file"), "while nobody holds it")
 	l.appears(a, "file", "while nobody holds it")
 	l.appears(a, "before a claim", "before a claim")
+}
+
+// A file that was made on the standby does not keep it from following the holder.
+func TestStrayFileGoesWithItsFolder_I2_I9(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	inTree(t, a, `mkdir -p c1/d/e`)
+	l.WaitIdentical(wait)
+	l.claim(a)
+	time.Sleep(answerLasts)
+	write(t, b.Path("c1/d/e/stray"), "stray")
+	reportsLocal(l.Cluster, b, 1)
+	inTree(t, a, `rm -r c1/d; echo file >c1/d`)
+	_, err := a.Clsync("units", "checkpoint", "c1")
+	must(t, err)
+	l.appears(b, "d", "file\n")
+	l.kept(b, "stray")
 }
 
 // A voter that restarts assumes that its last grant still runs. That is no reason for an edit of a free unit to lose.

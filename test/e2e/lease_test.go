@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -122,36 +121,9 @@ func (l *leased) appears(n *cluster.Node, name, content string) {
 	})
 }
 
-// kept waits until a content is in a node's conflict store, as a file or in a variant of the
-// unit.
 func (l *leased) kept(n *cluster.Node, content string) {
 	l.t.Helper()
-	l.Until(fmt.Sprintf("%q kept on %s", content, n.Name), wait, func() string {
-		out, err := n.Clsync("conflicts", "list", "--json")
-		if err != nil {
-			return err.Error()
-		}
-		var all struct {
-			Conflicts []struct {
-				Object string `json:"object"`
-			} `json:"conflicts"`
-		}
-		must(l.t, json.Unmarshal([]byte(out), &all))
-		for _, k := range all.Conflicts {
-			found := false
-			must(l.t, filepath.WalkDir(k.Object, func(path string, e fs.DirEntry, err error) error {
-				if err == nil && !e.IsDir() {
-					b, _ := os.ReadFile(path)
-					found = found || string(b) == content
-				}
-				return err
-			}))
-			if found {
-				return ""
-			}
-		}
-		return out
-	})
+	keeps(l.t, l.Cluster, n, content)
 }
 
 // claim claims c1, and starts what "runs" in it.

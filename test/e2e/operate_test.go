@@ -38,26 +38,6 @@ func arrives(t *testing.T, c *cluster.Cluster, on *cluster.Node, path string) {
 	}
 }
 
-// TestNoLongerIgnored: an ignored folder has no watch of inotify, and a busy one is muted by fanotify. After a
-// reload its changes must not wait for the next scan.
-func TestNoLongerIgnored(t *testing.T) {
-	backends(t, func(t *testing.T, monitor string) {
-		c := connected(t, cluster.Options{Nodes: 2, Monitor: monitor, TreeConfig: "ignore = [\"/log\"]\n"})
-		a := c.Nodes[0]
-		must(t, os.MkdirAll(a.Path("log", "app"), 0o755))
-		for i := range 100 {
-			write(t, a.Path("log", "app", name(i)), "busy\n")
-		}
-		write(t, a.Path("after"), "those events\n")
-		c.Until("they are read", wait, func() string { return missingAt(c.Nodes[1].Path("after")) })
-		for _, n := range c.Nodes {
-			reload(t, c, n, "clsync.toml", func(s string) string { return strings.Replace(s, `"/log"`, "", 1) })
-		}
-		c.WaitIdentical(wait)
-		arrives(t, c, a, "log/app/new")
-	})
-}
-
 // TestSinceWhenANodeIsAway: also a node that was restarted meanwhile says since when another
 // one is not connected: since that has gone, not since it had come.
 func TestSinceWhenANodeIsAway(t *testing.T) {
@@ -172,50 +152,5 @@ func TestTreesComeAndGo(t *testing.T) {
 	arrives(t, c, c.Nodes[0], "the first tree goes on")
 	if read(t, to+"/p") != "of the second tree\n" {
 		t.Error("a tree that is taken out is still replicated")
-	}
-}
-
-// TestBackupNode_I2: a receive-only node takes all changes, sends none of its own, says
-// which these are, and keeps them when others change the path.
-func TestBackupNode_I2(t *testing.T) {
-	t.Parallel()
-	c := cluster.New(t, cluster.Options{Stopped: true})
-	a, b := c.Nodes[0], c.Nodes[1]
-	config := filepath.Join(b.Dir, "clsync.toml")
-	must(t, os.WriteFile(config, []byte(read(t, config)+"\nreceive_only = true\n"), 0o600))
-	a.Start()
-	b.Start()
-	c.WaitConnected(wait)
-	arrives(t, c, a, "p")
-	write(t, b.Path("p"), "changed on the backup\n")
-	write(t, b.Path("own"), "made on the backup\n")
-	c.Until("reported", wait, func() string {
-		if s := b.TreeStatus(); s.Local != 2 {
-			return fmt.Sprintf("%d paths changed here", s.Local)
-		}
-		return ""
-	})
-	write(t, a.Path("q"), "sent after it\n")
-	c.Until("sent", wait, func() string {
-		if _, err := os.Lstat(b.Path("q")); err != nil {
-			return err.Error()
-		}
-		return ""
-	})
-	if got := read(t, a.Path("p")); got != "of a\n" {
-		t.Errorf("a has %q", got)
-	}
-	if _, err := os.Lstat(a.Path("own")); err == nil {
-		t.Error("a change of the backup was sent")
-	}
-	write(t, a.Path("p"), "changed on a\n")
-	c.Until("replaced", wait, func() string {
-		if got := read(t, b.Path("p")); got != "changed on a\n" {
-			return got
-		}
-		return ""
-	})
-	if out := command(t, "grep", "-rl", "changed on the backup", b.Store()); out == "" {
-		t.Error("the backup's own change is nowhere")
 	}
 }

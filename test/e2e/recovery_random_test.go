@@ -40,6 +40,7 @@ type recovery struct {
 	t     *testing.T
 	rnd   *rand.Rand
 	count int          // makes contents unique
+	plain bool         // no hard links are made
 	want  compare.Tree // what users have left
 }
 
@@ -53,9 +54,7 @@ func (r *recovery) expect() {
 	r.WaitAtRest(wait)
 	r.WaitDecided(wait)
 	r.WaitIdentical(wait)
-	got, err := compare.Scan(r.Nodes[0].Tree(), compare.Contents)
-	must(r.t, err)
-	if ds := compare.Diff(r.want, got); len(ds) > 0 {
+	if ds := compare.Diff(r.want, r.scan(r.Nodes[0])); len(ds) > 0 {
 		r.t.Fatalf("the users' tree, and that of the cluster: %v", ds)
 	}
 }
@@ -68,10 +67,12 @@ func (r *recovery) work(n *cluster.Node, changes int) {
 	r.remember(n)
 }
 
-func (r *recovery) remember(n *cluster.Node) {
-	var err error
-	r.want, err = compare.Scan(n.Tree(), compare.Contents)
+func (r *recovery) remember(n *cluster.Node) { r.want = r.scan(n) }
+
+func (r *recovery) scan(n *cluster.Node) compare.Tree {
+	got, err := compare.Scan(n.Tree(), compare.Contents)
 	must(r.t, err)
+	return got
 }
 
 func (r *recovery) change(n *cluster.Node) {
@@ -89,7 +90,7 @@ func (r *recovery) change(n *cluster.Node) {
 		return err
 	}))
 	kind := pick(r.rnd, strings.Fields("file file empty mkdir mkdir mkdir symlink fifo device remove link link rename rename append chmod chown xattr touch"))
-	if len(others) == 0 {
+	if len(others) == 0 || kind == "link" && r.plain {
 		kind = "file"
 	}
 	r.count++

@@ -1,0 +1,79 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// TestNoLongerIgnored: an ignored folder has no watch of inotify, and a busy one is muted by fanotify. After a
+// reload its changes must not wait for the next scan.
+func TestNoLongerIgnored(t *testing.T) {
+	backends(t, func(t *testing.T, monitor string) {
+		c := connected(t, cluster.Options{Nodes: 2, Monitor: monitor, TreeConfig: "ignore = [\"/log\"]\n"})
+		a := c.Nodes[0]
+		must(t, os.MkdirAll(a.Path("log", "app"), 0o755))
+		for i := range 100 {
+			write(t, a.Path("log", "app", name(i)), "busy\n")
+		}
+		write(t, a.Path("after"), "those events\n")
+		c.Until("they are read", wait, func() string { return missingAt(c.Nodes[1].Path("after")) })
+		for _, n := range c.Nodes {
+			reload(t, c, n, "clsync.toml", func(s string) string { return strings.Replace(s, `"/log"`, "", 1) })
+		}
+		c.WaitIdentical(wait)
+		arrives(t, c, a, "log/app/new")
+	})
+}
+
+// Files were replicated before a pattern was added for them. They do not bring back a folder that is deleted, nor keep it from going.
+func TestFolderGoesWithWhatIsIgnoredByNow_I1_I2_I4(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, cluster.Options{Nodes: 3, Stopped: true})
+	a, b, newcomer := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	folders := []string{"early", "deleted", "replaced", "renamed", "elsewhere"}
+	for _, f := range folders {
+		inTree(t, a, `mkdir -p `+f+`/sub/cache; cd `+f+`; echo `+f+` >sub/cache/x; echo log >a.log; echo >file`)
+	}
+	a.Start()
+	b.Start()
+	c.Until("replicated", wait, func() string { return missingAt(b.Path("replaced/sub/cache/x")) })
+	c.WaitAtRest(wait)
+
+	b.Stop()
+	inTree(t, a, `rm -r early; echo >after`)
+	c.WaitAtRest(wait)
+	const rule = "ignore = [\"*.log\", \"cache/\"]\n"
+	reload(t, c, a, "clsync.toml", func(s string) string { return s + rule })
+	for _, n := range []*cluster.Node{b, newcomer} {
+		config := filepath.Join(n.Dir, "clsync.toml")
+		write(t, config, read(t, config)+rule)
+		n.Start()
+	}
+	c.WaitConnected(wait)
+	c.WaitAtRest(wait)
+
+	inTree(t, a, `rm -r deleted replaced; echo new >replaced; mv renamed new`)
+	inTree(t, newcomer, `rm -r elsewhere`)
+	expect := func() {
+		t.Helper()
+		c.WaitAtRest(wait)
+		for _, n := range c.Nodes {
+			if got := inTree(t, n, `ls -F`); got != "after\nnew/\nreplaced\n" {
+				t.Errorf("%s has %q", n.Name, got)
+			}
+		}
+	}
+	expect()
+	for _, f := range folders {
+		keeps(t, c, b, f+"\n")
+	}
+	for _, n := range c.Nodes {
+		reload(t, c, n, "clsync.toml", func(s string) string { return strings.TrimSuffix(s, rule) })
+	}
+	c.WaitIdentical(wait)
+	expect()
+}

@@ -1,0 +1,149 @@
+package e2e
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/rules"
+	"github.com/clsync/clsync/test/cluster"
+	"github.com/clsync/clsync/test/compare"
+)
+
+// The simulation has neither ignore patterns nor receive-only nodes. Here they come and go while users work.
+func TestRandomTreeSettings_I1_I4(t *testing.T) {
+	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
+		options := cluster.Options{Nodes: 2 + int(seed%2), TreeConfig: "brake_percent = 100\n"}
+		r := &recovery{Cluster: connected(t, options), t: t, rnd: rand.New(rand.NewPCG(seed, 0))}
+		steps := []func(n, other *cluster.Node){r.backupNode, r.ignoreOnOne}
+		if r.plain = seed/2%2 == 0; r.plain { // a change through an ignored link waits for the scan
+			steps = []func(n, other *cluster.Node){r.backupNode, r.ignoreOnAll}
+		}
+		r.work(r.Nodes[0], 40)
+		r.expect()
+		for range 5 {
+			order := r.rnd.Perm(len(r.Nodes))
+			pick(r.rnd, steps)(r.Nodes[order[0]], r.Nodes[order[1]])
+			r.expect()
+		}
+	})
+}
+
+// set adds a line to a node's tree, by a restart or a reload, until undo is called.
+func (r *recovery) set(n *cluster.Node, line string, restart bool) (undo func()) {
+	file := filepath.Join(n.Dir, "clsync.toml")
+	was := read(r.t, file)
+	use := func(text string) {
+		r.log(n, "CONFIGURE", strings.TrimSpace(strings.TrimPrefix(text, was)), restart)
+		if !restart {
+			reload(r.t, r.Cluster, n, "clsync.toml", func(string) string { return text })
+			return
+		}
+		n.Stop()
+		write(r.t, file, text)
+		n.Start()
+	}
+	use(was + line)
+	return func() { use(was) }
+}
+
+// merged takes whatever the nodes agree on for the users' tree.
+func (r *recovery) merged() {
+	r.WaitConnected(wait)
+	r.WaitAtRest(wait)
+	r.WaitDecided(wait)
+	r.WaitIdentical(wait)
+	r.remember(r.Nodes[0])
+}
+
+func (r *recovery) pattern() (line string, compiled *rules.Rules) {
+	pattern := pick(r.rnd, []string{"q", "/p", "/*/*", "[rs]"})
+	compiled, err := rules.Compile([]string{pattern}, nil)
+	must(r.t, err)
+	return fmt.Sprintf("ignore = [%q]\n", pattern), compiled
+}
+
+func (r *recovery) ignoreOnOne(n, other *cluster.Node) {
+	line, _ := r.pattern()
+	undo := r.set(n, line, r.rnd.IntN(3) == 0)
+	r.work(other, 20)
+	r.WaitConnected(wait)
+	r.WaitAtRest(wait)
+	undo()
+}
+
+// ignoreOnAll expects what is not ignored to be as the users have left it. Ignored names change the times of their folders.
+func (r *recovery) ignoreOnAll(_, _ *cluster.Node) {
+	line, compiled := r.pattern()
+	replicated := func(all compare.Tree) compare.Tree {
+		maps.DeleteFunc(all, func(p string, e *compare.Entry) bool {
+			if e.Type == unix.S_IFDIR {
+				e.MTime = 0
+			}
+			return compiled.Ignored(signature.Path(p), e.Type == unix.S_IFDIR)
+		})
+		return all
+	}
+	var undos []func()
+	for _, n := range r.Nodes {
+		undos = append(undos, r.set(n, line, r.rnd.IntN(5) == 0))
+	}
+	r.WaitConnected(wait)
+	r.WaitAtRest(wait)
+	r.work(pick(r.rnd, r.Nodes), 30)
+	r.WaitAtRest(wait)
+	r.WaitDecided(wait)
+	for _, n := range r.Nodes {
+		if ds := compare.Diff(replicated(r.want), replicated(r.scan(n))); len(ds) > 0 {
+			r.t.Fatalf("the users' tree, and that of %s: %v", n.Name, ds)
+		}
+	}
+	for _, undo := range undos {
+		undo()
+	}
+	r.merged()
+}
+
+// backupNode has users work on a receive-only node too, which is then promoted.
+func (r *recovery) backupNode(n, other *cluster.Node) {
+	promote := r.set(n, receiveOnly, true)
+	for range 3 {
+		stopped := r.rnd.IntN(4) == 0
+		if stopped {
+			n.Stop()
+		}
+		if r.work(n, 8); r.rnd.IntN(2) == 0 {
+			r.WaitAtRest(wait)
+		}
+		if r.work(other, 20); stopped {
+			n.Start()
+		} else if r.rnd.IntN(3) == 0 {
+			r.kill(pick(r.rnd, []*cluster.Node{n, other}))
+		}
+		r.WaitConnected(wait)
+		r.WaitAtRest(wait)
+		if ds := compare.Diff(r.want, r.scan(other)); len(ds) > 0 {
+			r.t.Fatalf("the users' tree, and that of the source: %v", ds)
+		}
+		r.expectReported(n)
+	}
+	promote()
+	r.merged()
+}
+
+// expectReported expects a backup node to name each path in which it differs from the users' tree.
+func (r *recovery) expectReported(n *cluster.Node) {
+	local := n.TreeStatus().LocalPaths
+	for _, d := range compare.Without(compare.Diff(r.want, r.scan(n)), compare.Links) {
+		if !slices.ContainsFunc(local, func(b cluster.Block) bool { return b.Path == d.Path }) {
+			r.t.Fatalf("the users' tree, and that of the backup node: %v; it reports %v", d, local)
+		}
+	}
+}
