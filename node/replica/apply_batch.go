@@ -356,7 +356,7 @@ func toKeep(r signature.Record, t target) *signature.Version {
 	}
 	was := signature.Version{Sig: r.OnDisk, Stamp: r.OnDisk.MTime}
 	switch {
-	case r.Applied.Form == signature.Local, r.Applied.Form == signature.Nothing, r.Applied == signature.Applied{Form: signature.Plain}:
+	case r.Applied.Form == signature.Local, r.Applied.Form == signature.Nothing, r.Applied == unversioned:
 	case anyOverriding(r.Versions), len(r.Versions) == 0 && r.Applied.Version.Case == signature.Overriding:
 		was.Case = signature.Overriding // tells why it is kept
 	default:

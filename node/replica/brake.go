@@ -281,10 +281,11 @@ func (b *brake) releaseShelved() {
 // deletions whose tombstone was pruned elsewhere, which have no dot to tell them from later ones.
 var releasedDeletion = signature.Applied{Version: signature.Version{Sig: signature.Signature{Type: signature.Absent}}, Form: signature.Plain}
 
-// released reports whether the deletion of r by the change d was released.
+// released reports whether the deletion of r by the change d was released. One that no peer has made needs no release,
+// and must not get releasedDeletion: the file would no longer go into the conflict store.
 func (b *brake) released(r signature.Record, d signature.Dot) bool {
 	if d.IsZero() {
-		return r.Applied == releasedDeletion
+		return r.Applied == releasedDeletion || r.Applied == unversioned
 	}
 	return b.state.Released.Covers(d)
 }

@@ -57,7 +57,7 @@ func (re *resolver) followOriginal(at int64, r signature.Record, found signature
 		u := ruling{sig: t.Sig, lost: []signature.Version{{Sig: found.Sig, Stamp: mine.Stamp}}}
 		re.noticeLostMetadata(r.Path, u, fx)
 	}
-	r.Applied = signature.Applied{Form: signature.Plain} // no version, so the target is applied
+	r.Applied = unversioned
 	r.OnDisk, r.Stat = found.Sig, found.Stat
 	re.put(r)
 	fx.Save = true

@@ -157,7 +157,7 @@ func (ec *echoFilter) recognise(r *signature.Record, found signature.Inspection,
 		only.MTime = r.OnDisk.MTime
 		if only == r.OnDisk && found.Sig != r.OnDisk && found.Sig.Type == signature.Folder {
 			r.OnDisk, r.Stat = found.Sig, found.Stat
-			r.Applied = signature.Applied{Form: signature.Plain} // no version, so it is applied again
+			r.Applied = unversioned
 			ec.put(*r)
 			return true
 		}
@@ -208,7 +208,7 @@ func (ec *echoFilter) matchJournal(r *signature.Record, e signature.JournalEntry
 	case done:
 		r.Applied = ec.asApplied(*r, target{e.Version, e.Form, e.Target}, found)
 	case unfinishedFolder:
-		r.Applied = signature.Applied{Form: signature.Plain} // no version, so it is applied again
+		r.Applied = unversioned
 	case found.Sig != e.Target && betweenMetadata(found.Sig, r.OnDisk, e.Target):
 		// Interrupted between two attributes: not done, but no local change either.
 	default:

@@ -142,7 +142,7 @@ func (rc *recorder) reviewLocal(now time.Time, fx *Effects) {
 // swap displaces it.
 func (rc *recorder) noteUnversioned(r signature.Record, found signature.Inspection) {
 	rc.links.leftInode(r.Path, r.Stat, found.Stat)
-	r.Applied, r.OnDisk, r.Stat = signature.Applied{Form: signature.Plain}, found.Sig, found.Stat
+	r.Applied, r.OnDisk, r.Stat = unversioned, found.Sig, found.Stat
 	if !found.Sig.Exists() {
 		r.Applied, r.Stat = signature.Applied{}, signature.Stat{}
 	}

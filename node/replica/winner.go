@@ -67,6 +67,10 @@ func (c *Core) winnerApplied(r signature.Record) bool {
 	return ok && isApplied(r, t)
 }
 
+// unversioned as Record.Applied says that the disk has something that no version describes. The target is applied over it,
+// and a content is kept.
+var unversioned = signature.Applied{Form: signature.Plain}
+
 // partlyApplied returns v without its dot. As Record.Applied it says that the disk has the content of v, but
 // perhaps not its links or all of its metadata. So v is still to be applied, yet a local change replaces it.
 func partlyApplied(v signature.Version) signature.Version {

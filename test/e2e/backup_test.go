@@ -66,19 +66,20 @@ func TestBackupNode_I2(t *testing.T) {
 	keeps(t, c, b, "changed on the backup\n")
 }
 
-// What was made on a backup node does not keep a folder from being deleted or replaced.
+// What was made on a backup node does not keep a folder from being deleted or replaced. It is kept, so no brake counts it.
 func TestBackupNodeLetsFoldersGo_I1_I2(t *testing.T) {
 	t.Parallel()
-	c, a, b := withBackupNode(t, "")
+	c, a, b := withBackupNode(t, "brake_paths = 10\n")
 	inTree(t, a, `mkdir -p deleted/sub replaced; echo 1 >file`)
 	c.WaitIdentical(wait)
 	c.WaitAtRest(wait)
 	inTree(t, b, `mkdir deleted/sub/cache; echo one >deleted/sub/cache/x; echo two >replaced/x; rm file; mkdir file; echo three >file/x`)
-	reportsLocal(c, b, 7)
+	inTree(t, b, `cd deleted/sub/cache; for f in $(seq 30); do echo $f >$f; done`)
+	reportsLocal(c, b, 37)
 	inTree(t, a, `rm -r deleted replaced; ln -s file replaced; echo 2 >file`)
 	c.WaitIdentical(wait)
 	c.WaitAtRest(wait)
-	for _, content := range []string{"one\n", "two\n", "three\n"} {
+	for _, content := range []string{"30\n", "one\n", "two\n", "three\n"} {
 		keeps(t, c, b, content)
 	}
 }

@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
@@ -119,7 +121,10 @@ func (r *recovery) backupNode(n, other *cluster.Node) {
 		if stopped {
 			n.Stop()
 		}
-		if r.work(n, 8); r.rnd.IntN(2) == 0 {
+		before := sums(r.t, n.Tree())
+		r.work(n, 8)
+		own := sums(r.t, n.Tree())
+		if r.rnd.IntN(2) == 0 {
 			r.WaitAtRest(wait)
 		}
 		if r.work(other, 20); stopped {
@@ -133,9 +138,32 @@ func (r *recovery) backupNode(n, other *cluster.Node) {
 			r.t.Fatalf("the users' tree, and that of the source: %v", ds)
 		}
 		r.expectReported(n)
+		left := sums(r.t, n.Tree(), n.Store())
+		for sum, p := range own {
+			if before[sum] == "" && left[sum] == "" {
+				r.t.Fatalf("the backup node has lost its own %s", p)
+			}
+		}
 	}
 	promote()
 	r.merged()
+}
+
+// sums has a path for each content beneath these folders, except the empty one.
+func sums(t *testing.T, folders ...string) map[compare.Sum]string {
+	all := map[compare.Sum]string{}
+	for _, folder := range folders {
+		tree, err := compare.Scan(folder, compare.Contents)
+		if !errors.Is(err, fs.ErrNotExist) {
+			must(t, err)
+		}
+		for p, e := range tree {
+			if e.Size > 0 {
+				all[e.Sum] = p
+			}
+		}
+	}
+	return all
 }
 
 // expectReported expects a backup node to name each path in which it differs from the users' tree.
