@@ -213,7 +213,7 @@ func (g *guard) identify() (id inspect.RootIdentity, trace inspect.RootTrace, wa
 	}
 	stored, err := g.loadWatermark(r)
 	if err == nil && stored == (index.Watermark{}) && low > 0 && same { // a cleanup of old files has deleted it
-		stored.Generation, err = low, writeWatermark(r, low)
+		stored.Generation, err = low, writeWatermark(r, low, time.Time{})
 	}
 	return id, trace, stored.Generation, err
 }

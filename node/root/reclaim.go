@@ -149,7 +149,7 @@ func (o *reclaimer) reclaim(r *inspect.Root, same bool, marker, index string, lo
 		return err
 	}
 	if low > 0 {
-		if err := writeWatermark(r, low); err != nil {
+		if err := writeWatermark(r, low, time.Time{}); err != nil {
 			return err
 		}
 	}

@@ -20,7 +20,7 @@ func marked(t *testing.T) (*guard, string) {
 	dir := t.TempDir()
 	g := newGuard(dir, inspect.RootConfig{})
 	do(t, os.WriteFile(filepath.Join(dir, "index.html"), []byte("site\n"), 0o644), g.Check())
-	if !g.once(func(r *inspect.Root) { do(t, writeWatermark(r, 7)) }) {
+	if !g.once(func(r *inspect.Root) { do(t, writeWatermark(r, 7, time.Time{})) }) {
 		t.Fatal("the root has gone")
 	}
 	g.expectWatermark(7, 9)

@@ -67,8 +67,8 @@ func readWatermark(r *inspect.Root) (w index.Watermark, err error) {
 	return w, nil
 }
 
-// writeWatermark returns once it is on disk.
-func writeWatermark(r *inspect.Root, generation uint64) error {
+// writeWatermark returns once it is on disk. The file gets the given mtime, unless that is zero.
+func writeWatermark(r *inspect.Root, generation uint64, mtime time.Time) error {
 	dir, err := r.OpenPrivate()
 	if err != nil {
 		return err
@@ -81,14 +81,17 @@ func writeWatermark(r *inspect.Root, generation uint64) error {
 	f := os.NewFile(uintptr(fd), watermarkName)
 	b := binary.BigEndian.AppendUint64(nil, generation)
 	_, err = f.WriteAt(binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)), 0) // within a sector: whole or not at all
+	if at := unix.NsecToTimeval(mtime.UnixNano()); !mtime.IsZero() {
+		_ = unix.Futimes(fd, []unix.Timeval{at, at}) // a file system without times needs its watermark all the same
+	}
 	return errors.Join(err, f.Sync(), f.Close(), dir.Sync())
 }
 
 // storeWatermark is writeWatermark for those who do not hold g.checking.
-func (g *guard) storeWatermark(r *inspect.Root, generation uint64) error {
+func (g *guard) storeWatermark(r *inspect.Root, generation uint64, mtime time.Time) error {
 	g.raising.Lock()
 	defer g.raising.Unlock()
-	return writeWatermark(r, generation)
+	return writeWatermark(r, generation, mtime)
 }
 
 // loadWatermark is readWatermark beside storeWatermark. Linux may show a reader half of a write, which looks
@@ -107,6 +110,7 @@ type watermarkState struct {
 	written   index.Watermark // the watermark on disk is at least this
 	committed uint64          // the index's generation after it stored written
 	last      time.Time
+	marked    time.Time // see Found.Marked
 	writing   bool
 	failed    bool // the last try failed, and was logged
 }
@@ -116,6 +120,15 @@ type watermarkState struct {
 func (m *watermarkState) wrote(w index.Watermark) {
 	w.When = max(w.When, m.written.When)
 	m.written = w
+}
+
+// mtime returns the time that the next watermark gets; zero: the present. A node without its index tells by that time whether
+// a unit ran on this disk, and it may be restarted before it has heard the other nodes.
+func (dk *Disk) mtime() time.Time {
+	if len(dk.tree.Core().Joining()) == 0 {
+		return time.Time{}
+	}
+	return dk.watermark.marked
 }
 
 // Marked returns when the watermark that was found had been written, or zero.
@@ -157,7 +170,7 @@ func (dk *Disk) DetectRollback(found index.Found, meta index.Meta, at Found) (mi
 		dk.tree.Index().Reach(at.watermark.Generation)
 		stored.Generation = at.watermark.Generation
 	}
-	dk.watermark.written = meta.Watermark
+	dk.watermark.written, dk.watermark.marked = meta.Watermark, at.Marked()
 	dk.expectWatermark(stored.Generation, max(got, at.watermark.Generation))
 	return mismatch, older
 }
@@ -171,10 +184,11 @@ func (dk *Disk) RaiseWatermark(now time.Time) {
 	}
 	m.writing, m.last = true, now
 	dk.raiseHigh(generation)
+	mtime := dk.mtime()
 	dk.tree.QueueJob(func(ctx context.Context) {
 		var err error
 		when := time.Now().UnixNano()
-		if dk.With(ctx, func(r *inspect.Root) { err = dk.storeWatermark(r, generation) }) {
+		if dk.With(ctx, func(r *inspect.Root) { err = dk.storeWatermark(r, generation, mtime) }) {
 			_ = dk.tree.Call(ctx, func() { dk.commitWatermark(index.Watermark{Generation: generation, When: when}, err) }) // at shutdown RaiseFinalWatermark does it
 		}
 	})
@@ -209,7 +223,8 @@ func (dk *Disk) RaiseFinalWatermark(kept int64) error {
 	dk.raiseHigh(w.Generation)
 	dk.SetKeptCount(kept)
 	var err error
-	if !dk.once(func(r *inspect.Root) { err = dk.storeWatermark(r, w.Generation) }) {
+	mtime := dk.mtime()
+	if !dk.once(func(r *inspect.Root) { err = dk.storeWatermark(r, w.Generation, mtime) }) {
 		return nil // the root has just become unusable
 	}
 	if err != nil {

@@ -40,7 +40,7 @@ func TestWatermark_I5_I11(t *testing.T) {
 		t.Error("a tree that was told nothing says something")
 	}
 	for _, n := range []uint64{7, 1 << 40} {
-		if err := writeWatermark(r, n); err != nil || read() != n {
+		if err := writeWatermark(r, n, time.Time{}); err != nil || read() != n {
 			t.Fatalf("%d was written, %d is read: %v", n, read(), err)
 		}
 	}
@@ -95,7 +95,7 @@ func TestWatermarkIsRaisedMeanwhile_I12(t *testing.T) {
 		var err error
 		for n := uint64(1); n <= 2000 && err == nil; n++ {
 			g.raiseHigh(n)
-			if !g.once(func(r *inspect.Root) { err = g.storeWatermark(r, n) }) {
+			if !g.once(func(r *inspect.Root) { err = g.storeWatermark(r, n, time.Time{}) }) {
 				err = errors.New("the root has gone")
 			}
 			g.raiseLow(n)
@@ -131,7 +131,7 @@ func TestHalfWrittenWatermarkIsReadAgain(t *testing.T) {
 	// Nothing tells that the check has read the file and waits for the lock. On a slow machine it may
 	// read only after the write below, and then passes too.
 	time.Sleep(50 * time.Millisecond)
-	if !g.once(func(r *inspect.Root) { do(t, writeWatermark(r, 8)) }) {
+	if !g.once(func(r *inspect.Root) { do(t, writeWatermark(r, 8, time.Time{})) }) {
 		t.Error("the root is refused")
 	}
 	g.raising.Unlock()

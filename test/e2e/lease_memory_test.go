@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/clsync/clsync/signature/index"
 	"github.com/clsync/clsync/test/cluster"
@@ -140,8 +141,30 @@ func TestRebootWithoutIndex_I2_I9(t *testing.T) {
 	}
 }
 
+// The server still knows its disk if it is restarted while it waits for the peer.
+func TestRestartDuringAJoin_I9(t *testing.T) {
+	t.Parallel()
+	o := newOperatorOf(t, 0, cluster.Options{Nodes: 2}, "")
+	must(t, put(o.holder, "c1/last", "to be deleted"))
+	peer := o.standby()
+	n := o.loseIndex("c1/last")
+	o.down(peer)
+	time.Sleep(32 * time.Second) // a watermark from now would be too late for the run
+	n.Start()
+	n.Stop()
+	n.Start()
+	o.up(peer)
+	o.start(peer)
+}
+
 // rebootWithoutIndex removes the given paths while the daemon is down.
 func (o *operator) rebootWithoutIndex(remove ...string) {
+	o.up(o.loseIndex(remove...))
+	o.start(pick(o.rnd, o.servers))
+}
+
+// loseIndex lets the holder crash, and returns it.
+func (o *operator) loseIndex(remove ...string) *cluster.Node {
 	o.states = append(o.states, o.transact(o.holder))
 	o.noticeStart() // random work may change nothing
 	o.checkpoint()
@@ -153,8 +176,7 @@ func (o *operator) rebootWithoutIndex(remove ...string) {
 	o.states = append(o.states, o.scan(n))
 	o.log(n, "index removed")
 	must(o.t, os.Remove(filepath.Join(n.State(), "trees", "data", index.FileName)))
-	o.up(n)
-	o.start(pick(o.rnd, o.servers))
+	return n
 }
 
 // A holder with a new index sends nothing while a third server is away. Nobody may be told that a peer has its last changes.
