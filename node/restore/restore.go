@@ -16,6 +16,8 @@ import (
 // ErrInTheWay is returned if the target exists and must not be replaced.
 var ErrInTheWay = errors.New("something stands there already")
 
+const elsewhere = "choose another place with --as or --to"
+
 // maxDepth bounds how deep a kept folder may go: two descriptors are open for
 // each level.
 const maxDepth = 200
@@ -117,7 +119,7 @@ func privateFolder(dir *os.File, name string) (*os.File, error) {
 	return f, nil
 }
 
-var errFullFolder = fmt.Errorf("%w: a folder that is not empty", ErrInTheWay)
+var errFullFolder = fmt.Errorf("%w: a folder that is not empty; move it away, or %s", ErrInTheWay, elsewhere)
 
 // inTheWay checks early for what place would refuse.
 func inTheWay(parent *os.File, base string, keeps bool) error {
@@ -203,11 +205,15 @@ func beneath(root *os.File, dir string) (*os.File, error) {
 		Flags:   unix.O_RDONLY | unix.O_DIRECTORY | unix.O_CLOEXEC,
 		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_MAGICLINKS | unix.RESOLVE_NO_XDEV,
 	})
-	if err == unix.EXDEV {
-		return nil, errors.New("the way there leaves the folder or crosses a mount; choose another place")
+	switch err {
+	case nil:
+		return os.NewFile(uintptr(fd), dir), nil
+	case unix.EXDEV:
+		return nil, errors.New("the way there leaves the folder or crosses a mount; " + elsewhere)
+	case unix.ENOENT: // only the user knows who may read that folder
+		return nil, errors.New("there is no such folder; make it, or " + elsewhere)
+	case unix.ENOTDIR, unix.ELOOP:
+		return nil, errors.New("a file or symlink is in the way; " + elsewhere)
 	}
-	if err != nil {
-		return nil, &os.PathError{Op: "open", Path: dir, Err: err}
-	}
-	return os.NewFile(uintptr(fd), dir), nil
+	return nil, &os.PathError{Op: "open", Path: dir, Err: err}
 }

@@ -200,7 +200,9 @@ func (t *Tree) Conflict(id string) (Conflict, error) {
 		return Conflict{}, fmt.Errorf("conflict %s: %w", signature.Quote(id), err)
 	}
 	if m, err := inspect.Fstat(pin); err == nil && signature.TypeOf(m.Mode) == c.Sig.Type {
-		_, _ = setMetadata(t.root, pin, c.Sig.Metadata) // what cannot be set is in the description
+		if m.Links == 1 || c.Sig.Type == signature.Folder { // another name of a symlink, fifo or device may be live
+			_, _ = setMetadata(t.root, pin, c.Sig.Metadata) // what cannot be set is in the description
+		}
 		c.Holes = holesOf(dir, content, c.Sig.Size)
 	}
 	if c.Size = c.Sig.Size; c.Sig.Type == signature.Folder {

@@ -112,6 +112,20 @@ func TestKeepReplacedAndCopy(t *testing.T) {
 	})
 }
 
+// A kept fifo shares its inode with the names that stay in the tree. Reading the store must not undo a change of those.
+func TestListingLeavesLinksAlone(t *testing.T) {
+	eachFS(t, func(t *testing.T, b *bench) {
+		must(t, unix.Mkfifo(b.at("lost"), 0o644))
+		must(t, os.Link(b.at("lost"), b.at("live")))
+		_, err := b.tree.KeepReplaced(t.Context(), b.root.Handle(), "lost", "lost", Note{})
+		must(t, err)
+		must(t, os.Chmod(b.at("live"), 0o600))
+		if kept, mode := b.kept(), b.inspectPath("live").Sig.Mode; len(kept) != 1 || mode != 0o600 {
+			t.Errorf("kept %v, and the live name has mode %o", kept, mode)
+		}
+	})
+}
+
 // crash runs an apply that ends at a failpoint as if the power had gone: nothing
 // of what the process would do after it is done.
 func (b *bench) crash(step string, as ...Apply) {
