@@ -14,6 +14,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -320,6 +321,26 @@ func TestSecondDaemon(t *testing.T) {
 	c := serve(t, sample(), nil)
 	_, err := control.Listen(c, sample(), slog.New(slog.DiscardHandler))
 	if err == nil || !strings.Contains(err.Error(), "another clsync answers") {
+		t.Error(err)
+	}
+}
+
+// The child of a killed daemon may have its socket for a moment longer.
+func TestSocketOutlivesItsDaemon(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "s")
+	u, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket, Net: "unix"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var child sync.WaitGroup
+	defer child.Wait()
+	child.Go(func() {
+		c, err := u.Accept()
+		if err != nil || errors.Join(u.Close(), c.Close()) != nil {
+			t.Error("the socket has failed:", err)
+		}
+	})
+	if err := control.Free(socket); err != nil {
 		t.Error(err)
 	}
 }

@@ -73,6 +73,7 @@ func removeStale(socket string) error {
 // Free returns nil if the socket does not exist, ErrRuns with the process ID if a daemon answers on
 // it, and otherwise the error of connecting.
 func Free(socket string) error {
+	awaitClose(socket)
 	c, err := net.DialTimeout("unix", socket, time.Second)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -85,6 +86,16 @@ func Free(socket string) error {
 		process = fmt.Sprintf(", process %d", who.pid)
 	}
 	return errors.Join(fmt.Errorf("%w%s: another clsync answers on %s", ErrRuns, process, socket), c.Close())
+}
+
+// awaitClose gives a socket a second to close. If a daemon is killed while it starts a program, that child has the socket until its exec.
+func awaitClose(socket string) {
+	if c, err := net.DialTimeout("unix", socket, time.Second); err == nil {
+		defer c.Close()
+		if c.SetReadDeadline(time.Now().Add(time.Second)) == nil {
+			_, _ = c.Read(make([]byte, 1)) // a daemon sends nothing unasked, so this ends with the socket or the deadline
+		}
+	}
 }
 
 // A listener accepts at most maxConns connections at once, and reads the credentials of each caller.
