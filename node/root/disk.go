@@ -50,7 +50,7 @@ func (dk *Disk) Blocks() *blocks.Cache { return dk.config.Blocks }
 // Open opens the private folder of a root for one piece of work.
 func (dk *Disk) Open(r *inspect.Root) (*disk.Tree, error) {
 	c := dk.tree.Config()
-	spare := c.BrakePercent < 100 && !c.ReceiveOnly // keep what peers delete, in case the brake is pulled
+	spare := c.BrakePercent < 100 // keep what peers delete, in case the brake is pulled
 	cfg := disk.Config{Ignored: dk.tree.Ignored, Node: dk.tree.Node.Name(), Spare: spare, SparedSize: &dk.spared, RefuseSpecial: c.Special == config.SpecialRefuse}
 	d, err := disk.Open(r, cfg)
 	if errors.Is(err, inspect.ErrPrivate) && dk.Check() == nil { // Check has repaired the private folder

@@ -29,7 +29,8 @@ const (
 // the undo they would be counted anew, and pass unless they were too many by themselves.
 func (t *Tree) undoBrake(ctx context.Context) (control.Brake, error) {
 	if t.Config().ReceiveOnly {
-		return control.Brake{}, fmt.Errorf("%w: tree %s is receive-only here, and sends nothing; run this on another node", control.ErrRefused, t.Name)
+		return control.Brake{}, fmt.Errorf("%w: tree %s is receive-only here, and sends nothing; run this on another node that holds them back. "+
+			"If none does, remove receive_only here, restart clsync and run this again", control.ErrRefused, t.Name)
 	}
 	if _, err := t.undoableBrake(ctx); err != nil {
 		return control.Brake{}, err

@@ -112,3 +112,34 @@ func TestBackupNodeIsReset_I1_I2(t *testing.T) {
 	c.WaitIdentical(wait)
 	keeps(t, c, b, "own 999\n")
 }
+
+// Only the backup node has what was deleted by mistake. Some of the deletions have landed before its brake was pulled.
+func TestBackupNodeUndoesAMistake_I2(t *testing.T) {
+	t.Parallel()
+	c, a, b := withBackupNode(t, "brake_paths = 10\n")
+	inTree(t, a, `mkdir d; cd d; for f in $(seq 100); do echo $f >$f; done`)
+	c.WaitIdentical(wait)
+	inTree(t, a, `rm d/1?`)
+	c.WaitIdentical(wait)
+	inTree(t, a, `rm d/*`)
+	c.Until("held back", wait, func() string {
+		if b.TreeStatus().Braked == 0 {
+			return "nothing"
+		}
+		return ""
+	})
+	if _, err := b.Clsync("brake", "undo", "data"); !strings.Contains(errorText(err), "remove receive_only") {
+		t.Fatal(err)
+	}
+	b.Stop()
+	config := filepath.Join(b.Dir, "clsync.toml")
+	write(t, config, strings.TrimSuffix(read(t, config), receiveOnly))
+	b.Start()
+	c.WaitConnected(wait)
+	_, err := b.Clsync("brake", "undo", "data")
+	must(t, err)
+	c.WaitIdentical(wait)
+	if got := inTree(t, a, `cat d/* | sort -u | wc -l`); got != "100\n" {
+		t.Errorf("files that are back: %s", got)
+	}
+}
