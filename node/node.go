@@ -195,7 +195,8 @@ func (n *Node) Reload(ctx context.Context, c *config.Config) error {
 	n.mu.Unlock()
 	n.IntroduceAll()
 	for _, t := range changed {
-		t.Post(ctx, replica.Rules{Delay: time.Duration(t.Config().Delay), Brake: tree.BrakeRule(t.Config())})
+		cfg := t.Config()
+		t.Post(ctx, replica.Rules{Ignored: cfg.Rules.Ignored, Delay: time.Duration(cfg.Delay), Brake: tree.BrakeRule(cfg)})
 		t.Kept.Reloaded()
 		t.Scanner.Reloaded()
 	}

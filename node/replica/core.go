@@ -88,8 +88,8 @@ type Core struct {
 	ix    Index
 	seq   uint64
 	known signature.VersionVector
-	// live counts, per folder, the children that have a live version or live children of their
-	// own. "" is the root.
+	// live counts, per folder, the children that have a live version and are not ignored, or have
+	// live children of their own. "" is the root.
 	live  map[signature.Path]int
 	stats statSums
 
@@ -223,8 +223,7 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 	case Compare:
 		c.comparer.force()
 	case Rules:
-		c.cfg.Delay, c.brake.rule = ev.Delay, ev.Brake
-		c.rulesChanged()
+		c.rulesChanged(ev)
 	case Release:
 		c.brake.release(fx)
 	case PinBrake:

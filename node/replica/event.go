@@ -81,8 +81,9 @@ type (
 	}
 	// Rules: the ignore rules, the delay or the brake's rule have changed.
 	Rules struct {
-		Delay time.Duration
-		Brake BrakeRule
+		Ignored func(p signature.Path, folder bool) bool // nil: as before
+		Delay   time.Duration
+		Brake   BrakeRule
 	}
 	// Release: an operator lets the braked deletions through.
 	Release struct{}

@@ -11,11 +11,17 @@ func (c *Core) ignored(r signature.Record) bool { return c.applier.isUsed(r.Path
 
 // excluded reports whether the rules ignore a path.
 func (c *Core) excluded(r signature.Record) bool {
-	folder := c.live[r.Path] > 0 || r.OnDisk.Type == signature.Folder
-	for _, v := range r.Versions {
-		folder = folder || v.Sig.Type == signature.Folder
-	}
-	return c.cfg.Ignored(r.Path, folder)
+	return c.cfg.Ignored(r.Path, c.live[r.Path] > 0 || r.OnDisk.Type == signature.Folder || hasFolderVersion(r))
+}
+
+func hasFolderVersion(r signature.Record) bool {
+	return slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Sig.Type == signature.Folder })
+}
+
+// needsFolder reports whether a record counts in Core.live. A path that is ignored keeps the versions that it
+// had, and nobody deletes those. They must not bring a deleted folder back.
+func (c *Core) needsFolder(r signature.Record) bool {
+	return isLive(r) && !c.cfg.Ignored(r.Path, hasFolderVersion(r))
 }
 
 // skipsInspection reports whether a path is surely ignored. Patterns may match folders only, so a
@@ -40,13 +46,19 @@ func (c *Core) hideIgnored(p signature.Path, found signature.Inspection) signatu
 }
 
 // rulesChanged reviews every path under the new rules, and scans the tree.
-func (c *Core) rulesChanged() {
+func (c *Core) rulesChanged(ev Rules) {
+	if c.cfg.Delay, c.brake.rule = ev.Delay, ev.Brake; ev.Ignored != nil {
+		c.cfg.Ignored = ev.Ignored
+	}
+	defer c.pending.inBulk()()
 	var paths []signature.Path
+	clear(c.live)
 	c.ix.Ascend("", func(r signature.Record) bool {
-		paths = append(paths, r.Path)
+		if paths = append(paths, r.Path); c.needsFolder(r) {
+			c.liveUp(r.Path)
+		}
 		return true
 	})
-	defer c.pending.inBulk()()
 	for _, p := range paths {
 		c.markIgnored(p)
 		c.pending.review(p)
@@ -73,28 +85,6 @@ func appliedAndPresent(r signature.Record) bool {
 const ignoredCTime = -1
 
 func wasIgnored(r signature.Record) bool { return appliedAndPresent(r) && r.Stat.CTime == ignoredCTime }
-
-// deleteExcluded ends the versions that ignored paths still have in a folder whose deletion is being recorded. They would
-// bring the folder back. This node need not have had their contents, so whoever has one keeps it.
-func (rc *recorder) deleteExcluded(folder signature.Path, fx *Effects) {
-	if rc.live[folder] == 0 {
-		return
-	}
-	var paths []signature.Path
-	rc.ix.Children(folder, func(r signature.Record) bool {
-		if rc.excluded(r) {
-			paths = append(append(paths, r.Path), rc.pathsBeneath(r.Path, isLive)...)
-		}
-		return true
-	})
-	for _, p := range slices.Backward(paths) {
-		if r := rc.get(p); isLive(r) && rc.mayOverride(p) {
-			v := signature.Version{Sig: vacancy.Sig, Stamp: r.Versions[0].Stamp + stampStep, Case: signature.Overriding}
-			keepFormerFolder(&v.Sig, r.Versions)
-			rc.override(r, v, nil, !r.OnDisk.Exists(), fx)
-		}
-	}
-}
 
 // restoreIgnored handles a path that was deleted here while it was ignored: it is applied again,
 // with everything beneath it.

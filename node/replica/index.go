@@ -36,7 +36,7 @@ func (c *Core) loadIndex() {
 	c.ix.Ascend("", func(r signature.Record) bool {
 		c.stats.changed(&signature.Record{}, &r)
 		c.countFirstMerge(signature.Record{}, r)
-		if isLive(r) {
+		if c.needsFolder(r) {
 			c.liveUp(r.Path)
 		}
 		c.links.regroup(signature.Record{}, r)
@@ -64,7 +64,7 @@ func (c *Core) get(p signature.Path) signature.Record {
 // put writes a record and updates everything that is derived from it.
 func (c *Core) put(r signature.Record) {
 	old := c.get(r.Path)
-	was, is := isLive(old), isLive(r)
+	was, is := c.needsFolder(old), c.needsFolder(r)
 	if len(r.Versions) == 0 && r.Applied.Form != signature.Local && !r.OnDisk.Exists() {
 		r.Applied, r.OnDisk, r.Stat = signature.Applied{}, signature.Signature{}, signature.Stat{} // removes the record
 	}
@@ -115,7 +115,7 @@ func (c *Core) liveUp(p signature.Path) {
 			return
 		}
 		c.pending.review(parent) // the folder is implied from here on
-		if isLive(c.get(parent)) {
+		if c.needsFolder(c.get(parent)) {
 			return
 		}
 		p = parent
@@ -135,7 +135,7 @@ func (c *Core) liveDown(p signature.Path) {
 			return
 		}
 		c.pending.review(parent)
-		if r := c.get(parent); isLive(r) {
+		if c.needsFolder(c.get(parent)) {
 			return
 		}
 		p = parent

@@ -33,9 +33,6 @@ func (rc *recorder) record(now time.Time, at int64, r signature.Record, found si
 	if !rc.mayRecord(r, found, fx) || rc.conflicts.followOriginal(at, r, found, fx) {
 		return
 	}
-	if r.OnDisk.Type == signature.Folder && found.Sig.Type != signature.Folder {
-		rc.deleteExcluded(r.Path, fx)
-	}
 	recorded, behind := rc.sigToRecord(r, found, sig, fx)
 	rc.countChange(r, found, sig, recorded)
 	v := signature.Version{Sig: recorded, Stamp: rc.echo.stampAboveOurs(r, stampOf(r, recorded, at))}

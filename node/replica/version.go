@@ -27,8 +27,8 @@ func (c *Core) newChangeDot(p signature.Path, fx *Effects) signature.Dot {
 }
 
 // override makes v a version of r although nothing changed on the disk: to undo a deletion, give up
-// a missing content, refuse an old copy or delete an ignored path with its folder. It replaces all versions
-// but siblings. onDisk says that the disk has v already.
+// a missing content or refuse an old copy. It replaces all versions but siblings. onDisk says that
+// the disk has v already.
 func (c *Core) override(r signature.Record, v signature.Version, siblings []signature.Version, onDisk bool, fx *Effects) {
 	v.Dot = c.newChangeDot(r.Path, fx)
 	r.Versions = append([]signature.Version{v}, siblings...)

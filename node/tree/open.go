@@ -88,7 +88,7 @@ func (t *Tree) openIndex() error {
 	}
 	t.core = replica.New(replica.Config{
 		Self: t.actor, ReceiveOnly: t.Config().ReceiveOnly, Delay: time.Duration(t.Config().Delay),
-		Ignored: t.Ignored, Unit: unitOf, Brake: BrakeRule(t.Config()), Leased: t.Config().Lease,
+		Ignored: t.Config().Rules.Ignored, Unit: unitOf, Brake: BrakeRule(t.Config()), Leased: t.Config().Lease,
 	}, t.index, replica.Start{
 		Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
 		Members: t.members(meta.Peers), Others: t.others(), Removed: t.removed(),

@@ -58,22 +58,40 @@ func TestFolderGoesWithWhatIsIgnoredByNow_I1_I2_I4(t *testing.T) {
 
 	inTree(t, a, `rm -r deleted replaced; echo new >replaced; mv renamed new`)
 	inTree(t, newcomer, `rm -r elsewhere`)
-	expect := func() {
-		t.Helper()
+	for restarted := range 2 {
 		c.WaitAtRest(wait)
 		for _, n := range c.Nodes {
 			if got := inTree(t, n, `ls -F`); got != "after\nnew/\nreplaced\n" {
-				t.Errorf("%s has %q", n.Name, got)
+				t.Errorf("after %d restarts %s has %q", restarted, n.Name, got)
 			}
 		}
+		a.Stop()
+		a.Start()
+		c.WaitConnected(wait)
 	}
-	expect()
 	for _, f := range folders {
 		keeps(t, c, b, f+"\n")
 	}
-	for _, n := range c.Nodes {
-		reload(t, c, n, "clsync.toml", func(s string) string { return strings.TrimSuffix(s, rule) })
-	}
+}
+
+// A node that ignores more than the others cannot take that from them.
+func TestIgnoredOnOneNodeStaysOnTheOthers_I2(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	inTree(t, b, `mkdir -p site/video; echo film >site/video/f; echo >site/page`)
 	c.WaitIdentical(wait)
-	expect()
+	const rule = "ignore = [\"video\"]\n"
+	reload(t, c, a, "clsync.toml", func(s string) string { return s + rule })
+	c.WaitAtRest(wait)
+	inTree(t, a, `rm -r site`)
+	c.WaitAtRest(wait)
+	if got := inTree(t, b, `find site -type f`); got != "site/video/f\n" {
+		t.Errorf("b has %q", got)
+	}
+	reload(t, c, a, "clsync.toml", func(s string) string { return strings.TrimSuffix(s, rule) })
+	c.WaitIdentical(wait)
+	if got := read(t, a.Path("site/video/f")); got != "film\n" {
+		t.Errorf("a has %q", got)
+	}
 }

@@ -24,16 +24,16 @@ func TestRandomTreeSettings_I1_I4(t *testing.T) {
 	eachOperatorSeed(t, func(t *testing.T, seed uint64) {
 		options := cluster.Options{Nodes: 2 + int(seed%2), TreeConfig: "brake_percent = 100\n"}
 		r := &recovery{Cluster: connected(t, options), t: t, rnd: rand.New(rand.NewPCG(seed, 0))}
-		steps := []func(n, other *cluster.Node){r.backupNode, r.ignoreOnOne}
-		if r.plain = seed/2%2 == 0; r.plain { // a change through an ignored link waits for the scan
-			steps = []func(n, other *cluster.Node){r.backupNode, r.ignoreOnAll}
-		}
+		r.plain = seed/2%2 == 0 // a change through an ignored link would wait for the scan
 		r.work(r.Nodes[0], 40)
 		r.expect()
-		for range 5 {
+		for range 4 {
 			order := r.rnd.Perm(len(r.Nodes))
-			pick(r.rnd, steps)(r.Nodes[order[0]], r.Nodes[order[1]])
+			pick(r.rnd, []func(n, other *cluster.Node){r.backupNode, r.ignoreOnOne})(r.Nodes[order[0]], r.Nodes[order[1]])
 			r.expect()
+		}
+		if r.plain {
+			r.ignoreOnAll()
 		}
 	})
 }
@@ -56,15 +56,6 @@ func (r *recovery) set(n *cluster.Node, line string, restart bool) (undo func())
 	return func() { use(was) }
 }
 
-// merged takes whatever the nodes agree on for the users' tree.
-func (r *recovery) merged() {
-	r.WaitConnected(wait)
-	r.WaitAtRest(wait)
-	r.WaitDecided(wait)
-	r.WaitIdentical(wait)
-	r.remember(r.Nodes[0])
-}
-
 func (r *recovery) pattern() (line string, compiled *rules.Rules) {
 	pattern := pick(r.rnd, []string{"q", "/p", "/*/*", "[rs]"})
 	compiled, err := rules.Compile([]string{pattern}, nil)
@@ -82,7 +73,7 @@ func (r *recovery) ignoreOnOne(n, other *cluster.Node) {
 }
 
 // ignoreOnAll expects what is not ignored to be as the users have left it. Ignored names change the times of their folders.
-func (r *recovery) ignoreOnAll(_, _ *cluster.Node) {
+func (r *recovery) ignoreOnAll() {
 	line, compiled := r.pattern()
 	replicated := func(all compare.Tree) compare.Tree {
 		maps.DeleteFunc(all, func(p string, e *compare.Entry) bool {
@@ -93,24 +84,23 @@ func (r *recovery) ignoreOnAll(_, _ *cluster.Node) {
 		})
 		return all
 	}
-	var undos []func()
 	for _, n := range r.Nodes {
-		undos = append(undos, r.set(n, line, r.rnd.IntN(5) == 0))
+		r.set(n, line, r.rnd.IntN(5) == 0)
 	}
 	r.WaitConnected(wait)
 	r.WaitAtRest(wait)
-	r.work(pick(r.rnd, r.Nodes), 30)
-	r.WaitAtRest(wait)
-	r.WaitDecided(wait)
-	for _, n := range r.Nodes {
-		if ds := compare.Diff(replicated(r.want), replicated(r.scan(n))); len(ds) > 0 {
-			r.t.Fatalf("the users' tree, and that of %s: %v", n.Name, ds)
+	for range 5 {
+		if r.work(pick(r.rnd, r.Nodes), 20); r.rnd.IntN(3) == 0 {
+			r.kill(pick(r.rnd, r.Nodes))
+		}
+		r.WaitConnected(wait)
+		r.WaitAtRest(wait)
+		for _, n := range r.Nodes {
+			if ds := compare.Diff(replicated(r.want), replicated(r.scan(n))); len(ds) > 0 {
+				r.t.Fatalf("the users' tree, and that of %s: %v", n.Name, ds)
+			}
 		}
 	}
-	for _, undo := range undos {
-		undo()
-	}
-	r.merged()
 }
 
 // backupNode has users work on a receive-only node too, which is then promoted.
@@ -146,7 +136,10 @@ func (r *recovery) backupNode(n, other *cluster.Node) {
 		}
 	}
 	promote()
-	r.merged()
+	r.WaitConnected(wait)
+	r.WaitAtRest(wait)
+	r.WaitDecided(wait)
+	r.remember(n) // the nodes need only agree
 }
 
 // sums has a path for each content beneath these folders, except the empty one.
