@@ -118,7 +118,11 @@ func (ap *applier) failed(now time.Time, res ApplyResult) {
 		ap.pending.clearRetry(p)
 	case Changed:
 		ap.inspector.markDirtyNow(p)
-		ap.pending.setRetry(now, p, Changed, "changed here meanwhile", res.Err, 50*time.Millisecond)
+		why, err := "changed here meanwhile", res.Err
+		if found := res.Found.Sig; found.Exists() && ap.cfg.Ignored(p, found.Type == signature.Folder) { // a pattern for folders lets other types pass
+			why, err = "an ignored "+found.Type.String()+" of that name is in the way; move it away", nil
+		}
+		ap.pending.setRetry(now, p, Changed, why, err, 50*time.Millisecond)
 	case NoSource:
 		ap.pending.mustFetch(p)
 		if t.Name != "" {

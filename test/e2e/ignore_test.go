@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -94,4 +95,21 @@ func TestIgnoredOnOneNodeStaysOnTheOthers_I2(t *testing.T) {
 	if got := read(t, a.Path("site/video/f")); got != "film\n" {
 		t.Errorf("a has %q", got)
 	}
+}
+
+// A pattern for folders lets a symlink of that name pass, and the peer has such a folder.
+func TestIgnoredFolderIsInTheWay_I2(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{TreeConfig: "ignore = [\"cache/\"]\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	inTree(t, b, `mkdir cache; echo own >cache/x`)
+	inTree(t, a, `ln -s /var/cache cache`)
+	c.Until("status says why", wait, func() string {
+		if got := fmt.Sprint(b.TreeStatus().Blocked); !strings.Contains(got, "an ignored folder of that name is in the way") {
+			return got
+		}
+		return ""
+	})
+	inTree(t, b, `grep own cache/x; rm -r cache`)
+	c.WaitIdentical(wait)
 }
