@@ -61,8 +61,11 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 	u.verdict.Branch, u.swap, u.why = u.branch, false, ""
 	us.voidInspections(u)
 	u.split = signature.Split{}
-	clear(u.divergences)
-	if t, held := us.heldTerm(u.name); held {
+	t, goesOn := us.heldTerm(u.name)
+	if !goesOn && us.hadLatestTerm(u) { // a node that is cut off may have decided for an earlier one; see laterTerms
+		t, goesOn = term{epoch: u.verdict.Epoch}, true
+	}
+	if clear(u.divergences); goesOn {
 		us.beginTerm(u.name, t, fx)
 	}
 	us.links.relink(u.name)

@@ -135,6 +135,16 @@ func (us *unitSet) begun(name string, epoch uint64) bool {
 	return false
 }
 
+// hadLatestTerm reports whether this node has a divergence of the verdict's epoch that is not alone.
+func (us *unitSet) hadLatestTerm(u *splitUnit) bool {
+	for k, m := range u.divergences {
+		if k.actor.Node == us.cfg.Self.Node && m.epoch > 0 && m.epoch == u.verdict.Epoch && !m.isAlone() {
+			return true
+		}
+	}
+	return false
+}
+
 // Overtaken reports whether an undecided split has a party with a later term than any of ours. That
 // term began without something known here, even if it changed nothing. Terms of heir do not count:
 // we handed the unit over to it with all that we had.

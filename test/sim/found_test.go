@@ -50,6 +50,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"a symlink passes the old name during a crash":    run{among: allFaults, renames: true}.draw(26438),
 		"a rename outlasts the write before it":           run{among: allFaults, shuffles: true}.draw(582586),
 		"an empty holder restarts and cedes":              run{leases: true, neighbour: true}.draw(583541),
+		"two former holders each decide for themselves":   drawLeases(621182),
 		"both names of an interrupted rename are reused":  run{among: allFaults, renames: true, shuffles: true, outruns: true}.draw(1775),
 	} {
 		for _, h.eager = range []bool{true, false} {
