@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature/clock"
 )
 
 // ErrRuns is why a second daemon does not start.
@@ -92,7 +94,7 @@ func Free(socket string) error {
 func awaitClose(socket string) {
 	if c, err := net.DialTimeout("unix", socket, time.Second); err == nil {
 		defer c.Close()
-		if c.SetReadDeadline(time.Now().Add(time.Second)) == nil {
+		if c.SetReadDeadline(clock.Now().Add(time.Second)) == nil {
 			_, _ = c.Read(make([]byte, 1)) // a daemon sends nothing unasked, so this ends with the socket or the deadline
 		}
 	}
