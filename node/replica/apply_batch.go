@@ -51,7 +51,7 @@ func (b *batch) folder(p signature.Path) bool {
 }
 
 // awaitsChildren reports whether p will still have children that the index knows. If one that is in
-// the way is shelved, p is parked until a child leaves the shelf.
+// the way is shelved, p is parked until a child leaves the shelf. If only leftovers are, they are noted for displace.
 func (b *batch) awaitsChildren(p signature.Path) bool {
 	full := false
 	var leftovers []signature.Path

@@ -87,7 +87,7 @@ func TestBackupNodeLetsFoldersGo_I1_I2(t *testing.T) {
 // A backup node finds its own changes only after it has heard of later ones. Those must land all the same.
 func TestBackupNodeCatchesUp_I1_I2(t *testing.T) {
 	t.Parallel()
-	c, a, b := withBackupNode(t, "delay = \"1h\"\n")
+	c, a, b := withBackupNode(t, "delay = \"1h\"\n") // so that it finds them only when it applies
 	reload(t, c, a, "clsync.toml", func(s string) string { return strings.Replace(s, "1h", "0s", 1) })
 	inTree(t, a, `for f in edited deleted outlived; do echo 1 >$f; done`)
 	c.WaitIdentical(wait)

@@ -149,7 +149,7 @@ func TestRestartDuringAJoin_I9(t *testing.T) {
 	peer := o.standby()
 	n := o.loseIndex("c1/last")
 	o.down(peer)
-	time.Sleep(32 * time.Second) // a watermark from now would be too late for the run
+	time.Sleep(32 * time.Second) // longer than markSlack and a point; no stepped clock changes the mtime of the watermark
 	n.Start()
 	n.Stop()
 	n.Start()

@@ -58,7 +58,7 @@ func TestStrayFileGoesWithItsFolder_I2_I9(t *testing.T) {
 	inTree(t, a, `mkdir -p c1/d/e`)
 	l.WaitIdentical(wait)
 	l.claim(a)
-	time.Sleep(answerLasts)
+	time.Sleep(answerLasts) // or b might still take the unit for free, and send the file
 	write(t, b.Path("c1/d/e/stray"), "stray")
 	reportsLocal(l.Cluster, b, 1)
 	inTree(t, a, `rm -r c1/d; echo file >c1/d`)
