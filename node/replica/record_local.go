@@ -72,6 +72,18 @@ func (rc *recorder) keepLocal(r signature.Record, found signature.Inspection, fx
 	fx.Save = true
 }
 
+// giveUpLocal makes the paths of a unit pending at which a change was kept over the winning version. A swap replaces those
+// too, and nobody would fetch their contents otherwise.
+func (rc *recorder) giveUpLocal(unit string, fx *Effects) {
+	for _, p := range slices.Sorted(maps.Keys(rc.pending.local)) {
+		if r := rc.get(p); rc.inUnit(p, unit) && !r.Applied.Version.Dot.IsZero() {
+			r.Applied = signature.Applied{Form: signature.Local}
+			rc.put(r)
+			fx.Save = true
+		}
+	}
+}
+
 // cannotBeUndone reports whether a change has destroyed the only copy of the winning version's content. If it were kept
 // local, it would never replace that version, and all nodes would wait for the content for ever.
 func (rc *recorder) cannotBeUndone(r signature.Record, found signature.Inspection) bool {

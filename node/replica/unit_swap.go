@@ -87,6 +87,7 @@ func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wake
 		us.endSwap(u, fx)
 		return
 	}
+	us.recorder.giveUpLocal(u.name, fx)
 	follows := us.points.all[u.name]
 	if follows.swapsByPoint() && (follows.paused || !us.points.indexAtPoint(follows)) {
 		return // a consistent copy is replaced only by a consistent one

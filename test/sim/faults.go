@@ -170,7 +170,9 @@ func (s *sim) fault(kind moveKind, n *simNode, rng *rand.Rand) {
 		n.full, n.wasFull = !n.full, true
 		s.say("n%d full %v", n.id, n.full)
 	case mirrorMove:
-		s.mirror(n, rng)
+		if !n.receiveOnly || n.strays {
+			s.mirror(n, rng)
+		}
 	case unservedMove:
 		n.unserved = !n.unserved
 		s.say("n%d serves nothing: %v", n.id, n.unserved)

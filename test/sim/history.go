@@ -61,6 +61,7 @@ type history struct {
 	outruns   bool // see withOutruns
 	neighbour bool // see withNeighbour
 	full      bool // see withFullDisks
+	backup    bool // see withBackup
 	seed      uint64
 	nodes     int
 	faults    fault
@@ -148,6 +149,7 @@ func play(h history, trace *strings.Builder) (s *sim) {
 	}
 	s.rng = rng
 	s.settle(rng)
+	s.promote(rng)
 	s.bringCopy(rng)
 	return s
 }

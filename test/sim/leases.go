@@ -287,6 +287,9 @@ func (n *tenant) admitHere(tasks []replica.ApplyTask) (open []replica.ApplyTask,
 // mayUse tells whether users of a node change a path: in the unit, what runs there does, and
 // leaves its folder where it is.
 func (s *sim) mayUse(n *simNode, p signature.Path) bool {
+	if n.receiveOnly {
+		return n.strays
+	}
 	t := n.tenantAt(p)
 	return !s.leases.is || t == nil || (t.lease.runs || s.leases.beside) && !t.lease.frozen && p != t.unit.folder()
 }

@@ -147,7 +147,7 @@ func (s *sim) deliver(from, to int, rng *rand.Rand) {
 	case headMessage:
 		if !l.open[mine] {
 			l.open[mine] = true
-			n.step(replica.PeerUp{ID: id, Known: m.known, Applied: m.applied, Digest: m.digest, Incarnation: s.nodes[from].actor.Incarnation}, rng)
+			n.step(replica.PeerUp{ID: id, Known: m.known, Applied: m.applied, Digest: m.digest, ReceiveOnly: s.nodes[from].receiveOnly, Incarnation: s.nodes[from].actor.Incarnation}, rng)
 		} else {
 			n.step(replica.HeadIn{ID: id, Known: m.known, Applied: m.applied, Digest: m.digest}, rng)
 		}

@@ -54,7 +54,7 @@ func (s *sim) resting() bool {
 	for _, n := range s.nodes {
 		st := n.core.State()
 		a := s.nodes[0].core
-		gone := st.Conflicts+st.Pending > 0 && n.core.Digest() == a.Digest() && n.core.Known().Equal(a.Known())
+		gone := (st.Conflicts+st.Pending > 0 || n.receiveOnly) && n.core.Digest() == a.Digest() && n.core.Known().Equal(a.Known())
 		st.Conflicts, st.Fetching, st.Local, st.Pending, st.Stuck, st.PendingBytes = 0, 0, 0, 0, 0, 0
 		if st != (replica.State{}) || len(n.inbox)+len(n.inspections)+len(n.jobs)+len(n.hints)+len(n.serve) > 0 || slices.ContainsFunc(n.scans, scan.running) {
 			return false
@@ -144,6 +144,10 @@ func (s *sim) judge() {
 			s.fail("landed: node %d knows %v and landed %v", n.id, n.core.Known(), n.core.Applied())
 		}
 		keeps := max(a.disk.coarse, n.disk.coarse)
+		if n.receiveOnly {
+			s.judgeBackup(n, a)
+			continue
+		}
 		if x, y := a.disk.replicated(keeps), n.disk.replicated(keeps); x != y {
 			s.fail("diverged: node 0\n%snode %d\n%s%s", x, n.id, y, s.records())
 		}
@@ -165,18 +169,26 @@ func (s *sim) judge() {
 func (d *fakeDisk) replicated(keeps int64) string {
 	var b strings.Builder
 	for _, p := range d.all() {
-		n := d.names[p]
-		mode := n.mode
-		if n.kind == signature.Symlink {
-			mode = 0
-		}
-		fmt.Fprintf(&b, "%s %s %o %d %q", p, n.kind, mode, n.mtime/keeps, n.content)
-		if n.kind != signature.Folder {
+		b.WriteString(d.shown(p, keeps))
+		if n := d.names[p]; n.kind != signature.Folder {
 			fmt.Fprint(&b, d.links(n))
 		}
 		b.WriteByte('\n')
 	}
 	return b.String()
+}
+
+// shown is what is at a path, apart from its hard links.
+func (d *fakeDisk) shown(p signature.Path, keeps int64) string {
+	n := d.names[p]
+	if n == nil {
+		return "no " + string(p)
+	}
+	mode := n.mode
+	if n.kind == signature.Symlink {
+		mode = 0
+	}
+	return fmt.Sprintf("%s %s %o %d %q", p, n.kind, mode, n.mtime/keeps, n.content)
 }
 
 // judgeLinks: names are linked if, and only if, their records say so.

@@ -14,7 +14,9 @@ import (
 // has been made of that yet.
 func (s *sim) oust(n *simNode, p signature.Path, content string) {
 	s.replaced[pair{p, content}] = true
-	n.ousted[p] = append(n.ousted[p], content)
+	if !n.receiveOnly { // its changes replace nothing elsewhere, even once it is promoted
+		n.ousted[p] = append(n.ousted[p], content)
+	}
 }
 
 // put notes that a user has put a content at a path.

@@ -25,6 +25,7 @@ var (
 	simOutruns   = flag.Bool("sim.outruns", false, "with files that change while they are served")
 	simNeighbour = flag.Bool("sim.neighbour", false, "with a second unit beside that of -sim.units, -sim.leases or -sim.beside")
 	simFull      = flag.Bool("sim.full", false, "with disks that fill up, for -sim.leases")
+	simBackup    = flag.Bool("sim.backup", false, "with a receive-only node")
 	simAll       = flag.Bool("sim.all", false, "do not stop at the first failure")
 	simTrace     = flag.Bool("sim.trace", false, "print what failed step by step")
 )
@@ -74,6 +75,9 @@ func report(t *testing.T, h history, among fault) {
 	if h.full {
 		which += " -sim.full"
 	}
+	if h.backup {
+		which += " -sim.backup"
+	}
 	// The seed comes last, since a log may show only the end.
 	t.Errorf("shrunk to %s\n%s%s\nseed %d: %s\nreplay: go test ./test/sim -run TestSimOne -sim.seed=%d %s -sim.trace",
 		small, text, s.failure, h.seed, kindOf(s.failure), h.seed, which)
@@ -108,7 +112,7 @@ func chosenFaults(t *testing.T) fault {
 // chosenRun has the kind of histories that the flags name.
 func chosenRun(t *testing.T) run {
 	t.Helper()
-	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour, full: *simFull}
+	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour, full: *simFull, backup: *simBackup}
 }
 
 // A run is a number of histories, played on all cores.
@@ -123,6 +127,7 @@ type run struct {
 	outruns     bool                            // see withOutruns
 	neighbour   bool                            // see withNeighbour
 	full        bool                            // see withFullDisks
+	backup      bool                            // see withBackup
 	until       time.Time                       // zero: until all are played
 	all         bool                            // do not stop at the first that fails
 	failed      func(h history, failure string) // if not nil, hears of each at once
@@ -149,6 +154,7 @@ func (r run) draw(seed uint64) history {
 		{r.shuffles, withShuffles},
 		{r.outruns, withOutruns},
 		{r.renames, withRenames},
+		{r.backup, withBackup},
 	} {
 		if addition.wanted {
 			h = addition.add(h)

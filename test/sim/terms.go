@@ -97,11 +97,11 @@ func (s *sim) judgeTerms(u *simUnit) {
 	if !s.leases.is || t.epoch == 0 || t.alone || s.leases.beside {
 		return
 	}
-	if s.mayCede(t) {
+	if s.mayCede(t) || slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.strays && !n.receiveOnly }) { // a promoted node sends its changes
 		return
 	}
 	for _, n := range u.tenants {
-		if !u.isLatest(n.unitContents()) {
+		if !n.strays && !u.isLatest(n.unitContents()) {
 			s.fail("term: node %d shows %v, and node %d had %v in the latest, of epoch %d\n%s", n.id, n.unitContents(), t.holder, u.latest(), t.epoch, s.records())
 		}
 	}
@@ -185,7 +185,7 @@ func (s *sim) anyWasFull() bool {
 // lease lets an operator have a node take the unit, let it go or hand it over.
 func (s *sim) lease(kind moveKind, n *tenant, o int) {
 	switch h := &n.lease; {
-	case n.down || h.busy:
+	case n.down || h.busy || n.receiveOnly:
 	case kind == claimMove:
 		n.say("shall run the unit")
 		n.operate(func(wait waiter) {
@@ -195,7 +195,7 @@ func (s *sim) lease(kind moveKind, n *tenant, o int) {
 		})
 	case kind == yieldMove && h.runs && !h.losing:
 		n.operate(n.stopAll)
-	case kind == handMove && o != n.id:
+	case kind == handMove && o != n.id && !s.nodes[o].receiveOnly:
 		n.operate(func(wait waiter) { n.handOver(wait, n.unit.tenants[o]) })
 	}
 }

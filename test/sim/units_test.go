@@ -21,6 +21,12 @@ func TestSimLeases_I8_I9(t *testing.T) {
 	must(t, run{from: 1, count: 300, leases: true, full: true})
 }
 
+func TestSimBackup_I1_I2_I9(t *testing.T) {
+	must(t, run{from: 1, count: 150, among: clean, backup: true})
+	must(t, run{from: 301, count: 250, units: true, backup: true})
+	must(t, run{from: 1, count: 100, leases: true, backup: true})
+}
+
 // TestSimNeighbours plays such histories with two units.
 func TestSimNeighbours_I8_I9(t *testing.T) {
 	must(t, run{from: 1, count: 200, units: true, neighbour: true})

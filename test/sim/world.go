@@ -137,6 +137,9 @@ func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 			n.disk.sync()
 			n.disk.lazy = true
 		}
+		if h.backup && i == backupNode {
+			n.receiveOnly, n.strays = true, h.seed%3 > 0
+		}
 		n.start()
 	}
 	s.join()
