@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -56,8 +57,19 @@ func (us *unitSet) noteDivergence(p signature.Path, seq uint64) {
 	}
 	for id := range us.peers.unreachable {
 		u := us.ensure(name)
-		u.diverge(divergenceKey{us.cfg.Self, id}, divergence{seq: seq, announced: seq, epoch: u.latestTerm()})
+		u.diverge(divergenceKey{us.cfg.Self, id}, divergence{seq: seq, announced: seq, epoch: us.epochWithoutTerm(u)})
 	}
+}
+
+// epochWithoutTerm is the epoch of a change that is made here while the unit is not held here: the latest. But a former holder
+// lacks what later terms did while its split from them is undecided. It keeps its own epoch, or it would tie with them.
+func (us *unitSet) epochWithoutTerm(u *splitUnit) (epoch uint64) {
+	for k, m := range u.divergences {
+		if k.actor == us.cfg.Self && u.undecided() {
+			epoch = max(epoch, m.epoch)
+		}
+	}
+	return cmp.Or(epoch, u.latestTerm())
 }
 
 // divergeFromAll notes a divergence from every other member.
@@ -135,7 +147,7 @@ func (us *unitSet) divergeSince(id signature.NodeID, k signature.VersionVector, 
 		if us.noRoomFor(name) || us.ensure(name).divergences[key].seq >= seq {
 			continue
 		}
-		us.ensure(name).diverge(key, divergence{seq: seq, announced: us.newDot(fx).Seq, epoch: us.ensure(name).latestTerm()})
+		us.ensure(name).diverge(key, divergence{seq: seq, announced: us.newDot(fx).Seq, epoch: us.epochWithoutTerm(us.ensure(name))})
 	}
 }
 

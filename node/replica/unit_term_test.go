@@ -576,3 +576,21 @@ func TestRemovedNodeIsNoSide_I8(t *testing.T) {
 		}
 	}
 }
+
+// A change on a former holder, after all have let go, does not make its old variant a part of the later term.
+func TestFormerHolderKeepsItsEpoch_I9(t *testing.T) {
+	b := inTerm(t, 5)
+	b.step(Unreachable{IDs: []signature.NodeID{{9}}})
+	b.step(Authorities{Unit: "c1", Is: Author})
+	b.step(lateOf(b, 7, 0))
+	made := b.Counters().VersionsMade
+	b.put("c1/touched", file("touched", 0o644), 5, 1)
+	b.step(Hinted{Paths: []signature.Path{"c1/touched"}})
+	if b.Counters().VersionsMade == made {
+		t.Fatal("the change was not recorded before the verdict")
+	}
+	b.wait(2 * time.Second)
+	if ds := b.Decisions("c1"); len(ds) != 1 || ds[0].Winner != other.Node {
+		t.Errorf("decided: %+v", ds)
+	}
+}
