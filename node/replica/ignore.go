@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/clsync/clsync/signature"
@@ -63,7 +64,20 @@ func (c *Core) rulesChanged(ev Rules) {
 		c.markIgnored(p)
 		c.pending.review(p)
 	}
+	c.unmarked = slices.Concat(slices.Sorted(maps.Keys(c.inspector.running)), slices.Sorted(maps.Keys(c.applier.active)))
+	c.recorder.reviewDue = true
 	c.inspector.scan("")
+}
+
+// markLate marks the paths that were being inspected or applied when the rules changed, once that has ended.
+func (c *Core) markLate() {
+	c.unmarked = slices.DeleteFunc(c.unmarked, func(p signature.Path) bool {
+		ended := c.inspector.running[p] == 0 && !c.applier.active[p]
+		if ended {
+			c.markIgnored(p)
+		}
+		return ended
+	})
 }
 
 // markIgnored notes in the record of an ignored path that it is ignored. If it is replicated again

@@ -144,3 +144,60 @@ func TestNoLongerIgnored_I2(t *testing.T) {
 		}
 	}
 }
+
+// ignoring are the rules that ignore these paths.
+func ignoring(paths ...signature.Path) Rules {
+	return Rules{Ignored: func(p signature.Path, _ bool) bool { return slices.Contains(paths, p) }}
+}
+
+// An ignored name may have become anything. A link to it would fail for ever, since it is never inspected.
+func TestNoLinkToAnIgnoredName_I1(t *testing.T) {
+	for _, crowd := range []int{defaultCrowd, 2} {
+		for ignored, other := range map[signature.Path]signature.Path{"a": "b", "b": "a"} {
+			b, group := linkedPair(t)
+			b.cfg.Crowd = crowd
+			b.step(ignoring(ignored))
+			b.receive(3, map[signature.Path]signature.Version{"c": grouped(3, file("one", 0o644), group)})
+			b.wait(time.Second)
+			if len(b.apply) != 1 || b.apply[0].Source != FromLink || b.apply[0].Name != other {
+				t.Errorf("%s is ignored, crowds from %d: %+v", ignored, crowd, b.apply)
+			}
+		}
+	}
+}
+
+// No inspection ends the journal entry of an ignored path, and other names of its inode and renames would wait for that.
+func TestIgnoredAfterAnInterruptedApply_I1(t *testing.T) {
+	b := newBench(t)
+	b.receive(1, map[signature.Path]signature.Version{"a": othersVersion(1, folder())})
+	b.wait(time.Second)
+	if len(b.ledger) != 1 {
+		t.Fatalf("the journal has %v", b.ledger)
+	}
+	b.Core = New(Config{Self: b.cfg.Self, Ignored: ignoring("a").Ignored}, b.ix, Start{Known: b.Known(), Journal: slices.Collect(maps.Values(b.ledger))})
+	b.wait(time.Second)
+	if len(b.ledger) > 0 || b.echo.unresolved("a") {
+		t.Errorf("the journal still has %v", b.ledger)
+	}
+}
+
+// A file that was made beside the holder is sent by the next holder, also if it was ignored when the lease came.
+func TestLocalChangeIsNoLongerIgnored_I1(t *testing.T) {
+	b := leasedBench(t)
+	b.put("c1", folder(), 1, 2)
+	b.receive(1, map[signature.Path]signature.Version{"c1": othersVersion(1, folder())})
+	b.wait(time.Second)
+	b.did(Done)
+	b.step(Authorities{Unit: "c1", Is: Foreign})
+	b.put("c1/new", file("new", 0o644), 2, 1)
+	b.step(Hinted{Paths: []signature.Path{"c1/new"}})
+	b.wait(2 * time.Second)
+	b.step(ignoring("c1/new"))
+	b.step(TermBegun{Unit: "c1", Epoch: 2})
+	b.wait(2 * time.Second)
+	b.made(0, "while it is ignored")
+	b.step(ignoring())
+	b.step(Hinted{Paths: []signature.Path{"c1/new"}})
+	b.wait(2 * time.Second)
+	b.made(1, "once the pattern is taken back")
+}

@@ -110,7 +110,8 @@ func (li *linkTracker) onInode(p signature.Path, stat signature.Stat, of facet, 
 	li.eachKind(p, crowdKey{inode: inodeOf(stat)}, of, yield)
 }
 
-// mates likewise yields the other paths that must be linked with the target of p.
+// mates likewise yields the other paths that must be linked with the target of p. An ignored one is not among them:
+// it is never inspected, so its record may have nothing to do with the disk. It hides no others of a crowd: ignoredCTime sorts last.
 func (li *linkTracker) mates(p signature.Path, t target, yield func(signature.Record) bool) {
 	group := groupName(t.Version)
 	if li.groups[group].len() == 0 {
@@ -118,7 +119,7 @@ func (li *linkTracker) mates(p signature.Path, t target, yield func(signature.Re
 	}
 	li.eachKind(p, crowdKey{group: group}, facetOf(t.Sig), func(r signature.Record) bool {
 		qt, ok := li.targetOf(r)
-		return !ok || qt.Form != signature.Plain || qt.Sig != t.Sig || yield(r)
+		return !ok || qt.Form != signature.Plain || qt.Sig != t.Sig || li.excluded(r) || yield(r)
 	})
 }
 
@@ -321,6 +322,16 @@ func (li *linkTracker) relink(name string) {
 			li.put(r)
 		}
 	}
+}
+
+// relinkIgnored has a name applied again that is no longer ignored, if mates were applied without it meanwhile. It reports whether so.
+func (li *linkTracker) relinkIgnored(r signature.Record, stat signature.Stat) bool {
+	if r.Stat = stat; !li.mislinked(r) {
+		return false
+	}
+	r.Applied.Version = partlyApplied(r.Applied.Version)
+	li.put(r)
+	return true
 }
 
 // mislinked reports whether a name has its target applied, but not the links that this asks for.

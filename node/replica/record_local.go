@@ -132,7 +132,7 @@ func (rc *recorder) retryLocal(now time.Time, r signature.Record) {
 }
 
 // reviewLocal finds out whether the changes that were kept local may be recorded by now. While the daemon was down, the
-// holder may have let go, or the tree may have ceased to be receive-only or to have leases.
+// holder may have let go, or the tree may have ceased to be receive-only or to have leases. Likewise while they were ignored.
 func (rc *recorder) reviewLocal(now time.Time, fx *Effects) {
 	if !rc.reviewDue {
 		return
@@ -142,7 +142,7 @@ func (rc *recorder) reviewLocal(now time.Time, fx *Effects) {
 		switch unit, is := rc.units.authority(r.Path); {
 		case is == AuthorityUnknown:
 			rc.units.askAuthority(unit, fx)
-		case unit != "": // its holder is known, and setAuthority retries it when that is allowed
+		case is == Foreign: // setAuthority retries it when that ends
 		case r.OnDisk.Type == signature.File && rc.pending.all[r.Path] != nil: // it may be corrupt, and is replaced anyway
 		default:
 			rc.retryLocal(now, r)

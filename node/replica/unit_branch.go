@@ -8,7 +8,7 @@ import (
 )
 
 // startBranch runs on the winner. It makes what the disk has the only versions of the unit, in a
-// new branch. Ignored paths keep their versions.
+// new branch. Ignored paths keep their versions, if the branch has their folder.
 func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 	before := u.whyBlocked()
 	records := slices.Collect(us.recordsOf(u.name))
@@ -27,7 +27,7 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 	for _, r := range records {
 		up, _ := r.Path.Parent()
 		switch {
-		case us.ignored(r) && (up == "" || len(us.get(up).Versions) > 0):
+		case us.ignored(r) && us.mayHaveChildren(up):
 		case !r.OnDisk.Exists():
 			r.Versions = nil
 		case r.Path != unitFolder(u.name) && up != "" && !folderOnDisk(us.get(up)): // it went with its folder, and that change was postponed
@@ -71,6 +71,13 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 	us.links.relink(u.name)
 	us.inspector.scan(unitFolder(u.name))
 	us.noticeBlocked(u, before, fx)
+}
+
+// mayHaveChildren reports whether the new branch has a folder at p, or may have since p is ignored. The versions beneath
+// anything else are the loser's. They would put a folder in its place once they are no longer ignored.
+func (us *unitSet) mayHaveChildren(p signature.Path) bool {
+	r := us.get(p)
+	return p == "" || hasFolderVersion(r) || len(r.Versions) > 0 && (r.OnDisk.Type == signature.Folder || us.ignored(r))
 }
 
 // recordLinks gives new versions to the names of each inode whose links are not those of the applied versions. A link may

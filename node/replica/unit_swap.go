@@ -301,10 +301,22 @@ func (us *unitSet) endSwap(u *splitUnit, fx *Effects) {
 	u.swap, u.why, u.retry, u.rest = false, "", time.Time{}, 0
 	u.lostTerm = false
 	us.voidInspections(u)
+	us.disownIgnored(u.name)
 	fx.Save = true
 	us.noticeBlocked(u, before, fx)
 	us.inspector.scan(unitFolder(u.name)) // changes made meanwhile were not recorded
 	for p := range us.pending.byUnit[u.name] {
 		us.pending.review(p)
+	}
+}
+
+// disownIgnored takes the losing branch's versions from the ignored files of a unit. These have stayed in the tree and are
+// not kept with the losing variant, so they must be kept when they are replicated again and replaced.
+func (us *unitSet) disownIgnored(name string) {
+	for _, r := range slices.Collect(us.recordsOf(name)) {
+		if (us.ignored(r) || wasIgnored(r)) && r.OnDisk.Linkable() && r.Applied.Form == signature.Plain && !hasDot(r.Versions, r.Applied.Version.Dot) {
+			r.Applied = unversioned
+			us.put(r)
+		}
 	}
 }

@@ -22,7 +22,8 @@ type fakeRun struct {
 	between func()                                         // what users do meanwhile
 	stop    int                                            // the power goes after so many tasks; less than 0: never
 	half    bool                                           // and the last one is half done
-	full    bool                                           // nothing new can be made
+	ignored patterns
+	full    bool // nothing new can be made
 
 	touched map[signature.Path]*touchedFolder
 	folders map[signature.Path]int64
@@ -178,10 +179,11 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 		switch {
 		case n.kind != signature.Folder:
 			return replica.Changed, false
-		case len(d.children(t.Path)) > 0:
+		case r.occupied(t.Path):
 			return replica.NotEmpty, false
 		}
 		over := r.touch(t.Path)
+		r.takeIgnored(t.Path)
 		d.remove(t.Path)
 		over()
 		return replica.Done, false
@@ -222,7 +224,7 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 	if n == nil || !r.verify(n, t.Expect, t.Stat) {
 		return replica.Changed, false
 	}
-	if n.kind == signature.Folder && len(d.children(t.Path)) > 0 {
+	if n.kind == signature.Folder && r.occupied(t.Path) {
 		return replica.NotEmpty, false
 	}
 	if d.lacksExchange() && (n.kind == signature.Folder) != (t.Target.Type == signature.Folder) {
@@ -237,11 +239,25 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 	}
 	over := r.touch(t.Path)
 	kept := r.displace(t, n)
+	r.takeIgnored(t.Path)
 	n.ctime = d.stamp()
 	d.put(t.Path, fresh)
 	over()
 	r.applied(t, fresh)
 	return replica.Done, kept
+}
+
+// occupied reports whether a folder has children that are not ignored.
+func (r *fakeRun) occupied(folder signature.Path) bool {
+	return slices.ContainsFunc(r.d.children(folder), func(p signature.Path) bool { return !r.ignored.match(p) })
+}
+
+// takeIgnored moves what is left in a folder that goes into the conflict store.
+func (r *fakeRun) takeIgnored(folder signature.Path) {
+	for _, p := range r.d.beneath(folder) {
+		r.keep(p, r.d.names[p].content)
+		delete(r.d.names, p)
+	}
 }
 
 func (r *fakeRun) applied(t replica.ApplyTask, n *inode) {

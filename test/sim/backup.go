@@ -31,7 +31,7 @@ func (s *sim) judgeBackup(n, other *simNode) {
 	}
 	keeps := max(n.disk.coarse, other.disk.coarse)
 	for _, p := range slices.Concat(n.disk.all(), other.disk.all()) {
-		excused := slices.ContainsFunc(local, func(q signature.Path) bool { return q == p || p.In(q) && !n.disk.folder(q) })
+		excused := s.patterns.match(p) || slices.ContainsFunc(local, func(q signature.Path) bool { return q == p || p.In(q) && !n.disk.folder(q) })
 		if !excused && n.disk.shown(p, keeps) != other.disk.shown(p, keeps) {
 			s.fail("backup: node %d has %s, node %d %s; local are %v\n%s", n.id, n.disk.shown(p, keeps), other.id, other.disk.shown(p, keeps), local, s.records())
 		}

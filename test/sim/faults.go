@@ -231,6 +231,7 @@ func (s *sim) mend(rng *rand.Rand) {
 		}
 		clear(n.blocked)
 		n.clock.thaw(s.now)
+		n.reload(rng)
 		s.restart(n, rng)
 	}
 	for a := range s.nodes {

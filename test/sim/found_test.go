@@ -52,6 +52,12 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"an empty holder restarts and cedes":              run{leases: true, neighbour: true}.draw(583541),
 		"two former holders each decide for themselves":   drawLeases(621182),
 		"both names of an interrupted rename are reused":  run{among: allFaults, renames: true, shuffles: true, outruns: true}.draw(1775),
+		"a mate is applied while a name is ignored":       run{among: clean, patterns: true}.draw(2277),
+		"the loser's ignored file lies beneath a file":    run{units: true, patterns: true}.draw(457),
+		"a local change is ignored as the lease ends":     run{leases: true, patterns: true}.draw(311),
+		"the loser's ignored file is replicated again":    run{leases: true, patterns: true}.draw(12783),
+		"a file is ignored while its swap waits":          run{leases: true, full: true, backup: true, patterns: true}.draw(19165),
+		"a path is ignored while it is in flight":         run{leases: true, full: true, backup: true, patterns: true}.draw(8437),
 	} {
 		for _, h.eager = range []bool{true, false} {
 			if s := play(h, nil); s.failure != "" {

@@ -50,9 +50,10 @@ const (
 	shuffleMove
 	outrunMove
 	twinMove
+	patternMove
 )
 
-var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename", "shuffle", "outrun", "twin"}
+var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename", "shuffle", "outrun", "twin", "pattern"}
 
 type history struct {
 	eager     bool // see replica.Config
@@ -62,6 +63,7 @@ type history struct {
 	neighbour bool // see withNeighbour
 	full      bool // see withFullDisks
 	backup    bool // see withBackup
+	patterns  bool // see withPatterns
 	seed      uint64
 	nodes     int
 	faults    fault
@@ -149,6 +151,7 @@ func play(h history, trace *strings.Builder) (s *sim) {
 	}
 	s.rng = rng
 	s.settle(rng)
+	s.takePatternsBack(rng)
 	s.promote(rng)
 	s.bringCopy(rng)
 	return s
@@ -228,6 +231,8 @@ func (s *sim) move(kind moveKind, rng *rand.Rand) {
 		s.outrun(n, rng)
 	case twinMove:
 		s.twin(n, rng)
+	case patternMove:
+		s.changePatterns(rng)
 	case pointMove:
 		s.anyUnit(rng).point()
 	case claimMove, yieldMove, handMove:

@@ -10,7 +10,7 @@ import (
 func (s *sim) forgo() {
 	for _, blocked := range []bool{false, true} {
 		for _, n := range s.nodes {
-			if all := n.core.Missing(n.time(), 1); len(all) > 0 && all[0].Blocked == blocked {
+			if all := n.core.Missing(n.time(), 1); len(all) > 0 && all[0].Blocked == blocked && !n.receiveOnly {
 				n.inbox = append(n.inbox, replica.Accept{Paths: []signature.Path{all[0].Path}, Alone: true})
 				n.forgoes, s.forgone = all[0].Path, true
 				return

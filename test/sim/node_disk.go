@@ -75,6 +75,9 @@ func (n *simNode) scanOne(sc *scan) {
 		} else {
 			var inner []scanStep
 			for _, p := range n.disk.children(at.folder) {
+				if n.patterns.match(p) {
+					continue
+				}
 				m := n.disk.names[p]
 				sc.steps[len(sc.steps)-1].entries = append(sc.steps[len(sc.steps)-1].entries, replica.Entry{Path: p, Stat: n.disk.stat(m)})
 				if m.kind == signature.Folder {
@@ -93,7 +96,7 @@ func (n *simNode) scanOne(sc *scan) {
 func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 	tasks, refused := n.admit(tasks)
 	r := &fakeRun{
-		d: n.disk, stop: -1, full: n.full, spent: n.spentStaged,
+		d: n.disk, stop: -1, full: n.full, spent: n.spentStaged, ignored: n.patterns,
 		staged:  func(st replica.Staged) (string, bool) { c, ok := n.staged[st]; return c, ok },
 		written: n.written,
 		used:    func(st replica.Staged) { delete(n.staged, st); n.spentStaged[st] = true },

@@ -43,7 +43,7 @@ func (s *sim) busy() string {
 // replaced after a lost index had announced them, or beside a lease's holder. They cannot be applied,
 // no verdict can be made without them, and status says so.
 func (s *sim) resting() bool {
-	if !s.has(lostMemory|oldMemory|oldTree|oldMachine) && !s.leases.beside {
+	if !s.has(lostMemory|oldMemory|oldTree|oldMachine) && !s.leases.beside && len(s.ignorable) == 0 {
 		return false
 	}
 	for _, l := range s.links {
@@ -60,7 +60,7 @@ func (s *sim) resting() bool {
 			return false
 		}
 		n.ix.Ascend("", func(r signature.Record) bool {
-			gone = gone && !s.late(n, r) && (!undecided(r) || s.nowhere(r.Path, r.Versions...) || n.awaitsMissingBeneath(r))
+			gone = gone && !s.late(n, r) && (n.patterns.match(r.Path) || !undecided(r) || s.nowhere(r.Path, r.Versions...) || n.awaitsMissingBeneath(r))
 			return gone
 		})
 		if !gone {
@@ -73,7 +73,7 @@ func (s *sim) resting() bool {
 // late reports whether a node has yet to apply a target and will: it tries again, however long
 // after a full disk, and whatever siblings there are.
 func (s *sim) late(n *simNode, r signature.Record) bool {
-	if len(r.Versions) == 0 || n.swapLacksContent(r.Path) {
+	if len(r.Versions) == 0 || n.patterns.match(r.Path) || n.receiveOnly && r.Applied.Form == signature.Local || n.swapLacksContent(r.Path) {
 		return false
 	}
 	want, plain := n.shows(r)
@@ -148,7 +148,7 @@ func (s *sim) judge() {
 			s.judgeBackup(n, a)
 			continue
 		}
-		if x, y := a.disk.replicated(keeps), n.disk.replicated(keeps); x != y {
+		if x, y := a.disk.replicated(keeps, s.patterns), n.disk.replicated(keeps, s.patterns); x != y {
 			s.fail("diverged: node 0\n%snode %d\n%s%s", x, n.id, y, s.records())
 		}
 		s.judgeLinks(n)
@@ -166,12 +166,12 @@ func (s *sim) judge() {
 }
 
 // replicated is what all nodes must agree on.
-func (d *fakeDisk) replicated(keeps int64) string {
+func (d *fakeDisk) replicated(keeps int64, ignored patterns) string {
 	var b strings.Builder
-	for _, p := range d.all() {
+	for _, p := range slices.DeleteFunc(d.all(), ignored.match) {
 		b.WriteString(d.shown(p, keeps))
 		if n := d.names[p]; n.kind != signature.Folder {
-			fmt.Fprint(&b, d.links(n))
+			fmt.Fprint(&b, slices.DeleteFunc(d.links(n), ignored.match))
 		}
 		b.WriteByte('\n')
 	}
@@ -222,13 +222,13 @@ func (s *sim) judgeLinks(n *simNode) {
 // shows is the version of a path that the disk shall show, unless something alive
 // beneath it makes it a folder.
 func (n *simNode) shows(r signature.Record) (v signature.Version, ok bool) {
-	if len(r.Versions) == 0 {
+	if len(r.Versions) == 0 || n.patterns.match(r.Path) {
 		return v, false
 	}
 	implied := false
 	n.ix.Ascend(r.Path, func(q signature.Record) bool {
 		for _, w := range q.Versions {
-			implied = implied || w.Sig.Exists()
+			implied = implied || w.Sig.Exists() && !n.patterns.match(q.Path)
 		}
 		return !implied
 	})

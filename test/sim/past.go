@@ -107,7 +107,7 @@ func (s *sim) judgePast() {
 	for p, at := range s.nodes[0].disk.names {
 		c := pair{p, at.content}
 		by, was := s.past[c]
-		if !was || at.kind == signature.Folder || s.puts[c] > 1 || s.overruled[by] || s.voided[by] || !s.counts(by) || s.unwarned(p) {
+		if !was || s.ignorable.match(p) || at.kind == signature.Folder || s.puts[c] > 1 || s.overruled[by] || s.voided[by] || !s.counts(by) || s.unwarned(p) {
 			continue
 		}
 		if t := s.nodes[0].tenantAt(p); t != nil && t.record().Verdict.Round > 0 && by.Actor.Node != t.record().Verdict.Winner {

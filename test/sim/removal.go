@@ -44,8 +44,8 @@ func (n *simNode) out() (ids []signature.NodeID) {
 }
 
 // forgets reports whether tombstones may be pruned that a machine has not applied, because it was
-// removed or cloned.
-func (s *sim) forgets() bool { return s.cloned || s.removed != [2]int{} }
+// removed or cloned, or ignored their paths.
+func (s *sim) forgets() bool { return s.cloned || s.removed != [2]int{} || len(s.ignorable) > 0 }
 
 // madeAnew reports whether an unchanged folder was recorded only for its metadata: the tombstone
 // that kept it was pruned, and a user's change in the folder is live. A file that peers have in its

@@ -79,7 +79,8 @@ func (n *simNode) completeRename(rng *rand.Rand) {
 		n.s.use(n, rng)
 	}
 	d, at := n.disk, n.disk.names[task.From]
-	if at == nil || at.ino != task.Stat.Ino || d.names[task.To] != nil || !d.hasParent(task.To) || n.blocked[task.From] || n.blocked[task.To] {
+	if at == nil || at.ino != task.Stat.Ino || d.names[task.To] != nil || !d.hasParent(task.To) || n.blocked[task.From] || n.blocked[task.To] ||
+		slices.ContainsFunc(n.patterns, func(p signature.Path) bool { return p.In(task.From) || p.In(task.To) }) {
 		n.step(replica.RenameDone{}, rng)
 		return
 	}

@@ -85,7 +85,7 @@ func (s *sim) forgotten() {
 // judgeAlone: a lone edit or delete wins. Concurrent changes are checked elsewhere.
 func (s *sim) judgeAlone() {
 	for p, dots := range s.alone {
-		if len(dots) != 1 {
+		if len(dots) != 1 || s.ignorable.match(p) {
 			continue
 		}
 		r, _ := s.nodes[0].ix.Get(p)
@@ -109,8 +109,8 @@ func isFolder(r signature.Record) bool {
 
 // judgeVerdict: there is something to decide.
 func (n *simNode) judgeVerdict(p signature.Path, v signature.Version, was signature.Record) {
-	// With outruns or a full disk, a second node may take over a conflict that waits for a content.
-	if by, twice := n.s.judges[v.Case]; twice && v.Case != signature.Overriding && by != n.id && n.s.faults == 0 && n.s.healthy && !n.s.outruns && !n.s.anyWasFull() {
+	// With outruns, patterns or a full disk, a second node may take over a conflict that waits for a content.
+	if by, twice := n.s.judges[v.Case]; twice && v.Case != signature.Overriding && by != n.id && n.s.faults == 0 && n.s.healthy && !n.s.outruns && !n.s.anyWasFull() && len(n.s.ignorable) == 0 {
 		n.s.fail("judges: nodes %d and %d both decided %s", by, n.id, showRecord(was))
 	}
 	n.s.judges[v.Case] = n.id
@@ -221,6 +221,7 @@ func (s *sim) judgeRecords(n *simNode) {
 		at := n.disk.names[r.Path]
 		v, plain := n.shows(r)
 		switch {
+		case n.patterns.match(r.Path):
 		case !plain && len(r.Versions) > 0:
 			versions[r.Path] = true
 			if at == nil || at.kind != signature.Folder {
@@ -240,7 +241,7 @@ func (s *sim) judgeRecords(n *simNode) {
 		if at.kind == signature.Folder && at.mtime == 0 {
 			s.fail("made up: node %d: the facts of folder %s\n%s", n.id, p, s.records())
 		}
-		if !versions[p] {
+		if !versions[p] && !n.patterns.match(p) {
 			s.fail("records: node %d: nothing is listed for %s\n%s", n.id, p, s.records())
 		}
 	}

@@ -26,6 +26,7 @@ var (
 	simNeighbour = flag.Bool("sim.neighbour", false, "with a second unit beside that of -sim.units, -sim.leases or -sim.beside")
 	simFull      = flag.Bool("sim.full", false, "with disks that fill up, for -sim.leases")
 	simBackup    = flag.Bool("sim.backup", false, "with a receive-only node")
+	simPatterns  = flag.Bool("sim.patterns", false, "with ignore patterns that change")
 	simAll       = flag.Bool("sim.all", false, "do not stop at the first failure")
 	simTrace     = flag.Bool("sim.trace", false, "print what failed step by step")
 )
@@ -78,6 +79,9 @@ func report(t *testing.T, h history, among fault) {
 	if h.backup {
 		which += " -sim.backup"
 	}
+	if h.patterns {
+		which += " -sim.patterns"
+	}
 	// The seed comes last, since a log may show only the end.
 	t.Errorf("shrunk to %s\n%s%s\nseed %d: %s\nreplay: go test ./test/sim -run TestSimOne -sim.seed=%d %s -sim.trace",
 		small, text, s.failure, h.seed, kindOf(s.failure), h.seed, which)
@@ -112,7 +116,7 @@ func chosenFaults(t *testing.T) fault {
 // chosenRun has the kind of histories that the flags name.
 func chosenRun(t *testing.T) run {
 	t.Helper()
-	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour, full: *simFull, backup: *simBackup}
+	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour, full: *simFull, backup: *simBackup, patterns: *simPatterns}
 }
 
 // A run is a number of histories, played on all cores.
@@ -128,6 +132,7 @@ type run struct {
 	neighbour   bool                            // see withNeighbour
 	full        bool                            // see withFullDisks
 	backup      bool                            // see withBackup
+	patterns    bool                            // see withPatterns
 	until       time.Time                       // zero: until all are played
 	all         bool                            // do not stop at the first that fails
 	failed      func(h history, failure string) // if not nil, hears of each at once
@@ -155,6 +160,7 @@ func (r run) draw(seed uint64) history {
 		{r.outruns, withOutruns},
 		{r.renames, withRenames},
 		{r.backup, withBackup},
+		{r.patterns, withPatterns},
 	} {
 		if addition.wanted {
 			h = addition.add(h)

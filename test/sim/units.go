@@ -138,7 +138,7 @@ func (s *sim) noted(n *simNode, p signature.Path, content string) {
 func (n *tenant) unitContents() map[signature.Path]string {
 	onDisk := map[signature.Path]string{}
 	for p, at := range n.disk.names {
-		if n.unit.has(p) && at.kind != signature.Folder {
+		if n.unit.has(p) && at.kind != signature.Folder && !n.s.ignorable.touch(p) {
 			onDisk[p] = at.content
 		}
 	}
@@ -362,11 +362,12 @@ func (n *tenant) swap(t replica.SwapTask, rng *rand.Rand) {
 		n.inbox = append(n.inbox, ev)
 		return
 	}
-	for _, c := range n.unitContents() {
-		n.store[c] = true
-	}
+	n.carryIgnored(fresh)
 	for _, p := range n.disk.all() {
 		if n.unit.has(p) {
+			if at := n.disk.names[p]; at.kind != signature.Folder {
+				n.store[at.content] = true
+			}
 			delete(n.disk.names, p)
 		}
 	}
@@ -402,7 +403,8 @@ func (s *sim) judgeSplits(unit *simUnit) {
 		splits += int(n.core.Counters().Splits)
 	}
 	busy := slices.ContainsFunc(s.units, func(u *simUnit) bool { return u.terms.busy })
-	if s.healthy && !s.leases.failing && !s.leases.beside && !busy && !(s.leases.is && s.anyWasFull()) && splits > 0 {
+	late := s.leases.is && (s.anyWasFull() || len(s.ignorable) > 0) // a term may begin without a change, or end before it is found
+	if s.healthy && !s.leases.failing && !s.leases.beside && !busy && !late && splits > 0 {
 		s.fail("false alarm: a split in a cluster of which nobody was lost")
 	}
 	for i, x := range unit.diverged {

@@ -33,6 +33,9 @@ type sim struct {
 	asTold  bool // users do what they are told to, no more
 	cloned  bool // a machine was copied
 
+	patterns  patterns // the latest, which not all nodes need have yet
+	ignorable patterns // all from which they are drawn
+
 	oldCopy *fakeDisk // that a newcomer is to bring
 	removed [2]int    // who has taken out whom, unless both are zero
 	trace   *strings.Builder
@@ -119,6 +122,9 @@ func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 		if s.units = append(s.units, newUnit(neighbourUnit)); h.leases.is {
 			s.names = neighbourNames
 		}
+	}
+	if h.patterns {
+		s.drawIgnorable(h.seed)
 	}
 	for i := range h.nodes {
 		n := s.newNode(i)

@@ -1,0 +1,87 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/signature"
+)
+
+// patterns are the paths that a node ignores, each with all beneath it.
+type patterns []signature.Path
+
+func (ps patterns) match(p signature.Path) bool {
+	return slices.ContainsFunc(ps, func(q signature.Path) bool { return p == q || p.In(q) })
+}
+
+// touch also matches the folders above, which come back with what was ignored in them.
+func (ps patterns) touch(p signature.Path) bool {
+	return ps.match(p) || slices.ContainsFunc(ps, func(q signature.Path) bool { return q.In(p) })
+}
+
+func (ps patterns) ignored(p signature.Path, _ bool) bool { return ps.match(p) }
+
+// withPatterns has an operator change what is ignored, on one node after the other. The cluster is judged once all
+// nodes have the last patterns, and again when those are taken back.
+func withPatterns(h history) history {
+	h.moves, h.patterns = h.interspersed(patternMove, 8, 24), true
+	return h
+}
+
+// drawIgnorable chooses the paths from which a history's patterns are drawn. The oracles for units and
+// for replaced contents leave them out: what is removed while it is ignored comes back.
+func (s *sim) drawIgnorable(seed uint64) {
+	rng := rand.New(rand.NewPCG(seed, 25))
+	for range 1 + rng.IntN(3) {
+		if p := s.names[rng.IntN(len(s.names))]; s.unitAt(p) == nil || p != s.unitAt(p).folder() {
+			s.ignorable = append(s.ignorable, p)
+		}
+	}
+}
+
+// changePatterns may draw other patterns, and gives the latest to some of the nodes.
+func (s *sim) changePatterns(rng *rand.Rand) {
+	if len(s.patterns) == 0 || rng.IntN(2) == 0 {
+		s.patterns = slices.DeleteFunc(slices.Clone(s.ignorable), func(signature.Path) bool { return rng.IntN(3) == 0 })
+	}
+	for _, n := range s.nodes {
+		if rng.IntN(4) > 0 {
+			n.reload(rng)
+		}
+	}
+}
+
+// reload gives a node the latest patterns.
+func (n *simNode) reload(rng *rand.Rand) {
+	if slices.Equal(n.patterns, n.s.patterns) {
+		return
+	}
+	n.s.say("n%d ignores %v", n.id, n.s.patterns)
+	for _, p := range n.disk.all() {
+		if n.patterns.match(p) { // the core may have forgotten it for a removal of its folder that is under way
+			n.edits[p]++
+		}
+	}
+	if n.patterns = n.s.patterns; !n.down {
+		n.step(replica.Rules{Ignored: n.patterns.ignored, Delay: n.s.delay}, rng)
+	}
+}
+
+// carryIgnored adds the ignored paths of a unit to the variant that replaces it, as far as that has their folders.
+func (n *tenant) carryIgnored(variant map[signature.Path]*inode) {
+	for _, p := range n.disk.all() {
+		up, below := p.Parent()
+		if n.unit.has(p) && n.patterns.match(p) && variant[p] == nil && (!below || variant[up] != nil && variant[up].kind == signature.Folder) {
+			variant[p] = n.disk.names[p]
+		}
+	}
+}
+
+// takePatternsBack has all paths replicated again.
+func (s *sim) takePatternsBack(rng *rand.Rand) {
+	if len(s.patterns) > 0 {
+		s.patterns = nil
+		s.settle(rng)
+	}
+}
