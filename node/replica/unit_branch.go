@@ -27,7 +27,7 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 	for _, r := range records {
 		up, _ := r.Path.Parent()
 		switch {
-		case us.ignored(r) && us.mayHaveChildren(up):
+		case us.ignored(r) && (len(r.Versions) == 0 || us.mayHaveChildren(up)):
 		case !r.OnDisk.Exists():
 			r.Versions = nil
 		case r.Path != unitFolder(u.name) && up != "" && !folderOnDisk(us.get(up)): // it went with its folder, and that change was postponed

@@ -113,3 +113,29 @@ func TestIgnoredFolderIsInTheWay_I2(t *testing.T) {
 	inTree(t, b, `grep own cache/x; rm -r cache`)
 	c.WaitIdentical(wait)
 }
+
+// A split's loser had replicated a file that is ignored by the time of the verdict. So it is not kept with the losing variant.
+func TestLosersIgnoredFileIsKept_I2(t *testing.T) {
+	t.Parallel()
+	c := parted(t, cluster.Options{}, []int{0}, []int{1})
+	a, b := c.Nodes[0], c.Nodes[1]
+	waitLost(t, c, a, b)
+	before := a.TreeStatus().Counters["versions_made"]
+	changeOn(t, a, 0)
+	noted(t, c, a, before)
+	const rule = "ignore = [\"only-*\"]\n"
+	reload(t, c, a, "clsync.toml", func(s string) string { return s + rule })
+	changeOn(t, b, 3)
+	c.Heal()
+	c.Until("a has lost", 2*wait, func() string {
+		if len(keptUnits(t, a)) == 0 {
+			return "it keeps no variant"
+		}
+		return ""
+	})
+	c.WaitAtRest(wait)
+	inTree(t, a, `test -f c1/rootfs/only-`+a.Name)
+	reload(t, c, a, "clsync.toml", func(s string) string { return strings.TrimSuffix(s, rule) })
+	c.WaitIdentical(wait)
+	keeps(t, c, a, "made on "+a.Name+"\n")
+}

@@ -58,6 +58,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"the loser's ignored file is replicated again":    run{leases: true, patterns: true}.draw(12783),
 		"a file is ignored while its swap waits":          run{leases: true, full: true, backup: true, patterns: true}.draw(19165),
 		"a path is ignored while it is in flight":         run{leases: true, full: true, backup: true, patterns: true}.draw(8437),
+		"a loser with an ignored folder wins next":        run{leases: true, full: true, backup: true, patterns: true}.draw(34988),
 	} {
 		for _, h.eager = range []bool{true, false} {
 			if s := play(h, nil); s.failure != "" {
