@@ -10,9 +10,11 @@ import (
 // ignored reports whether a path is not replicated here, because of the rules or because it is in use.
 func (c *Core) ignored(r signature.Record) bool { return c.applier.isUsed(r.Path) || c.excluded(r) }
 
-// excluded reports whether the rules ignore a path.
+// excluded reports whether the rules ignore a path. A pattern for folders does not hide a file that has a folder among its
+// versions: scans would find it all the same, and it would keep its parent from being removed.
 func (c *Core) excluded(r signature.Record) bool {
-	return c.cfg.Ignored(r.Path, c.live[r.Path] > 0 || r.OnDisk.Type == signature.Folder || hasFolderVersion(r))
+	folder := c.live[r.Path] > 0 || r.OnDisk.Type == signature.Folder || hasFolderVersion(r)
+	return c.cfg.Ignored(r.Path, folder) && (!folder || !r.OnDisk.Linkable() || c.cfg.Ignored(r.Path, false))
 }
 
 func hasFolderVersion(r signature.Record) bool {

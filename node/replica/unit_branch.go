@@ -60,6 +60,7 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 	u.branch = us.newDot(fx)
 	u.verdict.Branch, u.swap, u.why = u.branch, false, ""
 	us.voidInspections(u)
+	us.disownIgnored(u.name) // an earlier swap may still have been due
 	u.split = signature.Split{}
 	t, goesOn := us.heldTerm(u.name)
 	if !goesOn && us.hadLatestTerm(u) { // a node that is cut off may have decided for an earlier one; see laterTerms

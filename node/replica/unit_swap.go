@@ -310,7 +310,7 @@ func (us *unitSet) endSwap(u *splitUnit, fx *Effects) {
 	}
 }
 
-// disownIgnored takes the losing branch's versions from the ignored files of a unit. These have stayed in the tree and are
+// disownIgnored marks the ignored files of a unit whose versions are not in its branch. They have stayed in the tree and are
 // not kept with the losing variant, so they must be kept when they are replicated again and replaced.
 func (us *unitSet) disownIgnored(name string) {
 	for _, r := range slices.Collect(us.recordsOf(name)) {

@@ -22,7 +22,7 @@ type fakeRun struct {
 	between func()                                         // what users do meanwhile
 	stop    int                                            // the power goes after so many tasks; less than 0: never
 	half    bool                                           // and the last one is half done
-	ignored patterns
+	ignores func(signature.Path) bool
 	full    bool // nothing new can be made
 
 	touched map[signature.Path]*touchedFolder
@@ -249,7 +249,7 @@ func (r *fakeRun) apply(i int, t replica.ApplyTask) (replica.Outcome, bool) {
 
 // occupied reports whether a folder has children that are not ignored.
 func (r *fakeRun) occupied(folder signature.Path) bool {
-	return slices.ContainsFunc(r.d.children(folder), func(p signature.Path) bool { return !r.ignored.match(p) })
+	return slices.ContainsFunc(r.d.children(folder), func(p signature.Path) bool { return r.ignores == nil || !r.ignores(p) })
 }
 
 // takeIgnored moves what is left in a folder that goes into the conflict store.

@@ -59,6 +59,8 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"a file is ignored while its swap waits":          run{leases: true, full: true, backup: true, patterns: true}.draw(19165),
 		"a path is ignored while it is in flight":         run{leases: true, full: true, backup: true, patterns: true}.draw(8437),
 		"a loser with an ignored folder wins next":        run{leases: true, full: true, backup: true, patterns: true}.draw(34988),
+		"a file has a version that is an ignored folder":  run{among: clean, renames: true, folders: true}.draw(1806),
+		"a winner's ignored file is of an earlier loser":  run{beside: true, patterns: true}.draw(8111),
 	} {
 		for _, h.eager = range []bool{true, false} {
 			if s := play(h, nil); s.failure != "" {

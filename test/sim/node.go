@@ -177,7 +177,7 @@ func (n *simNode) start() {
 	if n.starts%historyStarts == 0 {
 		n.past = replica.MemoryHistory{}
 	}
-	n.core = replica.New(replica.Config{Self: n.actor, ReceiveOnly: n.receiveOnly, Ignored: n.patterns.ignored, Delay: n.s.delay, Eager: n.s.eager, Unit: n.s.unitOf(), Leased: n.s.leases.is && !n.receiveOnly,
+	n.core = replica.New(replica.Config{Self: n.actor, ReceiveOnly: n.receiveOnly, Ignored: n.rules(), Delay: n.s.delay, Eager: n.s.eager, Unit: n.s.unitOf(), Leased: n.s.leases.is && !n.receiveOnly,
 		Window: n.s.tight, Crowd: 2 * n.s.tight, Vanished: n.s.tight, Backlog: n.s.tight, Flood: n.s.tight, SlowCopy: int64(n.s.tight), SmallFile: int64(n.s.tight),
 		InterimAfter: n.s.interimAfter()}, n.ix, replica.Start{Seq: meta.Reserved, Known: meta.Known, Pruned: meta.Pruned,
 		Members: meta.Peers, Others: n.others(), Removed: n.out(), Journal: journal, Unscanned: meta.Unscanned || len(meta.Join) > 0, Mismatch: signature.Mismatch(meta.Mismatch), Join: meta.Join, Units: unitsOf(meta), Rename: signature.DecodeRename(meta.Extra), Points: n.points, History: n.past})

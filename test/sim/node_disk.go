@@ -75,7 +75,7 @@ func (n *simNode) scanOne(sc *scan) {
 		} else {
 			var inner []scanStep
 			for _, p := range n.disk.children(at.folder) {
-				if n.patterns.match(p) {
+				if n.ignores(p) {
 					continue
 				}
 				m := n.disk.names[p]
@@ -96,7 +96,7 @@ func (n *simNode) scanOne(sc *scan) {
 func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 	tasks, refused := n.admit(tasks)
 	r := &fakeRun{
-		d: n.disk, stop: -1, full: n.full, spent: n.spentStaged, ignored: n.patterns,
+		d: n.disk, stop: -1, full: n.full, spent: n.spentStaged, ignores: n.ignores,
 		staged:  func(st replica.Staged) (string, bool) { c, ok := n.staged[st]; return c, ok },
 		written: n.written,
 		used:    func(st replica.Staged) { delete(n.staged, st); n.spentStaged[st] = true },

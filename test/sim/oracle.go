@@ -227,8 +227,9 @@ func (n *simNode) shows(r signature.Record) (v signature.Version, ok bool) {
 	}
 	implied := false
 	n.ix.Ascend(r.Path, func(q signature.Record) bool {
+		folder := slices.ContainsFunc(q.Versions, func(w signature.Version) bool { return w.Sig.Type == signature.Folder })
 		for _, w := range q.Versions {
-			implied = implied || w.Sig.Exists() && !n.patterns.match(q.Path)
+			implied = implied || w.Sig.Exists() && !n.rules()(q.Path, folder)
 		}
 		return !implied
 	})

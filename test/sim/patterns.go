@@ -20,13 +20,31 @@ func (ps patterns) touch(p signature.Path) bool {
 	return ps.match(p) || slices.ContainsFunc(ps, func(q signature.Path) bool { return q.In(p) })
 }
 
-func (ps patterns) ignored(p signature.Path, _ bool) bool { return ps.match(p) }
+// rules returns what the node ignores now. If its patterns are for folders, a file of such a name is replicated.
+func (n *simNode) rules() func(p signature.Path, folder bool) bool {
+	ps := n.patterns
+	return func(p signature.Path, folder bool) bool {
+		if !folder && n.s.forFolders {
+			p, _ = p.Parent()
+		}
+		return ps.match(p)
+	}
+}
+
+// ignores reports whether the node ignores what its disk has at p.
+func (n *simNode) ignores(p signature.Path) bool { return n.rules()(p, n.disk.folder(p)) }
 
 // withPatterns has an operator change what is ignored, on one node after the other. The cluster is judged once all
 // nodes have the last patterns, and again when those are taken back.
 func withPatterns(h history) history {
 	h.moves, h.patterns = h.interspersed(patternMove, 8, 24), true
 	return h
+}
+
+// withFolderPatterns is withPatterns, but they match only folders.
+func withFolderPatterns(h history) history {
+	h.forFolders = true
+	return withPatterns(h)
 }
 
 // drawIgnorable chooses the paths from which a history's patterns are drawn. The oracles for units and
@@ -64,7 +82,7 @@ func (n *simNode) reload(rng *rand.Rand) {
 		}
 	}
 	if n.patterns = n.s.patterns; !n.down {
-		n.step(replica.Rules{Ignored: n.patterns.ignored, Delay: n.s.delay}, rng)
+		n.step(replica.Rules{Ignored: n.rules(), Delay: n.s.delay}, rng)
 	}
 }
 
@@ -72,10 +90,23 @@ func (n *simNode) reload(rng *rand.Rand) {
 func (n *tenant) carryIgnored(variant map[signature.Path]*inode) {
 	for _, p := range n.disk.all() {
 		up, below := p.Parent()
-		if n.unit.has(p) && n.patterns.match(p) && variant[p] == nil && (!below || variant[up] != nil && variant[up].kind == signature.Folder) {
+		if n.unit.has(p) && n.ignores(p) && variant[p] == nil && (!below || variant[up] != nil && variant[up].kind == signature.Folder) {
 			variant[p] = n.disk.names[p]
 		}
 	}
+}
+
+// endFolderPatterns lets all nodes go on with patterns for folders for a while, and takes them back. The cluster need not come to
+// rest with them: a peer's file waits as long as an ignored folder has its name.
+func (s *sim) endFolderPatterns(rng *rand.Rand) {
+	if !s.forFolders {
+		return
+	}
+	s.calm = true
+	s.mend(rng)
+	for end := s.steps + 3000; s.steps < end && s.one(rng); {
+	}
+	s.patterns = nil
 }
 
 // takePatternsBack has all paths replicated again.

@@ -27,6 +27,7 @@ var (
 	simFull      = flag.Bool("sim.full", false, "with disks that fill up, for -sim.leases")
 	simBackup    = flag.Bool("sim.backup", false, "with a receive-only node")
 	simPatterns  = flag.Bool("sim.patterns", false, "with ignore patterns that change")
+	simFolders   = flag.Bool("sim.folders", false, "like -sim.patterns, but they match only folders")
 	simAll       = flag.Bool("sim.all", false, "do not stop at the first failure")
 	simTrace     = flag.Bool("sim.trace", false, "print what failed step by step")
 )
@@ -79,7 +80,9 @@ func report(t *testing.T, h history, among fault) {
 	if h.backup {
 		which += " -sim.backup"
 	}
-	if h.patterns {
+	if h.forFolders {
+		which += " -sim.folders"
+	} else if h.patterns {
 		which += " -sim.patterns"
 	}
 	// The seed comes last, since a log may show only the end.
@@ -116,7 +119,7 @@ func chosenFaults(t *testing.T) fault {
 // chosenRun has the kind of histories that the flags name.
 func chosenRun(t *testing.T) run {
 	t.Helper()
-	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour, full: *simFull, backup: *simBackup, patterns: *simPatterns}
+	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour, full: *simFull, backup: *simBackup, patterns: *simPatterns, folders: *simFolders}
 }
 
 // A run is a number of histories, played on all cores.
@@ -133,6 +136,7 @@ type run struct {
 	full        bool                            // see withFullDisks
 	backup      bool                            // see withBackup
 	patterns    bool                            // see withPatterns
+	folders     bool                            // see withFolderPatterns
 	until       time.Time                       // zero: until all are played
 	all         bool                            // do not stop at the first that fails
 	failed      func(h history, failure string) // if not nil, hears of each at once
@@ -161,6 +165,7 @@ func (r run) draw(seed uint64) history {
 		{r.renames, withRenames},
 		{r.backup, withBackup},
 		{r.patterns, withPatterns},
+		{r.folders, withFolderPatterns},
 	} {
 		if addition.wanted {
 			h = addition.add(h)
