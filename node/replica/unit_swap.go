@@ -313,10 +313,14 @@ func (us *unitSet) endSwap(u *splitUnit, fx *Effects) {
 // disownIgnored marks the ignored files of a unit whose versions are not in its branch. They have stayed in the tree and are
 // not kept with the losing variant, so they must be kept when they are replicated again and replaced.
 func (us *unitSet) disownIgnored(name string) {
-	for _, r := range slices.Collect(us.recordsOf(name)) {
-		if (us.ignored(r) || wasIgnored(r)) && r.OnDisk.Linkable() && r.Applied.Form == signature.Plain && !hasDot(r.Versions, r.Applied.Version.Dot) {
-			r.Applied = unversioned
-			us.put(r)
+	var left []signature.Record
+	for r := range us.recordsOf(name) {
+		if r.OnDisk.Linkable() && r.Applied.Form == signature.Plain && !hasDot(r.Versions, r.Applied.Version.Dot) && (us.ignored(r) || wasIgnored(r)) {
+			left = append(left, r)
 		}
+	}
+	for _, r := range left {
+		r.Applied = unversioned
+		us.put(r)
 	}
 }
