@@ -113,7 +113,6 @@ type Core struct {
 	headsDue   bool      // known, applied or the digest may have changed in this step
 	count      Counters
 	firstMerge firstMerge
-	unmarked   []signature.Path // see markLate
 }
 
 // New makes a Core over the records in ix. It reads ix once.
@@ -278,7 +277,6 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 func (c *Core) advance(now time.Time, fx *Effects) {
 	wake := wakeup{}
 	c.inspector.endMismatch(now, fx, &wake)
-	c.markLate()
 	c.recorder.reviewLocal(now, fx)
 	c.points.endApplies(now, fx, &wake)
 	c.brake.plan(now, fx, &wake)

@@ -150,6 +150,7 @@ type InspectResult struct {
 
 	bare      bool // a folder with no versions beneath it before this batch
 	postponed bool // an earlier inspection has found a change that may not be recorded yet
+	ignored   bool // see hideIgnored
 }
 
 // An Outcome is what became of an apply.

@@ -1,8 +1,8 @@
 package replica
 
 import (
-	"maps"
 	"slices"
+	"time"
 
 	"github.com/clsync/clsync/signature"
 )
@@ -27,25 +27,39 @@ func (c *Core) needsFolder(r signature.Record) bool {
 	return isLive(r) && !c.cfg.Ignored(r.Path, hasFolderVersion(r))
 }
 
-// skipsInspection reports whether a path is surely ignored. Patterns may match folders only, so a
-// path of unknown type is skipped only if it is ignored either way.
+// skipsInspection reports whether a path is surely ignored. Patterns may match folders only, and a path may have
+// changed its type. So it is skipped only if it is ignored either way.
 func (c *Core) skipsInspection(r signature.Record) bool {
-	if r.OnDisk.Exists() || c.live[r.Path] > 0 {
-		return c.ignored(r)
-	}
-	return c.cfg.Ignored(r.Path, false) && c.cfg.Ignored(r.Path, true)
+	used := c.applier.isUsed(r.Path) && (r.OnDisk.Exists() || c.live[r.Path] > 0)
+	return used || c.cfg.Ignored(r.Path, false) && c.cfg.Ignored(r.Path, true)
 }
 
 // hideIgnored turns an inspection that found something new and ignored into one that found nothing.
-// A path that was on the disk before the rules ignored it is left as it is.
-func (c *Core) hideIgnored(p signature.Path, found signature.Inspection) signature.Inspection {
-	if found.Err != nil || found.Unchanged || !found.Sig.Exists() || !c.cfg.Ignored(p, found.Sig.Type == signature.Folder) {
-		return found
+// The record of a path that was on the disk before the rules ignored it is left as it is.
+func (c *Core) hideIgnored(s *InspectResult) {
+	p, found := s.Task.Path, s.Found
+	if found.Err == nil && (found.Unchanged || !found.Sig.Exists() || !c.cfg.Ignored(p, found.Sig.Type == signature.Folder)) {
+		return
 	}
-	if r := c.get(p); r.OnDisk.Exists() && c.ignored(r) {
-		return found
+	r := c.get(p)
+	if e, open := c.echo.journal[p]; open && r.OnDisk.Exists() && e.Target.Type == found.Sig.Type && !c.excluded(r) {
+		return // an apply has replaced a file by an ignored folder, which is no deletion
 	}
-	return signature.Inspection{Path: p, Sig: signature.Signature{Type: signature.Absent}}
+	if s.ignored = r.OnDisk.Exists() && c.excluded(r); !s.ignored && found.Err == nil {
+		s.Found = signature.Inspection{Path: p, Sig: signature.Signature{Type: signature.Absent}}
+	}
+}
+
+// passOver ends all that waits for an inspection of an ignored path.
+func (in *inspector) passOver(now time.Time, p signature.Path, fx *Effects) {
+	in.pending.forgetFailures(p)
+	in.echo.unchanged(p, fx) // or its journal entry would stay for ever, and much waits for those
+	delete(in.changing, p)
+	delete(in.recorder.postponed, p)
+	in.forgetHint(p)
+	delete(in.mismatch.late, p)
+	in.firstScan.done(now, p)
+	in.renames.releaseScan(p)
 }
 
 // rulesChanged reviews every path under the new rules, and scans the tree.
@@ -66,20 +80,8 @@ func (c *Core) rulesChanged(ev Rules) {
 		c.markIgnored(p)
 		c.pending.review(p)
 	}
-	c.unmarked = slices.Concat(slices.Sorted(maps.Keys(c.inspector.running)), slices.Sorted(maps.Keys(c.applier.active)))
 	c.recorder.reviewDue = true
 	c.inspector.scan("")
-}
-
-// markLate marks the paths that were being inspected or applied when the rules changed, once that has ended.
-func (c *Core) markLate() {
-	c.unmarked = slices.DeleteFunc(c.unmarked, func(p signature.Path) bool {
-		ended := c.inspector.running[p] == 0 && !c.applier.active[p]
-		if ended {
-			c.markIgnored(p)
-		}
-		return ended
-	})
 }
 
 // markIgnored notes in the record of an ignored path that it is ignored. If it is replicated again

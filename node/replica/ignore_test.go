@@ -201,3 +201,29 @@ func TestLocalChangeIsNoLongerIgnored_I1(t *testing.T) {
 	b.wait(2 * time.Second)
 	b.made(1, "once the pattern is taken back")
 }
+
+// An apply that ends after its path was ignored leaves a path like those that were there before.
+func TestIgnoredWhileItIsApplied_I2(t *testing.T) {
+	b := newBench(t)
+	b.receive(1, map[signature.Path]signature.Version{"a": othersVersion(1, folder())})
+	b.wait(time.Second)
+	b.step(ignoring("a"))
+	b.put("a", folder(), 1, 2)
+	b.did(Done)
+	delete(b.disk, "a")
+	b.step(ignoring())
+	b.step(Hinted{Paths: []signature.Path{"a"}})
+	b.wait(time.Minute)
+	b.made(0, "of a removal while it was ignored")
+}
+
+// A peer without the pattern replaces a file by a folder. The file must not stay, as if it were ignored.
+func TestIgnoredFolderReplacesAFile_I1(t *testing.T) {
+	b, _ := linkedPair(t)
+	b.step(Rules{Ignored: func(p signature.Path, folder bool) bool { return p == "b" && folder }})
+	b.receive(3, map[signature.Path]signature.Version{"b": othersVersion(3, folder())})
+	b.wait(time.Second)
+	if len(b.apply) != 1 || b.apply[0].Target.Type != signature.Folder {
+		t.Errorf("applies %+v", b.apply)
+	}
+}

@@ -338,14 +338,7 @@ func (in *inspector) ask(now time.Time, batch []signature.Path, final map[signat
 		}
 		r := in.get(p)
 		if in.skipsInspection(r) {
-			in.pending.forgetFailures(p)
-			in.echo.unchanged(p, fx) // or its journal entry would stay for ever, and much waits for those
-			delete(in.changing, p)
-			delete(in.recorder.postponed, p)
-			in.forgetHint(p)
-			delete(in.mismatch.late, p)
-			in.firstScan.done(now, p)
-			in.renames.releaseScan(p)
+			in.passOver(now, p, fx)
 			continue
 		}
 		in.running[p]++ // a folder may be asked for again with another child

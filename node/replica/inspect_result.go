@@ -24,6 +24,9 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 		switch {
 		case in.echo.overtaken(s) || in.missedTruncation(s) || in.tooYoung(now, s):
 			in.markDirtyNow(p)
+		case s.ignored:
+			in.markIgnored(p)
+			in.passOver(now, p, fx)
 		case s.Later > 0:
 			in.stillChanging(now, s)
 		case in.precedesItsCopy(s):
@@ -72,13 +75,13 @@ func (in *inspector) isIndexed(p signature.Path) bool {
 func (in *inspector) screen(results []InspectResult) map[signature.Path]signature.Inspection {
 	usable := make(map[signature.Path]signature.Inspection, len(results))
 	for i, s := range results {
-		s.Found = in.hideIgnored(s.Task.Path, s.Found)
+		in.hideIgnored(&s)
 		s.bare = s.Found.Sig.Type == signature.Folder && in.live[s.Task.Path] == 0 && !in.hasVersionsBeneath(s.Task.Path)
 		s.postponed = in.recorder.isPostponed(s.Task.Path)
 		results[i] = s
 		in.answered(s.Task.Path)
 		in.echo.catchNewLink(s)
-		if s.Later == 0 && s.Found.Err == nil && !in.echo.overtaken(s) {
+		if s.Later == 0 && s.Found.Err == nil && !s.ignored && !in.echo.overtaken(s) {
 			usable[s.Task.Path] = s.Found
 			if s.Found.Unchanged {
 				in.mismatch.prove(s.Task.Path)

@@ -320,7 +320,7 @@ func (pt *pointSet) versionGap(p signature.Path) time.Duration {
 func (pt *pointSet) reread(ev Reread) {
 	for _, p := range ev.Among() {
 		r := pt.get(p)
-		if r.OnDisk.Type != signature.File || r.Stat.CTime < ev.Since || pt.skipsInspection(r) {
+		if r.OnDisk.Type != signature.File || r.Stat.CTime < ev.Since || pt.ignored(r) {
 			continue
 		}
 		r.Stat.Inspected = 0

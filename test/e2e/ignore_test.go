@@ -139,3 +139,21 @@ func TestLosersIgnoredFileIsKept_I2(t *testing.T) {
 	c.WaitIdentical(wait)
 	keeps(t, c, a, "made on "+a.Name+"\n")
 }
+
+// A folder was replicated before a pattern for folders was added. What takes its place is not ignored.
+func TestIgnoredFolderBecomesASymlink_I1(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	inTree(t, b, `mkdir -p site/cache/x; echo old >site/cache/x/f`)
+	c.WaitIdentical(wait)
+	for _, n := range c.Nodes {
+		reload(t, c, n, "clsync.toml", func(s string) string { return s + "ignore = [\"cache/\"]\n" })
+	}
+	inTree(t, a, `rm -r site/cache; ln -s /var/cache site/cache; echo >after`)
+	c.Until("b has heard of it", wait, func() string { return missingAt(b.Path("after")) })
+	c.WaitAtRest(wait)
+	inTree(t, b, `grep old site/cache/x/f; rm -r site/cache`)
+	c.WaitIdentical(wait)
+	inTree(t, b, `test -L site/cache`)
+}
