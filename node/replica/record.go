@@ -9,9 +9,10 @@ import (
 // The recorder makes versions of local changes, where this node may author.
 type recorder struct {
 	*Core
-	join      map[signature.NodeID]bool   // the nodes to learn from before anything is recorded
-	postponed map[signature.Path]targetID // changes not recorded yet, and the target they differed from
-	reviewDue bool                        // see reviewLocal
+	join       map[signature.NodeID]bool   // the nodes to learn from before anything is recorded
+	postponed  map[signature.Path]targetID // changes not recorded yet, and the target they differed from
+	reviewDue  bool                        // see reviewLocal
+	retryLater []signature.Path            // see retryLocal
 }
 
 func newRecorder(c *Core, s Start) *recorder {

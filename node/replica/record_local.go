@@ -120,7 +120,8 @@ func (rc *recorder) retryRejected(now time.Time, unit string) {
 // retryLocal inspects a change that was kept local again, so that it is recorded. It replaces no version, so an edit
 // becomes a conflict, and what was deleted comes back.
 func (rc *recorder) retryLocal(now time.Time, r signature.Record) {
-	if rc.applier.active[r.Path] {
+	if rc.applier.active[r.Path] { // also a folder while its children are applied, which leaves it local
+		rc.retryLater = append(rc.retryLater, r.Path)
 		return
 	}
 	r.Applied = signature.Applied{}
@@ -134,6 +135,14 @@ func (rc *recorder) retryLocal(now time.Time, r signature.Record) {
 // reviewLocal finds out whether the changes that were kept local may be recorded by now. While the daemon was down, the
 // holder may have let go, or the tree may have ceased to be receive-only or to have leases. Likewise while they were ignored.
 func (rc *recorder) reviewLocal(now time.Time, fx *Effects) {
+	later := rc.retryLater
+	rc.retryLater = nil
+	slices.Sort(later)
+	for _, p := range slices.Compact(later) {
+		if rc.pending.local[p] {
+			rc.retryLocal(now, rc.get(p))
+		}
+	}
 	if !rc.reviewDue {
 		return
 	}

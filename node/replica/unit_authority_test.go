@@ -259,13 +259,13 @@ func TestRejectedChangesAskAfterARestart_I1(t *testing.T) {
 	if fx := b.Step(b.now, Tick{}); !slices.Equal(fx.FindAuthority, []string{"c1"}) {
 		t.Errorf("asked about %q", fx.FindAuthority)
 	}
-	b.applier.active["c1"] = true // so the first answer passes it by
-	b.step(Authorities{Unit: "c1", Is: Author})
-	delete(b.applier.active, "c1")
+	b.step(Authorities{Unit: "c1", Is: Foreign})
 	if fx := b.Step(b.now, Authorities{Unit: "c1"}); !slices.Equal(fx.FindAuthority, []string{"c1"}) {
 		t.Errorf("asked about %q when the answer had expired", fx.FindAuthority)
 	}
+	b.applier.active["c1"] = true // the answer comes during an apply, and no other follows
 	b.step(Authorities{Unit: "c1", Is: Author})
+	delete(b.applier.active, "c1")
 	b.wait(time.Second)
 	b.made(1, "once it may author")
 	if fx := b.Step(b.now, Authorities{Unit: "c1"}); len(fx.FindAuthority) > 0 {
