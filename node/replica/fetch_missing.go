@@ -242,8 +242,8 @@ func (fe *fetcher) accept(now time.Time, ev Accept, fx *Effects) {
 			continue
 		}
 		v := signature.Version{Sig: fe.instead(r, rest), Stamp: missing[0].Stamp + stampStep, Case: signature.Overriding}
-		onDisk := true
-		if len(rest) > 0 {
+		onDisk, sibling := true, len(rest) > 0
+		if sibling {
 			// Take the sibling's stamp and links, for the same reasons as a verdict.
 			if v.Stamp = rest[0].Stamp; v.Sig.Linkable() {
 				v.Sig.Group = groupName(rest[0])
@@ -253,6 +253,9 @@ func (fe *fetcher) accept(now time.Time, ev Accept, fx *Effects) {
 		keepFormerFolder(&v.Sig, r.Versions)
 		fe.pending.forgetFailures(p)
 		fe.override(r, v, rest, onDisk, fx)
+		if sibling { // its mates may have left it while the missing version was winning
+			fe.links.relinkName(fe.get(p))
+		}
 		made++
 	}
 	fx.Accepted = append(fx.Accepted, Accepted{ev.Asker, made, again})

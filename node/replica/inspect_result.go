@@ -162,8 +162,10 @@ func (in *inspector) recordIfChanged(now time.Time, at int64, r signature.Record
 	}
 	if in.echo.sameAsOnDisk(r, found) && !in.links.regrouped(r, found, sig.Group) && !in.lostMetadata(r) {
 		in.links.leftInode(p, r.Stat, found.Stat)
-		if wasIgnored(r) && in.links.relinkIgnored(r, found.Stat) {
-			return
+		if seen := r; wasIgnored(r) { // its mates may have been applied without it
+			if seen.Stat = found.Stat; in.links.relinkName(seen) {
+				return
+			}
 		}
 		in.links.leaveCrowds(r)
 		r.Stat = found.Stat

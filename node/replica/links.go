@@ -316,20 +316,17 @@ func (li *linkTracker) leftInode(p signature.Path, was, is signature.Stat) {
 // broken while another version was winning.
 func (li *linkTracker) relink(name string) {
 	for r := range li.recordsOf(name) {
-		if li.mislinked(r) {
-			t, _ := li.targetOf(r)
-			r.Applied.Version = partlyApplied(t.Version)
-			li.put(r)
-		}
+		li.relinkName(r)
 	}
 }
 
-// relinkIgnored has a name applied again that is no longer ignored, if mates were applied without it meanwhile. It reports whether so.
-func (li *linkTracker) relinkIgnored(r signature.Record, stat signature.Stat) bool {
-	if r.Stat = stat; !li.mislinked(r) {
+// relinkName has a name applied again if only its links are wrong, and reports whether they are.
+func (li *linkTracker) relinkName(r signature.Record) bool {
+	if !li.mislinked(r) {
 		return false
 	}
-	r.Applied.Version = partlyApplied(r.Applied.Version)
+	t, _ := li.targetOf(r)
+	r.Applied.Version = partlyApplied(t.Version)
 	li.put(r)
 	return true
 }

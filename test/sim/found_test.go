@@ -62,6 +62,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"a file has a version that is an ignored folder":   run{among: clean, renames: true, folders: true}.draw(1806),
 		"an apply of an ignored folder fails late":         run{among: allFaults, folders: true}.draw(72802),
 		"the lease ends during an apply in a local folder": run{beside: true, folders: true}.draw(83229),
+		"a link takes the place of a missing content":      run{units: true, patterns: true}.draw(720926),
 		"a winner's ignored file is of an earlier loser":   run{beside: true, patterns: true}.draw(8111),
 	} {
 		for _, h.eager = range []bool{true, false} {
