@@ -157,3 +157,23 @@ func TestIgnoredFolderBecomesASymlink_I1(t *testing.T) {
 	c.WaitIdentical(wait)
 	inTree(t, b, `test -L site/cache`)
 }
+
+// A path that a pattern for folders ignores is still inspected. What is found there deletes nothing on the other nodes.
+func TestIgnoredFolderGoesOnOneNodeAlone_I2(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	inTree(t, b, `for d in removed renamed linked stopped; do mkdir -p $d/video/sub; echo $d >$d/video/sub/f; done`)
+	c.WaitIdentical(wait)
+	reload(t, c, a, "clsync.toml", func(s string) string { return s + "ignore = [\"video/\"]\n" })
+	inTree(t, a, `rm -r removed/video linked/video; ln -s /srv linked/video; mv renamed/video renamed/film`)
+	c.Until("b has the new name", wait, func() string { return missingAt(b.Path("renamed/film/sub/f")) })
+	a.Stop()
+	inTree(t, a, `rm -r stopped/video; echo >after`)
+	a.Start()
+	c.Until("a is back", wait, func() string { return missingAt(b.Path("after")) })
+	c.WaitAtRest(wait)
+	if got := inTree(t, b, `cat */video/sub/f`); got != "linked\nremoved\nrenamed\nstopped\n" {
+		t.Errorf("b has %q", got)
+	}
+}
