@@ -74,7 +74,7 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 	us.noticeBlocked(u, before, fx)
 }
 
-// mayHaveChildren reports whether the new branch has a folder at p, or may have since p is ignored. The versions beneath
+// mayHaveChildren reports whether the new branch has a folder at p, or may have one because p is ignored. The versions beneath
 // anything else are the loser's. They would put a folder in its place once they are no longer ignored.
 func (us *unitSet) mayHaveChildren(p signature.Path) bool {
 	r := us.get(p)

@@ -53,3 +53,8 @@ func (s *sim) promote(rng *rand.Rand) {
 	n.receiveOnly = false
 	s.settle(rng)
 }
+
+// promotedWithChanges reports whether a promoted node may have sent what users changed while it was receive-only.
+func (s *sim) promotedWithChanges() bool {
+	return slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.strays && !n.receiveOnly })
+}

@@ -104,7 +104,7 @@ func (n *simNode) unseen(ev replica.Event, cleared []signature.Path) {
 // In a unit that was split, that is certain only for the winner's users: on a losing side a verdict
 // may have replaced it since.
 func (s *sim) judgePast() {
-	if s.cloned && slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.strays && !n.receiveOnly }) {
+	if s.cloned && s.promotedWithChanges() {
 		return // a promoted node sends its local files, whatever its clone has done to their copies
 	}
 	for p, at := range s.nodes[0].disk.names {

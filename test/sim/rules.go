@@ -238,7 +238,7 @@ func (s *sim) judgeRecords(n *simNode) {
 		return true
 	})
 	for p, at := range n.disk.names {
-		if at.kind == signature.Folder && at.mtime == 0 && !n.patterns.match(p) { // it may be ignored before a peer has told them
+		if at.kind == signature.Folder && at.mtime == 0 && !n.patterns.match(p) { // an ignored one may not have got its metadata from a peer yet
 			s.fail("made up: node %d: the facts of folder %s\n%s", n.id, p, s.records())
 		}
 		if !versions[p] && !n.patterns.match(p) {

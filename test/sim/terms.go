@@ -97,7 +97,7 @@ func (s *sim) judgeTerms(u *simUnit) {
 	if !s.leases.is || t.epoch == 0 || t.alone || s.leases.beside {
 		return
 	}
-	if s.mayCede(t) || slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.strays && !n.receiveOnly }) { // a promoted node sends its changes
+	if s.mayCede(t) || s.promotedWithChanges() {
 		return
 	}
 	for _, n := range u.tenants {
