@@ -112,6 +112,9 @@ func (pe *pendingSet) review(p signature.Path) {
 		pe.local[p] = true
 	}
 	if !ok || isApplied(r, t) || local && r.Applied.Version.Dot == t.Version.Dot {
+		if local && pe.all[p] != nil {
+			pe.recorder.reviewDue = true // reviewLocal has passed it over, as about to be replaced
+		}
 		pe.forgetFailures(p)
 		pe.remove(p)
 		return

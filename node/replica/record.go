@@ -187,7 +187,8 @@ func restoreMetadata(sig, onDisk, applied signature.Signature) signature.Signatu
 // inspected after a write. A new file that reuses an inode number has another mtime. late reports
 // that the other name is only partly applied.
 func (rc *recorder) restoreFromOtherName(r signature.Record, sig signature.Signature, found signature.Inspection) (there signature.Signature, late, ok bool) {
-	if !sig.Linkable() || inodeOf(r.Stat) == inodeOf(found.Stat) {
+	overtaken := r.Stat.Inspected == 0 && !r.OnDisk.SameContent(found.Sig) // the stat may be of what replaced our apply
+	if !sig.Linkable() || inodeOf(r.Stat) == inodeOf(found.Stat) && !overtaken {
 		return sig, false, false
 	}
 	rc.links.onInode(r.Path, found.Stat, facetOf(found.Sig), func(q signature.Record) bool {

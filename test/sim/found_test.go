@@ -64,6 +64,8 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"the lease ends during an apply in a local folder": run{beside: true, folders: true}.draw(83229),
 		"a link takes the place of a missing content":      run{units: true, patterns: true}.draw(720926),
 		"a winner's ignored file is of an earlier loser":   run{beside: true, patterns: true}.draw(8111),
+		"a link replaces what was just applied":            run{among: allFaults, renames: true, folders: true}.draw(83136),
+		"a local file outlasts its pending version":        run{among: allFaults, backup: true}.draw(717923),
 	} {
 		for _, h.eager = range []bool{true, false} {
 			if s := play(h, nil); s.failure != "" {
