@@ -128,6 +128,7 @@ sim:
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.units -sim.patterns
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.leases -sim.patterns
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all -sim.folders
+	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all -sim.files
 	go test -v -timeout 0 -run TestSmall ./test/sim -sim.changes=3
 
 # Every decoder and matcher, with new inputs beside the kept ones.

@@ -92,7 +92,7 @@ func (ap *applier) succeeded(res ApplyResult) {
 		r.Applied.Version = partlyApplied(t.Version)
 	}
 	ap.put(r)
-	if ap.excluded(r) { // the rules have changed meanwhile, or a folder has replaced a file
+	if ap.excluded(r) || ap.excludedOnDisk(r) { // the rules have changed meanwhile, or a folder has replaced a file
 		ap.markIgnored(p)
 	}
 	ap.echo.taskDone(p, t.Stat, r.Stat)

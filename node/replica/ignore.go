@@ -17,6 +17,12 @@ func (c *Core) excluded(r signature.Record) bool {
 	return c.cfg.Ignored(r.Path, folder) && (!folder || !r.OnDisk.Linkable() || c.cfg.Ignored(r.Path, false))
 }
 
+// excludedOnDisk reports whether the rules ignore what a record says is on the disk. Its versions may be replicated all the
+// same: "only" lets a folder pass that leads to its names, and no file in that place.
+func (c *Core) excludedOnDisk(r signature.Record) bool {
+	return r.OnDisk.Exists() && c.cfg.Ignored(r.Path, r.OnDisk.Type == signature.Folder)
+}
+
 func hasFolderVersion(r signature.Record) bool {
 	return slices.ContainsFunc(r.Versions, func(v signature.Version) bool { return v.Sig.Type == signature.Folder })
 }
@@ -88,7 +94,7 @@ func (c *Core) rulesChanged(ev Rules) {
 // later, edits made meanwhile are sent and deletions are not: a user who clears a private folder
 // does not mean to clear it on all nodes.
 func (c *Core) markIgnored(p signature.Path) {
-	if r := c.get(p); appliedAndPresent(r) && !wasIgnored(r) && c.ignored(r) {
+	if r := c.get(p); appliedAndPresent(r) && !wasIgnored(r) && (c.ignored(r) || c.excludedOnDisk(r)) {
 		r.Stat.CTime, r.Stat.Inspected = ignoredCTime, 0
 		c.put(r)
 	}

@@ -78,7 +78,7 @@ func (us *unitSet) startBranch(now time.Time, u *splitUnit, fx *Effects) {
 // anything else are the loser's. They would put a folder in its place once they are no longer ignored.
 func (us *unitSet) mayHaveChildren(p signature.Path) bool {
 	r := us.get(p)
-	return p == "" || hasFolderVersion(r) || len(r.Versions) > 0 && (r.OnDisk.Type == signature.Folder || us.ignored(r))
+	return p == "" || hasFolderVersion(r) || len(r.Versions) > 0 && (r.OnDisk.Type == signature.Folder || us.ignored(r) && us.cfg.Ignored(p, true))
 }
 
 // recordLinks gives new versions to the names of each inode whose links are not those of the applied versions. A link may

@@ -177,3 +177,31 @@ func TestIgnoredFolderGoesOnOneNodeAlone_I2(t *testing.T) {
 		t.Errorf("b has %q", got)
 	}
 }
+
+// "only" lets the folders pass that lead to its names, and ignores a file in such a place. That is no deletion of a peer's folder.
+func TestFileInPlaceOfALeadingFolder_I2_I3(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	inTree(t, b, `echo old >edited; echo old >untouched`)
+	c.WaitIdentical(wait)
+	for _, n := range c.Nodes {
+		reload(t, c, n, "clsync.toml", func(s string) string { return s + "only = [\"edited/app\", \"untouched/app\"]\n" })
+	}
+	inTree(t, a, `echo own >edited`)
+	c.WaitAtRest(wait)
+	before := a.TreeStatus().Counters["versions_made"]
+	inTree(t, b, `rm edited untouched; mkdir edited untouched; echo >untouched/app`)
+	c.Until("status says why", wait, func() string {
+		if got := fmt.Sprint(a.TreeStatus().Blocked); !strings.Contains(got, "an ignored file of that name is in the way") {
+			return got
+		}
+		return missingAt(a.Path("untouched/app"))
+	})
+	inTree(t, a, `grep own edited; rm edited`)
+	c.WaitIdentical(wait)
+	inTree(t, a, `test -d edited`)
+	if made := a.TreeStatus().Counters["versions_made"] - before; made != 0 {
+		t.Errorf("a has made %d versions", made)
+	}
+}

@@ -66,6 +66,9 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"a winner's ignored file is of an earlier loser":   run{beside: true, patterns: true}.draw(8111),
 		"a link replaces what was just applied":            run{among: allFaults, renames: true, folders: true}.draw(83136),
 		"a local file outlasts its pending version":        run{among: allFaults, backup: true}.draw(717923),
+		"an ignored file has a version that is a folder":   run{files: true}.draw(769),
+		"a winner's ignored file is the loser's folder":    run{leases: true, files: true}.draw(70),
+		"a new file is renamed over a fresh apply":         run{among: allFaults, shuffles: true, files: true}.draw(259),
 	} {
 		for _, h.eager = range []bool{true, false} {
 			if s := play(h, nil); s.failure != "" {

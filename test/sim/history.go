@@ -56,21 +56,21 @@ const (
 var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename", "shuffle", "outrun", "twin", "pattern"}
 
 type history struct {
-	eager      bool // see replica.Config
-	renames    bool // see withRenames
-	shuffles   bool // see withShuffles
-	outruns    bool // see withOutruns
-	neighbour  bool // see withNeighbour
-	full       bool // see withFullDisks
-	backup     bool // see withBackup
-	patterns   bool // see withPatterns
-	forFolders bool // see withFolderPatterns
-	seed       uint64
-	nodes      int
-	faults     fault
-	unit       string    // its name; empty: there is none
-	leases     leaseRule // who may run what is in it
-	moves      []move
+	eager       bool // see replica.Config
+	renames     bool // see withRenames
+	shuffles    bool // see withShuffles
+	outruns     bool // see withOutruns
+	neighbour   bool // see withNeighbour
+	full        bool // see withFullDisks
+	backup      bool // see withBackup
+	patterns    bool // see withPatterns
+	patternKind patternKind
+	seed        uint64
+	nodes       int
+	faults      fault
+	unit        string    // its name; empty: there is none
+	leases      leaseRule // who may run what is in it
+	moves       []move
 }
 
 func (h history) String() string {
@@ -151,7 +151,7 @@ func play(h history, trace *strings.Builder) (s *sim) {
 		s.move(m.kind, s.rng)
 	}
 	s.rng = rng
-	s.endFolderPatterns(rng)
+	s.endTypedPatterns(rng)
 	s.settle(rng)
 	s.takePatternsBack(rng)
 	s.promote(rng)

@@ -20,12 +20,24 @@ func (ps patterns) touch(p signature.Path) bool {
 	return ps.match(p) || slices.ContainsFunc(ps, func(q signature.Path) bool { return q.In(p) })
 }
 
-// rules returns what the node ignores now. If its patterns are for folders, a file of such a name is replicated.
+// A patternKind says which types the patterns of a history match.
+type patternKind uint8
+
+const (
+	forAll     patternKind = iota
+	forFolders             // as "name/": a file of that name is replicated
+	forFiles               // as "only" treats the folders that lead to its names: any other type there is ignored
+)
+
+// rules returns what the node ignores now.
 func (n *simNode) rules() func(p signature.Path, folder bool) bool {
 	ps := n.patterns
 	return func(p signature.Path, folder bool) bool {
-		if !folder && n.s.forFolders {
+		switch {
+		case n.s.patternKind == forFolders && !folder:
 			p, _ = p.Parent()
+		case n.s.patternKind == forFiles && folder:
+			return false
 		}
 		return ps.match(p)
 	}
@@ -43,7 +55,13 @@ func withPatterns(h history) history {
 
 // withFolderPatterns is withPatterns, but they match only folders.
 func withFolderPatterns(h history) history {
-	h.forFolders = true
+	h.patternKind = forFolders
+	return withPatterns(h)
+}
+
+// withFilePatterns is withPatterns, but they match no folder.
+func withFilePatterns(h history) history {
+	h.patternKind = forFiles
 	return withPatterns(h)
 }
 
@@ -96,10 +114,10 @@ func (n *tenant) carryIgnored(variant map[signature.Path]*inode) {
 	}
 }
 
-// endFolderPatterns lets all nodes go on with patterns for folders for a while, and takes them back. The cluster need not come to
-// rest with them: a peer's file waits as long as an ignored folder has its name.
-func (s *sim) endFolderPatterns(rng *rand.Rand) {
-	if !s.forFolders {
+// endTypedPatterns lets all nodes go on with patterns for some types for a while, and takes them back. The cluster need not come to
+// rest with them: a peer's file waits as long as an ignored folder has its name, and the reverse.
+func (s *sim) endTypedPatterns(rng *rand.Rand) {
+	if s.patternKind == forAll {
 		return
 	}
 	s.calm = true

@@ -28,6 +28,7 @@ var (
 	simBackup    = flag.Bool("sim.backup", false, "with a receive-only node")
 	simPatterns  = flag.Bool("sim.patterns", false, "with ignore patterns that change")
 	simFolders   = flag.Bool("sim.folders", false, "like -sim.patterns, but they match only folders")
+	simFiles     = flag.Bool("sim.files", false, "like -sim.patterns, but they match no folder")
 	simAll       = flag.Bool("sim.all", false, "do not stop at the first failure")
 	simTrace     = flag.Bool("sim.trace", false, "print what failed step by step")
 )
@@ -80,10 +81,8 @@ func report(t *testing.T, h history, among fault) {
 	if h.backup {
 		which += " -sim.backup"
 	}
-	if h.forFolders {
-		which += " -sim.folders"
-	} else if h.patterns {
-		which += " -sim.patterns"
+	if h.patterns {
+		which += [...]string{forAll: " -sim.patterns", forFolders: " -sim.folders", forFiles: " -sim.files"}[h.patternKind]
 	}
 	// The seed comes last, since a log may show only the end.
 	t.Errorf("shrunk to %s\n%s%s\nseed %d: %s\nreplay: go test ./test/sim -run TestSimOne -sim.seed=%d %s -sim.trace",
@@ -119,7 +118,7 @@ func chosenFaults(t *testing.T) fault {
 // chosenRun has the kind of histories that the flags name.
 func chosenRun(t *testing.T) run {
 	t.Helper()
-	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour, full: *simFull, backup: *simBackup, patterns: *simPatterns, folders: *simFolders}
+	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour, full: *simFull, backup: *simBackup, patterns: *simPatterns, folders: *simFolders, files: *simFiles}
 }
 
 // A run is a number of histories, played on all cores.
@@ -137,6 +136,7 @@ type run struct {
 	backup      bool                            // see withBackup
 	patterns    bool                            // see withPatterns
 	folders     bool                            // see withFolderPatterns
+	files       bool                            // see withFilePatterns
 	until       time.Time                       // zero: until all are played
 	all         bool                            // do not stop at the first that fails
 	failed      func(h history, failure string) // if not nil, hears of each at once
@@ -166,6 +166,7 @@ func (r run) draw(seed uint64) history {
 		{r.backup, withBackup},
 		{r.patterns, withPatterns},
 		{r.folders, withFolderPatterns},
+		{r.files, withFilePatterns},
 	} {
 		if addition.wanted {
 			h = addition.add(h)

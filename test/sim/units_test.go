@@ -31,6 +31,7 @@ func TestSimBackup_I1_I2_I9(t *testing.T) {
 func TestSimPatterns_I1_I2_I4(t *testing.T) {
 	must(t, run{from: 1, count: 150, among: clean, patterns: true})
 	must(t, run{from: 1, count: 100, among: clean, folders: true})
+	must(t, run{from: 1, count: 100, among: clean, files: true})
 	must(t, run{from: 1, count: 150, units: true, patterns: true})
 	must(t, run{from: 1, count: 100, leases: true, patterns: true})
 }

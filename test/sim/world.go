@@ -33,9 +33,9 @@ type sim struct {
 	asTold  bool // users do what they are told to, no more
 	cloned  bool // a machine was copied
 
-	patterns   patterns // the latest, which not all nodes need have yet
-	ignorable  patterns // all from which they are drawn
-	forFolders bool     // they match only folders
+	patterns    patterns // the latest, which not all nodes need have yet
+	ignorable   patterns // all from which they are drawn
+	patternKind patternKind
 
 	oldCopy *fakeDisk // that a newcomer is to bring
 	removed [2]int    // who has taken out whom, unless both are zero
@@ -126,7 +126,7 @@ func newSim(h history, rng *rand.Rand, trace *strings.Builder) *sim {
 	}
 	if h.patterns {
 		s.drawIgnorable(h.seed)
-		s.forFolders = h.forFolders
+		s.patternKind = h.patternKind
 	}
 	for i := range h.nodes {
 		n := s.newNode(i)
