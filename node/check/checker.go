@@ -86,6 +86,10 @@ func classify(r signature.Record, l signature.Inspection, written func() bool) (
 	case written():
 		return foundInUse, "differs from its record, and a program has it open for writing"
 	}
-	return foundContent, fmt.Sprintf("its content has the hash %.16s…, its record %.16s…, and size and times are as recorded: the disk changed it, or a program through a mapping or just before a power cut",
-		l.Sig.Hash, onDisk.Hash)
+	return foundContent, describeRot(l.Sig.Hash, onDisk.Hash)
+}
+
+func describeRot(found, recorded signature.Hash) string {
+	return fmt.Sprintf("its content has the hash %.16s…, its record %.16s…, and size and times are as recorded: the disk changed it, or a program through a mapping or just before a power cut",
+		found, recorded)
 }

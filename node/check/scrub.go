@@ -238,6 +238,11 @@ func (ck *Checker) scrubOne(ctx context.Context, r signature.Record) error {
 	return nil
 }
 
+// NoteRotten reports a file that an inspection has found corrupted, as if the scrub had. It must not run in the loop.
+func (ck *Checker) NoteRotten(r signature.Record, found signature.Hash) {
+	ck.noteCorrupted(r, describeRot(found, r.OnDisk.Hash))
+}
+
 // noteCorrupted remembers a file whose content differs from its record, and says so once.
 func (ck *Checker) noteCorrupted(r signature.Record, why string) {
 	s := &ck.scrub

@@ -59,6 +59,7 @@ func (ap *applier) plan(now time.Time, fx *Effects, wake *wakeup) {
 	ap.prepareNext(b)
 	for i := range tasks {
 		ap.reserve(tasks[i].Path)
+		ap.inspector.countRelinking(&tasks[i], 1)
 		if parent, ok := tasks[i].Path.Parent(); ok {
 			ap.reserve(parent) // our apply changes its mtime
 		}

@@ -192,7 +192,7 @@ func (b *batch) link(task *ApplyTask, r signature.Record, t target) bool {
 // Empty files and other types need no source.
 func (b *batch) content(task *ApplyTask, r signature.Record, t target) bool {
 	c := b.c
-	if r.OnDisk.SameContent(t.Sig) {
+	if c.pending.hasOwnContent(r, t) {
 		if c.links.strangers(r, t) || b.maybeLinked(r) || c.links.reachesOutside(r, t) {
 			task.Source, task.Name, task.From, task.FromSig = FromCopy, r.Path, r.Stat, r.OnDisk
 		}

@@ -14,6 +14,7 @@ func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 	for _, res := range ev.Results {
 		p := res.Task.Path
 		ap.echo.touch(p)
+		ap.inspector.countRelinking(&res.Task, -1)
 		if parent, ok := p.Parent(); ok {
 			ap.echo.touch(parent)
 		}
@@ -85,6 +86,8 @@ func (ap *applier) succeeded(res ApplyResult) {
 			r.Stat = signature.Stat{} // what is there now is another inode
 		}
 		ap.inspector.markDirtyNow(p)
+	} else if !r.Stat.Settled() && keepsContent(t, r.Stat) {
+		r.Stat.Inspected = contentKept
 	}
 	if r.OnDisk.Linkable() && !ap.links.linkedRight(r, target{t.Version, t.Form, t.Target}, r.Stat) {
 		// A mate was applied meanwhile, or a user replaced or removed the file. Other names
@@ -98,6 +101,9 @@ func (ap *applier) succeeded(res ApplyResult) {
 	ap.echo.taskDone(p, t.Stat, r.Stat)
 	ap.links.leftInode(p, t.Stat, r.Stat)
 	anew := inodeOf(t.Stat) != inodeOf(r.Stat)
+	if anew {
+		ap.inspector.noteUnlinked(&t)
+	}
 	if anew && t.Expect.Type == signature.Folder && r.OnDisk.Type == signature.Folder {
 		ap.inspector.scan(p) // a user recreated the folder, as in foundPresent
 	}
@@ -128,6 +134,9 @@ func (ap *applier) failed(now time.Time, res ApplyResult) {
 		ap.pending.setRetry(now, p, Changed, why, err, 50*time.Millisecond)
 	case NoSource:
 		ap.pending.mustFetch(p)
+		if t.Name == p && t.Expect.Type == signature.File && res.Found.Stat.Same(t.Stat) && res.Found.Sig.Hash != t.Target.Hash {
+			ap.pending.mustFetchOwn(ap.get(p))
+		}
 		if t.Name != "" {
 			ap.inspector.request(t.Name)
 		}

@@ -15,6 +15,7 @@ type Effects struct {
 	Save    bool
 
 	Notices       []Notice
+	Rotten        []signature.Inspection // files whose content has changed although nobody wrote them
 	Accepted      []Accepted
 	Changesets    []ChangesetOut
 	Renames       []RenameOut

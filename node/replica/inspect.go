@@ -27,6 +27,8 @@ type inspector struct {
 	vanishedFolders map[signature.Path]int64      // the folders among them, with the date of that change; also during their last inspection
 	otherNames      map[signature.Path]otherNames // of dirty paths that were renamed
 	replaced        map[signature.Path]bool       // dirty paths that wait for the scan of new folders
+	relinking       map[inode]int                 // see countRelinking
+	unlinked        map[inode]signature.Signature // as they were then; until another of their names is inspected
 
 	hot       map[signature.Path]heat
 	hotKept   int // how many stayed when the cold ones were last dropped
@@ -57,6 +59,8 @@ func newInspector(c *Core, s Start) *inspector {
 		vanishedFolders: map[signature.Path]int64{},
 		otherNames:      map[signature.Path]otherNames{},
 		replaced:        map[signature.Path]bool{},
+		relinking:       map[inode]int{},
+		unlinked:        map[inode]signature.Signature{},
 		hot:             map[signature.Path]heat{},
 		changing:        map[signature.Path]changingFile{},
 		floods:          map[signature.Path]flood{},

@@ -13,7 +13,7 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 	if in.firstScan.running && len(in.pending.all) >= in.cfg.Window {
 		defer in.pending.inBulk()() // nothing is applied yet, and each file of a copy may lack its metadata
 	}
-	usable := in.screen(ev.Results)
+	usable := in.screen(ev.Results, fx)
 	in.renames.inspected(now, ev.Results, usable)
 	var absent []InspectResult
 	for _, s := range ev.Results {
@@ -64,6 +64,7 @@ func (in *inspector) inspected(now time.Time, ev Inspected, fx *Effects) {
 	}
 	in.orderScans(ev.Results)
 	in.echo.forgetTouches()
+	in.forgetUnlinked(usable)
 }
 
 func (in *inspector) isIndexed(p signature.Path) bool {
@@ -72,10 +73,11 @@ func (in *inspector) isIndexed(p signature.Path) bool {
 }
 
 // screen prepares the results before any is recorded, and returns those that describe the disk.
-func (in *inspector) screen(results []InspectResult) map[signature.Path]signature.Inspection {
+func (in *inspector) screen(results []InspectResult, fx *Effects) map[signature.Path]signature.Inspection {
 	usable := make(map[signature.Path]signature.Inspection, len(results))
 	for i, s := range results {
 		in.hideIgnored(&s)
+		in.hideRot(&s, fx)
 		s.bare = s.Found.Sig.Type == signature.Folder && in.live[s.Task.Path] == 0 && !in.hasVersionsBeneath(s.Task.Path)
 		s.postponed = in.recorder.isPostponed(s.Task.Path)
 		results[i] = s

@@ -155,6 +155,15 @@ func (li *linkTracker) namesOf(key crowdKey) (names []signature.Path, cr *crowd)
 	return nil, cr
 }
 
+// countNames counts the names that the index has for an inode.
+func (li *linkTracker) countNames(stat signature.Stat) int {
+	names, cr := li.namesOf(crowdKey{inode: inodeOf(stat)})
+	if cr != nil {
+		return len(cr.names)
+	}
+	return len(names)
+}
+
 func (li *linkTracker) enter(cr *crowd, r signature.Record) {
 	t, ok := li.targetOf(r)
 	m, name := member{ctime: r.Stat.CTime}, crowdName{r.Path, r.Stat.CTime}

@@ -28,10 +28,11 @@ type pendingSet struct {
 	// requeued has the contents whose paths were all requeued, with nothing asked of them since.
 	requeued map[signature.Hash]bool
 
-	retry         map[signature.Path]retryState // failed applies and inspections
-	noLocalSource map[signature.Path]bool       // a copy from elsewhere on this disk has failed
-	local         map[signature.Path]bool       // changed here without a version, as on a receive-only node
-	xattrsDropped map[signature.Path]bool       // applied, but the disk dropped some attributes
+	retry         map[signature.Path]retryState     // failed applies and inspections
+	noLocalSource map[signature.Path]bool           // a copy from elsewhere on this disk has failed
+	noOwnSource   map[signature.Path]signature.Stat // a copy of the file at the path itself has, with this stat
+	local         map[signature.Path]bool           // changed here without a version, as on a receive-only node
+	xattrsDropped map[signature.Path]bool           // applied, but the disk dropped some attributes
 }
 
 func newPendingSet(c *Core) *pendingSet {
@@ -50,6 +51,7 @@ func newPendingSet(c *Core) *pendingSet {
 		requeued:      map[signature.Hash]bool{},
 		retry:         map[signature.Path]retryState{},
 		noLocalSource: map[signature.Path]bool{},
+		noOwnSource:   map[signature.Path]signature.Stat{},
 		local:         map[signature.Path]bool{},
 		xattrsDropped: map[signature.Path]bool{},
 	}
@@ -148,9 +150,9 @@ func (pe *pendingSet) add(p signature.Path, r signature.Record, t target) {
 	file := r.OnDisk.Type == signature.File
 	d := &pendingPath{dot: t.Version.Dot, group: groupName(t.Version), typ: t.Sig.Type, hash: t.Sig.Hash, size: t.Sig.Size,
 		likely:  signature.Metadata{Mode: t.Sig.Mode, UID: t.Sig.UID, GID: t.Sig.GID, MTime: t.Sig.MTime},
-		content: t.Sig.Type == signature.File && t.Sig.Size > 0 && !(file && r.OnDisk.SameContent(t.Sig)),
+		content: t.Sig.Type == signature.File && t.Sig.Size > 0 && !pe.hasOwnContent(r, t),
 		basis:   file && isWorthBasis(r.OnDisk.Size, t.Sig.Size),
-		same:    r.Applied.Form != signature.Nothing && r.Applied.Form != signature.Local && r.OnDisk == t.Sig}
+		same:    r.Applied.Form != signature.Nothing && r.Applied.Form != signature.Local && r.OnDisk == t.Sig && pe.hasOwnContent(r, t)}
 	d.stake = pe.stakeOf(r, t)
 	old := pe.all[p]
 	if d.since = pe.now; old != nil {

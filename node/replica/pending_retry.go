@@ -127,8 +127,26 @@ func (pe *pendingSet) clearRetry(p signature.Path) {
 // mustFetch stops taking the content of p from elsewhere on this disk, where it was not found.
 func (pe *pendingSet) mustFetch(p signature.Path) { pe.noLocalSource[p] = true }
 
+// mustFetchOwn is mustFetch for a file that could not be copied from its own path. Unless its stat turns out to have changed,
+// it has rotted. A swap copies files that are applied too, so the path becomes pending.
+func (pe *pendingSet) mustFetchOwn(r signature.Record) {
+	pe.mustFetch(r.Path)
+	pe.noOwnSource[r.Path] = r.Stat
+	if t, ok := pe.targetOf(r); ok && isApplied(r, t) {
+		r.Applied.Version = partlyApplied(t.Version)
+	}
+	pe.put(r)
+}
+
+// hasOwnContent reports whether the content of the target can be taken from what is at the path.
+func (pe *pendingSet) hasOwnContent(r signature.Record, t target) bool {
+	failed, ok := pe.noOwnSource[r.Path]
+	return r.OnDisk.SameContent(t.Sig) && !(ok && failed.Same(r.Stat))
+}
+
 func (pe *pendingSet) forgetApplyFailures(p signature.Path) {
 	pe.clearRetry(p)
+	delete(pe.noOwnSource, p)
 	delete(pe.noLocalSource, p)
 }
 

@@ -214,7 +214,7 @@ func (us *unitSet) swapContent(a *ApplyTask, r signature.Record, t target, befor
 		a.Source, a.Staged = FromStaging, s.Staged
 		return true
 	}
-	if r.OnDisk.SameContent(t.Sig) { // such a content is never fetched, whatever source has failed before
+	if us.pending.hasOwnContent(r, t) { // such a content is not fetched, whatever other source has failed before
 		a.Source, a.Name = FromCopy, r.Path
 		return true
 	}
@@ -284,7 +284,7 @@ func (us *unitSet) swapFailed(now time.Time, u *splitUnit, ev Swapped, fx *Effec
 		if r := us.get(p); r.OnDisk.Type == signature.File {
 			us.inspector.markDirtyNow(p) // it may have changed
 			if t, ok := us.targetOf(r); ok && r.OnDisk.SameContent(t.Sig) {
-				continue
+				us.pending.mustFetchOwn(r)
 			}
 		}
 		us.pending.mustFetch(p)

@@ -32,6 +32,11 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 			t.Splits.EndLoser(ctx, unitAt(n.Path))
 		}
 	}
+	for _, found := range fx.Rotten {
+		if r, ok := t.index.Get(found.Path); ok {
+			t.QueueJob(func(context.Context) { t.Checker.NoteRotten(r, found.Sig.Hash) })
+		}
+	}
 	for _, a := range fx.Accepted {
 		a.Asker.(chan replica.Accepted) <- a // capacity 1
 	}

@@ -79,7 +79,11 @@ func (r *fakeRun) run(tasks []replica.ApplyTask) ([]replica.ApplyResult, bool) {
 	r.restoreTimes()
 	r.between()
 	for i, t := range tasks {
-		results[i].Found = r.d.inspect(t.Path, signature.Signature{}, signature.Stat{})
+		found := r.d.inspect(t.Path, signature.Signature{}, signature.Stat{})
+		if k, ok := r.known[found.Stat.Ino]; ok && k.stat.Same(found.Stat) && r.d.names[t.Path].rotten {
+			found.Sig.Hash = k.sig.Hash // it is not read
+		}
+		results[i].Found = found
 	}
 	return results, true
 }
@@ -111,7 +115,7 @@ func (r *fakeRun) prepare(i int, t replica.ApplyTask) replica.Outcome {
 		r.copies[i] = c
 	case replica.FromCopy:
 		n := r.d.names[t.Name]
-		if !without.sources && t.Target.Type == signature.File && (n == nil || n.kind != signature.File || hashOf(n.content) != t.Target.Hash) {
+		if !without.sources && t.Target.Type == signature.File && (n == nil || n.kind != signature.File || r.d.read(n).Hash != t.Target.Hash) {
 			return replica.NoSource
 		}
 		if n == nil {
@@ -155,7 +159,7 @@ func (r *fakeRun) verify(n *inode, expect signature.Signature, stat signature.St
 	if k, ok := r.known[n.ino]; ok && k.stat.Same(now) && k.sig == expect.Bare() {
 		return true
 	}
-	s := r.d.signature(n)
+	s := r.d.read(n)
 	if s.Type == signature.Folder {
 		s.MTime = expect.MTime
 	}
@@ -346,7 +350,7 @@ func (r *fakeRun) build(i int, t replica.ApplyTask) (*inode, replica.Outcome) {
 		n.mode, n.mtime = t.Target.Mode, d.keeps(t.Target.MTime)
 		return n, replica.Done
 	case replica.FromCopy:
-		if n := r.left[t.Name]; n != nil && len(d.links(n)) == 0 && hashOf(n.content) == t.Target.Hash {
+		if n := r.left[t.Name]; n != nil && len(d.links(n)) == 0 && d.read(n).Hash == t.Target.Hash {
 			delete(r.left, t.Name)
 			n.mode, n.mtime, n.ctime = t.Target.Mode, d.keeps(t.Target.MTime), d.stamp()
 			return n, replica.Done

@@ -30,6 +30,7 @@ type inode struct {
 	mode         uint32
 	mtime, ctime int64
 	content      string // a link's target, too
+	rotten       bool   // see rot.go
 }
 
 func newDisk(n *simNode) *fakeDisk {
@@ -190,7 +191,7 @@ func (d *fakeDisk) inspect(p signature.Path, onDisk signature.Signature, stat si
 	if onDisk.Exists() && stat.Settled() && fresh.Same(stat) {
 		return signature.Inspection{Path: p, Stat: fresh, Unchanged: true}
 	}
-	return signature.Inspection{Path: p, Sig: d.signature(n), Stat: fresh}
+	return signature.Inspection{Path: p, Sig: d.read(n), Stat: fresh}
 }
 
 func (d *fakeDisk) String() string {

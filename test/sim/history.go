@@ -51,14 +51,16 @@ const (
 	outrunMove
 	twinMove
 	patternMove
+	rotMove
 )
 
-var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename", "shuffle", "outrun", "twin", "pattern"}
+var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename", "shuffle", "outrun", "twin", "pattern", "rot"}
 
 type history struct {
 	eager       bool // see replica.Config
 	renames     bool // see withRenames
 	shuffles    bool // see withShuffles
+	rot         bool // see withRot
 	outruns     bool // see withOutruns
 	neighbour   bool // see withNeighbour
 	full        bool // see withFullDisks
@@ -235,6 +237,8 @@ func (s *sim) move(kind moveKind, rng *rand.Rand) {
 		s.twin(n, rng)
 	case patternMove:
 		s.changePatterns(rng)
+	case rotMove:
+		n.rot(rng)
 	case pointMove:
 		s.anyUnit(rng).point()
 	case claimMove, yieldMove, handMove:

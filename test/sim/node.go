@@ -61,6 +61,7 @@ type simNode struct {
 	pool      []resting
 	full      bool
 	wasFull   bool           // now or earlier
+	hadRot    bool           // a file has rotted here, so a point may have needed a peer after all
 	lost      bool           // the machine went down, not the daemon alone
 	forgoes   signature.Path // whose missing content a person has just given up
 	vague     bool           // it has gone on with an index that did not tell of its disk
@@ -209,6 +210,7 @@ var errFull = error(syscall.ENOSPC)
 
 func (n *simNode) crash() {
 	n.s.say("n%d crash", n.id)
+	n.disk.endRot()
 	if n.disk.lazy && !n.lost && n.s.rng.IntN(2) == 0 {
 		n.losePower(n.s.rng)
 	}

@@ -26,7 +26,7 @@ func (n *simNode) inspectStep(rng *rand.Rand) {
 			result.Found, result.Later, result.Truncated = signature.Inspection{Path: t.Path}, t.RewriteRest(), true
 		case n.blocked[t.Path]:
 			result.Found = signature.Inspection{Path: t.Path, Err: fmt.Errorf("not now")}
-		case t.Changing > 0 && result.Found.Sig.Type == signature.File && result.Found.Stat.Links == 1 && rng.IntN(2) == 0 && !n.brought(result.Found.Stat):
+		case t.Changing > 0 && result.Found.Sig.Type == signature.File && result.Found.Stat.Links == 1 && rng.IntN(2) == 0 && !n.brought(result.Found.Stat) && !n.disk.names[t.Path].rotten:
 			n.moment[t.Path] = n.disk.names[t.Path].content
 			result.Found.Stat.CTime, result.Found.Stat.Inspected = 0, 0
 		case rng.IntN(50) == 0:
@@ -142,6 +142,7 @@ func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 	for i := range results { // some results are unknown, as when a user changes the ctime during the inspection
 		if found := &results[i].Found; n.s.has(writers) && found.Sig.Exists() && (found.Stat.Ino+uint64(len(n.hints)))%4 == 0 {
 			found.Sig = signature.Signature{Metadata: signature.Metadata{MTime: found.Sig.MTime}}
+			n.disk.endRot()
 		}
 	}
 	for i, t := range tasks { // the monitor sees what we do, too; nothing where nothing was
@@ -165,6 +166,7 @@ func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 	n.judgeEmptied(emptied, results)
 	n.disk.hardenApplied(results)
 	if n.s.has(fullDisks) && !n.s.calm && (len(n.hints)+len(tasks))%4 == 0 { // the end of the run fails
+		n.disk.endRot()
 		for i := range results {
 			if results[i].Outcome == replica.Done {
 				results[i].Outcome, results[i].Touched = replica.Blocked, true

@@ -135,12 +135,12 @@ func (n *tenant) judgePoint(fx replica.Effects) {
 		return
 	}
 	for _, x := range fx.Notices {
-		if x.Kind == replica.NoticePoint && x.Path == n.unit.folder() && !n.wasFull && len(n.s.ignorable) == 0 && n.s.now.Sub(epoch) < replica.PointsOverdue {
+		if x.Kind == replica.NoticePoint && x.Path == n.unit.folder() && !n.wasFull && !n.hadRot && len(n.s.ignorable) == 0 && n.s.now.Sub(epoch) < replica.PointsOverdue {
 			n.s.fail("torn: node %d: %s\n%s", n.id, x.Text, n.s.records())
 		}
 	}
 	for _, t := range fx.Fetch {
-		if f.Applying && slices.ContainsFunc(t.Items, func(it replica.FetchItem) bool { return n.unit.has(it.Path) && !n.s.ignorable.match(it.Path) }) {
+		if f.Applying && !n.hadRot && slices.ContainsFunc(t.Items, func(it replica.FetchItem) bool { return n.unit.has(it.Path) && !n.s.ignorable.match(it.Path) }) {
 			n.s.fail("incomplete: node %d needs a peer to finish a point: %v", n.id, t.Items)
 		}
 	}

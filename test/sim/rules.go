@@ -55,6 +55,9 @@ func (s *sim) saved(n *simNode) {
 			if w, ok := s.told[v.Dot]; ok && w != v {
 				s.fail("one dot, two signatures: %s is %s, and was %s", p, showVersion(v), showVersion(w))
 			}
+			if s.rotten[v.Sig.Hash] {
+				s.fail("rot: node %d lists %s", n.id, showRecord(r))
+			}
 			s.told[v.Dot], s.versions[contentAt(p, v.Sig)] = v, true
 		}
 	}

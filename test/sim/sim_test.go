@@ -29,6 +29,7 @@ var (
 	simPatterns  = flag.Bool("sim.patterns", false, "with ignore patterns that change")
 	simFolders   = flag.Bool("sim.folders", false, "like -sim.patterns, but they match only folders")
 	simFiles     = flag.Bool("sim.files", false, "like -sim.patterns, but they match no folder")
+	simRot       = flag.Bool("sim.rot", false, "with files that rot")
 	simAll       = flag.Bool("sim.all", false, "do not stop at the first failure")
 	simTrace     = flag.Bool("sim.trace", false, "print what failed step by step")
 )
@@ -78,6 +79,9 @@ func report(t *testing.T, h history, among fault) {
 	if h.full {
 		which += " -sim.full"
 	}
+	if h.rot {
+		which += " -sim.rot"
+	}
 	if h.backup {
 		which += " -sim.backup"
 	}
@@ -118,7 +122,7 @@ func chosenFaults(t *testing.T) fault {
 // chosenRun has the kind of histories that the flags name.
 func chosenRun(t *testing.T) run {
 	t.Helper()
-	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour, full: *simFull, backup: *simBackup, patterns: *simPatterns, folders: *simFolders, files: *simFiles}
+	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour, full: *simFull, backup: *simBackup, patterns: *simPatterns, folders: *simFolders, files: *simFiles, rot: *simRot}
 }
 
 // A run is a number of histories, played on all cores.
@@ -137,6 +141,7 @@ type run struct {
 	patterns    bool                            // see withPatterns
 	folders     bool                            // see withFolderPatterns
 	files       bool                            // see withFilePatterns
+	rot         bool                            // see withRot
 	until       time.Time                       // zero: until all are played
 	all         bool                            // do not stop at the first that fails
 	failed      func(h history, failure string) // if not nil, hears of each at once
@@ -163,6 +168,7 @@ func (r run) draw(seed uint64) history {
 		{r.shuffles, withShuffles},
 		{r.outruns, withOutruns},
 		{r.renames, withRenames},
+		{r.rot, withRot},
 		{r.backup, withBackup},
 		{r.patterns, withPatterns},
 		{r.folders, withFolderPatterns},

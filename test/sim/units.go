@@ -339,7 +339,7 @@ func (n *tenant) swap(t replica.SwapTask, rng *rand.Rand) {
 			ev.Spent = append(ev.Spent, a.Path)
 		case a.Source == replica.FromCopy:
 			c = ""
-			if at := n.disk.names[a.Name]; at != nil && at.kind == signature.File {
+			if at := n.disk.names[a.Name]; at != nil && at.kind == signature.File && n.disk.read(at).Hash == hashOf(at.content) {
 				c = at.content
 			}
 		}

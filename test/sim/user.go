@@ -243,6 +243,9 @@ func (s *sim) rename(n *simNode, p, q signature.Path) {
 func (s *sim) touched(n *simNode, ps ...signature.Path) {
 	for _, p := range ps {
 		n.edits[p]++
+		if at := n.disk.names[p]; at != nil {
+			at.rotten = false
+		}
 		s.date(n, p)
 		s.hint(n, p)
 	}

@@ -37,6 +37,8 @@ type sim struct {
 	ignorable   patterns // all from which they are drawn
 	patternKind patternKind
 
+	rotten map[signature.Hash]bool // what hashing a rotten file has given
+
 	oldCopy *fakeDisk // that a newcomer is to bring
 	removed [2]int    // who has taken out whom, unless both are zero
 	trace   *strings.Builder

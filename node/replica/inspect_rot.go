@@ -1,0 +1,118 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// A file whose content differs from its record while its stat does not has rotted, and that must not spread. But our own
+// applies change stats: they set metadata, rename, link and unlink. The file is read again after that. If its rot counted
+// as a change then, a peer's chmod would destroy the peer's good copy.
+//
+// WINDOW: rot still passes for a change if a user has changed the file's ctime here, or if the result of our apply is lost.
+// And a write that keeps size and mtime passes for rot if it comes just as we change the stat. That is reported.
+
+// contentKept is Stat.Inspected of a file whose stat an apply has changed, and whose content it has left alone.
+// Such a stat is not settled, since a user may have set an attribute within the same tick.
+const contentKept = -1
+
+// provesContent reports whether a file that still has this stat was not written since.
+func provesContent(s signature.Stat) bool { return s.Settled() || s.Inspected == contentKept }
+
+// keepsContent reports whether an apply has reused a file, and any later write will show in its stat.
+func keepsContent(t ApplyTask, after signature.Stat) bool {
+	reused := t.Source == NoContent || t.Source == FromMove || t.Source == FromLink
+	return reused && t.Target.Type == signature.File && t.Target.Size > 0 && showsWrites(after)
+}
+
+// showsWrites reports whether a write would change the mtime even within the tick of the ctime. It sets both to the same
+// time, but a disk may keep only whole seconds of the mtime.
+func showsWrites(s signature.Stat) bool {
+	apart := time.Duration(s.CTime - s.MTime).Abs()
+	return s.CTime != 0 && apart > 0 && (s.MTime%int64(time.Second) != 0 || apart > 2*time.Second)
+}
+
+// mayUnlink reports whether a task may take a name from a file that has others.
+func (t *ApplyTask) mayUnlink() bool { return t.Stat.Links > 1 && t.Expect.Type == signature.File }
+
+// countRelinking counts a task as begun (+1) or ended (-1) for the files whose links it may change.
+func (in *inspector) countRelinking(t *ApplyTask, by int) {
+	count := func(at inode) {
+		if in.relinking[at] += by; in.relinking[at] <= 0 {
+			delete(in.relinking, at)
+		}
+	}
+	if t.mayUnlink() {
+		count(inodeOf(t.Stat))
+	}
+	if t.Source == FromLink {
+		count(inodeOf(t.From))
+	}
+}
+
+// noteUnlinked notes a file that an apply has taken a name from. We do not learn the ctime that this has left to the others.
+func (in *inspector) noteUnlinked(t *ApplyTask) {
+	if t.mayUnlink() && provesContent(t.Stat) && in.links.countNames(t.Stat) > 0 {
+		in.unlinked[inodeOf(t.Stat)] = t.Expect.Bare()
+	}
+}
+
+// forgetUnlinked forgets the files that were inspected since, and all once no inspection is to come.
+func (in *inspector) forgetUnlinked(usable map[signature.Path]signature.Inspection) {
+	if len(in.unlinked) == 0 {
+		return
+	}
+	for _, found := range usable {
+		delete(in.unlinked, inodeOf(found.Stat))
+	}
+	if in.dirty.len()+len(in.running) == 0 {
+		in.unlinked = map[inode]signature.Signature{}
+	}
+}
+
+// hideRot gives an inspection the recorded hash if the content differs although nobody has written it. It voids
+// one that only the result of a running apply can explain.
+func (in *inspector) hideRot(s *InspectResult, fx *Effects) {
+	p, was, found := s.Task.Path, s.Task.OnDisk, &s.Found
+	if found.Sig.Type != signature.File || found.Sig.Hash == was.Hash || found.Sig.Size != was.Size || inodeOf(found.Stat) != inodeOf(s.Task.Stat) || in.echo.overtaken(*s) {
+		return
+	}
+	if in.relinking[inodeOf(found.Stat)] > 0 && found.Sig.MTime == was.MTime {
+		in.applier.reserve(p)
+		return
+	}
+	if r := in.get(p); r.OnDisk.Hash != was.Hash || !in.isUnwritten(r, *found) {
+		return
+	}
+	fx.Rotten = append(fx.Rotten, *found)
+	if found.Sig.Hash = was.Hash; !found.Stat.Settled() {
+		in.recheckUnsettled(in.now, p, found.Stat)
+		found.Stat.Inspected = contentKept
+	}
+}
+
+// isUnwritten reports whether only our own work has changed a file's stat since it had the content of r.
+func (in *inspector) isUnwritten(r signature.Record, found signature.Inspection) (is bool) {
+	now, right := found.Stat, found.Sig
+	right.Hash = r.OnDisk.Hash
+	switch {
+	case r.Stat.Same(now) && provesContent(r.Stat):
+		return true
+	case in.unlinked[inodeOf(now)] == right, right == r.OnDisk && in.lostHiddenName(r, now):
+		return true
+	case now.Links > 1 && r.Stat.Inspected != 0: // the apply may have gone through another name
+		in.links.onInode(r.Path, now, facet{}, func(q signature.Record) bool {
+			is = q.Stat.Same(now) && provesContent(q.Stat) && q.OnDisk.Hash == r.OnDisk.Hash
+			return !is
+		})
+	}
+	return is
+}
+
+// lostHiddenName reports whether a file has lost a name that the index does not have, and no event has named r.
+// A name that a peer has deleted stays in our private folder for some minutes.
+func (in *inspector) lostHiddenName(r signature.Record, now signature.Stat) bool {
+	_, hinted := in.hints[r.Path]
+	return !hinted && provesContent(r.Stat) && now.Links < r.Stat.Links && in.links.countNames(now) < int(r.Stat.Links)
+}

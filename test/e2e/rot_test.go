@@ -1,0 +1,110 @@
+package e2e
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/node/control"
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// rot changes a byte of each file on the node's medium, and drops its cached pages as time would.
+func rot(t *testing.T, n *cluster.Node, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		was := read(t, n.Path(name))
+		must(t, n.Disk.Rot(n.Path(name), 1))
+		f, err := os.Open(n.Path(name))
+		must(t, err)
+		must(t, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
+		must(t, f.Close())
+		if read(t, n.Path(name)) == was {
+			t.Fatalf("%s has not rotted", name)
+		}
+	}
+}
+
+// A peer changes files in ways that need no content. That changes their stats on the node where they have rotted,
+// which must not take the rot for a change of its own.
+func TestRotStaysWhenAPeerChangesTheStat_I2_I3(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{FS: cluster.Ext4, DiskSize: 64 << 20})
+	a, b := c.Nodes[0], c.Nodes[1]
+	names := []string{"chmod", "chown", "link", "rename", "touch", "unlink"}
+	inTree(t, a, `for f in `+strings.Join(names, " ")+`; do echo sound $f >$f; done; touch -d yesterday *; ln unlink unlink2`)
+	c.WaitIdentical(wait)
+	c.WaitAtRest(wait)
+	lookedAgain(t, c, b)
+	rot(t, b, names...)
+	inTree(t, a, `chmod 600 chmod; chown 7 chown; ln link link2; mv rename renamed; touch -d 2020-02-02 touch; rm unlink2`)
+	c.WaitAtRest(wait)
+	b.Stop()
+	inTree(t, b, `cd .clsync/deleted; for run in *; do mv $run 0${run#1}; done`) // so that the deleted name has expired
+	b.Start()
+	c.WaitConnected(wait)
+	inTree(t, a, `chmod 640 chmod`)
+	c.WaitAtRest(wait)
+	c.Until("the deleted name is gone", wait, func() string { return inTree(t, b, `find unlink -links +1`) })
+	lookedAgain(t, c, b)
+	c.WaitAtRest(wait)
+	const sound = "sound chmod\nsound chown\nsound link\nsound link\nsound rename\nsound touch\nsound unlink\n"
+	if got := inTree(t, a, `cat *`); got != sound {
+		t.Fatalf("a has %q", got)
+	}
+	for _, name := range []string{"chmod", "chown", "link", "renamed", "touch", "unlink"} {
+		if _, tree := treeOf(b); !slices.ContainsFunc(tree.Rotten, func(n control.PathNote) bool { return n.Path == name }) {
+			t.Errorf("status does not name %s: %v", name, tree.Rotten)
+		}
+		_, err := b.Clsync("repair", "data", name)
+		must(t, err)
+	}
+	c.WaitIdentical(wait)
+	if got := inTree(t, b, `cat *`); got != sound {
+		t.Errorf("b has %q", got)
+	}
+}
+
+// A peer parts two hard links, so the node must copy its own file. That has rotted.
+func TestRottenLinksAreParted_I1(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{FS: cluster.Ext4, DiskSize: 64 << 20})
+	a, b := c.Nodes[0], c.Nodes[1]
+	inTree(t, a, `echo sound >one; ln one two`)
+	c.WaitIdentical(wait)
+	c.WaitAtRest(wait)
+	lookedAgain(t, c, b)
+	rot(t, b, "one")
+	inTree(t, a, `cp two .new; chmod 600 .new; mv .new two`)
+	c.Until("b has the copy", wait, func() string {
+		if got := inTree(t, b, `stat -c %a two; cat two`); got != "600\nsound\n" {
+			return got
+		}
+		return ""
+	})
+	lookedAgain(t, c, b)
+	c.WaitAtRest(wait)
+	inTree(t, a, `grep sound one`)
+}
+
+// The loser of a split builds the winner's variant from its own files, and one of those has rotted.
+func TestLoserWithARottenFile_I9(t *testing.T) {
+	t.Parallel()
+	c := parted(t, cluster.Options{FS: cluster.Ext4, DiskSize: 64 << 20}, []int{0}, []int{1})
+	a, b := c.Nodes[0], c.Nodes[1]
+	waitLost(t, c, a, b)
+	lookedAgain(t, c, a)
+	rot(t, a, "c1/rootfs/etc/hostname")
+	before := a.TreeStatus().Counters["versions_made"]
+	changeOn(t, a, 0)
+	noted(t, c, a, before)
+	changeOn(t, b, 3)
+	c.Heal()
+	c.WaitIdentical(2 * wait)
+	if got := inTree(t, a, `cat c1/rootfs/etc/hostname c1/rootfs/only-*`); got != "c1\nmade on b\n" {
+		t.Errorf("a has %q", got)
+	}
+}
