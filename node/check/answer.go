@@ -208,7 +208,7 @@ func (ck *Checker) reread(ctx context.Context, from message.Cursor, in func(sign
 					out.States, why = ck.confirm(ctx, root, suspects)
 					return
 				}
-				finding, _ := ck.rereadPath(ctx, root, r, ck.pace)
+				_, finding, _ := ck.rereadPath(ctx, root, r, ck.pace)
 				if ctx.Err() != nil {
 					why = context.Cause(ctx)
 					return
@@ -253,12 +253,12 @@ func (ck *Checker) confirm(ctx context.Context, root *inspect.Root, suspects []s
 		if s.Status == uint8(replica.Ignored) {
 			continue
 		}
-		finding, why := ck.rereadPath(ctx, root, r, ck.pace)
+		hash, finding, why := ck.rereadPath(ctx, root, r, ck.pace)
 		if finding == 0 {
 			continue
 		}
 		if finding == foundContent {
-			ck.noteCorrupted(r, why)
+			ck.NoteCorrupted(r, hash)
 		}
 		if s.Status == uint8(replica.InFlight) {
 			finding, why = s.Status, s.Why

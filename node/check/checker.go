@@ -40,16 +40,17 @@ func newPacer(bytes int) func(context.Context, int) error {
 	return func(ctx context.Context, n int) error { return l.WaitN(ctx, min(n, l.Burst())) }
 }
 
-// rereadPath reads one path from the disk and compares it with its record.
-func (ck *Checker) rereadPath(ctx context.Context, root *inspect.Root, r signature.Record, pace func(context.Context, int) error) (finding uint8, why string) {
+// rereadPath reads one path from the disk, returns its hash and compares it with its record.
+func (ck *Checker) rereadPath(ctx context.Context, root *inspect.Root, r signature.Record, pace func(context.Context, int) error) (found signature.Hash, finding uint8, why string) {
 	if err := pace(ctx, smallRead); err != nil {
-		return 0, ""
+		return found, 0, ""
 	}
 	l := root.Reread(ctx, r.Path, pace)
 	if errors.Is(l.Err, inspect.ErrChanging) {
-		return foundUnnoticed, "being written"
+		return found, foundUnnoticed, "being written"
 	}
-	return classify(r, l, func() bool { return root.Written(r.Path) })
+	finding, why = classify(r, l, func() bool { return root.Written(r.Path) })
+	return l.Sig.Hash, finding, why
 }
 
 // The findings of rereading a path. On the wire they share a field with replica.PathStatus, so they

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -49,15 +48,6 @@ type scrubState struct {
 	Rotten []corruptedFile `json:"rotten,omitempty"`
 }
 
-// A corruptedFile is a finding of the scrub. It is valid while the file's record and stat are unchanged.
-type corruptedFile struct {
-	Path  []byte         `json:"path"`
-	Why   string         `json:"why"`
-	Since time.Time      `json:"since"`
-	Stat  signature.Stat `json:"mark"`
-	Hash  []byte         `json:"hash"` // that the record says
-}
-
 const (
 	firstScrub   = time.Hour        // delay for a new tree, which has just been read in full
 	saveEvery    = 30 * time.Second // how often the position is stored
@@ -68,12 +58,11 @@ const (
 
 func (ck *Checker) scrubPath() string { return ck.tree.StatePath("scrub.json") }
 
-// ScrubAtStart has Scrub, which must not be running yet, begin with a whole round.
+// ScrubAtStart, before LoadScrub, has Scrub begin with a whole round.
 func (ck *Checker) ScrubAtStart() { ck.scrub.anew = true }
 
 // Scrub reads the tree again and again until ctx ends.
 func (ck *Checker) Scrub(ctx context.Context) error {
-	ck.loadScrub()
 	for {
 		left := ck.scrub.due(clock.Now(), time.Duration(ck.tree.Config().ScrubEvery))
 		if ck.tree.Config().ScrubRate == 0 {
@@ -204,9 +193,9 @@ func (ck *Checker) scrubPace(ctx context.Context, n int) error {
 // scrubOne reads one path again, and once more, after a rest, if it is not as recorded.
 func (ck *Checker) scrubOne(ctx context.Context, r signature.Record) error {
 	var finding uint8
-	var why string
+	var found signature.Hash
 	reread := func(r signature.Record) bool {
-		return ck.root.With(ctx, func(root *inspect.Root) { finding, why = ck.rereadPath(ctx, root, r, ck.scrubPace) }) && ctx.Err() == nil
+		return ck.root.With(ctx, func(root *inspect.Root) { found, finding, _ = ck.rereadPath(ctx, root, r, ck.scrubPace) }) && ctx.Err() == nil
 	}
 	if !reread(r) {
 		return context.Cause(ctx)
@@ -230,64 +219,12 @@ func (ck *Checker) scrubOne(ctx context.Context, r signature.Record) error {
 	switch finding {
 	case foundContent:
 		for _, r := range ck.allNames(ctx, now) {
-			ck.noteCorrupted(r, why)
+			ck.NoteCorrupted(r, found)
 		}
 	case foundAbsent, foundUnnoticed, foundMetadata, foundUnreadable:
 		ck.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{r.Path}}) // an inspection handles it
 	}
 	return nil
-}
-
-// NoteRotten reports a file that an inspection has found corrupted, as if the scrub had. It must not run in the loop.
-func (ck *Checker) NoteRotten(r signature.Record, found signature.Hash) {
-	ck.noteCorrupted(r, describeRot(found, r.OnDisk.Hash))
-}
-
-// noteCorrupted remembers a file whose content differs from its record, and says so once.
-func (ck *Checker) noteCorrupted(r signature.Record, why string) {
-	s := &ck.scrub
-	found := corruptedFile{Path: []byte(r.Path), Why: why, Since: clock.Now(), Stat: r.Stat, Hash: r.OnDisk.Hash.Sum[:]}
-	s.mu.Lock()
-	i := slices.IndexFunc(s.state.Rotten, func(f corruptedFile) bool { return string(f.Path) == string(r.Path) })
-	known := i >= 0 && s.state.Rotten[i].matches(r)
-	switch {
-	case known:
-	case i >= 0:
-		s.state.Rotten[i] = found
-	case len(s.state.Rotten) < maxCorrupted:
-		s.state.Rotten = append(s.state.Rotten, found)
-	}
-	s.mu.Unlock()
-	if known {
-		return
-	}
-	ck.tree.Log.Error("content has changed on the disk, and nobody changed it; it is not sent to anybody. Look after the disk (dmesg, smartctl); to have it right again: clsync repair",
-		"path", r.Path.Quote(), "what", why)
-	ck.saveScrub()
-}
-
-// matches reports whether the finding is still valid for a record.
-func (f corruptedFile) matches(r signature.Record) bool {
-	return r.Stat.SameButDevice(f.Stat) && string(r.OnDisk.Hash.Sum[:]) == string(f.Hash)
-}
-
-// Corrupted lists the corrupted files, and forgets those that have changed since. It runs in the loop.
-func (ck *Checker) Corrupted(max int) (notes []control.PathNote) {
-	s := &ck.scrub
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	kept := s.state.Rotten[:0]
-	for _, f := range s.state.Rotten {
-		if r, ok := ck.tree.Index().Get(signature.Path(f.Path)); ok && f.matches(r) {
-			kept = append(kept, f)
-			if len(notes) < max {
-				notes = append(notes, control.PathNote{Path: string(f.Path), Reason: f.Why, Since: f.Since})
-			}
-		}
-	}
-	s.state.Rotten = kept
-	slices.SortFunc(notes, func(a, b control.PathNote) int { return strings.Compare(a.Path, b.Path) })
-	return notes
 }
 
 func (s *scrub) at() message.Cursor {
@@ -311,6 +248,7 @@ func (s *scrub) finish(now time.Time, every time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.state.Next, s.state.Ended, s.state.Leaf, s.state.Path = now.Add(every), now, 0, nil
+	s.state.Rotten = slices.DeleteFunc(s.state.Rotten, corruptedFile.isStale)
 }
 
 func (s *scrub) counts() (paths, bytes int64) {
@@ -339,8 +277,8 @@ func (ck *Checker) ScrubStatus() *control.Scrub {
 	return out
 }
 
-// loadScrub reads the stored state. If that fails the round starts over, which only costs time.
-func (ck *Checker) loadScrub() {
+// LoadScrub reads the stored state, before Scrub and the first inspection. If that fails the round starts over, which only costs time.
+func (ck *Checker) LoadScrub() {
 	s := &ck.scrub
 	var st scrubState
 	b, err := os.ReadFile(ck.scrubPath())

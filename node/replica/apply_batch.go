@@ -101,6 +101,9 @@ func (b *batch) add(r signature.Record, t target) {
 			task.Keep, task.Emptied = new(r.Applied.Version), true
 		}
 	}
+	if task.Keep == nil && mayBeRot(r, t) {
+		task.Keep, task.MaybeRot = new(r.Applied.Version), true
+	}
 	b.tasks = append(b.tasks, task)
 	b.made[r.Path] = t.Sig.Type
 	if r.OnDisk.Type == signature.File {

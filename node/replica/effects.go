@@ -101,6 +101,8 @@ type ApplyTask struct {
 	Keep *signature.Version
 	// Emptied: Keep lost no conflict, but is replaced by an empty file.
 	Emptied bool
+	// MaybeRot: Keep lost no conflict, but what replaces it may have rotted on its author's disk.
+	MaybeRot bool
 }
 
 // Staged names a verified file in staging.

@@ -147,6 +147,8 @@ type InspectResult struct {
 	// Truncated, with Later: its writer has truncated it and not closed it yet, or see precedesItsCopy.
 	Truncated bool
 	Changed   Span // when
+	// RottedFrom: this file with this content and mtime was reported as rotten before, and should have that hash.
+	RottedFrom signature.Hash
 
 	bare      bool // a folder with no versions beneath it before this batch
 	postponed bool // an earlier inspection has found a change that may not be recorded yet

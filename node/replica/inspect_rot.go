@@ -11,6 +11,7 @@ import (
 // as a change then, a peer's chmod would destroy the peer's good copy.
 //
 // WINDOW: rot still passes for a change if a user has changed the file's ctime here, or if the result of our apply is lost.
+// The peers then keep what it replaces, as far as mayBeRot recognises it.
 // And a write that keeps size and mtime passes for rot if it comes just as we change the stat. That is reported.
 
 // contentKept is Stat.Inspected of a file whose stat an apply has changed, and whose content it has left alone.
@@ -31,6 +32,15 @@ func keepsContent(t ApplyTask, after signature.Stat) bool {
 func showsWrites(s signature.Stat) bool {
 	apart := time.Duration(s.CTime - s.MTime).Abs()
 	return s.CTime != 0 && apart > 0 && (s.MTime%int64(time.Second) != 0 || apart > 2*time.Second)
+}
+
+// mayBeRot reports whether a peer's version has another content with the same size and mtime, and something else that
+// would have made the peer read its file: other rights, or hard links. Without that, a program has likely put the mtime back.
+// Some do so with every write to a large file, which must not fill the conflict store.
+func mayBeRot(r signature.Record, t target) bool {
+	was := appliedSig(r.Applied)
+	silent := was.Type == signature.File && t.Sig.Type == signature.File && was.Size == t.Sig.Size && was.MTime == t.Sig.MTime && r.OnDisk.Hash != t.Sig.Hash
+	return silent && (!sameOwnerModeXattrs(was, t.Sig) || r.Stat.Links > 1 || !t.Version.Sig.Group.IsZero())
 }
 
 // mayUnlink reports whether a task may take a name from a file that has others.
@@ -74,20 +84,26 @@ func (in *inspector) forgetUnlinked(usable map[signature.Path]signature.Inspecti
 // hideRot gives an inspection the recorded hash if the content differs although nobody has written it. It voids
 // one that only the result of a running apply can explain.
 func (in *inspector) hideRot(s *InspectResult, fx *Effects) {
-	p, was, found := s.Task.Path, s.Task.OnDisk, &s.Found
-	if found.Sig.Type != signature.File || found.Sig.Hash == was.Hash || found.Sig.Size != was.Size || inodeOf(found.Stat) != inodeOf(s.Task.Stat) || in.echo.overtaken(*s) {
+	if s.Found.Sig.Type != signature.File || s.Found.Sig.Hash == s.Task.OnDisk.Hash || in.echo.overtaken(*s) {
 		return
 	}
-	if in.relinking[inodeOf(found.Stat)] > 0 && found.Sig.MTime == was.MTime {
-		in.applier.reserve(p)
-		return
-	}
-	if r := in.get(p); r.OnDisk.Hash != was.Hash || !in.isUnwritten(r, *found) {
-		return
+	right, was, found := s.RottedFrom, s.Task.OnDisk, &s.Found
+	if right == (signature.Hash{}) {
+		if found.Sig.Size != was.Size || inodeOf(found.Stat) != inodeOf(s.Task.Stat) {
+			return
+		}
+		if in.relinking[inodeOf(found.Stat)] > 0 && found.Sig.MTime == was.MTime {
+			in.applier.reserve(found.Path)
+			return
+		}
+		r := in.get(found.Path)
+		if right = r.OnDisk.Hash; right != was.Hash || !in.isUnwritten(r, *found) {
+			return
+		}
 	}
 	fx.Rotten = append(fx.Rotten, *found)
-	if found.Sig.Hash = was.Hash; !found.Stat.Settled() {
-		in.recheckUnsettled(in.now, p, found.Stat)
+	if found.Sig.Hash = right; !found.Stat.Settled() {
+		in.recheckUnsettled(in.now, found.Path, found.Stat)
 		found.Stat.Inspected = contentKept
 	}
 }

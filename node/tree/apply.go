@@ -42,6 +42,8 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 			d.Note = t.Kept.Note(*a.Keep)
 			if a.Emptied {
 				d.Keep, d.Note.Why = keep.EmptiedCase, "an empty file has taken its place"
+			} else if a.MaybeRot {
+				d.Note.Why = "replaced by another content of the same size and mtime, which may have rotted on " + t.Node.PeerName(a.Version.Dot.Actor.Node)
 			}
 		}
 		batch = append(batch, d)

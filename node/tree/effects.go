@@ -34,7 +34,7 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 	}
 	for _, found := range fx.Rotten {
 		if r, ok := t.index.Get(found.Path); ok {
-			t.QueueJob(func(context.Context) { t.Checker.NoteRotten(r, found.Sig.Hash) })
+			t.QueueJob(func(context.Context) { t.Checker.NoteCorrupted(r, found.Sig.Hash) })
 		}
 	}
 	for _, a := range fx.Accepted {

@@ -140,6 +140,7 @@ func (t *Tree) Run(ctx context.Context) (err error) {
 		}
 		return err
 	}
+	t.Checker.LoadScrub()
 	t.Opened.Store(true)
 	defer func() { err = errors.Join(err, t.index.Close(), t.proof.Close()) }()
 	if err := t.Root.Check(); errors.Is(err, root.ErrMismatch) {

@@ -68,6 +68,60 @@ func TestRotStaysWhenAPeerChangesTheStat_I2_I3(t *testing.T) {
 	}
 }
 
+// A user changes the stats of files that have rotted. Those that were reported stay where they are, until one is touched.
+// Of the others nobody can tell, so the peer keeps what they replace.
+func TestRotAfterAUsersChmod_I2(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{FS: cluster.Ext4, DiskSize: 64 << 20})
+	a, b := c.Nodes[0], c.Nodes[1]
+	inTree(t, a, `for f in chmod link rename touch unseen unseen-link; do echo sound $f >$f; done`)
+	c.WaitIdentical(wait)
+	c.WaitAtRest(wait)
+	lookedAgain(t, c, b)
+	rot(t, b, "chmod", "link", "rename", "touch")
+	verification(t, b, 1, "--deep")
+	b.Stop()
+	rot(t, b, "unseen", "unseen-link")
+	inTree(t, b, `chmod 600 chmod unseen`)
+	b.Start()
+	inTree(t, b, `ln link link2; mv rename renamed; touch touch; ln unseen-link unseen-link2`)
+	c.Until("a has the last change", wait, func() string { return missingAt(a.Path("unseen-link2")) })
+	c.WaitAtRest(wait)
+	const want = "600\nsound chmod\nsound link\nsound rename\nsnund touch\nsnund unseen\n"
+	if got := inTree(t, a, `stat -c %a chmod; cat chmod link2 renamed touch unseen`); got != want {
+		t.Errorf("a has %q", got)
+	}
+	keeps(t, c, a, "sound unseen\n")
+	keeps(t, c, a, "sound unseen-link\n")
+	for _, name := range []string{"chmod", "link", "renamed"} {
+		_, err := b.Clsync("repair", "data", name)
+		must(t, err)
+	}
+	c.WaitIdentical(wait)
+}
+
+// A write that puts the mtime back is a change, also where an apply has just changed the file's stat.
+func TestSilentWriteIsNoRot_I1(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	inTree(t, a, `for f in chmod link rename unlink; do echo old $f >$f; done; touch -d 2020-02-02 *; ln unlink unlink2`)
+	c.WaitIdentical(wait)
+	c.WaitAtRest(wait)
+	lookedAgain(t, c, b)
+	inTree(t, a, `chmod 600 chmod; ln link link2; mv rename renamed; rm unlink2`)
+	c.WaitIdentical(wait)
+	c.WaitAtRest(wait)
+	inTree(t, b, `for f in chmod link renamed unlink; do printf new 1<>$f; touch -d 2020-02-02 $f; done`)
+	c.Until("a has the writes", wait, func() string {
+		if got := inTree(t, a, `cat *`); strings.Contains(got, "old") {
+			return got
+		}
+		return ""
+	})
+	c.WaitIdentical(wait)
+}
+
 // A peer parts two hard links, so the node must copy its own file. That has rotted.
 func TestRottenLinksAreParted_I1(t *testing.T) {
 	t.Parallel()

@@ -166,6 +166,8 @@ func (r row) play(t *testing.T) string {
 		histories.leases, histories.neighbour = true, true
 	case "leases-full":
 		histories.leases, histories.full = true, true
+	case "rot":
+		histories.rot = true
 	case "renames":
 		histories.renames = true
 	default:

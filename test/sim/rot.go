@@ -8,7 +8,7 @@ import (
 )
 
 // withRot lets files rot. Whoever hashes such a file in place gets another hash, and no node may make a version of that.
-// The rot ends where the product would take it for a change: when a user touches the file, or its node crashes.
+// The rot ends where the product would take it for a change: when a user touches the file, or the result of an apply is lost.
 func withRot(h history) history {
 	h.moves, h.rot = h.interspersed(rotMove, 4, 26), true
 	return h

@@ -36,6 +36,12 @@ func TestSimPatterns_I1_I2_I4(t *testing.T) {
 	must(t, run{from: 1, count: 100, leases: true, patterns: true})
 }
 
+// TestSimRot plays histories in which files rot.
+func TestSimRot_I2_I3(t *testing.T) {
+	must(t, run{from: 1, count: 100, among: clean, rot: true})
+	must(t, run{from: 1, count: 100, units: true, rot: true})
+}
+
 // TestSimNeighbours plays such histories with two units.
 func TestSimNeighbours_I8_I9(t *testing.T) {
 	must(t, run{from: 1, count: 200, units: true, neighbour: true})
