@@ -2,6 +2,7 @@ package signature
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 )
@@ -228,4 +229,24 @@ type Inspection struct {
 	// Unchanged means that the given stat was settled and still matches. Sig is then not filled in.
 	Unchanged bool
 	Err       error
+}
+
+// Unreadable stands for the hash of a content that the disk cannot read. No version has it.
+var Unreadable = Hash{Algorithm: SHA256, Sum: [32]byte{0: 0xff, 31: 0xff}}
+
+// An UnreadableError says that the disk cannot read a file's content. That is how rot shows on Btrfs and ZFS.
+type UnreadableError struct {
+	Found Inspection // of all the rest, with the hash Unreadable
+	Err   error
+}
+
+func (e *UnreadableError) Error() string { return e.Err.Error() }
+func (e *UnreadableError) Unwrap() error { return e.Err }
+
+// OrUnreadable returns l, or what it has found of a file whose content cannot be read.
+func (l Inspection) OrUnreadable() Inspection {
+	if e, ok := errors.AsType[*UnreadableError](l.Err); ok {
+		return e.Found
+	}
+	return l
 }

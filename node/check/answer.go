@@ -253,12 +253,12 @@ func (ck *Checker) confirm(ctx context.Context, root *inspect.Root, suspects []s
 		if s.Status == uint8(replica.Ignored) {
 			continue
 		}
-		hash, finding, why := ck.rereadPath(ctx, root, r, ck.pace)
+		l, finding, why := ck.rereadPath(ctx, root, r, ck.pace)
 		if finding == 0 {
 			continue
 		}
-		if finding == foundContent {
-			ck.NoteCorrupted(r, hash)
+		if isRot(r, l, finding) {
+			ck.NoteCorrupted(r, l.OrUnreadable().Sig.Hash)
 		}
 		if s.Status == uint8(replica.InFlight) {
 			finding, why = s.Status, s.Why

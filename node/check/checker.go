@@ -40,17 +40,19 @@ func newPacer(bytes int) func(context.Context, int) error {
 	return func(ctx context.Context, n int) error { return l.WaitN(ctx, min(n, l.Burst())) }
 }
 
-// rereadPath reads one path from the disk, returns its hash and compares it with its record.
-func (ck *Checker) rereadPath(ctx context.Context, root *inspect.Root, r signature.Record, pace func(context.Context, int) error) (found signature.Hash, finding uint8, why string) {
+// rereadPath reads one path from the disk and compares it with its record.
+func (ck *Checker) rereadPath(ctx context.Context, root *inspect.Root, r signature.Record, pace func(context.Context, int) error) (l signature.Inspection, finding uint8, why string) {
 	if err := pace(ctx, smallRead); err != nil {
-		return found, 0, ""
+		return l, 0, ""
 	}
-	l := root.Reread(ctx, r.Path, pace)
+	l = root.Reread(ctx, r.Path, pace)
 	if errors.Is(l.Err, inspect.ErrChanging) {
-		return found, foundUnnoticed, "being written"
+		return l, foundUnnoticed, "being written"
 	}
-	finding, why = classify(r, l, func() bool { return root.Written(r.Path) })
-	return l.Sig.Hash, finding, why
+	if finding, why = classify(r, l, func() bool { return root.Written(r.Path) }); finding == 0 {
+		ck.forgetCorrupted(r)
+	}
+	return l, finding, why
 }
 
 // The findings of rereading a path. On the wire they share a field with replica.PathStatus, so they
@@ -90,7 +92,16 @@ func classify(r signature.Record, l signature.Inspection, written func() bool) (
 	return foundContent, describeRot(l.Sig.Hash, onDisk.Hash)
 }
 
+// isRot reports whether a finding for r is of a content that the disk has changed or cannot read.
+func isRot(r signature.Record, l signature.Inspection, finding uint8) bool {
+	l = l.OrUnreadable()
+	return finding == foundContent || l.Sig.Hash == signature.Unreadable && r.Applied.Form == signature.Plain && l.Stat.Same(r.Stat)
+}
+
 func describeRot(found, recorded signature.Hash) string {
+	if found == signature.Unreadable {
+		return "the disk cannot read its content: input/output error"
+	}
 	return fmt.Sprintf("its content has the hash %.16s…, its record %.16s…, and size and times are as recorded: the disk changed it, or a program through a mapping or just before a power cut",
 		found, recorded)
 }

@@ -62,6 +62,19 @@ func (ck *Checker) NoteCorrupted(r signature.Record, hash signature.Hash) {
 	ck.saveScrub()
 }
 
+// forgetCorrupted forgets a finding once the file was read as recorded. A disk may fail only for a while.
+func (ck *Checker) forgetCorrupted(r signature.Record) {
+	s := &ck.scrub
+	s.mu.Lock()
+	n := len(s.state.Rotten)
+	s.state.Rotten = slices.DeleteFunc(s.state.Rotten, func(f corruptedFile) bool { return f.matches(r) })
+	forgot := len(s.state.Rotten) < n
+	s.mu.Unlock()
+	if forgot {
+		ck.saveScrub()
+	}
+}
+
 // RecogniseRot marks the inspections that have found a corrupted file again, under whatever name. So a user's chmod, rename
 // or link does not make a change of what was reported as rot. It runs in the loop.
 func (ck *Checker) RecogniseRot(results []replica.InspectResult) {
@@ -76,7 +89,7 @@ func (ck *Checker) RecogniseRot(results []replica.InspectResult) {
 		byHash[string(f.Found)] = append(byHash[string(f.Found)], f)
 	}
 	for i := range results {
-		found := &results[i].Found
+		found := results[i].Found.OrUnreadable()
 		same := byHash[string(found.Sig.Hash.Sum[:])]
 		if j := slices.IndexFunc(same, func(f corruptedFile) bool { return f.is(found.Stat) }); j >= 0 {
 			results[i].RottedFrom = found.Sig.Hash

@@ -35,15 +35,13 @@ func (ck *Checker) Repair(ctx context.Context, path string) error {
 	var l signature.Inspection
 	var finding uint8
 	var why string
-	if !ck.root.With(ctx, func(root *inspect.Root) {
-		l = root.Reread(ctx, p, ck.pace)
-		finding, why = classify(r, l, func() bool { return root.Written(p) })
-	}) {
+	if !ck.root.With(ctx, func(root *inspect.Root) { l, finding, why = ck.rereadPath(ctx, root, r, ck.pace) }) || ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	switch finding {
-	case foundContent:
-	case 0:
+	switch {
+	case isRot(r, l, finding):
+		l = l.OrUnreadable()
+	case finding == 0:
 		return fmt.Errorf("%w: %s is as its record says; there is nothing to repair", control.ErrRefused, p.Quote())
 	default:
 		return fmt.Errorf("%w: %s: %s", control.ErrRefused, p.Quote(), why)

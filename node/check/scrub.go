@@ -193,7 +193,7 @@ func (ck *Checker) scrubPace(ctx context.Context, n int) error {
 // scrubOne reads one path again, and once more, after a rest, if it is not as recorded.
 func (ck *Checker) scrubOne(ctx context.Context, r signature.Record) error {
 	var finding uint8
-	var found signature.Hash
+	var found signature.Inspection
 	reread := func(r signature.Record) bool {
 		return ck.root.With(ctx, func(root *inspect.Root) { found, finding, _ = ck.rereadPath(ctx, root, r, ck.scrubPace) }) && ctx.Err() == nil
 	}
@@ -216,12 +216,12 @@ func (ck *Checker) scrubOne(ctx context.Context, r signature.Record) error {
 	if !reread(now) {
 		return context.Cause(ctx)
 	}
-	switch finding {
-	case foundContent:
+	switch {
+	case isRot(now, found, finding):
 		for _, r := range ck.allNames(ctx, now) {
-			ck.NoteCorrupted(r, found)
+			ck.NoteCorrupted(r, found.OrUnreadable().Sig.Hash)
 		}
-	case foundAbsent, foundUnnoticed, foundMetadata, foundUnreadable:
+	case finding != 0 && finding != foundInUse:
 		ck.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{r.Path}}) // an inspection handles it
 	}
 	return nil

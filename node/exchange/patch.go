@@ -3,7 +3,9 @@ package exchange
 import (
 	"bytes"
 	"context"
+	"errors"
 	"os"
+	"syscall"
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature/fail"
@@ -29,7 +31,7 @@ func stagePatched(ctx context.Context, staged *disk.Staging, batch string, it re
 		w.hash, err = staged.Patch(ctx, batch, it.Path, basisFile(it), c.Patch)
 	}
 	fail.Point(fail.PatchStaged)
-	if err != nil || w.hash == it.Hash {
+	if err != nil && !errors.Is(err, syscall.EIO) || err == nil && w.hash == it.Hash { // a basis may have an unreadable block
 		return w, err
 	}
 	return written{misfit: true}, staged.Remove(disk.StagedFile{Batch: batch, Path: it.Path})

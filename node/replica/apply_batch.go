@@ -98,11 +98,13 @@ func (b *batch) add(r signature.Record, t target) {
 		case unknown:
 			return
 		case no:
-			task.Keep, task.Emptied = new(r.Applied.Version), true
+			task.Keep, task.KeepFor = new(r.Applied.Version), ForEmptied
 		}
 	}
-	if task.Keep == nil && mayBeRot(r, t) {
-		task.Keep, task.MaybeRot = new(r.Applied.Version), true
+	if isCorrupt(r, t) {
+		task.KeepFor = ForOwnRot
+	} else if task.Keep == nil && mayBeRot(r, t) {
+		task.Keep, task.KeepFor = new(r.Applied.Version), ForPeersRot
 	}
 	b.tasks = append(b.tasks, task)
 	b.made[r.Path] = t.Sig.Type

@@ -134,7 +134,7 @@ func (ap *applier) failed(now time.Time, res ApplyResult) {
 		ap.pending.setRetry(now, p, Changed, why, err, 50*time.Millisecond)
 	case NoSource:
 		ap.pending.mustFetch(p)
-		if t.Name == p && t.Expect.Type == signature.File && res.Found.Stat.Same(t.Stat) && res.Found.Sig.Hash != t.Target.Hash {
+		if found := res.Found.OrUnreadable(); t.Name == p && t.Expect.Type == signature.File && found.Stat.Same(t.Stat) && found.Sig.Hash != t.Target.Hash {
 			ap.pending.mustFetchOwn(ap.get(p))
 		}
 		if t.Name != "" {

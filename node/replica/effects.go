@@ -98,12 +98,19 @@ type ApplyTask struct {
 	FromSig signature.Signature
 	Staged  Staged
 	// Keep: the displaced content goes into the conflict store under this version.
-	Keep *signature.Version
-	// Emptied: Keep lost no conflict, but is replaced by an empty file.
-	Emptied bool
-	// MaybeRot: Keep lost no conflict, but what replaces it may have rotted on its author's disk.
-	MaybeRot bool
+	Keep    *signature.Version
+	KeepFor KeepReason
 }
+
+// A KeepReason says why a displaced content is kept.
+type KeepReason uint8
+
+const (
+	ForConflict KeepReason = iota // it lost one, or has no version
+	ForEmptied                    // an empty file replaces it
+	ForPeersRot                   // what replaces it may have rotted on its author's disk
+	ForOwnRot                     // it has rotted here, and is repaired
+)
 
 // Staged names a verified file in staging.
 type Staged struct {

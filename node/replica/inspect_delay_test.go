@@ -144,7 +144,7 @@ func TestEmptiedContentIsKept_I2(t *testing.T) {
 			if task.Path == "app.log" && b.disk["app.log.1"].Sig.Size == 0 {
 				t.Error("app.log is emptied before its lines stand in app.log.1")
 			}
-			kept[task.Path] = task.Keep != nil && task.Emptied && task.Keep.Sig.Size > 0
+			kept[task.Path] = task.Keep != nil && task.KeepFor == ForEmptied && task.Keep.Sig.Size > 0
 			b.put(task.Path, task.Target, 100+uint64(len(kept)), 1)
 		}
 		if len(b.apply) > 0 {

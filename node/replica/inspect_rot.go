@@ -81,31 +81,44 @@ func (in *inspector) forgetUnlinked(usable map[signature.Path]signature.Inspecti
 	}
 }
 
-// hideRot gives an inspection the recorded hash if the content differs although nobody has written it. It voids
-// one that only the result of a running apply can explain.
+// hideRot gives an inspection the recorded hash if the content differs or is unreadable, although nobody has written it.
 func (in *inspector) hideRot(s *InspectResult, fx *Effects) {
-	if s.Found.Sig.Type != signature.File || s.Found.Sig.Hash == s.Task.OnDisk.Hash || in.echo.overtaken(*s) {
+	if s.Found.Err == nil && (s.Found.Sig.Type != signature.File || s.Found.Sig.Hash == s.Task.OnDisk.Hash) || in.echo.overtaken(*s) {
 		return
 	}
-	right, was, found := s.RottedFrom, s.Task.OnDisk, &s.Found
-	if right == (signature.Hash{}) {
-		if found.Sig.Size != was.Size || inodeOf(found.Stat) != inodeOf(s.Task.Stat) {
-			return
-		}
-		if in.relinking[inodeOf(found.Stat)] > 0 && found.Sig.MTime == was.MTime {
-			in.applier.reserve(found.Path)
-			return
-		}
-		r := in.get(found.Path)
-		if right = r.OnDisk.Hash; right != was.Hash || !in.isUnwritten(r, *found) {
-			return
-		}
+	found := s.Found.OrUnreadable()
+	if found.Err == nil && found.Sig == s.Task.OnDisk && inodeOf(found.Stat) == inodeOf(s.Task.Stat) { // it is being repaired
+		s.Found = found
+		return
 	}
-	fx.Rotten = append(fx.Rotten, *found)
+	right, is := in.rottedFrom(*s, found)
+	if !is {
+		return
+	}
+	fx.Rotten = append(fx.Rotten, found)
 	if found.Sig.Hash = right; !found.Stat.Settled() {
 		in.recheckUnsettled(in.now, found.Path, found.Stat)
 		found.Stat.Inspected = contentKept
 	}
+	s.Found = found
+}
+
+// rottedFrom returns the hash that a file should have, if it has rotted. It voids an inspection that only the result of a
+// running apply can explain.
+func (in *inspector) rottedFrom(s InspectResult, found signature.Inspection) (signature.Hash, bool) {
+	was := s.Task.OnDisk
+	switch {
+	case found.Err != nil || found.Sig.Hash == was.Hash:
+	case s.RottedFrom != signature.Hash{}:
+		return s.RottedFrom, true
+	case found.Sig.Size != was.Size || inodeOf(found.Stat) != inodeOf(s.Task.Stat):
+	case in.relinking[inodeOf(found.Stat)] > 0 && found.Sig.MTime == was.MTime:
+		in.applier.reserve(found.Path)
+	default:
+		r := in.get(found.Path)
+		return was.Hash, r.OnDisk.Hash == was.Hash && in.isUnwritten(r, found)
+	}
+	return signature.Hash{}, false
 }
 
 // isUnwritten reports whether only our own work has changed a file's stat since it had the content of r.

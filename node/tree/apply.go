@@ -40,9 +40,12 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 		if a.Keep != nil {
 			d.Keep = keep.CaseName(*a.Keep)
 			d.Note = t.Kept.Note(*a.Keep)
-			if a.Emptied {
+			switch a.KeepFor {
+			case replica.ForEmptied:
 				d.Keep, d.Note.Why = keep.EmptiedCase, "an empty file has taken its place"
-			} else if a.MaybeRot {
+			case replica.ForOwnRot:
+				d.Note.Why = "corrupted by the disk, and repaired"
+			case replica.ForPeersRot:
 				d.Note.Why = "replaced by another content of the same size and mtime, which may have rotted on " + t.Node.PeerName(a.Version.Dot.Actor.Node)
 			}
 		}

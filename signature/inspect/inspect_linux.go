@@ -163,6 +163,9 @@ func (r *Root) inspect(ctx context.Context, p signature.Path, hash hasher, know 
 	if err != nil && ctx.Err() == nil && !r.stillAt(p, fresh) { // on NFS and FUSE, a pin does not outlast a removal
 		err = ErrChanging
 	}
+	if rest, ok := r.readButContent(ctx, fd, fresh, st, err); ok {
+		err = &signature.UnreadableError{Found: signature.Inspection{Path: p, Sig: rest, Stat: fresh, Dropped: r.cfg.Dropped}, Err: err}
+	}
 	if err != nil {
 		return fail(err)
 	}
@@ -199,13 +202,17 @@ func (r *Root) stillAt(p signature.Path, m signature.Stat) bool {
 }
 
 // Read returns the signature and the stat of the inode behind an O_PATH descriptor,
-// wherever it is. It returns ErrChanging if the inode changed meanwhile.
+// wherever it is. It returns ErrChanging if the inode changed meanwhile. A content that the disk
+// cannot read has the hash signature.Unreadable, so that such a file can still be replaced and removed.
 func (r *Root) Read(ctx context.Context, pin *os.File) (signature.Signature, signature.Stat, error) {
 	before, st, err := FstatRaw(pin)
 	if err != nil {
 		return signature.Signature{}, before, err
 	}
 	s, err := r.readSignature(ctx, int(pin.Fd()), before, st, r.hashFile, Known{})
+	if rest, ok := r.readButContent(ctx, int(pin.Fd()), before, st, err); ok {
+		s, err = rest, nil
+	}
 	if err != nil {
 		return signature.Signature{}, before, &os.PathError{Op: "read", Path: pin.Name(), Err: err}
 	}
@@ -250,6 +257,15 @@ func (r *Root) readSignature(ctx context.Context, fd int, stat signature.Stat, s
 		return signature.Signature{}, err
 	}
 	return s, nil
+}
+
+// readButContent is tried after readSignature has failed with err. It succeeds if only a file's content is unreadable.
+func (r *Root) readButContent(ctx context.Context, fd int, stat signature.Stat, st unix.Stat_t, err error) (signature.Signature, bool) {
+	if !errors.Is(err, unix.EIO) || signature.TypeOf(st.Mode) != signature.File {
+		return signature.Signature{}, false
+	}
+	s, err := r.readSignature(ctx, fd, stat, st, nil, Known{Hash: signature.Unreadable})
+	return s, err == nil
 }
 
 func readlink(fd int) (string, error) {

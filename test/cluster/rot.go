@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"unsafe"
 
@@ -48,4 +50,38 @@ func (d *Disk) Rot(file string, at int64) error {
 		return err
 	}
 	return image.Sync()
+}
+
+// RotWherever is Rot for a file system that does not tell where a file lies, such as Btrfs. It searches the image
+// for the file's first block, which must be unique and not compressed.
+func (d *Disk) RotWherever(file string) error {
+	f, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	first, block := make([]byte, 4096), make([]byte, 4096)
+	if _, err := io.ReadFull(f, first); err != nil {
+		return err
+	}
+	if err := f.Sync(); err != nil {
+		return err
+	}
+	image, err := os.OpenFile(d.image, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer image.Close()
+	for at := int64(0); ; at += int64(len(block)) {
+		if _, err := image.ReadAt(block, at); err == io.EOF {
+			return image.Sync()
+		} else if err != nil {
+			return err
+		}
+		if bytes.Equal(first, block) {
+			if _, err := image.WriteAt([]byte{block[0] ^ 1}, at); err != nil {
+				return err
+			}
+		}
+	}
 }

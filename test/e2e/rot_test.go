@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -12,16 +13,22 @@ import (
 	"github.com/clsync/clsync/test/cluster"
 )
 
-// rot changes a byte of each file on the node's medium, and drops its cached pages as time would.
+// forgetPages drops a file's cached pages, as time would.
+func forgetPages(t *testing.T, path string) {
+	t.Helper()
+	f, err := os.Open(path)
+	must(t, err)
+	defer f.Close()
+	must(t, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
+}
+
+// rot changes a byte of each file on the node's medium.
 func rot(t *testing.T, n *cluster.Node, names ...string) {
 	t.Helper()
 	for _, name := range names {
 		was := read(t, n.Path(name))
 		must(t, n.Disk.Rot(n.Path(name), 1))
-		f, err := os.Open(n.Path(name))
-		must(t, err)
-		must(t, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
-		must(t, f.Close())
+		forgetPages(t, n.Path(name))
 		if read(t, n.Path(name)) == was {
 			t.Fatalf("%s has not rotted", name)
 		}
@@ -120,6 +127,47 @@ func TestSilentWriteIsNoRot_I1(t *testing.T) {
 		return ""
 	})
 	c.WaitIdentical(wait)
+}
+
+// unreadable spoils the files' first blocks on a Btrfs, whose checksums then make reading them fail.
+func unreadable(t *testing.T, n *cluster.Node, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		must(t, n.Disk.RotWherever(n.Path(name)))
+		forgetPages(t, n.Path(name))
+		if _, err := os.ReadFile(n.Path(name)); !errors.Is(err, unix.EIO) {
+			t.Fatalf("%s can be read: %v", name, err)
+		}
+	}
+}
+
+// What a node cannot read holds up none of a peer's changes, and is reported and repaired like rot.
+func TestUnreadableFiles_I1_I2(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{FS: cluster.Btrfs, DiskSize: 256 << 20, TreeConfig: "scrub_every = \"1s\"\nscrub_rate = \"64MiB\"\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	names := []string{"append", "copy", "delete", "link", "part", "rewrite"}
+	inTree(t, a, `for f in `+strings.Join(names, " ")+`; do head -c 100000 /dev/urandom >$f; done; touch -d yesterday *; ln part part2`)
+	c.WaitIdentical(wait)
+	c.WaitAtRest(wait)
+	lookedAgain(t, c, b)
+	unreadable(t, b, names...)
+	inTree(t, a, `echo >>append; cp copy copy2; chmod 600 delete rewrite; ln link link2; cp part2 new; mv new part2`)
+	c.WaitAtRest(wait)
+	inTree(t, a, `rm delete; echo new >rewrite`)
+	untilRotten(t, c, b, "copy", "link", "link2", "part")
+	c.WaitAtRest(wait)
+	for _, name := range []string{"copy", "link", "part"} {
+		_, err := b.Clsync("repair", "data", name)
+		must(t, err)
+	}
+	c.WaitAtRest(wait)
+	c.WaitIdentical(wait)
+	untilRotten(t, c, b)
+	if made := b.TreeStatus().Counters["versions_made"]; made != 0 {
+		t.Errorf("b has made %d versions", made)
+	}
+	c.Until("the grace pool is empty", wait, func() string { return inTree(t, b, `ls .clsync/grace`) })
 }
 
 // A peer parts two hard links, so the node must copy its own file. That has rotted.

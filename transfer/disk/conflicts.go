@@ -31,7 +31,7 @@ const content = "content" // the kept object in an entry's folder
 var ErrNoConflict = errors.New("no such entry in the conflict store")
 
 // keep moves an object out of a private folder into the conflict store. A file that has
-// other names is copied instead, because it could be written to through them. If sig is
+// other names is copied instead, if it can be read, because it could be written to through them. If sig is
 // zero, the signature is read from the object. The caller must sync the entry.
 func (t *Tree) keep(ctx context.Context, dir *os.File, name string, sig signature.Signature, kase string, p signature.Path, note Note) (string, error) {
 	pin, err := pinAt(dir, name)
@@ -55,7 +55,7 @@ func (t *Tree) keep(ctx context.Context, dir *os.File, name string, sig signatur
 	}
 	defer e.dir.Close()
 	fail.Point(fail.KeepMade)
-	if sig.Type == signature.File && stat.Links > 1 {
+	if sig.Type == signature.File && stat.Links > 1 && sig.Hash != signature.Unreadable {
 		err = t.keepCopy(ctx, e, pin, sig)
 		if err == nil {
 			err = unlink(dir, name)

@@ -174,6 +174,8 @@ func (t *Tree) dispose(ctx context.Context, dir *os.File, name string, a Apply, 
 // whyUnexpected tells the operator why an object is kept that is not what its item displaced.
 func whyUnexpected(a Apply, found signature.Signature) string {
 	switch {
+	case found.Hash == signature.Unreadable:
+		return "replaced or deleted elsewhere; the disk cannot read it"
 	case a.Path == "":
 		return "found after a crash, without its path"
 	case a.Content.MoveFrom != "" && found.SameContent(a.Target):

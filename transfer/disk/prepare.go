@@ -186,6 +186,8 @@ func (t *Tree) copyVerified(ctx context.Context, src, dir *os.File, name string,
 	h, err := t.copyHashed(ctx, dst, src, unpatched(src, target.Size))
 	if err == nil && h != target.Hash {
 		err = fmt.Errorf("%w: it has another content", ErrSource)
+	} else if errors.Is(err, unix.EIO) { // if it is the copy that failed, so will a fetch
+		err = fmt.Errorf("%w: %w", ErrSource, err)
 	}
 	if err == nil {
 		err = rename(dir, name+part, dir, name, unix.RENAME_NOREPLACE)
