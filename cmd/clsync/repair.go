@@ -14,10 +14,10 @@ func repairCommand(a *app) *cobra.Command {
 		Use:   "repair TREE PATH",
 		Short: "Restore a file that the disk has corrupted",
 		Long: "Restore the content of a file on this node that its disk has changed by\n" +
-			"itself, as clsync status or clsync verify --deep have found. The file is read again\n" +
-			"first; one whose content is as recorded is left alone. The content comes from any\n" +
-			"node whose copy has the recorded hash. The corrupt file is kept: see clsync\n" +
-			"conflicts list.",
+			"itself or cannot read, as clsync status or clsync verify --deep have found. The file\n" +
+			"is read again first; one whose content is as recorded is left alone. The content\n" +
+			"comes from any node whose copy has the recorded hash. The corrupt file is kept: see\n" +
+			"clsync conflicts list.",
 		Args: usageArgs(cobra.ExactArgs(2)),
 		RunE: a.withClient(func(c *cobra.Command, client *control.Client, args []string) error {
 			path, err := inTree(c.Context(), client, &args[0], args[1])

@@ -52,7 +52,7 @@ var (
 		{desc("tree_blocked", "Paths that cannot land here.", "tree"), func(t Tree) float64 { return float64(len(t.Blocked)) }},
 		{desc("tree_missing", "Paths that wait for a content which no connected node has.", "tree"), func(t Tree) float64 { return float64(len(t.Missing)) }},
 		{desc("tree_unreadable", "Paths that cannot be looked at.", "tree"), func(t Tree) float64 { return float64(len(t.Unreadable)) }},
-		{desc("tree_rotten", "Files whose content the disk has changed by itself.", "tree"), func(t Tree) float64 { return float64(len(t.Rotten)) }},
+		{desc("tree_rotten", "Files whose content the disk has changed by itself or cannot read.", "tree"), func(t Tree) float64 { return float64(len(t.Rotten)) }},
 		{desc("tree_busy", "Paths that are being written.", "tree"), func(t Tree) float64 { return float64(t.Busy) }},
 		{desc("tree_busy_seconds", "Age of the oldest busy path.", "tree"), func(t Tree) float64 { return t.BusySeconds }},
 		{desc("tree_conflicts", "States kept in the conflict store.", "tree"), func(t Tree) float64 { return float64(t.Conflicts) }},

@@ -86,7 +86,7 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 		say("has %s on which two nodes disagree although neither has newer data, the first %s: %s. A node was cloned or restored, or this is a bug: please report it", count(n, "path"), Escape(t.Disputed[0].Path), t.Disputed[0].Reason)
 	}
 	if n := len(t.Rotten); n > 0 {
-		say("has %s whose content its disk has changed by itself, the first %s. It goes to no other node. Check the disk (dmesg, smartctl). To restore it from a node that has it: clsync repair %s PATH. If it is right as it is (written through a mapping, or just before a power cut): touch it", count(n, "file"), Escape(t.Rotten[0].Path), t.Name)
+		say("has %s whose content its disk has changed by itself or cannot read, the first %s. It goes to no other node. Check the disk (dmesg, smartctl). To restore it from a node that has it: clsync repair %s PATH. If it is right as it is (written through a mapping, or just before a power cut): touch it", count(n, "file"), Escape(t.Rotten[0].Path), t.Name)
 	}
 	if n := countStuck(now, t.Writing); n > 0 {
 		say("waits for %s that some program here keeps writing, the first %s. What is changed is sent when that pauses", count(n, "path"), Escape(t.Writing[0].Path))
