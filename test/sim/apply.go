@@ -23,7 +23,8 @@ type fakeRun struct {
 	stop    int                                            // the power goes after so many tasks; less than 0: never
 	half    bool                                           // and the last one is half done
 	ignores func(signature.Path) bool
-	full    bool // nothing new can be made
+	full    bool                      // nothing new can be made
+	inodes  map[signature.Path]uint64 // takes what is put or amended at each path
 
 	touched map[signature.Path]*touchedFolder
 	folders map[signature.Path]int64
@@ -268,7 +269,7 @@ func (r *fakeRun) applied(t replica.ApplyTask, n *inode) {
 	if n.kind == signature.Folder {
 		r.folders[t.Path] = t.Target.MTime
 	}
-	r.known[n.ino] = knownInode{r.d.stat(n), t.Target.Bare()}
+	r.known[n.ino], r.inodes[t.Path] = knownInode{r.d.stat(n), t.Target.Bare()}, n.ino
 	r.d.syncInode(n) // before it had its name
 }
 
@@ -306,7 +307,7 @@ func (r *fakeRun) amend(t replica.ApplyTask, n *inode) replica.Outcome {
 	if n.kind != signature.Symlink {
 		n.mode = t.Target.Mode
 	}
-	n.ctime = r.d.stamp()
+	n.ctime, r.inodes[t.Path] = r.d.stamp(), n.ino
 	if r.half {
 		return replica.Done
 	}

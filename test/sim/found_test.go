@@ -68,7 +68,7 @@ func TestHistoriesThatFailed(t *testing.T) {
 		"a local file outlasts its pending version":        run{among: allFaults, backup: true}.draw(717923),
 		"an ignored file has a version that is a folder":   run{files: true}.draw(769),
 		"a winner's ignored file is the loser's folder":    run{leases: true, files: true}.draw(70),
-		"a new file is renamed over a fresh apply":         run{among: allFaults, shuffles: true, files: true}.draw(259),
+		"a new file is renamed over a fresh apply":         draw(741883, allFaults),
 		"a rotten file is inspected while it is linked to": run{among: clean, rot: true}.draw(1247),
 		"a rotten file is parted from its other name":      run{leases: true, rot: true}.draw(2970),
 	} {

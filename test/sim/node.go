@@ -60,15 +60,16 @@ type simNode struct {
 	ownCTimes replica.OwnCTimes
 	pool      []resting
 	full      bool
-	wasFull   bool           // now or earlier
-	hadRot    bool           // a file has rotted here, so a point may have needed a peer after all
-	lost      bool           // the machine went down, not the daemon alone
-	forgoes   signature.Path // whose missing content a person has just given up
-	vague     bool           // it has gone on with an index that did not tell of its disk
-	passed    bool           // tombstones that it has not applied may be pruned
-	following bool           // the disk has followed a rename, and the core has not been told
-	backup    image          // of the machine, from an earlier moment
-	told      int64          // when the tree was last told how far its index has got
+	wasFull   bool                      // now or earlier
+	applied   map[signature.Path]uint64 // the inode of the last apply
+	hadRot    bool                      // a file has rotted here, so a point may have needed a peer after all
+	lost      bool                      // the machine went down, not the daemon alone
+	forgoes   signature.Path            // whose missing content a person has just given up
+	vague     bool                      // it has gone on with an index that did not tell of its disk
+	passed    bool                      // tombstones that it has not applied may be pruned
+	following bool                      // the disk has followed a rename, and the core has not been told
+	backup    image                     // of the machine, from an earlier moment
+	told      int64                     // when the tree was last told how far its index has got
 	fetches   map[uint64]replica.FetchTask
 	past      replica.MemoryHistory // what the core remembers of replaced versions; may be lost
 
@@ -133,7 +134,7 @@ func (s *sim) newNode(id int) *simNode {
 	n := &simNode{
 		s: s, id: id, node: signature.NodeID{byte(id + 1)}, ix: &tracedIndex{Memory: index.NewMemory(), puts: map[signature.Path][]signature.Record{}, unsaved: map[signature.Path]bool{}}, store: map[string]bool{},
 		past: replica.MemoryHistory{}, changed: map[signature.Path]dated{}, edits: map[signature.Path]int{}, ousted: map[signature.Path][]string{}, recorded: map[signature.Path]int{}, blocked: map[signature.Path]bool{},
-		spentStaged: map[replica.Staged]bool{},
+		spentStaged: map[replica.Staged]bool{}, applied: map[signature.Path]uint64{},
 	}
 	n.disk = newDisk(n)
 	for _, u := range s.units {
@@ -210,7 +211,6 @@ var errFull = error(syscall.ENOSPC)
 
 func (n *simNode) crash() {
 	n.s.say("n%d crash", n.id)
-	n.disk.endRot()
 	if n.disk.lazy && !n.lost && n.s.rng.IntN(2) == 0 {
 		n.losePower(n.s.rng)
 	}

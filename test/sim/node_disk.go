@@ -96,7 +96,7 @@ func (n *simNode) scanOne(sc *scan) {
 func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 	tasks, refused := n.admit(tasks)
 	r := &fakeRun{
-		d: n.disk, stop: -1, full: n.full, spent: n.spentStaged, ignores: n.ignores,
+		d: n.disk, stop: -1, full: n.full, spent: n.spentStaged, ignores: n.ignores, inodes: n.applied,
 		staged:  func(st replica.Staged) (string, bool) { c, ok := n.staged[st]; return c, ok },
 		written: n.written,
 		used:    func(st replica.Staged) { delete(n.staged, st); n.spentStaged[st] = true },

@@ -25,7 +25,8 @@ func TestWrittenBeforeItIsLinked(t *testing.T) {
 	sig := signature.Signature{Type: signature.File, Size: int64(len(was)), Hash: hashOf(was), Metadata: signature.Metadata{Mode: 0o644, MTime: n.disk.stamp()}}
 	absent := signature.Signature{Type: signature.Absent}
 	r := &fakeRun{
-		d: n.disk, stop: -1, written: n.written,
+		inodes: map[signature.Path]uint64{},
+		d:      n.disk, stop: -1, written: n.written,
 		staged: func(replica.Staged) (string, bool) { return was, true },
 		used:   func(replica.Staged) {},
 		refuse: func(signature.Path) (replica.Outcome, bool) { return replica.Done, false },

@@ -99,6 +99,7 @@ func (n *simNode) reload(rng *rand.Rand) {
 			n.edits[p]++
 		}
 	}
+	n.disk.endRot()
 	if n.patterns = n.s.patterns; !n.down {
 		n.step(replica.Rules{Ignored: n.rules(), Delay: n.s.delay}, rng)
 	}

@@ -2,13 +2,14 @@ package sim
 
 import (
 	"math/rand/v2"
+	"slices"
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
 )
 
 // withRot lets files rot. Whoever hashes such a file in place gets another hash, and no node may make a version of that.
-// The rot ends where the product would take it for a change: when a user touches the file, or the result of an apply is lost.
+// The rot ends where the product would take it for a change: when a user touches the file or the patterns, or the result of an apply may be lost.
 func withRot(h history) history {
 	h.moves, h.rot = h.interspersed(rotMove, 4, 26), true
 	return h
@@ -30,7 +31,7 @@ func (n *simNode) rot(rng *rand.Rand) {
 	s.move(waitMove, rng)
 	for _, p := range n.disk.all() {
 		at := n.disk.names[p]
-		if at.kind != signature.File || at.content == "" || n.down || !n.isSettled(at) {
+		if at.kind != signature.File || slices.ContainsFunc(n.disk.links(at), n.ignores) || at.content == "" || n.down || !n.isSettled(at) {
 			continue
 		}
 		at.rotten, n.hadRot = true, true

@@ -122,16 +122,6 @@ func (n *simNode) judgeVerdict(p signature.Path, v signature.Version, was signat
 	}
 }
 
-// hasOtherName reports whether the index has the inode of r under another name, applied with that mtime.
-func (n *simNode) hasOtherName(r signature.Record, mtime int64) (has bool) {
-	n.ix.ByInode(r.Stat.Dev, r.Stat.Ino, func(p signature.Path) bool {
-		q, _ := n.ix.Get(p)
-		has = p != r.Path && q.Applied.Version.Sig.MTime == mtime
-		return !has
-	})
-	return has
-}
-
 // judgeMetadata: what a user has not touched is as the author had it, whatever this disk
 // makes of it. A file that replaces another has its own.
 func (n *simNode) judgeMetadata(p signature.Path, v signature.Version, was, is signature.Record) {
@@ -139,7 +129,7 @@ func (n *simNode) judgeMetadata(p signature.Path, v signature.Version, was, is s
 	if applied.Dot.IsZero() || was.Applied.Form != signature.Plain || applied.Sig.Type != v.Sig.Type || was.Stat.Ino != is.Stat.Ino {
 		return
 	}
-	if was.Stat.Inspected == 0 && !was.OnDisk.SameContent(is.OnDisk) && n.hasOtherName(is, v.Sig.MTime) {
+	if was.Stat.Inspected == 0 && !was.OnDisk.SameContent(is.OnDisk) && n.applied[p] != 0 && n.applied[p] != is.Stat.Ino {
 		return // it was renamed or linked over a fresh apply, whose record then got its stat
 	}
 	if was.OnDisk.MTime == is.OnDisk.MTime && v.Sig.MTime != applied.Sig.MTime {

@@ -191,6 +191,7 @@ func (s *sim) restart(n *simNode, rng *rand.Rand) {
 		s.clone(n)
 	}
 	s.say("n%d starts as %v", n.id, n.actor)
+	n.disk.endRot()
 	n.start()
 	for o := range s.nodes {
 		if o != n.id {
