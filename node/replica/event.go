@@ -147,6 +147,8 @@ type InspectResult struct {
 	// Truncated, with Later: its writer has truncated it and not closed it yet, or see precedesItsCopy.
 	Truncated bool
 	Changed   Span // when
+	// FromView: it was read from a point's copy. That is made also where the stat has not changed, for writes through a mapping.
+	FromView bool
 	// RottedFrom: this file with this content and mtime was reported as rotten before, and should have that hash.
 	RottedFrom signature.Hash
 

@@ -86,6 +86,9 @@ func (in *inspector) hideRot(s *InspectResult, fx *Effects) {
 	if s.Found.Err == nil && (s.Found.Sig.Type != signature.File || s.Found.Sig.Hash == s.Task.OnDisk.Hash) || in.echo.overtaken(*s) {
 		return
 	}
+	if s.FromView || in.points.rereads[s.Task.Path] { // these look for writes through a mapping
+		return
+	}
 	found := s.Found.OrUnreadable()
 	if found.Err == nil && found.Sig == s.Task.OnDisk && inodeOf(found.Stat) == inodeOf(s.Task.Stat) { // it is being repaired
 		s.Found = found

@@ -188,7 +188,7 @@ func (sc *Scanner) inspectPath(ctx context.Context, r *inspect.Root, task replic
 		}
 		found := v.Inspect(ctx, task.Path, func(name string) (signature.Hash, error) { return sc.hashStaged(ctx, r, v.Batch, name) })
 		if v.Postpone(task.Path, false) { // the change behind this task may be newer than the view
-			return replica.InspectResult{Task: task, Found: found, Changed: sc.CTimes.changed(found)}, unread{}
+			return replica.InspectResult{Task: task, Found: found, Changed: sc.CTimes.changed(found), FromView: true}, unread{}
 		}
 	}
 }

@@ -27,11 +27,6 @@ func TestFrozenOrStoppedUnitIsReadAgain_I9(t *testing.T) {
 	l.begin(a, b)
 	l.vote()
 	l.claim(a, "--wait", "60s")
-	write(t, a.Path("c1", "pid"), "1\n")
-	l.Until("a point has frozen it", wait, notFreezing)
-	l.says(a, "delta", "units", "checkpoint", "c1")
-	must(t, os.Remove(l.note(a, "freezing")))
-
 	writeUnseen := func(name string) {
 		write(t, a.Path("c1", name), "old "+name)
 		f, err := os.OpenFile(a.Path("c1", name), os.O_RDWR, 0)
@@ -45,6 +40,16 @@ func TestFrozenOrStoppedUnitIsReadAgain_I9(t *testing.T) {
 		time.Sleep(3 * time.Second) // until the daemon has read it again and trusts its stat
 		copy(page, "new")
 	}
+	must(t, l.between(a, func() error {
+		write(t, a.Path("c1", "pid"), "1\n")
+		l.Until("a point is to freeze it", wait, notFreezing)
+		writeUnseen("point")
+		return nil
+	}))
+	l.appears(b, "point", "new point")
+	l.says(a, "delta", "units", "checkpoint", "c1")
+	must(t, os.Remove(l.note(a, "freezing")))
+
 	var checkpoint errgroup.Group
 	must(t, l.between(a, func() error {
 		checkpoint.Go(func() error { _, err := a.Clsync("units", "checkpoint", "c1"); return err })

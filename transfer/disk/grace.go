@@ -89,7 +89,7 @@ func (r *run) keepNow(ctx context.Context, it *item) error {
 		err = e.sync(r.t)
 	}
 	if err != nil {
-		if errors.Is(err, ErrSource) {
+		if errors.Is(err, ErrSource) && !errors.Is(err, unix.EIO) {
 			err = nil
 		}
 		return errors.Join(err, e.dropEmpty(r.t))
