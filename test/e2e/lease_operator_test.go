@@ -230,7 +230,24 @@ func (o *operator) move() {
 func (o *operator) editAndMove() {
 	o.stop()
 	o.work()
-	o.start(pick(o.rnd, o.servers))
+	next := pick(o.rnd, o.servers)
+	if next == o.holder { // as points.md asks: if it died at once, no other node could tell that it lacks the end of the edit
+		o.awaitLatest()
+	}
+	o.start(next)
+}
+
+// awaitLatest waits until all servers have the latest state.
+func (o *operator) awaitLatest() {
+	for _, n := range o.servers {
+		o.Until(n.Name+" has the latest state", wait, func() string {
+			got, err := compare.Scan(n.Path(o.name), compare.Contents)
+			if ds := o.diff(o.latest(), got); err != nil || len(ds) > 0 {
+				return fmt.Sprint(ds, err)
+			}
+			return ""
+		})
+	}
 }
 
 func (o *operator) checkpoint() {
