@@ -49,6 +49,19 @@ func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (si
 	return k, nil
 }
 
+// CheckReadable fails if a unit may have changes that this node cannot find.
+func (us *Units) CheckReadable(ctx context.Context, u unit.Name) error {
+	var unread error
+	if err := us.tree.Call(ctx, func() {
+		if s, is := us.tree.Core().FirstUnread(string(u), clock.Now().Add(-obstacleWait)); is {
+			unread = fmt.Errorf("on %s, %s %s; mend it, or ignore it", us.tree.Node.Name(), s.Path.Quote(), shell.StuckText(s))
+		}
+	}); err != nil {
+		return err
+	}
+	return unread
+}
+
 // AwaitApplied waits until this node has applied all changes of a unit that k covers. The timeout begins after the hook
 // running, or a slow one would never get to answer a yield's short questions.
 func (us *Units) AwaitApplied(ctx context.Context, u unit.Name, k signature.VersionVector, timeout time.Duration) error {

@@ -208,7 +208,11 @@ func (m *Maker) RecordFrozen(ctx context.Context, at time.Time) (signature.Versi
 	if err := m.reread(ctx); err != nil {
 		return nil, err
 	}
-	if k, err := m.ps.units.RecordChanges(ctx, m.unit, true); err != nil || !m.Active() {
+	k, err := m.ps.units.RecordChanges(ctx, m.unit, true)
+	if err == nil {
+		err = m.ps.units.CheckReadable(ctx, m.unit)
+	}
+	if err != nil || !m.Active() {
 		return k, err
 	}
 	return m.announce(ctx, at)

@@ -21,6 +21,7 @@ type Units interface {
 	LeaseHeld(unit.Name) bool
 	PostAuthority(ctx context.Context, unit string) replica.Authority
 	RecordChanges(ctx context.Context, u unit.Name, quiet bool) (signature.VersionVector, error)
+	CheckReadable(ctx context.Context, u unit.Name) error
 	WhyBlocked(ctx context.Context, u unit.Name, maxAge time.Duration) string
 	Releasing(unit.Name) bool
 	Blocked() map[unit.Name]string

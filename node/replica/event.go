@@ -33,7 +33,7 @@ type (
 	ScanDone struct {
 		Express bool
 		Path    signature.Path // the first of them
-		Early   bool           // it did not get through; another will be asked for
+		Errors  []ScanError
 	}
 	// Inspected answers Effects.Inspect.
 	Inspected struct{ Results []InspectResult }

@@ -43,6 +43,7 @@ type inspector struct {
 	hurriedAt    time.Time               // see batchSize
 	awaited      map[signature.Path]int  // by how many; see Await
 	listed       map[signature.Path]bool // new folders that a scan has read, until they are inspected
+	failedScans  failedScans
 	firstScan    firstScan
 	mismatch     mismatch
 
@@ -69,6 +70,7 @@ func newInspector(c *Core, s Start) *inspector {
 		expressScans:    expressQueues{},
 		awaited:         map[signature.Path]int{},
 		listed:          map[signature.Path]bool{},
+		failedScans:     failedScans{map[signature.Path]failedScan{}, newSchedule()},
 		firstScan:       firstScan{running: s.Unscanned || s.Mismatch != (signature.Mismatch{})},
 		mismatch:        newMismatch(s.Mismatch),
 	}

@@ -155,7 +155,7 @@ func (in *inspector) isRolledBack(p signature.Path, found signature.Inspection) 
 	case in.firstScan.running:
 		return true
 	}
-	return d.late[p]
+	return d.late[p] || in.failedScans.isLate(p)
 }
 
 // changedAfter reports whether what was found was written on this node after old. A write sets
@@ -180,7 +180,7 @@ func (in *inspector) endMismatch(now time.Time, fx *Effects, wake *wakeup) {
 		d.late[p] = true
 	}
 	switch {
-	case d.Old == 0 || len(d.late) == 0:
+	case d.Old == 0 || len(d.late) == 0 && !in.failedScans.anyLate():
 		*d, fx.Save = mismatch{}, true
 	case d.Is:
 		d.Is, fx.Save = false, true

@@ -109,6 +109,7 @@ func (in *inspector) scanNew(p signature.Path) {
 // planScan asks for the next scans. One of each queue runs at a time, but it may begin at many folders: an archive that is
 // unpacked makes thousands, and each scan takes its own turn through the loop.
 func (in *inspector) planScan(now time.Time, fx *Effects, wake *wakeup) {
+	in.retryScans(now, wake)
 	fx.Scans, fx.ExpressScans = in.scans.take(), in.expressScans.take(now, wake)
 }
 
@@ -117,13 +118,14 @@ func (in *inspector) scanDone(now time.Time, ev ScanDone) {
 	if ev.Express {
 		q = in.expressScans.at(ev.Path)
 	}
+	in.noteScanErrors(now, q.running, ev.Errors)
 	q.running = nil
 	for _, p := range slices.Sorted(maps.Keys(q.unlisted)) {
 		in.scan(p)
 	}
 	clear(q.unlisted)
 	in.releaseRenamed(now, q)
-	if ev.Path == "" && !(ev.Early && in.mismatch.Is) {
+	if ev.Path == "" && !(ev.MissedRoot() && in.mismatch.Is) {
 		in.scannedAll(now)
 	}
 }
@@ -171,6 +173,9 @@ func (in *inspector) scannedEntry(now time.Time, e Entry, r *signature.Record) {
 	}
 	if !provesByStat(r) || !r.Stat.Same(e.Stat) {
 		in.markDirty(e.Path, due)
+		if in.failedScans.isLate(e.Path) {
+			in.mismatch.late[e.Path] = true
+		}
 	}
 }
 

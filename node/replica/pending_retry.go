@@ -59,7 +59,7 @@ func (pe *pendingSet) setRetry(now time.Time, p signature.Path, kind Outcome, wh
 	}
 	s.tries++
 	if wait == 0 {
-		wait = min(200*time.Millisecond<<min(s.tries, 8), 20*time.Second)
+		wait = retryWait(s.tries)
 	} else if s.tries > 3 {
 		wait = min(wait<<min(s.tries-3, 8), 10*time.Second)
 	}
@@ -69,6 +69,11 @@ func (pe *pendingSet) setRetry(now time.Time, p signature.Path, kind Outcome, wh
 	s.why, s.err, s.kind, s.at, s.inspection, s.retrying = why, err, kind, now.Add(wait), false, false
 	pe.retry[p] = s
 	pe.endRest(p)
+}
+
+// retryWait is the default pause after so many failures.
+func retryWait(tries int) time.Duration {
+	return min(200*time.Millisecond<<min(tries, 8), 20*time.Second)
 }
 
 // setInspectRetry is setRetry for a failed inspection. It returns the time of the next try.

@@ -37,7 +37,7 @@ func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 	if c.ignored(r) {
 		return Ignored, "ignored there"
 	}
-	if s, ok := c.pending.stuck(p); ok {
+	if s, ok := c.stuck(p); ok {
 		why := s.Why
 		if s.Err != nil {
 			why += ": " + s.Err.Error()
@@ -93,10 +93,10 @@ func (in *inspector) unsettled(p signature.Path) bool {
 func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signature.Path, more bool) {
 	some := map[signature.Path]bool{}
 	for _, all := range []iter.Seq[signature.Path]{
-		maps.Keys(c.comparer.disputes), maps.Keys(c.pending.retry), maps.Keys(c.conflicts.open), maps.Keys(c.pending.blocked), maps.Keys(c.brake.braked),
+		maps.Keys(c.comparer.disputes), c.failedPaths(), maps.Keys(c.conflicts.open), maps.Keys(c.pending.blocked), maps.Keys(c.brake.braked),
 		maps.Keys(c.pending.local), maps.Keys(c.pending.xattrsDropped), maps.Keys(c.recorder.postponed), maps.Keys(c.pending.all),
 	} {
-		first, left := firstOf(all, max-len(some), func(p signature.Path) bool { return !some[p] && keep(p) })
+		first, left := firstOf(all, max-len(some), func(p signature.Path) bool { return p != "" && !some[p] && keep(p) })
 		for _, p := range first {
 			some[p] = true
 		}
@@ -124,24 +124,47 @@ func firstOf(all iter.Seq[signature.Path], n int, keep func(signature.Path) bool
 	return first, more
 }
 
-// A Stuck path cannot be applied or inspected.
+// A Stuck path cannot be applied, inspected or scanned.
 type Stuck struct {
 	Path       signature.Path
 	Why        string
 	Err        error
 	Since      time.Time
 	Busy       bool
-	Unreadable bool // it cannot be inspected; otherwise it cannot be applied
+	Unreadable bool // it cannot be inspected or scanned; otherwise it cannot be applied
 	Refused    bool // the disk did not take it
 	Retrying   bool // the try that a RetryUnit has asked for is still to end
+}
+
+// failedPaths yields each path whose apply, inspection or scan waits for another try.
+func (c *Core) failedPaths() iter.Seq[signature.Path] {
+	return func(yield func(signature.Path) bool) {
+		for p := range c.pending.retry {
+			if !yield(p) {
+				return
+			}
+		}
+		for p := range c.inspector.failedScans.all {
+			if _, twice := c.pending.retry[p]; !twice && !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+func (c *Core) stuck(p signature.Path) (Stuck, bool) {
+	if s, ok := c.pending.stuck(p); ok {
+		return s, true
+	}
+	return c.inspector.failedScans.stuck(p)
 }
 
 // Stuck lists paths that failed at least twice, at most max of them: by path, the busy
 // ones last, since they get on by themselves.
 func (c *Core) Stuck(max int) []Stuck {
 	var all []Stuck
-	for p := range c.pending.retry {
-		if s, ok := c.pending.stuck(p); ok {
+	for p := range c.failedPaths() {
+		if s, ok := c.stuck(p); ok {
 			all = append(all, s)
 		}
 	}

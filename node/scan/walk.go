@@ -3,6 +3,7 @@ package scan
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io/fs"
 	"strings"
 	"sync/atomic"
@@ -40,26 +41,16 @@ func (sc *Scanner) scanAll(ctx context.Context, l lane) error {
 		case from = <-l.next:
 		}
 		sc.ScanCount.Add(int64(len(from)))
-		var left []signature.Path
-		var err error
-		ok := sc.root.With(ctx, func(r *inspect.Root) { left, err = sc.scanEach(ctx, l, r, from) })
-		if !ok {
+		done := replica.ScanDone{Express: l.express, Path: from[0]}
+		if !sc.root.With(ctx, func(r *inspect.Root) { done.Errors = sc.scanEach(ctx, l, r, from) }) || ctx.Err() != nil {
 			return nil
 		}
-		sc.tree.Post(ctx, replica.ScanDone{Express: l.express, Path: from[0], Early: err != nil})
-		if err != nil && ctx.Err() == nil {
-			sc.tree.Log.Warn("scan ended early; it is tried again", "path", left[0].Quote(), "err", err)
-			shell.Sleep(ctx, scanRetry)
-			sc.tree.Post(ctx, replica.Hinted{Paths: left, Deep: true})
-		}
+		sc.tree.Post(ctx, done)
 	}
 }
 
-// scanRetry is the pause after a scan has failed, for example for lack of descriptors.
-const scanRetry = 5 * time.Second
-
-// scanEach scans beneath each folder. After an error it returns those that it did not get through.
-func (sc *Scanner) scanEach(ctx context.Context, l lane, r *inspect.Root, from []signature.Path) ([]signature.Path, error) {
+// scanEach scans beneath each folder.
+func (sc *Scanner) scanEach(ctx context.Context, l lane, r *inspect.Root, from []signature.Path) (errs []replica.ScanError) {
 	if from[0] != "" {
 		sc.tree.Post(ctx, replica.Hinted{Paths: from})
 	}
@@ -67,15 +58,15 @@ func (sc *Scanner) scanEach(ctx context.Context, l lane, r *inspect.Root, from [
 		sc.forgetPreviews()
 	}
 	began := clock.Now()
-	for i, p := range from {
-		if err := sc.scan(ctx, l, r, p, began); err != nil {
-			return from[i:], err
+	for _, p := range from {
+		if ctx.Err() == nil {
+			errs = append(errs, sc.scan(ctx, l, r, p, began)...)
 		}
 	}
-	return nil, nil
+	return errs
 }
 
-func (sc *Scanner) scan(ctx context.Context, l lane, r *inspect.Root, from signature.Path, began time.Time) error {
+func (sc *Scanner) scan(ctx context.Context, l lane, r *inspect.Root, from signature.Path, began time.Time) []replica.ScanError {
 	s := walker{sc: sc, lane: l, ctx: ctx, root: r, began: began}
 	if l.express {
 		s.idle = newIdleCores()
@@ -87,10 +78,10 @@ func (sc *Scanner) scan(ctx context.Context, l lane, r *inspect.Root, from signa
 	err := s.walk(from)
 	sc.Mounts.replace(from, s.mounts)
 	sc.Flags.forgetAbsent(r, from)
-	if inspect.IsAbsent(err) {
-		return nil // the inspection of from reports that
+	if err != nil && !inspect.IsAbsent(err) { // the inspection of from reports its absence
+		return append(s.errs, replica.ScanError{Path: from, Err: err})
 	}
-	return err
+	return s.errs
 }
 
 // A walker posts the entries of a walk folder by folder. It pauses while the backlog is large.
@@ -102,6 +93,7 @@ type walker struct {
 	began   time.Time // the scan that it is part of
 	folders []walkedFolder
 	mounts  []control.PathNote
+	errs    []replica.ScanError
 	idle    *atomic.Int32 // cores for helpers; nil: it gets none
 	rank    int           // how many walkers are above it
 }
@@ -151,10 +143,8 @@ func (s *walker) visit(e inspect.Entry) error {
 			return err
 		}
 	}
-	if signature.IsMount(e.Err) && len(s.mounts) < shell.MaxListed && !s.sc.tree.Ignored(e.Path, true) {
-		s.mounts = append(s.mounts, control.PathNote{Path: string(e.Path), Reason: e.Err.Error()})
-	}
 	if e.Err != nil {
+		s.noteError(e)
 		// The names beside it still count. The core inspects what a list lacks, and takes nothing for deleted before that.
 		s.sc.tree.Post(s.ctx, replica.Hinted{Paths: []signature.Path{e.Path}})
 		return nil
@@ -181,6 +171,16 @@ func (s *walker) visit(e inspect.Entry) error {
 	}
 	s.open(e.Path)
 	return nil
+}
+
+func (s *walker) noteError(e inspect.Entry) {
+	switch {
+	case s.sc.tree.Ignored(e.Path, true), errors.Is(e.Err, signature.ErrPath): // its inspection says that a path is too long
+	case !signature.IsMount(e.Err):
+		s.errs = append(s.errs, replica.ScanError{Path: e.Path, Err: e.Err})
+	case len(s.mounts) < shell.MaxListed:
+		s.mounts = append(s.mounts, control.PathNote{Path: string(e.Path), Reason: e.Err.Error()})
+	}
 }
 
 // noteTopMode tells the peers the mode of the tree's top folder if it has changed.

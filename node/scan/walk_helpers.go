@@ -55,7 +55,7 @@ func (s *walker) await(helpers []*helper) (err error) {
 	defer s.idle.Add(-1)
 	for _, h := range helpers {
 		<-h.done
-		s.mounts, err = append(s.mounts, h.mounts...), cmp.Or(err, h.err)
+		s.mounts, s.errs, err = append(s.mounts, h.mounts...), append(s.errs, h.errs...), cmp.Or(err, h.err)
 	}
 	return err
 }

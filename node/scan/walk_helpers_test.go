@@ -47,7 +47,11 @@ func randomTree(t *testing.T) *inspect.Root {
 func scanned(ctx context.Context, t *testing.T, r *inspect.Root, from signature.Path, express bool) (map[signature.Path][]signature.Path, error) {
 	loop := new(shelltest.Loop)
 	tree := loop.Tree(new(config.Tree))
-	err := New(tree, nil, point.New(tree, nil, nil, nil), nil).scan(ctx, lane{express: express}, r, from, time.Now())
+	var err error
+	errs := New(tree, nil, point.New(tree, nil, nil, nil), nil).scan(ctx, lane{express: express}, r, from, time.Now())
+	for _, e := range errs {
+		err = errors.Join(err, e.Err)
+	}
 	all := map[signature.Path][]signature.Path{}
 	for _, ev := range loop.Events {
 		s := ev.(replica.Scanned)

@@ -288,7 +288,7 @@ func (t *Tree) decide(now time.Time, ev replica.Event) replica.Effects {
 		t.Splits.PeersChanged()
 	}
 	// The first scan ends when the core has what it found. Before that, status would show a tree with nothing to do.
-	if done, ok := ev.(replica.ScanDone); ok && done.Path == "" && !done.Early && !t.Scanned.Swap(true) {
+	if done, ok := ev.(replica.ScanDone); ok && done.Path == "" && !done.MissedRoot() && !t.Scanned.Swap(true) {
 		t.lastScan = now
 	}
 	t.Scanner.SetBacklog(t.core.Backlog())

@@ -131,6 +131,9 @@ func (op *operation) passOnce(ctx context.Context, peers []signature.NodeID, bou
 		if err == nil {
 			k, err = ops.units.RecordChanges(ctx, op.unit, false)
 		}
+		if err == nil {
+			err = ops.units.CheckReadable(ctx, op.unit) // before the freeze, which would not help
+		}
 	}
 	if err != nil {
 		return err
