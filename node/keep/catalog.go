@@ -1,6 +1,7 @@
 package keep
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -133,24 +134,21 @@ func (k *catalog) Count() int64 {
 	return int64(len(k.states))
 }
 
-// ReadCatalog adds all entries on the disk to the catalog.
+// ReadCatalog adds all entries on the disk to the catalog. If some cannot be read, Retain calls it again: a conflict
+// may be waiting for a content that only this store has.
 func (st *Store) ReadCatalog(ctx context.Context) {
-	st.root.With(ctx, func(r *inspect.Root) {
-		d, err := st.root.Open(r)
-		if err != nil {
-			return // ClearStaging has logged it
-		}
-		defer d.Close()
+	usable, err := st.root.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 		kept, err := d.Conflicts("")
-		if err != nil {
-			st.tree.Log.Warn("conflict store cannot be read", "err", err)
-			return
-		}
 		st.root.NoteKept(kept)
 		for _, c := range kept {
 			st.Add(c.ID, c.Sig.Hash)
+			err = cmp.Or(err, c.Err)
 		}
+		return err
 	})
+	if usable && !st.incomplete.Swap(err != nil) && err != nil {
+		st.tree.Log.Warn("conflict store cannot be read; tried again", "err", err)
+	}
 }
 
 // ReadEntry adds one new entry to the catalog. Reading all of them for each would take the square of the time.

@@ -43,15 +43,22 @@ func (st *Store) Retain(ctx context.Context) error {
 	var next time.Duration // in run time
 	for {
 		cfg := st.tree.Config()
+		if st.incomplete.Load() {
+			_ = st.tree.RunJob(ctx, func(ctx context.Context) error { st.ReadCatalog(ctx); return nil }) // it fails only at shutdown
+		}
 		if now := (retainInputs{st.changeCount(), time.Duration(cfg.KeepFor), int64(cfg.KeepSize)}); now != last || st.RunTime() >= next {
 			wait := st.review(ctx, now.age, now.size)
 			last, next = now, st.RunTime()+wait
+		}
+		pause := min(next-st.RunTime(), retainLatest)
+		if st.incomplete.Load() {
+			pause = min(pause, max(retainSoonest, time.Since(st.began))) // twice as long each time
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-st.reloaded:
-		case <-time.After(clock.OnBeat(min(next-st.RunTime(), retainLatest))):
+		case <-time.After(clock.OnBeat(pause)):
 		}
 	}
 }
@@ -220,7 +227,7 @@ func (st *Store) dropEntry(ctx context.Context, k disk.Conflict) error {
 
 // Drop removes an entry for good, at an operator's request.
 func (st *Store) Drop(ctx context.Context, id string) error {
-	k, err := st.Entry(ctx, id)
+	k, err := st.listedEntry(ctx, id)
 	if err != nil {
 		return err
 	}

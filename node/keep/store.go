@@ -28,14 +28,17 @@ type Store struct {
 	root *root.Disk
 
 	catalog
-	Resting   atomic.Int64 // files in the grace pool
-	adopting  atomic.Int64 // queued jobs of AdoptBeside
-	lost      lostMetadata
-	reloaded  chan struct{} // wakes Retain
-	began     time.Time     // when the index was opened
-	ranBefore time.Duration // the tree's run time until then
+	Resting    atomic.Int64 // files in the grace pool
+	adopting   atomic.Int64 // queued jobs of AdoptBeside
+	incomplete atomic.Bool  // the catalog may lack entries that could not be read
+	lost       lostMetadata
+	reloaded   chan struct{} // wakes Retain
+	began      time.Time     // when the index was opened
+	ranBefore  time.Duration // the tree's run time until then
 
-	expiryQueued bool // owned by the job goroutine
+	// These are owned by the job goroutine.
+	expiryQueued bool
+	sweepFailed  bool
 }
 
 // New returns the Store of a tree.
@@ -139,24 +142,23 @@ func (st *Store) has(ctx context.Context, task replica.StoreTask) bool {
 // SweepGrace removes the files of the grace pool that nobody writes to any more, or moves them into
 // the conflict store.
 func (st *Store) SweepGrace(ctx context.Context) {
-	st.root.With(ctx, func(r *inspect.Root) {
-		d, err := st.root.Open(r)
-		if err != nil {
-			st.tree.Log.Warn("private folder cannot be opened", "err", err)
-			return
-		}
-		defer d.Close()
+	_, err := st.root.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 		swept, err := d.SweepGrace(ctx)
-		if err != nil {
-			st.tree.Log.Warn("cannot clean up replaced files", "err", err)
-		}
 		for _, c := range swept.Kept {
 			st.tree.Log.Warn("kept in the conflict store", "path", c.Path.Quote(), "id", c.ID, "why", c.Note.Why)
 			st.Add(c.ID, c.Sig.Hash)
 		}
 		st.Resting.Store(int64(swept.Resting))
+		return err
 	})
+	if err != nil && !st.sweepFailed && ctx.Err() == nil {
+		st.tree.Log.Warn("cannot clean up replaced files; tried again", "err", err)
+	}
+	st.sweepFailed = err != nil
 }
+
+// NeedsSweep reports whether the grace pool may have anything in it. It runs in the job goroutine.
+func (st *Store) NeedsSweep() bool { return st.Resting.Load() > 0 || st.sweepFailed }
 
 // maxAdopting bounds the queued jobs of AdoptBeside. Later scans find the other folders again.
 const maxAdopting = 1024
@@ -218,6 +220,15 @@ func (st *Store) Entries(ctx context.Context, prefix string) ([]disk.Conflict, e
 
 // Entry returns the entry that an operator has named.
 func (st *Store) Entry(ctx context.Context, id string) (disk.Conflict, error) {
+	k, err := st.listedEntry(ctx, id)
+	if k.Err != nil {
+		return k, fmt.Errorf("%w; see what is left of it in %s", k.Err, signature.Quote(k.File))
+	}
+	return k, err
+}
+
+// listedEntry is Entry, but also returns one that cannot be read.
+func (st *Store) listedEntry(ctx context.Context, id string) (disk.Conflict, error) {
 	kept, err := st.Entries(ctx, id)
 	if err != nil {
 		return disk.Conflict{}, err

@@ -125,7 +125,7 @@ func (in *inspector) scanDone(now time.Time, ev ScanDone) {
 	}
 	clear(q.unlisted)
 	in.releaseRenamed(now, q)
-	if ev.Path == "" && !(ev.MissedRoot() && in.mismatch.Is) {
+	if ev.Path == "" && !ev.MissedRoot() {
 		in.scannedAll(now)
 	}
 }

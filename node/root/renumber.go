@@ -78,17 +78,19 @@ func followLinks(ix *index.Store, stat statFunc, dev uint64, n *replica.Renumber
 	follow()
 }
 
-// sharedInode returns the stat of the one file to which all of several names lead.
+// sharedInode returns the stat of the one file to which all of several names lead. A name that cannot be
+// read is taken to lead there too, since its inspection will tell.
 func sharedInode(stat statFunc, names []signature.Path) (shared signature.Stat, ok bool) {
 	if len(names) < 2 {
 		return shared, false
 	}
-	for i, p := range names {
-		m, err := stat(p)
-		if err != nil || i > 0 && !m.Same(shared) {
+	for _, p := range names {
+		switch m, err := stat(p); {
+		case inspect.IsAbsent(err), err == nil && ok && !m.Same(shared):
 			return shared, false
+		case err == nil:
+			shared, ok = m, true
 		}
-		shared = m
 	}
-	return shared, true
+	return shared, ok
 }

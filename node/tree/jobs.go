@@ -35,7 +35,7 @@ func (t *Tree) doJobs(ctx context.Context) error {
 				spared = true
 			}
 		case <-sweep.C:
-			if t.Kept.Resting.Load() > 0 {
+			if t.Kept.NeedsSweep() {
 				t.Kept.SweepGrace(ctx)
 				spared = true
 			}
@@ -53,7 +53,7 @@ func (t *Tree) doJobs(ctx context.Context) error {
 func (t *Tree) recoverDisk(ctx context.Context) {
 	t.Root.ClearStaging(ctx, t.Units.Points.Staged, t.Exchange.AddPartial, t.Exchange.NoteLeftover)
 	t.Kept.SweepGrace(ctx)
-	if t.Kept.Resting.Load() > 0 {
+	if t.Kept.NeedsSweep() {
 		// Files that a recent crash left in the grace pool may belong in the conflict store. They must be
 		// there before the core asks what it has.
 		shell.Sleep(ctx, sweepEvery)

@@ -126,7 +126,7 @@ func (t *Tree) KeepCopy(ctx context.Context, p signature.Path, sig signature.Sig
 }
 
 // Conflicts lists the entries whose IDs begin with prefix, by case. Only these are read. An entry whose
-// description was lost in a crash has no path.
+// description was lost in a crash has no path. Nor has one that cannot be read, which must not hide the others.
 func (t *Tree) Conflicts(prefix string) ([]Conflict, error) {
 	cases, err := list(t.dirs[conflicts])
 	if err != nil {
@@ -140,7 +140,7 @@ func (t *Tree) Conflicts(prefix string) ([]Conflict, error) {
 	for _, kase := range cases {
 		of, err := t.conflictsOf(kase, prefix)
 		if err != nil {
-			return nil, err
+			of = []Conflict{t.unreadableEntry(kase+"/", err)}
 		}
 		out = append(out, of...)
 	}
@@ -171,11 +171,23 @@ func (t *Tree) conflictsOf(kase, prefix string) (out []Conflict, err error) {
 			continue // being made, or left empty by a crash
 		}
 		if err != nil {
-			return nil, err
+			c = t.unreadableEntry(id, err)
 		}
 		out = append(out, c)
 	}
 	return out, nil
+}
+
+func (t *Tree) unreadableEntry(id string, err error) Conflict {
+	c := t.namedEntry(id)
+	c.Err, c.Note.Why = err, "cannot be read: "+err.Error()
+	return c
+}
+
+// namedEntry has what follows from the ID alone.
+func (t *Tree) namedEntry(id string) Conflict {
+	kase, _, _ := strings.Cut(id, "/")
+	return Conflict{ID: id, Case: kase, File: filepath.Join(t.root.Dir(), signature.Private, conflicts, id, content)}
 }
 
 // Conflict returns one entry. A recursive chown or chmod of the tree also reaches the
@@ -194,8 +206,7 @@ func (t *Tree) Conflict(id string) (Conflict, error) {
 		return Conflict{}, fmt.Errorf("conflict %s: %w", signature.Quote(id), err)
 	}
 	defer pin.Close()
-	kase, _, _ := strings.Cut(id, "/")
-	c := Conflict{ID: id, Case: kase, File: filepath.Join(t.root.Dir(), signature.Private, conflicts, id, content)}
+	c := t.namedEntry(id)
 	if err := readMeta(dir, &c); err != nil {
 		return Conflict{}, fmt.Errorf("conflict %s: %w", signature.Quote(id), err)
 	}

@@ -47,6 +47,7 @@ type Conflict struct {
 	Holes int64
 	Note  Note
 	File  string // the kept object itself, with all its metadata
+	Err   error  // why a listed entry cannot be read; it then has no path and no signature
 }
 
 // Space returns how much of the disk the kept object takes.

@@ -49,6 +49,9 @@ func (ops *Operations) findKept(ctx context.Context, u unit.Name, kase string) (
 	if i := slices.IndexFunc(kept, func(k disk.Conflict) bool { return k.Case == kase && unit.Name(k.Path) == u }); i >= 0 {
 		return kept[i], nil
 	}
+	if i := slices.IndexFunc(kept, func(k disk.Conflict) bool { return k.Err != nil }); i >= 0 {
+		return disk.Conflict{}, kept[i].Err
+	}
 	return disk.Conflict{}, control.ErrNotFound
 }
 
