@@ -2,7 +2,6 @@ package signature
 
 import (
 	"errors"
-	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -43,13 +42,3 @@ var ErrMount = errors.New("a mount stands here")
 
 // IsMount tells whether err is an ErrMount.
 func IsMount(err error) bool { return errors.Is(err, ErrMount) }
-
-// ErrReserve says that a content would use the space that is kept free. It is retried until it fits.
-var ErrReserve = errors.New("not enough space")
-
-var transient = []error{ErrReserve, unix.ENOSPC, unix.EDQUOT, unix.EIO, unix.EROFS, unix.EMFILE, unix.ENFILE, unix.ENOMEM}
-
-// IsTransient tells whether err comes from the state of the disk or the machine, and says nothing about the path.
-func IsTransient(err error) bool {
-	return slices.ContainsFunc(transient, func(cause error) bool { return errors.Is(err, cause) })
-}

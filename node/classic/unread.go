@@ -21,7 +21,7 @@ const (
 type unread map[string]error
 
 func (u *unread) note(p string, err error) {
-	if !isShortage(err) && !errors.Is(err, syscall.EIO) {
+	if !isShortage(err) && !signature.IsTransient(err) {
 		return
 	}
 	if *u == nil {

@@ -2,12 +2,12 @@ package handler
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
-	"syscall"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // synclist formats the list of mode shell, one line per change. A name with a newline is replaced by
@@ -179,7 +179,7 @@ func (s Spec) trimToFolders(cs []Change, missing bool) (_ []Change, unknown erro
 		yes, known := folders[dir]
 		if !known {
 			fi, err := os.Lstat(s.absolute(dir))
-			if errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENOMEM) { // all beneath it would be left out
+			if signature.IsTransient(err) { // all beneath it would be left out
 				unknown = err
 			}
 			yes = err == nil && fi.IsDir() || err != nil && !missing
