@@ -105,11 +105,12 @@ type pointUnit struct {
 	PointRecord
 	covered  uint64 // the Revision whose point the known vector was found to cover
 	runsHere bool
-	paused   bool           // see PausePoints
-	passed   bool           // the index is beyond the point, which cannot be applied any more
-	waiting  time.Time      // since when a point could have come, and none did
-	progress *progress      // while a point is being synced or applied
-	lacking  signature.Path // the hard link that last kept a point from being complete; it spares a search through all
+	paused   bool               // see PausePoints
+	passed   bool               // the index is beyond the point, which cannot be applied any more
+	unsynced signature.RunOrder // the last point whose contents could not be made durable
+	waiting  time.Time          // since when a point could have come, and none did
+	progress *progress          // while a point is being synced or applied
+	lacking  signature.Path     // the hard link that last kept a point from being complete; it spares a search through all
 
 	// These spare beyondPoint a search through the changes of all other units.
 	bound   signature.VersionVector // covers all versions in the unit; nil: not known

@@ -44,6 +44,16 @@ func (pt *pointSet) beginApply(now time.Time, u *pointUnit, fx *Effects) {
 	fx.Sync, fx.Save = append(fx.Sync, u.Run.Unit), true
 }
 
+// StagedIn returns the staged contents of a unit.
+func (c *Core) StagedIn(name string) (all []Staged) {
+	for p, s := range c.fetcher.staged {
+		if c.points.inUnit(p, name) {
+			all = append(all, s.Staged)
+		}
+	}
+	return all
+}
+
 func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
 	u := pt.all[ev.Unit]
 	if u == nil || u.progress == nil || u.Applying {
@@ -59,7 +69,8 @@ func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
 		}
 	}
 	if !ev.OK {
-		u.progress, u.passed = nil, true
+		// The unit may stand frozen for this point, so it gets a second try. More would fetch in vain while the disk fails.
+		u.progress, u.passed, u.unsynced = nil, u.unsynced == u.Run.RunOrder, u.Run.RunOrder
 		return
 	}
 	u.Applying, u.progress.advanced = true, now

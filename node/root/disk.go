@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -151,7 +150,7 @@ func (dk *Disk) Sync(ctx context.Context) (err error) {
 // SyncFS syncs the file system of a root.
 func SyncFS(r *inspect.Root) error {
 	if err := unix.Syncfs(int(r.Handle().Fd())); err != nil {
-		return &os.PathError{Op: "sync file system of", Path: signature.Quote(r.Dir()), Err: err}
+		return fmt.Errorf("sync file system of %s: %w: %w", signature.Quote(r.Dir()), signature.ErrWriteback, err)
 	}
 	return nil
 }

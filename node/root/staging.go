@@ -80,8 +80,17 @@ func (dk *Disk) ClearStaging(ctx context.Context, staged []disk.StagedFile, adop
 }
 
 // SyncStaged makes the staged contents of a point durable.
-func (dk *Disk) SyncStaged(ctx context.Context, name string) {
-	err := dk.Sync(ctx)
+func (dk *Disk) SyncStaged(ctx context.Context, name string, contents []replica.Staged) {
+	err := dk.Use(ctx, func(r *inspect.Root, d *disk.Tree) error {
+		staged := d.Staging()
+		defer staged.Close()
+		for _, s := range contents {
+			if err := staged.CheckWritten(disk.StagedFile{Batch: BatchName(s.Batch), Path: s.Path}); err != nil {
+				return err
+			}
+		}
+		return SyncFS(r)
+	})
 	if err != nil && ctx.Err() == nil {
 		dk.tree.Log.Error("a point cannot be made durable; the last one stays", "unit", signature.Quote(name), "err", err)
 	}

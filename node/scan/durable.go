@@ -106,5 +106,8 @@ func syncPath(r *inspect.Root, p signature.Path) error {
 		return err
 	}
 	defer f.Close()
-	return f.Sync()
+	if err := f.Sync(); err != nil {
+		return fmt.Errorf("%w: %w", signature.ErrWriteback, err)
+	}
+	return nil
 }

@@ -81,7 +81,8 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 		t.QueueJob(func(ctx context.Context) { t.Kept.Keep(ctx, tasks) })
 	}
 	for _, u := range fx.Sync {
-		t.QueueJob(func(ctx context.Context) { t.Root.SyncStaged(ctx, u) })
+		contents := t.core.StagedIn(u)
+		t.QueueJob(func(ctx context.Context) { t.Root.SyncStaged(ctx, u, contents) })
 	}
 	for _, s := range fx.Salvage {
 		t.QueueJob(func(ctx context.Context) { t.Kept.Salvage(ctx, s) })

@@ -276,6 +276,7 @@ func (t *Tree) decide(now time.Time, ev replica.Event) replica.Effects {
 	if s, ok := ev.(replica.Inspected); ok {
 		t.Checker.RecogniseRot(s.Results)
 	}
+	t.logWritebackErrors(now, ev)
 	if n := t.Root.Renumbering(); n.Len() > 0 {
 		t.Log.Info("device or inode numbers have changed, as after a reboot or a move of the tree; the index is updated", "count", n.Len())
 		t.noteBusy(now, t.index.Len())

@@ -78,6 +78,9 @@ type Tree struct {
 	// Owned by the job goroutine.
 	applyErrors recentErrors
 
+	// Owned by the loop: the log.
+	writebackErrors recentErrors
+
 	// Owned by the loop: the replica.
 	core       *replica.Core
 	index      *index.Store
@@ -103,18 +106,19 @@ type Tree struct {
 // New wires a tree and its features. It calls no method of n, so the caller may hold the node's lock.
 func New(n Node, leases *failover.Leases, c *config.Tree, log *slog.Logger) *Tree {
 	t := &Tree{
-		node:         n,
-		events:       make(chan replica.Event, 256),
-		frames:       newFrameQueue(),
-		applyErrors:  recentErrors{},
-		calls:        make(chan func()),
-		wasteful:     make(chan struct{}, 1),
-		jobs:         shell.NewQueue[func(context.Context)](),
-		jobsDone:     make(chan struct{}),
-		loopDone:     make(chan struct{}),
-		sessions:     map[signature.NodeID]*peerSession{},
-		disconnected: map[signature.NodeID]time.Time{},
-		unannounced:  map[signature.NodeID]time.Time{},
+		node:            n,
+		events:          make(chan replica.Event, 256),
+		frames:          newFrameQueue(),
+		applyErrors:     recentErrors{},
+		writebackErrors: recentErrors{},
+		calls:           make(chan func()),
+		wasteful:        make(chan struct{}, 1),
+		jobs:            shell.NewQueue[func(context.Context)](),
+		jobsDone:        make(chan struct{}),
+		loopDone:        make(chan struct{}),
+		sessions:        map[signature.NodeID]*peerSession{},
+		disconnected:    map[signature.NodeID]time.Time{},
+		unannounced:     map[signature.NodeID]time.Time{},
 	}
 	t.Tree = shell.NewTree(t, n, c, log)
 	t.Root = root.New(t.Tree, t.commit)

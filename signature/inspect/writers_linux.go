@@ -34,6 +34,6 @@ func awaitWrites(fd int) error {
 	case nil, unix.ENOSYS:
 		return nil
 	default: // the kernel tells of a failed write only once, so a later sync would succeed
-		return fmt.Errorf("write out: %w", err)
+		return fmt.Errorf("%w: %w", signature.ErrWriteback, err)
 	}
 }

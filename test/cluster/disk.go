@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"golang.org/x/sys/unix"
 )
 
 // FS is the kind of file system that a tree is on.
@@ -17,6 +19,7 @@ const (
 	Btrfs FS = "btrfs" // its image lies on an xfs of its own, where it can be cloned
 
 	OldXFS FS = "xfs without reflinks"
+	Thin   FS = "xfs on a thin pool" // see Disk.FillPool
 )
 
 // A Disk is a file system of a node's own.
@@ -39,6 +42,13 @@ func NewDisk(kind FS, path string, size int64) (*Disk, error) {
 	mkfs := []string{"mkfs." + string(kind), "-q"}
 	if kind == OldXFS {
 		d.kind, mkfs = XFS, []string{"mkfs.xfs", "-q", "-m", "reflink=0"}
+	}
+	if kind == Thin {
+		d.kind, mkfs = XFS, []string{"mkfs.xfs", "-q"}
+		var err error
+		if d.under, err = NewDisk(Tmpfs, path+".images", size); err != nil {
+			return nil, err
+		}
 	}
 	if kind == Btrfs {
 		var err error
@@ -91,6 +101,17 @@ func (d *Disk) Unmount() error {
 	return run("", "umount", "--lazy", d.path)
 }
 
+// FillPool leaves no room beneath a Thin disk, until free is called. Its file system does not know: programs
+// can write, and only the writeback of new blocks fails.
+func (d *Disk) FillPool() (free func() error, err error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(d.under.path, &st); err != nil {
+		return nil, err
+	}
+	filler := filepath.Join(d.under.path, "filler")
+	return func() error { return os.Remove(filler) }, run("", "fallocate", "-l", fmt.Sprint(st.Bavail*uint64(st.Bsize)), filler)
+}
+
 // Close unmounts the disk, and what its image lies on.
 func (d *Disk) Close() error {
 	err := d.Unmount()
@@ -103,7 +124,7 @@ func (d *Disk) Close() error {
 // tools is what NewDisk needs beside mount.
 func (k FS) tools() []string {
 	switch k {
-	case OldXFS:
+	case OldXFS, Thin:
 		return XFS.tools()
 	case Ext4, XFS:
 		return []string{"mkfs." + string(k)}

@@ -37,6 +37,7 @@ type Node struct {
 	memory    *Disk   // the run folder, where Options.Service is set
 	c         *Cluster
 	run       *process
+	flaky     *Flaky
 	unmounted bool
 }
 
@@ -137,6 +138,13 @@ func (n *Node) Start() {
 		_, err := n.status()
 		if err == nil {
 			return
+		}
+		if n.run.over() && n.flaky != nil && n.flaky.faults.Load() != nil {
+			if time.Since(deadline) > -18*time.Second {
+				n.flaky.Mend()
+			}
+			n.Launch() // as systemd would
+			continue
 		}
 		if n.run.over() || time.Now().After(deadline) {
 			n.c.t.Fatalf("node %s does not answer: %v", n.Name, err)

@@ -21,6 +21,9 @@ const insideEnv = "CLSYNC_TEST_INSIDE"
 // behind. Where there is no root the tests run as they are, and Need skips them.
 func Main(m *testing.M) {
 	switch {
+	case os.Getenv(flakyEnv) != "":
+		fmt.Fprintln(os.Stderr, "cluster tests: start a daemon with a seccomp filter:", execFiltered(os.Getenv(flakyEnv), os.Args[1:]))
+		os.Exit(1)
 	case os.Getenv(insideEnv) == "tests":
 		reap()
 		code := m.Run()

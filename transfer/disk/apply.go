@@ -247,12 +247,12 @@ func (r *run) apply(ctx context.Context, it *item) error {
 
 // undo removes the prepared object of a failed item, or returns it to where it came from.
 func (r *run) undo(ctx context.Context, it *item) error {
-	if it.inStaging && errors.Is(it.out.Err, errUnsynced) { // it must be fetched again
+	if it.inStaging && errors.Is(it.out.Err, signature.ErrWriteback) { // it must be fetched again
 		dir, base, err := r.staged.parent(it.Content)
 		if err != nil {
 			return err
 		}
-		return unlink(dir, base)
+		return ignoreAbsent(unlink(dir, base))
 	}
 	if it.slot != slotPrepared {
 		return nil
@@ -261,7 +261,7 @@ func (r *run) undo(ctx context.Context, it *item) error {
 	switch {
 	case it.taken:
 		return r.giveBack(context.WithoutCancel(ctx), it)
-	case errors.Is(it.out.Err, errUnsynced): // it must be fetched again
+	case errors.Is(it.out.Err, signature.ErrWriteback): // it must be fetched again
 	case it.Content.Staged != "": // its content is good, even if its metadata is incomplete
 		if r.staged.giveBack(it.dir, it.name, it.Content) == nil {
 			return nil

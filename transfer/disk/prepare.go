@@ -15,6 +15,7 @@ import (
 func (r *run) prepareAll(ctx context.Context, items []*item) {
 	staged := r.t.Staging()
 	defer staged.Close()
+	staged.syncsEach = !r.whole
 	for _, it := range items {
 		if it.out.Err == nil {
 			it.out.Err = r.t.checkSpecial(it.Target)
@@ -53,9 +54,9 @@ func (r *run) prepareStaged(it *item, staged *Staging) error {
 	if err != nil {
 		return notStaged(err)
 	}
-	if r.whole && isTarget(dir, base, it.Content.Stat, it.Target) { // it need not be opened
+	if r.whole && isTarget(dir, base, it.Content.Stat, it.Target) { // it need not be pinned
 		it.inStaging, it.ready, it.exact = true, it.Content.Stat, true
-		return nil
+		return staged.checkWritten(dir, base)
 	}
 	pin, err := pinAt(dir, base)
 	if err != nil {
@@ -67,6 +68,9 @@ func (r *run) prepareStaged(it *item, staged *Staging) error {
 		return err
 	}
 	if err := checkStaged(m, it.Target); err != nil {
+		return err
+	}
+	if err := staged.checkWritten(dir, base); err != nil {
 		return err
 	}
 	d, err := setMetadata(r.t.root, pin, it.Target.Metadata)

@@ -35,6 +35,9 @@ type Staging struct {
 	t     *Tree
 	batch string
 	dir   *os.File
+
+	syncsEach bool  // its user syncs each file by itself
+	fsType    int64 // 0 until it is needed
 }
 
 // Staging is to be closed before the Tree is.
@@ -235,6 +238,9 @@ func (s *Staging) move(dir *os.File, name string, target signature.Signature, c 
 		return notStaged(err)
 	}
 	if err := checkStaged(m, target); err != nil {
+		return err
+	}
+	if err := s.checkWritten(from, base); err != nil {
 		return err
 	}
 	return rename(from, base, dir, name, unix.RENAME_NOREPLACE)

@@ -113,14 +113,48 @@ func openToSync(pin *os.File) (*os.File, error) {
 func syncAndClose(f *os.File) error {
 	defer f.Close()
 	if err := fsync(f); err != nil {
-		return fmt.Errorf("%w: %w", errUnsynced, err)
+		return fmt.Errorf("sync: %w: %w", signature.ErrWriteback, err)
 	}
 	return nil
 }
 
-// errUnsynced says that a sync failed. The content must be discarded: the kernel now treats
-// its pages as clean, and the next sync would falsely report success.
-var errUnsynced = errors.New("sync")
+// checkWritten fails, and removes a staged file, if the kernel could not write it to the disk. A later syncfs would not
+// tell: it reports an error only if nobody has been told before, and that may have been another batch, tree or program.
+//
+// WINDOW: the kernel forgets the error if it drops the file from its cache. The scrub then finds the content wrong.
+func (s *Staging) checkWritten(dir *os.File, name string) error {
+	if s.syncsEach || s.isInMemory() {
+		return nil
+	}
+	fd, err := unix.Openat(int(dir.Fd()), name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return notStaged(&os.PathError{Op: "open", Path: name, Err: err})
+	}
+	defer unix.Close(fd)
+	if err := unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE); err != nil && err != unix.ENOSYS {
+		return errors.Join(fmt.Errorf("%w: %w: %w", ErrContent, signature.ErrWriteback, err), unlink(dir, name))
+	}
+	return nil
+}
+
+func (s *Staging) isInMemory() bool {
+	if s.fsType == 0 {
+		var st unix.Statfs_t
+		if unix.Fstatfs(int(s.t.private.Fd()), &st) == nil {
+			s.fsType = int64(st.Type)
+		}
+	}
+	return s.fsType == unix.TMPFS_MAGIC
+}
+
+// CheckWritten is checkWritten for a content that stays in staging. One that is gone is left to its apply.
+func (s *Staging) CheckWritten(f StagedFile) error {
+	dir, base, err := s.parent(f.content())
+	if err == nil {
+		err = s.checkWritten(dir, base)
+	}
+	return ignoreAbsent(err)
+}
 
 // fsync and syncfs are replaced by tests: no disk can be asked to fail once.
 var (
@@ -130,7 +164,7 @@ var (
 
 func syncWhole(f *os.File) error {
 	if err := syncfs(f); err != nil {
-		return fmt.Errorf("%w file system: %w", errUnsynced, err)
+		return fmt.Errorf("sync file system: %w: %w", signature.ErrWriteback, err)
 	}
 	return nil
 }
