@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -56,7 +57,11 @@ func conflictsText(all []control.Conflict) string {
 	}
 	for i, id := range shortIDs(ids) {
 		k := all[i]
-		rows = append(rows, strings.Join([]string{id, k.When.Local().Format(time.DateTime), k.Tree, k.Type, bytesText(k.Size), k.Node, k.Path}, "\t"))
+		since, path := k.When.Local().Format(time.DateTime), k.Path
+		if path == "" && k.When.Unix() == 0 {
+			since, path = "unknown", "("+cmp.Or(k.Why, "its description is lost")+")"
+		}
+		rows = append(rows, strings.Join([]string{id, since, k.Tree, k.Type, bytesText(k.Size), k.Node, path}, "\t"))
 	}
 	var b strings.Builder
 	table(&b, "ID\tKEPT SINCE\tTREE\tTYPE\tSIZE\tOF NODE\tPATH", rows)

@@ -184,6 +184,7 @@ const (
 	NoticeTooManyUnits                   // maxUnits is reached
 	NoticeMetadata                       // the owner, mode or attributes of Lost were dropped
 	NoticePoint                          // the copy of a unit is no longer consistent
+	NoticeCutShort                       // the disk has lost the end of a file
 )
 
 // A Notice is something people should hear of.

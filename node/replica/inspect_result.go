@@ -122,7 +122,7 @@ func (in *inspector) foundPresent(now time.Time, s InspectResult, usable map[sig
 	}
 	delete(in.vanishedFolders, p)
 	wasApplied, folder := folderOnDisk(r) && !r.Applied.Version.Dot.IsZero(), r.OnDisk.Type == signature.Folder
-	if in.echo.recognise(&r, found, fx) || in.rejectRolledBack(r, found, fx) {
+	if in.echo.recognise(&r, found, fx) || in.rejectRolledBack(r, found, fx) || in.rejectCutShort(r, found, fx) {
 		in.succeeded(p)
 		if folder && found.Sig.Type != signature.Folder {
 			in.recordAbsentBeneath(now, at, p, s.Task.gen, fx)

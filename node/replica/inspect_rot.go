@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/clsync/clsync/signature"
@@ -147,4 +148,18 @@ func (in *inspector) isUnwritten(r signature.Record, found signature.Inspection)
 func (in *inspector) lostHiddenName(r signature.Record, now signature.Stat) bool {
 	_, hinted := in.hints[r.Path]
 	return !hinted && provesContent(r.Stat) && now.Links < r.Stat.Links && in.links.countNames(now) < int(r.Stat.Links)
+}
+
+// rejectCutShort reports whether a file has lost its end although nobody has truncated it, which would have changed its ctime.
+// XFS shows that after a reboot if it could not store a write. No version is made, so the recorded content is fetched again.
+func (in *inspector) rejectCutShort(r signature.Record, found signature.Inspection, fx *Effects) bool {
+	whole := found.Stat
+	whole.Size = r.Stat.Size
+	if r.Applied.Form != signature.Plain || found.Sig.Type != signature.File || found.Stat.Size >= r.Stat.Size || !r.Stat.Settled() || !r.Stat.Same(whole) {
+		return false
+	}
+	in.recorder.noteUnversioned(r, found)
+	in.headsDue, fx.Save = true, true
+	fx.Notices = append(fx.Notices, Notice{Kind: NoticeCutShort, Path: r.Path, Text: fmt.Sprintf("%d of %d bytes are left", found.Stat.Size, r.Stat.Size)})
+	return true
 }

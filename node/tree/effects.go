@@ -132,6 +132,8 @@ func (t *Tree) notice(n replica.Notice) {
 		t.Notifier.NotifyBlocked(unitAt(n.Path), false, n.Text)
 	case n.Kind == replica.NoticePoint:
 		t.Log.Warn("the copy is not consistent; changes land file by file until a point is complete", "unit", unitAt(n.Path).Quote(), "why", n.Text)
+	case n.Kind == replica.NoticeCutShort:
+		t.Log.Error("the disk has lost the end of a file; it is fetched from a node that has it. Look after the disk and the storage beneath it (dmesg, lvs)", args...)
 	case n.Kind == replica.NoticeBrake:
 		t.Log.Warn("brake", "what", n.Text)
 	case n.Kind == replica.NoticeTooManyUnits:

@@ -59,6 +59,17 @@ func (c *Cluster) WaitConnected(within time.Duration) {
 	c.t.Logf("connected after %v", took.Round(time.Millisecond))
 }
 
+// WaitLogged waits until a node has logged a text.
+func (c *Cluster) WaitLogged(within time.Duration, n *Node, text string) {
+	c.t.Helper()
+	c.Until(n.Name+" logs "+text, within, func() string {
+		if !strings.Contains(n.Log(), text) {
+			return n.LogTail(3)
+		}
+		return ""
+	})
+}
+
 var lostLine = regexp.MustCompile(`msg=lost .*peers="?([a-z ]*)`)
 
 // WaitLost waits until two nodes say that they have lost each other: what they change in

@@ -17,12 +17,7 @@ import (
 // logged waits until a node has logged a text.
 func (l *leased) logged(n *cluster.Node, text string) {
 	l.t.Helper()
-	l.Until(n.Name+" logs "+text, wait, func() string {
-		if !strings.Contains(n.Log(), text) {
-			return n.LogTail(3)
-		}
-		return ""
-	})
+	l.WaitLogged(wait, n, text)
 }
 
 // A node that cannot write its state takes no questions. The others must not wait for it with a frozen unit.

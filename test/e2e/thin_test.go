@@ -22,12 +22,7 @@ func TestFailedWritebackIsFetchedAgain_I2_I10(t *testing.T) {
 		c := connected(t, cluster.Options{FS: cluster.Thin, DiskSize: size})
 		a, b := c.Nodes[0], c.Nodes[1]
 		free := arriveAtFullPool(t, a, b, "d", 3000)
-		c.Until("the failure is logged", wait, func() string {
-			if !strings.Contains(b.Log(), "a write has failed") {
-				return "not yet"
-			}
-			return ""
-		})
+		c.WaitLogged(wait, b, "a write has failed")
 		must(t, free())
 		c.WaitIdentical(wait)
 		expectOnTheMedium(t, a, b)
@@ -54,6 +49,36 @@ func TestFailedWritebackIsFetchedAgain_I2_I10(t *testing.T) {
 		l.says(a, "total", "units", "checkpoint", "c1")
 		expectOnTheMedium(t, a, b)
 	})
+}
+
+// The author's pool is full, and the peer gets the file from the kernel's cache. After a reboot XFS shows only what it has stored.
+func TestFileCutShortByItsDiskIsRestored_I2(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{FS: cluster.Thin, DiskSize: 320 << 20})
+	a, b := c.Nodes[0], c.Nodes[1]
+	write(t, a.Path("log"), strings.Repeat("first\n", 2048))
+	c.WaitIdentical(wait)
+	free, err := a.Disk.FillPool()
+	must(t, err)
+	inTree(t, a, "seq 100000 >>log")
+	c.WaitLogged(wait, a, "a write has failed")
+	c.WaitIdentical(wait)
+	c.WaitAtRest(wait)
+	must(t, free())
+	want := read(t, a.Path("log"))
+	a.Stop()
+	a.Unmount()
+	a.Mount()
+	if left := read(t, a.Path("log")); len(left) >= len(want) {
+		t.Fatalf("the disk has kept %d of %d bytes", len(left), len(want))
+	}
+	a.Start()
+	c.WaitConnected(wait)
+	c.WaitAtRest(wait)
+	c.WaitIdentical(wait)
+	if got := read(t, b.Path("log")); got != want {
+		t.Errorf("the nodes have %d of %d bytes", len(got), len(want))
+	}
 }
 
 // arriveAtFullPool fills the pool of b, and moves a folder with so many files into the tree of a.

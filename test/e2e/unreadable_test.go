@@ -1,0 +1,78 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/test/cluster"
+)
+
+// restartFlaky starts a node anew, with calls that fail.
+func restartFlaky(n *cluster.Node, faults cluster.Faults) *cluster.Flaky {
+	n.Stop()
+	disk := n.MakeFlaky()
+	disk.Fail(faults)
+	n.Start()
+	return disk
+}
+
+// A damaged folder can be inspected, but not listed. Nothing would tell that its files are missing on the standby.
+func TestFolderThatCannotBeListed_I1_I2(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, withoutPoints)
+	a, b := l.Nodes[0], l.Nodes[1]
+	disk := restartFlaky(a, cluster.Faults{Errno: unix.EUCLEAN, Call: "getdents64", Path: "/c1/damaged"})
+	l.WaitConnected(wait)
+	l.claim(a, "--wait", "60s")
+	must(t, os.MkdirAll(a.Beside()+"/made/sub", 0o755))
+	write(t, a.Beside()+"/made/sub/file", "1\n")
+	must(t, os.Rename(a.Beside()+"/made", a.Path("c1/damaged")))
+	l.Until("reported", wait, func() string {
+		s := a.Status()
+		if !slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "c1/damaged: cannot be listed") }) {
+			return strings.Join(s.Problems, "\n") + "."
+		}
+		return ""
+	})
+	for _, command := range [][]string{{"verify"}, {"units", "handover", "c1", "b"}} {
+		if out, err := a.Clsync(command...); err == nil || !strings.Contains(out+err.Error(), "cannot be listed") {
+			t.Errorf("%s: %s, %v", command, out, err)
+		}
+	}
+	disk.Mend()
+	l.appears(b, "damaged/sub/file", "1\n")
+	l.says(a, "total", "units", "handover", "c1", "b")
+}
+
+func TestUnreadableKeptStateHidesNoOther_I2(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	inTree(t, a, "echo one >p; echo two >q")
+	c.WaitIdentical(wait)
+	inTree(t, a, ": >p; : >q")
+	var entries []string
+	c.Until("both are kept", wait, func() string {
+		if entries, _ = filepath.Glob(b.Store() + "/emptied/*/content"); len(entries) < 2 {
+			return "not yet"
+		}
+		return ""
+	})
+	id := func(i int) string { return strings.TrimPrefix(filepath.Dir(entries[i]), b.Store()+"/") }
+	restartFlaky(b, cluster.Faults{Errno: unix.EIO, Call: "read", Path: id(0) + "/meta.json"})
+	if out, err := b.Clsync("conflicts", "list"); err != nil || strings.Count(out, "cannot be read") != 1 || !strings.Contains(out, id(1)) {
+		t.Errorf("list: %s, %v", out, err)
+	}
+	if out, err := b.Clsync("conflicts", "restore", id(0)); err == nil || !strings.Contains(err.Error(), entries[0]) {
+		t.Errorf("restore: %s, %v", out, err)
+	}
+	for _, command := range [][]string{{"conflicts", "restore", id(1)}, {"conflicts", "drop", id(0)}} {
+		_, err := b.Clsync(command...)
+		must(t, err)
+	}
+}
