@@ -41,7 +41,11 @@ type recovery struct {
 	rnd   *rand.Rand
 	count int          // makes contents unique
 	plain bool         // no hard links are made
+	large bool         // some files are large enough for patches and rsync
+	unit  string       // users work only in this folder
 	want  compare.Tree // what users have left
+
+	beforeReturn func(n *cluster.Node)
 }
 
 func (r *recovery) log(n *cluster.Node, what ...any) {
@@ -76,10 +80,11 @@ func (r *recovery) scan(n *cluster.Node) compare.Tree {
 }
 
 func (r *recovery) change(n *cluster.Node) {
-	folders, others := []string{n.Tree()}, []string{}
-	must(r.t, filepath.WalkDir(n.Tree(), func(p string, e fs.DirEntry, err error) error {
+	top := filepath.Join(n.Tree(), r.unit)
+	folders, others := []string{top}, []string{}
+	must(r.t, filepath.WalkDir(top, func(p string, e fs.DirEntry, err error) error {
 		switch {
-		case err != nil || p == n.Tree():
+		case err != nil || p == top:
 		case p == n.Path(compare.Private):
 			return fs.SkipDir
 		case e.IsDir():
@@ -130,7 +135,7 @@ func (r *recovery) apply(kind, from, to string) error {
 	must(r.t, os.RemoveAll(to))
 	switch kind {
 	case "file":
-		return os.WriteFile(to, fmt.Appendln(nil, r.count), 0o644)
+		return os.WriteFile(to, r.content(), 0o644)
 	case "empty":
 		return os.WriteFile(to, nil, 0o644)
 	case "mkdir":
@@ -147,6 +152,15 @@ func (r *recovery) apply(kind, from, to string) error {
 		return os.Rename(from, to)
 	}
 	return nil
+}
+
+func (r *recovery) content() []byte {
+	if !r.large {
+		return fmt.Appendln(nil, r.count)
+	}
+	content := make([]byte, pick(r.rnd, []int{8, 8, 8, 30 << 10, 200 << 10, 1200 << 10, 5 << 20}))
+	_, _ = rand.NewChaCha8([32]byte{byte(r.count), byte(r.count >> 8)}).Read(content) // it never fails
+	return content
 }
 
 // backUp copies the tree and the state of a stopped node. The cluster then goes on, and the node is stopped again.
@@ -176,6 +190,9 @@ func (r *recovery) start(n, other *cluster.Node) {
 		r.work(other, 10)
 	}
 	r.WaitAtRest(wait)
+	if r.beforeReturn != nil {
+		r.beforeReturn(n)
+	}
 	if r.rnd.IntN(2) == 0 {
 		r.log(n, "starts unplugged")
 		r.Unplug(int(n.Name[0] - 'a'))

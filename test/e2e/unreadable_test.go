@@ -64,7 +64,7 @@ func TestUnreadableKeptStateHidesNoOther_I2(t *testing.T) {
 		return ""
 	})
 	id := func(i int) string { return strings.TrimPrefix(filepath.Dir(entries[i]), b.Store()+"/") }
-	restartFlaky(b, cluster.Faults{Errno: unix.EIO, Call: "read", Path: id(0) + "/meta.json"})
+	restartFlaky(b, cluster.Faults{Errno: unix.EIO, Call: "pread64", Path: id(0) + "/meta.json"})
 	if out, err := b.Clsync("conflicts", "list"); err != nil || strings.Count(out, "cannot be read") != 1 || !strings.Contains(out, id(1)) {
 		t.Errorf("list: %s, %v", out, err)
 	}
