@@ -187,11 +187,11 @@ func (s *sim) restart(n *simNode, rng *rand.Rand) {
 	if s.has(oldMemory|oldTree|oldMachine) && rng.IntN(2) == 0 {
 		n.backup = imageOf(n)
 	}
+	n.disk.endRot()
 	if s.has(clones) && !s.cloned && !s.calm && rng.IntN(2) == 0 {
 		s.clone(n)
 	}
 	s.say("n%d starts as %v", n.id, n.actor)
-	n.disk.endRot()
 	n.start()
 	for o := range s.nodes {
 		if o != n.id {
