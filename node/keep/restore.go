@@ -2,6 +2,7 @@ package keep
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"time"
@@ -27,6 +28,9 @@ func (st *Store) Restore(ctx context.Context, k disk.Conflict, to string) error 
 	// The monitor ignores our own process, so post a hint, even if the caller has hung up.
 	told, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
+	if errors.Is(err, restore.ErrLeftBeside) {
+		p, _ = p.Parent()
+	}
 	st.tree.Post(told, replica.Hinted{Paths: []signature.Path{p}, Deep: true})
 	return err
 }

@@ -171,8 +171,11 @@ func (t Target) place(aside *os.File, tmp string, parent *os.File, base string) 
 	if t.Rename(aside, tmp, parent, name, unix.RENAME_NOREPLACE) != nil {
 		return fmt.Errorf("%w; %w %s: move it away", err, errLeft, tmp)
 	}
-	return fmt.Errorf("%w; somebody has changed the path meanwhile, and its other state is beside it, as %s", err, name)
+	return fmt.Errorf("%w; %w, as %s", err, ErrLeftBeside, name)
 }
+
+// ErrLeftBeside says that a restore which failed has left a new name in the target's folder.
+var ErrLeftBeside = errors.New("somebody has changed the path meanwhile, and its other state is beside it")
 
 var errLeft = errors.New("what was there is left in the folder")
 

@@ -55,7 +55,8 @@ func TestRandomChanges(t *testing.T) {
 type changer struct {
 	*world
 	*rand.Rand
-	n int // makes mtimes and names unique
+	n     int  // makes mtimes and names unique
+	plain bool // no hard links are made
 }
 
 func (c *changer) change() {
@@ -104,7 +105,7 @@ func (c *changer) put(p string, kind int, others []string) {
 	case 2:
 		c.check(os.Symlink(fmt.Sprint("to", c.n), p))
 	case 3:
-		if len(others) == 0 {
+		if len(others) == 0 || c.plain {
 			return
 		}
 		target := others[c.IntN(len(others))]

@@ -139,11 +139,8 @@ func (n *Node) Start() {
 		if err == nil {
 			return
 		}
-		if n.run.over() && n.flaky != nil && n.flaky.faults.Load() != nil {
-			if time.Since(deadline) > -18*time.Second {
-				n.flaky.Mend()
-			}
-			n.Launch() // as systemd would
+		if n.run.over() && n.flaky != nil && n.flaky.faults.Swap(nil) != nil { // it may end for a call that has failed
+			n.Launch()
 			continue
 		}
 		if n.run.over() || time.Now().After(deadline) {

@@ -45,7 +45,7 @@ type recovery struct {
 	unit  string       // users work only in this folder
 	want  compare.Tree // what users have left
 
-	beforeReturn func(n *cluster.Node)
+	beforeReturn func(n *cluster.Node) // may be nil
 }
 
 func (r *recovery) log(n *cluster.Node, what ...any) {

@@ -244,7 +244,10 @@ func (t *Tree) sweepRun(ctx context.Context, id string, out *Swept) error {
 		out.Resting += max(1, len(names)-1) // the manifest does not count, but the folder needs another sweep
 		return nil
 	}
-	items := readManifest(dir)
+	items, err := readManifest(dir)
+	if err != nil {
+		return err
+	}
 	spareErr := t.spareLeftovers(ctx, dir, id, items)
 	if names, err = list(dir); err != nil {
 		return err

@@ -55,7 +55,9 @@ func FuzzPlanted(f *testing.F) {
 			t.Fatal(err)
 		}
 		_, _ = readNewOnes(r.dir) // anything but a panic
-		for _, a := range readManifest(r.dir) {
+		items, err := readManifest(r.dir)
+		must(t, err)
+		for _, a := range items {
 			if _, err := signature.ParsePath(string(a.Path)); err != nil {
 				t.Error(err)
 			}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/signature/wire"
 )
 
@@ -94,10 +95,17 @@ func (r *run) writeManifest() error {
 	return errors.Join(err, f.Close())
 }
 
-// readManifest returns nothing if the manifest was lost or cut off.
-func readManifest(dir *os.File) []Apply {
+// readManifest returns nothing if the manifest was lost or cut off. One that cannot be read now may be readable later.
+func readManifest(dir *os.File) ([]Apply, error) {
 	b, err := readFile(dir, manifest, maxManifest)
-	if err != nil || wire.Check(b) != nil {
+	if inspect.IsAbsent(err) || errors.Is(err, errNotOurs) {
+		return nil, nil
+	}
+	return decodeManifest(b), err
+}
+
+func decodeManifest(b []byte) []Apply {
+	if wire.Check(b) != nil {
 		return nil
 	}
 	rd := wire.NewReader(b)

@@ -254,7 +254,10 @@ func (t *Tree) undeleteRun(ctx context.Context, top *os.File, s Spared, want fun
 		return err
 	}
 	defer dir.Close()
-	items := readManifest(dir)
+	items, err := readManifest(dir)
+	if err != nil {
+		return err
+	}
 	if items == nil {
 		return t.keepUnexplained(ctx, dir)
 	}
