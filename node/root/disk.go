@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -174,17 +175,26 @@ func (dk *Disk) LogLimits(r *inspect.Root) {
 
 // FinishInterrupted completes what a crash has interrupted: swaps of units, and changes in read-only folders.
 func (dk *Disk) FinishInterrupted(ctx context.Context) {
-	dk.With(ctx, func(r *inspect.Root) {
-		d, err := dk.Open(r)
-		if err == nil {
-			defer d.Close()
-			if err := d.RestoreModes(); err != nil {
-				dk.tree.Log.Error("a crash may have left a read-only folder writable for its owner", "err", err)
-			}
-			err = d.EndSwaps()
+	if err := dk.insist(ctx, (*disk.Tree).RestoreModes); err != nil {
+		dk.tree.Log.Error("a crash may have left a read-only folder writable for its owner", "err", err)
+	}
+	if err := dk.insist(ctx, (*disk.Tree).EndSwaps); err != nil {
+		dk.tree.Log.Error("an exchange of a unit that a crash has cut short cannot be brought to its end", "err", err)
+	}
+}
+
+// insistFor is how long a start waits for a disk or machine to recover. A fault that lasts must not stop the whole tree.
+const insistFor = 5 * time.Second
+
+// insist is WithPrivate for a step that is done only at the start. It repeats f after a passing fault, and returns nil if ctx ends.
+func (dk *Disk) insist(ctx context.Context, f func(*disk.Tree) error) error {
+	for pause := insistFor / 32; ; pause *= 2 {
+		ok, err := dk.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) error { return f(d) })
+		if ok && (!signature.IsTransient(err) || pause >= insistFor) {
+			return err
 		}
-		if err != nil {
-			dk.tree.Log.Error("an exchange of a unit that a crash has cut short cannot be brought to its end", "err", err)
+		if !ok || !shell.Sleep(ctx, pause) {
+			return nil
 		}
-	})
+	}
 }

@@ -49,34 +49,32 @@ func (dk *Disk) RemoveBatch(ctx context.Context, batch string) {
 // it found. It is called once.
 func (dk *Disk) ClearStaging(ctx context.Context, staged []disk.StagedFile, adopt func(signature.Path), left func(batch string)) {
 	defer close(dk.cleared)
-	dk.With(ctx, func(r *inspect.Root) {
-		d, err := dk.Open(r)
-		if err != nil {
-			dk.tree.Log.Error("private folder cannot be opened", "err", err)
-			return
-		}
-		defer d.Close()
+	if err := dk.insist(ctx, func(d *disk.Tree) error {
 		fail.Point(fail.Sweep)
-		if err := d.Restage(ctx, staged); err != nil {
-			dk.tree.Log.Error("an interrupted point may lack contents; they are asked for again", "err", err)
-		}
-		needed := map[string]bool{}
-		for _, f := range staged {
-			needed[f.Batch] = true
-		}
-		isNeeded := func(batch string) bool { return needed[batch] }
+		return d.Restage(ctx, staged)
+	}); err != nil {
+		dk.tree.Log.Error("an interrupted point may lack contents; they are asked for again", "err", err)
+	}
+	needed := map[string]bool{}
+	for _, f := range staged {
+		needed[f.Batch] = true
+	}
+	isNeeded := func(batch string) bool { return needed[batch] }
+	if _, err := dk.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) error {
 		partials, err := d.RecoverPartials(isNeeded)
-		if err != nil {
-			dk.tree.Log.Warn("a transfer cannot be resumed; all is fetched", "err", err)
-		}
 		for _, p := range partials {
 			needed[disk.PartialBatch(p)] = true
 			adopt(p)
 		}
-		if err := d.Sweep(func(batch string) bool { left(batch); return isNeeded(batch) }); err != nil {
-			dk.tree.Log.Warn("staging cannot be cleared", "err", err)
-		}
-	})
+		return err
+	}); err != nil {
+		dk.tree.Log.Warn("a transfer cannot be resumed; all is fetched", "err", err)
+	}
+	if err := dk.insist(ctx, func(d *disk.Tree) error {
+		return d.Sweep(func(batch string) bool { left(batch); return isNeeded(batch) })
+	}); err != nil {
+		dk.tree.Log.Warn("staging cannot be cleared", "err", err)
+	}
 }
 
 // SyncStaged makes the staged contents of a point durable.
