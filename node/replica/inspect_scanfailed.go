@@ -45,7 +45,10 @@ func (in *inspector) noteScanErrors(now time.Time, scanned map[signature.Path]bo
 			s.since, s.late = now, in.firstScan.running && in.mismatch.Old != 0 || f.isLate(e.Path)
 		}
 		s.err, s.tries = e.Err, s.tries+1
-		again[e.Path] = s
+		if again[e.Path] = s; s.late && e.Path != "" { // its inspection may succeed later than its scan
+			in.mismatch.late[e.Path] = true
+			in.markDirty(e.Path, now)
+		}
 		f.retries.by(e.Path, now.Add(retryWait(s.tries)))
 	}
 	maps.DeleteFunc(f.all, func(p signature.Path, _ failedScan) bool {

@@ -9,11 +9,13 @@ import (
 	"github.com/clsync/clsync/signature"
 )
 
+var errIO = errors.New("input/output error")
+
 // scannedButD plays a scan of the whole disk that cannot list d.
 func (b *bench) scannedButD() {
 	b.step(Scanned{Folder: "d"})
 	b.step(Scanned{Entries: []Entry{{Path: "d", Stat: b.disk["d"].Stat}}})
-	b.step(ScanDone{Errors: []ScanError{{"d", errors.New("input/output error")}}})
+	b.step(ScanDone{Errors: []ScanError{{"d", errIO}}})
 }
 
 func TestFailedScanIsReportedAndRepeated_I1(t *testing.T) {
@@ -27,7 +29,7 @@ func TestFailedScanIsReportedAndRepeated_I1(t *testing.T) {
 		if stuck := b.Stuck(2); len(stuck) != 1 || stuck[0].Path != "d" || !stuck[0].Unreadable || !slices.Equal(b.scans, []signature.Path{"d"}) {
 			t.Fatalf("reports %+v, and scans %q", stuck, b.scans)
 		}
-		b.step(ScanDone{Path: "d", Errors: []ScanError{{"d", errors.New("input/output error")}}})
+		b.step(ScanDone{Path: "d", Errors: []ScanError{{"d", errIO}}})
 	}
 	b.step(Hinted{Paths: []signature.Path{""}, Deep: true})
 	b.scanned()
@@ -38,17 +40,33 @@ func TestFailedScanIsReportedAndRepeated_I1(t *testing.T) {
 }
 
 func TestTreePutBackAndListedLate_I5(t *testing.T) {
-	b := settled(t)
-	b.put("d/gone", file("deleted since", 0o644), 22, 1)
-	b.adrift = signature.Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
-	b.restart()
-	b.scannedButD()
-	b.wait(time.Minute)
-	b.step(Scanned{Folder: "d", Entries: []Entry{{"d/gone", b.disk["d/gone"].Stat}, {"d/r", b.disk["d/r"].Stat}}})
-	b.step(ScanDone{Path: "d"})
-	b.wait(time.Second)
-	b.made(0, "of what came back with the disk")
-	if gone := b.carriesOut()["d/gone"]; gone.Target.Type != signature.Absent || gone.Keep == nil || b.Mismatch() != (signature.Mismatch{}) {
-		t.Errorf("what was deleted long ago: %+v; the index is %+v", gone, b.Mismatch())
+	for name, list := range map[string]func(b *bench){
+		"all at once": func(b *bench) {
+			b.step(Scanned{Folder: "d", Entries: []Entry{{"d/gone", b.disk["d/gone"].Stat}, {"d/r", b.disk["d/r"].Stat}}})
+			b.step(ScanDone{Path: "d"})
+		},
+		"the file is inspected last": func(b *bench) {
+			gone := b.disk["d/gone"]
+			b.disk["d/gone"] = signature.Inspection{Err: errIO}
+			b.step(Hinted{Paths: []signature.Path{"d/gone"}})
+			b.step(Scanned{Folder: "d", Entries: []Entry{{"d/r", b.disk["d/r"].Stat}}})
+			b.step(ScanDone{Path: "d", Errors: []ScanError{{"d/gone", errIO}}})
+			b.wait(time.Second)
+			b.step(ScanDone{Path: "d/gone"})
+			b.disk["d/gone"] = gone
+		},
+	} {
+		b := settled(t)
+		b.put("d/gone", file("deleted since", 0o644), 22, 1)
+		b.adrift = signature.Mismatch{Is: true, Old: epoch.Add(time.Minute).UnixNano()}
+		b.restart()
+		b.scannedButD()
+		b.wait(time.Minute)
+		list(b)
+		b.wait(time.Minute)
+		b.made(0, name)
+		if gone := b.carriesOut()["d/gone"]; gone.Target.Type != signature.Absent || gone.Keep == nil || b.Mismatch() != (signature.Mismatch{}) {
+			t.Errorf("%s: what was deleted long ago: %+v; the index is %+v", name, gone, b.Mismatch())
+		}
 	}
 }

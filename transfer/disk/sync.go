@@ -127,6 +127,9 @@ func (s *Staging) checkWritten(dir *os.File, name string) error {
 		return nil
 	}
 	fd, err := unix.Openat(int(dir.Fd()), name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err == unix.EACCES { // without root, an earlier try may have set a mode that forbids it; that try has checked it
+		return nil
+	}
 	if err != nil {
 		return notStaged(&os.PathError{Op: "open", Path: name, Err: err})
 	}
