@@ -27,11 +27,12 @@ type Checker struct {
 	verifying sync.Mutex                       // locked while this node leads a verification
 	pace      func(context.Context, int) error // limits the reading for all verifications and repairs
 	scrub     scrub
+	suspects  *suspects
 }
 
 // New returns the Checker of a tree.
 func New(t *shell.Tree, dk *root.Disk) *Checker {
-	return &Checker{tree: t, root: dk, pace: newPacer(rereadRate), scrub: scrub{pacer: rate.NewLimiter(rate.Inf, scrubBurst)}}
+	return &Checker{tree: t, root: dk, pace: newPacer(rereadRate), scrub: scrub{pacer: rate.NewLimiter(rate.Inf, scrubBurst)}, suspects: newSuspects()}
 }
 
 // newPacer returns a function that limits reading to so many bytes a second.

@@ -132,7 +132,7 @@ func (ck *Checker) scrubRound(ctx context.Context) error {
 			}
 			var read int64
 			if !ck.isFurtherName(ctx, r) {
-				if err := ck.scrubOne(ctx, r); err != nil {
+				if err := ck.scrubOne(ctx, r, ck.scrubPace); err != nil {
 					return err
 				}
 				read = max(0, r.OnDisk.Size)
@@ -191,11 +191,11 @@ func (ck *Checker) scrubPace(ctx context.Context, n int) error {
 }
 
 // scrubOne reads one path again, and once more, after a rest, if it is not as recorded.
-func (ck *Checker) scrubOne(ctx context.Context, r signature.Record) error {
+func (ck *Checker) scrubOne(ctx context.Context, r signature.Record, pace func(context.Context, int) error) error {
 	var finding uint8
 	var found signature.Inspection
 	reread := func(r signature.Record) bool {
-		return ck.root.With(ctx, func(root *inspect.Root) { found, finding, _ = ck.rereadPath(ctx, root, r, ck.scrubPace) }) && ctx.Err() == nil
+		return ck.root.With(ctx, func(root *inspect.Root) { found, finding, _ = ck.rereadPath(ctx, root, r, pace) }) && ctx.Err() == nil
 	}
 	if !reread(r) {
 		return context.Cause(ctx)

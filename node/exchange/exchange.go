@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/clsync/clsync/node/check"
 	"github.com/clsync/clsync/node/keep"
 	"github.com/clsync/clsync/node/point"
 	"github.com/clsync/clsync/node/root"
@@ -43,6 +44,7 @@ type Exchange struct {
 	kept    *keep.Store
 	scanner *scan.Scanner
 	points  *point.Points
+	checker *check.Checker
 
 	made, offered  recent      // contents of our own changes, and from the peers
 	large, fetched recentFiles // from leastSimilar on, and from formerFrom on
@@ -55,8 +57,8 @@ type Exchange struct {
 }
 
 // New returns the Exchange of a tree.
-func New(n Node, t *shell.Tree, dk *root.Disk, kept *keep.Store, sc *scan.Scanner, points *point.Points) *Exchange {
-	return &Exchange{node: n, tree: t, root: dk, kept: kept, scanner: sc, points: points}
+func New(n Node, t *shell.Tree, dk *root.Disk, kept *keep.Store, sc *scan.Scanner, points *point.Points, ck *check.Checker) *Exchange {
+	return &Exchange{node: n, tree: t, root: dk, kept: kept, scanner: sc, points: points, checker: ck}
 }
 
 // Rsync is the rsync that a node runs, and how.

@@ -40,7 +40,7 @@ func (x *Exchange) Serve(ctx, asked context.Context, from signature.NodeID, w me
 		if _, copied := x.points.SourceOf(it); copied {
 			continue // serve the view's copy: the live file may change at any moment
 		}
-		if m, ok := x.tree.Core().Serves(it.Path, it.Hash); ok {
+		if m, ok := x.tree.Core().Serves(it.Path, it.Hash); ok && x.checker.MayServe(from, it.Path, m) {
 			answers[i], stats[i] = message.Sealed, m
 		}
 	}

@@ -127,7 +127,7 @@ func New(n Node, leases *failover.Leases, c *config.Tree, log *slog.Logger) *Tre
 	t.Notifier = notify.New(t.Tree, leases.HasMajority)
 	t.Units = failover.NewUnits(t.Tree, t.Root, leases, t.Notifier)
 	t.Scanner = scan.New(t.Tree, t.Root, t.Units.Points, t.Kept)
-	t.Exchange = exchange.New(n, t.Tree, t.Root, t.Kept, t.Scanner, t.Units.Points)
+	t.Exchange = exchange.New(n, t.Tree, t.Root, t.Kept, t.Scanner, t.Units.Points, t.Checker)
 	t.Operations = handover.New(t.Tree, t.Root, t.Kept, t.Units)
 	t.Splits = splitbrain.New(t.Tree, t.Root, t.Kept, t.Notifier, t.Units, t.Operations)
 	return t
@@ -167,6 +167,7 @@ func (t *Tree) Run(ctx context.Context) (err error) {
 	g.Go(func() error { return t.Operations.Run(ctx) })
 	t.Notifier.Start(ctx, g)
 	g.Go(func() error { return t.Checker.Scrub(ctx) })
+	g.Go(func() error { return t.Checker.ReadSuspects(ctx) })
 	g.Go(func() error { return t.runHistory(ctx) })
 	g.Go(func() error { return t.runCompactions(ctx) })
 	g.Go(func() error { return t.loop(ctx) })

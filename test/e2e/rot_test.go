@@ -2,10 +2,12 @@ package e2e
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -209,4 +211,26 @@ func TestLoserWithARottenFile_I9(t *testing.T) {
 	if got := inTree(t, a, `cat c1/rootfs/etc/hostname c1/rootfs/only-*`); got != "c1\nmade on b\n" {
 		t.Errorf("a has %q", got)
 	}
+}
+
+// The only copy has rotted before a peer could fetch it. Its node must say so, rather than send it again for ever.
+func TestRotIsFoundWhenAPeerAsks_I12(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{FS: cluster.Ext4, DiskSize: 64 << 20})
+	a, b := c.Nodes[0], c.Nodes[1]
+	b.Stop()
+	inTree(t, a, "seq 400000 >large; seq 100 >small; seq 200 >sound")
+	c.WaitAtRest(wait)
+	lookedAgain(t, c, a)
+	rot(t, a, "large", "small")
+	b.Start()
+	c.Until("reported", wait, func() string {
+		if _, tree := treeOf(a); len(tree.Rotten) != 2 {
+			return fmt.Sprint(tree.Rotten)
+		}
+		return ""
+	})
+	c.AssertSilent(6 * time.Second) // b asks every 5 s at the latest
+	inTree(t, a, "touch large small")
+	c.WaitIdentical(wait)
 }
