@@ -21,6 +21,9 @@ func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 		if res.Kept && res.Task.Keep != nil {
 			ap.conflicts.kept(p, *res.Task.Keep)
 		}
+		if res.Outcome == Done || res.Touched {
+			ap.points.noteTouched(p)
+		}
 		applied[p] = ap.taskDone(now, res)
 		if res.Task.Source == FromStaging && res.Outcome == Done {
 			ap.fetcher.dropStaged(p)

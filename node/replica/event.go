@@ -183,7 +183,7 @@ type ApplyResult struct {
 	Task          ApplyTask
 	Outcome       Outcome
 	Found         signature.Inspection
-	Touched       bool // of Blocked: the path was changed before the error
+	Touched       bool // the path was changed, even if the task failed afterwards
 	Kept          bool // the displaced content is in the conflict store
 	XattrsDropped bool // the disk does not keep some of the attributes
 	Err           error

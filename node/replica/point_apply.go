@@ -34,7 +34,8 @@ func (Synced) event() {}
 
 // progress is how much of a point is applied.
 type progress struct {
-	all, left int // paths; all is 0 if it began before the restart
+	all, left int  // pending paths
+	touched   bool // the disk may have changed; a path stays pending until that is confirmed
 	advanced  time.Time
 }
 
@@ -80,10 +81,17 @@ func (pt *pointSet) synced(now time.Time, ev Synced, fx *Effects) {
 
 // resumeApply continues with a point that a crash interrupted.
 func (pt *pointSet) resumeApply(u *pointUnit) {
-	u.progress = &progress{}
+	u.progress = &progress{touched: true}
 	pt.pending.allIn(u.Run.Unit) // the staged content of a shelved path would be dropped
 	for _, s := range u.Staged {
 		pt.fetcher.stage(stagedContent{Staged: s.Staged, hash: s.Hash})
+	}
+}
+
+// noteTouched is called when an apply has changed p, even if it has failed afterwards.
+func (pt *pointSet) noteTouched(p signature.Path) {
+	if u := pt.at(p); u != nil && u.progress != nil {
+		u.progress.touched = true
 	}
 }
 
@@ -141,10 +149,10 @@ func (pt *pointSet) endApply(now time.Time, u *pointUnit, fx *Effects, wake *wak
 	}
 	u.Applying, u.Staged, u.progress = false, nil, nil
 	pt.save(fx)
-	switch at.left {
-	case 0:
+	switch {
+	case at.left == 0:
 		pt.reached(u, u.latest(), fx)
-	case at.all: // the disk still has the previous point
+	case at.left == at.all && !at.touched: // the disk still has the previous point
 		u.passed = true
 	default:
 		pt.stopWaitingForPoints(u, "a point was applied only in part", fx)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -21,6 +22,7 @@ type idleCopy struct {
 	ino     uint64
 	blocked []signature.Path
 	refuses bool // the peer has no content
+	failing bool // the disk takes applies, and then cannot be read
 }
 
 func newIdleCopy() *idleCopy {
@@ -37,7 +39,14 @@ func (f *idleCopy) do(ev Event) {
 			for i, r := range done.Results {
 				if slices.Contains(f.blocked, r.Task.Path) {
 					done.Results[i].Outcome = Blocked
+				} else if f.failing {
+					done.Results[i].Found = signature.Inspection{Path: r.Task.Path, Err: syscall.EIO}
 				}
+			}
+		}
+		if done, ok := events[0].(Inspected); ok && f.failing {
+			for i, r := range done.Results {
+				done.Results[i].Found = signature.Inspection{Path: r.Task.Path, Err: syscall.EIO}
 			}
 		}
 		if done, ok := events[0].(Fetched); ok && f.refuses {
@@ -119,6 +128,17 @@ func TestStuckLandingHoldsUpNoCuts_I12(t *testing.T) {
 	if f.is(t, "the point has landed in part", false, 1); !f.get("c").OnDisk.Exists() {
 		t.Error("the cut that has waited did not land")
 	}
+}
+
+// A path stays pending until its apply is confirmed, so their count does not show that the disk has changed.
+func TestUnconfirmedPartOfAPointIsNotConsistent_I9(t *testing.T) {
+	f := newIdleCopy()
+	f.blocked, f.failing = []signature.Path{"a"}, true
+	f.change("a")
+	f.change("b")
+	f.point()
+	f.wait(pointApplyTimeout)
+	f.is(t, "b is on the disk, and a is not", false, 2)
 }
 
 // Containers have many equal files. One that waits for its point must not keep another's from deleting or emptying such a file.
