@@ -125,6 +125,8 @@ sim:
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all -sim.backup
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all -sim.rot
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.units -sim.rot
+	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all -sim.eio
+	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.leases -sim.eio
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.units -sim.backup
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.faults=all -sim.patterns
 	go test -v -timeout 0 -run 'TestSimMore$$' ./test/sim $(HISTORIES) -sim.units -sim.patterns

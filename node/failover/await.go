@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/clsync/clsync/node/point"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/node/unit"
@@ -17,9 +18,9 @@ import (
 // maxHotBacklog is how many uninspected paths are tolerated in a running unit, which always has some.
 const maxHotBacklog = 100
 
-// RecordChanges scans a unit, waits until its changes are in the index, and returns the known vector.
+// RecordChanges scans a unit, and waits until its changes are in the index, as far as they can be read.
 // If quiet, the unit is frozen or stopped and every change is awaited; otherwise all but a few, and those that keep changing.
-func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (signature.VersionVector, error) {
+func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (point.Recorded, error) {
 	if us.tree.Config().Lease {
 		// After a restart the core asks for its term only once it has found a change. That change then waits
 		// without counting as uninspected, and would be recorded after the term has ended.
@@ -32,34 +33,23 @@ func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (si
 	// A scan also finds writes through shared mappings, which cause no event.
 	defer us.tree.Deliver(replica.Await{Folder: u.Folder()})
 	if _, err := us.tree.Submit(ctx, replica.Await{Folder: u.Folder(), On: true}); err != nil {
-		return nil, err
+		return point.Recorded{}, err
 	}
-	var k signature.VersionVector
-	err := us.tree.Until(ctx, func() string {
+	var r point.Recorded
+	if err := us.tree.Until(ctx, func() string {
 		part := us.tree.Core().Progress(string(u), nil)
-		if part.Scans > 0 || part.Uninspected-part.Hot > maxHotBacklog || quiet && part.Uninspected > 0 {
-			return fmt.Sprintf("%d inspections and %d scans on %s", part.Uninspected, part.Scans, us.tree.Node.Name())
+		if left := part.Uninspected - part.Unread; part.Scans > 0 || left-part.Hot > maxHotBacklog || quiet && left > 0 {
+			return fmt.Sprintf("%d inspections and %d scans on %s", left, part.Scans, us.tree.Node.Name())
 		}
-		k = us.tree.Core().Known().Clone()
+		r.Known = us.tree.Core().Known().Clone()
+		if s, is := us.tree.Core().FirstUnread(string(u)); is {
+			r.Unread = fmt.Errorf("on %s, %s %s; mend it, or ignore it", us.tree.Node.Name(), s.Path.Quote(), shell.StuckText(s))
+		}
 		return ""
-	})
-	if err != nil {
-		return nil, err
-	}
-	return k, nil
-}
-
-// CheckReadable fails if a unit may have changes that this node cannot find.
-func (us *Units) CheckReadable(ctx context.Context, u unit.Name) error {
-	var unread error
-	if err := us.tree.Call(ctx, func() {
-		if s, is := us.tree.Core().FirstUnread(string(u), clock.Now().Add(-obstacleWait)); is {
-			unread = fmt.Errorf("on %s, %s %s; mend it, or ignore it", us.tree.Node.Name(), s.Path.Quote(), shell.StuckText(s))
-		}
 	}); err != nil {
-		return err
+		return point.Recorded{}, err
 	}
-	return unread
+	return r, nil
 }
 
 // AwaitApplied waits until this node has applied all changes of a unit that k covers. The timeout begins after the hook

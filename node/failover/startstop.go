@@ -250,5 +250,6 @@ func (us *Units) EndUnit(ctx context.Context, u unit.Name) (signature.VersionVec
 	if err != nil {
 		return nil, err
 	}
-	return m.RecordLast(ctx)
+	r, err := m.RecordLast(ctx)
+	return r.Known, err
 }

@@ -42,7 +42,7 @@ func (us *Units) Yield(ctx context.Context, u unit.Name, a control.YieldAsk) (co
 	if y.Held {
 		var abandonErr error
 		recording, done := whenStopped(ctx, us.root.WhyStopped, 2*us.Leases.ttl, func() { abandonErr = us.Leases.abandon(ctx, key, turn) })
-		k, err := us.Points.Maker(u).RecordLast(recording)
+		last, err := us.Points.Maker(u).RecordLast(recording)
 		if done(); errors.Is(context.Cause(recording), errStopped) {
 			us.NoteMove(u, "stopped and let go without its last changes: its disk is gone")
 			return y, abandonErr
@@ -52,7 +52,10 @@ func (us *Units) Yield(ctx context.Context, u unit.Name, a control.YieldAsk) (co
 			rival, err = us.Leases.contested(ctx, key)
 		}
 		if err == nil && !rival {
-			y.AppliedOn, err = us.awaitAppliedElsewhere(ctx, u, k)
+			y.AppliedOn, err = us.awaitAppliedElsewhere(ctx, u, last.Known)
+		}
+		if last.Unread != nil {
+			y.AppliedOn = ""
 		}
 		if err != nil {
 			return y, err

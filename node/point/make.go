@@ -1,6 +1,7 @@
 package point
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -180,7 +181,7 @@ func (m *Maker) recordView(ctx context.Context, view *View, at time.Time) (signa
 			part := ps.tree.Core().Progress(string(m.unit), nil)
 			if i := slices.IndexFunc(part.Stuck, func(s replica.Stuck) bool { return s.Unreadable && s.Err != nil && s.Since.After(at) }); i >= 0 {
 				unread = part.Stuck[i].Err
-			} else if part.Uninspected > 0 && round > 0 {
+			} else if part.Uninspected > part.Unread && round > 0 {
 				return fmt.Sprintf("%d inspections", part.Uninspected)
 			}
 			differ = slices.DeleteFunc(view.differs(), ignored)
@@ -208,12 +209,9 @@ func (m *Maker) RecordFrozen(ctx context.Context, at time.Time) (signature.Versi
 	if err := m.reread(ctx); err != nil {
 		return nil, err
 	}
-	k, err := m.ps.units.RecordChanges(ctx, m.unit, true)
-	if err == nil {
-		err = m.ps.units.CheckReadable(ctx, m.unit)
-	}
-	if err != nil || !m.Active() {
-		return k, err
+	r, err := m.ps.units.RecordChanges(ctx, m.unit, true)
+	if err = cmp.Or(err, r.Unread); err != nil || !m.Active() {
+		return r.Known, err
 	}
 	return m.announce(ctx, at)
 }

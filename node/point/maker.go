@@ -263,18 +263,20 @@ func (m *Maker) Stopped(ctx context.Context) error {
 	return m.deactivate(ctx)
 }
 
-// RecordLast records all changes of a stopped unit, as its last point if it has points. It returns the
-// known vector.
-func (m *Maker) RecordLast(ctx context.Context) (k signature.VersionVector, err error) {
+// RecordLast records all changes of a stopped unit, as its last point if it has points.
+func (m *Maker) RecordLast(ctx context.Context) (r Recorded, err error) {
 	defer m.Pause(ctx)()
 	if err := m.reread(ctx); err != nil {
-		return nil, err
+		return r, err
 	}
-	if k, err = m.ps.units.RecordChanges(ctx, m.unit, true); err != nil {
-		return nil, err
+	if r, err = m.ps.units.RecordChanges(ctx, m.unit, true); err != nil {
+		return r, err
+	}
+	if r.Unread != nil {
+		m.ps.tree.Log.Warn("a unit has stopped, and its last changes may be incomplete on the other nodes", "unit", m.unit.Quote(), "err", r.Unread)
 	}
 	m.recorded.Store(true)
-	return k, m.Stopped(ctx)
+	return r, m.Stopped(ctx)
 }
 
 // Claimed notes that the unit was just claimed, so that no process has its files mapped.

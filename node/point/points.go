@@ -20,11 +20,16 @@ import (
 type Units interface {
 	LeaseHeld(unit.Name) bool
 	PostAuthority(ctx context.Context, unit string) replica.Authority
-	RecordChanges(ctx context.Context, u unit.Name, quiet bool) (signature.VersionVector, error)
-	CheckReadable(ctx context.Context, u unit.Name) error
+	RecordChanges(ctx context.Context, u unit.Name, quiet bool) (Recorded, error)
 	WhyBlocked(ctx context.Context, u unit.Name, maxAge time.Duration) string
 	Releasing(unit.Name) bool
 	Blocked() map[unit.Name]string
+}
+
+// Recorded says how far a unit's changes are in the index.
+type Recorded struct {
+	Known  signature.VersionVector // covers them
+	Unread error                   // names a path whose changes cannot be found, if there is one
 }
 
 // Points makes the points of one tree's units, and answers peers about theirs.

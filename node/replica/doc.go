@@ -33,7 +33,7 @@
 // The Core (core.go, index.go, merge*.go) composes machines. Each has its own state, and its files
 // begin with its name:
 //
-//	inspect   what to inspect and when; floods; scans; awaited units; an index that does not fit its disk; rot
+//	inspect   what to inspect and when; floods; scans; awaited units; paths that cannot be read; an index that does not fit its disk; rot
 //	echo      is this our own work? the journal
 //	record    local changes, their stamps, and when they may not be recorded
 //	links     hard links

@@ -258,11 +258,8 @@ func (in *inspector) recordAbsentBeneath(now time.Time, at int64, p signature.Pa
 
 // failed notes why p cannot be inspected, and schedules another try.
 func (in *inspector) failed(now time.Time, p signature.Path, kind Outcome, why string, err error, wait time.Duration) {
-	if at := in.pending.setInspectRetry(now, p, kind, why, err, wait); signature.IsMount(err) {
-		in.dirty.by(p, at) // no sooner in a quiesced folder, which would then never come to rest
-	} else {
-		in.markDirty(p, at)
-	}
+	in.pending.setInspectRetry(now, p, kind, why, err, wait)
+	in.retryInspection(now, p)
 	if in.firstScan.running && in.mismatch.Old != 0 {
 		in.mismatch.late[p] = true
 	}

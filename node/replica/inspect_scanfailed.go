@@ -36,7 +36,7 @@ type failedScans struct {
 	retries *schedule
 }
 
-// noteScanErrors replaces what had failed beneath the folders of a scan by what has failed now.
+// noteScanErrors replaces what had failed where a scan has looked by what has failed now.
 func (in *inspector) noteScanErrors(now time.Time, scanned map[signature.Path]bool, errs []ScanError) {
 	f, again := &in.failedScans, make(map[signature.Path]failedScan, len(errs))
 	for _, e := range errs {
@@ -53,7 +53,8 @@ func (in *inspector) noteScanErrors(now time.Time, scanned map[signature.Path]bo
 	}
 	maps.DeleteFunc(f.all, func(p signature.Path, _ failedScan) bool {
 		_, covered := folderAbove(scanned, p)
-		return covered
+		_, missed := folderAbove(again, p)
+		return covered && !missed
 	})
 	maps.Copy(f.all, again)
 }
@@ -94,16 +95,4 @@ func (f *failedScans) anyLate() bool {
 func (f *failedScans) stuck(p signature.Path) (Stuck, bool) {
 	s, ok := f.all[p]
 	return Stuck{Path: cmp.Or(p, "."), Why: "cannot be listed", Err: s.err, Since: s.since, Unreadable: true}, ok
-}
-
-// FirstUnread returns the first path of a unit whose changes cannot be found: its scan has failed, or its inspections have since before then.
-func (c *Core) FirstUnread(name string, before time.Time) (first Stuck, found bool) {
-	for p := range c.failedPaths() {
-		s, ok := c.stuck(p)
-		_, unlisted := c.inspector.failedScans.all[p]
-		if ok && within(p, unitFolder(name)) && (unlisted || s.Unreadable && s.Err != nil && s.Since.Before(before)) && (!found || p < first.Path) {
-			first, found = s, true
-		}
-	}
-	return first, found
 }

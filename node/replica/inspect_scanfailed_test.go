@@ -39,6 +39,18 @@ func TestFailedScanIsReportedAndRepeated_I1(t *testing.T) {
 	}
 }
 
+func TestFailedScanOutlastsOneThatFailsAboveIt_I9(t *testing.T) {
+	b := newBench(t)
+	b.put("d", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}, 5, 1)
+	b.restart()
+	b.scannedButD()
+	b.step(Hinted{Paths: []signature.Path{""}, Deep: true})
+	b.step(ScanDone{Errors: []ScanError{{"", errIO}}})
+	if s, is := b.FirstUnread("d"); !is || s.Path != "d" {
+		t.Errorf("reports %+v", s)
+	}
+}
+
 func TestTreePutBackAndListedLate_I5(t *testing.T) {
 	for name, list := range map[string]func(b *bench){
 		"all at once": func(b *bench) {

@@ -76,13 +76,12 @@ func retryWait(tries int) time.Duration {
 	return min(200*time.Millisecond<<min(tries, 8), 20*time.Second)
 }
 
-// setInspectRetry is setRetry for a failed inspection. It returns the time of the next try.
-func (pe *pendingSet) setInspectRetry(now time.Time, p signature.Path, kind Outcome, why string, err error, wait time.Duration) time.Time {
+// setInspectRetry is setRetry for a failed inspection.
+func (pe *pendingSet) setInspectRetry(now time.Time, p signature.Path, kind Outcome, why string, err error, wait time.Duration) {
 	pe.setRetry(now, p, kind, why, err, wait)
 	s := pe.retry[p]
 	s.inspection = true
 	pe.retry[p] = s
-	return s.at
 }
 
 // backsOff reports whether it is too early to try p again, and if so parks it until then.

@@ -124,6 +124,7 @@ func (c *Core) State() State {
 type Progress struct {
 	Uninspected  int // dirty, or being inspected
 	Hot          int // of these: put off because they keep changing
+	Unread       int // of Uninspected: they keep failing, and wait for their next try
 	Scans        int // under way or asked for, that may find something here
 	Pending      int // not applied yet
 	PendingBytes int64
@@ -150,6 +151,7 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 		Scans:        c.inspector.scansLeftFor(dir),
 		Uninspected:  countWithin(c.inspector.dirty.at, dir) - c.dirtyMounts(dir) + countWithin(c.inspector.running, dir) + countWithin(c.inspector.vanished, dir),
 		Hot:          c.inspector.countHot(dir),
+		Unread:       c.countRetries(dir, func(s retryState) bool { return s.isUnread(c.now) }),
 		Pending:      c.pending.countIn(name),
 		PendingBytes: shelved.bytes,
 		Since:        shelved.since,
@@ -197,14 +199,7 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 }
 
 // dirtyMounts counts the paths within dir that are dirty only because a mount hides them. Nobody should wait for those.
-func (c *Core) dirtyMounts(dir signature.Path) (n int) {
-	for p, s := range c.pending.retry {
-		if s.isMount() && within(p, dir) && c.inspector.dirty.at[p].Equal(s.at) {
-			n++
-		}
-	}
-	return n
-}
+func (c *Core) dirtyMounts(dir signature.Path) int { return c.countRetries(dir, retryState.isMount) }
 
 // within reports whether p is dir or lies beneath it; "" is the root.
 func within(p, dir signature.Path) bool { return dir == "" || p == dir || p.In(dir) }

@@ -49,6 +49,21 @@ func TestFolderThatCannotBeListed_I1_I2(t *testing.T) {
 	l.says(a, "total", "units", "handover", "c1", "b")
 }
 
+// Anybody in a container can make such a path. A stop of the container must not wait for it.
+func TestPathTooLongKeepsNoLease_I12(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, withoutPoints)
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	inTree(t, a, "echo 1 >c1/file; cd c1; for i in $(seq 21); do mkdir "+strings.Repeat("x", 200)+"; cd -P x*; done")
+	l.says(a, "NOT ALL OF IT", "units", "yield", "c1", "--stopped")
+	if !strings.Contains(a.Log(), "file name too long; mend it, or ignore it") {
+		t.Error("the log does not name the path")
+	}
+	l.claim(b)
+	l.appears(b, "file", "1\n")
+}
+
 func TestUnreadableKeptStateHidesNoOther_I2(t *testing.T) {
 	t.Parallel()
 	c := connected(t, cluster.Options{})

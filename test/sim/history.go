@@ -52,15 +52,17 @@ const (
 	twinMove
 	patternMove
 	rotMove
+	eioMove
 )
 
-var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename", "shuffle", "outrun", "twin", "pattern", "rot"}
+var moveNames = [...]string{"use", "run", "wait", "crash", "start", "cut", "heal", "block", "deaf", "scan", "group", "stall", "clock", "open", "full", "overflow", "claim", "yield", "hand over", "remove", "mirror", "unserved", "copy", "point", "rename", "shuffle", "outrun", "twin", "pattern", "rot", "eio"}
 
 type history struct {
 	eager       bool // see replica.Config
 	renames     bool // see withRenames
 	shuffles    bool // see withShuffles
 	rot         bool // see withRot
+	eio         bool // see withEIO
 	outruns     bool // see withOutruns
 	neighbour   bool // see withNeighbour
 	full        bool // see withFullDisks
@@ -239,6 +241,8 @@ func (s *sim) move(kind moveKind, rng *rand.Rand) {
 		s.changePatterns(rng)
 	case rotMove:
 		n.rot(rng)
+	case eioMove:
+		n.beginOutage(rng)
 	case pointMove:
 		s.anyUnit(rng).point()
 	case claimMove, yieldMove, handMove:

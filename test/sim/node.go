@@ -59,6 +59,8 @@ type simNode struct {
 	died      int64 // when the daemon last ended
 	ownCTimes replica.OwnCTimes
 	pool      []resting
+	outage    outage
+	hadEIO    bool // there has been an outage
 	full      bool
 	wasFull   bool                      // now or earlier
 	applied   map[signature.Path]uint64 // the inode of the last apply

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/clsync/clsync/node/replica"
@@ -26,10 +27,12 @@ func (n *simNode) inspectStep(rng *rand.Rand) {
 			result.Found, result.Later, result.Truncated = signature.Inspection{Path: t.Path}, t.RewriteRest(), true
 		case n.blocked[t.Path]:
 			result.Found = signature.Inspection{Path: t.Path, Err: fmt.Errorf("not now")}
+		case n.fails(inspectCall, t.Path):
+			result.Found = signature.Inspection{Path: t.Path, Err: syscall.EIO}
 		case t.Changing > 0 && result.Found.Sig.Type == signature.File && result.Found.Stat.Links == 1 && rng.IntN(2) == 0 && !n.brought(result.Found.Stat) && !n.disk.names[t.Path].rotten:
 			n.moment[t.Path] = n.disk.names[t.Path].content
 			result.Found.Stat.CTime, result.Found.Stat.Inspected = 0, 0
-		case rng.IntN(50) == 0:
+		case rng.IntN(50) == 0 && !n.hasOutage():
 			result.Found, result.Later = signature.Inspection{Path: t.Path}, 30*time.Millisecond
 		default:
 			delete(n.moment, t.Path)
@@ -70,12 +73,12 @@ func (n *simNode) scanOne(sc *scan) {
 		n.inbox = append(n.inbox, replica.Scanned{Folder: at.folder, Entries: at.entries})
 	} else {
 		sc.steps[len(sc.steps)-1].read = true
-		if !n.disk.folder(at.folder) {
+		if !n.disk.folder(at.folder) || n.failScan(sc, listCall, at.folder) {
 			sc.steps = sc.steps[:len(sc.steps)-1]
 		} else {
 			var inner []scanStep
 			for _, p := range n.disk.children(at.folder) {
-				if n.ignores(p) {
+				if n.ignores(p) || n.failScan(sc, statCall, p) {
 					continue
 				}
 				m := n.disk.names[p]
@@ -104,7 +107,7 @@ func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 		rests:   func(p signature.Path, at *inode) bool { return n.rests(p, at, rng) },
 		refuse: func(p signature.Path) (replica.Outcome, bool) {
 			switch {
-			case n.blocked[p]:
+			case n.blocked[p], n.fails(applyCall, p):
 				return replica.Blocked, true
 			case n.disk.names[p] != nil && (slices.Contains(n.open, n.disk.names[p]) || n.writes(n.disk.names[p])):
 				return replica.Busy, true
@@ -137,6 +140,12 @@ func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 	for i, res := range results {
 		if res.Outcome == replica.Blocked && n.full && !n.blocked[res.Task.Path] {
 			results[i].Err = errFull
+		}
+		if res.Outcome == replica.Blocked && n.fails(applyCall, res.Task.Path) {
+			results[i].Err = syscall.EIO
+		}
+		if n.fails(confirmCall, res.Task.Path) {
+			results[i].Found = signature.Inspection{Path: res.Task.Path, Err: syscall.EIO}
 		}
 	}
 	for i := range results { // some results are unknown, as when a user changes the ctime during the inspection

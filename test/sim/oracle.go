@@ -43,7 +43,8 @@ func (s *sim) busy() string {
 // replaced after a lost index had announced them, or beside a lease's holder. They cannot be applied,
 // no verdict can be made without them, and status says so.
 func (s *sim) resting() bool {
-	if !s.has(lostMemory|oldMemory|oldTree|oldMachine) && !s.leases.beside && len(s.ignorable) == 0 {
+	unread := slices.ContainsFunc(s.units, func(u *simUnit) bool { return u.terms.unread }) // such changes are found beside the next holder
+	if !s.has(lostMemory|oldMemory|oldTree|oldMachine) && !s.leases.beside && !unread && len(s.ignorable) == 0 {
 		return false
 	}
 	for _, l := range s.links {

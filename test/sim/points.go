@@ -26,9 +26,9 @@ func (u *simUnit) point() {
 func (n *tenant) makePoint(wait waiter) {
 	n.say("freezes what runs, for a point")
 	n.lease.frozen = n.lease.runs
-	k := n.recordPoint(wait)
+	k, unread := n.recordPoint(wait)
 	for _, o := range n.unit.tenants {
-		if o != n {
+		if o != n && !unread {
 			n.awaitApplied(wait, o, k, leaseTTL/8)
 		}
 	}
@@ -36,15 +36,15 @@ func (n *tenant) makePoint(wait waiter) {
 }
 
 // recordPoint records a frozen unit, and announces that as a point if the unit has points.
-func (n *tenant) recordPoint(wait waiter) signature.VersionVector {
-	k := n.settle(wait, !without.recording)
-	if !n.s.leases.points || !n.lease.frozen {
-		return k
+func (n *tenant) recordPoint(wait waiter) (k signature.VersionVector, unread bool) {
+	k, unread = n.settle(wait, !without.recording)
+	if !n.s.leases.points || !n.lease.frozen || unread {
+		return k, unread
 	}
 	n.noteMoment()
 	n.inbox = append(n.inbox, replica.PointMade{Unit: n.unit.name, Interval: time.Second})
 	wait(forever, func() bool { return len(n.inbox) == 0 })
-	return n.core.Known().Clone()
+	return n.core.Known().Clone(), false
 }
 
 func (n *tenant) started(fresh bool) {
@@ -104,6 +104,10 @@ func (n *simNode) recoverStaged() {
 func (n *simNode) performPoints(fx replica.Effects) {
 	for _, name := range fx.Sync {
 		n.jobs = append(n.jobs, func(rng *rand.Rand) {
+			if n.fails(syncCall, signature.Path(name)) {
+				n.inbox = append(n.inbox, replica.Synced{Unit: name})
+				return
+			}
 			n.synced = maps.Clone(n.staged)
 			n.dying = n.dying || n.s.leases.dying && !n.s.calm && rng.IntN(2) == 0 // while the point is being applied
 			n.inbox = append(n.inbox, replica.Synced{Unit: name, OK: true})
@@ -135,12 +139,12 @@ func (n *tenant) judgePoint(fx replica.Effects) {
 		return
 	}
 	for _, x := range fx.Notices {
-		if x.Kind == replica.NoticePoint && x.Path == n.unit.folder() && !n.wasFull && !n.hadRot && len(n.s.ignorable) == 0 && n.s.now.Sub(epoch) < replica.PointsOverdue {
+		if x.Kind == replica.NoticePoint && x.Path == n.unit.folder() && !n.wasFull && !n.hadRot && !n.hadEIO && len(n.s.ignorable) == 0 && n.s.now.Sub(epoch) < replica.PointsOverdue {
 			n.s.fail("torn: node %d: %s\n%s", n.id, x.Text, n.s.records())
 		}
 	}
 	for _, t := range fx.Fetch {
-		if f.Applying && !n.hadRot && slices.ContainsFunc(t.Items, func(it replica.FetchItem) bool { return n.unit.has(it.Path) && !n.s.ignorable.match(it.Path) }) {
+		if f.Applying && !n.hadRot && !n.hadEIO && slices.ContainsFunc(t.Items, func(it replica.FetchItem) bool { return n.unit.has(it.Path) && !n.s.ignorable.match(it.Path) }) {
 			n.s.fail("incomplete: node %d needs a peer to finish a point: %v", n.id, t.Items)
 		}
 	}

@@ -113,7 +113,7 @@ func isFolder(r signature.Record) bool {
 // judgeVerdict: there is something to decide.
 func (n *simNode) judgeVerdict(p signature.Path, v signature.Version, was signature.Record) {
 	// With outruns, patterns or a full disk, a second node may take over a conflict that waits for a content.
-	if by, twice := n.s.judges[v.Case]; twice && v.Case != signature.Overriding && by != n.id && n.s.faults == 0 && n.s.healthy && !n.s.outruns && !n.s.anyWasFull() && len(n.s.ignorable) == 0 {
+	if by, twice := n.s.judges[v.Case]; twice && v.Case != signature.Overriding && by != n.id && n.s.faults == 0 && n.s.healthy && !n.s.outruns && !n.s.anyDiskFailed() && len(n.s.ignorable) == 0 {
 		n.s.fail("judges: nodes %d and %d both decided %s", by, n.id, showRecord(was))
 	}
 	n.s.judges[v.Case] = n.id

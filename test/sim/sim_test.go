@@ -30,6 +30,7 @@ var (
 	simFolders   = flag.Bool("sim.folders", false, "like -sim.patterns, but they match only folders")
 	simFiles     = flag.Bool("sim.files", false, "like -sim.patterns, but they match no folder")
 	simRot       = flag.Bool("sim.rot", false, "with files that rot")
+	simEIO       = flag.Bool("sim.eio", false, "with disks that fail for a while")
 	simAll       = flag.Bool("sim.all", false, "do not stop at the first failure")
 	simTrace     = flag.Bool("sim.trace", false, "print what failed step by step")
 )
@@ -82,6 +83,9 @@ func report(t *testing.T, h history, among fault) {
 	if h.rot {
 		which += " -sim.rot"
 	}
+	if h.eio {
+		which += " -sim.eio"
+	}
 	if h.backup {
 		which += " -sim.backup"
 	}
@@ -122,7 +126,7 @@ func chosenFaults(t *testing.T) fault {
 // chosenRun has the kind of histories that the flags name.
 func chosenRun(t *testing.T) run {
 	t.Helper()
-	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour, full: *simFull, backup: *simBackup, patterns: *simPatterns, folders: *simFolders, files: *simFiles, rot: *simRot}
+	return run{among: chosenFaults(t), units: *simUnits, leases: *simLeases, beside: *simBeside, renames: *simRenames, shuffles: *simShuffles, outruns: *simOutruns, neighbour: *simNeighbour, full: *simFull, backup: *simBackup, patterns: *simPatterns, folders: *simFolders, files: *simFiles, rot: *simRot, eio: *simEIO}
 }
 
 // A run is a number of histories, played on all cores.
@@ -142,6 +146,7 @@ type run struct {
 	folders     bool                            // see withFolderPatterns
 	files       bool                            // see withFilePatterns
 	rot         bool                            // see withRot
+	eio         bool                            // see withEIO
 	until       time.Time                       // zero: until all are played
 	all         bool                            // do not stop at the first that fails
 	failed      func(h history, failure string) // if not nil, hears of each at once
@@ -169,6 +174,7 @@ func (r run) draw(seed uint64) history {
 		{r.outruns, withOutruns},
 		{r.renames, withRenames},
 		{r.rot, withRot},
+		{r.eio, withEIO},
 		{r.backup, withBackup},
 		{r.patterns, withPatterns},
 		{r.folders, withFolderPatterns},

@@ -177,27 +177,34 @@ func (n *tenant) takeIn(wait waiter, frozen bool) bool {
 }
 
 // settle waits until what was changed in the unit is in the index, and returns what is known
-// then. quiet: nothing is changed there any more.
-func (n *tenant) settle(wait waiter, quiet bool) signature.VersionVector {
+// then. quiet: nothing is changed there any more. unread: some changes may not have been found.
+func (n *tenant) settle(wait waiter, quiet bool) (k signature.VersionVector, unread bool) {
 	n.tell() // or what a restarted core has found would wait for that, and be of no term
 	if quiet {
 		n.inbox = append(n.inbox, replica.Quiesce{Folder: n.unit.folder(), On: true})
 	}
 	n.inbox = append(n.inbox, replica.Await{Folder: n.unit.folder(), On: true})
-	wait(forever, func() bool {
+	recorded := func() bool {
 		part := n.core.Progress(n.unit.name, nil)
-		return len(n.inbox) == 0 && part.Scans == 0 && (part.Uninspected == 0 || !quiet)
-	})
+		return len(n.inbox) == 0 && part.Scans == 0 && (part.Uninspected == part.Unread || !quiet)
+	}
+	if first := n.outage; n.hadEIO && !wait(longOutage/2, recorded) && n.outage == first && n.hasOutage() {
+		n.s.fail("stuck: node %d waits for paths that cannot be read: %+v", n.id, n.core.Progress(n.unit.name, nil))
+	}
+	wait(forever, recorded)
+	_, unread = n.core.FirstUnread(n.unit.name)
 	n.inbox = append(n.inbox, replica.Await{Folder: n.unit.folder()})
 	if quiet {
 		n.inbox = append(n.inbox, replica.Quiesce{Folder: n.unit.folder()})
 	}
-	return n.core.Known().Clone()
+	return n.core.Known().Clone(), unread
 }
 
 // letGo ends the term of a unit in which nothing runs any more. turn is from when that was seen.
 func (n *tenant) letGo(wait waiter, turn int) {
-	n.settle(wait, true)
+	if _, unread := n.settle(wait, true); unread {
+		n.unit.terms.unread = true
+	}
 	n.lastPoint(wait)
 	n.release(wait, nil, turn)
 }
@@ -312,12 +319,14 @@ func (n *tenant) handOver(wait waiter, o *tenant) {
 	if !n.s.leases.hooked || !h.runs || !h.holds || h.losing || o.lease.runs {
 		return
 	}
-	if !n.s.leases.points && !n.awaitApplied(wait, o, n.settle(wait, false), 4*leaseTTL) || !h.runs {
-		return
+	if !n.s.leases.points {
+		if k, unread := n.settle(wait, false); unread || !n.awaitApplied(wait, o, k, 4*leaseTTL) || !h.runs {
+			return
+		}
 	}
 	n.say("freezes what runs, for n%d", o.id)
 	h.handing, h.frozen = handingNote{to: o}, true
-	if !n.awaitApplied(wait, o, n.recordPoint(wait), leaseTTL) || !h.runs {
+	if k, unread := n.recordPoint(wait); unread || !n.awaitApplied(wait, o, k, leaseTTL) || !h.runs {
 		n.thaw()
 		return
 	}

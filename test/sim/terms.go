@@ -18,6 +18,7 @@ type termOracle struct {
 	shows  map[signature.Path]string // what the holder's disk did as that ended; nil: it goes on
 	undone map[signature.Path]string // what it did before it began in vain: that may go on elsewhere
 	alone  bool                      // somebody has held the unit without a majority
+	unread bool                      // somebody has let go without changes that could not be read
 	short  bool                      // somebody has begun without what nobody could give
 	busy   bool                      // that was because a program kept a file open there; a split is right then
 }
@@ -57,7 +58,7 @@ func (n *tenant) noteTerm(epoch uint64) {
 	t.alone = t.alone || epoch == 0
 	l, _ := s.link(n.id, t.holder)
 	there := n.id == t.holder || l.up && n.lease.heard[t.holder] == l.session
-	if t.epoch > 0 && t.shows != nil && there && !t.alone && !t.short && !n.wasFull && !s.mayCede(t) && !s.leases.beside && !n.unit.isLatest(n.unitContents()) {
+	if t.epoch > 0 && t.shows != nil && there && !t.alone && !t.short && !t.unread && !n.wasFull && !n.hadEIO && !s.mayCede(t) && !s.leases.beside && !n.unit.isLatest(n.unitContents()) {
 		s.fail("handed on: node %d begins epoch %d with %v, and node %d had %v\n%s", n.id, epoch, n.unitContents(), t.holder, t.shows, s.records())
 	}
 	if epoch > t.epoch {
@@ -97,7 +98,7 @@ func (s *sim) judgeTerms(u *simUnit) {
 	if !s.leases.is || t.epoch == 0 || t.alone || s.leases.beside {
 		return
 	}
-	if s.mayCede(t) || s.promotedWithChanges() {
+	if s.mayCede(t) || s.promotedWithChanges() || t.unread {
 		return
 	}
 	for _, n := range u.tenants {
@@ -178,8 +179,8 @@ func withFullDisks(h history) history {
 	return h
 }
 
-func (s *sim) anyWasFull() bool {
-	return slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.wasFull })
+func (s *sim) anyDiskFailed() bool {
+	return slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.wasFull || n.hadEIO })
 }
 
 // lease lets an operator have a node take the unit, let it go or hand it over.

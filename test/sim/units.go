@@ -403,7 +403,7 @@ func (s *sim) judgeSplits(unit *simUnit) {
 		splits += int(n.core.Counters().Splits)
 	}
 	busy := slices.ContainsFunc(s.units, func(u *simUnit) bool { return u.terms.busy })
-	late := s.leases.is && (s.anyWasFull() || len(s.ignorable) > 0) // a term may begin without a change, or end before it is found
+	late := s.leases.is && (s.anyDiskFailed() || len(s.ignorable) > 0) // a term may begin without a change, or end before it is found
 	if s.healthy && !s.leases.failing && !s.leases.beside && !busy && !late && splits > 0 {
 		s.fail("false alarm: a split in a cluster of which nobody was lost")
 	}

@@ -42,6 +42,12 @@ func TestSimRot_I2_I3(t *testing.T) {
 	must(t, run{from: 1, count: 100, units: true, rot: true})
 }
 
+// TestSimEIO plays histories in which disks fail for a while.
+func TestSimEIO_I2_I3_I9(t *testing.T) {
+	must(t, run{from: 1, count: 100, among: clean, eio: true})
+	must(t, run{from: 1, count: 300, leases: true, eio: true})
+}
+
 // TestSimNeighbours plays such histories with two units.
 func TestSimNeighbours_I8_I9(t *testing.T) {
 	must(t, run{from: 1, count: 200, units: true, neighbour: true})

@@ -1,12 +1,14 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
+	"github.com/clsync/clsync/node/point"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
@@ -128,12 +130,11 @@ func (op *operation) passOnce(ctx context.Context, peers []signature.NodeID, bou
 		if m.Active() {
 			err = m.ReadAhead(ctx)
 		}
+		var r point.Recorded
 		if err == nil {
-			k, err = ops.units.RecordChanges(ctx, op.unit, false)
+			r, err = ops.units.RecordChanges(ctx, op.unit, false)
 		}
-		if err == nil {
-			err = ops.units.CheckReadable(ctx, op.unit) // before the freeze, which would not help
-		}
+		k, err = r.Known, cmp.Or(err, r.Unread) // the freeze would not help
 	}
 	if err != nil {
 		return err

@@ -1,0 +1,53 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+// A path may never become readable: it is too long, or its inode is damaged. Whoever waits for all changes of a unit
+// gives it a moment, and then goes on or fails. Otherwise one such path would keep a stopped unit's lease for ever.
+
+const (
+	unreadAfter   = 2 * time.Second       // of failed inspections
+	quiescedRetry = 10 * time.Millisecond // until then, since a workload may stand frozen
+)
+
+// isUnread reports whether a path's inspections have failed for too long to wait for.
+func (s retryState) isUnread(now time.Time) bool {
+	return s.inspection && s.kind != Busy && !s.isMount() && now.Sub(s.since) >= unreadAfter
+}
+
+// retryInspection schedules the next try of a path whose inspection has just failed.
+func (in *inspector) retryInspection(now time.Time, p signature.Path) {
+	switch s := in.pending.retry[p]; {
+	case s.isMount(), s.isUnread(now):
+		in.dirty.by(p, s.at) // no sooner in a quiesced folder, which would then never come to rest
+	case s.kind != Busy && in.isQuiesced(p):
+		in.dirty.by(p, now.Add(quiescedRetry))
+	default:
+		in.markDirty(p, s.at)
+	}
+}
+
+// countRetries counts the paths within dir that wait for their next try after such a failure.
+func (c *Core) countRetries(dir signature.Path, such func(retryState) bool) (n int) {
+	for p, s := range c.pending.retry {
+		if such(s) && within(p, dir) && c.inspector.dirty.at[p].After(c.now) {
+			n++
+		}
+	}
+	return n
+}
+
+// FirstUnread returns the first path of a unit whose changes cannot be found: its scan has failed, or its inspections keep failing.
+func (c *Core) FirstUnread(name string) (first Stuck, found bool) {
+	for p := range c.failedPaths() {
+		_, unlisted := c.inspector.failedScans.all[p]
+		if within(p, unitFolder(name)) && (unlisted || c.pending.retry[p].isUnread(c.now)) && (!found || p < first.Path) {
+			first, found = c.stuck(p)
+		}
+	}
+	return first, found
+}
