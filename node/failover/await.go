@@ -44,6 +44,7 @@ func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (po
 		r.Known = us.tree.Core().Known().Clone()
 		if s, is := us.tree.Core().FirstUnread(string(u)); is {
 			r.Unread = fmt.Errorf("on %s, %s %s; mend it, or ignore it", us.tree.Node.Name(), s.Path.Quote(), shell.StuckText(s))
+			r.MayPass = signature.IsTransient(s.Err)
 		}
 		return ""
 	}); err != nil {

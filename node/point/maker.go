@@ -3,6 +3,7 @@ package point
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -201,7 +202,7 @@ func (m *Maker) noticeStop(ctx context.Context) error {
 	defer recorder.Wait()
 	defer cancel()
 	recorder.Go(func() {
-		_, err := m.ps.units.RecordChanges(recording, m.unit, true)
+		_, err := m.recordStopped(recording)
 		recorded <- err
 	})
 	for began := clock.SinceBoot(); ctx.Err() == nil; {
@@ -269,14 +270,32 @@ func (m *Maker) RecordLast(ctx context.Context) (r Recorded, err error) {
 	if err := m.reread(ctx); err != nil {
 		return r, err
 	}
-	if r, err = m.ps.units.RecordChanges(ctx, m.unit, true); err != nil {
+	if r, err = m.recordStopped(ctx); err != nil {
 		return r, err
-	}
-	if r.Unread != nil {
-		m.ps.tree.Log.Warn("a unit has stopped, and its last changes may be incomplete on the other nodes", "unit", m.unit.Quote(), "err", r.Unread)
 	}
 	m.recorded.Store(true)
 	return r, m.Stopped(ctx)
+}
+
+// faultWait is how long a stopped unit waits for a disk that fails. What is found later is no part of its last point or term.
+const faultWait = 30 * time.Second
+
+// recordStopped records the changes of a stopped unit, as far as they can be read.
+func (m *Maker) recordStopped(ctx context.Context) (Recorded, error) {
+	for began := clock.SinceBoot(); ; {
+		r, err := m.ps.units.RecordChanges(ctx, m.unit, true)
+		if err != nil || r.Unread == nil {
+			return r, err
+		}
+		waited := clock.SinceBoot() - began
+		if !r.MayPass || waited >= faultWait {
+			m.ps.tree.Log.Warn("a unit has stopped, and its last changes may be incomplete on the other nodes", "unit", m.unit.Quote(), "err", r.Unread)
+			return r, nil
+		}
+		if !shell.Sleep(ctx, min(max(waited, time.Second), faultWait-waited)) { // each try scans the unit
+			return Recorded{}, fmt.Errorf("%w: %w", context.Cause(ctx), r.Unread)
+		}
+	}
 }
 
 // Claimed notes that the unit was just claimed, so that no process has its files mapped.

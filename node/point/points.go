@@ -28,8 +28,9 @@ type Units interface {
 
 // Recorded says how far a unit's changes are in the index.
 type Recorded struct {
-	Known  signature.VersionVector // covers them
-	Unread error                   // names a path whose changes cannot be found, if there is one
+	Known   signature.VersionVector // covers them
+	Unread  error                   // names a path whose changes cannot be found, if there is one
+	MayPass bool                    // that is the fault of the disk or the machine
 }
 
 // Points makes the points of one tree's units, and answers peers about theirs.

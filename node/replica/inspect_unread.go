@@ -42,11 +42,16 @@ func (c *Core) countRetries(dir signature.Path, such func(retryState) bool) (n i
 }
 
 // FirstUnread returns the first path of a unit whose changes cannot be found: its scan has failed, or its inspections keep failing.
+// Those whose fault may pass come first.
 func (c *Core) FirstUnread(name string) (first Stuck, found bool) {
 	for p := range c.failedPaths() {
-		_, unlisted := c.inspector.failedScans.all[p]
-		if within(p, unitFolder(name)) && (unlisted || c.pending.retry[p].isUnread(c.now)) && (!found || p < first.Path) {
-			first, found = c.stuck(p)
+		if _, unlisted := c.inspector.failedScans.all[p]; !within(p, unitFolder(name)) || !unlisted && !c.pending.retry[p].isUnread(c.now) {
+			continue
+		}
+		s, _ := c.stuck(p)
+		passes, firstPasses := signature.IsTransient(s.Err), signature.IsTransient(first.Err)
+		if !found || passes && !firstPasses || passes == firstPasses && s.Path < first.Path {
+			first, found = s, true
 		}
 	}
 	return first, found

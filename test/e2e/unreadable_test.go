@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -62,6 +63,21 @@ func TestPathTooLongKeepsNoLease_I12(t *testing.T) {
 	}
 	l.claim(b)
 	l.appears(b, "file", "1\n")
+}
+
+func TestYieldWaitsForADiskThatFails_I9(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, withoutPoints)
+	a, b := l.Nodes[0], l.Nodes[1]
+	disk := restartFlaky(a, cluster.Faults{Errno: unix.EIO, Call: "openat2", Path: "/c1/last"})
+	l.WaitConnected(wait)
+	l.claim(a, "--wait", "60s")
+	write(t, a.Path("c1/last"), "1\n")
+	defer time.AfterFunc(4*time.Second, func() { disk.Mend() }).Stop() // later than a handover would give up
+	l.says(a, "all of it is on b", "units", "yield", "c1", "--stopped")
+	if got, err := os.ReadFile(b.Path("c1/last")); string(got) != "1\n" {
+		t.Errorf("b has %q: %v", got, err)
+	}
 }
 
 func TestUnreadableKeptStateHidesNoOther_I2(t *testing.T) {

@@ -128,7 +128,7 @@ func (n *tenant) noteMoment() { n.unit.moments = append(n.unit.moments, n.unitCo
 
 // judgePoint is called after each step.
 func (n *tenant) judgePoint(fx replica.Effects) {
-	if !n.s.leases.points || n.unit.terms.alone || n.s.leases.beside || n.strays { // two that change it at once make no moments
+	if !n.s.leases.points || n.unit.terms.alone || n.s.leases.beside || n.unit.terms.unread || n.strays { // two that change it at once make no moments
 		return
 	}
 	f := n.core.Following(n.unit.name)

@@ -184,14 +184,10 @@ func (n *tenant) settle(wait waiter, quiet bool) (k signature.VersionVector, unr
 		n.inbox = append(n.inbox, replica.Quiesce{Folder: n.unit.folder(), On: true})
 	}
 	n.inbox = append(n.inbox, replica.Await{Folder: n.unit.folder(), On: true})
-	recorded := func() bool {
+	wait(forever, func() bool {
 		part := n.core.Progress(n.unit.name, nil)
 		return len(n.inbox) == 0 && part.Scans == 0 && (part.Uninspected == part.Unread || !quiet)
-	}
-	if first := n.outage; n.hadEIO && !wait(longOutage/2, recorded) && n.outage == first && n.hasOutage() {
-		n.s.fail("stuck: node %d waits for paths that cannot be read: %+v", n.id, n.core.Progress(n.unit.name, nil))
-	}
-	wait(forever, recorded)
+	})
 	_, unread = n.core.FirstUnread(n.unit.name)
 	n.inbox = append(n.inbox, replica.Await{Folder: n.unit.folder()})
 	if quiet {

@@ -1,0 +1,38 @@
+package replica
+
+import (
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/clsync/clsync/signature"
+)
+
+func TestQuiescedFolderComesToRestBesideUnreadablePaths_I12(t *testing.T) {
+	b := newBench(t)
+	b.disk["d"], b.disk["d/bad"] = signature.Inspection{Err: syscall.EIO}, signature.Inspection{Err: syscall.EIO}
+	b.disk["a"] = signature.Inspection{Err: syscall.ENAMETOOLONG}
+	b.put("d/sound", file("waits for its folder", 0o644), 7, 1)
+	b.step(Quiesce{On: true})
+	b.step(Hinted{Paths: []signature.Path{"a", "d/bad", "d/sound"}})
+	b.wait(unreadAfter / 2)
+	if _, is := b.FirstUnread(wholeTree); is || b.Progress(wholeTree, nil).Unread > 0 {
+		t.Errorf("gives up early: %+v", b.Progress(wholeTree, nil))
+	}
+	b.wait(unreadAfter)
+	if part := b.Progress(wholeTree, nil); part.Unread != 4 || part.Uninspected != 4 {
+		t.Errorf("still waits: %+v", part)
+	}
+	if first, _ := b.FirstUnread(wholeTree); first.Path != "d" {
+		t.Errorf("names %+v, and not the first fault that may pass", first)
+	}
+	b.put("d", folder(), 5, 1)
+	delete(b.disk, "d/bad")
+	delete(b.disk, "a")
+	b.now = b.now.Add(time.Second) // so its stat is settled
+	b.step(Quiesce{On: true})
+	b.wait(time.Second)
+	if _, is := b.FirstUnread(wholeTree); is || !b.get("d/sound").OnDisk.Exists() {
+		t.Errorf("has not tried again: %+v", b.Progress(wholeTree, nil))
+	}
+}
