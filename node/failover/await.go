@@ -41,8 +41,11 @@ func (us *Units) RecordChanges(ctx context.Context, u unit.Name, quiet bool) (po
 		if left := part.Uninspected - part.Unread; part.Scans > 0 || left-part.Hot > maxHotBacklog || quiet && left > 0 {
 			return fmt.Sprintf("%d inspections and %d scans on %s", left, part.Scans, us.tree.Node.Name())
 		}
-		r.Known = us.tree.Core().Known().Clone()
-		if s, is := us.tree.Core().FirstUnread(string(u)); is {
+		s, unread := us.tree.Core().FirstUnread(string(u))
+		if s.Retrying {
+			return fmt.Sprintf("another try of %s on %s", s.Path.Quote(), us.tree.Node.Name())
+		}
+		if r.Known = us.tree.Core().Known().Clone(); unread {
 			r.Unread = fmt.Errorf("on %s, %s %s; mend it, or ignore it", us.tree.Node.Name(), s.Path.Quote(), shell.StuckText(s))
 			r.MayPass = signature.IsTransient(s.Err)
 		}

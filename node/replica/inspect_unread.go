@@ -31,6 +31,17 @@ func (in *inspector) retryInspection(now time.Time, p signature.Path) {
 	}
 }
 
+// retryUnread has the unread paths of a folder inspected now. Somebody waits for them, and may have mended the cause.
+func (in *inspector) retryUnread(now time.Time, dir signature.Path) {
+	for p, s := range in.pending.retry {
+		if s.isUnread(now) && within(p, dir) {
+			s.retrying = true
+			in.pending.retry[p] = s
+			in.markDirtyNow(p)
+		}
+	}
+}
+
 // countRetries counts the paths within dir that wait for their next try after such a failure.
 func (c *Core) countRetries(dir signature.Path, such func(retryState) bool) (n int) {
 	for p, s := range c.pending.retry {

@@ -15,7 +15,7 @@ type retryState struct {
 	err        error
 	kind       Outcome
 	inspection bool // an inspection failed, not an apply
-	retrying   bool // a RetryUnit has come since
+	retrying   bool // a RetryUnit or Await has come since
 }
 
 // isMount reports whether a path cannot be inspected because it belongs to this machine: a mount

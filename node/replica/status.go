@@ -133,7 +133,7 @@ type Stuck struct {
 	Busy       bool
 	Unreadable bool // it cannot be inspected or scanned; otherwise it cannot be applied
 	Refused    bool // the disk did not take it
-	Retrying   bool // the try that a RetryUnit has asked for is still to end
+	Retrying   bool // the try that a RetryUnit or Await has asked for is still to end
 }
 
 // failedPaths yields each path whose apply, inspection or scan waits for another try.

@@ -41,6 +41,9 @@ func (r *Root) OpenBeneath(p signature.Path, flags int) (*os.File, error) {
 // pin opens p with O_PATH, which refers to the inode without opening its content.
 func (r *Root) pin(p signature.Path) (int, error) {
 	fd, err := r.openat2(string(p), unix.O_PATH)
+	if err == unix.ENAMETOOLONG && len(p) > signature.MaxPath && r.isGone(p) {
+		err = unix.ENOENT
+	}
 	if err != nil {
 		return -1, err
 	}
@@ -49,6 +52,16 @@ func (r *Root) pin(p signature.Path) (int, error) {
 		return -1, err
 	}
 	return fd, nil
+}
+
+// isGone asks the folder of a path that is too long, which Linux refuses before it looks whether it exists.
+func (r *Root) isGone(p signature.Path) bool {
+	dir, name, err := r.OpenParent(p)
+	if err == nil {
+		defer dir.Close()
+		_, _, err = r.statAt(dir, name)
+	}
+	return IsAbsent(err)
 }
 
 func (r *Root) openat2(p string, flags uint64) (int, error) {

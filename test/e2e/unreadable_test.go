@@ -57,12 +57,19 @@ func TestPathTooLongKeepsNoLease_I12(t *testing.T) {
 	a, b := l.Nodes[0], l.Nodes[1]
 	l.claim(a, "--wait", "60s")
 	inTree(t, a, "echo 1 >c1/file; cd c1; for i in $(seq 21); do mkdir "+strings.Repeat("x", 200)+"; cd -P x*; done")
-	l.says(a, "NOT ALL OF IT", "units", "yield", "c1", "--stopped")
-	if !strings.Contains(a.Log(), "file name too long; mend it, or ignore it") {
-		t.Error("the log does not name the path")
+	yield := func(n *cluster.Node, words string) {
+		must(t, os.Remove(l.note(n, "runs")))
+		l.says(n, words, "units", "yield", "c1")
 	}
+	yield(a, "NOT ALL OF IT")
+	l.logged(a, "file name too long; mend it, or ignore it")
 	l.claim(b)
 	l.appears(b, "file", "1\n")
+	yield(b, "all of it is on a")
+
+	l.claim(a)
+	inTree(t, a, "rm -r c1/x*")
+	yield(a, "all of it is on b")
 }
 
 func TestYieldWaitsForADiskThatFails_I9(t *testing.T) {
