@@ -41,12 +41,12 @@ type flakyOperator struct {
 	disks flakyDisks
 }
 
-// recovered waits until the trees run, and can read all paths.
+// recovered waits until the trees run, can read all paths, and have ended the transfers that may have met a fault.
 func (f flakyOperator) recovered() {
 	f.Until("running", wait, func() string {
 		for _, n := range f.servers {
-			if s := n.TreeStatus(); s.State != cluster.Running || len(s.Unreadable) > 0 {
-				return fmt.Sprint(s.State, s.Reason, s.Unreadable)
+			if s := n.TreeStatus(); s.State != cluster.Running || len(s.Unreadable) > 0 || s.Queue > 0 {
+				return fmt.Sprint(s.State, s.Reason, s.Unreadable, s.Queue)
 			}
 		}
 		return ""
