@@ -132,7 +132,8 @@ func (in *inspector) proveFolder(ev Scanned) {
 // notes it without making a version. The exception is a folder that has a newer child and whose
 // metadata no version has: it is recorded with the child.
 func (in *inspector) rejectRolledBack(r signature.Record, found signature.Inspection, fx *Effects) bool {
-	if !in.isRolledBack(r.Path, found) || r.Applied != (signature.Applied{}) {
+	proven := r.OnDisk.Exists() || in.mismatch.paths[r.Path] // a scan that lacks a deleted name may have failed to see it
+	if !in.isRolledBack(r.Path, found) || r.Applied != (signature.Applied{}) && proven {
 		return false
 	}
 	if found.Sig.Type == signature.Folder && !hasFolderMetadata(r.Versions) && in.live[r.Path] > 0 {

@@ -51,6 +51,31 @@ func TestFailedScanOutlastsOneThatFailsAboveIt_I9(t *testing.T) {
 	}
 }
 
+// A list that lacks a name does not prove that its deletion is still applied. Simulated with seed 100902, I/O errors and outruns.
+func TestDeletedFilePutBackAndListedLate_I4_I5(t *testing.T) {
+	b := settled(t)
+	b.put("d/gone", file("deleted since", 0o644), 22, 1)
+	old := b.disk["d/gone"]
+	b.step(Hinted{Paths: []signature.Path{"d/gone"}})
+	b.wait(time.Second)
+	delete(b.disk, "d/gone")
+	b.step(Hinted{Paths: []signature.Path{"d/gone"}})
+	b.wait(time.Minute)
+
+	b.disk["d/gone"] = old
+	b.adrift = signature.Mismatch{Is: true, Old: b.now.UnixNano()}
+	b.restart()
+	b.scannedButD()
+	b.wait(time.Minute)
+	b.step(Scanned{Folder: "d", Entries: []Entry{{"d/gone", old.Stat}, {"d/r", b.disk["d/r"].Stat}}})
+	b.step(ScanDone{Path: "d"})
+	b.wait(time.Minute)
+	b.made(0, "after the restart")
+	if gone := b.carriesOut()["d/gone"]; gone.Target.Type != signature.Absent || gone.Keep == nil {
+		t.Errorf("what was deleted: %+v", gone)
+	}
+}
+
 func TestTreePutBackAndListedLate_I5(t *testing.T) {
 	for name, list := range map[string]func(b *bench){
 		"all at once": func(b *bench) {

@@ -94,7 +94,7 @@ var coreMutations = []mutation{
 	{"nothing is applied to a path that could never be inspected", `return in.pending.retry[p].inspection`, `return !OFF && in.pending.retry[p].inspection`},
 	{"a folder made anew before an apply to it is scanned", `t.Expect.Type == signature.Folder && r.OnDisk.Type == signature.Folder`, `$0 && !OFF`},
 	{"what an index says of a disk that it does not fit is forgotten", `!d.Is || d.paths[p]`, `$0 || OFF`},
-	{"what is on a rolled-back disk has lost", `r.Applied != (signature.Applied{}) {`, `r.Applied != (signature.Applied{}) || OFF {`},
+	{"what is on a rolled-back disk has lost", `r.Applied != (signature.Applied{}) && proven`, `$0 || OFF`},
 	{"a rolled-back file has lost even if it is inspected late", `return d.late[p]`, `$0 && !OFF`},
 	{"nodes with equal vectors and different digests compare", `!co.isDue(now, p)`, `OFF || $0`},
 	{"what no history explains is not merged", `r := co.get(pv.Path)`, `$0; if OFF { return signature.Version{}, false }`},

@@ -73,9 +73,11 @@ func (n *simNode) scanOne(sc *scan) {
 		n.inbox = append(n.inbox, replica.Scanned{Folder: at.folder, Entries: at.entries})
 	} else {
 		sc.steps[len(sc.steps)-1].read = true
-		if !n.disk.folder(at.folder) || n.failScan(sc, listCall, at.folder) {
+		switch {
+		case !n.disk.folder(at.folder), at.folder == "" && n.failScan(sc, listCall, ""):
 			sc.steps = sc.steps[:len(sc.steps)-1]
-		} else {
+		case n.failScan(sc, listCall, at.folder): // it is handed on without entries
+		default:
 			var inner []scanStep
 			for _, p := range n.disk.children(at.folder) {
 				if n.ignores(p) || n.failScan(sc, statCall, p) {
