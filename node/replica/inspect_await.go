@@ -31,7 +31,7 @@ func (in *inspector) await(now time.Time, ev Await) {
 	if ev.Folder != "" { // the root has no neighbours
 		in.awaited[ev.Folder]++
 	}
-	in.retryUnread(now, ev.Folder)
+	in.retryUnread(ev.Folder)
 	in.hinted(now, Hinted{Paths: []signature.Path{ev.Folder}, Deep: true})
 }
 

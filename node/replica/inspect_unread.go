@@ -14,15 +14,19 @@ const (
 	quiescedRetry = 10 * time.Millisecond // until then, since a workload may stand frozen
 )
 
-// isUnread reports whether a path's inspections have failed for too long to wait for.
-func (s retryState) isUnread(now time.Time) bool {
-	return s.inspection && s.kind != Busy && !s.isMount() && now.Sub(s.since) >= unreadAfter
+// isUnread reports whether the inspections of p have failed for too long to wait for, or those of the folder that it waits for.
+func (c *Core) isUnread(p signature.Path) bool {
+	s := c.pending.retry[p]
+	if up, ok := p.Parent(); ok && s.inspection && s.kind == NoParent {
+		return c.isUnread(up)
+	}
+	return s.inspection && s.kind == Blocked && !s.isMount() && c.now.Sub(s.since) >= unreadAfter
 }
 
 // retryInspection schedules the next try of a path whose inspection has just failed.
 func (in *inspector) retryInspection(now time.Time, p signature.Path) {
 	switch s := in.pending.retry[p]; {
-	case s.isMount(), s.isUnread(now):
+	case s.isMount(), in.isUnread(p):
 		in.dirty.by(p, s.at) // no sooner in a quiesced folder, which would then never come to rest
 	case s.kind != Busy && in.isQuiesced(p):
 		in.dirty.by(p, now.Add(quiescedRetry))
@@ -32,9 +36,9 @@ func (in *inspector) retryInspection(now time.Time, p signature.Path) {
 }
 
 // retryUnread has the unread paths of a folder inspected now. Somebody waits for them, and may have mended the cause.
-func (in *inspector) retryUnread(now time.Time, dir signature.Path) {
+func (in *inspector) retryUnread(dir signature.Path) {
 	for p, s := range in.pending.retry {
-		if s.isUnread(now) && within(p, dir) {
+		if within(p, dir) && in.isUnread(p) {
 			s.retrying = true
 			in.pending.retry[p] = s
 			in.markDirtyNow(p)
@@ -43,9 +47,9 @@ func (in *inspector) retryUnread(now time.Time, dir signature.Path) {
 }
 
 // countRetries counts the paths within dir that wait for their next try after such a failure.
-func (c *Core) countRetries(dir signature.Path, such func(retryState) bool) (n int) {
-	for p, s := range c.pending.retry {
-		if such(s) && within(p, dir) && c.inspector.dirty.at[p].After(c.now) {
+func (c *Core) countRetries(dir signature.Path, such func(signature.Path) bool) (n int) {
+	for p := range c.pending.retry {
+		if within(p, dir) && such(p) && c.inspector.dirty.at[p].After(c.now) {
 			n++
 		}
 	}
@@ -56,7 +60,7 @@ func (c *Core) countRetries(dir signature.Path, such func(retryState) bool) (n i
 // Those whose fault may pass come first.
 func (c *Core) FirstUnread(name string) (first Stuck, found bool) {
 	for p := range c.failedPaths() {
-		if _, unlisted := c.inspector.failedScans.all[p]; !within(p, unitFolder(name)) || !unlisted && !c.pending.retry[p].isUnread(c.now) {
+		if _, unlisted := c.inspector.failedScans.all[p]; !within(p, unitFolder(name)) || !unlisted && !c.isUnread(p) {
 			continue
 		}
 		s, _ := c.stuck(p)

@@ -36,3 +36,12 @@ func TestQuiescedFolderComesToRestBesideUnreadablePaths_I12(t *testing.T) {
 		t.Errorf("has not tried again: %+v", b.Progress(wholeTree, nil))
 	}
 }
+
+func TestFileThatWaitsForASoundFolderIsNotUnread(t *testing.T) {
+	b := newBench(t)
+	b.pending.setInspectRetry(b.now, "d/new", NoParent, "its folder could not be inspected", nil, signature.Tick)
+	b.wait(2 * unreadAfter) // as behind a backlog
+	if s, is := b.FirstUnread(wholeTree); is {
+		t.Errorf("would fail a handover: %+v", s)
+	}
+}

@@ -151,7 +151,7 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 		Scans:        c.inspector.scansLeftFor(dir),
 		Uninspected:  countWithin(c.inspector.dirty.at, dir) - c.dirtyMounts(dir) + countWithin(c.inspector.running, dir) + countWithin(c.inspector.vanished, dir),
 		Hot:          c.inspector.countHot(dir),
-		Unread:       c.countRetries(dir, func(s retryState) bool { return s.isUnread(c.now) }),
+		Unread:       c.countRetries(dir, c.isUnread),
 		Pending:      c.pending.countIn(name),
 		PendingBytes: shelved.bytes,
 		Since:        shelved.since,
@@ -199,7 +199,9 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 }
 
 // dirtyMounts counts the paths within dir that are dirty only because a mount hides them. Nobody should wait for those.
-func (c *Core) dirtyMounts(dir signature.Path) int { return c.countRetries(dir, retryState.isMount) }
+func (c *Core) dirtyMounts(dir signature.Path) int {
+	return c.countRetries(dir, func(p signature.Path) bool { return c.pending.retry[p].isMount() })
+}
 
 // within reports whether p is dir or lies beneath it; "" is the root.
 func within(p, dir signature.Path) bool { return dir == "" || p == dir || p.In(dir) }
