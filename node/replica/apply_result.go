@@ -29,7 +29,9 @@ func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 			ap.fetcher.dropStaged(p)
 		}
 		if !applied[p] && ap.failedLate(res) {
-			unsure = append(unsure, res.Task.entry())
+			e := res.Task.entry()
+			e.KeepsNothing = e.KeepsNothing || res.KeptLater // so it is no sign of a user's change that the store lacks the content
+			unsure = append(unsure, e)
 		} else if _, ok := ap.echo.sideEffects[p]; applied[p] || !ok {
 			fx.Cleared = append(fx.Cleared, p)
 		}

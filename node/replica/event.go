@@ -185,6 +185,7 @@ type ApplyResult struct {
 	Found         signature.Inspection
 	Touched       bool // the path was changed, even if the task failed afterwards
 	Kept          bool // the displaced content is in the conflict store
+	KeptLater     bool // it could not be put there; the sweep of the grace pool will do that
 	XattrsDropped bool // the disk does not keep some of the attributes
 	Err           error
 }

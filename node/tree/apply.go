@@ -78,6 +78,7 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 			}
 			if res.Resting {
 				t.Kept.Resting.Add(1)
+				results[i].KeptLater = res.Outcome == disk.Blocked
 			}
 			if err != nil && res.Outcome == disk.Done {
 				// Applied, but maybe not durable, so the path is inspected again.

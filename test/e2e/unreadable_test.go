@@ -22,14 +22,20 @@ func restartFlaky(n *cluster.Node, faults cluster.Faults) *cluster.Flaky {
 	return disk
 }
 
+// claimFlaky returns three nodes, of which the first holds c1 and has calls that fail.
+func claimFlaky(t *testing.T, faults cluster.Faults) (*leased, *cluster.Flaky) {
+	l := newLeased(t, 3, 1, withoutPoints)
+	disk := restartFlaky(l.Nodes[0], faults)
+	l.WaitConnected(wait)
+	l.claim(l.Nodes[0], "--wait", "60s")
+	return l, disk
+}
+
 // A damaged folder can be inspected, but not listed. Nothing would tell that its files are missing on the standby.
 func TestFolderThatCannotBeListed_I1_I2(t *testing.T) {
 	t.Parallel()
-	l := newLeased(t, 3, 1, withoutPoints)
+	l, disk := claimFlaky(t, cluster.Faults{Errno: unix.EUCLEAN, Call: "getdents64", Path: "/c1/damaged"})
 	a, b := l.Nodes[0], l.Nodes[1]
-	disk := restartFlaky(a, cluster.Faults{Errno: unix.EUCLEAN, Call: "getdents64", Path: "/c1/damaged"})
-	l.WaitConnected(wait)
-	l.claim(a, "--wait", "60s")
 	must(t, os.MkdirAll(a.Beside()+"/made/sub", 0o755))
 	write(t, a.Beside()+"/made/sub/file", "1\n")
 	must(t, os.Rename(a.Beside()+"/made", a.Path("c1/damaged")))
@@ -74,16 +80,37 @@ func TestPathTooLongKeepsNoLease_I12(t *testing.T) {
 
 func TestYieldWaitsForADiskThatFails_I9(t *testing.T) {
 	t.Parallel()
-	l := newLeased(t, 3, 1, withoutPoints)
+	l, disk := claimFlaky(t, cluster.Faults{Errno: unix.EIO, Call: "openat2", Path: "/c1/last"})
 	a, b := l.Nodes[0], l.Nodes[1]
-	disk := restartFlaky(a, cluster.Faults{Errno: unix.EIO, Call: "openat2", Path: "/c1/last"})
-	l.WaitConnected(wait)
-	l.claim(a, "--wait", "60s")
 	write(t, a.Path("c1/last"), "1\n")
 	defer time.AfterFunc(4*time.Second, func() { disk.Mend() }).Stop() // later than a handover would give up
 	l.says(a, "all of it is on b", "units", "yield", "c1", "--stopped")
 	if got, err := os.ReadFile(b.Path("c1/last")); string(got) != "1\n" {
 		t.Errorf("b has %q: %v", got, err)
+	}
+}
+
+// The winner is in place, but the loser cannot enter the conflict store yet. That is no sign that a user has replaced it.
+func TestLoserThatCannotBeKeptYet_I2_I3(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{})
+	a, b := c.Nodes[0], c.Nodes[1]
+	disk := restartFlaky(b, cluster.Faults{Errno: unix.EDQUOT, Call: "write", Path: "/meta.json"})
+	c.Unplug(0)
+	for _, n := range []*cluster.Node{b, a} { // the later one wins
+		write(t, n.Path("p"), n.Name)
+		c.WaitAtRest(wait)
+	}
+	c.Heal()
+	c.WaitIdentical(wait)
+	c.WaitAtRest(wait)
+	if disk.Mend(); disk.Failed() == 0 {
+		t.Fatal("no call has failed")
+	}
+	c.WaitDecided(wait)
+	keeps(t, c, b, b.Name)
+	if !strings.Contains(a.Log()+b.Log(), "conflict decided") {
+		t.Error("the conflict has ended without a verdict")
 	}
 }
 
