@@ -83,7 +83,7 @@ staticcheck:
 vuln:
 	db=$$(cd / && go mod download -json golang.org/x/vulndb@latest | sed -n 's/.*"Dir": "\(.*\)".*/\1/p'); \
 	toolchain=$${TOOLCHAIN:-go$$(go list -m -f '{{.Version}}' go@latest)}; \
-	GOTOOLCHAIN=$$toolchain go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -db "file://$$db/data/osv" ./cmd/clsync
+	GOTOOLCHAIN=$$toolchain go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -db "file://$$db/data/osv" ./cmd/clsync
 
 # The packages by themselves.
 .PHONY: unit unit-cores unit-others

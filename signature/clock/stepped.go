@@ -39,7 +39,7 @@ func offset(now time.Time) time.Duration {
 	return step.offset
 }
 
-// instant is how package time lays out a Time (Go 1.26, time.go): ext is the monotonic
+// instant is how package time lays out a Time (Go 1.27, time.go): ext is the monotonic
 // reading where the top bit of wall is set.
 type instant struct {
 	wall uint64
