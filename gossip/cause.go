@@ -68,8 +68,7 @@ func (s *seeker) explain(addrs []netip.AddrPort, err error) *failure {
 	say := func(c why.Cause, format string, args ...any) *failure {
 		return &failure{c, fmt.Sprintf(format, args...), err}
 	}
-	var dns *net.DNSError
-	if errors.As(err, &dns) {
+	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		if dns.IsNotFound {
 			return say(why.NoSuchHost, "no such host")
 		}

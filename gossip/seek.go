@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -209,12 +210,7 @@ func (s *seeker) satisfied(t *target) bool {
 	if t.seed == "" && s.member(t.id) {
 		return true
 	}
-	for _, a := range t.addrs {
-		if s.present(a) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.addrs, s.present)
 }
 
 // attempt makes one try to join t and sets the time of the next.

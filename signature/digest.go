@@ -97,7 +97,7 @@ func (s *LeafSet) Count() (n int) {
 
 // All yields the leaves of the set, in order.
 func (s *LeafSet) All(yield func(Leaf) bool) {
-	for l := Leaf(0); l < Leaves; l++ {
+	for l := range Leaf(Leaves) {
 		if s.Has(l) && !yield(l) {
 			return
 		}

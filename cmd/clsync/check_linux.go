@@ -59,8 +59,7 @@ func checkCommand(a *app) *cobra.Command {
 
 // configError gives an unreadable file the exit code of a wrong configuration.
 func configError(err error) error {
-	var wrong config.Errors
-	if errors.As(err, &wrong) {
+	if _, ok := errors.AsType[config.Errors](err); ok {
 		return err
 	}
 	return exitError{exitConfig, err.Error()}

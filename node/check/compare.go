@@ -64,7 +64,7 @@ type difference struct {
 // differingLeaves returns the leaves whose sums are not the same on all nodes.
 func differingLeaves(nodes []summary) *signature.LeafSet {
 	var s signature.LeafSet
-	for l := signature.Leaf(0); l < signature.Leaves; l++ {
+	for l := range signature.Leaf(signature.Leaves) {
 		for _, n := range nodes[min(1, len(nodes)):] {
 			if n.Sums[l] != nodes[0].Sums[l] {
 				s.Put(l)

@@ -147,10 +147,10 @@ func (v *verifier) gather(ctx context.Context, out *control.Verification) error 
 	if err != nil {
 		return err
 	}
-	v.nodes = []*participant{{summary: summary{Name: ck.tree.Node.Name()}, id: ck.tree.Node.ID()}}
+	v.nodes = []*participant{{Name: ck.tree.Node.Name(), id: ck.tree.Node.ID()}}
 	for _, id := range members {
 		if open[id] {
-			v.nodes = append(v.nodes, &participant{summary: summary{Name: ck.tree.Node.KnownName(id)}, id: id})
+			v.nodes = append(v.nodes, &participant{Name: ck.tree.Node.KnownName(id), id: id})
 		} else {
 			out.Nodes = append(out.Nodes, control.VerifiedNode{Name: ck.tree.Node.KnownName(id), Unreachable: "not connected"})
 		}

@@ -24,7 +24,7 @@ func paths(cs []handler.Change) (ps []string) {
 }
 
 func one(p string, big bool) []found {
-	return []found{{Change: handler.Change{Path: p, Mask: 2}, big: big}}
+	return []found{{Path: p, Mask: 2, big: big}}
 }
 
 // TestWindow: the delay counts from the first change; later ones do not extend it,
@@ -63,7 +63,7 @@ func TestWindow(t *testing.T) {
 // TestPutBack: requeued changes are due at once, and newer changes take precedence.
 func TestPutBack(t *testing.T) {
 	var c collector
-	c.add(at(0), []found{{Change: handler.Change{Path: "a", Mask: handler.Delete, Deleted: true}}})
+	c.add(at(0), []found{{Path: "a", Mask: handler.Delete, Deleted: true}})
 	c.requeue([]handler.Change{{Path: "a", Mask: handler.Modify}, {Path: "b", Mask: handler.Modify}})
 	got := c.take(at(0), time.Hour, time.Hour, nil)
 	want := []handler.Change{{Path: "a", Mask: handler.Delete | handler.Modify, Deleted: true}, {Path: "b", Mask: handler.Modify}}
@@ -161,7 +161,7 @@ func TestBound(t *testing.T) {
 
 // TestOwedDeletions: a full pass that deletes nothing by itself is told the deletions that it replaces, unless the path is back.
 func TestOwedDeletions(t *testing.T) {
-	deletion := func(p string) []found { return []found{{Change: handler.Change{Path: p, Deleted: true}}} }
+	deletion := func(p string) []found { return []found{{Path: p, Deleted: true}} }
 	for owes, want := range map[bool]string{true: "[back false early true late true]", false: "[back false]"} {
 		c := collector{owes: owes}
 		c.add(at(0), slices.Concat(deletion("early"), deletion("back"), one("edited", false)))
@@ -183,7 +183,7 @@ func TestDeletionsAfterAFullPassLeaveRoom(t *testing.T) {
 	var c collector
 	listing := one("exists", false)
 	for i := range maxPending + 1 {
-		listing = append(listing, found{Change: handler.Change{Path: fmt.Sprint(i), Deleted: true}})
+		listing = append(listing, found{Path: fmt.Sprint(i), Deleted: true})
 	}
 	lost := c.addDeletions(listing)
 	if c.add(at(0), one("later", false)); c.overflowed || c.len() != maxPending/2+1 || lost != maxPending/2+1 {

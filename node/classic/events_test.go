@@ -15,14 +15,14 @@ func TestSingly(t *testing.T) {
 		moved bool
 		want  []uint32
 	}{
-		{"write", found{Change: handler.Change{Mask: 10}}, false, []uint32{2, 8}},
-		{"new file", found{Change: handler.Change{Mask: 266}}, false, []uint32{256, 2, 8}},
-		{"renamed to", found{Change: handler.Change{Mask: 266}}, true, []uint32{128}},
-		{"renamed over", found{Change: handler.Change{Mask: 10}}, true, []uint32{128}},
-		{"renamed from", found{Change: handler.Change{Mask: 512, Deleted: true}}, true, []uint32{64}},
-		{"folder renamed from", found{Change: handler.Change{Mask: 512 | handler.Folder, Deleted: true}}, true, []uint32{64 | handler.Folder}},
-		{"made and deleted", found{Change: handler.Change{Mask: 266 | 512, Deleted: true}}, false, []uint32{512}},
-		{"chmod of a folder", found{Change: handler.Change{Mask: 4 | handler.Folder}}, false, []uint32{1073741828}},
+		{"write", found{Mask: 10}, false, []uint32{2, 8}},
+		{"new file", found{Mask: 266}, false, []uint32{256, 2, 8}},
+		{"renamed to", found{Mask: 266}, true, []uint32{128}},
+		{"renamed over", found{Mask: 10}, true, []uint32{128}},
+		{"renamed from", found{Mask: 512, Deleted: true}, true, []uint32{64}},
+		{"folder renamed from", found{Mask: 512 | handler.Folder, Deleted: true}, true, []uint32{64 | handler.Folder}},
+		{"made and deleted", found{Mask: 266 | 512, Deleted: true}, false, []uint32{512}},
+		{"chmod of a folder", found{Mask: 4 | handler.Folder}, false, []uint32{1073741828}},
 		{"nothing known", found{}, false, []uint32{0}},
 	} {
 		fs := []found{tt.found}

@@ -94,7 +94,7 @@ func (l *inspector) listAll(ctx context.Context) inspection {
 			return
 		}
 		if l.rules.Passes(p, was.kind()) {
-			out.found = append(out.found, found{Change: handler.Change{Path: p, Mask: handler.Delete, Folder: was.folder(), Deleted: true}})
+			out.found = append(out.found, found{Path: p, Mask: handler.Delete, Folder: was.folder(), Deleted: true})
 		}
 	})
 	if l.rsync {
@@ -137,7 +137,7 @@ func (l *inspector) list(root *inspect.Root, p string, t pathState, err error, o
 			mask |= handler.Folder
 		}
 		stat, _ := l.signatureChanged(root, p) // a full pass includes unchanged paths
-		out.found = append(out.found, found{Change: handler.Change{Path: p, Mask: mask, Folder: t.folder(), Linked: !t.folder() && t.stat.Links > 1}, stat: stat})
+		out.found = append(out.found, found{Path: p, Mask: mask, Folder: t.folder(), Linked: !t.folder() && t.stat.Links > 1, stat: stat})
 	}
 	if x.add(p, t, v); !v.Sync && !t.folder() && l.destinationLacks(p) {
 		out.sourceOnly[handler.Pattern(p, "")] = true

@@ -88,7 +88,7 @@ func (l *inspector) completeGroups(ctx context.Context, root *inspect.Root, fs *
 		for _, p := range g.names {
 			if !added[p] && l.rules.Admits(p, kindOf(m)) {
 				added[p] = true
-				*fs = append(*fs, found{Change: handler.Change{Path: p, Mask: handler.Attrib, Linked: true}, big: l.isBig(m)})
+				*fs = append(*fs, found{Path: p, Mask: handler.Attrib, Linked: true, big: l.isBig(m)})
 			}
 		}
 	}

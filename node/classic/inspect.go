@@ -237,8 +237,8 @@ func (l *inspector) changed(root *inspect.Root, p string, t pathState, err error
 	if mask != 0 && pass(p, k) {
 		if stat, ok := l.signatureChanged(root, p); ok {
 			*out = append(*out, found{
-				Change: handler.Change{Path: p, Mask: mask, Folder: t.folder(), Deep: l.recurse && mask == handler.Create|handler.Folder && l.rules.Whole(p), Linked: !t.folder() && t.stat.Links > 1},
-				big:    l.isBig(t.stat), stat: stat,
+				Path: p, Mask: mask, Folder: t.folder(), Deep: l.recurse && mask == handler.Create|handler.Folder && l.rules.Whole(p), Linked: !t.folder() && t.stat.Links > 1,
+				big: l.isBig(t.stat), stat: stat,
 			})
 		}
 	}
@@ -282,7 +282,7 @@ func (l *inspector) vanished(p string, out *[]found) {
 	}
 	if !l.remembers(p) {
 		if l.rules.Passes(p, rules.Unknown) {
-			*out = append(*out, found{Change: handler.Change{Path: p, Mask: handler.Delete, Deleted: true}})
+			*out = append(*out, found{Path: p, Mask: handler.Delete, Deleted: true})
 		}
 		return
 	}
@@ -297,7 +297,7 @@ func (l *inspector) deleted(out *[]found) func(p string, was pathState) {
 			mask |= handler.Folder
 		}
 		if l.rules.Passes(p, was.kind()) {
-			*out = append(*out, found{Change: handler.Change{Path: p, Mask: mask, Folder: was.folder(), Deleted: true}})
+			*out = append(*out, found{Path: p, Mask: mask, Folder: was.folder(), Deleted: true})
 		}
 	}
 }

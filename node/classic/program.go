@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -236,8 +237,8 @@ func (p *Program) openPair(c *Config) (err error) {
 // tearDown undoes what setUp did, last first.
 func (p *Program) tearDown() error {
 	var errs []error
-	for i := len(p.undo) - 1; i >= 0; i-- {
-		errs = append(errs, p.undo[i]())
+	for _, undo := range slices.Backward(p.undo) {
+		errs = append(errs, undo())
 	}
 	p.undo = nil
 	return errors.Join(errs...)

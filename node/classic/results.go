@@ -3,6 +3,7 @@ package classic
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -166,9 +167,7 @@ func (p *Program) keepStats(j *job, left []handler.Change) {
 		return
 	}
 	taken := map[string]sent.Stat{}
-	for path, st := range j.stats {
-		taken[path] = st
-	}
+	maps.Copy(taken, j.stats)
 	for _, ch := range left {
 		st, ok := taken[ch.Path]
 		if _, newer := p.stats[ch.Path]; ok && !newer {

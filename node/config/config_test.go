@@ -188,8 +188,7 @@ f:7: only: want a list such as ["a", "b"], not 5`},
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := Parse("f", tt.text)
-			var errs Errors
-			if !errors.As(err, &errs) {
+			if _, ok := errors.AsType[Errors](err); !ok {
 				t.Fatalf("got %v", err)
 			}
 			if diff := cmp.Diff(tt.want, err.Error()); diff != "" {

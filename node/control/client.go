@@ -144,8 +144,7 @@ func (c *Client) send(ctx context.Context, by *http.Client, method, path string,
 	}
 	resp, err := by.Do(req)
 	if err != nil {
-		var u *url.Error // its text would name a host that does not exist
-		if errors.As(err, &u) {
+		if u, ok := errors.AsType[*url.Error](err); ok { // its text would name a host that does not exist
 			err = u.Err
 		}
 		if !errors.Is(err, ErrDenied) && !errors.Is(err, ErrUnreachable) {

@@ -71,7 +71,7 @@ var errUnasked = errors.New("content was not asked for")
 
 // wholeOf returns a content of that size as a patch that needs no basis, without its data.
 func wholeOf(size int64) *inlined {
-	return &inlined{Patch: blocks.Patch{Size: size, Extents: blocks.Extents{{End: size}}}}
+	return &inlined{Size: size, Extents: blocks.Extents{{End: size}}}
 }
 
 // writeInline writes the content of the want's item i.

@@ -22,7 +22,7 @@ func stream(t testing.TB, i int, content string) string {
 
 // patch is stream for the extents with those bounds.
 func patch(t testing.TB, i int, size int64, data string, bounds ...int64) string {
-	c := inlined{Patch: blocks.Patch{Size: size}, data: []byte(data)}
+	c := inlined{Size: size, data: []byte(data)}
 	for e := range slices.Chunk(bounds, 2) {
 		c.Extents = append(c.Extents, blocks.Extent{At: e[0], End: e[1]})
 	}
@@ -36,7 +36,7 @@ func patch(t testing.TB, i int, size int64, data string, bounds ...int64) string
 // cleared is a patch for db with those zeros, and an x at 4.
 func cleared(t testing.TB, zeros ...blocks.Extent) string {
 	var b strings.Builder
-	if err := writeInline(&b, 3, inlined{Patch: blocks.Patch{Size: 9, Zeros: zeros, Extents: blocks.Extents{{At: 4, End: 5}}}, data: []byte("x")}); err != nil {
+	if err := writeInline(&b, 3, inlined{Size: 9, Zeros: zeros, Extents: blocks.Extents{{At: 4, End: 5}}, data: []byte("x")}); err != nil {
 		t.Fatal(err)
 	}
 	return b.String()

@@ -42,9 +42,9 @@ func (r *recent) add(c recentContent) {
 }
 
 func (r *recent) find(h signature.Hash) (recentContent, bool) {
-	for i := len(r.all) - 1; i >= 0; i-- {
-		if r.all[i].hash == h {
-			return r.all[i], true
+	for _, v := range slices.Backward(r.all) {
+		if v.hash == h {
+			return v, true
 		}
 	}
 	return recentContent{}, false

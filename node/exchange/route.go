@@ -155,7 +155,7 @@ func (w plan) planBlank(ctx context.Context, f *os.File, sums *blocks.Sums, size
 	if !ok || len(data) > blocks.MaxExtents {
 		return nil
 	}
-	return &inlined{Patch: blocks.Patch{Size: size, Sparse: true, Blank: true, Extents: data}, filed: data.Bytes() > w.Inline}
+	return &inlined{Size: size, Sparse: true, Blank: true, Extents: data, filed: data.Bytes() > w.Inline}
 }
 
 // planPatch returns the patch that makes an item of its basis, or nil if rsync is likely to do better. It may have

@@ -88,20 +88,20 @@ func TestRoute(t *testing.T) {
 		"a new file beside a search":    {0, []int{fresh, shifted}, routes{delta: []int{shifted, fresh}}},
 		"a new file beside a whole one": {0, []int{fresh, replaced}, routes{whole: []int{replaced, fresh}}},
 	} {
-		w := plan{Want: message.Want{Lane: uint8(rsync.LargeCompare), Items: items, Inline: 1000, PatchFile: c.patchFile}, marks: marks, inline: make([]*inlined, len(items))}
+		w := plan{Lane: uint8(rsync.LargeCompare), Items: items, Inline: 1000, PatchFile: c.patchFile, marks: marks, inline: make([]*inlined, len(items))}
 		c.want.lane = rsync.LargeCompare
 		if got := w.route(context.Background(), &known, dir, c.which); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}
 	for i, want := range ofFormer {
-		w := plan{Want: message.Want{Lane: uint8(rsync.LargeCompare), Items: items, Inline: 1000, PatchFile: 4 * part}, marks: marks, inline: make([]*inlined, len(items))}
+		w := plan{Lane: uint8(rsync.LargeCompare), Items: items, Inline: 1000, PatchFile: 4 * part, marks: marks, inline: make([]*inlined, len(items))}
 		if w.route(context.Background(), &known, dir, []int{i}); (w.inline[i] != nil && w.inline[i].ofFormer) != want {
 			t.Errorf("item %d, which has a former file: %+v", i, w.inline[i])
 		}
 	}
 	for i, lane := range map[int]rsync.Lane{shifted: rsync.LargeCompare, unknown: rsync.LargeCompare, grown: rsync.LargeReflink, askedGrown: rsync.LargeReflink} {
-		w := plan{Want: message.Want{Lane: uint8(rsync.LargeReflink), Items: items, Inline: 1000}, marks: marks, inline: make([]*inlined, len(items))}
+		w := plan{Lane: uint8(rsync.LargeReflink), Items: items, Inline: 1000, marks: marks, inline: make([]*inlined, len(items))}
 		if got := w.route(context.Background(), &known, dir, []int{i}); got.lane != lane {
 			t.Errorf("item %d, of which the receiver has a clone: lane %v", i, got.lane)
 		}

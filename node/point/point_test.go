@@ -69,7 +69,7 @@ func TestTrusts(t *testing.T) {
 var records = []replica.PointRecord{{
 	Run: signature.Run{Unit: "c\xff", Running: true, Point: signature.VersionVector{{Incarnation: 1}: 2}, Interval: time.Minute},
 	At:  time.UnixMilli(5), Follows: true, Applying: true,
-	Staged: []replica.PointContent{{Staged: replica.Staged{Batch: 3, Path: "c\xff/f"}, Hash: signature.EmptyHash}},
+	Staged: []replica.PointContent{{Batch: 3, Path: "c\xff/f", Hash: signature.EmptyHash}},
 }}
 
 func TestFile(t *testing.T) {

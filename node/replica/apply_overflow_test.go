@@ -13,7 +13,7 @@ import (
 // a few times, and not once for each of the 60 or more batches.
 func TestMassChangesArePlannedInLinearTime_I12(t *testing.T) {
 	const n, window = 2000, 16
-	folder, absent := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}, signature.Signature{Type: signature.Absent}
+	folder, absent := signature.Signature{Type: signature.Folder, Mode: 0o755}, signature.Signature{Type: signature.Absent}
 	type changes = map[string]signature.Signature
 	for name, of := range map[string]struct {
 		change func(dir string) changes

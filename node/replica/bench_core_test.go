@@ -143,7 +143,7 @@ func (b *bench) records() func(func(signature.Path, signature.Record) bool) {
 }
 
 func file(content string, mode uint32) signature.Signature {
-	return signature.Signature{Type: signature.File, Metadata: signature.Metadata{Mode: mode, MTime: epoch.UnixNano()}, Size: int64(len(content)), Hash: hashOf(content)}
+	return signature.Signature{Type: signature.File, Mode: mode, MTime: epoch.UnixNano(), Size: int64(len(content)), Hash: hashOf(content)}
 }
 
 // linkedPair is a bench that holds a and b, two names of one inode.

@@ -190,7 +190,7 @@ func TestVerdictOnLinksAlone_I1(t *testing.T) {
 // A newcomer may hear of a folder's deletion first. Its copy of that folder is then implied by the children, and still a copy.
 func TestImpliedFolderIsPreexisting_I4(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o755}
 	b.put("d", folder, 6, 2)
 	b.put("d/f", file("one", 0o644), 7, 1)
 	b.now, b.unseen = b.now.Add(time.Minute), true

@@ -9,7 +9,7 @@ import (
 )
 
 func symlink(to string) signature.Signature {
-	return signature.Signature{Type: signature.Symlink, Metadata: signature.Metadata{MTime: epoch.UnixNano()}, Target: to}
+	return signature.Signature{Type: signature.Symlink, MTime: epoch.UnixNano(), Target: to}
 }
 
 // A verdict says no more than the version it chose: a concurrent edit of that version wins over it.
@@ -51,7 +51,7 @@ func TestFileBesideItsChildrenIsKept(t *testing.T) {
 	ev := ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 3}}}
 	ev.Changeset.Paths = []signature.PathVersions{{Path: "d", Versions: []signature.Version{loser, link}}, {Path: "d/e", Versions: []signature.Version{child}}}
 	b.step(ev)
-	b.put("d", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}, 7, 1)
+	b.put("d", signature.Signature{Type: signature.Folder, Mode: 0o755}, 7, 1)
 	b.put("d/e", symlink("y"), 8, 1)
 	b.did(Done)
 	b.wait(time.Second)
@@ -138,7 +138,7 @@ func TestPassingFailureOfTheStore_I8(t *testing.T) {
 // went, was moved by no user. It is set back.
 func TestFolderShakenByACrash(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: 1}
 	b.receive(1, map[signature.Path]signature.Version{"d": othersVersion(1, folder)})
 	b.put("d", folder, 7, 1)
 	b.did(Done)
@@ -167,7 +167,7 @@ func TestFolderShakenByACrash(t *testing.T) {
 // 3000004107).
 func TestFolderMadeBeforeACrash(t *testing.T) {
 	folder := func(mode uint32, mtime int64) signature.Signature {
-		return signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: mode, MTime: mtime}}
+		return signature.Signature{Type: signature.Folder, Mode: mode, MTime: mtime}
 	}
 	for name, shows := range map[string]signature.Signature{"made": folder(0o755, 9), "old facts": folder(0o700, 9)} {
 		b := newBench(t)
@@ -197,7 +197,7 @@ func TestFolderMadeBeforeACrash(t *testing.T) {
 // wait for the other (seed 19000004805).
 func TestFileInPlaceOfItsFolder(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: 1}
 	v := map[signature.Path]signature.Version{"d": othersVersion(1, folder), "d/e": othersVersion(2, file("x", 0o644))}
 	for p, w := range v {
 		b.put(p, w.Sig, w.Dot.Seq, 1)

@@ -234,7 +234,7 @@ func TestDeletedBeforeItCouldBeKept(t *testing.T) {
 // asked for there: from where it rested while somebody had it open.
 func TestOwnStoreIsAskedAgain(t *testing.T) {
 	b := newBench(t)
-	b.put("f", signature.Signature{Type: signature.Symlink, Metadata: signature.Metadata{MTime: epoch.UnixNano()}, Target: "x"}, 7, 1)
+	b.put("f", signature.Signature{Type: signature.Symlink, MTime: epoch.UnixNano(), Target: "x"}, 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
 	b.receive(1, map[signature.Path]signature.Version{"f": othersVersion(1, file("loser", 0o644))})
@@ -264,7 +264,7 @@ func TestOwnStoreIsAskedAgain(t *testing.T) {
 // take what comes, and it would be asked for again and again.
 func TestNotElectedAnyMore(t *testing.T) {
 	b := newBench(t)
-	b.put("f", signature.Signature{Type: signature.Symlink, Metadata: signature.Metadata{MTime: epoch.UnixNano()}, Target: "x"}, 7, 1)
+	b.put("f", signature.Signature{Type: signature.Symlink, MTime: epoch.UnixNano(), Target: "x"}, 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"f"}})
 	b.wait(time.Second)
 	loser := othersVersion(1, file("loser", 0o644))
@@ -343,7 +343,7 @@ func TestTakenBackIsNoEcho_I3(t *testing.T) {
 // So it is with a folder: its time, when it moves later, was moved by a user.
 func TestFolderOfWhatNeverBegan(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: 1}
 	b.put("d", folder, 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"d"}})
 	b.wait(time.Second)
@@ -364,7 +364,7 @@ func TestFolderOfWhatNeverBegan(t *testing.T) {
 func TestFolderCutShortWhileItWasEmptied(t *testing.T) {
 	for _, amend := range []bool{false, true} { // its metadata was to be set; it was not to be removed
 		b := newBench(t)
-		folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
+		folder := signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: 1}
 		b.put("d", folder, 7, 1)
 		b.put("d/l", signature.Signature{Type: signature.Symlink, Target: "x"}, 8, 1)
 		b.step(Hinted{Paths: []signature.Path{"d", "d/l"}})
@@ -377,7 +377,7 @@ func TestFolderCutShortWhileItWasEmptied(t *testing.T) {
 		}
 		k := changesetOf(2, map[signature.Path]signature.Version{"d/l": gone(1), "d": gone(2)})
 		if amend {
-			v := othersVersion(2, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o700, MTime: 2}})
+			v := othersVersion(2, signature.Signature{Type: signature.Folder, Mode: 0o700, MTime: 2})
 			v.Stamp = b.now.UnixNano()
 			k = changesetOf(2, map[signature.Path]signature.Version{"d/l": gone(1), "d": v})
 		}
@@ -442,7 +442,7 @@ func TestMadeBeforeACrashAndNotLinked(t *testing.T) {
 // Nothing is recorded beneath a folder that could not be inspected.
 func TestNothingBeneathWhatCannotBeRead(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o700, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o700, MTime: 1}
 	b.disk["d"] = signature.Inspection{Err: errors.New("not now")}
 	b.put("d/e", folder, 8, 1)
 	b.put("d/e/z", folder, 9, 1)
@@ -465,7 +465,7 @@ func TestNothingBeneathWhatCannotBeRead(t *testing.T) {
 
 // What is applied beneath an unknown folder goes with it (seed 1795353499300842136).
 func TestHeldBeneathWhatWasNeverShown(t *testing.T) {
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o755}
 	for _, is := range []string{"a file", "gone"} { // and cannot be made
 		b := newBench(t)
 		v := othersVersion(1, folder)
@@ -488,7 +488,7 @@ func TestHeldBeneathWhatWasNeverShown(t *testing.T) {
 // A folder that was removed and recreated before its children were inspected is scanned, even if it
 // got the same inode (seed 8000015582).
 func TestFolderMadeAnew(t *testing.T) {
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: 1}
 	for _, tt := range []struct {
 		ino    uint64
 		missed bool
@@ -518,7 +518,7 @@ func TestFolderMadeAnew(t *testing.T) {
 // 13843082535075735270).
 func TestFolderMadeAnewBeforeAnApply_I1(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: 1}
 	b.put("d", folder, 7, 1)
 	b.receive(1, map[signature.Path]signature.Version{"d": othersVersion(1, folder)})
 	b.did(Done)

@@ -101,7 +101,7 @@ func (b *booking) take(it FetchItem) (more bool) {
 	}
 	t := b.tasks[from]
 	if t == nil {
-		t = &bookedTask{FetchTask: FetchTask{From: from, Lane: b.lane}}
+		t = &bookedTask{From: from, Lane: b.lane}
 		b.tasks[from] = t
 	}
 	if !t.takes(it, b.room) {

@@ -36,7 +36,7 @@ func TestRunningUnitPassesTheBacklogOfFetches_I12(t *testing.T) {
 			cs.Add(pv)
 		}
 		for _, u := range tt.running {
-			cs.Runs = append(cs.Runs, signature.Run{Unit: u, Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: 1}, Running: true})
+			cs.Runs = append(cs.Runs, signature.Run{Unit: u, Node: benchPeer.Node, Round: 1, Running: true})
 		}
 		var fetched []signature.Path
 		g.seen = func(fx Effects) {

@@ -13,7 +13,7 @@ import (
 func settled(t *testing.T) *bench {
 	b := newBench(t)
 	versions := map[signature.Path]signature.Version{
-		"d": othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}),
+		"d": othersVersion(1, signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: 1}),
 		"p": othersVersion(2, file("new p", 0o644)), "q": othersVersion(3, file("q", 0o644)), "d/r": othersVersion(4, file("r", 0o644))}
 	ino := uint64(5)
 	for _, p := range []signature.Path{"d", "p", "q", "d/r"} {
@@ -213,7 +213,7 @@ func TestTreePutBackBetweenTwoChanges_I1(t *testing.T) {
 // that was inspected before: a peer hears of both or neither. Simulated with seed
 // 399176459809127599.
 func TestOldFolderWithSomethingNewer_I1(t *testing.T) {
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o750, MTime: 1}
 	for _, before := range []bool{false, true} {
 		b := newBench(t)
 		b.put("d", folder, 5, 1)
@@ -242,7 +242,7 @@ func TestOldFolderWithSomethingNewer_I1(t *testing.T) {
 // folder. Simulated with seed 9951176573643636285.
 func TestOldFolderBesideAFile_I1(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o750, MTime: 1}
 	b.put("d", folder, 5, 1)
 	b.adrift, b.unseen = signature.Mismatch{Is: true, Old: epoch.UnixNano() - 1}, true
 	b.restart()

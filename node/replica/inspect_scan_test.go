@@ -194,7 +194,7 @@ func TestKilledBeforeTheDiskWasLookedThrough_I5(t *testing.T) {
 	b.restart()
 	b.unseen = false // it is remembered
 	b.put("a", file("old", 0o644), 7, 1)
-	theirs := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}})
+	theirs := othersVersion(1, signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: 1})
 	theirs.Stamp = b.now.Add(time.Second).UnixNano()
 	b.receive(1, map[signature.Path]signature.Version{"a": theirs})
 	b.restart()

@@ -20,7 +20,7 @@ func (b *bench) scannedButD() {
 
 func TestFailedScanIsReportedAndRepeated_I1(t *testing.T) {
 	b := newBench(t)
-	b.put("d", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}, 5, 1)
+	b.put("d", signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: 1}, 5, 1)
 	b.restart()
 	b.scannedButD()
 	for range 8 {
@@ -41,7 +41,7 @@ func TestFailedScanIsReportedAndRepeated_I1(t *testing.T) {
 
 func TestFailedScanOutlastsOneThatFailsAboveIt_I9(t *testing.T) {
 	b := newBench(t)
-	b.put("d", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: 1}}, 5, 1)
+	b.put("d", signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: 1}, 5, 1)
 	b.restart()
 	b.scannedButD()
 	b.step(Hinted{Paths: []signature.Path{""}, Deep: true})

@@ -14,7 +14,7 @@ import (
 // (I3).
 func TestEachLookIsOvertaken_I3(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: epoch.UnixNano()}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: epoch.UnixNano()}
 	b.put("d", folder, 7, 1)
 	b.put("d/x", symlink("one"), 8, 1)
 	b.receive(2, map[signature.Path]signature.Version{"d": othersVersion(1, folder), "d/x": othersVersion(2, symlink("one"))})
@@ -169,7 +169,7 @@ func TestAnotherFileOfTheSameSecond(t *testing.T) {
 // outlive its content. Simulated with seed 13937 and all faults.
 func TestFolderLikeAnImpliedOneIsTheUsers_I1(t *testing.T) {
 	b := newBench(t)
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: epoch.UnixNano()}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: epoch.UnixNano()}
 	b.put("d", folder, 7, 1)
 	b.step(Hinted{Paths: []signature.Path{"d"}})
 	b.wait(time.Second)
@@ -267,7 +267,7 @@ func TestWrittenWithinTheSecondOfAnApply_I1(t *testing.T) {
 func TestOlderTimeOnACoarseDisk_I1(t *testing.T) {
 	begin := epoch.Truncate(time.Second)
 	folder := func(after time.Duration) signature.Signature {
-		return signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: begin.Add(after).UnixNano()}}
+		return signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: begin.Add(after).UnixNano()}
 	}
 	one, two := othersVersion(1, folder(70765*time.Microsecond)), othersVersion(3, folder(74765*time.Microsecond))
 	for _, crash := range []bool{false, true} {
@@ -312,7 +312,7 @@ func TestOlderTimeOnACoarseDisk_I1(t *testing.T) {
 func TestNearlyTheOthersTime_I1(t *testing.T) {
 	begin := epoch.Truncate(time.Second)
 	folder := func(after time.Duration) signature.Signature {
-		return signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: begin.Add(after).UnixNano()}}
+		return signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: begin.Add(after).UnixNano()}
 	}
 	theirs := othersVersion(1, folder(394*time.Millisecond))
 	for _, crash := range []bool{false, true} {

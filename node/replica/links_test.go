@@ -89,7 +89,7 @@ func TestCopyInPlaceOfANameJustLinked_I1(t *testing.T) {
 func TestChangeReplacesLesserOnesOfItsContent(t *testing.T) {
 	b := newBench(t)
 	lesser, greater := othersVersion(1, symlink("x")), othersVersion(2, symlink("x"))
-	lesser.Sig.FormerFolder = signature.FormerFolder{Set: true, Metadata: signature.Metadata{Mode: 0o711}}
+	lesser.Sig.FormerFolder = signature.FormerFolder{Set: true, Mode: 0o711}
 	b.put("d", symlink("x"), 7, 1)
 	b.step(ChangesetIn{From: other.Node, Changeset: signature.Changeset{Known: signature.VersionVector{other: 2},
 		Paths: []signature.PathVersions{{Path: "d", Versions: []signature.Version{greater, lesser}}}}})

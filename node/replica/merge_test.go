@@ -61,7 +61,7 @@ func (w *world) signature() signature.Signature {
 		s.Target = fmt.Sprint(w.rng.IntN(2))
 	}
 	if s.Type != signature.Folder && w.rng.IntN(3) == 0 {
-		s.FormerFolder = signature.FormerFolder{Set: true, Metadata: signature.Metadata{Mode: uint32(w.rng.IntN(2))}}
+		s.FormerFolder = signature.FormerFolder{Set: true, Mode: uint32(w.rng.IntN(2))}
 	}
 	return s
 }

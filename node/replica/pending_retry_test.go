@@ -47,7 +47,7 @@ func carryOut(c *Core, now time.Time, fx Effects) map[signature.Path]bool {
 func TestReceiveOnlyFolderComesBack(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, ReceiveOnly: true}, index.NewMemory(), Start{})
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o755}
 	link := signature.Signature{Type: signature.Symlink, Target: "one"}
 	c.Step(now, PeerUp{ID: other.Node})
 	fx := c.Step(now, changesetOf(3, map[signature.Path]signature.Version{"d": othersVersion(1, folder), "d/e": othersVersion(2, folder), "d/e/l": othersVersion(3, link)}))

@@ -89,7 +89,7 @@ func joiningUnits(n uint64) (*Core, Effects) {
 	c.cfg.Unit = firstName
 	ev := changesetOf(2*n+2, nil)
 	for i, unit := range []signature.Path{"a", "b"} {
-		folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
+		folder := signature.Signature{Type: signature.Folder, Mode: 0o755}
 		ev.Changeset.Add(signature.PathVersions{Path: unit, Versions: []signature.Version{othersVersion(2*n+1+uint64(i), folder)}})
 		for seq := uint64(i)*n + 1; seq <= uint64(i+1)*n; seq++ {
 			name := fmt.Sprintf("f%03d", seq)

@@ -156,7 +156,7 @@ func (pt *pointSet) ensure(name string, running bool) *pointUnit {
 		}
 		delete(pt.all, all[i].Run.Unit)
 	}
-	u = &pointUnit{PointRecord: PointRecord{Run: signature.Run{Unit: name}}}
+	u = &pointUnit{Run: signature.Run{Unit: name}}
 	pt.all[name] = u
 	return u
 }

@@ -86,7 +86,7 @@ func (f *idleCopy) point() { f.pointOf(wholeTree) }
 
 func (f *idleCopy) pointOf(unit string) {
 	cs := f.changeset()
-	cs.Runs = []signature.Run{{Unit: unit, Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: uint64(f.seq)}, Running: true, Point: cs.Known}}
+	cs.Runs = []signature.Run{{Unit: unit, Node: benchPeer.Node, Round: uint64(f.seq), Running: true, Point: cs.Known}}
 	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
 }
 
@@ -299,7 +299,7 @@ func TestFollowedUnitsDoNotMultiplyWork_I12(t *testing.T) {
 			seq++
 			cs.Known = signature.VersionVector{benchPeer: uint64(seq)}
 			for _, u := range points {
-				cs.Runs = append(cs.Runs, signature.Run{Unit: string(u), Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: uint64(seq)}, Running: true, Point: cs.Known})
+				cs.Runs = append(cs.Runs, signature.Run{Unit: string(u), Node: benchPeer.Node, Round: uint64(seq), Running: true, Point: cs.Known})
 			}
 			g.play(ChangesetIn{From: benchPeer.Node, Changeset: cs})
 		}
@@ -339,7 +339,7 @@ func TestPointWaitsForAllThatItCovers_I9(t *testing.T) {
 	f := newIdleCopy()
 	f.change("a")
 	cs := f.changeset()
-	cs.Runs = []signature.Run{{Unit: wholeTree, Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: uint64(f.seq)}, Running: true,
+	cs.Runs = []signature.Run{{Unit: wholeTree, Node: benchPeer.Node, Round: uint64(f.seq), Running: true,
 		Point: signature.VersionVector{benchPeer: uint64(f.seq + 1)}}}
 	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
 	f.is(t, "a change of the point is missing", true, 1)
@@ -357,7 +357,7 @@ func TestLateRefusalOfADeletedFileDoesNotCount_I12(t *testing.T) {
 	v.Sig = signature.Signature{Type: signature.Absent}
 	cs.Paths = []signature.PathVersions{{Path: "a", Versions: []signature.Version{v}}}
 	f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
-	f.fetcher.notDelivered(f.now, benchPeer.Node, FetchedItem{FetchItem: FetchItem{Path: "a", Staged: true}, Outcome: Failed, Err: errors.New("no room")})
+	f.fetcher.notDelivered(f.now, benchPeer.Node, FetchedItem{Path: "a", Staged: true, Outcome: Failed, Err: errors.New("no room")})
 	if f.wait(time.Minute); len(f.Stuck(9)) > 0 {
 		t.Errorf("stuck: %v", f.Stuck(9))
 	}

@@ -33,7 +33,7 @@ func TestForgottenRunEndsWithOneWholeCopy_I9(t *testing.T) {
 		b.wait(time.Second)
 
 		ev := wonBy(6)
-		ev.Changeset.Runs = []signature.Run{{Unit: "c1", Node: self, RunOrder: signature.RunOrder{Epoch: 7, Round: 3}, Running: true, Interval: time.Second}}
+		ev.Changeset.Runs = []signature.Run{{Unit: "c1", Node: self, Epoch: 7, Round: 3, Running: true, Interval: time.Second}}
 		b.step(PeerUp{ID: other.Node, Known: ev.Changeset.Known, Applied: ev.Changeset.Known})
 		b.step(ev)
 		for range 5 {

@@ -22,7 +22,7 @@ func afterDeath(t *testing.T) unitBench {
 func takenOver(b unitBench, running bool) ChangesetIn {
 	ev := changesetOf(5, map[signature.Path]signature.Version{"c1/theirs": othersVersion(5, folder())})
 	ev.Changeset.Known.Join(b.Known())
-	ev.Changeset.Runs = []signature.Run{{Unit: "c1", Node: other.Node, RunOrder: signature.RunOrder{Round: 9}, Running: running}}
+	ev.Changeset.Runs = []signature.Run{{Unit: "c1", Node: other.Node, Round: 9, Running: running}}
 	ev.Changeset.Units = []signature.UnitState{{Name: "c1", Divergences: []signature.Divergence{{Actor: other, Unreachable: b.cfg.Self.Node, Seq: 5, Announced: 5}}}}
 	return ev
 }

@@ -34,7 +34,7 @@ func TestDatedByWhenItWasChanged_I5(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
 			one := othersVersion(2, file("one", 0o644))
-			folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: epoch.UnixNano()}}
+			folder := signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: epoch.UnixNano()}
 			b.put("d", folder, 6, 1)
 			b.put(p, one.Sig, 7, 1)
 			b.receive(2, map[signature.Path]signature.Version{"d": othersVersion(1, folder), p: one})

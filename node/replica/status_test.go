@@ -18,7 +18,7 @@ func TestStanding(t *testing.T) {
 	file := func(s string) signature.Signature {
 		return signature.Signature{Type: signature.File, Size: 1, Hash: hashOf(s)}
 	}
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o755}
 	c.Step(now, BlockUnits{Reasons: map[string]string{"shut": "runs here"}})
 	c.Step(now, PeerUp{ID: other.Node, Applied: signature.VersionVector{other: 9}})
 	fx := c.Step(now, changesetOf(6, map[signature.Path]signature.Version{

@@ -27,7 +27,7 @@ func containers(p signature.Path) (string, bool) {
 }
 
 func folder() signature.Signature {
-	return signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755, MTime: epoch.UnixNano()}}
+	return signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: epoch.UnixNano()}
 }
 
 // What is changed in a unit waits until it is known that it may become a version, and

@@ -48,7 +48,7 @@ func TestDisownedMarksAreMadeAnew_I9(t *testing.T) {
 	p := &bench{t: t, ix: index.NewMemory(), now: b.now, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]signature.JournalEntry{}}
 	p.Core = New(Config{Self: other, Unit: firstName}, p.ix, Start{Known: signature.VersionVector{}})
 	p.step(Unreachable{IDs: []signature.NodeID{{1}}})
-	p.put("c", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}, 1, 1)
+	p.put("c", signature.Signature{Type: signature.Folder, Mode: 0o750}, 1, 1)
 	p.put("c/g", file("theirs", 0o644), 2, 1)
 	p.step(Hinted{Paths: []signature.Path{"c", "c/g"}})
 	p.wait(time.Second)

@@ -17,7 +17,7 @@ func TestCopyWithoutTheLastPointIsOutdated_I2(t *testing.T) {
 		f.refuses = !tt.lands
 		f.change("a")
 		cs := f.changeset()
-		cs.Runs = []signature.Run{{Unit: wholeTree, Node: benchPeer.Node, RunOrder: signature.RunOrder{Round: uint64(f.seq)}, Running: tt.running, Point: cs.Known}}
+		cs.Runs = []signature.Run{{Unit: wholeTree, Node: benchPeer.Node, Round: uint64(f.seq), Running: tt.running, Point: cs.Known}}
 		f.do(ChangesetIn{From: benchPeer.Node, Changeset: cs})
 		sound := []signature.NodeID{{99}}
 		if !tt.failed {

@@ -17,7 +17,7 @@ func apart(t *testing.T) *bench {
 	b := &bench{t: t, ix: index.NewMemory(), now: epoch, disk: map[signature.Path]signature.Inspection{}, ledger: map[signature.Path]signature.JournalEntry{}}
 	b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, b.ix, Start{Known: signature.VersionVector{}})
 	b.step(Unreachable{IDs: []signature.NodeID{other.Node}})
-	b.put("c", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}, 1, 1)
+	b.put("c", signature.Signature{Type: signature.Folder, Mode: 0o750}, 1, 1)
 	b.put("c/f", file("ours", 0o644), 2, 1)
 	b.step(Hinted{Paths: []signature.Path{"c", "c/f"}})
 	b.wait(time.Second)
@@ -31,7 +31,7 @@ func apart(t *testing.T) *bench {
 // unreachable.
 func theirs(marked bool) ChangesetIn {
 	ev := changesetOf(2, map[signature.Path]signature.Version{
-		"c": othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}), "c/g": othersVersion(2, file("theirs", 0o644)),
+		"c": othersVersion(1, signature.Signature{Type: signature.Folder, Mode: 0o750}), "c/g": othersVersion(2, file("theirs", 0o644)),
 	})
 	u := signature.UnitState{Name: "c"}
 	if marked {
@@ -159,7 +159,7 @@ func TestNothingIsBeneathWhatOthersRemoved_I8_I9(t *testing.T) {
 	for _, now := range []signature.Signature{{Type: signature.Absent}, file("instead", 0o644)} {
 		b := newBench(t)
 		b.Core = New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, b.ix, Start{Known: signature.VersionVector{}})
-		folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}
+		folder := signature.Signature{Type: signature.Folder, Mode: 0o750}
 		b.put("c", folder, 1, 1)
 		b.put("c/d", folder, 2, 1)
 		b.put("c/d/x", file("x", 0o644), 3, 1)
@@ -213,7 +213,7 @@ func TestWinnerWithoutMemory_I8_I12(t *testing.T) {
 	if u := b.units.splits["c"]; !u.verdict.Branch.IsZero() || u.why == "" {
 		t.Fatalf("begins a line with its disk unseen: held %q", b.SplitBlocks("c"))
 	}
-	b.put("c", signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}, 1, 1)
+	b.put("c", signature.Signature{Type: signature.Folder, Mode: 0o750}, 1, 1)
 	b.step(Hinted{Paths: []signature.Path{"c"}})
 	b.wait(time.Second)
 	b.step(ScanDone{})
@@ -276,7 +276,7 @@ func TestLoserSwaps_I9(t *testing.T) {
 		t.Errorf("makes %v", paths)
 	}
 	clear(b.disk)
-	b.put("c", othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}).Sig, 7, 1)
+	b.put("c", othersVersion(1, signature.Signature{Type: signature.Folder, Mode: 0o750}).Sig, 7, 1)
 	b.put("c/g", file("theirs", 0o644), 8, 1)
 	done := Swapped{Task: swap, Done: true}
 	for _, p := range paths {
@@ -367,7 +367,7 @@ func TestSwapIsRecognised_I9_I10(t *testing.T) {
 		b.ledger[e.Path] = e
 	}
 	clear(b.disk)
-	b.put("c", othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750}}).Sig, 7, 1)
+	b.put("c", othersVersion(1, signature.Signature{Type: signature.Folder, Mode: 0o750}).Sig, 7, 1)
 	b.put("c/g", file("theirs", 0o644), 8, 1)
 	start := Start{Seq: b.Seq(), Known: b.Known(), Units: b.Units()}
 	for _, e := range b.ledger {

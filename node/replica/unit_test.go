@@ -19,7 +19,7 @@ func firstName(p signature.Path) (string, bool) {
 func TestGate(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName}, index.NewMemory(), Start{})
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o755}
 	link := signature.Signature{Type: signature.Symlink, Target: "one"}
 	file := signature.Signature{Type: signature.File, Size: 1, Hash: hashOf("x")}
 	c.Step(now, BlockUnits{Reasons: map[string]string{"a": "runs here"}})

@@ -40,7 +40,7 @@ func (c *Core) targetOf(r signature.Record) (target, bool) {
 		}
 	}
 	t := target{Form: signature.Implied}
-	t.Sig = signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
+	t.Sig = signature.Signature{Type: signature.Folder, Mode: 0o755}
 	if len(r.Versions) > 0 {
 		t.Version = r.Versions[0]
 	}

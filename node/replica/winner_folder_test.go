@@ -58,7 +58,7 @@ func TestAnOrphanedFolderKeepsItsFacts_I1_I2(t *testing.T) {
 // folder causes this, so it is no echo. Simulated with seed 9362998616004442236.
 func TestAnOrphanedFolderBesideAFileIsNoEcho_I3(t *testing.T) {
 	b := newBench(t)
-	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}})
+	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Mode: 0o750, MTime: 1})
 	inner := othersVersion(2, file("inner", 0o644))
 	b.put("d", folder.Sig, 5, 1)
 	b.put("d/x", inner.Sig, 6, 1)
@@ -116,7 +116,7 @@ func TestFolderOfATombstoneIsMadeAnew_I1(t *testing.T) {
 // its tombstone waits for this node. The tombstone may be pruned if the deletion was applied and a
 // user restored the folder. Simulated with seed 14004685083278169168.
 func TestHeldFolderOfATombstoneIsNoEcho_I3(t *testing.T) {
-	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}})
+	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Mode: 0o750, MTime: 1})
 	gone := othersVersion(2, signature.Signature{Type: signature.Absent, FormerFolder: signature.FormerFolder{Set: true, Metadata: folder.Sig.Metadata}})
 	for applied, want := range map[bool]uint64{false: 1, true: 2} {
 		b := newBench(t)
@@ -142,7 +142,7 @@ func TestHeldFolderOfATombstoneIsNoEcho_I3(t *testing.T) {
 // recorded with the folder, and not before. Simulated with seed 33099.
 func TestFoundWhileItsFolderIsRemoved_I1(t *testing.T) {
 	b := newBench(t)
-	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o750, MTime: 1}})
+	folder := othersVersion(1, signature.Signature{Type: signature.Folder, Mode: 0o750, MTime: 1})
 	b.put("d", folder.Sig, 5, 1)
 	b.receive(1, map[signature.Path]signature.Version{"d": folder})
 	b.did(Done)

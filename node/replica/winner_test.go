@@ -14,7 +14,7 @@ func TestTarget(t *testing.T) {
 	}
 	onlyMetadata := signature.Metadata{Mode: 0o700, MTime: 7}
 	kept := signature.FormerFolder{Set: true, Metadata: onlyMetadata}
-	older := signature.FormerFolder{Set: true, Metadata: signature.Metadata{Mode: 0o711, MTime: 6}}
+	older := signature.FormerFolder{Set: true, Mode: 0o711, MTime: 6}
 	file := signature.Signature{Type: signature.File, Size: 1, Hash: hashOf("x")}
 	fileOver := file
 	fileOver.FormerFolder = kept
@@ -22,7 +22,7 @@ func TestTarget(t *testing.T) {
 	gone := signature.Signature{Type: signature.Absent}
 	goneFolder := signature.Signature{Type: signature.Absent, FormerFolder: kept}
 	goneEarlier := signature.Signature{Type: signature.Absent, FormerFolder: older}
-	made := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
+	made := signature.Signature{Type: signature.Folder, Mode: 0o755}
 	for name, tt := range map[string]struct {
 		listed []signature.Version // greatest first
 		child  bool                // something beneath is alive

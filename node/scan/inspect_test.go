@@ -132,7 +132,7 @@ func TestHotFileThatIsEmpty(t *testing.T) {
 // Tasks that are inspected side by side must not depend on each other.
 func TestUnorderedTasks(t *testing.T) {
 	var tasks []replica.InspectTask
-	for _, p := range strings.Fields("a/b/1 a/b/2 c/d/1 c/d e/f a c c/d c/d") { // deepest first, and then c/d is asked for twice more
+	for p := range strings.FieldsSeq("a/b/1 a/b/2 c/d/1 c/d e/f a c c/d c/d") { // deepest first, and then c/d is asked for twice more
 		tasks = append(tasks, replica.InspectTask{Path: signature.Path(p)})
 	}
 	var groups []int

@@ -35,7 +35,7 @@ func (s *walker) delegate(p signature.Path) bool {
 	if n := s.idle.Load(); n <= 0 || !s.idle.CompareAndSwap(n, n-1) {
 		return false
 	}
-	h := &helper{walker: walker{sc: s.sc, lane: s.lane, ctx: s.ctx, root: s.root, idle: s.idle, rank: s.rank + 1}, done: make(chan struct{})}
+	h := &helper{sc: s.sc, lane: s.lane, ctx: s.ctx, root: s.root, idle: s.idle, rank: s.rank + 1, done: make(chan struct{})}
 	f := &s.folders[len(s.folders)-1]
 	f.helpers = append(f.helpers, h)
 	go func() {

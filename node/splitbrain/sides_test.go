@@ -73,9 +73,9 @@ func TestChangesOf(t *testing.T) {
 	since := time.Unix(1000, 0).UTC()
 	a, b := signature.NodeID{1}, signature.NodeID{2}
 	file := func(content byte, mtime int64) signature.Signature {
-		return signature.Signature{Type: signature.File, Metadata: signature.Metadata{MTime: mtime * 1e9}, Size: 5, Hash: signature.Hash{Algorithm: signature.SHA256, Sum: [32]byte{content}}}
+		return signature.Signature{Type: signature.File, MTime: mtime * 1e9, Size: 5, Hash: signature.Hash{Algorithm: signature.SHA256, Sum: [32]byte{content}}}
 	}
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{MTime: 1005e9}}
+	folder := signature.Signature{Type: signature.Folder, MTime: 1005e9}
 	gone := signature.Signature{Type: signature.Absent}
 	change := func(p string, by signature.NodeID, seq uint64, sig signature.Signature, stamp int64) replica.SplitChange {
 		return replica.SplitChange{Path: signature.Path(p), Version: signature.Version{Dot: signature.Dot{Actor: signature.Actor{Node: by, Incarnation: 1}, Seq: seq}, Sig: sig, Stamp: stamp * 1e9}}
@@ -164,8 +164,8 @@ func TestSideOfNoSplit(t *testing.T) {
 	tr := New(tree, nil, nil, nil, failover.NewUnits(tree, nil, &failover.Leases{}, nil), &handover.Operations{})
 	self, other := signature.Actor{Node: signature.NodeID{2}, Incarnation: 1}, signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}
 	split := func(name string) signature.UnitRecord {
-		return signature.UnitRecord{UnitState: signature.UnitState{Name: name, Split: signature.Split{
-			Round: 1, Found: signature.VersionVector{other: 1}, Parties: []signature.Party{{Actor: other}, {Actor: self}}}}}
+		return signature.UnitRecord{Name: name, Split: signature.Split{
+			Round: 1, Found: signature.VersionVector{other: 1}, Parties: []signature.Party{{Actor: other}, {Actor: self}}}}
 	}
 	loop.Replica = replica.New(replica.Config{Self: self, Unit: tr.tree.UnitOf}, index.NewMemory(),
 		replica.Start{Known: signature.VersionVector{other: 1}, Units: []signature.UnitRecord{split("c")}})

@@ -20,7 +20,7 @@ func statusOfABusyLoop(t *testing.T) {
 		defer cancel()
 		return tree.askStatus(ctx)
 	}
-	tree.busy.Store(&busyStatus{Tree: control.Tree{Queue: 7}, expires: clock.Now().Add(time.Hour)})
+	tree.busy.Store(&busyStatus{Queue: 7, expires: clock.Now().Add(time.Hour)})
 	if s, ok := ask(time.Minute); !ok || s.Queue != 7 {
 		t.Errorf("during the step: %+v, %v", s, ok)
 	}

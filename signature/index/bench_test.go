@@ -17,10 +17,10 @@ func sample(i int) signature.Record {
 	n := binary.BigEndian.AppendUint64(nil, uint64(i))
 	a := signature.Actor{Node: signature.NodeID{9, 8, 7}, Incarnation: 1 << 60}
 	s := signature.Signature{
-		Type:     signature.File,
-		Metadata: signature.Metadata{Mode: 0o644, UID: 1000, GID: 1000, MTime: 1_700_000_000_000_000_000 + int64(i)},
-		Size:     int64(i),
-		Hash:     signature.Hash{Algorithm: signature.SHA256, Sum: sha256.Sum256(n)},
+		Type: signature.File,
+		Mode: 0o644, UID: 1000, GID: 1000, MTime: 1_700_000_000_000_000_000 + int64(i),
+		Size: int64(i),
+		Hash: signature.Hash{Algorithm: signature.SHA256, Sum: sha256.Sum256(n)},
 	}
 	v := signature.Version{Dot: signature.Dot{Actor: a, Seq: uint64(i) + 1}, Sig: s, Stamp: s.MTime}
 	return signature.Record{

@@ -17,7 +17,7 @@ func TestUnreadableUnitIsRefused_I2(t *testing.T) {
 	}
 	actor := signature.Actor{Node: signature.NodeID{2}, Incarnation: 1}
 	marked := func(n int) signature.UnitRecord {
-		u := signature.UnitRecord{UnitState: signature.UnitState{Name: "c"}}
+		u := signature.UnitRecord{Name: "c"}
 		for i := range n {
 			u.Divergences = append(u.Divergences, signature.Divergence{Actor: actor, Unreachable: signature.NodeID{byte(i >> 8), byte(i)}, Seq: 1, Announced: 1})
 		}
@@ -55,11 +55,10 @@ func TestUnreadableUnitIsRefused_I2(t *testing.T) {
 func TestEachChangeOfAUnitIsWritten_I2(t *testing.T) {
 	actor, node := signature.Actor{Node: signature.NodeID{2}, Incarnation: 1}, signature.NodeID{3}
 	dot := signature.Dot{Actor: actor, Seq: 1}
-	units := []signature.UnitRecord{{UnitState: signature.UnitState{Name: "a"}, Hold: true}, {UnitState: signature.UnitState{
+	units := []signature.UnitRecord{{Name: "a", Hold: true}, {
 		Name: "c", Branch: dot, Divergences: []signature.Divergence{{Actor: actor, Unreachable: node, Seq: 1, Announced: 1}},
 		Split:   signature.Split{Round: 2, Found: signature.VersionVector{actor: 1}, Parties: []signature.Party{{Actor: actor}}},
-		Verdict: signature.Verdict{Round: 1, Dot: dot}, Decisions: []signature.Decision{{Round: 1, Dot: dot}},
-	}}}
+		Verdict: signature.Verdict{Round: 1, Dot: dot}, Decisions: []signature.Decision{{Round: 1, Dot: dot}}}}
 	u := &units[1]
 	var last encodedUnits
 	for i, change := range []func(){

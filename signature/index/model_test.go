@@ -89,7 +89,7 @@ func drawSignature(t *rapid.T) signature.Signature {
 	case 1:
 		return signature.Signature{Type: signature.Folder, Metadata: f}
 	case 2:
-		return signature.Signature{Type: signature.Symlink, Metadata: signature.Metadata{UID: 3}, Target: "\xfe/.."}
+		return signature.Signature{Type: signature.Symlink, UID: 3, Target: "\xfe/.."}
 	}
 	return signature.Signature{Type: signature.File, Metadata: f, Size: 5, Hash: genHash.Draw(t, "hash")}
 }

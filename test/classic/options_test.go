@@ -223,7 +223,7 @@ func TestNames(t *testing.T) {
 		t.Fatalf("code %d", code)
 	}
 	got := map[string]bool{}
-	for _, a := range strings.Split(w.read("run/args"), "\x00") {
+	for a := range strings.SplitSeq(w.read("run/args"), "\x00") {
 		got[a] = true
 		if strings.HasPrefix(a, "-") {
 			t.Errorf("%q is an option", a)

@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/test/cluster"
 	"github.com/clsync/clsync/transfer/message"
 )
@@ -150,7 +149,7 @@ func TestRenameIsChecked_I7(t *testing.T) {
 	awaitPath(c, b, "old")
 	r := newRogue(t, c, a, "rename")
 	r.connect()
-	m := message.Rename{Tree: "data", ID: 7, Rename: signature.Rename{From: "old", To: "new", First: r.dot(1), Paths: 1}}
+	m := message.Rename{Tree: "data", ID: 7, From: "old", To: "new", First: r.dot(1), Paths: 1}
 	r.send(message.TypeRename, m.Encode())
 	if got, err := message.DecodeRefusal(r.await(message.TypeRefusal)); err != nil || got.ID != 7 {
 		t.Errorf("%+v, %v", got, err)

@@ -36,8 +36,7 @@ func verified(t testing.TB, n *cluster.Node, args ...string) (control.Verificati
 	t.Helper()
 	out, err := n.Clsync(append([]string{"verify", "--json"}, args...)...)
 	got := 0
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		got = exit.ExitCode()
 	} else {
 		must(t, err)

@@ -79,7 +79,7 @@ var anUnit = regexp.MustCompile(`[KMG]iB`)
 // may be broken elsewhere, and "..." stands for more.
 func Printed(text string) *regexp.Regexp {
 	var words []string
-	for _, w := range strings.Fields(text) {
+	for w := range strings.FieldsSeq(text) {
 		switch {
 		case w == "...":
 			w = `.*`

@@ -160,7 +160,7 @@ func (d *fakeDisk) endRename(from, to signature.Path) {
 }
 
 func (d *fakeDisk) signature(n *inode) signature.Signature {
-	s := signature.Signature{Type: n.kind, Metadata: signature.Metadata{Mode: n.mode, MTime: n.mtime}}
+	s := signature.Signature{Type: n.kind, Mode: n.mode, MTime: n.mtime}
 	switch n.kind {
 	case signature.File:
 		s.Size, s.Hash = int64(len(n.content)), hashOf(n.content)

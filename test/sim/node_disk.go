@@ -152,7 +152,7 @@ func (n *simNode) apply(tasks []replica.ApplyTask, rng *rand.Rand) {
 	}
 	for i := range results { // some results are unknown, as when a user changes the ctime during the inspection
 		if found := &results[i].Found; n.s.has(writers) && found.Sig.Exists() && (found.Stat.Ino+uint64(len(n.hints)))%4 == 0 {
-			found.Sig = signature.Signature{Metadata: signature.Metadata{MTime: found.Sig.MTime}}
+			found.Sig = signature.Signature{MTime: found.Sig.MTime}
 			n.disk.endRot()
 		}
 	}

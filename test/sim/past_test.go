@@ -22,7 +22,7 @@ func TestWrittenBeforeItIsLinked(t *testing.T) {
 	n := s.nodes[0]
 	n.disk.coarse = 1e9
 	was := s.fresh()
-	sig := signature.Signature{Type: signature.File, Size: int64(len(was)), Hash: hashOf(was), Metadata: signature.Metadata{Mode: 0o644, MTime: n.disk.stamp()}}
+	sig := signature.Signature{Type: signature.File, Size: int64(len(was)), Hash: hashOf(was), Mode: 0o644, MTime: n.disk.stamp()}
 	absent := signature.Signature{Type: signature.Absent}
 	r := &fakeRun{
 		inodes: map[signature.Path]uint64{},

@@ -371,9 +371,7 @@ func (n *tenant) swap(t replica.SwapTask, rng *rand.Rand) {
 			delete(n.disk.names, p)
 		}
 	}
-	for p, at := range fresh {
-		n.disk.names[p] = at
-	}
+	maps.Copy(n.disk.names, fresh)
 	n.branch = t.Branch
 	n.say("exchanges the unit: branch %s\n%s", showDot(n.branch), n.disk)
 	n.judgeUnit()

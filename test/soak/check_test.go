@@ -13,7 +13,7 @@ func op(node string, o Op) Line { return Line{Node: node, Op: &o} }
 func view(node, shows string) Line {
 	v := View{Shows: map[string]string{}, Sums: map[string]string{}}
 	shows, store, _ := strings.Cut(shows, "|")
-	for _, s := range strings.Fields(shows) {
+	for s := range strings.FieldsSeq(shows) {
 		path, sum, _ := strings.Cut(s, "=")
 		v.Shows[path], v.Sums[path] = "file "+sum, sum
 	}

@@ -209,13 +209,13 @@ const testTime = 1_600_000_000_123_456_789
 
 func file(content string) signature.Signature {
 	return signature.Signature{
-		Type: signature.File, Metadata: signature.Metadata{Mode: 0o640, UID: 12, GID: 34, MTime: testTime},
+		Type: signature.File, Mode: 0o640, UID: 12, GID: 34, MTime: testTime,
 		Size: int64(len(content)), Hash: signature.Hash{Algorithm: signature.SHA256, Sum: sha256.Sum256([]byte(content))},
 	}
 }
 
 func kind(t signature.Type) signature.Signature {
-	s := signature.Signature{Type: t, Metadata: signature.Metadata{Mode: 0o755, UID: 3, GID: 4, MTime: testTime}}
+	s := signature.Signature{Type: t, Mode: 0o755, UID: 3, GID: 4, MTime: testTime}
 	switch t {
 	case signature.Symlink:
 		s.Mode, s.Target = 0, "../../etc/passwd"

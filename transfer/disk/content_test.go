@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -368,8 +369,8 @@ func TestLongPath(t *testing.T) {
 		for i, r := range out {
 			b.want(r, Done, as[i])
 		}
-		for i := len(as) - 1; i >= 0; i-- { // children first
-			a := Apply{Path: as[i].Path, Target: gone, Expect: out[i].Found.Sig, Stat: out[i].Found.Stat}
+		for i, a := range slices.Backward(as) { // children first
+			a := Apply{Path: a.Path, Target: gone, Expect: out[i].Found.Sig, Stat: out[i].Found.Stat}
 			b.one(Done, a)
 		}
 		// Staged as deep as it will stand.

@@ -401,7 +401,7 @@ func TestMountInside(t *testing.T) {
 			t.Skipf("needs to mount: %v", err)
 		}
 		defer unix.Unmount(b.at("d/m"), unix.MNT_DETACH)
-		folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o755}}
+		folder := signature.Signature{Type: signature.Folder, Mode: 0o755}
 		for _, a := range []Apply{
 			{Path: "d/m/f", Target: file("")},
 			{Path: "d/m", Target: file(""), Expect: folder},

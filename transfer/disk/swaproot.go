@@ -39,7 +39,7 @@ func (t *Tree) swapRoot(ctx context.Context, s Swap) (out Swapped, err error) {
 	if err != nil {
 		return out, err
 	}
-	live := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid, MTime: stat.MTime}}
+	live := signature.Signature{Type: signature.Folder, Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid, MTime: stat.MTime}
 	e, err := t.newEntry(s.Keep, wholeTree, live, s.Note)
 	if err != nil {
 		return out, err

@@ -95,7 +95,7 @@ func keepFolderTime(dir *os.File, name string, was signature.Stat) error {
 	if err != nil || now.Ino != was.Ino || now.MTime == was.MTime {
 		return err
 	}
-	return setFolderTimeAt(dir, name, signature.Signature{Type: signature.TypeOf(was.Mode), Metadata: signature.Metadata{MTime: was.MTime}})
+	return setFolderTimeAt(dir, name, signature.Signature{Type: signature.TypeOf(was.Mode), MTime: was.MTime})
 }
 
 // unpark moves the parked entries of the root to the others that were displaced.

@@ -22,7 +22,7 @@ import (
 // KeepStaged builds one entry of the conflict store from items at and beneath top, parents before
 // children. Their contents leave staging. Folders that are not among the items are made private.
 func (t *Tree) KeepStaged(ctx context.Context, top signature.Path, items []SwapItem, kase string, note Note) (string, error) {
-	folder := signature.Signature{Type: signature.Folder, Metadata: signature.Metadata{Mode: 0o700, UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), MTime: clock.Now().UnixNano()}}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o700, UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), MTime: clock.Now().UnixNano()}
 	s, made := Swap{Path: top}, map[signature.Path]bool{}
 	var add func(SwapItem)
 	add = func(it SwapItem) {

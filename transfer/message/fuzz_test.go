@@ -162,7 +162,7 @@ func FuzzRename(f *testing.F) {
 	l, k := documented()
 	next := l.Versions[0].Dot
 	next.Seq++
-	f.Add(message.Rename{Tree: "www", ID: 1, Rename: signature.Rename{From: "a", To: "b/c", First: next, Paths: 3, Stamp: 5}, Since: k}.Encode())
+	f.Add(message.Rename{Tree: "www", ID: 1, From: "a", To: "b/c", First: next, Paths: 3, Stamp: 5, Since: k}.Encode())
 	f.Add(message.Refusal{Tree: "www", ID: 1}.Encode())
 	f.Add(message.Pulse{Tree: "www", Count: 1}.Encode())
 	f.Add(message.FlushAsk{ID: 1, NeverHeld: true}.Encode())

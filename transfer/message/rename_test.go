@@ -22,7 +22,7 @@ func TestRenameIsDecoded(t *testing.T) {
 	} {
 		first := signature.Dot{Actor: signature.Actor{Node: signature.NodeID{1}, Incarnation: 2}, Seq: 8}
 		m := message.Rename{Tree: "www", ID: 3, Since: signature.VersionVector{first.Actor: 7},
-			Rename: signature.Rename{From: "a/b", To: "c", First: first, Paths: 2, Sum: signature.Sum{4, 5}, Stamp: 6, Floor: -7}}
+			From: "a/b", To: "c", First: first, Paths: 2, Sum: signature.Sum{4, 5}, Stamp: 6, Floor: -7}
 		change(&m)
 		if got, err := message.DecodeRename(m.Encode()); (err == nil) != (name == "") || err == nil && got.Rename != m.Rename {
 			t.Errorf("a rename %s: %+v, %v", name, got, err)

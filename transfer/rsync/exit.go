@@ -3,6 +3,7 @@ package rsync
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -86,8 +87,8 @@ var codeNames = map[int]string{
 // last line only names its source file; the one before is the cause.
 func lastLine(stderr string) string {
 	lines := strings.Split(strings.TrimSpace(stderr), "\n")
-	for i := len(lines) - 1; i >= 0; i-- {
-		if l := strings.TrimSpace(lines[i]); l != "" && (i == 0 || !strings.HasPrefix(l, "rsync error:")) {
+	for i, line := range slices.Backward(lines) {
+		if l := strings.TrimSpace(line); l != "" && (i == 0 || !strings.HasPrefix(l, "rsync error:")) {
 			return ": " + l
 		}
 	}

@@ -86,7 +86,7 @@ func awaitHelper(c *net.UnixConn) (h helperPipes, err error) {
 		h.Close()
 		return helperPipes{}, err
 	}
-	for _, a := range bytes.Split(buf[:n], []byte{0}) {
+	for a := range bytes.SplitSeq(buf[:n], []byte{0}) {
 		h.argv = append(h.argv, string(a))
 	}
 	return h, nil

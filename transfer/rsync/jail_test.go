@@ -28,8 +28,7 @@ func spy(tree, outside string) int {
 	}
 	say := func(what string, err error) {
 		if err != nil {
-			var errno unix.Errno
-			if errors.As(err, &errno) {
+			if errno, ok := errors.AsType[unix.Errno](err); ok {
 				fmt.Printf("%s: %s\n", what, unix.ErrnoName(errno))
 			} else {
 				fmt.Printf("%s: %v\n", what, err)
@@ -219,7 +218,7 @@ func TestJailHasNothingElse(t *testing.T) {
 					t.Errorf("%s: %q, want %q", k, g, w)
 				}
 			}
-			for _, n := range strings.Fields(said["root"]) {
+			for n := range strings.FieldsSeq(said["root"]) {
 				if !slices.Contains([]string{"etc", "lib", "lib32", "lib64", "usr", "tmp"}, n) {
 					t.Errorf("/%s is there", n)
 				}

@@ -61,8 +61,7 @@ func (h Host) spawn(args []string) int {
 		return 0
 	}
 	err = cmd.Wait()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return max(1, exit.ExitCode())
 	}
 	return 0 // the child has finished its work

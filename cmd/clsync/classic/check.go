@@ -115,8 +115,7 @@ func checkPaths(d *draft, _ values) error {
 // pathError wraps an error about an option's path. Its exit code is the errno.
 func pathError(option string, err error) error {
 	code := codeUsage
-	var errno syscall.Errno
-	if errors.As(err, &errno) {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		code = int(errno)
 	}
 	var path *os.PathError

@@ -29,8 +29,7 @@ func Main(args []string, h Host) int {
 			h.printNotes(r.Notes)
 			fmt.Fprintf(h.Stderr, "clsync: %v\n", err)
 		}
-		var w *Wrong
-		if errors.As(err, &w) {
+		if w, ok := errors.AsType[*Wrong](err); ok {
 			return w.Code
 		}
 		return codeUsage

@@ -181,7 +181,7 @@ func setSocketMode(d *draft, v string) error {
 }
 
 func setExitCodes(d *draft, v string) error {
-	for _, one := range strings.Split(v, ",") {
+	for one := range strings.SplitSeq(v, ",") {
 		n, err := number(one)
 		switch {
 		case err != nil:
@@ -198,7 +198,7 @@ func setExitCodes(d *draft, v string) error {
 }
 
 func setSignals(d *draft, v string) error {
-	for _, one := range strings.Split(v, ",") {
+	for one := range strings.SplitSeq(v, ",") {
 		name, block, ok := strings.Cut(strings.TrimSpace(one), ":")
 		n, err := number(name)
 		switch {

@@ -54,7 +54,7 @@ inherit-capabilities splitting secure-splitting check-execvp-arguments add-permi
 permit-mprotect shm-mprotect seccomp-filter chroot pivot-root mountpoints detach-network detach-ipc detach-miscellanea
 forbid-devices cgroup-group-name cluster-iface:c cluster-ip:m cluster-port:P cluster-timeout:G cluster-node-name:n
 cluster-hash-dl-min:o cluster-hash-dl-max:O cluster-scan-dl-max`
-	for _, want := range strings.Fields(old) {
+	for want := range strings.FieldsSeq(old) {
 		long, short, _ := strings.Cut(want, ":")
 		found := false
 		for i := range Options {

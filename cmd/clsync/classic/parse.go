@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -108,12 +109,12 @@ func (v values) on(name string) bool {
 
 // defaults returns the configuration before any option is applied.
 func defaults() draft {
-	return draft{Config: classic.Config{
+	return draft{
 		Label: "nolabel", Threading: classic.Off, Output: classic.Stderr, Verbose: 3,
 		Collect: 30 * time.Second, CollectBig: 1800 * time.Second, Gap: 30 * time.Second, Big: 134217728,
 		Retries: 1, Timeout: 86400 * time.Second, Inclimit: 20000, SocketMode: 0o600,
 		UID: -1, GID: -1, HandlerUID: -1, HandlerGID: -1, DumpDir: "/tmp/clsync-dump-%label%",
-	}}
+	}
 }
 
 // build merges the command line over the configuration file. at gives the working folder, and a block
@@ -188,9 +189,7 @@ const noFile = "/NULL/"
 // withFile adds what the configuration file says to what was given.
 func (r *Request) withFile(given values, at draft) (all values, arguments map[string][]string, err error) {
 	all, arguments = values{}, map[string][]string{}
-	for k, vs := range given {
-		all[k] = vs
-	}
+	maps.Copy(all, given)
 	named := given.last("config-file", "")
 	if named != "" && named != noFile {
 		if named, err = at.abs(named); err != nil {
@@ -393,8 +392,7 @@ func (r *Request) apply(all values, d *draft) error {
 		}
 		for _, v := range vs {
 			if err := o.set(d, v); err != nil {
-				var w *Wrong
-				if errors.As(err, &w) {
+				if w, ok := errors.AsType[*Wrong](err); ok {
 					return wrong(w.Code, "--%s: %s", o.Long, w.Msg)
 				}
 				return fmt.Errorf("--%s: %w", o.Long, err)

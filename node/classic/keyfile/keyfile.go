@@ -20,6 +20,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -176,8 +177,8 @@ func (f *File) Settings(block, inherits string) ([]Setting, error) {
 func (f *File) merge(chain []string) []Setting {
 	at := make(map[string]int)
 	var out []Setting
-	for i := len(chain) - 1; i >= 0; i-- {
-		for _, s := range f.blocks[chain[i]] {
+	for _, c := range slices.Backward(chain) {
+		for _, s := range f.blocks[c] {
 			if s.Key == Inherits {
 				continue
 			}

@@ -327,8 +327,6 @@ func (e *Engine) Reload(_ context.Context, c *config.Config) error {
 	return nil
 }
 
-func ptr[T any](v T) *T { return &v }
-
 // Sample is a status with a bit of everything in it.
 func Sample(now time.Time) control.Status {
 	return control.Status{
@@ -336,7 +334,7 @@ func Sample(now time.Time) control.Status {
 			ID: "0123456789abcdef0123456789abcdef", Name: "a", Cluster: "office", Version: "test",
 			UptimeSeconds: 93784, Listen: "192.0.2.1:7370", Rsync: "3.5.0", Jail: "on",
 		},
-		Quorum: &control.Quorum{Voters: []string{"a", "c", "d"}, Present: []string{"a"}, Need: 2, Votes: true, Since: ptr(now.Add(-12 * time.Minute)), Problem: "does not vote: its memory is gone", Twice: []string{"c\n1"}},
+		Quorum: &control.Quorum{Voters: []string{"a", "c", "d"}, Present: []string{"a"}, Need: 2, Votes: true, Since: new(now.Add(-12 * time.Minute)), Problem: "does not vote: its memory is gone", Twice: []string{"c\n1"}},
 		Peers: []control.Peer{
 			{ID: "11", Name: "b", Addr: "192.0.2.2:7370", Connected: true, Since: now.Add(-time.Hour)},
 			{ID: "22", Name: "c", Addr: "192.0.2.3:7370", Since: now.Add(-12 * time.Minute), LastError: "dial tcp 192.0.2.3:7370: connection refused"},
@@ -344,7 +342,7 @@ func Sample(now time.Time) control.Status {
 		Refused: []control.Refused{{Name: "evil\x1b[2J", Addr: "192.0.2.66:4711", Reason: "peer does not have this cluster's key", Since: now, Count: 3}},
 		Trees: []control.Tree{
 			{
-				Name: "www", Path: "/srv/www", State: control.Running, Backend: "fanotify", Files: 7012, Braked: 5321, BrakedSince: ptr(now.Add(-time.Hour)), Pending: 1, PendingBytes: 5 << 20,
+				Name: "www", Path: "/srv/www", State: control.Running, Backend: "fanotify", Files: 7012, Braked: 5321, BrakedSince: new(now.Add(-time.Hour)), Pending: 1, PendingBytes: 5 << 20,
 				Blocked:   []control.PathNote{{Path: "caf\xe9\n/x", Reason: "no space left on device", Since: now.Add(-time.Minute)}},
 				Conflicts: 2,
 				Counters:  control.Counters{VersionsMade: 42, BytesSent: 1 << 30},
