@@ -14,17 +14,18 @@ import (
 // The resolver ends conflicts by verdicts.
 type resolver struct {
 	*Core
-	open        map[signature.Path]*conflict
-	pace        pace
-	losers      []FetchItem             // the contents that conflicts wait for, by path; nil in a step without a pass
-	preexisting map[signature.Path]bool // may be old copies, and are still to be checked
-	hidden      map[signature.Path]bool // got a hiddenOriginal in this step
-	newcomer    bool                    // it started with a disk that the index did not know, and has not seen all of it yet
-	brought     map[signature.Path]bool // seen as a newcomer, and still to be inspected again when that time ended
-	backlog     backlog
-	history     History
-	heads       map[signature.NodeID][]pastHead // the latest last
-	headAtStart map[signature.NodeID]pastHead   // what the members had applied when this Core was made
+	open            map[signature.Path]*conflict
+	pace            pace
+	losers          []FetchItem                   // the contents that conflicts wait for, by path; nil in a step without a pass
+	preexisting     map[signature.Path]bool       // may be old copies, and are still to be checked
+	hidden          map[signature.Path]bool       // got a hiddenOriginal in this step
+	newcomer        bool                          // it started with a disk that the index did not know, and has not seen all of it yet
+	brought         map[signature.Path]bool       // seen as a newcomer, and still to be inspected again when that time ended
+	broughtUnlisted map[signature.Path]failedScan // the folders that could not be listed by then
+	backlog         backlog
+	history         History
+	heads           map[signature.NodeID][]pastHead // the latest last
+	headAtStart     map[signature.NodeID]pastHead   // what the members had applied when this Core was made
 }
 
 func newResolver(c *Core, s Start) *resolver {

@@ -109,16 +109,38 @@ const oldCopyWindow = 24 * time.Hour
 func (re *resolver) isPreexisting(r signature.Record, found signature.Inspection) bool {
 	began, ok := re.cfg.Self.Began()
 	first := r.Applied.Form == signature.Nothing || r.Applied.Form == signature.Implied
-	return ok && (re.newcomer || re.brought[r.Path]) && first && found.Sig.Exists() && found.Stat.CTime != 0 && found.Stat.CTime < began
+	return ok && re.mayHaveBrought(r.Path) && first && found.Sig.Exists() && found.Stat.CTime != 0 && found.Stat.CTime < began
+}
+
+func (re *resolver) mayHaveBrought(p signature.Path) bool {
+	_, unlisted := folderAbove(re.broughtUnlisted, p)
+	return re.newcomer || re.brought[p] || unlisted
+}
+
+// bringsUnread reports whether a part of a newcomer's copy could not be read yet, so that a restart must not end its time as a newcomer.
+// A path that never becomes readable must not keep it one for ever.
+func (re *resolver) bringsUnread() bool {
+	if !re.units.newIndex || !re.newcomer && len(re.brought)+len(re.broughtUnlisted) == 0 {
+		return false
+	}
+	for p := range re.failedPaths() {
+		if _, unlisted := re.inspector.failedScans.all[p]; !unlisted && !re.inspector.neverInspected(p) {
+			continue
+		}
+		if s, _ := re.stuck(p); re.now.Sub(s.Since) < firstScanTimeout && re.mayHaveBrought(p) {
+			return true
+		}
+	}
+	return false
 }
 
 // noteSettledIn ends the time as a newcomer once all of the disk has been seen. An old file that turns up later was
 // put there by somebody, as when a backup is moved in.
 func (re *resolver) noteSettledIn() {
-	if !re.newcomer || re.Unscanned() || !re.inspector.idle() {
+	if !re.newcomer || re.inspector.unscanned() || !re.inspector.idle() {
 		return
 	}
-	re.newcomer, re.brought = false, map[signature.Path]bool{}
+	re.newcomer, re.brought, re.broughtUnlisted = false, map[signature.Path]bool{}, maps.Clone(re.inspector.failedScans.all)
 	for p := range re.inspector.dirty.at { // such as a copy that was too fresh to be read
 		re.brought[p] = true
 	}

@@ -200,9 +200,9 @@ type firstScan struct {
 
 // Unscanned reports whether the disk may have files that the index does not know. It must be saved
 // for Start.Unscanned.
-func (c *Core) Unscanned() bool {
-	return c.inspector.firstScan.running || len(c.recorder.postponed) > 0
-}
+func (c *Core) Unscanned() bool { return c.inspector.unscanned() || c.conflicts.bringsUnread() }
+
+func (in *inspector) unscanned() bool { return in.firstScan.running || len(in.recorder.postponed) > 0 }
 
 // idle reports whether the tree was scanned, no inspection or scan is due or running, and no deletion waits.
 func (in *inspector) idle() bool {

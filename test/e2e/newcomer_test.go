@@ -136,6 +136,46 @@ func TestCopyChangesNothing_I4(t *testing.T) {
 	}
 }
 
+// What a newcomer cannot read at first is still a part of its copy.
+func TestOldCopyThatIsReadLate_I4(t *testing.T) {
+	t.Parallel()
+	folder, file := cluster.Faults{Errno: unix.EIO, Call: "getdents64", Path: "/d"}, cluster.Faults{Errno: unix.EIO, Call: "openat2", Path: "/d/gone"}
+	for name, tt := range map[string]struct {
+		faults  cluster.Faults
+		restart bool
+	}{"folder": {folder, false}, "folder, restart": {folder, true}, "file": {file, false}, "file, restart": {file, true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := cluster.New(t, cluster.Options{Stopped: true})
+			a, b := c.Nodes[0], c.Nodes[1]
+			inTree(t, a, "mkdir d; echo 1 >d/gone; echo 2 >d/stays; cp -a d "+b.Tree())
+			a.Start()
+			c.WaitAtRest(wait)
+			inTree(t, a, "rm d/gone")
+			c.WaitAtRest(wait)
+			disk := b.MakeFlaky()
+			disk.Fail(tt.faults)
+			b.Start()
+			c.Until("reported", wait, func() string {
+				if problems := strings.Join(b.Status().Problems, "\n"); !strings.Contains(problems, "input/output error") {
+					return problems + "."
+				}
+				return ""
+			})
+			if tt.restart {
+				b.Stop()
+				b.Start()
+			}
+			disk.Mend()
+			c.WaitConnected(wait)
+			c.WaitIdentical(wait)
+			if _, err := os.Lstat(a.Path("d/gone")); err == nil {
+				t.Error("the deleted file is back")
+			}
+		})
+	}
+}
+
 // A node that has joined is no newcomer, although each reboot makes it a new actor. What users put back there stays.
 func TestRestoredFileIsNoOldCopy_I2(t *testing.T) {
 	t.Parallel()
