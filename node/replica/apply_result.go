@@ -29,9 +29,10 @@ func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 			ap.fetcher.dropStaged(p)
 		}
 		if !applied[p] && ap.failedLate(res) {
-			e := res.Task.entry()
-			e.KeepsNothing = e.KeepsNothing || res.KeptLater // so it is no sign of a user's change that the store lacks the content
-			unsure = append(unsure, e)
+			if res.KeptLater { // so it is no sign of a user's change that the store lacks the content
+				res.Task.Keep = nil
+			}
+			unsure = append(unsure, res.Task.entry())
 		} else if _, ok := ap.echo.sideEffects[p]; applied[p] || !ok {
 			fx.Cleared = append(fx.Cleared, p)
 		}
