@@ -203,3 +203,18 @@ func TestImpliedFolderIsPreexisting_I4(t *testing.T) {
 		t.Errorf("it records %+v", v)
 	}
 }
+
+// A newcomer for ever would have the files that its users restore refused as old copies.
+func TestUnreadableFolderKeepsNoNewcomer_I2(t *testing.T) {
+	b := newBench(t)
+	b.put("d", signature.Signature{Type: signature.Folder, Mode: 0o755, MTime: 1}, 5, 1)
+	b.unseen = true
+	b.restart()
+	b.scannedButD()
+	if b.wait(time.Second); !b.Unscanned() {
+		t.Error("a restart now would forget that the copy has not been read")
+	}
+	if b.wait(firstScanTimeout); b.Unscanned() {
+		t.Error("it stays a newcomer")
+	}
+}
