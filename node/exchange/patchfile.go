@@ -106,7 +106,8 @@ func (x *Exchange) pushPatchFile(ctx context.Context, to signature.NodeID, w pla
 	}
 	fail.Point(fail.PatchWritten)
 	push := message.Push{Tree: x.tree.Name, Batch: w.Batch, Lane: message.PatchLane}
-	return sent, x.runRsync(ctx, to, push, rsync.SendSpec{Dir: folder.File, Lane: rsync.Small, Names: []signature.Path{disk.PatchFile}})
+	_, err = x.runRsync(ctx, to, push, rsync.SendSpec{Dir: folder.File, Lane: rsync.Small, Names: []signature.Path{disk.PatchFile}})
+	return sent, err
 }
 
 // writePatchFile fills an empty patch file, and returns the items whose data it has.

@@ -222,10 +222,10 @@ func (x *Exchange) pushFrom(ctx context.Context, to signature.NodeID, w plan, di
 		by.delta, by.whole = slices.DeleteFunc(by.delta, changed), slices.DeleteFunc(by.whole, changed)
 	}
 	if len(by.delta) > 0 {
-		answer(by.delta, by.delta, x.runSender(ctx, to, w.Want, by.lane, dir, by.delta))
+		answer(by.delta, by.delta, x.runSender(ctx, to, w, by.lane, dir, by.delta, stats))
 	}
 	if len(by.whole) > 0 {
-		answer(by.whole, by.whole, x.runSender(ctx, to, w.Want, rsync.Small, dir, by.whole))
+		answer(by.whole, by.whole, x.runSender(ctx, to, w, rsync.Small, dir, by.whole, stats))
 	}
 	if len(by.inline) > 0 {
 		sent, err := x.pushInline(ctx, to, w, dir, by.inline, stats)
@@ -244,26 +244,31 @@ func (w plan) itemsAt(which []int) []replica.FetchItem {
 // denseFrom is the size from which it pays to find out that a file has no holes.
 const denseFrom = 16 << 20
 
-// runSender runs our rsync for items of a want.
-func (x *Exchange) runSender(ctx context.Context, to signature.NodeID, w message.Want, lane rsync.Lane, dir *os.File, which []int) error {
+// runSender runs our rsync for items of a want. stats is nil if they are copies.
+func (x *Exchange) runSender(ctx context.Context, to signature.NodeID, w plan, lane rsync.Lane, dir *os.File, which []int, stats []signature.Stat) error {
 	names := make([]signature.Path, 0, len(which))
 	for _, i := range which {
 		names = append(names, w.Items[i].Path)
 	}
 	dense := len(which) == 1 && w.Items[which[0]].Size >= denseFrom && !x.node.IsFirstRelease(to) && disk.IsDense(dir, names[0])
 	push := message.Push{Tree: x.tree.Name, Batch: w.Batch, Lane: uint8(lane)}
-	return x.runRsync(ctx, to, push, rsync.SendSpec{Dir: dir, Lane: lane, Names: names, Dense: dense})
+	res, err := x.runRsync(ctx, to, push, rsync.SendSpec{Dir: dir, Lane: lane, Names: names, Dense: dense})
+	// The peer only sees that a content has not come. If no file has changed, the cause will stay.
+	changed := func(i int) bool { return stats != nil && !w.isUnchanged(i, stats[i]) }
+	if why := res.Skipped(); err == nil && why != nil && !slices.ContainsFunc(which, changed) {
+		x.tree.Log.Warn("rsync cannot send a file; the peer reports its content as missing", "peer", x.node.PeerName(to), "err", why)
+	}
+	return err
 }
 
 // runRsync runs the sending rsync of a push. spec says what it sends, and how.
-func (x *Exchange) runRsync(ctx context.Context, to signature.NodeID, push message.Push, spec rsync.SendSpec) error {
+func (x *Exchange) runRsync(ctx context.Context, to signature.NodeID, push message.Push, spec rsync.SendSpec) (rsync.Result, error) {
 	ours := x.node.Rsync()
 	spec.Binary, spec.Unconfined, spec.Jail, spec.Helper = ours.Path, !ours.Confines(), ours.Jail, x.node.Helper("rsh")
 	spec.Batch, spec.CompareDest, spec.Logger = root.BatchName(push.Batch), compareDest(spec.Lane), x.tree.Log
 	x.RsyncRuns.Add(1)
 	x.tree.Log.Debug("rsync sends", "peer", x.node.PeerName(to), "lane", spec.Lane, "paths", len(spec.Names))
-	_, err := rsync.Send(ctx, spec, &pushConn{ctx: ctx, hub: x.node.Hub(), to: to, push: push})
-	return err
+	return rsync.Send(ctx, spec, &pushConn{ctx: ctx, hub: x.node.Hub(), to: to, push: push})
 }
 
 const servingPrefix = "serve-"

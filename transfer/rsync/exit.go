@@ -45,9 +45,18 @@ func (r Result) BrokeOff(err error) bool {
 	return errors.Is(err, ErrBatch) && r.Code != fileIO && !r.Killed
 }
 
+// Skipped returns why our rsync has left out a file of a run that completed, or nil.
+func (r Result) Skipped() error {
+	if r.Code != partial {
+		return nil
+	}
+	return fmt.Errorf("rsync ended with %d%s", r.Code, lastLine(r.Stderr))
+}
+
 const (
 	fileIO   = 11 // rsync's exit code where it could not write a file: no space is left
 	protocol = 12 // its peer or its own other process has ended, or sent garbage
+	partial  = 23 // it could not read or write some files, and went on
 )
 
 // halfKilled tells whether a receiving rsync's writing process was killed, in which case
@@ -58,7 +67,7 @@ func halfKilled(code int, stderr string) bool {
 }
 
 // completed tells whether an exit code leaves the decision to seal and verify.
-func completed(code int) bool { return code == 0 || code == 23 || code == 24 }
+func completed(code int) bool { return code == 0 || code == partial || code == 24 }
 
 // classify turns an exit code into what the caller must do about it.
 func classify(whose string, code int, stderr string) error {

@@ -238,7 +238,7 @@ func (r *receiver) run() error {
 	if early.Load() && r.p.killed() {
 		code, r.res.Early = 0, true
 		if words != "" { // an attribute it may not set, for instance
-			code = 23
+			code = partial
 		}
 	}
 	r.res.Code, r.res.Stderr, r.res.Out = code, words, out.n
