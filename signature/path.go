@@ -26,6 +26,9 @@ const (
 // ErrPath is returned for bytes that are not a path beneath a tree's root.
 var ErrPath = errors.New("not a path beneath the root")
 
+// ErrTooLong is returned for a path on a disk that has more than MaxPath bytes. It is never replicated.
+var ErrTooLong = fmt.Errorf("the path has more than %d bytes", MaxPath)
+
 // A Path is relative to its tree's root: bytes, not text; slash-separated;
 // never empty, absolute, or with "." or "..". The root itself has no Path.
 type Path string
@@ -51,6 +54,9 @@ func ParsePath(s string) (Path, error) {
 	}
 	return Path(s), nil
 }
+
+// IsTooLong reports whether p, which was found on a disk, has more than MaxPath bytes.
+func (p Path) IsTooLong() bool { return len(p) > MaxPath }
 
 // Parent returns the folder that contains p, and false if that is the root.
 func (p Path) Parent() (Path, bool) {

@@ -43,7 +43,7 @@ func (c *copying) clone(ctx context.Context, from *os.File, old string, to *os.F
 		return cloneFile(ctx, from, old, to, new)
 	case unix.S_IFDIR:
 		if depth == 0 {
-			return fmt.Errorf("%q: folders within folders, too deep", old)
+			return fmt.Errorf("more than %d folders lie within each other: copy it by cp -a", maxDepth)
 		}
 		return c.folder(ctx, from, old, to, new, at, depth)
 	case unix.S_IFLNK:

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/disk"
 )
@@ -18,9 +19,8 @@ var ErrInTheWay = errors.New("something stands there already")
 
 const elsewhere = "choose another place with --as or --to"
 
-// maxDepth bounds how deep a kept folder may go: two descriptors are open for
-// each level.
-const maxDepth = 200
+// maxDepth bounds how deep a kept folder may go, since two descriptors are open for each level. No replicated path is deeper.
+const maxDepth = signature.MaxPath/2 + 1
 
 // A Target is where an object goes.
 type Target struct {

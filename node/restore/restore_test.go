@@ -234,3 +234,12 @@ func TestSwappedNameGetsNoRights(t *testing.T) {
 		t.Errorf("the other file: %v, %v", st, err)
 	}
 }
+
+func TestDeepFolder(t *testing.T) {
+	dir, deep := t.TempDir(), strings.Repeat("/d", 300)+"/file"
+	write(t, dir+"/kept"+deep, "kept")
+	must(t, Object(t.Context(), dir+"/kept", Target{Root: dir, Path: "copy"}))
+	if got := text(t, dir+"/copy"+deep); got != "kept" {
+		t.Errorf("the copy has %q", got)
+	}
+}

@@ -346,13 +346,15 @@ func openBuilt(dir *os.File, top, p signature.Path) (*os.File, string, error) {
 		d, err := openFolder(dir, ".")
 		return d, building, err
 	}
-	rest := strings.TrimPrefix(string(p), string(top)+"/")
-	up, name := building, rest
-	if i := strings.LastIndexByte(rest, '/'); i >= 0 {
-		up, name = building+"/"+rest[:i], rest[i+1:]
+	rest := signature.Path(strings.TrimPrefix(string(p), string(top)+"/"))
+	built, err := openFolder(dir, building)
+	up, nested := rest.Parent()
+	if err != nil || !nested {
+		return built, rest.Base(), err
 	}
-	d, err := openFolder(dir, up)
-	return d, name, err
+	defer built.Close()
+	d, err := openFolder(built, string(up)) // in one step, the path could be too long
+	return d, rest.Base(), err
 }
 
 func linkBuilt(dir *os.File, top, from signature.Path, to *os.File, name string) error {

@@ -474,3 +474,38 @@ func TestSwapWithoutFlags_I9_I10(t *testing.T) {
 		})
 	}
 }
+
+// A unit's longest path fits into the tree, but not beneath the folders in which a variant is built and kept.
+func TestSwapLongestPath_I9(t *testing.T) {
+	onEach(t, false, func(t *testing.T, b *bench) {
+		items := []SwapItem{folderOf("c"), folderOf("c/" + signature.Private)}
+		p := "c"
+		for len(p) < signature.MaxPath-len("/f") {
+			p += "/" + strings.Repeat("d", min(200, signature.MaxPath-len(p)-len("//f")))
+			items = append(items, folderOf(p))
+		}
+		items = append(items, SwapItem{Path: signature.Path(p + "/f"), Target: file("last"), Content: b.stage("last", "last")})
+		hasAll := func() {
+			t.Helper()
+			for _, it := range items {
+				if l := b.inspectPath(string(it.Path)); l.Sig != it.Target {
+					t.Fatalf("the path of %d bytes has %+v", len(it.Path), l.Sig)
+				}
+			}
+		}
+		_, err := b.tree.Swap(t.Context(), b.swapOf(items...))
+		must(t, err)
+		hasAll()
+
+		out, err := b.tree.Swap(t.Context(), b.swapOf(folderOf("c")))
+		must(t, err)
+		k, err := b.tree.Conflict(out.Kept)
+		must(t, err)
+		if _, err := b.tree.SwapKept(t.Context(), k, "cc", Note{}); !errors.Is(err, signature.ErrTooLong) {
+			t.Errorf("under a longer name: %v", err)
+		}
+		_, err = b.tree.SwapKept(t.Context(), k, "c", Note{})
+		must(t, err)
+		hasAll()
+	})
+}

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -62,16 +61,43 @@ func (s Swapped) lost() error {
 
 // SwapKept replaces top with a copy of a kept folder. It returns the entry of the displaced folder.
 func (t *Tree) SwapKept(ctx context.Context, k Conflict, top signature.Path, note Note) (string, error) {
+	unread := func(err error) (string, error) { return "", fmt.Errorf("read %s: %w", k.ID, err) }
 	entry, err := inspect.OpenRoot(path.Dir(k.File), t.root.Config())
 	if err != nil {
-		return "", fmt.Errorf("read %s: %w", k.ID, err)
+		return unread(err)
 	}
 	defer entry.Close()
-	s, first := Swap{Path: top, Keep: Replaced, Note: note, from: entry}, map[inode]signature.Path{}
-	if err := entry.Walk(ctx, content, func(e inspect.Entry) error {
-		p := signature.Path(strings.TrimPrefix(string(top)+string(e.Path[len(content):]), "/"))
+	l := entry.Inspect(ctx, content, signature.Signature{}, signature.Stat{})
+	if l.Err != nil {
+		return unread(l.Err)
+	}
+	s := Swap{Path: top, Keep: Replaced, Note: note, from: entry}
+	if top != "" && l.Sig.Exists() {
+		s.Items = []SwapItem{{Path: top, Target: l.Sig, Content: Content{CopyFrom: content}}}
+	}
+	if l.Sig.Type == signature.Folder { // counted from the entry, its longest paths would be too long
+		if s.from, err = inspect.OpenRoot(k.File, t.root.Config()); err != nil {
+			return unread(err)
+		}
+		defer s.from.Close()
+		if s.Items, err = t.appendKept(ctx, s.Items, s.from, top); err != nil {
+			return unread(err)
+		}
+	}
+	if len(s.Items) == 0 { // the entry was dropped meanwhile; an empty swap would remove the unit
+		return unread(ErrNoConflict)
+	}
+	out, err := t.Swap(ctx, s)
+	return out.Kept, errors.Join(err, out.lost())
+}
+
+// appendKept appends an item beneath top for everything in a kept folder that is not ignored.
+func (t *Tree) appendKept(ctx context.Context, items []SwapItem, kept *inspect.Root, top signature.Path) ([]SwapItem, error) {
+	first := map[inode]signature.Path{}
+	visit := func(e inspect.Entry) error {
+		p := signature.Path(path.Join(string(top), string(e.Path)))
 		switch folder := e.Type == signature.Folder; {
-		case e.Err != nil || p == "":
+		case e.Err != nil && !e.Path.IsTooLong():
 			return e.Err
 		case t.cfg.Ignored == nil || !t.cfg.Ignored(p, folder):
 		case folder:
@@ -79,20 +105,21 @@ func (t *Tree) SwapKept(ctx context.Context, k Conflict, top signature.Path, not
 		default:
 			return nil
 		}
+		if p.IsTooLong() {
+			return fmt.Errorf("%s: %w; ignore it, or move it out of %s", p.Quote(), signature.ErrTooLong, signature.Quote(kept.Dir()))
+		}
 		at := inode{e.Stat.Dev, e.Stat.Ino}
 		if name, ok := first[at]; ok {
-			s.Items = append(s.Items, SwapItem{Path: p, LinkTo: name})
+			items = append(items, SwapItem{Path: p, LinkTo: name})
 			return nil
 		}
-		l := entry.Inspect(ctx, e.Path, signature.Signature{}, signature.Stat{})
-		s.Items, first[at] = append(s.Items, SwapItem{Path: p, Target: l.Sig, Content: Content{CopyFrom: e.Path}}), p
+		l := kept.Inspect(ctx, e.Path, signature.Signature{}, signature.Stat{})
+		items, first[at] = append(items, SwapItem{Path: p, Target: l.Sig, Content: Content{CopyFrom: e.Path}}), p
 		return l.Err
-	}); err != nil {
-		return "", fmt.Errorf("read %s: %w", k.ID, err)
 	}
-	if len(s.Items) == 0 { // the entry was dropped meanwhile; an empty swap would remove the unit
-		return "", fmt.Errorf("read %s: %w", k.ID, ErrNoConflict)
+	err := kept.Walk(ctx, "", visit)
+	if err == nil && top != "" { // a walk leaves this name out, but in a unit it is the user's
+		err = kept.Walk(ctx, signature.Private, visit)
 	}
-	out, err := t.Swap(ctx, s)
-	return out.Kept, errors.Join(err, out.lost())
+	return items, err
 }
