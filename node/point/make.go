@@ -171,6 +171,9 @@ func (m *Maker) recordView(ctx context.Context, view *View, at time.Time) (signa
 		is, _ := ps.tree.Core().StatusOf(at, p)
 		return is == replica.Ignored
 	}
+	failedInView := func(s replica.Stuck) bool {
+		return s.Unreadable && s.Err != nil && s.Since.After(at) && !s.Path.IsTooLong()
+	}
 	if err := view.findMissing(ctx, ignored); err != nil {
 		return nil, err
 	}
@@ -179,7 +182,7 @@ func (m *Maker) recordView(ctx context.Context, view *View, at time.Time) (signa
 		var unread error
 		if err := ps.tree.Until(ctx, func() string {
 			part := ps.tree.Core().Progress(string(m.unit), nil)
-			if i := slices.IndexFunc(part.Stuck, func(s replica.Stuck) bool { return s.Unreadable && s.Err != nil && s.Since.After(at) }); i >= 0 {
+			if i := slices.IndexFunc(part.Stuck, failedInView); i >= 0 {
 				unread = part.Stuck[i].Err
 			} else if part.Uninspected > part.Unread && round > 0 {
 				return fmt.Sprintf("%d inspections", part.Uninspected)

@@ -86,8 +86,10 @@ func (v *View) Walk(ctx context.Context, root *inspect.Root, ignored func(signat
 			if folder {
 				return fs.SkipDir
 			}
+		case e.Path.IsTooLong() && v.base != nil:
+			// No peer can ever get it, so a point lacks nothing that they could have. A snapshot would.
 		case e.Err != nil:
-			return fmt.Errorf("%s: %w", e.Path.Quote(), e.Err)
+			return fmt.Errorf("%s: %w; mend it, or ignore it", e.Path.Quote(), e.Err)
 		case v.base != nil && v.base.confirm(e.Path, e.Stat):
 		case known != nil && known.stat.Same(e.Stat):
 			v.mu.Lock()

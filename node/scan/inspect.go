@@ -174,6 +174,9 @@ func (sc *Scanner) inspectOneLarge(ctx context.Context, task replica.InspectTask
 // inspectPath inspects one path: in its unit's view while a point is being made, else on the disk. If
 // the file must be read and this pass may not, it only returns left.
 func (sc *Scanner) inspectPath(ctx context.Context, r *inspect.Root, task replica.InspectTask, in pass) (s replica.InspectResult, left unread) {
+	if task.Path.IsTooLong() { // no view has it, and it must stay reported
+		return sc.inspectLive(ctx, r, task, in)
+	}
 	for {
 		v := sc.points.ViewOf(task.Path)
 		if v == nil {

@@ -3,7 +3,6 @@ package scan
 import (
 	"cmp"
 	"context"
-	"errors"
 	"io/fs"
 	"strings"
 	"sync/atomic"
@@ -175,7 +174,7 @@ func (s *walker) visit(e inspect.Entry) error {
 
 func (s *walker) noteError(e inspect.Entry) {
 	switch {
-	case s.sc.tree.Ignored(e.Path, true), errors.Is(e.Err, signature.ErrPath): // its inspection says that a path is too long
+	case s.sc.tree.Ignored(e.Path, true), e.Path.IsTooLong(): // its inspection reports that
 	case !signature.IsMount(e.Err):
 		s.errs = append(s.errs, replica.ScanError{Path: e.Path, Err: e.Err})
 	case len(s.mounts) < shell.MaxListed:

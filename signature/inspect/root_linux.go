@@ -41,7 +41,7 @@ func (r *Root) OpenBeneath(p signature.Path, flags int) (*os.File, error) {
 // pin opens p with O_PATH, which refers to the inode without opening its content.
 func (r *Root) pin(p signature.Path) (int, error) {
 	fd, err := r.openat2(string(p), unix.O_PATH)
-	if err == unix.ENAMETOOLONG && len(p) > signature.MaxPath && r.isGone(p) {
+	if err == unix.ENAMETOOLONG && p.IsTooLong() && r.isGone(p) {
 		err = unix.ENOENT
 	}
 	if err != nil {

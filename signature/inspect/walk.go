@@ -144,8 +144,8 @@ func within(dir signature.Path, name string) signature.Path {
 
 // visit calls fn for p and enters it if it is a folder.
 func (w *walk) visit(dir *os.File, p signature.Path, name string) error {
-	if len(p) > signature.MaxPath {
-		return w.fn(Entry{Path: p, Err: fmt.Errorf("%w: length %d", signature.ErrPath, len(p))})
+	if p.IsTooLong() {
+		return w.fn(Entry{Path: p, Err: signature.ErrTooLong})
 	}
 	stat, flags, err := w.r.statAt(dir, name)
 	if IsAbsent(err) {

@@ -56,13 +56,32 @@ func TestFolderThatCannotBeListed_I1_I2(t *testing.T) {
 	l.says(a, "total", "units", "handover", "c1", "b")
 }
 
-// Anybody in a container can make such a path. A stop of the container must not wait for it.
+// makeTooLong makes a path in c1 that is too long. Anybody in a container can, and a build that is killed may leave one.
+func makeTooLong(t *testing.T, n *cluster.Node) {
+	inTree(t, n, "cd c1; for i in $(seq 21); do mkdir "+strings.Repeat("x", 200)+"; cd -P x*; done")
+}
+
+func TestPathTooLongStopsNoPoint_I12(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	makeTooLong(t, a)
+	l.complains(a, "file name too long")
+	write(t, a.Path("c1/file"), "2\n")
+	l.appears(b, "file", "2\n")
+	l.complains(a, "file name too long")
+	l.fails(a, "more than 4095 bytes", "units", "snapshot", "c1", "whole")
+	l.fails(a, "file name too long", "units", "handover", "c1", "b")
+}
+
 func TestPathTooLongKeepsNoLease_I12(t *testing.T) {
 	t.Parallel()
 	l := newLeased(t, 3, 1, withoutPoints)
 	a, b := l.Nodes[0], l.Nodes[1]
 	l.claim(a, "--wait", "60s")
-	inTree(t, a, "echo 1 >c1/file; cd c1; for i in $(seq 21); do mkdir "+strings.Repeat("x", 200)+"; cd -P x*; done")
+	inTree(t, a, "echo 1 >c1/file")
+	makeTooLong(t, a)
 	yield := func(n *cluster.Node, words string) {
 		must(t, os.Remove(l.note(n, "runs")))
 		l.says(n, words, "units", "yield", "c1")
