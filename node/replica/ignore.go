@@ -87,6 +87,7 @@ func (c *Core) rulesChanged(ev Rules) {
 		c.pending.review(p)
 	}
 	c.recorder.reviewDue = true
+	c.headsDue = true // what is ignored now is no longer pending
 	c.inspector.scan("")
 }
 
