@@ -133,17 +133,28 @@ func (ck *Checker) state(r signature.Record) message.PathState {
 	return s
 }
 
+func (ck *Checker) stateAt(p signature.Path) message.PathState {
+	r, _ := ck.tree.Index().Get(p)
+	r.Path = p
+	return ck.state(r)
+}
+
 func (ck *Checker) outOfSync(ctx context.Context, in func(signature.Path) bool) ([]byte, error) {
 	out := message.StatesReply{Next: message.Cursor{Leaf: signature.Leaves}}
 	err := ck.tree.Call(ctx, func() {
 		paths, more := ck.tree.Core().OutOfSync(message.MaxStates, in)
 		out.More = more
 		for _, p := range paths {
-			r, _ := ck.tree.Index().Get(p)
-			r.Path = p
-			s := ck.state(r)
+			s := ck.stateAt(p)
 			if s.Status == uint8(replica.InSync) || s.Status == uint8(replica.Ignored) {
 				continue
+			}
+			if p.IsTooLong() { // no message can name it
+				for p.IsTooLong() {
+					p, _ = p.Parent()
+				}
+				s = ck.stateAt(p)
+				s.Status, s.Why = uint8(replica.Unreadable), "beneath it, "+signature.ErrTooLong.Error()
 			}
 			if out.Full() {
 				out.More = true

@@ -95,6 +95,7 @@ func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signa
 	for _, all := range []iter.Seq[signature.Path]{
 		maps.Keys(c.comparer.disputes), c.failedPaths(), maps.Keys(c.conflicts.open), maps.Keys(c.pending.blocked), maps.Keys(c.brake.braked),
 		maps.Keys(c.pending.local), maps.Keys(c.pending.xattrsDropped), maps.Keys(c.recorder.postponed), maps.Keys(c.pending.all),
+		maps.Keys(c.inspector.running), // a large file may take hours
 	} {
 		first, left := firstOf(all, max-len(some), func(p signature.Path) bool { return p != "" && !some[p] && keep(p) })
 		for _, p := range first {

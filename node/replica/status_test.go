@@ -50,7 +50,7 @@ func TestStanding(t *testing.T) {
 		}
 	}
 	all := func(signature.Path) bool { return true }
-	if odd, more := c.OutOfSync(10, all); more || !slices.Equal(odd, []signature.Path{"comes", "nowhere", "shut"}) {
+	if odd, more := c.OutOfSync(10, all); more || !slices.Equal(odd, []signature.Path{"comes", "new", "nowhere", "shut"}) {
 		t.Errorf("odd: %q, more %v", odd, more)
 	}
 	for range 20 { // the same two each time

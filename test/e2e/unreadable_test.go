@@ -73,6 +73,10 @@ func TestPathTooLongStopsNoPoint_I12(t *testing.T) {
 	l.complains(a, "file name too long")
 	l.fails(a, "more than 4095 bytes", "units", "snapshot", "c1", "whole")
 	l.fails(a, "file name too long", "units", "handover", "c1", "b")
+	must(t, os.Remove(l.note(a, "runs")))
+	if out, err := b.Clsync("verify"); err == nil || !strings.Contains(out, "beneath it, the path has more than 4095 bytes") {
+		t.Errorf("verify: %s, %v", out, err)
+	}
 }
 
 func TestPathTooLongKeepsNoLease_I12(t *testing.T) {
