@@ -79,20 +79,41 @@ func (r *run) inspectResult(ctx context.Context, it *item) {
 		ctx = context.WithoutCancel(ctx)
 	}
 	var seen signature.Stat
+	skipped := false
 	it.out.Found = r.t.root.InspectKnowing(ctx, it.Path, func(fresh signature.Stat) inspect.Known {
 		seen = fresh
 		failpoint("inspect", it.Path)
 		if k, ok := r.known[inode{fresh.Dev, fresh.Ino}]; ok && k.stat.Same(fresh) {
 			return inspect.Known{Hash: k.sig.Hash, Xattrs: k.sig.Xattrs, Attributes: k.exact}
 		}
+		if skipped = !it.isWorthReading(fresh); skipped {
+			return inspect.Known{Hash: signature.Unreadable, Attributes: true}
+		}
 		return inspect.Known{}
 	})
-	if errors.Is(it.out.Found.Err, inspect.ErrChanging) {
+	if skipped || errors.Is(it.out.Found.Err, inspect.ErrChanging) {
 		it.out.Found = r.changing(it, seen)
 	}
 }
 
-// changing is the result for a path that a user is changing already. It is no error: that would have the
+// readBelow is the size below which a result is always read.
+const readBelow = 8 << 20
+
+// isWorthReading reports whether the hash of the file at an item's path could tell anything about the apply.
+// All other applies wait for that read, and the file may be a user's that takes hours.
+func (it *item) isWorthReading(m signature.Stat) bool {
+	switch err := it.out.Err; {
+	case m.Size < readBelow || signature.TypeOf(m.Mode) != signature.File:
+		return true
+	case err == nil:
+		return m.Size == it.Target.Size
+	case errors.Is(err, ErrContent), errors.Is(err, ErrSource): // it may be the source, and have rotted
+		return m.Same(it.Stat)
+	}
+	return m.Size == it.Target.Size && m.MTime == it.Target.MTime // it may be the target already
+}
+
+// changing is the result for a path that a user is changing already, or that is not worth reading. It is no error: that would have the
 // apply repeated, which brings back what the user has just removed. Its type is unknown. Its metadata
 // tells what this disk keeps of the target's.
 func (r *run) changing(it *item, seen signature.Stat) signature.Inspection {

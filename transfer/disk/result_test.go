@@ -53,3 +53,19 @@ func TestChangingResultTellsWhichAttributesAreKept(t *testing.T) {
 		}
 	})
 }
+
+// All other applies would wait while it is hashed, which takes hours.
+func TestUsersLargeFileIsNotRead_I12(t *testing.T) {
+	eachFS(t, func(t *testing.T, b *bench) {
+		b.write("image", "")
+		must(t, os.Truncate(b.at("image"), 1<<40))
+		for _, size := range []int64{3, 1 << 40} {
+			old := file("old")
+			old.Size = size
+			r := b.apply(Apply{Path: "image", Expect: old, Target: gone})[0]
+			if r.Outcome != Changed || r.Found.Err != nil || r.Found.Sig.Type != signature.Unknown {
+				t.Errorf("%v, found %+v", r.Outcome, r.Found)
+			}
+		}
+	})
+}

@@ -34,6 +34,9 @@ func (r *run) verify(ctx context.Context, pin *os.File, expect signature.Signatu
 	if expect.Type == signature.File && now.Size != expect.Size {
 		return now, unexpected("a file of %d bytes", now.Size)
 	}
+	if expect.Type == signature.File && now.MTime != expect.MTime { // other applies would wait for a read in vain
+		return now, unexpected("other metadata or content")
+	}
 	sig, now, err := r.t.root.Read(ctx, pin)
 	if errors.Is(err, inspect.ErrChanging) {
 		return now, unexpected("%v", err)
