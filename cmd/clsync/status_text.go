@@ -154,7 +154,7 @@ func pathNotes(b *strings.Builder, s control.Status) {
 		for _, list := range []struct {
 			what  string
 			paths []control.PathNote
-		}{{"cannot be applied", t.Blocked}, {"no connected node has the content", t.Missing}, {"changed elsewhere, and waits", t.Open}, {"cannot be read", t.Unreadable}, {"changed here, kept and not sent", t.LocalPaths}, {"applied without some attributes", t.XattrsDropped}, {"immutable or append-only here and not elsewhere", t.Flagged}, {"mounts and snapshots, which are not replicated", t.Mounts}, {"another node has other versions", t.Disputed}, {"content changed by the disk itself", t.Rotten}} {
+		}{{"cannot be applied", t.Blocked}, {"no connected node has the content", t.Missing}, {"changed elsewhere, and waits", t.Open}, {"cannot be read", t.Unreadable}, {"being read", t.Reading}, {"changed here, kept and not sent", t.LocalPaths}, {"applied without some attributes", t.XattrsDropped}, {"immutable or append-only here and not elsewhere", t.Flagged}, {"mounts and snapshots, which are not replicated", t.Mounts}, {"another node has other versions", t.Disputed}, {"content changed by the disk itself", t.Rotten}} {
 			if len(list.paths) == 0 {
 				continue
 			}

@@ -48,6 +48,7 @@ func (s *Status) Escape() {
 		each(&t.Joining, func(n *string) { *n = Escape(*n) })
 		each(&t.Blocked, (*PathNote).escape)
 		each(&t.Missing, (*PathNote).escape)
+		each(&t.Reading, (*PathNote).escape)
 		each(&t.Writing, (*PathNote).escape)
 		each(&t.Open, (*PathNote).escape)
 		each(&t.Unreadable, (*PathNote).escape)

@@ -91,6 +91,11 @@ func (t Tree) problems(now time.Time, only bool) (ps []string) {
 	if n := countStuck(now, t.Writing); n > 0 {
 		say("waits for %s that some program here keeps writing, the first %s. What is changed is sent when that pauses", count(n, "path"), Escape(t.Writing[0].Path))
 	}
+	if countStuck(now, t.Reading) > 0 {
+		f := t.Reading[0]
+		say("has been reading %s (%s)%s. Its change and those of files of such a size wait for that, and holes take as long as data. If it need not be replicated, add it to ignore and reload",
+			Escape(f.Path), f.Reason, lasting(now, f.Since))
+	}
 	if n := countStuck(now, t.Open); n > 0 {
 		say("has %s that cannot take what was changed elsewhere, the first %s: %s. The change is applied once the file is closed. Let each node write a file of its own", count(n, "path"), Escape(t.Open[0].Path), t.Open[0].Reason)
 	}

@@ -131,6 +131,7 @@ type Tree struct {
 	Busy          int64       `json:"busy"`              // being written, waited for
 	BusySeconds   float64     `json:"busy_seconds"`      // of the oldest of these
 	Writing       []PathNote  `json:"writing,omitempty"` // busy paths that are written here without pause
+	Reading       []PathNote  `json:"reading,omitempty"` // large files that take long to read
 	Open          []PathNote  `json:"open,omitempty"`    // busy paths changed elsewhere while a program has them open here
 	Conflicts     int64       `json:"conflicts"`         // states kept in the conflict store
 	Unreadable    []PathNote  `json:"unreadable"`        // cannot be inspected

@@ -47,11 +47,7 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 		}
 		sc.hint(ctx, meant)
 		for _, task := range large {
-			if u, _ := sc.tree.Config().Units.Of(task.Path); task.size >= hugeFile {
-				sc.huge.push(u, task.InspectTask)
-			} else {
-				sc.big.push(u, task.InspectTask)
-			}
+			sc.queueLarge(task)
 		}
 		if len(results) > 0 {
 			sc.points.NoticeStarts(ctx, results)
@@ -137,38 +133,6 @@ func respelled(r *inspect.Root, results []replica.InspectResult) (hints []monito
 		}
 	}
 	return hints
-}
-
-// A largeTask is passed on to a goroutine for large files.
-type largeTask struct {
-	replica.InspectTask
-	size int64
-}
-
-// inspectLarge works off one of the queues for large files.
-func (sc *Scanner) inspectLarge(ctx context.Context, q *fairQueue) error {
-	links := linkHashes{} // the index may not have the latest results yet
-	return q.each(ctx, func(task replica.InspectTask) {
-		if len(links) > lookupsAtOnce {
-			clear(links)
-		}
-		sc.inspectOneLarge(ctx, task, links)
-	})
-}
-
-func (sc *Scanner) inspectOneLarge(ctx context.Context, task replica.InspectTask, links linkHashes) {
-	results := make([]replica.InspectResult, 1)
-	if sc.root.With(ctx, func(r *inspect.Root) {
-		if m, err := r.Stat(task.Path); err == nil && mayShareHash(task, m) {
-			sc.lookUp(ctx, links, []signature.Stat{m})
-		}
-		results[0], _ = sc.inspectPath(ctx, r, task, pass{large: true, links: links})
-		sc.CTimes.dateRemovals(r, results)
-		sc.makeDurable(r, results)
-	}) {
-		sc.points.NoticeStarts(ctx, results)
-		sc.tree.Post(ctx, replica.Inspected{Results: results})
-	}
 }
 
 // inspectPath inspects one path: in its unit's view while a point is being made, else on the disk. If

@@ -1,5 +1,5 @@
 // Package scan finds local changes. It passes the monitor's hints to the core (watch.go), scans
-// folders (walk.go), inspects paths (inspect.go), and syncs each change before the core records it
+// folders (walk.go), inspects paths (inspect.go, large.go), and syncs each change before the core records it
 // (durable.go).
 package scan
 
@@ -28,7 +28,7 @@ type Scanner struct {
 	scans, expressScans lane
 	previews            chan signature.Path                 // see notePreview
 	small               *shell.Queue[[]replica.InspectTask] // every task begins here
-	big, huge           *fairQueue
+	classes             [len(classFrom) + 1]sizeClass
 	backlog             atomic.Int64
 	monitor             atomic.Pointer[monitorState]
 	reloaded            chan struct{}
@@ -45,21 +45,21 @@ type Scanner struct {
 
 // New returns the Scanner of a tree.
 func New(t *shell.Tree, dk *root.Disk, points *point.Points, kept *keep.Store) *Scanner {
-	return &Scanner{
+	sc := &Scanner{
 		tree: t, root: dk, points: points, kept: kept, reloaded: make(chan struct{}, 1),
 		scans:        lane{next: make(chan []signature.Path, 1), maxBacklog: maxBacklog},
 		expressScans: lane{next: make(chan []signature.Path, replica.MaxExpressScans), maxBacklog: maxExpressBacklog, express: true},
 		previews:     make(chan signature.Path, maxPreviews),
-		small:        shell.NewQueue[[]replica.InspectTask](), big: newFairQueue(), huge: newFairQueue(),
+		small:        shell.NewQueue[[]replica.InspectTask](),
 	}
+	for i := range sc.classes {
+		sc.classes[i].queue = newFairQueue()
+	}
+	return sc
 }
 
-// Files from bigFile and from hugeFile on are hashed by a goroutine each, so that they delay only
-// files of their size. A scan pauses while more than maxBacklog paths wait to be inspected. The
-// monitor's counters are read every statsEvery.
+// A scan pauses while more than maxBacklog paths wait to be inspected. The monitor's counters are read every statsEvery.
 const (
-	bigFile    = 8 << 20
-	hugeFile   = 512 << 20
 	maxBacklog = 20000
 	statsEvery = 10 * time.Second
 
@@ -70,8 +70,9 @@ const (
 func (sc *Scanner) Start(ctx context.Context, g *errgroup.Group) {
 	g.Go(func() error { return sc.watch(ctx) })
 	g.Go(func() error { return sc.inspectBatches(ctx) })
-	g.Go(func() error { return sc.inspectLarge(ctx, sc.big) })
-	g.Go(func() error { return sc.inspectLarge(ctx, sc.huge) })
+	for class := range sc.classes {
+		g.Go(func() error { return sc.inspectLarge(ctx, class) })
+	}
 	g.Go(func() error { return sc.scanAll(ctx, sc.scans) })
 	for range replica.MaxExpressScans {
 		g.Go(func() error { return sc.scanAll(ctx, sc.expressScans) })

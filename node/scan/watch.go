@@ -106,8 +106,11 @@ func mayMute(r *rules.Rules, folder string) bool {
 	return err == nil && r.Ignored(p, true) || disk.IsScratch(folder)
 }
 
-// Reloaded has the monitor follow new patterns.
-func (sc *Scanner) Reloaded() { shell.Wake(sc.reloaded) }
+// Reloaded has the monitor and the inspections follow new patterns.
+func (sc *Scanner) Reloaded() {
+	shell.Wake(sc.reloaded)
+	sc.cancelIgnored()
+}
 
 // noteStats reports new overflows and changes of the watch limit.
 func (sc *Scanner) noteStats(m *monitor.Monitor, last monitor.Stats) monitor.Stats {

@@ -97,7 +97,7 @@ func (t *Tree) loopStatus() control.Tree {
 	}
 	s.Frozen, s.Unleased = t.Operations.Frozen(), t.Operations.Unleased()
 	now := clock.Now()
-	s.Behind = t.Units.Points.AllBehind(now)
+	s.Behind, s.Reading = t.Units.Points.AllBehind(now), t.Scanner.Reading(now)
 	if m := control.FirstMerge(t.core.FirstMerge()); now.Sub(m.Met) < 24*time.Hour {
 		m.Met = m.Met.UTC()
 		s.FirstMerge = &m

@@ -26,32 +26,50 @@ func hashPinned(pin int, size int64, hash func(fd int) (signature.Hash, error)) 
 	return hash(fd)
 }
 
-// hashFile is the usual hasher. It reads through the page cache.
+// hashFile is the usual hasher. It reads through the page cache. Its callers compare the stat afterwards, so it gives up
+// at any change of that, such as a rename or deletion.
 func (r *Root) hashFile(ctx context.Context, fd int, size int64) (signature.Hash, error) {
+	return r.hashWhile(ctx, fd, size, signature.Stat.Same)
+}
+
+// isUnwritten reports whether a file may have got only other names or metadata between two stats.
+func isUnwritten(now, before signature.Stat) bool {
+	return now.Size == before.Size && now.MTime == before.MTime
+}
+
+// hashWhile hashes a file for as long as its stat is the same in the given sense.
+func (r *Root) hashWhile(ctx context.Context, fd int, size int64, same func(now, before signature.Stat) bool) (signature.Hash, error) {
 	if size < chunk {
 		return r.hashSmall(fd, int(size))
 	}
-	before, _, err := statFd(fd)
-	if err != nil {
+	before, st, err := statFd(fd)
+	switch {
+	case err != nil:
 		return signature.Hash{}, fmt.Errorf("stat: %w", err)
+	case before.Size != size:
+		return signature.Hash{}, ErrChanging
 	}
-	h, n, err := r.HashContent(ctx, unwritten{fd, before, io.NewSectionReader(SkipHoles(fd), 0, math.MaxInt64)}, size)
+	if err := CheckHoles(&st); err != nil {
+		return signature.Hash{}, err
+	}
+	h, n, err := r.HashContent(ctx, unchanged{fd, before, same, io.NewSectionReader(SkipHoles(fd), 0, math.MaxInt64)}, size)
 	if err == nil && n != size {
 		err = ErrChanging
 	}
 	return h, err
 }
 
-// An unwritten reads an open file that somebody else closes. It gives up with ErrChanging as soon as the
-// file is written to, since the rest would be read in vain.
-type unwritten struct {
+// An unchanged reads an open file that somebody else closes. It gives up with ErrChanging as soon as the
+// file changes, since the rest would be read in vain.
+type unchanged struct {
 	fd      int
 	before  signature.Stat
+	same    func(now, before signature.Stat) bool
 	content io.Reader
 }
 
-func (f unwritten) Read(b []byte) (int, error) {
-	if now, _, err := statFd(f.fd); err == nil && (now.Size != f.before.Size || now.MTime != f.before.MTime) {
+func (f unchanged) Read(b []byte) (int, error) {
+	if now, _, err := statFd(f.fd); err == nil && !f.same(now, f.before) {
 		return 0, ErrChanging
 	}
 	return f.content.Read(b)
@@ -81,7 +99,7 @@ func (r *Root) HashAt(ctx context.Context, dir *os.File, name string) (signature
 	if t := signature.TypeOf(st.Mode); t != signature.File {
 		return signature.Hash{}, 0, fmt.Errorf("%w but a %s", ErrKind, t)
 	}
-	h, err := hashPinned(fd, stat.Size, func(content int) (signature.Hash, error) { return r.hashFile(ctx, content, stat.Size) })
+	h, err := hashPinned(fd, stat.Size, func(content int) (signature.Hash, error) { return r.hashWhile(ctx, content, stat.Size, isUnwritten) })
 	return h, stat.Size, err
 }
 

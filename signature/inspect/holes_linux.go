@@ -1,10 +1,25 @@
 package inspect
 
 import (
+	"fmt"
 	"io"
 
 	"golang.org/x/sys/unix"
 )
+
+// maxHoles is the size of the largest file on ext4. So many zeros take hours to hash, and XFS allows 500 000 times as many.
+const maxHoles = 16 << 40
+
+// ErrHoles is returned for a file that is too sparse to be hashed.
+var ErrHoles = fmt.Errorf("it has more than %d TiB of holes", maxHoles>>40)
+
+// CheckHoles refuses such a file.
+func CheckHoles(st *unix.Stat_t) error {
+	if st.Size-st.Blocks*512 > maxHoles {
+		return ErrHoles
+	}
+	return nil
+}
 
 // A holeReader reads a file, but makes up the zeros of its holes. Reading those would fill the page cache with them.
 type holeReader struct {

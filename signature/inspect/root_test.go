@@ -407,7 +407,30 @@ func TestReadingEndsAtAWrite(t *testing.T) {
 	if err := errors.Join(err, f.Truncate(4*chunk)); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := new(Root).HashContent(context.Background(), unwritten{int(f.Fd()), before, f}, 0); !errors.Is(err, ErrChanging) {
+	if _, _, err := new(Root).HashContent(context.Background(), unchanged{int(f.Fd()), before, isUnwritten, f}, 0); !errors.Is(err, ErrChanging) {
 		t.Error(err)
+	}
+}
+
+// Each of these would take hours to hash.
+func TestReadingEndsWhenTheFileLeaves(t *testing.T) {
+	for name, leave := range map[string]func(string) error{
+		"deleted": os.Remove,
+		"renamed": func(name string) error { return os.Rename(name, name+".old") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			must(t, errors.Join(os.WriteFile(dir+"/vast", nil, 0o600), os.Truncate(dir+"/vast", 1<<40)))
+			r, err := OpenRoot(dir, RootConfig{})
+			must(t, err)
+			defer r.Close()
+			r.AwaitSettled("vast")
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			defer time.AfterFunc(50*time.Millisecond, func() { _ = leave(dir + "/vast") }).Stop()
+			if l := r.Inspect(ctx, "vast", signature.Signature{}, signature.Stat{}); !errors.Is(l.Err, ErrChanging) && l.Sig.Type != signature.Absent {
+				t.Errorf("found %+v", l)
+			}
+		})
 	}
 }

@@ -16,6 +16,46 @@ func leaveFree(t *testing.T, n *cluster.Node, bytes int) {
 	command(t, "sh", "-ec", fmt.Sprintf(`fallocate -l $(($(stat -f -c '%%a*%%S' "$0") - %d)) "$0/ballast"`, bytes), n.Beside())
 }
 
+// Anybody can make a file that takes hours to hash. It holds up no other, and an operator can get rid of it.
+func TestVastSparseFile_I12(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{TreeConfig: "big_delay = \"0s\"\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	says := func(words string) {
+		t.Helper()
+		c.Until("a says: "+words, wait, func() string {
+			if out, _ := a.Clsync("status"); !strings.Contains(out, words) {
+				return out
+			}
+			return ""
+		})
+	}
+	arrives := func(n *cluster.Node, name string) {
+		t.Helper()
+		c.Until(name+" arrives", longWait, func() string {
+			if _, err := os.Stat(n.Path(name)); err != nil {
+				return err.Error()
+			}
+			return ""
+		})
+	}
+	inTree(t, a, "echo 1 >lastlog")
+	c.WaitIdentical(wait)
+	inTree(t, a, "truncate -s 10T lastlog")
+	says("being read:\n  lastlog: 10240.0 GiB")
+	inTree(t, b, "echo 2 >lastlog")
+	says("changed here meanwhile")
+	inTree(t, b, "echo 2 >small")
+	arrives(a, "small")
+	inTree(t, a, "truncate -s 512M ../image; mv ../image .")
+	arrives(b, "image")
+
+	reload(t, c, a, "clsync.toml", func(s string) string { return s + "ignore = [\"lastlog\"]\n" })
+	c.WaitQuiet(wait)
+	inTree(t, a, "truncate -s 17T vaster")
+	says("more than 16 TiB of holes")
+}
+
 // A thin disk image is longer than the room on any node. It is made, written to, grown, trimmed and copied, and only its data takes space.
 // What does not fit even without its holes waits.
 func TestSparseFilesLargerThanTheRoom_I12(t *testing.T) {

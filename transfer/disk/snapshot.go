@@ -71,7 +71,7 @@ func (t *Tree) snapshot(ctx context.Context, pin, dir *os.File) (signature.Inspe
 		return l, inspect.ErrChanging
 	}
 	_, st, err := inspect.FstatRaw(pin)
-	if err = cmp.Or(err, t.roomFor(st.Size-holesIn(&st, st.Size))); err != nil {
+	if err = cmp.Or(err, inspect.CheckHoles(&st), t.roomFor(st.Size-holesIn(&st, st.Size))); err != nil {
 		return l, err
 	}
 	src, err := inspect.Reopen(pin, unix.O_RDONLY|unix.O_NOATIME)
