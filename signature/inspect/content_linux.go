@@ -32,9 +32,9 @@ func (r *Root) hashFile(ctx context.Context, fd int, size int64) (signature.Hash
 	return r.hashWhile(ctx, fd, size, signature.Stat.Same)
 }
 
-// isUnwritten reports whether a file may have got only other names or metadata between two stats.
+// isUnwritten reports whether a file may have got only other names or metadata between two stats, and has not lost its last name.
 func isUnwritten(now, before signature.Stat) bool {
-	return now.Size == before.Size && now.MTime == before.MTime
+	return now.Size == before.Size && now.MTime == before.MTime && (now.Links > 0 || before.Links == 0)
 }
 
 // hashWhile hashes a file for as long as its stat is the same in the given sense.
