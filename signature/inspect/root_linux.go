@@ -14,11 +14,11 @@ import (
 // system is the platform's part of a Root.
 type system struct {
 	*listings
-	leasable func() bool
+	leasable, local func() bool
 }
 
 func systemOf(f *os.File) (system, error) {
-	return system{new(listings), sync.OnceValue(func() bool { return IsLeasable(f) })}, nil
+	return system{new(listings), sync.OnceValue(func() bool { return IsLeasable(f) }), sync.OnceValue(func() bool { return isLocal(f) })}, nil
 }
 
 // OpenBeneath opens the file or folder at p. Anything else is refused with

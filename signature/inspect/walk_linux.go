@@ -12,15 +12,20 @@ import (
 
 // statAt returns the stat and the flags of a name, or signature.ErrMount for a mount point
 // or a read-only snapshot.
-func (*Root) statAt(dir *os.File, name string) (signature.Stat, signature.Flags, error) {
+func (r *Root) statAt(dir *os.File, name string) (signature.Stat, signature.Flags, error) {
 	began := inspectedNow()
 	var st unix.Statx_t
-	err := unix.Statx(int(dir.Fd()), name, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT, unix.STATX_BASIC_STATS, &st)
+	// A mount may belong to a server that is gone, and then answers only from its cache. A local disk has no such cache.
+	const flags = unix.AT_SYMLINK_NOFOLLOW | unix.AT_NO_AUTOMOUNT
+	err := unix.Statx(int(dir.Fd()), name, flags|unix.AT_STATX_DONT_SYNC, unix.STATX_BASIC_STATS, &st)
+	if err == nil && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 || err != nil && err != unix.ENOENT && IsMountPoint(dir, name) {
+		return signature.Stat{}, 0, signature.ErrMount
+	}
+	if err == nil && !r.own.local() {
+		err = unix.Statx(int(dir.Fd()), name, flags, unix.STATX_BASIC_STATS, &st)
+	}
 	if err != nil {
 		return signature.Stat{}, 0, &os.PathError{Op: "stat", Path: signature.Quote(name), Err: err}
-	}
-	if st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
-		return signature.Stat{}, 0, signature.ErrMount
 	}
 	if IsZFSControl(dir, st.Ino) {
 		return signature.Stat{}, 0, ErrSnapshot
@@ -40,15 +45,38 @@ func (*Root) statAt(dir *os.File, name string) (signature.Stat, signature.Flags,
 	}, flagsOf(st), nil
 }
 
+// IsMountPoint asks nothing of what is mounted, which may hang, or refuse even root, as a user's FUSE mount does.
+func IsMountPoint(dir *os.File, name string) bool {
+	fd, err := Openat2(dir, name, unix.O_PATH)
+	if err == nil {
+		_ = unix.Close(fd)
+	}
+	return signature.IsMount(err)
+}
+
+// isLocal reports whether a file system is known to keep no attributes for a server.
+func isLocal(dir *os.File) bool {
+	var st unix.Statfs_t
+	if unix.Fstatfs(int(dir.Fd()), &st) != nil {
+		return false
+	}
+	switch uint32(st.Type) {
+	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.TMPFS_MAGIC, zfsMagic:
+		return true
+	}
+	return false
+}
+
+const zfsMagic = 0x2fc12fc1
+
 // subvolume is the inode of the top of each btrfs subvolume.
 const subvolume = 256
 
 // IsZFSControl reports whether the entry of dir with that inode is .zfs or a folder in it. They have a
 // dataset's snapshots, and are listed with snapdir=visible.
 func IsZFSControl(dir *os.File, ino uint64) bool {
-	const zfs = 0x2fc12fc1
 	var st unix.Statfs_t
-	return mayBeZFSControl(ino) && unix.Fstatfs(int(dir.Fd()), &st) == nil && st.Type == zfs
+	return mayBeZFSControl(ino) && unix.Fstatfs(int(dir.Fd()), &st) == nil && st.Type == zfsMagic
 }
 
 // mayBeZFSControl is true of the inodes that ZFS counts down from 1<<48.

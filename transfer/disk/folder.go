@@ -124,8 +124,8 @@ func (t *Tree) ignored(dir *os.File, name string, p signature.Path) bool {
 	if t.cfg.Ignored == nil {
 		return false
 	}
-	var st unix.Stat_t
-	err := unix.Fstatat(int(dir.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW)
+	var st unix.Statx_t // from the cache, since it may be a mount that hangs
+	err := unix.Statx(int(dir.Fd()), name, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT|unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE, &st)
 	return t.cfg.Ignored(p, err == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR)
 }
 

@@ -119,13 +119,17 @@ func occupants(dir *os.File, isNew map[uint64]bool) (map[string]occupant, error)
 	}
 	all := map[string]occupant{}
 	for _, n := range names {
+		if inspect.IsMountPoint(dir, n) {
+			all[n] = mounted
+			continue
+		}
 		var st unix.Statx_t
 		err := unix.Statx(int(dir.Fd()), n, unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT, unix.STATX_INO, &st)
 		switch {
 		case errors.Is(err, unix.ENOENT):
 		case err != nil:
 			return nil, &os.PathError{Op: "stat", Path: n, Err: err}
-		case st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0, inspect.IsZFSControl(dir, st.Ino):
+		case inspect.IsZFSControl(dir, st.Ino):
 			all[n] = mounted
 		case isNew[st.Ino]:
 			all[n] = fresh
