@@ -369,6 +369,9 @@ func (o *operator) standbyCutOff() {
 		o.work()
 	}
 	o.heal()
+	// A session may outlast a short cut, and still end while TCP waits to send again. A question returns once that is settled.
+	_, _ = o.holder.Clsync("verify", "data", "no such path")
+	o.WaitConnected(wait)
 }
 
 func (o *operator) holderCutOff() {
