@@ -27,13 +27,19 @@ func (s retryState) isMount() bool { return s.inspection && signature.IsMount(s.
 func (pe *pendingSet) stuck(p signature.Path) (Stuck, bool) {
 	s := pe.retry[p]
 	if s.isMount() {
-		return Stuck{Path: p, Why: "cannot be applied; unmount what hides it, or ignore it", Err: s.err, Since: s.since}, pe.all[p] != nil
+		return Stuck{Path: p, Why: "cannot be applied; unmount what hides it, or ignore it", Err: s.err, Since: s.since, Refused: true, Retrying: s.retrying}, pe.all[p] != nil
 	}
-	return Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.inspection, s.refused(), s.retrying}, s.tries > 1 || s.kind == Blocked
+	return Stuck{p, s.why, s.err, s.since, s.kind == Busy, s.inspection, pe.isRefused(p), s.retrying}, s.tries > 1 || s.kind == Blocked
 }
 
 // refused reports whether the disk did not take a peer's change.
 func (s retryState) refused() bool { return s.kind == Blocked && !s.inspection }
+
+// isRefused is refused, but also true of a change that is not even tried, since a mount hides its path or that cannot be read.
+func (pe *pendingSet) isRefused(p signature.Path) bool {
+	s := pe.retry[p]
+	return s.refused() || pe.all[p] != nil && (s.isMount() || pe.isUnread(p))
+}
 
 // RetryUnit has the changes that the disk has refused in a unit tried again now. Somebody waits for them, and may have mended the cause.
 type RetryUnit struct{ Unit string }
@@ -42,9 +48,13 @@ func (RetryUnit) event() {}
 
 func (pe *pendingSet) retryUnit(now time.Time, name string) {
 	for p, s := range pe.retry {
-		if s.refused() && pe.byUnit[name][p] != nil {
-			s.at, s.retrying = now, true
-			pe.retry[p] = s
+		if pe.byUnit[name][p] == nil || !pe.isRefused(p) {
+			continue
+		}
+		s.at, s.retrying = now, true
+		if pe.retry[p] = s; s.inspection {
+			pe.inspector.markDirtyNow(p)
+		} else {
 			pe.fetcher.forgetRefusals(p)
 		}
 	}

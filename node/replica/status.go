@@ -133,7 +133,7 @@ type Stuck struct {
 	Since      time.Time
 	Busy       bool
 	Unreadable bool // it cannot be inspected or scanned; otherwise it cannot be applied
-	Refused    bool // the disk did not take it
+	Refused    bool // the disk did not take it, or cannot
 	Retrying   bool // the try that a RetryUnit or Await has asked for is still to end
 }
 

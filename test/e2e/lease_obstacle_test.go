@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/clsync/clsync/test/cluster"
 )
 
@@ -26,6 +28,11 @@ func TestCommandsNameTheStandbysObstacle_I12(t *testing.T) {
 			command(t, "chattr", "+i", b.Path("c1", "d"))
 			must(t, put(a, "c1/d/new", "new"))
 			return func() { command(t, "chattr", "-i", b.Path("c1", "d")) }
+		}},
+		{"a mount stands here", func(t *testing.T, a, b *cluster.Node) func() {
+			mountOn(t, b.Path("c1", "d"))
+			must(t, put(a, "c1/d/new", "new"))
+			return func() { must(t, unix.Unmount(b.Path("c1", "d"), unix.MNT_DETACH)) }
 		}},
 		{"clsync brake list", func(t *testing.T, a, b *cluster.Node) func() {
 			must(t, os.RemoveAll(a.Path("c1", "d")))

@@ -84,3 +84,38 @@ func TestHandoverWithAMount(t *testing.T) {
 		t.Error("the mount has spoilt a point")
 	}
 }
+
+// mountFUSE covers a folder with a FUSE mount that no server answers. Closing the file makes it a dead one.
+func mountFUSE(t *testing.T, dir, options string) *os.File {
+	t.Helper()
+	f, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
+	if err != nil {
+		cluster.Unable(t, err)
+	}
+	must(t, unix.Mount("none", dir, "fuse", 0, fmt.Sprintf("fd=%d,rootmode=40000,%s", f.Fd(), options)))
+	t.Cleanup(func() { _, _ = f.Close(), unix.Unmount(dir, unix.MNT_DETACH) })
+	return f
+}
+
+// An NFS server is gone, an sshfs has died, and another refuses root. Those are mounts like any other.
+func TestMountsThatDoNotAnswer_I12(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, "")
+	a, b := l.Nodes[0], l.Nodes[1]
+	inTree(t, a, "cd c1; mkdir hangs dead private")
+	l.WaitIdentical(wait)
+	l.says(a, "", "units", "snapshot", "c1", "before")
+	l.claim(a, "--wait", "60s")
+	mountFUSE(t, a.Path("c1/hangs"), "user_id=0,group_id=0")
+	must(t, mountFUSE(t, a.Path("c1/dead"), "user_id=0,group_id=0").Close())
+	mountFUSE(t, a.Path("c1/private"), "user_id=1000,group_id=1000")
+	write(t, a.Path("c1/file"), "2\n")
+	l.appears(b, "file", "2\n")
+	l.says(a, "total", "units", "handover", "c1", "b")
+	l.says(a, "not replicated:\n  c1/dead\n  c1/hangs\n  c1/private\n", "status")
+
+	l.fails(a, "something is mounted on", "units", "rollback", "c1", "before")
+	if !l.noted(b, "killed").IsZero() || !l.lease(b).Here {
+		t.Error("the unit was stopped for a rollback that could not succeed")
+	}
+}

@@ -69,7 +69,7 @@ func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 			return out, fmt.Errorf("%s: %w", it.Path.Quote(), err)
 		}
 	}
-	if err := t.checkMounts(ctx, s.Path); err != nil {
+	if err := t.CheckMounts(ctx, s.Path); err != nil {
 		return out, err
 	}
 	if s.Path == "" {

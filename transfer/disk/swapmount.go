@@ -10,9 +10,9 @@ import (
 	"github.com/clsync/clsync/signature/inspect"
 )
 
-// checkMounts refuses to swap a folder in which something is mounted. The mount would go into the conflict store,
+// CheckMounts refuses to swap a folder in which something is mounted. The mount would go into the conflict store,
 // and the unit would start without it. One in an ignored folder moves on with that, and one at the top of a swapped root stays.
-func (t *Tree) checkMounts(ctx context.Context, folder signature.Path) error {
+func (t *Tree) CheckMounts(ctx context.Context, folder signature.Path) error {
 	var mounted signature.Path
 	err := t.root.Walk(ctx, folder, func(e inspect.Entry) error {
 		_, nested := e.Path.Parent()

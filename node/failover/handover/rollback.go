@@ -165,7 +165,9 @@ func (op *operation) mayReplaceNow(ctx context.Context, k disk.Conflict) (here b
 		}
 	}
 	if err == nil {
-		err = ops.root.Use(ctx, func(r *inspect.Root, _ *disk.Tree) error { return ops.root.RoomForCopy(r, k.Size) })
+		err = ops.root.Use(ctx, func(r *inspect.Root, d *disk.Tree) error {
+			return errors.Join(ops.root.RoomForCopy(r, k.Size), d.CheckMounts(ctx, op.unit.Folder()))
+		})
 	}
 	return here, there, err
 }
