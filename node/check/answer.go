@@ -265,7 +265,7 @@ func (ck *Checker) confirm(ctx context.Context, root *inspect.Root, suspects []s
 			continue
 		}
 		l, finding, why := ck.rereadPath(ctx, root, r, ck.pace)
-		if finding == 0 {
+		if finding == 0 || signature.IsMount(l.Err) { // the core knows of a mount only while it retries that path
 			continue
 		}
 		if isRot(r, l, finding) {

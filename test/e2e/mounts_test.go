@@ -111,6 +111,7 @@ func TestMountsThatDoNotAnswer_I12(t *testing.T) {
 	mountFUSE(t, a.Path("c1/private"), "user_id=1000,group_id=1000")
 	write(t, a.Path("c1/file"), "2\n")
 	l.appears(b, "file", "2\n")
+	l.says(a, "the same on all nodes", "verify", "--deep")
 	l.says(a, "total", "units", "handover", "c1", "b")
 	l.says(a, "not replicated:\n  c1/dead\n  c1/hangs\n  c1/private\n", "status")
 
