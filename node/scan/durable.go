@@ -89,6 +89,10 @@ func (h *syncSet) synced(results []replica.InspectResult, p signature.Path, err 
 }
 
 func (h *syncSet) fail(results []replica.InspectResult, i int, err error) {
+	if isLeased(err) {
+		results[i].Found, results[i].Later = signature.Inspection{Path: results[i].Task.Path}, busyRetry
+		return
+	}
 	results[i].Found.Err = fmt.Errorf("make it durable: %w", err)
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/clsync/clsync/monitor"
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
@@ -206,7 +208,7 @@ func (sc *Scanner) isWritten(r *inspect.Root, p signature.Path, stat signature.S
 //   - Nor is a file that was read under another of its names.
 //   - A hot file is deferred until it has been quiet for hotQuiet.
 //   - A big file is deferred for big_delay, and read only in the pass for large ones.
-//   - A file that changes while it is read is deferred briefly.
+//   - A file that changes while it is read, or has a write lease, is deferred briefly.
 //
 // A file that has been deferred for too long gets a snapshot instead, if possible.
 func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replica.InspectTask, in pass) (s replica.InspectResult, left unread) {
@@ -285,7 +287,7 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 		sc.Flags.note(task.Path, found.Flags)
 		in.links.note(found)
 	}
-	if !errors.Is(s.Found.Err, inspect.ErrChanging) {
+	if !errors.Is(s.Found.Err, inspect.ErrChanging) && !isLeased(s.Found.Err) {
 		if s.Found.Err == nil {
 			sc.dropSnapshot(r, task.Path)
 		}
@@ -295,12 +297,19 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 		s.Found = found
 		return s, unread{}
 	}
-	s.Found.Err, s.Later = nil, 30*time.Millisecond
+	s.Found.Err, s.Later = nil, busyRetry
 	if in.large {
 		s.Later = 500 * time.Millisecond
 	}
 	return s, unread{}
 }
+
+// busyRetry is the pause before a small file that is being written is read again.
+const busyRetry = 30 * time.Millisecond
+
+// isLeased reports whether an open has failed for a write lease, as Samba and the NFS server take for their clients. The
+// kernel has now asked its holder to write what is cached and to give it back.
+func isLeased(err error) bool { return errors.Is(err, unix.EWOULDBLOCK) }
 
 // bigDelayLeft returns how much longer a big file must be unchanged before it is read.
 func (sc *Scanner) bigDelayLeft(stat signature.Stat) time.Duration {

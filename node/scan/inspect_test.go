@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/clsync/clsync/node/config"
 	"github.com/clsync/clsync/node/point"
 	"github.com/clsync/clsync/node/replica"
@@ -142,5 +144,31 @@ func TestUnorderedTasks(t *testing.T) {
 	}
 	if want := []int{3, 2, 2, 1, 1}; !slices.Equal(groups, want) {
 		t.Errorf("groups of %v, want %v", groups, want)
+	}
+}
+
+// An empty file is opened only for its sync.
+func TestFileWithAWriteLeaseIsBusy(t *testing.T) {
+	for _, content := range []string{"", "written by a client"} {
+		dir := t.TempDir()
+		f, err := os.Create(filepath.Join(dir, "file"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		_, err = f.WriteString(content)
+		_, refused := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_WRLCK)
+		r, unopened := inspect.OpenRoot(dir, inspect.RootConfig{})
+		if err := errors.Join(err, refused, unopened); err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		tr := new(shelltest.Loop).Tree(&config.Tree{BigSize: bigFile})
+		sc := New(tr, nil, point.New(tr, nil, nil, nil), nil)
+		results := make([]replica.InspectResult, 1)
+		results[0], _ = sc.inspectPath(t.Context(), r, replica.InspectTask{Path: "file"}, pass{})
+		if sc.makeDurable(r, results); results[0].Found.Err != nil || results[0].Later == 0 {
+			t.Errorf("with %q: %+v", content, results[0])
+		}
 	}
 }
