@@ -37,7 +37,7 @@ func (ck *Checker) Answer(ctx context.Context, q message.Ask) ([]byte, error) {
 			return nil, err
 		}
 		if a.OutOfSync {
-			return ck.outOfSync(ctx, in)
+			return ck.outOfSync(ctx, a, in)
 		}
 		return ck.states(ctx, a, in)
 	}
@@ -139,13 +139,25 @@ func (ck *Checker) stateAt(p signature.Path) message.PathState {
 	return ck.state(r)
 }
 
-func (ck *Checker) outOfSync(ctx context.Context, in func(signature.Path) bool) ([]byte, error) {
+func (ck *Checker) outOfSync(ctx context.Context, a message.StatesAsk, in func(signature.Path) bool) ([]byte, error) {
+	if a.Unrecorded && a.Age == 0 && ck.tree.WhyStalled() == "" { // a stalled loop takes no events
+		if err := ck.tree.AwaitMonitor(ctx); err != nil {
+			return nil, err
+		}
+	}
 	out := message.StatesReply{Next: message.Cursor{Leaf: signature.Leaves}}
 	err := ck.tree.Call(ctx, func() {
-		paths, more := ck.tree.Core().OutOfSync(message.MaxStates, in)
-		out.More = more
+		var paths []signature.Path
+		if a.Unrecorded {
+			paths, out.More = ck.tree.Core().Unrecorded(clock.Now().Add(-a.Age), message.MaxStates, in)
+		} else {
+			paths, out.More = ck.tree.Core().OutOfSync(message.MaxStates, in)
+		}
 		for _, p := range paths {
 			s := ck.stateAt(p)
+			if a.Unrecorded && s.Status == uint8(replica.InSync) {
+				s.Status, s.Why = uint8(replica.InFlight), "being scanned"
+			}
 			if s.Status == uint8(replica.InSync) || s.Status == uint8(replica.Ignored) {
 				continue
 			}

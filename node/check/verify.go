@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -51,6 +52,8 @@ type participant struct {
 	bytes int64
 	more  bool // its list of paths out of sync was truncated
 	err   error
+
+	firstAnswer time.Time // about its unrecorded changes
 }
 
 // Verify compares the tree, or a path and all beneath it, on all nodes.
@@ -194,7 +197,30 @@ func (v *verifier) remaining() (all []summary) {
 func (v *verifier) compare(ctx context.Context, found []difference) ([]difference, error) {
 	var mu sync.Mutex
 	all := slices.Clone(found)
+	outOfSync := func(n *participant, a message.StatesAsk) error {
+		b, err := v.ask(ctx, n, message.States, a.Encode(), answerTimeout)
+		if err != nil {
+			return err
+		}
+		s, err := message.DecodeStatesReply(b)
+		n.more = n.more || s.More
+		mu.Lock()
+		defer mu.Unlock()
+		all = append(all, selfReported(n.Name, s.States)...)
+		return err
+	}
+	// A change is first unrecorded, then unknown to others, then pending there. Asked in that order, one of the three shows it.
 	v.each(func(n *participant) error {
+		if n.more = false; n == v.nodes[0] || !v.ck.tree.Node.IsFirstRelease(n.id) {
+			a := message.StatesAsk{OutOfSync: true, Unrecorded: true}
+			if !n.firstAnswer.IsZero() { // later changes do not count, or a busy tree would never pass
+				a.Age = clock.Now().Sub(n.firstAnswer)
+			}
+			if err := outOfSync(n, a); err != nil {
+				return err
+			}
+			n.firstAnswer = cmp.Or(n.firstAnswer, clock.Now())
+		}
 		b, err := v.ask(ctx, n, message.Digests, nil, answerTimeout)
 		if err != nil {
 			return err
@@ -204,16 +230,7 @@ func (v *verifier) compare(ctx context.Context, found []difference) ([]differenc
 			return err
 		}
 		n.Known, n.Rules, n.Sums, n.paths = d.Known, d.Rules, d.Sums, int64(d.Paths)
-		b, err = v.ask(ctx, n, message.States, message.StatesAsk{OutOfSync: true}.Encode(), answerTimeout)
-		if err != nil {
-			return err
-		}
-		s, err := message.DecodeStatesReply(b)
-		n.more = s.More
-		mu.Lock()
-		defer mu.Unlock()
-		all = append(all, selfReported(n.Name, s.States)...)
-		return err
+		return outOfSync(n, message.StatesAsk{OutOfSync: true})
 	})
 	if err := v.nodes[0].err; err != nil {
 		return nil, fmt.Errorf("tree %s: %w", v.ck.tree.Name, err)

@@ -26,11 +26,6 @@ const (
 	flushTimeout = 10 * time.Minute
 	flushStall   = shell.PeerTimeout // without progress, which a large file does not show until it is read
 	maxFlushes   = 4096
-
-	// The monitor holds an event back for less than singleLag, or for streamLag more if others came within streamGap.
-	singleLag = 60 * time.Millisecond
-	streamLag = 200 * time.Millisecond
-	streamGap = time.Second
 )
 
 // flushed has the result of each peer that was asked.
@@ -144,7 +139,7 @@ func (us *Units) AnswerFlush(ctx context.Context, u unit.Name, body []byte) erro
 func (us *Units) flush(ctx context.Context, u unit.Name, neverHeld bool) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, flushTimeout, fmt.Errorf("it was still recording after %s", flushTimeout))
 	defer cancel()
-	if err := us.awaitMonitor(ctx); err != nil {
+	if err := us.tree.AwaitMonitor(ctx); err != nil {
 		return err
 	}
 	f := replica.Flush{Unit: string(u), Until: clock.Now(), NeverHeld: neverHeld}
@@ -176,21 +171,4 @@ func (us *Units) flush(ctx context.Context, u unit.Name, neverHeld bool) error {
 		}
 	}
 	return fmt.Errorf("it has recorded nothing for %s", flushStall)
-}
-
-// awaitMonitor waits until the core has the events of all changes so far.
-func (us *Units) awaitMonitor(ctx context.Context) error {
-	for _, lag := range []time.Duration{singleLag, streamLag} {
-		if !shell.Sleep(ctx, lag) {
-			return context.Cause(ctx)
-		}
-		if _, err := us.tree.Submit(ctx, replica.Tick{}); err != nil { // it queues behind them
-			return err
-		}
-		streams := false
-		if err := us.tree.Call(ctx, func() { streams = clock.Now().Sub(us.tree.Core().LastEvent()) < streamGap }); err != nil || !streams {
-			return err
-		}
-	}
-	return nil
 }

@@ -19,6 +19,7 @@ type inspector struct {
 	hints           map[signature.Path]hint       // the events since the last inspection
 	peak            int                           // the largest backlog since memory was given back
 	lastEvent       time.Time                     // of any path
+	lastHint        time.Time                     // the same, or of a deep hint
 	vanished        map[signature.Path]time.Time  // found absent; since when it waits in case it was renamed
 	firstVanished   time.Time                     // none of them is older
 	overdue         []deadline                    // those of them that were due, and found no room in a batch
@@ -99,6 +100,9 @@ type hint struct {
 
 // hinted marks paths dirty. A deep hint also asks for a scan.
 func (in *inspector) hinted(now time.Time, ev Hinted) {
+	if ev.Now || ev.Deep { // a stream of new folders may bring only deep hints
+		in.lastHint = now
+	}
 	if ev.Now {
 		in.noteEvents(now, ev)
 		in.noteFloods(now, ev)

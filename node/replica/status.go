@@ -95,7 +95,6 @@ func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signa
 	for _, all := range []iter.Seq[signature.Path]{
 		maps.Keys(c.comparer.disputes), c.failedPaths(), maps.Keys(c.conflicts.open), maps.Keys(c.pending.blocked), maps.Keys(c.brake.braked),
 		maps.Keys(c.pending.local), maps.Keys(c.pending.xattrsDropped), maps.Keys(c.recorder.postponed), maps.Keys(c.pending.all),
-		maps.Keys(c.inspector.running), // a large file may take hours
 	} {
 		first, left := firstOf(all, max-len(some), func(p signature.Path) bool { return p != "" && !some[p] && keep(p) })
 		for _, p := range first {
@@ -104,6 +103,20 @@ func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signa
 		more = more || left
 	}
 	return slices.Sorted(maps.Keys(some)), more || c.pending.shelf.count > 0
+}
+
+// Unrecorded returns at most max paths that pass keep, and whose last event came by that time but has not been recorded yet. It
+// also reports whether there are more. A folder stands for what its scan will find; a scan of the whole tree is no sign of a change.
+func (c *Core) Unrecorded(until time.Time, max int, keep func(signature.Path) bool) (paths []signature.Path, more bool) {
+	some := map[signature.Path]bool{}
+	isNew := func(p signature.Path) bool { return p != "" && !some[p] && keep(p) }
+	for p := range c.inspector.unrecorded(isNew, until, false, func(signature.Path) bool { return true }) {
+		if more = len(some) == max; more {
+			break
+		}
+		some[p] = true
+	}
+	return slices.Sorted(maps.Keys(some)), more
 }
 
 // firstOf returns the n least paths that pass keep, in order, and whether there are more.

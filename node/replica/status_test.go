@@ -50,7 +50,7 @@ func TestStanding(t *testing.T) {
 		}
 	}
 	all := func(signature.Path) bool { return true }
-	if odd, more := c.OutOfSync(10, all); more || !slices.Equal(odd, []signature.Path{"comes", "new", "nowhere", "shut"}) {
+	if odd, more := c.OutOfSync(10, all); more || !slices.Equal(odd, []signature.Path{"comes", "nowhere", "shut"}) {
 		t.Errorf("odd: %q, more %v", odd, more)
 	}
 	for range 20 { // the same two each time
@@ -60,5 +60,20 @@ func TestStanding(t *testing.T) {
 	}
 	if odd, _ := c.OutOfSync(10, func(p signature.Path) bool { return p == "comes" }); len(odd) != 1 {
 		t.Errorf("odd, beneath: %q", odd)
+	}
+}
+
+func TestUnrecordedLeavesOutLaterEvents(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName, Delay: time.Minute,
+		Ignored: func(signature.Path, bool) bool { return false }}, index.NewMemory(), Start{})
+	c.Step(now, Hinted{Paths: []signature.Path{"log", "new", "other"}, Now: true})
+	c.Step(now.Add(time.Second), Hinted{Paths: []signature.Path{"log", "later"}, Now: true})
+	all := func(signature.Path) bool { return true }
+	if got, more := c.Unrecorded(now, 2, all); more || !slices.Equal(got, []signature.Path{"new", "other"}) {
+		t.Errorf("%q, more %v", got, more)
+	}
+	if got, more := c.Unrecorded(now, 1, all); !more || len(got) != 1 {
+		t.Errorf("one at most: %q, more %v", got, more)
 	}
 }

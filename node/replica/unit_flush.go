@@ -19,7 +19,7 @@ type Flush struct {
 }
 
 // LastEvent returns when the monitor last reported a change.
-func (c *Core) LastEvent() time.Time { return c.inspector.lastEvent }
+func (c *Core) LastEvent() time.Time { return c.inspector.lastHint }
 
 // IsFlushed reports whether all these changes are recorded, or cannot be. A scan of the whole tree is no sign of one.
 func (c *Core) IsFlushed(f Flush) bool {
@@ -36,19 +36,30 @@ func (c *Core) IsFlushed(f Flush) bool {
 	case anyWithin(c.recorder.postponed, dir), anyWithin(c.renames.held, dir):
 		return false
 	}
-	has := func(paths iter.Seq[signature.Path], counts func(signature.Path) bool) bool {
-		for p := range paths {
-			if within(p, dir) && in.hints[p].last <= f.Until.UnixNano() && counts(p) {
-				return true
-			}
-		}
+	scanCounts := func(p signature.Path) bool { return (p != "" || found) && in.awaited[dir] == 0 } // an express scan replaces it
+	for range in.unrecorded(func(p signature.Path) bool { return within(p, dir) }, f.Until, found, scanCounts) {
 		return false
 	}
-	scanCounts := func(p signature.Path) bool { return (p != "" || found) && in.awaited[dir] == 0 } // an express scan replaces it
-	mayFind := func(p signature.Path) bool { return in.mayFindChange(p, found) }
-	return !has(maps.Keys(in.vanished), func(signature.Path) bool { return true }) &&
-		!has(maps.Keys(in.scans.has), scanCounts) && !has(maps.Keys(in.scans.running), scanCounts) &&
-		!has(maps.Keys(in.running), mayFind) && !has(maps.Keys(in.dirty.at), mayFind)
+	return true
+}
+
+// unrecorded yields the paths that pass keep, and wait for an inspection which may find a change or for a scan that counts.
+// It leaves out those with an event after until, and may repeat some.
+func (in *inspector) unrecorded(keep func(signature.Path) bool, until time.Time, amongChanges bool, scanCounts func(signature.Path) bool) iter.Seq[signature.Path] {
+	mayFind := func(p signature.Path) bool { return in.mayFindChange(p, amongChanges) }
+	return func(yield func(signature.Path) bool) {
+		each := func(paths iter.Seq[signature.Path], counts func(signature.Path) bool) bool {
+			for p := range paths {
+				if keep(p) && in.hints[p].last <= until.UnixNano() && counts(p) && !yield(p) {
+					return false
+				}
+			}
+			return true
+		}
+		_ = each(maps.Keys(in.vanished), func(signature.Path) bool { return true }) &&
+			each(maps.Keys(in.scans.has), scanCounts) && each(maps.Keys(in.scans.running), scanCounts) &&
+			each(maps.Keys(in.running), mayFind) && each(maps.Keys(in.dirty.at), mayFind)
+	}
 }
 
 // mayFindChange reports whether the inspection of p is likely to record something. A recheck is not, nor is that of a folder for

@@ -220,6 +220,22 @@ func lookedAgain(t testing.TB, c *cluster.Cluster, n *cluster.Node) {
 	c.WaitQuiet(longWait)
 }
 
+// A deployment switches to a release once verify has passed.
+func TestVerifyWaitsForUnrecordedChanges_I1(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{TreeConfig: "delay = \"1s\"\n"})
+	a, b := c.Nodes[0], c.Nodes[1]
+	inTree(t, a, "mkdir release")
+	c.WaitIdentical(wait)
+	for _, asker := range c.Nodes {
+		write(t, a.Path("release", asker.Name), "new")
+		verification(t, asker, 0, "data", "release")
+		if why := missingAt(b.Path("release", asker.Name)); why != "" {
+			t.Errorf("verify on %s has passed too early: %s", asker.Name, why)
+		}
+	}
+}
+
 // TestVerifyWhileAllWrite_I1 verifies while every node writes: what is on its way, or written just
 // then, is not called damage.
 func TestVerifyWhileAllWrite_I1(t *testing.T) {

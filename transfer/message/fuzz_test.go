@@ -112,6 +112,7 @@ func FuzzDigestsReply(f *testing.F) {
 
 func FuzzStatesAsk(f *testing.F) {
 	f.Add(message.StatesAsk{OutOfSync: true}.Encode())
+	f.Add(message.StatesAsk{OutOfSync: true, Unrecorded: true, Age: time.Second}.Encode())
 	f.Add(message.StatesAsk{From: message.Cursor{Leaf: 5, Path: "a"}, Leaves: &signature.LeafSet{7: 3}}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) { again(t, b, message.DecodeStatesAsk, message.StatesAsk.Encode) })
 }

@@ -2,6 +2,7 @@ package message
 
 import (
 	"math"
+	"time"
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/wire"
@@ -38,6 +39,10 @@ type StatesAsk struct {
 	From      Cursor
 	Leaves    *signature.LeafSet
 	OutOfSync bool
+	// Unrecorded, with OutOfSync, asks instead for the changes that were made at least Age ago and have no version yet.
+	// The first release refuses that.
+	Unrecorded bool
+	Age        time.Duration
 }
 
 // A PathState is the status of a path on one node.
@@ -110,10 +115,16 @@ func readCursor(r *wire.Reader) (c Cursor) {
 // Encode writes a question.
 func (a StatesAsk) Encode() []byte {
 	w := wire.NewWriter()
-	w.Array(3)
+	if a.Unrecorded {
+		w.Array(4)
+	} else {
+		w.Array(3)
+	}
 	writeCursor(w, a.From)
 	writeLeaves(w, a.Leaves)
-	w.Bool(a.OutOfSync)
+	if w.Bool(a.OutOfSync); a.Unrecorded {
+		w.Uint(uint64(min(a.Age, MaxTimeout).Milliseconds()))
+	}
 	return w.Frame()
 }
 
@@ -121,10 +132,19 @@ func (a StatesAsk) Encode() []byte {
 func DecodeStatesAsk(b []byte) (StatesAsk, error) {
 	r := wire.NewReader(b)
 	var a StatesAsk
-	r.Tuple(3)
+	fields := r.Array(4)
+	if fields < 3 {
+		r.Fail("%d fields", fields)
+	}
 	a.From = readCursor(r)
 	a.Leaves = readLeaves(r)
 	a.OutOfSync = r.Bool()
+	if a.Unrecorded = fields == 4; a.Unrecorded {
+		a.Age = time.Duration(r.Uint(uint64(MaxTimeout.Milliseconds()))) * time.Millisecond
+	}
+	if r.Err() == nil && a.Unrecorded && !a.OutOfSync {
+		r.Fail("an age without odd")
+	}
 	if r.Err() == nil && a.OutOfSync == (a.Leaves != nil) {
 		r.Fail("leaves, or what is odd: one of both")
 	}
