@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/clsync/clsync/signature"
@@ -134,8 +135,9 @@ func (ap *applier) failed(now time.Time, res ApplyResult) {
 	case Changed:
 		ap.inspector.markDirtyNow(p)
 		why, err := "changed here meanwhile", res.Err
-		if found := res.Found.Sig; found.Exists() && ap.cfg.Ignored(p, found.Type == signature.Folder) { // a pattern for folders lets other types pass
-			why, err = "an ignored "+found.Type.String()+" of that name is in the way; move it away", nil
+		// A large file has only a stat here. A pattern for folders lets other types pass.
+		if found := cmp.Or(res.Found.Sig.Type, signature.TypeOf(res.Found.Stat.Mode)); found > signature.Absent && ap.cfg.Ignored(p, found == signature.Folder) {
+			why, err = "an ignored "+found.String()+" of that name is in the way; move it away", nil
 		}
 		ap.pending.setRetry(now, p, Changed, why, err, 50*time.Millisecond)
 	case NoSource:

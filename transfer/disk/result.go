@@ -113,9 +113,9 @@ func (it *item) isWorthReading(m signature.Stat) bool {
 	return m.Size == it.Target.Size && m.MTime == it.Target.MTime // it may be the target already
 }
 
-// changing is the result for a path that a user is changing already, or that is not worth reading. It is no error: that would have the
-// apply repeated, which brings back what the user has just removed. Its type is unknown. Its metadata
-// tells what this disk keeps of the target's.
+// changing is the result for a path that a user is changing already, or that is not worth reading.
+// It is no error: that would have the apply repeated, which brings back what the user has just removed. Its type
+// is unknown. Its metadata tells what this disk keeps of the target's.
 func (r *run) changing(it *item, seen signature.Stat) signature.Inspection {
 	found := signature.Inspection{Path: it.Path, Stat: seen}
 	found.Sig.MTime = seen.MTime
