@@ -207,6 +207,9 @@ func (v *verifier) compare(ctx context.Context, found []difference) ([]differenc
 		mu.Lock()
 		defer mu.Unlock()
 		all = append(all, selfReported(n.Name, s.States)...)
+		if a.Unrecorded && s.More && len(s.States) == 0 {
+			all = append(all, difference{Path: signature.Path(v.path), Node: n.Name, Kind: InFlight, Why: "the scan after its start has not ended"})
+		}
 		return err
 	}
 	// A change is first unrecorded, then unknown to others, then pending there. Asked in that order, one of the three shows it.

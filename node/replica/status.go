@@ -106,7 +106,7 @@ func (c *Core) OutOfSync(max int, keep func(signature.Path) bool) (paths []signa
 }
 
 // Unrecorded returns at most max paths that pass keep, and whose last event came by that time but has not been recorded yet. It
-// also reports whether there are more. A folder stands for what its scan will find; a scan of the whole tree is no sign of a change.
+// also reports whether there may be more, as until the first scan has ended. A folder stands for what its scan will find.
 func (c *Core) Unrecorded(until time.Time, max int, keep func(signature.Path) bool) (paths []signature.Path, more bool) {
 	some := map[signature.Path]bool{}
 	isNew := func(p signature.Path) bool { return p != "" && !some[p] && keep(p) }
@@ -116,7 +116,7 @@ func (c *Core) Unrecorded(until time.Time, max int, keep func(signature.Path) bo
 		}
 		some[p] = true
 	}
-	return slices.Sorted(maps.Keys(some)), more
+	return slices.Sorted(maps.Keys(some)), more || !c.inspector.scannedTree
 }
 
 // firstOf returns the n least paths that pass keep, in order, and whether there are more.

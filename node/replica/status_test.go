@@ -67,9 +67,13 @@ func TestUnrecordedLeavesOutLaterEvents(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	c := New(Config{Self: signature.Actor{Node: signature.NodeID{1}, Incarnation: 1}, Unit: firstName, Delay: time.Minute,
 		Ignored: func(signature.Path, bool) bool { return false }}, index.NewMemory(), Start{})
+	all := func(signature.Path) bool { return true }
+	if got, more := c.Unrecorded(now, 2, all); !more || len(got) > 0 {
+		t.Errorf("before the first scan: %q, more %v", got, more)
+	}
+	c.Step(now, ScanDone{})
 	c.Step(now, Hinted{Paths: []signature.Path{"log", "new", "other"}, Now: true})
 	c.Step(now.Add(time.Second), Hinted{Paths: []signature.Path{"log", "later"}, Now: true})
-	all := func(signature.Path) bool { return true }
 	if got, more := c.Unrecorded(now, 2, all); more || !slices.Equal(got, []signature.Path{"new", "other"}) {
 		t.Errorf("%q, more %v", got, more)
 	}
