@@ -97,7 +97,7 @@ func mountFUSE(t *testing.T, dir, options string) *os.File {
 	return f
 }
 
-// An NFS server is gone, an sshfs has died, and another refuses root. Those are mounts like any other.
+// One mount hangs like that of a lost NFS server, one has died, and one refuses root. They are mounts like any other.
 func TestMountsThatDoNotAnswer_I12(t *testing.T) {
 	t.Parallel()
 	l := newLeased(t, 3, 1, "")
