@@ -47,7 +47,7 @@ func (n *Node) Conflicts(ctx context.Context, tree, prefix string) ([]control.Co
 
 // RestoreConflict puts a kept state back, as a user's edit.
 func (n *Node) RestoreConflict(ctx context.Context, tree, id, to string) error {
-	t := n.tree(tree)
+	t := n.startedTree(ctx, tree)
 	if t == nil {
 		return errNoTree(tree)
 	}
@@ -59,7 +59,7 @@ func (n *Node) RestoreConflict(ctx context.Context, tree, id, to string) error {
 
 // DropConflict removes a kept state for good.
 func (n *Node) DropConflict(ctx context.Context, tree, id string) error {
-	t := n.tree(tree)
+	t := n.startedTree(ctx, tree)
 	if t == nil || !t.Opened.Load() {
 		return errNoTree(tree)
 	}
@@ -71,6 +71,7 @@ func (n *Node) DropConflict(ctx context.Context, tree, id string) error {
 
 // Brakes lists the braked deletions here and on the connected nodes.
 func (n *Node) Brakes(ctx context.Context, tree string) ([]control.Brake, error) {
+	n.awaitStarted(ctx, startWait, named(tree))
 	var all []control.Brake
 	found := tree == ""
 	for _, t := range n.running() {
@@ -100,7 +101,7 @@ func (n *Node) Brakes(ctx context.Context, tree string) ([]control.Brake, error)
 
 // ReleaseBrake applies a tree's braked deletions or, with undo, restores the paths on all nodes.
 func (n *Node) ReleaseBrake(ctx context.Context, tree string, undo bool) (control.Brake, error) {
-	t := n.tree(tree)
+	t := n.startedTree(ctx, tree)
 	if t == nil {
 		return control.Brake{}, errNoTree(tree)
 	}
@@ -109,7 +110,7 @@ func (n *Node) ReleaseBrake(ctx context.Context, tree string, undo bool) (contro
 
 // Missing lists, and may give up, the contents that no connected node has.
 func (n *Node) Missing(ctx context.Context, tree, path string, accept control.Acceptance) (control.Missing, error) {
-	t := n.tree(tree)
+	t := n.startedTree(ctx, tree)
 	if t == nil {
 		return control.Missing{}, errNoTree(tree)
 	}
@@ -118,7 +119,7 @@ func (n *Node) Missing(ctx context.Context, tree, path string, accept control.Ac
 
 // JoinAlone lets a joining tree record changes although it has not heard from all members.
 func (n *Node) JoinAlone(ctx context.Context, tree string) error {
-	t := n.tree(tree)
+	t := n.startedTree(ctx, tree)
 	if t == nil {
 		return errNoTree(tree)
 	}
@@ -126,8 +127,8 @@ func (n *Node) JoinAlone(ctx context.Context, tree string) error {
 }
 
 // AcceptFolder resumes a tree whose folder lacks the marker. Paths absent from it count as deleted.
-func (n *Node) AcceptFolder(_ context.Context, tree string) error {
-	t := n.tree(tree)
+func (n *Node) AcceptFolder(ctx context.Context, tree string) error {
+	t := n.startedTree(ctx, tree)
 	if t == nil {
 		return errNoTree(tree)
 	}
@@ -157,7 +158,7 @@ func (n *Node) Resync(ctx context.Context, tree string) ([]string, error) {
 // Verify compares a tree, or a path in it and all beneath, on all its nodes.
 func (n *Node) Verify(ctx context.Context, tree, path string, deep bool, progress func(control.VerifyProgress)) (control.Verification, error) {
 	out := control.Verification{Tree: tree, Path: path, Deep: deep}
-	t := n.tree(tree)
+	t := n.startedTree(ctx, tree)
 	if t == nil {
 		return out, errNoTree(tree)
 	}
@@ -166,7 +167,7 @@ func (n *Node) Verify(ctx context.Context, tree, path string, deep bool, progres
 
 // Repair has the recorded content of a corrupted file fetched again.
 func (n *Node) Repair(ctx context.Context, tree, path string) error {
-	t := n.tree(tree)
+	t := n.startedTree(ctx, tree)
 	if t == nil {
 		return errNoTree(tree)
 	}

@@ -171,6 +171,12 @@ func (n *Node) awaitStarted(ctx context.Context, most time.Duration, wanted func
 	}
 }
 
+// startedTree is tree for a command, which a script may give right after it has started the daemon.
+func (n *Node) startedTree(ctx context.Context, name string) *tree.Tree {
+	n.awaitStarted(ctx, startWait, func(c config.Tree) bool { return c.Name == name })
+	return n.tree(name)
+}
+
 func (n *Node) anyStarting(wanted func(config.Tree) bool) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

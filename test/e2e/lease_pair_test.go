@@ -21,7 +21,7 @@ func TestDeathsInTurn_I8(t *testing.T) {
 		l.halt(dead)
 		l.claim(survivor, "--alone", "--wait", "60s")
 		write(t, survivor.Path("c1", "file"), "of "+survivor.Name)
-		l.startSlowly(dead, survivor, leaseTTL/2)
+		startSlowly(t, l.Cluster, dead, survivor, leaseTTL/2)
 		l.appears(dead, "file", "of "+survivor.Name)
 		l.awaitMajority(survivor)
 		l.passes(dead, l.passes(survivor, 0))

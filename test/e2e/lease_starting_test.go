@@ -13,15 +13,15 @@ import (
 )
 
 // startSlowly starts a node and connects it with a peer. Its index opens only so long after that, like a large one.
-func (l *leased) startSlowly(n, peer *cluster.Node, after time.Duration) {
-	l.t.Helper()
+func startSlowly(t *testing.T, c *cluster.Cluster, n, peer *cluster.Node, after time.Duration) {
+	t.Helper()
 	f, err := os.Open(filepath.Join(n.State(), "trees", "data", index.FileName))
-	must(l.t, err)
-	l.t.Cleanup(func() { f.Close() })
+	must(t, err)
+	t.Cleanup(func() { f.Close() })
 	_, err = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK) // whoever opens it for writing waits
-	must(l.t, err)
+	must(t, err)
 	n.Start()
-	l.Until("it is connected", wait, func() string {
+	c.Until("it is connected", wait, func() string {
 		for _, p := range peer.Status().Peers {
 			if p.Name == n.Name && p.Connected {
 				return ""
@@ -67,22 +67,22 @@ func TestStartingTreeIsAwaited_I2(t *testing.T) {
 	a.Stop()
 	b.Start()
 	l.wouldGet(b)
-	l.startSlowly(a, b, opening)
+	startSlowly(t, l.Cluster, a, b, opening)
 	l.claim(b, "--wait", "60s")
 	has(b, "for a claim")
 
 	a.Stop()
-	l.startSlowly(a, b, opening)
+	startSlowly(t, l.Cluster, a, b, opening)
 	l.says(b, "total", "units", "handover", "c1", "a")
 
 	b.Stop()
 	end(a, "for a yield")
-	l.startSlowly(b, a, opening)
+	startSlowly(t, l.Cluster, b, a, opening)
 	l.says(a, "all of it is on b", "units", "yield", "c1")
 	has(b, "for a yield")
 
 	l.claim(b, "--wait", "60s")
 	b.Stop()
-	l.startSlowly(b, a, 2*opening) // other commands wait for 5 s
+	startSlowly(t, l.Cluster, b, a, 2*opening) // other commands wait for 5 s
 	l.says(b, "c1", "units", "yield", "c1", "--stopped")
 }

@@ -234,6 +234,13 @@ func TestVerifyWaitsForUnrecordedChanges_I1(t *testing.T) {
 			t.Errorf("verify on %s has passed too early: %s", asker.Name, why)
 		}
 	}
+	a.Stop()
+	write(t, a.Path("release", "last"), "made while clsync was stopped")
+	startSlowly(t, c, a, b, time.Second)
+	verification(t, a, 0)
+	if why := missingAt(b.Path("release", "last")); why != "" {
+		t.Errorf("verify has passed before the first scan: %s", why)
+	}
 }
 
 // TestVerifyWhileAllWrite_I1 verifies while every node writes: what is on its way, or written just
