@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -225,4 +226,27 @@ func TestRetryUnit(t *testing.T) {
 	expect("during the try", 1, true)
 	refuse()
 	expect("after the try", 0, false)
+}
+
+// A peer's change is not applied onto a path that cannot be read. Whoever waits for it must hear that.
+func TestChangeOntoAnUnreadablePathIsRefused(t *testing.T) {
+	b := inTerm(t, 5)
+	b.step(Authorities{Unit: "c1", Is: Foreign})
+	b.disk["c1/late"] = signature.Inspection{Err: syscall.EIO}
+	b.step(Hinted{Paths: []signature.Path{"c1/late"}})
+	b.wait(2 * unreadAfter)
+	isRefused := func() bool {
+		return slices.ContainsFunc(b.Progress("c1", nil).Stuck, func(s Stuck) bool { return s.Refused })
+	}
+	if isRefused() {
+		t.Error("refused, although nothing is pending")
+	}
+	if b.step(lateOf(b, 6, b.Seq())); !isRefused() {
+		t.Errorf("not refused: %+v", b.Progress("c1", nil))
+	}
+	delete(b.disk, "c1/late")
+	b.step(RetryUnit{Unit: "c1"})
+	if b.wait(signature.Tick); isRefused() {
+		t.Errorf("not tried again: %+v", b.Progress("c1", nil))
+	}
 }

@@ -81,3 +81,12 @@ func TestUnrecordedLeavesOutLaterEvents(t *testing.T) {
 		t.Errorf("one at most: %q, more %v", got, more)
 	}
 }
+
+// The monitor gathers a stream of new folders like any other, so whoever awaits it must know of that.
+func TestDeepHintIsAnEvent(t *testing.T) {
+	b := newBench(t)
+	at := b.now
+	if b.step(Hinted{Paths: []signature.Path{"new"}, Deep: true}); !b.LastEvent().Equal(at) {
+		t.Errorf("the last event was at %v, not %v", b.LastEvent(), at)
+	}
+}

@@ -61,6 +61,15 @@ func makeTooLong(t *testing.T, n *cluster.Node) {
 	inTree(t, n, "cd c1; for i in $(seq 21); do mkdir "+strings.Repeat("x", 200)+"; cd -P x*; done")
 }
 
+// The path is within the limit, but rsync puts its folder in front.
+func TestFileThatRsyncCannotSendIsLogged(t *testing.T) {
+	t.Parallel()
+	c := connected(t, cluster.Options{})
+	a := c.Nodes[0]
+	inTree(t, a, "head -c 2M /dev/urandom >../f; from=$PWD/../f; for i in $(seq 20); do mkdir "+strings.Repeat("x", 199)+"; cd -P x*; done; mv $from "+strings.Repeat("f", 95))
+	c.WaitLogged(wait, a, "rsync cannot send a file")
+}
+
 func TestPathTooLongStopsNoPoint_I12(t *testing.T) {
 	t.Parallel()
 	l := newLeased(t, 3, 1, "")
