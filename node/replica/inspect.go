@@ -40,10 +40,11 @@ type inspector struct {
 
 	scans        scanQueue
 	expressScans expressQueues
-	passedAt     time.Time               // see nextBatch
-	hurriedAt    time.Time               // see batchSize
-	awaited      map[signature.Path]int  // by how many; see Await
-	listed       map[signature.Path]bool // new folders that a scan has read, until they are inspected
+	passedAt     time.Time                       // see nextBatch
+	hurriedAt    time.Time                       // see batchSize
+	awaited      map[signature.Path]int          // by how many; see Await
+	listed       map[signature.Path]bool         // new folders that a scan has read, until they are inspected
+	tooLong      map[signature.Path]tooLongPaths // by the folder of their unit, or ""
 	failedScans  failedScans
 	firstScan    firstScan
 	mismatch     mismatch
@@ -71,6 +72,7 @@ func newInspector(c *Core, s Start) *inspector {
 		expressScans:    expressQueues{},
 		awaited:         map[signature.Path]int{},
 		listed:          map[signature.Path]bool{},
+		tooLong:         map[signature.Path]tooLongPaths{},
 		failedScans:     failedScans{map[signature.Path]failedScan{}, newSchedule()},
 		firstScan:       firstScan{running: s.Unscanned || s.Mismatch != (signature.Mismatch{})},
 		mismatch:        newMismatch(s.Mismatch),
@@ -100,6 +102,7 @@ type hint struct {
 
 // hinted marks paths dirty. A deep hint also asks for a scan.
 func (in *inspector) hinted(now time.Time, ev Hinted) {
+	ev = in.limitTooLong(ev)
 	if ev.Now || ev.Deep { // a stream of new folders may bring only deep hints
 		in.lastHint = now
 	}

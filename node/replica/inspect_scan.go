@@ -109,6 +109,7 @@ func (in *inspector) scanNew(p signature.Path) {
 // planScan asks for the next scans. One of each queue runs at a time, but it may begin at many folders: an archive that is
 // unpacked makes thousands, and each scan takes its own turn through the loop.
 func (in *inspector) planScan(now time.Time, fx *Effects, wake *wakeup) {
+	in.reviewTooLong()
 	in.retryScans(now, wake)
 	fx.Scans, fx.ExpressScans = in.scans.take(), in.expressScans.take(now, wake)
 }

@@ -1,6 +1,9 @@
 package replica
 
 import (
+	"fmt"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -43,5 +46,25 @@ func TestFileThatWaitsForASoundFolderIsNotUnread(t *testing.T) {
 	b.wait(2 * unreadAfter) // as behind a backlog
 	if s, is := b.FirstUnread(wholeTree); is {
 		t.Errorf("would fail a handover: %+v", s)
+	}
+}
+
+func TestVeryManyPathsThatAreTooLong_I12(t *testing.T) {
+	b := newBench(t)
+	var all []signature.Path
+	for i := range 10 * maxTooLong {
+		p := signature.Path(fmt.Sprintf("%s/%03d", strings.Repeat("d", signature.MaxPath), i))
+		all, b.disk[p] = append(all, p), signature.Inspection{Err: syscall.ENAMETOOLONG}
+	}
+	b.step(Hinted{Paths: all, Now: true})
+	b.wait(time.Minute)
+	if stuck := len(b.Stuck(len(all))); stuck != maxTooLong || len(b.inspector.hints) > maxTooLong || slices.Contains(b.scans, "") {
+		t.Errorf("%d are reported, %d have hints; scans: %d", stuck, len(b.inspector.hints), len(b.scans))
+	}
+	for _, p := range all[:maxTooLong] {
+		delete(b.disk, p)
+	}
+	if b.wait(time.Minute); !slices.Contains(b.scans, "") {
+		t.Error("nothing looks for the others")
 	}
 }
