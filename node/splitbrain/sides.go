@@ -53,7 +53,9 @@ func changesOf(u unit.Name, sides []replica.SplitSide, i int, here diskState, si
 	return func(yield func(verdict.Change) bool) {
 		for _, ch := range sides[i].Changes {
 			v := ch.Version
-			c := verdict.Change{Path: verdict.Name(beneath(u, ch.Path)), Size: v.Sig.Size, Folder: v.Sig.Type == signature.Folder || v.Sig.FormerFolder.Set}
+			// A file that has replaced a folder has a FormerFolder too, through all its edits.
+			folder := v.Sig.Type == signature.Folder || !v.Sig.Exists() && v.Sig.FormerFolder.Set
+			c := verdict.Change{Path: verdict.Name(beneath(u, ch.Path)), Size: v.Sig.Size, Folder: folder}
 			if before, known := others[ch.Path]; known {
 				c.Kind = kindOf(before, v.Sig)
 			} else if onDisk, applied := here(ch.Path); applied != v.Dot && onDisk.Type != signature.Unknown {

@@ -194,3 +194,18 @@ func TestSideOfNoSplit(t *testing.T) {
 		t.Errorf("of another case: %+v, %v; remembers %v", r, err, tr.askedAsParty)
 	}
 }
+
+// As a folder's, its edits would be noise, and the other side would win without a look at them.
+func TestFileThatHasReplacedAFolderIsNoFolder_I8(t *testing.T) {
+	former := signature.FormerFolder{Set: true}
+	sides := []replica.SplitSide{{Changes: []replica.SplitChange{
+		{Path: "c1/edited", Version: signature.Version{Sig: signature.Signature{Type: signature.File, FormerFolder: former}}},
+		{Path: "c1/deleted", Version: signature.Version{Sig: signature.Signature{Type: signature.Absent, FormerFolder: former}}},
+	}}}
+	unknown := func(signature.Path) (signature.Signature, signature.Dot) {
+		return signature.Signature{}, signature.Dot{}
+	}
+	if got := slices.Collect(changesOf("c1", sides, 0, unknown, nil, nil)); got[0].Folder || !got[1].Folder {
+		t.Errorf("%+v", got)
+	}
+}
