@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"time"
 
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/node/workload"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/transfer/message"
 )
 
@@ -42,6 +44,7 @@ func (sb *Resolver) checkSplitKnown(ctx context.Context, u unit.Name, asks signa
 
 // sideReply says what this node knows of itself as a party of a unit's split.
 func (sb *Resolver) sideReply(ctx context.Context, u unit.Name, ask message.SideAsk) (r message.SideReply, err error) {
+	sb.awaitRecorded(ctx, u)
 	if sb.tree.HasHook(workload.Running) {
 		if runs, err := sb.units.Hooks.IsRunning(ctx, u); err == nil && !runs {
 			r.Ran = message.RanNo
@@ -73,6 +76,23 @@ func (sb *Resolver) sideReply(ctx context.Context, u unit.Name, ask message.Side
 		r.Checkpoint = run.Began
 	}
 	return r, err
+}
+
+// recordedTimeout bounds the wait for a party's own changes, since the unit is blocked meanwhile.
+const recordedTimeout = 10 * time.Second
+
+// awaitRecorded waits for the changes that this node has noticed in a unit so far. The policy sees only what is recorded, and
+// delay or a file that changes often holds the latest ones back.
+func (sb *Resolver) awaitRecorded(ctx context.Context, u unit.Name) {
+	ctx, cancel := context.WithTimeout(ctx, recordedTimeout)
+	defer cancel()
+	until, dir := clock.Now(), u.Folder()
+	_ = sb.tree.Until(ctx, func() string { // after the timeout, the case is decided by what there is
+		if left, _ := sb.tree.Core().Unrecorded(until, 1, func(p signature.Path) bool { return dir == "" || p == dir || p.In(dir) }); len(left) > 0 {
+			return "its own changes to be recorded"
+		}
+		return ""
+	})
 }
 
 // caseRuns are the runs of the deciding program for which this node was asked as a party.

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/test/cluster"
 )
 
@@ -121,6 +122,28 @@ const lostBound = 40 * time.Second
 func waitLost(t *testing.T, c *cluster.Cluster, a, b *cluster.Node) {
 	t.Helper()
 	c.WaitLost(lostBound, a, b)
+}
+
+// The latest change still waits for its delay when the sides meet.
+func TestSplitCountsUnrecordedChanges_I8(t *testing.T) {
+	t.Parallel()
+	c := parted(t, cluster.Options{}, []int{0}, []int{1})
+	a, b := c.Nodes[0], c.Nodes[1]
+	waitLost(t, c, a, b)
+	for _, n := range []*cluster.Node{b, a} {
+		before := n.TreeStatus().Counters["versions_made"]
+		changeOn(t, n, 0)
+		noted(t, c, n, before)
+	}
+	reload(t, c, b, "clsync.toml", func(s string) string { return s + "delay = \"6s\"\n" })
+	time.Sleep(signature.Tick) // file times are coarse
+	write(t, b.Path("c1", "rootfs", "latest"), "made on b\n")
+	c.Heal()
+	c.WaitConnected(wait)
+	c.WaitIdentical(wait)
+	if why := missingAt(a.Path("c1", "rootfs", "latest")); why != "" {
+		t.Errorf("the side with the latest change has lost: %s", why)
+	}
 }
 
 // TestSplitUnit_I8_I9: both sides of a partition change a unit. The one with the latest
