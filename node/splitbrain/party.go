@@ -84,15 +84,18 @@ const recordedTimeout = 10 * time.Second
 // awaitRecorded waits for the changes that this node has noticed in a unit so far. The policy sees only what is recorded, and
 // delay or a file that changes often holds the latest ones back.
 func (sb *Resolver) awaitRecorded(ctx context.Context, u unit.Name) {
-	ctx, cancel := context.WithTimeout(ctx, recordedTimeout)
+	limited, cancel := context.WithTimeout(ctx, recordedTimeout)
 	defer cancel()
-	until, dir := clock.Now(), u.Folder()
-	_ = sb.tree.Until(ctx, func() string { // after the timeout, the case is decided by what there is
-		if left, _ := sb.tree.Core().Unrecorded(until, 1, func(p signature.Path) bool { return dir == "" || p == dir || p.In(dir) }); len(left) > 0 {
-			return "its own changes to be recorded"
+	until := clock.Now()
+	err := sb.tree.Until(limited, func() string {
+		if left, _ := sb.tree.Core().Unrecorded(until, 1, u.Holds); len(left) > 0 {
+			return "the change of " + left[0].Quote()
 		}
 		return ""
 	})
+	if err != nil && ctx.Err() == nil {
+		sb.tree.Log.Warn("a split brain is decided although some changes made here are not recorded yet", "unit", u.Quote(), "err", err)
+	}
 }
 
 // caseRuns are the runs of the deciding program for which this node was asked as a party.
