@@ -68,3 +68,28 @@ func TestVeryManyPathsThatAreTooLong_I12(t *testing.T) {
 		t.Error("nothing looks for the others")
 	}
 }
+
+// One unit's paths must not hide another's from its handover. Ignored ones must not cause one scan after the other.
+func TestPathsThatAreTooLongCountByUnit(t *testing.T) {
+	b := leasedBench(t)
+	b.step(Rules{Ignored: func(p signature.Path, _ bool) bool { return strings.HasSuffix(string(p), ".tmp") }})
+	b.step(ScanDone{})
+	b.scans = nil
+	var all []signature.Path
+	for _, form := range []string{"c1/%s/%03d", "c2/%s/%03d", "c3/%s/%03d.tmp"} {
+		for i := range 2 * maxTooLong {
+			p := signature.Path(fmt.Sprintf(form, strings.Repeat("d", signature.MaxPath), i))
+			all, b.disk[p] = append(all, p), signature.Inspection{Err: syscall.ENAMETOOLONG}
+		}
+	}
+	b.step(Hinted{Paths: all, Now: true})
+	b.wait(time.Minute)
+	for name, want := range map[string]bool{"c1": true, "c2": true, "c3": false} {
+		if _, unread := b.FirstUnread(name); unread != want {
+			t.Errorf("%s has an unreadable path: %v", name, unread)
+		}
+	}
+	if len(b.scans) > 0 {
+		t.Errorf("scans: %q", b.scans)
+	}
+}
