@@ -19,7 +19,8 @@ const (
 type applier struct {
 	*Core
 	pipeline
-	active   map[signature.Path]bool // what the batches under way, or the swap, may change, with the folders
+	active   map[signature.Path]bool // what the batches under way may change, with the folders
+	inSwap   map[signature.Path]bool // likewise for the swap, which runs beside them; nil: there is none
 	uses     map[signature.Path]use
 	overflow overflow
 }
@@ -27,6 +28,9 @@ type applier struct {
 func newApplier(c *Core) *applier {
 	return &applier{Core: c, active: map[signature.Path]bool{}, uses: map[signature.Path]use{}}
 }
+
+// reserved reports whether a batch or the swap may change p. It is neither inspected nor served meanwhile.
+func (ap *applier) reserved(p signature.Path) bool { return ap.active[p] || ap.inSwap[p] }
 
 // batchSize is applyBatch, or less in tests with a small window.
 func (ap *applier) batchSize() int { return min(applyBatch, 2*ap.cfg.Window) }
@@ -114,6 +118,8 @@ func (ap *applier) readyPaths(now time.Time, b *batch, fx *Effects, wake *wakeup
 // parked here is requeued by the machine that it waits for.
 func (ap *applier) mustWait(now time.Time, p signature.Path, wake *wakeup) bool {
 	switch d := ap.pending.all[p]; {
+	case ap.units.isBeingSwapped(p): // even what the disk has now is about to go
+		ap.pending.parkIfBlocked(p)
 	case len(ap.pending.retry) > 0 && ap.isMountPoint(p, ap.pending.retry[p].err):
 		ap.used(now, p)
 		ap.pending.review(p)
@@ -216,7 +222,7 @@ func (ap *applier) adoptEarly(now time.Time, p signature.Path, fx *Effects) {
 		return
 	}
 	var wake wakeup // the applier's own turn follows in this step
-	if !ap.active[p] && ap.conflicts.open[p] == nil && ap.units.at(p) == nil && ap.points.at(p) == nil && !ap.mustWait(now, p, &wake) {
+	if !ap.reserved(p) && ap.conflicts.open[p] == nil && ap.units.at(p) == nil && ap.points.at(p) == nil && !ap.mustWait(now, p, &wake) {
 		ap.adopt(now, p, fx, &wake)
 	}
 }

@@ -55,7 +55,7 @@ func (ap *applier) enqueue(tasks []ApplyTask) bool {
 	return !follows || ap.lead != nil
 }
 
-// reserve keeps p from being inspected or served until the batches under way, or the swap, have finished.
+// reserve reserves p until the batches under way have finished.
 func (ap *applier) reserve(p signature.Path) {
 	ap.active[p] = true
 	if ap.follower != nil {
@@ -63,7 +63,7 @@ func (ap *applier) reserve(p signature.Path) {
 	}
 }
 
-// finish ends the running batch or swap.
+// finish ends the running batch.
 func (ap *applier) finish() {
 	if ap.follower != nil {
 		ap.active, ap.follower = ap.follower, nil

@@ -46,7 +46,7 @@ func (ap *applier) planUses(now time.Time, wake *wakeup) {
 		case !u.at.IsZero():
 			ap.uses[p] = use{tries: u.tries}
 			ap.pending.review(p)
-		case ap.pending.all[p] == nil && !ap.active[p]: // it was applied
+		case ap.pending.all[p] == nil && !ap.reserved(p): // it was applied
 			delete(ap.uses, p)
 		}
 	}

@@ -43,5 +43,5 @@ func isCorrupt(r signature.Record, t target) bool {
 func (ap *applier) repairable(r signature.Record, ev Repair) bool {
 	t, ok := ap.targetOf(r)
 	return ok && r.OnDisk.Type == signature.File && r.OnDisk.Hash == ev.Hash && t.Sig.Hash == ev.Hash && ev.Found.Sig.Type == signature.File && ev.Found.Sig.Hash != ev.Hash &&
-		r.Stat.Same(ev.Found.Stat) && r.Applied.Form == signature.Plain && isApplied(r, t) && !ap.active[r.Path]
+		r.Stat.Same(ev.Found.Stat) && r.Applied.Form == signature.Plain && isApplied(r, t) && !ap.reserved(r.Path)
 }

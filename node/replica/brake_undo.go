@@ -19,7 +19,7 @@ func (b *brake) undo(now time.Time, fx *Effects) {
 	b.notUndone = 0
 	for _, p := range paths {
 		r := b.get(p)
-		if !b.recorder.mayAuthor() || len(distinct(r.Versions)) > 1 || b.applier.active[p] {
+		if !b.recorder.mayAuthor() || len(distinct(r.Versions)) > 1 || b.applier.reserved(p) {
 			b.notUndone++
 			continue
 		}

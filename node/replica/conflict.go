@@ -193,7 +193,7 @@ func (re *resolver) plan(now time.Time, fx *Effects, wake *wakeup) {
 		if turn := re.earliestTakeover(k); turn.After(due) && re.rank(r) > 0 {
 			due = turn
 		}
-		ours := re.recorder.mayAuthor() && !re.echo.unresolved(p) && (re.pending.all[p] == nil || k.waitsForMerge) && !re.applier.active[p] && !k.storing
+		ours := re.recorder.mayAuthor() && !re.echo.unresolved(p) && (re.pending.all[p] == nil || k.waitsForMerge) && !re.applier.reserved(p) && !k.storing
 		ours = ours && !k.waitsForPaths
 		ours = ours && len(re.points.deferred) == 0 // one of those changesets may have the verdict
 		if ours && due.After(now) {
@@ -291,7 +291,7 @@ func (re *resolver) secureContents(r signature.Record, t target, u ruling, k *co
 func (re *resolver) wanted() []FetchItem {
 	return slices.DeleteFunc(re.losers, func(it FetchItem) bool {
 		_, busy := re.fetcher.running[it.Path]
-		return busy || re.applier.active[it.Path]
+		return busy || re.applier.reserved(it.Path)
 	})
 }
 

@@ -92,7 +92,7 @@ func (re *resolver) keepOriginals(fx *Effects) {
 
 // isUnsettled reports whether the record of p may not tell what is on the disk, until an apply or an inspection ends.
 func (re *resolver) isUnsettled(p signature.Path) bool {
-	return re.applier.active[p] || re.echo.unresolved(p)
+	return re.applier.reserved(p) || re.echo.unresolved(p)
 }
 
 // A node that joins with an old copy of the tree brings back what was deleted or replaced since. It

@@ -102,12 +102,12 @@ func (ec *echoFilter) forgetTouches() {
 // inode, or its unit switched branches.
 func (ec *echoFilter) overtaken(s InspectResult) bool {
 	since := max(ec.touched[s.Task.Path], ec.touchedInodes[inodeOf(s.Found.Stat)])
-	return ec.applier.active[s.Task.Path] || since > s.Task.gen || ec.units.switchedAt(s.Task.Path) > s.Task.gen
+	return ec.applier.reserved(s.Task.Path) || since > s.Task.gen || ec.units.switchedAt(s.Task.Path) > s.Task.gen
 }
 
 // overtakenSince is overtaken for a path whose absence follows from an inspection of its folder.
 func (ec *echoFilter) overtakenSince(p signature.Path, gen uint64) bool {
-	return ec.applier.active[p] || max(ec.touched[p], ec.units.switchedAt(p)) > gen
+	return ec.applier.reserved(p) || max(ec.touched[p], ec.units.switchedAt(p)) > gen
 }
 
 // catchNewLink voids an inspection that found a user's new link to a file of the running apply.

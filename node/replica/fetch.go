@@ -136,7 +136,7 @@ func (fe *fetcher) wants(now time.Time, p signature.Path, d *pendingPath, wake *
 		fe.pending.blocked[p] = true
 		return it, false, true // until the unit is unblocked
 	}
-	if _, busy := fe.running[p]; busy || fe.applier.active[p] {
+	if _, busy := fe.running[p]; busy || fe.applier.reserved(p) {
 		return it, false, false
 	}
 	fe.forgetNotReceived(p) // another name of its file may have the content by now

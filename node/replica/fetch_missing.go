@@ -238,7 +238,7 @@ func (fe *fetcher) accept(now time.Time, ev Accept, fx *Effects) {
 			fe.units.askAuthority(unit, fx)
 			again = true
 		}
-		if !is || len(missing) == 0 || !fe.recorder.mayOverride(p) || fe.applier.active[p] {
+		if !is || len(missing) == 0 || !fe.recorder.mayOverride(p) || fe.applier.reserved(p) {
 			continue
 		}
 		v := signature.Version{Sig: fe.instead(r, rest), Stamp: missing[0].Stamp + stampStep, Case: signature.Overriding}

@@ -92,7 +92,7 @@ func (fe *fetcher) releasable(fx *Effects, wake *wakeup) []uint64 {
 // isAwaited reports whether a conflict, an apply or a swap can use a staged content.
 func (fe *fetcher) isAwaited(s stagedContent) bool {
 	k, d := fe.conflicts.open[s.Path], fe.pending.all[s.Path]
-	return k != nil && k.fetch.Hash == s.hash || d != nil && d.hash == s.hash || fe.isInterim(s) || fe.units.usableInSwap(s.Path, s.target)
+	return k != nil && k.fetch.Hash == s.hash || d != nil && d.hash == s.hash || fe.isInterim(s) || fe.applier.inSwap[s.Path] || fe.units.usableInSwap(s.Path, s.target)
 }
 
 // Awaits reports whether an item of a running fetch would be used if it were staged now.

@@ -272,7 +272,7 @@ func (in *inspector) takeDue(now time.Time, limit int, wake *wakeup) []signature
 			left = in.holdReplaced(now, p)
 		}
 		switch {
-		case in.running[p] > 0 || in.applier.active[p]:
+		case in.running[p] > 0 || in.applier.reserved(p):
 		case left > 0:
 			young = append(young, deadline{now.Add(left), p})
 		case len(batch) == limit:
@@ -345,7 +345,7 @@ func (in *inspector) ask(now time.Time, batch []signature.Path, final map[signat
 	for _, p := range batch {
 		delete(in.replaced, p)
 		former, stayedAway := in.takeOtherNames(now, p)
-		if in.applier.active[p] {
+		if in.applier.reserved(p) {
 			in.markDirtyNow(p)
 			continue
 		}

@@ -39,5 +39,5 @@ func (in *inspector) shed(ev Hinted) Hinted {
 // that is under way may change afterwards. A path that waits already keeps its hint true, at no cost.
 func (in *inspector) scanWouldFind(p signature.Path) bool {
 	_, hinted := in.hints[p]
-	return !hinted && !in.dirty.has(p) && !in.unsettled(p) && in.running[p] == 0 && !in.applier.active[p]
+	return !hinted && !in.dirty.has(p) && !in.unsettled(p) && in.running[p] == 0 && !in.applier.reserved(p)
 }

@@ -155,7 +155,7 @@ func (in *inspector) planVanished(now time.Time, fx *Effects, wake *wakeup) {
 }
 
 func (in *inspector) mayBeFinal(p signature.Path) bool {
-	return in.running[p] == 0 && !in.applier.active[p] && !in.renames.holds(p)
+	return in.running[p] == 0 && !in.applier.reserved(p) && !in.renames.holds(p)
 }
 
 // dueVanished returns the vanished paths that have waited long enough, each with the beginning of its wait. A folder comes

@@ -325,7 +325,7 @@ func (pt *pointSet) startFromPoint(now time.Time, u *pointUnit, fx *Effects) {
 func (pt *pointSet) salvage(u *pointUnit, fx *Effects) {
 	task := SalvageTask{Unit: u.Run.Unit, From: u.Run.Node}
 	for _, p := range slices.Sorted(maps.Keys(pt.pending.allIn(task.Unit))) {
-		if d := pt.pending.all[p]; d.dot.Actor.Node == u.Run.Node && pt.fetcher.isStaged(p, d) && !pt.applier.active[p] {
+		if d := pt.pending.all[p]; d.dot.Actor.Node == u.Run.Node && pt.fetcher.isStaged(p, d) && !pt.applier.reserved(p) {
 			t, _ := pt.targetOf(pt.get(p))
 			task.Files = append(task.Files, StoreTask{Path: p, Version: t.Version, Staged: pt.fetcher.staged[p].Staged})
 			pt.fetcher.dropStaged(p)

@@ -296,7 +296,7 @@ func (pr *pruner) putOff(p signature.Path) {
 }
 
 func (pr *pruner) busyWith(p signature.Path) bool {
-	return pr.pending.all[p] != nil || pr.applier.active[p] || pr.inspector.running[p] > 0 || pr.conflicts.open[p] != nil
+	return pr.pending.all[p] != nil || pr.applier.reserved(p) || pr.inspector.running[p] > 0 || pr.conflicts.open[p] != nil
 }
 
 // reportsAreCurrent tells whether all members have reported, and each report covers what was pruned. If one is

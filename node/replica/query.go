@@ -13,7 +13,7 @@ func (c *Core) Counters() Counters { return c.count }
 // Serves reports whether the disk has that content at p, and returns the stat that proves it.
 func (c *Core) Serves(p signature.Path, h signature.Hash) (signature.Stat, bool) {
 	r, ok := c.ix.Get(p)
-	if !ok || r.OnDisk.Type != signature.File || r.OnDisk.Hash != h || c.applier.active[p] {
+	if !ok || r.OnDisk.Type != signature.File || r.OnDisk.Hash != h || c.applier.reserved(p) {
 		return signature.Stat{}, false
 	}
 	return r.Stat, true
@@ -110,7 +110,7 @@ type State struct {
 // State says how much is under way.
 func (c *Core) State() State {
 	s := State{
-		Dirty: c.inspector.dirty.len() - c.dirtyMounts(""), Inspecting: len(c.inspector.running), Vanished: len(c.inspector.vanished), Pending: len(c.pending.all) + c.pending.shelf.count, Applying: len(c.applier.active),
+		Dirty: c.inspector.dirty.len() - c.dirtyMounts(""), Inspecting: len(c.inspector.running), Vanished: len(c.inspector.vanished), Pending: len(c.pending.all) + c.pending.shelf.count, Applying: len(c.applier.active) + len(c.applier.inSwap),
 		Fetching: len(c.fetcher.running), Conflicts: len(c.conflicts.open), Scans: c.inspector.scansLeft(), Local: len(c.pending.local), Stuck: len(c.pending.retry),
 		PendingBytes: c.pending.shelf.bytes,
 	}

@@ -82,7 +82,7 @@ func (rn *renamer) follow(now time.Time, fx *Effects, wake *wakeup) {
 
 // mayFollow reports whether renaming the folder does just what merging and applying the versions would.
 func (rn *renamer) mayFollow(m signature.Rename, since signature.VersionVector) bool {
-	if !rn.known.CoversAll(since) || !rn.mayRename() || rn.brake.stopping || rn.points.applying() || !rn.hasNewParent(m) {
+	if !rn.known.CoversAll(since) || !rn.mayRename() || rn.brake.stopping || rn.points.applying() || rn.applier.inSwap != nil || !rn.hasNewParent(m) {
 		return false
 	}
 	if rn.get(m.From).OnDisk.Type != signature.Folder || rn.anyBusy(func(p signature.Path) bool { return p == m.From || p == m.To || isBeneath(m, p) }) {

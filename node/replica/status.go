@@ -69,7 +69,7 @@ func (c *Core) StatusOf(now time.Time, p signature.Path) (PathStatus, string) {
 			return CannotApply, "no connected node has its content"
 		}
 		return InFlight, "listed, and not landed yet"
-	case c.applier.active[p], c.inspector.running[p] > 0, c.inspector.dirty.has(p), c.inspector.unsettled(p):
+	case c.applier.reserved(p), c.inspector.running[p] > 0, c.inspector.dirty.has(p), c.inspector.unsettled(p):
 		return InFlight, "being inspected"
 	case c.pending.local[p]:
 		return LocalOnly, "changed there, where the tree is receive-only or another holds the unit"

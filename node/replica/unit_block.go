@@ -124,6 +124,12 @@ func (c *Core) SplitBlocks(name string) string {
 	return ""
 }
 
+// HasHold reports whether an operator blocks a unit on this node.
+func (c *Core) HasHold(name string) bool {
+	u := c.units.splits[name]
+	return u != nil && u.hold
+}
+
 // SplitWaits is SplitBlocks without regard to a hold. undecided means that the split waits for a verdict.
 func (c *Core) SplitWaits(name string) (why string, undecided bool) {
 	if u := c.units.splits[name]; u != nil {

@@ -53,7 +53,7 @@ func (us *unitSet) plan(now time.Time, fx *Effects, wake *wakeup) {
 	applying := us.applying()
 	for _, u := range units {
 		switch {
-		case u.hold || applying[u.name] || us.points.hasForgotten(u.name):
+		case u.hold || u.swapping || applying[u.name] || us.points.hasForgotten(u.name):
 		case u.undecided():
 			us.planDecision(now, u, fx, wake)
 		case u.verdict.Winner == us.cfg.Self.Node && u.verdict.Branch.IsZero() && us.recorder.mayAuthor():

@@ -9,7 +9,8 @@ import (
 
 // A unit that has adopted another branch is not applied path by path. The winning variant is built
 // beside it, and the two folders are exchanged. The losing variant is kept whole, including changes
-// that were never inspected.
+// that were never inspected. Building a large unit takes minutes, so batches for other paths go on
+// meanwhile (I12). There is one swap at a time.
 
 // A failed swap is retried after swapAgain, doubling up to swapAgainMost, because each try may stop
 // the unit's programs and builds a whole unit.
@@ -58,10 +59,19 @@ func (us *unitSet) awaitsSwap(p signature.Path) bool {
 // AwaitsSwap is awaitsSwap for a unit.
 func (c *Core) AwaitsSwap(name string) bool { return c.units.awaitsSwap(unitFolder(name)) }
 
+// isBeingSwapped reports whether the swap under way replaces p, or changes it as the folder above its unit.
+func (us *unitSet) isBeingSwapped(p signature.Path) bool {
+	if us.applier.inSwap == nil {
+		return false
+	}
+	u := us.at(p)
+	return us.applier.inSwap[p] || u != nil && u.swapping
+}
+
 // planSwap asks for the swap once all contents are here, or ends it if none is needed.
 func (us *unitSet) planSwap(now time.Time, u *splitUnit, fx *Effects, wake *wakeup) {
 	switch {
-	case u.swapping || len(us.applier.active) > 0:
+	case us.applier.inSwap != nil || len(us.applier.active) > 0:
 		return
 	case u.retry.After(now):
 		wake.by(u.retry)
@@ -128,15 +138,20 @@ func (us *unitSet) swapTask(u *splitUnit) (SwapTask, bool) {
 
 // beginSwap writes the journal for a swap and asks for it.
 func (us *unitSet) beginSwap(u *splitUnit, task SwapTask, fx *Effects) {
+	reserved := make(map[signature.Path]bool, len(task.Tasks)+len(task.removals)+1)
 	for _, a := range slices.Concat(task.Tasks, task.removals) {
 		a.Keep = toKeep(us.get(a.Path), target{a.Version, a.Form, a.Target})
 		fx.Journal = append(fx.Journal, a.entry())
-		us.applier.reserve(a.Path)
-		fx.Cleared = slices.DeleteFunc(fx.Cleared, func(p signature.Path) bool { return p == a.Path })
+		reserved[a.Path] = true
+		if a.Source == FromStaging {
+			us.fetcher.batchUse[a.Staged.Batch]++ // a fetch that is under way may replace the content
+		}
 	}
+	fx.Cleared = slices.DeleteFunc(fx.Cleared, func(p signature.Path) bool { return reserved[p] })
 	if parent, ok := unitFolder(u.name).Parent(); ok {
-		us.applier.reserve(parent) // the swap changes its mtime
+		reserved[parent] = true // the swap changes its mtime
 	}
+	us.applier.inSwap = reserved
 	u.swapping, fx.Save = true, true
 	fx.Swap = append(fx.Swap, task)
 }
@@ -232,15 +247,18 @@ func (us *unitSet) swapContent(a *ApplyTask, r signature.Record, t target, befor
 
 // swapped handles the result of a swap.
 func (us *unitSet) swapped(now time.Time, ev Swapped, fx *Effects) {
-	us.applier.finish()
+	us.applier.inSwap = nil
+	us.echo.nextGen()
 	u := us.ensure(ev.Task.Unit)
 	u.swapping = false
 	us.headsDue, fx.Save = true, true
 	for _, t := range slices.Concat(ev.Task.Tasks, ev.Task.removals) {
 		fx.Cleared = append(fx.Cleared, t.Path)
 		us.echo.touch(t.Path)
-		if t.Source == FromStaging && ev.Done {
-			us.fetcher.dropStaged(t.Path)
+		if t.Source == FromStaging {
+			if us.fetcher.batchUse[t.Staged.Batch]--; ev.Done {
+				us.fetcher.dropStaged(t.Path)
+			}
 		}
 	}
 	for _, p := range slices.Concat(ev.Spent, ev.NoContent) {
@@ -248,6 +266,9 @@ func (us *unitSet) swapped(now time.Time, ev Swapped, fx *Effects) {
 	}
 	if parent, ok := unitFolder(u.name).Parent(); ok {
 		us.echo.touch(parent)
+	}
+	for p := range us.pending.byUnit[u.name] {
+		us.pending.requeue(p)
 	}
 	if !ev.Done {
 		us.swapFailed(now, u, ev, fx)
@@ -288,9 +309,6 @@ func (us *unitSet) swapFailed(now time.Time, u *splitUnit, ev Swapped, fx *Effec
 			}
 		}
 		us.pending.mustFetch(p)
-	}
-	for _, t := range ev.Task.Tasks {
-		us.pending.requeue(t.Path)
 	}
 	us.noticeBlocked(u, before, fx)
 }

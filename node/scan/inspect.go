@@ -205,7 +205,7 @@ func (sc *Scanner) isWritten(r *inspect.Root, p signature.Path, stat signature.S
 // readOrDefer reads a path, or sets s.Later to say when to try again. The cases, in order:
 //
 //   - A file whose folder was renamed is not read, nor is a big file that was only renamed itself.
-//   - Nor is a file that was read under another of its names.
+//   - Nor is a file that was read under another of its names, or that a rollback has just copied.
 //   - A hot file is deferred until it has been quiet for hotQuiet.
 //   - A big file is deferred for big_delay, and read only in the pass for large ones.
 //   - A file that changes while it is read, or has a write lease, is deferred briefly.
@@ -224,6 +224,10 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 	// A stat that is not settled proves nothing, so the file has to be read then too.
 	found, done := r.InspectUnless(ctx, task.Path, task.OnDisk, task.Stat, func(fresh signature.Stat) bool {
 		stat = fresh
+		if known := sc.expectedHash(fresh); known != nil {
+			in.links, shared = known, true
+			return true
+		}
 		if shared = mayShareHash(task, fresh) && (in.links == nil || in.links.has(fresh)); shared {
 			return true
 		}

@@ -32,6 +32,7 @@ type Scanner struct {
 	backlog             atomic.Int64
 	monitor             atomic.Pointer[monitorState]
 	reloaded            chan struct{}
+	expected            atomic.Pointer[func(signature.Stat) signature.Hash]
 
 	Snapshots FileSnapshots
 	Hot       HotFiles

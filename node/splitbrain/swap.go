@@ -18,11 +18,43 @@ import (
 	"github.com/clsync/clsync/transfer/disk"
 )
 
-// Swap stops a unit's workload and replaces its folder by the winning variant. The old folder goes
-// into the conflict store. It runs in the job goroutine.
-func (sb *Resolver) Swap(ctx context.Context, task replica.SwapTask) {
-	u := unit.Name(task.Unit)
-	ev := replica.Swapped{Task: task}
+// BeginSwap stops a unit's workload and replaces its folder by the winning variant. The old folder goes into the conflict
+// store. Only the exchange is a job: all other changes would wait for the copying. The core gets replica.Swapped.
+func (sb *Resolver) BeginSwap(ctx context.Context, task replica.SwapTask) {
+	sb.tree.Go(func() error {
+		sb.swap(ctx, task)
+		return nil
+	})
+}
+
+func (sb *Resolver) swap(ctx context.Context, task replica.SwapTask) {
+	u, ev := unit.Name(task.Unit), replica.Swapped{Task: task}
+	if ev.Err = sb.admitSwap(ctx, task); ev.Err != nil {
+		sb.tree.Deliver(ev)
+		return
+	}
+	ready := &disk.PreparedSwap{}
+	err := sb.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
+		ready, err = d.PrepareSwap(ctx, swapOf(task))
+		return err
+	})
+	ev.NoContent, ev.Spent = ready.NoContent, ready.Spent
+	if err == nil && len(ev.NoContent) == 0 {
+		if err = sb.ensureStopped(ctx, u); err == nil { // it may have been started again meanwhile
+			err = sb.tree.RunJob(ctx, func(ctx context.Context) error { return sb.exchange(ctx, ev, ready) })
+		}
+		if err == nil {
+			return
+		}
+	}
+	ok, left := sb.root.WithPrivate(ctx, func(_ *inspect.Root, d *disk.Tree) error { return d.DiscardSwap(ready) })
+	if ev.Err = errors.Join(err, left); ok { // else the next start clears up
+		sb.report(ev)
+	}
+}
+
+// admitSwap fails unless there is room for the winning variant, and nothing runs in the unit.
+func (sb *Resolver) admitSwap(ctx context.Context, task replica.SwapTask) error {
 	err := sb.root.Use(ctx, func(r *inspect.Root, _ *disk.Tree) error {
 		var copied int64
 		for _, a := range task.Tasks {
@@ -33,20 +65,16 @@ func (sb *Resolver) Swap(ctx context.Context, task replica.SwapTask) {
 		return sb.root.RoomForCopy(r, copied)
 	})
 	if err == nil {
-		err = sb.ensureStopped(ctx, u)
+		err = sb.ensureStopped(ctx, unit.Name(task.Unit))
 	}
 	if err == nil {
-		err = sb.notifier.BeforeApply(ctx, u)
+		err = sb.notifier.BeforeApply(ctx, unit.Name(task.Unit))
 	}
-	if err != nil {
-		ev.Err = err
-		sb.tree.Deliver(ev)
-		return
-	}
-	s := disk.Swap{Path: u.Folder(), Keep: keep.SplitCaseName(task.Verdict.Case), Note: disk.Note{
-		Node: sb.tree.Node.Name(), Ran: sb.kept.RunTime(), Version: task.Branch.String(),
-		Why: "changed on two sides while they were apart; the variant of " + sb.tree.Node.KnownName(task.Verdict.Winner) + " has won",
-	}}
+	return err
+}
+
+func swapOf(task replica.SwapTask) disk.Swap {
+	s := disk.Swap{Path: unit.Name(task.Unit).Folder(), Keep: keep.SplitCaseName(task.Verdict.Case)}
 	for _, a := range task.Tasks {
 		it := disk.SwapItem{Path: a.Path, Target: a.Target}
 		switch a.Source {
@@ -59,44 +87,62 @@ func (sb *Resolver) Swap(ctx context.Context, task replica.SwapTask) {
 		}
 		s.Items = append(s.Items, it)
 	}
-	kept := ""
-	ok := sb.root.With(ctx, func(r *inspect.Root) {
-		d, err := sb.root.Open(r)
-		if err != nil {
-			ev.Err = err
-			return
+	return s
+}
+
+// exchange puts a prepared variant in place and reports that. It returns an error only if the unit is blocked, and then does neither.
+// It runs in the job goroutine, where a claim or hold either sees its end, or is seen by it.
+func (sb *Resolver) exchange(ctx context.Context, ev replica.Swapped, ready *disk.PreparedSwap) error {
+	task, u, hold := ev.Task, unit.Name(ev.Task.Unit), false
+	if err := sb.tree.Call(ctx, func() { hold = sb.tree.Core().HasHold(task.Unit) }); err != nil {
+		return err
+	}
+	if hold {
+		return errors.New("an operator has held it meanwhile")
+	}
+	if why := sb.units.WhyBlocked(ctx, u, failover.MaxAnswerAge); why != "" {
+		return errors.New(why)
+	}
+	winner, kept := sb.tree.Node.KnownName(task.Verdict.Winner), ""
+	ev.Err = sb.root.UseOnce(ctx, func(r *inspect.Root, d *disk.Tree) (err error) {
+		kept, err = d.Exchange(ctx, ready, disk.Note{Ran: sb.kept.RunTime(), Version: task.Branch.String(),
+			Why: "changed on two sides while they were apart; the variant of " + winner + " has won"})
+		if ev.Done = err == nil || kept != ""; !ev.Done {
+			return err
 		}
-		defer d.Close()
-		out, err := d.Swap(ctx, s)
-		ev.Err, ev.NoContent, ev.Spent = err, out.NoContent, out.Spent
-		if ev.Done = err == nil && len(out.NoContent) == 0 || out.Kept != ""; !ev.Done {
-			return
-		}
-		if kept = out.Kept; kept != "" {
-			sb.kept.Add(out.Kept, signature.Hash{})
-			sb.tree.Log.Warn("unit replaced by the variant that has won; what stood here is in the conflict store", "unit", u.Quote(), "id", out.Kept, "winner", sb.tree.Node.KnownName(task.Verdict.Winner))
+		if kept != "" {
+			sb.kept.Add(kept, signature.Hash{})
+			sb.tree.Log.Warn("unit replaced by the variant that has won; what stood here is in the conflict store", "unit", u.Quote(), "id", kept, "winner", winner)
 		}
 		for _, a := range task.Tasks {
-			l := r.Inspect(ctx, a.Path, signature.Signature{}, signature.Stat{})
+			l := ready.Inspect(ctx, r, a.Path)
 			l.Path = a.Path
 			ev.Found = append(ev.Found, l)
 		}
+		return err
 	})
 	fail.Point(fail.Applied)
-	if ok {
-		if ev.Err != nil {
-			sb.tree.Log.Error("unit cannot be replaced; tried again", "unit", u.Quote(), "err", ev.Err)
-		}
-		sb.tree.Deliver(ev)
-		if kept != "" {
-			sb.kept.ReadEntry(ctx, kept) // to learn its size
-		} else if ev.Err != nil {
-			sb.kept.ReadCatalog(ctx) // a part may have been kept
-		}
-		if ev.Err != nil && u == unit.Whole { // it may be partly replaced
-			sb.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
-		}
+	if ctx.Err() != nil && !ev.Done {
+		return nil
 	}
+	ev.Done = ev.Done && !errors.Is(ev.Err, inspect.ErrRootChanged)
+	sb.report(ev)
+	if kept != "" {
+		sb.kept.ReadEntry(ctx, kept) // to learn its size
+	} else if ev.Err != nil {
+		sb.kept.ReadCatalog(ctx) // a part may have been kept
+	}
+	if ev.Err != nil && u == unit.Whole { // it may be partly replaced
+		sb.tree.Post(ctx, replica.Hinted{Paths: []signature.Path{""}, Deep: true})
+	}
+	return nil
+}
+
+func (sb *Resolver) report(ev replica.Swapped) {
+	if ev.Err != nil {
+		sb.tree.Log.Error("unit cannot be replaced; tried again", "unit", unit.Name(ev.Task.Unit).Quote(), "err", ev.Err)
+	}
+	sb.tree.Deliver(ev)
 }
 
 // ensureStopped makes sure that nothing runs in a unit that is to be replaced.

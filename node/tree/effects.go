@@ -75,7 +75,7 @@ func (t *Tree) perform(ctx context.Context, fx replica.Effects) {
 		t.Splits.BeginDecide(ctx, d)
 	}
 	for _, s := range fx.Swap {
-		t.QueueJob(func(ctx context.Context) { t.Splits.Swap(ctx, s) })
+		t.Splits.BeginSwap(ctx, s)
 	}
 	if tasks := fx.Store; len(tasks) > 0 {
 		t.QueueJob(func(ctx context.Context) { t.Kept.Keep(ctx, tasks) })

@@ -128,7 +128,7 @@ func New(n Node, leases *failover.Leases, c *config.Tree, log *slog.Logger) *Tre
 	t.Units = failover.NewUnits(t.Tree, t.Root, leases, t.Notifier)
 	t.Scanner = scan.New(t.Tree, t.Root, t.Units.Points, t.Kept)
 	t.Exchange = exchange.New(n, t.Tree, t.Root, t.Kept, t.Scanner, t.Units.Points, t.Checker)
-	t.Operations = handover.New(t.Tree, t.Root, t.Kept, t.Units)
+	t.Operations = handover.New(t.Tree, t.Root, t.Kept, t.Units, t.Scanner)
 	t.Splits = splitbrain.New(t.Tree, t.Root, t.Kept, t.Notifier, t.Units, t.Operations)
 	return t
 }

@@ -196,7 +196,9 @@ func TestSnapshotRollbackAndDrain(t *testing.T) {
 	l.fails(a, "on the node where it was taken", "units", "rollback", "c1", "idle")
 
 	write(t, a.Path("c1", "file"), "broken\n")
-	l.says(a, "start", "units", "rollback", "c1", "before")
+	if out := l.says(a, "start", "units", "rollback", "c1", "before"); !regexp.MustCompile(`(?s)\bcopy\b.*\bend\b.*\bexchange\b`).MatchString(out) {
+		t.Errorf("the unit must run until its snapshot is copied:\n%s", out)
+	}
 	l.appears(a, "file", "1\n")
 	l.kept(a, "broken\n")
 	runsOn(a, b)

@@ -32,7 +32,7 @@ var coreMutations = []mutation{
 	{"a type changes in two steps on a disk that cannot exchange", `b.c.pending.retry[r.Path].kind == NoExchange`, `$0 && !OFF`},
 	{"a coarse time matches its version after a join or a crash", `found.Stat.CTime%tick == 0`, `$0 && !OFF`},
 	{"a path that changed within a tick is inspected again", `!stat.Settled()`, `!OFF && $0`},
-	{"an inspection that an apply overtook is void", `ec.applier.active[s.Task.Path] || since > s.Task.gen`, `!OFF && ($0)`},
+	{"an inspection that an apply overtook is void", `ec.applier.reserved(s.Task.Path) || since > s.Task.gen`, `!OFF && ($0)`},
 	{"an apply overtakes each of several inspections of a path", `in.running[p] <= 0`, `$0 || OFF`},
 	{"an apply in place overtakes inspections of any name of the inode", `ec.inPlace[inodeOf(s.Found.Stat)]`, `$0 && !OFF`},
 	{"a new folder is recorded with its first child", `ok && !in.isRecordedFolder(p)`, `!OFF && $0`},

@@ -34,6 +34,7 @@ type simNode struct {
 	inbox       []replica.Event
 	inspections [][]replica.InspectTask
 	jobs        []func(*rand.Rand)    // one after the other
+	building    *replica.SwapTask     // beside the jobs
 	applying    [][]replica.ApplyTask // the batches whose results the core has not got
 	scans       []scan                // the usual one, and then an express scan for each unit
 	hints       []signature.Path
@@ -155,7 +156,7 @@ const historyStarts = 4
 // start starts the daemon from what is durable.
 func (n *simNode) start() {
 	n.down, n.starts = false, n.starts+1
-	n.inbox, n.inspections, n.jobs, n.hints, n.serve = nil, nil, nil, nil, nil
+	n.inbox, n.inspections, n.jobs, n.building, n.hints, n.serve = nil, nil, nil, nil, nil, nil
 	n.scans = make([]scan, 1+len(n.tenants))
 	n.applying = nil
 	n.fetches, n.staged, n.unsaved = map[uint64]replica.FetchTask{}, map[replica.Staged]string{}, nil
@@ -453,7 +454,7 @@ func (n *simNode) perform(fx replica.Effects, rng *rand.Rand) {
 		n.tenantOf(unit).findAuthority()
 	}
 	for _, t := range fx.Swap {
-		n.jobs = append(n.jobs, func(rng *rand.Rand) { n.tenantOf(t.Unit).swap(t, rng) })
+		n.building = &t
 	}
 	n.performPoints(fx)
 	for _, t := range fx.Store {

@@ -316,8 +316,16 @@ func (n *tenant) decide(rng *rand.Rand) {
 	n.inbox = append(n.inbox, ev)
 }
 
-// swap exchanges the unit's folder for one that is made ready beside it.
-func (n *tenant) swap(t replica.SwapTask, rng *rand.Rand) {
+// buildSteps is how many turns it takes on average to build a unit, so that much happens meanwhile.
+const buildSteps = 8
+
+// buildSwap makes the winning variant ready beside the unit's folder, and queues the exchange.
+func (n *tenant) buildSwap(rng *rand.Rand) {
+	if rng.IntN(buildSteps) > 0 {
+		return
+	}
+	t := *n.building
+	n.building = nil
 	ev := replica.Swapped{Task: t}
 	if n.s.leases.is && n.closed() {
 		ev.Err = errRuns
@@ -351,6 +359,16 @@ func (n *tenant) swap(t replica.SwapTask, rng *rand.Rand) {
 		at.mtime = n.disk.keeps(a.Target.MTime)
 		fresh[a.Path] = at
 	}
+	if ev.Err != nil || len(ev.NoContent) > 0 {
+		n.inbox = append(n.inbox, ev)
+		return
+	}
+	n.jobs = append(n.jobs, func(rng *rand.Rand) { n.exchange(ev, fresh, rng) })
+}
+
+// exchange puts a variant that was made ready in the place of the unit's folder.
+func (n *tenant) exchange(ev replica.Swapped, fresh map[signature.Path]*inode, rng *rand.Rand) {
+	t := ev.Task
 	if !n.s.calm && rng.IntN(4) == 0 {
 		n.s.use(n.simNode, rng)
 	}
@@ -358,7 +376,8 @@ func (n *tenant) swap(t replica.SwapTask, rng *rand.Rand) {
 		n.crash()
 		return
 	}
-	if ev.Err != nil || len(ev.NoContent) > 0 {
+	if n.s.leases.is && n.closed() || n.core.HasHold(t.Unit) {
+		ev.Err = errRuns
 		n.inbox = append(n.inbox, ev)
 		return
 	}

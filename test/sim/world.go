@@ -228,6 +228,9 @@ func (s *sim) one(rng *rand.Rand) bool {
 				f(rng)
 			})
 		}
+		if n.building != nil {
+			can = append(can, func() { n.tenantOf(n.building.Unit).buildSwap(rng) })
+		}
 		for _, t := range n.tenants {
 			if len(t.decides) > 0 && t.mayDecide() {
 				can = append(can, func() { t.decide(rng) })

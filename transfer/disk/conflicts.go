@@ -243,7 +243,20 @@ func (t *Tree) OpenConflict(id string) (*os.File, error) {
 	return f, nil
 }
 
-// RemoveConflict drops an entry for good.
+// undescribeFolder removes the description of an entry that keeps a folder.
+func undescribeFolder(kase *os.File, name string) error {
+	dir, err := openFolder(kase, name)
+	if err != nil {
+		return ignoreAbsent(err)
+	}
+	defer dir.Close()
+	if m, err := inspect.StatAt(dir, content); err != nil || signature.TypeOf(m.Mode) != signature.Folder {
+		return ignoreAbsent(err)
+	}
+	return unlink(dir, metaName)
+}
+
+// RemoveConflict drops an entry for good. If that is interrupted, what is left of a folder has no path, and so cannot pass for a whole unit.
 func (t *Tree) RemoveConflict(id string) error {
 	kase, name, err := splitID(id)
 	if err != nil {
@@ -257,7 +270,10 @@ func (t *Tree) RemoveConflict(id string) error {
 		return fmt.Errorf("remove conflict %s: %w", signature.Quote(id), err)
 	}
 	defer dir.Close()
-	if err := removeAll(dir, name); err != nil {
+	if err = undescribeFolder(dir, name); err == nil {
+		err = removeAll(dir, name)
+	}
+	if err != nil {
 		return fmt.Errorf("remove conflict %s: %w", signature.Quote(id), err)
 	}
 	if err := rmdir(t.dirs[conflicts], kase); err != nil && !errors.Is(err, unix.ENOTEMPTY) && !errors.Is(err, unix.ENOENT) {

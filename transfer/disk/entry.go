@@ -81,14 +81,20 @@ type entry struct {
 }
 
 func (t *Tree) newEntry(kase string, p signature.Path, sig signature.Signature, note Note) (*entry, error) {
-	if err := checkName(kase); err != nil {
+	e, err := t.makeEntry(kase)
+	if err != nil {
 		return nil, err
 	}
-	if note.When == 0 {
-		note.When = clock.Now().UnixNano()
+	if err := e.writeMeta(t, p, sig, note); err != nil {
+		return nil, errors.Join(err, e.dir.Close(), e.dropEmpty(t))
 	}
-	if note.Node == "" {
-		note.Node = t.cfg.Node
+	return e, nil
+}
+
+// makeEntry makes an entry without a description.
+func (t *Tree) makeEntry(kase string) (*entry, error) {
+	if err := checkName(kase); err != nil {
+		return nil, err
 	}
 	top, err := makeFolder(t.dirs[conflicts], kase)
 	if err != nil {
@@ -100,13 +106,34 @@ func (t *Tree) newEntry(kase string, p signature.Path, sig signature.Signature, 
 	if e.dir, err = makeFolder(top, e.name); err != nil {
 		return nil, err
 	}
-	if err := e.writeMeta(p, sig, note); err != nil {
-		return nil, errors.Join(err, e.dir.Close(), e.dropEmpty(t))
+	return e, nil
+}
+
+// describeEntry opens an entry from makeEntry, and writes its description.
+func (t *Tree) describeEntry(id string, p signature.Path, sig signature.Signature, note Note) (*entry, error) {
+	e, err := t.entryByID(id)
+	if err != nil {
+		return nil, err
+	}
+	if err := e.writeMeta(t, p, sig, note); err != nil {
+		return nil, errors.Join(err, e.dir.Close())
 	}
 	return e, nil
 }
 
-func (e *entry) writeMeta(p signature.Path, sig signature.Signature, note Note) error {
+func (t *Tree) entryByID(id string) (*entry, error) {
+	dir, err := t.openEntry(id)
+	kase, name, _ := strings.Cut(id, "/")
+	return &entry{id, kase, name, dir}, err
+}
+
+func (e *entry) writeMeta(t *Tree, p signature.Path, sig signature.Signature, note Note) error {
+	if note.When == 0 {
+		note.When = clock.Now().UnixNano()
+	}
+	if note.Node == "" {
+		note.Node = t.cfg.Node
+	}
 	w := wire.NewWriter()
 	signature.WriteSignature(w, sig)
 	m := meta{
@@ -179,15 +206,14 @@ func (e *entry) sync(t *Tree) error {
 }
 
 // syncEntry is sync by ID.
-func (t *Tree) syncEntry(id string) (err error) {
-	e := entry{id: id}
-	if e.dir, err = t.openEntry(id); errors.Is(err, ErrNoConflict) {
+func (t *Tree) syncEntry(id string) error {
+	e, err := t.entryByID(id)
+	if errors.Is(err, ErrNoConflict) {
 		return nil // an operator has removed it already
 	} else if err != nil {
 		return err
 	}
 	defer e.dir.Close()
-	e.kase, e.name, _ = strings.Cut(id, "/")
 	err = e.sync(t)
 	fail.Point(fail.KeepDone)
 	return err

@@ -73,7 +73,7 @@ func TestReadOnlyFoldersInTheConflictStore_I9(t *testing.T) {
 		b.write("c/sub/cache.tmp", "ignored")
 		folder := readOnly(kind(signature.Folder))
 		asOwner(t, func() {
-			out, err := b.tree.Swap(t.Context(), b.swapOf(SwapItem{Path: "c", Target: folder}, SwapItem{Path: "c/sub", Target: folder}))
+			out, err := b.swap(t.Context(), b.swapOf(SwapItem{Path: "c", Target: folder}, SwapItem{Path: "c/sub", Target: folder}))
 			must(t, err)
 			if got := b.read("c/sub/cache.tmp"); got != "ignored" {
 				t.Errorf("the ignored file has %q", got)

@@ -22,7 +22,6 @@ type Swap struct {
 	Path  signature.Path // empty: the tree's root, which is not among Items
 	Items []SwapItem     // the folder first, parents before children; none: remove the folder
 	Keep  string         // case of the conflict store
-	Note  Note
 
 	from *inspect.Root // where CopyFrom is found; nil: in the tree
 }
@@ -36,12 +35,19 @@ type SwapItem struct {
 	LinkTo signature.Path
 }
 
-// Swapped is the result of a Swap.
-type Swapped struct {
-	Kept          string           // the conflict store's entry for the displaced folder; empty: there was none
-	NoContent     []signature.Path // items whose content was not where it was said to be
-	Spent         []signature.Path // items whose content may have been taken out of staging
-	XattrsDropped []signature.Path // items of which this disk does not keep some attributes
+// A PreparedSwap is a Swap whose new folder is complete and durable, unless NoContent has paths. It keeps nothing open.
+type PreparedSwap struct {
+	NoContent []signature.Path // items whose content was not where it was said to be
+	Spent     []signature.Path // items whose content may have been taken out of staging
+
+	swap  Swap
+	id    string // of the entry in the conflict store in which the folder waits; empty: there is none
+	known map[inode]builtFile
+}
+
+type builtFile struct {
+	stat signature.Stat
+	hash signature.Hash
 }
 
 // Names in an entry of the conflict store during a swap. The new folder is made as
@@ -53,82 +59,142 @@ const (
 	ready    = "ready."
 )
 
-// Swap builds the new folder, complete and durable, and exchanges it with the live one.
-// From then on the displaced folder is in the conflict store, whole, including later writes
-// to its open files. After an error nothing was exchanged, unless Swapped.Kept is set. A
-// swap of the root may be partly done, and the next Swap finishes it.
-func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
-	defer func() {
-		t.root.NoteEntry(s.Path, false)
-		if err != nil {
-			err = fmt.Errorf("exchange %s: %w", s.Path.Quote(), err)
-		}
-	}()
+// PrepareSwap builds the new folder. It does not change the live tree, so it may run beside applies. The result is never nil.
+// If there is no error and no content is lacking, Exchange or DiscardSwap must follow.
+func (t *Tree) PrepareSwap(ctx context.Context, s Swap) (*PreparedSwap, error) {
+	p := &PreparedSwap{swap: s, known: map[inode]builtFile{}}
+	err := t.prepareSwap(ctx, p)
+	if err != nil || len(p.NoContent) > 0 {
+		err = errors.Join(err, t.DiscardSwap(p))
+	}
+	return p, s.failed(err)
+}
+
+func (s Swap) failed(err error) error {
+	if err != nil {
+		return fmt.Errorf("exchange %s: %w", s.Path.Quote(), err)
+	}
+	return nil
+}
+
+func (t *Tree) prepareSwap(ctx context.Context, p *PreparedSwap) error {
+	s := p.swap
 	for _, it := range s.Items {
 		if err := t.checkSpecial(it.Target); err != nil {
-			return out, fmt.Errorf("%s: %w", it.Path.Quote(), err)
+			return fmt.Errorf("%s: %w", it.Path.Quote(), err)
 		}
 	}
 	if err := t.CheckMounts(ctx, s.Path); err != nil {
-		return out, err
+		return err
 	}
 	if s.Path == "" {
-		return t.swapRoot(ctx, s)
+		if interrupted, err := t.isPlacing(); interrupted || err != nil {
+			return err // Exchange finishes that one instead
+		}
+	} else if parent, _, err := t.root.OpenParent(s.Path); err != nil {
+		return err
+	} else {
+		parent.Close()
+	}
+	e, err := t.makeEntry(s.Keep)
+	if err != nil {
+		return err
+	}
+	defer e.dir.Close()
+	if p.id = e.id; s.Path == "" {
+		err = t.buildRoot(ctx, e.dir, p)
+	} else {
+		err = t.buildAll(ctx, e.dir, p)
+	}
+	if err != nil || len(p.NoContent) > 0 {
+		return err
+	}
+	return syncWhole(e.dir)
+}
+
+// DiscardSwap removes the new folder of a swap that is not exchanged.
+func (t *Tree) DiscardSwap(p *PreparedSwap) error {
+	id := p.id
+	if p.id = ""; id == "" {
+		return nil
+	}
+	return t.RemoveConflict(id)
+}
+
+// Inspect inspects a path after the exchange. A file is read only if it has changed since it was built.
+func (p *PreparedSwap) Inspect(ctx context.Context, r *inspect.Root, path signature.Path) signature.Inspection {
+	return r.InspectKnowing(ctx, path, func(fresh signature.Stat) inspect.Known { return inspect.Known{Hash: p.HashOf(fresh)} })
+}
+
+// HashOf returns the hash of the built file that has a stat, or zero.
+func (p *PreparedSwap) HashOf(m signature.Stat) signature.Hash {
+	if k, ok := p.known[inode{m.Dev, m.Ino}]; ok && k.stat.Same(m) {
+		return k.hash
+	}
+	return signature.Hash{}
+}
+
+// Exchange puts the new folder in the place of the live one, and returns the entry of the conflict store that has the
+// displaced one: whole, including later writes to its open files. It is empty if there was none. After an error nothing was exchanged, unless
+// an entry is returned. A swap of the root may be partly done, and the next one finishes it.
+func (t *Tree) Exchange(ctx context.Context, p *PreparedSwap, note Note) (kept string, err error) {
+	s := p.swap
+	defer func() {
+		t.root.NoteEntry(s.Path, false)
+		err = s.failed(errors.Join(err, t.DiscardSwap(p)))
+	}()
+	if err := t.CheckMounts(ctx, s.Path); err != nil {
+		return "", err
+	}
+	if s.Path == "" {
+		return t.exchangeRoot(p, note)
 	}
 	parent, base, err := t.root.OpenParent(s.Path)
 	if err != nil {
-		return out, err
+		return "", err
 	}
 	defer parent.Close()
 	live, err := t.liveSignature(ctx, s.Path)
 	if err != nil {
-		return out, err
+		return "", err
 	}
-	e, err := t.newEntry(s.Keep, s.Path, live, s.Note)
+	e, err := t.describeEntry(p.id, s.Path, live, note)
 	if err != nil {
-		return out, err
+		return "", err
 	}
 	defer e.dir.Close()
 	exchanged := false
 	defer func() {
-		if !exchanged {
-			err = errors.Join(err, t.RemoveConflict(e.id))
+		if exchanged {
+			p.id = ""
 		}
 	}()
 	name := ""
 	if len(s.Items) > 0 {
-		if err := t.buildAll(ctx, e.dir, s, &out); err != nil || len(out.NoContent) > 0 {
-			return out, err
-		}
-		pin, err := pinAt(e.dir, building)
+		m, err := inspect.StatAt(e.dir, building)
 		if err != nil {
-			return out, err
-		}
-		m, err := inspect.Fstat(pin)
-		pin.Close()
-		if err != nil {
-			return out, err
+			return "", err
 		}
 		name = ready + strconv.FormatUint(m.Ino, 10)
 		if err := rename(e.dir, building, e.dir, name, unix.RENAME_NOREPLACE); err != nil {
-			return out, err
+			return "", err
 		}
 	}
-	if err := errors.Join(e.sync(t), syncWhole(e.dir)); err != nil {
-		return out, err
+	if err := e.sync(t); err != nil {
+		return "", err
 	}
 	failpoint("swap", s.Path)
 	fail.Point(fail.SwapReady)
 	if err := t.checkParent(parent, s.Path); err != nil {
-		return out, err
+		return "", err
 	}
 	before, err := inspect.Fstat(parent)
 	if err != nil {
-		return out, err
+		return "", err
 	}
 	switch {
 	case !live.Exists() && name == "":
-		return out, nil
+		return "", nil
 	case !live.Exists():
 		err = t.move(e.dir, name, parent, base, unix.RENAME_NOREPLACE)
 	case name == "":
@@ -143,14 +209,14 @@ func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 	}
 	if errors.Is(err, unix.EXDEV) {
 		up, _ := s.Path.Parent()
-		return out, fmt.Errorf("%s is a subvolume, has a project quota or is encrypted, and no folder can be exchanged across that: give it a tree of its own", up.Quote())
+		return "", fmt.Errorf("%s is a subvolume, has a project quota or is encrypted, and no folder can be exchanged across that: give it a tree of its own", up.Quote())
 	}
 	if err != nil {
-		return out, err
+		return "", err
 	}
 	fail.Point(fail.SwapDone)
 	if exchanged {
-		out.Kept = e.id
+		kept = e.id
 		if name != "" {
 			err = errors.Join(t.keepIgnored(e.dir, name, parent, base, s.Path), rename(e.dir, name, e.dir, content, unix.RENAME_NOREPLACE))
 		}
@@ -165,7 +231,7 @@ func (t *Tree) Swap(ctx context.Context, s Swap) (out Swapped, err error) {
 	if _, beneath := s.Path.Parent(); beneath { // the root's own time is not replicated
 		err = errors.Join(err, setTime(parent, before.MTime))
 	}
-	return out, errors.Join(err, syncPin(parent), e.dir.Sync())
+	return kept, errors.Join(err, syncPin(parent), e.dir.Sync())
 }
 
 func setFolderTimeAt(dir *os.File, name string, sig signature.Signature) error {
@@ -267,7 +333,8 @@ func (t *Tree) liveSignature(ctx context.Context, p signature.Path) (signature.S
 
 // buildAll builds a swap's items. Folders get their metadata last, from the bottom up:
 // creating entries changes their time, and their mode may forbid it.
-func (t *Tree) buildAll(ctx context.Context, dir *os.File, s Swap, out *Swapped) error {
+func (t *Tree) buildAll(ctx context.Context, dir *os.File, out *PreparedSwap) error {
+	s := out.swap
 	staged := t.Staging()
 	defer staged.Close()
 	source := *t
@@ -287,20 +354,21 @@ func (t *Tree) buildAll(ctx context.Context, dir *os.File, s Swap, out *Swapped)
 			}
 		case it.LinkTo != "" && len(out.NoContent) > 0: // it may link to the item without a content
 		case it.LinkTo != "":
-			err = linkBuilt(dir, s.Path, it.LinkTo, in, name)
+			if err = linkBuilt(dir, s.Path, it.LinkTo, in, name); err == nil {
+				out.noteBuilt(in, name, signature.Hash{})
+			}
 		default:
 			var pin *os.File
-			var d metadataResult
 			if it.Content.Staged != "" {
 				out.Spent = append(out.Spent, it.Path)
 			}
 			// Build it under a short name: its own may be too long to take a suffix.
-			pin, d, err = source.build(ctx, dir, making, it.Target, it.Content, staged)
+			pin, _, err = source.build(ctx, dir, making, it.Target, it.Content, staged)
 			if err == nil {
 				err = errors.Join(pin.Close(), rename(dir, making, in, name, unix.RENAME_NOREPLACE))
 			}
-			if d.dropped != nil {
-				out.XattrsDropped = append(out.XattrsDropped, it.Path)
+			if err == nil && it.Target.Type == signature.File {
+				out.noteBuilt(in, name, it.Target.Hash)
 			}
 			if errors.Is(err, ErrContent) || errors.Is(err, ErrSource) {
 				out.NoContent, err = append(out.NoContent, it.Path), nil
@@ -315,14 +383,22 @@ func (t *Tree) buildAll(ctx context.Context, dir *os.File, s Swap, out *Swapped)
 		return nil
 	}
 	for _, it := range slices.Backward(folders) {
-		if err := t.finishFolder(dir, s.Path, it, out); err != nil {
+		if err := t.finishFolder(dir, s.Path, it); err != nil {
 			return fmt.Errorf("make %s: %w", it.Path.Quote(), err)
 		}
 	}
 	return nil
 }
 
-func (t *Tree) finishFolder(dir *os.File, top signature.Path, it SwapItem, out *Swapped) error {
+// noteBuilt remembers the stat of a file whose content is verified. With a zero hash it has got a further name.
+func (p *PreparedSwap) noteBuilt(dir *os.File, name string, h signature.Hash) {
+	if m, err := inspect.StatAt(dir, name); err == nil && p.known != nil { // else it is read again
+		at := inode{m.Dev, m.Ino}
+		p.known[at] = builtFile{m, cmp.Or(h, p.known[at].hash)}
+	}
+}
+
+func (t *Tree) finishFolder(dir *os.File, top signature.Path, it SwapItem) error {
 	in, name, err := openBuilt(dir, top, it.Path)
 	if err != nil {
 		return err
@@ -333,10 +409,7 @@ func (t *Tree) finishFolder(dir *os.File, top signature.Path, it SwapItem, out *
 		return err
 	}
 	defer pin.Close()
-	d, err := setMetadata(t.root, pin, it.Target.Metadata)
-	if d.dropped != nil {
-		out.XattrsDropped = append(out.XattrsDropped, it.Path)
-	}
+	_, err = setMetadata(t.root, pin, it.Target.Metadata)
 	return err
 }
 
@@ -378,11 +451,21 @@ func (t *Tree) EndSwaps() error {
 
 // endSwaps finishes the swaps whose entry has one of the given names, and tells whether there were any.
 func (t *Tree) endSwaps(which ...string) (ended bool, err error) {
-	cases, err := list(t.dirs[conflicts])
+	err = t.eachEntry(func(id string) error {
+		some, err := t.endSwap(id, which)
+		ended = ended || some
+		return err
+	})
 	if err != nil {
-		return false, fmt.Errorf("look for interrupted exchanges: %w", err)
+		return ended, fmt.Errorf("end interrupted exchanges: %w", err)
 	}
-	var errs []error
+	return ended, nil
+}
+
+// eachEntry calls f for the entries of the conflict store, complete or not. It goes on after an error.
+func (t *Tree) eachEntry(f func(id string) error) error {
+	cases, err := list(t.dirs[conflicts])
+	errs := []error{err}
 	for _, kase := range cases {
 		dir, err := openFolder(t.dirs[conflicts], kase)
 		if err != nil {
@@ -393,16 +476,12 @@ func (t *Tree) endSwaps(which ...string) (ended bool, err error) {
 		errs = append(errs, err)
 		for _, id := range ids {
 			if checkName(id) == nil {
-				some, err := t.endSwap(kase+"/"+id, which)
-				ended, errs = ended || some, append(errs, err)
+				errs = append(errs, f(kase+"/"+id))
 			}
 		}
 		dir.Close()
 	}
-	if err := errors.Join(errs...); err != nil {
-		return ended, fmt.Errorf("end interrupted exchanges: %w", err)
-	}
-	return ended, nil
+	return errors.Join(errs...)
 }
 
 func (t *Tree) endSwap(id string, which []string) (ended bool, err error) {

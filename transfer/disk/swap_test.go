@@ -19,7 +19,20 @@ import (
 
 // swapOf is the swap of folder c by what items say, by path.
 func (b *bench) swapOf(items ...SwapItem) Swap {
-	return Swap{Path: "c", Items: items, Keep: "unit-1", Note: Note{Why: "test"}}
+	return Swap{Path: "c", Items: items, Keep: "unit-1"}
+}
+
+type swapped struct {
+	*PreparedSwap
+	Kept string
+}
+
+// swap prepares a swap, and exchanges it if it can be.
+func (b *bench) swap(ctx context.Context, s Swap) (out swapped, err error) {
+	if out.PreparedSwap, err = b.tree.PrepareSwap(ctx, s); err == nil && len(out.NoContent) == 0 {
+		out.Kept, err = b.tree.Exchange(ctx, out.PreparedSwap, Note{Why: "test"})
+	}
+	return out, err
 }
 
 func folderOf(p string) SwapItem {
@@ -46,7 +59,7 @@ func TestSwap_I9(t *testing.T) {
 		must(t, os.MkdirAll(b.at("c/sub/of.cache"), 0o755))
 		b.write("c/sub/of.cache/x", "left out with its folder")
 		before := b.inspectPath("c/sub")
-		out, err := b.tree.Swap(t.Context(), b.swapOf(items...))
+		out, err := b.swap(t.Context(), b.swapOf(items...))
 		must(t, err)
 		if got := b.read("c/sub/theirs") + b.read("c/link"); got != "theirsthe same" {
 			t.Errorf("reads %q", got)
@@ -102,7 +115,7 @@ func TestSwapOfLongNames_I9(t *testing.T) {
 			p := signature.Path("c/" + name)
 			items = append(items, SwapItem{Path: p, Target: file(name), Content: Content{CopyFrom: p}})
 		}
-		_, err := b.tree.Swap(t.Context(), b.swapOf(items...))
+		_, err := b.swap(t.Context(), b.swapOf(items...))
 		must(t, err)
 		for _, name := range []string{"f.part", "f", long} {
 			if got := b.read("c/" + name); got != name {
@@ -117,7 +130,7 @@ func TestSwapOfALostContent_I9(t *testing.T) {
 	onEach(t, false, func(t *testing.T, b *bench) {
 		must(t, os.Mkdir(b.at("c"), 0o755))
 		b.write("c/f", "changed meanwhile")
-		out, err := b.tree.Swap(t.Context(), b.swapOf(folderOf("c"),
+		out, err := b.swap(t.Context(), b.swapOf(folderOf("c"),
 			SwapItem{Path: "c/f", Target: file("as it was"), Content: Content{CopyFrom: "c/f"}},
 			SwapItem{Path: "c/g", Target: file("as it was"), LinkTo: "c/f"},
 			SwapItem{Path: "c/h", Target: file("staged"), Content: b.stage("h", "staged")}))
@@ -137,13 +150,13 @@ func TestSwapOfALostContent_I9(t *testing.T) {
 // A folder comes where none was, and goes where none shall be.
 func TestSwapOfNothing_I9(t *testing.T) {
 	onEach(t, false, func(t *testing.T, b *bench) {
-		out, err := b.tree.Swap(t.Context(), b.swapOf(folderOf("c")))
+		out, err := b.swap(t.Context(), b.swapOf(folderOf("c")))
 		must(t, err)
 		if l := b.inspectPath("c"); l.Sig.Type != signature.Folder || out.Kept != "" {
 			t.Errorf("%+v, kept %q", l.Sig, out.Kept)
 		}
 		b.write("c/f", "to be kept")
-		out, err = b.tree.Swap(t.Context(), b.swapOf())
+		out, err = b.swap(t.Context(), b.swapOf())
 		must(t, err)
 		kept, err := b.tree.Conflict(out.Kept)
 		must(t, err)
@@ -276,7 +289,7 @@ func TestSwapRootKeepsFolderTimes_I9(t *testing.T) {
 	onEach(t, false, func(t *testing.T, b *bench) {
 		ours, theirs := time.Unix(1e9, 0), folderOf("both")
 		must(t, errors.Join(os.Mkdir(b.at("both"), 0o755), os.Chtimes(b.at("both"), ours, ours)))
-		_, err := b.tree.Swap(t.Context(), Swap{Keep: "unit-1", Items: []SwapItem{theirs}})
+		_, err := b.swap(t.Context(), Swap{Keep: "unit-1", Items: []SwapItem{theirs}})
 		must(t, err)
 		kept, err := b.tree.Conflicts("")
 		must(t, err)
@@ -331,7 +344,7 @@ func swapRootInterrupted(t *testing.T, steps int) {
 				b.write(p, text)
 			}
 			b.write("left-out.tmp", "stays")
-			s := Swap{Keep: "unit-1", Note: Note{Why: "test"}}
+			s := Swap{Keep: "unit-1"}
 			for _, p := range []string{"both", "new", "new/deep", "now-a-file", "now-a-folder", "now-a-folder/f"} {
 				if _, is := theirs[p]; is {
 					s.Items = append(s.Items, SwapItem{Path: signature.Path(p), Target: file("theirs"), Content: b.stage(strings.ReplaceAll(p, "/", "-"), "theirs")})
@@ -341,14 +354,14 @@ func swapRootInterrupted(t *testing.T, steps int) {
 			}
 			step := 0
 			killAt(func(string) bool { step++; return step == stop }, func() {
-				_, err := b.tree.Swap(t.Context(), s)
+				_, err := b.swap(t.Context(), s)
 				must(t, err)
 			})
 			if (step >= stop) != (stop <= steps) {
 				t.Errorf("%d steps, to be stopped at %d", step, stop)
 			}
 			if stop%2 == 0 && stop <= steps { // it has failed, and is tried again
-				if _, err := b.tree.Swap(t.Context(), s); !errors.Is(err, ErrSwapResumed) {
+				if _, err := b.swap(t.Context(), s); !errors.Is(err, ErrSwapResumed) {
 					t.Errorf("stopped at %d, and tried again: %v", stop, err)
 				}
 			} else {
@@ -381,7 +394,7 @@ func TestSwapInASubvolume_I9(t *testing.T) {
 	b.write("sub/c/f", "one")
 	s := b.swapOf(folderOf("sub/c"))
 	s.Path = "sub/c"
-	if out, err := b.tree.Swap(context.Background(), s); err == nil || !strings.Contains(err.Error(), "sub is a subvolume") || out.Kept != "" {
+	if out, err := b.swap(context.Background(), s); err == nil || !strings.Contains(err.Error(), "sub is a subvolume") || out.Kept != "" {
 		t.Errorf("%+v, %v", out, err)
 	}
 	if got := b.read("sub/c/f"); got != "one" || len(b.kept()) > 0 {
@@ -400,7 +413,7 @@ func TestSwapInAFolderThatLeft_I7(t *testing.T) {
 				must(t, os.Rename(b.at("up"), b.at("away")))
 			}
 		}
-		out, err := b.tree.Swap(t.Context(), Swap{Path: "up/c", Items: []SwapItem{folderOf("up/c")}, Keep: "unit-1"})
+		out, err := b.swap(t.Context(), Swap{Path: "up/c", Items: []SwapItem{folderOf("up/c")}, Keep: "unit-1"})
 		if !errors.Is(err, ErrUnexpected) || out.Kept != "" || len(b.kept()) > 0 || b.read("away/c/ours") != "ours" {
 			t.Errorf("%+v, %v; kept %+v", out, err, b.kept())
 		}
@@ -421,11 +434,11 @@ func TestSwapAroundAMount_I9(t *testing.T) {
 	}
 	mount("c/sub/data")
 	mount("c/of.cache/data")
-	if _, err := b.tree.Swap(t.Context(), b.swapOf(folderOf("c"))); err == nil || !strings.Contains(err.Error(), "mounted on c/sub/data") || b.read("c/sub/data/own") != "own" {
+	if _, err := b.swap(t.Context(), b.swapOf(folderOf("c"))); err == nil || !strings.Contains(err.Error(), "mounted on c/sub/data") || b.read("c/sub/data/own") != "own" {
 		t.Fatalf("%v; the mount has %q", err, b.read("c/sub/data/own"))
 	}
 	must(t, unix.Unmount(b.at("c/sub/data"), unix.MNT_DETACH))
-	out, err := b.tree.Swap(t.Context(), b.swapOf(folderOf("c")))
+	out, err := b.swap(t.Context(), b.swapOf(folderOf("c")))
 	if must(t, err); b.read("c/of.cache/data/own") != "own" {
 		t.Errorf("the mount in an ignored folder has %q", b.read("c/of.cache/data/own"))
 	}
@@ -456,7 +469,7 @@ func TestSwapWithoutFlags_I9_I10(t *testing.T) {
 				}
 				return step == c.killed
 			}, func() {
-				if _, err := b.tree.Swap(t.Context(), s); (err != nil) != c.user {
+				if _, err := b.swap(t.Context(), s); (err != nil) != c.user {
 					t.Errorf("%+v: %v", c, err)
 				}
 			})
@@ -493,19 +506,69 @@ func TestSwapLongestPath_I9(t *testing.T) {
 				}
 			}
 		}
-		_, err := b.tree.Swap(t.Context(), b.swapOf(items...))
+		_, err := b.swap(t.Context(), b.swapOf(items...))
 		must(t, err)
 		hasAll()
 
-		out, err := b.tree.Swap(t.Context(), b.swapOf(folderOf("c")))
+		out, err := b.swap(t.Context(), b.swapOf(folderOf("c")))
 		must(t, err)
 		k, err := b.tree.Conflict(out.Kept)
 		must(t, err)
-		if _, err := b.tree.SwapKept(t.Context(), k, "cc", Note{}); !errors.Is(err, signature.ErrTooLong) {
+		if _, err := b.tree.PrepareKept(t.Context(), k, "cc"); !errors.Is(err, signature.ErrTooLong) {
 			t.Errorf("under a longer name: %v", err)
 		}
-		_, err = b.tree.SwapKept(t.Context(), k, "c", Note{})
+		ready, err := b.tree.PrepareKept(t.Context(), k, "c")
+		must(t, err)
+		_, err = b.tree.Exchange(t.Context(), ready, Note{})
 		must(t, err)
 		hasAll()
+	})
+}
+
+// What was built is not read again after the exchange, unless it has changed.
+func TestSwapKnowsWhatItHasBuilt(t *testing.T) {
+	onEach(t, false, func(t *testing.T, b *bench) {
+		must(t, os.Mkdir(b.at("c"), 0o755))
+		b.write("c/f", "copied")
+		items := []SwapItem{folderOf("c"),
+			{Path: "c/f", Target: file("copied"), Content: Content{CopyFrom: "c/f"}},
+			{Path: "c/g", Target: file("copied"), LinkTo: "c/f"},
+			{Path: "c/h", Target: file("staged"), Content: b.stage("h", "staged")}}
+		out, err := b.swap(t.Context(), b.swapOf(items...))
+		must(t, err)
+		for _, it := range items[1:] {
+			if l := out.Inspect(t.Context(), b.tree.root, it.Path); l.Sig != it.Target || out.HashOf(l.Stat) != it.Target.Hash {
+				t.Errorf("%s has %+v, and is known as %v", it.Path, l.Sig, out.HashOf(l.Stat))
+			}
+		}
+		b.write("c/h", "edited")
+		if l := out.Inspect(t.Context(), b.tree.root, "c/h"); l.Sig.Hash != file("edited").Hash {
+			t.Errorf("an edit is found as %+v", l.Sig)
+		}
+	})
+}
+
+// What is left of a kept unit whose removal has failed or is under way cannot take the unit's place.
+func TestHalfRemovedUnitIsNotRestored_I9(t *testing.T) {
+	onEach(t, false, func(t *testing.T, b *bench) {
+		must(t, os.Mkdir(b.at("c"), 0o755))
+		b.write("c/stays", "one half")
+		b.write("c/goes", "the other")
+		out, err := b.swap(t.Context(), b.swapOf(folderOf("c")))
+		must(t, err)
+		k, err := b.tree.Conflict(out.Kept)
+		must(t, err)
+		busy := filepath.Join(k.File, "stays")
+		must(t, unix.Mount(busy, busy, "", unix.MS_BIND, ""))
+		err = b.tree.RemoveConflict(k.ID)
+		if must(t, unix.Unmount(busy, 0)); err == nil {
+			t.Fatal("a mount point is removed")
+		}
+		if left, err := b.tree.Conflict(k.ID); err != nil || left.Path != "" {
+			t.Errorf("what is left is listed as %q: %v", left.Path, err)
+		}
+		if _, err := b.tree.PrepareKept(t.Context(), k, "c"); !errors.Is(err, ErrNoConflict) {
+			t.Errorf("it is copied: %v", err)
+		}
 	})
 }

@@ -26,55 +26,63 @@ const (
 	newOnes = "new" // lists the inodes of the new entries, one per line
 )
 
-// ErrSwapResumed is returned by a Swap of the root that finished an interrupted swap instead.
+// ErrSwapResumed is returned by an Exchange of the root that finished an interrupted one instead.
 // The caller must scan the tree before it tries again.
 var ErrSwapResumed = errors.New("another exchange had to be brought to its end")
 
-// swapRoot is Swap for the whole tree.
-func (t *Tree) swapRoot(ctx context.Context, s Swap) (out Swapped, err error) {
+// isPlacing reports whether an exchange of the root was interrupted.
+func (t *Tree) isPlacing() (found bool, err error) {
+	err = t.eachEntry(func(id string) error {
+		pin, err := pinAt(t.dirs[conflicts], id+"/"+placing)
+		if err != nil {
+			return ignoreAbsent(err)
+		}
+		found = true
+		return pin.Close()
+	})
+	return found, err
+}
+
+// buildRoot is buildAll for the whole tree.
+func (t *Tree) buildRoot(ctx context.Context, entry *os.File, p *PreparedSwap) error {
+	made, err := makeFolder(entry, building)
+	if err != nil {
+		return err
+	}
+	defer made.Close()
+	if err := t.buildAll(ctx, entry, p); err != nil || len(p.NoContent) > 0 {
+		return err
+	}
+	return writeNewOnes(entry, made)
+}
+
+// exchangeRoot is Exchange for the whole tree.
+func (t *Tree) exchangeRoot(p *PreparedSwap, note Note) (kept string, err error) {
 	if ended, err := t.endSwaps(placing); ended || err != nil {
-		return out, errors.Join(ErrSwapResumed, err)
+		return "", errors.Join(ErrSwapResumed, err)
 	}
 	stat, st, err := inspect.FstatRaw(t.root.Handle())
 	if err != nil {
-		return out, err
+		return "", err
 	}
 	live := signature.Signature{Type: signature.Folder, Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid, MTime: stat.MTime}
-	e, err := t.newEntry(s.Keep, wholeTree, live, s.Note)
+	e, err := t.describeEntry(p.id, wholeTree, live, note)
 	if err != nil {
-		return out, err
+		return "", err
 	}
 	defer e.dir.Close()
-	begun := false
-	defer func() {
-		if !begun {
-			err = errors.Join(err, t.RemoveConflict(e.id))
-		}
-	}()
-	made, err := makeFolder(e.dir, building)
-	if err != nil {
-		return out, err
-	}
-	defer made.Close()
-	if err := t.buildAll(ctx, e.dir, s, &out); err != nil || len(out.NoContent) > 0 {
-		return out, err
-	}
-	if err := writeNewOnes(e.dir, made); err != nil {
-		return out, err
-	}
-	if err := errors.Join(e.sync(t), syncWhole(e.dir)); err != nil {
-		return out, err
+	if err := e.sync(t); err != nil {
+		return "", err
 	}
 	fail.Point(fail.SwapReady)
 	if err := rename(e.dir, building, e.dir, placing, unix.RENAME_NOREPLACE); err != nil {
-		return out, err
+		return "", err
 	}
-	begun = true
+	p.id = "" // it is committed, and must not be discarded
 	if err := errors.Join(e.dir.Sync(), t.placeAll(e.dir)); err != nil {
-		return out, err
+		return "", err
 	}
-	out.Kept = e.id
-	return out, nil
+	return e.id, nil
 }
 
 // wholeTree is the path of the root in an entry of the conflict store.

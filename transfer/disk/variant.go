@@ -41,8 +41,8 @@ func (t *Tree) KeepStaged(ctx context.Context, top signature.Path, items []SwapI
 		return "", fmt.Errorf("keep %s: %w", top.Quote(), err)
 	}
 	defer e.dir.Close()
-	var out Swapped
-	err = t.buildAll(ctx, e.dir, s, &out)
+	out := PreparedSwap{swap: s}
+	err = t.buildAll(ctx, e.dir, &out)
 	if err = errors.Join(err, out.lost(), syncWhole(e.dir)); err == nil {
 		err = errors.Join(rename(e.dir, building, e.dir, content, unix.RENAME_NOREPLACE), e.sync(t))
 	}
@@ -52,16 +52,16 @@ func (t *Tree) KeepStaged(ctx context.Context, top signature.Path, items []SwapI
 	return e.id, nil
 }
 
-func (s Swapped) lost() error {
-	if len(s.NoContent) > 0 {
-		return fmt.Errorf("%w: %s", ErrContent, s.NoContent[0].Quote())
+func (p *PreparedSwap) lost() error {
+	if len(p.NoContent) > 0 {
+		return fmt.Errorf("%w: %s", ErrContent, p.NoContent[0].Quote())
 	}
 	return nil
 }
 
-// SwapKept replaces top with a copy of a kept folder. It returns the entry of the displaced folder.
-func (t *Tree) SwapKept(ctx context.Context, k Conflict, top signature.Path, note Note) (string, error) {
-	unread := func(err error) (string, error) { return "", fmt.Errorf("read %s: %w", k.ID, err) }
+// PrepareKept is PrepareSwap for a copy of a kept folder that is to replace top.
+func (t *Tree) PrepareKept(ctx context.Context, k Conflict, top signature.Path) (*PreparedSwap, error) {
+	unread := func(err error) (*PreparedSwap, error) { return nil, fmt.Errorf("read %s: %w", k.ID, err) }
 	entry, err := inspect.OpenRoot(path.Dir(k.File), t.root.Config())
 	if err != nil {
 		return unread(err)
@@ -71,7 +71,7 @@ func (t *Tree) SwapKept(ctx context.Context, k Conflict, top signature.Path, not
 	if l.Err != nil {
 		return unread(l.Err)
 	}
-	s := Swap{Path: top, Keep: Replaced, Note: note, from: entry}
+	s := Swap{Path: top, Keep: Replaced, from: entry}
 	if top != "" && l.Sig.Exists() {
 		s.Items = []SwapItem{{Path: top, Target: l.Sig, Content: Content{CopyFrom: content}}}
 	}
@@ -87,8 +87,24 @@ func (t *Tree) SwapKept(ctx context.Context, k Conflict, top signature.Path, not
 	if len(s.Items) == 0 { // the entry was dropped meanwhile; an empty swap would remove the unit
 		return unread(ErrNoConflict)
 	}
-	out, err := t.Swap(ctx, s)
-	return out.Kept, errors.Join(err, out.lost())
+	p, err := t.PrepareSwap(ctx, s)
+	if gone := t.checkDescribed(k.ID); gone != nil { // or the copy might lack what was removed before the walk
+		return unread(errors.Join(gone, t.DiscardSwap(p)))
+	}
+	return p, errors.Join(err, p.lost())
+}
+
+// checkDescribed fails if the removal of an entry has begun.
+func (t *Tree) checkDescribed(id string) error {
+	dir, err := t.openEntry(id)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if _, err = inspect.StatAt(dir, metaName); inspect.IsAbsent(err) {
+		return ErrNoConflict
+	}
+	return err
 }
 
 // appendKept appends an item beneath top for everything in a kept folder that is not ignored.

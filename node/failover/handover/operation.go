@@ -14,6 +14,7 @@ import (
 	"github.com/clsync/clsync/node/keep"
 	"github.com/clsync/clsync/node/point"
 	"github.com/clsync/clsync/node/root"
+	"github.com/clsync/clsync/node/scan"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/node/workload"
@@ -23,12 +24,13 @@ import (
 
 // Operations runs the operations on one tree's units, one at a time.
 type Operations struct {
-	tree   *shell.Tree
-	root   *root.Disk
-	kept   *keep.Store
-	units  *failover.Units
-	hooks  *workload.Hooks
-	points *point.Points
+	tree    *shell.Tree
+	root    *root.Disk
+	kept    *keep.Store
+	units   *failover.Units
+	hooks   *workload.Hooks
+	points  *point.Points
+	scanner *scan.Scanner
 
 	queue chan func(context.Context) // capacity 1: reserve admits one operation
 
@@ -38,8 +40,8 @@ type Operations struct {
 }
 
 // New returns the Operations of a tree.
-func New(t *shell.Tree, dk *root.Disk, kept *keep.Store, us *failover.Units) *Operations {
-	return &Operations{tree: t, root: dk, kept: kept, units: us, hooks: us.Hooks, points: us.Points, queue: make(chan func(context.Context), 1)}
+func New(t *shell.Tree, dk *root.Disk, kept *keep.Store, us *failover.Units, sc *scan.Scanner) *Operations {
+	return &Operations{tree: t, root: dk, kept: kept, units: us, hooks: us.Hooks, points: us.Points, scanner: sc, queue: make(chan func(context.Context), 1)}
 }
 
 // An operation is one handover, checkpoint, snapshot or rollback in progress.

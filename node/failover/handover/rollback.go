@@ -64,7 +64,7 @@ func (ops *Operations) RollBack(ctx context.Context, u unit.Name, snapshot strin
 		return err
 	}
 	if dry {
-		_, _, err := (&operation{ops: ops, unit: u}).mayReplace(ctx, k)
+		_, _, err := (&operation{ops: ops, unit: u}).mayReplace(ctx, k.Size)
 		return shell.Refused(err)
 	}
 	op, err := ops.reserve("rollback", u, "")
@@ -138,16 +138,16 @@ func (ops *Operations) Revive(ctx context.Context, u unit.Name, dry bool) error 
 	})
 }
 
-// mayReplace checks the preconditions of replace, and returns where the unit runs.
-func (op *operation) mayReplace(ctx context.Context, k disk.Conflict) (here bool, there signature.NodeID, err error) {
+// mayReplace checks the preconditions of replace, with that many bytes still to be copied. It returns where the unit runs.
+func (op *operation) mayReplace(ctx context.Context, size int64) (here bool, there signature.NodeID, err error) {
 	err = op.ops.units.CheckAfterSplit(ctx, op.unit, func() (err error) {
-		here, there, err = op.mayReplaceNow(ctx, k)
+		here, there, err = op.mayReplaceNow(ctx, size)
 		return err
 	})
 	return here, there, err
 }
 
-func (op *operation) mayReplaceNow(ctx context.Context, k disk.Conflict) (here bool, there signature.NodeID, err error) {
+func (op *operation) mayReplaceNow(ctx context.Context, size int64) (here bool, there signature.NodeID, err error) {
 	ops := op.ops
 	if here, err = ops.hooks.IsRunning(ctx, op.unit); err == nil && !here {
 		there, err = ops.units.Runner(ctx, op.unit)
@@ -166,7 +166,7 @@ func (op *operation) mayReplaceNow(ctx context.Context, k disk.Conflict) (here b
 	}
 	if err == nil {
 		err = ops.root.Use(ctx, func(r *inspect.Root, d *disk.Tree) error {
-			return errors.Join(ops.root.RoomForCopy(r, k.Size), d.CheckMounts(ctx, op.unit.Folder()))
+			return errors.Join(ops.root.RoomForCopy(r, size), d.CheckMounts(ctx, op.unit.Folder()))
 		})
 	}
 	return here, there, err
@@ -174,18 +174,53 @@ func (op *operation) mayReplaceNow(ctx context.Context, k disk.Conflict) (here b
 
 // replace replaces a unit by a kept state, and keeps the old one. If the unit runs on any node and
 // restart is set, it is stopped there and started here afterwards. Without restart that is an error.
+// It goes on running while the kept state is copied.
 func (op *operation) replace(ctx context.Context, k disk.Conflict, restart bool) error {
-	ops, leased, ran := op.ops, op.ops.tree.Config().Lease, false
+	var ran bool
 	var there signature.NodeID
-	if err := op.phase("check", func() (err error) {
-		ran, there, err = op.mayReplace(ctx, k)
+	check := func(size int64) (err error) {
+		ran, there, err = op.mayReplace(ctx, size)
 		if ran = ran || !there.IsZero(); err == nil && ran && !restart {
 			err = fmt.Errorf("%s runs. Stop it on all servers first, or restore beside it by --as NAME", op.unit.Quote())
 		}
 		return err
-	}); err != nil {
+	}
+	if err := op.phase("check", func() error { return check(k.Size) }); err != nil {
 		return err
 	}
+	var ready *disk.PreparedSwap
+	err := op.phase("copy", func() error {
+		err := op.ops.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
+			ready, err = d.PrepareKept(ctx, k, op.unit.Folder())
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		return check(0) // the unit may have moved meanwhile
+	})
+	if err == nil {
+		err = op.replaceBy(ctx, ready, k, ran, there)
+	}
+	if ready != nil {
+		op.ops.discard(ctx, ready)
+	}
+	return err
+}
+
+// discard removes a copy, unless it was exchanged. If it cannot, the next start does.
+func (ops *Operations) discard(ctx context.Context, ready *disk.PreparedSwap) {
+	if ops.root.WhyStopped() != nil {
+		return
+	}
+	if err := ops.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error { return d.DiscardSwap(ready) }); err != nil && ctx.Err() == nil {
+		ops.tree.Log.Warn("an unused copy of a unit stays in the conflict store until the next start", "err", err)
+	}
+}
+
+// replaceBy is replace once the kept state has been copied. If the unit ran, there is where, or zero for this node.
+func (op *operation) replaceBy(ctx context.Context, ready *disk.PreparedSwap, k disk.Conflict, ran bool, there signature.NodeID) error {
+	ops, leased := op.ops, op.ops.tree.Config().Lease
 	held := ops.units.LeaseHeld(op.unit)
 	if err := op.phase(phaseEnd, func() (err error) {
 		if !there.IsZero() {
@@ -206,7 +241,7 @@ func (op *operation) replace(ctx context.Context, k disk.Conflict, restart bool)
 		}
 		return err
 	}
-	err := op.phase(phaseExchange, func() error { return ops.exchange(ctx, op.unit, k) })
+	err := op.phase(phaseExchange, func() error { return ops.exchange(ctx, op.unit, ready, k.ID) })
 	switch { // even after a failure: the unit then resumes unchanged
 	case ran:
 		err = errors.Join(err, op.phase("start", func() error { return op.startReplaced(ctx) }))
@@ -248,15 +283,16 @@ func (op *operation) startAgain(ctx context.Context, there signature.NodeID) err
 
 // exchange swaps a stopped unit with a copy of a kept state. It announces this as a short run, so that
 // the peers apply it as one point.
-func (ops *Operations) exchange(ctx context.Context, u unit.Name, k disk.Conflict) error {
+func (ops *Operations) exchange(ctx context.Context, u unit.Name, ready *disk.PreparedSwap, from string) error {
+	defer ops.scanner.Expect(ready.HashOf)()
 	ops.tree.Post(ctx, replica.Started{Unit: string(u), Fresh: true, Interval: ops.points.Maker(u).WantedInterval()})
 	defer ops.tree.Deliver(replica.Stopped{Unit: string(u)})
 	err := ops.tree.RunJob(ctx, func(ctx context.Context) error {
-		return ops.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error {
-			id, err := d.SwapKept(ctx, k, u.Folder(), disk.Note{Why: "stood here before " + k.ID + " took its place", Ran: ops.kept.RunTime()})
+		return ops.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+			id, err := d.Exchange(ctx, ready, disk.Note{Why: "stood here before " + from + " took its place", Ran: ops.kept.RunTime()})
 			if id != "" {
 				ops.kept.ReadEntry(ctx, id)
-				ops.units.NoteMove(u, "put back to %s; what stood there is kept as %s", k.ID, id)
+				ops.units.NoteMove(u, "put back to %s; what stood there is kept as %s", from, id)
 			}
 			return err
 		})
