@@ -148,6 +148,9 @@ func (st *Store) SweepGrace(ctx context.Context) {
 			st.tree.Log.Warn("kept in the conflict store", "path", c.Path.Quote(), "id", c.ID, "why", c.Note.Why)
 			st.Add(c.ID, c.Sig.Hash)
 		}
+		for _, c := range swept.Copies {
+			st.Add(c.ID, c.Sig.Hash)
+		}
 		st.Resting.Store(int64(swept.Resting))
 		return err
 	})

@@ -125,12 +125,29 @@ func TestYieldWaitsForADiskThatFails_I9(t *testing.T) {
 // The winner is in place, but the loser cannot enter the conflict store yet. That is no sign that a user has replaced it.
 func TestLoserThatCannotBeKeptYet_I2_I3(t *testing.T) {
 	t.Parallel()
+	for name, c := range map[string]struct {
+		faults cluster.Faults
+		linked bool // such a loser is copied
+	}{
+		"no description":      {cluster.Faults{Errno: unix.EDQUOT, Call: "write", Path: "/meta.json"}, false},
+		"a copy is left over": {cluster.Faults{Errno: unix.EIO, Call: "unlinkat"}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			loserCannotBeKeptYet(t, c.faults, c.linked)
+		})
+	}
+}
+
+func loserCannotBeKeptYet(t *testing.T, faults cluster.Faults, linked bool) {
 	c := connected(t, cluster.Options{})
 	a, b := c.Nodes[0], c.Nodes[1]
-	disk := restartFlaky(b, cluster.Faults{Errno: unix.EDQUOT, Call: "write", Path: "/meta.json"})
+	disk := restartFlaky(b, faults)
 	c.Unplug(0)
 	for _, n := range []*cluster.Node{b, a} { // the later one wins
-		write(t, n.Path("p"), n.Name)
+		if write(t, n.Path("p"), n.Name); linked && n == b {
+			must(t, os.Link(b.Path("p"), filepath.Join(b.Beside(), "p")))
+		}
 		c.WaitAtRest(wait)
 	}
 	c.Heal()

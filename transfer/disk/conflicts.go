@@ -56,10 +56,10 @@ func (t *Tree) keep(ctx context.Context, dir *os.File, name string, sig signatur
 	defer e.dir.Close()
 	fail.Point(fail.KeepMade)
 	if sig.Type == signature.File && stat.Links > 1 && sig.Hash != signature.Unreadable {
-		err = t.keepCopy(ctx, e, pin, sig)
-		if err == nil {
-			err = unlink(dir, name)
+		if err := t.keepCopy(ctx, e, pin, sig); err != nil { // the copy may not be durable, and must not stand in for the object
+			return "", errors.Join(fmt.Errorf("keep: %w", err), t.RemoveConflict(e.id))
 		}
+		err = unlink(dir, name)
 	} else {
 		err = t.moveAll(ctx, p, dir, name, e.dir, content)
 	}
