@@ -33,6 +33,7 @@ func BenchmarkAwkward(b *testing.B) {
 	b.Run("busy-unit", func(b *testing.B) { busyUnit(b, onTmpfs.make(b), &table) })
 	b.Run("big-unit", func(b *testing.B) { bigUnit(b, onTmpfs.make(b), &table) })
 	b.Run("neighbour", func(b *testing.B) { besideNeighbour(b, onTmpfs.make(b), &table) })
+	b.Run("replaced", func(b *testing.B) { replacedUnit(b, onTmpfs.make(b), &table) })
 	b.Run("spool", func(b *testing.B) { spool(b, onTmpfs.make(b), &table) })
 	b.Run("bursts", func(b *testing.B) { bursts(b, onTmpfs.make(b), &table) })
 	b.Run("renames", func(b *testing.B) { manyRenames(b, onTmpfs.make(b), &table) })
