@@ -42,16 +42,32 @@ func isClassic(root *cobra.Command, args []string) bool {
 	if len(args) == 0 {
 		return classic.Configured()
 	}
-	switch args[0] {
+	return !isCommand(root, args[0]) && slices.ContainsFunc(args, func(a string) bool { return len(a) > 1 && a[0] == '-' })
+}
+
+func isCommand(root *cobra.Command, name string) bool {
+	switch name {
 	case "help", "completion", cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd: // cobra adds them late
-		return false
+		return true
 	}
-	for _, c := range root.Commands() {
-		if c.Name() == args[0] || c.HasAlias(args[0]) {
-			return false
-		}
+	return slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == name || c.HasAlias(name) })
+}
+
+// commandFirst moves a leading -c FILE behind the sub-command that follows it, as users of git or systemctl expect.
+// The classic program refuses both -c and --config, so none of its command lines changes.
+func commandFirst(root *cobra.Command, args []string) []string {
+	n := 0
+	switch {
+	case len(args) == 0:
+	case args[0] == "-c" || args[0] == "--config":
+		n = 2
+	case strings.HasPrefix(args[0], "--config="):
+		n = 1
 	}
-	return slices.ContainsFunc(args, func(a string) bool { return len(a) > 1 && a[0] == '-' })
+	if n == 0 || len(args) <= n || !isCommand(root, args[n]) || args[n] == "live" { // its -c is rsync's, and FILE would be the source
+		return args
+	}
+	return slices.Concat(args[n:n+1], args[:n], args[n+1:])
 }
 
 // run runs the program and returns its exit code. Tests call it directly.
@@ -63,6 +79,7 @@ func run(args []string, start starter) (code int) {
 		}
 	}()
 	root := rootCommand(start)
+	args = commandFirst(root, args)
 	if len(args) == 1 && (args[0] == "--help" || args[0] == "-h") {
 		fmt.Print(subCommands(root)) // the options of the classic program follow
 	}
