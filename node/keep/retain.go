@@ -85,7 +85,7 @@ func (st *Store) review(ctx context.Context, age time.Duration, size int64) time
 	ran, dropped := st.RunTime(), map[string]bool{}
 	next := due(kept, ran, age)
 	for _, k := range surplus(kept, ran, age, size) {
-		err := st.tree.RunJob(ctx, func(ctx context.Context) error { return st.dropEntry(ctx, k) })
+		err := st.dropEntry(ctx, k)
 		switch {
 		case err == nil:
 			dropped[k.ID] = true
@@ -204,8 +204,37 @@ func surplus(kept []disk.Conflict, ran, age time.Duration, size int64) (old []di
 // space is about what an entry takes: its content, and a few blocks for the rest.
 func space(k disk.Conflict) int64 { return k.Space() + 8<<10 }
 
-// dropEntry removes one entry for good. It runs in the job goroutine, which alone changes the store.
+// dropEntry removes one entry for good. That is a job, so that no conflict comes to rely on the entry meanwhile. A folder
+// is removed beforehand: no conflict needs it, and all changes would wait for its files.
 func (st *Store) dropEntry(ctx context.Context, k disk.Conflict) error {
+	remove := func(ctx context.Context, how func(*disk.Tree, string) error) error {
+		return st.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error { return how(d, k.ID) })
+	}
+	isFolder := k.Sig.Type == signature.Folder
+	if isFolder {
+		if err := st.mayDrop(ctx, k); err != nil {
+			return err
+		}
+		if err := remove(ctx, (*disk.Tree).RemoveKeptFolder); err != nil {
+			return err
+		}
+	}
+	return st.tree.RunJob(ctx, func(ctx context.Context) (err error) {
+		if !isFolder {
+			err = st.mayDrop(ctx, k)
+		}
+		if err == nil {
+			err = remove(ctx, (*disk.Tree).RemoveConflict)
+		}
+		if err == nil {
+			st.remove(k.ID)
+		}
+		return err
+	})
+}
+
+// mayDrop refuses an entry that an undecided conflict or split may need.
+func (st *Store) mayDrop(ctx context.Context, k disk.Conflict) error {
 	needed, split := false, false
 	u, inUnit := st.tree.UnitOf(k.Path)
 	err := st.tree.Call(ctx, func() { needed, split = st.tree.Core().Needs(k.Path, k.Sig), inUnit && st.tree.Core().Undecided(u) })
@@ -218,11 +247,7 @@ func (st *Store) dropEntry(ctx context.Context, k disk.Conflict) error {
 	if needed {
 		return fmt.Errorf("%w: the conflict about %s is not decided yet, and this is one of its states", control.ErrRefused, k.Path.Quote())
 	}
-	err = st.root.Use(ctx, func(_ *inspect.Root, d *disk.Tree) error { return d.RemoveConflict(k.ID) })
-	if err == nil {
-		st.remove(k.ID)
-	}
-	return err
+	return nil
 }
 
 // Drop removes an entry for good, at an operator's request.
@@ -231,16 +256,15 @@ func (st *Store) Drop(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	err = st.tree.RunJob(ctx, func(ctx context.Context) error {
-		if err := st.dropEntry(ctx, k); err != nil || !strings.HasPrefix(k.Case, variantCase) { // only variants are pinned
-			return err
-		}
-		left, err := st.Entries(ctx, k.Case+"/")
-		if err != nil {
-			return err
-		}
-		return st.unpin(k.Case, left)
-	})
+	if err = st.dropEntry(ctx, k); err == nil && strings.HasPrefix(k.Case, variantCase) { // only variants are pinned
+		err = st.tree.RunJob(ctx, func(ctx context.Context) error {
+			left, err := st.Entries(ctx, k.Case+"/")
+			if err != nil {
+				return err
+			}
+			return st.unpin(k.Case, left)
+		})
+	}
 	if err == nil && st.root.NoteDropped(k) {
 		if _, err := st.Entries(ctx, ""); err != nil && ctx.Err() == nil { // it notes which entry is the largest now
 			st.tree.Log.Warn("conflict store cannot be read", "err", err)

@@ -243,20 +243,27 @@ func (t *Tree) OpenConflict(id string) (*os.File, error) {
 	return f, nil
 }
 
-// undescribeFolder removes the description of an entry that keeps a folder.
-func undescribeFolder(kase *os.File, name string) error {
-	dir, err := openFolder(kase, name)
+// RemoveKeptFolder removes the folder that an entry keeps, if it does, and leaves the rest to RemoveConflict. The description
+// goes first: if this is interrupted, what is left has no path, and so cannot pass for a whole unit.
+func (t *Tree) RemoveKeptFolder(id string) error {
+	dir, err := t.openEntry(id)
 	if err != nil {
-		return ignoreAbsent(err)
+		return fmt.Errorf("remove conflict %s: %w", signature.Quote(id), err)
 	}
 	defer dir.Close()
-	if m, err := inspect.StatAt(dir, content); err != nil || signature.TypeOf(m.Mode) != signature.Folder {
-		return ignoreAbsent(err)
+	m, err := inspect.StatAt(dir, content)
+	if err == nil && signature.TypeOf(m.Mode) == signature.Folder {
+		if err = unlink(dir, metaName); err == nil {
+			err = removeAll(dir, content)
+		}
 	}
-	return unlink(dir, metaName)
+	if ignoreAbsent(err) != nil {
+		return fmt.Errorf("remove conflict %s: %w", signature.Quote(id), err)
+	}
+	return nil
 }
 
-// RemoveConflict drops an entry for good. If that is interrupted, what is left of a folder has no path, and so cannot pass for a whole unit.
+// RemoveConflict drops an entry for good.
 func (t *Tree) RemoveConflict(id string) error {
 	kase, name, err := splitID(id)
 	if err != nil {
@@ -270,10 +277,7 @@ func (t *Tree) RemoveConflict(id string) error {
 		return fmt.Errorf("remove conflict %s: %w", signature.Quote(id), err)
 	}
 	defer dir.Close()
-	if err = undescribeFolder(dir, name); err == nil {
-		err = removeAll(dir, name)
-	}
-	if err != nil {
+	if err := removeAll(dir, name); err != nil {
 		return fmt.Errorf("remove conflict %s: %w", signature.Quote(id), err)
 	}
 	if err := rmdir(t.dirs[conflicts], kase); err != nil && !errors.Is(err, unix.ENOTEMPTY) && !errors.Is(err, unix.ENOENT) {

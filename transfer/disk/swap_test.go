@@ -560,7 +560,7 @@ func TestHalfRemovedUnitIsNotRestored_I9(t *testing.T) {
 		must(t, err)
 		busy := filepath.Join(k.File, "stays")
 		must(t, unix.Mount(busy, busy, "", unix.MS_BIND, ""))
-		err = b.tree.RemoveConflict(k.ID)
+		err = b.tree.RemoveKeptFolder(k.ID)
 		if must(t, unix.Unmount(busy, 0)); err == nil {
 			t.Fatal("a mount point is removed")
 		}
