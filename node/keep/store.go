@@ -37,8 +37,9 @@ type Store struct {
 	ranBefore  time.Duration // the tree's run time until then
 
 	// These are owned by the job goroutine.
-	expiryQueued bool
-	sweepFailed  bool
+	expiryQueued   bool
+	sweepFailed    bool
+	mayLackEntries bool // see NoteFailure
 }
 
 // New returns the Store of a tree.
@@ -148,17 +149,23 @@ func (st *Store) SweepGrace(ctx context.Context) {
 			st.tree.Log.Warn("kept in the conflict store", "path", c.Path.Quote(), "id", c.ID, "why", c.Note.Why)
 			st.Add(c.ID, c.Sig.Hash)
 		}
-		for _, c := range swept.Copies {
-			st.Add(c.ID, c.Sig.Hash)
-		}
 		st.Resting.Store(int64(swept.Resting))
 		return err
 	})
 	if err != nil && !st.sweepFailed && ctx.Err() == nil {
 		st.tree.Log.Warn("cannot clean up replaced files; tried again", "err", err)
 	}
-	st.sweepFailed = err != nil
+	if st.sweepFailed = err != nil; st.sweepFailed {
+		st.NoteFailure()
+	} else if st.mayLackEntries {
+		st.mayLackEntries = false
+		st.ReadCatalog(ctx)
+	}
 }
+
+// NoteFailure has the catalog read again after the next sweep that succeeds. An apply or sweep that failed may have
+// left an entry without reporting it, and a conflict would wait for that content. It runs in the job goroutine.
+func (st *Store) NoteFailure() { st.mayLackEntries = true }
 
 // NeedsSweep reports whether the grace pool may have anything in it. It runs in the job goroutine.
 func (st *Store) NeedsSweep() bool { return st.Resting.Load() > 0 || st.sweepFailed }

@@ -78,7 +78,9 @@ func (t *Tree) apply(ctx context.Context, tasks []replica.ApplyTask) {
 			}
 			if res.Resting {
 				t.Kept.Resting.Add(1)
-				results[i].KeptLater = res.Outcome == disk.Blocked
+				if results[i].KeptLater = res.Outcome == disk.Blocked; results[i].KeptLater {
+					t.Kept.NoteFailure()
+				}
 			}
 			if err != nil && res.Outcome == disk.Done {
 				// Applied, but maybe not durable, so the path is inspected again.

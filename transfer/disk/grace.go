@@ -192,7 +192,6 @@ var restFor = time.Second
 type Swept struct {
 	Resting int        // entries that somebody may still write to
 	Kept    []Conflict // entries that went into the conflict store
-	Copies  []Conflict // ID and signature of those that were there already; an apply that failed has not reported them
 }
 
 // SweepGrace disposes of the objects in the grace pool that nobody can write to any more, and finishes
@@ -285,10 +284,7 @@ func (t *Tree) sweepAll(ctx context.Context, dir *os.File, names []string, items
 		if n, err := strconv.Atoi(strings.TrimSuffix(name, displaced)); err == nil && n >= 0 && n < len(items) {
 			a = items[n]
 		}
-		copied, kept, err := t.sweepEntry(ctx, dir, name, a)
-		if copied != "" {
-			out.Copies = append(out.Copies, Conflict{ID: copied, Sig: a.Expect.Bare()})
-		}
+		kept, err := t.sweepEntry(ctx, dir, name, a)
 		switch {
 		case errors.Is(err, errBusy):
 			left++
@@ -298,50 +294,49 @@ func (t *Tree) sweepAll(ctx context.Context, dir *os.File, names []string, items
 			errs = append(errs, err)
 		case kept != "":
 			c, err := t.Conflict(kept)
-			errs = append(errs, err, t.syncEntry(kept))
-			out.Kept = append(out.Kept, c)
+			if errs = append(errs, err, t.syncEntry(kept)); err == nil {
+				out.Kept = append(out.Kept, c)
+			}
 		}
 	}
 	return left, errors.Join(errs...)
 }
 
 // sweepEntry disposes of one object according to whether it is displaced, prepared or unknown.
-// copied is an entry of the conflict store that had the object already, and kept a new one.
-func (t *Tree) sweepEntry(ctx context.Context, dir *os.File, name string, a Apply) (copied, kept string, err error) {
+func (t *Tree) sweepEntry(ctx context.Context, dir *os.File, name string, a Apply) (string, error) {
 	fail.Point(fail.SweepEntry)
 	if strings.HasSuffix(name, part) || hiddenName.MatchString(name) { // a crash of FUSE or NFS leaves hidden names that nobody holds
 		err := unlink(dir, name)
 		if errors.Is(err, unix.EBUSY) { // NFS refuses one that is held; FUSE gives it another name
 			err = errBusy
 		}
-		return "", "", err
+		return "", err
 	}
 	pin, err := pinAt(dir, name)
 	if err != nil {
-		return "", "", err
+		return "", err
 	}
 	sig, _, err := t.root.Read(ctx, pin)
 	pin.Close()
 	if errors.Is(err, inspect.ErrChanging) {
-		return "", "", errBusy
+		return "", errBusy
 	}
 	if err != nil {
-		return "", "", err
+		return "", err
 	}
 	// Any folder has the content of any other, so dispose has to see whether it is empty.
 	made := a.Target.Exists() && sig.Type != signature.Folder && sig.SameContent(a.Target) && a.Content.MoveFrom == ""
 	if made && sig != a.Expect.Bare() { // a crash came before the switch; peers have it
-		return "", "", removeAll(dir, name)
+		return "", removeAll(dir, name)
 	}
 	if a.Keep != "" {
-		all, err := t.conflictsOf(a.Keep, "")
+		kept, err := t.conflictsOf(a.Keep, "")
 		if err != nil {
-			return "", "", err
+			return "", err
 		}
-		if i := slices.IndexFunc(all, func(c Conflict) bool { return c.Path == a.Path && c.Sig == a.Expect.Bare() }); i >= 0 {
-			a.Keep, copied = "", all[i].ID
+		if slices.ContainsFunc(kept, func(c Conflict) bool { return c.Path == a.Path && c.Sig == a.Expect.Bare() }) {
+			a.Keep = "" // keepNow has copied it already
 		}
 	}
-	kept, err = t.dispose(ctx, dir, name, a, signature.Stat{}, false)
-	return copied, kept, err
+	return t.dispose(ctx, dir, name, a, signature.Stat{}, false)
 }
