@@ -195,3 +195,47 @@ func TestLookFromAnotherLine_I9(t *testing.T) {
 	b.step(theirs(true))
 	during(b, "won", Decided{Unit: "c", Case: b.SplitCase("c"), Winner: signature.NodeID{1}})
 }
+
+// duringSwap returns the winner's changeset with some more versions, which have the dots from 10 on.
+func duringSwap(versions map[signature.Path]signature.Version) ChangesetIn {
+	ev := changesetOf(9+uint64(len(versions)), versions)
+	ev.Changeset.Units = newBranch(9).Changeset.Units
+	ev.Changeset.Units[0].Whole = false
+	return ev
+}
+
+func TestBatchesPassASwap_I12(t *testing.T) {
+	b, _ := losing(t)
+	b.step(duringSwap(map[signature.Path]signature.Version{"d": othersVersion(10, signature.Signature{Type: signature.Folder, Mode: 0o755})}))
+	if b.wait(time.Second); len(b.apply) != 1 || b.apply[0].Path != "d" {
+		t.Fatalf("applied are %+v", b.apply)
+	}
+	b.put("d", b.apply[0].Target, 50, 1)
+	b.did(Done)
+	if _, served := b.Serves("c/f", file("ours", 0o644).Hash); served {
+		t.Error("the end of the batch has freed the paths of the swap")
+	}
+}
+
+// The winner comes to have a file just as the loser has it. The swap takes that away, so it must not count as applied.
+func TestNothingIsAdoptedDuringASwap_I2(t *testing.T) {
+	b, _ := losing(t)
+	b.step(duringSwap(map[signature.Path]signature.Version{"c/f": othersVersion(10, file("ours", 0o644))}))
+	if b.wait(time.Second); b.Applied().Covers(signature.Dot{Actor: other, Seq: 10}) || b.Progress("c", nil).Pending < 2 {
+		t.Errorf("c/f has %+v", b.get("c/f").Applied)
+	}
+}
+
+func TestSwapKeepsItsStagedContents_I9(t *testing.T) {
+	b, swap := losing(t)
+	s := b.fetcher.staged["c/g"]
+	s.target = nil // no later swap could use it, as for a point
+	b.fetcher.staged["c/g"] = s
+	fx := b.Step(b.now, duringSwap(map[signature.Path]signature.Version{"c/g": othersVersion(10, signature.Signature{Type: signature.Absent})}))
+	if later := b.Step(b.now.Add(time.Minute), Tick{}); len(fx.Release)+len(fx.Discard)+len(later.Release)+len(later.Discard) > 0 {
+		t.Fatalf("staging is cleared beneath the swap: %+v, %+v", fx, later)
+	}
+	if fx = b.Step(b.now.Add(time.Minute), Swapped{Task: swap, Err: errors.New("no room"), Spent: []signature.Path{"c/g"}}); len(fx.Release) != 1 {
+		t.Errorf("released afterwards: %v", fx.Release)
+	}
+}
