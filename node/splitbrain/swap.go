@@ -29,6 +29,7 @@ func (sb *Resolver) BeginSwap(ctx context.Context, task replica.SwapTask) {
 
 func (sb *Resolver) swap(ctx context.Context, task replica.SwapTask) {
 	u, ev := unit.Name(task.Unit), replica.Swapped{Task: task}
+	sb.root.AwaitCleared(ctx) // the start would remove the new folder as a crash's leftover
 	if ev.Err = sb.admitSwap(ctx, task); ev.Err != nil {
 		sb.tree.Deliver(ev)
 		return

@@ -291,6 +291,9 @@ func TestFailedRollbackLeavesTheUnitRunning(t *testing.T) {
 			t.Fatalf("after the rollback on %s, c1 does not run on a alone: %+v", n.Name, l.lease(a))
 		}
 		l.appears(b, "file", n.Name)
+		if copies, err := filepath.Glob(n.Path(".clsync", "conflicts", "replaced", "*")); len(copies) > 0 || err != nil {
+			t.Errorf("the copy is left on %s: %q, %v", n.Name, copies, err)
+		}
 	}
 
 	// Once a cannot tell whether the unit runs, its lease alone decides.

@@ -190,6 +190,7 @@ func (op *operation) replace(ctx context.Context, k disk.Conflict, restart bool)
 	}
 	var ready *disk.PreparedSwap
 	err := op.phase("copy", func() error {
+		op.ops.root.AwaitCleared(ctx) // the start would remove the copy as a crash's leftover
 		err := op.ops.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) (err error) {
 			ready, err = d.PrepareKept(ctx, k, op.unit.Folder())
 			return err
