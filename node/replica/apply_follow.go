@@ -55,7 +55,7 @@ func (ap *applier) enqueue(tasks []ApplyTask) bool {
 	return !follows || ap.lead != nil
 }
 
-// reserve reserves p until the batches under way have finished.
+// reserve keeps p from being inspected or served until the batches under way have finished.
 func (ap *applier) reserve(p signature.Path) {
 	ap.active[p] = true
 	if ap.follower != nil {

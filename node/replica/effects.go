@@ -31,8 +31,8 @@ type Effects struct {
 	Store         []StoreTask
 	Apply         []ApplyTask // one batch, in this order, and after any earlier one
 	Decide        []DecideTask
-	Swap          []SwapTask
-	Sync          []string // units whose staged contents are to be made durable
+	Swap          []SwapTask // built beside the applies, and exchanged between two of them
+	Sync          []string   // units whose staged contents are to be made durable
 	Salvage       []SalvageTask
 	Fetch         []FetchTask
 	FindAuthority []string // units; answered by Authorities

@@ -120,7 +120,7 @@ func (rc *recorder) retryRejected(now time.Time, unit string) {
 // retryLocal inspects a change that was kept local again, so that it is recorded. It replaces no version, so an edit
 // becomes a conflict, and what was deleted comes back.
 func (rc *recorder) retryLocal(now time.Time, r signature.Record) {
-	if rc.applier.reserved(r.Path) { // a folder is active while its children are applied, and is still local afterwards
+	if rc.applier.reserved(r.Path) { // a folder is reserved while its children are applied, and is still local afterwards
 		rc.retryLater = append(rc.retryLater, r.Path)
 		return
 	}
