@@ -50,10 +50,22 @@ func (r *Root) Stat(p signature.Path) (signature.Stat, error) {
 	return m, err
 }
 
-// AwaitSettled waits a tick at most, until a stat of p would be settled.
+// settleTicks bounds AwaitSettled. The event of a program's first write often comes before its last one.
+const settleTicks = 3
+
+// sleep is replaced by tests.
+var sleep = time.Sleep
+
+// AwaitSettled waits until a stat of p would be settled: a tick at most, and again if p has changed meanwhile.
 func (r *Root) AwaitSettled(p signature.Path) {
-	if m, err := r.Stat(p); err == nil && !m.Settled() {
-		time.Sleep(min(signature.Tick, time.Duration(m.CTime-m.Inspected)+signature.Tick))
+	var awaited int64
+	for range settleTicks {
+		m, err := r.Stat(p)
+		if err != nil || m.Settled() || m.CTime == awaited {
+			return
+		}
+		awaited = m.CTime
+		sleep(min(signature.Tick, time.Duration(m.CTime-m.Inspected)+signature.Tick))
 	}
 }
 

@@ -39,3 +39,29 @@ func TestNoStatIsSettledWhileTheKernelsClockStands_I1(t *testing.T) {
 		}
 	}
 }
+
+// A large file is read twice if its stat was not settled the first time.
+func TestAwaitSettledOutlastsAFewWrites(t *testing.T) {
+	defer func(now func() int64, wait func(time.Duration)) { coarseNow, sleep = now, wait }(coarseNow, sleep)
+	for _, tt := range []struct{ writes, waits int }{{0, 1}, {1, 2}, {100, settleTicks}} {
+		r, dir := openTestRoot(t)
+		var last signature.Stat
+		write := func() {
+			for before := last; last.CTime == before.CTime; last, _ = r.Stat("f") {
+				must(t, os.WriteFile(filepath.Join(dir, "f"), []byte("x"), 0o600))
+			}
+		}
+		write()
+		coarseNow = func() int64 { return last.CTime } // so nothing settles, however slow the test is
+		lastCoarse.Store(0)
+		waits := 0
+		sleep = func(time.Duration) {
+			if waits++; waits <= tt.writes {
+				write()
+			}
+		}
+		if r.AwaitSettled("f"); waits != tt.waits {
+			t.Errorf("%d further writes: %d waits, want %d", tt.writes, waits, tt.waits)
+		}
+	}
+}
