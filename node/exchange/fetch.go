@@ -21,32 +21,46 @@ func (x *Exchange) Fetch(ctx context.Context, task replica.FetchTask) {
 	x.tree.Go(func() error {
 		defer x.Batches.remove(task.Batch)
 		x.root.AwaitCleared(ctx)
-		r.data = x.dataSizes(ctx, task)
-		x.claimPartials(ctx, task.Items)
-		r.allotted = x.lessPartials(ctx, task.Items, r)
-		fit, rest, done := x.root.Allot(ctx, task.Items, r.allotted)
-		defer done()
-		if len(rest) > 0 { // they may fit the next time
-			x.dropPartials(ctx, x.partials.list())
-		}
 		var here []replica.FetchItem
-		task.Items = fit[:0]
-		for _, it := range fit {
+		elsewhere := make([]replica.FetchItem, 0, max(0, len(task.Items)-len(offered)))
+		for _, it := range task.Items {
 			if offered[it.Hash] != nil {
 				here = append(here, it)
 			} else {
-				task.Items = append(task.Items, it)
+				elsewhere = append(elsewhere, it)
 			}
 		}
-		if len(task.Items) > 0 {
-			rest = append(x.syncLarge(ctx, task.Batch, x.stage(ctx, task, r)), rest...)
+		var results []replica.FetchedItem
+		if task.Items = elsewhere; len(elsewhere) > 0 {
+			results = x.fetchFitting(ctx, task, r)
 		}
 		if len(here) > 0 {
-			rest = append(rest, x.stageOffered(ctx, task.Batch, here, offered)...)
+			results = append(results, x.stageOffered(ctx, task.Batch, here, offered)...)
 		}
-		x.tree.Post(ctx, replica.Fetched{Batch: task.Batch, Items: rest})
+		x.tree.Post(ctx, replica.Fetched{Batch: task.Batch, Items: results})
 		return nil
 	})
+}
+
+// fetchFitting stages the items of a task for which there is room, and fails the others.
+func (x *Exchange) fetchFitting(ctx context.Context, task replica.FetchTask, r *receiving) []replica.FetchedItem {
+	r.data = x.dataSizes(ctx, task)
+	x.claimPartials(ctx, task.Items)
+	r.allotted = x.lessPartials(ctx, task.Items, r)
+	fit, rest, done := x.root.Allot(ctx, task.Items, r.allotted)
+	defer done()
+	x.makeRoomFor(ctx, rest)
+	if task.Items = fit; len(fit) == 0 {
+		return rest
+	}
+	return append(x.syncLarge(ctx, task.Batch, x.stage(ctx, task, r)), rest...)
+}
+
+// makeRoomFor drops the partial files if any item has found no room. It may fit the next time.
+func (x *Exchange) makeRoomFor(ctx context.Context, refused []replica.FetchedItem) {
+	if len(refused) > 0 {
+		x.dropPartials(ctx, x.partials.list())
+	}
 }
 
 // syncFrom is the size from which a staged file is synced at once. Its apply would do it, but all other changes

@@ -119,10 +119,14 @@ func (x *Exchange) offeredOf(task replica.FetchTask) map[signature.Hash][]byte {
 	return have
 }
 
-// stageOffered stages items whose contents are in memory.
+// stageOffered stages items whose contents are in memory, as far as there is room.
 func (x *Exchange) stageOffered(ctx context.Context, batch uint64, items []replica.FetchItem, have map[signature.Hash][]byte) []replica.FetchedItem {
 	refused, stats := make([]error, len(items)), make([]signature.Stat, len(items))
-	err := x.root.UseOnce(ctx, func(_ *inspect.Root, d *disk.Tree) error {
+	var noRoom []replica.FetchedItem
+	err := x.root.UseOnce(ctx, func(top *inspect.Root, d *disk.Tree) error {
+		var done func()
+		items, noRoom, done = x.root.AllotIn(top, items)
+		defer done()
 		staged := d.Staging()
 		defer staged.Close()
 		for i, it := range items {
@@ -140,6 +144,7 @@ func (x *Exchange) stageOffered(ctx context.Context, batch uint64, items []repli
 	if why := cmp.Or(cmp.Or(refused...), err); why != nil && ctx.Err() == nil {
 		x.tree.Log.Warn("cannot receive; tried again", "err", why)
 	}
+	x.makeRoomFor(ctx, noRoom)
 	fail.Point(fail.Verified)
-	return results
+	return append(results, noRoom...)
 }

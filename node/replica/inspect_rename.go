@@ -120,17 +120,21 @@ func (in *inspector) releaseRenamed(now time.Time, q *scanQueue) {
 }
 
 // RenamedFrom returns the record of another name that had the same inode, size and mtime, or the zero record.
-func (c *Core) RenamedFrom(p signature.Path, stat signature.Stat) (was signature.Record) {
+func (c *Core) RenamedFrom(p signature.Path, stat signature.Stat) signature.Record {
 	if stat.Links != 1 {
-		return was
+		return signature.Record{}
 	}
+	var was *signature.Record // a record would go to the heap for each new file
 	c.links.sameInode(p, stat, func(q signature.Record) bool {
 		if q.OnDisk.Type == signature.File && q.Stat.Size == stat.Size && q.Stat.MTime == stat.MTime {
-			was = q
+			was = new(q)
 		}
-		return was.Path == ""
+		return was == nil
 	})
-	return was
+	if was == nil {
+		return signature.Record{}
+	}
+	return *was
 }
 
 // withOtherNames adds to a batch the other names of its files, and theirs. If it grows too large, whole chains of renames

@@ -141,6 +141,17 @@ func (dk *Disk) Allot(ctx context.Context, items []replica.FetchItem, data DataS
 	if !dk.With(ctx, func(r *inspect.Root) { room, reflinks, err = dk.Room(r, false) }) {
 		err = ctx.Err()
 	}
+	return dk.allot(items, data, room, reflinks, err)
+}
+
+// AllotIn is Allot for a caller that has opened the root.
+func (dk *Disk) AllotIn(r *inspect.Root, items []replica.FetchItem) (fit []replica.FetchItem, rest []replica.FetchedItem, done func()) {
+	room, reflinks, err := dk.Room(r, false)
+	return dk.allot(items, nil, room, reflinks, err)
+}
+
+// allot takes the results of Room.
+func (dk *Disk) allot(items []replica.FetchItem, data DataSizes, room int64, reflinks bool, err error) (fit []replica.FetchItem, rest []replica.FetchedItem, done func()) {
 	var taken int64
 	fit = make([]replica.FetchItem, 0, len(items))
 	for _, it := range items {

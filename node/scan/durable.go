@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/root"
 	"github.com/clsync/clsync/signature"
@@ -41,7 +39,7 @@ func (sc *Scanner) makeDurable(r *inspect.Root, results []replica.InspectResult)
 		}
 	default:
 		paths := slices.Collect(maps.Keys(h.paths))
-		for i, err := range disk.Overlap(paths, func(p signature.Path) error { return syncPath(r, p) }) {
+		for i, err := range disk.Overlap(paths, r.Sync) {
 			h.synced(results, paths[i], err)
 		}
 	}
@@ -94,24 +92,4 @@ func (h *syncSet) fail(results []replica.InspectResult, i int, err error) {
 		return
 	}
 	results[i].Found.Err = fmt.Errorf("make it durable: %w", err)
-}
-
-func syncPath(r *inspect.Root, p signature.Path) error {
-	if p == "" {
-		return r.Handle().Sync()
-	}
-	pin, err := r.OpenBeneath(p, unix.O_PATH)
-	if err != nil {
-		return err
-	}
-	defer pin.Close()
-	f, err := inspect.Reopen(pin, unix.O_RDONLY)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	if err := f.Sync(); err != nil {
-		return fmt.Errorf("%w: %w", signature.ErrWriteback, err)
-	}
-	return nil
 }

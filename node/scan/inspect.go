@@ -61,28 +61,26 @@ func (sc *Scanner) inspectBatches(ctx context.Context) error {
 // inspectBatch adds queued tasks to the batch as it goes. It returns the results in the order of their tasks, and the
 // tasks that are left for inspectLarge.
 func (sc *Scanner) inspectBatch(ctx context.Context, r *inspect.Root, batch *[]replica.InspectTask) ([]replica.InspectResult, []largeTask) {
-	type outcome struct {
-		result replica.InspectResult
-		left   unread
-	}
-	var results []replica.InspectResult
+	var parts [][]replica.InspectResult // results are large, so they are joined only once
 	var left []unread
-	var linked []signature.Stat
-	for began := clock.Now(); len(results) < len(*batch); {
-		tasks := unordered((*batch)[len(results):])
-		results = slices.Grow(results, len(*batch)-len(results))
-		workers := max(1, min(len(tasks)/tasksPerWorker, maxWorkers, runtime.GOMAXPROCS(0)))
-		for _, o := range disk.SideBySide(tasks, workers, func(task replica.InspectTask) (o outcome) {
-			o.result, o.left = sc.inspectPath(ctx, r, task, pass{})
-			return o
-		}) {
-			if results, left = append(results, o.result), append(left, o.left); o.left.linked != nil {
-				linked = append(linked, *o.left.linked)
-			}
-		}
-		if len(results) == len(*batch) && len(*batch) < maxBatch && clock.Now().Sub(began) < batchFor {
+	for began := clock.Now(); len(left) < len(*batch); {
+		results, rest := sc.inspectSmall(ctx, r, (*batch)[len(left):])
+		parts, left = append(parts, results), append(left, rest...)
+		if len(*batch) < maxBatch && clock.Now().Sub(began) < batchFor {
 			more, _ := sc.small.Pop()
 			*batch = append(*batch, more...)
+		}
+	}
+	var results []replica.InspectResult
+	if len(parts) == 1 {
+		results = parts[0]
+	} else {
+		results = slices.Concat(parts...)
+	}
+	var linked []signature.Stat
+	for _, l := range left {
+		if l.linked != nil {
+			linked = append(linked, *l.linked)
 		}
 	}
 	second := pass{links: linkHashes{}}
@@ -100,6 +98,19 @@ func (sc *Scanner) inspectBatch(ctx context.Context, r *inspect.Root, batch *[]r
 		}
 	}
 	return done, large
+}
+
+// inspectSmall is the zero pass over tasks.
+func (sc *Scanner) inspectSmall(ctx context.Context, r *inspect.Root, tasks []replica.InspectTask) ([]replica.InspectResult, []unread) {
+	results, left := make([]replica.InspectResult, len(tasks)), make([]unread, len(tasks))
+	for first := 0; first < len(tasks); {
+		n := len(unordered(tasks[first:]))
+		disk.SideBySide(n, min(n/tasksPerWorker, maxWorkers, runtime.GOMAXPROCS(0)), func(i int) {
+			results[first+i], left[first+i] = sc.inspectPath(ctx, r, tasks[first+i], pass{})
+		})
+		first += n
+	}
+	return results, left
 }
 
 // unordered returns the first tasks, as far as they may be inspected in any order: those of distinct paths at one depth.

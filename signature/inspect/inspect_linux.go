@@ -31,12 +31,16 @@ func FstatRaw(f *os.File) (signature.Stat, unix.Stat_t, error) {
 // statFd takes a bare descriptor, like the other functions that run for each path: an
 // os.File would double their cost.
 func statFd(fd int) (signature.Stat, unix.Stat_t, error) {
+	m, st, _, err := statWithFlags(fd)
+	return m, st, err
+}
+
+func statWithFlags(fd int) (m signature.Stat, st unix.Stat_t, flags signature.Flags, err error) {
 	began := inspectedNow()
-	var st unix.Stat_t
-	if err := fstat(fd, &st); err != nil {
-		return signature.Stat{}, st, err
+	if flags, err = fstat(fd, &st); err == nil {
+		m = statOf(st, began)
 	}
-	return statOf(st, began), st, nil
+	return m, st, flags, err
 }
 
 // Stat returns the stat of p.
@@ -158,7 +162,7 @@ func (r *Root) inspect(ctx context.Context, p signature.Path, hash hasher, know 
 		return fail(err)
 	}
 	defer unix.Close(fd)
-	fresh, st, err := statFd(fd)
+	fresh, st, flags, err := statWithFlags(fd)
 	if err != nil {
 		return fail(fmt.Errorf("stat: %w", err))
 	}
@@ -186,7 +190,7 @@ func (r *Root) inspect(ctx context.Context, p signature.Path, hash hasher, know 
 		return l // a single stat gave all the rest, so it is consistent
 	}
 	if !known.Attributes {
-		l.Flags = flagsFd(fd)
+		l.Flags = flags
 	}
 	if !r.stillAt(p, fresh) {
 		return fail(ErrChanging)

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/clsync/clsync/signature"
 )
 
 // modes is locked while a folder has a mode that is not its own. It is the process's, because
@@ -32,9 +34,9 @@ func SetMode(pin *os.File, mode uint32) error {
 }
 
 // fstat is freshStat, but returns no mode that HideModes hides.
-func fstat(fd int, st *unix.Stat_t) error {
-	if err := freshStat(fd, st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFDIR || !modes.used.Load() {
-		return err
+func fstat(fd int, st *unix.Stat_t) (signature.Flags, error) {
+	if flags, err := freshStat(fd, st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFDIR || !modes.used.Load() {
+		return flags, err
 	}
 	modes.RLock()
 	defer modes.RUnlock()

@@ -17,12 +17,15 @@ const gitignore = ".gitignore"
 // It must be a folder on the root's own mount that belongs to us and is open to
 // nobody else: a local user who could put something there could have it applied.
 func (r *Root) OpenPrivate() (*os.File, error) {
-	err := unix.Mkdirat(int(r.f.Fd()), signature.Private, 0o700)
-	made := err == nil
-	if err != nil && err != unix.EEXIST {
-		return nil, fmt.Errorf("make %s: %w", signature.Private, err)
-	}
 	f, err := r.openPrivate()
+	made := false
+	if errors.Is(err, unix.ENOENT) { // a mkdir in vain would wait for the root's lock
+		if err = unix.Mkdirat(int(r.f.Fd()), signature.Private, 0o700); err != nil && err != unix.EEXIST {
+			return nil, fmt.Errorf("make %s: %w", signature.Private, err)
+		}
+		made = err == nil
+		f, err = r.openPrivate()
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -38,6 +38,31 @@ func (r *Root) OpenBeneath(p signature.Path, flags int) (*os.File, error) {
 	return Reopen(f, flags)
 }
 
+// Sync makes the file or folder at p durable; "" is the root. Any other type is ErrKind, and is not opened.
+func (r *Root) Sync(p signature.Path) error {
+	if p == "" {
+		return fsync(int(r.f.Fd()))
+	}
+	pin, err := r.OpenBeneath(p, unix.O_PATH)
+	if err != nil {
+		return err
+	}
+	defer pin.Close()
+	fd, err := ReopenFd(pin, unix.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	return fsync(fd)
+}
+
+func fsync(fd int) error {
+	if _, err := retry(func() (int, error) { return 0, unix.Fsync(fd) }); err != nil {
+		return fmt.Errorf("%w: sync: %w", signature.ErrWriteback, err)
+	}
+	return nil
+}
+
 // pin opens p with O_PATH, which refers to the inode without opening its content.
 func (r *Root) pin(p signature.Path) (int, error) {
 	fd, err := r.openat2(string(p), unix.O_PATH)

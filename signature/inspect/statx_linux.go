@@ -1,13 +1,17 @@
 package inspect
 
-import "golang.org/x/sys/unix"
+import (
+	"golang.org/x/sys/unix"
 
-// freshStat is fstat, but FUSE and NFS must ask their server. The kernel's cache may be a second or more behind, even
+	"github.com/clsync/clsync/signature"
+)
+
+// freshStat is fstat with the inode's flags. FUSE and NFS must ask their server: the kernel's cache may be a second or more behind, even
 // after a change made through this mount, and no later event would correct what was read from it.
-func freshStat(fd int, st *unix.Stat_t) error {
+func freshStat(fd int, st *unix.Stat_t) (signature.Flags, error) {
 	var x unix.Statx_t
 	if err := unix.Statx(fd, "", unix.AT_EMPTY_PATH|unix.AT_STATX_FORCE_SYNC, unix.STATX_BASIC_STATS, &x); err != nil {
-		return err
+		return 0, err
 	}
 	*st = unix.Stat_t{
 		Ino: x.Ino, Mode: uint32(x.Mode), Uid: x.Uid, Gid: x.Gid, Size: int64(x.Size), Blocks: int64(x.Blocks),
@@ -17,7 +21,7 @@ func freshStat(fd int, st *unix.Stat_t) error {
 	assign(&st.Rdev, unix.Mkdev(x.Rdev_major, x.Rdev_minor))
 	assign(&st.Nlink, x.Nlink)
 	assign(&st.Blksize, x.Blksize)
-	return nil
+	return flagsOf(x), nil
 }
 
 func timespecOf(x unix.StatxTimestamp) (t unix.Timespec) {

@@ -68,26 +68,16 @@ func (r *run) setFolderTimes() {
 
 // setFolderTime gives a folder the time that choose names, if it names one.
 func (r *run) setFolderTime(p signature.Path, choose func(signature.Stat) (int64, bool)) error {
-	return r.withFolder(p, func(pin *os.File) error {
-		m, err := inspect.Fstat(pin)
-		if mtime, ok := choose(m); err == nil && ok && mtime != m.MTime {
-			return setTime(pin, mtime)
-		}
-		return err
-	})
-}
-
-// withFolder calls f with the folder at p, unless this run or somebody else has removed or replaced it.
-func (r *run) withFolder(p signature.Path, f func(pin *os.File) error) error {
 	pin, err := r.pinFolder(p)
-	if inspect.IsAbsent(err) || errors.Is(err, inspect.ErrKind) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return ignoreAbsent(err) // this run or somebody else has removed or replaced it
 	}
 	defer pin.Close()
-	return f(pin)
+	m, st, err := inspect.FstatRaw(pin)
+	if mtime, ok := choose(m); err == nil && ok && mtime != m.MTime {
+		return setTimes(pin, st.Atim, mtime)
+	}
+	return err
 }
 
 // pinFolder opens the folder at p, the root for the empty path.

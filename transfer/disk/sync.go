@@ -25,18 +25,19 @@ const (
 // Overlap calls a function that syncs for all items side by side, and returns the result of each. Syncs that wait together
 // share a commit of the file system's journal and a flush of the disk. One after the other, each would wait for its own.
 func Overlap[T, R any](items []T, f func(T) R) []R {
-	if len(items) < overlapFrom {
-		return SideBySide(items, 1, f)
+	results, workers := make([]R, len(items)), 1
+	if len(items) >= overlapFrom {
+		workers = min(len(items), maxOverlap)
 	}
-	return SideBySide(items, min(len(items), maxOverlap), f)
+	SideBySide(len(items), workers, func(i int) { results[i] = f(items[i]) })
+	return results
 }
 
-// SideBySide calls f for all items in that many goroutines, of which the caller's is one, and returns the result of each.
-func SideBySide[T, R any](items []T, workers int, f func(T) R) []R {
-	results := make([]R, len(items))
+// SideBySide calls f for each index below n, in that many goroutines. The caller's is always one of them.
+func SideBySide(n, workers int, f func(i int)) {
 	work := func(first int) {
-		for i := first; i < len(items); i += workers {
-			results[i] = f(items[i])
+		for i := first; i < n; i += max(1, workers) {
+			f(i)
 		}
 	}
 	var others sync.WaitGroup
@@ -45,7 +46,6 @@ func SideBySide[T, R any](items []T, workers int, f func(T) R) []R {
 	}
 	work(0)
 	others.Wait()
-	return results
 }
 
 // syncLater leaves the inode of an item to the next syncItems, unless the whole file system will be synced.
@@ -83,13 +83,22 @@ func (r *run) syncFolders() {
 	due := slices.AppendSeq(slices.Collect(maps.Keys(r.folders)), maps.Keys(r.touched))
 	slices.Sort(due)
 	due = slices.Compact(due)
-	for i, err := range Overlap(due, func(p signature.Path) error { return r.withFolder(p, syncPin) }) {
+	for i, err := range Overlap(due, r.syncFolder) {
 		if it := r.folders[due[i]]; r.touched[due[i]] == nil {
 			it.out.Err = cmp.Or(it.out.Err, err)
 		} else if err != nil {
 			r.errs = append(r.errs, err)
 		}
 	}
+}
+
+// syncFolder does nothing if this run or somebody else has removed or replaced the folder at p.
+func (r *run) syncFolder(p signature.Path) error {
+	dir, err := openFolder(r.t.root.Handle(), cmp.Or(string(p), "."))
+	if err != nil {
+		return ignoreAbsent(err)
+	}
+	return syncAndClose(dir)
 }
 
 // syncPin makes a file or folder durable. Other types become durable with their folder.

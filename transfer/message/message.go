@@ -430,6 +430,7 @@ func DecodeWant(b []byte) (Want, error) {
 	m.Lane = uint8(r.Uint(MaxLane))
 	n := r.Array(MaxItems)
 	seen := make(map[signature.Path]bool, n)
+	m.Items = make([]Item, 0, n)
 	for range n {
 		it := readItem(r)
 		if r.Err() == nil && (it.Size < 0 || seen[it.Path] || it.TakesPatch() && fields < 5) {
