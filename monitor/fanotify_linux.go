@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/signature/clock"
 )
 
 // fanotify is the backend that watches whole file systems: that of the root and those
@@ -42,6 +43,8 @@ type fanotify struct {
 	polled []string                // mounts that cannot be marked
 	lost   atomic.Bool             // an event could not be resolved since the last tick
 	muting muting
+
+	backoff backoff // the reader's alone
 }
 
 // A placeID tells one root from another that took its path.
@@ -59,6 +62,7 @@ const (
 
 func openFanotify(cfg Config, s *sink, c *counters) (backend, error) {
 	b := &fanotify{root: cfg.Root, self: cfg.Self, selves: map[int]bool{}, mayMute: cfg.MayMute, pace: cfg.PollUnwatched, log: cfg.Logger, sink: s, counters: c}
+	b.backoff = backoff{least: gatherFor, most: cfg.Gather / 2}
 	if err := b.open(cfg); err != nil {
 		return nil, fmt.Errorf("fanotify: %w", err)
 	}
@@ -190,7 +194,7 @@ func (b *fanotify) read(ctx context.Context) error {
 	var l *lookup
 	var of *[]place
 	for {
-		b.sink.pending.rest(func(d time.Duration) { b.queue.sleep(ctx, d) }) // unlike inotify's, this queue has no limit
+		b.sink.pending.rest(func(d time.Duration) { b.queue.sleep(ctx, d, nil) }) // unlike inotify's, this queue has no limit
 		n, err := b.queue.read(buf)
 		if err != nil {
 			return fmt.Errorf("read fanotify: %w", err)
@@ -205,16 +209,29 @@ func (b *fanotify) read(ctx context.Context) error {
 		})
 		l.close()
 		clear(b.selves)
-		if b.sink.pending.added.Load() == before {
-			b.queue.inVain()
-		} else {
-			b.sink.pending.ended.Store(last&(unix.FAN_CLOSE_WRITE|unix.FAN_RENAME) != 0)
-		}
 		if err != nil { // the rest of the batch is lost with it
 			b.log.Error("events lost", "err", err)
 			b.forgetPaths(l)
 			b.overflow()
 		}
+		if b.sink.pending.added.Load() == before {
+			b.pause(ctx, n > len(buf)/2)
+			continue
+		}
+		b.backoff.reset()
+		b.sink.pending.ended.Store(last&(unix.FAN_CLOSE_WRITE|unix.FAN_RENAME) != 0)
+	}
+}
+
+// pause follows a read that had nothing of interest. More of the kind is likely to come: our own apply, or work outside
+// the tree. If much has come, a long pause would let the kernel's queue grow without bound.
+func (b *fanotify) pause(ctx context.Context, much bool) {
+	d := b.backoff.next(clock.Now())
+	if much {
+		d = b.backoff.least
+	}
+	if b.queue.sleep(ctx, d, b.sink.pending.hurry) {
+		b.backoff.reset()
 	}
 }
 

@@ -80,6 +80,7 @@ type Config struct {
 	Pending int
 
 	// Gather is the longest that hints wait for more while changes come in a stream. 0: they never do.
+	// With fanotify, a change after a long rest may wait half as long if the file system is busy elsewhere; see Hurry.
 	Gather time.Duration
 
 	Logger *slog.Logger // nil is slog.Default
@@ -356,6 +357,14 @@ func (m *Monitor) awaitArming(ctx context.Context) {
 		case <-ctx.Done():
 		case <-m.closed:
 		}
+	}
+}
+
+// Hurry has the events of all earlier changes read now, even if the tree has long been at rest. It does not wait.
+func (m *Monitor) Hurry() {
+	select {
+	case m.sink.pending.hurry <- struct{}{}:
+	default:
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 // full, hints become deep hints on folders above them, so no path is forgotten.
 type pending struct {
 	wake  chan struct{} // filled when there is something to take
+	hurry chan struct{} // filled by Monitor.Hurry
 	limit int
 	added atomic.Uint64 // counts the calls of add
 	ended atomic.Bool   // the latest event ends a change, so no more of it need be waited for
@@ -43,7 +44,7 @@ const (
 )
 
 func newPending(limit int) *pending {
-	return &pending{wake: make(chan struct{}, 1), limit: limit, flags: make(map[signature.Path]hintFlags), newNames: map[signature.Path]signature.Path{}}
+	return &pending{wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), limit: limit, flags: make(map[signature.Path]hintFlags), newNames: map[signature.Path]signature.Path{}}
 }
 
 func (q *pending) add(p signature.Path, m hintFlags) {

@@ -16,7 +16,7 @@ import (
 
 // Under a steady stream of events, reads are delayed a little: a read costs as much as a
 // hundred events, and the kernel merges equal ones. The first reads after a pause, which
-// cover a single change, are not delayed, unless the last read gave no hint (see inVain).
+// cover a single change, are not delayed.
 const (
 	gatherAfter = 16 // reads
 	gatherFor   = 3 * time.Millisecond
@@ -35,7 +35,6 @@ type eventQueue struct {
 
 	polled bool // fd is in epoll
 	busy   int  // reads without a pause
-	vain   bool // see inVain
 }
 
 // newEventQueue takes over fd, which must not block.
@@ -58,8 +57,7 @@ func newEventQueue(fd int) (*eventQueue, error) {
 // read waits for events, after a short sleep if they have been coming without a pause. Once the queue is
 // closed it returns os.ErrClosed.
 func (q *eventQueue) read(buf []byte) (n int, err error) {
-	if q.busy > gatherAfter || q.vain {
-		q.vain = false
+	if q.busy > gatherAfter {
 		q.unpoll()
 		time.Sleep(gatherFor)
 	}
@@ -83,18 +81,17 @@ func (q *eventQueue) read(buf []byte) (n int, err error) {
 	return max(n, 0), errors.Join(waitErr, err)
 }
 
-// inVain says that the last read had nothing of interest. More of the kind is likely to follow: our own
-// apply, or work outside the tree.
-func (q *eventQueue) inVain() { q.vain = true }
-
-// sleep lets events pile up for a time, or until ctx ends.
-func (q *eventQueue) sleep(ctx context.Context, d time.Duration) {
+// sleep lets events pile up for a time, or until ctx ends. It reports whether wake, which may be nil, has cut that short.
+func (q *eventQueue) sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) (woken bool) {
 	q.unpoll()
-	q.busy, q.vain = 0, false
+	q.busy = 0
 	select {
 	case <-time.After(d):
 	case <-ctx.Done():
+	case <-wake:
+		return true
 	}
+	return false
 }
 
 // unpoll comes before a sleep. If it fails, that only saves less.

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/clsync/clsync/monitor"
 	"github.com/clsync/clsync/node/keep"
 	"github.com/clsync/clsync/node/point"
 	"github.com/clsync/clsync/node/replica"
@@ -31,6 +32,7 @@ type Scanner struct {
 	classes             [len(classFrom) + 1]sizeClass
 	backlog             atomic.Int64
 	monitor             atomic.Pointer[monitorState]
+	watching            atomic.Pointer[monitor.Monitor] // the latest that was opened
 	reloaded            chan struct{}
 	expected            atomic.Pointer[func(signature.Stat) signature.Hash]
 

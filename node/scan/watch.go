@@ -29,6 +29,13 @@ func (sc *Scanner) Backend() (name, reason string) {
 	return "", ""
 }
 
+// Hurry is that of the monitor, if there is one.
+func (sc *Scanner) Hurry() {
+	if m := sc.watching.Load(); m != nil {
+		m.Hurry()
+	}
+}
+
 // watch arms the monitor, then asks for a scan: whatever happens after the arming
 // gives a hint, whatever happened before is found. It starts over for each root, and for new
 // patterns: what the old ones ignored is not watched.
@@ -67,6 +74,7 @@ func (sc *Scanner) watchRoot(ctx context.Context, epoch int) error {
 	if err != nil {
 		return err
 	}
+	sc.watching.Store(m)
 	sc.root.With(ctx, sc.root.LogLimits)
 	sc.monitor.Store(&monitorState{m.Backend(), m.Reason()})
 	sc.tree.Log.Info("watching", "backend", m.Backend(), "why", m.Reason())

@@ -8,7 +8,7 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-// The monitor holds an event back for less than singleLag, or for streamLag more if others came within streamGap.
+// Once it is hurried, the monitor holds an event back for less than singleLag, or for streamLag more if others came within streamGap.
 const (
 	singleLag = 60 * time.Millisecond
 	streamLag = 200 * time.Millisecond
@@ -17,6 +17,7 @@ const (
 
 // AwaitMonitor waits until the core has the events of all changes so far.
 func (t *Tree) AwaitMonitor(ctx context.Context) error {
+	t.HurryMonitor()
 	for _, lag := range []time.Duration{singleLag, streamLag} {
 		if !Sleep(ctx, lag) {
 			return context.Cause(ctx)

@@ -49,6 +49,8 @@ type Loop interface {
 	// Done is closed when the loop has ended.
 	Done() <-chan struct{}
 
+	// HurryMonitor has the monitor read its events now; see Tree.AwaitMonitor.
+	HurryMonitor()
 	// WhyStalled says why the loop waits for a disk and takes no events, or "".
 	WhyStalled() string
 

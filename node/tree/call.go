@@ -98,6 +98,8 @@ func (t *Tree) Commit(ctx context.Context, ev replica.Event) error {
 // stalledPoll is how soon a command notices that its commit has failed.
 const stalledPoll = 100 * time.Millisecond
 
+func (t *Tree) HurryMonitor() { t.Scanner.Hurry() }
+
 func (t *Tree) RunJob(ctx context.Context, f func(context.Context) error) error {
 	done := make(chan error, 1)
 	t.QueueJob(func(ctx context.Context) { done <- f(ctx) })

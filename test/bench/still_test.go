@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -79,11 +80,32 @@ func atRest(b *testing.B, on string, files int, table *report) {
 		row(what, "% of a core", 100*share)
 		table.target(fmt.Sprintf("%d files: %s", files, what), "0.05")
 	}
+	share, wait := besideQueue(b, d)
+	row("beside a queue outside the tree: idle CPU", "% of a core", 100*share)
+	row("a file is created then", "ms", ms(wait))
 	d.stop()
 	row("a scan every 10 minutes adds", "% of a core", 100*seconds(scanCost(b, d))/600)
 	row("a bare find as often would add", "% of a core", 100*seconds(findCost(b, x))/600)
 	equal(b, d)
 	d.close()
+}
+
+// besideQueue passes 100 messages a second through a folder on the tree's file system, as a mail server does. It returns
+// the first node's share of a core once that has lasted a while, and then how long a change in the tree takes.
+func besideQueue(b *testing.B, d *daemons) (share float64, wait time.Duration) {
+	pass := func(lasts time.Duration) {
+		for end := time.Now().Add(lasts); time.Now().Before(end); time.Sleep(10 * time.Millisecond) { // the server's pace
+			must(b, errors.Join(os.WriteFile(d.beside()+"/in", []byte("text"), 0o600), os.Rename(d.beside()+"/in", d.beside()+"/out"), os.Remove(d.beside()+"/out")))
+		}
+	}
+	pass(12 * time.Second)
+	before := ran(b, d.nodes[0].cmd.Process.Pid)
+	pass(sized().idle)
+	share = (ran(b, d.nodes[0].cmd.Process.Pid) - before).Seconds() / sized().idle.Seconds()
+	x, y := d.trees()
+	begin := time.Now()
+	must(b, os.WriteFile(x+"/late", []byte("late"), 0o644))
+	return share, until(b, begin, "a change beside the queue", func() bool { return has(y+"/late", "late") })
 }
 
 // scanCost starts the first node alone with frequent scans, and returns the processor time of one.

@@ -28,6 +28,7 @@ type Loop struct {
 	Replica *replica.Core
 	Events  []replica.Event
 	Jobs    []func(context.Context)
+	Hurried int
 	mu      sync.Mutex // for adding to Events
 }
 
@@ -40,6 +41,7 @@ func (l *Loop) Core() *replica.Core                      { return l.Replica }
 func (l *Loop) Peers() map[signature.NodeID]shell.Peer   { return nil }
 func (l *Loop) Post(_ context.Context, ev replica.Event) { l.Deliver(ev) }
 func (l *Loop) QueueJob(f func(context.Context))         { l.Jobs = append(l.Jobs, f) }
+func (l *Loop) HurryMonitor()                            { l.Hurried++ }
 
 func (l *Loop) Deliver(ev replica.Event) {
 	l.mu.Lock()
