@@ -9,6 +9,8 @@
 //     with it (CheckPeerArgs) and never run.
 //   - When Send or Receive return, no process of theirs is left and nothing
 //     writes to staging any more.
+//   - After a completed run both ends have finished their stream before they close it.
+//     Only then can its connection carry the next one.
 //   - Exit codes are hints. 0, 23 and 24 mean "go on to seal and verify": rsync
 //     delivers mixtures of old and new with exit code 0. Verify decides.
 //

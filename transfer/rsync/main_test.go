@@ -110,6 +110,7 @@ type run struct {
 	send      SendSpec
 	recv      ReceiveSpec
 	wrap      func(ServerConn) ServerConn
+	wrapSend  func(Conn) Conn
 }
 
 func newRun(t testing.TB, lane Lane) *run {
@@ -177,7 +178,11 @@ func (r *run) do(ctx context.Context) (e ends) {
 		}
 		e.got, e.gotErr = Receive(ctx, r.recv, c)
 	}()
-	e.sent, e.sendErr = Send(ctx, r.send, a)
+	var c Conn = a
+	if r.wrapSend != nil {
+		c = r.wrapSend(a)
+	}
+	e.sent, e.sendErr = Send(ctx, r.send, c)
 	<-done
 	return e
 }

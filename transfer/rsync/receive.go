@@ -245,6 +245,12 @@ func (r *receiver) run() error {
 	r.res.Killed = !r.res.Early && r.p.killedByOthers() || !over.Load() && halfKilled(code, words)
 	ended.Store(true)
 	exitErr := r.conn.Exit(code, words)
+	if completed(code) && exitErr == nil { // the peer's end of the stream is on its way, and comes before its answer to the want
+		select {
+		case <-inDone:
+		case <-time.After(exitTimeout):
+		}
+	}
 	r.conn.Close() // ends the other direction, if the peer did not
 	<-inDone
 	r.res.In = in.n

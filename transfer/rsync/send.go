@@ -149,10 +149,11 @@ func (s *sender) run() error {
 			peer.code, peer.words, peer.err = s.conn.Exit()
 		}
 		if in.read == nil && peer.err == nil && completed(peer.code) {
+			left.Reset(exitTimeout)    // our end of the stream is still to be sent
 			s.p.killAfter(exitTimeout) // it has read the goodbye and is about to leave
-		} else {
-			s.p.kill() // it might wait for ever to be read
+			return
 		}
+		s.p.kill()     // it might wait for ever to be read
 		s.conn.Close() // nobody listens there: do not wait for what is being written
 	})
 	both.Wait()
