@@ -17,6 +17,7 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/inspect"
 	"github.com/clsync/clsync/transfer/message"
+	"github.com/clsync/clsync/transfer/session"
 )
 
 // A verification compares a tree on all its nodes: the versions by their digests, unapplied changes by
@@ -25,6 +26,7 @@ import (
 const (
 	verifyAgain    = time.Second      // between two comparisons
 	verifyFor      = 15 * time.Second // after this, changes still in flight are reported as such
+	openWait       = 5 * time.Second  // for a connected node that has not opened the tree yet
 	answerTimeout  = time.Minute      // for one answer
 	rereadTimeout  = time.Hour        // for an answer that may read one huge file
 	maxDifferences = 1000             // reported one by one
@@ -135,6 +137,9 @@ func (v *verifier) run(ctx context.Context, deep bool, out *control.Verification
 // gather finds out who has the tree.
 func (v *verifier) gather(ctx context.Context, out *control.Verification) error {
 	ck := v.ck
+	if err := ck.awaitOpen(ctx); err != nil {
+		return err
+	}
 	var members []signature.NodeID
 	open := map[signature.NodeID]bool{}
 	err := ck.tree.Call(ctx, func() {
@@ -160,6 +165,24 @@ func (v *verifier) gather(ctx context.Context, out *control.Verification) error 
 	}
 	slices.SortFunc(v.nodes[1:], func(a, b *participant) int { return strings.Compare(a.Name, b.Name) })
 	return nil
+}
+
+// awaitOpen waits a while for connected members whose first head is still to come, as just after either tree has started.
+func (ck *Checker) awaitOpen(ctx context.Context) error {
+	for until := clock.Now().Add(openWait); ; {
+		connected, awaited := ck.tree.Node.Hub().Peers(), false
+		err := ck.tree.Call(ctx, func() {
+			members, peers := ck.tree.Core().Members(), ck.tree.Peers()
+			awaited = slices.ContainsFunc(connected, func(p session.Peer) bool {
+				_, member := members[p.ID]
+				return member && !peers[p.ID].Open
+			})
+		})
+		if err != nil || !awaited || clock.Now().After(until) {
+			return err
+		}
+		shell.Sleep(ctx, shell.AskPause)
+	}
 }
 
 // ask puts a question to a node, or to ourselves.

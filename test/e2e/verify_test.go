@@ -234,12 +234,15 @@ func TestVerifyWaitsForUnrecordedChanges_I1(t *testing.T) {
 			t.Errorf("verify on %s has passed too early: %s", asker.Name, why)
 		}
 	}
-	a.Stop()
-	write(t, a.Path("release", "last"), "made while clsync was stopped")
-	startSlowly(t, c, a, b, time.Second)
-	verification(t, a, 0)
-	if why := missingAt(b.Path("release", "last")); why != "" {
-		t.Errorf("verify has passed before the first scan: %s", why)
+	for _, asker := range c.Nodes { // each is connected with the other before their trees have met
+		a.Stop()
+		last := "last for " + asker.Name
+		write(t, a.Path("release", last), "made while clsync was stopped")
+		startSlowly(t, c, a, b, time.Second)
+		verification(t, asker, 0)
+		if why := missingAt(b.Path("release", last)); why != "" {
+			t.Errorf("verify on %s has passed before the first scan: %s", asker.Name, why)
+		}
 	}
 }
 
