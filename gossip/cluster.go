@@ -50,7 +50,8 @@ type Cluster struct {
 	listen  func() (link, error)
 	started atomic.Bool
 	nodes   atomic.Int64 // alive, with this one
-	at      atomic.Pointer[netip.AddrPort]
+	at      netip.AddrPort
+	listens chan struct{} // closed when at is set
 
 	keys     sync.Mutex // one SetKeys at a time
 	spreadMu sync.Mutex // makes storing and queueing a head atomic, or an older head could be queued last
@@ -87,7 +88,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		cfg: cfg, pace: cfg.Timing.pace(), log: cfg.Logger, ring: ring, cidrs: cidrs,
-		box: newMailbox(),
+		box: newMailbox(), listens: make(chan struct{}),
 		// The boot number grows with each start if the clock is right. Its random low bits
 		// distinguish two clones that start at the same time.
 		heads:     newHeads(cfg.ID, uint64(clock.Now().UnixNano())&^0xffff|rand.Uint64()&0xffff),
@@ -154,7 +155,8 @@ func (c *Cluster) Run(ctx context.Context, events chan<- Event) error {
 		return err
 	}
 	adv := t.advertised()
-	c.at.Store(&adv)
+	c.at = adv
+	close(c.listens)
 	list, err := memberlist.Create(c.listConfig(t))
 	if err != nil {
 		return errors.Join(fmt.Errorf("start memberlist: %w", err), t.Shutdown())
@@ -245,11 +247,16 @@ func (c *Cluster) listConfig(t memberlist.Transport) *memberlist.Config {
 
 // Addr is where others reach this node's gossip; invalid before Run listens.
 func (c *Cluster) Addr() netip.AddrPort {
-	if p := c.at.Load(); p != nil {
-		return *p
+	select {
+	case <-c.listens:
+		return c.at
+	default:
+		return netip.AddrPort{}
 	}
-	return netip.AddrPort{}
 }
+
+// Listens is closed once Run listens.
+func (c *Cluster) Listens() <-chan struct{} { return c.listens }
 
 // Announce spreads head as this node's newest of tree. Announcing the same again
 // does nothing.

@@ -30,6 +30,17 @@ func (n *Node) gossipConfig(c *config.Config, keys trust.Keys) gossip.Config {
 	return g
 }
 
+// Meet makes another node of this process the seed of this one, as soon as it listens. So both can leave
+// their ports to the kernel.
+func (n *Node) Meet(ctx context.Context, other *Node) error {
+	select {
+	case <-other.cluster.Listens():
+		return n.cluster.SetSeeds([]string{other.cluster.Addr().String()})
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
 // followGossip handles gossip events. Gossip only says where a peer can be dialled.
 func (n *Node) followGossip(ctx context.Context, events <-chan gossip.Event) error {
 	for {

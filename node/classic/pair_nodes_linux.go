@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -30,7 +28,7 @@ import (
 const defaultCollect = 30 * time.Second
 
 // nodes keep two folders of this host the same, one for each, over loopback.
-type nodes struct{ both []*node.Node }
+type nodes struct{ both [2]*node.Node }
 
 func newNodes(c *Config, p *pair, log *slog.Logger, version string) (*nodes, error) {
 	keyFile := filepath.Join(p.dir, "cluster.key")
@@ -47,8 +45,9 @@ func newNodes(c *Config, p *pair, log *slog.Logger, version string) (*nodes, err
 // run runs both until ctx ends.
 func (ns *nodes) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	for _, n := range ns.both {
+	for i, n := range ns.both {
 		g.Go(func() error { return n.Run(ctx) })
+		g.Go(func() error { return n.Meet(ctx, ns.both[1-i]) })
 	}
 	if err := g.Wait(); err != nil && !errors.Is(err, context.Canceled) {
 		return err
@@ -94,53 +93,27 @@ func makeKey(file string) error {
 	return trust.WriteKeyFile(file, keys)
 }
 
-// openNodes creates both nodes on free ports. If another process takes a port first, it tries other ports.
-func openNodes(c *Config, p *pair, keyFile string, log *slog.Logger, version string) ([]*node.Node, error) {
-	var err error
-	for range 5 {
-		var gossip [2]string
-		for i := range gossip {
-			if gossip[i], err = freePort(); err != nil {
-				return nil, err
-			}
-		}
-		var nodes []*node.Node
-		for i, folder := range p.folders {
-			var cfg *config.Config
-			if cfg, err = nodeConfig(c, p.dir, keyFile, folder, i, gossip); err != nil {
-				return nil, err
-			}
-			var n *node.Node
-			if n, err = node.New(cfg, log.With("folder", folder), version); err != nil {
-				break
-			}
-			nodes = append(nodes, n)
-		}
-		if err == nil {
-			return nodes, nil
-		}
-		for _, n := range nodes { // only Run closes what a node has opened
-			ctx, cancel := context.WithCancel(context.Background())
-			cancel()
-			err = errors.Join(err, n.Run(ctx))
-		}
-		if !errors.Is(err, syscall.EADDRINUSE) && !strings.Contains(err.Error(), "address already in use") {
-			return nil, err
+// openNodes creates both nodes, or none.
+func openNodes(c *Config, p *pair, keyFile string, log *slog.Logger, version string) (both [2]*node.Node, err error) {
+	var configs [2]*config.Config
+	for i, folder := range p.folders {
+		if configs[i], err = nodeConfig(c, p.dir, keyFile, folder, i); err != nil {
+			return both, err
 		}
 	}
-	return nil, err
-}
-
-func freePort() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
+	if both[0], err = node.New(configs[0], log.With("folder", p.folders[0]), version); err != nil {
+		return both, err
 	}
-	defer l.Close()
-	return l.Addr().String(), nil
+	if both[1], err = node.New(configs[1], log.With("folder", p.folders[1]), version); err != nil {
+		ctx, cancel := context.WithCancel(context.Background())
+		cancel()
+		return both, errors.Join(err, both[0].Run(ctx)) // only Run closes what a node has opened
+	}
+	return both, nil
 }
 
-func nodeConfig(c *Config, dir, keyFile, folder string, i int, gossip [2]string) (*config.Config, error) {
+// nodeConfig leaves the ports to the kernel: one that is chosen beforehand may be taken before the node listens.
+func nodeConfig(c *Config, dir, keyFile, folder string, i int) (*config.Config, error) {
 	state := filepath.Join(dir, strconv.Itoa(i))
 	delay := c.Collect
 	if delay == defaultCollect {
@@ -155,8 +128,7 @@ listen = "127.0.0.1:0"
 rsync = %q
 
 [gossip]
-listen = %q
-seeds = [%q]
+listen = "127.0.0.1:0"
 fast = true
 
 [multicast]
@@ -166,7 +138,7 @@ enabled = false
 name = "pair"
 path = %s
 delay = %q
-`, i, keyFile, state, state, c.Handler, gossip[i], gossip[1-i], tomlString(folder), config.Duration(delay))
+`, i, keyFile, state, state, c.Handler, tomlString(folder), config.Duration(delay))
 	return config.Parse(filepath.Join(state, "clsync.toml"), text)
 }
 

@@ -9,8 +9,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/clsync/clsync/test/cluster"
 )
 
 // populate makes a small tree with what copiers trip over.
@@ -212,15 +210,7 @@ func TestAccept09(t *testing.T) {
 // moveServer makes a server to be moved, and another host with an rsync daemon.
 func moveServer(w *world) {
 	w.t.Helper()
-	network, err := cluster.NewNetwork(2)
-	if network != nil {
-		w.t.Cleanup(func() {
-			if err := network.Close(); err != nil {
-				w.t.Error(err)
-			}
-		})
-	}
-	w.check(err)
+	network := w.network(2)
 	populate(w, "var/www")
 	w.mkdir("srv/www")
 	w.write("etc/hosts", network.Addr(1)+" another-host\n")

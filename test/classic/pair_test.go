@@ -545,6 +545,25 @@ func TestPairHold(t *testing.T) {
 	}
 }
 
+// TestPairWithFewPorts: where the kernel has so few ports that it hands out the one that was just given back,
+// both nodes still get theirs.
+func TestPairWithFewPorts(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	network := w.network(1)
+	w.check(network.Do(0, func() error { // the setting belongs to the namespace
+		return os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", []byte("40000 40011"), 0)
+	}))
+	w.netns = network.Namespace(0)
+	w.write("path/to/dir1/f", "1")
+	w.mkdir("path/to/dir2")
+	w.start(`exec clsync -w0 -t0 -Mrsyncdirect -W/path/to/dir1 -D/path/to/dir2`)
+	w.eventually("the first copy", 10*time.Second, func() bool { return w.exists("path/to/dir2/f") })
+	w.start(`exec clsync -w0 -t0 -Mrsyncdirect -W/path/to/dir2 -D/path/to/dir1`)
+	w.write("path/to/dir2/g", "1")
+	w.eventually("two ways", 30*time.Second, func() bool { return w.exists("path/to/dir1/g") })
+}
+
 // TestPairHomeless: who has no place for state copies one way all the same.
 func TestPairHomeless(t *testing.T) {
 	t.Parallel()

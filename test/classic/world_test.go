@@ -116,6 +116,21 @@ func (w *world) listenSyslog() {
 	})
 }
 
+// network makes hosts that last as long as the test.
+func (w *world) network(hosts int) *cluster.Network {
+	w.t.Helper()
+	network, err := cluster.NewNetwork(hosts)
+	if network != nil {
+		w.t.Cleanup(func() {
+			if err := network.Close(); err != nil {
+				w.t.Error(err)
+			}
+		})
+	}
+	w.check(err)
+	return network
+}
+
 func (w *world) check(err error) {
 	w.t.Helper()
 	if err != nil {
