@@ -29,6 +29,9 @@ func (n *Node) Status(ctx context.Context) (control.Status, error) {
 		ID: n.id.String(), Name: n.name, Version: n.release, UptimeSeconds: int64(time.Since(n.started).Seconds()),
 		Listen: n.hub.Addr().String(), Rsync: n.Rsync().String(), Jail: n.jailed(), Drained: n.Drained(), Cluster: n.Config().Cluster,
 	}}
+	if at := n.cluster.Addr(); at.IsValid() {
+		s.Node.Gossip = at.String()
+	}
 	about := n.about()
 	s.Node.About = aboutStatus(&about)
 	releases := n.releases()

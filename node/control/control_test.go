@@ -371,7 +371,7 @@ func TestStaleSocket(t *testing.T) {
 }
 
 func TestMetrics(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", "127.0.0.7:0") // an address of its own, or another test might take the port
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,6 +37,7 @@ type Self struct {
 	Version       string `json:"version"`
 	UptimeSeconds int64  `json:"uptime_seconds"`
 	Listen        string `json:"listen"`
+	Gossip        string `json:"gossip,omitempty"`  // where others reach it, as they would write it in seeds
 	Rsync         string `json:"rsync"`             // its version
 	Jail          string `json:"jail"`              // on, or why it is not
 	Drained       bool   `json:"drained,omitempty"` // it takes no unit

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -23,13 +23,12 @@ type demo struct {
 }
 
 type node struct {
-	name           string
-	dir            string
-	tree           string
-	config         string
-	listen, gossip string
-	cmd            *exec.Cmd
-	ended          chan error // one value, when the daemon has ended
+	name   string
+	dir    string
+	tree   string
+	config string
+	cmd    *exec.Cmd
+	ended  chan error // one value, when the daemon has ended
 }
 
 func (d *demo) start() error {
@@ -37,23 +36,21 @@ func (d *demo) start() error {
 	if err != nil {
 		return fmt.Errorf("clsync keygen: %w", withStderr(err))
 	}
-	ports, err := freePorts(6)
-	if err != nil {
-		return err
-	}
-	for i, name := range []string{"a", "b", "c"} {
-		dir := filepath.Join(d.dir, name)
-		d.nodes = append(d.nodes, &node{
-			name: name, dir: dir, tree: filepath.Join(dir, "tree"), config: filepath.Join(dir, "clsync.toml"),
-			listen: fmt.Sprintf("127.0.0.1:%d", ports[2*i]), gossip: fmt.Sprintf("127.0.0.1:%d", ports[2*i+1]),
-		})
-	}
 	fmt.Printf("Three nodes of one cluster on this machine:\n\n")
-	for _, n := range d.nodes {
-		if err := d.launch(n, key); err != nil {
+	var seeds []string
+	for _, name := range []string{"a", "b", "c"} {
+		dir := filepath.Join(d.dir, name)
+		n := &node{name: name, dir: dir, tree: filepath.Join(dir, "tree"), config: filepath.Join(dir, "clsync.toml")}
+		d.nodes = append(d.nodes, n)
+		if err := d.launch(n, key, seeds); err != nil {
 			return err
 		}
-		fmt.Printf("  %s  %s  sessions on %s\n", n.name, n.tree, n.listen)
+		at, err := d.addresses(n)
+		if err != nil {
+			return err
+		}
+		seeds = append(seeds, strconv.Quote(at.Gossip))
+		fmt.Printf("  %s  %s  sessions on %s\n", n.name, n.tree, at.Listen)
 	}
 	begin := time.Now()
 	if err := d.until("the nodes to find each other", d.connected); err != nil {
@@ -63,7 +60,8 @@ func (d *demo) start() error {
 	return nil
 }
 
-func (d *demo) launch(n *node, key []byte) error {
+// launch leaves the ports to the kernel: one that is chosen beforehand may be taken before the node listens.
+func (d *demo) launch(n *node, key []byte, seeds []string) error {
 	for _, dir := range []string{n.tree, filepath.Join(n.dir, "state"), filepath.Join(n.dir, "run")} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
@@ -73,21 +71,15 @@ func (d *demo) launch(n *node, key []byte) error {
 	if err := os.WriteFile(keyFile, key, 0o600); err != nil {
 		return err
 	}
-	var seeds []string
-	for _, o := range d.nodes {
-		if o != n {
-			seeds = append(seeds, fmt.Sprintf("%q", o.gossip))
-		}
-	}
 	config := fmt.Sprintf(`name = %q
 cluster = "demo"
 key_file = %q
 state_dir = %q
 run_dir = %q
-listen = %q
+listen = "127.0.0.1:0"
 
 [gossip]
-listen = %q
+listen = "127.0.0.1:0"
 seeds = [%s]
 fast = true
 
@@ -97,7 +89,7 @@ enabled = false
 [[tree]]
 name = "data"
 path = %q
-`, n.name, keyFile, filepath.Join(n.dir, "state"), filepath.Join(n.dir, "run"), n.listen, n.gossip, strings.Join(seeds, ", "), n.tree)
+`, n.name, keyFile, filepath.Join(n.dir, "state"), filepath.Join(n.dir, "run"), strings.Join(seeds, ", "), n.tree)
 	if err := os.WriteFile(n.config, []byte(config), 0o600); err != nil {
 		return err
 	}
@@ -170,7 +162,11 @@ func (d *demo) until(what string, check func() error) error {
 	}
 }
 
+// addresses are where a node listens.
+type addresses struct{ Listen, Gossip string }
+
 type status struct {
+	Node  addresses
 	Trees []struct {
 		State     string
 		Backend   string
@@ -193,6 +189,18 @@ func (d *demo) status(n *node) (status, error) {
 		return s, fmt.Errorf("status of %s: %d trees", n.name, len(s.Trees))
 	}
 	return s, nil
+}
+
+// addresses waits until n listens.
+func (d *demo) addresses(n *node) (at addresses, err error) {
+	err = d.until("node "+n.name+" to listen", func() error {
+		s, err := d.status(n)
+		if at = s.Node; err == nil && at.Gossip == "" {
+			return errors.New("its gossip has not started")
+		}
+		return err
+	})
+	return at, err
 }
 
 func (d *demo) connected() error {
@@ -229,26 +237,6 @@ func (n *node) logTail() string {
 	}
 	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
 	return strings.Join(lines[max(0, len(lines)-15):], "\n")
-}
-
-// freePorts asks the kernel for ports that nobody has now, on TCP and on UDP.
-func freePorts(count int) ([]int, error) {
-	var ports []int
-	for len(ports) < count {
-		l, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close()
-		port := l.Addr().(*net.TCPAddr).Port
-		u, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port})
-		if err != nil {
-			continue
-		}
-		defer u.Close()
-		ports = append(ports, port)
-	}
-	return ports, nil
 }
 
 func withStderr(err error) error {
