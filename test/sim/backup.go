@@ -21,6 +21,9 @@ func withBackup(h history) history {
 	return h
 }
 
+// untouched reports whether n is a backup node whose tree no user changes.
+func (n *simNode) untouched() bool { return n.receiveOnly && !n.strays }
+
 // judgeBackup: a backup node shows what the others show, except at the paths that it reports as changed there.
 func (s *sim) judgeBackup(n, other *simNode) {
 	local := n.core.Local(math.MaxInt)
@@ -36,7 +39,7 @@ func (s *sim) judgeBackup(n, other *simNode) {
 			s.fail("backup: node %d has %s, node %d %s; local are %v\n%s", n.id, n.disk.shown(p, keeps), other.id, other.disk.shown(p, keeps), local, s.records())
 		}
 	}
-	if !n.strays {
+	if n.untouched() {
 		s.judgeLinks(n)
 	}
 }

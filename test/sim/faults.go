@@ -157,6 +157,9 @@ func (s *sim) fault(kind moveKind, n *simNode, rng *rand.Rand) {
 		}
 		s.misset(n, rng)
 	case openMove:
+		if n.untouched() {
+			return
+		}
 		if len(n.open) > 0 && rng.IntN(2) == 0 {
 			s.say("n%d closes", n.id)
 			n.open = nil
@@ -170,7 +173,7 @@ func (s *sim) fault(kind moveKind, n *simNode, rng *rand.Rand) {
 		n.full, n.wasFull = !n.full, true
 		s.say("n%d full %v", n.id, n.full)
 	case mirrorMove:
-		if !n.receiveOnly || n.strays {
+		if !n.untouched() {
 			s.mirror(n, rng)
 		}
 	case unservedMove:
