@@ -133,7 +133,7 @@ func (in *inspector) isUnwritten(r signature.Record, found signature.Inspection)
 	case r.Stat.Same(now) && provesContent(r.Stat):
 		return true
 	case in.unlinked[inodeOf(now)] == right, right == r.OnDisk && in.lostHiddenName(r, now):
-		return showsWrites(now)
+		return showsWrites(now) // we do not know which ctime the unlink has left, so this one may be of a write
 	case now.Links > 1 && r.Stat.Inspected != 0: // the apply may have gone through another name
 		in.links.onInode(r.Path, now, facet{}, func(q signature.Record) bool {
 			is = q.Stat.Same(now) && provesContent(q.Stat) && q.OnDisk.Hash == r.OnDisk.Hash

@@ -37,6 +37,7 @@ func (d *demo) start() error {
 		return fmt.Errorf("clsync keygen: %w", withStderr(err))
 	}
 	fmt.Printf("Three nodes of one cluster on this machine:\n\n")
+	begin := time.Now()
 	var seeds []string
 	for _, name := range []string{"a", "b", "c"} {
 		dir := filepath.Join(d.dir, name)
@@ -52,7 +53,6 @@ func (d *demo) start() error {
 		seeds = append(seeds, strconv.Quote(at.Gossip))
 		fmt.Printf("  %s  %s  sessions on %s\n", n.name, n.tree, at.Listen)
 	}
-	begin := time.Now()
 	if err := d.until("the nodes to find each other", d.connected); err != nil {
 		return err
 	}
