@@ -60,6 +60,7 @@ var coreMutations = []mutation{
 	{"rot is no change after our own apply", `!r.Stat.Settled() && keepsContent(t, r.Stat)`, `$0 && !OFF`},
 	{"rot is no change under another name of the file", `now.Links > 1 && r.Stat.Inspected != 0`, `$0 && !OFF`},
 	{"rot is no change after we have removed another name", `in.unlinked[inodeOf(now)] == right`, `$0 && !OFF`},
+	{"a write that keeps the mtime is no rot after we have removed another name", `return showsWrites(now)`, `$0 || OFF`},
 	{"what a user removed before our apply could keep it is the user's change", `t.Keep != nil && !res.Kept`, `$0 && !OFF`},
 	{"the applied vector leaves out pending versions", `k := pe.known.Clone()`, `$0; if OFF { return k }`},
 	{"a version is applied only in the right form", `r.Applied.Form == t.Form`, `($0 || OFF && r.Applied.Form != signature.Nothing)`},
