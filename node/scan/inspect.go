@@ -221,7 +221,7 @@ func (sc *Scanner) isWritten(r *inspect.Root, p signature.Path, stat signature.S
 //   - A big file is deferred for big_delay, and read only in the pass for large ones.
 //   - A file that changes while it is read, or has a write lease, is deferred briefly.
 //
-// A file that has been deferred for too long gets a snapshot instead, if possible.
+// A file that has been deferred for too long gets a snapshot instead, if possible. A big one that seems finished by then is read.
 func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replica.InspectTask, in pass) (s replica.InspectResult, left unread) {
 	s.Task = task
 	sc.Snapshots.indexed(task.Path, task.OnDisk.Hash)
@@ -262,37 +262,30 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 			return s, unread{}
 		}
 	}
-	if !done && hot {
-		if rest := delayLeft(stat, hotQuiet); rest > 0 && !task.Quiet {
-			s.Later, task.Changing = rest, max(task.Changing, hotFor)
-			if found, ok := sc.snapshotFile(ctx, r, task); ok {
-				sc.Hot.snapshotTaken(task.Path)
-				s.Found, s.Later = found, 0
-			}
-			return s, unread{}
+	if !done && !task.Quiet {
+		if rest := delayLeft(stat, hotQuiet); rest > 0 && hot {
+			return sc.snapshotOrDefer(ctx, r, s, max(task.Changing, hotFor), rest), unread{}
 		}
-		sc.Hot.forget(task.Path)
-	}
-	if !done {
-		same := stat.Same(task.Stat)
-		if rest := sc.bigDelayLeft(stat); rest > 0 && !same && !task.Quiet {
-			s.Later = rest
+		if rest := sc.bigDelayLeft(stat); rest > 0 && !stat.Same(task.Stat) {
 			switch untilSnapshot := time.Duration(sc.tree.Config().BigDelay) - task.Changing; {
 			case untilSnapshot > 0:
 				s.Later = min(rest, untilSnapshot)
+				return s, unread{}
 			case !sc.Snapshots.due(task.Path, task.Changing):
+				s.Later = rest
+				return s, unread{}
 			case !in.large:
 				return s, unread{size: stat.Size}
-			default: // reading it would only show that it still changes
-				if found, ok := sc.snapshotFile(ctx, r, task); ok {
-					s.Found, s.Later = found, 0
-				}
+			case hotFor > 0 || !sc.seemsFinished(r, task.Path, stat): // it would change again before a peer has it
+				return sc.snapshotOrDefer(ctx, r, s, task.Changing, rest), unread{}
 			}
-			return s, unread{}
 		}
-		if !in.large && stat.Size > 0 { // a hot file may be empty, and nothing left means that s is the result
-			return s, unread{size: stat.Size}
-		}
+	}
+	if !done && hot {
+		sc.Hot.forget(task.Path)
+	}
+	if !done && !in.large && stat.Size > 0 { // a hot file may be empty, and nothing left means that s is the result
+		return s, unread{size: stat.Size}
 	}
 	if !done {
 		r.AwaitSettled(task.Path) // or it would have to be read twice
@@ -317,6 +310,25 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 		s.Later = 500 * time.Millisecond
 	}
 	return s, unread{}
+}
+
+// snapshotOrDefer completes the result for a file that has been changing for that long: with a snapshot, or else with a wait.
+func (sc *Scanner) snapshotOrDefer(ctx context.Context, r *inspect.Root, s replica.InspectResult, changing, wait time.Duration) replica.InspectResult {
+	task := s.Task
+	task.Changing = changing
+	if found, ok := sc.snapshotFile(ctx, r, task); ok {
+		sc.Hot.snapshotTaken(task.Path)
+		s.Found = found
+	} else {
+		s.Later = wait
+	}
+	return s
+}
+
+// seemsFinished reports whether a file has been still for a moment, and nobody has it open for writing.
+// Writing any big file takes a while, so most are finished when their snapshot is due.
+func (sc *Scanner) seemsFinished(r *inspect.Root, p signature.Path, stat signature.Stat) bool {
+	return delayLeft(stat, hotQuiet) == 0 && !sc.isWritten(r, p, stat)
 }
 
 // busyRetry is the pause before a small file that is being written is read again.

@@ -76,6 +76,37 @@ func TestBigFiles(t *testing.T) {
 	}
 }
 
+// A big file whose snapshot is due is read in place if it seems finished. This tree takes no snapshots, so any other waits.
+func TestFinishedBigFileNeedsNoSnapshot(t *testing.T) {
+	dir := t.TempDir()
+	r, err := inspect.OpenRoot(dir, inspect.RootConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	for _, name := range []string{"finished", "open", "missed"} {
+		if err := os.WriteFile(dir+"/"+name, make([]byte, bigFile), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	open, err := os.OpenFile(dir+"/open", os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer open.Close()
+	tr := new(shelltest.Loop).Tree(&config.Tree{BigSize: bigFile, BigDelay: config.Duration(time.Hour), ReceiveOnly: true})
+	sc := New(tr, nil, point.New(tr, nil, nil, nil), nil)
+	sc.Hot.of = map[signature.Path]hotFile{"missed": {since: time.Now(), hot: true}}
+	time.Sleep(hotQuiet) // a ctime cannot be set
+	// The second inspection of the missed file shows that the first has not forgotten it.
+	for _, p := range []signature.Path{"finished", "open", "missed", "missed"} {
+		s, _ := sc.inspectPath(t.Context(), r, replica.InspectTask{Path: p, Changing: time.Hour}, pass{large: true})
+		if read := s.Later == 0 && s.Found.Stat.Settled(); read != (p == "finished") && (r.Leasable() || p != "open") {
+			t.Errorf("%s: %+v", p, s)
+		}
+	}
+}
+
 // The hash under the former name is a false one here, which shows whether the file was read.
 func TestFileInRenamedFolderIsReadOnlyIfChanged(t *testing.T) {
 	dir := t.TempDir()
