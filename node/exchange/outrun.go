@@ -57,6 +57,9 @@ func (o *outrunFiles) forget(k peerPath) {
 	delete(o.of, k)
 }
 
+// isLive reports whether an item with that stat is to be sent from the tree. A file snapshot has no ctime, and other copies have no stat.
+func isLive(stat signature.Stat) bool { return stat.CTime != 0 }
+
 // noteOutrun is called after a push, with the items that may have changed during it. The first release
 // applies no interim version.
 func (x *Exchange) noteOutrun(to signature.NodeID, w plan, which []int, answers []message.Answer, stats []signature.Stat, took time.Duration) {
@@ -69,7 +72,7 @@ func (x *Exchange) noteOutrun(to signature.NodeID, w plan, which []int, answers 
 		return
 	}
 	for _, i := range which {
-		if stats[i].Links > 0 && w.exists(i) && !w.isUnchanged(i, stats[i]) { // only a live content has a stat
+		if isLive(stats[i]) && w.exists(i) && !w.isUnchanged(i, stats[i]) {
 			x.outrun.set(peerPath{to, w.Items[i].Path}, outrunFile{took: took})
 		}
 	}
@@ -77,11 +80,11 @@ func (x *Exchange) noteOutrun(to signature.NodeID, w plan, which []int, answers 
 
 // copyOutrun copies the live files of a want that have outrun its peer, as far as there is room. It gives up after half
 // the time of their last push, since the disk is then hardly faster than the link. The copies exist until remove is called.
-func (x *Exchange) copyOutrun(ctx context.Context, to signature.NodeID, w plan, answers []message.Answer) (copies map[int]disk.Source, remove func()) {
+func (x *Exchange) copyOutrun(ctx context.Context, to signature.NodeID, w plan, stats []signature.Stat) (copies map[int]disk.Source, remove func()) {
 	var which []int
 	var longest time.Duration
 	for i, it := range w.Items {
-		if f, ok := x.outrun.get(peerPath{to, it.Path}); ok && answers[i] == message.Sealed && f.failed != it.Hash {
+		if f, ok := x.outrun.get(peerPath{to, it.Path}); ok && isLive(stats[i]) && f.failed != it.Hash {
 			which, longest = append(which, i), max(longest, f.took)
 		}
 	}

@@ -133,7 +133,7 @@ func (x *Exchange) push(ctx context.Context, to signature.NodeID, w plan, answer
 			kept = append(kept, i)
 			changed = append(changed, w.Items[i].Path)
 		}
-		copies, removeCopies := x.copyOutrun(ctx, to, w, answers)
+		copies, removeCopies := x.copyOutrun(ctx, to, w, stats)
 		defer removeCopies()
 		for i := range copies {
 			answers[i] = message.NotHere
