@@ -144,6 +144,8 @@ type InspectResult struct {
 	// Later: the file was not inspected, because it is large and fresh or is being written. Try
 	// again after this time.
 	Later time.Duration
+	// Delayed, with Later: it is what is left of a delay since the file's last change. Any other wait grows with each try.
+	Delayed bool
 	// Truncated, with Later: its writer has truncated it and not closed it yet, or see precedesItsCopy.
 	Truncated bool
 	Changed   Span // when

@@ -128,8 +128,8 @@ func (in *inspector) stillChanging(now time.Time, s InspectResult) {
 	}
 	in.changing[p] = m
 	in.failed(now, p, Busy, "still being written", nil, wait)
-	if s.Truncated {
-		in.markDirty(p, m.until) // its peers have the old content until then
+	if s.Delayed || s.Truncated { // no event may follow, and the peers have the old content until then
+		in.markDirty(p, m.until)
 	}
 	if due.After(now) {
 		in.markDirty(p, due)

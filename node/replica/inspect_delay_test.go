@@ -70,6 +70,28 @@ func TestTruncatedFileIsNoChangeYet_I2(t *testing.T) {
 	about("frozen", b.saved("p", ""), 0)
 }
 
+// A download is looked at in vain several times before it ends. Those tries must not stretch the delay that follows it.
+func TestDelayDoesNotGrowWithTheTries(t *testing.T) {
+	const tries, wait = 8, 700 * time.Millisecond
+	for _, delayed := range []bool{true, false} {
+		b := newBench(t)
+		began, tried := b.now, 0
+		for fx := b.Step(b.now, Hinted{Paths: []signature.Path{"p"}}); tried <= tries; {
+			if len(fx.Inspect) == 0 {
+				b.now = b.now.Add(10 * time.Millisecond)
+				fx = b.Step(b.now, Tick{})
+				continue
+			}
+			seen := b.results(fx.Inspect)
+			seen.Results[0].Later, seen.Results[0].Delayed = wait, delayed
+			fx, tried = b.Step(b.now, seen), tried+1
+		}
+		if took := b.now.Sub(began); (took <= tries*wait) != delayed {
+			t.Errorf("delayed: %v; %d waits of %v take %v", delayed, tries, wait, took)
+		}
+	}
+}
+
 // logrotate copies a log and empties it. The copy takes longer to inspect, or is put off since it is large.
 func TestEmptiedLogWaitsForItsCopy(t *testing.T) {
 	const copied = "log.1"

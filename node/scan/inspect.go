@@ -269,10 +269,10 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 		if rest := sc.bigDelayLeft(stat); rest > 0 && !stat.Same(task.Stat) {
 			switch untilSnapshot := time.Duration(sc.tree.Config().BigDelay) - task.Changing; {
 			case untilSnapshot > 0:
-				s.Later = min(rest, untilSnapshot)
+				s.Later, s.Delayed = min(rest, untilSnapshot), true
 				return s, unread{}
 			case !sc.Snapshots.due(task.Path, task.Changing):
-				s.Later = rest
+				s.Later, s.Delayed = rest, true
 				return s, unread{}
 			case !in.large:
 				return s, unread{size: stat.Size}
@@ -320,7 +320,7 @@ func (sc *Scanner) snapshotOrDefer(ctx context.Context, r *inspect.Root, s repli
 		sc.Hot.snapshotTaken(task.Path)
 		s.Found = found
 	} else {
-		s.Later = wait
+		s.Later, s.Delayed = wait, true
 	}
 	return s
 }

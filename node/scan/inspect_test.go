@@ -58,7 +58,7 @@ func TestBigFiles(t *testing.T) {
 			t.Errorf("stat %+v: %+v", m, s)
 		}
 	}
-	if s, _ := read(signature.Stat{}, time.Minute); s.Later <= 0 || s.Later > time.Minute {
+	if s, _ := read(signature.Stat{}, time.Minute); s.Later <= 0 || s.Later > time.Minute || !s.Delayed {
 		t.Errorf("written just now, inspected in %s", s.Later)
 	}
 	changing = time.Hour - time.Second
