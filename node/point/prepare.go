@@ -53,8 +53,12 @@ func (m *Maker) reread(ctx context.Context) error {
 	return err
 }
 
-// newBaseline syncs the unit, and returns a baseline that is not loaded yet.
+// newBaseline syncs the unit, and returns a baseline that is not loaded yet. It first has the big files read that are
+// finished but not recorded. The freeze would have to copy those, even if only their mode has changed.
 func (m *Maker) newBaseline(ctx context.Context) (*baseline, error) {
+	if err := m.inspect(ctx, replica.ReadDeferred{Unit: string(m.unit)}); err != nil {
+		return nil, err
+	}
 	s := Sync{Began: Now()}
 	if err := m.ps.root.Sync(ctx); err != nil {
 		return nil, err
@@ -74,12 +78,11 @@ func (m *Maker) closeBaseline(ctx context.Context, b *baseline) {
 }
 
 func (m *Maker) readAhead(ctx context.Context, b *baseline) error {
-	ps, name := m.ps, string(m.unit)
 	if err := b.load(ctx); err != nil {
 		return err
 	}
-	if ps.tree.Config().Lease {
-		ps.units.PostAuthority(ctx, name)
+	if m.ps.tree.Config().Lease {
+		m.ps.units.PostAuthority(ctx, string(m.unit))
 	}
 	// The loop takes each page itself, so that no file is renamed out of it.
 	more := true
@@ -89,19 +92,25 @@ func (m *Maker) readAhead(ctx context.Context, b *baseline) error {
 		return page
 	}
 	for more {
-		if _, err := ps.tree.Submit(ctx, replica.Reread{Since: b.sync.Clean, Among: nextPage}); err != nil {
-			return err
-		}
-		if err := ps.tree.Until(ctx, func() string {
-			if split, _ := ps.tree.Core().SplitWaits(name); split == "" && ps.tree.Core().Rereading(name) {
-				return "files are read again"
-			}
-			return ""
-		}); err != nil {
+		if err := m.inspect(ctx, replica.Reread{Since: b.sync.Clean, Among: nextPage}); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// inspect submits an event that asks for inspections, and waits for them.
+func (m *Maker) inspect(ctx context.Context, ev replica.Event) error {
+	tree, name := m.ps.tree, string(m.unit)
+	if _, err := tree.Submit(ctx, ev); err != nil {
+		return err
+	}
+	return tree.Until(ctx, func() string {
+		if split, _ := tree.Core().SplitWaits(name); split == "" && tree.Core().Rereading(name) {
+			return "files are read again"
+		}
+		return ""
+	})
 }
 
 // prepare brings the index nearly up to date with the running unit, and seals the baseline. It

@@ -260,6 +260,8 @@ func (c *Core) handle(now time.Time, ev Event, fx *Effects) {
 		c.points.stopped(now, ev, fx)
 	case Reread:
 		c.points.reread(ev)
+	case ReadDeferred:
+		c.points.readDeferred(ev)
 	case PointFound:
 		c.points.found(now, ev, fx)
 	case PausePoints:

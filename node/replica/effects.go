@@ -54,6 +54,8 @@ type InspectTask struct {
 	Changing time.Duration
 	// Quiet: nobody writes the path now, so there is no need to wait.
 	Quiet bool
+	// Awaited: the path's unit is about to be frozen. A file that is not read now must be copied or read in the freeze.
+	Awaited bool
 	// Truncated is how long the file has been waiting since it was found truncated; see Rewritten.
 	Truncated time.Duration
 	// Former is set for a file that the index has under its name from before a folder was renamed.

@@ -360,7 +360,7 @@ func (in *inspector) ask(now time.Time, batch []signature.Path, final map[signat
 			task.OnDisk, task.Stat = signature.Signature{}, signature.Stat{}
 		}
 		if m, ok := in.changing[p]; ok {
-			task.Changing = now.Sub(m.since)
+			task.Changing, task.Awaited = now.Sub(m.since), in.points.awaits(p)
 			if !m.truncated.IsZero() {
 				task.Truncated = max(1, now.Sub(m.truncated))
 			}

@@ -42,12 +42,16 @@ type (
 		Since int64
 		Among func() []signature.Path
 	}
+	// ReadDeferred: a unit is about to be frozen. Inspect its deferred files now, and let Rereading wait for
+	// those and for the inspections under way.
+	ReadDeferred struct{ Unit string }
 )
 
-func (Started) event()   {}
-func (PointMade) event() {}
-func (Stopped) event()   {}
-func (Reread) event()    {}
+func (Started) event()      {}
+func (PointMade) event()    {}
+func (Stopped) event()      {}
+func (Reread) event()       {}
+func (ReadDeferred) event() {}
 
 // A PointID names a point. The zero one is none.
 type PointID struct {
@@ -80,7 +84,7 @@ type pointSet struct {
 	told     uint64                                   // counts the changes that peers must hear of
 	saved    uint64                                   // counts the changes that must be durable
 	deferred map[signature.NodeID]signature.Changeset // arrived while a point was being applied
-	rereads  map[signature.Path]bool                  // named by Reread, not inspected since
+	rereads  map[signature.Path]bool                  // a freeze awaits their next inspection; true if that is for Reread
 
 	marked      time.Time               // as in Start
 	forgotten   map[string]forgottenRun // by unit
@@ -331,9 +335,35 @@ func (pt *pointSet) reread(ev Reread) {
 	}
 }
 
+func (pt *pointSet) readDeferred(ev ReadDeferred) {
+	in := pt.inspector
+	for p := range in.changing {
+		if pt.inUnit(p, ev.Unit) && in.running[p] == 0 {
+			in.markDirtyNow(p)
+			pt.await(p)
+		}
+	}
+	for p := range in.running {
+		if pt.inUnit(p, ev.Unit) {
+			pt.await(p)
+		}
+	}
+}
+
+func (pt *pointSet) await(p signature.Path) {
+	if !pt.awaits(p) {
+		pt.rereads[p] = false
+	}
+}
+
+func (pt *pointSet) awaits(p signature.Path) bool {
+	_, is := pt.rereads[p]
+	return is
+}
+
 func (pt *pointSet) inspected(p signature.Path) { delete(pt.rereads, p) }
 
-// Rereading reports whether a file of a unit still waits for the inspection that Reread asked for.
+// Rereading reports whether a file of a unit still waits for an inspection that Reread or ReadDeferred asked for.
 func (c *Core) Rereading(name string) bool {
 	for p := range c.points.rereads {
 		if c.inUnit(p, name) && (c.inspector.dirty.has(p) || c.inspector.running[p] > 0) {

@@ -188,3 +188,33 @@ func TestBusyFileMakesFewVersionsBetweenPoints(t *testing.T) {
 		}
 	}
 }
+
+// A freeze waits for one answer about each file of its unit that is deferred or being read.
+func TestDeferredFilesAreReadBeforeAFreeze(t *testing.T) {
+	b := newUnitBench(t)
+	asked := func(ev Event) map[signature.Path]InspectTask {
+		tasks := map[signature.Path]InspectTask{}
+		for _, task := range b.Step(b.now, ev).Inspect {
+			if tasks[task.Path] = task; task.OnDisk.Type == signature.Folder {
+				b.step(b.results([]InspectTask{task}))
+			}
+		}
+		return tasks
+	}
+	deferred := func(task InspectTask) Inspected {
+		return Inspected{[]InspectResult{{Task: task, Later: time.Minute, Delayed: true}}}
+	}
+	first := asked(b.write("c1/big", "c1/slow", "c2/big", "c2/slow"))
+	asked(deferred(first["c1/big"]))
+	asked(deferred(first["c2/big"]))
+	again := asked(ReadDeferred{Unit: "c1"})
+	if _, other := again["c2/big"]; other || !again["c1/big"].Awaited || b.Rereading("c2") {
+		t.Fatalf("asked for %+v", again)
+	}
+	if asked(deferred(again["c1/big"])); !b.Rereading("c1") {
+		t.Error("the file that is being read is not awaited")
+	}
+	if asked(deferred(first["c1/slow"])); b.Rereading("c1") {
+		t.Error("files that keep changing hold up the freeze")
+	}
+}

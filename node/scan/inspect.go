@@ -221,7 +221,8 @@ func (sc *Scanner) isWritten(r *inspect.Root, p signature.Path, stat signature.S
 //   - A big file is deferred for big_delay, and read only in the pass for large ones.
 //   - A file that changes while it is read, or has a write lease, is deferred briefly.
 //
-// A file that has been deferred for too long gets a snapshot instead, if possible. A big one that seems finished by then is read.
+// A file that has been deferred for too long gets a snapshot instead, if possible. A big one that seems finished
+// is read instead, and also sooner if a freeze awaits it.
 func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replica.InspectTask, in pass) (s replica.InspectResult, left unread) {
 	s.Task = task
 	sc.Snapshots.indexed(task.Path, task.OnDisk.Hash)
@@ -268,6 +269,7 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 		}
 		if rest := sc.bigDelayLeft(stat); rest > 0 && !stat.Same(task.Stat) {
 			switch untilSnapshot := time.Duration(sc.tree.Config().BigDelay) - task.Changing; {
+			case task.Awaited && sc.seemsFinished(r, task.Path, stat):
 			case untilSnapshot > 0:
 				s.Later, s.Delayed = min(rest, untilSnapshot), true
 				return s, unread{}

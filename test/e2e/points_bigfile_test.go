@@ -1,0 +1,45 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// A big file is finished, and still waits for big_delay. It travels while its unit runs, and not during the freeze.
+func TestFinishedBigFileGoesBeforeTheFreeze(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, "point_interval = \"1h\"\nfreeze_max = \"2m\"\nbig_size = \"8MiB\"\nbig_delay = \"1h\"")
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.hook("freeze", "flock "+l.note(a, "lock")+" true")
+	l.claim(a, "--wait", "60s")
+	write(t, a.Path("c1", "pid"), "1\n")
+	l.Until("the first point is made", wait, func() string {
+		if l.noted(a, "thawed").IsZero() {
+			return "not yet"
+		}
+		return ""
+	})
+
+	dump := noiseOf(9 << 20)
+	must(t, os.WriteFile(a.Path("dump.new"), dump, 0o644))
+	must(t, os.Rename(a.Path("dump.new"), a.Path("c1", "dump")))
+	l.Until("it has waited for over a second", wait, func() string {
+		if _, s := treeOf(a); s.BusySeconds < 1.1 {
+			return fmt.Sprint(s.Busy, " busy for ", s.BusySeconds)
+		}
+		return ""
+	})
+	var checkpoint errgroup.Group
+	must(t, l.between(a, func() error {
+		checkpoint.Go(func() error { _, err := a.Clsync("units", "checkpoint", "c1"); return err })
+		l.Until("b has it before the hook freeze has ended", wait, func() string { return lacksStaged(t, b, string(dump)) })
+		return nil
+	}))
+	must(t, checkpoint.Wait())
+	if read(t, b.Path("c1", "dump")) != string(dump) {
+		t.Error("the checkpoint lacks the dump")
+	}
+}
