@@ -53,10 +53,15 @@ func (m *Maker) reread(ctx context.Context) error {
 	return err
 }
 
-// newBaseline syncs the unit, and returns a baseline that is not loaded yet. It first has the big files read that are
-// finished but not recorded. The freeze would have to copy those, even if only their mode has changed.
+// ReadDeferred has the big files read that are finished but not recorded. A freeze would have to copy or send those,
+// even if only their mode has changed.
+func (m *Maker) ReadDeferred(ctx context.Context) error {
+	return m.inspect(ctx, replica.ReadDeferred{Unit: string(m.unit)})
+}
+
+// newBaseline syncs the unit, and returns a baseline that is not loaded yet.
 func (m *Maker) newBaseline(ctx context.Context) (*baseline, error) {
-	if err := m.inspect(ctx, replica.ReadDeferred{Unit: string(m.unit)}); err != nil {
+	if err := m.ReadDeferred(ctx); err != nil { // first, since what changes after the sync is copied in the freeze
 		return nil, err
 	}
 	s := Sync{Began: Now()}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/clsync/clsync/monitor"
 	"github.com/clsync/clsync/node/replica"
+	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
 	"github.com/clsync/clsync/signature/inspect"
@@ -269,7 +270,7 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 		}
 		if rest := sc.bigDelayLeft(stat); rest > 0 && !stat.Same(task.Stat) {
 			switch untilSnapshot := time.Duration(sc.tree.Config().BigDelay) - task.Changing; {
-			case task.Awaited && sc.seemsFinished(r, task.Path, stat):
+			case task.Awaited && sc.seemsFinished(ctx, r, task.Path, stat, in):
 			case untilSnapshot > 0:
 				s.Later, s.Delayed = min(rest, untilSnapshot), true
 				return s, unread{}
@@ -278,7 +279,7 @@ func (sc *Scanner) readOrDefer(ctx context.Context, r *inspect.Root, task replic
 				return s, unread{}
 			case !in.large:
 				return s, unread{size: stat.Size}
-			case hotFor > 0 || !sc.seemsFinished(r, task.Path, stat): // it would change again before a peer has it
+			case hotFor > 0 || !sc.seemsFinished(ctx, r, task.Path, stat, in): // it would change again before a peer has it
 				return sc.snapshotOrDefer(ctx, r, s, task.Changing, rest), unread{}
 			}
 		}
@@ -327,10 +328,13 @@ func (sc *Scanner) snapshotOrDefer(ctx context.Context, r *inspect.Root, s repli
 	return s
 }
 
-// seemsFinished reports whether a file has been still for a moment, and nobody has it open for writing.
-// Writing any big file takes a while, so most are finished when their snapshot is due.
-func (sc *Scanner) seemsFinished(r *inspect.Root, p signature.Path, stat signature.Stat) bool {
-	return delayLeft(stat, hotQuiet) == 0 && !sc.isWritten(r, p, stat)
+// seemsFinished reports whether nobody has a file open for writing, and it stays as it is until hotQuiet after its last
+// change. Only the pass for large files may wait for that, and so has the last word.
+func (sc *Scanner) seemsFinished(ctx context.Context, r *inspect.Root, p signature.Path, stat signature.Stat, in pass) bool {
+	if sc.isWritten(r, p, stat) {
+		return false
+	}
+	return !in.large || shell.Sleep(ctx, delayLeft(stat, hotQuiet)) && !sc.isWritten(r, p, stat)
 }
 
 // busyRetry is the pause before a small file that is being written is read again.

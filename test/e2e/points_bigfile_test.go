@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"fmt"
 	"os"
 	"testing"
 
@@ -26,12 +25,6 @@ func TestFinishedBigFileGoesBeforeTheFreeze(t *testing.T) {
 	dump := noiseOf(9 << 20)
 	must(t, os.WriteFile(a.Path("dump.new"), dump, 0o644))
 	must(t, os.Rename(a.Path("dump.new"), a.Path("c1", "dump")))
-	l.Until("it has waited for over a second", wait, func() string {
-		if _, s := treeOf(a); s.BusySeconds < 1.1 {
-			return fmt.Sprint(s.Busy, " busy for ", s.BusySeconds)
-		}
-		return ""
-	})
 	var checkpoint errgroup.Group
 	must(t, l.between(a, func() error {
 		checkpoint.Go(func() error { _, err := a.Clsync("units", "checkpoint", "c1"); return err })

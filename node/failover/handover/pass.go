@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/clsync/clsync/node/point"
+	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
@@ -127,14 +128,7 @@ func (op *operation) passOnce(ctx context.Context, peers []signature.NodeID, bou
 	if quiet {
 		k, err = m.RecordFrozen(ctx, at)
 	} else {
-		if m.Active() {
-			err = m.ReadAhead(ctx)
-		}
-		var r point.Recorded
-		if err == nil {
-			r, err = ops.units.RecordChanges(ctx, op.unit, false)
-		}
-		k, err = r.Known, cmp.Or(err, r.Unread) // the freeze would not help
+		k, err = op.recordRunning(ctx, m)
 	}
 	if err != nil {
 		return err
@@ -157,6 +151,23 @@ func (op *operation) passOnce(ctx context.Context, peers []signature.NodeID, bou
 		m.NoteSafe(at)
 	}
 	return err
+}
+
+// recordRunning records the changes of a running unit, except for files that keep changing. It returns the known vector.
+func (op *operation) recordRunning(ctx context.Context, m *point.Maker) (signature.VersionVector, error) {
+	if m.Active() {
+		if err := m.ReadAhead(ctx); err != nil {
+			return nil, err
+		}
+	}
+	r, err := op.ops.units.RecordChanges(ctx, op.unit, false)
+	if err = cmp.Or(err, r.Unread); err != nil { // the freeze would not help
+		return nil, err
+	}
+	if err := m.ReadDeferred(ctx); err != nil { // the scan may have found more of them
+		return nil, err
+	}
+	return op.ops.tree.Submit(ctx, replica.Tick{})
 }
 
 // awaitStaged waits until a peer has the contents that k covers. It first has the peer try again, or that would repeat a refusal whose cause is mended.
