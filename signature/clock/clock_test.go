@@ -19,7 +19,7 @@ var readsItself = map[string]string{
 	"signature/inspect/steps.go":     "compares with the kernel's ctime",
 	"signature/index/open.go":        "waits for a lock",
 	"node/point/view.go":             "compares with the kernel's ctime",
-	"node/scan/inspect.go":           "compares with the kernel's ctime",
+	"node/scan/deferral.go":          "compares with the kernel's ctime",
 	"node/root/watermark.go":         "is compared with the times of files",
 }
 
