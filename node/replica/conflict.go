@@ -255,7 +255,7 @@ func (re *resolver) secureContents(r signature.Record, t target, u ruling, k *co
 		if u.sig.Type == signature.File && u.sig.Size > 0 && !r.OnDisk.SameContent(u.sig) && s.hash != u.sig.Hash {
 			// Fetch the content first. Its author may replace it before hearing of the verdict, and
 			// then no node would have it.
-			k.fetch = FetchItem{Path: p, Dot: u.of.Dot, Hash: u.sig.Hash, Size: u.sig.Size}
+			k.fetch = siblingItem(r, u.of)
 			return false
 		}
 		return true
@@ -277,7 +277,7 @@ func (re *resolver) secureContents(r signature.Record, t target, u ruling, k *co
 		case onDisk:
 			task.Live = true
 		default:
-			k.fetch = FetchItem{Path: p, Dot: v.Dot, Hash: v.Sig.Hash, Size: v.Sig.Size}
+			k.fetch = siblingItem(r, v)
 			return false
 		}
 		k.storing = true
@@ -285,6 +285,12 @@ func (re *resolver) secureContents(r signature.Record, t target, u ruling, k *co
 		return false
 	}
 	return true
+}
+
+// siblingItem returns the item that fetches a sibling's content. That mostly differs from the live file in few blocks.
+func siblingItem(r signature.Record, v signature.Version) FetchItem {
+	basis := r.OnDisk.Type == signature.File && isWorthBasis(r.OnDisk.Size, v.Sig.Size)
+	return FetchItem{Path: r.Path, Dot: v.Dot, Hash: v.Sig.Hash, Size: v.Sig.Size, Basis: basis}
 }
 
 // wanted returns the losers that may be fetched now.

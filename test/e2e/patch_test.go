@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/test/cluster"
 	"github.com/clsync/clsync/test/compare"
 )
@@ -253,5 +255,37 @@ func TestPatchKeepsHoles(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The node that decides a conflict needs the loser's content. It makes that of its own file. Either node may be the one.
+func TestLoserOfALargeFileIsPatched(t *testing.T) {
+	t.Parallel()
+	const size = 9 << 20
+	c := connected(t, cluster.Options{})
+	content := noiseOf(size)
+	must(t, os.WriteFile(c.Nodes[0].Path("db"), content, 0o644))
+	c.WaitIdentical(wait)
+	received := func() int { return bytesReceived(t, c.Nodes[0]) + bytesReceived(t, c.Nodes[1]) }
+	for i, writer := range c.Nodes {
+		other, before, mode := c.Nodes[1-i], received(), os.FileMode(0o600+i)
+		writer.Pause()
+		other.Pause()
+		content[i<<20]++
+		must(t, os.WriteFile(writer.Path("db"), content, 0o644))
+		time.Sleep(2 * signature.Tick) // so that the mode is the later change
+		must(t, os.Chmod(other.Path("db"), mode))
+		writer.Cont()
+		other.Cont()
+		c.Until("both changes are merged", wait, func() string {
+			if m := statOf(t, writer.Path("db")).Mode & 0o777; m != uint32(mode) || read(t, other.Path("db")) != string(content) {
+				return "not yet"
+			}
+			return ""
+		})
+		c.WaitIdentical(wait)
+		if n := received() - before; n > size/4 {
+			t.Errorf("with the write on %s, %d bytes have travelled", writer.Name, n)
+		}
 	}
 }
