@@ -195,6 +195,24 @@ func TestNoVerdictWithoutItsContent(t *testing.T) {
 	}
 }
 
+func TestLoserIsFetchedWithTheLiveFileAsBasis(t *testing.T) {
+	b := newBench(t)
+	b.put("f", file("ours", 0o644), 7, 1)
+	b.step(Hinted{Paths: []signature.Path{"f"}})
+	b.wait(time.Second)
+	loser := othersVersion(1, file("theirs", 0o644))
+	b.step(HeadIn{ID: other.Node, Known: signature.VersionVector{other: 1}, Applied: signature.VersionVector{other: 1}})
+	b.receive(1, map[signature.Path]signature.Version{"f": loser})
+	b.wait(2 * electionTimeout)
+	for _, task := range b.asked {
+		b.step(storedOne(task, false)) // the conflict store lacks it
+	}
+	b.wait(time.Second)
+	if b.fetch == nil || b.fetch.Items[0].Hash != loser.Sig.Hash || !b.fetch.Items[0].Basis {
+		t.Errorf("asked for %+v", b.fetch)
+	}
+}
+
 // A node that has applied a path with siblings has the winning version. Its next change is not made
 // from a sibling, whose content it never had.
 func TestWhatIsNotShownFirstIsNoBase(t *testing.T) {

@@ -258,7 +258,7 @@ func TestPatchKeepsHoles(t *testing.T) {
 	}
 }
 
-// The node that decides a conflict needs the loser's content. It makes that of its own file. Either node may be the one.
+// The node that decides a conflict needs the loser's content. It builds that from its own file. Either node may be the one.
 func TestLoserOfALargeFileIsPatched(t *testing.T) {
 	t.Parallel()
 	const size = 9 << 20
@@ -273,7 +273,7 @@ func TestLoserOfALargeFileIsPatched(t *testing.T) {
 		other.Pause()
 		content[i<<20]++
 		must(t, os.WriteFile(writer.Path("db"), content, 0o644))
-		time.Sleep(2 * signature.Tick) // so that the mode is the later change
+		time.Sleep(2 * signature.Tick) // ctimes are coarse, and the mode must be the later change; nothing is awaited
 		must(t, os.Chmod(other.Path("db"), mode))
 		writer.Cont()
 		other.Cont()
