@@ -80,6 +80,7 @@ func (x *Exchange) receiveInline(ctx context.Context, r *receiving, s *session.S
 		defer file.close()
 		return r.inline.read(s, func(i int, c inlined) error {
 			if it, w := &r.items[i], &r.written[i]; !c.isWhole() {
+				c.Sparse = c.Sparse || r.isTight(it.Path)
 				*w, refused = stagePatched(ctx, staged, batch, *it, c, &file, r.formers[it.Path].file)
 			} else if w.stat, refused = staged.Write(batch, it.Path, c.data, it.Likely); refused == nil {
 				w.hash = top.HashBytes(c.data)

@@ -137,10 +137,11 @@ func (r *inlineReader) readContent(in io.Reader, i int, f form) (c inlined, err 
 	c = *wholeOf(r.want.Items[i].Size)
 	if f != wholeFile {
 		kind := f &^ (inPatchFile | ofFormer)
-		c.Sparse, c.Blank, c.filed, c.ofFormer = kind >= sparsePatch, kind == blankPatch, f&inPatchFile != 0, f&ofFormer != 0
+		c.Blank, c.filed, c.ofFormer = kind == blankPatch, f&inPatchFile != 0, f&ofFormer != 0
 		if c.Zeros, err = readExtents(in, c.Size); err != nil {
 			return c, err
 		}
+		c.Sparse = kind == sparsePatch || c.Blank && len(c.Zeros) == 0
 		if c.Extents, err = readExtents(in, c.Size); err != nil {
 			return c, err
 		}

@@ -45,18 +45,19 @@ func cleared(t testing.TB, zeros ...blocks.Extent) string {
 // in gives a patch another form.
 func in(f form, patch string) string { return string([]byte{byte(f)}) + patch[1:] }
 
-// result applies a content. The patch file is all F, a former file all o, and a hole all _.
+// result applies a content. The patch file is all F, and a former file all o. Zeros are _ in a blank patch with holes.
 func result(c inlined) (string, error) {
 	basis := strings.Repeat(".", 9)
-	if c.Blank {
-		basis = strings.Repeat("_", 9)
-	} else if c.ofFormer {
+	if c.ofFormer {
 		basis = strings.Repeat("o", 9)
 	}
 	if c.Data = bytes.NewReader(c.data); c.filed {
 		c.Data = strings.NewReader(strings.Repeat("F", int(want.PatchFile)))
 	}
 	b, err := io.ReadAll(c.Over(strings.NewReader(basis)))
+	if c.Blank && c.Sparse {
+		b = bytes.ReplaceAll(b, []byte{0}, []byte("_"))
+	}
 	return string(b), err
 }
 
@@ -89,6 +90,7 @@ func TestReadInline(t *testing.T) {
 		"a former is no basis": {[]string{patch(t, 2, 4, "x", 3, 4)}, nil, errUnasked},
 		"blank, of the former": {[]string{in(ofFormer+blankPatch, patch(t, 2, 4, "x", 3, 4))}, nil, errUnasked},
 		"blank":                {[]string{in(blankPatch, patch(t, 1, 5, "x", 1, 2))}, contents{"large": "_x___"}, nil},
+		"blank, without holes": {[]string{in(blankPatch, cleared(t, blocks.Extent{End: 4}))}, contents{"db": "\x00\x00\x00\x00x\x00\x00\x00\x00"}, nil},
 		"filed":                {[]string{in(inPatchFile+densePatch, patch(t, 3, 9, "", 1, 7))}, contents{"db": ".FFFFFF.."}, nil},
 		"filed and whole":      {[]string{in(inPatchFile, patch(t, 3, 9, "", 1, 2))}, nil, errUnasked},
 		"filed, no basis":      {[]string{in(inPatchFile+sparsePatch, patch(t, 1, 5, "", 1, 2))}, nil, errUnasked},

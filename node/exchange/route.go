@@ -106,7 +106,7 @@ func (w plan) planItem(ctx context.Context, known *blocks.Cache, dir *os.File, i
 		}
 	}
 	if it.Basis.Size == 0 {
-		return w.planBlank(ctx, f, sums, it.Size, room, it.Size/2), blocks.Alike
+		return w.planBlank(ctx, dir, f, it, sums, room, it.Size/2), blocks.Alike
 	}
 	if old != nil || it.Size > it.Basis.Size && marks.Likeness(content, it.Basis.Size) == blocks.Alike { // without sums, a patch is only a guess
 		if p := planPatch(sums, old, content, it, w.PatchLimit(i), room); p != nil {
@@ -114,7 +114,7 @@ func (w plan) planItem(ctx context.Context, known *blocks.Cache, dir *os.File, i
 			return p, blocks.Alike
 		}
 	}
-	if p := w.planBlank(ctx, f, sums, it.Size, room, it.Size/thinShare); p != nil {
+	if p := w.planBlank(ctx, dir, f, it, sums, room, it.Size/thinShare); p != nil {
 		return p, blocks.Alike
 	}
 	switch {
@@ -145,17 +145,27 @@ const thinShare = 32
 
 func (w plan) takesBlank(size int64) bool { return w.PatchFile > 0 && size >= disk.SparseFrom }
 
-// planBlank returns the patch that is all the data of a sparse file, or nil if that is more than most bytes.
-func (w plan) planBlank(ctx context.Context, f *os.File, sums *blocks.Sums, size, room, most int64) *inlined {
-	if !w.takesBlank(size) {
+// planBlank returns the patch that is all of an item but its holes and long runs of zeros, or nil if that is more
+// than most bytes. f is its file in dir.
+func (w plan) planBlank(ctx context.Context, dir, f *os.File, it message.Item, sums *blocks.Sums, room, most int64) *inlined {
+	if !w.takesBlank(it.Size) {
 		return nil
 	}
-	data, ok := disk.DataExtents(ctx, f, size, min(max(w.Inline, room), most))
-	data, _ = sums.SplitZeros(data) // the kernel reports preallocated space as data once it has been read
-	if !ok || len(data) > blocks.MaxExtents {
+	most = min(max(w.Inline, room), most)
+	mostStored := most
+	if sums != nil { // the kernel reports preallocated space as data once it has been read
+		mostStored = it.Size
+	}
+	stored, ok := disk.DataExtents(ctx, f, it.Size, mostStored)
+	data, zeros := sums.SplitZeros(stored)
+	if !ok || data.Bytes() > most || max(len(data), len(zeros)) > blocks.MaxExtents {
 		return nil
 	}
-	return &inlined{Size: size, Sparse: true, Blank: true, Extents: data, filed: data.Bytes() > w.Inline}
+	p := blocks.Patch{Size: it.Size, Sparse: !disk.IsDense(dir, it.Path), Blank: true, Extents: data}
+	if !p.Sparse {
+		p.Zeros = zeros
+	}
+	return &inlined{Patch: p, filed: data.Bytes() > w.Inline}
 }
 
 // planPatch returns the patch that makes an item of its basis, or nil if rsync is likely to do better. It may have

@@ -2,6 +2,7 @@ package exchange
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/blocks"
+	"github.com/clsync/clsync/transfer/disk"
 	"github.com/clsync/clsync/transfer/message"
 	"github.com/clsync/clsync/transfer/rsync"
 )
@@ -105,5 +107,29 @@ func TestRoute(t *testing.T) {
 		if got := w.route(context.Background(), &known, dir, []int{i}); got.lane != lane {
 			t.Errorf("item %d, of which the receiver has a clone: lane %v", i, got.lane)
 		}
+	}
+}
+
+// A preallocated file that is larger than the page cache has holes only where it has not been read lately.
+func TestZerosBesideAHoleAreNoData(t *testing.T) {
+	const size = disk.SparseFrom
+	content, folder := append([]byte{1}, make([]byte, size-1)...), t.TempDir()
+	name := filepath.Join(folder, "image")
+	if err := errors.Join(os.WriteFile(name, content[:size-size/8], 0o644), os.Truncate(name, size)); err != nil {
+		t.Fatal(err)
+	}
+	var known blocks.Cache
+	h, sums := signature.HashOf(content), blocks.NewSums(size)
+	sums.Write(content)
+	known.Add(h, sums)
+	dir, err := os.Open(folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+	w := plan{Items: []message.Item{{Path: "image", Hash: h, Size: size}}, Inline: 4096, PatchFile: size, inline: make([]*inlined, 1)}
+	w.route(t.Context(), &known, dir, []int{0})
+	if want := (inlined{Size: size, Sparse: true, Blank: true, Extents: blocks.Extents{{End: 4096}}}); !reflect.DeepEqual(w.inline[0], &want) {
+		t.Errorf("%+v, want %+v", w.inline[0], want)
 	}
 }

@@ -35,7 +35,7 @@ const MaxExtents = maxBlocks - 1
 type Patch struct {
 	Size    int64   // of the result
 	Sparse  bool    // the result is to have holes for its zeros
-	Blank   bool    // the basis is no file, but one hole
+	Blank   bool    // the basis is no file, but only zeros
 	Zeros   Extents // of the basis, which become zeros first; they may lie beyond its end
 	Extents Extents
 	Data    io.Reader // of the extents, one after the other
@@ -45,6 +45,9 @@ type Patch struct {
 func (p Patch) Over(basis io.ReaderAt) io.Reader {
 	var parts []io.Reader
 	var done int64
+	if p.Blank {
+		p.Zeros = Extents{{End: p.Size}}
+	}
 	basis = zeroed{basis, p.Zeros}
 	for _, e := range p.Extents {
 		parts = append(parts, io.NewSectionReader(basis, done, e.At-done), io.LimitReader(p.Data, e.End-e.At))

@@ -128,22 +128,30 @@ func TestRoutesShareABatch_I1(t *testing.T) {
 	c.AssertNoStaging()
 }
 
-// A new file that is mostly holes travels as its data.
+// A new file that is mostly holes or zeros travels as its data. One without holes gets none.
 func TestNewSparseFileIsAPatch(t *testing.T) {
 	t.Parallel()
-	const size = 64 << 20
+	const size = 16 << 20
 	c := connected(t, cluster.Options{FS: cluster.Ext4, TreeConfig: "inline_max = \"1MiB\"\nbig_delay = \"0s\"\n"})
 	a, b := c.Nodes[0], c.Nodes[1]
-	for data, wantRuns := range map[int]int64{0: 0, 8192: 0, 2 << 20: 2} {
-		name := "image" + strconv.Itoa(data)
+	for i, want := range []struct{ zeros, data, runs, room int64 }{
+		{0, 0, 0, 0},
+		{0, 8192, 0, 8192},
+		{0, 2 << 20, 2, 2 << 20},
+		{size, 8192, 0, size},
+		{size, 2 << 20, 2, size},
+	} {
+		name := "image" + strconv.Itoa(i)
 		runs, sent := traffic(c, a, func() {
-			f, err := os.Create(a.Path(name))
+			f, err := os.Create(a.Beside() + "/image")
 			must(t, err)
-			_, err = f.WriteAt(noiseOf(data), size/2)
-			must(t, errors.Join(err, f.Truncate(size), f.Close()))
+			_, err = f.Write(make([]byte, want.zeros))
+			must(t, err)
+			_, err = f.WriteAt(noiseOf(int(want.data)), size/2)
+			must(t, errors.Join(err, f.Truncate(size), f.Close(), os.Rename(f.Name(), a.Path(name))))
 		})
-		if took := statOf(t, b.Path(name)).Blocks * 512; runs != wantRuns || sent != int64(data) || took != int64(data) {
-			t.Errorf("%d bytes of data took %d runs of rsync, %d bytes of content and %d of the disk", data, runs, sent, took)
+		if room := statOf(t, b.Path(name)).Blocks * 512; runs != want.runs || sent != want.data || room != want.room {
+			t.Errorf("%+v: %d runs of rsync, %d bytes of content and %d of the disk", want, runs, sent, room)
 		}
 	}
 	c.AssertNoStaging()

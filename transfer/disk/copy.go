@@ -20,7 +20,7 @@ import (
 // copyHashed fills an empty file with src as a patch changes it, and returns the hash
 // of what it has then. It reads the content once, whether the file system can clone it or not. A blank patch needs no src.
 func (t *Tree) copyHashed(ctx context.Context, dst, src *os.File, p blocks.Patch) (signature.Hash, error) {
-	if p.Blank || clone(dst, src) == nil {
+	if p.Blank && p.Sparse || !p.Blank && clone(dst, src) == nil {
 		if err := patchInPlace(ctx, dst, p); err != nil {
 			return signature.Hash{}, err
 		}
