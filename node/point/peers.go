@@ -86,7 +86,10 @@ func (ps *Points) Answer(ctx context.Context, u unit.Name, q message.Ask) ([]byt
 		r = message.PointReply{Consistent: f.Guarded() && !ps.tree.Node.Drained() && !ps.tree.Config().ReceiveOnly, OnDisk: f.OnDisk.RunOrder, Age: clock.Now().Sub(f.OnDisk.At)}
 		if step != message.PointOnDisk {
 			r.Waits, refused = ps.stepWaitsFor(u, step, q.Known)
-		} else if f.Guarded() && ps.tree.Core().HasLost(string(u)) {
+			return
+		}
+		r.Pending = ps.tree.Core().Progress(string(u), nil).Pending
+		if f.Guarded() && ps.tree.Core().HasLost(string(u)) {
 			r.Waits = "a point of the variant that has won"
 		}
 	}); err != nil {

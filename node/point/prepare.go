@@ -3,9 +3,12 @@ package point
 import (
 	"context"
 	"errors"
+	"slices"
+	"time"
 
 	"github.com/clsync/clsync/node/replica"
 	"github.com/clsync/clsync/signature"
+	"github.com/clsync/clsync/transfer/message"
 )
 
 // What is done while the unit still runs, so that its freeze is short.
@@ -22,8 +25,38 @@ func (m *Maker) ReadAhead(ctx context.Context) error {
 		m.closeBaseline(ctx, b)
 		return err
 	}
+	m.EndReadAhead(ctx)
 	m.ahead.Store(b)
 	return nil
+}
+
+// A peer takes about landTime for each path of a point. A further freeze is not worth saving less than leastSaved.
+const (
+	landTime   = 200 * time.Microsecond
+	leastSaved = 500 * time.Millisecond
+)
+
+// LandAhead makes a point if so many paths wait for one on a peer that they would take longer to land than that point
+// freezes the unit. They then land while it runs. It is for a caller that has paused the maker, and reports whether it tried.
+// It fails only if the unit stays frozen: the caller's own freeze may still succeed.
+func (m *Maker) LandAhead(ctx context.Context, peers []signature.NodeID) (tried bool, err error) {
+	var worth time.Duration
+	m.locked(func() { worth = max(m.frozenFor, leastSaved) })
+	isFarBehind := func(id signature.NodeID) bool {
+		if m.ps.tree.Node.IsFirstRelease(id) {
+			return false
+		}
+		r, err := m.ps.Ask(ctx, id, m.unit, message.PointOnDisk, nil)
+		return err == nil && time.Duration(r.Pending)*landTime > worth
+	}
+	if !m.Active() || !slices.ContainsFunc(peers, isFarBehind) {
+		return false, nil
+	}
+	if runs, frozen, err := m.runs(ctx); err != nil || !runs || frozen { // a point would thaw it
+		return false, nil
+	}
+	m.MakeNow(ctx)
+	return true, m.thaw(ctx)
 }
 
 // EndReadAhead frees what ReadAhead has kept for the freeze, if anything.

@@ -150,7 +150,7 @@ func FuzzSideReply(f *testing.F) {
 
 func FuzzPointBodies(f *testing.F) {
 	f.Add(message.PointApplied.Encode())
-	f.Add(message.PointReply{Waits: "2 paths", Consistent: true, Age: time.Second}.Encode())
+	f.Add(message.PointReply{Waits: "2 paths", Consistent: true, Age: time.Second, Pending: 2}.Encode())
 	f.Add(message.EncodeMoves([]message.Move{{When: 1, What: "claimed"}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		again(t, b, message.DecodePointStep, message.PointStep.Encode)

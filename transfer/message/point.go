@@ -42,26 +42,28 @@ type PointReply struct {
 	Consistent bool   // a point is on disk; OnDisk and Age describe it
 	OnDisk     signature.RunOrder
 	Age        time.Duration
+	Pending    int // paths that wait to land; only for PointOnDisk
 }
 
 // Encode writes the body. A text that is too long is cut.
 func (p PointReply) Encode() []byte {
 	w := wire.NewWriter()
-	w.Array(5)
+	w.Array(6)
 	w.String(p.Waits[:min(len(p.Waits), MaxReply)])
 	w.Bool(p.Consistent)
 	w.Uint(p.OnDisk.Epoch)
 	w.Uint(p.OnDisk.Round)
 	w.Duration(p.Age)
+	w.Uint(uint64(min(p.Pending, math.MaxInt32)))
 	return w.Frame()
 }
 
 // DecodePointReply reads the body.
 func DecodePointReply(b []byte) (p PointReply, err error) {
 	r := wire.NewReader(b)
-	r.Tuple(5)
+	r.Tuple(6)
 	p.Waits, p.Consistent = r.String(MaxReply), r.Bool()
 	p.OnDisk.Epoch, p.OnDisk.Round = r.Uint(math.MaxUint64), r.Uint(signature.MaxSeq)
-	p.Age = r.Duration()
+	p.Age, p.Pending = r.Duration(), int(r.Uint(math.MaxInt32))
 	return p, r.Err()
 }

@@ -25,6 +25,13 @@ func (op *operation) hotPass(ctx context.Context, peers ...signature.NodeID) (er
 	if err = op.pass(ctx, peers, hotTimeout, false); err != nil {
 		return err
 	}
+	tried, err := op.ops.points.Maker(op.unit).LandAhead(ctx, peers)
+	if err == nil && tried {
+		err = op.pass(ctx, peers, hotTimeout, false) // for what has changed meanwhile
+	}
+	if err != nil {
+		return err
+	}
 	return op.ops.root.Sync(ctx)
 }
 
