@@ -18,6 +18,9 @@ func (ap *applier) batchDone(now time.Time, ev Applied, fx *Effects) {
 		ap.inspector.countRelinking(&res.Task, -1)
 		if parent, ok := p.Parent(); ok {
 			ap.echo.touch(parent)
+			if res.Outcome == Done && !res.Task.Target.Exists() {
+				ap.pending.retrySoon(now, parent, NotEmpty)
+			}
 		}
 		if res.Kept && res.Task.Keep != nil {
 			ap.conflicts.kept(p, *res.Task.Keep)

@@ -272,4 +272,5 @@ func (in *inspector) succeeded(p signature.Path) {
 	if in.pending.retry[p].inspection {
 		in.pending.clearRetry(p)
 	}
+	in.pending.retrySoon(in.now, p, Busy) // the event may have been its close
 }

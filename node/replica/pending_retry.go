@@ -81,6 +81,15 @@ func (pe *pendingSet) setRetry(now time.Time, p signature.Path, kind Outcome, wh
 	pe.endRest(p)
 }
 
+// retrySoon shortens the pause of p if it has failed in that way, since the cause may be gone.
+func (pe *pendingSet) retrySoon(now time.Time, p signature.Path, kind Outcome) {
+	if s, soon := pe.retry[p], now.Add(retryWait(0)); s.kind == kind && s.at.After(soon) {
+		s.at = soon
+		pe.retry[p] = s
+		pe.endRest(p)
+	}
+}
+
 // retryWait is the default pause after so many failures.
 func retryWait(tries int) time.Duration {
 	return min(200*time.Millisecond<<min(tries, 8), 20*time.Second)

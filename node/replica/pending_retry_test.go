@@ -250,3 +250,43 @@ func TestChangeOntoAnUnreadablePathIsRefused(t *testing.T) {
 		t.Errorf("not tried again: %+v", b.Progress("c1", nil))
 	}
 }
+
+// A deleted folder has a file that a program here has long had open. Both go soon after its close.
+func TestCloseEndsThePause(t *testing.T) {
+	b, gone := newBench(t), signature.Signature{Type: signature.Absent}
+	folder := signature.Signature{Type: signature.Folder, Mode: 0o755}
+	b.put("d", folder, 6, 2)
+	b.put("d/f", file("one", 0o644), 7, 1)
+	b.step(Hinted{Paths: []signature.Path{"d", "d/f"}})
+	b.wait(time.Second)
+	ev := changesetOf(2, map[signature.Path]signature.Version{"d/f": othersVersion(1, gone), "d": othersVersion(2, gone)})
+	ev.Changeset.Known.Join(b.Known())
+	b.step(ev)
+	work := func(d time.Duration, open bool) (tries int) {
+		for end := b.now.Add(d); b.now.Before(end); b.wait(10 * time.Millisecond) {
+			var done Applied
+			for _, task := range b.apply {
+				outcome := Done
+				if _, filled := b.disk["d/f"]; task.Path == "d" && filled {
+					outcome = NotEmpty
+				} else if tries++; open {
+					outcome = Busy
+				} else {
+					delete(b.disk, task.Path)
+				}
+				done.Results = append(done.Results, ApplyResult{Task: task, Outcome: outcome, Found: b.inspect(task.Path, signature.Signature{}, signature.Stat{})})
+			}
+			if b.apply = nil; len(done.Results) > 0 {
+				b.step(done)
+			}
+		}
+		return tries
+	}
+	if tries := work(30*time.Second, true); tries < 2 || tries > 10 {
+		t.Errorf("the open file was tried %d times", tries)
+	}
+	b.step(Hinted{Paths: []signature.Path{"d/f"}})
+	if work(time.Second, false); len(b.disk) > 0 {
+		t.Errorf("a second after the close, the disk has %+v", b.disk)
+	}
+}
