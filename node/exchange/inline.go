@@ -80,7 +80,7 @@ func (x *Exchange) receiveInline(ctx context.Context, r *receiving, s *session.S
 		defer file.close()
 		return r.inline.read(s, func(i int, c inlined) error {
 			if it, w := &r.items[i], &r.written[i]; !c.isWhole() {
-				c.Sparse = c.Sparse || r.isTight(it.Path)
+				c.Sparse = c.Sparse || r.isTight(it.Path) // preallocated space may have counted as a hole when room was allotted
 				*w, refused = stagePatched(ctx, staged, batch, *it, c, &file, r.formers[it.Path].file)
 			} else if w.stat, refused = staged.Write(batch, it.Path, c.data, it.Likely); refused == nil {
 				w.hash = top.HashBytes(c.data)

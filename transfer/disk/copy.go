@@ -18,7 +18,8 @@ import (
 )
 
 // copyHashed fills an empty file with src as a patch changes it, and returns the hash
-// of what it has then. It reads the content once, whether the file system can clone it or not. A blank patch needs no src.
+// of what it has then. It reads the content once, whether the file system can clone it or not. A blank patch needs no src:
+// with holes it is laid over the empty file, and without them its zeros are hashed as they are written.
 func (t *Tree) copyHashed(ctx context.Context, dst, src *os.File, p blocks.Patch) (signature.Hash, error) {
 	if p.Blank && p.Sparse || !p.Blank && clone(dst, src) == nil {
 		if err := patchInPlace(ctx, dst, p); err != nil {

@@ -16,8 +16,8 @@ import (
 	"github.com/clsync/clsync/transfer/message"
 )
 
-// hotPass replicates most changes while the unit runs. It also syncs the disk, so that the sync in the
-// hook freeze is short.
+// hotPass replicates most changes while the unit runs, and has a long backlog land. It also syncs the disk, so that
+// the sync in the hook freeze is short.
 func (op *operation) hotPass(ctx context.Context, peers ...signature.NodeID) (err error) {
 	if op.hasLost, err = op.ops.units.WatchLoss(ctx, op.unit); err != nil {
 		return err
