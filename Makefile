@@ -56,10 +56,12 @@ demo:
 	exec $(BIN)/clsync demo --seconds $(or $(DEMO_SECONDS),0)
 
 # Many tests wait much of their time. What only computes gets the processor then, and reports at the end.
+# The last four steps each leave half of the processor idle, so two run at a time.
 .PHONY: test
-test: install-deps vet build
-	nice -n 19 $(MAKE) --no-print-directory staticcheck typecheck unit-cores simulation >$(BIN)/computed.log 2>&1 & computing=$$!; \
-	failed=0; $(MAKE) --no-print-directory unit-others fuzz e2e classic crash lxc installed || failed=$$?; \
+test: install-deps build
+	nice -n 19 $(MAKE) --no-print-directory vet staticcheck typecheck unit-cores simulation >$(BIN)/computed.log 2>&1 & computing=$$!; \
+	failed=0; $(MAKE) --no-print-directory unit-others fuzz e2e && \
+		$(MAKE) --no-print-directory --jobs=2 --output-sync installed crash lxc classic || failed=$$?; \
 	wait $$computing || failed=$$?; cat $(BIN)/computed.log; exit $$failed
 
 .PHONY: lint vet staticcheck
