@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -85,4 +86,33 @@ func TestStartingTreeIsAwaited_I2(t *testing.T) {
 	b.Stop()
 	startSlowly(t, l.Cluster, b, a, 2*opening) // other commands wait for 5 s
 	l.says(b, "c1", "units", "yield", "c1", "--stopped")
+}
+
+// A service yields as its daemon comes back, before that has ended the old term. The unit runs elsewhere by now, so nobody
+// will apply the last changes. While the yield waited for that, the service could not start for a handover.
+func TestYieldOfAUnitThatWasTakenOver(t *testing.T) {
+	t.Parallel()
+	const longestWait = 30 * time.Second
+	l := newLeased(t, 3, 1, `point_interval = "0s"`)
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	a.Kill9()
+	must(t, put(a, "c1/file", "last"))
+	must(t, os.Remove(l.note(a, "runs")))
+	l.claim(b, "--wait", "60s")
+
+	// The daemon's first question gets no answer until after the yield. So the term lasts until the split is decided.
+	gate := l.note(a, "gate")
+	l.hook("running", fmt.Sprintf(`if [ $CLSYNC_NODE = a ] && mkdir %[1]s 2>/dev/null; then until [ -e %[1]s/open ]; do sleep 0.1; done; fi
+cat %s/$CLSYNC_NODE.runs 2>/dev/null`, gate, l.state))
+	a.Start()
+	l.WaitConnected(wait)
+	began := time.Now()
+	_, err := a.Clsync("units", "yield", "c1", "--stopped")
+	must(t, err)
+	if took := time.Since(began); took >= longestWait {
+		t.Errorf("the yield has waited to the end, for %s", took)
+	}
+	write(t, gate+"/open", "")
+	l.kept(a, "last")
 }
