@@ -87,7 +87,7 @@ func (m *machine) shows(command, pattern string) {
 	want, out := regexp.MustCompile("(?s)"+pattern), ""
 	defer func() {
 		if m.t.Failed() {
-			m.t.Logf("%s\n%s", out, m.logs())
+			m.t.Log(out)
 		}
 	}()
 	within(m.t, m.name+"# "+command+" prints "+pattern, func() bool {
@@ -141,6 +141,7 @@ func TestGuide(t *testing.T) {
 	one.shows("lxc-info -n c1 -sH", "RUNNING")
 	two.must("systemctl start clsync")
 	two.shows("clsync status", "Node server2 is well")
+	one.shows("clsync status", `server2 +connected`) // it is well before it has heard anybody
 	one.must("clsync units handover c1 server2")
 	two.shows("lxc-info -n c1 -sH", "RUNNING")
 

@@ -69,6 +69,13 @@ func machines(t testing.TB, count int) []*machine {
 		t.Cleanup(m.off)
 		all = append(all, m)
 	}
+	t.Cleanup(func() { // the cause is often on another machine than the failure
+		for _, m := range all {
+			if t.Failed() {
+				t.Logf("%s:\n%s", m.name, m.logs())
+			}
+		}
+	})
 	return all
 }
 
@@ -121,13 +128,13 @@ func (m *machine) must(lines string) string {
 	m.t.Helper()
 	out, err := m.sh(lines)
 	if err != nil {
-		m.t.Fatalf("%s# %s\n%s%v\n%s", m.name, lines, out, err, m.logs())
+		m.t.Fatalf("%s# %s\n%s%v", m.name, lines, out, err)
 	}
 	return out
 }
 
 // logs are the ends of what the services have said.
 func (m *machine) logs() string {
-	out, _ := m.sh("clsync status; clsync units show c1; tail -n 25 /var/log/*@*.log /var/log/clsync*.log") // there may be none yet
+	out, _ := m.sh("clsync status; clsync units show c1; tail -n 40 /var/log/*@*.log /var/log/clsync*.log") // there may be none yet
 	return strings.TrimSpace(out)
 }
