@@ -56,7 +56,7 @@ demo:
 	exec $(BIN)/clsync demo --seconds $(or $(DEMO_SECONDS),0)
 
 # Many tests wait much of their time. What only computes gets the processor then, and reports at the end.
-# The last four steps each leave half of the processor idle, so two run at a time.
+# The last four steps also wait much, so two of them run at a time.
 .PHONY: test
 test: install-deps build
 	nice -n 19 $(MAKE) --no-print-directory vet staticcheck typecheck unit-cores simulation >$(BIN)/computed.log 2>&1 & computing=$$!; \

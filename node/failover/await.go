@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
+	"github.com/clsync/clsync/transfer/message"
 )
 
 // maxHotBacklog is how many uninspected paths are tolerated in a running unit, which always has some.
@@ -78,6 +80,9 @@ func (us *Units) AwaitApplied(ctx context.Context, u unit.Name, k signature.Vers
 		}
 	}
 }
+
+// isHeldThere reports whether a reply is AwaitApplied's no from a node that holds the unit's lease. Asking again will not help.
+func isHeldThere(r message.Reply) bool { return !r.Yes && strings.HasSuffix(r.Text, ": "+heldHere) }
 
 // awaitLanding waits until those changes have landed, or cannot. again says that another try may help: what has landed
 // meanwhile may have made room for the rest.

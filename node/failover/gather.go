@@ -70,7 +70,7 @@ func (us *Units) gather(ctx context.Context, u unit.Name, peers []signature.Node
 	return k, answered, errors.Join(err, us.tree.Call(ctx, func() { k.Join(us.tree.Core().Known()) }))
 }
 
-// askUntil waits for a peer's tree to start. Then it repeats a question until the peer says yes or most has passed.
+// askUntil waits for a peer's tree to start. Then it repeats a question until the peer says yes or holds the unit, or most has passed.
 // A stalled peer may soon go on. A session that times out just after an outage is soon followed by the next.
 func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.Ask, most time.Duration) (message.Reply, error) {
 	if err := us.tree.AwaitOpen(ctx, id); err != nil {
@@ -80,7 +80,7 @@ func (us *Units) askUntil(ctx context.Context, id signature.NodeID, q message.As
 		q.Timeout = max(0, min(shell.AskTimeout, end-clock.SinceBoot()))
 		r, err := us.tree.AskUnlessSilent(ctx, id, q)
 		broke := errors.Is(err, shell.ErrDisconnected) || errors.Is(err, session.ErrDisconnected)
-		if err != nil && !broke && !errors.Is(err, shell.ErrStalled) || r.Yes || clock.SinceBoot() >= end {
+		if err != nil && !broke && !errors.Is(err, shell.ErrStalled) || r.Yes || isHeldThere(r) || clock.SinceBoot() >= end {
 			return r, err
 		}
 		if !shell.Sleep(ctx, shell.AskPause) {

@@ -62,7 +62,7 @@ func (l *Leases) termOf(u lease.Unit, term savedTerm) savedTerm {
 }
 
 const (
-	heldHere   = "its lease is held here"
+	heldHere   = "its lease is held here" // peers depend on these words; see isHeldThere
 	heldBefore = "its lease was held here, and what ran in it may still run"
 	heldEnded  = "its lease was held here, and its last changes are not recorded yet"
 )

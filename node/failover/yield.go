@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/clsync/clsync/node/control"
 	"github.com/clsync/clsync/node/lease"
-	"github.com/clsync/clsync/node/shell"
 	"github.com/clsync/clsync/node/unit"
 	"github.com/clsync/clsync/signature"
 	"github.com/clsync/clsync/signature/clock"
@@ -202,20 +200,14 @@ func (us *Units) awaitAppliedElsewhere(ctx context.Context, u unit.Name, k signa
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
-	var watch sync.WaitGroup
-	defer watch.Wait()
 	defer cancel()
-	watch.Go(func() {
-		for shell.Sleep(ctx, time.Second) {
-			if us.isTakenOver(ctx, u) { // nothing is applied where it runs, and the others follow that node
-				cancel()
-			}
-		}
-	})
 	answers := make(chan string, len(peers))
 	for _, id := range peers {
 		go func() {
 			r, err := us.askUntil(ctx, id, message.Ask{Verb: message.Applied, Unit: string(u), Known: k}, yieldTimeout)
+			if isHeldThere(r) { // its holder applies nothing, and the others follow that node
+				cancel()
+			}
 			if err != nil || !r.Yes {
 				us.tree.Log.Debug("a unit that is let go has not landed", "unit", u.Quote(), "peer", us.tree.Node.PeerName(id), "err", err, "why", r.Text)
 				answers <- ""
@@ -230,14 +222,4 @@ func (us *Units) awaitAppliedElsewhere(ctx context.Context, u unit.Name, k signa
 		}
 	}
 	return "", nil
-}
-
-// isTakenOver reports whether the lease of a unit has run out here, and it runs on another node. A grant of the voters would
-// not tell: a claim that is still catching up does apply this node's changes.
-func (us *Units) isTakenOver(ctx context.Context, u unit.Name) bool {
-	if holds, err := us.Leases.Holds(ctx, us.tree.Name, u); err != nil || holds {
-		return false
-	}
-	there, err := us.Runner(ctx, u)
-	return err == nil && !there.IsZero()
 }

@@ -88,29 +88,29 @@ func TestStartingTreeIsAwaited_I2(t *testing.T) {
 	l.says(b, "c1", "units", "yield", "c1", "--stopped")
 }
 
-// A service yields as its daemon comes back, before that has ended the old term. The unit runs elsewhere by now, so nobody
-// will apply the last changes. While the yield waited for that, the service could not start for a handover.
+// A service yields as its daemon comes back, before that has ended the old term. Another node holds the unit by now, so nobody
+// will apply the last changes. The yield must not wait for that: until it ends, the service cannot start for a handover.
 func TestYieldOfAUnitThatWasTakenOver(t *testing.T) {
 	t.Parallel()
-	const longestWait = 30 * time.Second
+	const yieldTimeout = 30 * time.Second
 	l := newLeased(t, 3, 1, `point_interval = "0s"`)
 	a, b := l.Nodes[0], l.Nodes[1]
 	l.claim(a, "--wait", "60s")
 	a.Kill9()
 	must(t, put(a, "c1/file", "last"))
 	must(t, os.Remove(l.note(a, "runs")))
-	l.claim(b, "--wait", "60s")
+	l.says(b, "c1 is held here", "units", "claim", "c1", "--wait", "60s")
 
-	// The daemon's first question gets no answer until after the yield. So the term lasts until the split is decided.
+	// The first run of the hook on a lasts until after the yield. So a ends its old term only when the split is decided.
 	gate := l.note(a, "gate")
-	l.hook("running", fmt.Sprintf(`if [ $CLSYNC_NODE = a ] && mkdir %[1]s 2>/dev/null; then until [ -e %[1]s/open ]; do sleep 0.1; done; fi
+	l.hook("running", fmt.Sprintf(`if [ $CLSYNC_NODE = a ] && mkdir %[1]s 2>/dev/null; then while [ -d %[1]s ] && [ ! -e %[1]s/open ]; do sleep 0.1; done; fi
 cat %s/$CLSYNC_NODE.runs 2>/dev/null`, gate, l.state))
 	a.Start()
 	l.WaitConnected(wait)
 	began := time.Now()
 	_, err := a.Clsync("units", "yield", "c1", "--stopped")
 	must(t, err)
-	if took := time.Since(began); took >= longestWait {
+	if took := time.Since(began); took >= yieldTimeout {
 		t.Errorf("the yield has waited to the end, for %s", took)
 	}
 	write(t, gate+"/open", "")
