@@ -116,3 +116,18 @@ cat %s/$CLSYNC_NODE.runs 2>/dev/null`, gate, l.state))
 	write(t, gate+"/open", "")
 	l.kept(a, "last")
 }
+
+// Any other refusal may pass, so a yield asks again.
+func TestYieldOutlastsARefusal_I2(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 3, 1, `point_interval = "0s"`)
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.claim(a, "--wait", "60s")
+	// The hook on b fails for its next ten runs. Nothing is applied there meanwhile.
+	l.hook("running", fmt.Sprintf(`[ $CLSYNC_NODE = a ] || { echo >>%[1]s; [ $(wc -l <%[1]s) -gt 10 ] || exit 2; }; exit 1`, l.note(b, "asked")))
+	must(t, put(a, "c1/file", "last"))
+	l.says(a, "all of it is on b", "units", "yield", "c1")
+	if got := read(t, b.Path("c1", "file")); got != "last" {
+		t.Errorf("b has %q", got)
+	}
+}
