@@ -23,8 +23,8 @@ import (
 //  2. The unit is frozen, the files changed since are cloned or copied, and it is thawed.
 //  3. That view is recorded and announced. Newer changes wait until the peers have applied it.
 //
-// Without room for the copies the unit stays frozen during step 3.
-func (m *Maker) make(ctx context.Context) error {
+// Without room for the copies the unit stays frozen during step 3. ordered says that an operator's command needs the point.
+func (m *Maker) make(ctx context.Context, ordered bool) error {
 	ps, began := m.ps, clock.SinceBoot()
 	ctx, cancel := context.WithTimeoutCause(ctx, replica.PointsOverdue, fmt.Errorf("not done within %s", replica.PointsOverdue))
 	defer cancel()
@@ -56,7 +56,7 @@ func (m *Maker) make(ctx context.Context) error {
 		return err
 	}
 	var at time.Time
-	err = m.whileFrozen(ctx, view, func(ctx context.Context) (err error) {
+	err = m.whileFrozen(ctx, view, ordered, func(ctx context.Context) (err error) {
 		at = clock.Now()
 		if err = m.capture(ctx, view); errors.Is(err, signature.ErrReserve) {
 			if k, err = m.RecordFrozen(ctx, at); err == nil {
@@ -88,23 +88,37 @@ func (m *Maker) make(ctx context.Context) error {
 }
 
 // whileFrozen freezes the unit, runs f for freeze_max at most, and thaws it.
-func (m *Maker) whileFrozen(ctx context.Context, view *View, f func(context.Context) error) error {
+//
+// Somebody else may have frozen it, also while the peers were fetching. Then only an ordered point goes on, and does not thaw.
+// If that person's thaw came just before our freeze, the unit would stay frozen, which must not happen unattended.
+func (m *Maker) whileFrozen(ctx context.Context, view *View, ordered bool, f func(context.Context) error) error {
 	// The hook freeze may sync, too. It has little left to do after this.
 	if err := m.ps.root.Sync(ctx); err != nil {
 		return err
 	}
-	if err := m.noteFrozen(true); err != nil {
+	_, wasFrozen, err := m.runs(ctx)
+	switch {
+	case err != nil:
+	case !wasFrozen:
+		err = m.noteFrozen(true)
+	case !ordered:
+		err = errFrozen
+	}
+	if err != nil {
 		return err
 	}
 	began, bound := clock.SinceBoot(), time.Duration(m.ps.tree.Config().FreezeMax)
 	limited, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()
-	err := m.ps.hooks.Run(limited, workload.Freeze, m.unit, "")
+	err = m.ps.hooks.Run(limited, workload.Freeze, m.unit, "")
 	if err == nil {
 		err = f(limited)
 	}
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
 		err = fmt.Errorf("a point of %d MiB does not fit into freeze_max, %s (%w). Put the tree on XFS or Btrfs, which clone files in no time, or raise freeze_max", view.Bytes>>20, bound, err)
+	}
+	if wasFrozen {
+		return err
 	}
 	stuck := m.runThaw(ctx)
 	m.locked(func() {

@@ -17,7 +17,10 @@ import (
 	"github.com/clsync/clsync/signature/clock"
 )
 
-var errPreempted = errors.New("something else with the unit has gone first")
+var (
+	errPreempted = errors.New("something else with the unit has gone first")
+	errFrozen    = errors.New("somebody else has frozen it, and a point would thaw it")
+)
 
 // A Maker makes the points of one unit. While that runs here it has a goroutine.
 type Maker struct {
@@ -141,13 +144,13 @@ func (m *Maker) tend(ctx context.Context) time.Duration {
 	case !runs:
 		err = m.noticeStop(ctx)
 	case frozen:
-		err = errors.New("somebody else has frozen it, and a point would thaw it")
+		err = errFrozen
 	default:
 		var left time.Duration
 		if left, err = m.untilDue(ctx); err == nil && left > 0 {
 			return min(left, runsEvery)
 		} else if err == nil {
-			if err = m.make(ctx); err == nil {
+			if err = m.make(ctx, false); err == nil {
 				return 0
 			}
 		}
@@ -338,5 +341,9 @@ func (m *Maker) Active() bool { return m.active.Load() }
 // NoteSafe notes that another node has the unit as it was at that time.
 func (m *Maker) NoteSafe(at time.Time) { m.locked(func() { m.safe = at }) }
 
-// MakeNow makes a point for a caller that has paused the maker. A failure shows in status.
-func (m *Maker) MakeNow(ctx context.Context) { m.failed(m.make(ctx)) }
+// MakeNow makes a point for a caller that has paused the maker. What somebody else has frozen stays so. A failure shows in status.
+func (m *Maker) MakeNow(ctx context.Context) {
+	if !m.failed(m.thaw(ctx)) {
+		m.failed(m.make(ctx, true))
+	}
+}

@@ -267,17 +267,22 @@ func TestHandoverToReturning(t *testing.T) {
 	l.claim(a, "--wait", "60s")
 	write(t, a.Path("c1", "file"), "2\n")
 	b.Start()
-	l.Until("the split is found", wait, func() string {
-		out, err := b.Clsync("units", "show", "c1")
-		if must(t, err); !strings.Contains(out, "split brain") {
-			return out
-		}
-		return ""
-	})
+	l.awaitSplit(b)
 	if out, err := a.Clsync("units", "handover", "c1", "b"); err != nil {
 		t.Errorf("%s%v", out, err)
 	}
 	l.kept(b, "written last\n")
+}
+
+func (l *leased) awaitSplit(n *cluster.Node) {
+	l.t.Helper()
+	l.Until("the split is found", wait, func() string {
+		out, err := n.Clsync("units", "show", "c1")
+		if must(l.t, err); !strings.Contains(out, "split brain") {
+			return out
+		}
+		return ""
+	})
 }
 
 // A node that dies while it takes a unit over says nothing any more. What stands frozen

@@ -39,7 +39,7 @@ func TestFinishedBigFileGoesBeforeTheFreeze(t *testing.T) {
 }
 
 // Many changes wait on the peer for the next point. They land before a checkpoint freezes the unit. That takes
-// a point, so it is left out if a person has frozen the unit.
+// a point, which must not thaw what a person has frozen.
 func TestManyChangesLandBeforeTheFreeze(t *testing.T) {
 	t.Parallel()
 	const files = 2600
@@ -48,8 +48,7 @@ func TestManyChangesLandBeforeTheFreeze(t *testing.T) {
 	l.hook("freeze", fmt.Sprintf("find %s -name 'f[0-9]*' -perm 600 | wc -l >%s", b.Path("c1"), l.note(a, "landed")))
 	_, err := a.Clsync("units", "claim", "c1", "--wait", "60s")
 	must(t, err)
-	write(t, l.note(a, "says"), "frozen\n")
-	must(t, os.Rename(l.note(a, "says"), l.note(a, "runs")))
+	l.freezeByHand(a)
 	for i := range files {
 		must(t, os.WriteFile(a.Path("c1", fmt.Sprint("f", i)), nil, 0o644))
 	}
