@@ -107,9 +107,9 @@ func (us *Units) awaitLanding(ctx context.Context, u unit.Name, k signature.Vers
 			return ""
 		}
 		landed = landed || part.Behind < behind
-		if why := us.obstacle(part); why == "" || part.Behind != behind || part.Fetching > 0 {
+		if why := us.tree.Obstacle(part); why == "" || part.Behind != behind || part.Fetching > 0 {
 			behind, moved = part.Behind, clock.SinceBoot()
-		} else if stopped = clock.SinceBoot()-moved > obstacleWait; stopped {
+		} else if stopped = clock.SinceBoot()-moved > shell.ObstacleWait; stopped {
 			stuck = errors.New(why)
 			return ""
 		}
@@ -122,24 +122,6 @@ func (us *Units) awaitLanding(ctx context.Context, u unit.Name, k signature.Vers
 		return false, err
 	}
 	return stopped && landed, stuck
-}
-
-// obstacleWait is how long an obstacle may last while nothing arrives or lands. A brake that lets go by itself needs less.
-// The asker's unit may be frozen meanwhile.
-const obstacleWait = 3 * time.Second
-
-// obstacle says what keeps changes from landing until an operator acts, or returns "".
-func (us *Units) obstacle(part replica.Progress) string {
-	here := us.tree.Node.Name()
-	if part.Braked > 0 {
-		return fmt.Sprintf("%s holds back %d deletions; there: clsync brake list %s", here, part.Braked, us.tree.Name)
-	}
-	for _, s := range part.Stuck {
-		if s.Refused && !s.Retrying {
-			return fmt.Sprintf("on %s, %s %s", here, s.Path.Quote(), shell.StuckText(s))
-		}
-	}
-	return ""
 }
 
 // awaitApplies waits for the applies that were queued before a unit was blocked.

@@ -49,6 +49,15 @@ func (ps *Points) AwaitStep(ctx context.Context, id signature.NodeID, u unit.Nam
 	}
 }
 
+// AwaitClear waits until nothing that a peer knows of would hold up a point. A no counts once it has lasted.
+func (ps *Points) AwaitClear(ctx context.Context, id signature.NodeID, u unit.Name, k signature.VersionVector) error {
+	err := ps.AwaitStep(ctx, id, u, message.PointClear, k)
+	for end := clock.SinceBoot() + shell.ObstacleWait; err != nil && clock.SinceBoot() < end && shell.Sleep(ctx, shell.AskPause); {
+		err = ps.AwaitStep(ctx, id, u, message.PointClear, k)
+	}
+	return err
+}
+
 // Ask asks a peer once how far it is with a step.
 func (ps *Points) Ask(ctx context.Context, id signature.NodeID, u unit.Name, step message.PointStep, k signature.VersionVector) (message.PointReply, error) {
 	r, err := ps.tree.RequestInTurn(ctx, id, message.Ask{Verb: message.Applied, Unit: string(u), Timeout: time.Minute, Known: k, Body: step.Encode()})
@@ -84,18 +93,34 @@ func (ps *Points) Answer(ctx context.Context, u unit.Name, q message.Ask) ([]byt
 	if err := ps.tree.Call(ctx, func() {
 		f := ps.tree.Core().Following(string(u))
 		r = message.PointReply{Consistent: f.Guarded() && !ps.tree.Node.Drained() && !ps.tree.Config().ReceiveOnly, OnDisk: f.OnDisk.RunOrder, Age: clock.Now().Sub(f.OnDisk.At)}
-		if step != message.PointOnDisk {
+		switch step {
+		case message.PointOnDisk:
+			r.Pending = ps.tree.Core().Progress(string(u), nil).Pending
+			if f.Guarded() && ps.tree.Core().HasLost(string(u)) {
+				r.Waits = "a point of the variant that has won"
+			}
+		case message.PointClear:
+			r.Waits, refused = ps.landingWaitsFor(u, q.Known)
+		default:
 			r.Waits, refused = ps.stepWaitsFor(u, step, q.Known)
-			return
-		}
-		r.Pending = ps.tree.Core().Progress(string(u), nil).Pending
-		if f.Guarded() && ps.tree.Core().HasLost(string(u)) {
-			r.Waits = "a point of the variant that has won"
 		}
 	}); err != nil {
 		return nil, err
 	}
 	return r.Encode(), refused
+}
+
+// landingWaitsFor says what would delay a point of the changes that k covers, or keep it from landing. It runs in the loop.
+// A copy that waits for no point applies changes meanwhile, which may remove an obstacle.
+func (ps *Points) landingWaitsFor(u unit.Name, k signature.VersionVector) (string, error) {
+	part := ps.tree.Core().Progress(string(u), k)
+	if why := ps.tree.Obstacle(part); why != "" && part.Behind > 0 && ps.tree.Core().Following(string(u)).Guarded() {
+		return "", errors.New(why)
+	}
+	if part.Slowed > 0 {
+		return fmt.Sprintf("the brake, to see whether more than %d deletions come", part.Slowed), nil
+	}
+	return "", nil
 }
 
 // stepWaitsFor says what a step still waits for here, or why it will not be done. It runs in the loop.

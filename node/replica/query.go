@@ -132,6 +132,7 @@ type Progress struct {
 	Behind       int       // pending, with a target that the given vector covers
 	Nowhere      int       // of these: the content is not here, and nobody who is connected has it
 	Braked       int       // of Behind: deletions that wait for an operator
+	Slowed       int       // of Behind: deletions near the brake's limit, which wait to see whether more follow
 	Queued       bool      // some of Behind wait for work on other paths
 	Landing      bool      // a point or a swap is under way, which shows no progress until it ends
 	Fetching     int
@@ -160,12 +161,11 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 		Local:        countWithin(c.pending.local, dir),
 		Landing:      c.Following(name).Applying || c.units.swapAdvances(name),
 	}
+	stopped := 0
 	if sum.Behind = shelved.dots.covered(k); sum.Behind > 0 {
 		sum.Nowhere = shelved.toFetch.covered(k) - shelved.toFetch.covered(c.peers.knownByAny(k))
-		braked := shelved.dots.intersect(c.pending.shelf.queues[atBrake].dots).covered(k)
-		if sum.Queued = sum.Nowhere+braked < sum.Behind; c.brake.pulled() {
-			sum.Braked = braked
-		}
+		stopped = shelved.dots.intersect(c.pending.shelf.queues[atBrake].dots).covered(k)
+		sum.Queued = sum.Nowhere+stopped < sum.Behind
 	}
 	for p, d := range c.pending.byUnit[name] {
 		sum.PendingBytes += d.size
@@ -174,8 +174,8 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 		}
 		if k.Covers(d.dot) {
 			sum.Behind++
-			if c.brake.pulled() && c.brake.stops(d.stake) {
-				sum.Braked++
+			if c.brake.stops(d.stake) {
+				stopped++
 			}
 			if c.fetcher.nobodyHas(p, d) {
 				sum.Nowhere++
@@ -186,6 +186,11 @@ func (c *Core) Progress(name string, k signature.VersionVector) Progress {
 		if _, busy := c.fetcher.running[p]; busy {
 			sum.Fetching++
 		}
+	}
+	if c.brake.pulled() {
+		sum.Braked = stopped
+	} else {
+		sum.Slowed = stopped
 	}
 	for p := range c.pending.retry {
 		if !within(p, dir) || len(sum.Stuck) == maxProgressStuck {

@@ -17,24 +17,25 @@ func TestCommandsNameTheStandbysObstacle_I12(t *testing.T) {
 	t.Parallel()
 	obstacles := []struct {
 		says  string
+		known bool // before the standby tries to apply, so that no handover need freeze the unit
 		cause func(t *testing.T, holder, standby *cluster.Node) (mend func())
 	}{
-		{"not enough space", func(t *testing.T, a, b *cluster.Node) func() {
+		{"not enough space", true, func(t *testing.T, a, b *cluster.Node) func() {
 			write(t, b.Path("..", "filler"), strings.Repeat("f", 100<<20))
 			must(t, put(a, "c1/table", strings.Repeat("a", 14<<20)))
 			return func() { must(t, os.Remove(b.Path("..", "filler"))) }
 		}},
-		{"not permitted", func(t *testing.T, a, b *cluster.Node) func() {
+		{"not permitted", false, func(t *testing.T, a, b *cluster.Node) func() {
 			command(t, "chattr", "+i", b.Path("c1", "d"))
 			must(t, put(a, "c1/d/new", "new"))
 			return func() { command(t, "chattr", "-i", b.Path("c1", "d")) }
 		}},
-		{"a mount stands here", func(t *testing.T, a, b *cluster.Node) func() {
+		{"a mount stands here", false, func(t *testing.T, a, b *cluster.Node) func() {
 			mountOn(t, b.Path("c1", "d"))
 			must(t, put(a, "c1/d/new", "new"))
 			return func() { must(t, unix.Unmount(b.Path("c1", "d"), unix.MNT_DETACH)) }
 		}},
-		{"clsync brake list", func(t *testing.T, a, b *cluster.Node) func() {
+		{"clsync brake list", true, func(t *testing.T, a, b *cluster.Node) func() {
 			must(t, os.RemoveAll(a.Path("c1", "d")))
 			return func() {
 				_, err := b.Clsync("brake", "release", "data")
@@ -64,9 +65,13 @@ func TestCommandsNameTheStandbysObstacle_I12(t *testing.T) {
 				l.claim(a, "--wait", "60s")
 				l.says(a, "total", "units", "checkpoint", "c1")
 
+				l.hook("freeze", `[ -z "$CLSYNC_PEER" ] || touch `+l.note(a, "handing"))
 				mend := o.cause(t, a, b)
 				l.fails(a, o.says, c.command...)
 				l.fails(a, o.says, c.command...)
+				if o.known && !l.noted(a, "handing").IsZero() {
+					t.Error("the unit was frozen for a handover that had to fail")
+				}
 				mend()
 				l.says(a, "total", c.command...)
 				l.WaitIdentical(wait)

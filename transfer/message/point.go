@@ -17,6 +17,7 @@ const (
 	PointApplied                      // have you applied the point?
 	PointOnDisk                       // which point is on your disk?
 	PointRetry                        // try again now what your disk has refused
+	PointClear                        // could a point of all that I know land at once?
 )
 
 // Encode writes the body.
@@ -29,7 +30,7 @@ func (s PointStep) Encode() []byte {
 // DecodePointStep reads the body.
 func DecodePointStep(b []byte) (PointStep, error) {
 	r := wire.NewReader(b)
-	s := PointStep(r.Uint(uint64(PointRetry)))
+	s := PointStep(r.Uint(uint64(PointClear)))
 	if r.Err() == nil && s == 0 {
 		r.Fail("step 0")
 	}

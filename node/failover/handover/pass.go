@@ -177,11 +177,15 @@ func (op *operation) recordRunning(ctx context.Context, m *point.Maker) (signatu
 	return op.ops.tree.Submit(ctx, replica.Tick{})
 }
 
-// awaitStaged waits until a peer has the contents that k covers. It first has the peer try again, or that would repeat a refusal whose cause is mended.
+// awaitStaged waits until a peer has the contents that k covers, and could apply them at once.
+// It first has the peer try again, or that would repeat a refusal whose cause is mended.
 func (op *operation) awaitStaged(ctx context.Context, id signature.NodeID, k signature.VersionVector) error {
 	_, err := op.ops.points.Ask(ctx, id, op.unit, message.PointRetry, nil)
 	if err == nil {
 		err = op.ops.points.AwaitStep(ctx, id, op.unit, message.PointStaged, k)
+	}
+	if err == nil {
+		err = op.ops.points.AwaitClear(ctx, id, op.unit, k)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", op.ops.tree.Node.KnownName(id), err)
