@@ -11,6 +11,7 @@ SHELL := /bin/bash
 BIN := bin
 # cgo is for the race detector of tests only. Programs with it would rest for a second as they end.
 RACE := $(if $(shell command -v gcc),-race,)
+WITH_RACE := CGO_ENABLED=$(if $(RACE),1,0)
 export GORACE := atexit_sleep_ms=0
 # All steps compile alike, so that they share Go's cache. Each other way compiles the standard library again. Only the step vet runs vet.
 export CGO_ENABLED := 0
@@ -23,9 +24,10 @@ PURE := ./signature/index ./transfer/message ./cmd/clsync/classic/getopt ./node/
 	./node/classic/rsyncargs ./node/classic/sent ./node/config ./node/unit ./node/verdict ./packaging ./signature/rules
 # These begin first, or one of them would run alone at the end.
 SLOW := ./transfer/disk ./transfer/rsync ./transfer/session
+OTHERS := $(SLOW) $$(go list ./... | grep -v -e /test/e2e -e /test/cluster -e /test/classic -e /test/crash -e /test/lxc -e /test/install -e /test/sim $(patsubst .%,-e %$$,$(CORES) $(PURE)))
 E2E := ./test/e2e ./test/cluster
 # There is memory enough for a collection every now and then: histories play twice as fast.
-build-all typecheck vet staticcheck unit-cores unit-others simulation sim fuzz installed: export GOGC := 1000
+build-all typecheck vet staticcheck unit-cores unit-others simulation sim fuzz installed caches: export GOGC := 1000
 
 .PHONY: build
 build:
@@ -55,14 +57,24 @@ demo:
 	$(MAKE) --no-print-directory build
 	exec $(BIN)/clsync demo --seconds $(or $(DEMO_SECONDS),0)
 
-# Many tests wait much of their time. What only computes gets the processor then, and reports at the end.
+# The daemon tests wait half of their time, so they come first. What only computes gets the processor then, and reports at the end.
 # The last four steps also wait much, so two of them run at a time.
 .PHONY: test
 test: install-deps build
-	nice -n 19 $(MAKE) --no-print-directory vet staticcheck typecheck unit-cores simulation >$(BIN)/computed.log 2>&1 & computing=$$!; \
-	failed=0; $(MAKE) --no-print-directory unit-others fuzz e2e && \
-		$(MAKE) --no-print-directory --jobs=2 --output-sync installed crash lxc classic || failed=$$?; \
+	step='$(MAKE) --no-print-directory'; failed=0; \
+	nice -n 19 $$step caches >$(BIN)/caches.log 2>&1 & filling=$$!; \
+	nice -n 19 $$step vet staticcheck typecheck unit-cores simulation >$(BIN)/computed.log 2>&1 & computing=$$!; \
+	$$step e2e || failed=$$?; \
+	wait $$filling || { failed=$$?; cat $(BIN)/caches.log; }; \
+	((failed)) || { $$step unit-others fuzz && $$step --jobs=2 --output-sync installed crash lxc classic; } || failed=$$?; \
 	wait $$computing || failed=$$?; cat $(BIN)/computed.log; exit $$failed
+
+# Compiles and fetches what the later steps of test need. Without its subtests, TestInstalled only makes their image.
+# That comes first, since the daemon tests are compiling the libraries for the race detector then.
+.PHONY: caches
+caches:
+	go test -count=1 -timeout 30m -run 'TestInstalled/^$$' ./test/install
+	$(WITH_RACE) go list $(RACE) -export -test $(OTHERS) >/dev/null
 
 .PHONY: lint vet staticcheck
 lint: vet staticcheck build-all
@@ -96,7 +108,7 @@ unit-cores:
 
 unit-others:
 	go test -timeout 15m $(PURE)
-	CGO_ENABLED=$(if $(RACE),1,0) go test $(RACE) -timeout 15m $(SLOW) $$(go list ./... | grep -v -e /test/e2e -e /test/cluster -e /test/classic -e /test/crash -e /test/lxc -e /test/install -e /test/sim $(patsubst .%,-e %$$,$(CORES) $(PURE)))
+	$(WITH_RACE) go test $(RACE) -timeout 15m $(OTHERS)
 	go test -tags clocktest ./signature/clock
 
 # Histories of a cluster that is made up, on all cores: the fixed ones and some that
