@@ -44,6 +44,7 @@ type Maker struct {
 	synced    Sync                    // the last one
 	frozen    bool                    // by a point, and not thawed yet
 	pace      Pace
+	poll      poll
 	interval  time.Duration // as the last point has announced it
 	frozenFor time.Duration // duration of the last freeze
 	lead      time.Duration // how long the last point took; the next begins that much early
@@ -138,6 +139,12 @@ func (m *Maker) tend(ctx context.Context) time.Duration {
 	if !m.Active() || m.failed(m.thaw(ctx)) {
 		return runsEvery
 	}
+	if m.rests() {
+		if left, err := m.untilDue(ctx); err == nil && left > 0 {
+			return min(left, runsEvery)
+		}
+	}
+	m.locked(func() { m.poll.asked = clock.SinceBoot() })
 	runs, frozen, err := m.runs(ctx)
 	switch {
 	case err != nil:
@@ -159,6 +166,16 @@ func (m *Maker) tend(ctx context.Context) time.Duration {
 		m.failed(err)
 	}
 	return runsEvery
+}
+
+// rests reports whether the hook running need not be asked yet. Without leases the unit's end is urgent:
+// a start elsewhere before its last point would be a split.
+func (m *Maker) rests() (rests bool) {
+	if !m.ps.tree.Config().Lease || !m.ps.units.LeaseHeld(m.unit) || m.ps.whyOff() != "" {
+		return false
+	}
+	m.locked(func() { rests = clock.SinceBoot() < m.poll.due() })
+	return rests
 }
 
 // untilDue returns the time until the next point is to begin. After a failure, a new peer or a change

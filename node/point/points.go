@@ -55,7 +55,7 @@ func New(t *shell.Tree, dk *root.Disk, hooks *workload.Hooks, units Units) *Poin
 }
 
 const (
-	runsEvery   = 2 * time.Second // how often the hook running is asked about a unit with points
+	runsEvery   = 2 * time.Second // how often the hook running is asked about a unit with points; see poll
 	stopTimeout = time.Minute     // for the files of a stopped unit to stop changing
 )
 
@@ -106,7 +106,9 @@ func (ps *Points) NoticeStarts(ctx context.Context, seen []replica.InspectResult
 		return
 	}
 	for u := range changed {
-		ps.Maker(u).noticeStart(ctx)
+		m := ps.Maker(u)
+		m.locked(func() { m.poll.changed = clock.SinceBoot() })
+		m.noticeStart(ctx)
 	}
 }
 

@@ -21,6 +21,7 @@ func BenchmarkAwkward(b *testing.B) {
 	b.Run("mistake", func(b *testing.B) { mistakenDeletion(b, onTmpfs.make(b), &table) })
 	b.Run("units", func(b *testing.B) { besideUnits(b, onTmpfs.make(b), &table) })
 	b.Run("leases", func(b *testing.B) { manyLeases(b, onTmpfs.make(b), &table) })
+	b.Run("idle-units", func(b *testing.B) { idleUnits(b, onTmpfs.make(b), &table) })
 	b.Run("conflicts", func(b *testing.B) { manyConflicts(b, onTmpfs.make(b), 2*sized().files, &table) })
 	b.Run("folders", func(b *testing.B) { manyFolders(b, onTmpfs.make(b), &table) })
 	b.Run("photos", func(b *testing.B) { photos(b, onTmpfs.make(b), &table) })
@@ -77,19 +78,30 @@ func besideUnits(b *testing.B, on string, table *report) {
 	table.ours(fmt.Sprintf("%d files beside %d running units", files, units), "s", seconds(same(b, d, begin)), "")
 }
 
-// runningUnits returns a pair whose second node follows the points of units that run on the first.
-func runningUnits(b *testing.B, on string, units, reboots int) *daemons {
+// unitHooks returns a folder of hooks. By them a unit runs on the first node while it has a file "on".
+func unitHooks(b *testing.B, on string) string {
 	hooks := filepath.Join(on, "hooks")
 	must(b, os.Mkdir(hooks, 0o755))
 	for name, text := range map[string]string{"running": `[ "$CLSYNC_NODE" = a ] && [ -e "$CLSYNC_PATH/on" ]`, "freeze": "", "thaw": ""} {
 		must(b, os.WriteFile(filepath.Join(hooks, name), []byte("#!/bin/sh\n"+text+"\n"), 0o755))
 	}
-	d := newDaemons(b, on, options{reboots: reboots, tree: fmt.Sprintf("unit = \"*\"\nhooks = %q\npoint_interval = \"10s\"\n", hooks)})
+	return hooks
+}
+
+// runningUnits returns a pair whose second node follows the points of units that run on the first.
+func runningUnits(b *testing.B, on string, units, reboots int) *daemons {
+	d := newDaemons(b, on, options{reboots: reboots, tree: fmt.Sprintf("unit = \"*\"\nhooks = %q\npoint_interval = \"10s\"\n", unitHooks(b, on))})
 	x, _ := d.trees()
 	for i := range units {
 		must(b, os.Mkdir(fmt.Sprintf("%s/c%d", x, i), 0o755))
 		must(b, os.WriteFile(fmt.Sprintf("%s/c%d/on", x, i), nil, 0o644))
 	}
+	awaitFollowed(b, d, units)
+	return d
+}
+
+// awaitFollowed waits until the second node follows the points of that many units, and both are at rest.
+func awaitFollowed(b *testing.B, d *daemons, units int) {
 	until(b, time.Now(), "all are followed", func() bool {
 		time.Sleep(time.Second) // each list runs a hook for each unit
 		all, err := d.nodes[1].client.Units(b.Context(), "data")
@@ -102,7 +114,6 @@ func runningUnits(b *testing.B, on string, units, reboots int) *daemons {
 		return err == nil && followed == units
 	})
 	d.rest()
-	return d
 }
 
 // bigUnit measures the points of a running unit with many files, of which none changes.

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"testing"
@@ -48,4 +49,27 @@ func manyLeases(b *testing.B, on string, table *report) {
 		took = append(took, until(b, begin, name, func() bool { return !gone(y + name) }))
 	}
 	table.took(what+"an empty file", d.name(), took)
+}
+
+// idleUnits measures what running units cost in which nothing changes. Each holds its lease, and makes points as by default.
+func idleUnits(b *testing.B, on string, table *report) {
+	const units, interval = 20, 30 * time.Second
+	hooks := unitHooks(b, on)
+	d := newDaemons(b, on, options{top: "voters = [\"a\", \"b\"]\n", tree: fmt.Sprintf("unit = \"*\"\nlease = true\nhooks = %q\n", hooks)})
+	x, _ := d.trees()
+	for i := range units {
+		fill(b, fmt.Sprintf("%s/c%d", x, i), sized().files)
+	}
+	same(b, d, time.Now())
+	d.rest()
+	for i := range units {
+		_, err := d.nodes[0].client.ClaimUnit(b.Context(), "data", fmt.Sprint("c", i), control.ClaimAsk{})
+		must(b, errors.Join(err, os.WriteFile(fmt.Sprintf("%s/c%d/on", x, i), nil, 0o644)))
+	}
+	awaitFollowed(b, d, units)
+	time.Sleep(interval + interval/2) // the first points read the new files again
+	before := used(b)
+	time.Sleep(2 * interval) // the time that is measured
+	what := fmt.Sprintf("%d running units of %d files: CPU of both nodes at rest", units, sized().files)
+	table.ours(what, "% of a core", 100*(used(b)-before).Seconds()/(2*interval).Seconds(), "")
 }

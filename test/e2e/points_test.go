@@ -413,3 +413,23 @@ func TestNoStartDuringCede(t *testing.T) {
 		t.Errorf("the start: %+v, %v", r, err)
 	}
 }
+
+// An idle unit under a lease is asked less and less often whether it runs. It still gets its last point.
+func TestIdleUnitIsAskedRarely(t *testing.T) {
+	t.Parallel()
+	l := newLeased(t, 2, 0, `point_interval = "1h"`)
+	a, b := l.Nodes[0], l.Nodes[1]
+	l.hook("running", "touch "+l.state+"/$CLSYNC_NODE.asked; cat "+l.state+"/$CLSYNC_NODE.runs")
+	l.claim(a, "--wait", "60s")
+	write(t, a.Path("c1", "pid"), "1\n")
+	l.appears(b, "pid", "1\n")
+	l.Until("the hook rests", wait, func() string {
+		if since := time.Since(l.noted(a, "asked")); since < 3500*time.Millisecond {
+			return fmt.Sprint("asked ", since, " ago")
+		}
+		return ""
+	})
+	write(t, a.Path("c1", "pid"), "")
+	must(t, os.Remove(l.note(a, "runs")))
+	l.appears(b, "pid", "")
+}
